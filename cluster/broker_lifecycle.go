@@ -20,10 +20,9 @@ type lifecycleDeps struct {
 	register func(ctx context.Context, reregister bool) (epoch int64, err error)
 	// heartbeat sends a heartbeat to the active controller, which may be this node. ctx has a deadline.
 	heartbeat func(ctx context.Context, h quorum.Heartbeat) (quorum.HeartbeatResponse, error)
-	// controllerMoves returns a channel that is closed when another node becomes the controller. If the function is nil,
-	// controller changes aren't detected.
+	// controllerMoves returns a channel that is closed when another node becomes the controller.
 	controllerMoves func() <-chan struct{}
-	// leaseChanged, if set, is called when the broker acquires or loses its lease. It must return quickly.
+	// leaseChanged is called when the broker acquires or loses its lease. It must return quickly.
 	leaseChanged func(held bool)
 }
 
@@ -48,16 +47,22 @@ type brokerLifecycle struct {
 	// wake signals the run goroutine to request the state machine's next step immediately.
 	wake     chan struct{}
 	leaseEnd atomic.Int64 // when the lease expires, in milliseconds since start; 0 means no lease
-	// firstLease is closed when the broker gets its first lease. Only the run goroutine closes it.
+	// firstLease is closed when the broker gets its first lease, which also sets hadLease. Only the run goroutine does so.
 	firstLease chan struct{}
+	hadLease   bool
 	requests   sync.WaitGroup
 }
 
 func newBrokerLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64, deps lifecycleDeps,
 	log *slog.Logger) *brokerLifecycle {
 	return &brokerLifecycle{
-		deps: deps, log: log, start: time.Now(), core: quorum.NewLifecycle(nodeID, heartbeatMillis, sessionMillis),
-		changed: make(chan struct{}), wake: make(chan struct{}, 1), firstLease: make(chan struct{}),
+		deps:       deps,
+		log:        log,
+		start:      time.Now(),
+		core:       quorum.NewLifecycle(nodeID, heartbeatMillis, sessionMillis),
+		changed:    make(chan struct{}),
+		wake:       make(chan struct{}, 1),
+		firstLease: make(chan struct{}),
 	}
 }
 
@@ -78,56 +83,77 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 	defer b.requests.Wait()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var moved <-chan struct{}
-	announceFirstLease := sync.OnceFunc(func() { close(b.firstLease) })
+
+	var controllerMoved <-chan struct{}
 	for {
-		if moved == nil && b.deps.controllerMoves != nil {
-			moved = b.deps.controllerMoves()
+		// Subscribe before sending, so that a change of the controller during a request isn't missed.
+		if controllerMoved == nil {
+			controllerMoved = b.deps.controllerMoves()
 		}
-		b.mu.Lock()
-		now := b.now()
-		step, state, err := b.core.Next(now), b.core.State(), b.core.Err()
-		if state != b.loggedState || err != nil {
-			b.log.Info("broker state changed", "state", state.String(), "epoch", b.core.Epoch())
-			b.loggedState = state
-			close(b.changed)
-			b.changed = make(chan struct{})
-		}
-		leaseEnd := b.core.LeaseEnd()
-		b.mu.Unlock()
-		had := b.leaseEnd.Swap(leaseEnd)
-		if had != 0 && leaseEnd == 0 && state == quorum.BrokerUnfenced {
-			b.log.Warn("broker lease expired; rejecting client requests until the controller responds to a heartbeat")
-		}
-		// got is also true if the old lease expired just before this renewal and this loop didn't notice. Requests may have
-		// been rejected in that gap, so the renewal is reported as a new lease.
-		got := leaseEnd > had && had <= b.now()
-		lost := had != 0 && leaseEnd == 0
-		if (lost || got) && b.deps.leaseChanged != nil {
-			b.deps.leaseChanged(got)
-		}
-		if got {
-			announceFirstLease()
-		}
+		wakeAt, err := b.step(ctx)
 		if err != nil {
 			return fmt.Errorf("cannot register broker with the controller: %w", err)
 		}
-		if step.Register {
-			b.requests.Go(func() { b.register(ctx, step.Again) })
-		}
-		if step.Heartbeat != nil {
-			b.requests.Go(func() { b.sendHeartbeat(ctx, *step.Heartbeat, step.Sent, step.TimeoutMillis) })
-		}
-		timer.Reset(time.Duration(max(step.WakeAt-b.now(), 1)) * time.Millisecond)
+
+		timer.Reset(time.Duration(max(wakeAt-b.now(), 1)) * time.Millisecond)
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-b.wake:
 		case <-timer.C:
-		case <-moved:
-			moved = nil
+		case <-controllerMoved:
+			controllerMoved = nil
 			b.update(func(now int64, core *quorum.Lifecycle) { core.ControllerMoved(now) })
 		}
+	}
+}
+
+// step publishes the state machine's state, and starts the requests that are due. It returns when to call it again at
+// the latest, or the error with which the registration has failed permanently.
+func (b *brokerLifecycle) step(ctx context.Context) (wakeAt int64, err error) {
+	b.mu.Lock()
+	next := b.core.Next(b.now())
+	state, leaseEnd, err := b.core.State(), b.core.LeaseEnd(), b.core.Err()
+	if state != b.loggedState || err != nil {
+		b.log.Info("broker state changed", "state", state.String(), "epoch", b.core.Epoch())
+		b.loggedState = state
+		close(b.changed)
+		b.changed = make(chan struct{})
+	}
+	b.mu.Unlock()
+
+	b.publishLease(leaseEnd, state)
+	if err != nil {
+		return 0, err
+	}
+
+	if next.Register {
+		b.requests.Go(func() { b.register(ctx, next.Again) })
+	}
+	if next.Heartbeat != nil {
+		b.requests.Go(func() { b.sendHeartbeat(ctx, *next.Heartbeat, next.Sent, next.TimeoutMillis) })
+	}
+	return next.WakeAt, nil
+}
+
+// publishLease makes mayLead use a lease's end, which is 0 if there is no lease. It then notifies the node if the broker
+// has lost its lease, or acquired one.
+func (b *brokerLifecycle) publishLease(end int64, state quorum.BrokerState) {
+	previousEnd := b.leaseEnd.Swap(end)
+	lost := previousEnd != 0 && end == 0
+	// acquired is also true if the old lease expired just before this renewal and the run goroutine didn't notice.
+	// Requests may have been rejected in that gap, so the renewal is reported as a new lease.
+	acquired := end > previousEnd && previousEnd <= b.now()
+
+	if lost && state == quorum.BrokerUnfenced {
+		b.log.Warn("broker lease expired; rejecting client requests until the controller responds to a heartbeat")
+	}
+	if lost || acquired {
+		b.deps.leaseChanged(acquired)
+	}
+	if acquired && !b.hadLease {
+		b.hadLease = true
+		close(b.firstLease)
 	}
 }
 
@@ -148,12 +174,12 @@ const registerTimeout = 5 * time.Second
 func (b *brokerLifecycle) sendHeartbeat(ctx context.Context, h quorum.Heartbeat, sent, timeoutMillis int64) {
 	ctx, cancel := context.WithTimeout(ctx, replica.SaturatedMillis(timeoutMillis))
 	defer cancel()
-	a, err := b.deps.heartbeat(ctx, h)
+	response, err := b.deps.heartbeat(ctx, h)
 	b.update(func(now int64, core *quorum.Lifecycle) {
 		if err != nil {
 			core.Failed(now, sent)
 		} else {
-			core.OnHeartbeatResponse(now, sent, h.BrokerEpoch, a)
+			core.OnHeartbeatResponse(now, sent, h.BrokerEpoch, response)
 		}
 	})
 }
@@ -252,36 +278,48 @@ func (n *Node) newLifecycle() *brokerLifecycle {
 	}
 	incarnation := n.newIncarnation()
 	n.setUpLogReports(incarnation)
-	deps := lifecycleDeps{heartbeat: n.heartbeat, controllerMoves: n.leaderChanged.Wait, leaseChanged: n.leaseChanged}
-	deps.register = func(ctx context.Context, reregister bool) (int64, error) {
-		return n.register(ctx, incarnation, reregister)
+
+	deps := lifecycleDeps{
+		register: func(ctx context.Context, reregister bool) (int64, error) {
+			return n.register(ctx, incarnation, reregister)
+		},
+		heartbeat:       n.heartbeat,
+		controllerMoves: n.leaderChanged.Wait,
+		leaseChanged:    n.leaseChanged,
 	}
 	return newBrokerLifecycle(n.cfg.NodeID, quorum.HeartbeatMillis(n.cfg.Static), quorum.SessionMillis(n.cfg.Static), deps,
 		n.log)
 }
 
-// runLifecycle runs the broker's lifecycle until ctx is done. If the cluster rejects this broker permanently, the node
-// stops.
+// runLifecycle starts the broker's lifecycle, which runs until ctx is done. If the cluster rejects this broker
+// permanently, the node stops.
 func (n *Node) runLifecycle(ctx context.Context, fatal chan<- error) {
-	n.Subscribe(func(_ metadata.Delta, img *metadata.Image) {
-		draining, others := false, map[int32]int64{}
-		for _, b := range img.Brokers() {
-			draining = draining || b.Draining && !b.Fenced
-			if b.Active() && b.ID != n.cfg.NodeID {
-				others[b.ID] = b.Epoch
-			}
-		}
-		n.lifecycle.update(func(now int64, core *quorum.Lifecycle) {
-			core.SetOtherBrokers(others)
-			core.MetadataApplied(now, img.Index, img.Broker(n.cfg.NodeID))
-			if draining {
-				core.OnReportRequested(now)
-			}
-		})
-	})
+	n.Subscribe(n.updateLifecycle)
 	n.background.Go(func() {
 		if err := n.lifecycle.run(ctx); err != nil {
 			fail(fatal, err)
+		}
+	})
+}
+
+// updateLifecycle passes a metadata change that this node has applied to the broker's lifecycle.
+func (n *Node) updateLifecycle(_ metadata.Delta, img *metadata.Image) {
+	otherEpochs := map[int32]int64{}
+	anyDraining := false
+	for _, b := range img.Brokers() {
+		if b.Active() && b.ID != n.cfg.NodeID {
+			otherEpochs[b.ID] = b.Epoch
+		}
+		if b.Draining && !b.Fenced {
+			anyDraining = true
+		}
+	}
+
+	n.lifecycle.update(func(now int64, core *quorum.Lifecycle) {
+		core.SetOtherBrokers(otherEpochs)
+		core.MetadataApplied(now, img.Index, img.Broker(n.cfg.NodeID))
+		if anyDraining { // that broker may stop once all others have reported applying its loss of leadership
+			core.OnReportRequested(now)
 		}
 	})
 }

@@ -103,7 +103,7 @@ func newCleaner(n *Node) *cleaner {
 	c := &cleaner{log: n.log, clock: n.cfg.Clock, changed: make(chan struct{})}
 	c.settings = func() cleanerSettings { return cleanerSettingsOf(n.layers(n.latest.Load(), "")) }
 	c.logs = func(fn func(*storage.Log)) {
-		if !n.hasLease() {
+		if !n.mayLead() {
 			return
 		}
 		n.Partitions(func(p *replica.Partition) bool {

@@ -23,6 +23,7 @@ func (n *Node) Drain(ctx context.Context) error {
 	if n.lifecycle == nil || !n.cfg.Static.Bool("controlled.shutdown.enable") {
 		return nil
 	}
+
 	n.lifecycle.update(func(now int64, core *quorum.Lifecycle) { core.Stop(now) })
 	notifying, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -34,6 +35,7 @@ func (n *Node) Drain(ctx context.Context) error {
 			calls.Go(func() { n.notifyStopping(notifying, other.ID) })
 		}
 	}
+
 	err := n.lifecycle.await(ctx, quorum.BrokerMayStop)
 	// Let the notifications finish. Otherwise a broker that is stopping at the same time would wait for this one.
 	defer time.AfterFunc(stopNoticeTimeout, cancel).Stop()
@@ -52,7 +54,7 @@ type stoppingBroker struct {
 
 // stoppingAnnouncement returns this broker's shutdown announcement.
 func (n *Node) stoppingAnnouncement() stoppingBroker {
-	s := stoppingBroker{n.cfg.NodeID, -1}
+	s := stoppingBroker{BrokerID: n.cfg.NodeID, BrokerEpoch: -1}
 	n.lifecycle.mu.Lock()
 	defer n.lifecycle.mu.Unlock()
 	if n.lifecycle.core.State() >= quorum.BrokerDraining {

@@ -32,6 +32,7 @@ func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 	if n.cfg.Rack != nil {
 		self.Rack = *n.cfg.Rack
 	}
+
 	var rejectedSince time.Time
 	for registered := false; ; {
 		err := n.AwaitImage(ctx, func(img *metadata.Image) bool {
@@ -41,9 +42,11 @@ func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 		if err != nil {
 			return
 		}
+
 		registering, cancel := context.WithTimeout(ctx, registerTimeout)
 		_, err = n.Do(registering, metadata.RegisterController{Controller: self})
 		cancel()
+
 		var apiErr *metadata.APIError
 		switch {
 		case ctx.Err() != nil:
@@ -56,7 +59,7 @@ func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 				n.background.Go(func() { n.announceTiering(ctx) })
 			}
 			continue
-		case !errors.As(err, &apiErr):
+		case !errors.As(err, &apiErr): // no controller has responded, which is no reason to give up
 			rejectedSince = time.Time{}
 		case rejectedSince.IsZero():
 			rejectedSince = time.Now()
@@ -79,18 +82,20 @@ func (n *Node) stepDown(ctx context.Context) error {
 		if n.Quorum().LeaderID != n.cfg.NodeID {
 			return nil
 		}
+
 		var change *quorum.VoterChange
 		if err := n.inLoop(ctx, func(m *quorum.Member) { change = m.Successor() }); err != nil || change == nil {
 			return err
 		}
+
 		n.log.Info("transferring the active controller role", "node", change.Node)
-		try, end := context.WithTimeout(ctx, stepDownRetry)
-		_ = n.decide(quorum.NewChange(try, change)) // on failure, the next iteration retries
+		attempt, endAttempt := context.WithTimeout(ctx, stepDownRetry)
+		_ = n.decide(quorum.NewChange(attempt, change)) // on failure, the next iteration retries
 		select {
 		case <-changed:
-		case <-try.Done():
+		case <-attempt.Done():
 		}
-		end()
+		endAttempt()
 	}
 }
 

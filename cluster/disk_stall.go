@@ -44,16 +44,20 @@ func (n *Node) watchDisks(ctx context.Context) {
 	for ctx.Err() == nil {
 		wake.Sleep(ctx, stallCheckInterval)
 		millis, log := n.longestDiskWait()
+
 		// Require two consecutive checks: after the whole process was suspended, every pending operation briefly looks old.
 		stalled := suspected && millis >= threshold
 		suspected = millis >= threshold-stallCheckInterval.Milliseconds()
+
 		// A stall ends only when the node has the latest metadata. If it were unfenced before it has applied its own
 		// fencing, it would tell clients that it still leads its former partitions.
 		if reported && !stalled {
 			stalled = !n.catchesUp(ctx)
 		}
+
 		if stalled != reported {
-			reported, disconnected = stalled, false
+			reported = stalled
+			disconnected = false
 			n.reportStall(ctx, stalled, millis, log)
 		}
 		if stalled && !disconnected && n.LeaseStatus() == quorum.LeaseFenced && n.cfg.DisconnectClients != nil {

@@ -4,6 +4,7 @@
 //
 //	Node        the API for other packages: Do submits an operation, Image returns the latest metadata,
 //	            Partition returns a hosted partition, and Subscribe reports every change in order
+//	startup.go  the order in which a node starts, standalone or in a cluster
 //	loop        the event loop: the only goroutine that uses the quorum.Member
 //	applyQueue  applies committed changes on this node, in order, and then lets Do return
 //	cleaner     compacts logs; cleanQueue decides in which order

@@ -54,11 +54,8 @@ func (n *Node) configsAreCurrent(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
 	defer cancel()
-	return n.hasLease() && n.CatchUp(ctx) == nil
+	return n.mayLead() && n.CatchUp(ctx) == nil
 }
 
 // configCheckTimeout limits the wait of configsAreCurrent, whose callers have other work too.
 const configCheckTimeout = 3 * time.Second
-
-// hasLease reports whether the controller has responded recently. A standalone node needs no lease.
-func (n *Node) hasLease() bool { return n.lifecycle == nil || n.lifecycle.mayLead() }

@@ -24,17 +24,34 @@ type raftMessage struct {
 // memberConfig returns the configuration of this node's quorum member.
 func (n *Node) memberConfig() quorum.MemberConfig {
 	cfg := quorum.MemberConfig{
-		NodeID: n.cfg.NodeID, ClusterID: n.cfg.ClusterID, Voters: n.cfg.Voters, JoinedExisting: n.cfg.JoinedExisting,
-		Directory: n.cfg.Directory, Internal: n.cfg.Internal, FS: n.cfg.FS, MetadataDir: n.cfg.MetadataDir,
-		Sync: n.host.Fsync, Static: n.cfg.Static, Logger: n.log, Random: n.cfg.Random,
-		NowMillis: n.monotonicMillis, WallMillis: n.cfg.Clock.NowMillis,
-		LoadImage: n.loadImage, Apply: func(c quorum.Committed) { n.committed(c) }, Changed: n.quorumChanged,
-		Background: n.background.Go, Disk: n.runDiskJob, Reads: n.latestReads,
-		Former: n.cfg.Succession.Former, SimultaneousStart: n.cfg.Succession.SimultaneousStart,
-		FoldsCase: n.foldsCase(),
+		NodeID:            n.cfg.NodeID,
+		ClusterID:         n.cfg.ClusterID,
+		Voters:            n.cfg.Voters,
+		JoinedExisting:    n.cfg.JoinedExisting,
+		Directory:         n.cfg.Directory,
+		Internal:          n.cfg.Internal,
+		FoldsCase:         n.foldsCase(),
+		FS:                n.cfg.FS,
+		MetadataDir:       n.cfg.MetadataDir,
+		Sync:              n.host.Fsync,
+		Static:            n.cfg.Static,
+		Logger:            n.log,
+		Random:            n.cfg.Random,
+		Former:            n.cfg.Succession.Former,
+		SimultaneousStart: n.cfg.Succession.SimultaneousStart,
+
+		NowMillis:  n.monotonicMillis,
+		WallMillis: n.cfg.Clock.NowMillis,
+		LoadImage:  n.loadImage,
+		Apply:      func(c quorum.Committed) { n.committed(c) },
+		Changed:    n.quorumChanged,
+		Background: n.background.Go,
+		Disk:       n.runDiskJob,
+		Reads:      n.latestReads,
 	}
 	if n.cfg.Transport != nil {
-		cfg.Send, cfg.ReplayDeletion = n.cfg.Transport.Send, n.replicas.ReplayDeletion
+		cfg.Send = n.cfg.Transport.Send
+		cfg.ReplayDeletion = n.replicas.ReplayDeletion
 	}
 	return cfg
 }
@@ -66,10 +83,12 @@ func (n *Node) loop(ctx context.Context, m *quorum.Member, fatal <-chan error) e
 		defer ticker.Stop()
 		ticks = ticker.C
 	}
-	wake := time.NewTimer(time.Hour)
-	defer wake.Stop()
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+
 	for {
 		ops, inbox := n.ops, n.inbox
+		// Each operation is decided on an image that includes all earlier ones, so only one is in flight.
 		if m.Busy() {
 			ops = nil
 		}
@@ -78,8 +97,9 @@ func (n *Node) loop(ctx context.Context, m *quorum.Member, fatal <-chan error) e
 			ops, inbox = nil, nil
 		}
 		if n.cfg.Transport != nil {
-			wake.Reset(m.UntilWake())
+			timer.Reset(m.UntilWake())
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil
@@ -103,8 +123,9 @@ func (n *Node) loop(ctx context.Context, m *quorum.Member, fatal <-chan error) e
 			fn(m)
 		case <-n.latestReads.Arrived():
 		case <-n.applyQueue.emptied:
-		case <-wake.C:
+		case <-timer.C:
 		}
+
 		if err := n.drive(ctx, m); err != nil {
 			return err
 		}

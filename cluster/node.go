@@ -183,32 +183,71 @@ func New(cfg Config) *Node {
 	if cfg.Clock == nil {
 		cfg.Clock = clock.New()
 	}
+
 	n := &Node{
-		cfg: cfg, log: cfg.Logger,
-		ops: make(chan *quorum.Proposal), ready: make(chan struct{}), stopped: make(chan struct{}),
-		tasksStarted: make(chan struct{}), started: time.Now(),
-		inbox: make(chan raftMessage, inboxMessages), processExits: make(chan quorum.ProcessExit),
-		diskJobDone: make(chan struct{}, 1), onLoop: make(chan func(*quorum.Member)),
-		leaderChanged: wake.NewBroadcaster(), caughtUp: make(chan struct{}), registered: make(chan struct{}),
-		applyQueue: newApplyQueue(), imageChanged: wake.NewBroadcaster(),
-		producerIDs: newProducerIDs(), latestReads: quorum.NewReadIndexQueue(),
+		cfg:            cfg,
+		log:            cfg.Logger,
+		ops:            make(chan *quorum.Proposal),
+		ready:          make(chan struct{}),
+		stopped:        make(chan struct{}),
+		tasksStarted:   make(chan struct{}),
+		started:        time.Now(),
+		inbox:          make(chan raftMessage, inboxMessages),
+		processExits:   make(chan quorum.ProcessExit),
+		diskJobDone:    make(chan struct{}, 1),
+		onLoop:         make(chan func(*quorum.Member)),
+		leaderChanged:  wake.NewBroadcaster(),
+		caughtUp:       make(chan struct{}),
+		registered:     make(chan struct{}),
 		controllerOnly: cfg.Static.ControllerOnly(),
+		applyQueue:     newApplyQueue(),
+		imageChanged:   wake.NewBroadcaster(),
+		latestReads:    quorum.NewReadIndexQueue(),
+		disk:           newDiskBudget(cfg),
+		producerIDs:    newProducerIDs(),
+		flushes:        flushQueue{changed: make(chan struct{}, 1)},
+		dirFailures:    make(chan dirFailure, len(cfg.Manager.Dirs())),
 	}
 	n.committed = n.enqueueChange
 	n.image.Store(&metadata.Image{})
-	n.quorum.Store(&quorum.Quorum{LeaderID: -1})
 	n.latest.Store(&metadata.Image{})
-	n.flushes.changed = make(chan struct{}, 1)
+	n.quorum.Store(&quorum.Quorum{LeaderID: -1})
+
 	n.cleaner = newCleaner(n)
 	n.scrubber = n.newScrubber()
-	n.dirFailures = make(chan dirFailure, len(cfg.Manager.Dirs()))
-	n.disk = newDiskBudget(cfg)
+	n.setUpPartitions()
+	n.setUpTiering()
+
+	n.counts.nodeID = cfg.NodeID
+	n.Subscribe(n.counts.recordDelta)
+
+	// Only a broker in a cluster has a lease, and follows other brokers.
+	n.lifecycle = n.newLifecycle()
+	if n.lifecycle != nil {
+		n.host.HasLease = n.lifecycle.mayLead
+	}
+	n.replication = n.newReplication()
+	if n.replication != nil {
+		n.Subscribe(n.followLeaders)
+		n.host.OnLocalDeletion = n.replication.Follow
+	}
+	return n
+}
+
+// setUpPartitions creates what the hosted partitions share, and connects it to the node.
+func (n *Node) setUpPartitions() {
+	cfg := n.cfg
 	n.host = &replica.Host{
-		Disk:   n.disk,
-		NodeID: cfg.NodeID, Fsync: cfg.Durability == DurabilityFsync, NowMillis: n.nowMillis,
-		WallMillis: cfg.Clock.NowMillis, Clock: cfg.Clock,
-		Background: n.background.Go, FlushLater: n.flushes.add,
-		LagMillis: cfg.Static.Long("replica.lag.time.max.ms"),
+		NodeID:     cfg.NodeID,
+		Disk:       n.disk,
+		Fsync:      cfg.Durability == DurabilityFsync,
+		NowMillis:  n.nowMillis,
+		WallMillis: cfg.Clock.NowMillis,
+		Clock:      cfg.Clock,
+		Background: n.background.Go,
+		FlushLater: n.flushes.add,
+		LagMillis:  cfg.Static.Long("replica.lag.time.max.ms"),
+		OnOpen:     n.onLogOpened,
 	}
 	n.replicas = n.newReplicas()
 	if cfg.DialReplica != nil {
@@ -216,20 +255,11 @@ func New(cfg Config) *Node {
 		n.host.UnreachableMillis = quorum.SessionMillis(cfg.Static) + int64(cfg.Static.Int("replica.fetch.wait.max.ms"))
 	}
 	n.host.Remote = n.newRemoteReader()
+
 	n.isr = replica.NewISRChanges(n.host.LagMillis, n.nowMillis, n.alterPartitions)
 	n.isr.Log = n.log
-	n.host.OnISRChange, n.host.OnRoleChange, n.host.OnOpen = n.isr.Add, n.isr.Track, n.onLogOpened
-	n.setUpTiering()
-	n.counts.nodeID = cfg.NodeID
-	n.Subscribe(n.counts.recordDelta)
-	if n.lifecycle = n.newLifecycle(); n.lifecycle != nil {
-		n.host.HasLease = n.lifecycle.mayLead
-	}
-	if n.replication = n.newReplication(); n.replication != nil {
-		n.Subscribe(n.followLeaders)
-		n.host.OnLocalDeletion = n.replication.Follow
-	}
-	return n
+	n.host.OnISRChange = n.isr.Add
+	n.host.OnRoleChange = n.isr.Track
 }
 
 // nowMillis returns a Unix time in milliseconds that advances with the monotonic clock, so that a jump of the system

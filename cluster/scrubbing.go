@@ -150,12 +150,17 @@ func (n *Node) replicasBehind() (behind []storage.TopicPartition) {
 				continue
 			}
 			p, err := n.Partition(topic, int32(i))
-			if err != nil || !slices.Contains(info.ISR, n.cfg.NodeID) || p.OpenedLog() != nil && p.OpenedLog().Err() != nil {
+			if err != nil || !slices.Contains(info.ISR, n.cfg.NodeID) || logHasFailed(p) {
 				behind = append(behind, storage.TopicPartition{Topic: topic, Partition: int32(i)})
 			}
 		}
 	}
 	return behind
+}
+
+func logHasFailed(p *replica.Partition) bool {
+	l := p.OpenedLog()
+	return l != nil && l.Err() != nil
 }
 
 // callScrubber sends a request to the scrubber of a broker, which may be this one.

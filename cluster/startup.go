@@ -19,70 +19,111 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
 		cancel()
-		n.replicas.Stop()
-		if n.host.Remote != nil {
-			n.host.Remote.Close()
-		}
-		n.background.Wait()
-		n.writeShutdownRecord()
+		n.stopPartitions()
 	}()
-	var m *quorum.Member
-	if err = n.watchDirs(); err == nil {
-		m, err = quorum.OpenMember(n.memberConfig())
-	}
+
+	m, err := n.openMember()
 	if err != nil {
 		close(n.stopped)
 		return err
 	}
+	// These run in reverse order: the node stops accepting operations, and then fails the one in flight.
 	defer func() { err = errors.Join(err, m.Close(replica.ErrShuttingDown)) }()
 	defer close(n.stopped)
+
 	if err := m.WithReserve(n.detectUncleanStart); err != nil {
 		return err
 	}
+
 	fatal := make(chan error, 1)
 	n.background.Go(func() { n.applyQueue.run(ctx.Done(), n.applyChange) })
 	if n.cfg.Transport == nil {
-		if err := m.StartStandalone(ctx, n.registration); err != nil {
-			return err
-		}
-		if err := n.checkTieredStore(); err != nil {
-			return err
-		}
-		close(n.ready)
-		n.startTasks(ctx, fatal)
+		err = n.startStandalone(ctx, m, fatal)
 	} else {
-		if err := m.StartInCluster(ctx); err != nil {
-			return err
-		}
-		n.background.Go(func() { n.rejoin(ctx, fatal) })
-		n.background.Go(func() {
-			select {
-			case <-n.caughtUp:
-			case <-ctx.Done():
-				return
-			}
-			if n.controllerOnly {
-				n.keepRegistered(ctx, fatal)
-				return
-			}
-			if err := n.checkTieredStore(); err != nil {
-				fail(fatal, err)
-				return
-			}
-			n.awaitOtherController(ctx)
-			if ctx.Err() != nil {
-				return
-			}
-			close(n.ready)
-			n.runLifecycle(ctx, fatal)
-			select {
-			case <-n.registered:
-				n.startTasks(ctx, fatal)
-			case <-ctx.Done():
-			}
-		})
+		err = n.startInCluster(ctx, m, fatal)
+	}
+	if err != nil {
+		return err
 	}
 	return n.loop(ctx, m, fatal)
+}
+
+// openMember opens the metadata log, unless its directory has failed.
+func (n *Node) openMember() (*quorum.Member, error) {
+	if err := n.watchDirs(); err != nil {
+		return nil, err
+	}
+	return quorum.OpenMember(n.memberConfig())
+}
+
+// stopPartitions stops the partitions and waits for the node's goroutines, whose context must be done. The shutdown
+// record comes last, when the logs can't change any more.
+func (n *Node) stopPartitions() {
+	n.replicas.Stop()
+	if n.host.Remote != nil {
+		n.host.Remote.Close()
+	}
+	n.background.Wait()
+	n.writeShutdownRecord()
+}
+
+// startStandalone starts a node that is its own controller. It needs no other node, so it is ready when this returns.
+func (n *Node) startStandalone(ctx context.Context, m *quorum.Member, fatal chan<- error) error {
+	if err := m.StartStandalone(ctx, n.standaloneRegistration); err != nil {
+		return err
+	}
+	if err := n.checkTieredStore(); err != nil {
+		return err
+	}
+
+	close(n.ready)
+	n.startTasks(ctx, fatal)
+	return nil
+}
+
+// startInCluster starts a node's part in the quorum. The rest of the startup continues in the background, because the
+// node can catch up and register only while the loop runs.
+func (n *Node) startInCluster(ctx context.Context, m *quorum.Member, fatal chan<- error) error {
+	if err := m.StartInCluster(ctx); err != nil {
+		return err
+	}
+	n.background.Go(func() { n.rejoin(ctx, fatal) })
+
+	n.background.Go(func() {
+		select {
+		case <-n.caughtUp:
+		case <-ctx.Done():
+			return
+		}
+		if n.controllerOnly {
+			n.keepRegistered(ctx, fatal)
+		} else {
+			n.startBroker(ctx, fatal)
+		}
+	})
+	return nil
+}
+
+// startBroker registers the broker of a node that has caught up with its cluster's metadata, and starts its tasks.
+func (n *Node) startBroker(ctx context.Context, fatal chan<- error) {
+	if err := n.checkTieredStore(); err != nil {
+		fail(fatal, err)
+		return
+	}
+	n.awaitOtherController(ctx)
+	if ctx.Err() != nil {
+		return
+	}
+
+	close(n.ready)
+	n.runLifecycle(ctx, fatal)
+
+	// The tasks open all logs, which re-creates the missing ones. The registration must have reported those first.
+	select {
+	case <-n.registered:
+		n.startTasks(ctx, fatal)
+	case <-ctx.Done():
+	}
 }
 
 // startTasks starts the background goroutines that work on the hosted partitions.
@@ -94,6 +135,9 @@ func (n *Node) startTasks(ctx context.Context, fatal chan<- error) {
 		wake.Sleep(ctx, replica.RecoveryWait)
 		n.host.EndRecoveryWait()
 	})
+
+	// A test may advance the clock as soon as tasksStarted is closed. The holds make it wait until the periodic tasks are
+	// registered with the clock.
 	maintaining, cleaning := n.cfg.Clock.Hold(), n.cfg.Clock.Hold()
 	n.startTiering(ctx)
 	close(n.tasksStarted)
@@ -101,6 +145,7 @@ func (n *Node) startTasks(ctx context.Context, fatal chan<- error) {
 	n.background.Go(func() { n.cleaner.run(ctx, cleaning.Release) })
 	n.background.Go(func() { n.monitorDiskUsage(ctx) })
 	n.background.Go(func() { n.scrubber.Run(ctx) })
+
 	if n.lifecycle != nil {
 		n.contacts.Send = func(broker int32, done func(bool)) { n.probeFollower(ctx, broker, done) }
 		n.background.Go(func() { n.watchDisks(ctx) })
@@ -108,6 +153,7 @@ func (n *Node) startTasks(ctx context.Context, fatal chan<- error) {
 		n.background.Go(func() { n.retryOpens(ctx) })
 		n.background.Go(func() { n.expireTruncated(ctx) })
 	}
+
 	n.background.Go(func() { n.isr.Tick(ctx) })
 	n.background.Go(func() { n.isr.Run(ctx) })
 	if n.replication != nil {
@@ -126,18 +172,20 @@ func (n *Node) loadImage(img *metadata.Image) error {
 			return err
 		}
 	}
+
 	// Wait until newly created directories are fsynced. With fsync durability, the first metadata change must survive a
 	// power loss. With several directories, the next startup needs their IDs.
 	if n.host.Fsync || !n.singleDir() {
 		n.cfg.Manager.AwaitStartupSyncs()
 	}
+
 	n.createInitialPartitions(img)
 	close(n.caughtUp)
 	return nil
 }
 
-// registration returns the operation that a standalone node submits at startup.
-func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
+// standaloneRegistration returns the operation that a standalone node submits at startup.
+func (n *Node) standaloneRegistration(img *metadata.Image) (metadata.Operation, error) {
 	clusterID := n.cfg.ClusterID
 	if clusterID == "" {
 		clusterID = n.cfg.Manager.ClusterID()
@@ -146,17 +194,22 @@ func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	op := metadata.StartNode{
-		Format: metadata.FormatCluster{ClusterID: clusterID,
-			MinInSyncReplicas: strconv.Itoa(n.cfg.Static.Int(metadata.MinInsyncReplicas))},
-		Unclean: !n.cfg.Manager.CleanStart(), Lost: found.Unreadable, Returned: found.Returned,
-		NewDirs: found.Changed && !n.singleDir(),
-		Broker: metadata.BrokerInfo{ID: n.cfg.NodeID, Rack: n.cfg.Rack, Endpoints: n.cfg.Endpoints,
-			LogDirs: dirIDs(found)},
+		Format: metadata.FormatCluster{
+			ClusterID:         clusterID,
+			MinInSyncReplicas: strconv.Itoa(n.cfg.Static.Int(metadata.MinInsyncReplicas)),
+		},
+		Broker:   metadata.BrokerInfo{ID: n.cfg.NodeID, Rack: n.cfg.Rack, Endpoints: n.cfg.Endpoints, LogDirs: dirIDs(found)},
+		Unclean:  !n.cfg.Manager.CleanStart(),
+		Lost:     found.Unreadable,
+		Returned: found.Returned,
+		NewDirs:  found.Changed && !n.singleDir(),
 	}
 	if found.Gone {
 		op.Missing = found.Missing
 	}
+
 	if op.NewDirs {
 		// Make new directory IDs durable before they are registered, so that they survive a crash.
 		n.cfg.Manager.AwaitStartupSyncs()
@@ -170,13 +223,6 @@ func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
 // controller. If the process exited after creating them but before reporting them, the next startup would mistake the
 // empty logs for the partitions' data.
 func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, reregister bool) (epoch int64, err error) {
-	op := metadata.RegisterBroker{Unclean: n.unclean && !reregister, KnowsLinks: true, Broker: metadata.BrokerInfo{
-		ID: n.cfg.NodeID, Rack: n.cfg.Rack, Endpoints: n.cfg.Endpoints, Internal: n.cfg.Internal, Directory: n.cfg.Directory,
-		Incarnation: incarnation,
-	}}
-	op.Tiering = n.tier != nil
-	op.Reports = !reregister
-	op.DataDirs = metadata.DataDirsOf(n.cfg.Static)
 	found, err := n.replicas.CompareDirs(n.Image())
 	if err != nil {
 		return 0, err
@@ -185,13 +231,32 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, rereg
 		// Make new directory IDs durable before they are registered, so that they survive a crash.
 		n.cfg.Manager.AwaitStartupSyncs()
 	}
-	op.Broker.LogDirs = dirIDs(found)
-	op.Lost, op.Missing, op.Returned = found.Unreadable, found.Missing, found.Returned
-	result, err := n.Do(ctx, op)
+
+	first := !reregister // only the first registration follows a restart, in which records may have been lost
+	result, err := n.Do(ctx, metadata.RegisterBroker{
+		Broker: metadata.BrokerInfo{
+			ID:          n.cfg.NodeID,
+			Rack:        n.cfg.Rack,
+			Endpoints:   n.cfg.Endpoints,
+			Internal:    n.cfg.Internal,
+			Directory:   n.cfg.Directory,
+			Incarnation: incarnation,
+			LogDirs:     dirIDs(found),
+		},
+		Unclean:    first && n.unclean,
+		Reports:    first,
+		Lost:       found.Unreadable,
+		Missing:    found.Missing,
+		Returned:   found.Returned,
+		KnowsLinks: true,
+		Tiering:    n.tier != nil,
+		DataDirs:   metadata.DataDirsOf(n.cfg.Static),
+	})
 	if err != nil {
 		return 0, err
 	}
-	if !reregister {
+
+	if first {
 		close(n.registered)
 	}
 	return result.(metadata.BrokerRegistration).Epoch, nil

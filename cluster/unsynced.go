@@ -29,25 +29,33 @@ const (
 	maxUnsyncedBytes = 128
 )
 
-// afterStart decides whether acknowledged records may have been lost before this startup, and what unsyncedFile must
-// contain from now on. Its parameters are:
-//
-//   - before: the file's content
-//   - known: the file existed
-//   - clean: the previous process closed all logs, which makes them durable
-//   - fsync: this process fsyncs records before it acknowledges them
-//   - boot: the current boot ID
-func afterStart(before string, known, clean, fsync bool, boot string) (unclean bool, next string) {
-	synced := clean || known && before == allSynced
-	still := known && !synced && before != "" && before == boot // no reboot, so the page cache still has the records
-	unclean = !synced && !still
+// startupFacts is what a starting node knows about the records that its previous process has acknowledged.
+type startupFacts struct {
+	// stored is the content of unsyncedFile, or "" if the file is missing or invalid.
+	stored string
+	// cleanShutdown is set if the previous process closed all logs, which makes them durable.
+	cleanShutdown bool
+	// fsync is set if this process fsyncs records before it acknowledges them.
+	fsync bool
+	// bootID identifies the current boot, or is "" if it is unknown.
+	bootID string
+}
+
+// decide reports whether acknowledged records may have been lost before this startup, and returns what unsyncedFile must
+// contain from now on.
+func (s startupFacts) decide() (unclean bool, next string) {
+	synced := s.cleanShutdown || s.stored == allSynced
+	bootsKnown := !synced && s.stored != "" && s.bootID != ""
+	inPageCache := bootsKnown && s.stored == s.bootID
+	rebooted := bootsKnown && s.stored != s.bootID
+	unclean = !synced && !inPageCache
+
 	// Records that an earlier process left in the page cache stay at risk, even if this process fsyncs its own. So write
 	// "synced" only if no such records were left, or the machine has rebooted since.
-	rebooted := known && !synced && before != "" && boot != "" && before != boot
-	if fsync && (synced || rebooted) {
+	if s.fsync && (synced || rebooted) {
 		return unclean, allSynced
 	}
-	return unclean, boot
+	return unclean, s.bootID
 }
 
 // detectUncleanStart determines whether acknowledged records may have been lost before this startup. It must run before
@@ -62,10 +70,12 @@ func (n *Node) detectUncleanStart() (err error) {
 			n.cfg.BootID)
 		return err
 	}
-	switch err := n.cfg.FS.Remove(path.Join(n.cfg.MetadataDir, unsyncedFile)); {
-	case errors.Is(err, fs.ErrNotExist):
+
+	err = n.cfg.FS.Remove(path.Join(n.cfg.MetadataDir, unsyncedFile))
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
-	case err != nil:
+	}
+	if err != nil {
 		return err
 	}
 	return n.cfg.FS.SyncDir(n.cfg.MetadataDir)
@@ -76,17 +86,22 @@ func (n *Node) detectUncleanStart() (err error) {
 func updateUnsyncedFile(files vfs.FS, dir string, clean, fsync bool, boot string) (unclean bool, err error) {
 	name := path.Join(dir, unsyncedFile)
 	contents, err := vfs.ReadFile(files, name, quorum.MaxStoredFileBytes)
-	known := err == nil && len(contents) <= maxUnsyncedBytes
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, fmt.Errorf("reading %s: %w", name, err)
 	}
-	boot = strings.TrimSpace(boot)
-	if boot == allSynced || len(boot) > maxUnsyncedBytes {
-		boot = ""
+	valid := err == nil && len(contents) <= maxUnsyncedBytes
+
+	facts := startupFacts{cleanShutdown: clean, fsync: fsync}
+	if valid {
+		facts.stored = strings.TrimSpace(string(contents))
 	}
-	before := strings.TrimSpace(string(contents))
-	unclean, next := afterStart(before, known, clean, fsync, boot)
-	if known && next == before {
+	boot = strings.TrimSpace(boot)
+	if boot != allSynced && len(boot) <= maxUnsyncedBytes { // otherwise the file couldn't hold it
+		facts.bootID = boot
+	}
+
+	unclean, next := facts.decide()
+	if valid && next == facts.stored {
 		return unclean, nil
 	}
 	if err := vfs.ReplaceFile(files, dir, unsyncedFile, []byte(next+"\n")); err != nil {
