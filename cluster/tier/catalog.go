@@ -235,6 +235,9 @@ func (ct *catalog) publishLoop(ctx context.Context) {
 	}
 }
 
+// onSweeperChanged forgets the error that this broker has had as the sweeper.
+func (ct *catalog) onSweeperChanged() { ct.failure.clear() }
+
 // publish writes the descriptions that are out of date. The store must have been surveyed.
 func (ct *catalog) publish(ctx context.Context) error {
 	if err := ct.busy.acquire(ctx); err != nil {

@@ -145,6 +145,7 @@ func (ow *ownership) checkClaims(ctx context.Context, mode claimMode) (claimStat
 		return claimStatus{}, err
 	}
 	defer c.busy.release()
+
 	err := ow.updateClaim(ctx, mode)
 	if err != nil && c.inGrace { // another cluster may be unable to respond for the same reason
 		ow.startGrace()
@@ -153,6 +154,7 @@ func (ow *ownership) checkClaims(ctx context.Context, mode claimMode) (claimStat
 	if err == nil && !c.inGrace {
 		c.rivalInterval = 0
 	}
+
 	if err == nil {
 		ow.claimFailure.clear()
 	} else if ow.stopped.Err() == nil && ow.claimFailure.set(err) {
@@ -161,14 +163,17 @@ func (ow *ownership) checkClaims(ctx context.Context, mode claimMode) (claimStat
 	return claimStatus{token: c.token(), graceOver: !c.inGrace}, err
 }
 
+// updateClaim is the part of checkClaims that uses the store. The caller holds claim.busy.
 func (ow *ownership) updateClaim(ctx context.Context, mode claimMode) error {
+	c := &ow.claim
 	storeID, err := ow.identity.verify(ctx)
 	if err != nil {
 		return err
 	}
-	c := &ow.claim
+
+	// Most periodic renewals skip the marks in the directories that were taken over. A deletion checks them first.
 	origins := takenOver(ow.node.Image())
-	if mode == rewriteClaim && c.number%markRounds != 0 && !c.contested.Load() { // a deletion checks them first
+	if mode == rewriteClaim && c.number%markRounds != 0 && !c.contested.Load() {
 		origins = nil
 	}
 	found, err := ow.listClaimsWith(ctx, storeID, origins)
@@ -177,14 +182,16 @@ func (ow *ownership) updateClaim(ctx context.Context, mode claimMode) error {
 	}
 	// Even a known claim of another process may be that of a running original.
 	c.rivalInterval = max(c.rivalInterval, longestInterval(slices.Concat(found.own, found.foreign)))
+
 	lost := !found.has(c.name())
 	if lost && c.written { // the store may have lost the descriptions that were written since, too
 		ow.changes.dirty.Store(true)
 		ow.identity.confirmSoon()
 	}
+
 	challenged := len(found.foreign) > 0 && !c.responded
-	claiming := !c.written || lost || challenged
-	if claiming {
+	needsNewClaim := !c.written || lost || challenged
+	if needsNewClaim {
 		mode = renewClaim
 	}
 	if mode != keepClaim {
@@ -193,25 +200,44 @@ func (ow *ownership) updateClaim(ctx context.Context, mode claimMode) error {
 		}
 		c.responded = len(found.foreign) > 0
 	}
-	if claiming {
-		others := len(found.own) + len(found.foreign)
-		// A listing proves that there is no other claim only if it shows this one.
-		if found, err = ow.listClaims(ctx, storeID); err != nil || others > 0 || len(found.own) != 1 {
-			ow.startGrace()
-		}
-		if err == nil && !found.has(c.name()) {
-			err = fmt.Errorf("listing %s: %w", claimsOf(storeID), errForgedResponse)
-		}
-		if err != nil {
+	if needsNewClaim {
+		if found, err = ow.confirmNewClaim(ctx, storeID, found); err != nil {
 			return err
 		}
 	}
-	if contested := found.conflict() != nil; c.contested.Swap(contested) != contested {
-		c.responded = c.responded && contested
-		ow.startGrace() // if the other cluster is still running, it claims the store again
-		ow.queue.reset()
+
+	conflict := found.conflict()
+	ow.setContested(conflict != nil)
+	return conflict
+}
+
+// confirmNewClaim lists the claims after this process has written a new one. Unless it is the store's first claim,
+// deletions wait for other clusters to respond.
+func (ow *ownership) confirmNewClaim(ctx context.Context, storeID string, before storedClaims) (storedClaims, error) {
+	after, err := ow.listClaims(ctx, storeID)
+	hadOthers := len(before.own)+len(before.foreign) > 0
+	if err != nil || hadOthers || len(after.own) != 1 {
+		ow.startGrace()
 	}
-	return found.conflict()
+
+	// A listing proves that there is no other claim only if it shows this one.
+	if err == nil && !after.has(ow.claim.name()) {
+		err = fmt.Errorf("listing %s: %w", claimsOf(storeID), errForgedResponse)
+	}
+	return after, err
+}
+
+// setContested records whether the store has an unknown claim or another cluster's mark.
+func (ow *ownership) setContested(contested bool) {
+	c := &ow.claim
+	if c.contested.Swap(contested) == contested {
+		return
+	}
+	if !contested {
+		c.responded = false
+	}
+	ow.startGrace() // if the other cluster is still running, it claims the store again
+	ow.queue.reset()
 }
 
 func (ow *ownership) startGrace() {
@@ -300,6 +326,7 @@ func (ow *ownership) writeClaim(ctx context.Context, dir string, mode claimMode,
 	if err := ow.do(ctx, op); err != nil {
 		return err
 	}
+
 	put := putUnconfirmed // the listing has just shown that the store works, and has this object
 	if mode == renewClaim || c.number-c.named >= maxRewrites {
 		c.named, put = c.number, putSmall
@@ -309,6 +336,7 @@ func (ow *ownership) writeClaim(ctx context.Context, dir string, mode claimMode,
 		return err
 	}
 	c.written = true
+
 	keepsOwn := mode == rewriteClaim && len(earlier) < maxIdleClaims
 	for _, e := range earlier {
 		spared := keepsOwn && strings.HasPrefix(e.token, c.process)

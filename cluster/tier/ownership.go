@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
@@ -23,7 +24,8 @@ const (
 // ErrTakenOver means that another cluster has taken over objects that this cluster considers its own.
 var ErrTakenOver = errors.New("another cluster has taken over this cluster's objects in tiered storage")
 
-// ownership decides whether this cluster may delete objects: by its claims (claims.go), and by the marks above.
+// ownership decides whether this cluster may delete objects: by its claims (claims.go), and by the marks above. Only
+// its own methods change its state.
 type ownership struct {
 	*env
 	queue    *deletionQueue
@@ -32,7 +34,8 @@ type ownership struct {
 	// auditFailed reports whether a leader on this broker has found unexplained objects.
 	auditFailed func() bool
 
-	claim        claim
+	claim claim
+	// claimFailure is the error of the last check of the claims.
 	claimFailure failure
 	// unexplained is set while the sweeper's last listing has unexplained objects.
 	unexplained failure
@@ -41,7 +44,28 @@ type ownership struct {
 // suspended reports whether this broker has found something in the store that the metadata can't explain, or a
 // reattachment is unfinished.
 func (ow *ownership) suspended() bool {
-	return ow.claim.contested.Load() || ow.unexplained.get() != nil || ow.auditFailed() || held(ow.node.Image())
+	return ow.claim.contested.Load() || ow.listedUnexplained() || ow.auditFailed() || held(ow.node.Image())
+}
+
+// listedUnexplained reports whether the sweeper's last listing had unexplained objects.
+func (ow *ownership) listedUnexplained() bool { return ow.unexplained.get() != nil }
+
+// onStoreListed records the unexplained objects that the sweeper's listing has found. They suspend deletions until a
+// listing finds none.
+func (ow *ownership) onStoreListed(storeID string, unexplained []metadata.RemoteKey) {
+	if len(unexplained) == 0 {
+		ow.unexplained.clear()
+		return
+	}
+	if err := unexplainedError(storeID, unexplained); ow.unexplained.set(err) {
+		ow.log.Error("deletions from tiered storage are suspended", "error", err)
+	}
+}
+
+// onSweeperChanged forgets what this broker has found as the sweeper. The current sweeper checks the store itself.
+func (ow *ownership) onSweeperChanged() {
+	ow.claimFailure.clear()
+	ow.unexplained.clear()
 }
 
 // ownerMark says that a cluster has taken a directory over. Both fields are store IDs.
@@ -73,7 +97,9 @@ func (ow *ownership) listMarks(ctx context.Context, storeID string, dirs []strin
 			return nil, err
 		}
 		marks = append(marks, foreignMarks(storeID, dir, listing)...)
-		if len(foreignMarks("", dir, listing)) > 0 || !slices.Contains(takenOver(ow.node.Image()), dir) {
+
+		hasAnyMark := len(foreignMarks("", dir, listing)) > 0
+		if hasAnyMark || !slices.Contains(takenOver(ow.node.Image()), dir) {
 			continue
 		}
 		if err := ow.restoreMark(ctx, ownerMark{dir: dir, owner: storeID}); err != nil {
@@ -104,11 +130,13 @@ func (ow *ownership) markOwned(
 			return err
 		}
 	}
+
 	for _, dir := range dirs {
 		if err := putSmall(ctx, ow.cfg.Store, ownerMark{dir: dir, owner: storeID}.key(), []byte(markText)); err != nil {
 			return err
 		}
 	}
+
 	for _, k := range others {
 		if err := ow.deleteSmall(ctx, k.key()); err != nil {
 			return err

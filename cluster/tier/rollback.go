@@ -19,19 +19,21 @@ const rollbackCheckTimeout = 3 * time.Second
 // SuspectedRollback returns "" if the store shows no rollback that still awaits a decision. Otherwise, and if the store
 // doesn't respond, it returns a token that is unique to this process.
 func (m *Manager) SuspectedRollback(ctx context.Context) string {
-	ow := m.ownership
-	if m.node.Image().RemoteStoreID() == "" {
+	if m.node.Image().RemoteStoreID() == "" || m.ownership.rulesOutRollback(ctx) {
 		return ""
 	}
+	return m.ownership.claim.process
+}
+
+// rulesOutRollback reports whether the store is known to show no rollback that awaits a decision. Only the first call
+// waits for the store.
+func (ow *ownership) rulesOutRollback(ctx context.Context) bool {
 	if !ow.claim.checkedForRegistry.Swap(true) {
 		ctx, cancel := context.WithTimeout(ctx, rollbackCheckTimeout)
 		defer cancel()
 		_ = ow.checkRollback(ctx) // claim.current has the result
 	}
-	if ow.claim.current.Load() && !ow.suspended() {
-		return ""
-	}
-	return ow.claim.process
+	return ow.claim.current.Load() && !ow.suspended()
 }
 
 // showsRollback reports whether the store has traces of a history that the metadata doesn't know.

@@ -34,10 +34,10 @@ type sweeper struct {
 
 // clearFailures forgets the errors of the tasks that only the sweeper runs.
 func (sw *sweeper) clearFailures() {
-	for _, f := range []*failure{&sw.listFailure, &sw.deleteFailure, &sw.ownership.claimFailure,
-		&sw.ownership.unexplained, &sw.catalog.failure} {
-		f.clear()
-	}
+	sw.listFailure.clear()
+	sw.deleteFailure.clear()
+	sw.ownership.onSweeperChanged()
+	sw.catalog.onSweeperChanged()
 }
 
 // sweepLoop lists the store periodically while this broker is the sweeper, until ctx is done.
@@ -55,7 +55,7 @@ func (sw *sweeper) sweepLoop(ctx context.Context) {
 			if usesStore(sw.node.Image()) {
 				next = time.After(sw.interval)
 			}
-		case sw.ownership.unexplained.get() != nil || sw.missing.needsRecheck():
+		case sw.ownership.listedUnexplained() || sw.missing.needsRecheck():
 			next = time.After(sw.recheckInterval())
 		default:
 			next = time.After(sw.listingInterval())
@@ -97,8 +97,10 @@ func (sw *sweeper) sweep(ctx context.Context) error {
 		return err
 	}
 	defer sw.busy.release()
+
 	// A new sweeper claims the store now, instead of at its first deletion.
 	_, _ = sw.ownership.checkClaims(ctx, keepClaim)
+
 	generation := sw.queue.generation()
 	s, err := sw.identity.survey(ctx, sw.node.Image())
 	if err != nil {
@@ -109,33 +111,39 @@ func (sw *sweeper) sweep(ctx context.Context) error {
 	}
 	sw.listFailure.clear()
 	sw.missing.set(s.img, s.missing)
-	storeID, found := s.img.RemoteStoreID(), map[string]garbage{}
-	if unexplained := slices.Concat(s.unexplained, s.conflicting); len(unexplained) == 0 {
-		sw.ownership.unexplained.clear()
-	} else if err := unexplainedError(storeID, unexplained); sw.ownership.unexplained.set(err) {
-		sw.log.Error("deletions from tiered storage are suspended", "error", err)
-	}
-	for _, k := range s.garbage {
-		found[keyOf(storeID, k)] = garbage{sw.deletionTime(s.img, k.Topic), k.Segment.ObjectBytes}
-	}
-	for _, name := range s.unfinished {
-		found[name] = garbage{}
-	}
+	sw.ownership.onStoreListed(s.img.RemoteStoreID(), slices.Concat(s.unexplained, s.conflicting))
+
+	found := sw.garbageIn(s)
 	if sw.ownership.suspended() {
 		sw.queue.clearGarbage()
 		clear(found)
 	}
-	limit := descriptionsPerSweep
-	if !sw.queue.surveyed.Load() { // an operator's command may have found a corrupt one
-		limit = math.MaxInt
-	}
+	firstListing := !sw.queue.surveyed.Load()
 	sw.queue.finishSurvey(generation, found)
-	sw.catalog.checkDescriptions(ctx, s, limit)
+
+	descriptions := descriptionsPerSweep
+	if firstListing { // an operator's command may have found a corrupt one
+		descriptions = math.MaxInt
+	}
+	sw.catalog.checkDescriptions(ctx, s, descriptions)
 	if sw.changes.dirty.Load() {
 		wake.Signal(sw.changes.wanted)
 	}
 	sw.catalog.removeTombstones(ctx, s)
 	return nil
+}
+
+// garbageIn returns the objects of a listing that can be deleted, by key.
+func (sw *sweeper) garbageIn(s *surveyed) map[string]garbage {
+	storeID := s.img.RemoteStoreID()
+	found := map[string]garbage{}
+	for _, k := range s.garbage {
+		found[keyOf(storeID, k)] = garbage{dueMillis: sw.deletionTime(s.img, k.Topic), bytes: k.Segment.ObjectBytes}
+	}
+	for _, name := range s.unfinished {
+		found[name] = garbage{} // no read can be using a temporary file, so it is due immediately
+	}
+	return found
 }
 
 // deletionTime returns the earliest time at which a topic's object may be deleted if it is queued now. The delay gives
@@ -145,25 +153,20 @@ func (sw *sweeper) deletionTime(img *metadata.Image, topic metadata.TopicID) int
 	if t := img.TopicByID(topic); t != nil {
 		name = t.Name
 	}
-	now, delay := sw.cfg.Clock.NowMillis(), img.Layers(sw.cfg.Static, sw.node.NodeID(), name).Long(config.Topic,
-		"file.delete.delay.ms")
-	return max(now+delay, delay) // max guards against an overflow of the sum
+	delay := img.Layers(sw.cfg.Static, sw.node.NodeID(), name).Long(config.Topic, "file.delete.delay.ms")
+	return max(sw.cfg.Clock.NowMillis()+delay, delay) // max guards against an overflow of the sum
 }
 
 // queueRemovals queues the objects that a metadata change has removed from remote logs, if this broker is the sweeper.
 func (sw *sweeper) queueRemovals(d metadata.Delta, img *metadata.Image) {
 	if len(d.Brokers)+len(d.Configs) > 0 {
-		// A former sweeper must stop deleting. Otherwise the two would keep replacing each other's claim on the store.
-		if active := sweeperOf(img) == sw.node.NodeID(); sw.queue.active.Swap(active) != active {
-			sw.queue.reset()
-			sw.changes.dirty.Store(true)
-			sw.clearFailures()
-		}
+		sw.updateRole(img)
 	}
 	storeID := img.RemoteStoreID()
 	if storeID == "" || !sw.queue.active.Load() {
 		return
 	}
+
 	queue := func(topic metadata.TopicID, partition int32, segments []metadata.RemoteSegment) {
 		if len(segments) == 0 {
 			return
@@ -171,10 +174,11 @@ func (sw *sweeper) queueRemovals(d metadata.Delta, img *metadata.Image) {
 		due := sw.deletionTime(img, topic)
 		for _, s := range segments {
 			if owns(img, s) {
-				sw.queue.add(s.Key(storeID, topic, partition), garbage{due, s.ObjectBytes})
+				sw.queue.add(s.Key(storeID, topic, partition), garbage{dueMillis: due, bytes: s.ObjectBytes})
 			}
 		}
 	}
+
 	for _, t := range d.DeletedTopics {
 		if len(takenOver(img)) > 0 && strings.Contains(img.TieringState(adoptionKey), metadata.TopicDir(t.ID)) {
 			wake.Signal(sw.queue.wanted) // only a listing finds the adopted objects that no remote log has
@@ -190,6 +194,18 @@ func (sw *sweeper) queueRemovals(d metadata.Delta, img *metadata.Image) {
 	}
 }
 
+// updateRole makes this broker start or stop being the sweeper. A former sweeper must stop deleting. Otherwise the two
+// would keep replacing each other's claim on the store.
+func (sw *sweeper) updateRole(img *metadata.Image) {
+	active := sweeperOf(img) == sw.node.NodeID()
+	if wasActive := sw.queue.active.Swap(active); wasActive == active {
+		return
+	}
+	sw.queue.reset()
+	sw.changes.dirty.Store(true)
+	sw.clearFailures()
+}
+
 // deleteDue deletes the queued objects whose delay has elapsed. It returns true if there was at least one such object
 // and all of them were deleted. Objects that could not be deleted stay queued.
 func (sw *sweeper) deleteDue(ctx context.Context) bool {
@@ -198,34 +214,48 @@ func (sw *sweeper) deleteDue(ctx context.Context) bool {
 		sw.deleteFailure.clear()
 		return false
 	}
-	if !sw.queue.surveyed.Load() && (!sw.identity.verified() || sw.sweep(ctx) != nil) {
-		return false
+
+	// Only a listing shows whether the store has unexplained objects. This and the next steps log their own errors.
+	if !sw.queue.surveyed.Load() {
+		if !sw.identity.verified() || sw.sweep(ctx) != nil {
+			return false
+		}
 	}
 	generation, keys := sw.queue.generation(), sw.queue.dueKeys(now)
+
 	// The descriptions must show the deletions first. Otherwise a restore would take the deleted objects for lost.
 	if sw.catalog.publish(ctx) != nil {
 		return false
 	}
-	claimed, err := sw.ownership.checkClaims(ctx, keepClaim) // this, publish and sweep log their own errors
-	if err != nil || !claimed.graceOver || sw.ownership.suspended() || sw.queue.generation() != generation {
+	claimed, err := sw.ownership.checkClaims(ctx, keepClaim)
+	if err != nil || !claimed.graceOver || sw.ownership.suspended() {
 		return false
 	}
-	err = sw.syncMetadata(ctx)
-	if err == nil {
-		err = forEach(ctx, sw.parallelism, len(keys), func(i int) error {
-			err := sw.deleteObject(ctx, keys[i])
-			if err == nil {
-				sw.queue.remove(keys[i])
-			}
-			return err
-		})
+	if sw.queue.generation() != generation {
+		return false // the queue was reset meanwhile, so the keys may not be garbage any more
 	}
+
+	err = sw.deleteQueued(ctx, keys)
 	if err == nil {
 		sw.deleteFailure.clear()
 	} else if ctx.Err() == nil && sw.deleteFailure.set(err) {
 		sw.log.Warn("cannot delete from tiered storage; retrying", "error", err)
 	}
 	return err == nil
+}
+
+// deleteQueued deletes objects, and removes them from the queue.
+func (sw *sweeper) deleteQueued(ctx context.Context, keys []string) error {
+	if err := sw.syncMetadata(ctx); err != nil {
+		return err
+	}
+	return forEach(ctx, sw.parallelism, len(keys), func(i int) error {
+		if err := sw.deleteObject(ctx, keys[i]); err != nil {
+			return err
+		}
+		sw.queue.remove(keys[i])
+		return nil
+	})
 }
 
 // syncMetadata makes the metadata durable, so that a power failure can't bring back a topic whose objects were deleted.
