@@ -67,18 +67,30 @@ func (c *catalogChanges) noteChange(d metadata.Delta, img *metadata.Image) {
 	wasTiered := func(t *metadata.TopicInfo) bool {
 		return t != nil && len(t.Partitions) > 0 && t.Partitions[0].Remote != nil
 	}
-	urgent := slices.ContainsFunc(d.DeletedTopics, wasTiered)
-	for _, r := range d.Configs {
-		urgent = urgent || r.Type == metadata.ResourceTopic && wasTiered(img.Topic(r.Name)) ||
-			r.Type == metadata.ResourceBroker && img.NumTieredPartitions() > 0
+	affectsTiered := func(r metadata.ConfigResource) bool {
+		if r.Type == metadata.ResourceBroker { // topics inherit its configs
+			return img.NumTieredPartitions() > 0
+		}
+		return r.Type == metadata.ResourceTopic && wasTiered(img.Topic(r.Name))
 	}
+	urgent := slices.ContainsFunc(d.DeletedTopics, wasTiered) || slices.ContainsFunc(d.Configs, affectsTiered)
+
 	for _, p := range d.Partitions {
-		if p.New.Remote == nil || p.Old != nil && p.Old.Remote == p.New.Remote {
+		var before *metadata.RemoteLog
+		if p.Old != nil {
+			before = p.Old.Remote
+		}
+		after := p.New.Remote
+		if after == nil || after == before {
 			continue
 		}
+
 		c.dirty.Store(true)
-		urgent = urgent || p.Old == nil || p.Old.Remote == nil || p.Old.Remote.Start != p.New.Remote.Start
+		if before == nil || before.Start != after.Start {
+			urgent = true
+		}
 	}
+
 	if urgent {
 		c.refresh()
 	}
@@ -135,20 +147,27 @@ func findUndescribed(
 	ctx context.Context, store objectstore.Store, parallelism int, img *metadata.Image, topics []string,
 	stored map[metadata.TopicID][]string, outdated func(*description) bool,
 ) ([]string, error) {
-	names := slices.Clone(topics)
+	names := slices.Clone(topics) // a name is cleared once its topic is known to be described
 	err := forEach(ctx, parallelism, len(names), func(i int) error {
 		t := img.Topic(names[i])
 		if len(stored[t.ID]) == 0 {
 			return nil
 		}
+
 		d, err := readDescription(ctx, store, img.RemoteStoreID(), stored[t.ID])
 		switch {
-		case errors.Is(err, errBadDescription) || err == nil && d.Tiered && d.Name != t.Name:
-		case err == nil && outdated(d):
-		case err == nil || errors.Is(err, objectstore.ErrNotFound): // the sweeper may have just replaced it
+		case errors.Is(err, errBadDescription):
+			return nil
+		case errors.Is(err, objectstore.ErrNotFound): // the sweeper may have just replaced it
 			names[i] = ""
-		default:
+			return nil
+		case err != nil:
 			return err
+		}
+
+		wrongName := d.Tiered && d.Name != t.Name
+		if !wrongName && !outdated(d) {
+			names[i] = ""
 		}
 		return nil
 	})

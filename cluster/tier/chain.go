@@ -129,7 +129,8 @@ func (s logState) gapsBefore(chain []metadata.RemoteSegment) (gaps [][2]int64) {
 	next, version := max(s.Start, s.End), s.Version-1
 	for _, o := range chain {
 		// The first upload may start at any offset. Older brokers also skipped segments that compaction had emptied.
-		explained := o.Version == version+1 && (next == s.Start && s.End == 0 || !tagged(o))
+		firstUpload := next == s.Start && s.End == 0
+		explained := o.Version == version+1 && (firstUpload || !tagged(o))
 		if o.Base > next && !explained {
 			gaps = append(gaps, [2]int64{next, o.Base - 1})
 		}

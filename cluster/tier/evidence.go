@@ -46,11 +46,12 @@ func classify(img *metadata.Image, k metadata.RemoteKey) objectState {
 		}
 		return objectUnexplained
 	}
+
 	r, s := p.Remote, k.Segment
 	switch {
 	case isListed(img, k):
 		return objectListed
-	case r == nil || s.Version > r.Version || s.Version == r.Version && (!r.Enabled || s.LeaderEpoch > p.LeaderEpoch):
+	case !mayHaveUploaded(p, s):
 		return objectUnexplained
 	case s.End <= r.Start:
 		return objectGarbage
@@ -59,6 +60,18 @@ func classify(img *metadata.Image, k metadata.RemoteKey) objectState {
 	}
 	// The object's version was used up: by the commit of another upload, by disabling, or by kbroker tier discard.
 	return objectGarbage
+}
+
+// mayHaveUploaded reports whether the partition's history allows that one of its leaders has uploaded an object.
+func mayHaveUploaded(p *metadata.PartitionInfo, s metadata.RemoteSegment) bool {
+	r := p.Remote
+	if r == nil {
+		return false // it has never been tiered
+	}
+	if s.Version == r.Version {
+		return r.Enabled && s.LeaderEpoch <= p.LeaderEpoch
+	}
+	return s.Version < r.Version
 }
 
 // fillsGap reports whether an object may have offsets that lie between two segments of a remote log.

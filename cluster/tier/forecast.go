@@ -130,11 +130,18 @@ func (c forecast) unconfirmedGarbage() []metadata.RemoteKey {
 	superseded := setOf(c.superseded) // describeFindings lists these
 	return slices.DeleteFunc(slices.Clone(c.garbage), func(k metadata.RemoteKey) bool {
 		d, p := c.descriptions[k.Topic], partitionOf(c.img, k)
-		deletedByBoth := d != nil &&
-			(!d.Tiered || int(k.Partition) < len(d.Partitions) && k.Segment.End <= d.Partitions[k.Partition].Start)
+		deletedByBoth := d != nil && d.showsDeletionOf(k)
 		failedUpload := p != nil && p.Remote.Active() && k.Segment.End > p.Remote.Start
 		return superseded[k] || deletedByBoth || failedUpload
 	})
+}
+
+// showsDeletionOf reports whether the described cluster has deleted an object's records.
+func (d *description) showsDeletionOf(k metadata.RemoteKey) bool {
+	if !d.Tiered {
+		return true
+	}
+	return int(k.Partition) < len(d.Partitions) && k.Segment.End <= d.Partitions[k.Partition].Start
 }
 
 // describeDeleted lists objects whose offsets or topic this cluster has deleted.

@@ -79,11 +79,15 @@ func (s *snapshot) nextCopy(now int64, urgent bool) (storage.SegmentInfo, bool) 
 // with a timestamp in the future has no age, and doesn't wait.
 func (s *snapshot) lagElapsed(now int64, segment storage.SegmentInfo, followingBytes int64) bool {
 	millis, bytes := s.config.Tiering.CopyLagMillis, s.config.Tiering.CopyLagBytes
-	if millis == 0 || millis < 0 && bytes < 0 {
+	neitherSet := millis < 0 && bytes < 0
+	if millis == 0 || neitherSet {
 		return true
 	}
+
 	age := now - segment.NewestMillis
-	return millis > 0 && (age >= millis || age < 0) || bytes >= 0 && followingBytes >= bytes
+	oldEnough := millis > 0 && (age >= millis || age < 0)
+	farEnoughBehind := bytes >= 0 && followingBytes >= bytes
+	return oldEnough || farEnoughBehind
 }
 
 // copyLag returns the number and size of the closed segments that should have been copied by now. It is computed from

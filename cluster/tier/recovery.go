@@ -124,6 +124,7 @@ func Recover(ctx context.Context, store objectstore.Store, storeID string, only 
 	} else if err != nil {
 		return nil, err
 	}
+
 	// The descriptions come first. If the cluster is running, every object that they mention then exists or has expired.
 	objects, err := list(ctx, store, storeID+"/"+topicsDir)
 	if err != nil {
@@ -138,6 +139,7 @@ func Recover(ctx context.Context, store objectstore.Store, storeID string, only 
 		return nil, err
 	}
 	r.addListing("", objects)
+
 	result := &Recovered{}
 	isUndescribed := func(name string) bool {
 		return !slices.ContainsFunc(descriptions, func(d *description) bool {
@@ -147,21 +149,27 @@ func Recover(ctx context.Context, store objectstore.Store, storeID string, only 
 	if len(only) == 0 || slices.ContainsFunc(only, isUndescribed) { // a lost description may be that of a wanted topic
 		result.Losses = append(unreadable, r.undescribed(names)...)
 	}
+
 	slices.SortStableFunc(descriptions, func(a, b *description) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Index, a.Index))
 	})
 	for _, d := range descriptions {
 		result.ClusterID, result.WrittenMillis = d.ClusterID, max(result.WrittenMillis, d.WrittenMillis)
 		dir, n := metadata.TopicDir(d.id), len(result.Topics)
-		switch {
-		case !d.Tiered || len(only) > 0 && !slices.Contains(only, d.Name) && !slices.Contains(only, dir):
-		case n > 0 && result.Topics[n-1].Name == d.Name:
+		wanted := len(only) == 0 || slices.Contains(only, d.Name) || slices.Contains(only, dir)
+		if !d.Tiered || !wanted {
+			continue
+		}
+
+		// Of the topics with one name, the one with the latest description comes first.
+		if n > 0 && result.Topics[n-1].Name == d.Name {
 			result.Losses = append(result.Losses, fmt.Sprintf("%s: the directory %s holds another topic with this name. "+
 				"To restore that one, pass --only-topic=%[2]s", d.Name, dir))
-		default:
-			result.Topics = append(result.Topics, d.recoveredTopic())
+			continue
 		}
+		result.Topics = append(result.Topics, d.recoveredTopic())
 	}
+
 	if err := r.recoverLogs(ctx, result.Topics); err != nil {
 		return nil, err
 	}

@@ -67,8 +67,12 @@ func (s replicaStarts) awaitsHolder() bool { return s.lacks() && s.awaited }
 
 // hold returns whether the partition's replicas must be kept, given whether they are kept now.
 func (s replicaStarts) hold(held bool) bool {
-	undecided := s.awaited || s.lacks() && len(s.silent) > 0
-	return s.unevenUpTo > 0 || len(s.holders) > 0 || held && undecided
+	if s.unevenUpTo > 0 || len(s.holders) > 0 {
+		return true
+	}
+	// A hold lasts until the followers that may be its reason have fetched.
+	silentMayHold := s.lacks() && len(s.silent) > 0
+	return held && (s.awaited || silentMayHold)
 }
 
 // haveLastCopies reports whether a replica may still have records of a missing object. missingEnd is the end offset of
@@ -81,12 +85,17 @@ func haveLastCopies(missingEnd, localStart int64, followers []replica.FollowerSt
 // check returns an error unless the leader may upload. Before the first upload, the log starts where the longest
 // replica does. Later it must continue at the end of the remote log.
 func (s replicaStarts) check() error {
-	if !s.lacks() || s.first && len(s.holders)+len(s.silent) == 0 {
+	if !s.lacks() {
 		return nil
 	}
+	mayHaveThem := slices.Concat(s.holders, s.silent)
+	if s.first && len(mayHaveThem) == 0 {
+		return nil
+	}
+
 	advice := "Run kbroker tier check"
-	if waiting := slices.Concat(s.holders, s.silent); len(waiting) > 0 {
-		advice = fmt.Sprintf("Brokers %v may have them, and copy them once they are in sync", waiting)
+	if len(mayHaveThem) > 0 {
+		advice = fmt.Sprintf("Brokers %v may have them, and copy them once they are in sync", mayHaveThem)
 	}
 	return fmt.Errorf("%w: offsets %d to %d. %s", ErrLeaderLacksRecords, s.lacking.Start, s.lacking.End-1, advice)
 }

@@ -92,8 +92,11 @@ func (c *cache) reserve(e *entry, now time.Duration) bool {
 	excess := c.bytes + min(e.bytes, c.maxBytes) - c.maxBytes
 	for at := c.recent.Front(); at != nil && excess > 0; at = at.Next() {
 		old := at.Value.(*entry)
-		if old.consumed || e.demanded && now-old.finishedAt >= demandGrace || now-old.usedAt >= aheadIdle {
-			victims, excess = append(victims, old), excess-old.bytes
+		idle := now-old.usedAt >= aheadIdle
+		yieldsToReader := e.demanded && now-old.finishedAt >= demandGrace
+		if old.consumed || idle || yieldsToReader {
+			victims = append(victims, old)
+			excess -= old.bytes
 		} else if !e.demanded {
 			break // all later entries were used more recently, so read-ahead can't evict them either
 		}
@@ -101,6 +104,7 @@ func (c *cache) reserve(e *entry, now time.Duration) bool {
 	if excess > 0 {
 		return false
 	}
+
 	for _, old := range victims {
 		c.remove(old)
 	}

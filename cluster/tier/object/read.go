@@ -45,9 +45,11 @@ func (x *index) blockOf(offset int64) int {
 // after the offset. The errors are ErrPending, ErrUnavailable and storage.ErrClosed.
 func (r *Reader) Read(l *Log, q Request) (Result, error) {
 	result := Result{Records: storage.Records{Next: q.Offset, Release: func() {}}}
-	if q.Offset >= q.UpTo || q.MaxBytes <= 0 && !q.AtLeastOne {
+	nothingFits := q.MaxBytes <= 0 && !q.AtLeastOne
+	if q.Offset >= q.UpTo || nothingFits {
 		return result, nil
 	}
+
 	r.mu.Lock()
 	x, err := r.read(l, &q, &result.Records)
 	r.mu.Unlock()
