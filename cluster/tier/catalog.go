@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"slices"
 	"sort"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +33,7 @@ var errDescriptionsDelayed = errors.New("the topics' descriptions wait for a slo
 // catalog keeps a description of every tiered topic in the store, while this broker is the sweeper.
 type catalog struct {
 	*env
+	deleter   smallDeleter
 	queue     *deletionQueue
 	changes   *catalogChanges
 	identity  *storeIdentity
@@ -406,7 +406,7 @@ func (ct *catalog) replaceDescription(ctx context.Context, dir string, d *descri
 		if old == name {
 			continue
 		}
-		if err := ct.deleteSmall(ctx, dir+"/"+old); err != nil {
+		if err := ct.deleter.deleteSmall(ctx, dir+"/"+old); err != nil {
 			return err
 		}
 	}
@@ -475,7 +475,8 @@ func (ct *catalog) deleteDescriptions(
 ) (err error) {
 	if id, ok := parseTopicDir(dir); ok && img.TopicByID(id) == nil {
 		for _, name := range stored[id] {
-			err = errors.Join(err, ct.deleteSmall(ctx, strings.Join([]string{img.RemoteStoreID(), topicsDir, name}, "/")))
+			key := img.RemoteStoreID() + "/" + topicsDir + "/" + name
+			err = errors.Join(err, ct.deleter.deleteSmall(ctx, key))
 		}
 	}
 	return err

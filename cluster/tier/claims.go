@@ -341,7 +341,7 @@ func (ow *ownership) writeClaim(ctx context.Context, dir string, mode claimMode,
 	for _, e := range earlier {
 		spared := keepsOwn && strings.HasPrefix(e.token, c.process)
 		if e.key != key && !spared {
-			_ = ow.deleteSmall(ctx, e.key) // if this fails, the next claim retries it
+			_ = ow.deleter.deleteSmall(ctx, e.key) // if this fails, the next claim retries it
 		}
 	}
 	return nil

@@ -15,7 +15,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// env is what all parts of a Manager share: its dependencies, its counters and its goroutines.
+// env is what all parts of a Manager share: its dependencies, its counters and its goroutines. It has no method
+// that deletes objects; see deleters.go.
 type env struct {
 	cfg      Config
 	node     Node

@@ -12,6 +12,7 @@ import (
 // location token (location.go), its latest objects (confirmation.go), and a listing (survey.go).
 type storeIdentity struct {
 	*env
+	deleter smallDeleter
 	queue   *deletionQueue
 	changes *catalogChanges
 	missing *missingObjects

@@ -135,14 +135,14 @@ func (si *storeIdentity) replaceToken(ctx context.Context, storeID string, img *
 	}
 	err := si.do(ctx, metadata.SetTieringState{Key: metadata.TieringLocation, Old: old, New: token})
 	if errors.Is(err, kerr.UnsupportedVersion) { // the controller restarts during the upgrade, and a token is set then
-		return old, si.deleteSmall(ctx, locationKey(storeID, token))
+		return old, si.deleter.deleteSmall(ctx, locationKey(storeID, token))
 	}
 	if err != nil {
 		return "", err
 	}
 	after := si.node.Image()
 	if after.TieringState(metadata.TieringLocation) != token {
-		_ = si.deleteSmall(ctx, locationKey(storeID, token)) // a token that is left over is harmless
+		_ = si.deleter.deleteSmall(ctx, locationKey(storeID, token)) // a token that is left over is harmless
 		return "", errLocationChanged
 	}
 	// Until the token was replaced, brokers with another store could still add objects.
@@ -151,7 +151,7 @@ func (si *storeIdentity) replaceToken(ctx context.Context, storeID string, img *
 	}
 	_ = si.updateState(ctx, si.addressKey(), si.address()) // without it, the next start lists the store
 	if old != "" {
-		_ = si.deleteSmall(ctx, locationKey(storeID, old))
+		_ = si.deleter.deleteSmall(ctx, locationKey(storeID, old))
 	}
 	return token, nil
 }

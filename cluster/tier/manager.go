@@ -83,35 +83,83 @@ type Manager struct {
 
 // New returns a Manager that does nothing until Run.
 func New(cfg Config) *Manager {
-	e, startsChanged := newEnv(cfg), newSignal()
-	uploads := min(max(cfg.Static.Int("remote.log.manager.copier.thread.pool.size"), 1), maxUploads)
-	m := &Manager{env: e, queue: &deletionQueue{wanted: newSignal()}, changes: &catalogChanges{wanted: newSignal()},
-		missing: &missingObjects{env: e, changed: startsChanged}}
-	m.identity = &storeIdentity{env: e, queue: m.queue, changes: m.changes, missing: m.missing,
-		marker: marker{busy: newLock(), wanted: newSignal()}}
-	m.ownership = &ownership{env: e, queue: m.queue, changes: m.changes, identity: m.identity,
-		claim: claim{busy: newLock(), process: e.newToken()}}
-	m.checker = &checker{env: e, identity: m.identity, checks: make(chan struct{}, maxChecks), resolved: newSignal(),
+	e := newEnv(cfg)
+	segments := segmentDeleter{store: cfg.Store, counts: &e.counts}
+	small := smallDeleter{store: cfg.Store}
+	startsChanged := newSignal()
+
+	m := &Manager{
+		env:     e,
+		queue:   &deletionQueue{wanted: newSignal()},
+		changes: &catalogChanges{wanted: newSignal()},
+		missing: &missingObjects{env: e, changed: startsChanged},
+	}
+
+	// These parts decide whether the store is the cluster's, and whether the cluster may delete from it.
+	m.identity = &storeIdentity{
+		env: e, deleter: small, queue: m.queue, changes: m.changes, missing: m.missing,
+		marker: marker{busy: newLock(), wanted: newSignal()},
+	}
+	m.ownership = &ownership{
+		env: e, deleter: small, queue: m.queue, changes: m.changes, identity: m.identity,
+		claim: claim{busy: newLock(), process: e.newToken()},
+	}
+
+	// These check objects before local records are given up for them. They delete no objects.
+	m.checker = &checker{
+		env: e, identity: m.identity,
+		checks:    make(chan struct{}, maxChecks),
+		resolved:  newSignal(),
 		shared:    &sharedChecks{env: e, intact: map[string]time.Time{}},
 		bad:       badObjects{checkedAt: map[metadata.RemoteKey]time.Time{}},
-		differing: badObjects{checkedAt: map[metadata.RemoteKey]time.Time{}}}
-	m.releaser = &releaser{env: e, identity: m.identity, checker: m.checker, reassigned: newSignal(),
-		releasing: map[*replica.Partition]lock{}}
-	m.resetter = &logResetter{env: e, identity: m.identity, checker: m.checker, elected: newSignal(),
-		stateLoads: make(chan struct{}, maxStateLoads)}
-	m.catalog = &catalog{env: e, queue: m.queue, changes: m.changes, identity: m.identity, ownership: m.ownership,
-		busy: newLock()}
-	m.schemas = &schemaSaver{env: e, queue: m.queue, identity: m.identity, ownership: m.ownership, busy: newLock()}
-	m.uploader = &uploader{env: e, missing: m.missing, identity: m.identity, ownership: m.ownership, checker: m.checker,
-		releaser: m.releaser, catalog: m.catalog, uploads: make(chan struct{}, uploads), startsChanged: startsChanged,
-		schemas: m.schemas, lossesChanged: newSignal(),
-		copiers: map[*replica.Partition]*copier{}, leaderships: map[*replica.Partition]leadership{}}
+		differing: badObjects{checkedAt: map[metadata.RemoteKey]time.Time{}},
+	}
+	m.releaser = &releaser{
+		env: e, identity: m.identity, checker: m.checker,
+		reassigned: newSignal(),
+		releasing:  map[*replica.Partition]lock{},
+	}
+	m.resetter = &logResetter{
+		env: e, identity: m.identity, checker: m.checker,
+		elected:    newSignal(),
+		stateLoads: make(chan struct{}, maxStateLoads),
+	}
+
+	// These store what a restore needs besides the records.
+	m.catalog = &catalog{
+		env: e, deleter: small, queue: m.queue, changes: m.changes, identity: m.identity, ownership: m.ownership,
+		busy: newLock(),
+	}
+	m.schemas = &schemaSaver{
+		env: e, deleter: small, queue: m.queue, identity: m.identity, ownership: m.ownership,
+		busy: newLock(),
+	}
+
+	// Only these two delete objects that hold records.
+	uploads := min(max(cfg.Static.Int("remote.log.manager.copier.thread.pool.size"), 1), maxUploads)
+	m.uploader = &uploader{
+		env: e, deleter: segments, missing: m.missing, identity: m.identity, ownership: m.ownership,
+		checker: m.checker, releaser: m.releaser, catalog: m.catalog, schemas: m.schemas,
+		uploads:       make(chan struct{}, uploads),
+		startsChanged: startsChanged,
+		lossesChanged: newSignal(),
+		copiers:       map[*replica.Partition]*copier{},
+		leaderships:   map[*replica.Partition]leadership{},
+	}
 	m.ownership.auditFailed = m.uploader.leaderFoundUnexplained
-	m.sweeper = &sweeper{env: e, queue: m.queue, changes: m.changes, missing: m.missing, identity: m.identity,
-		ownership: m.ownership, catalog: m.catalog, busy: newLock()}
-	m.resolver = &resolver{env: e, queue: m.queue, missing: m.missing, identity: m.identity, ownership: m.ownership,
-		checker: m.checker, resetter: m.resetter, catalog: m.catalog, uploader: m.uploader, sweeper: m.sweeper,
-		schemas: m.schemas, busy: newLock(), resolved: newSignal()}
+	m.sweeper = &sweeper{
+		env: e, deleter: segments, queue: m.queue, changes: m.changes, missing: m.missing, identity: m.identity,
+		ownership: m.ownership, catalog: m.catalog,
+		busy: newLock(),
+	}
+
+	m.resolver = &resolver{
+		env: e, deleter: small, queue: m.queue, missing: m.missing, identity: m.identity, ownership: m.ownership,
+		checker: m.checker, resetter: m.resetter, catalog: m.catalog, schemas: m.schemas, uploader: m.uploader,
+		sweeper:  m.sweeper,
+		busy:     newLock(),
+		resolved: newSignal(),
+	}
 	return m
 }
 

@@ -83,7 +83,7 @@ func (si *storeIdentity) probe(ctx context.Context) error {
 	if err == nil && !hasObject(listed, token) {
 		err = fmt.Errorf("listing %s: %w", probesDir, errForgedResponse)
 	}
-	return errors.Join(err, si.deleteSmall(ctx, key))
+	return errors.Join(err, si.deleter.deleteSmall(ctx, key))
 }
 
 func hasObject(listed []objectstore.Object, name string) bool {
@@ -142,7 +142,7 @@ func (si *storeIdentity) createMarker(ctx context.Context, img *metadata.Image) 
 	si.marker.settled = true
 	storeID := si.node.Image().RemoteStoreID()
 	if storeID != si.marker.proposed { // another broker's proposal arrived first
-		_ = si.deleteSmall(ctx, si.marker.proposed+"/"+markerName) // a marker that is left over is harmless
+		_ = si.deleter.deleteSmall(ctx, si.marker.proposed+"/"+markerName) // a marker that is left over is harmless
 	}
 	return storeID, si.checkMarker(ctx, storeID)
 }

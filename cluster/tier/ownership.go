@@ -28,6 +28,7 @@ var ErrTakenOver = errors.New("another cluster has taken over this cluster's obj
 // its own methods change its state.
 type ownership struct {
 	*env
+	deleter  smallDeleter
 	queue    *deletionQueue
 	changes  *catalogChanges
 	identity *storeIdentity
@@ -138,7 +139,7 @@ func (ow *ownership) markOwned(
 	}
 
 	for _, k := range others {
-		if err := ow.deleteSmall(ctx, k.key()); err != nil {
+		if err := ow.deleter.deleteSmall(ctx, k.key()); err != nil {
 			return err
 		}
 		report.Done = append(report.Done, fmt.Sprintf("took the directory %s from the cluster in %s", k.dir, k.owner))

@@ -63,16 +63,6 @@ func list(ctx context.Context, store objectstore.Store, dir string) ([]objectsto
 	return objects, nil
 }
 
-// deleteSmall deletes an object that holds no records.
-func (e *env) deleteSmall(ctx context.Context, key string) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	if err := e.cfg.Store.Delete(ctx, key); err != nil {
-		return fmt.Errorf("deleting %s: %w", key, err)
-	}
-	return nil
-}
-
 // forEach calls fn for the numbers below n, at most limit at a time, and stops after the first error.
 func forEach(ctx context.Context, limit, n int, fn func(i int) error) error {
 	g, running := errgroup.WithContext(ctx)
@@ -121,16 +111,4 @@ func (e *env) newToken() string {
 
 func isToken(name string) bool {
 	return len(name) == tokenLength && len(bytes.Trim([]byte(name), tokenAlphabet)) == 0
-}
-
-// deleteObject deletes an object that holds records.
-func (e *env) deleteObject(ctx context.Context, key string) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	e.counts.deleteRequests.Add(1)
-	if err := e.cfg.Store.Delete(ctx, key); err != nil {
-		e.counts.deleteErrors.Add(1)
-		return fmt.Errorf("deleting %s: %w", key, err)
-	}
-	return nil
 }

@@ -49,6 +49,7 @@ type Report struct {
 // resolver runs the operators' commands.
 type resolver struct {
 	*env
+	deleter   smallDeleter
 	queue     *deletionQueue
 	missing   *missingObjects
 	identity  *storeIdentity
@@ -226,7 +227,7 @@ func (rs *resolver) skipVersions(
 // again before the sweeper's grace period is over.
 func (rs *resolver) removeForeignClaims(ctx context.Context, f *findings, report *Report) error {
 	for _, c := range f.foreignClaims {
-		if err := rs.deleteSmall(ctx, c.key); err != nil {
+		if err := rs.deleter.deleteSmall(ctx, c.key); err != nil {
 			return err
 		}
 	}

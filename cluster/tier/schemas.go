@@ -127,6 +127,7 @@ func RecoverSchemas(
 // schemaSaver keeps a copy of the schema registry in the store.
 type schemaSaver struct {
 	*env
+	deleter   smallDeleter
 	queue     *deletionQueue
 	identity  *storeIdentity
 	ownership *ownership
@@ -238,7 +239,7 @@ func (ss *schemaSaver) compareAndWrite(ctx context.Context, storeID string) (don
 func (ss *schemaSaver) deleteReplaced(ctx context.Context, storeID string, names []schemasName, current *Schemas) {
 	for _, n := range names {
 		if n.version.End == 0 || ss.continues(ctx, current, storeID, n) {
-			_ = ss.deleteSmall(ctx, n.key(storeID)) // the next comparison tries again
+			_ = ss.deleter.deleteSmall(ctx, n.key(storeID)) // the next comparison tries again
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 // sweeper didn't delete.
 type sweeper struct {
 	*env
+	deleter   segmentDeleter
 	queue     *deletionQueue
 	changes   *catalogChanges
 	missing   *missingObjects
@@ -250,7 +251,7 @@ func (sw *sweeper) deleteQueued(ctx context.Context, keys []string) error {
 		return err
 	}
 	return forEach(ctx, sw.parallelism, len(keys), func(i int) error {
-		if err := sw.deleteObject(ctx, keys[i]); err != nil {
+		if err := sw.deleter.deleteSegment(ctx, keys[i]); err != nil {
 			return err
 		}
 		sw.queue.remove(keys[i])

@@ -51,7 +51,7 @@ func (rs *resolver) takeOverOrigins(ctx context.Context, action Action, img *met
 		if n := len(notAdopted(rs.node.Image(), origin, objects)); n > 0 {
 			report.Notes = append(report.Notes, fmt.Sprintf("The directory %s also has %s that this cluster doesn't use. "+
 				"They are kept; restore them with --tiered-directory %[1]s.", origin, text.Counted(n, "object")))
-		} else if err := rs.deleteSmall(ctx, clusterKey(origin)); err != nil {
+		} else if err := rs.deleter.deleteSmall(ctx, clusterKey(origin)); err != nil {
 			return err
 		}
 		report.Done = append(report.Done, "the objects in the directory "+origin+" now expire with their records")

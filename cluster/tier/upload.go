@@ -297,7 +297,7 @@ func (u *upload) put(ctx context.Context, s metadata.RemoteSegment, data []byte)
 // deletes them once another upload has been committed in their place.
 func (u *upload) discard(ctx context.Context) {
 	for _, s := range u.sent {
-		if u.up.deleteObject(ctx, u.key(s)) != nil {
+		if u.up.deleter.deleteSegment(ctx, u.key(s)) != nil {
 			return
 		}
 	}

@@ -25,6 +25,7 @@ const (
 // the store (audit.go) and with the other replicas (replicas.go). It also uploads lost objects again (replacement.go).
 type uploader struct {
 	*env
+	deleter   segmentDeleter
 	missing   *missingObjects
 	identity  *storeIdentity
 	ownership *ownership
