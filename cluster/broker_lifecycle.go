@@ -136,8 +136,8 @@ func (b *brokerLifecycle) step(ctx context.Context) (wakeAt int64, err error) {
 	return next.WakeAt, nil
 }
 
-// publishLease makes mayLead use a lease's end, which is 0 if there is no lease. It then notifies the node if the broker
-// has lost its lease, or acquired one.
+// publishLease makes mayLead use a lease's end, which is 0 if there is no lease. It then notifies the node if the
+// broker has lost its lease, or acquired one.
 func (b *brokerLifecycle) publishLease(end int64, state quorum.BrokerState) {
 	previousEnd := b.leaseEnd.Swap(end)
 	lost := previousEnd != 0 && end == 0

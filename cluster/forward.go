@@ -57,40 +57,50 @@ type controllerResponse struct {
 // Do submits an operation to the controller, and returns the result once this node has applied the resulting changes.
 // If Do returns ErrControllerMoved, or ctx expires during the call, the operation may still take effect. Other errors
 // include ErrShuttingDown if this node stops and ErrNoController if no controller could be reached.
-func (n *Node) Do(ctx context.Context, op metadata.Operation) (any, error) {
+func (n *Node) Do(ctx context.Context, op metadata.Operation) (result any, err error) {
 	if n.cfg.Transport == nil {
-		p := quorum.NewProposal(ctx, op)
-		if err := n.decide(p); err != nil {
-			return nil, err
-		}
-		result, index, _ := p.Outcome()
-		// Wait even if the operation changed nothing: its result may depend on earlier changes that are not applied yet.
-		return result, n.awaitIndex(ctx, index)
+		return n.doAsController(ctx, op)
 	}
-	var result any
-	err := n.atController(ctx, func(ctx context.Context) (err error) {
-		p := quorum.NewProposal(ctx, op)
-		if err := n.decide(p); err != nil {
-			return err
-		}
-		r, index, _ := p.Outcome()
-		result = r
-		return n.awaitIndex(ctx, index)
-	}, func(ctx context.Context, controller int32) error {
-		call, err := encodeOperation(ctx, op)
-		if err != nil {
-			return err
-		}
-		a, err := n.call(ctx, controller, callOperation, call)
-		if err != nil {
-			return orUnsupported(op, err)
-		}
-		if result, err = decodeResult(op, a.Result); err != nil {
-			return err
-		}
-		return n.awaitIndex(ctx, a.Index)
-	})
+
+	local := func(ctx context.Context) (err error) {
+		result, err = n.doAsController(ctx, op)
+		return err
+	}
+	remote := func(ctx context.Context, controller int32) (err error) {
+		result, err = n.forwardOperation(ctx, controller, op)
+		return err
+	}
+	err = n.atController(ctx, local, remote)
 	return result, err
+}
+
+// doAsController is one attempt of Do on the active controller.
+func (n *Node) doAsController(ctx context.Context, op metadata.Operation) (any, error) {
+	p := quorum.NewProposal(ctx, op)
+	if err := n.decide(p); err != nil {
+		return nil, err
+	}
+	result, index, _ := p.Outcome()
+	// Wait even if the operation changed nothing: its result may depend on earlier changes that are not applied yet.
+	return result, n.awaitIndex(ctx, index)
+}
+
+// forwardOperation is one attempt of Do on any other node.
+func (n *Node) forwardOperation(ctx context.Context, controller int32, op metadata.Operation) (any, error) {
+	call, err := encodeOperation(ctx, op)
+	if err != nil {
+		return nil, err
+	}
+	response, err := n.call(ctx, controller, callOperation, call)
+	if err != nil {
+		return nil, orUnsupported(op, err)
+	}
+
+	result, err := decodeResult(op, response.Result)
+	if err != nil {
+		return result, err
+	}
+	return result, n.awaitIndex(ctx, response.Index)
 }
 
 // atController calls the function local if this node is the controller, and the function remote otherwise. It retries
@@ -102,6 +112,7 @@ func (n *Node) atController(ctx context.Context, local func(context.Context) err
 		ctx, cancel = context.WithTimeout(ctx, maxControllerWait)
 		defer cancel()
 	}
+
 	for wait := minControllerRetry; ; wait = min(2*wait, maxControllerRetry) {
 		changed := n.leaderChanged.Wait()
 		err := quorum.ErrNotController
@@ -114,6 +125,7 @@ func (n *Node) atController(ctx context.Context, local func(context.Context) err
 		if !errors.Is(err, quorum.ErrNotController) {
 			return err
 		}
+
 		timer := time.NewTimer(wait)
 		select {
 		case <-timer.C:
@@ -174,6 +186,7 @@ func (n *Node) call(ctx context.Context, controller int32, kind byte, body any) 
 	if err != nil {
 		return a, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, controllerCallTimeout)
 	defer cancel()
 	b, err = n.cfg.Transport.Call(ctx, controller, append([]byte{kind}, b...))
@@ -184,6 +197,7 @@ func (n *Node) call(ctx context.Context, controller int32, kind byte, body any) 
 		}
 		return a, fmt.Errorf("%w: %w", quorum.ErrControllerMoved, err)
 	}
+
 	if len(b) == 0 { // the process is running but hasn't joined the cluster yet
 		return a, quorum.ErrNotController
 	}
@@ -219,7 +233,8 @@ func (n *Node) handleCall(ctx context.Context, request []byte) (a controllerResp
 		return a, errBadCall
 	}
 	kind, body := request[0], request[1:]
-	result := any(nil)
+
+	var result any
 	switch kind {
 	case callOperation:
 		return n.handleOperation(ctx, body)
@@ -282,9 +297,8 @@ func (n *Node) handleOperation(ctx context.Context, body []byte) (a controllerRe
 
 // callController sends a request to the controller and returns the decoded response. If this node is the controller,
 // the function local handles the request.
-func callController[T any](ctx context.Context, n *Node, kind byte, body any, local func(context.Context) (T,
-	error)) (result T,
-	err error) {
+func callController[T any](ctx context.Context, n *Node, kind byte, body any,
+	local func(context.Context) (T, error)) (result T, err error) {
 	err = n.atController(ctx, func(ctx context.Context) (err error) {
 		result, err = local(ctx)
 		return err
@@ -349,34 +363,37 @@ func (n *Node) describeLocalQuorum(ctx context.Context) (q quorum.Quorum, err er
 // It returns ErrNodeIDTaken if the ID belongs to another node.
 func (n *Node) Join(ctx context.Context, r JoinRequest) (JoinResponse, error) {
 	return callController(ctx, n, callJoin, r, func(ctx context.Context) (JoinResponse, error) {
-		return n.handleJoin(ctx,
-			r)
+		return n.handleJoin(ctx, r)
 	})
 }
 
-func (n *Node) handleJoin(ctx context.Context, r JoinRequest) (JoinResponse, error) {
+// handleJoin commits voter changes, one at a time, until the node is a member of the quorum.
+func (n *Node) handleJoin(ctx context.Context, r JoinRequest) (response JoinResponse, err error) {
 	for {
 		var change *quorum.VoterChange
-		var a JoinResponse
-		var err error
-		if e := n.inLoop(ctx, func(m *quorum.Member) { change, a, err = m.JoinStep(r) }); e != nil {
-			return a, e
+		joinStep := func(m *quorum.Member) { change, response, err = m.JoinStep(r) }
+		if err := n.inLoop(ctx, joinStep); err != nil {
+			return response, err
 		}
 		if err != nil || change == nil {
-			return a, err
+			return response, err
 		}
-		if c := n.latest.Load().Controller(change.Node); c != nil && c.Directory != r.Directory {
+
+		if old := n.latest.Load().Controller(change.Node); old != nil && old.Directory != r.Directory {
 			// The new node takes over the ID of a dedicated controller. Register the new node under that ID now, so that the
 			// other nodes accept its connections and reject those of the old controller.
-			c := metadata.ControllerInfo{ID: c.ID, Directory: r.Directory, Internal: r.Internal}
-			if err := n.decide(quorum.NewProposal(ctx,
-				metadata.RegisterController{Controller: c, TakesOver: true})); err != nil {
-				return a, err
+			op := metadata.RegisterController{
+				Controller: metadata.ControllerInfo{ID: old.ID, Directory: r.Directory, Internal: r.Internal},
+				TakesOver:  true,
+			}
+			if err := n.decide(quorum.NewProposal(ctx, op)); err != nil {
+				return response, err
 			}
 		}
+
 		n.log.Info("node is joining the cluster", "node", change.Node, "address", r.Internal)
 		if err := n.decide(quorum.NewChange(ctx, change)); err != nil {
-			return a, err
+			return response, err
 		}
 	}
 }
@@ -394,7 +411,8 @@ func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 			return
 		case <-ticker.C:
 		}
-		err := error(nil)
+
+		var err error
 		if q := n.Quorum(); q.LeaderID < 0 {
 			var discovered []int32
 			if n.cfg.Discovered != nil {
@@ -402,6 +420,7 @@ func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 			}
 			err = n.requestJoin(ctx, q.JoinTargets(discovered))
 		}
+
 		switch {
 		case err == nil:
 			takenSince = time.Time{}

@@ -41,8 +41,8 @@ type startupFacts struct {
 	bootID string
 }
 
-// decide reports whether acknowledged records may have been lost before this startup, and returns what unsyncedFile must
-// contain from now on.
+// decide reports whether acknowledged records may have been lost before this startup, and returns what unsyncedFile
+// must contain from now on.
 func (s startupFacts) decide() (unclean bool, next string) {
 	synced := s.cleanShutdown || s.stored == allSynced
 	bootsKnown := !synced && s.stored != "" && s.bootID != ""
