@@ -44,6 +44,7 @@ var rules = []rule{
 	{"storage", []string{"storage/batch storage/manifest storage/vfs"}},
 	{"storage/dirs", []string{"storage/..."}},
 
+	{"cluster/diskbudget", nil},
 	{"cluster/gossip", nil},
 	{"cluster/peers", nil},
 	{"cluster/interbroker", nil},
@@ -57,7 +58,7 @@ var rules = []rule{
 	{"cluster/tier", []string{metadata, "cluster/replica cluster/tier/object internal/objectstore"}},
 	{"cluster/scrub", []string{metadata}},
 	{"cluster", []string{metadata, "cluster/quorum cluster/replica cluster/fetcher cluster/replication cluster/scrub",
-		"cluster/hosting cluster/tier/... internal/objectstore"}},
+		"cluster/diskbudget cluster/hosting cluster/tier/... internal/objectstore"}},
 	{"cluster/formation", []string{metadata, "cluster cluster/quorum cluster/gossip"}},
 
 	{"internal/coord/...", []string{node}},
