@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -26,6 +27,7 @@ func TestCertificates_which_ones_are_accepted_and_why_not(t *testing.T) {
 	soon := time.Now().Add(time.Hour)
 	const server, client = x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth
 	own := signed(ca, soon, []string{"kafka1.example.com", "kafka1"}, server).Certificate
+
 	for name, c := range map[string]struct {
 		ca      *testkit.Certificate
 		until   time.Time
@@ -48,12 +50,19 @@ func TestCertificates_which_ones_are_accepted_and_why_not(t *testing.T) {
 		peer := signed(c.ca, c.until, c.names, c.usages...).Certificate
 		err := verifyPeer(tls.ConnectionState{PeerCertificates: []*x509.Certificate{peer}, NegotiatedProtocol: alpn}, own,
 			roots)
-		if (err == nil) != (c.problem == "") || err != nil && !strings.Contains(certificateProblem(err), c.problem) {
-			t.Errorf("%s: %v (%s)", name, err, certificateProblem(err))
+		if c.problem == "" {
+			expect.ErrorIs(t, name, err, nil)
+			continue
 		}
-		if k, _ := kindOf(err); err != nil && k != kindCertificate {
-			t.Errorf("%s is logged as %q", name, k)
+		if err == nil {
+			t.Errorf("%s: got no error, want the problem %q", name, c.problem)
+			continue
 		}
+		if got := certificateProblem(err); !strings.Contains(got, c.problem) {
+			t.Errorf("%s: problem for the error %q: got %q, want it to contain %q", name, err, got, c.problem)
+		}
+		kind, _ := kindOf(err)
+		expect.Equal(t, name+": logged kind of rejection", kind, kindCertificate)
 	}
 }
 
@@ -73,21 +82,26 @@ func TestCertificates_renewed_files_are_read_and_expiry_is_logged(t *testing.T) 
 		p, err := New(Config{CertFile: certFile, KeyFile: keyFile, CAFile: caFile, Logger: slog.New(slog.NewTextHandler(&log,
 			nil))})
 		testkit.Check(t, err)
+
 		time.Sleep(23 * time.Hour)
 		synctest.Wait()
-		if log.String() != "" || !p.creds.Load().own.Equal(first) {
-			t.Errorf("15 days before the end: %s", &log)
+		expect.Equal(t, "log more than 14 days before the expiry", log.String(), "")
+		if got := p.creds.Load().own; !got.Equal(first) {
+			t.Errorf("certificate before the renewal: got one that expires %v, want %v", got.NotAfter, first.NotAfter)
 		}
+
 		time.Sleep(3 * time.Hour)
 		synctest.Wait()
 		if !strings.Contains(log.String(), "expires soon") {
-			t.Errorf("14 days before the end: %s", &log)
+			t.Errorf("log less than 14 days before the expiry: got %q, want it to contain %q", &log, "expires soon")
 		}
+
 		second := save(time.Now().Add(300 * 24 * time.Hour))
 		time.Sleep(2 * certificateCheckInterval)
 		synctest.Wait()
-		if !p.creds.Load().own.Equal(second) {
-			t.Errorf("the renewed certificate isn't used: %s", &log)
+		if got := p.creds.Load().own; !got.Equal(second) {
+			t.Errorf("certificate after the renewal: got one that expires %v, want %v; log:\n%s", got.NotAfter, second.NotAfter,
+				&log)
 		}
 		p.Close()
 	})

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -39,17 +39,16 @@ func TestCertificates_in_the_forms_in_which_text_is_saved(t *testing.T) {
 				saved = append(saved, filepath.Join(t.TempDir(), filepath.Base(file)))
 				testkit.Check(t, os.WriteFile(saved[len(saved)-1], []byte(again), 0o600))
 			}
-			if _, err := newCredentials(Config{CertFile: saved[0], KeyFile: saved[1], CAFile: saved[2]}); err != nil {
-				t.Error(err)
-			}
+			_, err := newCredentials(Config{CertFile: saved[0], KeyFile: saved[1], CAFile: saved[2]})
+			expect.ErrorIs(t, "loading the saved files", err, nil)
 		})
 	}
 }
 
 func TestKey_is_long_enough_or_rejected(t *testing.T) {
-	if _, err := New(Config{Key: []byte("short")}); err == nil || !strings.Contains(err.Error(), "16 bytes") {
-		t.Error(err)
-	}
+	_, err := New(Config{Key: []byte("short")})
+	expect.ErrorContains(t, "New with a key of 5 bytes", err, "16 bytes")
+
 	a, rootsA, err := issueCertificate(testKey)
 	testkit.Check(t, err)
 	b, rootsB, err := issueCertificate(testKey)
@@ -62,7 +61,7 @@ func TestKey_is_long_enough_or_rejected(t *testing.T) {
 	}
 }
 
-// TestCertificates_given_ones uses loopback and the system's clock, by which certificates are checked.
+// This test uses loopback and the system's clock, by which certificates are checked.
 func TestCertificates_given_ones(t *testing.T) {
 	dir := t.TempDir()
 	ca := testkit.NewCA("ca")
@@ -77,23 +76,21 @@ func TestCertificates_given_ones(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if got, err := all[0].Call(ctx, 1, []byte("x")); err != nil || string(got) != "0: x" {
-		t.Errorf("%q, %v", got, err)
-	}
-	if _, err := all[2].Call(ctx, 1, []byte("x")); !errors.Is(err, errNotSent) {
-		t.Error("another CA's:", err)
-	}
-	if _, err := all[0].Call(ctx, 2, []byte("x")); !errors.Is(err, errNotSent) {
-		t.Error("another CA's:", err)
-	}
-	if !all[0].secure() {
-		t.Error("not secure")
-	}
+
+	got, err := all[0].Call(ctx, 1, []byte("x"))
+	checkResponse(t, "call between nodes of the same CA", got, err, "0: x")
+	_, err = all[2].Call(ctx, 1, []byte("x"))
+	expect.ErrorIs(t, "call from a node of another CA", err, errNotSent)
+	_, err = all[0].Call(ctx, 2, []byte("x"))
+	expect.ErrorIs(t, "call to a node of another CA", err, errNotSent)
+	expect.Equal(t, "secure() with certificates", all[0].secure(), true)
+
 	for _, cfg := range []Config{{CertFile: "x"}, {CertFile: "x", KeyFile: "y", CAFile: "z"},
 		{CertFile: filepath.Join(dir, "node0.pem"), KeyFile: filepath.Join(dir, "node0.key"),
 			CAFile: filepath.Join(dir, "node0.key")}} {
 		if _, err := New(cfg); err == nil {
-			t.Errorf("%+v was taken", cfg)
+			t.Errorf("New with the certificate %q, key %q and CA %q: got no error, want one", cfg.CertFile, cfg.KeyFile,
+				cfg.CAFile)
 		}
 	}
 }

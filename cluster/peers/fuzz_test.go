@@ -3,8 +3,11 @@ package peers
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // FuzzHello checks that every input is rejected, or is a hello that encodes to the same bytes, and that nothing after
@@ -26,15 +29,13 @@ func FuzzHello(f *testing.F) {
 		}
 		again := h.append()
 		if !bytes.HasPrefix(append(bytes.Clone(b), behind...), again) {
-			t.Errorf("%+v is written as %x", h, again)
+			t.Errorf("%+v encoded again: got %x, want a prefix of the input %x", h, again, b)
 		}
-		if r.Len() != len(b)+len(behind)-len(again) {
-			t.Error("it was read beyond its end")
-		}
+		expect.Equal(t, "unread bytes after the hello", r.Len(), len(b)+len(behind)-len(again))
 	})
 }
 
-// FuzzResponse is FuzzHello for answers.
+// FuzzResponse is FuzzHello for responses.
 func FuzzResponse(f *testing.F) {
 	f.Add((helloResponse{Status: accepted, Node: 1, Instance: 2}).append())
 	f.Add((helloResponse{Status: wrongNode, Node: -1, Instance: 2, Text: "this is node 1, and not node 4"}).append())
@@ -45,10 +46,11 @@ func FuzzResponse(f *testing.F) {
 			return
 		}
 		again, err := readHelloResponse(bytes.NewReader(a.append()))
-		if err != nil || again.Status != a.Status || again.Node != a.Node || again.Instance != a.Instance ||
-			again.Directory != a.Directory || len(a.Text) <= maxText && again.Text != a.Text {
-			t.Errorf("%+v became %+v, %v", a, again, err)
+		expect.RequireNoError(t, fmt.Sprintf("reading %+v after encoding it again", a), err)
+		if len(a.Text) > maxText {
+			again.Text = a.Text // encoding truncates it
 		}
+		expect.Equal(t, "response after a round trip", again, a)
 	})
 }
 
@@ -66,16 +68,19 @@ func FuzzFrames(f *testing.F) {
 			frame, err := readFrame(r, most)
 			if err != nil {
 				if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, errFrameSize) {
-					t.Error(err)
+					t.Errorf("frame at byte %d: got the error %q, want EOF, unexpected EOF or %q", at, err, errFrameSize)
 				}
 				return
 			}
-			if len(frame) > most || cap(frame) > max(2*len(b), chunkBytes) {
-				t.Errorf("a frame of %d bytes in %d", len(frame), cap(frame))
+			if len(frame) > most {
+				t.Errorf("length of the frame at byte %d: got %d, want at most %d", at, len(frame), most)
 			}
-			if !bytes.Equal(frame, b[at+4:at+4+len(frame)]) || len(b)-r.Len() != at+4+len(frame) {
-				t.Error("another frame")
+			if limit := max(2*len(b), chunkBytes); cap(frame) > limit {
+				t.Errorf("capacity of the frame at byte %d: got %d, want at most %d", at, cap(frame), limit)
 			}
+			end := at + 4 + len(frame)
+			expect.Equal(t, "frame", string(frame), string(b[at+4:end]))
+			expect.Equal(t, "read position after the frame", len(b)-r.Len(), end)
 		}
 	})
 }

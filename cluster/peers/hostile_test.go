@@ -10,16 +10,16 @@ import (
 	"io"
 	"net"
 	"os"
-	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// knock connects to a node as a stranger, sends bytes, and returns what it gets until the connection ends.
+// sendUnauthenticated connects to a node as a stranger, sends bytes, and returns what it gets until the connection
+// ends.
 func sendUnauthenticated(t *testing.T, c *cluster, m *member, say []byte) []byte {
 	t.Helper()
 	nc, err := c.net.dialer("stranger:1")(context.Background(), "tcp", m.addr)
@@ -30,17 +30,14 @@ func sendUnauthenticated(t *testing.T, c *cluster, m *member, say []byte) []byte
 	return got
 }
 
-// unmoved checks that nothing has reached a node's handler, and that the node still serves another one.
-func unmoved(t *testing.T, m, friend *member) {
+// checkUndisturbed checks that nothing has reached a node's handler, and that the node still serves another one.
+func checkUndisturbed(t *testing.T, after string, m, friend *member) {
 	t.Helper()
 	synctest.Wait()
-	if got := m.got.happened(); len(got) > 0 {
-		t.Errorf("strangers reached the handler: %q", got)
-	}
-	if got, err := friend.Call(context.Background(), m.id, []byte("x")); err != nil ||
-		string(got) != fmt.Sprintf("%d: x", friend.id) {
-		t.Errorf("a friend: %q, %v", got, err)
-	}
+	expect.Equal(t, "events at the handler after "+after, m.got.happened(), nil)
+	got, err := friend.Call(context.Background(), m.id, []byte("x"))
+	checkResponse(t, "call from a node of the cluster after "+after, got, err, fmt.Sprintf("%d: x", friend.id))
+
 	m.got.mu.Lock()
 	m.got.events = nil
 	m.got.mu.Unlock()
@@ -71,21 +68,19 @@ func TestHostile_unauthenticated_peers_learn_nothing_and_are_logged_once_a_minut
 		for name, say := range says {
 			for range 3 {
 				if got := sendUnauthenticated(t, c, a, say); c.key == nil && len(got) > 0 {
-					t.Errorf("%s was told %q", name, got)
+					t.Errorf("response to %s: got %q, want none", name, got)
 				}
 			}
-			unmoved(t, a, b)
+			checkUndisturbed(t, name, a, b)
 		}
-		if n := a.log.count("rejected a connection"); n < 1 || n > 3 { // one for each kind of rejection
-			t.Errorf("logged %d times: %v", n, a.log)
-		}
+		a.log.checkCountBetween(t, "rejected a connection", 1, 3) // one for each kind of rejection
+
 		before := a.log.count("rejected a connection")
 		time.Sleep(rejectionLogInterval)
 		sendUnauthenticated(t, c, a, says["HTTP"])
 		synctest.Wait()
-		if n := a.log.count("rejected a connection"); n != before+1 || a.log.count("suppressed=") != 1 {
-			t.Errorf("a minute later: %v", a.log)
-		}
+		a.log.checkCount(t, "rejected a connection", before+1)
+		a.log.checkCount(t, "suppressed=", 1)
 	})
 }
 
@@ -97,30 +92,24 @@ func TestHostile_a_wrong_or_missing_key_is_rejected(t *testing.T) {
 				a, b := c.start(1), c.start(2)
 				stranger := c.start(3, func(cfg *Config) { cfg.Key = key })
 				ctx := context.Background()
-				if _, err := stranger.Call(ctx, 1, []byte("x")); !errors.Is(err, errNotSent) {
-					t.Error(err)
-				} else if !strings.Contains(err.Error(), "key") {
-					t.Errorf("no help in %q", err)
-				}
-				if _, err := stranger.CallAddress(ctx, a.addr, []byte("x")); !errors.Is(err, errNotSent) {
-					t.Error(err)
-				}
-				if _, err := stranger.Dial(ctx, 1); !errors.Is(err, errNotSent) {
-					t.Error(err)
-				}
+
+				_, err := stranger.Call(ctx, 1, []byte("x"))
+				expect.ErrorIs(t, "the stranger's Call", err, errNotSent)
+				expect.ErrorContains(t, "the stranger's Call", err, "key")
+				_, err = stranger.CallAddress(ctx, a.addr, []byte("x"))
+				expect.ErrorIs(t, "the stranger's CallAddress", err, errNotSent)
+				_, err = stranger.Dial(ctx, 1)
+				expect.ErrorIs(t, "the stranger's Dial", err, errNotSent)
 				stranger.Send(1, []byte("x"))
-				if _, err := a.Call(ctx, 3, []byte("x")); !errors.Is(err, errNotSent) {
-					t.Error("the other way:", err)
-				}
+
+				_, err = a.Call(ctx, 3, []byte("x"))
+				expect.ErrorIs(t, "Call to the stranger", err, errNotSent)
 				a.Send(3, []byte("x"))
+
 				settle(30 * time.Second)
-				unmoved(t, a, b)
-				if got := stranger.got.happened(); got != nil {
-					t.Errorf("%q", got)
-				}
-				if n := a.log.count("rejected a connection"); n < 1 || n > 2 {
-					t.Errorf("logged %d times: %v", n, a.log)
-				}
+				checkUndisturbed(t, "the stranger's attempts", a, b)
+				expect.Equal(t, "events at the stranger's handler", stranger.got.happened(), nil)
+				a.log.checkCountBetween(t, "rejected a connection", 1, 2)
 			})
 		})
 	}
@@ -135,9 +124,9 @@ func TestHostile_certificates_that_the_key_has_not_signed(t *testing.T) {
 		own, _, err := issueCertificate(testKey)
 		testkit.Check(t, err)
 		for name, cfg := range map[string]*tls.Config{
-			"of another key": {InsecureSkipVerify: true, Certificates: []tls.Certificate{certificate},
+			"a certificate of another key": {InsecureSkipVerify: true, Certificates: []tls.Certificate{certificate},
 				NextProtos: []string{alpn}},
-			"none":             {InsecureSkipVerify: true, NextProtos: []string{alpn}},
+			"no certificate":   {InsecureSkipVerify: true, NextProtos: []string{alpn}},
 			"another protocol": {InsecureSkipVerify: true, Certificates: []tls.Certificate{own}},
 			"TLS 1.2": {InsecureSkipVerify: true, Certificates: []tls.Certificate{own}, NextProtos: []string{alpn},
 				MaxVersion: tls.VersionTLS12},
@@ -147,10 +136,10 @@ func TestHostile_certificates_that_the_key_has_not_signed(t *testing.T) {
 			client := tls.Client(nc, cfg)
 			_, _ = client.Write(hello{Service: control, From: 5, To: 1, Instance: 77, ClusterID: "the cluster"}.append())
 			if got, _ := io.ReadAll(client); len(got) > 0 {
-				t.Errorf("%s was answered", name)
+				t.Errorf("response to a hello with %s: got %q, want none", name, got)
 			}
 			_ = nc.Close()
-			unmoved(t, a, b)
+			checkUndisturbed(t, "a hello with "+name, a, b)
 		}
 	})
 }
@@ -160,34 +149,33 @@ func TestHostile_nodes_in_the_wrong_place(t *testing.T) {
 		a, b := c.start(1), c.start(2)
 		foreign := c.start(3, func(cfg *Config) { cfg.ClusterID = func() string { return "another cluster" } })
 		ctx := context.Background()
-		wantRefused := func(what, text string, err error) {
+		checkRejected := func(what, text string, err error) {
 			t.Helper()
-			if !errors.Is(err, errNotSent) || !strings.Contains(err.Error(), text) {
-				t.Errorf("%s: %v", what, err)
-			}
+			expect.ErrorIs(t, what, err, errNotSent)
+			expect.ErrorContains(t, what, err, text)
 		}
+
 		_, err := foreign.Call(ctx, 1, []byte("x"))
-		wantRefused("another cluster's node", `cluster "the cluster", not "another cluster"`, err)
+		checkRejected("Call from another cluster's node", `cluster "the cluster", not "another cluster"`, err)
 		foreign.Send(1, []byte("x"))
+
 		c.look(4, a.addr)
 		_, err = b.Call(ctx, 4, []byte("x"))
-		wantRefused("another node's address", "this is node 1, not node 4", err)
+		checkRejected("Call to another node's address", "this is node 1, not node 4", err)
 		_, err = b.Dial(ctx, 4)
-		wantRefused("another node's address", "this is node 1, not node 4", err)
+		checkRejected("Dial to another node's address", "this is node 1, not node 4", err)
 		b.Send(4, []byte("x"))
+
 		twin := c.start(5, func(cfg *Config) { cfg.NodeID = func() int32 { return 1 } })
 		_, err = twin.CallAddress(ctx, a.addr, []byte("x"))
-		wantRefused("a node of the same id", "this node also has ID 1", err)
+		checkRejected("CallAddress from a node with the same ID", "this node also has ID 1", err)
+
 		settle(30 * time.Second)
-		unmoved(t, a, b)
+		checkUndisturbed(t, "the rejected connections", a, b)
 		for _, k := range []rejectionKind{kindCluster, kindNode, kindSameNode} {
-			if n := a.log.count(k.String()); n != 1 {
-				t.Errorf("%v: logged %d times", k, n)
-			}
+			a.log.checkCount(t, k.String(), 1)
 		}
-		if n := b.log.count("an unexpected node responded at a broker's address"); n != 1 {
-			t.Errorf("logged %d times: %v", n, b.log)
-		}
+		b.log.checkCount(t, "an unexpected node responded at a broker's address", 1)
 	})
 }
 
@@ -214,15 +202,14 @@ func TestHostile_responses_from_the_wrong_node_are_rejected(t *testing.T) {
 				}
 				_ = nc.Close()
 			}()
-			if _, err := a.Dial(context.Background(), 2); !errors.Is(err, errNotSent) {
-				t.Errorf("%q: %v", said, err)
-			}
+			_, err := a.Dial(context.Background(), 2)
+			expect.ErrorIs(t, fmt.Sprintf("Dial with the response %q", said), err, errNotSent)
 			synctest.Wait()
 		}
 	})
 }
 
-// shaken returns a connection after its hello. Whoever has the key can get that far.
+// handshaken returns a connection after its hello. Any process that has the key can get that far.
 func handshaken(t *testing.T, c *cluster, m *member, service service) net.Conn {
 	t.Helper()
 	nc, err := c.net.dialer("stranger:1")(context.Background(), "tcp", m.addr)
@@ -234,8 +221,10 @@ func handshaken(t *testing.T, c *cluster, m *member, service service) net.Conn {
 	if _, err := nc.Write(greeting.append()); err != nil {
 		t.Fatal(err)
 	}
-	if a, err := readHelloResponse(nc); err != nil || a.Status != accepted {
-		t.Fatalf("%+v, %v", a, err)
+	response, err := readHelloResponse(nc)
+	expect.RequireNoError(t, "reading the response to the hello", err)
+	if response.Status != accepted {
+		t.Fatalf("response to the hello: got %+v, want the status %v", response, accepted)
 	}
 	return nc
 }
@@ -255,31 +244,28 @@ func TestHostile_malformed_frames_close_only_their_connection(t *testing.T) {
 			nc := handshaken(t, c, a, send.service)
 			go func() { _, _ = nc.Write(send.bytes) }()
 			if _, err := io.Copy(io.Discard, nc); errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Errorf("%s: the connection stays", name)
+				t.Errorf("connection after %s: got %q, want it to be closed", name, err)
 			}
 			_ = nc.Close()
-			unmoved(t, a, b)
+			checkUndisturbed(t, name, a, b)
 		}
-		if n := a.log.count("rejected a connection"); n != 1 {
-			t.Errorf("logged %d times: %v", n, a.log)
-		}
+		a.log.checkCount(t, "rejected a connection", 1)
 	})
 }
 
 func TestHostile_frames_take_memory_as_they_come(t *testing.T) {
 	announced := binary.BigEndian.AppendUint32(nil, maxRaftMessage)
-	allocated := testing.AllocsPerRun(1, func() {})
+	var err error
 	result := testing.Benchmark(func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			if _, err := readFrame(io.MultiReader(bytes.NewReader(announced), bytes.NewReader(make([]byte, 100))),
-				maxRaftMessage); !errors.Is(err, io.ErrUnexpectedEOF) {
-				b.Fatal(err)
-			}
+			_, err = readFrame(io.MultiReader(bytes.NewReader(announced), bytes.NewReader(make([]byte, 100))), maxRaftMessage)
 		}
 	})
+
+	expect.ErrorIs(t, "reading a frame that ends after 100 bytes", err, io.ErrUnexpectedEOF)
 	if n := result.AllocedBytesPerOp(); n > 2*chunkBytes {
-		t.Errorf("%d bytes for a frame that didn't come (%v)", n, allocated)
+		t.Errorf("bytes allocated for a frame that ends after 100 bytes: got %d, want at most %d", n, 2*chunkBytes)
 	}
 }
 
@@ -301,10 +287,11 @@ func TestHostile_slow_and_many_handshakes_do_not_lock_out_other_nodes(t *testing
 		}()
 		_, _ = io.ReadAll(slow)
 		if took := time.Since(began); took > handshakeTimeout {
-			t.Errorf("it was given %v", took)
+			t.Errorf("duration of a slow handshake: got %v, want at most %v", took, handshakeTimeout)
 		}
 		_ = slow.Close()
 		<-stopped
+
 		var all []net.Conn
 		for range 4 * maxHandshakes {
 			nc, err := c.net.dialer("stranger:1")(context.Background(), "tcp", a.addr)
@@ -317,14 +304,13 @@ func TestHostile_slow_and_many_handshakes_do_not_lock_out_other_nodes(t *testing
 		synctest.Wait()
 		a.Peers.mu.Lock()
 		if n := len(a.handshakes); n > maxHandshakes {
-			t.Errorf("%d are in their handshake", n)
+			t.Errorf("connections in their handshake: got %d, want at most %d", n, maxHandshakes)
 		}
 		a.Peers.mu.Unlock()
+
 		began = time.Now()
-		unmoved(t, a, b)
-		if took := time.Since(began); took > 0 {
-			t.Errorf("a friend waited %v", took)
-		}
+		checkUndisturbed(t, "many idle connections", a, b)
+		expect.Equal(t, "delay of the call from a node of the cluster", time.Since(began), 0)
 		for _, nc := range all {
 			_ = nc.Close()
 		}
@@ -340,18 +326,14 @@ func TestHostile_connections_of_a_node_have_a_bound(t *testing.T) {
 		}
 		synctest.Wait()
 		a.Peers.mu.Lock()
-		if n := len(a.Peers.conns); n != maxConnectionsPerNode {
-			t.Errorf("%d connections", n)
-		}
+		expect.Equal(t, "connections from one node", len(a.Peers.conns), maxConnectionsPerNode)
 		a.Peers.mu.Unlock()
+
 		last := all[len(all)-1]
-		if _, err := last.Write(append([]byte{0, 0, 0, 2}, "hi"...)); err != nil {
-			t.Error("the newest was closed:", err)
-		}
+		_, err := last.Write(append([]byte{0, 0, 0, 2}, "hi"...))
+		expect.ErrorIs(t, "write on the latest connection", err, nil)
 		synctest.Wait()
-		if got := a.got.messages(9); !slices.Equal(got, []string{"hi"}) {
-			t.Errorf("%q", got)
-		}
+		expect.Equal(t, "messages from the latest connection", a.got.messages(9), []string{"hi"})
 		for _, nc := range all {
 			_ = nc.Close()
 		}
@@ -380,14 +362,11 @@ func TestHostile_requests_that_are_served_have_a_bound(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		if n := len(a.got.happened()); n != maxServedCalls {
-			t.Errorf("%d are being served", n)
-		}
+		expect.Equal(t, "requests at the blocked handler", len(a.got.happened()), maxServedCalls)
+
 		close(release)
 		synctest.Wait()
-		if n := len(a.got.happened()); n != 4*maxServedCalls {
-			t.Errorf("%d were served", n)
-		}
+		expect.Equal(t, "requests served after the handler's release", len(a.got.happened()), 4*maxServedCalls)
 		_ = nc.Close()
 	})
 }

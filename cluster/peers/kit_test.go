@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -260,6 +261,30 @@ type logged struct{ testkit.Output }
 
 func (l *logged) count(text string) int { return strings.Count(l.String(), text) }
 
+// checkCount checks how often a text was logged, and prints the log if the count is wrong.
+func (l *logged) checkCount(t *testing.T, text string, want int) {
+	t.Helper()
+	if got := l.count(text); got != want {
+		t.Errorf("occurrences of %q in the log: got %d, want %d; log:\n%v", text, got, want, l)
+	}
+}
+
+// checkCountBetween is like checkCount, for an inclusive range.
+func (l *logged) checkCountBetween(t *testing.T, text string, least, most int) {
+	t.Helper()
+	if got := l.count(text); got < least || got > most {
+		t.Errorf("occurrences of %q in the log: got %d, want %d to %d; log:\n%v", text, got, least, most, l)
+	}
+}
+
+// checkResponse checks that a call has succeeded with a response.
+func checkResponse(t *testing.T, what string, response []byte, err error, want string) {
+	t.Helper()
+	if expect.ErrorIs(t, what, err, nil) {
+		expect.Equal(t, "response to the "+what, string(response), want)
+	}
+}
+
 // onLoopback runs n nodes on real sockets until the test ends. node returns the credentials and the handler of each.
 func onLoopback(t *testing.T, n int32, node func(id int32) (Config, Handler)) (all []*Peers) {
 	t.Helper()
@@ -278,9 +303,7 @@ func onLoopback(t *testing.T, n int32, node func(id int32) (Config, Handler)) (a
 		go func() { done <- p.Serve(context.Background(), listeners[id]) }()
 		t.Cleanup(func() {
 			p.Close()
-			if err := <-done; err != nil {
-				t.Error(err)
-			}
+			expect.ErrorIs(t, fmt.Sprintf("Serve of node %d", id), <-done, nil)
 		})
 		all = append(all, p)
 	}
@@ -353,7 +376,7 @@ func (c *cluster) start(id int32, change ...func(*Config)) *member {
 	c.t.Cleanup(func() {
 		stop()
 		if err := <-m.done; err != nil && !m.killed {
-			c.t.Errorf("node %d: %v", id, err)
+			c.t.Errorf("Serve of node %d: got the error %q, want none", id, err)
 		}
 		m.done <- nil
 	})

@@ -2,14 +2,14 @@ package peers
 
 import (
 	"context"
-	"errors"
-	"net"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -30,30 +30,28 @@ func TestLost_a_killed_process_is_reported_immediately_and_only_once(t *testing.
 		a, b, d := joined(c)
 		_, _ = a.Call(context.Background(), 3, []byte("x"))
 		_, _ = d.Call(context.Background(), 1, []byte("x"))
+
 		killed := time.Now()
 		d.kill()
 		settle(time.Minute)
 		for _, m := range []*member{a, b} {
-			if got := m.got.losses(); !slices.Equal(got, []int32{3}) {
-				t.Fatalf("node %d has lost %v", m.id, got)
-			}
+			expect.RequireEqual(t, fmt.Sprintf("exits seen by node %d", m.id), m.got.losses(), []int32{3})
 			if took := m.got.lostAt[0].Sub(killed); took > 10*time.Millisecond {
-				t.Errorf("known after %v", took)
+				t.Errorf("time until node %d saw the exit: got %v, want at most 10ms", m.id, took)
 			}
 		}
+
 		d = c.start(3)
 		d.Send(1, []byte("hello"))
 		settle(2 * time.Second)
 		d.kill()
 		settle(time.Second)
-		if got := a.got.losses(); !slices.Equal(got, []int32{3, 3}) {
-			t.Errorf("its next process: %v", got)
-		}
+		expect.Equal(t, "exits seen by node 1 after the second kill", a.got.losses(), []int32{3, 3})
 	})
 }
 
 func TestLost_both_sides_of_a_connection_notice(t *testing.T) {
-	for name, of := range map[string]int32{"the one who dialed dies": 1, "the one who was dialed dies": 2} {
+	for name, of := range map[string]int32{"the dialing node exits": 1, "the dialed node exits": 2} {
 		t.Run(name, func(t *testing.T) {
 			inMemory(t, func(t *testing.T, c *cluster) {
 				members := map[int32]*member{1: c.start(1), 2: c.start(2)}
@@ -66,11 +64,10 @@ func TestLost_both_sides_of_a_connection_notice(t *testing.T) {
 					}
 					settle(time.Second)
 				}
+
 				members[of].kill()
 				settle(50 * time.Millisecond)
-				if got := other.got.losses(); !slices.Equal(got, []int32{of}) {
-					t.Errorf("%v", got)
-				}
+				expect.Equal(t, "exits seen by the other node", other.got.losses(), []int32{of})
 			})
 		})
 	}
@@ -81,19 +78,14 @@ func TestLost_a_clean_shutdown_is_reported_to_the_other_nodes_only(t *testing.T)
 		a, b, d := joined(c)
 		d.stop()
 		settle(time.Second)
-		if a, b := a.got.losses(), b.got.losses(); !slices.Equal(a, []int32{3}) || !slices.Equal(b, []int32{3}) {
-			t.Error(a, b)
-		}
-		if got := d.got.losses(); got != nil {
-			t.Errorf("the one who stops has lost %v", got)
-		}
-		if err := <-d.done; err != nil {
-			t.Error(err)
-		}
+		expect.Equal(t, "exits seen by node 1", a.got.losses(), []int32{3})
+		expect.Equal(t, "exits seen by node 2", b.got.losses(), []int32{3})
+		expect.Equal(t, "exits seen by the stopped node", d.got.losses(), nil)
+
+		expect.ErrorIs(t, "Serve of the stopped node", <-d.done, nil)
 		d.done <- nil
-		if _, err := d.Call(context.Background(), 1, []byte("x")); !errors.Is(err, errClosed) {
-			t.Error(err)
-		}
+		_, err := d.Call(context.Background(), 1, []byte("x"))
+		expect.ErrorIs(t, "Call from the stopped node", err, errClosed)
 		d.Send(1, []byte("x"))
 	})
 }
@@ -109,25 +101,23 @@ func TestLost_a_node_that_listens_or_has_connections_is_not(t *testing.T) {
 		settle(5 * time.Second)
 		a.Send(3, []byte("again"))
 		settle(time.Second)
-		if got := d.got.messages(1); !slices.Equal(got, []string{"hello", "again"}) {
-			t.Errorf("%q", got)
-		}
+		expect.Equal(t, "messages after the connections broke", d.got.messages(1), []string{"hello", "again"})
+
 		c.net.mu.Lock() // the port refuses, but the process lives
 		l := c.net.listeners[d.addr]
 		delete(c.net.listeners, d.addr)
 		c.net.mu.Unlock()
 		if _, err := a.Dial(context.Background(), 3); err == nil {
-			t.Error("it doesn't refuse")
+			t.Error("Dial to a port that refuses connections: got no error, want one")
 		}
 		settle(5 * time.Second)
 		c.net.mu.Lock()
 		c.net.listeners[d.addr] = l
 		c.net.mu.Unlock()
 		for _, m := range []*member{a, b, d} {
-			if got := m.got.losses(); got != nil {
-				t.Errorf("node %d has lost %v", m.id, got)
-			}
+			expect.Equal(t, fmt.Sprintf("exits seen by node %d after the port refused", m.id), m.got.losses(), nil)
 		}
+
 		c.look(3, "elsewhere:1") // the node never answered at this address
 		c.net.mu.Lock()
 		for conn := range c.net.conns {
@@ -137,9 +127,8 @@ func TestLost_a_node_that_listens_or_has_connections_is_not(t *testing.T) {
 		}
 		c.net.mu.Unlock()
 		settle(5 * time.Second)
-		if a, b := a.got.losses(), b.got.losses(); a != nil || b != nil {
-			t.Error(a, b)
-		}
+		expect.Equal(t, "exits seen by node 1 after the address changed", a.got.losses(), nil)
+		expect.Equal(t, "exits seen by node 2 after the address changed", b.got.losses(), nil)
 	})
 }
 
@@ -161,14 +150,11 @@ func TestLost_a_port_that_closes_last_is_waited_for(t *testing.T) {
 			}
 		}()
 		time.Sleep(12 * time.Millisecond)
-		if got := a.got.losses(); got != nil {
-			t.Error("its port is still open", got)
-		}
+		expect.Equal(t, "exits seen while the port is open", a.got.losses(), nil)
+
 		_ = last.Close()
 		settle(50 * time.Millisecond)
-		if got := a.got.losses(); !slices.Equal(got, []int32{3}) {
-			t.Error(got)
-		}
+		expect.Equal(t, "exits seen after the port closed", a.got.losses(), []int32{3})
 	})
 }
 
@@ -182,6 +168,7 @@ func TestLost_a_port_that_closes_last_is_waited_for_by_who_was_dialed(t *testing
 			t.Fatal(err)
 		}
 		settle(time.Second)
+
 		last := c.net.listen(d.addr)
 		d.killed = true
 		c.net.end(d.addr)
@@ -194,9 +181,7 @@ func TestLost_a_port_that_closes_last_is_waited_for_by_who_was_dialed(t *testing
 			_ = last.Close()
 		}()
 		settle(50 * time.Millisecond)
-		if got := a.got.losses(); !slices.Equal(got, []int32{3}) {
-			t.Error(got)
-		}
+		expect.Equal(t, "exits seen after the port closed", a.got.losses(), []int32{3})
 	})
 }
 
@@ -211,9 +196,8 @@ func TestLost_another_process_at_the_port_means_that_the_first_has_exited(t *tes
 		_ = old.Close()
 		d.stop()
 		settle(100 * time.Millisecond)
-		if a, b := a.got.losses(), b.got.losses(); !slices.Equal(a, []int32{3}) || !slices.Equal(b, []int32{3}) {
-			t.Error(a, b)
-		}
+		expect.Equal(t, "exits seen by node 1", a.got.losses(), []int32{3})
+		expect.Equal(t, "exits seen by node 2", b.got.losses(), []int32{3})
 	})
 }
 
@@ -225,15 +209,12 @@ func TestLost_comes_before_anything_of_the_next_process(t *testing.T) {
 		d.Send(1, []byte("new"))
 		_, _ = d.Call(context.Background(), 2, []byte("new"))
 		settle(2 * time.Second)
+
 		for m, want := range map[*member]string{a: "raft 3", b: "call 3"} {
 			events := slices.DeleteFunc(m.got.happened(), func(e string) bool { return e != "lost 3" && e != want })
-			n := len(events)
-			if n < 2 || events[n-2] != "lost 3" || events[n-1] != want {
-				t.Errorf("node %d: %q", m.id, events)
-			}
-			if got := m.got.losses(); !slices.Equal(got, []int32{3}) {
-				t.Errorf("node %d has lost %v", m.id, got)
-			}
+			lastTwo := events[max(0, len(events)-2):]
+			expect.Equal(t, fmt.Sprintf("last events at node %d", m.id), lastTwo, []string{"lost 3", want})
+			expect.Equal(t, fmt.Sprintf("exits seen by node %d", m.id), m.got.losses(), []int32{3})
 		}
 	})
 }
@@ -257,6 +238,7 @@ func TestReplaced_a_process_speaks_no_more_for_the_node_that_it_was(t *testing.T
 		old.Send(1, []byte("before"))
 		a.Send(2, []byte("before"))
 		settle(time.Second)
+
 		taken.Store(true)
 		c.look(2, addressOf(7))
 		next := c.start(7, directory(7), func(cfg *Config) { cfg.NodeID = func() int32 { return 2 } })
@@ -267,25 +249,27 @@ func TestReplaced_a_process_speaks_no_more_for_the_node_that_it_was(t *testing.T
 			a.Send(2, []byte("to the new one"))
 			settle(time.Second)
 		}
-		if got := slices.Concat(a.got.messages(2), a.got.messages(-1)); slices.Contains(got, "the old one") ||
-			!slices.Contains(got, "the new one") {
-			t.Errorf("%q", got)
+
+		received := slices.Concat(a.got.messages(2), a.got.messages(-1))
+		if slices.Contains(received, "the old one") || !slices.Contains(received, "the new one") {
+			t.Errorf("messages at node 1: got %q, want those of the new process and none of the old one", received)
 		}
 		if got := old.got.messages(1); slices.Contains(got, "to the new one") {
-			t.Errorf("%q", got)
+			t.Errorf("messages at the replaced process: got %q, want none that is meant for the new one", got)
 		}
 		if got := next.got.messages(1); !slices.Contains(got, "to the new one") {
-			t.Errorf("%q", got)
+			t.Errorf("messages at the new process: got %q, want %q among them", got, "to the new one")
 		}
+
 		if _, err := old.Dial(t.Context(), 1); err == nil {
-			t.Error("it passes for a replica")
+			t.Error("Dial from the replaced process: got no error, want one, or it passes for a replica")
 		}
-		if response, err := old.Call(t.Context(), 1, []byte("who am I?")); string(response) != "-1: who am I?" {
-			t.Errorf("%q, %v", response, err)
-		}
+		response, err := old.Call(t.Context(), 1, []byte("who am I?"))
+		checkResponse(t, "call from the replaced process", response, err, "-1: who am I?")
+
 		c.look(2, old.addr) // gossip may have the old address for a while
 		if _, err := a.Dial(t.Context(), 2); err == nil {
-			t.Error("it passes for the leader")
+			t.Error("Dial to the replaced process: got no error, want one, or it passes for the leader")
 		}
 		synctest.Wait()
 	})
@@ -297,23 +281,20 @@ func TestLost_two_processes_with_one_id_are_logged_and_neither_is_lost(t *testin
 		b.Send(1, []byte("the one"))
 		a.Send(2, []byte("hello"))
 		settle(time.Second)
+
 		twin := c.start(7, func(cfg *Config) { cfg.NodeID = func() int32 { return 2 } })
 		twin.Send(1, []byte("the other"))
 		settle(10 * time.Second)
-		if n := a.log.count("two processes have node ID 2"); n != 1 {
-			t.Errorf("logged %d times: %v", n, a.log)
-		}
-		if got := a.got.losses(); got != nil {
-			t.Error(got)
-		}
+		a.log.checkCount(t, "two processes have node ID 2", 1)
+		expect.Equal(t, "exits seen by node 1", a.got.losses(), nil)
 		if _, err := twin.CallAddress(context.Background(), b.addr, []byte("x")); err == nil {
-			t.Error("a node took a call of its own id")
+			t.Error("CallAddress to a node with the caller's ID: got no error, want one")
 		}
 		synctest.Wait()
 	})
 }
 
-// TestLost_on_real_sockets uses loopback, to see what the kernel reports for a port that is gone.
+// This test uses loopback, to see what the kernel reports for a port that is gone.
 func TestLost_on_real_sockets(t *testing.T) {
 	handlers := []*recorder{{}, {}}
 	lost := make(chan int32, 10)
@@ -328,13 +309,13 @@ func TestLost_on_real_sockets(t *testing.T) {
 	for range 1000 {
 		<-arrived
 	}
-	near, err := func() (net.Conn, error) { _ = all[1].Listener(); return all[0].Dial(context.Background(), 1) }()
+	_ = all[1].Listener()
+	near, err := all[0].Dial(context.Background(), 1)
 	testkit.Check(t, err)
 	_ = near.Close()
+
 	all[1].Close()
-	if id := <-lost; id != 1 {
-		t.Errorf("lost %d", id)
-	}
+	expect.Equal(t, "node whose exit was seen", <-lost, 1)
 }
 
 // exitNotifier is a recorder that also signals lost nodes.

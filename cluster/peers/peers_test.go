@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -34,19 +34,14 @@ func TestRaft_messages_come_in_order(t *testing.T) {
 		a.Send(2, []byte("behind it"))
 		b.Send(1, []byte("the other way"))
 		settle(time.Second)
-		if got := b.got.messages(1); !slices.Equal(got, want) {
-			t.Errorf("%d messages, want %d", len(got), len(want))
-		}
-		if got := a.got.messages(2); !slices.Equal(got, []string{"the other way"}) {
-			t.Errorf("%q", got)
-		}
+		expect.Equal(t, "messages at node 2", b.got.messages(1), want)
+		expect.Equal(t, "messages at node 1", a.got.messages(2), []string{"the other way"})
+
 		a.Send(1, []byte("to itself"))
 		a.Send(7, []byte("to nobody"))
 		a.Send(-1, []byte("to nowhere"))
 		settle(time.Second)
-		if got := a.got.messages(1); got != nil {
-			t.Errorf("%q", got)
-		}
+		expect.Equal(t, "messages from node 1 to itself", a.got.messages(1), nil)
 	})
 }
 
@@ -57,6 +52,7 @@ func TestRaft_what_can_not_be_sent_is_dropped_and_never_waited_for(t *testing.T)
 		b.got.onRaft = func(int32, []byte) { <-release }
 		a.Send(2, []byte("first"))
 		settle(time.Second)
+
 		message := make([]byte, 1<<20)
 		for range 500 {
 			a.Send(2, message)
@@ -64,19 +60,18 @@ func TestRaft_what_can_not_be_sent_is_dropped_and_never_waited_for(t *testing.T)
 		settle(20 * time.Second) // a node whose handler is busy isn't silent
 		close(release)
 		settle(10 * time.Second)
-		switch n := len(b.got.messages(1)); {
-		case n > 1+2*maxQueuedBytes>>20+8:
-			t.Errorf("%d MB waited", n)
-		case n < maxQueuedBytes>>20:
-			t.Errorf("only %d messages came", n)
+
+		const least, most = maxQueuedBytes >> 20, 1 + 2*maxQueuedBytes>>20 + 8
+		if n := len(b.got.messages(1)); n < least || n > most {
+			t.Errorf("messages of 1 MiB that waited for the busy handler: got %d, want %d to %d", n, least, most)
 		}
-		if b.log.count("level=WARN")+a.log.count("level=WARN") > 0 {
-			t.Errorf("%v %v", a.log, b.log)
-		}
+		a.log.checkCount(t, "level=WARN", 0)
+		b.log.checkCount(t, "level=WARN", 0)
+
 		a.Send(2, []byte("last"))
 		settle(time.Second)
 		if got := b.got.messages(1); got[len(got)-1] != "last" {
-			t.Error("nothing gets through afterwards")
+			t.Errorf("last message after the queue drained: got %.20q, want %q", got[len(got)-1], "last")
 		}
 	})
 }
@@ -87,16 +82,14 @@ func TestRaft_connects_again_with_bounded_pauses(t *testing.T) {
 		a.Send(2, []byte("nobody is there"))
 		settle(time.Minute)
 		a.Send(2, []byte("nobody is there yet"))
-		if n := a.log.count("cannot connect to broker"); n < 1 || n > 3 {
-			t.Errorf("logged %d times in a minute", n)
-		}
+		a.log.checkCountBetween(t, "cannot connect to broker", 1, 3)
+
 		b := c.start(2)
 		settle(maxBackoff + 50*time.Millisecond)
 		a.Send(2, []byte("at last"))
 		settle(10 * time.Millisecond)
-		if got := b.got.messages(1); !slices.Equal(got, []string{"at last"}) {
-			t.Errorf("%q", got)
-		}
+		expect.Equal(t, "messages one backoff after the start", b.got.messages(1), []string{"at last"})
+
 		b.kill()
 		settle(30 * time.Second)
 		b = c.start(2)
@@ -104,9 +97,7 @@ func TestRaft_connects_again_with_bounded_pauses(t *testing.T) {
 		settle(5 * time.Millisecond)
 		a.Send(2, []byte("welcome"))
 		settle(5 * time.Millisecond)
-		if got := b.got.messages(1); !slices.Equal(got, []string{"welcome"}) {
-			t.Errorf("%q", got)
-		}
+		expect.Equal(t, "messages immediately after the restart", b.got.messages(1), []string{"welcome"})
 	})
 }
 
@@ -121,41 +112,39 @@ func TestControl_handles_requests_concurrently(t *testing.T) {
 			<-gates[string(request)]
 			return append([]byte("answer to "), request...)
 		}
+
 		var wg sync.WaitGroup
 		for i := range 50 {
 			wg.Go(func() {
 				got, err := a.Call(context.Background(), 2, []byte(fmt.Sprint(i)))
-				if err != nil || string(got) != fmt.Sprint("answer to ", i) {
-					t.Errorf("%d: %q, %v", i, got, err)
-				}
+				checkResponse(t, fmt.Sprint("concurrent call ", i), got, err, fmt.Sprint("answer to ", i))
 			})
 		}
 		synctest.Wait()
-		if n := len(b.got.happened()); n != 50 {
-			t.Errorf("%d requests are being answered", n)
-		}
+		expect.Equal(t, "requests at the blocked handler", len(b.got.happened()), 50)
 		b.Peers.mu.Lock()
-		if n := len(b.Peers.conns); n != 1 {
-			t.Errorf("%d connections", n)
-		}
+		expect.Equal(t, "connections", len(b.Peers.conns), 1)
 		b.Peers.mu.Unlock()
 		for i := 49; i >= 0; i-- {
 			close(gates[fmt.Sprint(i)])
 			synctest.Wait()
 		}
 		wg.Wait()
+
 		b.got.onCall = nil
-		if got, err := a.Call(context.Background(), 2, nil); err != nil || string(got) != "1: " {
-			t.Errorf("%q, %v", got, err)
-		}
+		got, err := a.Call(context.Background(), 2, nil)
+		checkResponse(t, "call with an empty request", got, err, "1: ")
+
 		b.got.onCall = func(context.Context, int32, []byte) []byte { return nil }
-		if got, err := a.Call(context.Background(), 2, []byte("x")); err != nil || len(got) != 0 {
-			t.Errorf("%q, %v", got, err)
-		}
+		got, err = a.Call(context.Background(), 2, []byte("x"))
+		checkResponse(t, "call whose handler returns nil", got, err, "")
+
 		large := bytes.Repeat([]byte("0123456789abcdef"), 1<<18)
 		b.got.onCall = func(_ context.Context, _ int32, request []byte) []byte { return request }
-		if got, err := a.Call(context.Background(), 2, large); err != nil || !bytes.Equal(got, large) {
-			t.Errorf("%d bytes, %v", len(got), err)
+		got, err = a.Call(context.Background(), 2, large)
+		expect.ErrorIs(t, "call with a large request", err, nil)
+		if !bytes.Equal(got, large) {
+			t.Errorf("response to a large request: got %d other bytes, want the request's %d", len(got), len(large))
 		}
 	})
 }
@@ -167,17 +156,17 @@ func TestControl_errors_show_whether_a_request_may_have_run(t *testing.T) {
 		c.look(9, "")
 		for to, want := range map[int32]error{1: errSelf, 7: errNotSent, 9: errUnknownAddress} {
 			_, err := a.Call(ctx, to, []byte("x"))
-			if !errors.Is(err, want) || !errors.Is(err, errNotSent) {
-				t.Errorf("to %d: %v", to, err)
-			}
+			what := fmt.Sprint("Call to node ", to)
+			expect.ErrorIs(t, what, err, want)
+			expect.ErrorIs(t, what, err, errNotSent)
 			var unsent interface{ NotSent() bool } // how code checks that doesn't import this package
 			if !errors.As(err, &unsent) || !unsent.NotSent() {
-				t.Errorf("to %d: nobody can tell that it wasn't sent: %v", to, err)
+				t.Errorf("%s: got the error %v, want one whose NotSent returns true", what, err)
 			}
 		}
-		if _, err := a.Call(ctx, 2, make([]byte, maxControlMessage)); !errors.Is(err, errTooLarge) {
-			t.Error(err)
-		}
+		_, err := a.Call(ctx, 2, make([]byte, maxControlMessage))
+		expect.ErrorIs(t, "Call with too large a request", err, errTooLarge)
+
 		ended := make(chan error, 3)
 		b.got.onCall = func(ctx context.Context, _ int32, _ []byte) []byte {
 			<-ctx.Done()
@@ -187,27 +176,26 @@ func TestControl_errors_show_whether_a_request_may_have_run(t *testing.T) {
 		}
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		if _, err := a.Call(short, 2, []byte("x")); !errors.Is(err, context.DeadlineExceeded) ||
-			!errors.Is(err, errInterrupted) {
-			t.Error(err)
-		}
+		_, err = a.Call(short, 2, []byte("x"))
+		expect.ErrorIs(t, "Call whose deadline passes", err, context.DeadlineExceeded)
+		expect.ErrorIs(t, "Call whose deadline passes", err, errInterrupted)
 		began := time.Now()
-		if <-ended; time.Since(began) > 10*time.Millisecond {
-			t.Error("the handler went on for", time.Since(began))
+		<-ended
+		if took := time.Since(began); took > 10*time.Millisecond {
+			t.Errorf("time from the deadline to the end of the handler's context: got %v, want at most 10ms", took)
 		}
+
 		began = time.Now()
-		if _, err := a.Call(ctx, 2, []byte("x")); !errors.Is(err, context.DeadlineExceeded) ||
-			time.Since(began) != maxCallTimeout {
-			t.Error(time.Since(began), err)
-		}
+		_, err = a.Call(ctx, 2, []byte("x"))
+		expect.ErrorIs(t, "Call without a deadline", err, context.DeadlineExceeded)
+		expect.Equal(t, "duration of a Call without a deadline", time.Since(began), maxCallTimeout)
 		a.Peers.mu.Lock()
 		calls := a.callers[2].conn.calls
 		a.Peers.mu.Unlock()
 		calls.mu.Lock()
-		if n := len(calls.waiting); n != 0 {
-			t.Errorf("%d calls are waited for that nobody waits for", n)
-		}
+		expect.Equal(t, "pending calls after the timeouts", len(calls.waiting), 0)
 		calls.mu.Unlock()
+
 		result := make(chan error, 1)
 		go func() {
 			_, err := a.Call(ctx, 2, []byte("x"))
@@ -215,13 +203,15 @@ func TestControl_errors_show_whether_a_request_may_have_run(t *testing.T) {
 		}()
 		synctest.Wait()
 		b.kill()
-		if err := <-result; !errors.Is(err, errInterrupted) || errors.Is(err, errNotSent) {
-			t.Error(err)
+		err = <-result
+		expect.ErrorIs(t, "Call during which the node is killed", err, errInterrupted)
+		if errors.Is(err, errNotSent) {
+			t.Errorf("Call during which the node is killed: got %q, want an error that isn't errNotSent", err)
 		}
+
 		settle(2 * time.Second)
-		if _, err := a.Call(ctx, 2, []byte("x")); !errors.Is(err, errNotSent) {
-			t.Error(err)
-		}
+		_, err = a.Call(ctx, 2, []byte("x"))
+		expect.ErrorIs(t, "Call to the killed node", err, errNotSent)
 	})
 }
 
@@ -229,13 +219,12 @@ func TestControl_a_handler_that_panics_closes_only_its_connection(t *testing.T) 
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b := c.start(1), c.start(2)
 		b.got.onCall = func(context.Context, int32, []byte) []byte { panic("no") }
-		if _, err := a.Call(context.Background(), 2, []byte("x")); !errors.Is(err, errInterrupted) {
-			t.Error(err)
-		}
+		_, err := a.Call(context.Background(), 2, []byte("x"))
+		expect.ErrorIs(t, "call whose handler panics", err, errInterrupted)
+
 		b.got.onCall = nil
-		if got, err := a.Call(context.Background(), 2, []byte("x")); err != nil || string(got) != "1: x" {
-			t.Errorf("%q, %v", got, err)
-		}
+		got, err := a.Call(context.Background(), 2, []byte("x"))
+		checkResponse(t, "call after the panic", got, err, "1: x")
 	})
 }
 
@@ -246,39 +235,30 @@ func TestControl_reaches_an_address_whose_node_is_not_known(t *testing.T) {
 		}
 		a, b, d := c.start(1, unknown), c.start(2), c.start(3, unknown)
 		ctx := context.Background()
-		if got, err := a.CallAddress(ctx, b.addr, []byte("hi")); err != nil || string(got) != "-1: hi" {
-			t.Errorf("%q, %v", got, err)
-		}
-		if got, err := a.CallAddress(ctx, d.addr, []byte("hi")); err != nil || string(got) != "-1: hi" {
-			// neither has a node ID
-			t.Errorf("%q, %v", got, err)
-		}
-		if got, err := b.CallAddress(ctx, a.addr, []byte("hi")); err != nil || string(got) != "2: hi" {
-			t.Errorf("%q, %v", got, err)
-		}
-		if _, err := a.CallAddress(ctx, a.addr, []byte("hi")); !errors.Is(err, errSelf) {
-			t.Error(err)
-		}
-		if _, err := b.CallAddress(ctx, b.addr, []byte("hi")); !errors.Is(err, errSelf) {
-			t.Error(err)
-		}
-		if _, err := a.CallAddress(ctx, "nobody:1", []byte("hi")); !errors.Is(err, errNotSent) {
-			t.Error(err)
-		}
-		if _, err := b.Call(ctx, 1, []byte("hi")); !errors.Is(err, errNotSent) ||
-			!strings.Contains(err.Error(), "has no ID yet") {
-			t.Error(err)
-		}
+
+		got, err := a.CallAddress(ctx, b.addr, []byte("hi"))
+		checkResponse(t, "call from a node without an ID", got, err, "-1: hi")
+		got, err = a.CallAddress(ctx, d.addr, []byte("hi"))
+		checkResponse(t, "call between nodes without IDs", got, err, "-1: hi")
+		got, err = b.CallAddress(ctx, a.addr, []byte("hi"))
+		checkResponse(t, "call to a node without an ID", got, err, "2: hi")
+
+		_, err = a.CallAddress(ctx, a.addr, []byte("hi"))
+		expect.ErrorIs(t, "call from a node without an ID to itself", err, errSelf)
+		_, err = b.CallAddress(ctx, b.addr, []byte("hi"))
+		expect.ErrorIs(t, "call from node 2 to itself", err, errSelf)
+		_, err = a.CallAddress(ctx, "nobody:1", []byte("hi"))
+		expect.ErrorIs(t, "call to an unused address", err, errNotSent)
+		_, err = b.Call(ctx, 1, []byte("hi"))
+		expect.ErrorIs(t, "call by ID to a node without an ID", err, errNotSent)
+		expect.ErrorContains(t, "call by ID to a node without an ID", err, "has no ID yet")
+
 		settle(time.Second)
 		for _, m := range []*member{a, b, d} {
 			m.Peers.mu.Lock()
-			if n := len(m.Peers.conns); n != 0 {
-				t.Errorf("%d connections are left", n)
-			}
+			expect.Equal(t, "connections left at "+m.addr, len(m.Peers.conns), 0)
 			m.Peers.mu.Unlock()
-			if n := m.log.count("level=WARN"); n != 0 {
-				t.Error(m.log)
-			}
+			m.log.checkCount(t, "level=WARN", 0)
 		}
 	})
 }
@@ -287,13 +267,11 @@ func TestKafka_connections_are_the_listeners(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b := c.start(1), c.start(2)
 		ctx := context.Background()
-		if _, err := a.Dial(ctx, 2); !errors.Is(err, errNotSent) {
-			t.Error("nobody accepts:", err)
-		}
+		_, err := a.Dial(ctx, 2)
+		expect.ErrorIs(t, "Dial before the node has a listener", err, errNotSent)
+
 		l := b.Listener()
-		if got := l.Addr().String(); got != b.addr {
-			t.Errorf("it listens at %s", got)
-		}
+		expect.Equal(t, "address of the listener", l.Addr().String(), b.addr)
 		near, err := a.Dial(ctx, 2)
 		testkit.Check(t, err)
 		far, err := l.Accept()
@@ -304,34 +282,35 @@ func TestKafka_connections_are_the_listeners(t *testing.T) {
 			wg.Go(func() { _, _ = pair[0].Write([]byte("some bytes")) })
 			wg.Go(func() {
 				got := make([]byte, len("some bytes"))
-				if _, err := io.ReadFull(pair[1], got); err != nil || string(got) != "some bytes" {
-					t.Errorf("%q, %v", got, err)
-				}
+				_, err := io.ReadFull(pair[1], got)
+				what := fmt.Sprint("read from ", pair[1].RemoteAddr())
+				expect.ErrorIs(t, what, err, nil)
+				expect.Equal(t, what, string(got), "some bytes")
 			})
 		}
 		wg.Wait()
+
 		go near.Close()
 		if _, err := far.Read(make([]byte, 1)); err == nil {
-			t.Error("the end didn't come")
+			t.Error("read after the other side closed: got no error, want one")
 		}
 		_ = far.Close()
+
 		waiting, err := a.Dial(ctx, 2)
 		testkit.Check(t, err)
 		synctest.Wait()
 		_ = l.Close()
 		if _, err := waiting.Read(make([]byte, 1)); err == nil {
-			t.Error("a connection that nobody accepted stays open")
+			t.Error("read on an unaccepted connection after the listener closed: got no error, want one")
 		}
 		_ = waiting.Close()
-		if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) {
-			t.Error(err)
-		}
-		if _, err := a.Dial(ctx, 2); !errors.Is(err, errNotSent) {
-			t.Error(err)
-		}
-		if _, err := a.Call(ctx, 2, []byte("x")); err != nil {
-			t.Error("the rest goes on:", err)
-		}
+
+		_, err = l.Accept()
+		expect.ErrorIs(t, "Accept on the closed listener", err, net.ErrClosed)
+		_, err = a.Dial(ctx, 2)
+		expect.ErrorIs(t, "Dial after the listener closed", err, errNotSent)
+		_, err = a.Call(ctx, 2, []byte("x"))
+		expect.ErrorIs(t, "Call after the listener closed", err, nil)
 	})
 }
 
@@ -344,33 +323,28 @@ func TestIdleTimeout_a_broken_link_is_replaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		settle(time.Minute) // an idle link isn't silent
-		if n := a.log.count("again") + b.log.count("again"); n != 0 {
-			t.Errorf("an idle link was replaced: %v %v", a.log, b.log)
-		}
+		a.log.checkCount(t, "again", 0)
+		b.log.checkCount(t, "again", 0)
+
 		c.net.setCut(a.addr, b.addr, true)
 		a.Send(2, []byte("lost"))
 		settle(30 * time.Second)
 		short, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
-		if _, err := a.Call(short, 2, []byte("x")); !errors.Is(err, errNotSent) {
-			t.Error(err)
-		}
+		_, err := a.Call(short, 2, []byte("x"))
+		expect.ErrorIs(t, "Call during the network partition", err, errNotSent)
+
 		c.net.setCut(a.addr, b.addr, false)
 		settle(dialTimeout + maxBackoff + 10*time.Millisecond)
 		a.Send(2, []byte("2"))
 		b.Send(1, []byte("2"))
-		if _, err := a.Call(context.Background(), 2, []byte("x")); err != nil {
-			t.Error(err)
-		}
+		_, err = a.Call(context.Background(), 2, []byte("x"))
+		expect.ErrorIs(t, "Call after the network partition", err, nil)
 		settle(10 * time.Millisecond)
-		for _, got := range [][]string{a.got.messages(2), b.got.messages(1)} {
-			if !slices.Equal(got, []string{"1", "2"}) {
-				t.Errorf("%q", got)
-			}
-		}
-		if a.got.losses() != nil || b.got.losses() != nil {
-			t.Error("silence was taken for the end", a.got.losses(), b.got.losses())
-		}
+		expect.Equal(t, "messages at node 1", a.got.messages(2), []string{"1", "2"})
+		expect.Equal(t, "messages at node 2", b.got.messages(1), []string{"1", "2"})
+		expect.Equal(t, "exits seen by node 1", a.got.losses(), nil)
+		expect.Equal(t, "exits seen by node 2", b.got.losses(), nil)
 	})
 }
 
@@ -381,15 +355,15 @@ func TestNodes_that_are_no_longer_known_are_not_contacted(t *testing.T) {
 		if _, err := a.Call(context.Background(), 2, []byte("x")); err != nil {
 			t.Fatal(err)
 		}
+
 		c.look(2, "")
 		settle(2 * linkExpiry)
 		a.Peers.mu.Lock()
 		defer a.Peers.mu.Unlock()
-		if len(a.links)+len(a.callers)+len(a.Peers.conns) != 0 {
-			t.Errorf("%d links, %d callers, %d connections", len(a.links), len(a.callers), len(a.Peers.conns))
-		}
-		if b.got.losses() != nil || len(a.got.lost) != 0 {
-			t.Error("lost")
-		}
+		expect.Equal(t, "links", len(a.links), 0)
+		expect.Equal(t, "callers", len(a.callers), 0)
+		expect.Equal(t, "connections", len(a.Peers.conns), 0)
+		expect.Equal(t, "exits seen by node 1", a.got.lost, nil)
+		expect.Equal(t, "exits seen by node 2", b.got.losses(), nil)
 	})
 }

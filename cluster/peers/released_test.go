@@ -19,6 +19,7 @@ func TestReleased_hello(t *testing.T) {
 	testkit.Check(t, err)
 	released.Same(t, "hello.bin", got, h)
 	released.Filled(t, h)
+
 	a := helloResponse{Status: duplicateNodeID, Node: 1, Instance: 0x1112131415161718, Directory: [16]byte{1, 2, 4,
 		15: 16},
 		Text: "another broker is node 2"}
