@@ -5,24 +5,26 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 const second = 1000
 
-// TestFormation_never_two_clusters_that_work exposes candidates to lost and late messages, kills and incomplete gossip.
-// Never may two clusters have a quorum of their founders, or a directory two identities. Once the faults end, all
-// running nodes have to be in one cluster.
+// Candidates are exposed to lost and late messages, kills and incomplete gossip. Two clusters may never both have a
+// quorum of their initial voters, and a directory may never get two identities. Once the faults end, all running nodes
+// have to be in one cluster.
 func TestFormation_never_two_clusters_that_work(t *testing.T) {
 	seeds := uint64(2000)
-	if testing.Short() || raceDetector {
+	if testing.Short() || testkit.RaceDetector { // the race detector only slows down a single goroutine
 		seeds = 200
 	}
 	for seed := range seeds {
 		w := newWorld(t)
 		random := rand.New(rand.NewPCG(seed, 7))
-		candidates, expect := 3+random.IntN(3), 3
+		candidates := 3 + random.IntN(3)
 		for i := range candidates {
-			w.add(string(rune('a' + i))).cfg.expect = expect
+			w.add(string(rune('a' + i))).cfg.expect = 3
 		}
 		loss := random.IntN(40)
 		cut := map[string]bool{} // links that are cut in one direction
@@ -30,6 +32,7 @@ func TestFormation_never_two_clusters_that_work(t *testing.T) {
 		w.delay = func() int64 { return int64(random.IntN(200)) }
 		blind := map[string]bool{}
 		w.sees = func(at, of string) bool { return !blind[at+of] }
+
 		first := map[string]*Formed{}
 		check := func() {
 			working := map[string]bool{}
@@ -39,7 +42,7 @@ func TestFormation_never_two_clusters_that_work(t *testing.T) {
 					continue
 				}
 				if before := first[name]; before != nil && (before.ClusterID != f.ClusterID || before.NodeID != f.NodeID) {
-					t.Fatalf("seed %d: %s was %+v and is %+v", seed, name, before, f)
+					t.Fatalf("seed %d: identity of %s: got %+v, want its earlier one, %+v", seed, name, f, before)
 				}
 				first[name] = f
 				if w.quorumFormed(f) {
@@ -47,9 +50,10 @@ func TestFormation_never_two_clusters_that_work(t *testing.T) {
 				}
 			}
 			if len(working) > 1 {
-				t.Fatalf("seed %d: two clusters work: %v", seed, w.clusters())
+				t.Fatalf("seed %d: clusters with a quorum: got %d, want at most 1; members: %v", seed, len(working), w.clusters())
 			}
 		}
+
 		for range 40 {
 			name := w.names[random.IntN(len(w.names))]
 			other := w.names[random.IntN(len(w.names))]
@@ -74,6 +78,7 @@ func TestFormation_never_two_clusters_that_work(t *testing.T) {
 			w.run(int64(random.IntN(6000)), nil)
 			check()
 		}
+
 		w.lose, w.delay = nil, nil
 		clear(blind)
 		for _, name := range w.names {
@@ -86,7 +91,7 @@ func TestFormation_never_two_clusters_that_work(t *testing.T) {
 		check()
 		for _, name := range w.names {
 			if w.nodes[name].formed == nil && w.nodes[name].refused == "" {
-				t.Fatalf("seed %d: %s never learns who it is: %s", seed, name, w.dump())
+				t.Fatalf("seed %d: %s is undecided after the faults ended, want it formed or rejected:%s", seed, name, w.dump())
 			}
 		}
 	}

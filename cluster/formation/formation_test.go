@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/gossip"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -109,14 +109,14 @@ func (s *shell) member() gossip.Member {
 		Expect: s.cfg.Expect, Internal: s.cfg.Internal}
 }
 
-func expect(n int) func(*Config) { return func(c *Config) { c.Expect = n } }
+func bootstrapExpect(n int) func(*Config) { return func(c *Config) { c.Expect = n } }
 
 func TestFormation_shells_form_a_cluster_and_their_directories_are_its(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{at: map[string]*Formation{}}
 		var shells []*shell
 		for i := range 3 {
-			s, err := open(t, n, vfs.NewMem(vfs.MemOptions{}), fmt.Sprintf("node-%d:9093", i), expect(3))
+			s, err := open(t, n, vfs.NewMem(vfs.MemOptions{}), fmt.Sprintf("node-%d:9093", i), bootstrapExpect(3))
 			testkit.Check(t, err)
 			shells = append(shells, s)
 		}
@@ -124,38 +124,47 @@ func TestFormation_shells_form_a_cluster_and_their_directories_are_its(t *testin
 		for _, s := range shells {
 			all = append(all, s.member())
 		}
+
 		var running sync.WaitGroup
 		formed := make([]*Formed, 3)
 		for i, s := range shells {
 			s.members.set(append(append([]gossip.Member{}, all[:i]...), all[i+1:]...)...)
 			running.Go(func() {
 				var err error
-				if formed[i], err = s.Run(t.Context(), s.members); err != nil {
-					t.Error(err)
-				}
+				formed[i], err = s.Run(t.Context(), s.members)
+				expect.ErrorIs(t, "Run of "+s.cfg.Internal, err, nil)
 			})
 		}
 		running.Wait()
+
 		seen := map[int32]bool{}
 		for i, f := range formed {
-			if f == nil || f.ClusterID != formed[0].ClusterID || len(f.Voters) != 3 || seen[f.NodeID] {
-				t.Fatalf("%d is %+v, 0 is %+v", i, f, formed[0])
+			name := shells[i].cfg.Internal
+			if f == nil {
+				t.Fatalf("result of %s: got nil, want a formed cluster", name)
+			}
+			expect.RequireEqual(t, "cluster ID of "+name, f.ClusterID, formed[0].ClusterID)
+			expect.RequireEqual(t, "voters of "+name, len(f.Voters), 3)
+			if seen[f.NodeID] {
+				t.Fatalf("node ID of %s: got %d, want one that no other node has", name, f.NodeID)
 			}
 			seen[f.NodeID] = true
+
 			id, err := dirs.ReadIdentity(shells[i].fs, testDir)
-			if err != nil || id.ClusterID != f.ClusterID || id.NodeID != f.NodeID || id.DirectoryID != shells[i].Directory() {
-				t.Errorf("the directory of %d says %+v, %v", i, id, err)
-			}
+			expect.RequireNoError(t, "reading the identity of "+name, err)
+			expect.Equal(t, "stored cluster ID of "+name, id.ClusterID, f.ClusterID)
+			expect.Equal(t, "stored node ID of "+name, id.NodeID, f.NodeID)
+			expect.Equal(t, "stored directory ID of "+name, id.DirectoryID, shells[i].Directory())
+
 			// It restarts before its metadata log has begun.
-			again, err := open(t, n, shells[i].fs, "elsewhere:1", expect(3))
+			again, err := open(t, n, shells[i].fs, "elsewhere:1", bootstrapExpect(3))
 			testkit.Check(t, err)
-			if !again.HasData() {
-				t.Errorf("%d doesn't know that it was formed", i)
-			}
-			g, err := again.Run(t.Context(), again.members)
-			if err != nil || g.ClusterID != f.ClusterID || g.NodeID != f.NodeID || len(g.Voters) != 3 {
-				t.Errorf("%d comes back as %+v, %v", i, g, err)
-			}
+			expect.Equal(t, "HasData of the restarted "+name, again.HasData(), true)
+			restarted, err := again.Run(t.Context(), again.members)
+			expect.RequireNoError(t, "Run of the restarted "+name, err)
+			expect.Equal(t, "cluster ID of the restarted "+name, restarted.ClusterID, f.ClusterID)
+			expect.Equal(t, "node ID of the restarted "+name, restarted.NodeID, f.NodeID)
+			expect.Equal(t, "voters of the restarted "+name, len(restarted.Voters), 3)
 		}
 	})
 }
@@ -166,91 +175,85 @@ func TestFormation_founders_that_are_given(t *testing.T) {
 	founders := []InitialVoter{{dir("a"), 1, "a:1"}, {dir("b"), 2, "b:1"}}
 	fs := vfs.NewMem(vfs.MemOptions{})
 	given := func(c *Config) { c.NodeID, c.ClusterID, c.InitialVoters = 2, "cluster", founders }
-	for range 2 {
+	for _, start := range []string{"first start", "restart"} {
 		f, err := open(t, &network{at: map[string]*Formation{}}, fs, "b:1", given)
 		testkit.Check(t, err)
-		if id, cluster := f.Identity(); id != 2 || cluster != "cluster" {
-			t.Errorf("node %d of %s", id, cluster)
-		}
+		nodeID, clusterID := f.Identity()
+		expect.Equal(t, start+": node ID before Run", nodeID, 2)
+		expect.Equal(t, start+": cluster ID before Run", clusterID, "cluster")
+
 		formed, err := f.Run(t.Context(), nil)
 		testkit.Check(t, err)
-		if formed.NodeID != 2 || formed.ClusterID != "cluster" || !slices.Equal(formed.Voters, []int32{1, 2}) ||
-			formed.JoinedExisting() || f.Directory() != dir("b").Bytes() {
-			t.Errorf("formed as %+v, directory %x", formed, f.Directory())
-		}
+		expect.Equal(t, start+": node ID", formed.NodeID, 2)
+		expect.Equal(t, start+": cluster ID", formed.ClusterID, "cluster")
+		expect.Equal(t, start+": voters", formed.Voters, []int32{1, 2})
+		expect.Equal(t, start+": JoinedExisting", formed.JoinedExisting(), false)
+		expect.Equal(t, start+": directory ID", f.Directory(), dir("b").Bytes())
 	}
-	if _, err := open(t, &network{at: map[string]*Formation{}}, fs, "a:1",
-		func(c *Config) { given(c); c.NodeID = 1 }); !errors.Is(err, ErrRejected) {
-		t.Errorf("node 1 opens node 2's data: %v", err)
-	}
+
+	_, err := open(t, &network{at: map[string]*Formation{}}, fs, "a:1", func(c *Config) { given(c); c.NodeID = 1 })
+	expect.ErrorIs(t, "opening node 2's data as node 1", err, ErrRejected)
 }
 
 func TestFormation_logs_what_it_is_waiting_for(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{at: map[string]*Formation{}}
-		s, err := open(t, n, vfs.NewMem(vfs.MemOptions{}), "a:1", expect(2))
+		s, err := open(t, n, vfs.NewMem(vfs.MemOptions{}), "a:1", bootstrapExpect(2))
 		testkit.Check(t, err)
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() {
-			if _, err := s.Run(ctx, s.members); !errors.Is(err, context.Canceled) {
-				t.Errorf("it ends with %v", err)
-			}
+			_, err := s.Run(ctx, s.members)
+			expect.ErrorIs(t, "canceled Run", err, context.Canceled)
 		})
 		synctest.Wait()
-		if got := s.Waiting(); got != "waiting for brokers to form a cluster: 1 of 2 found" {
-			t.Errorf("it waits for %q", got)
-		}
+		expect.Equal(t, "Waiting without a second broker", s.Waiting(), "waiting for brokers to form a cluster: 1 of 2 found")
 		stop()
 		running.Wait()
-		alone, err := open(t, n, vfs.NewMem(vfs.MemOptions{}), "b:1", expect(1))
+
+		alone, err := open(t, n, vfs.NewMem(vfs.MemOptions{}), "b:1", bootstrapExpect(1))
 		testkit.Check(t, err)
-		if _, err := alone.Run(t.Context(), alone.members); err != nil || alone.Waiting() != "" {
-			t.Errorf("%v, and once it knows who it is it waits for %q", err, alone.Waiting())
-		}
+		_, err = alone.Run(t.Context(), alone.members)
+		expect.ErrorIs(t, "Run of a single node", err, nil)
+		expect.Equal(t, "Waiting after the cluster has formed", alone.Waiting(), "")
 	})
 }
 
 func TestFormation_a_promise_is_on_disk_before_the_response(t *testing.T) {
 	n := &network{at: map[string]*Formation{}}
 	fs := vfs.NewMem(vfs.MemOptions{TrackSync: true})
-	s, err := open(t, n, fs, "a:1", expect(2))
+	s, err := open(t, n, fs, "a:1", bootstrapExpect(2))
 	testkit.Check(t, err)
 	self := DirectoryText(s.Directory())
 	p := &Proposal{Ballot: Ballot{1, dir("other")}, ClusterID: "C",
 		InitialVoters: []InitialVoter{{dir("other"), 1, "b:1"}, {self, 2, "a:1"}}}
-	said := func(f *Formation, k Kind) verdict {
+	verdictOf := func(f *Formation, k Kind) verdict {
 		a, err := decodeResponse(f.HandleRequest(t.Context(), request{kind: k, Proposal: p}.encode()))
 		testkit.Check(t, err)
 		return a.Result
 	}
-	if got := said(s.Formation, kindPromise); got != resultPromised {
-		t.Fatalf("it says %s", got)
-	}
-	crashed, err := open(t, n, fs.Crash(vfs.CrashOptions{}), "a:1", expect(2))
+	expect.RequireEqual(t, "response to the proposal", verdictOf(s.Formation, kindPromise), resultPromised)
+
+	crashed, err := open(t, n, fs.Crash(vfs.CrashOptions{}), "a:1", bootstrapExpect(2))
 	testkit.Check(t, err)
-	if got := said(crashed.Formation, kindQuery); got != resultPromised {
-		t.Errorf("after a crash it says %s", got)
-	}
-	if got := said(crashed.Formation, kindCommit); got != resultFormed {
-		t.Errorf("it says %s to the decision", got)
-	}
+	expect.Equal(t, "response to a query after a crash", verdictOf(crashed.Formation, kindQuery), resultPromised)
+	expect.Equal(t, "response to the commit after a crash", verdictOf(crashed.Formation, kindCommit), resultFormed)
 }
 
 func TestFormation_no_response_if_the_state_cannot_be_persisted(t *testing.T) {
 	n := &network{at: map[string]*Formation{}}
 	fs := vfs.NewMem(vfs.MemOptions{})
-	s, err := open(t, n, fs, "a:1", expect(1))
+	s, err := open(t, n, fs, "a:1", bootstrapExpect(1))
 	testkit.Check(t, err)
 	s.Formation.cfg.FS = brokenFS{fs}
 	self := DirectoryText(s.Directory())
 	p := &Proposal{Ballot: Ballot{1, self}, ClusterID: "C", InitialVoters: []InitialVoter{{self, 1, "a:1"}}}
+
 	if got := s.HandleRequest(t.Context(), request{kind: kindPromise, Proposal: p}.encode()); got != nil {
-		t.Errorf("it answers %s", got)
+		t.Errorf("response to a proposal that can't be stored: got %s, want none", got)
 	}
-	if _, err := s.Run(t.Context(), s.members); !errors.Is(err, errBroken) {
-		t.Errorf("Run goes on: %v", err)
-	}
+	_, err = s.Run(t.Context(), s.members)
+	expect.ErrorIs(t, "Run after the failed write", err, errBroken)
 }
 
 var errBroken = errors.New("broken")
@@ -273,23 +276,23 @@ func TestFormation_data_of_another_node_or_cluster_is_rejected(t *testing.T) {
 		change func(*Config)
 		want   string // "": it isn't rejected
 	}{
-		{"nothing is asked for", nil, ""},
-		{"the same", func(c *Config) { c.NodeID, c.ClusterID = 2, "C" }, ""},
-		{"another number", func(c *Config) { c.NodeID = 3 }, "node 2, not 3"},
-		{"another cluster", func(c *Config) { c.ClusterID = "D" }, "cluster C, not D"},
+		{"no IDs are configured", nil, ""},
+		{"the same IDs", func(c *Config) { c.NodeID, c.ClusterID = 2, "C" }, ""},
+		{"another node ID", func(c *Config) { c.NodeID = 3 }, "node 2, not 3"},
+		{"another cluster ID", func(c *Config) { c.ClusterID = "D" }, "cluster C, not D"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s, err := open(t, n, with(ours), "a:1", tc.change)
 			if tc.want == "" {
 				testkit.Check(t, err)
-				if id, c := s.Known(); id != 2 || c != "C" || s.Directory() != ours.DirectoryID {
-					t.Errorf("it is node %d of %s", id, c)
-				}
+				nodeID, clusterID := s.Known()
+				expect.Equal(t, "node ID", nodeID, 2)
+				expect.Equal(t, "cluster ID", clusterID, "C")
+				expect.Equal(t, "directory ID", s.Directory(), ours.DirectoryID)
 				return
 			}
-			if !errors.Is(err, ErrRejected) || !strings.Contains(err.Error(), tc.want) {
-				t.Errorf("%v", err)
-			}
+			expect.ErrorIs(t, "Open", err, ErrRejected)
+			expect.ErrorContains(t, "Open", err, tc.want)
 		})
 	}
 }
@@ -299,46 +302,45 @@ func TestFormation_a_file_that_cant_be_read_is_said(t *testing.T) {
 	for _, content := range []string{"not JSON", `{"version":9}`, ""} {
 		fs := vfs.NewMem(vfs.MemOptions{})
 		testkit.Check(t, vfs.ReplaceFile(fs, testDir, stateFile, []byte(content)))
-		if _, err := open(t, n, fs, "a:1", nil); err == nil || !strings.Contains(err.Error(), stateFile) {
-			t.Errorf("%q: %v", content, err)
-		}
+		_, err := open(t, n, fs, "a:1", nil)
+		expect.ErrorContains(t, fmt.Sprintf("Open with the state file %q", content), err, stateFile)
 	}
 }
 
 func TestFormation_join_requests(t *testing.T) {
 	n := &network{at: map[string]*Formation{}}
 	fs := vfs.NewMem(vfs.MemOptions{})
-	s, err := open(t, n, fs, "a:1", expect(1))
+	s, err := open(t, n, fs, "a:1", bootstrapExpect(1))
 	testkit.Check(t, err)
-	ask := func(clusterID string) response {
+	join := func(clusterID string) response {
 		a, err := decodeResponse(s.HandleRequest(t.Context(),
 			request{kind: kindJoin, ClusterID: clusterID,
 				Join: &joinRequest{NodeID: -1, Directory: DirectoryText(dirs.NewDirectoryID()), Internal: "b:1"}}.encode()))
 		testkit.Check(t, err)
 		return a
 	}
-	if got := ask(""); got.Result != resultRetry {
-		t.Errorf("without a cluster it says %+v", got)
-	}
+	expect.Equal(t, "verdict before the cluster has formed", join("").Result, resultRetry)
+
 	formed, err := s.Run(t.Context(), s.members)
 	testkit.Check(t, err)
-	if got := ask(""); got.Result != resultRetry {
-		t.Errorf("without a node it says %+v", got)
-	}
+	expect.Equal(t, "verdict before SetJoiner", join("").Result, resultRetry)
+
 	var answerErr error
 	s.SetJoiner(func(_ context.Context, r cluster.JoinRequest) (cluster.JoinResponse, error) {
-		if r.NodeID != -1 || r.Internal != "b:1" || r.Directory == (metadata.TopicID{}) {
-			t.Errorf("the node is asked with %+v", r)
+		expect.Equal(t, "node ID in the joiner's request", r.NodeID, -1)
+		expect.Equal(t, "address in the joiner's request", r.Internal, "b:1")
+		if r.Directory == (metadata.TopicID{}) {
+			t.Error("directory ID in the joiner's request: got zero, want that of the joining node")
 		}
 		return cluster.JoinResponse{NodeID: 2, ClusterID: formed.ClusterID, Voters: []int32{1}}, answerErr
 	})
-	if got := ask(formed.ClusterID); got.Result != resultJoined || got.Joined.NodeID != 2 ||
-		got.Joined.ClusterID != formed.ClusterID {
-		t.Errorf("it says %+v", got)
+	accepted := join(formed.ClusterID)
+	if expect.Equal(t, "verdict when the joiner accepts", accepted.Result, resultJoined) {
+		expect.Equal(t, "assigned node ID", accepted.Joined.NodeID, 2)
+		expect.Equal(t, "assigned cluster ID", accepted.Joined.ClusterID, formed.ClusterID)
 	}
-	if got := ask("another"); got.Result != resultRetry {
-		t.Errorf("for another cluster it says %+v", got)
-	}
+	expect.Equal(t, "verdict for another cluster ID", join("another").Result, resultRetry)
+
 	for _, tc := range []struct {
 		err  error
 		want verdict
@@ -349,8 +351,10 @@ func TestFormation_join_requests(t *testing.T) {
 		{&metadata.APIError{Kafka: kerr.DuplicateBrokerRegistration, Message: "no"}, resultRejected},
 	} {
 		answerErr = tc.err
-		if got := ask(""); got.Result != tc.want || got.Reason == "" {
-			t.Errorf("%v: it says %+v", tc.err, got)
+		got := join("")
+		expect.Equal(t, fmt.Sprintf("verdict when the joiner returns %q", tc.err), got.Result, tc.want)
+		if got.Reason == "" {
+			t.Errorf("reason when the joiner returns %q: got none, want one", tc.err)
 		}
 	}
 }
@@ -362,20 +366,19 @@ func TestFormation_Run_returns_when_its_context_is_done(t *testing.T) {
 		testkit.Check(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		if _, err := s.Run(ctx, s.members); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("%v", err)
-		}
+		_, err = s.Run(ctx, s.members)
+		expect.ErrorIs(t, "Run past its deadline", err, context.DeadlineExceeded)
 	})
 }
 
 func TestHandleRequest_with_malformed_input(t *testing.T) {
 	n := &network{at: map[string]*Formation{}}
-	s, err := open(t, n, vfs.NewMem(vfs.MemOptions{}), "a:1", expect(1))
+	s, err := open(t, n, vfs.NewMem(vfs.MemOptions{}), "a:1", bootstrapExpect(1))
 	testkit.Check(t, err)
 	for _, b := range []string{"", "@", "@{}", "@{", "A{}", "B{\"proposal\":{}}", "C{}", "C{\"join\":{}}", "\x7f{}",
 		"@" + strings.Repeat("x", maxMessageBytes)} {
 		if got := s.HandleRequest(t.Context(), []byte(b)); got != nil {
-			t.Errorf("%.20q is answered with %s", b, got)
+			t.Errorf("response to %.20q: got %s, want none", b, got)
 		}
 	}
 }
@@ -397,7 +400,7 @@ func FuzzResponse(f *testing.F) {
 		}
 		a := c.handleRequest(1, r)
 		if c.state.Formed != nil {
-			t.Errorf("one request forms it: %+v", a)
+			t.Errorf("state after one request: got the cluster %+v, want none; response: %+v", c.state.Formed, a)
 		}
 	})
 }

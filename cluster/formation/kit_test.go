@@ -140,7 +140,7 @@ func (w *world) settle(n *testNode) {
 		// Encode and decode, as between processes.
 		r, err := decodeRequest(c.request.encode())
 		if err != nil {
-			w.t.Fatalf("%s sends what can't be read: %v", n.name, err)
+			w.t.Fatalf("decoding a request of %s: %v", n.name, err)
 		}
 		call := &testCall{at: w.now + w.latency(), from: n.name, to: c.address, life: n.core, id: c.id, r: r}
 		if w.calls = append(w.calls, call); w.lose != nil && w.lose(n.name, c.address, r.kind, false) {

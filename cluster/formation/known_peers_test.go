@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/gossip"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -14,12 +15,11 @@ func TestKnownPeers_Released_form_and_rules(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	testkit.Check(t, fsys.MkdirAll("/data"))
 	open := func(join ...string) *KnownPeers { return testkit.Must(OpenKnownPeers(fsys, "/data", join)) }
-	want := func(what string, k *KnownPeers, peers string) {
+	checkList := func(when string, k *KnownPeers, want string) {
 		t.Helper()
-		if got := fmt.Sprint(k.List()); got != peers {
-			t.Errorf("%s: got %s, want %s", what, got, peers)
-		}
+		expect.Equal(t, "known peers "+when, fmt.Sprint(k.List()), want)
 	}
+
 	registered := func(id int32) bool { return id != 2 }
 	testkit.Check(t, open("a:1", "b:1").Update([]gossip.Member{
 		{NodeID: 3, Formed: true, Internal: "broker-3:9093", Gossip: "10.0.0.3:7946"},
@@ -27,16 +27,16 @@ func TestKnownPeers_Released_form_and_rules(t *testing.T) {
 		{NodeID: 4, Gossip: "10.0.0.4:7946"}}, registered))
 	stored := testkit.Must(vfs.ReadFile(fsys, "/data/"+PeersFile, maxStateFile))
 	testkit.Check(t, vfs.ReplaceFile(fsys, "/data", PeersFile, released.Form(t, PeersFile, stored)))
-	want("after a restart", open("b:1", "a:1"), "[{2 10.0.0.2:7946} {3 broker-3:7946}]")
-	want("with another --join", open("c:1"), "[]")
+	checkList("after a restart", open("b:1", "a:1"), "[{2 10.0.0.2:7946} {3 broker-3:7946}]")
+	checkList("with another --join", open("c:1"), "[]")
 
 	testkit.Check(t, open("a:1", "b:1").Update(nil, registered))
-	want("once both are down, and one is unregistered", open("a:1", "b:1"), "[{3 broker-3:7946}]")
+	checkList("once both are down, and one is unregistered", open("a:1", "b:1"), "[{3 broker-3:7946}]")
 
 	testkit.Check(t, vfs.ReplaceFile(fsys, "/data", PeersFile, []byte("{")))
 	k, err := OpenKnownPeers(fsys, "/data", nil)
 	if err == nil {
-		t.Error("a corrupt file is not reported")
+		t.Error("OpenKnownPeers with a corrupt file: got no error, want one")
 	}
-	want("with a corrupt file", k, "[]")
+	checkList("with a corrupt file", k, "[]")
 }

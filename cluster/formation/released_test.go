@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -53,9 +54,7 @@ func TestReleased_requests(t *testing.T) {
 		form := released.Form(t, name, fmt.Appendf(nil, "%d %s\n", b[0], b[1:]))
 		_, body, _ := strings.Cut(strings.TrimSuffix(string(form), "\n"), " ")
 		got, err := decodeRequest(append([]byte{byte(r.kind)}, body...))
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
+		expect.ErrorIs(t, "decoding "+name, err, nil)
 		released.Same(t, name, got, r)
 		all = append(all, r)
 	}
@@ -74,19 +73,16 @@ func TestReleased_responses(t *testing.T) {
 	} {
 		name := "answer-" + string(a.Result) + ".txt"
 		got, err := decodeResponse(released.Form(t, name, append(a.encode(), '\n')))
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
+		expect.ErrorIs(t, "decoding "+name, err, nil)
 		released.Same(t, name, got, a)
 		all = append(all, a)
 	}
 	released.Filled(t, all...)
+
 	said := [...]verdict{resultPromised, resultBusy, resultNever, resultNoPromise, resultIneligible, resultFormed,
 		resultJoined, resultRetry,
 		resultRejected, resultIdentity}
 	for i, v := range said {
-		if want := all[i].(response).Result; v != want {
-			t.Errorf("%q is what released versions say, %q this one", want, v)
-		}
+		expect.Equal(t, "text of a verdict, compared with released versions", v, all[i].(response).Result)
 	}
 }

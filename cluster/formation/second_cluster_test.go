@@ -2,13 +2,13 @@ package formation
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/gossip"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -75,9 +75,11 @@ func TestFormation_no_bootstrap_after_a_previous_run_or_with_an_existing_cluster
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
-				if formed, err := s.Run(ctx, members); !errors.Is(err, context.DeadlineExceeded) ||
-					!strings.Contains(s.Waiting(), c.says) {
-					t.Errorf("formed %+v, waits for %q: %v", formed, s.Waiting(), err)
+
+				_, err = s.Run(ctx, members)
+				expect.ErrorIs(t, "Run, which must not form a cluster", err, context.DeadlineExceeded)
+				if got := s.Waiting(); !strings.Contains(got, c.says) {
+					t.Errorf("Waiting: got %q, want it to contain %q", got, c.says)
 				}
 			})
 		})

@@ -1,5 +1,0 @@
-//go:build !race
-
-package formation
-
-const raceDetector = false
