@@ -6,8 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 )
 
@@ -39,7 +41,7 @@ func withACLs(t testing.TB, acls ...ACL) *Image {
 	results, img := decide[[]*APIError](t, withRanges(t), CreateACLs{acls})
 	for i, r := range results {
 		if r != nil {
-			t.Fatalf("%s: %v", acls[i], r)
+			t.Fatalf("creating the ACL %s: got the error %q, want none", acls[i], r)
 		}
 	}
 	return img
@@ -68,7 +70,7 @@ func TestReleased_text_of_ACLs(t *testing.T) {
 		p, ok := ACLPatternOf(ConfigResource{Type: -2, Name: pattern})
 		e, entryOK := parseACLEntry(entry)
 		if !ok || !entryOK {
-			t.Errorf("%q can't be read", line)
+			t.Errorf("parsing %q: got ok %v for the pattern and %v for the entry, want both", line, ok, entryOK)
 		}
 		got = append(got, ACL{p, e})
 	}
@@ -81,17 +83,16 @@ func TestACLs_with_words_of_later_versions_are_passed_over(t *testing.T) {
 		ConfigRecord{reader("orders").resource(), key, new("")},
 		ConfigRecord{resourceACL.named("PLANET LITERAL mars"), key, new("")},
 		ConfigRecord{resourceACL.named(""), "", new("")})
-	if got := slices.Collect(img.ACLs(ACLFilter{anyType, aclPatternAny, nil, nil, nil, anyOp, aclAny})); len(got) != 1 ||
-		got[0] != reader("orders") {
-		t.Error(got)
-	}
+
+	got := slices.Collect(img.ACLs(ACLFilter{anyType, aclPatternAny, nil, nil, nil, anyOp, aclAny}))
+	expect.Equal(t, "ACLs", got, []ACL{reader("orders")})
 }
 
 func TestCreateACLs_ACL_14_rejects_bad_entries_individually(t *testing.T) {
 	good := reader("orders")
 	bad := func(change func(*ACL)) ACL { a := good; change(&a); return a }
 	long := strings.Repeat("x", maxACLLength)
-	for _, c := range []struct {
+	for i, c := range []struct {
 		acl   ACL
 		kafka *kerr.Error
 		text  string
@@ -119,20 +120,20 @@ func TestCreateACLs_ACL_14_rejects_bad_entries_individually(t *testing.T) {
 		{bad(func(a *ACL) { a.Name = long }), kerr.InvalidRequest, ""},
 	} {
 		results, img := decide[[]*APIError](t, withRanges(t), CreateACLs{[]ACL{c.acl, reader("beside"), c.acl}})
-		wantAPIError(t, results[0], c.kafka, c.text)
-		wantAPIError(t, results[1], nil, "")
-		wantAPIError(t, results[2], c.kafka, c.text)
+		name := fmt.Sprintf("ACL %d (%.100s)", i, c.acl)
+		checkAPIError(t, "creating "+name, results[0], c.kafka, c.text)
+		checkAPIError(t, "creating a valid ACL beside "+name, results[1], nil, "")
+		checkAPIError(t, "creating the duplicate of "+name, results[2], c.kafka, c.text)
 		want := 1
 		if c.kafka == nil {
 			want = 2
 		}
-		if n := img.NumACLs(); n != want {
-			t.Errorf("%s: there are %d ACLs, want %d", c.acl, n, want)
-		}
+		expect.Equal(t, "ACLs after the request with "+name, img.NumACLs(), want)
 	}
+
 	old := adminImage(t, 1, FeatureRecord{FeatureMetadataVersion, featureLevelACLRanges - 1})
 	results, _ := decide[[]*APIError](t, old, CreateACLs{[]ACL{bad(func(a *ACL) { a.Host = "10.0.0.0/8" })}})
-	wantAPIError(t, results[0], kerr.UnsupportedVersion,
+	checkAPIError(t, "a CIDR host at an older metadata version", results[0], kerr.UnsupportedVersion,
 		"CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.")
 }
 
@@ -144,23 +145,25 @@ func TestCreateACLs_ACL_14_too_many_are_rejected(t *testing.T) {
 		return op
 	}
 	img := withRanges(t)
+
 	results, next := decide[[]*APIError](t, img, many(0, MaxACLsPerRequest+1))
-	wantAPIError(t, results[0], kerr.PolicyViolation, "Unable to perform excessively large batch operation.")
-	wantAPIError(t, results[MaxACLsPerRequest], kerr.PolicyViolation, "")
-	if next.NumACLs() != 0 {
-		t.Error("some were made:", next.NumACLs())
-	}
+	checkAPIError(t, "first ACL of too large a request", results[0], kerr.PolicyViolation,
+		"Unable to perform excessively large batch operation.")
+	checkAPIError(t, "last ACL of too large a request", results[MaxACLsPerRequest], kerr.PolicyViolation, "")
+	expect.Equal(t, "ACLs after too large a request", next.NumACLs(), 0)
+
 	for i := range MaxACLs / MaxACLsPerRequest {
 		_, img = decide[[]*APIError](t, img, many(i*MaxACLsPerRequest, MaxACLsPerRequest))
 	}
 	results, img = decide[[]*APIError](t, img, CreateACLs{[]ACL{reader("t1"), reader("new")}})
-	wantAPIError(t, results[0], nil, "")
-	wantAPIError(t, results[1], kerr.PolicyViolation, "The cluster would exceed the limit of 100000 ACLs.")
-	if img.NumACLs() != MaxACLs {
-		t.Error("there are", img.NumACLs())
-	}
+	checkAPIError(t, "an existing ACL at the cluster's limit", results[0], nil, "")
+	checkAPIError(t, "a new ACL at the cluster's limit", results[1], kerr.PolicyViolation,
+		"The cluster would exceed the limit of 100000 ACLs.")
+	expect.Equal(t, "ACLs at the cluster's limit", img.NumACLs(), MaxACLs)
+
 	_, err := DeleteACLs{[]ACLFilter{{topicType, aclPatternAny, nil, nil, nil, anyOp, aclAny}}}.Decide(img, adminEnv())
-	wantAPIError(t, apiErrorOf(err), kerr.InvalidRequest, "Cannot remove more than 10000 acls in a single delete operation.")
+	checkRejection(t, "deleting all ACLs", err, kerr.InvalidRequest,
+		"Cannot remove more than 10000 acls in a single delete operation.")
 }
 
 func TestDeleteACLs_ACL_12_filters(t *testing.T) {
@@ -198,27 +201,27 @@ func TestDeleteACLs_ACL_12_filters(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			results, next := decide[[]DeletedACLs](t, img, DeleteACLs{[]ACLFilter{c.filter, c.filter}})
 			slices.SortFunc(c.want, ACL.Compare)
-			if !slices.Equal(results[0].ACLs, c.want) || !slices.Equal(results[1].ACLs, c.want) {
-				t.Errorf("deleted %v\nwant %v", results[0].ACLs, c.want)
-			}
+			expect.Equal(t, "ACLs that the first filter deleted", results[0].ACLs, c.want, cmpopts.EquateEmpty())
+			expect.Equal(t, "ACLs that the same filter deleted again", results[1].ACLs, c.want, cmpopts.EquateEmpty())
 			left := slices.Collect(next.ACLs(ACLFilter{anyType, aclPatternAny, nil, nil, nil, anyOp, aclAny}))
-			if len(left) != len(all)-len(c.want) || next.NumACLs() != len(left) {
-				t.Errorf("%d are left, counted as %d", len(left), next.NumACLs())
-			}
+			expect.Equal(t, "ACLs left", len(left), len(all)-len(c.want))
+			expect.Equal(t, "NumACLs", next.NumACLs(), len(left))
 		})
 	}
+
 	unknown, _ := decide[[]DeletedACLs](t, img, DeleteACLs{[]ACLFilter{{99, aclPatternAny, nil, nil, nil, anyOp, aclAny},
 		{anyType, 5, nil, nil, nil, anyOp, aclAny}, {anyType, aclPatternMatch, nil, nil, nil, 88, aclAny},
 		{anyType, aclPatternAny, nil, nil, nil, anyOp, 9}}})
 	for i, want := range []string{"Unknown patternFilter.", "Unknown patternFilter.", "Unknown entryFilter.",
 		"Unknown entryFilter."} {
-		wantAPIError(t, unknown[i].Err, kerr.InvalidRequest, want)
+		checkAPIError(t, fmt.Sprint("invalid filter ", i), unknown[i].Err, kerr.InvalidRequest, want)
 	}
+
 	nobodys := ACLFilter{anyType, aclPatternAny, nil, new("User:x"), nil, anyOp, aclAny}
 	filters := slices.Repeat([]ACLFilter{nobodys}, maxACLSearches+1)
 	results, _ := decide[[]DeletedACLs](t, img, DeleteACLs{filters})
-	wantAPIError(t, results[maxACLSearches-1].Err, nil, "")
-	wantAPIError(t, results[maxACLSearches].Err, kerr.PolicyViolation, "")
+	checkAPIError(t, "last filter within the limit", results[maxACLSearches-1].Err, nil, "")
+	checkAPIError(t, "first filter beyond the limit", results[maxACLSearches].Err, kerr.PolicyViolation, "")
 }
 
 // The messages are Kafka's.
@@ -238,10 +241,12 @@ func TestParseHostRange_ACL_13(t *testing.T) {
 		"::1/8/9":      "Could not parse [::1/8/9] - invalid prefix length", "g::/8": "Could not parse [g::]",
 		"::ffff:10.0.0.0/104": "Could not parse [::ffff:10.0.0.0] - not an IPv6 address",
 	} {
-		got, err := ParseHostRange(s)
-		if err != nil && err.Error() != want || err == nil && got.String() != want {
-			t.Errorf("%q is %s, %v; want %s", s, got, err, want)
+		prefix, err := ParseHostRange(s)
+		got := prefix.String()
+		if err != nil {
+			got = err.Error()
 		}
+		expect.Equal(t, fmt.Sprintf("range or error for %q", s), got, want)
 	}
 }
 
@@ -252,7 +257,8 @@ func TestAlterConfigs_ACL_01_super_users_are_set_at_the_start(t *testing.T) {
 			results, _ := decide[[]*APIError](t, adminImage(t, 1), AlterConfigs{Incremental: true, NodeID: 1,
 				Resources: []ConfigAlteration{{Resource: ConfigResource{ResourceBroker, name},
 					Changes: []ConfigChange{{Key: key, Value: new("User:alice")}}}}})
-			wantAPIError(t, results[0], kerr.InvalidRequest, "Cannot update these configs dynamically: ["+key+"]")
+			checkAPIError(t, fmt.Sprintf("setting %s for the broker %q", key, name), results[0], kerr.InvalidRequest,
+				"Cannot update these configs dynamically: ["+key+"]")
 		}
 	}
 }

@@ -1,12 +1,13 @@
 package metadata
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -22,43 +23,49 @@ func TestRegisterController(t *testing.T) {
 	c := ControllerInfo{ID: 7, Internal: "controller-7:9093", Directory: TopicID{1, 2}, Incarnation: TopicID{3}}
 	img := after(adminImage(t, 2), RegisterController{Controller: c})
 	first := *img.Controller(7)
-	if c.Epoch = first.Epoch; first != c || first.Epoch < 1 {
-		t.Fatalf("%+v", first)
+	if first.Epoch < 1 {
+		t.Fatalf("epoch of the registration: got %d, want at least 1", first.Epoch)
 	}
-	if stored, err := DecodeSnapshot(img.EncodeSnapshot()); err != nil || len(stored.Controllers()) != 1 ||
-		*stored.Controller(7) != first {
-		t.Errorf("a snapshot has %+v, %v", stored.Controllers(), err)
-	}
+	c.Epoch = first.Epoch
+	expect.RequireEqual(t, "registered controller", first, c)
+
+	stored, err := DecodeSnapshot(img.EncodeSnapshot())
+	expect.RequireNoError(t, "decoding the snapshot", err)
+	expect.Equal(t, "controllers in the snapshot", stored.Controllers(), []*ControllerInfo{&first})
+	expect.Equal(t, "controller 7 in the snapshot", stored.Controller(7), &first)
 	released.Form(t, "controller.txt", fmt.Appendf(nil, "%d %s %s\n", resourceController, controllerKey,
 		img.Configs(controllerResource(7))[controllerKey]))
 
-	if d, err := (RegisterController{Controller: c}).Decide(img, adminEnv()); err != nil || len(d.Records) > 0 {
-		t.Errorf("the same process registers twice: %+v, %v", d, err)
-	}
+	d, err := RegisterController{Controller: c}.Decide(img, adminEnv())
+	expect.ErrorIs(t, "second registration of the same process", err, nil)
+	expect.Equal(t, "records of the second registration", d.Records, nil, cmpopts.EquateEmpty())
+
 	next, other := c, c
 	next.Incarnation, other.Directory = TopicID{4}, TopicID{9}
-	if again := after(img, RegisterController{Controller: next}); again.Controller(7).Epoch <= first.Epoch {
-		t.Error("a new process has the epoch of the last one")
+	if epoch := after(img, RegisterController{Controller: next}).Controller(7).Epoch; epoch <= first.Epoch {
+		t.Errorf("epoch of a new process: got %d, want more than %d", epoch, first.Epoch)
 	}
+
 	broker := func(id int32, directory TopicID) RegisterBroker {
 		return RegisterBroker{Broker: BrokerInfo{ID: id, Directory: directory, Incarnation: TopicID{8}}}
 	}
 	for name, op := range map[string]Operation{
-		"another controller": RegisterController{Controller: other}, "a broker": broker(7, other.Directory),
-		"a broker's id": RegisterController{Controller: ControllerInfo{ID: 1, Directory: TopicID{9}}},
+		"another controller with its ID":  RegisterController{Controller: other},
+		"a broker with its ID":            broker(7, other.Directory),
+		"a controller with a broker's ID": RegisterController{Controller: ControllerInfo{ID: 1, Directory: TopicID{9}}},
 	} {
-		if _, err := op.Decide(img, adminEnv()); !errors.Is(err, kerr.DuplicateBrokerRegistration) {
-			t.Errorf("%s: %v", name, err)
-		}
+		_, err := op.Decide(img, adminEnv())
+		expect.ErrorIs(t, "registration of "+name, err, kerr.DuplicateBrokerRegistration)
 	}
+
 	taken := after(img, RegisterController{Controller: other, TakesOver: true})
-	if taken.Controller(7).Directory != other.Directory {
-		t.Error("a new controller can't take the id over")
-	}
-	if both := after(img, broker(7, c.Directory)); both.Controller(7) != nil || both.Broker(7) == nil {
-		t.Error("a controller can't become a broker")
-	}
-	if without := after(img, UnregisterBroker{BrokerID: 7}); without.Controller(7) != nil || *img.Controller(7) != first {
-		t.Error("it is still registered")
-	}
+	expect.Equal(t, "directory ID after a takeover", taken.Controller(7).Directory, other.Directory)
+
+	asBroker := after(img, broker(7, c.Directory))
+	expect.Equal(t, "controller 7 after it registered as a broker", asBroker.Controller(7), nil)
+	expect.Equal(t, "broker 7 is registered", asBroker.Broker(7) != nil, true)
+
+	without := after(img, UnregisterBroker{BrokerID: 7})
+	expect.Equal(t, "controller 7 after UnregisterBroker", without.Controller(7), nil)
+	expect.Equal(t, "controller 7 in the earlier image", *img.Controller(7), first)
 }

@@ -3,7 +3,10 @@ package metadata
 import (
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -32,9 +35,7 @@ func TestCordoned_judges_another_broker_by_its_own_directories(t *testing.T) {
 			// The controller's own cordon says nothing about other brokers.
 			static := testkit.Must(config.NewStatic(config.Setting{Name: cordonedLogDirs, Value: "*"}))
 
-			if got := img.Cordoned(2, Env{NodeID: 1, Static: static}); got != c.want {
-				t.Errorf("Cordoned is %v, want %v", got, c.want)
-			}
+			expect.Equal(t, "Cordoned", img.Cordoned(2, Env{NodeID: 1, Static: static}), c.want)
 		})
 	}
 }
@@ -45,13 +46,10 @@ func TestCordoned_ignores_the_directories_of_an_earlier_process(t *testing.T) {
 	_, img := decide[BrokerRegistration](t, adminImage(t, 1), register)
 
 	_, restarted := decide[BrokerRegistration](t, img, RegisterBroker{Broker: BrokerInfo{ID: 2, Incarnation: someID(2)}})
-	if restarted.Cordoned(2, adminEnv()) {
-		t.Error("the broker is still cordoned after it has registered without directories")
-	}
+	expect.Equal(t, "Cordoned after a registration without directories", restarted.Cordoned(2, adminEnv()), false)
 
 	removal := testkit.Must(UnregisterBroker{BrokerID: 2}.Decide(img, adminEnv()))
 	unregistered, _ := mustApply(t, img, removal.Records...)
-	if left := unregistered.Configs(brokerDataDirs); len(left) > 0 {
-		t.Errorf("an unregistered broker's directories remain: %v", left)
-	}
+	expect.Equal(t, "stored directories after UnregisterBroker", unregistered.Configs(brokerDataDirs), nil,
+		cmpopts.EquateEmpty())
 }

@@ -4,7 +4,11 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // formatted returns a cluster of this many brokers with the min.insync.replicas that it was formatted with.
@@ -19,14 +23,14 @@ func minISROf(img *Image, static *config.Static, topic string) int {
 }
 
 func TestCreateTopics_META_07_24_default_replicas_go_with_the_brokers(t *testing.T) {
-	for brokers, want := range map[int][2]int{1: {1, 1}, 2: {2, 1}, 3: {3, 2}, 5: {3, 2}} {
+	for brokers, want := range map[int]struct{ replicas, minISR int }{1: {1, 1}, 2: {2, 1}, 3: {3, 2}, 5: {3, 2}} {
 		t.Run(strconv.Itoa(brokers), func(t *testing.T) {
 			img := formatted(t, brokers, strconv.Itoa(InitialMinISR(brokers, nil)))
 			got, next := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, -1)}})
-			if got[0].Err != nil || int(got[0].Replicas) != want[0] || len(got[0].Configs) != 0 ||
-				minISROf(next, nil, "t") != want[1] {
-				t.Errorf("%+v, min.insync.replicas %d; want %v", got[0], minISROf(next, nil, "t"), want)
-			}
+			checkAPIError(t, "CreateTopics", got[0].Err, nil, "")
+			expect.Equal(t, "replication factor", int(got[0].Replicas), want.replicas)
+			expect.Equal(t, "the topic's own configs", got[0].Configs, nil, cmpopts.EquateEmpty())
+			expect.Equal(t, "min.insync.replicas", minISROf(next, nil, "t"), want.minISR)
 		})
 	}
 }
@@ -38,9 +42,18 @@ func TestCreateTopics_default_replicas_count_who_is_away(t *testing.T) {
 	clamped.ClampReplicas = true
 	_, next := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("default", 1, -1), clamped}})
 	for _, name := range []string{"default", "asked"} {
-		if p := next.Topic(name).Partitions[0]; len(p.Replicas) != 3 || len(p.ISR) != 2 || p.Leader == 2 {
-			t.Errorf("%s: %+v", name, p)
-		}
+		checkPlacedOnFencedBroker(t, "topic "+name, next.Topic(name).Partitions[0], 2)
+	}
+}
+
+// checkPlacedOnFencedBroker checks a new partition of a cluster of three brokers, one of which is fenced.
+func checkPlacedOnFencedBroker(t *testing.T, name string, p *PartitionInfo, fenced int32) {
+	t.Helper()
+	name += " (" + textOf(p) + ")"
+	expect.RequireEqual(t, "replicas of "+name, len(p.Replicas), 3)
+	expect.RequireEqual(t, "ISR size of "+name, len(p.ISR), 2)
+	if p.Leader == fenced {
+		t.Fatalf("leader of %s: got the fenced broker %d, want another", name, fenced)
 	}
 }
 
@@ -52,9 +65,9 @@ func TestCreateTopics_a_cordon_does_not_lower_the_replication_factor(t *testing.
 	clamped.ClampReplicas = true
 	got, _ := decide[[]CreatedTopic](t, img,
 		CreateTopics{Topics: []NewTopic{newTopic("default", 1, -1), clamped, newTopic("two", 1, 2)}})
-	if got[0].Err == nil || got[1].Err == nil || got[2].Err != nil {
-		t.Errorf("%+v", got)
-	}
+	checkAPIError(t, "topic with the default replication factor", got[0].Err, kerr.InvalidReplicationFactor, "")
+	checkAPIError(t, "topic with a clamped replication factor", got[1].Err, kerr.InvalidReplicationFactor, "")
+	checkAPIError(t, "topic with two replicas", got[2].Err, nil, "")
 }
 
 func TestMinISR_grows_with_the_cluster(t *testing.T) {
@@ -93,20 +106,14 @@ func TestMinISR_grows_with_the_cluster(t *testing.T) {
 			_, looked := decideOn[topicGrowth](t, img, c.static, GrowInternalTopics{})
 			_, both := decideOn[[]CreatedTopic](t, looked, c.static,
 				CreateTopics{Topics: []NewTopic{newTopic("new", 1, 3), newTopic("one", 1, 1)}})
-			for _, img := range []*Image{made, both} {
-				if got := minISROf(img, c.static, "new"); got != c.made {
-					t.Errorf("a new topic has %d, want %d", got, c.made)
-				}
-				if len(img.Configs(ConfigResource{ResourceTopic, "one"})) > 0 {
-					t.Error("a topic with one replica has settings")
-				}
-				if got := minISROf(img, c.static, "old"); got != c.old {
-					t.Errorf("the old topic has %d, want %d", got, c.old)
-				}
+
+			for when, img := range map[string]*Image{" without GrowInternalTopics": made, " after GrowInternalTopics": both} {
+				expect.Equal(t, "min.insync.replicas of a new topic"+when, minISROf(img, c.static, "new"), c.made)
+				expect.Equal(t, "min.insync.replicas of the old topic"+when, minISROf(img, c.static, "old"), c.old)
+				expect.Equal(t, "configs of a topic with one replica"+when, img.Configs(ConfigResource{ResourceTopic, "one"}), nil,
+					cmpopts.EquateEmpty())
 			}
-			if got := looked.Configs(clusterDefaults)[MinInsyncReplicas]; got != c.cluster {
-				t.Errorf("the cluster has %s, want %s", got, c.cluster)
-			}
+			expect.Equal(t, "min.insync.replicas of the cluster", looked.Configs(clusterDefaults)[MinInsyncReplicas], c.cluster)
 		})
 	}
 }
@@ -118,12 +125,11 @@ func TestMinISR_that_is_set_to_1_at_run_time_stays(t *testing.T) {
 			Resources: []ConfigAlteration{{Resource: clusterDefaults,
 				Changes: []ConfigChange{{Key: MinInsyncReplicas, Value: new("1")}}}}}
 		results, img := decide[[]*APIError](t, img, set)
-		wantAPIError(t, results[0], nil, "")
+		checkAPIError(t, "setting min.insync.replicas from "+before+" to 1", results[0], nil, "")
+
 		_, img = decide[topicGrowth](t, img, GrowInternalTopics{})
 		_, img = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, 3)}})
-		if got := minISROf(img, nil, "t"); got != 1 {
-			t.Errorf("it was %s, was set to 1 and is %d", before, got)
-		}
+		expect.Equal(t, "min.insync.replicas of a new topic after the change from "+before, minISROf(img, nil, "t"), 1)
 	}
 }
 
@@ -134,30 +140,24 @@ func TestMinISR_of_consumer_offsets(t *testing.T) {
 		PartitionRecord{TopicID: TopicID{1}, PartitionInfo: PartitionInfo{Replicas: []int32{1, 2}, ISR: []int32{1, 2},
 			Leader: 1}}}
 	_, img := decide[topicGrowth](t, formatted(t, 3, "1", offsets...), GrowInternalTopics{})
-	if cluster, own := img.Configs(clusterDefaults)[MinInsyncReplicas],
-		minISROf(img, nil, ConsumerOffsetsTopic); cluster != "2" || own != 1 {
-		t.Fatalf("the cluster has %s, __consumer_offsets %d", cluster, own)
-	}
+	expect.RequireEqual(t, "min.insync.replicas of the cluster", img.Configs(clusterDefaults)[MinInsyncReplicas], "2")
+	expect.RequireEqual(t, "min.insync.replicas with two replicas", minISROf(img, nil, ConsumerOffsetsTopic), 1)
 	p := img.Topic(ConsumerOffsetsTopic).Partitions[0]
-	if len(p.Adding) != 1 {
-		t.Fatalf("it doesn't grow: %+v", p)
-	}
+	expect.RequireEqual(t, "replicas being added to "+textOf(p), len(p.Adding), 1)
+
 	in := AlterPartitions{BrokerID: 1, BrokerEpoch: 1, Partitions: []AlterPartition{{
 		TopicID: TopicID{1}, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: []ISRMember{{1, -1}, {2, -1},
 			{3, -1}},
 	}}}
 	_, img = decide[[]AlteredPartition](t, img, in)
-	if got := minISROf(img, nil, ConsumerOffsetsTopic); got != 2 {
-		t.Errorf("with three replicas it has %d", got)
-	}
+	expect.Equal(t, "min.insync.replicas with three replicas", minISROf(img, nil, ConsumerOffsetsTopic), 2)
 }
 
 // kbroker cluster spread uses validation to find out what a new topic would get.
 func TestCreateTopics_validate_only_reports_the_min_isr_that_the_cluster_is_about_to_have(t *testing.T) {
 	got, next := decide[[]CreatedTopic](t, formatted(t, 3, "1"),
 		CreateTopics{ValidateOnly: true, Topics: []NewTopic{newTopic("t", 1, -1)}})
-	if got[0].Replicas != 3 || got[0].Configs[MinInsyncReplicas] != "2" ||
-		next.Configs(clusterDefaults)[MinInsyncReplicas] != "1" {
-		t.Errorf("%+v", got[0])
-	}
+	expect.Equal(t, "reported replication factor", got[0].Replicas, 3)
+	expect.Equal(t, "reported min.insync.replicas", got[0].Configs[MinInsyncReplicas], "2")
+	expect.Equal(t, "min.insync.replicas of the cluster", next.Configs(clusterDefaults)[MinInsyncReplicas], "1")
 }

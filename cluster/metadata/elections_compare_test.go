@@ -1,15 +1,20 @@
 package metadata
 
 import (
+	"fmt"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 )
 
 // newReportingStage is newStage for brokers that report their logs, with min.insync.replicas=2.
 func newReportingStage(t testing.TB, partition string, settings ...string) *stage {
+	t.Helper()
 	s := newStage(t, partition, append([]string{MinInsyncReplicas, "2"}, settings...)...)
 	s.env.Observed = &Observations{}
 	return s
@@ -19,7 +24,7 @@ func (s *stage) apply(ops ...Operation) {
 	s.t.Helper()
 	for _, op := range ops {
 		_, err := s.do(op)
-		testkit.Check(s.t, err)
+		expect.RequireNoError(s.t, fmt.Sprintf("%T%+v", op, op), err)
 	}
 }
 
@@ -70,9 +75,7 @@ func TestComparison_aReplicaThatWasOutOfSyncDoesNotWinByAnAbandonedEpoch(t *test
 		s := newReportingStage(t, "1,2 isr 1 leader 1 e4")
 		s.restart(1, 2)
 		s.apply(s.reports(1, logOf(2, 9)), s.reports(2, outOfSync))
-		if p := s.partition(); p.Leader != leader {
-			t.Errorf("with %+v: %+v", outOfSync, p)
-		}
+		s.requireLeader(fmt.Sprintf("broker 2 reported %+v", outOfSync), leader)
 	}
 }
 
@@ -81,22 +84,20 @@ func TestComparison_anOlderCopyDoesNotWinByAnEpochThatALeaderHasAbandoned(t *tes
 		first, second LogReport
 		leader        int32
 	}{
-		"an abandoned epoch":       {logOf(1, 9), logOf(2, 9).with(epochFrom(8)).with(committed), 1},
-		"the leader's own epoch":   {logOf(1, 9), logOf(4, 10).with(epochFrom(9)), 2},
-		"the other has lost a bit": {logOf(1, 8), logOf(2, 9).with(epochFrom(8)), 2},
+		"an abandoned epoch":             {logOf(1, 9), logOf(2, 9).with(epochFrom(8)).with(committed), 1},
+		"the leader's own epoch":         {logOf(1, 9), logOf(4, 10).with(epochFrom(9)), 2},
+		"a tail that the other has lost": {logOf(1, 8), logOf(2, 9).with(epochFrom(8)), 2},
 	} {
 		s := newReportingStage(t, "1,2 isr 1,2 leader 1 e4")
 		report := s.reports(1, LogReport{Abandoned: AbandonedEpochs{After: 1, Before: 4, End: 9}})
 		s.apply(report)
-		if again := testkit.Must(report.Decide(s.img, s.env)); len(again.Records) > 0 {
-			t.Errorf("a repeated report stores %+v", again.Records)
-		}
+		again := testkit.Must(report.Decide(s.img, s.env))
+		expect.Equal(t, name+": records of a repeated report", again.Records, nil, cmpopts.EquateEmpty())
+
 		s.env.Observed.Absent = []int32{1, 2}
 		s.restart(1, 2)
 		s.apply(s.reports(1, c.first), s.reports(2, c.second))
-		if p := s.partition(); p.Leader != c.leader {
-			t.Errorf("%s: %+v", name, p)
-		}
+		s.requireLeader("the comparison with "+name, c.leader)
 	}
 }
 
@@ -136,9 +137,7 @@ func TestComparison_electsTheMostCompleteLog(t *testing.T) {
 			s.apply(s.reports(1, c.logs[0]))
 			s.must(s.reports(2, c.logs[1]), "1,2,3 e5 known 1,2,3")
 			s.must(s.reports(3, c.logs[2]), "1,2,3 "+c.want)
-			if epoch := s.img.UncleanEpoch(testID(1), 0); epoch != -1 {
-				t.Errorf("the election counts as unclean, in epoch %d", epoch)
-			}
+			expect.Equal(t, "unclean epoch", s.img.UncleanEpoch(testID(1), 0), -1)
 		})
 	}
 }
@@ -153,9 +152,7 @@ func TestComparison_anEmptyLogMayBeFromBeforeAnUncleanElection(t *testing.T) {
 		s.env.Observed.Absent = []int32{1, 2, 3}
 		s.restart(1, 2, 3)
 		s.apply(s.reports(1, empty), s.reports(2, second), s.reports(3, logOf(4, 15)))
-		if p := s.partition(); p.Leader != leader {
-			t.Errorf("with %+v: %+v", second, p)
-		}
+		s.requireLeader(fmt.Sprintf("broker 2 reported %+v", second), leader)
 	}
 }
 
@@ -215,13 +212,9 @@ func TestComparison_oneRestartedCandidateIsNotBelieved(t *testing.T) {
 		s.apply(s.reports(2, logOf(3, 5)))
 		s.must(ElectLeaders{Type: UncleanElection}, "1,2,3 isr 1 leader 1 e6 recovering")
 		restored := testkit.Must(DecodeSnapshot(s.img.EncodeSnapshot()))
-		if epoch := restored.UncleanEpoch(testID(1), 0); epoch != 6 {
-			t.Errorf("the unclean epoch is %d, want 6", epoch)
-		}
+		expect.Equal(t, "unclean epoch in a snapshot", restored.UncleanEpoch(testID(1), 0), 6)
 		deleted, _ := mustApply(t, s.img, RemoveTopicRecord{testID(1)})
-		if epoch := deleted.UncleanEpoch(testID(1), 0); epoch != -1 {
-			t.Errorf("a deleted topic has the unclean epoch %d", epoch)
-		}
+		expect.Equal(t, "unclean epoch of the deleted topic", deleted.UncleanEpoch(testID(1), 0), -1)
 	})
 	t.Run("so does an automatic one", func(t *testing.T) {
 		s := down(t)
@@ -236,13 +229,10 @@ func TestComparison_waitsForALogThatAFullDiskKeepsClosed(t *testing.T) {
 	s.restart(1, 2, 3)
 	s.apply(s.reports(1, logOf(2, 5)), s.reports(3, logOf(2, 5)),
 		s.reports(2, LogReport{Unreadable: true, Postponed: true}))
-	if p := s.partition(); p.Leader != noBroker {
-		t.Fatalf("while the log is closed: %+v", p)
-	}
+	s.requireLeader("broker 2 reported a closed log", noBroker)
+
 	s.apply(s.reports(2, logOf(4, 9)))
-	if p := s.partition(); p.Leader != 2 {
-		t.Errorf("once it is open: %+v", p)
-	}
+	s.requireLeader("broker 2 reported its open log", 2)
 }
 
 func (s *stage) stopOnLoss(value string) Operation {
@@ -264,9 +254,8 @@ func TestTheOnlyInSyncReplica(t *testing.T) {
 			s.must(s.reports(1, logOf(4, 9)), leading)
 			s.restart(1)
 			s.must(s.reports(1, logOf(6, 12)), "1,2,3 isr 1 leader 1 e8")
-			if got := s.img.UncomparedEpochs(testID(1), 0); got != (UncomparedEpochs{From: 4, Before: 8}) {
-				t.Errorf("the uncompared epochs are %+v", got)
-			}
+			expect.Equal(t, fmt.Sprint("uncompared epochs at ELR level ", elrLevel), s.img.UncomparedEpochs(testID(1), 0),
+				UncomparedEpochs{From: 4, Before: 8})
 		}
 	})
 	t.Run("counts as compared once all replicas have followed it", func(t *testing.T) {
@@ -274,7 +263,7 @@ func TestTheOnlyInSyncReplica(t *testing.T) {
 		wantUncompared := func(after string, want bool) {
 			t.Helper()
 			if got := s.img.UncomparedEpochs(testID(1), 0); (got != UncomparedEpochs{}) != want {
-				t.Errorf("after %s, the uncompared epochs are %+v; want any: %v", after, got, want)
+				t.Errorf("uncompared epochs after %s: got %+v, want any: %v", after, got, want)
 			}
 		}
 		s.apply(s.reports(1, logOf(4, 9)), s.fence(4))
@@ -366,9 +355,8 @@ func TestConflict(t *testing.T) {
 		s := disputed()
 		s.apply(s.reports(1, logOf(4, 7)))
 		s.must(s.reports(3, logOf(2, 9).with(conflicted).with(committed)), "1,2,3 isr 1 leader 1 e6 recovering")
-		if epoch := s.img.UncleanEpoch(testID(1), 0); epoch != 6 {
-			t.Errorf("the unclean epoch is %d, so the follower may never truncate", epoch)
-		}
+		// Without it, the follower may never truncate.
+		expect.Equal(t, "unclean epoch", s.img.UncleanEpoch(testID(1), 0), 6)
 	})
 	t.Run("nor can one whose last epoch is corrupt", func(t *testing.T) {
 		s := disputed()
@@ -384,9 +372,7 @@ func TestComparison_anEpochThatNobodyLedDoesNotOutweighALongerLog(t *testing.T) 
 	s.restart(1, 3)
 	epoch := s.partition().LeaderEpoch
 	s.apply(s.reports(1, logOf(epoch, 7)), s.reports(3, logOf(3, 10)))
-	if p := s.partition(); p.Leader != 3 {
-		t.Errorf("%+v", p)
-	}
+	s.requireLeader("the comparison", 3)
 }
 
 func TestComparison_waitsForAThirdLogIfOnlyAnEpochSpeaksForTheShorterOne(t *testing.T) {
@@ -396,14 +382,11 @@ func TestComparison_waitsForAThirdLogIfOnlyAnEpochSpeaksForTheShorterOne(t *test
 		s.apply(s.fence(1), s.fence(2), s.fence(3))
 		s.restart(1, 2)
 		s.apply(s.reports(1, logOf(4, 7)), s.reports(2, logOf(3, 10)))
-		if p := s.partition(); p.Leader != noBroker {
-			t.Fatalf("with two logs: %+v", p)
-		}
+		s.requireLeader("two reports", noBroker)
+
 		s.restart(3)
 		s.apply(s.reports(3, third))
-		if p := s.partition(); p.Leader != leader {
-			t.Errorf("with %+v: %+v", third, p)
-		}
+		s.requireLeader(fmt.Sprintf("broker 3 reported %+v", third), leader)
 	}
 }
 
@@ -428,11 +411,13 @@ func TestDamagedReplica_isRepairedBeforeAReassignmentRemovesTheOthers(t *testing
 	s.apply(AlterReassignments{Topics: []TopicReassignment{{Topic: s.img.TopicByID(testID(1)).Name,
 		Partitions: []Reassignment{{Replicas: []int32{1}}}}}})
 	if p := s.partition(); len(p.Replicas) != 3 || !p.Reassigning() {
-		t.Fatalf("before the repair: %+v", p)
+		t.Fatalf("partition before the repair: got %s, want 3 replicas and a reassignment in progress", textOf(p))
 	}
+
 	for _, r := range []LogReport{{}, {Scrubbed: true, Damaged: true}} {
-		if s.apply(s.reports(1, r)); !s.partition().Reassigning() {
-			t.Fatalf("the reassignment has completed after %+v", r)
+		s.apply(s.reports(1, r))
+		if p := s.partition(); !p.Reassigning() {
+			t.Fatalf("partition after the report %+v: got %s, want a reassignment in progress", r, textOf(p))
 		}
 	}
 	s.must(s.reports(1, LogReport{Scrubbed: true}), "1 isr 1 leader 1 e5")
@@ -444,9 +429,10 @@ func TestLastCopy_isVerifiedBeforeAReassignmentIsCancelledOrReversed(t *testing.
 		s.partition().Adding = []int32{2, 3}
 		s.apply(AlterReassignments{Topics: []TopicReassignment{{Topic: s.img.TopicByID(testID(1)).Name,
 			Partitions: []Reassignment{{Replicas: target}}}}})
-		if p := s.partition(); p.LastCopy() != 1 || len(p.ISR) != 2 {
-			t.Fatalf("with the target %v: %+v", target, p)
-		}
+		p := s.partition()
+		expect.RequireEqual(t, fmt.Sprintf("last copy with the target %v (%s)", target, textOf(p)), p.LastCopy(), 1)
+		expect.RequireEqual(t, fmt.Sprintf("ISR with the target %v", target), p.ISR, []int32{1, 2})
+
 		s.must(s.reports(1, LogReport{Scrubbed: true}), "1 isr 1 leader 1 e5")
 	}
 }
@@ -469,9 +455,7 @@ func TestAnOnlyReplicaLeadsWhenItsDiskReturnsDuringAReassignment(t *testing.T) {
 		op.Reports, op.Returned = true, []storage.TopicPartition{{Topic: "t"}}
 		s.apply(op)
 		s.apply(s.unfence(returned))
-		if p := s.partition(); p.Leader != leader {
-			t.Errorf("after broker %d's disk has returned: %s", returned, textOf(p))
-		}
+		s.requireLeader(fmt.Sprintf("broker %d's disk has returned", returned), leader)
 	}
 }
 
@@ -483,9 +467,7 @@ func TestAnOnlyInSyncReplicaIsComparedWithThoseThatAreBeingAdded(t *testing.T) {
 	s.must(s.reports(1, logOf(4, 3)), "1,2,3 e5 known 1 adding 2,3")
 	s.restart(2)
 	s.apply(s.reports(2, logOf(4, 21)))
-	if p := s.partition(); p.Leader != 2 {
-		t.Errorf("after the comparison: %s", textOf(p))
-	}
+	s.requireLeader("the comparison", 2)
 }
 
 func TestACancellationKeepsTheOtherCopiesOfADamagedLeader(t *testing.T) {
@@ -504,7 +486,5 @@ func TestOfLogsWithEqualEndsThatWithTheNewerHistoryLeads(t *testing.T) {
 	for id, age := range map[int32]int64{1: 90, 2: 70} {
 		s.apply(s.reports(id, logOf(4, 50).with(func(r *LogReport) { r.EpochAge = age })))
 	}
-	if p := s.partition(); p.Leader != 2 {
-		t.Errorf("after the comparison: %s", textOf(p))
-	}
+	s.requireLeader("the comparison", 2)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -44,7 +45,7 @@ func partitionOf(t testing.TB, text string) PartitionInfo {
 		case "offline":
 			p.Offline = ids
 		default:
-			t.Fatalf("%q isn't known in %q", key, text)
+			t.Fatalf("unknown word %q in the partition %q", key, text)
 		}
 	}
 	return p
@@ -119,7 +120,7 @@ func (s *stage) do(op Operation) (any, error) {
 	}
 	next, _, err := s.img.Apply(s.img.Index+1, d.Records)
 	if err != nil {
-		s.t.Fatalf("%+v made records that don't apply: %v", op, err)
+		s.t.Fatalf("applying the records of %T%+v: %v", op, op, err)
 	}
 	s.img = next
 	return d.Result, nil
@@ -129,19 +130,25 @@ func (s *stage) do(op Operation) (any, error) {
 func (s *stage) must(op Operation, want string) any {
 	s.t.Helper()
 	result, err := s.do(op)
-	if err != nil {
-		s.t.Fatalf("%T%+v: %v", op, op, err)
-	}
+	expect.RequireNoError(s.t, fmt.Sprintf("%T%+v", op, op), err)
 	s.is(fmt.Sprintf("%T%+v", op, op), want)
 	return result
 }
 
 func (s *stage) partition() *PartitionInfo { return s.img.Topic("t").Partitions[0] }
 
+// is checks the partition against its text form, which partitionOf describes.
 func (s *stage) is(after, want string) {
 	s.t.Helper()
 	if got := textOf(s.partition()); got != want {
-		s.t.Errorf("after %s\n got %s\nwant %s", after, got, want)
+		s.t.Errorf("partition after %s:\n got %s\nwant %s", after, got, want)
+	}
+}
+
+func (s *stage) requireLeader(after string, want int32) {
+	s.t.Helper()
+	if p := s.partition(); p.Leader != want {
+		s.t.Fatalf("leader after %s: got %d, want %d; the partition is %s", after, p.Leader, want, textOf(p))
 	}
 }
 

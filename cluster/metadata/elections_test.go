@@ -1,10 +1,12 @@
 package metadata
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -12,12 +14,9 @@ import (
 func TestFenceBroker_REPL_02_06_07_others_in_sync_lead(t *testing.T) {
 	s := newStage(t, "1,2,3 isr 1,2,3 leader 1 e4")
 	s.must(s.fence(1), "1,2,3 isr 2,3 leader 2 e5")
-	if b := s.img.Broker(1); !b.Fenced {
-		t.Error("it isn't fenced")
-	}
-	if p := s.partition(); p.PartitionEpoch != 1 {
-		t.Errorf("partition epoch %d", p.PartitionEpoch)
-	}
+	expect.Equal(t, "Fenced of broker 1", s.img.Broker(1).Fenced, true)
+	expect.Equal(t, "partition epoch", s.partition().PartitionEpoch, 1)
+
 	s.must(s.fence(3), "1,2,3 isr 2 leader 2 e5") // losing a follower doesn't change the leader epoch
 	s.must(s.fence(2), "1,2,3 e6 elr 2 known 2")
 	s.must(s.unfence(1), "1,2,3 e6 elr 2 known 2") // 1 lacks what 2 acknowledged alone
@@ -30,9 +29,8 @@ func TestUnfenceBroker_REPL_10_stale_epochs_are_rejected(t *testing.T) {
 	s := newStage(t, "1,2 isr 1,2 leader 1 e0")
 	for _, op := range []Operation{FenceBroker{1, 77}, UnfenceBroker{1, 77}, DrainBroker{1, 77}, FenceBroker{99, 1},
 		SetBrokerFull{1, 77, true}, AlterPartitions{BrokerID: 1, BrokerEpoch: 77}} {
-		if _, err := s.do(op); apiErrorOf(err).Kafka != kerr.StaleBrokerEpoch {
-			t.Errorf("%T: %v", op, err)
-		}
+		_, err := s.do(op)
+		checkRejection(t, fmt.Sprintf("%T%+v", op, op), err, kerr.StaleBrokerEpoch, "")
 	}
 	s.is("stale requests", "1,2 isr 1,2 leader 1 e0")
 }
@@ -42,20 +40,23 @@ func TestRegisterBroker_REPL_02_a_new_process_starts_without_leadership(t *testi
 	before := s.epoch(1)
 	first := s.starts(1, false)
 	registration := s.must(first, "1,2,3 isr 2,3 leader 2 e5").(BrokerRegistration)
-	if b := s.img.Broker(1); !b.Fenced || b.Epoch != registration.Epoch || b.Epoch <= before {
-		t.Fatalf("%+v, registered as %+v, epoch %d before", b, registration, before)
+	expect.RequireEqual(t, "Fenced after the registration", s.img.Broker(1).Fenced, true)
+	expect.RequireEqual(t, "broker epoch in the image", s.epoch(1), registration.Epoch)
+	if registration.Epoch <= before {
+		t.Fatalf("broker epoch of the new process: got %d, want more than %d", registration.Epoch, before)
 	}
+
 	again := s.must(first, "1,2,3 isr 2,3 leader 2 e5").(BrokerRegistration) // the response was lost
-	if again != registration {
-		t.Errorf("%+v then %+v", registration, again)
-	}
+	expect.Equal(t, "response to the repeated registration", again, registration)
+
 	s.must(s.unfence(1), "1,2,3 isr 2,3 leader 2 e5")
-	if _, err := s.do(first); err != nil || s.img.Broker(1).Fenced {
-		t.Error("the same process was fenced by registering again", err)
-	}
+	_, err := s.do(first)
+	expect.ErrorIs(t, "repeated registration of the unfenced process", err, nil)
+	expect.Equal(t, "Fenced after the repeated registration", s.img.Broker(1).Fenced, false)
+
 	second := s.starts(1, false)
 	if r := s.must(second, "1,2,3 isr 2,3 leader 2 e5").(BrokerRegistration); r.Epoch <= registration.Epoch {
-		t.Errorf("epoch %d after %d", r.Epoch, registration.Epoch)
+		t.Errorf("broker epoch of the second process: got %d, want more than %d", r.Epoch, registration.Epoch)
 	}
 }
 
@@ -65,17 +66,15 @@ func TestRegisterBroker_with_the_id_of_another_broker_is_rejected(t *testing.T) 
 		s := newStage(t, "1,2 isr 1,2 leader 1 e0")
 		op := s.starts(1, false)
 		op.Broker.Directory = other
-		if _, err := s.do(op); apiErrorOf(err).Kafka != kerr.DuplicateBrokerRegistration {
-			t.Error(err)
-		}
+		_, err := s.do(op)
+		checkRejection(t, "RegisterBroker", err, kerr.DuplicateBrokerRegistration, "")
 	})
 	t.Run("with another broker's directory", func(t *testing.T) {
 		s := newStage(t, "1,2 isr 1,2 leader 1 e0")
 		op := s.starts(1, false)
 		op.Broker.Directory = s.img.Broker(2).Directory
-		if _, err := s.do(op); apiErrorOf(err).Kafka != kerr.InvalidRegistration {
-			t.Error(err)
-		}
+		_, err := s.do(op)
+		checkRejection(t, "RegisterBroker", err, kerr.InvalidRegistration, "")
 	})
 	t.Run("a replacement of a broker that is gone has nothing of what it had", func(t *testing.T) {
 		s := newStage(t, "1 isr 1 leader 1 e0")
@@ -155,6 +154,7 @@ func TestAlterConfigs_REPL_12_another_min_insync_replicas(t *testing.T) {
 	s.must(s.set(topic, MinInsyncReplicas, "3"), "1,2,3 isr 1 leader 1 e4 elr 2")
 	// From now on the high watermark advances with 1 alone.
 	s.must(s.set(topic, MinInsyncReplicas, "1"), "1,2,3 isr 1 leader 1 e4")
+
 	s = newStage(t, "1,2,3 e4 elr 1,2 known 1", MinInsyncReplicas, "2")
 	s.must(s.fence(2), "1,2,3 e4 elr 1,2 known 1")
 	s.must(s.fence(1), "1,2,3 e4 elr 1,2 known 1")
@@ -181,14 +181,11 @@ func TestUncleanElection_REPL_06(t *testing.T) {
 		p := s.partition()
 		early := s.inSync(2, 3)
 		early.Partitions[0].Recovered = false
-		if r := s.must(early, "1,2,3 isr 2 leader 2 e5 recovering").([]AlteredPartition)[0].Err; r == nil ||
-			r.Kafka != kerr.InvalidRequest {
-			t.Error("somebody is in sync with a leader that hasn't recovered:", r)
-		}
+		rows := s.must(early, "1,2,3 isr 2 leader 2 e5 recovering").([]AlteredPartition)
+		checkAPIError(t, "expanding the ISR before the leader has recovered", rows[0].Err, kerr.InvalidRequest, "")
+
 		s.must(s.inSync(2, 3), "1,2,3 isr 2,3 leader 2 e5")
-		if s.partition().PartitionEpoch != p.PartitionEpoch+1 {
-			t.Error("the partition epoch didn't move")
-		}
+		expect.Equal(t, "partition epoch after the recovery", s.partition().PartitionEpoch, p.PartitionEpoch+1)
 	})
 	t.Run("eligible leaders come before", func(t *testing.T) {
 		s := newStage(t, "1,2,3 isr 1 leader 1 e4 elr 3", uncleanElection, "true", MinInsyncReplicas, "2")
@@ -223,22 +220,20 @@ func TestUncleanElection_REPL_06(t *testing.T) {
 func TestDrainBroker_REPL_09(t *testing.T) {
 	s := newStage(t, "1,2,3 isr 1,2,3 leader 1 e4")
 	s.must(s.drain(1), "1,2,3 isr 2,3 leader 2 e5")
-	if b := s.img.Broker(1); !b.Draining || b.Fenced {
-		t.Errorf("%+v", b)
-	}
-	back := s.inSync(2, 3, 1)
-	if r := s.must(back, "1,2,3 isr 2,3 leader 2 e5").([]AlteredPartition)[0].Err; r == nil ||
-		r.Kafka != kerr.IneligibleReplica {
-		t.Error("it came back into the ISR:", r)
-	}
+	expect.Equal(t, "Draining of broker 1", s.img.Broker(1).Draining, true)
+	expect.Equal(t, "Fenced of broker 1", s.img.Broker(1).Fenced, false)
+	rows := s.must(s.inSync(2, 3, 1), "1,2,3 isr 2,3 leader 2 e5").([]AlteredPartition)
+	checkAPIError(t, "adding the draining broker to the ISR", rows[0].Err, kerr.IneligibleReplica, "")
+
 	s.must(s.drain(1), "1,2,3 isr 2,3 leader 2 e5")
 	s.must(s.fence(1), "1,2,3 isr 2,3 leader 2 e5")
 	s.must(s.starts(1, false), "1,2,3 isr 2,3 leader 2 e5")
 	s.must(s.unfence(1), "1,2,3 isr 2,3 leader 2 e5")
 	if b := s.img.Broker(1); !b.Active() {
-		t.Errorf("%+v", b)
+		t.Errorf("broker 1 after its restart: got %+v, want it to be active", b)
 	}
 	s.must(s.inSync(1, 2, 3), "1,2,3 isr 1,2,3 leader 2 e5")
+
 	s = newStage(t, "1 isr 1 leader 1 e4")
 	s.must(s.drain(1), "1 e5 elr 1 known 1")
 	s.must(s.fence(1), "1 e5 elr 1 known 1")
@@ -252,18 +247,22 @@ func TestSetBrokerFull_leadership_moves_to_brokers_with_free_space(t *testing.T)
 		return SetBrokerFull{BrokerID: id, BrokerEpoch: s.epoch(id), Full: full}
 	}
 	s.must(full(1, true), "1,2,3 isr 1,2 leader 2 e5")
-	if again, err := DecodeSnapshot(s.img.EncodeSnapshot()); err != nil || !again.Broker(1).Full || again.Broker(2).Full {
-		t.Error("the metadata don't keep it", err)
-	}
+	snapshot, err := DecodeSnapshot(s.img.EncodeSnapshot())
+	expect.RequireNoError(t, "decoding the snapshot", err)
+	expect.Equal(t, "Full of broker 1 in the snapshot", snapshot.Broker(1).Full, true)
+	expect.Equal(t, "Full of broker 2 in the snapshot", snapshot.Broker(2).Full, false)
+
 	s.must(BalanceLeaders{}, "1,2,3 isr 1,2 leader 2 e5")
 	r := s.must(ElectLeaders{Type: PreferredElection, Topics: []PartitionsOf{{"t", []int32{0}}}},
 		"1,2,3 isr 1,2 leader 2 e5").([]TopicElections)[0].Partitions[0].Err
-	wantAPIError(t, r, kerr.PreferredLeaderNotAvailable, "")
+	checkAPIError(t, "preferred election of the full broker", r, kerr.PreferredLeaderNotAvailable, "")
+
 	s.must(full(2, true), "1,2,3 isr 1,2 leader 2 e5") // no other broker has room
 	s.must(s.fence(2), "1,2,3 isr 1 leader 1 e6")
 	s.must(s.inSync(1, 3), "1,2,3 isr 1,3 leader 3 e7") // 3 joins the ISR and has room, so it leads
 	s.must(full(1, false), "1,2,3 isr 1,3 leader 3 e7")
 	s.must(BalanceLeaders{}, "1,2,3 isr 1,3 leader 1 e8")
+
 	s = newStage(t, "1 isr 1 leader 1 e4")
 	s.must(full(1, true), "1 isr 1 leader 1 e4")
 	s.must(s.fence(1), "1 e5 elr 1 known 1")
@@ -279,10 +278,9 @@ func TestDirectoryFailed_META_16_its_replicas_are_offline(t *testing.T) {
 	}
 	s.must(failed(1), "1,2,3 isr 2 leader 2 e5 offline 1")
 	s.must(failed(4), "1,2,3 isr 2 leader 2 e5 offline 1")
-	if r := s.must(s.inSync(1, 2), "1,2,3 isr 2 leader 2 e5 offline 1").([]AlteredPartition)[0].Err; r == nil ||
-		r.Kafka != kerr.IneligibleReplica {
-		t.Error(r)
-	}
+	rows := s.must(s.inSync(1, 2), "1,2,3 isr 2 leader 2 e5 offline 1").([]AlteredPartition)
+	checkAPIError(t, "adding the offline replica to the ISR", rows[0].Err, kerr.IneligibleReplica, "")
+
 	s.must(failed(2), "1,2,3 e6 elr 2 known 2 offline 1,2")
 	s.must(ElectLeaders{Type: UncleanElection, Topics: []PartitionsOf{{"t", []int32{0}}}},
 		"1,2,3 isr 3 leader 3 e7 offline 1,2 recovering")
@@ -313,26 +311,13 @@ func TestAlterPartitions_REPL_03_rejected_requests(t *testing.T) {
 		"older partition epoch": {func(_ *stage, op *AlterPartitions) { op.Partitions[0].PartitionEpoch-- },
 			kerr.InvalidUpdateVersion},
 		"not the leader": {func(_ *stage, op *AlterPartitions) { op.BrokerID = 2 }, kerr.InvalidRequest},
-		"without itself": {func(s *stage,
-			op *AlterPartitions) {
-			op.Partitions[0].ISR = s.inSync(2, 3).Partitions[0].ISR
-		}, kerr.InvalidRequest},
-		"no replica": {func(s *stage,
-			op *AlterPartitions) {
-			op.Partitions[0].ISR = s.inSync(1, 4).Partitions[0].ISR
-		}, kerr.InvalidRequest},
-		"twice": {func(s *stage,
-			op *AlterPartitions) {
-			op.Partitions[0].ISR = s.inSync(1, 2, 2).Partitions[0].ISR
-		}, kerr.InvalidRequest},
+		"without itself": {func(s *stage, op *AlterPartitions) { *op = s.inSync(2, 3) }, kerr.InvalidRequest},
+		"no replica":     {func(s *stage, op *AlterPartitions) { *op = s.inSync(1, 4) }, kerr.InvalidRequest},
+		"twice":          {func(s *stage, op *AlterPartitions) { *op = s.inSync(1, 2, 2) }, kerr.InvalidRequest},
 		"KIP-903, an older broker": {func(_ *stage, op *AlterPartitions) { op.Partitions[0].ISR[2].BrokerEpoch-- },
 			kerr.IneligibleReplica},
 		"an unchecked broker": {func(_ *stage, op *AlterPartitions) { op.Partitions[0].ISR[2].BrokerEpoch = -1 }, nil},
-		"fenced": {func(s *stage, _ *AlterPartitions) {
-			if _, err := s.do(s.fence(3)); err != nil {
-				t.Fatal(err)
-			}
-		}, kerr.IneligibleReplica},
+		"fenced":              {func(s *stage, _ *AlterPartitions) { s.apply(s.fence(3)) }, kerr.IneligibleReplica},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newStage(t, before)
@@ -340,16 +325,21 @@ func TestAlterPartitions_REPL_03_rejected_requests(t *testing.T) {
 			s.must(s.inSync(1, 2), before)
 			op := s.inSync(1, 2, 3)
 			c.change(s, &op)
+
 			result, err := s.do(op)
 			testkit.Check(t, err)
 			row := result.([]AlteredPartition)[0]
-			wantAPIError(t, row.Err, c.want, "")
-			switch {
-			case c.want == nil && (row.Info == nil || !samePartition(row.Info, s.partition()) || len(row.Info.ISR) != 3):
-				t.Errorf("%+v", row.Info)
-			case c.want != nil && (row.Info != nil || textOf(s.partition()) != before):
-				t.Errorf("%+v, %s", row.Info, textOf(s.partition()))
+			checkAPIError(t, "AlterPartitions", row.Err, c.want, "")
+			if c.want != nil {
+				expect.Equal(t, "partition in the response", row.Info, nil)
+				s.is("the rejected request", before)
+				return
 			}
+			if row.Info == nil {
+				t.Fatal("partition in the response: got nil, want the changed partition")
+			}
+			expect.Equal(t, "partition in the response", textOf(row.Info), textOf(s.partition()))
+			expect.Equal(t, "ISR in the response", row.Info.ISR, []int32{1, 2, 3})
 		})
 	}
 	t.Run("twice in one request", func(t *testing.T) {
@@ -357,19 +347,19 @@ func TestAlterPartitions_REPL_03_rejected_requests(t *testing.T) {
 		op := s.inSync(1)
 		op.Partitions = append(op.Partitions, s.inSync(1, 2, 3).Partitions...)
 		result := s.must(op, "1,2,3 isr 1 leader 1 e4").([]AlteredPartition)
-		wantAPIError(t, result[1].Err, kerr.InvalidUpdateVersion, "")
+		checkAPIError(t, "second change of the partition", result[1].Err, kerr.InvalidUpdateVersion, "")
 	})
 }
 
 func TestBalanceLeaders_REPL_07(t *testing.T) {
 	s := newStage(t, "1,2,3 isr 2 leader 2 e4")
-	if b := s.must(BalanceLeaders{}, "1,2,3 isr 2 leader 2 e4").(leaderBalance); b.Elected != 0 || b.More {
-		t.Errorf("%+v", b)
-	}
+	got := s.must(BalanceLeaders{}, "1,2,3 isr 2 leader 2 e4").(leaderBalance)
+	expect.Equal(t, "result while the preferred replica is out of sync", got, leaderBalance{})
+
 	s.must(s.inSync(1, 2), "1,2,3 isr 1,2 leader 2 e4")
-	if b := s.must(BalanceLeaders{}, "1,2,3 isr 1,2 leader 1 e5").(leaderBalance); b.Elected != 1 || b.More {
-		t.Errorf("%+v", b)
-	}
+	got = s.must(BalanceLeaders{}, "1,2,3 isr 1,2 leader 1 e5").(leaderBalance)
+	expect.Equal(t, "result once the preferred replica is in sync", got, leaderBalance{Elected: 1})
+
 	var records []Record
 	for n := int32(1); n <= maxElectionsAtATime; n++ {
 		records = append(records, PartitionRecord{testID(1), n, partitionOf(t, "1,2,3 isr 2,1 leader 2 e0")})
@@ -377,17 +367,15 @@ func TestBalanceLeaders_REPL_07(t *testing.T) {
 	records = append(records,
 		PartitionRecord{testID(1), maxElectionsAtATime + 1, partitionOf(t, "1,2,3 isr 2,1 leader 2 e0")})
 	s.img, _ = mustApply(t, s.img, records...)
-	for _, want := range []leaderBalance{{maxElectionsAtATime, true}, {1, false}, {0, false}} {
-		if b := s.must(BalanceLeaders{}, "1,2,3 isr 1,2 leader 1 e5"); b != want {
-			t.Errorf("%+v, want %+v", b, want)
-		}
+	for round, want := range []leaderBalance{{maxElectionsAtATime, true}, {1, false}, {0, false}} {
+		got := s.must(BalanceLeaders{}, "1,2,3 isr 1,2 leader 1 e5").(leaderBalance)
+		expect.Equal(t, fmt.Sprintf("result of round %d with many partitions", round), got, want)
 	}
 }
 
 func TestEffectiveMinISR_PROD_24(t *testing.T) {
 	for _, c := range []struct{ setting, replicas, want int }{{1, 1, 1}, {2, 1, 1}, {2, 3, 2}, {5, 3, 3}, {0, 1, 1}} {
-		if got := (&PartitionInfo{Replicas: make([]int32, c.replicas)}).EffectiveMinISR(c.setting); got != c.want {
-			t.Errorf("min.insync.replicas=%d with %d replicas is %d, want %d", c.setting, c.replicas, got, c.want)
-		}
+		got := (&PartitionInfo{Replicas: make([]int32, c.replicas)}).EffectiveMinISR(c.setting)
+		expect.Equal(t, fmt.Sprintf("EffectiveMinISR(%d) with %d replicas", c.setting, c.replicas), got, c.want)
 	}
 }

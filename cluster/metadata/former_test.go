@@ -1,13 +1,12 @@
 package metadata_test
 
 import (
-	"reflect"
-	"slices"
-	"strings"
+	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -30,16 +29,17 @@ func TestFormer(t *testing.T) {
 		img, _ = metadatatest.Apply(t, img, d.Records...)
 		return d.Result
 	}
+
 	decide(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "known", Partitions: 2, ReplicationFactor: 1},
 		{Name: "new", Partitions: 1, ReplicationFactor: 1}}})
 	known, fresh := img.Topic("known"), img.Topic("new")
-	if known.ID != metadatatest.ID(5) || known.Partitions[1].LeaderEpoch != 3 || fresh.Partitions[0].LeaderEpoch != 0 {
-		t.Errorf("%+v, %+v", known, fresh)
-	}
-	for _, want := range []int64{formerID, formerID + metadata.ProducerIDBlock} {
-		if first := decide(metadata.AllocateProducerIDs{}); first != want {
-			t.Errorf("producer ids from %v on, want %d", first, want)
-		}
+	expect.Equal(t, "ID of the former topic", known.ID, metadatatest.ID(5))
+	expect.Equal(t, "leader epoch of the former topic", known.Partitions[1].LeaderEpoch, 3)
+	expect.Equal(t, "leader epoch of a new topic", fresh.Partitions[0].LeaderEpoch, 0)
+
+	for block, want := range []int64{formerID, formerID + metadata.ProducerIDBlock} {
+		first := decide(metadata.AllocateProducerIDs{}).(int64)
+		expect.Equal(t, fmt.Sprint("first producer ID of block ", block), first, want)
 	}
 }
 
@@ -55,23 +55,30 @@ func TestImage_Renewed(t *testing.T) {
 	r := metadata.Renewal{ClusterID: "renewedrenewedrenewedQ", NextProducerID: 5000,
 		Brokers:     []metadata.BrokerInfo{{ID: 4, Fenced: true}, {ID: 5}, {ID: 6}},
 		LeaderEpoch: func(topic string) int32 { return int32(len(topic)) }}
+
 	next, err := img.Renewed(r)
 	testkit.Check(t, err)
-	if next.ClusterID != r.ClusterID || next.NextProducerID != 5000 || len(next.Brokers()) != 3 || next.Broker(4).Fenced {
-		t.Errorf("%+v", next)
-	}
+	expect.Equal(t, "cluster ID", next.ClusterID, r.ClusterID)
+	expect.Equal(t, "next producer ID", next.NextProducerID, 5000)
+	expect.Equal(t, "brokers", len(next.Brokers()), 3)
+	expect.Equal(t, "Fenced of broker 4", next.Broker(4).Fenced, false)
+
 	p := next.Topic("orders").Partitions
-	if !slices.Equal(p[0].Replicas, []int32{5, 6, 4}) || !slices.Equal(p[0].ISR, []int32{6, 5}) || p[0].Leader != 6 ||
-		p[0].LeaderEpoch != 6 || p[1].Leader != 4 || !slices.Equal(p[1].Replicas, []int32{4}) || p[1].LeaderEpoch != 9 {
-		t.Errorf("%+v, %+v", p[0], p[1])
-	}
-	if again, err := img.Renewed(r); err != nil || !reflect.DeepEqual(again.EncodeSnapshot(), next.EncodeSnapshot()) {
-		t.Errorf("the same renewal makes another image, %v", err)
-	}
+	expect.Equal(t, "replicas of partition 0", p[0].Replicas, []int32{5, 6, 4})
+	expect.Equal(t, "ISR of partition 0", p[0].ISR, []int32{6, 5})
+	expect.Equal(t, "leader of partition 0", p[0].Leader, 6)
+	expect.Equal(t, "leader epoch of partition 0", p[0].LeaderEpoch, 6)
+	expect.Equal(t, "replicas of partition 1", p[1].Replicas, []int32{4})
+	expect.Equal(t, "leader of partition 1", p[1].Leader, 4)
+	expect.Equal(t, "leader epoch of partition 1", p[1].LeaderEpoch, 9)
+
+	again, err := img.Renewed(r)
+	expect.RequireNoError(t, "the same renewal again", err)
+	expect.Equal(t, "snapshot after the same renewal", again.EncodeSnapshot(), next.EncodeSnapshot())
+
 	r.Brokers = r.Brokers[:1]
-	if _, err := img.Renewed(r); err == nil || !strings.Contains(err.Error(), "a cluster of 3 brokers") {
-		t.Error(err)
-	}
+	_, err = img.Renewed(r)
+	expect.ErrorContains(t, "renewal with too few brokers", err, "a cluster of 3 brokers")
 }
 
 // A broker in memory, or one with a restored backup, doesn't know which IDs its living producers have.
@@ -83,10 +90,12 @@ func TestAllocateProducerIDs_IDEM_02_no_id_is_reused_after_metadata_loss(t *test
 		img := backup
 		for range 5 {
 			d, err := metadata.AllocateProducerIDs{}.Decide(img, env)
-			if first := d.Result.(int64); err != nil || given[first] || first >= 1<<53 {
-				t.Fatalf("ids from %d on, after %v: %v", first, given, err)
+			expect.RequireNoError(t, "AllocateProducerIDs", err)
+			first := d.Result.(int64)
+			if given[first] || first >= 1<<53 {
+				t.Fatalf("first producer ID of a block: got %d, want one below 2^53 that isn't in %v", first, given)
 			}
-			given[d.Result.(int64)] = true
+			given[first] = true
 			img, _ = metadatatest.Apply(t, img, d.Records...)
 		}
 		env.NowMillis += 10
@@ -102,7 +111,8 @@ func TestAllocateProducerIDs_clusters_that_allocate_at_the_same_time_get_differe
 			env.NowMillis = 1_800_000_000_000 + millis
 			first := testkit.Must(metadata.AllocateProducerIDs{}.Decide(img, env)).Result.(int64)
 			if given[first] || first >= 1<<53 {
-				t.Fatalf("cluster %s got the block that starts at %d", clusterID, first)
+				t.Fatalf("first producer ID in cluster %s at +%d ms: got %d, want an unused one below 2^53", clusterID, millis,
+					first)
 			}
 			given[first] = true
 		}

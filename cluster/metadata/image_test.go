@@ -3,12 +3,13 @@ package metadata
 import (
 	"bytes"
 	"fmt"
-	"reflect"
 	"runtime"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -39,33 +40,34 @@ func TestImageApply(t *testing.T) {
 			RemoveTopicRecord{testID(1)},
 			TopicRecord{Name: "a", ID: testID(2)},
 			ConfigRecord{Resource: ConfigResource{ResourceTopic, "a"}, Key: "k", Value: &value})
-		if got := before.Topic("a"); got == nil || got.ID != testID(1) || len(got.Partitions) != 2 ||
-			before.NumPartitions() != 2 {
-			t.Fatalf("the old image changed: %+v", got)
+
+		old := before.Topic("a")
+		if old == nil {
+			t.Fatal("topic a in the old image: got nil, want the topic")
 		}
-		if before.Configs(ConfigResource{ResourceTopic, "a"}) != nil {
-			t.Fatal("the old image got settings")
-		}
-		if got := after.Topic("a"); got.ID != testID(2) || len(got.Partitions) != 0 || after.TopicByID(testID(1)) != nil ||
-			after.NumPartitions() != 0 {
-			t.Fatalf("the new image is wrong: %+v", got)
-		}
-		if len(d.DeletedTopics) != 1 || d.DeletedTopics[0].ID != testID(1) || len(d.CreatedTopics) != 1 ||
-			len(d.Configs) != 1 {
-			t.Fatalf("delta: %+v", d)
-		}
+		expect.Equal(t, "topic ID in the old image", old.ID, testID(1))
+		expect.Equal(t, "partitions of the topic in the old image", len(old.Partitions), 2)
+		expect.Equal(t, "NumPartitions of the old image", before.NumPartitions(), 2)
+		expect.Equal(t, "configs in the old image", before.Configs(ConfigResource{ResourceTopic, "a"}), nil)
+
+		expect.Equal(t, "topic ID in the new image", after.Topic("a").ID, testID(2))
+		expect.Equal(t, "partitions of the topic in the new image", len(after.Topic("a").Partitions), 0)
+		expect.Equal(t, "topic of the old ID in the new image", after.TopicByID(testID(1)), nil)
+		expect.Equal(t, "NumPartitions of the new image", after.NumPartitions(), 0)
+
+		expect.RequireEqual(t, "deleted topics in the delta", len(d.DeletedTopics), 1)
+		expect.Equal(t, "ID of the deleted topic", d.DeletedTopics[0].ID, testID(1))
+		expect.Equal(t, "created topics in the delta", len(d.CreatedTopics), 1)
+		expect.Equal(t, "config resources in the delta", d.Configs, []ConfigResource{{ResourceTopic, "a"}})
 	})
 	t.Run("META_14 settings made and lost in one batch don't come back", func(t *testing.T) {
 		resource, old, young := ConfigResource{ResourceTopic, "a"}, "1", "2"
 		before, _ := mustApply(t, &Image{}, append(topicRecords("a", 1, 1), ConfigRecord{resource, "old", &old})...)
 		img, d := mustApply(t, before, ConfigRecord{resource, "new", &old}, RemoveTopicRecord{testID(1)},
 			TopicRecord{Name: "a", ID: testID(2)}, ConfigRecord{resource, "k", &young})
-		if got := img.Configs(resource); len(got) != 1 || got["k"] != "2" || len(d.Configs) != 1 {
-			t.Fatalf("settings %v, delta %+v", got, d)
-		}
-		if got := before.Configs(resource); len(got) != 1 || got["old"] != "1" {
-			t.Fatalf("the old image's settings changed: %v", got)
-		}
+		expect.Equal(t, "configs in the new image", img.Configs(resource), map[string]string{"k": "2"})
+		expect.Equal(t, "config resources in the delta", d.Configs, []ConfigResource{resource})
+		expect.Equal(t, "configs in the old image", before.Configs(resource), map[string]string{"old": "1"})
 	})
 	t.Run("META_14 a topic made again has another id and none of the old one's settings", func(t *testing.T) {
 		value := "1"
@@ -73,37 +75,33 @@ func TestImageApply(t *testing.T) {
 		img, _ = mustApply(t, img, ConfigRecord{Resource: ConfigResource{ResourceTopic, "a"}, Key: "k", Value: &value})
 		img, _ = mustApply(t, img, RemoveTopicRecord{testID(1)})
 		img, _ = mustApply(t, img, topicRecords("a", 2, 1)...)
-		if img.TopicByID(testID(1)) != nil || img.Topic("a").ID != testID(2) ||
-			len(img.Configs(ConfigResource{ResourceTopic, "a"})) != 0 {
-			t.Fatal("something of the old topic is left")
-		}
+		expect.Equal(t, "topic of the old ID", img.TopicByID(testID(1)), nil)
+		expect.Equal(t, "topic ID", img.Topic("a").ID, testID(2))
+		expect.Equal(t, "configs", img.Configs(ConfigResource{ResourceTopic, "a"}), nil, cmpopts.EquateEmpty())
 	})
 	t.Run("tells partitions that are new from those that changed", func(t *testing.T) {
 		img, d := mustApply(t, &Image{}, topicRecords("a", 1, 2)...)
-		if len(d.Partitions) != 2 || d.Partitions[0].Old != nil {
-			t.Fatalf("delta: %+v", d)
-		}
+		expect.RequireEqual(t, "partitions in the first delta", len(d.Partitions), 2)
+		expect.Equal(t, "Old of a new topic's partition", d.Partitions[0].Old, nil)
+
 		_, d = mustApply(t, img,
 			PartitionRecord{TopicID: testID(1), Partition: 1,
 				PartitionInfo: PartitionInfo{Replicas: []int32{1}, ISR: []int32{1}, Leader: 1, LeaderEpoch: 1}},
 			PartitionRecord{TopicID: testID(1), Partition: 2,
 				PartitionInfo: PartitionInfo{Replicas: []int32{1}, ISR: []int32{1}, Leader: 1}})
-		if len(d.Partitions) != 2 || d.Partitions[0].Old == nil || d.Partitions[0].New.LeaderEpoch != 1 ||
-			d.Partitions[1].Old != nil || len(d.CreatedTopics) != 0 {
-			t.Fatalf("delta: %+v", d)
-		}
+		expect.RequireEqual(t, "partitions in the second delta", len(d.Partitions), 2)
+		expect.Equal(t, "Old of the changed partition", d.Partitions[0].Old, img.Partition("a", 1))
+		expect.Equal(t, "new leader epoch of the changed partition", d.Partitions[0].New.LeaderEpoch, 1)
+		expect.Equal(t, "Old of the added partition", d.Partitions[1].Old, nil)
+		expect.Equal(t, "created topics in the second delta", len(d.CreatedTopics), 0)
 	})
 	t.Run("finds names that collide", func(t *testing.T) {
 		img, _ := mustApply(t, &Image{}, append(topicRecords("a.b", 1, 1), topicRecords("a_b", 2, 1)...)...)
 		for name, want := range map[string]string{"a.b": "a_b", "a_b": "a.b", "ab": "", "a.c": ""} {
-			if got := img.collidingTopic(name); got != want {
-				t.Errorf("%s collides with %q, want %q", name, got, want)
-			}
+			expect.Equal(t, "topic that collides with "+name, img.collidingTopic(name), want)
 		}
 		img, _ = mustApply(t, img, RemoveTopicRecord{testID(2)})
-		if got := img.collidingTopic("a.b"); got != "" {
-			t.Errorf("a.b collides with the deleted %q", got)
-		}
+		expect.Equal(t, "topic that collides with a.b after the deletion", img.collidingTopic("a.b"), "")
 	})
 }
 
@@ -126,7 +124,7 @@ func TestImageApplyRejectsInconsistentRecords(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if _, _, err := base.Apply(2, []Record{r}); err == nil {
-				t.Fatal("applied")
+				t.Fatalf("applying %T%+v: got no error, want one", r, r)
 			}
 		})
 	}
@@ -186,14 +184,16 @@ func TestRecordsSurviveEncoding(t *testing.T) {
 		}
 		encoded := EncodeRecords(nil, records)
 		decoded, err := DecodeRecords(encoded)
-		if err != nil || !reflect.DeepEqual(records, decoded) {
-			t.Fatalf("%#v became %#v, %v", records, decoded, err)
-		}
+		expect.RequireNoError(t, "decoding the records", err)
+		expect.RequireEqual(t, "records after a round trip", decoded, records)
+
 		// Truncated or extended input must give an error or fewer records, never a panic or other records.
 		cut := rapid.IntRange(0, len(encoded)).Draw(t, "cut")
-		if shorter, err := DecodeRecords(encoded[:cut]); err == nil && len(shorter) >= len(records) && cut < len(encoded) &&
-			len(records) > 0 {
-			t.Fatalf("%d of %d bytes gave all records", cut, len(encoded))
+		shorter, err := DecodeRecords(encoded[:cut])
+		truncated := cut < len(encoded) && len(records) > 0
+		if truncated && err == nil && len(shorter) >= len(records) {
+			t.Fatalf("decoding %d of %d bytes: got %d records, want an error or fewer than %d", cut, len(encoded), len(shorter),
+				len(records))
 		}
 	})
 }
@@ -204,9 +204,9 @@ func FuzzDecodeRecords(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		records, err := DecodeRecords(b)
 		if err == nil {
-			if again, err := DecodeRecords(EncodeRecords(nil, records)); err != nil || !reflect.DeepEqual(records, again) {
-				t.Fatalf("%#v became %#v, %v", records, again, err)
-			}
+			again, err := DecodeRecords(EncodeRecords(nil, records))
+			expect.RequireNoError(t, "decoding the records after encoding them again", err)
+			expect.RequireEqual(t, "records after a round trip", again, records)
 			(&Image{}).Apply(1, records)
 		}
 		DecodeSnapshot(b)
@@ -231,23 +231,23 @@ func TestSnapshot(t *testing.T) {
 	t.Run("holds the whole image", func(t *testing.T) {
 		again, err := DecodeSnapshot(encoded)
 		testkit.Check(t, err)
-		if !bytes.Equal(again.EncodeSnapshot(), encoded) || again.Index != img.Index ||
-			!reflect.DeepEqual(again.FullDelta(), img.FullDelta()) {
-			t.Fatalf("%+v became %+v", img, again)
-		}
-		if again.collidingTopic("a_b") != "a.b" || again.NumPartitions() != 4 {
-			t.Fatal("what is derived is missing")
-		}
+		expect.Equal(t, "snapshot of the decoded image", again.EncodeSnapshot(), encoded)
+		expect.Equal(t, "index", again.Index, img.Index)
+		expect.Equal(t, "full delta", again.FullDelta(), img.FullDelta())
+
+		// These are derived while decoding.
+		expect.Equal(t, "topic that collides with a_b", again.collidingTopic("a_b"), "a.b")
+		expect.Equal(t, "NumPartitions", again.NumPartitions(), 4)
 	})
-	t.Run("is refused with any byte changed or cut off", func(t *testing.T) {
+	t.Run("is rejected with any byte changed or when truncated", func(t *testing.T) {
 		for i := range encoded {
 			bad := bytes.Clone(encoded)
 			bad[i] ^= 1
 			if _, err := DecodeSnapshot(bad); err == nil {
-				t.Fatalf("byte %d changed and nobody saw it", i)
+				t.Fatalf("decoding with byte %d changed: got no error, want one", i)
 			}
 			if _, err := DecodeSnapshot(encoded[:i]); err == nil {
-				t.Fatalf("cut at %d and nobody saw it", i)
+				t.Fatalf("decoding only the first %d bytes: got no error, want one", i)
 			}
 		}
 	})
@@ -270,15 +270,16 @@ func TestManyTopicsStayCheap(t *testing.T) {
 			took[n/some] = after.TotalAlloc - took[n/some]
 		}
 	}
-	if first, last := took[0], took[len(took)-1]; last > 8*first {
-		// a factor of 3 is usual; copying whole maps would make it about 20
-		t.Fatalf("the first %d topics took %d bytes, the last %d", some, first, last)
-	} else {
-		t.Logf("the first %d topics took %d bytes, the last %d", some, first, last)
+
+	// A factor of 3 is usual; copying whole maps would make it about 20.
+	first, last := took[0], took[len(took)-1]
+	t.Logf("the first %d topics took %d bytes, the last %d", some, first, last)
+	if last > 8*first {
+		t.Fatalf("bytes allocated for the last %d topics: got %d, want at most 8 times the first ones' %d", some, last, first)
 	}
-	if img.NumTopics() != topics || len(img.TopicNames()) != topics || img.NumPartitions() != 3*topics {
-		t.Fatal("topics are missing")
-	}
+	expect.Equal(t, "NumTopics", img.NumTopics(), topics)
+	expect.Equal(t, "topic names", len(img.TopicNames()), topics)
+	expect.Equal(t, "NumPartitions", img.NumPartitions(), 3*topics)
 }
 
 func BenchmarkCreateTopicAmong10000(b *testing.B) {

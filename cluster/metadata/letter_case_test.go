@@ -1,6 +1,20 @@
 package metadata
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
+
+// checkCaseCollision checks that a topic is either rejected for the case of its name or accepted.
+func checkCaseCollision(t *testing.T, topic string, foldsCase bool, got *APIError, want bool) {
+	t.Helper()
+	what := fmt.Sprintf("creating %s with FoldsCase %v", topic, foldsCase)
+	if !want {
+		checkAPIError(t, what, got, nil, "")
+	} else if !got.IsCaseCollision() {
+		t.Errorf("%s: got the error %v, want a case collision", what, got)
+	}
+}
 
 func TestCreateTopics_rejects_names_that_differ_only_in_case_if_the_file_system_ignores_it(t *testing.T) {
 	topics := func(names ...string) (op CreateTopics) {
@@ -17,9 +31,7 @@ func TestCreateTopics_rejects_names_that_differ_only_in_case_if_the_file_system_
 		results, _ := decideAt[[]CreatedTopic](t, img, env,
 			topics("orders", "Bill", "bill", "__CLUSTER_METADATA", "__Consumer_offsets", ConsumerOffsetsTopic))
 		for _, r := range results {
-			if want := folds && collides[r.Name]; r.Err.IsCaseCollision() != want || (r.Err != nil) != want {
-				t.Errorf("ignoring case: %v; %s: %v", folds, r.Name, r.Err)
-			}
+			checkCaseCollision(t, r.Name, folds, r.Err, folds && collides[r.Name])
 		}
 	}
 }
@@ -31,8 +43,7 @@ func TestAttachRemoteLogs_creates_no_topic_that_would_share_a_directory(t *testi
 		_, img := decideAt[[]CreatedTopic](t, adminImage(t, 1), env,
 			CreateTopics{Topics: []NewTopic{{Name: "Orders", Partitions: 1, ReplicationFactor: 1}}})
 		op := AttachRemoteLogs{TopicID: TopicID{9, 9}, Name: "orders", Partitions: 1, ReplicationFactor: 1}
-		if _, _, r := op.topicRecords(img, env); r.IsCaseCollision() != folds || (r != nil) != folds {
-			t.Errorf("ignoring case: %v; %v", folds, r)
-		}
+		_, _, rejection := op.topicRecords(img, env)
+		checkCaseCollision(t, op.Name, folds, rejection, folds)
 	}
 }

@@ -1,9 +1,10 @@
 package metadata
 
 import (
-	"slices"
+	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -23,30 +24,28 @@ func TestChangeLosses(t *testing.T) {
 			Loss: storage.Loss{OffsetRange: storage.OffsetRange{Start: offset, End: offset + 1}, Acknowledged: acknowledged}}
 	}
 	apply(TopicRecord{Name: "t", ID: id}, PartitionRecord{TopicID: id, PartitionInfo: PartitionInfo{Replicas: []int32{1}}})
-	for _, step := range []struct{ remove, add, want []Loss }{
+
+	for i, step := range []struct{ remove, add, want []Loss }{
 		{add: []Loss{loss(5, false), loss(1, false)}, want: []Loss{loss(1, false), loss(5, false)}},
 		{add: []Loss{loss(5, true), loss(5, false)}, want: []Loss{loss(1, false), loss(5, true)}},
 		{remove: []Loss{loss(1, false)}, want: []Loss{loss(5, true)}},
 	} {
 		d, err := ChangeLosses{TopicID: id, Remove: step.remove, Add: step.add}.Decide(img, Env{})
+		expect.RequireNoError(t, fmt.Sprint("ChangeLosses of step ", i), err)
 		apply(d.Records...)
-		if got := img.TopicLosses(id); err != nil || !slices.Equal(got, step.want) {
-			t.Fatalf("%+v: got %#v, %v", step, got, err)
-		}
+		expect.RequireEqual(t, fmt.Sprint("losses after step ", i), img.TopicLosses(id), step.want)
 	}
 	const stored = `[{"start":5,"end":6,"acknowledged":true}]`
-	if got := img.Configs(lossesOf(id))["0"]; got != stored {
-		t.Errorf("the stored form is %s", got)
-	}
+	expect.Equal(t, "stored form", img.Configs(lossesOf(id))["0"], stored)
+
 	tooMany := ChangeLosses{TopicID: id}
 	for offset := range int64(MaxLosses + 1) {
 		tooMany.Add = append(tooMany.Add, loss(offset, false))
 	}
 	if _, err := tooMany.Decide(img, Env{}); err == nil {
-		t.Error("the losses are unlimited")
+		t.Errorf("adding %d losses: got no error, want one", len(tooMany.Add))
 	}
+
 	apply(RemoveTopicRecord{ID: id})
-	if got := img.TopicLosses(id); got != nil {
-		t.Errorf("a deleted topic has the losses %v", got)
-	}
+	expect.Equal(t, "losses of the deleted topic", img.TopicLosses(id), nil)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // changingNode is node 1, whose metadata a test changes.
@@ -66,22 +67,20 @@ func TestTopicSetting_follows_every_layer(t *testing.T) {
 		{"removed for all brokers", []metadata.Record{broker("1", ""), broker("", "")}, 1, 1},
 	} {
 		n.apply(step.records...)
-		if a, b := s.Of("a"), s.Of("b"); a != step.a || b != step.b {
-			t.Errorf("%s: the topics have %d and %d, want %d and %d", step.name, a, b, step.a, step.b)
-		}
+		expect.Equal(t, step.name+": value of topic a", s.Of("a"), step.a)
+		expect.Equal(t, step.name+": value of topic b", s.Of("b"), step.b)
 	}
 }
 
 func TestNodeSettings_report_only_changes_that_concern_the_node(t *testing.T) {
 	const name = "max.connections"
 	n := newChangingNode(t, nil, metadatatest.TopicRecords("1", 1, 1)...)
-	told := ""
-	n.OnChange(func(l config.Layers) { told += l.Effective(config.Broker, name) + " " })
+	var reported []string
+	n.OnChange(func(l config.Layers) { reported = append(reported, l.Effective(config.Broker, name)) })
+
 	n.apply(setting(metadata.ResourceBroker, "", name, "10"))
 	n.apply(setting(metadata.ResourceBroker, "2", name, "20"))
 	n.apply(setting(metadata.ResourceTopic, "1", "retention.ms", "30"))
 	n.apply(setting(metadata.ResourceBroker, "1", name, "40"), setting(metadata.ResourceBroker, "", name, "50"))
-	if told != "10 40 " {
-		t.Errorf("told of %s", told)
-	}
+	expect.Equal(t, "values reported to OnChange", reported, []string{"10", "40"})
 }

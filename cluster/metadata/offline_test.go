@@ -1,9 +1,12 @@
 package metadata
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestOfflineCauses(t *testing.T) {
@@ -30,14 +33,20 @@ func TestOfflineCauses(t *testing.T) {
 			if c.log != nil {
 				s.apply(s.reports(1, *c.log))
 			}
+
 			got := ExplainOffline{}.Causes(s.img, s.env)
-			if len(got) != 1 || !strings.Contains(got[0].Cause, cause) ||
-				strings.HasSuffix(got[0].Remedy, "unclean --topic=t --partition=0") != c.electable {
-				t.Fatalf("%+v", got)
+			if len(got) != 1 {
+				t.Fatalf("causes: got %+v, want one", got)
 			}
+			if !strings.Contains(got[0].Cause, cause) {
+				t.Errorf("cause: got %q, want it to contain %q", got[0].Cause, cause)
+			}
+			advised := strings.HasSuffix(got[0].Remedy, "unclean --topic=t --partition=0")
+			expect.Equal(t, fmt.Sprintf("an unclean election ends the remedy %q", got[0].Remedy), advised, c.electable)
+
 			s.apply(ElectLeaders{Type: UncleanElection})
-			if c.electable && s.partition().Leader != 1 {
-				t.Errorf("after the advised election: %s", textOf(s.partition()))
+			if c.electable {
+				s.requireLeader("the advised election", 1)
 			}
 		})
 	}
@@ -49,19 +58,25 @@ func TestOfflineCauses_theCommandAffectsNoPartitionWithAnotherCause(t *testing.T
 		s.img, _ = mustApply(t, s.img, PartitionRecord{testID(1), partition, partitionOf(t, state)})
 		return ExplainOffline{}.Causes(s.img, s.env)
 	}
-	if got := add(1, "1 e5"); got[0].Count != 2 || !strings.HasSuffix(got[0].Remedy, "--all-topic-partitions") {
-		t.Errorf("with one cause: %+v", got)
-	}
-	for topic, want := range map[string]int{"t": 1, "other": 0} {
-		if got := (ExplainOffline{Topic: topic}).Causes(s.img, s.env); len(got) != want {
-			t.Errorf("for the topic %s: %+v", topic, got)
+	checkRemedy := func(when string, got OfflineCause, suffix string) {
+		t.Helper()
+		if !strings.HasSuffix(got.Remedy, suffix) {
+			t.Errorf("remedy %s: got %q, want it to end with %q", when, got.Remedy, suffix)
 		}
 	}
+
+	only := add(1, "1 e5")[0]
+	expect.Equal(t, "partitions of the only cause", only.Count, 2)
+	checkRemedy("with one cause", only, "--all-topic-partitions")
+	for topic, want := range map[string]int{"t": 1, "other": 0} {
+		expect.Equal(t, "causes for the topic "+topic, len(ExplainOffline{Topic: topic}.Causes(s.img, s.env)), want)
+	}
+
 	for n := range int32(maxOfflineCauses) {
 		broker := strconv.Itoa(int(10 + n))
 		got := add(2+n, broker+" e5 elr "+broker)
-		if len(got) != min(int(n)+2, maxOfflineCauses) || !strings.HasSuffix(got[0].Remedy, "--partition=0") {
-			t.Errorf("with several causes: %+v", got)
-		}
+		when := fmt.Sprintf("with %d causes", n+2)
+		expect.RequireEqual(t, "listed causes "+when, len(got), min(int(n)+2, maxOfflineCauses))
+		checkRemedy(when, got[0], "--partition=0")
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -33,28 +34,26 @@ func TestUnregisterBroker_ADM_07_its_partitions_go_to_others(t *testing.T) {
 			testkit.Check(t, err)
 			next, delta, err := img.Apply(img.Index+1, d.Records)
 			testkit.Check(t, err)
-			got, want := next.Topic("t").Partitions[0], c.after
-			if got.Leader != want.Leader || got.LeaderEpoch != want.LeaderEpoch || got.PartitionEpoch != want.PartitionEpoch ||
-				!samePartition(got, &want) {
-				t.Errorf("%+v, want %+v", *got, want)
-			}
-			if next.Broker(1) != nil || next.Broker(2) == nil || img.Broker(1) == nil {
-				t.Error("the registrations are wrong")
-			}
-			if len(delta.Brokers) != 1 || delta.Brokers[0] != 1 {
-				t.Errorf("the delta names the brokers %v", delta.Brokers)
-			}
+
+			got := next.Topic("t").Partitions[0]
+			expect.Equal(t, "partition", textOf(got), textOf(&c.after))
+			expect.Equal(t, "leader", got.Leader, c.after.Leader)
+			expect.Equal(t, "partition epoch", got.PartitionEpoch, c.after.PartitionEpoch)
+			expect.Equal(t, "broker 1", next.Broker(1), nil)
+			expect.Equal(t, "broker 2 is registered", next.Broker(2) != nil, true)
+			expect.Equal(t, "broker 1 is registered in the old image", img.Broker(1) != nil, true)
+			expect.Equal(t, "brokers in the delta", delta.Brokers, []int32{1})
 		})
 	}
 	t.Run("unknown", func(t *testing.T) {
 		_, err := UnregisterBroker{BrokerID: 77}.Decide(adminImage(t, 1), adminEnv())
-		wantAPIError(t, apiErrorOf(err), kerr.BrokerIDNotRegistered, "Broker ID 77 is not currently registered")
+		checkRejection(t, "UnregisterBroker", err, kerr.BrokerIDNotRegistered, "Broker ID 77 is not currently registered")
 	})
 }
 
 func TestRemoveBrokerRecord_of_an_unknown_broker_is_rejected(t *testing.T) {
 	if _, _, err := adminImage(t, 1).Apply(9, []Record{RemoveBrokerRecord{2}}); err == nil {
-		t.Error("a broker that isn't registered was removed")
+		t.Error("removing a broker that isn't registered: got no error, want one")
 	}
 }
 
@@ -81,10 +80,12 @@ func TestUpdateFeatures_ADM_05_CFGB_17_one_min_insync_replicas_with_ELR(t *testi
 			d, err := op.Decide(img, env)
 			testkit.Check(t, err)
 			next, _ := mustApply(t, img, d.Records...)
-			if _, set := next.Configs(one)[MinInsyncReplicas]; set || next.Configs(whole)[MinInsyncReplicas] != c.want ||
-				next.Features()[FeatureEligibleLeaderReplicas] != 1 {
-				t.Errorf("broker %v, cluster %v, features %v", next.Configs(one), next.Configs(whole), next.Features())
+
+			if value, set := next.Configs(one)[MinInsyncReplicas]; set {
+				t.Errorf("min.insync.replicas of the broker: got %q, want none", value)
 			}
+			expect.Equal(t, "min.insync.replicas of the cluster", next.Configs(whole)[MinInsyncReplicas], c.want)
+			expect.Equal(t, "ELR feature level", next.Features()[FeatureEligibleLeaderReplicas], 1)
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -9,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// TestAlterConfigs_CFGAPI_12_changes_that_a_broker_rejects: each value would be valid at the start, or by itself.
+// Each value would be valid at the start, or by itself.
 func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_rejects(t *testing.T) {
 	static, err := config.NewStatic(
 		config.Setting{Name: "log.dirs", Value: "/a,/b"}, config.Setting{Name: "num.io.threads", Value: "7"},
@@ -84,8 +85,14 @@ func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_rejects(t *testing.T) {
 			want = nil
 		}
 		got, _ := decide[[]*APIError](t, img, op.ValidatedLocally(img, static))
-		wantAPIError(t, got[0], want, c.text)
+		change := c.changes[0]
+		what := "removing " + change.Key
+		if change.Value != nil {
+			what = "setting " + change.Key + "=" + *change.Value
+		}
+		checkAPIError(t, fmt.Sprintf("%s for a cluster that has %v", what, c.before), got[0], want, c.text)
 	}
+
 	for _, c := range []struct{ key, value, text string }{
 		{"cordoned.log.dirs", "/a", ""},
 		{"cordoned.log.dirs", "*", ""},
@@ -113,12 +120,11 @@ func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_rejects(t *testing.T) {
 		op := AlterConfigs{Incremental: true, NodeID: 1, Resources: []ConfigAlteration{{broker1, set(c.key, c.value)}}}
 		img := adminImage(t, 1)
 		got, _ := decide[[]*APIError](t, img, op.ValidatedLocally(img, static))
-		wantAPIError(t, got[0], want, c.text)
+		checkAPIError(t, "setting "+c.key+"="+c.value+" for broker 1", got[0], want, c.text)
 	}
 }
 
-// TestAlterConfigs_CFGAPI_17_CFGG_03_CFGG_04_groups_are_measured_by_the_broker: a group's settings are also checked
-// against the broker's defaults for groups.
+// A group's settings are also checked against the broker's defaults for groups.
 func TestAlterConfigs_CFGAPI_17_CFGG_03_CFGG_04_groups_are_measured_by_the_broker(t *testing.T) {
 	static, err := config.NewStatic(config.Setting{Name: "group.share.session.timeout.ms", Value: "60000"},
 		config.Setting{Name: "group.share.max.heartbeat.interval.ms", Value: "50000"})
@@ -151,6 +157,6 @@ func TestAlterConfigs_CFGAPI_17_CFGG_03_CFGG_04_groups_are_measured_by_the_broke
 		}
 		op := AlterConfigs{Incremental: true, NodeID: 1, Resources: []ConfigAlteration{{groupG, set(c.key, c.value)}}}
 		got, _ := decideOn[[]*APIError](t, adminImage(t, 1), static, op)
-		wantAPIError(t, got[0], want, c.text)
+		checkAPIError(t, "setting "+c.key+"="+c.value, got[0], want, c.text)
 	}
 }

@@ -1,11 +1,15 @@
 package metadata
 
 import (
+	"fmt"
 	"maps"
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func set(settings ...string) []ConfigChange { return changes(ConfigSet, settings...) }
@@ -189,18 +193,18 @@ func TestIncrementalAlterConfigs_CFGAPI_08_09_10_11_12_17_18_21(t *testing.T) {
 			if want == nil {
 				want = img.Configs(c.resource)
 			}
+
 			validated := op
 			validated.ValidateOnly = true
 			got, next := decide[[]*APIError](t, img, validated.ValidatedLocally(img, staticOf(t)))
-			wantAPIError(t, got[0], c.kafka, c.text)
-			if !maps.Equal(next.Configs(c.resource), img.Configs(c.resource)) { // CFGAPI-13
-				t.Errorf("validating changed it to %v", next.Configs(c.resource))
-			}
+			checkAPIError(t, "request with ValidateOnly", got[0], c.kafka, c.text)
+			// CFGAPI-13
+			expect.Equal(t, "configs after ValidateOnly", next.Configs(c.resource), img.Configs(c.resource),
+				cmpopts.EquateEmpty())
+
 			got, next = decide[[]*APIError](t, img, op.ValidatedLocally(img, staticOf(t)))
-			wantAPIError(t, got[0], c.kafka, c.text)
-			if got := next.Configs(c.resource); !maps.Equal(got, want) {
-				t.Errorf("settings are %v, want %v", got, want)
-			}
+			checkAPIError(t, "IncrementalAlterConfigs", got[0], c.kafka, c.text)
+			expect.Equal(t, "configs", next.Configs(c.resource), want, cmpopts.EquateEmpty())
 		})
 	}
 }
@@ -227,10 +231,8 @@ func TestAlterConfigs_CFGAPI_08_11_replaces_all(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, next := decide[[]*APIError](t, configured(t),
 				AlterConfigs{NodeID: 1, Resources: []ConfigAlteration{{c.resource, c.changes}}})
-			wantAPIError(t, got[0], c.kafka, "")
-			if got := next.Configs(c.resource); !maps.Equal(got, c.want) {
-				t.Errorf("settings are %v, want %v", got, c.want)
-			}
+			checkAPIError(t, "AlterConfigs", got[0], c.kafka, "")
+			expect.Equal(t, "configs", next.Configs(c.resource), c.want, cmpopts.EquateEmpty())
 		})
 	}
 }
@@ -241,14 +243,14 @@ func TestAlterConfigs_CFGAPI_04_10_resources_stand_by_themselves(t *testing.T) {
 		{ConfigResource{ResourceTopic, "x"}, set("segment.ms", "6")}, {topicT, set("segment.ms", "6")},
 	}}
 	got, next := decide[[]*APIError](t, configured(t), op)
+
 	const once = "Each resource must appear at most once."
-	wantAPIError(t, got[0], kerr.InvalidRequest, once)
-	wantAPIError(t, got[1], nil, "")
-	wantAPIError(t, got[2], kerr.UnknownTopicOrPartition, "")
-	wantAPIError(t, got[3], kerr.InvalidRequest, once)
-	if next.Configs(topicT)["retention.ms"] != "1000" || next.Configs(groupG)["consumer.session.timeout.ms"] != "50000" {
-		t.Errorf("topic %v, group %v", next.Configs(topicT), next.Configs(groupG))
-	}
+	checkAPIError(t, "first entry of the repeated topic", got[0], kerr.InvalidRequest, once)
+	checkAPIError(t, "the group", got[1], nil, "")
+	checkAPIError(t, "the unknown topic", got[2], kerr.UnknownTopicOrPartition, "")
+	checkAPIError(t, "second entry of the repeated topic", got[3], kerr.InvalidRequest, once)
+	expect.Equal(t, "retention.ms of the repeated topic", next.Configs(topicT)["retention.ms"], "1000")
+	expect.Equal(t, "session timeout of the group", next.Configs(groupG)["consumer.session.timeout.ms"], "50000")
 }
 
 func TestAlterConfigs_bounds_what_a_resource_can_hold(t *testing.T) {
@@ -258,10 +260,8 @@ func TestAlterConfigs_bounds_what_a_resource_can_hold(t *testing.T) {
 	}
 	got, next := decide[[]*APIError](t, configured(t),
 		AlterConfigs{Incremental: true, NodeID: 1, Resources: []ConfigAlteration{{broker1, many}}})
-	wantAPIError(t, got[0], kerr.InvalidConfig, "")
-	if len(next.Configs(broker1)) != 0 {
-		t.Error("some were set")
-	}
+	checkAPIError(t, "too many configs for one broker", got[0], kerr.InvalidConfig, "")
+	expect.Equal(t, "configs of the broker", len(next.Configs(broker1)), 0)
 
 	var subscriptions []ConfigAlteration
 	for n := range maxClientMetricsSubscriptions + 1 {
@@ -269,11 +269,9 @@ func TestAlterConfigs_bounds_what_a_resource_can_hold(t *testing.T) {
 			ConfigAlteration{ConfigResource{ResourceClientMetrics, "m" + strings.Repeat("x", n)}, set("interval.ms", "1000")})
 	}
 	got, next = decide[[]*APIError](t, configured(t), AlterConfigs{Incremental: true, NodeID: 1, Resources: subscriptions})
-	wantAPIError(t, got[maxClientMetricsSubscriptions-1], nil, "")
-	wantAPIError(t, got[maxClientMetricsSubscriptions], kerr.PolicyViolation, "")
-	if n := len(next.ConfigResources(ResourceClientMetrics)); n != maxClientMetricsSubscriptions {
-		t.Errorf("%d subscriptions", n)
-	}
+	checkAPIError(t, "last subscription within the limit", got[maxClientMetricsSubscriptions-1], nil, "")
+	checkAPIError(t, "first subscription beyond the limit", got[maxClientMetricsSubscriptions], kerr.PolicyViolation, "")
+	expect.Equal(t, "subscriptions", len(next.ConfigResources(ResourceClientMetrics)), maxClientMetricsSubscriptions)
 }
 
 func TestConfigValueLength_CFGAPI_21_counts_bytes(t *testing.T) {
@@ -283,8 +281,6 @@ func TestConfigValueLength_CFGAPI_21_counts_bytes(t *testing.T) {
 		strings.Repeat("é", 16383): false,
 		strings.Repeat("é", 16384): true,
 	} {
-		if got := tooLong(value); got != want {
-			t.Errorf("%d bytes: %v, want %v", len(value), got, want)
-		}
+		expect.Equal(t, fmt.Sprintf("tooLong for %d bytes of %.1s", len(value), value), tooLong(value), want)
 	}
 }

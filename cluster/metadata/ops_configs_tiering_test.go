@@ -1,12 +1,14 @@
 package metadata
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -58,9 +60,11 @@ func TestSettingsOfTieredTopics_CFGT_22(t *testing.T) {
 		{"", "on", "remote.log.delete.on.disable=TRUE", ""},
 	} {
 		r := checkTopicTiering(&Image{}, envWithTier(c.broker), pairs(c.before), pairs(c.after))
-		if (r == nil) != (c.message == "") ||
-			r != nil && (r.Kafka != kerr.InvalidConfig || !strings.Contains(r.Message, c.message)) {
-			t.Errorf("%+v: %v", c, r)
+		what := fmt.Sprintf("changing %q to %q on a broker with %q", c.before, c.after, c.broker)
+		if c.message == "" {
+			checkAPIError(t, what, r, nil, "")
+		} else if checkAPIError(t, what, r, kerr.InvalidConfig, "") {
+			expect.ErrorContains(t, what, r, c.message)
 		}
 	}
 }
@@ -79,8 +83,7 @@ func TestTieredByDefault(t *testing.T) {
 	} {
 		set := pairs(c.settings)
 		tierByDefault(&Image{}, envWithTier(c.broker), c.topic, set)
-		if set[RemoteStorageEnable] != c.want {
-			t.Errorf("%+v: %v", c, set)
-		}
+		what := fmt.Sprintf("%s of topic %s with %q on a broker with %q", RemoteStorageEnable, c.topic, c.settings, c.broker)
+		expect.Equal(t, what, set[RemoteStorageEnable], c.want)
 	}
 }

@@ -2,12 +2,13 @@ package metadata
 
 import (
 	"errors"
-	"slices"
+	"fmt"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -45,13 +46,9 @@ func decideOn[R any](t testing.TB, img *Image, static *config.Static, op Operati
 func decideAt[R any](t testing.TB, img *Image, env Env, op Operation) (R, *Image) {
 	t.Helper()
 	d, err := op.Decide(img, env)
-	if err != nil {
-		t.Fatalf("%T: %v", op, err)
-	}
+	expect.RequireNoError(t, fmt.Sprintf("deciding %T", op), err)
 	next, _, err := img.Apply(img.Index+1, d.Records)
-	if err != nil {
-		t.Fatalf("%T made records that don't apply: %v", op, err)
-	}
+	expect.RequireNoError(t, fmt.Sprintf("applying the records of %T", op), err)
 	return d.Result.(R), next
 }
 
@@ -66,29 +63,29 @@ func staticOf(t testing.TB, settings ...string) *config.Static {
 	return s
 }
 
-// wantAPIError checks a rejection's Kafka error and, unless text is empty, its message. If kafka is nil, there must be
-// no rejection.
-func wantAPIError(t testing.TB, got *APIError, kafka *kerr.Error, text string) {
+// checkAPIError checks a rejection's Kafka error and, unless text is empty, its message. If kafka is nil, there must be
+// no rejection. It reports whether the check has passed.
+func checkAPIError(t testing.TB, what string, got *APIError, kafka *kerr.Error, text string) bool {
 	t.Helper()
-	switch {
-	case kafka == nil && got != nil:
-		t.Errorf("refused: %v", got)
-	case kafka != nil && got == nil:
-		t.Errorf("not refused, want %s", kafka.Message)
-	case kafka != nil && !errors.Is(got, kafka):
-		t.Errorf("refused with %v, want %s", got, kafka.Message)
-	case kafka != nil && text != "" && got.Message != text:
-		t.Errorf("refused with the words\n%s\nwant\n%s", got.Message, text)
+	if got == nil {
+		return expect.ErrorCode(t, what, 0, kafka)
 	}
+	if kafka == nil {
+		return expect.ErrorIs(t, what, got, nil)
+	}
+	if !expect.ErrorIs(t, what, got, kafka) {
+		return false
+	}
+	return text == "" || expect.Equal(t, what+": error message", got.Message, text)
 }
 
-func sameIDs(a, b []int32) bool { return slices.Equal(a, b) }
-
-// apiErrorOf returns the APIError in an error, an empty one if there is none.
-func apiErrorOf(err error) *APIError {
-	r := &APIError{}
-	if !errors.As(err, &r) {
-		return &APIError{}
+// checkRejection is checkAPIError for the error of an operation that is rejected as a whole.
+func checkRejection(t testing.TB, what string, err error, kafka *kerr.Error, text string) {
+	t.Helper()
+	rejection, ok := errors.AsType[*APIError](err)
+	if err != nil && !ok {
+		t.Errorf("%s: got the %T %q, want an APIError with %s", what, err, err, kafka.Message)
+		return
 	}
-	return r
+	checkAPIError(t, what, rejection, kafka, text)
 }

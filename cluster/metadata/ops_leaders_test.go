@@ -3,7 +3,10 @@ package metadata
 import (
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestElectLeaders_REPL_07_17_META_10(t *testing.T) {
@@ -33,32 +36,29 @@ func TestElectLeaders_REPL_07_17_META_10(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, next := decide[[]TopicElections](t, partition(c.before),
 				ElectLeaders{Type: c.kind, Topics: []PartitionsOf{{"t", []int32{0}}}})
-			wantAPIError(t, got[0].Partitions[0].Err, c.kafka, "")
+			checkAPIError(t, "ElectLeaders", got[0].Partitions[0].Err, c.kafka, "")
 			p, wantEpoch := next.Topic("t").Partitions[0], int32(4)
 			if c.kafka == nil {
 				wantEpoch = 5 // REPL-02, META-10
 			}
-			if p.Leader != c.leader || p.LeaderEpoch != wantEpoch {
-				t.Errorf("leader %d in epoch %d, want %d in %d", p.Leader, p.LeaderEpoch, c.leader, wantEpoch)
-			}
+			expect.Equal(t, "leader", p.Leader, c.leader)
+			expect.Equal(t, "leader epoch", p.LeaderEpoch, wantEpoch)
 		})
 	}
 	t.Run("all lists the topics without the partitions that need none", func(t *testing.T) {
 		got, _ := decide[[]TopicElections](t, partition(stays), ElectLeaders{})
-		if len(got) != 1 || got[0].Topic != "t" || len(got[0].Partitions) != 0 {
-			t.Errorf("%+v", got)
-		}
+		expect.Equal(t, "results", got, []TopicElections{{Topic: "t"}}, cmpopts.EquateEmpty())
 	})
 	t.Run("unknown", func(t *testing.T) {
 		got, _ := decide[[]TopicElections](t, partition(stays),
 			ElectLeaders{Topics: []PartitionsOf{{"x", []int32{0}}, {"t", []int32{4}}}})
-		wantAPIError(t, got[0].Partitions[0].Err, kerr.UnknownTopicOrPartition, "No such topic as x")
-		wantAPIError(t, got[1].Partitions[0].Err, kerr.UnknownTopicOrPartition, "No such partition as t-4")
+		checkAPIError(t, "election for an unknown topic", got[0].Partitions[0].Err, kerr.UnknownTopicOrPartition,
+			"No such topic as x")
+		checkAPIError(t, "election for an unknown partition", got[1].Partitions[0].Err, kerr.UnknownTopicOrPartition,
+			"No such partition as t-4")
 	})
 	t.Run("unknown type", func(t *testing.T) {
-		if _, err := (ElectLeaders{Type: 7}).Decide(partition(stays),
-			adminEnv()); apiErrorOf(err).Message != "Unknown election type 7" {
-			t.Error(err)
-		}
+		_, err := ElectLeaders{Type: 7}.Decide(partition(stays), adminEnv())
+		checkRejection(t, "ElectLeaders", err, kerr.InvalidRequest, "Unknown election type 7")
 	})
 }

@@ -2,13 +2,15 @@ package metadata
 
 import (
 	"encoding/json"
-	"maps"
+	"fmt"
 	"reflect"
 	"slices"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -77,7 +79,7 @@ func (m *opsModel) do(op Operation) any {
 	}
 	next, _, err := m.img.Apply(m.img.Index+1, d.Records)
 	if err != nil {
-		m.t.Fatalf("%T%+v made records that don't apply: %v", op, op, err)
+		m.t.Fatalf("applying the records of %T%+v: %v", op, op, err)
 	}
 	m.lose(op, next)
 	m.check(op, next)
@@ -88,30 +90,27 @@ func (m *opsModel) do(op Operation) any {
 // again checks that the operation is decided the same way after it was sent to another node.
 func (m *opsModel) again(op Operation, d Decision, err error) {
 	b, jsonErr := json.Marshal(op)
-	if jsonErr != nil {
-		m.t.Fatal(jsonErr)
-	}
+	expect.RequireNoError(m.t, "encoding the operation", jsonErr)
 	v := reflect.New(reflect.TypeOf(op))
-	if jsonErr := json.Unmarshal(b, v.Interface()); jsonErr != nil {
-		m.t.Fatal(jsonErr)
-	}
+	expect.RequireNoError(m.t, "decoding the operation "+string(b), json.Unmarshal(b, v.Interface()))
 	if _, random := op.(CreateTopics); random {
 		return // it gets new random IDs
 	}
-	d2, err2 := v.Elem().Interface().(Operation).Decide(m.img, m.env)
-	if !reflect.DeepEqual(d, d2) || (err == nil) != (err2 == nil) {
-		m.t.Fatalf("%s is decided differently:\n%+v %v\n%+v %v", b, d, err, d2, err2)
+
+	forwarded, forwardedErr := v.Elem().Interface().(Operation).Decide(m.img, m.env)
+	if (err == nil) != (forwardedErr == nil) {
+		m.t.Fatalf("deciding %T%s after forwarding: got the error %v, want %v", op, b, forwardedErr, err)
 	}
-	if d.Result != nil {
-		b, jsonErr := json.Marshal(d.Result)
-		r := reflect.New(reflect.TypeOf(d.Result))
-		if jsonErr == nil {
-			jsonErr = json.Unmarshal(b, r.Interface())
-		}
-		if jsonErr != nil || !reflect.DeepEqual(d.Result, r.Elem().Interface()) {
-			m.t.Fatalf("the result %+v comes back as %+v: %v", d.Result, r.Elem().Interface(), jsonErr)
-		}
+	expect.RequireEqual(m.t, fmt.Sprintf("decision on %T%s after forwarding", op, b), forwarded, d)
+	if d.Result == nil {
+		return
 	}
+
+	b, jsonErr = json.Marshal(d.Result)
+	expect.RequireNoError(m.t, "encoding the result", jsonErr)
+	r := reflect.New(reflect.TypeOf(d.Result))
+	expect.RequireNoError(m.t, "decoding the result "+string(b), json.Unmarshal(b, r.Interface()))
+	expect.RequireEqual(m.t, fmt.Sprintf("result of %T after a round trip", op), r.Elem().Interface(), d.Result)
 }
 
 // lose updates complete and emptied with the losses in a registration.
@@ -146,34 +145,47 @@ func (m *opsModel) check(op Operation, next *Image) {
 			}
 			m.t.Fatalf("%s-%d after %T%+v: %s\nbefore %s\n after %s", t.Name, n, op, op, why, before, textOf(p))
 		}
+
 		wellFormed(next, p, fail)
 		old := m.img.Partition(t.Name, n)
 		if old == nil {
 			continue
 		}
+
 		differs := !samePartition(old, p)
 		// An AlterPartitions without a change also raises the partition epoch, so that no earlier request is accepted
 		// later.
 		alter, alters := op.(AlterPartitions)
-		switch {
-		case p.LeaderEpoch < old.LeaderEpoch || p.PartitionEpoch < old.PartitionEpoch:
-			fail("an epoch fell")
-		case p.Leader != old.Leader && p.LeaderEpoch == old.LeaderEpoch:
-			fail("another leader in the same epoch")
-		case p.PartitionEpoch > old.PartitionEpoch+1 || differs && p.PartitionEpoch == old.PartitionEpoch || !differs &&
-			!alters && p.PartitionEpoch != old.PartitionEpoch:
-			fail("the partition epoch doesn't follow")
+		raised := p.PartitionEpoch - old.PartitionEpoch
+		epochs := func() string {
+			return fmt.Sprintf("the partition epoch went from %d to %d", old.PartitionEpoch, p.PartitionEpoch)
 		}
+		switch {
+		case p.LeaderEpoch < old.LeaderEpoch:
+			fail("the leader epoch has decreased")
+		case p.Leader != old.Leader && p.LeaderEpoch == old.LeaderEpoch:
+			fail("the leader has changed without a new leader epoch")
+		case raised < 0 || raised > 1:
+			fail(epochs() + ", want it to rise by at most 1")
+		case differs && raised == 0:
+			fail(epochs() + ", want it to rise with the change")
+		case !differs && !alters && raised != 0:
+			fail(epochs() + ", want it to stay, since nothing has changed")
+		}
+
 		register, registers := op.(RegisterBroker)
 		if _, stays := op.(AlterReassignments); !stays && !registers && len(p.ISR)+len(p.ELR) == 0 &&
 			len(old.ISR)+len(old.ELR) > 0 {
-			fail("nobody is left who has all")
+			fail("the ISR and the ELR have both become empty")
 		}
 		eligible := next.Features()[FeatureEligibleLeaderReplicas] > 0 // without them, the last member stays in the ISR
-		if registers && (slices.Contains(p.ISR, register.Broker.ID) && (eligible || len(p.ISR) > 1) ||
-			p.Leader == register.Broker.ID) {
-			fail("a process that has just begun is in sync")
+		if registers {
+			inSync := slices.Contains(p.ISR, register.Broker.ID) && (eligible || len(p.ISR) > 1)
+			if inSync || p.Leader == register.Broker.ID {
+				fail("a process that has just registered leads or is in the ISR")
+			}
 		}
+
 		able := slices.Concat(old.ISR, old.ELR)
 		if alters && differs { // a replica that joins the ISR has caught up
 			for _, member := range alter.Partitions[0].ISR {
@@ -189,7 +201,7 @@ func (m *opsModel) check(op Operation, next *Image) {
 		}
 		for _, id := range slices.Concat(p.ISR, p.ELR) {
 			if !m.complete[key][id] {
-				fail("who may lack something is in sync or an eligible leader")
+				fail(fmt.Sprintf("replica %d may be missing acknowledged records, but is in the ISR or the ELR", id))
 			}
 		}
 	}
@@ -199,25 +211,25 @@ func (m *opsModel) check(op Operation, next *Image) {
 func wellFormed(img *Image, p *PartitionInfo, fail func(why string)) {
 	distinct := func(ids []int32) bool { return len(slices.Compact(slices.Sorted(slices.Values(ids)))) == len(ids) }
 	switch {
-	case !distinct(p.Replicas) || len(p.Replicas) == 0 || !distinct(slices.Concat(p.ISR, p.ELR)):
-		fail("somebody is there twice, or in sync and an eligible leader")
-	case !containsIDs(p.Replicas, p.ISR) || !containsIDs(p.Replicas, p.ELR) || !containsIDs(p.Replicas, p.Adding) ||
-		!containsIDs(p.Replicas, p.Removing) || !containsIDs(p.Replicas, p.Offline) ||
-		!containsIDs(p.Replicas, p.LastKnownELR):
-		fail("somebody is no replica")
+	case !distinct(p.Replicas) || len(p.Replicas) == 0:
+		fail("the replica list is empty or has a duplicate")
+	case !distinct(slices.Concat(p.ISR, p.ELR)):
+		fail("a broker appears twice in the ISR and the ELR")
+	case !containsIDs(p.Replicas, slices.Concat(p.ISR, p.ELR, p.Adding, p.Removing, p.Offline, p.LastKnownELR)):
+		fail("a list names a broker that is not a replica")
 	case len(p.LastKnownELR) > 0 && p.Leader != noBroker:
-		fail("the last leader is remembered while there is one")
+		fail("the last known ELR is set although there is a leader")
 	case len(p.Adding)+len(p.Removing) >= len(p.Replicas)+1 ||
 		slices.ContainsFunc(p.Adding, func(id int32) bool { return slices.Contains(p.Removing, id) }):
-		fail("the reassignment contradicts itself")
+		fail("the reassignment adds and removes the same replica")
 	case p.Leader == noBroker:
 		return
 	case !slices.Contains(p.ISR, p.Leader):
-		fail("the leader isn't in sync")
+		fail("the leader is not in the ISR")
 	case img.Broker(p.Leader) == nil || !img.Broker(p.Leader).Active() || slices.Contains(p.Offline, p.Leader):
-		fail("the leader isn't there")
+		fail("the leader is unregistered, inactive or offline")
 	case p.Recovering && len(p.ISR) > 1:
-		fail("somebody is in sync with a leader that hasn't recovered")
+		fail("a follower is in the ISR although the leader is still recovering")
 	}
 }
 
@@ -237,7 +249,7 @@ func (m *opsModel) uncleanly(op Operation, next *Image, t *TopicInfo, key change
 	// The last leader may lead if no other replica has more records.
 	case len(able) == 0 && slices.Contains(old.LastKnownELR, p.Leader) && !m.emptied[key][p.Leader]:
 	default:
-		fail("an unclean election that nobody allowed")
+		fail("the election is unclean, but was neither enabled nor requested")
 	}
 }
 
@@ -285,8 +297,9 @@ func (m *opsModel) step() {
 	case "drain":
 		m.do(DrainBroker{id, epoch})
 	case "full":
-		if m.do(SetBrokerFull{id, epoch, true}); CanMoveLeadersFromFullBroker(m.img, id) {
-			t.Fatalf("broker %d is full and leads what others have room for", id)
+		m.do(SetBrokerFull{id, epoch, true})
+		if CanMoveLeadersFromFullBroker(m.img, id) {
+			t.Fatalf("CanMoveLeadersFromFullBroker(%d) after SetBrokerFull: got true, want its leadership to have moved", id)
 		}
 	case "room":
 		m.do(SetBrokerFull{id, epoch, false})
@@ -352,16 +365,16 @@ func TestOperations_REPL_01_02_06_12_whatever_happens(t *testing.T) {
 			m.step()
 		}
 		seen[m.uncleans > 0]++
-		if again, _, err := (&Image{}).Apply(m.img.Index, m.img.Records()); err != nil ||
-			!maps.Equal(again.Features(), m.img.Features()) {
-			t.Fatal("the image's records don't make it:", err)
-		}
+
+		again, _, err := (&Image{}).Apply(m.img.Index, m.img.Records())
+		expect.RequireNoError(t, "applying the image's records to an empty image", err)
+		expect.RequireEqual(t, "features of the rebuilt image", again.Features(), m.img.Features(), cmpopts.EquateEmpty())
 	}
 	// Unclean elections are rare, so one batch of runs may have none, especially with -short.
 	for batch := 0; batch < 50 && len(seen) < 2 && !t.Failed(); batch++ {
 		rapid.Check(t, property)
 	}
 	if !t.Failed() && (seen[true] == 0 || seen[false] == 0) {
-		t.Errorf("the runs don't differ enough: %v", seen)
+		t.Errorf("runs with and without an unclean election: got %d and %d, want some of each", seen[true], seen[false])
 	}
 }

@@ -1,9 +1,12 @@
 package metadata
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestAlterReassignments_ADM_04_REPL_08_17_accepted_and_rejected_requests(t *testing.T) {
@@ -40,11 +43,10 @@ func TestAlterReassignments_ADM_04_REPL_08_17_accepted_and_rejected_requests(t *
 			op := AlterReassignments{KeepReplicationFactor: c.keep,
 				Topics: []TopicReassignment{{c.topic, []Reassignment{{c.partition, c.replicas}}}}}
 			got, next := decide[[]TopicElections](t, img, op)
-			wantAPIError(t, got[0].Partitions[0].Err, c.kafka, c.text)
+			checkAPIError(t, "AlterReassignments", got[0].Partitions[0].Err, c.kafka, c.text)
 			p := next.Topic("t").Partitions[0]
-			if !sameIDs(p.Replicas, c.want) || p.Leader != 1 {
-				t.Errorf("partition %+v, want replicas %v", p, c.want)
-			}
+			expect.Equal(t, "replicas", p.Replicas, c.want)
+			expect.Equal(t, "leader", p.Leader, 1)
 		})
 	}
 }
@@ -56,22 +58,21 @@ func TestAlterReassignments_REPL_08(t *testing.T) {
 		s.must(reassign(3, 4), "3,4,1,2 isr 1,2 leader 1 e4 adding 3,4 removing 1,2")
 		s.must(s.inSync(1, 2, 3), "3,4,1,2 isr 1,2,3 leader 1 e4 adding 3,4 removing 1,2")
 		rows := s.must(s.inSync(1, 2, 3, 4), "3,4 isr 3,4 leader 3 e5").([]AlteredPartition)
-		wantAPIError(t, rows[0].Err, kerr.NewLeaderElected, "")
+		checkAPIError(t, "AlterPartitions that completes the reassignment", rows[0].Err, kerr.NewLeaderElected, "")
 	})
 	t.Run("a leader that stays goes on, in the next epoch where somebody left", func(t *testing.T) {
 		s := newStage(t, "1,2 isr 1,2 leader 1 e4")
 		s.must(reassign(1, 3), "1,3,2 isr 1,2 leader 1 e4 adding 3 removing 2")
 		rows := s.must(s.inSync(1, 3), "1,3 isr 1,3 leader 1 e5").([]AlteredPartition)
-		if rows[0].Info == nil || rows[0].Info.LeaderEpoch != 5 {
-			t.Errorf("%+v", rows[0])
+		if rows[0].Info == nil {
+			t.Fatalf("AlterPartitions: got the error %v and no partition, want the partition", rows[0].Err)
 		}
+		expect.Equal(t, "leader epoch in the response", rows[0].Info.LeaderEpoch, 5)
 	})
 	t.Run("more replicas", func(t *testing.T) {
 		s := newStage(t, "1 isr 1 leader 1 e4", MinInsyncReplicas, "2")
 		s.must(reassign(2, 1, 3), "2,1,3 isr 1 leader 1 e4 adding 2,3")
-		if n := s.partition().EffectiveMinISR(2); n != 1 {
-			t.Errorf("%d have to be in sync while one can be", n)
-		}
+		expect.Equal(t, "effective min ISR while replicas are being added", s.partition().EffectiveMinISR(2), 1)
 		s.must(s.inSync(1, 2, 3), "2,1,3 isr 1,2,3 leader 1 e4")
 		s.must(BalanceLeaders{}, "2,1,3 isr 1,2,3 leader 2 e5")
 	})
@@ -92,15 +93,15 @@ func TestAlterReassignments_REPL_08(t *testing.T) {
 		s.must(reassign(3, 4), "3,4,1,2 isr 1,2 leader 1 e4 adding 3,4 removing 1,2")
 		s.must(s.inSync(1, 2, 3), "3,4,1,2 isr 1,2,3 leader 1 e4 adding 3,4 removing 1,2")
 		s.must(reassign(), "1,2 isr 1,2 leader 1 e5")
-		if r := outcome(s.must(reassign(), "1,2 isr 1,2 leader 1 e5")); r == nil || r.Kafka != kerr.NoReassignmentInProgress {
-			t.Error(r)
-		}
+		r := outcome(s.must(reassign(), "1,2 isr 1,2 leader 1 e5"))
+		checkAPIError(t, "second cancellation", r, kerr.NoReassignmentInProgress, "")
 	})
 	t.Run("cancelled where only what was added is in sync", func(t *testing.T) {
 		s := newStage(t, "3,4,1,2 isr 3 leader 3 e4 adding 3,4 removing 1,2")
 		r := outcome(s.must(reassign(), "3,4,1,2 isr 3 leader 3 e4 adding 3,4 removing 1,2"))
-		wantAPIError(t, r, kerr.InvalidReplicaAssignment,
+		checkAPIError(t, "cancellation", r, kerr.InvalidReplicaAssignment,
 			"Unable to revert partition assignment for t:0 because it would require an unclean leader election.")
+
 		s = newStage(t, "3,4,1,2 isr 3 leader 3 e4 adding 3,4 removing 1,2", uncleanElection, "true")
 		s.must(s.fence(1), "3,4,1,2 isr 3 leader 3 e4 adding 3,4 removing 1,2")
 		s.must(reassign(), "1,2 isr 2 leader 2 e5 recovering")
@@ -129,12 +130,13 @@ func TestAlterReassignments_REPL_08(t *testing.T) {
 			return s
 		}
 		r := outcome(stage().must(reassign(), "3,4,1,2 isr 3 leader 3 e4 elr 2 adding 3,4 removing 1,2"))
-		wantAPIError(t, r, kerr.InvalidReplicaAssignment,
+		checkAPIError(t, "cancellation", r, kerr.InvalidReplicaAssignment,
 			"Unable to revert partition assignment for t:0 because it would require an unclean leader election.")
 		r = outcome(stage(uncleanElection, "true").must(reassign(),
 			"3,4,1,2 isr 3 leader 3 e4 elr 2 adding 3,4 removing 1,2"))
-		wantAPIError(t, r, kerr.InvalidReplicaAssignment,
+		checkAPIError(t, "cancellation with unclean elections enabled", r, kerr.InvalidReplicaAssignment,
 			"Unable to revert partition assignment for t:0 because none of its original replicas is available.")
+
 		stage().must(reassign(1, 4), "1,4,2,3 isr 3 leader 3 e4 elr 2 adding 4 removing 2,3")
 		s := stage()
 		s.must(s.fence(3), "3,4,1,2 e5 elr 2,3 known 3 adding 3,4 removing 1,2")
@@ -143,7 +145,7 @@ func TestAlterReassignments_REPL_08(t *testing.T) {
 	t.Run("an added replica stays while it has one of too few copies", func(t *testing.T) {
 		const partition = "1,4,3,2 isr 1,4 leader 1 e4 adding 4 removing 2"
 		s := newReportingStage(t, partition)
-		wantAPIError(t, outcome(s.must(reassign(), partition)), kerr.InvalidReplicaAssignment, "")
+		checkAPIError(t, "cancellation", outcome(s.must(reassign(), partition)), kerr.InvalidReplicaAssignment, "")
 		s.must(reassign(1, 3), "1,3,2,4 isr 1,4 leader 1 e4 removing 2,4")
 		s.must(s.inSync(1, 3, 4), "1,3 isr 1,3 leader 1 e5")
 
@@ -160,7 +162,9 @@ func TestAlterReassignments_REPL_08(t *testing.T) {
 		op := reassign(2)
 		op.KeepReplicationFactor = true
 		r := outcome(s.must(op, "3,2,1 isr 1 leader 1 e4 adding 2,3 removing 1"))
-		wantAPIError(t, r, kerr.InvalidReplicationFactor, "The replication factor is changed from 2 to 1")
+		checkAPIError(t, "reassignment to one replica", r, kerr.InvalidReplicationFactor,
+			"The replication factor is changed from 2 to 1")
+
 		op = reassign(2, 1)
 		op.KeepReplicationFactor = true
 		s.must(op, "2,1 isr 1 leader 1 e5 adding 2")
@@ -180,20 +184,10 @@ func TestGrowInternalTopics_REPL_08_META_07(t *testing.T) {
 		}
 		s.img, _ = mustApply(t, s.img, records...)
 	}
-	for _, id := range []int32{2, 3, 4} {
-		if _, err := s.do(s.fence(id)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	grow := func() topicGrowth { return s.must(GrowInternalTopics{}, "1 isr 1 leader 1 e4").(topicGrowth) }
-	if g := grow(); g != (topicGrowth{}) {
-		t.Errorf("alone: %+v", g)
-	}
-	if _, err := s.do(s.unfence(2)); err != nil {
-		t.Fatal(err)
-	}
-	if g := grow(); g.Partitions != 6 || g.More {
-		t.Errorf("with another broker: %+v", g)
+	s.apply(s.fence(2), s.fence(3), s.fence(4))
+	grow := func() topicGrowth {
+		t.Helper()
+		return s.must(GrowInternalTopics{}, "1 isr 1 leader 1 e4").(topicGrowth)
 	}
 	settle := func() { // all followers catch up
 		for n, name := range []string{ConsumerOffsetsTopic, TransactionStateTopic} {
@@ -205,8 +199,10 @@ func TestGrowInternalTopics_REPL_08_META_07(t *testing.T) {
 				}
 				result, err := s.do(AlterPartitions{BrokerID: p.Leader, BrokerEpoch: s.epoch(p.Leader),
 					Partitions: []AlterPartition{a}})
-				if err != nil || result.([]AlteredPartition)[0].Err != nil {
-					t.Fatal(err, result)
+				what := fmt.Sprintf("expanding the ISR of %s-%d", name, i)
+				expect.RequireNoError(t, what, err)
+				if !checkAPIError(t, what, result.([]AlteredPartition)[0].Err, nil, "") {
+					t.FailNow()
 				}
 			}
 		}
@@ -214,48 +210,46 @@ func TestGrowInternalTopics_REPL_08_META_07(t *testing.T) {
 	minISR := func() string {
 		return s.img.Configs(ConfigResource{ResourceTopic, TransactionStateTopic})[MinInsyncReplicas]
 	}
-	if grow(); minISR() != "1" {
-		t.Error("more have to be in sync than there are")
-	}
+
+	expect.Equal(t, "growth with one broker", grow(), topicGrowth{})
+
+	s.apply(s.unfence(2))
+	expect.Equal(t, "growth with two brokers", grow(), topicGrowth{Partitions: 6})
+	grow()
+	expect.Equal(t, "min.insync.replicas while the second replicas catch up", minISR(), "1")
 	settle()
-	if grow(); minISR() != "1" {
-		t.Errorf("min.insync.replicas %s of two replicas: none may be away", minISR())
+	grow()
+	expect.Equal(t, "min.insync.replicas with two replicas", minISR(), "1") // one of them may be down
+	if value, set := s.img.Configs(ConfigResource{ResourceTopic, ConsumerOffsetsTopic})[MinInsyncReplicas]; set {
+		t.Errorf("min.insync.replicas of %s: got %q, want none", ConsumerOffsetsTopic, value)
 	}
-	if _, set := s.img.Configs(ConfigResource{ResourceTopic, ConsumerOffsetsTopic})[MinInsyncReplicas]; set {
-		t.Error("a setting that wasn't there")
-	}
-	for _, id := range []int32{3, 4} {
-		if _, err := s.do(s.unfence(id)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if g := grow(); g.Partitions != 6 {
-		t.Errorf("with four: %+v", g)
-	}
-	if g := grow(); g != (topicGrowth{}) || minISR() != "1" {
-		t.Errorf("while they are being copied: %+v, %s", g, minISR())
-	}
+
+	s.apply(s.unfence(3), s.unfence(4))
+	expect.Equal(t, "partitions that grow with four brokers", grow().Partitions, 6)
+	expect.Equal(t, "growth while the third replicas catch up", grow(), topicGrowth{})
+	expect.Equal(t, "min.insync.replicas while the third replicas catch up", minISR(), "1")
 	settle()
-	if g := grow(); g != (topicGrowth{}) || minISR() != "2" {
-		t.Errorf("at the end: %+v, %s", g, minISR())
-	}
+	expect.Equal(t, "growth with three replicas", grow(), topicGrowth{})
+	expect.Equal(t, "min.insync.replicas with three replicas", minISR(), "2")
+
 	lowered := "1"
 	s.img, _ = mustApply(t, s.img, ConfigRecord{ConfigResource{ResourceTopic, TransactionStateTopic}, MinInsyncReplicas,
 		&lowered})
 	settle()
-	if grow(); minISR() != "1" {
-		t.Errorf("what an operator has lowered became %s, though nothing grew", minISR())
-	}
+	grow()
+	expect.Equal(t, "min.insync.replicas after an operator has lowered it", minISR(), "1")
+
 	leaders := map[int32]int{}
 	for _, name := range []string{ConsumerOffsetsTopic, TransactionStateTopic} {
-		for _, p := range s.img.Topic(name).Partitions {
-			if len(p.Replicas) != 3 || p.Reassigning() || len(p.ISR) != 3 {
-				t.Errorf("%s: %s", name, textOf(p))
-			}
+		for i, p := range s.img.Topic(name).Partitions {
+			partition := fmt.Sprintf("%s-%d (%s)", name, i, textOf(p))
+			expect.Equal(t, "replicas of "+partition, len(p.Replicas), 3)
+			expect.Equal(t, "ISR size of "+partition, len(p.ISR), 3)
+			expect.Equal(t, "Reassigning of "+partition, p.Reassigning(), false)
 			leaders[p.Replicas[0]]++
 		}
 	}
 	if len(leaders) < 3 {
-		t.Errorf("preferred leaders %v", leaders)
+		t.Errorf("partitions by preferred leader: got %v, want at least 3 brokers", leaders)
 	}
 }

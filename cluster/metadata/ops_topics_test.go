@@ -6,8 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"pgregory.net/rapid"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func newTopic(name string, partitions int32, replicas int16, settings ...string) NewTopic {
@@ -107,10 +110,12 @@ func TestCreateTopics_META_24_25_26_27_28_29_rejections(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, next := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{c.topic}})
-			wantAPIError(t, got[0].Err, c.kafka, c.text)
-			if made := next.NumTopics() - img.NumTopics(); (made == 1) != (c.kafka == nil) {
-				t.Errorf("%d topics were made", made)
+			checkAPIError(t, "CreateTopics", got[0].Err, c.kafka, c.text)
+			want := 0
+			if c.kafka == nil {
+				want = 1
 			}
+			expect.Equal(t, "created topics", next.NumTopics()-img.NumTopics(), want)
 		})
 	}
 }
@@ -118,66 +123,62 @@ func TestCreateTopics_META_24_25_26_27_28_29_rejections(t *testing.T) {
 func TestCreateTopics_META_27_same_name_twice_has_one_row(t *testing.T) {
 	op := CreateTopics{Topics: []NewTopic{newTopic("t", 1, 1), newTopic("u", 1, 1), newTopic("t", 2, 1)}}
 	got, next := decide[[]CreatedTopic](t, adminImage(t, 1), op)
-	if len(got) != 2 || got[0].Name != "t" || got[1].Name != "u" {
-		t.Fatalf("rows %+v", got)
-	}
-	wantAPIError(t, got[0].Err, kerr.InvalidRequest, "Duplicate topic name.")
-	wantAPIError(t, got[1].Err, nil, "")
-	if next.Topic("t") != nil || next.Topic("u") == nil {
-		t.Error("exactly u should have been made")
-	}
+
+	expect.RequireEqual(t, "rows", len(got), 2)
+	expect.RequireEqual(t, "topics of the rows", []string{got[0].Name, got[1].Name}, []string{"t", "u"})
+	checkAPIError(t, "the repeated topic", got[0].Err, kerr.InvalidRequest, "Duplicate topic name.")
+	checkAPIError(t, "the other topic", got[1].Err, nil, "")
+	expect.Equal(t, "created topics", next.TopicNames(), []string{"u"})
 }
 
 // As measured on Kafka: names collide only with existing topics.
 func TestCreateTopics_META_26_colliding_names_of_one_request_are_both_created(t *testing.T) {
 	_, next := decide[[]CreatedTopic](t, adminImage(t, 1),
 		CreateTopics{Topics: []NewTopic{newTopic("a.b", 1, 1), newTopic("a_b", 1, 1)}})
-	if next.NumTopics() != 2 {
-		t.Errorf("%d topics", next.NumTopics())
-	}
+	expect.Equal(t, "created topics", next.NumTopics(), 2)
 }
 
 func TestCreateTopics_META_24_31_defaults_and_settings(t *testing.T) {
 	static := staticOf(t, "num.partitions", "3", "default.replication.factor", "2")
 	got, next := decideOn[[]CreatedTopic](t, adminImage(t, 2), static,
 		CreateTopics{Topics: []NewTopic{newTopic("t", -1, -1, "retention.ms", "5")}})
-	r := got[0]
-	if r.Err != nil || r.Partitions != 3 || r.Replicas != 2 || r.Clamped != 0 || r.Configs["retention.ms"] != "5" ||
-		len(r.Configs) != 1 {
-		t.Fatalf("%+v", r)
-	}
+
+	configs := map[string]string{"retention.ms": "5"}
+	expect.RequireEqual(t, "response", got[0], CreatedTopic{Name: "t", Partitions: 3, Replicas: 2, Configs: configs},
+		cmpopts.IgnoreFields(CreatedTopic{}, "ID"))
+
 	topic := next.Topic("t")
-	if topic.ID != r.ID || len(topic.Partitions) != 3 {
-		t.Fatalf("%+v", topic)
-	}
+	expect.Equal(t, "topic ID in the image", topic.ID, got[0].ID)
+	expect.Equal(t, "partitions in the image", len(topic.Partitions), 3)
 	for n, p := range topic.Partitions {
-		if p.Leader < 0 || p.Leader != p.Replicas[0] || !sameIDs(p.ISR, p.Replicas) || p.LeaderEpoch != 0 {
-			t.Errorf("partition %d: %+v", n, p)
+		if p.Leader < 0 || p.Leader != p.Replicas[0] {
+			t.Errorf("leader of partition %d: got %d, want the first of the replicas %v", n, p.Leader, p.Replicas)
 		}
+		expect.Equal(t, fmt.Sprint("ISR of partition ", n), p.ISR, p.Replicas)
+		expect.Equal(t, fmt.Sprint("leader epoch of partition ", n), p.LeaderEpoch, 0)
 	}
-	if got := next.Configs(ConfigResource{ResourceTopic, "t"}); len(got) != 1 || got["retention.ms"] != "5" {
-		// CFGAPI-03: defaults aren't copied
-		t.Errorf("settings %v", got)
-	}
+	// CFGAPI-03: defaults aren't copied.
+	expect.Equal(t, "stored configs", next.Configs(ConfigResource{ResourceTopic, "t"}), configs)
 }
 
 func TestCreateTopics_META_30_validate_only_creates_nothing(t *testing.T) {
 	img := adminImage(t, 1)
 	got, next := decide[[]CreatedTopic](t, img,
 		CreateTopics{ValidateOnly: true, Topics: []NewTopic{newTopic("t", 3, 1), newTopic("bad name", 1, 1)}})
-	if next.NumTopics() != 0 || got[0].Partitions != 3 || got[0].Err != nil || got[1].Err == nil {
-		t.Errorf("%d topics, rows %+v", next.NumTopics(), got)
-	}
+	expect.Equal(t, "created topics", next.NumTopics(), 0)
+	checkAPIError(t, "the valid topic", got[0].Err, nil, "")
+	expect.Equal(t, "partitions of the valid topic", got[0].Partitions, 3)
+	checkAPIError(t, "the invalid topic", got[1].Err, kerr.InvalidTopicException, "")
 }
 
 func TestCreateTopics_META_25_replicas_are_clamped_where_wanted(t *testing.T) {
 	topic := newTopic("t", 1, 3)
 	topic.ClampReplicas = true
 	got, next := decide[[]CreatedTopic](t, adminImage(t, 1), CreateTopics{Topics: []NewTopic{topic}})
-	if got[0].Err != nil || got[0].Clamped != 3 || got[0].Replicas != 1 ||
-		len(next.Topic("t").Partitions[0].Replicas) != 1 {
-		t.Errorf("%+v", got[0])
-	}
+	checkAPIError(t, "CreateTopics", got[0].Err, nil, "")
+	expect.Equal(t, "replication factor before clamping", got[0].Clamped, 3)
+	expect.RequireEqual(t, "replication factor", got[0].Replicas, 1)
+	expect.Equal(t, "replicas", next.Topic("t").Partitions[0].Replicas, []int32{1})
 }
 
 func TestCreateTopics_META_35_bounds(t *testing.T) {
@@ -185,20 +186,21 @@ func TestCreateTopics_META_35_bounds(t *testing.T) {
 	got, _ := decide[[]CreatedTopic](t, img,
 		CreateTopics{Topics: []NewTopic{newTopic("t", 6000, 1), newTopic("u", 6000, 1)}})
 	for _, r := range got {
-		wantAPIError(t, r.Err, kerr.PolicyViolation, "Excessively large number of partitions per request.")
+		checkAPIError(t, "topic "+r.Name+" of too large a request", r.Err, kerr.PolicyViolation,
+			"Excessively large number of partitions per request.")
 	}
+
 	_, img = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t1", MaxPartitionsPerRequest, 1)}})
-	if img.NumPartitions() != MaxPartitionsPerRequest {
-		t.Fatalf("%d partitions", img.NumPartitions())
-	}
+	expect.RequireEqual(t, "partitions after the largest request", img.NumPartitions(), MaxPartitionsPerRequest)
+
 	full := Image{Index: img.Index, brokers: img.brokers, topicsByName: img.topicsByName, topicsByID: img.topicsByID,
 		partitions: MaxPartitionsPerCluster}
 	got, _ = decide[[]CreatedTopic](t, &full, CreateTopics{Topics: []NewTopic{newTopic("more", 1, 1)}})
-	wantAPIError(t, got[0].Err, kerr.InvalidPartitions,
+	checkAPIError(t, "CreateTopics at the cluster's limit", got[0].Err, kerr.InvalidPartitions,
 		"The cluster would have 200001 partitions; the limit is 200000.")
 	grown, _ := decide[[]GrownTopic](t, &full,
 		CreatePartitions{Topics: []MorePartitions{{Topic: "t1", Total: MaxPartitionsPerRequest + 1}}})
-	wantAPIError(t, grown[0].Err, kerr.InvalidPartitions, "")
+	checkAPIError(t, "CreatePartitions at the cluster's limit", grown[0].Err, kerr.InvalidPartitions, "")
 }
 
 func TestInternalTopics_META_07_15_have_their_own_settings(t *testing.T) {
@@ -217,21 +219,21 @@ func TestInternalTopics_META_07_15_have_their_own_settings(t *testing.T) {
 			"segment.bytes": "104857600", "min.insync.replicas": "1", "retention.ms": "-1"}},
 	} {
 		topic, ok := InternalTopic(name, static, img)
-		if !ok || !IsInternalTopic(name) {
-			t.Fatalf("%s isn't internal", name)
-		}
+		expect.RequireEqual(t, "InternalTopic knows "+name, ok, true)
+		expect.RequireEqual(t, "IsInternalTopic of "+name, IsInternalTopic(name), true)
+
 		got, next := decideOn[[]CreatedTopic](t, img, static, CreateTopics{Topics: []NewTopic{topic}})
-		if got[0].Err != nil || len(next.Topic(name).Partitions) != want.partitions || got[0].Replicas != 1 ||
-			got[0].Clamped != 3 {
-			t.Errorf("%s: %+v", name, got[0])
+		if !checkAPIError(t, "creating "+name, got[0].Err, nil, "") {
+			continue
 		}
-		if settings := next.Configs(ConfigResource{ResourceTopic, name}); fmt.Sprint(settings) != fmt.Sprint(want.settings) {
-			t.Errorf("%s has %v, want %v", name, settings, want.settings)
-		}
+		expect.Equal(t, "partitions of "+name, len(next.Topic(name).Partitions), want.partitions)
+		expect.Equal(t, "replication factor of "+name, got[0].Replicas, 1)
+		expect.Equal(t, "replication factor before clamping of "+name, got[0].Clamped, 3)
+		expect.Equal(t, "configs of "+name, next.Configs(ConfigResource{ResourceTopic, name}), want.settings)
 	}
-	if _, ok := InternalTopic("t", static, img); ok {
-		t.Error("t is no internal topic")
-	}
+
+	_, ok := InternalTopic("t", static, img)
+	expect.Equal(t, "InternalTopic knows t", ok, false)
 }
 
 // With two replicas that both have to be in sync, the next broker that stops would stop all groups.
@@ -242,9 +244,7 @@ func TestInternalTopic_has_replicas_on_brokers_that_are_down(t *testing.T) {
 		topic, _ := InternalTopic(name, static, img)
 		_, next := decideOn[[]CreatedTopic](t, img, static, CreateTopics{Topics: []NewTopic{topic}})
 		for n, p := range next.Topic(name).Partitions {
-			if len(p.Replicas) != 3 || len(p.ISR) != 2 || p.Leader == 3 {
-				t.Fatalf("%s-%d: %+v", name, n, p)
-			}
+			checkPlacedOnFencedBroker(t, fmt.Sprintf("%s-%d", name, n), p, 3)
 		}
 	}
 }
@@ -264,40 +264,39 @@ func TestPlacement_REPL_11_spreads_replicas(t *testing.T) {
 		replicas := rapid.IntRange(1, brokers).Draw(t, "replicas")
 		p, rejected := newPlacement(img, replicas, noneCordoned)
 		if rejected != nil {
-			t.Fatal(rejected)
+			t.Fatalf("newPlacement: got the error %q, want none", rejected)
 		}
+		checkSpread := func(what string, ids []int32) {
+			t.Helper()
+			distinct := len(slices.Compact(slices.Sorted(slices.Values(ids))))
+			if len(ids) != replicas || distinct != replicas {
+				t.Fatalf("%s: got %v, want %d different brokers", what, ids, replicas)
+			}
+			used := map[string]bool{}
+			for _, id := range ids {
+				used[*img.brokers[id].Rack] = true
+			}
+			if want := min(replicas, len(seen)); len(used) < want {
+				t.Fatalf("racks of the %s %v: got %d, want %d", what, ids, len(used), want)
+			}
+		}
+
 		start := rapid.IntRange(0, 1000).Draw(t, "start")
 		leads := map[int32]int{}
 		for n := range brokers * 4 {
 			placed := p.place(start+n, replicas)
-			sorted := slices.Sorted(slices.Values(placed))
-			if len(placed) != replicas || len(slices.Compact(sorted)) != replicas {
-				t.Fatalf("placed %v", placed)
-			}
-			used := map[string]bool{}
-			for _, id := range placed {
-				used[*img.brokers[id].Rack] = true
-			}
-			if len(used) < min(replicas, len(seen)) {
-				t.Fatalf("placed %v in %d racks of %d", placed, len(used), len(seen))
-			}
+			checkSpread("placed replicas", placed)
 			leads[placed[0]]++
 
 			has := placed[:rapid.IntRange(1, replicas).Draw(t, "has")]
 			grown := p.grown(start+n, has, replicas)
-			used = map[string]bool{}
-			for _, id := range grown {
-				used[*img.brokers[id].Rack] = true
-			}
-			if len(grown) != replicas || len(slices.Compact(slices.Sorted(slices.Values(grown)))) != replicas ||
-				!containsIDs(grown, has) || len(used) < min(replicas, len(seen)) {
-				t.Fatalf("%v grew to %v in %d racks of %d", has, grown, len(used), len(seen))
+			checkSpread("grown replicas", grown)
+			if !containsIDs(grown, has) {
+				t.Fatalf("grown replicas: got %v, want them to include %v", grown, has)
 			}
 		}
 		for id, n := range leads {
-			if n != 4 {
-				t.Fatalf("broker %d leads %d partitions of %d", id, n, brokers*4)
-			}
+			expect.RequireEqual(t, fmt.Sprintf("partitions that broker %d leads, of %d", id, brokers*4), n, 4)
 		}
 	})
 }
@@ -313,14 +312,11 @@ func TestPlacement_followers_of_a_leader_are_spread(t *testing.T) {
 		placed := p.place(n, 2)
 		pairs[[2]int32{placed[0], placed[1]}]++
 	}
+
 	for pair, n := range pairs {
-		if n != 2 {
-			t.Errorf("%v are together %d times", pair, n)
-		}
+		expect.Equal(t, fmt.Sprint("partitions with the replicas ", pair), n, 2)
 	}
-	if len(pairs) != 4*3 {
-		t.Errorf("%d pairs", len(pairs))
-	}
+	expect.Equal(t, "different pairs of leader and follower", len(pairs), 4*3)
 }
 
 func TestPlacement_REPL_11_brokers_that_stop_come_last_and_have_nothing_in_sync(t *testing.T) {
@@ -328,38 +324,42 @@ func TestPlacement_REPL_11_brokers_that_stop_come_last_and_have_nothing_in_sync(
 	stopping := *img.Broker(1)
 	stopping.Draining = true
 	img, _ = mustApply(t, img, BrokerRecord{stopping})
+
 	got, next := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 6, 3)}})
-	wantAPIError(t, got[0].Err, nil, "")
-	for _, p := range next.Topic("t").Partitions {
-		if p.Replicas[2] != 1 || p.Leader == 1 || slices.Contains(p.ISR, 1) || len(p.ISR) != 2 {
-			t.Errorf("%+v", p)
+	checkAPIError(t, "three replicas with a draining broker", got[0].Err, nil, "")
+	for n, p := range next.Topic("t").Partitions {
+		expect.Equal(t, fmt.Sprint("last replica of partition ", n), p.Replicas[2], 1)
+		expect.Equal(t, fmt.Sprint("sorted ISR of partition ", n), slices.Sorted(slices.Values(p.ISR)), []int32{2, 3})
+		if p.Leader == 1 {
+			t.Errorf("leader of partition %d: got the draining broker 1, want another", n)
 		}
 	}
+
 	cordoned := ConfigRecord{ConfigResource{ResourceBroker, "2"}, "cordoned.log.dirs", new("*")}
 	img, _ = mustApply(t, img, cordoned)
 	got, _ = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, 3)}})
-	wantAPIError(t, got[0].Err, kerr.InvalidReplicationFactor, "")
+	checkAPIError(t, "three replicas with a cordoned broker", got[0].Err, kerr.InvalidReplicationFactor, "")
 	got, next = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, 2)}})
-	wantAPIError(t, got[0].Err, nil, "")
-	if p := next.Topic("t").Partitions[0]; !sameIDs(p.Replicas, []int32{3, 1}) {
-		t.Errorf("%+v", p)
-	}
+	checkAPIError(t, "two replicas with a cordoned broker", got[0].Err, nil, "")
+	expect.Equal(t, "replicas with a cordoned broker", next.Topic("t").Partitions[0].Replicas, []int32{3, 1})
 }
 
 func TestPlacement_fenced_brokers_come_last(t *testing.T) {
 	img := &Image{brokers: map[int32]*BrokerInfo{1: {ID: 1, Fenced: true}, 2: {ID: 2}}}
 	p, rejected := newPlacement(img, 2, noneCordoned)
 	if rejected != nil {
-		t.Fatal(rejected)
+		t.Fatalf("newPlacement: got the error %q, want none", rejected)
 	}
 	placed := p.place(0, 2)
 	info, ok := newPartition(img, placed)
-	if !ok || !sameIDs(placed, []int32{2, 1}) || !sameIDs(info.ISR, []int32{2}) || info.Leader != 2 {
-		t.Errorf("placed %v, partition %+v", placed, info)
-	}
+	expect.Equal(t, "replicas", placed, []int32{2, 1})
+	expect.Equal(t, "newPartition has found a leader", ok, true)
+	expect.Equal(t, "ISR", info.ISR, []int32{2})
+	expect.Equal(t, "leader", info.Leader, 2)
+
 	img.brokers[2].Fenced = true
 	if _, rejected := newPlacement(img, 1, noneCordoned); rejected == nil {
-		t.Error("nobody can lead")
+		t.Error("newPlacement with all brokers fenced: got no error, want one")
 	}
 }
 
@@ -403,18 +403,18 @@ func TestDeleteTopics_META_27_33(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			got, next := decide[[]DeletedTopic](t, img, DeleteTopics{Topics: c.topics})
 			if len(got) != len(c.rows) {
-				t.Fatalf("%d rows, want %d: %+v", len(got), len(c.rows), got)
+				t.Fatalf("rows: got %d, want %d: %+v", len(got), len(c.rows), got)
 			}
 			for i, want := range c.rows {
-				if name := got[i].Name; (name == nil) != (want.name == "") || name != nil && *name != want.name ||
-					got[i].ID != want.id {
-					t.Errorf("row %d is of %v %x", i, name, got[i].ID)
+				var wantName *string
+				if want.name != "" {
+					wantName = &want.name
 				}
-				wantAPIError(t, got[i].Err, want.kafka, want.text)
+				expect.Equal(t, fmt.Sprint("name in row ", i), got[i].Name, wantName)
+				expect.Equal(t, fmt.Sprint("topic ID in row ", i), got[i].ID, want.id)
+				checkAPIError(t, fmt.Sprint("row ", i), got[i].Err, want.kafka, want.text)
 			}
-			if next.NumTopics() != c.left {
-				t.Errorf("%d topics are left, want %d", next.NumTopics(), c.left)
-			}
+			expect.Equal(t, "topics left", next.NumTopics(), c.left)
 		})
 	}
 }
@@ -424,9 +424,9 @@ func TestDeleteTopics_META_14_34_name_and_settings_are_free_again(t *testing.T) 
 	_, img = decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("a.b", 1, 1, "retention.ms", "5")}})
 	_, img = decide[[]DeletedTopic](t, img, DeleteTopics{Topics: []TopicRef{{Name: new("a.b")}}})
 	got, img := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("a_b", 1, 1)}})
-	if got[0].Err != nil || len(img.Configs(ConfigResource{ResourceTopic, "a.b"})) != 0 {
-		t.Errorf("%v, settings left %v", got[0].Err, img.Configs(ConfigResource{ResourceTopic, "a.b"}))
-	}
+	checkAPIError(t, "creating a_b after the deletion of a.b", got[0].Err, nil, "")
+	expect.Equal(t, "configs of the deleted topic", img.Configs(ConfigResource{ResourceTopic, "a.b"}), nil,
+		cmpopts.EquateEmpty())
 }
 
 func TestCreatePartitions_META_35(t *testing.T) {
@@ -458,14 +458,12 @@ func TestCreatePartitions_META_35(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, next := decide[[]GrownTopic](t, img, CreatePartitions{Topics: []MorePartitions{c.grow}})
-			wantAPIError(t, got[0].Err, c.kafka, c.text)
+			checkAPIError(t, "CreatePartitions", got[0].Err, c.kafka, c.text)
 			want := 2
 			if c.kafka == nil {
 				want = int(c.grow.Total)
 			}
-			if n := len(next.Topic("t").Partitions); n != want {
-				t.Errorf("%d partitions, want %d", n, want)
-			}
+			expect.Equal(t, "partitions", len(next.Topic("t").Partitions), want)
 		})
 	}
 	// The number of partitions decides where a coordinator finds its data.
@@ -473,24 +471,20 @@ func TestCreatePartitions_META_35(t *testing.T) {
 		for _, name := range []string{ConsumerOffsetsTopic, TransactionStateTopic, ShareGroupStateTopic} {
 			img := adminImage(t, 2, topicRecords(name, 1, 2)...)
 			got, next := decide[[]GrownTopic](t, img, CreatePartitions{Topics: []MorePartitions{{name, 3, nil}}})
-			if r := got[0].Err; r == nil || r.Kafka != kerr.InvalidRequest || len(next.Topic(name).Partitions) != 2 {
-				t.Errorf("%s: %+v", name, r)
-			}
+			checkAPIError(t, "CreatePartitions for "+name, got[0].Err, kerr.InvalidRequest, "")
+			expect.Equal(t, "partitions of "+name, len(next.Topic(name).Partitions), 2)
 		}
 	})
 	t.Run("validating adds none", func(t *testing.T) {
 		got, next := decide[[]GrownTopic](t, img,
 			CreatePartitions{ValidateOnly: true, Topics: []MorePartitions{{"t", 5, nil}}})
-		if got[0].Err != nil || len(next.Topic("t").Partitions) != 2 {
-			t.Errorf("%+v", got)
-		}
+		checkAPIError(t, "CreatePartitions", got[0].Err, nil, "")
+		expect.Equal(t, "partitions", len(next.Topic("t").Partitions), 2)
 	})
 	t.Run("twice", func(t *testing.T) {
 		got, _ := decide[[]GrownTopic](t, img, CreatePartitions{Topics: []MorePartitions{{"t", 5, nil}, {"t", 6, nil}}})
-		if len(got) != 1 {
-			t.Fatalf("%d rows", len(got))
-		}
-		wantAPIError(t, got[0].Err, kerr.InvalidRequest, "Duplicate topic name.")
+		expect.RequireEqual(t, "rows", len(got), 1)
+		checkAPIError(t, "CreatePartitions", got[0].Err, kerr.InvalidRequest, "Duplicate topic name.")
 	})
 }
 
@@ -529,14 +523,11 @@ func TestUpdateFeatures_ADM_05(t *testing.T) {
 			good := FeatureUpdate{"share.version", 2, Upgrade}
 			d, err := UpdateFeatures{Updates: []FeatureUpdate{good, c.update}}.Decide(img, adminEnv())
 			if c.text == "" {
-				if err != nil {
-					t.Error(err)
-				}
+				expect.ErrorIs(t, "UpdateFeatures", err, nil)
 				return
 			}
-			if r := apiErrorOf(err); r.Kafka != kerr.InvalidUpdateVersion || r.Message != all+c.text || d.Records != nil {
-				t.Errorf("error %v, records %v", err, d.Records)
-			}
+			checkRejection(t, "UpdateFeatures", err, kerr.InvalidUpdateVersion, all+c.text)
+			expect.Equal(t, "records", d.Records, nil)
 		})
 	}
 }

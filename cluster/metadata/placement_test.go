@@ -1,9 +1,12 @@
 package metadata
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // imageOfRacks returns a cluster with one broker for each letter, which is its rack. Upper case means fenced.
@@ -27,12 +30,13 @@ func TestPlacement_includes_a_rack_whose_brokers_are_down(t *testing.T) {
 		p, _ := newPlacement(img, c.replicas, noneCordoned)
 		for n := range 24 {
 			placed := p.place(n, c.replicas)
-			for _, replicas := range [][]int32{placed, p.grown(n, placed[:1], c.replicas)} {
+			for how, replicas := range map[string][]int32{"placed": placed, "grown": p.grown(n, placed[:1], c.replicas)} {
+				of := fmt.Sprintf(" of partition %d, %s on %v in the racks %s", n, how, replicas, c.racks)
 				fenced := len(keepIDs(replicas, func(id int32) bool { return img.Broker(id).Fenced }))
-				if len(replicas) != c.replicas || len(p.replicasByRack(replicas)) != c.racksUsed || fenced != c.fencedAllowed ||
-					img.Broker(replicas[0]).Fenced {
-					t.Fatalf("racks %s, %d replicas: partition %d is on %v", c.racks, c.replicas, n, replicas)
-				}
+				expect.RequireEqual(t, "replicas"+of, len(replicas), c.replicas)
+				expect.RequireEqual(t, "racks"+of, len(p.replicasByRack(replicas)), c.racksUsed)
+				expect.RequireEqual(t, "fenced replicas"+of, fenced, c.fencedAllowed)
+				expect.RequireEqual(t, "Fenced of the preferred leader"+of, img.Broker(replicas[0]).Fenced, false)
 			}
 		}
 	}
@@ -58,7 +62,8 @@ func TestPlacement_is_even_within_each_rack(t *testing.T) {
 			}
 			for rack, c := range byRack {
 				if 100*slices.Max(c) > (100+percent)*slices.Min(c) {
-					t.Errorf("racks %s, topics of %d partitions: the brokers of rack %c have %v", racks, partitions, rack, c)
+					t.Errorf("racks %s, topics of %d partitions: replicas per broker of rack %c: got %v, want them within %d%%", racks,
+						partitions, rack, c, percent)
 				}
 			}
 		}

@@ -2,13 +2,14 @@ package metadata
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -49,28 +50,28 @@ func TestQuotas_are_stored_as_released_versions_store_them(t *testing.T) {
 		c := r.(ConfigRecord)
 		fmt.Fprintf(&text, "%d %s %s %s\n", c.Resource.Type, c.Resource.Name, c.Key, *c.Value)
 	}
+
 	img := adminImage(t, 1)
 	for line := range strings.Lines(string(released.Form(t, "client-quotas.txt", []byte(text.String())))) {
 		f := strings.Fields(line)
 		img, _ = mustApply(t, img, ConfigRecord{Resource: resourceQuota.named(f[1]), Key: f[2], Value: &f[3]})
 	}
-	for _, a := range op.Entities {
+
+	for i, a := range op.Entities {
 		e, rejection := quotaEntity(a.Entity)
-		wantAPIError(t, rejection, nil, "")
-		if got := img.Quota(e)[a.Changes[0].Key]; got != *a.Changes[0].Value {
-			t.Errorf("%+v has %v, want %v", e, got, *a.Changes[0].Value)
-		}
+		checkAPIError(t, fmt.Sprint("parsing entity ", i), rejection, nil, "")
+		expect.Equal(t, fmt.Sprintf("%s of %+v", a.Changes[0].Key, e), img.Quota(e)[a.Changes[0].Key], *a.Changes[0].Value)
 	}
+
 	n := 0
 	for e, values := range img.quotas() {
 		n++
-		if want := img.Quota(e); len(values) == 0 || !maps.Equal(values, want) {
-			t.Errorf("%+v: %v, %v", e, values, want)
+		if len(values) == 0 {
+			t.Errorf("listed quotas of %+v: got none, want some", e)
 		}
+		expect.Equal(t, fmt.Sprintf("listed quotas of %+v", e), values, img.Quota(e))
 	}
-	if n != len(op.Entities) {
-		t.Errorf("%d entities", n)
-	}
+	expect.Equal(t, "listed entities", n, len(op.Entities))
 }
 
 func TestQuotas_QUOTA_01_an_invalid_request_is_rejected_and_changes_nothing(t *testing.T) {
@@ -97,31 +98,32 @@ func TestQuotas_QUOTA_01_an_invalid_request_is_rejected_and_changes_nothing(t *t
 		good := setQuota(ProducerByteRate, 5, "user", "bob")
 		got, next := decide[[]*APIError](t, img, AlterClientQuotas{Entities: []QuotaAlteration{c.QuotaAlteration, good}})
 		t.Run(name, func(t *testing.T) {
-			wantAPIError(t, got[0], kerr.InvalidRequest, c.message)
-			wantAPIError(t, got[1], nil, "")
+			checkAPIError(t, "the invalid entity", got[0], kerr.InvalidRequest, c.message)
+			checkAPIError(t, "the valid entity beside it", got[1], nil, "")
+			if all := next.MatchingQuotas(nil, false); len(all) != 1 || all[0].Entity.User.Name != "bob" {
+				t.Errorf("quotas: got %+v, want only that of the user bob", all)
+			}
 		})
-		if all := next.MatchingQuotas(nil, false); len(all) != 1 || all[0].Entity.User.Name != "bob" {
-			t.Errorf("%s: %v", name, all)
-		}
 	}
+
 	twice := AlterClientQuotas{Entities: []QuotaAlteration{setQuota(ProducerByteRate, 1, "user", "a", "client-id", ""),
 		setQuota(ProducerByteRate, 2, "client-id", "", "user", "a")}}
 	got, next := decide[[]*APIError](t, img, twice)
-	wantAPIError(t, got[0], kerr.InvalidRequest, "")
-	wantAPIError(t, got[1], kerr.InvalidRequest, "")
+	checkAPIError(t, "first entry of a repeated entity", got[0], kerr.InvalidRequest, "")
+	checkAPIError(t, "second entry of a repeated entity", got[1], kerr.InvalidRequest, "")
 	if all := next.MatchingQuotas(nil, false); len(all) != 1 || all[0].Values[ProducerByteRate] != 1 {
-		t.Errorf("of an entity that is named twice the first entry counts, as in Kafka: %v", all)
+		t.Errorf("quotas after a repeated entity: got %+v, want only the first entry's rate of 1, as in Kafka", all)
 	}
+
 	both := setQuota(ProducerByteRate, 1, "user", "c")
 	both.Changes = append(both.Changes, both.Changes[0])
 	got, _ = decide[[]*APIError](t, img, AlterClientQuotas{Entities: []QuotaAlteration{both}})
-	wantAPIError(t, got[0], kerr.InvalidRequest, "Duplicate quota key producer_byte_rate")
+	checkAPIError(t, "a repeated key", got[0], kerr.InvalidRequest, "Duplicate quota key producer_byte_rate")
+
 	got, next = decide[[]*APIError](t, img,
 		AlterClientQuotas{ValidateOnly: true, Entities: []QuotaAlteration{setQuota(ProducerByteRate, 1, "user", "a")}})
-	wantAPIError(t, got[0], nil, "")
-	if all := next.MatchingQuotas(nil, false); len(all) != 0 {
-		t.Errorf("%v", all)
-	}
+	checkAPIError(t, "request with ValidateOnly", got[0], nil, "")
+	expect.Equal(t, "quotas after ValidateOnly", next.MatchingQuotas(nil, false), nil, cmpopts.EquateEmpty())
 }
 
 func TestQuotas_QUOTA_11_are_found_by_their_parts_and_go_with_null(t *testing.T) {
@@ -153,15 +155,13 @@ func TestQuotas_QUOTA_11_are_found_by_their_parts_and_go_with_null(t *testing.T)
 				got += fmt.Sprint(" ", v)
 			}
 		}
-		if strings.TrimSpace(got) != c.want {
-			t.Errorf("%s: %s, want %s", name, got, c.want)
-		}
+		expect.Equal(t, "quota values that match "+name, strings.TrimSpace(got), c.want)
 	}
+
 	remove := AlterClientQuotas{Entities: []QuotaAlteration{{Entity: entityParts("user", "a"),
 		Changes: []QuotaChange{{Key: ProducerByteRate}, {Key: ConsumerByteRate}}}}}
 	got, img := decide[[]*APIError](t, img, remove)
-	wantAPIError(t, got[0], nil, "")
-	if left := img.MatchingQuotas([]QuotaMatch{exactly("user", "a")}, true); len(left) != 0 {
-		t.Errorf("left: %v", left)
-	}
+	checkAPIError(t, "removing the quotas of user a", got[0], nil, "")
+	left := img.MatchingQuotas([]QuotaMatch{exactly("user", "a")}, true)
+	expect.Equal(t, "quotas of user a after their removal", left, nil, cmpopts.EquateEmpty())
 }

@@ -29,7 +29,7 @@ func TestRecoveryID_changes_with_each_event_that_can_lose_records(t *testing.T) 
 		t.Helper()
 		id := img.RecoveryID("_schemas")
 		if seen[id] == changes {
-			t.Errorf("after %s, the ID is %q; want a new ID: %v", event, id, changes)
+			t.Errorf("recovery ID after %s: got %q, which is new: %v; want a new one: %v", event, id, !seen[id], changes)
 		}
 		seen[id] = true
 	}

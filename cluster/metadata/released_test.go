@@ -18,7 +18,7 @@ func TestReleased_metadata_records(t *testing.T) {
 	}
 	for kind := kindCluster; kind <= kindRemoveBroker; kind++ {
 		if len(kinds[kind]) == 0 {
-			t.Errorf("there is no record of kind %d", kind)
+			t.Errorf("records of kind %d in releasedRecords: got none, want at least one", kind)
 			continue
 		}
 		released.Filled(t, kinds[kind]...)

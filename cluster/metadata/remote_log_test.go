@@ -2,13 +2,14 @@ package metadata_test
 
 import (
 	"errors"
-	"reflect"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -37,10 +38,9 @@ func (i *tieredImage) apply(records ...metadata.Record) {
 	i.Image, _ = metadatatest.Apply(i.t, i.Image, testkit.Must(metadata.DecodeRecords(metadata.EncodeRecords(nil,
 		records)))...)
 	decoded := testkit.Must(metadata.DecodeSnapshot(i.EncodeSnapshot()))
-	if !reflect.DeepEqual(decoded.Topic("t"), i.Topic("t")) || decoded.NumRemoteSegments() != i.NumRemoteSegments() ||
-		decoded.NumTieredPartitions() != i.NumTieredPartitions() {
-		i.t.Fatalf("a snapshot has %+v, the image %+v", decoded.Partition("t", 0).Remote, i.remote())
-	}
+	expect.RequireEqual(i.t, "topic in a snapshot", decoded.Topic("t"), i.Topic("t"))
+	expect.RequireEqual(i.t, "NumRemoteSegments of a snapshot", decoded.NumRemoteSegments(), i.NumRemoteSegments())
+	expect.RequireEqual(i.t, "NumTieredPartitions of a snapshot", decoded.NumTieredPartitions(), i.NumTieredPartitions())
 }
 
 func (i *tieredImage) do(op metadata.Operation) error {
@@ -67,38 +67,44 @@ func (i *tieredImage) advance(start int64) {
 	testkit.Check(i.t, i.do(metadata.AdvanceRemoteLogStart{RemoteLogChange: tieredChange, Start: start}))
 }
 
-func (i *tieredImage) want(start, end int64, segments int) {
+func (i *tieredImage) requireRemoteLog(after string, start, end int64, segments int) {
 	i.t.Helper()
-	if r := i.remote(); r.Start != start || r.End != end || len(r.Segments) != segments ||
-		r.Bytes != int64(segments)*100 || i.NumRemoteSegments() != segments {
-		i.t.Fatalf("%+v; want start %d, end %d and %d segments", r, start, end, segments)
-	}
+	r := i.remote()
+	expect.RequireEqual(i.t, "remote log start after "+after, r.Start, start)
+	expect.RequireEqual(i.t, "remote log end after "+after, r.End, end)
+	expect.RequireEqual(i.t, "remote segments after "+after, len(r.Segments), segments)
+	expect.RequireEqual(i.t, "remote bytes after "+after, r.Bytes, int64(segments)*100)
+	expect.RequireEqual(i.t, "NumRemoteSegments after "+after, i.NumRemoteSegments(), segments)
 }
 
 func TestRemoteLog_grows_at_its_end_and_shrinks_at_its_start(t *testing.T) {
 	i := newTieredImage(t)
 	testkit.Check(t, i.do(i.upload(5, 10, 20)))
-	i.want(5, 20, 2)
+	i.requireRemoteLog("the first upload", 5, 20, 2)
 	testkit.Check(t, i.do(i.upload(20, 30)))
-	i.want(5, 30, 3)
+	i.requireRemoteLog("the second upload", 5, 30, 3)
+
 	i.advance(12)
 	i.advance(7)
-	i.want(12, 30, 2)
+	i.requireRemoteLog("advancing the start to 12, then to 7", 12, 30, 2)
 	i.apply(metadata.PartitionRecord{TopicID: tieredChange.TopicID, PartitionInfo: metadata.PartitionInfo{Leader: 1}})
-	i.want(12, 30, 2)
+	i.requireRemoteLog("a change of the partition", 12, 30, 2)
+
 	overtaken := i.upload(30, 40, 50)
 	i.advance(45)
-	i.want(45, 30, 0)
+	i.requireRemoteLog("advancing the start beyond the end", 45, 30, 0)
 	testkit.Check(t, i.do(overtaken))
-	i.want(45, 50, 1)
+	i.requireRemoteLog("an upload that the start has overtaken", 45, 50, 1)
+
 	i.apply(metadata.PartitionRecord{TopicID: tieredChange.TopicID, Partition: 1, PartitionInfo: *i.Partition("t", 0)})
-	if added := i.Partition("t", 1).Remote; !added.Active() || !added.Empty() || i.NumTieredPartitions() != 2 {
-		t.Errorf("a new partition has %+v", added)
-	}
+	added := i.Partition("t", 1).Remote
+	expect.Equal(t, "Active of a new partition's remote log", added.Active(), true)
+	expect.Equal(t, "Empty of a new partition's remote log", added.Empty(), true)
+	expect.Equal(t, "NumTieredPartitions with the new partition", i.NumTieredPartitions(), 2)
+
 	i.apply(metadata.RemoveTopicRecord{ID: tieredChange.TopicID})
-	if i.NumTieredPartitions() != 0 || i.NumRemoteSegments() != 0 {
-		t.Error("a deleted topic is still counted")
-	}
+	expect.Equal(t, "NumTieredPartitions after the deletion", i.NumTieredPartitions(), 0)
+	expect.Equal(t, "NumRemoteSegments after the deletion", i.NumRemoteSegments(), 0)
 }
 
 // KAFKA-15168, KAFKA-16890: the segments of two leaders overlapped.
@@ -116,7 +122,7 @@ func TestAppendRemoteSegments_rejects_what_does_not_continue_the_list(t *testing
 			kerr.InvalidUpdateVersion},
 		"disabled and enabled": {func(i *tieredImage, _ *metadata.AppendRemoteSegments) {
 			i.apply(tieringSetting("false"), tieringSetting(" TRUE"))
-			i.want(0, 0, 0)
+			i.requireRemoteLog("disabling and enabling", 0, 0, 0)
 		}, kerr.InvalidUpdateVersion},
 		"another store": {func(_ *tieredImage, op *metadata.AppendRemoteSegments) { op.StoreID = "x" },
 			kerr.InvalidUpdateVersion},
@@ -140,10 +146,11 @@ func TestAppendRemoteSegments_rejects_what_does_not_continue_the_list(t *testing
 			i := newTieredImage(t)
 			testkit.Check(t, i.do(i.upload(0, 10)))
 			op := i.upload(10, 20)
+
 			c.change(i, &op)
-			if d, err := op.Decide(i.Image, metadatatest.Env()); !errors.Is(err, c.want) || len(d.Records) > 0 {
-				t.Errorf("%v, %v", d.Records, err)
-			}
+			d, err := op.Decide(i.Image, metadatatest.Env())
+			expect.ErrorIs(t, "AppendRemoteSegments", err, c.want)
+			expect.Equal(t, "records", d.Records, nil, cmpopts.EquateEmpty())
 		})
 	}
 }
@@ -153,9 +160,7 @@ func TestSetRemoteStoreID_keeps_the_ID_of_listed_segments(t *testing.T) {
 	testkit.Check(t, i.do(metadata.SetRemoteStoreID{New: "late"}))
 	testkit.Check(t, i.do(i.upload(0, 10)))
 	testkit.Check(t, i.do(metadata.SetRemoteStoreID{Old: "s", New: "moved"}))
-	if id := i.RemoteStoreID(); id != "s" {
-		t.Errorf("the ID is %q", id)
-	}
+	expect.Equal(t, "remote store ID", i.RemoteStoreID(), "s")
 }
 
 func TestCheckTieringAvailable_needs_every_registered_process(t *testing.T) {
@@ -167,7 +172,7 @@ func TestCheckTieringAvailable_needs_every_registered_process(t *testing.T) {
 	want := func(available bool, when string) {
 		t.Helper()
 		if r := i.CheckTieringAvailable(metadatatest.Env()); (r == nil) != available {
-			t.Errorf("%s: %v", when, r)
+			t.Errorf("CheckTieringAvailable %s: got the error %v, want tiering to be available: %v", when, r, available)
 		}
 	}
 	testkit.Check(t, errors.Join(register(1, 10, true), register(2, 20, false)))
@@ -185,9 +190,8 @@ func TestCheckTieringAvailable_needs_every_registered_process(t *testing.T) {
 	want(true, "after all were upgraded")
 
 	i.apply(append(metadatatest.TopicRecords("t", 1, 1), tieringSetting("true"))...)
-	if err := register(3, 30, false); !errors.Is(err, kerr.InvalidRegistration) {
-		t.Errorf("a broker without a store joins tiered topics: %v", err)
-	}
+	expect.ErrorIs(t, "registration without a store beside a tiered topic", register(3, 30, false),
+		kerr.InvalidRegistration)
 }
 
 func TestRemoteLog_keeps_its_stored_forms(t *testing.T) {
@@ -208,13 +212,12 @@ func TestRemoteLog_keeps_its_stored_forms(t *testing.T) {
 	released.Same(t, "the record with origins", testkit.Must(metadata.DecodeRecords(form)), records)
 
 	const key = "s/010000000000001f0000000000000001/2/00000000000000000100-200-7-3-8000000000000001.segment"
+	expect.Equal(t, "object key of the segment", s.Key("s", metadatatest.ID(1), 2), key)
 	k, ok := metadata.ParseRemoteKey("s", key)
-	if !ok || s.Key("s", metadatatest.ID(1), 2) != key || k.Segment.Key("s", k.Topic, k.Partition) != key {
-		t.Errorf("the key is %s, and is parsed as %+v", s.Key("s", metadatatest.ID(1), 2), k)
-	}
+	expect.Equal(t, "ParseRemoteKey accepts the key", ok, true)
+	expect.Equal(t, "object key of the parsed segment", k.Segment.Key("s", k.Topic, k.Partition), key)
 	for _, other := range []string{"s/marker", key + ".bak", "x" + key, key[2:]} {
-		if _, ok := metadata.ParseRemoteKey("s", other); ok {
-			t.Errorf("%s is taken for a segment", other)
-		}
+		_, ok := metadata.ParseRemoteKey("s", other)
+		expect.Equal(t, "ParseRemoteKey accepts "+other, ok, false)
 	}
 }

@@ -1,14 +1,19 @@
 package metadata_test
 
 import (
+	"fmt"
 	"testing"
+
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func afterOperation(t *testing.T, img *metadata.Image, op metadata.Operation, nowMillis int64) *metadata.Image {
+	t.Helper()
 	env := metadatatest.Env()
 	env.NowMillis = nowMillis
 	img, _ = metadatatest.Apply(t, img, testkit.Must(op.Decide(img, env)).Records...)
@@ -19,9 +24,10 @@ func TestRecordBackupKeepsTheLatestTimeThatIsNotInTheFuture(t *testing.T) {
 	img := metadatatest.Image(t, 1)
 	for _, c := range []struct{ millis, now, want int64 }{{50, 100, 50}, {40, 100, 50}, {200, 100, 100}, {60, 70, 60}} {
 		img = afterOperation(t, img, metadata.RecordBackup{Millis: c.millis}, c.now)
-		if got, ok := img.LastBackupMillis(); !ok || got != c.want {
-			t.Fatalf("%+v: got %d", c, got)
-		}
+		got, ok := img.LastBackupMillis()
+		after := fmt.Sprintf(" after recording %d at %d", c.millis, c.now)
+		expect.RequireEqual(t, "a backup time is known"+after, ok, true)
+		expect.RequireEqual(t, "last backup time"+after, got, c.want)
 	}
 }
 
@@ -40,15 +46,17 @@ func TestARestoredCACanBeReplacedOnce(t *testing.T) {
 		}
 	}
 	restored := metadatatest.Image(t, 1, records...)
-	if _, ok := restored.LastBackupMillis(); ok || restored.Formation() != "" || len(restored.Configs(topic)) > 0 {
-		t.Fatal("the restored metadata has the former cluster's backup time or formation, or an omitted topic's configs")
+
+	if millis, ok := restored.LastBackupMillis(); ok {
+		t.Fatalf("last backup time after the restore: got %d, want none", millis)
 	}
-	for first, want := range map[string]string{"former": "former", "new": "new"} {
-		if got, _ := share(share(restored, first), "second").Authority(); got != want {
-			t.Errorf("after a broker has shared %q, the CA is %q", first, got)
-		}
+	expect.RequireEqual(t, "formation after the restore", restored.Formation(), "")
+	expect.RequireEqual(t, "configs of the omitted topic", restored.Configs(topic), nil, cmpopts.EquateEmpty())
+
+	for _, first := range []string{"former", "new"} {
+		got, _ := share(share(restored, first), "second").Authority()
+		expect.Equal(t, fmt.Sprintf("restored CA after brokers have shared %q and then another", first), got, first)
 	}
-	if got, _ := share(old, "new").Authority(); got != "former" {
-		t.Errorf("a CA that is in use was replaced by %q", got)
-	}
+	got, _ := share(old, "new").Authority()
+	expect.Equal(t, "CA in use after a broker has shared another", got, "former")
 }

@@ -2,13 +2,13 @@ package metadata
 
 import (
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -43,9 +43,9 @@ func TestScram_credentials_are_stored_as_released_versions_store_them(t *testing
 		img, _ = mustApply(t, img, ConfigRecord{Resource: resourceScram.named(f[1]), Key: f[2], Value: &f[3]})
 	}
 	for user, mechanism := range map[string]string{"alice": "SCRAM-SHA-256", "CN=Zoë,O=x y": "SCRAM-SHA-512"} {
-		if got, ok := img.ScramCredential(mechanism, user); !ok || !reflect.DeepEqual(got, someCredential) {
-			t.Errorf("%s has another credential", user)
-		}
+		got, ok := img.ScramCredential(mechanism, user)
+		expect.Equal(t, user+" has a credential for "+mechanism, ok, true)
+		expect.Equal(t, "credential of "+user, got, someCredential)
 	}
 }
 
@@ -55,21 +55,15 @@ func TestScram_SASL_08_a_user_may_have_both(t *testing.T) {
 		var results []ScramResult
 		img, results = alterScram(t, img,
 			AlterScramCredentials{Upsertions: []ScramUpsertion{{"alice", n + 1, someCredential}}})
-		if len(results) != 1 || results[0].Err != nil {
-			t.Fatalf("%+v", results)
-		}
+		expect.RequireEqual(t, fmt.Sprint("results for mechanism ", n+1), results, []ScramResult{{User: "alice"}})
 	}
-	if got := img.ScramMechanisms("alice"); !slices.Equal(got, []ScramMechanism{{1, 4096}, {2, 4096}}) {
-		t.Errorf("%+v", got)
-	}
+	expect.Equal(t, "mechanisms", img.ScramMechanisms("alice"), []ScramMechanism{{1, 4096}, {2, 4096}})
+
 	img, _ = alterScram(t, img, AlterScramCredentials{Deletions: []ScramDeletion{{"alice", 1}}})
-	if got := img.ScramMechanisms("alice"); !slices.Equal(got, []ScramMechanism{{2, 4096}}) {
-		t.Errorf("%+v", got)
-	}
+	expect.Equal(t, "mechanisms after one deletion", img.ScramMechanisms("alice"), []ScramMechanism{{2, 4096}})
+
 	img, _ = alterScram(t, img, AlterScramCredentials{Deletions: []ScramDeletion{{"alice", 2}}})
-	if got := slices.Collect(img.ScramUsers()); len(got) != 0 {
-		t.Errorf("%q are left", got)
-	}
+	expect.Equal(t, "users after both deletions", slices.Collect(img.ScramUsers()), nil)
 }
 
 func TestScram_ADM_03_rejected_requests(t *testing.T) {
@@ -95,11 +89,10 @@ func TestScram_ADM_03_rejected_requests(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			after, results := alterScram(t, img, c.op)
-			if len(results) != 1 || results[0].Err == nil || results[0].Err.Kafka != c.want {
-				t.Errorf("%+v, want %v", results, c.want)
-			}
+			expect.RequireEqual(t, "results", len(results), 1)
+			checkAPIError(t, "AlterScramCredentials", results[0].Err, c.want, "")
 			if after != img {
-				t.Error("something has changed")
+				t.Error("records of the rejected request: got some, want none")
 			}
 		})
 	}
@@ -109,7 +102,7 @@ func TestScram_credentials_are_hidden(t *testing.T) {
 	op := AlterScramCredentials{Upsertions: []ScramUpsertion{{"alice", 1, someCredential}}}
 	for _, format := range []string{"%v", "%+v", "%#v", "%s"} {
 		if text := fmt.Sprintf(format, op); !strings.Contains(text, "[hidden]") || strings.Contains(text, "server") {
-			t.Errorf("%s: %s", format, text)
+			t.Errorf("request printed with %s: got %s, want [hidden] in place of the keys", format, text)
 		}
 	}
 }

@@ -1,14 +1,13 @@
 package metadata
 
 import (
-	"errors"
 	"fmt"
-	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -58,27 +57,30 @@ func TestTokens_DTOK_04_renewed_and_ended(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.refused != nil {
-				if _, err := c.op.Decide(img, tokenEnv(c.now)); !errors.Is(err, c.refused) {
-					t.Errorf("refused with %v, want %v", err, c.refused)
-				}
+				_, err := c.op.Decide(img, tokenEnv(c.now))
+				expect.ErrorIs(t, "ChangeToken", err, c.refused)
 				return
 			}
+
 			expires, next := decideAt[int64](t, img, tokenEnv(c.now), c.op)
 			after, exists := next.Token(made.ID)
-			if expires != c.expires || exists != (c.op.Millis >= 0) || exists && after.ExpiresMillis != expires {
-				t.Errorf("ends at %d, want %d; then there is %+v", expires, c.expires, after)
+			expect.Equal(t, "expiry in the response", expires, c.expires)
+			expect.Equal(t, "the token exists", exists, c.op.Millis >= 0)
+			if exists {
+				expect.Equal(t, "stored expiry", after.ExpiresMillis, expires)
 			}
 		})
 	}
+
 	for now, left := range map[int64]bool{50: true, 51: false} {
 		d, err := RemoveExpiredTokens{}.Decide(img, tokenEnv(now))
 		testkit.Check(t, err)
 		next, _ := mustApply(t, img, d.Records...)
-		if _, exists := next.Token(made.ID); exists != left || (img.ExpiredTokens(now) > 0) == left {
-			t.Errorf("at %d the token is there: %v", now, exists)
-		}
-		if !left && !reflect.DeepEqual(next.namesOf(resourceToken), []string(nil)) {
-			t.Errorf("settings are left of %v", next.namesOf(resourceToken))
+		_, exists := next.Token(made.ID)
+		expect.Equal(t, fmt.Sprintf("the token exists after RemoveExpiredTokens at %d", now), exists, left)
+		expect.Equal(t, fmt.Sprintf("ExpiredTokens(%d) finds any", now), img.ExpiredTokens(now) > 0, !left)
+		if !left {
+			expect.Equal(t, "stored tokens after the removal", next.namesOf(resourceToken), nil)
 		}
 	}
 }

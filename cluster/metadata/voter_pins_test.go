@@ -1,43 +1,44 @@
 package metadata
 
 import (
-	"errors"
-	"slices"
+	"fmt"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func applyDecision(t *testing.T, img *Image, op Operation) *Image {
 	t.Helper()
 	d, err := op.Decide(img, Env{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	expect.RequireNoError(t, fmt.Sprintf("%T%+v", op, op), err)
 	img, _ = mustApply(t, img, d.Records...)
 	return img
 }
 
 func TestPinVoter_pins_the_other_voters_until_they_are_unregistered(t *testing.T) {
 	img := adminImage(t, 4)
-	want := func(pins ...VoterPin) {
+	checkPins := func(after string, want ...VoterPin) {
 		t.Helper()
 		got := []VoterPin{img.VoterPin(1), img.VoterPin(2), img.VoterPin(3), img.VoterPin(4)}
-		if !slices.Equal(got, pins) {
-			t.Errorf("got %q, want %q", got, pins)
-		}
+		expect.Equal(t, "pins of nodes 1 to 4 after "+after, got, want)
 	}
+
 	img = applyDecision(t, img, PinVoter{NodeID: 3, Pin: VoterRemoved, Voters: []int32{1, 2, 3}})
-	want(VoterAdded, VoterAdded, VoterRemoved, VoterAutomatic)
+	checkPins("removing node 3", VoterAdded, VoterAdded, VoterRemoved, VoterAutomatic)
+
 	// Node 3 has not been demoted yet.
 	img = applyDecision(t, img, PinVoter{NodeID: 4, Pin: VoterAdded, Voters: []int32{1, 2, 3}})
-	want(VoterAdded, VoterAdded, VoterRemoved, VoterAdded)
+	checkPins("adding node 4", VoterAdded, VoterAdded, VoterRemoved, VoterAdded)
+
 	img = applyDecision(t, img, MarkRebalanced{Brokers: []int32{3, 4, 9}})
 	img = applyDecision(t, img, UnregisterBroker{BrokerID: 3})
-	want(VoterAdded, VoterAdded, VoterAutomatic, VoterAdded)
-	if img.Rebalanced(3) || !img.Rebalanced(4) || img.Rebalanced(9) {
-		t.Errorf("rebalance marks: %v", img.Configs(rebalancedBrokers))
-	}
+	checkPins("unregistering node 3", VoterAdded, VoterAdded, VoterAutomatic, VoterAdded)
+	expect.Equal(t, "Rebalanced of the unregistered broker", img.Rebalanced(3), false)
+	expect.Equal(t, "Rebalanced of the registered broker", img.Rebalanced(4), true)
+	expect.Equal(t, "Rebalanced of an unknown broker", img.Rebalanced(9), false)
 }
 
 func TestPinVoter_rejects(t *testing.T) {
@@ -51,9 +52,7 @@ func TestPinVoter_rejects(t *testing.T) {
 		"an unknown pin":  {PinVoter{NodeID: 1, Pin: "x", Voters: []int32{1}}, kerr.InvalidRequest},
 	} {
 		_, err := c.op.Decide(img, Env{})
-		if r, ok := errors.AsType[*APIError](err); !ok || !errors.Is(r.Kafka, c.want) {
-			t.Errorf("%s: %v", name, err)
-		}
+		checkRejection(t, "PinVoter with "+name, err, c.want, "")
 	}
 }
 
@@ -63,19 +62,19 @@ func TestUnregisterBroker_that_is_cordoned_keeps_its_data_out_of_the_cluster(t *
 	}
 	own := ConfigResource{Type: ResourceBroker, Name: "9"}
 	img, _ := mustApply(t, adminImage(t, 3), BrokerRecord{BrokerInfo{ID: 9, Directory: TopicID{91}}})
-	if _, err := register(applyDecision(t, img, UnregisterBroker{BrokerID: 9}), 91); err != nil {
-		t.Errorf("a broker that was not cordoned cannot return: %v", err)
-	}
+	_, err := register(applyDecision(t, img, UnregisterBroker{BrokerID: 9}), 91)
+	expect.ErrorIs(t, "return of a broker that was not cordoned", err, nil)
+
 	img, _ = mustApply(t, img, ConfigRecord{own, cordonedLogDirs, new("*")})
 	img = applyDecision(t, img, UnregisterBroker{BrokerID: 9})
-	if _, err := register(img, 91); err == nil || img.VoterPin(9) != VoterRemoved {
-		t.Errorf("the decommissioned broker registers (%v), or may vote", err)
+	if _, err := register(img, 91); err == nil {
+		t.Error("return of the decommissioned broker: got no error, want one")
 	}
+	expect.Equal(t, "voter pin of the decommissioned broker", img.VoterPin(9), VoterRemoved)
+
 	d, err := register(img, 92)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if img, _ = mustApply(t, img, d.Records...); img.VoterPin(9) != VoterAutomatic || len(img.Configs(own)) > 0 {
-		t.Errorf("the next broker 9 has the pin %q and the settings %v", img.VoterPin(9), img.Configs(own))
-	}
+	expect.RequireNoError(t, "registration of a new broker 9", err)
+	img, _ = mustApply(t, img, d.Records...)
+	expect.Equal(t, "voter pin of the new broker 9", img.VoterPin(9), VoterAutomatic)
+	expect.Equal(t, "configs of the new broker 9", img.Configs(own), nil, cmpopts.EquateEmpty())
 }
