@@ -21,16 +21,18 @@ func TestLogPartitionChanges(t *testing.T) {
 		logPartitionChanges(slog.New(slog.NewTextHandler(&out, nil)), metadata.FenceBroker{BrokerID: 1}, delta)
 		return out.String()
 	}
+
 	for _, want := range []string{
 		`msg="leader changed" partition=t-0 reason="broker 1 was fenced" leader=2 previous_leader=1`,
 		`msg="ISR changed" partition=t-1 reason="broker 1 was fenced"`,
 	} {
 		if got := logged(2); !strings.Contains(got, want) {
-			t.Errorf("%s is missing in\n%s", want, got)
+			t.Errorf("log for 2 partitions: got\n%s\nwant it to contain %s", got, want)
 		}
 	}
+
 	want := `reason="broker 1 was fenced" partitions=5000 leader_changes=2500 without_leader=0 isr_shrinks=5000`
 	if got := logged(5000); !strings.Contains(got, want) || strings.Count(got, "\n") != 1 {
-		t.Errorf("want one line with %s, got\n%.500s", want, got)
+		t.Errorf("log for 5000 partitions: got\n%.500s\nwant one line with %s", got, want)
 	}
 }

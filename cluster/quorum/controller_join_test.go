@@ -1,14 +1,14 @@
 package quorum
 
 import (
-	"errors"
 	"fmt"
-	"slices"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -62,22 +62,24 @@ func TestController_a_node_joins_behind_an_older_snapshot(t *testing.T) {
 		q.settle()
 		topics++
 	}
-	follows := func(node int) {
+	checkFollower := func(when string) {
 		t.Helper()
-		if c := q.cores[node]; c.image.NumTopics() != topics ||
-			!slices.Equal(c.quorum().Learners, q.cores[0].quorum().Learners) {
-			t.Errorf("node %d has %d topics of %d, %+v", node, c.image.NumTopics(), topics, c.quorum())
-		}
+		follower := q.cores[1]
+		expect.Equal(t, "topics on node 1 "+when, follower.image.NumTopics(), topics)
+		expect.Equal(t, "learners on node 1 "+when, follower.quorum().Learners, q.cores[0].quorum().Learners,
+			cmpopts.EquateEmpty())
 	}
+
 	decide()
 	q.snapshot(0)
 	decide()
 	q.join(0, 1)
-	follows(1)
+	checkFollower("after it has joined")
+
 	q.restart(1)
 	decide()
 	q.beat(0)
-	follows(1)
+	checkFollower("after its restart")
 
 	q.cut[raftID(1)] = true
 	q.change(0, removeVoter, 1)
@@ -86,7 +88,7 @@ func TestController_a_node_joins_behind_an_older_snapshot(t *testing.T) {
 	q.change(0, addLearner, 1)
 	delete(q.cut, raftID(1))
 	q.beat(0)
-	follows(1)
+	checkFollower("after it has joined again")
 }
 
 // When a node is replaced, answers of the old node may arrive after the new one has joined, which has none of the
@@ -99,23 +101,21 @@ func TestController_delayed_responses_of_a_node_that_was_replaced_do_not_count(t
 	q.cut[raftID(1)] = true
 	q.change(0, removeVoter, 1)
 	q.change(0, addLearner, 1)
+
 	index, term, leader, late := uint64(last), uint64(1), raftID(0), raftID(1)
 	testkit.Check(t, q.cores[0].step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: &late, To: &leader, Term: &term,
 		Index: &index}))
-	if p := q.cores[0].progress(nil)[1]; p.Match != 0 {
-		t.Errorf("it is taken to have entry %d", p.Match)
-	}
+	expect.Equal(t, "the new node's match index after the old node's response", q.cores[0].progress(nil)[1].Match, 0)
+
 	delete(q.cut, raftID(1))
 	q.disks[1] = controllerState{voters: q.disks[0].voters, joining: true}
 	q.restart(1)
-	if err := q.cores[1].step(&raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: &leader, To: &late, Term: &term,
-		Commit: &index}); !errors.Is(err, ErrLogBehind) {
-		t.Error("a heartbeat for the one before it isn't kept from Raft: ", err)
-	}
+	err := q.cores[1].step(&raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: &leader, To: &late, Term: &term,
+		Commit: &index})
+	expect.ErrorIs(t, "a heartbeat that was meant for the old node", err, ErrLogBehind)
+
 	q.beat(0)
-	if got, want := q.cores[1].quorum().LogEndOffset, q.cores[0].quorum().LogEndOffset; got != want {
-		t.Errorf("it has %d entries of %d", got, want)
-	}
+	expect.Equal(t, "the new node's log end offset", q.cores[1].quorum().LogEndOffset, q.cores[0].quorum().LogEndOffset)
 }
 
 // A node that was removed from the quorum may never hear of it, since nobody sends it anything any more. Without a
@@ -124,25 +124,24 @@ func TestController_a_learner_forgets_an_unresponsive_leader(t *testing.T) {
 	q := newQuorum(t, 1)
 	q.lead(0)
 	q.join(0, 1)
-	silence := func(want int32) {
+	leaderAfterTimeout := func() int32 {
 		t.Helper()
 		for range 2 * electionTicks {
 			q.cores[1].Tick()
 		}
 		q.settle()
-		if got := q.cores[1].quorum().LeaderID; got != want {
-			t.Errorf("it follows %d, not %d", got, want)
-		}
+		return q.cores[1].quorum().LeaderID
 	}
+
 	q.cut[raftID(1)] = true
-	silence(-1)
+	expect.Equal(t, "the learner's leader during a network partition", leaderAfterTimeout(), -1)
+
 	delete(q.cut, raftID(1))
 	q.beat(0)
-	if q.cores[1].quorum().LeaderID != 0 {
-		t.Error("it doesn't follow the leader that is back")
-	}
+	expect.Equal(t, "the learner's leader after the network partition", q.cores[1].quorum().LeaderID, 0)
+
 	q.cut[raftID(1)] = true
 	q.change(0, removeVoter, 1)
 	delete(q.cut, raftID(1))
-	silence(-1)
+	expect.Equal(t, "the learner's leader after its removal", leaderAfterTimeout(), -1)
 }

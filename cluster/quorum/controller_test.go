@@ -1,7 +1,6 @@
 package quorum
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -37,6 +37,7 @@ func (c *controller) propose(op metadata.Operation, env metadata.Env) (d decisio
 }
 
 func newQuorum(t *testing.T, nodes int) *quorum {
+	t.Helper()
 	q := &quorum{t: t, cut: map[uint64]bool{}, cores: make([]*controller, nodes), disks: make([]controllerState, nodes)}
 	for i := range nodes {
 		for j := range nodes {
@@ -131,53 +132,48 @@ func (q *quorum) lead(i int) {
 	q.cut = others
 	testkit.Check(q.t, q.cores[i].campaign())
 	q.settle()
-	if !q.cores[i].Leads() {
-		q.t.Fatalf("node %d doesn't lead", i)
-	}
+	expect.RequireEqual(q.t, fmt.Sprintf("Leads of node %d after its campaign", i), q.cores[i].Leads(), true)
 }
 
 func (q *quorum) propose(i int, op metadata.Operation) {
 	q.t.Helper()
-	if _, done, err := q.cores[i].propose(op, metadata.Env{}); done || err != nil {
-		q.t.Fatalf("done %v, %v", done, err)
+	_, done, err := q.cores[i].propose(op, metadata.Env{})
+	expect.RequireNoError(q.t, fmt.Sprintf("proposal on node %d", i), err)
+	if done {
+		q.t.Fatalf("proposal on node %d: got no records, want some to commit", i)
 	}
 }
 
 func TestController_one_node(t *testing.T) {
 	q := newQuorum(t, 1)
-	if _, _, err := q.cores[0].propose(metadatatest.Records(metadata.ClusterRecord{ClusterID: "a"}),
-		metadata.Env{}); !errors.Is(err,
-		ErrNotController) {
-		t.Fatalf("decided before leading: %v", err)
-	}
+	format := metadatatest.Records(metadata.ClusterRecord{ClusterID: "a"})
+	_, _, err := q.cores[0].propose(format, metadata.Env{})
+	expect.RequireErrorIs(t, "proposal before the election", err, ErrNotController)
+
 	q.lead(0)
-	q.propose(0, metadatatest.Records(metadata.ClusterRecord{ClusterID: "a"}))
-	if _, _, err := q.cores[0].propose(metadatatest.Records(metadata.ClusterRecord{ClusterID: "a"}),
-		metadata.Env{}); !errors.Is(err,
-		ErrNotController) {
-		t.Fatalf("a second operation was decided while one is under way: %v", err)
-	}
-	if own, lost := q.settle(); own != 1 || lost != 0 || q.cores[0].image.ClusterID != "a" {
-		t.Fatalf("own %d, lost %d, image %+v", own, lost, q.cores[0].image)
-	}
-	t.Run("what contradicts the image is refused, not committed", func(t *testing.T) {
+	q.propose(0, format)
+	_, _, err = q.cores[0].propose(format, metadata.Env{})
+	expect.RequireErrorIs(t, "proposal while another is in flight", err, ErrNotController)
+
+	own, lost := q.settle()
+	expect.RequireEqual(t, "committed operations", own, 1)
+	expect.RequireEqual(t, "lost operations", lost, 0)
+	expect.RequireEqual(t, "cluster ID", q.cores[0].image.ClusterID, "a")
+
+	t.Run("what contradicts the image is rejected, not committed", func(t *testing.T) {
 		before := q.cores[0].applied
-		if _, done, err := q.cores[0].propose(metadatatest.Records(metadata.ClusterRecord{ClusterID: "b"}),
-			metadata.Env{}); !done ||
-			err == nil {
-			t.Fatalf("done %v, %v", done, err)
+		_, done, err := q.cores[0].propose(metadatatest.Records(metadata.ClusterRecord{ClusterID: "b"}), metadata.Env{})
+		if err == nil {
+			t.Fatal("proposal of a second cluster ID: got no error, want one")
 		}
+		expect.RequireEqual(t, "the proposal is done", done, true)
 		q.settle()
-		if q.cores[0].applied != before {
-			t.Fatal("something was committed")
-		}
+		expect.Equal(t, "applied index", q.cores[0].applied, before)
 	})
 	t.Run("all is there after a restart", func(t *testing.T) {
 		q.restart(0)
 		q.lead(0)
-		if q.cores[0].image.ClusterID != "a" {
-			t.Fatalf("image %+v", q.cores[0].image)
-		}
+		expect.Equal(t, "cluster ID", q.cores[0].image.ClusterID, "a")
 	})
 	t.Run("a snapshot and what follows make the same image", func(t *testing.T) {
 		q.propose(0, metadatatest.Records(metadatatest.TopicRecords("t", 1, 2)...))
@@ -190,6 +186,7 @@ func TestController_one_node(t *testing.T) {
 		q.propose(0, metadatatest.Records(metadatatest.TopicRecords("u", 2, 1)...))
 		q.settle()
 		want := q.cores[0].image.EncodeSnapshot()
+
 		snap, err := q.cores[0].storage.Snapshot()
 		testkit.Check(t, err)
 		d := &q.disks[0]
@@ -197,11 +194,10 @@ func TestController_one_node(t *testing.T) {
 		for len(d.Entries) > 0 && d.Entries[0].GetIndex() <= s.Index {
 			d.Entries = d.Entries[1:]
 		}
+
 		q.restart(0)
 		q.lead(0)
-		if got := q.cores[0].image.EncodeSnapshot(); string(got) != string(want) {
-			t.Fatal("another image")
-		}
+		expect.Equal(t, "encoded image after the restart", q.cores[0].image.EncodeSnapshot(), want)
 	})
 }
 
@@ -210,43 +206,37 @@ func TestController_three_nodes(t *testing.T) {
 	q.lead(0)
 	q.propose(0, metadatatest.Records(metadata.ClusterRecord{ClusterID: "a"}))
 	q.settle()
+
 	// Node 0 proposes while it is cut off. The others go on without it.
 	q.cut[1] = true
 	q.propose(0, metadatatest.Records(metadatatest.TopicRecords("lost", 1, 1)...))
 	q.settle()
 	q.lead(1)
 	q.propose(1, metadatatest.Records(metadatatest.TopicRecords("kept", 2, 1)...))
-	if own, _ := q.settle(); own != 1 {
-		t.Fatal("two of three can't commit")
-	}
+	own, _ := q.settle()
+	expect.RequireEqual(t, "operations that two of three nodes have committed", own, 1)
+
 	q.cut[1] = false
 	q.cores[1].Tick()
-	if _, lost := q.settle(); lost != 1 {
-		t.Fatal("the operation of the deposed leader isn't given up")
-	}
+	_, lost := q.settle()
+	expect.RequireEqual(t, "operations that the former leader has given up", lost, 1)
 	for i, c := range q.cores {
-		if c.image.Topic("kept") == nil || c.image.Topic("lost") != nil {
-			t.Errorf("node %d has %v", i, c.image.TopicNames())
-		}
+		expect.Equal(t, fmt.Sprint("topics on node ", i), c.image.TopicNames(), []string{"kept"})
 	}
+
 	t.Run("what was overwritten stays overwritten after a restart", func(t *testing.T) {
 		q.restart(0)
 		q.cores[1].Tick()
 		q.settle()
-		if c := q.cores[0]; c.image.Topic("kept") == nil || c.image.Topic("lost") != nil {
-			t.Errorf("node 0 has %v", c.image.TopicNames())
-		}
+		expect.Equal(t, "topics on node 0", q.cores[0].image.TopicNames(), []string{"kept"})
 	})
 	t.Run("what comes while the leadership is handed over is for the next leader", func(t *testing.T) {
 		testkit.Check(t, q.cores[1].proposeChange(VoterChange{Kind: transferLeader, Node: 0}))
-		if _, _, err := q.cores[1].propose(metadatatest.Records(metadatatest.TopicRecords("early", 3, 1)...),
-			metadata.Env{}); !errors.Is(err,
-			ErrNotController) {
-			t.Errorf("an operation: %v", err)
-		}
-		if err := q.cores[1].proposeChange(VoterChange{Kind: addLearner, Node: 7}); !errors.Is(err, ErrNotController) {
-			t.Errorf("a change of the quorum: %v", err)
-		}
+		_, _, err := q.cores[1].propose(metadatatest.Records(metadatatest.TopicRecords("early", 3, 1)...), metadata.Env{})
+		expect.ErrorIs(t, "operation during the transfer", err, ErrNotController)
+		err = q.cores[1].proposeChange(VoterChange{Kind: addLearner, Node: 7})
+		expect.ErrorIs(t, "voter change during the transfer", err, ErrNotController)
+
 		q.settle()
 		q.propose(0, metadatatest.Records(metadatatest.TopicRecords("early", 3, 1)...))
 		q.settle()
@@ -260,17 +250,19 @@ func TestController_three_nodes(t *testing.T) {
 		}
 		s := q.cores[1].snapshot()
 		s.data = s.image.EncodeSnapshot()
-		if trim, err := q.cores[1].snapshotStored(s); err != nil || trim == 0 {
-			t.Fatal(trim, err)
+		trim, err := q.cores[1].snapshotStored(s)
+		expect.RequireNoError(t, "snapshotStored", err)
+		if trim == 0 {
+			t.Fatal("index up to which the log is trimmed: got 0, want more")
 		}
+
 		q.cut[3] = false
 		for range 5 {
 			q.cores[1].Tick()
 			q.settle()
 		}
-		if got := q.cores[2].image; got.NumTopics() != q.cores[1].image.NumTopics() || q.disks[2].Snapshot == nil {
-			t.Fatalf("%d topics, snapshot %v", got.NumTopics(), q.disks[2].Snapshot != nil)
-		}
+		expect.Equal(t, "topics on the late node", q.cores[2].image.NumTopics(), q.cores[1].image.NumTopics())
+		expect.Equal(t, "the late node has stored a snapshot", q.disks[2].Snapshot != nil, true)
 	})
 }
 
@@ -285,9 +277,7 @@ func TestController_goes_by_the_changes_of_the_quorum_that_must_be_committed(t *
 		2: {entry(1, normal), entry(2, change), entry(3, normal), entry(4, change), entry(5, normal)},
 		4: {entry(2, change), entry(4, change), entry(5, change)},
 	} {
-		if got := committedChange(entries); got != want {
-			t.Errorf("entry %d is committed, want %d", got, want)
-		}
+		expect.Equal(t, fmt.Sprintf("committed voter change of %v", entries), committedChange(entries), want)
 	}
 }
 
@@ -306,10 +296,9 @@ func TestController_the_only_voter_is_not_caught_up_before_its_first_entry_is_du
 		_, err = c.written(out.write)
 		testkit.Check(t, err)
 	}
+
 	c.requestReadIndex()
 	_, err := c.work()
 	testkit.Check(t, err)
-	if c.CaughtUp() {
-		t.Errorf("caught up at index %d of 2", c.applied)
-	}
+	expect.Equal(t, fmt.Sprintf("CaughtUp at index %d of 2", c.applied), c.CaughtUp(), false)
 }

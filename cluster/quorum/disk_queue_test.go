@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestQueuedWritesAreCombinedUpToASnapshotOrAnotherJob(t *testing.T) {
@@ -20,7 +22,7 @@ func TestQueuedWritesAreCombinedUpToASnapshotOrAnotherJob(t *testing.T) {
 		write(logWrite{snapshot: &raftpb.Snapshot{}}, 0), write(logWrite{}, 2, 20), write(logWrite{}, 3, 20),
 		{run: func() error { return nil }}, write(logWrite{}, 0),
 	}}
-	for _, want := range []string{
+	for i, want := range []string{
 		"entries [4/1 5/2 6/2], state true 2 7, changed 3, durable true, snapshot false",
 		"entries [20/3], state false 0 0, changed 0, durable false, snapshot true",
 		"another job",
@@ -37,12 +39,11 @@ func TestQueuedWritesAreCombinedUpToASnapshotOrAnotherJob(t *testing.T) {
 			got, vote = fmt.Sprintf("entries %v, state %t %d %d, changed %d, durable %t, snapshot %t", entries, w.newState,
 				w.term, w.vote, w.changed, w.durable, w.snapshot != nil), w.newState
 		}
-		if got != want || d.storesVote() != vote || d.idle() {
-			t.Errorf("got %s, want %s; a vote is pending: %t; idle: %t", got, want, d.storesVote(), d.idle())
-		}
+		expect.Equal(t, fmt.Sprint("job ", i), got, want)
+		expect.Equal(t, fmt.Sprint("storesVote during job ", i), d.storesVote(), vote)
+		expect.Equal(t, fmt.Sprint("idle during job ", i), d.idle(), false)
 	}
+
 	d.running = nil
-	if !d.idle() {
-		t.Error("an empty queue isn't idle")
-	}
+	expect.Equal(t, "idle after the last job", d.idle(), true)
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestElectionClock(t *testing.T) {
@@ -35,9 +36,7 @@ func TestElectionClock(t *testing.T) {
 					got = now
 				}
 			}
-			if got != c.want {
-				t.Errorf("timed out after %d ms, want %d", got, c.want)
-			}
+			expect.Equal(t, "milliseconds until the timeout (0 is never)", got, c.want)
 		})
 	}
 }

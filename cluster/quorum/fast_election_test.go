@@ -1,10 +1,13 @@
 package quorum
 
 import (
-	"slices"
+	"fmt"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -70,9 +73,8 @@ func TestFastElection(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			campaigns, forgets := runFastElection(c.self, c.q, c.events)
-			if !slices.Equal(campaigns, c.campaigns) || forgets > 0 != c.forgets {
-				t.Errorf("it stood at %v and forgot its leader %d times", campaigns, forgets)
-			}
+			expect.Equal(t, "times of the campaigns", campaigns, c.campaigns)
+			expect.Equal(t, "the voter has forgotten its leader", forgets > 0, c.forgets)
 		})
 	}
 	t.Run("who stands for election already is let be, until the votes must be split", func(t *testing.T) {
@@ -87,12 +89,12 @@ func TestFastElection(t *testing.T) {
 				}
 			}
 			if len(campaigns) != 2 || campaigns[1]-campaigns[0] < electionRetryMillis {
-				t.Fatalf("%d stood at %v", self, campaigns)
+				t.Fatalf("campaigns of voter %d: got %v, want two, at least %d ms apart", self, campaigns, electionRetryMillis)
 			}
 			first = append(first, campaigns[1])
 		}
 		if first[1]-first[0] < electionTurnMillis {
-			t.Errorf("they stand again at %v: as much at once as before", first)
+			t.Errorf("second campaigns of the voters: got %v, want them at least %d ms apart", first, electionTurnMillis)
 		}
 	})
 	t.Run("voters that stand at once of themselves stand once more in turn, and then not for a while", func(t *testing.T) {
@@ -108,17 +110,20 @@ func TestFastElection(t *testing.T) {
 		}
 		first, second := newPeerTracker(1), newPeerTracker(2)
 		a, b := stands(first, 0, 2000), stands(second, 0, 2000)
-		if len(a) != 1 || len(b) != 1 || b[0]-a[0] < electionTurnMillis {
-			t.Fatalf("they stood at %v and %v", a, b)
+		expect.RequireEqual(t, "campaigns of voter 1", len(a), 1)
+		expect.RequireEqual(t, "campaigns of voter 2", len(b), 1)
+		if b[0]-a[0] < electionTurnMillis {
+			t.Fatalf("campaigns of the voters: got %v and %v, want them at least %d ms apart", a, b, electionTurnMillis)
 		}
 		if again := stands(first, 2000, 4000); len(again) != 1 || again[0]-a[0] < fastElectionCooldownMillis {
-			t.Errorf("after %v at %v", a, again)
+			t.Errorf("later campaigns of voter 1: got %v, want one, at least %d ms after %v", again, fastElectionCooldownMillis,
+				a)
 		}
+
 		second.onCandidacy(5000, &metadata.Image{}, none)
-		if step := second.Due(6000, Quorum{LeaderID: 1, Voters: none.Voters}, false); step != (electionStep{}) ||
-			second.election != nil {
-			t.Errorf("with a leader there is %+v to do", step)
-		}
+		step := second.Due(6000, Quorum{LeaderID: 1, Voters: none.Voters}, false)
+		expect.Equal(t, "step once there is a leader", step, electionStep{})
+		expect.Equal(t, "fast election once there is a leader", second.election, nil)
 	})
 	t.Run("a voter that was gone and is back has its turn", func(t *testing.T) {
 		p := newPeerTracker(2)
@@ -127,9 +132,7 @@ func TestFastElection(t *testing.T) {
 			[]metadata.Record{metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 1, Epoch: 7}}})
 		testkit.Check(t, err)
 		s := p.onLost(1000, ProcessExit{Node: 3}, back, following)
-		if s.WakeAt != 1000+fastElectionDelayMillis+electionTurnMillis {
-			t.Errorf("it stands at %d, with the other", s.WakeAt)
-		}
+		expect.Equal(t, "time of voter 2's campaign", s.WakeAt, 1000+fastElectionDelayMillis+electionTurnMillis)
 	})
 }
 
@@ -140,21 +143,19 @@ func TestFastElection_initial_state_of_the_next_controller(t *testing.T) {
 	// Older news, which the last controller has acted on.
 	p.onLost(1000, ProcessExit{Node: 5}, &metadata.Image{}, Quorum{LeaderID: 3, Voters: []int32{1, 2, 3}})
 	p.onLost(6000, ProcessExit{Node: 3}, &metadata.Image{}, Quorum{LeaderID: 3, Voters: []int32{1, 2, 3}})
-	silent, lost := p.takeover(6100, &metadata.Image{})
-	if want := []OverdueBroker{{BrokerID: 2, Millis: 1800}, {BrokerID: 3, Millis: 1100}}; !slices.Equal(silent, want) {
-		t.Errorf("silent %v, not %v", silent, want)
-	}
-	if !slices.Equal(lost, []int32{3}) {
-		t.Errorf("lost %v", lost)
-	}
+	overdue, lost := p.takeover(6100, &metadata.Image{})
+	expect.Equal(t, "overdue brokers", overdue, []OverdueBroker{{BrokerID: 2, Millis: 1800}, {BrokerID: 3, Millis: 1100}})
+	expect.Equal(t, "exited brokers", lost, []int32{3})
+
 	back, _, err := (&metadata.Image{}).Apply(7,
 		[]metadata.Record{metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 3, Epoch: 7}}})
-	if _, lost = p.takeover(6100, back); err != nil || len(lost) != 0 {
-		t.Errorf("a broker that has registered since is taken for lost: %v, %v", lost, err)
-	}
+	testkit.Check(t, err)
+	_, lost = p.takeover(6100, back)
+	expect.Equal(t, "exited brokers after a new registration", lost, nil, cmpopts.EquateEmpty())
+
 	p.recordOverdue(6200, nil)
-	if silent, _ = p.takeover(6200, &metadata.Image{}); len(silent) != 1 {
-		t.Errorf("nobody is missed any more, but the leader before: %v", silent)
+	if overdue, _ = p.takeover(6200, &metadata.Image{}); len(overdue) != 1 {
+		t.Errorf("overdue brokers after an empty report: got %v, want only the former leader", overdue)
 	}
 }
 
@@ -163,9 +164,9 @@ func TestFastElection_of_voters_that_start_simultaneously(t *testing.T) {
 	q := Quorum{LeaderID: -1, Voters: []int32{1, 2, 3}}
 	for self, want := range map[int32]int64{1: 1000, 2: 1000 + electionTurnMillis, 3: 1000 + 2*electionTurnMillis} {
 		p := newPeerTracker(self)
-		if at := p.onStart(1000, &metadata.Image{}, q); at != want || p.Due(at-1, q, false).Campaign ||
-			!p.Due(at, q, false).Campaign {
-			t.Errorf("voter %d stands at %d, want %d", self, at, want)
-		}
+		at := p.onStart(1000, &metadata.Image{}, q)
+		expect.Equal(t, fmt.Sprintf("turn of voter %d", self), at, want)
+		expect.Equal(t, fmt.Sprintf("voter %d campaigns before its turn", self), p.Due(at-1, q, false).Campaign, false)
+		expect.Equal(t, fmt.Sprintf("voter %d campaigns in its turn", self), p.Due(at, q, false).Campaign, true)
 	}
 }

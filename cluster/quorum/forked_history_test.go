@@ -6,11 +6,13 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // forkedGroups returns two clusters that have written different entries in the same term, and then equal ones.
 func forkedGroups(t *testing.T) (ours, theirs *memberGroup, fork uint64) {
+	t.Helper()
 	ours, theirs = formedMembers(t, 3), formedMembers(t, 3)
 	fork = testkit.Must(ours.members[0].core.storage.LastIndex()) + 1
 	ours.commit(topicOperation(1))
@@ -38,8 +40,9 @@ func TestMember_StopsIfTheControllerHasOtherEntriesOfTheSameTerm(t *testing.T) {
 		ours, theirs, fork := forkedGroups(t)
 		follower, index := ours.members[1], uint64(int(fork)+afterFork)
 		follower.Receive(0, appendAfter(ours, index))
-		wantError(t, name+", its own controller", follower.Drive(t.Context()), nil)
+		expect.ErrorIs(t, "Drive after its own controller's entries, with the fork "+name, follower.Drive(t.Context()), nil)
 		follower.Receive(0, appendAfter(theirs, index))
-		wantError(t, name, follower.Drive(t.Context()), errForkedHistory)
+		expect.ErrorIs(t, "Drive after the other controller's entries, with the fork "+name, follower.Drive(t.Context()),
+			errForkedHistory)
 	}
 }

@@ -1,9 +1,11 @@
 package quorum
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // The broker of aliveBroker has sent a heartbeat at 1050, and sends the next at 1300.
@@ -33,10 +35,11 @@ func TestLifecycle_SendsAHeartbeatEarlyOnlyForNews(t *testing.T) {
 	} {
 		l := aliveBroker(t)
 		c.event(l)
-		if early, due := l.Next(c.next-1), l.Next(c.next); early.Heartbeat != nil || early.WakeAt != c.next ||
-			due.Heartbeat == nil {
-			t.Errorf("%s: got %+v and then %+v, want the next heartbeat at %d", name, early, due, c.next)
-		}
+
+		early, due := l.Next(c.next-1), l.Next(c.next)
+		expect.Equal(t, name+": time of the next heartbeat", early.WakeAt, c.next)
+		expect.Equal(t, fmt.Sprintf("%s: heartbeat at %d", name, c.next-1), early.Heartbeat, nil)
+		requireHeartbeat(t, fmt.Sprintf("at %d (%s)", c.next, name), due)
 	}
 }
 
@@ -44,15 +47,13 @@ func TestLifecycle_StandingFollowsTheLease(t *testing.T) {
 	l := NewLifecycle(2, 250, 2500)
 	l.Registered(10, 0, nil)
 	l.OnHeartbeatResponse(10, l.Next(10).Sent, 0, HeartbeatResponse{Fenced: true})
-	if l.LeaseStatus(10) != LeaseCurrent || l.State() != BrokerFenced {
-		t.Errorf("before its first lease, the broker is %v with standing %v", l.State(), l.LeaseStatus(10))
-	}
+	expect.Equal(t, "lease status before the first lease", l.LeaseStatus(10), LeaseCurrent)
+	expect.Equal(t, "state before the first lease", l.State(), BrokerFenced)
+
 	l = aliveBroker(t)
-	if l.LeaseStatus(3549) != LeaseCurrent || l.LeaseStatus(3550) != LeaseExpired {
-		t.Error("the standing doesn't change when the lease ends")
-	}
+	expect.Equal(t, "lease status just before the lease ends", l.LeaseStatus(3549), LeaseCurrent)
+	expect.Equal(t, "lease status when the lease ends", l.LeaseStatus(3550), LeaseExpired)
+
 	l.OnHeartbeatResponse(3600, l.Next(3600).Sent, 7, HeartbeatResponse{Fenced: true})
-	if l.LeaseStatus(3600) != LeaseFenced {
-		t.Errorf("a fenced broker's standing is %v", l.LeaseStatus(3600))
-	}
+	expect.Equal(t, "lease status of a fenced broker", l.LeaseStatus(3600), LeaseFenced)
 }

@@ -2,42 +2,49 @@ package quorum
 
 import (
 	"errors"
-	"slices"
+	"fmt"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
+
+// requireHeartbeat returns the heartbeat of a step, and ends the test if it has none.
+func requireHeartbeat(t *testing.T, when string, s lifecycleStep) Heartbeat {
+	t.Helper()
+	if s.Heartbeat == nil {
+		t.Fatalf("step %s: got %+v, want a heartbeat", when, s)
+	}
+	return *s.Heartbeat
+}
 
 // aliveBroker returns a Lifecycle that is registered with epoch 7, ready and unfenced, with a lease until 3550.
 func aliveBroker(t *testing.T) *Lifecycle {
 	t.Helper()
 	l := NewLifecycle(2, 250, 2500)
-	if s := l.Next(1000); !s.Register || s.Again {
-		t.Fatal("it doesn't register first", s)
-	}
+	s := l.Next(1000)
+	expect.RequireEqual(t, "Register of the first step", s.Register, true)
+	expect.RequireEqual(t, "Again of the first step", s.Again, false)
+
 	l.Registered(1010, 7, nil)
 	l.SetReady(1010)
 	l.MetadataApplied(1020, 7, &metadata.BrokerInfo{ID: 2, Epoch: 7, Fenced: true})
-	s := l.Next(1030)
-	if h := s.Heartbeat; h == nil ||
-		*h != (Heartbeat{BrokerID: 2, BrokerEpoch: 7, Applied: 7, Ready: true, HeardMillis: -1, ReportsLogs: true}) {
-		t.Fatalf("heartbeat %+v", h)
-	}
+	s = l.Next(1030)
+	expect.RequireEqual(t, "first heartbeat", s.Heartbeat,
+		&Heartbeat{BrokerID: 2, BrokerEpoch: 7, Applied: 7, Ready: true, HeardMillis: -1, ReportsLogs: true})
 	l.OnHeartbeatResponse(1040, s.Sent, 7, HeartbeatResponse{Fenced: true})
-	if l.MayLead(1040) || l.State() != BrokerFenced {
-		t.Fatal("a fenced broker leads")
-	}
+	expect.RequireEqual(t, "MayLead while fenced", l.MayLead(1040), false)
+	expect.RequireEqual(t, "state while fenced", l.State(), BrokerFenced)
+
 	l.MetadataApplied(1050, 8, &metadata.BrokerInfo{ID: 2, Epoch: 7})
 	s = l.Next(1050)
-	if s.Heartbeat == nil || s.Heartbeat.HeardMillis != 20 {
-		t.Fatal("it doesn't ask for a lease as soon as it is unfenced", s)
-	}
+	h := requireHeartbeat(t, "immediately after the unfencing", s)
+	expect.RequireEqual(t, "HeardMillis after the unfencing", h.HeardMillis, 20)
 	l.OnHeartbeatResponse(1060, s.Sent, 7, HeartbeatResponse{LeaseMillis: 2500})
-	if !l.MayLead(1060) || l.State() != BrokerUnfenced {
-		t.Fatal("it has no lease", l.State())
-	}
+	expect.RequireEqual(t, "MayLead with a lease", l.MayLead(1060), true)
+	expect.RequireEqual(t, "state with a lease", l.State(), BrokerUnfenced)
 	return l
 }
 
@@ -78,9 +85,8 @@ func TestLifecycle_lease(t *testing.T) {
 			l := aliveBroker(t)
 			c.do(l)
 			for at := int64(1400); at < 5000; at += 10 {
-				if l.MayLead(at) != (at < c.ends) {
-					t.Fatalf("at %d it may lead: %v", at, l.MayLead(at))
-				}
+				expect.RequireEqual(t, fmt.Sprintf("MayLead at %d, if the lease ends at %d", at, c.ends), l.MayLead(at),
+					at < c.ends)
 			}
 		})
 	}
@@ -91,9 +97,8 @@ func TestLifecycle_a_lease_that_ended_before_it_came(t *testing.T) {
 	sent := l.Next(1300).Sent
 	l.Next(3700)
 	l.OnHeartbeatResponse(9000, sent, 7, HeartbeatResponse{LeaseMillis: 2500})
-	if l.LeaseEnd() != 0 || l.MayLead(9000) {
-		t.Error("a lease of the past is taken")
-	}
+	expect.Equal(t, "lease end", l.LeaseEnd(), 0)
+	expect.Equal(t, "MayLead", l.MayLead(9000), false)
 }
 
 func TestLifecycle_heartbeats(t *testing.T) {
@@ -109,70 +114,70 @@ func TestLifecycle_heartbeats(t *testing.T) {
 				}
 			}
 			if s.WakeAt <= now {
-				t.Fatalf("at %d it wants to be woken at %d", now, s.WakeAt)
+				t.Fatalf("WakeAt at %d: got %d, want a later time", now, s.WakeAt)
 			}
 			now = min(s.WakeAt, to)
 		}
 	}
+
 	run(1060, 2000, true)
-	if want := []int64{1300, 1550, 1800}; !slices.Equal(sent, want) {
-		t.Errorf("heartbeats at %v, not %v", sent, want)
-	}
+	expect.Equal(t, "times of heartbeats with responses", sent, []int64{1300, 1550, 1800})
+
 	sent = nil
 	run(2000, 3500, false)
-	if want := []int64{2050, 2550, 3050}; !slices.Equal(sent, want) {
-		t.Errorf("without answers at %v, not %v", sent, want)
-	}
+	expect.Equal(t, "times of heartbeats without responses", sent, []int64{2050, 2550, 3050})
+
 	l.ControllerMoved(3500)
-	if s := l.Next(3500); s.Heartbeat == nil || s.Heartbeat.HeardMillis != 1700 {
-		t.Error("another controller isn't told at once, or not for how long nobody answered", s)
-	}
+	h := requireHeartbeat(t, "immediately after the controller has moved", l.Next(3500))
+	expect.Equal(t, "HeardMillis for the new controller", h.HeardMillis, 1700)
+
 	l.Failed(3510, 3500)
-	if s := l.Next(3510); s.Heartbeat != nil || s.WakeAt != 3610 {
-		t.Error("a heartbeat that fails", s)
-	}
+	s := l.Next(3510)
+	expect.Equal(t, "heartbeat immediately after a failure", s.Heartbeat, nil)
+	expect.Equal(t, "time of the retry", s.WakeAt, 3610)
+
 	// The controller doesn't count a heartbeat from a broker that got no response for so long, so the next one follows at
 	// once.
-	s := l.Next(3610)
+	s = l.Next(3610)
 	l.OnHeartbeatResponse(3620, s.Sent, 7, HeartbeatResponse{})
-	if s := l.Next(3620); s.Heartbeat == nil || s.Heartbeat.HeardMillis != 10 {
-		t.Error("it waits with the heartbeat that counts", s)
-	}
+	h = requireHeartbeat(t, "immediately after the first response", l.Next(3620))
+	expect.Equal(t, "HeardMillis after the first response", h.HeardMillis, 10)
 }
 
 func TestLifecycle_a_full_disk_is_reported_immediately(t *testing.T) {
 	l := aliveBroker(t)
 	l.SetFull(1070, true)
 	s := l.Next(1070)
-	if s.Heartbeat == nil || !s.Heartbeat.Full {
-		t.Fatal("the controller isn't told", s)
-	}
+	expect.RequireEqual(t, "Full in the heartbeat", requireHeartbeat(t, "after the disk has filled up", s).Full, true)
+
 	l.SetFull(1080, false)
 	l.OnHeartbeatResponse(1090, s.Sent, 7, HeartbeatResponse{LeaseMillis: 2500})
-	if s := l.Next(1090); s.Heartbeat == nil || s.Heartbeat.Full {
-		t.Error("it isn't told that there is room again", s)
-	}
+	h := requireHeartbeat(t, "after space was freed", l.Next(1090))
+	expect.Equal(t, "Full in the next heartbeat", h.Full, false)
 }
 
 func TestLifecycle_registers_again(t *testing.T) {
-	for _, status := range []HeartbeatStatus{HeartbeatUnknownBroker, HeartbeatStaleEpoch} {
-		l := aliveBroker(t)
-		l.OnHeartbeatResponse(1400, l.Next(1300).Sent, 7, HeartbeatResponse{Status: status})
-		s := l.Next(1400)
-		if !s.Register || !s.Again || l.State() != BrokerUnregistered {
-			t.Error(status, s, l.State())
-		}
-		if s := l.Next(1410); s.Register {
-			t.Error("two registrations are under way")
-		}
-		l.Registered(1420, 9, nil)
-		if s := l.Next(1420); s.Heartbeat == nil || s.Heartbeat.BrokerEpoch != 9 || s.Heartbeat.HeardMillis != -1 {
-			t.Error("after another registration", s.Heartbeat)
-		}
-		l.OnHeartbeatResponse(1430, 1300, 7, HeartbeatResponse{Status: status})
-		if l.State() == BrokerUnregistered {
-			t.Error("an answer to the earlier life ends this one")
-		}
+	for name, status := range map[string]HeartbeatStatus{"unknown broker": HeartbeatUnknownBroker,
+		"stale epoch": HeartbeatStaleEpoch} {
+		t.Run(name, func(t *testing.T) {
+			l := aliveBroker(t)
+			l.OnHeartbeatResponse(1400, l.Next(1300).Sent, 7, HeartbeatResponse{Status: status})
+			s := l.Next(1400)
+			expect.Equal(t, "Register after the response", s.Register, true)
+			expect.Equal(t, "Again after the response", s.Again, true)
+			expect.Equal(t, "state after the response", l.State(), BrokerUnregistered)
+			expect.Equal(t, "Register while a registration is in flight", l.Next(1410).Register, false)
+
+			l.Registered(1420, 9, nil)
+			h := requireHeartbeat(t, "after the new registration", l.Next(1420))
+			expect.Equal(t, "broker epoch after the new registration", h.BrokerEpoch, 9)
+			expect.Equal(t, "HeardMillis after the new registration", h.HeardMillis, -1)
+
+			l.OnHeartbeatResponse(1430, 1300, 7, HeartbeatResponse{Status: status})
+			if l.State() == BrokerUnregistered {
+				t.Error("state after a response for the old epoch: got BrokerUnregistered, want the new registration to stay")
+			}
+		})
 	}
 }
 
@@ -182,9 +187,7 @@ func TestLifecycle_continues_with_a_registration(t *testing.T) {
 	l.Next(1000)
 	l.MetadataApplied(1010, 20, &metadata.BrokerInfo{ID: 2, Epoch: 7})
 	l.Registered(1020, 7, nil)
-	if l.State() != BrokerUnfenced {
-		t.Error(l.State())
-	}
+	expect.Equal(t, "state after the registration", l.State(), BrokerUnfenced)
 }
 
 func TestLifecycle_a_registration_that_is_rejected(t *testing.T) {
@@ -203,8 +206,13 @@ func TestLifecycle_a_registration_that_is_rejected(t *testing.T) {
 			}
 		}
 	}
-	if !errors.Is(l.err, kerr.DuplicateBrokerRegistration) || last < 25_000 || last > 28_000 || tries < 10 || tries > 30 {
-		t.Errorf("given up at %d after %d tries: %v", last, tries, l.err)
+
+	expect.ErrorIs(t, "error of the lifecycle", l.err, kerr.DuplicateBrokerRegistration)
+	if last < 25_000 || last > 28_000 {
+		t.Errorf("time of the last registration: got %d, want 25000 to 28000", last)
+	}
+	if tries < 10 || tries > 30 {
+		t.Errorf("registrations: got %d, want 10 to 30", tries)
 	}
 }
 
@@ -215,14 +223,11 @@ func TestLifecycle_drain_REPL_09(t *testing.T) {
 		stops  int64
 	}{
 		{"it stops when it may", func(now int64) (HeartbeatResponse, bool) {
-			return HeartbeatResponse{MayStop: now >= 2300},
-				true
+			return HeartbeatResponse{MayStop: now >= 2300}, true
 		}, 2300},
 		{"it doesn't wait for ever", func(int64) (HeartbeatResponse, bool) {
-			return HeartbeatResponse{LeaseMillis: 2500},
-				true
-		},
-			2000 + drainMillis},
+			return HeartbeatResponse{LeaseMillis: 2500}, true
+		}, 2000 + drainMillis},
 		{"nor for a controller that is gone", func(int64) (HeartbeatResponse, bool) { return HeartbeatResponse{}, false },
 			2000 + drainUnresponsiveMillis},
 		{"a controller that answers again is waited for", func(now int64) (HeartbeatResponse, bool) {
@@ -239,9 +244,7 @@ func TestLifecycle_drain_REPL_09(t *testing.T) {
 			for now := int64(2000); ; now++ {
 				s := l.Next(now)
 				if s.Heartbeat != nil {
-					if !s.Heartbeat.WantDrain {
-						t.Fatal("it doesn't say that it wants to stop")
-					}
+					expect.RequireEqual(t, fmt.Sprint("WantDrain of the heartbeat at ", now), s.Heartbeat.WantDrain, true)
 					if a, ok := c.answer(now); ok {
 						l.OnHeartbeatResponse(now, s.Sent, 7, a)
 					}
@@ -249,12 +252,12 @@ func TestLifecycle_drain_REPL_09(t *testing.T) {
 				l.Next(now)
 				if l.State() == BrokerMayStop {
 					if now < c.stops || now > c.stops+drainHeartbeatMillis {
-						t.Errorf("it stops at %d, not %d", now, c.stops)
+						t.Errorf("time of BrokerMayStop: got %d, want %d to %d", now, c.stops, c.stops+drainHeartbeatMillis)
 					}
 					return
 				}
 				if now > 20_000 {
-					t.Fatal("it never stops")
+					t.Fatalf("state at %d: got %v, want BrokerMayStop since %d", now, l.State(), c.stops)
 				}
 			}
 		})
@@ -286,14 +289,11 @@ func TestLifecycle_REPL_07_the_last_broker_does_not_wait(t *testing.T) {
 				l.OnBrokerExited(id)
 			}
 			l.Next(2)
-			if l.State() != BrokerFenced {
-				t.Errorf("it is %v before it is to stop", l.State())
-			}
+			expect.Equal(t, "state before Stop", l.State(), BrokerFenced)
+
 			l.Stop(3)
 			l.Next(3)
-			if l.State() != c.want {
-				t.Errorf("it is %v, want %v", l.State(), c.want)
-			}
+			expect.Equal(t, "state after Stop", l.State(), c.want)
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -28,7 +29,8 @@ func (c *cluster) awaitRepaired(n *node, topic string) {
 		return
 	}
 	other.exit()
-	c.await("the node votes", patience, func() bool { return c.controller() != nil })
+	c.await("a controller is elected with the repaired node's vote", patience,
+		func() bool { return c.controller() != nil })
 }
 
 func TestANodeThatHasLostMetadataIsRepaired(t *testing.T) {
@@ -54,16 +56,16 @@ func TestANodeThatHasLostMetadataIsRepaired(t *testing.T) {
 			n.exit()
 			n.fs = testkit.Must(damage(n.fs, older))
 			stored := testkit.Must(quorum.ReadStoredQuorum(n.fs, "/m"))
+
 			n.start(func(cfg *quorum.MemberConfig) {
 				if !stored.Exists { // the node joins like a new one, and is told the initial voters
 					cfg.Voters, cfg.JoinedExisting = []int32{0, 1, 2}, true
 				}
 			})
+
 			c.awaitRepaired(n, "orders")
 			kept := slices.ContainsFunc(testkit.Must(n.fs.ReadDir("/m")), isStray)
-			if want := name == "a corrupt segment" || name == "a lost vote"; kept != want {
-				t.Errorf("the old log is kept as a stray: %v, want %v", kept, want)
-			}
+			expect.Equal(t, "the old log is kept as a stray", kept, name == "a corrupt segment" || name == "a lost vote")
 		})
 	}
 }
@@ -88,9 +90,8 @@ func TestAnOlderCopyDoesNotOutvoteTheNodeThatHasEverything(t *testing.T) {
 	rolledBack.losePower()
 	rolledBack.start()
 	c.run(10 * time.Second)
-	if c.controller() != nil {
-		t.Fatal("a controller was elected without the only node that has the topic")
-	}
+	c.requireNoController("without the only node that has the topic")
+
 	intact.start()
 	c.awaitRepaired(rolledBack, "orders")
 }
@@ -118,9 +119,7 @@ func lostEndOutvotesNobody(t *testing.T, corrupt bool) {
 	for range 2 {
 		shortened.start()
 		c.run(10 * time.Second)
-		if c.controller() != nil {
-			t.Fatal("a controller was elected without the only node that has the topic")
-		}
+		c.requireNoController("without the only node that has the topic")
 		shortened.Member = nil
 	}
 	shortened.start()
@@ -141,6 +140,7 @@ func TestADirectoryFromBeforeARestoreDoesNotTakeOver(t *testing.T) {
 	for i := range 20 {
 		testkit.Check(t, c.controller().do(topicRecords(fmt.Sprint("later", i), 100+i)))
 	}
+
 	for _, n := range c.nodes {
 		n.exit()
 	}
@@ -148,17 +148,18 @@ func TestADirectoryFromBeforeARestoreDoesNotTakeOver(t *testing.T) {
 		n.fs = vfs.NewMem(vfs.MemOptions{})
 		testkit.Check(t, quorum.SeedImage(n.fs, "/m", restored, 0, 1, 2))
 	}
+
 	outdated.start()
 	c.nodes[1].start()
 	c.run(10 * time.Second)
-	if c.controller() != nil {
-		t.Fatal("a restored node and an outdated one have elected a controller")
-	}
+	c.requireNoController("of a restored node and an outdated one")
+
 	c.nodes[2].start()
-	c.await("the restored nodes elect one", patience, func() bool { return c.controller() != nil })
+	c.await("the restored nodes elect a controller", patience, func() bool { return c.controller() != nil })
 	c.run(10 * time.Second)
 	if n := c.controller(); n == outdated || n.has("later0") {
-		t.Errorf("node %d leads with the topics %v", n.id, n.image.TopicNames())
+		t.Errorf("controller: got node %d with the topics %v, want a restored node without the later topics", n.id,
+			n.image.TopicNames())
 	}
 }
 
@@ -181,16 +182,15 @@ func TestAnOlderCopyIsRecognizedByARunningNodeBeforeAnyElection(t *testing.T) {
 	intact.isolated = true
 	stale.start()
 	c.run(10 * time.Second)
-	if c.controller() != nil {
-		t.Fatal("a controller was elected without the only node that has the topic")
-	}
+	c.requireNoController("without the only node that has the topic")
+
 	intact.isolated = false
 	c.awaitRepaired(rolledBack, "orders")
 }
 
 func TestAnOlderCopyIsRecognizedByANodeThatLastSawItFenced(t *testing.T) {
 	c := newCluster(t).form(3)
-	intact, stale, rolledBack := c.nodes[0], c.nodes[1], c.nodes[2]
+	intact, rolledBack := c.nodes[0], c.nodes[2]
 	rolledBack.exit()
 	older := rolledBack.fs.Clone()
 	rolledBack.start()
@@ -203,9 +203,8 @@ func TestAnOlderCopyIsRecognizedByANodeThatLastSawItFenced(t *testing.T) {
 	rolledBack.fs = older
 	rolledBack.start()
 	c.run(20 * time.Second)
-	if c.controller() != nil {
-		t.Fatalf("node %d accepted the vote of an older copy", stale.id)
-	}
+	c.requireNoController("of an older copy and the node that last saw it fenced")
+
 	intact.start()
 	c.await("the cluster is healthy", patience, c.healthy)
 }

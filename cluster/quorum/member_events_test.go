@@ -16,6 +16,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -33,6 +34,7 @@ type memberGroup struct {
 }
 
 func openMembers(t *testing.T, n int, change func(*MemberConfig)) *memberGroup {
+	t.Helper()
 	g := &memberGroup{t: t, now: 10_000, jobs: make([]func(), n), hung: map[int32]bool{}, isolated: map[int32]bool{}}
 	for _, id := range firstIDs(n) {
 		cfg := MemberConfig{NodeID: id, Voters: firstIDs(n), ClusterID: "AAAAAAAAAAAAAAAAAAAAAQ", Directory: someID(byte(id)),
@@ -61,19 +63,19 @@ func openMembers(t *testing.T, n int, change func(*MemberConfig)) *memberGroup {
 
 // formedMembers returns a group that has formatted its cluster, and whose nodes have all caught up.
 func formedMembers(t *testing.T, n int) *memberGroup {
+	t.Helper()
 	g := openMembers(t, n, func(*MemberConfig) {})
 	for range 3 {
 		g.poll(g.members...)
 	}
 	for _, m := range g.members {
-		if !m.CaughtUp() {
-			t.Fatalf("node %d hasn't caught up", m.cfg.NodeID)
-		}
+		expect.RequireEqual(t, fmt.Sprintf("CaughtUp of node %d in a new cluster", m.cfg.NodeID), m.CaughtUp(), true)
 	}
 	return g
 }
 
 func (g *memberGroup) poll(members ...*Member) {
+	g.t.Helper()
 	g.settle()
 	for _, m := range members {
 		testkit.Check(g.t, m.Poll(g.t.Context()))
@@ -82,6 +84,7 @@ func (g *memberGroup) poll(members ...*Member) {
 }
 
 func (g *memberGroup) settle() {
+	g.t.Helper()
 	for more := true; more; {
 		more = false
 		for id, m := range g.members {
@@ -104,6 +107,7 @@ func (g *memberGroup) settle() {
 }
 
 func (g *memberGroup) commit(op metadata.Operation) *Proposal {
+	g.t.Helper()
 	p := NewProposal(g.t.Context(), op)
 	g.members[0].Propose(p)
 	g.settle()
@@ -134,24 +138,26 @@ func TestMember_CampaignsAtItsStartOnlyAsTheFirstVoterOfANewQuorum(t *testing.T)
 		g := openMembers(t, 1, func(cfg *MemberConfig) { cfg.Voters, cfg.JoinedExisting = c.voters, c.joined })
 		sent := len(g.mail) > 0
 		g.settle()
-		wantEqual(t, fmt.Sprint(c), sent || g.members[0].core.Leads(), c.campaigns)
-		wantEqual(t, "wait while it catches up", g.members[0].UntilWake(), readIndexRetry)
+		with := fmt.Sprintf(" with the voters %v and JoinedExisting %v", c.voters, c.joined)
+		expect.Equal(t, "node 0 campaigns"+with, sent || g.members[0].core.Leads(), c.campaigns)
+		expect.Equal(t, "UntilWake while catching up"+with, g.members[0].UntilWake(), readIndexRetry)
 	}
+
 	g := formedMembers(t, 3)
 	cfg := g.members[0].cfg
-	wantEqual(t, "warnings", g.takeWarnings(), 0)
+	expect.Equal(t, "warnings", g.takeWarnings(), 0)
 	testkit.Check(t, g.members[0].Close(ErrNoController))
 	restarted := testkit.Must(OpenMember(cfg))
-	wantEqual(t, "formation before anything is applied", []any{restarted.Formation(), restarted.core.applied},
-		[]any{g.members[1].Formation(), uint64(0)})
+	expect.Equal(t, "formation after a restart", restarted.Formation(), g.members[1].Formation())
+	expect.Equal(t, "applied index after a restart", restarted.core.applied, 0)
 	testkit.Check(t, restarted.StartInCluster(t.Context()))
-	wantEqual(t, "messages after a restart", len(g.mail), 0)
+	expect.Equal(t, "messages after a restart", len(g.mail), 0)
 }
 
 func TestMember_RepeatsAReadIndexRequestUntilItsTimeout(t *testing.T) {
 	g := formedMembers(t, 3)
 	m, start := g.members[1], g.now
-	wantEqual(t, "wait of an idle follower", m.UntilWake(), time.Hour)
+	expect.Equal(t, "wait of an idle follower", m.UntilWake(), time.Hour)
 	var results []error
 	m.cfg.Reads.AwaitLatestMetadata(func(err error) { results = append(results, err) })
 	for _, step := range []struct {
@@ -159,19 +165,21 @@ func TestMember_RepeatsAReadIndexRequestUntilItsTimeout(t *testing.T) {
 	}{{0, 1, 200}, {199, 0, 1}, {200, 1, 200}, {readIndexTimeoutMillis - 1, 1, 200},
 		{readIndexTimeoutMillis, 0, 3_600_000}} {
 		g.now, g.mail = start+step.millis, nil
-		wantEqual(t, "results", len(results), 0)
+		at := fmt.Sprintf(" at %d ms", step.millis)
+		expect.Equal(t, "results before the poll"+at, results, nil)
 		testkit.Check(t, m.Poll(t.Context()))
-		wantEqual(t, fmt.Sprint(step), []int64{int64(len(g.mail)), m.UntilWake().Milliseconds()},
-			[]int64{step.sent, step.wait})
+		expect.Equal(t, "read index requests"+at, int64(len(g.mail)), step.sent)
+		expect.Equal(t, "milliseconds until the next wake"+at, m.UntilWake().Milliseconds(), step.wait)
 	}
-	wantEqual(t, "results", results, []error{ErrNoController})
+	expect.Equal(t, "results after the timeout", results, []error{ErrNoController})
 
 	g = openMembers(t, 3, func(*MemberConfig) {})
 	for _, step := range []struct{ millis, sent int64 }{{0, 1}, {199, 0}, {200, 1}} {
 		g.settle()
 		g.now = start + step.millis
 		testkit.Check(t, g.members[1].Poll(t.Context()))
-		wantEqual(t, fmt.Sprint("requests while it catches up ", step), int64(len(g.mail)), step.sent)
+		expect.Equal(t, fmt.Sprintf("read index requests at %d ms while catching up", step.millis), int64(len(g.mail)),
+			step.sent)
 		g.mail = nil
 	}
 }
@@ -180,21 +188,26 @@ func TestMember_PausesItsSupervisorAfterAFailure(t *testing.T) {
 	for cause, warnings := range map[error]int{nil: 0, ErrNotController: 0, ErrControllerMoved: 0, ErrProposalTooBig: 1} {
 		g := formedMembers(t, 1)
 		m := g.members[0]
-		wantEqual(t, "wait of an idle controller", m.UntilWake(), checkIntervalMillis*time.Millisecond)
+		expect.Equal(t, "wait of an idle controller", m.UntilWake(), checkIntervalMillis*time.Millisecond)
+
 		m.supervised, m.wakeAt = NewProposal(t.Context(), nil), 0
 		m.supervised.Finish(nil, cause)
 		g.poll(m)
-		wantEqual(t, fmt.Sprint(cause), []any{m.UntilWake() == supervisorBackoff, g.takeWarnings()},
-			[]any{cause != nil, warnings})
+		after := fmt.Sprintf(" after a proposal with the error %v", cause)
+		expect.Equal(t, fmt.Sprintf("the wait of %v is the backoff%s", m.UntilWake(), after),
+			m.UntilWake() == supervisorBackoff, cause != nil)
+		expect.Equal(t, "warnings"+after, g.takeWarnings(), warnings)
 		for range 2 {
 			g.now += m.UntilWake().Milliseconds()
 			g.poll(m)
-			wantEqual(t, "wait after the next check", m.UntilWake(), checkIntervalMillis*time.Millisecond)
+			expect.Equal(t, "wait following the next check"+after, m.UntilWake(), checkIntervalMillis*time.Millisecond)
 		}
+
 		g.hung[0] = true
 		g.commit(topicOperation(1))
 		g.now += 70
-		wantEqual(t, "with a proposal in flight", []any{m.UntilWake(), m.DiskBusyMillis()}, []any{time.Hour, int64(70)})
+		expect.Equal(t, "wait with a proposal in flight", m.UntilWake(), time.Hour)
+		expect.Equal(t, "DiskBusyMillis with a proposal in flight", m.DiskBusyMillis(), 70)
 	}
 }
 
@@ -207,7 +220,9 @@ func TestMember_DropsMessagesThatNeedAnOverloadedDisk(t *testing.T) {
 			g.members[1].disk.queued = make([]diskJob, queued)
 			g.now++
 			g.receive(kind, 0, 1, 1, false)
-			wantEqual(t, fmt.Sprint(kind, queued), g.members[1].heard[0] != g.now, needsDisk && queued == maxQueuedDiskJobs)
+			dropped := g.members[1].heard[0] != g.now
+			expect.Equal(t, fmt.Sprintf("%v is dropped with %d queued disk jobs", kind, queued), dropped,
+				needsDisk && queued == maxQueuedDiskJobs)
 		}
 	}
 }
@@ -229,8 +244,8 @@ func TestMember_StopsOnlyAnEmptyOrOutgrownClusterThatAnotherOneClaims(t *testing
 		g := formedMembers(t, c.nodes)
 		g.commit(c.op)
 		g.receive(c.kind, 7, 0, 9, false)
-		wantError(t, name, g.members[0].Drive(t.Context()), c.want)
-		wantEqual(t, "stopped", g.members[0].stopped, c.want != nil)
+		expect.ErrorIs(t, name+": Drive", g.members[0].Drive(t.Context()), c.want)
+		expect.Equal(t, name+": stopped", g.members[0].stopped, c.want != nil)
 	}
 }
 
@@ -241,7 +256,7 @@ func TestMember_StopsAControllerWhoseFollowerHasCommittedMore(t *testing.T) {
 		index := testkit.Must(m.core.storage.LastIndex()) + ahead
 		m.Receive(2, testkit.Must(proto.Marshal(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(raftID(2)),
 			To: new(raftID(0)), Term: new(m.core.currentTerm()), Index: &index})))
-		wantError(t, fmt.Sprint(ahead, " ahead"), m.Drive(t.Context()), want)
+		expect.ErrorIs(t, fmt.Sprintf("Drive with a follower %d entries ahead", ahead), m.Drive(t.Context()), want)
 	}
 }
 
@@ -254,8 +269,9 @@ func TestRaft_IgnoresRemindersAndLineages(t *testing.T) {
 		testkit.Check(t, proto.Unmarshal(originalLineage.appendTo(testkit.Must(proto.Marshal(sent))), received))
 		term, leader := m.core.currentTerm(), m.core.Leader()
 		testkit.Check(t, m.core.raft.Step(received))
-		wantEqual(t, "has work", m.core.raft.HasReady(), false)
-		wantEqual(t, "term and leader", []uint64{m.core.currentTerm(), m.core.Leader()}, []uint64{term, leader})
+		expect.Equal(t, fmt.Sprint("HasReady on node ", m.cfg.NodeID), m.core.raft.HasReady(), false)
+		expect.Equal(t, fmt.Sprint("term on node ", m.cfg.NodeID), m.core.currentTerm(), term)
+		expect.Equal(t, fmt.Sprint("leader on node ", m.cfg.NodeID), m.core.Leader(), leader)
 	}
 }
 
@@ -270,10 +286,11 @@ func TestMember_LeadsOnlyOnceItHasStoredItsTerm(t *testing.T) {
 	g.receive(raftpb.MsgVoteResp, 1, 0, 1, false)
 	g.receive(raftpb.MsgVoteResp, 2, 0, 1, false)
 	g.settle()
-	wantEqual(t, "the leader while the disk hangs", m.core.Leader(), 0)
+	expect.Equal(t, "the leader while the disk hangs", m.core.Leader(), 0)
+
 	g.hung[0] = false
 	g.settle()
-	wantEqual(t, "the leader afterwards", m.core.Leader(), raftID(0))
+	expect.Equal(t, "the leader once the term is stored", m.core.Leader(), raftID(0))
 }
 
 func TestMember_CampaignsAgainOnlyAgainstACompetitor(t *testing.T) {
@@ -292,15 +309,19 @@ func TestMember_CampaignsAgainOnlyAgainstACompetitor(t *testing.T) {
 		g.receive(raftpb.MsgPreVoteResp, 2, 0, 1, false)
 		g.receive(c.kind, 3, 0, 1, c.reject)
 		g.poll(m)
-		wantEqual(t, name+", while it stores its vote", m.UntilWake(), readIndexRetry)
+		expect.Equal(t, name+": wait while the vote is being stored", m.UntilWake(), readIndexRetry)
+
 		g.now += 300
 		g.hung[0] = false
 		g.poll(m)
-		wantEqual(t, name, []any{m.core.candidate(), m.fastElectionAt > 0, m.peers.holdUntil - g.now},
-			[]any{true, c.contested, int64(300)})
+		expect.Equal(t, name+": the node is a candidate", m.core.candidate(), true)
+		expect.Equal(t, name+": a fast election is scheduled", m.fastElectionAt > 0, c.contested)
+		expect.Equal(t, name+": milliseconds for which campaigns are held", m.peers.holdUntil-g.now, 300)
+
 		g.now += 250
 		g.poll(m)
-		wantEqual(t, name+": waits for its turn", m.UntilWake() == 50*time.Millisecond, c.contested)
+		expect.Equal(t, fmt.Sprintf("%s: the wait of %v ends at the node's turn", name, m.UntilWake()),
+			m.UntilWake() == 50*time.Millisecond, c.contested)
 	}
 }
 
@@ -313,9 +334,12 @@ func TestMember_WarnsOnceAboutEachElectionWithoutAWinner(t *testing.T) {
 		g.receive(raftpb.MsgVote, 2, 1, uint64(term+2), false)
 		g.settle()
 		s := m.clockState()
-		wantEqual(t, "warnings, leader", []any{g.takeWarnings(), s.leaderKnown, s.leads}, []any{warnings, false, false})
+		in := fmt.Sprint(" in term ", term+2)
+		expect.Equal(t, "warnings"+in, g.takeWarnings(), warnings)
+		expect.Equal(t, "leaderKnown"+in, s.leaderKnown, false)
+		expect.Equal(t, "leads"+in, s.leads, false)
 	}
-	wantEqual(t, "the leader's clock", g.members[0].clockState(),
+	expect.Equal(t, "the leader's clock", g.members[0].clockState(),
 		clockState{term: 1, leaderKnown: true, leads: true, slowdown: 1})
 }
 
@@ -336,13 +360,16 @@ func TestMember_TransfersLeadershipOnlyToAVoterThatKeepsUp(t *testing.T) {
 		g := formedMembers(t, 3)
 		m := g.members[0]
 		c.prepare(g)
-		wantEqual(t, "without a stall", m.resignIfStalled(g.now), false)
+		expect.Equal(t, name+": the leader resigns without a stall", m.resignIfStalled(g.now), false)
+
 		m.SetDiskStalled(true)
 		g.members[1].SetDiskStalled(true)
-		wantEqual(t, name, []bool{m.resignIfStalled(g.now), g.members[1].resignIfStalled(g.now)}, []bool{c.want != 0, false})
+		expect.Equal(t, name+": the stalled leader resigns", m.resignIfStalled(g.now), c.want != 0)
+		expect.Equal(t, name+": the stalled follower resigns", g.members[1].resignIfStalled(g.now), false)
 		g.settle()
-		wantEqual(t, name, m.Quorum().LeaderID, c.want)
+		expect.Equal(t, name+": leader", m.Quorum().LeaderID, c.want)
 	}
+
 	g := formedMembers(t, 3)
 	m := g.members[0]
 	m.stallMillis, g.hung[0] = 1000, true
@@ -352,13 +379,13 @@ func TestMember_TransfersLeadershipOnlyToAVoterThatKeepsUp(t *testing.T) {
 		g.now, m.heard[1] = start+millis, start+millis
 		return m.resignIfStalled(g.now)
 	}
-	flipsAt(t, "a job has hung for too long", 1000, resigns)
-	flipsAt(t, "it tries again", 1500, resigns)
-	wantEqual(t, "the supervisor's pause", m.pausedTo-g.now, supervisorBackoff.Milliseconds())
+	flipsAt(t, "the leader resigns while a disk job hangs", 1000, resigns)
+	flipsAt(t, "the leader tries to resign again", 1500, resigns)
+	expect.Equal(t, "the supervisor's pause", m.pausedTo-g.now, supervisorBackoff.Milliseconds())
 }
 
 func TestMember_GivesUpASnapshotAfterItsTimeout(t *testing.T) {
-	flipsAt(t, "given up", snapshotTimeout.Milliseconds()+1, func(millis int64) bool {
+	flipsAt(t, "the snapshot transfer is given up", snapshotTimeout.Milliseconds()+1, func(millis int64) bool {
 		g := formedMembers(t, 1)
 		m := g.members[0]
 		m.send([]*raftpb.Message{{Type: raftpb.MsgSnap.Enum(), To: new(uint64(2))},
@@ -385,14 +412,19 @@ func TestMember_TakesOneSnapshotAtATimeAndSurvivesAFailure(t *testing.T) {
 		m.TakeSnapshot()
 		testkit.Check(t, m.SnapshotStored(<-m.Snapshots()))
 		g.settle()
-		wantEqual(t, "snapshots, first entry, warnings",
-			[]int{started, int(testkit.Must(m.core.storage.FirstIndex())), g.takeWarnings()},
-			[]int{want.started, want.first, want.warnings})
+
+		after := fmt.Sprint(" after round ", round)
+		expect.Equal(t, "started snapshots"+after, started, want.started)
+		expect.Equal(t, "first index"+after, int(testkit.Must(m.core.storage.FirstIndex())), want.first)
+		expect.Equal(t, "warnings"+after, g.takeWarnings(), want.warnings)
 	}
 }
 
 func TestMember_StoresQueuedWritesWhenItIsClosed(t *testing.T) {
-	for _, stopped := range []bool{false, true} {
+	for stopped, want := range map[bool]struct {
+		topics int
+		term   uint64
+	}{false: {3, 9}, true: {1, 1}} {
 		g := formedMembers(t, 3)
 		m := g.members[1]
 		g.hung[1] = true
@@ -403,8 +435,10 @@ func TestMember_StoresQueuedWritesWhenItIsClosed(t *testing.T) {
 			diskJob{write: &raftWrite{logWrite: logWrite{newState: true, term: 9}}})
 		m.stopped = stopped
 		testkit.Check(t, m.Close(ErrNoController))
-		wantEqual(t, "topics and term", []any{testkit.Must(ReadImage(m.cfg.FS, "/m", 1)).NumTopics(), m.log.stored.Term},
-			map[bool][]any{false: {3, uint64(9)}, true: {1, uint64(1)}}[stopped])
+
+		after := fmt.Sprint(" after Close, with stopped ", stopped)
+		expect.Equal(t, "stored topics"+after, testkit.Must(ReadImage(m.cfg.FS, "/m", 1)).NumTopics(), want.topics)
+		expect.Equal(t, "stored term"+after, m.log.stored.Term, want.term)
 	}
 }
 
@@ -415,15 +449,19 @@ func TestMember_AssignsTheLowestFreeNodeIDOrThePreviousOne(t *testing.T) {
 		Fenced: true}},
 		metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 7, Fenced: true}}))
 	g.commit(metadata.RegisterController{Controller: metadata.ControllerInfo{ID: 3, Directory: someID(30)}})
-	for _, c := range []struct {
+
+	for i, c := range []struct {
 		requested int32
 		directory metadata.TopicID
 		want      int32
 	}{{-1, someID(20), 2}, {-1, someID(30), 3}, {-1, someID(40), 4}, {-1, metadata.TopicID{}, 5}, {-1, someID(40), 4},
 		{9, someID(40), 9}, {-1, someID(50), 4}} {
 		change, _, err := m.JoinStep(JoinRequest{NodeID: c.requested, Directory: c.directory, New: true})
-		wantEqual(t, fmt.Sprint(c), []any{change, err}, []any{&VoterChange{addLearner, c.want}, nil})
+		what := fmt.Sprintf("JoinStep %d, for ID %d and directory %x", i, c.requested, c.directory)
+		expect.ErrorIs(t, what, err, nil)
+		expect.Equal(t, what, change, &VoterChange{addLearner, c.want})
 	}
+
 	for name, c := range map[string]struct {
 		r    JoinRequest
 		want error
@@ -435,24 +473,26 @@ func TestMember_AssignsTheLowestFreeNodeIDOrThePreviousOne(t *testing.T) {
 		"another formation":              {JoinRequest{NodeID: 1, Formation: "other"}, ErrNodeIDTaken},
 	} {
 		_, _, err := m.JoinStep(c.r)
-		wantError(t, name, err, c.want)
+		expect.ErrorIs(t, "JoinStep with "+name, err, c.want)
 	}
 	flipsAt(t, "a dedicated controller's ID is free", SessionMillis(m.cfg.Static), func(millis int64) bool {
 		m.heard[3] = g.now - millis
 		_, _, err := m.JoinStep(JoinRequest{NodeID: 3, Directory: someID(60), New: true})
 		return err == nil
 	})
+
 	unformatted := openMembers(t, 1, func(*MemberConfig) {})
 	unformatted.settle()
-	for _, m := range []*Member{g.members[1], unformatted.members[0]} {
+	for name, m := range map[string]*Member{"a follower": g.members[1], "an unformatted node": unformatted.members[0]} {
 		_, _, err := m.JoinStep(JoinRequest{NodeID: 5})
-		wantError(t, "JoinStep", err, ErrNotController)
-		wantEqual(t, "heartbeat, successor", []any{m.Heartbeat(Heartbeat{}).Status, m.Successor() == nil},
-			[]any{HeartbeatNotController, true})
+		expect.ErrorIs(t, "JoinStep on "+name, err, ErrNotController)
+		expect.Equal(t, "heartbeat status on "+name, m.Heartbeat(Heartbeat{}).Status, HeartbeatNotController)
+		expect.Equal(t, "successor of "+name, m.Successor(), nil)
 	}
+
 	progress := testkit.Must(m.DescribeQuorum()).Progress
-	wantEqual(t, "contacts", []int64{progress[0].LastContactMillis, progress[1].LastContactMillis},
-		[]int64{0, m.cfg.WallMillis()})
+	expect.Equal(t, "last contact with the controller itself", progress[0].LastContactMillis, 0)
+	expect.Equal(t, "last contact with the follower", progress[1].LastContactMillis, m.cfg.WallMillis())
 }
 
 func TestController_IgnoresWhatIsMeantForAPreviousNode(t *testing.T) {
@@ -467,22 +507,29 @@ func TestController_IgnoresWhatIsMeantForAPreviousNode(t *testing.T) {
 		q.lead(0)
 		follower := q.cores[1]
 		follower.joining = c.joining
-		wantError(t, c.kind.String(), follower.step(&raftpb.Message{Type: &c.kind, From: new(uint64(1)), Term: &c.term,
-			Commit: new(uint64(2))}), c.want)
-		wantEqual(t, "work", follower.hasWork(), false)
+		err := follower.step(&raftpb.Message{Type: &c.kind, From: new(uint64(1)), Term: &c.term, Commit: new(uint64(2))})
+		message := fmt.Sprintf("%v with joining %v", c.kind, c.joining)
+		expect.ErrorIs(t, message, err, c.want)
+		expect.Equal(t, "hasWork after "+message, follower.hasWork(), false)
 	}
+
 	for _, c := range []struct {
 		index            uint64
 		reject, previous bool
 	}{{3, false, true}, {4, false, false}, {3, true, false}} {
 		leader := &controller{awaitingResponse: map[uint64]uint64{2: 5}}
 		previous := leader.isFromPreviousNode(&raftpb.Message{From: new(uint64(2)), Index: &c.index, Reject: &c.reject})
-		wantEqual(t, fmt.Sprint(c), []bool{previous, len(leader.awaitingResponse) == 1}, []bool{c.previous, c.previous})
+		response := fmt.Sprintf(" a response with index %d and reject %v", c.index, c.reject)
+		expect.Equal(t, "isFromPreviousNode for"+response, previous, c.previous)
+		expect.Equal(t, "the leader still awaits the new node after"+response, len(leader.awaitingResponse) == 1, c.previous)
 	}
+
 	for _, conf := range []*raftpb.ConfState{{Voters: []uint64{1}}, {Learners: []uint64{1}}, {}} {
+		what := fmt.Sprintf("members after addSelfToSnapshot to the voters %v and learners %v", conf.Voters, conf.Learners)
 		(&controller{id: 1}).addSelfToSnapshot(conf)
-		wantEqual(t, "members of a snapshot", slices.Concat(conf.Voters, conf.Learners), []uint64{1})
+		expect.Equal(t, what, slices.Concat(conf.Voters, conf.Learners), []uint64{1})
 	}
+
 	flipsAt(t, "a silent leader is forgotten", 2*electionTicks, func(ticks int64) bool {
 		q := newQuorum(t, 3)
 		q.lead(0)
@@ -500,21 +547,25 @@ func TestController_CountsNewPartitionsAndReportsItsOwnEntries(t *testing.T) {
 	c := q.cores[0]
 	records := metadatatest.TopicRecords("t", 1, 3)
 	q.propose(0, metadatatest.Records(records[:2]...))
-	wantError(t, "a change beside an operation", c.proposeChange(VoterChange{addLearner, 5}), ErrNotController)
-	wantError(t, "a change on a follower", q.cores[1].proposeChange(VoterChange{transferLeader, 2}), ErrNotController)
+	expect.ErrorIs(t, "a change beside an operation", c.proposeChange(VoterChange{addLearner, 5}), ErrNotController)
+	expect.ErrorIs(t, "a change on a follower", q.cores[1].proposeChange(VoterChange{transferLeader, 2}), ErrNotController)
+
 	q.settle()
-	wantEqual(t, "towards a snapshot", []int{c.sinceSnapshotEntries, c.sinceSnapshotBytes},
-		[]int{2, len(metadata.EncodeRecords(nil, records[:2]))})
-	wantEqual(t, "new partitions", testkit.Must(c.decide(metadatatest.Records(records[1:]...),
+	expect.Equal(t, "entries since the last snapshot", c.sinceSnapshotEntries, 2)
+	expect.Equal(t, "bytes since the last snapshot", c.sinceSnapshotBytes, len(metadata.EncodeRecords(nil, records[:2])))
+	expect.Equal(t, "new partitions", testkit.Must(c.decide(metadatatest.Records(records[1:]...),
 		metadata.Env{})).newPartitions, 2)
+
 	testkit.Check(t, c.proposeChange(VoterChange{addLearner, 5}))
 	q.cut[raftID(5)] = true
 	own, lost := q.settle()
-	wantEqual(t, "own and lost entries", []int{own, lost}, []int{1, 0})
+	expect.Equal(t, "committed voter changes", own, 1)
+	expect.Equal(t, "lost voter changes", lost, 0)
+
 	for _, e := range []*raftpb.Entry{{Data: []byte{0xff}}, {Type: raftpb.EntryConfChange.Enum(), Data: []byte{0xff}},
 		{Type: raftpb.EntryConfChangeV2.Enum()}, {Index: new(uint64(9)), Data: metadata.EncodeRecords(nil, records[:1])}} {
 		if _, ok, err := c.apply(e); ok || err == nil {
-			t.Errorf("the entry %v is applied", e)
+			t.Errorf("applying the invalid entry %v: got ok %v and the error %v, want false and an error", e, ok, err)
 		}
 	}
 }

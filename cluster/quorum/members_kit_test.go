@@ -2,6 +2,7 @@ package quorum_test
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -68,6 +69,7 @@ func newCluster(t *testing.T) *cluster {
 
 // form starts nodes 0 to n-1 as the voters, and waits until their brokers are unfenced. Node 0 is the controller.
 func (c *cluster) form(n int32) *cluster {
+	c.t.Helper()
 	var voters []int32
 	for id := range n {
 		voters = append(voters, id)
@@ -158,6 +160,36 @@ func (c *cluster) controller() *node {
 	return nil
 }
 
+// controllerID returns the node ID of the controller, or -1.
+func (c *cluster) controllerID() int32 {
+	if n := c.controller(); n != nil {
+		return n.id
+	}
+	return -1
+}
+
+// requireNoController ends the test if a controller has been elected.
+func (c *cluster) requireNoController(what string) {
+	c.t.Helper()
+	if n := c.controller(); n != nil {
+		c.t.Fatalf("controller %s: got node %d, want none; the nodes:%s", what, n.id, c.describe())
+	}
+}
+
+// describe returns a line for each node, for failure messages.
+func (c *cluster) describe() (lines string) {
+	for _, n := range c.nodes {
+		if n.Member == nil {
+			lines += fmt.Sprintf("\nnode %d: down, error %v", n.id, n.failure)
+			continue
+		}
+		q := n.Quorum()
+		lines += fmt.Sprintf("\nnode %d: leader %d, term %d, voters %v, log end offset %d, caught up %v, may lead %v", n.id,
+			q.LeaderID, q.LeaderEpoch, q.Voters, q.LogEndOffset, n.CaughtUp(), n.life.MayLead(c.now))
+	}
+	return lines
+}
+
 // healthy reports whether all running brokers may lead.
 func (c *cluster) healthy() bool {
 	return !slices.ContainsFunc(c.running(), func(n *node) bool { return !n.life.MayLead(c.now) })
@@ -182,7 +214,7 @@ func (c *cluster) await(what string, limit time.Duration, holds func() bool) (to
 	c.t.Helper()
 	for c.settle(); !holds(); took += step {
 		if took >= limit {
-			c.t.Fatalf("not within %v: %s", limit, what)
+			c.t.Fatalf("still waiting after %v until %s; the nodes:%s", limit, what, c.describe())
 		}
 		c.run(step)
 	}
@@ -288,6 +320,7 @@ func createTopic(name string) metadata.Operation {
 }
 
 func (n *node) propose(p *quorum.Proposal) *quorum.Proposal {
+	n.c.t.Helper()
 	n.c.await("no proposal is in flight", patience, func() bool { return !n.Busy() })
 	n.Propose(p)
 	n.busy = true
@@ -319,10 +352,3 @@ func (n *node) do(op metadata.Operation) error {
 func (n *node) has(topic string) bool { return n.image != nil && n.image.Topic(topic) != nil }
 
 func (n *node) fences(id int32) bool { return n.image.Broker(id).Fenced }
-
-func wantErr(t *testing.T, what string, got, want error) {
-	t.Helper()
-	if !errors.Is(got, want) {
-		t.Errorf("%s: got the error %v, want %v", what, got, want)
-	}
-}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/dirs"
 )
@@ -25,43 +25,54 @@ func TestOnlyTheControllerDecidesAndAllNodesApply(t *testing.T) {
 	testkit.Check(t, c.outcome(p))
 	result, index, _ := p.Outcome()
 	for _, n := range c.nodes {
-		if !n.has("orders") || n.image.Index != index || n.image.ClusterID != clusterID ||
-			n.Formation() == "" || n.Formation() != controller.Formation() {
-			t.Errorf("node %d is at index %d of cluster %s, want the topic at %d", n.id, n.image.Index, n.image.ClusterID, index)
-		}
+		on := fmt.Sprint(" on node ", n.id)
+		expect.Equal(t, "the topic exists"+on, n.has("orders"), true)
+		expect.Equal(t, "index of the image"+on, n.image.Index, index)
+		expect.Equal(t, "cluster ID"+on, n.image.ClusterID, clusterID)
+		expect.Equal(t, "formation"+on, n.Formation(), controller.Formation())
+	}
+	if controller.Formation() == "" {
+		t.Error("formation: got none, want one")
 	}
 	if created, _ := result.([]metadata.CreatedTopic); len(created) != 1 {
-		t.Errorf("the result is %v", result)
+		t.Errorf("result of CreateTopics: got %#v, want one CreatedTopic", result)
 	}
+
 	again := controller.propose(quorum.NewProposal(t.Context(), createTopic("orders")))
-	if _, at, err := again.Outcome(); !finished(again) || at != index || err != nil {
-		t.Errorf("an operation without records ends at index %d with %v, want %d", at, err, index)
-	}
+	_, againIndex, err := again.Outcome()
+	expect.Equal(t, "an operation without records finishes immediately", finished(again), true)
+	expect.ErrorIs(t, "an operation without records", err, nil)
+	expect.Equal(t, "index of an operation without records", againIndex, index)
+
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	wantErr(t, "canceled", c.outcome(controller.propose(quorum.NewProposal(canceled, createTopic("a")))), context.Canceled)
-	wantErr(t, "a follower's proposal", follower.do(createTopic("b")), quorum.ErrNotController)
-	_, _, err := follower.JoinStep(quorum.JoinRequest{NodeID: 9})
-	wantErr(t, "a follower's JoinStep", err, quorum.ErrNotController)
-	if follower.Heartbeat(quorum.Heartbeat{}).Status != quorum.HeartbeatNotController || follower.Successor() != nil {
-		t.Error("a follower acts as the controller")
-	}
+	expect.ErrorIs(t, "a canceled proposal", c.outcome(controller.propose(quorum.NewProposal(canceled, createTopic("a")))),
+		context.Canceled)
+
+	expect.ErrorIs(t, "a follower's proposal", follower.do(createTopic("b")), quorum.ErrNotController)
+	_, _, err = follower.JoinStep(quorum.JoinRequest{NodeID: 9})
+	expect.ErrorIs(t, "a follower's JoinStep", err, quorum.ErrNotController)
+	expect.Equal(t, "a follower's heartbeat status", follower.Heartbeat(quorum.Heartbeat{}).Status,
+		quorum.HeartbeatNotController)
+	expect.Equal(t, "a follower's successor", follower.Successor(), nil)
+
 	q := testkit.Must(controller.DescribeQuorum())
-	if want := (quorum.ReplicaProgress{Match: index, LastContactMillis: c.now + wallOffset}); q.Progress[1] != want ||
-		q.Progress[0].LastContactMillis != 0 || q.HighWatermark != int64(index) || q.LogEndOffset != int64(index) {
-		t.Errorf("the quorum is %+v, want the progress %+v", q, want)
-	}
+	expect.Equal(t, "progress of the follower", q.Progress[1],
+		quorum.ReplicaProgress{Match: index, LastContactMillis: c.now + wallOffset})
+	expect.Equal(t, "last contact with the controller itself", q.Progress[0].LastContactMillis, 0)
+	expect.Equal(t, "high watermark", q.HighWatermark, int64(index))
+	expect.Equal(t, "log end offset", q.LogEndOffset, int64(index))
 
 	c.run(10 * time.Second)
 	after := controller.Quorum()
-	if !c.healthy() || after.LeaderEpoch != q.LeaderEpoch || after.LogEndOffset != q.LogEndOffset {
-		t.Errorf("an idle cluster has changed from %+v to %+v", q, after)
-	}
+	expect.Equal(t, "all brokers of an idle cluster may lead", c.healthy(), true)
+	expect.Equal(t, "leader epoch of an idle cluster", after.LeaderEpoch, q.LeaderEpoch)
+	expect.Equal(t, "log end offset of an idle cluster", after.LogEndOffset, q.LogEndOffset)
 	if wait := follower.UntilWake(); wait < time.Minute {
-		t.Errorf("an idle follower wakes after %v", wait)
+		t.Errorf("UntilWake of an idle follower: got %v, want at least 1m", wait)
 	}
 	if wait := controller.UntilWake(); wait <= time.Millisecond || wait > 250*time.Millisecond {
-		t.Errorf("an idle controller wakes after %v", wait)
+		t.Errorf("UntilWake of an idle controller: got %v, want more than 1ms and at most 250ms", wait)
 	}
 }
 
@@ -72,11 +83,11 @@ func TestVotersThatStartTogetherElectAControllerAtOnce(t *testing.T) {
 	for _, n := range c.nodes {
 		n.losePower()
 	}
+
 	for _, n := range c.nodes {
 		n.start(func(cfg *quorum.MemberConfig) { cfg.SimultaneousStart = true })
-		if n.CaughtUp() || n.Formation() != formation {
-			t.Errorf("before an election, node %d is caught up: %t, in formation %q", n.id, n.CaughtUp(), n.Formation())
-		}
+		expect.Equal(t, fmt.Sprintf("CaughtUp of node %d before an election", n.id), n.CaughtUp(), false)
+		expect.Equal(t, fmt.Sprintf("formation of node %d before an election", n.id), n.Formation(), formation)
 	}
 	c.await("all nodes have the topic", 300*time.Millisecond, func() bool {
 		return c.nodes[0].has("orders") && c.nodes[1].has("orders") && c.nodes[2].has("orders")
@@ -88,23 +99,19 @@ func TestAnExitIsHandledWithoutWaitingForATimeout(t *testing.T) {
 	c.run(time.Second)
 	c.nodes[4].exit()
 	c.await("a broker is fenced", 0, func() bool { return c.nodes[1].fences(4) })
+
 	c.nodes[0].exit()
 	c.await("the controller is replaced and fenced", 50*time.Millisecond, func() bool { return c.nodes[2].fences(0) })
-	if c.controller() != c.nodes[1] {
-		t.Errorf("the controller is node %d, want the first in line", c.controller().id)
-	}
+	expect.Equal(t, "controller after node 0's exit", c.controllerID(), 1) // the first in line
 	testkit.Check(t, c.nodes[1].do(createTopic("orders")))
+
 	c.nodes[0].start()
-	c.await("it is back", time.Second, func() bool { return c.healthy() && c.nodes[0].has("orders") })
-	if c.controller() != c.nodes[1] {
-		t.Error("a node that returns has caused an election")
-	}
+	c.await("node 0 is back", time.Second, func() bool { return c.healthy() && c.nodes[0].has("orders") })
+	expect.Equal(t, "controller after node 0's return", c.controllerID(), 1)
 
 	c.nodes[1].Lost(quorum.ProcessExit{Node: 0, Instance: 1}) // a late report of the earlier process
 	c.run(step)
-	if c.nodes[1].fences(0) {
-		t.Error("the new process is fenced")
-	}
+	expect.Equal(t, "the new process is fenced after the late report", c.nodes[1].fences(0), false)
 }
 
 func TestAnIsolatedControllerLosesItsLeaseBeforeItIsFenced(t *testing.T) {
@@ -113,20 +120,22 @@ func TestAnIsolatedControllerLosesItsLeaseBeforeItIsFenced(t *testing.T) {
 	old := c.nodes[0]
 	old.isolated = true
 	p := old.propose(quorum.NewProposal(t.Context(), createTopic("lost")))
-	took := c.await("it is fenced", patience, func() bool { return c.nodes[1].fences(0) })
-	if took < 1900*time.Millisecond || old.life.LeaseStatus(c.now) != quorum.LeaseExpired {
-		t.Errorf("it is fenced after %v, with standing %v", took, old.life.LeaseStatus(c.now))
+	took := c.await("the isolated controller is fenced", patience, func() bool { return c.nodes[1].fences(0) })
+	if took < 1900*time.Millisecond {
+		t.Errorf("time until the isolated controller is fenced: got %v, want at least 1.9s", took)
 	}
-	wantErr(t, "its proposal", c.outcome(p), quorum.ErrControllerMoved)
+	expect.Equal(t, "its lease status when it is fenced", old.life.LeaseStatus(c.now), quorum.LeaseExpired)
+	expect.ErrorIs(t, "the isolated controller's proposal", c.outcome(p), quorum.ErrControllerMoved)
+
 	testkit.Check(t, c.controller().do(createTopic("orders")))
 	old.isolated = false
-	c.await("it is back", patience, func() bool { return c.healthy() && old.has("orders") })
+	c.await("the former controller is back", patience, func() bool { return c.healthy() && old.has("orders") })
+
 	old.losePower()
 	old.start()
-	c.await("it has restarted", patience, old.CaughtUp)
-	if old.has("lost") || !old.has("orders") {
-		t.Error("its log has kept the entry that wasn't committed")
-	}
+	c.await("the former controller has restarted", patience, old.CaughtUp)
+	expect.Equal(t, "the former controller has the uncommitted topic", old.has("lost"), false)
+	expect.Equal(t, "the former controller has the committed topic", old.has("orders"), true)
 }
 
 func TestNothingIsCommittedBeforeAMajorityHasSyncedIt(t *testing.T) {
@@ -135,10 +144,11 @@ func TestNothingIsCommittedBeforeAMajorityHasSyncedIt(t *testing.T) {
 	p := c.nodes[0].propose(quorum.NewProposal(t.Context(), createTopic("orders")))
 	c.settle()
 	c.run(5 * time.Second)
-	if finished(p) || !c.healthy() || c.nodes[1].DiskBusyMillis() != 5000 || c.nodes[0].DiskBusyMillis() != 0 {
-		t.Errorf("finished: %t; all have leases: %t; the disk is busy for %d ms", finished(p), c.healthy(),
-			c.nodes[1].DiskBusyMillis())
-	}
+	expect.Equal(t, "the proposal has finished while two disks hang", finished(p), false)
+	expect.Equal(t, "all brokers may lead while two disks hang", c.healthy(), true)
+	expect.Equal(t, "DiskBusyMillis of a follower", c.nodes[1].DiskBusyMillis(), 5000)
+	expect.Equal(t, "DiskBusyMillis of the controller", c.nodes[0].DiskBusyMillis(), 0)
+
 	c.nodes[1].diskHangs = false
 	testkit.Check(t, c.outcome(p))
 	for i := range 3 { // these queue up for the third disk
@@ -146,9 +156,7 @@ func TestNothingIsCommittedBeforeAMajorityHasSyncedIt(t *testing.T) {
 	}
 	testkit.Check(t, c.nodes[2].Close(errUnreachable))
 	c.nodes[2].losePower()
-	if img := testkit.Must(quorum.ReadImage(c.nodes[2].fs, "/m", 2)); img.NumTopics() != 4 {
-		t.Errorf("Close has stored %d of 4 topics", img.NumTopics())
-	}
+	expect.Equal(t, "topics that Close has stored", testkit.Must(quorum.ReadImage(c.nodes[2].fs, "/m", 2)).NumTopics(), 4)
 }
 
 func TestAControllerWithAStalledDiskHandsOver(t *testing.T) {
@@ -156,15 +164,14 @@ func TestAControllerWithAStalledDiskHandsOver(t *testing.T) {
 		c := newCluster(t).form(3)
 		c.nodes[0].diskHangs = true
 		c.nodes[0].propose(quorum.NewProposal(t.Context(), createTopic("orders")))
-		took := c.await("another controller", patience, func() bool { return c.controller() != c.nodes[0] })
-		if took != time.Duration(quorum.StallMillis(c.static))*time.Millisecond || c.controller() != c.nodes[1] {
-			t.Errorf("it has handed over after %v", took)
-		}
+		took := c.await("node 0 hands over", patience, func() bool { return c.controller() != c.nodes[0] })
+		expect.Equal(t, "time until the handover", took, time.Duration(quorum.StallMillis(c.static))*time.Millisecond)
+		expect.Equal(t, "controller", c.controllerID(), 1)
 	})
 	t.Run("not to a broker with the same problem", func(t *testing.T) {
 		c := newCluster(t).form(3)
 		c.nodes[1].life.SetStalled(c.now, true)
-		c.await("it is fenced", 100*time.Millisecond, func() bool { return c.nodes[0].fences(1) })
+		c.await("broker 1 is fenced", 100*time.Millisecond, func() bool { return c.nodes[0].fences(1) })
 		c.nodes[1].SetDiskStalled(true)
 		c.nodes[0].SetDiskStalled(true)
 		c.await("node 2 takes over", 200*time.Millisecond, func() bool { return c.controller() == c.nodes[2] })
@@ -187,26 +194,26 @@ func TestStalledBrokersAreFencedOnlyWhileTheyAreAMinority(t *testing.T) {
 			c.run(step)
 		}
 	}
+	stalledDisks := func() []int32 { return testkit.Must(controller.DescribeQuorum()).StalledDisks }
+
 	stall(true, 1, 2)
-	if got := testkit.Must(controller.DescribeQuorum()).StalledDisks; !slices.Equal(got, []int32{1, 2}) ||
-		!controller.fences(1) || controller.fences(2) {
-		t.Errorf("the stalled disks are %v; fenced: %t, %t", got, controller.fences(1), controller.fences(2))
-	}
+	expect.Equal(t, "stalled disks", stalledDisks(), []int32{1, 2})
+	expect.Equal(t, "the first stalled broker is fenced", controller.fences(1), true)
+	expect.Equal(t, "the second stalled broker is fenced", controller.fences(2), false)
+
 	stall(false, 2)
 	c.run(3 * time.Second)
-	if got := c.nodes[1].life.LeaseStatus(c.now); got != quorum.LeaseFenced {
-		t.Errorf("the stalled broker's standing is %v", got)
-	}
+	expect.Equal(t, "lease status of the stalled broker", c.nodes[1].life.LeaseStatus(c.now), quorum.LeaseFenced)
+
 	stall(false, 1)
-	if took := c.await("it is unfenced", 1500*time.Millisecond, c.healthy); took < 400*time.Millisecond {
-		t.Errorf("it is unfenced only %v after its disk has recovered", took)
+	if took := c.await("broker 1 is unfenced", 1500*time.Millisecond, c.healthy); took < 400*time.Millisecond {
+		t.Errorf("time from the disk's recovery to the unfencing: got %v, want at least 400ms", took)
 	}
+
 	stall(true, 2)
 	c.nodes[2].losePower()
 	c.run(3 * time.Second)
-	if got := testkit.Must(controller.DescribeQuorum()).StalledDisks; got != nil {
-		t.Errorf("a broker that has stopped still counts as stalled: %v", got)
-	}
+	expect.Equal(t, "stalled disks after the stalled broker has stopped", stalledDisks(), nil)
 }
 
 func TestAControllerThatStopsNamesARunningSuccessor(t *testing.T) {
@@ -215,13 +222,12 @@ func TestAControllerThatStopsNamesARunningSuccessor(t *testing.T) {
 	c.nodes[1].exit()
 	change := c.nodes[0].Successor()
 	if change == nil || change.Node < 2 {
-		t.Fatalf("the successor is %+v", change)
+		t.Fatalf("successor: got %+v, want one of the running nodes 2 to 4", change)
 	}
 	testkit.Check(t, c.outcome(c.nodes[0].propose(quorum.NewChange(t.Context(), change))))
-	c.await("the handover", 0, func() bool { return c.controller() == c.nodes[change.Node] })
-	if change := newCluster(t).form(1).nodes[0].Successor(); change != nil {
-		t.Errorf("the only voter has the successor %+v", change)
-	}
+	c.await("the successor takes over", 0, func() bool { return c.controller() == c.nodes[change.Node] })
+
+	expect.Equal(t, "successor of the only voter", newCluster(t).form(1).nodes[0].Successor(), nil)
 }
 
 func TestAwaitNewestWaitsForWhatWasCommitted(t *testing.T) {
@@ -233,31 +239,33 @@ func TestAwaitNewestWaitsForWhatWasCommitted(t *testing.T) {
 		c.settle()
 		return result
 	}
-	wantErr(t, "an up-to-date follower", *await(), nil)
+	expect.ErrorIs(t, "the wait on an up-to-date follower", *await(), nil)
+
 	follower.isolated = true
 	testkit.Check(t, c.nodes[0].do(createTopic("orders")))
 	result := await()
 	follower.isolated, follower.diskHangs = false, true
 	c.run(500 * time.Millisecond)
-	wantErr(t, "a follower that is behind", *result, waiting)
+	expect.ErrorIs(t, "the wait on a follower that is behind", *result, waiting)
+
 	follower.diskHangs = false
 	c.run(step)
-	if *result != nil || !follower.has("orders") {
-		t.Errorf("after catching up: %v", *result)
-	}
+	expect.ErrorIs(t, "the wait once the follower has caught up", *result, nil)
+	expect.Equal(t, "the follower has the topic", follower.has("orders"), true)
 
 	follower.isolated = true
 	result = await()
-	took := c.await("a timeout", 2200*time.Millisecond, func() bool { return !errors.Is(*result, waiting) })
+	took := c.await("the wait times out", 2200*time.Millisecond, func() bool { return !errors.Is(*result, waiting) })
 	if took < 2*time.Second {
-		t.Errorf("the wait has ended after %v", took)
+		t.Errorf("duration of the wait on an isolated follower: got %v, want at least 2s", took)
 	}
-	wantErr(t, "an isolated follower", *result, quorum.ErrNoController)
+	expect.ErrorIs(t, "the wait on an isolated follower", *result, quorum.ErrNoController)
+
 	result = await()
 	testkit.Check(t, follower.Close(errUnreachable))
 	follower.Member = nil
-	wantErr(t, "at Close", *result, errUnreachable)
-	wantErr(t, "after Close", *await(), errUnreachable)
+	expect.ErrorIs(t, "a wait that Close ends", *result, errUnreachable)
+	expect.ErrorIs(t, "a wait after Close", *await(), errUnreachable)
 }
 
 func TestAFollowerBehindTheLogCatchesUpFromASnapshot(t *testing.T) {
@@ -268,22 +276,22 @@ func TestAFollowerBehindTheLogCatchesUpFromASnapshot(t *testing.T) {
 	for i := range 20 {
 		testkit.Check(t, controller.do(createTopic(fmt.Sprint("topic-", i))))
 	}
+
 	follower.isolated = false
-	c.await("it has caught up", time.Second, func() bool { return follower.has("topic-19") })
+	c.await("the follower has caught up", time.Second, func() bool { return follower.has("topic-19") })
 	testkit.Check(t, controller.do(createTopic("last")))
+
 	for _, n := range c.nodes {
 		n.losePower()
-		if img := testkit.Must(quorum.ReadImage(n.fs, "/m", n.id)); img.NumTopics() != 21 {
-			t.Errorf("node %d has stored %d of 21 topics", n.id, img.NumTopics())
-		}
+		expect.Equal(t, fmt.Sprint("topics stored on node ", n.id),
+			testkit.Must(quorum.ReadImage(n.fs, "/m", n.id)).NumTopics(), 21)
 	}
-	if got := checkpoints(controller); got != 2 {
-		t.Errorf("the controller keeps %d snapshots, want 2", got)
-	}
+	expect.Equal(t, "snapshots that the controller keeps", checkpoints(controller), 2)
 }
 
 // join repeats JoinStep until the node is admitted.
 func (c *cluster) join(r quorum.JoinRequest) (answer quorum.JoinResponse, changes int, err error) {
+	c.t.Helper()
 	for ; changes < 5; changes++ {
 		change, answer, err := c.controller().JoinStep(r)
 		if change == nil {
@@ -343,15 +351,16 @@ func TestJoinStepAdmitsANodeOnlyWithAnIDThatIsFree(t *testing.T) {
 			if test.request.Formation == "" && !test.request.New {
 				test.request.Formation = c.nodes[0].Formation()
 			}
+
 			answer, changes, err := c.join(test.request)
 			if test.id == taken {
-				wantErr(t, "JoinStep", err, quorum.ErrNodeIDTaken)
-			} else if err != nil || answer.NodeID != test.id || answer.ClusterID != clusterID || len(answer.Voters) != 3 {
-				t.Errorf("the answer is %+v, %v; want ID %d", answer, err, test.id)
+				expect.ErrorIs(t, "JoinStep", err, quorum.ErrNodeIDTaken)
+			} else if expect.ErrorIs(t, "JoinStep", err, nil) {
+				expect.Equal(t, "node ID", answer.NodeID, test.id)
+				expect.Equal(t, "cluster ID", answer.ClusterID, clusterID)
+				expect.Equal(t, "voters", len(answer.Voters), 3)
 			}
-			if changes != test.changes {
-				t.Errorf("the quorum has changed %d times, want %d", changes, test.changes)
-			}
+			expect.Equal(t, "changes of the quorum", changes, test.changes)
 		})
 	}
 }
@@ -364,13 +373,15 @@ func TestTheIDOfADedicatedControllerIsFreeAfterASessionOfSilence(t *testing.T) {
 	testkit.Check(t, c.nodes[0].do(metadata.RegisterController{Controller: metadata.ControllerInfo{ID: 3,
 		Directory: dedicated}}))
 	c.nodes[0].Receive(3, raftMessage(raftpb.MsgHeartbeatResp, 3, 0, uint64(c.nodes[0].Quorum().LeaderEpoch)))
+
 	replacement := quorum.JoinRequest{NodeID: 3, Directory: metadatatest.ID(900), New: true}
 	c.run(time.Duration(quorum.SessionMillis(c.static))*time.Millisecond - step)
 	_, _, err = c.nodes[0].JoinStep(replacement)
-	wantErr(t, "within the session", err, quorum.ErrNodeIDTaken)
+	expect.ErrorIs(t, "a replacement's join within the session", err, quorum.ErrNodeIDTaken)
+
 	c.run(step)
 	_, _, err = c.join(replacement)
-	wantErr(t, "after it", err, nil)
+	expect.ErrorIs(t, "a replacement's join after the session", err, nil)
 }
 
 func TestNodesThatJoinBecomeVoters(t *testing.T) {
@@ -381,15 +392,16 @@ func TestNodesThatJoinBecomeVoters(t *testing.T) {
 		testkit.Check(t, err)
 		n.start(func(cfg *quorum.MemberConfig) { cfg.Voters, cfg.JoinedExisting = answer.Voters, true })
 	}
-	c.await("three voters", 10*time.Second, func() bool { return len(c.nodes[2].Quorum().Voters) == 3 && c.healthy() })
+	c.await("there are three voters", 10*time.Second,
+		func() bool { return len(c.nodes[2].Quorum().Voters) == 3 && c.healthy() })
+
 	for _, n := range c.nodes {
 		n.losePower()
 	}
 	c.nodes[0].start()
 	c.run(5 * time.Second)
-	if c.controller() != nil {
-		t.Fatal("the first voter has elected itself alone")
-	}
+	c.requireNoController("while only the first of three voters runs")
+
 	c.nodes[0].losePower()
 	c.nodes[1].start()
 	c.nodes[2].start()
@@ -411,9 +423,8 @@ func TestMessagesThatDoNotBelongToTheQuorumAreDropped(t *testing.T) {
 	controller.Receive(1, raftMessage(raftpb.MsgProp, 1, 0, 99))
 	controller.Receive(7, raftMessage(raftpb.MsgHeartbeat, 7, 0, 99))
 	c.run(time.Second)
-	if controller.failure != nil || controller.Quorum().LeaderEpoch != term {
-		t.Errorf("the controller has failed with %v, or left term %d", controller.failure, term)
-	}
+	expect.RequireNoError(t, "the controller's loop", controller.failure)
+	expect.Equal(t, "term", controller.Quorum().LeaderEpoch, term)
 }
 
 func TestANodeStopsRatherThanHarmTheCluster(t *testing.T) {
@@ -423,11 +434,12 @@ func TestANodeStopsRatherThanHarmTheCluster(t *testing.T) {
 			c.nodes[id].losePower()
 			testkit.Check(t, c.nodes[id].open(func(cfg *quorum.MemberConfig) { cfg.ClusterID = configured }))
 		}
-		wantErr(t, "a node with another ID", c.nodes[2].StartInCluster(t.Context()), dirs.ErrForeignCluster)
+		expect.ErrorIs(t, "start of a node with another cluster ID", c.nodes[2].StartInCluster(t.Context()),
+			dirs.ErrForeignCluster)
 		c.nodes[2].losePower()
 		testkit.Check(t, c.nodes[1].StartInCluster(t.Context()))
 		c.run(time.Second)
-		wantErr(t, "a node without a cluster ID", c.nodes[1].failure, nil)
+		expect.ErrorIs(t, "failure of a node without a cluster ID", c.nodes[1].failure, nil)
 	})
 	t.Run("it has formed a second cluster", func(t *testing.T) {
 		c := newCluster(t)
@@ -437,10 +449,11 @@ func TestANodeStopsRatherThanHarmTheCluster(t *testing.T) {
 		n.Receive(1, raftMessage(raftpb.MsgAppResp, 1, 0, 5))
 		testkit.Check(t, n.Drive(t.Context()))
 		n.Receive(1, raftMessage(raftpb.MsgPreVote, 1, 0, 5))
-		wantErr(t, "an empty cluster", n.Drive(t.Context()), quorum.ErrSecondCluster)
+		expect.ErrorIs(t, "Drive of an empty cluster after another's vote request", n.Drive(t.Context()),
+			quorum.ErrSecondCluster)
 
 		n = newCluster(t).form(1).nodes[0]
 		n.Receive(1, raftMessage(raftpb.MsgPreVote, 1, 0, 5))
-		wantErr(t, "a cluster with a broker", n.Drive(t.Context()), nil)
+		expect.ErrorIs(t, "Drive of a cluster with a broker after another's vote request", n.Drive(t.Context()), nil)
 	})
 }

@@ -1,8 +1,8 @@
 package quorum
 
 import (
-	"bytes"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -68,11 +69,12 @@ func TestMetadataLog_one_bad_byte_loses_no_entry_without_a_word(t *testing.T) {
 				if err == nil && (last == damagedEntries || torn) {
 					continue
 				}
+
+				damage := fmt.Sprintf("byte %d set to %#x (closed %v)", at, bad, closed)
+				expect.RequireErrorIs(t, fmt.Sprintf("opening %d of %d entries with %s", last, damagedEntries, damage), err,
+					ErrMetadataCorrupt)
 				left, _ := vfs.ReadFile(after, damagedDir+"/"+damagedSegment, MaxStoredFileBytes)
-				if !errors.Is(err, ErrMetadataCorrupt) || !bytes.Equal(left, b) {
-					t.Fatalf("closed %v, byte %d is %#x: %d entries, %d of %d bytes are left: %v", closed, at, bad, last,
-						len(left), len(b), err)
-				}
+				expect.RequireEqual(t, "segment after the failed open with "+damage, left, b)
 			}
 		}
 	}
@@ -84,12 +86,13 @@ func TestMetadataLog_the_recovery_advice_in_the_error_works(t *testing.T) {
 	_, _, err := openWith(t, fs, damagedSegment, b)
 	command := regexp.MustCompile(`truncate -s (\d+) ` + damagedDir + "/" + damagedSegment)
 	if err == nil || !command.MatchString(err.Error()) {
-		t.Fatal(err)
+		t.Fatalf("opening a corrupt log: got the error %v, want one that matches %s", err, command)
 	}
+
 	size, _ := strconv.Atoi(command.FindStringSubmatch(err.Error())[1])
-	if _, last, err := openWith(t, fs, damagedSegment, b[:size]); err != nil || last != damagedEntries/2 {
-		t.Fatalf("%d entries: %v", last, err)
-	}
+	_, last, err := openWith(t, fs, damagedSegment, b[:size])
+	expect.RequireNoError(t, "opening the log after the advised truncation", err)
+	expect.Equal(t, "last index after the advised truncation", last, damagedEntries/2)
 }
 
 func TestMetadataLog_corruption_that_a_checkpoint_covers_loses_nothing(t *testing.T) {
@@ -102,12 +105,12 @@ func TestMetadataLog_corruption_that_a_checkpoint_covers_loses_nothing(t *testin
 		if inTerm := at%(len(good)/damagedEntries)/4 == 3; inTerm && errors.Is(err, ErrMetadataCorrupt) {
 			continue // a term that is too high makes the next entry look wrong
 		}
-		if err != nil || last != damagedEntries {
-			t.Fatalf("byte %d: %d entries: %v", at, last, err)
-		}
-		if again := openStored(t, after.Clone(), false); again.last != damagedEntries {
-			t.Fatalf("byte %d: %d entries at the next start", at, again.last)
-		}
+
+		with := fmt.Sprintf(" with byte %d corrupt", at)
+		expect.RequireNoError(t, "opening the log"+with, err)
+		expect.RequireEqual(t, "last index"+with, last, damagedEntries)
+		expect.RequireEqual(t, "last index at the second start"+with, openStored(t, after.Clone(), false).last,
+			damagedEntries)
 	}
 }
 
@@ -116,27 +119,30 @@ func TestMetadataLog_zeros_are_a_loss_of_power_only_after_the_last_clean_stop(t 
 		fs, b := logToCorrupt(t, 0, closed)
 		size := len(b) / damagedEntries
 		clear(b[2*size : 3*size])
-		if _, last, err := openWith(t, fs, damagedSegment, b); closed != errors.Is(err, ErrMetadataCorrupt) ||
-			!closed && last != 2 {
-			t.Errorf("closed %v: %d entries: %v", closed, last, err)
+
+		_, last, err := openWith(t, fs, damagedSegment, b)
+		if closed {
+			expect.ErrorIs(t, "opening a log with zeros after a clean stop", err, ErrMetadataCorrupt)
+			continue
 		}
+		expect.ErrorIs(t, "opening a log with zeros after a crash", err, nil)
+		expect.Equal(t, "last index after a crash", last, 2)
 	}
 }
 
 func TestMetadataLog_the_log_replaces_its_first_checkpoint(t *testing.T) {
 	fs, b := logToCorrupt(t, 4, true)
 	fs, last, err := openWith(t, fs, checkpointName(4, 1), []byte("garbage"))
-	if err != nil || last != damagedEntries {
-		t.Fatalf("%d entries: %v", last, err)
-	}
-	if _, last, err := openWith(t, fs, damagedSegment, b[:len(b)/2]); !errors.Is(err, ErrMetadataCorrupt) {
-		t.Fatalf("with a log that ends before the checkpoint: %d entries: %v", last, err)
-	}
+	expect.RequireNoError(t, "opening the log with a corrupt checkpoint", err)
+	expect.RequireEqual(t, "last index with a corrupt checkpoint", last, damagedEntries)
+
+	_, _, err = openWith(t, fs, damagedSegment, b[:len(b)/2])
+	expect.ErrorIs(t, "opening a log that ends before the corrupt checkpoint", err, ErrMetadataCorrupt)
 }
 
 func TestMetadataLog_is_private(t *testing.T) {
 	if runtime.GOOS == "windows" {
-		t.Skip("rights come from the parent folder")
+		t.Skip("permissions come from the parent directory")
 	}
 	dir := filepath.Join(t.TempDir(), MetadataTopic+"-0")
 	// An earlier version has left the directory readable.
@@ -146,9 +152,11 @@ func TestMetadataLog_is_private(t *testing.T) {
 	testkit.Check(t, err)
 	err = m.writeSnapshot(1, 1, &raftpb.ConfState{Voters: []uint64{1}}, (&metadata.Image{}).EncodeSnapshot())
 	testkit.Check(t, errors.Join(err, m.Close()))
+
 	for _, name := range []string{".", damagedSegment, QuorumStateFile, checkpointName(1, 1)} {
-		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || !testkit.Private(info) {
-			t.Errorf("%s: %v, %v", name, info, err)
+		info, err := os.Stat(filepath.Join(dir, name))
+		if expect.ErrorIs(t, "Stat of "+name, err, nil) && !testkit.Private(info) {
+			t.Errorf("mode of %s: got %v, want no access for group and others", name, info.Mode())
 		}
 	}
 }

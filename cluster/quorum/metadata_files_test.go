@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -58,7 +59,7 @@ func TestWasOnlyVoter_NeedsProofFromTheLog(t *testing.T) {
 			conf := &raftpb.ConfState{Voters: c.snapshotVoters}
 			s.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{ConfState: conf}}
 		}
-		wantEqual(t, name, wasOnlyVoter(1, s), c.want)
+		expect.Equal(t, "wasOnlyVoter with "+name, wasOnlyVoter(1, s), c.want)
 	}
 }
 
@@ -66,22 +67,29 @@ func TestMetadataLog_RestoresItsTermVoteAndJoiningState(t *testing.T) {
 	for entryTerm, vote := range map[uint64]uint64{2: 3, 3: 3, 4: 0} {
 		fs := vfs.NewMem(vfs.MemOptions{})
 		m, state, err := openQuietly(fs, []uint64{2, 3}, true)
-		wantEqual(t, "joining", []any{state.joining, err}, []any{true, nil})
+		expect.RequireNoError(t, "creating the log", err)
+		expect.Equal(t, "joining of a new log", state.joining, true)
 		testkit.Check(t, m.Write(&logWrite{newState: true, term: 3, entries: entriesOf(entryTerm, 1)}))
 		testkit.Check(t, m.Write(&logWrite{newState: true, term: 3, vote: 3}))
+
 		for _, joining := range []bool{true, false} {
 			testkit.Check(t, m.Close())
 			m, state, err = openQuietly(fs, nil, !joining)
-			wantEqual(t, "state", []any{state.term, state.vote, state.voters, state.joining, err},
-				[]any{max(entryTerm, 3), vote, []uint64{2, 3}, joining, nil})
+			with := fmt.Sprintf(" with an entry of term %d, caught up %v", entryTerm, !joining)
+			expect.RequireNoError(t, "opening the log"+with, err)
+			expect.Equal(t, "term"+with, state.term, max(entryTerm, 3))
+			expect.Equal(t, "vote"+with, state.vote, vote)
+			expect.Equal(t, "voters"+with, state.voters, []uint64{2, 3})
+			expect.Equal(t, "joining"+with, state.joining, joining)
 			testkit.Check(t, m.markCaughtUp())
 		}
 	}
+
 	for state, skips := range map[*quorumState]bool{{Version: 1, Voters: []uint64{1}}: true, {Voters: []uint64{1}}: false,
 		{Version: 1, Voters: []uint64{1, 2}}: false, {Version: 1, Voters: []uint64{1}, Committed: 4}: false,
 		{Version: 1, Voters: []uint64{1}, Joining: true}: false} {
-		wantEqual(t, fmt.Sprintf("%+v may stay unchanged", state), (&MetadataLog{self: 1, stored: *state}).maySkipStateFile(),
-			skips)
+		m := &MetadataLog{self: 1, stored: *state}
+		expect.Equal(t, fmt.Sprintf("maySkipStateFile with %+v", *state), m.maySkipStateFile(), skips)
 	}
 }
 
@@ -97,7 +105,7 @@ func TestMetadataLog_WithoutAStateFileOpensOnlyIfNothingWasCommitted(t *testing.
 		openStored(t, fs, false).append(c.data)
 		testkit.Check(t, vfs.WriteFile(fs, path.Join(damagedDir, c.file), nil, false))
 		_, _, err := openQuietly(fs, nil, false)
-		wantError(t, name, err, c.want)
+		expect.ErrorIs(t, "opening the log with "+name, err, c.want)
 	}
 }
 
@@ -117,21 +125,27 @@ func TestMetadataLog_KeepsThePreviousSnapshotAndItsEntries(t *testing.T) {
 		for _, index := range step.kept {
 			names = append(names, checkpointName(index, 1))
 		}
-		wantEqual(t, fmt.Sprint(step), []any{s.log.LogStartOffset(), testkit.Must(s.snapshots())}, []any{step.start, names})
+		after := fmt.Sprintf(" after trim(%d, %d)", step.trim, step.snapshot)
+		expect.Equal(t, "log start offset"+after, s.log.LogStartOffset(), step.start)
+		expect.Equal(t, "snapshots"+after, testkit.Must(s.snapshots()), names)
 	}
+
 	for _, content := range [][]byte{nil, make([]byte, 4), make([]byte, 9)} {
 		testkit.Check(t, vfs.ReplaceFile(fs, damagedDir, checkpointName(8, 1), content))
 		_, state, err := openQuietly(fs, nil, false)
-		wantEqual(t, "from the previous snapshot",
-			[]any{len(state.Entries), state.Snapshot.GetMetadata().GetConfState().GetLearners(), err},
-			[]any{4, []uint64{4}, nil})
+		with := fmt.Sprintf(" with a last snapshot of %d zero bytes", len(content))
+		expect.ErrorIs(t, "opening the log"+with, err, nil)
+		expect.Equal(t, "entries after the previous snapshot"+with, len(state.Entries), 4)
+		expect.Equal(t, "learners"+with, state.Snapshot.GetMetadata().GetConfState().GetLearners(), []uint64{4})
 	}
+
 	testkit.Check(t, vfs.ReplaceFile(fs, damagedDir, checkpointName(9, 1), nil))
 	_, _, err := openQuietly(fs, nil, false)
-	wantError(t, "a corrupt snapshot beyond the log's end", err, ErrMetadataCorrupt)
+	expect.ErrorIs(t, "a corrupt snapshot beyond the log's end", err, ErrMetadataCorrupt)
+
 	for _, name := range []string{"x" + CheckpointSuffix, "1-1" + CheckpointSuffix, checkpointName(1, 1) + ".tmp"} {
 		_, ok := parseCheckpointName(name)
-		wantEqual(t, name, ok, false)
+		expect.Equal(t, "parseCheckpointName accepts "+name, ok, false)
 	}
 }
 
@@ -142,17 +156,23 @@ func TestMetadataLog_ReplacesEntriesAndRepeatsNothingOfAWrite(t *testing.T) {
 		durable: true}}},
 		{write: &raftWrite{logWrite: logWrite{entries: entriesOf(2, 1, 2)}}}, {write: &raftWrite{}}}
 	w := combineWrites(jobs)
-	wantEqual(t, "combined", []any{len(w.entries), w.durable, w.newState, w.empty()}, []any{2, true, true, false})
+	expect.Equal(t, "entries of the combined write", len(w.entries), 2)
+	expect.Equal(t, "durable of the combined write", w.durable, true)
+	expect.Equal(t, "newState of the combined write", w.newState, true)
+	expect.Equal(t, "the combined write is empty", w.empty(), false)
+
 	testkit.Check(t, s.Write(&w))
-	wantEqual(t, "nothing is left of it", w.empty(), true)
+	expect.Equal(t, "the combined write is empty after Write", w.empty(), true)
+
 	testkit.Check(t, s.Write(&logWrite{entries: entriesOf(3, 2, 3)}))
 	var terms []uint64
 	for _, e := range openStored(t, fs, true).state.Entries {
 		terms = append(terms, e.GetTerm())
 	}
-	wantEqual(t, "terms", terms, []uint64{2, 3, 3})
+	expect.Equal(t, "terms of the stored entries", terms, []uint64{2, 3, 3})
+
 	for _, w := range []logWrite{{newState: true}, {changed: 1}, {snapshot: &raftpb.Snapshot{}}} {
-		wantEqual(t, "empty", w.empty(), false)
+		expect.Equal(t, fmt.Sprintf("the write %+v is empty", w), w.empty(), false)
 	}
 }
 
@@ -167,12 +187,13 @@ func TestMetadataSpace_UsesItsReserveOnlyForSmallChangesWithoutPartitions(t *tes
 		return false
 	}, nil))
 	const largest = metadataReserve - metadataSlack
-	for _, c := range [][3]int{{largest, 0, 0}, {largest + 1, 0, metadataReserve + 1},
+	for _, c := range []struct{ bytes, partitions, probed int }{{largest, 0, 0}, {largest + 1, 0, metadataReserve + 1},
 		{5, 2, 5 + metadataSlack + 2*partitionFiles}} {
 		probed = 0
-		testkit.Check(t, s.Admit(c[0], c[1]))
-		wantEqual(t, fmt.Sprint("probed for ", c), int(probed), c[2])
+		testkit.Check(t, s.Admit(c.bytes, c.partitions))
+		expect.Equal(t, fmt.Sprintf("bytes probed by Admit(%d, %d)", c.bytes, c.partitions), int(probed), c.probed)
 	}
+
 	for _, cause := range []error{syscall.ENOSPC, vfs.ErrBudget} {
 		full := true
 		fs.SetFault(func(op vfs.Op) error {
@@ -183,13 +204,15 @@ func TestMetadataSpace_UsesItsReserveOnlyForSmallChangesWithoutPartitions(t *tes
 			return nil
 		})
 		s.vote(s.stored.Term+1, 1)
-		wantEqual(t, "the reserve is used and restored", []any{full, newMetadataSpace(fs, damagedDir).reserved},
-			[]any{false, int64(metadataReserve)})
+		expect.Equal(t, fmt.Sprintf("the reserve was released after %q", cause), !full, true)
+		expect.Equal(t, fmt.Sprintf("restored reserve after %q", cause), newMetadataSpace(fs, damagedDir).reserved,
+			metadataReserve)
 	}
-	wantEqual(t, "released", []bool{s.space.releaseReserve(metadataReserve), s.space.releaseReserve(1)},
-		[]bool{true, false})
+
+	expect.Equal(t, "releaseReserve of the whole reserve", s.space.releaseReserve(metadataReserve), true)
+	expect.Equal(t, "releaseReserve without a reserve", s.space.releaseReserve(1), false)
 	testkit.Check(t, vfs.ReplaceFile(fs, damagedDir, MetadataReserveFile, []byte("short")))
-	wantEqual(t, "a short reserve", newMetadataSpace(fs, damagedDir).reserved, int64(len("short")))
+	expect.Equal(t, "size of a short reserve", newMetadataSpace(fs, damagedDir).reserved, int64(len("short")))
 }
 
 func TestFindCorruption_AcrossSegments(t *testing.T) {
@@ -229,11 +252,16 @@ func TestFindCorruption_AcrossSegments(t *testing.T) {
 		testkit.Check(t, errors.Join(vfs.ReplaceFile(fs, damagedDir, storage.SegmentFileName(c.closed, storage.FileSnapshot),
 			nil),
 			vfs.ReplaceFile(fs, damagedDir, storage.SegmentFileName(9, storage.FileLog)+".deleted", nil)))
-		err := findCorruption(fs, damagedDir, c.covered, slog.New(slog.DiscardHandler))
+
+		var wantErr error
+		if c.first < 0 {
+			wantErr = ErrMetadataCorrupt
+		}
+		expect.ErrorIs(t, name+": findCorruption", findCorruption(fs, damagedDir, c.covered, slog.New(slog.DiscardHandler)),
+			wantErr)
 		left := &corruptionSearch{fs: fs, dir: damagedDir}
 		testkit.Check(t, left.list())
-		wantEqual(t, name, []any{errors.Is(err, ErrMetadataCorrupt), err != nil, left.bases[0]},
-			[]any{c.first < 0, c.first < 0, max(c.first, 0)})
+		expect.Equal(t, name+": base offset of the first segment", left.bases[0], max(c.first, 0))
 	}
 }
 
@@ -246,6 +274,7 @@ func TestReadStoredQuorum_FindsAnyTraceOfAnEarlierRun(t *testing.T) {
 		{QuorumStateFile, "{", true}} {
 		fs := vfs.NewMem(vfs.MemOptions{})
 		testkit.Check(t, errors.Join(fs.MkdirAll(damagedDir), vfs.ReplaceFile(fs, damagedDir, c.file, []byte(c.content))))
-		wantEqual(t, fmt.Sprint(c), testkit.Must(ReadStoredQuorum(fs, "/data")), StoredQuorum{Exists: c.want})
+		expect.Equal(t, fmt.Sprintf("stored quorum with %q in %s", c.content, c.file),
+			testkit.Must(ReadStoredQuorum(fs, "/data")), StoredQuorum{Exists: c.want})
 	}
 }

@@ -1,7 +1,6 @@
 package quorum
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"path"
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -82,16 +82,22 @@ func TestMetadataLog_a_start_after_a_loss_of_power(t *testing.T) {
 				for seed := range uint64(max(2, testkit.Sample(seeds))) {
 					left := fs.Clone().Crash(vfs.CrashOptions{Unsynced: vfs.KeepSubset, Tear: seed%2 == 1, Seed: seed})
 					found := openStored(t, left, sync)
+					after := fmt.Sprintf(" after a crash at entry %d with seed %d", s.last, seed)
+					if found.last < snapshot {
+						t.Fatalf("last index%s: got %d, want at least the snapshot's, %d", after, found.last, snapshot)
+					}
+					if sync {
+						expect.RequireEqual(t, "last index"+after, found.last, s.last)
+						expect.RequireEqual(t, "vote"+after, found.state.vote, 1)
+					}
 					nothing := !sync && found.last == 0 && found.state.term == 0 // even the directory is gone
-					if found.last < snapshot || sync && (found.last != s.last || found.state.vote != 1) ||
-						!nothing && found.state.term != 1 {
-						t.Fatalf("seed %d: after entry %d, a snapshot at %d: it ends with entry %d, term %d, vote %d", seed, s.last,
-							snapshot, found.last, found.state.term, found.state.vote)
+					if !nothing {
+						expect.RequireEqual(t, "term"+after, found.state.term, 1)
 					}
 				}
 			}
 			if s.log.LogStartOffset() == 0 {
-				t.Error("no segment was freed")
+				t.Error("log start offset: got 0, want the snapshots to have freed a segment")
 			}
 		})
 	}
@@ -106,9 +112,9 @@ func TestMetadataLog_standalone_entries_are_synced_before_any_message_is_sent(t 
 	fs = fs.Clone() // kill -9
 	openStored(t, fs, true).vote(2, 3)
 	again := openStored(t, fs.Crash(vfs.CrashOptions{Unsynced: vfs.LoseUnsynced}), true)
-	if again.last != 1 || again.state.term != 2 || again.state.vote != 3 {
-		t.Errorf("it ends with entry %d, term %d, vote %d", again.last, again.state.term, again.state.vote)
-	}
+	expect.Equal(t, "last index after the loss of power", again.last, 1)
+	expect.Equal(t, "term after the loss of power", again.state.term, 2)
+	expect.Equal(t, "vote after the loss of power", again.state.vote, 3)
 }
 
 // A broker that has a metadata log is told no voters at its start.
@@ -159,9 +165,13 @@ func TestMetadataLog_without_its_quorum_state_only_a_sole_voter_continues(t *tes
 			} else if c.entries == nil {
 				continue // as at the first start of a node
 			}
-			if _, state, err := open(nil); c.goesOn != (err == nil) || err != nil && !errors.Is(err, errVoteLost) {
-				t.Errorf("%s, damage %q: voters %v, %v", c.name, damage, state.voters, err)
+
+			want := errVoteLost
+			if c.goesOn {
+				want = nil
 			}
+			_, _, err = open(nil)
+			expect.ErrorIs(t, fmt.Sprintf("%s: opening the log with the quorum state %q", c.name, damage), err, want)
 		}
 	}
 }
@@ -180,19 +190,18 @@ func TestMetadataLog_a_standalone_node_starts_without_a_sync(t *testing.T) {
 			return nil
 		})
 		s := openStored(t, fs, false)
-		if s.state.term != term-1 {
-			t.Fatalf("term %d after %d", s.state.term, term-1)
-		}
+		expect.RequireEqual(t, "term at the start", s.state.term, term-1)
+
 		s.vote(term, 1)
 		s.appendIn(term, nil)
 		killed := fs.Clone()
 		s.appendIn(term, registration(0))
-		if term != 2 && syncs != 0 { // the start after the kill -9 makes the file
-			t.Errorf("%d syncs in term %d", syncs, term)
+		if term != 2 { // the start after the kill -9 makes the file
+			expect.Equal(t, fmt.Sprint("syncs in term ", term), syncs, 0)
 		}
-		if _, err := fs.Stat(state); (err == nil) != (term > 1) {
-			t.Errorf("quorum-state in term %d: %v", term, err)
-		}
+		_, err := fs.Stat(state)
+		expect.Equal(t, fmt.Sprintf("%s exists in term %d", QuorumStateFile, term), err == nil, term > 1)
+
 		if term == 1 {
 			fs = killed // before the node was registered
 		} else if err := s.Close(); err != nil {

@@ -1,10 +1,11 @@
 package quorum
 
 import (
-	"errors"
+	"fmt"
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -22,9 +23,8 @@ func TestMetadataSpace_errors(t *testing.T) {
 			}
 			return nil
 		})
-		if err := newMetadataSpace(files, "/data").admit(100, 1); !errors.Is(err, c.want) {
-			t.Errorf("%v: %v, want %v", c.cause, err, c.want)
-		}
+		expect.ErrorIs(t, fmt.Sprintf("admit if writes return %v", c.cause), newMetadataSpace(files, "/data").admit(100, 1),
+			c.want)
 	}
 }
 
@@ -47,14 +47,17 @@ func TestMetadataSpace_a_write_costs_the_reserve_little_more_than_its_size(t *te
 	for range metadataReserve / (3 * reserveStep) {
 		testkit.Check(t, write())
 	}
-	wantEqual(t, "out of space without a reserve", isOutOfSpace(write()), true)
+	if err := write(); !isOutOfSpace(err) {
+		t.Errorf("write once the reserve is used up: got the error %v, want a full disk", err)
+	}
 }
 
 func TestMetadataSpace_the_reserve_grows_with_the_partitions(t *testing.T) {
 	for partitions, want := range map[int]int64{1: metadataReserve, 1024: 2 << 20, 1_000_000: maxMetadataReserve} {
 		files := vfs.NewMem(vfs.MemOptions{})
 		testkit.Check(t, openStored(t, files, true).Write(&logWrite{partitions: partitions}))
-		wantEqual(t, "the reserve", newMetadataSpace(files, damagedDir).reserved, want)
+		expect.Equal(t, fmt.Sprintf("reserve for %d partitions", partitions), newMetadataSpace(files, damagedDir).reserved,
+			want)
 	}
 }
 
@@ -63,13 +66,16 @@ func TestMetadataLog_replaces_entries_on_a_full_disk(t *testing.T) {
 	m, _, err := openQuietly(files, []uint64{1, 2, 3}, false)
 	testkit.Check(t, err)
 	testkit.Check(t, m.Write(&logWrite{entries: append(entriesOf(1, 1, 2), entriesOf(2, 3, 4)...), durable: true}))
+
 	files.SetFault(vfs.FailWhere(func(op vfs.Op) bool {
 		return op.Kind == vfs.OpWrite && m.space.reserved > metadataReserve/2
 	}, syscall.ENOSPC))
 	testkit.Check(t, m.Write(&logWrite{entries: entriesOf(3, 3)}))
+
 	files.SetFault(nil)
 	testkit.Check(t, m.Close())
 	_, state, err := openQuietly(files, nil, false)
 	testkit.Check(t, err)
-	wantEqual(t, "entries and last term", []any{len(state.Entries), state.term}, []any{3, uint64(3)})
+	expect.Equal(t, "entries", len(state.Entries), 3)
+	expect.Equal(t, "term", state.term, 3)
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestALastingOfflineCauseIsLoggedOnce(t *testing.T) {
@@ -14,7 +15,5 @@ func TestALastingOfflineCauseIsLoggedOnce(t *testing.T) {
 			logged += due.Cause
 		}
 	}
-	if logged != "bb" {
-		t.Errorf("logged %q", logged)
-	}
+	expect.Equal(t, "logged causes of the sequence abbbbcbb", logged, "bb")
 }

@@ -1,9 +1,11 @@
 package quorum
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -21,8 +23,6 @@ func TestProcessExit_concerns_only_the_registered_process(t *testing.T) {
 		{Node: 2, Instance: 55}:                 true,
 		{Node: 2, Instance: 55, Replaced: true}: false,
 	} {
-		if got := exit.MatchesRegistration(img); got != want {
-			t.Errorf("%+v: %v, want %v", exit, got, want)
-		}
+		expect.Equal(t, fmt.Sprintf("MatchesRegistration of %+v", exit), exit.MatchesRegistration(img), want)
 	}
 }

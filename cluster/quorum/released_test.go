@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"fmt"
 	"log/slog"
 	"path"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -106,11 +108,9 @@ func joiningState(t *testing.T) quorumState {
 	testkit.Check(t, err)
 	testkit.Check(t, vfs.ReplaceFile(files, dir, QuorumStateFile, released.Form(t, "quorum-state-newcomer", b)))
 	m, state := open(nil)
-	released.Same(t, "a newcomer's "+QuorumStateFile, m.stored,
+	released.Same(t, "a joining node's "+QuorumStateFile, m.stored,
 		quorumState{Version: 1, Voters: voters(1, 2, 3), Joining: true})
-	if !state.joining {
-		t.Error("after a start it isn't a newcomer any more")
-	}
+	expect.Equal(t, "joining after a restart", state.joining, true)
 	return m.stored
 }
 
@@ -124,6 +124,7 @@ func TestReleased_metadata_log(t *testing.T) {
 		testkit.Check(t, err)
 		testkit.Check(t, vfs.ReplaceFile(stored, dir, name, released.Form(t, MetadataTopic+"-0/"+name, b)))
 	}
+
 	m, state, err := openMetadataLog(stored, dir, raftID(1), nil, false, true, func() int64 { return 1_700_000_000_000 },
 		slog.New(slog.DiscardHandler))
 	testkit.Check(t, err)
@@ -131,20 +132,25 @@ func TestReleased_metadata_log(t *testing.T) {
 	released.Same(t, QuorumStateFile, m.stored, quorumState{Version: 1, Term: 4, Vote: raftID(2), Voters: voters(1, 2, 3),
 		Committed: 3})
 	released.Filled(t, m.stored, joiningState(t))
+
 	conf := state.Snapshot.GetMetadata().GetConfState()
-	released.Same(t, "the snapshot's voters", [][]uint64{conf.GetVoters(), conf.GetLearners()},
-		[][]uint64{voters(1, 2, 3), voters(4)})
+	released.Same(t, "the snapshot's voters", conf.GetVoters(), voters(1, 2, 3))
+	released.Same(t, "the snapshot's learners", conf.GetLearners(), voters(4))
 	got, err := metadata.DecodeSnapshot(state.Snapshot.GetData())
 	testkit.Check(t, err)
-	released.Same(t, "the snapshot's image", [2]any{got.Index, got.Records()}, [2]any{img.Index, img.Records()})
-	if len(state.Entries) != 2 {
-		t.Fatalf("%d entries are read behind the snapshot", len(state.Entries))
-	}
+	released.Same(t, "the index of the snapshot's image", got.Index, img.Index)
+	expect.Equal(t, "records of the snapshot's image", got.Records(), img.Records())
+
+	expect.RequireEqual(t, "entries after the snapshot", len(state.Entries), 2)
 	for i, e := range state.Entries {
 		want := entries[2+i]
-		released.Same(t, "an entry", [4]any{e.GetIndex(), e.GetTerm(), e.GetType(), string(e.GetData())},
-			[4]any{want.GetIndex(), want.GetTerm(), want.GetType(), string(want.GetData())})
+		of := fmt.Sprint(" of entry ", want.GetIndex())
+		expect.Equal(t, "index"+of, e.GetIndex(), want.GetIndex())
+		expect.Equal(t, "term"+of, e.GetTerm(), want.GetTerm())
+		expect.Equal(t, "type"+of, e.GetType(), want.GetType())
+		expect.Equal(t, "data"+of, string(e.GetData()), string(want.GetData()))
 	}
+
 	q, err := ReadStoredQuorum(stored, "/data")
 	testkit.Check(t, err)
 	released.Same(t, "the quorum of a stopped node", q, StoredQuorum{Exists: true, Voters: []int32{1, 2, 3}})

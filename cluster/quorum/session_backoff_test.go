@@ -5,6 +5,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -49,9 +50,7 @@ func TestSessionBackoff(t *testing.T) {
 				testkit.Check(t, err)
 				b.observe(change.at, img)
 			}
-			if got := b.sessionMillis(c.at); got != c.want {
-				t.Errorf("the session is %d ms, want %d", got, c.want)
-			}
+			expect.Equal(t, "session timeout in milliseconds", b.sessionMillis(c.at), c.want)
 		})
 	}
 }

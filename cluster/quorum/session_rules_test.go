@@ -4,33 +4,19 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
-	"reflect"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func wantEqual[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s: got %+v, want %+v", what, got, want)
-	}
-}
-
-func wantError(t *testing.T, what string, got, want error) {
-	t.Helper()
-	if !errors.Is(got, want) {
-		t.Errorf("%s: got the error %v, want %v", what, got, want)
-	}
-}
-
 // withBrokers returns the image after brokers have changed. Their epoch is 1 unless they have another.
 func withBrokers(t *testing.T, img *metadata.Image, brokers ...metadata.BrokerInfo) *metadata.Image {
+	t.Helper()
 	for _, b := range brokers {
 		b.Epoch = cmp.Or(b.Epoch, 1)
 		img, _ = metadatatest.Apply(t, img, metadata.BrokerRecord{BrokerInfo: b})
@@ -91,7 +77,8 @@ func TestSupervisor_ProposesEachOperationOnlyUnderItsConditions(t *testing.T) {
 		s := supervisorOf(img).after(c.heardAt)
 		s.heartbeat(s.at, img, c.heartbeat)
 		op, wake := s.after(c.millis).forBroker(img, img.Broker(2))
-		wantEqual(t, name, []any{op, wake - s.at}, []any{c.want, c.wake})
+		expect.Equal(t, name+": operation", op, c.want)
+		expect.Equal(t, name+": milliseconds until the next wake", wake-s.at, c.wake)
 	}
 }
 
@@ -101,25 +88,31 @@ func TestSupervisor_WakesForTheNextDeadline(t *testing.T) {
 	next := func(millis int64, wantOp metadata.Operation, wantWake int64) {
 		t.Helper()
 		op, change, wakeAt := s.next(s.after(millis).at, img, q)
-		wantEqual(t, fmt.Sprint("after ", millis), []any{op, change == nil, wakeAt - supervisorStart},
-			[]any{wantOp, true, wantWake})
+		at := fmt.Sprintf(" at %d ms", millis)
+		expect.Equal(t, "operation"+at, op, wantOp)
+		expect.Equal(t, "voter change"+at, change, nil)
+		expect.Equal(t, "next wake"+at, wakeAt-supervisorStart, wantWake)
 	}
+
 	next(0, nil, checkIntervalMillis)
 	next(testSession-1, nil, testSession)
 	s.cfg.SessionMillis = 60_000
 	next(growSettleMillis, metadata.GrowInternalTopics{}, growSettleMillis)
 	next(growSettleMillis+growCheckMillis-1, nil, growSettleMillis+growCheckMillis-1+checkIntervalMillis)
 	next(growSettleMillis+growCheckMillis, metadata.GrowInternalTopics{}, growSettleMillis+growCheckMillis)
+
 	flipsAt(t, "topics grow without brokers", growSettleMillis, func(millis int64) bool {
 		s := supervisorOf(metadatatest.Image(t, 0)).after(millis)
 		op, _, _ := s.next(s.at, metadatatest.Image(t, 0), q)
 		return op != nil
 	})
+
 	s = supervisorOf(img)
 	s.advance(supervisorStart + 9000)
 	s.advance(supervisorStart)
-	wantEqual(t, "time counted after a pause", s.at-supervisorStart, maxClockStepMillis)
-	wantEqual(t, "a lease honoured", s.expiry(&brokerSession{contact: 5, grantedMillis: 3000}), 3005)
+	expect.Equal(t, "time counted after a pause", s.at-supervisorStart, maxClockStepMillis)
+	expect.Equal(t, "expiry of a session with a granted lease", s.expiry(&brokerSession{contact: 5, grantedMillis: 3000}),
+		3005)
 }
 
 func TestSupervisor_CountsOnlyUnplannedFencings(t *testing.T) {
@@ -146,14 +139,16 @@ func TestSupervisor_CountsOnlyUnplannedFencings(t *testing.T) {
 			img = withBrokers(t, img, change)
 			s.syncBrokers(img)
 		}
-		wantEqual(t, name, []any{len(s.brokers[2].fencings), s.growAt == s.at+growSettleMillis},
-			[]any{c.fencings, c.returned})
+		expect.Equal(t, name+": counted fencings", len(s.brokers[2].fencings), c.fencings)
+		expect.Equal(t, name+": growing the internal topics is rescheduled", s.growAt == s.at+growSettleMillis, c.returned)
 	}
+
 	var times recentTimes
 	for at := range int64(maxRecentEvents + 1) {
 		times.add(at)
 	}
-	wantEqual(t, "events kept", []int64{int64(len(times)), times[0]}, []int64{maxRecentEvents, 1})
+	expect.Equal(t, "recent events kept", len(times), maxRecentEvents)
+	expect.Equal(t, "oldest event kept", times[0], 1)
 }
 
 func TestSupervisor_DistrustsExitReportsAfterFalseAlarms(t *testing.T) {
@@ -168,23 +163,29 @@ func TestSupervisor_DistrustsExitReportsAfterFalseAlarms(t *testing.T) {
 		s.lost(s.at, 2)
 		s.lost(s.at, 1)
 		b := s.brokers[2]
-		if len(b.alarms) != falseAlarms || s.brokers[1].lost || !b.lost && s.expiry(b) != s.at+suspectSessionMillis {
-			t.Errorf("at %d, the sessions are %+v and %+v", s.at, s.brokers[1], b)
+		at := fmt.Sprintf(" at %d ms", millis)
+		expect.Equal(t, "false alarms of broker 2"+at, len(b.alarms), falseAlarms)
+		expect.Equal(t, "the controller counts itself as lost"+at, s.brokers[1].lost, false)
+		if !b.lost {
+			expect.Equal(t, "rest of the suspect broker's session"+at, s.expiry(b)-s.at, suspectSessionMillis)
 		}
 		return b.lost
 	})
+
 	for overdue, left := range map[int64]int64{100: testSession - 100, 9000: takeoverGraceMillis} {
 		s := newSupervisor(supervisorConfig{SessionMillis: testSession,
 			Overdue: []OverdueBroker{{BrokerID: 2, Millis: overdue}}},
 			supervisorStart, img)
-		wantEqual(t, "the rest of an overdue session", s.expiry(s.brokers[2])-s.at, left)
+		expect.Equal(t, fmt.Sprintf("rest of a session that is %d ms overdue", overdue), s.expiry(s.brokers[2])-s.at, left)
 	}
+
 	img = withBrokers(t, metadatatest.Image(t, 5), metadata.BrokerInfo{ID: 5, Fenced: true})
 	s := supervisorOf(img).after(7)
 	for id := range int32(6) {
 		s.markExited(id)
 	}
-	wantEqual(t, "overdue", s.overdueBrokers(2), []OverdueBroker{{1, 7, 1}, {3, 7, 1}, {4, 7, 1}})
+	expect.Equal(t, "overdue brokers reported to broker 2", s.overdueBrokers(2),
+		[]OverdueBroker{{1, 7, 1}, {3, 7, 1}, {4, 7, 1}})
 }
 
 func TestSupervisor_ShortensALeaseByTheAgeOfItsMajority(t *testing.T) {
@@ -197,7 +198,9 @@ func TestSupervisor_ShortensALeaseByTheAgeOfItsMajority(t *testing.T) {
 		s := supervisorOf(img).after(300)
 		s.observeQuorum(s.at, Quorum{Voters: c.voters,
 			Progress: map[int32]ReplicaProgress{2: {LastContactMillis: c.contact2}}})
-		wantEqual(t, fmt.Sprint(c), s.heartbeat(s.at+50, img, Heartbeat{BrokerID: 2, BrokerEpoch: 1}).LeaseMillis, c.lease)
+		lease := s.heartbeat(s.at+50, img, Heartbeat{BrokerID: 2, BrokerEpoch: 1}).LeaseMillis
+		expect.Equal(t, fmt.Sprintf("lease with the voters %v and node 2's last contact at %d", c.voters, c.contact2), lease,
+			c.lease)
 	}
 }
 
@@ -221,9 +224,10 @@ func TestSupervisor_LetsABrokerStopOnceOthersHaveTakenOver(t *testing.T) {
 		img := withBrokers(t, metadatatest.Image(t, 3), c.brokers...)
 		s := supervisorOf(img).after(c.after)
 		s.brokers[1].applied, s.brokers[3].applied, s.voters.canTransferLeader = img.Index, img.Index-uint64(c.behind), true
-		wantEqual(t, name, s.heartbeat(s.at, img, Heartbeat{BrokerID: 2, BrokerEpoch: 1, WantDrain: true}).MayStop, c.want)
-		wantEqual(t, name+", without a request", s.heartbeat(s.at, img, Heartbeat{BrokerID: 2, BrokerEpoch: 1}).MayStop,
-			false)
+		expect.Equal(t, name+": MayStop",
+			s.heartbeat(s.at, img, Heartbeat{BrokerID: 2, BrokerEpoch: 1, WantDrain: true}).MayStop, c.want)
+		expect.Equal(t, name+": MayStop without WantDrain",
+			s.heartbeat(s.at, img, Heartbeat{BrokerID: 2, BrokerEpoch: 1}).MayStop, false)
 	}
 }
 
@@ -236,10 +240,10 @@ func TestSupervisor_WaitsLongerAfterEachStallOfADisk(t *testing.T) {
 		}
 		return s
 	}
-	flipsAt(t, "one stall", stallSettleMillis, func(millis int64) bool {
+	flipsAt(t, "the disk has recovered from one stall", stallSettleMillis, func(millis int64) bool {
 		return reporting(true, true, false).after(millis).diskRecovered(img, 2)
 	})
-	flipsAt(t, "two stalls", 2*stallSettleMillis, func(millis int64) bool {
+	flipsAt(t, "the disk has recovered from two stalls", 2*stallSettleMillis, func(millis int64) bool {
 		return reporting(true, false, true, false).after(millis).diskRecovered(img, 2)
 	})
 	flipsAt(t, "an unresponsive broker isn't listed", testSession, func(millis int64) bool {
@@ -251,11 +255,13 @@ func TestSupervisor_WaitsLongerAfterEachStallOfADisk(t *testing.T) {
 		_, reason := s.after(millis).fenceReason(s.brokers[2])
 		return reason != first
 	})
+
 	s, alone := reporting(true).after(1500), withBrokers(t, img, metadata.BrokerInfo{ID: 1, Fenced: true})
-	wantEqual(t, "recovered while stalled, and as the last broker; fenced as the last",
-		[]bool{s.diskRecovered(img, 2), s.diskRecovered(alone, 2), s.mustFenceForStall(alone, 2)}, []bool{false, true, false})
+	expect.Equal(t, "diskRecovered while stalled", s.diskRecovered(img, 2), false)
+	expect.Equal(t, "diskRecovered of the last unfenced broker", s.diskRecovered(alone, 2), true)
+	expect.Equal(t, "mustFenceForStall of the last unfenced broker", s.mustFenceForStall(alone, 2), false)
 	s.markExited(2)
-	wantEqual(t, "stalled after its exit", s.stalledBrokers(), nil)
+	expect.Equal(t, "stalled brokers after the exit", s.stalledBrokers(), nil)
 }
 
 func TestLeaderBalance_WaitsForStableBrokersAndReplicasInSync(t *testing.T) {
@@ -287,7 +293,7 @@ func TestLeaderBalance_WaitsForStableBrokersAndReplicasInSync(t *testing.T) {
 			metadata.PartitionInfo{Replicas: []int32{2, 0}, Leader: -1}, metadata.PartitionInfo{Replicas: []int32{0, 2}},
 			metadata.PartitionInfo{Replicas: []int32{2, 0}, Offline: []int32{2}}), 0, balanceSettleMillis},
 	} {
-		flipsAt(t, name, c.due, func(millis int64) bool {
+		flipsAt(t, name+": balancing is due", c.due, func(millis int64) bool {
 			s := supervisorOf(c.img)
 			for range c.fencings {
 				s.brokers[2].fencings.add(s.at)
@@ -295,16 +301,17 @@ func TestLeaderBalance_WaitsForStableBrokersAndReplicasInSync(t *testing.T) {
 			return s.balance.due(s.after(millis), c.img)
 		})
 	}
+
 	balanced, unbalanced := imageWith(broker{}), imageWith(broker{}, ready)
 	for first, due := range map[*metadata.Image]int64{balanced: interval,
 		imageWith(broker{}, waiting):             balanceSettleMillis + balanceCheckMillis,
 		imageWith(broker{ID: 1, Draining: true}): balanceSettleMillis + balanceCheckMillis} {
-		flipsAt(t, "the next check", due, func(millis int64) bool {
+		flipsAt(t, "balancing is due at the next check", due, func(millis int64) bool {
 			s := supervisorOf(first)
 			return !s.balance.due(s.after(balanceSettleMillis), first) && s.balance.due(s.after(millis), unbalanced)
 		})
 	}
-	flipsAt(t, "the next interval", 2*interval, func(millis int64) bool {
+	flipsAt(t, "balancing is due in the next interval", 2*interval, func(millis int64) bool {
 		s := supervisorOf(balanced)
 		return s.balance.due(s.after(interval), balanced) && s.balance.due(s.after(millis), balanced)
 	})
@@ -330,15 +337,19 @@ func TestLifecycle_ReportsOnlyWhatTheControllerNeedsEarly(t *testing.T) {
 		first := l.Next(10)
 		l.MetadataApplied(20, c.index, fenced)
 		l.OnHeartbeatResponse(20, 10, c.epoch, HeartbeatResponse{Fenced: true, MayStop: !c.stop})
-		wantEqual(t, name, []any{first.Heartbeat.HeardMillis, first.TimeoutMillis, l.Next(c.next-1).Heartbeat == nil,
-			l.Next(c.next).Heartbeat != nil},
-			[]any{int64(-1), int64(1250), true, true})
+
+		expect.Equal(t, name+": HeardMillis of the first heartbeat",
+			requireHeartbeat(t, "after the registration", first).HeardMillis, -1)
+		expect.Equal(t, name+": timeout of the first heartbeat", first.TimeoutMillis, 1250)
+		expect.Equal(t, fmt.Sprintf("%s: heartbeat at %d", name, c.next-1), l.Next(c.next-1).Heartbeat, nil)
+		requireHeartbeat(t, fmt.Sprintf("at %d (%s)", c.next, name), l.Next(c.next))
 	}
+
 	l := aliveBroker(t)
 	l.Stop(1100)
 	l.MetadataApplied(1100, 9, l.info)
 	l.OnHeartbeatResponse(1110, l.Next(1100).Sent, 7, HeartbeatResponse{})
-	wantEqual(t, "the next heartbeat of a drain", l.Next(1110).WakeAt, 1100+drainHeartbeatMillis)
+	expect.Equal(t, "the next heartbeat of a drain", l.Next(1110).WakeAt, 1100+drainHeartbeatMillis)
 }
 
 func TestLifecycle_LeaseAndRegistrationAtTheirLimits(t *testing.T) {
@@ -351,26 +362,28 @@ func TestLifecycle_LeaseAndRegistrationAtTheirLimits(t *testing.T) {
 		l := aliveBroker(t)
 		return l.Next(now).WakeAt > 3550 && l.LeaseEnd() == 0
 	})
+
 	l := aliveBroker(t)
 	l.OnHeartbeatResponse(1310, l.Next(1300).Sent, 7, HeartbeatResponse{Status: HeartbeatStaleEpoch})
-	step := l.Next(1310)
+	expect.Equal(t, "step after a stale epoch", l.Next(1310), lifecycleStep{Register: true, Again: true, WakeAt: 1560})
 	l.ControllerMoved(1320)
-	wantEqual(t, "registration steps", []lifecycleStep{step, l.Next(1320)},
-		[]lifecycleStep{{Register: true, Again: true, WakeAt: 1560}, {WakeAt: 1570}})
+	expect.Equal(t, "step while the registration is in flight", l.Next(1320), lifecycleStep{WakeAt: 1570})
 	l.Registered(1330, 9, nil)
-	wantEqual(t, "the new epoch", []any{l.State(), l.Next(1330).Heartbeat.HeardMillis}, []any{BrokerFenced, int64(-1)})
+	expect.Equal(t, "state in the new epoch", l.State(), BrokerFenced)
+	expect.Equal(t, "HeardMillis in the new epoch", requireHeartbeat(t, "in the new epoch", l.Next(1330)).HeardMillis, -1)
 	l.Stop(1340)
-	wantEqual(t, "the drain is requested immediately", l.Next(1340).Heartbeat.WantDrain, true)
+	expect.Equal(t, "WantDrain", requireHeartbeat(t, "immediately after Stop", l.Next(1340)).WantDrain, true)
 
 	l = NewLifecycle(2, 250, 2500)
 	l.Registered(10, 0, nil)
 	l.OnHeartbeatResponse(20, l.Next(10).Sent, 0, HeartbeatResponse{Fenced: true})
 	l.OnHeartbeatResponse(300, l.Next(260).Sent, 0, HeartbeatResponse{LeaseMillis: 100})
-	wantEqual(t, "standing after its first lease", l.LeaseStatus(360), LeaseExpired)
+	expect.Equal(t, "lease status after the first lease", l.LeaseStatus(360), LeaseExpired)
+
 	for name, c := range map[string]struct{ respondedAt, mayStopAt int64 }{
 		"an unresponsive controller": {2000, 2000 + drainUnresponsiveMillis}, "a slow drain": {9000, 1100 + drainMillis},
 	} {
-		flipsAt(t, name, c.mayStopAt, func(now int64) bool {
+		flipsAt(t, "the drain ends with "+name, c.mayStopAt, func(now int64) bool {
 			l := aliveBroker(t)
 			l.Stop(1100)
 			l.OnHeartbeatResponse(c.respondedAt, c.respondedAt, 7, HeartbeatResponse{})
@@ -399,11 +412,13 @@ func TestLogPartitionChanges_SummarizesAboveTheLimit(t *testing.T) {
 		return lines
 	}
 	leaders := []int32{-1, -1, 0, 0, 0, 1, 1, 1, 1, 2, 2}
-	wantEqual(t, "lines", []int{len(logged()), len(logged(leaders[:maxLoggedChanges]...)), len(logged(leaders...))},
-		[]int{0, maxLoggedChanges, 1})
+	expect.Equal(t, "lines without changes", len(logged()), 0)
+	expect.Equal(t, "lines at the limit", len(logged(leaders[:maxLoggedChanges]...)), maxLoggedChanges)
+	expect.RequireEqual(t, "lines above the limit", len(logged(leaders...)), 1)
+
 	summary := logged(leaders...)[0]
 	for name, want := range map[string]any{"leader_changes": 7.0, "without_leader": 2.0, "isr_shrinks": 2.0,
 		"isr_expansions": 7.0} {
-		wantEqual(t, name, summary[name], want)
+		expect.Equal(t, name+" in the summary", summary[name], want)
 	}
 }

@@ -2,14 +2,17 @@ package quorum_test
 
 import (
 	"errors"
-	"reflect"
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -64,9 +67,11 @@ func TestAStandaloneNodeSyncsOnlyDurableOperationsUnlessItIsToldTo(t *testing.T)
 		testkit.Check(t, n.doStandalone(topicRecords("after", 2)))
 		n.losePower()
 		testkit.Check(t, n.startStandalone(configure))
-		if !n.CaughtUp() || !n.has("before") || n.has("after") != sync {
-			t.Errorf("with Sync %t, the node has %v after a power failure", sync, n.image.TopicNames())
-		}
+
+		with := fmt.Sprint(" after a power failure with Sync ", sync)
+		expect.Equal(t, "CaughtUp"+with, n.CaughtUp(), true)
+		expect.Equal(t, "the topic from before the registration exists"+with, n.has("before"), true)
+		expect.Equal(t, "the topic from after the registration exists"+with, n.has("after"), sync)
 	}
 }
 
@@ -75,88 +80,90 @@ func TestANodeDoesNotStartAloneWithForeignMetadata(t *testing.T) {
 	testkit.Check(t, n.startStandalone())
 	for id, want := range map[string]error{"": nil, clusterID: nil, "other": dirs.ErrForeignCluster} {
 		testkit.Check(t, n.Close(errUnreachable))
-		wantErr(t, "cluster "+id, n.startStandalone(func(cfg *quorum.MemberConfig) { cfg.ClusterID = id }), want)
+		expect.ErrorIs(t, fmt.Sprintf("start with the cluster ID %q", id),
+			n.startStandalone(func(cfg *quorum.MemberConfig) { cfg.ClusterID = id }), want)
 	}
+
 	voter := newCluster(t).form(3).nodes[0]
 	voter.losePower()
-	if err := voter.startStandalone(); err == nil || voter.image != nil {
-		t.Error("one of three voters starts alone")
+	if voter.startStandalone() == nil {
+		t.Error("standalone start of one of three voters: got no error, want one")
 	}
+	expect.Equal(t, "the voter has loaded an image", voter.image != nil, false)
 }
 
 func TestAFullDiskRejectsNewPartitionsAndAllowsDeletions(t *testing.T) {
 	n := newCluster(t).add(1)
 	testkit.Check(t, n.startStandalone())
 	testkit.Check(t, n.doStandalone(topicRecords("orders", 1)))
+
 	reserve := metadataLog + "/" + quorum.MetadataReserveFile
 	released := false
 	n.fs.SetFault(func(op vfs.Op) error {
-		released = released || op.Kind == vfs.OpRemove && op.Name == reserve
-		if (op.Kind == vfs.OpWrite || op.Kind == vfs.OpCreate) && (!released || op.Name == reserve) {
+		if op.Kind == vfs.OpRemove && op.Name == reserve {
+			released = true
+		}
+		needsSpace := op.Kind == vfs.OpWrite || op.Kind == vfs.OpCreate
+		if needsSpace && (!released || op.Name == reserve) {
 			return syscall.ENOSPC
 		}
 		return nil
 	})
-	wantErr(t, "a new topic", n.doStandalone(topicRecords("new", 2)), storage.ErrNoSpace)
+
+	expect.ErrorIs(t, "creating a topic on a full disk", n.doStandalone(topicRecords("new", 2)), storage.ErrNoSpace)
 	testkit.Check(t, n.doStandalone(metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: new("orders")}}}))
-	if n.has("new") || n.has("orders") || !released {
-		t.Errorf("the topics are %v; the reserve was used: %t", n.image.TopicNames(), released)
-	}
+	expect.Equal(t, "topics after the deletion", n.image.TopicNames(), nil, cmpopts.EquateEmpty())
+	expect.Equal(t, "the reserve was released", released, true)
+
 	n.fs.SetFault(nil)
 	testkit.Check(t, n.doStandalone(topicRecords("new", 2)))
-	if _, err := n.fs.Stat(reserve); err != nil {
-		t.Errorf("the reserve isn't restored: %v", err)
-	}
+	_, err := n.fs.Stat(reserve)
+	expect.ErrorIs(t, "Stat of the reserve once there is space", err, nil)
 
 	n.fs.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpSync }, syscall.EIO))
-	wantErr(t, "a failed disk", n.doStandalone(n.registration()), storage.ErrStorage)
-	if n.image.Broker(1) != nil {
-		t.Error("a change that wasn't stored is applied")
-	}
+	expect.ErrorIs(t, "a registration on a failed disk", n.doStandalone(n.registration()), storage.ErrStorage)
+	expect.Equal(t, "broker whose registration wasn't stored", n.image.Broker(1), nil)
 }
 
 func TestStoredMetadataCanBeReadAndSeeded(t *testing.T) {
 	n := newCluster(t).add(1)
-	wantStored := func(want quorum.StoredQuorum) {
+	checkStored := func(when string, want quorum.StoredQuorum) {
 		t.Helper()
-		if got, err := quorum.ReadStoredQuorum(n.fs, "/m"); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("the stored quorum is %+v, %v; want %+v", got, err, want)
-		}
+		got, err := quorum.ReadStoredQuorum(n.fs, "/m")
+		expect.ErrorIs(t, "ReadStoredQuorum "+when, err, nil)
+		expect.Equal(t, "stored quorum "+when, got, want)
 	}
-	wantStored(quorum.StoredQuorum{})
-	if img := testkit.Must(quorum.ReadImage(n.fs, "/m", 1)); img.ClusterID != "" {
-		t.Errorf("an empty directory has the cluster %s", img.ClusterID)
-	}
+
+	checkStored("in an empty directory", quorum.StoredQuorum{})
+	expect.Equal(t, "cluster ID in an empty directory", testkit.Must(quorum.ReadImage(n.fs, "/m", 1)).ClusterID, "")
 	testkit.Check(t, n.open(func(cfg *quorum.MemberConfig) { cfg.Send = nil }))
-	wantStored(quorum.StoredQuorum{}) // only an empty log and the reserve
+	checkStored("with only an empty log and the reserve", quorum.StoredQuorum{})
 	testkit.Check(t, n.Close(errUnreachable))
 	testkit.Check(t, n.startStandalone())
 	testkit.Check(t, n.doStandalone(topicRecords("orders", 1)))
-	wantStored(quorum.StoredQuorum{Exists: true})
+	checkStored("of a running standalone node", quorum.StoredQuorum{Exists: true})
 	testkit.Check(t, n.Close(errUnreachable))
-	wantStored(quorum.StoredQuorum{Exists: true, Voters: []int32{1}})
+	checkStored("after Close", quorum.StoredQuorum{Exists: true, Voters: []int32{1}})
 
 	img := testkit.Must(quorum.ReadImage(n.fs, "/m", 1))
 	n = n.c.add(5)
 	testkit.Check(t, quorum.SeedImage(n.fs, "/m", img, 5))
 	n.losePower()
-	wantStored(quorum.StoredQuorum{Exists: true, Voters: []int32{5}})
+	checkStored("after SeedImage", quorum.StoredQuorum{Exists: true, Voters: []int32{5}})
 	testkit.Check(t, n.startStandalone())
-	if !n.has("orders") {
-		t.Error("the seeded node lacks the topic")
-	}
+	expect.Equal(t, "the seeded node has the topic", n.has("orders"), true)
 
 	// A snapshot proves who the only voter is.
 	testkit.Check(t, n.Close(errUnreachable))
 	testkit.Check(t, n.fs.Remove(metadataLog+"/"+quorum.QuorumStateFile))
-	wantStored(quorum.StoredQuorum{Exists: true})
+	checkStored("without the state file", quorum.StoredQuorum{Exists: true})
 	testkit.Check(t, n.startStandalone())
 	for _, voters := range [][]int32{{6}, {5, 6, 7}} {
 		n = n.c.add(5)
 		testkit.Check(t, quorum.SeedImage(n.fs, "/m", img, voters...))
 		testkit.Check(t, n.fs.Remove(metadataLog+"/"+quorum.QuorumStateFile))
 		if n.open() == nil {
-			t.Errorf("a node with the voters %v opens its log without its vote", voters)
+			t.Errorf("opening node 5's log with the voters %v and no state file: got no error, want one", voters)
 		}
 	}
 }

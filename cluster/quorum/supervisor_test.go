@@ -11,6 +11,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/scenario"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -160,7 +161,7 @@ func (s *supervised) takeOver(id int32) {
 func (s *supervised) turn() {
 	for n := 0; ; n++ {
 		if n > 50 {
-			s.t.Fatalf("at %d: the supervisor finds no end", s.now)
+			s.t.Fatalf("at %d: got more than 50 operations, want the supervisor to become idle; events: %q", s.now, s.events)
 		}
 		sup := s.sup
 		op, change, wake := sup.next(s.now, s.img, s.q)
@@ -171,7 +172,7 @@ func (s *supervised) turn() {
 			s.change(*change)
 		default:
 			if wake <= s.now {
-				s.t.Fatalf("at %d it wants to be asked again at %d", s.now, wake)
+				s.t.Fatalf("the supervisor's next wake at %d: got %d, want a later time", s.now, wake)
 			}
 			return
 		}
@@ -395,8 +396,7 @@ func (s *supervised) command(line string) []string {
 	return s.events.Take()
 }
 
-// TestSupervisor_REPL_07_REPL_09_REPL_10 runs the scripts in testdata/supervisor. They show what the active controller
-// commits, and when.
+// The scripts in testdata/supervisor show what the active controller commits, and when.
 func TestSupervisor_REPL_07_REPL_09_REPL_10(t *testing.T) {
 	scenario.Run(t, "testdata/supervisor", func(t *testing.T) scenario.Driver {
 		s := &supervised{
@@ -420,14 +420,11 @@ func TestSupervisor_a_lease_is_no_longer_than_the_majority_s(t *testing.T) {
 	}{{1000, 950, 2450}, {1400, 950, 2050}, {1600, 1590, 2490}, {2000, 1590, 2090}, {4000, 1590, 90}, {4200, 1590, 0}} {
 		q.Progress[2] = ReplicaProgress{LastContactMillis: c.contact}
 		s.next(c.now, img, q)
-		if a := s.heartbeat(c.now, img,
-			Heartbeat{BrokerID: 1, BrokerEpoch: 1, Applied: img.Index, Ready: true}); a.LeaseMillis != c.lease {
-			t.Errorf("at %d, when a majority was heard of at %d: a lease of %d ms, not %d", c.now, c.contact, a.LeaseMillis,
-				c.lease)
-		}
+		lease := s.heartbeat(c.now, img, Heartbeat{BrokerID: 1, BrokerEpoch: 1, Applied: img.Index, Ready: true}).LeaseMillis
+		expect.Equal(t, fmt.Sprintf("lease at %d, after contact with a majority at %d", c.now, c.contact), lease, c.lease)
 	}
+
 	// next isn't called while an operation is in progress. The majority's last sign ages all the same.
-	if a := s.heartbeat(4300, img, Heartbeat{BrokerID: 1, BrokerEpoch: 1}); a.LeaseMillis != 0 {
-		t.Error(a)
-	}
+	lease := s.heartbeat(4300, img, Heartbeat{BrokerID: 1, BrokerEpoch: 1}).LeaseMillis
+	expect.Equal(t, "lease without a call of next", lease, 0)
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -23,24 +24,24 @@ import (
 func flipsAt(t *testing.T, what string, at int64, holds func(int64) bool) {
 	t.Helper()
 	if before, then := holds(at-1), holds(at); before || !then {
-		t.Errorf("%s: %t at %d and %t at %d, want false and true", what, before, at-1, then, at)
+		t.Errorf("%s: got %t at %d and %t at %d, want false and true", what, before, at-1, then, at)
 	}
 }
 
 func TestLifecycle_Thresholds(t *testing.T) {
 	refusal := metadata.NewAPIError(kerr.DuplicateBrokerRegistration, "taken")
-	flipsAt(t, "it gives up registering", RegisterRejectedMillis, func(after int64) bool {
+	flipsAt(t, "the broker gives up registering", RegisterRejectedMillis, func(after int64) bool {
 		l := NewLifecycle(2, 250, 2500)
 		l.Registered(1, 0, refusal)
 		l.Registered(1+after, 0, refusal)
 		return l.Err() != nil
 	})
-	flipsAt(t, "it asks the next node for the controller", 1400, func(now int64) bool {
+	flipsAt(t, "the broker asks the next node for the controller", 1400, func(now int64) bool {
 		l := aliveBroker(t)
 		l.OnHeartbeatResponse(1300, l.Next(1300).Sent, 7, HeartbeatResponse{Status: HeartbeatNotController})
 		return l.Next(now).Heartbeat != nil
 	})
-	flipsAt(t, "it registers at a new controller", 20, func(now int64) bool {
+	flipsAt(t, "the broker registers at a new controller", 20, func(now int64) bool {
 		l := NewLifecycle(2, 250, 2500)
 		l.Registered(10, 0, ErrNoController)
 		l.ControllerMoved(20)
@@ -93,18 +94,20 @@ func TestSupervisor_Thresholds(t *testing.T) {
 	flipsAt(t, "others are overdue", session/4+1, func(after int64) bool {
 		return len(beat(with(supervisorConfig{}), after, 2).Overdue) == 2
 	})
+
 	for epoch, counts := range map[int64]bool{0: true, 1: true, 2: false} {
 		s := with(supervisorConfig{Overdue: []OverdueBroker{{BrokerID: 9, BrokerEpoch: 1},
 			{BrokerID: 3, BrokerEpoch: epoch, Millis: 900}}})
-		if silent := beat(s, 0, 2).Overdue; len(silent) == 1 != counts {
-			t.Errorf("with a silence of epoch %d, the overdue brokers are %v", epoch, silent)
-		}
+		overdue := beat(s, 0, 2).Overdue
+		expect.Equal(t, fmt.Sprintf("an inherited report of epoch %d counts (overdue: %v)", epoch, overdue),
+			len(overdue) == 1, counts)
 	}
 	for _, h := range []Heartbeat{{BrokerID: 9}, {BrokerID: 2, BrokerEpoch: 5}} {
 		if a := with(supervisorConfig{}).heartbeat(start, img, h); !a.Fenced || a.Status == HeartbeatAccepted {
-			t.Errorf("%+v gets the response %+v", h, a)
+			t.Errorf("response to %+v: got %+v, want Fenced and an error status", h, a)
 		}
 	}
+
 	flipsAt(t, "formatting is proposed again", proposalRetryMillis, func(after int64) bool {
 		empty := &metadata.Image{}
 		s := newSupervisor(supervisorConfig{Format: metadata.FormatCluster{}}, start, empty)
@@ -121,17 +124,16 @@ func TestSupervisor_Thresholds(t *testing.T) {
 	})
 	flipsAt(t, "an event is no longer recent", recentWindowMillis,
 		func(at int64) bool { return recentTimes{0}.recent(at) == 0 })
+
 	s := with(supervisorConfig{})
 	for want, b := range map[slog.Level]*brokerSession{slog.LevelInfo: {drainFrom: 1}, slog.LevelWarn: {}} {
-		if level, _ := s.fenceReason(b); level != want {
-			t.Errorf("fencing %+v is logged at level %v", b, level)
-		}
+		level, _ := s.fenceReason(b)
+		expect.Equal(t, fmt.Sprintf("log level for fencing a broker with drainFrom %d", b.drainFrom), level, want)
 	}
+
 	leading := metadatatest.Image(t, 2, metadatatest.TopicRecords("orders", 1, 1)...)
 	s = newSupervisor(supervisorConfig{}, start, leading)
-	if s.drained(leading, 1, s.brokers[1]) {
-		t.Error("a broker that leads a partition counts as drained")
-	}
+	expect.Equal(t, "drained for a broker that leads a partition", s.drained(leading, 1, s.brokers[1]), false)
 }
 
 func TestSessionBackoff_Thresholds(t *testing.T) {
@@ -152,8 +154,7 @@ func TestSessionBackoff_Thresholds(t *testing.T) {
 	}
 	const quick = quickReturnSessions * 2000
 	flipsAt(t, "a return is late", quick+1, func(at int64) bool {
-		return !premature(change{0, 1, true},
-			change{at, 1, false})
+		return !premature(change{0, 1, true}, change{at, 1, false})
 	})
 	flipsAt(t, "two fencings are apart", quick+1, func(at int64) bool {
 		return !premature(change{0, 1, true}, change{at, 2, true}, change{9 * quick, 2, false})
@@ -200,8 +201,10 @@ func TestPeerTracker_Thresholds(t *testing.T) {
 }
 
 func TestCriticalRack_IsTheLargestThatHoldsHalfOfTheVoters(t *testing.T) {
-	for racks, want := range map[string]string{"abc": " 0", "aab": "a 2", "bbaa": "a 2", "ab": "a 1", "abbb": "b 3",
-		"aabbc": " 0"} {
+	for racks, want := range map[string]struct {
+		rack  string
+		count int
+	}{"abc": {"", 0}, "aab": {"a", 2}, "bbaa": {"a", 2}, "ab": {"a", 1}, "abbb": {"b", 3}, "aabbc": {"", 0}} {
 		var records []metadata.Record
 		var voters []int32
 		for id, rack := range racks {
@@ -211,9 +214,9 @@ func TestCriticalRack_IsTheLargestThatHoldsHalfOfTheVoters(t *testing.T) {
 		}
 		img := metadatatest.Image(t, 0, records...)
 		for range 20 { // in any order of a map
-			if rack, count := criticalRack(img, voters); fmt.Sprint(rack, " ", count) != want {
-				t.Fatalf("%s: got %q with %d voters, want %s", racks, rack, count, want)
-			}
+			rack, count := criticalRack(img, voters)
+			expect.RequireEqual(t, "critical rack of "+racks, rack, want.rack)
+			expect.RequireEqual(t, "voters in the critical rack of "+racks, count, want.count)
 		}
 	}
 }
@@ -224,9 +227,9 @@ func TestMakeOdd_MovesTowardsTheWantedNumber(t *testing.T) {
 		for id := range int32(4) {
 			c.voters = append(c.voters, quorumMember{id: id + 1, live: true, self: id == 0})
 		}
-		if change, ok := c.makeOdd(false); fmt.Sprint(change.Kind, " ", ok) != want {
-			t.Errorf("of 4 voters with %d wanted: %v, %t", wanted, change, ok)
-		}
+		change, ok := c.makeOdd(false)
+		expect.Equal(t, fmt.Sprintf("kind and ok of the change from 4 to %d voters", wanted),
+			fmt.Sprint(change.Kind, " ", ok), want)
 	}
 }
 
@@ -244,9 +247,7 @@ func TestController_SubmitsADecisionOnlyOnTheImageThatItWasMadeOn(t *testing.T) 
 		q.lead(0)
 		d := decide(q.cores[0], "a")
 		meanwhile(q)
-		if err := q.cores[0].submit(d); !errors.Is(err, ErrNotController) {
-			t.Errorf("%s: got the error %v", name, err)
-		}
+		expect.ErrorIs(t, "submitting a decision after "+name, q.cores[0].submit(d), ErrNotController)
 	}
 }
 
@@ -257,18 +258,17 @@ func TestController_MarksWritesWithANewTermOrVote(t *testing.T) {
 		want               bool
 	}{{1, 0, 0, true}, {1, 2, 0, true}, {1, 2, 1, false}, {2, 2, 1, true}} {
 		w := c.writeOf(raft.Ready{HardState: &raftpb.HardState{Term: &step.term, Vote: &step.vote, Commit: &step.commit}})
-		if w.isVote != step.want {
-			t.Errorf("%+v is a vote: %t", step, w.isVote)
-		}
+		what := fmt.Sprintf("isVote for term %d, vote %d and commit %d", step.term, step.vote, step.commit)
+		expect.Equal(t, what, w.isVote, step.want)
 	}
 }
 
 func TestSnapshotDue_AfterEnoughEntriesOrBytes(t *testing.T) {
-	flipsAt(t, "entries", 5, func(n int64) bool {
+	flipsAt(t, "a snapshot is due by entries", 5, func(n int64) bool {
 		return (&controller{SnapshotEntries: 5, sinceSnapshotEntries: int(n)}).snapshotDue()
 	})
 	for last, due := range map[int]int64{0: minSnapshotBytes, 2 * minSnapshotBytes: 2 * minSnapshotBytes} {
-		flipsAt(t, "bytes", due, func(n int64) bool {
+		flipsAt(t, fmt.Sprintf("a snapshot is due by bytes after one of %d", last), due, func(n int64) bool {
 			return (&controller{SnapshotEntries: 5, lastSnapshotBytes: last, sinceSnapshotBytes: int(n)}).snapshotDue()
 		})
 	}
@@ -280,14 +280,16 @@ func TestNeverWritten_NeedsAZeroHeaderOrAZeroSector(t *testing.T) {
 		clear(b[from:to])
 		return b
 	}
-	flipsAt(t, "a header", batch.HeaderSize, func(n int64) bool { return neverWritten(zeroed(100, 100+int(n)), 100, 999) })
-	flipsAt(t, "the rest of a sector", 20, func(n int64) bool {
+	flipsAt(t, "neverWritten with a zero header", batch.HeaderSize, func(n int64) bool {
+		return neverWritten(zeroed(100, 100+int(n)), 100, 999)
+	})
+	flipsAt(t, "neverWritten with zeros to a sector's end", 20, func(n int64) bool {
 		return neverWritten(zeroed(sectorBytes-20, sectorBytes-20+int(n)), sectorBytes-20, 999)
 	})
-	flipsAt(t, "offset and length across sectors", batch.Overhead, func(n int64) bool {
+	flipsAt(t, "neverWritten with a zero offset and length across sectors", batch.Overhead, func(n int64) bool {
 		return neverWritten(zeroed(sectorBytes-2, sectorBytes-2+int(n)), sectorBytes-2, 999)
 	})
-	flipsAt(t, "a later sector", 3*sectorBytes, func(to int64) bool {
+	flipsAt(t, "neverWritten with a later zero sector", 3*sectorBytes, func(to int64) bool {
 		return neverWritten(zeroed(2*sectorBytes, 3*sectorBytes), 100, int(to))
 	})
 }
@@ -303,9 +305,8 @@ func TestMetadataLog_RejectsAnUnusableQuorumStateOfAVoterAmongOthers(t *testing.
 			s.append(entry)
 			testkit.Check(t, errors.Join(s.Close(), vfs.ReplaceFile(fs, dir, QuorumStateFile, []byte(contents))))
 			_, _, err := openMetadataLog(fs, dir, 1, nil, false, true, func() int64 { return 1 }, slog.New(slog.DiscardHandler))
-			if errors.Is(err, errVoteLost) == valid {
-				t.Errorf("%s: got the error %v", contents, err)
-			}
+			what := fmt.Sprintf("errVoteLost with the state %s and the entry %q (error: %v)", contents, entry, err)
+			expect.Equal(t, what, errors.Is(err, errVoteLost), !valid)
 		}
 	}
 }
@@ -316,10 +317,10 @@ func TestMetadataLog_SyncsOnlyWhatIsNew(t *testing.T) {
 	s.vote(1, 1)
 	s.append(registration(0))
 	testkit.Check(t, s.Write(&logWrite{changed: 1}))
+
 	before := fs.Ops()
 	s.vote(1, 1)
 	testkit.Check(t, s.Write(&logWrite{changed: 1}))
-	if fs.Ops() != before || s.stored.Committed != 1 {
-		t.Errorf("repeated writes cause %d operations, and the state is %+v", fs.Ops()-before, s.stored)
-	}
+	expect.Equal(t, "file operations of the repeated writes", fs.Ops()-before, 0)
+	expect.Equal(t, "stored commit index", s.stored.Committed, 1)
 }

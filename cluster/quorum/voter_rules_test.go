@@ -8,12 +8,14 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // rackedImage returns an image with one node for each letter, from ID 0 on. The letter is its rack; an upper-case one
 // is a dedicated controller.
 func rackedImage(t *testing.T, racks string) *metadata.Image {
+	t.Helper()
 	img := metadatatest.Image(t, 0)
 	for id, letter := range racks {
 		rack := strings.Trim(strings.ToLower(string(letter)), "-")
@@ -28,6 +30,7 @@ func rackedImage(t *testing.T, racks string) *metadata.Image {
 }
 
 func decided(t *testing.T, img *metadata.Image, op metadata.Operation) *metadata.Image {
+	t.Helper()
 	img, _ = metadatatest.Apply(t, img, testkit.Must(op.Decide(img, metadatatest.Env())).Records...)
 	return img
 }
@@ -60,8 +63,10 @@ func TestMajorityRack_IsAvoidableIfTheNodesAllowABetterChoice(t *testing.T) {
 				Voters: firstIDs(c.pinned - 1)})
 		}
 		rack, avoidable := MajorityRack(img, firstIDs(c.voters))
-		wantEqual(t, fmt.Sprint(c), []any{rack, avoidable, WantedVotersOf(img, registeredNodes(img))},
-			[]any{c.rack, c.avoidable, c.wanted})
+		of := fmt.Sprintf(" in the racks %s with %d voters, %d pinned", c.racks, c.voters, c.pinned)
+		expect.Equal(t, "majority rack"+of, rack, c.rack)
+		expect.Equal(t, "avoidable"+of, avoidable, c.avoidable)
+		expect.Equal(t, "wanted voters"+of, WantedVotersOf(img, registeredNodes(img)), c.wanted)
 	}
 }
 
@@ -110,9 +115,12 @@ func TestVoterChoice_ChangesOnlyWhatImprovesTheQuorum(t *testing.T) {
 		if c.voters%2 == 0 {
 			change, ok = choice.makeOdd(false)
 		}
-		if ok != (c.want != nil) || ok && change != *c.want {
-			t.Errorf("%+v: got %+v, %t", c, change, ok)
+		var got *VoterChange
+		if ok {
+			got = &change
 		}
+		what := fmt.Sprintf("change in the racks %s with %d voters, %d wanted, idle %v", c.racks, c.voters, c.wanted, c.idle)
+		expect.Equal(t, what, got, c.want)
 	}
 }
 
@@ -167,6 +175,7 @@ func TestVoterWatch_ChangesAfterEachTimeout(t *testing.T) {
 		second, wake := s.voters.next(s.after(steadyMillis+millis), three, q)
 		return first != nil && second != nil || wake != supervisorStart+steadyMillis+changeRetryMillis
 	})
+
 	for _, c := range []struct {
 		match   uint64
 		contact int64
@@ -176,13 +185,16 @@ func TestVoterWatch_ChangesAfterEachTimeout(t *testing.T) {
 			Progress: map[int32]ReplicaProgress{2: {Match: 5}}}, 0)
 		q.Progress[2] = ReplicaProgress{c.match, supervisorStart + c.contact}
 		s.voters.update(s, s.after(1000).at, three, q)
-		wantEqual(t, fmt.Sprint("idle after ", c), s.voters.member(s, three, q, 2).idleMillis, c.idle)
+		expect.Equal(t, fmt.Sprintf("idleMillis with the match index %d and contact at %d", c.match, c.contact),
+			s.voters.member(s, three, q, 2).idleMillis, c.idle)
 	}
+
 	flipsAt(t, "a member is down", voterLiveMillis, func(millis int64) bool {
 		s, q := watched(three, learners, 0)
 		s.voters.update(s, s.after(millis).at, three, q)
 		live := s.voters.member(s, three, q, 2).live
-		wantEqual(t, "steady", s.voters.members[2].steadySince != 0, live)
+		expect.Equal(t, fmt.Sprintf("node 2 is steady after %d ms without contact", millis),
+			s.voters.members[2].steadySince != 0, live)
 		return !live
 	})
 }
@@ -207,19 +219,23 @@ func TestVoterWatch_PicksTheBestSuccessor(t *testing.T) {
 			q.Progress[int32(id)] = ReplicaProgress{Match: match}
 		}
 		s, q := watched(c.img, q, 0)
-		wantEqual(t, name, []any{s.voters.successor(s, c.img, q), s.voters.canTransferLeader}, []any{c.want, true})
+		expect.Equal(t, name+": successor", s.voters.successor(s, c.img, q), c.want)
+		expect.Equal(t, name+": canTransferLeader", s.voters.canTransferLeader, true)
 	}
+
 	for racks, want := range map[string]bool{"A-BC": true, "A-B-": false, "ABCD": false} {
 		img := rackedImage(t, racks)
 		s, q := watched(img, Quorum{Voters: []int32{0, 1, 2}, Learners: []int32{3}}, steadyMillis)
 		change, ok := s.voters.choose(s, img, q)
-		wantEqual(t, racks+": a broker hands over to a dedicated controller", ok && change == VoterChange{transferLeader, 0},
+		expect.Equal(t, racks+": a broker hands over to a dedicated controller",
+			ok && change == VoterChange{transferLeader, 0},
 			want)
 	}
+
 	img := decided(t, rackedImage(t, "---"), metadata.PinVoter{NodeID: 1, Pin: metadata.VoterRemoved, Voters: firstIDs(3)})
 	s, q := watched(img, Quorum{Voters: firstIDs(3)}, 0)
 	change, _ := s.voters.choose(s, img, q)
-	wantEqual(t, "a controller that an operator has removed", change, VoterChange{transferLeader, 0})
+	expect.Equal(t, "change for a controller that an operator has removed", change, VoterChange{transferLeader, 0})
 }
 
 func TestPeerTracker_GivesUpAndWaitsBeforeTheNextFastElection(t *testing.T) {
@@ -232,22 +248,25 @@ func TestPeerTracker_GivesUpAndWaitsBeforeTheNextFastElection(t *testing.T) {
 		campaigns = append(campaigns, at-start)
 	}
 	const last = electionTurnMillis + (maxFastElectionTries-1)*electionRetryMillis
-	wantEqual(t, "attempts and the last one's time", []int64{int64(len(campaigns)), slices.Max(campaigns)},
-		[]int64{maxFastElectionTries, last})
+	expect.Equal(t, "campaigns", len(campaigns), maxFastElectionTries)
+	expect.Equal(t, "time of the last campaign", slices.Max(campaigns), last)
+
 	flipsAt(t, "a candidate gets another turn", last+fastElectionCooldownMillis, func(millis int64) bool {
 		return p.onCandidacy(start+millis, img, q).WakeAt == start+millis+electionRetryMillis+electionTurnMillis
 	})
-	wantEqual(t, "during that turn", p.onCandidacy(2*start, img, q), electionStep{})
-	wantEqual(t, "the last attempt", p.Due(2*start, q, false), electionStep{Campaign: true})
+	expect.Equal(t, "step for a candidacy during that turn", p.onCandidacy(2*start, img, q), electionStep{})
+	expect.Equal(t, "step at the last attempt", p.Due(2*start, q, false), electionStep{Campaign: true})
 
 	p = newPeerTracker(1)
 	p.onStart(start, img, q)
-	wantEqual(t, "as a candidate", []electionStep{p.Due(start+60, q, true), p.Due(start+180, q, true)},
-		[]electionStep{{WakeAt: start + 180}, {Campaign: true}})
+	expect.Equal(t, "a candidate's step at 60 ms", p.Due(start+60, q, true), electionStep{WakeAt: start + 180})
+	expect.Equal(t, "a candidate's step at 180 ms", p.Due(start+180, q, true), electionStep{Campaign: true})
+
 	p = newPeerTracker(1)
 	p.onLost(start, ProcessExit{Node: 2}, img, q)
-	wantEqual(t, "exited, and after a new registration", []bool{p.hasExited(2, img),
-		p.hasExited(2, withBrokers(t, img, metadata.BrokerInfo{ID: 2, Epoch: int64(img.Index) + 1}))}, []bool{true, false})
+	expect.Equal(t, "hasExited after the exit", p.hasExited(2, img), true)
+	registered := withBrokers(t, img, metadata.BrokerInfo{ID: 2, Epoch: int64(img.Index) + 1})
+	expect.Equal(t, "hasExited after a new registration", p.hasExited(2, registered), false)
 }
 
 func TestVoterWatch_AppliesPinsAndRemovesOnlyWithALiveMajority(t *testing.T) {
@@ -273,13 +292,14 @@ func TestVoterWatch_AppliesPinsAndRemovesOnlyWithALiveMajority(t *testing.T) {
 			s.voters.members[c.down].contact -= voterLiveMillis
 		}
 		change, _ := s.voters.next(s, c.img, q)
-		wantEqual(t, name, change, c.want)
+		expect.Equal(t, name+": voter change", change, c.want)
 	}
+
 	draining := withBrokers(t, three, metadata.BrokerInfo{ID: 1, Draining: true})
 	for _, c := range []struct{ requested, applied bool }{{true, true}, {true, false}, {false, true}} {
 		s, _ := watched(draining, Quorum{Voters: []int32{1, 2, 3}}, 0)
 		s.brokers[1].wantDrain, s.brokers[2].applied, s.brokers[3].applied = c.requested, draining.Index,
 			draining.Index-uint64(countIf(!c.applied))
-		wantEqual(t, fmt.Sprint("resigns ", c), s.voters.mustResign(s, draining), c.requested && c.applied)
+		expect.Equal(t, fmt.Sprintf("mustResign with %+v", c), s.voters.mustResign(s, draining), c.requested && c.applied)
 	}
 }
