@@ -2,10 +2,12 @@ package replica_test
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -27,9 +29,12 @@ func TestWithFsyncAppendsShareASyncAndAreCommittedAfterIt(t *testing.T) {
 	n.append(-1, 2)
 	waiter := n.await(1)
 	_, highWatermark, _ := n.p.Offsets() // nothing is acknowledged, so it doesn't sync
-	want(t, "before the sync", []any{*waiter, highWatermark, len(n.background)}, []any{errWaiting, int64(0), 1})
+	expect.ErrorIs(t, "the waiter before the sync", *waiter, errWaiting)
+	expect.Equal(t, "high watermark before the sync", highWatermark, 0)
+	expect.Equal(t, "pending syncs for two appends", len(n.background), 1)
+
 	n.runBackground()
-	wantErr(t, "after the sync", *waiter, nil)
+	expect.ErrorIs(t, "the waiter after the sync", *waiter, nil)
 	n.append(-1, 1)
 	n.runBackground()
 	n.wantOffsets(0, 3, 3)
@@ -38,10 +43,10 @@ func TestWithFsyncAppendsShareASyncAndAreCommittedAfterIt(t *testing.T) {
 	waiter = n.await(3)
 	n.failSyncs()
 	n.runBackground()
-	wantErr(t, "after a failed sync", *waiter, storage.ErrStorage)
-	wantErr(t, "a new waiter", *n.await(3), storage.ErrStorage)
-	wantErr(t, "LowWatermark", errOf(n.p.LowWatermark()), storage.ErrStorage)
-	want(t, "the high watermark", n.p.HighWatermark(), 3)
+	expect.ErrorIs(t, "the waiter after a failed sync", *waiter, storage.ErrStorage)
+	expect.ErrorIs(t, "a new waiter after a failed sync", *n.await(3), storage.ErrStorage)
+	expect.ErrorIs(t, "LowWatermark after a failed sync", errOf(n.p.LowWatermark()), storage.ErrStorage)
+	expect.Equal(t, "high watermark after a failed sync", n.p.HighWatermark(), 3)
 }
 
 func TestAcknowledgedRecordsAreSyncedForRequestsThatNeedThem(t *testing.T) {
@@ -71,21 +76,24 @@ func TestALazyAppendIsSyncedLaterOrWhenItIsAwaited(t *testing.T) {
 		r.Lazy, r.Origin = true, storage.OriginCoordinator
 		testkit.Must(n.p.Append(r))
 	}
+
 	lazy(records(1))
 	lazy(records(1))
 	n.runBackground()
 	n.p.Offsets()
 	n.wantOffsets(0, 0, 2)
-	want(t, "flushes", n.flushes, []int64{replica.LazySyncMillis})
+	expect.Equal(t, "delays of the flushes after two lazy appends", n.flushes, []int64{replica.LazySyncMillis})
+
 	n.p.Flush()
 	n.runBackground()
 	n.wantOffsets(0, 2, 2)
 
 	lazy(records(1))
-	want(t, "flushes", len(n.flushes), 2)
+	expect.Equal(t, "scheduled flushes after a third lazy append", len(n.flushes), 2)
 	waiter := n.await(2)
 	n.runBackground()
-	wantErr(t, "the waiter", *waiter, nil)
+	expect.ErrorIs(t, "the waiter for a lazy append", *waiter, nil)
+
 	lazy(batch.EndTxnMarker(1, 7, 0, batch.ControlCommit, 0)) // its transaction's commit is acknowledged
 	n.p.Offsets()
 	n.wantOffsets(0, 4, 4)
@@ -95,14 +103,16 @@ func TestFlushMillisSchedulesOneSyncAtATime(t *testing.T) {
 	n := newNode(t).create(1, 1)
 	n.p.Flush() // the log isn't open
 	n.append(1, 1)
+
 	n.cfg.FlushMillis = 250
 	n.p.Configure(&replica.LogSettings{Log: n.cfg})
 	n.append(1, 2)
-	want(t, "flushes", n.flushes, []int64{250})
+	expect.Equal(t, "delays of the flushes after two appends", n.flushes, []int64{250})
+
 	n.p.Flush()
-	want(t, "the durable end", n.p.OpenedLog().DurableEndOffset(), 3)
+	expect.Equal(t, "durable end offset after the flush", n.p.OpenedLog().DurableEndOffset(), 3)
 	n.append(1, 1)
-	want(t, "flushes", n.flushes, []int64{250, 250})
+	expect.Equal(t, "delays of the flushes after a further append", n.flushes, []int64{250, 250})
 }
 
 func TestAFollowerSyncsBeforeItAcknowledges(t *testing.T) {
@@ -116,32 +126,47 @@ func TestAFollowerSyncsBeforeItAcknowledges(t *testing.T) {
 		testkit.Check(t, n.p.SyncFollower())
 		position.Unsynced = false
 		n.wantPosition(position)
+
 		testkit.Check(t, n.p.Replicated(0, stored(1, 0), 0, 0))
 		n.failSyncs()
-		want(t, "the sync fails", n.p.SyncFollower() != nil, fsync)
+		err := n.p.SyncFollower()
+		expect.Equal(t, fmt.Sprintf("SyncFollower fails on a failed disk with fsync %v (error: %v)", fsync, err), err != nil,
+			fsync)
 		_, follows := n.p.Following()
-		want(t, "it still follows", follows, !fsync)
+		expect.Equal(t, fmt.Sprint("the replica still follows with fsync ", fsync), follows, !fsync)
 	}
 }
 
 func TestOnlyAShortageLetsALogBeOpenedAgain(t *testing.T) {
 	errBroken := errors.New("unreadable")
 	for _, cause := range []error{storage.ErrNoSpace, storage.ErrMemoryBudget, replica.ErrDirMissing, errBroken} {
-		n, failures := newNode(t).create(1, 1), 0
-		n.host.OnOpenFailure = func(*replica.Partition, error) { failures++ }
-		n.openErr = cause
-		for _, err := range []error{n.tryAppend(1), n.p.Serving(), errOf(n.read(consumerRead(0))), *n.await(0),
-			errOf(n.p.MaxTimestamp()), errOf(n.p.MirrorPosition()), errOf(n.p.DeleteRecords(0))} {
-			wantErr(t, "while the log can't be opened", err, cause)
-		}
-		_, ongoing := n.p.TxnPoint(7, 0, 0)
-		want(t, "defaults", []any{n.p.Size(), n.p.Dir(), n.p.EpochOf(0), ongoing}, []any{int64(0), "", int32(-1), false})
-		n.openErr = nil
-		permanent := errors.Is(cause, errBroken)
-		want(t, "a storage failure", errors.Is(n.tryAppend(1), storage.ErrStorage), permanent)
-		want(t, "reported once", failures == 1, permanent)
-		want(t, "the disk counts as full", n.noRoom > 0, !permanent && !errors.Is(cause, replica.ErrDirMissing))
-		want(t, "it has a directory", n.p.Dir() != "", !permanent)
+		t.Run(cause.Error(), func(t *testing.T) {
+			n, failures := newNode(t).create(1, 1), 0
+			n.host.OnOpenFailure = func(*replica.Partition, error) { failures++ }
+			n.openErr = cause
+
+			expect.ErrorIs(t, "Append without a log", n.tryAppend(1), cause)
+			expect.ErrorIs(t, "Serving without a log", n.p.Serving(), cause)
+			expect.ErrorIs(t, "Read without a log", errOf(n.read(consumerRead(0))), cause)
+			expect.ErrorIs(t, "AwaitCommitted without a log", *n.await(0), cause)
+			expect.ErrorIs(t, "MaxTimestamp without a log", errOf(n.p.MaxTimestamp()), cause)
+			expect.ErrorIs(t, "MirrorPosition without a log", errOf(n.p.MirrorPosition()), cause)
+			expect.ErrorIs(t, "DeleteRecords without a log", errOf(n.p.DeleteRecords(0)), cause)
+			_, ongoing := n.p.TxnPoint(7, 0, 0)
+			expect.Equal(t, "a transaction is ongoing without a log", ongoing, false)
+			expect.Equal(t, "Size without a log", n.p.Size(), 0)
+			expect.Equal(t, "Dir without a log", n.p.Dir(), "")
+			expect.Equal(t, "EpochOf without a log", n.p.EpochOf(0), -1)
+
+			n.openErr = nil
+			permanent := errors.Is(cause, errBroken)
+			err := n.tryAppend(1)
+			expect.Equal(t, fmt.Sprintf("the next append has a storage error (%v)", err), errors.Is(err, storage.ErrStorage),
+				permanent)
+			expect.Equal(t, fmt.Sprintf("OnOpenFailure was called once (%d calls)", failures), failures == 1, permanent)
+			expect.Equal(t, "the disk counts as full", n.noRoom > 0, !permanent && !errors.Is(cause, replica.ErrDirMissing))
+			expect.Equal(t, "the partition has a directory", n.p.Dir() != "", !permanent)
+		})
 	}
 }
 
@@ -154,8 +179,8 @@ func TestAnOpenedLogStartsAtTheCheckpointedHighWatermark(t *testing.T) {
 		n.host.CheckpointedHighWatermark = func(storage.TopicPartition) (int64, bool) { return checkpoint, true }
 		n.create(1, 1, 2).elect(1)
 		n.wantOffsets(0, highWatermark, 3)
-		want(t, "the durable end", log.DurableEndOffset(), 3)
-		want(t, "the log's epoch", log.LatestEpoch(), 1)
+		expect.Equal(t, fmt.Sprint("durable end offset with the checkpoint ", checkpoint), log.DurableEndOffset(), 3)
+		expect.Equal(t, fmt.Sprint("latest epoch with the checkpoint ", checkpoint), log.LatestEpoch(), 1)
 	}
 }
 
@@ -166,29 +191,33 @@ func TestAfterACrashClientsWaitForALogAndOtherCallersRetry(t *testing.T) {
 		n.host.Recover(2)
 		marker := request(-1, records(1))
 		marker.Origin = storage.OriginCoordinator
-		wantErr(t, "a coordinator", errOf(n.p.Append(marker)), replica.ErrRecovering)
-		wantErr(t, "a follower", errOf(n.p.ReadAsReplica(n.replicaRead(2, 0))), replica.ErrRecovering)
-		want(t, "recovering", []any{n.p.Recovering(), len(n.background)}, []any{true, 2})
+		expect.ErrorIs(t, "a coordinator's append during the recovery", errOf(n.p.Append(marker)), replica.ErrRecovering)
+		expect.ErrorIs(t, "a follower's fetch during the recovery", errOf(n.p.ReadAsReplica(n.replicaRead(2, 0))),
+			replica.ErrRecovering)
+		expect.Equal(t, "Recovering before the log is open", n.p.Recovering(), true)
+		expect.Equal(t, "background jobs of the recovery", len(n.background), 2)
+
 		client := make(chan error, 1)
 		go func() { client <- n.p.Serving() }()
 		synctest.Wait()
-		want(t, "responses during the recovery", len(client), 0)
+		expect.Equal(t, "responses during the recovery", len(client), 0)
 		n.runBackground()
-		wantErr(t, "the client", <-client, nil)
-		want(t, "recovered", []any{n.p.Recovering(), opened}, []any{false, 1})
+		expect.ErrorIs(t, "the waiting client after the recovery", <-client, nil)
+		expect.Equal(t, "Recovering once the log is open", n.p.Recovering(), false)
+		expect.Equal(t, "calls of OnOpen", opened, 1)
 
 		n.create(1, 1, 2)
 		n.host.EndRecoveryWait()
-		wantErr(t, "a client after the wait", n.p.Serving(), replica.ErrRecovering)
+		expect.ErrorIs(t, "Serving after EndRecoveryWait", n.p.Serving(), replica.ErrRecovering)
 		n.openErr = storage.ErrNoSpace
 		n.runBackground()
-		wantErr(t, "after a shortage", n.p.Serving(), storage.ErrNoSpace)
+		expect.ErrorIs(t, "Serving after a full disk", n.p.Serving(), storage.ErrNoSpace)
 		n.openErr = errors.New("unreadable")
 		n.runBackground()
-		wantErr(t, "after a failure", n.p.Serving(), storage.ErrStorage)
-		want(t, "opened", opened, 1)
+		expect.ErrorIs(t, "Serving after a failed open", n.p.Serving(), storage.ErrStorage)
+		expect.Equal(t, "calls of OnOpen after the failures", opened, 1)
 		n.create(1, 1, 2).p.Stop(replica.ErrShuttingDown)
-		wantErr(t, "after Stop", n.p.Serving(), replica.ErrShuttingDown)
+		expect.ErrorIs(t, "Serving after Stop", n.p.Serving(), replica.ErrShuttingDown)
 	})
 }
 
@@ -197,9 +226,9 @@ func TestPendingIOMeasuresTheTimeWithoutProgress(t *testing.T) {
 	at := func(millis int64) func() int64 { return func() int64 { return millis } }
 	io.Begin(at(100))
 	io.Begin(at(200))
-	want(t, "with two pending", io.WaitMillis(250), 150)
+	expect.Equal(t, "WaitMillis with two pending", io.WaitMillis(250), 150)
 	io.End(at(300))
-	want(t, "after one has completed", io.WaitMillis(350), 50)
+	expect.Equal(t, "WaitMillis after one has completed", io.WaitMillis(350), 50)
 	io.End(at(400))
-	want(t, "with none pending", io.WaitMillis(999), 0)
+	expect.Equal(t, "WaitMillis with none pending", io.WaitMillis(999), 0)
 }

@@ -1,8 +1,9 @@
 package replica
 
 import (
-	"slices"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestPartition_tells_how_far_its_followers_are(t *testing.T) {
@@ -10,11 +11,8 @@ func TestPartition_tells_how_far_its_followers_are(t *testing.T) {
 		leader: leader{end: 10, members: []member{{id: 2, end: 10, inISR: true}, {id: 3, end: 4},
 			{id: 4, end: -1, inISR: true}, {id: 5, end: 12}}}}
 	want := []FollowerLag{{2, 0, true}, {3, 6, false}, {4, -1, true}, {5, 0, false}}
-	if got := p.FollowerLags(); !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
-	}
+	expect.Equal(t, "follower lags on the leader", p.FollowerLags(), want)
+
 	p.leads = false
-	if got := p.FollowerLags(); got != nil {
-		t.Errorf("who doesn't lead tells of %v", got)
-	}
+	expect.Equal(t, "follower lags on a follower", p.FollowerLags(), nil)
 }

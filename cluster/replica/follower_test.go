@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -58,9 +60,7 @@ func TestTruncation_REPL_03_KIP_279(t *testing.T) {
 		"the epoch of both, which goes on longer with leader": {epochLog{[]int32{0, 2}, []int64{0, 10}, 20},
 			storage.EpochEnd{Epoch: 0, EndOffset: 50}, 10},
 	} {
-		if got := truncationOffset(c.end, c.log.end, c.log.endOf); got != c.want {
-			t.Errorf("%s: %d, want %d", name, got, c.want)
-		}
+		expect.Equal(t, name+": truncation offset", truncationOffset(c.end, c.log.end, c.log.endOf), c.want)
 	}
 }
 
@@ -68,15 +68,15 @@ func TestFollowedOffsets(t *testing.T) {
 	for _, c := range []struct{ own, leaders, end, want int64 }{
 		{0, 10, 20, 10}, {0, 30, 20, 20}, {15, 10, 20, 15}, {15, 10, 12, 12}, {0, -1, 20, 0},
 	} {
-		if got := followerHighWatermark(c.own, c.leaders, c.end); got != c.want {
-			t.Errorf("REPL_13 a high watermark of %d, the leader's %d, a log of %d: %d, want %d", c.own, c.leaders, c.end, got,
-				c.want)
-		}
+		what := fmt.Sprintf("REPL_13 high watermark from %d, with the leader's %d and the log end %d", c.own, c.leaders,
+			c.end)
+		expect.Equal(t, what, followerHighWatermark(c.own, c.leaders, c.end), c.want)
 	}
+
 	for _, c := range []struct{ own, leaders, highWatermark, want int64 }{{0, 10, 20, 10}, {0, 30, 20, 20},
 		{15, 10, 20, 15}, {0, -1, 20, 0}} {
-		if got := followerLogStart(c.own, c.leaders, c.highWatermark); got != c.want {
-			t.Errorf("DREC_05 a log start of %d, the leader's %d: %d, want %d", c.own, c.leaders, got, c.want)
-		}
+		what := fmt.Sprintf("DREC_05 log start from %d, with the leader's %d and the high watermark %d", c.own, c.leaders,
+			c.highWatermark)
+		expect.Equal(t, what, followerLogStart(c.own, c.leaders, c.highWatermark), c.want)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -54,9 +55,9 @@ func TestALeaderLogsWhyItRemovedAFollowerFromTheISR(t *testing.T) {
 
 				time.Sleep(c.wait + time.Second)
 				synctest.Wait()
-				want(t, "the ISR", n.info.ISR, []int32{1, 3})
+				expect.Equal(t, "the ISR", n.info.ISR, []int32{1, 3})
 				_, logged, _ := strings.Cut(log.String(), " ") // without the timestamp
-				want(t, "the log", logged, fmt.Sprintf(
+				expect.Equal(t, "the log", logged, fmt.Sprintf(
 					"level=WARN msg=\"removed a follower from the ISR\" broker=2 reason=%q partitions=1 first=orders-0\n", c.reason))
 			})
 		})

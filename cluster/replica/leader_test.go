@@ -9,6 +9,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/scenario"
 )
 
@@ -107,8 +108,7 @@ func (d *leaderDriver) run(line string) []string {
 		d.contacts.Send = func(id int32, done func(bool)) { done(slices.Contains(connected, id)) }
 	case "low-start":
 		d.events.Add("%d", l.lowWatermark(c.Number(0), func(id int32) bool {
-			return slices.Contains(c.IDs(c.Words[1:]...),
-				id)
+			return slices.Contains(c.IDs(c.Words[1:]...), id)
 		}))
 	case "show":
 		d.events.Add("high watermark %d, behind %t, unsynced %t, lags %v", l.highWatermark,
@@ -136,9 +136,10 @@ func (d *leaderDriver) settle(prefix string, readable int64) {
 		return
 	}
 	a, ok := l.take()
-	if !ok || a.LeaderEpoch != d.info.LeaderEpoch || a.PartitionEpoch != d.info.PartitionEpoch {
-		d.t.Fatalf("it proposes %+v on %+v", a, d.info)
-	}
+	expect.RequireEqual(d.t, "ok of take after propose", ok, true)
+	expect.RequireEqual(d.t, "leader epoch of the proposed change", a.LeaderEpoch, d.info.LeaderEpoch)
+	expect.RequireEqual(d.t, "partition epoch of the proposed change", a.PartitionEpoch, d.info.PartitionEpoch)
+
 	text := "asks for ISR"
 	for _, m := range a.ISR {
 		if text += fmt.Sprint(" ", m.BrokerID); m.BrokerEpoch >= 0 {
@@ -181,15 +182,16 @@ func TestLeader_never_lets_the_high_watermark_fall_nor_bytes_get_lost(t *testing
 				l.propose()
 			}
 			if l.highWatermark < before || l.highWatermark > l.end {
-				t.Fatalf("high watermark from %d to %d", before, l.highWatermark)
+				t.Fatalf("high watermark: got %d, want %d (the previous one) to %d (the log end)", l.highWatermark, before, l.end)
 			}
 		}
+
 		out += l.updateMetadata(&metadata.PartitionInfo{Leader: 1, LeaderEpoch: 3, PartitionEpoch: epoch + 1, Replicas: alone,
 			ISR: alone}, 1, all)
 		out += l.synced(end)
-		if in != out || l.highWatermark != end || len(l.unread) != 0 {
-			t.Fatalf("%d bytes in, %d out", in, out)
-		}
+		expect.Equal(t, "bytes reported as readable", out, in)
+		expect.Equal(t, "high watermark once all is committed", l.highWatermark, end)
+		expect.Equal(t, "unread appends once all is committed", len(l.unread), 0)
 	})
 }
 
@@ -205,9 +207,8 @@ func TestCommitWaitersStayInOrder(t *testing.T) {
 				in[w] = true
 			case 1:
 				for w := range in {
-					if !l.remove(w) || l.remove(w) {
-						t.Fatal("a waiter is removed once")
-					}
+					expect.RequireEqual(t, "first remove of a waiter", l.remove(w), true)
+					expect.RequireEqual(t, "second remove of a waiter", l.remove(w), false)
 					delete(in, w)
 					break
 				}
@@ -215,27 +216,26 @@ func TestCommitWaitersStayInOrder(t *testing.T) {
 				hw := rapid.Int64Range(0, 20).Draw(t, "hw")
 				for _, w := range l.take(nil, hw) {
 					if !in[w] || w.offset >= hw {
-						t.Fatalf("took %d at %d", w.offset, hw)
+						t.Fatalf("take at %d: got a waiter for %d (listed: %v), want only listed ones below it", hw, w.offset, in[w])
 					}
 					delete(in, w)
 				}
 				for w := range in {
 					if w.offset < hw {
-						t.Fatalf("%d still waits at %d", w.offset, hw)
+						t.Fatalf("after take at %d: got a waiter for %d, want none below it", hw, w.offset)
 					}
 				}
 			}
+
 			n := 0
 			for w, last := l.first, int64(-1); w != nil; w = w.next {
 				if w.offset < last || !in[w] {
-					t.Fatal("out of order")
+					t.Fatalf("waiter %d: got offset %d (listed: %v), want a listed one from %d on", n, w.offset, in[w], last)
 				}
 				last = w.offset
 				n++
 			}
-			if n != len(in) {
-				t.Fatalf("%d wait, want %d", n, len(in))
-			}
+			expect.RequireEqual(t, "waiters in the list", n, len(in))
 		}
 	})
 }

@@ -3,12 +3,12 @@ package replica_test
 import (
 	"encoding/binary"
 	"errors"
-	"reflect"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -172,22 +172,9 @@ func (n *node) wantOffsets(start, highWatermark, end int64) {
 	n.t.Helper()
 	gotStart, gotEnd, err := n.p.LogRange()
 	testkit.Check(n.t, err)
-	want(n.t, "the start, high watermark and end", []int64{gotStart, n.p.HighWatermark(), gotEnd},
-		[]int64{start, highWatermark, end})
-}
-
-func want[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s: got %+v, want %+v", what, got, want)
-	}
-}
-
-func wantErr(t *testing.T, what string, got, want error) {
-	t.Helper()
-	if !errors.Is(got, want) {
-		t.Errorf("%s: got the error %v, want %v", what, got, want)
-	}
+	expect.Equal(n.t, "log start offset", gotStart, start)
+	expect.Equal(n.t, "high watermark", n.p.HighWatermark(), highWatermark)
+	expect.Equal(n.t, "log end offset", gotEnd, end)
 }
 
 func errOf[T any](_ T, err error) error { return err }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -15,13 +16,13 @@ func (n *node) wantRedirect(what string, offset int64, redirects bool) {
 	n.t.Helper()
 	r := consumerRead(offset)
 	r.FromFollower, r.Isolation = true, replica.ReadCommitted
-	want(n.t, "redirected "+what, testkit.Must(n.read(r)).Redirect != nil, redirects)
+	expect.Equal(n.t, "a consumer is redirected "+what, testkit.Must(n.read(r)).Redirect != nil, redirects)
 }
 
 func (n *node) wantServesFrom(offset int64) {
 	n.t.Helper()
 	at, _ := n.p.Following()
-	want(n.t, "serves from", at.ServesFrom, offset)
+	expect.Equal(n.t, "ServesFrom of the follower's position", at.ServesFrom, offset)
 }
 
 func transactional(offset int64) []byte {
@@ -64,6 +65,6 @@ func TestALeaderChoosesNoFollowerWithAGapAtOrAfterTheOffset(t *testing.T) {
 	fetch := n.replicaRead(2, 9)
 	fetch.ServesFrom = 5
 	testkit.Must(released(n.p.ReadAsReplica(fetch)))
-	want(t, "the followers for offset 4", n.p.SyncFollowers(4), nil)
-	want(t, "the followers for offset 5", n.p.SyncFollowers(5), []replica.SyncFollower{{ID: 2, End: 9}})
+	expect.Equal(t, "the followers for offset 4", n.p.SyncFollowers(4), nil)
+	expect.Equal(t, "the followers for offset 5", n.p.SyncFollowers(5), []replica.SyncFollower{{ID: 2, End: 9}})
 }

@@ -46,7 +46,7 @@ func (m *replicaModel) open(n *modelReplica) {
 		dirs.ManagerConfig{FS: n.fs, Dirs: []string{"/d"}, ClusterID: "m", NodeID: n.id,
 			NowMillis: func() int64 { return m.now }})
 	if err != nil {
-		m.fail("broker %d: %v", n.id, err)
+		m.fail("opening the directory of broker %d: %v", n.id, err)
 	}
 	n.life++
 	n.seen, n.asked, n.changed = len(m.images)-1, 0, false
@@ -68,7 +68,7 @@ func (m *replicaModel) open(n *modelReplica) {
 	}
 	n.p = NewPartition(host, modelTP, metadatatest.ID(100), img.Partition("m", 0), m.minISR(img), &TopicStats{})
 	if _, err := n.p.Log(); err != nil {
-		m.fail("broker %d: %v", n.id, err)
+		m.fail("opening the log of broker %d: %v", n.id, err)
 	}
 }
 
@@ -118,7 +118,7 @@ func (m *replicaModel) fetch(n *modelReplica) {
 		return
 	}
 	if err := n.p.SyncFollower(); err != nil {
-		m.fail("sync: %v", err)
+		m.fail("SyncFollower on broker %d: %v", n.id, err)
 	}
 	n.asks++
 	ask := n.asks
@@ -158,7 +158,7 @@ func (m *replicaModel) fetch(n *modelReplica) {
 		}
 		records, err := metadata.AppendRecords(nil, r.Records)
 		if err != nil {
-			m.fail("read: %v", err)
+			m.fail("copying the records for broker %d at offset %d: %v", n.id, f.Offset, err)
 		}
 		m.later(toFollower(func() {
 			if r.Diverging != nil {
@@ -174,7 +174,7 @@ func (m *replicaModel) fetch(n *modelReplica) {
 // took checks a follower's error after an answer.
 func (m *replicaModel) took(err error) {
 	if err != nil && !errors.Is(err, ErrFencedLeaderEpoch) {
-		m.fail("a follower can't take in an answer: %v", err)
+		m.fail("a follower's handling of a fetch response: got the error %q, want none or a fenced leader epoch", err)
 	}
 }
 
@@ -233,7 +233,7 @@ func (m *replicaModel) restart(n *modelReplica) {
 		Directory:   metadatatest.ID(int(n.id)),
 		Incarnation: metadata.TopicID{1, n.incarnation, byte(n.id)}}})
 	if err != nil {
-		m.fail("register: %v", err)
+		m.fail("registering broker %d: %v", n.id, err)
 	}
 	n.epoch = result.(metadata.BrokerRegistration).Epoch
 	m.note("broker %d starts with epoch %d", n.id, n.epoch)
@@ -252,7 +252,7 @@ func (m *replicaModel) readFrom(n *modelReplica) (start int64, values []string) 
 		}
 		b, err := metadata.AppendRecords(nil, r.Records)
 		if err != nil {
-			m.fail("read: %v", err)
+			m.fail("broker %d: copying the records at %d: %v", n.id, offset, err)
 		}
 		if len(b) == 0 {
 			return start, values
@@ -261,13 +261,13 @@ func (m *replicaModel) readFrom(n *modelReplica) (start int64, values []string) 
 		for len(b) > 0 {
 			h, err := batch.ParseHeader(b)
 			if err != nil {
-				m.fail("%v", err)
+				m.fail("broker %d: parsing a batch before offset %d: %v", n.id, offset, err)
 			}
 			if err := batch.EachRecord(b[:h.Size()], 1<<20, func(_ int, r batch.Record) error {
 				values = append(values, string(r.Value))
 				return nil
 			}); err != nil {
-				m.fail("%v", err)
+				m.fail("broker %d: parsing the records before offset %d: %v", n.id, offset, err)
 			}
 			b = b[h.Size():]
 		}
@@ -280,11 +280,11 @@ func (m *replicaModel) look(n *modelReplica) {
 	for i, v := range values {
 		offset := start + int64(i)
 		if was, ok := m.committed[offset]; ok && was != v {
-			m.fail("REPL_01 at offset %d of broker %d there is %s, there was %s", offset, n.id, v, was)
+			m.fail("REPL_01 value at offset %d of broker %d: got %s, want the committed %s", offset, n.id, v, was)
 		}
 		m.committed[offset] = v
 		if !m.sent[v] {
-			m.fail("%q was never sent", v)
+			m.fail("value at offset %d of broker %d: got %q, want one that was sent", offset, n.id, v)
 		}
 	}
 }

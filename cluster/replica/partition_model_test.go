@@ -92,6 +92,8 @@ func (m *replicaModel) fail(format string, args ...any) {
 		for _, s := range m.steps {
 			m.t.Log(s)
 		}
+	} else {
+		m.t.Log("STEPS=1 with this SEED prints the steps that led here")
 	}
 	m.t.Fatalf(format, args...)
 }
@@ -211,7 +213,7 @@ func (m *replicaModel) step() {
 		m.supervise()
 	case x < 99:
 		if err := n.manager.Checkpoint(); err != nil {
-			m.fail("checkpoint: %v", err)
+			m.fail("checkpoint on broker %d: %v", n.id, err)
 		}
 	default:
 		m.look(n)
@@ -248,10 +250,10 @@ func (m *replicaModel) invariants(before map[*modelReplica][2]int64) {
 	for _, n := range m.live() {
 		hw, end := n.p.highWatermark.Load(), n.p.LogEndOffset()
 		if hw > end {
-			m.fail("broker %d: high watermark %d beyond the end %d", n.id, hw, end)
+			m.fail("high watermark of broker %d: got %d, want at most the log end offset %d", n.id, hw, end)
 		}
 		if was := before[n]; was[0] == int64(n.life) && hw < was[1] {
-			m.fail("broker %d: the high watermark fell from %d to %d", n.id, was[1], hw)
+			m.fail("high watermark of broker %d: got %d, want at least the previous %d", n.id, hw, was[1])
 		}
 		before[n] = [2]int64{int64(n.life), hw}
 	}
@@ -259,7 +261,7 @@ func (m *replicaModel) invariants(before map[*modelReplica][2]int64) {
 
 // settle ends all faults and lets every replica catch up.
 func (m *replicaModel) settle() {
-	m.note("peace")
+	m.note("the faults end")
 	for round := 0; ; round++ {
 		for _, n := range m.nodes {
 			if n.p == nil {
@@ -293,7 +295,7 @@ func (m *replicaModel) settle() {
 			return
 		}
 		if round == 3000 {
-			m.fail("Progress: no peace: %+v", *m.info())
+			m.fail("partition long after the faults ended: got %+v, want all replicas in sync with equal offsets", *m.info())
 		}
 	}
 }
@@ -310,7 +312,7 @@ func (m *replicaModel) run(steps int) {
 	}
 	for v, offset := range m.acked {
 		if m.committed[offset] != v {
-			m.fail("Durable: %s was acknowledged at offset %d, where there is %q", v, offset, m.committed[offset])
+			m.fail("value at offset %d: got %q, want the acknowledged %q", offset, m.committed[offset], v)
 		}
 	}
 }
@@ -346,6 +348,6 @@ func TestReplicas_REPL_01_03_04_05_survive_crashes_and_elections(t *testing.T) {
 	}
 	t.Logf("%+v", sum)
 	if seeds > 50 && (sum.acked < 500 || sum.truncations < 50 || sum.changes < 100) {
-		t.Errorf("too little happened: %+v", sum)
+		t.Errorf("events of all seeds: got %+v, want at least 500 acked, 50 truncations and 100 changes", sum)
 	}
 }

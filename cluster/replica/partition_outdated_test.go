@@ -1,10 +1,12 @@
 package replica_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -17,7 +19,7 @@ func TestACopyIsAsCompactedAsTheLeastCompactedOfItsLeaders(t *testing.T) {
 		testkit.Check(t, n.p.ApplyFetched(n.info.LeaderEpoch, replica.Fetched{Records: stored(int64(offset), 0),
 			HighWatermark: 99, Compaction: replica.Compaction{CleanedBelow: c.leaders}}))
 		at, _ := n.p.Following()
-		want(t, "cleaned below", at.CleanedBelow, c.own)
+		expect.Equal(t, fmt.Sprint("CleanedBelow after a leader with ", c.leaders), at.CleanedBelow, c.own)
 	}
 }
 
@@ -49,15 +51,17 @@ func TestDeletionsAreKeptOnlyForAReplicaThatIsExpectedBack(t *testing.T) {
 		return n.p.KeepsDeletions()
 	}
 	const limit = 10 * lagMillis
-	want(t, "in sync", n.p.KeepsDeletions(), false)
+	expect.Equal(t, "KeepsDeletions while the follower is in sync", n.p.KeepsDeletions(), false)
 	n.setISR(1)
 	for _, away := range []metadata.BrokerInfo{{ID: 2, Fenced: true}, {ID: 2, Full: true}} {
-		want(t, "away for a while", keepsAfter(away, limit-1), true)
-		want(t, "away for long", keepsAfter(away, 1), false)
-		want(t, "catching up", keepsAfter(metadata.BrokerInfo{ID: 2}, limit), true)
+		expect.Equal(t, fmt.Sprintf("KeepsDeletions just before the limit (fenced %v, full %v)", away.Fenced, away.Full),
+			keepsAfter(away, limit-1), true)
+		expect.Equal(t, fmt.Sprintf("KeepsDeletions at the limit (fenced %v, full %v)", away.Fenced, away.Full),
+			keepsAfter(away, 1), false)
+		expect.Equal(t, "KeepsDeletions while the follower catches up", keepsAfter(metadata.BrokerInfo{ID: 2}, limit), true)
 	}
 	delete(n.brokers, 2)
-	want(t, "unregistered", n.p.KeepsDeletions(), false)
+	expect.Equal(t, "KeepsDeletions once the follower is unregistered", n.p.KeepsDeletions(), false)
 }
 
 func TestAnOutdatedLogIsKeptIfOnlyTheLeaderIsInSync(t *testing.T) {
@@ -67,7 +71,7 @@ func TestAnOutdatedLogIsKeptIfOnlyTheLeaderIsInSync(t *testing.T) {
 		n.setISR(isr...)
 		testkit.Check(t, n.p.DiscardOutdated(1, 0))
 		n.wantOffsets(0, 0, 0)
-		want(t, "a copy is kept", kept, keeps)
+		expect.Equal(t, fmt.Sprint("a copy is kept with the ISR ", isr), kept, keeps)
 	}
 }
 

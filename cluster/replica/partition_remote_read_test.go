@@ -3,6 +3,7 @@ package replica_test
 import (
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -19,7 +20,8 @@ func TestReadContinuesInTheTierIfLocalRetentionOvertakesIt(t *testing.T) {
 		}
 		got, err := released(n.p.ReadWait(t.Context(), consumerRead(1)))
 		testkit.Check(t, err)
-		want(t, "the local start and the next offset", []int64{n.p.LocalLogStartOffset(), got.Records.Next}, []int64{2, 2})
+		expect.Equal(t, "local log start offset", n.p.LocalLogStartOffset(), 2)
+		expect.Equal(t, "next offset after the read", got.Records.Next, 2)
 	})
 }
 
@@ -29,6 +31,7 @@ func TestReadCrossesAGapBetweenTheTiers(t *testing.T) {
 		n.remote.Segments = n.remote.Segments[:1]
 		n.publish()
 		got := testkit.Must(released(n.p.ReadWait(t.Context(), consumerRead(1))))
-		want(t, "the bytes and the next offset", []int64{got.Records.Bytes, got.Records.Next}, []int64{batchBytes, 3})
+		expect.Equal(t, "bytes read", got.Records.Bytes, batchBytes)
+		expect.Equal(t, "next offset after the read", got.Records.Next, 3)
 	})
 }

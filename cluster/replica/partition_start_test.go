@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -16,9 +17,10 @@ func TestFollower_DREC_02_begins_in_the_middle_of_a_batch(t *testing.T) {
 	for range 10 {
 		b.Append(1, nil, []byte("v"))
 	}
+
 	testkit.Check(t, p.StartAt(1, 15))
 	testkit.Check(t, p.Replicated(1, b.Build(), 20, 15))
-	if start, end, _ := p.LogRange(); start != 15 || end != 20 {
-		t.Errorf("the log has offsets %d to %d", start, end)
-	}
+	start, end, _ := p.LogRange()
+	expect.Equal(t, "log start offset", start, 15)
+	expect.Equal(t, "log end offset", end, 20)
 }

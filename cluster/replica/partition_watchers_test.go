@@ -2,10 +2,12 @@ package replica
 
 import (
 	"context"
+	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -69,18 +71,17 @@ func TestWatchers_hear_of_every_byte_in_any_order(t *testing.T) {
 		p.appended(l, &AppendRequest{Acks: 1, Origin: origin}, info, &w)
 		p.wake(&w)
 	}
+
 	first, second := appendTo(storage.OriginClient), appendTo(storage.OriginClient)
 	tell(storage.OriginClient, second)
 	tell(storage.OriginClient, first)
-	if want := int64(first.Bytes + second.Bytes); reader.bytes != want || reader.looks != 0 {
-		t.Errorf("%d bytes and %d looks, want %d and 0", reader.bytes, reader.looks, want)
-	}
+	expect.Equal(t, "bytes reported after two client appends", reader.bytes, int64(first.Bytes+second.Bytes))
+	expect.Equal(t, "wakes without bytes after two client appends", reader.looks, 0)
+
 	first, second = appendTo(storage.OriginCoordinator), appendTo(storage.OriginClient)
 	tell(storage.OriginClient, second)
 	tell(storage.OriginCoordinator, first)
-	if reader.looks != 1 {
-		t.Errorf("after a coordinator's append they looked %d times, want 1", reader.looks)
-	}
+	expect.Equal(t, "wakes without bytes after a coordinator's append", reader.looks, 1)
 }
 
 // A watcher may serve its reader within the wake call if that is quick: if few are woken, and the append came alone.
@@ -92,14 +93,11 @@ func TestWatchers_few_are_served_at_once(t *testing.T) {
 		ws = append(ws, &wakeCounter{})
 		p.Watch(ws[count-1])
 		for _, lone := range []bool{true, false} {
-			if _, err := p.Append(AppendRequest{Batch: batchtest.Parse(oneRecord()), Acks: -1,
-				SinglePartition: lone}); err != nil {
-				t.Fatal(err)
-			}
-			for _, w := range ws {
-				if want := lone && count <= few; w.mayServe != want {
-					t.Errorf("%d watchers, lone %v: served at once %v", count, lone, w.mayServe)
-				}
+			_, err := p.Append(AppendRequest{Batch: batchtest.Parse(oneRecord()), Acks: -1, SinglePartition: lone})
+			testkit.Check(t, err)
+			for i, w := range ws {
+				what := fmt.Sprintf("mayServe of watcher %d of %d, with SinglePartition %v", i, count, lone)
+				expect.Equal(t, what, w.mayServe, lone && count <= few)
 			}
 		}
 	}

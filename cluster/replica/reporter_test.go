@@ -9,6 +9,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	forms "github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
@@ -27,6 +28,7 @@ func (n *node) send(r *replica.Reporter, controllerEpoch int32) []metadata.LogRe
 
 // newFollower returns a follower of broker 2 in leader epoch 1, with four records of which three are committed.
 func newFollower(t *testing.T) *node {
+	t.Helper()
 	n := newNode(t).create(2, 1, 2)
 	n.elect(2)
 	testkit.Check(t, n.p.Replicated(1, stored(0, 0, 0, 1, 1), 3, 0))
@@ -40,8 +42,9 @@ func TestABrokerServesNobodyUntilItHasRegistered(t *testing.T) {
 	n.create(1, 1, 2)
 	r := consumerRead(0)
 	r.FromFollower = true
-	wantErr(t, "a follower's fetch", errOf(n.p.ReadAsReplica(n.replicaRead(2, 0))), replica.ErrNotLeader)
-	wantErr(t, "a consumer's fetch", errOf(n.read(r)), replica.ErrNotLeader)
+	expect.ErrorIs(t, "a follower's fetch before the registration", errOf(n.p.ReadAsReplica(n.replicaRead(2, 0))),
+		replica.ErrNotLeader)
+	expect.ErrorIs(t, "a consumer's fetch before the registration", errOf(n.read(r)), replica.ErrNotLeader)
 	registered = true
 	n.fetch(2, 0)
 	testkit.Must(n.read(r))
@@ -53,9 +56,10 @@ func TestAFollowerServesConsumersOnlyOnceALeaderHasReachedItsCheckpoint(t *testi
 	n.create(2, 1, 2).elect(2)
 	r := consumerRead(0)
 	r.FromFollower = true
-	wantErr(t, "after the restart", errOf(n.read(r)), replica.ErrNotLeader)
+	expect.ErrorIs(t, "a consumer's read after the restart", errOf(n.read(r)), replica.ErrNotLeader)
 	testkit.Check(t, n.p.Replicated(1, nil, 2, 0))
-	wantErr(t, "while the leader's is lower", errOf(n.read(r)), replica.ErrNotLeader)
+	expect.ErrorIs(t, "a consumer's read while the leader's high watermark is lower", errOf(n.read(r)),
+		replica.ErrNotLeader)
 	testkit.Check(t, n.p.Replicated(1, nil, 3, 0))
 	testkit.Must(n.read(r))
 }
@@ -67,20 +71,22 @@ func TestAFollowerTruncatesCommittedRecordsOnlyAfterAnUncleanElection(t *testing
 	n.host.KeepTruncated = func(l *storage.Log, from int64) { kept = append(kept, from, l.LogEndOffset()) }
 	reporter := replica.NewReporter(1, replica.ShutdownRecord{}, 10)
 	testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: 1, EndOffset: 3}))
-	want(t, "reports after an ordinary truncation", len(n.send(reporter, 1)), 0)
+	expect.Equal(t, "reports after an ordinary truncation", len(n.send(reporter, 1)), 0)
 
-	wantErr(t, "a shorter leader", n.p.Diverged(1, storage.EpochEnd{Epoch: 0, EndOffset: 1}), replica.ErrConflict)
-	wantErr(t, "an empty leader", n.p.StartAt(1, 0), replica.ErrConflict)
+	expect.ErrorIs(t, "Diverged below the high watermark", n.p.Diverged(1, storage.EpochEnd{Epoch: 0, EndOffset: 1}),
+		replica.ErrConflict)
+	expect.ErrorIs(t, "StartAt below the high watermark", n.p.StartAt(1, 0), replica.ErrConflict)
 	n.wantOffsets(0, 3, 3)
-	want(t, "conflicts, reported", []any{conflicts, n.send(reporter, 1)[0].Conflict}, []any{2, true})
+	expect.Equal(t, "calls of OnConflict", conflicts, 2)
+	expect.Equal(t, "Conflict in the report", n.send(reporter, 1)[0].Conflict, true)
 
 	n.elect(2)
 	unclean = 2
 	testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 0, EndOffset: 1}))
 	n.wantOffsets(0, 1, 1)
-	want(t, "the offsets that were kept", kept, []int64{1, 3})
-	want(t, "still in conflict", n.send(reporter, 1)[0].Conflict, false)
-	want(t, "further reports", len(n.send(reporter, 2)), 0)
+	expect.Equal(t, "the offsets that were kept", kept, []int64{1, 3})
+	expect.Equal(t, "Conflict in the report after the unclean election", n.send(reporter, 1)[0].Conflict, false)
+	expect.Equal(t, "further reports", len(n.send(reporter, 2)), 0)
 }
 
 func TestAFollowerKeepsWhatAnUncleanElectionCutsAboveItsHighWatermark(t *testing.T) {
@@ -89,7 +95,7 @@ func TestAFollowerKeepsWhatAnUncleanElectionCutsAboveItsHighWatermark(t *testing
 	n.host.KeepTruncated = func(l *storage.Log, from int64) { kept = append(kept, from, l.LogEndOffset()) }
 	n.elect(2)
 	testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 1, EndOffset: 3}))
-	want(t, "the offsets that were kept", kept, []int64{3, 4})
+	expect.Equal(t, "the offsets that were kept", kept, []int64{3, 4})
 }
 
 func TestAFollowerKeepsWhatAnUncomparedLeaderMayHaveLost(t *testing.T) {
@@ -100,7 +106,7 @@ func TestAFollowerKeepsWhatAnUncomparedLeaderMayHaveLost(t *testing.T) {
 		n.elect(2)
 		n.elect(2)
 		testkit.Check(t, n.p.Diverged(3, storage.EpochEnd{Epoch: 1, EndOffset: 3}))
-		want(t, "a copy is kept", kept, keeps)
+		expect.Equal(t, fmt.Sprint("a copy is kept if the uncompared epochs start at ", leadersLastEpoch), kept, keeps)
 	}
 }
 
@@ -124,7 +130,7 @@ func TestAFollowerKeepsWhatItFoundAtStartupUnlessAShutdownOrCrashExplainsIt(t *t
 		}
 		n.create(2, 1, 2).elect(2)
 		testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: 0, EndOffset: c.end}))
-		want(t, name, kept, c.kept)
+		expect.Equal(t, name+": a copy is kept", kept, c.kept)
 	}
 }
 
@@ -145,7 +151,7 @@ func TestAFollowerRefetchesWhatTheRecordsOfAnUncleanElectionMayHaveSuperseded(t 
 		n.view.Unclean = &c.unclean
 		n.elect(2)
 		testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 0, EndOffset: c.leader}))
-		want(t, name, n.p.OpenedLog().LogEndOffset(), c.end)
+		expect.Equal(t, name+": log end offset", n.p.OpenedLog().LogEndOffset(), c.end)
 	}
 }
 
@@ -164,9 +170,9 @@ func TestALogWithoutALeaderIsReportedOnceToEachController(t *testing.T) {
 	report := []metadata.LogReport{{TopicID: n.p.TopicID(), LeaderEpoch: 2, HighWatermark: 3, LastEpochLength: 2,
 		EpochAge:    2,
 		LogPosition: metadata.LogPosition{End: 4, LastEpoch: 1}}}
-	want(t, "the first report", n.send(reporter, 1), report)
-	want(t, "the second", n.send(reporter, 1), nil)
-	want(t, "for another controller", n.send(reporter, 2), report)
+	expect.Equal(t, "the first report", n.send(reporter, 1), report)
+	expect.Equal(t, "the second report", n.send(reporter, 1), nil)
+	expect.Equal(t, "the report for another controller", n.send(reporter, 2), report)
 }
 
 func TestALeaderReportsAbandonedEpochsOnceTheISRHasTruncatedThem(t *testing.T) {
@@ -178,14 +184,14 @@ func TestALeaderReportsAbandonedEpochsOnceTheISRHasTruncatedThem(t *testing.T) {
 	n.elect(1)
 	ahead := n.replicaRead(2, 2)
 	ahead.LastFetchedEpoch = 1
-	want(t, "diverging", testkit.Must(n.p.ReadAsReplica(ahead)).Diverging, &storage.EpochEnd{EndOffset: 2})
+	expect.Equal(t, "diverging epoch", testkit.Must(n.p.ReadAsReplica(ahead)).Diverging, &storage.EpochEnd{EndOffset: 2})
 	n.fetch(2, 2)
-	want(t, "while broker 3 may have them", n.send(reporter, 1), nil)
+	expect.Equal(t, "reports while broker 3 may have the epochs", n.send(reporter, 1), nil)
 	n.fetch(3, 2)
 	n.fetch(3, 2)
-	want(t, "the report", n.send(reporter, 1), []metadata.LogReport{{TopicID: n.p.TopicID(), LeaderEpoch: 2,
+	expect.Equal(t, "the report", n.send(reporter, 1), []metadata.LogReport{{TopicID: n.p.TopicID(), LeaderEpoch: 2,
 		Abandoned: metadata.AbandonedEpochs{After: 0, Before: 2, End: 2}}})
-	want(t, "wakes", wakes, 1)
+	expect.Equal(t, "calls of OnAbandonedEpochs", wakes, 1)
 }
 
 func TestALeaderReportsAbandonedEpochsOnceAWipedFollowerHasCaughtUp(t *testing.T) {
@@ -195,26 +201,28 @@ func TestALeaderReportsAbandonedEpochsOnceAWipedFollowerHasCaughtUp(t *testing.T
 	n.elect(1)
 	n.fetch(2, 2)
 	n.fetch(3, 2)
-	want(t, "while no follower has lost anything", n.send(reporter, 1), nil)
+	expect.Equal(t, "reports while no follower has lost anything", n.send(reporter, 1), nil)
 	n.elect(1)
 	n.fetch(2, 2)
 	n.fetch(3, 0)
-	want(t, "while broker 3 copies the log", n.send(reporter, 1), nil)
+	expect.Equal(t, "reports while broker 3 copies the log", n.send(reporter, 1), nil)
 	n.fetch(3, 2)
-	want(t, "the report", n.send(reporter, 1), []metadata.LogReport{{TopicID: n.p.TopicID(), LeaderEpoch: 3,
+	expect.Equal(t, "the report", n.send(reporter, 1), []metadata.LogReport{{TopicID: n.p.TopicID(), LeaderEpoch: 3,
 		Abandoned: metadata.AbandonedEpochs{After: 0, Before: 3, End: 2}}})
 }
 
 func TestALogIsReportedOnceItIsOpenOrHasFailed(t *testing.T) {
 	n, reporter := newNode(t).create(-1, 1, 2), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
 	op, opening := reporter.Next(replica.ReportSession{}, n.partitions)
-	want(t, "reports, opening", []any{len(op.Logs), opening}, []any{0, true})
+	expect.Equal(t, "reports before the log is open", len(op.Logs), 0)
+	expect.Equal(t, "a log is still opening", opening, true)
+
 	for i, err := range []error{storage.ErrNoSpace, syscall.EMFILE, storage.ErrStorage} {
 		n.openErr = err
-		wantErr(t, "opening", errOf(n.p.Log()), err)
+		expect.ErrorIs(t, "opening the log", errOf(n.p.Log()), err)
 		report := n.send(reporter, int32(i+1))[0]
-		want(t, "unreadable", report.Unreadable, true)
-		want(t, "postponed", report.Postponed, !errors.Is(err, storage.ErrStorage))
+		expect.Equal(t, fmt.Sprintf("Unreadable after %q", err), report.Unreadable, true)
+		expect.Equal(t, fmt.Sprintf("Postponed after %q", err), report.Postponed, !errors.Is(err, storage.ErrStorage))
 	}
 }
 
@@ -232,14 +240,15 @@ func TestALogIsVerifiedByTheRecordOfThePreviousProcess(t *testing.T) {
 		return n.send(replica.NewReporter(1, replica.ReadShutdownRecord(n.fs, "/d"), previousEpoch), 1)[0].Verified
 	}
 	inSync, nothing := []int32{1, 2}, func(*node) {}
-	want(t, "unchanged", verified(inSync, 10, func(n *node) {
+	expect.Equal(t, "Verified of an unchanged log", verified(inSync, 10, func(n *node) {
 		written := testkit.Must(vfs.ReadFile(n.fs, file, 1000))
 		testkit.Check(t, vfs.WriteFile(n.fs, file, forms.Form(t, "shutdown-record", written), false))
 	}), true)
-	want(t, "an older copy", verified(inSync, 12, nothing), false)
-	want(t, "not in sync at the shutdown", verified([]int32{2}, 10, nothing), false)
-	want(t, "a lost tail", verified(inSync, 10, func(n *node) { testkit.Check(t, n.p.OpenedLog().TruncateTo(3)) }), false)
-	want(t, "a corrupt record", verified(inSync, 10, func(n *node) {
+	expect.Equal(t, "Verified of an older copy", verified(inSync, 12, nothing), false)
+	expect.Equal(t, "Verified of a log that was not in sync at the shutdown", verified([]int32{2}, 10, nothing), false)
+	expect.Equal(t, "Verified after a lost tail",
+		verified(inSync, 10, func(n *node) { testkit.Check(t, n.p.OpenedLog().TruncateTo(3)) }), false)
+	expect.Equal(t, "Verified with a corrupt shutdown record", verified(inSync, 10, func(n *node) {
 		written := testkit.Must(vfs.ReadFile(n.fs, file, 1000))
 		written[0]++
 		testkit.Check(t, vfs.WriteFile(n.fs, file, written, false))
@@ -251,21 +260,23 @@ func TestALogThatHasGrownSinceTheShutdownIsDamaged(t *testing.T) {
 	record := replica.NewReporter(1, replica.ShutdownRecord{}, 9).ShutdownRecord(10, n.partitions)
 	testkit.Check(t, n.p.Replicated(1, stored(4, 1), 3, 0))
 	n.elect(-1)
-	want(t, "after it has followed a leader", n.send(replica.NewReporter(1, record, 10), 1)[0].Damaged, false)
+	expect.Equal(t, "Damaged if it has grown by following a leader",
+		n.send(replica.NewReporter(1, record, 10), 1)[0].Damaged, false)
 	testkit.Must(n.create(-1, 1, 2).p.Log())
-	want(t, "when it was opened", n.send(replica.NewReporter(1, record, 10), 1)[0].Damaged, true)
+	expect.Equal(t, "Damaged if it was longer when it was opened",
+		n.send(replica.NewReporter(1, record, 10), 1)[0].Damaged, true)
 }
 
 func TestALeaderDelaysTheProducersWhoseLatestBatchesMayBeInItsHole(t *testing.T) {
 	n, l := withUnverifiedStart(t)
 	testkit.Check(t, n.p.Replicated(n.info.LeaderEpoch, nil, 5, 2))
 	n.elect(1)
-	want(t, "the damage", l.Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
+	expect.Equal(t, "damaged offsets", l.Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
 	produce := func(producer int64, sequence int32) error {
 		b := batch.NewBuilder().SetProducer(producer, 0, sequence).Append(n.now, nil, []byte("value")).Build()
 		return errOf(n.p.Append(request(1, b)))
 	}
-	wantErr(t, "an earlier producer", produce(7, 3), storage.ErrDamaged)
+	expect.ErrorIs(t, "an append by an earlier producer", produce(7, 3), storage.ErrDamaged)
 	for _, sequence := range []int32{0, 1, 1, 2} {
 		testkit.Check(t, produce(8, sequence))
 	}
@@ -281,8 +292,8 @@ func TestACoordinatorDoesNotLoadCorruptBatches(t *testing.T) {
 	segment := testkit.Must(n.fs.Open("/d/orders-0/"+storage.SegmentFileName(0, storage.FileLog), os.O_RDWR))
 	testkit.Must(segment.WriteAt([]byte("bad"), 2*batchBytes-4))
 	testkit.Check(t, segment.Close())
-	wantErr(t, "the read", errOf(n.read(load)), storage.ErrDamaged)
-	want(t, "the scrubber is told", n.p.OpenedLog().HasSuspects(), true)
+	expect.ErrorIs(t, "the read of a corrupt batch", errOf(n.read(load)), storage.ErrDamaged)
+	expect.Equal(t, "the log has suspects for the scrubber", n.p.OpenedLog().HasSuspects(), true)
 }
 
 func FuzzReadShutdownRecord(f *testing.F) {
@@ -307,12 +318,12 @@ func TestALogThatIsShorterThanThePreviousProcessLeftItIsDamaged(t *testing.T) {
 	}
 
 	reporter, damaged := restart(record, 10)
-	want(t, "damaged after a shutdown", damaged, true)
+	expect.Equal(t, "damaged after a shutdown", damaged, true)
 	_, damaged = restart(reporter.ShutdownRecord(11, n.partitions), 11)
-	want(t, "damaged after a second shutdown", damaged, true)
+	expect.Equal(t, "damaged after a second shutdown", damaged, true)
 	for recoveryPoint, wantDamaged := range map[int64]bool{3: false, 4: true} {
 		n.host.CheckpointedRecoveryPoint = func(storage.TopicPartition) int64 { return recoveryPoint }
 		_, damaged = restart(record, 12)
-		want(t, fmt.Sprint("damaged after a crash with the recovery point ", recoveryPoint), damaged, wantDamaged)
+		expect.Equal(t, fmt.Sprint("damaged after a crash with the recovery point ", recoveryPoint), damaged, wantDamaged)
 	}
 }

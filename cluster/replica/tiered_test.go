@@ -12,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -44,6 +45,7 @@ func (n *tieredNode) publish() {
 
 // upload adds a segment with one record.
 func (n *tieredNode) upload(epoch int32, millis int64) {
+	n.t.Helper()
 	w := object.NewWriter(nil)
 	testkit.Check(n.t, w.Append(storedBatch(records(millis), n.remote.End, epoch)))
 	data, summary := w.Finish(nil, nil)
@@ -98,26 +100,32 @@ func withRemoteRecords(t *testing.T, timestamps []int64, test func(*testing.T, *
 func TestTieredRecordsAreReadFromTheStore(t *testing.T) {
 	withRemoteRecords(t, []int64{10, 30, 20}, func(t *testing.T, n *tieredNode) {
 		n.wantOffsets(0, 3, 3)
-		want(t, "the local start", n.p.LocalLogStartOffset(), 2)
-		wantErr(t, "the first read", errOf(n.read(consumerRead(1))), replica.ErrRemotePending)
+		expect.Equal(t, "local log start offset", n.p.LocalLogStartOffset(), 2)
+		expect.ErrorIs(t, "the first read", errOf(n.read(consumerRead(1))), replica.ErrRemotePending)
 		canceled, cancel := context.WithCancel(t.Context())
 		cancel()
-		wantErr(t, "a canceled read", errOf(n.p.ReadWait(canceled, consumerRead(0))), context.Canceled)
+		expect.ErrorIs(t, "a canceled read", errOf(n.p.ReadWait(canceled, consumerRead(0))), context.Canceled)
+
 		for offset := range int64(3) {
 			r := consumerRead(offset)
 			r.MaxBytes, r.AtLeastOne = 1, true
 			got := testkit.Must(released(n.p.ReadWait(t.Context(), r)))
-			want(t, "the next offset, log start and aborted transactions", []any{got.Records.Next, got.LogStartOffset,
-				got.Aborted, got.OlderSegment}, []any{offset + 1, int64(0), []storage.AbortedTxn(nil), true})
+			at := fmt.Sprint(" of a read at offset ", offset)
+			expect.Equal(t, "next offset"+at, got.Records.Next, offset+1)
+			expect.Equal(t, "log start offset"+at, got.LogStartOffset, 0)
+			expect.Equal(t, "aborted transactions"+at, got.Aborted, nil)
+			expect.Equal(t, "OlderSegment"+at, got.OlderSegment, true)
 		}
+
 		moved, err := n.p.ReadAsReplica(n.replicaRead(2, 1))
-		wantErr(t, "a follower", err, replica.ErrOffsetMovedToTieredStorage)
-		want(t, "its high watermark and log start", []int64{moved.HighWatermark, moved.LogStartOffset}, []int64{3, 0})
-		want(t, "an append's log start", testkit.Must(n.p.Append(request(1, records(1)))).LogStartOffset, 0)
+		expect.ErrorIs(t, "a follower's fetch of a remote offset", err, replica.ErrOffsetMovedToTieredStorage)
+		expect.Equal(t, "high watermark in that response", moved.HighWatermark, 3)
+		expect.Equal(t, "log start offset in that response", moved.LogStartOffset, 0)
+		expect.Equal(t, "an append's log start", testkit.Must(n.p.Append(request(1, records(1)))).LogStartOffset, 0)
 
 		n.host.Remote = nil
-		wantErr(t, "a read without a store", errOf(n.read(consumerRead(0))), replica.ErrRemoteUnavailable)
-		wantErr(t, "a lookup without a store", errOf(n.p.MaxTimestamp()), replica.ErrRemoteUnavailable)
+		expect.ErrorIs(t, "a read without a store", errOf(n.read(consumerRead(0))), replica.ErrRemoteUnavailable)
+		expect.ErrorIs(t, "a lookup without a store", errOf(n.p.MaxTimestamp()), replica.ErrRemoteUnavailable)
 	})
 }
 
@@ -126,12 +134,14 @@ func TestLookupsByTimeSearchBothTiers(t *testing.T) {
 	for local, c := range map[int64]struct{ latest, after int64 }{20: {1, -1}, 30: {1, -1}, 31: {2, 2}} {
 		latest, after := c.latest, c.after
 		withRemoteRecords(t, []int64{10, 30, local}, func(t *testing.T, n *tieredNode) {
-			want(t, "the latest record", testkit.Must(replica.AwaitRemote(t.Context(), n.p, n.p.MaxTimestamp)).Offset, latest)
+			with := fmt.Sprint(" with the local timestamp ", local)
+			expect.Equal(t, "offset of the largest timestamp"+with,
+				testkit.Must(replica.AwaitRemote(t.Context(), n.p, n.p.MaxTimestamp)).Offset, latest)
 			for millis, offset := range map[int64]int64{0: 0, 11: 1, 31: after} {
 				found := testkit.Must(replica.AwaitRemote(t.Context(), n.p, func() (storage.TimestampOffset, error) {
 					return n.p.OffsetForTimestamp(millis, replica.ReadUncommitted)
 				}))
-				want(t, fmt.Sprint("the offset at ", millis), found.Offset, offset)
+				expect.Equal(t, fmt.Sprint("offset for the timestamp ", millis, with), found.Offset, offset)
 			}
 		})
 	}
@@ -140,24 +150,27 @@ func TestLookupsByTimeSearchBothTiers(t *testing.T) {
 func TestTheControllerMovesTheStartOfATieredLog(t *testing.T) {
 	withRemoteRecords(t, []int64{10, 30, 20}, func(t *testing.T, n *tieredNode) {
 		n.brokers[2].Fenced, n.storeErr = true, replica.ErrFencedLeaderEpoch
-		want(t, "nothing to delete", testkit.Must(n.p.DeleteRecords(0)), replica.DeletedRecords{})
-		wantErr(t, "without the controller", errOf(n.p.DeleteRecords(1)), n.storeErr)
+		expect.Equal(t, "DeleteRecords before 0", testkit.Must(n.p.DeleteRecords(0)), replica.DeletedRecords{})
+		expect.ErrorIs(t, "DeleteRecords without the controller", errOf(n.p.DeleteRecords(1)), n.storeErr)
 		n.storeErr = nil
 		for _, offset := range []int64{1, 3} {
-			want(t, "deleted", testkit.Must(n.p.DeleteRecords(offset)),
+			call := fmt.Sprint("DeleteRecords before ", offset)
+			expect.Equal(t, call, testkit.Must(n.p.DeleteRecords(offset)),
 				replica.DeletedRecords{Before: offset, LowWatermark: offset})
-			want(t, "the local start", n.p.OpenedLog().LogStartOffset(), max(offset, 2))
-			wantErr(t, "a follower's deleted record", errOf(n.p.ReadAsReplica(n.replicaRead(2, offset-1))),
+			expect.Equal(t, "local log start offset after "+call, n.p.OpenedLog().LogStartOffset(), max(offset, 2))
+			expect.ErrorIs(t, "a follower's fetch of a deleted offset after "+call,
+				errOf(n.p.ReadAsReplica(n.replicaRead(2, offset-1))), storage.ErrOffsetOutOfRange)
+			expect.ErrorIs(t, "a read of a deleted offset after "+call, errOf(n.read(consumerRead(offset-1))),
 				storage.ErrOffsetOutOfRange)
-			wantErr(t, "a deleted record", errOf(n.read(consumerRead(offset-1))), storage.ErrOffsetOutOfRange)
 		}
+
 		numbered := func(sequence int32) error {
 			return errOf(n.p.Append(request(1, batch.NewBuilder().SetProducer(7, 0, sequence).Append(1, nil, nil).Build())))
 		}
 		testkit.Check(t, numbered(0))
-		wantErr(t, "a gap", numbered(5), storage.ErrOutOfOrderSequence)
+		expect.ErrorIs(t, "an append with a sequence gap", numbered(5), storage.ErrOutOfOrderSequence)
 		n.host.Tier = nil
-		wantErr(t, "without a store", errOf(n.p.DeleteRecords(4)), replica.ErrNotLeader)
+		expect.ErrorIs(t, "DeleteRecords without a store", errOf(n.p.DeleteRecords(4)), replica.ErrNotLeader)
 	})
 }
 
@@ -172,22 +185,26 @@ func TestAFollowerDeletesOnlyCommittedRecordsThatTheStoreHasToo(t *testing.T) {
 		"the store has other records": {3, 1, false, 0}, "the store is unverified": {3, 0, true, 0},
 	} {
 		n := newTieredNode(t, 2)
-		want(t, "copied before the log is open", n.p.CopiedEnd(), 0)
+		expect.Equal(t, name+": CopiedEnd before the log is open", n.p.CopiedEnd(), 0)
 		for offset := range int64(3) {
 			testkit.Check(t, n.p.Replicated(0, stored(offset, 0), c.highWatermark, 0))
 		}
+
 		n.unverified, n.cfg.Tiering.LocalRetentionMillis, n.cfg.Tiering.LocalRetentionBytes = c.unverified, -1, batchBytes
 		n.p.Configure(&replica.LogSettings{Log: n.cfg})
 		n.upload(0, 1)
 		n.upload(c.secondEpoch, 1)
-		want(t, name+": deleted without evidence", n.p.ApplyRetention(1), 0)
-		want(t, name, []any{n.p.CopiedEnd(), n.p.RetentionDue(1), n.p.ApplyLocalRetention(1, 3), n.p.RetentionDue(1)},
-			[]any{c.want, c.want > 0, int(c.want), false})
+		expect.Equal(t, name+": segments deleted without evidence", n.p.ApplyRetention(1), 0)
+		expect.Equal(t, name+": CopiedEnd", n.p.CopiedEnd(), c.want)
+		expect.Equal(t, name+": RetentionDue before local retention", n.p.RetentionDue(1), c.want > 0)
+		expect.Equal(t, name+": segments deleted by local retention", n.p.ApplyLocalRetention(1, 3), int(c.want))
+		expect.Equal(t, name+": RetentionDue after local retention", n.p.RetentionDue(1), false)
 
 		testkit.Check(t, n.AdvanceLogStart(n.p, 0, 2))
-		want(t, name+": the log start has passed it", n.p.RetentionDue(1), c.want < min(c.highWatermark, 2))
+		expect.Equal(t, name+": RetentionDue after the log start has advanced", n.p.RetentionDue(1),
+			c.want < min(c.highWatermark, 2))
 		n.p.ApplyRetention(1)
-		want(t, name+": the local start", n.p.OpenedLog().LogStartOffset(), min(c.highWatermark, 2))
+		expect.Equal(t, name+": local log start offset", n.p.OpenedLog().LogStartOffset(), min(c.highWatermark, 2))
 	}
 }
 
@@ -207,20 +224,25 @@ func TestALeaderWhoseLogContradictsTheStoreContinuesAtItsEnd(t *testing.T) {
 			if c.local != nil { // otherwise the log is opened after the election
 				testkit.Check(t, n.p.Replicated(1, stored(0, c.local...), 0, 0))
 			}
-			want(t, "a follower is behind", n.p.BehindTier(), false)
+			expect.Equal(t, "BehindTier of a follower", n.p.BehindTier(), false)
+
 			n.info.ISR = []int32{1}
 			n.elect(1)
 			serving := n.p.Serving()
 			_, leads := n.p.TieredLeader()
 			_, follows := n.p.Following()
-			want(t, "behind, serves, leads and follows", []bool{n.p.BehindTier(), serving == nil, leads, follows},
-				[]bool{c.behind, !c.behind, !c.behind, false})
+			expect.Equal(t, "BehindTier after the election", n.p.BehindTier(), c.behind)
+			expect.Equal(t, fmt.Sprintf("the leader serves after the election (error: %v)", serving), serving == nil, !c.behind)
+			expect.Equal(t, "TieredLeader after the election", leads, !c.behind)
+			expect.Equal(t, "Following after the election", follows, false)
 
 			n.end = &replica.RemoteEnd{Offset: 3} // of metadata that this node hasn't applied yet
 			testkit.Check(t, n.p.LeadFromRemoteEnd(t.Context()))
 			n.storeErr = replica.ErrRemoteUnavailable
-			want(t, "failed, and still behind", []bool{n.p.LeadFromRemoteEnd(t.Context()) != nil, n.p.BehindTier()},
-				[]bool{c.behind, c.behind})
+			err := n.p.LeadFromRemoteEnd(t.Context())
+			expect.Equal(t, fmt.Sprintf("LeadFromRemoteEnd fails without the store (error: %v)", err), err != nil, c.behind)
+			expect.Equal(t, "BehindTier without the store", n.p.BehindTier(), c.behind)
+
 			n.storeErr = nil
 			n.end = &replica.RemoteEnd{Offset: 2, State: storage.ResumeState{Epochs: make([]storage.EpochStart, 1)}}
 			testkit.Check(t, n.p.LeadFromRemoteEnd(t.Context()))
@@ -231,9 +253,11 @@ func TestALeaderWhoseLogContradictsTheStoreContinuesAtItsEnd(t *testing.T) {
 			}
 			n.append(-1, 1)
 			view, leads := n.p.TieredLeader()
-			want(t, "behind, leads, the high watermark and the epochs",
-				[]any{n.p.BehindTier(), leads, view.HighWatermark, n.p.EpochOf(1), n.p.EpochOf(next)},
-				[]any{false, true, next + 1, int32(0), int32(2)})
+			expect.Equal(t, "BehindTier after LeadFromRemoteEnd", n.p.BehindTier(), false)
+			expect.Equal(t, "TieredLeader after LeadFromRemoteEnd", leads, true)
+			expect.Equal(t, "high watermark after an append", view.HighWatermark, next+1)
+			expect.Equal(t, "epoch of offset 1", n.p.EpochOf(1), 0)
+			expect.Equal(t, "epoch of the appended record", n.p.EpochOf(next), 2)
 		})
 	}
 }
@@ -244,25 +268,25 @@ func TestAnEmptyFollowerSkipsWhatTheStoreHas(t *testing.T) {
 		position, _ := n.p.Following()
 		return position.SkipsRemote
 	}
-	want(t, "skips with an empty store", skips(), false)
+	expect.Equal(t, "SkipsRemote with an empty store", skips(), false)
 	n.upload(0, 1)
-	want(t, "skips", skips(), true)
+	expect.Equal(t, "SkipsRemote with a remote segment", skips(), true)
 	n.p.FetchRemoteRecords(0)
-	want(t, "skips after the store has failed", skips(), false)
+	expect.Equal(t, "SkipsRemote after the store has failed", skips(), false)
 	n.elect(2)
 	testkit.Check(t, n.p.StartAt(1, 1)) // as after a crash before the epochs were stored
-	want(t, "skips without its epochs", skips(), true)
+	expect.Equal(t, "SkipsRemote without its epochs", skips(), true)
 
 	n.end = &replica.RemoteEnd{Offset: 1, State: storage.ResumeState{Epochs: make([]storage.EpochStart, 1)}}
 	end := testkit.Must(n.p.LoadRemoteEnd(t.Context(), 1))
-	wantErr(t, "in an old epoch", n.p.StartAtRemoteEnd(0, end), replica.ErrFencedLeaderEpoch)
+	expect.ErrorIs(t, "StartAtRemoteEnd in an old epoch", n.p.StartAtRemoteEnd(0, end), replica.ErrFencedLeaderEpoch)
 	testkit.Check(t, n.p.StartAtRemoteEnd(1, end))
 	n.wantOffsets(0, 1, 1)
-	want(t, "skips at the end", skips(), false)
+	expect.Equal(t, "SkipsRemote at the remote end", skips(), false)
 	testkit.Check(t, n.p.Replicated(1, stored(1, 0), 1, 0))
 	n.upload(0, 1)
 	n.upload(0, 1)
-	want(t, "skips with records", skips(), false)
+	expect.Equal(t, "SkipsRemote with local records", skips(), false)
 }
 
 func TestDisablingTieringKeepsTheLogStart(t *testing.T) {

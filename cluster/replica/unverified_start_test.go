@@ -1,15 +1,18 @@
 package replica_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 )
 
 // withUnverifiedStart returns a follower whose empty log starts at offset 5, without evidence of a deletion.
 func withUnverifiedStart(t *testing.T) (*node, *storage.Log) {
+	t.Helper()
 	n := newNode(t).create(2, 1, 2, 3)
 	testkit.Check(t, n.p.StartAt(n.info.LeaderEpoch, 5))
 	return n, testkit.Must(n.p.Log())
@@ -18,14 +21,14 @@ func withUnverifiedStart(t *testing.T) (*node, *storage.Log) {
 func TestUnverifiedStart_a_follower_lacks_the_records_that_its_leader_has(t *testing.T) {
 	n, l := withUnverifiedStart(t)
 	testkit.Check(t, n.p.Replicated(n.info.LeaderEpoch, nil, 5, 2))
-	want(t, "the damage", l.Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
+	expect.Equal(t, "damaged offsets", l.Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
 }
 
 func TestUnverifiedStart_a_leader_does_not_make_a_follower_delete_records(t *testing.T) {
 	n, l := withUnverifiedStart(t)
 	n.elect(1)
-	want(t, "the start for the follower", n.fetch(2, 5).LogStartOffset, 0)
-	want(t, "the damage", l.Damaged(), []storage.OffsetRange{{Start: 0, End: 5}})
+	expect.Equal(t, "log start offset in the follower's response", n.fetch(2, 5).LogStartOffset, 0)
+	expect.Equal(t, "damaged offsets", l.Damaged(), []storage.OffsetRange{{Start: 0, End: 5}})
 }
 
 func TestUnverifiedStart_only_an_in_sync_follower_verifies_it(t *testing.T) {
@@ -36,9 +39,9 @@ func TestUnverifiedStart_only_an_in_sync_follower_verifies_it(t *testing.T) {
 		r := n.replicaRead(follower, 5)
 		r.LogStart = 5
 		testkit.Must(released(n.p.ReadAsReplica(r)))
-		want(t, "verified", l.StartVerified(), follower == 2)
+		expect.Equal(t, fmt.Sprint("StartVerified after a fetch by broker ", follower), l.StartVerified(), follower == 2)
 	}
-	want(t, "the start for an outdated follower", n.fetch(3, 5).LogStartOffset, 5)
+	expect.Equal(t, "log start offset in an outdated follower's response", n.fetch(3, 5).LogStartOffset, 5)
 }
 
 func TestUnverifiedStart_a_lagging_follower_waits_even_for_a_witness_that_is_down(t *testing.T) {
@@ -47,11 +50,15 @@ func TestUnverifiedStart_a_lagging_follower_waits_even_for_a_witness_that_is_dow
 	n.info.LastKnownELR = []int32{3}
 	n.setISR(1)
 	n.elect(1)
-	wantErr(t, "while it may return", errOf(n.p.ReadAsReplica(n.replicaRead(2, 2))), replica.ErrNotLeader)
-	wantErr(t, "a consumer", errOf(n.read(consumerRead(0))), replica.ErrNotLeader)
+	expect.ErrorIs(t, "a follower's fetch while the witness may return", errOf(n.p.ReadAsReplica(n.replicaRead(2, 2))),
+		replica.ErrNotLeader)
+	expect.ErrorIs(t, "a consumer's read while the witness may return", errOf(n.read(consumerRead(0))),
+		replica.ErrNotLeader)
 	delete(n.brokers, 3)
-	wantErr(t, "a consumer, later", errOf(n.read(consumerRead(0))), storage.ErrOffsetOutOfRange)
-	wantErr(t, "once it is unregistered", errOf(n.p.ReadAsReplica(n.replicaRead(2, 2))), storage.ErrOffsetOutOfRange)
+	expect.ErrorIs(t, "a consumer's read once the witness is unregistered", errOf(n.read(consumerRead(0))),
+		storage.ErrOffsetOutOfRange)
+	expect.ErrorIs(t, "a follower's fetch once the witness is unregistered", errOf(n.p.ReadAsReplica(n.replicaRead(2, 2))),
+		storage.ErrOffsetOutOfRange)
 }
 
 func TestUnverifiedStart_a_leader_with_a_hole_does_not_make_a_follower_refetch_a_compacted_log(t *testing.T) {
@@ -60,11 +67,11 @@ func TestUnverifiedStart_a_leader_with_a_hole_does_not_make_a_follower_refetch_a
 	n.elect(1)
 	r := n.replicaRead(2, 9)
 	r.LastFetchedEpoch = 0
-	want(t, "diverging", testkit.Must(n.p.ReadAsReplica(r)).Diverging, &storage.EpochEnd{EndOffset: 6})
+	expect.Equal(t, "diverging epoch", testkit.Must(n.p.ReadAsReplica(r)).Diverging, &storage.EpochEnd{EndOffset: 6})
 	n.view.Unclean = new(n.info.LeaderEpoch)
 	n.cfg.Compact = true
 	l.SetConfig(n.cfg)
-	wantErr(t, "compacted", errOf(n.p.ReadAsReplica(r)), storage.ErrDamaged)
+	expect.ErrorIs(t, "a diverging fetch from a compacted log", errOf(n.p.ReadAsReplica(r)), storage.ErrDamaged)
 }
 
 func TestALeaderDoesNotVouchForAFollowerWhoseLogEndsInItsHole(t *testing.T) {
@@ -78,7 +85,7 @@ func TestALeaderDoesNotVouchForAFollowerWhoseLogEndsInItsHole(t *testing.T) {
 		r.LogStart, r.LastFetchedEpoch = 2, 0
 		return errOf(released(n.p.ReadAsReplica(r)))
 	}
-	wantErr(t, "a follower that was out of sync", fetch(2, 5), storage.ErrDamaged)
+	expect.ErrorIs(t, "a fetch by a follower that was out of sync", fetch(2, 5), storage.ErrDamaged)
 	testkit.Check(t, fetch(3, 5))
 	testkit.Check(t, fetch(2, 6))
 }
@@ -92,7 +99,8 @@ func TestAnEmptyFollowerThatStartsLaterRefetchesAfterAnUncleanElection(t *testin
 	r.LastFetchedEpoch = -1
 	for unclean, end := range map[int32]*storage.EpochEnd{-1: nil, 0: {Epoch: -1}} {
 		n.view.Unclean = &unclean
-		want(t, "diverging", testkit.Must(released(n.p.ReadAsReplica(r))).Diverging, end)
+		expect.Equal(t, fmt.Sprint("diverging epoch with the unclean epoch ", unclean),
+			testkit.Must(released(n.p.ReadAsReplica(r))).Diverging, end)
 	}
 	follower, _ := withUnverifiedStart(t)
 	testkit.Check(t, follower.p.Diverged(follower.info.LeaderEpoch, storage.EpochEnd{Epoch: -1}))
@@ -101,6 +109,7 @@ func TestAnEmptyFollowerThatStartsLaterRefetchesAfterAnUncleanElection(t *testin
 
 // tieredWithUnverifiedStart is like withUnverifiedStart, with the given number of records in tiered storage.
 func tieredWithUnverifiedStart(t *testing.T, uploaded int) (*tieredNode, *storage.Log) {
+	t.Helper()
 	n := newTieredNode(t, 2)
 	testkit.Check(t, n.p.StartAt(n.info.LeaderEpoch, 5))
 	for range uploaded {
@@ -112,8 +121,9 @@ func tieredWithUnverifiedStart(t *testing.T, uploaded int) (*tieredNode, *storag
 func TestUnverifiedStart_of_a_tiered_follower_concerns_only_uncopied_records(t *testing.T) {
 	for uploaded, doubtful := range map[int]storage.OffsetRange{0: {End: 5}, 2: {Start: 2, End: 5}, 5: {}} {
 		n, l := tieredWithUnverifiedStart(t, uploaded)
-		want(t, "the offsets", n.p.DoubtfulOffsets(), doubtful)
-		want(t, "in doubt", replica.StartInDoubt(l, n.p.RemoteLog()), uploaded < 5)
+		expect.Equal(t, fmt.Sprintf("DoubtfulOffsets with %d records uploaded", uploaded), n.p.DoubtfulOffsets(), doubtful)
+		expect.Equal(t, fmt.Sprintf("StartInDoubt with %d records uploaded", uploaded),
+			replica.StartInDoubt(l, n.p.RemoteLog()), uploaded < 5)
 	}
 }
 
@@ -122,7 +132,7 @@ func TestUnverifiedStart_a_tiered_leader_waits_for_a_witness(t *testing.T) {
 	n.info.ELR = []int32{2}
 	n.setISR(1)
 	n.elect(1)
-	wantErr(t, "a consumer", n.p.StartKnown(), replica.ErrNotLeader)
+	expect.ErrorIs(t, "StartKnown before the witness has fetched", n.p.StartKnown(), replica.ErrNotLeader)
 	n.fetch(2, 5)
-	want(t, "the damage", l.Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
+	expect.Equal(t, "damaged offsets", l.Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
 }

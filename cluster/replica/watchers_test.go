@@ -48,6 +48,6 @@ func TestWatcherSet_wakes_each_watcher_once(t *testing.T) {
 		}
 	}
 	if many == 0 || emptied == 0 {
-		t.Errorf("%d steps with many watchers, %d with none", many, emptied)
+		t.Errorf("steps with many watchers and with none: got %d and %d, want some of each", many, emptied)
 	}
 }
