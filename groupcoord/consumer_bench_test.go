@@ -109,5 +109,5 @@ func (g *benchGroup) settle(b *testing.B) {
 			return
 		}
 	}
-	b.Fatal("the group doesn't settle")
+	b.Fatalf("state after 100 rounds of heartbeats: got %s, want Stable", g.Machine.modern["g"].State())
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestConsumerGroup_NGRP_10_NGRP_31 changes members, topics and the coordinator at random, and drops responses. No
-// partition ever has two owners, and once the changes stop, each has one.
+// Members, topics and the coordinator change at random, and responses are dropped. No partition ever has two owners,
+// and once the changes stop, each has one.
 func TestConsumerGroup_NGRP_10_NGRP_31_model(t *testing.T) {
 	seeds := uint64(100)
 	if testing.Short() {
@@ -107,11 +107,12 @@ func (m *consumerModel) step() {
 		m.beat(m.clients[m.rand.IntN(len(m.clients))], m.rand.IntN(10) == 0)
 		m.FailNext(nil)
 	}
+
 	owners := map[modelPartition]string{}
 	for _, c := range m.clients {
 		for p := range c.owns {
 			if other := owners[p]; other != "" {
-				m.fail("%s and %s both own %v", other, c.id, p)
+				m.fail("owners of %x-%d: got %s and %s, want at most one", p.topic, p.partition, other, c.id)
 			}
 			owners[p] = c.id
 		}
@@ -216,6 +217,7 @@ func (m *consumerModel) converge() {
 			m.beat(c, false)
 		}
 	}
+
 	want, names := map[modelPartition]bool{}, false
 	for _, c := range m.clients {
 		names = names || !c.regex
@@ -233,6 +235,6 @@ func (m *consumerModel) converge() {
 	}
 	if !maps.Equal(got, want) {
 		m.describeConsumer("g")
-		m.fail("the members own %v, want %v\n%v", got, want, m.Take())
+		m.fail("owned partitions once the changes have stopped: got %v, want %v; the group:\n%v", got, want, m.Take())
 	}
 }

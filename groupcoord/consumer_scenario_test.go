@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/coord/coordtest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/scenario"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -144,17 +145,15 @@ func (d *driver) describeConsumer(group string) {
 func TestConsumerGroupHeartbeat_rejects_IDs_longer_than_32767_bytes(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		long := strings.Repeat("x", 1<<15)
-		for _, ids := range [][3]string{{long, "m", ""}, {"g", long, ""}, {"g", "m", "[" + long + "]"}} {
+		for field, ids := range map[string][3]string{
+			"group ID": {long, "m", ""}, "member ID": {"g", long, ""}, "regular expression": {"g", "m", "[" + long + "]"},
+		} {
 			r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 			r.Version, r.Group, r.MemberID, r.SubscribedTopicRegex = 1, ids[0], ids[1], &ids[2]
 			r.RebalanceTimeoutMillis, r.Topics = 1000, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-			if resp := call(w.ConsumerGroupHeartbeat, r); resp.ErrorCode != kerr.InvalidRequest.Code {
-				t.Errorf("error code %d", resp.ErrorCode)
-			}
+			expect.ErrorCode(t, "heartbeat with a long "+field, call(w.ConsumerGroupHeartbeat, r).ErrorCode, kerr.InvalidRequest)
 		}
-		if n := w.logs[0].Batches(); n > 0 {
-			t.Errorf("%d batches were written", n)
-		}
+		expect.Equal(t, "written batches", w.logs[0].Batches(), 0)
 	})
 }
 
@@ -164,19 +163,20 @@ func TestConsumerGroupHeartbeat_NGRP_02_version_0_is_assigned_a_member_ID(t *tes
 		r.Group, r.SubscribedTopicNames = "g", []string{"t"}
 		r.RebalanceTimeoutMillis, r.Topics = 1000, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		joined := call(w.ConsumerGroupHeartbeat, r)
-		if joined.ErrorCode != 0 || joined.MemberID == nil || *joined.MemberID == "" {
-			t.Fatalf("joined: %+v", joined)
+		requireSuccess(t, "the joining heartbeat", joined.ErrorCode)
+		if joined.MemberID == nil || *joined.MemberID == "" {
+			t.Fatalf("member ID: got %s, want a new one", show(joined.MemberID))
 		}
+
 		r = kmsg.NewPtrConsumerGroupHeartbeatRequest()
 		r.Group, r.MemberID, r.MemberEpoch = "g", *joined.MemberID, joined.MemberEpoch
-		if resp := call(w.ConsumerGroupHeartbeat, r); resp.ErrorCode != 0 {
-			t.Errorf("the next heartbeat: %+v", resp)
-		}
+		expect.ErrorCode(t, "the next heartbeat", call(w.ConsumerGroupHeartbeat, r).ErrorCode, nil)
+
 		d := kmsg.NewPtrConsumerGroupDescribeRequest()
 		d.Groups = []string{"g"}
-		if g := call(w.ConsumerGroupDescribe, d).Groups[0]; len(g.Members) != 1 || g.Members[0].MemberID != r.MemberID {
-			t.Errorf("described: %+v", g)
-		}
+		members := call(w.ConsumerGroupDescribe, d).Groups[0].Members
+		expect.RequireEqual(t, "described members", len(members), 1)
+		expect.Equal(t, "described member ID", members[0].MemberID, r.MemberID)
 	})
 }
 
@@ -186,13 +186,14 @@ func TestConsumerGroupHeartbeat_rejected_joins_leave_no_groups(t *testing.T) {
 			r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 			r.Version, r.Group, r.MemberID, r.SubscribedTopicRegex = 1, fmt.Sprint("g", i), "m", new("(")
 			r.RebalanceTimeoutMillis, r.Topics = 1000, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-			if resp := call(w.ConsumerGroupHeartbeat, r); resp.ErrorCode != kerr.InvalidRegularExpression.Code {
-				t.Fatalf("error code %d", resp.ErrorCode)
+			if !expect.ErrorCode(t, "joining "+r.Group, call(w.ConsumerGroupHeartbeat, r).ErrorCode,
+				kerr.InvalidRegularExpression) {
+				t.FailNow()
 			}
 		}
 		w.runtime.Do(0, func(s *Shard, _ *coord.Output) {
 			if len(s.modern) > 1 {
-				t.Errorf("%d groups are in memory", len(s.modern))
+				t.Errorf("groups in memory: got %d, want at most 1", len(s.modern))
 			}
 		})
 	})

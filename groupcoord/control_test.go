@@ -1,8 +1,6 @@
 package groupcoord
 
 import (
-	"errors"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -23,11 +22,9 @@ func TestRebalance_MakesTheMembersOfAClassicGroupRejoin(t *testing.T) {
 			SubscribedTopicNames: []string{"t"}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}})
 		for group, want := range map[string]error{"classic": nil, "modern": kerr.InvalidRequest,
 			"absent": kerr.GroupIDNotFound} {
-			if err := w.Rebalance(group, "a test"); !errors.Is(err, want) {
-				t.Errorf("%s: got the error %v, want %v", group, err, want)
-			}
+			expect.ErrorIs(t, "Rebalance of the group "+group, w.Rebalance(group, "a test"), want)
 		}
-		wantErrorCode(t, "a heartbeat", w.heartbeatOf("classic", j), kerr.RebalanceInProgress)
+		expect.ErrorCode(t, "a heartbeat after Rebalance", w.heartbeatOf("classic", j), kerr.RebalanceInProgress)
 	})
 }
 
@@ -38,16 +35,14 @@ func TestSettled_WaitsForEarlierWrites(t *testing.T) {
 		results := make(chan error, 2)
 		w.AwaitCommitted("g", func(err error) { results <- err })
 		synctest.Wait()
-		if len(results) > 0 {
-			t.Fatal("it returns before the commit")
-		}
+		expect.RequireEqual(t, "results of AwaitCommitted before the commit", len(results), 0)
+
 		w.logs[0].Release()
-		testkit.Check(t, <-results)
+		expect.RequireNoError(t, "AwaitCommitted after the commit", <-results)
+
 		w.Runtime().Unload(0)
 		w.AwaitCommitted("g", func(err error) { results <- err })
-		if err := <-results; !errors.Is(err, coord.ErrNotCoordinator) {
-			t.Errorf("on another broker, the error is %v", err)
-		}
+		expect.ErrorIs(t, "AwaitCommitted on another broker", <-results, coord.ErrNotCoordinator)
 	})
 }
 
@@ -60,20 +55,24 @@ func TestRestoreMembership_KeepsTheMembersOfAStableGroup(t *testing.T) {
 		j := w.singleMemberGroup(t, "g")
 		stable := membership("g")
 		testkit.Check(t, w.Rebalance("g", "a test"))
-		if stable == nil || membership("g") != nil || membership("absent") != nil {
-			t.Fatal("only a stable group has a membership")
+		if stable == nil {
+			t.Fatal("membership of a stable group: got nil, want its members")
 		}
+		expect.RequireEqual(t, "membership of a rebalancing group", membership("g"), nil)
+		expect.RequireEqual(t, "membership of an unknown group", membership("absent"), nil)
+
 		next := newWorld(1)
 		defer next.Close()
 		next.logs[0].FailAppends(coord.ErrNotCoordinator)
 		if next.RestoreMembership(stable) == nil {
-			t.Error("a failed write isn't reported")
+			t.Error("RestoreMembership with a failing log: got no error, want one")
 		}
+
 		next.logs[0].FailAppends(nil)
 		testkit.Check(t, next.RestoreMembership(stable))
-		wantErrorCode(t, "a heartbeat", next.heartbeatOf("g", j), nil)
+		expect.ErrorCode(t, "a heartbeat of the restored member", next.heartbeatOf("g", j), nil)
 		time.Sleep(11 * time.Second)
-		wantErrorCode(t, "after the session timeout", next.heartbeatOf("g", j), kerr.UnknownMemberID)
+		expect.ErrorCode(t, "a heartbeat after the session timeout", next.heartbeatOf("g", j), kerr.UnknownMemberID)
 	})
 }
 
@@ -81,20 +80,22 @@ func TestImageTopics_FindsTopicsAndRacks(t *testing.T) {
 	img := metadatatest.Image(t, 1, metadatatest.TopicRecords("orders", 7, 2)...)
 	topics := ImageTopics(func() *metadata.Image { return img }, metadatatest.Static(t), 1)
 	id, partitions, ok := topics.TopicByName("orders")
-	if name, found := topics.TopicByID(id); !ok || !found || name != "orders" || partitions != 2 {
-		t.Errorf("the topic is %q with %d partitions: %t, %t", name, partitions, ok, found)
-	}
+	expect.Equal(t, "TopicByName finds the topic", ok, true)
+	expect.Equal(t, "partitions", partitions, 2)
+	name, ok := topics.TopicByID(id)
+	expect.Equal(t, "TopicByID finds the topic", ok, true)
+	expect.Equal(t, "name", name, "orders")
+
 	_, _, ok = topics.TopicByName("absent")
-	if _, found := topics.TopicByID([16]byte{}); ok || found || topics.Racks([16]byte{}, 0) != nil {
-		t.Error("an unknown topic is found")
-	}
-	if racks := topics.Racks(id, 0); racks != nil {
-		t.Errorf("a broker without a rack has %v", racks)
-	}
+	expect.Equal(t, "TopicByName finds an unknown topic", ok, false)
+	_, ok = topics.TopicByID([16]byte{})
+	expect.Equal(t, "TopicByID finds an unknown topic", ok, false)
+	expect.Equal(t, "racks of an unknown topic", topics.Racks([16]byte{}, 0), nil)
+
+	expect.Equal(t, "racks if the broker has none", topics.Racks(id, 0), nil)
 	broker := *img.Broker(1)
 	broker.Rack = new("a")
 	img, _ = metadatatest.Apply(t, img, metadata.BrokerRecord{BrokerInfo: broker})
-	if racks := topics.Racks(id, 1); !slices.Equal(racks, []string{"a"}) || topics.Racks(id, 2) != nil {
-		t.Errorf("the racks are %v", racks)
-	}
+	expect.Equal(t, "racks if the broker has one", topics.Racks(id, 1), []string{"a"})
+	expect.Equal(t, "racks of an unknown partition", topics.Racks(id, 2), nil)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -23,7 +24,7 @@ func TestDeleteTopics_costs_the_same_beside_more_groups(t *testing.T) {
 		return testing.AllocsPerRun(10, func() { s.deleteTopics(&coord.Output{}, []string{"deleted"}) })
 	}
 	if few, many := allocations(100), allocations(1000); many > 2*few {
-		t.Errorf("%v allocations beside 100 groups, %v beside 1000", few, many)
+		t.Errorf("allocations beside 1000 groups: got %v, want at most twice the %v beside 100", many, few)
 	}
 }
 
@@ -40,12 +41,13 @@ func TestCreatedTopics_visit_the_groups_only_if_one_subscribes(t *testing.T) {
 	other := subscriber("replaced", "other")
 	s.updateSubscribedTopics(subscriber("without members", "created"))
 	out, created := &coord.Output{}, []string{"created"}
-	if n := testing.AllocsPerRun(10, func() { s.rebalanceForCreatedTopics(out, created) }); n > 0 {
-		t.Errorf("%v allocations for a topic without subscribers", n)
-	}
+	allocations := testing.AllocsPerRun(10, func() { s.rebalanceForCreatedTopics(out, created) })
+	expect.Equal(t, "allocations for a topic without subscribers", allocations, 0)
+
 	waiting := subscriber("waiting", "created")
 	s.rebalanceForCreatedTopics(out, created)
-	if waiting.in(stable) || !other.in(stable) {
-		t.Errorf("the subscriber is %v, and the other group is %v", waiting.state, other.state)
+	if waiting.in(stable) {
+		t.Errorf("state of the subscribing group: got %v, want it to have left that state", waiting.state)
 	}
+	expect.Equal(t, "state of the other group", other.state, stable)
 }

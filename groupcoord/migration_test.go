@@ -1,10 +1,12 @@
 package groupcoord
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/groupcoord/consumer"
 	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // During a rolling upgrade, a broker that does not support consumer groups may coordinate one temporarily. It treats
@@ -21,13 +23,14 @@ func TestClassicGroupOfOlderBrokerReplacesConsumerGroup(t *testing.T) {
 	m := &member{id: "new", protocols: []protocol{{"range", []byte(subscription([]string{"t"}, nil))}}}
 	records = append(records, groupRecord("g", groupMetadata{protocolType: protocolTypeConsumer, protocol: new("range"),
 		generation: 1, leader: "new", members: []*member{m}, assignment: func(*member) []byte { return nil }}))
+
 	for i, r := range records {
-		if err := d.Machine.Replay(coord.Position{Offset: int64(i), ProducerID: -1}, r.Key, r.Value); err != nil {
-			t.Fatal(err)
-		}
+		err := d.Machine.Replay(coord.Position{Offset: int64(i), ProducerID: -1}, r.Key, r.Value)
+		expect.RequireNoError(t, fmt.Sprint("replaying record ", i), err)
 	}
+
 	all := d.Machine.List(nil, nil)
-	if len(all) != 1 || all[0].GroupType != "classic" || d.Machine.groups["g"].byID["new"] == nil {
-		t.Errorf("the groups are %+v", all)
-	}
+	expect.RequireEqual(t, "groups", len(all), 1)
+	expect.RequireEqual(t, "group type", all[0].GroupType, "classic")
+	expect.Equal(t, "the group has the older broker's member", d.Machine.groups["g"].byID["new"] != nil, true)
 }

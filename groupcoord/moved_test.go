@@ -1,12 +1,13 @@
 package groupcoord
 
 import (
-	"slices"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -42,28 +43,19 @@ func fetchAll(w *world, group string) (offsets []int64) {
 func TestLoad_OFFS_18_topics_deleted_while_unloaded(t *testing.T) {
 	w := newWorld(1)
 	defer func() { w.Close() }()
-	for _, c := range []struct {
-		topic  string
-		offset int64
-	}{{"t", 5}, {"u", 7}} {
-		if resp := call(w.OffsetCommit,
-			commitRequest("g", c.topic, 0, c.offset)); resp.Topics[0].Partitions[0].ErrorCode != 0 {
-			t.Fatal(resp)
-		}
-	}
+	w.commit(t, "g", "t", 0, 5)
+	w.commit(t, "g", "u", 0, 7)
+
 	w.Runtime().Unload(0)
 	delete(w.topics, "u")
 	w.DeletedTopics([]string{"u"}) // no shard is loaded to be notified
 	w.moved()
-	if got := fetchAll(w, "g"); !slices.Equal(got, []int64{5}) {
-		t.Fatalf("offsets %v", got)
-	}
+	expect.RequireEqual(t, "offsets after the load", fetchAll(w, "g"), []int64{5})
+
 	// The offsets do not reappear when a topic with the same name is created.
 	w.topics["u"] = 1
 	w.moved()
-	if got := fetchAll(w, "g"); !slices.Equal(got, []int64{5}) {
-		t.Fatalf("offsets %v", got)
-	}
+	expect.Equal(t, "offsets after the topic was created again", fetchAll(w, "g"), []int64{5})
 }
 
 // Offsets may be imported from another cluster before their topics are. They must survive loads and cleanups until a
@@ -81,24 +73,24 @@ func TestLoad_OFFS_18_keeps_offsets_of_expected_topics(t *testing.T) {
 			records.Append(expectedSince, r.Key, r.Value)
 		}
 		w.logs[0].Put(records.Build())
+
 		w.moved()
-		for range 3 {
-			if got := fetchAll(w, "g"); !slices.Equal(got, []int64{5, 5}) {
-				t.Fatalf("offsets %v", got)
-			}
+		for cleanups := range 3 {
+			expect.RequireEqual(t, fmt.Sprintf("offsets after %d cleanups", cleanups), fetchAll(w, "g"), []int64{5, 5})
 			time.Sleep(time.Duration(w.cfg.OffsetsRetentionCheckMillis) * time.Millisecond)
 			synctest.Wait() // for the cleanup, which is due at the same moment
 		}
+
 		w.topics["later"], w.topics["later-id"] = 9, 9 // the topics are created
 		w.moved()
-		if at, with := w.committed("g", "later", 0), w.committed("g", "later-id", 0); at != 5 || with != 5 {
-			t.Errorf("the topics that came are at %d and %d", at, with)
-		}
+		expect.Equal(t, "offset imported without an ID, once its topic exists", w.committed("g", "later", 0), 5)
+		expect.Equal(t, "offset imported with an ID, once its topic exists", w.committed("g", "later-id", 0), 5)
+
 		w.topics["later"], w.topics["later-id"] = 2, 2 // other topics get these names
-		for range 2 {
-			if at, with := w.committed("g", "later", 0), w.committed("g", "later-id", 0); at != -1 || with != -1 {
-				t.Errorf("other topics of these names are at %d and %d", at, with)
-			}
+		for loads := range 2 {
+			of := fmt.Sprintf(", for another topic of its name after %d loads", loads)
+			expect.Equal(t, "offset imported without an ID"+of, w.committed("g", "later", 0), -1)
+			expect.Equal(t, "offset imported with an ID"+of, w.committed("g", "later-id", 0), -1)
 			w.moved()
 		}
 	})
@@ -109,23 +101,19 @@ func TestDeletedTopics_does_not_wait_for_loading_shards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(1)
 		defer func() { w.Close() }()
-		if resp := call(w.OffsetCommit, commitRequest("g", "u", 0, 7)); resp.Topics[0].Partitions[0].ErrorCode != 0 {
-			t.Fatal(resp)
-		}
+		w.commit(t, "g", "u", 0, 7)
 		open := w.logs[0].GateReads()
 		w.Runtime().Unload(0)
 		w.Runtime().Load(0, 1, w.logs[0])
+
 		delete(w.topics, "u")
 		start := time.Now()
 		w.DeletedTopics([]string{"u"})
-		if waited := time.Since(start); waited != 0 {
-			t.Errorf("it waited %v", waited)
-		}
+		expect.Equal(t, "duration of DeletedTopics", time.Since(start), 0)
+
 		open()
 		w.Runtime().AwaitLoads()
-		if got := fetchAll(w, "g"); len(got) != 0 {
-			t.Fatalf("offsets %v", got)
-		}
+		expect.Equal(t, "offsets after the load", fetchAll(w, "g"), nil)
 	})
 }
 
@@ -138,19 +126,15 @@ func TestMoved_CGRP_41_CGRP_40_delayed_joins_move_to_the_new_coordinator(t *test
 	answers := make(chan int16, 1)
 	w.JoinGroup(Caller{}, joinRequest("g", "", 3), func(resp *kmsg.JoinGroupResponse) { answers <- resp.ErrorCode })
 	w.Runtime().Unload(0)
-	if code := <-answers; code != 16 {
-		t.Fatalf("a parked join: %d", code)
-	}
+	expect.ErrorCode(t, "the delayed JoinGroup", <-answers, kerr.NotCoordinator)
+
 	hb := kmsg.NewPtrHeartbeatRequest()
 	hb.Group, hb.MemberID, hb.Generation = "g", first.MemberID, first.Generation
-	if resp := call(w.Heartbeat, hb); resp.ErrorCode != 16 {
-		t.Fatalf("a heartbeat to nobody: %d", resp.ErrorCode)
-	}
+	expect.ErrorCode(t, "a heartbeat while the shard is unloaded", call(w.Heartbeat, hb).ErrorCode, kerr.NotCoordinator)
+
 	w.Runtime().Load(0, 1, w.logs[0])
 	w.Runtime().AwaitLoads()
-	if resp := call(w.Heartbeat, hb); resp.ErrorCode != 0 {
-		t.Fatalf("the generation isn't known any more: %d", resp.ErrorCode)
-	}
+	expect.ErrorCode(t, "a heartbeat of the last generation after the load", call(w.Heartbeat, hb).ErrorCode, nil)
 }
 
 // Another broker may already have accepted newer offsets. So this broker responds only once it knows that it is still
@@ -166,17 +150,20 @@ func TestOffsetFetch_OFFS_01_waits_for_the_read_barrier(t *testing.T) {
 			r.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}
 			w.OffsetFetch(Caller{}, r, func(resp *kmsg.OffsetFetchResponse) { answers <- resp })
 		}
+
 		w.commit(t, "g", "t", 0, 5)
 		fetch(7)
 		synctest.Wait()
-		if len(asked) != 1 || len(answers) > 0 {
-			t.Fatalf("asked %d times, answered %d times", len(asked), len(answers))
-		}
+		expect.RequireEqual(t, "calls of the read barrier", len(asked), 1)
+		expect.RequireEqual(t, "responses before the barrier has completed", len(answers), 0)
+
 		w.commit(t, "g", "t", 0, 6)
 		asked[0](nil)
-		if resp := <-answers; resp.ErrorCode != 0 || resp.Topics[0].Partitions[0].Offset != 6 {
-			t.Errorf("%+v", resp)
+		resp := <-answers
+		if expect.ErrorCode(t, "OffsetFetch after the barrier", resp.ErrorCode, nil) {
+			expect.Equal(t, "offset after the barrier", resp.Topics[0].Partitions[0].Offset, 6)
 		}
+
 		for _, version := range []int16{1, 7} {
 			fetch(version)
 			asked[len(asked)-1](quorum.ErrNoController)
@@ -185,9 +172,7 @@ func TestOffsetFetch_OFFS_01_waits_for_the_read_barrier(t *testing.T) {
 			if version == 1 {
 				code = resp.Topics[0].Partitions[0].ErrorCode
 			}
-			if code != kerr.NotCoordinator.Code {
-				t.Errorf("version %d, while nobody knows: %+v", version, resp)
-			}
+			expect.ErrorCode(t, fmt.Sprintf("OffsetFetch v%d after a failed barrier", version), code, kerr.NotCoordinator)
 		}
 	})
 }
@@ -200,13 +185,12 @@ func TestLeaseEnded_fails_delayed_requests_with_NOT_COORDINATOR(t *testing.T) {
 		parked := make(chan int16, 1)
 		w.JoinGroup(Caller{}, joinRequest("g", "", 3), func(resp *kmsg.JoinGroupResponse) { parked <- resp.ErrorCode })
 		w.LeaseEnded()
-		if code := <-parked; code != 16 {
-			t.Errorf("a parked join: %d", code)
-		}
+		expect.ErrorCode(t, "the delayed JoinGroup", <-parked, kerr.NotCoordinator)
+
 		start := time.Now()
 		again := call(w.JoinGroup, joinRequest("g", first.MemberID, 3))
-		if took := time.Since(start); again.ErrorCode != 0 || len(again.Members) != 1 || took != 10*time.Second {
-			t.Errorf("who came back waited %v for who didn't: %+v", took, again)
-		}
+		expect.ErrorCode(t, "JoinGroup of the member that returns", again.ErrorCode, nil)
+		expect.Equal(t, "members of the next generation", len(again.Members), 1)
+		expect.Equal(t, "wait for the member that doesn't return", time.Since(start), 10*time.Second)
 	})
 }

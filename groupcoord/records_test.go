@@ -1,10 +1,12 @@
 package groupcoord
 
 import (
+	"fmt"
 	"log/slog"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -21,9 +23,7 @@ func FuzzDecodeRecord(f *testing.F) {
 	f.Add([]byte{0, 3, 0, 1}, []byte{0, 0})
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		s := newShard(DefaultConfig(), slog.New(slog.DiscardHandler), func() string { return "" }, anyTopic)
-		if err := s.Replay(coord.Position{ProducerID: -1}, key, value); err != nil {
-			t.Fatal(err)
-		}
+		expect.RequireNoError(t, "Replay", s.Replay(coord.Position{ProducerID: -1}, key, value))
 		s.Loaded(&coord.Output{})
 		s.Groups(nil)
 	})
@@ -38,10 +38,10 @@ func TestRecords_OFFS_19_use_the_same_versions_as_Kafka(t *testing.T) {
 		"offset with an expiry": {Config{}.offsetRecord("g", "t", 0, &offset{expireWall: 5}), 1, 1},
 		"group":                 {groupRecord("g", groupMetadata{}), 2, 3},
 	} {
-		if int(c.r.Key[1]) != c.key || int(c.r.Value[1]) != c.value {
-			t.Errorf("%s: key %d, value %d", name, c.r.Key[1], c.r.Value[1])
-		}
+		expect.Equal(t, name+": key version", int(c.r.Key[1]), c.key)
+		expect.Equal(t, name+": value version", int(c.r.Value[1]), c.value)
 	}
+
 	// Records of older brokers can be read. They lack the leader epoch, the rebalance timeout, or the time of the
 	// group's state.
 	s := newShard(DefaultConfig(), slog.New(slog.DiscardHandler), func() string { return "" }, anyTopic)
@@ -53,17 +53,18 @@ func TestRecords_OFFS_19_use_the_same_versions_as_Kafka(t *testing.T) {
 		Assignment: []byte("a")}}
 	for _, r := range []coord.Record{{Key: groupKey("g"), Value: g.AppendTo(nil)},
 		{Key: offsetKey("g", "t", 0), Value: v.AppendTo(nil)}} {
-		if err := s.Replay(coord.Position{ProducerID: -1}, r.Key, r.Value); err != nil {
-			t.Fatal(err)
-		}
+		expect.RequireNoError(t, fmt.Sprintf("replaying the key %q", r.Key),
+			s.Replay(coord.Position{ProducerID: -1}, r.Key, r.Value))
 	}
-	is := s.groups["g"]
-	if is.state != stable || is.stateSinceWall != -1 || is.members[0].rebalanceTimeoutMillis != 9000 || is.leader != "m" {
-		t.Errorf("%+v", is)
-	}
-	if o := s.offsets.committed["g"].get("t", 0); o.leaderEpoch != -1 || o.expireWall != 20 {
-		t.Errorf("%+v", o)
-	}
+
+	loaded := s.groups["g"]
+	expect.Equal(t, "state of a group of version 0", loaded.state, stable)
+	expect.Equal(t, "its state's time", loaded.stateSinceWall, -1)
+	expect.Equal(t, "its member's rebalance timeout", loaded.members[0].rebalanceTimeoutMillis, 9000)
+	expect.Equal(t, "its leader", loaded.leader, "m")
+	o := s.offsets.committed["g"].get("t", 0)
+	expect.Equal(t, "leader epoch of an offset of version 1", o.leaderEpoch, -1)
+	expect.Equal(t, "its expiry time", o.expireWall, 20)
 }
 
 // anyTopic reports that every topic exists. All have the same ID.

@@ -401,7 +401,7 @@ func (d *driver) showLog() {
 		o, g, err := decodeRecord(e.Record.Key, e.Record.Value)
 		switch {
 		case err != nil:
-			d.t.Fatal(err)
+			d.t.Fatalf("decoding record %d of the log: %v", d.shown, err)
 		case o != nil && o.value == nil:
 			d.Event("offset %s %s:%d deleted", o.group, o.topic, o.partition)
 		case o != nil:

@@ -2,6 +2,7 @@ package groupcoord
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,11 +23,10 @@ func TestOffsetCommit_OFFS_06_unknown_topics_and_partitions(t *testing.T) {
 			p.Partition, p.Offset = n, int64(n)
 			return p
 		}
-		for version, want := range map[int16]map[string]int16{
-			8: {"t/2": 0, "t/3": kerr.UnknownTopicOrPartition.Code, "t/-1": kerr.UnknownTopicOrPartition.Code,
-				"nope/0": kerr.UnknownTopicOrPartition.Code},
-			10: {"t/2": 0, "t/3": kerr.UnknownTopicOrPartition.Code, "t/-1": kerr.UnknownTopicOrPartition.Code,
-				"nope/0": kerr.UnknownTopicID.Code},
+		unknown := kerr.UnknownTopicOrPartition
+		for version, want := range map[int16]map[string]*kerr.Error{
+			8:  {"t/2": nil, "t/3": unknown, "t/-1": unknown, "nope/0": unknown},
+			10: {"t/2": nil, "t/3": unknown, "t/-1": unknown, "nope/0": kerr.UnknownTopicID},
 		} {
 			r := kmsg.NewPtrOffsetCommitRequest()
 			r.Version, r.Group, r.Generation = version, "g", -1
@@ -39,6 +40,7 @@ func TestOffsetCommit_OFFS_06_unknown_topics_and_partitions(t *testing.T) {
 				}
 				r.Topics = append(r.Topics, rt)
 			}
+
 			got := map[string]int16{}
 			resp := call(w.OffsetCommit, r)
 			for _, rt := range resp.Topics {
@@ -52,8 +54,12 @@ func TestOffsetCommit_OFFS_06_unknown_topics_and_partitions(t *testing.T) {
 					got[fmt.Sprint(name, "/", p.Partition)] = p.ErrorCode
 				}
 			}
-			if fmt.Sprint(got) != fmt.Sprint(want) || len(resp.Topics) != 2 {
-				t.Errorf("v%d: got %v in %d topics, want %v", version, got, len(resp.Topics), want)
+
+			api := fmt.Sprint("OffsetCommit v", version)
+			expect.Equal(t, "topics in "+api, len(resp.Topics), 2)
+			expect.Equal(t, "partitions in "+api, slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(want)))
+			for partition, code := range want {
+				expect.ErrorCode(t, api+" for "+partition, got[partition], code)
 			}
 		}
 	})
@@ -69,6 +75,7 @@ func TestOffsetFetch_OFFS_10_errors_are_per_group(t *testing.T) {
 		w.commit(t, groups[0], "t", 0, 7)
 		w.commit(t, groups[0], "u", 0, 8)
 		w.Runtime().Unload(1)
+
 		r := kmsg.NewPtrOffsetFetchRequest()
 		r.Version = 10
 		unknown := w.topics.id("nope")
@@ -79,24 +86,27 @@ func TestOffsetFetch_OFFS_10_errors_are_per_group(t *testing.T) {
 			{Group: groups[0]},
 		}
 		resp := call(w.OffsetFetch, r)
-		if g := resp.Groups[0]; g.ErrorCode != kerr.NotCoordinator.Code || len(g.Topics) != 0 || g.Group != groups[1] {
-			t.Errorf("a group that isn't here: %+v", g)
-		}
-		g := resp.Groups[1]
-		if g.ErrorCode != 0 || len(g.Topics) != 2 || g.Topics[0].Partitions[0].Offset != 7 ||
-			g.Topics[0].Partitions[1].Offset != -1 {
-			t.Errorf("by topic: %+v", g)
-		}
-		if last := g.Topics[1]; last.TopicID != unknown || last.Partitions[0].ErrorCode != kerr.UnknownTopicID.Code {
-			t.Errorf("OFFS-07, an unknown id: %+v", last)
-		}
-		if all := resp.Groups[2]; len(all.Topics) != 2 || all.Topics[0].TopicID != w.topics.id("t") {
-			t.Errorf("all: %+v", all)
-		}
+
+		elsewhere := resp.Groups[0]
+		expect.Equal(t, "ID of the group on another broker", elsewhere.Group, groups[1])
+		expect.ErrorCode(t, "the group on another broker", elsewhere.ErrorCode, kerr.NotCoordinator)
+		expect.Equal(t, "topics of the group on another broker", len(elsewhere.Topics), 0)
+
+		byTopic := resp.Groups[1]
+		expect.ErrorCode(t, "the group with requested topics", byTopic.ErrorCode, nil)
+		expect.RequireEqual(t, "topics of the group with requested topics", len(byTopic.Topics), 2)
+		expect.Equal(t, "offset of a committed partition", byTopic.Topics[0].Partitions[0].Offset, 7)
+		expect.Equal(t, "offset of a partition without a commit", byTopic.Topics[0].Partitions[1].Offset, -1)
+		// OFFS-07
+		expect.Equal(t, "ID of the last topic", byTopic.Topics[1].TopicID, unknown)
+		expect.ErrorCode(t, "the unknown topic ID", byTopic.Topics[1].Partitions[0].ErrorCode, kerr.UnknownTopicID)
+
+		all := resp.Groups[2].Topics
+		expect.RequireEqual(t, "topics without a topic list", len(all), 2)
+		expect.Equal(t, "ID of the first topic without a topic list", all[0].TopicID, w.topics.id("t"))
+
 		delete(w.topics, "u") // deleted, but its tombstone isn't written yet
-		if all := call(w.OffsetFetch, r).Groups[2]; len(all.Topics) != 1 {
-			t.Errorf("all without the deleted topic: %+v", all)
-		}
+		expect.Equal(t, "topics without a topic list after a deletion", len(call(w.OffsetFetch, r).Groups[2].Topics), 1)
 	})
 }
 
@@ -112,28 +122,27 @@ func TestOffsetFetch_OFFS_07_OFFS_18_offsets_of_a_recreated_topic(t *testing.T) 
 		w.DeletedTopics([]string{"t"})
 		w.logs[0].FailAppends(nil)
 		w.topics["t"] = 4
-		if at := w.committed("g", "t", 0); at != -1 {
-			t.Errorf("by name: offset %d", at)
-		}
+		expect.Equal(t, "offset fetched by name", w.committed("g", "t", 0), -1)
+
 		w.commit(t, "g", "t", 0, 1)
 		byID := kmsg.NewPtrOffsetFetchRequest()
 		byID.Version = 10
 		byID.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "g",
 			Topics: []kmsg.OffsetFetchRequestGroupTopic{{TopicID: w.topics.id("t"), Partitions: []int32{0, 1}}}}, {Group: "g"}}
 		resp := call(w.OffsetFetch, byID)
-		if rows := resp.Groups[0].Topics[0].Partitions; rows[0].Offset != 1 || rows[1].Offset != -1 {
-			t.Errorf("by id: %+v", rows)
-		}
-		if all := resp.Groups[1].Topics; len(all) != 2 || len(all[0].Partitions) != 1 || all[0].Partitions[0].Offset != 1 {
-			t.Errorf("all, with ids: %+v", all)
-		}
-		if all := fetchAll(w, "g"); !slices.Equal(all, []int64{1, 8}) {
-			t.Errorf("all: %v", all)
-		}
+		rows := resp.Groups[0].Topics[0].Partitions
+		expect.Equal(t, "new offset fetched by ID", rows[0].Offset, 1)
+		expect.Equal(t, "old offset fetched by ID", rows[1].Offset, -1)
+		all := resp.Groups[1].Topics
+		expect.RequireEqual(t, "topics in v10 without a topic list", len(all), 2)
+		expect.RequireEqual(t, "partitions of the recreated topic in v10", len(all[0].Partitions), 1)
+		expect.Equal(t, "offset of the recreated topic in v10", all[0].Partitions[0].Offset, 1)
+		expect.Equal(t, "offsets in v8 without a topic list", fetchAll(w, "g"), []int64{1, 8})
+
 		time.Sleep(time.Duration(w.cfg.OffsetsRetentionCheckMillis) * time.Millisecond)
 		synctest.Wait()
 		if left := w.groups()[0].Partitions; len(left) != 2 {
-			t.Errorf("the old ones are kept: %+v", left)
+			t.Errorf("stored offsets after the cleanup: got %+v, want only t-0 and u-0", left)
 		}
 	})
 }
@@ -154,12 +163,9 @@ func TestOffsetCommit_OFFS_06_topic_is_recreated_concurrently(t *testing.T) {
 		r := commitRequest("g", "", 0, 7)
 		r.Version, r.Topics[0].TopicID = 10, old
 		topic := call(w.OffsetCommit, r).Topics[0]
-		if code := topic.Partitions[0].ErrorCode; code != kerr.UnknownTopicID.Code || topic.TopicID != old {
-			t.Errorf("%v for %x", kerr.ErrorForCode(code), topic.TopicID)
-		}
-		if at := w.committed("g", "t", 0); at != -1 {
-			t.Errorf("the new topic has the offset %d", at)
-		}
+		expect.ErrorCode(t, "OffsetCommit", topic.Partitions[0].ErrorCode, kerr.UnknownTopicID)
+		expect.Equal(t, "topic ID in the response", topic.TopicID, old)
+		expect.Equal(t, "offset of the new topic", w.committed("g", "t", 0), -1)
 	})
 }
 
@@ -171,23 +177,22 @@ func TestOffsetDelete_OFFS_17_unknown_topics_come_first(t *testing.T) {
 			{Topic: "t", Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: 0}, {Partition: 99}}},
 			{Topic: "nope", Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: 0}}},
 		}
-		if resp := call(w.OffsetDelete, r); resp.ErrorCode != kerr.GroupIDNotFound.Code || len(resp.Topics) != 0 {
-			t.Errorf("no group: %+v", resp)
-		}
-		w.commit(t, "g", "t", 0, 7)
 		resp := call(w.OffsetDelete, r)
-		unknown := kerr.UnknownTopicOrPartition.Code
-		if resp.ErrorCode != 0 || len(resp.Topics) != 2 || resp.Topics[0].Partitions[0].ErrorCode != unknown ||
-			resp.Topics[0].Partitions[1].ErrorCode != 0 || resp.Topics[1].Partitions[0].ErrorCode != unknown {
-			t.Errorf("%+v", resp)
-		}
-		if got := w.committed("g", "t", 0); got != -1 {
-			t.Errorf("offset %d is still there", got)
-		}
+		expect.ErrorCode(t, "OffsetDelete for an unknown group", resp.ErrorCode, kerr.GroupIDNotFound)
+		expect.Equal(t, "topics for an unknown group", len(resp.Topics), 0)
+
+		w.commit(t, "g", "t", 0, 7)
+		resp = call(w.OffsetDelete, r)
+		requireSuccess(t, "OffsetDelete", resp.ErrorCode)
+		expect.RequireEqual(t, "topics", len(resp.Topics), 2)
+		unknown := kerr.UnknownTopicOrPartition
+		expect.ErrorCode(t, "first row, for the unknown partition", resp.Topics[0].Partitions[0].ErrorCode, unknown)
+		expect.ErrorCode(t, "second row, for the committed partition", resp.Topics[0].Partitions[1].ErrorCode, nil)
+		expect.ErrorCode(t, "row of the unknown topic", resp.Topics[1].Partitions[0].ErrorCode, unknown)
+		expect.Equal(t, "offset after the deletion", w.committed("g", "t", 0), -1)
+
 		r.Group = ""
-		if resp := call(w.OffsetDelete, r); resp.ErrorCode != kerr.InvalidGroupID.Code {
-			t.Errorf("no group id: %+v", resp)
-		}
+		expect.ErrorCode(t, "OffsetDelete without a group ID", call(w.OffsetDelete, r).ErrorCode, kerr.InvalidGroupID)
 	})
 }
 
@@ -197,11 +202,12 @@ func TestService_OFFS_18_deleted_topics(t *testing.T) {
 			w.commit(t, fmt.Sprint("g", i), "t", 0, 1)
 			w.commit(t, fmt.Sprint("g", i), "u", 0, 2)
 		}
+
 		w.DeletedTopics([]string{"t"})
 		w.restart()
 		for _, g := range w.groups() {
 			if len(g.Partitions) != 1 || g.Partitions[0].Topic != "u" {
-				t.Errorf("%s: %v", g.ID, g.Partitions)
+				t.Errorf("offsets of group %s: got %+v, want only that of topic u", g.ID, g.Partitions)
 			}
 		}
 	})
@@ -212,15 +218,11 @@ func TestOffsetCommit_OFFS_01_fails_after_the_commit_timeout(t *testing.T) {
 		w.commit(t, "g", "t", 0, 1)
 		w.logs[0].Hold()
 		start := time.Now()
-		code := call(w.OffsetCommit, commitRequest("g", "t", 0, 2)).Topics[0].Partitions[0].ErrorCode
-		if took := time.Since(start); code != kerr.CoordinatorNotAvailable.Code || took != 5*time.Second {
-			t.Errorf("%v after %v", kerr.ErrorForCode(code), took)
-		}
+		expect.ErrorCode(t, "OffsetCommit that isn't replicated", w.tryCommit("g", "t", 0, 2), kerr.CoordinatorNotAvailable)
+		expect.Equal(t, "time until its response", time.Since(start), 5*time.Second)
+
 		w.logs[0].FailAppends(storage.ErrStorage)
-		if code := call(w.OffsetCommit,
-			commitRequest("g", "t", 0, 3)).Topics[0].Partitions[0].ErrorCode; code != kerr.NotCoordinator.Code {
-			t.Errorf("a log that failed: %v", kerr.ErrorForCode(code))
-		}
+		expect.ErrorCode(t, "OffsetCommit on a failed log", w.tryCommit("g", "t", 0, 3), kerr.NotCoordinator)
 	})
 }
 
@@ -231,28 +233,26 @@ func TestOffsetCommit_OFFS_01_LOG_02_disk_is_full(t *testing.T) {
 		w.commit(t, "g", "t", 0, 1)
 		for _, full := range []error{storage.ErrNoSpace, storage.ErrMemoryBudget} {
 			w.logs[0].FailAppends(full)
+			after := fmt.Sprintf(" after %q", full)
 			for _, group := range []string{"g", "another"} {
-				code := call(w.OffsetCommit, commitRequest(group, "t", 0, 2)).Topics[0].Partitions[0].ErrorCode
-				if err := kerr.ErrorForCode(code); !kerr.IsRetriable(err) || code != kerr.NotCoordinator.Code {
-					t.Errorf("%v: %v", full, err)
-				}
+				code := w.tryCommit(group, "t", 0, 2)
+				expect.ErrorCode(t, "OffsetCommit of group "+group+after, code, kerr.NotCoordinator)
+				expect.Equal(t, "the error is retriable"+after, kerr.IsRetriable(kerr.ErrorForCode(code)), true)
 			}
-			if at, other := w.committed("g", "t", 0), w.committed("another", "t", 0); at != 1 || other != -1 {
-				t.Errorf("%v: committed are %d and %d", full, at, other)
-			}
+			expect.Equal(t, "offset of the existing group"+after, w.committed("g", "t", 0), 1)
+			expect.Equal(t, "offset of the new group"+after, w.committed("another", "t", 0), -1)
 		}
+
 		w.logs[0].FailAppends(nil)
 		w.commit(t, "g", "t", 0, 3)
 		w.commit(t, "another", "t", 0, 4)
 		w.restart()
-		if at, other := w.committed("g", "t", 0), w.committed("another", "t", 0); at != 3 || other != 4 {
-			t.Errorf("after a restart %d and %d are committed", at, other)
-		}
+		expect.Equal(t, "offset of the existing group after a restart", w.committed("g", "t", 0), 3)
+		expect.Equal(t, "offset of the new group after a restart", w.committed("another", "t", 0), 4)
 	})
 }
 
-// TestOffsetCommit_register checks that while coordinators change, a fetch returns the latest acknowledged commit or
-// one that is in flight.
+// A fetch returns the latest acknowledged commit, or one that is in flight.
 func TestOffsetCommit_register(t *testing.T) {
 	w := newWorld(1)
 	defer func() { w.Close() }()
@@ -276,7 +276,7 @@ func TestOffsetCommit_register(t *testing.T) {
 					continue
 				}
 				if got := fetched.Topics[0].Partitions[0].Offset; got < acked || got > offset {
-					t.Errorf("%s: offset %d, acknowledged %d, sent %d", group, got, acked, offset)
+					t.Errorf("offset of group %s: got %d, want %d (acknowledged) to %d (sent)", group, got, acked, offset)
 				}
 			}
 		})

@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/coord/coordtest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
@@ -114,6 +115,14 @@ func call[Req any, Resp any](ask func(Caller, Req, func(Resp)), r Req) Resp {
 	return <-answer
 }
 
+// requireSuccess ends the test if a response has an error code.
+func requireSuccess(t *testing.T, what string, code int16) {
+	t.Helper()
+	if !expect.ErrorCode(t, what, code, nil) {
+		t.FailNow()
+	}
+}
+
 func joinRequest(group, member string, version int16) *kmsg.JoinGroupRequest {
 	r := kmsg.NewPtrJoinGroupRequest()
 	r.Version, r.Group, r.MemberID, r.ProtocolType = version, group, member, "consumer"
@@ -126,15 +135,14 @@ func joinRequest(group, member string, version int16) *kmsg.JoinGroupRequest {
 func (w *world) singleMemberGroup(t *testing.T, group string) *kmsg.JoinGroupResponse {
 	t.Helper()
 	j := call(w.JoinGroup, joinRequest(group, "", 3))
-	if j.ErrorCode != 0 {
-		t.Fatal(kerr.ErrorForCode(j.ErrorCode))
-	}
+	requireSuccess(t, "JoinGroup of the first member of "+group, j.ErrorCode)
+
 	s := kmsg.NewPtrSyncGroupRequest()
 	s.Group, s.MemberID, s.Generation = group, j.MemberID, j.Generation
 	s.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: j.MemberID, MemberAssignment: []byte("all")}}
-	if resp := call(w.SyncGroup, s); resp.ErrorCode != 0 || string(resp.MemberAssignment) != "all" {
-		t.Fatal(resp)
-	}
+	resp := call(w.SyncGroup, s)
+	requireSuccess(t, "SyncGroup of the first member of "+group, resp.ErrorCode)
+	expect.RequireEqual(t, "assignment of the first member of "+group, string(resp.MemberAssignment), "all")
 	return j
 }
 
@@ -147,12 +155,15 @@ func commitRequest(group, topic string, partition int32, offset int64) *kmsg.Off
 	return r
 }
 
+// tryCommit commits an offset without a member, and returns the partition's error code.
+func (w *world) tryCommit(group, topic string, partition int32, offset int64) int16 {
+	return call(w.OffsetCommit, commitRequest(group, topic, partition, offset)).Topics[0].Partitions[0].ErrorCode
+}
+
 func (w *world) commit(t *testing.T, group, topic string, partition int32, offset int64) {
 	t.Helper()
-	resp := call(w.OffsetCommit, commitRequest(group, topic, partition, offset))
-	if code := resp.Topics[0].Partitions[0].ErrorCode; code != 0 {
-		t.Fatal(kerr.ErrorForCode(code))
-	}
+	what := fmt.Sprintf("OffsetCommit of %d for %s-%d in group %s", offset, topic, partition, group)
+	requireSuccess(t, what, w.tryCommit(group, topic, partition, offset))
 }
 
 func (w *world) committed(group, topic string, partition int32) int64 {
@@ -195,12 +206,11 @@ func TestJoinGroup_group_of_ten_forms_in_one_rebalance(t *testing.T) {
 			})
 		}
 		done.Wait()
-		seen := map[string]bool{}
-		for _, a := range assigned {
-			seen[a] = true
-		}
-		if took := time.Since(start); len(seen) != members || took > 100*time.Millisecond {
-			t.Errorf("%d distinct assignments in the first generation after %v: %q", len(seen), took, assigned)
+
+		slices.Sort(assigned)
+		expect.Equal(t, "sorted assignments in the first generation", assigned, strings.Split("0123456789", ""))
+		if took := time.Since(start); took > 100*time.Millisecond {
+			t.Errorf("time until all members have their assignments: got %v, want at most 100ms", took)
 		}
 	})
 }
@@ -220,9 +230,10 @@ func TestJoinGroup_is_validated_before_the_group_is_looked_up(t *testing.T) {
 			r := joinRequest("g", "me", 6)
 			c.change(r)
 			resp := call(w.JoinGroup, r)
-			if resp.ErrorCode != c.want.Code || resp.MemberID != "me" || resp.Generation != -1 || resp.Protocol == nil {
-				t.Errorf("%s: %+v", name, resp)
-			}
+			expect.ErrorCode(t, name, resp.ErrorCode, c.want)
+			expect.Equal(t, name+": member ID", resp.MemberID, "me")
+			expect.Equal(t, name+": generation", resp.Generation, -1)
+			expect.Equal(t, name+": the protocol is null", resp.Protocol == nil, false)
 		}
 	})
 }
@@ -235,16 +246,19 @@ func TestSyncGroup_CGRP_36_version_5_names_the_protocol(t *testing.T) {
 			s.Version, s.Group, s.MemberID, s.Generation, s.ProtocolType, s.Protocol = 5, "g", j.MemberID, 1, kind, protocol
 			return call(w.SyncGroup, s)
 		}
+
 		for _, wrong := range [][2]*string{{nil, nil}, {new("consumer"), nil}, {new("connect"), new("range")},
 			{new("consumer"), new("sticky")}} {
-			if r := ask(wrong[0], wrong[1]); r.ErrorCode != kerr.InconsistentGroupProtocol.Code || r.Protocol != nil {
-				t.Errorf("%v: %+v", wrong, r)
-			}
+			r := ask(wrong[0], wrong[1])
+			what := fmt.Sprintf("SyncGroup with the type %s and the protocol %s", show(wrong[0]), show(wrong[1]))
+			expect.ErrorCode(t, what, r.ErrorCode, kerr.InconsistentGroupProtocol)
+			expect.Equal(t, "protocol in the response to "+what, r.Protocol, nil)
 		}
-		if r := ask(new("consumer"), new("range")); r.ErrorCode != 0 || *r.ProtocolType != "consumer" ||
-			*r.Protocol != "range" {
-			t.Errorf("%+v", r)
-		}
+
+		r := ask(new("consumer"), new("range"))
+		expect.ErrorCode(t, "SyncGroup with the group's protocol", r.ErrorCode, nil)
+		expect.Equal(t, "protocol type in the response", r.ProtocolType, new("consumer"))
+		expect.Equal(t, "protocol in the response", r.Protocol, new("range"))
 	})
 }
 
@@ -255,14 +269,13 @@ func TestLeaveGroup_CGRP_37_reasons_are_never_required(t *testing.T) {
 		r.Version, r.Group = 5, "g"
 		r.Members = []kmsg.LeaveGroupRequestMember{{MemberID: "x", Reason: new("because")}, {MemberID: j.MemberID}}
 		resp := call(w.LeaveGroup, r)
-		if resp.ErrorCode != 0 || resp.Members[0].ErrorCode != kerr.UnknownMemberID.Code || resp.Members[1].ErrorCode != 0 {
-			t.Errorf("%+v", resp)
-		}
+		requireSuccess(t, "LeaveGroup v5", resp.ErrorCode)
+		expect.ErrorCode(t, "the unknown member", resp.Members[0].ErrorCode, kerr.UnknownMemberID)
+		expect.ErrorCode(t, "the member without a reason", resp.Members[1].ErrorCode, nil)
+
 		r = kmsg.NewPtrLeaveGroupRequest() // before version 3, the only error is in the response itself
 		r.Version, r.Group, r.MemberID = 2, "g", j.MemberID
-		if resp := call(w.LeaveGroup, r); resp.ErrorCode != kerr.UnknownMemberID.Code {
-			t.Errorf("%+v", resp)
-		}
+		expect.ErrorCode(t, "LeaveGroup v2 of a member that has left", call(w.LeaveGroup, r).ErrorCode, kerr.UnknownMemberID)
 	})
 }
 
@@ -273,40 +286,30 @@ func TestService_CGRP_39_while_its_shard_loads(t *testing.T) {
 		w.Close()
 		open := w.logs[0].GateReads()
 		w.start(func(p int32, l *coordtest.Log) { w.Runtime().Load(p, 0, l) })
-		loading := kerr.CoordinatorLoadInProgress.Code
-		if code := call(w.JoinGroup, joinRequest("g", "", 9)).ErrorCode; code != loading {
-			t.Errorf("JoinGroup: %v", kerr.ErrorForCode(code))
-		}
+
+		loading := kerr.CoordinatorLoadInProgress
+		expect.ErrorCode(t, "JoinGroup", call(w.JoinGroup, joinRequest("g", "", 9)).ErrorCode, loading)
 		b := kmsg.NewPtrHeartbeatRequest()
 		b.Group, b.MemberID, b.Generation = "g", j.MemberID, 1
-		if code := call(w.Heartbeat, b).ErrorCode; code != 0 { // no error, so that members don't rejoin needlessly
-			t.Errorf("Heartbeat: %v", kerr.ErrorForCode(code))
-		}
-		if code := call(w.ListGroups, kmsg.NewPtrListGroupsRequest()).ErrorCode; code != loading {
-			t.Errorf("ListGroups: %v", kerr.ErrorForCode(code))
-		}
-		if code := call(w.OffsetCommit,
-			commitRequest("simple", "t", 0, 6)).Topics[0].Partitions[0].ErrorCode; code != loading {
-			t.Errorf("OffsetCommit: %v", kerr.ErrorForCode(code))
-		}
+		expect.ErrorCode(t, "Heartbeat", call(w.Heartbeat, b).ErrorCode, nil) // so that members don't rejoin needlessly
+		expect.ErrorCode(t, "ListGroups", call(w.ListGroups, kmsg.NewPtrListGroupsRequest()).ErrorCode, loading)
+		expect.ErrorCode(t, "OffsetCommit", w.tryCommit("simple", "t", 0, 6), loading)
+
 		f := kmsg.NewPtrOffsetFetchRequest()
 		f.Version, f.Group = 1, "simple"
 		f.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}
-		if p := call(w.OffsetFetch, f).Topics[0].Partitions[0]; p.ErrorCode != loading || p.Offset != -1 {
-			t.Errorf("OffsetFetch v1: %+v", p)
-		}
+		p := call(w.OffsetFetch, f).Topics[0].Partitions[0]
+		expect.ErrorCode(t, "partition of OffsetFetch v1", p.ErrorCode, loading)
+		expect.Equal(t, "offset of OffsetFetch v1", p.Offset, -1)
 		f.Version = 2
-		if r := call(w.OffsetFetch, f); r.ErrorCode != loading || len(r.Topics) != 0 {
-			t.Errorf("OffsetFetch v2: %+v", r)
-		}
+		r := call(w.OffsetFetch, f)
+		expect.ErrorCode(t, "OffsetFetch v2", r.ErrorCode, loading)
+		expect.Equal(t, "topics of OffsetFetch v2", len(r.Topics), 0)
+
 		open()
 		w.Runtime().AwaitLoads()
-		if code := call(w.Heartbeat, b).ErrorCode; code != 0 {
-			t.Errorf("after the load: %v", kerr.ErrorForCode(code))
-		}
-		if got := w.committed("simple", "t", 0); got != 5 {
-			t.Errorf("offset %d, want 5", got)
-		}
+		expect.ErrorCode(t, "Heartbeat after the load", call(w.Heartbeat, b).ErrorCode, nil)
+		expect.Equal(t, "offset after the load", w.committed("simple", "t", 0), 5)
 	})
 }
 
@@ -320,22 +323,22 @@ func TestService_CGRP_38_returns_NOT_COORDINATOR_for_other_shards(t *testing.T) 
 				theirs = g
 			}
 		}
+
 		w.Runtime().Unload(1)
-		if r := call(w.JoinGroup, joinRequest(theirs, "", 3)); r.ErrorCode != kerr.NotCoordinator.Code {
-			t.Errorf("there: %v", kerr.ErrorForCode(r.ErrorCode))
-		}
+		expect.ErrorCode(t, "JoinGroup for the other shard", call(w.JoinGroup, joinRequest(theirs, "", 3)).ErrorCode,
+			kerr.NotCoordinator)
+
 		w.singleMemberGroup(t, ours)
 		d := kmsg.NewPtrDescribeGroupsRequest()
 		d.Groups = []string{theirs, ours}
 		r := call(w.DescribeGroups, d)
-		if r.Groups[0].ErrorCode != kerr.NotCoordinator.Code || r.Groups[0].Group != theirs || r.Groups[1].State != "Stable" {
-			t.Errorf("DescribeGroups: %+v", r.Groups)
-		}
+		expect.Equal(t, "first described group", r.Groups[0].Group, theirs)
+		expect.ErrorCode(t, "DescribeGroups for the other shard", r.Groups[0].ErrorCode, kerr.NotCoordinator)
+		expect.Equal(t, "state of the group on this shard", r.Groups[1].State, "Stable")
+
 		// Once the topic exists, its actual partition count is used.
 		w.topics[OffsetsTopic] = 1
-		if p := w.PartitionFor(theirs); p != 0 {
-			t.Errorf("partition %d of 1", p)
-		}
+		expect.Equal(t, "partition of a group if the topic has one", w.PartitionFor(theirs), 0)
 	})
 }
 
@@ -352,37 +355,31 @@ func TestService_CGRP_40_resumes_after_a_restart(t *testing.T) {
 			groups[g] = member{j.MemberID, j.Generation}
 			r := commitRequest(g, "t", 1, int64(100+i))
 			r.MemberID, r.Generation = j.MemberID, j.Generation
-			if resp := call(w.OffsetCommit, r); resp.Topics[0].Partitions[0].ErrorCode != 0 {
-				t.Fatal(resp)
-			}
+			requireSuccess(t, "OffsetCommit of "+g, call(w.OffsetCommit, r).Topics[0].Partitions[0].ErrorCode)
 		}
+
 		time.Sleep(9 * time.Second)
 		w.restart()
 		time.Sleep(9 * time.Second) // the session timeouts have restarted
 		for g, m := range groups {
 			b := kmsg.NewPtrHeartbeatRequest()
 			b.Group, b.MemberID, b.Generation = g, m.id, m.generation
-			if code := call(w.Heartbeat, b).ErrorCode; code != 0 {
-				t.Errorf("%s: heartbeat %v", g, kerr.ErrorForCode(code))
-			}
+			expect.ErrorCode(t, "Heartbeat of "+g, call(w.Heartbeat, b).ErrorCode, nil)
 			s := kmsg.NewPtrSyncGroupRequest()
 			s.Group, s.MemberID, s.Generation = g, m.id, m.generation
-			if r := call(w.SyncGroup, s); r.ErrorCode != 0 || string(r.MemberAssignment) != "all" {
-				t.Errorf("%s: sync %+v", g, r)
-			}
-			if got, want := w.committed(g, "t", 1), int64(100); got < want {
-				t.Errorf("%s: offset %d", g, got)
+			r := call(w.SyncGroup, s)
+			expect.ErrorCode(t, "SyncGroup of "+g, r.ErrorCode, nil)
+			expect.Equal(t, "assignment of "+g, string(r.MemberAssignment), "all")
+			if got := w.committed(g, "t", 1); got < 100 {
+				t.Errorf("offset of %s: got %d, want at least 100", g, got)
 			}
 		}
+
 		time.Sleep(10*time.Second + time.Millisecond) // the sessions expire
 		d := kmsg.NewPtrDescribeGroupsRequest()
 		d.Groups = []string{"group-3"}
-		if g := call(w.DescribeGroups, d).Groups[0]; g.State != "Empty" {
-			t.Errorf("state %s, want Empty", g.State)
-		}
-		if got := w.committed("group-3", "t", 1); got != 103 {
-			t.Errorf("offset %d, want 103", got)
-		}
+		expect.Equal(t, "state after the session timeout", call(w.DescribeGroups, d).Groups[0].State, "Empty")
+		expect.Equal(t, "offset after the session timeout", w.committed("group-3", "t", 1), 103)
 	})
 }
 
@@ -396,22 +393,18 @@ func TestDeleteGroups_CGRP_44_responds_in_request_order(t *testing.T) {
 			}
 			r.Groups = append(r.Groups, g, g) // naming a group twice is the same as once
 		}
+
 		resp := call(w.DeleteGroups, r)
-		if len(resp.Groups) != 8 {
-			t.Fatalf("%d responses", len(resp.Groups))
-		}
+		expect.RequireEqual(t, "results", len(resp.Groups), 8)
 		for i, g := range resp.Groups {
-			want := int16(0)
+			var want *kerr.Error
 			if i%2 == 1 {
-				want = kerr.GroupIDNotFound.Code
+				want = kerr.GroupIDNotFound
 			}
-			if g.Group != fmt.Sprint("g", i) || g.ErrorCode != want {
-				t.Errorf("%d: %+v", i, g)
-			}
+			expect.Equal(t, fmt.Sprint("group of result ", i), g.Group, fmt.Sprint("g", i))
+			expect.ErrorCode(t, "deleting "+g.Group, g.ErrorCode, want)
 		}
-		if len(w.groups()) != 0 {
-			t.Errorf("left: %+v", w.groups())
-		}
+		expect.Equal(t, "groups left", w.groups(), nil)
 	})
 }
 
@@ -423,7 +416,7 @@ func TestSelectProtocol_CGRP_13_breaks_ties_as_Kafka_does(t *testing.T) {
 		}
 		return m
 	}
-	for _, c := range []struct {
+	for i, c := range []struct {
 		members []*member
 		want    string
 	}{
@@ -431,24 +424,26 @@ func TestSelectProtocol_CGRP_13_breaks_ties_as_Kafka_does(t *testing.T) {
 		{[]*member{of("b", "a"), of("a", "b")}, "a"}, // by the order of Java's hash buckets
 		{[]*member{of("cooperative-sticky", "range"), of("range", "cooperative-sticky")}, "range"},
 	} {
-		if got, ok := selectProtocol(c.members); !ok || got != c.want {
-			t.Errorf("got %q, want %q", got, c.want)
-		}
+		got, ok := selectProtocol(c.members)
+		expect.Equal(t, fmt.Sprint("a protocol is selected in case ", i), ok, true)
+		expect.Equal(t, fmt.Sprint("protocol in case ", i), got, c.want)
 	}
-	if _, ok := selectProtocol([]*member{of("a"), of("b")}); ok {
-		t.Error("nothing in common, and yet something was chosen")
+
+	if got, ok := selectProtocol([]*member{of("a"), of("b")}); ok {
+		t.Errorf("protocol of members that have none in common: got %q, want none", got)
 	}
 }
 
 func TestJoinGroup_rejects_client_IDs_too_long_for_a_member_ID(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
-		for length, want := range map[int]int16{
-			1<<15 - 38: kerr.MemberIDRequired.Code, 1<<15 - 37: kerr.InvalidRequest.Code} {
+		for length, want := range map[int]*kerr.Error{1<<15 - 38: kerr.MemberIDRequired, 1<<15 - 37: kerr.InvalidRequest} {
 			resp := call(func(_ Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.JoinGroupResponse)) {
 				w.JoinGroup(Caller{ClientID: strings.Repeat("c", length)}, r, done)
 			}, joinRequest("g", "", 4))
-			if resp.ErrorCode != want || len(resp.MemberID) >= 1<<15 {
-				t.Errorf("%d bytes: error code %d, a member id of %d bytes", length, resp.ErrorCode, len(resp.MemberID))
+			what := fmt.Sprintf("JoinGroup with a client ID of %d bytes", length)
+			expect.ErrorCode(t, what, resp.ErrorCode, want)
+			if len(resp.MemberID) >= 1<<15 {
+				t.Errorf("%s: got a member ID of %d bytes, want at most 32767", what, len(resp.MemberID))
 			}
 		}
 	})

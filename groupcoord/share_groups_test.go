@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/coord/coordtest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -125,8 +127,7 @@ func numShared(resp *kmsg.ShareGroupHeartbeatResponse) (n int) {
 	return n
 }
 
-// TestShareGroupHeartbeat_SHARE_01_first_partitions: members that join at the same time get partitions in their first
-// response, unless the share coordinator is slow.
+// Members that join at the same time get partitions in their first response, unless the share coordinator is slow.
 func TestShareGroupHeartbeat_SHARE_01_first_partitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, states := newShareWorld()
@@ -139,34 +140,36 @@ func TestShareGroupHeartbeat_SHARE_01_first_partitions(t *testing.T) {
 			})
 		}
 		if n := <-answers + <-answers; n < 3 {
-			t.Errorf("%d of 3 partitions are assigned", n)
+			t.Errorf("partitions in the first responses: got %d, want at least 3", n)
 		}
+
 		states.delay = 2 * firstAssignmentTimeout
 		began := time.Now()
 		r := shareBeat("c", 0, "u")
 		r.GroupID = "slow"
-		if resp := call(w.ShareGroupHeartbeat, r); numShared(resp) != 0 || resp.MemberEpoch != 2 ||
-			time.Since(began) != firstAssignmentTimeout {
-			t.Errorf("after %v: %+v", time.Since(began), resp)
-		}
+		resp := call(w.ShareGroupHeartbeat, r)
+		expect.Equal(t, "wait for a slow share coordinator", time.Since(began), firstAssignmentTimeout)
+		expect.Equal(t, "partitions with a slow share coordinator", numShared(resp), 0)
+		expect.Equal(t, "member epoch with a slow share coordinator", resp.MemberEpoch, 2)
 		time.Sleep(2 * firstAssignmentTimeout)
 	})
 }
 
-// TestShareGroup_coordinator_fails: whatever the coordinator was doing when it failed, the next one completes it.
+// Whatever the coordinator was doing when it failed, the next one completes it.
 func TestShareGroup_coordinator_fails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, states := newShareWorld()
 		states.delay = time.Hour // the response arrives after the shard is unloaded
 		resp := call(w.ShareGroupHeartbeat, shareBeat("a", 0, "t"))
+
 		w.restart()
 		defer func() { w.Close() }()
 		states.delay = 0
 		w.serveShares(states)
 		call(w.ShareGroupHeartbeat, shareBeat("a", resp.MemberEpoch))
-		if resp = call(w.ShareGroupHeartbeat, shareBeat("a", resp.MemberEpoch)); numShared(resp) != 3 {
-			t.Errorf("%+v", resp)
-		}
+		resp = call(w.ShareGroupHeartbeat, shareBeat("a", resp.MemberEpoch))
+		expect.ErrorCode(t, "second heartbeat at the next coordinator", resp.ErrorCode, nil)
+		expect.Equal(t, "assigned partitions", numShared(resp), 3)
 		time.Sleep(2 * time.Hour)
 	})
 }
@@ -207,45 +210,36 @@ func TestShareGroupOffsets_SHARE_22(t *testing.T) {
 		})
 		return code
 	}
-	if code := alter(4); code != 0 {
-		t.Fatal(code)
-	}
-	if got, want := describeShares(w), "t:0=4 lag=5 error=0 u:0=0 lag=-1 error=5 "; got != want {
-		t.Errorf("all: %s, want %s", got, want)
-	}
-	if got, want := describeShares(w, "none", "t"), "t:0=4 lag=5 error=0 none:0=-1 lag=-1 error=0 "; got != want {
-		t.Errorf("some: %s, want %s", got, want)
-	}
+
+	requireSuccess(t, "AlterShareGroupOffsets", alter(4))
+	expect.Equal(t, "offsets of all topics", describeShares(w), "t:0=4 lag=5 error=0 u:0=0 lag=-1 error=5 ")
+	expect.Equal(t, "offsets of an unknown topic and of t", describeShares(w, "none", "t"),
+		"t:0=4 lag=5 error=0 none:0=-1 lag=-1 error=0 ")
+
 	states.refused = kerr.CoordinatorNotAvailable
-	if code := alter(5); code != kerr.CoordinatorNotAvailable.Code {
-		t.Errorf("refused by the share coordinator: %d", code)
-	}
+	expect.ErrorCode(t, "AlterShareGroupOffsets that the share coordinator rejects", alter(5),
+		kerr.CoordinatorNotAvailable)
 
 	remove := func() (code int16) {
 		r := kmsg.NewPtrDeleteGroupsRequest()
 		r.Groups = []string{"missing", "g"}
 		w.DeleteGroups(Caller{}, r, func(resp *kmsg.DeleteGroupsResponse) {
-			if resp.Groups[0].ErrorCode != kerr.GroupIDNotFound.Code || resp.Groups[1].Group != "g" {
-				t.Errorf("%+v", resp.Groups)
-			}
+			expect.ErrorCode(t, "DeleteGroups of an unknown group", resp.Groups[0].ErrorCode, kerr.GroupIDNotFound)
+			expect.Equal(t, "second group of DeleteGroups", resp.Groups[1].Group, "g")
 			code = resp.Groups[1].ErrorCode
 		})
 		return code
 	}
-	if code := remove(); code != kerr.CoordinatorNotAvailable.Code || len(states.offsets) != 2 {
-		t.Errorf("a group is deleted whose state is not: %d", code)
-	}
+	expect.ErrorCode(t, "DeleteGroups that the share coordinator rejects", remove(), kerr.CoordinatorNotAvailable)
+	expect.Equal(t, "stored offsets after the rejection", len(states.offsets), 2)
+
 	states.refused = nil
-	if code := remove(); code != 0 || len(states.offsets) != 0 {
-		t.Errorf("%d, %v", code, states.offsets)
-	}
-	if code := remove(); code != kerr.GroupIDNotFound.Code {
-		t.Error(code)
-	}
+	expect.ErrorCode(t, "DeleteGroups", remove(), nil)
+	expect.Equal(t, "stored offsets after the deletion", states.offsets, map[string]int64{})
+	expect.ErrorCode(t, "DeleteGroups of the deleted group", remove(), kerr.GroupIDNotFound)
 }
 
-// TestDeleteShareGroupOffsets_SHARE_22: each topic has its own result. If the share coordinator failed to delete one,
-// that can be retried.
+// If the share coordinator failed to delete a topic's offsets, that can be retried.
 func TestDeleteShareGroupOffsets_SHARE_22(t *testing.T) {
 	w, states := newShareWorld()
 	defer w.Close()
@@ -256,36 +250,35 @@ func TestDeleteShareGroupOffsets_SHARE_22(t *testing.T) {
 			r.Topics = append(r.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: name})
 		}
 		w.DeleteShareGroupOffsets(r, func(resp *kmsg.DeleteShareGroupOffsetsResponse) {
-			answer = fmt.Sprint(resp.ErrorCode)
+			answer = coordtest.CodeName(resp.ErrorCode)
 			for _, row := range resp.Topics {
-				answer += fmt.Sprintf(" %s=%d %t", row.Topic, row.ErrorCode, row.ErrorMessage != nil)
+				answer += fmt.Sprintf(", %s: %s", row.Topic, coordtest.CodeName(row.ErrorCode))
+				if row.ErrorMessage != nil {
+					answer += " with a message"
+				}
 			}
 		})
 		return answer
 	}
-	if got := remove(); got != "69" {
-		t.Errorf("without a group: %s", got)
-	}
+
+	expect.Equal(t, "response without a group", remove(), "GROUP_ID_NOT_FOUND")
 	resp := call(w.ShareGroupHeartbeat, shareBeat("a", 0, "t"))
-	if got := remove(); got != "68" {
-		t.Errorf("with a member: %s", got)
-	}
+	expect.Equal(t, "response with a member", remove(), "NON_EMPTY_GROUP")
+
+	const unknown = "UNKNOWN_TOPIC_OR_PARTITION with a message"
 	call(w.ShareGroupHeartbeat, shareBeat(*resp.MemberID, -1))
 	states.refused = kerr.CoordinatorNotAvailable
-	if got := remove(); got != "0 t=15 true none=3 true" || len(states.offsets) != 3 {
-		t.Errorf("refused by the share coordinator: %s, %v", got, states.offsets)
-	}
+	expect.Equal(t, "response if the share coordinator rejects it", remove(),
+		"NONE, t: COORDINATOR_NOT_AVAILABLE with a message, none: "+unknown)
+	expect.Equal(t, "stored offsets after the rejection", len(states.offsets), 3)
+
 	states.refused = nil
-	if got := remove(); got != "0 t=0 false none=3 true" || len(states.offsets) != 0 {
-		t.Errorf("%s, %v", got, states.offsets)
-	}
-	if got := remove(); got != "0 none=3 true t=3 true" {
-		t.Errorf("again: %s", got)
-	}
+	expect.Equal(t, "response to the retry", remove(), "NONE, t: NONE, none: "+unknown)
+	expect.Equal(t, "stored offsets after the deletion", states.offsets, map[string]int64{})
+	expect.Equal(t, "response after the deletion", remove(), "NONE, none: "+unknown+", t: "+unknown)
 }
 
-// TestModernGroups_shard_is_full: a broker that has reached its limit of groups reports that, not that the group is
-// missing.
+// A broker that has reached its limit of groups reports that, not that the group is missing.
 func TestModernGroups_shard_is_full(t *testing.T) {
 	w, states := newShareWorld()
 	w.cfg.Limits.GroupsPerShard = 1
@@ -293,45 +286,45 @@ func TestModernGroups_shard_is_full(t *testing.T) {
 	defer w.Close()
 	w.serveShares(states)
 	call(w.ShareGroupHeartbeat, shareBeat("a", 0, "t"))
+
 	full := kerr.GroupMaxSizeReached
 	r := shareBeat("b", 0, "t")
 	r.GroupID = "other"
-	if resp := call(w.ShareGroupHeartbeat, r); resp.ErrorCode != full.Code || *resp.ErrorMessage != full.Description {
-		t.Errorf("share: %d, %s", resp.ErrorCode, *resp.ErrorMessage)
-	}
+	resp := call(w.ShareGroupHeartbeat, r)
+	expect.ErrorCode(t, "ShareGroupHeartbeat", resp.ErrorCode, full)
+	expect.Equal(t, "error message of ShareGroupHeartbeat", resp.ErrorMessage, &full.Description)
+
 	s := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	s.Group, s.MemberID, s.RebalanceTimeoutMillis = "other", "b", 1000
 	s.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{}
 	s.ActiveTasks, s.StandbyTasks, s.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
 	w.StreamsGroupHeartbeat(Caller{}, s, func(resp *kmsg.StreamsGroupHeartbeatResponse, _ []metadata.NewTopic) {
-		if resp.ErrorCode != full.Code || *resp.ErrorMessage != full.Description {
-			t.Errorf("streams: %d, %s", resp.ErrorCode, *resp.ErrorMessage)
-		}
+		expect.ErrorCode(t, "StreamsGroupHeartbeat", resp.ErrorCode, full)
+		expect.Equal(t, "error message of StreamsGroupHeartbeat", resp.ErrorMessage, &full.Description)
 	})
 }
 
-// TestModernGroups_describe_a_group_of_another_type: a description distinguishes a missing group from one of another
-// type.
 func TestModernGroups_describe_a_group_of_another_type(t *testing.T) {
 	w, _ := newShareWorld()
 	defer w.Close()
 	call(w.ShareGroupHeartbeat, shareBeat("a", 0, "t"))
+
 	streams := kmsg.NewPtrStreamsGroupDescribeRequest()
 	streams.Groups = []string{"", "g", "none"}
-	got := ""
+	var got []string
 	for _, g := range call(w.StreamsGroupDescribe, streams).Groups {
-		got += fmt.Sprintf("%d ", g.ErrorCode)
-		if g.ErrorMessage != nil {
-			got += *g.ErrorMessage + " "
-		}
+		got = append(got, coordtest.CodeName(g.ErrorCode)+" "+show(g.ErrorMessage))
 	}
-	if want := "24 69 Group g is not a streams group. 69 Group none not found. "; got != want {
-		t.Errorf("streams: %s, want %s", got, want)
-	}
+	expect.Equal(t, "errors of StreamsGroupDescribe", got, []string{
+		"INVALID_GROUP_ID null",
+		`GROUP_ID_NOT_FOUND "Group g is not a streams group."`,
+		`GROUP_ID_NOT_FOUND "Group none not found."`,
+	})
+
 	shares := kmsg.NewPtrShareGroupDescribeRequest()
 	shares.GroupIDs = []string{"none", "g"}
 	groups := call(w.ShareGroupDescribe, shares).Groups
-	if groups[0].ErrorCode != kerr.GroupIDNotFound.Code || groups[1].ErrorCode != 0 || len(groups[1].Members) != 1 {
-		t.Errorf("share: %+v", groups)
-	}
+	expect.ErrorCode(t, "ShareGroupDescribe of an unknown group", groups[0].ErrorCode, kerr.GroupIDNotFound)
+	expect.ErrorCode(t, "ShareGroupDescribe of the share group", groups[1].ErrorCode, nil)
+	expect.Equal(t, "members of the share group", len(groups[1].Members), 1)
 }

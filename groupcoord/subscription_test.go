@@ -1,9 +1,12 @@
 package groupcoord
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func FuzzSubscription(f *testing.F) {
@@ -14,7 +17,7 @@ func FuzzSubscription(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		topics := map[string]struct{}{}
 		if addSubscription(topics, b) && len(topics) > len(b)/2 {
-			t.Errorf("%d topics of %d bytes", len(topics), len(b))
+			t.Errorf("topics in %d bytes: got %d, want at most %d", len(b), len(topics), len(b)/2)
 		}
 	})
 }
@@ -25,10 +28,10 @@ func TestSubscription_CGRP_34_reads_every_version_and_rejects_garbage(t *testing
 		m.Version, m.Topics = v, []string{"a", "b"}
 		m.UserData = []byte("data")
 		topics := map[string]struct{}{}
-		if !addSubscription(topics, m.AppendTo(nil)) || len(topics) != 2 {
-			t.Errorf("v%d: %v", v, topics)
-		}
+		expect.Equal(t, fmt.Sprint("addSubscription accepts version ", v), addSubscription(topics, m.AppendTo(nil)), true)
+		expect.Equal(t, fmt.Sprint("topics of version ", v), topics, map[string]struct{}{"a": {}, "b": {}})
 	}
+
 	for name, b := range map[string]string{
 		"nothing": "", "a version": "m0", "text": "neither version nor topics",
 		"a huge count":     "\x00\x01\x7f\xff\xff\xff\x00\x00",
@@ -38,8 +41,7 @@ func TestSubscription_CGRP_34_reads_every_version_and_rejects_garbage(t *testing
 		"a null name":        "\x00\x00\x00\x00\x00\x01\xff\xff\xff\xff\xff\xff",
 	} {
 		topics := map[string]struct{}{}
-		if addSubscription(topics, []byte(b)) || len(topics) != 0 {
-			t.Errorf("%s was taken for a subscription: %v", name, topics)
-		}
+		expect.Equal(t, "addSubscription accepts "+name, addSubscription(topics, []byte(b)), false)
+		expect.Equal(t, "topics of "+name, topics, map[string]struct{}{})
 	}
 }

@@ -6,10 +6,14 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-// TestRandomGroups_NGRP_10_NGRP_17_SHARE_02 changes groups at random and checks each assignment: members get only
-// subscribed topics, each partition has an owner, and no partition moves unnecessarily.
+// Groups change at random, and each assignment is checked: members get only subscribed topics, each partition has an
+// owner, and no partition moves unnecessarily.
 func TestRandomGroups_NGRP_10_NGRP_17_SHARE_02(t *testing.T) {
 	for name := range assignors {
 		t.Run(name, func(t *testing.T) {
@@ -18,7 +22,8 @@ func TestRandomGroups_NGRP_10_NGRP_17_SHARE_02(t *testing.T) {
 				for step := range 8 {
 					g, result := w.step()
 					if fault := cmp.Or(checkOwners(name, g, result), checkMoves(name, g, result)); fault != "" {
-						t.Fatalf("seed %d, step %d: %s\n%s\n%s", seed, step, fault, formatGroup(name, g), formatResult(result))
+						t.Fatalf("seed %d, step %d: %s\n group: %s\nresult: %s", seed, step, fault, formatGroup(name, g),
+							formatResult(result))
 					}
 				}
 			}
@@ -35,10 +40,10 @@ func checkOwners(name string, g Group, result map[string]Partitions) string {
 		}
 		for id, numbers := range result[m.ID] {
 			if len(numbers) > 0 && !m.subscribesTo(id) {
-				return m.ID + " has partitions of a topic that it doesn't read"
+				return fmt.Sprintf("partitions of topic %x for %s: got %v, want none without a subscription", id, m.ID, numbers)
 			}
 			if !slices.IsSorted(numbers) {
-				return m.ID + "'s partitions aren't ascending"
+				return fmt.Sprintf("partitions of topic %x for %s: got %v, want them in ascending order", id, m.ID, numbers)
 			}
 			for _, p := range numbers {
 				owners[topicPartition{id, p}]++
@@ -47,14 +52,14 @@ func checkOwners(name string, g Group, result map[string]Partitions) string {
 	}
 	for id := range readers {
 		for _, p := range g.appendReady(nil, id) {
-			if n := owners[p]; n == 0 || n > 1 && name != "simple" {
-				return fmt.Sprintf("%x-%d has %d owners", id, p.partition, n)
+			if n := owners[p]; n == 0 || (n > 1 && name != "simple") {
+				return fmt.Sprintf("owners of %x-%d: got %d, want 1, or more only in a share group", id, p.partition, n)
 			}
 			delete(owners, p)
 		}
 	}
 	if len(owners) > 0 {
-		return "partitions that aren't there have owners"
+		return fmt.Sprintf("owners of partitions that don't exist or aren't ready: got %v, want none", owners)
 	}
 	return ""
 }
@@ -70,7 +75,7 @@ func checkMoves(name string, g Group, result map[string]Partitions) string {
 		again.Members[i].Assigned = result[m.ID]
 	}
 	if next := assignors[name](again); !reflect.DeepEqual(next, result) {
-		return "partitions move though nothing changed: " + formatResult(next)
+		return "second result without a change: got " + formatResult(next) + ", want the first result"
 	}
 	if name != "uniform" {
 		return ""
@@ -96,17 +101,16 @@ func checkMoves(name string, g Group, result map[string]Partitions) string {
 			}
 		}
 		if has != least && has != least+1 {
-			return fmt.Sprintf("%s has %d partitions of %d", m.ID, has, total)
+			return fmt.Sprintf("partitions of %s: got %d of %d, want %d or %d", m.ID, has, total, least, least+1)
 		}
 		if kept < min(could, least) {
-			return fmt.Sprintf("%s keeps %d of %d partitions", m.ID, kept, could)
+			return fmt.Sprintf("partitions that %s keeps: got %d of %d, want at least %d", m.ID, kept, could, min(could, least))
 		}
 	}
 	return ""
 }
 
-// TestImpossibleAssignments checks that an invalid previous assignment, such as classic members can report, is
-// tolerated.
+// Classic members can report such an assignment.
 func TestImpossibleAssignments(t *testing.T) {
 	topic, gone := [16]byte{1}, [16]byte{2}
 	had := Partitions{topic: {0, 1, 7}, gone: {0}}
@@ -118,13 +122,10 @@ func TestImpossibleAssignments(t *testing.T) {
 			if fault := checkOwners(name, g, assignor(g)); fault != "" {
 				t.Errorf("%s, mixed=%v: %s", name, mixed, fault)
 			}
-			if len(had) != 2 || len(had[topic]) != 3 {
-				t.Fatal("the earlier assignment was changed")
-			}
+			expect.RequireEqual(t, fmt.Sprintf("%s, mixed=%v: previous assignment after the call", name, mixed), had,
+				Partitions{topic: {0, 1, 7}, gone: {0}})
 		}
-		if got := assignor(Group{}); len(got) != 0 {
-			t.Errorf("%s gives %v to nobody", name, got)
-		}
+		expect.Equal(t, name+": result for an empty group", assignor(Group{}), nil, cmpopts.EquateEmpty())
 	}
 }
 

@@ -12,8 +12,7 @@ import (
 
 const table = "testdata/kafka.txt"
 
-// TestResults_NGRP_16_NGRP_17_NGRP_30_SHARE_02 compares with the results of Apache Kafka 4.4.0. Each line with a group
-// is followed by a line with its result.
+// The table has the results of Apache Kafka 4.4.0. Each line with a group is followed by a line with its result.
 func TestResults_NGRP_16_NGRP_17_NGRP_30_SHARE_02(t *testing.T) {
 	b, err := os.ReadFile(table)
 	if err != nil {
@@ -23,13 +22,13 @@ func TestResults_NGRP_16_NGRP_17_NGRP_30_SHARE_02(t *testing.T) {
 	for i := 0; i < len(lines); i += 2 {
 		name, g := parseGroup(lines[i])
 		if got := formatResult(assignors[name](g)); got != lines[i+1] {
-			t.Errorf("line %d of %s:\n  got %s\n want %s", i+1, table, got, lines[i+1])
+			t.Errorf("assignment for the group at %s:%d:\n  got %s\n want %s", table, i+1, got, lines[i+1])
 		}
 	}
 }
 
-// TestKafkasAssignors compares the results with those of Kafka's own assignors. It runs only if KBROKER_KAFKA_LIBS
-// names the directory of Kafka's jars, which compat-tests/kafka.sh installs. It writes the table for the test above.
+// This test runs only if KBROKER_KAFKA_LIBS names the directory of Kafka's jars, which compat-tests/kafka.sh installs.
+// It writes the table for the test above.
 func TestKafkasAssignors(t *testing.T) {
 	libs := os.Getenv("KBROKER_KAFKA_LIBS")
 	if libs == "" {
@@ -55,7 +54,7 @@ func TestKafkasAssignors(t *testing.T) {
 	written := map[string]int{}
 	for i, want := range strings.Split(strings.TrimSuffix(string(out), "\n"), "\n") {
 		if results[i] != want {
-			t.Errorf("%s\n  got %s\n want %s", groups[i], results[i], want)
+			t.Errorf("assignment for the group %s\n  got %s\n want %s", groups[i], results[i], want)
 		}
 		kind := strings.Join(strings.Fields(groups[i])[:2], " ")
 		if n := len(groups[i]); written[kind] < 8 && 300 < n && n < 900 && i%7 == 0 {

@@ -6,6 +6,7 @@ import (
 	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/groupcoord/modern/moderntest"
 	"github.com/kbroker/kbroker/internal/coord/schema"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // TestRecords_match_Kafka_byte_for_byte reads records that Kafka wrote, and writes the same bytes.
@@ -31,14 +32,18 @@ func TestPartitions_are_sorted(t *testing.T) {
 		named = append(named, topicPartitions{"t", []int32{p, p / 2}})
 		read.add(p, p+1)
 	}
+
 	got := sortOwned([]ownedTopic{read}, 0)[0]
 	byID := g.byID(named)[[16]byte{}]
-	if len(got.partitions) != n || len(byID) != n {
-		t.Fatalf("%d and %d partitions, want %d", len(got.partitions), len(byID), n)
-	}
+	expect.RequireEqual(t, "partitions after sortOwned", len(got.partitions), n)
+	expect.RequireEqual(t, "partitions after byID", len(byID), n)
 	for i := range int32(n) {
-		if got.partitions[i] != i || got.epochs[i] != i+1 || byID[i] != i {
-			t.Fatalf("at %d: partition %d since %d, and %d", i, got.partitions[i], got.epochs[i], byID[i])
+		if got.partitions[i] != i || got.epochs[i] != i+1 {
+			t.Fatalf("sortOwned at index %d: got partition %d with epoch %d, want %d with %d", i, got.partitions[i],
+				got.epochs[i], i, i+1)
+		}
+		if byID[i] != i {
+			t.Fatalf("byID at index %d: got partition %d, want %d", i, byID[i], i)
 		}
 	}
 }

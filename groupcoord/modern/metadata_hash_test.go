@@ -1,9 +1,11 @@
 package modern_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // racked lists topics with the racks of each partition's replicas.
@@ -30,7 +32,7 @@ func (racked) TopicByID([16]byte) (string, bool) { return "", false }
 func (racked) TopicNames() []string              { return nil }
 func (racked) TopicsVersion() uint64             { return 0 }
 
-// TestMetadataHash compares with what Kafka 4.4 computes for the same topics.
+// The expected values are what Kafka 4.4 computes for the same topics.
 func TestMetadataHash(t *testing.T) {
 	topics := racked{
 		"orders":   {id: [16]byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16}, racks: [][]string{nil, nil}},
@@ -46,8 +48,6 @@ func TestMetadataHash(t *testing.T) {
 		{[]string{"orders"}, 2125922885767494009},
 		{[]string{"orders", "päyments", "unknown", "wide"}, 359471495414128270},
 	} {
-		if got := modern.MetadataHash(topics, c.names); got != c.want {
-			t.Errorf("%q: %d, want %d", c.names, got, c.want)
-		}
+		expect.Equal(t, fmt.Sprintf("metadata hash of %q", c.names), modern.MetadataHash(topics, c.names), c.want)
 	}
 }

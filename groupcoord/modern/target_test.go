@@ -1,6 +1,11 @@
 package modern
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+)
 
 func TestAssignmentDue_NGRP_28(t *testing.T) {
 	for _, c := range []struct {
@@ -14,9 +19,8 @@ func TestAssignmentDue_NGRP_28(t *testing.T) {
 		{"the clock was set back", 1000, 10, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if due := assignmentDue(c.last, c.wall, 100); due != c.due {
-				t.Errorf("%v, want %v", due, c.due)
-			}
+			what := fmt.Sprintf("assignmentDue at %d, with the last one at %d and an interval of 100", c.wall, c.last)
+			expect.Equal(t, what, assignmentDue(c.last, c.wall, 100), c.due)
 		})
 	}
 }

@@ -2,15 +2,15 @@ package share
 
 import (
 	"encoding/hex"
-	"reflect"
 	"testing"
 
 	"github.com/kbroker/kbroker/groupcoord/assign"
 	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord/schema"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-// TestRecords reads values that Kafka 4.4 has written, and writes the same bytes.
+// The values are ones that Kafka 4.4 has written.
 func TestRecords(t *testing.T) {
 	id := [16]byte{0xdb, 0x10, 0xde, 0x66, 0xf1, 0xe2, 0x42, 0xfb, 0x9c, 0xb1, 0x5c, 0xca, 0xfd, 0x88, 0x82, 0xfd}
 	both := topics{id: {"golden-t", []int32{0, 1}}}
@@ -43,12 +43,9 @@ func TestRecords(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := schema.ReadValue(value, c.into); err != nil || !reflect.DeepEqual(c.into, c.want) {
-				t.Errorf("read %+v, want %+v: %v", c.into, c.want, err)
-			}
-			if got := hex.EncodeToString(schema.Value(c.want)); got != c.kafka {
-				t.Errorf("wrote %s, want %s", got, c.kafka)
-			}
+			expect.ErrorIs(t, "reading the value", schema.ReadValue(value, c.into), nil)
+			expect.Equal(t, "value read", c.into, c.want)
+			expect.Equal(t, "bytes written", hex.EncodeToString(schema.Value(c.want)), c.kafka)
 		})
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // application returns subtopologies, every second of which is stateful.
@@ -31,28 +33,31 @@ func newMembers(n int) (members []*member) {
 	return members
 }
 
-// TestAssign_STRM_05 has members join and leave. Every task is active once, with its standbys on other processes; no
-// member has more than a fair share; and nothing moves needlessly.
+// Members join and leave. Every task is active once, with its standbys on other processes; no member has more than a
+// fair share; and nothing moves needlessly.
 func TestAssign_STRM_05(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		topology, numTasks := application(1+rnd.IntN(4), 1+rnd.IntN(12))
 		members, standbys := newMembers(2+rnd.IntN(8)), rnd.IntN(3)
-		for range 5 {
+		for step := range 5 {
 			targets := assign(members, topology, numTasks, standbys)
 			checkAssignment(t, members, topology, numTasks, standbys, targets)
 			for _, m := range members {
 				m.assigned = targets[m.ID]
 			}
+
 			again := assign(members, topology, numTasks, standbys)
 			for id, target := range targets {
 				if !again[id][active].equalTasks(target[active]) {
-					t.Errorf("active tasks of %s move without need: %v, then %v", id, target[active], again[id][active])
+					t.Errorf("active tasks of %s without a change: got %v, want the previous %v", id, again[id][active],
+						target[active])
 				}
 			}
 			if t.Failed() {
-				t.Fatalf("seed %d", seed)
+				t.Fatalf("these failures are of seed %d, step %d", seed, step)
 			}
+
 			if i := rnd.IntN(len(members)); rnd.IntN(2) == 0 && len(members) > 1 {
 				members = append(members[:i:i], members[i+1:]...)
 			} else {
@@ -89,16 +94,18 @@ func checkAssignment(t *testing.T, members []*member, topology *topology, numTas
 				if has[x] == nil {
 					has[x] = map[string]int{}
 				}
-				if has[x][m.processID]++; has[x][m.processID] > 1 {
-					t.Errorf("process %s has task %v twice", m.processID, x)
+				has[x][m.processID]++
+				if n := has[x][m.processID]; n > 1 {
+					t.Errorf("copies of task %v on process %s: got %d, want 1", x, m.processID, n)
 				}
 				if role(r) == active {
 					runs[x]++
 				}
 			}
 		}
-		if n := len(targets[m.ID][active]); n > (all+len(members)-1)/len(members) {
-			t.Errorf("%s has %d of %d active tasks, with %d members", m.ID, n, all, len(members))
+		fairShare := (all + len(members) - 1) / len(members)
+		if n := len(targets[m.ID][active]); n > fairShare {
+			t.Errorf("active tasks of %s: got %d of %d, want at most %d with %d members", m.ID, n, all, fairShare, len(members))
 		}
 	}
 	for _, s := range topology.subtopologies {
@@ -108,9 +115,8 @@ func checkAssignment(t *testing.T, members []*member, topology *topology, numTas
 		}
 		for p := range numTasks[s.SubtopologyID] {
 			x := task{s.SubtopologyID, p}
-			if runs[x] != 1 || len(has[x]) != want {
-				t.Errorf("task %v is active %d times, on %d processes instead of %d", x, runs[x], len(has[x]), want)
-			}
+			expect.Equal(t, fmt.Sprintf("members on which task %v is active", x), runs[x], 1)
+			expect.Equal(t, fmt.Sprintf("processes that have task %v", x), len(has[x]), want)
 		}
 	}
 }

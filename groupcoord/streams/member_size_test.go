@@ -2,9 +2,10 @@ package streams
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // A static member that rejoins reports the state that it had before. The group's size limit counts that only once.
@@ -21,8 +22,7 @@ func TestHeartbeat_counts_a_replaced_member_once(t *testing.T) {
 		d.run(command)
 	}
 	d.Take()
+
 	d.run("beat b instance=i process=p" + state)
-	if events := d.Take(); !slices.Equal(events, []string{"b: epoch=2 active 0[0 1] standby"}) {
-		t.Error(events)
-	}
+	expect.Equal(t, "response to the member that rejoins", d.Take(), []string{"b: epoch=2 active 0[0 1] standby"})
 }

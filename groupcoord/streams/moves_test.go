@@ -8,6 +8,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -101,6 +102,7 @@ func TestTasks_move_in_any_role(t *testing.T) {
 			members = append(members, m)
 			m.beat(d, false)
 		}
+
 		for step := range 120 {
 			if step%20 == 0 {
 				retarget(d, rnd, members, all)
@@ -113,19 +115,21 @@ func TestTasks_move_in_any_role(t *testing.T) {
 				t.Fatalf("seed %d, step %d: %s", seed, step, twice)
 			}
 		}
+
 		for range 10 {
 			for _, m := range members {
 				m.beat(d, false)
 			}
 		}
 		g := d.Machine.Group
+		expect.RequireEqual(t, fmt.Sprintf("seed %d: final state of the group", seed), g.State(), "Stable")
 		for _, m := range members {
 			has := tasksByRole{}
 			for r := range numRoles {
 				has[r] = tasksIn(m.has[r])
 			}
-			if g.State() != "Stable" || !has.sameTasks(g.targets[m.id]) {
-				t.Fatalf("seed %d: the group is %s, and %s has %v of %v", seed, g.State(), m.id, has, g.targets[m.id])
+			if !has.sameTasks(g.targets[m.id]) {
+				t.Fatalf("seed %d: final tasks of %s: got %v, want its target %v", seed, m.id, has, g.targets[m.id])
 			}
 		}
 	}
@@ -148,14 +152,14 @@ func heldTwice(members []*instance) string {
 		for r := range numRoles {
 			for t := range tasksIn(m.has[r]) {
 				if other := running[t]; other != "" && r == active {
-					return fmt.Sprintf("%v is active on %s and %s", t, other, m.id)
+					return fmt.Sprintf("members on which task %v is active: got %s and %s, want one", t, other, m.id)
 				}
 				if r == active {
 					running[t] = m.id
 				}
 				place := fmt.Sprint(m.process, t)
 				if kept[place] != "" {
-					return fmt.Sprintf("%v is on %s and %s, which share a process", t, kept[place], m.id)
+					return fmt.Sprintf("members of process %s with task %v: got %s and %s, want one", m.process, t, kept[place], m.id)
 				}
 				kept[place] = m.id
 			}
