@@ -17,7 +17,7 @@ import (
 
 // Members, topics and the coordinator change at random, and responses are dropped. No partition ever has two owners,
 // and once the changes stop, each has one.
-func TestConsumerGroup_NGRP_10_NGRP_31_model(t *testing.T) {
+func TestConsumerGroup_NGRP_10_NGRP_31_a_partition_never_has_two_owners(t *testing.T) {
 	seeds := uint64(100)
 	if testing.Short() {
 		seeds = 30

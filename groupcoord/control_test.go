@@ -28,7 +28,7 @@ func TestRebalance_MakesTheMembersOfAClassicGroupRejoin(t *testing.T) {
 	})
 }
 
-func TestSettled_WaitsForEarlierWrites(t *testing.T) {
+func TestAwaitCommitted_WaitsForEarlierWrites(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		w.logs[0].Hold()
 		w.OffsetCommit(Caller{}, commitRequest("g", "t", 0, 1), func(*kmsg.OffsetCommitResponse) {})

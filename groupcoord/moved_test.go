@@ -40,7 +40,7 @@ func fetchAll(w *world, group string) (offsets []int64) {
 
 // If a topic was deleted while its offsets weren't loaded anywhere, they must be deleted later. Others stay
 // (OFFS-18).
-func TestLoad_OFFS_18_topics_deleted_while_unloaded(t *testing.T) {
+func TestLoad_OFFS_18_removes_offsets_of_topics_deleted_while_unloaded(t *testing.T) {
 	w := newWorld(1)
 	defer func() { w.Close() }()
 	w.commit(t, "g", "t", 0, 5)

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestOffsetCommit_OFFS_06_unknown_topics_and_partitions(t *testing.T) {
+func TestOffsetCommit_OFFS_06_rejects_unknown_topics_and_partitions(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		part := func(n int32) kmsg.OffsetCommitRequestTopicPartition {
 			p := kmsg.NewOffsetCommitRequestTopicPartition()
@@ -112,7 +112,7 @@ func TestOffsetFetch_OFFS_10_errors_are_per_group(t *testing.T) {
 
 // If a topic was deleted and re-created, its old offsets must not be returned for any form of request, even if they
 // couldn't be deleted yet.
-func TestOffsetFetch_OFFS_07_OFFS_18_offsets_of_a_recreated_topic(t *testing.T) {
+func TestOffsetFetch_OFFS_07_OFFS_18_omits_the_old_offsets_of_a_recreated_topic(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		w.commit(t, "g", "t", 0, 7)
 		w.commit(t, "g", "t", 1, 7)
@@ -156,7 +156,7 @@ func (t recreatedTopics) TopicByID(id [16]byte) (string, bool) {
 	return name, ok
 }
 
-func TestOffsetCommit_OFFS_06_topic_is_recreated_concurrently(t *testing.T) {
+func TestOffsetCommit_OFFS_06_rejects_a_topic_that_is_recreated_concurrently(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		old := w.topics.id("t")
 		w.Service.topics = recreatedTopics{w.topics}
@@ -196,7 +196,7 @@ func TestOffsetDelete_OFFS_17_unknown_topics_come_first(t *testing.T) {
 	})
 }
 
-func TestService_OFFS_18_deleted_topics(t *testing.T) {
+func TestService_OFFS_18_removes_the_offsets_of_deleted_topics(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, w *world) {
 		for i := range 6 {
 			w.commit(t, fmt.Sprint("g", i), "t", 0, 1)
@@ -228,7 +228,7 @@ func TestOffsetCommit_OFFS_01_fails_after_the_commit_timeout(t *testing.T) {
 
 // If there is no capacity for a commit, it gets a retriable error. It leaves no state behind, and succeeds once there
 // is capacity.
-func TestOffsetCommit_OFFS_01_LOG_02_disk_is_full(t *testing.T) {
+func TestOffsetCommit_OFFS_01_LOG_02_gets_a_retriable_error_on_a_full_disk(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		w.commit(t, "g", "t", 0, 1)
 		for _, full := range []error{storage.ErrNoSpace, storage.ErrMemoryBudget} {
@@ -253,7 +253,7 @@ func TestOffsetCommit_OFFS_01_LOG_02_disk_is_full(t *testing.T) {
 }
 
 // A fetch returns the latest acknowledged commit, or one that is in flight.
-func TestOffsetCommit_register(t *testing.T) {
+func TestOffsetFetch_returns_no_stale_offset_while_coordinators_change(t *testing.T) {
 	w := newWorld(1)
 	defer func() { w.Close() }()
 	var mu sync.RWMutex // restarts swap the service

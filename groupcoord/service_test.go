@@ -279,7 +279,7 @@ func TestLeaveGroup_CGRP_37_reasons_are_never_required(t *testing.T) {
 	})
 }
 
-func TestService_CGRP_39_while_its_shard_loads(t *testing.T) {
+func TestService_CGRP_39_rejects_all_but_heartbeats_while_its_shard_loads(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, w *world) {
 		j := w.singleMemberGroup(t, "g")
 		w.commit(t, "simple", "t", 0, 5)

@@ -128,7 +128,7 @@ func numShared(resp *kmsg.ShareGroupHeartbeatResponse) (n int) {
 }
 
 // Members that join at the same time get partitions in their first response, unless the share coordinator is slow.
-func TestShareGroupHeartbeat_SHARE_01_first_partitions(t *testing.T) {
+func TestShareGroupHeartbeat_SHARE_01_waits_briefly_for_the_first_assignment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, states := newShareWorld()
 		defer w.Close()
@@ -156,7 +156,7 @@ func TestShareGroupHeartbeat_SHARE_01_first_partitions(t *testing.T) {
 }
 
 // Whatever the coordinator was doing when it failed, the next one completes it.
-func TestShareGroup_coordinator_fails(t *testing.T) {
+func TestShareGroup_the_next_coordinator_completes_an_initialization(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, states := newShareWorld()
 		states.delay = time.Hour // the response arrives after the shard is unloaded
@@ -193,7 +193,7 @@ func describeShares(w *world, topics ...string) string {
 	return text
 }
 
-func TestShareGroupOffsets_SHARE_22(t *testing.T) {
+func TestShareGroupOffsets_SHARE_22_can_be_altered_described_and_deleted_with_the_group(t *testing.T) {
 	w, states := newShareWorld()
 	defer w.Close()
 	alter := func(offset int64) (code int16) {
@@ -240,7 +240,7 @@ func TestShareGroupOffsets_SHARE_22(t *testing.T) {
 }
 
 // If the share coordinator failed to delete a topic's offsets, that can be retried.
-func TestDeleteShareGroupOffsets_SHARE_22(t *testing.T) {
+func TestDeleteShareGroupOffsets_SHARE_22_has_a_result_for_each_topic(t *testing.T) {
 	w, states := newShareWorld()
 	defer w.Close()
 	remove := func() (answer string) {
@@ -279,7 +279,7 @@ func TestDeleteShareGroupOffsets_SHARE_22(t *testing.T) {
 }
 
 // A broker that has reached its limit of groups reports that, not that the group is missing.
-func TestModernGroups_shard_is_full(t *testing.T) {
+func TestModernGroups_a_full_shard_returns_GROUP_MAX_SIZE_REACHED(t *testing.T) {
 	w, states := newShareWorld()
 	w.cfg.Limits.GroupsPerShard = 1
 	w.restart()
@@ -304,7 +304,7 @@ func TestModernGroups_shard_is_full(t *testing.T) {
 	})
 }
 
-func TestModernGroups_describe_a_group_of_another_type(t *testing.T) {
+func TestModernGroups_describe_tells_a_missing_group_from_one_of_another_type(t *testing.T) {
 	w, _ := newShareWorld()
 	defer w.Close()
 	call(w.ShareGroupHeartbeat, shareBeat("a", 0, "t"))

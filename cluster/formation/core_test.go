@@ -14,7 +14,7 @@ const second = 1000
 // Candidates are exposed to lost and late messages, kills and incomplete gossip. Two clusters may never both have a
 // quorum of their initial voters, and a directory may never get two identities. Once the faults end, all running nodes
 // have to be in one cluster.
-func TestFormation_never_two_clusters_that_work(t *testing.T) {
+func TestFormation_faults_never_yield_two_working_clusters(t *testing.T) {
 	seeds := uint64(2000)
 	if testing.Short() || testkit.RaceDetector { // the race detector only slows down a single goroutine
 		seeds = 200

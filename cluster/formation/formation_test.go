@@ -111,7 +111,7 @@ func (s *shell) member() gossip.Member {
 
 func bootstrapExpect(n int) func(*Config) { return func(c *Config) { c.Expect = n } }
 
-func TestFormation_shells_form_a_cluster_and_their_directories_are_its(t *testing.T) {
+func TestFormation_three_nodes_form_a_cluster_and_store_their_identities(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{at: map[string]*Formation{}}
 		var shells []*shell
@@ -171,7 +171,7 @@ func TestFormation_shells_form_a_cluster_and_their_directories_are_its(t *testin
 
 // A process that starts a whole cluster knows its founders. They are told who they are, ask nobody, and find the same
 // in their directories afterwards.
-func TestFormation_founders_that_are_given(t *testing.T) {
+func TestFormation_configured_initial_voters_form_without_requests(t *testing.T) {
 	founders := []InitialVoter{{dir("a"), 1, "a:1"}, {dir("b"), 2, "b:1"}}
 	fs := vfs.NewMem(vfs.MemOptions{})
 	given := func(c *Config) { c.NodeID, c.ClusterID, c.InitialVoters = 2, "cluster", founders }
@@ -297,7 +297,7 @@ func TestFormation_data_of_another_node_or_cluster_is_rejected(t *testing.T) {
 	}
 }
 
-func TestFormation_a_file_that_cant_be_read_is_said(t *testing.T) {
+func TestFormation_an_unreadable_state_file_is_named_in_the_error(t *testing.T) {
 	n := &network{at: map[string]*Formation{}}
 	for _, content := range []string{"not JSON", `{"version":9}`, ""} {
 		fs := vfs.NewMem(vfs.MemOptions{})
@@ -307,7 +307,7 @@ func TestFormation_a_file_that_cant_be_read_is_said(t *testing.T) {
 	}
 }
 
-func TestFormation_join_requests(t *testing.T) {
+func TestFormation_a_join_request_gets_the_verdict_of_the_node_or_a_retry(t *testing.T) {
 	n := &network{at: map[string]*Formation{}}
 	fs := vfs.NewMem(vfs.MemOptions{})
 	s, err := open(t, n, fs, "a:1", bootstrapExpect(1))
@@ -371,7 +371,7 @@ func TestFormation_Run_returns_when_its_context_is_done(t *testing.T) {
 	})
 }
 
-func TestHandleRequest_with_malformed_input(t *testing.T) {
+func TestHandleRequest_does_not_respond_to_malformed_input(t *testing.T) {
 	n := &network{at: map[string]*Formation{}}
 	s, err := open(t, n, vfs.NewMem(vfs.MemOptions{}), "a:1", bootstrapExpect(1))
 	testkit.Check(t, err)

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestKnownPeers_Released_form_and_rules(t *testing.T) {
+func TestKnownPeers_keep_their_Released_form_and_survive_a_restart(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	testkit.Check(t, fsys.MkdirAll("/data"))
 	open := func(join ...string) *KnownPeers { return testkit.Must(OpenKnownPeers(fsys, "/data", join)) }

@@ -20,7 +20,7 @@ func releasedProposal() *Proposal {
 }
 
 // The stored state of a node that has promised to form a cluster, or has formed one.
-func TestReleased_state(t *testing.T) {
+func TestReleased_state_file_keeps_its_form(t *testing.T) {
 	p := releasedProposal()
 	promised := state{Version: stateVersion, Directory: dir("b"), Seen: p.Ballot, Promised: p, Decided: true}
 	formed := state{Version: stateVersion, Directory: dir("b"), Seen: Ballot{Round: 8, Proposer: dir("c")}, Promised: p,
@@ -41,7 +41,7 @@ func TestReleased_state(t *testing.T) {
 }
 
 // The requests between nodes. There is a file for each, with its first byte as a number and then the rest.
-func TestReleased_requests(t *testing.T) {
+func TestReleased_requests_keep_their_form(t *testing.T) {
 	p := releasedProposal()
 	join := &joinRequest{NodeID: 4, Directory: dir("d"), Internal: "broker-4:7946"}
 	var all []any
@@ -61,7 +61,7 @@ func TestReleased_requests(t *testing.T) {
 	released.Filled(t, all...)
 }
 
-func TestReleased_responses(t *testing.T) {
+func TestReleased_responses_keep_their_form(t *testing.T) {
 	p := releasedProposal()
 	var all []any
 	for _, a := range []response{

@@ -47,7 +47,7 @@ func withACLs(t testing.TB, acls ...ACL) *Image {
 	return img
 }
 
-func TestReleased_text_of_ACLs(t *testing.T) {
+func TestReleased_ACLs_keep_their_text_form(t *testing.T) {
 	acls := []ACL{
 		aclOf(topicType, ACLPatternPrefixed, "orders-", "User:alice", "10.0.0.0/8", readOp, ACLAllow),
 		aclOf(groupType, ACLPatternLiteral, "with a space", `User:CN="Big, Inc",C=DE`, "*", 2, ACLDeny),
@@ -77,7 +77,7 @@ func TestReleased_text_of_ACLs(t *testing.T) {
 	released.Same(t, "acls.txt", got, acls)
 }
 
-func TestACLs_with_words_of_later_versions_are_passed_over(t *testing.T) {
+func TestACLs_with_words_of_later_versions_are_ignored(t *testing.T) {
 	key := "ALLOW TELEPORT \"*\" User:a"
 	img, _ := mustApply(t, withACLs(t, reader("orders")),
 		ConfigRecord{reader("orders").resource(), key, new("")},
@@ -166,7 +166,7 @@ func TestCreateACLs_ACL_14_too_many_are_rejected(t *testing.T) {
 		"Cannot remove more than 10000 acls in a single delete operation.")
 }
 
-func TestDeleteACLs_ACL_12_filters(t *testing.T) {
+func TestDeleteACLs_ACL_12_deletes_what_its_filters_match(t *testing.T) {
 	literal, prefixed := reader("orders"), reader("or")
 	prefixed.PatternType = ACLPatternPrefixed
 	every, group, writer := reader(AnyACLName), reader("orders"), reader("orders")
@@ -225,7 +225,7 @@ func TestDeleteACLs_ACL_12_filters(t *testing.T) {
 }
 
 // The messages are Kafka's.
-func TestParseHostRange_ACL_13(t *testing.T) {
+func TestParseHostRange_ACL_13_accepts_and_rejects_what_Kafka_does(t *testing.T) {
 	for s, want := range map[string]string{
 		"10.1.2.3/8": "10.0.0.0/8", "010.0.0.0/08": "10.0.0.0/8", "0.0.0.0/0": "0.0.0.0/0", "10.0.0.1/32": "10.0.0.1/32",
 		"::/0": "::/0", "fe80::1%eth0/64": "fe80::/64", "[::1]/64": "::/64", "::1/+5": "::/5", "::1/064": "::/64",

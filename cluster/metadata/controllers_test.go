@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestRegisterController(t *testing.T) {
+func TestRegisterController_gives_a_node_ID_to_one_data_directory(t *testing.T) {
 	after := func(img *Image, op Operation) *Image {
 		t.Helper()
 		d, err := op.Decide(img, adminEnv())

@@ -22,7 +22,7 @@ func minISROf(img *Image, static *config.Static, topic string) int {
 	return MinInSyncReplicasOf(img.Layers(static, 1, topic))
 }
 
-func TestCreateTopics_META_07_24_default_replicas_go_with_the_brokers(t *testing.T) {
+func TestCreateTopics_META_07_24_default_replicas_depend_on_the_number_of_brokers(t *testing.T) {
 	for brokers, want := range map[int]struct{ replicas, minISR int }{1: {1, 1}, 2: {2, 1}, 3: {3, 2}, 5: {3, 2}} {
 		t.Run(strconv.Itoa(brokers), func(t *testing.T) {
 			img := formatted(t, brokers, strconv.Itoa(InitialMinISR(brokers, nil)))
@@ -36,7 +36,7 @@ func TestCreateTopics_META_07_24_default_replicas_go_with_the_brokers(t *testing
 }
 
 // Topics that are created while a broker restarts get replicas on it, too.
-func TestCreateTopics_default_replicas_count_who_is_away(t *testing.T) {
+func TestCreateTopics_default_replicas_include_fenced_brokers(t *testing.T) {
 	img := formatted(t, 3, "2", BrokerRecord{BrokerInfo{ID: 2, Epoch: 1, Fenced: true}})
 	clamped := newTopic("asked", 1, 3)
 	clamped.ClampReplicas = true
@@ -135,7 +135,7 @@ func TestMinISR_that_is_set_to_1_at_run_time_stays(t *testing.T) {
 
 // __consumer_offsets has no setting of its own at first. If it has several replicas already, it keeps
 // min.insync.replicas 1 until it has grown.
-func TestMinISR_of_consumer_offsets(t *testing.T) {
+func TestMinISR_of_consumer_offsets_rises_only_after_it_has_grown(t *testing.T) {
 	offsets := []Record{TopicRecord{Name: ConsumerOffsetsTopic, ID: TopicID{1}},
 		PartitionRecord{TopicID: TopicID{1}, PartitionInfo: PartitionInfo{Replicas: []int32{1, 2}, ISR: []int32{1, 2},
 			Leader: 1}}}

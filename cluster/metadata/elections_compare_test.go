@@ -239,7 +239,7 @@ func (s *stage) stopOnLoss(value string) Operation {
 	return s.set(ConfigResource{Type: ResourceBroker}, config.StopOnDataLoss, value)
 }
 
-func TestTheOnlyInSyncReplica(t *testing.T) {
+func TestTheOnlyInSyncReplica_leads_after_a_crash_unless_records_may_be_lost(t *testing.T) {
 	const waiting, leading = "1,2,3 e5 known 1", "1,2,3 isr 1 leader 1 e6"
 	crashed := func(t *testing.T, elrLevel int16) *stage {
 		s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 1 e4", MinInsyncReplicas, "1")
@@ -315,7 +315,7 @@ func TestComparison_theOnlyISRMemberIsComparedWithAllReplicasOnRequest(t *testin
 	}
 }
 
-func TestComparison_anOnlyReplicaNeedsNone(t *testing.T) {
+func TestComparison_isSkippedForAnOnlyReplica(t *testing.T) {
 	s := newReportingStage(t, "1 isr 1 leader 1 e4")
 	s.restart(1)
 	s.is("a restart", "1 isr 1 leader 1 e6")
@@ -339,7 +339,7 @@ func TestComparison_doesNotWaitForTheReportsOfOlderBrokers(t *testing.T) {
 	s.must(s.unfence(3), "1,2,3 isr 3 leader 3 e6 recovering")
 }
 
-func TestConflict(t *testing.T) {
+func TestConflict_isResolvedByComparingTheLogs(t *testing.T) {
 	disputed := func() *stage {
 		s := newReportingStage(t, "1,2,3 isr 1 leader 1 e4 elr 2")
 		s.apply(s.fence(2))

@@ -107,7 +107,7 @@ func TestRegisterBroker_with_the_id_of_another_broker_is_rejected(t *testing.T) 
 	})
 }
 
-func TestRegisterBroker_REPL_12_a_data_directory_that_does_not_come_back(t *testing.T) {
+func TestRegisterBroker_REPL_12_a_lost_data_directory_removes_a_broker_from_the_ELR(t *testing.T) {
 	a, b, c := TopicID{1}, TopicID{2}, TopicID{3}
 	s := newStage(t, "1,2 isr 1 leader 1 e4 elr 2", MinInsyncReplicas, "2")
 	it, none := []storage.TopicPartition{{Topic: "t"}}, []storage.TopicPartition(nil)
@@ -134,7 +134,7 @@ func TestRegisterBroker_REPL_12_an_unclean_shutdown_removes_a_broker_from_the_EL
 	s.must(s.unfence(2), "1,2,3 isr 2 leader 2 e7 recovering") // nobody has more records than the last leader
 }
 
-func TestAlterPartitions_REPL_12_eligible_leaders_as_the_ISR_goes(t *testing.T) {
+func TestAlterPartitions_REPL_12_replicas_that_leave_a_minimal_ISR_join_the_ELR(t *testing.T) {
 	s := newStage(t, "1,2,3 isr 1,2,3 leader 1 e4", MinInsyncReplicas, "2")
 	s.must(s.inSync(1, 2), "1,2,3 isr 1,2 leader 1 e4")
 	// The high watermark stands still, so 2 has everything below it.
@@ -148,7 +148,7 @@ func TestAlterPartitions_REPL_12_eligible_leaders_as_the_ISR_goes(t *testing.T) 
 	s.must(s.inSync(1, 2), "1,2,3 isr 1,2 leader 1 e7")
 }
 
-func TestAlterConfigs_REPL_12_another_min_insync_replicas(t *testing.T) {
+func TestAlterConfigs_REPL_12_lowering_min_insync_replicas_clears_a_led_partitions_ELR(t *testing.T) {
 	s := newStage(t, "1,2,3 isr 1 leader 1 e4 elr 2", MinInsyncReplicas, "2")
 	topic := ConfigResource{Type: ResourceTopic, Name: "t"}
 	s.must(s.set(topic, MinInsyncReplicas, "3"), "1,2,3 isr 1 leader 1 e4 elr 2")
@@ -173,7 +173,7 @@ func TestUpdateFeatures_REPL_12_without_eligible_leaders_the_last_one_stays_in_s
 	s.must(s.unfence(2), "1,2,3 isr 1 e6")
 }
 
-func TestUncleanElection_REPL_06(t *testing.T) {
+func TestUncleanElection_REPL_06_happens_only_if_enabled_or_requested(t *testing.T) {
 	topic, whole := ConfigResource{Type: ResourceTopic, Name: "t"}, ConfigResource{Type: ResourceBroker}
 	t.Run("allowed by the topic", func(t *testing.T) {
 		s := newStage(t, "1,2,3 isr 1 leader 1 e4", uncleanElection, "true")
@@ -217,7 +217,7 @@ func TestUncleanElection_REPL_06(t *testing.T) {
 	})
 }
 
-func TestDrainBroker_REPL_09(t *testing.T) {
+func TestDrainBroker_REPL_09_keeps_a_broker_out_of_the_ISR_until_it_restarts(t *testing.T) {
 	s := newStage(t, "1,2,3 isr 1,2,3 leader 1 e4")
 	s.must(s.drain(1), "1,2,3 isr 2,3 leader 2 e5")
 	expect.Equal(t, "Draining of broker 1", s.img.Broker(1).Draining, true)
@@ -292,7 +292,7 @@ func TestDirectoryFailed_META_16_its_replicas_are_offline(t *testing.T) {
 	s.must(late, "1,2,3 isr 3 leader 3 e7 offline 2 recovering") // from the earlier process
 }
 
-func TestAlterPartitions_REPL_03_rejected_requests(t *testing.T) {
+func TestAlterPartitions_REPL_03_rejects_stale_and_invalid_requests(t *testing.T) {
 	const before = "1,2,3 isr 1,2 leader 1 e4"
 	for name, c := range map[string]struct {
 		change func(s *stage, op *AlterPartitions)
@@ -351,7 +351,7 @@ func TestAlterPartitions_REPL_03_rejected_requests(t *testing.T) {
 	})
 }
 
-func TestBalanceLeaders_REPL_07(t *testing.T) {
+func TestBalanceLeaders_REPL_07_elects_in_sync_preferred_replicas_in_batches(t *testing.T) {
 	s := newStage(t, "1,2,3 isr 2 leader 2 e4")
 	got := s.must(BalanceLeaders{}, "1,2,3 isr 2 leader 2 e4").(leaderBalance)
 	expect.Equal(t, "result while the preferred replica is out of sync", got, leaderBalance{})
@@ -373,7 +373,7 @@ func TestBalanceLeaders_REPL_07(t *testing.T) {
 	}
 }
 
-func TestEffectiveMinISR_PROD_24(t *testing.T) {
+func TestEffectiveMinISR_PROD_24_is_between_1_and_the_replication_factor(t *testing.T) {
 	for _, c := range []struct{ setting, replicas, want int }{{1, 1, 1}, {2, 1, 1}, {2, 3, 2}, {5, 3, 3}, {0, 1, 1}} {
 		got := (&PartitionInfo{Replicas: make([]int32, c.replicas)}).EffectiveMinISR(c.setting)
 		expect.Equal(t, fmt.Sprintf("EffectiveMinISR(%d) with %d replicas", c.setting, c.replicas), got, c.want)

@@ -11,7 +11,7 @@ import (
 )
 
 // What clients remember goes on: a topic's ID, leader epochs and producer IDs.
-func TestFormer(t *testing.T) {
+func TestFormer_topic_IDs_leader_epochs_and_producer_IDs_continue(t *testing.T) {
 	env := metadatatest.Env()
 	env.Static = metadatatest.Static(t)
 	const formerID = 1 << 53 // above all IDs that are derived from the time
@@ -44,7 +44,7 @@ func TestFormer(t *testing.T) {
 }
 
 // Other brokers take the places of those that an image has.
-func TestImage_Renewed(t *testing.T) {
+func TestImage_Renewed_moves_the_replicas_to_other_brokers(t *testing.T) {
 	id := metadatatest.ID(1)
 	img := metadatatest.Image(t, 3, metadata.TopicRecord{Name: "orders", ID: id},
 		metadata.PartitionRecord{TopicID: id, PartitionInfo: metadata.PartitionInfo{Replicas: []int32{2, 3, 1},

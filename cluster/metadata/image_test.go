@@ -32,7 +32,7 @@ func topicRecords(name string, n, partitions int) []Record {
 	return records
 }
 
-func TestImageApply(t *testing.T) {
+func TestImageApplyReturnsANewImageAndItsDelta(t *testing.T) {
 	t.Run("leaves the image it starts from as it is", func(t *testing.T) {
 		before, _ := mustApply(t, &Image{}, topicRecords("a", 1, 2)...)
 		value := "1"
@@ -225,7 +225,7 @@ func sampleImage(t testing.TB) *Image {
 	return img
 }
 
-func TestSnapshot(t *testing.T) {
+func TestSnapshotHoldsTheWholeImageAndDetectsCorruption(t *testing.T) {
 	img := sampleImage(t)
 	encoded := img.EncodeSnapshot()
 	t.Run("holds the whole image", func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-func TestChangeLosses(t *testing.T) {
+func TestChangeLosses_keeps_a_sorted_and_bounded_list(t *testing.T) {
 	id := TopicID{1}
 	img := &Image{}
 	apply := func(records ...Record) {

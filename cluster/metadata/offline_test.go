@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestOfflineCauses(t *testing.T) {
+func TestOfflineCauses_adviseAnUncleanElectionOnlyIfItWouldSucceed(t *testing.T) {
 	intact := logOf(4, 9)
 	for cause, c := range map[string]struct {
 		partition string     // broker 2 is fenced

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestUnregisterBroker_ADM_07_its_partitions_go_to_others(t *testing.T) {
+func TestUnregisterBroker_ADM_07_moves_leadership_to_other_brokers(t *testing.T) {
 	id := testID(1)
 	partitions := map[string]struct{ before, after PartitionInfo }{
 		"led, another is in sync": {PartitionInfo{Replicas: []int32{1, 2}, ISR: []int32{1, 2}, Leader: 1, LeaderEpoch: 4,

@@ -11,7 +11,7 @@ import (
 )
 
 // Each value would be valid at the start, or by itself.
-func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_rejects(t *testing.T) {
+func TestAlterConfigs_CFGAPI_12_a_broker_rejects_invalid_dynamic_changes(t *testing.T) {
 	static, err := config.NewStatic(
 		config.Setting{Name: "log.dirs", Value: "/a,/b"}, config.Setting{Name: "num.io.threads", Value: "7"},
 		config.Setting{Name: "listeners", Value: "PLAINTEXT://:9092,OTHER://:9093"},
@@ -125,7 +125,7 @@ func TestAlterConfigs_CFGAPI_12_changes_that_a_broker_rejects(t *testing.T) {
 }
 
 // A group's settings are also checked against the broker's defaults for groups.
-func TestAlterConfigs_CFGAPI_17_CFGG_03_CFGG_04_groups_are_measured_by_the_broker(t *testing.T) {
+func TestAlterConfigs_CFGAPI_17_CFGG_03_CFGG_04_the_broker_bounds_group_configs(t *testing.T) {
 	static, err := config.NewStatic(config.Setting{Name: "group.share.session.timeout.ms", Value: "60000"},
 		config.Setting{Name: "group.share.max.heartbeat.interval.ms", Value: "50000"})
 	testkit.Check(t, err)

@@ -42,7 +42,7 @@ func configured(t testing.TB) *Image {
 		ConfigRecord{allOf, "min.insync.replicas", new("1")})...)
 }
 
-func TestIncrementalAlterConfigs_CFGAPI_08_09_10_11_12_17_18_21(t *testing.T) {
+func TestIncrementalAlterConfigs_CFGAPI_08_09_10_11_12_17_18_21_applies_only_valid_changes(t *testing.T) {
 	long := strings.Repeat("x", maxConfigValueLength+1)
 	before := map[string]string{"retention.ms": "1000", "cleanup.policy": "compact"}
 	with := func(settings ...string) map[string]string {
@@ -237,7 +237,7 @@ func TestAlterConfigs_CFGAPI_08_11_replaces_all(t *testing.T) {
 	}
 }
 
-func TestAlterConfigs_CFGAPI_04_10_resources_stand_by_themselves(t *testing.T) {
+func TestAlterConfigs_CFGAPI_04_10_resources_succeed_or_fail_independently(t *testing.T) {
 	op := AlterConfigs{Incremental: true, NodeID: 1, Resources: []ConfigAlteration{
 		{topicT, set("retention.ms", "5")}, {groupG, set("consumer.session.timeout.ms", "50000")},
 		{ConfigResource{ResourceTopic, "x"}, set("segment.ms", "6")}, {topicT, set("segment.ms", "6")},

@@ -33,7 +33,7 @@ func envWithTier(settings string) Env {
 	return Env{Static: testkit.Must(config.NewStatic(all...))}
 }
 
-func TestSettingsOfTieredTopics_CFGT_22(t *testing.T) {
+func TestSettingsOfTieredTopics_CFGT_22_are_rejected_if_they_conflict(t *testing.T) {
 	const noStore = "remote.log.storage.system.enable=false"
 	for _, c := range []struct{ broker, before, after, message string }{
 		{"", "", "on", ""},
@@ -69,7 +69,7 @@ func TestSettingsOfTieredTopics_CFGT_22(t *testing.T) {
 	}
 }
 
-func TestTieredByDefault(t *testing.T) {
+func TestTieredByDefault_applies_only_to_topics_that_can_be_tiered(t *testing.T) {
 	const byDefault = config.TieredByDefault + "=true"
 	for _, c := range []struct{ broker, topic, settings, want string }{
 		{"", "a", "", ""},

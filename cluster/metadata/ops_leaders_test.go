@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestElectLeaders_REPL_07_17_META_10(t *testing.T) {
+func TestElectLeaders_REPL_07_17_META_10_elects_in_a_new_epoch_or_says_why_not(t *testing.T) {
 	id := testID(1)
 	partition := func(p PartitionInfo) *Image {
 		return adminImage(t, 3, TopicRecord{"t", id}, PartitionRecord{id, 0, p})

@@ -357,7 +357,7 @@ func (m *opsModel) step() {
 	}
 }
 
-func TestOperations_REPL_01_02_06_12_whatever_happens(t *testing.T) {
+func TestOperations_REPL_01_02_06_12_keep_the_invariants_in_any_order(t *testing.T) {
 	seen := map[bool]int{}
 	property := func(t *rapid.T) {
 		m := newOpsModel(t)

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestAlterReassignments_ADM_04_REPL_08_17_accepted_and_rejected_requests(t *testing.T) {
+func TestAlterReassignments_ADM_04_REPL_08_17_accepts_only_valid_assignments(t *testing.T) {
 	id := testID(1)
 	img := adminImage(t, 3, TopicRecord{"t", id},
 		PartitionRecord{id, 0, PartitionInfo{Replicas: []int32{1, 2}, ISR: []int32{1}, Leader: 1}})
@@ -51,7 +51,7 @@ func TestAlterReassignments_ADM_04_REPL_08_17_accepted_and_rejected_requests(t *
 	}
 }
 
-func TestAlterReassignments_REPL_08(t *testing.T) {
+func TestAlterReassignments_REPL_08_removes_replicas_only_when_the_target_is_in_sync(t *testing.T) {
 	outcome := func(result any) *APIError { return result.([]TopicElections)[0].Partitions[0].Err }
 	t.Run("new replicas are added, then the old ones go", func(t *testing.T) {
 		s := newStage(t, "1,2 isr 1,2 leader 1 e4")
@@ -171,7 +171,7 @@ func TestAlterReassignments_REPL_08(t *testing.T) {
 	})
 }
 
-func TestGrowInternalTopics_REPL_08_META_07(t *testing.T) {
+func TestGrowInternalTopics_REPL_08_META_07_adds_replicas_before_raising_min_ISR(t *testing.T) {
 	s := newStage(t, "1 isr 1 leader 1 e4")
 	topics := map[string]string{ConsumerOffsetsTopic: "", TransactionStateTopic: "1"}
 	for n, name := range []string{ConsumerOffsetsTopic, TransactionStateTopic} {

@@ -29,7 +29,7 @@ func assigned(name string, partitions ...[]int32) NewTopic {
 	return t
 }
 
-func TestCreateTopics_META_24_25_26_27_28_29_rejections(t *testing.T) {
+func TestCreateTopics_META_24_25_26_27_28_29_rejects_invalid_topics(t *testing.T) {
 	img := adminImage(t, 2, topicRecords("there", 1, 2)...)
 	img, _ = mustApply(t, img, topicRecords("my.topic", 2, 1)...)
 	withRF := assigned("t", []int32{1})
@@ -138,7 +138,7 @@ func TestCreateTopics_META_26_colliding_names_of_one_request_are_both_created(t 
 	expect.Equal(t, "created topics", next.NumTopics(), 2)
 }
 
-func TestCreateTopics_META_24_31_defaults_and_settings(t *testing.T) {
+func TestCreateTopics_META_24_31_applies_defaults_and_stores_only_given_configs(t *testing.T) {
 	static := staticOf(t, "num.partitions", "3", "default.replication.factor", "2")
 	got, next := decideOn[[]CreatedTopic](t, adminImage(t, 2), static,
 		CreateTopics{Topics: []NewTopic{newTopic("t", -1, -1, "retention.ms", "5")}})
@@ -181,7 +181,7 @@ func TestCreateTopics_META_25_replicas_are_clamped_where_wanted(t *testing.T) {
 	expect.Equal(t, "replicas", next.Topic("t").Partitions[0].Replicas, []int32{1})
 }
 
-func TestCreateTopics_META_35_bounds(t *testing.T) {
+func TestCreateTopics_META_35_bounds_partitions_per_request_and_per_cluster(t *testing.T) {
 	img := adminImage(t, 1)
 	got, _ := decide[[]CreatedTopic](t, img,
 		CreateTopics{Topics: []NewTopic{newTopic("t", 6000, 1), newTopic("u", 6000, 1)}})
@@ -363,7 +363,7 @@ func TestPlacement_fenced_brokers_come_last(t *testing.T) {
 	}
 }
 
-func TestDeleteTopics_META_27_33(t *testing.T) {
+func TestDeleteTopics_META_27_33_deletes_by_name_or_ID_and_rejects_duplicates(t *testing.T) {
 	img := adminImage(t, 1, topicRecords("a", 1, 1)...)
 	img, _ = mustApply(t, img, topicRecords("b", 2, 2)...)
 	a, b := img.Topic("a").ID, img.Topic("b").ID
@@ -429,7 +429,7 @@ func TestDeleteTopics_META_14_34_name_and_settings_are_free_again(t *testing.T) 
 		cmpopts.EquateEmpty())
 }
 
-func TestCreatePartitions_META_35(t *testing.T) {
+func TestCreatePartitions_META_35_accepts_only_a_valid_increase(t *testing.T) {
 	img := adminImage(t, 2, topicRecords("t", 1, 2)...)
 	replicas := len(img.Topic("t").Partitions[0].Replicas)
 	one := make([]int32, replicas)
@@ -488,7 +488,7 @@ func TestCreatePartitions_META_35(t *testing.T) {
 	})
 }
 
-func TestUpdateFeatures_ADM_05(t *testing.T) {
+func TestUpdateFeatures_ADM_05_one_invalid_update_fails_all(t *testing.T) {
 	img := adminImage(t, 1, FeatureRecord{"transaction.version", 2}, FeatureRecord{FeatureMetadataVersion, 33})
 	const all = "The update failed for all features since the following feature had an error: "
 	for name, c := range map[string]struct {

@@ -126,7 +126,7 @@ func TestQuotas_QUOTA_01_an_invalid_request_is_rejected_and_changes_nothing(t *t
 	expect.Equal(t, "quotas after ValidateOnly", next.MatchingQuotas(nil, false), nil, cmpopts.EquateEmpty())
 }
 
-func TestQuotas_QUOTA_11_are_found_by_their_parts_and_go_with_null(t *testing.T) {
+func TestQuotas_QUOTA_11_are_found_by_their_parts_and_removed_by_null(t *testing.T) {
 	img := adminImage(t, 1)
 	set := AlterClientQuotas{Entities: []QuotaAlteration{
 		setQuota(ProducerByteRate, 1, "user", "a"), setQuota(ProducerByteRate, 2, "user", "a", "client-id", "c"),

@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestReleased_metadata_records(t *testing.T) {
+func TestReleased_metadata_records_keep_their_form(t *testing.T) {
 	want := releasedRecords()
 	got, err := DecodeRecords(released.Form(t, "records.bin", EncodeRecords(nil, want)))
 	testkit.Check(t, err)

@@ -49,7 +49,7 @@ func TestScram_credentials_are_stored_as_released_versions_store_them(t *testing
 	}
 }
 
-func TestScram_SASL_08_a_user_may_have_both(t *testing.T) {
+func TestScram_SASL_08_a_user_may_have_both_mechanisms(t *testing.T) {
 	img := adminImage(t, 1)
 	for n := range int8(2) {
 		var results []ScramResult
@@ -66,7 +66,7 @@ func TestScram_SASL_08_a_user_may_have_both(t *testing.T) {
 	expect.Equal(t, "users after both deletions", slices.Collect(img.ScramUsers()), nil)
 }
 
-func TestScram_ADM_03_rejected_requests(t *testing.T) {
+func TestScram_ADM_03_invalid_requests_are_rejected_and_change_nothing(t *testing.T) {
 	few, many := someCredential, someCredential
 	few.Iterations, many.Iterations = 4095, 16385
 	img, _ := alterScram(t, adminImage(t, 1),

@@ -35,7 +35,7 @@ func TestTokens_are_stored_as_released_versions_store_them(t *testing.T) {
 		Renewers: op.Renewers, IssuedMillis: 100, ExpiresMillis: 1100, MaxMillis: 7100})
 }
 
-func TestTokens_DTOK_04_renewed_and_ended(t *testing.T) {
+func TestTokens_DTOK_04_only_the_owner_or_a_renewer_changes_the_expiry(t *testing.T) {
 	made, img := decideAt[Token](t, adminImage(t, 1), tokenEnv(0),
 		CreateToken{Owner: "User:alice", Requester: "User:alice", Renewers: []string{"User:bob"}, LifeMillis: 100,
 			RenewMillis: 50})

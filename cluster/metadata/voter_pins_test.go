@@ -41,7 +41,7 @@ func TestPinVoter_pins_the_other_voters_until_they_are_unregistered(t *testing.T
 	expect.Equal(t, "Rebalanced of an unknown broker", img.Rebalanced(9), false)
 }
 
-func TestPinVoter_rejects(t *testing.T) {
+func TestPinVoter_rejects_an_unknown_node_or_pin_and_removing_the_last_voter(t *testing.T) {
 	img := applyDecision(t, adminImage(t, 2), PinVoter{NodeID: 2, Pin: VoterRemoved, Voters: []int32{1, 2}})
 	for name, c := range map[string]struct {
 		op   PinVoter

@@ -20,7 +20,7 @@ func signed(ca *testkit.Certificate, until time.Time, names []string, usages ...
 		x509.Certificate{NotAfter: until, DNSNames: names, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: usages})
 }
 
-func TestCertificates_which_ones_are_accepted_and_why_not(t *testing.T) {
+func TestCertificates_a_peer_is_accepted_or_rejected_with_the_reason(t *testing.T) {
 	ca, other := testkit.NewCA("ca"), testkit.NewCA("ca")
 	roots := x509.NewCertPool()
 	roots.AddCert(ca.Certificate)

@@ -18,7 +18,7 @@ import (
 )
 
 // People copy PEM files and save them in the encodings that editors and shells produce.
-func TestCertificates_in_the_forms_in_which_text_is_saved(t *testing.T) {
+func TestCertificates_load_with_a_byte_order_mark_CRLF_or_UTF_16(t *testing.T) {
 	dir := t.TempDir()
 	ca := testkit.NewCA("ca")
 	caFile, _ := ca.Save(t, dir)
@@ -62,7 +62,7 @@ func TestKey_is_long_enough_or_rejected(t *testing.T) {
 }
 
 // This test uses loopback and the system's clock, by which certificates are checked.
-func TestCertificates_given_ones(t *testing.T) {
+func TestCertificates_from_files_admit_only_nodes_of_the_same_CA(t *testing.T) {
 	dir := t.TempDir()
 	ca := testkit.NewCA("ca")
 	caFile, _ := ca.Save(t, dir)

@@ -115,7 +115,7 @@ func TestHostile_a_wrong_or_missing_key_is_rejected(t *testing.T) {
 	}
 }
 
-func TestHostile_certificates_that_the_key_has_not_signed(t *testing.T) {
+func TestHostile_TLS_without_a_certificate_of_the_key_gets_no_response(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{t: t, net: newNetwork(), key: testKey}
 		a, b := c.start(1), c.start(2)
@@ -144,7 +144,7 @@ func TestHostile_certificates_that_the_key_has_not_signed(t *testing.T) {
 	})
 }
 
-func TestHostile_nodes_in_the_wrong_place(t *testing.T) {
+func TestHostile_a_wrong_cluster_ID_or_node_ID_is_rejected(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b := c.start(1), c.start(2)
 		foreign := c.start(3, func(cfg *Config) { cfg.ClusterID = func() string { return "another cluster" } })
@@ -253,7 +253,7 @@ func TestHostile_malformed_frames_close_only_their_connection(t *testing.T) {
 	})
 }
 
-func TestHostile_frames_take_memory_as_they_come(t *testing.T) {
+func TestHostile_a_frame_allocates_only_for_bytes_that_have_arrived(t *testing.T) {
 	announced := binary.BigEndian.AppendUint32(nil, maxRaftMessage)
 	var err error
 	result := testing.Benchmark(func(b *testing.B) {

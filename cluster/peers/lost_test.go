@@ -90,7 +90,7 @@ func TestLost_a_clean_shutdown_is_reported_to_the_other_nodes_only(t *testing.T)
 	})
 }
 
-func TestLost_a_node_that_listens_or_has_connections_is_not(t *testing.T) {
+func TestLost_a_node_that_listens_or_has_connections_is_not_reported(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b, d := joined(c)
 		c.net.mu.Lock() // connections break, but the process lives
@@ -160,7 +160,7 @@ func TestLost_a_port_that_closes_last_is_waited_for(t *testing.T) {
 
 // The same for a node that was only dialed: it has seen the end of an incoming connection, and no link of its own
 // connects again.
-func TestLost_a_port_that_closes_last_is_waited_for_by_who_was_dialed(t *testing.T) {
+func TestLost_a_port_that_closes_last_is_waited_for_by_the_dialed_node(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, d := c.start(1), c.start(3)
 		d.Send(1, []byte("hello"))
@@ -201,7 +201,7 @@ func TestLost_another_process_at_the_port_means_that_the_first_has_exited(t *tes
 	})
 }
 
-func TestLost_comes_before_anything_of_the_next_process(t *testing.T) {
+func TestLost_is_reported_before_any_message_of_the_next_process(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b, d := joined(c)
 		d.kill()
@@ -221,7 +221,7 @@ func TestLost_comes_before_anything_of_the_next_process(t *testing.T) {
 
 // While a process is paused, another broker may take over its node ID. After that, nobody takes one of them for the
 // other.
-func TestReplaced_a_process_speaks_no_more_for_the_node_that_it_was(t *testing.T) {
+func TestReplaced_a_process_cannot_act_under_its_former_node_ID(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		var taken atomic.Bool // whether the ID was taken over
 		directory := func(id byte) func(*Config) {
@@ -295,7 +295,7 @@ func TestLost_two_processes_with_one_id_are_logged_and_neither_is_lost(t *testin
 }
 
 // This test uses loopback, to see what the kernel reports for a port that is gone.
-func TestLost_on_real_sockets(t *testing.T) {
+func TestLost_a_closed_port_is_reported_on_real_sockets(t *testing.T) {
 	handlers := []*recorder{{}, {}}
 	lost := make(chan int32, 10)
 	all := onLoopback(t, 2, func(id int32) (Config, Handler) {

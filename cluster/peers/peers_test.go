@@ -76,7 +76,7 @@ func TestRaft_what_can_not_be_sent_is_dropped_and_never_waited_for(t *testing.T)
 	})
 }
 
-func TestRaft_connects_again_with_bounded_pauses(t *testing.T) {
+func TestRaft_reconnects_with_a_bounded_backoff(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a := c.start(1)
 		a.Send(2, []byte("nobody is there"))
@@ -263,7 +263,7 @@ func TestControl_reaches_an_address_whose_node_is_not_known(t *testing.T) {
 	})
 }
 
-func TestKafka_connections_are_the_listeners(t *testing.T) {
+func TestKafka_connections_reach_the_listener_only_while_it_is_open(t *testing.T) {
 	inMemory(t, func(t *testing.T, c *cluster) {
 		a, b := c.start(1), c.start(2)
 		ctx := context.Background()

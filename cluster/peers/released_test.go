@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestReleased_hello(t *testing.T) {
+func TestReleased_hello_and_its_response_keep_their_form(t *testing.T) {
 	h := hello{Version: version, Service: kafka, From: 2, To: 1, Instance: 0x0102030405060708,
 		Directory: [16]byte{1, 2, 3, 15: 16}, ClusterID: "Iw2J32raRq2ikuLUUQ_oag"}
 	got, err := readHello(bytes.NewReader(released.Form(t, "hello.bin", h.append())))
@@ -29,7 +29,7 @@ func TestReleased_hello(t *testing.T) {
 	released.Filled(t, a)
 }
 
-func TestReleased_frames(t *testing.T) {
+func TestReleased_frames_keep_their_form(t *testing.T) {
 	for name, f := range map[string]frame{
 		"frame-message.bin": messageFrame([]byte("a message")), "frame-request.bin": requestFrame(7, 2000,
 			[]byte("a request")), "frame-answer.bin": responseFrame(7, []byte("an answer")),
@@ -45,7 +45,7 @@ func TestReleased_frames(t *testing.T) {
 }
 
 // Brokers of all versions have to derive the same CA from a cluster key, and use the same name for the protocol.
-func TestReleased_credentials(t *testing.T) {
+func TestReleased_a_cluster_key_yields_the_same_CA_and_protocol_name(t *testing.T) {
 	certificate, roots, err := issueCertificate([]byte("a cluster key of enough bytes, for tests only"))
 	testkit.Check(t, err)
 	leaf, err := x509.ParseCertificate(certificate.Certificate[0])

@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-func TestLogPartitionChanges(t *testing.T) {
+func TestLogPartitionChanges_names_the_reason_and_summarizes_large_changes(t *testing.T) {
 	logged := func(partitions int32) string {
 		var delta metadata.Delta
 		for i := range partitions {

@@ -144,7 +144,7 @@ func (q *quorum) propose(i int, op metadata.Operation) {
 	}
 }
 
-func TestController_one_node(t *testing.T) {
+func TestController_a_single_node_commits_one_operation_at_a_time_and_keeps_it(t *testing.T) {
 	q := newQuorum(t, 1)
 	format := metadatatest.Records(metadata.ClusterRecord{ClusterID: "a"})
 	_, _, err := q.cores[0].propose(format, metadata.Env{})
@@ -201,7 +201,7 @@ func TestController_one_node(t *testing.T) {
 	})
 }
 
-func TestController_three_nodes(t *testing.T) {
+func TestController_three_nodes_keep_only_what_a_majority_has_committed(t *testing.T) {
 	q := newQuorum(t, 3)
 	q.lead(0)
 	q.propose(0, metadatatest.Records(metadata.ClusterRecord{ClusterID: "a"}))
@@ -266,7 +266,7 @@ func TestController_three_nodes(t *testing.T) {
 	})
 }
 
-func TestController_goes_by_the_changes_of_the_quorum_that_must_be_committed(t *testing.T) {
+func TestController_a_voter_change_proves_that_the_previous_one_is_committed(t *testing.T) {
 	change := raftpb.EntryConfChange
 	entry := func(index uint64, kind raftpb.EntryType) *raftpb.Entry {
 		return &raftpb.Entry{Index: &index, Type: &kind}

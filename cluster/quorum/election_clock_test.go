@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestElectionClock(t *testing.T) {
+func TestElectionClock_follows_the_configured_timeouts_and_backs_off(t *testing.T) {
 	const fetch, election = "controller.quorum.fetch.timeout.ms", "controller.quorum.election.timeout.ms"
 	for _, c := range []struct {
 		name     string

@@ -41,7 +41,7 @@ func runFastElection(self int32, q Quorum,
 	return campaigns, forgets
 }
 
-func TestFastElection(t *testing.T) {
+func TestFastElection_voters_campaign_in_turn_after_the_controller_exits(t *testing.T) {
 	following := Quorum{LeaderID: 3, Voters: []int32{1, 2, 3}, Learners: []int32{4}}
 	type events = map[int64]func(p *peerTracker, q *Quorum)
 	for _, c := range []struct {
@@ -136,7 +136,7 @@ func TestFastElection(t *testing.T) {
 	})
 }
 
-func TestFastElection_initial_state_of_the_next_controller(t *testing.T) {
+func TestFastElection_the_next_controller_inherits_overdue_and_exited_brokers(t *testing.T) {
 	p := newPeerTracker(1)
 	p.recordMessage(5000, 3, true)
 	p.recordOverdue(5000, []OverdueBroker{{BrokerID: 2, Millis: 700}, {BrokerID: 3, Millis: 5}})
@@ -160,7 +160,7 @@ func TestFastElection_initial_state_of_the_next_controller(t *testing.T) {
 }
 
 // Voters that start together stand for election in their turn, without waiting for a sign of a leader.
-func TestFastElection_of_voters_that_start_simultaneously(t *testing.T) {
+func TestFastElection_voters_that_start_simultaneously_campaign_in_turn(t *testing.T) {
 	q := Quorum{LeaderID: -1, Voters: []int32{1, 2, 3}}
 	for self, want := range map[int32]int64{1: 1000, 2: 1000 + electionTurnMillis, 3: 1000 + 2*electionTurnMillis} {
 		p := newPeerTracker(self)

@@ -9,7 +9,7 @@ import (
 )
 
 // The broker of aliveBroker has sent a heartbeat at 1050, and sends the next at 1300.
-func TestLifecycle_SendsAHeartbeatEarlyOnlyForNews(t *testing.T) {
+func TestLifecycle_SendsAHeartbeatEarlyOnlyAfterARelevantEvent(t *testing.T) {
 	unchanged, newer := &metadata.BrokerInfo{ID: 2, Epoch: 7}, &metadata.BrokerInfo{ID: 2, Epoch: 9}
 	for name, c := range map[string]struct {
 		event func(*Lifecycle)
@@ -43,7 +43,7 @@ func TestLifecycle_SendsAHeartbeatEarlyOnlyForNews(t *testing.T) {
 	}
 }
 
-func TestLifecycle_StandingFollowsTheLease(t *testing.T) {
+func TestLifecycle_LeaseStatusFollowsTheLease(t *testing.T) {
 	l := NewLifecycle(2, 250, 2500)
 	l.Registered(10, 0, nil)
 	l.OnHeartbeatResponse(10, l.Next(10).Sent, 0, HeartbeatResponse{Fenced: true})

@@ -48,7 +48,7 @@ func aliveBroker(t *testing.T) *Lifecycle {
 	return l
 }
 
-func TestLifecycle_lease(t *testing.T) {
+func TestLifecycle_a_broker_may_lead_only_until_its_lease_ends(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		do   func(l *Lifecycle)
@@ -92,7 +92,7 @@ func TestLifecycle_lease(t *testing.T) {
 	}
 }
 
-func TestLifecycle_a_lease_that_ended_before_it_came(t *testing.T) {
+func TestLifecycle_ignores_a_lease_that_has_expired_on_arrival(t *testing.T) {
 	l := aliveBroker(t)
 	sent := l.Next(1300).Sent
 	l.Next(3700)
@@ -101,7 +101,7 @@ func TestLifecycle_a_lease_that_ended_before_it_came(t *testing.T) {
 	expect.Equal(t, "MayLead", l.MayLead(9000), false)
 }
 
-func TestLifecycle_heartbeats(t *testing.T) {
+func TestLifecycle_heartbeats_are_periodic_and_retried(t *testing.T) {
 	l := aliveBroker(t)
 	var sent []int64
 	run := func(from, to int64, response bool) {
@@ -156,7 +156,7 @@ func TestLifecycle_a_full_disk_is_reported_immediately(t *testing.T) {
 	expect.Equal(t, "Full in the next heartbeat", h.Full, false)
 }
 
-func TestLifecycle_registers_again(t *testing.T) {
+func TestLifecycle_registers_again_if_the_controller_rejects_its_epoch(t *testing.T) {
 	for name, status := range map[string]HeartbeatStatus{"unknown broker": HeartbeatUnknownBroker,
 		"stale epoch": HeartbeatStaleEpoch} {
 		t.Run(name, func(t *testing.T) {
@@ -190,7 +190,7 @@ func TestLifecycle_continues_with_a_registration(t *testing.T) {
 	expect.Equal(t, "state after the registration", l.State(), BrokerUnfenced)
 }
 
-func TestLifecycle_a_registration_that_is_rejected(t *testing.T) {
+func TestLifecycle_retries_a_rejected_registration_and_then_gives_up(t *testing.T) {
 	taken := metadata.NewAPIError(kerr.DuplicateBrokerRegistration, "Another broker is registered with that broker id.")
 	l := NewLifecycle(2, 250, 2500)
 	tries, last := 0, int64(0)
@@ -216,7 +216,7 @@ func TestLifecycle_a_registration_that_is_rejected(t *testing.T) {
 	}
 }
 
-func TestLifecycle_drain_REPL_09(t *testing.T) {
+func TestLifecycle_REPL_09_a_drain_ends_with_permission_or_a_timeout(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		answer func(now int64) (HeartbeatResponse, bool)

@@ -230,7 +230,7 @@ func TestAControllerThatStopsNamesARunningSuccessor(t *testing.T) {
 	expect.Equal(t, "successor of the only voter", newCluster(t).form(1).nodes[0].Successor(), nil)
 }
 
-func TestAwaitNewestWaitsForWhatWasCommitted(t *testing.T) {
+func TestAwaitLatestMetadataWaitsForWhatWasCommitted(t *testing.T) {
 	c := newCluster(t).form(3)
 	follower, waiting := c.nodes[2], errors.New("still waiting")
 	await := func() *error {

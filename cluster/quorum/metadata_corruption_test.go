@@ -57,7 +57,7 @@ func openWith(t *testing.T, fs *vfs.Mem, name string, contents []byte) (_ *vfs.M
 	return fs, s.Snapshot.GetMetadata().GetIndex() + uint64(len(s.Entries)), err
 }
 
-func TestMetadataLog_one_bad_byte_loses_no_entry_without_a_word(t *testing.T) {
+func TestMetadataLog_one_bad_byte_loses_no_entry_without_an_error(t *testing.T) {
 	for _, closed := range []bool{false, true} {
 		fs, good := logToCorrupt(t, 0, closed)
 		for at := range good {

@@ -215,7 +215,7 @@ func TestMetadataSpace_UsesItsReserveOnlyForSmallChangesWithoutPartitions(t *tes
 	expect.Equal(t, "size of a short reserve", newMetadataSpace(fs, damagedDir).reserved, int64(len("short")))
 }
 
-func TestFindCorruption_AcrossSegments(t *testing.T) {
+func TestFindCorruption_ToleratesOnlyATornTailOrWhatACheckpointCovers(t *testing.T) {
 	fs, all := logToCorrupt(t, 0, false)
 	size := len(all) / damagedEntries
 	entries := func(from, to int, corrupt ...int) []byte {

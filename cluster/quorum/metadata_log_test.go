@@ -57,7 +57,7 @@ func registration(id int32) []byte {
 	return metadata.EncodeRecords(nil, []metadata.Record{metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: id}}})
 }
 
-func TestMetadataLog_a_start_after_a_loss_of_power(t *testing.T) {
+func TestMetadataLog_keeps_what_was_synced_after_a_loss_of_power(t *testing.T) {
 	const entries, seeds = 28, 5
 	image := (&metadata.Image{}).EncodeSnapshot()
 	for _, sync := range []bool{false, true} {

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestMetadataSpace_errors(t *testing.T) {
+func TestMetadataSpace_tells_a_full_disk_from_a_failed_one(t *testing.T) {
 	for _, c := range []struct{ cause, want error }{
 		{nil, nil}, {syscall.ENOSPC, storage.ErrNoSpace}, {syscall.EIO, storage.ErrStorage},
 	} {

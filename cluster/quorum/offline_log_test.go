@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestALastingOfflineCauseIsLoggedOnce(t *testing.T) {
+func TestAPersistentOfflineCauseIsLoggedOnce(t *testing.T) {
 	var w offlineWatch
 	logged := ""
 	for _, cause := range "abbbbcbb" {

@@ -115,7 +115,7 @@ func joiningState(t *testing.T) quorumState {
 }
 
 // This covers term and vote, the snapshot, and the entries after it.
-func TestReleased_metadata_log(t *testing.T) {
+func TestReleased_metadata_log_keeps_its_form(t *testing.T) {
 	const dir = "/data/" + MetadataTopic + "-0"
 	written, stored := vfs.NewMem(vfs.MemOptions{}), vfs.NewMem(vfs.MemOptions{})
 	img, entries := releasedLog(t, written, dir)

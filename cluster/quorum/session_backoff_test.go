@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestSessionBackoff(t *testing.T) {
+func TestSessionBackoff_lengthens_the_session_after_premature_fencings(t *testing.T) {
 	type change struct {
 		at     int64
 		broker int32

@@ -352,7 +352,7 @@ func TestLifecycle_ReportsOnlyWhatTheControllerNeedsEarly(t *testing.T) {
 	expect.Equal(t, "the next heartbeat of a drain", l.Next(1110).WakeAt, 1100+drainHeartbeatMillis)
 }
 
-func TestLifecycle_LeaseAndRegistrationAtTheirLimits(t *testing.T) {
+func TestLifecycle_LeasesAndDrainsEndExactlyOnTime(t *testing.T) {
 	flipsAt(t, "a lease has ended on arrival", 4000, func(now int64) bool {
 		l := aliveBroker(t)
 		l.OnHeartbeatResponse(now, 1300, 7, HeartbeatResponse{LeaseMillis: 2700})

@@ -28,7 +28,7 @@ func flipsAt(t *testing.T, what string, at int64, holds func(int64) bool) {
 	}
 }
 
-func TestLifecycle_Thresholds(t *testing.T) {
+func TestLifecycle_ActsExactlyAtItsThresholds(t *testing.T) {
 	refusal := metadata.NewAPIError(kerr.DuplicateBrokerRegistration, "taken")
 	flipsAt(t, "the broker gives up registering", RegisterRejectedMillis, func(after int64) bool {
 		l := NewLifecycle(2, 250, 2500)
@@ -77,7 +77,7 @@ func TestLifecycle_Thresholds(t *testing.T) {
 	})
 }
 
-func TestSupervisor_Thresholds(t *testing.T) {
+func TestSupervisor_ActsExactlyAtItsThresholds(t *testing.T) {
 	const start, session = 10_000, 2000
 	img := metadatatest.Image(t, 3)
 	with := func(cfg supervisorConfig) *supervisor {
@@ -136,7 +136,7 @@ func TestSupervisor_Thresholds(t *testing.T) {
 	expect.Equal(t, "drained for a broker that leads a partition", s.drained(leading, 1, s.brokers[1]), false)
 }
 
-func TestSessionBackoff_Thresholds(t *testing.T) {
+func TestSessionBackoff_ActsExactlyAtItsThresholds(t *testing.T) {
 	type change struct {
 		at     int64
 		broker int32
@@ -161,7 +161,7 @@ func TestSessionBackoff_Thresholds(t *testing.T) {
 	})
 }
 
-func TestPeerTracker_Thresholds(t *testing.T) {
+func TestPeerTracker_ActsExactlyAtItsThresholds(t *testing.T) {
 	const start = 10_000
 	img, q := metadatatest.Image(t, 0), Quorum{LeaderID: 0, Voters: []int32{0, 1, 2}}
 	afterExit := func() *peerTracker { // of the controller, seen by the second in line

@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestPartition_tells_how_far_its_followers_are(t *testing.T) {
+func TestPartition_reports_its_followers_lag_only_as_leader(t *testing.T) {
 	p := &Partition{leads: true,
 		leader: leader{end: 10, members: []member{{id: 2, end: 10, inISR: true}, {id: 3, end: 4},
 			{id: 4, end: -1, inISR: true}, {id: 5, end: 12}}}}

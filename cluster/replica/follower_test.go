@@ -33,7 +33,7 @@ func (l epochLog) endOf(epoch int32) storage.EpochEnd {
 	return storage.EpochEnd{Epoch: l.epochs[at], EndOffset: l.starts[at+1]}
 }
 
-func TestTruncation_REPL_03_KIP_279(t *testing.T) {
+func TestTruncation_REPL_03_KIP_279_a_follower_keeps_only_what_it_shares_with_its_leader(t *testing.T) {
 	for name, c := range map[string]struct {
 		log  epochLog
 		end  storage.EpochEnd
@@ -64,7 +64,7 @@ func TestTruncation_REPL_03_KIP_279(t *testing.T) {
 	}
 }
 
-func TestFollowedOffsets(t *testing.T) {
+func TestAFollowerAdoptsItsLeadersOffsetsOnlyWithinItsOwnLog(t *testing.T) {
 	for _, c := range []struct{ own, leaders, end, want int64 }{
 		{0, 10, 20, 10}, {0, 30, 20, 20}, {15, 10, 20, 15}, {15, 10, 12, 12}, {0, -1, 20, 0},
 	} {

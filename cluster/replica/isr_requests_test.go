@@ -113,7 +113,7 @@ func TestAFollowerJoinsTheISROnlyIfItsBrokerIsActive(t *testing.T) {
 	}
 }
 
-func TestAFollowerWithAFullDiskLeavesTheISRAtOnce(t *testing.T) {
+func TestAFollowerWithAFullDiskLeavesTheISRImmediately(t *testing.T) {
 	n := newNode(t).create(1, 1, 2, 3)
 	n.append(1, 1)
 	n.fetch(3, 1)

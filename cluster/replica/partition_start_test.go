@@ -10,7 +10,7 @@ import (
 )
 
 // After DeleteRecords a leader's log may start in the middle of a batch, which a new replica is sent whole.
-func TestFollower_DREC_02_begins_in_the_middle_of_a_batch(t *testing.T) {
+func TestFollower_DREC_02_can_start_in_the_middle_of_a_batch(t *testing.T) {
 	p, _ := singleReplicaLeader(t)
 	p.Update(&metadata.PartitionInfo{Replicas: []int32{1, 2}, ISR: []int32{2}, Leader: 2, LeaderEpoch: 1}, 1)
 	b := batch.NewBuilder().SetBaseOffset(10).SetLeaderEpoch(1)

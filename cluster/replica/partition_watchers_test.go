@@ -85,7 +85,7 @@ func TestWatchers_hear_of_every_byte_in_any_order(t *testing.T) {
 }
 
 // A watcher may serve its reader within the wake call if that is quick: if few are woken, and the append came alone.
-func TestWatchers_few_are_served_at_once(t *testing.T) {
+func TestWatchers_are_served_within_the_wake_only_if_they_are_few(t *testing.T) {
 	p, _ := singleReplicaLeader(t)
 	few := len(wakeups{}.few)
 	var ws []*wakeCounter

@@ -14,7 +14,7 @@ import (
 
 // Groups change at random, and each assignment is checked: members get only subscribed topics, each partition has an
 // owner, and no partition moves unnecessarily.
-func TestRandomGroups_NGRP_10_NGRP_17_SHARE_02(t *testing.T) {
+func TestAssignors_NGRP_10_NGRP_17_SHARE_02_assign_all_partitions_and_move_few(t *testing.T) {
 	for name := range assignors {
 		t.Run(name, func(t *testing.T) {
 			for seed := range uint64(300) {
@@ -111,7 +111,7 @@ func checkMoves(name string, g Group, result map[string]Partitions) string {
 }
 
 // Classic members can report such an assignment.
-func TestImpossibleAssignments(t *testing.T) {
+func TestAssignors_tolerate_an_invalid_previous_assignment(t *testing.T) {
 	topic, gone := [16]byte{1}, [16]byte{2}
 	had := Partitions{topic: {0, 1, 7}, gone: {0}}
 	for name, assignor := range assignors {

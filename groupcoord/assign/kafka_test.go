@@ -13,7 +13,7 @@ import (
 const table = "testdata/kafka.txt"
 
 // The table has the results of Apache Kafka 4.4.0. Each line with a group is followed by a line with its result.
-func TestResults_NGRP_16_NGRP_17_NGRP_30_SHARE_02(t *testing.T) {
+func TestAssignors_NGRP_16_NGRP_17_NGRP_30_SHARE_02_match_the_recorded_results_of_Kafka(t *testing.T) {
 	b, err := os.ReadFile(table)
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func TestResults_NGRP_16_NGRP_17_NGRP_30_SHARE_02(t *testing.T) {
 
 // This test runs only if KBROKER_KAFKA_LIBS names the directory of Kafka's jars, which compat-tests/kafka.sh installs.
 // It writes the table for the test above.
-func TestKafkasAssignors(t *testing.T) {
+func TestAssignors_match_those_of_an_installed_Kafka(t *testing.T) {
 	libs := os.Getenv("KBROKER_KAFKA_LIBS")
 	if libs == "" {
 		t.Skip("KBROKER_KAFKA_LIBS isn't set")

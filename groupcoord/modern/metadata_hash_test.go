@@ -33,7 +33,7 @@ func (racked) TopicNames() []string              { return nil }
 func (racked) TopicsVersion() uint64             { return 0 }
 
 // The expected values are what Kafka 4.4 computes for the same topics.
-func TestMetadataHash(t *testing.T) {
+func TestMetadataHash_matches_Kafka(t *testing.T) {
 	topics := racked{
 		"orders":   {id: [16]byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16}, racks: [][]string{nil, nil}},
 		"päyments": {id: [16]byte{7: 1, 15: 2}, racks: [][]string{{"bé", "a"}, {"a"}, nil}},

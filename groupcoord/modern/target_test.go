@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestAssignmentDue_NGRP_28(t *testing.T) {
+func TestAssignmentDue_NGRP_28_waits_for_the_interval_unless_the_clock_was_set_back(t *testing.T) {
 	for _, c := range []struct {
 		name       string
 		last, wall int64

@@ -11,7 +11,7 @@ import (
 )
 
 // The values are ones that Kafka 4.4 has written.
-func TestRecords(t *testing.T) {
+func TestRecords_match_Kafka_byte_for_byte(t *testing.T) {
 	id := [16]byte{0xdb, 0x10, 0xde, 0x66, 0xf1, 0xe2, 0x42, 0xfb, 0x9c, 0xb1, 0x5c, 0xca, 0xfd, 0x88, 0x82, 0xfd}
 	both := topics{id: {"golden-t", []int32{0, 1}}}
 	for _, c := range []struct {

@@ -35,7 +35,7 @@ func newMembers(n int) (members []*member) {
 
 // Members join and leave. Every task is active once, with its standbys on other processes; no member has more than a
 // fair share; and nothing moves needlessly.
-func TestAssign_STRM_05(t *testing.T) {
+func TestAssign_STRM_05_is_complete_balanced_and_sticky(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		topology, numTasks := application(1+rnd.IntN(4), 1+rnd.IntN(12))

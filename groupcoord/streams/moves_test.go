@@ -82,7 +82,7 @@ func retarget(d *driver, rnd *rand.Rand, members []*instance, all []task) {
 // STRM-05, STRM-14: while tasks move, in any order of heartbeats and with lost responses, a task is active on only one
 // member, and a process has it only once. In the end each member has its target. Coordinator changes have no effect on
 // this.
-func TestTasks_move_in_any_role(t *testing.T) {
+func TestTasks_have_one_owner_while_they_move_in_any_role(t *testing.T) {
 	const partitions = 3
 	for seed := range uint64(100) {
 		rnd := rand.New(rand.NewPCG(seed, 5))
