@@ -2,10 +2,12 @@ package manifest
 
 import (
 	"encoding/binary"
+	"fmt"
 	"hash/crc32"
 	"slices"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -29,7 +31,9 @@ func sample(t testing.TB, name string) []byte {
 func TestReleased_EveryFieldKeepsItsPlace(t *testing.T) {
 	const name = "76e52d8-all-fields.bin"
 	h, records, err := decode(released.Form(t, name, encode(allFieldsHeader, allFieldsRecords)))
-	released.Same(t, name, []any{h, records, err}, []any{allFieldsHeader, allFieldsRecords, nil})
+	expect.RequireNoError(t, "decoding "+name, err)
+	expect.Equal(t, "header of "+name, h, allFieldsHeader)
+	expect.Equal(t, "records of "+name, records, allFieldsRecords)
 }
 
 // A broker wrote one record into each segment. The first record was deleted, the third segment was removed by hand, and
@@ -41,7 +45,9 @@ func TestReleased_ABrokersFilesAreReadAndWrittenAlike(t *testing.T) {
 		testkit.Check(t, vfs.WriteFile(l.mem, l.path(file), sample(t, name), false))
 	}
 	s := read(t, l.mem)
-	released.Same(t, "the list", []any{s.Start, s.DurableEnd, len(s.Records)}, []any{Start{Offset: 1}, int64(4), 6})
+	expect.Equal(t, "log start", s.Start, Start{Offset: 1})
+	expect.Equal(t, "durable end", s.DurableEnd, 4)
+	expect.RequireEqual(t, "listed segments", len(s.Records), 6)
 	released.Same(t, "the missing segment", s.Records[2], Record{Damage: Damage{Missing: []Range{{2, 3}}},
 		Entry: Entry{Start: 2, End: 3, Bytes: 600072, ModifiedNanos: 1798596724756052009, MaxTimestamp: 1798596724744,
 			ExactTime: true}})
@@ -62,7 +68,7 @@ func TestReleased_ABrokersFilesAreReadAndWrittenAlike(t *testing.T) {
 	}
 }
 
-func TestReleased_Journal(t *testing.T) {
+func TestReleased_AJournalIsWrittenAlike(t *testing.T) {
 	released.Form(t, "journal.bin", journaledLog(t).contents(journalFile))
 }
 
@@ -85,17 +91,21 @@ func FuzzRead(f *testing.F) {
 			unsyncedFile: append([]byte(bootID), withChecksum(unsynced)...)} {
 			testkit.Check(t, vfs.WriteFile(l.mem, l.path(name), b, false))
 		}
+
 		s := read(t, l.mem)
-		if s.Found != (s.Problem == nil) {
-			t.Fatalf("found is %v, with the problem %v", s.Found, s.Problem)
-		}
+		expect.RequireEqual(t, fmt.Sprintf("the manifest is found (problem: %v)", s.Problem), s.Found, s.Problem == nil)
 		for i, r := range s.Records {
-			if r.Start < endOf(s.Records[:i]) || r.Start >= r.End || r.Unsynced != (r.End > s.DurableEnd) {
-				t.Fatalf("record %d is out of place: %+v", i, s)
+			if previousEnd := endOf(s.Records[:i]); r.Start < previousEnd || r.Start >= r.End {
+				t.Fatalf("offsets of record %d: got [%d, %d), want a nonempty range from %d on", i, r.Start, r.End, previousEnd)
 			}
+			expect.RequireEqual(t, fmt.Sprintf("record %d, which ends at %d, is unsynced with the durable end %d", i, r.End,
+				s.DurableEnd), r.Unsynced, r.End > s.DurableEnd)
 			s.Records[i].Unsynced = false
 		}
+
 		h, records, err := decode(encode(s.header, s.Records))
-		released.Same(t, "what was read", []any{h, records, err}, []any{s.header, s.Records, nil})
+		expect.RequireNoError(t, "decoding what was read and encoded again", err)
+		expect.Equal(t, "header after a round trip", h, s.header)
+		expect.Equal(t, "records after a round trip", records, s.Records)
 	})
 }

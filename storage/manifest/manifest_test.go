@@ -1,12 +1,14 @@
 package manifest
 
 import (
+	"fmt"
 	"hash/crc32"
-	"reflect"
 	"slices"
 	"syscall"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -27,6 +29,7 @@ type testLog struct {
 }
 
 func newTestLog(t testing.TB) *testLog {
+	t.Helper()
 	mem := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	testkit.Check(t, vfs.MakeDurableDir(mem, "/t-0"))
 	return &testLog{Manifest: New(mem, "/t-0", Options{BootID: bootID}), mem: mem}
@@ -36,6 +39,7 @@ func newTestLog(t testing.TB) *testLog {
 const journaledSegments = 50
 
 func journaledLog(t testing.TB) *testLog {
+	t.Helper()
 	l := newTestLog(t)
 	for range journaledSegments {
 		testkit.Check(t, l.addSegment())
@@ -61,6 +65,7 @@ func (l *testLog) contents(name string) []byte {
 }
 
 func read(t testing.TB, fsys vfs.FS) Stored {
+	t.Helper()
 	var names []string
 	for _, e := range testkit.Must(fsys.ReadDir("/t-0")) {
 		names = append(names, e.Name())
@@ -85,7 +90,8 @@ func TestJournal_ACrashLeavesTheListFromBeforeOrAfterAChange(t *testing.T) {
 			}
 			s := read(t, l.mem.Crash(vfs.CrashOptions{Unsynced: survival, Tear: true, Seed: uint64(op)}))
 			if n := len(s.Records); n != before && n != len(l.segments) {
-				t.Errorf("crash at %d: %d segments are listed, want %d or %d", op, n, before, len(l.segments))
+				t.Errorf("listed segments after a crash (%v) at operation %d: got %d, want %d or %d", survival, op, n, before,
+					len(l.segments))
 			}
 		}
 	}
@@ -99,9 +105,8 @@ func TestJournal_AFlippedBitEndsTheListAtItsRecord(t *testing.T) {
 		b[i] ^= 1
 		testkit.Check(t, vfs.WriteFile(l.mem, l.path(journalFile), b, false))
 		lost := (len(b)-i-1)/(recordSize+crc32.Size) + 1
-		if got := read(t, l.mem).Records; !reflect.DeepEqual(got, all[:journaledSegments-lost]) {
-			t.Fatalf("byte %d: %d segments are listed", i, len(got))
-		}
+		expect.RequireEqual(t, fmt.Sprintf("listed segments with a flipped bit in byte %d", i), read(t, l.mem).Records,
+			all[:journaledSegments-lost])
 	}
 }
 
@@ -117,21 +122,21 @@ func TestFlush_StoresEverythingAfterAFault(t *testing.T) {
 		"a removed main file": func(l *testLog) { testkit.Check(t, l.mem.Remove(l.path(File))) },
 		"a torn append": func(l *testLog) {
 			if err := onFullDisk(l, l.addSegment); !vfs.NoSpace(err) {
-				t.Errorf("appending: %v", err)
+				t.Errorf("append to the journal on a full disk: got the error %v, want one for a lack of space", err)
 			}
 		},
 		"a withdrawal on a full disk": func(l *testLog) {
 			testkit.Check(t, onFullDisk(l, func() error { return l.truncate(3) }))
-			if s := read(t, l.mem); len(s.Records) > 0 || len(s.Outdated) != journaledSegments {
-				t.Errorf("%d segments are listed, and %d outdated", len(s.Records), len(s.Outdated))
-			}
+			s := read(t, l.mem)
+			expect.Equal(t, "listed segments after a withdrawal on a full disk", len(s.Records), 0)
+			expect.Equal(t, "outdated segments after a withdrawal on a full disk", len(s.Outdated), journaledSegments)
 		},
 	} {
 		l := journaledLog(t)
 		fault(l)
 		testkit.Check(t, l.addSegment())
-		if s := read(t, l.mem); len(s.Records) != len(l.segments) || len(s.obsolete) > 0 {
-			t.Errorf("%s: %d of %d segments are listed; left over: %v", name, len(s.Records), len(l.segments), s.obsolete)
-		}
+		s := read(t, l.mem)
+		expect.Equal(t, "listed segments after "+name, len(s.Records), len(l.segments))
+		expect.Equal(t, "obsolete files after "+name, s.obsolete, nil, cmpopts.EquateEmpty())
 	}
 }

@@ -1,20 +1,21 @@
 package vfs
 
 import (
-	"errors"
+	"fmt"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestShortage_an_operation_is_repeated_after_files_were_released(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		result, start := error(syscall.EMFILE), time.Now()
 		s := &shortage{release: func() { result = nil }}
-		if err := s.retry(func() error { return result }); err != nil || time.Since(start) > 0 {
-			t.Errorf("got %v after %v, want success without a wait", err, time.Since(start))
-		}
+		expect.ErrorIs(t, "operation after files were released", s.retry(func() error { return result }), nil)
+		expect.Equal(t, "time waited", time.Since(start), 0)
 	})
 }
 
@@ -24,13 +25,11 @@ func TestShortage_operations_share_one_wait(t *testing.T) {
 		for round := range 2 {
 			start := time.Now()
 			for range 100 {
-				if err := s.retry(func() error { return syscall.ENFILE }); !errors.Is(err, syscall.ENFILE) {
-					t.Fatalf("got %v, want ENFILE", err)
-				}
+				expect.RequireErrorIs(t, fmt.Sprintf("operation during shortage %d", round),
+					s.retry(func() error { return syscall.ENFILE }), syscall.ENFILE)
 			}
-			if took := time.Since(start); took != maxShortageWait {
-				t.Errorf("shortage %d: 100 operations waited for %v, want %v", round, took, maxShortageWait)
-			}
+			expect.Equal(t, fmt.Sprintf("time that 100 operations waited in shortage %d", round), time.Since(start),
+				maxShortageWait)
 			_ = s.retry(func() error { return nil }) // ends the shortage
 		}
 	})

@@ -3,14 +3,16 @@ package vfs
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -29,11 +31,15 @@ func systems(t *testing.T, test func(t *testing.T, fsys FS, dir string)) {
 	})
 }
 
-func wantErr(t *testing.T, err, want error) {
+// exists reports whether there is a file or directory with this name.
+func exists(t *testing.T, fsys FS, name string) bool {
 	t.Helper()
-	if !errors.Is(err, want) {
-		t.Fatalf("error %v, want %v", err, want)
+	_, err := fsys.Stat(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false
 	}
+	testkit.Check(t, err)
+	return true
 }
 
 func create(t *testing.T, fsys FS, name string) File {
@@ -47,9 +53,7 @@ func writeAt(t *testing.T, f File, s string, off int64) {
 	t.Helper()
 	n, err := f.WriteAt([]byte(s), off)
 	testkit.Check(t, err)
-	if n != len(s) {
-		t.Fatalf("wrote %d of %d bytes", n, len(s))
-	}
+	expect.RequireEqual(t, "bytes written", n, len(s))
 }
 
 func contents(t *testing.T, fsys FS, name string) string {
@@ -88,33 +92,31 @@ func sent(t *testing.T, chunks []Chunk) []byte {
 	return out
 }
 
-func TestFS_files_and_directories(t *testing.T) {
+func TestFS_creates_lists_renames_and_removes_files_and_directories(t *testing.T) {
 	systems(t, func(t *testing.T, fsys FS, dir string) {
 		_, err := fsys.Open(dir+"/none", os.O_RDWR)
-		wantErr(t, err, fs.ErrNotExist)
+		expect.RequireErrorIs(t, "opening a missing file", err, fs.ErrNotExist)
 		_, err = fsys.Open(dir+"/no/folder", os.O_RDWR|os.O_CREATE)
-		wantErr(t, err, fs.ErrNotExist)
+		expect.RequireErrorIs(t, "creating a file in a missing directory", err, fs.ErrNotExist)
 		_, err = fsys.Stat(dir + "/none")
-		wantErr(t, err, fs.ErrNotExist)
+		expect.RequireErrorIs(t, "Stat of a missing file", err, fs.ErrNotExist)
 		_, err = fsys.ReadDir(dir + "/none")
-		wantErr(t, err, fs.ErrNotExist)
-		wantErr(t, fsys.Remove(dir+"/none"), fs.ErrNotExist)
-		wantErr(t, fsys.Rename(dir+"/none", dir+"/x"), fs.ErrNotExist)
+		expect.RequireErrorIs(t, "listing a missing directory", err, fs.ErrNotExist)
+		expect.RequireErrorIs(t, "removing a missing file", fsys.Remove(dir+"/none"), fs.ErrNotExist)
+		expect.RequireErrorIs(t, "renaming a missing file", fsys.Rename(dir+"/none", dir+"/x"), fs.ErrNotExist)
 		testkit.Check(t, fsys.RemoveAll(dir+"/none"))
 
 		f := create(t, fsys, dir+"/b")
-		if f.Name() != dir+"/b" {
-			t.Errorf("name %q", f.Name())
-		}
+		expect.Equal(t, "name of the open file", f.Name(), dir+"/b")
 		writeAt(t, f, "hello", 0)
 		testkit.Check(t, f.Sync())
 		testkit.Check(t, f.Close())
 		_, err = fsys.Open(dir+"/b", os.O_RDWR|os.O_CREATE|os.O_EXCL)
-		wantErr(t, err, fs.ErrExist)
+		expect.RequireErrorIs(t, "creating an existing file with O_EXCL", err, fs.ErrExist)
 		testkit.Check(t, fsys.MkdirAll(dir+"/c/d/e"))
 		testkit.Check(t, fsys.MkdirAll(dir+"/c/d"))
 		if fsys.MkdirAll(dir+"/b/x") == nil {
-			t.Error("made a folder below a file")
+			t.Error("creating a directory below a file: got no error, want one")
 		}
 		testkit.Check(t, create(t, fsys, dir+"/a").Close())
 		testkit.Check(t, fsys.SyncDir(dir))
@@ -124,33 +126,28 @@ func TestFS_files_and_directories(t *testing.T) {
 		var names []string
 		for _, e := range entries {
 			names = append(names, e.Name())
-			if e.IsDir() != (e.Name() == "c") {
-				t.Errorf("%s is a folder: %v", e.Name(), e.IsDir())
-			}
+			expect.Equal(t, e.Name()+" is a directory", e.IsDir(), e.Name() == "c")
 		}
-		if !slices.Equal(names, []string{"a", "b", "c"}) {
-			t.Errorf("entries %v", names)
-		}
+		expect.Equal(t, "entries of the directory", names, []string{"a", "b", "c"})
 		info, err := fsys.Stat(dir + "/b")
 		testkit.Check(t, err)
-		if info.Name() != "b" || info.Size() != 5 || info.IsDir() || time.Since(info.ModTime()) > time.Hour {
-			t.Errorf("info %v %v %v %v", info.Name(), info.Size(), info.IsDir(), info.ModTime())
+		expect.Equal(t, "name from Stat", info.Name(), "b")
+		expect.Equal(t, "size from Stat", info.Size(), 5)
+		expect.Equal(t, "Stat reports a directory", info.IsDir(), false)
+		if time.Since(info.ModTime()) > time.Hour {
+			t.Errorf("modification time: got %v, want one within the last hour", info.ModTime())
 		}
 
 		testkit.Check(t, fsys.Rename(dir+"/b", dir+"/a")) // replaces a file
-		if got := contents(t, fsys, dir+"/a"); got != "hello" {
-			t.Errorf("renamed file has %q", got)
-		}
+		expect.Equal(t, "contents of the renamed file", contents(t, fsys, dir+"/a"), "hello")
 		testkit.Check(t, fsys.Rename(dir+"/c", dir+"/c2")) // a directory with its contents
-		if _, err := fsys.Stat(dir + "/c2/d/e"); err != nil {
-			t.Error(err)
-		}
+		expect.Equal(t, "the renamed directory has its subdirectories", exists(t, fsys, dir+"/c2/d/e"), true)
 		if fsys.Remove(dir+"/c2") == nil {
-			t.Error("removed a folder that isn't empty")
+			t.Error("removing a directory that isn't empty: got no error, want one")
 		}
 		testkit.Check(t, fsys.RemoveAll(dir+"/c2"))
 		_, err = fsys.Stat(dir + "/c2")
-		wantErr(t, err, fs.ErrNotExist)
+		expect.RequireErrorIs(t, "Stat after RemoveAll", err, fs.ErrNotExist)
 		testkit.Check(t, fsys.Remove(dir+"/a"))
 	})
 }
@@ -169,29 +166,27 @@ func TestFS_reads_and_writes_at_positions(t *testing.T) {
 			}
 			copy(model[off:], b)
 		}
-		check := func() {
+		check := func(when string) {
 			t.Helper()
-			if got := all(t, f); !bytes.Equal(got, model) {
-				t.Fatalf("%d bytes differ from the %d expected", len(got), len(model))
-			}
+			expect.RequireEqual(t, "contents of the file "+when, all(t, f), model)
 			for _, r := range [][2]int{{0, len(model)}, {len(model) / 3, len(model) / 2}, {len(model), 0}} {
 				chunks, err := f.Chunks(nil, int64(r[0]), int64(r[1]))
 				testkit.Check(t, err)
-				if got := sent(t, chunks); !bytes.Equal(got, model[r[0]:r[0]+r[1]]) {
-					t.Fatalf("chunks of %v differ", r)
-				}
+				expect.RequireEqual(t, fmt.Sprintf("%d bytes of chunks at %d %s", r[1], r[0], when), sent(t, chunks),
+					model[r[0]:r[0]+r[1]], cmpopts.EquateEmpty())
 			}
 		}
-		check()
+
+		check("while it is empty")
 		put(0, 3, 'a')
 		put(3, 4094, 'b') // across the end of the first block
-		check()
+		check("after a write across a block's end")
 		put(100<<10, 10, 'c') // leaves a hole
-		check()
+		check("after a write that leaves a hole")
 		put(900<<10, 3<<20, 'd')
-		check()
+		check("after a large write")
 		put(50, 20, 'e') // overwrites
-		check()
+		check("after overwriting bytes")
 		for _, size := range []int{2<<20 + 7, 1 << 20, 100<<10 + 5, 4096, 4000, 6000, 300 << 10, 0, 10} {
 			testkit.Check(t, f.Truncate(int64(size)))
 			if size <= len(model) {
@@ -199,61 +194,58 @@ func TestFS_reads_and_writes_at_positions(t *testing.T) {
 			} else {
 				model = append(model, make([]byte, size-len(model))...)
 			}
-			check()
+			check(fmt.Sprintf("after a truncation to %d bytes", size))
 		}
 
 		put(0, 10, 'x')
 		b := make([]byte, 20)
 		n, err := f.ReadAt(b, 5)
-		if n != 5 || !errors.Is(err, io.EOF) {
-			t.Errorf("read over the end: %d, %v", n, err)
-		}
+		expect.ErrorIs(t, "read across the end", err, io.EOF)
+		expect.Equal(t, "bytes of a read across the end", n, 5)
 		n, err = f.ReadAt(b, 100)
-		if n != 0 || !errors.Is(err, io.EOF) {
-			t.Errorf("read behind the end: %d, %v", n, err)
-		}
+		expect.ErrorIs(t, "read behind the end", err, io.EOF)
+		expect.Equal(t, "bytes of a read behind the end", n, 0)
 		if _, err = f.ReadAt(b, -1); err == nil {
-			t.Error("read at -1")
+			t.Error("read at position -1: got no error, want one")
 		}
 		if _, err = f.Chunks(nil, -1, 1); err == nil {
-			t.Error("chunks at -1")
+			t.Error("chunks at position -1: got no error, want one")
 		}
 	})
 }
 
-func TestFS_open_modes(t *testing.T) {
+func TestFS_a_handle_allows_only_what_its_open_mode_does(t *testing.T) {
 	systems(t, func(t *testing.T, fsys FS, dir string) {
 		f := create(t, fsys, dir+"/f")
 		writeAt(t, f, "hello", 0)
 		r, err := fsys.Open(dir+"/f", os.O_RDONLY)
 		testkit.Check(t, err)
 		if _, err := r.WriteAt([]byte("x"), 0); err == nil {
-			t.Error("wrote to a file opened for reading")
+			t.Error("write to a file opened for reading: got no error, want one")
 		}
 		if r.Truncate(0) == nil {
-			t.Error("truncated a file opened for reading")
+			t.Error("truncation of a file opened for reading: got no error, want one")
 		}
+
 		// Both handles refer to the same file, and work after the file was removed.
 		testkit.Check(t, fsys.Remove(dir+"/f"))
 		writeAt(t, f, "y", 0)
-		if got := string(all(t, r)); got != "yello" {
-			t.Errorf("read %q", got)
-		}
+		expect.Equal(t, "contents of the removed file through the other handle", string(all(t, r)), "yello")
+
 		testkit.Check(t, f.Close())
 		testkit.Check(t, r.Close())
 		if _, err := f.ReadAt(make([]byte, 1), 0); err == nil {
-			t.Error("read a closed file")
+			t.Error("read of a closed file: got no error, want one")
 		}
 		if f.Close() == nil {
-			t.Error("closed twice")
+			t.Error("second Close: got no error, want one")
 		}
+
 		g := create(t, fsys, dir+"/g")
 		writeAt(t, g, "hello", 0)
 		h, err := fsys.Open(dir+"/g", os.O_RDWR|os.O_TRUNC)
 		testkit.Check(t, err)
-		if size, err := g.Size(); err != nil || size != 0 {
-			t.Errorf("size %d, %v after O_TRUNC", size, err)
-		}
+		expect.Equal(t, "size after O_TRUNC", len(all(t, g)), 0)
 		testkit.Check(t, g.Close())
 		testkit.Check(t, h.Close())
 	})
@@ -275,16 +267,14 @@ func TestFS_open_files_are_renamed_replaced_and_removed(t *testing.T) {
 		writeAt(t, g, "c", 0)
 		testkit.Check(t, fsys.Rename(dir+"/con.orders-0/c", dir+"/con.orders-0/b")) // both files are open
 		testkit.Check(t, fsys.Rename(dir+"/con.orders-0/b", dir+"/other/b"))
-		if got := contents(t, fsys, dir+"/other/b"); got != "c" {
-			t.Errorf("the file that replaced another has %q", got)
-		}
-		if got := string(all(t, f)) + string(all(t, g)); got != "ac" {
-			t.Errorf("the open files have %q", got)
-		}
+		expect.Equal(t, "contents of the file that replaced another", contents(t, fsys, dir+"/other/b"), "c")
+		expect.Equal(t, "contents of the replaced file through its handle", string(all(t, f)), "a")
+		expect.Equal(t, "contents of the renamed file through its handle", string(all(t, g)), "c")
+
 		if err := fsys.Rename(dir+"/other", dir+"/new"); err == nil {
 			testkit.Check(t, fsys.Rename(dir+"/new", dir+"/other"))
 		} else if !InUse(err) {
-			t.Errorf("renaming the folder gives %v", err)
+			t.Errorf("renaming a directory with an open file: got the error %v, want none or one for a file in use", err)
 		}
 		testkit.Check(t, fsys.Remove(dir+"/other/b"))
 		testkit.Check(t, fsys.Remove(dir+"/other"))
@@ -300,46 +290,52 @@ func TestMem_a_directory_is_renamed_as_windows_does(t *testing.T) {
 	testkit.Check(t, m.MkdirAll("/a/b"))
 	testkit.Check(t, m.MkdirAll("/c"))
 	f := create(t, m, "/a/b/f")
-	wantErr(t, m.Rename("/a", "/d"), errInUse)
+	expect.RequireErrorIs(t, "renaming a directory with an open file", m.Rename("/a", "/d"), errInUse)
 	testkit.Check(t, f.Close())
-	wantErr(t, m.Rename("/a", "/c"), fs.ErrExist)
+	expect.RequireErrorIs(t, "renaming a directory over another", m.Rename("/a", "/c"), fs.ErrExist)
 	testkit.Check(t, m.Rename("/a", "/d"))
 }
 
-func TestFS_lock(t *testing.T) {
+func TestFS_a_lock_is_exclusive_until_it_is_closed(t *testing.T) {
 	systems(t, func(t *testing.T, fsys FS, dir string) {
 		l, err := fsys.Lock(dir + "/.lock")
 		testkit.Check(t, err)
 		_, err = fsys.Lock(dir + "/.lock")
-		wantErr(t, err, ErrLocked)
+		expect.RequireErrorIs(t, "locking a locked file", err, ErrLocked)
 		testkit.Check(t, l.Close())
 		l, err = fsys.Lock(dir + "/.lock")
 		testkit.Check(t, err)
 		testkit.Check(t, l.Close())
 		if l.Close() == nil {
-			t.Error("unlocked twice")
+			t.Error("second Close of a lock: got no error, want one")
 		}
 		if _, err := fsys.Lock(dir + "/no/.lock"); err == nil {
-			t.Error("locked in a folder that isn't there")
+			t.Error("locking a file in a missing directory: got no error, want one")
 		}
 	})
 }
 
-func TestFS_usage(t *testing.T) {
+func TestFS_Usage_reports_total_and_free_bytes_where_they_are_known(t *testing.T) {
 	total, free := OS().Usage(t.TempDir())
-	if total <= 0 || free < 0 || free > total {
-		t.Errorf("total %d, free %d", total, free)
+	if total <= 0 {
+		t.Errorf("total bytes of a disk: got %d, want a positive number", total)
 	}
-	if total, free = OS().Usage("/does/not/exist"); total != -1 || free != -1 {
-		t.Errorf("of nothing: %d, %d", total, free)
+	if free < 0 || free > total {
+		t.Errorf("free bytes of a disk: got %d, want 0 to %d", free, total)
 	}
-	if total, free = NewMem(MemOptions{}).Usage("/"); total != -1 || free != -1 {
-		t.Errorf("without a budget: %d, %d", total, free)
-	}
+
+	total, free = OS().Usage("/does/not/exist")
+	expect.Equal(t, "total bytes of a missing directory", total, -1)
+	expect.Equal(t, "free bytes of a missing directory", free, -1)
+
+	total, free = NewMem(MemOptions{}).Usage("/")
+	expect.Equal(t, "total bytes in memory without a budget", total, -1)
+	expect.Equal(t, "free bytes in memory without a budget", free, -1)
+
 	m := NewMem(MemOptions{Budget: 1 << 20})
 	f := create(t, m, "/f")
 	writeAt(t, f, "x", 0)
-	if total, free = m.Usage("/"); total != 1<<20 || free != 1<<20-memFirstBlock-memFileCost {
-		t.Errorf("total %d, free %d", total, free)
-	}
+	total, free = m.Usage("/")
+	expect.Equal(t, "total bytes with a budget", total, 1<<20)
+	expect.Equal(t, "free bytes with a budget", free, 1<<20-memFirstBlock-memFileCost)
 }

@@ -1,11 +1,11 @@
 package vfs
 
 import (
-	"bytes"
 	"os"
 	"sync"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -16,18 +16,17 @@ func TestMem_the_same_bytes_may_be_written_while_they_are_read(t *testing.T) {
 	defer f.Close()
 	text := []byte("the same bytes")
 	write := func() {
-		if _, err := f.WriteAt(text, 0); err != nil {
-			t.Error(err)
-		}
+		_, err := f.WriteAt(text, 0)
+		expect.ErrorIs(t, "write", err, nil)
 	}
 	write()
 	var both sync.WaitGroup
 	both.Go(write)
 	both.Go(func() {
 		b := make([]byte, len(text))
-		if _, err := f.ReadAt(b, 0); err != nil || !bytes.Equal(b, text) {
-			t.Errorf("%q, %v", b, err)
-		}
+		_, err := f.ReadAt(b, 0)
+		expect.ErrorIs(t, "concurrent read", err, nil)
+		expect.Equal(t, "bytes of the concurrent read", b, text)
 	})
 	both.Wait()
 }

@@ -21,7 +21,7 @@ func canReplaceOpenFiles(t *testing.T, fsys FS, dir string) bool {
 	return replacesOpenFiles(h)
 }
 
-func TestOS_files_that_another_program_has_open(t *testing.T) {
+func TestOS_files_that_another_program_has_open_cannot_be_removed_or_replaced(t *testing.T) {
 	checkHeldFiles(t, OS(), Path(t.TempDir()), func(name string) (func(), error) {
 		f, err := os.Open(name) // like most programs, package os doesn't share the right to delete
 		return func() { _ = f.Close() }, err
@@ -43,6 +43,6 @@ func TestOS_a_volume_name_means_its_root(t *testing.T) {
 	t.Chdir(dir)
 	volume := filepath.VolumeName(dir)
 	if !os.SameFile(testkit.Must(OS().Stat(volume)), testkit.Must(os.Stat(volume+`\`))) {
-		t.Errorf("%s means %s", volume, systemPath(volume))
+		t.Errorf("directory that %s names: got %s, want the volume's root", volume, systemPath(volume))
 	}
 }

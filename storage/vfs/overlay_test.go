@@ -2,7 +2,7 @@ package vfs
 
 import (
 	"bytes"
-	"errors"
+	"fmt"
 	"io/fs"
 	"math/rand/v2"
 	"os"
@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -21,9 +22,8 @@ func readWhole(t *testing.T, fsys FS, name string) []byte {
 	size, err := f.Size()
 	testkit.Check(t, err)
 	b := make([]byte, size)
-	if n, _ := f.ReadAt(b, 0); n != len(b) {
-		t.Fatalf("%d bytes of %d", n, len(b))
-	}
+	n, _ := f.ReadAt(b, 0)
+	expect.RequireEqual(t, "bytes read from "+name, n, len(b))
 	return b
 }
 
@@ -42,10 +42,11 @@ func TestOverlay_shows_what_a_copy_would_and_leaves_the_base_alone(t *testing.T)
 			}
 			f.Close()
 		}
+
 		same := base.Clone()
 		before := base.Ops()
 		over := NewOverlay(base, 1<<20, time.Now())
-		for range 40 {
+		for step := range 40 {
 			name, other := names[rng.IntN(len(names))], names[rng.IntN(len(names))]
 			op, off, size := rng.IntN(6), rng.Int64N(3*overlayPage), rng.IntN(overlayPage*3/2)
 			var errs [2]error
@@ -74,9 +75,11 @@ func TestOverlay_shows_what_a_copy_would_and_leaves_the_base_alone(t *testing.T)
 					f.Close()
 				}
 			}
+			when := fmt.Sprintf("after step %d of seed %d", step, seed)
 			if (errs[0] == nil) != (errs[1] == nil) {
-				t.Fatalf("seed %d: %v, the copy says %v", seed, errs[0], errs[1])
+				t.Fatalf("error of the overlay %s: got %v, want %v like the copy", when, errs[0], errs[1])
 			}
+
 			var lists [2][]string
 			for i, fsys := range []FS{over, same} {
 				entries, err := fsys.ReadDir("/d")
@@ -85,18 +88,13 @@ func TestOverlay_shows_what_a_copy_would_and_leaves_the_base_alone(t *testing.T)
 					lists[i] = append(lists[i], e.Name())
 				}
 			}
-			if !slices.Equal(lists[0], lists[1]) {
-				t.Fatalf("seed %d: %v, the copy has %v", seed, lists[0], lists[1])
-			}
+			expect.RequireEqual(t, "files of the overlay "+when, lists[0], lists[1])
 			for _, name := range lists[0] {
-				if got, want := readWhole(t, over, "/d/"+name), readWhole(t, same, "/d/"+name); !bytes.Equal(got, want) {
-					t.Fatalf("seed %d: %s has %d bytes, the copy %d", seed, name, len(got), len(want))
-				}
+				expect.RequireEqual(t, "contents of "+name+" "+when, readWhole(t, over, "/d/"+name), readWhole(t, same, "/d/"+name))
 			}
 		}
-		if base.Ops() != before {
-			t.Fatalf("the base was changed")
-		}
+
+		expect.RequireEqual(t, fmt.Sprintf("operations on the base with seed %d", seed), base.Ops(), before)
 		changes, err := over.Changes()
 		testkit.Check(t, err)
 		for _, name := range names {
@@ -120,8 +118,9 @@ func TestOverlay_shows_what_a_copy_would_and_leaves_the_base_alone(t *testing.T)
 				}
 			}
 			i := slices.IndexFunc(changes, func(c Change) bool { return c.Path == name })
-			if (i < 0) != (want == 0) || i >= 0 && changes[i].Kind != want {
-				t.Fatalf("seed %d: %s should be of kind %d: %+v", seed, name, want, changes)
+			expect.RequireEqual(t, fmt.Sprintf("%s is listed as changed with seed %d", name, seed), i >= 0, want != 0)
+			if i >= 0 {
+				expect.RequireEqual(t, fmt.Sprintf("kind of the change of %s with seed %d", name, seed), changes[i].Kind, want)
 			}
 		}
 	}
@@ -132,36 +131,34 @@ func TestOverlay_keeps_to_its_budget(t *testing.T) {
 	over := NewOverlay(base, 2*overlayPage, time.Now())
 	f, err := over.Open("/a", os.O_RDWR|os.O_CREATE)
 	testkit.Check(t, err)
-	if n, err := f.WriteAt(make([]byte, 3*overlayPage), 0); !errors.Is(err, ErrBudget) || n != 2*overlayPage {
-		t.Errorf("%d bytes, %v", n, err)
-	}
+	n, err := f.WriteAt(make([]byte, 3*overlayPage), 0)
+	expect.ErrorIs(t, "write beyond the budget", err, ErrBudget)
+	expect.Equal(t, "bytes of that write", n, 2*overlayPage)
+
 	testkit.Check(t, f.Truncate(0))
-	if _, err := f.WriteAt(make([]byte, 2*overlayPage), 0); err != nil {
-		t.Errorf("what was cut off isn't given back: %v", err)
-	}
-	if _, err := over.Open("/b", os.O_RDONLY); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("%v", err)
-	}
+	_, err = f.WriteAt(make([]byte, 2*overlayPage), 0)
+	expect.ErrorIs(t, "write after a truncation has freed the budget", err, nil)
+	_, err = over.Open("/b", os.O_RDONLY)
+	expect.ErrorIs(t, "opening a missing file", err, fs.ErrNotExist)
 }
 
 func TestLocked_sees_a_lock_without_taking_it(t *testing.T) {
 	dir := t.TempDir()
 	mem := NewMem(MemOptions{})
 	for name, fsys := range map[string]FS{dir + "/lock": OS(), "/lock": mem} {
-		if locked, err := Locked(fsys, name); locked || err != nil {
-			t.Errorf("no file: %v %v", locked, err)
+		wantLocked := func(when string, want bool) {
+			t.Helper()
+			locked, err := Locked(fsys, name)
+			expect.ErrorIs(t, "Locked of "+name+" "+when, err, nil)
+			expect.Equal(t, name+" is locked "+when, locked, want)
 		}
-		if _, err := fsys.Stat(name); err == nil {
-			t.Error("the file was made")
-		}
+		wantLocked("while it doesn't exist", false)
+		expect.Equal(t, name+" exists after Locked", exists(t, fsys, name), false)
+
 		lock, err := fsys.Lock(name)
 		testkit.Check(t, err)
-		if locked, err := Locked(fsys, name); !locked || err != nil {
-			t.Errorf("held: %v %v", locked, err)
-		}
+		wantLocked("while its lock is held", true)
 		testkit.Check(t, lock.Close())
-		if locked, err := Locked(fsys, name); locked || err != nil {
-			t.Errorf("given back: %v %v", locked, err)
-		}
+		wantLocked("after its lock is closed", false)
 	}
 }
