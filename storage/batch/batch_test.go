@@ -11,18 +11,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
-
-func wantErr(t testing.TB, err, want error) {
-	t.Helper()
-	if !errors.Is(err, want) {
-		t.Fatalf("error %v, want %v", err, want)
-	}
-}
 
 var codecs = []Codec{None, Gzip, Snappy, LZ4, Zstd}
 
@@ -54,9 +47,7 @@ func kmsgBatch(t testing.TB, h Header, codec Codec, rs []Record) []byte {
 		}[codec])
 		testkit.Check(t, err)
 		packed, used := c.Compress(new(bytes.Buffer), payload)
-		if Codec(used) != codec {
-			t.Fatalf("compressed with %v", used)
-		}
+		expect.RequireEqual(t, "codec that franz-go used", Codec(used), codec)
 		payload = bytes.Clone(packed)
 	}
 	b := kmsg.RecordBatch{
@@ -108,9 +99,7 @@ func collect(t testing.TB, b []byte) []Record {
 	t.Helper()
 	var out []Record
 	testkit.Check(t, EachRecord(b, 1<<30, func(i int, r Record) error {
-		if i != len(out) {
-			t.Errorf("record %d comes as number %d", i, len(out))
-		}
+		expect.Equal(t, "index that EachRecord passes", i, len(out))
 		out = append(out, r)
 		return nil
 	}))
@@ -120,12 +109,10 @@ func collect(t testing.TB, b []byte) []Record {
 func wantRecords(t testing.TB, b []byte, want []Record) {
 	t.Helper()
 	got := collect(t, b)
-	if len(got) != len(want) {
-		t.Fatalf("%d records, want %d", len(got), len(want))
-	}
+	expect.RequireEqual(t, "number of records", len(got), len(want))
 	for i := range got {
 		if !sameRecord(got[i], want[i]) {
-			t.Fatalf("record %d is %+v, want %+v", i, got[i], want[i])
+			expect.RequireEqual(t, fmt.Sprintf("record %d", i), got[i], want[i])
 		}
 	}
 }
@@ -140,26 +127,23 @@ func TestHeader_is_what_a_client_writes(t *testing.T) {
 	h, err := ParseHeader(b)
 	testkit.Check(t, err)
 	want.Length, want.CRC = h.Length, h.CRC
-	if h != want {
-		t.Errorf("%+v\nwant %+v", h, want)
-	}
-	if h.Size() != len(b) || h.LastOffset() != 1<<40+3 || h.NextOffset() != 1<<40+4 || h.LastSequence() != 15 ||
-		!h.HasProducerID() ||
-		!h.IsTransactional() || h.IsControl() || h.TimestampType() != LogAppendTime || h.Codec() != None {
-		t.Errorf("%v", h)
-	}
-	if got := h.AppendTo(nil); !bytes.Equal(got, b[:HeaderSize]) {
-		t.Errorf("written as % x\nwant       % x", got, b[:HeaderSize])
-	}
-	if !ValidCRC(b) {
-		t.Error("the checksum is right and was refused")
-	}
+	expect.Equal(t, "parsed header", h, want)
+	expect.Equal(t, "size", h.Size(), len(b))
+	expect.Equal(t, "last offset", h.LastOffset(), 1<<40+3)
+	expect.Equal(t, "next offset", h.NextOffset(), 1<<40+4)
+	expect.Equal(t, "last sequence", h.LastSequence(), 15)
+	expect.Equal(t, "the batch has a producer ID", h.HasProducerID(), true)
+	expect.Equal(t, "the batch is transactional", h.IsTransactional(), true)
+	expect.Equal(t, "the batch is a control batch", h.IsControl(), false)
+	expect.Equal(t, "timestamp type", h.TimestampType(), LogAppendTime)
+	expect.Equal(t, "codec", h.Codec(), None)
+	expect.Equal(t, "encoded header", h.AppendTo(nil), b[:HeaderSize])
+	expect.Equal(t, "the checksum is valid", ValidCRC(b), true)
+
 	for n := range HeaderSize {
 		_, err := ParseHeader(b[:n])
-		wantErr(t, err, ErrShort)
-		if ValidCRC(b[:n]) {
-			t.Errorf("%d bytes have a valid checksum", n)
-		}
+		expect.RequireErrorIs(t, fmt.Sprintf("parsing a header of %d bytes", n), err, ErrShort)
+		expect.Equal(t, fmt.Sprintf("%d bytes have a valid checksum", n), ValidCRC(b[:n]), false)
 	}
 }
 
@@ -169,21 +153,21 @@ func TestHeader_PROD_14_offset_and_epoch_lie_outside_the_checksum(t *testing.T) 
 	SetLeaderEpoch(b, 42)
 	h, err := ParseHeader(b)
 	testkit.Check(t, err)
-	if h.BaseOffset != 1<<50 || h.LeaderEpoch != 42 || !ValidCRC(b) {
-		t.Errorf("%v, checksum %v", h, ValidCRC(b))
-	}
+	expect.Equal(t, "base offset", h.BaseOffset, 1<<50)
+	expect.Equal(t, "leader epoch", h.LeaderEpoch, 42)
+	expect.Equal(t, "the checksum is still valid", ValidCRC(b), true)
+
 	for i := offAttributes; i < len(b); i++ {
 		b[i] ^= 4
 		if ValidCRC(b) {
-			t.Fatalf("a changed byte %d isn't seen", i)
+			t.Fatalf("checksum after a change of byte %d: got a valid one, want an invalid one", i)
 		}
 		b[i] ^= 4
 	}
+
 	b[30]++
 	SetCRC(b)
-	if !ValidCRC(b) {
-		t.Error("SetCRC")
-	}
+	expect.Equal(t, "the checksum is valid after SetCRC", ValidCRC(b), true)
 }
 
 func TestHeader_IDEM_04_sequences_wrap(t *testing.T) {
@@ -191,9 +175,9 @@ func TestHeader_IDEM_04_sequences_wrap(t *testing.T) {
 		{0, 0, 0}, {0, 4, 4}, {math.MaxInt32, 0, math.MaxInt32}, {math.MaxInt32, 1, 0}, {math.MaxInt32 - 2, 5, 2},
 		{NoSequence, 3, NoSequence},
 	} {
-		if got := (Header{BaseSequence: c.base, LastOffsetDelta: c.delta}).LastSequence(); got != c.want {
-			t.Errorf("%d + %d = %d, want %d", c.base, c.delta, got, c.want)
-		}
+		h := Header{BaseSequence: c.base, LastOffsetDelta: c.delta}
+		expect.Equal(t, fmt.Sprintf("last sequence for the base sequence %d and the delta %d", c.base, c.delta),
+			h.LastSequence(), c.want)
 	}
 }
 
@@ -210,9 +194,7 @@ func TestAppendRecord_writes_what_clients_write(t *testing.T) {
 	for _, r := range sampleRecords() {
 		got = appendRecord(got, &r)
 	}
-	if want := kmsgRecords(sampleRecords()); !bytes.Equal(got, want) {
-		t.Errorf("% x\nwant % x", got[:100], want[:100])
-	}
+	expect.Equal(t, "encoded records, compared with franz-go's", got, kmsgRecords(sampleRecords()))
 }
 
 func TestEachRecord_rejects_malformed_records(t *testing.T) {
@@ -223,17 +205,19 @@ func TestEachRecord_rejects_malformed_records(t *testing.T) {
 		h.Magic, h.NumRecords, h.LastOffsetDelta = 2, n, n-1
 		return finish(append(h.AppendTo(nil), records...))
 	}
-	testkit.Check(t, EachRecord(wrap(good, 1), 1<<20, func(int, Record) error { return nil }))
+	ignore := func(int, Record) error { return nil }
+	expect.RequireNoError(t, "an intact record", EachRecord(wrap(good, 1), 1<<20, ignore))
+
 	for n := range len(good) { // truncated, with the original length and with a matching one
 		for _, b := range [][]byte{good[:n], append(appendVarint32(nil, int32(n)-1), good[1:max(n, 1)]...)} {
 			if n == 0 && len(b) > 0 {
 				continue
 			}
-			if err := EachRecord(wrap(b, 1), 1<<20, func(int, Record) error { return nil }); !errors.Is(err, ErrInvalidRecord) {
-				t.Errorf("% x: %v", b, err)
-			}
+			expect.ErrorIs(t, fmt.Sprintf("the truncated record % x", b), EachRecord(wrap(b, 1), 1<<20, ignore),
+				ErrInvalidRecord)
 		}
 	}
+
 	longer := append(appendVarint32(nil, int32(len(good))), append(bytes.Clone(good[1:]), 0)...)
 	for name, b := range map[string][]byte{
 		"more than counted":        wrap(append(bytes.Clone(good), good...), 1),
@@ -247,12 +231,13 @@ func TestEachRecord_rejects_malformed_records(t *testing.T) {
 		"a header key that's null": wrap([]byte{16, 0, 0, 0, 1, 1, 2, 1, 1}, 1),
 		"more headers than bytes":  wrap([]byte{22, 0, 0, 0, 1, 1, 0xfe, 0xff, 0xff, 0xff, 0x0f, 0}, 1),
 	} {
-		wantErr(t, EachRecord(b, 1<<20, func(int, Record) error { return nil }), ErrInvalidRecord)
-		_ = name
+		expect.ErrorIs(t, name, EachRecord(b, 1<<20, ignore), ErrInvalidRecord)
 	}
-	wantErr(t, EachRecord(good[:3], 1<<20, nil), ErrShort)
+
+	expect.ErrorIs(t, "a batch without a whole header", EachRecord(good[:3], 1<<20, nil), ErrShort)
 	stop := errors.New("stop")
-	wantErr(t, EachRecord(wrap(good, 1), 1<<20, func(int, Record) error { return stop }), stop)
+	expect.ErrorIs(t, "a callback that fails", EachRecord(wrap(good, 1), 1<<20, func(int, Record) error { return stop }),
+		stop)
 }
 
 // finish sets the length and the checksum of a batch.
@@ -270,16 +255,14 @@ func TestBuilder_output_is_readable_by_clients_and_this_package(t *testing.T) {
 			b.Append(1000, []byte("a"), nil)
 			b.Append(1005, nil, []byte("b"), RecordHeader{"h", nil})
 			b.Append(990, nil, nil)
-			if b.Len() != 3 {
-				t.Errorf("%d records", b.Len())
-			}
+			expect.Equal(t, "records in the builder", b.Len(), 3)
+
 			out := b.Build()
-			if codec == None && len(out) != b.Size() {
-				t.Errorf("%d bytes, %d foretold", len(out), b.Size())
+			if codec == None {
+				expect.Equal(t, "size that the builder predicts", b.Size(), len(out))
 			}
-			if !ValidCRC(out) {
-				t.Error("wrong checksum")
-			}
+			expect.Equal(t, "the checksum is valid", ValidCRC(out), true)
+
 			h, err := ParseHeader(out)
 			testkit.Check(t, err)
 			want := Header{
@@ -288,76 +271,79 @@ func TestBuilder_output_is_readable_by_clients_and_this_package(t *testing.T) {
 				LastOffsetDelta: 2, BaseTimestamp: 1000, MaxTimestamp: 1005, ProducerID: 7, ProducerEpoch: 2, BaseSequence: 50,
 				NumRecords: 3,
 			}
-			if h != want {
-				t.Errorf("%+v\nwant %+v", h, want)
-			}
+			expect.Equal(t, "header", h, want)
 			wantRecords(t, out, []Record{
 				{Key: []byte("a")}, {TimestampDelta: 5, OffsetDelta: 1, Value: []byte("b"), Headers: []RecordHeader{{"h", nil}}},
 				{TimestampDelta: -10, OffsetDelta: 2},
 			})
+
 			var k kmsg.RecordBatch
 			testkit.Check(t, k.ReadFrom(out))
 			d := kgo.DefaultDecompressor()
 			payload, err := d.Decompress(k.Records, kgo.CompressionCodecType(codec))
 			testkit.Check(t, err)
-			if want := kmsgRecords(collect(t, out)); !bytes.Equal(payload, want) {
-				t.Errorf("franz-go unpacks % x\nwant % x", payload, want)
-			}
+			expect.Equal(t, "records that franz-go decompresses", payload, kmsgRecords(collect(t, out)))
 		})
 	}
 }
 
-func TestBuilder_reset(t *testing.T) {
+func TestBuilder_Reset_clears_the_settings_and_leaves_the_built_batch_alone(t *testing.T) {
 	b := NewBuilder().SetControl().SetLogAppendTime(5)
 	first := b.Append(1, nil, nil).Build()
 	b.Reset()
 	second := b.Append(2, []byte("x"), nil).Build()
+
 	h, _ := ParseHeader(first)
-	if !h.IsControl() || h.MaxTimestamp != 5 || h.TimestampType() != LogAppendTime || !ValidCRC(first) {
-		t.Errorf("%v", h)
-	}
-	if h.Timestamp(collect(t, first)[0]) != 5 {
-		t.Error("LogAppendTime isn't the records' time")
-	}
+	expect.Equal(t, "the first batch is a control batch", h.IsControl(), true)
+	expect.Equal(t, "max timestamp of the first batch", h.MaxTimestamp, 5)
+	expect.Equal(t, "timestamp type of the first batch", h.TimestampType(), LogAppendTime)
+	expect.Equal(t, "the first batch has a valid checksum", ValidCRC(first), true)
+	expect.Equal(t, "timestamp of its record", h.Timestamp(collect(t, first)[0]), 5)
+
 	h, _ = ParseHeader(second)
-	if h.IsControl() || h.MaxTimestamp != 2 || h.NumRecords != 1 || h.Timestamp(collect(t, second)[0]) != 2 {
-		t.Errorf("%v", h)
-	}
+	expect.Equal(t, "the second batch is a control batch", h.IsControl(), false)
+	expect.Equal(t, "max timestamp of the second batch", h.MaxTimestamp, 2)
+	expect.Equal(t, "records in the second batch", h.NumRecords, 1)
+	expect.Equal(t, "timestamp of its record", h.Timestamp(collect(t, second)[0]), 2)
 }
 
-func TestEndTxnMarker(t *testing.T) {
+func TestEndTxnMarker_is_readable_by_clients_and_this_package(t *testing.T) {
 	b := EndTxnMarker(1234, 9, 3, ControlCommit, 17)
 	h, err := ParseHeader(b)
 	testkit.Check(t, err)
-	if !h.IsControl() || !h.IsTransactional() || h.ProducerID != 9 || h.ProducerEpoch != 3 || h.BaseSequence != -1 ||
-		h.MaxTimestamp != 1234 ||
-		h.LastSequence() != -1 || !ValidCRC(b) {
-		t.Errorf("%v", h)
-	}
+	expect.Equal(t, "the marker is a control batch", h.IsControl(), true)
+	expect.Equal(t, "the marker is transactional", h.IsTransactional(), true)
+	expect.Equal(t, "producer ID", h.ProducerID, 9)
+	expect.Equal(t, "producer epoch", h.ProducerEpoch, 3)
+	expect.Equal(t, "base sequence", h.BaseSequence, -1)
+	expect.Equal(t, "last sequence", h.LastSequence(), -1)
+	expect.Equal(t, "max timestamp", h.MaxTimestamp, 1234)
+	expect.Equal(t, "the checksum is valid", ValidCRC(b), true)
+
 	r := collect(t, b)[0]
 	kind, err := ParseControl(r.Key)
 	testkit.Check(t, err)
 	epoch, err := ParseEndTxnValue(r.Value)
 	testkit.Check(t, err)
-	if kind != ControlCommit || epoch != 17 {
-		t.Errorf("kind %d, epoch %d", kind, epoch)
-	}
+	expect.Equal(t, "control type", kind, ControlCommit)
+	expect.Equal(t, "coordinator epoch", epoch, 17)
+
 	var key kmsg.ControlRecordKey
 	testkit.Check(t, key.ReadFrom(r.Key))
 	var value kmsg.EndTxnMarker
 	testkit.Check(t, value.ReadFrom(r.Value))
-	if key.Type != kmsg.ControlRecordKeyTypeCommit || value.CoordinatorEpoch != 17 {
-		t.Errorf("franz-go reads %+v %+v", key, value)
-	}
+	expect.Equal(t, "control type that franz-go reads", key.Type, kmsg.ControlRecordKeyTypeCommit)
+	expect.Equal(t, "coordinator epoch that franz-go reads", value.CoordinatorEpoch, 17)
+
 	for _, bad := range [][]byte{nil, {0, 0, 0}, {0xff, 0xff, 0, 1, 0, 0}} {
 		_, err := ParseControl(bad)
-		wantErr(t, err, ErrInvalidRecord)
+		expect.ErrorIs(t, fmt.Sprintf("ParseControl of [% x]", bad), err, ErrInvalidRecord)
 		_, err = ParseEndTxnValue(bad)
-		wantErr(t, err, ErrInvalidRecord)
+		expect.ErrorIs(t, fmt.Sprintf("ParseEndTxnValue of [% x]", bad), err, ErrInvalidRecord)
 	}
 }
 
-func TestVarints(t *testing.T) {
+func TestVarints_match_encoding_binary_and_reject_overlong_input(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for i := range 10_000 {
 		v := int64(rng.Uint64() >> (rng.IntN(64)))
@@ -366,49 +352,53 @@ func TestVarints(t *testing.T) {
 		}
 		b := binary.AppendVarint(nil, v)
 		if got := appendVarint64(nil, v); !bytes.Equal(got, b) || sizeVarint64(v) != len(b) {
-			t.Fatalf("%d is written as % x, size %d, want % x", v, got, sizeVarint64(v), b)
+			t.Fatalf("varlong %d: got [% x] with the size %d, want [% x]", v, got, sizeVarint64(v), b)
 		}
 		if got, n := varint64(append(b, 0xff)); got != v || n != len(b) {
-			t.Fatalf("%d is read as %d of %d bytes", v, got, n)
+			t.Fatalf("reading the varlong [% x]: got %d of %d bytes, want %d of %d", b, got, n, v, len(b))
 		}
+
 		w := int32(v)
 		b = binary.AppendVarint(nil, int64(w))
 		if got := appendVarint32(nil, w); !bytes.Equal(got, b) || sizeVarint32(w) != len(b) {
-			t.Fatalf("%d is written as % x", w, got)
+			t.Fatalf("varint %d: got [% x] with the size %d, want [% x]", w, got, sizeVarint32(w), b)
 		}
 		if got, n := varint32(append(b, 0xff)); got != w || n != len(b) {
-			t.Fatalf("%d is read as %d of %d bytes", w, got, n)
+			t.Fatalf("reading the varint [% x]: got %d of %d bytes, want %d of %d", b, got, n, w, len(b))
 		}
 		if _, n := varint32(b[:len(b)-1]); n != 0 {
-			t.Fatal("read a varint without an end")
+			t.Fatalf("bytes read of the varint [% x] without its last byte: got %d, want 0", b, n)
 		}
 	}
+
 	for _, v := range []int64{math.MaxInt64, math.MinInt64, 0, -1, math.MaxInt32, math.MinInt32} {
-		if got, _ := varint64(appendVarint64(nil, v)); got != v {
-			t.Errorf("%d became %d", v, got)
-		}
+		got, _ := varint64(appendVarint64(nil, v))
+		expect.Equal(t, "varlong after a round trip", got, v)
 	}
-	if _, n := varint32(bytes.Repeat([]byte{0x80}, 6)); n != 0 {
-		t.Error("read a varint of six bytes")
-	}
-	if _, n := varint64(bytes.Repeat([]byte{0x80}, 11)); n != 0 {
-		t.Error("read a varlong of eleven bytes")
-	}
+	_, n := varint32(bytes.Repeat([]byte{0x80}, 6))
+	expect.Equal(t, "bytes read of a varint of six bytes", n, 0)
+	_, n = varint64(bytes.Repeat([]byte{0x80}, 11))
+	expect.Equal(t, "bytes read of a varlong of eleven bytes", n, 0)
 }
 
-func TestCodec_names(t *testing.T) {
+func TestCodec_has_Kafkas_names(t *testing.T) {
 	for name, want := range map[string]Codec{"producer": Producer, "uncompressed": None, "gzip": Gzip, "snappy": Snappy,
 		"lz4": LZ4, "zstd": Zstd} {
 		got, ok := CodecByName(name)
-		if !ok || got != want || (want != None && got.String() != name) {
-			t.Errorf("%s is %v", name, got)
+		expect.Equal(t, name+" is a codec's name", ok, true)
+		expect.Equal(t, "codec named "+name, got, want)
+		if want != None {
+			expect.Equal(t, "name of the codec", got.String(), name)
 		}
 	}
-	if _, ok := CodecByName("brotli"); ok {
-		t.Error("brotli")
+
+	_, ok := CodecByName("brotli")
+	expect.Equal(t, "brotli is a codec's name", ok, false)
+	for codec, want := range map[Codec]bool{Producer: false, 5: false, Zstd: true} {
+		expect.Equal(t, fmt.Sprintf("codec %d is valid", codec), codec.Valid(), want)
 	}
-	if Producer.Valid() || Codec(5).Valid() || !Zstd.Valid() || !strings.Contains(Codec(6).String(), "6") ||
-		fmt.Sprint(CreateTime, LogAppendTime) != "CreateTime LogAppendTime" {
-		t.Error("names")
+	if got := Codec(6).String(); !strings.Contains(got, "6") {
+		t.Errorf("name of the unknown codec 6: got %q, want one with its number", got)
 	}
+	expect.Equal(t, "names of the timestamp types", fmt.Sprint(CreateTime, LogAppendTime), "CreateTime LogAppendTime")
 }

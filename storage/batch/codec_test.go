@@ -8,12 +8,12 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // samples returns payloads of many sizes. Some are compressible and some aren't.
@@ -32,33 +32,31 @@ func samples() [][]byte {
 	return out
 }
 
-func TestCodecs_PROD_13_round_trips(t *testing.T) {
+func TestCodecs_PROD_13_restore_what_they_compressed_at_each_level(t *testing.T) {
 	d := kgo.DefaultDecompressor()
 	for _, codec := range codecs {
 		levels := map[Codec][]int{Gzip: {-1, 1, 9}, LZ4: {1, 9, 17}, Zstd: {-5, 1, 3, 22}}[codec]
 		for _, level := range append(levels, DefaultLevel) {
 			for _, src := range samples() {
+				what := fmt.Sprintf("%d bytes in %v at level %d", len(src), codec, level)
 				packed, err := compress([]byte("before"), src, codec, level)
-				testkit.Check(t, err)
+				expect.RequireNoError(t, "compressing "+what, err)
 				packed = bytes.TrimPrefix(packed, []byte("before"))
 				got, err := Decompress([]byte("also before"), packed, codec, len(src))
-				testkit.Check(t, err)
-				if !bytes.Equal(bytes.TrimPrefix(got, []byte("also before")), src) {
-					t.Fatalf("%v level %d: %d bytes came back as %d", codec, level, len(src), len(got))
-				}
+				expect.RequireNoError(t, "decompressing "+what, err)
+				expect.RequireEqual(t, what+" after a round trip", bytes.TrimPrefix(got, []byte("also before")), src)
 				_, err = Decompress(nil, packed, codec, len(src)-1)
-				wantErr(t, err, ErrTooLarge)
+				expect.RequireErrorIs(t, "decompressing "+what+" with a limit of one byte less", err, ErrTooLarge)
 				if codec == None {
 					continue
 				}
+
 				other, err := d.Decompress(packed, kgo.CompressionCodecType(codec))
-				testkit.Check(t, err)
-				if !bytes.Equal(other, src) {
-					t.Fatalf("%v level %d: franz-go reads something else", codec, level)
-				}
+				expect.RequireNoError(t, "franz-go decompressing "+what, err)
+				expect.RequireEqual(t, what+", as franz-go reads them", other, src)
 				for _, cut := range []int{0, 1, len(packed) / 2, len(packed) - 1} {
 					if got, err := Decompress(nil, packed[:cut], codec, len(src)); err == nil && len(got) == len(src) {
-						t.Fatalf("%v: %d of %d bytes were enough", codec, cut, len(packed))
+						t.Fatalf("%s, truncated to %d of %d: got all bytes, want an error or fewer", what, cut, len(packed))
 					}
 				}
 			}
@@ -66,21 +64,19 @@ func TestCodecs_PROD_13_round_trips(t *testing.T) {
 	}
 }
 
-func TestCodecs_PROD_13_snappy_raw_and_xerial(t *testing.T) {
+func TestCodecs_PROD_13_snappy_is_read_raw_and_in_xerial_framing(t *testing.T) {
 	for _, src := range samples() {
 		got, err := Decompress(nil, s2.EncodeSnappy(nil, src), Snappy, len(src))
 		testkit.Check(t, err)
-		if !bytes.Equal(got, src) {
-			t.Fatal("raw snappy came back changed")
-		}
+		expect.RequireEqual(t, fmt.Sprintf("%d bytes of raw snappy after a round trip", len(src)), got, src)
 	}
+
 	one, _ := compress(nil, []byte("one "), Snappy, 0)
 	two, _ := compress(nil, []byte("two"), Snappy, 0)
 	got, err := Decompress(nil, append(bytes.Clone(one), two...), Snappy, 100)
 	testkit.Check(t, err)
-	if string(got) != "one two" {
-		t.Errorf("joined streams gave %q", got)
-	}
+	expect.Equal(t, "contents of two joined streams", string(got), "one two")
+
 	for name, bad := range map[string][]byte{
 		"nothing":                     {},
 		"a length that isn't true":    {0xff, 0xff, 0xff, 0x7f, 0, 'x'},
@@ -89,15 +85,12 @@ func TestCodecs_PROD_13_snappy_raw_and_xerial(t *testing.T) {
 		"an empty block":              append(bytes.Clone(one), 0, 0, 0, 0),
 		"a repeat that only s2 knows": {9, 0, 'x', 1, 1, 1, 0},
 	} {
-		if _, err := Decompress(nil, bad, Snappy, 1<<20); err == nil {
-			t.Errorf("%s was accepted", name)
-		} else {
-			wantErr(t, err, ErrCorrupt)
-		}
+		_, err := Decompress(nil, bad, Snappy, 1<<20)
+		expect.ErrorIs(t, "decompressing "+name, err, ErrCorrupt)
 	}
 }
 
-func TestCodecs_lz4_frames_as_Kafka_reads_them(t *testing.T) {
+func TestCodecs_lz4_accepts_and_rejects_frames_as_Kafka_does(t *testing.T) {
 	src := bytes.Repeat([]byte("some text that compresses well; "), 10_000)
 	frame := func(opts ...lz4.Option) []byte {
 		var out bytes.Buffer
@@ -108,6 +101,7 @@ func TestCodecs_lz4_frames_as_Kafka_reads_them(t *testing.T) {
 		testkit.Check(t, w.Close())
 		return out.Bytes()
 	}
+
 	for name, b := range map[string][]byte{
 		"defaults":        frame(),
 		"4 MiB blocks":    frame(lz4.BlockSizeOption(lz4.Block4Mb)),
@@ -116,10 +110,11 @@ func TestCodecs_lz4_frames_as_Kafka_reads_them(t *testing.T) {
 		"trailing bytes":  append(frame(), "whatever"...),
 	} {
 		got, err := Decompress(nil, b, LZ4, len(src))
-		if err != nil || !bytes.Equal(got, src) {
-			t.Errorf("%s: %v", name, err)
+		if expect.ErrorIs(t, "a frame with "+name, err, nil) {
+			expect.Equal(t, "contents of a frame with "+name, got, src)
 		}
 	}
+
 	edit := func(at int, with byte) []byte {
 		b := frame(lz4.BlockChecksumOption(true))
 		b[at] = with
@@ -143,15 +138,11 @@ func TestCodecs_lz4_frames_as_Kafka_reads_them(t *testing.T) {
 		"content size only": frame(lz4.SizeOption(uint64(len(src))))[:10],
 	} {
 		_, err := Decompress(nil, b, LZ4, 1<<30)
-		if err == nil {
-			t.Errorf("%s was accepted", name)
-			continue
-		}
-		wantErr(t, err, ErrCorrupt)
+		expect.ErrorIs(t, fmt.Sprintf("the bad frame %q", name), err, ErrCorrupt)
 	}
 }
 
-func TestCodecs_zstd_large_windows(t *testing.T) {
+func TestCodecs_zstd_accepts_large_windows_without_allocating_them(t *testing.T) {
 	src := bytes.Repeat([]byte("some text that compresses well; "), 20_000)
 	for _, window := range []int{1 << 20, 32 << 20, 128 << 20} {
 		var out bytes.Buffer
@@ -164,30 +155,30 @@ func TestCodecs_zstd_large_windows(t *testing.T) {
 		}
 		testkit.Check(t, w.Close())
 		got, err := Decompress(nil, out.Bytes(), Zstd, 4*len(src))
-		testkit.Check(t, err)
-		if len(got) != 4*len(src) {
-			t.Errorf("window %d: %d bytes", window, len(got))
-		}
+		expect.RequireNoError(t, fmt.Sprintf("decompressing with a window of %d bytes", window), err)
+		expect.Equal(t, fmt.Sprintf("bytes decompressed with a window of %d bytes", window), len(got), 4*len(src))
 		_, err = Decompress(nil, out.Bytes(), Zstd, 4*len(src)-1)
-		wantErr(t, err, ErrTooLarge)
+		expect.RequireErrorIs(t, fmt.Sprintf("a limit of one byte less, with a window of %d bytes", window), err, ErrTooLarge)
 	}
+
 	// This frame declares a window of 128 MiB but has 3 bytes of content.
 	tiny := []byte{0x28, 0xb5, 0x2f, 0xfd, 0x00, 17 << 3, 3<<3 | 1, 0, 0, 'a', 'b', 'c'}
 	// The same as a single segment that declares 100 MiB of content.
 	segment := []byte{0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0x40, 6, 3<<3 | 1, 0, 0, 'a', 'b', 'c'}
-	if n := allocated(func() {
-		for _, b := range [][]byte{tiny, segment} {
+	n := allocated(func() {
+		for name, b := range map[string][]byte{"a huge window": tiny, "a huge content size": segment} {
 			got, err := Decompress(nil, b, Zstd, 1<<30)
-			if err != nil || string(got) != "abc" {
-				t.Errorf("%q, %v", got, err)
-			}
+			expect.ErrorIs(t, "a frame that declares "+name, err, nil)
+			expect.Equal(t, "contents of a frame that declares "+name, string(got), "abc")
 		}
-	}); n > 8<<20 {
-		t.Errorf("%d bytes of memory for 3", n)
+	})
+	if n > 8<<20 {
+		t.Errorf("bytes allocated for 3 bytes of content: got %d, want at most 8 MiB", n)
 	}
+
 	tiny[5] = 20 << 3
 	_, err := Decompress(nil, tiny, Zstd, 1<<30)
-	wantErr(t, err, ErrCorrupt)
+	expect.ErrorIs(t, "a frame that declares a window of 1 GiB", err, ErrCorrupt)
 }
 
 // allocated returns how many bytes f allocates in total.
@@ -200,15 +191,15 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-func TestCodecs_unknown(t *testing.T) {
+func TestCodecs_unknown_ones_are_rejected(t *testing.T) {
 	for _, c := range []Codec{Producer, 5, 6, 7} {
 		_, err := compress(nil, []byte("x"), c, 0)
-		wantErr(t, err, ErrUnsupportedCodec)
+		expect.ErrorIs(t, fmt.Sprintf("compressing with codec %d", c), err, ErrUnsupportedCodec)
 		_, err = Decompress(nil, []byte("x"), c, 10)
-		wantErr(t, err, ErrUnsupportedCodec)
+		expect.ErrorIs(t, fmt.Sprintf("decompressing with codec %d", c), err, ErrUnsupportedCodec)
 	}
 	_, err := Decompress(nil, []byte("xy"), None, 1)
-	wantErr(t, err, ErrTooLarge)
+	expect.ErrorIs(t, "uncompressed bytes above the limit", err, ErrTooLarge)
 }
 
 func TestCodecs_a_declared_size_costs_nothing(t *testing.T) {
@@ -218,18 +209,18 @@ func TestCodecs_a_declared_size_costs_nothing(t *testing.T) {
 		// a single segment that declares 1 GiB of content
 		Zstd: {0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0, 0x40, 3<<3 | 1, 0, 0, 'a', 'b', 'c'},
 	} {
-		if n := allocated(func() {
-			_, err := Decompress(nil, b, codec, 1<<20)
-			if err == nil {
-				t.Error("accepted")
-			}
-		}); n > 4<<20 {
-			t.Errorf("%v: %d bytes of memory", codec, n)
+		var err error
+		n := allocated(func() { _, err = Decompress(nil, b, codec, 1<<20) })
+		if err == nil {
+			t.Errorf("%v with a huge declared size: got no error, want one", codec)
+		}
+		if n > 4<<20 {
+			t.Errorf("bytes allocated for %v with a huge declared size: got %d, want at most 4 MiB", codec, n)
 		}
 	}
 }
 
-func TestXXH32_is_lz4s(t *testing.T) {
+func TestXXH32_agrees_with_the_lz4_library(t *testing.T) {
 	// The library writes the block checksums, and our reader verifies them with xxh32. This test covers inputs of many
 	// lengths.
 	for n := range 100 {
@@ -240,9 +231,9 @@ func TestXXH32_is_lz4s(t *testing.T) {
 		_, err := w.Write(src)
 		testkit.Check(t, err)
 		testkit.Check(t, w.Close())
-		if got, err := Decompress(nil, out.Bytes(), LZ4, len(src)); err != nil || !bytes.Equal(got, src) {
-			t.Fatalf("%d: %v", n, err)
-		}
+		got, err := Decompress(nil, out.Bytes(), LZ4, len(src))
+		expect.RequireNoError(t, fmt.Sprintf("decompressing %d bytes with block checksums", len(src)), err)
+		expect.RequireEqual(t, fmt.Sprintf("%d bytes after a round trip", len(src)), got, src)
 	}
 }
 

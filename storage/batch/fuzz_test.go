@@ -3,8 +3,10 @@ package batch
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -31,24 +33,25 @@ func FuzzParse(f *testing.F) {
 			b, next, ok, err := Split(rest)
 			if !ok {
 				if err != nil && !errors.Is(err, ErrCorrupt) {
-					t.Fatal(err)
+					t.Fatalf("Split: got the error %v, want none or ErrCorrupt", err)
 				}
 				return
 			}
-			if len(b)+len(next) != len(rest) || len(b) < headerUpToMagic {
-				t.Fatalf("%d bytes were split into %d and %d", len(rest), len(b), len(next))
+			expect.RequireEqual(t, "bytes of the batch and the rest after Split", len(b)+len(next), len(rest))
+			if len(b) < headerUpToMagic {
+				t.Fatalf("size of the batch from Split: got %d, want at least %d", len(b), headerUpToMagic)
 			}
 			rest = next
 			h, err := ParseHeader(b)
 			if err != nil {
 				if len(b) >= HeaderSize {
-					t.Fatal(err)
+					t.Fatalf("ParseHeader of %d bytes: got the error %v, want none", len(b), err)
 				}
 				continue
 			}
-			if h.Size() != len(b) || !bytes.Equal(h.AppendTo(nil), b[:HeaderSize]) {
-				t.Fatal("the header doesn't come back")
-			}
+			expect.RequireEqual(t, "size in the header", h.Size(), len(b))
+			expect.RequireEqual(t, "header after a round trip", h.AppendTo(nil), b[:HeaderSize])
+
 			n := 0
 			err = EachRecord(b, fuzzLimit, func(_ int, r Record) error {
 				again := appendRecord(nil, &r)
@@ -56,14 +59,15 @@ func FuzzParse(f *testing.F) {
 				err := scan(again, 0, &s)
 				back := s.record(again)
 				back.Headers = s.headersOf(again).collect()
-				if err != nil || !sameRecord(back, r) {
-					t.Fatalf("%+v came back as %+v, %v", r, back, err)
+				expect.RequireNoError(t, "scanning a record that was encoded again", err)
+				if !sameRecord(back, r) {
+					expect.RequireEqual(t, "record after a round trip", back, r)
 				}
 				n++
 				return nil
 			})
-			if err == nil && n != int(h.NumRecords) {
-				t.Fatalf("%d records of %d", n, h.NumRecords)
+			if err == nil {
+				expect.RequireEqual(t, "records that EachRecord passed", n, int(h.NumRecords))
 			}
 		}
 	})
@@ -85,6 +89,7 @@ func FuzzValidate(f *testing.F) {
 		if logAppendTime {
 			r.TimestampType = LogAppendTime
 		}
+
 		before := bytes.Clone(records)
 		if h, err := ParseHeader(records); err == nil {
 			checkSkim(t, h, records[HeaderSize:], r)
@@ -97,17 +102,15 @@ func FuzzValidate(f *testing.F) {
 		if err != nil {
 			var e *Error
 			if !errors.As(err, &e) || e.Err == nil {
-				t.Fatalf("%T", err)
+				t.Fatalf("error of Validate: got %#v, want an *Error with a cause", err)
 			}
-			if !bytes.Equal(records, before) {
-				t.Fatal("a refused batch was changed")
-			}
+			expect.RequireEqual(t, "bytes of a rejected batch", records, before)
 			return
 		}
-		h, err := ParseHeader(v.Batch)
-		if err != nil || h != v.Header || h.Size() != len(v.Batch) || !ValidCRC(v.Batch) {
-			t.Fatalf("%v, %v, %v", h, v.Header, err)
-		}
+
+		wantConsistent(t, v)
+		h := v.Header
+
 		var want []Record
 		original, err := ParseHeader(before)
 		if err != nil {
@@ -115,30 +118,30 @@ func FuzzValidate(f *testing.F) {
 		}
 		if err := EachRecord(before[:original.Size()], 1<<30,
 			func(_ int, r Record) error { want = append(want, r); return nil }); err != nil {
-			t.Fatalf("the accepted batch can't be read: %v", err)
+			t.Fatalf("reading the accepted batch: %v", err)
 		}
 		i := 0
-		if err := EachRecord(v.Batch, 1<<30, func(_ int, got Record) error {
-			if !sameBytes(got.Key, want[i].Key) || !sameBytes(got.Value, want[i].Value) ||
-				len(got.Headers) != len(want[i].Headers) {
-				t.Fatalf("record %d: %+v became %+v", i, want[i], got)
-			}
-			if ts := original.Timestamp(want[i]); !logAppendTime && v.Recompressed && h.Timestamp(got) != ts {
-				t.Fatalf("record %d had time %d and has %d", i, ts, h.Timestamp(got))
+		err = EachRecord(v.Batch, 1<<30, func(_ int, got Record) error {
+			expect.RequireEqual(t, fmt.Sprintf("key of record %d", i), got.Key, want[i].Key)
+			expect.RequireEqual(t, fmt.Sprintf("value of record %d", i), got.Value, want[i].Value)
+			expect.RequireEqual(t, fmt.Sprintf("headers of record %d", i), len(got.Headers), len(want[i].Headers))
+			if !logAppendTime && v.Recompressed {
+				expect.RequireEqual(t, fmt.Sprintf("timestamp of record %d", i), h.Timestamp(got), original.Timestamp(want[i]))
 			}
 			i++
 			return nil
-		}); err != nil || i != len(want) {
-			t.Fatalf("%d of %d records, %v", i, len(want), err)
-		}
+		})
+		expect.RequireNoError(t, "reading the validated batch", err)
+		expect.RequireEqual(t, "records in the validated batch", i, len(want))
+
 		if logAppendTime || original.TimestampType() == LogAppendTime {
 			return // the records' timestamps have changed
 		}
 		stored := bytes.Clone(v.Batch)
 		again, err := validate(v.Batch, r)
-		if err != nil || again.Recompressed || !bytes.Equal(again.Batch, stored) {
-			t.Fatalf("an accepted batch was changed or refused: %v", err)
-		}
+		expect.RequireNoError(t, "second validation", err)
+		expect.RequireEqual(t, "the second validation recompresses", again.Recompressed, false)
+		expect.RequireEqual(t, "batch after the second validation", again.Batch, stored)
 	})
 }
 
@@ -158,18 +161,18 @@ func FuzzDecompress(f *testing.F) {
 		out, err := Decompress(nil, src, c, int(limit))
 		if err != nil {
 			if !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrTooLarge) {
-				t.Fatal(err)
+				t.Fatalf("Decompress: got the error %v, want none, ErrCorrupt or ErrTooLarge", err)
 			}
 			return
 		}
 		if len(out) > int(limit) {
-			t.Fatalf("%d bytes, limit %d", len(out), limit)
+			t.Fatalf("decompressed bytes: got %d, want at most the limit %d", len(out), limit)
 		}
 		if len(out) > 0 {
-			if _, err := Decompress(nil, src, c, len(out)-1); !errors.Is(err, ErrTooLarge) {
-				t.Fatalf("%d bytes in %d: %v", len(out), len(out)-1, err)
-			}
+			_, err := Decompress(nil, src, c, len(out)-1)
+			expect.RequireErrorIs(t, "Decompress with a limit of one byte less", err, ErrTooLarge)
 		}
+
 		packed, err := compress(nil, out, c, DefaultLevel)
 		if err != nil {
 			t.Fatal(err)
@@ -177,8 +180,8 @@ func FuzzDecompress(f *testing.F) {
 		if len(out) == 0 {
 			return
 		}
-		if back, err := Decompress(nil, packed, c, len(out)); err != nil || !bytes.Equal(back, out) {
-			t.Fatalf("came back changed: %v", err)
-		}
+		back, err := Decompress(nil, packed, c, len(out))
+		expect.RequireNoError(t, "decompressing what was compressed again", err)
+		expect.RequireEqual(t, "bytes after a round trip", back, out)
 	})
 }

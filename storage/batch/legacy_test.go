@@ -3,11 +3,12 @@ package batch
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"slices"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func legacySample(codec Codec) []byte {
@@ -35,19 +36,15 @@ func describeRecords(t *testing.T, b []byte) (records []string) {
 func TestLegacy_conversions_keep_keys_values_and_compression(t *testing.T) {
 	for codec := None; codec <= LZ4; codec++ {
 		for magic, times := range [][]int64{{-1, -1, -1}, {1000, 900, 1100}} {
+			what := fmt.Sprintf("%s with magic %d", codec, magic)
 			set, err := AppendLegacy(nil, legacySample(codec), int8(magic), 10)
-			if err != nil || !IsLegacy(set) {
-				t.Fatalf("%s, magic %d: %v", codec, magic, err)
-			}
+			expect.RequireNoError(t, "converting to "+what, err)
+			expect.RequireEqual(t, what+" is a legacy message set", IsLegacy(set), true)
 			converted, err := FromLegacy(set)
-			if err != nil {
-				t.Fatalf("%s, magic %d: %v", codec, magic, err)
-			}
+			expect.RequireNoError(t, "converting from "+what, err)
 			want := []string{fmt.Sprintf("%s %d []byte{0x6b} 100 false", codec, times[0]),
 				fmt.Sprintf("%s %d []byte(nil) 0 false", codec, times[1]), fmt.Sprintf("%s %d []byte{} 0 true", codec, times[2])}
-			if got := describeRecords(t, converted); !slices.Equal(got, want) {
-				t.Errorf("magic %d: got %q, want %q", magic, got, want)
-			}
+			expect.Equal(t, "records after a round trip through "+what, describeRecords(t, converted), want)
 		}
 	}
 }
@@ -55,21 +52,22 @@ func TestLegacy_conversions_keep_keys_values_and_compression(t *testing.T) {
 func TestAppendLegacy_writes_the_lz4_checksum_of_each_magic(t *testing.T) {
 	for magic, want := range []byte{0x1a, 0x82} { // as Kafka 3.9 writes them
 		set, _ := AppendLegacy(nil, legacySample(LZ4), int8(magic), 0)
-		if m, err := parseLegacy(set); err != nil || m.offset != 12 || m.value[6] != want {
-			t.Errorf("magic %d: offset %d, header %x, %v", magic, m.offset, m.value[:7], err)
-		}
+		m, err := parseLegacy(set)
+		expect.RequireNoError(t, fmt.Sprintf("parsing the message of magic %d", magic), err)
+		expect.Equal(t, fmt.Sprintf("offset of the wrapper of magic %d", magic), m.offset, 12)
+		expect.Equal(t, fmt.Sprintf("checksum of the lz4 header for magic %d", magic), m.value[6], want)
 	}
 }
 
 func TestAppendLegacy_does_not_give_corrupt_records_a_valid_checksum(t *testing.T) {
 	b := legacySample(None)
 	b[HeaderSize+20]++
-	if set, err := AppendLegacy(nil, b, 1, 0); !errors.Is(err, ErrCorrupt) || len(set) > 0 {
-		t.Errorf("%d bytes, %v", len(set), err)
-	}
+	set, err := AppendLegacy(nil, b, 1, 0)
+	expect.ErrorIs(t, "converting a corrupt batch", err, ErrCorrupt)
+	expect.Equal(t, "bytes of the message set", len(set), 0)
 }
 
-func TestFromLegacy_rejects(t *testing.T) {
+func TestFromLegacy_rejects_malformed_message_sets(t *testing.T) {
 	plain, _ := AppendLegacy(nil, legacySample(None), 1, 0)
 	gzip, _ := AppendLegacy(nil, legacySample(Gzip), 1, 0)
 	wrap := func(magic int8, inner []byte) []byte {
@@ -89,9 +87,8 @@ func TestFromLegacy_rejects(t *testing.T) {
 		"contents beyond the limit":  {wrap(1, make([]byte, maxLegacyBytes+1)), ErrTooLarge},
 		"a wrapper without contents": {wrap(1, nil), ErrInvalidRecord},
 	} {
-		if _, err := FromLegacy(tc.set); !errors.Is(err, tc.want) {
-			t.Errorf("%s: %v, want %v", name, err, tc.want)
-		}
+		_, err := FromLegacy(tc.set)
+		expect.ErrorIs(t, name, err, tc.want)
 	}
 }
 
@@ -108,8 +105,13 @@ func FuzzFromLegacy(f *testing.F) {
 		if b, _, ok, _ := Split(set); ok {
 			binary.BigEndian.PutUint32(b[offLegacyCRC:], crc32.ChecksumIEEE(b[offMagic:]))
 		}
-		if converted, err := FromLegacy(set); err == nil && (!ValidCRC(converted) || describeRecords(t, converted) == nil) {
-			t.Errorf("invalid batch %x", converted)
+		converted, err := FromLegacy(set)
+		if err != nil {
+			return
+		}
+		expect.RequireEqual(t, "the converted batch has a valid checksum", ValidCRC(converted), true)
+		if describeRecords(t, converted) == nil {
+			t.Errorf("records of the converted batch %x: got none, want some", converted)
 		}
 	})
 }

@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestParse_PROD_03_one_batch_of_magic_2(t *testing.T) {
+func TestParse_PROD_03_accepts_exactly_one_batch_of_magic_2(t *testing.T) {
 	good := kmsgBatch(t, plainHeader(now, now+2), None, timed())
 	magic := func(m byte) []byte {
 		b := bytes.Clone(good)
@@ -46,11 +49,13 @@ func TestParse_PROD_03_one_batch_of_magic_2(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			b, err := Parse(c.b)
 			var e *Error
-			if !errors.Is(err, c.want) || errors.As(err, &e) != c.told {
-				t.Errorf("%T %v, want %v", err, err, c.want)
-			}
-			if c.first && (!bytes.Equal(b.Bytes(), good) || b.NumRecords != 3) || !c.first && b.Bytes() != nil {
-				t.Errorf("%v, %d bytes", b, len(b.Bytes()))
+			expect.ErrorIs(t, "Parse", err, c.want)
+			expect.Equal(t, fmt.Sprintf("the error (%T) has a message for the client", err), errors.As(err, &e), c.told)
+			if c.first {
+				expect.Equal(t, "bytes of the first batch", b.Bytes(), good)
+				expect.Equal(t, "records in the first batch", b.NumRecords, 3)
+			} else {
+				expect.Equal(t, "bytes of the result", b.Bytes(), nil)
 			}
 		})
 	}

@@ -7,10 +7,10 @@ import (
 )
 
 // CommonPrefix must agree with a record-by-record comparison, whether or not the records have the same layout.
-func TestCommonPrefix(t *testing.T) {
+func TestCommonPrefix_agrees_with_a_comparison_of_each_record(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	outcomes := map[bool]int{}
-	for range 3000 {
+	for round := range 3000 {
 		ofKeys, varied, builder := rng.IntN(2) == 0, rng.IntN(2) == 0, NewBuilder()
 		var prefix []byte
 		want := true
@@ -43,17 +43,25 @@ func TestCommonPrefix(t *testing.T) {
 			}
 			builder.Append(int64(i), other, data, headers...)
 		}
+
 		b, err := Parse(builder.Build())
 		if err != nil {
 			t.Fatal(err)
 		}
 		got, ok := CommonPrefix(b, ofKeys, "id")
-		if ok != want || ok && !bytes.Equal(got, prefix) {
-			t.Fatalf("got %x, %v, want %x, %v for %x", got, ok, prefix, want, b.Bytes())
+		if ok != want {
+			t.Fatalf("batch %d has a common prefix (of keys: %t): got %t, want %t; the batch: %x", round, ofKeys, ok, want,
+				b.Bytes())
+		}
+		if ok && !bytes.Equal(got, prefix) {
+			t.Fatalf("common prefix of batch %d (of keys: %t): got %x, want %x; the batch: %x", round, ofKeys, got, prefix,
+				b.Bytes())
 		}
 		outcomes[ok]++
 	}
+
 	if outcomes[true] < 500 || outcomes[false] < 500 {
-		t.Errorf("the cases are one-sided: %v", outcomes)
+		t.Errorf("batches with and without a common prefix: got %d and %d, want at least 500 of each", outcomes[true],
+			outcomes[false])
 	}
 }

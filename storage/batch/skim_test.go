@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -24,10 +25,10 @@ func checkSkim(t testing.TB, h Header, records []byte, r Rules) (skimmed bool) {
 		err = c.result()
 	}
 	if err != nil {
-		t.Fatalf("skim accepts %v %x: %v", h, records, err)
+		t.Fatalf("skim accepts %v with the records %x, want it to reject them like checkEach: %v", h, records, err)
 	}
 	if latest != c.maxTimestamp {
-		t.Fatalf("skim says that %v %x is as new as %d, and it is %d", h, records, latest, c.maxTimestamp)
+		t.Fatalf("max timestamp from skim: got %d, want %d, for %v with the records %x", latest, c.maxTimestamp, h, records)
 	}
 	return true
 }
@@ -83,8 +84,9 @@ func TestValidate_PROD_12_the_fast_scan_agrees_with_the_thorough_one(t *testing.
 		testkit.Check(t, err)
 		r := defaultRules()
 		if !checkSkim(t, h, b[HeaderSize:], r) {
-			t.Fatalf("batch %d isn't skimmed: %x", i, b)
+			t.Fatalf("skim rejects the valid batch %d, want it accepted: %x", i, b)
 		}
+
 		r.CompactedTopic = rnd.IntN(2) == 0
 		if rnd.IntN(2) == 0 {
 			r.TimestampType = LogAppendTime
@@ -92,6 +94,7 @@ func TestValidate_PROD_12_the_fast_scan_agrees_with_the_thorough_one(t *testing.
 		r.NowMillis += rnd.Int64N(3000) - 1500
 		r.TimestampBeforeMaxMillis, r.TimestampAfterMaxMillis = rnd.Int64N(2000), rnd.Int64N(2000)
 		checkSkim(t, h, b[HeaderSize:], r)
+
 		// Change one byte of the records, or a field of the header.
 		for range 20 {
 			records, h := bytes.Clone(b[HeaderSize:]), h
@@ -112,7 +115,7 @@ func TestValidate_PROD_12_the_fast_scan_agrees_with_the_thorough_one(t *testing.
 }
 
 // Each number of a record in all its lengths, also encoded with more bytes than necessary.
-func TestValidate_PROD_12_the_fast_scan_and_long_numbers(t *testing.T) {
+func TestValidate_PROD_12_the_fast_scan_agrees_with_the_thorough_one_on_long_numbers(t *testing.T) {
 	h := plainHeader(now, now)
 	h.NumRecords = 1
 	numbers := []int32{-1, 0, 1, 63, 64, 8191, 8192, 1<<20 - 1, 1 << 20, math.MaxInt32, -64, -65, math.MinInt32}
@@ -203,19 +206,22 @@ func TestValidate_PROD_12_the_fast_scan_of_compressed_batches_agrees_with_the_th
 		case 3:
 			odd.OffsetDelta, misplaced = odd.OffsetDelta^1<<rnd.IntN(10), true
 		}
+
 		b := kmsgBatch(t, plainHeader(now, now), codec, rs)
 		h := testkit.Must(ParseHeader(b))
 		fast, fastErr := Validate(Batch{bytes: bytes.Clone(b), Header: h}, r)
 		if misplaced { // recompression would renumber the records
 			if fastErr == nil {
-				t.Fatalf("batch %d is accepted with a wrong offset delta", i)
+				t.Fatalf("batch %d with a wrong offset delta: got no error, want one", i)
 			}
 			continue
 		}
+
 		r.TargetCodec = None
 		slow, slowErr := Validate(Batch{bytes: b, Header: h}, r)
-		if fmt.Sprint(fastErr) != fmt.Sprint(slowErr) || fast.MaxTimestamp != slow.MaxTimestamp {
-			t.Fatalf("batch %d: %d, %v; want %d, %v", i, fast.MaxTimestamp, fastErr, slow.MaxTimestamp, slowErr)
-		}
+		expect.RequireEqual(t, fmt.Sprintf("error of batch %d, compared with the thorough scan", i), fmt.Sprint(fastErr),
+			fmt.Sprint(slowErr))
+		expect.RequireEqual(t, fmt.Sprintf("max timestamp of batch %d, compared with the thorough scan", i),
+			fast.MaxTimestamp, slow.MaxTimestamp)
 	}
 }
