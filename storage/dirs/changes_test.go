@@ -2,12 +2,14 @@ package dirs
 
 import (
 	"errors"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -30,7 +32,7 @@ func files(t *testing.T, names string) vfs.FS {
 	return fsys
 }
 
-func TestCheck(t *testing.T) {
+func TestCheck_rejects_directories_whose_metadata_log_is_missing_or_out_of_date(t *testing.T) {
 	const fine, elsewhere, missing = "", "the metadata log is in /b", "there is no metadata log in /a"
 	for _, c := range []struct{ name, dirs, files, alone, inCluster string }{
 		{"a first start", "a b", "", fine, fine},
@@ -64,9 +66,11 @@ func TestCheck(t *testing.T) {
 		l := Layout{FS: files(t, c.files), Data: strings.Fields("/" + strings.ReplaceAll(c.dirs, " ", " /")), Metadata: "/a"}
 		for role, want := range map[Role]string{Standalone: c.alone, InCluster: c.inCluster} {
 			err := Check(l, role)
-			if (err == nil) != (want == fine) || err != nil && !(errors.Is(err, ErrMismatch) &&
-				strings.Contains(err.Error(), want)) {
-				t.Errorf("%s, role %d: %v", c.name, role, err)
+			what := fmt.Sprintf("%s (in a cluster: %t)", c.name, role == InCluster)
+			if want == fine {
+				expect.ErrorIs(t, what, err, nil)
+			} else if expect.ErrorIs(t, what, err, ErrMismatch) {
+				expect.ErrorContains(t, what, err, want)
 			}
 		}
 	}
@@ -77,16 +81,16 @@ func TestCountStart_no_directory_gets_ahead_of_the_metadata(t *testing.T) {
 	l := Layout{FS: fsys, Data: []string{"/b", "/a"}, Metadata: "/a"}
 	full := errors.New("full")
 	fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpWrite && path.Dir(op.Name) == "/a" }, full))
-	if err := l.CountStart(); !errors.Is(err, full) || Check(l, Standalone) != nil {
-		t.Fatal(err, Check(l, Standalone))
-	}
+	expect.RequireErrorIs(t, "CountStart while the metadata's directory is full", l.CountStart(), full)
+	expect.RequireNoError(t, "Check after the failed CountStart", Check(l, Standalone))
+
 	fsys.SetFault(nil)
-	if err := l.CountStart(); err != nil || readStarts(fsys, "/a") != 2 || readStarts(fsys, "/b") != 2 {
-		t.Fatal(err)
-	}
+	expect.RequireNoError(t, "CountStart once there is space", l.CountStart())
+	expect.Equal(t, "starts counted in /a", readStarts(fsys, "/a"), 2)
+	expect.Equal(t, "starts counted in /b", readStarts(fsys, "/b"), 2)
 }
 
-func TestCompare(t *testing.T) {
+func TestCompare_finds_gone_returned_and_foreign_directories(t *testing.T) {
 	topic, other := storage.TopicID{9}, storage.TopicID{8}
 	tp := storage.TopicPartition{Topic: "t"}
 	a, b := DirState{Path: "/a", ID: storage.TopicID{1}}, DirState{Path: "/b", ID: storage.TopicID{2}}
@@ -126,8 +130,7 @@ func TestCompare(t *testing.T) {
 				got = append(got, word)
 			}
 		}
-		if slices.Sort(got); strings.Join(got, " ") != x.want {
-			t.Errorf("%s: %v, want %s", x.name, got, x.want)
-		}
+		slices.Sort(got)
+		expect.Equal(t, x.name+": findings", strings.Join(got, " "), x.want)
 	}
 }

@@ -1,12 +1,14 @@
 package dirs
 
 import (
+	"fmt"
 	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -43,16 +45,17 @@ func TestManager_a_recreated_topic_rewrites_each_checkpoint_once(t *testing.T) {
 	m := openTestManager(t, managerConfig(fsys))
 	other, old := checkpointedTopic(t, m, "other", 1)[0], checkpointedTopic(t, m, "t", 20)
 	writes := countCheckpointWrites(fsys)
+
 	for _, l := range old {
 		testkit.Check(t, m.Delete(l.Partition()))
 	}
 	for _, l := range old {
 		testkit.Must(m.Open(l.Partition(), testID, testConfig()))
 	}
+
 	saved := testkit.Must(ReadInventory(fsys, "/data")).HighWatermarks
-	if writes.Load() != 2 || len(saved) != 1 || saved[other.Partition()] != 10 {
-		t.Errorf("%d writes have left %v", writes.Load(), saved)
-	}
+	expect.Equal(t, "checkpoint writes", writes.Load(), 2)
+	expect.Equal(t, "checkpointed high watermarks", saved, map[storage.TopicPartition]int64{other.Partition(): 10})
 }
 
 func TestManager_concurrent_truncations_share_a_checkpoint_write(t *testing.T) {
@@ -60,6 +63,7 @@ func TestManager_concurrent_truncations_share_a_checkpoint_write(t *testing.T) {
 	m := openTestManager(t, managerConfig(fsys))
 	logs := checkpointedTopic(t, m, "t", 12)
 	writes := countCheckpointWrites(fsys)
+
 	var calls sync.WaitGroup
 	m.checkpointMu.Lock()
 	for tp, ml := range m.logs {
@@ -72,10 +76,11 @@ func TestManager_concurrent_truncations_share_a_checkpoint_write(t *testing.T) {
 	}
 	m.checkpointMu.Unlock()
 	calls.Wait()
+
 	saved := testkit.Must(ReadInventory(fsys, "/data")).RecoveryPoints
+	expect.Equal(t, "checkpoint writes", writes.Load(), 1)
 	for p, l := range logs {
-		if writes.Load() != 1 || saved[l.Partition()] != int64(min(p, 10)) {
-			t.Fatalf("%d writes have left %v", writes.Load(), saved)
-		}
+		expect.Equal(t, fmt.Sprintf("checkpointed recovery point of %v", l.Partition()), saved[l.Partition()],
+			int64(min(p, 10)))
 	}
 }

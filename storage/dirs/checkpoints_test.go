@@ -2,9 +2,11 @@ package dirs
 
 import (
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -16,31 +18,34 @@ func TestManager_REPL_01_the_checkpointed_high_watermark_follows_the_log(t *test
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	var m *Manager
 	var l *storage.Log
-	start := func(survival vfs.Survival, want int64) {
+	restart := func(after string, survival vfs.Survival, want int64) {
 		t.Helper()
 		fsys = fsys.Crash(vfs.CrashOptions{Unsynced: survival})
 		m = openTwoDirs(t, fsys)
 		l = openIn(t, m, testConfig())
-		if hw, _ := m.CheckpointedHighWatermark(testTP); hw != want {
-			t.Fatalf("the high watermark is said to be %d, not %d", hw, want)
-		}
+		checkpointed, _ := m.CheckpointedHighWatermark(testTP)
+		expect.RequireEqual(t, "checkpointed high watermark after "+after, checkpointed, want)
 	}
-	start(vfs.KeepAll, 0)
+	restart("the first start", vfs.KeepAll, 0)
+
 	for range 10 {
 		mustAppend(t, l, produce{})
 	}
 	l.SetHighWatermark(10)
 	testkit.Check(t, errors.Join(l.Sync(), m.Checkpoint()))
 	moveTo(t, m, testTP, "/b", 1<<20)
-	start(vfs.LoseUnsynced, 10)
+	restart("a move and a power failure", vfs.LoseUnsynced, 10)
+
 	testkit.Check(t, l.TruncateTo(5))
-	start(vfs.KeepAll, 5)
+	restart("a truncation and a kill", vfs.KeepAll, 5)
+
 	mustAppend(t, l, produce{n: 3})
 	l.SetHighWatermark(8)
 	testkit.Check(t, m.CheckpointHighWatermarks())
-	start(vfs.LoseUnsynced, 5)
+	restart("the loss of unsynced records", vfs.LoseUnsynced, 5)
+
 	mustAppend(t, l, produce{n: 3})
-	start(vfs.KeepAll, 5)
+	restart("new records at the lost offsets", vfs.KeepAll, 5)
 }
 
 // startWatch records the largest log start that a reader can have seen. It looks before each file system operation.
@@ -134,9 +139,8 @@ func TestLogStart_LOG_04_LOG_10_DREC_05_never_moves_back(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	var whole startWatch
 	testkit.Check(t, startScript(fsys, &whole))
-	if whole.seen.Load() != 26 {
-		t.Fatalf("the script ends with start %d", whole.seen.Load())
-	}
+	expect.RequireEqual(t, "log start offset at the end of the script", whole.seen.Load(), 26)
+
 	for n := int64(1); n <= fsys.Ops(); n++ {
 		for _, opts := range []vfs.CrashOptions{
 			{Unsynced: vfs.LoseUnsynced}, {Unsynced: vfs.KeepPrefix, Seed: uint64(n)}, {Unsynced: vfs.KeepSubset, Tear: true,
@@ -151,9 +155,9 @@ func TestLogStart_LOG_04_LOG_10_DREC_05_never_moves_back(t *testing.T) {
 				}
 				return nil
 			})
-			if err := startScript(fsys, &w); !errors.Is(err, vfs.ErrCrashed) {
-				t.Fatal(err)
-			}
+			expect.RequireErrorIs(t, fmt.Sprintf("the script, with a crash at operation %d", n), startScript(fsys, &w),
+				vfs.ErrCrashed)
+
 			for round := range 2 {
 				fsys = fsys.Crash(opts)
 				m, err := openCrashManager(fsys)
@@ -161,16 +165,13 @@ func TestLogStart_LOG_04_LOG_10_DREC_05_never_moves_back(t *testing.T) {
 				cfg := testConfig()
 				cfg.SegmentBytes = 600
 				l, err := m.Open(testTP, testID, cfg)
-				if err != nil {
-					t.Fatalf("crash %d at %d: %v", round, n, err)
+				when := fmt.Sprintf("after crash %d (%+v) at operation %d", round, opts, n)
+				expect.RequireNoError(t, "opening the log "+when, err)
+				if got := l.LogStartOffset(); got < w.seen.Load() || got > l.LogEndOffset() {
+					t.Fatalf("log start offset %s: got %d, want %d to %d", when, got, w.seen.Load(), l.LogEndOffset())
 				}
-				if l.LogStartOffset() < w.seen.Load() || l.LogEndOffset() < l.LogStartOffset() {
-					t.Fatalf("crash %d, %+v, at %d: the log is [%d, %d), it began at %d", round, opts, n, l.LogStartOffset(),
-						l.LogEndOffset(), w.seen.Load())
-				}
-				if e := l.EpochOf(l.LogStartOffset() - 1); e >= 0 {
-					t.Fatalf("crash %d at %d: epoch %d is before the log start %d", round, n, e, l.LogStartOffset())
-				}
+				expect.RequireEqual(t, "leader epoch below the log start offset "+when, l.EpochOf(l.LogStartOffset()-1), -1)
+
 				w.seen.Store(l.LogStartOffset())
 				mustAppend(t, l, produce{size: 200})
 				testkit.Check(t, m.Checkpoint())
@@ -181,7 +182,7 @@ func TestLogStart_LOG_04_LOG_10_DREC_05_never_moves_back(t *testing.T) {
 
 // The process is killed at any operation, and later the power fails. The log start that the second process showed
 // must still hold then. The second process may have found segments gone whose removal wasn't durable yet.
-func TestLogStart_LOG_04_a_kill_and_then_a_loss_of_power(t *testing.T) {
+func TestLogStart_LOG_04_survives_a_kill_and_then_a_power_failure(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	var whole startWatch
 	testkit.Check(t, startScript(fsys, &whole))
@@ -191,9 +192,8 @@ func TestLogStart_LOG_04_a_kill_and_then_a_loss_of_power(t *testing.T) {
 		fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 		fsys.SetFault(vfs.CrashAt(n))
 		var w startWatch
-		if err := startScript(fsys, &w); !errors.Is(err, vfs.ErrCrashed) {
-			t.Fatal(err)
-		}
+		expect.RequireErrorIs(t, fmt.Sprintf("the script, with a kill at operation %d", n), startScript(fsys, &w),
+			vfs.ErrCrashed)
 		for _, checkpointed := range []bool{false, true} {
 			left := fsys.Clone()
 			m, l := openCrashLog(t, left, cfg)
@@ -203,8 +203,8 @@ func TestLogStart_LOG_04_a_kill_and_then_a_loss_of_power(t *testing.T) {
 			shown := l.LogStartOffset()
 			_, l = openCrashLog(t, left.Crash(vfs.CrashOptions{}), cfg)
 			if l.LogStartOffset() < shown {
-				t.Fatalf("killed at %d, checkpoints %v: the log began at %d, after the loss of power at %d", n, checkpointed,
-					shown, l.LogStartOffset())
+				t.Fatalf("log start offset after a kill at operation %d and a power failure (checkpointed: %t): "+
+					"got %d, want at least %d", n, checkpointed, l.LogStartOffset(), shown)
 			}
 		}
 	}
@@ -212,15 +212,15 @@ func TestLogStart_LOG_04_a_kill_and_then_a_loss_of_power(t *testing.T) {
 
 // After Reset, the name of the new first segment isn't durable yet. Until it is, the checkpoint must contain the log
 // start.
-func TestLogStart_LOG_04_after_a_reset(t *testing.T) {
+func TestLogStart_LOG_04_survives_a_crash_after_a_reset(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	m, l := openCrashLog(t, fsys, testConfig())
 	mustAppend(t, l, produce{})
 	testkit.Check(t, l.Sync())
 	testkit.Check(t, l.Reset(500))
 	testkit.Check(t, m.eachDir(m.writeDirCheckpoints))
+
 	_, l = openCrashLog(t, fsys.Crash(vfs.CrashOptions{}), testConfig())
-	if l.LogStartOffset() != 500 || l.LogEndOffset() != 500 {
-		t.Fatalf("the log is [%d, %d)", l.LogStartOffset(), l.LogEndOffset())
-	}
+	expect.Equal(t, "log start offset after the crash", l.LogStartOffset(), 500)
+	expect.Equal(t, "log end offset after the crash", l.LogEndOffset(), 500)
 }

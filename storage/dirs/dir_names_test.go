@@ -2,13 +2,15 @@ package dirs
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"path"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -34,28 +36,23 @@ func TestDirectories_are_renamed_while_they_are_read(t *testing.T) {
 			cfg.SegmentBytes = 400
 			l := openIn(t, m, cfg)
 			fill(t, l, 10)
-			if dir := path.Dir(l.Dir()); dir != "/a" {
-				t.Fatalf("made in %s", dir)
-			}
+			expect.RequireEqual(t, "data directory of the new log", path.Dir(l.Dir()), "/a")
 			r, err := l.Read(0, 10, 100, true)
 			testkit.Check(t, err)
+
 			c.do(t, m, testTP)
 			if got := folders(t, fsys, "/a"); len(got) != 1 || !strings.HasSuffix(got[0], deleteSuffix) {
-				t.Errorf("left in the old directory: %v", got)
+				t.Errorf("directories in /a: got %q, want one that ends with %s", got, deleteSuffix)
 			}
-			if got := folders(t, fsys, "/b"); strings.Join(got, " ") != strings.Join(c.left, " ") {
-				t.Errorf("left in the other directory: %v", got)
-			}
-			if hs := headersOf(t, r); len(hs) != 1 || hs[0].BaseOffset != 0 {
-				t.Errorf("the reader got %v", hs)
-			}
-			if err := m.RemoveDeleted(testNow + cfg.FileDeleteDelayMillis); err != nil || len(folders(t, fsys, "/a")) != 0 {
-				t.Errorf("%v isn't removed: %v", folders(t, fsys, "/a"), err)
-			}
+			expect.Equal(t, "directories in /b", folders(t, fsys, "/b"), c.left)
+			headers := headersOf(t, r)
+			expect.RequireEqual(t, "batches that the reader gets", len(headers), 1)
+			expect.Equal(t, "base offset of the reader's batch", headers[0].BaseOffset, 0)
+
+			expect.ErrorIs(t, "RemoveDeleted", m.RemoveDeleted(testNow+cfg.FileDeleteDelayMillis), nil)
+			expect.Equal(t, "directories in /a after the removal", folders(t, fsys, "/a"), nil)
 			for _, d := range m.Dirs() {
-				if d.Err != nil {
-					t.Errorf("%s is offline: %v", d.Path, d.Err)
-				}
+				expect.ErrorIs(t, "state of the data directory "+d.Path, d.Err, nil)
 			}
 		})
 	}
@@ -68,16 +65,12 @@ func TestDirectories_are_deleted_on_a_full_disk_while_they_are_read(t *testing.T
 	fill(t, l, 3)
 	r, err := l.Read(0, 3, 100, true)
 	testkit.Check(t, err)
+
 	fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpMkdir }, syscall.ENOSPC))
-	if err := m.Delete(testTP); err != nil || len(folders(t, fsys, "/data")) != 0 {
-		t.Fatalf("%v, left: %v", err, folders(t, fsys, "/data"))
-	}
-	if hs := headersOf(t, r); len(hs) != 1 {
-		t.Errorf("the reader got %v", hs)
-	}
-	if err := m.RemoveDeleted(testNow + defaultFileDeleteMillis); err != nil {
-		t.Error(err)
-	}
+	expect.RequireNoError(t, "Delete on the full disk", m.Delete(testTP))
+	expect.RequireEqual(t, "directories after the deletion", folders(t, fsys, "/data"), nil)
+	expect.Equal(t, "batches that the reader gets", len(headersOf(t, r)), 1)
+	expect.ErrorIs(t, "RemoveDeleted", m.RemoveDeleted(testNow+defaultFileDeleteMillis), nil)
 }
 
 // A crash while the files are moved one by one leaves a log of the same topic that ends early, or none.
@@ -99,20 +92,20 @@ func TestDirectories_a_crash_while_one_is_renamed_leaves_the_beginning_of_the_lo
 			r.Release()
 			break
 		}
+
 		after := fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})
 		again, err := openCrashManager(after)
 		testkit.Check(t, err)
 		for _, s := range again.Existing() {
 			l, err := again.Open(s.TP, testID, cfg)
-			if err != nil {
-				t.Fatalf("crash at %d: %v", n, err)
-			}
+			when := fmt.Sprintf("after a crash at operation %d", n)
+			expect.RequireNoError(t, "opening the log "+when, err)
 			got := readAll(t, l)
-			if l.LogStartOffset() != 0 || !slices.Equal(got, want[:len(got)]) {
-				t.Fatalf("crash at %d: the log starts at %d and has %v", n, l.LogStartOffset(), got)
-			}
-			if len(got) > 0 && s.TopicID != testID {
-				t.Fatalf("crash at %d: the folder is of topic %v", n, s.TopicID)
+			expect.RequireEqual(t, "log start offset "+when, l.LogStartOffset(), 0)
+			expect.RequireEqual(t, "batches "+when+", compared with a prefix of those before", got, want[:len(got)],
+				cmpopts.EquateEmpty())
+			if len(got) > 0 {
+				expect.RequireEqual(t, "topic ID "+when, s.TopicID, testID)
 			}
 			if len(got) < len(want) {
 				cut++
@@ -120,12 +113,12 @@ func TestDirectories_a_crash_while_one_is_renamed_leaves_the_beginning_of_the_lo
 		}
 	}
 	if cut == 0 {
-		t.Error("no crash came while files were moved")
+		t.Error("crashes that left a part of the log: got none, want some")
 	}
 }
 
 // If a file system can't sync directories, startup succeeds and logs a warning that explains the consequences.
-func TestManager_a_file_system_that_cannot_sync_directories(t *testing.T) {
+func TestManager_warns_once_about_a_file_system_that_cannot_sync_directories(t *testing.T) {
 	for _, code := range []error{syscall.EINVAL, syscall.ENOTSUP} {
 		fsys := vfs.NewMem(vfs.MemOptions{Fault: vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpSyncDir },
 			code)})
@@ -135,16 +128,15 @@ func TestManager_a_file_system_that_cannot_sync_directories(t *testing.T) {
 		m := openTestManager(t, cfg)
 		l := openIn(t, m, testConfig())
 		fill(t, l, 3)
-		if err := errors.Join(l.Sync(), m.Checkpoint(), m.Close()); err != nil {
-			t.Error(err)
-		}
+		expect.ErrorIs(t, fmt.Sprintf("sync, checkpoint and Close with %q", code),
+			errors.Join(l.Sync(), m.Checkpoint(), m.Close()), nil)
 		if n := strings.Count(said.String(), "can't fsync directories"); n != 1 {
-			t.Errorf("said %d times: %s", n, said.String())
+			t.Errorf("warnings about %q: got %d, want 1; the log:\n%s", code, n, said.String())
 		}
 	}
+
 	fsys := vfs.NewMem(vfs.MemOptions{Fault: vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpSyncDir },
 		syscall.EIO)})
-	if _, err := OpenManager(t.Context(), managerConfig(fsys)); !errors.Is(err, syscall.EIO) {
-		t.Errorf("a folder whose sync fails gives %v", err)
-	}
+	_, err := OpenManager(t.Context(), managerConfig(fsys))
+	expect.ErrorIs(t, "OpenManager if a directory's sync fails", err, syscall.EIO)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -69,21 +70,22 @@ func TestLog_stays_online_while_another_program_holds_a_file(t *testing.T) {
 					func(n string) bool { return strings.Count(n, ".") < 2 })
 				testkit.Check(t, m.Close())
 				m, l = openCrashLog(t, fsys, l.Config())
-				return fmt.Sprint(live, leftovers, l.LogStartOffset(), readAll(t, l))
+				return fmt.Sprintf("%s\nleftovers %v\nafter a restart: start %d\n%s", live, leftovers, l.LogStartOffset(),
+					lines(readAll(t, l)))
 			}
 			want := result()
+
 			for _, file := range append(files, "../recovery-point-offset-checkpoint") {
 				fsys, m, l = severalSegments(t)
 				testkit.Check(t, c.before(l))
 				release := testkit.Must(fsys.Hold(l.Dir() + "/" + file))
-				if err := c.do(l); err != nil && !errors.Is(err, storage.ErrFileUnavailable) || l.Err() != nil {
-					t.Fatalf("while %s is held: %v", file, err)
+				if err := c.do(l); !errors.Is(err, storage.ErrFileUnavailable) {
+					expect.RequireNoError(t, "the operation while "+file+" is held", err)
 				}
+				expect.RequireNoError(t, "Log.Err while "+file+" is held", l.Err())
 				readAll(t, l)
 				release()
-				if got := result(); got != want {
-					t.Fatalf("after %s was held:\n%.1000s\nwant\n%.1000s", file, got, want)
-				}
+				expect.RequireEqual(t, "result after "+file+" was held", result(), want)
 			}
 		})
 	}
@@ -98,23 +100,21 @@ func TestDelete_finishes_later_while_another_program_holds_a_file(t *testing.T) 
 		testkit.Check(t, m.Delete(testTP))
 		next := testkit.Must(m.Open(testTP, otherID, testConfig())) // the topic is created again
 		if err := m.RemoveDeleted(testNow); !vfs.InUse(err) {
-			t.Errorf("removing while %s is held: %v", file, err)
+			t.Errorf("RemoveDeleted while %s is held: got the error %v, want one for a file in use", file, err)
 		}
-		if _, err := (produce{}).to(next); !errors.Is(err, storage.ErrFileUnavailable) {
-			t.Fatalf("writing while %s is held: %v", file, err)
-		}
+		_, err := (produce{}).to(next)
+		expect.RequireErrorIs(t, "append to the new topic while "+file+" is held", err, storage.ErrFileUnavailable)
+
 		release()
-		if !m.RemovalDue(testNow) {
-			t.Error("the deletion isn't retried before file.delete.delay.ms")
-		}
+		expect.Equal(t, "a removal is due before file.delete.delay.ms, after "+file+" was held", m.RemovalDue(testNow), true)
 		testkit.Check(t, m.RemoveDeleted(testNow))
 		fill(t, next, 2)
 		testkit.Check(t, m.RemoveDeleted(muchLater))
 		testkit.Check(t, m.Close())
+
 		next = testkit.Must(openTestManager(t, managerConfig(fsys)).Open(testTP, otherID, testConfig()))
-		if n, left := len(readAll(t, next)), folders(t, fsys, "/data"); n != 2 || len(left) != 1 {
-			t.Errorf("after %s was held: %d records, directories %v", file, n, left)
-		}
+		expect.Equal(t, "batches of the new topic after "+file+" was held", len(readAll(t, next)), 2)
+		expect.Equal(t, "directories after "+file+" was held", folders(t, fsys, "/data"), []string{"t-0"})
 	}
 }
 
@@ -126,13 +126,12 @@ func TestOpenManager_starts_while_another_program_holds_deleted_files(t *testing
 	testkit.Check(t, vfs.ReplaceFile(fsys, "/data/u-0.1-delete", deleted, nil))
 	testkit.Must(fsys.Hold("/data/t-0/" + deleted))
 	release := testkit.Must(fsys.Hold("/data/u-0.1-delete/" + deleted))
+
 	m, l := openCrashLog(t, fsys, testConfig())
 	fill(t, l, 1)
 	release()
 	testkit.Check(t, m.RemoveDeleted(testNow))
-	if left := folders(t, fsys, "/data"); len(left) != 1 {
-		t.Errorf("directories: %v", left)
-	}
+	expect.Equal(t, "directories after the removal", folders(t, fsys, "/data"), []string{"t-0"})
 }
 
 func TestClose_is_not_clean_if_a_held_file_could_not_be_written(t *testing.T) {
@@ -140,12 +139,11 @@ func TestClose_is_not_clean_if_a_held_file_could_not_be_written(t *testing.T) {
 	testkit.Check(t, l.AssignEpoch(1))
 	mustAppend(t, l, produce{leaderEpoch: 1})
 	release := testkit.Must(fsys.Hold(l.Dir() + "/" + string(storage.FileLeaderEpochs)))
-	if err := l.Close(testNow); !errors.Is(err, storage.ErrFileUnavailable) {
-		t.Errorf("closing: %v", err)
-	}
+	expect.ErrorIs(t, "closing the log", l.Close(testNow), storage.ErrFileUnavailable)
 	testkit.Check(t, m.Close())
 	release()
-	if m, l = openCrashLog(t, fsys, testConfig()); m.CleanStart() || l.LatestEpoch() != 1 {
-		t.Errorf("clean: %v, leader epoch %d", m.CleanStart(), l.LatestEpoch())
-	}
+
+	m, l = openCrashLog(t, fsys, testConfig())
+	expect.Equal(t, "the next start follows a clean shutdown", m.CleanStart(), false)
+	expect.Equal(t, "latest leader epoch", l.LatestEpoch(), 1)
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -40,18 +41,20 @@ func TestLog_on_the_disk_outlasts_a_program_that_holds_a_segment(t *testing.T) {
 		held := testkit.Must(os.Open(l.Dir() + "/00000000000000000000.log"))
 		done, err := step.do()
 		testkit.Check(t, held.Close())
-		if done || l.Err() != nil || err != nil && !errors.Is(err, storage.ErrFileUnavailable) {
-			t.Fatalf("%s while the segment is held: %v, %v", step.name, done, err)
+		if !errors.Is(err, storage.ErrFileUnavailable) {
+			expect.RequireNoError(t, step.name+" while the segment is held", err)
 		}
-		if done, err := step.do(); !done || err != nil {
-			t.Fatalf("%s afterwards: %v, %v", step.name, done, err)
-		}
+		expect.RequireEqual(t, step.name+" has had an effect while the segment is held", done, false)
+		expect.RequireNoError(t, "Log.Err after the "+step.name, l.Err())
+
+		done, err = step.do()
+		expect.RequireNoError(t, step.name+" after the segment was released", err)
+		expect.RequireEqual(t, step.name+" has had an effect after the segment was released", done, true)
 	}
+
 	held := testkit.Must(os.Open(l.Dir() + "/partition.metadata"))
 	testkit.Check(t, m.Delete(testTP))
 	testkit.Check(t, held.Close())
 	testkit.Check(t, m.RemoveDeleted(muchLater))
-	if left := folders(t, vfs.OS(), dir); len(left) > 0 {
-		t.Errorf("after the deletion: %v", left)
-	}
+	expect.Equal(t, "directories after the deletion", folders(t, vfs.OS(), dir), nil)
 }

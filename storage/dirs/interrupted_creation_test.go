@@ -29,7 +29,7 @@ func TestADirectoryWhoseCreationWasInterruptedServesTheNextTopicOfItsName(t *tes
 		return nil
 	})
 	if open(disk, storage.TopicID{1}) == nil {
-		t.Fatal("the creation of the first log wasn't interrupted")
+		t.Fatal("creation of the first log: got no error, want it interrupted")
 	}
 
 	disk = disk.Clone()

@@ -4,9 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -134,8 +138,12 @@ func headersOf(t testing.TB, r storage.Records) (headers []batch.Header) {
 	}
 	for len(b) > 0 {
 		h, err := batch.ParseHeader(b)
-		if err != nil || h.Size() > len(b) || !batch.ValidCRC(b[:h.Size()]) {
-			t.Fatalf("a damaged batch: %v, %v", h, err)
+		expect.RequireNoError(t, "parsing a batch of a read", err)
+		if h.Size() > len(b) {
+			t.Fatalf("bytes of %v: got %d, want the whole batch", h, len(b))
+		}
+		if !batch.ValidCRC(b[:h.Size()]) {
+			t.Fatalf("checksum of %v: got a wrong one, want a valid one", h)
 		}
 		headers, b = append(headers, h), b[h.Size():]
 	}
@@ -147,12 +155,22 @@ func readAll(t testing.TB, l *storage.Log) (headers []batch.Header) {
 	t.Helper()
 	for at := l.LogStartOffset(); at < l.LogEndOffset(); {
 		r, err := l.Read(at, l.LogEndOffset(), 1<<20, true)
-		if err != nil || r.Next <= at {
-			t.Fatalf("nothing read at %d of %d: %v", at, l.LogEndOffset(), err)
+		expect.RequireNoError(t, fmt.Sprintf("reading at offset %d", at), err)
+		if r.Next <= at {
+			t.Fatalf("next offset of a read at %d of %d: got %d, want a higher one", at, l.LogEndOffset(), r.Next)
 		}
 		at, headers = r.Next, append(headers, headersOf(t, r)...)
 	}
 	return headers
+}
+
+// lines returns one line for each batch.
+func lines(headers []batch.Header) string {
+	var b strings.Builder
+	for _, h := range headers {
+		fmt.Fprintln(&b, h)
+	}
+	return b.String()
 }
 
 // state returns the state of a log that clients can observe, as text to compare.
@@ -160,10 +178,22 @@ func state(t testing.TB, l *storage.Log) string {
 	t.Helper()
 	aborted, err := l.AbortedTxns(l.LogStartOffset(), l.LogEndOffset())
 	testkit.Check(t, err)
-	return fmt.Sprint(l.LogStartOffset(), l.LogEndOffset(), l.LatestEpoch(), l.Producers(), aborted, readAll(t, l))
+	return fmt.Sprintf("start %d end %d latest epoch %d\nproducers %+v\naborted transactions %+v\n%s",
+		l.LogStartOffset(), l.LogEndOffset(), l.LatestEpoch(), l.Producers(), aborted, lines(readAll(t, l)))
 }
 
-// directories lists the directories in a data directory.
+// exists reports whether there is a file or directory with this name.
+func exists(t testing.TB, fsys vfs.FS, name string) bool {
+	t.Helper()
+	_, err := fsys.Stat(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	testkit.Check(t, err)
+	return true
+}
+
+// folders lists the directories in a data directory.
 func folders(t testing.TB, fsys vfs.FS, dir string) []string {
 	t.Helper()
 	entries, err := fsys.ReadDir(dir)

@@ -1,9 +1,10 @@
 package dirs
 
 import (
-	"errors"
+	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -16,29 +17,29 @@ var (
 
 func TestOpen_rejects_a_partition_that_would_share_a_directory(t *testing.T) {
 	for _, lazy := range []bool{true, false} {
-		cfg := managerConfig(vfs.NewMem(vfs.MemOptions{FoldCase: true}))
-		cfg.LazyDirs = lazy
-		m := openTestManager(t, cfg)
-		wantRejected := func(tp storage.TopicPartition) {
-			t.Helper()
-			if _, err := m.Open(tp, otherID, testConfig()); !errors.Is(err, ErrCaseCollision) || m.Dirs()[0].Err != nil {
-				t.Fatalf("lazy: %v; opening %v: %v", lazy, tp, err)
+		t.Run(fmt.Sprintf("lazy=%t", lazy), func(t *testing.T) {
+			cfg := managerConfig(vfs.NewMem(vfs.MemOptions{FoldCase: true}))
+			cfg.LazyDirs = lazy
+			m := openTestManager(t, cfg)
+			wantRejected := func(tp storage.TopicPartition) {
+				t.Helper()
+				_, err := m.Open(tp, otherID, testConfig())
+				expect.RequireErrorIs(t, fmt.Sprintf("opening %v", tp), err, ErrCaseCollision)
+				expect.RequireNoError(t, "state of the data directory", m.Dirs()[0].Err)
+				testkit.Check(t, m.Delete(tp)) // must not touch the other directory
 			}
-			testkit.Check(t, m.Delete(tp)) // must not touch the other directory
-		}
-		l := openIn(t, m, testConfig())
-		wantRejected(upperTP) // before the directory exists
-		wantRejected(storage.TopicPartition{Topic: "__CLUSTER_METADATA"})
-		fill(t, l, 3)
-		testkit.Check(t, m.Close())
+			l := openIn(t, m, testConfig())
+			wantRejected(upperTP) // before the directory exists
+			wantRejected(storage.TopicPartition{Topic: "__CLUSTER_METADATA"})
+			fill(t, l, 3)
+			testkit.Check(t, m.Close())
 
-		m = openTestManager(t, cfg)
-		wantRejected(upperTP) // before the first log is open
-		if n := len(readAll(t, openIn(t, m, testConfig()))); n != 3 {
-			t.Errorf("lazy: %v; %d records are left", lazy, n)
-		}
-		testkit.Check(t, m.Delete(testTP))
-		fill(t, testkit.Must(m.Open(upperTP, otherID, testConfig())), 1)
+			m = openTestManager(t, cfg)
+			wantRejected(upperTP) // before the first log is open
+			expect.Equal(t, "batches of the first partition", len(readAll(t, openIn(t, m, testConfig()))), 3)
+			testkit.Check(t, m.Delete(testTP))
+			fill(t, testkit.Must(m.Open(upperTP, otherID, testConfig())), 1)
+		})
 	}
 }
 
@@ -46,9 +47,8 @@ func TestOpen_keeps_both_spellings_on_a_case_sensitive_file_system(t *testing.T)
 	m, l := openCrashLog(t, vfs.NewMem(vfs.MemOptions{}), testConfig())
 	fill(t, l, 3)
 	fill(t, testkit.Must(m.Open(upperTP, otherID, testConfig())), 1)
-	if n := len(readAll(t, l)); n != 3 || m.FoldsCase() {
-		t.Errorf("%d records are left; ignores case: %v", n, m.FoldsCase())
-	}
+	expect.Equal(t, "batches of the first partition", len(readAll(t, l)), 3)
+	expect.Equal(t, "the file system ignores case", m.FoldsCase(), false)
 }
 
 // The directory may also appear because an operator copies it in while the broker runs.
@@ -59,17 +59,16 @@ func TestFirstWrite_leaves_the_segments_of_an_existing_directory_alone(t *testin
 	for _, name := range files {
 		testkit.Check(t, vfs.ReplaceFile(fsys, "/data/t-0", name, []byte("theirs")))
 	}
-	if _, err := (produce{}).to(l); !errors.Is(err, storage.ErrInconsistentTopicID) || m.Dirs()[0].Err != nil {
-		t.Errorf("the first write: %v; the directory: %v", err, m.Dirs()[0].Err)
-	}
+
+	_, err := (produce{}).to(l)
+	expect.ErrorIs(t, "the first append", err, storage.ErrInconsistentTopicID)
+	expect.ErrorIs(t, "state of the data directory", m.Dirs()[0].Err, nil)
 	for _, name := range files {
-		if got := string(slurp(t, fsys, "/data/t-0/"+name)); got != "theirs" {
-			t.Errorf("%s has %q", name, got)
-		}
+		expect.Equal(t, "contents of "+name, string(slurp(t, fsys, "/data/t-0/"+name)), "theirs")
 	}
 }
 
-func TestCheckTopicNames(t *testing.T) {
+func TestCheckTopicNames_rejects_names_that_would_share_a_directory(t *testing.T) {
 	for _, c := range []struct {
 		folds  bool
 		topics []string
@@ -81,11 +80,8 @@ func TestCheckTopicNames(t *testing.T) {
 		{false, []string{"Orders", "orders"}, nil},
 	} {
 		fsys := vfs.NewMem(vfs.MemOptions{FoldCase: c.folds})
-		if err := CheckTopicNames(fsys, []string{"/not/yet"}, c.topics); !errors.Is(err, c.want) {
-			t.Errorf("%+v: %v", c, err)
-		}
-		if left := testkit.Must(fsys.ReadDir("/")); len(left) > 0 {
-			t.Errorf("%+v leaves %v", c, left)
-		}
+		what := fmt.Sprintf("check of %q (ignoring case: %t)", c.topics, c.folds)
+		expect.ErrorIs(t, what, CheckTopicNames(fsys, []string{"/not/yet"}, c.topics), c.want)
+		expect.Equal(t, "files left by the "+what, fileNames(t, fsys, "/"), nil)
 	}
 }

@@ -11,41 +11,40 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestManager_identity_and_lock(t *testing.T) {
+func TestManager_locks_its_directory_and_rejects_another_cluster_or_node(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	cfg := managerConfig(fsys)
 	cfg.ClusterID = ""
 	m := openTestManager(t, cfg)
-	if m.ClusterID() != "" {
-		t.Fatal(m.ClusterID())
-	}
+	expect.RequireEqual(t, "cluster ID of a new directory", m.ClusterID(), "")
 	id := m.Dirs()[0].ID
-	if _, err := OpenManager(context.Background(), cfg); !errors.Is(err, ErrDirLocked) ||
-		!strings.Contains(err.Error(), "/data") {
-		t.Fatalf("a second user of the directory: %v", err)
-	}
+	_, err := OpenManager(context.Background(), cfg)
+	expect.RequireErrorIs(t, "a second Manager of the directory", err, ErrDirLocked)
+	expect.ErrorContains(t, "a second Manager of the directory", err, "/data")
+
 	testkit.Check(t, m.SetClusterID("abc"))
-	if err := m.SetClusterID("other"); !errors.Is(err, ErrForeignCluster) {
-		t.Fatal(err)
-	}
+	expect.RequireErrorIs(t, "setting another cluster ID", m.SetClusterID("other"), ErrForeignCluster)
 	b := string(slurp(t, fsys, "/data/meta.properties"))
 	for _, line := range []string{"version=1\n", "cluster.id=abc\n", "node.id=3\n",
 		"directory.id=" + storage.FormatID(id) + "\n"} {
 		if !strings.Contains(b, line) {
-			t.Fatalf("%q isn't in %q", line, b)
+			t.Fatalf("meta.properties: got %q, want it to contain %q", b, line)
 		}
 	}
+
 	testkit.Check(t, m.Close())
 	m = openTestManager(t, cfg)
-	if m.ClusterID() != "abc" || m.Dirs()[0].ID != id {
-		t.Fatal(m.ClusterID(), m.Dirs())
-	}
+	expect.Equal(t, "cluster ID after a restart", m.ClusterID(), "abc")
+	expect.Equal(t, "directory ID after a restart", m.Dirs()[0].ID, id)
 	testkit.Check(t, m.Close())
+
 	for _, c := range []struct {
 		change func(*ManagerConfig)
 		want   error
@@ -55,16 +54,23 @@ func TestManager_identity_and_lock(t *testing.T) {
 	} {
 		cfg := managerConfig(fsys)
 		c.change(&cfg)
-		if _, err := OpenManager(context.Background(), cfg); !errors.Is(err, c.want) {
-			t.Fatalf("%v, want %v", err, c.want)
-		}
+		_, err := OpenManager(context.Background(), cfg)
+		expect.RequireErrorIs(t, fmt.Sprintf("OpenManager as node %d of cluster %s", cfg.NodeID, cfg.ClusterID), err, c.want)
 	}
 	openTestManager(t, managerConfig(fsys)) // no directory stayed locked
 }
 
-func TestManager_LOG_04_DREC_05_restart_after_clean_stop_and_crash(t *testing.T) {
+func TestManager_LOG_04_DREC_05_offsets_and_producers_survive_a_clean_shutdown_and_a_crash(t *testing.T) {
 	for _, clean := range []bool{true, false} {
 		t.Run(fmt.Sprintf("clean=%v", clean), func(t *testing.T) {
+			describe := func(l *storage.Log) string {
+				return fmt.Sprintf("start %d end %d producers %+v", l.LogStartOffset(), l.LogEndOffset(), l.Producers())
+			}
+			wantFile := func(fsys vfs.FS, name, want string) {
+				t.Helper()
+				expect.RequireEqual(t, "contents of "+name, string(slurp(t, fsys, "/data/"+name)), want)
+			}
+
 			fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 			m := openTestManager(t, managerConfig(fsys))
 			var want []string
@@ -76,52 +82,40 @@ func TestManager_LOG_04_DREC_05_restart_after_clean_stop_and_crash(t *testing.T)
 				}
 				l.SetHighWatermark(l.LogEndOffset())
 				testkit.Check(t, l.AdvanceLogStart(int64(p)*3+1))
-				want = append(want, fmt.Sprint(l.LogStartOffset(), l.LogEndOffset(), l.Producers()))
+				want = append(want, describe(l))
 			}
+
 			if clean {
 				testkit.Check(t, m.Close())
-				if b := slurp(t, fsys, "/data/.kafka_cleanshutdown"); string(b) != `{"version":0,"brokerEpoch":-1}` {
-					t.Fatalf("%q", b)
-				}
-				if b := slurp(t, fsys, "/data/recovery-point-offset-checkpoint"); string(
-					b) != "0\n3\na-b 0 10\na-b 1 20\na-b 2 30\n" {
-					t.Fatalf("%q", b)
-				}
-				if b := slurp(t, fsys, "/data/replication-offset-checkpoint"); string(b) != "0\n3\na-b 0 10\na-b 1 20\na-b 2 30\n" {
-					t.Fatalf("%q", b)
-				}
+				wantFile(fsys, ".kafka_cleanshutdown", `{"version":0,"brokerEpoch":-1}`)
+				wantFile(fsys, "recovery-point-offset-checkpoint", "0\n3\na-b 0 10\na-b 1 20\na-b 2 30\n")
+				wantFile(fsys, "replication-offset-checkpoint", "0\n3\na-b 0 10\na-b 1 20\na-b 2 30\n")
 			} else {
 				fsys = fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})
 			}
 			starts := testkit.Must(ReadInventory(fsys, "/data")).LogStarts
-			if got := fmt.Sprint(starts); got != "map[a-b-0:1 a-b-1:4 a-b-2:7]" {
-				t.Fatal(got)
-			}
+			expect.RequireEqual(t, "stored log start offsets", fmt.Sprint(starts), "map[a-b-0:1 a-b-1:4 a-b-2:7]")
+
 			m = openTestManager(t, managerConfig(fsys))
-			if _, err := fsys.Stat("/data/.kafka_cleanshutdown"); err == nil {
-				t.Fatal("the mark of a clean stop is still there")
-			}
+			expect.RequireEqual(t, "the clean-shutdown file exists after the start",
+				exists(t, fsys, "/data/.kafka_cleanshutdown"), false)
 			stored := m.Existing()
 			last := StoredLog{storage.TopicPartition{Topic: "a-b", Partition: 2}, storage.TopicID{9}, "/data"}
-			if len(stored) != 3 || stored[2] != last {
-				t.Fatal(stored)
-			}
+			expect.RequireEqual(t, "stored logs", len(stored), 3)
+			expect.RequireEqual(t, "last stored log", stored[2], last)
 			for i, s := range stored {
 				l, err := m.Open(s.TP, s.TopicID, testConfig())
 				testkit.Check(t, err)
-				if got := fmt.Sprint(l.LogStartOffset(), l.LogEndOffset(), l.Producers()); got != want[i] {
-					t.Fatalf("%s, want %s", got, want[i])
-				}
+				expect.RequireEqual(t, fmt.Sprintf("%v after the restart", s.TP), describe(l), want[i])
 			}
 			if clean {
-				if hw, ok := m.CheckpointedHighWatermark(storage.TopicPartition{Topic: "a-b", Partition: 1}); !ok || hw != 20 {
-					t.Fatal(hw, ok)
-				}
+				checkpointed, ok := m.CheckpointedHighWatermark(storage.TopicPartition{Topic: "a-b", Partition: 1})
+				expect.Equal(t, "the checkpoint has a high watermark for a-b-1", ok, true)
+				expect.Equal(t, "checkpointed high watermark of a-b-1", checkpointed, 20)
 			}
+
 			testkit.Check(t, m.Close())
-			if b := slurp(t, fsys, "/data/log-start-offset-checkpoint"); string(b) != "0\n3\na-b 0 1\na-b 1 4\na-b 2 7\n" {
-				t.Fatalf("%q", b)
-			}
+			wantFile(fsys, "log-start-offset-checkpoint", "0\n3\na-b 0 1\na-b 1 4\na-b 2 7\n")
 		})
 	}
 }
@@ -137,8 +131,9 @@ func TestManager_a_partition_recreated_after_a_stray_rename_starts_empty(t *test
 		}
 		l, err := m.Open(testTP, id, testConfig())
 		testkit.Check(t, err)
-		if life == 2 && (l.LogStartOffset() != 0 || l.LogEndOffset() != 20) {
-			t.Fatalf("the new log is [%d, %d), not [0, 20)", l.LogStartOffset(), l.LogEndOffset())
+		if life == 2 {
+			expect.Equal(t, "log start offset of the new log", l.LogStartOffset(), 0)
+			expect.Equal(t, "log end offset of the new log", l.LogEndOffset(), 20)
 		}
 		for range 20 {
 			mustAppend(t, l, produce{})
@@ -164,33 +159,30 @@ func TestManager_a_deleted_and_recreated_partition_is_empty(t *testing.T) {
 			testkit.Check(t, l.Sync())
 			testkit.Check(t, l.AdvanceLogStart(15))
 			testkit.Check(t, m.Checkpoint())
+
 			testkit.Check(t, m.Delete(tp))
-			if err := m.Delete(tp); err != nil {
-				t.Fatalf("what isn't there: %v", err)
-			}
-			if _, err := (produce{}).to(l); !errors.Is(err, storage.ErrClosed) {
-				t.Fatal(err)
-			}
-			if _, err := l.Read(15, 20, 100, true); !errors.Is(err, storage.ErrClosed) {
-				t.Fatal(err)
-			}
-			if len(m.Existing()) != 0 || len(m.Logs()) != 0 {
-				t.Fatal("still there")
-			}
+			expect.RequireNoError(t, "deleting the partition again", m.Delete(tp))
+			_, err = (produce{}).to(l)
+			expect.RequireErrorIs(t, "append to the deleted log", err, storage.ErrClosed)
+			_, err = l.Read(15, 20, 100, true)
+			expect.RequireErrorIs(t, "read of the deleted log", err, storage.ErrClosed)
+			expect.RequireEqual(t, "stored logs after the deletion", m.Existing(), nil, cmpopts.EquateEmpty())
+			expect.RequireEqual(t, "open logs after the deletion", len(m.Logs()), 0)
+
 			l, err = m.Open(tp, storage.TopicID{2}, testConfig())
 			testkit.Check(t, err)
-			if info := mustAppend(t, l, produce{}); info.FirstOffset != 0 || info.LogStartOffset != 0 {
-				t.Fatal(info)
-			}
+			info := mustAppend(t, l, produce{})
+			expect.RequireEqual(t, "offset of the new log's first append", info.FirstOffset, 0)
+			expect.RequireEqual(t, "log start offset of the new log", info.LogStartOffset, 0)
+
 			if crash {
 				fsys = fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})
 				m = openTestManager(t, managerConfig(fsys))
 				if l, err = m.Open(tp, storage.TopicID{2}, testConfig()); err != nil {
 					t.Fatal(err)
 				}
-				if l.LogStartOffset() != 0 || l.LogEndOffset() != 1 {
-					t.Fatal(l.LogStartOffset(), l.LogEndOffset())
-				}
+				expect.Equal(t, "log start offset after a crash", l.LogStartOffset(), 0)
+				expect.Equal(t, "log end offset after a crash", l.LogEndOffset(), 1)
 			} else {
 				waiting := func() (n int) {
 					entries, err := fsys.ReadDir("/data")
@@ -203,12 +195,10 @@ func TestManager_a_deleted_and_recreated_partition_is_empty(t *testing.T) {
 					return n
 				}
 				delay := testConfig().FileDeleteDelayMillis
-				if err := m.RemoveDeleted(testNow + delay - 1); err != nil || waiting() != 1 {
-					t.Fatal(err, waiting())
-				}
-				if err := m.RemoveDeleted(testNow + delay); err != nil || waiting() != 0 {
-					t.Fatal(err, waiting())
-				}
+				testkit.Check(t, m.RemoveDeleted(testNow+delay-1))
+				expect.RequireEqual(t, "-delete directories before the delay", waiting(), 1)
+				testkit.Check(t, m.RemoveDeleted(testNow+delay))
+				expect.Equal(t, "-delete directories after the delay", waiting(), 0)
 			}
 		})
 	}
@@ -226,18 +216,18 @@ func TestManager_corrupt_checkpoints_are_recreated(t *testing.T) {
 					mustAppend(t, l, produce{size: 200})
 				}
 				testkit.Check(t, m.Checkpoint())
+
 				fsys = fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})
 				spit(t, fsys, "/data/"+file, []byte(content))
 				m = openTestManager(t, managerConfig(fsys))
-				if l = openIn(t, m, testConfig()); l.LogEndOffset() != 20 {
-					t.Fatal(l.LogEndOffset())
-				}
+				l = openIn(t, m, testConfig())
+				expect.RequireEqual(t, "log end offset", l.LogEndOffset(), 20)
+
 				l.SetHighWatermark(20)
 				testkit.Check(t, l.AdvanceLogStart(3))
 				testkit.Check(t, m.Close())
-				if _, err := readOffsets(fsys, "/data/"+file); err != nil {
-					t.Fatal(err)
-				}
+				_, err := readOffsets(fsys, "/data/"+file)
+				expect.ErrorIs(t, "reading the checkpoint after a clean shutdown", err, nil)
 			})
 		}
 	}
@@ -250,25 +240,21 @@ func TestManager_Abandon_writes_nothing(t *testing.T) {
 	for range 20 {
 		mustAppend(t, l, produce{})
 	}
+
 	fsys.SetFault(func(op vfs.Op) error {
 		if op.Kind != vfs.OpRead {
-			t.Errorf("%s of %s", op.Kind, op.Name)
+			t.Errorf("operations of Abandon: got a %s of %s, want only reads", op.Kind, op.Name)
 		}
 		return nil
 	})
 	m.Abandon()
 	m.Abandon()
 	fsys.SetFault(nil)
+
 	m = openTestManager(t, managerConfig(fsys))
-	if m.CleanStart() {
-		t.Error("the directories count as cleanly closed")
-	}
-	if l, err := m.Open(testTP, testID, testConfig()); err != nil || l.LogEndOffset() != 20 {
-		t.Errorf("%d records are left of 20: %v", l.LogEndOffset(), err)
-	}
-	if err := m.Close(); err != nil {
-		t.Error(err)
-	}
+	expect.Equal(t, "the next start follows a clean shutdown", m.CleanStart(), false)
+	expect.Equal(t, "log end offset", openIn(t, m, testConfig()).LogEndOffset(), 20)
+	expect.ErrorIs(t, "Close", m.Close(), nil)
 }
 
 func TestManager_a_stopped_log_leaves_no_clean_mark(t *testing.T) {
@@ -279,25 +265,22 @@ func TestManager_a_stopped_log_leaves_no_clean_mark(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if e, err := fsys.ReadDir("/one"); err != nil || len(e) < 4 {
-		t.Fatalf("not spread over the directories: %v, %v", e, err)
+	if names := fileNames(t, fsys, "/one"); len(names) < 4 {
+		t.Fatalf("entries of /one: got %q, want at least 4, with its share of the partitions", names)
 	}
+
 	boom := errors.New("boom")
 	l := m.Logs()[0]
 	fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpWrite }, boom))
-	if _, err := (produce{}).to(l); !errors.Is(err, boom) {
-		t.Fatal(err)
-	}
+	_, err := (produce{}).to(l)
+	expect.RequireErrorIs(t, "append that fails", err, boom)
 	fsys.SetFault(nil)
-	if _, err := (produce{}).to(m.Logs()[1]); err != nil {
-		t.Fatalf("another log stopped too: %v", err)
-	}
-	if err := m.Close(); !errors.Is(err, boom) {
-		t.Fatal(err)
-	}
-	if _, err := fsys.Stat(path.Dir(l.Dir()) + "/.kafka_cleanshutdown"); err == nil {
-		t.Fatal("marked as clean")
-	}
+	_, err = (produce{}).to(m.Logs()[1])
+	expect.RequireNoError(t, "append to another log", err)
+
+	expect.RequireErrorIs(t, "Close", m.Close(), boom)
+	expect.Equal(t, "the stopped log's directory has a clean-shutdown file",
+		exists(t, fsys, path.Dir(l.Dir())+"/.kafka_cleanshutdown"), false)
 }
 
 // A log that stopped after an error isn't cleanly closed, however often Close is called, so its directory gets no
@@ -308,19 +291,18 @@ func TestManager_Close_a_log_that_had_stopped_is_never_clean(t *testing.T) {
 	mustAppend(t, l, produce{n: 1, size: 150, ts: testNow})
 	mem = mem.Clone()
 	m, l := openCrashLog(t, mem, testConfig())
+
 	mem.SetFault(vfs.FailWhere(func(op vfs.Op) bool {
 		return op.Kind == vfs.OpWrite &&
 			strings.HasSuffix(op.Name, ".log")
 	}, syscall.EIO))
-	if err := l.Sync(); err == nil || l.Err() == nil {
-		t.Fatal(err, l.Err())
-	}
+	expect.RequireErrorIs(t, "sync that can't rewrite the recovered bytes", l.Sync(), syscall.EIO)
+	expect.RequireErrorIs(t, "Log.Err", l.Err(), syscall.EIO)
+
 	mem.SetFault(nil)
 	_ = l.Close(testNow)
 	_ = m.Close()
-	if _, err := mem.Stat("/data/" + cleanShutdownFile); err == nil {
-		t.Fatal("the directory counts as stopped cleanly")
-	}
+	expect.Equal(t, "the clean-shutdown file exists", exists(t, mem, "/data/"+cleanShutdownFile), false)
 }
 
 func TestManager_Close_marks_the_directories_whose_logs_were_closed(t *testing.T) {
@@ -331,16 +313,13 @@ func TestManager_Close_marks_the_directories_whose_logs_were_closed(t *testing.T
 		testkit.Check(t, err)
 		fill(t, l, 1)
 	}
+
 	mem.SetFault(vfs.FailWhere(func(op vfs.Op) bool {
 		return op.Kind == vfs.OpWrite && strings.HasPrefix(op.Name, "/a/t-")
 	}, syscall.ENOSPC))
-	if err := m.Close(); !errors.Is(err, storage.ErrNoSpace) {
-		t.Fatal(err)
-	}
+	expect.RequireErrorIs(t, "Close", m.Close(), storage.ErrNoSpace)
 	for dir, want := range map[string]bool{"/a": false, "/b": true} {
-		if _, err := mem.Stat(dir + "/" + cleanShutdownFile); (err == nil) != want {
-			t.Errorf("%s: the marker exists: %v", dir, err == nil)
-		}
+		expect.Equal(t, dir+" has a clean-shutdown file", exists(t, mem, dir+"/"+cleanShutdownFile), want)
 	}
 }
 
@@ -348,14 +327,16 @@ func TestManager_fresh_directory_costs_few_operations(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	m := openTestManager(t, managerConfig(fsys))
 	if n := fsys.Ops(); n > 9 {
-		t.Fatalf("%d operations to open", n)
+		t.Fatalf("operations to open a new directory: got %d, want at most 9", n)
 	}
+
 	before := fsys.Ops()
 	l := openIn(t, m, testConfig())
 	testkit.Check(t, l.AssignEpoch(0))
 	if n := fsys.Ops() - before; n > 8 {
-		t.Fatalf("%d operations for a new partition", n)
+		t.Fatalf("operations for a new partition: got %d, want at most 8", n)
 	}
+
 	syncs := 0
 	fsys.SetFault(func(op vfs.Op) error {
 		if op.Kind == vfs.OpSync || op.Kind == vfs.OpSyncDir {
@@ -363,9 +344,9 @@ func TestManager_fresh_directory_costs_few_operations(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 1}, testID, testConfig()); err != nil || syncs != 0 {
-		t.Fatalf("%d syncs for a new partition, %v", syncs, err)
-	}
+	_, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 1}, testID, testConfig())
+	testkit.Check(t, err)
+	expect.Equal(t, "syncs for a new partition", syncs, 0)
 }
 
 // Partitions without writes cause no disk operations after a clean shutdown, and few after a crash, although each
@@ -384,26 +365,30 @@ func TestManager_idle_partitions_cost_little(t *testing.T) {
 			}
 		}
 	}
+
 	m = openTestManager(t, managerConfig(fsys))
 	open(0)
 	testkit.Check(t, m.Close())
 	for round := range 2 {
 		crashed := round == 1
-		epoch := int32(0)
+		epoch, maxToOpen, maxToStop := int32(0), int64(0), int64(8)
 		if crashed {
 			epoch = 1 // after an unclean shutdown a new epoch begins
+			maxToOpen, maxToStop = 6*written, 8+2*written+3*partitions
 		}
+
 		m = openTestManager(t, managerConfig(fsys))
 		before := fsys.Ops()
 		open(epoch)
-		if n := fsys.Ops() - before; !crashed && n != 0 || n > 6*written {
-			t.Errorf("crashed %v: %d operations to open", crashed, n)
+		if n := fsys.Ops() - before; n > maxToOpen {
+			t.Errorf("operations to open the logs (after a crash: %t): got %d, want at most %d", crashed, n, maxToOpen)
 		}
+
 		before = fsys.Ops()
 		testkit.Check(t, m.Checkpoint())
 		testkit.Check(t, m.Close())
-		if n := fsys.Ops() - before; !crashed && n > 8 || n > 8+2*written+3*partitions {
-			t.Errorf("crashed %v: %d operations to stop", crashed, n)
+		if n := fsys.Ops() - before; n > maxToStop {
+			t.Errorf("operations to shut down (after a crash: %t): got %d, want at most %d", crashed, n, maxToStop)
 		}
 		if !crashed { // make the second round start as after a crash
 			testkit.Check(t, fsys.Remove("/data/"+cleanShutdownFile))
@@ -485,7 +470,7 @@ func BenchmarkManager(b *testing.B) {
 }
 
 // Opening a log may be canceled at any moment of its recovery. The next attempt finds the same log.
-func TestManager_canceled_open(t *testing.T) {
+func TestManager_a_canceled_open_leaves_the_log_as_it_was(t *testing.T) {
 	fsys, cfg, tp := vfs.NewMem(vfs.MemOptions{TrackSync: true}), testConfig(), storage.TopicPartition{Topic: "a"}
 	cfg.SegmentBytes = 500
 	m := openTestManager(t, managerConfig(fsys))
@@ -493,26 +478,27 @@ func TestManager_canceled_open(t *testing.T) {
 	testkit.Check(t, err)
 	abortSome(t, l, 10)
 	want := state(t, l)
+
 	for moment := 0; ; moment++ {
 		m := openTestManager(t, managerConfig(fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})))
 		requested := 0
 		l, err := m.OpenAs(tp, storage.TopicID{9}, cfg,
 			Opening{Canceled: func() bool { requested++; return requested > moment }})
 		if err == nil {
-			if moment < 20 || state(t, l) != want {
-				t.Fatalf("after %d moments: %s, want %s", moment, state(t, l), want)
+			if moment < 20 {
+				t.Fatalf("moments at which the open can be canceled: got %d, want at least 20", moment)
 			}
+			expect.RequireEqual(t, "state of the log after an open that isn't canceled", state(t, l), want)
 			return
 		}
-		if !errors.Is(err, storage.ErrClosed) || requested != moment+1 {
-			t.Fatalf("given up at moment %d: %v, asked %d times", moment, err, requested)
-		}
+
+		what := fmt.Sprintf("open that is canceled at moment %d", moment)
+		expect.RequireErrorIs(t, what, err, storage.ErrClosed)
+		expect.RequireEqual(t, "calls of Canceled in the "+what, requested, moment+1)
 		if l, err = m.OpenKnown(tp, storage.TopicID{9}, cfg); err != nil {
 			t.Fatal(err)
 		}
-		if got := state(t, l); got != want {
-			t.Fatalf("after it was given up at moment %d: %s, want %s", moment, got, want)
-		}
+		expect.RequireEqual(t, "state of the log after an "+what, state(t, l), want)
 		testkit.Check(t, m.Close())
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -34,7 +35,7 @@ func TestOpenManager_warns_of_a_directory_that_is_gone(t *testing.T) {
 			cfg.Logger = slog.New(slog.NewTextHandler(&said, nil))
 			testkit.Check(t, openTestManager(t, cfg).Close())
 			if warns := strings.Contains(said.String(), "partitions=["+testTP.String()+"]"); warns != c.warns {
-				t.Errorf("the log says: %s", &said)
+				t.Errorf("startup warns about the partition: got %t, want %t; the log:\n%s", warns, c.warns, &said)
 			}
 		})
 	}
@@ -63,9 +64,8 @@ func TestOpenAs_reports_the_removed_directory_of_an_only_replica_as_damage(t *te
 		cfg.Replicated = c.inCluster
 		for start := range 2 {
 			m = openTestManager(t, cfg)
-			if got := fmt.Sprint(testkit.Must(m.OpenAs(testTP, l.TopicID(), testConfig(), c.how)).Damaged()); got != c.damaged {
-				t.Errorf("%s, start %d: damaged offsets %s, want %s", name, start, got, c.damaged)
-			}
+			damaged := testkit.Must(m.OpenAs(testTP, l.TopicID(), testConfig(), c.how)).Damaged()
+			expect.Equal(t, fmt.Sprintf("%s: damaged offsets at start %d", name, start), fmt.Sprint(damaged), c.damaged)
 			testkit.Check(t, m.Close())
 		}
 	}

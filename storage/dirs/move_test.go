@@ -2,6 +2,7 @@ package dirs
 
 import (
 	"errors"
+	"fmt"
 	"path"
 	"regexp"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -26,10 +28,18 @@ func moveTo(t testing.TB, m *Manager, tp storage.TopicPartition, dir string, ste
 			return
 		}
 	}
-	t.Fatal("the move doesn't end")
+	t.Fatal("the move is still in progress after 10,000 steps, want it to end")
 }
 
-func TestMove_ADM_01_cancelled_and_changed(t *testing.T) {
+// wantStep copies 300 bytes, and ends the test unless that succeeds and the move has then ended or not, as wanted.
+func wantStep(t *testing.T, what string, mv *Move, wantEnded bool) {
+	t.Helper()
+	_, ended, _, err := mv.Step(300)
+	expect.RequireNoError(t, "step of "+what, err)
+	expect.RequireEqual(t, what+" has ended", ended, wantEnded)
+}
+
+func TestMove_ADM_01_ends_without_leftovers_if_it_is_redirected_canceled_or_deleted(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	m := openTestManager(t, managerConfig(fsys, "/a", "/b", "/c"))
 	l := openIn(t, m, testConfig())
@@ -40,55 +50,48 @@ func TestMove_ADM_01_cancelled_and_changed(t *testing.T) {
 		t.Helper()
 		testkit.Check(t, m.Move(testTP, dir))
 		mv := m.Moves()[0]
-		if _, ended, _, err := mv.Step(300); err != nil || ended {
-			t.Fatal(ended, err)
-		}
+		wantStep(t, "the move to "+dir, mv, false)
 		return mv
 	}
+
 	mv := begin("/b")
-	if size, lag := mv.Future(); size == 0 || lag <= 0 || lag >= l.LogEndOffset() || mv.To() != "/b" {
-		t.Fatal(size, lag)
+	expect.Equal(t, "target of the move", mv.To(), "/b")
+	size, lag := mv.Future()
+	if size == 0 {
+		t.Error("size of the future log: got 0, want some bytes")
 	}
-	if got := folders(t, fsys, "/b"); len(got) != 1 ||
-		!regexp.MustCompile(`^t-0\.[0-9a-f]{32}-future$`).MatchString(got[0]) {
-		t.Fatal(got)
+	if lag <= 0 || lag >= l.LogEndOffset() {
+		t.Errorf("lag of the future log: got %d, want 1 to %d", lag, l.LogEndOffset()-1)
 	}
-	if begin("/b") != mv {
-		t.Fatal("asking again began another move")
+	future := regexp.MustCompile(`^t-0\.[0-9a-f]{32}-future$`)
+	if got := folders(t, fsys, "/b"); len(got) != 1 || !future.MatchString(got[0]) {
+		t.Fatalf("directories in /b: got %q, want one that matches %s", got, future)
 	}
+	expect.RequireEqual(t, "a repeated request continues the same move", begin("/b") == mv, true)
+
 	other := begin("/c") // another directory
-	if _, ended, _, err := mv.Step(300); err != nil || !ended {
-		t.Fatal(ended, err)
-	}
-	if err := m.Move(testTP, "/a"); err != nil { // back to its own directory: this only cancels the move
-		t.Fatal(err)
-	}
-	if _, ended, _, err := other.Step(300); err != nil || !ended || len(m.Moves()) != 0 || l.Moving() {
-		t.Fatal(ended, err)
-	}
+	wantStep(t, "the move that was redirected", mv, true)
+
+	expect.RequireNoError(t, "a move to the log's own directory", m.Move(testTP, "/a")) // this only cancels the move
+	wantStep(t, "the canceled move", other, true)
+	expect.RequireEqual(t, "moves in progress", len(m.Moves()), 0)
+	expect.RequireEqual(t, "the log is still moving", l.Moving(), false)
 	testkit.Check(t, m.RemoveDeleted(testNow))
-	if b, c := folders(t, fsys, "/b"), folders(t, fsys, "/c"); len(b)+len(c) != 0 {
-		t.Fatal(b, c)
-	}
-	if got := state(t, l); got != before || l.Dir() != "/a/t-0" {
-		t.Fatalf("in %s: %s, want %s", l.Dir(), got, before)
-	}
+	expect.Equal(t, "directories in /b after the removal", folders(t, fsys, "/b"), nil)
+	expect.Equal(t, "directories in /c after the removal", folders(t, fsys, "/c"), nil)
+	expect.Equal(t, "directory of the log", l.Dir(), "/a/t-0")
+	expect.Equal(t, "state of the log", state(t, l), before)
+
 	mv = begin("/b")
-	if err := m.Delete(testTP); err != nil { // as if the topic were deleted
-		t.Fatal(err)
-	}
-	if _, ended, _, err := mv.Step(300); err != nil || !ended {
-		t.Fatal(ended, err)
-	}
+	testkit.Check(t, m.Delete(testTP)) // as if the topic were deleted
+	wantStep(t, "the move of a deleted partition", mv, true)
 	testkit.Check(t, m.RemoveDeleted(testNow+1e9))
 	for _, dir := range []string{"/a", "/b"} {
-		if got := folders(t, fsys, dir); len(got) != 0 {
-			t.Fatal(dir, got)
-		}
+		expect.Equal(t, "directories in "+dir+" after the deletion", folders(t, fsys, dir), nil)
 	}
 }
 
-func TestMove_ADM_01_rejections(t *testing.T) {
+func TestMove_ADM_01_rejects_unknown_and_offline_directories_and_too_long_names(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	m := openTestManager(t, managerConfig(fsys, "/a", "/b", "/c"))
 	if _, err := m.Open(testTP, testID, testConfig()); err != nil {
@@ -107,25 +110,22 @@ func TestMove_ADM_01_rejections(t *testing.T) {
 		{long, "/b", ErrDirNameTooLong},
 		{absent, "/b", storage.ErrClosed},
 	} {
-		if err := m.Move(c.tp, c.dir); !errors.Is(err, c.want) {
-			t.Errorf("%v to %s: %v, want %v", c.tp, c.dir, err, c.want)
-		}
+		expect.ErrorIs(t, fmt.Sprintf("move of %v to %s", c.tp, c.dir), m.Move(c.tp, c.dir), c.want)
 	}
+
 	testkit.Check(t, m.Prefer(absent, "/c"))
-	if l, err := m.Open(absent, storage.TopicID{7}, testConfig()); err != nil || l.Dir() != "/c/absent-0" {
-		t.Fatal(err)
-	}
+	l, err := m.Open(absent, storage.TopicID{7}, testConfig())
+	testkit.Check(t, err)
+	expect.Equal(t, "directory of a new log with a preferred directory", l.Dir(), "/c/absent-0")
+
 	m.failDir(m.dirs[2], errors.New("gone"))
 	// While one directory is offline, nothing can be moved to the others either, as in Kafka.
 	for _, dir := range []string{"/c", "/b"} {
-		if err := m.Move(testTP, dir); !errors.Is(err, storage.ErrStorage) {
-			t.Fatal(dir, err)
-		}
+		expect.RequireErrorIs(t, "move to "+dir+" while /c is offline", m.Move(testTP, dir), storage.ErrStorage)
 	}
 	testkit.Check(t, m.Move(testTP, "/a"))
-	if err := m.Prefer(storage.TopicPartition{Topic: "x"}, "/c"); !errors.Is(err, storage.ErrStorage) {
-		t.Fatal(err)
-	}
+	expect.ErrorIs(t, "preferring the offline directory", m.Prefer(storage.TopicPartition{Topic: "x"}, "/c"),
+		storage.ErrStorage)
 }
 
 // leaveDir leaves a directory of testTP in dir, with the mark of a complete copy or without.
@@ -143,7 +143,7 @@ func leaveDir(t *testing.T, fsys vfs.FS, dir string, batches int, marked bool) {
 }
 
 // Two data directories have a directory of the same partition. The right one is used.
-func TestMove_two_directories_of_a_partition(t *testing.T) {
+func TestMove_of_two_directories_of_a_partition_the_complete_one_is_used(t *testing.T) {
 	for _, c := range []struct {
 		name             string
 		a, b             int
@@ -161,25 +161,24 @@ func TestMove_two_directories_of_a_partition(t *testing.T) {
 			fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 			leaveDir(t, fsys, "/a", c.a, c.markedA)
 			leaveDir(t, fsys, "/b", c.b, c.markedB)
+
 			m := openTwoDirs(t, fsys)
 			l := openIn(t, m, testConfig())
-			if path.Dir(l.Dir()) != c.want || l.LogEndOffset() != int64(max(c.a, c.b)) {
-				t.Fatal(l.Dir(), l.LogEndOffset())
-			}
+			expect.RequireEqual(t, "data directory of the log", path.Dir(l.Dir()), c.want)
+			expect.RequireEqual(t, "log end offset", l.LogEndOffset(), int64(max(c.a, c.b)))
 			all := append(folders(t, fsys, "/a"), folders(t, fsys, "/b")...)
 			if len(all) != 2 || !slices.ContainsFunc(all, func(n string) bool { return strings.HasSuffix(n, c.aside) }) {
-				t.Fatal(all)
+				t.Fatalf("directories in /a and /b: got %q, want the log's and one that ends with %s", all, c.aside)
 			}
-			if _, err := fsys.Stat(l.Dir() + "/" + string(storage.FileMoveMark)); err == nil {
-				t.Fatal("the mark is still there")
-			}
+			expect.RequireEqual(t, "the log's directory still has the move's mark",
+				exists(t, fsys, l.Dir()+"/"+string(storage.FileMoveMark)), false)
+
 			// The other directory must not come back and be used because it is longer.
 			testkit.Check(t, l.TruncateTo(2))
 			m = openTwoDirs(t, fsys.Crash(vfs.CrashOptions{}))
-			if l, err := m.Open(testTP, testID, testConfig()); err != nil || path.Dir(l.Dir()) != c.want ||
-				l.LogEndOffset() != 2 {
-				t.Fatalf("after a loss of power it ends at %d, in %s: %v", l.LogEndOffset(), l.Dir(), err)
-			}
+			l = openIn(t, m, testConfig())
+			expect.Equal(t, "data directory after a power failure", path.Dir(l.Dir()), c.want)
+			expect.Equal(t, "log end offset after a power failure", l.LogEndOffset(), 2)
 		})
 	}
 }
@@ -208,18 +207,16 @@ func TestMove_LOG_16_of_two_directories_only_the_one_on_a_failed_disk_takes_its_
 			fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool {
 				return op.Kind == c.fails && strings.HasPrefix(op.Name, c.in+"/t-0")
 			}, syscall.EIO))
-			if _, err := m.Open(testTP, testID, testConfig()); !errors.Is(err, storage.ErrStorage) {
-				t.Errorf("%v, want a storage error", err)
-			}
-			if !slices.Equal(offline, []string{c.in}) {
-				t.Errorf("offline are %v, want %s", offline, c.in)
-			}
+
+			_, err := m.Open(testTP, testID, testConfig())
+			expect.ErrorIs(t, "Open", err, storage.ErrStorage)
+			expect.Equal(t, "offline data directories", offline, []string{c.in})
 		})
 	}
 }
 
 // Startup finds an unfinished copy that belongs to another topic of the same name. The move restarts.
-func TestMove_a_copy_that_cant_be_resumed(t *testing.T) {
+func TestMove_restarts_if_its_copy_cannot_be_resumed(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	open := func() (*Manager, *storage.Log) {
 		m := openTwoDirs(t, fsys)
@@ -230,19 +227,16 @@ func TestMove_a_copy_that_cant_be_resumed(t *testing.T) {
 	fill(t, l, 60)
 	want := state(t, l)
 	testkit.Check(t, m.Move(testTP, "/b"))
-	if _, ended, _, err := m.Moves()[0].Step(300); err != nil || ended {
-		t.Fatal(ended, err)
-	}
+	wantStep(t, "the first move", m.Moves()[0], false)
 	testkit.Check(t, m.Close())
 	spit(t, fsys, "/b/"+folders(t, fsys, "/b")[0]+"/partition.metadata",
 		[]byte("version: 0\ntopic_id: "+storage.FormatID(storage.TopicID{9})))
 
 	m, l = open()
 	moveTo(t, m, testTP, "/b", 1000)
-	if got := state(t, l); got != want || l.Dir() != "/b/t-0" {
-		t.Fatalf("in %s: %s, want %s", l.Dir(), got, want)
-	}
+	expect.Equal(t, "directory of the log", l.Dir(), "/b/t-0")
+	expect.Equal(t, "state of the log", state(t, l), want)
 	if got := folders(t, fsys, "/b"); len(got) != 2 || !strings.HasSuffix(got[1], deleteSuffix) {
-		t.Fatalf("the old copy isn't being deleted: %v", got)
+		t.Fatalf("directories in /b: got %q, want the log's and the old copy, ending with %s", got, deleteSuffix)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -19,6 +20,7 @@ func TestManager_Close_flushes_the_drive_once_for_all_logs(t *testing.T) {
 	abortSome(t, l, 4)
 	fill(t, l, 60)
 	want := state(t, l)
+
 	var syncs atomic.Int64
 	fsys.SetFault(func(op vfs.Op) error {
 		if op.Kind == vfs.OpSync || op.Kind == vfs.OpSyncDir {
@@ -28,26 +30,25 @@ func TestManager_Close_flushes_the_drive_once_for_all_logs(t *testing.T) {
 	})
 	testkit.Check(t, m.Close())
 	if n := syncs.Load(); n > 10 {
-		t.Errorf("%d syncs for %d logs", n, manyLogs+1)
+		t.Errorf("syncs for %d logs: got %d, want at most 10", manyLogs+1, n)
 	}
+
 	fsys = fsys.Crash(vfs.CrashOptions{Unsynced: vfs.LoseUnsynced})
 	if len(slurp(t, fsys, "/data/many-0/"+string(storage.FileLeaderEpochs))) == 0 {
-		t.Error("the leader epochs are gone")
+		t.Error("leader epoch checkpoint after a power failure: got an empty file, want the epochs")
 	}
 	again := openTestManager(t, managerConfig(fsys))
-	if n := missing(t, again); n > 0 || !again.CleanStart() {
-		t.Errorf("%d records are gone, clean: %v", n, again.CleanStart())
-	}
-	if got := state(t, openIn(t, again, testConfig())); got != want {
-		t.Errorf("after a power loss:\n%s\nwant\n%s", got, want)
-	}
+	expect.Equal(t, "logs that have lost their record", missing(t, again), 0)
+	expect.Equal(t, "the start follows a clean shutdown", again.CleanStart(), true)
+	expect.Equal(t, "state of the log after a power failure", state(t, openIn(t, again, testConfig())), want)
 }
 
 func TestManager_Close_trusts_no_sync_after_a_failed_flush(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{SharedFlush: true})
 	m := manyWritten(t, managerConfig(fsys))
 	fsys.SetFault(vfs.FailOnce(func(op vfs.Op) bool { return op.Kind == vfs.OpSync }, syscall.EIO))
-	if err := m.Close(); err == nil || openTestManager(t, managerConfig(fsys)).CleanStart() {
-		t.Errorf("the shutdown counts as clean; Close returned %v", err)
+	if m.Close() == nil {
+		t.Error("Close with a failed flush: got no error, want one")
 	}
+	expect.Equal(t, "the next start follows a clean shutdown", openTestManager(t, managerConfig(fsys)).CleanStart(), false)
 }

@@ -2,8 +2,7 @@ package dirs
 
 import (
 	"errors"
-	"io/fs"
-	"maps"
+	"fmt"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
@@ -30,26 +31,29 @@ func TestStartJournal_concurrent_deletions_share_their_fsyncs(t *testing.T) {
 			written.Add(op.Len)
 			return nil
 		})
+
 		before := fsys.Ops()
 		var calls sync.WaitGroup
 		for _, l := range logs {
 			calls.Go(func() { testkit.Check(t, l.AdvanceLogStart(7)) })
 		}
 		calls.Wait()
-		if ops := fsys.Ops() - before; ops > 4 || written.Load() != 50*32 {
-			t.Errorf("%d operations have written %d bytes", ops, written.Load())
+		if ops := fsys.Ops() - before; ops > 4 {
+			t.Errorf("operations for 50 deletions: got %d, want at most 4", ops)
 		}
+		expect.Equal(t, "bytes written for 50 deletions", written.Load(), 50*32)
+
 		m := openTestManager(t, managerConfig(fsys.Crash(vfs.CrashOptions{})))
 		testkit.Check(t, m.Checkpoint())
 		for _, l := range logs {
-			if start := testkit.Must(m.Open(l.Partition(), l.TopicID(), testConfig())).LogStartOffset(); start != 7 {
-				t.Fatalf("%v starts at %d after a power failure", l.Partition(), start)
-			}
+			recovered := testkit.Must(m.Open(l.Partition(), l.TopicID(), testConfig()))
+			expect.RequireEqual(t, fmt.Sprintf("log start offset of %v after a power failure", l.Partition()),
+				recovered.LogStartOffset(), 7)
 		}
 	})
 }
 
-func TestStartJournal_DREC_05_the_start_after_a_power_failure(t *testing.T) {
+func TestStartJournal_DREC_05_the_log_start_survives_a_power_failure(t *testing.T) {
 	type node struct {
 		*testing.T
 		fs *vfs.Mem
@@ -109,12 +113,12 @@ func TestStartJournal_DREC_05_the_start_after_a_power_failure(t *testing.T) {
 			fill(t, n.l, 10)
 			testkit.Check(t, errors.Join(n.l.Sync(), n.l.AdvanceLogStart(5), n.l.AdvanceLogStart(7)))
 			c.then(n)
+
 			left := n.fs.Crash(vfs.CrashOptions{})
 			l := openIn(t, open(t, left), testConfig())
-			_, err := left.Stat("/a/" + StartJournalFile)
-			if l.LogStartOffset() != c.start || !l.StartVerified() || errors.Is(err, fs.ErrNotExist) == c.journal {
-				t.Errorf("start %d, verified %v, journal: %v", l.LogStartOffset(), l.StartVerified(), err)
-			}
+			expect.Equal(t, "log start offset", l.LogStartOffset(), c.start)
+			expect.Equal(t, "the log start offset is verified", l.StartVerified(), true)
+			expect.Equal(t, "the journal exists", exists(t, left, "/a/"+StartJournalFile), c.journal)
 		})
 	}
 }
@@ -127,22 +131,18 @@ func TestStartJournal_drops_superseded_entries(t *testing.T) {
 	for offset := range int64(last) {
 		testkit.Check(t, j.advance(key, offset+1))
 	}
-	if b := slurp(t, fsys, "/a/"+StartJournalFile); len(b) != journalEntryBytes || decodeJournal(b)[key] != last {
-		t.Errorf("%d bytes with %v", len(b), decodeJournal(b))
-	}
+	b := slurp(t, fsys, "/a/"+StartJournalFile)
+	expect.Equal(t, "size of the journal", len(b), journalEntryBytes)
+	expect.Equal(t, "log start offset in the journal", decodeJournal(b)[key], last)
 }
 
-func TestStartJournal_Released(t *testing.T) {
+func TestStartJournal_Released_form_is_decoded_and_a_flipped_bit_loses_one_entry(t *testing.T) {
 	entries := journalEntries{journalKeyOf(storage.TopicID{1}, 2): 3, journalKeyOf(storage.TopicID{4}, 5): 6 << 40}
 	b := released.Form(t, StartJournalFile, entries.encode())
-	if got := decodeJournal(b); !maps.Equal(got, entries) {
-		t.Errorf("decoded %v", got)
-	}
+	expect.Equal(t, "decoded entries", decodeJournal(b), entries)
 	for i := range b {
 		b[i] ^= 1
-		if got := decodeJournal(b); len(got) != 1 {
-			t.Errorf("with a flipped bit in byte %d: %v", i, got)
-		}
+		expect.Equal(t, fmt.Sprintf("entries left with a flipped bit in byte %d", i), len(decodeJournal(b)), 1)
 		b[i] ^= 1
 	}
 }
@@ -150,8 +150,7 @@ func TestStartJournal_Released(t *testing.T) {
 func FuzzStartJournal(f *testing.F) {
 	f.Add(append(journalEntries{journalKeyOf(testID, 1): 2}.encode(), "torn"...))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if entries := decodeJournal(b); !maps.Equal(entries, decodeJournal(entries.encode())) {
-			t.Errorf("%v changes when it is rewritten", entries)
-		}
+		entries := decodeJournal(b)
+		expect.Equal(t, "entries after a round trip", decodeJournal(entries.encode()), entries, cmpopts.EquateEmpty())
 	})
 }

@@ -1,11 +1,11 @@
 package dirs
 
 import (
-	"errors"
 	"syscall"
 	"testing"
 	"testing/synctest"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -42,13 +42,9 @@ func TestManager_a_log_is_opened_once_the_directory_is_durable(t *testing.T) {
 				opened <- err
 			}()
 			synctest.Wait()
-			if len(opened) != 0 {
-				t.Error("the log is open before the directory is synced")
-			}
+			expect.Equal(t, "Open has returned before the directory is synced", len(opened) != 0, false)
 			close(release)
-			if err := <-opened; !errors.Is(err, failure) {
-				t.Errorf("opening after a sync that gave %v: %v", failure, err)
-			}
+			expect.ErrorIs(t, "Open after the directory's sync", <-opened, failure)
 			m.Abandon()
 		})
 	}

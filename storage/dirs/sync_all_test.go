@@ -1,11 +1,13 @@
 package dirs
 
 import (
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -58,17 +60,17 @@ func TestManager_Close_syncs_many_logs_with_one_call(t *testing.T) {
 		})
 		testkit.Check(t, m.Close())
 		if n := syncs.Load(); works && n > 10 {
-			t.Errorf("%d syncs", n)
+			t.Errorf("syncs with syncfs: got %d, want at most 10", n)
 		}
+
 		again := openTestManager(t, managerConfig(fsys.Crash(vfs.CrashOptions{Unsynced: vfs.LoseUnsynced})))
-		if n := missing(t, again); n > 0 || !again.CleanStart() {
-			t.Errorf("syncing together works: %v; %d records are gone, clean: %v", works, n, again.CleanStart())
-		}
+		expect.Equal(t, fmt.Sprintf("logs that have lost their record (syncfs works: %t)", works), missing(t, again), 0)
+		expect.Equal(t, fmt.Sprintf("the start follows a clean shutdown (syncfs works: %t)", works), again.CleanStart(), true)
 	}
 }
 
 // The clean shutdown marker is never durable before all records are.
-func TestManager_Close_of_many_logs_is_interrupted_by_a_power_loss(t *testing.T) {
+func TestManager_Close_of_many_logs_is_marked_clean_only_once_all_records_are_durable(t *testing.T) {
 	clean := 0
 	for moment := int64(1); ; moment += 41 {
 		fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
@@ -79,28 +81,24 @@ func TestManager_Close_of_many_logs_is_interrupted_by_a_power_loss(t *testing.T)
 		again := openTestManager(t, managerConfig(left))
 		if again.CleanStart() {
 			clean++
-			if n := missing(t, again); n > 0 {
-				t.Errorf("moment %d: marked as clean, but %d records are gone", moment, n)
-			}
+			expect.Equal(t, fmt.Sprintf("logs without their record after a clean mark at moment %d", moment), missing(t, again),
+				0)
 		}
 		if err == nil {
 			break
 		}
 	}
 	if clean == 0 {
-		t.Error("no stop was clean")
+		t.Error("shutdowns that were marked as clean: got none, want some")
 	}
 }
 
 // On a disk, Close uses syncfs, or syncs each log if the file system doesn't support that reliably.
-func TestManager_Close_of_many_logs_on_a_disk(t *testing.T) {
+func TestManager_Close_of_many_logs_on_a_disk_is_clean(t *testing.T) {
 	cfg := managerConfig(vfs.OS(), t.TempDir())
 	testkit.Check(t, manyWritten(t, cfg).Close())
 	again := openTestManager(t, cfg)
-	if n := missing(t, again); n > 0 || !again.CleanStart() {
-		t.Errorf("%d records are gone, clean: %v", n, again.CleanStart())
-	}
-	if err := again.Close(); err != nil {
-		t.Error(err)
-	}
+	expect.Equal(t, "logs that have lost their record", missing(t, again), 0)
+	expect.Equal(t, "the start follows a clean shutdown", again.CleanStart(), true)
+	expect.ErrorIs(t, "the second Close", again.Close(), nil)
 }

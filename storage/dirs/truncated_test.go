@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -19,6 +20,7 @@ func TestTruncatedRecordsAreKeptForSevenDays(t *testing.T) {
 	cfg := storage.DefaultLogConfig()
 	cfg.SegmentBytes = 300
 	l := testkit.Must(m.Open(storage.TopicPartition{Topic: "orders"}, storage.TopicID{1}, cfg))
+
 	var tail []byte
 	for offset := range int64(12) {
 		b := batch.NewBuilder().SetBaseOffset(offset).SetLeaderEpoch(1).Append(now, nil, []byte("value")).Build()
@@ -27,6 +29,7 @@ func TestTruncatedRecordsAreKeptForSevenDays(t *testing.T) {
 			tail = append(tail, b...)
 		}
 	}
+
 	dir := testkit.Must(m.KeepTruncated(l, 2))
 	testkit.Check(t, l.TruncateTo(2))
 	testkit.Check(t, m.ExpireTruncated(now+KeepTruncatedMillis-1))
@@ -34,11 +37,10 @@ func TestTruncatedRecordsAreKeptForSevenDays(t *testing.T) {
 	for _, f := range testkit.Must(fsys.ReadDir(dir)) {
 		kept = append(kept, testkit.Must(vfs.ReadFile(fsys, path.Join(dir, f.Name()), 1000))...)
 	}
-	if dir != "/d/orders-0.2_12_1-truncated-stray" || string(kept) != string(tail) {
-		t.Errorf("%s has %d bytes, want the %d that were truncated", dir, len(kept), len(tail))
-	}
+	expect.Equal(t, "directory of the copy", dir, "/d/orders-0.2_12_1-truncated-stray")
+	expect.Equal(t, "bytes of the copy just before it expires", kept, tail)
+
 	testkit.Check(t, m.ExpireTruncated(now+KeepTruncatedMillis))
-	if _, err := fsys.Stat(dir); err == nil || l.LogEndOffset() != 2 {
-		t.Errorf("the copy hasn't expired, or the log ends at %d", l.LogEndOffset())
-	}
+	expect.Equal(t, "the copy exists after seven days", exists(t, fsys, dir), false)
+	expect.Equal(t, "log end offset", l.LogEndOffset(), 2)
 }
