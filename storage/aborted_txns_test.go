@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -30,11 +31,12 @@ func TestAbortedTxns_SkipsSegmentsWithoutAny(t *testing.T) {
 		mustAppend(t, l, produce{})
 		testkit.Check(t, rollNow(l, testNow))
 	}
-	for range 2 {
+
+	for _, when := range []string{"before a restart", "after a restart"} {
 		fsys.opens = 0
-		wantEqual(t, "aborted", len(testkit.Must(l.AbortedTxns(0, 5))), 1)
-		wantEqual(t, "opened files", fsys.opens, 1)
-		wantEqual(t, "searched segments", len(l.txnSegments.selected), 2)
+		expect.Equal(t, "aborted transactions "+when, len(mustListAborted(t, l, 0, 5)), 1)
+		expect.Equal(t, "opened files "+when, fsys.opens, 1)
+		expect.Equal(t, "searched segments "+when, len(l.txnSegments.selected), 2)
 		l = reopenClean(t, l)
 	}
 }
@@ -52,21 +54,26 @@ func TestAbortedTxns_ReadsOnlyThePagesThatItNeeds(t *testing.T) {
 		mustAppend(t, o.Log, txn(i+2, 0, 0))
 		endTxn(t, o.Log, i+2, 0, batch.ControlAbort, 0)
 	}
-	for range 2 {
+
+	for _, when := range []string{"before a restart", "after a restart"} {
 		s := o.view.Load().active()
 		all := append(testkit.Must(s.readTxns()), s.txns.tail...)
-		wantEqual(t, "entries", len(all), n+1)
+		expect.Equal(t, "entries of the transaction index "+when, len(all), n+1)
 		for from := o.LogEndOffset() - 3; from >= 0; from -= 7 {
 			want := slices.DeleteFunc(slices.Clone(all), func(a AbortedTxn) bool {
 				return a.LastOffset < from || a.FirstOffset >= from+3
 			})
-			search := func() { wantEqual(t, fmt.Sprint("from ", from), testkit.Must(o.AbortedTxns(from, from+3)), want) }
+			search := func() {
+				expect.Equal(t, fmt.Sprintf("aborted transactions from offset %d %s", from, when),
+					mustListAborted(t, o.Log, from, from+3), want)
+			}
 			bytes := int64(0)
 			for _, op := range o.opsOf(vfs.OpRead, search) {
 				bytes += op.Len
 			}
-			if bytes > 3*txnPageEntries*txnEntrySize { // two adjacent pages, and that of the long transaction
-				t.Fatalf("read %d bytes for offset %d", bytes, from)
+			const limit = 3 * txnPageEntries * txnEntrySize // two adjacent pages, and that of the long transaction
+			if bytes > limit {
+				t.Fatalf("bytes read for offset %d %s: got %d, want at most %d", from, when, bytes, limit)
 			}
 		}
 		o.reopen(true)

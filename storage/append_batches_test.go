@@ -1,13 +1,12 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"reflect"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/batch/batchtest"
@@ -46,9 +45,8 @@ func (p *producing) batch(pid int64) []byte {
 	return b.batch()
 }
 
-// TestAppendBatches appends the same batches to two logs, individually and in groups. The results and files must be the
-// same.
-func TestAppendBatches(t *testing.T) {
+// The same batches are appended to two logs, individually and in groups.
+func TestAppendBatches_gives_the_same_results_and_files_as_single_appends(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cfg := testConfig()
@@ -63,8 +61,9 @@ func TestAppendBatches(t *testing.T) {
 				testkit.Check(t, err)
 				logs[i] = l
 			}
+
 			p := producing{rand.New(rand.NewPCG(seed, 1)), map[int64]int32{}, map[int64]produce{}}
-			for range 60 {
+			for round := range 60 {
 				pid, now := int64(p.rng.IntN(4)), testNow+p.rng.Int64N(1000)
 				var together []LeaderAppend
 				var alone []Appended
@@ -76,12 +75,10 @@ func TestAppendBatches(t *testing.T) {
 				}
 				done := make([]Appended, len(together))
 				logs[1].AppendBatches(together, done)
-				for i := range done {
-					if !reflect.DeepEqual(done[i], alone[i]) {
-						t.Fatalf("batch %d of %d: %+v together, %+v alone", i, len(done), done[i], alone[i])
-					}
-				}
+				expect.RequireEqual(t, fmt.Sprintf("results of AppendBatches in round %d, compared with single appends", round),
+					done, alone)
 			}
+
 			for _, l := range logs {
 				testkit.Check(t, l.Close(testNow))
 			}
@@ -93,23 +90,19 @@ func TestAppendBatches(t *testing.T) {
 func sameFiles(t *testing.T, a, b string) {
 	t.Helper()
 	files, err := os.ReadDir(a)
-	if err != nil || len(files) < 4 {
-		t.Fatal(len(files), err)
+	testkit.Check(t, err)
+	if len(files) < 4 {
+		t.Fatalf("files in %s: got %d, want at least 4", a, len(files))
 	}
 	for _, f := range files {
 		if f.Name() == manifest.File { // it has modification times
 			continue
 		}
-		x, err := os.ReadFile(a + "/" + f.Name())
-		testkit.Check(t, err)
-		if y, err := os.ReadFile(b + "/" + f.Name()); err != nil || string(x) != string(y) {
-			t.Errorf("%s differs: %d and %d bytes, %v", f.Name(), len(x), len(y), err)
-		}
+		expect.Equal(t, "contents of "+f.Name(), slurp(t, vfs.OS(), b+"/"+f.Name()), slurp(t, vfs.OS(), a+"/"+f.Name()))
 	}
 }
 
-// TestAppendBatches_fails retries batches that failed because the disk was full.
-func TestAppendBatches_fails(t *testing.T) {
+func TestAppendBatches_can_be_retried_after_the_memory_budget_was_exhausted(t *testing.T) {
 	fsys := testDirFS(t).(*vfs.Mem)
 	l := openTest(t, fsys, testConfig(), OpenOptions{})
 	mustAppend(t, l, produce{n: 1, pid: 1, producer: true})
@@ -121,24 +114,19 @@ func TestAppendBatches_fails(t *testing.T) {
 		return rs
 	}
 	done := make([]Appended, 3)
+
 	fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpWrite }, vfs.ErrBudget))
 	l.AppendBatches(requests(), done)
 	for i := range done {
-		if !errors.Is(done[i].Err, ErrMemoryBudget) {
-			t.Errorf("batch %d: %+v", i, done[i])
-		}
+		expect.ErrorIs(t, fmt.Sprintf("batch %d without memory", i), done[i].Err, ErrMemoryBudget)
 	}
-	if l.LogEndOffset() != 1 {
-		t.Errorf("the log ends at %d", l.LogEndOffset())
-	}
+	expect.Equal(t, "log end offset after the failed appends", l.LogEndOffset(), 1)
+
 	fsys.SetFault(nil)
 	l.AppendBatches(requests(), done)
 	for i := range done {
-		if done[i].Err != nil || done[i].Info.FirstOffset != int64(1+i) {
-			t.Errorf("batch %d: %+v", i, done[i])
-		}
+		expect.ErrorIs(t, fmt.Sprintf("retry of batch %d", i), done[i].Err, nil)
+		expect.Equal(t, fmt.Sprintf("first offset of the retry of batch %d", i), done[i].Info.FirstOffset, int64(1+i))
 	}
-	if got := readAll(t, l, 1<<20); len(got) != 4 {
-		t.Errorf("%d batches", len(got))
-	}
+	expect.Equal(t, "batches in the log", len(readAll(t, l, 1<<20)), 4)
 }

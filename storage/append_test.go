@@ -6,12 +6,13 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestAppend_PROD_04_to_21_rejections_and_their_log_start(t *testing.T) {
+func TestAppend_PROD_04_to_21_a_rejected_batch_changes_nothing_and_its_error_has_the_log_start(t *testing.T) {
 	damaged := func(change func(b []byte)) func() []byte {
 		return func() []byte {
 			b := produce{n: 2, size: 20}.batch()
@@ -20,12 +21,12 @@ func TestAppend_PROD_04_to_21_rejections_and_their_log_start(t *testing.T) {
 		}
 	}
 	for _, c := range []struct {
-		name     string
-		change   func(*LogConfig)
-		records  func() []byte
-		want     error
-		logStart int64
-		records2 int // expected number of record errors
+		name         string
+		change       func(*LogConfig)
+		records      func() []byte
+		want         error
+		logStart     int64
+		recordErrors int
 	}{
 		{"PROD_04 checksum", nil, damaged(func(b []byte) { b[len(b)-1] ^= 1 }), ErrCorruptMessage, -1, 0},
 		{"PROD_05 too large", func(c *LogConfig) { c.MaxMessageBytes = 90 }, damaged(func([]byte) {}),
@@ -52,22 +53,27 @@ func TestAppend_PROD_04_to_21_rejections_and_their_log_start(t *testing.T) {
 			}
 			l.SetConfig(cfg)
 			size := l.Size()
+
 			_, err := appendAsLeader(l, testNow, 0, OriginClient, c.records())
-			var e *AppendError
-			if !errors.Is(err, c.want) || !errors.As(err, &e) {
-				t.Fatalf("%v, want %v", err, c.want)
+			expect.RequireErrorIs(t, "append", err, c.want)
+			var rejected *AppendError
+			if !errors.As(err, &rejected) {
+				t.Fatalf("type of the error: got %T, want *AppendError", err)
 			}
-			if e.LogStartOffset != c.logStart || len(e.RecordErrors) != c.records2 || e.Message == "" {
-				t.Fatalf("%+v", e)
+			expect.Equal(t, "log start offset in the error", rejected.LogStartOffset, c.logStart)
+			expect.Equal(t, "record errors", len(rejected.RecordErrors), c.recordErrors)
+			if rejected.Message == "" {
+				t.Error("message of the error: got none, want one")
 			}
-			if l.LogEndOffset() != 6 || l.Size() != size || l.Err() != nil {
-				t.Fatal("something stayed behind")
-			}
+
+			expect.Equal(t, "log end offset", l.LogEndOffset(), 6)
+			expect.Equal(t, "size of the log", l.Size(), size)
+			expect.ErrorIs(t, "Log.Err", l.Err(), nil)
 		})
 	}
 }
 
-func TestAppend_PROD_14_15_19_32_offsets_epoch_time_and_codec(t *testing.T) {
+func TestAppend_PROD_14_15_19_32_sets_offsets_epoch_time_and_codec(t *testing.T) {
 	cfg := testConfig()
 	l := openTest(t, testDirFS(t), cfg, OpenOptions{})
 	mustAppend(t, l, produce{n: 3})
@@ -75,14 +81,15 @@ func TestAppend_PROD_14_15_19_32_offsets_epoch_time_and_codec(t *testing.T) {
 		size: 99}.batch()); err != nil {
 		t.Fatal(err)
 	}
+
 	cfg.TimestampType = batch.LogAppendTime
 	cfg.TargetCodec = batch.LZ4
 	l.SetConfig(cfg)
 	info, err := appendAsLeader(l, testNow+77, 9, OriginClient, produce{n: 2, codec: batch.Gzip, size: 99}.batch())
-	if err != nil || info != (AppendInfo{FirstOffset: 5, LastOffset: 6, LogAppendTimeMillis: testNow + 77,
-		Bytes: info.Bytes}) {
-		t.Fatalf("%+v, %v", info, err)
-	}
+	expect.RequireNoError(t, "append with LogAppendTime", err)
+	expect.RequireEqual(t, "result of the append with LogAppendTime", info,
+		AppendInfo{FirstOffset: 5, LastOffset: 6, LogAppendTimeMillis: testNow + 77, Bytes: info.Bytes})
+
 	hs := readAll(t, l, 1<<20)
 	for i, want := range []struct {
 		base  int64
@@ -93,20 +100,20 @@ func TestAppend_PROD_14_15_19_32_offsets_epoch_time_and_codec(t *testing.T) {
 	}{{0, 0, batch.None, testNow, batch.CreateTime}, {3, 9, batch.Gzip, testNow, batch.CreateTime},
 		{5, 9, batch.LZ4, testNow + 77, batch.LogAppendTime}} {
 		h := hs[i]
-		if h.BaseOffset != want.base || h.LeaderEpoch != want.epoch || h.Codec() != want.codec ||
-			h.MaxTimestamp != want.max || h.TimestampType() != want.kind {
-			t.Errorf("%v at %d, want %+v", h, h.MaxTimestamp, want)
-		}
+		expect.Equal(t, fmt.Sprintf("base offset of batch %d", i), h.BaseOffset, want.base)
+		expect.Equal(t, fmt.Sprintf("leader epoch of batch %d", i), h.LeaderEpoch, want.epoch)
+		expect.Equal(t, fmt.Sprintf("codec of batch %d", i), h.Codec(), want.codec)
+		expect.Equal(t, fmt.Sprintf("max timestamp of batch %d", i), h.MaxTimestamp, want.max)
+		expect.Equal(t, fmt.Sprintf("timestamp type of batch %d", i), h.TimestampType(), want.kind)
 	}
-	if e := l.EpochOf(3); e != 9 {
-		t.Fatal(e)
-	}
+	expect.Equal(t, "leader epoch of offset 3", l.EpochOf(3), 9)
 }
 
-func TestAppendAsFollower(t *testing.T) {
+func TestAppendAsFollower_reproduces_the_leaders_log_and_rejects_bad_batches(t *testing.T) {
 	leader := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	workload(t, leader)
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
+
 	var all []byte
 	for at := int64(0); at < leader.LogEndOffset(); {
 		r, err := leader.Read(at, leader.LogEndOffset(), 1000, true)
@@ -115,13 +122,13 @@ func TestAppendAsFollower(t *testing.T) {
 		all = append(all, b...)
 		at = r.Next
 		partial := append(b[:len(b):len(b)], b[:50]...) // a partial batch at the end is ignored
-		if info, err := l.AppendAsFollower(testNow, partial); err != nil || info.Bytes != len(b) || info.LastOffset != at-1 {
-			t.Fatalf("%+v, %v", info, err)
-		}
+		info, err := l.AppendAsFollower(testNow, partial)
+		expect.RequireNoError(t, fmt.Sprintf("append up to offset %d", at), err)
+		expect.RequireEqual(t, fmt.Sprintf("bytes of the append up to offset %d", at), info.Bytes, len(b))
+		expect.RequireEqual(t, "last offset of the append", info.LastOffset, at-1)
 	}
-	if a, b := state(t, l), state(t, leader); a != b {
-		t.Fatal(diffLines(a, b))
-	}
+	wantState(t, "of the follower, compared with the leader", l, state(t, leader))
+
 	end := l.LogEndOffset()
 	for _, c := range []struct {
 		name string
@@ -142,12 +149,9 @@ func TestAppendAsFollower(t *testing.T) {
 			return append(a, b...)
 		}, errUnexpectedOffset},
 	} {
-		if _, err := l.AppendAsFollower(testNow, c.b()); !errors.Is(err, c.want) {
-			t.Errorf("%s: %v", c.name, err)
-		}
-		if l.LogEndOffset() != end {
-			t.Fatalf("%s: appended", c.name)
-		}
+		_, err := l.AppendAsFollower(testNow, c.b())
+		expect.ErrorIs(t, c.name, err, c.want)
+		expect.RequireEqual(t, c.name+": log end offset", l.LogEndOffset(), end)
 	}
 }
 
@@ -159,6 +163,7 @@ func TestAppend_allocates_little_and_copies_nothing(t *testing.T) {
 		b := produce{size: size}.batch()
 		h, err := batch.ParseHeader(b)
 		testkit.Check(t, err)
+
 		one := func() {
 			// the timestamp rises with each batch
 			h.BaseOffset, h.MaxTimestamp, h.BaseTimestamp = 0, h.MaxTimestamp+1, h.BaseTimestamp+1
@@ -169,9 +174,8 @@ func TestAppend_allocates_little_and_copies_nothing(t *testing.T) {
 			}
 		}
 		one()
-		if n := testing.AllocsPerRun(400, one); n > 0 {
-			t.Errorf("%d bytes: %v allocations for an append", size, n)
-		}
+		expect.Equal(t, fmt.Sprintf("allocations for an append of %d bytes", size), testing.AllocsPerRun(400, one), 0)
+
 		end := l.LogEndOffset()
 		read := func() {
 			r, err := l.Read(0, end, 1<<20, true)
@@ -180,7 +184,7 @@ func TestAppend_allocates_little_and_copies_nothing(t *testing.T) {
 		}
 		read()
 		if n := testing.AllocsPerRun(400, read); n > 4 {
-			t.Errorf("%d bytes: %v allocations for a read", size, n)
+			t.Errorf("allocations for a read of batches of %d bytes: got %v, want at most 4", size, n)
 		}
 		testkit.Check(t, l.Close(testNow))
 	}
@@ -188,16 +192,17 @@ func TestAppend_allocates_little_and_copies_nothing(t *testing.T) {
 
 // Readers run concurrently with an appender, syncs, retention and lookups by time. They must always get whole batches
 // in order.
-func TestLog_concurrent_readers(t *testing.T) {
+func TestLog_concurrent_readers_get_whole_batches_in_order(t *testing.T) {
 	cfg := testConfig()
 	cfg.RetentionBytes = 20_000
 	cfg.FileDeleteDelayMillis = 0
 	fsys := testDirFS(t)
 	l := openTest(t, fsys, cfg, OpenOptions{DataDir: dataDirWith(fsys, NewFileCache(3, 100))})
+
 	const n = 3000
 	var wg sync.WaitGroup
 	done := make(chan struct{})
-	background := func(fn func() error) {
+	background := func(what string, fn func() error) {
 		wg.Go(func() {
 			for {
 				select {
@@ -206,15 +211,16 @@ func TestLog_concurrent_readers(t *testing.T) {
 				default:
 				}
 				if err := fn(); err != nil {
-					t.Error(err)
+					t.Errorf("concurrent %s: %v", what, err)
 					return
 				}
 			}
 		})
 	}
+
 	for _, maxBytes := range []int64{1, 700, 100_000} {
 		at := int64(0)
-		background(func() error {
+		background(fmt.Sprintf("read of %d bytes", maxBytes), func() error {
 			r, err := l.Read(at, l.LogEndOffset(), maxBytes, true)
 			if errors.Is(err, ErrOffsetOutOfRange) {
 				at = l.LogStartOffset()
@@ -225,7 +231,7 @@ func TestLog_concurrent_readers(t *testing.T) {
 			}
 			for _, h := range headersOf(t, contents(t, r)) {
 				if h.BaseOffset != at {
-					return fmt.Errorf("batch at %d, want %d", h.BaseOffset, at)
+					return fmt.Errorf("base offset of the next batch: got %d, want %d", h.BaseOffset, at)
 				}
 				at = h.NextOffset()
 			}
@@ -235,18 +241,23 @@ func TestLog_concurrent_readers(t *testing.T) {
 			return nil
 		})
 	}
-	background(func() error { _, err := l.OffsetForTimestamp(testNow, l.LogEndOffset()); return ignoreRange(err) })
-	background(func() error { _, err := l.ApplyRetention(testNow, l.LogEndOffset()); return err })
-	background(l.Sync)
-	background(func() error { _, err := l.AbortedTxns(l.LogStartOffset(), l.LogEndOffset()); return ignoreRange(err) })
+	background("lookup by time", func() error {
+		_, err := l.OffsetForTimestamp(testNow, l.LogEndOffset())
+		return ignoreRange(err)
+	})
+	background("retention", func() error { _, err := l.ApplyRetention(testNow, l.LogEndOffset()); return err })
+	background("sync", l.Sync)
+	background("search for aborted transactions", func() error {
+		_, err := l.AbortedTxns(l.LogStartOffset(), l.LogEndOffset())
+		return ignoreRange(err)
+	})
+
 	for range n {
 		mustAppend(t, l, produce{size: 100})
 	}
 	close(done)
 	wg.Wait()
-	if l.LogEndOffset() != n {
-		t.Fatal(l.LogEndOffset())
-	}
+	expect.RequireEqual(t, "log end offset", l.LogEndOffset(), n)
 	testkit.Check(t, l.Close(testNow))
 }
 
@@ -263,15 +274,15 @@ func TestFileCache_bounds_open_files(t *testing.T) {
 	l := openTest(t, fsys, testConfig(), OpenOptions{DataDir: dataDirWith(fsys, cache)})
 	workload(t, l)
 	testkit.Check(t, l.Sync())
+
 	for range 3 {
 		readAll(t, l, 500)
 		if n := len(cache.open); n > 5 {
-			t.Fatalf("%d open segments", n)
+			t.Fatalf("open segments after reading the log: got %d, want at most 5", n)
 		}
 	}
-	if err := l.Close(testNow); err != nil || len(cache.open) != 0 {
-		t.Fatal(err, len(cache.open))
-	}
+	expect.RequireNoError(t, "Close", l.Close(testNow))
+	expect.Equal(t, "open segments after Close", len(cache.open), 0)
 }
 
 // There are more segments with unsynced bytes than files may be open. The oldest files are closed, and opened again
@@ -288,53 +299,52 @@ func TestFileCache_bounds_files_with_unsynced_bytes(t *testing.T) {
 		testkit.Check(t, err)
 		logs = append(logs, l)
 	}
+
 	for range 2 {
 		for _, l := range logs {
 			mustAppend(t, l, produce{size: 100})
 			if n := len(cache.open); n > 4 {
-				t.Fatalf("%d open segments", n)
+				t.Fatalf("open segments after an append to %v: got %d, want at most 4", l.tp, n)
 			}
 		}
 	}
 	for _, l := range logs {
 		testkit.Check(t, l.Sync())
 	}
+
 	crashed := fsys.Crash(vfs.CrashOptions{Unsynced: vfs.LoseUnsynced})
 	for i := range logs {
 		l, err := OpenLog(crashed, fmt.Sprintf("/data/t-%d", i), logs[i].tp, testID, testConfig(),
 			OpenOptions{NowMillis: testNow, RecoveryPoint: 2})
 		testkit.Check(t, err)
-		if l.LogEndOffset() != 2 {
-			t.Fatalf("%v ends at %d after a crash", l.tp, l.LogEndOffset())
-		}
+		expect.RequireEqual(t, fmt.Sprintf("log end offset of %v after a crash", l.tp), l.LogEndOffset(), 2)
 	}
 }
 
 // On the operating system's file system, reads return file ranges for sendfile, and the log's state is the same as in
 // memory.
-func TestLog_on_the_operating_systems_files(t *testing.T) {
+func TestLog_works_on_the_operating_systems_files_as_in_memory(t *testing.T) {
 	dir := t.TempDir() + "/t-0"
 	l, err := OpenLog(vfs.OS(), dir, testTP, testID, testConfig(), OpenOptions{NowMillis: testNow})
 	testkit.Check(t, err)
 	workload(t, l)
+
 	mem := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	workload(t, mem)
 	want := state(t, mem)
-	if got := state(t, l); got != want {
-		t.Fatal(diffLines(got, want))
-	}
+	wantState(t, "on disk, compared with that in memory", l, want)
 	testkit.Check(t, l.Close(testNow))
+
 	for _, clean := range []bool{true, false} {
 		if l, err = OpenLog(vfs.OS(), dir, testTP, testID, testConfig(),
 			OpenOptions{NowMillis: testNow, CleanShutdown: clean, RecoveryPoint: 40}); err != nil {
 			t.Fatal(err)
 		}
-		if got := state(t, l); got != want {
-			t.Fatal(diffLines(got, want))
-		}
+		wantState(t, fmt.Sprintf("after a restart (clean: %t)", clean), l, want)
 		r, err := l.Read(0, 10, 1<<20, true)
-		if err != nil || r.Chunks[0].File == nil {
-			t.Fatal("no file range", err)
+		expect.RequireNoError(t, "read", err)
+		if r.Chunks[0].File == nil {
+			t.Fatalf("result of a read after a restart (clean: %t): got bytes in memory, want a file range", clean)
 		}
 		r.Release()
 		testkit.Check(t, l.Close(testNow))
@@ -350,9 +360,12 @@ func TestRead_FETCH_05_at_least_one_applies_per_read(t *testing.T) {
 		for _, atLeastOne := range []bool{true, false} {
 			r, err := l.Read(0, 2, 10, atLeastOne)
 			testkit.Check(t, err)
-			if n := len(headersOf(t, contents(t, r))); (n == 1) != atLeastOne {
-				t.Fatalf("at least one: %v, %d batches", atLeastOne, n)
+			want := 0
+			if atLeastOne {
+				want = 1
 			}
+			expect.RequireEqual(t, fmt.Sprintf("batches in a read of 10 bytes (at least one: %t)", atLeastOne),
+				len(headersOf(t, contents(t, r))), want)
 		}
 	}
 }

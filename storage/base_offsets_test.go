@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -30,13 +31,14 @@ func TestBaseOffset_ACorruptOneIsNeverServed(t *testing.T) {
 					l = openTest(t, fsys, testConfig(),
 						OpenOptions{CleanShutdown: clean, RecoveryPoint: batches * records, VerifyReads: true})
 					if corrupt == batches-1 {
-						wantEqual(t, "log end offset", l.LogEndOffset(), hole.Start)
+						expect.Equal(t, "log end offset", l.LogEndOffset(), hole.Start)
 						return
 					}
-					wantEqual(t, "log end offset", l.LogEndOffset(), batches*records)
+					expect.Equal(t, "log end offset", l.LogEndOffset(), batches*records)
 					for _, from := range []int64{hole.Start, 0} {
 						if reached, _ := readUntilError(t, l, from); reached > hole.Start {
-							t.Fatalf("a reader from offset %d reached %d, beyond the corrupt batch at %v", from, reached, hole)
+							t.Fatalf("a reader from offset %d reached %d, want it to stop before the corrupt batch at %v", from, reached,
+								hole)
 						}
 					}
 					verifyAll(t, l)
@@ -60,7 +62,7 @@ func TestBaseOffset_BelowItsSegmentIsNeverServed(t *testing.T) {
 	spit(t, o.mem, o.fileName(3, suffixLog), b)
 	o.open(DefaultLogConfig(), replicaOptions(true, 9))
 	_, err := o.Read(3, 9, 1<<20, true)
-	wantError(t, "reading", err, ErrDamaged)
+	expect.ErrorIs(t, "read of the corrupt batch", err, ErrDamaged)
 }
 
 func TestLeaderEpochs_AWrongLastEpochInTheCheckpointIsCorrected(t *testing.T) {
@@ -73,7 +75,8 @@ func TestLeaderEpochs_AWrongLastEpochInTheCheckpointIsCorrected(t *testing.T) {
 			testkit.Check(t, o.Close(testNow))
 			spit(t, o.mem, o.epochs.path(), []byte("0\n2\n2 0\n"+wrong+" 1\n"))
 			o.open(DefaultLogConfig(), replicaOptions(clean, 3))
-			wantEqual(t, "epochs", []int32{o.EpochOf(0), o.EpochOf(1), o.EpochOf(2)}, []int32{2, 4, 4})
+			expect.Equal(t, fmt.Sprintf("leader epochs of offsets 0 to 2, with epoch %s in the checkpoint (clean: %t)", wrong,
+				clean), []int32{o.EpochOf(0), o.EpochOf(1), o.EpochOf(2)}, []int32{2, 4, 4})
 		}
 	}
 }
@@ -107,7 +110,7 @@ func TestBaseOffset_SwappedBatchesAmongGapsAreRepaired(t *testing.T) {
 				verifyAll(t, o.Log)
 				testkit.Check(t, o.Repair(repairFrom(good.Log)))
 				wantDamaged(t, o.Log)
-				wantEqual(t, "batches", headersOf(t, slurp(t, o.mem, name)), headersOf(t, intact))
+				expect.Equal(t, "batches after the repair", headersOf(t, slurp(t, o.mem, name)), headersOf(t, intact))
 			})
 		}
 	}
@@ -124,7 +127,7 @@ func TestBaseOffset_ARepeatedBatchDoesNotExplainAShortenedSegment(t *testing.T) 
 
 	o.open(cleanConfig(), replicaOptions(true, 16))
 	testkit.Check(t, o.Repair(repairFrom(good.Log)))
-	wantEqual(t, "batches", headersOf(t, slurp(t, o.mem, name)), headersOf(t, intact))
+	expect.Equal(t, "batches after the repair", headersOf(t, slurp(t, o.mem, name)), headersOf(t, intact))
 }
 
 func TestBaseOffset_ACorruptOneAmongGapsIsFoundAndRepaired(t *testing.T) {
@@ -141,12 +144,13 @@ func TestBaseOffset_ACorruptOneAmongGapsIsFoundAndRepaired(t *testing.T) {
 
 				o.open(cleanConfig(), replicaOptions(true, 16))
 				_, err := o.Read(0, 16, 1<<20, true)
-				wantError(t, "reading", err, ErrDamaged)
+				expect.ErrorIs(t, "read before the repair", err, ErrDamaged)
 				verifyAll(t, o.Log)
 				testkit.Check(t, o.Repair(repairFrom(good.Log)))
 				wantDamaged(t, o.Log)
 				name := o.fileName(0, suffixLog)
-				wantEqual(t, "batches", headersOf(t, slurp(t, o.mem, name)), headersOf(t, slurp(t, good.mem, name)))
+				expect.Equal(t, "batches after the repair", headersOf(t, slurp(t, o.mem, name)),
+					headersOf(t, slurp(t, good.mem, name)))
 			})
 		}
 	}

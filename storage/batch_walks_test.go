@@ -1,19 +1,19 @@
 package storage
 
 import (
-	"bytes"
 	"fmt"
 	"math"
 	"slices"
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestCheckStoredHeader(t *testing.T) {
+func TestCheckStoredHeader_TellsZeroedTornAndInvalidBatchesApart(t *testing.T) {
 	const emptyLength = batch.HeaderSize - batch.Overhead
 	for _, c := range []struct {
 		h    batch.Header
@@ -27,7 +27,8 @@ func TestCheckStoredHeader(t *testing.T) {
 		{batch.Header{Magic: 2, Length: emptyLength, LastOffsetDelta: -1}, ErrInvalidBatch},
 		{batch.Header{Magic: 2, Length: emptyLength, BaseOffset: math.MaxInt64, LastOffsetDelta: 1}, ErrInvalidBatch},
 	} {
-		wantError(t, c.h.String(), CheckStoredHeader(&c.h, batch.HeaderSize, c.h.AppendTo(nil)), c.want)
+		expect.ErrorIs(t, fmt.Sprintf("check of a header with magic %d, %v", c.h.Magic, c.h),
+			CheckStoredHeader(&c.h, batch.HeaderSize, c.h.AppendTo(nil)), c.want)
 	}
 }
 
@@ -54,19 +55,27 @@ func TestBatchIterators_StopAtTheFirstIncompleteBatch(t *testing.T) {
 		for w.next() {
 			batches++
 		}
-		wantError(t, name, w.err, c.walkerErr)
-		wantEqual(t, name, []any{batches, w.pos, w.next()}, []any{4, int64(len(whole)), false})
+		expect.ErrorIs(t, name+": error of the walker", w.err, c.walkerErr)
+		expect.Equal(t, name+": batches that the walker found", batches, 4)
+		expect.Equal(t, name+": position of the walker", w.pos, int64(len(whole)))
+		expect.Equal(t, name+": the walker continues after its end", w.next(), false)
 		w.close()
+
 		for _, size := range []int{batch.HeaderSize, len(small), 200, 4096} {
 			paced, read := 0, []byte{}
 			r := batchReader{size: size, throttle: func(n int) error { paced += n; return nil }}
 			for r.start(f, 0, end); r.next(); {
 				read = append(read, r.batch...)
 			}
-			wantError(t, name, r.err, c.readerErr)
-			if c.missing == 0 && !bytes.Equal(read, whole) || c.tail == nil && paced != len(whole) || r.next() {
-				t.Errorf("%s, buffer of %d: %d bytes read and %d throttled of %d", name, size, len(read), paced, len(whole))
+			reader := fmt.Sprintf("%s, reader with a buffer of %d bytes", name, size)
+			expect.ErrorIs(t, reader, r.err, c.readerErr)
+			if c.missing == 0 {
+				expect.Equal(t, reader+": bytes read", read, whole)
 			}
+			if c.tail == nil {
+				expect.Equal(t, reader+": throttled bytes", paced, len(whole))
+			}
+			expect.Equal(t, reader+": it continues after its end", r.next(), false)
 		}
 	}
 }
@@ -76,19 +85,24 @@ func TestBatchIterators_ReportReadErrors(t *testing.T) {
 	mem, f := fileWith(t, content)
 	batches := NewBatches(f, 0, int64(len(content)))
 	defer batches.Close()
-	wantEqual(t, "a batch", batches.Next(), true)
+	expect.Equal(t, "Next finds the intact batch", batches.Next(), true)
 	testkit.Check(t, f.Truncate(100))
-	wantEqual(t, "the checksum of a truncated batch", testkit.Must(batches.ValidCRC()), false)
+	expect.Equal(t, "a truncated batch has a valid checksum", testkit.Must(batches.ValidCRC()), false)
+
 	mem.SetFault(failingOps(vfs.OpRead, "", syscall.EIO))
 	valid, err := batches.ValidCRC()
+	expect.Equal(t, "an unreadable batch has a valid checksum", valid, false)
+	expect.ErrorIs(t, "ValidCRC of an unreadable batch", err, syscall.EIO)
+
 	unreadable := NewBatches(f, 0, int64(len(content)))
 	defer unreadable.Close()
+	expect.Equal(t, "Next finds an unreadable batch", unreadable.Next(), false)
+	expect.ErrorIs(t, "error of Batches", unreadable.Err(), syscall.EIO)
+
 	r := batchReader{size: 100, throttle: func(int) error { return nil }}
 	r.start(f, 0, 100)
-	wantEqual(t, "results", []bool{valid, unreadable.Next(), r.next()}, []bool{false, false, false})
-	for _, err := range []error{err, unreadable.Err(), r.err} {
-		wantError(t, "cause", err, syscall.EIO)
-	}
+	expect.Equal(t, "the batchReader finds an unreadable batch", r.next(), false)
+	expect.ErrorIs(t, "error of the batchReader", r.err, syscall.EIO)
 }
 
 func TestWalker_BuffersSmallBatchesAndSkipsLargeOnes(t *testing.T) {
@@ -116,7 +130,8 @@ func TestWalker_BuffersSmallBatchesAndSkipsLargeOnes(t *testing.T) {
 		for w.next() {
 		}
 		w.close()
-		wantEqual(t, fmt.Sprint(c.sizes), []any{reads, w.err}, []any{c.reads, nil})
+		expect.Equal(t, fmt.Sprintf("sizes of the reads for batches of %v bytes", c.sizes), reads, c.reads)
+		expect.ErrorIs(t, fmt.Sprintf("walking batches of %v bytes", c.sizes), w.err, nil)
 	}
 }
 
@@ -124,16 +139,20 @@ func TestParseMarker_AcceptsOnlyCommitsAndAborts(t *testing.T) {
 	value := []byte{0, 0, 0, 0, 0, 7}
 	control := func(key, value []byte) *batch.Builder { return batch.NewBuilder().SetControl().Append(0, key, value) }
 	abort, commit := []byte{0, 0, 0, 0}, []byte{0, 0, 0, 1}
-	for _, c := range []struct {
+	for name, c := range map[string]struct {
 		b         *batch.Builder
 		ok, abort bool
 	}{
-		{control(abort, value), true, true}, {control(commit, value).Append(0, abort, value), true, false},
-		{control([]byte{0, 0, 0, 2}, value), false, false}, {control(abort[:3], value), false, false},
-		{control(abort, value[:5]), false, false},
+		"an abort":                      {control(abort, value), true, true},
+		"a commit with a second record": {control(commit, value).Append(0, abort, value), true, false},
+		"another type":                  {control([]byte{0, 0, 0, 2}, value), false, false},
+		"a short key":                   {control(abort[:3], value), false, false},
+		"a short value":                 {control(abort, value[:5]), false, false},
 	} {
-		if m, ok := parseMarker(c.b.Build()); ok != c.ok || ok && m != (marker{c.abort, 7}) {
-			t.Errorf("%+v: got %+v, %t", c, m, ok)
+		m, ok := parseMarker(c.b.Build())
+		expect.Equal(t, name+" is a marker", ok, c.ok)
+		if ok {
+			expect.Equal(t, "marker of "+name, m, marker{abort: c.abort, coordinatorEpoch: 7})
 		}
 	}
 }
@@ -149,11 +168,12 @@ func TestSyncedOften_NeedsEnoughSyncsInARecentWindow(t *testing.T) {
 		{2001, 1, false}, {3999, frequentSyncCount, true}, {5999, frequentSyncCount, false},
 	} {
 		a.syncs.Add(step.syncs)
-		wantEqual(t, fmt.Sprintf("%+v", step), a.syncedOften(step.millis), step.want)
+		expect.Equal(t, fmt.Sprintf("syncedOften at %d ms, after %d more syncs", step.millis, step.syncs),
+			a.syncedOften(step.millis), step.want)
 	}
 }
 
-func TestZeroPadding_AreWrittenOnceAndStayWithinTheSegment(t *testing.T) {
+func TestZeroPadding_IsWrittenOnceAndStaysWithinTheSegment(t *testing.T) {
 	o := newObservedLog(t, configWith(func(c *LogConfig) { c.SegmentBytes = 2 * paddingStep }))
 	s := o.view.Load().active()
 	s.padding.sinceMillis = testNow
@@ -171,31 +191,35 @@ func TestZeroPadding_AreWrittenOnceAndStayWithinTheSegment(t *testing.T) {
 			from, to = op.Off, op.Off+op.Len
 		}
 		o.mu.Unlock()
-		wantEqual(t, fmt.Sprintf("%+v", step), [2]int64{from, to}, [2]int64{step.from, step.to})
+		expect.Equal(t, fmt.Sprintf("range of the padding for %d bytes appended at %d", step.appended, step.size),
+			[2]int64{from, to}, [2]int64{step.from, step.to})
 	}
 }
 
-func TestZeroPadding_AreRemovedLaterIfTheirRollbackFails(t *testing.T) {
+func TestZeroPadding_IsRemovedLaterIfItsRollbackFails(t *testing.T) {
 	for _, rollbackFails := range []bool{false, true} {
-		o := newObservedLog(t, DefaultLogConfig())
-		o.failing = func(op vfs.Op) error {
-			if op.Kind == vfs.OpWrite && op.Len > maxPaddedAppend {
-				return &vfs.PartialWrite{N: 5000, Err: syscall.ENOSPC}
-			} else if op.Kind == vfs.OpTruncate && rollbackFails {
-				return syscall.ENOSPC
+		t.Run(fmt.Sprintf("rollback fails=%t", rollbackFails), func(t *testing.T) {
+			o := newObservedLog(t, DefaultLogConfig())
+			o.failing = func(op vfs.Op) error {
+				if op.Kind == vfs.OpWrite && op.Len > maxPaddedAppend {
+					return &vfs.PartialWrite{N: 5000, Err: syscall.ENOSPC}
+				} else if op.Kind == vfs.OpTruncate && rollbackFails {
+					return syscall.ENOSPC
+				}
+				return nil
 			}
-			return nil
-		}
-		for !o.view.Load().active().padding.noSpace && o.LogEndOffset() < 3*frequentSyncCount {
-			testkit.Check(t, syncEach(o.Log, 1, func(batch.Header) {}))
-		}
-		o.failing = nil
-		truncations := o.opsOf(vfs.OpTruncate, func() { mustAppend(t, o.Log, produce{}) })
-		wantEqual(t, "truncated, zeros", []any{len(truncations) > 0, paddingBytes(t, o.Log)}, []any{rollbackFails, int64(0)})
+			for !o.view.Load().active().padding.noSpace && o.LogEndOffset() < 3*frequentSyncCount {
+				testkit.Check(t, syncEach(o.Log, 1, func(batch.Header) {}))
+			}
+			o.failing = nil
+			truncations := o.opsOf(vfs.OpTruncate, func() { mustAppend(t, o.Log, produce{}) })
+			expect.Equal(t, "the next append truncates the file", len(truncations) > 0, rollbackFails)
+			expect.Equal(t, "bytes of padding after the next append", paddingBytes(t, o.Log), 0)
+		})
 	}
 }
 
-func TestEndsWithZeroPadding(t *testing.T) {
+func TestEndsWithZeroPadding_AcceptsOnlyWhatAPaddedLogCanLeave(t *testing.T) {
 	for _, c := range []struct {
 		pos, size, length, nonZeroAt int64
 		want                         bool
@@ -209,6 +233,7 @@ func TestEndsWithZeroPadding(t *testing.T) {
 		content := make([]byte, c.length)
 		content[c.nonZeroAt] = 1
 		_, f := fileWith(t, content)
-		wantEqual(t, fmt.Sprintf("%+v", c), testkit.Must(EndsWithZeroPadding(f, c.pos, c.size)), c.want)
+		expect.Equal(t, fmt.Sprintf("EndsWithZeroPadding for %+v", c), testkit.Must(EndsWithZeroPadding(f, c.pos, c.size)),
+			c.want)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -355,7 +356,7 @@ var busyOps = []struct {
 
 func (b *busyLog) checkDirs() {
 	b.t.Helper()
-	testkit.Check(b.t, errors.Join(b.m.Errors()...))
+	expect.RequireNoError(b.t, "state of the data directories", errors.Join(b.m.Errors()...))
 }
 
 // check compares the log with its expected contents.
@@ -372,9 +373,7 @@ func (b *busyLog) check() {
 		}
 	}
 	slices.SortFunc(want, func(x, y batch.Header) int { return int(x.BaseOffset - y.BaseOffset) })
-	if got := readAll(b.t, b.l, 900); !slices.Equal(got, want) {
-		b.t.Fatal("the log has something else in it:", diffLines(lines(got), lines(want)))
-	}
+	wantBatches(b.t, "batches in the log", readAll(b.t, b.l, 900), want)
 }
 
 // Any two operations may run at the same time, with the second one starting at any moment of the first. The log must
@@ -382,7 +381,7 @@ func (b *busyLog) check() {
 //
 // Each pair is tried at one random moment, which depends on -seed. Retention and moves rename files before the log's
 // view changes: for these, the second operation is tried at each moment at which a directory is synced.
-func TestBusyLog_concurrent_operations(t *testing.T) {
+func TestBusyLog_any_two_operations_may_run_concurrently(t *testing.T) {
 	r := rand.New(rand.NewPCG(*seed, 1))
 	for _, first := range busyOps {
 		for _, second := range busyOps {
@@ -423,30 +422,30 @@ func twoAtOnce(t *testing.T, first, second func(*busyLog) error, prepared int, n
 		}
 	}
 	b.closeFiles()
+
 	op, err := b.during(first, second, now)
-	t.Logf("the second before %q", op)
-	if err != nil && !(b.removed.Load() && errors.Is(err, ErrClosed)) {
-		t.Fatal(err)
+	t.Logf("the second operation started before %q", op)
+	closedByDeletion := b.removed.Load() && errors.Is(err, ErrClosed)
+	if !closedByDeletion {
+		expect.RequireNoError(t, "the two operations", err)
 	}
 	b.checkDirs()
 	if b.removed.Load() {
 		return op != ""
 	}
 	b.check()
+
 	testkit.Check(t, errors.Join(b.workOnMoves(50, 1<<20), b.write(1), b.l.Sync()))
-	if b.l.Moving() {
-		t.Fatal("the move doesn't end")
-	}
+	expect.RequireEqual(t, "the log is still moving after 50 steps", b.l.Moving(), false)
 	b.check()
+
 	want := state(t, b.l)
 	disks := []*vfs.Mem{b.mem.Clone().Crash(vfs.CrashOptions{Unsynced: vfs.LoseUnsynced}),
 		b.mem.Clone().Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll}), b.mem}
 	testkit.Check(t, b.m.Close())
 	for i, disk := range disks {
 		b.start(disk)
-		if got := state(t, b.l); got != want {
-			t.Fatalf("after %s: %s", []string{"a loss of power", "a kill", "a clean stop"}[i], diffLines(got, want))
-		}
+		wantState(t, "after "+[]string{"a loss of power", "a kill", "a clean shutdown"}[i], b.l, want)
 	}
 	return op != ""
 }

@@ -65,7 +65,7 @@ func BenchmarkClean(b *testing.B) {
 				b.ReportMetric(float64(time.Since(began).Nanoseconds())/float64(r.RecordsRead), "ns/record")
 				b.StopTimer()
 				if r.RecordsKept > records/9 {
-					b.Fatalf("%+v", r)
+					b.Fatalf("records kept: got %d, want at most %d", r.RecordsKept, records/9)
 				}
 				if err := l.Close(testNow); err != nil {
 					b.Fatal(err)

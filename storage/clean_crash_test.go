@@ -1,11 +1,11 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
@@ -199,52 +199,60 @@ func checkCleanAfterCrash(t *testing.T, fsys *vfs.Mem, h *cleanHistory, truncati
 	l.SetHighWatermark(l.LogEndOffset())
 	wantDamaged(t, l)
 	for _, name := range dirOf(t, fsys, "/data/t-0") {
-		if strings.HasSuffix(name, suffixCleaned) || strings.HasSuffix(name, suffixSwap) ||
-			strings.HasSuffix(name, suffixTemp) && name != manifest.File {
-			t.Fatal(name, "stayed behind")
+		isTemporary := strings.HasSuffix(name, suffixTemp) && name != manifest.File
+		if isTemporary || strings.HasSuffix(name, suffixCleaned) || strings.HasSuffix(name, suffixSwap) {
+			t.Fatalf("files after recovery: got the leftover %s, want none", name)
 		}
 	}
+
 	check := func(when string) {
 		t.Helper()
 		start, end := l.LogStartOffset(), l.LogEndOffset()
-		if start < h.start || !truncating && end < h.durable {
-			t.Fatalf("%s: the log is [%d, %d), it has to be [%d, %d) at least", when, start, end, h.start, h.durable)
+		if start < h.start {
+			t.Fatalf("log start offset %s: got %d, want at least %d", when, start, h.start)
 		}
+		if !truncating && end < h.durable {
+			t.Fatalf("log end offset %s: got %d, want at least the durable end %d", when, end, h.durable)
+		}
+
 		got := cleanHistory{sent: map[int64]storedRecord{}, aborted: h.aborted}
 		for _, s := range readStored(t, l, 300) {
 			for _, r := range s.records {
 				if want, ok := h.sent[r.offset]; ok && want != r {
-					t.Fatalf("%s: %+v was sent as %+v", when, r, want)
+					t.Fatalf("record at offset %d %s: got %+v, want %+v", r.offset, when, r, want)
 				}
 				if h.removed[r.offset] {
-					t.Fatalf("%s: %+v came back", when, r)
+					t.Fatalf("record at offset %d %s: got %+v, want none, because compaction had removed it", r.offset, when, r)
 				}
 				got.sent[r.offset] = r
 			}
 		}
-		if a, b := fmt.Sprint(got.latest(start, min(end, h.end))), fmt.Sprint(h.latest(start, min(end, h.end))); a != b {
-			t.Fatalf("%s: a reader sees\n%s\nnot\n%s\nin [%d, %d)\n%s", when, a, b, start, end, linesOf(readStored(t, l, 1<<20)))
+		upTo := min(end, h.end)
+		if !expect.Equal(t, fmt.Sprintf("latest values in [%d, %d) %s", start, upTo, when), got.latest(start, upTo),
+			h.latest(start, upTo)) {
+			t.Fatalf("the log's batches:\n%s", linesOf(readStored(t, l, 1<<20)))
 		}
 	}
+
 	check("after the crash")
 	testkit.Check(t, rollNow(l, now))
 	if _, err := l.Clean(CleanRequest{NowMillis: now, Keys: NewOffsetMap(1<<20, 0.9)}); err != nil {
 		t.Fatal(err)
 	}
-	check("cleaned again")
+	check("after another compaction")
 	testkit.Check(t, m.Close())
 }
 
 // A crash at any file system operation of cleanScript leaves either the old segments or the new ones, and removed
 // records don't come back.
-func TestClean_COMPACT_14_crash_at_every_operation(t *testing.T) {
+func TestClean_COMPACT_14_survives_a_crash_at_every_operation(t *testing.T) {
 	testkit.SlowInRace(t)
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	var whole cleanHistory
 	testkit.Check(t, cleanScript(fsys, &whole))
 	ops := fsys.Ops()
 	if ops < 200 || len(whole.removed) < 20 {
-		t.Fatalf("the script has %d operations and removes %d records", ops, len(whole.removed))
+		t.Fatalf("the script has %d operations and removes %d records, want at least 200 and 20", ops, len(whole.removed))
 	}
 	crashAtEach(t, ops, func(fsys *vfs.Mem) (func(*testing.T, *vfs.Mem), error) {
 		var h cleanHistory
@@ -258,7 +266,7 @@ func TestClean_COMPACT_14_crash_at_every_operation(t *testing.T) {
 
 // If any operation fails and the process then dies, the next startup can tell whether the new segments had replaced the
 // old ones.
-func TestClean_COMPACT_14_failure_at_every_operation(t *testing.T) {
+func TestClean_COMPACT_14_survives_a_failure_of_every_operation(t *testing.T) {
 	testkit.SlowInRace(t)
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	var whole cleanHistory
@@ -271,9 +279,7 @@ func TestClean_COMPACT_14_failure_at_every_operation(t *testing.T) {
 		if err == nil {
 			continue
 		}
-		if !errors.Is(err, errBoom) {
-			t.Fatalf("failure at %d: %v", n, err)
-		}
+		expect.RequireErrorIs(t, fmt.Sprintf("the script, when operation %d fails", n), err, errBoom)
 		if !t.Run(fmt.Sprint(n), func(t *testing.T) {
 			checkCleanAfterCrash(t, fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll}), &h, true)
 		}) {

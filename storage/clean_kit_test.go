@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -107,12 +108,13 @@ func parseStored(t testkit.Failer, b []byte) []stored {
 	for len(b) > 0 {
 		one, rest, ok, err := batch.Split(b)
 		if err != nil || !ok {
-			t.Fatalf("no batch: %v, %v", ok, err)
+			t.Fatalf("batch %d: got the error %v (complete: %t), want a whole batch", len(all), err, ok)
 		}
 		b = rest
 		h, err := batch.ParseHeader(one)
-		if err != nil || !batch.ValidCRC(one) {
-			t.Fatalf("%v, checksum %v", err, batch.ValidCRC(one))
+		testkit.Check(t, err)
+		if !batch.ValidCRC(one) {
+			t.Fatalf("checksum of %v: got a wrong one, want a valid one", h)
 		}
 		s := stored{Header: h}
 		if m, ok := parseMarker(one); ok && h.IsControl() {
@@ -121,21 +123,21 @@ func parseStored(t testkit.Failer, b []byte) []stored {
 		last := int32(-1)
 		err = batch.EachRecord(one, 1<<26, func(_ int, r batch.Record) error {
 			if r.OffsetDelta <= last || r.OffsetDelta > h.LastOffsetDelta {
-				return fmt.Errorf("offset delta %d after %d of %d", r.OffsetDelta, last, h.LastOffsetDelta)
+				return fmt.Errorf("offset delta: got %d, want %d to %d", r.OffsetDelta, last+1, h.LastOffsetDelta)
 			}
 			last = r.OffsetDelta
 			if h.IsControl() {
 				return nil
 			}
 			if len(r.Headers) != 1 || r.Headers[0].Key != "h" || string(r.Headers[0].Value) != string(r.Key) {
-				return fmt.Errorf("headers %v of %q", r.Headers, r.Key)
+				return fmt.Errorf("headers of key %q: got %v, want one header h with the key as its value", r.Key, r.Headers)
 			}
 			s.records = append(s.records, storedRecord{h.BaseOffset + int64(r.OffsetDelta), h.Timestamp(r), string(r.Key),
 				string(r.Value), r.Value == nil})
 			return nil
 		})
 		if err != nil {
-			t.Fatalf("%v: %v", h, err)
+			t.Fatalf("records of %v: %v", h, err)
 		}
 		all = append(all, s)
 	}
@@ -149,15 +151,18 @@ func readStored(t testing.TB, l *Log, maxBytes int64) []stored {
 	for at := l.LogStartOffset(); at < l.LogEndOffset(); {
 		r, err := l.Read(at, l.LogEndOffset(), maxBytes, true)
 		if err != nil {
-			t.Fatalf("read at %d: %v", at, err)
+			t.Fatalf("reading at offset %d: %v", at, err)
 		}
 		if r.Bytes == 0 {
 			r.Release()
 			break // the last records were removed
 		}
 		got := parseStored(t, contents(t, r))
-		if r.Next <= at || got[0].LastOffset() < at {
-			t.Fatalf("read at %d gave %v, next %d", at, got[0], r.Next)
+		if r.Next <= at {
+			t.Fatalf("next offset of a read at %d: got %d, want a higher one", at, r.Next)
+		}
+		if got[0].LastOffset() < at {
+			t.Fatalf("first batch of a read at %d: got %v, want one that ends at that offset or later", at, got[0])
 		}
 		at = r.Next
 		all = append(all, got...)
@@ -252,14 +257,9 @@ func (l *cleanLog) compact() CleanResult {
 // want compares the log's batches, in the format of stored.String, with the given lines.
 func (l *cleanLog) want(lines ...string) {
 	l.t.Helper()
-	got := strings.Split(strings.TrimSuffix(linesOf(readStored(l.t, l.Log, 1<<20)), "\n"), "\n")
-	if strings.Join(got, "\n") != strings.Join(lines, "\n") {
-		l.t.Fatalf("the log holds\n%s\nnot\n%s", strings.Join(got, "\n"), strings.Join(lines, "\n"))
-	}
-	byOne := linesOf(readStored(l.t, l.Log, 1))
-	if byOne != strings.Join(got, "\n")+"\n" {
-		l.t.Fatalf("batch by batch it reads\n%s", byOne)
-	}
+	want := strings.Join(lines, "\n") + "\n"
+	expect.RequireEqual(l.t, "batches in the log", linesOf(readStored(l.t, l.Log, 1<<20)), want)
+	expect.RequireEqual(l.t, "batches in the log, read one at a time", linesOf(readStored(l.t, l.Log, 1)), want)
 }
 
 // reopen opens the log again, after a clean shutdown or as after a crash.

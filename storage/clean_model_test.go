@@ -8,11 +8,11 @@ import (
 	"strings"
 	"testing"
 
-	"pgregory.net/rapid"
-
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
+	"pgregory.net/rapid"
 )
 
 // written is one batch as it was appended. The model knows nothing else of the log's contents.
@@ -107,9 +107,8 @@ func (m *cleanModel) write(t *rapid.T) {
 	m.l.SetConfig(cfg)
 	info, err := appendAsLeader(m.l, m.now, 0, OriginClient, s.batch())
 	m.l.SetConfig(m.cfg)
-	if err != nil || info.Duplicate {
-		t.Fatal(info, err)
-	}
+	expect.RequireNoError(t, "append", err)
+	expect.RequireEqual(t, "the new batch is a duplicate", info.Duplicate, false)
 	w := written{base: info.FirstOffset, last: info.LastOffset, pid: s.pid, txn: s.txn}
 	if s.pid == 0 {
 		w.pid = -1
@@ -170,25 +169,33 @@ func (m *cleanModel) clean(t *rapid.T) {
 	state, err := m.l.CleanState(m.now)
 	testkit.Check(t, err)
 	aborted, open := m.aborted()
-	if state.FirstUncleanable > max(state.FirstDirty, min(open, m.l.HighWatermark(), bases[len(bases)-1])) {
-		t.Fatalf("%+v with a transaction open from %d, high watermark %d, active segment at %d", state, open,
-			m.l.HighWatermark(), bases[len(bases)-1])
+	active := bases[len(bases)-1]
+	if limit := max(state.FirstDirty, min(open, m.l.HighWatermark(), active)); state.FirstUncleanable > limit {
+		t.Fatalf("first uncleanable offset: got %d, want at most %d (first dirty %d, open transaction %d, "+
+			"high watermark %d, active segment %d)", state.FirstUncleanable, limit, state.FirstDirty, open, m.l.HighWatermark(),
+			active)
 	}
+
 	r, err := m.l.Clean(CleanRequest{NowMillis: m.now,
 		Keys: tinyMap(rapid.SampledFrom([]int{1, 2, 4, 100}).Draw(t, "keys")), BufferBytes: 1})
 	testkit.Check(t, err)
 	from, to := r.FirstDirty, r.CleanedTo
-	if from != state.FirstDirty || to > state.FirstUncleanable || to <= from && state.FirstUncleanable > from {
-		t.Fatalf("cleaned %d to %d of %+v", from, to, state)
+	expect.RequireEqual(t, "offset at which the compaction started", from, state.FirstDirty)
+	if to > state.FirstUncleanable {
+		t.Fatalf("end of the compaction: got %d, want at most the first uncleanable offset %d", to, state.FirstUncleanable)
 	}
+	if to <= from && state.FirstUncleanable > from {
+		t.Fatalf("end of the compaction: got %d, want progress in [%d, %d)", to, from, state.FirstUncleanable)
+	}
+
 	lasts := m.l.lastBatches()
 	got, _ := m.raw()
-	m.compare(t, m.expect(before, bases, aborted, from, to), flat(before), got, lasts)
+	m.compare(t, m.predict(before, bases, aborted, from, to), flat(before), got, lasts)
 }
 
-// expect returns, as lines, the batches with records that have to be left after the dirty part [from, to) was
+// predict returns, as lines, the batches with records that have to be left after the dirty part [from, to) was
 // cleaned.
-func (m *cleanModel) expect(before [][]stored, bases []int64, aborted map[int64]bool, from, to int64) []string {
+func (m *cleanModel) predict(before [][]stored, bases []int64, aborted map[int64]bool, from, to int64) []string {
 	latest := map[string]int64{}
 	for _, s := range flat(before) {
 		for _, r := range s.records {
@@ -259,10 +266,25 @@ func (m *cleanModel) leftOf(s stored, latest map[string]int64, aborted map[int64
 	return s
 }
 
+// batchIdentity is what compaction must not change in a batch.
+type batchIdentity struct {
+	lastOffset, producerID    int64
+	producerEpoch             int16
+	baseSequence, leaderEpoch int32
+	transactional             bool
+}
+
+func (s stored) identity() batchIdentity {
+	return batchIdentity{lastOffset: s.LastOffset(), producerID: s.ProducerID, producerEpoch: s.ProducerEpoch,
+		baseSequence: s.BaseSequence, leaderEpoch: s.LeaderEpoch, transactional: s.IsTransactional()}
+}
+
 func (m *cleanModel) compare(t *rapid.T, want []string, before []stored, got [][]stored, lasts map[int64]lastBatch) {
-	if a, b := linesOf(withRecords(flat(got))), strings.Join(want, "\n"); a != b {
-		t.Fatalf("left is\n%s\nnot\n%s\nof\n%s", a, b, linesOf(before))
+	if !expect.Equal(t, "batches with records after the compaction", linesOf(withRecords(flat(got))),
+		strings.Join(want, "\n")) {
+		t.Fatalf("the batches before it:\n%s", linesOf(before))
 	}
+
 	was, wasThere := map[int64]stored{}, map[int64]bool{}
 	for _, s := range before {
 		was[s.BaseOffset], wasThere[s.LastOffset()] = s, true
@@ -273,33 +295,33 @@ func (m *cleanModel) compare(t *rapid.T, want []string, before []stored, got [][
 			sent[r.offset] = r
 		}
 	}
+
 	there := map[int64]bool{}
 	for _, segment := range got {
 		for i, s := range segment {
 			there[s.LastOffset()] = true
 			w := was[s.BaseOffset]
-			if w.LastOffset() != s.LastOffset() || w.ProducerID != s.ProducerID || w.ProducerEpoch != s.ProducerEpoch ||
-				w.BaseSequence != s.BaseSequence ||
-				w.IsTransactional() != s.IsTransactional() || w.LeaderEpoch != s.LeaderEpoch {
-				t.Fatalf("%v was %v", s, w)
-			}
+			expect.RequireEqual(t, fmt.Sprintf("compacted batch at offset %d", s.BaseOffset), s.identity(), w.identity())
 			for _, r := range s.records {
 				if sent[r.offset] != r {
-					t.Fatalf("%+v was sent as %+v", r, sent[r.offset])
+					t.Fatalf("record at offset %d: got %+v, want %+v", r.offset, r, sent[r.offset])
 				}
 			}
 			l, active := lasts[s.ProducerID]
-			if s.NumRecords == 0 && i < len(segment)-1 && w.NumRecords > 0 &&
-				!(active && (l.offset < 0 || l.offset == s.LastOffset())) {
-				t.Fatalf("%v is of no use", s)
+			emptied := s.NumRecords == 0 && w.NumRecords > 0
+			endsSegment := i == len(segment)-1
+			keepsProducer := active && (l.offset < 0 || l.offset == s.LastOffset())
+			if emptied && !endsSegment && !keepsProducer {
+				t.Fatalf("got the emptied batch %v, want it removed: neither its segment nor its producer needs it", s)
 			}
 		}
 	}
+
 	for pid, l := range lasts {
 		// A truncation may have made an earlier batch the producer's last one. That batch may have been removed
 		// before, when there was a later one.
 		if wasThere[l.offset] && !there[l.offset] {
-			t.Fatalf("the last batch of producer %d, at %d, is gone", pid, l.offset)
+			t.Fatalf("the last batch of producer %d, at offset %d, is gone, want it kept", pid, l.offset)
 		}
 	}
 }
@@ -354,19 +376,24 @@ func (m *cleanModel) restart(t *rapid.T) {
 		m.fs = m.fs.Crash(o)
 	}
 	m.open()
+
+	if got := m.l.LogEndOffset(); got < durable {
+		t.Fatalf("log end offset after the restart: got %d, want at least the durable end %d", got, durable)
+	}
 	// The end may only be higher than before if the log was reset to its log start offset.
-	if got := m.l.LogEndOffset(); got < durable || got > end && got > m.l.LogStartOffset() ||
-		m.l.LogStartOffset() < m.start {
-		t.Fatalf("[%d, %d) after [%d, %d), durable up to %d", m.l.LogStartOffset(), got, m.start, end, durable)
+	if got, limit := m.l.LogEndOffset(), max(end, m.l.LogStartOffset()); got > limit {
+		t.Fatalf("log end offset after the restart: got %d, want at most %d", got, limit)
 	}
-	if m.l.FirstDirtyOffset() != dirty {
-		t.Fatalf("clean up to %d, before it was %d", m.l.FirstDirtyOffset(), dirty)
+	if got := m.l.LogStartOffset(); got < m.start {
+		t.Fatalf("log start offset after the restart: got %d, want at least %d", got, m.start)
 	}
+	expect.RequireEqual(t, "first dirty offset after the restart", m.l.FirstDirtyOffset(), dirty)
+
 	after, bases := m.raw()
 	a, b := flat(after), slices.DeleteFunc(flat(before), func(s stored) bool { return s.LastOffset() < bases[0] })
-	if len(a) > len(b) || linesOf(a) != linesOf(b[:len(a)]) {
-		t.Fatalf("after the start\n%s\nit was\n%s", linesOf(a), linesOf(b))
-	}
+	expect.RequireEqual(t, "batches after the restart, compared with a prefix of those before", linesOf(a),
+		linesOf(b[:min(len(a), len(b))]))
+
 	m.start = m.l.LogStartOffset()
 	m.cutHistory()
 	if crash && len(a) == 0 && len(m.l.Producers()) == 0 {
@@ -384,11 +411,11 @@ func (m *cleanModel) reads(t *rapid.T) {
 		testkit.Check(t, err)
 		i := slices.IndexFunc(all, func(s stored) bool { return s.LastOffset() >= at })
 		got := parseStored(t, bytesOf(t, r))
-		switch {
-		case i < 0 && len(got) == 0:
-		case i < 0 || len(got) == 0 || linesOf(got) != linesOf(all[i:min(i+len(got), len(all))]):
-			t.Fatalf("at %d: %s", at, linesOf(got))
+		var want []stored
+		if i >= 0 {
+			want = all[i:min(i+max(len(got), 1), len(all))]
 		}
+		expect.RequireEqual(t, fmt.Sprintf("batches of a read at offset %d", at), linesOf(got), linesOf(want))
 	}
 }
 
@@ -403,7 +430,7 @@ func TestClean_COMPACT_01_04_06_07_08_09_14_the_log_matches_a_simple_model(t *te
 		m.open()
 		defer func() {
 			if err := m.m.Close(); err != nil && !errors.Is(err, ErrClosed) {
-				t.Fatal(err)
+				t.Fatalf("closing the data directory: %v", err)
 			}
 		}()
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
@@ -441,7 +468,7 @@ func bytesOf(t testkit.Failer, r Records) []byte {
 	var b []byte
 	for _, c := range r.Chunks {
 		if c.Bytes == nil {
-			t.Fatal("a chunk that isn't in memory")
+			t.Fatal("chunk of a read: got a file range, want bytes in memory")
 		}
 		b = append(b, c.Bytes...)
 	}

@@ -88,7 +88,7 @@ func (m *meddled) clean() {
 			return false, nil
 		}})
 	if err != nil && !errors.Is(err, ErrCleaningAborted) {
-		m.t.Fatal(err)
+		m.t.Fatalf("compaction: got the error %v, want none or ErrCleaningAborted", err)
 	}
 }
 
@@ -104,11 +104,12 @@ func (m *meddled) wrong() error {
 		for _, r := range s.records {
 			was := m.sent[r.offset]
 			if was.key != r.key || was.value != r.value {
-				return fmt.Errorf("at %d there is %s=%s", r.offset, r.key, r.value)
+				return fmt.Errorf("record at offset %d: got %s=%s, want %s=%s", r.offset, r.key, r.value, was.key, was.value)
 			}
 			if there[r.offset] = true; r.offset >= m.LogStartOffset() && r.offset < m.FirstDirtyOffset() {
 				if times[r.key]++; times[r.key] > 1 {
-					return fmt.Errorf("%s stands twice in what is clean, up to %d", r.key, m.FirstDirtyOffset())
+					return fmt.Errorf("records of key %s below the first dirty offset %d: got two, want one", r.key,
+						m.FirstDirtyOffset())
 				}
 			}
 			said := false
@@ -116,7 +117,7 @@ func (m *meddled) wrong() error {
 				said = said || a.ProducerID == was.pid && a.FirstOffset <= r.offset && r.offset <= a.LastOffset
 			}
 			if was.txn != 0 && m.open[was.pid] != was.txn && said != m.aborted[was.txn] {
-				return fmt.Errorf("the record at %d is said to be aborted: %v", r.offset, said)
+				return fmt.Errorf("the record at offset %d is listed as aborted: got %t, want %t", r.offset, said, !said)
 			}
 		}
 	}
@@ -128,7 +129,7 @@ func (m *meddled) wrong() error {
 	}
 	for key, at := range latest {
 		if at >= m.LogStartOffset() && !there[at] {
-			return fmt.Errorf("the latest %s, at %d, is gone", key, at)
+			return fmt.Errorf("the latest record of key %s, at offset %d, is gone, want it kept", key, at)
 		}
 	}
 	return nil
@@ -137,7 +138,7 @@ func (m *meddled) wrong() error {
 // Records may be appended and deleted at any moment of a cleaning. For example, retention may delete the first
 // segments of the group that is being cleaned. Readers must never get aborted records, and no old value may stay in
 // the part that counts as clean.
-func TestClean_COMPACT_04_07_with_concurrent_changes_to_the_log(t *testing.T) {
+func TestClean_COMPACT_04_07_stays_correct_during_concurrent_changes_to_the_log(t *testing.T) {
 	for seed := range uint64(testkit.Sample(1500)) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		cfg := cleanConfig()

@@ -1,14 +1,14 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -22,19 +22,20 @@ func TestClean_COMPACT_01_COMPACT_09_the_latest_record_of_each_key_stays_where_i
 	l.put(kv{"a", "2"}, kv{"d", "1"})
 	l.newSegment()
 	l.put(kv{"c", "2"}) // the active segment isn't cleaned, and doesn't replace earlier records
+
 	r := l.compact()
 	l.want("0-2 2:c=1", "3-3 3:b=2", "4-5 4:a=2 5:d=1", "6-6 6:c=2")
-	if r.FirstDirty != 0 || r.CleanedTo != 6 || r.Keys != 4 || r.RecordsRead != 6 || r.RecordsKept != 4 ||
-		r.SegmentsRead != 2 || r.SegmentsKept != 1 {
-		t.Fatalf("%+v", r)
-	}
-	if l.FirstDirtyOffset() != 6 {
-		t.Fatal(l.FirstDirtyOffset())
-	}
+	want := CleanResult{FirstDirty: 0, CleanedTo: 6, Keys: 4, RecordsRead: 6, RecordsKept: 4, SegmentsRead: 2,
+		SegmentsKept: 1}
+	expect.Equal(t, "result of the compaction", r, want,
+		cmpopts.IgnoreFields(r, "MapBytesRead", "BytesRead", "BytesWritten"))
+	expect.Equal(t, "first dirty offset", l.FirstDirtyOffset(), 6)
+
 	for _, clean := range []bool{true, false} {
 		l.reopen(clean)
 		l.want("0-2 2:c=1", "3-3 3:b=2", "4-5 4:a=2 5:d=1", "6-6 6:c=2")
 	}
+
 	l.newSegment()
 	l.compact()
 	l.want("3-3 3:b=2", "4-5 4:a=2 5:d=1", "6-6 6:c=2")
@@ -51,12 +52,16 @@ func TestClean_COMPACT_02_open_transactions_and_the_active_segment_are_untouched
 	l.put(kv{"a", "3"})
 	l.newSegment()
 	l.put(kv{"a", "4"})
+
 	l.compact()
 	open := []string{"0-0 0:a=1", "1-1 pid 1/0 seq 0 txn 1:a=2", "2-2 2:a=3", "3-3 3:a=4"}
 	l.want(open...)
-	if s, err := l.CleanState(l.now); err != nil || s.FirstUncleanable != 1 || s.FirstDirty != 1 || s.CleanableBytes != 0 {
-		t.Fatalf("%+v, %v", s, err)
-	}
+	s, err := l.CleanState(l.now)
+	expect.RequireNoError(t, "CleanState", err)
+	expect.Equal(t, "first uncleanable offset", s.FirstUncleanable, 1)
+	expect.Equal(t, "first dirty offset", s.FirstDirty, 1)
+	expect.Equal(t, "cleanable bytes", s.CleanableBytes, 0)
+
 	l.end(1, batch.ControlCommit)
 	// The high watermark is another bound: records above it aren't cleaned.
 	l.SetHighWatermark(2)
@@ -67,7 +72,7 @@ func TestClean_COMPACT_02_open_transactions_and_the_active_segment_are_untouched
 	l.want("1-1 pid 1/0 seq 0 txn empty", "2-2 2:a=3", "3-3 3:a=4", "4-4 pid 1/0 seq -1 txn commit")
 }
 
-func TestClean_COMPACT_03_when_a_log_is_due(t *testing.T) {
+func TestClean_COMPACT_03_a_log_is_due_by_its_dirty_ratio_and_the_compaction_lags(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(*LogConfig)
@@ -95,13 +100,15 @@ func TestClean_COMPACT_03_when_a_log_is_due(t *testing.T) {
 				c.change(&cfg)
 			}
 			l.SetConfig(cfg)
+
 			s, err := l.CleanState(testNow + c.after)
-			if err != nil || s.FirstDirty != 1 || s.CleanBytes == 0 {
-				t.Fatalf("%+v, %v", s, err)
+			expect.RequireNoError(t, "CleanState", err)
+			expect.RequireEqual(t, "first dirty offset", s.FirstDirty, 1)
+			if s.CleanBytes == 0 {
+				t.Fatal("clean bytes: got 0, want those of the compacted segment")
 			}
-			if s.Due(&cfg) != c.want {
-				t.Fatalf("%+v with a ratio of %v: due %v", s, s.DirtyRatio(), !c.want)
-			}
+			expect.Equal(t, fmt.Sprintf("a compaction is due in the state %+v, with a dirty ratio of %v", s, s.DirtyRatio()),
+				s.Due(&cfg), c.want)
 		})
 	}
 }
@@ -112,16 +119,12 @@ func TestClean_COMPACT_03_segments_are_closed_in_time_for_the_lag(t *testing.T) 
 	l := openClean(t, cfg)
 	l.put(kv{"a", "1"})
 	l.send(send{records: []kv{{"b", "1"}}, ts: testNow + 1000})
-	if n := len(l.view.Load().segments); n != 1 {
-		t.Fatal(n)
-	}
+	expect.RequireEqual(t, "segments at max.compaction.lag.ms", len(segmentsOf(l.Log)), 1)
 	l.send(send{records: []kv{{"b", "1"}}, ts: testNow + 1001})
-	if n := len(l.view.Load().segments); n != 2 {
-		t.Fatal(n)
-	}
+	expect.RequireEqual(t, "segments beyond max.compaction.lag.ms", len(segmentsOf(l.Log)), 2)
 }
 
-func TestClean_COMPACT_10_reading_where_records_vanished(t *testing.T) {
+func TestClean_COMPACT_10_a_read_at_a_removed_offset_returns_the_next_batch(t *testing.T) {
 	l := openClean(t, cleanConfig())
 	l.put(kv{"a", "1"}, kv{"b", "1"})
 	l.put(kv{"a", "2"})
@@ -134,15 +137,16 @@ func TestClean_COMPACT_10_reading_where_records_vanished(t *testing.T) {
 	cfg := l.Config()
 	cfg.SegmentBytes = 1 // no segments are merged
 	l.SetConfig(cfg)
+
 	l.compact()
 	l.want("0-1 1:b=1", "2-2 empty", "3-3 empty", "4-4 4:a=3", "5-5 5:c=2")
 	for _, c := range []struct{ at, first int64 }{{0, 0}, {1, 0}, {2, 2}, {3, 3}, {4, 4}, {5, 5}} {
 		r, err := l.Read(c.at, 6, 1, true)
 		testkit.Check(t, err)
-		if got := parseStored(t, contents(t, r)); got[0].BaseOffset != c.first {
-			t.Fatalf("at %d: %v", c.at, got[0])
-		}
+		expect.RequireEqual(t, fmt.Sprintf("base offset of the batch read at %d", c.at),
+			parseStored(t, contents(t, r))[0].BaseOffset, c.first)
 	}
+
 	cfg.SegmentBytes = 1 << 20
 	l.SetConfig(cfg)
 	l.put(kv{"c", "3"})
@@ -152,19 +156,15 @@ func TestClean_COMPACT_10_reading_where_records_vanished(t *testing.T) {
 	for _, at := range []int64{2, 3} {
 		r, err := l.Read(at, 7, 1, true)
 		testkit.Check(t, err)
-		if got := parseStored(t, contents(t, r)); got[0].BaseOffset != 4 {
-			t.Fatalf("at %d: %v", at, got[0])
-		}
+		expect.RequireEqual(t, fmt.Sprintf("base offset of the batch read at %d after the merge", at),
+			parseStored(t, contents(t, r))[0].BaseOffset, 4)
 	}
-	if r, err := l.Read(7, 7, 1, true); err != nil || r.Bytes != 0 {
-		t.Fatalf("at the end: %+v, %v", r, err)
-	}
-	if e, err := l.OffsetForTimestamp(testNow+1, 7); err != nil || e.Offset != 1 {
-		t.Fatalf("%+v, %v", e, err)
-	}
-	if e, err := l.MaxTimestamp(7); err != nil || e.Offset != 1 {
-		t.Fatalf("%+v, %v", e, err)
-	}
+
+	r, err := l.Read(7, 7, 1, true)
+	expect.RequireNoError(t, "read at the log end offset", err)
+	expect.Equal(t, "bytes of a read at the log end offset", r.Bytes, 0)
+	expect.Equal(t, "offset for the second record's timestamp", mustFindTimestamp(t, l.Log, testNow+1, 7).Offset, 1)
+	expect.Equal(t, "offset of the max timestamp", mustFindMaxTimestamp(t, l.Log, 7).Offset, 1)
 }
 
 func TestClean_COMPACT_10_a_lookup_by_time_passes_over_empty_batches(t *testing.T) {
@@ -175,14 +175,14 @@ func TestClean_COMPACT_10_a_lookup_by_time_passes_over_empty_batches(t *testing.
 	l.newSegment()
 	l.compact()
 	l.want("0-0 0:a=1", "1-1 pid 1/0 seq 0 empty", "2-2 2:b=2")
+
 	for _, clean := range []bool{true, false} {
 		l.reopen(clean)
-		if e, err := l.MaxTimestamp(3); err != nil || e.Offset != 2 || e.TimestampMillis != testNow {
-			t.Fatalf("%+v, %v", e, err)
-		}
-		if e, err := l.OffsetForTimestamp(testNow-10, 3); err != nil || e.Offset != 2 {
-			t.Fatalf("%+v, %v", e, err)
-		}
+		when := fmt.Sprintf("after a restart (clean: %t)", clean)
+		latest := mustFindMaxTimestamp(t, l.Log, 3)
+		expect.Equal(t, "offset of the max timestamp "+when, latest.Offset, 2)
+		expect.Equal(t, "max timestamp "+when, latest.TimestampMillis, testNow)
+		expect.Equal(t, "offset for a timestamp "+when, mustFindTimestamp(t, l.Log, testNow-10, 3).Offset, 2)
 	}
 }
 
@@ -194,10 +194,8 @@ func TestClean_COMPACT_11_records_without_a_key_are_removed(t *testing.T) {
 	l.newSegment()
 	l.compact()
 	l.want("0-1 1:a=1", "3-3 3:b=1")
-	if _, err := appendAsLeader(l, l.now, 0, OriginClient, send{records: []kv{{"", "x"}}}.batch()); !errors.Is(err,
-		ErrInvalidRecord) {
-		t.Fatal(err)
-	}
+	_, err := appendAsLeader(l, l.now, 0, OriginClient, send{records: []kv{{"", "x"}}}.batch())
+	expect.ErrorIs(t, "append of a record without a key", err, ErrInvalidRecord)
 }
 
 func TestClean_COMPACT_12_codecs_stay_and_large_batches_are_cleaned(t *testing.T) {
@@ -246,6 +244,7 @@ func TestClean_COMPACT_13_a_corrupt_batch_is_reported_and_nothing_changes(t *tes
 					l.put(kv{"a", "2"})
 					l.newSegment()
 				}
+
 				f, err := l.fs.Open("/data/t-0/"+offsetFile(0, suffixLog), os.O_RDWR)
 				testkit.Check(t, err)
 				size, _ := f.Size()
@@ -257,25 +256,19 @@ func TestClean_COMPACT_13_a_corrupt_batch_is_reported_and_nothing_changes(t *tes
 				if _, err := f.WriteAt(b, size/2); err != nil {
 					t.Fatal(err)
 				}
-				if _, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9)}); !errors.Is(err,
-					ErrCorruptMessage) {
-					t.Fatal(err)
-				}
-				if l.Err() != nil {
-					t.Fatal("the log stopped")
-				}
+
+				_, err = l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9)})
+				expect.RequireErrorIs(t, "compaction", err, ErrCorruptMessage)
+				expect.RequireNoError(t, "Log.Err after the compaction", l.Err())
 				l.put(kv{"c", "1"}) // appends still succeed
-				for _, name := range dirOf(t, l.fs, "/data/t-0") {
-					if strings.HasSuffix(name, suffixCleaned) || strings.HasSuffix(name, suffixSwap) {
-						t.Fatal(name, "stayed behind")
-					}
-				}
+				expect.Equal(t, "leftover .cleaned files", files(t, l.fs, suffixCleaned), nil)
+				expect.Equal(t, "leftover .swap files", files(t, l.fs, suffixSwap), nil)
 			})
 		}
 	}
 }
 
-func TestClean_COMPACT_14_deletion_truncation_and_restarts_in_between(t *testing.T) {
+func TestClean_COMPACT_14_coexists_with_deletion_truncation_and_restarts(t *testing.T) {
 	t.Run("DeleteRecords", func(t *testing.T) {
 		l := openClean(t, cleanConfig())
 		for i := range 6 {
@@ -286,17 +279,13 @@ func TestClean_COMPACT_14_deletion_truncation_and_restarts_in_between(t *testing
 		l.compact()
 		l.want("4-5 5:k2=1", "6-7 7:k3=1", "8-9 9:k4=1", "10-11 10:k=5 11:k5=1")
 		l.reopen(false)
-		if l.LogStartOffset() != 5 {
-			t.Fatal(l.LogStartOffset())
-		}
+		expect.RequireEqual(t, "log start offset after a crash", l.LogStartOffset(), 5)
 		l.want("4-5 5:k2=1", "6-7 7:k3=1", "8-9 9:k4=1", "10-11 10:k=5 11:k5=1")
 		if _, err := l.ApplyRetention(l.now, l.LogEndOffset()); err != nil {
 			t.Fatal(err)
 		}
 		l.reopen(false)
-		if l.LogStartOffset() != 5 {
-			t.Fatal(l.LogStartOffset())
-		}
+		expect.RequireEqual(t, "log start offset after retention and a crash", l.LogStartOffset(), 5)
 	})
 	t.Run("truncation ends a cleaning", func(t *testing.T) {
 		l := openClean(t, cleanConfig())
@@ -304,17 +293,17 @@ func TestClean_COMPACT_14_deletion_truncation_and_restarts_in_between(t *testing
 		l.newSegment()
 		l.put(kv{"a", "2"})
 		l.newSegment()
+
 		steps := 0
 		_, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9), Throttle: func(int) (bool, error) {
 			if steps++; steps == 3 { // the map is complete
-				if err := l.TruncateTo(2); err != nil {
-					t.Error(err)
-				}
+				expect.ErrorIs(t, "truncation during the compaction", l.TruncateTo(2), nil)
 			}
 			return false, nil
 		}})
-		if !errors.Is(err, ErrCleaningAborted) || steps < 3 {
-			t.Fatal(err, steps)
+		expect.RequireErrorIs(t, "compaction", err, ErrCleaningAborted)
+		if steps < 3 {
+			t.Fatalf("steps of the compaction: got %d, want at least 3", steps)
 		}
 		l.want("0-1 0:a=1 1:b=1")
 		l.put(kv{"b", "2"})
@@ -333,13 +322,12 @@ func TestClean_COMPACT_14_deletion_truncation_and_restarts_in_between(t *testing
 			l.newSegment()
 			l.put(kv{"a", "2"})
 			l.newSegment()
+
 			var before string
 			steps := 0
 			_, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9), Throttle: func(int) (bool, error) {
 				if steps++; steps == step {
-					if err := l.TruncateTo(3); err != nil {
-						t.Error(err)
-					}
+					expect.ErrorIs(t, fmt.Sprintf("truncation at step %d", step), l.TruncateTo(3), nil)
 					before = linesOf(readStored(t, l.Log, 1<<20))
 				}
 				return false, nil
@@ -350,9 +338,9 @@ func TestClean_COMPACT_14_deletion_truncation_and_restarts_in_between(t *testing
 			if steps < step {
 				break // the cleaning has fewer steps
 			}
-			if after := linesOf(readStored(t, l.Log, 1<<20)); !errors.Is(err, ErrCleaningAborted) || after != before {
-				t.Fatalf("truncated at step %d: %v\n%s\nbefore\n%s", step, err, after, before)
-			}
+			expect.RequireErrorIs(t, fmt.Sprintf("compaction with a truncation at step %d", step), err, ErrCleaningAborted)
+			expect.RequireEqual(t, fmt.Sprintf("batches, compared with those right after the truncation at step %d", step),
+				linesOf(readStored(t, l.Log, 1<<20)), before)
 		}
 	})
 	t.Run("truncation moves the clean point back", func(t *testing.T) {
@@ -362,8 +350,9 @@ func TestClean_COMPACT_14_deletion_truncation_and_restarts_in_between(t *testing
 			l.newSegment()
 		}
 		l.compact()
-		if err := l.TruncateTo(2); err != nil || l.FirstDirtyOffset() > l.LogEndOffset() {
-			t.Fatal(err, l.FirstDirtyOffset())
+		expect.RequireNoError(t, "truncation", l.TruncateTo(2))
+		if got := l.FirstDirtyOffset(); got > l.LogEndOffset() {
+			t.Fatalf("first dirty offset: got %d, want at most the log end offset %d", got, l.LogEndOffset())
 		}
 	})
 	t.Run("retention takes what is being cleaned", func(t *testing.T) {
@@ -378,18 +367,18 @@ func TestClean_COMPACT_14_deletion_truncation_and_restarts_in_between(t *testing
 		l.newSegment()
 		l.send(send{records: []kv{{"b", "2"}}, ts: testNow + 5000})
 		l.newSegment()
+
 		steps := 0
 		r, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9), Throttle: func(int) (bool, error) {
 			if steps++; steps == 5 {
-				if n, err := l.ApplyRetention(testNow+4000, l.LogEndOffset()); n != 2 || err != nil {
-					t.Error(n, err)
-				}
+				deleted, err := l.ApplyRetention(testNow+4000, l.LogEndOffset())
+				expect.ErrorIs(t, "retention during the compaction", err, nil)
+				expect.Equal(t, "segments that retention deleted", deleted, 2)
 			}
 			return false, nil
 		}})
-		if err != nil || r.CleanedTo != 4 {
-			t.Fatal(r, err)
-		}
+		expect.RequireNoError(t, "compaction", err)
+		expect.RequireEqual(t, "end of the compaction", r.CleanedTo, 4)
 		l.want("2-2 empty", "3-3 3:b=2")
 		l.reopen(false)
 		l.want("2-2 empty", "3-3 3:b=2")
@@ -405,21 +394,17 @@ func TestClean_reads_continue_while_segments_are_replaced(t *testing.T) {
 	l.newSegment()
 	before, err := l.Read(0, 2, 1<<20, true)
 	testkit.Check(t, err)
+
 	l.compact()
 	testkit.Check(t, l.RemoveDeleted(l.now+5000))
-	if n := slices.IndexFunc(dirOf(t, l.fs, "/data/t-0"),
-		func(s string) bool { return strings.HasSuffix(s, suffixDeleted) }); n < 0 {
-		t.Fatal("the files of a read that goes on were removed")
+	if len(files(t, l.fs, suffixDeleted)) == 0 {
+		t.Fatal(".deleted files while a read holds them: got none, want them kept")
 	}
-	if got := linesOf(parseStored(t, contents(t, before))); got != "0-0 0:a=1\n1-1 1:a=2\n" {
-		t.Fatal(got)
-	}
+	expect.RequireEqual(t, "batches of the read that began before the compaction",
+		linesOf(parseStored(t, contents(t, before))), "0-0 0:a=1\n1-1 1:a=2\n")
+
 	testkit.Check(t, l.RemoveDeleted(l.now+5000))
-	for _, name := range dirOf(t, l.fs, "/data/t-0") {
-		if strings.HasSuffix(name, suffixDeleted) {
-			t.Fatal(name)
-		}
-	}
+	expect.Equal(t, ".deleted files after the read was released", files(t, l.fs, suffixDeleted), nil)
 }
 
 func TestClean_groups_small_segments_within_the_limits(t *testing.T) {
@@ -441,14 +426,13 @@ func TestClean_groups_small_segments_within_the_limits(t *testing.T) {
 			}
 			c.change(&cfg)
 			l.SetConfig(cfg)
+
 			size := l.Size()
 			r := l.compact()
-			if r.SegmentsKept != c.want || r.SegmentsRead != 10 || l.Size() != size {
-				t.Fatalf("%+v, %d bytes of %d", r, l.Size(), size)
-			}
-			if got := len(l.view.Load().segments); got != c.want+1 {
-				t.Fatal(got)
-			}
+			expect.Equal(t, "segments read", r.SegmentsRead, 10)
+			expect.Equal(t, "segments kept", r.SegmentsKept, c.want)
+			expect.Equal(t, "size of the log", l.Size(), size)
+			expect.Equal(t, "segments, including the active one", len(segmentsOf(l.Log)), c.want+1)
 		})
 	}
 	t.Run("offsets that an index can't tell", func(t *testing.T) {
@@ -462,9 +446,7 @@ func TestClean_groups_small_segments_within_the_limits(t *testing.T) {
 			l.SetHighWatermark(l.LogEndOffset())
 			l.newSegment()
 		}
-		if r := l.compact(); r.SegmentsKept != 2 {
-			t.Fatalf("%+v", r)
-		}
+		expect.Equal(t, "segments kept", l.compact().SegmentsKept, 2)
 	})
 }
 
@@ -473,12 +455,13 @@ func TestClean_a_segment_in_which_nothing_changes_is_untouched(t *testing.T) {
 	l.put(kv{"a", "1"})
 	l.newSegment()
 	s := l.view.Load().segments[0]
-	if r := l.compact(); r.BytesWritten != 0 || r.CleanedTo != 1 || l.view.Load().segments[0] != s {
-		t.Fatalf("%+v", r)
-	}
+	r := l.compact()
+	expect.Equal(t, "bytes written", r.BytesWritten, 0)
+	expect.Equal(t, "end of the compaction", r.CleanedTo, 1)
+	expect.Equal(t, "the segment was replaced", l.view.Load().segments[0] != s, false)
 }
 
-func TestClean_several_passes_where_the_keys_do_not_fit(t *testing.T) {
+func TestClean_takes_several_passes_if_the_keys_do_not_fit_into_the_map(t *testing.T) {
 	l := openClean(t, cleanConfig())
 	const keys = 5000
 	for round := range 3 {
@@ -491,30 +474,35 @@ func TestClean_several_passes_where_the_keys_do_not_fit(t *testing.T) {
 		}
 		l.newSegment()
 	}
+
 	m := NewOffsetMap(1, 0.9) // the minimum size
 	passes := 0
 	for l.FirstDirtyOffset() < 3*keys {
 		before := l.FirstDirtyOffset()
 		r, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: m})
-		if err != nil || r.CleanedTo <= before {
-			t.Fatalf("%+v, %v", r, err)
+		expect.RequireNoError(t, fmt.Sprintf("pass %d", passes), err)
+		if r.CleanedTo <= before {
+			t.Fatalf("end of pass %d: got %d, want more than its start %d", passes, r.CleanedTo, before)
 		}
 		passes++
 	}
-	if passes < 10 || m.n > offsetMapMinSlots {
-		t.Fatal(passes, m.n)
+	if passes < 10 {
+		t.Fatalf("passes: got %d, want at least 10", passes)
 	}
+	if m.n > offsetMapMinSlots {
+		t.Fatalf("keys in the map: got %d, want at most %d", m.n, offsetMapMinSlots)
+	}
+
 	n := 0
 	for _, b := range withRecords(readStored(t, l.Log, 1<<20)) {
 		for _, r := range b.records {
-			if n++; r.value != "2" {
-				t.Fatal(b)
+			n++
+			if r.value != "2" {
+				t.Fatalf("value of key %s at offset %d: got %q, want the latest value 2", r.key, r.offset, r.value)
 			}
 		}
 	}
-	if n != keys {
-		t.Fatal(n)
-	}
+	expect.Equal(t, "records after the last pass", n, keys)
 }
 
 func TestClean_a_failure_before_the_swap_leaves_the_log_as_it_was(t *testing.T) {
@@ -525,17 +513,16 @@ func TestClean_a_failure_before_the_swap_leaves_the_log_as_it_was(t *testing.T) 
 			l.put(kv{"a", "2"})
 			l.newSegment()
 			testkit.Check(t, l.Sync())
+
 			l.fs.(*vfs.Mem).SetFault(vfs.FailWhere(func(op vfs.Op) bool {
 				return op.Kind == kind &&
 					strings.Contains(op.Name, suffixCleaned)
 			}, errBoom))
-			if _, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9)}); !errors.Is(err, errBoom) {
-				t.Fatal(err)
-			}
+			_, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9)})
+			expect.RequireErrorIs(t, "compaction", err, errBoom)
+
 			l.fs.(*vfs.Mem).SetFault(nil)
-			if l.Err() != nil {
-				t.Fatal(l.Err())
-			}
+			expect.RequireNoError(t, "Log.Err after the failed compaction", l.Err())
 			l.want("0-0 0:a=1", "1-1 1:a=2")
 			l.compact()
 			l.want("1-1 1:a=2")
@@ -544,7 +531,7 @@ func TestClean_a_failure_before_the_swap_leaves_the_log_as_it_was(t *testing.T) 
 }
 
 // A batch that was accepted under a higher max.decompressed.message.bytes isn't treated as corrupt.
-func TestClean_a_batch_above_the_current_decompression_limit(t *testing.T) {
+func TestClean_compacts_a_batch_above_the_current_decompression_limit(t *testing.T) {
 	testkit.SlowInRace(t)
 	l := openClean(t, cleanConfig())
 	cfg := l.Config()
@@ -555,7 +542,8 @@ func TestClean_a_batch_above_the_current_decompression_limit(t *testing.T) {
 	}
 	l.newSegment()
 	l.SetConfig(cleanConfig())
-	if r := l.compact(); r.RecordsRead != 2 || r.RecordsKept != 1 {
-		t.Fatalf("%+v", r)
-	}
+
+	r := l.compact()
+	expect.Equal(t, "records read", r.RecordsRead, 2)
+	expect.Equal(t, "records kept", r.RecordsKept, 1)
 }

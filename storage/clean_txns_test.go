@@ -1,16 +1,18 @@
 package storage
 
 import (
-	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestClean_COMPACT_06_COMPACT_07_aborted_transactions_and_markers(t *testing.T) {
+func TestClean_COMPACT_06_COMPACT_07_removes_aborted_records_first_and_markers_after_their_horizon(t *testing.T) {
 	cfg := cleanConfig()
 	cfg.DeleteRetentionMillis = 1000
 	l := openClean(t, cfg)
@@ -25,12 +27,13 @@ func TestClean_COMPACT_06_COMPACT_07_aborted_transactions_and_markers(t *testing
 	l.send(send{records: []kv{{"p1", "1"}}, pid: 1, seq: 2})
 	l.send(send{records: []kv{{"p2", "1"}}, pid: 2, seq: 1})
 	tail := []string{"8-8 pid 1/0 seq 2 8:p1=1", "9-9 pid 2/0 seq 1 9:p2=1"}
+
 	l.compact()
 	l.want(append([]string{"0-1 0:a=1", "4-4 pid 2/0 seq 0 txn 4:b=2", "5-5 pid 1/0 seq -1 txn abort",
 		"6-6 pid 2/0 seq -1 txn commit", "7-7 7:c=1"}, tail...)...)
-	if txns, err := l.AbortedTxns(0, 8); err != nil || len(txns) != 1 {
-		t.Fatalf("whoever read the records before must be told that they were aborted: %v, %v", txns, err)
-	}
+	// A consumer that has read the records before the compaction must still learn that they were aborted.
+	expect.RequireEqual(t, "aborted transactions after the first compaction", len(mustListAborted(t, l.Log, 0, 8)), 1)
+
 	again := func() {
 		l.newSegment()
 		l.put(kv{"d", "1"})
@@ -41,13 +44,14 @@ func TestClean_COMPACT_06_COMPACT_07_aborted_transactions_and_markers(t *testing
 	l.want("0-1 0:a=1", "4-4 pid 2/0 seq 0 txn 4:b=2", "5-5 pid 1/0 seq -1 txn horizon 1000 abort",
 		"6-6 pid 2/0 seq -1 txn commit", "7-7 7:c=1",
 		tail[0], tail[1], "10-10 10:d=1")
-	if txns, err := l.AbortedTxns(0, 11); err != nil || len(txns) != 0 {
-		t.Fatalf("%v, %v", txns, err)
-	}
+	expect.RequireEqual(t, "aborted transactions after the second compaction", mustListAborted(t, l.Log, 0, 11), nil,
+		cmpopts.EquateEmpty())
+
 	l.now += 1000
 	again()
 	l.want("0-1 0:a=1", "4-4 pid 2/0 seq 0 txn 4:b=2", "6-6 pid 2/0 seq -1 txn commit", "7-7 7:c=1", tail[0], tail[1],
 		"11-11 11:d=1")
+
 	// A commit marker is removed in the same way once the transaction's records are replaced.
 	l.put(kv{"b", "3"})
 	again()
@@ -70,7 +74,7 @@ func TestClean_COMPACT_06_a_marker_is_durable_before_its_aborted_records_are_rem
 	l.compact()
 	l.want("0-0 pid 1/0 seq 0 txn empty", "1-1 pid 1/0 seq -1 txn abort", "2-2 pid 1/0 seq 1 2:b=1")
 	if l.DurableEndOffset() < before {
-		t.Fatalf("durable up to %d of %d", l.DurableEndOffset(), before)
+		t.Fatalf("durable end offset after the compaction: got %d, want at least %d", l.DurableEndOffset(), before)
 	}
 }
 
@@ -83,9 +87,9 @@ func TestClean_COMPACT_06_aborted_records_never_win(t *testing.T) {
 	l.end(1, batch.ControlAbort) // in a later segment than the record
 	l.newSegment()
 	l.compact()
-	if got := withRecords(readStored(t, l.Log, 1<<20)); linesOf(got[:1]) != "0-0 0:a=1\n" || len(got) != 3 {
-		t.Fatal(linesOf(got))
-	}
+	got := withRecords(readStored(t, l.Log, 1<<20))
+	expect.RequireEqual(t, "batches with records", len(got), 3)
+	expect.Equal(t, "first batch", got[0].String(), "0-0 0:a=1")
 }
 
 // A producer snapshot may contain an open transaction whose marker has since been cleaned away. A recovery from that
@@ -102,6 +106,7 @@ func TestClean_COMPACT_07_a_transaction_without_its_marker_stays_ended(t *testin
 		// the marker comes from a coordinator that raised the epoch
 		t.Fatal(err)
 	}
+
 	small := cfg
 	small.SegmentBytes = 1 // no segments are merged, so their snapshots stay, too
 	for range 3 {
@@ -113,9 +118,10 @@ func TestClean_COMPACT_07_a_transaction_without_its_marker_stays_ended(t *testin
 		l.now += 20
 	}
 	l.want("1-1 empty", "2-2 pid 1/1 seq -1 txn control", "3-3 empty", "4-4 empty", "5-5 5:a=2")
+
 	l.Log = openTest(t, l.fs, l.Config(), OpenOptions{RecoveryPoint: 2, NowMillis: l.now})
 	if first, open := l.FirstUnstableOffset(); open {
-		t.Fatalf("a transaction is open from %d on", first)
+		t.Fatalf("first unstable offset after recovery: got %d, want none", first)
 	}
 }
 
@@ -129,7 +135,8 @@ func TestClean_COMPACT_08_the_last_batch_of_each_producer_stays(t *testing.T) {
 	l.compact()
 	want := []string{"1-2 pid 1/0 seq 1 empty", "3-3 pid 2/0 seq 0 empty", "4-6 4:a=3 5:b=2 6:c=2"}
 	l.want(want...)
-	check := func() {
+
+	check := func(when string) {
 		t.Helper()
 		for _, c := range []struct {
 			s    send
@@ -141,12 +148,16 @@ func TestClean_COMPACT_08_the_last_batch_of_each_producer_stays(t *testing.T) {
 			{send{records: []kv{{"x", "1"}}, pid: 1, seq: 5}, 0, ErrOutOfOrderSequence},
 		} {
 			info, err := appendAsLeader(l, l.now, 0, OriginClient, c.s.batch())
-			if !errors.Is(err, c.want) || err == nil && (!info.Duplicate || info.FirstOffset != c.at) {
-				t.Fatalf("%+v: %+v, %v", c.s, info, err)
+			what := fmt.Sprintf("append of sequence %d by producer %d %s", c.s.seq, c.s.pid, when)
+			expect.RequireErrorIs(t, what, err, c.want)
+			if err == nil {
+				expect.RequireEqual(t, what+" is a duplicate", info.Duplicate, true)
+				expect.RequireEqual(t, "first offset of the "+what, info.FirstOffset, c.at)
 			}
 		}
 	}
-	check()
+	check("after the compaction")
+
 	// Without snapshots, startup rebuilds the producer state from the batches, and so does a follower.
 	for _, name := range dirOf(t, l.fs, "/data/t-0") {
 		if strings.HasSuffix(name, suffixSnapshot) {
@@ -154,7 +165,8 @@ func TestClean_COMPACT_08_the_last_batch_of_each_producer_stays(t *testing.T) {
 		}
 	}
 	l.Log = openTest(t, l.fs, l.Config(), OpenOptions{RecoveryPoint: 0})
-	check()
+	check("after a start without snapshots")
+
 	r, err := l.Read(0, l.LogEndOffset(), 1<<20, true)
 	testkit.Check(t, err)
 	b := contents(t, r)
@@ -163,7 +175,7 @@ func TestClean_COMPACT_08_the_last_batch_of_each_producer_stays(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.want(want...)
-	check()
+	check("on a follower")
 }
 
 func TestClean_an_aborted_transaction_ends_even_if_its_marker_is_lost(t *testing.T) {
@@ -174,16 +186,14 @@ func TestClean_an_aborted_transaction_ends_even_if_its_marker_is_lost(t *testing
 	h := testkit.Must(batch.ParseHeader(testkit.Must(l.ReadIntact(OffsetRange{End: 1}, 1<<10)).Records))
 	for i, aborted := range []bool{true, false, true} {
 		h.BaseOffset = int64(2 * i)
-		if got := txns.onDataBatch(&h); got != aborted {
-			t.Errorf("offset %d counts as aborted: %v", h.BaseOffset, got)
-		}
+		expect.Equal(t, fmt.Sprintf("the batch at offset %d is aborted", h.BaseOffset), txns.onDataBatch(&h), aborted)
 	}
 }
 
 func TestRecords_that_are_corrupt_may_be_transactional(t *testing.T) {
 	b := batch.NewBuilder().Append(1, nil, []byte("v")).Build()
 	records := Records{Chunks: []vfs.Chunk{{Bytes: b}}}
-	wantEqual(t, "an intact batch", records.MayBeTransactional(), false)
+	expect.Equal(t, "an intact batch may be transactional", records.MayBeTransactional(), false)
 	b[len(b)-1]++
-	wantEqual(t, "a corrupt batch", records.MayBeTransactional(), true)
+	expect.Equal(t, "a corrupt batch may be transactional", records.MayBeTransactional(), true)
 }

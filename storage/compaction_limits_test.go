@@ -1,13 +1,13 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -35,7 +35,7 @@ func (o *observedLog) changeConfig(change func(*LogConfig)) {
 	o.SetConfig(cfg)
 }
 
-func TestCleanState_AtItsLimits(t *testing.T) {
+func TestCleanState_StopsAtTheHighWatermarkAndFollowsTheCompactionLags(t *testing.T) {
 	const never = math.MaxInt64
 	for _, c := range []struct {
 		firstDirty, high, minLag, maxLag int64
@@ -53,12 +53,13 @@ func TestCleanState_AtItsLimits(t *testing.T) {
 		o.firstDirty.Store(c.firstDirty)
 		o.SetHighWatermark(c.high)
 		c.want.CleanBytes, c.want.CleanableBytes = c.want.CleanBytes*recordBytes, c.want.CleanableBytes*recordBytes
-		wantEqual(t, fmt.Sprintf("%+v", c), testkit.Must(o.CleanState(55)), c.want)
+		expect.Equal(t, fmt.Sprintf("CleanState for %+v", c), testkit.Must(o.CleanState(55)), c.want)
 	}
+
 	for state, due := range map[CleanState]bool{{CleanBytes: 5, CleanableBytes: 5}: false,
 		{CleanBytes: 5, CleanableBytes: 6}:                   true,
 		{CleanBytes: 9, CleanableBytes: 1, OverdueMillis: 1}: true, {OverdueMillis: 1}: false} {
-		wantEqual(t, fmt.Sprintf("%+v is due", state), state.Due(new(DefaultLogConfig())), due)
+		expect.Equal(t, fmt.Sprintf("a compaction is due in the state %+v", state), state.Due(new(DefaultLogConfig())), due)
 	}
 }
 
@@ -69,23 +70,32 @@ func TestClean_ReportsWhatItReadAndWrote(t *testing.T) {
 		throttled += n
 		return n > 0, nil
 	}}
-	wantEqual(t, "with a full map", testkit.Must(o.Clean(request)), CleanResult{0, 5, 6 * recordBytes, 6 * recordBytes,
-		4 * recordBytes, 6, 4, 2, 1, 3, true})
-	wantEqual(t, "throttled bytes", int64(throttled), 16*recordBytes)
+
+	expect.Equal(t, "result of a compaction that fills the map", testkit.Must(o.Clean(request)), CleanResult{
+		FirstDirty: 0, CleanedTo: 5, MapBytesRead: 6 * recordBytes, BytesRead: 6 * recordBytes, BytesWritten: 4 * recordBytes,
+		RecordsRead: 6, RecordsKept: 4, SegmentsRead: 2, SegmentsKept: 1, Keys: 3, MapFull: true,
+	})
+	expect.Equal(t, "throttled bytes", int64(throttled), 16*recordBytes)
 	o.wantIndexesOf(0)
-	wantEqual(t, "bytes on disk", o.DiskBytes(), bytesInFiles(o.Log, ""))
-	wantEqual(t, "bytes added", o.dataDir.Load().bytes.Load()-counted, 4*recordBytes+3*(offsetEntrySize+timeEntrySize))
-	wantEqual(t, "old files due", []bool{o.RemovalDue(testNow + 59_999), o.RemovalDue(testNow + 60_000)},
-		[]bool{false, true})
-	wantEqual(t, "the rest", testkit.Must(o.Clean(request)),
-		CleanResult{5, 6, recordBytes, 4 * recordBytes, 0, 4, 4, 1, 1, 1, false})
+	expect.Equal(t, "bytes on disk", o.DiskBytes(), bytesInFiles(o.Log, ""))
+	expect.Equal(t, "bytes added to the data directory", o.dataDir.Load().bytes.Load()-counted,
+		4*recordBytes+3*(offsetEntrySize+timeEntrySize))
+	expect.Equal(t, "removal of the old files is due before the delay", o.RemovalDue(testNow+59_999), false)
+	expect.Equal(t, "removal of the old files is due after the delay", o.RemovalDue(testNow+60_000), true)
+
+	expect.Equal(t, "result of the compaction of the rest", testkit.Must(o.Clean(request)), CleanResult{
+		FirstDirty: 5, CleanedTo: 6, MapBytesRead: recordBytes, BytesRead: 4 * recordBytes,
+		RecordsRead: 4, RecordsKept: 4, SegmentsRead: 1, SegmentsKept: 1, Keys: 1,
+	})
+
 	o.replicateEach(0)
 	request.Keys = tinyMap(3)
-	wantEqual(t, "nothing dirty", []any{testkit.Must(o.Clean(request)), o.DurableEndOffset()},
-		[]any{CleanResult{FirstDirty: 6, CleanedTo: 6}, int64(6)})
-	wantEqual(t, "checkpoints, reach, transaction indexes",
-		[]any{o.checkpoints, o.CompactionReach(), files(t, o.mem, suffixTxns)},
-		[]any{[]string{"dirty 5", "dirty 6"}, int64(6), []string(nil)})
+	expect.Equal(t, "result without dirty segments", testkit.Must(o.Clean(request)),
+		CleanResult{FirstDirty: 6, CleanedTo: 6})
+	expect.Equal(t, "durable end offset", o.DurableEndOffset(), 6)
+	expect.Equal(t, "checkpoints", o.checkpoints, []string{"dirty 5", "dirty 6"})
+	expect.Equal(t, "compaction reach", o.CompactionReach(), 6)
+	expect.Equal(t, "transaction indexes", files(t, o.mem, suffixTxns), nil)
 	o.wantNoReaders()
 }
 
@@ -101,8 +111,10 @@ func TestClean_MergesSegmentsUpToEachLimit(t *testing.T) {
 		o := keyedLog(t, "abc", "def", "ghi")
 		o.changeConfig(func(cfg *LogConfig) { cfg.SegmentBytes, cfg.SegmentIndexBytes = c.segmentBytes, c.indexBytes })
 		testkit.Must(o.Clean(CleanRequest{NowMillis: testNow, Keys: tinyMap(20)}))
-		wantEqual(t, fmt.Sprint(c), segmentsOf(o.Log), c.want)
+		expect.Equal(t, fmt.Sprintf("segments with segment.bytes %d and segment.index.bytes %d", c.segmentBytes,
+			c.indexBytes), segmentsOf(o.Log), c.want)
 	}
+
 	for _, c := range []struct {
 		last       int64
 		indexBytes int
@@ -120,7 +132,8 @@ func TestClean_MergesSegmentsUpToEachLimit(t *testing.T) {
 		o.SetHighWatermark(o.LogEndOffset())
 		o.changeConfig(func(cfg *LogConfig) { cfg.SegmentIndexBytes = c.indexBytes })
 		testkit.Must(o.Clean(CleanRequest{NowMillis: testNow, Keys: tinyMap(20)}))
-		wantEqual(t, fmt.Sprint(c), len(segmentsOf(o.Log)), c.segments)
+		expect.Equal(t, fmt.Sprintf("segments with the last offset %d and segment.index.bytes %d", c.last, c.indexBytes),
+			len(segmentsOf(o.Log)), c.segments)
 	}
 }
 
@@ -132,6 +145,7 @@ func TestClean_CopiesAnUnchangedPrefixThatExceedsItsBuffer(t *testing.T) {
 	l.put(kv{"3", "new"})
 	l.newSegment()
 	want := slices.Delete(readStored(t, l.Log, 1<<20), 3, 4)
+
 	largest := int64(0)
 	l.fs.(*vfs.Mem).SetFault(func(op vfs.Op) error {
 		if op.Kind == vfs.OpWrite && op.Len != int64(want[4].Size()) {
@@ -140,8 +154,8 @@ func TestClean_CopiesAnUnchangedPrefixThatExceedsItsBuffer(t *testing.T) {
 		return nil
 	})
 	testkit.Must(l.Clean(CleanRequest{NowMillis: testNow, Keys: tinyMap(20), BufferBytes: 1}))
-	wantEqual(t, "batches and largest write", []any{readStored(t, l.Log, 1<<20), largest},
-		[]any{want, int64(minCleanBuffer)})
+	expect.Equal(t, "batches after the compaction", readStored(t, l.Log, 1<<20), want)
+	expect.Equal(t, "largest write, except that of the oversized batch", largest, minCleanBuffer)
 }
 
 func TestClean_EndsWhenItsSegmentsChange(t *testing.T) {
@@ -168,9 +182,8 @@ func TestClean_EndsWhenItsSegmentsChange(t *testing.T) {
 			}
 			return false, nil
 		}})
-		if !errors.Is(err, c.want) || len(files(t, o.mem, suffixCleaned)) > 0 {
-			t.Errorf("%s: got %v and the files %v", name, err, files(t, o.mem, suffixCleaned))
-		}
+		expect.ErrorIs(t, name+": compaction", err, c.want)
+		expect.Equal(t, name+": leftover .cleaned files", files(t, o.mem, suffixCleaned), nil)
 	}
 }
 
@@ -180,16 +193,21 @@ func TestOffsetMap_GrowsWithinItsLimits(t *testing.T) {
 		loadFactor        float64
 		first, last, keys int
 	}{{0, 0, 1024, 1024, 102}, {0, math.NaN(), 1024, 1024, 102}, {0, 2, 1024, 1024, 1013}, {2048, 0.5, 1024, 2048, 1024}} {
-		m := NewOffsetMap(c.slots*offsetMapSlotBytes*3/2, c.loadFactor)
-		m.Reset(5)
-		first, keys := len(m.slots), 0
-		for ; keys < 5000 && m.put(keyHash{low: math.MaxUint64 - uint64(keys)}, 5+maxMapSpan-int64(keys)); keys++ {
-			if grown := len(m.slots) > first; grown != (keys >= 768 && c.last > c.first) {
-				t.Fatalf("%+v: %d slots for %d keys", c, len(m.slots), keys+1)
+		t.Run(fmt.Sprintf("%d slots, load factor %v", c.slots, c.loadFactor), func(t *testing.T) {
+			m := NewOffsetMap(c.slots*offsetMapSlotBytes*3/2, c.loadFactor)
+			m.Reset(5)
+			first, keys := len(m.slots), 0
+			for ; keys < 5000 && m.put(keyHash{low: math.MaxUint64 - uint64(keys)}, 5+maxMapSpan-int64(keys)); keys++ {
+				wantGrown := keys >= 768 && c.last > c.first
+				if grown := len(m.slots) > first; grown != wantGrown {
+					t.Fatalf("the map has grown at %d keys: got %t (%d slots), want %t", keys+1, grown, len(m.slots), wantGrown)
+				}
 			}
-		}
-		wantEqual(t, fmt.Sprint(c), []int{first, len(m.slots), keys}, []int{c.first, c.last, c.keys})
-		wantEqual(t, "offsets", []int64{m.latest(keyHash{low: math.MaxUint64}), m.latest(keyHash{math.MaxUint64, 1 << 63})},
-			[]int64{5 + maxMapSpan, -1})
+			expect.Equal(t, "initial slots", first, c.first)
+			expect.Equal(t, "final slots", len(m.slots), c.last)
+			expect.Equal(t, "keys that fit", keys, c.keys)
+			expect.Equal(t, "offset of the first key", m.latest(keyHash{low: math.MaxUint64}), 5+maxMapSpan)
+			expect.Equal(t, "offset of a key that shares half of its hash", m.latest(keyHash{math.MaxUint64, 1 << 63}), -1)
+		})
 	}
 }

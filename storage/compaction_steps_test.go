@@ -6,6 +6,7 @@ import (
 	"math"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
@@ -24,6 +25,7 @@ func TestClean_KeepsExactlyTheMarkersAndBatchesThatAreNeeded(t *testing.T) {
 	testkit.Must(appendAsLeader(l, l.now, 0, OriginCoordinator, batch.EndTxnMarker(l.now, 4, 0, 9, 0)))
 	l.put(kv{"a", "3"}, kv{"b", ""})
 	l.newSegment()
+
 	for _, step := range []struct {
 		after, read, kept int64
 		records           []int32
@@ -36,8 +38,9 @@ func TestClean_KeepsExactlyTheMarkersAndBatchesThatAreNeeded(t *testing.T) {
 		for _, h := range readAll(t, l.Log, 1<<20) {
 			records = append(records, h.NumRecords)
 		}
-		wantEqual(t, fmt.Sprint("after ", step.after), []any{r.RecordsRead, r.RecordsKept, records},
-			[]any{step.read, step.kept, step.records})
+		expect.Equal(t, fmt.Sprintf("records read after %d ms", step.after), r.RecordsRead, step.read)
+		expect.Equal(t, fmt.Sprintf("records kept after %d ms", step.after), r.RecordsKept, step.kept)
+		expect.Equal(t, fmt.Sprintf("records in each batch after %d ms", step.after), records, step.records)
 	}
 }
 
@@ -48,10 +51,13 @@ func TestClean_StopsAtTheFirstKeyThatDoesNotFit(t *testing.T) {
 		cleanedTo, mapped, segments int64
 	}{{0, 0, 1, 0}, {1, 1, 2, 1}, {2, 4, 4, 1}} {
 		r := testkit.Must(o.Clean(CleanRequest{NowMillis: testNow, Keys: tinyMap(step.keys)}))
-		wantEqual(t, fmt.Sprint(step), []any{r.MapFull, r.CleanedTo, r.MapBytesRead, r.SegmentsRead},
-			[]any{true, step.cleanedTo, step.mapped * recordBytes, int(step.segments)})
+		with := fmt.Sprintf("with a map for %d keys", step.keys)
+		expect.Equal(t, "the map is full "+with, r.MapFull, true)
+		expect.Equal(t, "end of the compaction "+with, r.CleanedTo, step.cleanedTo)
+		expect.Equal(t, "bytes read into the map "+with, r.MapBytesRead, step.mapped*recordBytes)
+		expect.Equal(t, "segments read "+with, r.SegmentsRead, int(step.segments))
 	}
-	wantEqual(t, "checkpoints", o.checkpoints, []string{"dirty 1", "dirty 4"})
+	expect.Equal(t, "checkpoints", o.checkpoints, []string{"dirty 1", "dirty 4"})
 }
 
 func TestClean_ReportsEachFailedReadAndThrottleError(t *testing.T) {
@@ -71,19 +77,26 @@ func TestClean_ReportsEachFailedReadAndThrottleError(t *testing.T) {
 			_, err := o.Clean(CleanRequest{NowMillis: testNow, Keys: tinyMap(9),
 				Throttle: func(n int) (bool, error) { return n > 0, fail(throttled) }})
 			o.failing = nil
-			if errors.Is(err, errBoom) != (left <= 0) || errors.Is(err, ErrCorruptMessage) ||
-				(o.Size() == 4*recordBytes) != (left <= 0) {
-				t.Errorf("step %d fails: got %v and %d bytes", n, err, o.Size())
+			what := fmt.Sprintf("compaction in which step %d fails (in the throttle: %t)", n, throttled)
+			failed := left <= 0
+			if failed {
+				expect.ErrorIs(t, what, err, errBoom)
+			} else {
+				expect.ErrorIs(t, what, err, nil)
 			}
+			expect.Equal(t, what+": the error is ErrCorruptMessage", errors.Is(err, ErrCorruptMessage), false)
+			expect.Equal(t, what+": the log has its old size", o.Size() == 4*recordBytes, failed)
 		}
 	}
+
 	for _, at := range []int64{0, 16, recordBytes - 2} { // the offset, the magic, a record
 		for _, firstDirty := range []int64{0, 2} {
 			o := keyedLog(t, "ab", "c")
 			o.firstDirty.Store(firstDirty)
 			testkit.Must(openFile(t, o.mem, o.fileName(0, suffixLog)).WriteAt([]byte{0xff}, recordBytes+at))
 			_, err := o.Clean(CleanRequest{NowMillis: testNow, Keys: tinyMap(9)})
-			wantError(t, fmt.Sprint("a bad byte at ", at), err, ErrCorruptMessage)
+			expect.ErrorIs(t, fmt.Sprintf("compaction from offset %d with a corrupt byte at %d of a batch", firstDirty, at),
+				err, ErrCorruptMessage)
 		}
 	}
 }
@@ -99,7 +112,7 @@ func TestClean_KeepsTheOffsetsOfABatchThatIsCleanedTwice(t *testing.T) {
 	l.firstDirty.Store(0)
 	l.compact()
 	l.want("0-3 1:b=1 3:d=1", "4-4 4:a=2", "5-5 5:c=2")
-	wantEqual(t, "the largest timestamp", readStored(t, l.Log, 1<<20)[0].MaxTimestamp, testNow+3)
+	expect.Equal(t, "max timestamp of the first batch", readStored(t, l.Log, 1<<20)[0].MaxTimestamp, testNow+3)
 }
 
 func TestOpenLog_CompletesASwapOfExactlyTheSegmentsThatItCovers(t *testing.T) {
@@ -107,18 +120,21 @@ func TestOpenLog_CompletesASwapOfExactlyTheSegmentsThatItCovers(t *testing.T) {
 		swapped []int64
 		want    []int64
 	}{{[]int64{2}, []int64{0, 1, 3, 4}}, {[]int64{1}, []int64{0, 1, 2, 3, 4}}, {nil, []int64{0, 1, 2, 3, 4}}} {
-		o := keyedLog(t, "a", "b", "c", "d")
-		var content []byte
-		for _, base := range c.swapped {
-			content = append(content, slurp(t, o.mem, o.fileName(base, suffixLog))...)
-		}
-		o.reopen(true, func() {
-			testkit.Check(t, o.fs.Remove(o.Dir()+"/"+manifest.File)) // a compaction withdraws its segments first
-			spit(t, o.mem, o.fileName(1, suffixLog)+suffixSwap, content)
-			spit(t, o.mem, o.fileName(3, suffixIndex)+suffixSwap, nil)
+		t.Run(fmt.Sprintf("swap file with %v", c.swapped), func(t *testing.T) {
+			o := keyedLog(t, "a", "b", "c", "d")
+			var content []byte
+			for _, base := range c.swapped {
+				content = append(content, slurp(t, o.mem, o.fileName(base, suffixLog))...)
+			}
+			o.reopen(true, func() {
+				testkit.Check(t, o.fs.Remove(o.Dir()+"/"+manifest.File)) // a compaction withdraws its segments first
+				spit(t, o.mem, o.fileName(1, suffixLog)+suffixSwap, content)
+				spit(t, o.mem, o.fileName(3, suffixIndex)+suffixSwap, nil)
+			})
+			expect.Equal(t, "segments", segmentsOf(o.Log), c.want)
+			expect.Equal(t, "size of the log", o.Size(), int64(len(c.want)-2+len(c.swapped))*recordBytes)
+			expect.Equal(t, "leftover .swap files", files(t, o.mem, suffixSwap), nil)
 		})
-		wantEqual(t, fmt.Sprint(c), []any{segmentsOf(o.Log), o.Size(), files(t, o.mem, suffixSwap)},
-			[]any{c.want, int64(len(c.want)-2+len(c.swapped)) * recordBytes, []string(nil)})
 	}
 }
 
@@ -131,8 +147,9 @@ func TestClean_KeepsTheAppendTimeAndLimitsTheDeleteHorizon(t *testing.T) {
 	l.compact()
 	h := readAll(t, l.Log, 1<<20)[0]
 	horizon, _ := h.DeleteHorizonMillis()
-	wantEqual(t, "records, timestamp, horizon", []int64{int64(h.NumRecords), h.MaxTimestamp, horizon},
-		[]int64{1, testNow, maxDeleteHorizon})
+	expect.Equal(t, "records", h.NumRecords, 1)
+	expect.Equal(t, "max timestamp", h.MaxTimestamp, testNow)
+	expect.Equal(t, "delete horizon", horizon, maxDeleteHorizon)
 }
 
 func TestClean_KeepsRecordsBeyondAFullMapAndRemovesThoseWithoutKeys(t *testing.T) {
@@ -150,10 +167,11 @@ func TestClean_SyncsEachStepOfASwap(t *testing.T) {
 	l.rollSegment()
 	l.SetHighWatermark(2)
 	testkit.Check(t, l.Sync())
-	wantEqual(t, "synced", l.syncsOf(func() error {
+	expect.Equal(t, "files that the compaction syncs", l.syncsOf(func() error {
 		_, err := l.Clean(CleanRequest{NowMillis: testNow, Keys: tinyMap(9)})
 		return err
 	}), "0.log.cleaned 0.index.cleaned 0.timeindex.cleaned 0.txnindex.cleaned manifest t-0 t-0 t-0 t-0 t-0 t-0 manifest")
 	l.reopen(true)
-	wantEqual(t, "the emptied batch is still aborted", testkit.Must(l.AbortedTxns(0, 2)), []AbortedTxn{{1, 0, 1, 2}})
+	expect.Equal(t, "aborted transactions, with that of the emptied batch", mustListAborted(t, l.Log, 0, 2),
+		[]AbortedTxn{{1, 0, 1, 2}})
 }

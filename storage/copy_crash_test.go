@@ -2,12 +2,11 @@ package storage
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"path"
-	"slices"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -107,7 +106,7 @@ func allBytes(l *Log) ([]byte, error) {
 
 // After a crash at any operation of a move, one of the two directories has the complete partition, with everything that
 // was synced. An unfinished move resumes and ends with the same records.
-func TestMove_ADM_01_LOG_03_crash_at_every_operation(t *testing.T) {
+func TestMove_ADM_01_LOG_03_survives_a_crash_at_every_operation(t *testing.T) {
 	testkit.SlowInRace(t)
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	var whole []byte
@@ -126,18 +125,17 @@ func TestMove_ADM_01_LOG_03_crash_at_every_operation(t *testing.T) {
 			fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true, Fault: vfs.CrashAt(n)})
 			var synced []byte
 			err := moveScript(fsys, &synced)
-			if !errors.Is(err, vfs.ErrCrashed) {
-				t.Fatalf("crash at %d: %v", n, err)
-			}
+			expect.RequireErrorIs(t, fmt.Sprintf("the script, with a crash at operation %d", n), err, vfs.ErrCrashed)
 			if !t.Run(fmt.Sprintf("%d/%v", n, opts.Unsynced),
 				func(t *testing.T) { ends[afterMoveCrash(t, fsys.Crash(opts), synced)]++ }) {
 				t.FailNow()
 			}
 		}
 	}
+
 	for _, end := range []string{"/a", "/b", "resumed"} {
 		if ends[end] < 10 {
-			t.Errorf("the crashes ended %v", ends)
+			t.Errorf("crashes with the outcome %q: got %d, want at least 10; all outcomes: %v", end, ends[end], ends)
 		}
 	}
 }
@@ -150,33 +148,29 @@ func afterMoveCrash(t *testing.T, fsys *vfs.Mem, synced []byte) (end string) {
 	got, err := allBytes(l)
 	testkit.Check(t, err)
 	if !bytes.HasPrefix(got, synced) {
-		t.Fatalf("%d bytes, of which the %d synced ones aren't all there: %v", len(got), len(synced), headersOf(t, got))
+		t.Fatalf("after the crash: got %d bytes, want them to start with the %d synced ones; the batches:\n%s", len(got),
+			len(synced), lines(headersOf(t, got)))
 	}
-	if len(synced) > 0 && l.LogStartOffset() != 3 {
-		t.Fatalf("log start %d", l.LogStartOffset())
+	if len(synced) > 0 {
+		expect.RequireEqual(t, "log start offset after the crash", l.LogStartOffset(), 3)
 	}
+
 	end = path.Dir(l.Dir())
 	appendInEpoch(t, l, 2, produce{size: 33})
 	want := state(t, l)
 	if len(m.Moves()) > 0 {
 		end = "resumed"
 		workOff(t, m, 700, nil)
-		if l.Dir() != "/b/t-0" {
-			t.Fatal(l.Dir())
-		}
+		expect.RequireEqual(t, "directory after the resumed move", l.Dir(), "/b/t-0")
 	}
-	if got := state(t, l); got != want {
-		t.Fatal(diffLines(got, want))
-	}
+	wantState(t, "once no move is left", l, want)
 	testkit.Check(t, m.RemoveDeleted(testNow+1e9))
-	if all := append(folders(t, fsys, "/a"), folders(t, fsys, "/b")...); !slices.Equal(all, []string{"t-0"}) {
-		t.Fatal(all)
-	}
+	expect.RequireEqual(t, "directories in /a and /b", append(folders(t, fsys, "/a"), folders(t, fsys, "/b")...),
+		[]string{"t-0"})
+
 	testkit.Check(t, m.Close())
 	m = openTwoDirs(t, fsys)
 	l = openIn(t, m, cfg)
-	if got := state(t, l); got != want {
-		t.Fatal("after one more start:", diffLines(got, want))
-	}
+	wantState(t, "after another restart", l, want)
 	return end
 }

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -14,7 +15,9 @@ import (
 
 const futureDir = "/other/t-0.future"
 
+// openCopy starts or resumes a copy of the log into futureDir.
 func openCopy(t *testing.T, o *observedLog, resumed bool) *Copy {
+	t.Helper()
 	c := NewCopy(o.Log, resumed)
 	testkit.Check(t, c.Open(futureDir, OpenOptions{NowMillis: testNow, DataDir: o.dataDir.Load()}))
 	return c
@@ -23,11 +26,13 @@ func openCopy(t *testing.T, o *observedLog, resumed bool) *Copy {
 func wantProgress(t *testing.T, c *Copy, batches, lag int64) {
 	t.Helper()
 	gotSize, gotLag := c.Progress()
-	wantEqual(t, "size and lag", []int64{gotSize, gotLag}, []int64{batches * recordBytes, lag})
+	expect.Equal(t, "size of the copy", gotSize, batches*recordBytes)
+	expect.Equal(t, "lag of the copy", gotLag, lag)
 }
 
 // finishCopy switches the log to its copy, and returns the offsets to save.
 func finishCopy(t *testing.T, o *observedLog, c *Copy) (saved Offsets) {
+	t.Helper()
 	busy, err := c.Finish(testNow, func(s Swap) error {
 		defer s.Unmark()
 		return s.SwitchTo("/other/t-0", func(offsets Offsets) error {
@@ -35,7 +40,11 @@ func finishCopy(t *testing.T, o *observedLog, c *Copy) (saved Offsets) {
 			return o.mem.Rename(futureDir, "/other/t-0")
 		})
 	})
-	wantEqual(t, "Finish", []any{busy, err, o.Dir(), o.Moving(), o.Err()}, []any{false, nil, "/other/t-0", false, nil})
+	expect.ErrorIs(t, "Finish", err, nil)
+	expect.Equal(t, "Finish reports a busy log", busy, false)
+	expect.Equal(t, "directory after Finish", o.Dir(), "/other/t-0")
+	expect.Equal(t, "the log is moving after Finish", o.Moving(), false)
+	expect.ErrorIs(t, "Log.Err after Finish", o.Err(), nil)
 	return saved
 }
 
@@ -46,25 +55,32 @@ func TestCopy_AdvancesByTheGivenSizeAndFollowsItsSource(t *testing.T) {
 	advance := func(batches, want int64, wantNear bool) {
 		t.Helper()
 		copied, near, err := c.Advance(testNow, batches*recordBytes)
-		wantEqual(t, "Advance", []any{copied, near, err}, []any{want * recordBytes, wantNear, nil})
+		expect.ErrorIs(t, "Advance", err, nil)
+		expect.Equal(t, "bytes that Advance copied", copied, want*recordBytes)
+		expect.Equal(t, "the copy is near its source", near, wantNear)
 	}
+
 	advance(3, 3, false)
 	wantProgress(t, c, 3, 3)
 	testkit.Check(t, o.AdvanceLogStart(3))
 	advance(1, 1, false)
 	wantProgress(t, c, 2, 2)
 	advance(3, 2, true)
-	wantEqual(t, "durable", c.future.Load().DurableEndOffset(), 6)
+	expect.Equal(t, "durable end offset of the copy", c.future.Load().DurableEndOffset(), 6)
+
 	testkit.Check(t, o.TruncateTo(5))
 	o.replicateEach(77, 78)
 	testkit.Check(t, o.TruncateTo(6))
 	advance(3, 1, true)
+
 	o.rollSegment()
 	want := readAll(t, o.Log, 1<<20)
-	wantEqual(t, "offsets", finishCopy(t, o, c), Offsets{RecoveryPoint: 6, HighWatermark: 5, LogStart: 3})
-	wantEqual(t, "batches, segments, snapshots", []any{readAll(t, o.Log, 1<<20), segmentsOf(o.Log), o.producers.snapshots},
-		[]any{want, []int64{2, 4, 6}, []int64{2, 4, 6}})
-	wantEqual(t, "synced after the move", o.syncsOf(func() error { o.replicateEach(0); return o.Sync() }), "6.log")
+	expect.Equal(t, "offsets to save", finishCopy(t, o, c), Offsets{RecoveryPoint: 6, HighWatermark: 5, LogStart: 3})
+	expect.Equal(t, "batches after the move", readAll(t, o.Log, 1<<20), want)
+	expect.Equal(t, "segments after the move", segmentsOf(o.Log), []int64{2, 4, 6})
+	expect.Equal(t, "snapshots after the move", o.producers.snapshots, []int64{2, 4, 6})
+	expect.Equal(t, "files synced after the move", o.syncsOf(func() error { o.replicateEach(0); return o.Sync() }),
+		"6.log")
 }
 
 func TestCopy_IsNotNearWhileItsSourceGrowsAsFast(t *testing.T) {
@@ -83,7 +99,10 @@ func TestCopy_IsNotNearWhileItsSourceGrowsAsFast(t *testing.T) {
 			return nil
 		}
 		copied, near, err := c.Advance(testNow, 2*recordBytes)
-		wantEqual(t, "Advance", []any{copied, near, err}, []any{int64(1+appended) * recordBytes, wantNear, nil})
+		when := fmt.Sprintf("while the source gets %d batches", appended)
+		expect.ErrorIs(t, "Advance "+when, err, nil)
+		expect.Equal(t, "bytes copied "+when, copied, int64(1+appended)*recordBytes)
+		expect.Equal(t, "the copy is near "+when, near, wantNear)
 	}
 }
 
@@ -108,8 +127,8 @@ func TestCopy_ResumesAfterThePrefixThatStillMatches(t *testing.T) {
 			c.change(o)
 			resumed, want := openCopy(t, o, true), readAll(t, o.Log, 1<<20)
 			wantProgress(t, resumed, c.batches, c.lag)
-			wantEqual(t, "a log start that the file names imply", finishCopy(t, o, resumed).LogStart, 0)
-			wantEqual(t, "batches", readAll(t, o.Log, 1<<20), want)
+			expect.Equal(t, "log start offset to save, which the file names imply", finishCopy(t, o, resumed).LogStart, 0)
+			expect.Equal(t, "batches after the move", readAll(t, o.Log, 1<<20), want)
 		})
 	}
 }
@@ -125,9 +144,11 @@ func TestCopy_GivesUpAnEarlierCopyOnlyIfItIsUnusable(t *testing.T) {
 		o.failing = failingOps(vfs.OpMkdir, "", c.cause)
 		moving := NewCopy(o.Log, c.resumed)
 		err := moving.Open(futureDir, OpenOptions{})
-		wantError(t, "Open", err, c.cause)
-		wantEqual(t, fmt.Sprintf("%+v", c), []bool{errors.Is(err, ErrStaleCopy),
-			errors.Is(moving.Open(futureDir, OpenOptions{}), ErrStaleCopy)}, []bool{c.stale, false})
+		what := fmt.Sprintf("Open that fails with %q (resumed: %t)", c.cause, c.resumed)
+		expect.ErrorIs(t, what, err, c.cause)
+		expect.Equal(t, what+" reports a stale copy", errors.Is(err, ErrStaleCopy), c.stale)
+		err = moving.Open(futureDir, OpenOptions{})
+		expect.Equal(t, "the second "+what+" reports a stale copy", errors.Is(err, ErrStaleCopy), false)
 	}
 }
 
@@ -136,41 +157,51 @@ func TestCopy_FinishesOnlyWhenLittleIsLeft(t *testing.T) {
 	mustAppend(t, o.Log, produce{size: maxSwapBytes / 2})
 	mustAppend(t, o.Log, produce{size: maxSwapBytes / 2})
 	c := openCopy(t, o, false)
-	finish := func(wantBusy bool, wantErr error) {
+	finish := func(when string, wantBusy bool, wantErr error) {
 		t.Helper()
 		busy, err := c.Finish(testNow, func(Swap) error { return errBoom })
-		wantEqual(t, "busy", busy, wantBusy)
-		wantError(t, "Finish", err, wantErr)
+		expect.Equal(t, "Finish reports a busy log "+when, busy, wantBusy)
+		expect.ErrorIs(t, "Finish "+when, err, wantErr)
 	}
+
 	o.cleanMu.Lock()
-	finish(true, nil)
+	finish("during a compaction", true, nil)
 	o.cleanMu.Unlock()
-	finish(false, nil)
-	finish(false, errBoom)
+	finish("with much left to copy", false, nil)
+	finish("with little left to copy, and a swap that fails", false, errBoom)
+
 	mustAppend(t, o.Log, produce{})
 	o.failing = failingOps(vfs.OpWrite, suffixLog, syscall.ENOSPC)
-	finish(false, ErrNoSpace)
+	finish("without space", false, ErrNoSpace)
 	_, near, err := c.Advance(testNow, 1<<20)
-	wantEqual(t, "Advance without space", []bool{near, errors.Is(err, ErrNoSpace)}, []bool{false, true})
+	expect.ErrorIs(t, "Advance without space to write", err, ErrNoSpace)
+	expect.Equal(t, "the copy is near without space to write", near, false)
+
 	o.failing = failingOps(vfs.OpSync, suffixLog, syscall.ENOSPC)
 	_, near, err = c.Advance(testNow, 1<<20)
-	wantEqual(t, "Advance without a sync", []bool{near, errors.Is(err, ErrNoSpace)}, []bool{false, true})
+	expect.ErrorIs(t, "Advance without space to sync", err, ErrNoSpace)
+	expect.Equal(t, "the copy is near without space to sync", near, false)
+
 	o.Discard()
-	finish(false, ErrClosed)
+	finish("of a closed log", false, ErrClosed)
 }
 
 func TestCopy_MovesAnEmptyLogAndOneWhoseRecordsAreDeletedMeanwhile(t *testing.T) {
 	o := keyedLog(t)
 	finishCopy(t, o, openCopy(t, o, false))
-	wantEqual(t, "snapshots and files of an empty log", []any{len(o.producers.snapshots), dirOf(t, o.mem, o.Dir())},
-		[]any{0, []string{offsetFile(0, suffixLog), leaderEpochFile, partitionMetadataFile}})
+	expect.Equal(t, "snapshots of an empty log", len(o.producers.snapshots), 0)
+	expect.Equal(t, "files of an empty log", dirOf(t, o.mem, o.Dir()),
+		[]string{offsetFile(0, suffixLog), leaderEpochFile, partitionMetadataFile})
+
 	for copied := range int64(4) {
 		o := keyedLog(t, "ab", "cd")
 		c := openCopy(t, o, false)
 		_, _, err := c.Advance(testNow, copied*recordBytes)
 		testkit.Check(t, errors.Join(err, o.AdvanceLogStart(2)))
-		wantEqual(t, "a log start that the file names imply", finishCopy(t, o, c).LogStart, 0)
-		wantEqual(t, fmt.Sprint("after ", copied), []any{segmentsOf(o.Log), o.Size()}, []any{[]int64{2, 4}, 2 * recordBytes})
+		when := fmt.Sprintf("with a deletion after %d copied batches", copied)
+		expect.Equal(t, "log start offset to save "+when, finishCopy(t, o, c).LogStart, 0) // the file names imply it
+		expect.Equal(t, "segments "+when, segmentsOf(o.Log), []int64{2, 4})
+		expect.Equal(t, "size "+when, o.Size(), 2*recordBytes)
 	}
 }
 
@@ -181,10 +212,10 @@ func TestCopy_StartsWithTheProducersOfDeletedRecords(t *testing.T) {
 	endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
 	testkit.Check(t, o.AdvanceLogStart(1))
 	c := openCopy(t, o, false)
-	wantEqual(t, "producers of the copy", len(c.future.Load().Producers()), 1)
+	expect.Equal(t, "producers of the copy", len(c.future.Load().Producers()), 1)
 	finishCopy(t, o, c)
 	o.Log = testkit.Must(OpenLog(o.mem, o.Dir(), testTP, testID, o.Config(), OpenOptions{CleanShutdown: true}))
-	wantEqual(t, "aborted", testkit.Must(o.AbortedTxns(1, 2)), []AbortedTxn{{1, 0, 1, 2}})
+	expect.Equal(t, "aborted transactions after the move", mustListAborted(t, o.Log, 1, 2), []AbortedTxn{{1, 0, 1, 2}})
 }
 
 func TestCopy_IsDurableBeforeItIsMarkedComplete(t *testing.T) {
@@ -193,11 +224,12 @@ func TestCopy_IsDurableBeforeItIsMarkedComplete(t *testing.T) {
 	o.rollSegment()
 	endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
 	testkit.Check(t, o.AdvanceLogStart(1))
+
 	var c *Copy
-	wantEqual(t, "synced at the start", o.syncsOf(func() error { c = openCopy(t, o, false); return nil }),
+	expect.Equal(t, "files synced by Open", o.syncsOf(func() error { c = openCopy(t, o, false); return nil }),
 		"1.snapshot.tmp")
 	_, _, err := c.Advance(testNow, 1<<20)
 	testkit.Check(t, err)
-	wantEqual(t, "synced at the end", o.syncsOf(func() error { finishCopy(t, o, c); return nil }),
+	expect.Equal(t, "files synced by Finish", o.syncsOf(func() error { finishCopy(t, o, c); return nil }),
 		"1.txnindex.tmp 1.txnindex t-0.future epochs 2.snapshot.tmp partition.metadata move-complete.tmp t-0.future")
 }

@@ -2,12 +2,13 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -23,9 +24,7 @@ func moveTo(t testing.TB, m DataDirs, tp TopicPartition, dir string, stepBytes i
 func workOff(t testing.TB, m DataDirs, stepBytes int64, fn func(step int)) {
 	t.Helper()
 	moves := m.Moves()
-	if len(moves) != 1 {
-		t.Fatalf("%d moves", len(moves))
-	}
+	expect.RequireEqual(t, "moves in progress", len(moves), 1)
 	for step := range 10_000 {
 		_, ended, _, err := moves[0].Step(stepBytes)
 		testkit.Check(t, err)
@@ -36,7 +35,7 @@ func workOff(t testing.TB, m DataDirs, stepBytes int64, fn func(step int)) {
 			fn(step)
 		}
 	}
-	t.Fatal("the move doesn't end")
+	t.Fatal("the move is still in progress after 10,000 steps, want it to end")
 }
 
 func appendInEpoch(t testing.TB, l *Log, epoch int32, p produce) {
@@ -46,7 +45,7 @@ func appendInEpoch(t testing.TB, l *Log, epoch int32, p produce) {
 	}
 }
 
-// directories lists the directories in a data directory.
+// folders lists the directories in a data directory.
 func folders(t testing.TB, fsys vfs.FS, dir string) []string {
 	t.Helper()
 	entries, err := fsys.ReadDir(dir)
@@ -88,10 +87,9 @@ func TestMove_ADM_01_carries_everything_over(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			want := folders(t, fsys, "/a")
-			if want[0] != "t-0" || len(folders(t, fsys, "/b")) != 0 {
-				t.Fatal(want)
-			}
+			expect.RequireEqual(t, "first directory in /a before the move", folders(t, fsys, "/a")[0], "t-0")
+			expect.RequireEqual(t, "directories in /b before the move", folders(t, fsys, "/b"), nil)
+
 			seq := int32(0)
 			moveTo(t, m, testTP, "/b", c.stepBytes, func(step int) {
 				if c.writes && step < 40 {
@@ -99,40 +97,36 @@ func TestMove_ADM_01_carries_everything_over(t *testing.T) {
 					seq += 2
 				}
 			})
-			if l.Dir() != "/b/t-0" || l.Moving() || len(m.Moves()) != 0 {
-				t.Fatal(l.Dir(), l.Moving(), m.Moves())
-			}
-			if got := folders(t, fsys, "/b"); !slices.Equal(got, []string{"t-0"}) {
-				t.Fatal(got)
-			}
-			if got := folders(t, fsys, "/a"); len(got) != 1 ||
-				!regexp.MustCompile(`^t-0\.[0-9a-f]{32}-delete$`).MatchString(got[0]) {
-				t.Fatal(got)
+			expect.RequireEqual(t, "directory after the move", l.Dir(), "/b/t-0")
+			expect.RequireEqual(t, "the log is still moving", l.Moving(), false)
+			expect.RequireEqual(t, "moves in progress", len(m.Moves()), 0)
+			expect.RequireEqual(t, "directories in /b after the move", folders(t, fsys, "/b"), []string{"t-0"})
+			deleted := regexp.MustCompile(`^t-0\.[0-9a-f]{32}-delete$`)
+			if got := folders(t, fsys, "/a"); len(got) != 1 || !deleted.MatchString(got[0]) {
+				t.Fatalf("directories in /a after the move: got %q, want one that matches %s", got, deleted)
 			}
 			if c.writes && seq == 0 {
-				t.Fatal("nothing was written meanwhile")
+				t.Fatal("appends during the move: got none, want some")
 			}
+
 			appendInEpoch(t, l, 2, idem(9, 0, 0, 1)) // the log can still be written to
 			testkit.Check(t, l.Sync())
 			after := state(t, l)
 			testkit.Check(t, m.RemoveDeleted(testNow+1e9))
-			if got := folders(t, fsys, "/a"); len(got) != 0 {
-				t.Fatal(got)
-			}
+			expect.RequireEqual(t, "directories in /a after the removal", folders(t, fsys, "/a"), nil)
+
 			for _, survival := range []vfs.Survival{vfs.LoseUnsynced, vfs.KeepAll} {
 				crashed := fsys.Clone().Crash(vfs.CrashOptions{Unsynced: survival})
 				m := openTwoDirs(t, crashed)
 				l := openIn(t, m, testConfig())
-				if got := state(t, l); got != after {
-					t.Fatalf("after a crash (%v): %s", survival, diffLines(got, after))
-				}
+				wantState(t, fmt.Sprintf("after a crash (%v)", survival), l, after)
 			}
+
 			testkit.Check(t, m.Close())
 			m = openTwoDirs(t, fsys)
 			l = openIn(t, m, testConfig())
-			if got := state(t, l); got != after || l.Dir() != "/b/t-0" {
-				t.Fatal("after a restart:", l.Dir(), diffLines(got, after))
-			}
+			wantState(t, "after a restart", l, after)
+			expect.Equal(t, "directory after a restart", l.Dir(), "/b/t-0")
 		})
 	}
 }
@@ -147,18 +141,15 @@ func TestMove_state_is_the_same_before_and_after(t *testing.T) {
 	before, segments := state(t, l), segmentsOf(l)
 	r, err := l.Read(0, l.LogEndOffset(), 1<<20, true)
 	testkit.Check(t, err)
+
 	moveTo(t, m, testTP, "/b", 1000, nil)
-	if got := state(t, l); got != before {
-		t.Fatal(diffLines(got, before))
-	}
-	if got := segmentsOf(l); !slices.Equal(got, segments) {
-		t.Fatalf("segments %v became %v", segments, got)
-	}
+	wantState(t, "after the move", l, before)
+	expect.RequireEqual(t, "segments after the move", segmentsOf(l), segments)
 	headersOf(t, contents(t, r)) // a read that began before the move can be completed
+
 	moveTo(t, m, testTP, "/a", 1000, nil)
-	if got := state(t, l); got != before || l.Dir() != "/a/t-0" {
-		t.Fatal("and back:", diffLines(got, before))
-	}
+	wantState(t, "after the move back", l, before)
+	expect.Equal(t, "directory after the move back", l.Dir(), "/a/t-0")
 }
 
 // The log start advances, the log is truncated, or segments are deleted during the copy.
@@ -180,9 +171,9 @@ func TestMove_follows_deletion_and_truncation(t *testing.T) {
 			cfg := testConfig()
 			cfg.RetentionMillis = 0
 			l.SetConfig(cfg)
-			if _, err := l.ApplyRetention(testNow+1e9, l.LogEndOffset()); err != nil || l.LogStartOffset() != l.LogEndOffset() {
-				t.Fatal(err, l.LogStartOffset())
-			}
+			_, err := l.ApplyRetention(testNow+1e9, l.LogEndOffset())
+			expect.RequireNoError(t, "retention", err)
+			expect.RequireEqual(t, "log start offset after retention", l.LogStartOffset(), l.LogEndOffset())
 		}},
 		{"truncation below the copy", func(t *testing.T, l *Log) {
 			testkit.Check(t, l.TruncateTo(9))
@@ -201,6 +192,7 @@ func TestMove_follows_deletion_and_truncation(t *testing.T) {
 			l := openIn(t, m, testConfig())
 			workload(t, l)
 			l.SetHighWatermark(l.LogEndOffset())
+
 			var before string
 			moveTo(t, m, testTP, "/b", 500, func(step int) {
 				if step == 5 {
@@ -208,27 +200,28 @@ func TestMove_follows_deletion_and_truncation(t *testing.T) {
 					before = state(t, l)
 				}
 			})
+			if before == "" {
+				t.Fatal("the move ended before the log was changed, want more than 5 steps")
+			}
 			// Segments below the log start aren't copied, so the size may differ.
 			size := regexp.MustCompile(` size \d+`)
-			if got := state(t, l); before == "" || size.ReplaceAllString(got, "") != size.ReplaceAllString(before, "") {
-				t.Fatal(diffLines(got, before))
-			}
+			expect.RequireEqual(t, "state of the log after the move", size.ReplaceAllString(state(t, l), ""),
+				size.ReplaceAllString(before, ""))
+
 			l.SetConfig(testConfig())
 			appendInEpoch(t, l, 9, produce{})
 			testkit.Check(t, l.Sync())
 			after := state(t, l)
 			m = openTwoDirs(t, fsys.Crash(vfs.CrashOptions{}))
 			l = openIn(t, m, testConfig())
-			if got := state(t, l); got != after {
-				t.Fatal("after a crash:", diffLines(got, after))
-			}
+			wantState(t, "after a crash", l, after)
 		})
 	}
 }
 
 // A transaction began in a segment that was deleted, and was aborted in the remaining part of the log. Only the
 // transaction index has its first offset.
-func TestMove_FETCH_16_a_transaction_that_began_below_the_log_start(t *testing.T) {
+func TestMove_FETCH_16_keeps_an_aborted_transaction_that_began_below_the_log_start(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	m := openTwoDirs(t, fsys)
 	cfg := testConfig()
@@ -243,32 +236,32 @@ func TestMove_FETCH_16_a_transaction_that_began_below_the_log_start(t *testing.T
 		1)); err != nil {
 		t.Fatal(err)
 	}
+
 	end := l.LogEndOffset()
 	l.SetHighWatermark(end)
 	testkit.Check(t, l.AdvanceLogStart(8))
-	if _, err := l.ApplyRetention(testNow, end); err != nil || segmentsOf(l)[0] == 0 {
-		t.Fatal(err, segmentsOf(l))
+	_, err := l.ApplyRetention(testNow, end)
+	expect.RequireNoError(t, "retention", err)
+	if segmentsOf(l)[0] == 0 {
+		t.Fatalf("segments after retention: got %v, want the first one deleted", segmentsOf(l))
 	}
 	// The producer snapshot has that transaction too.
 	testkit.Check(t, fsys.Remove(l.dir+"/"+offsetFile(segmentsOf(l)[0], suffixSnapshot)))
 	want := []AbortedTxn{{ProducerID: 5, FirstOffset: 0, LastOffset: end - 1, LastStableOffset: end}}
-	for _, dir := range []string{"as it is", "/b", "/a"} {
-		if dir != "as it is" {
-			moveTo(t, m, testTP, dir, 300, func(int) {})
-		}
-		if got, err := l.AbortedTxns(8, end); err != nil || !slices.Equal(got, want) {
-			t.Fatalf("%s: %+v, want %+v: %v", dir, got, want, err)
-		}
+	expect.RequireEqual(t, "aborted transactions before the move", mustListAborted(t, l, 8, end), want)
+
+	for _, dir := range []string{"/b", "/a"} {
+		moveTo(t, m, testTP, dir, 300, func(int) {})
+		expect.RequireEqual(t, "aborted transactions after the move to "+dir, mustListAborted(t, l, 8, end), want)
 	}
+
 	m = openTwoDirs(t, fsys.Crash(vfs.CrashOptions{}))
 	l = openIn(t, m, cfg)
-	if got, err := l.AbortedTxns(8, end); err != nil || !slices.Equal(got, want) {
-		t.Fatalf("after a crash: %+v: %v", got, err)
-	}
+	expect.Equal(t, "aborted transactions after a crash", mustListAborted(t, l, 8, end), want)
 }
 
 // One of the two directories fails during a move, at each of its operations.
-func TestMove_LOG_16_a_directory_fails_during_the_move(t *testing.T) {
+func TestMove_LOG_16_loses_nothing_if_a_directory_fails_during_the_move(t *testing.T) {
 	testkit.SlowInRace(t)
 	broken := errors.New("disk gone")
 	for _, dir := range []string{"/a/", "/b/"} {
@@ -278,6 +271,7 @@ func TestMove_LOG_16_a_directory_fails_during_the_move(t *testing.T) {
 			l := openIn(t, m, testConfig())
 			workload(t, l)
 			want := state(t, l)
+
 			testkit.Check(t, m.Move(testTP, "/b"))
 			mv, left := m.Moves()[0], n
 			fsys.SetFault(func(op vfs.Op) error {
@@ -296,32 +290,42 @@ func TestMove_LOG_16_a_directory_fails_during_the_move(t *testing.T) {
 			}
 			fsys.SetFault(nil)
 			if left >= 0 {
-				if !ended || err != nil || n < 2 {
-					t.Fatal(n, ended, err)
+				expect.RequireNoError(t, "move without a failure", err)
+				expect.RequireEqual(t, "the move without a failure has ended", ended, true)
+				if n < 2 {
+					t.Fatalf("operations of the move in %s: got %d, want at least 2", dir, n)
 				}
 				break // the move has fewer operations
 			}
+
+			when := fmt.Sprintf("after %s has failed at its operation %d", dir, n)
 			if !ended {
-				t.Fatalf("%s, operation %d: the move goes on after %v", dir, n, err)
+				t.Fatalf("the move continues %s, want it to end; its last error: %v", when, err)
 			}
 			states := m.Errors()
-			failed := states[0]
+			failed, other := states[0], states[1]
 			if dir == "/b/" {
-				failed = states[1]
+				failed, other = other, failed
 			}
+			if failed == nil {
+				t.Fatalf("state of that directory %s: got no error, want it offline", when)
+			}
+			expect.RequireNoError(t, "state of the other directory "+when, other)
 			inFailed := path.Dir(l.Dir())+"/" == dir
-			if failed == nil || states[0] != nil && states[1] != nil {
-				t.Fatalf("%s, operation %d: %v", dir, n, states)
-			}
 			if _, err := appendAsLeader(l, testNow, 3, OriginClient, produce{}.batch()); (err != nil) != inFailed {
-				t.Fatalf("%s, operation %d: append in %s: %v", dir, n, l.Dir(), err)
+				t.Fatalf("append in %s %s: got the error %v, want an error: %t", l.Dir(), when, err, inFailed)
 			}
+
 			// With working disks, everything is still there.
 			m = openTwoDirs(t, fsys.Clone())
 			l = openIn(t, m, testConfig())
-			if got := state(t, l); !strings.HasPrefix(strings.SplitN(got, "\n", 2)[1],
-				strings.SplitN(want, "\n", 2)[1][:200]) || l.LogEndOffset() < 100 {
-				t.Fatalf("%s, operation %d: %s", dir, n, diffLines(got, want))
+			firstBatches := func(state string) string {
+				_, batches, _ := strings.Cut(state, "\n")
+				return batches[:min(len(batches), 200)]
+			}
+			expect.RequireEqual(t, "first batches "+when, firstBatches(state(t, l)), firstBatches(want))
+			if l.LogEndOffset() < 100 {
+				t.Fatalf("log end offset %s: got %d, want at least 100", when, l.LogEndOffset())
 			}
 		}
 	}

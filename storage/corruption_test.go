@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
@@ -57,47 +57,30 @@ func state(t testing.TB, l *Log) string {
 		if n := len(window); n > 0 {
 			window[n-1].timestamp = p.lastTimestamp // as in snapshots: a marker's timestamp replaces the batch's
 		}
-		fmt.Fprintf(&b, "%d window %v\n", id, window)
+		fmt.Fprintf(&b, "producer %d has the cached batches %+v\n", id, window)
 	}
-	fmt.Fprintln(&b, l.epochs.load())
+	fmt.Fprintln(&b, "leader epochs", l.epochs.load())
 	l.SetHighWatermark(l.LogEndOffset())
 	first, ok := l.FirstUnstableOffset()
-	fmt.Fprintln(&b, first, ok)
+	fmt.Fprintln(&b, "first unstable offset", first, ok)
 	aborted, err := l.AbortedTxns(l.LogStartOffset(), l.LogEndOffset())
 	testkit.Check(t, err)
-	fmt.Fprintln(&b, aborted)
+	fmt.Fprintln(&b, "aborted transactions", aborted)
 	for _, ts := range []int64{0, testNow + 3, testNow + 41, testNow + 77, testNow + 1000} {
 		at, err := l.OffsetForTimestamp(ts, l.LogEndOffset())
 		testkit.Check(t, err)
-		fmt.Fprintln(&b, ts, at)
+		fmt.Fprintf(&b, "lookup of time %d: %+v\n", ts, at)
 	}
 	latest, err := l.MaxTimestamp(l.LogEndOffset())
 	testkit.Check(t, err)
-	fmt.Fprintln(&b, latest)
+	fmt.Fprintf(&b, "max timestamp %+v\n", latest)
 	return b.String()
 }
 
-// diffLines shows where two states differ.
-func diffLines(got, want string) string {
-	g, w := strings.Split(got, "\n"), strings.Split(want, "\n")
-	var b strings.Builder
-	fmt.Fprintf(&b, "%d lines, want %d", len(g), len(w))
-	for i := range max(len(g), len(w)) {
-		var x, y string
-		if i < len(g) {
-			x = g[i]
-		}
-		if i < len(w) {
-			y = w[i]
-		}
-		if x != y {
-			fmt.Fprintf(&b, "\n  line %d: got  %s\n  line %d: want %s", i, x, i, y)
-			if b.Len() > 2000 {
-				break
-			}
-		}
-	}
-	return b.String()
+// wantState ends the test unless state returns want for the log.
+func wantState(t testing.TB, when string, l *Log, want string) {
+	t.Helper()
+	expect.RequireEqual(t, "state of the log "+when, state(t, l), want)
 }
 
 // workload fills a log with batches of all kinds over several segments and epochs.
@@ -132,7 +115,7 @@ func workload(t testing.TB, l *Log) {
 	}
 }
 
-func TestRecovery_LOG_03_LOG_04_LOG_18_corruption_of_each_file(t *testing.T) {
+func TestRecovery_LOG_03_LOG_04_LOG_18_rebuilds_each_corrupt_derived_file(t *testing.T) {
 	truncated := func(n int) func([]byte) []byte {
 		return func(b []byte) []byte { return b[:max(len(b)-n, 0)] }
 	}
@@ -192,9 +175,10 @@ func TestRecovery_LOG_03_LOG_04_LOG_18_corruption_of_each_file(t *testing.T) {
 					testkit.Check(t, l.Sync())
 				}
 				testkit.Check(t, l.Close(testNow))
+
 				damaged := files(t, fsys, c.suffix)
 				if len(damaged) == 0 {
-					t.Fatal("nothing to damage")
+					t.Fatalf("files that end with %s: got none, want some to corrupt", c.suffix)
 				}
 				for _, path := range damaged {
 					if c.damage == nil {
@@ -203,24 +187,22 @@ func TestRecovery_LOG_03_LOG_04_LOG_18_corruption_of_each_file(t *testing.T) {
 					}
 					spit(t, fsys, path, c.damage(slurp(t, fsys, path)))
 				}
+
 				l = openTest(t, fsys, testConfig(), o)
-				if got := state(t, l); got != want {
-					t.Fatal(diffLines(got, want))
-				}
+				wantState(t, "after the restart", l, want)
+
 				// Open the log again, with the files that were rebuilt.
 				l = reopenClean(t, l)
-				if got := state(t, l); got != want {
-					t.Fatal("after another start:", diffLines(got, want))
-				}
-				if id, err := ReadTopicID(fsys, "/data/t-0"); err != nil || id != testID {
-					t.Fatalf("topic id %v, %v", id, err)
-				}
+				wantState(t, "after another restart", l, want)
+				id, err := ReadTopicID(fsys, "/data/t-0")
+				expect.RequireNoError(t, "ReadTopicID", err)
+				expect.Equal(t, "topic ID", id, testID)
 			})
 		}
 	}
 }
 
-func TestRecovery_LOG_03_tails(t *testing.T) {
+func TestRecovery_LOG_03_truncates_a_bad_tail_and_keeps_the_batches_before_it(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		// tail returns what a crash left of the last segment's bytes b. last is the position of its last batch.
@@ -254,6 +236,7 @@ func TestRecovery_LOG_03_tails(t *testing.T) {
 				before := readAll(t, l, 1<<20)
 				rp := before[len(before)-2].BaseOffset
 				testkit.Check(t, l.Close(testNow))
+
 				logs := files(t, fsys, suffixLog)
 				path := logs[len(logs)-1]
 				b := slurp(t, fsys, path)
@@ -265,26 +248,18 @@ func TestRecovery_LOG_03_tails(t *testing.T) {
 					at += h.Size()
 				}
 				spit(t, fsys, path, c.tail(b, last))
+
 				l = openTest(t, fsys, testConfig(), OpenOptions{RecoveryPoint: rp, CleanShutdown: clean})
 				want := before
 				if !c.kept {
 					want = before[:len(before)-1]
 				}
-				got := readAll(t, l, 1<<20)
-				if fmt.Sprint(got) != fmt.Sprint(want) {
-					t.Fatalf("%d batches, want %d", len(got), len(want))
-				}
+				wantBatches(t, "batches after recovery", readAll(t, l, 1<<20), want)
 				end := want[len(want)-1].NextOffset()
-				if l.LogEndOffset() != end {
-					t.Fatalf("end %d, want %d", l.LogEndOffset(), end)
-				}
-				if info := mustAppend(t, l, produce{}); info.FirstOffset != end {
-					t.Fatalf("next append at %d, want %d", info.FirstOffset, end)
-				}
+				expect.RequireEqual(t, "log end offset after recovery", l.LogEndOffset(), end)
+				expect.RequireEqual(t, "offset of the next append", mustAppend(t, l, produce{}).FirstOffset, end)
 				l = reopenCrashed(t, l)
-				if n := len(readAll(t, l, 1<<20)); n != len(want)+1 {
-					t.Fatalf("%d batches after another start, want %d", n, len(want)+1)
-				}
+				expect.Equal(t, "batches after another crash", len(readAll(t, l, 1<<20)), len(want)+1)
 			})
 		}
 	}
@@ -327,27 +302,28 @@ func TestRecovery_a_bad_batch_or_a_hole_that_was_not_durable_ends_the_log(t *tes
 			for _, path := range logs[2:] {
 				later = append(later, slurp(t, fsys, path))
 			}
+
 			l = openTest(t, fsys, testConfig(), OpenOptions{})
 			got := readAll(t, l, 1<<20)
-			if len(got) == 0 || len(got) >= len(before) || fmt.Sprint(got) != fmt.Sprint(before[:len(got)]) {
-				t.Fatalf("%d batches of %d, or not a prefix", len(got), len(before))
+			if len(got) == 0 || len(got) >= len(before) {
+				t.Fatalf("batches after recovery: got %d, want some but not all of %d", len(got), len(before))
 			}
+			wantBatches(t, "batches after recovery, compared with a prefix of those before", got, before[:len(got)])
 			if n := len(files(t, fsys, suffixLog)); n > 2 {
-				t.Fatalf("%d segments are left", n)
+				t.Fatalf("segments after recovery: got %d, want at most 2", n)
 			}
 			l = reopenClean(t, l)
-			if again := readAll(t, l, 1<<20); fmt.Sprint(again) != fmt.Sprint(got) {
-				t.Fatal("another start found something else")
-			}
+			wantBatches(t, "batches after another restart", readAll(t, l, 1<<20), got)
+
 			var kept [][]byte
 			for _, path := range files(t, fsys, suffixCut) {
 				kept = append(kept, slurp(t, fsys, path))
 			}
-			wantEqual(t, "the segments that were set aside", kept, later)
+			expect.Equal(t, "contents of the .cut files", kept, later)
 			testkit.Check(t, l.RemoveDeleted(testNow+SetAsideMillis-1))
-			wantEqual(t, "files that are kept", len(files(t, fsys, suffixCut)), len(later))
+			expect.Equal(t, ".cut files just before they expire", len(files(t, fsys, suffixCut)), len(later))
 			testkit.Check(t, l.RemoveDeleted(testNow+SetAsideMillis))
-			wantEqual(t, "files after a week", files(t, fsys, suffixCut), nil)
+			expect.Equal(t, ".cut files after a week", files(t, fsys, suffixCut), nil)
 		})
 	}
 }
@@ -378,13 +354,9 @@ func TestRecovery_below_the_recovery_point_nothing_is_read_again(t *testing.T) {
 			again := openTest(t, fsys, testConfig(), c.o)
 			logs := files(t, fsys, suffixLog)
 			for _, name := range logs[:len(logs)-1] {
-				if read[name] > 0 {
-					t.Errorf("%d bytes of closed segment %s were read", read[name], name)
-				}
+				expect.Equal(t, "bytes read from the closed segment "+name, read[name], 0)
 			}
-			if again.LogEndOffset() != l.LogEndOffset() {
-				t.Fatalf("end %d, want %d", again.LogEndOffset(), l.LogEndOffset())
-			}
+			expect.Equal(t, "log end offset", again.LogEndOffset(), l.LogEndOffset())
 		})
 	}
 }
@@ -401,33 +373,25 @@ func TestRecovery_leftovers_are_removed(t *testing.T) {
 		spit(t, fsys, "/data/t-0/"+name, []byte("x"))
 	}
 	spit(t, fsys, "/data/t-0/README", []byte("somebody's own"))
+
 	l = openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
-	if got := state(t, l); got != want {
-		t.Fatal(diffLines(got, want))
-	}
+	wantState(t, "after the restart", l, want)
 	for _, suffix := range []string{suffixDeleted, "checkpoint.tmp", suffixCleaned, "99.index"} {
-		if left := files(t, fsys, suffix); len(left) > 0 {
-			t.Fatalf("still there: %v", left)
-		}
+		expect.Equal(t, "leftovers that end with "+suffix, files(t, fsys, suffix), nil)
 	}
-	if _, err := fsys.Stat("/data/t-0/README"); err != nil {
-		t.Fatal(err)
-	}
+	_, err := fsys.Stat("/data/t-0/README")
+	expect.ErrorIs(t, "Stat of a file that isn't the log's", err, nil)
 }
 
 func TestOpenLog_rejects_another_topics_directory(t *testing.T) {
 	fsys := testDirFS(t)
 	l := openTest(t, fsys, testConfig(), OpenOptions{})
 	testkit.Check(t, l.Close(testNow))
-	if _, err := OpenLog(fsys, "/data/t-0", testTP, TopicID{9}, testConfig(), OpenOptions{}); !errors.Is(err,
-		ErrInconsistentTopicID) {
-		t.Fatal(err)
-	}
-	b := slurp(t, fsys, "/data/t-0/partition.metadata")
-	if string(b) != "version: 0\ntopic_id: AQIDAAAAAAAAAAAAAAAAAA" {
-		t.Fatalf("%q", b)
-	}
-	if _, err := fsys.Stat("/data/t-0/none"); !errors.Is(err, fs.ErrNotExist) {
-		t.Fatal(err)
-	}
+
+	_, err := OpenLog(fsys, "/data/t-0", testTP, TopicID{9}, testConfig(), OpenOptions{})
+	expect.RequireErrorIs(t, "OpenLog with another topic ID", err, ErrInconsistentTopicID)
+	expect.Equal(t, "partition.metadata", string(slurp(t, fsys, "/data/t-0/partition.metadata")),
+		"version: 0\ntopic_id: AQIDAAAAAAAAAAAAAAAAAA")
+	_, err = fsys.Stat("/data/t-0/none")
+	expect.ErrorIs(t, "Stat of a file that doesn't exist", err, fs.ErrNotExist)
 }

@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -51,7 +53,8 @@ func crashScript(fsys vfs.FS, h *history, deletes bool) error {
 			return err
 		}
 		if hd.BaseOffset != info.FirstOffset {
-			return fmt.Errorf("offset %d in the batch, %d answered", hd.BaseOffset, info.FirstOffset)
+			return fmt.Errorf("base offset in the batch: got %d, want the append's first offset %d", hd.BaseOffset,
+				info.FirstOffset)
 		}
 		h.sent = append(h.sent, hd)
 		return nil
@@ -145,7 +148,7 @@ func crashScript(fsys vfs.FS, h *history, deletes bool) error {
 
 // isPrefix reports whether got are the first batches of all, starting at index from.
 func isPrefix(got, all []batch.Header, from int) bool {
-	return len(got) <= len(all)-from && fmt.Sprint(got) == fmt.Sprint(all[from:from+len(got)])
+	return len(got) <= len(all)-from && slices.Equal(got, all[from:from+len(got)])
 }
 
 func lines(hs []batch.Header) string {
@@ -162,8 +165,9 @@ func checkAfterCrash(t *testing.T, fsys *vfs.Mem, h *history, deletes bool) {
 	cfg.SegmentBytes = 1500
 	m, l := openCrashLog(t, fsys, cfg)
 	if l.LogStartOffset() < h.start {
-		t.Fatalf("log start %d went back from %d", l.LogStartOffset(), h.start)
+		t.Fatalf("log start offset after the crash: got %d, want at least %d", l.LogStartOffset(), h.start)
 	}
+
 	got := readAll(t, l, 400)
 	find := func(all []batch.Header) int {
 		for i, b := range all {
@@ -178,20 +182,21 @@ func checkAfterCrash(t *testing.T, fsys *vfs.Mem, h *history, deletes bool) {
 		ok = isPrefix(got, h.before, find(h.before)) && find(h.before)+len(got) >= h.durable
 	}
 	if !ok {
-		t.Fatalf(
-			"%d batches from %d are no prefix of the %d sent (%d before a truncation) that holds the %d durable ones: %s",
-			len(got), l.LogStartOffset(), len(h.sent), len(h.before), h.durable, diffLines(lines(got), lines(h.sent)))
+		t.Fatalf("batches from offset %d after the crash: got\n%swant the first %d or more of those sent:\n%s"+
+			"or of those before a truncation:\n%s", l.LogStartOffset(), lines(got), h.durable, lines(h.sent), lines(h.before))
 	}
+
 	for i := len(got) - 1; i >= 0; i-- {
 		if b := got[i]; b.ProducerID == 1 && !b.IsControl() {
 			p := produce{producer: true, pid: 1, seq: b.BaseSequence, n: int(b.NumRecords), size: 150}
 			info, err := appendAsLeader(l, testNow, h.epoch, OriginClient, p.batch())
-			if err != nil || !info.Duplicate || info.FirstOffset != b.BaseOffset {
-				t.Fatalf("sending %v again: %+v, %v", b, info, err)
-			}
+			expect.RequireNoError(t, "retry of the producer's last batch", err)
+			expect.RequireEqual(t, "the retry of the producer's last batch is a duplicate", info.Duplicate, true)
+			expect.RequireEqual(t, "first offset of the retry", info.FirstOffset, b.BaseOffset)
 			break
 		}
 	}
+
 	if !deletes {
 		// Recovery has the same result as rebuilding everything from the .log files alone.
 		bare := fsys.Clone()
@@ -206,20 +211,17 @@ func checkAfterCrash(t *testing.T, fsys *vfs.Mem, h *history, deletes bool) {
 		}
 		again, err := OpenLog(bare, "/data/t-0", testTP, testID, cfg, OpenOptions{NowMillis: testNow, RecoveryPoint: -1})
 		testkit.Check(t, err)
-		if a, b := state(t, l), state(t, again); a != b {
-			t.Fatal("recovered and rebuilt logs differ:", diffLines(a, b))
-		}
+		wantState(t, "after recovery, compared with one rebuilt from the .log files", l, state(t, again))
 	}
+
 	end := l.LogEndOffset()
-	if info := mustAppend(t, l, produce{}); info.FirstOffset != end {
-		t.Fatalf("next append at %d, want %d", info.FirstOffset, end)
-	}
+	expect.RequireEqual(t, "offset of the next append", mustAppend(t, l, produce{}).FirstOffset, end)
 	testkit.Check(t, m.Close())
 }
 
 // After a crash at any file system operation, everything that was synced is there, and the log is a prefix of what
 // was appended (LOG-02, -03, -04, DREC-05, IDEM-10).
-func TestCrash_LOG_02_03_04_DREC_05_at_every_operation(t *testing.T) {
+func TestCrash_LOG_02_03_04_DREC_05_at_every_operation_leaves_a_prefix_with_all_synced_batches(t *testing.T) {
 	testkit.SlowInRace(t)
 	for _, deletes := range []bool{false, true} {
 		t.Run(fmt.Sprintf("deletes=%v", deletes), func(t *testing.T) {
@@ -227,8 +229,11 @@ func TestCrash_LOG_02_03_04_DREC_05_at_every_operation(t *testing.T) {
 			var whole history
 			testkit.Check(t, crashScript(fsys, &whole, deletes))
 			ops := fsys.Ops()
-			if ops < 100 || len(whole.before) == 0 {
-				t.Fatalf("the script has %d operations", ops)
+			if ops < 100 {
+				t.Fatalf("operations of the script: got %d, want at least 100", ops)
+			}
+			if len(whole.before) == 0 {
+				t.Fatal("batches before the script's truncation: got none, want some")
 			}
 			crashAtEach(t, ops, func(fsys *vfs.Mem) (func(*testing.T, *vfs.Mem), error) {
 				var h history
@@ -258,9 +263,7 @@ func crashAtEach(t *testing.T, ops int64, script func(fsys *vfs.Mem) (check func
 		} {
 			fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true, Fault: vfs.CrashWithin(n, c.part)})
 			check, err := script(fsys)
-			if !errors.Is(err, vfs.ErrCrashed) {
-				t.Fatalf("crash at %d: the script ended with %v", n, err)
-			}
+			expect.RequireErrorIs(t, fmt.Sprintf("the script, with a crash at operation %d", n), err, vfs.ErrCrashed)
 			if !t.Run(fmt.Sprintf("%d/%s", n, c.name), func(t *testing.T) { check(t, fsys.Crash(c.opts)) }) {
 				t.FailNow()
 			}
@@ -284,9 +287,7 @@ func TestFailure_PROD_34_LOG_16_first_error_stops_the_log(t *testing.T) {
 		if err == nil {
 			continue
 		}
-		if !errors.Is(err, boom) {
-			t.Fatalf("failure at %d: %v", n, err)
-		}
+		expect.RequireErrorIs(t, fmt.Sprintf("the script, when operation %d fails", n), err, boom)
 		// Check the log after the process has died, too.
 		if !t.Run(fmt.Sprint(n), func(t *testing.T) {
 			checkAfterCrash(t, fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll}),
@@ -297,7 +298,7 @@ func TestFailure_PROD_34_LOG_16_first_error_stops_the_log(t *testing.T) {
 	}
 }
 
-func TestFailure_append_and_sync(t *testing.T) {
+func TestFailure_a_failed_append_or_sync_takes_the_log_offline_for_writes(t *testing.T) {
 	boom := errors.New("boom")
 	for _, kind := range []vfs.OpKind{vfs.OpWrite, vfs.OpSync} {
 		t.Run(kind.String(), func(t *testing.T) {
@@ -305,6 +306,7 @@ func TestFailure_append_and_sync(t *testing.T) {
 			testkit.Check(t, fsys.MkdirAll("/data"))
 			l := openTest(t, fsys, testConfig(), OpenOptions{})
 			mustAppend(t, l, produce{n: 3, size: 10})
+
 			fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == kind }, boom))
 			end := l.LogEndOffset()
 			var err error
@@ -313,28 +315,22 @@ func TestFailure_append_and_sync(t *testing.T) {
 			} else {
 				_, err = appendAsLeader(l, testNow, 0, OriginClient, produce{}.batch())
 			}
-			if !errors.Is(err, ErrStorage) || !errors.Is(err, boom) {
-				t.Fatal(err)
-			}
+			expect.RequireErrorIs(t, "the failed operation", err, ErrStorage)
+			expect.RequireErrorIs(t, "cause of the failed operation", err, boom)
+
 			fsys.SetFault(nil) // the disk works again, but the log stays stopped
-			if _, err := appendAsLeader(l, testNow, 0, OriginClient, produce{}.batch()); !errors.Is(err, ErrStorage) ||
-				!errors.Is(err, boom) {
-				t.Fatalf("append after the failure: %v", err)
-			}
-			if err := l.Sync(); !errors.Is(err, ErrStorage) {
-				t.Fatalf("sync after the failure: %v", err)
-			}
-			if err := l.Err(); !errors.Is(err, boom) {
-				t.Fatal(err)
-			}
-			if l.LogEndOffset() != end || l.DurableEndOffset() != 0 {
-				t.Fatalf("end %d, durable %d", l.LogEndOffset(), l.DurableEndOffset())
-			}
-			if n := len(readAll(t, l, 1000)); n != 1 {
-				t.Fatalf("%d batches can be read", n)
-			}
-			if err := l.Close(testNow); !errors.Is(err, boom) || l.Err() == nil {
-				t.Fatalf("closed as if all were well: %v", err)
+			_, err = appendAsLeader(l, testNow, 0, OriginClient, produce{}.batch())
+			expect.RequireErrorIs(t, "append after the failure", err, ErrStorage)
+			expect.RequireErrorIs(t, "cause of the rejected append", err, boom)
+			expect.RequireErrorIs(t, "sync after the failure", l.Sync(), ErrStorage)
+			expect.RequireErrorIs(t, "Log.Err", l.Err(), boom)
+			expect.Equal(t, "log end offset", l.LogEndOffset(), end)
+			expect.Equal(t, "durable end offset", l.DurableEndOffset(), 0)
+			expect.Equal(t, "readable batches", len(readAll(t, l, 1000)), 1)
+
+			expect.ErrorIs(t, "Close", l.Close(testNow), boom)
+			if l.Err() == nil {
+				t.Error("Log.Err after Close: got no error, want the failure")
 			}
 		})
 	}
@@ -348,6 +344,7 @@ func TestFailure_memory_budget_stops_nothing(t *testing.T) {
 	cfg.RetentionBytes = 40_000
 	cfg.FileDeleteDelayMillis = 0
 	l := openTest(t, fsys, cfg, OpenOptions{})
+
 	acked := int64(0)
 	rejected := 0
 	seq := int32(0)
@@ -357,9 +354,8 @@ func TestFailure_memory_budget_stops_nothing(t *testing.T) {
 		if errors.Is(err, ErrMemoryBudget) && !errors.Is(err, ErrStorage) {
 			rejected++
 			hs := readAll(t, l, 1<<20)
-			if last := hs[len(hs)-1]; last.NextOffset() != acked {
-				t.Fatalf("the log ends at %d, acknowledged were %d", last.NextOffset(), acked)
-			}
+			expect.RequireEqual(t, fmt.Sprintf("end of the last batch after the rejected append %d", i),
+				hs[len(hs)-1].NextOffset(), acked)
 			if _, err := l.ApplyRetention(testNow, l.LogEndOffset()); err != nil {
 				t.Fatal(err)
 			}
@@ -370,12 +366,12 @@ func TestFailure_memory_budget_stops_nothing(t *testing.T) {
 		}
 		testkit.Check(t, err)
 		seq++
-		if info.FirstOffset != acked {
-			t.Fatalf("offset %d, want %d", info.FirstOffset, acked)
-		}
+		expect.RequireEqual(t, fmt.Sprintf("first offset of append %d", i), info.FirstOffset, acked)
 		acked = info.LastOffset + 1
 	}
-	if rejected == 0 || l.Err() != nil {
-		t.Fatalf("refused %d times, %v", rejected, l.Err())
+
+	if rejected == 0 {
+		t.Error("appends that the budget rejected: got none, want some")
 	}
+	expect.ErrorIs(t, "Log.Err", l.Err(), nil)
 }

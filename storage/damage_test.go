@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
@@ -98,9 +100,7 @@ func verifyAll(t *testing.T, l *Log) {
 
 func wantDamaged(t *testing.T, l *Log, want ...OffsetRange) {
 	t.Helper()
-	if got := l.Damaged(); !slices.Equal(got, want) {
-		t.Fatalf("damaged offsets %v, want %v", got, want)
-	}
+	expect.RequireEqual(t, "damaged offsets", l.Damaged(), want, cmpopts.EquateEmpty())
 }
 
 // readUntilError reads from offset on, and returns the offset that it reached.
@@ -114,22 +114,28 @@ func readUntilError(t *testing.T, l *Log, offset int64) (int64, error) {
 		batches, err := splitVerified(contents(t, r))
 		testkit.Check(t, err)
 		for _, b := range batches {
-			wantEqual(t, "base offset", b.BaseOffset, offset)
+			expect.Equal(t, "base offset of the next batch", b.BaseOffset, offset)
 			offset = b.NextOffset()
 		}
-		wantEqual(t, "next offset", r.Next, offset)
+		expect.Equal(t, "next offset of a read", r.Next, offset)
 	}
 	return offset, nil
+}
+
+// wantReadStopsAt checks that a reader from offset 0 gets as far as the given offset, and then fails with ErrDamaged.
+func wantReadStopsAt(t *testing.T, l *Log, offset int64) {
+	t.Helper()
+	reached, err := readUntilError(t, l, 0)
+	expect.RequireErrorIs(t, fmt.Sprintf("read that should stop at offset %d", offset), err, ErrDamaged)
+	expect.RequireEqual(t, "offset at which the reader stopped", reached, offset)
 }
 
 // wantReadsAround checks that everything but the hole can be read, and that no read skips the hole.
 func wantReadsAround(t *testing.T, l *Log, hole OffsetRange) {
 	t.Helper()
-	if reached, err := readUntilError(t, l, 0); reached != hole.Start || !errors.Is(err, ErrDamaged) {
-		t.Fatalf("reading ended at offset %d with %v, want ErrDamaged at %d", reached, err, hole.Start)
-	}
+	wantReadStopsAt(t, l, hole.Start)
 	_, err := readUntilError(t, l, hole.End)
-	testkit.Check(t, err)
+	expect.RequireNoError(t, fmt.Sprintf("read behind the damage at %v", hole), err)
 }
 
 func repairFrom(source *Log) RepairRequest {
@@ -149,7 +155,7 @@ func TestDamage_IsFoundKeptAndRepaired(t *testing.T) {
 						verifyAll(t, l)
 					}
 					wantDamaged(t, l, hole)
-					wantEqual(t, "log end offset", l.LogEndOffset(), good.LogEndOffset())
+					expect.Equal(t, "log end offset", l.LogEndOffset(), good.LogEndOffset())
 					wantReadsAround(t, l, hole)
 
 					l = reopenClean(t, l)
@@ -158,11 +164,9 @@ func TestDamage_IsFoundKeptAndRepaired(t *testing.T) {
 					}
 					wantDamaged(t, l, hole)
 					testkit.Check(t, l.Repair(repairFrom(good)))
-					for range 2 {
-						wantEqual(t, "needs repair", l.NeedsRepair(), false)
-						if got, want := state(t, l), state(t, good); got != want {
-							t.Fatal(diffLines(got, want))
-						}
+					for _, when := range []string{"after the repair", "after the repair and a restart"} {
+						expect.Equal(t, "the log needs a repair "+when, l.NeedsRepair(), false)
+						wantState(t, when, l, state(t, good))
 						l = reopenClean(t, l)
 						verifyAll(t, l)
 					}
@@ -174,22 +178,22 @@ func TestDamage_IsFoundKeptAndRepaired(t *testing.T) {
 
 func TestDamage_ATornSwapFileReplacesNoSegment(t *testing.T) {
 	for _, originalIsGone := range []bool{false, true} {
-		fsys, good, hole := damagedLog(t, segmentFault{
-			apply: func(t *testing.T, fsys vfs.FS, path string, h []batch.Header) OffsetRange {
-				spit(t, fsys, path+suffixSwap, slurp(t, fsys, path)[:h[0].Size()+30])
-				if originalIsGone {
-					testkit.Check(t, fsys.Remove(path))
-				}
-				return spanOf(h[1:])
-			}}, 1)
-		l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
-		if originalIsGone {
-			wantDamaged(t, l, hole)
-			testkit.Check(t, l.Repair(repairFrom(good)))
-		}
-		if got, want := state(t, l), state(t, good); got != want {
-			t.Fatal(diffLines(got, want))
-		}
+		t.Run(fmt.Sprintf("original is gone=%t", originalIsGone), func(t *testing.T) {
+			fsys, good, hole := damagedLog(t, segmentFault{
+				apply: func(t *testing.T, fsys vfs.FS, path string, h []batch.Header) OffsetRange {
+					spit(t, fsys, path+suffixSwap, slurp(t, fsys, path)[:h[0].Size()+30])
+					if originalIsGone {
+						testkit.Check(t, fsys.Remove(path))
+					}
+					return spanOf(h[1:])
+				}}, 1)
+			l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
+			if originalIsGone {
+				wantDamaged(t, l, hole)
+				testkit.Check(t, l.Repair(repairFrom(good)))
+			}
+			wantSameState(t, l, good)
+		})
 	}
 }
 
@@ -200,10 +204,12 @@ func TestDamage_ALogWithoutAnyBatchGetsItsLeaderEpochsBack(t *testing.T) {
 	testkit.Check(t, l.ResetAsFollower(good.LogEndOffset()))
 	testkit.Check(t, l.CompareStart(0))
 	testkit.Check(t, l.Repair(repairFrom(good)))
-	for range 2 {
-		if got, want := l.epochs.load(), good.epochs.load(); len(want) < 2 || !slices.Equal(got, want) {
-			t.Fatalf("the epochs are %v, want %v", got, want)
-		}
+	want := good.epochs.load()
+	if len(want) < 2 {
+		t.Fatalf("leader epochs of the workload: got %v, want at least two", want)
+	}
+	for _, when := range []string{"after the repair", "after a restart"} {
+		expect.RequireEqual(t, "leader epochs "+when, l.epochs.load(), want)
 		l = reopenClean(t, l)
 	}
 }
@@ -220,9 +226,7 @@ func TestDamage_IsFoundWhileTheLogIsOpen(t *testing.T) {
 			wantDamaged(t, l, hole)
 			wantReadsAround(t, l, hole)
 			testkit.Check(t, l.Repair(repairFrom(good)))
-			if got, want := state(t, l), state(t, good); got != want {
-				t.Fatal(diffLines(got, want))
-			}
+			wantSameState(t, l, good)
 		})
 	}
 }
@@ -244,7 +248,7 @@ func TestDamage_RetentionTruncationAndResetAreNotDamage(t *testing.T) {
 			end := l.LogEndOffset()
 			l = reopenCrashed(t, l)
 			wantDamaged(t, l)
-			wantEqual(t, "log end offset", l.LogEndOffset(), end)
+			expect.Equal(t, "log end offset", l.LogEndOffset(), end)
 		})
 	}
 }
@@ -265,12 +269,12 @@ func TestDamage_SurvivesATruncationBehindIt(t *testing.T) {
 	fsys, good, hole := damagedLog(t, segmentFaults[0], 1)
 	l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
 	testkit.Check(t, l.TruncateTo(hole.End))
-	wantEqual(t, "log end offset", l.LogEndOffset(), hole.End)
+	expect.Equal(t, "log end offset", l.LogEndOffset(), hole.End)
 	l = reopenClean(t, l)
 	wantDamaged(t, l, hole)
 	testkit.Check(t, l.Repair(repairFrom(good)))
 	_, err := readUntilError(t, l, 0)
-	testkit.Check(t, err)
+	expect.RequireNoError(t, "read after the repair", err)
 }
 
 func TestDamage_InUnsyncedSegmentsCountsUntilTheMachineRestarts(t *testing.T) {
@@ -283,16 +287,18 @@ func TestDamage_InUnsyncedSegmentsCountsUntilTheMachineRestarts(t *testing.T) {
 	}
 	for _, f := range segmentFaults[:7] {
 		for _, i := range []int{0, 1, 2} {
-			l := killed()
-			l.Discard()
-			hole := applyFault(t, l.fs, f, i)
-			l = openTest(t, l.fs, testConfig(), OpenOptions{BootID: "first"})
-			wantDamaged(t, l, hole)
-			wantEqual(t, "recovery point", l.DurableEndOffset(), 0)
-			request := repairFrom(good)
-			request.InSync = true // the leader epochs had not been saved
-			testkit.Check(t, l.Repair(request))
-			wantSameState(t, l, good)
+			t.Run(fmt.Sprintf("%s/segment %d", f.name, i), func(t *testing.T) {
+				l := killed()
+				l.Discard()
+				hole := applyFault(t, l.fs, f, i)
+				l = openTest(t, l.fs, testConfig(), OpenOptions{BootID: "first"})
+				wantDamaged(t, l, hole)
+				expect.Equal(t, "recovery point", l.DurableEndOffset(), 0)
+				request := repairFrom(good)
+				request.InSync = true // the leader epochs had not been saved
+				testkit.Check(t, l.Repair(request))
+				wantSameState(t, l, good)
+			})
 		}
 	}
 
@@ -301,7 +307,7 @@ func TestDamage_InUnsyncedSegmentsCountsUntilTheMachineRestarts(t *testing.T) {
 	hole := applyFault(t, l.fs, corruptRecords, 2)
 	l = openTest(t, l.fs, testConfig(), OpenOptions{BootID: "second"})
 	wantDamaged(t, l)
-	wantEqual(t, "log end offset after a restart of the machine", l.LogEndOffset(), hole.Start)
+	expect.Equal(t, "log end offset after a restart of the machine", l.LogEndOffset(), hole.Start)
 
 	l = killed()
 	_, _, err := l.DropOldest(testNow, l.LogEndOffset(), 1)
@@ -309,8 +315,7 @@ func TestDamage_InUnsyncedSegmentsCountsUntilTheMachineRestarts(t *testing.T) {
 	l.Discard()
 	again := openTest(t, l.fs, testConfig(), OpenOptions{BootID: "first"})
 	wantDamaged(t, again)
-	wantEqual(t, "offsets", []int64{again.LogStartOffset(), again.LogEndOffset()},
-		[]int64{l.LogStartOffset(), l.LogEndOffset()})
+	wantOffsets(t, "after a deletion, a truncation and a kill", again, l.LogStartOffset(), l.LogEndOffset())
 }
 
 func TestVerifyReads_FindCorruptionFromBeforeTheStart(t *testing.T) {
@@ -324,9 +329,7 @@ func TestVerifyReads_FindCorruptionFromBeforeTheStart(t *testing.T) {
 			hole := applyFault(t, fsys, fault, len(files(t, fsys, suffixLog))-1)
 
 			l = openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true, VerifyReads: true})
-			if reached, err := readUntilError(t, l, 0); reached != hole.Start || !errors.Is(err, ErrDamaged) {
-				t.Fatalf("reading ended at offset %d with %v, want ErrDamaged at %d", reached, err, hole.Start)
-			}
+			wantReadStopsAt(t, l, hole.Start)
 			testkit.Check(t, l.Verify(VerifyRequest{NowMillis: testNow}))
 			wantDamaged(t, l, hole)
 		})
@@ -343,10 +346,11 @@ func TestTruncation_SurvivesCorruptionThatIsNotKnownYet(t *testing.T) {
 		fsys, _, _ := damagedLog(t, overwriteSecondBatch("", 16, 9), 2)
 		l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
 		if err := l.TruncateTo(offset); err != nil {
-			t.Fatalf("truncating at %d: %v", offset, err)
+			t.Fatalf("truncation to offset %d: got the error %v, want none", offset, err)
 		}
 		verifyAll(t, l)
 		testkit.Check(t, l.Repair(repairFrom(good)))
-		wantEqual(t, "end of reading", testkit.Must(readUntilError(t, l, 0)), l.LogEndOffset())
+		expect.Equal(t, fmt.Sprintf("offset that a reader reaches after a truncation to %d", offset),
+			testkit.Must(readUntilError(t, l, 0)), l.LogEndOffset())
 	}
 }

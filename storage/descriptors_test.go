@@ -1,12 +1,13 @@
 package storage
 
 import (
-	"errors"
+	"fmt"
 	"math"
 	"sync/atomic"
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -59,18 +60,16 @@ func TestLog_stays_online_without_file_descriptors(t *testing.T) {
 			if err == nil {
 				continue
 			}
-			if !errors.Is(err, ErrFileUnavailable) || l.Err() != nil {
-				t.Fatalf("%d descriptors, step %d: got %v, want ErrFileUnavailable and a log that is online",
-					descriptors, i, err)
-			}
+			what := fmt.Sprintf("step %d with %d file descriptors", i, descriptors)
+			expect.RequireErrorIs(t, what, err, ErrFileUnavailable)
+			expect.RequireNoError(t, "Log.Err after "+what, l.Err())
 			fsys.left = math.MaxInt
-			testkit.Check(t, step())
+			expect.RequireNoError(t, "retry of "+what, step())
 		}
 
 		recovered := openTest(t, mem.Crash(vfs.CrashOptions{}), cfg, OpenOptions{})
-		if got := recovered.LogEndOffset(); got != 3 {
-			t.Fatalf("%d descriptors: %d synced records survive a power failure, want 3", descriptors, got)
-		}
+		expect.RequireEqual(t, fmt.Sprintf("log end offset after a power failure, with %d file descriptors", descriptors),
+			recovered.LogEndOffset(), 3)
 		if hadEnough := fsys.left >= 0 && fsys.left <= descriptors; hadEnough {
 			return
 		}
@@ -91,13 +90,11 @@ func TestRead_copies_records_once_too_many_results_keep_a_file_open(t *testing.T
 		for i := range mayKeepOpen + 1 {
 			r := testkit.Must(l.Read(1, 2, 1000, true))
 			results = append(results, r)
-			if want := i >= mayKeepOpen; r.Copied != want || (r.Chunks[0].File == nil) != want {
-				t.Errorf("round %d, read %d: copied is %v, want %v", round, i, r.Copied, want)
-			}
+			wantCopy := i >= mayKeepOpen
+			expect.Equal(t, fmt.Sprintf("read %d of round %d is copied", i, round), r.Copied, wantCopy)
+			expect.Equal(t, fmt.Sprintf("read %d of round %d has a file", i, round), r.Chunks[0].File != nil, !wantCopy)
 		}
-		if got, want := results[mayKeepOpen].Chunks[0].Bytes, oneRecordAt(1); string(got) != string(want) {
-			t.Errorf("the copy is %x, want %x", got, want)
-		}
+		expect.Equal(t, fmt.Sprintf("copied bytes in round %d", round), results[mayKeepOpen].Chunks[0].Bytes, oneRecordAt(1))
 		for _, r := range results {
 			r.Release()
 		}

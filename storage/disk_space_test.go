@@ -1,14 +1,13 @@
 package storage
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
@@ -46,40 +45,58 @@ func TestEarlyDeletion_TakesOnlyClosedSegmentsBelowTheHighWatermark(t *testing.T
 		ok            bool
 	}{{0, 2, true}, {0, 1, false}, {1, 4, true}, {2, 5, false}} {
 		newest, size, ok, err := l.ClosedSegment(c.i, c.highWatermark)
-		want := []any{int64(0), int64(0), false, nil}
+		var wantNewest, wantSize int64
 		if base := int64(2 * c.i); c.ok {
-			want = []any{testNow + 1000*(base+1), bytesInFiles(l, offsetFile(base, "")), true, nil}
+			wantNewest, wantSize = testNow+1000*(base+1), bytesInFiles(l, offsetFile(base, ""))
 		}
-		wantEqual(t, fmt.Sprintf("%+v", c), []any{newest, size, ok, err}, want)
+		what := fmt.Sprintf("segment %d with the high watermark %d", c.i, c.highWatermark)
+		expect.ErrorIs(t, "ClosedSegment for "+what, err, nil)
+		expect.Equal(t, what+" can be deleted", ok, c.ok)
+		expect.Equal(t, "max timestamp of "+what, newest, wantNewest)
+		expect.Equal(t, "size of "+what, size, wantSize)
 	}
+
 	drop := func(highWatermark int64, n int) int {
 		segments, _, err := l.DropOldest(testNow, highWatermark, n)
 		testkit.Check(t, err)
 		return segments
 	}
-	wantEqual(t, "dropped", []int{drop(1, 9), drop(5, 0), drop(2, 9), drop(5, 9), drop(5, 9)}, []int{0, 0, 1, 1, 0})
+	expect.Equal(t, "segments dropped with the high watermark in the first one", drop(1, 9), 0)
+	expect.Equal(t, "segments dropped with a limit of 0", drop(5, 0), 0)
+	expect.Equal(t, "segments dropped with the high watermark after the first one", drop(2, 9), 1)
+	expect.Equal(t, "segments dropped with the high watermark at the end", drop(5, 9), 1)
+	expect.Equal(t, "segments dropped when only the active one is left", drop(5, 9), 0)
+
 	roll := func(minBytes int64) bool { return testkit.Must(l.RollActive(testNow, minBytes)) }
-	wantEqual(t, "rolled", []bool{roll(filledBytes + 1), roll(filledBytes), roll(0)}, []bool{false, true, false})
-	wantEqual(t, "bytes with deleted files", l.DiskBytes(), bytesInFiles(l, ""))
+	expect.Equal(t, "a segment below the minimum size is rolled", roll(filledBytes+1), false)
+	expect.Equal(t, "a segment of the minimum size is rolled", roll(filledBytes), true)
+	expect.Equal(t, "an empty segment is rolled", roll(0), false)
+
+	expect.Equal(t, "DiskBytes with .deleted files", l.DiskBytes(), bytesInFiles(l, ""))
 	testkit.Check(t, l.RemoveDeleted(testNow))
-	wantEqual(t, "bytes", l.DiskBytes(), bytesInFiles(l, ""))
+	expect.Equal(t, "DiskBytes after their removal", l.DiskBytes(), bytesInFiles(l, ""))
+
 	fill(t, l, 1)
 	testkit.Check(t, l.Close(testNow))
-	if rolled, err := l.RollActive(testNow, 0); rolled || !errors.Is(err, ErrClosed) {
-		t.Errorf("a closed log is rolled: %t, %v", rolled, err)
-	}
+	rolled, err := l.RollActive(testNow, 0)
+	expect.ErrorIs(t, "RollActive of a closed log", err, ErrClosed)
+	expect.Equal(t, "a closed log is rolled", rolled, false)
 }
 
 func TestRetentionDueAndRemovalDue_PredictTheirOperations(t *testing.T) {
 	l := logOfPairs(t, 3, func(cfg *LogConfig) { cfg.RetentionMillis, cfg.FileDeleteDelayMillis = 10_000, 500 })
 	const expired = testNow + 11_001
-	wantEqual(t, "outlived", []bool{l.RetentionDue(testNow, 3), l.RetentionDue(expired, 1), l.RetentionDue(expired, 3)},
-		[]bool{false, false, true})
-	wantEqual(t, "due before a deletion", l.RemovalDue(2*testNow), false)
-	wantEqual(t, "deleted", testkit.Must(l.ApplyRetention(expired, 3)), 1)
-	wantEqual(t, "due", []bool{l.RemovalDue(expired + 499), l.RemovalDue(expired + 500)}, []bool{false, true})
+	expect.Equal(t, "retention is due before a segment expires", l.RetentionDue(testNow, 3), false)
+	expect.Equal(t, "retention is due with the high watermark in the expired segment", l.RetentionDue(expired, 1), false)
+	expect.Equal(t, "retention is due with an expired segment", l.RetentionDue(expired, 3), true)
+	expect.Equal(t, "a removal is due before a deletion", l.RemovalDue(2*testNow), false)
+
+	expect.Equal(t, "deleted segments", mustRetain(t, l, expired, 3), 1)
+	expect.Equal(t, "a removal is due before the delay", l.RemovalDue(expired+499), false)
+	expect.Equal(t, "a removal is due after the delay", l.RemovalDue(expired+500), true)
+
 	l.Discard()
-	wantEqual(t, "outlived after Discard", l.RetentionDue(2*testNow, 3), false)
+	expect.Equal(t, "retention is due after Discard", l.RetentionDue(2*testNow, 3), false)
 }
 
 func TestRetain_WithoutSpaceForANewSegmentDeletesTheClosedOnes(t *testing.T) {
@@ -87,10 +104,11 @@ func TestRetain_WithoutSpaceForANewSegmentDeletesTheClosedOnes(t *testing.T) {
 	l.fs.(*vfs.Mem).SetFault(vfs.FailWhere(func(op vfs.Op) bool {
 		return op.Kind == vfs.OpCreate && strings.HasSuffix(op.Name, suffixLog)
 	}, syscall.ENOSPC))
-	wantEqual(t, "deleted", testkit.Must(l.ApplyRetention(2*testNow, 5)), 2)
-	if n, err := l.ApplyRetention(2*testNow, 5); n != 0 || !errors.Is(err, ErrNoSpace) || l.LogStartOffset() != 4 {
-		t.Errorf("the active segment: %d deleted, %v; the log starts at %d", n, err, l.LogStartOffset())
-	}
+	expect.Equal(t, "deleted segments", mustRetain(t, l, 2*testNow, 5), 2)
+	deleted, err := l.ApplyRetention(2*testNow, 5)
+	expect.ErrorIs(t, "retention of the active segment", err, ErrNoSpace)
+	expect.Equal(t, "segments deleted by the second run", deleted, 0)
+	expect.Equal(t, "log start offset", l.LogStartOffset(), 4)
 }
 
 func TestTruncateTo_LeavesTheOtherNamesOfAFileUnchanged(t *testing.T) {
@@ -105,14 +123,12 @@ func TestTruncateTo_LeavesTheOtherNamesOfAFileUnchanged(t *testing.T) {
 		t.Skipf("there are no hard links here: %v", err)
 	}
 	before := testkit.Must(os.ReadFile(other))
+
 	testkit.Check(t, l.TruncateTo(2))
-	if !bytes.Equal(testkit.Must(os.ReadFile(own)), before[:2*len(before)/3]) {
-		t.Error("the log doesn't have exactly its first two batches")
-	}
+	expect.Equal(t, "the log's file after the truncation", testkit.Must(os.ReadFile(own)), before[:2*len(before)/3])
 	mustAppend(t, l, produce{})
-	if !bytes.Equal(testkit.Must(os.ReadFile(other)), before) || len(readAll(t, l, 1<<30)) != 3 {
-		t.Error("the other name has changed, or the log can't be continued")
-	}
+	expect.Equal(t, "the file under its other name", testkit.Must(os.ReadFile(other)), before)
+	expect.Equal(t, "batches after another append", len(readAll(t, l, 1<<30)), 3)
 }
 
 // A successful SyncLogs replaces the syncs of Close. After a failed one, Close syncs the same files as without it.
@@ -139,19 +155,22 @@ func TestSyncLogs_LeavesToCloseWhatItHasNotSynced(t *testing.T) {
 			closed := logOfPairs(t, 1, func(*LogConfig) {})
 			closed.Discard()
 			SyncLogs([]*Log{closed, l, logOfPairs(t, 0, func(*LogConfig) {})}, func([]string) bool { return succeeds })
-			wantEqual(t, "all is durable", l.DurableEndOffset() == l.LogEndOffset(), succeeds)
-			wantEqual(t, "a closed log's durable end", closed.DurableEndOffset(), 0)
+			expect.Equal(t, "all batches are durable after SyncLogs", l.DurableEndOffset() == l.LogEndOffset(), succeeds)
+			expect.Equal(t, "a closed log's durable end", closed.DurableEndOffset(), 0)
 		}
 	}
+
 	usual, _ := closeAfter(func(*Log) {})
 	afterSuccess, _ := closeAfter(together(true))
-	wantEqual(t, "synced after a success", afterSuccess,
+	expect.Equal(t, "files that Close syncs after a successful SyncLogs", afterSuccess,
 		map[string]bool{"/data/t-0/" + manifest.File + suffixTemp: true, "/data/t-0": true}) // the manifest is new
 	afterFailure, fsys := closeAfter(together(false))
-	wantEqual(t, "synced after a failure", afterFailure, usual)
+	expect.Equal(t, "files that Close syncs after a failed SyncLogs", afterFailure, usual)
+
 	l := openTest(t, fsys.Crash(vfs.CrashOptions{}), testConfig(), OpenOptions{CleanShutdown: true, RecoveryPoint: 5})
-	wantEqual(t, "end, epoch and aborted transactions after a power failure",
-		[]int{int(l.LogEndOffset()), int(l.LatestEpoch()), len(testkit.Must(l.AbortedTxns(0, 5)))}, []int{5, 1, 1})
+	expect.Equal(t, "log end offset after a power failure", l.LogEndOffset(), 5)
+	expect.Equal(t, "latest leader epoch after a power failure", l.LatestEpoch(), 1)
+	expect.Equal(t, "aborted transactions after a power failure", len(mustListAborted(t, l, 0, 5)), 1)
 }
 
 func TestSyncLogs_SkipsALogThatItCannotWrite(t *testing.T) {
@@ -160,5 +179,5 @@ func TestSyncLogs_SkipsALogThatItCannotWrite(t *testing.T) {
 	l.fs.(*vfs.Mem).SetFault(vfs.FailWhere(func(op vfs.Op) bool { return strings.Contains(op.Name, suffixSnapshot) },
 		syscall.ENOSPC))
 	SyncLogs([]*Log{l}, func([]string) bool { return true })
-	wantEqual(t, "the durable end", l.DurableEndOffset(), 0)
+	expect.Equal(t, "durable end offset", l.DurableEndOffset(), 0)
 }

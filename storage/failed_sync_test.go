@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -27,20 +28,18 @@ func TestRecovery_what_a_failed_sync_left_in_memory_is_made_durable_by_the_next_
 			for range batches {
 				mustAppend(t, l, produce{n: 1, size: 150, ts: testNow})
 			}
+
 			mem.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpSync }, errors.New("input/output error")))
-			if err := l.Sync(); !errors.Is(err, ErrStorage) {
-				t.Fatalf("the sync gave %v", err)
-			}
+			expect.RequireErrorIs(t, "sync in the first process", l.Sync(), ErrStorage)
+
 			mem = mem.Clone() // the process is killed, but the operating system keeps running
 			l = open(mem)
-			found := len(readAll(t, l, 1<<20))
-			if err := l.Sync(); err != nil || l.DurableEndOffset() != l.LogEndOffset() {
-				t.Fatalf("the second life's sync: %v, durable to %d of %d", err, l.DurableEndOffset(), l.LogEndOffset())
-			}
+			expect.RequireEqual(t, "batches that the second process finds", len(readAll(t, l, 1<<20)), batches+1)
+			expect.RequireNoError(t, "sync in the second process", l.Sync())
+			expect.RequireEqual(t, "durable end offset in the second process", l.DurableEndOffset(), l.LogEndOffset())
+
 			l = open(mem.Crash(vfs.CrashOptions{}))
-			if left := len(readAll(t, l, 1<<20)); left != found || found != batches+1 {
-				t.Fatalf("%d batches after the loss of power, %d were durable by then", left, found)
-			}
+			expect.Equal(t, "batches after a power failure", len(readAll(t, l, 1<<20)), batches+1)
 		})
 	}
 }

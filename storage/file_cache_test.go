@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -18,15 +19,19 @@ func TestFileCache_releases_descriptors_for_other_uses(t *testing.T) {
 		testkit.Check(t, err)
 		mustAppend(t, l, produce{})
 	}
+
 	before := len(cache.open)
+	if before < logs/2 {
+		t.Fatalf("open files: got %d, want at least %d", before, logs/2)
+	}
 	cache.ReleaseDescriptors()
-	if n := before - len(cache.open); before < logs/2 || n < releaseBatchSize || n > releaseBatchSize+1 {
-		t.Fatalf("%d of %d files were closed", n, before)
+	if closed := before - len(cache.open); closed < releaseBatchSize || closed > releaseBatchSize+1 {
+		t.Fatalf("files that ReleaseDescriptors closed: got %d, want %d or one more", closed, releaseBatchSize)
 	}
 
 	// The process has more files and connections open than the cache's hard limit.
 	s := cache.open[0]
-	for range 10 {
+	for round := range 10 {
 		before = len(cache.open)
 		s.release()
 		h, err := s.acquire()
@@ -34,8 +39,7 @@ func TestFileCache_releases_descriptors_for_other_uses(t *testing.T) {
 		cache.remove(s)
 		cache.add(s, 1000)
 		h.unref()
-		if n := len(cache.open); n != before-2 {
-			t.Fatalf("%d files are open, %d were before", n, before)
-		}
+		expect.RequireEqual(t, fmt.Sprintf("open files after reopening one above the hard limit, in round %d", round),
+			len(cache.open), before-2)
 	}
 }

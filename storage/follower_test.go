@@ -2,9 +2,11 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -20,7 +22,7 @@ func leaderBatch(offset int64, epoch int32, p produce) []byte {
 
 // If the log start is within a batch and a truncation removes that batch, the log start must not be above the log's
 // end.
-func TestTruncateTo_LOG_04_the_batch_that_holds_the_log_start(t *testing.T) {
+func TestTruncateTo_LOG_04_removing_the_batch_with_the_log_start_leaves_an_empty_log_there(t *testing.T) {
 	for name, segmentBytes := range map[string]int{"first segment": 1 << 20, "later segment": 300} {
 		t.Run(name, func(t *testing.T) {
 			cfg := testConfig()
@@ -34,16 +36,17 @@ func TestTruncateTo_LOG_04_the_batch_that_holds_the_log_start(t *testing.T) {
 			r, err := l.Read(7, 12, 1<<20, true) // a reader holds the files open
 			testkit.Check(t, err)
 			defer r.Release()
+
 			testkit.Check(t, l.TruncateTo(8))
-			if l.LogStartOffset() != 7 || l.LogEndOffset() != 7 || l.Size() != 0 || l.HighWatermark() != 7 {
-				t.Fatalf("[%d, %d), %d bytes, high watermark %d", l.LogStartOffset(), l.LogEndOffset(), l.Size(), l.HighWatermark())
-			}
+			wantOffsets(t, "after the truncation", l, 7, 7)
+			expect.Equal(t, "size after the truncation", l.Size(), 0)
+			expect.Equal(t, "high watermark after the truncation", l.HighWatermark(), 7)
+
 			if _, err := l.AppendAsFollower(testNow, leaderBatch(7, 5, produce{n: 2})); err != nil {
 				t.Fatal(err)
 			}
-			if got := readAll(t, l, 400); len(got) != 1 || got[0].BaseOffset != 7 || l.EndOffsetForEpoch(5) != (EpochEnd{5, 9}) {
-				t.Fatal(got, l.EndOffsetForEpoch(5))
-			}
+			expect.Equal(t, "base offsets after the next append", baseOffsets(readAll(t, l, 400)), []int64{7})
+			expect.Equal(t, "end of leader epoch 5", l.EndOffsetForEpoch(5), EpochEnd{5, 9})
 			testkit.Check(t, m.Close())
 		})
 	}
@@ -57,54 +60,60 @@ func TestTruncateTo_REPL_01_the_high_watermark_is_lowered(t *testing.T) {
 	}
 	l.SetHighWatermark(8)
 	testkit.Check(t, m.Checkpoint())
-	if err := l.TruncateTo(9); err != nil || l.HighWatermark() != 8 {
-		t.Fatal(err, l.HighWatermark())
-	}
-	if err := l.TruncateTo(5); err != nil || l.HighWatermark() != 5 {
-		t.Fatal(err, l.HighWatermark())
-	}
+
+	testkit.Check(t, l.TruncateTo(9))
+	expect.RequireEqual(t, "high watermark after a truncation above it", l.HighWatermark(), 8)
+	testkit.Check(t, l.TruncateTo(5))
+	expect.RequireEqual(t, "high watermark after a truncation below it", l.HighWatermark(), 5)
+
 	m, l = openCrashLog(t, fsys.Crash(vfs.CrashOptions{}), testConfig())
-	if hw, ok := m.CheckpointedHighWatermark(testTP); !ok || hw != 5 {
-		t.Errorf("after a crash it is %d", hw)
-	}
-	if err := l.Reset(3); err != nil || l.HighWatermark() != 3 {
-		t.Fatal(err, l.HighWatermark())
-	}
+	checkpointed, ok := m.CheckpointedHighWatermark(testTP)
+	expect.Equal(t, "the checkpoint has a high watermark after a crash", ok, true)
+	expect.Equal(t, "checkpointed high watermark after a crash", checkpointed, 5)
+
+	testkit.Check(t, l.Reset(3))
+	expect.Equal(t, "high watermark after a reset", l.HighWatermark(), 3)
 }
 
 // If a follower truncates at a gap, the log ends with the batch before the gap, and no checkpoint has a higher
 // offset.
-func TestTruncateTo_REPL_01_where_offsets_are_missing(t *testing.T) {
+func TestTruncateTo_REPL_01_at_a_gap_ends_the_log_before_the_gap(t *testing.T) {
 	for _, c := range []struct{ start, end int64 }{{0, 5}, {30, 30}} {
-		fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
-		m, l := openCrashLog(t, fsys, testConfig())
-		for _, offset := range []int64{0, 50} {
-			if _, err := l.AppendAsFollower(testNow, leaderBatch(offset, 0, produce{n: 5})); err != nil {
+		t.Run(fmt.Sprintf("log start %d", c.start), func(t *testing.T) {
+			fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+			m, l := openCrashLog(t, fsys, testConfig())
+			for _, offset := range []int64{0, 50} {
+				if _, err := l.AppendAsFollower(testNow, leaderBatch(offset, 0, produce{n: 5})); err != nil {
+					t.Fatal(err)
+				}
+			}
+			l.SetHighWatermark(55)
+
+			testkit.Check(t, errors.Join(l.AdvanceLogStart(c.start), l.Sync(), m.Checkpoint(), l.TruncateTo(50)))
+			wantOffsets(t, "after the truncation", l, c.start, c.end)
+			expect.Equal(t, "high watermark after the truncation", l.HighWatermark(), c.end)
+			if got := l.DurableEndOffset(); got > c.end {
+				t.Errorf("durable end offset after the truncation: got %d, want at most %d", got, c.end)
+			}
+
+			if _, err := l.AppendAsFollower(testNow, leaderBatch(c.end, 1, produce{n: 30})); err != nil {
 				t.Fatal(err)
 			}
-		}
-		l.SetHighWatermark(55)
-		testkit.Check(t, errors.Join(l.AdvanceLogStart(c.start), l.Sync(), m.Checkpoint(), l.TruncateTo(50)))
-		if l.LogStartOffset() != c.start || l.LogEndOffset() != c.end || l.HighWatermark() != c.end ||
-			l.DurableEndOffset() > c.end {
-			t.Errorf("the log is [%d, %d), high watermark %d, durable %d", l.LogStartOffset(), l.LogEndOffset(),
-				l.HighWatermark(), l.DurableEndOffset())
-		}
-		if _, err := l.AppendAsFollower(testNow, leaderBatch(c.end, 1, produce{n: 30})); err != nil {
-			t.Fatal(err)
-		}
-		m, l = openCrashLog(t, fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll}), testConfig())
-		if hw, _ := m.CheckpointedHighWatermark(testTP); hw > c.end || l.DurableEndOffset() > c.end ||
-			l.LogStartOffset() != c.start {
-			t.Errorf("after a crash the log begins at %d, high watermark %d, durable %d", l.LogStartOffset(), hw,
-				l.DurableEndOffset())
-		}
+			m, l = openCrashLog(t, fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll}), testConfig())
+			expect.Equal(t, "log start offset after a crash", l.LogStartOffset(), c.start)
+			if got, _ := m.CheckpointedHighWatermark(testTP); got > c.end {
+				t.Errorf("checkpointed high watermark after a crash: got %d, want at most %d", got, c.end)
+			}
+			if got := l.DurableEndOffset(); got > c.end {
+				t.Errorf("durable end offset after a crash: got %d, want at most %d", got, c.end)
+			}
+		})
 	}
 }
 
 // If a batch's last offset is too far from the segment's base offset, the batch begins a new segment at its own
 // offset. Recovery must not take the gap before that segment for a loss.
-func TestAppendAsFollower_LOG_04_after_a_gap_that_overflows_relative_offsets(t *testing.T) {
+func TestAppendAsFollower_LOG_04_a_gap_that_overflows_relative_offsets_survives_a_crash(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	for _, b := range []struct {
 		offset int64
@@ -115,42 +124,37 @@ func TestAppendAsFollower_LOG_04_after_a_gap_that_overflows_relative_offsets(t *
 		}
 	}
 	want := readAll(t, l, 1000)
-	if got := readAll(t, reopenCrashed(t, l), 1000); !slices.Equal(got, want) {
-		t.Fatal(diffLines(lines(got), lines(want)))
-	}
+	wantBatches(t, "batches after a crash", readAll(t, reopenCrashed(t, l), 1000), want)
 }
 
-func TestRemoveIdleEpochs_KIP_279(t *testing.T) {
+func TestRemoveIdleEpochs_KIP_279_an_epoch_without_records_gives_way_to_the_previous_one(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	for _, e := range []int32{1, 2} {
 		if _, err := l.AppendAsFollower(testNow, leaderBatch(l.LogEndOffset(), e, produce{n: 5})); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	testkit.Check(t, l.AssignEpoch(3))
-	if got := l.EndOffsetForEpoch(3); got != (EpochEnd{3, 10}) {
-		t.Fatal(got)
-	}
+	expect.RequireEqual(t, "end of the idle epoch", l.EndOffsetForEpoch(3), EpochEnd{3, 10})
 	l.RemoveIdleEpochs()
-	if l.LatestEpoch() != 2 {
-		t.Fatal(l.LatestEpoch())
-	}
+	expect.RequireEqual(t, "latest epoch after RemoveIdleEpochs", l.LatestEpoch(), 2)
+
 	// Even if the idle epoch isn't removed, records of the previous epoch may follow.
 	testkit.Check(t, l.AssignEpoch(3))
 	if _, err := l.AppendAsFollower(testNow, leaderBatch(10, 2, produce{n: 5})); err != nil {
 		t.Fatal(err)
 	}
-	if got := l.EndOffsetForEpoch(1); got != (EpochEnd{1, 5}) || l.EndOffsetForEpoch(2) != (EpochEnd{2, 15}) {
-		t.Fatal(got, l.EndOffsetForEpoch(2))
-	}
+	expect.Equal(t, "end of epoch 1", l.EndOffsetForEpoch(1), EpochEnd{1, 5})
+	expect.Equal(t, "end of epoch 2", l.EndOffsetForEpoch(2), EpochEnd{2, 15})
+
 	l = reopenCrashed(t, l)
-	if got := l.EndOffsetForEpoch(1); got != (EpochEnd{1, 5}) || l.EndOffsetForEpoch(2) != (EpochEnd{2, 15}) {
-		t.Fatal("after a crash", got, l.EndOffsetForEpoch(2), l.LogEndOffset(), l.epochs.load())
-	}
+	expect.Equal(t, "end of epoch 1 after a crash", l.EndOffsetForEpoch(1), EpochEnd{1, 5})
+	expect.Equal(t, "end of epoch 2 after a crash", l.EndOffsetForEpoch(2), EpochEnd{2, 15})
 }
 
 // flush.messages applies to replicated records, too.
-func TestAppendAsFollower_flush_messages(t *testing.T) {
+func TestAppendAsFollower_syncs_after_flush_messages(t *testing.T) {
 	cfg := testConfig()
 	cfg.FlushMessages = 4
 	l := openTest(t, testDirFS(t), cfg, OpenOptions{})
@@ -158,9 +162,7 @@ func TestAppendAsFollower_flush_messages(t *testing.T) {
 		if _, err := l.AppendAsFollower(testNow, leaderBatch(l.LogEndOffset(), 1, produce{n: 3})); err != nil {
 			t.Fatal(err)
 		}
-		if l.DurableEndOffset() != durable {
-			t.Errorf("after %d batches it is durable to %d, not %d", i+1, l.DurableEndOffset(), durable)
-		}
+		expect.Equal(t, fmt.Sprintf("durable end offset after %d batches", i+1), l.DurableEndOffset(), durable)
 	}
 }
 
@@ -272,7 +274,7 @@ func followScript(fsys vfs.FS, h *followed) error {
 // After a crash at any file system operation, a follower still has everything that it had synced, because it has
 // reported those offsets to its leader. That holds regardless of earlier truncations and resets. Truncated records
 // don't come back after newer ones, and the high watermark isn't above the log's end.
-func TestCrash_REPL_01_03_of_a_follower_at_every_operation(t *testing.T) {
+func TestCrash_REPL_01_03_a_follower_keeps_its_synced_batches_at_every_operation(t *testing.T) {
 	testkit.SlowInRace(t)
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	testkit.Check(t, followScript(fsys, &followed{}))
@@ -296,22 +298,25 @@ func TestCrash_REPL_01_03_of_a_follower_at_every_operation(t *testing.T) {
 				ok = isPrefix(got, h.before, was) && was+len(got) >= h.durable
 			}
 			if !ok {
-				t.Fatalf("the log is [%d, %d):\n%sthere were, %d of them durable, from %d on:\n%s", l.LogStartOffset(),
-					l.LogEndOffset(), lines(got), h.durable, h.start, lines(h.all))
+				t.Fatalf("after the crash: got the offsets [%d, %d) with\n%swant a log start offset from %d to %d, "+
+					"and the first %d or more of\n%s", l.LogStartOffset(), l.LogEndOffset(), lines(got), h.start, h.coming, h.durable,
+					lines(h.all))
 			}
+
 			if hw, _ := m.CheckpointedHighWatermark(testTP); min(hw, l.LogEndOffset()) > h.committed() && h.before == nil {
-				t.Fatalf("a high watermark of %d is believed; only %d were ever committed", hw, h.committed())
+				t.Fatalf("checkpointed high watermark: got %d, want at most the committed offset %d", hw, h.committed())
 			}
 			for i, b := range got {
 				if e := l.EpochOf(max(b.BaseOffset, l.LogStartOffset())); e != b.LeaderEpoch {
-					t.Fatalf("batch %d at %d has the epoch %d, not %d", i, b.BaseOffset, e, b.LeaderEpoch)
+					t.Fatalf("leader epoch of batch %d at offset %d: got %d, want %d", i, b.BaseOffset, e, b.LeaderEpoch)
 				}
 			}
 			if n := len(got); n > 0 {
 				last := got[n-1]
 				for _, p := range l.Producers() {
-					if p.ProducerID == last.ProducerID && p.LastSequence != last.LastSequence() {
-						t.Fatalf("producer %d stands at %d, not %d", p.ProducerID, p.LastSequence, last.LastSequence())
+					if p.ProducerID == last.ProducerID {
+						expect.RequireEqual(t, fmt.Sprintf("last sequence of producer %d", p.ProducerID), p.LastSequence,
+							last.LastSequence())
 					}
 				}
 			}

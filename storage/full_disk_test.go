@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -95,15 +96,13 @@ func fullDiskScript(t *testing.T, fsys *vfs.Mem) (acked []batch.Header, l *Log, 
 					b := bytes.Clone(b) // keep the original to send it again
 					info, err := appendAsLeader(l, testNow, epoch, origin, b)
 					if err != nil {
-						if l.LogEndOffset() != end || l.Err() != nil {
-							t.Fatalf("a refused append moved the end from %d to %d, %v", end, l.LogEndOffset(), l.Err())
-						}
+						expect.RequireEqual(t, "log end offset after a rejected append", l.LogEndOffset(), end)
+						expect.RequireNoError(t, "Log.Err after a rejected append", l.Err())
 						return err
 					}
 					h, _ = batch.ParseHeader(b)
-					if info.Duplicate || info.FirstOffset != end {
-						t.Fatalf("an append that was refused before is %+v", info)
-					}
+					expect.RequireEqual(t, "an accepted append is a duplicate", info.Duplicate, false)
+					expect.RequireEqual(t, "first offset of an accepted append", info.FirstOffset, end)
 					return nil
 				})
 				acked = append(acked, h)
@@ -129,9 +128,7 @@ func fullDiskScript(t *testing.T, fsys *vfs.Mem) (acked []batch.Header, l *Log, 
 	})
 	start := acked[10].BaseOffset
 	must("deleting records", func() error { return l.AdvanceLogStart(start) })
-	if l.LogStartOffset() != start {
-		t.Fatalf("the log starts at %d", l.LogStartOffset())
-	}
+	expect.RequireEqual(t, "log start offset after DeleteRecords", l.LogStartOffset(), start)
 	must("retention", func() error {
 		_, err := l.ApplyRetention(testNow, l.LogEndOffset())
 		return err
@@ -143,7 +140,7 @@ func fullDiskScript(t *testing.T, fsys *vfs.Mem) (acked []batch.Header, l *Log, 
 
 // If the disk or a quota is full at any point, operations fail and leave nothing behind. Once there is space they
 // succeed, without a restart, and after a crash the log has exactly what was acknowledged (PROD-34, LOG-02).
-func TestFullDisk_LOG_02_PROD_34_at_every_operation(t *testing.T) {
+func TestFullDisk_LOG_02_PROD_34_every_operation_succeeds_once_there_is_space_again(t *testing.T) {
 	testkit.SlowInRace(t)
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	want, _, _ := fullDiskScript(t, fsys)
@@ -165,9 +162,7 @@ func TestFullDisk_LOG_02_PROD_34_at_every_operation(t *testing.T) {
 				fsys.SetFault(fullAt(n, c.lasts, c.part, c.code))
 				got, l, times := fullDiskScript(t, fsys)
 				refused += times
-				if lines(got) != lines(want) {
-					t.Fatalf("full at %d: %s", n, diffLines(lines(got), lines(want)))
-				}
+				wantBatches(t, fmt.Sprintf("acknowledged batches if the disk is full at operation %d", n), got, want)
 				before := state(t, l)
 				for i, crash := range []vfs.Survival{vfs.KeepAll, vfs.LoseUnsynced, vfs.KeepSubset} {
 					if n%3 != int64(i) {
@@ -178,16 +173,13 @@ func TestFullDisk_LOG_02_PROD_34_at_every_operation(t *testing.T) {
 					testkit.Check(t, err)
 					cfg := l.Config()
 					again, err := m.Open(testTP, testID, cfg)
-					if err != nil {
-						t.Fatalf("full at %d, then %v: %v", n, crash, err)
-					}
-					if s := state(t, again); s != before {
-						t.Fatalf("full at %d, then %v: %s", n, crash, diffLines(s, before))
-					}
+					when := fmt.Sprintf("after a full disk at operation %d and a crash (%v)", n, crash)
+					expect.RequireNoError(t, "opening the log "+when, err)
+					wantState(t, when, again, before)
 				}
 			}
 			if refused < testkit.Sample(50) {
-				t.Fatalf("refused %d times only", refused)
+				t.Fatalf("rejected operations: got %d, want at least %d", refused, testkit.Sample(50))
 			}
 		})
 	}
@@ -208,10 +200,9 @@ func TestFullDisk_LOG_02_a_torn_write_is_truncated_before_the_next(t *testing.T)
 	fails(func(op vfs.Op) bool { return op.Kind == vfs.OpWrite || op.Kind == vfs.OpTruncate })
 	refuse := func(want error) {
 		t.Helper()
-		if _, err := appendAsLeader(l, testNow, 0, OriginClient, produce{size: 300}.batch()); !errors.Is(err, want) ||
-			l.Err() != nil {
-			t.Fatalf("%v; stopped: %v", err, l.Err())
-		}
+		_, err := appendAsLeader(l, testNow, 0, OriginClient, produce{size: 300}.batch())
+		expect.RequireErrorIs(t, "append on the full disk", err, want)
+		expect.RequireNoError(t, "Log.Err after the rejected append", l.Err())
 	}
 	refuse(ErrStorage)
 	fails(func(op vfs.Op) bool { return op.Kind == vfs.OpTruncate })
@@ -219,9 +210,8 @@ func TestFullDisk_LOG_02_a_torn_write_is_truncated_before_the_next(t *testing.T)
 	fsys.SetFault(nil)
 	mustAppend(t, l, produce{})
 	testkit.Check(t, l.Sync())
-	if got := readAll(t, openTest(t, fsys.Clone(), testConfig(), OpenOptions{}), 1000); len(got) != 2 {
-		t.Fatal(got)
-	}
+	expect.RequireEqual(t, "batches after a kill",
+		len(readAll(t, openTest(t, fsys.Clone(), testConfig(), OpenOptions{}), 1000)), 2)
 
 	// If only the write fails, the file has its old size again.
 	size := l.Size()
@@ -229,9 +219,8 @@ func TestFullDisk_LOG_02_a_torn_write_is_truncated_before_the_next(t *testing.T)
 	refuse(ErrNoSpace)
 	fsys.SetFault(nil)
 	info, err := fsys.Stat("/data/t-0/" + offsetFile(0, suffixLog))
-	if err != nil || info.Size() != size {
-		t.Fatalf("%v bytes, want %d: %v", info.Size(), size, err)
-	}
+	testkit.Check(t, err)
+	expect.Equal(t, "size of the file after the torn write", info.Size(), size)
 }
 
 // countless is a file system whose files, like an os.File, don't report how much a failed write has written.
@@ -261,18 +250,15 @@ func TestFullDisk_a_torn_write_is_truncated_even_if_the_system_doesnt_report_its
 	mustAppend(t, l, produce{})
 	fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpWrite },
 		&vfs.PartialWrite{N: 100, Err: syscall.ENOSPC}))
-	if _, err := appendAsLeader(l, testNow, 0, OriginClient, produce{size: 300}.batch()); !errors.Is(err, ErrNoSpace) {
-		t.Fatal(err)
-	}
+	_, err := appendAsLeader(l, testNow, 0, OriginClient, produce{size: 300}.batch())
+	expect.RequireErrorIs(t, "append on the full disk", err, ErrNoSpace)
 	fsys.SetFault(nil)
-	if n := paddingBytes(t, l); n != 0 {
-		t.Error(n, "bytes are left behind the log's end")
-	}
+	expect.Equal(t, "bytes behind the log's end", paddingBytes(t, l), 0)
 }
 
 // Network file systems may report a lack of space only at a sync. Then nothing is appended until the log's data has
 // been written again and synced, and the data directory doesn't count as failed.
-func TestFullDisk_a_sync_that_finds_no_space(t *testing.T) {
+func TestFullDisk_after_a_sync_without_space_appends_wait_until_the_data_is_rewritten(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		dropped bool
@@ -280,20 +266,23 @@ func TestFullDisk_a_sync_that_finds_no_space(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 			m, l := openCrashLog(t, fsys, testConfig())
-			m.OnDirFailure(func(path string, cause error) { t.Errorf("%s has failed: %v", path, cause) })
+			m.OnDirFailure(func(path string, cause error) {
+				t.Errorf("the data directory %s has failed with %v, want it online", path, cause)
+			})
 			fill(t, l, 3)
 			testkit.Check(t, l.Sync())
 			durable := l.Size()
 			fill(t, l, 3)
+
 			fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool {
 				return op.Kind == vfs.OpSync &&
 					strings.HasSuffix(op.Name, suffixLog)
 			}, syscall.ENOSPC))
 			refuse := func(what string, err error) {
 				t.Helper()
-				if !errors.Is(err, ErrNoSpace) || errors.Is(err, ErrStorage) || l.Err() != nil {
-					t.Fatalf("%s gives %v; stopped: %v", what, err, l.Err())
-				}
+				expect.RequireErrorIs(t, what+" without space", err, ErrNoSpace)
+				expect.RequireEqual(t, "the error of "+what+" is ErrStorage", errors.Is(err, ErrStorage), false)
+				expect.RequireNoError(t, "Log.Err after "+what, l.Err())
 			}
 			later := testNow
 			add := func() error {
@@ -301,8 +290,9 @@ func TestFullDisk_a_sync_that_finds_no_space(t *testing.T) {
 				_, err := appendAsLeader(l, later, 0, OriginClient, produce{}.batch())
 				return err
 			}
+
 			refuse("a sync", l.Sync())
-			refuse("another one", l.Sync())
+			refuse("another sync", l.Sync())
 			refuse("an append", add())
 			if c.dropped {
 				f, err := fsys.Open(l.Dir()+"/"+offsetFile(0, suffixLog), os.O_RDWR)
@@ -312,22 +302,25 @@ func TestFullDisk_a_sync_that_finds_no_space(t *testing.T) {
 				}
 				f.Close()
 			}
+
 			fsys.SetFault(nil)
 			if c.dropped {
-				if err := add(); !errors.Is(err, ErrStorage) || !errors.Is(err, errDropped) || l.Err() == nil {
-					t.Fatalf("an append behind records that are lost gives %v", err)
+				err := add()
+				expect.ErrorIs(t, "append behind lost records", err, ErrStorage)
+				expect.ErrorIs(t, "cause of the rejected append", err, errDropped)
+				if l.Err() == nil {
+					t.Error("Log.Err after records were lost: got no error, want the log offline")
 				}
 				return
 			}
+
 			testkit.Check(t, add())
-			if err := l.Sync(); err != nil || l.DurableEndOffset() != l.LogEndOffset() {
-				t.Fatal(err, l.DurableEndOffset())
-			}
+			expect.RequireNoError(t, "sync once there is space", l.Sync())
+			expect.RequireEqual(t, "durable end offset", l.DurableEndOffset(), l.LogEndOffset())
 			want := readAll(t, l, 100)
+			expect.RequireEqual(t, "batches in the log", len(want), 7)
 			_, l = openCrashLog(t, fsys.Crash(vfs.CrashOptions{}), testConfig())
-			if got := readAll(t, l, 100); lines(got) != lines(want) || len(got) != 7 {
-				t.Errorf("after a loss of power: %s", diffLines(lines(got), lines(want)))
-			}
+			wantBatches(t, "batches after a power failure", readAll(t, l, 100), want)
 		})
 	}
 }
@@ -343,15 +336,15 @@ func TestFullDisk_a_shutdown_retries_a_sync_that_found_no_space(t *testing.T) {
 			fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool {
 				return op.Kind == vfs.OpSync && strings.HasSuffix(op.Name, file)
 			}, syscall.ENOSPC))
-			if err := l.Sync(); !errors.Is(err, ErrNoSpace) || l.Err() != nil {
-				t.Fatalf("%v; stopped: %v", err, l.Err())
-			}
+			expect.RequireErrorIs(t, "sync without space", l.Sync(), ErrNoSpace)
+			expect.RequireNoError(t, "Log.Err after the sync", l.Err())
+
 			fsys.SetFault(nil)
 			testkit.Check(t, m.Close())
 			m, l = openCrashLog(t, fsys.Crash(vfs.CrashOptions{}), testConfig())
-			if got := readAll(t, l, 100); lines(got) != lines(want) || !m.CleanStart() || l.LatestEpoch() != 0 {
-				t.Errorf("clean: %v, epoch %d, %s", m.CleanStart(), l.LatestEpoch(), diffLines(lines(got), lines(want)))
-			}
+			wantBatches(t, "batches after the restart", readAll(t, l, 100), want)
+			expect.Equal(t, "the restart follows a clean shutdown", m.CleanStart(), true)
+			expect.Equal(t, "latest leader epoch", l.LatestEpoch(), 0)
 		})
 	}
 }
@@ -366,18 +359,21 @@ func TestFullDisk_IDEM_03_a_repeated_batch_waits_for_its_sync(t *testing.T) {
 	send := func() (AppendInfo, error) {
 		return appendAsLeader(l, testNow, 0, OriginClient, produce{producer: true, pid: 7}.batch())
 	}
+
 	fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool {
 		return op.Kind == vfs.OpSync && strings.HasSuffix(op.Name, suffixLog)
 	}, syscall.ENOSPC))
-	for range 3 {
-		if _, err := send(); !errors.Is(err, ErrNoSpace) {
-			t.Fatalf("without room: %v", err)
-		}
+	for attempt := range 3 {
+		_, err := send()
+		expect.RequireErrorIs(t, fmt.Sprintf("attempt %d without space", attempt), err, ErrNoSpace)
 	}
+
 	fsys.SetFault(nil)
-	if info, err := send(); err != nil || !info.Duplicate || l.DurableEndOffset() != 1 || l.LogEndOffset() != 1 {
-		t.Fatalf("%+v, %v, durable up to %d", info, err, l.DurableEndOffset())
-	}
+	info, err := send()
+	expect.RequireNoError(t, "retry once there is space", err)
+	expect.Equal(t, "the retry is a duplicate", info.Duplicate, true)
+	expect.Equal(t, "durable end offset", l.DurableEndOffset(), 1)
+	expect.Equal(t, "log end offset", l.LogEndOffset(), 1)
 }
 
 // The bytes of a failed append aren't truncated concurrently with a sync: if the system then reports a lack of space to
@@ -388,22 +384,22 @@ func TestFullDisk_nothing_is_truncated_during_a_sync(t *testing.T) {
 	mustAppend(t, l, produce{})
 	refuse := func() {
 		t.Helper()
-		if _, err := appendAsLeader(l, testNow, 0, OriginClient, produce{size: 300}.batch()); !errors.Is(err,
-			ErrNoSpace) || l.Err() != nil {
-			t.Fatalf("%v; stopped: %v", err, l.Err())
-		}
+		_, err := appendAsLeader(l, testNow, 0, OriginClient, produce{size: 300}.batch())
+		expect.RequireErrorIs(t, "append during a sync", err, ErrNoSpace)
+		expect.RequireNoError(t, "Log.Err after the rejected append", l.Err())
 	}
+
 	l.syncMu.Lock() // as Sync does
 	fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpWrite },
 		&vfs.PartialWrite{N: 100, Err: syscall.ENOSPC}))
 	refuse()
 	fsys.SetFault(nil)
 	refuse()
+
 	l.syncMu.Unlock()
 	mustAppend(t, l, produce{})
-	if got := readAll(t, openTest(t, fsys.Clone(), testConfig(), OpenOptions{}), 100); len(got) != 2 {
-		t.Fatal(got)
-	}
+	expect.Equal(t, "batches after a kill", len(readAll(t, openTest(t, fsys.Clone(), testConfig(), OpenOptions{}), 100)),
+		2)
 }
 
 // Records can be deleted on a full disk: whole segments are removed before the new log start is written.
@@ -417,6 +413,7 @@ func TestFullDisk_DREC_04_05_records_are_deleted_without_space(t *testing.T) {
 	}
 	bases := segmentsOf(l)
 	testkit.Check(t, l.Sync())
+
 	removed := false
 	fsys.SetFault(func(op vfs.Op) error { // there is space again once the first file is removed
 		if op.Kind == vfs.OpRemove && strings.HasSuffix(op.Name, suffixLog+suffixDeleted) {
@@ -427,15 +424,13 @@ func TestFullDisk_DREC_04_05_records_are_deleted_without_space(t *testing.T) {
 		}
 		return nil
 	})
+
 	start := bases[len(bases)-1] + 1
-	if err := l.AdvanceLogStart(start); err != nil || l.LogStartOffset() != start {
-		t.Fatal(l.LogStartOffset(), err)
-	}
-	m, err := openCrashManager(fsys.Crash(vfs.CrashOptions{}))
-	testkit.Check(t, err)
-	if l, err = m.Open(testTP, testID, cfg); err != nil || l.LogStartOffset() != start {
-		t.Fatal(err, l.LogStartOffset())
-	}
+	expect.RequireNoError(t, "AdvanceLogStart on the full disk", l.AdvanceLogStart(start))
+	expect.RequireEqual(t, "log start offset", l.LogStartOffset(), start)
+
+	_, l = openCrashLog(t, fsys.Crash(vfs.CrashOptions{}), cfg)
+	expect.Equal(t, "log start offset after a crash", l.LogStartOffset(), start)
 }
 
 func TestFullDisk_the_only_segment_is_deleted_without_space(t *testing.T) {
@@ -450,18 +445,18 @@ func TestFullDisk_the_only_segment_is_deleted_without_space(t *testing.T) {
 			for seq := range int32(batches) {
 				mustAppend(t, l, produce{producer: true, pid: 1, seq: seq, size: 200})
 			}
-			wantEqual(t, "segments", segmentsOf(l), []int64{0})
+			expect.Equal(t, "segments", segmentsOf(l), []int64{0})
 			testkit.Check(t, l.Sync())
 			fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpWrite }, syscall.ENOSPC))
 			testkit.Check(t, deleteAll(l))
 			testkit.Check(t, l.RemoveDeleted(3*testNow))
-			wantEqual(t, "bytes on disk", bytesInFiles(l, ""), 0)
+			expect.Equal(t, "bytes on disk", bytesInFiles(l, ""), 0)
 
 			_, recovered := openCrashLog(t, fsys.Clone().Crash(vfs.CrashOptions{}), testConfig())
 			fsys.SetFault(nil)
-			for _, l := range []*Log{l, recovered} {
-				wantEqual(t, "offsets", []int64{l.LogStartOffset(), l.LogEndOffset()}, []int64{batches, batches})
-				wantEqual(t, "needs a repair", l.NeedsRepair(), false)
+			for when, l := range map[string]*Log{"after the deletion": l, "after a crash": recovered} {
+				wantOffsets(t, when, l, batches, batches)
+				expect.Equal(t, "the log needs a repair "+when, l.NeedsRepair(), false)
 				mustAppend(t, l, produce{producer: true, pid: 1, seq: batches})
 			}
 		})
@@ -475,9 +470,12 @@ func TestFullDisk_a_failed_removal_is_repeated_and_counted_once(t *testing.T) {
 	cfg.SegmentBytes, cfg.RetentionBytes = 400, 400
 	_, l := openCrashLog(t, fsys, cfg)
 	fill(t, l, 10)
-	if n, err := l.ApplyRetention(testNow, 10); err != nil || len(l.deletions.pending) < 2 {
-		t.Fatal(n, err)
+	_, err := l.ApplyRetention(testNow, 10)
+	expect.RequireNoError(t, "retention", err)
+	if n := len(l.deletions.pending); n < 2 {
+		t.Fatalf("pending deletions: got %d, want at least 2", n)
 	}
+
 	second := l.deletions.pending[1].files[0]
 	fsys.SetFault(func(op vfs.Op) error {
 		if op.Kind == vfs.OpRemove && op.Name == second {
@@ -487,13 +485,12 @@ func TestFullDisk_a_failed_removal_is_repeated_and_counted_once(t *testing.T) {
 	})
 	due := testNow + cfg.FileDeleteDelayMillis
 	if err := l.RemoveDeleted(due); err == nil {
-		t.Fatal("the removal didn't fail")
+		t.Fatal("RemoveDeleted without space: got no error, want one")
 	}
+
 	fsys.SetFault(nil)
 	testkit.Check(t, l.RemoveDeleted(due))
-	if left := l.deletions.bytes.Load(); left != 0 {
-		t.Errorf("%d bytes are counted as waiting for removal", left)
-	}
+	expect.Equal(t, "bytes that wait for removal after the retry", l.deletions.bytes.Load(), 0)
 }
 
 func TestFullDisk_a_log_is_recovered_read_and_shortened_without_space(t *testing.T) {
@@ -501,45 +498,52 @@ func TestFullDisk_a_log_is_recovered_read_and_shortened_without_space(t *testing
 	workload(t, good)
 	end := good.LogEndOffset()
 	for recoveryPoint := int64(0); recoveryPoint <= end; recoveryPoint += 9 {
-		fsys := testDirFS(t).(*vfs.Mem)
-		o := OpenOptions{RecoveryPoint: recoveryPoint, BootID: "boot", Replica: true, ExpectManifest: true}
-		l := openTest(t, fsys, testConfig(), o)
-		workload(t, l)
-		if recoveryPoint > 0 {
-			testkit.Check(t, l.Sync())
-		}
-		l.Discard()
-		fsys.SetFault(fullDisk)
-		l = openTest(t, fsys, testConfig(), o)
-		wantSameState(t, l, good)
-		for range 2 {
-			deleted, _, err := l.DropOldest(testNow, end, 1)
-			wantEqual(t, "deleted segments", testkit.Must(deleted, err), 1)
+		t.Run(fmt.Sprintf("recovery point %d", recoveryPoint), func(t *testing.T) {
+			fsys := testDirFS(t).(*vfs.Mem)
+			o := OpenOptions{RecoveryPoint: recoveryPoint, BootID: "boot", Replica: true, ExpectManifest: true}
+			l := openTest(t, fsys, testConfig(), o)
+			workload(t, l)
+			if recoveryPoint > 0 {
+				testkit.Check(t, l.Sync())
+			}
 			l.Discard()
+
+			fsys.SetFault(fullDisk)
 			l = openTest(t, fsys, testConfig(), o)
-		}
-		fsys.SetFault(nil)
-		mustAppend(t, l, produce{})
-		l = reopenClean(t, l)
-		start := l.LogStartOffset()
-		wantEqual(t, "end of reading", testkit.Must(readUntilError(t, l, start)), end+1)
-		wantEqual(t, "aborted", testkit.Must(l.AbortedTxns(start, end)), testkit.Must(good.AbortedTxns(start, end)))
+			wantSameState(t, l, good)
+			for range 2 {
+				deleted, _, err := l.DropOldest(testNow, end, 1)
+				expect.Equal(t, "deleted segments", testkit.Must(deleted, err), 1)
+				l.Discard()
+				l = openTest(t, fsys, testConfig(), o)
+			}
+
+			fsys.SetFault(nil)
+			mustAppend(t, l, produce{})
+			l = reopenClean(t, l)
+			start := l.LogStartOffset()
+			expect.Equal(t, "offset that a reader reaches", testkit.Must(readUntilError(t, l, start)), end+1)
+			expect.Equal(t, "aborted transactions", mustListAborted(t, l, start, end),
+				mustListAborted(t, good, start, end))
+		})
 	}
 }
 
 func TestFullDisk_a_truncation_leaves_the_log_online(t *testing.T) {
 	for offset := int64(0); offset < 160; offset += 7 {
-		good, l := openTest(t, testDirFS(t), testConfig(), OpenOptions{}), newObservedLog(t, testConfig())
-		workload(t, good)
-		workload(t, l.Log)
-		testkit.Check(t, l.SyncClosed())
-		l.failing = fullDisk
-		testkit.Check(t, errors.Join(good.TruncateTo(offset), l.TruncateTo(offset)))
-		wantSameState(t, l.Log, good)
-		l.failing = nil
-		appendInEpoch(t, good, 9, produce{n: 100})
-		appendInEpoch(t, l.Log, 9, produce{n: 100})
-		l.reopen(offset%2 == 0)
-		wantSameState(t, l.Log, reopenClean(t, good))
+		t.Run(fmt.Sprintf("offset %d", offset), func(t *testing.T) {
+			good, l := openTest(t, testDirFS(t), testConfig(), OpenOptions{}), newObservedLog(t, testConfig())
+			workload(t, good)
+			workload(t, l.Log)
+			testkit.Check(t, l.SyncClosed())
+			l.failing = fullDisk
+			testkit.Check(t, errors.Join(good.TruncateTo(offset), l.TruncateTo(offset)))
+			wantSameState(t, l.Log, good)
+			l.failing = nil
+			appendInEpoch(t, good, 9, produce{n: 100})
+			appendInEpoch(t, l.Log, 9, produce{n: 100})
+			l.reopen(offset%2 == 0)
+			wantSameState(t, l.Log, reopenClean(t, good))
+		})
 	}
 }

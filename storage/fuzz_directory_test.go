@@ -2,13 +2,14 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path"
 	"runtime"
 	"slices"
-	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
@@ -142,6 +143,12 @@ func goodPrefix(t testing.TB, fsys vfs.FS, dir string) []batch.Header {
 // appending to the log, closing it and opening it again must succeed.
 func checkCorruptDir(t *testing.T, built *vfs.Mem, changes []damage, recoveryPoint int64, clean bool) {
 	const dir = "/data/t-0"
+	defer func() {
+		if t.Failed() {
+			t.Logf("the corruption was %+v, with the recovery point %d (clean shutdown: %t)", changes, recoveryPoint, clean)
+		}
+	}()
+
 	fsys := built.Clone()
 	if !clean && recoveryPoint <= 0 {
 		testkit.Check(t, fsys.Remove(dir+"/"+manifest.File)) // nothing is known to be durable
@@ -151,6 +158,7 @@ func checkCorruptDir(t *testing.T, built *vfs.Mem, changes []damage, recoveryPoi
 		plain = d.apply(t, fsys, dir) && plain
 	}
 	want := goodPrefix(t, fsys, dir)
+
 	cut := false
 	o := OpenOptions{NowMillis: testNow, CleanShutdown: clean, RecoveryPoint: recoveryPoint,
 		OnTruncation: func(Truncation) { cut = true }}
@@ -164,7 +172,7 @@ func checkCorruptDir(t *testing.T, built *vfs.Mem, changes []damage, recoveryPoi
 		reads := 0
 		for at := l.LogStartOffset(); at < l.LogEndOffset(); {
 			if reads++; reads > 100_000 {
-				t.Fatalf("still reading at %d of %d", at, l.LogEndOffset())
+				t.Fatalf("a reader is at offset %d of %d after 100,000 reads, want it to end", at, l.LogEndOffset())
 			}
 			r, err := l.Read(at, l.LogEndOffset(), 700, true)
 			if err != nil || r.Next <= at {
@@ -177,11 +185,12 @@ func checkCorruptDir(t *testing.T, built *vfs.Mem, changes []damage, recoveryPoi
 		_, _ = l.OffsetForTimestamp(testNow, l.LogEndOffset())
 		return
 	}
+
 	got := readAll(t, l, 700)
-	if plain && !slices.Equal(got, want) {
-		t.Fatalf("%d batches, want %d (cut: %v)\n%s", len(got), len(want), cut,
-			diffLines(headerLines(got), headerLines(want)))
+	if plain {
+		wantBatches(t, fmt.Sprintf("batches after recovery (truncated: %t)", cut), got, want)
 	}
+
 	if _, err := appendAsLeader(l, testNow, 9, OriginCoordinator, produce{}.batch()); err != nil {
 		t.Fatal(err)
 	}
@@ -191,20 +200,12 @@ func checkCorruptDir(t *testing.T, built *vfs.Mem, changes []damage, recoveryPoi
 	if _, err := l.OffsetForTimestamp(testNow, l.LogEndOffset()); err != nil {
 		t.Fatal(err)
 	}
+
 	testkit.Check(t, l.Close(testNow))
 	again, err := OpenLog(fsys, dir, testTP, TopicID{}, testConfig(), OpenOptions{NowMillis: testNow, CleanShutdown: true})
 	testkit.Check(t, err)
-	if n := len(readAll(t, again, 900)); n != len(got)+1 || again.LogEndOffset() != l.LogEndOffset() {
-		t.Fatalf("%d batches, then %d after a clean stop", len(got)+1, n)
-	}
-}
-
-func headerLines(hs []batch.Header) string {
-	var b strings.Builder
-	for _, h := range hs {
-		b.WriteString(h.String() + "\n")
-	}
-	return b.String()
+	expect.RequireEqual(t, "batches after an append and a clean restart", len(readAll(t, again, 900)), len(got)+1)
+	expect.RequireEqual(t, "log end offset after a clean restart", again.LogEndOffset(), l.LogEndOffset())
 }
 
 func builtDir(t testing.TB) (built *vfs.Mem, end int64) {
@@ -233,7 +234,7 @@ func FuzzRecovery_LOG_03_LOG_18_corrupt_directory(f *testing.F) {
 }
 
 // If a crash leaves any of the files huge and sparse, startup still needs little memory.
-func TestRecovery_LOG_03_huge_sparse_files(t *testing.T) {
+func TestRecovery_LOG_03_needs_little_memory_for_huge_sparse_files(t *testing.T) {
 	built, _ := builtDir(t)
 	entries, err := built.ReadDir("/data/t-0")
 	testkit.Check(t, err)
@@ -246,17 +247,19 @@ func TestRecovery_LOG_03_huge_sparse_files(t *testing.T) {
 			}
 			const huge = 1<<30 - 4
 			testkit.Check(t, os.Truncate(path.Join(dir, e.Name()), huge))
+
 			before := allocatedBytes()
 			l, err := OpenLog(vfs.OS(), dir, testTP, TopicID{}, testConfig(),
 				OpenOptions{NowMillis: testNow, RecoveryPoint: -1, CleanShutdown: clean})
 			if err == nil {
 				l.Discard()
 			}
-			if err != nil && (!clean || !errors.Is(err, ErrCorruptMessage)) {
-				t.Errorf("%s, clean %v: %v", e.Name(), clean, err)
+			what := fmt.Sprintf("OpenLog with a huge %s (clean: %t)", e.Name(), clean)
+			if rejectedAsCorrupt := clean && errors.Is(err, ErrCorruptMessage); !rejectedAsCorrupt {
+				expect.ErrorIs(t, what, err, nil)
 			}
 			if got := allocatedBytes() - before; got > 200<<20 {
-				t.Errorf("%s, clean %v: %d MiB were allocated", e.Name(), clean, got>>20)
+				t.Errorf("memory that %s allocated: got %d MiB, want at most 200", what, got>>20)
 			}
 		}
 	}
@@ -268,7 +271,7 @@ func allocatedBytes() uint64 {
 	return m.TotalAlloc
 }
 
-func TestRecovery_LOG_03_LOG_18_each_file_corrupted_in_each_way(t *testing.T) {
+func TestRecovery_LOG_03_LOG_18_keeps_the_good_prefix_whichever_file_is_corrupt(t *testing.T) {
 	testkit.SlowInRace(t)
 	built, end := builtDir(t)
 	entries, err := built.ReadDir("/data/t-0")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
@@ -20,6 +21,7 @@ func FuzzRecovery_LOG_03(f *testing.F) {
 	testkit.Check(f, l.Close(testNow))
 	entries, err := build.ReadDir("/data/t-0")
 	testkit.Check(f, err)
+
 	f.Add(uint8(0), uint16(0), []byte{1}, true, int64(0))
 	f.Add(uint8(1), uint16(100), []byte("garbage"), false, end)
 	f.Add(uint8(3), uint16(8), make([]byte, 100), false, end/2)
@@ -31,6 +33,7 @@ func FuzzRecovery_LOG_03(f *testing.F) {
 			f.Add(uint8(i), uint16(first.Size()+7), []byte{byte(first.NextOffset())}, false, int64(-1))
 		}
 	}
+
 	f.Fuzz(func(t *testing.T, which uint8, at uint16, b []byte, clean bool, recoveryPoint int64) {
 		fsys := build.Clone()
 		path := "/data/t-0/" + entries[int(which)%len(entries)].Name()
@@ -50,18 +53,20 @@ func FuzzRecovery_LOG_03(f *testing.F) {
 		if !clean && recoveryPoint <= 0 {
 			_ = fsys.Remove("/data/t-0/" + manifest.File) // nothing is known to be durable
 		}
+
 		o := OpenOptions{NowMillis: testNow, CleanShutdown: clean, RecoveryPoint: recoveryPoint}
 		l, err := OpenLog(fsys, "/data/t-0", testTP, TopicID{}, testConfig(), o)
 		if errors.Is(err, ErrCorruptMessage) && (clean || recoveryPoint > 0) {
 			return // corruption in data that should be intact is an error, and isn't truncated
 		}
 		testkit.Check(t, err)
+
 		// Batches below the recovery point, or after a clean shutdown, aren't read at startup. Corruption there is only found
 		// when they are read.
 		reads := 0
 		for at := l.LogStartOffset(); at < l.LogEndOffset(); {
 			if reads++; reads > 10_000 {
-				t.Fatalf("still reading at %d of %d", at, l.LogEndOffset())
+				t.Fatalf("a reader is at offset %d of %d after 10,000 reads, want it to end", at, l.LogEndOffset())
 			}
 			r, err := l.Read(at, l.LogEndOffset(), 700, true)
 			if err != nil {
@@ -70,7 +75,7 @@ func FuzzRecovery_LOG_03(f *testing.F) {
 			r.Release()
 			if r.Next <= at {
 				if !clean && recoveryPoint <= 0 {
-					t.Fatalf("no progress at %d", at)
+					t.Fatalf("next offset of a read at %d: got %d, want a higher one", at, r.Next)
 				}
 				break
 			}
@@ -79,12 +84,15 @@ func FuzzRecovery_LOG_03(f *testing.F) {
 		if clean || recoveryPoint > 0 {
 			return
 		}
+
 		batches := readAll(t, l, 700)
 		for i, h := range batches {
 			if i > 0 && h.BaseOffset <= batches[i-1].LastOffset() {
-				t.Fatalf("offset %d after %d", h.BaseOffset, batches[i-1].LastOffset())
+				t.Fatalf("base offset of batch %d: got %d, want more than the last offset %d before it", i, h.BaseOffset,
+					batches[i-1].LastOffset())
 			}
 		}
+
 		n := len(batches)
 		if _, err := appendAsLeader(l, testNow, 9, OriginCoordinator, produce{}.batch()); err != nil {
 			t.Fatal(err)
@@ -95,12 +103,12 @@ func FuzzRecovery_LOG_03(f *testing.F) {
 		if _, err := l.OffsetForTimestamp(testNow, l.LogEndOffset()); err != nil {
 			t.Fatal(err)
 		}
+
 		testkit.Check(t, l.Close(testNow))
 		again, err := OpenLog(fsys, "/data/t-0", testTP, TopicID{}, testConfig(),
 			OpenOptions{NowMillis: testNow, CleanShutdown: true})
 		testkit.Check(t, err)
-		if m := len(readAll(t, again, 900)); m != n+1 || again.LogEndOffset() != l.LogEndOffset() {
-			t.Fatalf("%d batches, then %d", n, m)
-		}
+		expect.RequireEqual(t, "batches after an append and a clean restart", len(readAll(t, again, 900)), n+1)
+		expect.RequireEqual(t, "log end offset after a clean restart", again.LogEndOffset(), l.LogEndOffset())
 	})
 }

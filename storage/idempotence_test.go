@@ -2,9 +2,11 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -52,39 +54,32 @@ func TestIdempotence_IDEM_03_05_10_14_window_of_five_survives(t *testing.T) {
 				mustAppend(t, l, produce{size: 100})
 			}
 			l = r.fn(t, l)
+
 			size := l.Size()
 			for i := 3; i < 8; i++ {
 				info, err := appendAsLeader(l, testNow+99, 0, OriginClient, produce{producer: true, pid: 7, epoch: 1,
 					seq: int32(i * 3), n: 3, size: 400}.batch())
-				if err != nil {
-					t.Fatalf("batch %d: %v", i, err)
-				}
-				if !info.Duplicate || info.FirstOffset != infos[i].FirstOffset || info.LastOffset != infos[i].LastOffset ||
-					info.LogAppendTimeMillis != testNow+int64(i) {
-					t.Fatalf("batch %d: %+v, first time %+v", i, info, infos[i])
-				}
+				retry := fmt.Sprintf("the retry of batch %d", i)
+				expect.RequireNoError(t, retry, err)
+				expect.RequireEqual(t, retry+" is a duplicate", info.Duplicate, true)
+				expect.Equal(t, "first offset of "+retry, info.FirstOffset, infos[i].FirstOffset)
+				expect.Equal(t, "last offset of "+retry, info.LastOffset, infos[i].LastOffset)
+				expect.Equal(t, "timestamp of "+retry, info.LogAppendTimeMillis, testNow+int64(i))
 			}
-			if l.Size() != size {
-				t.Fatal("a duplicate was appended")
-			}
+			expect.RequireEqual(t, "size of the log after the retries", l.Size(), size)
+
 			_, err := appendAsLeader(l, testNow, 0, OriginClient, produce{producer: true, pid: 7, epoch: 1, seq: 6, n: 3,
 				size: 400}.batch())
-			if !errors.Is(err, ErrOutOfOrderSequence) {
-				t.Fatalf("a duplicate from before the window: %v", err)
-			}
+			expect.RequireErrorIs(t, "retry of a batch from before the window", err, ErrOutOfOrderSequence)
 			// A batch that overlaps a known one but isn't the same isn't a duplicate.
 			_, err = appendAsLeader(l, testNow, 0, OriginClient, idem(7, 1, 21, 2).batch())
-			if !errors.Is(err, ErrOutOfOrderSequence) {
-				t.Fatalf("another batch with a known first sequence: %v", err)
-			}
-			if info := mustAppend(t, l, idem(7, 1, 24, 1)); info.Duplicate {
-				t.Fatal("the next batch was taken for a duplicate")
-			}
+			expect.RequireErrorIs(t, "another batch with a known first sequence", err, ErrOutOfOrderSequence)
+			expect.Equal(t, "the next batch is a duplicate", mustAppend(t, l, idem(7, 1, 24, 1)).Duplicate, false)
 		})
 	}
 }
 
-func TestIdempotence_sequence_rules(t *testing.T) {
+func TestIdempotence_accepts_only_the_next_sequence_and_no_lower_epoch(t *testing.T) {
 	type step struct {
 		p    produce
 		want error
@@ -117,21 +112,20 @@ func TestIdempotence_sequence_rules(t *testing.T) {
 					}
 					end := l.LogEndOffset()
 					info, err := appendAsLeader(l, testNow, 0, OriginClient, s.p.batch())
-					if !errors.Is(err, s.want) || s.want == nil && err != nil {
-						t.Fatalf("step %d: %v, want %v", i, err, s.want)
+					what := fmt.Sprintf("append %d", i)
+					expect.RequireErrorIs(t, what, err, s.want)
+					if err == nil {
+						expect.RequireEqual(t, what+" is a duplicate", info.Duplicate, false)
+						expect.RequireEqual(t, "first offset of "+what, info.FirstOffset, end)
+						continue
 					}
-					if err == nil && (info.Duplicate || info.FirstOffset != end) {
-						t.Fatalf("step %d: %+v at end %d", i, info, end)
+
+					var rejected *AppendError
+					if !errors.As(err, &rejected) {
+						t.Fatalf("type of the error of %s: got %T, want *AppendError", what, err)
 					}
-					if err != nil {
-						var ae *AppendError
-						if !errors.As(err, &ae) || ae.LogStartOffset != 0 {
-							t.Fatalf("step %d: %#v has no log start", i, err)
-						}
-						if l.LogEndOffset() != end {
-							t.Fatalf("step %d: a refused batch moved the end", i)
-						}
-					}
+					expect.RequireEqual(t, "log start offset in the error of "+what, rejected.LogStartOffset, 0)
+					expect.RequireEqual(t, "log end offset after the rejected "+what, l.LogEndOffset(), end)
 				}
 			})
 		}
@@ -145,21 +139,15 @@ func TestIdempotence_IDEM_11_12_expiry_is_by_idle_time_not_by_deletion(t *testin
 	old := idem(1, 0, 0, 1)
 	old.ts = testNow - 10*24*3600*1000 // clients choose the timestamps, so an old one doesn't make the producer idle
 	mustAppend(t, l, old)
-	if n, err := l.ApplyRetention(testNow+2000, l.LogEndOffset()); err != nil || n != 1 {
-		t.Fatalf("%d segments deleted, %v", n, err)
-	}
+	expect.RequireEqual(t, "deleted segments", mustRetain(t, l, testNow+2000, l.LogEndOffset()), 1)
+
 	l.ExpireProducers(testNow + 4999)
-	if len(l.Producers()) != 1 {
-		t.Fatal("expired with its data")
-	}
-	if _, err := appendAsLeader(l, testNow+4999, 0, OriginClient, idem(1, 0, 5, 1).batch()); !errors.Is(err,
-		ErrOutOfOrderSequence) {
-		t.Fatalf("the sequence was forgotten: %v", err)
-	}
+	expect.RequireEqual(t, "producers just before the expiry", len(l.Producers()), 1)
+	_, err := appendAsLeader(l, testNow+4999, 0, OriginClient, idem(1, 0, 5, 1).batch())
+	expect.RequireErrorIs(t, "append with a gap in the sequence, just before the expiry", err, ErrOutOfOrderSequence)
+
 	l.ExpireProducers(testNow + 5000)
-	if len(l.Producers()) != 0 {
-		t.Fatal("not expired")
-	}
+	expect.Equal(t, "producers at the expiry", len(l.Producers()), 0)
 }
 
 // Some clients use a new producer ID for each record. None of them is rejected, and each may repeat what it has sent in
@@ -174,43 +162,38 @@ func TestIdempotence_IDEM_11_many_producers_evict_the_longest_idle(t *testing.T)
 				t.Helper()
 				info, err := appendAsLeader(l, now, 0, OriginClient, idem(pid, 0, 0, 1).batch())
 				if err != nil {
-					t.Fatalf("producer %d: %v", pid, err)
+					t.Fatalf("append by producer %d: %v", pid, err)
 				}
 				return info
 			}
+
 			for ; next < 5*most; next++ {
 				send(next)
 			}
 			l = r.fn(t, l)
 			l.producers.maxProducers = most
 			for pid := range next {
-				if !send(pid).Duplicate {
-					t.Fatalf("producer %d is forgotten", pid)
-				}
+				expect.RequireEqual(t, fmt.Sprintf("the retry of producer %d is a duplicate", pid), send(pid).Duplicate, true)
 			}
+
 			now += retryMillis
 			for range 5 * most {
 				send(next)
 				next++
 			}
-			if n := len(l.Producers()); n != 5*most {
-				t.Errorf("%d producers are known, those of the last minutes are %d", n, 5*most)
-			}
+			expect.Equal(t, "producers, of which only the recent ones should be left", len(l.Producers()), 5*most)
+
 			for range 10 * hardLimitFactor * most {
 				send(next)
 				next++
 			}
-			if n := len(l.Producers()); n != hardLimitFactor*most {
-				t.Errorf("%d producers are known, and may be %d", n, hardLimitFactor*most)
-			}
-			if !send(next - hardLimitFactor*most).Duplicate {
-				t.Error("the longest silent one isn't the oldest")
-			}
+			expect.Equal(t, "producers at the hard limit", len(l.Producers()), hardLimitFactor*most)
+			expect.Equal(t, "the retry of the oldest remaining producer is a duplicate",
+				send(next-hardLimitFactor*most).Duplicate, true)
+
 			now += retryMillis
 			l.ExpireProducers(now)
-			if n := len(l.Producers()); n != most {
-				t.Errorf("%d producers are known after a while, and %d may stay", n, most)
-			}
+			expect.Equal(t, "producers once all are idle", len(l.Producers()), most)
 		})
 	}
 }
@@ -222,21 +205,21 @@ func TestProducerSnapshot_reads_what_Kafka_writes(t *testing.T) {
 		batches: []batchMetadata{{lastOffset: 12, lastSequence: 6, delta: 2, timestamp: 99}}}}
 	kafka.open = []openTxn{{producerID: 4, first: 10, last: -1}}
 	b := kafka.encode()
-	if len(b) != 2+4+4+46 {
-		t.Fatalf("%d bytes", len(b))
-	}
+	expect.RequireEqual(t, "size of the snapshot", len(b), 2+4+4+46)
+
 	var s producerState
 	testkit.Check(t, s.decode(b, 13, testNow))
 	p := s.producers[4]
-	if p.epoch != 2 || p.coordinatorEpoch != 3 || len(p.batches) != 1 || p.batches[0].firstSequence() != 4 ||
-		s.firstUnstable.Load() != 10 {
-		t.Fatalf("%+v", p)
-	}
+	expect.Equal(t, "producer epoch", p.epoch, 2)
+	expect.Equal(t, "coordinator epoch", p.coordinatorEpoch, 3)
+	expect.Equal(t, "first unstable offset", s.firstUnstable.Load(), 10)
+	expect.RequireEqual(t, "cached batches", len(p.batches), 1)
+	expect.Equal(t, "first sequence", p.batches[0].firstSequence(), 4)
+
 	for i := range b {
 		bad := append([]byte(nil), b...)
 		bad[i] ^= 0x40
-		if err := new(producerState).decode(bad, 13, testNow); !errors.Is(err, errBadSnapshot) {
-			t.Fatalf("byte %d damaged: %v", i, err)
-		}
+		expect.RequireErrorIs(t, fmt.Sprintf("decoding with byte %d corrupt", i),
+			new(producerState).decode(bad, 13, testNow), errBadSnapshot)
 	}
 }

@@ -4,11 +4,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -41,8 +42,10 @@ func (o *observedLog) wantIndexesOf(base int64) {
 	o.t.Helper()
 	offsets, times := wantedIndexes(base, headersOf(o.t, slurp(o.t, o.mem, o.fileName(base, suffixLog))),
 		o.Config().IndexIntervalBytes)
-	wantEqual(o.t, "offset index", string(slurp(o.t, o.mem, o.fileName(base, suffixIndex))), string(offsets))
-	wantEqual(o.t, "time index", string(slurp(o.t, o.mem, o.fileName(base, suffixTimes))), string(times))
+	expect.Equal(o.t, fmt.Sprintf("offset index of segment %d", base), slurp(o.t, o.mem, o.fileName(base, suffixIndex)),
+		offsets, cmpopts.EquateEmpty())
+	expect.Equal(o.t, fmt.Sprintf("time index of segment %d", base), slurp(o.t, o.mem, o.fileName(base, suffixTimes)),
+		times, cmpopts.EquateEmpty())
 }
 
 // indexedLog returns a log that starts at offset 100 and indexes every third batch.
@@ -72,18 +75,21 @@ func TestIndexFiles_DependOnlyOnTheBatches(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for at := range timestamps {
-				o := indexedLog(t, timestamps[:at]...)
-				interrupt(o)
-				o.replicateEach(timestamps[at:]...)
-				wantEqual(t, "latest record", testkit.Must(o.MaxTimestamp(200)), TimestampOffset{113, 12, 0})
-				o.rollSegment()
-				if name == "none" || name == "truncation" {
-					o.wantIndexesOf(100)
-				}
-				offsets, _ := wantedIndexes(100, readAll(t, o.Log, 1<<20), 2*int(recordBytes))
-				wantEqual(t, "offset index", slurp(t, o.mem, o.fileName(100, suffixIndex)), offsets)
-				_, _, err := o.view.Load().segments[0].readIndexes(o.Size())
-				wantEqual(t, "index error and warnings", []any{err, o.takeWarnings()}, []any{nil, 0})
+				t.Run(fmt.Sprintf("after %d batches", at), func(t *testing.T) {
+					o := indexedLog(t, timestamps[:at]...)
+					interrupt(o)
+					o.replicateEach(timestamps[at:]...)
+					expect.Equal(t, "record with the max timestamp", mustFindMaxTimestamp(t, o.Log, 200), TimestampOffset{113, 12, 0})
+					o.rollSegment()
+					if name == "none" || name == "truncation" {
+						o.wantIndexesOf(100)
+					}
+					offsets, _ := wantedIndexes(100, readAll(t, o.Log, 1<<20), 2*int(recordBytes))
+					expect.Equal(t, "offset index", slurp(t, o.mem, o.fileName(100, suffixIndex)), offsets)
+					_, _, err := o.view.Load().segments[0].readIndexes(o.Size())
+					expect.ErrorIs(t, "reading the indexes", err, nil)
+					expect.Equal(t, "warnings", o.takeWarnings(), 0)
+				})
 			}
 		})
 	}
@@ -92,17 +98,19 @@ func TestIndexFiles_DependOnlyOnTheBatches(t *testing.T) {
 func TestIndexFiles_ContinueAfterACleanRestart(t *testing.T) {
 	timestamps := []int64{0, 5, 5, 3, 4, 5, 5, 9}
 	for at := range timestamps {
-		o := indexedLog(t, timestamps[:at]...)
-		o.reopen(true)
-		if at > 0 {
-			want := min(at-1, 1)
-			wantEqual(t, "latest record", testkit.Must(o.MaxTimestamp(200)).Offset, int64(100+want))
-		}
-		o.replicateEach(timestamps[at:]...)
-		o.rollSegment()
-		offsets, _ := wantedIndexes(100, readAll(t, o.Log, 1<<20), 2*int(recordBytes))
-		wantEqual(t, "offset index", slurp(t, o.mem, o.fileName(100, suffixIndex)), offsets)
-		wantEqual(t, "warnings", o.takeWarnings(), 0)
+		t.Run(fmt.Sprintf("after %d batches", at), func(t *testing.T) {
+			o := indexedLog(t, timestamps[:at]...)
+			o.reopen(true)
+			if at > 0 {
+				want := min(at-1, 1)
+				expect.Equal(t, "offset of the max timestamp", mustFindMaxTimestamp(t, o.Log, 200).Offset, int64(100+want))
+			}
+			o.replicateEach(timestamps[at:]...)
+			o.rollSegment()
+			offsets, _ := wantedIndexes(100, readAll(t, o.Log, 1<<20), 2*int(recordBytes))
+			expect.Equal(t, "offset index", slurp(t, o.mem, o.fileName(100, suffixIndex)), offsets)
+			expect.Equal(t, "warnings", o.takeWarnings(), 0)
+		})
 	}
 }
 
@@ -127,30 +135,32 @@ func TestIndexFiles_AreRebuiltOnlyIfTheirLastEntryIsImpossible(t *testing.T) {
 		{suffixTimes, times(timeEntry{0, 0}, timeEntry{0, 1}), false, false},
 		{suffixTimes, times(timeEntry{0, 0}, timeEntry{1, 1}), false, true},
 	} {
-		o := indexedLog(t, 0, 0, 0, 0, 0, 0, 0)
-		o.rollSegment()
-		o.reopen(true)
-		spit(t, o.mem, o.fileName(100, c.suffix), c.content)
-		s := o.view.Load().segments[0]
-		_, _, err := s.readIndexes(int64(size))
-		testkit.Must(s.currentIndex())
-		wantEqual(t, fmt.Sprintf("%s %v: rebuilt, readable", c.suffix, c.content),
-			[]bool{o.takeWarnings() == 1, !errors.Is(err, errIndexCorrupt)}, []bool{c.rebuilt, c.readable})
-		if c.rebuilt {
-			o.wantIndexesOf(100)
-		}
+		t.Run(fmt.Sprintf("%s with %x", c.suffix, c.content), func(t *testing.T) {
+			o := indexedLog(t, 0, 0, 0, 0, 0, 0, 0)
+			o.rollSegment()
+			o.reopen(true)
+			spit(t, o.mem, o.fileName(100, c.suffix), c.content)
+			s := o.view.Load().segments[0]
+			_, _, err := s.readIndexes(int64(size))
+			testkit.Must(s.currentIndex())
+			expect.Equal(t, "there is one warning about a rebuilt index", o.takeWarnings() == 1, c.rebuilt)
+			expect.Equal(t, "readIndexes reports corruption", errors.Is(err, errIndexCorrupt), !c.readable)
+			if c.rebuilt {
+				o.wantIndexesOf(100)
+			}
+		})
 	}
 }
 
 func TestIndexFiles_AClosedSegmentHasBothEvenWithoutEntries(t *testing.T) {
 	o := indexedLog(t, -1)
 	testkit.Check(t, o.view.Load().active().flushIndexes(false))
-	wantEqual(t, "files of the active segment", files(t, o.mem, "index"), nil)
+	expect.Equal(t, "index files of the active segment", files(t, o.mem, "index"), nil)
 	o.rollSegment()
 	o.wantIndexesOf(100)
 	o.reopen(true)
-	wantEqual(t, "files after a restart", len(files(t, o.mem, "index")), 2)
-	wantEqual(t, "latest record", testkit.Must(o.MaxTimestamp(200)), timestampNotFound)
+	expect.Equal(t, "index files after a restart", len(files(t, o.mem, "index")), 2)
+	expect.Equal(t, "record with the max timestamp", mustFindMaxTimestamp(t, o.Log, 200), timestampNotFound)
 }
 
 func TestIndexFiles_GetTheirEntriesInGroups(t *testing.T) {
@@ -158,23 +168,24 @@ func TestIndexFiles_GetTheirEntriesInGroups(t *testing.T) {
 	for i := range int64(2*maxIndexTail + 2) {
 		o.replicateEach(i)
 		indexBytes := max(i-1, 0) / maxIndexTail * maxIndexTail * (offsetEntrySize + timeEntrySize)
-		if got, want := o.DiskBytes(), o.Size()+indexBytes; got != want || bytesInFiles(o.Log, "") != want {
-			t.Fatalf("after offset %d: %d bytes counted, %d in files, want %d", i, got, bytesInFiles(o.Log, ""), want)
-		}
+		expect.RequireEqual(t, fmt.Sprintf("DiskBytes after offset %d", i), o.DiskBytes(), o.Size()+indexBytes)
+		expect.RequireEqual(t, fmt.Sprintf("bytes in files after offset %d", i), bytesInFiles(o.Log, ""), o.Size()+indexBytes)
 		if i == maxIndexTail {
 			testkit.Check(t, o.Sync())
 		}
 	}
-	wantEqual(t, "synced", o.syncsOf(o.Sync), "t-0 0.log")
+
+	expect.Equal(t, "synced files", o.syncsOf(o.Sync), "t-0 0.log")
 	o.reopen(true)
 	for _, timestamp := range []int64{0, 1, 2, 200} {
-		wantEqual(t, "offset by time", testkit.Must(o.OffsetForTimestamp(timestamp, 999)).Offset, timestamp)
+		expect.Equal(t, fmt.Sprintf("offset for the timestamp %d", timestamp),
+			mustFindTimestamp(t, o.Log, timestamp, 999).Offset, timestamp)
 	}
-	wantEqual(t, "bytes after a restart", o.DiskBytes(), bytesInFiles(o.Log, ""))
+	expect.Equal(t, "DiskBytes after a restart", o.DiskBytes(), bytesInFiles(o.Log, ""))
 }
 
 func TestSearchFile_FindsTheLastMatchInAFewReads(t *testing.T) {
-	for _, n := range []int{0, 1, 256, 257, 1500} {
+	for n, maxReads := range map[int]int{0: 1, 1: 1, 256: 1, 257: 4, 1500: 4} {
 		var content []byte
 		for i := range n {
 			content = binary.BigEndian.AppendUint64(content, uint64(i))
@@ -186,9 +197,14 @@ func TestSearchFile_FindsTheLastMatchInAFewReads(t *testing.T) {
 			reads = 0
 			out := make([]byte, 8)
 			got, err := searchFile(f, n, 8, out, func(b []byte) bool { return int(binary.BigEndian.Uint64(b)) <= want })
-			if got != want || err != nil || want >= 0 && binary.BigEndian.Uint64(out) != uint64(want) ||
-				reads > 4 || n <= 256 && reads > 1 {
-				t.Fatalf("entry %d of %d: got %d, %v, %v after %d reads", want, n, got, out, err, reads)
+			what := fmt.Sprintf("search for entry %d of %d", want, n)
+			expect.RequireNoError(t, what, err)
+			expect.RequireEqual(t, "position that the "+what+" found", got, want)
+			if want >= 0 {
+				expect.RequireEqual(t, "entry that the "+what+" found", binary.BigEndian.Uint64(out), uint64(want))
+			}
+			if reads > maxReads {
+				t.Fatalf("reads of the %s: got %d, want at most %d", what, reads, maxReads)
 			}
 		}
 	}
@@ -201,20 +217,32 @@ func TestIndexLookups_ReturnTheNearestEntryInFileOrMemory(t *testing.T) {
 	o.replicateEach(8, 9, 10, 11, 12, 13)
 	h := testkit.Must(s.acquire())
 	defer h.unref()
+
 	for rel := range int32(14) {
 		want := rel / 3 * 3
 		e, found, err := s.floorOffset(h, s.index.Load(), func(e offsetEntry) bool { return e.rel <= rel })
-		wantEqual(t, "by offset", []any{e.rel, found, err}, []any{want, want > 0, nil})
+		what := fmt.Sprintf("lookup of the relative offset %d", rel)
+		expect.ErrorIs(t, what, err, nil)
+		expect.Equal(t, what+" finds an entry", found, want > 0)
+		expect.Equal(t, "entry of the "+what, e.rel, want)
+
 		byTime, found, err := s.floorTime(h, s.index.Load(), int64(rel)+2)
-		wantEqual(t, "by time", []any{byTime.rel, found, err}, []any{want, want > 0, nil})
+		what = fmt.Sprintf("lookup of the timestamp %d", rel+2)
+		expect.ErrorIs(t, what, err, nil)
+		expect.Equal(t, what+" finds an entry", found, want > 0)
+		expect.Equal(t, "entry of the "+what, byTime.rel, want)
 	}
+
 	none := func(offsetEntry) bool { return false }
 	for _, x := range []*segmentIndex{{}, s.index.Load()} {
 		o.failing = failingOps(vfs.OpRead, "index", syscall.EIO)
 		_, found, err := s.floorOffset(h, x, none)
 		_, foundByTime, errByTime := s.floorTime(h, x, 0)
-		wantEqual(t, "found, errors", []bool{found, foundByTime, err != nil, errByTime != nil},
-			[]bool{false, false, x.offsets > 0, x.times > 0})
+		with := fmt.Sprintf("with %d and %d entries in unreadable index files", x.offsets, x.times)
+		expect.Equal(t, "the lookup by offset finds an entry "+with, found, false)
+		expect.Equal(t, "the lookup by time finds an entry "+with, foundByTime, false)
+		expect.Equal(t, "the lookup by offset fails "+with, err != nil, x.offsets > 0)
+		expect.Equal(t, "the lookup by time fails "+with, errByTime != nil, x.times > 0)
 	}
 }
 
@@ -230,7 +258,8 @@ func TestRecovery_RereadsFromTheLastIndexedBatchBelowTheRecoveryPoint(t *testing
 				rewritten = append(rewritten, [2]int64{op.Off, op.Off + op.Len})
 			}
 		}
-		wantEqual(t, fmt.Sprint("rewritten from ", recoveryPoint), rewritten, [][2]int64{{first * recordBytes, o.Size()}})
+		expect.Equal(t, fmt.Sprintf("byte ranges rewritten with the recovery point %d", recoveryPoint), rewritten,
+			[][2]int64{{first * recordBytes, o.Size()}})
 	}
 }
 
@@ -245,17 +274,22 @@ func TestTxnIndex_AcceptsOnlyEntriesThatFitTheSegment(t *testing.T) {
 		o := indexedLog(t)
 		spit(t, o.mem, o.fileName(100, suffixTxns), appendTxnEntries(nil, c.txns))
 		got, err := o.view.Load().active().readTxns()
-		if errors.Is(err, errTxnIndexCorrupt) == c.valid || c.valid && !slices.Equal(got, c.txns) {
-			t.Errorf("%v: got %v, %v", c.txns, got, err)
+		what := fmt.Sprintf("reading an index with %v", c.txns)
+		if c.valid {
+			expect.ErrorIs(t, what, err, nil)
+			expect.Equal(t, "entries from "+what, got, c.txns)
+		} else {
+			expect.ErrorIs(t, what, err, errTxnIndexCorrupt)
 		}
 	}
+
 	o := indexedLog(t)
 	var many []AbortedTxn
 	for i := range int64(txnBlock + 3) {
 		many = append(many, AbortedTxn{i, 100 + i, 100 + i, 0})
 	}
 	spit(t, o.mem, o.fileName(100, suffixTxns), appendTxnEntries(nil, many))
-	wantEqual(t, "more than a block", testkit.Must(o.view.Load().active().readTxns()), many)
+	expect.Equal(t, "entries of an index of more than a block", testkit.Must(o.view.Load().active().readTxns()), many)
 }
 
 func TestIndexFiles_AreTheSameIfBatchesAreWrittenTogether(t *testing.T) {
@@ -271,8 +305,8 @@ func TestIndexFiles_AreTheSameIfBatchesAreWrittenTogether(t *testing.T) {
 	testkit.Must(o.AppendAsFollower(testNow, replicated))
 	o.rollSegment()
 	o.wantIndexesOf(100)
-	wantEqual(t, "log end offset and epochs", []any{o.LogEndOffset(), o.epochs.load()},
-		[]any{int64(101 + 2*MaxBatchesPerAppend), []epochEntry{{0, 100}}})
+	expect.Equal(t, "log end offset", o.LogEndOffset(), 101+2*MaxBatchesPerAppend)
+	expect.Equal(t, "leader epochs", o.epochs.load(), []epochEntry{{0, 100}})
 }
 
 func TestTxnIndex_GetsItsEntriesInGroups(t *testing.T) {
@@ -281,27 +315,31 @@ func TestTxnIndex_GetsItsEntriesInGroups(t *testing.T) {
 		mustAppend(t, o.Log, txn(id, 0, 0))
 		endTxn(t, o.Log, id, 0, batch.ControlAbort, 0)
 	}
-	wantEqual(t, "files before the next append", files(t, o.mem, suffixTxns), nil)
+	expect.Equal(t, "transaction indexes before the next append", files(t, o.mem, suffixTxns), nil)
 	o.replicateEach(0)
-	wantEqual(t, "bytes after it", len(slurp(t, o.mem, o.fileName(0, suffixTxns))), maxTxnTail*txnEntrySize)
+	expect.Equal(t, "size of the transaction index after it", len(slurp(t, o.mem, o.fileName(0, suffixTxns))),
+		maxTxnTail*txnEntrySize)
 }
 
 // Index files aren't synced, so a power loss can drop whole entries at their end, even below the recovery point.
 func TestTimeIndex_IsRebuiltIfItHasLostItsLastEntries(t *testing.T) {
 	for _, c := range []struct{ rolled, clean bool }{{true, false}, {true, true}, {false, true}} {
 		for kept := range 4 {
-			o := indexedLog(t, 10, 20, 30, 40, 50, 60, 70, 80)
-			o.changeConfig(func(cfg *LogConfig) { cfg.RetentionMillis = 1000 })
-			if c.rolled {
-				o.rollSegment()
-			}
-			testkit.Check(t, o.Sync())
-			name := o.fileName(100, suffixTimes)
-			o.reopen(c.clean, func() { spit(t, o.mem, name, slurp(t, o.mem, name)[:kept*timeEntrySize]) })
-			wantEqual(t, fmt.Sprintf("%+v, %d of 3 entries: offset, deleted segments, rebuilt", c, kept),
-				[]any{testkit.Must(o.OffsetForTimestamp(80, 108)).Offset, testkit.Must(o.ApplyRetention(1079, 108)),
-					o.takeWarnings() == 1}, []any{int64(107), 0, kept < 3})
-			o.wantIndexesOf(100)
+			t.Run(fmt.Sprintf("%+v, %d of 3 entries", c, kept), func(t *testing.T) {
+				o := indexedLog(t, 10, 20, 30, 40, 50, 60, 70, 80)
+				o.changeConfig(func(cfg *LogConfig) { cfg.RetentionMillis = 1000 })
+				if c.rolled {
+					o.rollSegment()
+				}
+				testkit.Check(t, o.Sync())
+				name := o.fileName(100, suffixTimes)
+				o.reopen(c.clean, func() { spit(t, o.mem, name, slurp(t, o.mem, name)[:kept*timeEntrySize]) })
+
+				expect.Equal(t, "offset for the last timestamp", mustFindTimestamp(t, o.Log, 80, 108).Offset, 107)
+				expect.Equal(t, "segments deleted just before they expire", mustRetain(t, o.Log, 1079, 108), 0)
+				expect.Equal(t, "there is one warning about a rebuilt index", o.takeWarnings() == 1, kept < 3)
+				o.wantIndexesOf(100)
+			})
 		}
 	}
 }

@@ -1,11 +1,12 @@
 package storage
 
 import (
-	"errors"
+	"fmt"
 	"io/fs"
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -22,52 +23,46 @@ func TestFirstWrite_a_partition_without_records_has_no_directory(t *testing.T) {
 	m, l := lateManager(t, fsys)
 	for range 3 {
 		before := fsys.Ops()
-		if r, err := l.Read(0, 0, 1000, true); err != nil || len(r.Chunks) > 0 {
-			t.Fatalf("reading an empty log: %v, %v", r, err)
-		}
+		r, err := l.Read(0, 0, 1000, true)
+		expect.RequireNoError(t, "read of an empty log", err)
+		expect.RequireEqual(t, "chunks of a read of an empty log", len(r.Chunks), 0)
 		if _, err := l.ApplyRetention(testNow, 0); err != nil {
 			t.Fatal(err)
 		}
 		testkit.Check(t, l.Sync())
-		if n := fsys.Ops() - before; n > 0 {
-			t.Errorf("%d operations on an empty log", n)
-		}
+		expect.Equal(t, "file operations on an empty log", fsys.Ops()-before, 0)
 		testkit.Check(t, m.Close())
-		if _, err := fsys.Stat("/data/t-0"); !errors.Is(err, fs.ErrNotExist) {
-			t.Fatalf("there is a folder: %v", err)
-		}
+		_, err = fsys.Stat("/data/t-0")
+		expect.RequireErrorIs(t, "Stat of an empty log's directory", err, fs.ErrNotExist)
 		m, l = lateManager(t, fsys)
 	}
+
 	mustAppend(t, l, produce{})
-	if id, err := ReadTopicID(fsys, "/data/t-0"); err != nil || id != testID {
-		t.Fatalf("topic id %v, %v", id, err)
-	}
+	id, err := ReadTopicID(fsys, "/data/t-0")
+	expect.RequireNoError(t, "ReadTopicID after the first append", err)
+	expect.RequireEqual(t, "topic ID after the first append", id, testID)
 	testkit.Check(t, m.Close())
-	if _, l = lateManager(t, fsys); l.LogEndOffset() != 1 {
-		t.Fatalf("the log ends at %d", l.LogEndOffset())
-	}
+	_, l = lateManager(t, fsys)
+	expect.Equal(t, "log end offset after a restart", l.LogEndOffset(), 1)
 }
 
-func TestFirstWrite_needs_space(t *testing.T) {
+func TestFirstWrite_fails_without_space_and_can_be_retried(t *testing.T) {
 	for _, kind := range []vfs.OpKind{vfs.OpMkdir, vfs.OpCreate, vfs.OpWrite} {
 		fsys := vfs.NewMem(vfs.MemOptions{})
 		_, l := lateManager(t, fsys)
 		fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == kind }, syscall.ENOSPC))
-		if _, err := appendAsLeader(l, testNow, 0, OriginClient, produce{}.batch()); !errors.Is(err, ErrNoSpace) {
-			t.Fatalf("%v without room: %v", kind, err)
-		}
+		_, err := appendAsLeader(l, testNow, 0, OriginClient, produce{}.batch())
+		expect.RequireErrorIs(t, fmt.Sprintf("first append, without space for the operation %v", kind), err, ErrNoSpace)
 		fsys.SetFault(nil)
 		mustAppend(t, l, produce{})
 	}
 }
 
-func TestFirstWrite_after_the_name_was_used_before(t *testing.T) {
+func TestFirstWrite_starts_an_empty_log_after_the_name_was_used_before(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	m, l := lateManager(t, fsys)
 	for range 2 {
-		if l.LogEndOffset() != 0 {
-			t.Fatalf("a new log ends at %d", l.LogEndOffset())
-		}
+		expect.RequireEqual(t, "log end offset of a new log", l.LogEndOffset(), 0)
 		if err := m.Delete(testTP); err != nil { // once without a directory, once with one
 			t.Fatal(err)
 		}
@@ -79,8 +74,7 @@ func TestFirstWrite_after_the_name_was_used_before(t *testing.T) {
 		testkit.Check(t, m.Delete(testTP))
 		l = openIn(t, m, testConfig())
 	}
+
 	testkit.Check(t, l.Reset(7))
-	if info := mustAppend(t, l, produce{}); info.FirstOffset != 7 {
-		t.Fatalf("the first record got offset %d", info.FirstOffset)
-	}
+	expect.Equal(t, "offset of the first append after a reset", mustAppend(t, l, produce{}).FirstOffset, 7)
 }

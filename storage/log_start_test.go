@@ -1,15 +1,14 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 
-	"pgregory.net/rapid"
-
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
+	"pgregory.net/rapid"
 )
 
 // afterLogStart is a Checkpointer that calls then when it has saved a log start.
@@ -26,25 +25,22 @@ func (a afterLogStart) SaveLogStart(offset int64) error {
 }
 
 // A checkpoint that is written while a new log start is being made durable must contain the new one.
-func TestLogStart_DREC_05_a_checkpoint_comes_in_between(t *testing.T) {
+func TestLogStart_DREC_05_survives_a_checkpoint_while_it_is_made_durable(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	m, l := openCrashLog(t, fsys, testConfig())
 	for range 5 {
 		mustAppend(t, l, produce{})
 	}
+
 	l.checkpointer = afterLogStart{l.checkpointer, func() error {
-		if l.LogStartOffset() != 0 {
-			t.Error("it shows before it is durable")
-		}
+		expect.Equal(t, "log start offset that readers see before the new one is durable", l.LogStartOffset(), 0)
 		return m.Checkpoint()
 	}}
-	if err := l.AdvanceLogStart(3); err != nil || l.LogStartOffset() != 3 {
-		t.Fatal(err, l.LogStartOffset())
-	}
+	expect.RequireNoError(t, "AdvanceLogStart", l.AdvanceLogStart(3))
+	expect.RequireEqual(t, "log start offset", l.LogStartOffset(), 3)
+
 	_, l = openCrashLog(t, fsys.Crash(vfs.CrashOptions{}), testConfig())
-	if l.LogStartOffset() != 3 {
-		t.Fatalf("after a crash the log begins at %d", l.LogStartOffset())
-	}
+	expect.Equal(t, "log start offset after a crash", l.LogStartOffset(), 3)
 }
 
 // The first entry of leader-epoch-checkpoint moves up with the log start, as in Kafka.
@@ -53,12 +49,9 @@ func TestLogStart_the_leader_epochs_begin_with_the_log(t *testing.T) {
 	cfg := testConfig()
 	cfg.SegmentBytes = 600
 	l := openTest(t, fsys, cfg, OpenOptions{})
-	says := func(want string) {
+	wantCheckpoint := func(when, want string) {
 		t.Helper()
-		b, err := vfs.ReadFile(fsys, "/data/t-0/"+leaderEpochFile, 1000)
-		if err != nil || string(b) != want {
-			t.Fatalf("%q, want %q: %v", b, want, err)
-		}
+		expect.RequireEqual(t, leaderEpochFile+" "+when, string(slurp(t, fsys, "/data/t-0/"+leaderEpochFile)), want)
 	}
 	testkit.Check(t, l.AssignEpoch(0))
 	for i := range 12 {
@@ -66,8 +59,10 @@ func TestLogStart_the_leader_epochs_begin_with_the_log(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	testkit.Check(t, l.AdvanceLogStart(3))
-	says("0\n3\n0 3\n1 4\n2 8\n")
+	wantCheckpoint("after DeleteRecords", "0\n3\n0 3\n1 4\n2 8\n")
+
 	cfg.RetentionBytes = 600
 	l.SetConfig(cfg)
 	if _, err := l.ApplyRetention(testNow, 12); err != nil {
@@ -75,9 +70,9 @@ func TestLogStart_the_leader_epochs_begin_with_the_log(t *testing.T) {
 	}
 	start := l.LogStartOffset()
 	if start < 8 {
-		t.Fatal(start)
+		t.Fatalf("log start offset after retention: got %d, want at least 8", start)
 	}
-	says(fmt.Sprintf("0\n1\n2 %d\n", start))
+	wantCheckpoint("after retention", fmt.Sprintf("0\n1\n2 %d\n", start))
 }
 
 // While segments are being deleted, reads from the log start on still find their files, under either name.
@@ -90,6 +85,7 @@ func TestLogStart_LOG_10_reads_continue_while_segments_are_deleted(t *testing.T)
 		mustAppend(t, l, produce{size: 200})
 	}
 	testkit.Check(t, l.Sync())
+
 	reads := 0
 	fsys.set(func(string) {
 		for _, s := range l.view.Load().segments { // so that reads have to open the files again
@@ -101,23 +97,27 @@ func TestLogStart_LOG_10_reads_continue_while_segments_are_deleted(t *testing.T)
 		for offset := l.LogStartOffset(); offset < 12; offset++ {
 			r, err := l.Read(offset, 12, 1, true)
 			if err != nil {
-				t.Fatalf("reading %d: %v", offset, err)
+				t.Fatalf("reading offset %d during the deletion: %v", offset, err)
 			}
 			r.Release()
 			reads++
 		}
 	})
+
 	if _, err := l.ApplyRetention(testNow, 12); err != nil {
 		t.Fatal(err)
 	}
-	if l.LogStartOffset() < 8 || reads < 50 {
-		t.Fatalf("start %d, %d reads", l.LogStartOffset(), reads)
+	if got := l.LogStartOffset(); got < 8 {
+		t.Errorf("log start offset after retention: got %d, want at least 8", got)
+	}
+	if reads < 50 {
+		t.Errorf("reads during the deletion: got %d, want at least 50", reads)
 	}
 }
 
 // During any sequence of appends, syncs, checkpoints, retention, deletions, rolls, clean shutdowns and crashes, the log
 // start only rises, all acknowledged records from there on can be read, and retention keeps what it has to.
-func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_of_the_log_start(t *testing.T) {
+func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_the_log_start_only_rises(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 		cfg := testConfig()
@@ -141,18 +141,18 @@ func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_of_the_log_start(t *testing.T) {
 		}
 		moved := func(what string) {
 			if s := l.LogStartOffset(); s < start || s > l.LogEndOffset() {
-				t.Fatalf("%s: the log start went from %d to %d of %d", what, start, s, l.LogEndOffset())
+				t.Fatalf("log start offset after %s: got %d, want %d to %d", what, s, start, l.LogEndOffset())
 			}
 			start = l.LogStartOffset()
 		}
+
 		t.Repeat(map[string]func(*rapid.T){
 			"append": func(t *rapid.T) {
 				now += rapid.Int64Range(0, 2000).Draw(t, "later")
 				b := produce{n: rapid.IntRange(1, 3).Draw(t, "n"), size: rapid.IntRange(0, 300).Draw(t, "size"), ts: now}.batch()
 				info, err := appendAsLeader(l, now, 0, OriginClient, b)
-				if err != nil || info.FirstOffset != end {
-					t.Fatalf("%+v, %v, the end is %d", info, err, end)
-				}
+				expect.RequireNoError(t, "append", err)
+				expect.RequireEqual(t, "first offset of the append", info.FirstOffset, end)
 				h, _ := batch.ParseHeader(b)
 				batches, end = append(batches, h), h.NextOffset()
 			},
@@ -181,7 +181,7 @@ func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_of_the_log_start(t *testing.T) {
 				l.SetConfig(cfg)
 				moved("retention")
 				if start > high {
-					t.Fatalf("start %d beyond the high watermark %d", start, high)
+					t.Fatalf("log start offset after retention: got %d, want at most the high watermark %d", start, high)
 				}
 				for _, b := range batches[lastsOf():] {
 					if c.RetentionMillis >= 0 && b.LastOffset() < high &&
@@ -190,8 +190,10 @@ func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_of_the_log_start(t *testing.T) {
 						// watermark.
 						v := l.view.Load()
 						latest, _ := v.maxTimestampMillis(0)
-						if now-latest > c.RetentionMillis && v.endOf(0) <= high && v.sizeOf(0) > 0 {
-							t.Fatalf("segment %d outlived %d ms by %d", v.segments[0].base, c.RetentionMillis, now-latest)
+						deletable := v.endOf(0) <= high && v.sizeOf(0) > 0
+						if deletable && now-latest > c.RetentionMillis {
+							t.Fatalf("age of segment %d after retention: got %d ms, want at most %d", v.segments[0].base, now-latest,
+								c.RetentionMillis)
 						}
 						break
 					}
@@ -202,14 +204,11 @@ func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_of_the_log_start(t *testing.T) {
 				high = max(high, min(to, end)) // a leader deletes records only below the high watermark
 				err := l.AdvanceLogStart(to)
 				if to > end {
-					if !errors.Is(err, ErrOffsetOutOfRange) {
-						t.Fatal(err)
-					}
+					expect.RequireErrorIs(t, "AdvanceLogStart beyond the log end offset", err, ErrOffsetOutOfRange)
 					return
 				}
-				if err != nil || l.LogStartOffset() != max(start, to) {
-					t.Fatalf("%v, start %d, asked for %d", err, l.LogStartOffset(), to)
-				}
+				expect.RequireNoError(t, "AdvanceLogStart", err)
+				expect.RequireEqual(t, "log start offset after AdvanceLogStart", l.LogStartOffset(), max(start, to))
 				start = l.LogStartOffset()
 			},
 			"drop early": func(t *rapid.T) {
@@ -236,7 +235,7 @@ func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_of_the_log_start(t *testing.T) {
 				moved("a crash")
 				e := l.LogEndOffset()
 				if e < durable {
-					t.Fatalf("synced up to %d, there is %d", durable, e)
+					t.Fatalf("log end offset after a power failure: got %d, want at least the synced offset %d", e, durable)
 				}
 				for len(batches) > 0 && batches[len(batches)-1].LastOffset() >= e {
 					batches = batches[:len(batches)-1]
@@ -245,9 +244,7 @@ func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_of_the_log_start(t *testing.T) {
 				durable = min(durable, e)
 			},
 			"": func(t *rapid.T) {
-				if l.LogStartOffset() != start || l.LogEndOffset() != end {
-					t.Fatalf("log [%d, %d), model [%d, %d)", l.LogStartOffset(), l.LogEndOffset(), start, end)
-				}
+				wantOffsets(t, "compared with the model", l, start, end)
 				want := batches[lastsOf():]
 				var got []batch.Header
 				for offset := start; offset < end; {
@@ -265,15 +262,14 @@ func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_of_the_log_start(t *testing.T) {
 					}
 					r.Release()
 					if r.Next <= offset {
-						t.Fatalf("nothing at %d of %d", offset, end)
+						t.Fatalf("next offset of a read at %d of %d: got %d, want a higher one", offset, end, r.Next)
 					}
 					offset = r.Next
 				}
-				if lines(got) != lines(want) {
-					t.Fatalf("from %d on: %s", start, diffLines(lines(got), lines(want)))
-				}
-				if _, err := l.Read(start-1, end, 1, true); start > 0 && !errors.Is(err, ErrOffsetOutOfRange) {
-					t.Fatalf("below the start: %v", err)
+				wantBatches(t, "batches from the log start offset on", got, want)
+				_, err := l.Read(start-1, end, 1, true)
+				if start > 0 {
+					expect.RequireErrorIs(t, "read below the log start offset", err, ErrOffsetOutOfRange)
 				}
 			},
 		})

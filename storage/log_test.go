@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"sync/atomic"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/batch/batchtest"
@@ -133,6 +135,43 @@ func mustAppend(t testing.TB, l *Log, p produce) AppendInfo {
 	return info
 }
 
+// mustRetain applies retention, and returns the number of deleted segments.
+func mustRetain(t testing.TB, l *Log, now, highWatermark int64) int {
+	t.Helper()
+	deleted, err := l.ApplyRetention(now, highWatermark)
+	if err != nil {
+		t.Fatalf("ApplyRetention(%d, %d): got the error %v, want none", now, highWatermark, err)
+	}
+	return deleted
+}
+
+func mustListAborted(t testing.TB, l *Log, from, upTo int64) []AbortedTxn {
+	t.Helper()
+	aborted, err := l.AbortedTxns(from, upTo)
+	if err != nil {
+		t.Fatalf("AbortedTxns(%d, %d): got the error %v, want none", from, upTo, err)
+	}
+	return aborted
+}
+
+func mustFindTimestamp(t testing.TB, l *Log, timestamp, upTo int64) TimestampOffset {
+	t.Helper()
+	found, err := l.OffsetForTimestamp(timestamp, upTo)
+	if err != nil {
+		t.Fatalf("OffsetForTimestamp(%d, %d): got the error %v, want none", timestamp, upTo, err)
+	}
+	return found
+}
+
+func mustFindMaxTimestamp(t testing.TB, l *Log, upTo int64) TimestampOffset {
+	t.Helper()
+	found, err := l.MaxTimestamp(upTo)
+	if err != nil {
+		t.Fatalf("MaxTimestamp(%d): got the error %v, want none", upTo, err)
+	}
+	return found
+}
+
 // contents returns the bytes of a read and releases it.
 func contents(t testing.TB, r Records) []byte {
 	t.Helper()
@@ -149,9 +188,7 @@ func contents(t testing.TB, r Records) []byte {
 		}
 		b = append(b, p...)
 	}
-	if int64(len(b)) != r.Bytes {
-		t.Fatalf("read says %d bytes and has %d", r.Bytes, len(b))
-	}
+	expect.RequireEqual(t, "bytes in the chunks of a read, compared with Records.Bytes", int64(len(b)), r.Bytes)
 	return b
 }
 
@@ -161,11 +198,12 @@ func headersOf(t testing.TB, b []byte) []batch.Header {
 	var hs []batch.Header
 	for len(b) > 0 {
 		one, rest, ok, err := batch.Split(b)
-		if err != nil || !ok {
-			t.Fatalf("not whole batches: %v %v", ok, err)
+		expect.RequireNoError(t, "splitting off the next batch", err)
+		if !ok {
+			t.Fatalf("after %d whole batches: got %d bytes of an incomplete batch, want none", len(hs), len(b))
 		}
 		if !batch.ValidCRC(one) {
-			t.Fatal("wrong checksum")
+			t.Fatalf("batch %d of a read: got a wrong checksum, want a valid one", len(hs))
 		}
 		h, err := batch.ParseHeader(one)
 		testkit.Check(t, err)
@@ -179,25 +217,52 @@ func headersOf(t testing.TB, b []byte) []batch.Header {
 func readAll(t testing.TB, l *Log, maxBytes int64) []batch.Header {
 	t.Helper()
 	if l.NeedsRepair() {
-		t.Fatalf("the log needs a repair; its damaged offsets are %v", l.Damaged())
+		t.Fatalf("the log needs a repair, want an intact log; its damaged offsets are %v", l.Damaged())
 	}
 	var hs []batch.Header
 	for at := l.LogStartOffset(); at < l.LogEndOffset(); {
 		r, err := l.Read(at, l.LogEndOffset(), maxBytes, true)
 		if err != nil {
-			t.Fatalf("read at %d: %v", at, err)
+			t.Fatalf("reading at offset %d: %v", at, err)
 		}
 		got := headersOf(t, contents(t, r))
 		if len(got) == 0 {
-			t.Fatalf("nothing read at %d of %d", at, l.LogEndOffset())
+			t.Fatalf("read at offset %d: got no batch, want some below the log end offset %d", at, l.LogEndOffset())
 		}
 		if last := got[len(got)-1].NextOffset(); r.Next < last || r.Next <= at {
-			t.Fatalf("read at %d says next is %d; its last batch ends at %d", at, r.Next, last)
+			t.Fatalf("next offset of a read at %d: got %d, want at least %d", at, r.Next, max(last, at+1))
 		}
 		at = r.Next
 		hs = append(hs, got...)
 	}
 	return hs
+}
+
+// wantOffsets ends the test unless the log has the given log start offset and log end offset.
+func wantOffsets(t expect.T, when string, l *Log, start, end int64) {
+	t.Helper()
+	startMatches := expect.Equal(t, "log start offset "+when, l.LogStartOffset(), start)
+	endMatches := expect.Equal(t, "log end offset "+when, l.LogEndOffset(), end)
+	if !startMatches || !endMatches {
+		t.FailNow()
+	}
+}
+
+// wantBatches ends the test unless the two lists have the same batches.
+func wantBatches(t expect.T, what string, got, want []batch.Header) {
+	t.Helper()
+	if !slices.Equal(got, want) {
+		expect.RequireEqual(t, what, got, want)
+	}
+}
+
+// baseOffsets returns the base offset of each batch.
+func baseOffsets(headers []batch.Header) []int64 {
+	var offsets []int64
+	for _, h := range headers {
+		offsets = append(offsets, h.BaseOffset)
+	}
+	return offsets
 }
 
 func TestLog_LOG_01_offsets_are_dense_across_rolls_and_restarts(t *testing.T) {
@@ -211,30 +276,24 @@ func TestLog_LOG_01_offsets_are_dense_across_rolls_and_restarts(t *testing.T) {
 			for round := range 4 {
 				for i := range 30 {
 					info := mustAppend(t, l, produce{n: 1 + i%3, size: 100})
-					if info.FirstOffset != next {
-						t.Fatalf("round %d: first offset %d, want %d", round, info.FirstOffset, next)
-					}
+					expect.RequireEqual(t, fmt.Sprintf("first offset of append %d in round %d", i, round), info.FirstOffset, next)
 					next = info.LastOffset + 1
 				}
 				l = reopen.fn(t, l)
-				if l.LogEndOffset() != next {
-					t.Fatalf("round %d: end %d after reopening, want %d", round, l.LogEndOffset(), next)
-				}
+				expect.RequireEqual(t, fmt.Sprintf("log end offset after the restart of round %d", round), l.LogEndOffset(), next)
 			}
 			if n := len(l.view.Load().segments); n < 4 {
-				t.Fatalf("only %d segments", n)
+				t.Fatalf("segments: got %d, want at least 4", n)
 			}
+
 			for _, maxBytes := range []int64{1, 500, 1000, 1 << 20} {
 				at := int64(0)
 				for _, h := range readAll(t, l, maxBytes) {
-					if h.BaseOffset != at {
-						t.Fatalf("maxBytes %d: batch at %d, want %d", maxBytes, h.BaseOffset, at)
-					}
+					expect.RequireEqual(t, fmt.Sprintf("base offset of the next batch, in reads of %d bytes", maxBytes), h.BaseOffset,
+						at)
 					at = h.NextOffset()
 				}
-				if at != next {
-					t.Fatalf("maxBytes %d: read to %d, want %d", maxBytes, at, next)
-				}
+				expect.RequireEqual(t, fmt.Sprintf("end of the last batch, in reads of %d bytes", maxBytes), at, next)
 			}
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -15,9 +16,9 @@ func consumeAll(t *testing.T, l *Log, upTo int64) (all []batch.Header) {
 	for offset := l.LogStartOffset(); offset < upTo; {
 		r := testkit.Must(l.ReadAsConsumer(offset, upTo, 1<<20, true))
 		if r.Bytes == 0 {
-			t.Fatalf("the consumer is stalled at offset %d", offset)
+			t.Fatalf("read at offset %d: got no bytes, so the consumer is stalled; want a batch", offset)
 		}
-		testkit.Must(l.AbortedTxns(offset, r.Next))
+		mustListAborted(t, l, offset, r.Next)
 		all = append(all, headersOf(t, testkit.Must(r.Copy()))...)
 		r.Release()
 		offset = all[len(all)-1].NextOffset()
@@ -31,23 +32,26 @@ func TestLosses_AreSkippedUntilTheyAreRepaired(t *testing.T) {
 			t.Run(fmt.Sprint(f.name, " ", i), func(t *testing.T) {
 				l, good, hole := openDamaged(t, f, i)
 				absent, bytes := l.Losses().Absent()
-				wantEqual(t, "absent", len(absent) > 0 && bytes > 0, f.atOpen)
+				expect.Equal(t, fmt.Sprintf("Absent reports a loss (%v, %d bytes)", absent, bytes), len(absent) > 0 && bytes > 0,
+					f.atOpen)
+
 				l.Losses().Set([]Loss{{OffsetRange: hole}})
 				want := slices.DeleteFunc(readAll(t, good, 1<<20), func(h batch.Header) bool {
 					return hole.Start <= h.BaseOffset && h.BaseOffset < hole.End
 				})
-				wantEqual(t, "the batches", consumeAll(t, l, l.LogEndOffset()), want)
-				wantEqual(t, "the start", l.FirstSurvivingOffset(), want[0].BaseOffset)
-				testkit.Must(l.OffsetForTimestamp(0, l.LogEndOffset()))
-				testkit.Must(l.MaxTimestamp(l.LogEndOffset()))
+				expect.Equal(t, "batches that a consumer gets", consumeAll(t, l, l.LogEndOffset()), want)
+				expect.Equal(t, "first surviving offset", l.FirstSurvivingOffset(), want[0].BaseOffset)
+				mustFindTimestamp(t, l, 0, l.LogEndOffset())
+				mustFindMaxTimestamp(t, l, l.LogEndOffset())
 				upToHole := consumeAll(t, l, hole.End)
-				wantEqual(t, "records in the last batch", upToHole[len(upToHole)-1].NumRecords, 0)
+				expect.Equal(t, "records in the batch that stands in for the loss", upToHole[len(upToHole)-1].NumRecords, 0)
 				_, err := l.Read(hole.Start, hole.End, 1, true)
-				wantError(t, "a backup's read", err, ErrDamaged)
+				expect.ErrorIs(t, "a backup's read", err, ErrDamaged)
 
 				testkit.Check(t, l.Repair(repairFrom(good)))
 				wantSameState(t, l, good)
-				wantEqual(t, "after the repair", consumeAll(t, l, l.LogEndOffset()), readAll(t, good, 1<<20))
+				expect.Equal(t, "batches that a consumer gets after the repair", consumeAll(t, l, l.LogEndOffset()),
+					readAll(t, good, 1<<20))
 			})
 		}
 	}
@@ -76,6 +80,7 @@ func TestLosses_CompactionContinuesAfterThemAndKeepsTombstones(t *testing.T) {
 		}
 		return offsets
 	}
+
 	write("a", []byte("v"))
 	write("lost", []byte("v"))
 	write("a", nil)
@@ -83,12 +88,12 @@ func TestLosses_CompactionContinuesAfterThemAndKeepsTombstones(t *testing.T) {
 	hole := applyFault(t, fsys, removeSegment, 1)
 	l = openTest(t, fsys, cfg, OpenOptions{CleanShutdown: true})
 	l.Losses().Set([]Loss{{OffsetRange: hole}})
-	wantEqual(t, "before the acknowledgement", compactTwice(), []int64{0, 2, 4})
+	expect.Equal(t, "offsets that compaction leaves before the loss is acknowledged", compactTwice(), []int64{0, 2, 4})
 	wantDamaged(t, l, hole)
 
 	l.Losses().Set([]Loss{{OffsetRange: hole, Acknowledged: true}})
 	testkit.Check(t, l.Losses().GiveUp([]OffsetRange{hole}, testNow))
-	wantEqual(t, "after it", compactTwice(), []int64{6})
+	expect.Equal(t, "offsets that compaction leaves after the loss is given up", compactTwice(), []int64{6})
 }
 
 func TestReject_StopsNoConsumerAndWithdrawsNothingWithoutItsReplacement(t *testing.T) {
@@ -97,9 +102,9 @@ func TestReject_StopsNoConsumerAndWithdrawsNothingWithoutItsReplacement(t *testi
 	before := OffsetRange{Start: hole.Start - 1, End: hole.End}
 	testkit.Check(t, l.Reject(testkit.Must(l.Fingerprints(before)).Batches[0], testNow))
 	testkit.Check(t, l.Repair(repairFrom(partial)))
-	wantEqual(t, "the batches", consumeAll(t, l, l.LogEndOffset()), want)
+	expect.Equal(t, "batches that a consumer gets", consumeAll(t, l, l.LogEndOffset()), want)
 	_, err := l.ReadAsFollower(hole.Start, hole.End, 1, true)
-	wantError(t, "a follower's read", err, ErrDamaged)
+	expect.ErrorIs(t, "a follower's read", err, ErrDamaged)
 }
 
 func TestRetention_DoesNotWaitForARemovedFileToBeRestored(t *testing.T) {
@@ -109,9 +114,10 @@ func TestRetention_DoesNotWaitForARemovedFileToBeRestored(t *testing.T) {
 	workload(t, l)
 	removed := applyFault(t, l.fs, removeSegment, 0)
 	l.CheckFiles()
-	wantEqual(t, "has suspects", l.HasSuspects(), true)
-	testkit.Must(l.ApplyRetention(testNow, l.LogEndOffset()))
+	expect.Equal(t, "the log has suspect segments", l.HasSuspects(), true)
+	mustRetain(t, l, testNow, l.LogEndOffset())
 	if start := l.LogStartOffset(); start <= removed.End {
-		t.Errorf("the log still starts at offset %d", start)
+		t.Errorf("log start offset after retention: got %d, want more than %d, the end of the removed segment", start,
+			removed.End)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -45,7 +46,7 @@ func TestLostEnd_is_damage_until_its_loss_is_accepted(t *testing.T) {
 					defer l.Discard()
 					verifyAll(t, l)
 					wantDamaged(t, l)
-					wantEqual(t, "log end offset", l.LogEndOffset(), lost.End)
+					expect.Equal(t, "log end offset", l.LogEndOffset(), lost.End)
 				})
 			}
 		}
@@ -61,7 +62,7 @@ func TestLostEnd_is_repaired_by_putting_the_file_back(t *testing.T) {
 	spit(t, fsys, path, content)
 	l := openTest(t, fsys, DefaultLogConfig(), o)
 	defer l.Discard()
-	wantEqual(t, "offset reached", testkit.Must(readUntilError(t, l, 0)), o.RecoveryPoint)
+	expect.Equal(t, "offset that a reader reaches", testkit.Must(readUntilError(t, l, 0)), o.RecoveryPoint)
 }
 
 func TestOnlyCopy_ignores_a_log_start_offset_that_only_the_checkpoint_has(t *testing.T) {
@@ -72,5 +73,5 @@ func TestOnlyCopy_ignores_a_log_start_offset_that_only_the_checkpoint_has(t *tes
 	o.ExpectManifest, o.LogStart = true, o.RecoveryPoint+1
 	l = openTest(t, fsys, DefaultLogConfig(), o)
 	defer l.Discard()
-	wantEqual(t, "log start offset", l.LogStartOffset(), 0)
+	expect.Equal(t, "log start offset", l.LogStartOffset(), 0)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
@@ -34,7 +35,7 @@ func TestGaps_InASegmentThatNeverHadOneAreDamage(t *testing.T) {
 
 				o.open(cleanConfig(), replicaOptions(clean, batches))
 				wantDamaged(t, o.Log, OffsetRange{Start: int64(cut), End: int64(cut) + 1})
-				wantEqual(t, "log end offset", o.LogEndOffset(), batches)
+				expect.Equal(t, "log end offset", o.LogEndOffset(), batches)
 			})
 		}
 	}
@@ -52,7 +53,7 @@ func TestGaps_AWrongOffsetInTheLastBatchIsFoundAfterACrash(t *testing.T) {
 		spit(t, o.mem, o.fileName(0, suffixLog), b)
 
 		o.open(cleanConfig(), replicaOptions(false, recoveryPoint))
-		wantEqual(t, "log end offset", o.LogEndOffset(), 2)
+		expect.Equal(t, fmt.Sprintf("log end offset with the recovery point %d", recoveryPoint), o.LogEndOffset(), 2)
 	}
 }
 
@@ -76,7 +77,7 @@ func TestGaps_ThatAFollowerFetchedAreNotDamage(t *testing.T) {
 			o.open(cleanConfig(), replicaOptions(false, 0))
 			verifyAll(t, o.Log)
 			wantDamaged(t, o.Log)
-			wantEqual(t, "log end offset", o.LogEndOffset(), 10)
+			expect.Equal(t, "log end offset", o.LogEndOffset(), 10)
 		})
 	}
 }
@@ -136,13 +137,14 @@ func TestDeletionsRemovedBelow_CoversTombstonesAndMarkers(t *testing.T) {
 				l.now += 1000
 				return l.DeletionsRemovedBelow()
 			}
-			wantEqual(t, "before the horizon", pass(false), 0)
-			wantEqual(t, "while a replica is out of sync", pass(true), 0)
-			wantEqual(t, "after the horizon", pass(false), 2)
+
+			expect.Equal(t, "DeletionsRemovedBelow before the horizon", pass(false), 0)
+			expect.Equal(t, "DeletionsRemovedBelow while a replica is out of sync", pass(true), 0)
+			expect.Equal(t, "DeletionsRemovedBelow after the horizon", pass(false), 2)
 			l.reopen(false)
-			wantEqual(t, "after a crash", l.DeletionsRemovedBelow(), 2)
+			expect.Equal(t, "DeletionsRemovedBelow after a crash", l.DeletionsRemovedBelow(), 2)
 			testkit.Check(t, l.Reset(7))
-			wantEqual(t, "after a reset", l.DeletionsRemovedBelow(), 0)
+			expect.Equal(t, "DeletionsRemovedBelow after a reset", l.DeletionsRemovedBelow(), 0)
 		})
 	}
 }
@@ -156,10 +158,12 @@ func TestCleanedBelow_ACheckpointThatIsNewerThanTheLogIsNotBelieved(t *testing.T
 	l.put(kv{"a", ""})
 	l.newSegment()
 	testkit.Check(t, l.Close(testNow))
+
 	for checkpoint, want := range map[int64]int64{0: 0, 1: 1, 2: 1} {
 		options := replicaOptions(true, 2)
 		options.FirstDirty = checkpoint
-		wantEqual(t, "first dirty offset", openTest(t, l.fs, cleanConfig(), options).FirstDirtyOffset(), want)
+		expect.Equal(t, fmt.Sprintf("first dirty offset with %d in the checkpoint", checkpoint),
+			openTest(t, l.fs, cleanConfig(), options).FirstDirtyOffset(), want)
 	}
 }
 
@@ -178,10 +182,11 @@ func TestDeletionsRemovedBelow_ASegmentFromBeforeTheCompactionIsDamage(t *testin
 		l.newSegment()
 		l.compact()
 	}
+
 	testkit.Check(t, l.Close(testNow))
 	spit(t, l.fs, path, before)
 	if damaged := openTest(t, l.fs, cfg, replicaOptions(true, 4)).Damaged(); len(damaged) == 0 || damaged[0].Start != 0 {
-		t.Errorf("the damaged offsets are %v", damaged)
+		t.Errorf("damaged offsets: got %v, want a range that starts at 0", damaged)
 	}
 }
 
@@ -199,7 +204,7 @@ func TestTxnsCheckedBelow_ALostIndexIsRebuilt(t *testing.T) {
 			o.open(DefaultLogConfig(), replicaOptions(false, 0))
 			mustAppend(t, o.Log, txn(1, 0, 0))
 			endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
-			want := testkit.Must(o.AbortedTxns(0, 2))
+			want := mustListAborted(t, o.Log, 0, 2)
 			if c.roll {
 				o.rollSegment()
 			}
@@ -212,7 +217,7 @@ func TestTxnsCheckedBelow_ALostIndexIsRebuilt(t *testing.T) {
 				testkit.Check(t, o.mem.Remove(o.Dir()+"/"+name))
 			}
 			o.open(DefaultLogConfig(), replicaOptions(c.clean, 2))
-			wantEqual(t, "aborted transactions", testkit.Must(o.AbortedTxns(0, 2)), want)
+			expect.Equal(t, "aborted transactions", mustListAborted(t, o.Log, 0, 2), want)
 		})
 	}
 }

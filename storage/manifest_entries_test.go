@@ -1,10 +1,12 @@
 package storage
 
 import (
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -63,7 +65,7 @@ func TestRoll_WritesManifestBytesInProportionToTheSegments(t *testing.T) {
 	for _, synced := range []bool{false, true} {
 		few, many := written(20, synced), written(200, synced)
 		t.Logf("synced %v: %d bytes for 20 rolls, %d for 200", synced, few, many)
-		wantEqual(t, "bytes for ten times the rolls", many, 10*few)
+		expect.Equal(t, fmt.Sprintf("bytes written for ten times the rolls (synced: %t)", synced), many, 10*few)
 	}
 }
 
@@ -72,23 +74,25 @@ var fullDisk = failingOps(vfs.OpWrite, "", syscall.ENOSPC)
 
 func TestDamage_IsRememberedThroughRetentionOnAFullDisk(t *testing.T) {
 	for _, stored := range []bool{false, true} {
-		fsys, good, hole := damagedLog(t, removeAllFiles, 2)
-		mem, end := fsys.(*vfs.Mem), good.LogEndOffset()
-		testkit.Check(t, mem.SyncDir("/"))
-		l := openTest(t, mem, testConfig(), OpenOptions{CleanShutdown: true, RecoveryPoint: end, OnlyCopy: true})
-		if stored {
+		t.Run(fmt.Sprintf("stored=%t", stored), func(t *testing.T) {
+			fsys, good, hole := damagedLog(t, removeAllFiles, 2)
+			mem, end := fsys.(*vfs.Mem), good.LogEndOffset()
+			testkit.Check(t, mem.SyncDir("/"))
+			l := openTest(t, mem, testConfig(), OpenOptions{CleanShutdown: true, RecoveryPoint: end, OnlyCopy: true})
+			if stored {
+				testkit.Check(t, l.Sync())
+			}
+			for i, want := range [][]OffsetRange{{hole}, {hole}, nil} {
+				mem.SetFault(fullDisk)
+				_, _, err := l.DropOldest(testNow, end, 1)
+				testkit.Check(t, err)
+				mem = mem.Crash(vfs.CrashOptions{})
+				l = openTest(t, mem, testConfig(), OpenOptions{RecoveryPoint: end, OnlyCopy: true})
+				wantDamaged(t, l, want...)
+				expect.Equal(t, fmt.Sprintf("log start offset after deletion %d", i), l.LogStartOffset(), good.view.Load().endOf(i))
+			}
 			testkit.Check(t, l.Sync())
-		}
-		for i, want := range [][]OffsetRange{{hole}, {hole}, nil} {
-			mem.SetFault(fullDisk)
-			_, _, err := l.DropOldest(testNow, end, 1)
-			testkit.Check(t, err)
-			mem = mem.Crash(vfs.CrashOptions{})
-			l = openTest(t, mem, testConfig(), OpenOptions{RecoveryPoint: end, OnlyCopy: true})
-			wantDamaged(t, l, want...)
-			wantEqual(t, "log start offset", l.LogStartOffset(), good.view.Load().endOf(i))
-		}
-		testkit.Check(t, l.Sync())
-		wantEqual(t, "manifests once there is space", files(t, mem, suffixTemp), []string{l.Dir() + "/" + manifest.File})
+			expect.Equal(t, "manifests once there is space", files(t, mem, suffixTemp), []string{l.Dir() + "/" + manifest.File})
+		})
 	}
 }

@@ -1,15 +1,13 @@
 package storage
 
 import (
-	"errors"
-	"fmt"
 	"testing"
 
-	"pgregory.net/rapid"
-
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
+	"pgregory.net/rapid"
 )
 
 // modelLog is the simplest possible implementation of a log.
@@ -38,7 +36,7 @@ func (m *modelLog) truncate(offset int64) {
 }
 
 // A log behaves like its model in any sequence of appends, reads, syncs, truncations, trims and restarts.
-func TestModel_LOG_01_03_04_FETCH_01_04_06_13(t *testing.T) {
+func TestModel_LOG_01_03_04_FETCH_01_04_06_13_a_log_behaves_like_a_list_of_batches(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 		testkit.Check(t, fsys.MkdirAll("/data"))
@@ -56,6 +54,7 @@ func TestModel_LOG_01_03_04_FETCH_01_04_06_13(t *testing.T) {
 		}
 		l := open(OpenOptions{})
 		m := modelLog{seq: map[int64]int32{}}
+
 		t.Repeat(map[string]func(*rapid.T){
 			"append": func(t *rapid.T) {
 				p := produce{n: rapid.IntRange(1, 4).Draw(t, "records"), size: rapid.IntRange(0, 200).Draw(t, "size")}
@@ -67,9 +66,9 @@ func TestModel_LOG_01_03_04_FETCH_01_04_06_13(t *testing.T) {
 				}
 				b := p.batch()
 				info, err := appendAsLeader(l, testNow, 0, OriginClient, b)
-				if err != nil || info.FirstOffset != m.end || info.Duplicate {
-					t.Fatalf("%+v, %v; the model's end is %d", info, err, m.end)
-				}
+				expect.RequireNoError(t, "append", err)
+				expect.RequireEqual(t, "first offset of the append", info.FirstOffset, m.end)
+				expect.RequireEqual(t, "the new batch is a duplicate", info.Duplicate, false)
 				h, _ := batch.ParseHeader(b)
 				m.batches = append(m.batches, h)
 				m.end = info.LastOffset + 1
@@ -81,9 +80,7 @@ func TestModel_LOG_01_03_04_FETCH_01_04_06_13(t *testing.T) {
 				atLeastOne := rapid.Bool().Draw(t, "atLeastOne")
 				r, err := l.Read(offset, upTo, maxBytes, atLeastOne)
 				if offset < m.start || offset > m.end {
-					if !errors.Is(err, ErrOffsetOutOfRange) {
-						t.Fatalf("out of range: %v", err)
-					}
+					expect.RequireErrorIs(t, "read outside the log", err, ErrOffsetOutOfRange)
 					return
 				}
 				testkit.Check(t, err)
@@ -92,6 +89,7 @@ func TestModel_LOG_01_03_04_FETCH_01_04_06_13(t *testing.T) {
 					raw = append(raw, c.Bytes...)
 				}
 				r.Release()
+
 				var want []batch.Header
 				size := int64(0)
 				for _, b := range m.batches {
@@ -104,6 +102,7 @@ func TestModel_LOG_01_03_04_FETCH_01_04_06_13(t *testing.T) {
 					want = append(want, b)
 					size += int64(b.Size())
 				}
+
 				var got []batch.Header
 				for rest := raw; len(rest) > 0; {
 					h, err := batch.ParseHeader(rest)
@@ -113,9 +112,8 @@ func TestModel_LOG_01_03_04_FETCH_01_04_06_13(t *testing.T) {
 				}
 				// A read ends with its segment, so it may return less than the model, but not nothing if there is something to
 				// read.
-				if len(got) > len(want) || fmt.Sprint(got) != fmt.Sprint(want[:len(got)]) || len(got) == 0 && len(want) > 0 {
-					t.Fatalf("read [%d, %d) of %d bytes: %v, want %v", offset, upTo, maxBytes, got, want)
-				}
+				wantBatches(t, "batches of the read", got, want[:min(max(len(got), 1), len(want))])
+
 				next := offset
 				if len(got) > 0 {
 					next = got[len(got)-1].NextOffset()
@@ -128,15 +126,13 @@ func TestModel_LOG_01_03_04_FETCH_01_04_06_13(t *testing.T) {
 					}
 				}
 				if r.Next < next || r.Next > follows {
-					t.Fatalf("next %d, want %d to %d", r.Next, next, follows)
+					t.Fatalf("next offset of the read: got %d, want %d to %d", r.Next, next, follows)
 				}
 			},
 			"sync": func(t *rapid.T) {
 				testkit.Check(t, l.Sync())
 				saved.recoveryPoint = l.DurableEndOffset()
-				if saved.recoveryPoint != m.end {
-					t.Fatalf("durable %d of %d", saved.recoveryPoint, m.end)
-				}
+				expect.RequireEqual(t, "durable end offset after a sync", saved.recoveryPoint, m.end)
 			},
 			"truncate": func(t *rapid.T) {
 				offset := rapid.Int64Range(m.start, m.end+1).Draw(t, "offset")
@@ -167,7 +163,8 @@ func TestModel_LOG_01_03_04_FETCH_01_04_06_13(t *testing.T) {
 					Seed: rapid.Uint64().Draw(t, "seed")})
 				l = open(OpenOptions{RecoveryPoint: saved.recoveryPoint, LogStart: saved.logStart})
 				if l.LogEndOffset() < saved.recoveryPoint {
-					t.Fatalf("synced up to %d, there is %d", saved.recoveryPoint, l.LogEndOffset())
+					t.Fatalf("log end offset after a power failure: got %d, want at least the synced offset %d", l.LogEndOffset(),
+						saved.recoveryPoint)
 				}
 				m.start = max(m.start, saved.logStart)
 				m.truncate(l.LogEndOffset())
@@ -177,9 +174,7 @@ func TestModel_LOG_01_03_04_FETCH_01_04_06_13(t *testing.T) {
 				m.start = l.LogStartOffset()
 			},
 			"": func(t *rapid.T) {
-				if l.LogStartOffset() != m.start || l.LogEndOffset() != m.end {
-					t.Fatalf("log [%d, %d), model [%d, %d)", l.LogStartOffset(), l.LogEndOffset(), m.start, m.end)
-				}
+				wantOffsets(t, "compared with the model", l, m.start, m.end)
 			},
 		})
 	})

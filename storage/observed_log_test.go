@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"log/slog"
 	"path"
@@ -29,6 +28,7 @@ type observedLog struct {
 }
 
 func newObservedLog(t *testing.T, cfg LogConfig) *observedLog {
+	t.Helper()
 	o := &observedLog{t: t, mem: testDirFS(t).(*vfs.Mem)}
 	testkit.Check(t, o.mem.SyncDir("/"))
 	o.mem.SetFault(func(op vfs.Op) error {
@@ -139,7 +139,7 @@ func (o *observedLog) wantNoReaders() {
 	o.t.Helper()
 	for _, s := range o.view.Load().segments {
 		if h := s.handle.Load(); h != nil && h.refs.Load() != 1 {
-			o.t.Errorf("segment %d has %d references", s.base, h.refs.Load())
+			o.t.Errorf("references to the files of segment %d: got %d, want only the segment's own", s.base, h.refs.Load())
 		}
 	}
 }
@@ -161,11 +161,4 @@ func fileWith(t *testing.T, content []byte) (*vfs.Mem, vfs.File) {
 
 func failingOps(kind vfs.OpKind, suffix string, err error) vfs.Fault {
 	return vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == kind && strings.HasSuffix(op.Name, suffix) }, err)
-}
-
-func wantError(t *testing.T, what string, got, want error) {
-	t.Helper()
-	if !errors.Is(got, want) {
-		t.Errorf("%s: got the error %v, want %v", what, got, want)
-	}
 }

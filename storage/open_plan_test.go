@@ -3,10 +3,11 @@ package storage
 import (
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage/manifest"
 )
 
-func TestPlanOpen(t *testing.T) {
+func TestPlanOpen_decides_what_happens_to_each_file(t *testing.T) {
 	logFile := func(base int64) string { return offsetFile(base, suffixLog) }
 	closed := []manifest.Record{{Entry: manifest.Entry{Start: 0, End: 10}}}
 	listed := manifest.Stored{Found: true, Records: closed, DurableEnd: 10}
@@ -47,6 +48,6 @@ func TestPlanOpen(t *testing.T) {
 		for _, file := range c.files {
 			d.add(file)
 		}
-		wantEqual(t, name, planOpen(&d, &c.options), c.want)
+		expect.Equal(t, name+": the plan", planOpen(&d, &c.options), c.want)
 	}
 }

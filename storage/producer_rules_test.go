@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -27,15 +28,16 @@ func TestExpectedSequence_IsTheLowestOfTheLatestEpoch(t *testing.T) {
 		{{1, 5}, {1, 5}}, {{1, 6}, {1, 5}}, {{0, 2}, {1, 5}}, {{1, 4}, {1, 4}}, {{2, 9}, {2, 9}},
 	} {
 		s.recordExpectedSequence(0, step[0].epoch, step[0].sequence)
-		wantEqual(t, fmt.Sprint(step), s.expected[0], step[1])
+		expect.Equal(t, fmt.Sprintf("expected sequence after recording %+v", step[0]), s.expected[0], step[1])
 	}
+
 	for id := range int64(maxExpected) {
 		s.recordExpectedSequence(id, 3, 0)
 	}
 	s.recordExpectedSequence(0, 4, 0)
-	wantEqual(t, "entries at the limit", len(s.expected), maxExpected)
+	expect.Equal(t, "expected sequences at the limit", len(s.expected), maxExpected)
 	s.recordExpectedSequence(maxExpected, 0, 0)
-	wantEqual(t, "entries beyond it", len(s.expected), 1)
+	expect.Equal(t, "expected sequences beyond the limit", len(s.expected), 1)
 }
 
 func TestRecordRejectedBatch_AppliesOnlyToUnknownProducers(t *testing.T) {
@@ -47,7 +49,8 @@ func TestRecordRejectedBatch_AppliesOnlyToUnknownProducers(t *testing.T) {
 	l.recordRejectedBatch(OriginCoordinator, producerHeader(0, idem(4, 0, 5, 1)))
 	l.TxnPoint(1, 0, 7)
 	l.TxnPoint(5, 0, batch.NoSequence)
-	wantEqual(t, "expected", l.producers.expected, map[int64]expectedSequence{3: {0, 5}})
+	expect.Equal(t, "expected sequences", l.producers.expected, map[int64]expectedSequence{3: {0, 5}})
+
 	for _, c := range []struct {
 		origin Origin
 		p      produce
@@ -57,7 +60,8 @@ func TestRecordRejectedBatch_AppliesOnlyToUnknownProducers(t *testing.T) {
 		{OriginClient, idem(3, 1, 6, 1), nil}, {OriginCoordinator, idem(3, 0, 6, 1), nil},
 		{OriginClient, idem(1, 0, 0, 2), ErrOutOfOrderSequence}, {OriginCoordinator, idem(1, 0, 9, 1), nil},
 	} {
-		wantError(t, fmt.Sprintf("%+v", c),
+		expect.ErrorIs(t, fmt.Sprintf("check of producer %d, epoch %d, sequence %d, origin %d", c.p.pid, c.p.epoch, c.p.seq,
+			c.origin),
 			l.producers.check(&LeaderAppend{Origin: c.origin}, producerHeader(1, c.p), nil, 1), c.want)
 	}
 }
@@ -67,35 +71,34 @@ func TestFirstUnstableOffset_FollowsMarkersAndTheHighWatermark(t *testing.T) {
 	for id := range int64(3) {
 		mustAppend(t, l, txn(id, 0, 0))
 	}
-	want := func(first int64) {
-		t.Helper()
-		got, ok := l.FirstUnstableOffset()
-		wantEqual(t, "first unstable and last stable offset", []any{got, ok}, []any{max(first, 0), first >= 0})
-	}
-	wantEqual(t, "ongoing", []bool{ongoing(l, 0, 0), ongoing(l, 0, 1), ongoing(l, 9, 0)}, []bool{true, false, false})
+	expect.Equal(t, "producer 0 has an ongoing transaction", ongoing(l, 0, 0), true)
+	expect.Equal(t, "producer 0 has an ongoing transaction in another epoch", ongoing(l, 0, 1), false)
+	expect.Equal(t, "an unknown producer has an ongoing transaction", ongoing(l, 9, 0), false)
+
 	l = reopenClean(t, l)
 	l.SetHighWatermark(3)
-	wantEqual(t, "last stable offset", l.lastStable(l.view.Load()), 0)
+	expect.Equal(t, "last stable offset", l.lastStable(l.view.Load()), 0)
 	_, err := appendAsLeader(l, testNow, 0, OriginClient, idem(0, 0, 1, 1).batch())
-	wantError(t, "a batch outside the open transaction", err, ErrInvalidTxnState)
-	wantError(t, "a marker without a new epoch", l.producers.check(&LeaderAppend{BumpedEpoch: true},
+	expect.ErrorIs(t, "a batch outside the open transaction", err, ErrInvalidTxnState)
+	expect.ErrorIs(t, "a marker without a new epoch", l.producers.check(&LeaderAppend{BumpedEpoch: true},
 		new(testkit.Must(batch.ParseHeader(batch.EndTxnMarker(0, 0, 0, batch.ControlAbort, 0)))), nil, 3),
 		ErrInvalidProducerEpoch)
-	wantError(t, "an open transaction needs no verification",
+	expect.ErrorIs(t, "a batch of an open transaction, which needs no verification",
 		l.producers.check(&LeaderAppend{Verified: &TxnPoint{epoch: 9}},
 			producerHeader(3, txn(0, 0, 1)), nil, 3), nil)
+
 	endTxn(t, l, 1, 0, batch.ControlCommit, 0)
-	want(0)
+	wantFirstUnstable(t, "after the second transaction has ended", l, 0)
 	endTxn(t, l, 0, 0, batch.ControlCommit, 0)
 	for _, step := range [][2]int64{{3, 0}, {4, 0}, {5, 2}} {
 		l.SetHighWatermark(step[0])
-		want(step[1])
+		wantFirstUnstable(t, fmt.Sprintf("with the high watermark %d", step[0]), l, step[1])
 	}
 	endTxn(t, l, 2, 0, batch.ControlCommit, 0)
-	want(2)
+	wantFirstUnstable(t, "before the last marker is replicated", l, 2)
 	l.SetHighWatermark(6)
-	want(-1)
-	wantEqual(t, "SetHighWatermark needs the lock", l.producers.hasUnstable.Load(), false)
+	wantFirstUnstable(t, "after the last marker is replicated", l, -1)
+	expect.Equal(t, "SetHighWatermark needs the lock", l.producers.hasUnstable.Load(), false)
 }
 
 func TestProducerExpiry_EvictsEarlierAboveTheLimits(t *testing.T) {
@@ -112,17 +115,19 @@ func TestProducerExpiry_EvictsEarlierAboveTheLimits(t *testing.T) {
 		for id := c.producers - c.left; id < c.producers; id++ {
 			ids = append(ids, id)
 		}
-		wantEqual(t, fmt.Sprintf("%+v", c), slices.Sorted(maps.Keys(l.producers.producers)), ids)
+		expect.Equal(t, fmt.Sprintf("producers left of %d after %d idle ms", c.producers, c.idle),
+			slices.Sorted(maps.Keys(l.producers.producers)), ids)
 	}
+
 	l := openTest(t, testDirFS(t), DefaultLogConfig(), OpenOptions{})
 	mustAppend(t, l, txn(1, 0, 0))
 	mustAppend(t, l, idem(2, 0, 0, 1))
 	mustAppend(t, l, txn(2, 0, 1))
 	mustAppend(t, l, idem(3, 0, 0, 1))
 	mustAppend(t, l, idem(4, 0, 0, 1))
-	wantEqual(t, "more to evict", []bool{l.producers.expire(2*testNow, 1), l.producers.expire(2*testNow, 5)},
-		[]bool{true, false})
-	wantEqual(t, "producers with open transactions", len(l.Producers()), 2)
+	expect.Equal(t, "there is more to evict after one eviction", l.producers.expire(2*testNow, 1), true)
+	expect.Equal(t, "there is more to evict after up to five more", l.producers.expire(2*testNow, 5), false)
+	expect.Equal(t, "producers with open transactions", len(l.Producers()), 2)
 }
 
 func TestProducerSnapshot_KeepsWindowsMarkersAndOpenTransactions(t *testing.T) {
@@ -132,15 +137,16 @@ func TestProducerSnapshot_KeepsWindowsMarkersAndOpenTransactions(t *testing.T) {
 	endTxn(t, l, 3, 2, batch.ControlAbort, 6)
 	mustAppend(t, l, produce{producer: true, pid: 2, n: 3, ts: testNow - 2})
 	mustAppend(t, l, produce{producer: true, pid: 2, seq: 3, ts: testNow - 1})
+
 	encoded := l.producers.encode()
 	var s producerState
 	testkit.Check(t, s.decode(encoded, 7, testNow))
-	wantEqual(t, "open transactions", s.open, []openTxn{{5, 0, -1}, {4, 1, -1}})
+	expect.Equal(t, "open transactions", s.open, []openTxn{{5, 0, -1}, {4, 1, -1}})
 	for id, p := range l.producers.producers {
-		wantEqual(t, fmt.Sprint("batches of ", id), s.producers[id].batches, p.batches)
+		expect.Equal(t, fmt.Sprintf("cached batches of producer %d", id), s.producers[id].batches, p.batches)
 	}
-	wantEqual(t, "producers", s.list()[0], l.Producers()[0])
-	wantEqual(t, "capacity", cap(encoded), len(encoded))
+	expect.Equal(t, "first producer", s.list()[0], l.Producers()[0])
+	expect.Equal(t, "capacity of the encoded snapshot", cap(encoded), len(encoded))
 
 	resealed := func(b []byte) []byte {
 		binary.BigEndian.PutUint32(b[2:], crc32.Checksum(b[6:], castagnoli))
@@ -149,18 +155,21 @@ func TestProducerSnapshot_KeepsWindowsMarkersAndOpenTransactions(t *testing.T) {
 	changed := func(at int, value byte) []byte {
 		return slices.Concat(encoded[:at], []byte{value}, encoded[at+1:])
 	}
-	for _, c := range []struct {
+	for name, c := range map[string]struct {
 		b    []byte
 		want error
 	}{
-		{new(producerState).encode(), nil}, {encoded[:snapshotHeaderSize-1], errBadSnapshot}, {changed(1, 2), errBadSnapshot},
-		{changed(20, 99), errBadSnapshot}, {resealed(changed(9, 4)), errBadSnapshot},
-		{resealed(changed(6, 0xff)), errBadSnapshot},
+		"no producers":     {new(producerState).encode(), nil},
+		"a torn header":    {encoded[:snapshotHeaderSize-1], errBadSnapshot},
+		"another version":  {changed(1, 2), errBadSnapshot},
+		"a wrong checksum": {changed(20, 99), errBadSnapshot},
+		"a wrong count":    {resealed(changed(9, 4)), errBadSnapshot},
+		"a negative count": {resealed(changed(6, 0xff)), errBadSnapshot},
 	} {
-		wantError(t, "decode", new(producerState).decode(c.b, 0, 0), c.want)
+		expect.ErrorIs(t, "decoding a snapshot with "+name, new(producerState).decode(c.b, 0, 0), c.want)
 		_, f := fileWith(t, c.b)
 		_, err := checkSnapshot(f)
-		wantError(t, "checkSnapshot", err, c.want)
+		expect.ErrorIs(t, "checking a snapshot with "+name, err, c.want)
 	}
 }
 
@@ -172,8 +181,9 @@ func TestProducerSnapshots_OnlyTheLatestAndThoseAtSegmentStartsAreKept(t *testin
 		for _, offset := range offsets {
 			names = append(names, o.fileName(offset, suffixSnapshot))
 		}
-		wantEqual(t, "snapshots", files(t, o.mem, suffixSnapshot), names)
+		expect.Equal(t, "snapshot files", files(t, o.mem, suffixSnapshot), names)
 	}
+
 	testkit.Check(t, o.Snapshot())
 	o.replicateEach(1)
 	testkit.Check(t, o.Snapshot())
@@ -188,9 +198,11 @@ func TestProducerSnapshots_OnlyTheLatestAndThoseAtSegmentStartsAreKept(t *testin
 	want(2, 5, 6)
 	testkit.Check(t, o.TruncateTo(5))
 	want(2, 5)
+
 	o.reopen(false, func() { spit(t, o.mem, o.fileName(5, suffixSnapshot), []byte("corrupt")) })
 	want(2)
-	wantEqual(t, "listed, warnings", []any{o.producers.snapshots, o.takeWarnings()}, []any{[]int64{2}, 1})
+	expect.Equal(t, "listed snapshots after one was corrupt", o.producers.snapshots, []int64{2})
+	expect.Equal(t, "warnings", o.takeWarnings(), 1)
 }
 
 func TestStateAt_ReplaysOnlyWhatItsSnapshotsAreMissing(t *testing.T) {
@@ -200,7 +212,7 @@ func TestStateAt_ReplaysOnlyWhatItsSnapshotsAreMissing(t *testing.T) {
 		o.rollSegment()
 	}
 	want := testkit.Must(o.StateAt(3))
-	wantEqual(t, "epochs", want.Epochs, []EpochStart{{0, 0}, {1, 1}, {2, 2}})
+	expect.Equal(t, "leader epochs of the state at offset 3", want.Epochs, []EpochStart{{0, 0}, {1, 1}, {2, 2}})
 	replayed := func(offset int64) (segments int) {
 		for _, op := range o.opsOf(vfs.OpRead, func() { testkit.Must(o.StateAt(offset)) }) {
 			if strings.HasSuffix(op.Name, suffixLog) {
@@ -209,19 +221,29 @@ func TestStateAt_ReplaysOnlyWhatItsSnapshotsAreMissing(t *testing.T) {
 		}
 		return segments
 	}
+
 	testkit.Check(t, o.producers.dropSnapshotsBelow(o.mem, o.Dir(), 4))
-	wantEqual(t, "segments replayed", []int{replayed(1), replayed(3), replayed(3), replayed(1)}, []int{1, 2, 0, 0})
-	wantEqual(t, "rebuilt, listed", []any{testkit.Must(o.StateAt(3)), o.producers.snapshots},
-		[]any{want, []int64{1, 3, 4}})
+	expect.Equal(t, "segments replayed for offset 1", replayed(1), 1)
+	expect.Equal(t, "segments replayed for offset 3", replayed(3), 2)
+	expect.Equal(t, "segments replayed for offset 3 again", replayed(3), 0)
+	expect.Equal(t, "segments replayed for offset 1 again", replayed(1), 0)
+	expect.Equal(t, "rebuilt state at offset 3", testkit.Must(o.StateAt(3)), want)
+	expect.Equal(t, "listed snapshots", o.producers.snapshots, []int64{1, 3, 4})
+
 	o.failing = failingOps(vfs.OpCreate, "", syscall.ENOSPC)
-	wantEqual(t, "without space", []int{replayed(2), replayed(2), len(o.producers.snapshots)}, []int{1, 1, 3})
+	expect.Equal(t, "segments replayed without space for a snapshot", replayed(2), 1)
+	expect.Equal(t, "segments replayed again without space for a snapshot", replayed(2), 1)
+	expect.Equal(t, "listed snapshots without space for another", len(o.producers.snapshots), 3)
+
 	o.failing = nil
 	spit(t, o.mem, o.fileName(3, suffixSnapshot), nil)
 	o.Stop(errBoom)
-	wantEqual(t, "in a stopped log", []int{replayed(3), replayed(3)}, []int{2, 2})
+	expect.Equal(t, "segments replayed in a stopped log", replayed(3), 2)
+	expect.Equal(t, "segments replayed again in a stopped log", replayed(3), 2)
+
 	for _, offset := range []int64{0, 5} {
 		_, err := o.StateAt(offset)
-		wantError(t, "no segment ends there", err, ErrOffsetOutOfRange)
+		expect.ErrorIs(t, fmt.Sprintf("StateAt(%d), where no segment ends", offset), err, ErrOffsetOutOfRange)
 	}
 }
 
@@ -231,7 +253,8 @@ func TestProducers_AreCountedAndFoundByTheirWholeSequenceRange(t *testing.T) {
 	mustAppend(t, l, txn(2, 0, 0))
 	for _, overlapping := range []produce{idem(1, 0, 1, 1), idem(1, 0, 0, 1)} {
 		_, err := appendAsLeader(l, testNow, 0, OriginClient, overlapping.batch())
-		wantError(t, "a part of an earlier batch", err, ErrOutOfOrderSequence)
+		expect.ErrorIs(t, fmt.Sprintf("append of only sequence %d of an earlier batch", overlapping.seq), err,
+			ErrOutOfOrderSequence)
 	}
-	wantEqual(t, "evicted", l.ExpireProducers(2*testNow), 1)
+	expect.Equal(t, "evicted producers", l.ExpireProducers(2*testNow), 1)
 }

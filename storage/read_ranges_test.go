@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"reflect"
 	"slices"
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -65,9 +65,11 @@ func (o *observedLog) wantAllReads(segments [][]batch.Header) {
 				for _, atLeastOne := range []bool{true, false} {
 					want, lowest, highest := wantedRead(segments, offset, upTo, maxBytes, atLeastOne)
 					r := testkit.Must(o.Read(offset, upTo, maxBytes, atLeastOne))
-					if got := headersOf(o.t, contents(o.t, r)); !slices.Equal(got, want) || r.Next < lowest || r.Next > highest {
-						o.t.Fatalf("Read(%d, %d, %d, %t): %v and next %d, want %v and next %d to %d",
-							offset, upTo, maxBytes, atLeastOne, got, r.Next, want, lowest, highest)
+					got := headersOf(o.t, contents(o.t, r))
+					what := fmt.Sprintf("Read(%d, %d, %d, %t)", offset, upTo, maxBytes, atLeastOne)
+					wantBatches(o.t, "batches of "+what, got, want)
+					if r.Next < lowest || r.Next > highest {
+						o.t.Fatalf("next offset of %s: got %d, want %d to %d", what, r.Next, lowest, highest)
 					}
 				}
 			}
@@ -79,19 +81,22 @@ func (o *observedLog) wantAllReads(segments [][]batch.Header) {
 func TestRead_ReturnsExactlyTheBatchesWithinItsLimits(t *testing.T) {
 	o, segments := logWithGaps(t)
 	o.wantAllReads(segments)
-	wantEqual(t, "warnings", o.takeWarnings(), 0)
+	expect.Equal(t, "warnings", o.takeWarnings(), 0)
 }
 
 func TestRead_RebuildsAnIndexThatPointsToTheWrongPlace(t *testing.T) {
 	for _, wrong := range []offsetEntry{{2, 5}, {1, int32(3*recordBytes + 9)}} {
 		for _, offset := range []int64{10, 13} { // the index is used for the end, or for the start
-			o, segments := logWithGaps(t)
-			o.reopen(true)
-			spit(t, o.mem, o.fileName(10, suffixIndex), appendOffsetEntries(nil, []offsetEntry{wrong}))
-			want, _, _ := wantedRead(segments, offset, 34, 4*recordBytes, false)
-			got := headersOf(t, contents(t, testkit.Must(o.Read(offset, 34, 4*recordBytes, false))))
-			wantEqual(t, "batches and warnings", []any{got, o.takeWarnings()}, []any{want, 1})
-			o.wantIndexesOf(10)
+			t.Run(fmt.Sprintf("entry %v, offset %d", wrong, offset), func(t *testing.T) {
+				o, segments := logWithGaps(t)
+				o.reopen(true)
+				spit(t, o.mem, o.fileName(10, suffixIndex), appendOffsetEntries(nil, []offsetEntry{wrong}))
+				want, _, _ := wantedRead(segments, offset, 34, 4*recordBytes, false)
+				got := headersOf(t, contents(t, testkit.Must(o.Read(offset, 34, 4*recordBytes, false))))
+				expect.Equal(t, "batches of the read", got, want)
+				expect.Equal(t, "warnings", o.takeWarnings(), 1)
+				o.wantIndexesOf(10)
+			})
 		}
 	}
 }
@@ -102,11 +107,13 @@ func TestRead_NeedsNoLookupWhereAnEarlierReadBeganOrEnded(t *testing.T) {
 		return len(o.opsOf(vfs.OpRead, func() { testkit.Must(o.Read(offset, 34, maxBytes, false)).Release() }))
 	}
 	if n := reads(16, 2*recordBytes); n < 2 {
-		t.Fatalf("the first read has made %d reads", n)
+		t.Fatalf("file reads of the first read: got %d, want at least 2", n)
 	}
-	wantEqual(t, "reads when repeated, continued, at a segment's start, without a size and at the end",
-		[]int{reads(16, 2*recordBytes), reads(18, 1<<20), reads(10, 1<<20), reads(13, 0), reads(34, 1<<20)},
-		[]int{1, 1, 1, 0, 0})
+	expect.Equal(t, "file reads when it is repeated", reads(16, 2*recordBytes), 1)
+	expect.Equal(t, "file reads when it is continued", reads(18, 1<<20), 1)
+	expect.Equal(t, "file reads at a segment's start", reads(10, 1<<20), 1)
+	expect.Equal(t, "file reads for 0 bytes", reads(13, 0), 0)
+	expect.Equal(t, "file reads at the log end offset", reads(34, 1<<20), 0)
 }
 
 func TestLookups_FindTheirRecordsAroundGaps(t *testing.T) {
@@ -114,18 +121,20 @@ func TestLookups_FindTheirRecordsAroundGaps(t *testing.T) {
 	testkit.Check(t, o.AdvanceLogStart(12))
 	for _, c := range [][3]int64{{0, 34, 12}, {22, 13, 12}, {22, 12, -1}, {23, 34, 13}, {44, 34, 22}, {45, 34, 33},
 		{70, 34, 33}, {70, 33, -1}, {71, 34, -1}} {
-		wantEqual(t, fmt.Sprint("by time ", c), testkit.Must(o.OffsetForTimestamp(c[0], c[1])).Offset, c[2])
+		expect.Equal(t, fmt.Sprintf("offset for the timestamp %d, below %d", c[0], c[1]),
+			mustFindTimestamp(t, o.Log, c[0], c[1]).Offset, c[2])
 	}
-	wantEqual(t, "latest", []int64{testkit.Must(o.MaxTimestamp(34)).Offset, testkit.Must(o.MaxTimestamp(33)).Offset},
-		[]int64{33, -1})
-	wantEqual(t, "epochs", []int32{o.BatchEpoch(13), o.BatchEpoch(14), o.BatchEpoch(31), o.BatchEpoch(34)},
-		[]int32{1, -1, 2, -1})
+	expect.Equal(t, "offset of the max timestamp", mustFindMaxTimestamp(t, o.Log, 34).Offset, 33)
+	expect.Equal(t, "offset of the max timestamp if it is at the bound", mustFindMaxTimestamp(t, o.Log, 33).Offset, -1)
+	for offset, want := range map[int64]int32{13: 1, 14: -1, 31: 2, 34: -1} {
+		expect.Equal(t, fmt.Sprintf("BatchEpoch(%d)", offset), o.BatchEpoch(offset), want)
+	}
 	for offset, want := range map[int64][]int64{0: {12, 30}, 22: {22, 30}, 23: {30}, 30: {30}, 33: {33}, 34: nil} {
 		var bases []int64
 		for _, s := range testkit.Must(o.SegmentsFrom(offset)) {
 			bases = append(bases, s.Base)
 		}
-		wantEqual(t, fmt.Sprint("segments from ", offset), bases, want)
+		expect.Equal(t, fmt.Sprintf("base offsets of SegmentsFrom(%d)", offset), bases, want)
 	}
 }
 
@@ -144,7 +153,7 @@ func TestReadErrors_NeverBecomeWrongResults(t *testing.T) {
 		"SegmentsFrom":       func(l *Log) (any, error) { return l.SegmentsFrom(17) },
 		"ClosedSegment": func(l *Log) (any, error) {
 			latest, _, ok, err := l.ClosedSegment(0, 34)
-			wantEqual(t, "ok", ok, err == nil)
+			expect.Equal(t, fmt.Sprintf("ok of ClosedSegment, with the error %v", err), ok, err == nil)
 			return latest, err
 		},
 		"ApplyRetention": func(l *Log) (any, error) { return l.ApplyRetention(testNow, 30) },
@@ -164,8 +173,13 @@ func TestReadErrors_NeverBecomeWrongResults(t *testing.T) {
 			got, err := query(o.Log)
 			if n == 0 {
 				want = testkit.Must(got, err)
-			} else if reached = left <= 0; !errors.Is(err, syscall.EIO) && (err != nil || !reflect.DeepEqual(got, want)) {
-				t.Errorf("%s, read %d fails: got %v, %v, want %v", name, n, got, err, want)
+			} else {
+				reached = left <= 0
+				if !errors.Is(err, syscall.EIO) {
+					what := fmt.Sprintf("%s, which doesn't report that read %d fails", name, n)
+					expect.ErrorIs(t, what, err, nil)
+					expect.Equal(t, "result of "+what, got, want)
+				}
 			}
 			if o.Err() == nil {
 				o.wantNoReaders()
@@ -176,25 +190,28 @@ func TestReadErrors_NeverBecomeWrongResults(t *testing.T) {
 
 func TestRead_ReportsOnlyDiskFailuresToTheDataDirectory(t *testing.T) {
 	for cause, want := range map[error]int{syscall.ENXIO: 1, syscall.EMFILE: 0, syscall.ENFILE: 0} {
-		o, _ := logWithGaps(t)
-		failures := 0
-		o.dataDir.Load().failed = func(error) { failures++ }
-		_, err := o.Read(0, 34, 1, true)
-		wantError(t, "below the start", err, ErrOffsetOutOfRange)
-		o.failing = failingOps(vfs.OpRead, "", cause)
-		_, err = o.Read(13, 34, 1, true)
-		wantError(t, "read", err, ErrStorage)
-		o.Stop(errBoom)
-		_, err = o.Read(13, 34, 1, true)
-		wantError(t, "read of a stopped log", err, cause)
-		wantEqual(t, "failures", failures, want)
+		t.Run(cause.Error(), func(t *testing.T) {
+			o, _ := logWithGaps(t)
+			failures := 0
+			o.dataDir.Load().failed = func(error) { failures++ }
+			_, err := o.Read(0, 34, 1, true)
+			expect.ErrorIs(t, "read below the log start offset", err, ErrOffsetOutOfRange)
+			o.failing = failingOps(vfs.OpRead, "", cause)
+			_, err = o.Read(13, 34, 1, true)
+			expect.ErrorIs(t, "read that fails", err, ErrStorage)
+			o.Stop(errBoom)
+			_, err = o.Read(13, 34, 1, true)
+			expect.ErrorIs(t, "read of a stopped log", err, cause)
+			expect.Equal(t, "failures reported to the data directory", failures, want)
+		})
 	}
+
 	for _, err := range []error{nil, syscall.ENOSPC, vfs.ErrBudget, ErrMemoryBudget, ErrNoSpace, ErrClosed, fs.ErrClosed,
 		ErrCorruptMessage, ErrInconsistentTopicID, ErrTornBatch, ErrZeroedBatch, ErrInvalidBatch} {
-		wantEqual(t, fmt.Sprint("DiskFailed of ", err), DiskFailed(err), false)
+		expect.Equal(t, fmt.Sprint("DiskFailed of ", err), DiskFailed(err), false)
 	}
 	for _, err := range []error{errIndexCorrupt, fs.ErrNotExist, fs.ErrClosed, vfs.ErrShortRead, syscall.EIO} {
-		wantEqual(t, fmt.Sprint("a new index may fix ", err), mayBeIndexError(err), !errors.Is(err, syscall.EIO))
+		expect.Equal(t, fmt.Sprint("a new index may fix ", err), mayBeIndexError(err), !errors.Is(err, syscall.EIO))
 	}
 }
 
@@ -209,10 +226,12 @@ func TestAbortedTxns_ListsThoseThatOverlapTheRange(t *testing.T) {
 	testkit.Check(t, o.Sync())
 	mustAppend(t, o.Log, txn(3, 0, 0))
 	endTxn(t, o.Log, 3, 0, batch.ControlAbort, 0)
+
 	for range 2 {
 		for from := range int64(6) {
 			for upTo := from + 1; upTo <= 6; upTo++ {
-				wantEqual(t, fmt.Sprint(from, upTo), testkit.Must(o.AbortedTxns(from, upTo)),
+				expect.Equal(t, fmt.Sprintf("aborted transactions in [%d, %d)", from, upTo),
+					mustListAborted(t, o.Log, from, upTo),
 					slices.DeleteFunc(slices.Clone(all), func(a AbortedTxn) bool {
 						return a.LastOffset < from || a.FirstOffset >= upTo
 					}))
@@ -220,8 +239,9 @@ func TestAbortedTxns_ListsThoseThatOverlapTheRange(t *testing.T) {
 		}
 		o.reopen(false)
 	}
+
 	o.failing = failingOps(vfs.OpRead, offsetFile(3, suffixTxns), syscall.ENXIO)
 	_, err := o.AbortedTxns(0, 6)
-	wantError(t, "an index on a missing device", err, syscall.ENXIO)
-	wantEqual(t, "warnings", o.takeWarnings(), 0)
+	expect.ErrorIs(t, "AbortedTxns with an index on a missing device", err, syscall.ENXIO)
+	expect.Equal(t, "warnings", o.takeWarnings(), 0)
 }

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -63,13 +64,15 @@ func TestRecovery_ReportsWhatItTruncates(t *testing.T) {
 		for base, content := range c.segments {
 			spit(t, o.mem, o.fileName(base, suffixLog), content)
 		}
+
 		o.open(configWith(func(cfg *LogConfig) { cfg.Compact = c.compact }), c.options)
 		for i := range min(len(c.want), len(o.truncations)) {
 			if errors.Is(o.truncations[i].Cause, c.want[i].Cause) {
 				o.truncations[i].Cause = c.want[i].Cause
 			}
 		}
-		wantEqual(t, name, []any{o.LogEndOffset(), o.truncations}, []any{c.end, c.want})
+		expect.Equal(t, name+": log end offset", o.LogEndOffset(), c.end)
+		expect.Equal(t, name+": reported truncations", o.truncations, c.want)
 	}
 }
 
@@ -79,6 +82,7 @@ func TestOpenLog_ReportsEveryReadErrorAndCancellation(t *testing.T) {
 	o.rollSegment()
 	endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
 	o.Discard()
+
 	for _, cause := range []error{syscall.ENXIO, ErrClosed} {
 		for n, reached := 1, true; reached; n++ {
 			mem, left := o.mem.Clone(), n
@@ -91,11 +95,17 @@ func TestOpenLog_ReportsEveryReadErrorAndCancellation(t *testing.T) {
 				}, cause))
 			}
 			_, err := OpenLog(mem, o.Dir(), testTP, testID, o.Config(), options)
-			if reached = left <= 0; reached != errors.Is(err, cause) || reached == (len(options.DataDir.files.open) > 0) {
-				t.Errorf("%v at step %d: got %v and %d open files", cause, n, err, len(options.DataDir.files.open))
+			reached = left <= 0
+			what := fmt.Sprintf("OpenLog with %q at step %d", cause, n)
+			if reached {
+				expect.ErrorIs(t, what, err, cause)
+			} else {
+				expect.ErrorIs(t, what+", which it doesn't reach", err, nil)
 			}
+			expect.Equal(t, what+" leaves files open", len(options.DataDir.files.open) > 0, !reached)
+
 			mem.SetFault(nil)
-			wantEqual(t, "aborted at the next start",
+			expect.Equal(t, "aborted transactions at the start after "+what,
 				len(testkit.Must(openTest(t, mem, o.Config(), OpenOptions{}).AbortedTxns(0, 2))), 1)
 		}
 	}
@@ -126,13 +136,17 @@ func TestOpenLog_ChecksTheTopicID(t *testing.T) {
 			_, err = OpenLog(o.mem, o.Dir(), testTP, c.id, o.Config(), OpenOptions{StoredID: c.stored})
 		})
 		after, _ := ReadTopicID(o.mem, o.Dir())
-		wantError(t, c.file, err, c.want)
-		wantEqual(t, fmt.Sprintf("%+v", c), []any{len(reads) > 0, after}, []any{c.reads, c.after})
+		what := fmt.Sprintf("OpenLog for the ID %s, with the stored ID %s and the file %q", FormatID(c.id),
+			FormatID(c.stored), c.file)
+		expect.ErrorIs(t, what, err, c.want)
+		expect.Equal(t, what+" reads a file", len(reads) > 0, c.reads)
+		expect.Equal(t, "topic ID in the file after "+what, after, c.after)
 	}
+
 	o := newObservedLog(t, DefaultLogConfig())
 	o.failing = failingOps(vfs.OpWrite, partitionMetadataFile, syscall.ENOSPC)
 	_, err := OpenLog(o.mem, "/data/t-1", testTP, testID, o.Config(), OpenOptions{})
-	wantError(t, "without space", err, ErrNoSpace)
+	expect.ErrorIs(t, "OpenLog without space for partition.metadata", err, ErrNoSpace)
 }
 
 // fullCheckpointer has no space for a log start the first few times.
@@ -155,34 +169,40 @@ func TestAdvanceLogStart_WithoutSpaceDeletesSegmentsInstead(t *testing.T) {
 	}{{1, 1, 0, ErrNoSpace}, {2, 9, 2, nil}, {3, 1, 3, nil}, {3, 9, 2, ErrNoSpace}} {
 		o := keyedLog(t, "ab", "cd")
 		o.checkpointer = &fullCheckpointer{failures: int(c.failures)}
-		wantError(t, fmt.Sprint(c), o.AdvanceLogStart(c.offset), c.want)
-		wantEqual(t, fmt.Sprint(c), o.LogStartOffset(), c.start)
+		what := fmt.Sprintf("AdvanceLogStart(%d) with %d failed checkpoints", c.offset, c.failures)
+		expect.ErrorIs(t, what, o.AdvanceLogStart(c.offset), c.want)
+		expect.Equal(t, "log start offset after "+what, o.LogStartOffset(), c.start)
 	}
 }
 
 func TestRecovery_RestoresEpochsAndAbortedTransactionsAtTheRecoveryPoint(t *testing.T) {
 	for recoveryPoint := range int64(7) {
 		for _, lose := range []string{"nothing", leaderEpochFile, suffixTxns} {
-			o := newObservedLog(t, DefaultLogConfig())
-			for n := range int32(3) {
-				appendInEpoch(t, o.Log, n, txn(int64(n), 0, 0))
-				testkit.Must(appendAsLeader(o, testNow, n, OriginCoordinator,
-					batch.EndTxnMarker(0, int64(n), 0, batch.ControlAbort, 0)))
-				if n == 1 {
-					o.rollSegment()
+			t.Run(fmt.Sprintf("%s lost, recovery point %d", lose, recoveryPoint), func(t *testing.T) {
+				o := newObservedLog(t, DefaultLogConfig())
+				for n := range int32(3) {
+					appendInEpoch(t, o.Log, n, txn(int64(n), 0, 0))
+					testkit.Must(appendAsLeader(o, testNow, n, OriginCoordinator,
+						batch.EndTxnMarker(0, int64(n), 0, batch.ControlAbort, 0)))
+					if n == 1 {
+						o.rollSegment()
+					}
 				}
-			}
-			testkit.Check(t, o.Close(testNow))
-			for _, name := range files(t, o.mem, lose) {
-				spit(t, o.mem, name, []byte("corrupt"))
-			}
-			o.open(o.Config(), OpenOptions{RecoveryPoint: recoveryPoint})
-			wantEqual(t, fmt.Sprint(lose, " lost, from ", recoveryPoint),
-				[]any{testkit.Must(o.AbortedTxns(0, 6)), o.epochs.load(), o.takeWarnings() > 0},
-				[]any{[]AbortedTxn{{0, 0, 1, 2}, {1, 2, 3, 4}, {2, 4, 5, 6}}, []epochEntry{{0, 0}, {1, 2}, {2, 4}},
-					lose != "nothing"})
-			testkit.Check(t, o.TruncateTo(3))
-			wantEqual(t, "after a truncation", testkit.Must(o.AbortedTxns(0, 6)), []AbortedTxn{{0, 0, 1, 2}})
+				testkit.Check(t, o.Close(testNow))
+				for _, name := range files(t, o.mem, lose) {
+					spit(t, o.mem, name, []byte("corrupt"))
+				}
+
+				o.open(o.Config(), OpenOptions{RecoveryPoint: recoveryPoint})
+				expect.Equal(t, "aborted transactions", mustListAborted(t, o.Log, 0, 6),
+					[]AbortedTxn{{0, 0, 1, 2}, {1, 2, 3, 4}, {2, 4, 5, 6}})
+				expect.Equal(t, "leader epochs", o.epochs.load(), []epochEntry{{0, 0}, {1, 2}, {2, 4}})
+				expect.Equal(t, "recovery has warned", o.takeWarnings() > 0, lose != "nothing")
+
+				testkit.Check(t, o.TruncateTo(3))
+				expect.Equal(t, "aborted transactions after a truncation", mustListAborted(t, o.Log, 0, 6),
+					[]AbortedTxn{{0, 0, 1, 2}})
+			})
 		}
 	}
 }
@@ -195,10 +215,15 @@ func TestClose_ReportsEachFailure(t *testing.T) {
 		o.failing = vfs.FailWhere(func(op vfs.Op) bool { return op.N == at }, syscall.EIO)
 		err := o.Close(testNow)
 		failed = o.mem.Ops() >= at
-		wantEqual(t, fmt.Sprint("error, durable if operation ", n, " fails"),
-			[]bool{errors.Is(err, ErrStorage), o.DurableEndOffset() == 105}, []bool{failed, !failed})
+		what := fmt.Sprintf("Close whose operation %d fails", n)
+		if failed {
+			expect.ErrorIs(t, what, err, ErrStorage)
+		} else {
+			expect.ErrorIs(t, fmt.Sprintf("Close with fewer than %d operations", n), err, nil)
+		}
+		expect.Equal(t, "all batches are durable after a "+what, o.DurableEndOffset() == 105, !failed)
 		_, err = o.Read(100, 105, 1, true)
-		wantError(t, "a read afterwards", err, ErrClosed)
+		expect.ErrorIs(t, "read after a "+what, err, ErrClosed)
 	}
 }
 
@@ -212,8 +237,9 @@ func TestOpenLog_AppliesItsOptions(t *testing.T) {
 		})
 		o.open(o.Config(), OpenOptions{ProducerExpiryMillis: 5, OnMoveMark: func() { calls++ }})
 		mustAppend(t, o.Log, idem(1, 0, 0, 1))
-		wantEqual(t, "marked, expired", []bool{calls == 1, o.ProducersExpired(testNow + 4), o.ProducersExpired(testNow + 5)},
-			[]bool{marked, false, true})
+		expect.Equal(t, fmt.Sprintf("OnMoveMark is called once (%d calls)", calls), calls == 1, marked)
+		expect.Equal(t, "a producer has expired before ProducerExpiryMillis", o.ProducersExpired(testNow+4), false)
+		expect.Equal(t, "a producer has expired at ProducerExpiryMillis", o.ProducersExpired(testNow+5), true)
 	}
 }
 
@@ -232,21 +258,25 @@ func TestOpenLog_RebuildsLeaderEpochsThatTheFileDoesNotHave(t *testing.T) {
 		o.replicate(105, 1, 5, 0)
 		spit(t, o.mem, o.Dir()+"/"+leaderEpochFile, []byte(c.file))
 		o.open(o.Config(), OpenOptions{RecoveryPoint: int64(c.recoveryPoint)})
-		wantEqual(t, fmt.Sprint(c), []any{o.epochs.load(), o.takeWarnings()},
-			[]any{[]epochEntry{{1, 100}, {3, 102}, {5, 105}}, c.warnings})
+		with := fmt.Sprintf("with the checkpoint %q and the recovery point %d", c.file, c.recoveryPoint)
+		expect.Equal(t, "leader epochs "+with, o.epochs.load(), []epochEntry{{1, 100}, {3, 102}, {5, 105}})
+		expect.Equal(t, "warnings "+with, o.takeWarnings(), c.warnings)
 	}
 }
 
 func TestOpenLog_RecoversIfTheEndIsNotThatOfACleanShutdown(t *testing.T) {
 	for suffix, content := range map[string][]byte{suffixLog: {1},
 		suffixIndex: appendOffsetEntries(nil, []offsetEntry{{4, int32(5 * recordBytes)}})} {
-		o := indexedLog(t, 1, 2, 3, 4, 5, 6)
-		o.reopen(true, func() {
-			name := o.fileName(100, suffix)
-			spit(t, o.mem, name, append(slurp(t, o.mem, name), content...))
+		t.Run(suffix, func(t *testing.T) {
+			o := indexedLog(t, 1, 2, 3, 4, 5, 6)
+			o.reopen(true, func() {
+				name := o.fileName(100, suffix)
+				spit(t, o.mem, name, append(slurp(t, o.mem, name), content...))
+			})
+			o.wantIndexesOf(100)
+			expect.Equal(t, "log end offset", o.LogEndOffset(), 106)
+			expect.Equal(t, "size of the log", o.Size(), 6*recordBytes)
+			expect.Equal(t, "startup has warned", o.takeWarnings() > 0, true)
 		})
-		o.wantIndexesOf(100)
-		wantEqual(t, suffix, []any{o.LogEndOffset(), o.Size(), o.takeWarnings() > 0},
-			[]any{int64(106), 6 * recordBytes, true})
 	}
 }

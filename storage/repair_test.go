@@ -1,10 +1,11 @@
 package storage
 
 import (
-	"errors"
+	"fmt"
 	"slices"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
@@ -27,9 +28,7 @@ func openDamaged(t *testing.T, f segmentFault, i int) (l, good *Log, hole Offset
 
 func wantSameState(t *testing.T, l, good *Log) {
 	t.Helper()
-	if got, want := state(t, l), state(t, good); got != want {
-		t.Fatal(diffLines(got, want))
-	}
+	wantState(t, "compared with the intact copy", l, state(t, good))
 }
 
 func TestRepair_TakesFromEachCopyWhatItHas(t *testing.T) {
@@ -57,9 +56,9 @@ func TestRepair_RejectsWhatItCannotVerify(t *testing.T) {
 				found.Records = change(found.Records)
 				return found, err
 			}})
-			wantError(t, "repair", err, ErrBadRepairSource)
+			expect.ErrorIs(t, "repair", err, ErrBadRepairSource)
 			wantDamaged(t, l, hole)
-			wantEqual(t, "files left", files(t, l.fs, suffixCleaned), nil)
+			expect.Equal(t, "leftover .cleaned files", files(t, l.fs, suffixCleaned), nil)
 		})
 	}
 }
@@ -80,7 +79,7 @@ func TestRepair_AWrongEpochCheckpointDoesNotRejectTheIntactCopy(t *testing.T) {
 			request.InSync = true
 			testkit.Check(t, l.Repair(request))
 			wantDamaged(t, l)
-			wantEqual(t, "the batches", readAll(t, l, 1<<20), readAll(t, good, 1<<20))
+			expect.Equal(t, "batches after the repair", readAll(t, l, 1<<20), readAll(t, good, 1<<20))
 		})
 	}
 }
@@ -94,10 +93,10 @@ func TestRepair_AGapInTheOtherCopyRepairsNothing_ButAcceptLossDoes(t *testing.T)
 	testkit.Check(t, l.AcceptLoss(testNow))
 	end := l.LogEndOffset()
 	l = reopenCrashed(t, l)
-	wantEqual(t, "log end offset", l.LogEndOffset(), end)
+	expect.Equal(t, "log end offset", l.LogEndOffset(), end)
 	all := readAll(t, l, 1<<20)
 	i := slices.IndexFunc(all, func(h batch.Header) bool { return h.BaseOffset >= hole.Start })
-	wantEqual(t, "the first offset after the loss", all[i].BaseOffset, hole.End)
+	expect.Equal(t, "the first offset after the loss", all[i].BaseOffset, hole.End)
 }
 
 func TestVerify_FindsAHoleThatIsOlderThanTheManifest(t *testing.T) {
@@ -115,10 +114,8 @@ func TestVerify_FindsAHoleThatIsOlderThanTheManifest(t *testing.T) {
 func TestRead_VerifiesASegmentWhoseFileHasChanged(t *testing.T) {
 	fsys, _, hole := damagedLog(t, corruptRecords, 1)
 	l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
-	if reached, err := readUntilError(t, l, 0); reached != hole.Start || !errors.Is(err, ErrDamaged) {
-		t.Fatalf("reading ended at offset %d with %v, want ErrDamaged at %d", reached, err, hole.Start)
-	}
-	wantEqual(t, "has suspects", l.HasSuspects(), true)
+	wantReadStopsAt(t, l, hole.Start)
+	expect.Equal(t, "the log has suspect segments", l.HasSuspects(), true)
 	testkit.Check(t, l.Verify(VerifyRequest{}))
 	wantDamaged(t, l, hole)
 }
@@ -126,15 +123,15 @@ func TestRead_VerifiesASegmentWhoseFileHasChanged(t *testing.T) {
 func TestAbortedTxns_FailsWhileAMarkerMayBeMissing(t *testing.T) {
 	l, _, hole := openDamaged(t, removeAllFiles, 1)
 	_, err := l.AbortedTxns(0, hole.Start)
-	wantError(t, "aborted transactions before the hole", err, ErrDamaged)
+	expect.ErrorIs(t, "aborted transactions before the hole", err, ErrDamaged)
 }
 
 func TestOffsetForTimestamp_DoesNotSkipAHole(t *testing.T) {
 	l, _, _ := openDamaged(t, removeSegment, 0)
 	_, err := l.OffsetForTimestamp(testNow, l.LogEndOffset())
-	wantError(t, "a time in the hole", err, ErrDamaged)
+	expect.ErrorIs(t, "lookup of a timestamp in the hole", err, ErrDamaged)
 	_, err = l.OffsetForTimestamp(testNow+1000, l.LogEndOffset())
-	testkit.Check(t, err)
+	expect.ErrorIs(t, "lookup of a timestamp after all records", err, nil)
 }
 
 func TestRecovery_KeepsTheDurableBatchesBehindCorruptionInTheActiveSegment(t *testing.T) {
@@ -199,10 +196,10 @@ func TestRepair_NeverBringsBackADeletedKey(t *testing.T) {
 			testkit.Check(t, l.fs.Remove(files(t, l.fs, suffixLog)[1]))
 			l.reopen(true)
 			wantDamaged(t, l.Log, OffsetRange{Start: 2, End: 4})
-			wantEqual(t, "bytes to compact", testkit.Must(l.CleanState(l.now)).CleanableBytes, 0)
+			expect.Equal(t, "bytes to compact", testkit.Must(l.CleanState(l.now)).CleanableBytes, 0)
 			testkit.Check(t, l.Repair(repairFrom(other.Log)))
-			wantEqual(t, "values", latestValues(t, l.Log), map[string]string{"b": "1", "d": "1"})
-			wantEqual(t, "needs repair", l.NeedsRepair(), false)
+			expect.Equal(t, "latest values after the repair", latestValues(t, l.Log), map[string]string{"b": "1", "d": "1"})
+			expect.Equal(t, "the log still needs a repair", l.NeedsRepair(), false)
 		})
 	}
 }
@@ -217,6 +214,7 @@ func TestRepair_ACrashAtAnyOperationLeavesTheDamageKnownOrRepaired(t *testing.T)
 	testkit.Check(t, l.Close(testNow))
 	applyFault(t, built, removeAllFiles, 1)
 	testkit.Check(t, built.SyncDir("/data/t-0"))
+
 	for n, done := int64(1), false; !done; n += testkit.Stride() {
 		fsys := built.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})
 		l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
@@ -224,9 +222,11 @@ func TestRepair_ACrashAtAnyOperationLeavesTheDamageKnownOrRepaired(t *testing.T)
 		done = l.Repair(repairFrom(good)) == nil
 		for _, unsynced := range []vfs.CrashOptions{{Unsynced: vfs.LoseUnsynced}, {Unsynced: vfs.KeepAll},
 			{Unsynced: vfs.KeepSubset, Tear: true, Seed: uint64(n)}} {
-			again := openTest(t, fsys.Crash(unsynced), testConfig(), OpenOptions{RecoveryPoint: good.LogEndOffset()})
-			testkit.Check(t, again.Repair(repairFrom(good)))
-			wantSameState(t, again, good)
+			t.Run(fmt.Sprintf("crash at %d, %v", n, unsynced.Unsynced), func(t *testing.T) {
+				again := openTest(t, fsys.Crash(unsynced), testConfig(), OpenOptions{RecoveryPoint: good.LogEndOffset()})
+				testkit.Check(t, again.Repair(repairFrom(good)))
+				wantSameState(t, again, good)
+			})
 		}
 	}
 }
@@ -239,7 +239,7 @@ func TestSync_MakesTheTimeIndexOfAClosedSegmentDurable(t *testing.T) {
 	testkit.Check(t, l.SyncClosed())
 	path := files(t, fsys, suffixTimes)[0]
 	want := slurp(t, fsys, path)
-	wantEqual(t, "the time index after a power failure", slurp(t, fsys.Crash(vfs.CrashOptions{}), path), want)
+	expect.Equal(t, "the time index after a power failure", slurp(t, fsys.Crash(vfs.CrashOptions{}), path), want)
 }
 
 func TestRepair_FillsAnEpochThatBeganInSeveralMissingSegments(t *testing.T) {
@@ -256,5 +256,5 @@ func TestRepair_FillsAnEpochThatBeganInSeveralMissingSegments(t *testing.T) {
 		}
 	})
 	wantRepairedFrom(t, o.Log, good.Log)
-	wantEqual(t, "epoch of offset 1", o.EpochOf(1), 1)
+	expect.Equal(t, "epoch of offset 1", o.EpochOf(1), 1)
 }

@@ -14,15 +14,14 @@ import (
 const defaultSeeds = 60
 
 var (
-	seeds = flag.Int("seeds", defaultSeeds, "how many seeds TestLives runs")
+	seeds = flag.Int("seeds", defaultSeeds, "how many seeds the test of many restarts runs")
 	seed  = flag.Uint64("seed", 1, "the first of them")
 )
 
-// TestLives takes a log through a series of processes. Each runs pairs of operations at the same time and ends at a
-// random moment. The next one must find all durable records; the others must be a state that the log had at some
-// moment; and everything that is derived from the batches must match them. To repeat a seed that failed, use -seeds 1
-// -seed N.
-func TestLives(t *testing.T) {
+// A log goes through a series of processes. Each runs pairs of operations at the same time and ends at a random moment.
+// The next one must find all durable records; the others must be a state that the log had at some moment; and
+// everything that is derived from the batches must match them. To repeat a seed that failed, use -seeds 1 -seed N.
+func TestLog_keeps_its_durable_records_through_many_restarts(t *testing.T) {
 	for n := *seed; n < *seed+uint64(*seeds); n++ {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
@@ -112,22 +111,24 @@ func (b *busyLog) checkAfter(end *lifeEnd) {
 	t, l := b.t, b.l
 	t.Helper()
 	if l.LogStartOffset() < end.start {
-		t.Fatalf("it began at %d", end.start)
+		t.Fatalf("log start offset after %s: got %d, want at least %d", end.how, l.LogStartOffset(), end.start)
 	}
 	if hw, ok := b.m.CheckpointedHighWatermark(testTP); ok && hw > end.highWatermark {
-		t.Fatalf("the high watermark is said to be %d, and was %d", hw, end.highWatermark)
+		t.Fatalf("checkpointed high watermark after %s: got %d, want at most %d", end.how, hw, end.highWatermark)
 	}
+
 	now := map[int64]batch.Header{}
 	for _, h := range readAll(t, l, 900) {
 		if !b.sent[h] {
-			t.Fatalf("nobody sent %v", h)
+			t.Fatalf("after %s: got %v, want only batches that were appended", end.how, h)
 		}
 		now[h.BaseOffset] = h
 	}
 	for offset, h := range end.had {
-		if _, there := now[offset]; !there && b.want[offset] == h && h.LastOffset() >= l.LogStartOffset() &&
-			h.LastOffset() < max(end.durable, l.LogEndOffset()) {
-			t.Fatalf("%v is lost", h)
+		neverTruncated := b.want[offset] == h
+		inRange := h.LastOffset() >= l.LogStartOffset() && h.LastOffset() < max(end.durable, l.LogEndOffset())
+		if _, there := now[offset]; !there && neverTruncated && inRange {
+			t.Fatalf("after %s: %v is missing, want it kept", end.how, h)
 		}
 	}
 	b.want = now
@@ -144,26 +145,30 @@ func (b *busyLog) checkDerived() {
 	for _, a := range aborted {
 		known[a.LastOffset] = true
 	}
+
 	open := map[int64]int64{}
 	for _, h := range readAll(t, l, 900) {
 		if e := l.EpochOf(max(h.BaseOffset, start)); e != h.LeaderEpoch {
-			t.Fatalf("the epoch of %v is said to be %d: %v", h, e, l.epochs.load())
+			t.Fatalf("leader epoch of %v: got %d, want %d; the log's epochs are %v", h, e, h.LeaderEpoch, l.epochs.load())
 		}
 		switch _, begun := open[h.ProducerID]; {
 		case h.IsControl():
-			if begun && h.ProducerID%5 != 4 && !known[h.BaseOffset] { // see busyLog.write: 4 is a commit
-				t.Fatalf("the transaction that %v aborts isn't known: %v", h, aborted)
+			aborts := begun && h.ProducerID%5 != 4 // see busyLog.write: 4 is a commit
+			if aborts && !known[h.BaseOffset] {
+				t.Fatalf("aborted transactions: got %v, want also the one that the marker %v aborts", aborted, h)
 			}
 			delete(open, h.ProducerID)
 		case h.IsTransactional() && !begun:
 			open[h.ProducerID] = max(h.BaseOffset, start)
 		}
 	}
+
 	l.SetHighWatermark(end)
 	unstable, ok := l.FirstUnstableOffset()
 	for id, first := range open {
 		if !ok || unstable > first {
-			t.Fatalf("the first unstable offset is %d, and producer %d has had a transaction open since %d", unstable, id, first)
+			t.Fatalf("first unstable offset: got %d (there is one: %t), want at most %d, where producer %d began a transaction",
+				unstable, ok, first, id)
 		}
 	}
 }

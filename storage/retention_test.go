@@ -1,10 +1,11 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -18,7 +19,7 @@ func segmentsOf(l *Log) []int64 {
 	return bases
 }
 
-func TestRoll_LOG_05_LOG_07(t *testing.T) {
+func TestRoll_LOG_05_LOG_07_happens_by_size_by_age_and_at_a_full_index(t *testing.T) {
 	const hour = 3600_000
 	for _, c := range []struct {
 		name   string
@@ -55,14 +56,12 @@ func TestRoll_LOG_05_LOG_07(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got := segmentsOf(l); fmt.Sprint(got) != fmt.Sprint(c.want) {
-				t.Fatalf("segments %v, want %v", got, c.want)
-			}
+			expect.Equal(t, "segments", segmentsOf(l), c.want)
 		})
 	}
 }
 
-func TestRoll_LOG_05_offset_overflow(t *testing.T) {
+func TestRoll_LOG_05_happens_before_a_relative_offset_overflows(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	for _, base := range []int64{0, 1<<31 - 1, 1 << 31, 1 << 40} {
 		b := produce{}.batch()
@@ -71,18 +70,14 @@ func TestRoll_LOG_05_offset_overflow(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := segmentsOf(l); fmt.Sprint(got) != fmt.Sprint([]int64{0, 1 << 31, 1 << 40}) {
-		t.Fatal(got)
-	}
+	expect.RequireEqual(t, "segments", segmentsOf(l), []int64{0, 1 << 31, 1 << 40})
+
 	l = reopenCrashed(t, l)
-	if hs := readAll(t, l, 1000); len(hs) != 4 || hs[3].BaseOffset != 1<<40 {
-		t.Fatal(hs)
-	}
+	expect.RequireEqual(t, "base offsets after a crash", baseOffsets(readAll(t, l, 1000)),
+		[]int64{0, 1<<31 - 1, 1 << 31, 1 << 40})
 	r, err := l.Read(5, l.LogEndOffset(), 1, true) // FETCH-05: an offset in a gap returns the next batch
 	testkit.Check(t, err)
-	if hs := headersOf(t, contents(t, r)); len(hs) != 1 || hs[0].BaseOffset != 1<<31-1 {
-		t.Fatal(hs)
-	}
+	expect.Equal(t, "base offsets of a read in a gap", baseOffsets(headersOf(t, contents(t, r))), []int64{1<<31 - 1})
 }
 
 func TestRoll_jitter_is_the_same_for_a_segment_and_below_its_limit(t *testing.T) {
@@ -90,14 +85,16 @@ func TestRoll_jitter_is_the_same_for_a_segment_and_below_its_limit(t *testing.T)
 	seen := map[int64]bool{}
 	for base := range int64(50) {
 		j := l.jitter(base, 1000)
-		if j < 0 || j >= 1000 || j != l.jitter(base, 1000) {
-			t.Fatal(j)
+		if j < 0 || j >= 1000 {
+			t.Fatalf("jitter of segment %d: got %d, want 0 to 999", base, j)
 		}
+		expect.RequireEqual(t, fmt.Sprintf("jitter of segment %d, computed again", base), l.jitter(base, 1000), j)
 		seen[j] = true
 	}
-	if len(seen) < 40 || l.jitter(1, 0) != 0 {
-		t.Fatalf("%d different values", len(seen))
+	if len(seen) < 40 {
+		t.Errorf("distinct jitters of 50 segments: got %d, want at least 40", len(seen))
 	}
+	expect.Equal(t, "jitter with a limit of 0", l.jitter(1, 0), 0)
 }
 
 // fill appends n batches whose timestamps are a second apart.
@@ -108,7 +105,7 @@ func fill(t testing.TB, l *Log, n int) {
 	}
 }
 
-func TestRetain_LOG_08_LOG_09_LOG_10_LOG_11_LOG_14(t *testing.T) {
+func TestRetain_LOG_08_LOG_09_LOG_10_LOG_11_LOG_14_deletes_by_age_and_size_below_the_high_watermark(t *testing.T) {
 	size := int64(len(produce{size: 100}.batch()))
 	for _, c := range []struct {
 		name   string
@@ -148,30 +145,27 @@ func TestRetain_LOG_08_LOG_09_LOG_10_LOG_11_LOG_14(t *testing.T) {
 				if reopened {
 					l = reopenClean(t, l)
 				}
+
 				c.change(&cfg)
 				l.SetConfig(cfg) // LOG-15: it applies immediately
 				before := len(segmentsOf(l))
 				n, err := l.ApplyRetention(c.now, c.high)
 				testkit.Check(t, err)
-				got := segmentsOf(l)
-				if fmt.Sprint(got) != fmt.Sprint(c.want) || l.LogStartOffset() != c.start || l.LogEndOffset() != 10 {
-					t.Fatalf("segments %v, start %d, end %d", got, l.LogStartOffset(), l.LogEndOffset())
+				expect.RequireEqual(t, "segments after retention", segmentsOf(l), c.want)
+				wantOffsets(t, "after retention", l, c.start, 10)
+				wantDeleted := before - len(c.want)
+				if c.start == 10 {
+					wantDeleted = before // the remaining segment is a new one
 				}
-				if want := before - len(got); n != want && !(n == before && len(got) == 1) {
-					t.Fatalf("%d deleted", n)
-				}
+				expect.Equal(t, "deleted segments", n, wantDeleted)
 				if c.start > 0 {
-					if _, err := l.Read(c.start-1, 10, 1000, true); !errors.Is(err, ErrOffsetOutOfRange) {
-						t.Fatalf("below the start: %v", err)
-					}
+					_, err := l.Read(c.start-1, 10, 1000, true)
+					expect.ErrorIs(t, "read below the log start offset", err, ErrOffsetOutOfRange)
 				}
-				if got := int64(len(readAll(t, l, 1000))) * size; got != l.Size() {
-					t.Fatalf("size %d, there are %d bytes", l.Size(), got)
-				}
+				expect.Equal(t, "size of the log, compared with its batches", l.Size(), int64(len(readAll(t, l, 1000)))*size)
+
 				l = reopenCrashed(t, l)
-				if l.LogStartOffset() != c.start || l.LogEndOffset() != 10 {
-					t.Fatalf("after a restart: start %d, end %d", l.LogStartOffset(), l.LogEndOffset())
-				}
+				wantOffsets(t, "after a crash", l, c.start, 10)
 			})
 		}
 	}
@@ -201,9 +195,9 @@ func TestRetain_LOG_13_a_time_in_the_future_keeps_its_segment_and_all_later_ones
 		if _, err := l.ApplyRetention(c.now, 4); err != nil {
 			t.Fatal(err)
 		}
-		if got := segmentsOf(l); fmt.Sprint(got) != fmt.Sprint(c.want) || l.LogStartOffset() != c.want[0] {
-			t.Fatalf("at %+d ms: segments %v, want %v", c.now-testNow, got, c.want)
-		}
+		when := fmt.Sprintf("after retention at %+d ms", c.now-testNow)
+		expect.RequireEqual(t, "segments "+when, segmentsOf(l), c.want)
+		expect.RequireEqual(t, "log start offset "+when, l.LogStartOffset(), c.want[0])
 	}
 }
 
@@ -216,30 +210,33 @@ func TestRetain_LOG_12_files_are_removed_after_the_delay_and_after_their_readers
 	fill(t, l, 10)
 	r, err := l.Read(0, 10, 100, true)
 	testkit.Check(t, err)
-	if n, err := l.ApplyRetention(testNow, 10); err != nil || n == 0 {
-		t.Fatal(n, err)
+
+	if mustRetain(t, l, testNow, 10) == 0 {
+		t.Fatal("deleted segments: got none, want some")
 	}
-	all := len(files(t, fsys, suffixDeleted))
-	if all == 0 || l.LogStartOffset() == 0 {
-		t.Fatalf("%d files wait, start %d", all, l.LogStartOffset())
+	if l.LogStartOffset() == 0 {
+		t.Fatal("log start offset after retention: got 0, want a higher one")
 	}
-	if err := l.RemoveDeleted(testNow + cfg.FileDeleteDelayMillis - 1); err != nil ||
-		len(files(t, fsys, suffixDeleted)) != all {
-		t.Fatal("gone too early", err)
+	all := files(t, fsys, suffixDeleted)
+	if len(all) == 0 {
+		t.Fatal(".deleted files after retention: got none, want some")
 	}
+
+	testkit.Check(t, l.RemoveDeleted(testNow+cfg.FileDeleteDelayMillis-1))
+	expect.RequireEqual(t, ".deleted files before the delay", files(t, fsys, suffixDeleted), all)
+
 	testkit.Check(t, l.RemoveDeleted(testNow+cfg.FileDeleteDelayMillis))
-	if left := files(t, fsys, suffixDeleted); len(left) == 0 || len(left) >= all {
-		t.Fatalf("while one is read there are left: %v", left)
+	if left := files(t, fsys, suffixDeleted); len(left) == 0 || len(left) >= len(all) {
+		t.Fatalf(".deleted files while a segment is being read: got %v, want some but not all of %v", left, all)
 	}
-	if hs := headersOf(t, contents(t, r)); len(hs) != 1 || hs[0].BaseOffset != 0 {
-		t.Fatal(hs)
-	}
-	if err := l.RemoveDeleted(testNow + cfg.FileDeleteDelayMillis); err != nil || len(files(t, fsys, suffixDeleted)) != 0 {
-		t.Fatal("not gone", err)
-	}
+	expect.RequireEqual(t, "base offsets of the read that began before retention",
+		baseOffsets(headersOf(t, contents(t, r))), []int64{0})
+
+	testkit.Check(t, l.RemoveDeleted(testNow+cfg.FileDeleteDelayMillis))
+	expect.Equal(t, ".deleted files after the read was released", files(t, fsys, suffixDeleted), nil)
 }
 
-func TestAdvanceLogStart_DREC_02_DREC_04_DREC_05(t *testing.T) {
+func TestAdvanceLogStart_DREC_02_DREC_04_DREC_05_hides_earlier_records_durably(t *testing.T) {
 	fsys := testDirFS(t)
 	cfg := testConfig()
 	cfg.SegmentBytes = 800
@@ -248,50 +245,43 @@ func TestAdvanceLogStart_DREC_02_DREC_04_DREC_05(t *testing.T) {
 	for range 10 {
 		mustAppend(t, l, produce{n: 3, size: 50})
 	}
-	if err := l.AdvanceLogStart(31); !errors.Is(err, ErrOffsetOutOfRange) {
-		t.Fatalf("beyond the end: %v", err)
-	}
-	if err := l.AdvanceLogStart(13); err != nil || saved.logStart != 13 {
-		t.Fatal(err, saved)
-	}
+
+	expect.RequireErrorIs(t, "AdvanceLogStart beyond the log end offset", l.AdvanceLogStart(31), ErrOffsetOutOfRange)
+	expect.RequireNoError(t, "AdvanceLogStart(13)", l.AdvanceLogStart(13))
+	expect.RequireEqual(t, "checkpointed log start offset", saved.logStart, 13)
 	for _, noop := range []int64{0, 12, 13} {
-		if err := l.AdvanceLogStart(noop); err != nil || l.LogStartOffset() != 13 {
-			t.Fatal(err, l.LogStartOffset())
-		}
+		expect.RequireNoError(t, fmt.Sprintf("AdvanceLogStart(%d)", noop), l.AdvanceLogStart(noop))
+		expect.RequireEqual(t, fmt.Sprintf("log start offset after AdvanceLogStart(%d)", noop), l.LogStartOffset(), 13)
 	}
-	if _, err := l.Read(12, 30, 100, true); !errors.Is(err, ErrOffsetOutOfRange) {
-		t.Fatal(err)
-	}
+
+	_, err := l.Read(12, 30, 100, true)
+	expect.RequireErrorIs(t, "read below the log start offset", err, ErrOffsetOutOfRange)
 	r, err := l.Read(13, 30, 1, true) // within a batch: the whole batch is returned (FETCH-04)
 	testkit.Check(t, err)
-	if hs := headersOf(t, contents(t, r)); hs[0].BaseOffset != 12 {
-		t.Fatal(hs)
-	}
+	expect.RequireEqual(t, "base offset of the batch with the log start offset",
+		headersOf(t, contents(t, r))[0].BaseOffset, 12)
+
 	if _, err := l.ApplyRetention(testNow, 30); err != nil {
 		t.Fatal(err)
 	}
 	if base := segmentsOf(l)[0]; base == 0 || base > 13 {
-		t.Fatalf("first segment %d", base)
+		t.Fatalf("base offset of the first segment after retention: got %d, want 1 to 13", base)
 	}
-	if e := l.epochs.load(); len(e) != 1 || e[0].start != 13 {
-		t.Fatalf("epochs %v", e)
-	}
+	expect.RequireEqual(t, "leader epochs", l.epochs.load(), []epochEntry{{epoch: 0, start: 13}})
+
 	l = openTest(t, fsys, cfg, OpenOptions{RecoveryPoint: -1, LogStart: saved.logStart})
-	if l.LogStartOffset() != 13 || l.LogEndOffset() != 30 {
-		t.Fatal(l.LogStartOffset(), l.LogEndOffset())
-	}
+	wantOffsets(t, "after a crash", l, 13, 30)
+
 	// All files are gone. The checkpoint of the log start alone preserves the end (LOG-01).
 	testkit.Check(t, l.AdvanceLogStart(30))
 	for _, name := range files(t, fsys, "") {
 		testkit.Check(t, fsys.Remove(name))
 	}
 	l = openTest(t, fsys, cfg, OpenOptions{RecoveryPoint: -1, LogStart: 30})
-	if info := mustAppend(t, l, produce{}); info.FirstOffset != 30 {
-		t.Fatal(info)
-	}
+	expect.Equal(t, "offset of the first append after all files were lost", mustAppend(t, l, produce{}).FirstOffset, 30)
 }
 
-func TestTruncateTo(t *testing.T) {
+func TestTruncateTo_removes_whole_batches_with_their_epochs_and_producer_state(t *testing.T) {
 	for _, at := range []int64{0, 1, 2, 3, 8, 9, 10, 17, 29, 30, 40} {
 		t.Run(fmt.Sprint(at), func(t *testing.T) {
 			cfg := testConfig()
@@ -304,45 +294,50 @@ func TestTruncateTo(t *testing.T) {
 				}
 			}
 			testkit.Check(t, l.Sync())
+
 			testkit.Check(t, l.TruncateTo(at))
 			want := min(at/3*3, 30) // whole batches
-			for _, l := range []*Log{l, reopenCrashed(t, l)} {
-				if l.LogEndOffset() != want || l.DurableEndOffset() > want {
-					t.Fatalf("end %d, durable %d, want %d", l.LogEndOffset(), l.DurableEndOffset(), want)
-				}
-				if n := len(readAll(t, l, 400)); int64(n) != want/3 {
-					t.Fatalf("%d batches", n)
-				}
-				if e := l.LatestEpoch(); want > 0 && int64(e) != (want/3-1)/2 || want == 0 && e != -1 {
-					t.Fatalf("epoch %d (LOFF-16)", e)
-				}
-				ps := l.Producers()
-				if want == 0 && len(ps) != 0 || want > 0 && ps[0].LastSequence != int32(want-1) {
-					t.Fatalf("%+v", ps)
-				}
+			wantEpoch := int32((want/3 - 1) / 2)
+			if want == 0 {
+				wantEpoch = -1 // LOFF-16
 			}
+			check := func(when string, l *Log) {
+				t.Helper()
+				expect.RequireEqual(t, "log end offset "+when, l.LogEndOffset(), want)
+				if got := l.DurableEndOffset(); got > want {
+					t.Fatalf("durable end offset %s: got %d, want at most %d", when, got, want)
+				}
+				expect.RequireEqual(t, "batches "+when, len(readAll(t, l, 400)), int(want/3))
+				expect.RequireEqual(t, "latest leader epoch "+when, l.LatestEpoch(), wantEpoch)
+				if want == 0 {
+					expect.RequireEqual(t, "producers "+when, l.Producers(), nil, cmpopts.EquateEmpty())
+					return
+				}
+				expect.RequireEqual(t, "producers "+when, len(l.Producers()), 1)
+				expect.RequireEqual(t, "last sequence "+when, l.Producers()[0].LastSequence, int32(want-1))
+			}
+			crashed := reopenCrashed(t, l)
+			check("after the truncation", l)
+			check("after a crash", crashed)
+
 			mustAppend(t, l, idem(1, 0, int32(want), 2))
 			l = reopenCrashed(t, l)
-			if l.LogEndOffset() != want+2 {
-				t.Fatal(l.LogEndOffset())
-			}
+			expect.Equal(t, "log end offset after another append and a crash", l.LogEndOffset(), want+2)
 		})
 	}
 }
 
-func TestReset(t *testing.T) {
+func TestReset_empties_the_log_and_continues_at_the_given_offset(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	workload(t, l)
+
 	testkit.Check(t, l.Reset(1000))
-	if l.LogStartOffset() != 1000 || l.LogEndOffset() != 1000 || l.Size() != 0 || len(l.Producers()) != 0 ||
-		l.LatestEpoch() != -1 {
-		t.Fatal(l.LogStartOffset(), l.LogEndOffset(), l.Size())
-	}
-	if info := mustAppend(t, l, produce{}); info.FirstOffset != 1000 {
-		t.Fatal(info)
-	}
+	wantOffsets(t, "after the reset", l, 1000, 1000)
+	expect.Equal(t, "size after the reset", l.Size(), 0)
+	expect.Equal(t, "producers after the reset", l.Producers(), nil, cmpopts.EquateEmpty())
+	expect.Equal(t, "latest leader epoch after the reset", l.LatestEpoch(), -1)
+
+	expect.RequireEqual(t, "offset of the next append", mustAppend(t, l, produce{}).FirstOffset, 1000)
 	l = reopenCrashed(t, l)
-	if l.LogStartOffset() != 1000 || l.LogEndOffset() != 1001 {
-		t.Fatal(l.LogStartOffset(), l.LogEndOffset())
-	}
+	wantOffsets(t, "after a crash", l, 1000, 1001)
 }

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -36,13 +37,15 @@ func TestRoll_HappensAtTheLimitsAndNotBefore(t *testing.T) {
 	} {
 		o := newObservedLog(t, configWith(c.change))
 		o.replicateEach(c.timestamps...)
-		wantEqual(t, name, segmentsOf(o.Log), c.want)
+		expect.Equal(t, "segments with a limit on "+name, segmentsOf(o.Log), c.want)
 	}
+
 	o := indexedLog(t, 0)
 	o.replicate(100+MaxRelativeOffset, 1, 0, 0)
 	o.replicate(101+2*MaxRelativeOffset, 1, 0, 0)
 	o.replicate(103+3*MaxRelativeOffset, 1, 0, 0)
-	wantEqual(t, "relative offsets", segmentsOf(o.Log), []int64{100, 101 + MaxRelativeOffset, 103 + 3*MaxRelativeOffset})
+	expect.Equal(t, "segments with offsets that overflow an index entry", segmentsOf(o.Log),
+		[]int64{100, 101 + MaxRelativeOffset, 103 + 3*MaxRelativeOffset})
 }
 
 func TestAppendAsFollower_ChecksAllBatchesFirst(t *testing.T) {
@@ -52,18 +55,21 @@ func TestAppendAsFollower_ChecksAllBatchesFirst(t *testing.T) {
 		}
 		return b
 	}
-	for _, c := range []struct {
+	for name, c := range map[string]struct {
 		records []byte
 		want    error
 		end     int64
 	}{
-		{at(5, 5), errUnexpectedOffset, 0}, {at(5, 5+MaxRelativeOffset), nil, 6 + MaxRelativeOffset},
-		{at(5, 6+MaxRelativeOffset), ErrCorruptMessage, 0}, {at(5, 6)[:100], nil, 6}, {at(-1), ErrCorruptMessage, 0},
+		"a repeated offset":          {at(5, 5), errUnexpectedOffset, 0},
+		"the widest span of offsets": {at(5, 5+MaxRelativeOffset), nil, 6 + MaxRelativeOffset},
+		"too wide a span of offsets": {at(5, 6+MaxRelativeOffset), ErrCorruptMessage, 0},
+		"a partial last batch":       {at(5, 6)[:100], nil, 6},
+		"a negative offset":          {at(-1), ErrCorruptMessage, 0},
 	} {
 		o := newObservedLog(t, DefaultLogConfig())
 		_, err := o.AppendAsFollower(testNow, c.records)
-		wantError(t, "append", err, c.want)
-		wantEqual(t, "log end offset", o.LogEndOffset(), c.end)
+		expect.ErrorIs(t, "append with "+name, err, c.want)
+		expect.Equal(t, "log end offset after an append with "+name, o.LogEndOffset(), c.end)
 	}
 }
 
@@ -89,6 +95,7 @@ func TestAppendBatches_WritesConsecutiveBatchesThatFitTogether(t *testing.T) {
 		for _, p := range c.batches {
 			appends = append(appends, LeaderAppend{NowMillis: testNow, Batch: testkit.Must(batch.Parse(p.batch()))})
 		}
+
 		var runs []int
 		batches, done := make([]validatedBatch, len(appends)), make([]Appended, len(appends))
 		for i := range appends {
@@ -103,7 +110,7 @@ func TestAppendBatches_WritesConsecutiveBatchesThatFitTogether(t *testing.T) {
 			i += n
 		}
 		o.mu.Unlock()
-		wantEqual(t, name, runs, c.want)
+		expect.Equal(t, name+": batches in each write", runs, c.want)
 	}
 }
 
@@ -117,7 +124,8 @@ func TestAppendBatches_RollsBeforeARelativeOffsetOverflows(t *testing.T) {
 			appends = append(appends, LeaderAppend{NowMillis: testNow, Batch: testkit.Must(batch.Parse(produce{n: 3}.batch()))})
 		}
 		o.AppendBatches(appends, make([]Appended, len(appends)))
-		wantEqual(t, fmt.Sprint(left, " offsets left"), segmentsOf(o.Log), []int64{100, last + base})
+		expect.Equal(t, fmt.Sprintf("segments if the first has %d offsets left", left), segmentsOf(o.Log),
+			[]int64{100, last + base})
 	}
 }
 
@@ -132,8 +140,8 @@ func TestRetention_DeletesAtTheLimitsAndNotBefore(t *testing.T) {
 		}))
 		o.replicateEach(0, 5, 6, 7)
 		testkit.Check(t, o.AdvanceLogStart(c.start))
-		wantEqual(t, fmt.Sprintf("%+v", c), int64(testkit.Must(o.ApplyRetention(c.now, 4))), c.want)
-		wantEqual(t, "size", o.Size(), (4-c.want)*recordBytes)
+		expect.Equal(t, fmt.Sprintf("deleted segments for %+v", c), int64(mustRetain(t, o.Log, c.now, 4)), c.want)
+		expect.Equal(t, fmt.Sprintf("size of the log for %+v", c), o.Size(), (4-c.want)*recordBytes)
 	}
 }
 
@@ -142,10 +150,14 @@ func TestDropOldest_AccountsForTheBytesThatItDeletes(t *testing.T) {
 	o.replicateEach(0, 1, 2)
 	counted := o.dataDir.Load().bytes.Load()
 	segments, size, err := o.DropOldest(testNow, 3, 2)
-	wantEqual(t, "deleted", []any{segments, size, err}, []any{2, 2 * (recordBytes + timeEntrySize), nil})
+	expect.ErrorIs(t, "DropOldest", err, nil)
+	expect.Equal(t, "deleted segments", segments, 2)
+	expect.Equal(t, "deleted bytes", size, 2*(recordBytes+timeEntrySize))
+
 	testkit.Check(t, o.RemoveDeleted(testNow))
-	wantEqual(t, "bytes", []int64{counted, o.dataDir.Load().bytes.Load(), o.DiskBytes()},
-		[]int64{3 * recordBytes, counted - size, recordBytes})
+	expect.Equal(t, "bytes of the data directory before the deletion", counted, 3*recordBytes)
+	expect.Equal(t, "bytes of the data directory after the removal", o.dataDir.Load().bytes.Load(), counted-size)
+	expect.Equal(t, "DiskBytes after the removal", o.DiskBytes(), recordBytes)
 }
 
 func TestRetainLocal_DeletesCopiedSegmentsEvenWithoutSpaceToRoll(t *testing.T) {
@@ -153,16 +165,21 @@ func TestRetainLocal_DeletesCopiedSegmentsEvenWithoutSpaceToRoll(t *testing.T) {
 		l := tieredLog(t, TieringConfig{LocalRetentionBytes: -1})
 		l.fs.(*vfs.Mem).SetFault(failingOps(vfs.OpCreate, suffixLog, cause))
 		n, err := l.RetainLocal(testNow, 8, 8)
-		wantEqual(t, cause.Error(), []any{n, err != nil, l.OutlivedLocal(testNow, 8, 8)},
-			[]any{deleted, deleted == 0, deleted > 0})
+		when := fmt.Sprintf("if the roll fails with %q", cause)
+		expect.Equal(t, "deleted segments "+when, n, deleted)
+		expect.Equal(t, fmt.Sprintf("RetainLocal fails (%v) %s", err, when), err != nil, deleted == 0)
+		expect.Equal(t, "local retention is still due "+when, l.OutlivedLocal(testNow, 8, 8), deleted > 0)
 	}
+
 	l := tieredLog(t, TieringConfig{LocalRetentionMillis: 1000, LocalRetentionBytes: -1})
 	l.SetConfig(configWith(func(c *LogConfig) { c.FileDeleteDelayMillis = 5 }))
-	wantEqual(t, "without the tiering settings",
-		[]any{l.OutlivedLocal(2*testNow, 8, 8), testkit.Must(l.RetainLocal(2*testNow, 8, 8))}, []any{false, 0})
+	expect.Equal(t, "local retention is due without tiering", l.OutlivedLocal(2*testNow, 8, 8), false)
+	expect.Equal(t, "deleted segments without tiering", testkit.Must(l.RetainLocal(2*testNow, 8, 8)), 0)
+
 	l.SetConfig(configWith(func(c *LogConfig) { c.FileDeleteDelayMillis, c.Tiering.Enabled = 5, true }))
-	wantEqual(t, "deleted", testkit.Must(l.RetainLocal(testNow, 8, 2)), 1)
-	wantEqual(t, "files due", []bool{l.RemovalDue(testNow + 4), l.RemovalDue(testNow + 5)}, []bool{false, true})
+	expect.Equal(t, "deleted segments with tiering", testkit.Must(l.RetainLocal(testNow, 8, 2)), 1)
+	expect.Equal(t, "a removal is due before the delay", l.RemovalDue(testNow+4), false)
+	expect.Equal(t, "a removal is due after the delay", l.RemovalDue(testNow+5), true)
 }
 
 func TestFileCache_ClosesSyncedFilesFirstAndNoneInUse(t *testing.T) {
@@ -174,7 +191,7 @@ func TestFileCache_ClosesSyncedFilesFirstAndNoneInUse(t *testing.T) {
 				partitions = append(partitions, l.tp.Partition)
 			}
 		}
-		wantEqual(t, "cached segments", len(cache.open), len(partitions))
+		expect.Equal(t, "cached segments", len(cache.open), len(partitions))
 		return partitions
 	}
 	add := func() *Log {
@@ -184,16 +201,22 @@ func TestFileCache_ClosesSyncedFilesFirstAndNoneInUse(t *testing.T) {
 		mustAppend(t, logs[tp.Partition], produce{})
 		return logs[tp.Partition]
 	}
+
 	read := testkit.Must(add().Read(0, 1, 1<<20, true))
 	testkit.Check(t, errors.Join(logs[0].Sync(), add().Sync()))
 	add()
-	wantEqual(t, "at the soft limit", open(), []int32{0, 2})
+	expect.Equal(t, "partitions with open files at the soft limit", open(), []int32{0, 2})
+
 	add()
 	add()
-	wantEqual(t, "with unsynced files", open(), []int32{0, 2, 3, 4})
+	expect.Equal(t, "partitions with open files when several are unsynced", open(), []int32{0, 2, 3, 4})
+
 	add()
-	wantEqual(t, "at the hard limit", []int{len(open()), int(open()[0])}, []int{4, 0})
+	expect.Equal(t, "number of partitions with open files at the hard limit", len(open()), 4)
+	expect.Equal(t, "first partition with open files, which is being read", open()[0], 0)
+
 	read.Release()
 	cache.drop(logs[5])
-	wantEqual(t, "after a log is dropped", []any{len(open()), slices.Contains(open(), 5)}, []any{3, false})
+	expect.Equal(t, "number of partitions with open files after one is dropped", len(open()), 3)
+	expect.Equal(t, "the dropped log has open files", slices.Contains(open(), 5), false)
 }

@@ -1,8 +1,10 @@
 package storage
 
 import (
+	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -34,11 +36,11 @@ func TestRetention_KeepsTheProducersOfDeletedSegmentsWhoseSnapshotIsUnusable(t *
 
 			deleted, _, err := l.DropOldest(testNow, l.LogEndOffset(), 2)
 			testkit.Check(t, err)
-			wantEqual(t, "deleted segments", deleted, 2)
+			expect.Equal(t, "deleted segments", deleted, 2)
 			crash()
 			defer l.Discard()
 			for producer := range int64(2) {
-				wantEqual(t, "a resent batch is a duplicate", send(producer).Duplicate, true)
+				expect.Equal(t, fmt.Sprintf("the retry of producer %d is a duplicate", producer), send(producer).Duplicate, true)
 			}
 		})
 	}

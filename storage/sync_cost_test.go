@@ -2,11 +2,13 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
@@ -18,9 +20,10 @@ func TestSync_SyncsExactlyWhatHasChanged(t *testing.T) {
 	o := newObservedLog(t, DefaultLogConfig())
 	want := func(what string, do func() error, synced string) {
 		t.Helper()
-		wantEqual(t, what, o.syncsOf(do), synced)
-		wantEqual(t, what+", repeated", o.syncsOf(do), "")
+		expect.Equal(t, "files synced for "+what, o.syncsOf(do), synced)
+		expect.Equal(t, "files synced again for "+what, o.syncsOf(do), "")
 	}
+
 	testkit.Check(t, o.AssignEpoch(1))
 	want("an empty log", o.Sync, "")
 	o.replicate(0, 1, 1, 0)
@@ -33,29 +36,35 @@ func TestSync_SyncsExactlyWhatHasChanged(t *testing.T) {
 	testkit.Check(t, o.AssignEpoch(4))
 	o.replicate(1, 1, 4, 0)
 	want("a new epoch", o.Sync, "epochs t-0 0.log")
+
 	o.replicate(2, 1, 4, 0)
 	want("a roll", func() error { return rollNow(o.Log, testNow) }, "")
 	o.replicate(3, 1, 4, 0)
 	want("a closed segment", o.SyncClosed, "t-0 0.log 0.timeindex manifest t-0")
-	wantEqual(t, "recovery point", o.DurableEndOffset(), 3)
+	expect.Equal(t, "recovery point", o.DurableEndOffset(), 3)
 	want("the active segment", o.Sync, "3.log")
 	o.rollSegment()
 	want("an empty segment", o.Sync, "t-0 3.timeindex manifest")
+
 	appendInEpoch(t, o.Log, 4, txn(1, 0, 0))
 	testkit.Must(appendAsLeader(o, testNow, 4, OriginCoordinator, batch.EndTxnMarker(0, 1, 0, batch.ControlAbort, 0)))
 	want("an aborted transaction", o.Sync, "4.txnindex t-0 4.log")
 	o.replicate(6, 1, 4, 0)
 	want("a batch after it", o.Sync, "4.log")
+
 	want("a truncation", func() error { return o.TruncateTo(6) }, "manifest t-0 data t-0 4.log")
 	want("the truncated segment", o.Sync, "t-0 4.log")
 	want("a deletion", func() error { _, _, err := o.DropOldest(testNow, 3, 1); return err }, "3.snapshot manifest t-0 t-0")
 	want("the epochs after it", o.Sync, "epochs t-0")
+
 	want("a clean shutdown with an aborted transaction", func() error { return o.Close(testNow) }, "manifest")
-	wantEqual(t, "a clean start", o.syncsOf(func() error { o.reopen(true); return o.Sync() }), "")
-	wantEqual(t, "a clean shutdown", o.syncsOf(func() error { o.reopen(true); return o.Close(testNow) }), "")
-	wantEqual(t, "a start after a crash", o.syncsOf(func() error { o.reopen(false); return nil }), "data t-0")
+	expect.Equal(t, "files synced for a clean start", o.syncsOf(func() error { o.reopen(true); return o.Sync() }), "")
+	expect.Equal(t, "files synced for a clean shutdown",
+		o.syncsOf(func() error { o.reopen(true); return o.Close(testNow) }), "")
+	expect.Equal(t, "files synced for a start after a crash", o.syncsOf(func() error { o.reopen(false); return nil }),
+		"data t-0")
 	want("what the crashed process may have left", o.Sync, "epochs t-0 4.log")
-	wantEqual(t, "warnings", o.takeWarnings(), 0)
+	expect.Equal(t, "warnings", o.takeWarnings(), 0)
 }
 
 func TestAppend_SyncsAfterFlushMessages(t *testing.T) {
@@ -64,17 +73,19 @@ func TestAppend_SyncsAfterFlushMessages(t *testing.T) {
 		_, err := appendAsLeader(o, testNow, 0, OriginClient, p.batch())
 		return err
 	}
-	for _, durable := range []int64{0, 2, 2} {
+	for i, durable := range []int64{0, 2, 2} {
 		testkit.Check(t, appended(produce{}))
-		wantEqual(t, "recovery point", o.DurableEndOffset(), durable)
+		expect.Equal(t, fmt.Sprintf("recovery point after %d appends", i+1), o.DurableEndOffset(), durable)
 	}
+
 	o.SetConfig(configWith(func(c *LogConfig) { c.FlushMessages, c.MaxMessageBytes = 1, 100 }))
-	wantError(t, "a large batch", appended(produce{size: 200}), ErrMessageTooLarge)
+	expect.ErrorIs(t, "append of too large a batch", appended(produce{size: 200}), ErrMessageTooLarge)
 	_, err := o.AppendAsFollower(testNow, produce{}.batch())
-	wantError(t, "an old offset", err, errUnexpectedOffset)
-	wantEqual(t, "recovery point after rejected batches", o.DurableEndOffset(), 2)
+	expect.ErrorIs(t, "append at an old offset", err, errUnexpectedOffset)
+	expect.Equal(t, "recovery point after rejected batches", o.DurableEndOffset(), 2)
+
 	o.failing = failingOps(vfs.OpSync, suffixLog, syscall.EIO)
-	wantError(t, "a failed sync", appended(produce{}), ErrStorage)
+	expect.ErrorIs(t, "append whose sync fails", appended(produce{}), ErrStorage)
 }
 
 func TestAppend_RetriesASyncWithoutSpaceAfterASecond(t *testing.T) {
@@ -82,18 +93,21 @@ func TestAppend_RetriesASyncWithoutSpaceAfterASecond(t *testing.T) {
 	o.replicateEach(0)
 	testkit.Check(t, o.Sync())
 	o.replicateEach(0, 0)
+
 	o.failing = failingOps(vfs.OpSync, suffixLog, syscall.ENOSPC)
-	wantError(t, "sync", o.Sync(), ErrNoSpace)
+	expect.ErrorIs(t, "sync without space", o.Sync(), ErrNoSpace)
 	o.failing = nil
 	testkit.Check(t, o.SyncClosed())
+
 	_, err := o.AppendAsFollower(testNow+unsyncedRetryMillis-1, leaderBatch(3, 0, produce{}))
-	wantError(t, "too early", err, ErrNoSpace)
+	expect.ErrorIs(t, "append before the retry is due", err, ErrNoSpace)
 	writes := o.opsOf(vfs.OpWrite, func() {
 		testkit.Must(o.AppendAsFollower(testNow+unsyncedRetryMillis, leaderBatch(3, 0, produce{})))
 	})
-	wantEqual(t, "rewritten", []int64{writes[0].Off, writes[0].Len}, []int64{recordBytes, 2 * recordBytes})
+	expect.Equal(t, "position of the rewritten bytes", writes[0].Off, recordBytes)
+	expect.Equal(t, "number of rewritten bytes", writes[0].Len, 2*recordBytes)
 	for _, op := range o.opsOf(vfs.OpWrite, func() { testkit.Check(t, o.Sync()) }) {
-		wantEqual(t, "written by the next sync", op.Name, "/data/t-0/"+manifest.File+suffixTemp)
+		expect.Equal(t, "file that the next sync writes", op.Name, "/data/t-0/"+manifest.File+suffixTemp)
 	}
 }
 
@@ -111,7 +125,7 @@ func TestSyncLogs_RewritesRecoveredBytesAndSkipsLogsThatNeedRepair(t *testing.T)
 		}, 0, false},
 		"after a failed sync": {func(o *observedLog) {
 			o.failing = failingOps(vfs.OpSync, suffixLog, syscall.ENOSPC)
-			wantError(t, "sync", o.Sync(), ErrNoSpace)
+			expect.ErrorIs(t, "sync without space", o.Sync(), ErrNoSpace)
 		}, 0, false},
 		"after a torn append": {func(o *observedLog) { o.needsTruncation = true }, 0, false},
 		"stopped":             {func(o *observedLog) { o.Stop(errBoom) }, 0, false},
@@ -127,7 +141,8 @@ func TestSyncLogs_RewritesRecoveredBytesAndSkipsLogsThatNeedRepair(t *testing.T)
 		c.prepare(o)
 		writes := o.opsOf(vfs.OpWrite, func() { SyncLogs([]*Log{o.Log}, func([]string) bool { return true }) })
 		written := slices.ContainsFunc(writes, func(op vfs.Op) bool { return strings.HasSuffix(op.Name, suffixLog) })
-		wantEqual(t, name, []any{o.DurableEndOffset(), written}, []any{c.durable, c.written})
+		expect.Equal(t, name+": durable end offset", o.DurableEndOffset(), c.durable)
+		expect.Equal(t, name+": the .log file is rewritten", written, c.written)
 	}
 }
 
@@ -135,17 +150,18 @@ func TestDataDir_SyncsEachChangeOnceAndRemembersAFailure(t *testing.T) {
 	o := newObservedLog(t, DefaultLogConfig())
 	h := standaloneDataDir(o.mem, "/data")
 	first, second := h.changed(), h.changed()
-	wantEqual(t, "synced", o.syncsOf(func() error {
+	expect.Equal(t, "directories synced for two changes", o.syncsOf(func() error {
 		return errors.Join(h.sync(first), h.sync(second), h.sync(0))
 	}), "data")
+
 	o.failing = failingOps(vfs.OpSyncDir, "", syscall.EIO)
-	wantError(t, "a failed sync", h.sync(h.changed()), syscall.EIO)
+	expect.ErrorIs(t, "a failed sync", h.sync(h.changed()), syscall.EIO)
 	o.failing = nil
-	wantError(t, "its retry", h.sync(h.changed()), syscall.EIO)
+	expect.ErrorIs(t, "the retry of the failed sync", h.sync(h.changed()), syscall.EIO)
+
 	shared := h.sharedConfig(testConfig())
-	if h.sharedConfig(testConfig()) != shared || *h.sharedConfig(cleanConfig()) != cleanConfig() {
-		t.Error("exactly the equal configurations must be shared")
-	}
+	expect.Equal(t, "an equal configuration is shared", h.sharedConfig(testConfig()) == shared, true)
+	expect.Equal(t, "shared form of another configuration", *h.sharedConfig(cleanConfig()), cleanConfig())
 }
 
 func TestLeaderEpochs_AreWrittenAndSyncedOnlyForRecords(t *testing.T) {
@@ -202,10 +218,13 @@ func TestLeaderEpochs_AreWrittenAndSyncedOnlyForRecords(t *testing.T) {
 		case unsynced:
 			testkit.Check(t, e.save(mem))
 		}
+
 		c.change(e)
 		needsSync, ops := e.needsSync(), mem.Ops()
 		testkit.Check(t, e.save(mem))
-		wantEqual(t, name, []any{e.load(), needsSync, mem.Ops() > ops}, []any{c.want, c.needsSync, c.writes})
+		expect.Equal(t, name+": leader epochs", e.load(), c.want)
+		expect.Equal(t, name+": a sync is needed", needsSync, c.needsSync)
+		expect.Equal(t, name+": the file is written", mem.Ops() > ops, c.writes)
 	}
 }
 
@@ -231,13 +250,15 @@ func TestTruncation_CheckpointsOnlyWhatItLowers(t *testing.T) {
 		o.replicateEach(0, 0)
 		o.firstDirty.Store(103)
 		o.checkpoints = nil
-		wantEqual(t, "a log start that the file names imply", o.OffsetsToSave().LogStart, 0)
+		expect.Equal(t, name+": log start offset to save, which the file names imply", o.OffsetsToSave().LogStart, 0)
 		testkit.Check(t, c.do(o.Log))
-		wantEqual(t, name, strings.Join(o.checkpoints, ", "), c.want)
-		wantEqual(t, "truncations at the next append", len(o.opsOf(vfs.OpTruncate, func() { o.replicateEach(0) })), 0)
+		expect.Equal(t, name+": checkpoints", strings.Join(o.checkpoints, ", "), c.want)
+		expect.Equal(t, name+": truncations at the next append", len(o.opsOf(vfs.OpTruncate, func() { o.replicateEach(0) })),
+			0)
 	}
+
 	o := newObservedLog(t, DefaultLogConfig())
 	testkit.Check(t, o.Reset(0))
-	wantEqual(t, "a log that stays at zero", o.checkpoints, []string{"high 0"})
-	wantError(t, "a negative start", o.Reset(-1), ErrOffsetOutOfRange)
+	expect.Equal(t, "checkpoints of a log that stays at offset 0", o.checkpoints, []string{"high 0"})
+	expect.ErrorIs(t, "Reset to a negative offset", o.Reset(-1), ErrOffsetOutOfRange)
 }

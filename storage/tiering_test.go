@@ -1,11 +1,10 @@
 package storage
 
 import (
-	"bytes"
-	"errors"
-	"reflect"
+	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -35,19 +34,23 @@ func TestRetainLocal_deletes_only_what_is_copied(t *testing.T) {
 		due := l.OutlivedLocal(testNow+step.age, 8, step.copied)
 		testkit.Must(l.RetainLocal(testNow+step.age, 8, step.copied))
 		after := [2]int64{l.LogStartOffset(), l.SegmentBaseOf(8)}
-		if after != [2]int64{step.start, step.active} || due != (after != before) {
-			t.Fatalf("%+v: the log and its active segment start at %v; due: %v", step, after, due)
-		}
+		expect.Equal(t, fmt.Sprintf("log start offset and active segment after %+v", step), after,
+			[2]int64{step.start, step.active})
+		expect.RequireEqual(t, fmt.Sprintf("OutlivedLocal before %+v", step), due, after != before)
 	}
-	for _, reopen := range []func(testing.TB, *Log) *Log{reopenCrashed, reopenClean} {
-		if l = reopen(t, l); l.EndOffsetForEpoch(1) != (EpochEnd{Epoch: 1, EndOffset: 4}) || l.EpochOf(0) != 0 {
-			t.Errorf("the epochs of remote records are lost: %v", l.epochs.load())
-		}
+
+	for _, restart := range []struct {
+		when   string
+		reopen func(testing.TB, *Log) *Log
+	}{{"after a crash", reopenCrashed}, {"after a clean restart", reopenClean}} {
+		l = restart.reopen(t, l)
+		expect.Equal(t, "end of the remote epoch 1 "+restart.when, l.EndOffsetForEpoch(1), EpochEnd{Epoch: 1, EndOffset: 4})
+		expect.Equal(t, "leader epoch of the remote offset 0 "+restart.when, l.EpochOf(0), 0)
 	}
+
 	l.ForgetEpochsBefore(3)
-	if l.EpochOf(2) != -1 || l.EpochOf(3) != 1 {
-		t.Errorf("after the log start has moved: %v", l.epochs.load())
-	}
+	expect.Equal(t, "leader epoch below the new log start offset", l.EpochOf(2), -1)
+	expect.Equal(t, "leader epoch at the new log start offset", l.EpochOf(3), 1)
 }
 
 func TestRetainLocal_rolls_an_active_segment_above_the_size_limit(t *testing.T) {
@@ -60,9 +63,8 @@ func TestRetainLocal_rolls_an_active_segment_above_the_size_limit(t *testing.T) 
 			testkit.Must(appendAsLeader(l, testNow, 0, OriginClient, produce{size: 400_000}.batch()))
 			testkit.Must(l.RetainLocal(testNow, end+1, 0))
 		}
-		if got := l.SegmentBaseOf(3); got != want {
-			t.Errorf("with the limit %d, the active segment starts at %d", limit, got)
-		}
+		expect.Equal(t, fmt.Sprintf("base offset of the active segment with local.retention.bytes %d", limit),
+			l.SegmentBaseOf(3), want)
 	}
 }
 
@@ -75,9 +77,8 @@ func TestRetainLocal_ignores_a_timestamp_in_the_future(t *testing.T) {
 	testkit.Must(appendAsLeader(l, testNow, 0, OriginClient, produce{size: 100}.batch()))
 	testkit.Must(l.RollActive(created, 0))
 	for age, want := range []int{999: 0, 1000: 1} {
-		if got := testkit.Must(l.RetainLocal(created+int64(age), 1, 1)); got != want {
-			t.Fatalf("%d ms after its last write, %d segments are deleted", age, got)
-		}
+		expect.RequireEqual(t, fmt.Sprintf("segments deleted %d ms after the last write", age),
+			testkit.Must(l.RetainLocal(created+int64(age), 1, 1)), want)
 	}
 }
 
@@ -85,9 +86,7 @@ func TestSegmentsFrom_counts_only_the_rest_of_the_first_segment(t *testing.T) {
 	l := tieredLog(t, TieringConfig{})
 	batch := l.Size() / 8
 	want := []SegmentInfo{{5, 6, batch, testNow, false}, {6, 8, 2 * batch, testNow, true}}
-	if got := testkit.Must(l.SegmentsFrom(5)); !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v", got)
-	}
+	expect.Equal(t, "segments from offset 5", testkit.Must(l.SegmentsFrom(5)), want)
 }
 
 func TestStateAt_rebuilds_missing_and_corrupt_snapshots(t *testing.T) {
@@ -97,17 +96,16 @@ func TestStateAt_rebuilds_missing_and_corrupt_snapshots(t *testing.T) {
 	released.Same(t, "the state", testkit.Must(DecodeResumeState(form)), want)
 	for n := range form {
 		if s, err := DecodeResumeState(form[:n]); err == nil && s.Producers != nil {
-			t.Errorf("the first %d bytes are decoded", n)
+			t.Errorf("decoding the first %d of %d bytes: got a state with producers, want an error or none", n, len(form))
 		}
 	}
+
 	testkit.Check(t, l.fs.Remove(l.dir+"/"+offsetFile(4, suffixSnapshot)))
 	testkit.Check(t, vfs.WriteFile(l.fs, l.dir+"/"+offsetFile(6, suffixSnapshot), []byte("corrupt"), false))
-	if got := testkit.Must(l.StateAt(6)); !bytes.Equal(got.Encode(), form) {
-		t.Errorf("rebuilt %+v, want %+v", got, want)
-	}
-	if _, err := l.StateAt(5); !errors.Is(err, ErrOffsetOutOfRange) {
-		t.Errorf("inside a segment: %v", err)
-	}
+	expect.Equal(t, "encoded form of the rebuilt state", testkit.Must(l.StateAt(6)).Encode(), form)
+
+	_, err := l.StateAt(5)
+	expect.ErrorIs(t, "StateAt within a segment", err, ErrOffsetOutOfRange)
 }
 
 // A replica repeats an interrupted ResetTo only if its epochs are missing, so they must be the last to appear.
@@ -125,8 +123,12 @@ func TestResetTo_survives_a_power_failure_at_any_point(t *testing.T) {
 		for seed := range uint64(4) {
 			after := fs.Crash(vfs.CrashOptions{Unsynced: vfs.Survival(seed % 3), Seed: seed})
 			l := openTest(t, after, cfg, OpenOptions{LogStart: saved.logStart})
-			if hasEpochs := l.EpochOf(5) == 2; hasEpochs && len(l.Producers()) != 3 || done && !hasEpochs {
-				t.Fatalf("after %d operations: epochs %v, producers %v", n, l.epochs.load(), l.Producers())
+			when := fmt.Sprintf("after a crash at operation %d with seed %d", n, seed)
+			if done {
+				expect.RequireEqual(t, "leader epoch of offset 5 "+when, l.EpochOf(5), 2)
+			}
+			if hasEpochs := l.EpochOf(5) == 2; hasEpochs {
+				expect.RequireEqual(t, "producers of a log with the epochs "+when, len(l.Producers()), 3)
 			}
 		}
 	}
@@ -136,15 +138,18 @@ func TestTruncateTo_the_start_of_a_tiered_log_keeps_the_state_there(t *testing.T
 	l := tieredLog(t, TieringConfig{LocalRetentionMillis: -1, LocalRetentionBytes: 1})
 	testkit.Must(l.RetainLocal(testNow, 8, 6))
 	testkit.Check(t, l.TruncateTo(6))
-	if l = reopenCrashed(t, l); l.LogEndOffset() != 6 || l.LatestEpoch() != 2 || len(l.Producers()) != 3 {
-		t.Errorf("end %d, epochs %v, producers %v", l.LogEndOffset(), l.epochs.load(), l.Producers())
-	}
+
+	l = reopenCrashed(t, l)
+	expect.Equal(t, "log end offset", l.LogEndOffset(), 6)
+	expect.Equal(t, "latest leader epoch", l.LatestEpoch(), 2)
+	expect.Equal(t, "producers", len(l.Producers()), 3)
 }
 
 func TestRetainLocal_keeps_a_segment_until_the_producer_state_is_rebuilt(t *testing.T) {
 	l := tieredLog(t, TieringConfig{LocalRetentionMillis: 1000, LocalRetentionBytes: -1})
 	l.view.Load().segments[0].markStaleState()
-	wantEqual(t, "deleted while stale", testkit.Must(l.RetainLocal(testNow+1000, 8, 3)), 0)
+	expect.Equal(t, "segments deleted while the producer state is stale", testkit.Must(l.RetainLocal(testNow+1000, 8, 3)),
+		0)
 	testkit.Check(t, l.Repair(RepairRequest{NowMillis: testNow}))
-	wantEqual(t, "deleted after the rebuild", testkit.Must(l.RetainLocal(testNow+1000, 8, 3)), 1)
+	expect.Equal(t, "segments deleted after the rebuild", testkit.Must(l.RetainLocal(testNow+1000, 8, 3)), 1)
 }

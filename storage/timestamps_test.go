@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -42,7 +43,8 @@ func TestTimestamps_LOFF_03_04_05_lookup_equals_a_scan(t *testing.T) {
 						all = append(all, rec{p.ts + j*p.step, info.FirstOffset + j})
 					}
 				}
-				check := func(l *Log) {
+
+				check := func(when string, l *Log) {
 					t.Helper()
 					for _, start := range []int64{l.LogStartOffset(), 50} {
 						testkit.Check(t, l.AdvanceLogStart(start))
@@ -54,35 +56,31 @@ func TestTimestamps_LOFF_03_04_05_lookup_equals_a_scan(t *testing.T) {
 									break
 								}
 							}
-							got, err := l.OffsetForTimestamp(ts, l.LogEndOffset())
-							if err != nil || got != want {
-								t.Fatalf("start %d, time %d: %+v, %v; want %+v", start, ts-testNow, got, err, want)
-							}
+							what := fmt.Sprintf("record for the time %+d from offset %d %s", ts-testNow, start, when)
+							expect.RequireEqual(t, what, mustFindTimestamp(t, l, ts, l.LogEndOffset()), want)
 							if want.Offset >= 0 {
-								if got, err := l.OffsetForTimestamp(ts, want.Offset); err != nil || got.Offset != -1 {
-									t.Fatalf("at the bound: %+v, %v", got, err)
-								}
+								expect.RequireEqual(t, "offset of the "+what+", if it is at the bound",
+									mustFindTimestamp(t, l, ts, want.Offset).Offset, -1)
 							}
 						}
+
 						newest := rec{-1, -1}
 						for _, r := range all {
 							if r.ts > newest.ts {
 								newest = r
 							}
 						}
-						got, err := l.MaxTimestamp(l.LogEndOffset())
-						if err != nil || got.Offset != newest.offset || got.TimestampMillis != newest.ts {
-							t.Fatalf("max: %+v, %v; want %+v", got, err, newest)
-						}
+						got := mustFindMaxTimestamp(t, l, l.LogEndOffset())
+						expect.RequireEqual(t, "record with the max timestamp "+when, rec{got.TimestampMillis, got.Offset}, newest)
 						if newest.offset >= 0 {
-							if got, err := l.MaxTimestamp(newest.offset); err != nil || got.Offset != -1 || got.TimestampMillis != -1 {
-								t.Fatalf("max at the bound: %+v, %v", got, err)
-							}
+							got := mustFindMaxTimestamp(t, l, newest.offset)
+							expect.RequireEqual(t, "record with the max timestamp at the bound "+when, rec{got.TimestampMillis, got.Offset},
+								rec{-1, -1})
 						}
 					}
 				}
-				check(l)
-				check(reopenCrashed(t, reopenClean(t, l)))
+				check("before a restart", l)
+				check("after restarts", reopenCrashed(t, reopenClean(t, l)))
 			})
 		}
 	}
@@ -123,22 +121,24 @@ func TestTimestamps_LOG_18_a_lookup_does_not_scan_the_log(t *testing.T) {
 	for i := range int64(batches) {
 		mustAppend(t, l, produce{size: 500, ts: testNow + i*10})
 	}
+
 	most := func(l *Log) (read int64) {
 		t.Helper()
 		for i := int64(0); i < batches; i += 97 {
 			before := fsys.bytes.Load()
 			got, err := l.OffsetForTimestamp(testNow+i*10-5, batches)
-			if err != nil || got.Offset != i {
-				t.Fatalf("record %d: %+v, %v", i, got, err)
-			}
+			expect.RequireNoError(t, fmt.Sprintf("lookup of record %d", i), err)
+			expect.RequireEqual(t, fmt.Sprintf("offset for a time just before record %d", i), got.Offset, i)
 			read = max(read, fsys.bytes.Load()-before)
 		}
 		return read
 	}
+
 	const limit = 100_000 // the log has 1.1 MB, in segments of 500 KB
 	if n := most(l); n > limit {
-		t.Errorf("%d bytes were read", n)
+		t.Errorf("bytes that a lookup reads: got %d, want at most %d", n, limit)
 	}
+
 	testkit.Check(t, l.Close(testNow))
 	for _, suffix := range []string{suffixIndex, suffixTimes} {
 		for _, name := range files(t, fsys, suffix) {
@@ -148,26 +148,23 @@ func TestTimestamps_LOG_18_a_lookup_does_not_scan_the_log(t *testing.T) {
 	l = openTest(t, fsys, cfg, OpenOptions{CleanShutdown: true})
 	most(l) // rebuilds the indexes
 	if n := most(l); n > limit {
-		t.Errorf("%d bytes were read with new indexes", n)
+		t.Errorf("bytes that a lookup reads with rebuilt indexes: got %d, want at most %d", n, limit)
 	}
-	if n := len(files(t, fsys, suffixTimes)); n != len(segmentsOf(l)) {
-		t.Errorf("%d time indexes for %d segments", n, len(segmentsOf(l)))
-	}
+	expect.Equal(t, "time indexes, one for each segment", len(files(t, fsys, suffixTimes)), len(segmentsOf(l)))
 }
 
-func TestMaxTimestamp_LOFF_05_of_a_log_that_DeleteRecords_emptied(t *testing.T) {
+func TestMaxTimestamp_LOFF_05_still_finds_a_record_after_DeleteRecords_has_emptied_the_log(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
-	if got, err := l.MaxTimestamp(0); err != nil || got.Offset != -1 {
-		t.Fatal(got, err)
-	}
+	expect.RequireEqual(t, "offset of the max timestamp in a new log", mustFindMaxTimestamp(t, l, 0).Offset, -1)
+
 	mustAppend(t, l, produce{n: 2, step: 5})
 	testkit.Check(t, l.AdvanceLogStart(2))
-	if got, err := l.MaxTimestamp(2); err != nil || got.Offset != 1 || got.TimestampMillis != testNow+5 {
-		t.Fatal(got, err)
-	}
+	got := mustFindMaxTimestamp(t, l, 2)
+	expect.Equal(t, "offset of the max timestamp after DeleteRecords", got.Offset, 1)
+	expect.Equal(t, "max timestamp after DeleteRecords", got.TimestampMillis, testNow+5)
 }
 
-func TestEpochs_LOFF_13_14(t *testing.T) {
+func TestEpochs_LOFF_13_14_map_to_offsets_and_are_written_with_their_first_record(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	for _, e := range []int32{0, 0, 2, 2, 2, 5} {
 		testkit.Check(t, l.AssignEpoch(e))
@@ -175,42 +172,38 @@ func TestEpochs_LOFF_13_14(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, l := range []*Log{l, reopenCrashed(t, l)} {
+
+	for when, l := range map[string]*Log{"before a crash": l, "after a crash": reopenCrashed(t, l)} {
 		for _, c := range []struct {
 			epoch int32
 			want  EpochEnd
 		}{{-1, EpochEnd{-1, -1}}, {0, EpochEnd{0, 4}}, {1, EpochEnd{0, 4}}, {2, EpochEnd{2, 10}}, {3, EpochEnd{2, 10}},
 			{4, EpochEnd{2, 10}},
 			{5, EpochEnd{5, 12}}, {6, EpochEnd{-1, -1}}} {
-			if got := l.EndOffsetForEpoch(c.epoch); got != c.want {
-				t.Errorf("epoch %d: %+v, want %+v", c.epoch, got, c.want)
-			}
+			expect.Equal(t, fmt.Sprintf("end of epoch %d %s", c.epoch, when), l.EndOffsetForEpoch(c.epoch), c.want)
 		}
 		for offset, want := range map[int64]int32{0: 0, 3: 0, 4: 2, 9: 2, 10: 5, 12: 5} {
-			if got := l.EpochOf(offset); got != want {
-				t.Errorf("epoch of %d: %d, want %d", offset, got, want)
-			}
+			expect.Equal(t, fmt.Sprintf("epoch of offset %d %s", offset, when), l.EpochOf(offset), want)
 		}
 	}
+
 	// An epoch without records is replaced by the next one, and isn't written to the file.
 	testkit.Check(t, l.Sync())
 	testkit.Check(t, l.AssignEpoch(7))
 	testkit.Check(t, l.AssignEpoch(8))
-	if got := fmt.Sprint(l.epochs.load()); got != "[{0 0} {2 4} {5 10} {8 12}]" {
-		t.Fatal(got)
-	}
+	expect.RequireEqual(t, "leader epochs after two idle ones", l.epochs.load(),
+		[]epochEntry{{0, 0}, {2, 4}, {5, 10}, {8, 12}})
 	testkit.Check(t, l.Sync())
-	if b := slurp(t, l.fs, "/data/t-0/leader-epoch-checkpoint"); string(b) != "0\n3\n0 0\n2 4\n5 10\n" {
-		t.Fatalf("%q", b)
-	}
+	const checkpoint = "/data/t-0/leader-epoch-checkpoint"
+	expect.RequireEqual(t, "checkpoint with an idle epoch", string(slurp(t, l.fs, checkpoint)), "0\n3\n0 0\n2 4\n5 10\n")
+
 	// With its first record the epoch is written to the file, before the recovery point passes that record.
 	if _, err := appendAsLeader(l, testNow, 8, OriginClient, produce{}.batch()); err != nil {
 		t.Fatal(err)
 	}
 	testkit.Check(t, l.Sync())
-	if b := slurp(t, l.fs, "/data/t-0/leader-epoch-checkpoint"); string(b) != "0\n4\n0 0\n2 4\n5 10\n8 12\n" {
-		t.Fatalf("%q", b)
-	}
+	expect.RequireEqual(t, "checkpoint after the epoch's first record", string(slurp(t, l.fs, checkpoint)),
+		"0\n4\n0 0\n2 4\n5 10\n8 12\n")
 }
 
 // If the leader epoch file is missing, startup warns only if the file had been durable: not after a crash before the
@@ -222,10 +215,10 @@ func TestEpochs_a_missing_file_is_reported_where_there_should_be_one(t *testing.
 	testkit.Check(t, l.TruncateTo(0))
 	mustAppend(t, l, produce{})
 	var told strings.Builder
-	if l = openTest(t, fsys, testConfig(),
-		OpenOptions{Logger: slog.New(slog.NewTextHandler(&told, nil))}); told.Len() > 0 || l.LatestEpoch() != 0 {
-		t.Errorf("cut to its beginning: epoch %d, told %q", l.LatestEpoch(), told.String())
-	}
+	l = openTest(t, fsys, testConfig(), OpenOptions{Logger: slog.New(slog.NewTextHandler(&told, nil))})
+	expect.Equal(t, "log messages after a truncation to the beginning", told.String(), "")
+	expect.Equal(t, "latest leader epoch after a truncation to the beginning", l.LatestEpoch(), 0)
+
 	for _, synced := range []bool{false, true} {
 		fsys := testDirFS(t)
 		l := openTest(t, fsys, testConfig(), OpenOptions{})
@@ -237,15 +230,15 @@ func TestEpochs_a_missing_file_is_reported_where_there_should_be_one(t *testing.
 		var told strings.Builder
 		l = openTest(t, fsys, testConfig(),
 			OpenOptions{RecoveryPoint: l.DurableEndOffset(), Logger: slog.New(slog.NewTextHandler(&told, nil))})
-		if strings.Contains(told.String(), "leader epoch checkpoint") != synced || l.LatestEpoch() != 0 {
-			t.Errorf("synced %v: epoch %d, told %q", synced, l.LatestEpoch(), told.String())
-		}
+		expect.Equal(t, fmt.Sprintf("the log messages %q mention the checkpoint", told.String()),
+			strings.Contains(told.String(), "leader epoch checkpoint"), synced)
+		expect.Equal(t, fmt.Sprintf("latest leader epoch (synced: %t)", synced), l.LatestEpoch(), 0)
 	}
 }
 
 // A leader has epochs without records between others, with syncs and crashes at any point. The epochs are the same as
 // if each had been written immediately.
-func TestEpochs_LOFF_13_idle_epochs_and_crashes(t *testing.T) {
+func TestEpochs_LOFF_13_idle_epochs_leave_no_trace_whenever_the_log_syncs_or_crashes(t *testing.T) {
 	for crashes := range 1 << 5 {
 		for syncs := range 1 << 5 {
 			l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
@@ -267,9 +260,8 @@ func TestEpochs_LOFF_13_idle_epochs_and_crashes(t *testing.T) {
 					l = reopenCrashed(t, l)
 				}
 			}
-			if got := l.epochs.load(); fmt.Sprint(got) != fmt.Sprint(want) {
-				t.Fatalf("crashes %b, syncs %b: %v, want %v", crashes, syncs, got, want)
-			}
+			expect.RequireEqual(t, fmt.Sprintf("leader epochs with crashes at the steps %05b and syncs at %05b", crashes,
+				syncs), l.epochs.load(), want)
 		}
 	}
 }

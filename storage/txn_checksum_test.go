@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
@@ -38,7 +39,7 @@ func TestTxnIndex_AWrongEntryIsRebuilt(t *testing.T) {
 				}
 				c.stop(t, o)
 				end := o.LogEndOffset()
-				want := testkit.Must(o.AbortedTxns(0, end))
+				want := mustListAborted(t, o.Log, 0, end)
 				o.Discard()
 				path := o.fileName(0, suffixTxns)
 				b := slurp(t, o.mem, path)
@@ -46,8 +47,8 @@ func TestTxnIndex_AWrongEntryIsRebuilt(t *testing.T) {
 				spit(t, o.mem, path, b)
 
 				o.open(DefaultLogConfig(), OpenOptions{CleanShutdown: c.clean, RecoveryPoint: end})
-				wantEqual(t, "aborted transactions", testkit.Must(o.AbortedTxns(0, end)), want)
-				wantEqual(t, "needs repair", o.NeedsRepair(), false)
+				expect.Equal(t, "aborted transactions", mustListAborted(t, o.Log, 0, end), want)
+				expect.Equal(t, "the log needs a repair", o.NeedsRepair(), false)
 			})
 		}
 	}
@@ -65,7 +66,7 @@ func TestTxnIndex_AnEntryWithoutBatchesIsNotBelievedWithoutTheManifest(t *testin
 		appendTxnEntries(nil, []AbortedTxn{{ProducerID: 1, LastOffset: 2, LastStableOffset: 3}}))
 	testkit.Check(t, o.mem.Remove(o.Dir()+"/"+manifest.File))
 	o.open(DefaultLogConfig(), replicaOptions(true, 3))
-	wantEqual(t, "aborted transactions", len(testkit.Must(o.AbortedTxns(0, 3))), 0)
+	expect.Equal(t, "aborted transactions", len(mustListAborted(t, o.Log, 0, 3)), 0)
 }
 
 // A copy of a running broker's partition lacks the entries that were in memory. The clean-shutdown marker is newer.
@@ -73,12 +74,12 @@ func TestTxnIndex_EntriesThatAnOlderCopyLackedSurviveACrash(t *testing.T) {
 	o := newObservedLog(t, DefaultLogConfig())
 	mustAppend(t, o.Log, txn(1, 0, 0))
 	endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
-	want := testkit.Must(o.AbortedTxns(0, 2))
+	want := mustListAborted(t, o.Log, 0, 2)
 	o.Discard()
 	o.open(DefaultLogConfig(), replicaOptions(true, 5))
 	testkit.Check(t, o.Snapshot())
 	o.reopen(false)
-	wantEqual(t, "aborted transactions", testkit.Must(o.AbortedTxns(0, 2)), want)
+	expect.Equal(t, "aborted transactions", mustListAborted(t, o.Log, 0, 2), want)
 }
 
 // With a corrupt producer ID, the marker wouldn't end the first transaction, and the abort would include its record.
@@ -107,7 +108,7 @@ func TestTxnIndex_IsNotDerivedFromCorruptBatches(t *testing.T) {
 			derive(o)
 			wantDamaged(t, o.Log, hole)
 			_, err := o.AbortedTxns(0, 4)
-			wantError(t, "aborted transactions", err, ErrDamaged)
+			expect.ErrorIs(t, "AbortedTxns with a corrupt marker", err, ErrDamaged)
 		})
 	}
 }
@@ -126,5 +127,5 @@ func TestTxnIndex_LosesTheEntriesOfALostEnd(t *testing.T) {
 	endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
 	mustAppend(t, o.Log, txn(1, 0, 1))
 	endTxn(t, o.Log, 1, 0, batch.ControlCommit, 0)
-	wantEqual(t, "aborted transactions", len(testkit.Must(o.AbortedTxns(2, 4))), 0)
+	expect.Equal(t, "aborted transactions", len(mustListAborted(t, o.Log, 2, 4)), 0)
 }

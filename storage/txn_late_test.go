@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/batch/batchtest"
@@ -58,13 +60,11 @@ func TestTransactions_TXN_20_a_late_record_opens_no_transaction(t *testing.T) {
 			seen, _ := l.TxnPoint(1, 0, batch.NoSequence)
 			testkit.Check(t, marker1(l, c.epoch, c.raised))
 			end := l.LogEndOffset()
-			if err := sendTxn(l, txn(1, 0, 1), &seen); !errors.Is(err, c.want) {
-				t.Fatalf("a late record: %v", err)
-			}
+
+			expect.RequireErrorIs(t, "a late record", sendTxn(l, txn(1, 0, 1), &seen), c.want)
 			l.SetHighWatermark(l.LogEndOffset())
-			if at, open := l.FirstUnstableOffset(); open || l.LogEndOffset() != end {
-				t.Fatalf("a transaction is open at %d, the log ends at %d and not at %d", at, l.LogEndOffset(), end)
-			}
+			wantFirstUnstable(t, "after the late record", l, -1)
+			expect.Equal(t, "log end offset after the late record", l.LogEndOffset(), end)
 		})
 	}
 }
@@ -72,48 +72,44 @@ func TestTransactions_TXN_20_a_late_record_opens_no_transaction(t *testing.T) {
 func TestTransactions_TXN_20_a_timely_verification_allows_the_write(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	seen, ongoing := l.TxnPoint(1, 0, batch.NoSequence)
-	if ongoing {
-		t.Fatal("open")
-	}
+	expect.RequireEqual(t, "a new producer has an ongoing transaction", ongoing, false)
 	testkit.Check(t, sendTxn(l, txn(1, 0, 0), &seen))
 	// Two requests called TxnPoint at the same time. The second one's record joins the transaction that the first one
 	// began.
 	testkit.Check(t, sendTxn(l, txn(1, 0, 1), &seen))
 	testkit.Check(t, marker1(l, 0, false))
 	seen, _ = l.TxnPoint(1, 0, batch.NoSequence)
-	if err := sendTxn(l, txn(1, 0, 2), &seen); err != nil {
-		t.Fatalf("the next transaction: %v", err)
-	}
+	expect.RequireNoError(t, "first record of the next transaction", sendTxn(l, txn(1, 0, 2), &seen))
 	// The epoch may rise without a marker in between: the producer called InitProducerId with nothing open in this log.
 	testkit.Check(t, marker1(l, 0, false))
 	seen, _ = l.TxnPoint(1, 1, batch.NoSequence)
 	testkit.Check(t, sendTxn(l, txn(1, 1, 0), &seen))
 }
 
-func TestTransactions_TXN_21_a_marker_as_Kafka_writes_it(t *testing.T) {
+func TestTransactions_TXN_21_a_marker_has_Kafkas_format(t *testing.T) {
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	mustAppend(t, l, txn(1, 2, 0))
 	info := endTxn(t, l, 1, 3, batch.ControlCommit, 7)
-	if info.FirstOffset != 1 || info.LastOffset != 1 || l.LogEndOffset() != 2 {
-		t.Fatalf("%+v: a marker takes one offset", info)
-	}
+	expect.Equal(t, "first offset of the marker", info.FirstOffset, 1)
+	expect.Equal(t, "last offset of the marker", info.LastOffset, 1)
+	expect.RequireEqual(t, "log end offset", l.LogEndOffset(), 2)
+
 	r, err := l.Read(1, 2, 1000, true)
 	testkit.Check(t, err)
 	b := contents(t, r)
 	h, err := batch.ParseHeader(b)
-	if err != nil || !h.IsControl() || !h.IsTransactional() || h.ProducerID != 1 || h.ProducerEpoch != 3 ||
-		h.BaseSequence != -1 || h.NumRecords != 1 {
-		t.Fatalf("%+v %v", h, err)
-	}
-	if err := batch.EachRecord(b, 1000, func(_ int, r batch.Record) error {
-		if key, value := hex.EncodeToString(r.Key), hex.EncodeToString(r.Value); key != "00000001" ||
-			value != "000000000007" {
-			t.Errorf("key %s, value %s", key, value)
-		}
+	expect.RequireNoError(t, "parsing the marker's header", err)
+	expect.Equal(t, "the marker is a control batch", h.IsControl(), true)
+	expect.Equal(t, "the marker is transactional", h.IsTransactional(), true)
+	expect.Equal(t, "producer ID", h.ProducerID, 1)
+	expect.Equal(t, "producer epoch", h.ProducerEpoch, 3)
+	expect.Equal(t, "base sequence", h.BaseSequence, -1)
+	expect.Equal(t, "records", h.NumRecords, 1)
+	testkit.Check(t, batch.EachRecord(b, 1000, func(_ int, r batch.Record) error {
+		expect.Equal(t, "key of the marker", hex.EncodeToString(r.Key), "00000001")
+		expect.Equal(t, "value of the marker", hex.EncodeToString(r.Value), "000000000007")
 		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
+	}))
 }
 
 func TestTransactions_TXN_33_a_stale_bumped_epoch_ends_nothing(t *testing.T) {
@@ -122,22 +118,16 @@ func TestTransactions_TXN_33_a_stale_bumped_epoch_ends_nothing(t *testing.T) {
 			l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 			mustAppend(t, l, txn(1, 4, 0))
 			l = r.fn(t, l)
+
 			for _, epoch := range []int16{3, 4} { // a repeated or late marker of the previous transaction
-				if err := marker1(l, epoch, true); !errors.Is(err, ErrInvalidProducerEpoch) {
-					t.Fatalf("a marker of epoch %d: %v", epoch, err)
-				}
+				expect.RequireErrorIs(t, fmt.Sprintf("marker of epoch %d", epoch), marker1(l, epoch, true), ErrInvalidProducerEpoch)
 			}
-			if !ongoing(l, 1, 4) {
-				t.Fatal("the transaction was ended by a marker of an earlier one")
-			}
+			expect.RequireEqual(t, "the transaction is ongoing after the stale markers", ongoing(l, 1, 4), true)
+
 			testkit.Check(t, marker1(l, 5, true))
-			if err := marker1(l, 5, true); err != nil {
-				t.Fatalf("the same marker again does no harm: %v", err)
-			}
-			if _, err := appendAsLeader(l, testNow, 0, OriginClient, txn(1, 4, 1).batch()); !errors.Is(err,
-				ErrInvalidProducerEpoch) {
-				t.Fatal(err)
-			}
+			expect.RequireNoError(t, "the same marker again", marker1(l, 5, true))
+			_, err := appendAsLeader(l, testNow, 0, OriginClient, txn(1, 4, 1).batch())
+			expect.ErrorIs(t, "append in the old epoch", err, ErrInvalidProducerEpoch)
 		})
 	}
 }
@@ -166,12 +156,12 @@ func wantAborted(t *testing.T, l *Log, from, upTo int64, first, last int) {
 			LastStableOffset: int64(4*i + 4)})
 	}
 	got, err := l.AbortedTxns(from, upTo)
-	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Fatalf("aborted within [%d, %d): %v, %v\nwant %v", from, upTo, got, err, want)
-	}
+	what := fmt.Sprintf("aborted transactions in [%d, %d)", from, upTo)
+	expect.RequireNoError(t, what, err)
+	expect.RequireEqual(t, what, got, want, cmpopts.EquateEmpty())
 }
 
-func TestTransactions_TXN_31_index_after_truncation(t *testing.T) {
+func TestTransactions_TXN_31_a_truncation_removes_index_entries_and_reopens_a_transaction(t *testing.T) {
 	for _, r := range restarts {
 		t.Run(r.name, func(t *testing.T) {
 			l := abortedLog(t)
@@ -180,26 +170,22 @@ func TestTransactions_TXN_31_index_after_truncation(t *testing.T) {
 			l = r.fn(t, l)
 			l.SetHighWatermark(22)
 			wantAborted(t, l, 0, 22, 0, 5)
-			if at, open := l.FirstUnstableOffset(); !open || at != 20 {
-				t.Fatalf("first unstable %d, %v", at, open)
-			}
+			wantFirstUnstable(t, "after the truncation", l, 20)
 			endTxn(t, l, 1, 0, batch.ControlCommit, 0)
 			l.SetHighWatermark(23)
 			wantAborted(t, l, 0, 23, 0, 5)
-			if _, open := l.FirstUnstableOffset(); open {
-				t.Fatal("unstable")
-			}
+			wantFirstUnstable(t, "after the commit", l, -1)
 		})
 	}
 }
 
-func TestTransactions_TXN_31_index_after_retention(t *testing.T) {
+func TestTransactions_TXN_31_retention_keeps_the_index_entries_of_remaining_records(t *testing.T) {
 	for _, r := range restarts[:4] {
 		t.Run(r.name, func(t *testing.T) {
 			l := abortedLog(t)
 			testkit.Check(t, l.AdvanceLogStart(18))
-			if n, err := l.ApplyRetention(testNow, l.LogEndOffset()); err != nil || n == 0 {
-				t.Fatal(n, err)
+			if mustRetain(t, l, testNow, l.LogEndOffset()) == 0 {
+				t.Fatal("deleted segments: got none, want some")
 			}
 			l = r.fn(t, l)
 			// The log start is in the middle of transaction 4. It is still listed, because of its records after the log start.
@@ -209,7 +195,7 @@ func TestTransactions_TXN_31_index_after_retention(t *testing.T) {
 	}
 }
 
-func TestTransactions_TXN_31_index_after_compaction(t *testing.T) {
+func TestTransactions_TXN_31_compaction_removes_aborted_records_and_lists_no_committed_transaction(t *testing.T) {
 	for _, clean := range []bool{true, false} {
 		l := openClean(t, cleanConfig())
 		for i := range 3 {
@@ -227,13 +213,12 @@ func TestTransactions_TXN_31_index_after_compaction(t *testing.T) {
 		got, err := l.AbortedTxns(0, l.LogEndOffset())
 		testkit.Check(t, err)
 		for _, a := range got {
-			if a.ProducerID != 1 {
-				t.Fatalf("%v was not aborted", a)
-			}
+			expect.RequireEqual(t, fmt.Sprintf("producer of the aborted transaction %v (clean restart: %t)", a, clean),
+				a.ProducerID, 1)
 		}
 		for _, s := range readStored(t, l.Log, 1<<20) {
 			if strings.Contains(s.String(), "a=") {
-				t.Fatalf("an aborted record was kept: %v", s)
+				t.Fatalf("after the compaction (clean restart: %t): got the aborted batch %v, want its record removed", clean, s)
 			}
 		}
 	}
@@ -245,34 +230,35 @@ func TestTransactions_TXN_23_a_marker_is_accepted_when_there_are_too_many_transa
 	for pid := range int64(hardLimitFactor * most) {
 		mustAppend(t, l, txn(pid, 0, 0))
 	}
+
 	// First records of further transactions are rejected. Their coordinator still writes markers, because it has added the
 	// partition to these transactions.
 	for pid := int64(100); pid < 200; pid++ {
 		_, err := appendAsLeader(l, testNow, 0, OriginClient, txn(pid, 0, 0).batch())
+		expect.RequireErrorIs(t, fmt.Sprintf("first record of producer %d", pid), err, ErrTooManyProducers)
 		var rejected *AppendError
-		if !errors.As(err, &rejected) || !errors.Is(err, ErrTooManyProducers) ||
-			!strings.Contains(rejected.Message, "partition t-0 has 40") {
-			t.Fatal(err)
+		if !errors.As(err, &rejected) {
+			t.Fatalf("type of the error: got %T, want *AppendError", err)
 		}
-		if _, err := appendAsLeader(l, testNow, 0, OriginCoordinator, batch.EndTxnMarker(testNow, pid, 0, batch.ControlAbort,
-			0)); err != nil {
-			t.Fatalf("a transaction could never end: %v", err)
+		if want := "partition t-0 has 40"; !strings.Contains(rejected.Message, want) {
+			t.Fatalf("message of the error: got %q, want one that contains %q", rejected.Message, want)
 		}
+		_, err = appendAsLeader(l, testNow, 0, OriginCoordinator, batch.EndTxnMarker(testNow, pid, 0, batch.ControlAbort, 0))
+		expect.RequireNoError(t, fmt.Sprintf("marker for producer %d", pid), err)
 		mustAppend(t, l, idem(1000+pid, 0, 0, 1))
 	}
+
 	if n := len(l.Producers()); n > hardLimitFactor*most+2 {
-		t.Fatalf("%d producers", n)
+		t.Fatalf("producers: got %d, want at most %d", n, hardLimitFactor*most+2)
 	}
 	for pid := range int64(hardLimitFactor * most) {
-		if !ongoing(l, pid, 0) {
-			t.Fatalf("transaction %d is forgotten", pid)
-		}
+		expect.RequireEqual(t, fmt.Sprintf("the transaction of producer %d is ongoing", pid), ongoing(l, pid, 0), true)
 	}
 	endTxn(t, l, 0, 0, batch.ControlCommit, 0)
 	mustAppend(t, l, txn(100, 0, 0))
 }
 
-func TestIdempotence_IDEM_11_what_100000_producers_take(t *testing.T) {
+func TestIdempotence_IDEM_11_100000_producers_need_a_few_hundred_bytes_each(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds 100,000 producers")
 	}
@@ -294,13 +280,12 @@ func TestIdempotence_IDEM_11_what_100000_producers_take(t *testing.T) {
 			}
 		}
 		per := (heap() - before) / n
-		if t.Logf("%d batches: %d bytes each", batches, per); per > limit || per < 50 {
-			t.Errorf("%d batches: %d bytes each", batches, per)
+		t.Logf("%d batches: %d bytes each", batches, per)
+		if per < 50 || per > limit {
+			t.Errorf("bytes for a producer with %d batches: got %d, want 50 to %d", batches, per, limit)
 		}
 		s.expire(testNow+1050, n)
-		if len(s.producers) != 49_000 {
-			t.Fatalf("%d left of those that weren't silent for too long", len(s.producers))
-		}
+		expect.RequireEqual(t, "producers after the idle ones have expired", len(s.producers), 49_000)
 		runtime.KeepAlive(&s)
 	}
 }
@@ -311,31 +296,24 @@ func TestTransactions_TXN_16_IDEM_07_a_first_batch_that_was_rejected_is_not_over
 	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	first, _ := l.TxnPoint(1, 0, 0) // the coordinator then rejects this batch
 	second, _ := l.TxnPoint(1, 0, 1)
-	if err := sendTxn(l, txn(1, 0, 1), &second); !errors.Is(err, ErrOutOfOrderSequence) {
-		t.Fatalf("the second one: %v", err)
-	}
-	if err := sendTxn(l, txn(1, 0, 0), &first); err != nil {
-		t.Fatalf("the first one again: %v", err)
-	}
-	if err := sendTxn(l, txn(1, 0, 1), nil); err != nil {
-		t.Fatalf("the second one again: %v", err)
-	}
+	expect.RequireErrorIs(t, "the second batch", sendTxn(l, txn(1, 0, 1), &second), ErrOutOfOrderSequence)
+	expect.RequireNoError(t, "retry of the first batch", sendTxn(l, txn(1, 0, 0), &first))
+	expect.RequireNoError(t, "retry of the second batch", sendTxn(l, txn(1, 0, 1), nil))
+
 	// A producer whose state was evicted may continue with any sequence.
 	point, _ := l.TxnPoint(2, 5, 70)
-	if err := sendTxn(l, txn(2, 5, 70), &point); err != nil {
-		t.Fatalf("a producer that was forgotten: %v", err)
-	}
+	expect.RequireNoError(t, "batch of an evicted producer", sendTxn(l, txn(2, 5, 70), &point))
+
 	// The expected sequence is for one epoch only: a later epoch may begin with any sequence.
 	_, _ = l.TxnPoint(3, 0, 0)
 	point, _ = l.TxnPoint(3, 1, 4)
-	if err := sendTxn(l, txn(3, 1, 4), &point); err != nil {
-		t.Fatalf("a later epoch: %v", err)
-	}
+	expect.RequireNoError(t, "first batch of a later epoch", sendTxn(l, txn(3, 1, 4), &point))
+
 	for id := range int64(maxExpected + 10) {
 		_, _ = l.TxnPoint(100+id, 0, 0)
 	}
 	if n := len(l.producers.expected); n > maxExpected {
-		t.Fatalf("%d producers are waited for", n)
+		t.Fatalf("producers with an expected sequence: got %d, want at most %d", n, maxExpected)
 	}
 }
 
@@ -350,10 +328,11 @@ func TestTransactions_IDEM_07_what_follows_lost_records_is_rejected(t *testing.T
 		return &seen
 	}
 	for _, p := range []produce{txn(1, 0, 2), txn(1, 4, 1)} {
-		if err := sendTxn(l, p, look(p, true)); !errors.Is(err, ErrOutOfOrderSequence) || l.LogEndOffset() != 0 {
-			t.Fatalf("sequence %d: %v, the log ends at %d", p.seq, err, l.LogEndOffset())
-		}
+		what := fmt.Sprintf("first batch of epoch %d with sequence %d", p.epoch, p.seq)
+		expect.RequireErrorIs(t, what, sendTxn(l, p, look(p, true)), ErrOutOfOrderSequence)
+		expect.RequireEqual(t, "log end offset after the "+what, l.LogEndOffset(), 0)
 	}
+
 	for _, c := range []struct {
 		name     string
 		p        produce
@@ -364,9 +343,7 @@ func TestTransactions_IDEM_07_what_follows_lost_records_is_rejected(t *testing.T
 		{"the first protocol", txn(2, 0, 70), false},
 		{"no transaction", idem(3, 0, 70, 1), true},
 	} {
-		if err := sendTxn(l, c.p, look(c.p, c.fromZero)); err != nil {
-			t.Errorf("%s: %v", c.name, err)
-		}
+		expect.ErrorIs(t, "append of "+c.name, sendTxn(l, c.p, look(c.p, c.fromZero)), nil)
 	}
 }
 
@@ -380,26 +357,20 @@ func TestAppend_IDEM_07_a_first_batch_that_found_no_space_is_not_overtaken(t *te
 			size: 30}.batch())
 		return err
 	}
+
 	mem.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpWrite }, syscall.ENOSPC))
-	if err := send(0); !errors.Is(err, ErrNoSpace) {
-		t.Fatalf("a full disk: %v", err)
-	}
+	expect.RequireErrorIs(t, "the first batch, on a full disk", send(0), ErrNoSpace)
 	mem.SetFault(nil)
-	if err := send(1); !errors.Is(err, ErrOutOfOrderSequence) {
-		t.Fatalf("the second batch: %v", err)
-	}
+	expect.RequireErrorIs(t, "the second batch", send(1), ErrOutOfOrderSequence)
 	for seq := range int32(2) {
-		if err := send(seq); err != nil {
-			t.Fatalf("batch %d again: %v", seq, err)
-		}
+		expect.RequireNoError(t, fmt.Sprintf("retry of batch %d", seq), send(seq))
 	}
+
 	// Batches that were rejected before they reached the log count too.
 	missing := batchtest.Parse(produce{producer: true, pid: 2, seq: 0, n: 1, size: 30}.batch())
 	l.RecordRejectedBatch(&missing.Header)
 	_, err := appendAsLeader(l, testNow, 0, OriginClient, produce{producer: true, pid: 2, seq: 1, n: 1, size: 30}.batch())
-	if !errors.Is(err, ErrOutOfOrderSequence) {
-		t.Fatalf("behind one that was sent away: %v", err)
-	}
+	expect.ErrorIs(t, "batch after one that was rejected before it reached the log", err, ErrOutOfOrderSequence)
 }
 
 // While a follower truncates its log and rebuilds the producer state, its consumers use the old last stable offset
@@ -413,16 +384,17 @@ func TestTransactions_TXN_22_an_open_transaction_stays_hidden_while_a_log_is_tru
 		mustAppend(t, l, idem(1, 0, 1+i, 1))
 	}
 	l.SetHighWatermark(l.LogEndOffset() - 1)
+
 	looks := 0
 	fsys.SetFault(func(vfs.Op) error {
 		looks++
-		if first, open := l.FirstUnstableOffset(); !open || first != 1 {
-			t.Errorf("a reader is told %d, %v", first, open)
-		}
+		first, open := l.FirstUnstableOffset()
+		expect.Equal(t, "a transaction is open during the truncation", open, true)
+		expect.Equal(t, "first unstable offset during the truncation", first, 1)
 		return nil
 	})
 	testkit.Check(t, l.TruncateTo(l.LogEndOffset()-1))
 	if looks < 10 {
-		t.Errorf("only %d looks", looks)
+		t.Errorf("file operations of the truncation: got %d, want at least 10", looks)
 	}
 }

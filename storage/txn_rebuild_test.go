@@ -1,10 +1,11 @@
 package storage
 
 import (
+	"fmt"
 	"os"
-	"reflect"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -23,6 +24,7 @@ func TestTxnIndex_TXN_22_rebuilding_survives_a_crash_at_every_step(t *testing.T)
 		l, err := m.Open(testTP, testID, cfg)
 		return m, l, err
 	}
+
 	mem := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	m, l, err := open(mem)
 	testkit.Check(t, err)
@@ -32,12 +34,12 @@ func TestTxnIndex_TXN_22_rebuilding_survives_a_crash_at_every_step(t *testing.T)
 	}
 	end := l.LogEndOffset()
 	want, err := l.AbortedTxns(0, end)
-	if err != nil || len(want) != 7 {
-		t.Fatalf("%d aborted transactions, %v", len(want), err)
-	}
+	testkit.Check(t, err)
+	expect.RequireEqual(t, "aborted transactions before the corruption", len(want), 7)
 	mustAppend(t, l, txn(100, 0, 0)) // the active segment then isn't the one with all the entries
 	testkit.Check(t, l.Sync())
 	testkit.Check(t, m.Checkpoint())
+
 	active, tried := l.view.Load().active(), 0
 	for _, s := range l.view.Load().segments {
 		name := s.path(suffixTxns)
@@ -53,6 +55,7 @@ func TestTxnIndex_TXN_22_rebuilding_survives_a_crash_at_every_step(t *testing.T)
 			t.Fatal(err)
 		}
 		testkit.Check(t, f.Sync())
+
 		crashed := 0
 		for n := int64(1); ; n++ {
 			start := torn.Clone()
@@ -70,19 +73,19 @@ func TestTxnIndex_TXN_22_rebuilding_survives_a_crash_at_every_step(t *testing.T)
 				_, l, err := open(after)
 				testkit.Check(t, err)
 				got, err := l.AbortedTxns(0, end)
-				if err != nil || !reflect.DeepEqual(got, want) {
-					t.Fatalf("segment %d (active %v), %s in step %d: %v, %v", s.base, s == active, what, n, got, err)
-				}
+				when := fmt.Sprintf("after %s at step %d of rebuilding segment %d (active: %t)", what, n, s.base, s == active)
+				expect.RequireNoError(t, "AbortedTxns "+when, err)
+				expect.RequireEqual(t, "aborted transactions "+when, got, want)
 			}
 			if done {
 				break
 			}
 		}
 		if crashed == 0 {
-			t.Fatal("no start met a crash")
+			t.Fatalf("starts that crashed while rebuilding segment %d: got none, want some", s.base)
 		}
 	}
 	if tried < 2 {
-		t.Fatalf("%d segments have a transaction index", tried)
+		t.Fatalf("segments with a transaction index: got %d, want at least 2", tried)
 	}
 }

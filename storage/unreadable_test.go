@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -32,11 +33,11 @@ func closedWorkload(t *testing.T) (*vfs.Mem, *Log) {
 func TestUnreadable_VerifyContinuesAndRepairReplacesTheFile(t *testing.T) {
 	fsys, good := closedWorkload(t)
 	l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
-	l.dataDir.Load().failed = func(err error) { t.Errorf("the data directory failed: %v", err) }
+	l.dataDir.Load().failed = func(err error) { t.Errorf("the data directory has failed with %v, want it online", err) }
 	unreadable, corrupt := applyFault(t, fsys, unreadableFile, 0), applyFault(t, fsys, corruptRecords, 2)
 	_, err := readUntilError(t, l, 0)
-	wantError(t, "read", err, ErrDamaged)
-	wantEqual(t, "suspects", l.HasSuspects(), true)
+	expect.ErrorIs(t, "read of an unreadable segment", err, ErrDamaged)
+	expect.Equal(t, "the log has suspect segments", l.HasSuspects(), true)
 	verifyAll(t, l)
 	wantDamaged(t, l, unreadable, corrupt)
 	l = reopenClean(t, l)
@@ -80,7 +81,7 @@ func TestUnreadable_TheEndOfAnOnlyCopyIsReportedAndNotTruncated(t *testing.T) {
 	hole := applyFault(t, fsys, unreadableFile, len(files(t, fsys, suffixLog))-1)
 	l := openTest(t, fsys, testConfig(), OpenOptions{OnlyCopy: true})
 	wantDamaged(t, l, OffsetRange{Start: hole.Start, End: hole.Start + 1})
-	wantEqual(t, "size", l.Size(), good.Size())
+	expect.Equal(t, "size of the log", l.Size(), good.Size())
 	mustAppend(t, l, produce{})
 	testkit.Check(t, l.AcceptLoss(testNow))
 	wantDamaged(t, reopenClean(t, l))
@@ -108,9 +109,11 @@ func TestUnreadable_OneFailedReadDuringRecoveryLosesNothing(t *testing.T) {
 			left--
 			return left == 0
 		}, syscall.EIO))
-		l := openTest(t, fsys, testConfig(), OpenOptions{OnlyCopy: true, StoredID: testID})
-		fsys.SetFault(nil)
-		wantSameState(t, l, good)
+		t.Run(fmt.Sprintf("read %d fails", n), func(t *testing.T) {
+			l := openTest(t, fsys, testConfig(), OpenOptions{OnlyCopy: true, StoredID: testID})
+			fsys.SetFault(nil)
+			wantSameState(t, l, good)
+		})
 	}
 }
 
@@ -118,15 +121,16 @@ func TestUnreadable_AChunkThatCannotBeSentMakesItsSegmentSuspect(t *testing.T) {
 	_, l := closedWorkload(t)
 	records := testkit.Must(l.Read(0, l.LogEndOffset(), 1, true))
 	defer records.Release()
-	wantEqual(t, "suspects before", l.HasSuspects(), false)
+	expect.Equal(t, "the log has suspect segments before the report", l.HasSuspects(), false)
 	records.Chunks[0].ReportUnreadable()
-	wantEqual(t, "suspects", l.HasSuspects(), true)
+	expect.Equal(t, "the log has suspect segments after the report", l.HasSuspects(), true)
 }
 
 func TestVerify_ContinuesAfterASegmentThatItCannotCheck(t *testing.T) {
 	fsys, _, hole := damagedLog(t, corruptRecords, 2)
 	l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
 	fsys.(*vfs.Mem).SetFault(failingOps(vfs.OpRead, offsetFile(0, suffixLog), errBoom))
-	wantError(t, "verify", l.Verify(VerifyRequest{NowMillis: testNow, VerifiedBeforeMillis: testNow}), errBoom)
+	expect.ErrorIs(t, "Verify with a read that fails",
+		l.Verify(VerifyRequest{NowMillis: testNow, VerifiedBeforeMillis: testNow}), errBoom)
 	wantDamaged(t, l, hole)
 }

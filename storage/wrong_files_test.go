@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
@@ -59,13 +60,13 @@ func TestRetention_deletes_nothing_because_of_a_wrong_file(t *testing.T) {
 			cfg.RetentionBytes = 10_000
 			l := openTest(t, fsys, cfg, replicaOptions(true, 4))
 			for range 2 {
-				testkit.Must(l.ApplyRetention(testNow, 4))
-				wantEqual(t, "log start offset", l.LogStartOffset(), int64(0))
+				mustRetain(t, l, testNow, 4)
+				expect.Equal(t, "log start offset", l.LogStartOffset(), int64(0))
 				testkit.Check(t, l.Sync())
 				verifyAll(t, l)
 			}
-			testkit.Must(l.ApplyRetention(2*testNow, 4))
-			wantEqual(t, "log start offset once all has expired", l.LogStartOffset(), int64(4))
+			mustRetain(t, l, 2*testNow, 4)
+			expect.Equal(t, "log start offset once all has expired", l.LogStartOffset(), int64(4))
 		})
 	}
 }
@@ -78,7 +79,7 @@ func TestOpen_sets_aside_a_segment_that_starts_within_another(t *testing.T) {
 	spit(t, fsys, "/data/t-0/"+offsetFile(1, suffixLog), nil)
 	l = openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
 	testkit.Must(readUntilError(t, l, 1))
-	wantEqual(t, "files set aside", len(files(t, fsys, suffixCut)), 1)
+	expect.Equal(t, "files set aside", len(files(t, fsys, suffixCut)), 1)
 }
 
 func TestAbortedTxns_survive_a_change_of_their_index_while_the_log_is_open(t *testing.T) {
@@ -94,13 +95,11 @@ func TestAbortedTxns_survive_a_change_of_their_index_while_the_log_is_open(t *te
 		fsys := testDirFS(t)
 		l := openTest(t, fsys, testConfig(), OpenOptions{})
 		workload(t, l)
-		want := testkit.Must(l.AbortedTxns(0, l.LogEndOffset()))
+		want := mustListAborted(t, l, 0, l.LogEndOffset())
 		change(fsys, files(t, fsys, suffixTxns)[0])
 		testkit.Check(t, l.Sync())
 		testkit.Check(t, l.Repair(RepairRequest{NowMillis: testNow}))
-		if got := testkit.Must(l.AbortedTxns(0, l.LogEndOffset())); !slices.Equal(got, want) {
-			t.Errorf("%s: got %v, want %v", name, got, want)
-		}
+		expect.Equal(t, name+": aborted transactions", mustListAborted(t, l, 0, l.LogEndOffset()), want)
 	}
 }
 
@@ -111,7 +110,7 @@ func TestVerify_accepts_the_transaction_indexes_that_recovery_has_rebuilt(t *tes
 	l.Discard()
 	l = openTest(t, fsys, testConfig(), OpenOptions{BootID: "boot"})
 	verifyAll(t, l)
-	wantEqual(t, "needs a repair", l.NeedsRepair(), false)
+	expect.Equal(t, "the log needs a repair", l.NeedsRepair(), false)
 }
 
 func TestLog_stays_online_if_its_snapshots_are_removed(t *testing.T) {
@@ -121,7 +120,7 @@ func TestLog_stays_online_if_its_snapshots_are_removed(t *testing.T) {
 	for _, path := range files(t, fsys, suffixSnapshot) {
 		testkit.Check(t, fsys.Remove(path))
 	}
-	testkit.Must(l.ApplyRetention(2*testNow, l.LogEndOffset()/3))
+	mustRetain(t, l, 2*testNow, l.LogEndOffset()/3)
 	testkit.Check(t, l.TruncateTo(l.LogEndOffset()/2))
 	testkit.Check(t, l.Close(testNow))
 }
@@ -130,12 +129,12 @@ func TestRebuildAbortedTxns_restores_an_index_that_no_manifest_covers(t *testing
 	fsys := testDirFS(t)
 	l := openTest(t, fsys, testConfig(), OpenOptions{})
 	workload(t, l)
-	want := testkit.Must(l.AbortedTxns(0, l.LogEndOffset()))
+	want := mustListAborted(t, l, 0, l.LogEndOffset())
 	testkit.Check(t, l.Close(testNow))
 	testkit.Check(t, fsys.Remove(files(t, fsys, suffixTxns)[0]))
 	l = openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true, Gaps: true})
 	testkit.Check(t, l.RebuildAbortedTxns(testNow))
-	wantEqual(t, "aborted transactions", testkit.Must(l.AbortedTxns(0, l.LogEndOffset())), want)
+	expect.Equal(t, "aborted transactions", mustListAborted(t, l, 0, l.LogEndOffset()), want)
 }
 
 func TestVerify_restores_an_active_segment_that_was_replaced(t *testing.T) {
@@ -147,7 +146,7 @@ func TestVerify_restores_an_active_segment_that_was_replaced(t *testing.T) {
 	mustAppend(t, l, produce{n: 1, size: 10, ts: testNow})
 	testkit.Check(t, fsys.Rename("/data/older", path))
 	verifyAll(t, l)
-	wantEqual(t, "log end offset", reopenClean(t, l).LogEndOffset(), int64(2))
+	expect.Equal(t, "log end offset", reopenClean(t, l).LogEndOffset(), int64(2))
 }
 
 func TestAnotherLogsSnapshot_does_not_make_a_new_batch_a_duplicate(t *testing.T) {
@@ -167,10 +166,10 @@ func TestAnotherLogsSnapshot_does_not_make_a_new_batch_a_duplicate(t *testing.T)
 
 	l = openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
 	_, err := send(l, 1, 1)
-	wantError(t, "with the wrong state", err, ErrDamaged)
+	expect.ErrorIs(t, "append with another log's producer state", err, ErrDamaged)
 	testkit.Check(t, l.Repair(RepairRequest{NowMillis: testNow}))
-	wantEqual(t, "the offset after the rebuild", testkit.Must(send(l, 1, 1)).FirstOffset, 2)
-	wantEqual(t, "a real duplicate", testkit.Must(send(l, 2, 0)).Duplicate, true)
+	expect.Equal(t, "the offset after the rebuild", testkit.Must(send(l, 1, 1)).FirstOffset, 2)
+	expect.Equal(t, "the retry of a stored batch is a duplicate", testkit.Must(send(l, 2, 0)).Duplicate, true)
 }
 
 func TestADuplicate_is_not_acknowledged_while_its_original_cannot_be_read(t *testing.T) {
@@ -179,7 +178,7 @@ func TestADuplicate_is_not_acknowledged_while_its_original_cannot_be_read(t *tes
 	mustAppend(t, o.Log, p)
 	o.mem.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpRead }, errors.New("input/output error")))
 	_, err := appendAsLeader(o.Log, testNow, 0, OriginClient, p.batch())
-	wantError(t, "the retry", err, ErrStorage)
+	expect.ErrorIs(t, "the retry", err, ErrStorage)
 }
 
 func TestSizeRetention_waits_for_the_verification_of_a_suspect_segment(t *testing.T) {
@@ -188,9 +187,9 @@ func TestSizeRetention_waits_for_the_verification_of_a_suspect_segment(t *testin
 	l := testkit.Must(OpenLog(closedReplica(t, TopicID{1}, 0), "/data/t-0", testTP, TopicID{1}, cfg,
 		replicaOptions(true, 4)))
 	l.view.Load().active().markSuspect()
-	wantEqual(t, "deleted while suspect", testkit.Must(l.ApplyRetention(testNow, 4)), 0)
+	expect.Equal(t, "segments deleted while one is suspect", mustRetain(t, l, testNow, 4), 0)
 	testkit.Check(t, l.Verify(VerifyRequest{}))
-	wantEqual(t, "deleted after the verification", testkit.Must(l.ApplyRetention(testNow, 4)), 3)
+	expect.Equal(t, "segments deleted after the verification", mustRetain(t, l, testNow, 4), 3)
 }
 
 func TestTxnIndex_is_not_rebuilt_from_a_corrupt_base_offset(t *testing.T) {
@@ -200,7 +199,7 @@ func TestTxnIndex_is_not_rebuilt_from_a_corrupt_base_offset(t *testing.T) {
 	workload(t, l)
 	testkit.Check(t, l.Close(testNow))
 	index := files(t, fsys, suffixTxns)[0]
-	first := testkit.Must(good.AbortedTxns(0, good.LogEndOffset()))[0].FirstOffset
+	first := mustListAborted(t, good, 0, good.LogEndOffset())[0].FirstOffset
 	path := strings.TrimSuffix(index, suffixTxns) + suffixLog
 	b, pos := slurp(t, fsys, path), 0
 	for _, h := range headersOf(t, b) {
@@ -232,9 +231,7 @@ func TestRead_does_not_skip_a_batch_that_was_cut_out_of_the_active_segment(t *te
 	testkit.Check(t, fsys.Remove(files(t, fsys, suffixIndex)[0]))
 
 	l = openTest(t, fsys, cfg, replicaOptions(true, l.LogEndOffset()))
-	if reached, err := readUntilError(t, l, 0); reached != h[1].BaseOffset || !errors.Is(err, ErrDamaged) {
-		t.Errorf("reading ended at offset %d with %v, want ErrDamaged at %d", reached, err, h[1].BaseOffset)
-	}
+	wantReadStopsAt(t, l, h[1].BaseOffset)
 }
 
 func TestRetention_ignores_a_corrupt_timestamp_in_the_active_segment(t *testing.T) {
@@ -252,7 +249,7 @@ func TestRetention_ignores_a_corrupt_timestamp_in_the_active_segment(t *testing.
 		o.BootID = "boot"
 		l = openTest(t, fsys, testConfig(), o)
 		verifyAll(t, l)
-		testkit.Must(l.ApplyRetention(testNow, 1))
+		mustRetain(t, l, testNow, 1)
 		wantDamaged(t, l, OffsetRange{End: 1})
 		testkit.Check(t, l.Close(testNow))
 	}

@@ -1,14 +1,13 @@
 package storage
 
 import (
-	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -48,6 +47,15 @@ func paddingBytes(t *testing.T, l *Log) int64 {
 	return info.Size() - s.size.Load()
 }
 
+// wantNoPaddingInFirstSegment ends the test if the file of the first segment is longer than its batches.
+func wantNoPaddingInFirstSegment(t *testing.T, l *Log) {
+	t.Helper()
+	first := l.view.Load().segments[0]
+	info, err := l.fs.Stat(first.path(suffixLog))
+	testkit.Check(t, err)
+	expect.RequireEqual(t, "size of the closed segment's file", info.Size(), first.size.Load())
+}
+
 func TestZeroPadding_only_frequently_synced_logs_are_padded(t *testing.T) {
 	l := openTest(t, testDirFS(t), paddingConfig(), OpenOptions{})
 	ignore := func(batch.Header) {}
@@ -55,40 +63,35 @@ func TestZeroPadding_only_frequently_synced_logs_are_padded(t *testing.T) {
 		mustAppend(t, l, produce{})
 	}
 	testkit.Check(t, syncEach(l, frequentSyncCount/2, ignore))
-	if n := paddingBytes(t, l); n != 0 {
-		t.Fatal(n, "zeros in a log that is seldom synced")
-	}
+	expect.RequireEqual(t, "bytes of padding in a log that is seldom synced", paddingBytes(t, l), 0)
+
 	testkit.Check(t, syncEach(l, 2*frequentSyncCount, ignore))
 	if n := paddingBytes(t, l); n <= 0 || n > maxZeroPadding {
-		t.Fatal(n, "zeros in a log that is often synced")
+		t.Fatalf("bytes of padding in a log that is often synced: got %d, want 1 to %d", n, maxZeroPadding)
 	}
 	if l.DiskBytes() >= paddingStep {
-		t.Error("zeros count as data")
+		t.Errorf("DiskBytes: got %d, want less than %d, because padding doesn't count", l.DiskBytes(), paddingStep)
 	}
+
 	if _, err := l.RollActive(testNow, 0); err != nil {
 		t.Fatal(err)
 	}
-	first := l.view.Load().segments[0]
-	if info, err := l.fs.Stat(first.path(suffixLog)); err != nil || info.Size() != first.size.Load() {
-		t.Fatal("a closed segment has zeros:", info.Size(), first.size.Load(), err)
-	}
+	wantNoPaddingInFirstSegment(t, l)
+
 	testkit.Check(t, syncEach(l, 2*frequentSyncCount, ignore))
 	want := state(t, l)
 
 	var said strings.Builder
 	logger := slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	crashed := openTest(t, l.fs.(*vfs.Mem).Clone(), paddingConfig(), OpenOptions{RecoveryPoint: 3, Logger: logger})
-	if got := state(t, crashed); got != want || paddingBytes(t, crashed) != 0 || said.Len() > 0 {
-		t.Fatal("after a crash:", diffLines(got, want), paddingBytes(t, crashed), said.String())
-	}
+	wantState(t, "after a crash", crashed, want)
+	expect.Equal(t, "bytes of padding after a crash", paddingBytes(t, crashed), 0)
+	expect.Equal(t, "warnings after a crash", said.String(), "")
+
 	testkit.Check(t, l.Close(testNow))
-	if n := paddingBytes(t, l); n != 0 {
-		t.Fatal(n, "zeros after a clean stop")
-	}
+	expect.RequireEqual(t, "bytes of padding after a clean shutdown", paddingBytes(t, l), 0)
 	l = reopenClean(t, l)
-	if got := state(t, l); got != want {
-		t.Fatal("after a clean stop:", diffLines(got, want))
-	}
+	wantState(t, "after a clean shutdown", l, want)
 }
 
 func TestZeroPadding_records_are_written_without_space_for_padding(t *testing.T) {
@@ -102,32 +105,30 @@ func TestZeroPadding_records_are_written_without_space_for_padding(t *testing.T)
 		}
 		return nil
 	})
-	if err := syncEach(l, 3*frequentSyncCount, func(batch.Header) {}); err != nil || rejected != 1 ||
-		paddingBytes(t, l) != 0 {
-		t.Fatal(err, rejected, paddingBytes(t, l))
-	}
+	expect.RequireNoError(t, "appends without space for padding", syncEach(l, 3*frequentSyncCount, func(batch.Header) {}))
+	expect.Equal(t, "attempts to write padding", rejected, 1)
+	expect.Equal(t, "bytes of padding", paddingBytes(t, l), 0)
 }
 
 func TestZeroPadding_a_roll_without_space_to_sync_is_retried(t *testing.T) {
 	fsys := testDirFS(t).(*vfs.Mem)
 	l := openTest(t, fsys, paddingConfig(), OpenOptions{})
 	testkit.Check(t, syncEach(l, frequentSyncCount+6, func(batch.Header) {}))
+
 	fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpSync }, syscall.ENOSPC))
-	if _, err := l.RollActive(testNow, 0); !errors.Is(err, ErrNoSpace) || l.Err() != nil {
-		t.Fatalf("%v; stopped: %v", err, l.Err())
-	}
+	_, err := l.RollActive(testNow, 0)
+	expect.RequireErrorIs(t, "roll without space to sync", err, ErrNoSpace)
+	expect.RequireNoError(t, "Log.Err after the failed roll", l.Err())
+
 	fsys.SetFault(nil)
 	later := testNow + unsyncedRetryMillis
 	if _, err := appendAsLeader(l, later, 0, OriginClient, produce{}.batch()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.RollActive(later, 0); err != nil || len(segmentsOf(l)) != 2 {
-		t.Fatal(err, segmentsOf(l))
-	}
-	first := l.view.Load().segments[0]
-	if info, err := fsys.Stat(first.path(suffixLog)); err != nil || info.Size() != first.size.Load() {
-		t.Fatal("a closed segment has zeros:", info.Size(), first.size.Load(), err)
-	}
+	_, err = l.RollActive(later, 0)
+	expect.RequireNoError(t, "retry of the roll", err)
+	expect.RequireEqual(t, "segments", len(segmentsOf(l)), 2)
+	wantNoPaddingInFirstSegment(t, l)
 }
 
 func TestZeroPadding_an_external_reader_finds_concurrently_appended_batches(t *testing.T) {
@@ -144,28 +145,29 @@ func TestZeroPadding_an_external_reader_finds_concurrently_appended_batches(t *t
 	testkit.Check(t, err)
 	b := NewBatches(f, 0, size)
 	defer b.Close()
-	for range frequentSyncCount + 6 {
+
+	for i := range frequentSyncCount + 6 {
 		if !b.Next() {
-			t.Fatal(b.Err())
+			t.Fatalf("batch %d: got the end of the file (%v), want a batch", i, b.Err())
 		}
 	}
+
 	write(1)
 	if !b.Next() {
-		t.Error("a new batch is missing:", b.Err())
+		t.Errorf("the batch appended meanwhile: got the end of the file (%v), want a batch", b.Err())
 	}
-	if b.Next() || !errors.Is(b.Err(), ErrZeroedBatch) {
-		t.Error("behind the last batch:", b.Err())
-	}
-	for range 2 {
-		if ahead, err := EndsWithZeroPadding(f, b.Position(), size); !ahead || err != nil {
-			t.Error("the log's end is taken for damage:", err)
-		}
+	expect.Equal(t, "there is a batch behind the last one", b.Next(), false)
+	expect.ErrorIs(t, "error behind the last batch", b.Err(), ErrZeroedBatch)
+	for _, when := range []string{"as it is", "with batches written into it since"} {
+		isPadding, err := EndsWithZeroPadding(f, b.Position(), size)
+		expect.ErrorIs(t, "EndsWithZeroPadding", err, nil)
+		expect.Equal(t, "the rest of the file is padding, "+when, isPadding, true)
 		write(2)
 	}
 }
 
 // After a crash at any operation of a log with zeros, everything that was synced is there, and nothing else.
-func TestCrash_with_zero_padding(t *testing.T) {
+func TestCrash_with_zero_padding_leaves_exactly_the_synced_batches(t *testing.T) {
 	script := func(fsys *vfs.Mem, h *history) error {
 		m, err := openCrashManager(fsys)
 		if err != nil {
@@ -199,9 +201,10 @@ func TestCrash_with_zero_padding(t *testing.T) {
 			m, l := openCrashLog(t, left, paddingConfig())
 			got := readAll(t, l, 400)
 			n := min(len(got), len(h.sent)) // the last batch may be there without its sync
-			if n < h.durable || len(got) > n+1 || fmt.Sprint(got[:n]) != fmt.Sprint(h.sent[:n]) {
-				t.Fatalf("%d batches of %d durable ones: %s", len(got), h.durable, diffLines(lines(got), lines(h.sent)))
+			if n < h.durable || len(got) > n+1 {
+				t.Fatalf("batches after the crash: got %d, want %d to %d", len(got), h.durable, len(h.sent)+1)
 			}
+			wantBatches(t, "batches after the crash", got[:n], h.sent[:n])
 			mustAppend(t, l, produce{})
 			testkit.Check(t, m.Close())
 		}, err
