@@ -40,52 +40,6 @@ func (s *Shard) completeJoinAt(g *group, at int64) {
 	s.timers.Set(g.joinTimer, at)
 }
 
-// awaitFirstJoins applies the initial rebalance delay of a new group (rule CGRP-08 in kafka-rules.md). It waits for
-// group.initial.rebalance.delay.ms, and repeats the wait if a member joined in the meantime, up to the rebalance
-// timeout. The wait uses the system clock, because it would otherwise never end while a test has frozen the broker's
-// clock.
-func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
-	g.newMemberAdded = false
-	s.timers.Cancel(g.joinTimer)
-	delay := int64(s.cfg.InitialRebalanceDelayMillis)
-	if delay < shortInitialDelayMillis {
-		limit := out.Real + maxShortInitialDelayMillis
-		g.joinTimer = coord.NewTimer(func(out *coord.Output) {
-			// Clients that have been given a member ID are about to join with it, so keep waiting for them.
-			if len(g.pending) > 0 && out.Real < limit {
-				s.timers.SetReal(g.joinTimer, min(out.Real+shortInitialDelayMillis, limit))
-				return
-			}
-			s.completeJoin(out, g)
-		})
-		g.initialDelayLimit = limit
-		s.timers.SetReal(g.joinTimer, out.Real+shortInitialDelayMillis)
-		return
-	}
-	left := max(g.rebalanceTimeoutMillis()-delay, 0)
-	wait := delay
-	g.joinTimer = coord.NewTimer(func(out *coord.Output) {
-		if !g.newMemberAdded || left == 0 {
-			s.completeJoin(out, g)
-			return
-		}
-		g.newMemberAdded = false
-		passed := wait
-		wait = min(delay, left)
-		left = max(left-passed, 0)
-		s.timers.SetReal(g.joinTimer, out.Real+wait)
-	})
-	s.timers.SetReal(g.joinTimer, out.Real+delay)
-}
-
-// extendInitialDelay restarts the shortInitialDelayMillis delay of a new group when another client starts to join.
-func (s *Shard) extendInitialDelay(out *coord.Output, g *group) {
-	if s.cfg.InitialRebalanceDelayMillis < shortInitialDelayMillis && g.state == preparingRebalance &&
-		g.previous == empty && g.joinTimer.Pending() {
-		s.timers.SetReal(g.joinTimer, min(out.Real+shortInitialDelayMillis, g.initialDelayLimit))
-	}
-}
-
 // maybeCompleteJoin ends the join phase if all members have joined. It doesn't end the first join phase of a new group,
 // which lasts for the initial rebalance delay.
 func (s *Shard) maybeCompleteJoin(out *coord.Output, g *group) {
@@ -155,53 +109,4 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 		g.setSyncPending(m, true)
 	}
 	s.awaitSync(out, g)
-}
-
-// awaitSync removes members that don't send SyncGroup within the rebalance timeout (CGRP-21).
-func (s *Shard) awaitSync(out *coord.Output, g *group) {
-	s.timers.Cancel(g.syncTimer)
-	g.syncTimer = coord.NewTimer(func(out *coord.Output) {
-		if !g.in(completingRebalance, stable) || g.numSyncPending == 0 {
-			return
-		}
-		for _, m := range append([]*member(nil), g.members...) {
-			if m.syncPending {
-				s.timers.Cancel(m.session)
-				if j := g.takeDelayedJoin(m); j != nil {
-					j.fail(out, "", kerr.UnknownMemberID)
-				}
-				g.remove(m)
-				out.Due.MembersExpired++
-			}
-		}
-		out.Due.Rebalances++
-		s.prepareRebalance(out, g, "members did not send SyncGroup in time")
-	})
-	s.timers.Set(g.syncTimer, out.Now+g.rebalanceTimeoutMillis())
-}
-
-func (s *Shard) stopAwaitingSync(g *group) {
-	for _, m := range g.members {
-		g.setSyncPending(m, false)
-	}
-	s.timers.Cancel(g.syncTimer)
-}
-
-func (s *Shard) markSynced(g *group, m *member) {
-	g.setSyncPending(m, false)
-	if g.numSyncPending == 0 {
-		s.timers.Cancel(g.syncTimer)
-	}
-}
-
-// resetAssignments clears all assignments, and fails the SyncGroup requests that are waiting for one.
-func (s *Shard) resetAssignments(out *coord.Output, g *group, code int16) {
-	for _, m := range g.members {
-		g.setAssignment(m, nil)
-		if p := m.sync; p != nil {
-			m.sync = nil
-			p.fail(out, code)
-			s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
-		}
-	}
 }

@@ -291,3 +291,11 @@ func errorCode(e *kerr.Error) int16 {
 	}
 	return e.Code
 }
+
+// isFull reports whether the shard has reached its maximum number of groups.
+func (s *Shard) isFull() bool {
+	if len(s.groups)+len(s.modern) >= s.cfg.Limits.GroupsPerShard {
+		s.dropUnused()
+	}
+	return len(s.groups)+len(s.modern) >= s.cfg.Limits.GroupsPerShard
+}

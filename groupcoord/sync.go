@@ -94,3 +94,52 @@ func (s *Shard) assign(out *coord.Output, g *group, r *kmsg.SyncGroupRequest) {
 		}
 	})
 }
+
+// resetAssignments clears all assignments, and fails the SyncGroup requests that are waiting for one.
+func (s *Shard) resetAssignments(out *coord.Output, g *group, code int16) {
+	for _, m := range g.members {
+		g.setAssignment(m, nil)
+		if p := m.sync; p != nil {
+			m.sync = nil
+			p.fail(out, code)
+			s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
+		}
+	}
+}
+
+// awaitSync removes members that don't send SyncGroup within the rebalance timeout (CGRP-21).
+func (s *Shard) awaitSync(out *coord.Output, g *group) {
+	s.timers.Cancel(g.syncTimer)
+	g.syncTimer = coord.NewTimer(func(out *coord.Output) {
+		if !g.in(completingRebalance, stable) || g.numSyncPending == 0 {
+			return
+		}
+		for _, m := range append([]*member(nil), g.members...) {
+			if m.syncPending {
+				s.timers.Cancel(m.session)
+				if j := g.takeDelayedJoin(m); j != nil {
+					j.fail(out, "", kerr.UnknownMemberID)
+				}
+				g.remove(m)
+				out.Due.MembersExpired++
+			}
+		}
+		out.Due.Rebalances++
+		s.prepareRebalance(out, g, "members did not send SyncGroup in time")
+	})
+	s.timers.Set(g.syncTimer, out.Now+g.rebalanceTimeoutMillis())
+}
+
+func (s *Shard) markSynced(g *group, m *member) {
+	g.setSyncPending(m, false)
+	if g.numSyncPending == 0 {
+		s.timers.Cancel(g.syncTimer)
+	}
+}
+
+func (s *Shard) stopAwaitingSync(g *group) {
+	for _, m := range g.members {
+		g.setSyncPending(m, false)
+	}
+	s.timers.Cancel(g.syncTimer)
+}
