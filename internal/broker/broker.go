@@ -26,11 +26,9 @@ package broker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,7 +47,6 @@ import (
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/control/setup"
 	"github.com/kbroker/kbroker/internal/httpapi"
-	"github.com/kbroker/kbroker/internal/reset"
 	"github.com/kbroker/kbroker/wire"
 )
 
@@ -147,123 +144,6 @@ func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, options Opti
 	return nil
 }
 
-// Start brings a broker up and returns once it is ready. If it fails, nothing is left running.
-func Start(ctx context.Context, cfg *config.Config, log *slog.Logger) (*Broker, error) {
-	return StartWith(ctx, cfg, log, Options{})
-}
-
-// StartWith is like Start, with options.
-func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, options Options) (*Broker, error) {
-	if options.Clock == nil {
-		options.Clock = clock.New()
-	}
-	if options.History == nil {
-		options.History = new(reset.History)
-	}
-	loggers := logger.New(log.Handler(), cfg.LogLevel, componentLoggers...)
-	b := &Broker{cfg: cfg, options: options, loggers: loggers, log: loggers.Logger("broker"),
-		stateLock: make(chan struct{}, 1), stopWire: func() {}, stopHTTP: func() {}}
-	// ctx applies only to startup. The components keep running until Stop.
-	b.components, b.failed = errgroup.WithContext(context.WithoutCancel(ctx))
-	b.view = status.NewView(cfg, statusSource{b})
-	first := newState(b)
-	first.propagateFailure()
-	b.current.Store(first)
-	b.control = options.Control
-	if b.control == nil {
-		b.control = control.New(control.Config{Brokers: b.controlledBrokers, States: b, Clusters: options.Clusters,
-			Operator: b.ownOperator(), Logger: loggers.Logger("httpapi")})
-	}
-	if b.startErr = b.start(ctx); b.startErr != nil {
-		return nil, errors.Join(b.startErr, b.Stop())
-	}
-	return b, nil
-}
-
-func (b *Broker) start(ctx context.Context) (err error) {
-	startedAt := time.Now()
-	b.logSettings()
-	if err := security.CheckSASL(b.cfg); err != nil {
-		return err
-	}
-	if err := b.readSetup(); err != nil {
-		return err
-	}
-	if err := b.openTieredStore(); err != nil {
-		return err
-	}
-	if b.reserved, err = listen.Reserve(ctx, b.cfg, b.options.Listen); err != nil {
-		return err
-	}
-	if err := b.startEncryption(); err != nil {
-		return err
-	}
-	if err := b.reserved.Keep(); err != nil {
-		return err
-	}
-	s := b.current.Load()
-	if err := s.bindMembership(ctx); err != nil {
-		return err
-	}
-	b.endpoints = listen.NewEndpoints(b.cfg, b.view.HasPeers)
-	if err := b.startHTTP(ctx); err != nil {
-		return err
-	}
-	if err := s.open(ctx); err != nil {
-		return err
-	}
-	if len(b.cfg.Listeners) > 0 { // a dedicated controller serves no clients
-		if err := b.startServingClients(ctx, s); err != nil {
-			return err
-		}
-	}
-	b.ready.Store(true)
-	attrs := []any{"listen", strings.Join(b.Addrs(), ",")}
-	if b.httpAddr != nil {
-		attrs = append(attrs, "http", b.httpAddr.String())
-	}
-	if url := b.RegistryURL(); url != "" {
-		attrs = append(attrs, "registry", url)
-	}
-	b.log.Info("ready", append(attrs, "data", s.dataName(), "profile", b.cfg.Profile, "durability", b.cfg.Durability,
-		"cluster", s.node.Image().ClusterID, "node", b.cfg.NodeID,
-		"took", time.Since(startedAt).Round(100*time.Microsecond))...)
-	if b.options.Ready != nil {
-		b.options.Ready(b)
-	}
-	return nil
-}
-
-// startServingClients starts everything that serves clients, and the Kafka listeners last.
-func (b *Broker) startServingClients(ctx context.Context, s *state) (err error) {
-	if err := b.finishEncryption(); err != nil {
-		return err
-	}
-	s.newHandlers()
-	// This can fail if a configured file has been removed since the configuration was validated.
-	if b.saslServers, err = security.NewSASLServers(b.cfg, b.storedCredentials, b.log); err != nil {
-		return err
-	}
-	before := s.node.Image()
-	if err := s.serve(ctx); err != nil {
-		return err
-	}
-	if err := s.removeRestoredMembers(ctx); err != nil {
-		return err
-	}
-	users := security.FirstUsers{Config: b.cfg, Node: s.node, MetadataDir: s.metadataDir, Log: b.log}
-	if err := users.Add(ctx); err != nil {
-		return fmt.Errorf("importing the users added by kafka-storage format: %w", err)
-	}
-	if err := b.newWireServer(ctx); err != nil {
-		return err
-	}
-	if err := s.applySetupAtStart(ctx, before); err != nil {
-		return err
-	}
-	return b.startWire(ctx)
-}
-
 // live returns the broker's current [state], or nil while that state's components are still being created.
 func (b *Broker) live() *state {
 	if !b.up.Load() {
@@ -317,51 +197,3 @@ func (b *Broker) AcceptedConnections() uint64 { return b.server.Stats().Connecti
 
 // Failed returns a channel that is closed when a component fails at run time. Stop then returns the reason.
 func (b *Broker) Failed() <-chan struct{} { return b.failed.Done() }
-
-// Stop shuts the broker down gracefully, and returns when all of its components have stopped. It returns the error of
-// the first component that failed.
-func (b *Broker) Stop() error {
-	b.stopOnce.Do(func() { b.stopErr = b.stop() })
-	return b.stopErr
-}
-
-func (b *Broker) stop() error {
-	b.operator.leave()
-	b.ready.Store(false)
-	// The lock is never released, so that no reset can replace the state after this point.
-	b.stateLock <- struct{}{}
-	b.reserved.Release()
-	s := b.current.Load()
-	if b.server != nil && b.failed.Err() == nil {
-		s.controlledShutdown()
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
-	defer cancel()
-	if b.server != nil {
-		committed, cancel := context.WithTimeout(ctx, commitTimeout)
-		b.server.Drain(committed)
-		s.awaitCommits(committed)
-		if committed.Err() != nil {
-			b.log.Info("shutdown timeout expired", "pending", "requests", "timeout", commitTimeout)
-		}
-		cancel()
-	}
-	s.completeParked()
-	var err error
-	if b.server != nil {
-		err = b.server.Shutdown(ctx)
-		if errors.Is(err, context.DeadlineExceeded) {
-			b.log.Info("shutdown timeout expired", "pending", "responses", "timeout", drainTimeout)
-			err = nil
-		}
-	}
-	b.stopWire()
-	b.stopHTTP()
-	s.end()
-	// Skip the error if it is the one that Start returns, so that it isn't reported twice.
-	if e := b.components.Wait(); !errors.Is(b.startErr, e) {
-		err = errors.Join(err, e)
-	}
-	b.encryption.Close()
-	return errors.Join(err, s.close())
-}
