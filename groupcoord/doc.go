@@ -8,6 +8,8 @@
 // and the current time, and adds writes and responses to a coord.Output. Service routes each request to its shard,
 // looks up topics, and runs the shards on a coord.Runtime, which owns the clock and the timers.
 //
+// rebalance.go describes how the rebalance of a classic group starts and ends.
+//
 // # Persistent state
 //
 // The records use Kafka's schemas. Offsets are stored as OffsetCommitKey v1 and OffsetCommitValue v4, which has the

@@ -11,11 +11,11 @@ import (
 type state int8
 
 const (
-	empty state = iota
-	preparingRebalance
-	completingRebalance
-	stable
-	dead
+	empty               state = iota // no members
+	preparingRebalance               // the join phase of a rebalance; see rebalance.go
+	completingRebalance              // the sync phase
+	stable                           // the generation's assignment is committed
+	dead                             // reported for a group that doesn't exist; no group is in this state
 )
 
 // String returns the state's name in Kafka's responses.
@@ -72,7 +72,10 @@ type group struct {
 	// delay. See shortInitialDelayMillis.
 	initialDelayLimit int64
 
-	joinTimer, syncTimer *coord.Timer
+	// joinTimer ends the join phase, after the rebalance timeout or the initial rebalance delay.
+	joinTimer *coord.Timer
+	// syncTimer removes the members that send no SyncGroup within the rebalance timeout.
+	syncTimer *coord.Timer
 
 	// inLog is set if the group has been persisted in __consumer_offsets.
 	inLog bool
@@ -89,7 +92,8 @@ func newGroup(id string, wall int64) *group {
 func (g *group) in(states ...state) bool { return slices.Contains(states, g.state) }
 
 func (g *group) transition(to state, wall int64) {
-	g.previous, g.state, g.stateSinceWall = g.state, to, wall
+	g.previous, g.state = g.state, to
+	g.stateSinceWall = wall
 }
 
 // hasNoMembers reports whether the group has no members. It may still have committed offsets and pending member IDs.
@@ -124,6 +128,7 @@ func (g *group) add(m *member, protocolType string) {
 	}
 }
 
+// countProtocols includes a member in g.supported and g.bytes if by is 1, and excludes it if by is -1.
 func (g *group) countProtocols(m *member, by int) {
 	for _, p := range m.protocols {
 		g.supported[p.name] += by
@@ -158,6 +163,22 @@ func (g *group) remove(m *member) {
 	}
 }
 
+// replace gives m the position, the instance ID and any leadership of the static member old. The caller handles their
+// timers and delayed requests.
+func (g *group) replace(old, m *member) {
+	g.setSyncPending(old, false)
+	g.countProtocols(old, -1)
+	delete(g.byID, old.id)
+
+	g.members[slices.Index(g.members, old)] = m
+	g.byID[m.id] = m
+	g.static[*m.instanceID] = m
+	g.countProtocols(m, 1)
+	if g.leader == old.id {
+		g.leader = m.id
+	}
+}
+
 func (g *group) setSyncPending(m *member, pending bool) {
 	if m.syncPending == pending {
 		return
@@ -173,14 +194,11 @@ func (g *group) setSyncPending(m *member, pending bool) {
 // delayJoin holds a JoinGroup request until the join phase completes. If the member already has a delayed JoinGroup
 // request, the client must have abandoned it, so that earlier request fails with REBALANCE_IN_PROGRESS.
 func (g *group) delayJoin(out *coord.Output, m *member, j *delayedJoin) {
-	if m.join != nil {
-		m.join.fail(out, m.id, kerr.RebalanceInProgress)
-		g.numJoining--
+	if abandoned := g.takeDelayedJoin(m); abandoned != nil {
+		abandoned.fail(out, m.id, kerr.RebalanceInProgress)
 	}
 	m.join = j
-	if j != nil {
-		g.numJoining++
-	}
+	g.numJoining++
 }
 
 // takeDelayedJoin removes and returns a member's delayed JoinGroup request, or nil if there is none. The caller must
@@ -199,9 +217,8 @@ func (g *group) failDelayed(out *coord.Output, m *member, memberID string, reaso
 	if j := g.takeDelayedJoin(m); j != nil {
 		j.fail(out, memberID, reason)
 	}
-	if m.sync != nil {
-		m.sync.fail(out, reason.Code)
-		m.sync = nil
+	if waiting := m.takeDelayedSync(); waiting != nil {
+		waiting.fail(out, reason.Code)
 	}
 }
 
@@ -218,8 +235,12 @@ func (g *group) setAssignment(m *member, assignment []byte) {
 	m.assignment = assignment
 }
 
+// allJoined reports whether the join phase has nobody left to wait for: every member has a delayed JoinGroup request,
+// and no client has yet to join with a pending member ID. That is also true of a group without members.
 func (g *group) allJoined() bool { return len(g.members) == g.numJoining && len(g.pending) == 0 }
 
+// rebalanceTimeoutMillis returns the longest of the members' rebalance timeouts (CGRP-10). Each phase of a rebalance
+// may take that long.
 func (g *group) rebalanceTimeoutMillis() int64 {
 	longest := int32(0)
 	for _, m := range g.members {
@@ -228,7 +249,7 @@ func (g *group) rebalanceTimeoutMillis() int64 {
 	return int64(longest)
 }
 
-// supports reports whether a member with these protocols is compatible with the group.
+// supports reports whether a member with these protocols is compatible with the group (CGRP-07).
 func (g *group) supports(protocolType string, protocols []protocol) bool {
 	if g.state == empty {
 		return protocolType != "" && len(protocols) > 0
@@ -243,13 +264,15 @@ func (g *group) supports(protocolType string, protocols []protocol) bool {
 // kafka-rules.md).
 func (g *group) validate(memberID string, instanceID *string) (*member, *kerr.Error) {
 	if instanceID != nil {
-		switch holder := g.static[*instanceID]; {
-		case holder == nil:
+		holder := g.static[*instanceID]
+		if holder == nil {
 			return nil, kerr.UnknownMemberID
-		case holder.id != memberID:
+		}
+		if holder.id != memberID {
 			return nil, kerr.FencedInstanceID
 		}
 	}
+
 	m := g.byID[memberID]
 	if m == nil {
 		return nil, kerr.UnknownMemberID
@@ -257,10 +280,10 @@ func (g *group) validate(memberID string, instanceID *string) (*member, *kerr.Er
 	return m, nil
 }
 
-// electLeader keeps the current leader if it has rejoined, and otherwise elects a member that has. It returns false if
-// no member has rejoined.
+// electLeader keeps the current leader if it has rejoined, and otherwise elects the oldest member that has (CGRP-15).
+// It returns false if no member has rejoined.
 func (g *group) electLeader() bool {
-	if l := g.byID[g.leader]; l != nil && l.join != nil {
+	if leader := g.byID[g.leader]; leader != nil && leader.join != nil {
 		return true
 	}
 	if g.leader == "" {
@@ -276,40 +299,38 @@ func (g *group) electLeader() bool {
 }
 
 // selectProtocol chooses the protocol of a generation. Each member votes for the first of its protocols that all
-// members support. The protocol with the most votes wins (CGRP-13).
+// members support. The protocol with the most votes wins (CGRP-13). It returns false if the members have no protocol in
+// common.
 func selectProtocol(members []*member) (string, bool) {
-	offers := map[string]int{}
+	supporters := map[string]int{}
 	for _, m := range members {
 		for _, p := range m.protocols {
-			offers[p.name]++
+			supporters[p.name]++
 		}
 	}
+	supportedByAll := func(p protocol) bool { return supporters[p.name] == len(members) }
+
 	votes := map[string]int{}
-	var order []string
+	var candidates []string // in the order of their first votes
 	for _, m := range members {
-		for _, p := range m.protocols {
-			if offers[p.name] != len(members) {
-				continue
-			}
-			votes[p.name]++
-			if votes[p.name] == 1 {
-				order = append(order, p.name)
-			}
-			break
+		first := slices.IndexFunc(m.protocols, supportedByAll)
+		if first < 0 {
+			continue
 		}
+		name := m.protocols[first].name
+		if votes[name] == 0 {
+			candidates = append(candidates, name)
+		}
+		votes[name]++
 	}
-	if len(order) == 0 {
+	if len(candidates) == 0 {
 		return "", false
 	}
-	// Kafka counts the votes in a HashMap, so a tie is broken by that map's iteration order.
-	slices.SortStableFunc(order, func(a, b string) int { return javaBucket(a) - javaBucket(b) })
-	best := order[0]
-	for _, name := range order[1:] {
-		if votes[name] > votes[best] {
-			best = name
-		}
-	}
-	return best, true
+
+	// Kafka counts the votes in a HashMap, so a tie is broken by that map's iteration order. MaxFunc returns the first of
+	// several maximums.
+	slices.SortStableFunc(candidates, func(a, b string) int { return javaBucket(a) - javaBucket(b) })
+	return slices.MaxFunc(candidates, func(a, b string) int { return votes[a] - votes[b] }), true
 }
 
 // subscribesTo reports whether the group is subscribed to a topic. If the protocol type is "consumer" but the

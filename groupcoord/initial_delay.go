@@ -2,48 +2,68 @@ package groupcoord
 
 import "github.com/kbroker/kbroker/internal/coord"
 
-// awaitFirstJoins applies the initial rebalance delay of a new group (rule CGRP-08 in kafka-rules.md). It waits for
-// group.initial.rebalance.delay.ms, and repeats the wait if a member joined in the meantime, up to the rebalance
-// timeout. The wait uses the system clock, because it would otherwise never end while a test has frozen the broker's
-// clock.
-func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
+// inInitialDelay reports whether the group is in the first join phase since it was empty.
+func (g *group) inInitialDelay() bool { return g.state == preparingRebalance && g.previous == empty }
+
+// hasShortInitialDelay reports whether shortInitialDelayMillis applies instead of group.initial.rebalance.delay.ms.
+func (s *Shard) hasShortInitialDelay() bool {
+	return s.cfg.InitialRebalanceDelayMillis < shortInitialDelayMillis
+}
+
+// startInitialDelay sets the timer that ends the join phase of a group that was empty. The timer uses the system clock,
+// because the delay would otherwise never end while a test has frozen the broker's clock.
+func (s *Shard) startInitialDelay(out *coord.Output, g *group) {
 	g.newMemberAdded = false
 	s.timers.Cancel(g.joinTimer)
-	delay := int64(s.cfg.InitialRebalanceDelayMillis)
-	if delay < shortInitialDelayMillis {
-		limit := out.Real + maxShortInitialDelayMillis
-		g.joinTimer = coord.NewTimer(func(out *coord.Output) {
-			// Clients that have been given a member ID are about to join with it, so keep waiting for them.
-			if len(g.pending) > 0 && out.Real < limit {
-				s.timers.SetReal(g.joinTimer, min(out.Real+shortInitialDelayMillis, limit))
-				return
-			}
-			s.completeJoin(out, g)
-		})
-		g.initialDelayLimit = limit
-		s.timers.SetReal(g.joinTimer, out.Real+shortInitialDelayMillis)
+	if s.hasShortInitialDelay() {
+		s.startShortDelay(out, g)
 		return
 	}
-	left := max(g.rebalanceTimeoutMillis()-delay, 0)
-	wait := delay
+	s.startConfiguredDelay(out, g)
+}
+
+// startConfiguredDelay waits for group.initial.rebalance.delay.ms, and repeats the wait if a member has joined in the
+// meantime, up to the rebalance timeout (rule CGRP-08 in kafka-rules.md).
+func (s *Shard) startConfiguredDelay(out *coord.Output, g *group) {
+	delay := int64(s.cfg.InitialRebalanceDelayMillis)
+	remaining := max(g.rebalanceTimeoutMillis()-delay, 0) // of the rebalance timeout, after the current wait
+
 	g.joinTimer = coord.NewTimer(func(out *coord.Output) {
-		if !g.newMemberAdded || left == 0 {
+		if !g.newMemberAdded || remaining == 0 {
 			s.completeJoin(out, g)
 			return
 		}
 		g.newMemberAdded = false
-		passed := wait
-		wait = min(delay, left)
-		left = max(left-passed, 0)
+		wait := min(delay, remaining)
+		remaining -= wait
 		s.timers.SetReal(g.joinTimer, out.Real+wait)
 	})
 	s.timers.SetReal(g.joinTimer, out.Real+delay)
 }
 
-// extendInitialDelay restarts the shortInitialDelayMillis delay of a new group when another client starts to join.
-func (s *Shard) extendInitialDelay(out *coord.Output, g *group) {
-	if s.cfg.InitialRebalanceDelayMillis < shortInitialDelayMillis && g.state == preparingRebalance &&
-		g.previous == empty && g.joinTimer.Pending() {
-		s.timers.SetReal(g.joinTimer, min(out.Real+shortInitialDelayMillis, g.initialDelayLimit))
+// startShortDelay waits until no client has started to join for shortInitialDelayMillis, but in total for at most
+// maxShortInitialDelayMillis.
+func (s *Shard) startShortDelay(out *coord.Output, g *group) {
+	g.initialDelayLimit = out.Real + maxShortInitialDelayMillis
+
+	g.joinTimer = coord.NewTimer(func(out *coord.Output) {
+		// Clients that have been given a member ID are about to join with it, so keep waiting for them.
+		if len(g.pending) > 0 && out.Real < g.initialDelayLimit {
+			s.restartShortDelay(out, g)
+			return
+		}
+		s.completeJoin(out, g)
+	})
+	s.restartShortDelay(out, g)
+}
+
+// extendShortDelay restarts the short delay, if it is running. It is called when another client starts to join.
+func (s *Shard) extendShortDelay(out *coord.Output, g *group) {
+	if s.hasShortInitialDelay() && g.inInitialDelay() && g.joinTimer.Pending() {
+		s.restartShortDelay(out, g)
 	}
+}
+
+func (s *Shard) restartShortDelay(out *coord.Output, g *group) {
+	s.timers.SetReal(g.joinTimer, min(out.Real+shortInitialDelayMillis, g.initialDelayLimit))
 }

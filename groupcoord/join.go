@@ -8,58 +8,36 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Join handles a JoinGroup. It responds immediately or when the join phase ends.
+// Join handles a JoinGroup. It responds immediately or when the join phase ends; see rebalance.go.
 func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.JoinGroupResponse)) {
-	delayed := &delayedJoin{version: r.Version, done: done}
-	protocols := protocolsOf(r)
-	switch limits := s.cfg.Limits; {
-	case len(protocols) > limits.ProtocolsPerMember, protocolsSize(protocols) > limits.MemberBytes:
-		delayed.fail(out, r.MemberID, kerr.InvalidRequest)
-		return
-	case r.MemberID == "" && max(len(c.ClientID), len(orEmpty(r.InstanceID))) > maxIDPrefix:
-		delayed.fail(out, "", kerr.InvalidRequest)
-		return
-	case hasDuplicateProtocol(protocols):
-		delayed.fail(out, r.MemberID, kerr.InconsistentGroupProtocol)
+	j := newJoinContext(c, r, done)
+	if invalid := j.validate(s.cfg.Limits); invalid != nil {
+		j.response.fail(out, j.memberID, invalid)
 		return
 	}
-	rebalanceTimeoutMillis := r.RebalanceTimeoutMillis
-	if r.Version == 0 {
-		rebalanceTimeoutMillis = r.SessionTimeoutMillis // see rule CGRP-10 in kafka-rules.md
-	}
-	j := &joinContext{
-		caller: c, response: delayed, memberID: r.MemberID, instanceID: r.InstanceID, protocolType: r.ProtocolType,
-		protocols:              protocols,
-		rebalanceTimeoutMillis: rebalanceTimeoutMillis, sessionTimeoutMillis: r.SessionTimeoutMillis,
-		reason: orEmpty(r.Reason),
+	if handled := s.joinModern(out, r.Group, j); handled {
+		return
 	}
 
-	if s.joinModern(out, r.Group, j) {
+	// Only a client without a member ID may create a group (rule CGRP-02 in kafka-rules.md).
+	hasMemberID := j.memberID != ""
+	if hasMemberID && s.groups[r.Group] == nil {
+		j.response.fail(out, j.memberID, kerr.UnknownMemberID)
 		return
 	}
-	g := s.groups[r.Group]
-	if g == nil && j.memberID != "" {
-		delayed.fail(out, j.memberID, kerr.UnknownMemberID) // see rule CGRP-02 in kafka-rules.md
+	g := s.getOrCreateGroup(r.Group, out)
+	if g == nil { // the shard is full
+		j.response.fail(out, "", kerr.GroupMaxSizeReached)
 		return
 	}
-	if g == nil {
-		if g = s.getOrCreateGroup(r.Group, out); g == nil {
-			delayed.fail(out, "", kerr.GroupMaxSizeReached)
-			return
-		}
-	}
+
 	switch {
 	case !s.canAccept(g, j):
-		if m := g.byID[j.memberID]; m != nil {
-			s.removeMember(out, g, m)
-		} else {
-			s.removePending(g, j.memberID)
-		}
-		delayed.fail(out, "", kerr.GroupMaxSizeReached)
-	case j.memberID == "":
-		s.joinNew(out, g, j)
-	default:
+		s.rejectFromFullGroup(out, g, j)
+	case hasMemberID:
 		s.joinKnown(out, g, j)
+	default:
+		s.joinNew(out, g, j)
 	}
 }
 
@@ -69,14 +47,46 @@ const maxIDPrefix = math.MaxInt16 - 37
 
 // joinContext holds the state of a JoinGroup request while it is being processed.
 type joinContext struct {
-	caller                                       Caller
-	response                                     *delayedJoin
-	memberID                                     string
-	instanceID                                   *string
-	protocolType                                 string
-	protocols                                    []protocol
-	rebalanceTimeoutMillis, sessionTimeoutMillis int32
-	reason                                       string
+	caller                 Caller
+	response               *delayedJoin
+	memberID               string  // "" if the client has none yet
+	instanceID             *string // nil unless the member is static
+	protocolType           string
+	protocols              []protocol
+	rebalanceTimeoutMillis int32
+	sessionTimeoutMillis   int32
+	reason                 string // why the client joins; only logged
+}
+
+func newJoinContext(c Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.JoinGroupResponse)) *joinContext {
+	j := &joinContext{
+		caller:                 c,
+		response:               &delayedJoin{version: r.Version, done: done},
+		memberID:               r.MemberID,
+		instanceID:             r.InstanceID,
+		protocolType:           r.ProtocolType,
+		protocols:              protocolsOf(r),
+		rebalanceTimeoutMillis: r.RebalanceTimeoutMillis,
+		sessionTimeoutMillis:   r.SessionTimeoutMillis,
+		reason:                 orEmpty(r.Reason),
+	}
+	if r.Version == 0 { // this version has no rebalance timeout (CGRP-10)
+		j.rebalanceTimeoutMillis = r.SessionTimeoutMillis
+	}
+	return j
+}
+
+// validate runs the checks that need no group.
+func (j *joinContext) validate(limits Limits) *kerr.Error {
+	switch {
+	case len(j.protocols) > limits.ProtocolsPerMember, protocolsSize(j.protocols) > limits.MemberBytes:
+		return kerr.InvalidRequest
+	case j.memberID == "" && max(len(j.caller.ClientID), len(orEmpty(j.instanceID))) > maxIDPrefix:
+		return kerr.InvalidRequest
+	case hasDuplicateProtocol(j.protocols):
+		return kerr.InconsistentGroupProtocol
+	}
+	return nil
 }
 
 func hasDuplicateProtocol(protocols []protocol) bool {
@@ -87,22 +97,47 @@ func hasDuplicateProtocol(protocols []protocol) bool {
 	return len(seen) < len(protocols)
 }
 
-// canAccept reports whether the group has capacity for the member (CGRP-33). During a rebalance, only members that have
-// rejoined count. If the size limit was lowered, the members that rejoin last are therefore rejected.
+// canAccept reports whether the group has capacity for the client (CGRP-33).
 func (s *Shard) canAccept(g *group, j *joinContext) bool {
-	m := g.byID[j.memberID]
-	switch g.state {
-	case empty, dead:
+	if g.state == empty {
 		return true
-	case preparingRebalance:
-		return m != nil && m.join != nil || g.numJoining < s.maxSize() && (m != nil || s.hasCapacity(g, j))
-	default:
-		return m != nil || len(g.members) < s.maxSize() && s.hasCapacity(g, j)
 	}
+	m := g.byID[j.memberID]
+	isMember := m != nil
+
+	if g.state == preparingRebalance {
+		// Only members that have rejoined count. If the size limit was lowered, those that rejoin last are rejected.
+		if isMember && m.join != nil {
+			return true // already counted in numJoining
+		}
+		if g.numJoining >= s.maxSize() {
+			return false
+		}
+		return isMember || s.withinLimits(g, j)
+	}
+
+	if isMember {
+		return true
+	}
+	return len(g.members) < s.maxSize() && s.withinLimits(g, j)
 }
 
-func (s *Shard) hasCapacity(g *group, j *joinContext) bool {
-	return len(g.members) < s.cfg.Limits.MembersPerGroup && g.bytes+protocolsSize(j.protocols) <= s.cfg.Limits.GroupBytes
+// withinLimits reports whether Config.Limits allow the group another member. Unlike group.max.size, they always count
+// all members.
+func (s *Shard) withinLimits(g *group, j *joinContext) bool {
+	limits := s.cfg.Limits
+	return len(g.members) < limits.MembersPerGroup && g.bytes+protocolsSize(j.protocols) <= limits.GroupBytes
+}
+
+// rejectFromFullGroup responds with GROUP_MAX_SIZE_REACHED. It also removes the client's member ID, which the join
+// phase would otherwise wait for.
+func (s *Shard) rejectFromFullGroup(out *coord.Output, g *group, j *joinContext) {
+	if m := g.byID[j.memberID]; m != nil {
+		s.removeMember(out, g, m)
+	} else {
+		s.removePending(g, j.memberID)
+	}
+	j.response.fail(out, "", kerr.GroupMaxSizeReached)
 }
 
 // joinNew handles a JoinGroup request from a client that has no member ID yet.
@@ -111,44 +146,57 @@ func (s *Shard) joinNew(out *coord.Output, g *group, j *joinContext) {
 		j.response.fail(out, "", kerr.InconsistentGroupProtocol)
 		return
 	}
+
 	if j.instanceID != nil {
-		id := *j.instanceID + "-" + s.newID()
-		if holder := g.static[*j.instanceID]; holder != nil {
-			s.replaceStatic(out, g, holder, id, j)
+		memberID := *j.instanceID + "-" + s.newID()
+		if old := g.static[*j.instanceID]; old != nil {
+			s.replaceStatic(out, g, old, memberID, j)
 			return
 		}
-		s.addMember(out, g, id, j)
+		s.addMember(out, g, memberID, j)
 		return
 	}
-	id := j.caller.ClientID + "-" + s.newID()
-	if j.response.version < 4 {
-		s.addMember(out, g, id, j) // see rule CGRP-04 in kafka-rules.md
+
+	memberID := j.caller.ClientID + "-" + s.newID()
+	if j.response.version < joinWithKnownID {
+		s.addMember(out, g, memberID, j) // see rule CGRP-04 in kafka-rules.md
 		return
 	}
-	// As in Kafka, the client becomes a member only when it rejoins with this ID (KIP-394). A client that never receives
-	// the response therefore doesn't leave a stale member behind.
+	s.issueMemberID(out, g, memberID, j)
+}
+
+// joinWithKnownID is the first version of JoinGroup in which a client must get its member ID before it joins.
+const joinWithKnownID = 4
+
+// issueMemberID responds with MEMBER_ID_REQUIRED and a pending member ID, which is valid for one session timeout
+// (CGRP-03). The client becomes a member only when it joins with this ID (KIP-394). A client that never receives the
+// response therefore doesn't leave a stale member behind.
+func (s *Shard) issueMemberID(out *coord.Output, g *group, memberID string, j *joinContext) {
 	if len(g.pending) >= s.cfg.Limits.PendingMembersPerGroup {
 		j.response.fail(out, "", kerr.GroupMaxSizeReached)
 		return
 	}
-	t := coord.NewTimer(func(out *coord.Output) {
-		s.log.Debug("pending member did not rejoin with its member ID in time", "group", g.id, "member", id)
-		delete(g.pending, id)
-		s.maybeCompleteAfterLeave(out, g)
+
+	expiry := coord.NewTimer(func(out *coord.Output) {
+		s.log.Debug("pending member did not rejoin with its member ID in time", "group", g.id, "member", memberID)
+		delete(g.pending, memberID)
+		s.maybeCompleteJoinAfterRemoval(out, g)
 	})
-	g.pending[id] = t
-	s.timers.Set(t, out.Now+int64(j.sessionTimeoutMillis))
-	s.extendInitialDelay(out, g)
-	j.response.fail(out, id, kerr.MemberIDRequired)
+	g.pending[memberID] = expiry
+	s.timers.Set(expiry, out.Now+int64(j.sessionTimeoutMillis))
+
+	s.extendShortDelay(out, g)
+	j.response.fail(out, memberID, kerr.MemberIDRequired)
 }
 
-// joinKnown handles a JoinGroup request from a client that has a member ID.
+// joinKnown handles a JoinGroup request from a client that has a member ID: a pending one, or that of a member.
 func (s *Shard) joinKnown(out *coord.Output, g *group, j *joinContext) {
 	if !g.supports(j.protocolType, j.protocols) {
 		j.response.fail(out, j.memberID, kerr.InconsistentGroupProtocol)
 		return
 	}
-	if _, pending := g.pending[j.memberID]; pending {
+
+	if _, isPending := g.pending[j.memberID]; isPending {
 		if j.instanceID != nil { // pending member IDs are never issued to static members
 			j.response.fail(out, j.memberID, kerr.InvalidRequest)
 			return
@@ -156,85 +204,85 @@ func (s *Shard) joinKnown(out *coord.Output, g *group, j *joinContext) {
 		s.addMember(out, g, j.memberID, j)
 		return
 	}
+
 	m, invalid := g.validate(j.memberID, j.instanceID)
 	if invalid != nil {
 		j.response.fail(out, j.memberID, invalid)
 		return
 	}
-	switch g.state {
-	case preparingRebalance:
+
+	switch {
+	case g.state == preparingRebalance:
 		s.rejoin(out, g, m, j, "member rejoined")
-	case completingRebalance:
-		if !m.matches(j.protocols) {
-			s.rejoin(out, g, m, j, "member metadata changed")
-			return
-		}
-		// The member must have missed the response to its earlier JoinGroup request, so send it again (CGRP-17).
-		j.response.reply(out, s.generationResponse(g, m))
-	case stable:
-		switch {
-		case g.leader == m.id:
-			// The leader may be rejoining because metadata that affects the assignment, such as partition counts, has changed. A
-			// rebalance is therefore needed even if its protocols are the same (CGRP-16).
-			s.rejoin(out, g, m, j, "group leader rejoined")
-		case !m.matches(j.protocols):
-			s.rejoin(out, g, m, j, "member metadata changed")
-		default:
-			j.response.reply(out, s.generationResponse(g, m))
-		}
+	case g.state == stable && g.leader == m.id:
+		// The leader may be rejoining because metadata that affects the assignment, such as partition counts, has changed. A
+		// rebalance is therefore needed even if its protocols are the same (CGRP-16).
+		s.rejoin(out, g, m, j, "group leader rejoined")
+	case !m.matches(j.protocols):
+		s.rejoin(out, g, m, j, "member metadata changed")
 	default:
-		j.response.fail(out, m.id, kerr.UnknownMemberID)
+		// Nothing has changed. The member may have missed the response to its earlier request, so send it again (CGRP-16,
+		// CGRP-17).
+		j.response.reply(out, g.generationResponse(m))
 	}
 }
 
-// generationResponse returns the JoinGroup response for the current generation. Only the leader receives the member
-// list (CGRP-14).
-func (s *Shard) generationResponse(g *group, m *member) *kmsg.JoinGroupResponse {
-	resp := joinResponse(m.id)
-	resp.Generation, resp.LeaderID = g.generation, g.leader
-	resp.Protocol, resp.ProtocolType = g.protocol, g.protocolTypeOrNil()
-	if g.leader == m.id && g.state != stable {
-		resp.Members = g.membersForLeader()
-	}
-	return resp
-}
-
-func (g *group) membersForLeader() []kmsg.JoinGroupResponseMember {
-	members := make([]kmsg.JoinGroupResponseMember, 0, len(g.members))
-	for _, m := range g.members {
-		w := kmsg.NewJoinGroupResponseMember()
-		w.MemberID, w.InstanceID, w.ProtocolMetadata = m.id, m.instanceID, []byte{}
-		if g.protocol != nil {
-			if metadata := m.metadata(*g.protocol); metadata != nil {
-				w.ProtocolMetadata = metadata
-			}
-		}
-		members = append(members, w)
-	}
-	return members
-}
-
+// rejoin delays a member's JoinGroup request until the end of the join phase, which it starts if necessary.
 func (s *Shard) rejoin(out *coord.Output, g *group, m *member, j *joinContext, reason string) {
 	g.update(m, j.protocols, j.rebalanceTimeoutMillis, j.sessionTimeoutMillis)
 	g.delayJoin(out, m, j.response)
 	s.rebalance(out, g, reason, "member", m.id, "client_reason", j.reason)
 }
 
-func (s *Shard) addMember(out *coord.Output, g *group, id string, j *joinContext) {
-	s.removePending(g, id)
+// addMember is like rejoin, for a client that isn't a member yet.
+func (s *Shard) addMember(out *coord.Output, g *group, memberID string, j *joinContext) {
+	s.removePending(g, memberID)
 	m := &member{
-		id: id, instanceID: j.instanceID, clientID: j.caller.ClientID, clientHost: j.caller.ClientHost,
+		id:                     memberID,
+		instanceID:             j.instanceID,
+		clientID:               j.caller.ClientID,
+		clientHost:             j.caller.ClientHost,
 		protocols:              j.protocols,
-		rebalanceTimeoutMillis: j.rebalanceTimeoutMillis, sessionTimeoutMillis: j.sessionTimeoutMillis, isNew: true,
-		join: j.response,
-	}
-	if g.state == preparingRebalance && g.previous == empty {
-		g.newMemberAdded = true
+		rebalanceTimeoutMillis: j.rebalanceTimeoutMillis,
+		sessionTimeoutMillis:   j.sessionTimeoutMillis,
+		isNew:                  true,
+		join:                   j.response,
 	}
 	g.add(m, j.protocolType)
+	if g.inInitialDelay() {
+		g.newMemberAdded = true
+	}
+
 	// A new member can't send heartbeats until it has received its first JoinGroup response. If its client dies before
 	// that, newMemberJoinTimeoutMillis removes the member (CGRP-24).
-	s.startSession(out, g, m, newMemberJoinTimeoutMillis)
-	s.rebalance(out, g, "new member joined", "member", id, "client_reason", j.reason)
-	s.extendInitialDelay(out, g)
+	s.setSessionTimer(out, g, m, newMemberJoinTimeoutMillis)
+
+	s.rebalance(out, g, "new member joined", "member", memberID, "client_reason", j.reason)
+	s.extendShortDelay(out, g)
+}
+
+// generationResponse returns the JoinGroup response for the current generation. Only the leader receives the member
+// list, from which it computes the assignment (CGRP-14).
+func (g *group) generationResponse(m *member) *kmsg.JoinGroupResponse {
+	resp := joinResponse(m.id)
+	resp.Generation = g.generation
+	resp.LeaderID = g.leader
+	resp.ProtocolType = g.protocolTypeOrNil()
+	resp.Protocol = g.protocol
+	if g.leader == m.id && g.state != stable {
+		resp.Members = g.membersForLeader()
+	}
+	return resp
+}
+
+// membersForLeader lists the members, each with its metadata for the selected protocol.
+func (g *group) membersForLeader() []kmsg.JoinGroupResponseMember {
+	members := make([]kmsg.JoinGroupResponseMember, 0, len(g.members))
+	for _, m := range g.members {
+		entry := kmsg.NewJoinGroupResponseMember()
+		entry.MemberID, entry.InstanceID = m.id, m.instanceID
+		entry.ProtocolMetadata = m.metadataOrEmpty(g.protocol)
+		members = append(members, entry)
+	}
+	return members
 }

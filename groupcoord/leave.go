@@ -7,101 +7,97 @@ import (
 )
 
 // Leave handles a LeaveGroup request. The response identifies each member by the ID that the request used, because
-// admin clients match results by that ID (CGRP-26, CGRP-27).
+// admin clients match results by that ID (rules CGRP-26, CGRP-27 in kafka-rules.md).
 func (s *Shard) Leave(out *coord.Output, r *kmsg.LeaveGroupRequest, done func(*kmsg.LeaveGroupResponse)) {
-	resp := kmsg.NewPtrLeaveGroupResponse()
-	resp.Version = r.Version
+	// Before version 3, a request has one member, and the response's error code is that member's.
+	singleMember := r.Version < 3
+	leaving := r.Members
+	if singleMember {
+		leaving = []kmsg.LeaveGroupRequestMember{{MemberID: r.MemberID}}
+	}
+
 	reply := func(out *coord.Output, results []kmsg.LeaveGroupResponseMember, code int16) {
+		resp := kmsg.NewPtrLeaveGroupResponse()
+		resp.Version = r.Version
 		switch {
 		case code != 0:
 			resp.ErrorCode = code
-		case r.Version < 3:
+		case singleMember:
 			resp.ErrorCode = results[0].ErrorCode
 		default:
 			resp.Members = results
 		}
 		out.Reply(func() { done(resp) })
 	}
-	leaving := r.Members
-	if r.Version < 3 {
-		leaving = []kmsg.LeaveGroupRequestMember{{MemberID: r.MemberID}}
-	}
+
 	if g := s.consumerGroup(r.Group); g != nil {
-		g.LeaveClassic(out, leaving, func(out *coord.Output, results []kmsg.LeaveGroupResponseMember, code int16) {
-			reply(out, results, code)
-		})
+		g.LeaveClassic(out, leaving, reply)
 		return
 	}
 	reply(out, s.leaveClassicGroup(out, r.Group, leaving), 0)
 }
 
-func (s *Shard) leaveClassicGroup(out *coord.Output, id string,
+// leaveClassicGroup removes members, and then makes the others rebalance once for all of them.
+func (s *Shard) leaveClassicGroup(out *coord.Output, groupID string,
 	leaving []kmsg.LeaveGroupRequestMember) []kmsg.LeaveGroupResponseMember {
+	g := s.groups[groupID]
 	results := make([]kmsg.LeaveGroupResponseMember, 0, len(leaving))
-	g := s.groups[id]
-	left := 0
+	anyLeft := false
 	for _, l := range leaving {
-		a := kmsg.NewLeaveGroupResponseMember()
-		a.MemberID, a.InstanceID = l.MemberID, l.InstanceID
-		if err := s.leave(out, g, l); err != nil {
-			a.ErrorCode = err.Code
-		} else {
-			left++
-		}
-		results = append(results, a)
+		result := kmsg.NewLeaveGroupResponseMember()
+		result.MemberID, result.InstanceID = l.MemberID, l.InstanceID
+		result.ErrorCode = errorCode(s.leave(out, g, l))
+		results = append(results, result)
+		anyLeft = anyLeft || result.ErrorCode == 0
 	}
-	if left == 0 {
-		return results
-	}
-	switch g.state {
-	case stable, completingRebalance:
+
+	if anyLeft && g.state != empty { // an empty group has lost only pending member IDs
 		s.rebalance(out, g, "members left")
-	case preparingRebalance:
-		s.maybeCompleteJoin(out, g)
-	default:
 	}
 	return results
 }
 
+// leave removes one member or pending member ID. g is nil if the group doesn't exist.
 func (s *Shard) leave(out *coord.Output, g *group, l kmsg.LeaveGroupRequestMember) *kerr.Error {
 	if g == nil {
 		return kerr.UnknownMemberID
 	}
-	var m *member
-	switch {
-	case l.MemberID == "" && l.InstanceID == nil:
-		return kerr.UnknownMemberID
-	case l.MemberID == "":
-		m = g.static[*l.InstanceID]
-		if m == nil {
-			return kerr.UnknownMemberID
-		}
-	case s.removePending(g, l.MemberID):
+	if l.MemberID != "" && s.removePending(g, l.MemberID) {
 		return nil
-	default:
-		var invalid *kerr.Error
-		if m, invalid = g.validate(l.MemberID, l.InstanceID); invalid != nil {
-			return invalid
-		}
+	}
+
+	m, invalid := g.leavingMember(l)
+	if invalid != nil {
+		return invalid
 	}
 	s.log.Debug("member left the group", "group", g.id, "member", m.id, "client_reason", orEmpty(l.Reason))
 	s.detachMember(out, g, m)
 	return nil
 }
 
-// removeMember removes a member and triggers a rebalance.
-func (s *Shard) removeMember(out *coord.Output, g *group, m *member) {
-	s.detachMember(out, g, m)
-	switch g.state {
-	case stable, completingRebalance:
-		s.rebalance(out, g, "member was removed", "member", m.id)
-	case preparingRebalance:
-		s.maybeCompleteAfterLeave(out, g)
-	default:
+// leavingMember returns the member that an entry of a LeaveGroup request identifies. The instance ID alone is enough
+// for a static member (CGRP-27).
+func (g *group) leavingMember(l kmsg.LeaveGroupRequestMember) (*member, *kerr.Error) {
+	if l.MemberID != "" {
+		return g.validate(l.MemberID, l.InstanceID)
 	}
+	if l.InstanceID == nil || g.static[*l.InstanceID] == nil {
+		return nil, kerr.UnknownMemberID
+	}
+	return g.static[*l.InstanceID], nil
 }
 
-// detachMember removes a member and fails its delayed requests.
+// removeMember removes a member, and makes the others rebalance.
+func (s *Shard) removeMember(out *coord.Output, g *group, m *member) {
+	s.detachMember(out, g, m)
+	if g.in(stable, completingRebalance) {
+		s.prepareRebalance(out, g, "member was removed", "member", m.id)
+		return
+	}
+	s.maybeCompleteJoinAfterRemoval(out, g) // the join phase may have been waiting only for this member
+}
+
+// detachMember removes a member and fails its delayed requests. The caller starts or continues the rebalance.
 func (s *Shard) detachMember(out *coord.Output, g *group, m *member) {
 	s.timers.Cancel(m.session)
 	g.failDelayed(out, m, "", kerr.UnknownMemberID)

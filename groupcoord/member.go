@@ -33,10 +33,22 @@ type member struct {
 	sync *delayedSync
 	// syncPending is set if the member is in the current generation but hasn't sent SyncGroup yet.
 	syncPending bool
-	session     *coord.Timer
+	// session calls Shard.onSessionTimeout.
+	session *coord.Timer
 }
 
 func (m *member) static() bool { return m.instanceID != nil }
+
+// hasDelayedRequest reports whether the member is waiting for a JoinGroup or SyncGroup response.
+func (m *member) hasDelayedRequest() bool { return m.join != nil || m.sync != nil }
+
+// takeDelayedSync removes and returns the member's delayed SyncGroup request, or nil if there is none. The caller must
+// respond to it.
+func (m *member) takeDelayedSync() *delayedSync {
+	waiting := m.sync
+	m.sync = nil
+	return waiting
+}
 
 // metadata returns the member's metadata for a protocol; nil if it doesn't support the protocol.
 func (m *member) metadata(name string) []byte {
@@ -48,6 +60,17 @@ func (m *member) metadata(name string) []byte {
 	return nil
 }
 
+// metadataOrEmpty is like metadata, for a field that must not be null. name is nil if no protocol is selected.
+func (m *member) metadataOrEmpty(name *string) []byte {
+	if name != nil {
+		if metadata := m.metadata(*name); metadata != nil {
+			return metadata
+		}
+	}
+	return []byte{}
+}
+
+// matches reports whether the member has exactly these protocols and this metadata, in the same order.
 func (m *member) matches(protocols []protocol) bool {
 	return slices.EqualFunc(m.protocols, protocols, func(a, b protocol) bool {
 		return a.name == b.name && bytes.Equal(a.metadata, b.metadata)

@@ -126,7 +126,7 @@ func (s *Shard) downgrade(out *coord.Output, from *consumer.Group, id string, c 
 			for _, m := range members {
 				n := g.byID[m.id]
 				g.update(n, m.protocols, m.rebalanceTimeoutMillis, m.sessionTimeoutMillis)
-				s.startSession(out, g, n, int64(m.sessionTimeoutMillis))
+				s.renewSession(out, g, n)
 			}
 			if !c.Reconciled {
 				s.prepareRebalance(out, g, "the group was downgraded from a consumer group")

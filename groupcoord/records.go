@@ -61,28 +61,41 @@ type groupMetadata struct {
 	assignment func(*member) []byte
 }
 
+// metadata returns the group's current state as the contents of a record. The result shares the group's members.
+func (g *group) metadata() groupMetadata {
+	return groupMetadata{
+		protocolType:   g.protocolType,
+		protocol:       g.protocol,
+		generation:     g.generation,
+		leader:         g.leader,
+		stateSinceWall: g.stateSinceWall,
+		members:        g.members,
+		assignment:     func(m *member) []byte { return m.assignment },
+	}
+}
+
 func groupRecord(group string, meta groupMetadata) coord.Record {
 	v := kmsg.NewGroupMetadataValue()
 	v.Version = valueGroup
-	v.ProtocolType, v.Generation, v.Protocol, v.CurrentStateTimestamp = meta.protocolType, meta.generation, meta.protocol,
-		meta.stateSinceWall
+	v.ProtocolType, v.Protocol = meta.protocolType, meta.protocol
+	v.Generation = meta.generation
+	v.CurrentStateTimestamp = meta.stateSinceWall
 	if meta.leader != "" {
 		v.Leader = &meta.leader
 	}
+
 	for _, m := range meta.members {
-		w := kmsg.NewGroupMetadataValueMember()
-		w.MemberID, w.InstanceID, w.ClientID, w.ClientHost = m.id, m.instanceID, m.clientID, m.clientHost
-		w.RebalanceTimeoutMillis, w.SessionTimeoutMillis = m.rebalanceTimeoutMillis, m.sessionTimeoutMillis
-		w.Subscription, w.Assignment = []byte{}, meta.assignment(m)
-		if meta.protocol != nil {
-			if s := m.metadata(*meta.protocol); s != nil {
-				w.Subscription = s
-			}
+		stored := kmsg.NewGroupMetadataValueMember()
+		stored.MemberID, stored.InstanceID = m.id, m.instanceID
+		stored.ClientID, stored.ClientHost = m.clientID, m.clientHost
+		stored.RebalanceTimeoutMillis = m.rebalanceTimeoutMillis
+		stored.SessionTimeoutMillis = m.sessionTimeoutMillis
+		stored.Subscription = m.metadataOrEmpty(meta.protocol)
+		stored.Assignment = meta.assignment(m)
+		if stored.Assignment == nil {
+			stored.Assignment = []byte{}
 		}
-		if w.Assignment == nil {
-			w.Assignment = []byte{}
-		}
-		v.Members = append(v.Members, w)
+		v.Members = append(v.Members, stored)
 	}
 	return coord.Record{Key: groupKey(group), Value: v.AppendTo(nil)}
 }

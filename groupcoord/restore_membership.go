@@ -1,10 +1,6 @@
 package groupcoord
 
-import (
-	"slices"
-
-	"github.com/kbroker/kbroker/internal/coord"
-)
+import "github.com/kbroker/kbroker/internal/coord"
 
 // Membership is the generation, members and assignment of a stable classic group. When a test broker is reset, the
 // Membership is carried over to the new coordinator, so that the members need not rejoin.
@@ -20,9 +16,7 @@ func (s *Shard) Membership(id string) *Membership {
 	if g == nil || !g.in(stable) || !g.usesConsumerProtocol() {
 		return nil
 	}
-	return &Membership{id, groupRecord(id, groupMetadata{protocolType: g.protocolType, protocol: g.protocol,
-		generation: g.generation, leader: g.leader, stateSinceWall: g.stateSinceWall, members: slices.Clone(g.members),
-		assignment: func(m *member) []byte { return m.assignment }})}
+	return &Membership{group: id, record: groupRecord(id, g.metadata())}
 }
 
 // RestoreMembership restores a group's members and returns once the change is committed. The group must be empty or not
@@ -37,7 +31,7 @@ func (s *Service) RestoreMembership(m *Membership) error {
 			Appended: func(out *coord.Output) {
 				g := shard.groups[m.group]
 				for _, member := range g.members {
-					shard.startSession(out, g, member, int64(member.sessionTimeoutMillis))
+					shard.renewSession(out, g, member)
 				}
 				shard.scheduleCleanup(out)
 			},

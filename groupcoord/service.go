@@ -52,9 +52,11 @@ func NewHosted(host coord.Host, newID func() string, cfg Config, log *slog.Logge
 		Host: host, Logger: log, Codec: cfg.Codec, CommitTimeout: time.Duration(cfg.CommitTimeoutMillis) * time.Millisecond,
 		Loaded: s.deleteMissedTopics,
 	}, func(_, _ int32) *Shard {
-		m := newShard(cfg, log, newID, s.topicID)
-		m.expected, m.host.Topics, m.host.Settings = topics.Expected, topics, topics.GroupSettings
-		return m
+		shard := newShard(cfg, log, newID, s.topicID)
+		shard.expected = topics.Expected
+		shard.host.Topics = topics
+		shard.host.Settings = topics.GroupSettings
+		return shard
 	})
 	return s
 }
@@ -99,11 +101,11 @@ func newUUID() string {
 // PartitionFor returns the partition of __consumer_offsets that is responsible for a group (rule CGRP-38 in
 // kafka-rules.md).
 func (s *Service) PartitionFor(group string) int32 {
-	n := s.cfg.NumPartitions
-	if _, has, ok := s.topics.TopicByName(OffsetsTopic); ok && has > 0 {
-		n = has
+	_, numPartitions, exists := s.topics.TopicByName(OffsetsTopic)
+	if !exists || numPartitions <= 0 {
+		numPartitions = s.cfg.NumPartitions
 	}
-	return coord.PartitionFor(group, n)
+	return coord.PartitionFor(group, numPartitions)
 }
 
 // JoinGroup handles a JoinGroup request. The response is delayed until the group's next generation starts.
@@ -113,16 +115,18 @@ func (s *Service) JoinGroup(c Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.
 		resp.ErrorCode = code
 		done(forVersion(resp, r.Version))
 	}
-	switch {
-	case r.Group == "":
+
+	if r.Group == "" {
 		fail(r.MemberID, kerr.InvalidGroupID.Code) // see rule CGRP-06 in kafka-rules.md
 		return
-	case r.SessionTimeoutMillis < s.cfg.MinSessionTimeoutMillis, r.SessionTimeoutMillis > s.cfg.MaxSessionTimeoutMillis:
+	}
+	if r.SessionTimeoutMillis < s.cfg.MinSessionTimeoutMillis || r.SessionTimeoutMillis > s.cfg.MaxSessionTimeoutMillis {
 		fail(r.MemberID, kerr.InvalidSessionTimeout.Code) // see rule CGRP-05 in kafka-rules.md
 		return
 	}
-	if err := s.runtime.Do(s.PartitionFor(r.Group),
-		func(m *Shard, out *coord.Output) { m.Join(out, c, r, done) }); err != nil {
+
+	err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) { shard.Join(out, c, r, done) })
+	if err != nil {
 		fail("", responseCode(err))
 	}
 }
@@ -131,19 +135,24 @@ func (s *Service) JoinGroup(c Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.
 func (s *Service) SyncGroup(_ Caller, r *kmsg.SyncGroupRequest, done func(*kmsg.SyncGroupResponse)) {
 	fail := func(code int16) {
 		resp := kmsg.NewPtrSyncGroupResponse()
-		resp.Version, resp.ErrorCode, resp.MemberAssignment = r.Version, code, []byte{}
+		resp.Version = r.Version
+		resp.ErrorCode = code
+		resp.MemberAssignment = []byte{}
 		done(resp)
 	}
-	switch {
-	case r.Version >= 5 && (r.ProtocolType == nil || r.Protocol == nil):
+
+	namesProtocol := r.ProtocolType != nil && r.Protocol != nil
+	if r.Version >= 5 && !namesProtocol {
 		fail(kerr.InconsistentGroupProtocol.Code) // see rule CGRP-36 in kafka-rules.md
 		return
-	case r.Group == "":
+	}
+	if r.Group == "" {
 		fail(kerr.InvalidGroupID.Code)
 		return
 	}
-	if err := s.runtime.Do(s.PartitionFor(r.Group),
-		func(m *Shard, out *coord.Output) { m.sync(out, r, done) }); err != nil {
+
+	err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) { shard.sync(out, r, done) })
+	if err != nil {
 		fail(responseCode(err))
 	}
 }
@@ -158,8 +167,9 @@ func (s *Service) Heartbeat(_ Caller, r *kmsg.HeartbeatRequest, done func(*kmsg.
 		done(resp)
 		return
 	}
-	err := s.runtime.Do(s.PartitionFor(r.Group), func(m *Shard, out *coord.Output) {
-		resp.ErrorCode = errorCode(m.heartbeat(out, r))
+
+	err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) {
+		resp.ErrorCode = errorCode(shard.heartbeat(out, r))
 		out.Reply(func() { done(resp) })
 	})
 	if err != nil {
@@ -181,7 +191,8 @@ func (s *Service) LeaveGroup(_ Caller, r *kmsg.LeaveGroupRequest, done func(*kms
 		done(resp)
 		return
 	}
-	err := s.runtime.Do(s.PartitionFor(r.Group), func(m *Shard, out *coord.Output) { m.Leave(out, r, done) })
+
+	err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) { shard.Leave(out, r, done) })
 	if err != nil {
 		resp.ErrorCode = responseCode(err)
 		done(resp)
@@ -276,9 +287,8 @@ func (s *Service) ListGroups(_ Caller, r *kmsg.ListGroupsRequest, done func(*kms
 		types = nil
 	}
 	for _, p := range s.runtime.Partitions() {
-		err := s.runtime.Do(p, func(m *Shard,
-			_ *coord.Output) {
-			resp.Groups = append(resp.Groups, m.List(states, types)...)
+		err := s.runtime.Do(p, func(shard *Shard, _ *coord.Output) {
+			resp.Groups = append(resp.Groups, shard.List(states, types)...)
 		})
 		if code := responseCode(err); err != nil && code != kerr.NotCoordinator.Code {
 			resp.ErrorCode = code

@@ -6,11 +6,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// heartbeat handles a Heartbeat and renews the member's session (CGRP-22).
+// heartbeat handles a Heartbeat and renews the member's session (rule CGRP-22 in kafka-rules.md). It writes nothing.
 func (s *Shard) heartbeat(out *coord.Output, r *kmsg.HeartbeatRequest) *kerr.Error {
 	if g := s.consumerGroup(r.Group); g != nil {
 		return g.HeartbeatClassic(out, r)
 	}
+
 	g := s.groups[r.Group]
 	if g == nil {
 		return kerr.UnknownMemberID
@@ -22,38 +23,45 @@ func (s *Shard) heartbeat(out *coord.Output, r *kmsg.HeartbeatRequest) *kerr.Err
 	if r.Generation != g.generation {
 		return kerr.IllegalGeneration
 	}
+
 	s.renewSession(out, g, m)
 	if g.state == preparingRebalance {
-		return kerr.RebalanceInProgress
+		return kerr.RebalanceInProgress // this is how a member learns that it must rejoin
 	}
 	return nil
 }
 
-// renewSession restarts a member's session timeout.
+// renewSession starts or restarts a member's session timeout.
 func (s *Shard) renewSession(out *coord.Output, g *group, m *member) {
-	s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
+	s.setSessionTimer(out, g, m, int64(m.sessionTimeoutMillis))
 }
 
-// startSession (re)starts the member's session timer. The member is removed if the timer isn't restarted within
-// timeoutMillis, unless it is an existing member that is waiting for a JoinGroup or SyncGroup response.
-func (s *Shard) startSession(out *coord.Output, g *group, m *member, timeoutMillis int64) {
+// setSessionTimer calls onSessionTimeout after timeoutMillis, unless the timer is set again before that.
+func (s *Shard) setSessionTimer(out *coord.Output, g *group, m *member, timeoutMillis int64) {
 	if m.session == nil {
-		m.session = coord.NewTimer(func(out *coord.Output) {
-			if g.byID[m.id] != m {
-				return
-			}
-			if !m.isNew && (m.join != nil || m.sync != nil) {
-				return // the timer is restarted when the delayed request completes (rule CGRP-23 in kafka-rules.md)
-			}
-			s.log.Info("removing group member because its session timeout expired", "group", g.id, "member", m.id,
-				"generation", g.generation)
-			settled := g.in(stable, completingRebalance)
-			s.removeMember(out, g, m)
-			out.Due.MembersExpired++
-			if settled && g.state == preparingRebalance {
-				out.Due.Rebalances++
-			}
-		})
+		m.session = coord.NewTimer(func(out *coord.Output) { s.onSessionTimeout(out, g, m) })
 	}
 	s.timers.Set(m.session, out.Now+timeoutMillis)
+}
+
+// onSessionTimeout removes a member whose session has expired.
+func (s *Shard) onSessionTimeout(out *coord.Output, g *group, m *member) {
+	if g.byID[m.id] != m {
+		return
+	}
+	// A member sends no heartbeats while it waits for a response, so it keeps its session. The timer is restarted with
+	// that response (CGRP-23). For a new member, the timer instead limits that very wait (CGRP-24).
+	if m.hasDelayedRequest() && !m.isNew {
+		return
+	}
+
+	s.log.Info("removing group member because its session timeout expired",
+		"group", g.id, "member", m.id, "generation", g.generation)
+	joinPhaseWasOver := g.in(stable, completingRebalance)
+	s.removeMember(out, g, m)
+
+	out.Due.MembersExpired++
+	if joinPhaseWasOver && g.state == preparingRebalance {
+		out.Due.Rebalances++
+	}
 }

@@ -227,7 +227,7 @@ func (s *Shard) Loaded(out *coord.Output) {
 	for _, id := range s.groupIDs() {
 		g := s.groups[id]
 		for _, m := range g.members {
-			s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
+			s.renewSession(out, g, m)
 		}
 		if len(g.members) > s.maxSize() {
 			s.prepareRebalance(out, g, "loaded group is larger than group.max.size")
@@ -249,15 +249,16 @@ func (s *Shard) failDelayedRequests(out *coord.Output) {
 	for _, id := range s.groupIDs() {
 		g := s.groups[id]
 		for _, m := range g.members {
-			if m.join == nil && m.sync == nil {
+			if !m.hasDelayedRequest() {
 				continue
 			}
 			g.failDelayed(out, m, m.id, kerr.NotCoordinator)
-			s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
+			s.renewSession(out, g, m)
 		}
 	}
 }
 
+// maxSize returns the maximum number of members in a classic group.
 func (s *Shard) maxSize() int { return min(int(s.cfg.MaxSize), s.cfg.Limits.MembersPerGroup) }
 
 // writeGroup writes a group metadata record. The record is not replayed, so it must describe either the group's current

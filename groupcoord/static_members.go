@@ -1,93 +1,112 @@
 package groupcoord
 
 import (
+	"slices"
+
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// replaceStatic replaces a static member's member ID with a new one (CGRP-28), and fences the old ID.
-func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id string, j *joinContext) {
+// replaceStatic handles the JoinGroup request of a static member that has restarted, and so has lost its member ID. The
+// member gets newID and keeps its assignment, and the old ID is fenced (rule CGRP-28 in kafka-rules.md).
+func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, newID string, j *joinContext) {
 	m := &member{
-		id: id, instanceID: old.instanceID, clientID: old.clientID, clientHost: old.clientHost, protocols: j.protocols,
+		id:                     newID,
+		instanceID:             old.instanceID,
+		clientID:               old.clientID,
+		clientHost:             old.clientHost,
 		assignment:             old.assignment,
-		rebalanceTimeoutMillis: j.rebalanceTimeoutMillis, sessionTimeoutMillis: j.sessionTimeoutMillis,
+		protocols:              j.protocols,
+		rebalanceTimeoutMillis: j.rebalanceTimeoutMillis,
+		sessionTimeoutMillis:   j.sessionTimeoutMillis,
 	}
-	oldLeader := g.leader
-	leader := oldLeader
-	if leader == old.id {
-		leader = id
-	}
-	members := make([]*member, len(g.members))
-	for i, x := range g.members {
-		members[i] = x
-		if x == old {
-			members[i] = m
-		}
-	}
-	takeOver := func(out *coord.Output) {
-		s.replaceMember(out, g, old, m, leader)
-		g.delayJoin(out, m, j.response)
-	}
+
 	switch g.state {
 	case stable:
-		selected, _ := selectProtocol(members)
-		if g.protocol == nil || selected != *g.protocol {
-			takeOver(out)
-			s.rebalance(out, g, "static member changed its protocols", "member", id, "client_reason", j.reason)
-			return
-		}
-		// No rebalance is needed (CGRP-29), but the new member ID is persisted so that it survives a coordinator failover.
-		record := groupRecord(g.id, groupMetadata{
-			protocolType: g.protocolType, protocol: g.protocol, generation: g.generation, leader: leader,
-			stateSinceWall: g.stateSinceWall, members: members, assignment: func(m *member) []byte { return m.assignment },
-		})
-		s.writeGroup(out, g, record, takeOver, func(out *coord.Output, err error) {
-			if j.response.responded {
-				return // a rebalance has already completed the request
-			}
-			if m.join == j.response {
-				g.takeDelayedJoin(m)
-				// Restart the session timer, which may have fired during the write (CGRP-23).
-				s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
-			}
-			resp := joinResponse(id)
-			resp.Generation, resp.Protocol, resp.ProtocolType, resp.LeaderID = g.generation, g.protocol, g.protocolTypeOrNil(),
-				oldLeader
-			switch {
-			case err != nil:
-				resp.MemberID, resp.ErrorCode = "", responseCode(err)
-			// From v9 on, the response can tell the leader to skip computing the assignment (KIP-814).
-			case j.response.version >= 9:
-				resp.LeaderID = g.leader
-				if g.leader == id {
-					resp.SkipAssignment, resp.Members = true, g.membersForLeader()
-				}
-			}
-			j.response.reply(out, resp)
-		})
+		s.replaceInStableGroup(out, g, old, m, j)
 	case completingRebalance:
 		// The leader may already be assigning partitions to the old member ID, so start a new rebalance (CGRP-30).
-		takeOver(out)
+		s.replaceMember(out, g, old, m, j.response)
 		s.prepareRebalance(out, g, "static member rejoined while the group was awaiting its assignment")
-	default:
-		takeOver(out)
+	default: // in the join phase, the request counts as the member's rejoin
+		s.replaceMember(out, g, old, m, j.response)
 		s.maybeCompleteJoin(out, g)
 	}
 }
 
-// replaceMember replaces the static member old with m, and fences the old member's delayed requests.
-func (s *Shard) replaceMember(out *coord.Output, g *group, old, m *member, leader string) {
+// replaceInStableGroup replaces a static member without a rebalance, unless that changes the selected protocol
+// (CGRP-29).
+func (s *Shard) replaceInStableGroup(out *coord.Output, g *group, old, m *member, j *joinContext) {
+	replaced := g.metadata()
+	replaced.members = slices.Clone(g.members)
+	replaced.members[slices.Index(g.members, old)] = m
+	if g.leader == old.id {
+		replaced.leader = m.id
+	}
+
+	selected, _ := selectProtocol(replaced.members)
+	if g.protocol == nil || selected != *g.protocol {
+		s.replaceMember(out, g, old, m, j.response)
+		s.prepareRebalance(out, g, "static member changed its protocols", "member", m.id, "client_reason", j.reason)
+		return
+	}
+
+	// Persist the new member ID, so that it survives a coordinator failover. The group changes only once the record is
+	// appended: if that fails, the old member ID stays valid.
+	oldLeader := g.leader
+	onAppended := func(out *coord.Output) { s.replaceMember(out, g, old, m, j.response) }
+	onDone := func(out *coord.Output, err error) {
+		if j.response.responded {
+			return // a rebalance has already completed the request
+		}
+		if m.join == j.response {
+			g.takeDelayedJoin(m)
+			// Restart the session timer, which may have fired during the write (CGRP-23).
+			s.renewSession(out, g, m)
+		}
+		j.response.reply(out, g.replacementResponse(m, oldLeader, j.response.version, err))
+	}
+	s.writeGroup(out, g, groupRecord(g.id, replaced), onAppended, onDone)
+}
+
+// replacementResponse returns the JoinGroup response for a static member that has rejoined without a rebalance.
+// oldLeader is the leader's member ID before that, and writeErr is the result of persisting the new member ID.
+//
+// The generation already has its assignment, so a leader must not compute another. From version 9, the response can
+// tell it to skip that (KIP-814). In earlier versions, the response names the old member ID as the leader, so that the
+// member acts as a follower (CGRP-31).
+func (g *group) replacementResponse(m *member, oldLeader string, version int16,
+	writeErr error) *kmsg.JoinGroupResponse {
+	resp := joinResponse(m.id)
+	resp.Generation = g.generation
+	resp.ProtocolType = g.protocolTypeOrNil()
+	resp.Protocol = g.protocol
+	resp.LeaderID = oldLeader
+
+	if writeErr != nil {
+		resp.MemberID = ""
+		resp.ErrorCode = responseCode(writeErr)
+		return resp
+	}
+	if version < 9 {
+		return resp
+	}
+	resp.LeaderID = g.leader
+	if g.leader == m.id {
+		resp.SkipAssignment = true
+		resp.Members = g.membersForLeader()
+	}
+	return resp
+}
+
+// replaceMember fences the static member old, and puts m in its place. join becomes m's delayed JoinGroup request.
+func (s *Shard) replaceMember(out *coord.Output, g *group, old, m *member, join *delayedJoin) {
 	g.failDelayed(out, old, old.id, kerr.FencedInstanceID)
 	s.timers.Cancel(old.session)
-	g.setSyncPending(old, false)
-	g.countProtocols(old, -1)
-	g.countProtocols(m, 1)
-	for i, x := range g.members {
-		if x == old {
-			g.members[i] = m
-		}
-	}
-	delete(g.byID, old.id)
-	g.byID[m.id], g.static[*m.instanceID], g.leader = m, m, leader
-	s.startSession(out, g, m, int64(m.sessionTimeoutMillis))
+
+	g.replace(old, m)
+
+	s.renewSession(out, g, m)
+	g.delayJoin(out, m, join)
 }
