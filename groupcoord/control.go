@@ -73,7 +73,7 @@ func (s *Service) commitIf(group string, offsets []CommittedOffset, wanted func(
 			rows = append(rows, partitionCommit{topic: o.Topic, topicID: id, partition: partition})
 		}
 		if len(rows) > 0 {
-			records := m.offsetRecords(out, group, rows, make([]int16, len(rows)), -1, false)
+			records := m.offsetRecords(out, group, rows, make([]int16, len(rows)), offsetOptions{expireWall: groupRetention})
 			out.Write(coord.Write{Records: records, AllowSplit: true, Appended: m.scheduleCleanup})
 		}
 	})

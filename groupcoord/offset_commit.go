@@ -15,36 +15,6 @@ type partitionCommit struct {
 	partition kmsg.OffsetCommitRequestTopicPartition
 }
 
-// validateCommit checks whether the client may commit (rules OFFS-02, OFFS-03 in kafka-rules.md). The group is nil if
-// it doesn't exist yet.
-func (s *Shard) validateCommit(r *kmsg.OffsetCommitRequest) (*group, *kerr.Error) {
-	g := s.groups[r.Group]
-	switch {
-	case g == nil && r.Generation < 0:
-		return nil, nil // the client isn't a member; replaying its offset record creates the group
-	case g == nil && r.Version >= 9:
-		return nil, kerr.GroupIDNotFound
-	case g == nil:
-		return nil, kerr.IllegalGeneration
-	case r.Generation < 0 && g.state == empty:
-		return g, nil
-	}
-	if r.Generation >= 0 || r.MemberID != "" || r.InstanceID != nil {
-		if _, invalid := g.validate(r.MemberID, r.InstanceID); invalid != nil {
-			return nil, invalid
-		}
-		if r.Generation != g.generation {
-			return nil, kerr.IllegalGeneration
-		}
-	} else if g.state != empty {
-		return nil, kerr.UnknownMemberID
-	}
-	if g.state == completingRebalance {
-		return nil, kerr.RebalanceInProgress
-	}
-	return g, nil
-}
-
 // commitCodes collects the per-partition error codes of an offset commit.
 type commitCodes struct {
 	codes []int16
@@ -52,107 +22,176 @@ type commitCodes struct {
 }
 
 // reject responds with the same error for all partitions.
-func (a commitCodes) reject(out *coord.Output, code int16) {
-	for i := range a.codes {
-		a.codes[i] = code
+func (c commitCodes) reject(out *coord.Output, code int16) {
+	for i := range c.codes {
+		c.codes[i] = code
 	}
-	out.Reply(func() { a.done(a.codes) })
+	out.Reply(func() { c.done(c.codes) })
 }
 
 // onWriteDone sends the response. It is the Done callback of the write.
-func (a commitCodes) onWriteDone(out *coord.Output, err error) {
+func (c commitCodes) onWriteDone(out *coord.Output, err error) {
 	if err != nil {
-		a.reject(out, responseCode(err))
+		c.reject(out, responseCode(err))
 		return
 	}
-	out.Reply(func() { a.done(a.codes) })
+	out.Reply(func() { c.done(c.codes) })
 }
 
-// commitOffsets writes the offsets of the given partitions. done receives one error code per partition, in the same
-// order.
-func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, rows []partitionCommit,
+// commitOffsets writes the offsets of the given partitions, and responds once the records are committed. done receives
+// one error code per partition, in the same order. The offsets take effect in replayOffset.
+func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, partitions []partitionCommit,
 	done func(codes []int16)) {
-	a := commitCodes{codes: make([]int16, len(rows)), done: done}
-	var g *group
-	var invalid *kerr.Error
-	switch m := s.modernGroup(r.Group); {
-	case s.commitsBesideMembers(r, rows):
-	case m != nil:
-		invalid = s.checkModern(m, rows, modern.Commit{MemberID: r.MemberID, InstanceID: r.InstanceID, Epoch: r.Generation,
-			Version: r.Version})
-		if invalid == nil {
-			m.Renew(out, r.MemberID)
-		}
-	default:
-		if g, invalid = s.validateCommit(r); invalid == nil && g == nil && s.isFull() {
-			invalid = kerr.GroupMaxSizeReached
-		}
-	}
-	if invalid != nil {
-		a.reject(out, invalid.Code)
+	result := commitCodes{codes: make([]int16, len(partitions)), done: done}
+	if invalid := s.admitCommit(out, r, partitions); invalid != nil {
+		result.reject(out, invalid.Code)
 		return
 	}
-	if g != nil && g.in(stable, preparingRebalance) {
-		if m := g.byID[r.MemberID]; m != nil {
-			s.renewSession(out, g, m) // a commit also counts as a heartbeat (CGRP-25)
-		}
-	}
-	expireWall := int64(-1)
+
+	options := offsetOptions{expireWall: groupRetention, hasLeaderEpoch: r.Version >= 6}
 	if r.Version >= 2 && r.Version <= 4 && r.RetentionTimeMillis != -1 {
-		expireWall = out.Wall + r.RetentionTimeMillis // the client has chosen its own retention time (OFFS-14)
+		options.expireWall = out.Wall + r.RetentionTimeMillis // the client has chosen its own retention time (OFFS-14)
 	}
-	records := s.offsetRecords(out, r.Group, rows, a.codes, expireWall, r.Version >= 6)
 	out.Write(coord.Write{
-		Records:    records,
+		Records:    s.offsetRecords(out, r.Group, partitions, result.codes, options),
 		AllowSplit: true, // partitions are committed independently
 		Appended:   s.scheduleCleanup,
-		Done:       a.onWriteDone,
+		Done:       result.onWriteDone,
 	})
+}
+
+// admitCommit checks whether the client may commit offsets. If it may, and is a member that uses the classic protocol,
+// its commit also counts as a heartbeat (CGRP-25).
+func (s *Shard) admitCommit(out *coord.Output, r *kmsg.OffsetCommitRequest, partitions []partitionCommit) *kerr.Error {
+	if s.commitsBesideMembers(r, partitions) {
+		return nil
+	}
+
+	if g := s.modernGroup(r.Group); g != nil {
+		commit := modern.Commit{MemberID: r.MemberID, InstanceID: r.InstanceID, Epoch: r.Generation, Version: r.Version}
+		if invalid := s.checkModern(g, partitions, commit); invalid != nil {
+			return invalid
+		}
+		g.Renew(out, r.MemberID)
+		return nil
+	}
+
+	g := s.groups[r.Group]
+	if g == nil {
+		return s.checkCommitWithoutGroup(r.Generation, r.Version >= 9)
+	}
+	return s.admitClassicCommit(out, g, r)
+}
+
+// admitClassicCommit is admitCommit for a classic group (rules OFFS-02, OFFS-03 in kafka-rules.md).
+func (s *Shard) admitClassicCommit(out *coord.Output, g *group, r *kmsg.OffsetCommitRequest) *kerr.Error {
+	// An admin client, or a consumer that assigns its own partitions, has no generation. It may commit only while the
+	// group has no members.
+	hasGeneration := r.Generation >= 0
+	if !hasGeneration && g.state == empty {
+		return nil
+	}
+	if !hasGeneration && r.MemberID == "" && r.InstanceID == nil {
+		return kerr.UnknownMemberID
+	}
+
+	m, invalid := g.validate(r.MemberID, r.InstanceID)
+	if invalid != nil {
+		return invalid
+	}
+	if r.Generation != g.generation {
+		return kerr.IllegalGeneration
+	}
+	// In the join phase, a member still owns its partitions, and commits their offsets before it rejoins. In the sync
+	// phase, it has the new generation but not its assignment.
+	if g.state == completingRebalance {
+		return kerr.RebalanceInProgress
+	}
+
+	s.renewSession(out, g, m)
+	return nil
+}
+
+// checkCommitWithoutGroup validates a commit for a group that doesn't exist (OFFS-02). It is accepted from a client
+// without a generation, and replaying its records then creates the group. hasGroupIDNotFound is set if the request's
+// version has that error code.
+func (s *Shard) checkCommitWithoutGroup(generation int32, hasGroupIDNotFound bool) *kerr.Error {
+	switch {
+	case generation >= 0 && hasGroupIDNotFound:
+		return kerr.GroupIDNotFound
+	case generation >= 0:
+		return kerr.IllegalGeneration
+	case s.isFull():
+		return kerr.GroupMaxSizeReached
+	}
+	return nil
 }
 
 // checkModern validates a commit against a consumer, share or streams group. As in Kafka, the whole request is rejected
 // if the member may not commit one of the partitions. Partitions that already have another error are not checked.
-func (s *Shard) checkModern(g modern.Group, rows []partitionCommit, c modern.Commit) *kerr.Error {
+func (s *Shard) checkModern(g modern.Group, partitions []partitionCommit, c modern.Commit) *kerr.Error {
 	_, isConsumerGroup := g.(*consumer.Group)
 	c.ExactEpoch = isConsumerGroup && s.cfg.ExactCommitEpoch
-	check, kafkaErr := g.CheckCommit(c)
-	for i := 0; kafkaErr == nil && check != nil && i < len(rows); i++ {
-		if !s.metadataTooLarge(rows[i]) {
-			kafkaErr = check(rows[i].topicID, rows[i].partition.Partition)
+
+	checkPartition, invalid := g.CheckCommit(c)
+	if invalid == nil && checkPartition != nil {
+		for _, p := range partitions {
+			if s.metadataTooLarge(p) {
+				continue
+			}
+			if invalid = checkPartition(p.topicID, p.partition.Partition); invalid != nil {
+				break
+			}
 		}
 	}
-	if kafkaErr == kerr.StaleMemberEpoch && c.Transactional && c.Version < txnCommitByID {
+
+	// Earlier versions of TxnOffsetCommit report a stale epoch as a wrong generation.
+	if invalid == kerr.StaleMemberEpoch && c.Transactional && c.Version < txnCommitByID {
 		return kerr.IllegalGeneration
 	}
-	return kafkaErr
+	return invalid
 }
 
-func (s *Shard) metadataTooLarge(row partitionCommit) bool {
-	metadata, limit := orEmpty(row.partition.Metadata), int(s.cfg.OffsetMetadataMaxChars)
+// metadataTooLarge reports whether an offset's metadata exceeds offset.metadata.max.bytes (OFFS-04).
+func (s *Shard) metadataTooLarge(p partitionCommit) bool {
+	metadata := orEmpty(p.partition.Metadata)
+	limit := int(s.cfg.OffsetMetadataMaxChars)
+	// A string has at least as many bytes as UTF-16 units, so short strings needn't be decoded.
 	return len(metadata) > limit && utf16Len(metadata) > limit
+}
+
+// offsetOptions holds what all offsets of one request have in common.
+type offsetOptions struct {
+	expireWall     int64 // see offset.expireWall
+	hasLeaderEpoch bool  // the request's version has leader epochs
 }
 
 // offsetRecords returns the records for the partitions that have no error code yet, and sets the error codes of those
 // that it rejects.
-func (s *Shard) offsetRecords(out *coord.Output, group string, rows []partitionCommit, codes []int16, expireWall int64,
-	hasEpoch bool) []coord.Record {
-	records := make([]coord.Record, 0, len(rows))
-	for i, row := range rows {
+func (s *Shard) offsetRecords(out *coord.Output, group string, partitions []partitionCommit, codes []int16,
+	options offsetOptions) []coord.Record {
+	records := make([]coord.Record, 0, len(partitions))
+	for i, p := range partitions {
 		if codes[i] != 0 {
 			continue
 		}
-		if s.metadataTooLarge(row) {
-			codes[i] = kerr.OffsetMetadataTooLarge.Code // see rule OFFS-04 in kafka-rules.md
+		if s.metadataTooLarge(p) {
+			codes[i] = kerr.OffsetMetadataTooLarge.Code
 			continue
 		}
+
 		o := &offset{
-			offset: row.partition.Offset, leaderEpoch: -1, metadata: orEmpty(row.partition.Metadata), commitWall: out.Wall,
-			expireWall: expireWall, topicID: row.topicID,
+			offset:      p.partition.Offset,
+			leaderEpoch: -1,
+			metadata:    orEmpty(p.partition.Metadata),
+			commitWall:  out.Wall,
+			expireWall:  options.expireWall,
+			topicID:     p.topicID,
 		}
-		if hasEpoch {
-			o.leaderEpoch = row.partition.LeaderEpoch
+		if options.hasLeaderEpoch {
+			o.leaderEpoch = p.partition.LeaderEpoch
 		}
-		records = append(records, s.cfg.offsetRecord(group, row.topic, row.partition.Partition, o))
+		records = append(records, s.cfg.offsetRecord(group, p.topic, p.partition.Partition, o))
 	}
 	return records
 }

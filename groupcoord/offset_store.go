@@ -12,10 +12,13 @@ type offset struct {
 	leaderEpoch int32 // -1 if unknown
 	metadata    string
 	commitWall  int64 // Unix milliseconds
-	expireWall  int64 // Unix milliseconds; -1 if the group's retention time applies
+	expireWall  int64 // Unix milliseconds, or groupRetention
 	topicID     [16]byte
 	logOffset   int64 // offset of this record in __consumer_offsets
 }
+
+// groupRetention is the expireWall of an offset to which the group's retention time applies.
+const groupRetention = -1
 
 // groupOffsets are offsets by topic and partition.
 type groupOffsets map[string]map[int32]*offset

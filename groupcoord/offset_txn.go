@@ -8,60 +8,59 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// commitTxnOffsets writes offsets that take effect once their transaction commits (OFFS-12). verified is the producer's
-// state in the shard's log when the transaction coordinator was asked to verify the transaction (KIP-890). It is nil if
-// no verification was required. done receives one error code per partition, in the same order as the partitions.
-func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitRequest, rows []partitionCommit,
+// commitTxnOffsets writes offsets that take effect once their transaction commits (rule OFFS-12 in kafka-rules.md).
+// verified is the producer's state in the shard's log when the transaction coordinator was asked to verify the
+// transaction (KIP-890). It is nil if no verification was required. done receives one error code per partition, in the
+// same order as the partitions.
+func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitRequest, partitions []partitionCommit,
 	verified *storage.TxnPoint, done func(codes []int16)) {
-	a := commitCodes{codes: make([]int16, len(rows)), done: done}
-	var invalid *kerr.Error
-	if m := s.modernGroup(r.Group); m != nil {
-		invalid = s.checkModern(m, rows, modern.Commit{MemberID: r.MemberID, InstanceID: r.InstanceID, Epoch: r.Generation,
-			Version: r.Version, Transactional: true})
-	} else {
-		var g *group
-		if g, invalid = s.validateTxnCommit(r); invalid == nil && g == nil && s.isFull() {
-			invalid = kerr.GroupMaxSizeReached
-		}
-	}
-	if invalid != nil {
-		a.reject(out, invalid.Code)
+	result := commitCodes{codes: make([]int16, len(partitions)), done: done}
+	if invalid := s.validateTxnCommit(r, partitions); invalid != nil {
+		result.reject(out, invalid.Code)
 		return
 	}
-	records := s.offsetRecords(out, r.Group, rows, a.codes, -1, r.Version >= 2)
+
+	options := offsetOptions{expireWall: groupRetention, hasLeaderEpoch: r.Version >= 2}
+	records := s.offsetRecords(out, r.Group, partitions, result.codes, options)
 	if len(records) == 0 {
-		a.onWriteDone(out, nil)
+		result.onWriteDone(out, nil)
 		return
 	}
 	out.Write(coord.Write{
 		Records:     records,
 		Transaction: &coord.Transaction{ProducerID: r.ProducerID, Epoch: r.ProducerEpoch, Verified: verified},
 		Appended:    s.scheduleCleanup,
-		Done:        a.onWriteDone,
+		Done:        result.onWriteDone,
 	})
 }
 
-// validateTxnCommit checks whether the client may commit in a transaction (TXN-28). A request without a generation and
-// member ID is not validated, because producers that predate KIP-447 don't send these fields.
-func (s *Shard) validateTxnCommit(r *kmsg.TxnOffsetCommitRequest) (*group, *kerr.Error) {
-	g := s.groups[r.Group]
-	switch {
-	case g == nil && r.Generation < 0:
-		return nil, nil
-	case g == nil && r.Version >= txnCommitByID:
-		return nil, kerr.GroupIDNotFound
-	case g == nil:
-		return nil, kerr.IllegalGeneration
-	case r.Generation < 0 && (g.state == empty || r.MemberID == "" && r.InstanceID == nil):
-		return g, nil
+// validateTxnCommit checks whether the client may commit in a transaction (TXN-28).
+func (s *Shard) validateTxnCommit(r *kmsg.TxnOffsetCommitRequest, partitions []partitionCommit) *kerr.Error {
+	if g := s.modernGroup(r.Group); g != nil {
+		return s.checkModern(g, partitions, modern.Commit{
+			MemberID: r.MemberID, InstanceID: r.InstanceID, Epoch: r.Generation, Version: r.Version, Transactional: true,
+		})
 	}
+	g := s.groups[r.Group]
+	if g == nil {
+		return s.checkCommitWithoutGroup(r.Generation, r.Version >= txnCommitByID)
+	}
+
+	hasGeneration := r.Generation >= 0
+	if !hasGeneration && g.state == empty {
+		return nil
+	}
+	if !hasGeneration && r.MemberID == "" && r.InstanceID == nil {
+		return nil // producers that predate KIP-447 don't send these fields, so there is nothing to validate
+	}
+
 	if _, invalid := g.validate(r.MemberID, r.InstanceID); invalid != nil {
-		return nil, invalid
+		return invalid
 	}
 	if r.Generation != g.generation {
-		return nil, kerr.IllegalGeneration
+		return kerr.IllegalGeneration
 	}
-	return g, nil
+	return nil
 }
 
 // endTxnOffsets writes a transaction marker to the shard's log. The transaction's offsets then take effect, or are

@@ -29,8 +29,11 @@ func (c Config) offsetRecord(group, topic string, partition int32, o *offset) co
 	if c.OmitTopicIDs {
 		v.Version = valueOffsetWithoutID
 	}
-	v.Offset, v.LeaderEpoch, v.Metadata, v.CommitTimestamp, v.TopicID = o.offset, o.leaderEpoch, o.metadata, o.commitWall,
-		o.topicID
+	v.Offset = o.offset
+	v.LeaderEpoch = o.leaderEpoch
+	v.Metadata = o.metadata
+	v.CommitTimestamp = o.commitWall
+	v.TopicID = o.topicID
 	if o.expireWall >= 0 {
 		v.Version, v.ExpireTimestamp = valueOffsetExpiry, o.expireWall
 	}
@@ -135,7 +138,7 @@ func decodeRecord(key, value []byte) (*replayedOffset, *replayedGroup, error) {
 			return nil, nil, fmt.Errorf("decoding an offset commit record: %w", err)
 		}
 		r.value = &offset{offset: v.Offset, leaderEpoch: -1, metadata: v.Metadata, commitWall: v.CommitTimestamp,
-			expireWall: -1, topicID: v.TopicID}
+			expireWall: groupRetention, topicID: v.TopicID}
 		if v.Version >= 3 {
 			r.value.leaderEpoch = v.LeaderEpoch
 		}

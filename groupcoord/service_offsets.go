@@ -25,22 +25,35 @@ type commitResponse struct {
 	topicIndexes map[string]int // index in resp.Topics, by topic name or ID
 }
 
-func (a *commitResponse) add(topic string, id [16]byte, partition int32, code int16) {
+func newCommitResponse(resp *kmsg.OffsetCommitResponse) *commitResponse {
+	return &commitResponse{resp: resp, topicIndexes: map[string]int{}}
+}
+
+// add adds the result of one partition.
+func (c *commitResponse) add(topic string, id [16]byte, partition int32, code int16) {
 	key := topic
-	if a.resp.Version >= offsetCommitByID {
+	if c.resp.Version >= offsetCommitByID {
 		key = string(id[:])
 	}
-	i, ok := a.topicIndexes[key]
-	if !ok {
+	index, hasTopic := c.topicIndexes[key]
+	if !hasTopic {
 		t := kmsg.NewOffsetCommitResponseTopic()
 		t.Topic, t.TopicID = topic, id
-		i = len(a.resp.Topics)
-		a.topicIndexes[key] = i
-		a.resp.Topics = append(a.resp.Topics, t)
+		index = len(c.resp.Topics)
+		c.topicIndexes[key] = index
+		c.resp.Topics = append(c.resp.Topics, t)
 	}
+
 	p := kmsg.NewOffsetCommitResponseTopicPartition()
 	p.Partition, p.ErrorCode = partition, code
-	a.resp.Topics[i].Partitions = append(a.resp.Topics[i].Partitions, p)
+	c.resp.Topics[index].Partitions = append(c.resp.Topics[index].Partitions, p)
+}
+
+// addAll adds the results of the partitions that were passed to the shard. codes has one error code for each.
+func (c *commitResponse) addAll(partitions []partitionCommit, codes []int16) {
+	for i, p := range partitions {
+		c.add(p.topic, p.topicID, p.partition.Partition, codes[i])
+	}
 }
 
 // OffsetCommit handles an OffsetCommit request, and responds once the records are committed (rule OFFS-01 in
@@ -49,59 +62,53 @@ func (s *Service) OffsetCommit(_ Caller, r *kmsg.OffsetCommitRequest, done func(
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Version = r.Version
 	resp.Topics = []kmsg.OffsetCommitResponseTopic{}
-	result := &commitResponse{resp, map[string]int{}}
-	rows := s.partitionCommits(result, r.Topics)
-	if len(rows) == 0 {
+	result := newCommitResponse(resp)
+
+	partitions := s.existingPartitions(result, r.Topics)
+	if len(partitions) == 0 {
 		done(resp)
 		return
 	}
-	finish := func(codes []int16) {
-		result.finish(rows, codes)
+
+	respond := func(codes []int16) {
+		result.addAll(partitions, codes)
 		done(resp)
 	}
-	if err := s.runtime.Do(s.PartitionFor(r.Group),
-		func(m *Shard, out *coord.Output) { m.commitOffsets(out, r, rows, finish) }); err != nil {
-		finish(sameCodes(rows, responseCode(err)))
+	err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) {
+		shard.commitOffsets(out, r, partitions, respond)
+	})
+	if err != nil {
+		respond(slices.Repeat([]int16{responseCode(err)}, len(partitions)))
 	}
 }
 
-func sameCodes(rows []partitionCommit, code int16) []int16 {
-	codes := make([]int16, len(rows))
-	for i := range codes {
-		codes[i] = code
-	}
-	return codes
-}
-
-// partitionCommits returns the existing partitions that an OffsetCommit request names. For each partition that doesn't
-// exist, it adds an error to the response (OFFS-06).
-func (s *Service) partitionCommits(result *commitResponse, topics []kmsg.OffsetCommitRequestTopic) []partitionCommit {
-	var rows []partitionCommit
+// existingPartitions returns the existing partitions that an OffsetCommit request names. For each partition that
+// doesn't exist, it adds an error to the response (OFFS-06).
+func (s *Service) existingPartitions(result *commitResponse, topics []kmsg.OffsetCommitRequestTopic) []partitionCommit {
+	var existing []partitionCommit
 	byID := result.resp.Version >= offsetCommitByID
 	for _, t := range topics {
-		name, unknown := t.Topic, kerr.UnknownTopicOrPartition.Code
+		name := t.Topic
 		if byID {
 			name, _ = s.topics.TopicByID(t.TopicID)
 		}
-		id, partitions, ok := s.topics.TopicByName(name)
-		if byID && (!ok || id != t.TopicID) { // the topic was deleted, and possibly re-created
-			id, ok, unknown = t.TopicID, false, kerr.UnknownTopicID.Code
+		id, numPartitions, exists := s.topics.TopicByName(name)
+
+		if byID && (!exists || id != t.TopicID) { // the topic was deleted, and possibly re-created
+			for _, p := range t.Partitions {
+				result.add(name, t.TopicID, p.Partition, kerr.UnknownTopicID.Code)
+			}
+			continue
 		}
 		for _, p := range t.Partitions {
-			if !ok || p.Partition < 0 || p.Partition >= partitions {
-				result.add(name, id, p.Partition, unknown)
+			if !exists || p.Partition < 0 || p.Partition >= numPartitions {
+				result.add(name, id, p.Partition, kerr.UnknownTopicOrPartition.Code)
 				continue
 			}
-			rows = append(rows, partitionCommit{name, id, p})
+			existing = append(existing, partitionCommit{topic: name, topicID: id, partition: p})
 		}
 	}
-	return rows
-}
-
-func (a *commitResponse) finish(rows []partitionCommit, codes []int16) {
-	for i, row := range rows {
-		a.add(row.topic, row.topicID, row.partition.Partition, codes[i])
-	}
+	return existing
 }
 
 // TxnOffsetCommit commits offsets as part of a transaction, and responds once their records are committed. Its response
@@ -112,23 +119,28 @@ func (s *Service) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *stor
 	if r.Version >= txnCommitByID {
 		plain.Version = offsetCommitByID
 	}
-	result := &commitResponse{plain, map[string]int{}}
-	reply := func() {
-		resp := kmsg.NewPtrTxnOffsetCommitResponse()
-		resp.Version = r.Version
-		resp.Topics = make([]kmsg.TxnOffsetCommitResponseTopic, 0, len(plain.Topics))
-		for _, t := range plain.Topics {
-			rt := kmsg.NewTxnOffsetCommitResponseTopic()
-			rt.Topic, rt.TopicID = t.Topic, t.TopicID
-			for _, p := range t.Partitions {
-				rp := kmsg.NewTxnOffsetCommitResponseTopicPartition()
-				rp.Partition, rp.ErrorCode = p.Partition, p.ErrorCode
-				rt.Partitions = append(rt.Partitions, rp)
-			}
-			resp.Topics = append(resp.Topics, rt)
-		}
-		done(resp)
+	result := newCommitResponse(plain)
+
+	partitions := s.existingPartitions(result, plainCommitTopics(r))
+	if len(partitions) == 0 {
+		done(txnCommitResponse(r.Version, plain))
+		return
 	}
+
+	respond := func(codes []int16) {
+		result.addAll(partitions, codes)
+		done(txnCommitResponse(r.Version, plain))
+	}
+	err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) {
+		shard.commitTxnOffsets(out, r, partitions, verified, respond)
+	})
+	if err != nil {
+		respond(slices.Repeat([]int16{responseCode(err)}, len(partitions)))
+	}
+}
+
+// plainCommitTopics converts the topics of a TxnOffsetCommit request to those of an OffsetCommit request.
+func plainCommitTopics(r *kmsg.TxnOffsetCommitRequest) []kmsg.OffsetCommitRequestTopic {
 	topics := make([]kmsg.OffsetCommitRequestTopic, len(r.Topics))
 	for i, t := range r.Topics {
 		topics[i].Topic, topics[i].TopicID = t.Topic, t.TopicID
@@ -138,27 +150,33 @@ func (s *Service) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *stor
 			})
 		}
 	}
-	rows := s.partitionCommits(result, topics)
-	if len(rows) == 0 {
-		reply()
-		return
+	return topics
+}
+
+// txnCommitResponse converts an OffsetCommit response to a TxnOffsetCommit response.
+func txnCommitResponse(version int16, plain *kmsg.OffsetCommitResponse) *kmsg.TxnOffsetCommitResponse {
+	resp := kmsg.NewPtrTxnOffsetCommitResponse()
+	resp.Version = version
+	resp.Topics = make([]kmsg.TxnOffsetCommitResponseTopic, 0, len(plain.Topics))
+	for _, t := range plain.Topics {
+		topic := kmsg.NewTxnOffsetCommitResponseTopic()
+		topic.Topic, topic.TopicID = t.Topic, t.TopicID
+		for _, p := range t.Partitions {
+			partition := kmsg.NewTxnOffsetCommitResponseTopicPartition()
+			partition.Partition, partition.ErrorCode = p.Partition, p.ErrorCode
+			topic.Partitions = append(topic.Partitions, partition)
+		}
+		resp.Topics = append(resp.Topics, topic)
 	}
-	finish := func(codes []int16) {
-		result.finish(rows, codes)
-		reply()
-	}
-	if err := s.runtime.Do(s.PartitionFor(r.Group),
-		func(m *Shard, out *coord.Output) { m.commitTxnOffsets(out, r, rows, verified, finish) }); err != nil {
-		finish(sameCodes(rows, responseCode(err)))
-	}
+	return resp
 }
 
 // EndTransaction writes a transaction marker to a partition of __consumer_offsets. A commit marker makes the
 // transaction's offsets take effect. done is called once: with nil when the marker has been replicated, or with the
 // error. coord.ErrNotCoordinator and coord.ErrLoading are reported immediately, before anything is written.
 func (s *Service) EndTransaction(partition int32, marker coord.Marker, done func(error)) {
-	if err := s.runtime.DoLoaded(partition,
-		func(m *Shard, out *coord.Output) { m.endTxnOffsets(out, marker, done) }); err != nil {
+	err := s.runtime.DoLoaded(partition, func(shard *Shard, out *coord.Output) { shard.endTxnOffsets(out, marker, done) })
+	if err != nil {
 		done(err)
 	}
 }

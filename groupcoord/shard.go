@@ -293,7 +293,7 @@ func errorCode(e *kerr.Error) int16 {
 	return e.Code
 }
 
-// isFull reports whether the shard has reached its maximum number of groups.
+// isFull reports whether the shard has reached its maximum number of groups, even after it has dropped unused ones.
 func (s *Shard) isFull() bool {
 	if len(s.groups)+len(s.modern) >= s.cfg.Limits.GroupsPerShard {
 		s.dropUnused()
