@@ -180,14 +180,23 @@ func (r *Runtime[M]) LeaderEpoch(partition int32) (epoch int32, ok bool) {
 	return s.leaderEpoch, true
 }
 
-// DoLoaded runs an internal operation, as opposed to a client request. It does not wait for a load, and it runs even if
-// this broker cannot confirm that it is still the leader.
-func (r *Runtime[M]) DoLoaded(partition int32, op func(m M, out *Output)) error {
+// shardOf returns a partition's shard, or ErrNotCoordinator if there is none.
+func (r *Runtime[M]) shardOf(partition int32) (*shard[M], error) {
 	r.mu.RLock()
 	s := r.shards[partition]
 	r.mu.RUnlock()
 	if s == nil {
-		return fmt.Errorf("%w: partition %d", ErrNotCoordinator, partition)
+		return nil, fmt.Errorf("%w: partition %d", ErrNotCoordinator, partition)
+	}
+	return s, nil
+}
+
+// DoLoaded runs an internal operation, as opposed to a client request. It does not wait for a load, and it runs even if
+// this broker cannot confirm that it is still the leader.
+func (r *Runtime[M]) DoLoaded(partition int32, op func(m M, out *Output)) error {
+	s, err := r.shardOf(partition)
+	if err != nil {
+		return err
 	}
 	return s.do(op, false)
 }
@@ -196,11 +205,9 @@ func (r *Runtime[M]) DoLoaded(partition int32, op func(m M, out *Output)) error 
 // ErrNotCoordinator without running op, because another coordinator may have newer state. If the shard is loading, Do
 // waits for the load. It returns ErrLoading if the load hasn't finished within loadWaitTimeout of the call to Load.
 func (r *Runtime[M]) Do(partition int32, op func(m M, out *Output)) error {
-	r.mu.RLock()
-	s := r.shards[partition]
-	r.mu.RUnlock()
-	if s == nil {
-		return fmt.Errorf("%w: partition %d", ErrNotCoordinator, partition)
+	s, err := r.shardOf(partition)
+	if err != nil {
+		return err
 	}
 	return s.do(op, true)
 }

@@ -53,75 +53,92 @@ type shard[M Machine] struct {
 // shardTimer is a timer of a shard.
 type shardTimer struct {
 	alarm Alarm
-	at    int64 // when it fires; MaxInt64 means never
+	at    int64 // when it fires, or never
 }
+
+// never is the time of a shardTimer that isn't set.
+const never = math.MaxInt64
 
 // set schedules the timer. If the timer is already set for an earlier time, set leaves it unchanged. Firing early is
 // harmless, because the timer is then scheduled again.
-func (b *shardTimer) set(after func(time.Duration, func()) Alarm, now, at int64, fire func()) {
-	if at >= b.at {
+func (t *shardTimer) set(after func(time.Duration, func()) Alarm, now, at int64, fire func()) {
+	if at >= t.at {
 		return
 	}
-	b.at = at
+	t.at = at
 	wait := time.Duration(max(at-now, 0)) * time.Millisecond
-	if b.alarm == nil {
-		b.alarm = after(wait, fire)
+	if t.alarm == nil {
+		t.alarm = after(wait, fire)
 	} else {
-		b.alarm.Reset(wait)
+		t.alarm.Reset(wait)
 	}
 }
 
-func (b *shardTimer) stop() {
-	if b.alarm != nil {
-		b.alarm.Stop()
+func (t *shardTimer) stop() {
+	if t.alarm != nil {
+		t.alarm.Stop()
 	}
 }
 
+// do runs an operation on the state machine, and then performs its writes and delivers its responses. If it returns an
+// error, op has not run. fromClient is set for Runtime.Do, and not for Runtime.DoLoaded.
 func (s *shard[M]) do(op func(M, *Output), fromClient bool) error {
 	s.mu.Lock()
-	if s.state == loading && fromClient {
+	if fromClient && s.state == loading {
 		s.mu.Unlock()
 		s.awaitLoad()
 		s.mu.Lock()
 	}
-	switch s.state {
-	case active:
-	case loading:
+	if err := s.checkActive(); err != nil {
 		s.mu.Unlock()
-		return ErrLoading
-	default:
-		s.mu.Unlock()
-		return ErrNotCoordinator
+		return err
 	}
+	// The partition may learn of a leader change before the shard is unloaded.
 	if fromClient && s.log.CheckLeader() != nil {
 		s.mu.Unlock()
 		return ErrNotCoordinator
 	}
+
 	out := s.runtime.output()
-	panics := true
+	opReturned := false
 	defer func() {
-		if panics { // the server recovers from a panic in op, so the shard must not stay locked
+		if !opReturned { // the server recovers from a panic in op, so the shard must not stay locked
 			s.mu.Unlock()
 		}
 	}()
 	op(s.machine, out)
-	panics = false
-	s.finish(out)
+	opReturned = true
+
+	s.finishAndUnlock(out)
 	return nil
 }
 
-// finish applies an operation's writes, releases the mutex and delivers the responses.
-func (s *shard[M]) finish(out *Output) {
+// checkActive returns the error for an operation on a shard that isn't active. mu is held.
+func (s *shard[M]) checkActive() error {
+	switch s.state {
+	case active:
+		return nil
+	case loading:
+		return ErrLoading
+	default:
+		return ErrNotCoordinator
+	}
+}
+
+// finishAndUnlock performs an operation's writes, releases the mutex and delivers the responses.
+func (s *shard[M]) finishAndUnlock(out *Output) {
 	wrote := false
 	func() {
-		defer s.mu.Unlock()
+		defer s.mu.Unlock() // even if a write's callback panics
 		wrote = s.flushWrites(out)
 		s.armTimers(out)
 	}()
+
 	s.runtime.cfg.Host.RecordDue(out.Due)
 	out.Deliver()
 	s.runtime.watchers.notify(wrote)
-	if s.commitSignaled.Load() {
+
+	if s.commitSignaled.Load() { // a commit notification arrived while the mutex was held
 		s.onCommit()
 	}
 }
@@ -143,31 +160,36 @@ func (s *shard[M]) armTimers(out *Output) {
 	}
 }
 
+// tick is called by both of the shard's timers. It times out pending writes and fires the state machine's timers.
 func (s *shard[M]) tick() {
 	s.mu.Lock()
 	if s.state != active {
 		s.mu.Unlock()
 		return
 	}
-	s.deadline.at, s.realDeadline.at = math.MaxInt64, math.MaxInt64
+
+	s.deadline.at, s.realDeadline.at = never, never // so that armTimers sets both again
 	out := s.runtime.output()
 	s.completePending(out)
 	s.machine.Tick(out)
-	s.finish(out)
+	s.finishAndUnlock(out)
 }
 
+// unload ends the shard. Its pending writes and its delayed requests fail with ErrNotCoordinator.
 func (s *shard[M]) unload() {
 	s.unloading.Store(true)
 	s.endLoad()
+
 	s.mu.Lock()
-	was := s.state
+	wasActive := s.state == active
 	s.state = unloaded
 	s.deadline.stop()
 	s.realDeadline.stop()
-	if was != active {
+	if !wasActive {
 		s.mu.Unlock()
 		return
 	}
+
 	out := s.runtime.output()
 	pending := s.pending
 	s.pending = nil
@@ -175,21 +197,16 @@ func (s *shard[M]) unload() {
 		p.cancelWait()
 		p.complete(out, ErrNotCoordinator)
 	}
+
 	if inspect := s.runtime.unloading.Load(); inspect != nil {
 		(*inspect)(s.partition, s.leaderEpoch, s.machine)
 	}
 	s.machine.Unloaded(out)
-	// Nothing can be written any more, so fail the state machine's remaining writes.
-	for writes := out.Writes(); len(writes) > 0; writes = out.Writes() {
-		for _, w := range writes {
-			if w.Done != nil {
-				w.Done(out, ErrNotCoordinator)
-			}
-		}
-	}
+	failWrites(out, ErrNotCoordinator) // nothing can be written any more
 	var none M
 	s.machine = none
 	s.mu.Unlock()
+
 	out.Deliver()
 	s.runtime.watchers.notify(true)
 }

@@ -3,7 +3,6 @@ package coord
 import (
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/kbroker/kbroker/storage"
@@ -16,16 +15,19 @@ func (s *shard[M]) load() {
 		return
 	}
 	defer s.endLoad()
-	m, started := s.runtime.newMachine(s.partition, s.leaderEpoch), time.Now()
+
+	m := s.runtime.newMachine(s.partition, s.leaderEpoch)
+	started := time.Now()
 	records, end, err := s.replayAll(m)
 	if err != nil {
 		s.retryLoad(err)
 		return
 	}
 	if records > 0 {
-		s.runtime.cfg.Logger.Debug("coordinator partition loaded", "partition", s.partition, "records", records, "elapsed",
-			time.Since(started))
+		s.runtime.cfg.Logger.Debug("coordinator partition loaded",
+			"partition", s.partition, "records", records, "elapsed", time.Since(started))
 	}
+
 	s.activate(m, end-1)
 	if s.runtime.cfg.Loaded != nil {
 		s.runtime.cfg.Loaded(s.partition)
@@ -36,15 +38,19 @@ func (s *shard[M]) load() {
 func (s *shard[M]) activate(m M, lastOffset int64) {
 	defer s.endLoad()
 	s.mu.Lock()
-	if s.state != loading {
+	if s.state != loading { // the shard was unloaded in the meantime
 		s.mu.Unlock()
 		return
 	}
-	s.machine, s.lastOffset, s.state = m, lastOffset, active
-	s.deadline.at, s.realDeadline.at = math.MaxInt64, math.MaxInt64
+
+	s.state = active
+	s.machine = m
+	s.lastOffset = lastOffset
+	s.deadline.at, s.realDeadline.at = never, never
+
 	out := s.runtime.output()
 	m.Loaded(out)
-	s.finish(out)
+	s.finishAndUnlock(out)
 }
 
 // awaitLoad starts the load if it hasn't started, and waits for it until loadWaitTimeout has elapsed.

@@ -12,20 +12,34 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// flushWrites executes writes until there are none left, and reports whether any of them had records.
+// flushWrites performs the writes in out, and those that their callbacks add. It reports whether any of them had
+// records or a marker.
 func (s *shard[M]) flushWrites(out *Output) (wrote bool) {
-	for {
-		writes := out.Writes()
-		if len(writes) == 0 {
-			return wrote
-		}
+	for writes := out.Writes(); len(writes) > 0; writes = out.Writes() {
 		for i := range writes {
-			wrote = wrote || len(writes[i].Records) > 0 || writes[i].Marker != nil
-			s.write(&writes[i], out)
+			w := &writes[i]
+			if len(w.Records) > 0 || w.Marker != nil {
+				wrote = true
+			}
+			s.write(w, out)
+		}
+	}
+	return wrote
+}
+
+// failWrites is like flushWrites, but fails each write with err instead of performing it.
+func failWrites(out *Output, err error) {
+	for writes := out.Writes(); len(writes) > 0; writes = out.Writes() {
+		for _, w := range writes {
+			if w.Done != nil {
+				w.Done(out, err)
+			}
 		}
 	}
 }
 
+// write appends a write and calls its Appended callback. It calls Done immediately if the result is already known, and
+// otherwise leaves that to completePending.
 func (s *shard[M]) write(w *Write, out *Output) {
 	if err := s.append(w, out); err != nil {
 		if w.Done != nil {
@@ -39,24 +53,42 @@ func (s *shard[M]) write(w *Write, out *Output) {
 	if w.Done == nil {
 		return
 	}
+
+	// Check the leadership after reading the high watermark, because another leader may have appended in the meantime.
 	highWatermark := s.log.HighWatermark()
-	if err := s.log.CheckLeader(); err != nil { // another leader may have appended in the meantime
+	if err := s.log.CheckLeader(); err != nil {
 		w.Done(out, err)
 		return
 	}
-	if w.Lazy || w.Marker != nil && w.Marker.Lazy || s.lastOffset < 0 || s.lastOffset < highWatermark {
+
+	// A write waits for the log's last offset, so one without records waits for all earlier writes.
+	logIsCommitted := s.lastOffset < 0 || s.lastOffset < highWatermark
+	if logIsCommitted || w.isLazy() {
 		w.Done(out, nil)
 		return
 	}
-	p := &pendingWrite{offset: s.lastOffset, deadline: out.Real + s.runtime.cfg.CommitTimeout.Milliseconds(), done: w.Done,
-		hold: s.runtime.cfg.Host.Hold()}
-	already, cancel := s.log.AwaitCommitted(p.offset, func(err error) {
+	s.awaitCommit(w, out)
+}
+
+// isLazy reports whether the write completes without waiting for its commit.
+func (w *Write) isLazy() bool { return w.Lazy || (w.Marker != nil && w.Marker.Lazy) }
+
+// awaitCommit adds an appended write to the pending ones. The log calls onCommit once it is committed, or can no longer
+// be.
+func (s *shard[M]) awaitCommit(w *Write, out *Output) {
+	p := &pendingWrite{
+		offset:   s.lastOffset,
+		deadline: out.Real + s.runtime.cfg.CommitTimeout.Milliseconds(),
+		done:     w.Done,
+		hold:     s.runtime.cfg.Host.Hold(),
+	}
+	alreadyCommitted, cancel := s.log.AwaitCommitted(p.offset, func(err error) {
 		if err != nil {
 			p.failure.Store(&err)
 		}
 		s.onCommit()
 	})
-	if already {
+	if alreadyCommitted {
 		p.complete(out, nil)
 		return
 	}
@@ -64,7 +96,8 @@ func (s *shard[M]) write(w *Write, out *Output) {
 	s.pending = append(s.pending, p)
 }
 
-// append writes the records of w, in as few batches as possible, and replays them into the state machine.
+// append writes the records of w, in as few batches as possible, and replays them into the state machine. If it fails
+// after the first of several batches, the earlier ones remain in the log and in the state machine.
 func (s *shard[M]) append(w *Write, out *Output) error {
 	if w.Marker != nil {
 		return s.appendMarker(w.Marker, out)
@@ -73,47 +106,67 @@ func (s *shard[M]) append(w *Write, out *Output) error {
 	if slices.ContainsFunc(w.Records, func(r Record) bool { return r.Key == nil }) {
 		return fmt.Errorf("the group ID or transactional ID is too long for a record key: %w", kerr.InvalidRequest)
 	}
-	limit := s.log.MaxBatchBytes()
-	producerID, verified := batch.NoProducerID, (*storage.TxnPoint)(nil)
+
+	maxBytes := s.log.MaxBatchBytes()
+	producerID := batch.NoProducerID
+	var verified *storage.TxnPoint
 	if w.Transaction != nil {
 		producerID, verified = w.Transaction.ProducerID, w.Transaction.Verified
 	}
-	for rest := w.Records; len(rest) > 0; {
-		b := batch.NewBuilder().SetCodec(s.runtime.cfg.Codec, batch.DefaultLevel)
-		if w.Transaction != nil {
-			b.SetProducer(producerID, w.Transaction.Epoch, batch.NoSequence).SetTransactional()
-		}
-		n := 0
-		for n < len(rest) {
-			if n > 0 && w.AllowSplit && b.Size()+recordSize(rest[n]) > limit {
-				break
-			}
-			b.Append(out.Wall, rest[n].Key, rest[n].Value)
-			n++
-			if b.Size()+w.ReserveBytes > limit {
-				return fmt.Errorf("%w: the limit is %d bytes", ErrTooLarge, limit)
-			}
-		}
-		last, err := s.log.Append(Batch{Bytes: b.Build(), Verified: verified, Lazy: w.Lazy})
+
+	for remaining := w.Records; len(remaining) > 0; {
+		encoded, count, err := s.buildBatch(w, remaining, out.Wall, maxBytes)
 		if err != nil {
-			if errors.Is(err, storage.ErrMessageTooLarge) || errors.Is(err, storage.ErrRecordListTooLarge) {
-				return fmt.Errorf("%w: %w", ErrTooLarge, err)
-			}
 			return err
 		}
-		s.lastOffset = last
-		if !w.NoReplay {
-			for i, r := range rest[:n] {
-				at := Position{Offset: last - int64(n-1-i), ProducerID: producerID}
-				if err := s.machine.Replay(at, r.Key, r.Value); err != nil {
-					s.runtime.cfg.Logger.Error("coordinator failed to apply a record that it has just written",
-						"partition", s.partition, "offset", at.Offset, "error", err)
-				}
-			}
+		lastOffset, err := s.log.Append(Batch{Bytes: encoded, Verified: verified, Lazy: w.Lazy})
+		if errors.Is(err, storage.ErrMessageTooLarge) || errors.Is(err, storage.ErrRecordListTooLarge) {
+			return fmt.Errorf("%w: %w", ErrTooLarge, err)
 		}
-		rest = rest[n:]
+		if err != nil {
+			return err
+		}
+
+		s.lastOffset = lastOffset
+		if !w.NoReplay {
+			s.replayAppended(remaining[:count], lastOffset, producerID)
+		}
+		remaining = remaining[count:]
 	}
 	return nil
+}
+
+// buildBatch encodes the next batch of a write, and returns how many of the records it contains: all of them, or as
+// many as fit if the write may be split.
+func (s *shard[M]) buildBatch(w *Write, records []Record, wall int64, maxBytes int) (_ []byte, count int, _ error) {
+	b := batch.NewBuilder().SetCodec(s.runtime.cfg.Codec, batch.DefaultLevel)
+	if txn := w.Transaction; txn != nil {
+		b.SetProducer(txn.ProducerID, txn.Epoch, batch.NoSequence).SetTransactional()
+	}
+
+	for _, r := range records {
+		if w.AllowSplit && count > 0 && b.Size()+recordSize(r) > maxBytes {
+			break
+		}
+		b.Append(wall, r.Key, r.Value)
+		count++
+		if b.Size()+w.ReserveBytes > maxBytes {
+			return nil, 0, fmt.Errorf("%w: the limit is %d bytes", ErrTooLarge, maxBytes)
+		}
+	}
+	return b.Build(), count, nil
+}
+
+// replayAppended applies the records of a batch that was just appended to the state machine.
+func (s *shard[M]) replayAppended(records []Record, lastOffset, producerID int64) {
+	baseOffset := lastOffset - int64(len(records)-1)
+	for i, r := range records {
+		position := Position{Offset: baseOffset + int64(i), ProducerID: producerID}
+		if err := s.machine.Replay(position, r.Key, r.Value); err != nil {
+			s.runtime.cfg.Logger.Error("coordinator failed to apply a record that it has just written",
+				"partition", s.partition, "offset", position.Offset, "error", err)
+		}
+	}
 }
 
 // appendMarker writes the marker that ends a transaction, and applies it to the state machine.
@@ -140,11 +193,12 @@ func recordSize(r Record) int {
 
 // pendingWrite is a write that has been appended but is not committed yet.
 type pendingWrite struct {
-	offset     int64
+	offset     int64 // the write is committed once the high watermark has passed this offset
 	deadline   int64 // when the write times out, on the clock of Output.Real
 	done       func(*Output, error)
-	cancelWait func()
-	failure    atomic.Pointer[error]
+	cancelWait func() // cancels Log.AwaitCommitted
+	// failure is the error that Log.AwaitCommitted has reported. It is set without the shard's mutex.
+	failure atomic.Pointer[error]
 	// hold makes Clock.Advance wait until the responses of this write are delivered.
 	hold clock.Hold
 }
@@ -167,17 +221,20 @@ func (s *shard[M]) onCommit() {
 			s.mu.Unlock()
 			return
 		}
+
 		out := s.runtime.output()
 		s.completePending(out)
-		s.flushWrites(out)
+		s.flushWrites(out) // the Done callbacks may have added writes
 		s.armTimers(out)
 		s.mu.Unlock()
+
 		s.runtime.cfg.Host.RecordDue(out.Due)
 		out.Deliver()
 		s.runtime.watchers.notify(false)
 	}
 }
 
+// completePending calls Done for the pending writes that are committed, have failed or have timed out.
 func (s *shard[M]) completePending(out *Output) {
 	if len(s.pending) == 0 {
 		return
@@ -186,28 +243,34 @@ func (s *shard[M]) completePending(out *Output) {
 	// The high watermark is valid only if it was reached in the shard's leader epoch. In a later epoch, these offsets may
 	// hold different records.
 	notLeader := s.log.CheckLeader()
-	kept := s.pending[:0]
-	var ready []*pendingWrite
-	var errs []error
+
+	type outcome struct {
+		write *pendingWrite
+		err   error
+	}
+	var finished []outcome
+	waiting := s.pending[:0]
 	for _, p := range s.pending {
-		switch failure := p.failure.Load(); {
+		failure := p.failure.Load()
+		switch {
 		case notLeader != nil:
 			p.cancelWait()
-			ready, errs = append(ready, p), append(errs, notLeader)
+			finished = append(finished, outcome{p, notLeader})
 		case p.offset < highWatermark:
-			ready, errs = append(ready, p), append(errs, nil)
+			finished = append(finished, outcome{p, nil})
 		case failure != nil:
-			ready, errs = append(ready, p), append(errs, *failure)
+			finished = append(finished, outcome{p, *failure})
 		case p.deadline <= out.Real:
 			p.cancelWait()
-			ready, errs = append(ready, p), append(errs, ErrTimeout)
+			finished = append(finished, outcome{p, ErrTimeout})
 		default:
-			kept = append(kept, p)
+			waiting = append(waiting, p)
 		}
 	}
-	clear(s.pending[len(kept):])
-	s.pending = kept
-	for i, p := range ready {
-		p.complete(out, errs[i])
+	clear(s.pending[len(waiting):])
+	s.pending = waiting
+
+	for _, f := range finished {
+		f.write.complete(out, f.err)
 	}
 }

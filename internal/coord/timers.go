@@ -39,10 +39,12 @@ func (t *Timers) Set(x *Timer, at int64) { t.set(&t.deadlines, x, at) }
 func (t *Timers) SetReal(x *Timer, at int64) { t.set(&t.waits, x, at) }
 
 func (t *Timers) set(h *timerHeap, x *Timer, at int64) {
-	if x.in != h {
+	if x.in != h { // the timer is new, or changes to the other clock
 		t.Cancel(x)
 		x.in = h
 	}
+
+	// If a pending timer is postponed, its entry stays where it is, and fireDue moves it.
 	x.at = at
 	switch {
 	case !x.Pending():
@@ -82,13 +84,14 @@ func (t *Timers) Tick(out *Output) {
 }
 
 func fireDue(h *timerHeap, out *Output, now int64) {
-	for e := h.First(); e != nil && e.At <= now; e = h.First() {
-		if x := e.Value; x.at > now {
-			e.At = x.at
-			h.Put(e)
-		} else {
-			h.Remove(e)
-			x.fire(out)
+	for entry := h.First(); entry != nil && entry.At <= now; entry = h.First() {
+		timer := entry.Value
+		if timer.at > now { // the timer was postponed
+			entry.At = timer.at
+			h.Put(entry)
+			continue
 		}
+		h.Remove(entry)
+		timer.fire(out)
 	}
 }

@@ -1,7 +1,6 @@
 package coord
 
 import (
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -51,12 +50,11 @@ func (r *Runtime[M]) Watch(changed func(wrote bool)) (stop func()) {
 // Inspect gives the caller read-only access to a shard's state machine, without notifying watchers. It fails with
 // ErrNotCoordinator or ErrLoading.
 func (r *Runtime[M]) Inspect(partition int32, inspect func(m M)) error {
-	r.mu.RLock()
-	s := r.shards[partition]
-	r.mu.RUnlock()
-	if s == nil {
-		return fmt.Errorf("%w: partition %d", ErrNotCoordinator, partition)
+	s, err := r.shardOf(partition)
+	if err != nil {
+		return err
 	}
+
 	s.mu.Lock()
 	defer func() {
 		s.mu.Unlock()
@@ -64,10 +62,11 @@ func (r *Runtime[M]) Inspect(partition int32, inspect func(m M)) error {
 			s.onCommit()
 		}
 	}()
-	switch {
-	case s.state == loading:
-		return ErrLoading
-	case s.state != active || s.log.CheckLeader() != nil:
+
+	if err := s.checkActive(); err != nil {
+		return err
+	}
+	if s.log.CheckLeader() != nil {
 		return ErrNotCoordinator
 	}
 	inspect(s.machine)
