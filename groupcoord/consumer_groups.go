@@ -21,12 +21,16 @@ func (s *Service) ConsumerGroupHeartbeat(c Caller, r *kmsg.ConsumerGroupHeartbea
 		fail(kafkaErr.Code, message)
 		return
 	}
+
+	// The shard either handles the request, or returns the regular expressions that must be matched first. In that case
+	// it gets the request a second time, with the matches.
 	var matched map[string]*consumer.Matches
 	for {
 		var unmatched []string
 		var wall int64
-		err := s.runtime.Do(s.PartitionFor(r.Group), func(m *Shard, out *coord.Output) {
-			unmatched, wall = m.consumerHeartbeat(out, c, r, matched, done), out.Wall
+		err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) {
+			unmatched = shard.consumerHeartbeat(out, c, r, matched, done)
+			wall = out.Wall
 		})
 		if err != nil {
 			fail(responseCode(err), "")
@@ -35,7 +39,9 @@ func (s *Service) ConsumerGroupHeartbeat(c Caller, r *kmsg.ConsumerGroupHeartbea
 		if len(unmatched) == 0 {
 			return
 		}
-		if matched, err = consumer.Match(unmatched, r.SubscribedTopicRegex, s.topics, c.CanDescribe, wall); err != nil {
+
+		matched, err = consumer.Match(unmatched, r.SubscribedTopicRegex, s.topics, c.CanDescribe, wall)
+		if err != nil {
 			fail(kerr.InvalidRegularExpression.Code, err.Error())
 			return
 		}
@@ -46,33 +52,48 @@ func (s *Service) ConsumerGroupHeartbeat(c Caller, r *kmsg.ConsumerGroupHeartbea
 // kafka-rules.md).
 func (s *Service) validateConsumerHeartbeat(r *kmsg.ConsumerGroupHeartbeatRequest) (
 	kafkaErr *kerr.Error, message string) {
-	message = modern.ValidateHeartbeat(r.Group, r.InstanceID, r.RackID, r.MemberEpoch, r.RebalanceTimeoutMillis)
-	switch {
-	case modern.Blank(r.MemberID) && (r.Version >= 1 || r.MemberEpoch > 0 || r.MemberEpoch == modern.LeaveEpoch):
-		message = "MemberId can't be empty."
-	case message != "", r.MemberEpoch != modern.JoinEpoch:
-	case r.Topics == nil || len(r.Topics) > 0:
-		message = "TopicPartitions must be empty when (re-)joining."
-	case r.SubscribedTopicNames == nil && r.SubscribedTopicRegex == nil:
-		message = "SubscribedTopicNames or SubscribedTopicRegex must be set when (re-)joining."
-	}
-	if message != "" {
+	if message := invalidHeartbeatField(r); message != "" {
 		return kerr.InvalidRequest, message
 	}
-	if r.MemberEpoch == 0 || r.ServerAssignor != nil {
-		settings := s.topics.GroupSettings(r.Group)
-		if !slices.Contains(settings.List(config.Broker, "group.coordinator.rebalance.protocols"), modern.Consumer) {
-			return kerr.UnsupportedVersion, "The consumer group protocol is disabled on this broker."
-		}
-		if served := consumer.Assignors(settings); r.ServerAssignor != nil && !slices.Contains(served, *r.ServerAssignor) {
-			return kerr.UnsupportedAssignor, "ServerAssignor " + *r.ServerAssignor + " is not supported. Supported assignors: " +
-				strings.Join(served, ", ") + "."
-		}
+	if r.MemberEpoch != modern.JoinEpoch && r.ServerAssignor == nil {
+		return nil, ""
+	}
+
+	settings := s.topics.GroupSettings(r.Group)
+	if !slices.Contains(settings.List(config.Broker, "group.coordinator.rebalance.protocols"), modern.Consumer) {
+		return kerr.UnsupportedVersion, "The consumer group protocol is disabled on this broker."
+	}
+	supported := consumer.Assignors(settings)
+	if r.ServerAssignor != nil && !slices.Contains(supported, *r.ServerAssignor) {
+		return kerr.UnsupportedAssignor, "ServerAssignor " + *r.ServerAssignor + " is not supported. Supported assignors: " +
+			strings.Join(supported, ", ") + "."
 	}
 	return nil, ""
 }
 
-// consumerHeartbeat looks up the request's group and passes the request to consumer.Group.Heartbeat.
+// invalidHeartbeatField returns the error message for the first invalid field of a request, or "" if all are valid.
+func invalidHeartbeatField(r *kmsg.ConsumerGroupHeartbeatRequest) string {
+	// Only in version 0 does the coordinator generate a member ID, for a client that isn't a member yet.
+	needsMemberID := r.Version >= 1 || r.MemberEpoch > 0 || r.MemberEpoch == modern.LeaveEpoch
+	if needsMemberID && modern.Blank(r.MemberID) {
+		return "MemberId can't be empty."
+	}
+	message := modern.ValidateHeartbeat(r.Group, r.InstanceID, r.RackID, r.MemberEpoch, r.RebalanceTimeoutMillis)
+	if message != "" || r.MemberEpoch != modern.JoinEpoch {
+		return message
+	}
+
+	if r.Topics == nil || len(r.Topics) > 0 { // null would mean "unchanged"
+		return "TopicPartitions must be empty when (re-)joining."
+	}
+	if r.SubscribedTopicNames == nil && r.SubscribedTopicRegex == nil {
+		return "SubscribedTopicNames or SubscribedTopicRegex must be set when (re-)joining."
+	}
+	return ""
+}
+
+// consumerHeartbeat looks up the request's group and passes the request to consumer.Group.Heartbeat, whose result it
+// returns. A member that joins creates the group, or converts a classic group that has the same ID.
 func (s *Shard) consumerHeartbeat(out *coord.Output, c Caller, r *kmsg.ConsumerGroupHeartbeatRequest,
 	matched map[string]*consumer.Matches, done func(*kmsg.ConsumerGroupHeartbeatResponse)) (unmatched []string) {
 	if r.MemberID == "" {
@@ -81,14 +102,19 @@ func (s *Shard) consumerHeartbeat(out *coord.Output, c Caller, r *kmsg.ConsumerG
 	fail := func(out *coord.Output, code int16, message string) {
 		out.Reply(func() { done(consumer.ErrorResponse(r.Version, code, message)) })
 	}
-	if g := s.groups[r.Group]; r.MemberEpoch == 0 && g != nil && !g.hasNoMembers() {
-		if p := r.SubscribedTopicRegex; p != nil && *p != "" && matched == nil {
-			return []string{*p}
+	joins := r.MemberEpoch == modern.JoinEpoch
+
+	classic := s.groups[r.Group]
+	if joins && classic != nil && !classic.hasNoMembers() {
+		// Heartbeat runs in a callback of the upgrade's write, from where it can't return an expression to be matched.
+		if pattern := orEmpty(r.SubscribedTopicRegex); pattern != "" && matched == nil {
+			return []string{pattern}
 		}
-		s.upgrade(out, g, r, fail, func(out *coord.Output, g *consumer.Group) { g.Heartbeat(out, c, r, matched, done) })
+		s.upgrade(out, classic, r, fail, func(out *coord.Output, g *consumer.Group) { g.Heartbeat(out, c, r, matched, done) })
 		return nil
 	}
-	g, kafkaErr := s.getOrCreateModern(out, modern.Consumer, r.Group, r.MemberEpoch == 0)
+
+	g, kafkaErr := s.getOrCreateModern(out, modern.Consumer, r.Group, joins)
 	if kafkaErr != nil {
 		fail(out, kafkaErr.Code, groupErrorMessage(kafkaErr, modern.Consumer, r.Group))
 		return nil

@@ -45,17 +45,24 @@ func (s *Shard) getOrCreateModern(out *coord.Output, groupType, id string, creat
 		}
 		return g, nil
 	}
-	c := s.groups[id]
-	if !create || c != nil && !c.hasNoMembers() {
+	if !create {
 		return nil, kerr.GroupIDNotFound
 	}
-	if c != nil && c.inLog {
+
+	classic := s.groups[id]
+	if classic != nil && !classic.hasNoMembers() {
+		return nil, kerr.GroupIDNotFound
+	}
+	if classic != nil && classic.inLog {
 		out.Prepend(groupTombstone(id)) // Kafka requires this tombstone before the new group's records
 	}
+
+	// An earlier request may have created the group without writing a record.
 	if g := s.modern[id]; g != nil && g.Type() == groupType {
 		return g, nil
 	}
-	if c == nil && s.isFull() {
+
+	if classic == nil && s.isFull() {
 		return nil, kerr.GroupMaxSizeReached
 	}
 	g := s.newModern(groupType, id)

@@ -45,39 +45,50 @@ func (g *Group) assignor(before, after *string) string {
 // target assignment of the member that sent the heartbeat.
 func (h *heartbeat) assign(epoch int32) assign.Partitions {
 	g := h.g
-	in := assign.Group{Members: make([]assign.Member, 0, len(g.Members)+1), NumPartitions: map[[16]byte]int32{}}
-	topics := map[*subscription][][16]byte{}
-	add := func(m *member, id string) {
-		ids, ok := topics[m.subscription]
-		if !ok {
-			ids = h.topicIDs(m.subscription, in.NumPartitions)
-			topics[m.subscription] = ids
-		}
-		in.Members = append(in.Members, assign.Member{ID: m.ID, InstanceID: m.instanceID, Topics: ids,
-			Assigned: g.targets[id]})
-	}
-	for id, m := range g.Members {
-		if m != h.replaced && id != h.after.ID {
-			add(m, id)
-		}
-	}
-	if h.replaced != nil {
-		add(h.after, h.replaced.ID)
-	} else {
-		add(h.after, h.after.ID)
-	}
-	in.Heterogeneous = len(topics) > 1
-	slices.SortFunc(in.Members, func(a, b assign.Member) int { return cmp.Compare(a.ID, b.ID) })
+	input := h.assignorInput()
+	assignor := assign.ByName(g.assignor(h.before.assignor, h.after.assignor))
+	targets := assignor(input)
 
-	targets := assign.ByName(g.assignor(h.before.assignor, h.after.assignor))(in)
-	for i := range in.Members {
-		m := &in.Members[i]
+	// Only the targets that have changed are written.
+	for i := range input.Members {
+		m := &input.Members[i]
 		if m.Assigned == nil || !m.Assigned.Equal(targets[m.ID]) {
 			h.records = append(h.records, g.targetRecord(m.ID, targets[m.ID]))
 		}
 	}
 	h.records = append(h.records, g.NewAssignmentRecord(h.out, epoch, h.out.Wall))
 	return targets[h.after.ID]
+}
+
+// assignorInput describes the group as it will be after the heartbeat, with each member's previous target assignment.
+func (h *heartbeat) assignorInput() assign.Group {
+	g := h.g
+	input := assign.Group{Members: make([]assign.Member, 0, len(g.Members)+1), NumPartitions: map[[16]byte]int32{}}
+	topicsOf := map[*subscription][][16]byte{}
+	add := func(m *member, previousTarget assign.Partitions) {
+		topics, known := topicsOf[m.subscription]
+		if !known {
+			topics = h.topicIDs(m.subscription, input.NumPartitions)
+			topicsOf[m.subscription] = topics
+		}
+		input.Members = append(input.Members,
+			assign.Member{ID: m.ID, InstanceID: m.instanceID, Topics: topics, Assigned: previousTarget})
+	}
+
+	for id, m := range g.Members {
+		if m != h.replaced && id != h.after.ID {
+			add(m, g.targets[id])
+		}
+	}
+	if h.replaced != nil {
+		add(h.after, g.targets[h.replaced.ID])
+	} else {
+		add(h.after, g.targets[h.after.ID])
+	}
+
+	input.Heterogeneous = len(topicsOf) > 1
+	slices.SortFunc(input.Members, func(a, b assign.Member) int { return cmp.Compare(a.ID, b.ID) })
+	return input
 }
 
 // topicIDs returns the sorted IDs of a subscription's topics, and stores their partition counts in numPartitions.

@@ -198,20 +198,31 @@ func (g *Group) classicMember(id string, instanceID *string, generation int32) (
 	return m, nil
 }
 
-// HeartbeatClassic handles a Heartbeat. The member is told to rejoin if there is a new assignment, if it has to revoke
-// partitions, or if the partitions that it was waiting for have been released (MIGR-03).
+// HeartbeatClassic handles a Heartbeat. A classic member's assignment changes only when it joins, so the member is told
+// to rejoin whenever that would make progress (MIGR-03).
 func (g *Group) HeartbeatClassic(out *coord.Output, r *kmsg.HeartbeatRequest) *kerr.Error {
 	m, kafkaErr := g.classicMember(r.MemberID, r.InstanceID, r.Generation)
 	if kafkaErr != nil {
 		return kafkaErr
 	}
 	g.StartSession(out, m)
-	if m.Epoch < g.Target.Epoch || m.state == unrevokedPartitions ||
-		m.state == unreleasedPartitions && !g.awaitsPartitions(m) ||
-		g.needsClassicRejoin(out) {
+	if g.canReconcile(m) || g.needsClassicRejoin(out) {
 		return g.requireRejoin(out, m)
 	}
 	return nil
+}
+
+// canReconcile reports whether a member can take a step toward its target assignment.
+func (g *Group) canReconcile(m *member) bool {
+	switch {
+	case m.Epoch < g.Target.Epoch: // there is a new assignment
+		return true
+	case m.state == unrevokedPartitions:
+		return true
+	case m.state == unreleasedPartitions:
+		return !g.awaitsPartitions(m)
+	}
+	return false
 }
 
 // needsClassicRejoin reports whether a new assignment is due while all members use the classic protocol. A classic

@@ -14,9 +14,10 @@ import (
 // heartbeat holds the state of one heartbeat request while it is being processed. Processing only collects the records
 // to write. The group changes later, when the shard replays those records.
 type heartbeat struct {
-	g       *Group
-	out     *coord.Output
-	r       *kmsg.ConsumerGroupHeartbeatRequest
+	g   *Group
+	out *coord.Output
+	r   *kmsg.ConsumerGroupHeartbeatRequest
+	// matched holds the regular expressions that were resolved for this request.
 	matched map[string]*Matches
 	records []coord.Record
 
@@ -41,17 +42,23 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ConsumerGr
 		g.leave(out, r, done)
 		return nil
 	}
+
 	h := &heartbeat{g: g, out: out, r: r, matched: matched, topicsVersion: g.topicsVersion}
 	if kafkaErr := h.findMember(); kafkaErr != nil {
 		reject(out, r, kafkaErr, done)
 		return nil
 	}
 	h.update(c)
-	if matched == nil {
-		if unmatched = g.unresolvedPatterns(out, h.after.subscription); len(unmatched) > 0 {
+
+	// The request can still be abandoned here, because nothing has been written.
+	isFirstCall := matched == nil
+	if isFirstCall {
+		unmatched = g.unresolvedPatterns(out, h.after.subscription)
+		if len(unmatched) > 0 {
 			return unmatched
 		}
 	}
+
 	if kafkaErr := h.computeChanges(); kafkaErr != nil {
 		reject(out, r, kafkaErr, done)
 		return nil
@@ -60,25 +67,34 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ConsumerGr
 	return nil
 }
 
-// computeChanges determines what the heartbeat changes.
+// computeChanges collects the records for what the heartbeat changes. Each step depends on the previous one: the
+// member's metadata, the group epoch, the target assignment, and the member's current assignment.
 func (h *heartbeat) computeChanges() *kerr.Error {
-	g, sub, classic := h.g, h.after.subscription, h.after.classic
-	more := 0
-	if sub.members == 0 {
-		more += sub.size()
-	}
-	if classic != h.before.classic {
-		more += classic.size()
-	}
-	if more > 0 && g.subs.bytes+g.classic.bytes+more > g.Host.MaxBytes {
+	if h.exceedsMaxBytes() {
 		return kerr.GroupMaxSizeReached
 	}
-	epoch := h.bumpEpoch()
-	target, targetEpoch := h.target(epoch)
+	if h.isNew || !h.before.sameMetadata(h.after) {
+		h.records = append(h.records, h.g.memberRecord(h.after))
+	}
+	groupEpoch := h.updateGroupEpoch()
+	target, targetEpoch := h.target(groupEpoch)
 	return h.reconcile(target, targetEpoch)
 }
 
-// findMember finds the member, or creates one, and checks its epoch.
+// exceedsMaxBytes reports whether the heartbeat adds metadata for which the group has no memory left.
+func (h *heartbeat) exceedsMaxBytes() bool {
+	addedBytes := 0
+	if sub := h.after.subscription; sub.members == 0 { // members with equal subscriptions share one
+		addedBytes += sub.size()
+	}
+	if h.after.classic != h.before.classic {
+		addedBytes += h.after.classic.size()
+	}
+	usedBytes := h.g.subs.bytes + h.g.classic.bytes
+	return addedBytes > 0 && usedBytes+addedBytes > h.g.Host.MaxBytes
+}
+
+// findMember sets h.before to the member that sent the request, or to a new one, and checks its epoch.
 func (h *heartbeat) findMember() *kerr.Error {
 	g, r := h.g, h.r
 	m, replaces, kafkaErr := g.Find(r.MemberID, r.InstanceID, r.MemberEpoch)
@@ -92,7 +108,8 @@ func (h *heartbeat) findMember() *kerr.Error {
 	case replaces:
 		h.replace(m)
 	case m == nil:
-		h.before, h.isNew = g.newMember(r.MemberID), true
+		h.before = g.newMember(r.MemberID)
+		h.isNew = true
 	default:
 		h.before = m
 	}
@@ -100,9 +117,14 @@ func (h *heartbeat) findMember() *kerr.Error {
 }
 
 // checkEpoch validates the epoch that a member has sent (NGRP-11).
-func (m *member) checkEpoch(epoch int32, has reportedPartitions) *kerr.Error {
-	if epoch == modern.JoinEpoch || epoch == m.Epoch ||
-		epoch < m.Epoch && epoch == m.PreviousEpoch && has.isSubsetOf(m.assigned) {
+func (m *member) checkEpoch(epoch int32, reported reportedPartitions) *kerr.Error {
+	if epoch == modern.JoinEpoch || epoch == m.Epoch {
+		return nil
+	}
+	// The member may have missed the response with its current epoch. It may continue if all partitions that it owns are
+	// still assigned to it.
+	isPreviousEpoch := epoch == m.PreviousEpoch && epoch < m.Epoch
+	if isPreviousEpoch && reported.isSubsetOf(m.assigned) {
 		return nil
 	}
 	return kerr.FencedMemberEpoch
@@ -118,7 +140,8 @@ func (h *heartbeat) replace(static *member) {
 	h.records = append(h.records, g.memberRecord(&m), g.targetRecord(m.ID, g.targets[static.ID]), g.assignmentRecord(&m))
 }
 
-// update applies the request's fields to the member. A null field leaves the member's value unchanged (NGRP-05).
+// update sets h.after to a copy of the member with the request's fields. A null field leaves the member's value
+// unchanged (NGRP-05).
 func (h *heartbeat) update(c modern.Caller) {
 	r, m := h.r, *h.before
 	if r.InstanceID != nil {
@@ -133,7 +156,9 @@ func (h *heartbeat) update(c modern.Caller) {
 	if r.ServerAssignor != nil {
 		m.assignor = r.ServerAssignor
 	}
-	m.clientID, m.clientHost, m.classic = c.ClientID, c.ClientHost, nil
+	m.clientID, m.clientHost = c.ClientID, c.ClientHost
+	m.classic = nil // JoinClassic sets it afterwards
+
 	if r.SubscribedTopicNames != nil || r.SubscribedTopicRegex != nil {
 		topics, pattern := m.subscription.topics, m.subscription.pattern
 		if r.SubscribedTopicNames != nil {
@@ -147,53 +172,75 @@ func (h *heartbeat) update(c modern.Caller) {
 	h.after = &m
 }
 
-// bumpEpoch appends the records for the member's changes to h.records, and bumps the group epoch if partitions may have
+// updateGroupEpoch collects the records for the group's subscriptions, and bumps the group epoch if partitions may have
 // to move (NGRP-18). It returns the resulting group epoch.
-func (h *heartbeat) bumpEpoch() (epoch int32) {
+func (h *heartbeat) updateGroupEpoch() (epoch int32) {
 	g, before, after := h.g, h.before, h.after
-	if h.isNew || !before.sameMetadata(after) {
-		h.records = append(h.records, g.memberRecord(after))
-	}
-	c := subscriptionChange{matched: h.matched}
+	change := subscriptionChange{matched: h.matched}
 	if h.isNew {
-		c.joining = after.subscription
+		change.joining = after.subscription
 	} else if before.subscription != after.subscription {
-		c.leaving, c.joining = map[*subscription]int{before.subscription: 1}, after.subscription
+		change.leaving = map[*subscription]int{before.subscription: 1}
+		change.joining = after.subscription
 	}
-	unused := g.subs.unused(c)
-	for _, p := range unused {
-		h.records = append(h.records, g.Record(modern.ConsumerRegex, p, nil))
-	}
-	bump := !slices.Equal(before.subscription.topics, after.subscription.topics) ||
-		before.subscription.pattern != after.subscription.pattern ||
-		!modern.EqualNullable(before.assignor, after.assignor) &&
-			g.assignor(nil, nil) != g.assignor(before.assignor, after.assignor)
-	for _, p := range slices.Sorted(maps.Keys(h.matched)) {
-		if p != after.subscription.pattern && (g.subs.patterns[p] == 0 || slices.Contains(unused, p)) {
-			delete(h.matched, p) // no member uses this pattern any more
-			continue
-		}
-		m, old := h.matched[p], g.subs.matches[p]
-		bump = bump || old == nil || !slices.Equal(old.Topics, m.Topics)
-		h.records = append(h.records, g.Record(modern.ConsumerRegex, p, &matchesValue{*m}))
-	}
-	hash := h.topicsHash(c)
+
+	matchesChanged := h.updatePatterns(change)
+	hash, version := g.topicsHashAfter(change)
+	h.topicsVersion = version
+
 	epoch = g.epoch
-	if bump || hash != g.topicsHash {
+	if h.resubscribed() || h.changesAssignor() || matchesChanged || hash != g.topicsHash {
 		epoch++
 		h.records = append(h.records, g.metadataRecord(epoch, hash))
 	}
-	if len(h.records) > 0 && g.hasTopicsRecord {
+	if len(h.records) > 0 && g.hasTopicsRecord { // delete the obsolete record, if there is a write anyway
 		h.records = append(h.records, g.Record(modern.ConsumerTopics, "", nil))
 	}
 	return epoch
 }
 
-// topicsHash returns the hash of the group's subscribed topics after a subscription change.
-func (h *heartbeat) topicsHash(c subscriptionChange) int64 {
-	hash, version := h.g.topicsHashAfter(c)
-	h.topicsVersion = version
-	return hash
+// resubscribed reports whether the heartbeat changes the member's topic names or regular expression.
+func (h *heartbeat) resubscribed() bool {
+	before, after := h.before.subscription, h.after.subscription
+	if before == after {
+		return false
+	}
+	return !slices.Equal(before.topics, after.topics) || before.pattern != after.pattern
+}
+
+// changesAssignor reports whether the member's new preference gives the group another assignor (NGRP-16).
+func (h *heartbeat) changesAssignor() bool {
+	before, after := h.before.assignor, h.after.assignor
+	if modern.EqualNullable(before, after) {
+		return false
+	}
+	return h.g.assignor(nil, nil) != h.g.assignor(before, after)
+}
+
+// updatePatterns collects the records that delete the regular expressions that are unused after a change, and those
+// that store the new matches of the others. It reports whether any expression matches other topics than before.
+func (h *heartbeat) updatePatterns(change subscriptionChange) (matchesChanged bool) {
+	g := h.g
+	unused := g.subs.unused(change)
+	for _, pattern := range unused {
+		h.records = append(h.records, g.Record(modern.ConsumerRegex, pattern, nil))
+	}
+
+	for _, pattern := range slices.Sorted(maps.Keys(h.matched)) {
+		// Members may have left while the expression was being matched.
+		usedByGroup := g.subs.patterns[pattern] > 0 && !slices.Contains(unused, pattern)
+		if !usedByGroup && pattern != h.after.subscription.pattern {
+			delete(h.matched, pattern)
+			continue
+		}
+
+		matches, old := h.matched[pattern], g.subs.matches[pattern]
+		if old == nil || !slices.Equal(old.Topics, matches.Topics) {
+			matchesChanged = true
+		}
+		h.records = append(h.records, g.Record(modern.ConsumerRegex, pattern, &matchesValue{*matches}))
+	}
+	return matchesChanged
 }
 
 // topicsHashAfter returns the values that Group.topicsHash and Group.topicsVersion will have after a subscription
@@ -210,40 +257,49 @@ func (g *Group) topicsHashAfter(c subscriptionChange) (hash int64, version uint6
 	return modern.MetadataHash(g.Host.Topics, topics), version
 }
 
-// target returns the member's target assignment and the target epoch. It computes a new assignment if one is due
-// (NGRP-28).
-func (h *heartbeat) target(epoch int32) (assign.Partitions, int32) {
+// target returns the member's target assignment and the target epoch. It computes a new assignment if the current one
+// is for an earlier group epoch, and the assignment interval has elapsed (NGRP-28).
+func (h *heartbeat) target(groupEpoch int32) (assign.Partitions, int32) {
 	g := h.g
-	if g.Target.Epoch >= epoch || !g.MayAssign(h.out) {
-		if h.replaced != nil {
-			return g.targets[h.replaced.ID], g.Target.Epoch
-		}
-		return g.targets[h.after.ID], g.Target.Epoch
+	if g.Target.Epoch < groupEpoch && g.MayAssign(h.out) {
+		h.hasNewAssignment = true
+		return h.assign(groupEpoch), groupEpoch
 	}
-	h.hasNewAssignment = true
-	return h.assign(epoch), epoch
+
+	if h.replaced != nil { // the target is stored under the old member ID until the records are replayed
+		return g.targets[h.replaced.ID], g.Target.Epoch
+	}
+	return g.targets[h.after.ID], g.Target.Epoch
 }
 
-// write writes the records, and responds once they are committed.
+// write writes the records, and responds once they are committed. A heartbeat that changes nothing has no records, and
+// waits only for earlier writes.
 func (h *heartbeat) write(done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
-	g, r, after := h.g, h.r, h.after
+	g, r, before, after := h.g, h.r, h.before, h.after
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	resp.Version, resp.MemberID, resp.MemberEpoch = r.Version, &after.ID, after.Epoch
+	resp.Version = r.Version
+	resp.MemberID, resp.MemberEpoch = &after.ID, after.Epoch
 	resp.HeartbeatIntervalMillis = g.HeartbeatIntervalMillis(g.Settings())
-	full := r.RebalanceTimeoutMillis != -1 && (r.SubscribedTopicNames != nil || r.SubscribedTopicRegex != nil) &&
-		r.Topics != nil
-	// The response includes the assignment only if the member is joining, if the request has all optional fields set (a
-	// full heartbeat), or if the assignment has changed (NGRP-04).
-	if r.MemberEpoch == modern.JoinEpoch || full || !h.before.assigned.equal(after.assigned) {
+	// An omitted assignment means that it is unchanged (NGRP-04).
+	if r.MemberEpoch == modern.JoinEpoch || isFullRequest(r) || !before.assigned.equal(after.assigned) {
 		resp.Assignment = after.assigned.toResponse()
 	}
-	revokes := !h.before.sameAssignment(after)
-	g.WriteHeartbeat(h.out, after.ID, h.records, h.hasNewAssignment, func(out *coord.Output, m *member) {
+
+	assignmentChanged := !before.sameAssignment(after)
+	onAppended := func(out *coord.Output, m *member) {
 		g.topicsVersion = h.topicsVersion
-		if revokes {
+		if assignmentChanged {
 			g.watchRevocation(out, m)
 		}
-	}, func(out *coord.Output, err error) { respond(out, resp, err, done) })
+	}
+	onDone := func(out *coord.Output, err error) { respond(out, resp, err, done) }
+	g.WriteHeartbeat(h.out, after.ID, h.records, h.hasNewAssignment, onAppended, onDone)
+}
+
+// isFullRequest reports whether a heartbeat has the fields that a client may omit while they are unchanged.
+func isFullRequest(r *kmsg.ConsumerGroupHeartbeatRequest) bool {
+	hasSubscription := r.SubscribedTopicNames != nil || r.SubscribedTopicRegex != nil
+	return hasSubscription && r.RebalanceTimeoutMillis != -1 && r.Topics != nil
 }
 
 // ErrorResponse returns a heartbeat response with an error code. The message may be empty.

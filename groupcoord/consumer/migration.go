@@ -146,15 +146,19 @@ func (g *Group) downgrade(out *coord.Output, leaving []*member, done func(*coord
 	if g.Downgrade == nil || len(g.Members) == len(leaving) {
 		return false
 	}
-	classic := g.classic.members
+	remainingClassic := g.classic.members
 	for _, m := range leaving {
 		if m.classic != nil {
-			classic--
+			remainingClassic--
 		}
 	}
-	if policy := g.policy(); classic != len(g.Members)-len(leaving) || policy != "bidirectional" && policy != "downgrade" {
+	if remainingClassic != len(g.Members)-len(leaving) {
 		return false
 	}
+	if policy := g.policy(); policy != "bidirectional" && policy != "downgrade" {
+		return false
+	}
+
 	removed := map[*member]bool{}
 	for _, m := range leaving {
 		removed[m] = true

@@ -67,16 +67,18 @@ func (o owned) with(more owned) owned {
 	return merged
 }
 
+// with merges two disjoint sets of partitions of one topic.
 func (t ownedTopic) with(more ownedTopic) ownedTopic {
 	sum := ownedTopic{id: t.id}
-	for i, j := 0, 0; i < len(t.partitions) || j < len(more.partitions); {
-		if j == len(more.partitions) || i < len(t.partitions) && t.partitions[i] < more.partitions[j] {
-			sum.add(t.partitions[i], t.epochs[i])
-			i++
-		} else {
-			sum.add(more.partitions[j], more.epochs[j])
-			j++
+	next := 0 // the first partition of more that isn't in sum yet
+	for i, partition := range t.partitions {
+		for ; next < len(more.partitions) && more.partitions[next] <= partition; next++ {
+			sum.add(more.partitions[next], more.epochs[next])
 		}
+		sum.add(partition, t.epochs[i])
+	}
+	for ; next < len(more.partitions); next++ {
+		sum.add(more.partitions[next], more.epochs[next])
 	}
 	return sum
 }

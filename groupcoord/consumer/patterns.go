@@ -88,26 +88,32 @@ func compile(pattern string) (*regexp.Regexp, error) {
 // topics were created or deleted, and every group.consumer.regex.refresh.interval.ms.
 func (g *Group) unresolvedPatterns(out *coord.Output, sub *subscription) []string {
 	var patterns []string
-	if p := sub.pattern; p != "" && g.subs.matches[p] == nil {
-		patterns = append(patterns, p)
+	if sub.pattern != "" && g.subs.matches[sub.pattern] == nil {
+		patterns = append(patterns, sub.pattern)
 	}
+
 	version := int64(g.Host.Topics.TopicsVersion())
-	if len(g.subs.patterns) == 0 || g.matchedVersion == version && out.Wall < g.matchedUntil || out.Real < g.nextMatchAt {
+	upToDate := g.matchedVersion == version && out.Wall < g.matchedUntil
+	throttled := out.Real < g.nextMatchAt
+	if len(g.subs.patterns) == 0 || upToDate || throttled {
 		return patterns
 	}
+
 	interval := g.Settings().Long(config.Broker, "group.consumer.regex.refresh.interval.ms")
-	until := out.Wall + interval
-	for p := range g.subs.patterns {
-		if m := g.subs.matches[p]; m == nil || m.Version != version || out.Wall-m.Wall >= interval {
-			patterns = append(patterns, p)
-		} else {
-			until = min(until, m.Wall+interval)
+	validUntil := out.Wall + interval
+	for pattern := range g.subs.patterns {
+		matches := g.subs.matches[pattern]
+		if matches == nil || matches.Version != version || out.Wall-matches.Wall >= interval {
+			patterns = append(patterns, pattern)
+			continue
 		}
+		validUntil = min(validUntil, matches.Wall+interval)
 	}
 	if len(patterns) == 0 {
-		g.matchedVersion, g.matchedUntil = version, until
+		g.matchedVersion, g.matchedUntil = version, validUntil
 		return nil
 	}
+
 	g.nextMatchAt = out.Real + matchIntervalMillis
 	slices.Sort(patterns)
 	return slices.Compact(patterns)

@@ -9,24 +9,28 @@ import (
 
 // reconcile moves the member as close to its target assignment as is currently possible.
 func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) *kerr.Error {
-	m, has := h.after, reportedPartitions(h.r.Topics)
-	resubscribed := h.before.subscription != m.subscription &&
-		(!slices.Equal(h.before.subscription.topics, m.subscription.topics) ||
-			h.before.subscription.pattern != m.subscription.pattern)
-	if m.isReconciled(targetEpoch) && !resubscribed {
+	m := h.after
+	reconciled, resubscribed := m.isReconciled(targetEpoch), h.resubscribed()
+	if reconciled && !resubscribed {
 		return nil
 	}
-	before := *m
-	switch {
-	case m.state == stable && m.Epoch == targetEpoch, m.state == unrevokedPartitions && has.ownsAnyOf(m.revoking):
-		if resubscribed {
-			h.revokeUnsubscribed(has)
-		}
-	case m.state > unreleasedPartitions && (has == nil || len(has) > 0): // an unknown state, written by a newer version
+
+	reported := reportedPartitions(h.r.Topics)
+	hasUnknownState := m.state > unreleasedPartitions // written by a newer version
+	mayOwnPartitions := reported == nil || len(reported) > 0
+	if hasUnknownState && mayOwnPartitions {
 		return kerr.FencedMemberEpoch
-	default:
-		h.moveToTarget(target, targetEpoch, has)
 	}
+
+	before := *m
+	stillRevoking := m.state == unrevokedPartitions && reported.ownsAnyOf(m.revoking)
+	switch {
+	case !reconciled && !stillRevoking:
+		h.moveToTarget(target, targetEpoch, reported)
+	case resubscribed:
+		h.revokeUnsubscribed(reported)
+	}
+
 	if !before.sameAssignment(m) {
 		h.records = append(h.records, h.g.assignmentRecord(m))
 	}
@@ -38,7 +42,7 @@ func (m *member) setEpoch(epoch int32) { m.PreviousEpoch, m.Epoch = m.Epoch, epo
 
 // revokeUnsubscribed revokes the partitions of topics that the member no longer subscribes to, without waiting for the
 // next target assignment.
-func (h *heartbeat) revokeUnsubscribed(has reportedPartitions) {
+func (h *heartbeat) revokeUnsubscribed(reported reportedPartitions) {
 	m := h.after
 	var kept, unsubscribed owned
 	for _, t := range m.assigned {
@@ -51,59 +55,90 @@ func (h *heartbeat) revokeUnsubscribed(has reportedPartitions) {
 	if len(unsubscribed) == 0 {
 		return
 	}
+
 	m.assigned = kept
-	if all := m.revoking.with(unsubscribed); has.ownsAnyOf(all) {
-		m.state, m.revoking = unrevokedPartitions, all
+	if revoking := m.revoking.with(unsubscribed); reported.ownsAnyOf(revoking) {
+		m.state = unrevokedPartitions
+		m.revoking = revoking
 	}
 	m.setEpoch(m.Epoch)
 }
 
 // moveToTarget gives the member its target assignment. If the member still owns partitions outside the target, it must
 // revoke those first (rule NGRP-07 in kafka-rules.md).
-func (h *heartbeat) moveToTarget(target assign.Partitions, targetEpoch int32, has reportedPartitions) {
-	g, m := h.g, h.after
-	var kept, surplus, all owned
-	missing := false // another member still owns part of the target
+func (h *heartbeat) moveToTarget(target assign.Partitions, targetEpoch int32, reported reportedPartitions) {
+	m := h.after
+	var kept, surplus, next owned
+	awaitsRelease := false
 	for _, id := range h.topicsOf(target) {
 		wanted := target[id]
 		if len(wanted) > 0 && !h.subscribesTo(id) {
 			wanted = nil
 		}
-		old, leaving := m.assigned.topic(id), m.revoking.topic(id)
-		k, s, a := ownedTopic{id: id}, ownedTopic{id: id}, ownedTopic{id: id}
-		for i := 0; i < len(old.partitions) || len(wanted) > 0; {
-			switch {
-			case len(wanted) == 0 || i < len(old.partitions) && old.partitions[i] < wanted[0]:
-				s.add(old.partitions[i], old.epochs[i])
-				i++
-			case i < len(old.partitions) && old.partitions[i] == wanted[0]:
-				k.add(old.partitions[i], old.epochs[i])
-				a.add(old.partitions[i], old.epochs[i])
-				i, wanted = i+1, wanted[1:]
-			default:
-				p := wanted[0]
-				wanted = wanted[1:]
-				if _, held := g.owners[id][p]; held {
-					if _, own := leaving.epoch(p); !own {
-						missing = true
-						continue
-					}
-				}
-				a.add(p, targetEpoch)
-			}
-		}
-		kept, surplus, all = appendTopic(kept, k), appendTopic(surplus, s), appendTopic(all, a)
+		move := h.planMove(id, wanted, targetEpoch)
+		kept = appendTopic(kept, move.kept)
+		surplus = appendTopic(surplus, move.surplus)
+		next = appendTopic(next, move.next)
+		awaitsRelease = awaitsRelease || move.awaitsRelease
 	}
-	if len(surplus) > 0 && has.ownsAnyOf(surplus) {
-		m.state, m.assigned, m.revoking = unrevokedPartitions, kept, surplus
+
+	// Until it has revoked the surplus, the member stays in its epoch and gets no new partitions.
+	if len(surplus) > 0 && reported.ownsAnyOf(surplus) {
+		m.state = unrevokedPartitions
+		m.assigned, m.revoking = kept, surplus
 		m.setEpoch(m.Epoch)
 		return
 	}
-	m.state, m.assigned, m.revoking = stable, all, nil
-	if missing {
+
+	m.state = stable
+	if awaitsRelease {
 		m.state = unreleasedPartitions
 	}
+	m.assigned, m.revoking = next, nil
 	m.setEpoch(targetEpoch)
+}
+
+// topicMove compares a member's partitions of one topic with its target assignment.
+type topicMove struct {
+	// kept are the assigned partitions that are in the target, and surplus the other assigned ones.
+	kept, surplus ownedTopic
+	// next is kept plus the partitions of the target that no other member owns.
+	next ownedTopic
+	// awaitsRelease is set if another member still owns a partition of the target.
+	awaitsRelease bool
+}
+
+// planMove merges the member's assigned partitions of a topic with the wanted ones. Both are in ascending order.
+func (h *heartbeat) planMove(id [16]byte, wanted []int32, targetEpoch int32) topicMove {
+	move := topicMove{kept: ownedTopic{id: id}, surplus: ownedTopic{id: id}, next: ownedTopic{id: id}}
+	assigned, revoking := h.after.assigned.topic(id), h.after.revoking.topic(id)
+	acquire := func(partition int32) {
+		_, hasOwner := h.g.owners[id][partition]
+		_, isOwn := revoking.epoch(partition)
+		if hasOwner && !isOwn {
+			move.awaitsRelease = true
+			return
+		}
+		move.next.add(partition, targetEpoch)
+	}
+
+	for i, partition := range assigned.partitions {
+		for len(wanted) > 0 && wanted[0] < partition {
+			acquire(wanted[0])
+			wanted = wanted[1:]
+		}
+		if len(wanted) == 0 || wanted[0] > partition {
+			move.surplus.add(partition, assigned.epochs[i])
+			continue
+		}
+		move.kept.add(partition, assigned.epochs[i])
+		move.next.add(partition, assigned.epochs[i])
+		wanted = wanted[1:]
+	}
+	for _, partition := range wanted {
+		acquire(partition)
+	}
+	return move
 }
 
 // topicsOf returns the sorted IDs of the topics that are in target or in the member's current assignment.

@@ -317,4 +317,9 @@ func AddCounts[K comparable](counts map[K]int, n int, keys ...K) {
 }
 
 // EqualNullable reports whether two nullable fields are equal.
-func EqualNullable[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
+func EqualNullable[T comparable](a, b *T) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return *a == *b
+}

@@ -39,12 +39,14 @@ func (r *BaseGroup[M]) Find(memberID string, instanceID *string,
 		m, kafkaErr = r.ValidateMember(memberID, instanceID)
 		return m, false, kafkaErr
 	}
+
 	var none M
-	switch known, static := r.Members[memberID], r.StaticMember(instanceID); {
+	static := r.StaticMember(instanceID)
+	switch {
 	case r.IsFullFor(memberID, instanceID):
 		return none, false, kerr.GroupMaxSizeReached
 	case static == none:
-		return known, false, nil
+		return r.Members[memberID], false, nil
 	case !isClassic(static) && static.base().Epoch != StaticLeaveEpoch:
 		return static, false, kerr.UnreleasedInstanceID // see rule NGRP-15 in kafka-rules.md
 	default:
@@ -82,9 +84,13 @@ const commitByEpoch = 9
 // CheckCommit implements Group. A member that has advanced to a newer epoch may still use an older epoch to commit
 // offsets for partitions that it already owned in that epoch (NGRP-23, NGRP-24).
 func (r *BaseGroup[M]) CheckCommit(c Commit) (partition func([16]byte, int32) *kerr.Error, kafkaErr *kerr.Error) {
-	if c.Epoch < 0 && len(r.Members) == 0 || c.Transactional && c.Epoch == -1 && c.MemberID == "" && c.InstanceID == nil {
-		return nil, nil
+	if c.Epoch < 0 && len(r.Members) == 0 {
+		return nil, nil // a client that isn't a member may commit while the group is empty (OFFS-02)
 	}
+	if c.Transactional && c.Epoch == -1 && c.MemberID == "" && c.InstanceID == nil {
+		return nil, nil // producers that predate KIP-447 don't send these fields, so there is nothing to validate
+	}
+
 	m, known := r.Members[c.MemberID]
 	switch {
 	case !known:

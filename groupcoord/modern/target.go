@@ -25,8 +25,8 @@ func (r *BaseGroup[M]) NewAssignmentRecord(out *coord.Output, epoch int32, wall 
 // clock (Output.Real), because a test may have frozen the broker's clock.
 func (r *BaseGroup[M]) MayAssign(out *coord.Output) bool {
 	interval := r.info.assignmentInterval.valueIn(r.Settings())
-	return assignmentDue(r.Target.Wall, out.Wall, interval) ||
-		r.lastAssignedAt > 0 && out.Real+1-r.lastAssignedAt >= interval
+	dueOnSystemClock := r.lastAssignedAt > 0 && out.Real+1-r.lastAssignedAt >= interval
+	return dueOnSystemClock || assignmentDue(r.Target.Wall, out.Wall, interval)
 }
 
 // assignmentDue reports whether the assignment interval has elapsed on the broker's clock. lastWall is 0 if there was
