@@ -61,20 +61,25 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroup
 		reject(out, r, kerr.GroupMaxSizeReached, done)
 		return
 	}
+
+	// Search for unassigned and uninitialized partitions only if something has changed since the last search.
 	version := g.Host.Topics.TopicsVersion() + 1
-	settled := g.upToDateVersion == version && !h.isNew && slices.Equal(h.before.topics, h.after.topics)
-	if !settled {
+	mustSearch := g.upToDateVersion != version || h.isNew || !slices.Equal(h.before.topics, h.after.topics)
+	if mustSearch {
 		h.bumpEpoch()
 	}
 	target, targetEpoch := h.target()
 	h.reconcile(target, targetEpoch)
 	var initialize *kmsg.InitializeShareGroupStateRequest
-	if !settled {
+	foundWork := false
+	if mustSearch {
 		initialize = h.initialize()
+		foundWork = h.bumped || initialize != nil || len(g.pending) > 0
 	}
-	settled = initialize == nil && targetEpoch == h.epoch && (settled || !h.bumped && len(g.pending) == 0)
+
+	upToDate := !foundWork && targetEpoch == h.epoch
 	h.write(done, initialize, func() {
-		if settled {
+		if upToDate {
 			g.upToDateVersion = version
 		}
 	})
@@ -260,7 +265,8 @@ func (h *heartbeat) initialize() *kmsg.InitializeShareGroupStateRequest {
 			_, isRetry := slices.BinarySearch(initializing, p)
 			row := kmsg.NewInitializeShareGroupStateRequestTopicPartition()
 			row.Partition, row.StateEpoch, row.StartOffset = p, h.epoch, -1
-			if len(ready) > 0 || len(initializing) > 0 && !isRetry {
+			addedWhileInitializing := len(initializing) > 0 && !isRetry
+			if len(ready) > 0 || addedWhileInitializing {
 				row.StartOffset = 0 // a partition that was added to the topic is read from its start
 			}
 			t.Partitions = append(t.Partitions, row)

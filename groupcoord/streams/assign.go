@@ -319,8 +319,12 @@ func (a *assigner) assignStandby(numStandbys int) {
 func (t *taskState) leastLoaded() *worker {
 	var best *worker
 	for _, c := range t.copies {
-		if !t.isAssignedTo(c.w.process) &&
-			(best == nil || len(c.w.tasks) < len(best.tasks) && c.w.process.load() < best.process.load()) {
+		switch {
+		case t.isAssignedTo(c.w.process):
+			continue
+		case best == nil:
+			best = c.w
+		case len(c.w.tasks) < len(best.tasks) && c.w.process.load() < best.process.load():
 			best = c.w
 		}
 	}
@@ -362,7 +366,10 @@ type queueEntry struct {
 }
 
 func (q queue) less(i, j int) bool {
-	return q[i].load < q[j].load || q[i].load == q[j].load && q[i].index < q[j].index
+	if q[i].load != q[j].load {
+		return q[i].load < q[j].load
+	}
+	return q[i].index < q[j].index
 }
 
 func (q queue) heapify() {

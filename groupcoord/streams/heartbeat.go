@@ -342,15 +342,20 @@ func (h *heartbeat) write(done HeartbeatCallback) {
 	resp.HeartbeatIntervalMillis = g.HeartbeatIntervalMillis(settings)
 	resp.TaskOffsetIntervalMillis = int32(settings.Int(config.Group, "streams.task.offset.interval.ms"))
 	resp.AcceptableRecoveryLag = settings.Long(config.Group, "streams.acceptable.recovery.lag")
-	changed := !before.assigned.equal(after.assigned)
+
+	tasksChanged := !before.assigned.equal(after.assigned)
 	// If a member reports tasks that differ from its assignment, it may have missed a response, so resend the assignment
 	// (STRM-14).
-	if r.MemberEpoch == modern.JoinEpoch || changed || h.ownedKnown && !h.owned.sameTasks(after.assigned) {
+	reportsOtherTasks := h.ownedKnown && !h.owned.sameTasks(after.assigned)
+	if r.MemberEpoch == modern.JoinEpoch || tasksChanged || reportsOtherTasks {
 		resp.ActiveTasks, resp.StandbyTasks = after.assigned[active].toResponse(), after.assigned[standby].toResponse()
 		resp.WarmupTasks = after.assigned[warmup].toResponse()
 	}
+
 	endpointsEpoch := g.endpointsEpoch
-	if !modern.EqualNullable(before.endpoint, after.endpoint) || changed && after.endpoint != nil {
+	endpointChanged := !modern.EqualNullable(before.endpoint, after.endpoint)
+	endpointHasOtherTasks := tasksChanged && after.endpoint != nil
+	if endpointChanged || endpointHasOtherTasks {
 		endpointsEpoch++
 	}
 	// Send the endpoint information only if the member's copy is out of date (STRM-08).
@@ -363,12 +368,14 @@ func (h *heartbeat) write(done HeartbeatCallback) {
 	if !isFirst {
 		resp.EndpointInformationEpoch = endpointsEpoch
 	}
+
 	shutdownMember := g.shutdownMember
 	if shutdownMember == "" && r.ShutdownApplication {
 		shutdownMember = after.ID // see rule STRM-07 in kafka-rules.md
 	}
 	h.addStatuses(shutdownMember)
 	resp.Status = h.statuses
+
 	revokes := !before.sameAssignment(after)
 	g.WriteHeartbeat(h.out, after.ID, h.records, h.hasNewAssignment, func(out *coord.Output, m *member) {
 		if !isFirst {

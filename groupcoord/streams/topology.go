@@ -59,13 +59,18 @@ func sourcesOf(s *subtopology) []string {
 
 // equal reports whether two topologies are the same. The order of subtopologies is ignored.
 func (t *topology) equal(u *topology) bool {
+	if t == u {
+		return true
+	}
+	if t.epoch != u.epoch || len(t.subtopologies) != len(u.subtopologies) {
+		return false
+	}
 	sorted := func(t *topology) []byte {
 		subs := slices.Clone(t.subtopologies)
 		slices.SortFunc(subs, func(a, b subtopology) int { return cmp.Compare(a.SubtopologyID, b.SubtopologyID) })
 		return schema.Value(&topologyValue{epoch: t.epoch, subtopologies: subs})
 	}
-	return t == u || t.epoch == u.epoch && len(t.subtopologies) == len(u.subtopologies) &&
-		bytes.Equal(sorted(t), sorted(u))
+	return bytes.Equal(sorted(t), sorted(u))
 }
 
 // checkTopology rejects a topology that is invalid regardless of the existing topics (rule STRM-04 in kafka-rules.md).
