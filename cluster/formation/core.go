@@ -52,6 +52,9 @@ type peer struct {
 	Formation uint64 // see gossip.Member.Formation
 }
 
+// inCluster reports whether the peer belongs to a cluster, and knows that cluster's ID.
+func (p peer) inCluster() bool { return p.Formed && p.ClusterID != "" }
+
 // state is the persistent state of a node.
 type state struct {
 	Version   int         `json:"version"`
@@ -64,6 +67,15 @@ type state struct {
 	Decided  bool    `json:"decided,omitempty"`
 	Released bool    `json:"released,omitempty"`
 	Formed   *Formed `json:"formed,omitempty"`
+}
+
+// hasPromised reports whether the node's promise is for the proposal with this ballot.
+func (s *state) hasPromised(b Ballot) bool { return s.Promised != nil && s.Promised.Ballot == b }
+
+// setPromise replaces the node's promise; nil means none.
+func (s *state) setPromise(p *Proposal) {
+	s.Promised = p
+	s.Decided, s.Released = false, false
 }
 
 // coreConfig configures a core.
@@ -84,50 +96,65 @@ type coreConfig struct {
 	newClusterID func() string
 }
 
-// core is the state machine that determines the node ID and cluster ID of this node.
+// allowsNodeID reports whether the configured node ID, if there is one, is id.
+func (c *coreConfig) allowsNodeID(id int32) bool { return c.nodeID < 0 || c.nodeID == id }
+
+// allowsClusterID reports whether the configured cluster ID, if there is one, is id.
+func (c *coreConfig) allowsClusterID(id string) bool { return c.clusterID == "" || c.clusterID == id }
+
+// core is the state machine that determines the node ID and cluster ID of this node. Its inputs are setMembers,
+// handleRequest and onResponse, which all end with step. Times are in milliseconds.
 type core struct {
-	cfg   coreConfig
-	state state
-	peers []peer // sorted by directory ID
+	cfg     coreConfig
+	state   state
+	started int64
+	// finished is set once the node knows its identity.
+	finished bool
+	out      output
 
-	out     output
-	lastID  uint64
-	open    map[uint64]pendingRequest
-	decided bool
+	// What gossip has found.
+	peers      []peer // sorted by directory ID
+	seedsTried bool   // every --join address has been tried once
 
-	// Proposer state: the members that have promised, accepted the decision, or rejected the proposal.
-	promised, accepted, vetoed map[DirectoryID]bool
-	// promisedAt is when this node made its promise for the current proposal.
-	promisedAt      int64
-	notBefore       int64 // earliest time of this node's next proposal
+	// Requests to other nodes.
+	lastID        uint64
+	inFlight      map[uint64]pendingRequest // by call ID
+	nextRequestAt map[DirectoryID]int64     // the earliest time of the next request to each node
+
+	// Joining a cluster (joining.go).
+	joinAt        int64 // the earliest time of the next join request
+	joinBackoff   int64
+	joinTurn      int   // counts the failed join requests, so that each goes to another node
+	rejectedSince int64 // when the cluster first rejected this node, or 0
+
+	// Proposing a cluster (proposing.go).
 	candidates      []DirectoryID
-	candidatesSince int64
-	// State of a member other than the proposer: when this node last heard from the proposer, and which members will never
-	// accept the proposal.
-	lastHeardAt int64
-	never       map[DirectoryID]bool
-	// nextRequestAt is the earliest time of the next request to each node.
-	nextRequestAt map[DirectoryID]int64
+	candidatesSince int64 // when candidates last changed
+	notBefore       int64 // the earliest time of this node's next proposal
+	promisedAt      int64 // when this node made its promise for the current proposal
+	// The other members that have promised, accepted the decision, or rejected it.
+	promised, accepted, vetoed map[DirectoryID]bool
 
-	joinAt, joinBackoff int64
-	joinTurn            int
-	rejectedSince       int64 // when the cluster first rejected this node, or 0
-	started             int64
-	tried               bool
-	loggedAt            int64
-	lastLogged          string
-	ownSince            int64 // when a node with data first discovered its own cluster, or 0
+	// Supporting another node's proposal (promising.go).
+	lastHeardAt int64                // when this node last heard from the proposer
+	never       map[DirectoryID]bool // the members that will never accept the proposal
+
+	// Resuming with data (resuming.go).
+	ownSince int64 // when this node first discovered its own cluster, or 0
 	// checked holds the nodes that have this node's identity according to gossip, and that have been queried directly to
 	// find out whether they are still running.
 	checked map[DirectoryID]bool
+
+	// The subject and the time of logThrottled's last message.
+	lastLogged string
+	loggedAt   int64
 }
 
 // pendingRequest is a request that is waiting for its response.
 type pendingRequest struct {
-	kind     Kind
-	to       peer
-	ballot   Ballot
-	releases bool
+	kind   Kind
+	to     peer
+	ballot Ballot // of the request's proposal, if it has one
 }
 
 // call is a request to send; its response is passed to onResponse.
@@ -151,17 +178,26 @@ type output struct {
 }
 
 func newCore(cfg coreConfig, now int64) *core {
-	c := &core{cfg: cfg, state: cfg.state, open: map[uint64]pendingRequest{}, started: now, joinBackoff: joinMillis,
+	c := &core{
+		cfg:         cfg,
+		state:       cfg.state,
+		started:     now,
+		inFlight:    map[uint64]pendingRequest{},
+		joinBackoff: joinMillis,
+		promisedAt:  now,
 		lastHeardAt: now,
-		promisedAt:  now, checked: map[DirectoryID]bool{}}
+		checked:     map[DirectoryID]bool{},
+	}
 	c.resetProposalState()
 	return c
 }
 
 // resetProposalState resets everything that belongs to a single proposal.
 func (c *core) resetProposalState() {
-	c.promised, c.accepted, c.vetoed, c.never = map[DirectoryID]bool{}, map[DirectoryID]bool{}, map[DirectoryID]bool{},
-		map[DirectoryID]bool{}
+	c.promised = map[DirectoryID]bool{}
+	c.accepted = map[DirectoryID]bool{}
+	c.vetoed = map[DirectoryID]bool{}
+	c.never = map[DirectoryID]bool{}
 	c.nextRequestAt = map[DirectoryID]int64{}
 }
 
@@ -194,25 +230,27 @@ func (c *core) logThrottled(now int64, about, text string) {
 	c.wake(c.loggedAt + logIntervalMillis)
 }
 
+// wake asks for step to be called again, at the latest at the given time.
 func (c *core) wake(at int64) {
 	if c.out.wakeAt == 0 || at < c.out.wakeAt {
 		c.out.wakeAt = at
 	}
 }
 
-// setMembers updates the nodes that are known from gossip. The tried parameter is true if every seed address has been
-// tried once.
-func (c *core) setMembers(now int64, peers []peer, tried bool) {
+// setMembers updates the nodes that are known from gossip. seedsTried is true if every seed address has been tried
+// once.
+func (c *core) setMembers(now int64, peers []peer, seedsTried bool) {
 	c.peers = slices.Clone(peers)
 	slices.SortStableFunc(c.peers, func(a, b peer) int { return cmp.Compare(a.Directory, b.Directory) })
-	c.tried = c.tried || tried
+	c.seedsTried = c.seedsTried || seedsTried
 	c.step(now)
 }
 
 // step performs the actions that are due.
 func (c *core) step(now int64) {
 	switch {
-	case c.decided || c.out.rejected != "":
+	case c.hasResult():
+		return
 	case c.cfg.withData:
 		c.resume(now)
 	case c.state.Formed != nil:
@@ -224,59 +262,68 @@ func (c *core) step(now int64) {
 	}
 }
 
+// hasResult reports whether the node knows its identity, or has just found that it can't start.
+func (c *core) hasResult() bool { return c.finished || c.out.rejected != "" }
+
+// finish ends formation with the identity in state.Formed.
 func (c *core) finish() {
-	c.decided, c.out.done = true, c.state.Formed
+	c.finished = true
+	c.out.done = c.state.Formed
 }
 
-// form makes this node a member of a cluster.
+// form makes this node a member of a cluster, which replaces any promise.
 func (c *core) form(f *Formed) {
-	c.state.Formed, c.state.Promised, c.state.Decided, c.state.Released = f, nil, false, false
+	c.state.Formed = f
+	c.state.setPromise(nil)
 	c.out.store = true
 	c.finish()
 }
 
+// reject ends formation with the reason why the node can't start.
 func (c *core) reject(format string, args ...any) {
 	c.out.rejected = fmt.Sprintf(format, args...)
 }
 
 // sendRequest sends a request to a node, unless another one to that node is outstanding or completed less than
-// retryMillis ago.
+// retryMillis ago. step may therefore call it each time that it runs.
 func (c *core) sendRequest(now int64, to peer, r request) {
-	for _, s := range c.open {
-		if s.to.Directory == to.Directory {
+	for _, sent := range c.inFlight {
+		if sent.to.Directory == to.Directory {
 			return
 		}
 	}
-	if at := c.nextRequestAt[to.Directory]; now < at {
-		c.wake(at)
+	if earliest := c.nextRequestAt[to.Directory]; now < earliest {
+		c.wake(earliest)
 		return
 	}
-	c.lastID++
-	s := pendingRequest{kind: r.kind, to: to, releases: r.Release}
+
+	sent := pendingRequest{kind: r.kind, to: to}
 	if r.Proposal != nil {
-		s.ballot = r.Proposal.Ballot
+		sent.ballot = r.Proposal.Ballot
 	}
-	c.open[c.lastID] = s
+	c.lastID++
+	c.inFlight[c.lastID] = sent
 	c.out.calls = append(c.out.calls, call{id: c.lastID, address: to.Internal, request: r})
 }
 
 // onResponse processes the response to a call; failed is true if there was none.
-func (c *core) onResponse(now int64, id uint64, a response, failed bool) {
-	s, ok := c.open[id]
-	delete(c.open, id)
-	if !ok || c.decided || c.out.rejected != "" {
+func (c *core) onResponse(now int64, id uint64, resp response, failed bool) {
+	sent, known := c.inFlight[id]
+	delete(c.inFlight, id)
+	if !known || c.hasResult() {
 		return
 	}
-	c.nextRequestAt[s.to.Directory] = now + retryMillis
-	switch s.kind {
+	c.nextRequestAt[sent.to.Directory] = now + retryMillis
+
+	switch sent.kind {
 	case kindJoin:
-		c.onJoinResponse(now, s, a, failed)
+		c.onJoinResponse(now, sent, resp, failed)
 	case kindIdentify:
-		c.onIdentifyResponse(s, a, failed)
+		c.onIdentifyResponse(sent, resp, failed)
 	default:
 		// Responses about an earlier proposal are ignored.
-		if p := c.state.Promised; p != nil && p.Ballot == s.ballot && !failed {
-			c.onProposalResponse(now, s, a)
+		if !failed && c.state.hasPromised(sent.ballot) {
+			c.onProposalResponse(now, sent, resp)
 		}
 	}
 	c.step(now)
@@ -284,18 +331,18 @@ func (c *core) onResponse(now int64, id uint64, a response, failed bool) {
 
 // otherInitialVoters returns the proposal's initial voters other than this node, with their current addresses from
 // gossip.
-func (c *core) otherInitialVoters(p *Proposal) (list []peer) {
-	for _, f := range p.InitialVoters {
-		if f.Directory == c.self() {
+func (c *core) otherInitialVoters(p *Proposal) (others []peer) {
+	for _, voter := range p.InitialVoters {
+		if voter.Directory == c.self() {
 			continue
 		}
-		at := peer{Directory: f.Directory, NodeID: f.NodeID, Internal: f.Internal}
-		if known, ok := c.peer(f.Directory); ok {
-			at.Internal = known.Internal
+		other := peer{Directory: voter.Directory, NodeID: voter.NodeID, Internal: voter.Internal}
+		if known, ok := c.peer(voter.Directory); ok {
+			other.Internal = known.Internal
 		}
-		list = append(list, at)
+		others = append(others, other)
 	}
-	return list
+	return others
 }
 
 func (c *core) peer(d DirectoryID) (peer, bool) {

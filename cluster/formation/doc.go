@@ -7,6 +7,12 @@
 //   - a node that has lost its metadata log joins its cluster like a new node, and never bootstraps one;
 //   - a node whose data doesn't match the configured cluster ID or node ID does not start.
 //
+// # Joining
+//
+// Gossip reports which nodes belong to a cluster. A new node sends its join request to one of them, and after each
+// failure to the next. The receiver forwards the request to the controller, and responds with the cluster ID, the node
+// ID and the voters. While a new node sees the nodes of two clusters that it may join, it joins neither.
+//
 // # Bootstrapping
 //
 // The new nodes that want to bootstrap a cluster are called candidates. They are identified and sorted by the IDs of

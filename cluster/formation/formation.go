@@ -1,6 +1,7 @@
 package formation
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -87,7 +88,6 @@ type Formation struct {
 	requestSlots chan struct{} // semaphore that limits concurrent requests
 	wake         chan struct{}
 	pending      output // actions that Run hasn't performed yet
-	hasLog       bool
 	lastLogged   string // the last line that was logged
 }
 
@@ -102,7 +102,7 @@ func Open(cfg Config) (*Formation, error) {
 		return nil, err
 	}
 	f.core = newCore(c, nowMillis())
-	f.core.decided = len(cfg.InitialVoters) > 0
+	f.core.finished = len(cfg.InitialVoters) > 0
 	return f, nil
 }
 
@@ -114,13 +114,6 @@ func (f *Formation) Expect() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.core.cfg.expect
-}
-
-func or(a, b string) string {
-	if a != "" {
-		return a
-	}
-	return b
 }
 
 // NewClusterID returns a random ID for a new cluster.
@@ -148,33 +141,29 @@ func (f *Formation) Known() (nodeID int32, clusterID string) {
 }
 
 // applyOutput persists the state and writes the log lines that the state machine requested, and leaves the other
-// actions to Run. mu is held.
+// actions to Run. Once the state couldn't be stored, it keeps returning that error, so that nothing that depends on the
+// state is sent. mu is held.
 func (f *Formation) applyOutput() error {
 	if f.failed != nil {
 		return f.failed
 	}
-	o := f.core.takeOutput()
-	if o.store {
+
+	out := f.core.takeOutput()
+	if out.store {
 		if err := f.store(f.core.state); err != nil {
 			f.failed = err
 			return err
 		}
 	}
-	for _, line := range o.lines {
+	for _, line := range out.lines {
 		f.lastLogged = line
 		f.log.Info("cluster formation", "state", line)
 	}
-	p := &f.pending
-	p.calls = append(p.calls, o.calls...)
-	if o.wakeAt != 0 {
-		p.wakeAt = o.wakeAt
-	}
-	if o.done != nil {
-		p.done = o.done
-	}
-	if o.rejected != "" {
-		p.rejected = o.rejected
-	}
+
+	f.pending.calls = append(f.pending.calls, out.calls...)
+	f.pending.wakeAt = cmp.Or(out.wakeAt, f.pending.wakeAt)
+	f.pending.done = cmp.Or(out.done, f.pending.done)
+	f.pending.rejected = cmp.Or(out.rejected, f.pending.rejected)
 	return nil
 }
 
@@ -185,45 +174,57 @@ func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
 		formed := f.core.state.Formed
 		return formed, f.writeIdentity(formed)
 	}
-	callCtx, stop := context.WithCancel(ctx)
+
+	// On return, cancel the calls that are in flight, and wait for them.
+	callCtx, cancelCalls := context.WithCancel(ctx)
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	defer stop()
+	defer cancelCalls()
+
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	tried := members.SeedsTried()
-	isTried := false
+	onSeedsTried := members.SeedsTried()
+	seedsTried := false
 	for {
-		f.mu.Lock()
-		f.core.setMembers(nowMillis(), f.peersOf(members.All()), isTried)
-		err := f.applyOutput()
-		p := f.pending
-		f.pending = output{}
-		f.mu.Unlock()
+		actions, err := f.step(members, seedsTried)
 		switch {
 		case err != nil:
 			return nil, err
-		case p.rejected != "":
-			return nil, fmt.Errorf("%w: %s", ErrRejected, p.rejected)
-		case p.done != nil:
-			return p.done, f.writeIdentity(p.done)
+		case actions.rejected != "":
+			return nil, fmt.Errorf("%w: %s", ErrRejected, actions.rejected)
+		case actions.done != nil:
+			return actions.done, f.writeIdentity(actions.done)
 		}
-		for _, call := range p.calls {
+
+		for _, call := range actions.calls {
 			calls.Go(func() { f.call(callCtx, call) })
 		}
-		if p.wakeAt != 0 {
-			timer.Reset(time.Duration(max(1, p.wakeAt-nowMillis())) * time.Millisecond)
+		if actions.wakeAt != 0 {
+			timer.Reset(time.Duration(max(1, actions.wakeAt-nowMillis())) * time.Millisecond)
 		}
+
 		select {
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		case <-timer.C:
 		case <-members.Changed():
-		case <-f.wake:
-		case <-tried:
-			tried, isTried = nil, true
+		case <-f.wake: // the core has handled a request or a response
+		case <-onSeedsTried:
+			seedsTried = true
+			onSeedsTried = nil // the channel stays closed
 		}
 	}
+}
+
+// step passes the current members to the core, and returns all actions that Run has yet to perform.
+func (f *Formation) step(members Members, seedsTried bool) (output, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.core.setMembers(nowMillis(), f.peersOf(members.All()), seedsTried)
+	err := f.applyOutput()
+	actions := f.pending
+	f.pending = output{}
+	return actions, err
 }
 
 func (f *Formation) peersOf(members []gossip.Member) []peer {
@@ -240,25 +241,27 @@ func (f *Formation) peersOf(members []gossip.Member) []peer {
 
 // call sends a request and passes the response to the core.
 func (f *Formation) call(ctx context.Context, c call) {
-	limit := callTimeout
+	timeout := callTimeout
 	if c.request.kind == kindJoin {
-		limit = joinTimeout
+		timeout = joinTimeout
 	}
-	callCtx, cancel := context.WithTimeout(ctx, limit)
+	callCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var a response
-	b, err := f.cfg.Call(callCtx, c.address, c.request.encode())
+
+	var resp response
+	encoded, err := f.cfg.Call(callCtx, c.address, c.request.encode())
 	if err == nil {
-		a, err = decodeResponse(b)
+		resp, err = decodeResponse(encoded)
 	}
-	if ctx.Err() != nil {
+	if ctx.Err() != nil { // Run is returning
 		return
 	}
 	if err != nil {
 		f.log.Debug("cluster bootstrap or join request failed", "address", c.address, "error", err)
 	}
+
 	f.mu.Lock()
-	f.core.onResponse(nowMillis(), c.id, a, err != nil)
+	f.core.onResponse(nowMillis(), c.id, resp, err != nil)
 	_ = f.applyOutput() // Run returns the error
 	f.mu.Unlock()
 	wake.Signal(f.wake)
@@ -273,8 +276,8 @@ func (f *Formation) SetJoiner(j Joiner) {
 
 // HandleRequest returns the response to another node's request. It returns nil if the request is invalid or the state
 // can't be stored.
-func (f *Formation) HandleRequest(ctx context.Context, b []byte) []byte {
-	r, err := decodeRequest(b)
+func (f *Formation) HandleRequest(ctx context.Context, encoded []byte) []byte {
+	r, err := decodeRequest(encoded)
 	if err != nil {
 		return nil
 	}
@@ -284,11 +287,13 @@ func (f *Formation) HandleRequest(ctx context.Context, b []byte) []byte {
 	case <-ctx.Done():
 		return nil
 	}
+
 	if r.kind == kindJoin {
 		return f.handleJoin(ctx, r).encode()
 	}
+
 	f.mu.Lock()
-	a := f.core.handleRequest(nowMillis(), r)
+	resp := f.core.handleRequest(nowMillis(), r)
 	err = f.applyOutput()
 	f.mu.Unlock()
 	wake.Signal(f.wake)
@@ -297,7 +302,7 @@ func (f *Formation) HandleRequest(ctx context.Context, b []byte) []byte {
 			"error", err)
 		return nil
 	}
-	return a.encode()
+	return resp.encode()
 }
 
 // handleJoin forwards a join request to the controller.
@@ -311,13 +316,15 @@ func (f *Formation) handleJoin(ctx context.Context, r request) response {
 	if r.ClusterID != "" && formed.ClusterID != "" && r.ClusterID != formed.ClusterID {
 		return response{Result: resultRetry, Reason: "the broker belongs to cluster " + formed.ClusterID}
 	}
-	joined, err := joiner(ctx, cluster.JoinRequest{NodeID: r.Join.NodeID, Directory: r.Join.Directory.Bytes(),
-		Internal: r.Join.Internal, New: true})
+
+	joined, err := joiner(ctx, cluster.JoinRequest{
+		NodeID: r.Join.NodeID, Directory: r.Join.Directory.Bytes(), Internal: r.Join.Internal, New: true,
+	})
 	if err != nil {
 		return rejection(err)
 	}
-	return response{Result: resultJoined, Joined: &Formed{ClusterID: joined.ClusterID, NodeID: joined.NodeID,
-		Voters: joined.Voters}}
+	identity := &Formed{ClusterID: joined.ClusterID, NodeID: joined.NodeID, Voters: joined.Voters}
+	return response{Result: resultJoined, Joined: identity}
 }
 
 // rejection converts an error to a response: a permanent rejection, or a request to retry.
@@ -327,7 +334,7 @@ func rejection(err error) response {
 	}
 	var apiErr *metadata.APIError
 	if errors.As(err, &apiErr) && apiErr.Kafka != nil && !kerr.IsRetriable(apiErr.Kafka) {
-		return response{Result: resultRejected, Reason: or(apiErr.Message, apiErr.Kafka.Message)}
+		return response{Result: resultRejected, Reason: cmp.Or(apiErr.Message, apiErr.Kafka.Message)}
 	}
 	return response{Result: resultRetry, Reason: err.Error()}
 }
@@ -336,7 +343,7 @@ func rejection(err error) response {
 func (f *Formation) Waiting() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.core.decided {
+	if f.core.finished {
 		return ""
 	}
 	return f.lastLogged
@@ -355,7 +362,7 @@ func (f *Formation) HasData() bool {
 func (f *Formation) Identity() (nodeID int32, clusterID string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if s := f.core.state.Formed; s != nil && f.core.decided {
+	if s := f.core.state.Formed; s != nil && f.core.finished {
 		return s.NodeID, s.ClusterID
 	}
 	return -1, ""

@@ -1,43 +1,49 @@
 package formation
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
-// handleRequest handles another node's request. If that changes the persistent state, the caller must store the state
-// before it sends the response.
+// handleRequest handles another node's request, other than a join request. If that changes the persistent state, the
+// caller must store the state before it sends the response.
 func (c *core) handleRequest(now int64, r request) response {
-	var a response
-	switch p := r.Proposal; r.kind {
+	var resp response
+	switch r.kind {
 	case kindPromise:
-		a = c.handlePromise(now, p)
+		resp = c.handlePromise(now, r.Proposal)
 	case kindCommit:
-		a = c.handleCommit(p)
+		resp = c.handleCommit(r.Proposal)
 	case kindQuery:
-		a = c.handleQuery(now, p, r.Release)
+		resp = c.handleQuery(now, r.Proposal, r.Release)
 	default:
-		a = response{Result: resultIdentity}
+		resp = response{Result: resultIdentity}
 	}
-	a.Directory = c.self()
-	a.NodeID = c.cfg.nodeID
-	if f := c.state.Formed; f != nil {
-		a.NodeID, a.ClusterID = f.NodeID, f.ClusterID
+
+	// Every response has this node's identity, because the sender may have expected another node at this address.
+	resp.Directory = c.self()
+	resp.NodeID = c.cfg.nodeID
+	if formed := c.state.Formed; formed != nil {
+		resp.NodeID, resp.ClusterID = formed.NodeID, formed.ClusterID
 	}
+
 	c.step(now)
-	return a
+	return resp
 }
 
 // handlePromise decides whether this node promises to support a proposal.
 func (c *core) handlePromise(now int64, p *Proposal) response {
-	if f := c.state.Formed; f != nil {
+	if c.state.Formed != nil {
 		return response{Result: resultFormed}
 	}
-	held := c.state.Promised
-	if held != nil && held.Ballot == p.Ballot {
+	if c.state.hasPromised(p.Ballot) { // the request is a retry
 		if c.state.Released {
 			return response{Result: resultNever, Seen: c.state.Seen}
 		}
 		c.lastHeardAt = now
 		return response{Result: resultPromised}
 	}
+
 	if p.Ballot.compare(c.state.Seen) <= 0 {
 		return response{Result: resultNever, Seen: c.state.Seen}
 	}
@@ -45,9 +51,13 @@ func (c *core) handlePromise(now int64, p *Proposal) response {
 		c.recordBallot(p.Ballot)
 		return response{Result: resultIneligible, Seen: c.state.Seen, Reason: reason}
 	}
-	if held != nil {
-		own := held.Ballot.Proposer == c.self() && !c.state.Decided
-		if !own || p.Ballot.Proposer > c.self() {
+
+	// A node has one promise at a time. It can give up only its own undecided proposal, and does so for a proposer with a
+	// lower directory ID.
+	if held := c.state.Promised; held != nil {
+		mayAbandon := held.Ballot.Proposer == c.self() && !c.state.Decided
+		hasPriority := p.Ballot.Proposer <= c.self()
+		if !mayAbandon || !hasPriority {
 			// Query the other proposer soon, to find out whether it has abandoned its proposal.
 			c.nextRequestAt[held.Ballot.Proposer] = 0
 			c.lastHeardAt = min(c.lastHeardAt, now-decisionTimeoutMillis)
@@ -55,6 +65,7 @@ func (c *core) handlePromise(now int64, p *Proposal) response {
 		}
 		c.abandonProposal(now, "a broker with higher priority is also proposing a cluster")
 	}
+
 	c.promise(now, p)
 	return response{Result: resultPromised}
 }
@@ -62,70 +73,88 @@ func (c *core) handlePromise(now int64, p *Proposal) response {
 // recordBallot remembers a ballot, so that this node never supports a proposal with that ballot or an earlier one.
 func (c *core) recordBallot(b Ballot) {
 	if c.state.Seen.compare(b) < 0 {
-		c.state.Seen, c.out.store = b, true
+		c.state.Seen = b
+		c.out.store = true
 	}
 }
 
+// promise makes this node support a proposal, which may be its own.
 func (c *core) promise(now int64, p *Proposal) {
-	c.state.Promised, c.state.Decided, c.state.Released = p, false, false
+	c.state.setPromise(p)
 	c.state.Seen = later(c.state.Seen, p.Ballot)
 	c.out.store = true
+
 	c.resetProposalState()
 	c.lastHeardAt, c.promisedAt = now, now
 }
 
 // dropPromise withdraws this node's promise.
 func (c *core) dropPromise() {
-	c.state.Promised, c.state.Decided, c.state.Released = nil, false, false
+	c.state.setPromise(nil)
 	c.out.store = true
 	c.resetProposalState()
 }
 
+// release permanently rejects the proposal that this node has promised to support. The node keeps its promise, and so
+// supports no other proposal, until it knows that this one can't form a cluster.
+func (c *core) release() {
+	c.state.Released = true
+	c.out.store = true
+}
+
+// proposerIsLost reports whether the proposer has been unreachable for long enough to release its proposal.
+func (c *core) proposerIsLost(now int64) bool { return now >= c.lastHeardAt+proposerLostMillis }
+
 // ineligibleReason returns why this node can't be an initial voter as proposed, or "" if it can.
 func (c *core) ineligibleReason(p *Proposal) string {
-	f, ok := p.initialVoter(c.self())
+	voter, isVoter := p.initialVoter(c.self())
 	switch {
-	case !ok:
+	case !isVoter:
 		return "a different broker now has this address"
 	case c.cfg.expect != len(p.InitialVoters):
 		return fmt.Sprintf("it expects %d brokers to form a cluster, but the proposer expects %d", c.cfg.expect,
 			len(p.InitialVoters))
-	case c.cfg.clusterID != "" && c.cfg.clusterID != p.ClusterID:
+	case !c.cfg.allowsClusterID(p.ClusterID):
 		return fmt.Sprintf("its cluster ID is %s, but the proposer's is %s", c.cfg.clusterID, p.ClusterID)
-	case c.cfg.nodeID >= 0 && c.cfg.nodeID != f.NodeID:
-		return fmt.Sprintf("its node ID is %d, but the proposer assigns %d", c.cfg.nodeID, f.NodeID)
+	case !c.cfg.allowsNodeID(voter.NodeID):
+		return fmt.Sprintf("its node ID is %d, but the proposer assigns %d", c.cfg.nodeID, voter.NodeID)
 	}
 	return ""
 }
 
+// handleCommit accepts the proposer's decision, provided that this node still supports the proposal.
 func (c *core) handleCommit(p *Proposal) response {
-	switch held := c.state.Promised; {
-	case c.state.Formed != nil && c.state.Formed.ClusterID == p.ClusterID:
+	formed := c.state.Formed
+	if formed != nil && formed.ClusterID == p.ClusterID { // this node already has the decision
 		return response{Result: resultFormed}
-	case c.state.Formed == nil && held != nil && held.Ballot == p.Ballot && !c.state.Released:
-		c.form(held.formed(c.self()))
+	}
+	if formed == nil && c.state.hasPromised(p.Ballot) && !c.state.Released {
+		c.form(c.state.Promised.formed(c.self()))
 		return response{Result: resultFormed}
 	}
 	c.recordBallot(p.Ballot)
 	return response{Result: resultNever, Seen: c.state.Seen}
 }
 
+// handleQuery reports this node's state for a proposal to a member that is waiting for the decision. release is set if
+// that member has lost the proposer.
 func (c *core) handleQuery(now int64, p *Proposal, release bool) response {
-	if f := c.state.Formed; f != nil && f.ClusterID == p.ClusterID {
-		return response{Result: resultFormed}
-	}
-	held := c.state.Promised
-	if c.state.Formed != nil {
+	if formed := c.state.Formed; formed != nil {
+		if formed.ClusterID == p.ClusterID {
+			return response{Result: resultFormed}
+		}
 		// This node may have promised to support the proposal and then joined another cluster. The other members may have
 		// formed the proposed cluster without this node.
 		return response{Result: resultNever, Seen: c.state.Seen}
 	}
-	if held == nil || held.Ballot != p.Ballot {
-		c.recordBallot(p.Ballot)
+	if !c.state.hasPromised(p.Ballot) {
+		c.recordBallot(p.Ballot) // so that a delayed promise request can't make this response untrue
 		return response{Result: resultNoPromise, Seen: c.state.Seen}
 	}
-	if release && !c.state.Released && p.Ballot.Proposer != c.self() && now >= c.lastHeardAt+proposerLostMillis {
-		c.state.Released, c.out.store = true, true
+
+	isProposer := p.Ballot.Proposer == c.self()
+	if release && !isProposer && !c.state.Released && c.proposerIsLost(now) {
+		c.release()
 	}
 	if c.state.Released {
 		return response{Result: resultNever, Seen: c.state.Seen}
@@ -135,56 +164,92 @@ func (c *core) handleQuery(now int64, p *Proposal, release bool) response {
 
 // stepPromised performs the actions that are due while this node has an outstanding promise.
 func (c *core) stepPromised(now int64) {
-	p := c.state.Promised
-	if p.Ballot.Proposer == c.self() && !c.state.Released {
-		if c.state.Decided {
-			c.sendDecision(now)
-		} else {
-			c.collectPromises(now)
-		}
-		return
+	isProposer := c.state.Promised.Ballot.Proposer == c.self()
+	switch {
+	case c.state.Released:
+		c.stepReleased(now)
+	case !isProposer:
+		c.awaitDecision(now)
+	case c.state.Decided:
+		c.sendDecision(now)
+	default:
+		c.collectPromises(now)
 	}
-	c.awaitDecision(now)
 }
 
-// awaitDecision waits for the proposer's decision, and queries the proposer after a timeout.
+// awaitDecision waits for the proposer's decision. After decisionTimeoutMillis it queries the other members, and after
+// proposerLostMillis it releases the proposal.
 func (c *core) awaitDecision(now int64) {
+	if !c.proposerIsLost(now) {
+		c.queryMembers(now)
+		return
+	}
+	c.release()
+	c.logf("the broker that proposed cluster %s is unreachable; asking the others to abandon the proposal",
+		c.state.Promised.ClusterID)
+	c.stepReleased(now)
+}
+
+// stepReleased finds out what has become of a proposal that this node has released: either the others have formed the
+// cluster, or so many have released the proposal that they never can.
+func (c *core) stepReleased(now int64) {
 	p := c.state.Promised
-	if c.state.Released {
-		for _, other := range c.peers {
-			if other.Formed && other.ClusterID == p.ClusterID {
-				// This node has rejected the proposal, but the others may have formed the cluster anyway. Try to join it. That is
-				// safe, because only a cluster with a working majority accepts a join request.
-				c.join(now)
-				return
-			}
-		}
-		c.never[c.self()] = true
-		if len(c.never) >= p.veto() {
-			c.logf("abandoned the proposal for cluster %s: the proposer is unreachable", p.ClusterID)
-			c.dropPromise()
-			c.joinOrPropose(now)
-			return
-		}
-	}
-	if now < c.lastHeardAt+decisionTimeoutMillis {
-		c.wake(c.lastHeardAt + decisionTimeoutMillis)
+	if slices.ContainsFunc(c.peers, func(other peer) bool { return other.Formed && other.ClusterID == p.ClusterID }) {
+		// Joining is safe, because only a cluster with a working majority accepts a join request.
+		c.join(now)
 		return
 	}
-	gone := now >= c.lastHeardAt+proposerLostMillis
-	if gone && !c.state.Released {
-		c.state.Released, c.out.store = true, true
-		c.logf("the broker that proposed cluster %s is unreachable; asking the others to abandon the proposal", p.ClusterID)
-		c.awaitDecision(now)
+
+	c.never[c.self()] = true
+	if len(c.never) >= p.veto() {
+		c.logf("abandoned the proposal for cluster %s: the proposer is unreachable", p.ClusterID)
+		c.dropPromise()
+		c.joinOrPropose(now)
 		return
 	}
-	if !gone {
+	c.queryMembers(now)
+}
+
+// queryMembers asks the other members about the proposal, unless this node has heard from the proposer within
+// decisionTimeoutMillis.
+func (c *core) queryMembers(now int64) {
+	if queryAt := c.lastHeardAt + decisionTimeoutMillis; now < queryAt {
+		c.wake(queryAt)
+		return
+	}
+	proposerLost := c.proposerIsLost(now)
+	if !proposerLost {
 		c.wake(c.lastHeardAt + proposerLostMillis)
 	}
+
+	p := c.state.Promised
 	c.logWaiting(now, "waiting for the outcome of the proposal for cluster %s", p.ClusterID)
 	for _, other := range c.otherInitialVoters(p) {
 		if !c.never[other.Directory] {
-			c.sendRequest(now, other, request{kind: kindQuery, Proposal: p, Release: gone})
+			c.sendRequest(now, other, request{kind: kindQuery, Proposal: p, Release: proposerLost})
+		}
+	}
+}
+
+// onQueryResponse processes a member's response to queryMembers.
+func (c *core) onQueryResponse(now int64, from peer, resp response) {
+	p := c.state.Promised
+	switch resp.Result {
+	case resultFormed:
+		// That member has the decision. A node that has released the proposal must join instead (stepReleased).
+		if !c.state.Released {
+			c.form(p.formed(c.self()))
+		}
+	case resultNoPromise:
+		// The member never promised, or it withdrew its promise because the proposal had failed. Either way, the proposal
+		// can't form a cluster.
+		c.dropPromise()
+	case resultNever:
+		// This response is final: a member that might still accept the proposal would respond with resultPromised.
+		c.never[from.Directory] = true
+	case resultPromised:
+		if from.Directory == p.Ballot.Proposer {
+			c.lastHeardAt = now
 		}
 	}
 }

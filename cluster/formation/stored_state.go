@@ -1,12 +1,12 @@
 package formation
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path"
-	"slices"
 
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/storage"
@@ -14,90 +14,140 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// loadCoreConfig builds the state machine's configuration from the data on disk.
+// loadCoreConfig builds the state machine's configuration from Config and the data on disk.
 func (f *Formation) loadCoreConfig() (coreConfig, error) {
-	c := coreConfig{nodeID: f.cfg.NodeID, clusterID: f.cfg.ClusterID, internal: f.cfg.Internal, expect: f.cfg.Expect,
-		newClusterID: NewClusterID, listens: f.cfg.Expect == 1 || f.cfg.Controller}
-	found, err := f.identity()
+	c := coreConfig{
+		nodeID:       f.cfg.NodeID,
+		clusterID:    f.cfg.ClusterID,
+		internal:     f.cfg.Internal,
+		expect:       f.cfg.Expect,
+		listens:      f.cfg.Expect == 1 || f.cfg.Controller,
+		newClusterID: NewClusterID,
+	}
+
+	identity, err := f.identity()
 	if err != nil {
 		return c, err
 	}
-	if found.NodeID >= 0 {
-		if c.nodeID >= 0 && c.nodeID != found.NodeID {
-			return c,
-				fmt.Errorf(
-					"%w: the data belongs to node %d, not %d. Use --node-id %d, omit the flag, or use another data directory",
-					ErrRejected, found.NodeID, c.nodeID, found.NodeID)
-		}
-		c.nodeID = found.NodeID
-	}
-	if found.ClusterID != "" {
-		if c.clusterID != "" && c.clusterID != found.ClusterID {
-			return c,
-				fmt.Errorf(
-					"%w: the data belongs to cluster %s, not %s. Use the stored cluster ID, or another data "+
-						"directory", ErrRejected, found.ClusterID, c.clusterID)
-		}
-		c.clusterID = found.ClusterID
+	if err := c.adoptIdentity(identity); err != nil {
+		return c, err
 	}
 	if c.state, err = f.readState(); err != nil {
 		return c, err
 	}
-	quorum, err := quorum.ReadStoredQuorum(f.cfg.FS, f.cfg.MetadataDir)
+	metadataLog, err := quorum.ReadStoredQuorum(f.cfg.FS, f.cfg.MetadataDir)
 	if err != nil {
 		return c, fmt.Errorf("cannot read the metadata log: %w", err)
 	}
-	f.hasLog = quorum.Exists
-	voters := f.cfg.InitialVoters
-	if found.DirectoryID != (storage.TopicID{}) {
-		c.state.Directory = DirectoryText(found.DirectoryID)
-	} else if i := slices.IndexFunc(voters, func(f InitialVoter) bool { return f.NodeID == c.nodeID }); i >= 0 {
-		c.state.Directory = voters[i].Directory
-	} else if c.state.Directory == "" {
-		c.state.Directory = DirectoryText(dirs.NewDirectoryID())
+
+	c.state.Directory = f.chooseDirectoryID(identity, c)
+	hasFixedVoters := len(f.cfg.InitialVoters) > 0
+	if hasFixedVoters && c.state.Formed == nil {
+		fixed := Proposal{ClusterID: c.clusterID, InitialVoters: f.cfg.InitialVoters}
+		c.state.Formed = fixed.formed(c.state.Directory)
 	}
-	if len(voters) > 0 && c.state.Formed == nil {
-		c.state.Formed = (&Proposal{ClusterID: c.clusterID, InitialVoters: voters}).formed(c.state.Directory)
-	}
+
 	switch {
-	case quorum.Exists:
-		if c.nodeID < 0 {
-			c.nodeID = defaultNodeID(c.state.Formed, quorum)
-		}
-		// The metadata log lists the voters. Keep the stored initial voters anyway, because their addresses may still be
-		// useful.
-		formed := &Formed{ClusterID: c.clusterID, NodeID: c.nodeID}
-		if before := c.state.Formed; before != nil {
-			formed.InitialVoters = before.InitialVoters
-			formed.ClusterID = or(formed.ClusterID, before.ClusterID)
-		}
-		c.state.Formed, c.withData = formed, true
-	case len(voters) == 0 && f.hadLog():
-		// The node has lost its metadata log, and with it the record of its Raft votes and of the entries that it
-		// acknowledged. It must not resume as the same voter.
-		if before := c.state.Formed; before != nil && c.nodeID < 0 {
-			c.nodeID = before.NodeID
-		}
-		c.state = state{Version: stateVersion, Directory: c.state.Directory, Seen: c.state.Seen}
-		c.expect, c.lostLog = 0, true
+	case metadataLog.Exists:
+		c.resumeWithLog(metadataLog)
+	case !hasFixedVoters && f.hadLog():
+		c.rejoinAfterLostLog()
 	case c.state.Formed != nil:
-		// The node belongs to a cluster but has no metadata log yet. It then creates one, provided that the configured
-		// node ID and cluster ID match the stored ones.
-		if c.nodeID >= 0 && c.nodeID != c.state.Formed.NodeID {
-			return c,
-				fmt.Errorf(
-					"%w: the data belongs to node %d, not %d. Use --node-id %d, omit the flag, or use another data directory",
-					ErrRejected, c.state.Formed.NodeID, c.nodeID, c.state.Formed.NodeID)
-		}
-		if c.clusterID != "" && c.clusterID != c.state.Formed.ClusterID {
-			return c,
-				fmt.Errorf(
-					"%w: the data belongs to cluster %s, not %s. Use the stored cluster ID, or another data "+
-						"directory", ErrRejected, c.state.Formed.ClusterID, c.clusterID)
-		}
-		c.withData = true
+		err = c.resumeWithoutLog()
 	}
-	return c, nil
+	return c, err
+}
+
+// adoptIdentity takes the node ID and the cluster ID from the directories, if they have them. Configured IDs must be
+// the same.
+func (c *coreConfig) adoptIdentity(stored dirs.Identity) error {
+	if stored.NodeID >= 0 {
+		if err := c.checkNodeID(stored.NodeID); err != nil {
+			return err
+		}
+		c.nodeID = stored.NodeID
+	}
+	if stored.ClusterID != "" {
+		if err := c.checkClusterID(stored.ClusterID); err != nil {
+			return err
+		}
+		c.clusterID = stored.ClusterID
+	}
+	return nil
+}
+
+func (c *coreConfig) checkNodeID(stored int32) error {
+	if c.allowsNodeID(stored) {
+		return nil
+	}
+	return fmt.Errorf("%w: the data belongs to node %d, not %d. Use --node-id %d, omit the flag, or use another data "+
+		"directory", ErrRejected, stored, c.nodeID, stored)
+}
+
+func (c *coreConfig) checkClusterID(stored string) error {
+	if c.allowsClusterID(stored) {
+		return nil
+	}
+	return fmt.Errorf("%w: the data belongs to cluster %s, not %s. Use the stored cluster ID, or another data directory",
+		ErrRejected, stored, c.clusterID)
+}
+
+// chooseDirectoryID returns the ID of the metadata directory. It is the first that exists of: the ID in the directory's
+// identity, the one in Config.InitialVoters, the one in the formation state, and a new one.
+func (f *Formation) chooseDirectoryID(stored dirs.Identity, c coreConfig) DirectoryID {
+	if stored.DirectoryID != (storage.TopicID{}) {
+		return DirectoryText(stored.DirectoryID)
+	}
+	for _, voter := range f.cfg.InitialVoters {
+		if voter.NodeID == c.nodeID {
+			return voter.Directory
+		}
+	}
+	if c.state.Directory != "" {
+		return c.state.Directory
+	}
+	return DirectoryText(dirs.NewDirectoryID())
+}
+
+// resumeWithLog configures a node that has a metadata log.
+func (c *coreConfig) resumeWithLog(metadataLog quorum.StoredQuorum) {
+	if c.nodeID < 0 {
+		c.nodeID = defaultNodeID(c.state.Formed, metadataLog)
+	}
+
+	// The metadata log lists the voters. Keep the stored initial voters anyway, because their addresses may still be
+	// useful.
+	formed := &Formed{ClusterID: c.clusterID, NodeID: c.nodeID}
+	if before := c.state.Formed; before != nil {
+		formed.InitialVoters = before.InitialVoters
+		formed.ClusterID = cmp.Or(formed.ClusterID, before.ClusterID)
+	}
+	c.state.Formed = formed
+	c.withData = true
+}
+
+// rejoinAfterLostLog configures a node that has lost its metadata log, and with it the record of its Raft votes and of
+// the entries that it acknowledged. It must not resume as the same voter, so it joins like a new node.
+func (c *coreConfig) rejoinAfterLostLog() {
+	if before := c.state.Formed; before != nil && c.nodeID < 0 {
+		c.nodeID = before.NodeID
+	}
+	c.state = state{Version: stateVersion, Directory: c.state.Directory, Seen: c.state.Seen}
+	c.expect = 0
+	c.lostLog = true
+}
+
+// resumeWithoutLog configures a node that belongs to a cluster but has no metadata log yet. The node then creates one,
+// provided that the configured node ID and cluster ID match the stored ones.
+func (c *coreConfig) resumeWithoutLog() error {
+	if err := c.checkNodeID(c.state.Formed.NodeID); err != nil {
+		return err
+	}
+	if err := c.checkClusterID(c.state.Formed.ClusterID); err != nil {
+		return err
+	}
+	c.withData = true
+	return nil
 }
 
 // hadLog reports whether the directories contain evidence that the node once had a metadata log.
@@ -150,7 +200,7 @@ func (f *Formation) writeIdentity(formed *Formed) error {
 		return nil
 	}
 	want := dirs.Identity{ClusterID: formed.ClusterID, NodeID: formed.NodeID, DirectoryID: f.Directory()}
-	if now, err := dirs.ReadIdentity(f.cfg.FS, f.cfg.MetadataDir); err == nil && now == want {
+	if stored, err := dirs.ReadIdentity(f.cfg.FS, f.cfg.MetadataDir); err == nil && stored == want {
 		return nil
 	}
 	if err := dirs.WriteIdentity(f.cfg.FS, f.cfg.MetadataDir, want); err != nil {
@@ -159,19 +209,24 @@ func (f *Formation) writeIdentity(formed *Formed) error {
 	return nil
 }
 
+// readState reads stateFile. If it doesn't exist, the result is the state of a new node.
 func (f *Formation) readState() (state, error) {
 	s := state{Version: stateVersion}
-	contents, err := vfs.ReadFile(f.cfg.FS, path.Join(f.cfg.MetadataDir, stateFile), maxStateFile)
+	name := path.Join(f.cfg.MetadataDir, stateFile)
+	contents, err := vfs.ReadFile(f.cfg.FS, name, maxStateFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
 	}
-	if err == nil {
-		if err = json.Unmarshal(contents, &s); err == nil && s.Version != stateVersion {
-			err = fmt.Errorf("unsupported format version %d; this kbroker reads only version %d", s.Version, stateVersion)
-		}
-	}
 	if err != nil {
-		return s, fmt.Errorf("%s: %w", path.Join(f.cfg.MetadataDir, stateFile), err)
+		return s, fmt.Errorf("%s: %w", name, err)
+	}
+
+	if err := json.Unmarshal(contents, &s); err != nil {
+		return s, fmt.Errorf("%s: %w", name, err)
+	}
+	if s.Version != stateVersion {
+		return s, fmt.Errorf("%s: unsupported format version %d; this kbroker reads only version %d",
+			name, s.Version, stateVersion)
 	}
 	return s, nil
 }
