@@ -83,8 +83,8 @@ type Gossip struct {
 	log  *slog.Logger
 	name string
 
-	changed    chan struct{}
-	tried      chan struct{}
+	changed    chan struct{} // see Changed
+	tried      chan struct{} // see SeedsTried
 	memberLeft chan struct{} // signals that a member has left, so that the joiner retries soon
 	updated    chan struct{} // signals that this member's metadata must be broadcast
 	skipLeave  atomic.Bool   // Run returns without broadcasting a leave message
@@ -103,11 +103,19 @@ func New(cfg Config) *Gossip {
 	}
 	var name [16]byte
 	_, _ = rand.Read(name[:]) // it never fails
+
 	return &Gossip{
-		cfg: cfg, log: cfg.Logger, name: base64.RawURLEncoding.EncodeToString(name[:]),
-		changed: make(chan struct{}, 1), tried: make(chan struct{}), memberLeft: make(chan struct{}, 1),
-		updated: make(chan struct{}, 1),
-		self:    cfg.Self, members: map[string]Member{}, departed: map[string]time.Time{}, foreign: map[string]bool{},
+		cfg:        cfg,
+		log:        cfg.Logger,
+		name:       base64.RawURLEncoding.EncodeToString(name[:]),
+		changed:    make(chan struct{}, 1),
+		tried:      make(chan struct{}),
+		memberLeft: make(chan struct{}, 1),
+		updated:    make(chan struct{}, 1),
+		self:       cfg.Self,
+		members:    map[string]Member{},
+		departed:   map[string]time.Time{},
+		foreign:    map[string]bool{},
 	}
 }
 
@@ -119,37 +127,48 @@ func gossipKey(key string) ([]byte, error) {
 // Run runs the gossip protocol until ctx is done, then broadcasts a leave message.
 func (g *Gossip) Run(ctx context.Context) error {
 	t := newTransport(ctx, g.cfg.Sockets, g.cfg.Advertise)
+	list, err := g.startMemberlist(t)
+	if err != nil {
+		return errors.Join(fmt.Errorf("gossip: %w", err), t.Shutdown())
+	}
+
+	// Each of these loops runs until ctx is done.
+	var loops sync.WaitGroup
+	loops.Go(func() { g.broadcastUpdates(ctx, list) })
+	loops.Go(func() { g.joinKnownPeers(ctx, list) })
+	loops.Go(func() { g.refreshUnformed(ctx, list) })
+	g.joinOthers(ctx, list)
+	loops.Wait()
+
+	if !g.skipLeave.Load() {
+		if err := list.Leave(leaveTimeout); err != nil {
+			g.log.Debug("timed out announcing that this node is leaving", "error", err)
+		}
+	}
+	return list.Shutdown()
+}
+
+// startMemberlist starts the transport and memberlist. Other members can then contact this one, which knows none yet.
+func (g *Gossip) startMemberlist(t *transport) (*memberlist.Memberlist, error) {
 	c := memberlist.DefaultLANConfig()
-	c.Name, c.Label, c.Transport = g.name, label, t
+	c.Name = g.name
+	c.Label = label
+	c.Transport = t
 	c.AdvertiseAddr, c.AdvertisePort = g.cfg.Advertise.Addr().String(), int(g.cfg.Advertise.Port())
-	c.TCPTimeout, c.EnableCompression = streamTimeout, false
+	c.TCPTimeout = streamTimeout
+	c.EnableCompression = false
 	c.Delegate, c.Events, c.Alive = delegate{g}, delegate{g}, delegate{g}
 	c.Logger = log.New(newLogBridge(g.log), "", 0)
 	if g.cfg.Key != "" {
 		key, err := gossipKey(g.cfg.Key)
 		if err != nil {
-			return errors.Join(fmt.Errorf("gossip: %w", err), t.Shutdown())
+			return nil, err
 		}
 		c.SecretKey = key
 	}
+
 	t.start()
-	list, err := memberlist.Create(c)
-	if err != nil {
-		return errors.Join(fmt.Errorf("gossip: %w", err), t.Shutdown())
-	}
-	var announcing sync.WaitGroup
-	announcing.Go(func() { g.broadcastUpdates(ctx, list) })
-	announcing.Go(func() { g.joinKnownPeers(ctx, list) })
-	announcing.Go(func() { g.refreshUnformed(ctx, list) })
-	g.joinOthers(ctx, list)
-	announcing.Wait()
-	if g.skipLeave.Load() {
-		return list.Shutdown()
-	}
-	if err := list.Leave(leaveTimeout); err != nil {
-		g.log.Debug("timed out announcing that this node is leaving", "error", err)
-	}
-	return list.Shutdown()
+	return memberlist.Create(c)
 }
 
 // SkipLeaveBroadcast makes Run return without broadcasting a leave message, which would take a few gossip rounds. Use
@@ -165,8 +184,8 @@ func (g *Gossip) SeedsTried() <-chan struct{} { return g.tried }
 // Members returns the other live members, one per directory ID and sorted by that ID. Members of other clusters are
 // excluded.
 func (g *Gossip) Members() []Member {
-	own := g.Self().ClusterID
-	return slices.DeleteFunc(g.All(), func(m Member) bool { return own != "" && m.ClusterID != "" && m.ClusterID != own })
+	self := g.Self()
+	return slices.DeleteFunc(g.All(), self.inDifferentCluster)
 }
 
 // All is like Members, but includes the members of other clusters.
@@ -210,7 +229,7 @@ func (g *Gossip) Update(change func(*Member)) {
 	g.mu.Lock()
 	before := g.self
 	change(&g.self)
-	for _, m := range g.members {
+	for _, m := range g.members { // this member may have just learned its cluster ID
 		g.logForeignCluster(m)
 	}
 	same := before == g.self
@@ -224,12 +243,15 @@ func (g *Gossip) Update(change func(*Member)) {
 
 // logForeignCluster logs, once per cluster ID, that the members of another cluster are ignored. mu is held.
 func (g *Gossip) logForeignCluster(m Member) {
-	own := g.self.ClusterID
-	if own == "" || m.ClusterID == "" || m.ClusterID == own || g.foreign[m.ClusterID] || len(g.foreign) >= maxMembers {
+	if !g.self.inDifferentCluster(m) {
+		return
+	}
+	if g.foreign[m.ClusterID] || len(g.foreign) >= maxMembers {
 		return
 	}
 	g.foreign[m.ClusterID] = true
-	g.log.Warn("ignoring a member of another cluster", "address", m.Gossip, "member_cluster", m.ClusterID, "cluster", own)
+	g.log.Warn("ignoring a member of another cluster",
+		"address", m.Gossip, "member_cluster", m.ClusterID, "cluster", g.self.ClusterID)
 }
 
 // delegate receives memberlist's callbacks. They run with memberlist's lock held, so they must not call memberlist.
@@ -297,22 +319,34 @@ func (d delegate) updateMember(n *memberlist.Node, joined bool) {
 // NotifyLeave is called when a member has left or is unresponsive.
 func (d delegate) NotifyLeave(n *memberlist.Node) {
 	g := d.g
-	g.mu.Lock()
-	m, known := g.members[n.Name]
-	delete(g.members, n.Name)
-	back := false // true if a newer process of the same broker has already joined
-	for _, other := range g.members {
-		back = back || other.Directory == m.Directory
-	}
-	if known && !back && len(g.departed) < maxMembers {
-		g.departed[m.Gossip] = time.Now()
-	}
-	g.mu.Unlock()
-	if !known || back {
+	m, departed := g.removeMember(n.Name)
+	if !departed {
 		return
 	}
 	// memberlist doesn't report whether the member left or stopped responding.
 	g.log.Info("gossip member left or is unresponsive", "address", m.Gossip, "node", m.NodeID)
 	wake.Signal(g.changed)
 	wake.Signal(g.memberLeft)
+}
+
+// removeMember removes a member, and reports whether its broker has departed. That isn't so if a newer process of the
+// same broker has already joined. The address of a departed broker is remembered, so that joinOthers retries it.
+func (g *Gossip) removeMember(name string) (m Member, departed bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	m, known := g.members[name]
+	if !known {
+		return m, false
+	}
+	delete(g.members, name)
+
+	for _, other := range g.members {
+		if other.Directory == m.Directory {
+			return m, false
+		}
+	}
+	if len(g.departed) < maxMembers {
+		g.departed[m.Gossip] = time.Now()
+	}
+	return m, true
 }

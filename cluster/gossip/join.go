@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 const (
@@ -42,51 +43,60 @@ const (
 type joiner struct {
 	g        *Gossip
 	list     *memberlist.Memberlist
+	backoff  time.Duration        // the wait after the next round, if that fails
 	loggedAt map[string]time.Time // when an error was last logged, by name or address
 	// seedsUnreachable is true if seed addresses are configured and no member was found at any of them in the last round.
 	seedsUnreachable bool
 }
 
-// joinOthers joins other members and retries missing ones until ctx is done.
+// joinOthers joins other members and retries missing ones until ctx is done. It closes g.tried after the first round.
 func (g *Gossip) joinOthers(ctx context.Context, list *memberlist.Memberlist) {
-	j := &joiner{g: g, list: list, loggedAt: map[string]time.Time{}}
-	tried := sync.OnceFunc(func() { close(g.tried) })
-	defer tried()
-	pause := initialBackoff
+	j := &joiner{g: g, list: list, backoff: initialBackoff, loggedAt: map[string]time.Time{}}
+	markTried := sync.OnceFunc(func() { close(g.tried) })
+	defer markTried()
+
 	for {
-		missing := j.round(ctx)
-		tried()
-		noMembers := g.size() == 0
-		wait := resolveInterval
-		switch {
-		case noMembers && len(g.cfg.Join) > 0:
-			wait, pause = pause, min(2*pause, maxBackoff)
-		case missing:
-			pause = max(pause, missingBackoff)
-			wait, pause = pause, min(2*pause, maxBackoff)
-		default:
-			pause = initialBackoff
-		}
-		if j.seedsUnreachable && g.Self().Formed {
-			wait = min(wait, maxSeedBackoff)
-		}
-		timer := time.NewTimer(wait)
-		select {
-		case <-ctx.Done():
-			timer.Stop()
+		anyFailed := j.round(ctx)
+		markTried()
+		if !j.sleep(ctx, j.nextWait(anyFailed)) {
 			return
-		case <-timer.C:
-		case <-g.memberLeft:
-			timer.Stop()
-			pause = missingBackoff
-			timer.Reset(maxSeedBackoff)
-			select {
-			case <-ctx.Done():
-				timer.Stop()
-				return
-			case <-timer.C:
-			}
 		}
+	}
+}
+
+// nextWait returns the time until the next round, and updates the backoff. anyFailed is the result of the last round.
+func (j *joiner) nextWait(anyFailed bool) (wait time.Duration) {
+	isAlone := j.g.size() == 0 && len(j.g.cfg.Join) > 0
+	switch {
+	case isAlone:
+		wait = j.backoff
+		j.backoff = min(2*wait, maxBackoff)
+	case anyFailed:
+		wait = max(j.backoff, missingBackoff)
+		j.backoff = min(2*wait, maxBackoff)
+	default:
+		wait = resolveInterval
+		j.backoff = initialBackoff
+	}
+
+	if j.seedsUnreachable && j.g.Self().Formed {
+		return min(wait, maxSeedBackoff)
+	}
+	return wait
+}
+
+// sleep waits until the next round, which starts early if a member leaves. It returns false if ctx is done first.
+func (j *joiner) sleep(ctx context.Context, wait time.Duration) bool {
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-timer.C:
+		return true
+	case <-j.g.memberLeft:
+		j.backoff = missingBackoff
+		return wake.Sleep(ctx, maxSeedBackoff)
 	}
 }
 
@@ -96,70 +106,78 @@ func (g *Gossip) size() int {
 	return len(g.members)
 }
 
-// round makes one join attempt at every target address. It reports whether any attempt failed.
-func (j *joiner) round(ctx context.Context) (missing bool) {
-	targets, unresolved := j.targets(ctx)
-	var (
-		wait   sync.WaitGroup
-		mu     sync.Mutex
-		failed = unresolved
-		slots  = make(chan struct{}, maxConcurrentJoins)
-	)
-	for _, address := range targets {
+// round makes one join attempt at every target address. It reports whether any attempt or DNS lookup failed.
+func (j *joiner) round(ctx context.Context) (anyFailed bool) {
+	seeds, anyFailed := j.resolveSeeds(ctx)
+
+	var attempts sync.WaitGroup
+	var mu sync.Mutex // guards anyFailed and j.loggedAt
+	slots := make(chan struct{}, maxConcurrentJoins)
+	for _, address := range j.targets(seeds) {
 		slots <- struct{}{}
-		wait.Go(func() {
+		attempts.Go(func() {
 			defer func() { <-slots }()
 			if ctx.Err() != nil {
 				return
 			}
+			// Join exchanges the member lists, so one reachable address is enough to find all members.
 			if _, err := j.list.Join([]string{address}); err != nil {
 				mu.Lock()
-				failed = true
+				anyFailed = true
 				j.logJoinFailure(address, err)
 				mu.Unlock()
 			}
 		})
 	}
-	wait.Wait()
-	return failed
+	attempts.Wait()
+	return anyFailed
 }
 
-// targets returns the addresses to try: the resolved seeds and the addresses of departed members, excluding current
-// members.
-func (j *joiner) targets(ctx context.Context) (addresses []string, unresolved bool) {
-	found := map[string]bool{}
+// resolveSeeds returns the set of addresses that the --join list resolves to.
+func (j *joiner) resolveSeeds(ctx context.Context) (seeds map[string]bool, anyFailed bool) {
+	seeds = map[string]bool{}
 	for _, name := range j.g.cfg.Join {
-		resolved, err := j.g.resolve(ctx, name)
+		addresses, err := j.g.resolve(ctx, name)
 		if err != nil {
-			unresolved = true
+			anyFailed = true
 			if j.shouldLog(name) {
 				j.g.log.Warn("a --join host name does not resolve yet", "name", name, "error", err)
 			}
 		}
-		for _, address := range resolved {
-			found[address] = true
+		for _, address := range addresses {
+			seeds[address] = true
 		}
 	}
+	return seeds, anyFailed
+}
+
+// targets returns the addresses to try: the seeds and the addresses of departed members, excluding this member and the
+// current ones. It also updates j.seedsUnreachable.
+func (j *joiner) targets(seeds map[string]bool) []string {
 	g := j.g
 	g.mu.Lock()
-	j.seedsUnreachable = len(g.cfg.Join) > 0 && !found[g.cfg.Advertise.String()]
-	for _, m := range g.members {
-		j.seedsUnreachable = j.seedsUnreachable && !found[m.Gossip]
-	}
+	defer g.mu.Unlock()
+
+	targets := maps.Clone(seeds)
 	for address, since := range g.departed {
 		if time.Since(since) > departedRetention {
 			delete(g.departed, address)
 			continue
 		}
-		found[address] = true
+		targets[address] = true
 	}
+
+	own := g.cfg.Advertise.String()
+	delete(targets, own)
+	seedIsMember := seeds[own]
 	for _, m := range g.members {
-		delete(found, m.Gossip)
+		delete(targets, m.Gossip)
+		seedIsMember = seedIsMember || seeds[m.Gossip]
 	}
-	g.mu.Unlock()
-	delete(found, g.cfg.Advertise.String())
-	addresses = slices.Sorted(maps.Keys(found))
-	return addresses[:min(len(addresses), maxTargets)], unresolved
+	j.seedsUnreachable = len(g.cfg.Join) > 0 && !seedIsMember
+
+	sorted := slices.Sorted(maps.Keys(targets))
+	return sorted[:min(len(sorted), maxTargets)]
 }
 
 // resolve returns all addresses of a HOST:PORT.

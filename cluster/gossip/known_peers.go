@@ -60,10 +60,10 @@ const refreshInterval = time.Second
 // broadcast can miss a member. A new node and its controller then couldn't reach each other until memberlist's next
 // periodic exchange with the right member, which may take minutes.
 func (g *Gossip) refreshUnformed(ctx context.Context, list *memberlist.Memberlist) {
-	for pause := refreshInterval; wake.Sleep(ctx, pause); {
+	for backoff := refreshInterval; wake.Sleep(ctx, backoff); {
 		unformed := slices.DeleteFunc(g.Members(), func(m Member) bool { return m.Formed })
 		if len(unformed) == 0 || !g.Self().Formed {
-			pause = refreshInterval
+			backoff = refreshInterval
 			continue
 		}
 		var attempts sync.WaitGroup
@@ -71,6 +71,6 @@ func (g *Gossip) refreshUnformed(ctx context.Context, list *memberlist.Memberlis
 			attempts.Go(func() { g.joinPeer(ctx, list, Peer{NodeID: m.NodeID, Address: m.Gossip}) })
 		}
 		attempts.Wait()
-		pause = min(2*pause, maxBackoff)
+		backoff = min(2*backoff, maxBackoff)
 	}
 }

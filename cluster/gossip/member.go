@@ -35,6 +35,11 @@ type Member struct {
 	Gossip string
 }
 
+// inDifferentCluster reports whether both members have a cluster ID, and the IDs differ.
+func (m Member) inDifferentCluster(other Member) bool {
+	return m.ClusterID != "" && other.ClusterID != "" && m.ClusterID != other.ClusterID
+}
+
 // The encoded metadata consists of a version byte, the 16-byte directory ID, varints for the node ID, Expect, flags,
 // load and start time, and length-prefixed strings for the cluster ID, internal address, rack and version. Varints
 // for DeletedEarlyBytes and Formation follow, without trailing zeros. Later versions may append fields. Strings are
