@@ -1,5 +1,5 @@
-// Package broker assembles a broker from its components. Start performs these steps in order, because each depends on
-// the previous ones:
+// Package broker assembles a broker from its components. Start (start.go) performs these steps in order, because each
+// depends on the previous ones:
 //
 //  1. Bind the addresses, so that a port in use is reported before anything is written.
 //  2. Start the HTTP server. Liveness probes succeed from then on, but readiness probes still fail.
@@ -12,7 +12,7 @@
 //     topics of --topic, and apply the file of --setup.
 //  8. Open the Kafka port. From then on, produce requests succeed.
 //
-// Stop works in the opposite order, so that no write is acknowledged while it could still be lost:
+// Stop (stop.go) works in the opposite order, so that no write is acknowledged while it could still be lost:
 //
 //  1. Mark the broker as not ready. In a cluster, transfer partition leadership to other brokers.
 //  2. Stop reading requests, and wait until appended records are committed and acknowledged.
@@ -115,32 +115,33 @@ type Options struct {
 }
 
 // componentLoggers lists the loggers other than root: one per component, named after its package.
-var componentLoggers = []string{"broker", "cluster", "groupcoord", "handlers", "httpapi", "peers", "sharecoord",
-	"storage",
-	"txncoord", "wire"}
+var componentLoggers = []string{
+	"broker", "cluster", "groupcoord", "handlers", "httpapi", "peers", "sharecoord", "storage", "txncoord", "wire",
+}
 
 // Run runs a broker until ctx is done or a component fails. Cancellation isn't an error, even during startup. The log
 // argument must have all levels enabled, because the broker does its own filtering, with a level that can change at run
 // time.
 func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, options Options) error {
 	b, err := StartWith(ctx, cfg, log, options)
+	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
+		logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root).Info("broker stopped during startup")
+		return nil
+	}
 	if err != nil {
-		if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
-			logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root).Info("broker stopped during startup")
-			return nil
-		}
 		return err
 	}
-	log = b.log
+
 	select {
 	case <-ctx.Done():
-		log.Info("stopping")
-	case <-b.failed.Done():
+		b.log.Info("stopping")
+	case <-b.failed.Done(): // Stop returns the component's error
 	}
+
 	if err := b.Stop(); err != nil {
 		return err
 	}
-	log.Info("stopped")
+	b.log.Info("stopped")
 	return nil
 }
 

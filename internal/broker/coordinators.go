@@ -44,9 +44,11 @@ func (s *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	c := &s.coordinators
 	c.dial = dial
 	host := coord.HostOf(s.broker.options.Clock)
+
 	c.groups = groupcoord.New(host, groupConfig(s.broker.cfg.Static), s.broker.loggers.Logger("groupcoord"),
 		groupcoord.ImageTopics(s.node.Image, s.broker.cfg.Static, s.broker.cfg.NodeID))
 	c.groups.SetReadBarrier(s.node.AwaitLatestMetadata)
+
 	c.local = &txncoord.LocalMarkers{
 		Partition: func(tp storage.TopicPartition) (txncoord.MarkerPartition, error) {
 			p, err := s.node.Partition(tp.Topic, tp.Partition)
@@ -61,11 +63,13 @@ func (s *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	}
 	c.markers = txncoord.NewClusterMarkers(s.broker.cfg.NodeID, c.local, s.leadershipOf,
 		s.newPeerClient(interbroker.Config{}))
-	var own txncoord.OwnMarkers
+
 	// If own is set, the transaction coordinator omits some records from __transaction_state, which saves fsyncs. The
 	// drawback concerns downgrades: kbroker's first release can't reconstruct the omitted records after a crash. So own is
 	// not set if the data is on disk and fsync is disabled, where the saving would be small.
-	if dial == nil && (s.broker.cfg.InMemory() || s.broker.cfg.Durability == config.DurabilityFsync) {
+	var own txncoord.OwnMarkers
+	standalone := dial == nil
+	if standalone && (s.broker.cfg.InMemory() || s.broker.cfg.Durability == config.DurabilityFsync) {
 		own = c.local
 	}
 	c.transactions = txncoord.New(txnConfig(s.broker.cfg.Static), s.broker.loggers.Logger("txncoord"), txncoord.Deps{
@@ -75,15 +79,17 @@ func (s *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 		Own:         own,
 		Host:        host,
 	})
+
 	c.queries = s.newPeerClient(interbroker.Config{})
 	var coordinator txncoord.Coordinator = c.transactions
 	if s.carryover != nil {
 		s.clientHandler = reset.NewClientHandler(s.carryover, s.node, c.transactions, s.broker.log)
 		coordinator = s.clientHandler.Transactions()
 	}
-	c.admission = txncoord.NewAdmission(s.broker.cfg.NodeID, coordinator, func(partition int32) (int32, bool) {
+	coordinatorOf := func(partition int32) (node int32, ok bool) {
 		return s.leaderOf(storage.TopicPartition{Topic: txncoord.StateTopic, Partition: partition})
-	}, c.queries, coord.Host{})
+	}
+	c.admission = txncoord.NewAdmission(s.broker.cfg.NodeID, coordinator, coordinatorOf, c.queries, coord.Host{})
 }
 
 // newPeerClient creates a client for requests to other brokers. It is closed with the coordinators. Responses arrive in
@@ -124,6 +130,7 @@ func (s *state) startCoordinators() {
 	c := &s.coordinators
 	c.maxBatchBytes = metadata.NewTopicSetting(s.node.Settings(), "max.message.bytes", config.Layers.Int)
 	offsets, transactions := s.coordinatorTopic(groupcoord.OffsetsTopic), s.coordinatorTopic(txncoord.StateTopic)
+
 	// fresh is true if the partitions in a delta were just created. It is false for the first delta, which lists the
 	// existing partitions.
 	fresh := false
@@ -137,6 +144,7 @@ func (s *state) startCoordinators() {
 		fresh = true
 	})
 	s.node.OnLeaseEnd(c.groups.LeaseEnded)
+
 	c.groups.Runtime().AwaitLoads()
 	c.transactions.Runtime().AwaitLoads()
 }

@@ -148,22 +148,29 @@ func (s *state) diskBudget() int64 {
 	return s.broker.cfg.DiskBudget
 }
 
+// openStorage locks the data directories and reads their checkpoints.
 func (s *state) openStorage(ctx context.Context) error {
 	if err := s.confirmRestore(ctx); err != nil {
 		return err
 	}
-	idle, unsynced := maxIdleFiles, 0
-	if n, known := listen.MaxOpenFiles(); known {
-		idle, unsynced = min(idle, max(1, n/idleFileShare)), max(1, n-n/freeFileShare)
+
+	idleFiles, unsyncedFiles := maxIdleFiles, 0
+	if descriptors, known := listen.MaxOpenFiles(); known {
+		idleFiles = min(idleFiles, max(1, descriptors/idleFileShare))
+		unsyncedFiles = max(1, descriptors-descriptors/freeFileShare)
 	}
-	m, err := dirs.OpenManager(ctx, dirs.ManagerConfig{
-		FS: s.fs, Dirs: s.dirs, ClusterID: s.clusterID(), NodeID: s.broker.cfg.NodeID,
+
+	manager, err := dirs.OpenManager(ctx, dirs.ManagerConfig{
+		FS:                   s.fs,
+		Dirs:                 s.dirs,
+		ClusterID:            s.clusterID(),
+		NodeID:               s.broker.cfg.NodeID,
 		Logger:               s.broker.loggers.Logger("storage"),
 		NowMillis:            s.broker.options.Clock.NowMillis,
 		RecoveryThreads:      s.broker.cfg.Static.Int("num.recovery.threads.per.data.dir"),
-		MaxOpenFiles:         idle,
+		MaxOpenFiles:         idleFiles,
 		BootID:               s.diskBootID(),
-		MaxUnsyncedFiles:     unsynced,
+		MaxUnsyncedFiles:     unsyncedFiles,
 		LazyDirs:             s.membership == nil && s.layout().Single(),
 		Replicated:           s.membership != nil,
 		ProducerExpiryMillis: s.broker.cfg.Static.Long("producer.id.expiration.ms"),
@@ -172,7 +179,8 @@ func (s *state) openStorage(ctx context.Context) error {
 	if err != nil {
 		return dataDirProblem(err)
 	}
-	s.manager = m
+	s.manager = manager
+
 	// After a reset nothing is reserved, and the open listeners keep the function that the first state has set.
 	s.broker.reserved.OnFewDescriptors(s.broker.releaseDescriptors)
 	return nil

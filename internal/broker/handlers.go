@@ -10,42 +10,66 @@ import (
 	"github.com/kbroker/kbroker/internal/broker/security"
 )
 
-// newHandlers creates the coordinators and the request handlers.
+// newHandlers creates the coordinators and the request handlers. The coordinators load their shards later, in serve.
 func (s *state) newHandlers() {
-	reqCtx, stop := context.WithCancel(context.Background())
+	b := s.broker
+	requestCtx, stop := context.WithCancel(context.Background())
 	s.stopReqs = stop
+
 	s.newCoordinators(s.membership.dialer())
 	s.newShareStates()
 	s.newSharePartitions()
-	s.newLinks(reqCtx)
+	s.newLinks(requestCtx)
+
 	h := &handlers.Handlers{
-		NodeID: s.broker.cfg.NodeID, Metadata: s.node, Partitions: partitions{s.node}, Replicas: s.node, Groups: s.groups,
-		ConsumerGroups: s.groups, ShareGroups: s.groups, StreamsGroups: s.groups,
-		ShareStates: &s.shareStates, ShareCoordinator: s.shareStates.served(),
-		SharePartitions: s.sharePartitions.service,
-		ProducerIDs:     s.node,
-		Transactions:    s.transactions, Admission: s.admission, Markers: s.local,
-		Endpoints: s.broker.endpoints, Static: s.broker.cfg.Static, Log: s.broker.loggers.Logger("handlers"),
-		Loggers: s.broker.loggers, Now: time.Now,
-		WallMillis:    s.broker.options.Clock.NowMillis,
-		ClampReplicas: s.broker.cfg.ClampReplicas, LogDirs: s.logDirs, Quorum: s.node.Quorum,
+		NodeID:        b.cfg.NodeID,
+		Static:        b.cfg.Static,
+		ClampReplicas: b.cfg.ClampReplicas,
+		Endpoints:     b.endpoints,
+		Context:       requestCtx,
+		Log:           b.loggers.Logger("handlers"),
+		Loggers:       b.loggers,
+		Now:           time.Now,
+		WallMillis:    b.options.Clock.NowMillis,
+
+		Metadata:       s.node,
+		Partitions:     partitions{s.node},
+		Replicas:       s.node,
+		ProducerIDs:    s.node,
+		Quorum:         s.node.Quorum,
 		DescribeQuorum: s.node.DescribeQuorum,
-		Context:        reqCtx, Links: s.links, StaticUsers: s.broker.cfg.Users(),
-		Authorizer: security.NewAuthorizer(s.broker.cfg.Static, s.node),
+		LogDirs:        s.logDirs,
+		Links:          s.links,
+
+		Groups:           s.groups,
+		ConsumerGroups:   s.groups,
+		ShareGroups:      s.groups,
+		StreamsGroups:    s.groups,
+		ShareStates:      &s.shareStates,
+		ShareCoordinator: s.shareStates.served(),
+		SharePartitions:  s.sharePartitions.service,
+		Transactions:     s.transactions,
+		Admission:        s.admission,
+		Markers:          s.local,
+
+		StaticUsers: b.cfg.Users(),
+		Authorizer:  security.NewAuthorizer(b.cfg.Static, s.node),
 	}
-	h.Ingest = s.broker.ingest()
+	h.Ingest = b.ingest()
 	h.DiskLimit = s.node.DiskLimit()
+
 	if s.membership != nil {
 		h.CatchUp = s.node.CatchUp
 	}
-	if tokens := security.NewTokens(s.broker.cfg.Static, s.node, s.broker.log); tokens != nil {
+	if tokens := security.NewTokens(b.cfg.Static, s.node, b.log); tokens != nil {
 		s.tokens = tokens.Index
 		h.Tokens = tokens.Index
-		s.running.Go(func() error { return tokens.RemoveExpired(reqCtx) })
+		s.running.Go(func() error { return tokens.RemoveExpired(requestCtx) })
 	}
 	if s.carryover != nil {
 		s.resumeClients(h)
 	}
+
 	h.Init()
 	s.handlers = h
 }

@@ -13,41 +13,8 @@ import (
 // startHTTP opens the HTTP port and the schema registry's port, unless they are disabled. Request metrics are collected
 // in either case.
 func (b *Broker) startHTTP(ctx context.Context) error {
-	budgets := []httpapi.Budget{{Name: "requests", State: func() (used, limit int64) {
-		if !b.up.Load() {
-			return 0, 0
-		}
-		s := b.server.Stats()
-		return s.FrameMemoryInUse, s.FrameMemory
-	}}}
-	if b.cfg.InMemory() {
-		budgets = append(budgets, httpapi.Budget{Name: "records", State: func() (used, limit int64) {
-			if live := b.live(); live != nil {
-				used = live.memory.fs.Used()
-			}
-			return used, memoryBudget(b.cfg)
-		}})
-	}
-	var controlAPI http.Handler
-	if b.cfg.Control {
-		controlAPI = b.options.wrapAPI(b.Control().Handler())
-	}
-	guard := security.NewHTTPGuard(b.cfg, b.authorizer)
-	b.newRegistry(guard)
-	metrics := b.view.Metrics()
-	b.http = httpapi.New(httpapi.Deps{
-		Version: b.cfg.Version, Ready: b.serving, Cluster: b.view,
-		Topics: metrics, Groups: metrics, Connections: metrics, Disk: metrics, Cleaner: metrics, Transactions: metrics,
-		EndsElsewhere: func(p []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
-			return b.current.Load().remoteEndOffsets(p)
-		},
-		Budgets: budgets, Advertised: b.endpoints, AdvertisedAtRunTime: b.cfg.AdvertisedAtRunTime,
-		Redpanda: b.redpandaAdmin(),
-		Control:  controlAPI, Console: b.consoleHandler(), Registry: b.registry.forHTTP(), Guard: guard,
-		Links: b.linksForHTTP(guard), Backup: b.backupHandler(guard), Self: b.view.Self(),
-		Logger: b.loggers.Logger("httpapi"),
-		Tier:   b.tierHandler(guard), Scrub: scrubAPI{b},
-	})
+	b.newHTTPServer()
+
 	httpCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stopHTTP = stop
 	if b.cfg.HTTP != "" {
@@ -64,6 +31,65 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 		}
 	}
 	return b.serveRegistry(ctx, httpCtx)
+}
+
+// newHTTPServer creates the schema registry and the HTTP server. Both exist before the node does, and outlive a reset,
+// so they look up the current state for each request.
+func (b *Broker) newHTTPServer() {
+	var controlAPI http.Handler
+	if b.cfg.Control {
+		controlAPI = b.options.wrapAPI(b.Control().Handler())
+	}
+	guard := security.NewHTTPGuard(b.cfg, b.authorizer)
+	b.newRegistry(guard)
+
+	metrics := b.view.Metrics()
+	b.http = httpapi.New(httpapi.Deps{
+		Version: b.cfg.Version,
+		Ready:   b.serving,
+		Cluster: b.view,
+		Self:    b.view.Self(),
+		Guard:   guard,
+		Logger:  b.loggers.Logger("httpapi"),
+
+		Topics: metrics, Groups: metrics, Connections: metrics, Disk: metrics, Cleaner: metrics, Transactions: metrics,
+		Budgets: b.memoryBudgets(),
+		EndsElsewhere: func(p []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
+			return b.current.Load().remoteEndOffsets(p)
+		},
+
+		Advertised:          b.endpoints,
+		AdvertisedAtRunTime: b.cfg.AdvertisedAtRunTime,
+
+		Redpanda: b.redpandaAdmin(),
+		Control:  controlAPI,
+		Console:  b.consoleHandler(),
+		Registry: b.registry.forHTTP(),
+		Links:    b.linksForHTTP(guard),
+		Backup:   b.backupHandler(guard),
+		Tier:     b.tierHandler(guard),
+		Scrub:    scrubAPI{b},
+	})
+}
+
+// memoryBudgets lists the budgets for the metrics: that of requests, and that of an in-memory broker's records.
+func (b *Broker) memoryBudgets() []httpapi.Budget {
+	budgets := []httpapi.Budget{{Name: "requests", State: func() (used, limit int64) {
+		if !b.up.Load() {
+			return 0, 0
+		}
+		stats := b.server.Stats()
+		return stats.FrameMemoryInUse, stats.FrameMemory
+	}}}
+	if b.cfg.InMemory() {
+		budgets = append(budgets, httpapi.Budget{Name: "records", State: func() (used, limit int64) {
+			if live := b.live(); live != nil {
+				used = live.memory.fs.Used()
+			}
+			return used, memoryBudget(b.cfg)
+		}})
+	}
+	return budgets
 }
 
 // redpandaAdmin returns the handlers of Redpanda's Admin API.

@@ -19,20 +19,18 @@ func (b *Broker) Kill() error {
 }
 
 func (b *Broker) kill() {
-	b.operator.leave()
-	b.ready.Store(false)
-	// The lock is never released, so that no reset can replace the state after this point.
-	b.stateLock <- struct{}{}
-	b.reserved.Release()
-	s := b.current.Load()
+	s := b.beginStop()
+
 	b.stopWire()
 	s.stopBrokers()
 	s.membership.disconnect()
 	b.stopHTTP()
+
 	// The connections are already closed, so the responses to parked requests reach no client.
 	s.completeParked()
 	s.end()
 	_ = b.components.Wait() // errors don't matter for a killed broker
+
 	b.encryption.Close()
 	s.abandon()
 }

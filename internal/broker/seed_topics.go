@@ -30,21 +30,27 @@ func (s *state) awaitSeedBrokers(ctx context.Context) {
 	_ = s.node.AwaitImage(ctx, s.enoughSeedBrokers)
 }
 
+// enoughSeedBrokers reports whether awaitSeedBrokers may return.
 func (s *state) enoughSeedBrokers(img *metadata.Image) bool {
-	active := 0
+	unfenced := 0
 	for _, info := range img.Brokers() {
 		if !info.Fenced {
-			active++
+			unfenced++
 		}
 	}
-	formed := s.membership.formed
+
 	// In a new cluster, wait for all initial voters. After a restart, formed.Voters is empty, so there is no such wait.
-	if len(formed.InitialVoters) > 0 && active < len(formed.Voters) {
+	formed := s.membership.formed
+	if len(formed.InitialVoters) > 0 && unfenced < len(formed.Voters) {
 		return false
 	}
-	missing := slices.ContainsFunc(s.broker.cfg.Topics, func(t config.SeedTopic) bool { return img.Topic(t.Name) == nil })
-	return !missing || active >= min(metadata.DefaultReplicas(img, s.broker.cfg.Static),
-		max(s.membership.cfg.BootstrapExpect, len(formed.Voters)))
+
+	isMissing := func(t config.SeedTopic) bool { return img.Topic(t.Name) == nil }
+	if !slices.ContainsFunc(s.broker.cfg.Topics, isMissing) {
+		return true
+	}
+	expectedBrokers := max(s.membership.cfg.BootstrapExpect, len(formed.Voters))
+	return unfenced >= min(metadata.DefaultReplicas(img, s.broker.cfg.Static), expectedBrokers)
 }
 
 // seedAttempts is how often the creation of a topic is attempted while the active controller keeps changing.

@@ -38,10 +38,11 @@ func (s *state) applySetupAtStart(ctx context.Context, before *metadata.Image) e
 	target := s.setupTarget(before)
 	for {
 		err := b.setup.Apply(ctx, target)
-		switch {
-		case err == nil || ctx.Err() != nil:
+		if err == nil || ctx.Err() != nil {
 			return ctx.Err()
-		case s.membership == nil || b.failed.Err() != nil || !setup.IsTransient(err):
+		}
+		otherBrokersMayHelp := s.membership != nil && setup.IsTransient(err)
+		if !otherBrokersMayHelp || b.failed.Err() != nil {
 			return fmt.Errorf("setup: %w", err)
 		}
 		b.log.Warn("waiting for other brokers to apply the setup file; start them, or restart without --setup", "error", err)

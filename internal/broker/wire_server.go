@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// newWireServer creates the server for clients, which is the last component.
+// newWireServer creates the server for clients, which is the last component. It has no listeners until startWire.
 func (b *Broker) newWireServer(ctx context.Context) error {
 	limits, err := b.wireLimits(ctx, config.Layers{Static: b.cfg.Static})
 	if err != nil {
@@ -20,10 +20,15 @@ func (b *Broker) newWireServer(ctx context.Context) error {
 	}
 	release := b.cfg.Static.KafkaVersion()
 	b.server = wire.New(wire.Config{
-		APIs: handlers.WireAPIsOf(release), VersionHint: handlers.VersionHint(release),
-		Handle: b.handle, Limits: limits, Logger: b.loggers.Logger("wire"),
-		Observe: b.http.Observe, Admit: b.admit,
+		APIs:        handlers.WireAPIsOf(release),
+		VersionHint: handlers.VersionHint(release),
+		Handle:      b.handle,
+		Limits:      limits,
+		Logger:      b.loggers.Logger("wire"),
+		Observe:     b.http.Observe,
+		Admit:       b.admit,
 	})
+
 	s := b.current.Load()
 	b.use(s)
 	b.watchNode(s.node)
@@ -31,26 +36,28 @@ func (b *Broker) newWireServer(ctx context.Context) error {
 	return nil
 }
 
-// startWire opens the Kafka listeners.
+// startWire opens the Kafka ports that bindPorts has bound, and serves their connections.
 func (b *Broker) startWire(ctx context.Context) error {
 	reserved := b.reserved
-	b.reserved = nil
-	bound, err := reserved.Open()
+	b.reserved = nil // Open takes the sockets over even if it fails, so Stop must not release them
+	listeners, err := reserved.Open()
 	if err != nil {
 		return err
 	}
-	for i := range bound {
-		bound[i].SASL = b.saslServers[bound[i].Name]
-		bound[i].Net = b.encryption.Encrypt(bound[i].Name, bound[i].Net)
+	for i := range listeners {
+		l := &listeners[i]
+		l.SASL = b.saslServers[l.Name]
+		l.Net = b.encryption.Encrypt(l.Name, l.Net)
 	}
-	b.listeners = bound
+	b.listeners = listeners
+
 	wireCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stopWire = stop
 	b.runSASL(wireCtx)
 	b.injectFaults(wireCtx)
 	b.components.Go(func() error { return b.encryption.Run(wireCtx) })
 	b.components.Go(func() error {
-		err := b.server.Serve(wireCtx, bound)
+		err := b.server.Serve(wireCtx, listeners)
 		if errors.Is(err, wire.ErrServed) { // Stop was called before Serve
 			return nil
 		}
