@@ -99,33 +99,51 @@ func (d *gossipDiscovery) locate(ctx context.Context, c *formation.Config) error
 }
 
 func (d *gossipDiscovery) start(ctx context.Context, s *state) {
-	f := s.membership.formation
-	known, clusterID := f.Known()
 	var err error
 	if d.known, err = formation.OpenKnownPeers(s.metadataFS, s.metadataDir, d.cfg.Join); err != nil {
 		d.log.Warn("cannot read the last known addresses of the other nodes; using only --join", "error", err)
 	}
+
+	// This is what the others see until form has returned. A node with data is a member of its cluster from the start.
+	f := s.membership.formation
+	nodeID, clusterID := f.Known()
+	self := gossip.Member{
+		Directory:     f.Directory(),
+		NodeID:        nodeID,
+		ClusterID:     clusterID,
+		Formed:        f.HasData(),
+		Expect:        f.Expect(),
+		Internal:      d.internalAddress,
+		Rack:          s.broker.cfg.Static.String("broker.rack"),
+		Version:       s.broker.cfg.Version,
+		StartedMillis: time.Now().UnixMilli(),
+	}
+
 	d.gossip = gossip.New(gossip.Config{
-		Sockets: d.sockets, Advertise: d.gossipAddress, Key: string(d.cfg.Key), Join: d.cfg.Join, Resolver: d.resolver,
-		Peers: d.known.List, Logger: d.log,
-		Self: gossip.Member{
-			Directory: f.Directory(), NodeID: known, ClusterID: clusterID, Formed: f.HasData(), Expect: f.Expect(),
-			Internal: d.internalAddress, Rack: s.broker.cfg.Static.String("broker.rack"), Version: s.broker.cfg.Version,
-			StartedMillis: time.Now().UnixMilli(),
-		},
+		Sockets:   d.sockets,
+		Advertise: d.gossipAddress,
+		Key:       string(d.cfg.Key),
+		Join:      d.cfg.Join,
+		Peers:     d.known.List,
+		Resolver:  d.resolver,
+		Self:      self,
+		Logger:    d.log,
 	})
 	s.running.Go(func() error { return d.gossip.Run(ctx) })
 }
 
 func (d *gossipDiscovery) form(ctx context.Context, s *state) (*formation.Formed, error) {
-	d.log.Info("looking for the cluster", "gossip", d.gossipAddress.String(), "internal", d.internalAddress, "encrypted",
-		d.cfg.Key != "", "join", d.cfg.Join)
+	d.log.Info("looking for the cluster",
+		"gossip", d.gossipAddress.String(), "internal", d.internalAddress, "encrypted", d.cfg.Key != "", "join", d.cfg.Join)
 	formed, err := d.runFormation(ctx, s.membership.formation)
 	if err != nil {
 		return nil, err
 	}
-	d.gossip.Update(func(own *gossip.Member) {
-		own.NodeID, own.ClusterID, own.Formed = formed.NodeID, formed.ClusterID, true
+
+	// From now on, new nodes may send their join requests to this one.
+	d.gossip.Update(func(self *gossip.Member) {
+		self.NodeID, self.ClusterID = formed.NodeID, formed.ClusterID
+		self.Formed = true
 	})
 	s.broker.view.SetMembers(d.members)
 	return formed, nil
@@ -134,33 +152,39 @@ func (d *gossipDiscovery) form(ctx context.Context, s *state) (*formation.Formed
 func (d *gossipDiscovery) reportLoad(ctx context.Context, n *cluster.Node) error {
 	ticker := time.NewTicker(loadInterval)
 	defer ticker.Stop()
+
+	d.publishLoad(n)
 	for {
-		img := n.Image()
-		load := uint32(0)
-		for _, name := range img.TopicNames() {
-			for _, p := range img.Topic(name).Partitions {
-				if p.Leader == n.NodeID() {
-					load++
-				}
-			}
+		d.rememberPeers(n.Image())
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-d.gossip.Changed():
+		case <-ticker.C:
+			d.publishLoad(n)
 		}
-		deleted := n.DiskStats().EarlyDroppedBytes
-		d.gossip.Update(func(s *gossip.Member) {
-			s.Load = load
-			s.DeletedEarlyBytes = deleted
-			s.ClusterID, s.Formation = cmp.Or(s.ClusterID, img.ClusterID), img.FormationDigest()
-		})
-		for due := false; !due; {
-			d.rememberPeers(n.Image())
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-d.gossip.Changed():
-			case <-ticker.C:
-				due = true
+	}
+}
+
+// publishLoad updates the fields of this broker's gossip metadata that come from the node.
+func (d *gossipDiscovery) publishLoad(n *cluster.Node) {
+	img := n.Image()
+	leaderships := uint32(0)
+	for _, name := range img.TopicNames() {
+		for _, p := range img.Topic(name).Partitions {
+			if p.Leader == n.NodeID() {
+				leaderships++
 			}
 		}
 	}
+
+	deletedEarly := n.DiskStats().EarlyDroppedBytes
+	d.gossip.Update(func(self *gossip.Member) {
+		self.Load = leaderships
+		self.DeletedEarlyBytes = deletedEarly
+		self.ClusterID = cmp.Or(self.ClusterID, img.ClusterID)
+		self.Formation = img.FormationDigest()
+	})
 }
 
 // rememberPeers stores the addresses of the other nodes for the next startup.

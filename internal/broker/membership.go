@@ -60,100 +60,154 @@ func (s *state) bindMembership(ctx context.Context) error {
 	if s.broker.cfg.Cluster == nil {
 		return nil
 	}
-	m := &membership{cfg: s.broker.cfg.Cluster, log: s.broker.loggers.Logger("cluster"), started: make(chan struct{}),
-		stopDiscovery: func() {}, stopPeers: func() {}}
-	if c := s.broker.options.Cluster; c != nil {
-		m.discovery, m.internal, m.dial = staticDiscovery{c}, c.Listener, c.Dial
+	m := &membership{
+		cfg:           s.broker.cfg.Cluster,
+		log:           s.broker.loggers.Logger("cluster"),
+		started:       make(chan struct{}),
+		stopDiscovery: func() {},
+		stopPeers:     func() {},
+	}
+
+	if inProcess := s.broker.options.Cluster; inProcess != nil {
+		m.discovery = staticDiscovery{inProcess}
+		m.internal = inProcess.Listener
+		m.dial = inProcess.Dial
 	} else {
 		d := &gossipDiscovery{cfg: m.cfg, log: m.log, resolver: s.broker.options.Resolver}
 		internal, err := d.bind(ctx)
 		if err != nil {
 			return err
 		}
-		m.discovery, m.internal, m.dial = d, internal, listen.DialFrom(m.cfg.Internal)
+		m.discovery = d
+		m.internal = internal
+		m.dial = listen.DialFrom(m.cfg.Internal)
 	}
 	s.membership = m
 	return nil
 }
 
 // startMembership determines this broker's node ID and cluster ID. It blocks until the broker has joined or
-// bootstrapped a cluster, without a timeout.
+// bootstrapped a cluster, without a timeout. It does nothing for a standalone broker.
 func (s *state) startMembership(ctx context.Context) error {
 	m := s.membership
 	if m == nil {
 		return nil
 	}
-	identity := formation.Config{
-		FS: s.metadataFS, MetadataDir: s.metadataDir, DataDirs: s.dirs, NodeID: s.broker.cfg.NodeID,
-		ClusterID: s.broker.cfg.ClusterID,
-		Expect:    m.cfg.BootstrapExpect, Controller: s.broker.cfg.Static.ControllerOnly(), Logger: m.log,
+
+	formationConfig := s.formationConfig()
+	if err := m.discovery.locate(ctx, &formationConfig); err != nil {
+		return err
+	}
+	m.address = formationConfig.Internal
+	m.host, _, _ = net.SplitHostPort(m.address)
+	if names := listen.LocalListeners(s.broker.cfg.Listeners, m.host); len(names) > 0 {
+		m.log.Warn("remote clients can't connect because this broker listens on loopback only; pass --listen 0.0.0.0:PORT",
+			"listeners", names, "brokers_come_to", m.host)
+	}
+
+	if err := s.formCluster(ctx, formationConfig); err != nil {
+		return err
+	}
+	if s.replaces { // after a reset, the broker already knows its node ID and cluster ID
+		return nil
+	}
+	if err := s.broker.setIdentity(m.formed); err != nil {
+		return err
+	}
+	m.log.Info("joined the cluster", "cluster", m.formed.ClusterID, "node", m.formed.NodeID)
+	return nil
+}
+
+// formationConfig returns the configuration of package formation, except for what discovery.locate fills in.
+func (s *state) formationConfig() formation.Config {
+	m, cfg := s.membership, s.broker.cfg
+	return formation.Config{
+		FS:          s.metadataFS,
+		MetadataDir: s.metadataDir,
+		DataDirs:    s.dirs,
+		NodeID:      cfg.NodeID,
+		ClusterID:   cfg.ClusterID,
+		Expect:      m.cfg.BootstrapExpect,
+		Controller:  cfg.Static.ControllerOnly(),
+		Logger:      m.log,
+		// m.peers doesn't exist yet: it needs the directory ID, which formation reads.
 		Call: func(ctx context.Context, address string, request []byte) ([]byte, error) {
 			return m.peers.CallAddress(ctx, address, request)
 		},
 	}
-	if err := m.discovery.locate(ctx, &identity); err != nil {
-		return err
-	}
-	m.address = identity.Internal
-	m.host, _, _ = net.SplitHostPort(m.address)
-	if names := listen.LocalListeners(s.broker.cfg.Listeners, m.host); len(names) > 0 {
-		m.log.Warn(
-			"remote clients can't connect because this broker listens on loopback only; pass --listen 0.0.0.0:PORT",
-			"listeners", names, "brokers_come_to", m.host)
-	}
+}
+
+// formCluster starts discovery and the internal port, and returns once this node has resumed in, joined or bootstrapped
+// a cluster. The result is in membership.formed.
+func (s *state) formCluster(ctx context.Context, cfg formation.Config) error {
+	m := s.membership
+
 	// Lock the metadata directory here, because the cluster bootstrap reads and writes it before dirs.Manager takes its
 	// own lock.
 	lock, err := s.lockMetadata()
 	if err != nil {
 		return err
 	}
-	unlock := func() {
-		if lock != nil {
-			// The error is ignored, because the lock is released at process exit anyway.
-			_ = lock.Close()
-			lock = nil
-		}
-	}
-	defer unlock()
-	f, err := formation.Open(identity)
-	if err != nil {
+	// The error is ignored, because the lock is released at process exit anyway.
+	defer func() { _ = lock.Close() }()
+
+	if m.formation, err = formation.Open(cfg); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
-	m.formation = f
-	s.broker.view.SetFormation(f)
+	s.broker.view.SetFormation(m.formation)
+
+	if err := s.newPeers(); err != nil {
+		return err
+	}
+	s.serveMembership(ctx)
+
+	m.formed, err = m.discovery.form(ctx, s)
+	if errors.Is(err, formation.ErrRejected) {
+		return fmt.Errorf("cluster: %w", err)
+	}
+	return err
+}
+
+// newPeers creates the client and server for the internal port.
+func (s *state) newPeers() error {
+	m, f := s.membership, s.membership.formation
 	isBroker, err := security.BrokerCertificates(s.broker.cfg, m.log)
 	if err != nil {
 		return err
 	}
-	if m.peers, err = peers.New(peers.Config{
+
+	m.peers, err = peers.New(peers.Config{
 		NodeID:    func() int32 { id, _ := f.Identity(); return id },
 		ClusterID: func() string { _, id := f.Identity(); return id },
-		Directory: f.Directory(), Instance: quorum.InstanceOf(s.incarnation), Replaced: m.replaced,
-		Key: []byte(m.cfg.Key), CertFile: m.cfg.CertFile, KeyFile: m.cfg.KeyFile, CAFile: m.cfg.CAFile, Address: m.addressOf,
-		IsBroker: isBroker, Logger: s.broker.loggers.Logger("peers"), Dial: m.dial,
-	}); err != nil {
+		Directory: f.Directory(),
+		Instance:  quorum.InstanceOf(s.incarnation),
+		Replaced:  m.replaced,
+		Key:       []byte(m.cfg.Key),
+		CertFile:  m.cfg.CertFile,
+		KeyFile:   m.cfg.KeyFile,
+		CAFile:    m.cfg.CAFile,
+		IsBroker:  isBroker,
+		Address:   m.addressOf,
+		Dial:      m.dial,
+		Logger:    s.broker.loggers.Logger("peers"),
+	})
+	if err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
+
+	// Each handler takes its own requests, and passes the others on: backups, the schema registry, the membership.
 	m.peers.SetHandler(backupCalls{registryCalls{m, s.broker.registry.service}, s.broker})
-	s.serveMembership(ctx)
-	if m.formed, err = m.discovery.form(ctx, s); err != nil {
-		if errors.Is(err, formation.ErrRejected) {
-			return fmt.Errorf("cluster: %w", err)
-		}
+	return nil
+}
+
+// setIdentity puts the node ID and cluster ID that formation has determined into the broker's configuration.
+func (b *Broker) setIdentity(formed *formation.Formed) (err error) {
+	if b.cfg, err = b.cfg.WithNodeID(formed.NodeID); err != nil {
 		return err
 	}
-	unlock()
-	// After a reset, the broker already knows its node ID and cluster ID.
-	if s.replaces {
-		return nil
-	}
-	if s.broker.cfg, err = s.broker.cfg.WithNodeID(m.formed.NodeID); err != nil {
-		return err
-	}
-	s.broker.cfg.ClusterID = cmp.Or(m.formed.ClusterID, s.broker.cfg.ClusterID)
-	s.broker.endpoints.SetNodeID(s.broker.cfg.NodeID)
-	s.broker.view.SetConfig(s.broker.cfg)
-	m.log.Info("joined the cluster", "cluster", m.formed.ClusterID, "node", m.formed.NodeID)
+	b.cfg.ClusterID = cmp.Or(formed.ClusterID, b.cfg.ClusterID)
+	b.endpoints.SetNodeID(b.cfg.NodeID)
+	b.view.SetConfig(b.cfg)
 	return nil
 }
 
@@ -162,9 +216,12 @@ func (s *state) startMembership(ctx context.Context) error {
 func (s *state) serveMembership(ctx context.Context) {
 	m := s.membership
 	discoveryCtx, stopDiscovery := context.WithCancel(context.WithoutCancel(ctx))
-	peersCtx, stopPeers := context.WithCancel(context.WithoutCancel(ctx))
-	m.stopDiscovery, m.stopPeers, m.served = stopDiscovery, stopPeers, make(chan struct{})
+	m.stopDiscovery = stopDiscovery
 	m.discovery.start(discoveryCtx, s)
+
+	peersCtx, stopPeers := context.WithCancel(context.WithoutCancel(ctx))
+	m.stopPeers = stopPeers
+	m.served = make(chan struct{})
 	internal := m.internal
 	m.internal = nil
 	failed := make(chan error, 1)
@@ -174,6 +231,7 @@ func (s *state) serveMembership(ctx context.Context) {
 			failed <- err
 		}
 	}()
+
 	// Make the broker fail if the internal port fails. On shutdown, this goroutine exits without waiting for the port to
 	// close, because the node still sends its last messages over that port.
 	s.running.Go(func() error {
@@ -191,15 +249,18 @@ func (m *membership) configure(s *state, c *cluster.Config) {
 	if m == nil {
 		return
 	}
-	c.Transport, c.Instance = m.peers, m.peers.Instance()
+	c.Transport = m.peers
+	c.Instance = m.peers.Instance()
+	c.Internal = m.address
+	c.Directory = m.formation.Directory()
+	c.Voters = m.formed.Voters
+	c.JoinedExisting = m.formed.JoinedExisting()
+	c.Discovered = m.discovered
+	c.Endpoints = listen.RegisteredEndpoints(s.broker.cfg.Listeners, m.host, s.broker.boundPort)
 	if !c.Static.ControllerOnly() {
 		c.DialReplica = m.peers.Dial
 		c.DisconnectClients = func() { s.broker.server.DisconnectAll() }
 	}
-	c.Discovered = m.discovered
-	c.Voters, c.Internal, c.Directory = m.formed.Voters, m.address, m.formation.Directory()
-	c.JoinedExisting = m.formed.JoinedExisting()
-	c.Endpoints = listen.RegisteredEndpoints(s.broker.cfg.Listeners, m.host, s.broker.boundPort)
 }
 
 // setNode starts routing other brokers' requests to the node.
@@ -230,12 +291,13 @@ func (m *membership) dialer() func(ctx context.Context, node int32) (net.Conn, e
 
 // leave notifies the other brokers that this one is leaving, unless all of them are stopping too.
 func (m *membership) leave() {
-	if m != nil {
-		if n := m.node.Load(); n != nil && n.AllBrokersStopping() {
-			m.discovery.skipLeaveBroadcast()
-		}
-		m.stopDiscovery()
+	if m == nil {
+		return
 	}
+	if n := m.node.Load(); n != nil && n.AllBrokersStopping() {
+		m.discovery.skipLeaveBroadcast()
+	}
+	m.stopDiscovery()
 }
 
 // stop closes what is still open. All other components must have stopped.
@@ -275,14 +337,21 @@ func (m *membership) Raft(from int32, message []byte) {
 
 // Call handles another broker's request.
 func (m *membership) Call(ctx context.Context, from int32, request []byte) []byte {
-	if len(request) > 0 && formation.Kind(request[0]) >= formation.FirstKind &&
-		formation.Kind(request[0]) <= formation.LastKind {
+	if isFormationRequest(request) {
 		return m.formation.HandleRequest(ctx, request)
 	}
 	if n := m.node.Load(); n != nil {
 		return n.Call(ctx, from, request)
 	}
 	return nil
+}
+
+func isFormationRequest(request []byte) bool {
+	if len(request) == 0 {
+		return false
+	}
+	kind := formation.Kind(request[0])
+	return kind >= formation.FirstKind && kind <= formation.LastKind
 }
 
 // Lost notifies the node that another broker's process has exited.
@@ -346,15 +415,18 @@ func (m *membership) replaced(node int32, directory [16]byte) bool {
 // memberOf returns the gossip member with the given node ID. Two members can have the same node ID if a replaced
 // process is still running, for example because it was paused. memberOf then returns the one that is registered and
 // unfenced. If neither is, it returns the most recently started process, which is about to register.
-func memberOf(members []gossip.Member, node int32, registered *metadata.BrokerInfo) (found gossip.Member) {
+func memberOf(members []gossip.Member, node int32, registered *metadata.BrokerInfo) (latest gossip.Member) {
+	isUnfenced := registered != nil && !registered.Fenced
 	for _, m := range members {
-		switch {
-		case m.NodeID != node || !m.Formed || m.Internal == "":
-		case registered != nil && !registered.Fenced && registered.Directory == m.Directory:
+		if m.NodeID != node || !m.Formed || m.Internal == "" {
+			continue
+		}
+		if isUnfenced && registered.Directory == m.Directory {
 			return m
-		case found.Internal == "" || m.StartedMillis > found.StartedMillis:
-			found = m
+		}
+		if latest.Internal == "" || m.StartedMillis > latest.StartedMillis {
+			latest = m
 		}
 	}
-	return found
+	return latest
 }
