@@ -107,12 +107,15 @@ func (c *Client) linkTo(node int32) *link {
 			least, fewest = l, n
 		}
 	}
-	if least == nil || fewest > 0 && len(c.byNode[node]) < c.cfg.Connections {
-		least = &link{c: c, node: node, more: make(chan struct{}, 1)}
-		c.byNode[node] = append(c.byNode[node], least)
-		c.links.Go(least.run)
+	atLimit := len(c.byNode[node]) >= c.cfg.Connections
+	if least != nil && (fewest == 0 || atLimit) {
+		return least
 	}
-	return least
+
+	added := &link{c: c, node: node, more: make(chan struct{}, 1)}
+	c.byNode[node] = append(c.byNode[node], added)
+	c.links.Go(added.run)
+	return added
 }
 
 // Close closes all connections. Requests in flight fail with errClosed. Close returns when all goroutines have exited.

@@ -210,7 +210,10 @@ func (c *conn) fits(f frame) bool { return fits(len(c.queue), c.bytes, f.size())
 
 // fits reports whether a queue has capacity for another message. An empty queue accepts a message of any size.
 func fits(queued, bytes, size int) bool {
-	return queued == 0 || queued < maxQueuedMessages && bytes+size <= maxQueuedBytes
+	if queued == 0 {
+		return true
+	}
+	return queued < maxQueuedMessages && bytes+size <= maxQueuedBytes
 }
 
 func (c *conn) putLocked(f frame) {

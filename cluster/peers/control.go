@@ -252,6 +252,14 @@ type inboundCalls struct {
 	bytes       int
 }
 
+// fits reports whether another request may be handled now. If there is no other, it may have any size. mu is held.
+func (s *inboundCalls) fits(size int) bool {
+	if s.calls == 0 {
+		return true
+	}
+	return s.calls < maxServedCalls && s.bytes+size <= maxServedBytes
+}
+
 // readRequests passes a connection's requests to the handler, which handles them concurrently.
 func (p *Peers) readRequests(c *conn) {
 	s := &inboundCalls{}
@@ -261,7 +269,7 @@ func (p *Peers) readRequests(c *conn) {
 			return errMalformedFrame
 		}
 		s.mu.Lock()
-		for s.calls >= maxServedCalls || s.calls > 0 && s.bytes+len(b) > maxServedBytes {
+		for !s.fits(len(b)) {
 			s.hasCapacity.Wait()
 		}
 		s.calls++

@@ -160,7 +160,10 @@ func (p *Peers) probe(id int32, n *node) {
 		address, done := n.reachedAt, n.exited
 		p.mu.Unlock()
 		for _, wait := range probeDelays() {
-			if done || wait > 0 && !p.sleep(wait, nil) {
+			if done {
+				break
+			}
+			if wait > 0 && !p.sleep(wait, nil) {
 				break
 			}
 			established, err := p.connect(p.ctx, address, probe, id)

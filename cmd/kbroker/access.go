@@ -137,8 +137,7 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	}
 	var usable []endpoint
 	for _, e := range all {
-		if a.protocol != nil && e.protocol == *a.protocol ||
-			a.protocol == nil && e.protocol.SASL() == (a.credentials != nil) {
+		if a.canUse(e.protocol) {
 			usable = append(usable, e)
 		}
 	}
@@ -153,6 +152,15 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 		return nil, errors.New("no listener of the cluster uses SASL authentication. Omit --user")
 	}
 	return nil, errors.New("every listener of the cluster requires authentication. Pass --user or --command-config")
+}
+
+// canUse reports whether a listener's security protocol is the requested one. If none was requested, the listener must
+// use SASL exactly if there are credentials.
+func (a access) canUse(protocol config.Protocol) bool {
+	if a.protocol != nil {
+		return protocol == *a.protocol
+	}
+	return protocol.SASL() == (a.credentials != nil)
 }
 
 // protocolOf returns the security protocol of a listener. If the command's configuration defines the listener, the

@@ -158,7 +158,9 @@ func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, l
 	if err != nil {
 		return err
 	}
-	in.listenersUnknown = in.listenersUnknown || len(args) > 0 && isDefault(cfg, "listen")
+	if len(args) > 0 && isDefault(cfg, "listen") {
+		in.listenersUnknown = true
+	}
 	address, err := brokerURL(cfg, args)
 	if err != nil {
 		return err

@@ -65,7 +65,8 @@ const rootExample = `  # Run a broker on localhost:9092, with its data in ./kbro
 func (p program) commandFor(args []string) *cobra.Command {
 	flags := brokerFlags()
 	flags.SetOutput(io.Discard)
-	if flags.Parse(args) == nil && flags.NArg() == 0 {
+	onlyBrokerFlags := flags.Parse(args) == nil && flags.NArg() == 0
+	if onlyBrokerFlags {
 		return p.brokerCommand(brokerFlags())
 	}
 	return p.root()
@@ -136,7 +137,8 @@ func groupConnectionFlags(clients []*cobra.Command) {
 	}
 }
 
-// serve runs the broker.
+// serve loads the configuration from the flags, the environment and the files, and runs the broker until ctx is done.
+// In the program, p.runBroker calls broker.Run.
 func (p program) serve(ctx context.Context, cmd *cobra.Command) error {
 	cfg, err := sources.Load(cmd.Flags())
 	if err != nil {

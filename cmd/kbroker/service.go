@@ -100,7 +100,7 @@ func environmentValue(s string) (value, rest string) {
 			return b.String() + more, rest
 		case quote == 0 && c == '\n':
 			return strings.TrimRight(b.String(), " \t\r"), s[i+1:]
-		case c == '\\' && i+1 < len(s) && (quote == 0 || quote == '"' && strings.IndexByte("\"\\`$\n", s[i+1]) >= 0):
+		case c == '\\' && i+1 < len(s) && canEscape(quote, s[i+1]):
 			i++
 			if s[i] != '\n' {
 				b.WriteByte(s[i])
@@ -110,4 +110,16 @@ func environmentValue(s string) (value, rest string) {
 		}
 	}
 	return strings.TrimRight(b.String(), " \t\r"), ""
+}
+
+// canEscape reports whether a backslash escapes c. quote is the quote that both are inside of, or 0 for none.
+func canEscape(quote, c byte) bool {
+	switch quote {
+	case 0:
+		return true
+	case '"':
+		return strings.IndexByte("\"\\`$\n", c) >= 0
+	default:
+		return false
+	}
 }

@@ -79,7 +79,9 @@ func (p program) resolveTier(cmd *cobra.Command, action tier.Action) error {
 		return err
 	}
 	var response broker.TierResponse
-	if json.Unmarshal(raw.body, &response) != nil || raw.status != http.StatusOK && response.Error == "" {
+	decodeErr := json.Unmarshal(raw.body, &response)
+	failedWithoutReason := raw.status != http.StatusOK && response.Error == ""
+	if decodeErr != nil || failedWithoutReason {
 		return fmt.Errorf("%s responded with HTTP %d. It is not a kbroker HTTP endpoint, or its version is too old",
 			client.url, raw.status)
 	}

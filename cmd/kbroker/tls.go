@@ -31,7 +31,12 @@ func clientTLS(cfg *config.Config, address string) *tls.Config {
 
 // schemeOf returns the URL scheme of a broker's HTTP listener, from the address or else from --http-tls.
 func schemeOf(cfg *config.Config, address string) string {
-	if strings.HasPrefix(address, encryptedHTTP) || cfg.TLS().HTTP && !strings.HasPrefix(address, plainHTTP) {
+	switch {
+	case strings.HasPrefix(address, encryptedHTTP):
+		return encryptedHTTP
+	case strings.HasPrefix(address, plainHTTP):
+		return plainHTTP
+	case cfg.TLS().HTTP:
 		return encryptedHTTP
 	}
 	return plainHTTP

@@ -78,7 +78,9 @@ func (o *operator) States() []control.BrokerState {
 func (o *operator) change(do func() error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.exiting || o.down == nil && !o.b.ready.Load() {
+	// A broker that the operator has taken down isn't ready either, but must accept being started again.
+	notReady := o.down == nil && !o.b.ready.Load()
+	if o.exiting || notReady {
 		return errStopped
 	}
 	err := do()

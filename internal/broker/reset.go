@@ -188,7 +188,8 @@ func (s *swap) EndOffsets() map[storage.TopicPartition]int64 { return s.endOffse
 func (s *swap) Close(next reset.Location, crash bool) {
 	// Skip flushing when simulating a crash. Also skip it when the files on disk are about to be discarded, because they
 	// are read again only if the reset is rolled back.
-	if crash || next == reset.NoData && !s.b.cfg.InMemory() {
+	discardsFiles := next == reset.NoData && !s.b.cfg.InMemory()
+	if crash || discardsFiles {
 		s.old.abandon()
 		return
 	}

@@ -105,9 +105,11 @@ func OwnAddress(ctx context.Context, join []string) netip.Addr {
 			continue
 		}
 		ip := p.Addr().Unmap()
-		switch {
-		case ip.IsLoopback() || ip.IsLinkLocalUnicast() || !ip.IsGlobalUnicast():
-		case best.IsLoopback() || ip.Is4() && !best.Is4():
+		if !ip.IsGlobalUnicast() { // for example, a loopback or link-local address
+			continue
+		}
+		isFirstIPv4 := ip.Is4() && !best.Is4()
+		if best.IsLoopback() || isFirstIPv4 {
 			best = ip.WithZone("")
 		}
 	}

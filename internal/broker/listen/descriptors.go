@@ -38,7 +38,9 @@ func withDescriptorRelease(l net.Listener, releaseFiles func()) net.Listener {
 
 func (l descriptorFreeingListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
-	if errors.Is(err, syscall.EMFILE) || err == nil && descriptorOf(c) >= l.scarce {
+	noneLeft := errors.Is(err, syscall.EMFILE)
+	fewLeft := err == nil && descriptorOf(c) >= l.scarce
+	if noneLeft || fewLeft {
 		l.releaseFiles()
 	}
 	return c, err

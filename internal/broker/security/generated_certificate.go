@@ -15,13 +15,18 @@ import (
 
 // generateCertificate generates a certificate for this machine if one is needed and none is configured.
 func (e *Encryption) generateCertificate() error {
-	if e.tlsFlags.CertFile != "" || !e.tlsFlags.On && !(e.tlsFlags.HTTP && !e.hasStore()) {
+	if e.tlsFlags.CertFile != "" {
+		return nil
+	}
+	httpNeedsOne := e.tlsFlags.HTTP && !e.hasStore()
+	if !e.tlsFlags.On && !httpNeedsOne {
 		return nil
 	}
 	// A key in ssl.keystore.key takes precedence on the Kafka listeners, so a generated certificate would be unused.
 	if e.cfg.InMemory() && !e.tlsFlags.HTTP && e.cfg.Static.IsSet(tlskeys.KeystoreKey) {
 		return nil
 	}
+
 	dir := e.cfg.DataDirs[0]
 	if e.cfg.InMemory() {
 		var err error
@@ -35,6 +40,7 @@ func (e *Encryption) generateCertificate() error {
 	if err != nil {
 		return err
 	}
+
 	generated, err := tlskeys.Generate(dir, CertificateNames(e.cfg), time.Now())
 	if err != nil {
 		return err

@@ -124,14 +124,16 @@ func (l saslSettings) mechanisms() ([]string, error) {
 		}
 		return names, nil
 	}
+
 	var names []string
-	users := len(l.cfg.Users())+len(l.cfg.ImageUsers()) > 0
+	hasUsers := len(l.cfg.Users())+len(l.cfg.ImageUsers()) > 0
 	for _, name := range knownMechanisms {
-		_, found, err := l.jaas(name)
+		_, hasJAASConfig, err := l.jaas(name)
 		if err != nil {
 			return nil, err
 		}
-		if found || users && name != oauth.Name {
+		servesUsers := hasUsers && name != oauth.Name // OAUTHBEARER has no passwords
+		if hasJAASConfig || servesUsers {
 			names = append(names, name)
 		}
 	}

@@ -38,8 +38,9 @@ func (n tlsValidatingNode) Do(ctx context.Context, op metadata.Operation) (any, 
 	}
 	var named []string // listeners whose key configs the request changes
 	for i, r := range alter.Resources {
-		if r.Resource.Type != metadata.ResourceBroker || r.Resource.Name != strconv.Itoa(int(n.nodeID)) ||
-			i < len(alter.LocalErrors) && alter.LocalErrors[i] != nil {
+		isThisBroker := r.Resource.Type == metadata.ResourceBroker && r.Resource.Name == strconv.Itoa(int(n.nodeID))
+		alreadyRejected := i < len(alter.LocalErrors) && alter.LocalErrors[i] != nil
+		if !isThisBroker || alreadyRejected {
 			continue
 		}
 		layers := n.Image().Layers(n.static, n.nodeID, "")

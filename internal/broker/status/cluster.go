@@ -262,7 +262,10 @@ func (m statusBuilder) behind() string {
 	if m.quorum.LeaderID < 0 {
 		return noController
 	}
-	if b := m.img.Broker(m.self); b != nil && !b.Active() || b == nil && m.img.Controller(m.self) == nil {
+	broker := m.img.Broker(m.self)
+	inactive := broker != nil && !broker.Active()
+	unregistered := broker == nil && m.img.Controller(m.self) == nil
+	if inactive || unregistered {
 		return "this node is fenced, shutting down or not registered"
 	}
 	outOfSync := 0

@@ -53,8 +53,11 @@ func (m Metrics) EachPartition(fn func(httpapi.Partition)) {
 
 func (m Metrics) Brokers() []httpapi.Broker {
 	node, known := m.view.Known()
+	if !known {
+		return nil
+	}
 	// Wait for the live state only on a broker. A dedicated controller (a node without client listeners) never has one.
-	if !known || m.view.source.Live() == nil && len(m.view.cfg.Load().Listeners) > 0 {
+	if m.view.source.Live() == nil && len(m.view.cfg.Load().Listeners) > 0 {
 		return nil
 	}
 	var all []httpapi.Broker
