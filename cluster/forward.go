@@ -252,8 +252,11 @@ func (n *Node) handleCall(ctx context.Context, request []byte) (a controllerResp
 	case callScrub:
 		result, err = n.handleScrubCall(body)
 	case callStopping:
+		if n.lifecycle == nil {
+			return a, fmt.Errorf("%w: this node is not a broker of a cluster", errBadCall)
+		}
 		var other stoppingBroker
-		if err := json.Unmarshal(body, &other); err != nil || n.lifecycle == nil {
+		if err := json.Unmarshal(body, &other); err != nil {
 			return a, fmt.Errorf("%w: %w", errBadCall, err)
 		}
 		n.recordStoppingBroker(other)
