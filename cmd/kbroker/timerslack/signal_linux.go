@@ -13,6 +13,8 @@ import (
 )
 
 // The signal handler reads these constants through go_asm.h.
+//
+//nolint:unused // the linter doesn't read assembly
 const (
 	sysPrctl      = unix.SYS_PRCTL
 	setTimerSlack = unix.PR_SET_TIMERSLACK
