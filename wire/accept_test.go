@@ -1,12 +1,14 @@
 package wire
 
 import (
+	"fmt"
 	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestAccept_CONN_18_connections_beyond_the_limit_wait(t *testing.T) {
@@ -16,11 +18,11 @@ func TestAccept_CONN_18_connections_beyond_the_limit_wait(t *testing.T) {
 	a, b := s.dial(), s.dial()
 	a.want(a.send(2, apiVersions()))
 	b.want(b.send(2, apiVersions()))
+
 	third := s.dial()
 	id := third.send(2, apiVersions())
-	if n := s.Stats().Connections; n != 2 {
-		t.Errorf("%d connections", n)
-	}
+	expect.Equal(t, "open connections with a limit of 2", s.Stats().Connections, 2)
+
 	_ = a.nc.Close()
 	third.want(id)
 }
@@ -33,16 +35,16 @@ func TestAccept_CONN_18_connections_per_address_are_limited(t *testing.T) {
 	first.want(first.send(2, apiVersions()))
 	s.dial().wantClosed()
 	first.want(first.send(2, apiVersions()))
-	if n := s.Stats().ConnectionsRejected; n != 1 {
-		t.Errorf("%d refused", n)
-	}
+	expect.Equal(t, "rejected connections with a limit of 1", s.Stats().ConnectionsRejected, 1)
+
 	limits.MaxConnectionsPerIPOverrides = map[netip.Addr]int{netip.MustParseAddr("127.0.0.1"): 2}
 	s.SetLimits(limits)
 	second := s.dial()
 	second.want(second.send(2, apiVersions()))
 	s.dial().wantClosed()
+
 	_ = first.nc.Close()
-	eventually(t, "the place is free", func() bool { return s.Stats().Connections == 1 })
+	s.awaitConnections(1)
 	again := s.dial()
 	again.want(again.send(2, apiVersions()))
 }
@@ -57,15 +59,15 @@ func TestAccept_CFGB_18_listeners_have_their_own_limits(t *testing.T) {
 	for _, c := range []struct {
 		listener        string
 		ofListener, all int
-		room            bool
+		want            bool
 	}{
 		{"A", 1, 9, true}, {"A", 2, 2, false}, {"A", 0, 10, false}, {"B", 9, 9, true}, {"B", 0, 10, false},
 		{"C", 0, 0, false}, {"other", 9, 9, true},
 	} {
-		if got := l.hasCapacity(c.listener, c.ofListener, c.all); got != c.room {
-			t.Errorf("%s with %d of %d connections has room: %t", c.listener, c.ofListener, c.all, got)
-		}
+		what := fmt.Sprintf("capacity of listener %s with %d of all %d connections", c.listener, c.ofListener, c.all)
+		expect.Equal(t, what, l.hasCapacity(c.listener, c.ofListener, c.all), c.want)
 	}
+
 	s := New(Config{Handle: func(*Request) {}, Limits: limits})
 	now := time.Unix(1000, 0)
 	s.clock = func() time.Time { return now }
@@ -74,17 +76,16 @@ func TestAccept_CFGB_18_listeners_have_their_own_limits(t *testing.T) {
 	for _, c := range []struct {
 		listener string
 		own      *creationRate
-		atOnce   int
+		burst    int
 		wait     time.Duration
 	}{{"A", &a, 20, 500 * time.Millisecond}, {"B", &b, 79, 100 * time.Millisecond}} {
-		for i := range c.atOnce + 1 {
+		for i := range c.burst + 1 {
 			want := time.Duration(0)
-			if i == c.atOnce {
+			if i == c.burst {
 				want = c.wait
 			}
-			if got := s.recordConnection(Listener{Name: c.listener}, c.own); got != want {
-				t.Errorf("connection %d of %s waits %v, want %v", i, c.listener, got, want)
-			}
+			got := s.recordConnection(Listener{Name: c.listener}, c.own)
+			expect.Equal(t, fmt.Sprintf("delay after connection %d of listener %s", i, c.listener), got, want)
 		}
 	}
 }
@@ -98,11 +99,9 @@ func TestAccept_CONN_18_connection_creation_is_rate_limited(t *testing.T) {
 		now = now.Add(r.record(now, windows, 10))
 	}
 	if took := now.Sub(began); took < 90*time.Second || took > 110*time.Second {
-		t.Errorf("1000 connections took %v", took)
+		t.Errorf("time for 1000 connections at 10 per second: got %v, want 90s to 110s", took)
 	}
-	if w := r.record(now, windows, 0); w != 0 {
-		t.Errorf("unbounded, but waited %v", w)
-	}
+	expect.Equal(t, "delay without a rate limit", r.record(now, windows, 0), 0)
 }
 
 // Connections from an address that exceeds its rate are closed after a delay (Config.Admit).
@@ -117,14 +116,13 @@ func TestAccept_QUOTA_01_connections_above_the_rate_are_closed_after_a_delay(t *
 			}})
 		first := s.dial()
 		first.want(first.send(2, apiVersions()))
+
 		began := time.Now()
 		s.dial().wantClosed()
-		if took := time.Since(began); took != 800*time.Millisecond {
-			t.Errorf("ended after %v", took)
-		}
-		if st := s.Stats(); st.Connections != 1 || st.ConnectionsRejected != 1 {
-			t.Errorf("%+v", st)
-		}
+		expect.Equal(t, "time until the connection above the rate is closed", time.Since(began), 800*time.Millisecond)
+		expect.Equal(t, "open connections", s.Stats().Connections, 1)
+		expect.Equal(t, "rejected connections", s.Stats().ConnectionsRejected, 1)
+
 		third := s.dial()
 		third.want(third.send(2, apiVersions()))
 	})
@@ -142,6 +140,7 @@ func TestAccept_CONN_18_a_lower_limit_closes_idle_connections(t *testing.T) {
 	for _, c := range clients[:2] {
 		c.want(c.send(2, apiVersions()))
 	}
+
 	limits.MaxConnections = 2
 	s.SetLimits(limits)
 	for _, c := range clients[2:] {

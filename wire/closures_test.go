@@ -5,34 +5,19 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// syncLog is a log that a test can read while the server writes to it.
-type syncLog struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *syncLog) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *syncLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
-
-func startLogging(t *testing.T, limits Limits) (*running, *syncLog) {
+func startLogging(t *testing.T, limits Limits) (*running, *testkit.Output) {
 	t.Helper()
-	log := &syncLog{}
+	log := &testkit.Output{}
 	return startConfig(t, Config{
 		APIs: table(), Limits: limits, Logger: slog.New(slog.NewTextHandler(log, nil)),
 		VersionHint: func(key, version int16) string { return fmt.Sprintf("Hint for %d/%d", key, version) },
@@ -68,18 +53,15 @@ func TestClosures_have_their_reason_in_the_log_and_the_list(t *testing.T) {
 			c := s.dial()
 			tc.send(c)
 			c.wantClosed()
-			got := s.Closures()
-			if len(got) != 1 || got[0].Reason != tc.reason || got[0].ClientID != tc.clientID || got[0].Count != 1 ||
-				got[0].Remote != c.nc.LocalAddr().String() {
-				t.Errorf("closures %+v, want one of %q with the reason %q", got, tc.clientID, tc.reason)
-			}
+
+			want := Closure{ClientID: tc.clientID, Reason: tc.reason, Count: 1, Remote: c.nc.LocalAddr().String()}
+			expect.Equal(t, "closures", s.Closures(), []Closure{want}, cmpopts.IgnoreFields(Closure{}, "Listener", "Time"))
 			if !strings.Contains(log.String(), tc.reason) || !strings.Contains(log.String(), "level=WARN") {
-				t.Errorf("log: %s", log)
+				t.Errorf("log: got %q, want a warning with the reason %q", log, tc.reason)
 			}
+
 			s.ClearClosures()
-			if got := s.Closures(); len(got) != 0 {
-				t.Errorf("after ClearClosures: %+v", got)
-			}
+			expect.Equal(t, "closures after ClearClosures", s.Closures(), nil, cmpopts.EquateEmpty())
 		})
 	}
 }
@@ -92,7 +74,7 @@ func TestClosures_include_connections_beyond_the_limit_of_an_address(t *testing.
 	first.want(first.send(0, apiVersions()))
 	s.dial().wantClosed()
 	if got := s.Closures(); len(got) != 1 || !strings.Contains(got[0].Reason, "max.connections.per.ip") {
-		t.Errorf("closures %+v", got)
+		t.Errorf("closures: got %+v, want one whose reason names max.connections.per.ip", got)
 	}
 }
 
@@ -106,10 +88,9 @@ func TestClosures_omit_connections_that_the_client_closed(t *testing.T) {
 		}
 		_ = c.nc.Close()
 	}
-	eventually(t, "both are closed", func() bool { return s.Stats().Connections == 0 })
-	if got := s.Closures(); len(got) != 0 || log.String() != "" {
-		t.Errorf("closures %+v, log %q", got, log)
-	}
+	s.awaitConnections(0)
+	expect.Equal(t, "closures", s.Closures(), nil, cmpopts.EquateEmpty())
+	expect.Equal(t, "log", log.String(), "")
 }
 
 func TestClosureHistory_limits_the_log_without_hiding_other_reasons(t *testing.T) {
@@ -121,19 +102,20 @@ func TestClosureHistory_limits_the_log_without_hiding_other_reasons(t *testing.T
 			logged++
 		}
 	}
-	if logged != maxLinesPerClosure || len(h.entries) != 1 || h.entries[0].Count != 1000 {
-		t.Errorf("%d lines, entries %+v", logged, h.entries)
-	}
-	if log, suppressed := h.add(Closure{Reason: "other", Time: now}); !log || suppressed != 1000-maxLinesPerClosure {
-		t.Errorf("another reason: logged %v, suppressed %d", log, suppressed)
-	}
-	if log, _ := h.add(Closure{Reason: "size 0", Time: now.Add(closureLogWindow)}); !log {
-		t.Error("not logged in the next window")
-	}
+	expect.Equal(t, "log lines for 1000 closures with one reason", logged, maxLinesPerClosure)
+	expect.RequireEqual(t, "entries for one reason", len(h.entries), 1)
+	expect.Equal(t, "count of the entry", h.entries[0].Count, 1000)
+
+	log, suppressed := h.add(Closure{Reason: "other", Time: now})
+	expect.Equal(t, "another reason is logged", log, true)
+	expect.Equal(t, "suppressed lines that its line reports", suppressed, 1000-maxLinesPerClosure)
+
+	log, _ = h.add(Closure{Reason: "size 0", Time: now.Add(closureLogWindow)})
+	expect.Equal(t, "the first reason is logged in the next window", log, true)
+
 	for i := range 1000 {
 		h.add(Closure{ClientID: fmt.Sprint(i), Time: now.Add(closureLogWindow)})
 	}
-	if h.lines != maxClosureLines || len(h.entries) != maxClosures {
-		t.Errorf("%d lines, %d entries", h.lines, len(h.entries))
-	}
+	expect.Equal(t, "log lines for the closures of 1000 clients", h.lines, maxClosureLines)
+	expect.Equal(t, "entries for the closures of 1000 clients", len(h.entries), maxClosures)
 }

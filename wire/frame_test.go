@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -9,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestFrame_CONN_01_responses_carry_the_correlation_id(t *testing.T) {
@@ -54,12 +55,12 @@ func TestHeader_CONN_02_03_versions_of_headers(t *testing.T) {
 		if test.headerTags {
 			want = append([]byte{0}, want...)
 		}
-		if !bytes.Equal(rest, want) {
-			t.Errorf("%s: got % x, want % x", name, rest, want)
-		}
-		if r := got[len(got)-1]; r.Version != test.version || r.Key != test.req.Key() || r.Body.GetVersion() != test.version {
-			t.Errorf("%s: the handler got %+v", name, r)
-		}
+		expect.Equal(t, name+": response after the correlation ID", rest, want)
+
+		handled := got[len(got)-1]
+		expect.Equal(t, name+": API key that the handler got", handled.Key, test.req.Key())
+		expect.Equal(t, name+": version that the handler got", handled.Version, test.version)
+		expect.Equal(t, name+": version of the decoded body", handled.Body.GetVersion(), test.version)
 	}
 }
 
@@ -68,20 +69,25 @@ func TestHeader_CONN_04_null_and_empty_client_ids(t *testing.T) {
 	s := start(t, Limits{}, func(r *Request) { got = append(got, r); respondEmpty(r) })
 	c := s.dial()
 	empty, long := "", strings.Repeat("x", 32767)
-	for i, id := range []*string{nil, &empty, &long, nil} {
+	for _, test := range []struct {
+		name string
+		id   *string
+		want string
+	}{{"null", nil, ""}, {"empty", &empty, ""}, {"longest", &long, long}, {"null after another", nil, ""}} {
 		for _, version := range []int16{1, 12} {
-			c.id = id
+			c.id = test.id
 			c.want(c.send(version, metadata()))
-			r := got[len(got)-1]
-			if r.HasClientID != (id != nil) || id != nil && r.ClientID != *id || id == nil && r.ClientID != "" {
-				t.Errorf("%d: got %v %q", i, r.HasClientID, r.ClientID)
-			}
+
+			handled := got[len(got)-1]
+			what := fmt.Sprintf("v%d, %s client ID", version, test.name)
+			expect.Equal(t, what+": HasClientID", handled.HasClientID, test.id != nil)
+			expect.Equal(t, what+": ClientID", handled.ClientID, test.want)
 		}
 	}
 }
 
 func TestFrame_CONN_05_impossible_sizes_close_the_connection(t *testing.T) {
-	s := start(t, Limits{MaxRequestBytes: 1000}, func(r *Request) { t.Error("handled"); respondEmpty(r) })
+	s := start(t, Limits{MaxRequestBytes: 1000}, failIfHandled(t))
 	for name, b := range map[string][]byte{
 		"minus one":  {0xff, 0xff, 0xff, 0xff},
 		"smallest":   {0x80, 0, 0, 0},
@@ -99,7 +105,7 @@ func TestFrame_CONN_05_impossible_sizes_close_the_connection(t *testing.T) {
 }
 
 func TestFrame_TLS_05_other_protocols_are_recognised_whatever_the_limit(t *testing.T) {
-	s := start(t, Limits{MaxRequestBytes: math.MaxInt32}, func(r *Request) { t.Error("handled"); respondEmpty(r) })
+	s := start(t, Limits{MaxRequestBytes: math.MaxInt32}, failIfHandled(t))
 	greeting := func(length uint16) []byte { // of the TLS record; the handshake's is 4 bytes less
 		b := binary.BigEndian.AppendUint16([]byte{22, 3, 1}, length)
 		return append(b, 1, 0, byte((length-4)>>8), byte(length-4), 3, 3)
@@ -129,10 +135,10 @@ func TestFrame_CONN_05_the_largest_frame_passes(t *testing.T) {
 }
 
 func TestGate_CONN_06_unknown_keys_and_versions_close_the_connection(t *testing.T) {
-	s := start(t, Limits{}, func(r *Request) { t.Error("handled"); respondEmpty(r) })
+	s := start(t, Limits{}, failIfHandled(t))
 	for _, at := range [][2]int16{{4, 0}, {93, 0}, {999, 0}, {-1, 0}, {32767, 0}, {0, 2}, {0, 14}, {1, 3}, {1, 19},
 		{3, -1}, {3, 14}} {
-		t.Run(fmt.Sprint(at), func(t *testing.T) {
+		t.Run(fmt.Sprintf("key %d version %d", at[0], at[1]), func(t *testing.T) {
 			c := s.dial()
 			b := []byte{0, 0, 0, 0}
 			b = binary.BigEndian.AppendUint16(b, uint16(at[0]))
@@ -147,14 +153,16 @@ func TestGate_CONN_06_unknown_keys_and_versions_close_the_connection(t *testing.
 
 func TestGate_AV_01_ApiVersions_of_unknown_versions_reaches_the_handler(t *testing.T) {
 	s := start(t, Limits{}, func(r *Request) {
-		if r.UnsupportedVersion != (r.Version < 0 || r.Version > 4) || r.UnsupportedVersion != (r.Body == nil) {
-			t.Errorf("version %d: unsupported %v, body %v", r.Version, r.UnsupportedVersion, r.Body)
-		}
+		unsupported := r.Version < 0 || r.Version > 4
+		expect.Equal(t, fmt.Sprintf("v%d: UnsupportedVersion", r.Version), r.UnsupportedVersion, unsupported)
+		expect.Equal(t, fmt.Sprintf("v%d: the body is nil", r.Version), r.Body == nil, unsupported)
+
 		resp := kmsg.NewPtrApiVersionsResponse()
 		resp.ErrorCode = 35
 		resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: 18, MaxVersion: 4})
 		r.Reply(resp)
 	})
+
 	c := s.dial()
 	for _, version := range []int16{5, 99, 32767, -1} {
 		c.next++
@@ -166,9 +174,7 @@ func TestGate_AV_01_ApiVersions_of_unknown_versions_reaches_the_handler(t *testi
 		binary.BigEndian.PutUint32(b, uint32(len(b)-4))
 		c.write(b)
 		want := []byte{0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4}
-		if rest := c.want(c.next); !bytes.Equal(rest, want) {
-			t.Errorf("version %d: got % x, want % x", version, rest, want)
-		}
+		expect.Equal(t, fmt.Sprintf("response to ApiVersions v%d", version), c.want(c.next), want)
 	}
 	c.want(c.send(3, apiVersions())) // the connection is still open
 }
@@ -176,7 +182,7 @@ func TestGate_AV_01_ApiVersions_of_unknown_versions_reaches_the_handler(t *testi
 func TestBody_CONN_07_a_malformed_body_closes_the_connection(t *testing.T) {
 	s := start(t, Limits{}, func(r *Request) {
 		if r.Key != 18 {
-			t.Error("handled")
+			t.Errorf("a malformed %s v%d request reached the handler", kmsg.NameForKey(r.Key), r.Version)
 		}
 		respondEmpty(r)
 	})
@@ -225,9 +231,7 @@ func TestHeader_CONN_11_unknown_tags_are_skipped(t *testing.T) {
 	req.UnknownTags.Set(9000, []byte("of the future"))
 	c.write(c.frame(req, 2, 77, 3, 'a', 'b', 'c', 0xf0, 0x01, 0))
 	c.want(c.next)
-	if key != "group" {
-		t.Errorf("key %q", key)
-	}
+	expect.Equal(t, "coordinator key of a request with unknown tags", key, "group")
 }
 
 func TestBody_CONN_12_null_and_empty_are_distinguished(t *testing.T) {
@@ -237,13 +241,10 @@ func TestBody_CONN_12_null_and_empty_are_distinguished(t *testing.T) {
 	for _, version := range []int16{1, 8, 9, 12} {
 		req := metadata()
 		c.want(c.send(version, req))
-		if topics != nil {
-			t.Errorf("v%d: null became %v", version, topics)
-		}
+		expect.Equal(t, fmt.Sprintf("v%d: decoded null array", version), topics, nil)
+
 		req.Topics = []kmsg.MetadataRequestTopic{}
 		c.want(c.send(version, req))
-		if topics == nil || len(topics) != 0 {
-			t.Errorf("v%d: empty became %v", version, topics)
-		}
+		expect.Equal(t, fmt.Sprintf("v%d: decoded empty array", version), topics, []kmsg.MetadataRequestTopic{})
 	}
 }

@@ -2,12 +2,12 @@ package wire
 
 import (
 	"encoding/binary"
-	"errors"
 	"net"
 	"runtime"
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/wire/guard"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -41,8 +41,8 @@ func FuzzFrame(f *testing.F) {
 		buf := make([]byte, 4096)
 		for {
 			if _, err := nc.Read(buf); err != nil {
-				if e := net.Error(nil); errors.As(err, &e) && e.Timeout() {
-					t.Fatal("neither answered nor closed")
+				if isTimeout(err) {
+					t.Fatal("the connection is still open 5s after the end of its input")
 				}
 				return
 			}
@@ -62,11 +62,10 @@ func FuzzHeader(f *testing.F) {
 				continue
 			}
 			if 10+len(h.clientID)+len(body) > len(frame) {
-				t.Fatalf("%d bytes of client id and %d of body in %d", len(h.clientID), len(body), len(frame))
+				t.Fatalf("flexible %t: got a client ID of %d bytes and a body of %d, want them within the frame of %d bytes",
+					flexible, len(h.clientID), len(body), len(frame))
 			}
-			if h.correlationID != int32(binary.BigEndian.Uint32(frame[4:])) {
-				t.Fatal(h.correlationID)
-			}
+			expect.RequireEqual(t, "correlation ID", h.correlationID, int32(binary.BigEndian.Uint32(frame[4:])))
 		}
 	})
 }
@@ -99,12 +98,12 @@ func FuzzBodies(f *testing.F) {
 		runtime.ReadMemStats(&before)
 		err = req.ReadFrom(checked)
 		runtime.ReadMemStats(&after)
-		if err != nil {
-			t.Fatalf("passed the guard, but: %v", err)
-		}
+		expect.RequireNoError(t, "decoding a body that the guard has accepted", err)
+
 		// Other goroutines of the test allocate too.
-		if cost := after.TotalAlloc - before.TotalAlloc; cost > uint64(2*guard.Factor*len(body)+16*guard.FreeBytes) {
-			t.Fatalf("%d bytes cost %d", len(body), cost)
+		limit := uint64(2*guard.Factor*len(body) + 16*guard.FreeBytes)
+		if cost := after.TotalAlloc - before.TotalAlloc; cost > limit {
+			t.Fatalf("memory for decoding %d bytes: got %d bytes, want at most %d", len(body), cost, limit)
 		}
 	})
 }

@@ -2,12 +2,14 @@ package wire
 
 import (
 	"encoding/binary"
+	"fmt"
 	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -38,16 +40,15 @@ func TestHostile_declared_sizes_cost_nothing_and_block_no_other_connection(t *te
 		c.write(binary.BigEndian.AppendUint32(nil, 100<<20))
 		c.write([]byte{0, 0, 0, 7})
 	}
-	eventually(t, "all have begun", func() bool { return s.Stats().ConnectionsTotal == 500 })
+	awaitCount(t, "accepted connections", func() uint64 { return s.Stats().ConnectionsTotal }, 500)
+
 	c := s.dial()
 	c.want(c.send(2, apiVersions()))
 	c.want(c.send(7, produceOf(5<<20)))
 	if used := int64(heap()) - int64(before); used > 16<<20 {
-		t.Errorf("500 connections that declared 50 GB took %d bytes", used)
+		t.Errorf("heap for 500 connections that declared 50 GB: got %d bytes, want at most 16 MiB", used)
 	}
-	if used := s.Stats().FrameMemoryInUse; used != 0 {
-		eventually(t, "the budget is free", func() bool { return s.Stats().FrameMemoryInUse == 0 })
-	}
+	s.awaitFreeBudget()
 }
 
 // Connections whose frames hold memory and never get complete are closed once others wait for that memory.
@@ -60,18 +61,21 @@ func TestHostile_CONN_22_stalled_frames_release_their_memory_to_waiters(t *testi
 			c.write(binary.BigEndian.AppendUint32(nil, 50<<20))
 			go func() { _, _ = c.nc.Write(make([]byte, 200<<10)) }()
 		}
-		eventually(t, "they wait for each other", func() bool { return s.Stats().FramesWaiting > 0 })
+		eventually(t, "a frame waits for memory", func() bool { return s.Stats().FramesWaiting > 0 })
 		if st := s.Stats(); st.FrameMemoryInUse > st.FrameMemory+50<<20 {
-			t.Errorf("%d of %d in use", st.FrameMemoryInUse, st.FrameMemory)
+			t.Errorf("frame memory in use: got %d bytes, want at most the budget of %d and one frame of 50 MiB",
+				st.FrameMemoryInUse, st.FrameMemory)
 		}
 	}
+
 	timeless := startTimeless(t, limits)
 	stall(timeless)
 	small := timeless.dial()
 	small.want(small.send(2, apiVersions())) // needs no memory of the budget; no connection has been closed
+
 	s := start(t, limits, nil)
 	stall(s)
-	eventually(t, "a large request is answered", func() bool {
+	eventually(t, "a large request gets a response", func() bool {
 		// The server may close this connection, too, if the test gets no processor time in the middle of sending: try
 		// again.
 		large := s.dial()
@@ -112,20 +116,21 @@ func TestHostile_CONN_22_waiters_progress_although_all_earlier_frames_stall(t *t
 				}
 				synctest.Wait()
 				if s.Stats().FramesWaiting == 0 {
-					t.Fatal("none waits")
+					t.Fatal("frames that wait for memory: got 0, want at least 1")
 				}
+
 				began := time.Now()
 				small, large := s.dial(), s.dial()
 				small.want(small.send(2, apiVersions()))
-				if took := time.Since(began); took != 0 {
-					t.Errorf("a request that needs none of the memory took %v", took)
-				}
+				expect.Equal(t, "response time of a request that needs no frame memory", time.Since(began), 0)
+
 				go large.send(7, produceOf(2<<20))
 				for synctest.Wait(); s.Stats().FramesWaiting > 0; {
 					open := s.Stats().Connections
 					time.Sleep(minStallTime + limits.sweepInterval())
-					if synctest.Wait(); s.Stats().Connections == open {
-						t.Fatalf("after %v there are still %d connections", time.Since(began), open)
+					synctest.Wait()
+					if s.Stats().Connections == open {
+						t.Fatalf("open connections after %v: got %d as before, want a stalled one closed", time.Since(began), open)
 					}
 				}
 				large.want(1)
@@ -138,9 +143,7 @@ func TestBudget_CONN_22_the_stall_limit_shrinks_as_the_wait_grows(t *testing.T) 
 	for waited, want := range map[time.Duration]time.Duration{
 		0: 2 * time.Second, 700 * time.Millisecond: 1300 * time.Millisecond, time.Second: time.Second, time.Hour: time.Second,
 	} {
-		if got := stallLimitFor(waited); got != want {
-			t.Errorf("after %v: %v, want %v", waited, got, want)
-		}
+		expect.Equal(t, fmt.Sprintf("stall limit after a wait of %v", waited), stallLimitFor(waited), want)
 	}
 }
 
@@ -169,85 +172,73 @@ func TestBudget_CONN_22_frames_over_the_budget_wait_and_are_not_dropped(t *testi
 			_ = c.nc.Close()
 		}
 	}
-	eventually(t, "all is given back", func() bool { return s.Stats().FrameMemoryInUse == 0 })
+	s.awaitFreeBudget()
 }
 
 func TestBudget_serves_in_order_and_overdraws_for_one(t *testing.T) {
 	b := newBudget(100)
-	var a, c, d, e reservation
-	if !b.tryReserve(&a, 60) || b.tryReserve(&c, 60) {
-		t.Fatal("try")
-	}
-	if b.reserveOrWait(&c, 60, 1) != nil || !c.hasOverdraft {
-		t.Fatal("the overdraft was free")
-	}
-	w := b.reserveOrWait(&d, 60, 5)
-	if w == nil {
-		t.Fatal("only one may overdraw")
-	}
-	if b.tryReserve(&e, 1) {
-		t.Error("passed one who waits")
-	}
-	we := b.reserveOrWait(&e, 10, 9)
-	if we == nil {
-		t.Fatal("passed one who waits")
-	}
-	if b.reserveOrWait(&c, 1000, 9) != nil {
-		t.Fatal("who overdraws goes on")
-	}
-	if nanos, ok := b.longestWait(12); !ok || nanos != 7 {
-		t.Error("the first has waited", nanos)
-	}
-	b.release(&a)
-	if _, ok := b.longestWait(12); ok {
-		t.Error("someone is still in line")
-	}
-	if ok := <-w.ready; !ok || d.n != 60 {
-		t.Error("not served", d)
-	}
-	if ok := <-we.ready; !ok || e.n != 10 {
-		t.Error("not served", e)
-	}
-	w = b.reserveOrWait(&a, 90, 10)
-	w.cancel()
-	if ok := <-w.ready; ok || a.n != 0 {
-		t.Error("given up")
-	}
-	b.releasePart(&c, 60)
-	b.release(&c)
-	b.release(&d)
-	b.release(&e)
-	if used, _, waiting := b.state(); used != 0 || waiting != 0 {
-		t.Error(used, waiting)
-	}
+	var first, second, third, fourth reservation
+	expect.RequireEqual(t, "tryReserve of 60 of 100 bytes", b.tryReserve(&first, 60), true)
+	expect.RequireEqual(t, "tryReserve of 60 more", b.tryReserve(&second, 60), false)
+	expect.RequireEqual(t, "the second holder waits", b.reserveOrWait(&second, 60, 1) != nil, false)
+	expect.RequireEqual(t, "the second holder has the overdraft", second.hasOverdraft, true)
+
+	// Only one holder may overdraw, and a request that would fit doesn't overtake a waiter.
+	thirdWaiter := b.reserveOrWait(&third, 60, 5)
+	expect.RequireEqual(t, "the third holder waits", thirdWaiter != nil, true)
+	expect.Equal(t, "tryReserve of 1 byte behind a waiter", b.tryReserve(&fourth, 1), false)
+	fourthWaiter := b.reserveOrWait(&fourth, 10, 9)
+	expect.RequireEqual(t, "the fourth holder waits", fourthWaiter != nil, true)
+	expect.RequireEqual(t, "the holder of the overdraft waits for more", b.reserveOrWait(&second, 1000, 9) != nil, false)
+	nanos, hasWaiters := b.longestWait(12)
+	expect.Equal(t, "longestWait reports waiters", hasWaiters, true)
+	expect.Equal(t, "longest wait", nanos, 7)
+
+	b.release(&first)
+	_, hasWaiters = b.longestWait(12)
+	expect.RequireEqual(t, "longestWait reports waiters after the release", hasWaiters, false)
+	expect.Equal(t, "the third holder's request is granted", <-thirdWaiter.ready, true)
+	expect.Equal(t, "bytes of the third holder", third.n, 60)
+	expect.Equal(t, "the fourth holder's request is granted", <-fourthWaiter.ready, true)
+	expect.Equal(t, "bytes of the fourth holder", fourth.n, 10)
+
+	canceled := b.reserveOrWait(&first, 90, 10)
+	canceled.cancel()
+	expect.Equal(t, "a canceled request is granted", <-canceled.ready, false)
+	expect.Equal(t, "bytes of its holder", first.n, 0)
+
+	b.releasePart(&second, 60)
+	b.release(&second)
+	b.release(&third)
+	b.release(&fourth)
+	used, _, waiting := b.state()
+	expect.Equal(t, "bytes in use after all releases", used, 0)
+	expect.Equal(t, "waiters after all releases", waiting, 0)
 }
 
 func TestBudget_CONN_22_started_frames_have_priority(t *testing.T) {
 	b := newBudget(100)
 	shares := make([]reservation, 4)
-	for i, ok := range []bool{true, true, true, false} {
-		if b.tryReserve(&shares[i], 30) != ok {
-			t.Fatalf("share %d", i)
-		}
+	for i, want := range []bool{true, true, true, false} {
+		expect.RequireEqual(t, fmt.Sprintf("tryReserve of 30 of 100 bytes by holder %d", i), b.tryReserve(&shares[i], 30),
+			want)
 	}
-	if b.reserveOrWait(&shares[1], 25, 2) != nil || !shares[1].hasOverdraft {
-		t.Fatal("the overdraft was free")
-	}
-	comes, grows := b.reserveOrWait(&shares[3], 50, 3), b.reserveOrWait(&shares[2], 60, 4)
-	if comes == nil || grows == nil {
-		t.Fatal("there is no room")
-	}
-	if nanos, _ := b.longestWait(10); nanos != 7 {
-		t.Errorf("the longest has waited %d", nanos)
-	}
+	expect.RequireEqual(t, "holder 1 waits", b.reserveOrWait(&shares[1], 25, 2) != nil, false)
+	expect.RequireEqual(t, "holder 1 has the overdraft", shares[1].hasOverdraft, true)
+
+	starting := b.reserveOrWait(&shares[3], 50, 3)
+	growing := b.reserveOrWait(&shares[2], 60, 4)
+	expect.RequireEqual(t, "the holder without memory waits", starting != nil, true)
+	expect.RequireEqual(t, "the holder with memory waits", growing != nil, true)
+	nanos, _ := b.longestWait(10)
+	expect.Equal(t, "longest wait", nanos, 7)
+
 	b.releasePart(&shares[0], 20)
-	if len(grows.ready) == 0 || len(comes.ready) != 0 {
-		t.Error("who came first was served, but held nothing")
-	}
+	expect.Equal(t, "grants to the later waiter, which holds memory", len(growing.ready), 1)
+	expect.Equal(t, "grants to the earlier waiter, which holds none", len(starting.ready), 0)
+
 	b.release(&shares[2])
-	if len(comes.ready) == 0 {
-		t.Error("nobody else waits, and there is room")
-	}
+	expect.Equal(t, "grants to the last waiter once memory is free", len(starting.ready), 1)
 }
 
 func TestTimeout_a_slow_frame_closes_its_connection(t *testing.T) {
@@ -285,11 +276,13 @@ func TestTimeout_CONN_14_idle_connections_are_closed_but_not_parked_ones(t *test
 		id := parked.send(1, metadata())
 		idle.want(idle.send(2, apiVersions()))
 		r := park.next(t)
+
 		idle.wantClosed()
 		time.Sleep(10 * limits.IdleTimeout)
 		respondEmpty(r)
 		parked.want(id)
 		parked.wantClosed()
+
 		time.Sleep(10 * limits.IdleTimeout) // without connections, nothing checks their timeouts
 		late := s.dial()
 		late.want(late.send(1, apiVersions()))
@@ -303,20 +296,21 @@ func TestTimeout_peers_that_do_not_read_are_closed_without_blocking_others(t *te
 	large := make([]byte, 32<<20)
 	park := newParking(3)
 	s := start(t, limits, park.handle)
-	discardInput := s.dial()
-	discardInput.send(1, metadata())
+	notReading := s.dial()
+	notReading.send(1, metadata())
 	r := park.next(t)
 	var gone calls
 	r.Conn.OnClose(gone.call)
 	released := calls{}
+
 	// This would take an hour if it waited for the peer.
 	r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: large}}, Release: released.call})
-	if gone.count() != 0 {
-		t.Error("given up before its time")
-	}
+	expect.Equal(t, "calls of OnClose before the write timeout", gone.count(), 0)
+
 	limits.WriteTimeout = 200 * time.Millisecond
 	s.SetLimits(limits)
-	eventually(t, "the peer is given up", func() bool { return gone.count() == 1 && released.count() == 1 })
+	awaitCount(t, "calls of OnClose after the write timeout", gone.count, 1)
+	awaitCount(t, "releases of the response", released.count, 1)
 }
 
 func TestQueue_parked_requests_of_a_connection_have_a_bound(t *testing.T) {
@@ -332,7 +326,7 @@ func TestQueue_parked_requests_of_a_connection_have_a_bound(t *testing.T) {
 	for responded := range 100 {
 		r := park.next(t)
 		if n := int(arrived.Load()) - responded; n > 10 {
-			t.Fatalf("%d parked", n)
+			t.Fatalf("parked requests after %d responses: got %d, want at most 10", responded, n)
 		}
 		respondEmpty(r)
 		c.want(int32(responded + 1))
@@ -353,17 +347,18 @@ func TestQueue_requests_held_back_behind_a_slow_peer_continue(t *testing.T) {
 			frames = append(frames, c.frame(req)...)
 		}
 		c.write(frames)
-		answerNext := func() {
+
+		respondNext := func() {
 			respondEmpty(park.next(t))
 			synctest.Wait()
 		}
-		answerNext() // this response is being written until the peer reads it
-		answerNext() // this one waits for the first
+		respondNext() // this response is being written until the peer reads it
+		respondNext() // this one waits for the first
 		c.want(1)
 		c.want(2)
 		synctest.Wait()
 		for id := int32(3); id <= 5; id++ {
-			answerNext()
+			respondNext()
 			c.want(id)
 		}
 	})
@@ -384,7 +379,8 @@ func TestQueue_a_disconnect_is_noticed_while_its_requests_are_held_back(t *testi
 	var gone calls
 	park.next(t).OnDisconnect(gone.call)
 	_ = c.nc.Close()
-	eventually(t, "the connection ends", func() bool { return gone.count() == 1 && s.Stats().Connections == 0 })
+	awaitCount(t, "calls of OnDisconnect", gone.count, 1)
+	s.awaitConnections(0)
 }
 
 func TestQueue_ready_responses_behind_a_parked_request_are_bounded(t *testing.T) {
@@ -403,6 +399,7 @@ func TestQueue_ready_responses_behind_a_parked_request_are_bounded(t *testing.T)
 		resp.Host = text
 		r.Reply(resp)
 	})
+
 	c := s.dial()
 	first := c.send(1, metadata())
 	r := park.next(t)
@@ -416,8 +413,9 @@ func TestQueue_ready_responses_behind_a_parked_request_are_bounded(t *testing.T)
 	eventually(t, "the queue is full", func() bool { return arrived.Load() >= 10 })
 	<-sent
 	if n := arrived.Load(); n > 13 {
-		t.Errorf("%d requests were handled", n)
+		t.Errorf("requests handled while the queue is full: got %d, want at most 13", n)
 	}
+
 	respondEmpty(r)
 	for id := first; id <= first+200; id++ {
 		c.want(id)
@@ -428,9 +426,9 @@ func TestIdle_connections_continue_in_a_new_reader_goroutine(t *testing.T) {
 	s := start(t, DefaultLimits(), nil)
 	c, partial := s.dial(), s.dial()
 	c.want(c.send(2, apiVersions()))
-	b := partial.frame(func() kmsg.Request { r := produceOf(200_000); r.SetVersion(7); return r }())
+	b := partial.frame(versioned(produceOf(200_000), 7))
 	partial.write(b[:50_000])
-	eventually(t, "both are quiet", func() bool {
+	awaitCount(t, "idle connections", func() int {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		n := 0
@@ -439,8 +437,9 @@ func TestIdle_connections_continue_in_a_new_reader_goroutine(t *testing.T) {
 				n++
 			}
 		}
-		return n == 2
-	})
+		return n
+	}, 2)
+
 	c.want(c.send(2, apiVersions()))
 	partial.write(b[50_000:])
 	partial.want(partial.next)
@@ -455,7 +454,7 @@ func TestIdle_connections_hold_no_buffer(t *testing.T) {
 		clients[i].want(clients[i].send(3, apiVersions()))
 	}
 	if each := (int64(heap()) - int64(before)) / int64(len(clients)); each > 8<<10 {
-		t.Errorf("%d bytes of heap for each", each)
+		t.Errorf("heap for each idle connection: got %d bytes, want at most 8 KiB", each)
 	}
 }
 
@@ -471,6 +470,7 @@ func TestBudget_CONN_22_parked_requests_count_towards_it(t *testing.T) {
 		}
 		park.handle(r)
 	})
+
 	join := kmsg.NewPtrJoinGroupRequest()
 	join.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: make([]byte, 10_000)}}
 	c, other := s.dial(), s.dial()
@@ -481,11 +481,12 @@ func TestBudget_CONN_22_parked_requests_count_towards_it(t *testing.T) {
 			c.send(5, join)
 		}
 	}()
-	eventually(t, "the memory is used up", func() bool { return s.Stats().FramesWaiting > 0 })
+	eventually(t, "a frame waits for memory", func() bool { return s.Stats().FramesWaiting > 0 })
 	if n := arrived.Load(); n > 150 {
-		t.Errorf("%d requests of 10 KB are parked in 1 MB", n)
+		t.Errorf("parked requests of 10 KB in a budget of 1 MiB: got %d, want at most 150", n)
 	}
 	other.want(other.send(2, apiVersions()))
+
 	for range 1000 {
 		respondEmpty(park.next(t))
 	}
@@ -493,7 +494,7 @@ func TestBudget_CONN_22_parked_requests_count_towards_it(t *testing.T) {
 		c.want(id)
 	}
 	<-sent
-	eventually(t, "all is given back", func() bool { return s.Stats().FrameMemoryInUse == 0 })
+	s.awaitFreeBudget()
 }
 
 func TestFlush_ready_responses_do_not_wait_for_slow_handlers(t *testing.T) {
@@ -508,6 +509,7 @@ func TestFlush_ready_responses_do_not_wait_for_slow_handlers(t *testing.T) {
 		}
 		respondEmpty(r)
 	}).dial()
+
 	m := metadata()
 	m.SetVersion(1)
 	c.write(append(append(c.frame(m), c.frame(m)...), c.frame(m)...))
@@ -516,6 +518,7 @@ func TestFlush_ready_responses_do_not_wait_for_slow_handlers(t *testing.T) {
 	c.want(2)
 	goOn <- struct{}{}
 	c.want(3)
+
 	reassign := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	c.write(append(c.frame(m), c.frame(reassign)...))
 	<-entered

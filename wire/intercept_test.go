@@ -4,14 +4,15 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,9 +23,7 @@ func clusterOf(t *testing.T, frame []byte) string {
 	t.Helper()
 	resp := kmsg.NewPtrMetadataResponse()
 	resp.SetVersion(9)
-	if err := resp.ReadFrom(frame[1:]); err != nil { // after the header's tags
-		t.Fatal(err)
-	}
+	expect.RequireNoError(t, "decoding the Metadata response", resp.ReadFrom(frame[1:])) // after the header's tags
 	if resp.ClusterID == nil {
 		return ""
 	}
@@ -69,7 +68,7 @@ func TestInterceptors_run_between_clients_and_the_handler(t *testing.T) {
 	s := start(t, Limits{}, respondTopics)
 	c := s.dial()
 	ask := func() string { return clusterOf(t, c.want(c.send(9, asking("t")))) }
-	for _, step := range []struct {
+	for i, step := range []struct {
 		place InterceptorPosition
 		i     Interceptor
 		want  string
@@ -81,9 +80,7 @@ func TestInterceptors_run_between_clients_and_the_handler(t *testing.T) {
 		{ClientSide, nil, "t"},
 	} {
 		s.SetInterceptor(step.place, step.i)
-		if got := ask(); got != step.want {
-			t.Errorf("got %q, want %q", got, step.want)
-		}
+		expect.Equal(t, fmt.Sprintf("step %d: words that the interceptors have added", i), ask(), step.want)
 	}
 }
 
@@ -100,14 +97,11 @@ func TestInterceptor_responds_itself_or_closes_the_connection(t *testing.T) {
 		}
 		r.Close(errors.New("cut"))
 	})
-	if got := clusterOf(t, c.want(c.send(9, metadata()))); got != "mine" {
-		t.Errorf("got %q", got)
-	}
+
+	expect.Equal(t, "cluster ID in the interceptor's response", clusterOf(t, c.want(c.send(9, metadata()))), "mine")
 	c.send(1, metadata())
 	c.wantClosed()
-	if handled.Load() != 0 {
-		t.Error("the handler was called")
-	}
+	expect.Equal(t, "calls of the handler", handled.Load(), 0)
 }
 
 func TestInterceptor_closes_the_connection_after_the_handler(t *testing.T) {
@@ -137,14 +131,14 @@ func TestInterceptor_that_withholds_a_response_keeps_the_connection_until_shutdo
 		}
 		handle(r)
 	})
+
 	c := s.dial()
 	c.want(c.send(2, apiVersions()))
 	c.send(1, metadata())
 	c.send(1, kmsg.NewPtrFindCoordinatorRequest())
 	<-later
-	if n := s.Stats().Parked; n != 2 {
-		t.Errorf("%d requests wait, want 2", n)
-	}
+	expect.Equal(t, "queued requests, from the withheld response on", s.Stats().Parked, 2)
+
 	testkit.Check(t, s.Shutdown(context.Background()))
 	c.wantClosed()
 }
@@ -164,20 +158,20 @@ func TestInterceptor_delays_a_response(t *testing.T) {
 	first, second := c.send(1, metadata()), c.send(2, apiVersions())
 	c.want(first)
 	if took := time.Since(began); took < 20*time.Millisecond {
-		t.Errorf("the answer took %v", took)
+		t.Errorf("time until the delayed response: got %v, want at least 20ms", took)
 	}
 	c.want(second)
 
 	delay.Store(int64(time.Hour))
 	last := c.send(1, metadata())
-	eventually(t, "the answer is held back", func() bool { return s.answersHeldBack() == 1 })
+	awaitCount(t, "held responses", s.heldResponses, 1)
 	testkit.Check(t, s.Shutdown(context.Background()))
 	c.want(last)
 	c.wantClosed()
 }
 
-// answersHeldBack counts the responses that are ready but held back.
-func (s *running) answersHeldBack() int {
+// heldResponses counts the responses that are ready but held back.
+func (s *running) heldResponses() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := 0
@@ -208,7 +202,8 @@ func TestServer_releases_held_responses(t *testing.T) {
 	late, never := s.dial(), s.dial()
 	id := late.send(1, metadata())
 	never.send(1, kmsg.NewPtrFindCoordinatorRequest())
-	eventually(t, "both are held back", func() bool { return s.answersHeldBack() == 2 })
+	awaitCount(t, "held responses", s.heldResponses, 2)
+
 	s.ReleaseHeld()
 	late.want(id)
 	never.wantClosed()
@@ -243,25 +238,21 @@ func TestInterceptor_holds_a_request_back(t *testing.T) {
 		}
 		outcomes <- goesOn
 	})
+
 	c := s.dial()
 	id := c.send(1, metadata())
 	release := <-held
-	if handled.Load() != 0 {
-		t.Error("the handler was called at once")
-	}
+	expect.Equal(t, "calls of the handler while the request is held", handled.Load(), 0)
 	release()
 	c.want(id)
-	if !<-outcomes {
-		t.Error("Hold returned false")
-	}
+	expect.Equal(t, "result of hold after the release", <-outcomes, true)
 
 	c.send(1, metadata())
 	<-held
 	testkit.Check(t, s.Shutdown(context.Background()))
 	c.wantClosed()
-	if <-outcomes || handled.Load() != 1 {
-		t.Error("a request was handled although the server had ended")
-	}
+	expect.Equal(t, "result of hold after the shutdown", <-outcomes, false)
+	expect.Equal(t, "calls of the handler after the shutdown", handled.Load(), 1)
 }
 
 func TestInterceptor_learns_once_how_each_request_ended(t *testing.T) {
@@ -282,6 +273,7 @@ func TestInterceptor_learns_once_how_each_request_ended(t *testing.T) {
 		r.OnCompletion(func(a *Completion) { outcomes <- a.Outcome })
 		handle(r)
 	})
+
 	c := s.dial()
 	c.want(c.send(2, apiVersions()))
 	c.send(9, kmsg.NewPtrProduceRequest())
@@ -291,13 +283,12 @@ func TestInterceptor_learns_once_how_each_request_ended(t *testing.T) {
 	c.send(1, metadata())
 	park.next(t)
 	_ = c.nc.Close()
+
 	var got []Outcome
 	for range 4 {
 		got = append(got, <-outcomes)
 	}
-	if want := []Outcome{Replied, NoReplyExpected, Closed, Disconnected}; !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
-	}
+	expect.Equal(t, "outcomes of the requests", got, []Outcome{Replied, NoReplyExpected, Closed, Disconnected})
 }
 
 // A response may be queued behind another one for a long time. The interceptor's state for it must not be retained
@@ -317,7 +308,7 @@ func TestInterceptor_is_not_retained_by_a_queued_response(t *testing.T) {
 	c := s.dial()
 	first, second := c.send(1, metadata()), c.send(2, apiVersions())
 	if r := <-responded; r.state.interception.hooks != nil {
-		t.Error("the answer still has the interceptor's function")
+		t.Error("the queued response still refers to the interceptor's completion hook")
 	}
 	respondEmpty(park.next(t))
 	c.want(first)
@@ -362,24 +353,22 @@ func TestCompletion_with_an_encoded_body_is_outlined_without_its_records(t *test
 		body := fetchBody(t, version, first, second)
 		body.Release = func() { released++ }
 		a := &Completion{r: &Request{Key: 1, Version: version}, body: body}
+		what := fmt.Sprintf("Fetch v%d", version)
+
 		outline, err := a.Outline(0)
-		testkit.Check(t, err)
+		expect.RequireNoError(t, what+": Outline", err)
 		rows := outline.(*kmsg.FetchResponse).Topics[0].Partitions
-		if len(rows) != 2 || RecordBytes(rows[0].RecordBatches) != 300 || RecordBytes(rows[1].RecordBatches) != 20_000 ||
-			rows[1].Partition != 1 {
-			t.Errorf("version %d: outline %+v", version, rows)
-		}
-		if released != 0 {
-			t.Error("the records were released")
-		}
+		expect.RequireEqual(t, what+": partitions in the outline", len(rows), 2)
+		expect.Equal(t, what+": record bytes of the first partition", RecordBytes(rows[0].RecordBatches), 300)
+		expect.Equal(t, what+": record bytes of the second partition", RecordBytes(rows[1].RecordBatches), 20_000)
+		expect.Equal(t, what+": index of the second partition", rows[1].Partition, 1)
+		expect.Equal(t, what+": releases after Outline", released, 0)
+
 		resp, err := a.Response()
-		testkit.Check(t, err)
+		expect.RequireNoError(t, what+": Response", err)
 		rows = resp.(*kmsg.FetchResponse).Topics[0].Partitions
-		if !bytes.Equal(rows[0].RecordBatches, first) || !bytes.Equal(rows[1].RecordBatches, second) {
-			t.Errorf("version %d: other records", version)
-		}
-		if released != 1 {
-			t.Errorf("released %d times", released)
-		}
+		expect.Equal(t, what+": records of the first partition", rows[0].RecordBatches, first)
+		expect.Equal(t, what+": records of the second partition", rows[1].RecordBatches, second)
+		expect.Equal(t, what+": releases after Response", released, 1)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -25,22 +26,18 @@ func TestListener_REPL_16_brokers_have_their_own_listener(t *testing.T) {
 		go func() {
 			done <- s.Serve(ctx, []Listener{{Name: "PLAINTEXT", Net: clients}, {Name: "BROKERS", Net: brokers, Internal: true}})
 		}()
+
 		for range 3 { // more concurrent connections than clients may have
 			c := newClient(t, brokers.Dial(t))
 			c.want(c.send(2, apiVersions()))
 		}
 		c := newClient(t, clients.Dial(t))
 		c.want(c.send(2, apiVersions()))
-		if want := []bool{true, true, true, false}; len(internal) != 4 || internal[0] != want[0] || internal[2] != want[2] ||
-			internal[3] != want[3] {
-			t.Errorf("internal: %v, want %v", internal, want)
-		}
+		expect.Equal(t, "Internal of three brokers' requests and a client's", internal, []bool{true, true, true, false})
+
 		stop()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-		if s.internal != 0 || len(s.perIP) != 0 {
-			t.Errorf("left over: %d internal, %v", s.internal, s.perIP)
-		}
+		expect.ErrorIs(t, "Serve", <-done, nil)
+		expect.Equal(t, "internal connections after the shutdown", s.internal, 0)
+		expect.Equal(t, "addresses with connections after the shutdown", len(s.perIP), 0)
 	})
 }

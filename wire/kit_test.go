@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"sync"
@@ -91,7 +92,7 @@ func serve(t testing.TB, server *Server, l Listener) *running {
 				t.Errorf("Serve: %v", err)
 			}
 		case <-time.After(hung):
-			t.Error("Serve didn't return")
+			t.Errorf("Serve hasn't returned %v after its context was canceled", hung)
 		}
 	})
 	return s
@@ -150,7 +151,7 @@ func (c *client) frame(req kmsg.Request, headerTags ...byte) []byte {
 func (c *client) write(b []byte) {
 	c.t.Helper()
 	if _, err := c.nc.Write(b); err != nil {
-		c.t.Fatal(err)
+		c.t.Fatalf("sending %d bytes: %v", len(b), err)
 	}
 }
 
@@ -181,10 +182,10 @@ func (c *client) want(correlation int32) []byte {
 	c.t.Helper()
 	got, rest, err := c.read()
 	if err != nil {
-		c.t.Fatalf("response %d: %v", correlation, err)
+		c.t.Fatalf("reading the response to request %d: %v", correlation, err)
 	}
 	if got != correlation {
-		c.t.Fatalf("correlation id %d, want %d", got, correlation)
+		c.t.Fatalf("correlation ID of the next response: got %d, want %d", got, correlation)
 	}
 	return rest
 }
@@ -195,9 +196,32 @@ func (c *client) wantClosed() {
 	_ = c.nc.SetReadDeadline(time.Now().Add(hung))
 	var b [1]byte
 	n, err := c.nc.Read(b[:])
-	var timeout net.Error
-	if n > 0 || err == nil || errors.As(err, &timeout) && timeout.Timeout() {
-		c.t.Fatalf("got %d bytes, %v; want the end of the connection", n, err)
+	if n > 0 || err == nil || isTimeout(err) {
+		c.t.Fatalf("next read: got %d bytes and the error %v, want a closed connection", n, err)
+	}
+}
+
+func isTimeout(err error) bool {
+	var netErr net.Error
+	return errors.As(err, &netErr) && netErr.Timeout()
+}
+
+// firstDifference returns the index of the first byte in which two buffers differ. It describes buffers that are too
+// large for a diff.
+func firstDifference(a, b []byte) int {
+	for i := range min(len(a), len(b)) {
+		if a[i] != b[i] {
+			return i
+		}
+	}
+	return min(len(a), len(b))
+}
+
+// failIfHandled returns a handler for a test in which no request may reach the handler.
+func failIfHandled(t testing.TB) func(*Request) {
+	return func(r *Request) {
+		t.Errorf("%s v%d reached the handler, want the connection closed before that", kmsg.NameForKey(r.Key), r.Version)
+		respondEmpty(r)
 	}
 }
 
@@ -227,7 +251,7 @@ func (p *parking) next(t testing.TB) *Request {
 	case r := <-p.parked:
 		return r
 	case <-time.After(hung):
-		t.Fatal("no request arrived")
+		t.Fatalf("no %s request has reached the handler within %v", kmsg.NameForKey(p.key), hung)
 		return nil
 	}
 }
@@ -236,6 +260,29 @@ func (p *parking) next(t testing.TB) *Request {
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	testkit.Await(t, hung, what, ok)
+}
+
+// awaitCount waits until other goroutines have brought a count to want.
+func awaitCount[N comparable](t testing.TB, what string, count func() N, want N) {
+	t.Helper()
+	testkit.Eventually(t, hung, func() error {
+		if got := count(); got != want {
+			return fmt.Errorf("%s: got %v, want %v", what, got, want)
+		}
+		return nil
+	})
+}
+
+// awaitConnections waits until the server has this many open connections.
+func (s *running) awaitConnections(want int) {
+	s.t.Helper()
+	awaitCount(s.t, "open connections", func() int { return s.Stats().Connections }, want)
+}
+
+// awaitFreeBudget waits until all frame memory is released.
+func (s *running) awaitFreeBudget() {
+	s.t.Helper()
+	awaitCount(s.t, "bytes of frame memory in use", func() int64 { return s.Stats().FrameMemoryInUse }, 0)
 }
 
 // calls counts the calls of a callback.

@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // Small requests behind one that waits take many times their size. Beyond queueMemory, connections continue with short
@@ -34,16 +36,16 @@ func TestQueue_CONN_22_long_queues_of_all_connections_have_a_bound(t *testing.T)
 		synctest.Wait()
 		most := limits.normalized().queueMemory()/queuedRequestBytes + conns*(shortQueueBytes/queuedRequestBytes+1)
 		if n := handled.Load(); n > most || n < most/2 {
-			t.Errorf("%d requests are queued, the bound is %d", n, most)
+			t.Errorf("queued requests: got %d, want %d to %d", n, most/2, most)
 		}
+
 		few := s.dial()
 		for range 5 {
 			few.send(1, metadata())
 		}
 		synctest.Wait()
-		if n := len(park.parked); n != conns+5 {
-			t.Errorf("%d requests wait, want those of the new client, too: %d", n, conns+5)
-		}
+		expect.Equal(t, "parked requests, including five of a new client", len(park.parked), conns+5)
+
 		for range conns + 5 {
 			respondEmpty(<-park.parked)
 		}
@@ -68,15 +70,16 @@ func TestQueue_CONN_22_connections_that_have_ended_take_no_memory(t *testing.T) 
 		}
 		synctest.Wait()
 		queues := &s.budget.queues
-		if queues.set(nil, 0) < 40*queuedRequestBytes {
-			t.Errorf("50 requests take %d bytes", queues.total)
+		queues.set(nil, 0)
+		if queues.total < 40*queuedRequestBytes {
+			t.Errorf("memory of 50 queued requests: got %d bytes, want at least %d", queues.total, 40*queuedRequestBytes)
 		}
+
 		_ = c.nc.Close()
 		synctest.Wait()
 		s.sweepOnce()
-		if queues.total != 0 || len(queues.byConn) != 0 {
-			t.Errorf("%d bytes of %d connections are left", queues.total, len(queues.byConn))
-		}
+		expect.Equal(t, "queue memory after the connection has closed", queues.total, 0)
+		expect.Equal(t, "connections with long queues", len(queues.byConn), 0)
 	})
 }
 
@@ -99,6 +102,7 @@ func TestQueue_CONN_22_large_responses_to_small_requests_have_the_same_bound(t *
 			responded.Add(1)
 			r.Reply(resp)
 		}})
+
 		find := kmsg.NewPtrFindCoordinatorRequest()
 		find.Version = 3
 		clients := make([]*client, conns)
@@ -111,8 +115,9 @@ func TestQueue_CONN_22_large_responses_to_small_requests_have_the_same_bound(t *
 		}
 		most := limits.normalized().queueMemory() / responseBytes
 		if n := responded.Load(); n > most+1 || n < most/2 {
-			t.Errorf("%d responses wait, the bound is %d", n, most)
+			t.Errorf("queued large responses: got %d, want %d to %d", n, most/2, most+1)
 		}
+
 		for range conns {
 			respondEmpty(<-park.parked)
 		}

@@ -33,6 +33,7 @@ func TestReply_CONN_23_a_string_that_is_too_long_is_shortened(t *testing.T) {
 		}
 	}
 	if topics[1].Topic != &tooLong || len(tooLong) <= maxStringBytes {
-		t.Error("the handler's own string was changed")
+		t.Errorf("the handler's own string was changed: it has %d bytes, want more than %d", len(*topics[1].Topic),
+			maxStringBytes)
 	}
 }

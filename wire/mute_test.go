@@ -3,11 +3,13 @@ package wire
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,12 +35,8 @@ func TestMute_QUOTA_03_responds_immediately_and_delays_the_next_request(t *testi
 			resp := kmsg.NewPtrMetadataResponse()
 			resp.Version = 5
 			testkit.Check(t, resp.ReadFrom(c.want(n+1)))
-			if resp.ThrottleMillis != int32(pause.Milliseconds()) {
-				t.Errorf("throttle time %d", resp.ThrottleMillis)
-			}
-			if took := time.Since(began); took != time.Duration(n)*pause {
-				t.Errorf("answer %d came after %v", n+1, took)
-			}
+			expect.Equal(t, fmt.Sprintf("throttle time of response %d", n+1), resp.ThrottleMillis, int32(pause.Milliseconds()))
+			expect.Equal(t, fmt.Sprintf("time until response %d", n+1), time.Since(began), time.Duration(n)*pause)
 		}
 	})
 }
@@ -64,6 +62,7 @@ func TestMute_QUOTA_03_encoded_responses_and_requests_without_one(t *testing.T) 
 			b := make([]byte, 12)
 			r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: b}}, ThrottleMillis: b[4:8]})
 		}))
+
 		began := time.Now()
 		go c.write(slices.Concat(c.frame(versioned(produceOf(10), 7)), c.frame(versioned(metadata(), 1)),
 			c.frame(versioned(metadata(), 1))))
@@ -72,12 +71,9 @@ func TestMute_QUOTA_03_encoded_responses_and_requests_without_one(t *testing.T) 
 			millis      uint32
 			at          time.Duration
 		}{{2, 3000, 2 * time.Second}, {3, 5000, 5 * time.Second}} {
-			if got := binary.BigEndian.Uint32(c.want(want.correlation)[4:]); got != want.millis {
-				t.Errorf("throttle time %d, want %d", got, want.millis)
-			}
-			if took := time.Since(began); took != want.at {
-				t.Errorf("answered after %v, want %v", took, want.at)
-			}
+			got := binary.BigEndian.Uint32(c.want(want.correlation)[4:])
+			expect.Equal(t, fmt.Sprintf("throttle time of response %d", want.correlation), got, want.millis)
+			expect.Equal(t, fmt.Sprintf("time until response %d", want.correlation), time.Since(began), want.at)
 		}
 	})
 }
@@ -108,7 +104,7 @@ func TestMute_QUOTA_03_notices_that_the_peer_is_gone(t *testing.T) {
 		c.want(1)
 		_ = c.nc.Close()
 	}
-	eventually(t, "the connections end", func() bool { return s.Stats().Connections == 0 })
+	s.awaitConnections(0)
 }
 
 func TestMute_QUOTA_03_does_not_delay_a_shutdown(t *testing.T) {
@@ -117,9 +113,7 @@ func TestMute_QUOTA_03_does_not_delay_a_shutdown(t *testing.T) {
 	c.write(append(c.frame(versioned(metadata(), 1)), c.frame(versioned(metadata(), 1))...))
 	c.want(1)
 	s.Drain(context.Background())
-	if err := s.Shutdown(context.Background()); err != nil {
-		t.Error(err)
-	}
+	expect.ErrorIs(t, "Shutdown", s.Shutdown(context.Background()), nil)
 	c.wantClosed()
 }
 
@@ -141,14 +135,15 @@ func TestMute_CONN_22_releases_memory_that_others_wait_for(t *testing.T) {
 		slow.write(append(binary.BigEndian.AppendUint32(nil, 50<<20), make([]byte, 70<<10)...))
 		slow.trickle(make([]byte, 180<<10), 1000, 100*time.Millisecond)
 		if st := s.Stats(); st.FrameMemoryInUse < st.FrameMemory {
-			t.Fatalf("%+v: they should hold all of the memory", st)
+			t.Fatalf("frame memory in use: got %d bytes, want the whole budget of %d", st.FrameMemoryInUse, st.FrameMemory)
 		}
+
 		began := time.Now()
 		c := s.dial()
 		go c.send(7, produceOf(600<<10))
 		c.want(1)
 		if took := time.Since(began); took > 5*time.Second {
-			t.Errorf("answered after %v", took)
+			t.Errorf("response time of a request that needs the memory: got %v, want at most 5s", took)
 		}
 	})
 }
@@ -167,6 +162,7 @@ func TestMute_QUOTA_08_the_time_of_handlers_is_measured(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}))
+
 		c.write(append(c.frame(versioned(metadata(), 1)), c.frame(versioned(metadata(), 1))...))
 		c.want(1)
 		time.Sleep(time.Minute)
@@ -174,8 +170,7 @@ func TestMute_QUOTA_08_the_time_of_handlers_is_measured(t *testing.T) {
 		respondEmpty(parked)
 		c.want(2)
 		synctest.Wait()
-		if took[1] != time.Second || took[2] != 2*time.Second {
-			t.Errorf("%v until the answer; %v for the one that was parked", took[1], took[2])
-		}
+		expect.Equal(t, "handler time of a request that got its response in the handler", took[1], time.Second)
+		expect.Equal(t, "handler time of a parked request", took[2], 2*time.Second)
 	})
 }

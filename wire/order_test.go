@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/errno"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -81,7 +83,7 @@ func TestOrder_CONN_09_requests_that_come_while_one_is_parked_are_handled(t *tes
 	for range 100 {
 		c.send(2, apiVersions())
 	}
-	eventually(t, "all are handled behind the parked one", func() bool { return handled.Load() == 101 })
+	awaitCount(t, "handled requests while the first is parked", handled.Load, 101)
 	respondEmpty(park.next(t))
 	for id := first; id <= c.next; id++ {
 		c.want(id)
@@ -95,9 +97,7 @@ func TestOrder_CONN_10_a_parked_request_holds_up_its_connection_only(t *testing.
 	id := c.send(1, metadata())
 	r := park.next(t)
 	other.want(other.send(2, apiVersions()))
-	if n := s.Stats().Parked; n != 1 {
-		t.Errorf("%d parked", n)
-	}
+	expect.Equal(t, "parked requests", s.Stats().Parked, 1)
 	respondEmpty(r)
 	c.want(id)
 }
@@ -143,19 +143,19 @@ func TestClose_sends_earlier_responses_and_drops_later_requests(t *testing.T) {
 			park.handle(r)
 		}
 	})
+
 	c := s.dial()
 	first := c.send(1, metadata())
 	second := c.send(2, apiVersions())
 	c.send(0, kmsg.NewPtrFindCoordinatorRequest())
 	c.send(2, apiVersions())
 	respondEmpty(park.next(t))
+
 	c.want(first)
 	c.want(second)
 	c.wantClosed()
-	if later.Load() > 0 {
-		t.Error("a request behind the end was handled")
-	}
-	eventually(t, "the connection is forgotten", func() bool { return s.Stats().Connections == 0 })
+	expect.Equal(t, "requests handled after Close", later.Load(), 0)
+	s.awaitConnections(0)
 }
 
 func TestClose_CONN_19_a_disconnect_cancels_parked_requests(t *testing.T) {
@@ -173,17 +173,22 @@ func TestClose_CONN_19_a_disconnect_cancels_parked_requests(t *testing.T) {
 			r.OnDisconnect(gone.call)
 			r.Conn.OnClose(closed.call)
 			r.Conn.OnClose(withdrawn.call)()
+
 			end(c)
-			eventually(t, "the request is withdrawn", func() bool { return gone.count() > 0 && closed.count() > 0 })
+			eventually(t, "OnDisconnect and OnClose are called", func() bool { return gone.count() > 0 && closed.count() > 0 })
+
 			released := calls{}
 			r.ReplyBody(Body{Release: released.call})
 			respondEmpty(r)
-			eventually(t, "the connection is forgotten", func() bool { return s.Stats().Connections == 0 })
+			s.awaitConnections(0)
 			var late calls
 			r.Conn.OnClose(late.call)
-			if gone.count() != 1 || closed.count() != 1 || withdrawn.count() != 0 || released.count() != 1 || late.count() != 1 {
-				t.Error(gone.count(), closed.count(), withdrawn.count(), released.count(), late.count())
-			}
+
+			expect.Equal(t, "calls of OnDisconnect", gone.count(), 1)
+			expect.Equal(t, "calls of OnClose", closed.count(), 1)
+			expect.Equal(t, "calls of a canceled OnClose", withdrawn.count(), 0)
+			expect.Equal(t, "releases of a response after the disconnect", released.count(), 1)
+			expect.Equal(t, "calls of an OnClose that was registered after the disconnect", late.count(), 1)
 		})
 	}
 }
@@ -200,7 +205,8 @@ func TestClose_CONN_19_a_disconnect_right_after_the_request_is_noticed(t *testin
 		c.send(1, metadata())
 		_ = c.nc.Close()
 	}
-	eventually(t, "all are gone", func() bool { return s.Stats().Connections == 0 && s.Stats().ConnectionsTotal == 20 })
+	awaitCount(t, "accepted connections", func() uint64 { return s.Stats().ConnectionsTotal }, 20)
+	s.awaitConnections(0)
 }
 
 func TestReplyBody_runs_of_memory_and_files(t *testing.T) {
@@ -215,6 +221,7 @@ func TestReplyBody_runs_of_memory_and_files(t *testing.T) {
 	if _, err := file.Write(content); err != nil {
 		t.Fatal(err)
 	}
+
 	// Bodies as lists of the sizes of their chunks: positive ones are read from the file, negative ones from memory.
 	cases := map[string][]int{
 		"nothing": {}, "memory": {-100}, "large memory": {-1 << 20}, "file": {1 << 20}, "small file": {100},
@@ -232,7 +239,7 @@ func TestReplyBody_runs_of_memory_and_files(t *testing.T) {
 	} {
 		for what, sizes := range cases {
 			for _, later := range []bool{false, true} {
-				t.Run(name+"/"+what, func(t *testing.T) {
+				t.Run(fmt.Sprintf("%s/%s/from another goroutine %t", name, what, later), func(t *testing.T) {
 					var want []byte
 					var released calls
 					body := Body{Release: released.call}
@@ -248,6 +255,7 @@ func TestReplyBody_runs_of_memory_and_files(t *testing.T) {
 							at += n
 						}
 					}
+
 					c := transport(t, func(r *Request) {
 						switch {
 						case r.Key != 3:
@@ -258,16 +266,18 @@ func TestReplyBody_runs_of_memory_and_files(t *testing.T) {
 							r.ReplyBody(body)
 						}
 					})
+
 					req, second := metadata(), apiVersions()
 					req.SetVersion(1)
 					second.SetVersion(2)
 					b := append(c.frame(req), c.frame(second)...)
 					c.write(b)
 					if got := c.want(1); !bytes.Equal(got, want) {
-						t.Errorf("%d bytes, want %d", len(got), len(want))
+						t.Errorf("response: got %d bytes, want %d; they differ at byte %d", len(got), len(want),
+							firstDifference(got, want))
 					}
 					c.want(2)
-					eventually(t, "released", func() bool { return released.count() == 1 })
+					awaitCount(t, "releases of the body", released.count, 1)
 				})
 			}
 		}
@@ -282,6 +292,7 @@ type piped struct {
 }
 
 func startPiped(t *testing.T, cfg Config) *piped {
+	t.Helper()
 	s := &piped{Server: New(cfg), t: t, l: testkit.NewPipes()}
 	serve(t, s.Server, Listener{Name: "PIPE", Net: s.l})
 	return s
@@ -300,7 +311,8 @@ func TestShutdown_completes_requests_in_flight(t *testing.T) {
 	idle.want(idle.send(2, apiVersions()))
 	first, second := busy.send(1, metadata()), busy.send(2, apiVersions())
 	r := park.next(t)
-	eventually(t, "both are in flight", func() bool { return handled.Load() == 3 })
+	awaitCount(t, "handled requests", handled.Load, 3)
+
 	result := make(chan error, 1)
 	go func() { result <- s.Shutdown(context.Background()) }()
 	idle.wantClosed()
@@ -308,12 +320,10 @@ func TestShutdown_completes_requests_in_flight(t *testing.T) {
 	busy.want(first)
 	busy.want(second)
 	busy.wantClosed()
-	if err := <-result; err != nil {
-		t.Error(err)
-	}
+	expect.ErrorIs(t, "Shutdown", <-result, nil)
 	if nc, err := net.Dial("tcp", s.addr); err == nil {
 		_ = nc.Close()
-		t.Error("still accepting")
+		t.Error("connecting after Shutdown: got no error, want the listener closed")
 	}
 }
 
@@ -325,13 +335,12 @@ func TestShutdown_returns_when_its_context_is_done(t *testing.T) {
 	r := park.next(t)
 	var gone calls
 	r.OnDisconnect(gone.call)
+
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := s.Shutdown(ctx); !errors.Is(err, context.Canceled) {
-		t.Error(err)
-	}
+	expect.ErrorIs(t, "Shutdown with a canceled context", s.Shutdown(ctx), context.Canceled)
 	c.wantClosed()
-	eventually(t, "withdrawn", func() bool { return gone.count() == 1 })
+	awaitCount(t, "calls of OnDisconnect", gone.count, 1)
 }
 
 // If a connection closes in an orderly way before its first response, clients take it for an authentication failure,
@@ -342,32 +351,32 @@ func TestShutdown_resets_connections_without_a_response_yet(t *testing.T) {
 		use  func(c *client, park *parking)
 		want error
 	}{
-		{"had an answer", func(c *client, _ *parking) { c.want(c.send(1, kmsg.NewPtrFindCoordinatorRequest())) }, io.EOF},
+		{"had a response", func(c *client, _ *parking) { c.want(c.send(1, kmsg.NewPtrFindCoordinatorRequest())) }, io.EOF},
 		{"knows the versions", func(c *client, _ *parking) { c.want(c.send(2, apiVersions())) }, syscall.ECONNRESET},
-		{"has asked nothing", func(*client, *parking) {}, syscall.ECONNRESET},
-		{"waits for its first answer", func(c *client, park *parking) { c.send(1, metadata()); park.next(c.t) },
+		{"has sent nothing", func(*client, *parking) {}, syscall.ECONNRESET},
+		{"waits for its first response", func(c *client, park *parking) { c.send(1, metadata()); park.next(c.t) },
 			syscall.ECONNRESET},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			park := newParking(3)
 			s := start(t, Limits{}, park.handle)
 			client := s.dial()
-			eventually(t, "accepted", func() bool { return s.ConnectionsOf("PLAINTEXT") == 1 })
+			eventually(t, "the connection is accepted", func() bool { return s.ConnectionsOf("PLAINTEXT") == 1 })
 			c.use(client, park)
+
 			ctx, cancel := context.WithCancel(context.Background())
 			cancel()
 			_ = s.Shutdown(ctx)
 			if runtime.GOOS == "windows" { // Wine sometimes returns EOF from a read that coincides with a reset
-				eventually(t, "closed", func() bool { return s.ConnectionsOf("PLAINTEXT") == 0 })
+				eventually(t, "the connection is closed", func() bool { return s.ConnectionsOf("PLAINTEXT") == 0 })
 				time.Sleep(100 * time.Millisecond)
 			}
+
 			_, _, err := client.read()
 			if errno.Is(err, syscall.ECONNRESET) {
 				err = syscall.ECONNRESET
 			}
-			if !errors.Is(err, c.want) {
-				t.Errorf("got %v, want %v", err, c.want)
-			}
+			expect.ErrorIs(t, "read after the shutdown", err, c.want)
 		})
 	}
 }
@@ -401,19 +410,24 @@ func TestObserve_sees_each_request_once(t *testing.T) {
 				r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: make([]byte, 10)}}})
 			}
 		}})
+
 	c := s.dial()
 	c.send(7, kmsg.NewPtrProduceRequest())
 	c.want(c.send(1, metadata()))
 	n := len(c.want(c.send(2, apiVersions())))
+
 	mu.Lock()
 	defer mu.Unlock()
-	if len(seen) != 3 || seen[0].Key != 0 || seen[0].BytesOut != 0 || seen[1].Result != 5 || seen[1].Version != 1 ||
-		seen[2].BytesOut != int64(4+n) || seen[2].BytesIn != 14 {
-		t.Errorf("%+v", seen)
-	}
+	expect.RequireEqual(t, "observations", len(seen), 3)
+	expect.Equal(t, "API key of the Produce request", seen[0].Key, 0)
+	expect.Equal(t, "bytes sent for a request without a response", seen[0].BytesOut, 0)
+	expect.Equal(t, "result of the Metadata request", seen[1].Result, 5)
+	expect.Equal(t, "version of the Metadata request", seen[1].Version, 1)
+	expect.Equal(t, "bytes sent for the ApiVersions request", seen[2].BytesOut, int64(4+n))
+	expect.Equal(t, "bytes received for the ApiVersions request", seen[2].BytesIn, 14)
 	for _, o := range seen {
 		if o.Duration < 0 || o.Duration > time.Minute {
-			t.Error(o.Duration)
+			t.Errorf("duration of the %s request: got %v, want 0 to 1m", kmsg.NameForKey(o.Key), o.Duration)
 		}
 	}
 }

@@ -5,16 +5,19 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-// TestNextPipelined sends several requests in one write. A handler that batches them may respond in any order.
+// The client sends several requests in one write. A handler that batches them may respond in any order.
 func TestNextPipelined(t *testing.T) {
 	var taken []int // by each call of the handler
 	handle := func(r *Request) {
 		all := []*Request{r}
 		if r.Key == 0 {
 			for next := r.NextPipelined(); next != nil; next = next.NextPipelined() {
-				if all = append(all, next); len(all) == 3 {
+				all = append(all, next)
+				if len(all) == 3 {
 					break
 				}
 			}
@@ -53,9 +56,7 @@ func TestNextPipelined(t *testing.T) {
 			for id := range int32(7) {
 				client.want(id + 1)
 			}
-			if !slices.Equal(taken, c.want) {
-				t.Errorf("the handler took %v, not %v", taken, c.want)
-			}
+			expect.Equal(t, "requests that each call of the handler took", taken, c.want)
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/auth"
 	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -101,12 +102,12 @@ func (c *client) token(token string) *kmsg.SASLAuthenticateResponse {
 
 func (c *client) login(name string) *kmsg.SASLAuthenticateResponse {
 	c.t.Helper()
-	if r := c.handshake(1, "NAME"); r.ErrorCode != 0 {
-		c.t.Fatalf("handshake: %v", kerr.ErrorForCode(r.ErrorCode))
+	if !expect.ErrorCode(c.t, "SaslHandshake", c.handshake(1, "NAME").ErrorCode, nil) {
+		c.t.FailNow()
 	}
 	r := c.token(name)
-	if r.ErrorCode != 0 {
-		c.t.Fatalf("login: %v", kerr.ErrorForCode(r.ErrorCode))
+	if !expect.ErrorCode(c.t, "SaslAuthenticate as "+name, r.ErrorCode, nil) {
+		c.t.FailNow()
 	}
 	return r
 }
@@ -116,11 +117,9 @@ func (s *saslTest) wantHandled(want string) {
 	s.t.Helper()
 	select {
 	case got := <-s.handled:
-		if got != want {
-			s.t.Errorf("handled %s, want %s", got, want)
-		}
+		expect.Equal(s.t, "request that reached the handler", got, want)
 	default:
-		s.t.Errorf("nothing was handled, want %s", want)
+		s.t.Errorf("request that reached the handler: got none, want %q", want)
 	}
 }
 
@@ -130,21 +129,19 @@ func (s *saslTest) wantRejected() {
 	began := time.Now()
 	s.wantClosed()
 	if took := time.Since(began); took < failureDelay || took > 2*failureDelay {
-		s.t.Errorf("closed after %v", took)
+		s.t.Errorf("time until the connection is closed: got %v, want %v to %v", took, failureDelay, 2*failureDelay)
 	}
-	if n := s.logins.Failed.Load(); n != 1 {
-		s.t.Errorf("%d failures counted", n)
-	}
+	expect.Equal(s.t, "failed authentications", s.logins.Failed.Load(), 1)
 }
 
 func TestSASL_before_authentication(t *testing.T) {
-	withSASL(t, "SASL_01 versions may be asked for, once", func(t *testing.T, s *saslTest) {
+	withSASL(t, "SASL_01 ApiVersions is allowed once", func(t *testing.T, s *saslTest) {
 		s.want(s.send(2, apiVersions()))
 		s.wantHandled("ApiVersions User:ANONYMOUS")
 		s.send(2, apiVersions())
 		s.wantRejected()
 	})
-	withSASL(t, "SASL_01 and again where the version is unknown", func(t *testing.T, s *saslTest) {
+	withSASL(t, "SASL_01 ApiVersions may be repeated after an unsupported version", func(t *testing.T, s *saslTest) {
 		req := apiVersions()
 		req.SetVersion(3)
 		unknown := s.frame(req)
@@ -154,41 +151,34 @@ func TestSASL_before_authentication(t *testing.T) {
 		s.want(s.send(2, apiVersions()))
 		s.login("alice")
 	})
-	withSASL(t, "SASL_01 anything else ends the connection", func(t *testing.T, s *saslTest) {
+	withSASL(t, "SASL_01 any other request closes the connection", func(t *testing.T, s *saslTest) {
 		s.send(1, metadata())
 		s.wantRejected()
-		if len(s.handled) > 0 {
-			t.Error("the handler saw it")
-		}
+		expect.Equal(t, "requests that reached the handler", len(s.handled), 0)
 	})
-	withSASL(t, "SASL_01 a token without a handshake, too", func(t *testing.T, s *saslTest) {
+	withSASL(t, "SASL_01 a token without a handshake closes the connection", func(t *testing.T, s *saslTest) {
 		s.send(2, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("alice")})
 		s.wantRejected()
 	})
 	withSASL(t, "SASL_03 an unknown mechanism gets the names of the known ones", func(t *testing.T, s *saslTest) {
 		began := time.Now()
 		r := s.handshake(1, "GSSAPI")
-		if r.ErrorCode != kerr.UnsupportedSaslMechanism.Code || strings.Join(r.SupportedMechanisms, " ") != "NAME OTHER" {
-			t.Errorf("%+v", r)
-		}
-		if took := time.Since(began); took != failureDelay {
-			t.Errorf("answered after %v", took)
-		}
+		expect.ErrorCode(t, "SaslHandshake", r.ErrorCode, kerr.UnsupportedSaslMechanism)
+		expect.Equal(t, "supported mechanisms", r.SupportedMechanisms, []string{"NAME", "OTHER"})
+		expect.Equal(t, "response time", time.Since(began), failureDelay)
 		s.wantClosed()
 	})
-	withSASL(t, "SASL_14 a large frame ends it when its length is known", func(t *testing.T, s *saslTest) {
+	withSASL(t, "SASL_14 the size of a large frame closes the connection", func(t *testing.T, s *saslTest) {
 		s.write(binary.BigEndian.AppendUint32(nil, 1001))
 		s.wantClosed()
 	})
-	withSASL(t, "a client that takes its time is shut out", func(t *testing.T, s *saslTest) {
+	withSASL(t, "a slow authentication times out", func(t *testing.T, s *saslTest) {
 		s.handshake(1, "NAME")
 		began := time.Now()
 		s.wantClosed()
-		if took := time.Since(began); took != authenticationTimeout {
-			t.Errorf("closed after %v", took)
-		}
+		expect.Equal(t, "time until the connection is closed", time.Since(began), authenticationTimeout)
 	})
-	withSASL(t, "after it nobody is in a hurry", func(t *testing.T, s *saslTest) {
+	withSASL(t, "the timeout ends with the authentication", func(t *testing.T, s *saslTest) {
 		s.login("alice")
 		time.Sleep(2 * authenticationTimeout)
 		s.want(s.send(1, metadata()))
@@ -199,34 +189,30 @@ func TestSASL_before_authentication(t *testing.T) {
 func TestSASL_SASL_02_tokens(t *testing.T) {
 	withSASL(t, "in requests", func(t *testing.T, s *saslTest) {
 		s.handshake(1, "NAME")
-		if r := s.token("more"); string(r.SASLAuthBytes) != "who?" {
-			t.Errorf("%+v", r)
-		}
-		if r := s.token("alice"); string(r.SASLAuthBytes) != "hello" || r.SessionLifetimeMillis != 0 {
-			t.Errorf("%+v", r)
-		}
+		expect.Equal(t, "challenge", string(s.token("more").SASLAuthBytes), "who?")
+		r := s.token("alice")
+		expect.Equal(t, "final token", string(r.SASLAuthBytes), "hello")
+		expect.Equal(t, "session lifetime", r.SessionLifetimeMillis, 0)
+
 		s.want(s.send(1, metadata()))
 		s.wantHandled("Metadata User:alice")
-		if n := s.logins.Succeeded.Load(); n != 1 {
-			t.Errorf("%d logins counted", n)
-		}
+		expect.Equal(t, "successful authentications", s.logins.Succeeded.Load(), 1)
 	})
 	bare := func(s *saslTest, token string) {
 		s.write(append(binary.BigEndian.AppendUint32(nil, uint32(len(token))), token...))
 	}
 	withSASL(t, "bare", func(t *testing.T, s *saslTest) {
 		s.handshake(0, "NAME")
-		for token, want := range map[string]string{"more": "who?"} {
-			bare(s, token)
-			got := make([]byte, 4+len(want))
-			if _, err := io.ReadFull(s.nc, got); err != nil || string(got[4:]) != want {
-				t.Fatalf("%q, %v", got, err)
-			}
-		}
+		bare(s, "more")
+		challenge := make([]byte, 4+len("who?"))
+		_, err := io.ReadFull(s.nc, challenge)
+		expect.RequireNoError(t, "reading the challenge", err)
+		expect.RequireEqual(t, "challenge", string(challenge[4:]), "who?")
+
 		bare(s, "alice")
-		if _, err := io.ReadFull(s.nc, make([]byte, 4+len("hello"))); err != nil {
-			t.Fatal(err)
-		}
+		_, err = io.ReadFull(s.nc, make([]byte, 4+len("hello")))
+		expect.RequireNoError(t, "reading the final token", err)
+
 		s.want(s.send(1, metadata()))
 		s.wantHandled("Metadata User:alice")
 	})
@@ -235,87 +221,73 @@ func TestSASL_SASL_02_tokens(t *testing.T) {
 		bare(s, "nobody")
 		s.wantRejected()
 	})
-	withSASL(t, "SASL_04 a failure is told late, then the connection ends", func(t *testing.T, s *saslTest) {
+	withSASL(t, "SASL_04 a failure is reported after a delay and closes the connection", func(t *testing.T, s *saslTest) {
 		s.handshake(1, "NAME")
 		began := time.Now()
 		r := s.token("nobody")
-		if r.ErrorCode != kerr.SaslAuthenticationFailed.Code || *r.ErrorMessage != "nobody is nobody" {
-			t.Errorf("%+v", r)
-		}
-		if took := time.Since(began); took != failureDelay {
-			t.Errorf("answered after %v", took)
-		}
+		expect.ErrorCode(t, "SaslAuthenticate", r.ErrorCode, kerr.SaslAuthenticationFailed)
+		expect.Equal(t, "error message", r.ErrorMessage, new("nobody is nobody"))
+		expect.Equal(t, "response time", time.Since(began), failureDelay)
 		s.wantClosed()
 	})
-	withSASL(t, "another request is refused in its own form", func(t *testing.T, s *saslTest) {
+	withSASL(t, "another request is rejected with a response of its own API", func(t *testing.T, s *saslTest) {
 		s.handshake(1, "NAME")
 		req := metadata()
 		name := "t"
 		req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
 		r := ask[*kmsg.MetadataResponse](s.client, 1, req)
-		if len(r.Topics) != 1 || *r.Topics[0].Topic != "t" || r.Topics[0].ErrorCode != kerr.IllegalSaslState.Code {
-			t.Errorf("%+v", r)
-		}
+		expect.RequireEqual(t, "topics in the Metadata response", len(r.Topics), 1)
+		expect.Equal(t, "topic name", r.Topics[0].Topic, &name)
+		expect.ErrorCode(t, "Metadata before authentication", r.Topics[0].ErrorCode, kerr.IllegalSaslState)
 		s.wantClosed()
 	})
 }
 
 func TestSASL_reauthentication(t *testing.T) {
-	withSASL(t, "SASL_13 without an end the handler refuses it", func(t *testing.T, s *saslTest) {
+	withSASL(t, "SASL_13 the handler rejects it if the session never expires", func(t *testing.T, s *saslTest) {
 		s.login("alice")
-		if r := s.handshake(1, "NAME"); r.ErrorCode != kerr.IllegalSaslState.Code {
-			t.Errorf("%+v", r)
-		}
+		expect.ErrorCode(t, "second SaslHandshake", s.handshake(1, "NAME").ErrorCode, kerr.IllegalSaslState)
 		s.wantHandled("SASLHandshake User:alice")
 		s.want(s.send(1, metadata()))
 	})
-	withSASL(t, "SASL_11 the earlier end counts", func(t *testing.T, s *saslTest) {
+	withSASL(t, "SASL_11 the earlier expiry applies", func(t *testing.T, s *saslTest) {
 		s.logins.MaxSession["NAME"] = time.Minute
 		for name, want := range map[string]int64{"alice": 60_000, "alice/2m": 60_000, "alice/30s": 30_000, "alice/-1s": 0} {
-			if r := s.dial().login(name); r.SessionLifetimeMillis != want {
-				t.Errorf("%s: %d ms, want %d", name, r.SessionLifetimeMillis, want)
-			}
+			expect.Equal(t, "session lifetime of "+name, s.dial().login(name).SessionLifetimeMillis, want)
 		}
 	})
-	withSASL(t, "SASL_11 then requests end the connection", func(t *testing.T, s *saslTest) {
+	withSASL(t, "SASL_11 a request after the expiry closes the connection", func(t *testing.T, s *saslTest) {
 		s.login("alice/1m")
 		time.Sleep(time.Minute)
 		s.want(s.send(1, metadata()))
 		time.Sleep(time.Minute)
 		s.send(1, metadata())
 		s.wantClosed()
-		if n := s.logins.Expired.Load(); n != 1 {
-			t.Errorf("%d counted", n)
-		}
+		expect.Equal(t, "expired sessions", s.logins.Expired.Load(), 1)
 	})
-	withSASL(t, "SASL_12 and a new login doesn't", func(t *testing.T, s *saslTest) {
+	withSASL(t, "SASL_12 reauthentication after the expiry succeeds", func(t *testing.T, s *saslTest) {
 		s.login("alice/1m")
 		time.Sleep(time.Hour / 10)
 		s.login("alice/1m")
 		s.want(s.send(1, metadata()))
 		s.wantHandled("Metadata User:alice")
-		if r := s.handshake(1, "NAME"); r.ErrorCode != kerr.IllegalSaslState.Code {
-			t.Errorf("a third login within a second: %+v", r)
-		}
+		expect.ErrorCode(t, "third SaslHandshake within a second", s.handshake(1, "NAME").ErrorCode, kerr.IllegalSaslState)
 		s.want(s.send(1, metadata()))
 		time.Sleep(time.Second)
 		s.login("alice/1m")
 	})
-	withSASL(t, "SASL_12 as somebody else it fails", func(t *testing.T, s *saslTest) {
+	withSASL(t, "SASL_12 another principal is rejected", func(t *testing.T, s *saslTest) {
 		s.login("alice/1m")
 		s.handshake(1, "NAME")
 		r := s.token("bob")
 		want := "Cannot change principals during re-authentication from User.alice: User.bob"
-		if r.ErrorCode != kerr.SaslAuthenticationFailed.Code || *r.ErrorMessage != want {
-			t.Errorf("%+v", r)
-		}
+		expect.ErrorCode(t, "SaslAuthenticate as another principal", r.ErrorCode, kerr.SaslAuthenticationFailed)
+		expect.Equal(t, "error message", r.ErrorMessage, &want)
 		s.wantClosed()
 	})
-	withSASL(t, "SASL_12 by another mechanism it fails at the token", func(t *testing.T, s *saslTest) {
+	withSASL(t, "SASL_12 another mechanism is rejected at its token", func(t *testing.T, s *saslTest) {
 		s.login("alice/1m")
-		if r := s.handshake(1, "OTHER"); r.ErrorCode != 0 {
-			t.Errorf("%+v", r)
-		}
+		expect.ErrorCode(t, "SaslHandshake with another mechanism", s.handshake(1, "OTHER").ErrorCode, nil)
 		s.send(2, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("alice")})
 		s.wantRejected()
 	})

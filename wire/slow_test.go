@@ -2,11 +2,13 @@ package wire
 
 import (
 	"encoding/binary"
+	"fmt"
 	"io"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -42,9 +44,8 @@ func TestTimeout_CONN_22_a_frame_over_a_slow_link_may_take_as_long_as_it_needs(t
 		slow.trickle(b, 10<<10, 10*time.Second) // takes more than thirteen minutes
 		_ = slow.nc.SetReadDeadline(time.Now().Add(time.Hour))
 		var response [8]byte
-		if _, err := io.ReadFull(slow.nc, response[:]); err != nil {
-			t.Fatalf("no answer: %v", err)
-		}
+		_, err := io.ReadFull(slow.nc, response[:])
+		expect.RequireNoError(t, "reading the response", err)
 	})
 }
 
@@ -64,15 +65,14 @@ func TestTimeout_CONN_22_a_slow_handler_does_not_make_frames_slow(t *testing.T) 
 			time.Sleep(2*time.Minute + 10*time.Second) // the rest comes ten seconds after the first response
 			c.write(second[10:])
 		}()
+
 		_ = c.nc.SetReadDeadline(time.Now().Add(time.Hour))
 		for n := range 2 {
 			var size [4]byte
-			if _, err := io.ReadFull(c.nc, size[:]); err != nil {
-				t.Fatalf("answer %d: %v", n+1, err)
-			}
-			if _, err := io.CopyN(io.Discard, c.nc, int64(binary.BigEndian.Uint32(size[:]))); err != nil {
-				t.Fatal(err)
-			}
+			_, err := io.ReadFull(c.nc, size[:])
+			expect.RequireNoError(t, fmt.Sprintf("reading the size of response %d", n+1), err)
+			_, err = io.CopyN(io.Discard, c.nc, int64(binary.BigEndian.Uint32(size[:])))
+			expect.RequireNoError(t, fmt.Sprintf("reading response %d", n+1), err)
 		}
 	})
 }
@@ -90,9 +90,12 @@ func TestHostile_CONN_22_trickling_frames_release_their_memory_to_waiters(t *tes
 			c.trickle(make([]byte, 180<<10), 100, 500*time.Millisecond)
 		}
 		time.Sleep(5 * time.Minute)
-		if st := s.Stats(); st.FrameMemoryInUse < st.FrameMemory || st.Connections != 8 {
-			t.Fatalf("%+v: they should hold all of the memory", st)
+		st := s.Stats()
+		expect.RequireEqual(t, "open connections while no frame needs their memory", st.Connections, 8)
+		if st.FrameMemoryInUse < st.FrameMemory {
+			t.Fatalf("frame memory in use: got %d bytes, want the whole budget of %d", st.FrameMemoryInUse, st.FrameMemory)
 		}
+
 		began := time.Now()
 		for id := int32(1); id <= 2; id++ { // the first one overdraws the budget
 			c := s.dial()
@@ -100,7 +103,7 @@ func TestHostile_CONN_22_trickling_frames_release_their_memory_to_waiters(t *tes
 			c.want(1)
 		}
 		if took := time.Since(began); took > 3*time.Second {
-			t.Errorf("answered after %v", took)
+			t.Errorf("response time of two requests that need the memory: got %v, want at most 3s", took)
 		}
 	})
 }
@@ -116,7 +119,7 @@ func TestTimeout_a_response_over_a_slow_link_does_not_time_out(t *testing.T) {
 		for read := 0; read < size; {
 			n, err := c.nc.Read(b)
 			if err != nil {
-				t.Fatalf("after %d bytes: %v", read, err)
+				t.Fatalf("reading the response after %d of %d bytes: %v", read, size, err)
 			}
 			read += n
 			time.Sleep(5 * time.Second)

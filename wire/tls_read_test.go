@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -39,6 +41,7 @@ type tlsStream struct {
 }
 
 func newTLSStream(t *testing.T, version uint16) *tlsStream {
+	t.Helper()
 	certificate, trusted := certified("broker")
 	near, far := net.Pipe()
 	t.Cleanup(func() { _ = errors.Join(near.Close(), far.Close()) })
@@ -70,12 +73,14 @@ func TestTLS_input_is_intact_for_any_sizes_of_records_reads_and_buffers(t *testi
 			rest = rest[testkit.Must(s.client.Write(rest[:min(size(), len(rest))])):]
 		}
 		testkit.Check(t, s.client.CloseWrite())
+
 		s.socket.read = func(p []byte) (int, error) {
 			if random.IntN(10) == 0 {
 				return 0, os.ErrDeadlineExceeded // as when the connection has become idle
 			}
 			return s.sent.Read(p[:min(size(), len(p))])
 		}
+
 		var got []byte
 		var err error
 		for err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
@@ -84,8 +89,11 @@ func TestTLS_input_is_intact_for_any_sizes_of_records_reads_and_buffers(t *testi
 			n, err = s.input.readDecrypted(s.server, p)
 			got = append(got, p[:n]...)
 		}
-		if !errors.Is(err, io.EOF) || !bytes.Equal(got, want) {
-			t.Fatalf("seed %d: %v after %d bytes, intact: %t", seed, err, len(got), bytes.HasPrefix(want, got))
+
+		expect.RequireErrorIs(t, fmt.Sprintf("seed %d: last read, after %d bytes", seed, len(got)), err, io.EOF)
+		if !bytes.Equal(got, want) {
+			t.Fatalf("seed %d: input: got %d bytes, want %d; they differ at byte %d", seed, len(got), len(want),
+				firstDifference(got, want))
 		}
 	}
 }
@@ -97,8 +105,10 @@ func TestTLS_input_ends_before_a_corrupt_record(t *testing.T) {
 	}
 	s.sent.Bytes()[s.sent.Len()/2] ^= 1
 	p := make([]byte, 1000)
-	if n, err := s.input.readDecrypted(s.server, p); string(p[:n]) != "one" || err == nil {
-		t.Errorf("read %q, %v", p[:n], err)
+	n, err := s.input.readDecrypted(s.server, p)
+	expect.Equal(t, "input before the corrupt record", string(p[:n]), "one")
+	if err == nil {
+		t.Error("reading a corrupt record: got no error, want one")
 	}
 }
 
@@ -124,7 +134,7 @@ func TestTLS_pipelined_requests_are_handled_together(t *testing.T) {
 		req := &kmsg.ProduceRequest{Acks: 1, Topics: []kmsg.ProduceRequestTopic{
 			{Partitions: []kmsg.ProduceRequestTopicPartition{{Records: make([]byte, batchBytes)}}},
 		}}
-		eventually(t, "the buffer has grown to hold several requests", func() bool {
+		eventually(t, fmt.Sprintf("the handler gets %d requests of %d bytes in one call", want, batchBytes), func() bool {
 			var ids []int32
 			for range inFlight {
 				ids = append(ids, c.send(9, req))
@@ -146,7 +156,5 @@ func TestTLS_the_holder_of_the_overdraft_reads_only_to_the_end_of_its_frame(t *t
 		need:        100_000,
 		reservation: reservation{hasOverdraft: true},
 	}}
-	if space := testkit.Must(c.readSpace()); len(space) != 30_000 {
-		t.Errorf("room for %d bytes", len(space))
-	}
+	expect.Equal(t, "bytes to read with 70,000 of 100,000 received", len(testkit.Must(c.readSpace())), 30_000)
 }

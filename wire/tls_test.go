@@ -6,13 +6,13 @@ import (
 	"crypto/x509"
 	"io"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -69,8 +69,13 @@ func TestTLS_TLS_04_clients_are_served_and_anonymous_without_a_certificate(t *te
 	}, nil)
 	c := s.dialTLS()
 	c.want(c.send(4, apiVersions()))
-	if who := <-seen; !who.TLS || who.Certificate || who.Principal != auth.Anonymous || !who.Host.IsLoopback() {
-		t.Errorf("session %+v", who)
+
+	session := <-seen
+	expect.Equal(t, "the session has TLS", session.TLS, true)
+	expect.Equal(t, "the session has a certificate", session.Certificate, false)
+	expect.Equal(t, "principal", session.Principal, auth.Anonymous)
+	if !session.Host.IsLoopback() {
+		t.Errorf("client host: got %v, want a loopback address", session.Host)
 	}
 }
 
@@ -86,9 +91,10 @@ func TestTLS_TLS_02_a_certificate_sets_the_principal(t *testing.T) {
 	})
 	c := s.dialTLS(own)
 	c.want(c.send(4, apiVersions()))
-	if who := <-seen; !who.TLS || !who.Certificate || who.Principal != auth.User("alice") {
-		t.Errorf("session %+v", who)
-	}
+	session := <-seen
+	expect.Equal(t, "the session has TLS", session.TLS, true)
+	expect.Equal(t, "the session has a certificate", session.Certificate, true)
+	expect.Equal(t, "principal", session.Principal, auth.User("alice"))
 
 	// With TLS 1.3 the client learns of the rejection when it reads: the alert must reach it, although it has sent more.
 	stranger, _ := certified("mallory")
@@ -96,9 +102,8 @@ func TestTLS_TLS_02_a_certificate_sets_the_principal(t *testing.T) {
 		"unknown certificate authority": {stranger}} {
 		c := s.dialTLS(certificates...)
 		_, _ = c.nc.Write(bytes.Repeat(c.frame(metadata()), 100))
-		if _, _, err := c.read(); err == nil || !strings.Contains(err.Error(), alert) {
-			t.Errorf("%v, want the alert %q", err, alert)
-		}
+		_, _, err := c.read()
+		expect.ErrorContains(t, "first read of a rejected client", err, alert)
 	}
 }
 
@@ -107,15 +112,15 @@ func TestTLS_TLS_05_a_plaintext_client_is_disconnected_immediately(t *testing.T)
 	c := s.dial()
 	c.send(4, apiVersions())
 	c.wantClosed()
+
 	plain := start(t, Limits{}, nil)
 	nc, err := tls.Dial("tcp", plain.addr, &tls.Config{ServerName: "broker"})
 	if err == nil {
 		_ = nc.Close()
-		t.Error("a handshake on a listener without TLS succeeded")
+		t.Error("TLS handshake with a plaintext listener: got no error, want one")
 	}
-	if s.Stats().Connections+plain.Stats().Connections > 0 {
-		eventually(t, "both are gone", func() bool { return s.Stats().Connections+plain.Stats().Connections == 0 })
-	}
+	s.awaitConnections(0)
+	plain.awaitConnections(0)
 }
 
 func TestTLS_slow_handshakes_time_out_and_block_no_other_connection(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -41,6 +42,7 @@ func TestWork_CONN_22_few_large_requests_are_worked_on_at_a_time(t *testing.T) {
 			}
 			respondEmpty(r)
 		}})
+
 		const large = 10 // requests of 6 MB each
 		clients := make([]*client, large)
 		for i := range clients {
@@ -48,18 +50,17 @@ func TestWork_CONN_22_few_large_requests_are_worked_on_at_a_time(t *testing.T) {
 			clients[i].send(1, wideMetadata(6<<10))
 			synctest.Wait()
 		}
-		if n := working.Load(); n != 3 { // they fit into 16 MB, except for one that overdraws
-			t.Errorf("%d are worked on", n)
-		}
+		// They fit into 16 MB, except for one that overdraws.
+		expect.Equal(t, "large requests in the handler", working.Load(), 3)
+
 		small := s.dial()
 		small.want(small.send(1, wideMetadata(1)))
 		close(goOn)
 		for _, c := range clients {
 			c.want(1)
 		}
-		if s.work.used != 0 || s.work.overdraft != 0 {
-			t.Errorf("%d and %d bytes are left in use", s.work.used, s.work.overdraft)
-		}
+		expect.Equal(t, "work memory in use after all responses", s.work.used, 0)
+		expect.Equal(t, "overdraft after all responses", s.work.overdraft, 0)
 	})
 }
 
@@ -92,30 +93,32 @@ func TestWork_CONN_22_unread_responses_release_their_memory_to_waiters(t *testin
 				respondEmpty(r)
 			}
 		}})
+
 		for range 2 {
 			s.dial().send(1, metadata())
 			s.dial().send(4, kmsg.NewPtrFindCoordinatorRequest())
 		}
 		synctest.Wait()
 		if used := s.Stats().FrameMemoryInUse; used < 2*(200<<10+300_000) {
-			t.Errorf("%d bytes are in use", used)
+			t.Errorf("frame memory of four unread responses: got %d bytes, want at least %d", used, 2*(200<<10+300_000))
 		}
+
 		time.Sleep(limits.WriteTimeout / 2)
-		if n := s.Stats().Connections; n != 4 {
-			t.Errorf("%d of 4 connections are left, though nobody needed their memory", n)
-		}
+		expect.Equal(t, "open connections while no frame needs their memory", s.Stats().Connections, 4)
+
 		for range 2 { // the first one overdraws the budget
 			c := s.dial()
 			go c.send(7, produceOf(900<<10))
 			c.want(1)
 		}
+
 		s.dial().send(1, metadata()) // one more response that the client doesn't read
 		began := time.Now()
 		for s.Stats().FrameMemoryInUse > 0 && time.Since(began) < time.Hour {
 			time.Sleep(time.Second)
 		}
 		if took := time.Since(began); took > 2*limits.WriteTimeout {
-			t.Errorf("the memory was in use for %v", took)
+			t.Errorf("time until all frame memory is released: got %v, want at most %v", took, 2*limits.WriteTimeout)
 		}
 	})
 }
@@ -124,7 +127,7 @@ func TestWork_CONN_22_unread_responses_release_their_memory_to_waiters(t *testin
 func TestWork_CONN_22_frames_fill_half_of_their_buffers(t *testing.T) {
 	for size := bufferClasses[0]; size <= busyBufferBytes; size++ {
 		if b := bufferClasses[classFor(size)]; b > 2*size {
-			t.Fatalf("a frame of %d bytes gets %d", size, b)
+			t.Fatalf("buffer for a frame of %d bytes: got %d bytes, want at most %d", size, b, 2*size)
 		}
 	}
 }

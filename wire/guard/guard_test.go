@@ -3,24 +3,25 @@ package guard
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"reflect"
 	"runtime"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // each calls f for every request that has a schema, in every version.
 func each(t *testing.T, f func(t *testing.T, req kmsg.Request, version int16)) {
+	t.Helper()
 	n := 0
 	for key := int16(0); key <= kmsg.MaxKey; key++ {
 		req := kmsg.RequestForKey(key)
@@ -35,7 +36,7 @@ func each(t *testing.T, f func(t *testing.T, req kmsg.Request, version int16)) {
 		}
 	}
 	if n < 300 {
-		t.Fatalf("only %d requests", n)
+		t.Fatalf("versions of requests that kmsg knows: got %d, want at least 300", n)
 	}
 }
 
@@ -47,8 +48,8 @@ func TestCheck_lets_requests_of_defaults_through(t *testing.T) {
 	each(t, func(t *testing.T, req kmsg.Request, version int16) {
 		body := req.AppendTo(nil)
 		got, _, err := Check(req.Key(), version, body)
-		if err != nil || !bytes.Equal(got, body) {
-			t.Errorf("%s: %v", name(req, version), err)
+		if expect.ErrorIs(t, "Check of "+name(req, version), err, nil) {
+			expect.Equal(t, "checked body of "+name(req, version), got, body, cmpopts.EquateEmpty())
 		}
 	})
 }
@@ -108,25 +109,25 @@ func TestCheck_lets_random_requests_through_and_they_survive(t *testing.T) {
 			fill(rng, reflect.ValueOf(req).Elem(), 0)
 			req.SetVersion(version)
 			body := req.AppendTo(nil)
+			what := name(req, version)
+
 			got, _, err := Check(req.Key(), version, body)
 			if err != nil {
-				t.Fatalf("%s: %v: %+v", name(req, version), err, req)
+				t.Fatalf("Check of %s: got the error %q, want none for %+v", what, err, req)
 			}
-			if !bytes.Equal(got, body) {
-				t.Fatalf("%s: changed", name(req, version))
-			}
+			expect.RequireEqual(t, "checked body of "+what, got, body, cmpopts.EquateEmpty())
+
 			again := kmsg.RequestForKey(req.Key())
 			again.SetVersion(version)
-			if err := again.ReadFrom(got); err != nil {
-				t.Fatalf("%s: %v", name(req, version), err)
-			}
+			expect.RequireNoError(t, "decoding "+what, again.ReadFrom(got))
 			if twice := again.AppendTo(nil); !bytes.Equal(twice, body) {
-				t.Fatalf("%s: %+v became %+v", name(req, version), req, again)
+				t.Fatalf("%s after decoding: got %+v, want %+v", what, again, req)
 			}
+
 			// The schema covers the body to its last byte: it is an error if that is missing.
 			if len(body) > 0 {
 				if _, _, err := Check(req.Key(), version, body[:len(body)-1]); err == nil {
-					t.Fatalf("%s: the last byte isn't in the schema", name(req, version))
+					t.Fatalf("Check of %s without its last byte: got no error, want one", what)
 				}
 			}
 		})
@@ -146,29 +147,23 @@ func TestCheck_CONN_11_removes_unknown_tags(t *testing.T) {
 		tagEverything(reflect.ValueOf(req).Elem(), true)
 		tagged := req.AppendTo(nil)
 		got, _, err := Check(req.Key(), version, tagged)
-		if err != nil {
-			t.Fatalf("%s: %v", name(req, version), err)
-		}
+		what := name(req, version)
+		expect.RequireNoError(t, "Check of "+what+" with unknown tags", err)
 		if len(tagged) > len(body) {
 			changed++
 		}
+
 		// Structs inside a tag keep their unknown tags. Decode the body to remove these, too.
 		again := kmsg.RequestForKey(req.Key())
 		again.SetVersion(version)
-		if err := again.ReadFrom(got); err != nil {
-			t.Fatalf("%s: %v", name(req, version), err)
-		}
+		expect.RequireNoError(t, "decoding "+what, again.ReadFrom(got))
 		tags := reflect.ValueOf(again).Elem().FieldByName("UnknownTags").Interface().(kmsg.Tags)
-		if (tags.Len() > 0) != KeepsTags(req.Key()) {
-			t.Errorf("%s: %d unknown tags are left", name(req, version), tags.Len())
-		}
+		expect.Equal(t, what+" keeps its unknown tags", tags.Len() > 0, KeepsTags(req.Key()))
 		tagEverything(reflect.ValueOf(again).Elem(), false)
-		if plain := again.AppendTo(nil); !bytes.Equal(plain, body) {
-			t.Errorf("%s: without tags\n% x, want\n% x", name(req, version), plain, body)
-		}
+		expect.Equal(t, what+" without unknown tags", again.AppendTo(nil), body)
 	})
 	if changed < 100 {
-		t.Errorf("only %d requests had tags", changed)
+		t.Errorf("requests that were given unknown tags: got %d, want at least 100", changed)
 	}
 }
 
@@ -232,6 +227,10 @@ func poisons(rng *rand.Rand, req kmsg.Request, version int16) map[string][]byte 
 
 func TestCheck_CONN_13_hostile_bodies_cost_at_most_eight_times_their_size(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
+	raceFactor := 1
+	if testkit.RaceDetector { // append(a, make([]T, n)...) then allocates the slice twice
+		raceFactor = 2
+	}
 	passed := 0
 	each(t, func(t *testing.T, req kmsg.Request, version int16) {
 		if int64(req.Key()+version)%testkit.Stride() != 0 {
@@ -243,6 +242,7 @@ func TestCheck_CONN_13_hostile_bodies_cost_at_most_eight_times_their_size(t *tes
 				continue
 			}
 			passed++
+
 			// The guard lets this body through: measure how much memory it takes to decode.
 			again := kmsg.RequestForKey(req.Key())
 			again.SetVersion(version)
@@ -250,14 +250,16 @@ func TestCheck_CONN_13_hostile_bodies_cost_at_most_eight_times_their_size(t *tes
 			runtime.ReadMemStats(&before)
 			_ = again.ReadFrom(got)
 			runtime.ReadMemStats(&after)
-			if cost, most := after.TotalAlloc-before.TotalAlloc, uint64(Factor*len(body)+FreeBytes)*raceFactor; cost > most+
-				most/4 {
-				t.Errorf("%s: %s: %d bytes cost %d", name(req, version), what, len(body), cost)
+			limit := uint64((Factor*len(body) + FreeBytes) * raceFactor)
+			limit += limit / 4
+			if cost := after.TotalAlloc - before.TotalAlloc; cost > limit {
+				t.Errorf("%s, %s: memory for decoding %d bytes: got %d bytes, want at most %d", name(req, version), what, len(body),
+					cost, limit)
 			}
 		}
 	})
 	if passed == 0 {
-		t.Error("no poison was decoded: the test measures nothing")
+		t.Error("the guard rejected every hostile body, so the test has measured nothing")
 	}
 }
 
@@ -300,10 +302,8 @@ func TestCheck_CONN_13_counts_have_bounds(t *testing.T) {
 		{"an unknown key", 4000, 0, nil, errNoSchema},
 		{"a negative key", -1, 0, nil, errNoSchema},
 	} {
-		if _, _, err := Check(test.key, test.version, test.body); !errors.Is(err, test.want) ||
-			(err == nil) != (test.want == nil) {
-			t.Errorf("%s: %v, want %v", test.name, err, test.want)
-		}
+		_, _, err := Check(test.key, test.version, test.body)
+		expect.ErrorIs(t, "Check of "+test.name, err, test.want)
 	}
 }
 
@@ -312,9 +312,8 @@ func TestCheck_metadata_of_groups_is_opaque(t *testing.T) {
 	req.SetVersion(5)
 	req.Protocols = append(req.Protocols,
 		kmsg.JoinGroupRequestProtocol{Name: "range", Metadata: bytes.Repeat([]byte{0xff}, 1000)})
-	if _, _, err := Check(11, 5, req.AppendTo(nil)); err != nil {
-		t.Error(err)
-	}
+	_, _, err := Check(11, 5, req.AppendTo(nil))
+	expect.ErrorIs(t, "Check of a JoinGroup request with arbitrary protocol metadata", err, nil)
 }
 
 func TestCheck_costs_no_allocation(t *testing.T) {
@@ -323,27 +322,17 @@ func TestCheck_costs_no_allocation(t *testing.T) {
 	req.Topics = append(req.Topics,
 		kmsg.ProduceRequestTopic{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: make([]byte, 1000)}}})
 	body := req.AppendTo(nil)
-	if n := testing.AllocsPerRun(100, func() { _, _, _ = Check(0, 9, body) }); n > 0 {
-		t.Errorf("%v allocations", n)
-	}
+	expect.Equal(t, "allocations of Check", testing.AllocsPerRun(100, func() { _, _, _ = Check(0, 9, body) }), 0)
 }
 
 func TestSchema_is_what_gen_writes(t *testing.T) {
 	testkit.NeedGo(t)
 	out := filepath.Join(t.TempDir(), "schema.go")
 	if msg, err := exec.Command("go", "run", "./gen", "-o", out).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, msg)
+		t.Fatalf("go run ./gen: %v: %s", err, msg)
 	}
-	want, err := os.ReadFile(out)
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := os.ReadFile("schema_gen.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(got, want) {
-		t.Error("schema_gen.go is stale: go generate ./wire/guard")
+	if testkit.ReadFile(t, "schema_gen.go") != testkit.ReadFile(t, out) {
+		t.Error("schema_gen.go differs from the generator's output. Run go generate ./wire/guard.")
 	}
 }
 

@@ -1,6 +1,0 @@
-//go:build race
-
-package guard
-
-// raceFactor is 2 because append(a, make([]T, n)...) makes the slice twice under the race detector.
-const raceFactor = 2
