@@ -29,7 +29,7 @@ func ranges(resp *kmsg.ApiVersionsResponse) map[int16][2]int16 {
 }
 
 func TestApiVersions_AV_02_AV_03_AV_15_every_version_lists_the_table(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		want := map[int16][2]int16{}
 		for _, a := range APIs() {
 			if !a.Unadvertised {
@@ -41,15 +41,15 @@ func TestApiVersions_AV_02_AV_03_AV_15_every_version_lists_the_table(t *testing.
 			got := ranges(resp)
 			if resp.ErrorCode != 0 || resp.ThrottleMillis != 0 || len(resp.ApiKeys) != len(got) ||
 				fmt.Sprint(got) != fmt.Sprint(want) {
-				b.t.Errorf("v%d: error %d, %d rows: %v\nwant %v", v, resp.ErrorCode, len(resp.ApiKeys), got, want)
+				t.Errorf("v%d: error %d, %d rows: %v\nwant %v", v, resp.ErrorCode, len(resp.ApiKeys), got, want)
 			}
 			for _, hidden := range []int16{4, 5, 6, 7, 52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82} {
 				if _, ok := got[hidden]; ok {
-					b.t.Errorf("v%d lists key %d, which is no broker listener's", v, hidden)
+					t.Errorf("v%d lists key %d, which is no broker listener's", v, hidden)
 				}
 			}
 			if got[0][0] != 0 || got[11][0] != 0 {
-				b.t.Errorf("v%d: Produce from %d, JoinGroup from %d; want 0 and 0", v, got[0][0], got[11][0])
+				t.Errorf("v%d: Produce from %d, JoinGroup from %d; want 0 and 0", v, got[0][0], got[11][0])
 			}
 		}
 	})
@@ -70,27 +70,27 @@ func TestApiVersions_AV_05_ranges_are_those_of_the_latest_kafka(t *testing.T) {
 }
 
 func TestApiVersions_AV_01_an_unknown_version_gets_the_supported_versions(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		for _, v := range []int16{6, 99, 32767} {
 			req := apiVersionsOf("test", "1.0")
 			req.SetVersion(v)
 			if _, err := b.client.conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 77)); err != nil {
-				b.t.Fatal(err)
+				t.Fatal(err)
 			}
 			resp := kmsg.NewPtrApiVersionsResponse()
-			testkit.Check(b.t, resp.ReadFrom(b.client.frame()[4:]))
+			testkit.Check(t, resp.ReadFrom(b.client.frame()[4:]))
 			if got := ranges(resp); resp.ErrorCode != kerr.UnsupportedVersion.Code || len(got) != 1 ||
 				got[18] != [2]int16{0, 5} {
-				b.t.Errorf("v%d: error %d, %v", v, resp.ErrorCode, got)
+				t.Errorf("v%d: error %d, %v", v, resp.ErrorCode, got)
 			}
 		}
-		wantCode(b.t, "then a known one", do[*kmsg.ApiVersionsResponse](b.client, 3, apiVersionsOf("test", "1.0")).ErrorCode,
+		wantCode(t, "then a known one", do[*kmsg.ApiVersionsResponse](b.client, 3, apiVersionsOf("test", "1.0")).ErrorCode,
 			0)
 	})
 }
 
 func TestApiVersions_AV_07_names_of_software(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		bad := kerr.InvalidRequest.Code
 		for name, code := range map[string]int16{
 			"a": 0, "7": 0, "apache-kafka-java": 0, "1.2.3-SNAPSHOT": 0, "a..b--c": 0, strings.Repeat("a", 200): 0,
@@ -104,9 +104,9 @@ func TestApiVersions_AV_07_names_of_software(t *testing.T) {
 				}
 				for _, req := range []*kmsg.ApiVersionsRequest{apiVersionsOf(name, "1"), apiVersionsOf("x", name)} {
 					resp := do[*kmsg.ApiVersionsResponse](b.client, v, req)
-					wantCode(b.t, fmt.Sprintf("v%d %q", v, name), resp.ErrorCode, want)
+					wantCode(t, fmt.Sprintf("v%d %q", v, name), resp.ErrorCode, want)
 					if (len(resp.ApiKeys) == 0) != (want != 0) {
-						b.t.Errorf("v%d %q: %d keys", v, name, len(resp.ApiKeys))
+						t.Errorf("v%d %q: %d keys", v, name, len(resp.ApiKeys))
 					}
 				}
 			}
@@ -115,7 +115,7 @@ func TestApiVersions_AV_07_names_of_software(t *testing.T) {
 }
 
 func TestApiVersions_AV_08_AV_09_AV_10_AV_18_features(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		for v := int16(3); v <= 5; v++ {
 			resp := do[*kmsg.ApiVersionsResponse](b.client, v, apiVersionsOf("test", "1"))
 			supported, finalized := map[string][2]int16{}, map[string][2]int16{}
@@ -127,20 +127,20 @@ func TestApiVersions_AV_08_AV_09_AV_10_AV_18_features(t *testing.T) {
 			}
 			if resp.FinalizedFeaturesEpoch != int64(b.node.Image().Index) || resp.FinalizedFeaturesEpoch <= 0 ||
 				resp.ZkMigrationReady {
-				b.t.Errorf("v%d: epoch %d, migration %v", v, resp.FinalizedFeaturesEpoch, resp.ZkMigrationReady)
+				t.Errorf("v%d: epoch %d, migration %v", v, resp.FinalizedFeaturesEpoch, resp.ZkMigrationReady)
 			}
 			for _, f := range metadata.SupportedFeatures() {
 				got, listed := supported[f.Name]
 				if want := f.Min > 0 || v >= 4; listed != want || listed && got != [2]int16{f.Min, f.Max} {
-					b.t.Errorf("v%d: %s is %v, listed %v", v, f.Name, got, listed)
+					t.Errorf("v%d: %s is %v, listed %v", v, f.Name, got, listed)
 				}
 				level := b.node.Image().Features()[f.Name]
 				if got, listed := finalized[f.Name]; listed != (level > 0) || listed && got != [2]int16{level, level} {
-					b.t.Errorf("v%d: %s is finalized at %v, listed %v; its level is %d", v, f.Name, got, listed, level)
+					t.Errorf("v%d: %s is finalized at %v, listed %v; its level is %d", v, f.Name, got, listed, level)
 				}
 			}
 			if supported["metadata.version"] != [2]int16{7, 33} {
-				b.t.Errorf("v%d: %v", v, supported)
+				t.Errorf("v%d: %v", v, supported)
 			}
 		}
 		// A feature that is downgraded to level 0 is no longer listed as finalized.
@@ -149,14 +149,14 @@ func TestApiVersions_AV_08_AV_09_AV_10_AV_18_features(t *testing.T) {
 		})
 		for _, f := range do[*kmsg.ApiVersionsResponse](b.client, 4, apiVersionsOf("test", "1")).FinalizedFeatures {
 			if f.Name == metadata.FeatureEligibleLeaderReplicas {
-				b.t.Errorf("%+v", f)
+				t.Errorf("%+v", f)
 			}
 		}
 	})
 }
 
 func TestApiVersions_AV_16_who_the_client_thinks_it_talks_to(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		ours, other := b.node.Image().ClusterID, "another-cluster-entirely"
 		for _, c := range []struct {
 			name    string
@@ -174,17 +174,17 @@ func TestApiVersions_AV_16_who_the_client_thinks_it_talks_to(t *testing.T) {
 			req := apiVersionsOf("test", "1")
 			req.ClusterID, req.NodeID = c.cluster, c.node
 			resp := do[*kmsg.ApiVersionsResponse](b.client, 5, req)
-			wantCode(b.t, c.name, resp.ErrorCode, c.code)
-			wantCode(b.t, c.name+", v4", do[*kmsg.ApiVersionsResponse](b.client, 4, req).ErrorCode, 0)
+			wantCode(t, c.name, resp.ErrorCode, c.code)
+			wantCode(t, c.name+", v4", do[*kmsg.ApiVersionsResponse](b.client, 4, req).ErrorCode, 0)
 		}
 	})
 }
 
 func TestApiVersions_AV_06_may_come_first_and_again(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		c := b.dial()
 		for range 3 {
-			wantCode(b.t, "again", do[*kmsg.ApiVersionsResponse](c, 3, apiVersionsOf("test", "1")).ErrorCode, 0)
+			wantCode(t, "again", do[*kmsg.ApiVersionsResponse](c, 3, apiVersionsOf("test", "1")).ErrorCode, 0)
 		}
 	})
 }
@@ -192,7 +192,7 @@ func TestApiVersions_AV_06_may_come_first_and_again(t *testing.T) {
 // Every version of every API is decoded, handled, and gets a response. The response has the bytes that kmsg writes, the
 // response header of its version, and a throttle time of 0 if the version has one.
 func TestAPIs_AV_04_CONN_03_CONN_21_every_version_of_the_table_gets_a_response(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.h.LogDirs = func() []LogDir { return nil }
 		b.h.ShareCoordinator = sharecoord.Requests{}
 		for _, a := range APIs() {
@@ -211,11 +211,11 @@ func TestAPIs_AV_04_CONN_03_CONN_21_every_version_of_the_table_gets_a_response(t
 				}
 				resp := do[kmsg.Response](b.client, v, req)
 				if resp.GetVersion() != v || resp.Key() != int16(a.Key) {
-					b.t.Errorf("%s v%d: %T v%d", a.Key.Name(), v, resp, resp.GetVersion())
+					t.Errorf("%s v%d: %T v%d", a.Key.Name(), v, resp, resp.GetVersion())
 				}
 				if throttled, ok := resp.(kmsg.ThrottleResponse); ok {
 					if millis, _ := throttled.Throttle(); millis != 0 {
-						b.t.Errorf("%s v%d: throttled for %d ms", a.Key.Name(), v, millis)
+						t.Errorf("%s v%d: throttled for %d ms", a.Key.Name(), v, millis)
 					}
 				}
 			}

@@ -38,18 +38,19 @@ func between(first, last int16) (all []int16) {
 }
 
 // guarded runs a test with the topics open and hidden, and a group coordinator that accepts every request.
-func guarded(t *testing.T, test func(b *dataBroker, w *accepting, open, hidden [16]byte), settings ...string) {
+func guarded(t *testing.T, test func(t *testing.T, b *dataBroker, w *accepting, open, hidden [16]byte),
+	settings ...string) {
 	t.Helper()
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		open, hidden := b.create("open", 1), b.create("hidden", 1)
 		w := &accepting{}
 		b.h.Groups, b.h.ConsumerGroups, b.h.ShareGroups, b.h.StreamsGroups = w, w, w, w
-		test(b, w, open, hidden)
+		test(t, b, w, open, hidden)
 	}, settings...)
 }
 
 func TestAuthorization_ACL_06_classic_members_need_to_read_their_group(t *testing.T) {
-	guarded(t, func(b *dataBroker, _ *accepting, _, _ [16]byte) {
+	guarded(t, func(t *testing.T, b *dataBroker, _ *accepting, _, _ [16]byte) {
 		join := func() kmsg.Request { r := kmsg.NewPtrJoinGroupRequest(); r.Group = "g"; return r }
 		heartbeat := func() kmsg.Request { r := kmsg.NewPtrHeartbeatRequest(); r.Group = "g"; return r }
 		leave := func() kmsg.Request { r := kmsg.NewPtrLeaveGroupRequest(); r.Group = "g"; return r }
@@ -73,7 +74,7 @@ func TestAuthorization_ACL_06_classic_members_need_to_read_their_group(t *testin
 }
 
 func TestAuthorization_ACL_09_committed_offsets(t *testing.T) {
-	guarded(t, func(b *dataBroker, _ *accepting, open, hidden [16]byte) {
+	guarded(t, func(t *testing.T, b *dataBroker, _ *accepting, open, hidden [16]byte) {
 		commit := func() kmsg.Request {
 			r := kmsg.NewPtrOffsetCommitRequest()
 			r.Group = "g"
@@ -128,7 +129,7 @@ func TestAuthorization_ACL_09_committed_offsets(t *testing.T) {
 }
 
 func TestAuthorization_ACL_06_lists_and_descriptions_of_groups(t *testing.T) {
-	guarded(t, func(b *dataBroker, _ *accepting, _, _ [16]byte) {
+	guarded(t, func(t *testing.T, b *dataBroker, _ *accepting, _, _ [16]byte) {
 		describe := func() kmsg.Request {
 			r := kmsg.NewPtrDescribeGroupsRequest()
 			r.Groups = []string{"other", "g"}

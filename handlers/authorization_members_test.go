@@ -13,7 +13,7 @@ import (
 const memberUUID = "11111111-1111-1111-1111-111111111111"
 
 func TestAuthorization_ACL_06_members_name_only_topics_that_they_may_describe(t *testing.T) {
-	guarded(t, func(b *dataBroker, w *accepting, _, _ [16]byte) {
+	guarded(t, func(t *testing.T, b *dataBroker, w *accepting, _, _ [16]byte) {
 		consumer := func(topics ...string) func() kmsg.Request {
 			return func() kmsg.Request {
 				r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
@@ -78,7 +78,7 @@ func application(topics ...string) func() kmsg.Request {
 // TestAuthorization_ACL_08_internal_topics_of_applications: no topic is created unless the application is authorized to
 // create all missing ones.
 func TestAuthorization_ACL_08_internal_topics_of_applications(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.h.StreamsGroups = &missingTopicsGroup{missing: []metadata.NewTopic{
 			{Name: "app-a", Partitions: 1, ReplicationFactor: -1},
 			{Name: "app-b", Partitions: 1, ReplicationFactor: -1}}}
@@ -105,7 +105,7 @@ func TestAuthorization_ACL_08_internal_topics_of_applications(t *testing.T) {
 }
 
 func TestAuthorization_ACL_06_offsets_of_share_groups(t *testing.T) {
-	guarded(t, func(b *dataBroker, _ *accepting, _, _ [16]byte) {
+	guarded(t, func(t *testing.T, b *dataBroker, _ *accepting, _, _ [16]byte) {
 		describe := func(topics ...string) func() kmsg.Request {
 			return func() kmsg.Request {
 				r := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
@@ -149,7 +149,7 @@ func TestAuthorization_ACL_06_offsets_of_share_groups(t *testing.T) {
 }
 
 func TestAuthorization_ACL_06_records_of_share_groups(t *testing.T) {
-	sharing(t, func(b *shareBroker) {
+	sharing(t, func(t *testing.T, b *shareBroker) {
 		b.fill("t", 0, 1, 1, 1)
 		b.h.Authorizer = allow("describe group g", "read topic t")
 		b.fetches(2, b.asks("m", 0, 0), kerr.GroupAuthorizationFailed.Error())
@@ -173,7 +173,7 @@ func TestAuthorization_ACL_06_records_of_share_groups(t *testing.T) {
 // TestAuthorization_ACL_10_waiting_share_fetches_obey_changes: records that a member may no longer read stay available
 // to other members.
 func TestAuthorization_ACL_10_waiting_share_fetches_obey_changes(t *testing.T) {
-	sharing(t, func(b *shareBroker) {
+	sharing(t, func(t *testing.T, b *shareBroker) {
 		may := allow("read group g", "read topic t")
 		b.h.Authorizer = may
 		b.fetches(2, b.asks("m", 0, 0), "0:")
@@ -192,7 +192,7 @@ func TestAuthorization_ACL_10_waiting_share_fetches_obey_changes(t *testing.T) {
 
 // TestAuthorization_ACL_06_share_coordinators_serve_brokers: other clients need the ClusterAction permission.
 func TestAuthorization_ACL_06_share_coordinators_serve_brokers(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.h.ShareCoordinator = &memoryCoordinator{}
 		id := [16]byte{1}
 		initialize, read, write := kmsg.NewPtrInitializeShareGroupStateRequest(), kmsg.NewPtrReadShareGroupStateRequest(),

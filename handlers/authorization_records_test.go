@@ -30,7 +30,7 @@ func produceCodes(resp *kmsg.ProduceResponse) (codes []int16) {
 }
 
 func TestProduce_ACL_06_unauthorized_topics_do_not_affect_others(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		mine, other := b.create("mine", 2), b.create("other", 2)
 		may := allow("write topic mine")
 		b.h.Authorizer = may
@@ -66,7 +66,7 @@ func TestProduce_ACL_06_unauthorized_topics_do_not_affect_others(t *testing.T) {
 }
 
 func TestProduce_ACL_06_PROD_30_internal_topics_need_a_right_of_the_admin_client_too(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("__consumer_offsets", 1)
 		may := allow()
 		b.h.Authorizer = may
@@ -83,7 +83,7 @@ func TestProduce_ACL_06_PROD_30_internal_topics_need_a_right_of_the_admin_client
 }
 
 func TestProduce_ACL_06_TXN_18_transactions_need_their_id(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.create("other", 1)
 		may := allow("write topic t")
@@ -147,7 +147,7 @@ func wantRows(t testing.TB, what string, got []string, want ...string) {
 }
 
 func TestFetch_ACL_06_unauthorized_topics_come_last(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		mine, other := b.create("mine", 2), b.create("other", 2)
 		b.fill("mine", 0, 10)
 		b.fill("mine", 1, 10)
@@ -175,7 +175,7 @@ func TestFetch_ACL_06_unauthorized_topics_come_last(t *testing.T) {
 }
 
 func TestFetch_ACL_10_sessions_and_waits_obey_changes_immediately(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.create("u", 1)
 		may := allow("read topic t")
@@ -209,7 +209,7 @@ func TestFetch_ACL_10_sessions_and_waits_obey_changes_immediately(t *testing.T) 
 }
 
 func TestFetch_ACL_06_FETCH_31_followers_need_a_right_on_the_cluster(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		b.fill("t", 0, 10)
 		may := allow("read topic t")
@@ -229,7 +229,7 @@ func TestFetch_ACL_06_FETCH_31_followers_need_a_right_on_the_cluster(t *testing.
 }
 
 func TestOffsets_ACL_06_unauthorized_topics(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("mine", 1)
 		b.create("other", 1)
 		may := allow("describe topic mine")

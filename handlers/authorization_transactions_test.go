@@ -39,7 +39,7 @@ func (acceptingMarkers) WriteMarker(_ storage.TopicPartition, _ coord.Marker, do
 }
 
 func TestAuthorization_ACL_07_producer_ids(t *testing.T) {
-	guarded(t, func(b *dataBroker, _ *accepting, _, _ [16]byte) {
+	guarded(t, func(t *testing.T, b *dataBroker, _ *accepting, _, _ [16]byte) {
 		b.h.Transactions = acceptingTransactions{}
 		idempotent := func() kmsg.Request { return kmsg.NewPtrInitProducerIDRequest() }
 		wrong := func() kmsg.Request {
@@ -67,7 +67,7 @@ func TestAuthorization_ACL_07_producer_ids(t *testing.T) {
 }
 
 func TestAuthorization_ACL_06_transactions(t *testing.T) {
-	guarded(t, func(b *dataBroker, _ *accepting, open, hidden [16]byte) {
+	guarded(t, func(t *testing.T, b *dataBroker, _ *accepting, open, hidden [16]byte) {
 		b.h.Transactions, b.h.Admission, b.h.Markers = acceptingTransactions{}, acceptingTransactions{}, acceptingMarkers{}
 		b.create(offsetsTopic, 1)
 		add := func(topics ...string) func() kmsg.Request {
@@ -152,7 +152,7 @@ func TestAuthorization_ACL_06_transactions(t *testing.T) {
 // TestAuthorization_ACL_06_coordinators: a client that isn't authorized to describe a group or transactional ID can't
 // find its coordinator, and doesn't trigger the creation of the internal topic.
 func TestAuthorization_ACL_06_coordinators(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		find := func(kind int8, key string) func() kmsg.Request {
 			return func() kmsg.Request {
 				r := kmsg.NewPtrFindCoordinatorRequest()

@@ -42,9 +42,9 @@ type dataBroker struct {
 }
 
 // bubble runs a test in virtual time, with a broker that has static configs (name, value, name, value...).
-func bubble(t *testing.T, test func(b *dataBroker), settings ...string) {
+func bubble(t *testing.T, test func(t *testing.T, b *dataBroker), settings ...string) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) { test(startData(t, settings...)) })
+	synctest.Test(t, func(t *testing.T) { test(t, startData(t, settings...)) })
 }
 
 func startData(t *testing.T, settings ...string) *dataBroker {

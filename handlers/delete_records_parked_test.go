@@ -112,12 +112,12 @@ func TestDeleteRecords_DREC_06_waits_for_the_other_replicas(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(b *dataBroker) {
+			bubble(t, func(t *testing.T, b *dataBroker) {
 				id := b.replicated("t", 1)
 				b.fill("t", 0, 1, 1, 1)
 				at := byID(fetchTopicOf("t", 0, 3), id)
 				r, _ := b.follower(at)
-				test(b.t, b, r, at)
+				test(t, b, r, at)
 			})
 		})
 	}
@@ -125,7 +125,7 @@ func TestDeleteRecords_DREC_06_waits_for_the_other_replicas(t *testing.T) {
 
 // If one partition has to wait and then fails, the other partitions are unaffected.
 func TestDeleteRecords_DREC_06_rows_wait_for_each_other(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("alone", 1) // created before another broker exists, so that this broker hosts it
 		id := b.replicated("t", 2)
 		b.fill("alone", 0, 1)

@@ -24,7 +24,7 @@ func wantFetchError(t testing.TB, what string, row kmsg.FetchResponseTopicPartit
 }
 
 func TestFetch_FETCH_13_14_22_24_31_errors_affect_only_their_partition(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 3)
 		b.fill("t", 0, 10, 10, 10)
 		b.deleteRecords("t", 0, 1)
@@ -80,7 +80,7 @@ func TestFetch_FETCH_13_14_22_24_31_errors_affect_only_their_partition(t *testin
 }
 
 func TestFetch_FETCH_24_25_fenced_and_moved_name_the_leader_from_v16_on(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		for _, err := range []error{replica.ErrNotLeader, replica.ErrFencedLeaderEpoch} {
 			b.faults.broken("t", 0, err)
@@ -105,7 +105,7 @@ func TestFetch_FETCH_24_25_fenced_and_moved_name_the_leader_from_v16_on(t *testi
 }
 
 func TestFetch_FETCH_23_META_14_topic_ids(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		old := b.create("t", 1)
 		b.delete("t")
 		id := b.create("t", 1)
@@ -128,7 +128,7 @@ func TestFetch_FETCH_23_META_14_topic_ids(t *testing.T) {
 }
 
 func TestFetch_FETCH_29_diverging_epoch(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fill("t", 0, 10, 10)
 		req := fetchOf(5000, fetchTopicOf("t", 0, 9))
@@ -147,7 +147,7 @@ func TestFetch_FETCH_29_diverging_epoch(t *testing.T) {
 }
 
 func TestFetch_FETCH_31_a_client_with_a_replica_id(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		b.fill("t", 0, 10)
 		for v := int16(fetchMin); v <= fetchMax; v++ {
@@ -163,7 +163,7 @@ func TestFetch_FETCH_31_a_client_with_a_replica_id(t *testing.T) {
 }
 
 func TestFetch_storage_errors_by_version(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fails("t", 0, fmt.Errorf("read: %w", storage.ErrStorage))
 		for v, code := range map[int16]int16{4: kerr.NotLeaderForPartition.Code, 5: kerr.NotLeaderForPartition.Code,

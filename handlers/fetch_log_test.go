@@ -16,7 +16,7 @@ import (
 func TestFetch_FETCH_03_05_06_no_limit_makes_a_reader_miss_a_batch_at_the_end_of_a_segment(t *testing.T) {
 	const size, n = 300_000, 12 // a segment holds three batches
 	for _, limit := range []int32{1, size, size + 1000, 2*size + 1000, 1 << 20, 10 << 20} {
-		bubble(t, func(b *dataBroker) {
+		bubble(t, func(t *testing.T, b *dataBroker) {
 			b.create("t", 1, "segment.bytes", "1048576")
 			for range n {
 				b.fill("t", 0, size)
@@ -25,13 +25,13 @@ func TestFetch_FETCH_03_05_06_no_limit_makes_a_reader_miss_a_batch_at_the_end_of
 				req := fetchOf(0, fetchTopicOf("t", 0, next))
 				req.MaxBytes, req.Topics[0].Partitions[0].PartitionMaxBytes = 50<<20, limit
 				row := b.client.fetched(12, req)
-				got := batches(b.t, row.RecordBatches)
+				got := batches(t, row.RecordBatches)
 				if len(got) == 0 || len(got) > 1 && len(row.RecordBatches) > int(limit) {
-					b.t.Fatalf("limit %d: from %d came %d bytes", limit, next, len(row.RecordBatches))
+					t.Fatalf("limit %d: from %d came %d bytes", limit, next, len(row.RecordBatches))
 				}
 				for _, o := range got {
 					if o != next {
-						b.t.Fatalf("limit %d: %v, want %d", limit, got, next)
+						t.Fatalf("limit %d: %v, want %d", limit, got, next)
 					}
 					next++
 				}
@@ -41,7 +41,7 @@ func TestFetch_FETCH_03_05_06_no_limit_makes_a_reader_miss_a_batch_at_the_end_of
 }
 
 func TestFetch_FETCH_13_between_the_high_watermark_and_the_end(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		b.fill("t", 0, 1, 1, 1)
 		b.deleteRecords("t", 0, 2)
@@ -50,12 +50,12 @@ func TestFetch_FETCH_13_between_the_high_watermark_and_the_end(t *testing.T) {
 		for v := int16(fetchMin); v <= fetchMax; v++ {
 			for offset, want := range map[int64]int{2: 1, 3: 0, 4: 0} {
 				row := b.client.fetched(v, fetchOf(0, byID(fetchTopicOf("t", 0, offset), id)))
-				if n := len(batches(b.t, row.RecordBatches)); row.ErrorCode != 0 || n != want || row.HighWatermark != 3 {
-					b.t.Errorf("v%d from %d: error %d, %d batches, high watermark %d", v, offset, row.ErrorCode, n, row.HighWatermark)
+				if n := len(batches(t, row.RecordBatches)); row.ErrorCode != 0 || n != want || row.HighWatermark != 3 {
+					t.Errorf("v%d from %d: error %d, %d batches, high watermark %d", v, offset, row.ErrorCode, n, row.HighWatermark)
 				}
 			}
 			for _, offset := range []int64{1, 5, 1 << 62} {
-				wantFetchError(b.t, fmt.Sprintf("v%d from %d", v, offset),
+				wantFetchError(t, fmt.Sprintf("v%d from %d", v, offset),
 					b.client.fetched(v, fetchOf(5000, byID(fetchTopicOf("t", 0, offset), id))), kerr.OffsetOutOfRange.Code)
 			}
 		}
@@ -67,7 +67,7 @@ func TestFetch_FETCH_16_17_18_19_20_21_transactions_in_every_version(t *testing.
 		return batch.NewBuilder().SetProducer(7, 0, sequence).SetTransactional().Append(now(), nil, []byte("t")).Build()
 	}
 	for v := int16(fetchMin); v <= fetchMax; v++ {
-		bubble(t, func(b *dataBroker) {
+		bubble(t, func(t *testing.T, b *dataBroker) {
 			id := b.create("t", 1)
 			read := func(isolation int8, wait int32, offset int64) waiting[*kmsg.FetchResponse] {
 				req := fetchOf(wait, byID(fetchTopicOf("t", 0, offset), id))
@@ -76,7 +76,7 @@ func TestFetch_FETCH_16_17_18_19_20_21_transactions_in_every_version(t *testing.
 			}
 			check := func(what string, w waiting[*kmsg.FetchResponse], want string, stable int64, aborted string,
 				after time.Duration) {
-				b.t.Helper()
+				t.Helper()
 				resp, took := w.get()
 				row := resp.Topics[0].Partitions[0]
 				gotAborted := "null"
@@ -86,10 +86,10 @@ func TestFetch_FETCH_16_17_18_19_20_21_transactions_in_every_version(t *testing.
 						gotAborted += fmt.Sprintf("%d@%d", a.ProducerID, a.FirstOffset)
 					}
 				}
-				got := fmt.Sprint(batches(b.t, row.RecordBatches))
+				got := fmt.Sprint(batches(t, row.RecordBatches))
 				if end := b.logEnd("t", 0); row.ErrorCode != 0 || got != want || row.LastStableOffset != stable ||
 					row.HighWatermark != end || gotAborted != aborted || took != after {
-					b.t.Errorf("v%d, %s: error %d, batches %s, stable %d, high watermark %d of %d, aborted %s, after %v", v, what,
+					t.Errorf("v%d, %s: error %d, batches %s, stable %d, high watermark %d of %d, aborted %s, after %v", v, what,
 						row.ErrorCode, got, row.LastStableOffset, row.HighWatermark, end, gotAborted, took)
 				}
 			}
@@ -122,7 +122,7 @@ func TestFetch_FETCH_16_17_18_19_20_21_transactions_in_every_version(t *testing.
 }
 
 func TestFetch_FETCH_24_25_real_leader_epochs_in_every_version(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		b.fill("t", 0, 1)
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 5 })
@@ -135,10 +135,10 @@ func TestFetch_FETCH_24_25_real_leader_epochs_in_every_version(t *testing.T) {
 				req := fetchOf(0, byID(fetchTopicOf("t", 0, 0), id))
 				req.Topics[0].Partitions[0].CurrentLeaderEpoch = epoch
 				row := b.client.fetched(v, req)
-				wantCode(b.t, fmt.Sprintf("v%d epoch %d", v, epoch), row.ErrorCode, code)
+				wantCode(t, fmt.Sprintf("v%d epoch %d", v, epoch), row.ErrorCode, code)
 				if told := row.CurrentLeader.LeaderEpoch == 5 &&
 					row.CurrentLeader.LeaderID == 1; told != (v >= 16 && code == kerr.FencedLeaderEpoch.Code) {
-					b.t.Errorf("v%d epoch %d: leader %+v", v, epoch, row.CurrentLeader)
+					t.Errorf("v%d epoch %d: leader %+v", v, epoch, row.CurrentLeader)
 				}
 			}
 		}
@@ -147,31 +147,31 @@ func TestFetch_FETCH_24_25_real_leader_epochs_in_every_version(t *testing.T) {
 		for v := int16(fetchMin); v <= fetchMax; v++ {
 			row := do[*kmsg.FetchResponse](b.client, v, fetchOf(5000, byID(fetchTopicOf("t", 0, 0), id))).Topics[0].Partitions[0]
 			if v < followerFetchSince {
-				wantFetchError(b.t, fmt.Sprintf("v%d led elsewhere", v), row, kerr.NotLeaderForPartition.Code) // FETCH_22
-			} else if row.ErrorCode != 0 || len(batches(b.t, row.RecordBatches)) != 1 { // FETCH_28
-				b.t.Errorf("v%d of a follower: %+v", v, row)
+				wantFetchError(t, fmt.Sprintf("v%d led elsewhere", v), row, kerr.NotLeaderForPartition.Code) // FETCH_22
+			} else if row.ErrorCode != 0 || len(batches(t, row.RecordBatches)) != 1 { // FETCH_28
+				t.Errorf("v%d of a follower: %+v", v, row)
 			}
 		}
 		debug := fetchOf(0, fetchTopicOf("t", 0, 0)) // FETCH_31: a debugging consumer may read from any replica
 		debug.ReplicaID = -2
-		if row := b.client.fetched(12, debug); row.ErrorCode != 0 || len(batches(b.t, row.RecordBatches)) != 1 {
-			b.t.Errorf("%+v", row)
+		if row := b.client.fetched(12, debug); row.ErrorCode != 0 || len(batches(t, row.RecordBatches)) != 1 {
+			t.Errorf("%+v", row)
 		}
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.Replicas, p.ISR = []int32{2}, []int32{2} })
 		for v := int16(fetchMin); v <= fetchMax; v++ {
 			resp := do[*kmsg.FetchResponse](b.client, v, fetchOf(5000, byID(fetchTopicOf("t", 0, 0), id)))
 			row := resp.Topics[0].Partitions[0]
-			wantFetchError(b.t, fmt.Sprintf("v%d hosted elsewhere", v), row, kerr.NotLeaderForPartition.Code) // FETCH_22
+			wantFetchError(t, fmt.Sprintf("v%d hosted elsewhere", v), row, kerr.NotLeaderForPartition.Code) // FETCH_22
 			if told := row.CurrentLeader.LeaderID == 2 && row.CurrentLeader.LeaderEpoch == 6 && len(resp.Brokers) == 1 &&
 				resp.Brokers[0].Port == 9002; told != (v >= 16) {
-				b.t.Errorf("v%d: leader %+v, brokers %+v", v, row.CurrentLeader, resp.Brokers)
+				t.Errorf("v%d: leader %+v, brokers %+v", v, row.CurrentLeader, resp.Brokers)
 			}
 		}
 	})
 }
 
 func TestFetch_FETCH_29_histories_that_differ(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		b.fill("t", 0, 1, 1)
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 3 })
@@ -193,12 +193,12 @@ func TestFetch_FETCH_29_histories_that_differ(t *testing.T) {
 				resp, took := send[*kmsg.FetchResponse](b.client, v, req).get()
 				row := resp.Topics[0].Partitions[0]
 				what := fmt.Sprintf("v%d epoch %d offset %d", v, c.epoch, c.offset)
-				wantCode(b.t, what, row.ErrorCode, c.code)
+				wantCode(t, what, row.ErrorCode, c.code)
 				if row.DivergingEpoch.Epoch != c.divergeEpoch || row.DivergingEpoch.EndOffset != c.divergeEnd || took != 0 {
-					b.t.Errorf("%s: %+v after %v, want %d, %d", what, row.DivergingEpoch, took, c.divergeEpoch, c.divergeEnd)
+					t.Errorf("%s: %+v after %v, want %d, %d", what, row.DivergingEpoch, took, c.divergeEpoch, c.divergeEnd)
 				}
 				if data := len(row.RecordBatches) > 0; data != (c.code == 0 && c.divergeEpoch < 0) {
-					b.t.Errorf("%s: data %v", what, data)
+					t.Errorf("%s: data %v", what, data)
 				}
 			}
 		}
@@ -206,7 +206,7 @@ func TestFetch_FETCH_29_histories_that_differ(t *testing.T) {
 }
 
 func TestFetch_FETCH_30_zstd_is_served_in_every_version(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1, "compression.type", "zstd")
 		b.fill("t", 0, 1000)
 		stored := b.stored("t", 0)
@@ -214,14 +214,14 @@ func TestFetch_FETCH_30_zstd_is_served_in_every_version(t *testing.T) {
 			row := b.client.fetched(v, fetchOf(0, byID(fetchTopicOf("t", 0, 0), id)))
 			if h, err := batch.ParseHeader(row.RecordBatches); row.ErrorCode != 0 || err != nil || h.Codec() != batch.Zstd ||
 				!slices.Equal(row.RecordBatches, stored) {
-				b.t.Errorf("v%d: error %d, codec %v, %v", v, row.ErrorCode, h.Codec(), err)
+				t.Errorf("v%d: error %d, codec %v, %v", v, row.ErrorCode, h.Codec(), err)
 			}
 		}
 	})
 }
 
 func TestFetch_FETCH_34_AV_03_versions_of_old_formats_are_not_served(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fill("t", 0, 1)
 		for v := int16(0); v < fetchMin; v++ {
@@ -235,7 +235,7 @@ func TestFetch_FETCH_34_AV_03_versions_of_old_formats_are_not_served(t *testing.
 			c.closed()
 		}
 		if end := b.logEnd("t", 0); end != 1 {
-			b.t.Errorf("the log ends at %d", end)
+			t.Errorf("the log ends at %d", end)
 		}
 	})
 }

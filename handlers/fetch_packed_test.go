@@ -18,7 +18,7 @@ import (
 func TestFetch_FETCH_08_many_partitions_get_the_same_response_after_a_wait(t *testing.T) {
 	const partitions = 2 * maxLinearSearch
 	for _, version := range []int16{4, 12, 17} {
-		bubble(t, func(b *dataBroker) {
+		bubble(t, func(t *testing.T, b *dataBroker) {
 			ids := []kmsg.FetchRequestTopic{{TopicID: b.create("t", partitions)}, {TopicID: b.create("u", partitions)}}
 			var watcher replica.Watcher
 			b.faults.wrap("u", 3, func(p Partition) (Partition, error) {
@@ -87,7 +87,7 @@ func TestFetch_CONN_22_thousands_of_partitions_that_wait_take_little_memory(t *t
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for _, c := range cases[:testkit.Sample(len(cases))] {
 		t.Run(fmt.Sprintf("v%d, sessions %v", c.version, c.sessions), func(t *testing.T) {
-			bubble(t, func(b *dataBroker) {
+			bubble(t, func(t *testing.T, b *dataBroker) {
 				id := b.create("t", partitions)
 				var asked []int64
 				for p := range int64(partitions) {

@@ -19,7 +19,7 @@ import (
 
 func TestFetch_FETCH_08_thousands_that_wait_cost_no_goroutines(t *testing.T) {
 	const conns, each = 20, 250
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		watching := &atomic.Int32{}
 		b.faults.wrap("t", 0, func(p Partition) (Partition, error) { return watched{p, watching}, nil })
@@ -37,7 +37,7 @@ func TestFetch_FETCH_08_thousands_that_wait_cost_no_goroutines(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := watching.Load(); n != conns*each {
-			b.t.Fatalf("%d watch", n)
+			t.Fatalf("%d watch", n)
 		}
 		const others = 10 // the broker's own occasional goroutines
 		if n := runtime.NumGoroutine() - before; n > others {
@@ -47,7 +47,7 @@ func TestFetch_FETCH_08_thousands_that_wait_cost_no_goroutines(t *testing.T) {
 		for i := range waits {
 			for _, w := range waits[i] {
 				if resp, took := w.get(); took != 0 || offsets(t, resp) != "0:[0] " {
-					b.t.Fatalf("after %v: %s", took, offsets(t, resp))
+					t.Fatalf("after %v: %s", took, offsets(t, resp))
 				}
 			}
 		}
@@ -127,7 +127,7 @@ func TestFetch_FETCH_08_nothing_that_comes_in_between_is_missed(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(b *dataBroker) {
+			bubble(t, func(t *testing.T, b *dataBroker) {
 				b.create("t", 1)
 				m := &hookedPartition{reads: &atomic.Int32{}}
 				meddle(b, m)
@@ -168,7 +168,7 @@ func unknownPartitions() (partitionsAndOffsets []int64) {
 // record once, in order.
 func TestFetch_FETCH_08_09_readers_that_follow_writers_see_everything_once(t *testing.T) {
 	const partitions, writers, readers, each = 3, 3, 8, 60
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", partitions)
 		held, twice := &atomic.Int32{}, &atomic.Int32{}
 		for p := range int32(partitions) {
@@ -225,7 +225,7 @@ func TestFetch_FETCH_08_09_readers_that_follow_writers_see_everything_once(t *te
 // must get at most one response, stop watching its partitions, and release its records.
 func TestFetch_CONN_19_20_concurrent_completions_of_a_parked_request(t *testing.T) {
 	for round := range 20 {
-		bubble(t, func(b *dataBroker) {
+		bubble(t, func(t *testing.T, b *dataBroker) {
 			ctx, stop := context.WithCancel(b.h.Context)
 			defer stop()
 			b.h.Context = ctx
@@ -272,7 +272,7 @@ func TestFetch_CONN_19_20_concurrent_completions_of_a_parked_request(t *testing.
 			}
 			synctest.Wait()
 			if n := watching.Load(); n != 2*clients*each {
-				b.t.Fatalf("%d watch", n)
+				t.Fatalf("%d watch", n)
 			}
 			time.Sleep(time.Second - time.Nanosecond)
 			var together sync.WaitGroup
@@ -302,7 +302,7 @@ func TestFetch_CONN_19_20_concurrent_completions_of_a_parked_request(t *testing.
 }
 
 func TestFetch_CONN_10_a_parked_fetch_holds_back_only_its_own_connection(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		waiter := b.dial()
 		w := send[*kmsg.FetchResponse](waiter, 12, fetchOf(5000, fetchTopicOf("t", 0, 0)))
@@ -321,7 +321,7 @@ func TestFetch_CONN_10_a_parked_fetch_holds_back_only_its_own_connection(t *test
 }
 
 func TestFetch_CONN_20_a_stopping_broker_completes_parked_fetches(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		ctx, stop := context.WithCancel(b.h.Context)
 		b.h.Context = ctx
 		b.create("t", 1)
@@ -342,7 +342,7 @@ func TestFetch_CONN_20_a_stopping_broker_completes_parked_fetches(t *testing.T) 
 }
 
 func TestFetch_FETCH_08_an_error_completes_a_parked_fetch_immediately(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.join()
 		w := send[*kmsg.FetchResponse](b.client, followerFetchSince-1, fetchOf(60_000, fetchTopicOf("t", 0, 0)))
@@ -358,7 +358,7 @@ func TestFetch_FETCH_08_an_error_completes_a_parked_fetch_immediately(t *testing
 
 // However many records a transaction has, they don't count for read_committed before they are stable (FETCH_09).
 func TestFetch_FETCH_09_unreadable_records_do_not_complete_a_parked_fetch(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.create("held", 1)
 		b.hold("held", 0)
@@ -383,7 +383,7 @@ func TestFetch_FETCH_09_unreadable_records_do_not_complete_a_parked_fetch(t *tes
 // Bytes that arrive during a poll count towards the next poll. The fetch needs three batches, and the first one arrives
 // in the middle of a poll.
 func TestFetch_FETCH_08_what_comes_during_a_look_is_counted(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fill("t", 0, 1) // the first record of a segment wakes every fetch, so append it now
 		reads := &atomic.Int32{}
@@ -405,7 +405,7 @@ func TestFetch_FETCH_08_what_comes_during_a_look_is_counted(t *testing.T) {
 		fetch.Wake(0, false) // another event triggers a poll
 		c.wantNoResponse(time.Second)
 		if n := reads.Load(); n != 3 {
-			b.t.Fatalf("%d reads", n)
+			t.Fatalf("%d reads", n)
 		}
 		b.fill("t", 0, 100)
 		c.wantNoResponse(time.Second)

@@ -32,7 +32,7 @@ func flat(t testing.TB, b wire.Body) (out []byte) {
 
 // In every version, and with every tagged field that this broker sends, the response has the bytes that kmsg writes.
 func TestFetch_responses_are_encoded_as_kmsg_does(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 3)
 		other := b.create("u", 1)
 		records := [][]byte{values([]byte("one")), values([]byte("two"), []byte("three"))}

@@ -86,7 +86,7 @@ func (s *idleSession) wantImmediately(w waiting[*kmsg.FetchResponse], want strin
 func TestFetchSession_a_record_costs_the_same_beside_more_idle_partitions(t *testing.T) {
 	calls := map[int32]int{}
 	for _, partitions := range []int32{20, 200} {
-		bubble(t, func(b *dataBroker) {
+		bubble(t, func(t *testing.T, b *dataBroker) {
 			s := newIdleSession(b, partitions)
 			var moved []int64
 			for p := range int32(20) {
@@ -105,7 +105,7 @@ func TestFetchSession_a_record_costs_the_same_beside_more_idle_partitions(t *tes
 }
 
 func TestFetchSession_no_record_of_an_idle_partition_waits_for_the_timeout(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		s, random := newIdleSession(b, 20), rand.New(rand.NewPCG(1, 1))
 		var ends [20]int64
 		var moved []int64
@@ -126,7 +126,7 @@ func TestFetchSession_no_record_of_an_idle_partition_waits_for_the_timeout(t *te
 }
 
 func TestFetchSession_idle_partitions_count_towards_min_bytes(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		s := newIdleSession(b, 20)
 		w := s.poll(3000)
 		for _, p := range []int32{7, 3, 7} {
@@ -139,7 +139,7 @@ func TestFetchSession_idle_partitions_count_towards_min_bytes(t *testing.T) {
 
 // A fetch that reads all partitions gives the idle ones back to the session before it waits.
 func TestFetchSession_a_waiting_fetch_gets_the_records_of_partitions_that_it_found_idle(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		const partitions = 20
 		s := newIdleSession(b, partitions)
 		b.fill("t", 7, 1000) // too little to end the wait
@@ -166,28 +166,28 @@ func TestFetchSession_reports_errors_of_idle_partitions(t *testing.T) {
 			t.Errorf("%+v after %v, want %v after %v", resp.Topics, took, code, after)
 		}
 	}
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		s := newIdleSession(b, 20)
 		b.faults.broken("t", 5, replica.ErrNotLeader) // wakes no watcher
-		wantError(b.t, s.poll(1), kerr.NotLeaderForPartition, 500*time.Millisecond)
+		wantError(t, s.poll(1), kerr.NotLeaderForPartition, 500*time.Millisecond)
 	})
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		s := newIdleSession(b, 20)
 		b.faults.broken("t", 5, replica.ErrNotLeader)
 		time.Sleep(fullReadInterval)
-		wantError(b.t, s.poll(1), kerr.NotLeaderForPartition, 0)
+		wantError(t, s.poll(1), kerr.NotLeaderForPartition, 0)
 	})
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		w := newIdleSession(b, 20).poll(1)
 		synctest.Wait()
 		b.client = b.dial()
 		b.delete("t")
-		wantError(b.t, w, kerr.UnknownTopicOrPartition, 0)
+		wantError(t, w, kerr.UnknownTopicOrPartition, 0)
 	})
 }
 
 func TestFetchSession_a_closed_session_watches_nothing(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		s := newIdleSession(b, 20)
 		s.epoch++
 		b.client.wantRows("forgetting", 12, forget(inSession(s.id, s.epoch), "t", 0), "")

@@ -66,7 +66,7 @@ func (b *dataBroker) sessions() int {
 
 func TestFetchSession_SESS_01_02_03_session_creation_and_closing(t *testing.T) {
 	for v := int16(7); v <= fetchMax; v++ {
-		bubble(t, func(b *dataBroker) {
+		bubble(t, func(t *testing.T, b *dataBroker) {
 			id := b.create("t", 1)
 			b.fill("t", 0, 10)
 			topic := byID(fetchTopicOf("t", 0, 0), id)
@@ -88,7 +88,7 @@ func TestFetchSession_SESS_01_02_03_session_creation_and_closing(t *testing.T) {
 			b.client.wantRejected("the second", v, inSession(second, 1), kerr.FetchSessionIDNotFound)
 		})
 	}
-	bubble(t, func(b *dataBroker) { // versions below 7 have no sessions
+	bubble(t, func(t *testing.T, b *dataBroker) { // versions below 7 have no sessions
 		b.create("t", 1)
 		for v := int16(fetchMin); v < 7; v++ {
 			b.client.wantRows("below v7", v, inSession(0, 0, fetchTopicOf("t", 0, 0)), "0:[] ")
@@ -102,7 +102,7 @@ func TestFetchSession_SESS_01_02_03_session_creation_and_closing(t *testing.T) {
 func TestFetchSession_SESS_04_08_responses_contain_only_changes(t *testing.T) {
 	for _, v := range []int16{7, 11, 12, 13, 15, 18} {
 		t.Run(fmt.Sprint("v", v), func(t *testing.T) {
-			bubble(t, func(b *dataBroker) {
+			bubble(t, func(t *testing.T, b *dataBroker) {
 				id := b.create("t", 3)
 				ask := func(partitionsAndOffsets ...int64) kmsg.FetchRequestTopic {
 					return byID(fetchTopicOf("t", partitionsAndOffsets...), id)
@@ -149,7 +149,7 @@ func TestFetchSession_SESS_04_08_responses_contain_only_changes(t *testing.T) {
 
 func TestFetchSession_SESS_05_SESS_07_epochs(t *testing.T) {
 	for _, v := range []int16{7, 12, 13, 18} {
-		bubble(t, func(b *dataBroker) {
+		bubble(t, func(t *testing.T, b *dataBroker) {
 			topic := byID(fetchTopicOf("t", 0, 0), b.create("t", 1))
 			b.client.wantRejected("unknown", v, inSession(123, 1), kerr.FetchSessionIDNotFound)
 			b.client.wantRejected("id 0", v, inSession(0, 1, topic), kerr.FetchSessionIDNotFound)
@@ -167,7 +167,7 @@ func TestFetchSession_SESS_05_SESS_07_epochs(t *testing.T) {
 }
 
 func TestFetchSession_SESS_06_names_and_ids_do_not_mix(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		topic := byID(fetchTopicOf("t", 0, 0), b.create("t", 1))
 		byName, byIDs := b.client.opened(12, topic), b.client.opened(13, topic)
 		b.client.wantRejected("ids in a session of names", 13, inSession(byName, 1, topic), kerr.FetchSessionTopicIDError)
@@ -178,7 +178,7 @@ func TestFetchSession_SESS_06_names_and_ids_do_not_mix(t *testing.T) {
 }
 
 func TestFetchSession_SESS_08_09_errors_are_always_reported_and_so_is_recovery(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 2)
 		id := b.client.opened(12, fetchTopicOf("t", 0, 0, 1, 50))
 		code := func(req *kmsg.FetchRequest) (codes []int16) {
@@ -212,7 +212,7 @@ func TestFetchSession_SESS_08_09_errors_are_always_reported_and_so_is_recovery(t
 }
 
 func TestFetchSession_FETCH_29_a_diverging_epoch_is_reported_until_the_client_truncates(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fill("t", 0, 10)
 		topic := fetchTopicOf("t", 0, 7)
@@ -230,7 +230,7 @@ func TestFetchSession_FETCH_29_a_diverging_epoch_is_reported_until_the_client_tr
 }
 
 func TestFetchSession_SESS_04_10_forgotten_partitions(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 3)
 		for p := range int32(3) {
 			b.fill("t", p, 10)
@@ -248,7 +248,7 @@ func TestFetchSession_SESS_04_10_forgotten_partitions(t *testing.T) {
 }
 
 func TestFetchSession_without_partitions_at_first(t *testing.T) {
-	bubble(t, func(b *dataBroker) { // Kafka also creates a session without partitions
+	bubble(t, func(t *testing.T, b *dataBroker) { // Kafka also creates a session without partitions
 		b.create("t", 1)
 		b.fill("t", 0, 10)
 		id := b.client.opened(12)
@@ -261,7 +261,7 @@ func TestFetchSession_without_partitions_at_first(t *testing.T) {
 }
 
 func TestFetchSession_SESS_11_slots_and_who_gives_way(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 4)
 		small, large := fetchTopicOf("t", 0, 0, 1, 0), fetchTopicOf("t", 0, 0, 1, 0, 2, 0)
 		rejected := func(what string, topic kmsg.FetchRequestTopic) {
@@ -311,7 +311,7 @@ func TestFetchSession_SESS_11_slots_and_who_gives_way(t *testing.T) {
 			t.Errorf("%d sessions", n)
 		}
 	}, "max.incremental.fetch.session.cache.slots", "2")
-	bubble(t, func(b *dataBroker) { // SESS-15
+	bubble(t, func(t *testing.T, b *dataBroker) { // SESS-15
 		b.create("t", 1)
 		if resp := do[*kmsg.FetchResponse](b.client, 12, inSession(0, 0, fetchTopicOf("t", 0, 0))); resp.SessionID != 0 {
 			t.Errorf("a session without slots: %d", resp.SessionID)
@@ -320,7 +320,7 @@ func TestFetchSession_SESS_11_slots_and_who_gives_way(t *testing.T) {
 }
 
 func TestFetchSession_memory_is_bounded(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		id := b.client.opened(12, fetchTopicOf("t", 0, 0))
 		b.h.fetches.partitions = maxSessionPartitions - 1 // as if other sessions had that many partitions
@@ -345,7 +345,7 @@ func TestFetchSession_memory_is_bounded(t *testing.T) {
 }
 
 func TestFetchSession_SESS_13_the_epoch_is_looked_at_again_when_the_wait_is_over(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		id := b.client.opened(12, fetchTopicOf("t", 0, 0))
 		waiting := inSession(id, 1)
@@ -364,7 +364,7 @@ func TestFetchSession_SESS_13_the_epoch_is_looked_at_again_when_the_wait_is_over
 }
 
 func TestFetchSession_SESS_14_sessions_outlive_connections(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		c := b.dial()
 		id := c.opened(12, fetchTopicOf("t", 0, 0))
@@ -375,7 +375,7 @@ func TestFetchSession_SESS_14_sessions_outlive_connections(t *testing.T) {
 }
 
 func TestFetchSession_FETCH_35_partitions_with_records_go_to_the_end(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 4)
 		for p := range int32(4) {
 			b.fill("t", p, 1000)
@@ -399,7 +399,7 @@ func TestFetchSession_FETCH_35_partitions_with_records_go_to_the_end(t *testing.
 }
 
 func TestFetchSession_FETCH_23_topics_that_go_and_come_again(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		row := func(version int16, req *kmsg.FetchRequest) int16 {
 			t.Helper()

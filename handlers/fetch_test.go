@@ -35,7 +35,7 @@ func offsets(t testing.TB, resp *kmsg.FetchResponse) string {
 }
 
 func TestFetch_FETCH_04_15_17_18_26_27_33_34_in_every_version(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		first, second := values([]byte("a"), []byte("b"), []byte("c")), values([]byte("d"))
 		b.client.produced(9, "t", slices.Clone(first))
@@ -101,7 +101,7 @@ func TestFetch_FETCH_01_02_12_limits(t *testing.T) {
 			if setting == "" {
 				setting = "57671680"
 			}
-			bubble(t, func(b *dataBroker) {
+			bubble(t, func(t *testing.T, b *dataBroker) {
 				b.create("t", 4)
 				for p := int32(1); p < 4; p++ {
 					b.fill("t", p, 1000, 1000, 1000)
@@ -119,7 +119,7 @@ func TestFetch_FETCH_01_02_12_limits(t *testing.T) {
 			}, "fetch.max.bytes", setting)
 		})
 	}
-	bubble(t, func(b *dataBroker) { // Kafka returns UNKNOWN_SERVER_ERROR for these
+	bubble(t, func(t *testing.T, b *dataBroker) { // Kafka returns UNKNOWN_SERVER_ERROR for these
 		b.create("t", 1)
 		b.fill("t", 0, 10)
 		req := fetchOf(0, fetchTopicOf("t", 0, 0))
@@ -132,7 +132,7 @@ func TestFetch_FETCH_01_02_12_limits(t *testing.T) {
 }
 
 func TestFetch_FETCH_16_isolation(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fill("t", 0, 10)
 		p, err := b.node.Partition("t", 0)
@@ -172,7 +172,7 @@ func TestFetch_FETCH_16_isolation(t *testing.T) {
 }
 
 func TestFetch_FETCH_35_CONN_15_rows_come_in_the_order_of_the_request_and_one_for_each_partition(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("a", 40)
 		b.create("b", 1)
 		for _, p := range []int32{0, 1, 3} {
@@ -262,7 +262,7 @@ func TestFetch_FETCH_07_fetches_that_complete_immediately(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(b *dataBroker) {
+			bubble(t, func(t *testing.T, b *dataBroker) {
 				b.create("t", 2)
 				_, took := send[*kmsg.FetchResponse](b.client, 12, c.req(b)).get()
 				want := time.Duration(0)
@@ -278,7 +278,7 @@ func TestFetch_FETCH_07_fetches_that_complete_immediately(t *testing.T) {
 }
 
 func TestFetch_FETCH_08_09_a_parked_fetch_is_woken_when_enough_is_there(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 2)
 		one := len(values(make([]byte, 100)))
 		req := fetchOf(60_000, fetchTopicOf("t", 0, 0, 1, 0))
@@ -309,7 +309,7 @@ func TestFetch_FETCH_08_09_a_parked_fetch_is_woken_when_enough_is_there(t *testi
 // A parked fetch reads its partitions again only when there may be enough. Otherwise, many small appends would be
 // expensive with many waiting fetches.
 func TestFetch_FETCH_08_a_parked_fetch_does_not_read_at_every_append(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		reads := &atomic.Int32{}
 		b.faults.wrap("t", 0, func(p Partition) (Partition, error) { return counted{p, reads}, nil })
@@ -354,7 +354,7 @@ func TestFetch_FETCH_32_META_34_other_events_that_complete_a_long_poll(t *testin
 	} {
 		for _, v := range []int16{4, 12, 13, 18} {
 			t.Run(fmt.Sprintf("%s v%d", name, v), func(t *testing.T) {
-				bubble(t, func(b *dataBroker) {
+				bubble(t, func(t *testing.T, b *dataBroker) {
 					id := b.create("t", 2)
 					waiter := b.dial()
 					req := fetchOf(60_000, byID(fetchTopicOf("t", 0, 0, 1, 0), id))
@@ -380,7 +380,7 @@ func TestFetch_FETCH_32_META_34_other_events_that_complete_a_long_poll(t *testin
 }
 
 func TestFetch_FETCH_21_the_end_of_a_transaction_wakes_read_committed(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		p, err := b.node.Partition("t", 0)
 		testkit.Check(t, err)
@@ -405,7 +405,7 @@ func TestFetch_FETCH_21_the_end_of_a_transaction_wakes_read_committed(t *testing
 }
 
 func TestFetch_CONN_08_10_19_20_a_parked_fetch_and_its_connection(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		held := &atomic.Int32{}
 		b.faults.wrap("t", 0, func(p Partition) (Partition, error) { return watched{p, held}, nil })
@@ -507,7 +507,7 @@ func TestFetch_gives_back_what_it_read(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(b *dataBroker) {
+			bubble(t, func(t *testing.T, b *dataBroker) {
 				b.create("t", 1)
 				b.fill("t", 0, 100)
 				held, twice := &atomic.Int32{}, &atomic.Int32{}
@@ -547,7 +547,7 @@ func (r releases) Read(req replica.ReadRequest) (replica.ReadResult, error) {
 
 // If a connection closes just before a fetch is parked on it, nothing may get stuck.
 func TestFetch_CONN_19_20_parked_on_a_connection_that_has_ended(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		server := wire.New(wire.Config{APIs: WireAPIs(), Handle: b.h.Handle, Limits: wire.DefaultLimits()})
 		ctx, stop := context.WithCancel(context.Background())

@@ -11,7 +11,7 @@ import (
 )
 
 func TestQuotas_QUOTA_09_topics_created_on_first_use(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.limit(metadata.ControllerMutationRate, 1, "client-id", "app")
 		use := func(client, topic string) int16 {
 			t.Helper()

@@ -11,14 +11,14 @@ import (
 )
 
 func TestInitProducerID_IDEM_01_02_every_version_gives_a_fresh_id(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		seen := map[int64]bool{}
 		for v := int16(0); v <= 5; v++ {
 			for range 300 { // more than one block of IDs in total
 				resp := do[*kmsg.InitProducerIDResponse](b.client, v, kmsg.NewPtrInitProducerIDRequest())
 				if resp.ErrorCode != 0 || resp.ProducerEpoch != 0 || resp.ProducerID < 0 || seen[resp.ProducerID] ||
 					resp.ThrottleMillis != 0 {
-					b.t.Fatalf("v%d: %+v, given out before: %v", v, resp, seen[resp.ProducerID])
+					t.Fatalf("v%d: %+v, given out before: %v", v, resp, seen[resp.ProducerID])
 				}
 				seen[resp.ProducerID] = true
 			}
@@ -29,7 +29,7 @@ func TestInitProducerID_IDEM_01_02_every_version_gives_a_fresh_id(t *testing.T) 
 			req.ProducerID, req.ProducerEpoch = 0, 3
 			if resp := do[*kmsg.InitProducerIDResponse](b.client, v, req); resp.ErrorCode != 0 || resp.ProducerEpoch != 0 ||
 				seen[resp.ProducerID] {
-				b.t.Errorf("v%d: %+v", v, resp)
+				t.Errorf("v%d: %+v", v, resp)
 			} else {
 				seen[resp.ProducerID] = true
 			}
@@ -38,7 +38,7 @@ func TestInitProducerID_IDEM_01_02_every_version_gives_a_fresh_id(t *testing.T) 
 }
 
 func TestInitProducerID_TXN_38_rejected_requests(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id, empty := "tx", ""
 		for _, c := range []struct {
 			name     string
@@ -62,9 +62,9 @@ func TestInitProducerID_TXN_38_rejected_requests(t *testing.T) {
 				req.TransactionalID, req.TransactionTimeoutMillis, req.ProducerID, req.ProducerEpoch = c.id, c.timeout, c.producer,
 					c.epoch
 				resp := do[*kmsg.InitProducerIDResponse](b.client, v, req)
-				wantCode(b.t, fmt.Sprintf("%s, v%d", c.name, v), resp.ErrorCode, c.code.Code)
+				wantCode(t, fmt.Sprintf("%s, v%d", c.name, v), resp.ErrorCode, c.code.Code)
 				if resp.ProducerID != -1 || resp.ProducerEpoch != -1 {
-					b.t.Errorf("%s, v%d: %+v", c.name, v, resp)
+					t.Errorf("%s, v%d: %+v", c.name, v, resp)
 				}
 			}
 		}
@@ -77,12 +77,12 @@ type noIDs struct{ err error }
 func (n noIDs) NextProducerID(context.Context) (int64, error) { return 0, n.err }
 
 func TestInitProducerID_IDEM_01_without_a_controller_the_client_gets_a_retriable_error(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.h.ProducerIDs = noIDs{errors.Join(errors.New("no block"), context.DeadlineExceeded)}
 		resp := do[*kmsg.InitProducerIDResponse](b.client, 4, kmsg.NewPtrInitProducerIDRequest())
-		wantCode(b.t, "no id", resp.ErrorCode, kerr.RequestTimedOut.Code)
+		wantCode(t, "no id", resp.ErrorCode, kerr.RequestTimedOut.Code)
 		if resp.ProducerID != -1 || resp.ProducerEpoch != -1 {
-			b.t.Errorf("%+v", resp)
+			t.Errorf("%+v", resp)
 		}
 	})
 }

@@ -70,7 +70,7 @@ func wantOffset(c *client, v int16, what string, row kmsg.ListOffsetsResponseTop
 }
 
 func TestListOffsets_LOFF_01_02_03_04_05_06_07_10_every_version(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.create("empty", 1)
 		t0 := now() - 100_000
@@ -122,7 +122,7 @@ func TestListOffsets_LOFF_01_02_03_04_05_06_07_10_every_version(t *testing.T) {
 }
 
 func TestListOffsets_LOFF_02_04_05_isolation(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.create("held", 1)
 		t0 := now() - 1000
@@ -180,7 +180,7 @@ func TestListOffsets_LOFF_02_04_05_isolation(t *testing.T) {
 }
 
 func TestListOffsets_LOFF_08_what_is_named_twice_has_one_row(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 2)
 		for v := int16(listOffsetsMin); v <= listOffsetsMax; v++ {
 			req := listOf(0, offsetQuery{"t", 0, -1, -1}, offsetQuery{"missing", 0, -1, -1}, offsetQuery{"t", 1, -1, -1},
@@ -194,14 +194,14 @@ func TestListOffsets_LOFF_08_what_is_named_twice_has_one_row(t *testing.T) {
 				got += "| "
 			}
 			if want := "t/0:42 t/1:0 | missing/0:3 | "; got != want {
-				b.t.Errorf("v%d: %s, want %s", v, got, want)
+				t.Errorf("v%d: %s, want %s", v, got, want)
 			}
 		}
 	})
 }
 
 func TestListOffsets_LOFF_09_10_which_replicas_respond(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		t0 := now()
 		b.append("t", 0, storage.OriginClient, at(batch.None, t0))
@@ -256,7 +256,7 @@ func (b *dataBroker) append(topic string, partition int32, origin storage.Origin
 }
 
 func TestListOffsets_PROD_34_a_log_that_cant_be_opened_has_no_offsets(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.faults.wrap("t", 0, func(p Partition) (Partition, error) {
 			return notServing{p, fmt.Errorf("%w: gone", storage.ErrStorage)}, nil
@@ -278,7 +278,7 @@ func (p notServing) Serving() error { return p.err }
 
 // The timeout applies only to lookups in tiered storage. There are none here, so any timeout is long enough.
 func TestListOffsets_LOFF_12_no_time_is_too_short(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fill("t", 0, 1, 1)
 		for v := int16(10); v <= 11; v++ {

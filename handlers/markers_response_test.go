@@ -20,7 +20,7 @@ import (
 // A coordinator that gets no response retries on a new connection. The request on the old connection may arrive when
 // the producer's next transaction is open, and must not end that one.
 func TestWriteTxnMarkers_TXN_23_a_marker_that_arrives_late_ends_no_other_transaction(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		p, err := b.node.Partition("t", 0)
 		testkit.Check(t, err)

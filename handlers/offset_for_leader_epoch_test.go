@@ -18,7 +18,7 @@ type epochQuery struct {
 }
 
 func TestOffsetForLeaderEpoch_LOFF_13_14_15_every_version(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 3)
 		b.fill("t", 0, 1, 1) // epoch 0: 0, 1
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 3 })
@@ -49,16 +49,16 @@ func TestOffsetForLeaderEpoch_LOFF_13_14_15_every_version(t *testing.T) {
 				resp := do[*kmsg.OffsetForLeaderEpochResponse](b.client, v, req)
 				what := fmt.Sprintf("v%d %+v", v, a)
 				if len(resp.Topics) != 2 || resp.Topics[0].Topic != "t" || resp.Topics[1].Topic != "missing" {
-					b.t.Fatalf("%s: %+v", what, resp)
+					t.Fatalf("%s: %+v", what, resp)
 				}
 				row := resp.Topics[0].Partitions[0]
 				if row.Partition != a.partition || row.ErrorCode != a.code || row.LeaderEpoch != a.wantEpoch ||
 					row.EndOffset != a.wantEnd {
-					b.t.Errorf("%s: %+v", what, row)
+					t.Errorf("%s: %+v", what, row)
 				}
 				other := resp.Topics[1].Partitions[0]
 				if other.ErrorCode != kerr.UnknownTopicOrPartition.Code || other.LeaderEpoch != -1 || other.EndOffset != -1 {
-					b.t.Errorf("%s, beside it: %+v", what, other)
+					t.Errorf("%s, beside it: %+v", what, other)
 				}
 			}
 		}
@@ -66,7 +66,7 @@ func TestOffsetForLeaderEpoch_LOFF_13_14_15_every_version(t *testing.T) {
 }
 
 func TestOffsetForLeaderEpoch_LOFF_09_led_elsewhere(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.join()
 		b.leadElsewhere("t", 0)
@@ -75,6 +75,6 @@ func TestOffsetForLeaderEpoch_LOFF_09_led_elsewhere(t *testing.T) {
 		rt.Topic, rt.Partitions = "t", append(rt.Partitions, rp)
 		req.Topics = append(req.Topics, rt)
 		row := do[*kmsg.OffsetForLeaderEpochResponse](b.client, 3, req).Topics[0].Partitions[0]
-		wantCode(b.t, "led elsewhere", row.ErrorCode, kerr.NotLeaderForPartition.Code)
+		wantCode(t, "led elsewhere", row.ErrorCode, kerr.NotLeaderForPartition.Code)
 	})
 }

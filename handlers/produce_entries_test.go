@@ -49,7 +49,7 @@ func (b *dataBroker) fails(topic string, partition int32, err error) {
 }
 
 func TestProduce_PROD_34_errors_of_the_log(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		for _, c := range []struct {
 			err  error
@@ -66,7 +66,7 @@ func TestProduce_PROD_34_errors_of_the_log(t *testing.T) {
 }
 
 func TestProduce_PROD_17_18_20_21_rejected_records_are_listed(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("c", 1, "cleanup.policy", "compact")
 		b.create("t", 1, "message.timestamp.before.max.ms", "60000")
 		null := batch.NewBuilder().Append(now(), []byte("k"), nil).Append(now(), nil, nil).Build()
@@ -100,7 +100,7 @@ func TestProduce_PROD_17_18_20_21_rejected_records_are_listed(t *testing.T) {
 func TestProduce_what_is_named_twice_has_one_row(t *testing.T) {
 	for name, extra := range map[string]int{"few partitions": 0, "many partitions": 2 * maxLinearSearch} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(b *dataBroker) {
+			bubble(t, func(t *testing.T, b *dataBroker) {
 				b.create("a", int32(3+extra))
 				b.create("b", 1)
 				req := kmsg.NewPtrProduceRequest()
@@ -153,7 +153,7 @@ func TestProduce_IDEM_03_04_05_06_07_09_sequences(t *testing.T) {
 			{2, 1, 1, nil, 1}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(b *dataBroker) {
+			bubble(t, func(t *testing.T, b *dataBroker) {
 				b.create("t", 1)
 				for i, s := range steps {
 					row := b.client.produced(9, "t", sequenced(4711, s.epoch, s.sequence, s.records))
@@ -181,7 +181,7 @@ func (acceptAllAdmission) VerifyPartitions(r *txncoord.VerifyPartitions) {
 }
 
 func TestProduce_IDEM_07_a_transaction_with_its_own_epoch_starts_at_0(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.h.Admission = acceptAllAdmission{}
 		send := func(version int16, producer int64, sequence int32) int16 {
@@ -198,7 +198,7 @@ func TestProduce_IDEM_07_a_transaction_with_its_own_epoch_starts_at_0(t *testing
 }
 
 func TestProduce_IDEM_13_idempotence_does_not_need_acks_all(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		for i, acks := range []int16{1, 0, -1} {
 			req := produceOf("t", sequenced(4711, 0, int32(i), 1))

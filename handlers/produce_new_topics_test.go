@@ -9,7 +9,7 @@ import (
 
 // A client can learn of a new topic from another broker before this broker does.
 func TestProduce_IDEM_07_waits_for_the_metadata_of_an_unknown_partition(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		other := *b
 		other.client = b.dial()
 		b.h.CatchUp = func(context.Context) error {

@@ -12,7 +12,7 @@ import (
 
 // Pipelined requests get the same responses as if each had been sent on its own.
 func TestProduce_pipelined_requests(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 2)
 		v := values([]byte("v"))
 		to := func(topic string, acks int16, records ...[]byte) *kmsg.ProduceRequest {
@@ -68,7 +68,7 @@ func TestProduce_pipelined_requests(t *testing.T) {
 
 // With acks=0, an error closes the connection. Requests that were pipelined after it aren't appended.
 func TestProduce_PROD_02_requests_behind_an_error_without_a_response(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		var frames []byte
 		for i, topic := range []string{"t", "none", "t"} {

@@ -18,7 +18,7 @@ import (
 )
 
 func TestProduce_PROD_14_15_every_version_returns_the_offset(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		plain := b.create("plain", 2)
 		stamped := b.create("stamped", 2, "message.timestamp.type", "LogAppendTime")
 		b.fill("plain", 0, 1, 1)
@@ -34,7 +34,7 @@ func TestProduce_PROD_14_15_every_version_returns_the_offset(t *testing.T) {
 			}{{"plain", plain, -1}, {"stamped", stamped, now()}} {
 				resp := producedTo(b.client, v, c.topic, c.id, values([]byte("a"), []byte("b"), []byte("c")), values([]byte("d")))
 				if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 2 {
-					b.t.Fatalf("v%d: %+v", v, resp)
+					t.Fatalf("v%d: %+v", v, resp)
 				}
 				if rt := resp.Topics[0]; v < 13 && rt.Topic != c.topic || v >= 13 && rt.TopicID != c.id {
 					t.Errorf("v%d: the topic is %q, %x", v, rt.Topic, rt.TopicID)
@@ -57,7 +57,7 @@ func TestProduce_PROD_14_15_every_version_returns_the_offset(t *testing.T) {
 }
 
 func TestProduce_PROD_14_19_FETCH_33_what_is_stored_is_what_was_sent_but_for_offset_and_epoch(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.create("stamped", 1, "message.timestamp.type", "LogAppendTime")
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 3 })
@@ -70,12 +70,12 @@ func TestProduce_PROD_14_19_FETCH_33_what_is_stored_is_what_was_sent_but_for_off
 		}
 		got := b.stored("t", 0)
 		if len(got) != 2*len(sent) {
-			b.t.Fatalf("%d bytes are stored, want %d", len(got), 2*len(sent))
+			t.Fatalf("%d bytes are stored, want %d", len(got), 2*len(sent))
 		}
 		second := got[len(sent):]
 		h, err := batch.ParseHeader(second)
 		if err != nil || h.BaseOffset != 2 || h.LeaderEpoch != 3 {
-			b.t.Fatalf("%+v, %v", h, err)
+			t.Fatalf("%+v, %v", h, err)
 		}
 		if !bytes.Equal(second[16:], sent[16:]) {
 			t.Error("a byte from the magic on was changed")
@@ -92,7 +92,7 @@ func TestProduce_PROD_14_19_FETCH_33_what_is_stored_is_what_was_sent_but_for_off
 }
 
 func TestProduce_PROD_01_other_acks_are_rejected(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		for _, acks := range []int16{2, -2, 32767} {
 			for _, v := range []int16{3, 8, 9, 12} {
@@ -110,7 +110,7 @@ func TestProduce_PROD_01_other_acks_are_rejected(t *testing.T) {
 }
 
 func TestProduce_PROD_02_CONN_17_without_acks_there_is_no_response_and_an_error_closes_the_connection(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		for v := int16(3); v <= 13; v++ {
 			req := produceRequestTo("t", id, values([]byte("v")))
@@ -118,7 +118,7 @@ func TestProduce_PROD_02_CONN_17_without_acks_there_is_no_response_and_an_error_
 			send[*kmsg.ProduceResponse](b.client, v, req)
 			do[*kmsg.ApiVersionsResponse](b.client, 0, kmsg.NewPtrApiVersionsRequest()) // gets the next response
 			if end := b.logEnd("t", 0); end != int64(v-2) {
-				b.t.Fatalf("v%d: the log ends at %d", v, end)
+				t.Fatalf("v%d: the log ends at %d", v, end)
 			}
 		}
 		before := b.logEnd("t", 0)
@@ -208,7 +208,7 @@ func badRecords() []badRecord {
 func TestProduce_PROD_16_invalid_records_are_reported_and_nothing_is_appended(t *testing.T) {
 	for _, c := range badRecords() {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(b *dataBroker) { wantRejected(b, c) })
+			bubble(t, func(t *testing.T, b *dataBroker) { wantRejected(b, c) })
 		})
 	}
 }
@@ -246,7 +246,7 @@ func wantRejected(b *dataBroker, c badRecord) {
 }
 
 func TestProduce_PROD_12_13_what_every_codec_carries_is_read_and_kept(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		offset := int64(0)
 		for _, codec := range []batch.Codec{batch.None, batch.Gzip, batch.Snappy, batch.LZ4, batch.Zstd} {
@@ -258,7 +258,7 @@ func TestProduce_PROD_12_13_what_every_codec_carries_is_read_and_kept(t *testing
 					bytes.Repeat([]byte("v"), 100)).Build()
 				row := producedTo(b.client, v, "t", id, sent).Topics[0].Partitions[0]
 				if row.ErrorCode != 0 || row.BaseOffset != offset {
-					b.t.Fatalf("codec %d, v%d: %+v, want offset %d", codec, v, row, offset)
+					t.Fatalf("codec %d, v%d: %+v, want offset %d", codec, v, row, offset)
 				}
 				offset++
 			}
@@ -267,7 +267,7 @@ func TestProduce_PROD_12_13_what_every_codec_carries_is_read_and_kept(t *testing
 }
 
 func TestProduce_PROD_32_a_topic_with_a_codec_of_its_own_recompresses(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		for topic, want := range map[string]batch.Codec{"gzip": batch.Gzip, "uncompressed": batch.None,
 			"producer": batch.LZ4} {
 			b.create(topic, 1, "compression.type", topic)
@@ -283,7 +283,7 @@ func TestProduce_PROD_32_a_topic_with_a_codec_of_its_own_recompresses(t *testing
 }
 
 func TestProduce_PROD_26_29_partitions_fail_independently_and_nothing_is_created(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 2)
 		b.create("broken", 1)
 		b.faults.broken("broken", 0, fmt.Errorf("%w: gone", storage.ErrStorage))
@@ -317,7 +317,7 @@ func TestProduce_PROD_26_29_partitions_fail_independently_and_nothing_is_created
 }
 
 func TestProduce_PROD_27_the_current_leader_is_returned_from_v10_on(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		b.join()
 		b.leadElsewhere("t", 0)
@@ -343,7 +343,7 @@ func TestProduce_PROD_27_the_current_leader_is_returned_from_v10_on(t *testing.T
 }
 
 func TestProduce_PROD_28_META_14_an_unknown_id_is_never_another_topic(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		old := b.create("t", 1)
 		b.delete("t")
 		b.create("t", 1)
@@ -362,9 +362,9 @@ func TestProduce_PROD_28_META_14_an_unknown_id_is_never_another_topic(t *testing
 }
 
 func TestProduce_PROD_30_internal_topics_are_only_for_the_admin_client(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
-		if _, err := b.h.ensureInternalTopic(b.t.Context(), "__consumer_offsets"); err != nil {
-			b.t.Fatal(err)
+	bubble(t, func(t *testing.T, b *dataBroker) {
+		if _, err := b.h.ensureInternalTopic(t.Context(), "__consumer_offsets"); err != nil {
+			t.Fatal(err)
 		}
 		record := func() []byte { return batch.NewBuilder().Append(now(), []byte("k"), []byte("v")).Build() }
 		wantCode(t, "a client", b.client.produced(9, "__consumer_offsets", record()).ErrorCode,
@@ -381,7 +381,7 @@ func TestProduce_PROD_30_internal_topics_are_only_for_the_admin_client(t *testin
 }
 
 func TestProduce_PROD_31_pipelined_batches_keep_their_order(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		const requests = 200
 		go func() {
@@ -392,22 +392,22 @@ func TestProduce_PROD_31_pipelined_batches_keep_their_order(t *testing.T) {
 		for i := range requests {
 			resp := kmsg.NewPtrProduceResponse()
 			resp.Version = 9
-			testkit.Check(b.t, resp.ReadFrom(b.client.frame()[5:]))
+			testkit.Check(t, resp.ReadFrom(b.client.frame()[5:]))
 			if row := resp.Topics[0].Partitions[0]; row.ErrorCode != 0 || row.BaseOffset != int64(i) {
-				b.t.Fatalf("answer %d: %+v", i, row)
+				t.Fatalf("answer %d: %+v", i, row)
 			}
 		}
 		records := b.stored("t", 0)
 		for i := range requests {
 			h, err := batch.ParseHeader(records)
-			testkit.Check(b.t, err)
+			testkit.Check(t, err)
 			if err := batch.EachRecord(records[:h.Size()], 1<<20, func(_ int, r batch.Record) error {
 				if string(r.Value) != fmt.Sprint(i) {
 					t.Errorf("record %d is %s", i, r.Value)
 				}
 				return nil
 			}); err != nil {
-				b.t.Fatal(err)
+				t.Fatal(err)
 			}
 			records = records[h.Size():]
 		}
@@ -422,7 +422,7 @@ func TestProduce_a_partition_named_twice_is_appended_once_with_the_last_records(
 	}
 	for name, more := range map[string]func(*kmsg.ProduceRequest){"few": func(*kmsg.ProduceRequest) {}, "many": many} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(b *dataBroker) {
+			bubble(t, func(t *testing.T, b *dataBroker) {
 				b.create("t", 2)
 				b.create("u", 1)
 				req := produceOf("t", values([]byte("first")))
@@ -432,7 +432,7 @@ func TestProduce_a_partition_named_twice_is_appended_once_with_the_last_records(
 				resp := do[*kmsg.ProduceResponse](b.client, 9, req)
 				if len(resp.Topics) != 2 || resp.Topics[0].Topic != "t" || resp.Topics[1].Topic != "u" ||
 					len(resp.Topics[1].Partitions) != 1 {
-					b.t.Fatalf("%+v", resp.Topics)
+					t.Fatalf("%+v", resp.Topics)
 				}
 				if row := resp.Topics[0].Partitions[0]; row.Partition != 0 || row.ErrorCode != 0 || row.BaseOffset != 0 {
 					t.Errorf("%+v", row)
@@ -449,7 +449,7 @@ func TestProduce_a_partition_named_twice_is_appended_once_with_the_last_records(
 }
 
 func TestProduce_TXN_18_transactional_batches_need_an_id_and_a_coordinator(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 2)
 		transactional := func() []byte {
 			return batch.NewBuilder().SetProducer(7, 0, 0).SetTransactional().Append(now(), nil, []byte("v")).Build()
@@ -487,7 +487,7 @@ func (l late) Serving() error {
 // A broker may become the leader of a partition while a produce request waits for the transaction coordinator. That
 // partition wasn't verified, so the record would never get a marker and must be rejected.
 func TestProduce_TXN_15_16_unverified_records_are_not_appended(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 2)
 		looked := false
 		b.faults.wrap("t", 1, func(p Partition) (Partition, error) { return late{p, &looked}, nil })
@@ -507,7 +507,7 @@ func TestProduce_TXN_15_16_unverified_records_are_not_appended(t *testing.T) {
 }
 
 func TestProduce_PROD_22_24_too_few_in_sync_reject_acks_all_before_the_append(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1, "min.insync.replicas", "2")
 		wantCode(t, "as many as there are replicas", b.client.produced(9, "t", values([]byte("v"))).ErrorCode, 0)
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.Replicas = []int32{1, 2} })

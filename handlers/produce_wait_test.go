@@ -77,7 +77,7 @@ func (h *held) count() int {
 }
 
 func TestProduce_PROD_25_acks_all_waits_for_the_high_watermark_of_every_partition(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 3)
 		for v := int16(3); v <= 13; v++ {
 			b.hold("t", 0)
@@ -115,7 +115,7 @@ func TestProduce_PROD_25_when_time_is_over_the_rows_that_wait_say_so_and_the_dat
 		timeout int32
 		want    time.Duration
 	}{{3000, 3 * time.Second}, {1500, 1500 * time.Millisecond}, {0, minCommitWait}, {-1, minCommitWait}} {
-		bubble(t, func(b *dataBroker) {
+		bubble(t, func(t *testing.T, b *dataBroker) {
 			b.create("t", 2)
 			b.hold("t", 0)
 			req := produceRequestTo("t", metadata.TopicID{}, values([]byte("v")), values([]byte("v")))
@@ -138,7 +138,7 @@ func TestProduce_PROD_25_when_time_is_over_the_rows_that_wait_say_so_and_the_dat
 }
 
 func TestProduce_PROD_25_acks_1_and_0_dont_wait(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.hold("t", 0)
 		req := produceOf("t", values([]byte("v")))
@@ -152,7 +152,7 @@ func TestProduce_PROD_25_acks_1_and_0_dont_wait(t *testing.T) {
 }
 
 func TestProduce_PROD_23_an_isr_that_became_too_small_is_reported(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1, "min.insync.replicas", "2")
 		b.hold("t", 0)
 		c := b.dial()
@@ -168,7 +168,7 @@ func TestProduce_PROD_23_an_isr_that_became_too_small_is_reported(t *testing.T) 
 }
 
 func TestProduce_a_topic_deleted_while_a_produce_waits_completes_it(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.hold("t", 0)
 		c := b.dial()
@@ -184,7 +184,7 @@ func TestProduce_a_topic_deleted_while_a_produce_waits_completes_it(t *testing.T
 }
 
 func TestProduce_CONN_20_a_stopping_broker_completes_parked_requests_with_a_retriable_error(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		ctx, stop := context.WithCancel(b.h.Context)
 		defer stop()
 		b.h.Context = ctx // notify the handlers that the broker is stopping, but keep the connections open
@@ -194,7 +194,7 @@ func TestProduce_CONN_20_a_stopping_broker_completes_parked_requests_with_a_retr
 		w := send[*kmsg.ProduceResponse](b.client, 9, produceOf("t", values([]byte("v"))))
 		synctest.Wait()
 		if n := held.count(); n != 1 {
-			b.t.Fatalf("%d wait", n)
+			t.Fatalf("%d wait", n)
 		}
 		stop()
 		resp, took := w.get()
@@ -209,7 +209,7 @@ func TestProduce_CONN_20_a_stopping_broker_completes_parked_requests_with_a_retr
 }
 
 func TestProduce_CONN_19_a_client_that_goes_leaves_nothing_behind(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 2)
 		held := &held{}
 		b.faults.wrap("t", 0, held.wrapper)
@@ -218,7 +218,7 @@ func TestProduce_CONN_19_a_client_that_goes_leaves_nothing_behind(t *testing.T) 
 		send[*kmsg.ProduceResponse](c, 9, produceRequestTo("t", metadata.TopicID{}, values([]byte("v")), values([]byte("v"))))
 		synctest.Wait()
 		if n := held.count(); n != 2 {
-			b.t.Fatalf("%d wait", n)
+			t.Fatalf("%d wait", n)
 		}
 		c.conn.Close()
 		synctest.Wait()
@@ -233,7 +233,7 @@ func TestProduce_CONN_19_a_client_that_goes_leaves_nothing_behind(t *testing.T) 
 
 // A produce request's buffer and structs are reused for the next request, so a parked request must not refer to them.
 func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		const requests = 20
 		name := func(i int) string { return strings.Repeat(string(rune('a'+i)), 60) }
 		ids := map[string]metadata.TopicID{}
@@ -250,7 +250,7 @@ func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
 			}
 			synctest.Wait()
 			if n := holds.count(); n != requests {
-				b.t.Fatalf("%d wait", n)
+				t.Fatalf("%d wait", n)
 			}
 			go holds.commit(nil)
 			for i, w := range requested {
@@ -270,7 +270,7 @@ func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
 			for len(rest) > 0 {
 				h, err := batch.ParseHeader(rest)
 				if err != nil || !batch.ValidCRC(rest[:h.Size()]) || !bytes.Contains(rest[:h.Size()], []byte(name(i))) {
-					b.t.Fatalf("topic %d holds something else: %v", i, err)
+					t.Fatalf("topic %d holds something else: %v", i, err)
 				}
 				rest = rest[h.Size():]
 			}
@@ -281,7 +281,7 @@ func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
 // Appends commit, timeouts expire, connections close and the broker stops, all at the same moment. Each request must
 // get at most one response, and none may wait forever.
 func TestProduce_concurrent_completions_of_a_parked_request(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 3)
 		holds := [3]*held{{}, {}, {}}
 		for i, h := range holds {
@@ -499,7 +499,7 @@ func TestProduce_PROD_25_events_during_parking(t *testing.T) {
 		}, kerr.RequestTimedOut},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(b *dataBroker) {
+			bubble(t, func(t *testing.T, b *dataBroker) {
 				ctx, stop := context.WithCancel(b.h.Context)
 				defer stop()
 				b.h.Context = ctx

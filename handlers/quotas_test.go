@@ -59,7 +59,7 @@ func wantThrottle(t *testing.T, what string, got int32, want time.Duration) {
 }
 
 func TestQuotas_QUOTA_03_QUOTA_07_QUOTA_14_produce(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		app := b.named("app")
 		produced := func(c *client, version int16) int32 {
@@ -92,7 +92,7 @@ func TestQuotas_QUOTA_03_QUOTA_07_QUOTA_14_produce(t *testing.T) {
 }
 
 func TestQuotas_QUOTA_04_QUOTA_06_a_throttled_fetch_is_empty_and_free(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fill("t", 0, 4000, 4000, 4000, 30_000)
 		b.limit(metadata.ConsumerByteRate, 1000, "user", "ANONYMOUS")
@@ -126,7 +126,7 @@ func TestQuotas_QUOTA_04_QUOTA_06_a_throttled_fetch_is_empty_and_free(t *testing
 }
 
 func TestQuotas_QUOTA_08_QUOTA_10_the_time_of_requests(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.faults.wrap("t", 0, func(p Partition) (Partition, error) { time.Sleep(100 * time.Millisecond); return p, nil })
 		b.limit(metadata.RequestPercentage, 0.5, "client-id", "app")
@@ -150,7 +150,7 @@ func TestQuotas_QUOTA_08_QUOTA_10_the_time_of_requests(t *testing.T) {
 }
 
 func TestQuotas_QUOTA_09_changes_of_topics(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("old", 1)
 		b.limit(metadata.ControllerMutationRate, 1, "client-id", "app")
 		create := func(version int16, topics ...kmsg.CreateTopicsRequestTopic) *kmsg.CreateTopicsResponse {
@@ -185,7 +185,7 @@ func TestQuotas_QUOTA_09_changes_of_topics(t *testing.T) {
 }
 
 func TestQuotas_QUOTA_11_are_described_and_removed(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.limit(metadata.RequestPercentage, 12.5, "user", "alice", "client-id", "app")
 		req := kmsg.NewPtrDescribeClientQuotasRequest()
 		c := kmsg.NewDescribeClientQuotasRequestComponent()

@@ -88,7 +88,7 @@ func wantReplica(t *testing.T, what string, w waiting[*kmsg.FetchResponse], want
 }
 
 func TestFetch_REPL_16_FETCH_31_only_brokers_fetch_as_replicas(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 1)
 		b.fill("t", 0, 1)
 		for v := int16(fetchMin); v <= fetchMax; v++ { // on the clients' listener, it doesn't count as a broker
@@ -109,7 +109,7 @@ func TestFetch_REPL_16_FETCH_31_only_brokers_fetch_as_replicas(t *testing.T) {
 // A fetch reports the follower's position. Records that all replicas have are committed immediately, and the followers
 // get the new high watermark.
 func TestFetch_REPL_01_04_PROD_25_what_followers_have_is_committed(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 1)
 		at := func(offset int64) kmsg.FetchRequestTopic { return byID(fetchTopicOf("t", 0, offset), id) }
 		r, rows := b.follower(at(0))
@@ -132,7 +132,7 @@ func TestFetch_REPL_01_04_PROD_25_what_followers_have_is_committed(t *testing.T)
 
 // A high watermark update is delayed briefly, so that it can be sent together with records.
 func TestFetch_high_watermark_updates_wait_for_records(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 2)
 		at := func(p, offset int64) kmsg.FetchRequestTopic { return byID(fetchTopicOf("t", p, offset), id) }
 		b.fill("t", 0, 1)
@@ -155,7 +155,7 @@ func TestFetch_high_watermark_updates_wait_for_records(t *testing.T) {
 
 // While a follower is processing a partition's records, nothing more is sent for it. Other partitions continue.
 func TestFetch_a_partition_is_sent_again_when_it_is_named(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 2)
 		at := func(p, offset int64) kmsg.FetchRequestTopic { return byID(fetchTopicOf("t", p, offset), id) }
 		r, _ := b.follower(at(0, 0), at(1, 0))
@@ -173,7 +173,7 @@ func TestFetch_a_partition_is_sent_again_when_it_is_named(t *testing.T) {
 
 // A new request completes the previous one, which gets its response first.
 func TestFetch_a_follower_with_a_new_position_does_not_wait(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 2)
 		r, _ := b.follower(byID(fetchTopicOf("t", 0, 0), id))
 		first := r.fetches(5 * time.Second)
@@ -186,7 +186,7 @@ func TestFetch_a_follower_with_a_new_position_does_not_wait(t *testing.T) {
 
 // Records that don't fit into a response are sent in the following ones, and nothing is omitted.
 func TestFetch_FETCH_35_REPL_limits_of_a_followers_fetch(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		const partitions = 5
 		id := b.replicated("t", partitions)
 		var all []kmsg.FetchRequestTopic
@@ -212,7 +212,7 @@ func TestFetch_FETCH_35_REPL_limits_of_a_followers_fetch(t *testing.T) {
 }
 
 func TestFetch_SESS_05_sessions_of_followers(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 1)
 		ask := byID(fetchTopicOf("t", 0, 0), id)
 		r, _ := b.follower(ask)
@@ -235,7 +235,7 @@ func TestFetch_SESS_05_sessions_of_followers(t *testing.T) {
 
 // An error is reported immediately, and not again until a request lists the partition.
 func TestFetch_FETCH_24_32_errors_in_a_followers_session(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 2)
 		ask := func(partitionAndOffset ...int64) kmsg.FetchRequestTopic {
 			return byID(fetchTopicOf("t", partitionAndOffset...), id)
@@ -277,7 +277,7 @@ func TestFetch_FETCH_24_32_errors_in_a_followers_session(t *testing.T) {
 // A follower that isn't in sync is throttled if the topic's configs list the replica as throttled. One that is in sync
 // never is (KIP-73).
 func TestFetch_REPL_08_QUOTA_13_throttled_leaders(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 2, "leader.replication.throttled.replicas", "0:1")
 		row := do[*kmsg.IncrementalAlterConfigsResponse](b.client, 1,
 			alterRequest(metadata.ResourceBroker, "1", metadata.ConfigSet, "leader.replication.throttled.rate",
@@ -310,7 +310,7 @@ func TestFetch_REPL_08_QUOTA_13_throttled_leaders(t *testing.T) {
 
 // A follower that is caught up stays in sync, even if the partition is idle for a long time.
 func TestFetch_REPL_05_an_idle_follower_stays_in_sync(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 1)
 		b.fill("t", 0, 1)
 		r, _ := b.follower(byID(fetchTopicOf("t", 0, 0), id))
@@ -332,7 +332,7 @@ func TestFetch_REPL_05_an_idle_follower_stays_in_sync(t *testing.T) {
 // A follower that can't append its records fetches them again. It stops delaying producers before
 // replica.lag.time.max.ms has elapsed (REPL-05).
 func TestFetch_REPL_05_a_follower_without_space_is_not_waited_for(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 1)
 		b.change(func(img *metadata.Image) []metadata.Record {
 			third := *img.Broker(2)
@@ -398,7 +398,7 @@ func TestFetch_REPL_05_a_follower_without_space_is_not_waited_for(t *testing.T) 
 // A broker that has registered again is back in sync, in all partitions that it follows, as soon as it has fetched with
 // its new epoch. It doesn't have to wait for the leader's periodic refresh (KIP-903).
 func TestFetch_REPL_05_KIP_903_a_follower_that_registered_again_joins_immediately(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		const partitions = 3
 		id := b.replicated("t", partitions)
 		var all []kmsg.FetchRequestTopic
@@ -445,7 +445,7 @@ func TestFetch_REPL_05_KIP_903_a_follower_that_registered_again_joins_immediatel
 // A leader redirects a consumer to a replica in the consumer's rack that is in sync and has the offset. If the leader
 // is in that rack, it serves the consumer itself (KIP-392).
 func TestFetch_FETCH_07_26_28_REPL_13_consumers_read_from_their_rack(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 1)
 		b.fill("t", 0, 1)
 		b.fill("t", 0, 1)
@@ -500,7 +500,7 @@ func TestFetch_FETCH_07_26_28_REPL_13_consumers_read_from_their_rack(t *testing.
 }
 
 func TestFetch_FETCH_27_a_rack_alone_changes_nothing(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 1)
 		b.fill("t", 0, 1)
 		r, _ := b.follower(byID(fetchTopicOf("t", 0, 0), id))
@@ -515,7 +515,7 @@ func TestFetch_FETCH_27_a_rack_alone_changes_nothing(t *testing.T) {
 
 // A new leader doesn't know how far its log is committed until its followers have fetched (KIP-207).
 func TestListOffsets_LOFF_11_a_new_leader_doesnt_know_its_offsets_yet(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 1)
 		b.fill("t", 0, 1)
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 1 })

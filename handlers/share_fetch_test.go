@@ -19,7 +19,7 @@ import (
 
 func TestShareFetch_SHARE_04_05_10_14_a_record_is_accepted_released_and_rejected(t *testing.T) {
 	for v := int16(1); v <= 2; v++ {
-		sharing(t, func(b *shareBroker) {
+		sharing(t, func(t *testing.T, b *shareBroker) {
 			b.client.produced(9, "t", values([]byte("a"), []byte("b"), []byte("c")))
 			b.client.produced(9, "t", values([]byte("d")))
 			b.fetches(v, b.asks("m", 0, 0), "0:[0 3] 0-3*1")
@@ -46,7 +46,7 @@ func wantShared(t testing.TB, w waiting[*kmsg.ShareFetchResponse], want string, 
 }
 
 func TestShareFetch_SHARE_16_waits_for_records_and_for_released_ones(t *testing.T) {
-	sharing(t, func(b *shareBroker) {
+	sharing(t, func(t *testing.T, b *shareBroker) {
 		first, second := b.dial(), b.dial()
 		wait := func(c *client, member string, epoch int32, partitions ...int32) waiting[*kmsg.ShareFetchResponse] {
 			req := b.asks(member, epoch, partitions...)
@@ -82,7 +82,7 @@ func TestShareFetch_SHARE_16_waits_for_records_and_for_released_ones(t *testing.
 }
 
 func TestShareFetch_SHARE_16_min_bytes_max_records_and_batch_size(t *testing.T) {
-	sharing(t, func(b *shareBroker) {
+	sharing(t, func(t *testing.T, b *shareBroker) {
 		for range 4 {
 			b.client.produced(9, "t", values([]byte("a"), []byte("b"), []byte("c")))
 		}
@@ -110,7 +110,7 @@ func TestShareFetch_SHARE_16_min_bytes_max_records_and_batch_size(t *testing.T) 
 }
 
 func TestShareFetch_SHARE_15_acknowledgements_are_stored_before_the_response(t *testing.T) {
-	sharing(t, func(b *shareBroker) {
+	sharing(t, func(t *testing.T, b *shareBroker) {
 		b.fill("t", 0, 1, 1, 1)
 		b.fetches(2, b.asks("m", 0, 0), "0:[0 1 2] 0-2*1")
 		b.states.mu.Lock()
@@ -154,7 +154,7 @@ func TestShareFetch_SHARE_15_acknowledgements_are_stored_before_the_response(t *
 
 func TestShareFetch_SHARE_10_11_12_sessions(t *testing.T) {
 	for v := int16(1); v <= 2; v++ {
-		sharing(t, func(b *shareBroker) {
+		sharing(t, func(t *testing.T, b *shareBroker) {
 			none, bad := kerr.ShareSessionNotFound.Error(), kerr.InvalidShareSessionEpoch.Error()
 			b.fetches(v, b.asks("m", 7, 0), none)
 			b.fetches(v, b.asks("m", -1), none)
@@ -205,13 +205,13 @@ func TestShareFetch_SHARE_10_11_12_sessions(t *testing.T) {
 }
 
 func TestShareAcknowledge_SHARE_14_17_rejections_and_renewals(t *testing.T) {
-	sharing(t, func(b *shareBroker) {
+	sharing(t, func(t *testing.T, b *shareBroker) {
 		b.client.produced(9, "t", values([]byte("a"), []byte("b"), []byte("c"), []byte("d")))
 		b.fetches(2, b.asks("m", 0, 0), "0:[0] 0-3*1")
 		b.fetches(2, b.asks("n", 0, 0), "0:")
 		epoch := map[string]int32{"m": 0, "n": 0}
 		try := func(member string, want *kerr.Error, first, last int64, types ...int8) {
-			b.t.Helper()
+			t.Helper()
 			epoch[member]++
 			b.acked(2, b.acknowledges(member, epoch[member], first, last, types...), want)
 		}
@@ -243,7 +243,7 @@ func TestShareAcknowledge_SHARE_14_17_rejections_and_renewals(t *testing.T) {
 
 func TestShareFetch_SHARE_09_isolation(t *testing.T) {
 	for _, isolation := range []replica.Isolation{replica.ReadUncommitted, replica.ReadCommitted} {
-		sharing(t, func(b *shareBroker) {
+		sharing(t, func(t *testing.T, b *shareBroker) {
 			b.settings.Isolation = isolation
 			transactional := func(sequence int32) {
 				b.append("t", 0, storage.OriginClient, batch.NewBuilder().SetProducer(7, 0, sequence).SetTransactional().
@@ -277,7 +277,7 @@ func TestShareFetch_SHARE_09_isolation(t *testing.T) {
 }
 
 func TestShareFetch_SHARE_08_20_21_where_a_group_starts_and_resumes(t *testing.T) {
-	sharing(t, func(b *shareBroker) {
+	sharing(t, func(t *testing.T, b *shareBroker) {
 		b.fill("t", 0, 1, 1)
 		time.Sleep(5 * time.Minute)
 		b.fill("t", 0, 1, 1)
@@ -307,7 +307,7 @@ func TestShareFetch_SHARE_08_20_21_where_a_group_starts_and_resumes(t *testing.T
 }
 
 func TestShareFetch_errors_of_single_partitions(t *testing.T) {
-	sharing(t, func(b *shareBroker) {
+	sharing(t, func(t *testing.T, b *shareBroker) {
 		b.join()
 		b.fill("t", 0, 1)
 		req := b.asks("m", 0, 0, 5)

@@ -104,16 +104,16 @@ type shareBroker struct {
 }
 
 // sharing runs a test in virtual time, with a topic t that has two partitions.
-func sharing(t *testing.T, test func(b *shareBroker)) {
+func sharing(t *testing.T, test func(t *testing.T, b *shareBroker)) {
 	t.Helper()
-	bubble(t, func(d *dataBroker) {
+	bubble(t, func(t *testing.T, d *dataBroker) {
 		b := &shareBroker{dataBroker: d, states: &memoryStates{}, settings: share.Settings{
 			Reset: share.Reset{Earliest: true},
 			Rules: share.Rules{LockDuration: 30 * time.Second, DeliveryLimit: 5, MaxInFlight: 2000, Renewals: true}}}
 		settings := func(string) *share.Settings { s := b.settings; return &s }
 		b.h.SharePartitions = share.NewService(b.states, nil, settings, 10)
 		b.topic = b.create("t", 2)
-		test(b)
+		test(t, b)
 		b.h.SharePartitions.Close()
 	})
 }

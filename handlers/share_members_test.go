@@ -28,7 +28,7 @@ func (s *sharedRecords) problem(format string, args ...any) {
 // held by one member at a time and completed once.
 func TestShareFetch_SHARE_02_04_13_members_share_a_partition(t *testing.T) {
 	for seed := range uint64(5) {
-		sharing(t, func(b *shareBroker) {
+		sharing(t, func(t *testing.T, b *shareBroker) {
 			b.settings.DeliveryLimit = 1000
 			const records = 400
 			all := &sharedRecords{holder: map[int64]string{}, finished: map[int64]bool{}}

@@ -28,7 +28,7 @@ func (n missingTopicsGroup) StreamsGroupHeartbeat(_ GroupCaller, r *kmsg.Streams
 // TestStreamsGroupHeartbeat_STRM_02_internal_topics checks that a heartbeat gets its response immediately, while its
 // topics are being created. A topic that can't be created is reported in later responses, and retried.
 func TestStreamsGroupHeartbeat_STRM_02_internal_topics(t *testing.T) {
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		value := "no number"
 		group := &missingTopicsGroup{missing: []metadata.NewTopic{
 			{Name: "good", Partitions: 3, ReplicationFactor: -1},
@@ -63,7 +63,7 @@ func TestStreamsGroupHeartbeat_STRM_02_internal_topics(t *testing.T) {
 // TestStreamsGroups_can_be_turned_off covers the cluster's feature and the broker config.
 func TestStreamsGroups_can_be_turned_off(t *testing.T) {
 	const unsupported = 35
-	bubble(t, func(b *dataBroker) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
 		c := b.dial()
 		beat := do[*kmsg.StreamsGroupHeartbeatResponse](c, 1, kmsg.NewPtrStreamsGroupHeartbeatRequest())
 		if beat.ErrorCode != unsupported {

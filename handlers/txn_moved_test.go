@@ -48,7 +48,7 @@ var movedCases = []struct {
 func TestProduce_TXN_20_the_last_transactions_marker_arrives_during_verification(t *testing.T) {
 	for _, c := range movedCases {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(b *dataBroker) {
+			bubble(t, func(t *testing.T, b *dataBroker) {
 				b.create("t", 2)
 				record := func(epoch int16) []byte {
 					return batch.NewBuilder().SetProducer(7, epoch, 0).SetTransactional().Append(now(), nil, []byte("v")).Build()
@@ -81,7 +81,7 @@ func TestProduce_TXN_20_the_last_transactions_marker_arrives_during_verification
 func TestProduce_TXN_39_transactional_batches_of_two_producers(t *testing.T) {
 	for name, second := range map[string]txncoord.Producer{"ID": {ID: 8, Epoch: 1}, "epoch": {ID: 7, Epoch: 0}} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(b *dataBroker) {
+			bubble(t, func(t *testing.T, b *dataBroker) {
 				b.create("t", 2)
 				record := func(p txncoord.Producer) []byte {
 					return batch.NewBuilder().SetProducer(p.ID, p.Epoch, 0).SetTransactional().Append(now(), nil, nil).Build()
@@ -129,8 +129,8 @@ func (o offsetsLog) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *st
 func TestTxnOffsetCommit_TXN_20_the_last_transactions_marker_arrives_during_verification(t *testing.T) {
 	for _, c := range movedCases {
 		t.Run(c.name, func(t *testing.T) {
-			bubble(t, func(b *dataBroker) {
-				if _, err := b.h.ensureInternalTopic(b.t.Context(), offsetsTopic); err != nil {
+			bubble(t, func(t *testing.T, b *dataBroker) {
+				if _, err := b.h.ensureInternalTopic(t.Context(), offsetsTopic); err != nil {
 					t.Fatal(err)
 				}
 				coordinator := &markersFirst{b: b, waits: c.waits}
