@@ -14,6 +14,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/internal/base/logger"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -75,7 +76,7 @@ func startNode(t testing.TB, paths []string, change func(*cluster.Config), setti
 	case <-node.Ready():
 	case err := <-ran:
 		ran <- err
-		t.Fatal("the node ended:", err)
+		t.Fatal("the node stopped before it was ready:", err)
 	}
 	return node, &Handlers{
 		NodeID: 1, Metadata: node, Partitions: nodePartitions{node}, Replicas: node, Transactions: noCoordinator(t, node),
@@ -127,7 +128,7 @@ func requestOn[R kmsg.Response](b *adminBroker, conn net.Conn, version int16, re
 	resp := req.ResponseKind()
 	resp.SetVersion(version)
 	if _, err := testkit.ReadResponse(conn, resp); err != nil {
-		b.t.Fatalf("the answer to %T v%d: %v", req, version, err)
+		b.t.Fatalf("reading the response to %s v%d: %v", kmsg.NameForKey(req.Key()), version, err)
 	}
 	return resp.(R)
 }
@@ -141,7 +142,7 @@ func (b *adminBroker) create(partitions int32, names ...string) {
 		req.Topics = append(req.Topics, newTopicRow(name, partitions))
 	}
 	for _, row := range ask[*kmsg.CreateTopicsResponse](b, 7, req).Topics {
-		wantCode(b.t, "create "+row.Topic, row.ErrorCode, 0)
+		expect.ErrorCode(b.t, "creation of topic "+row.Topic, row.ErrorCode, nil)
 	}
 }
 
@@ -165,22 +166,4 @@ func metadataOf(names ...string) *kmsg.MetadataRequest {
 		req.Topics = append(req.Topics, t)
 	}
 	return req
-}
-
-func wantCode(t testing.TB, what string, got, want int16) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s: error %d, want %d", what, got, want)
-	}
-}
-
-func wantText(t testing.TB, what string, got *string, want string) {
-	t.Helper()
-	if got == nil || *got != want {
-		shown := "null"
-		if got != nil {
-			shown = *got
-		}
-		t.Errorf("%s says %s\nwant %s", what, shown, want)
-	}
 }

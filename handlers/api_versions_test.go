@@ -7,6 +7,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/share/sharecoord"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -39,18 +40,19 @@ func TestApiVersions_AV_02_AV_03_AV_15_every_version_lists_the_table(t *testing.
 		for v := int16(0); v <= 5; v++ {
 			resp := do[*kmsg.ApiVersionsResponse](b.client, v, apiVersionsOf("test", "1.0"))
 			got := ranges(resp)
-			if resp.ErrorCode != 0 || resp.ThrottleMillis != 0 || len(resp.ApiKeys) != len(got) ||
-				fmt.Sprint(got) != fmt.Sprint(want) {
-				t.Errorf("v%d: error %d, %d rows: %v\nwant %v", v, resp.ErrorCode, len(resp.ApiKeys), got, want)
-			}
+
+			what := fmt.Sprintf("ApiVersions v%d", v)
+			expect.ErrorCode(t, what, resp.ErrorCode, nil)
+			expect.Equal(t, what+": throttle time", resp.ThrottleMillis, 0)
+			expect.Equal(t, what+": version ranges by API key", got, want)
+			expect.Equal(t, what+": entries, one for each API key", len(resp.ApiKeys), len(got))
 			for _, hidden := range []int16{4, 5, 6, 7, 52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82} {
 				if _, ok := got[hidden]; ok {
-					t.Errorf("v%d lists key %d, which is no broker listener's", v, hidden)
+					t.Errorf("%s lists API key %d, which Kafka's broker listeners omit", what, hidden)
 				}
 			}
-			if got[0][0] != 0 || got[11][0] != 0 {
-				t.Errorf("v%d: Produce from %d, JoinGroup from %d; want 0 and 0", v, got[0][0], got[11][0])
-			}
+			expect.Equal(t, what+": lowest version of Produce", got[int16(kmsg.Produce)][0], 0)
+			expect.Equal(t, what+": lowest version of JoinGroup", got[int16(kmsg.JoinGroup)][0], 0)
 		}
 	})
 }
@@ -58,13 +60,16 @@ func TestApiVersions_AV_02_AV_03_AV_15_every_version_lists_the_table(t *testing.
 func TestApiVersions_AV_05_ranges_are_those_of_the_latest_kafka(t *testing.T) {
 	latest, oldest := kversion.V4_4_0(), kversion.V4_0_0()
 	for _, a := range APIs() {
-		if most, ok := latest.LookupMaxKeyVersion(int16(a.Key)); !ok && !a.Unadvertised || ok && most != a.Max {
-			t.Errorf("%s is served up to v%d, Kafka 4.4 up to v%d (has it: %v)", a.Key.Name(), a.Max, most, ok)
+		if most, ok := latest.LookupMaxKeyVersion(int16(a.Key)); ok {
+			expect.Equal(t, "highest version of "+a.Key.Name()+", as in Kafka 4.4", a.Max, most)
+		} else if !a.Unadvertised {
+			t.Errorf("%s is advertised, although Kafka 4.4 doesn't have it", a.Key.Name())
 		}
+
 		// A client with fixed versions may use any version of the Kafka releases that it knows. The version ranges must
 		// therefore have no gaps, and must start no later than in those releases.
 		if most, ok := oldest.LookupMaxKeyVersion(int16(a.Key)); ok && a.Min > most {
-			t.Errorf("%s is served from v%d on, Kafka 4.0 ended at v%d", a.Key.Name(), a.Min, most)
+			t.Errorf("lowest version of %s: got %d, want at most %d, the highest of Kafka 4.0", a.Key.Name(), a.Min, most)
 		}
 	}
 }
@@ -79,35 +84,34 @@ func TestApiVersions_AV_01_an_unknown_version_gets_the_supported_versions(t *tes
 			}
 			resp := kmsg.NewPtrApiVersionsResponse()
 			testkit.Check(t, resp.ReadFrom(b.client.frame()[4:]))
-			if got := ranges(resp); resp.ErrorCode != kerr.UnsupportedVersion.Code || len(got) != 1 ||
-				got[18] != [2]int16{0, 5} {
-				t.Errorf("v%d: error %d, %v", v, resp.ErrorCode, got)
-			}
+			expect.ErrorCode(t, fmt.Sprintf("ApiVersions v%d", v), resp.ErrorCode, kerr.UnsupportedVersion)
+			expect.Equal(t, fmt.Sprintf("ApiVersions v%d: version ranges", v), ranges(resp), map[int16][2]int16{18: {0, 5}})
 		}
-		wantCode(t, "then a known one", do[*kmsg.ApiVersionsResponse](b.client, 3, apiVersionsOf("test", "1.0")).ErrorCode,
-			0)
+
+		resp := do[*kmsg.ApiVersionsResponse](b.client, 3, apiVersionsOf("test", "1.0"))
+		expect.ErrorCode(t, "ApiVersions v3 after unknown versions", resp.ErrorCode, nil)
 	})
 }
 
 func TestApiVersions_AV_07_names_of_software(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
-		bad := kerr.InvalidRequest.Code
-		for name, code := range map[string]int16{
-			"a": 0, "7": 0, "apache-kafka-java": 0, "1.2.3-SNAPSHOT": 0, "a..b--c": 0, strings.Repeat("a", 200): 0,
+		bad := kerr.InvalidRequest
+		for name, code := range map[string]*kerr.Error{
+			"a": nil, "7": nil, "apache-kafka-java": nil, "1.2.3-SNAPSHOT": nil, "a..b--c": nil, strings.Repeat("a", 200): nil,
 			"": bad, "-": bad, "a-": bad, "-a": bad, ".a": bad, "a.": bad, "a b": bad, "a_b": bad, "ä": bad, "a\x00b": bad,
 			"a\n": bad,
 		} {
 			for v := int16(0); v <= 5; v++ {
 				want := code
 				if v < 3 {
-					want = 0 // these versions don't have the field
+					want = nil // these versions don't have the field
 				}
 				for _, req := range []*kmsg.ApiVersionsRequest{apiVersionsOf(name, "1"), apiVersionsOf("x", name)} {
 					resp := do[*kmsg.ApiVersionsResponse](b.client, v, req)
-					wantCode(t, fmt.Sprintf("v%d %q", v, name), resp.ErrorCode, want)
-					if (len(resp.ApiKeys) == 0) != (want != 0) {
-						t.Errorf("v%d %q: %d keys", v, name, len(resp.ApiKeys))
-					}
+					what := fmt.Sprintf("ApiVersions v%d of software %q, version %q", v, req.ClientSoftwareName,
+						req.ClientSoftwareVersion)
+					expect.ErrorCode(t, what, resp.ErrorCode, want)
+					expect.Equal(t, what+": API keys are listed", len(resp.ApiKeys) > 0, want == nil)
 				}
 			}
 		}
@@ -125,31 +129,35 @@ func TestApiVersions_AV_08_AV_09_AV_10_AV_18_features(t *testing.T) {
 			for _, f := range resp.FinalizedFeatures {
 				finalized[f.Name] = [2]int16{f.MinVersionLevel, f.MaxVersionLevel}
 			}
-			if resp.FinalizedFeaturesEpoch != int64(b.node.Image().Index) || resp.FinalizedFeaturesEpoch <= 0 ||
-				resp.ZkMigrationReady {
-				t.Errorf("v%d: epoch %d, migration %v", v, resp.FinalizedFeaturesEpoch, resp.ZkMigrationReady)
+
+			what := fmt.Sprintf("ApiVersions v%d", v)
+			expect.Equal(t, what+": finalized features epoch", resp.FinalizedFeaturesEpoch, int64(b.node.Image().Index))
+			if resp.FinalizedFeaturesEpoch <= 0 {
+				t.Errorf("%s: finalized features epoch: got %d, want a positive one", what, resp.FinalizedFeaturesEpoch)
 			}
+			expect.Equal(t, what+": ZkMigrationReady", resp.ZkMigrationReady, false)
+
+			wantSupported, wantFinalized := map[string][2]int16{}, map[string][2]int16{}
 			for _, f := range metadata.SupportedFeatures() {
-				got, listed := supported[f.Name]
-				if want := f.Min > 0 || v >= 4; listed != want || listed && got != [2]int16{f.Min, f.Max} {
-					t.Errorf("v%d: %s is %v, listed %v", v, f.Name, got, listed)
+				if f.Min > 0 || v >= 4 {
+					wantSupported[f.Name] = [2]int16{f.Min, f.Max}
 				}
-				level := b.node.Image().Features()[f.Name]
-				if got, listed := finalized[f.Name]; listed != (level > 0) || listed && got != [2]int16{level, level} {
-					t.Errorf("v%d: %s is finalized at %v, listed %v; its level is %d", v, f.Name, got, listed, level)
+				if level := b.node.Image().Features()[f.Name]; level > 0 {
+					wantFinalized[f.Name] = [2]int16{level, level}
 				}
 			}
-			if supported["metadata.version"] != [2]int16{7, 33} {
-				t.Errorf("v%d: %v", v, supported)
-			}
+			expect.Equal(t, what+": supported features", supported, wantSupported)
+			expect.Equal(t, what+": finalized features", finalized, wantFinalized)
+			expect.Equal(t, what+": supported levels of metadata.version", supported["metadata.version"], [2]int16{7, 33})
 		}
+
 		// A feature that is downgraded to level 0 is no longer listed as finalized.
 		b.change(func(*metadata.Image) []metadata.Record {
 			return []metadata.Record{metadata.FeatureRecord{Name: metadata.FeatureEligibleLeaderReplicas, Level: 0}}
 		})
 		for _, f := range do[*kmsg.ApiVersionsResponse](b.client, 4, apiVersionsOf("test", "1")).FinalizedFeatures {
 			if f.Name == metadata.FeatureEligibleLeaderReplicas {
-				t.Errorf("%+v", f)
+				t.Errorf("%s after a downgrade to 0: got it finalized at %d, want it omitted", f.Name, f.MaxVersionLevel)
 			}
 		}
 	})
@@ -162,20 +170,20 @@ func TestApiVersions_AV_16_who_the_client_thinks_it_talks_to(t *testing.T) {
 			name    string
 			cluster *string
 			node    int32
-			code    int16
+			code    *kerr.Error
 		}{
-			{"nobody in particular", nil, -1, 0},
-			{"us", &ours, 1, 0},
-			{"another cluster", &other, 1, kerr.RebootstrapRequired.Code},
-			{"another node", &ours, 2, kerr.RebootstrapRequired.Code},
-			{"a cluster without a node", &ours, -1, kerr.InvalidRequest.Code},
-			{"a node without a cluster", nil, 1, kerr.InvalidRequest.Code},
+			{"no cluster or node", nil, -1, nil},
+			{"this node", &ours, 1, nil},
+			{"another cluster", &other, 1, kerr.RebootstrapRequired},
+			{"another node", &ours, 2, kerr.RebootstrapRequired},
+			{"a cluster without a node", &ours, -1, kerr.InvalidRequest},
+			{"a node without a cluster", nil, 1, kerr.InvalidRequest},
 		} {
 			req := apiVersionsOf("test", "1")
 			req.ClusterID, req.NodeID = c.cluster, c.node
 			resp := do[*kmsg.ApiVersionsResponse](b.client, 5, req)
-			wantCode(t, c.name, resp.ErrorCode, c.code)
-			wantCode(t, c.name+", v4", do[*kmsg.ApiVersionsResponse](b.client, 4, req).ErrorCode, 0)
+			expect.ErrorCode(b.t, "ApiVersions v5 for "+c.name, resp.ErrorCode, c.code)
+			expect.ErrorCode(b.t, "ApiVersions v4 for "+c.name, do[*kmsg.ApiVersionsResponse](b.client, 4, req).ErrorCode, nil)
 		}
 	})
 }
@@ -183,8 +191,9 @@ func TestApiVersions_AV_16_who_the_client_thinks_it_talks_to(t *testing.T) {
 func TestApiVersions_AV_06_may_come_first_and_again(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		c := b.dial()
-		for range 3 {
-			wantCode(t, "again", do[*kmsg.ApiVersionsResponse](c, 3, apiVersionsOf("test", "1")).ErrorCode, 0)
+		for i := range 3 {
+			resp := do[*kmsg.ApiVersionsResponse](c, 3, apiVersionsOf("test", "1"))
+			expect.ErrorCode(t, fmt.Sprintf("ApiVersions request %d of a connection", i+1), resp.ErrorCode, nil)
 		}
 	})
 }
@@ -210,13 +219,13 @@ func TestAPIs_AV_04_CONN_03_CONN_21_every_version_of_the_table_gets_a_response(t
 					r.MaxWaitMillis = 0
 				}
 				resp := do[kmsg.Response](b.client, v, req)
-				if resp.GetVersion() != v || resp.Key() != int16(a.Key) {
-					t.Errorf("%s v%d: %T v%d", a.Key.Name(), v, resp, resp.GetVersion())
-				}
+
+				what := fmt.Sprintf("response to %s v%d", a.Key.Name(), v)
+				expect.Equal(t, what+": API key", resp.Key(), int16(a.Key))
+				expect.Equal(t, what+": version", resp.GetVersion(), v)
 				if throttled, ok := resp.(kmsg.ThrottleResponse); ok {
-					if millis, _ := throttled.Throttle(); millis != 0 {
-						t.Errorf("%s v%d: throttled for %d ms", a.Key.Name(), v, millis)
-					}
+					millis, _ := throttled.Throttle()
+					expect.Equal(t, what+": throttle time", millis, 0)
 				}
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,6 +34,7 @@ func TestAPIs_ACL_06_nothing_is_done_without_a_right(t *testing.T) {
 	b.h.Authorizer = allow()
 	b.h.Groups, b.h.ConsumerGroups, b.h.ShareGroups, b.h.StreamsGroups = unusedGroups{}, unusedConsumerGroups{},
 		unusedShareGroups{}, unusedStreamsGroups{}
+
 	panics := make(chan any, 1)
 	for _, a := range APIs() {
 		if slices.Contains(unrestrictedAPIs, a.Key) {
@@ -49,23 +51,23 @@ func TestAPIs_ACL_06_nothing_is_done_without_a_right(t *testing.T) {
 			a.handle(h, r)
 		}
 		b.h.table[a.Key] = &guarded
+
 		for version := a.Min; version <= a.Max; version++ {
 			req := kmsg.RequestForKey(int16(a.Key))
 			fill(reflect.ValueOf(req).Elem(), id)
 			resp := ask[kmsg.Response](b, version, req)
 			select {
 			case p := <-panics:
-				t.Errorf("%s v%d went on without a right: %v", a.Key.Name(), version, p)
+				t.Errorf("%s v%d without permissions: got the panic %q, want a rejection before any work", a.Key.Name(), version, p)
 			default:
 				if !rejectedResponse(reflect.ValueOf(resp).Elem()) {
-					t.Errorf("%s v%d: %+v", a.Key.Name(), version, resp)
+					t.Errorf("%s v%d without permissions: got %+v, want authorization errors or an empty list", a.Key.Name(), version,
+						resp)
 				}
 			}
 		}
 	}
-	if topics := b.node.Image().TopicNames(); len(topics) != 1 {
-		t.Errorf("the topics are %q now", topics)
-	}
+	expect.Equal(t, "topics after all requests", b.node.Image().TopicNames(), []string{"t"})
 }
 
 // unusedGroups and the types after it are coordinators that must not get a request for a specific group. Their list
@@ -128,7 +130,7 @@ func (unusedStreamsGroups) StreamsGroupDescribe(_ GroupCaller, r *kmsg.StreamsGr
 
 func mustBeEmpty[E any](requested []E) {
 	if len(requested) > 0 {
-		panic("the coordinator is asked")
+		panic("the handler has called the coordinator")
 	}
 }
 
@@ -178,7 +180,9 @@ func fill(v reflect.Value, id metadata.TopicID) {
 func rejectedResponse(v reflect.Value) bool {
 	code := v.FieldByName("ErrorCode")
 	rejected, rows, lists := rejectedRow(v)
-	return rejected || rows == 0 && lists > 0 && (!code.IsValid() || code.Int() == 0)
+	isEmptyList := rows == 0 && lists > 0
+	succeeded := !code.IsValid() || code.Int() == 0
+	return rejected || (isEmptyList && succeeded)
 }
 
 // rejectedRow reports whether an entry has an authorization error, or has nested entries that all do. Broker addresses

@@ -2,9 +2,12 @@ package handlers
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -40,22 +43,34 @@ func TestDescribeConfigs_ACL_06_CFGAPI_04(t *testing.T) {
 			req.Resources = append(req.Resources, describeRequest(res.Type, res.Name).Resources...)
 		}
 		for _, row := range ask[*kmsg.DescribeConfigsResponse](b, 4, req).Resources {
-			if row.ErrorCode != 0 && len(row.Configs) > 0 {
-				t.Errorf("%s %s is refused, but its settings are there", row.ResourceType, row.ResourceName)
+			if row.ErrorCode != 0 {
+				expect.Equal(t, fmt.Sprintf("configs of the rejected %s %q", row.ResourceType, row.ResourceName), len(row.Configs),
+					0)
 			}
 			rows = append(rows, resourceRow(row.ResourceType, row.ResourceName, row.ErrorCode, row.ErrorMessage))
 		}
 		return rows
 	}
-	wantRows(t, "without any right", describe(), `TOPIC "t": `+topicRefusal, `TOPIC "none": `+topicRefusal,
-		`TOPIC "bad!name": `+topicRefusal, `GROUP_CONFIG "g": `+groupRefusal, `GROUP_CONFIG "": `+groupRefusal,
-		`BROKER "1": `+clusterRefusal, `BROKER "9": `+clusterRefusal, `BROKER "": `+clusterRefusal,
-		`BROKER_LOGGER "1": `+clusterRefusal, `CLIENT_METRICS "m": `+clusterRefusal)
+
+	expect.Equal(t, "resources without permissions", describe(), []string{
+		`TOPIC "t": ` + topicRefusal,
+		`TOPIC "none": ` + topicRefusal,
+		`TOPIC "bad!name": ` + topicRefusal,
+		`GROUP_CONFIG "g": ` + groupRefusal,
+		`GROUP_CONFIG "": ` + groupRefusal,
+		`BROKER "1": ` + clusterRefusal,
+		`BROKER "9": ` + clusterRefusal,
+		`BROKER "": ` + clusterRefusal,
+		`BROKER_LOGGER "1": ` + clusterRefusal,
+		`CLIENT_METRICS "m": ` + clusterRefusal,
+	})
+
 	may.set("alter_configs topic t", "describe_configs group g")
-	if got := describe(); got[0] != `TOPIC "t": 0 ` || got[1] != `TOPIC "none": `+topicRefusal ||
-		got[3] != `GROUP_CONFIG "g": 0 ` || got[5] != `BROKER "1": `+clusterRefusal {
-		t.Errorf("with rights on a topic and a group: %q", got)
-	}
+	got := describe()
+	expect.Equal(t, "a topic with a permission", got[0], `TOPIC "t": 0 `)
+	expect.Equal(t, "another topic", got[1], `TOPIC "none": `+topicRefusal)
+	expect.Equal(t, "a group with a permission", got[3], `GROUP_CONFIG "g": 0 `)
+	expect.Equal(t, "a broker without a permission on the cluster", got[5], `BROKER "1": `+clusterRefusal)
 }
 
 func TestAlterConfigs_ACL_06_CFGAPI_11(t *testing.T) {
@@ -91,29 +106,27 @@ func TestAlterConfigs_ACL_06_CFGAPI_11(t *testing.T) {
 			`GROUP_CONFIG "g": ` + groupRefusal, `GROUP_CONFIG "": ` + groupRefusal, `BROKER "1": 31 null`,
 			`BROKER "9": 31 null`, `BROKER "": 31 null`, logger, `CLIENT_METRICS "m": ` + clusterRefusal}
 	}
+
 	replaced, changed := alter("retention.ms")
-	wantRows(t, "AlterConfigs", replaced, want(`BROKER_LOGGER "1": 42 Unknown resource type 8`)...)
-	wantRows(t, "IncrementalAlterConfigs", changed, want(`BROKER_LOGGER "1": 31 null`)...)
+	expect.Equal(t, "AlterConfigs without permissions", replaced, want(`BROKER_LOGGER "1": 42 Unknown resource type 8`))
+	expect.Equal(t, "IncrementalAlterConfigs without permissions", changed, want(`BROKER_LOGGER "1": 31 null`))
 
 	// A duplicate key is reported even to an unauthorized client.
 	replaced, changed = alter("retention.ms", "retention.ms")
 	for _, row := range append(replaced, changed...) {
-		if want := "42 Error due to duplicate config keys"; len(row) < len(want) || row[len(row)-len(want):] != want {
-			t.Errorf("a key that comes twice: %s", row)
+		if want := "42 Error due to duplicate config keys"; !strings.HasSuffix(row, want) {
+			t.Errorf("resource with a duplicate key: got %q, want the error %q", row, want)
 		}
 	}
 
 	may.set("alter_configs topic t")
 	replaced, changed = alter("retention.ms")
-	if replaced[0] != `TOPIC "t": 0 null` || changed[0] != `TOPIC "t": 0 null` ||
-		changed[1] != `TOPIC "none": `+topicRefusal {
-		t.Errorf("with a right on a topic: %q and %q", replaced, changed)
-	}
-	if got := b.node.Image().Configs(resources[0])["retention.ms"]; got != "7" {
-		t.Errorf("the topic keeps records for %q", got)
-	}
+	expect.Equal(t, "AlterConfigs of a topic with a permission", replaced[0], `TOPIC "t": 0 null`)
+	expect.Equal(t, "IncrementalAlterConfigs of that topic", changed[0], `TOPIC "t": 0 null`)
+	expect.Equal(t, "IncrementalAlterConfigs of another topic", changed[1], `TOPIC "none": `+topicRefusal)
+	expect.Equal(t, "retention.ms of the topic", b.node.Image().Configs(resources[0])["retention.ms"], "7")
 	if got, set := b.node.Image().Configs(resources[7])["retention.ms"]; set {
-		t.Errorf("the cluster has the setting, too: %q", got)
+		t.Errorf("retention.ms of the cluster: got %q, want it unset", got)
 	}
 }
 
@@ -128,45 +141,52 @@ func TestAdmin_ACL_06_what_needs_a_right_on_the_cluster(t *testing.T) {
 	elect.TimeoutMillis = 5000
 	elect.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "t", Partitions: []int32{0, 1}}}
 	elected := ask[*kmsg.ElectLeadersResponse](b, 2, elect)
-	wantCode(t, "ElectLeaders", elected.ErrorCode, clusterDenied)
-	wantCode(t, "ElectLeaders, a row", elected.Topics[0].Partitions[1].ErrorCode, clusterDenied)
-	wantText(t, "ElectLeaders", elected.Topics[0].Partitions[1].ErrorMessage, "Cluster authorization failed.")
+	expect.ErrorCode(t, "ElectLeaders", elected.ErrorCode, kerr.ClusterAuthorizationFailed)
+	row := elected.Topics[0].Partitions[1]
+	expect.ErrorCode(t, "partition of ElectLeaders", row.ErrorCode, kerr.ClusterAuthorizationFailed)
+	expect.Equal(t, "error message of the partition", row.ErrorMessage, new("Cluster authorization failed."))
 	elect.Topics = []kmsg.ElectLeadersRequestTopic{}
-	wantCode(t, "ElectLeaders of nothing", ask[*kmsg.ElectLeadersResponse](b, 1, elect).ErrorCode, clusterDenied)
+	elected = ask[*kmsg.ElectLeadersResponse](b, 1, elect)
+	expect.ErrorCode(t, "ElectLeaders without topics", elected.ErrorCode, kerr.ClusterAuthorizationFailed)
 
 	reassign := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	reassign.TimeoutMillis = 5000
-	wantCode(t, "reassigning nothing", ask[*kmsg.AlterPartitionAssignmentsResponse](b, 0, reassign).ErrorCode,
-		clusterDenied)
+	reassigned := ask[*kmsg.AlterPartitionAssignmentsResponse](b, 0, reassign)
+	expect.ErrorCode(t, "AlterPartitionReassignments without topics", reassigned.ErrorCode,
+		kerr.ClusterAuthorizationFailed)
 	topic := kmsg.NewAlterPartitionAssignmentsRequestTopic()
 	topic.Topic = "t"
 	topic.Partitions = append(topic.Partitions, kmsg.NewAlterPartitionAssignmentsRequestTopicPartition())
 	reassign.Topics = append(reassign.Topics, topic)
-	reassigned := ask[*kmsg.AlterPartitionAssignmentsResponse](b, 1, reassign)
-	wantCode(t, "AlterPartitionReassignments", reassigned.ErrorCode, clusterDenied)
-	wantCode(t, "AlterPartitionReassignments, a row", reassigned.Topics[0].Partitions[0].ErrorCode, clusterDenied)
+	reassigned = ask[*kmsg.AlterPartitionAssignmentsResponse](b, 1, reassign)
+	expect.ErrorCode(t, "AlterPartitionReassignments", reassigned.ErrorCode, kerr.ClusterAuthorizationFailed)
+	expect.ErrorCode(t, "partition of AlterPartitionReassignments", reassigned.Topics[0].Partitions[0].ErrorCode,
+		kerr.ClusterAuthorizationFailed)
 
 	move := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	move.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{Dir: "/x",
 		Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: "t", Partitions: []int32{0, 1}}}}}
 	for _, row := range ask[*kmsg.AlterReplicaLogDirsResponse](b, 2, move).Topics[0].Partitions {
-		wantCode(t, "AlterReplicaLogDirs", row.ErrorCode, clusterDenied)
+		expect.ErrorCode(t, fmt.Sprintf("AlterReplicaLogDirs of partition %d", row.Partition), row.ErrorCode,
+			kerr.ClusterAuthorizationFailed)
 	}
 
 	dirs := kmsg.NewPtrDescribeLogDirsRequest()
 	for _, version := range []int16{1, 3} {
 		resp := ask[*kmsg.DescribeLogDirsResponse](b, version, dirs)
-		if len(resp.Dirs) > 0 || version >= 3 && resp.ErrorCode != clusterDenied {
-			t.Errorf("DescribeLogDirs v%d: %+v", version, resp)
+		expect.Equal(t, fmt.Sprintf("directories in DescribeLogDirs v%d", version), resp.Dirs, nil, cmpopts.EquateEmpty())
+		if version >= 3 {
+			expect.ErrorCode(t, fmt.Sprintf("DescribeLogDirs v%d", version), resp.ErrorCode, kerr.ClusterAuthorizationFailed)
 		}
 	}
 
 	may.set("describe cluster")
-	wantCode(t, "DescribeLogDirs with the right", ask[*kmsg.DescribeLogDirsResponse](b, 5, dirs).ErrorCode, 0)
-	wantCode(t, "ListPartitionReassignments with the right",
-		ask[*kmsg.ListPartitionReassignmentsResponse](b, 0, kmsg.NewPtrListPartitionReassignmentsRequest()).ErrorCode, 0)
+	expect.ErrorCode(t, "DescribeLogDirs with the permission", ask[*kmsg.DescribeLogDirsResponse](b, 5, dirs).ErrorCode,
+		nil)
+	expect.ErrorCode(t, "ListPartitionReassignments with the permission",
+		ask[*kmsg.ListPartitionReassignmentsResponse](b, 0, kmsg.NewPtrListPartitionReassignmentsRequest()).ErrorCode, nil)
 	may.set("alter cluster")
 	elect.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "t", Partitions: []int32{0}}}
-	wantCode(t, "ElectLeaders with the right",
-		ask[*kmsg.ElectLeadersResponse](b, 2, elect).Topics[0].Partitions[0].ErrorCode, kerr.ElectionNotNeeded.Code)
+	expect.ErrorCode(t, "ElectLeaders with the permission",
+		ask[*kmsg.ElectLeadersResponse](b, 2, elect).Topics[0].Partitions[0].ErrorCode, kerr.ElectionNotNeeded)
 }

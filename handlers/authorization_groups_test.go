@@ -1,9 +1,12 @@
 package handlers
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // permissionCase is a request from a client with the given permissions, and the expected error codes as the function
@@ -22,9 +25,10 @@ func (b *dataBroker) checkPermissions(cases []permissionCase) {
 		b.h.Authorizer = allow(c.rules...)
 		for _, v := range c.versions {
 			req := c.request()
-			if got := codes(do[kmsg.Response](b.client, v, req)); got != c.want {
-				b.t.Errorf("%s v%d, %s, with %q: got %s, want %s", kmsg.NameForKey(req.Key()), v, c.about, c.rules, got, c.want)
-			}
+			got := codes(do[kmsg.Response](b.client, v, req))
+			what := fmt.Sprintf("error codes of %s v%d (%s) with the permissions %q", kmsg.NameForKey(req.Key()), v, c.about,
+				c.rules)
+			expect.Equal(b.t, what, got, c.want)
 		}
 	}
 }
@@ -61,13 +65,13 @@ func TestAuthorization_ACL_06_classic_members_need_to_read_their_group(t *testin
 		}
 		describe, read := []string{"describe group g"}, []string{"read group g"}
 		b.checkPermissions([]permissionCase{
-			{"refused", describe, between(0, 9), join, "30"},
+			{"denied", describe, between(0, 9), join, "30"},
 			{"allowed", read, between(0, 9), join, "0"},
-			{"refused", describe, between(0, 4), heartbeat, "30"},
+			{"denied", describe, between(0, 4), heartbeat, "30"},
 			{"allowed", read, between(0, 4), heartbeat, "0"},
-			{"refused", describe, between(0, 5), leave, "30"},
+			{"denied", describe, between(0, 5), leave, "30"},
 			{"allowed", read, between(0, 5), leave, "0"},
-			{"refused", describe, between(0, 5), sync, "30"},
+			{"denied", describe, between(0, 5), sync, "30"},
 			{"allowed", read, between(0, 5), sync, "0"},
 		})
 	})
@@ -107,15 +111,15 @@ func TestAuthorization_ACL_09_committed_offsets(t *testing.T) {
 		some := []string{"read group g", "read topic open", "delete group g"}
 		b.checkPermissions([]permissionCase{
 			{"no group", []string{"describe group g", "read topic *"}, between(2, 9), commit, "(hidden(0:30) open(0:30))"},
-			{"a topic refused", some, between(2, 9), commit, "(hidden(0:29) open(0:0))"},
+			{"a topic denied", some, between(2, 9), commit, "(hidden(0:29) open(0:0))"},
 			{"by id", some, between(10, 10), commit, "((0:0) (0:29))"},
 			{"no topic", some[:1], between(2, 9), commit, "(hidden(0:29) open(0:29))"},
 
 			{"no group", some[1:2], between(1, 1), fetch(true), "(hidden(0:30) open(0:30))"},
 			{"no group", some[1:2], between(2, 7), fetch(true), "30"},
 			{"no group", some[1:2], between(8, 10), fetch(true), "(g:30 other:30)"},
-			{"a topic refused", some, between(1, 7), fetch(true), "(hidden(0:29) open(0:0))"},
-			{"a topic and a group refused", some, between(8, 9), fetch(true), "(g(hidden(0:29) open(0:0)) other:30)"},
+			{"a topic denied", some, between(1, 7), fetch(true), "(hidden(0:29) open(0:0))"},
+			{"a topic and a group denied", some, between(8, 9), fetch(true), "(g(hidden(0:29) open(0:0)) other:30)"},
 			{"by id", some, between(10, 10), fetch(true), "(g((0:0) (0:29)) other:30)"},
 			{"all topics are those that it may describe", some, between(2, 7), fetch(false), "(open(0:0))"},
 			{"all topics are those that it may describe", some, between(8, 9), fetch(false), "(g(open(0:0)) other:30)"},
@@ -123,7 +127,7 @@ func TestAuthorization_ACL_09_committed_offsets(t *testing.T) {
 			{"no topic isn't all topics", some[:1], between(8, 9), fetch(true), "(g(hidden(0:29) open(0:29)) other:30)"},
 
 			{"no group", some[:2], between(0, 0), remove, "30"},
-			{"a topic refused", some, between(0, 0), remove, "(hidden(0:29) open(0:0))"},
+			{"a topic denied", some, between(0, 0), remove, "(hidden(0:29) open(0:0))"},
 		})
 	})
 }
@@ -159,18 +163,18 @@ func TestAuthorization_ACL_06_lists_and_descriptions_of_groups(t *testing.T) {
 		some := []string{"describe group g", "describe topic open"}
 		all := append(some, "describe topic hidden")
 		b.checkPermissions([]permissionCase{
-			{"a group refused", some, between(0, 6), describe, "(g:0 other:30)"},
+			{"a group denied", some, between(0, 6), describe, "(g:0 other:30)"},
 			{"no group", nil, between(0, 5), list, "0"},
 			{"a group hidden", some, between(0, 5), list, "(g)"},
 			{"the cluster's groups", []string{"describe cluster"}, between(0, 5), list, "(g other)"},
 			{"no group", some, between(0, 3), remove, "(g:30 other:30)"},
-			{"a group refused", []string{"delete group g"}, between(0, 3), remove, "(g:0 other:30)"},
+			{"a group denied", []string{"delete group g"}, between(0, 3), remove, "(g:0 other:30)"},
 			{"a topic hidden", some, between(0, 1), consumers, "(g:29 other:30)"},
-			{"a group refused", all, between(0, 1), consumers, "(g:0 other:30)"},
+			{"a group denied", all, between(0, 1), consumers, "(g:0 other:30)"},
 			{"a topic hidden", some, between(1, 1), shares, "(g:29 other:30)"},
-			{"a group refused", all, between(1, 1), shares, "(g:0 other:30)"},
+			{"a group denied", all, between(1, 1), shares, "(g:0 other:30)"},
 			{"a topic hidden", some, between(0, 1), applications, "(g:29 other:30)"},
-			{"a group refused", all, between(0, 1), applications, "(g:0 other:30)"},
+			{"a group denied", all, between(0, 1), applications, "(g:0 other:30)"},
 		})
 	})
 }

@@ -73,7 +73,7 @@ func (a *rights) checks() []string {
 func (a *rights) Allowed(_ *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 	return a.any(op, kind, name, func(r rule) bool {
 		prefix, isPrefix := strings.CutSuffix(r.name, "*")
-		return r.name == name || isPrefix && strings.HasPrefix(name, prefix)
+		return r.name == name || (isPrefix && strings.HasPrefix(name, prefix))
 	})
 }
 

@@ -1,11 +1,13 @@
 package handlers
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -38,22 +40,22 @@ func TestAuthorization_ACL_06_members_name_only_topics_that_they_may_describe(t 
 			{"no group", some[1:], between(1, 1), share("", "open"), "30"},
 			{"a topic hidden", some, between(1, 1), share(memberUUID, "open", "hidden"), "29"},
 			{"allowed", some, between(1, 1), share(memberUUID, "open"), "0"},
-			{"no right to the group without a topology", some[1:], between(0, 1), application(), "30"},
+			{"no permission on the group without a topology", some[1:], between(0, 1), application(), "30"},
 			{"a source hidden", some, between(0, 1), application("hidden"), "29"},
 			{"a changelog hidden", some, between(0, 1), application("open", "hidden"), "29"},
 			{"allowed", some, between(0, 1), application("open", "open"), "0"},
 			{"a topic that no application can have is for the coordinator", some, between(0, 1),
 				application("hidden", offsetsTopic), "0"},
 		})
+
 		do[*kmsg.ConsumerGroupHeartbeatResponse](b.client, 1, consumer()())
-		if w.caller.CanDescribe == nil || !w.caller.CanDescribe("open") || w.caller.CanDescribe("hidden") {
-			t.Error("a pattern of the client doesn't match just the topics that it may describe")
-		}
+		expect.RequireEqual(t, "the coordinator gets a filter for patterns", w.caller.CanDescribe != nil, true)
+		expect.Equal(t, "a pattern may match the topic open", w.caller.CanDescribe("open"), true)
+		expect.Equal(t, "a pattern may match the topic hidden", w.caller.CanDescribe("hidden"), false)
+
 		b.h.Authorizer = nil
 		do[*kmsg.ConsumerGroupHeartbeatResponse](b.client, 1, consumer()())
-		if w.caller.CanDescribe != nil {
-			t.Error("without an authorizer somebody asks which topics a pattern may match")
-		}
+		expect.Equal(t, "the coordinator gets a filter without an authorizer", w.caller.CanDescribe != nil, false)
 	})
 }
 
@@ -75,8 +77,7 @@ func application(topics ...string) func() kmsg.Request {
 	}
 }
 
-// TestAuthorization_ACL_08_internal_topics_of_applications: no topic is created unless the application is authorized to
-// create all missing ones.
+// No topic is created unless the application is authorized to create all missing ones.
 func TestAuthorization_ACL_08_internal_topics_of_applications(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.h.StreamsGroups = &missingTopicsGroup{missing: []metadata.NewTopic{
@@ -93,12 +94,12 @@ func TestAuthorization_ACL_08_internal_topics_of_applications(t *testing.T) {
 		} {
 			b.h.Authorizer = allow(c.rules...)
 			resp := do[*kmsg.StreamsGroupHeartbeatResponse](b.client, 1, application()())
-			if len(resp.Status) != 1 || resp.Status[0].StatusDetail != c.detail {
-				t.Errorf("with %q the status is %+v, want %q", c.rules, resp.Status, c.detail)
-			}
-			created := b.node.Image().Topic("app-a") != nil
-			if refused := strings.Contains(c.detail, "Unauthorized"); refused && created {
-				t.Errorf("with %q a topic is created", c.rules)
+
+			what := fmt.Sprintf("heartbeat with the permissions %q", c.rules)
+			expect.RequireEqual(t, what+": statuses", len(resp.Status), 1)
+			expect.Equal(t, what+": status detail", resp.Status[0].StatusDetail, c.detail)
+			if strings.Contains(c.detail, "Unauthorized") {
+				expect.Equal(t, what+": topic app-a exists", b.node.Image().Topic("app-a") != nil, false)
 			}
 		}
 	})
@@ -132,19 +133,18 @@ func TestAuthorization_ACL_06_offsets_of_share_groups(t *testing.T) {
 		}
 		some := []string{"read group g", "read topic open"}
 		b.checkPermissions([]permissionCase{
-			{"a topic refused", some, between(0, 1), describe("hidden", "open"), "(g(hidden(0:29) open(0:0)) other:30)"},
+			{"a topic denied", some, between(0, 1), describe("hidden", "open"), "(g(hidden(0:29) open(0:0)) other:30)"},
 			{"all topics are those that it may describe", some, between(0, 1), describe(), "(g(open) other:30)"},
 			{"no topic isn't all topics", some, between(0, 1), describe("hidden"), "(g(hidden(0:29)) other:30)"},
 			{"no group", some[1:], between(0, 0), alter, "30"},
-			{"a topic refused", some, between(0, 0), alter, "(hidden(0:29) open(0:0))"},
+			{"a topic denied", some, between(0, 0), alter, "(hidden(0:29) open(0:0))"},
 			{"no group", some, between(0, 0), remove, "30"},
-			{"a topic refused", append(some, "delete group g"), between(0, 0), remove, "(hidden:29 open:0)"},
+			{"a topic denied", append(some, "delete group g"), between(0, 0), remove, "(hidden:29 open:0)"},
 		})
+
 		b.h.Authorizer = allow()
 		message := do[*kmsg.AlterShareGroupOffsetsResponse](b.client, 0, alter()).ErrorMessage
-		if message == nil || *message != "Group authorization failed." {
-			t.Errorf("the message is %v", message)
-		}
+		expect.Equal(t, "error message of AlterShareGroupOffsets", message, new("Group authorization failed."))
 	})
 }
 
@@ -170,8 +170,7 @@ func TestAuthorization_ACL_06_records_of_share_groups(t *testing.T) {
 	})
 }
 
-// TestAuthorization_ACL_10_waiting_share_fetches_obey_changes: records that a member may no longer read stay available
-// to other members.
+// Records that a member may no longer read stay available to other members.
 func TestAuthorization_ACL_10_waiting_share_fetches_obey_changes(t *testing.T) {
 	sharing(t, func(t *testing.T, b *shareBroker) {
 		may := allow("read group g", "read topic t")
@@ -181,16 +180,14 @@ func TestAuthorization_ACL_10_waiting_share_fetches_obey_changes(t *testing.T) {
 		synctest.Wait()
 		may.set("read group g")
 		b.fill("t", 0, 1)
-		resp, took := w.get()
-		if got := shared(t, resp); got != "0:TOPIC_AUTHORIZATION_FAILED" || took != 0 {
-			t.Errorf("after %v: %s", took, got)
-		}
+		wantShared(t, w, "0:TOPIC_AUTHORIZATION_FAILED", 0)
+
 		may.set("read group g", "read topic t")
 		b.fetches(2, b.asks("other", 0, 0), "0:[0] 0-0*1")
 	})
 }
 
-// TestAuthorization_ACL_06_share_coordinators_serve_brokers: other clients need the ClusterAction permission.
+// Other clients need the ClusterAction permission.
 func TestAuthorization_ACL_06_share_coordinators_serve_brokers(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.h.ShareCoordinator = &memoryCoordinator{}
@@ -212,13 +209,12 @@ func TestAuthorization_ACL_06_share_coordinators_serve_brokers(t *testing.T) {
 		for _, req := range []kmsg.Request{initialize, read, write, remove, summary} {
 			request := func() kmsg.Request { return req }
 			b.checkPermissions([]permissionCase{
-				{"refused", []string{"alter cluster", "all group g"}, between(0, req.MaxVersion()), request, "((0:31))"},
+				{"denied", []string{"alter cluster", "all group g"}, between(0, req.MaxVersion()), request, "((0:31))"},
 				{"allowed", []string{"cluster_action cluster"}, between(0, req.MaxVersion()), request, "((0:0))"},
 			})
 			b.h.Authorizer = allow()
-			if got := codes(do[kmsg.Response](b.dialAsBroker(), 0, req)); got != "((0:0))" {
-				t.Errorf("%s of a broker: %s", kmsg.NameForKey(req.Key()), got)
-			}
+			got := codes(do[kmsg.Response](b.dialAsBroker(), 0, req))
+			expect.Equal(t, "error codes of "+kmsg.NameForKey(req.Key())+" from a broker", got, "((0:0))")
 		}
 	})
 }

@@ -2,22 +2,18 @@ package handlers
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const (
-	topicDenied   = 29 // TOPIC_AUTHORIZATION_FAILED
-	groupDenied   = 30 // GROUP_AUTHORIZATION_FAILED
-	clusterDenied = 31 // CLUSTER_AUTHORIZATION_FAILED
-)
+const topicDenied = 29 // TOPIC_AUTHORIZATION_FAILED
 
 // produceCodes returns the error of each partition, in the order of the response.
 func produceCodes(resp *kmsg.ProduceResponse) (codes []int16) {
@@ -38,30 +34,30 @@ func TestProduce_ACL_06_unauthorized_topics_do_not_affect_others(t *testing.T) {
 			req := produceRequestTo("mine", mine, values([]byte("v")), values([]byte("v")))
 			req.Topics = append(req.Topics, produceRequestTo("other", other, values([]byte("v")), values([]byte("v"))).Topics...)
 			resp := do[*kmsg.ProduceResponse](b.client, version, req)
-			if got := produceCodes(resp); !slices.Equal(got, []int16{0, 0, topicDenied, topicDenied}) {
-				t.Errorf("v%d: errors %v", version, got)
-			}
-			if p := resp.Topics[1].Partitions[1]; p.Partition != 1 || p.BaseOffset != -1 || p.LogAppendTime != -1 {
-				t.Errorf("v%d: %+v", version, p)
-			}
-			if requested := may.checks(); !slices.Equal(requested, []string{"write topic mine", "write topic other"}) {
-				t.Errorf("v%d asked %q", version, requested)
-			}
-			if end, kept := b.logEnd("mine", 1), b.logEnd("other", 1); end != int64(n+1) || kept != 0 {
-				t.Errorf("v%d: the logs end at %d and %d", version, end, kept)
-			}
+
+			what := fmt.Sprintf("Produce v%d", version)
+			expect.Equal(t, what+": error codes", produceCodes(resp), []int16{0, 0, topicDenied, topicDenied})
+			denied := resp.Topics[1].Partitions[1]
+			expect.Equal(t, what+": index of the denied partition", denied.Partition, 1)
+			expect.Equal(t, what+": base offset of the denied partition", denied.BaseOffset, -1)
+			expect.Equal(t, what+": log append time of the denied partition", denied.LogAppendTime, -1)
+			expect.Equal(t, what+": authorization checks", may.checks(), []string{"write topic mine", "write topic other"})
+			expect.Equal(t, what+": log end offset of the allowed topic", b.logEnd("mine", 1), int64(n+1))
+			expect.Equal(t, what+": log end offset of the denied topic", b.logEnd("other", 1), 0)
 		}
 
 		// Authorization is checked after an unknown topic ID, but before all other errors of an entry.
-		wantCode(t, "no such topic", b.client.produced(9, "none", values([]byte("v"))).ErrorCode, topicDenied)
-		wantCode(t, "no batch", b.client.produced(9, "other", []byte("no batch")).ErrorCode, topicDenied)
-		unknown := produceRequestTo("", [16]byte{1}, values([]byte("v")))
-		wantCode(t, "no such id", produceCodes(do[*kmsg.ProduceResponse](b.client, 13, unknown))[0], kerr.UnknownTopicID.Code)
+		row := b.client.produced(9, "none", values([]byte("v")))
+		expect.ErrorCode(t, "Produce to an unknown topic", row.ErrorCode, kerr.TopicAuthorizationFailed)
+		row = b.client.produced(9, "other", []byte("no batch"))
+		expect.ErrorCode(t, "Produce of an invalid batch", row.ErrorCode, kerr.TopicAuthorizationFailed)
+		unknown := producedTo(b.client, 13, "", [16]byte{1}, values([]byte("v")))
+		expect.ErrorCode(t, "Produce to an unknown topic ID", produceCodes(unknown)[0], kerr.UnknownTopicID)
 
 		req := produceOf("other", values([]byte("v")))
 		req.Acks = 0
 		send[*kmsg.ProduceResponse](b.client, 9, req)
-		b.client.closed()
+		b.client.wantClosed("an unauthorized Produce with acks=0")
 	})
 }
 
@@ -73,12 +69,12 @@ func TestProduce_ACL_06_PROD_30_internal_topics_need_a_right_of_the_admin_client
 		admin := b.dial()
 		admin.id = "__admin_client"
 		produced := func(c *client) int16 { return c.produced(9, "__consumer_offsets", values([]byte("v"))).ErrorCode }
-		wantCode(t, "without a right", produced(admin), topicDenied)
+
+		expect.ErrorCode(t, "Produce of the admin client without a permission", produced(admin),
+			kerr.TopicAuthorizationFailed)
 		may.set("write topic __consumer_offsets")
-		wantCode(t, "another client", produced(b.client), kerr.InvalidTopicException.Code)
-		if end := b.logEnd("__consumer_offsets", 0); end != 0 {
-			t.Errorf("the log ends at %d", end)
-		}
+		expect.ErrorCode(t, "Produce of another client with the permission", produced(b.client), kerr.InvalidTopicException)
+		expect.Equal(t, "log end offset", b.logEnd("__consumer_offsets", 0), 0)
 	})
 }
 
@@ -98,19 +94,21 @@ func TestProduce_ACL_06_TXN_18_transactions_need_their_id(t *testing.T) {
 			return produceCodes(do[*kmsg.ProduceResponse](b.client, 12, req))
 		}
 		record := batch.NewBuilder().SetProducer(7, 0, 0).SetTransactional().Append(now(), nil, []byte("v")).Build()
-		if got := produced(record, "other"); !slices.Equal(got, []int16{53, 53}) {
-			t.Errorf("without a right on the id: errors %v", got)
-		}
-		if got := produced(values([]byte("v")), "other"); !slices.Equal(got, []int16{0, topicDenied}) {
-			t.Errorf("records outside a transaction: errors %v", got)
-		}
+		const idDenied = 53 // TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+
+		expect.Equal(t, "error codes without a permission on the ID", produced(record, "other"), []int16{idDenied, idDenied})
+		got := produced(values([]byte("v")), "other")
+		expect.Equal(t, "error codes of records outside a transaction", got, []int16{0, topicDenied})
+
 		may.set("write topic t", "write transactional_id txn")
 		coordinator := &busyCoordinator{}
 		b.h.Admission = coordinator
-		if got := produced(record, "other"); got[0] == 53 || got[1] != topicDenied {
-			t.Errorf("with a right on the id: errors %v", got)
+		got = produced(record, "other")
+		if got[0] == idDenied {
+			t.Error("the allowed topic: got TRANSACTIONAL_ID_AUTHORIZATION_FAILED, although the ID is allowed")
 		}
-		wantRows(t, "added to the transaction", coordinator.added, "t-0")
+		expect.ErrorCode(t, "the denied topic, with a permission on the ID", got[1], kerr.TopicAuthorizationFailed)
+		expect.Equal(t, "partitions added to the transaction", coordinator.added, []string{"t-0"})
 	})
 }
 
@@ -139,13 +137,6 @@ func fetchRows(t testing.TB, resp *kmsg.FetchResponse) (rows []string) {
 	return rows
 }
 
-func wantRows(t testing.TB, what string, got []string, want ...string) {
-	t.Helper()
-	if !slices.Equal(got, want) {
-		t.Errorf("%s:\n%q, want\n%q", what, got, want)
-	}
-}
-
 func TestFetch_ACL_06_unauthorized_topics_come_last(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		mine, other := b.create("mine", 2), b.create("other", 2)
@@ -154,23 +145,33 @@ func TestFetch_ACL_06_unauthorized_topics_come_last(t *testing.T) {
 		b.fill("other", 0, 10)
 		may := allow("read topic mine")
 		b.h.Authorizer = may
+
 		resp := do[*kmsg.FetchResponse](b.client, 12, fetchOf(0, fetchTopicOf("other", 0, 0), fetchTopicOf("mine", 0, 0),
 			fetchTopicOf("none", 0, 0), fetchTopicOf("other", 1, 0), fetchTopicOf("mine", 1, 0)))
-		wantRows(t, "v12", fetchRows(t, resp), "mine/0: error 0, 1 batches", "mine/1: error 0, 1 batches",
-			"other/0: error 29, 0 batches", "none/0: error 29, 0 batches", "other/1: error 29, 0 batches")
-		wantRows(t, "asked", may.checks(), "read topic other", "read topic mine", "read topic none")
+		expect.Equal(t, "partitions in Fetch v12", fetchRows(t, resp), []string{
+			"mine/0: error 0, 1 batches",
+			"mine/1: error 0, 1 batches",
+			"other/0: error 29, 0 batches",
+			"none/0: error 29, 0 batches",
+			"other/1: error 29, 0 batches",
+		})
+		expect.Equal(t, "authorization checks", may.checks(),
+			[]string{"read topic other", "read topic mine", "read topic none"})
 
 		resp = do[*kmsg.FetchResponse](b.client, 17, fetchOf(0, byID(fetchTopicOf("", 0, 0), other),
 			byID(fetchTopicOf("", 0, 0), [16]byte{1}), byID(fetchTopicOf("", 0, 0), mine)))
-		wantRows(t, "v17", fetchRows(t, resp), "/0: error 0, 1 batches", "/0: error 100, 0 batches",
-			"/0: error 29, 0 batches")
-		if resp.Topics[2].TopicID != other {
-			t.Error("the last row is another topic's")
-		}
+		expect.Equal(t, "partitions in Fetch v17", fetchRows(t, resp), []string{
+			"/0: error 0, 1 batches",
+			"/0: error 100, 0 batches",
+			"/0: error 29, 0 batches",
+		})
+		expect.Equal(t, "topic ID of the last entry", resp.Topics[2].TopicID, other)
 
 		req := fetchOf(0, fetchTopicOf("other", 0, 0))
 		req.IsolationLevel = 7
-		wantCode(t, "an unknown isolation level", b.client.fetched(11, req).ErrorCode, topicDenied)
+		row := b.client.fetched(11, req)
+		expect.ErrorCode(t, "unauthorized Fetch with an unknown isolation level", row.ErrorCode,
+			kerr.TopicAuthorizationFailed)
 	})
 }
 
@@ -192,19 +193,21 @@ func TestFetch_ACL_10_sessions_and_waits_obey_changes_immediately(t *testing.T) 
 			resp, _ := w.get()
 			return fetchRows(t, resp)
 		}
-		wantRows(t, "as before", rows(fetch(0)), "u/0: error 29, 0 batches")
+
+		expect.Equal(t, "partitions while only t is allowed", rows(fetch(0)), []string{"u/0: error 29, 0 batches"})
 		may.set("read topic u")
-		wantRows(t, "the other way round", rows(fetch(0)), "u/0: error 0, 0 batches", "t/0: error 29, 0 batches")
+		expect.Equal(t, "partitions while only u is allowed", rows(fetch(0)),
+			[]string{"u/0: error 0, 0 batches", "t/0: error 29, 0 batches"})
 
 		may.set("read topic t", "read topic u")
-		wantRows(t, "both", rows(fetch(0)), "t/0: error 0, 0 batches")
+		expect.Equal(t, "partitions while both are allowed", rows(fetch(0)), []string{"t/0: error 0, 0 batches"})
 		w := fetch(10_000)
 		time.Sleep(time.Second)
 		may.set("read topic u")
 		b.fill("t", 0, 10)
-		wantRows(t, "a wait that began with the right", rows(w), "t/0: error 29, 0 batches")
+		expect.Equal(t, "partitions after t was denied during the wait", rows(w), []string{"t/0: error 29, 0 batches"})
 		may.set("read topic t", "read topic u")
-		wantRows(t, "both again", rows(fetch(0)), "t/0: error 0, 1 batches")
+		expect.Equal(t, "partitions after t is allowed again", rows(fetch(0)), []string{"t/0: error 0, 1 batches"})
 	})
 }
 
@@ -219,12 +222,19 @@ func TestFetch_ACL_06_FETCH_31_followers_need_a_right_on_the_cluster(t *testing.
 			req.ReplicaID, req.ReplicaState.ID = replica, replica
 			return fetchRows(t, do[*kmsg.FetchResponse](b.client, version, req))
 		}
-		wantRows(t, "v11", fetch(11, 5), "t/0: error 29, 0 batches", "none/0: error 29, 0 batches")
-		wantRows(t, "v17", fetch(17, 5), "/0: error 29, 0 batches", "/0: error 29, 0 batches")
-		wantRows(t, "a debugging consumer", fetch(11, debugReplica), "t/0: error 0, 1 batches", "none/0: error 29, 0 batches")
+
+		expect.Equal(t, "Fetch v11 of a follower without the permission", fetch(11, 5),
+			[]string{"t/0: error 29, 0 batches", "none/0: error 29, 0 batches"})
+		expect.Equal(t, "Fetch v17 of a follower without the permission", fetch(17, 5),
+			[]string{"/0: error 29, 0 batches", "/0: error 29, 0 batches"})
+		expect.Equal(t, "Fetch of a debugging consumer", fetch(11, debugReplica),
+			[]string{"t/0: error 0, 1 batches", "none/0: error 29, 0 batches"})
+
 		may.set("cluster_action cluster")
-		wantRows(t, "v11 with the right", fetch(11, 5), "t/0: error 6, 0 batches", "none/0: error 3, 0 batches")
-		wantRows(t, "v17 with the right", fetch(17, 5), "/0: error 6, 0 batches", "/0: error 100, 0 batches")
+		expect.Equal(t, "Fetch v11 of a follower with the permission", fetch(11, 5),
+			[]string{"t/0: error 6, 0 batches", "none/0: error 3, 0 batches"})
+		expect.Equal(t, "Fetch v17 of a follower with the permission", fetch(17, 5),
+			[]string{"/0: error 6, 0 batches", "/0: error 100, 0 batches"})
 	})
 }
 
@@ -249,20 +259,25 @@ func TestOffsets_ACL_06_unauthorized_topics(t *testing.T) {
 			et.Partitions = append(et.Partitions, kmsg.NewOffsetForLeaderEpochRequestTopicPartition())
 			ends.Topics = append(ends.Topics, et)
 		}
+
 		var rows []string
 		for _, topic := range do[*kmsg.ListOffsetsResponse](b.client, 7, list).Topics {
 			row := topic.Partitions[0]
 			rows = append(rows, fmt.Sprintf("%s: %d at %d", topic.Topic, row.ErrorCode, row.Offset))
 		}
-		wantRows(t, "ListOffsets", rows, "mine: 0 at 0", "other: 29 at -1", "none: 29 at -1", "other: 29 at -1")
+		expect.Equal(t, "error codes and offsets of ListOffsets", rows,
+			[]string{"mine: 0 at 0", "other: 29 at -1", "none: 29 at -1", "other: 29 at -1"})
+
 		epochEnds := func() (rows []string) {
 			for _, topic := range do[*kmsg.OffsetForLeaderEpochResponse](b.client, 4, ends).Topics {
 				rows = append(rows, fmt.Sprintf("%s: %d", topic.Topic, topic.Partitions[0].ErrorCode))
 			}
 			return rows
 		}
-		wantRows(t, "OffsetForLeaderEpoch", epochEnds(), "other: 29", "mine: 0", "none: 29", "other: 29")
+		expect.Equal(t, "error codes of OffsetForLeaderEpoch", epochEnds(),
+			[]string{"other: 29", "mine: 0", "none: 29", "other: 29"})
 		may.set("cluster_action cluster")
-		wantRows(t, "OffsetForLeaderEpoch of a follower", epochEnds(), "other: 0", "mine: 0", "none: 3", "other: 0")
+		expect.Equal(t, "error codes of OffsetForLeaderEpoch for a follower", epochEnds(),
+			[]string{"other: 0", "mine: 0", "none: 3", "other: 0"})
 	})
 }

@@ -1,10 +1,13 @@
 package handlers
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestAuthorization(t *testing.T) {
@@ -25,15 +28,17 @@ func TestAuthorization(t *testing.T) {
 		{kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, "payments", false},
 		{kmsg.ACLOperationClusterAction, kmsg.ACLResourceTypeCluster, clusterResource, true},
 	} {
-		if got := a.Allowed(nil, c.op, c.kind, c.name); got != c.want {
-			t.Errorf("%s %s %s: %v, want %v", c.op, c.kind, c.name, got, c.want)
-		}
+		expect.Equal(t, fmt.Sprintf("Allowed(%s, %s, %s)", c.op, c.kind, c.name), a.Allowed(nil, c.op, c.kind, c.name),
+			c.want)
 	}
-	if !a.AllowedOnAny(nil, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic) ||
-		a.AllowedOnAny(nil, kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic) {
-		t.Error("reading is allowed on a topic, writing on none")
-	}
-	if q := a.checks(); len(q) != 10 || !slices.Contains(q, "describe_configs topic payments") {
-		t.Errorf("asked %q", q)
+	expect.Equal(t, "AllowedOnAny(READ, TOPIC)", a.AllowedOnAny(nil, kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic),
+		true)
+	expect.Equal(t, "AllowedOnAny(WRITE, TOPIC)", a.AllowedOnAny(nil, kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic),
+		false)
+
+	checks := a.checks()
+	expect.Equal(t, "recorded checks", len(checks), 10)
+	if want := "describe_configs topic payments"; !slices.Contains(checks, want) {
+		t.Errorf("recorded checks: got %q, want %q among them", checks, want)
 	}
 }

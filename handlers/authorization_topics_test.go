@@ -7,6 +7,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -40,18 +41,22 @@ func TestMetadata_META_19_ACL_06_what_stays_hidden(t *testing.T) {
 	}
 	may := allow("read topic mine", "describe topic none", "describe topic bad!name")
 	b.h.Authorizer = may
+
 	named := metadataOf("mine", "other", "none", "none2", "bad!name")
 	named.IncludeTopicAuthorizedOperations = true
-	wantRows(t, "by name", metadataRows(ask[*kmsg.MetadataResponse](b, 12, named)),
-		"bad!name: 17, 0 partitions, id false, operations 256", "mine: 0, 2 partitions, id true, operations 264",
-		"none2: 29, 0 partitions, id false, operations -2147483648", "none: 3, 0 partitions, id false, operations 256",
-		"other: 29, 0 partitions, id false, operations -2147483648")
+	expect.Equal(t, "topics requested by name", metadataRows(ask[*kmsg.MetadataResponse](b, 12, named)), []string{
+		"bad!name: 17, 0 partitions, id false, operations 256",
+		"mine: 0, 2 partitions, id true, operations 264",
+		"none2: 29, 0 partitions, id false, operations -2147483648",
+		"none: 3, 0 partitions, id false, operations 256",
+		"other: 29, 0 partitions, id false, operations -2147483648",
+	})
 
 	all := kmsg.NewPtrMetadataRequest()
-	wantRows(t, "all", metadataRows(ask[*kmsg.MetadataResponse](b, 12, all)),
-		"mine: 0, 2 partitions, id true, operations -2147483648")
-	wantRows(t, "all of v0", metadataRows(ask[*kmsg.MetadataResponse](b, 0, metadataOf())),
-		"mine: 0, 2 partitions, id false, operations -2147483648")
+	expect.Equal(t, "all topics", metadataRows(ask[*kmsg.MetadataResponse](b, 12, all)),
+		[]string{"mine: 0, 2 partitions, id true, operations -2147483648"})
+	expect.Equal(t, "all topics in v0", metadataRows(ask[*kmsg.MetadataResponse](b, 0, metadataOf())),
+		[]string{"mine: 0, 2 partitions, id false, operations -2147483648"})
 
 	byID := kmsg.NewPtrMetadataRequest()
 	for _, id := range []metadata.TopicID{ids["mine"], ids["other"], {1}} {
@@ -59,9 +64,11 @@ func TestMetadata_META_19_ACL_06_what_stays_hidden(t *testing.T) {
 		row.TopicID = id
 		byID.Topics = append(byID.Topics, row)
 	}
-	wantRows(t, "by id", metadataRows(ask[*kmsg.MetadataResponse](b, 12, byID)),
-		"mine: 0, 2 partitions, id true, operations -2147483648", "null: 100, 0 partitions, id true, operations -2147483648",
-		"null: 29, 0 partitions, id true, operations -2147483648")
+	expect.Equal(t, "topics requested by ID", metadataRows(ask[*kmsg.MetadataResponse](b, 12, byID)), []string{
+		"mine: 0, 2 partitions, id true, operations -2147483648",
+		"null: 100, 0 partitions, id true, operations -2147483648",
+		"null: 29, 0 partitions, id true, operations -2147483648",
+	})
 }
 
 func TestMetadata_META_06_ACL_08_creation_on_first_use_needs_a_right(t *testing.T) {
@@ -76,29 +83,30 @@ func TestMetadata_META_06_ACL_08_creation_on_first_use_needs_a_right(t *testing.
 		return metadataRows(ask[*kmsg.MetadataResponse](b, 9, req))
 	}
 	const notChecked = ", id false, operations -2147483648"
-	wantRows(t, "one of three", use("mine", "other", "bad!name"), "bad!name: 29, 0 partitions"+notChecked,
-		"mine: 0, 1 partitions"+notChecked, "other: 29, 0 partitions"+notChecked)
-	if b.node.Image().Topic("other") != nil {
-		t.Error("a topic was created without a right")
-	}
+
+	expect.Equal(t, "topics of which one may be created", use("mine", "other", "bad!name"), []string{
+		"bad!name: 29, 0 partitions" + notChecked,
+		"mine: 0, 1 partitions" + notChecked,
+		"other: 29, 0 partitions" + notChecked,
+	})
+	expect.Equal(t, "the unauthorized topic exists", b.node.Image().Topic("other") != nil, false)
+
 	req := metadataOf("__consumer_offsets")
 	req.AllowAutoTopicCreation = true
-	if row := ask[*kmsg.MetadataResponse](b, 9, req).Topics[0]; row.ErrorCode != topicDenied || !row.IsInternal {
-		t.Errorf("an internal topic: %+v", row)
-	}
+	internal := ask[*kmsg.MetadataResponse](b, 9, req).Topics[0]
+	expect.ErrorCode(t, "auto-creation of an internal topic", internal.ErrorCode, kerr.TopicAuthorizationFailed)
+	expect.Equal(t, "IsInternal", internal.IsInternal, true)
+
 	may.set("create cluster", "describe topic other")
-	wantRows(t, "by the right on the cluster", use("other", "hidden"), "hidden: 29, 0 partitions"+notChecked,
-		"other: 0, 1 partitions"+notChecked)
+	expect.Equal(t, "topics with the permission on the cluster", use("other", "hidden"),
+		[]string{"hidden: 29, 0 partitions" + notChecked, "other: 0, 1 partitions" + notChecked})
 
 	// No permission is needed for topics that the broker creates for itself.
 	may.set()
-	if err := b.h.SeedTopic(t.Context(), config.SeedTopic{Name: "seeded", Partitions: 2}); err != nil ||
-		b.node.Image().Topic("seeded") == nil {
-		t.Error("a topic that the broker starts with:", err)
-	}
-	if _, err := b.h.ensureInternalTopic(t.Context(), "__consumer_offsets"); err != nil {
-		t.Error("a coordinator's topic:", err)
-	}
+	expect.ErrorIs(t, "SeedTopic", b.h.SeedTopic(t.Context(), config.SeedTopic{Name: "seeded", Partitions: 2}), nil)
+	expect.Equal(t, "the seed topic exists", b.node.Image().Topic("seeded") != nil, true)
+	_, err := b.h.ensureInternalTopic(t.Context(), "__consumer_offsets")
+	expect.ErrorIs(t, "creation of a coordinator's topic", err, nil)
 }
 
 func TestMetadata_META_17_21_ACL_06_authorized_operations_of_the_cluster(t *testing.T) {
@@ -114,13 +122,11 @@ func TestMetadata_META_17_21_ACL_06_authorized_operations_of_the_cluster(t *test
 		return [2]int32{ask[*kmsg.MetadataResponse](b, 10, req).AuthorizedOperations,
 			ask[*kmsg.DescribeClusterResponse](b, 2, describe).ClusterAuthorizedOperations}
 	}
-	if got := operations(); got != [2]int32{} {
-		t.Errorf("who may not describe the cluster is told %d, want 0", got)
-	}
+
+	const what = "authorized operations in Metadata and DescribeCluster"
+	expect.Equal(t, what+" without Describe", operations(), [2]int32{0, 0})
 	may.set("alter cluster", "create cluster")
-	if got := operations(); got != [2]int32{416, 416} {
-		t.Errorf("operations %d, want 416: create, alter, describe", got)
-	}
+	expect.Equal(t, what+" with Create, Alter and Describe", operations(), [2]int32{416, 416})
 }
 
 func TestDescribeTopicPartitions_META_23_ACL_06_unauthorized_topics_are_on_every_page(t *testing.T) {
@@ -147,16 +153,20 @@ func TestDescribeTopicPartitions_META_23_ACL_06_unauthorized_topics_are_on_every
 	}
 	rejected := []string{"c: 29, 0 partitions, operations -2147483648", "zz: 29, 0 partitions, operations -2147483648"}
 	named := []string{"a", "c", "e", "none", "zz"}
-	wantRows(t, "all that are named", describe(10, "", named...), append([]string{"a: 0, 2 partitions, operations 256",
-		"e: 0, 2 partitions, operations 256", "none: 3, 0 partitions, operations 256"}, rejected...)...)
-	wantRows(t, "a page that ends within a topic", describe(1, "", named...),
-		append([]string{"a: 0, 1 partitions, operations 256"}, append(rejected, "next: a-1")...)...)
-	wantRows(t, "a page that ends with a topic", describe(2, "", named...),
-		append([]string{"a: 0, 2 partitions, operations 256"}, append(rejected, "next: e-0")...)...)
-	wantRows(t, "from a refused topic on", describe(2, "c", named...),
-		append([]string{"e: 0, 2 partitions, operations 256"}, append(rejected, "next: none-0")...)...)
-	wantRows(t, "all topics", describe(10, ""), "a: 0, 2 partitions, operations 256", "e: 0, 2 partitions, operations 256")
-	wantRows(t, "the first page of all", describe(2, ""), "a: 0, 2 partitions, operations 256", "next: e-0")
+
+	expect.Equal(t, "all requested topics", describe(10, "", named...), slices.Concat([]string{
+		"a: 0, 2 partitions, operations 256", "e: 0, 2 partitions, operations 256", "none: 3, 0 partitions, operations 256",
+	}, rejected))
+	expect.Equal(t, "a page that ends within a topic", describe(1, "", named...),
+		slices.Concat([]string{"a: 0, 1 partitions, operations 256"}, rejected, []string{"next: a-1"}))
+	expect.Equal(t, "a page that ends with a topic", describe(2, "", named...),
+		slices.Concat([]string{"a: 0, 2 partitions, operations 256"}, rejected, []string{"next: e-0"}))
+	expect.Equal(t, "a page that starts at a denied topic", describe(2, "c", named...),
+		slices.Concat([]string{"e: 0, 2 partitions, operations 256"}, rejected, []string{"next: none-0"}))
+	expect.Equal(t, "all topics", describe(10, ""),
+		[]string{"a: 0, 2 partitions, operations 256", "e: 0, 2 partitions, operations 256"})
+	expect.Equal(t, "the first page of all topics", describe(2, ""),
+		[]string{"a: 0, 2 partitions, operations 256", "next: e-0"})
 }
 
 func TestCreateTopics_ACL_08_META_31(t *testing.T) {
@@ -173,7 +183,7 @@ func TestCreateTopics_ACL_08_META_31(t *testing.T) {
 		}
 		for _, row := range ask[*kmsg.CreateTopicsResponse](b, version, req).Topics {
 			if row.Configs == nil && version >= 5 {
-				t.Errorf("%s: the settings are null, which breaks the Java client", row.Topic)
+				t.Errorf("configs of topic %q in v%d: got null, which breaks the Java client; want a list", row.Topic, version)
 			}
 			rows = append(rows, fmt.Sprintf("%s: %d %s, %d partitions, %v settings, %d", row.Topic, row.ErrorCode,
 				shownText(row.ErrorMessage), row.NumPartitions, len(row.Configs) > 0, row.ConfigErrorCode))
@@ -181,23 +191,35 @@ func TestCreateTopics_ACL_08_META_31(t *testing.T) {
 		slices.Sort(rows)
 		return rows
 	}
-	const refused = ": 29 Authorization failed., -1 partitions, false settings, 0"
+	const denied = ": 29 Authorization failed., -1 partitions, false settings, 0"
 	const wrong = ", -1 partitions, false settings, 0"
-	wantRows(t, "beside others",
-		create(7, 5000, "new1", "old", "other", "", "new-twice", "twice", "twice", "__cluster_metadata"), refused,
-		"__cluster_metadata: 42 Creation of internal topic __cluster_metadata is prohibited."+wrong,
-		"new-twice: 0 null, -1 partitions, false settings, 29", "new1: 0 null, -1 partitions, false settings, 29",
-		"old"+refused, "other"+refused, "twice: 42 Duplicate topic name."+wrong)
-	if img := b.node.Image(); img.Topic("new1") == nil || img.Topic("other") != nil {
-		t.Error("not exactly the topic that the client may create was created")
-	}
-	wantRows(t, "an older version", create(4, 5000, "new2"), "new2: 0 null, -1 partitions, false settings, 0")
-	wantRows(t, "no time, and nothing to do", create(7, 0, "other"), "other"+refused)
-	wantRows(t, "no time", create(7, 0, "other", "new3"), "new3: 7 null, -1 partitions, false settings, 0",
-		"other: 7 null, -1 partitions, false settings, 0")
+
+	expect.Equal(t, "allowed, denied and invalid topics",
+		create(7, 5000, "new1", "old", "other", "", "new-twice", "twice", "twice", "__cluster_metadata"), []string{
+			denied,
+			"__cluster_metadata: 42 Creation of internal topic __cluster_metadata is prohibited." + wrong,
+			"new-twice: 0 null, -1 partitions, false settings, 29",
+			"new1: 0 null, -1 partitions, false settings, 29",
+			"old" + denied,
+			"other" + denied,
+			"twice: 42 Duplicate topic name." + wrong,
+		})
+	expect.Equal(t, "the allowed topic exists", b.node.Image().Topic("new1") != nil, true)
+	expect.Equal(t, "the denied topic exists", b.node.Image().Topic("other") != nil, false)
+
+	expect.Equal(t, "an allowed topic in v4", create(4, 5000, "new2"),
+		[]string{"new2: 0 null, -1 partitions, false settings, 0"})
+	expect.Equal(t, "a denied topic with a timeout of 0", create(7, 0, "other"), []string{"other" + denied})
+	expect.Equal(t, "a denied and an allowed topic with a timeout of 0", create(7, 0, "other", "new3"), []string{
+		"new3: 7 null, -1 partitions, false settings, 0",
+		"other: 7 null, -1 partitions, false settings, 0",
+	})
+
 	may.set("create cluster", "describe_configs topic other")
-	wantRows(t, "by the right on the cluster", create(7, 5000, "other", "another"),
-		"another: 0 null, -1 partitions, false settings, 29", "other: 0 null, 2 partitions, true settings, 0")
+	expect.Equal(t, "topics with the permission on the cluster", create(7, 5000, "other", "another"), []string{
+		"another: 0 null, -1 partitions, false settings, 29",
+		"other: 0 null, 2 partitions, true settings, 0",
+	})
 }
 
 func TestDeleteTopics_ACL_08_META_33(t *testing.T) {
@@ -228,20 +250,30 @@ func TestDeleteTopics_ACL_08_META_33(t *testing.T) {
 		return rows
 	}
 	all := []metadata.TopicID{id("mine-id"), id("seen-id"), id("hidden-id"), {1}}
-	const refused, missing = ": 29 Topic authorization failed.", ": 3 This server does not host this topic-partition."
-	wantRows(t, "no time", remove(6, 0, all[1:2], "hidden"), "hidden, id false: 7 null", "null, id true: 7 null")
-	wantRows(t, "v6", remove(6, 5000, all, "mine", "seen", "hidden", "none", "secret", "hidden-twice", "hidden-twice"),
-		"hidden, id false"+refused, "hidden-twice, id false: 42 Duplicate topic name.", "mine, id true: 0 null",
-		"mine-id, id true: 0 null", "none, id false"+missing, "null, id true: 100 This server does not host this topic ID.",
-		"null, id true"+refused, "secret, id false"+refused, "seen, id false"+refused, "seen-id, id true"+refused)
-	img := b.node.Image()
-	if !slices.Equal(img.TopicNames(), []string{"hidden", "hidden-id", "seen", "seen-id"}) {
-		t.Errorf("the topics left are %q", img.TopicNames())
-	}
-	wantRows(t, "v1", remove(1, 5000, nil, "hidden", "none"), "hidden, id false: 29 null", "none, id false: 3 null")
+	const denied, missing = ": 29 Topic authorization failed.", ": 3 This server does not host this topic-partition."
+
+	expect.Equal(t, "denied topics with a timeout of 0", remove(6, 0, all[1:2], "hidden"),
+		[]string{"hidden, id false: 7 null", "null, id true: 7 null"})
+	expect.Equal(t, "topics in v6",
+		remove(6, 5000, all, "mine", "seen", "hidden", "none", "secret", "hidden-twice", "hidden-twice"), []string{
+			"hidden, id false" + denied,
+			"hidden-twice, id false: 42 Duplicate topic name.",
+			"mine, id true: 0 null",
+			"mine-id, id true: 0 null",
+			"none, id false" + missing,
+			"null, id true: 100 This server does not host this topic ID.",
+			"null, id true" + denied,
+			"secret, id false" + denied,
+			"seen, id false" + denied,
+			"seen-id, id true" + denied,
+		})
+	expect.Equal(t, "remaining topics", b.node.Image().TopicNames(), []string{"hidden", "hidden-id", "seen", "seen-id"})
+
+	expect.Equal(t, "topics in v1", remove(1, 5000, nil, "hidden", "none"),
+		[]string{"hidden, id false: 29 null", "none, id false: 3 null"})
 	may.set("delete cluster")
-	wantRows(t, "by the right on the cluster", remove(5, 5000, nil, "hidden", "none"), "hidden, id false: 0 null",
-		"none, id false"+missing)
+	expect.Equal(t, "topics with the permission on the cluster", remove(5, 5000, nil, "hidden", "none"),
+		[]string{"hidden, id false: 0 null", "none, id false" + missing})
 }
 
 func TestCreatePartitions_ACL_06_META_35(t *testing.T) {
@@ -262,13 +294,18 @@ func TestCreatePartitions_ACL_06_META_35(t *testing.T) {
 		}
 		return rows
 	}
-	wantRows(t, "beside others", grow(5000, "other", "mine", "none", "twice", "twice"), "mine: 0 null",
-		"twice: 42 Duplicate topic name.", "other: 29 null", "none: 29 null")
-	if n := len(b.node.Image().Topic("other").Partitions); n != 1 {
-		t.Errorf("the other topic has %d partitions", n)
-	}
-	wantRows(t, "no time, and nothing to do", grow(0, "other"), "other: 29 null")
-	wantRows(t, "no time", grow(0, "other", "mine"), "other: 7 null", "mine: 7 null")
+
+	expect.Equal(t, "allowed, denied and duplicate topics", grow(5000, "other", "mine", "none", "twice", "twice"),
+		[]string{
+			"mine: 0 null",
+			"twice: 42 Duplicate topic name.",
+			"other: 29 null",
+			"none: 29 null",
+		})
+	expect.Equal(t, "partitions of the denied topic", len(b.node.Image().Topic("other").Partitions), 1)
+	expect.Equal(t, "a denied topic with a timeout of 0", grow(0, "other"), []string{"other: 29 null"})
+	expect.Equal(t, "a denied and an allowed topic with a timeout of 0", grow(0, "other", "mine"),
+		[]string{"other: 7 null", "mine: 7 null"})
 }
 
 func TestDeleteRecords_ACL_06(t *testing.T) {
@@ -282,17 +319,19 @@ func TestDeleteRecords_ACL_06(t *testing.T) {
 	for _, name := range []string{"mine", "none", "__consumer_offsets"} {
 		req.Topics = append(req.Topics, deleteRecordsRequest(name, 0, 2).Topics...)
 	}
+
 	var rows []string
 	for _, topic := range ask[*kmsg.DeleteRecordsResponse](b, 2, req).Topics {
 		row := topic.Partitions[0]
 		rows = append(rows, fmt.Sprintf("%s: %d at %d", topic.Topic, row.ErrorCode, row.LowWatermark))
 	}
-	wantRows(t, "rows", rows, "other: 29 at -1", "mine: 0 at 2", "none: 29 at -1", "__consumer_offsets: 29 at -1")
-	if p, err := b.node.Partition("other", 0); err != nil {
-		t.Error(err)
-	} else if start, _, _ := p.Offsets(); start != 0 {
-		t.Errorf("the other log begins at %d", start)
-	}
+	expect.Equal(t, "error codes and low watermarks", rows, []string{
+		"other: 29 at -1",
+		"mine: 0 at 2",
+		"none: 29 at -1",
+		"__consumer_offsets: 29 at -1",
+	})
+	expect.Equal(t, "log start offset of the denied topic", logStart(t, b.node, "other", 0), 0)
 }
 
 func TestDescribeProducers_ACL_06_ADM_08(t *testing.T) {
@@ -306,13 +345,13 @@ func TestDescribeProducers_ACL_06_ADM_08(t *testing.T) {
 		row.Topic, row.Partitions = name, []int32{0}
 		req.Topics = append(req.Topics, row)
 	}
+
 	var codes []int16
 	resp := ask[*kmsg.DescribeProducersResponse](b, 0, req)
 	for _, topic := range resp.Topics {
 		codes = append(codes, topic.Partitions[0].ErrorCode)
 	}
-	if !slices.Equal(codes, []int16{0, topicDenied, topicDenied, kerr.InvalidTopicException.Code}) {
-		t.Errorf("errors %v", codes)
-	}
-	wantText(t, "the refusal", resp.Topics[1].Partitions[0].ErrorMessage, "Topic authorization failed.")
+	expect.Equal(t, "error codes", codes, []int16{0, topicDenied, topicDenied, kerr.InvalidTopicException.Code})
+	expect.Equal(t, "error message of the denied topic", resp.Topics[1].Partitions[0].ErrorMessage,
+		new("Topic authorization failed."))
 }

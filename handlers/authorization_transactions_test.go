@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -55,10 +56,10 @@ func TestAuthorization_ACL_07_producer_ids(t *testing.T) {
 			}
 		}
 		b.checkPermissions([]permissionCase{
-			{"no right", []string{"read topic open", "alter cluster"}, between(0, 5), idempotent, "31"},
+			{"no permission", []string{"read topic open", "alter cluster"}, between(0, 5), idempotent, "31"},
 			{"any topic", []string{"write topic something"}, between(0, 5), idempotent, "0"},
 			{"the cluster", []string{"idempotent_write cluster"}, between(0, 5), idempotent, "0"},
-			{"rights come before what is wrong", nil, between(3, 5), wrong, "31"},
+			{"authorization precedes validation", nil, between(3, 5), wrong, "31"},
 			{"another transaction", []string{"write transactional_id t"}, between(0, 5), transactional("u"), "53"},
 			{"an empty id", []string{"write transactional_id t"}, between(0, 5), transactional(""), "53"},
 			{"allowed", []string{"write transactional_id t"}, between(0, 5), transactional("t"), "0"},
@@ -117,10 +118,10 @@ func TestAuthorization_ACL_06_transactions(t *testing.T) {
 		txn, group, topic := "write transactional_id t", "read group g", "write topic open"
 		b.checkPermissions([]permissionCase{
 			{"no transaction", []string{topic}, between(0, 3), add("open", "hidden"), "(hidden(0:53) open(0:53))"},
-			{"a topic refused", []string{txn, topic}, between(0, 3), add("open", "hidden"), "(hidden(0:29) open(0:55))"},
+			{"a topic denied", []string{txn, topic}, between(0, 3), add("open", "hidden"), "(hidden(0:29) open(0:55))"},
 			{"a missing topic looks like a hidden one", []string{txn, topic}, between(0, 3), add("open", "missing"),
 				"(missing(0:29) open(0:55))"},
-			{"internal topics are refused whatever the rights", []string{txn, "write topic *"}, between(0, 3),
+			{"internal topics are denied despite a permission", []string{txn, "write topic *"}, between(0, 3),
 				add(offsetsTopic), "(__consumer_offsets(0:29))"},
 			{"allowed", []string{txn, topic}, between(0, 3), add("open"), "(open(0:0))"},
 			{"brokers only", []string{txn, topic}, between(4, 5), add("open"), "31"},
@@ -133,24 +134,24 @@ func TestAuthorization_ACL_06_transactions(t *testing.T) {
 			{"no transaction", []string{group}, between(0, 5), commit, "(hidden(0:53) open(0:53))"},
 			{"no group", []string{txn}, between(0, 5), commit, "(hidden(0:30) open(0:30))"},
 			{"no topic", []string{txn, group}, between(0, 5), commit, "(hidden(0:29) open(0:29))"},
-			{"a topic refused", []string{txn, group, "read topic open"}, between(0, 5), commit, "(hidden(0:29) open(0:0))"},
+			{"a topic denied", []string{txn, group, "read topic open"}, between(0, 5), commit, "(hidden(0:29) open(0:0))"},
 			{"by id", []string{txn, group, "read topic open"}, between(6, 6), commit, "((0:0) (0:29))"},
 
 			{"no transaction", []string{"describe transactional_id t"}, between(0, 4), end, "53"},
 			{"allowed", []string{txn}, between(0, 4), end, "0"},
 
-			{"refused", []string{"describe cluster"}, between(1, 2), markers, "((open(0:31)))"},
+			{"denied", []string{"describe cluster"}, between(1, 2), markers, "((open(0:31)))"},
 			{"operators", []string{"alter cluster"}, between(1, 2), markers, "((open(0:0)))"},
 			{"brokers", []string{"cluster_action cluster"}, between(1, 2), markers, "((open(0:0)))"},
 
-			{"others refused, a topic hidden", []string{txn, topic}, between(0, 0), describe, "(53 other:53 t(open))"},
+			{"others denied, a topic hidden", []string{txn, topic}, between(0, 0), describe, "(53 other:53 t(open))"},
 			{"others hidden", []string{txn}, between(0, 2), list, "(t)"},
 		})
 	})
 }
 
-// TestAuthorization_ACL_06_coordinators: a client that isn't authorized to describe a group or transactional ID can't
-// find its coordinator, and doesn't trigger the creation of the internal topic.
+// A client that isn't authorized to describe a group or transactional ID can't find its coordinator, and doesn't
+// trigger the creation of the internal topic.
 func TestAuthorization_ACL_06_coordinators(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		find := func(kind int8, key string) func() kmsg.Request {
@@ -170,10 +171,9 @@ func TestAuthorization_ACL_06_coordinators(t *testing.T) {
 				"(" + shared + ":31 other:31)"},
 		})
 		for _, name := range []string{offsetsTopic, transactionStateTopic, shareStateTopic} {
-			if b.node.Image().Topic(name) != nil {
-				t.Errorf("%s is created for a client without rights", name)
-			}
+			expect.Equal(t, name+" exists after unauthorized requests", b.node.Image().Topic(name) != nil, false)
 		}
+
 		b.checkPermissions([]permissionCase{
 			{"allowed", []string{"describe group g"}, between(0, 3), find(coordinatorGroup, "g"), "0"},
 			{"one allowed", []string{"describe group g"}, between(4, 6), find(coordinatorGroup, "g"), "(g:0 other:30)"},
@@ -182,11 +182,10 @@ func TestAuthorization_ACL_06_coordinators(t *testing.T) {
 			{"a broker", []string{"cluster_action cluster"}, between(6, 6), find(coordinatorShare, shared),
 				"(" + shared + ":0 other:42)"},
 		})
+
 		b.h.Authorizer = allow()
 		r := find(coordinatorGroup, "g")().(*kmsg.FindCoordinatorRequest)
-		m := do[*kmsg.FindCoordinatorResponse](b.client, 3, r).ErrorMessage
-		if m == nil || *m != "Group authorization failed." {
-			t.Errorf("the message is %v", m)
-		}
+		message := do[*kmsg.FindCoordinatorResponse](b.client, 3, r).ErrorMessage
+		expect.Equal(t, "error message of FindCoordinator v3", message, new("Group authorization failed."))
 	})
 }

@@ -1,11 +1,14 @@
 package handlers
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -64,25 +67,36 @@ func TestDescribeQuorum_ADM_06_the_metadata_log_and_nothing_else(t *testing.T) {
 		resp := ask[*kmsg.DescribeQuorumResponse](b, v, quorumOf(quorumRowsOf("__cluster_metadata", 0)))
 		want := b.node.Quorum()
 		p := resp.Topics[0].Partitions[0]
-		if resp.ErrorCode != 0 || p.ErrorCode != 0 || p.LeaderID != 1 || p.LeaderEpoch != want.LeaderEpoch ||
-			p.HighWatermark != want.HighWatermark || len(p.Observers) != 0 {
-			t.Errorf("v%d: %+v, want %+v", v, p, want)
+
+		what := fmt.Sprintf("DescribeQuorum v%d", v)
+		expect.ErrorCode(t, what, resp.ErrorCode, nil)
+		expect.ErrorCode(t, what+": partition", p.ErrorCode, nil)
+		expect.Equal(t, what+": leader", p.LeaderID, 1)
+		expect.Equal(t, what+": leader epoch", p.LeaderEpoch, want.LeaderEpoch)
+		expect.Equal(t, what+": high watermark", p.HighWatermark, want.HighWatermark)
+		expect.Equal(t, what+": observers", p.Observers, nil, cmpopts.EquateEmpty())
+
+		expect.RequireEqual(t, what+": voters", len(p.CurrentVoters), 1)
+		voter := p.CurrentVoters[0]
+		expect.Equal(t, what+": voter's ID", voter.ReplicaID, 1)
+		expect.Equal(t, what+": voter's log end offset", voter.LogEndOffset, want.LogEndOffset)
+		expect.Equal(t, what+": voter's directory ID", voter.ReplicaDirectoryID, [16]byte{})
+		if v >= 1 {
+			if voter.LastFetchTimestamp < 1 {
+				t.Errorf("%s: last fetch timestamp: got %d, want a positive one", what, voter.LastFetchTimestamp)
+			}
+			expect.Equal(t, what+": last caught-up timestamp", voter.LastCaughtUpTimestamp, voter.LastFetchTimestamp)
 		}
-		if len(p.CurrentVoters) != 1 || p.CurrentVoters[0].ReplicaID != 1 ||
-			p.CurrentVoters[0].LogEndOffset != want.LogEndOffset || p.CurrentVoters[0].ReplicaDirectoryID != [16]byte{} {
-			t.Errorf("v%d: voters %+v", v, p.CurrentVoters)
+
+		if v < 2 {
+			expect.Equal(t, what+": nodes", resp.Nodes, nil, cmpopts.EquateEmpty())
+			continue
 		}
-		if v >= 1 && (p.CurrentVoters[0].LastFetchTimestamp < 1 ||
-			p.CurrentVoters[0].LastCaughtUpTimestamp != p.CurrentVoters[0].LastFetchTimestamp) {
-			t.Errorf("v%d: times %+v", v, p.CurrentVoters[0])
-		}
-		if v >= 2 && (len(resp.Nodes) != 1 || resp.Nodes[0].NodeID != 1 || resp.Nodes[0].Listeners[0].Name != "CONTROLLER") {
-			t.Errorf("v%d: nodes %+v", v, resp.Nodes)
-		}
-		if v < 2 && len(resp.Nodes) != 0 {
-			t.Errorf("v%d has nodes", v)
-		}
+		expect.RequireEqual(t, what+": nodes", len(resp.Nodes), 1)
+		expect.Equal(t, what+": node ID", resp.Nodes[0].NodeID, 1)
+		expect.Equal(t, what+": listener", resp.Nodes[0].Listeners[0].Name, "CONTROLLER")
 	}
+
 	for name, rows := range map[string][]kmsg.DescribeQuorumRequestTopic{
 		"another topic": {quorumRowsOf("t", 0)}, "another partition": {quorumRowsOf("__cluster_metadata", 1)},
 		"one too many":      {quorumRowsOf("__cluster_metadata", 0, 1)},
@@ -91,12 +105,12 @@ func TestDescribeQuorum_ADM_06_the_metadata_log_and_nothing_else(t *testing.T) {
 		resp := ask[*kmsg.DescribeQuorumResponse](b, 2, quorumOf(rows...))
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {
-				wantCode(t, name, p.ErrorCode, kerr.UnknownTopicOrPartition.Code)
+				expect.ErrorCode(t, fmt.Sprintf("%s: partition %s-%d", name, topic.Topic, p.Partition), p.ErrorCode,
+					kerr.UnknownTopicOrPartition)
 			}
 		}
-		if len(resp.Topics) != len(rows) || len(resp.Nodes) != 0 {
-			t.Errorf("%s: %+v", name, resp)
-		}
+		expect.Equal(t, name+": topics", len(resp.Topics), len(rows))
+		expect.Equal(t, name+": nodes", resp.Nodes, nil, cmpopts.EquateEmpty())
 	}
 }
 
@@ -108,18 +122,20 @@ func TestUnregisterBroker_ADM_07(t *testing.T) {
 		req.BrokerID = id
 		return ask[*kmsg.UnregisterBrokerResponse](b, 0, req)
 	}
-	nobody := unregister(4711)
-	wantCode(t, "nobody", nobody.ErrorCode, kerr.BrokerIDNotRegistered.Code)
-	wantText(t, "nobody", nobody.ErrorMessage, "Broker ID 4711 is not currently registered")
-	if us := unregister(1); us.ErrorCode != 0 || us.ErrorMessage != nil {
-		t.Errorf("%+v", us)
-	}
+
+	unknown := unregister(4711)
+	expect.ErrorCode(t, "unregistering an unknown broker", unknown.ErrorCode, kerr.BrokerIDNotRegistered)
+	expect.Equal(t, "its error message", unknown.ErrorMessage, new("Broker ID 4711 is not currently registered"))
+
+	own := unregister(1)
+	expect.ErrorCode(t, "unregistering this broker", own.ErrorCode, nil)
+	expect.Equal(t, "its error message", own.ErrorMessage, nil)
 	md := ask[*kmsg.MetadataResponse](b, 12, metadataOf("t"))
-	if p := md.Topics[0].Partitions[0]; len(md.Brokers) != 0 || p.Leader != -1 ||
-		p.ErrorCode != kerr.LeaderNotAvailable.Code {
-		t.Errorf("%+v", md)
-	}
-	wantCode(t, "again", unregister(1).ErrorCode, kerr.BrokerIDNotRegistered.Code)
+	expect.Equal(t, "brokers in Metadata", md.Brokers, nil, cmpopts.EquateEmpty())
+	expect.Equal(t, "leader of t-0", md.Topics[0].Partitions[0].Leader, -1)
+	expect.ErrorCode(t, "metadata of t-0", md.Topics[0].Partitions[0].ErrorCode, kerr.LeaderNotAvailable)
+
+	expect.ErrorCode(t, "unregistering this broker again", unregister(1).ErrorCode, kerr.BrokerIDNotRegistered)
 }
 
 func TestRaftVoters_ADM_07_do_not_change(t *testing.T) {
@@ -131,20 +147,20 @@ func TestRaftVoters_ADM_07_do_not_change(t *testing.T) {
 		voter     int32
 		directory byte
 		listener  string
-		code      int16
+		code      *kerr.Error
 		text      string // of AddRaftVoter
 	}{
-		"good": {&ours, 2, 1, controller, kerr.UnsupportedVersion.Code,
+		"good": {&ours, 2, 1, controller, kerr.UnsupportedVersion,
 			"Cluster doesn't support adding voter because the kraft.version feature is 0"},
-		"any cluster": {nil, 2, 1, controller, kerr.UnsupportedVersion.Code,
+		"any cluster": {nil, 2, 1, controller, kerr.UnsupportedVersion,
 			"Cluster doesn't support adding voter because the kraft.version feature is 0"},
-		"another cluster": {&wrong, -1, 0, "", kerr.InconsistentClusterID.Code,
+		"another cluster": {&wrong, -1, 0, "", kerr.InconsistentClusterID,
 			`The given id "another" doesn't match the cluster id "` + ours + `"`},
-		"no voter": {&ours, -1, 1, controller, kerr.InvalidRequest.Code,
+		"no voter": {&ours, -1, 1, controller, kerr.InvalidRequest,
 			"Add voter request didn't include a valid voter"},
-		"no directory": {&ours, 2, 0, controller, kerr.InvalidRequest.Code,
+		"no directory": {&ours, 2, 0, controller, kerr.InvalidRequest,
 			"Add voter request didn't include a valid voter"},
-		"another listener": {&ours, 2, 1, "X", kerr.InvalidRequest.Code,
+		"another listener": {&ours, 2, 1, "X", kerr.InvalidRequest,
 			"Add voter request didn't include the endpoint (Endpoints(endpoints={ListenerName(X)=h/<unresolved>:9})) for the " +
 				"default listener ListenerName(CONTROLLER)"},
 	} {
@@ -153,31 +169,33 @@ func TestRaftVoters_ADM_07_do_not_change(t *testing.T) {
 			add.ClusterID, add.VoterID, add.VoterDirectoryID = c.cluster, c.voter, [16]byte{c.directory}
 			add.Listeners = []kmsg.AddRaftVoterRequestListener{{Name: c.listener, Host: "h", Port: 9}}
 			added := ask[*kmsg.AddRaftVoterResponse](b, v, add)
-			wantCode(t, name, added.ErrorCode, c.code)
-			wantText(t, name, added.ErrorMessage, c.text)
+			expect.ErrorCode(t, fmt.Sprintf("AddRaftVoter v%d, %s", v, name), added.ErrorCode, c.code)
+			expect.Equal(t, fmt.Sprintf("AddRaftVoter v%d, %s: error message", v, name), added.ErrorMessage, new(c.text))
 		}
 		if name == "another listener" {
 			continue
 		}
+
 		remove := kmsg.NewPtrRemoveRaftVoterRequest()
 		remove.ClusterID, remove.VoterID, remove.VoterDirectoryID = c.cluster, c.voter, [16]byte{c.directory}
 		removed := ask[*kmsg.RemoveRaftVoterResponse](b, 0, remove)
-		wantCode(t, name, removed.ErrorCode, c.code)
-		wantText(t, name, removed.ErrorMessage,
-			strings.NewReplacer("adding", "removing", "Add voter", "Remove voter").Replace(c.text))
+		expect.ErrorCode(t, "RemoveRaftVoter, "+name, removed.ErrorCode, c.code)
+		expect.Equal(t, "RemoveRaftVoter, "+name+": error message", removed.ErrorMessage,
+			new(strings.NewReplacer("adding", "removing", "Add voter", "Remove voter").Replace(c.text)))
 	}
+
 	for id, c := range map[int32]struct {
-		code int16
+		code *kerr.Error
 		text string
 	}{
-		1:    {kerr.InvalidRequest.Code, "Controller cannot unregister itself while it is active."},
-		4711: {kerr.ControllerIDNotRegistered.Code, "Controller ID 4711 is not currently registered."},
+		1:    {kerr.InvalidRequest, "Controller cannot unregister itself while it is active."},
+		4711: {kerr.ControllerIDNotRegistered, "Controller ID 4711 is not currently registered."},
 	} {
 		req := kmsg.NewPtrUnregisterControllerRequest()
 		req.ControllerID = id
 		resp := ask[*kmsg.UnregisterControllerResponse](b, 0, req)
-		wantCode(t, "controller", resp.ErrorCode, c.code)
-		wantText(t, "controller", resp.ErrorMessage, c.text)
+		expect.ErrorCode(t, fmt.Sprintf("UnregisterController of node %d", id), resp.ErrorCode, c.code)
+		expect.Equal(t, fmt.Sprintf("UnregisterController of node %d: error message", id), resp.ErrorMessage, new(c.text))
 	}
 }
 
@@ -199,9 +217,7 @@ func (b *adminBroker) levels() (map[string]int16, int64) {
 	resp := ask[*kmsg.ApiVersionsResponse](b, 4, apiVersionsOf("test", "1"))
 	levels := map[string]int16{}
 	for _, f := range resp.FinalizedFeatures {
-		if f.MinVersionLevel != f.MaxVersionLevel {
-			b.t.Errorf("%+v", f)
-		}
+		expect.Equal(b.t, "lowest finalized level of "+f.Name, f.MinVersionLevel, f.MaxVersionLevel)
 		levels[f.Name] = f.MaxVersionLevel
 	}
 	return levels, resp.FinalizedFeaturesEpoch
@@ -213,44 +229,51 @@ func TestUpdateFeatures_ADM_05_AV_09_AV_10_ApiVersions_shows_the_levels(t *testi
 	want := map[string]int16{"metadata.version": 33, "transaction.version": 2, "group.version": 1,
 		"eligible.leader.replicas.version": 1, "share.version": 2, "streams.version": 1}
 	for name, level := range want {
-		if before[name] != level {
-			t.Errorf("%s is finalized at %d, want %d", name, before[name], level)
-		}
+		expect.Equal(t, "initial level of "+name, before[name], level)
 	}
+
 	for v := int16(1); v <= 2; v++ {
-		resp := ask[*kmsg.UpdateFeaturesResponse](b, v,
-			featuresOf(featureOf("group.version", 0, 2), featureOf("share.version", 1, 3)))
-		wantCode(t, "down", resp.ErrorCode, 0)
-		if rows := len(resp.Results); v < 2 && rows != 2 || v == 2 && rows != 0 {
-			t.Errorf("v%d has %d rows", v, rows)
+		what := fmt.Sprintf("UpdateFeatures v%d", v)
+		update := func(req *kmsg.UpdateFeaturesRequest) *kmsg.UpdateFeaturesResponse {
+			return ask[*kmsg.UpdateFeaturesResponse](b, v, req)
 		}
+
+		down := update(featuresOf(featureOf("group.version", 0, 2), featureOf("share.version", 1, 3)))
+		expect.ErrorCode(t, what+", downgrade", down.ErrorCode, nil)
+		wantResults := 2
+		if v >= 2 {
+			wantResults = 0
+		}
+		expect.Equal(t, what+", downgrade: results", len(down.Results), wantResults)
 		after, next := b.levels()
-		if _, finalized := after["group.version"]; finalized || after["share.version"] != 1 || next <= epoch {
-			t.Errorf("v%d: %v in epoch %d after %d", v, after, next, epoch)
+		_, finalized := after["group.version"]
+		expect.Equal(t, what+", downgrade: group.version is finalized", finalized, false)
+		expect.Equal(t, what+", downgrade: level of share.version", after["share.version"], 1)
+		if next <= epoch {
+			t.Errorf("%s, downgrade: finalized features epoch: got %d, want more than %d", what, next, epoch)
 		}
-		mixed := ask[*kmsg.UpdateFeaturesResponse](b, v,
-			featuresOf(featureOf("group.version", 1, 1), featureOf("no.such", 1, 1)))
-		wantCode(t, "good and bad", mixed.ErrorCode, kerr.InvalidUpdateVersion.Code)
-		if len(mixed.Results) != 0 {
-			t.Errorf("v%d has rows of a refusal", v)
-		}
-		if unchanged, _ := b.levels(); unchanged["group.version"] != 0 {
-			t.Error("a refused update took effect in part")
-		}
-		try := featuresOf(featureOf("group.version", 1, 1))
-		try.ValidateOnly = true
-		wantCode(t, "tried", ask[*kmsg.UpdateFeaturesResponse](b, v, try).ErrorCode, 0)
-		if unchanged, _ := b.levels(); unchanged["group.version"] != 0 {
-			t.Error("what was only tried took effect")
-		}
-		wantCode(t, "up", ask[*kmsg.UpdateFeaturesResponse](b, v,
-			featuresOf(featureOf("group.version", 1, 1), featureOf("share.version", 2, 1))).ErrorCode, 0)
+
+		mixed := update(featuresOf(featureOf("group.version", 1, 1), featureOf("no.such", 1, 1)))
+		expect.ErrorCode(t, what+", one unknown feature", mixed.ErrorCode, kerr.InvalidUpdateVersion)
+		expect.Equal(t, what+", one unknown feature: results", mixed.Results, nil, cmpopts.EquateEmpty())
+		after, _ = b.levels()
+		expect.Equal(t, what+", one unknown feature: level of group.version", after["group.version"], 0)
+
+		validate := featuresOf(featureOf("group.version", 1, 1))
+		validate.ValidateOnly = true
+		expect.ErrorCode(t, what+", validate only", update(validate).ErrorCode, nil)
+		after, _ = b.levels()
+		expect.Equal(t, what+", validate only: level of group.version", after["group.version"], 0)
+
+		up := update(featuresOf(featureOf("group.version", 1, 1), featureOf("share.version", 2, 1)))
+		expect.ErrorCode(t, what+", upgrade", up.ErrorCode, nil)
 		_, epoch = b.levels()
 	}
+
 	allowed := featureOf("share.version", 1, 1)
 	allowed.AllowDowngrade = true // Kafka's controllers ignore it
-	wantCode(t, "down in version 0", ask[*kmsg.UpdateFeaturesResponse](b, 0, featuresOf(allowed)).ErrorCode,
-		kerr.InvalidUpdateVersion.Code)
+	resp := ask[*kmsg.UpdateFeaturesResponse](b, 0, featuresOf(allowed))
+	expect.ErrorCode(t, "UpdateFeatures v0, downgrade", resp.ErrorCode, kerr.InvalidUpdateVersion)
 }
 
 // Clients choose a protocol by the finalized feature level and the API versions, so a level must not imply versions
@@ -264,13 +287,13 @@ func TestApiVersions_AV_11_transactions_of_level_2_need_EndTxn_v5(t *testing.T) 
 		}
 	}
 	if endTxn >= 0 && endTxn < 5 {
-		t.Errorf("EndTxn is advertised up to %d", endTxn)
+		t.Errorf("highest version of EndTxn: got %d, want at least 5", endTxn)
 	}
-	wantCode(t, "down", ask[*kmsg.UpdateFeaturesResponse](b, 2,
-		featuresOf(featureOf("transaction.version", 1, 2))).ErrorCode, 0)
-	if levels, _ := b.levels(); levels["transaction.version"] != 1 {
-		t.Errorf("%v", levels)
-	}
+
+	resp := ask[*kmsg.UpdateFeaturesResponse](b, 2, featuresOf(featureOf("transaction.version", 1, 2)))
+	expect.ErrorCode(t, "downgrade of transaction.version", resp.ErrorCode, nil)
+	levels, _ := b.levels()
+	expect.Equal(t, "level of transaction.version", levels["transaction.version"], 1)
 }
 
 func TestApiVersions_AV_17_nothing_unstable_is_served(t *testing.T) {
@@ -278,17 +301,9 @@ func TestApiVersions_AV_17_nothing_unstable_is_served(t *testing.T) {
 		return ask[*kmsg.ApiVersionsResponse](startAdmin(t, settings...), 4, apiVersionsOf("test", "1"))
 	}
 	stable, requested := shown(), shown("unstable.api.versions.enable", "true", "unstable.feature.versions.enable", "true")
-	if !slices.EqualFunc(stable.ApiKeys, requested.ApiKeys, func(a, b kmsg.ApiVersionsResponseApiKey) bool {
-		return a.ApiKey == b.ApiKey && a.MaxVersion == b.MaxVersion
-	}) {
-		t.Error("other versions")
-	}
-	if !slices.EqualFunc(stable.SupportedFeatures, requested.SupportedFeatures,
-		func(a, b kmsg.ApiVersionsResponseSupportedFeature) bool {
-			return a.Name == b.Name && a.MaxVersion == b.MaxVersion
-		}) {
-		t.Error("other features")
-	}
+	expect.Equal(t, "API keys with unstable versions enabled", requested.ApiKeys, stable.ApiKeys)
+	expect.Equal(t, "supported features with unstable versions enabled", requested.SupportedFeatures,
+		stable.SupportedFeatures)
 }
 
 func TestMetadata_META_11_names_the_new_leader_after_NOT_LEADER(t *testing.T) {
@@ -302,14 +317,18 @@ func TestMetadata_META_11_names_the_new_leader_after_NOT_LEADER(t *testing.T) {
 	p.Records = values([]byte("x"))
 	row.Topic, row.Partitions = "t", append(row.Partitions, p)
 	req.Topics = append(req.Topics, row)
+
 	for _, leader := range []int32{-1, 2} { // REPL-15: the same code as while there is no leader
 		before := ask[*kmsg.MetadataResponse](b, 12, metadataOf("t")).Topics[0].Partitions[0]
 		b.elect("t", leader, 2, 1)
-		wantCode(t, "produce", ask[*kmsg.ProduceResponse](b, 9, req).Topics[0].Partitions[0].ErrorCode,
-			kerr.NotLeaderForPartition.Code)
+
+		what := fmt.Sprintf("after the election of %d", leader)
+		produced := ask[*kmsg.ProduceResponse](b, 9, req).Topics[0].Partitions[0]
+		expect.ErrorCode(t, "Produce "+what, produced.ErrorCode, kerr.NotLeaderForPartition)
 		after := ask[*kmsg.MetadataResponse](b, 12, metadataOf("t")).Topics[0].Partitions[0]
-		if after.Leader != leader || after.LeaderEpoch <= before.LeaderEpoch {
-			t.Errorf("%+v, then %+v", before, after)
+		expect.Equal(t, "leader "+what, after.Leader, leader)
+		if after.LeaderEpoch <= before.LeaderEpoch {
+			t.Errorf("leader epoch %s: got %d, want more than %d", what, after.LeaderEpoch, before.LeaderEpoch)
 		}
 	}
 }
@@ -317,10 +336,10 @@ func TestMetadata_META_11_names_the_new_leader_after_NOT_LEADER(t *testing.T) {
 func TestMetadata_META_20_v13_has_an_error_for_the_whole(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
-	if md := ask[*kmsg.MetadataResponse](b, 13, metadataOf("t", "missing")); md.ErrorCode != 0 ||
-		md.Topics[0].ErrorCode != 0 || md.Topics[1].ErrorCode != kerr.UnknownTopicOrPartition.Code {
-		t.Errorf("%+v", md)
-	}
+	md := ask[*kmsg.MetadataResponse](b, 13, metadataOf("t", "missing"))
+	expect.ErrorCode(t, "Metadata v13", md.ErrorCode, nil)
+	expect.ErrorCode(t, "the existing topic", md.Topics[0].ErrorCode, nil)
+	expect.ErrorCode(t, "the missing topic", md.Topics[1].ErrorCode, kerr.UnknownTopicOrPartition)
 }
 
 // Operators can't define policies. But Kafka reports one of its own limits as a policy violation, and so does this
@@ -331,8 +350,8 @@ func TestCreateTopics_META_37_POLICY_VIOLATION_has_its_message(t *testing.T) {
 	req.TimeoutMillis = 5000
 	req.Topics = append(req.Topics, newTopicRow("t", metadata.MaxPartitionsPerRequest+1))
 	row := ask[*kmsg.CreateTopicsResponse](b, 7, req).Topics[0]
-	wantCode(t, "too many", row.ErrorCode, kerr.PolicyViolation.Code)
-	wantText(t, "too many", row.ErrorMessage, "Excessively large number of partitions per request.")
+	expect.ErrorCode(t, "CreateTopics with too many partitions", row.ErrorCode, kerr.PolicyViolation)
+	expect.Equal(t, "error message", row.ErrorMessage, new("Excessively large number of partitions per request."))
 }
 
 func TestDescribeProducers_ADM_08_every_broker_responds_for_itself(t *testing.T) {
@@ -347,8 +366,8 @@ func TestDescribeProducers_ADM_08_every_broker_responds_for_itself(t *testing.T)
 		req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{Topic: name, Partitions: []int32{0}})
 	}
 	rows := ask[*kmsg.DescribeProducersResponse](b, 0, req).Topics
-	for i, code := range []int16{0, kerr.NotLeaderForPartition.Code, kerr.UnknownTopicOrPartition.Code} {
-		wantCode(t, rows[i].Topic, rows[i].Partitions[0].ErrorCode, code)
+	for i, code := range []*kerr.Error{nil, kerr.NotLeaderForPartition, kerr.UnknownTopicOrPartition} {
+		expect.ErrorCode(t, "DescribeProducers of topic "+rows[i].Topic, rows[i].Partitions[0].ErrorCode, code)
 	}
 }
 
@@ -381,61 +400,58 @@ func TestAdmin_ADM_10_no_row_is_missing(t *testing.T) {
 		remove.Topics = append(remove.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &name})
 		pages.Topics = append(pages.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: name})
 	}
-	same := func(what string, got []string, rows []int) {
+
+	// wantAll checks the topics of a response, and the number of partitions of each.
+	wantAll := func(api string, topics []string, counts []int) {
 		t.Helper()
-		if !slices.Equal(got, names) {
-			t.Errorf("%s: rows of %q", what, got)
-		}
-		for i, n := range rows {
-			if n != len(partitions) {
-				t.Errorf("%s: %d rows of %q", what, n, got[i])
-			}
+		expect.Equal(t, "topics in "+api, topics, names)
+		for i, n := range counts {
+			expect.Equal(t, fmt.Sprintf("partitions of topic %q in %s", topics[i], api), n, len(partitions))
 		}
 	}
-	var got []string
-	var rows []int
+	var topics []string
+	var counts []int
 	for _, r := range ask[*kmsg.ElectLeadersResponse](b, 2, elect).Topics {
-		got, rows = append(got, r.Topic), append(rows, len(r.Partitions))
+		topics, counts = append(topics, r.Topic), append(counts, len(r.Partitions))
 	}
-	same("elect", got, rows)
-	got, rows = nil, nil
+	wantAll("ElectLeaders", topics, counts)
+
+	topics, counts = nil, nil
 	for _, r := range ask[*kmsg.AlterPartitionAssignmentsResponse](b, 1, reassign).Topics {
-		got, rows = append(got, r.Topic), append(rows, len(r.Partitions))
+		topics, counts = append(topics, r.Topic), append(counts, len(r.Partitions))
 	}
-	same("reassign", got, rows)
-	got, rows = nil, nil
+	wantAll("AlterPartitionReassignments", topics, counts)
+
+	topics, counts = nil, nil
 	for _, r := range ask[*kmsg.DescribeProducersResponse](b, 0, producers).Topics {
-		got, rows = append(got, r.Topic), append(rows, len(r.Partitions))
+		topics, counts = append(topics, r.Topic), append(counts, len(r.Partitions))
 	}
-	same("producers", got, rows)
-	got = nil
+	wantAll("DescribeProducers", topics, counts)
+
+	topics = nil
 	for _, r := range ask[*kmsg.CreatePartitionsResponse](b, 3, grow).Topics {
-		got = append(got, r.Topic)
+		topics = append(topics, r.Topic)
 	}
-	same("grow", got, nil)
-	got = nil
+	wantAll("CreatePartitions", topics, nil)
+
+	sorted := slices.Sorted(slices.Values(names))
+	topics = nil
 	for _, r := range ask[*kmsg.DescribeTopicPartitionsResponse](b, 0, pages).Topics {
-		got = append(got, *r.Topic)
+		topics = append(topics, *r.Topic)
 	}
-	if slices.Sort(names); !slices.Equal(got, names) {
-		t.Errorf("pages: rows of %q", got)
+	expect.Equal(t, "topics in DescribeTopicPartitions", topics, sorted)
+
+	topics = nil
+	for _, r := range ask[*kmsg.CreateTopicsResponse](b, 7, create).Topics {
+		topics = append(topics, r.Topic)
 	}
-	for what, list := range map[string][]string{
-		"create": func() (l []string) {
-			for _, r := range ask[*kmsg.CreateTopicsResponse](b, 7, create).Topics {
-				l = append(l, r.Topic)
-			}
-			return l
-		}(),
-		"delete": func() (l []string) {
-			for _, r := range ask[*kmsg.DeleteTopicsResponse](b, 6, remove).Topics {
-				l = append(l, *r.Topic)
-			}
-			return l
-		}(),
-	} {
-		if slices.Sort(list); !slices.Equal(list, names) {
-			t.Errorf("%s: rows of %q", what, list)
-		}
+	slices.Sort(topics)
+	expect.Equal(t, "topics in CreateTopics, sorted", topics, sorted)
+
+	topics = nil
+	for _, r := range ask[*kmsg.DeleteTopicsResponse](b, 6, remove).Topics {
+		topics = append(topics, *r.Topic)
 	}
+	slices.Sort(topics)
+	expect.Equal(t, "topics in DeleteTopics, sorted", topics, sorted)
 }

@@ -2,12 +2,15 @@ package handlers
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -40,22 +43,14 @@ func (b *adminBroker) set(kind int8, name string, settings ...string) {
 	b.t.Helper()
 	row := ask[*kmsg.IncrementalAlterConfigsResponse](b, 1,
 		alterRequest(kind, name, metadata.ConfigSet, settings...)).Resources[0]
-	wantCode(b.t, "set "+strings.Join(settings, " "), row.ErrorCode, 0)
+	expect.ErrorCode(b.t, "IncrementalAlterConfigs of "+strings.Join(settings, " "), row.ErrorCode, nil)
 }
 
 // shown formats a config: its value, its source and its synonyms.
 func shown(c configRow) string {
-	value := "null"
-	if c.Value != nil {
-		value = *c.Value
-	}
-	s := fmt.Sprintf("%s from %d", value, c.Source)
+	s := fmt.Sprintf("%s from %d", shownText(c.Value), c.Source)
 	for _, synonym := range c.ConfigSynonyms {
-		value := "null"
-		if synonym.Value != nil {
-			value = *synonym.Value
-		}
-		s += fmt.Sprintf("; %s=%s %d", synonym.Name, value, synonym.Source)
+		s += fmt.Sprintf("; %s=%s %d", synonym.Name, shownText(synonym.Value), synonym.Source)
 	}
 	return s
 }
@@ -63,7 +58,7 @@ func shown(c configRow) string {
 func (b *adminBroker) describe(kind int8, name string, keys ...string) map[string]string {
 	b.t.Helper()
 	row := ask[*kmsg.DescribeConfigsResponse](b, 4, describeRequest(kind, name, keys...)).Resources[0]
-	wantCode(b.t, "describe "+name, row.ErrorCode, 0)
+	expect.ErrorCode(b.t, fmt.Sprintf("DescribeConfigs of %q", name), row.ErrorCode, nil)
 	all := map[string]string{}
 	for _, c := range row.Configs {
 		all[c.Name] = shown(c)
@@ -77,41 +72,43 @@ func TestDescribeConfigs_CFGAPI_01_requested_keys(t *testing.T) {
 	for _, keys := range [][]string{nil, {}} {
 		for v := int16(1); v <= 4; v++ {
 			row := ask[*kmsg.DescribeConfigsResponse](b, v, describeRequest(metadata.ResourceTopic, "t", keys...)).Resources[0]
-			if row.ErrorCode != 0 || len(row.Configs) != len(config.Keys(config.Topic)) || row.ErrorMessage == nil ||
-				*row.ErrorMessage != "" {
-				t.Errorf("v%d: %d settings, error %d", v, len(row.Configs), row.ErrorCode)
-			}
+			what := fmt.Sprintf("DescribeConfigs v%d of the keys %#v", v, keys)
+			expect.ErrorCode(t, what, row.ErrorCode, nil)
+			expect.Equal(t, what+": error message", row.ErrorMessage, new(""))
+			expect.Equal(t, what+": configs", len(row.Configs), len(config.Keys(config.Topic)))
 		}
 	}
-	if got := b.describe(metadata.ResourceTopic, "t", "retention.ms", "no.such.key"); len(got) != 1 {
-		t.Errorf("%v", got)
-	}
+
+	got := b.describe(metadata.ResourceTopic, "t", "retention.ms", "no.such.key")
+	expect.Equal(t, "configs for a known and an unknown key", slices.Collect(maps.Keys(got)), []string{"retention.ms"})
 }
 
 func TestDescribeConfigs_CFGAPI_02_03_14_layers_and_synonyms(t *testing.T) {
 	b := startAdmin(t, "log.retention.hours", "2", "message.max.bytes", "1500000")
 	b.create(1, "t")
-	want := func(what, key, shown string) {
+	want := func(level, key, shown string) {
 		t.Helper()
-		if got := b.describe(metadata.ResourceTopic, "t", key)[key]; got != shown {
-			t.Errorf("%s: %s is %s\nwant %s", what, key, got, shown)
-		}
+		expect.Equal(t, fmt.Sprintf("%s (%s)", key, level), b.describe(metadata.ResourceTopic, "t", key)[key], shown)
 	}
+
 	want("static", "max.message.bytes", "1500000 from 4; message.max.bytes=1500000 4; message.max.bytes=1048588 5")
 	want("static hours", "retention.ms", "7200000 from 5")
 	want("default", "segment.ms", "604800000 from 5")
 	want("default", "cleanup.policy", "delete from 5; log.cleanup.policy=delete 5")
 	want("no broker setting", "remote.storage.enable", "false from 5")
 	want("cluster", "min.insync.replicas", "1 from 3; min.insync.replicas=1 3; min.insync.replicas=1 5")
+
 	b.set(metadata.ResourceBroker, "", "message.max.bytes", "3000000", "log.retention.ms", "123456789")
 	want("cluster", "max.message.bytes",
 		"3000000 from 3; message.max.bytes=3000000 3; message.max.bytes=1500000 4; message.max.bytes=1048588 5")
 	want("cluster", "retention.ms",
 		"123456789 from 3; log.retention.ms=123456789 3; log.retention.hours=2 4; log.retention.hours=168 5")
+
 	b.set(metadata.ResourceBroker, "1", "message.max.bytes", "2000000")
 	want("broker", "max.message.bytes",
 		"2000000 from 2; message.max.bytes=2000000 2; message.max.bytes=3000000 3; message.max.bytes=1500000 4; "+
 			"message.max.bytes=1048588 5")
+
 	b.set(metadata.ResourceTopic, "t", "max.message.bytes", " 4000000 ")
 	want("topic", "max.message.bytes",
 		"4000000 from 1; max.message.bytes=4000000 1; message.max.bytes=2000000 2; message.max.bytes=3000000 3; "+
@@ -120,55 +117,50 @@ func TestDescribeConfigs_CFGAPI_02_03_14_layers_and_synonyms(t *testing.T) {
 	plain := describeRequest(metadata.ResourceTopic, "t")
 	plain.IncludeSynonyms = false
 	for _, c := range ask[*kmsg.DescribeConfigsResponse](b, 4, plain).Resources[0].Configs {
-		if len(c.ConfigSynonyms) > 0 || c.Documentation != nil {
-			t.Errorf("%s has synonyms or documentation that nobody asked for", c.Name)
-		}
+		expect.Equal(t, "unrequested synonyms of "+c.Name, c.ConfigSynonyms, nil, cmpopts.EquateEmpty())
+		expect.Equal(t, "unrequested documentation of "+c.Name, c.Documentation, nil)
 	}
 }
 
 func TestDescribeConfigs_CFGAPI_04_05_resources_stand_by_themselves(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
-	req := describeRequest(metadata.ResourceTopic, "t", "retention.ms")
-	wants := []struct {
-		code int16
-		text string
-	}{{0, ""}}
-	for _, c := range []struct {
+	cases := []struct {
 		kind int8
 		name string
-		code int16
+		code *kerr.Error
 		text string
 	}{
-		{metadata.ResourceTopic, "missing", kerr.UnknownTopicOrPartition.Code, ""},
-		{metadata.ResourceTopic, "a/b", kerr.InvalidTopicException.Code,
+		{metadata.ResourceTopic, "t", nil, ""},
+		{metadata.ResourceTopic, "missing", kerr.UnknownTopicOrPartition, ""},
+		{metadata.ResourceTopic, "a/b", kerr.InvalidTopicException,
 			"Topic name is invalid: 'a/b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"},
-		{metadata.ResourceBroker, "4711", kerr.InvalidRequest.Code,
+		{metadata.ResourceBroker, "4711", kerr.InvalidRequest,
 			"Unexpected broker id, expected 1 or empty string, but received 4711"},
-		{metadata.ResourceBroker, "one", kerr.InvalidRequest.Code, "Broker id must be an integer, but it is: one"},
-		{metadata.ResourceBrokerLogger, "4711", kerr.InvalidRequest.Code,
+		{metadata.ResourceBroker, "one", kerr.InvalidRequest, "Broker id must be an integer, but it is: one"},
+		{metadata.ResourceBrokerLogger, "4711", kerr.InvalidRequest,
 			"Unexpected broker id, expected 1 but received 4711"},
-		{metadata.ResourceBrokerLogger, "", kerr.InvalidRequest.Code, "Broker id must not be empty"},
-		{metadata.ResourceGroup, "", kerr.InvalidRequest.Code, "Group name must not be empty"},
-		{metadata.ResourceClientMetrics, "", kerr.InvalidRequest.Code, "Client metrics subscription name must not be empty"},
-		{metadata.ResourceClientMetrics, "nope", 0, ""},
-	} {
+		{metadata.ResourceBrokerLogger, "", kerr.InvalidRequest, "Broker id must not be empty"},
+		{metadata.ResourceGroup, "", kerr.InvalidRequest, "Group name must not be empty"},
+		{metadata.ResourceClientMetrics, "", kerr.InvalidRequest, "Client metrics subscription name must not be empty"},
+		{metadata.ResourceClientMetrics, "nope", nil, ""},
+	}
+	req := describeRequest(metadata.ResourceTopic, "t", "retention.ms")
+	for _, c := range cases[1:] {
 		req.Resources = append(req.Resources, describeRequest(c.kind, c.name).Resources[0])
-		wants = append(wants, struct {
-			code int16
-			text string
-		}{c.code, c.text})
 	}
+
 	for i, row := range ask[*kmsg.DescribeConfigsResponse](b, 4, req).Resources {
-		wantCode(t, row.ResourceName, row.ErrorCode, wants[i].code)
-		wantText(t, row.ResourceName, row.ErrorMessage, wants[i].text)
-		if (len(row.Configs) > 0) != (wants[i].code == 0) {
-			t.Errorf("%s has %d settings", row.ResourceName, len(row.Configs))
-		}
+		what := fmt.Sprintf("%s %q", row.ResourceType, row.ResourceName)
+		expect.ErrorCode(t, what, row.ErrorCode, cases[i].code)
+		expect.Equal(t, what+": error message", row.ErrorMessage, &cases[i].text)
+		expect.Equal(t, what+" has configs", len(row.Configs) > 0, cases[i].code == nil)
 	}
+
 	req.Resources = append(req.Resources, describeRequest(99, "x").Resources[0])
 	for _, row := range ask[*kmsg.DescribeConfigsResponse](b, 4, req).Resources {
-		wantCode(t, "beside an unknown type", row.ErrorCode, kerr.InvalidRequest.Code)
+		what := fmt.Sprintf("%s %q in a request with an unknown resource type", row.ResourceType, row.ResourceName)
+		expect.ErrorCode(t, what, row.ErrorCode, kerr.InvalidRequest)
 	}
 }
 
@@ -180,85 +172,76 @@ func TestDescribeConfigs_CFGAPI_06_07_brokers(t *testing.T) {
 	for _, c := range ask[*kmsg.DescribeConfigsResponse](b, 4, req).Resources[0].Configs {
 		rows[c.Name] = c
 		if c.Documentation == nil || *c.Documentation == "" {
-			t.Errorf("%s isn't documented", c.Name)
+			t.Errorf("documentation of %s: got %q, want a text", c.Name, shownText(c.Documentation))
 		}
 		if c.ConfigType == 0 {
-			t.Errorf("%s has no type", c.Name)
+			t.Errorf("type of %s: got UNKNOWN, want its type", c.Name)
 		}
-		if c.IsSensitive && c.Value != nil {
-			t.Errorf("%s leaves the broker", c.Name)
-		}
-		for _, s := range c.ConfigSynonyms {
-			if c.IsSensitive && s.Value != nil {
-				t.Errorf("%s leaves the broker as a synonym", c.Name)
+		if c.IsSensitive {
+			expect.Equal(t, "value of the sensitive config "+c.Name, c.Value, nil)
+			for _, s := range c.ConfigSynonyms {
+				expect.Equal(t, "value of the sensitive synonym "+s.Name, s.Value, nil)
 			}
 		}
 	}
-	if len(rows) < len(config.Keys(config.Broker)) {
-		t.Errorf("%d settings", len(rows))
+	if want := len(config.Keys(config.Broker)); len(rows) < want {
+		t.Errorf("broker configs: got %d, want at least %d", len(rows), want)
 	}
-	if secret := rows["ssl.keystore.password"]; !secret.IsSensitive || secret.Source != 4 {
-		t.Errorf("%+v", secret)
-	}
+
+	secret := rows["ssl.keystore.password"]
+	expect.Equal(t, "ssl.keystore.password is sensitive", secret.IsSensitive, true)
+	expect.Equal(t, "source of ssl.keystore.password", secret.Source, kmsg.ConfigSourceStaticBrokerConfig)
 	for name, readOnly := range map[string]bool{"num.partitions": true, "auto.create.topics.enable": true,
 		"message.max.bytes": false, "listeners": false} {
-		if rows[name].ReadOnly != readOnly {
-			t.Errorf("%s is read-only: %v", name, rows[name].ReadOnly)
-		}
+		expect.Equal(t, name+" is read-only", rows[name].ReadOnly, readOnly)
 	}
-	if got := shown(rows["num.partitions"]); got != "3 from 4; num.partitions=3 4; num.partitions=1 5" {
-		t.Error(got)
-	}
-	if got := shown(rows["log.retention.ms"]); got != "null from 5" {
-		t.Error(got)
-	}
-	if _, absent := rows["leader.replication.throttled.rate"]; absent {
-		t.Error("throttles are shown before they are set")
-	}
+	expect.Equal(t, "num.partitions", shown(rows["num.partitions"]), "3 from 4; num.partitions=3 4; num.partitions=1 5")
+	expect.Equal(t, "log.retention.ms", shown(rows["log.retention.ms"]), "null from 5")
+	_, listed := rows["leader.replication.throttled.rate"]
+	expect.Equal(t, "leader.replication.throttled.rate is listed before it is set", listed, false)
+
 	b.set(metadata.ResourceBroker, "1", "leader.replication.throttled.rate", "1000", "no.such.key", "x")
 	got := b.describe(metadata.ResourceBroker, "1", "leader.replication.throttled.rate", "no.such.key")
-	if got["leader.replication.throttled.rate"] != "1000 from 2; leader.replication.throttled.rate=1000 2" ||
-		got["no.such.key"] != "null from 2; no.such.key=null 2" {
-		t.Errorf("%v", got)
-	}
+	expect.Equal(t, "dynamic configs of the broker", got, map[string]string{
+		"leader.replication.throttled.rate": "1000 from 2; leader.replication.throttled.rate=1000 2",
+		"no.such.key":                       "null from 2; no.such.key=null 2",
+	})
 }
 
 func TestDescribeConfigs_CFGAPI_05_CFGT_05_cluster_defaults(t *testing.T) {
 	b := startAdmin(t)
-	if got := b.describe(metadata.ResourceBroker, ""); len(got) != 1 ||
-		got["min.insync.replicas"] != "1 from 3; min.insync.replicas=1 3" {
-		t.Errorf("%v", got)
-	}
+	want := map[string]string{"min.insync.replicas": "1 from 3; min.insync.replicas=1 3"}
+	expect.Equal(t, "initial cluster defaults", b.describe(metadata.ResourceBroker, ""), want)
+
 	b.set(metadata.ResourceBroker, "", "message.max.bytes", "3000000")
 	b.set(metadata.ResourceBroker, "1", "message.max.bytes", "2000000")
-	if got := b.describe(metadata.ResourceBroker, ""); len(got) != 2 ||
-		got["message.max.bytes"] != "3000000 from 3; message.max.bytes=3000000 3" {
-		t.Errorf("%v", got)
-	}
+	want["message.max.bytes"] = "3000000 from 3; message.max.bytes=3000000 3"
+	expect.Equal(t, "cluster defaults after the changes", b.describe(metadata.ResourceBroker, ""), want)
 }
 
 func TestDescribeConfigs_CFGAPI_17_18_CFGG_01_groups_and_client_metrics(t *testing.T) {
 	b := startAdmin(t)
 	unset := b.describe(metadata.ResourceGroup, "g")
-	if unset["consumer.session.timeout.ms"] != "45000 from 5; group.consumer.session.timeout.ms=45000 5" ||
-		unset["share.auto.offset.reset"] != "latest from 5; share.auto.offset.reset=latest 5" ||
-		len(unset) != len(config.Keys(config.Group)) {
-		t.Errorf("%d: %v", len(unset), unset)
-	}
+	expect.Equal(t, "configs of a group", len(unset), len(config.Keys(config.Group)))
+	expect.Equal(t, "default of consumer.session.timeout.ms", unset["consumer.session.timeout.ms"],
+		"45000 from 5; group.consumer.session.timeout.ms=45000 5")
+	expect.Equal(t, "default of share.auto.offset.reset", unset["share.auto.offset.reset"],
+		"latest from 5; share.auto.offset.reset=latest 5")
+
 	b.set(metadata.ResourceGroup, "g", "consumer.session.timeout.ms", "50000", "share.auto.offset.reset", "earliest")
 	set := b.describe(metadata.ResourceGroup, "g")
-	if set["consumer.session.timeout.ms"] != "50000 from 8; consumer.session.timeout.ms=50000 8; "+
-		"group.consumer.session.timeout.ms=45000 5" ||
-		set["share.auto.offset.reset"] != "earliest from 8; share.auto.offset.reset=earliest 8; "+
-			"share.auto.offset.reset=latest 5" {
-		t.Errorf("%v", set)
-	}
+	expect.Equal(t, "consumer.session.timeout.ms of the group", set["consumer.session.timeout.ms"],
+		"50000 from 8; consumer.session.timeout.ms=50000 8; group.consumer.session.timeout.ms=45000 5")
+	expect.Equal(t, "share.auto.offset.reset of the group", set["share.auto.offset.reset"],
+		"earliest from 8; share.auto.offset.reset=earliest 8; share.auto.offset.reset=latest 5")
+
 	b.set(metadata.ResourceClientMetrics, "m", "metrics", "org.apache.kafka.", "interval.ms", "60000")
-	if got := b.describe(metadata.ResourceClientMetrics,
-		"m"); got["interval.ms"] != "60000 from 7; interval.ms=60000 7" || got["match"] != " from 5" ||
-		got["metrics"] != "org.apache.kafka. from 7; metrics=org.apache.kafka. 7" {
-		t.Errorf("%v", got)
-	}
+	expect.Equal(t, "configs of the client metrics subscription", b.describe(metadata.ResourceClientMetrics, "m"),
+		map[string]string{
+			"interval.ms": "60000 from 7; interval.ms=60000 7",
+			"match":       " from 5",
+			"metrics":     "org.apache.kafka. from 7; metrics=org.apache.kafka. 7",
+		})
 }
 
 func TestAlterConfigs_CFGAPI_08_10_11_13_both_forms(t *testing.T) {
@@ -268,18 +251,23 @@ func TestAlterConfigs_CFGAPI_08_10_11_13_both_forms(t *testing.T) {
 	topicSettings := func() map[string]string {
 		return b.node.Image().Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "t"})
 	}
+
 	for v := int16(0); v <= 1; v++ {
 		req := alterRequest(metadata.ResourceTopic, "t", metadata.ConfigSet, "retention.ms", "55")
 		req.ValidateOnly = true
-		wantCode(t, "validated", ask[*kmsg.IncrementalAlterConfigsResponse](b, v, req).Resources[0].ErrorCode, 0)
-		bad := ask[*kmsg.IncrementalAlterConfigsResponse](b, v, alterRequest(metadata.ResourceTopic, "t", metadata.ConfigSet,
-			"segment.ms", "5", "retention.ms", "never")).Resources[0]
-		wantCode(t, "bad", bad.ErrorCode, kerr.InvalidConfig.Code)
-		wantText(t, "bad", bad.ErrorMessage, "Invalid value never for configuration retention.ms: Not a number of type LONG")
+		what := fmt.Sprintf("IncrementalAlterConfigs v%d", v)
+		validated := ask[*kmsg.IncrementalAlterConfigsResponse](b, v, req).Resources[0]
+		expect.ErrorCode(t, what+", validate only", validated.ErrorCode, nil)
+
+		req = alterRequest(metadata.ResourceTopic, "t", metadata.ConfigSet, "segment.ms", "5", "retention.ms", "never")
+		invalid := ask[*kmsg.IncrementalAlterConfigsResponse](b, v, req).Resources[0]
+		expect.ErrorCode(t, what+" with an invalid value", invalid.ErrorCode, kerr.InvalidConfig)
+		expect.Equal(t, what+": error message", invalid.ErrorMessage,
+			new("Invalid value never for configuration retention.ms: Not a number of type LONG"))
 	}
-	if got := topicSettings(); len(got) != 1 || got["retention.ms"] != "1000" {
-		t.Errorf("%v", got)
-	}
+	expect.Equal(t, "configs after validated and rejected changes", topicSettings(),
+		map[string]string{"retention.ms": "1000"})
+
 	for v := int16(0); v <= 2; v++ {
 		req := kmsg.NewPtrAlterConfigsRequest()
 		row := kmsg.NewAlterConfigsRequestResource()
@@ -291,11 +279,11 @@ func TestAlterConfigs_CFGAPI_08_10_11_13_both_forms(t *testing.T) {
 		missing.ResourceName = "missing"
 		req.Resources = append(req.Resources, row, missing)
 		rows := ask[*kmsg.AlterConfigsResponse](b, v, req).Resources
-		wantCode(t, "replace", rows[0].ErrorCode, 0)
-		wantCode(t, "missing", rows[1].ErrorCode, kerr.UnknownTopicOrPartition.Code)
-		if got := topicSettings(); len(got) != 1 || got["segment.ms"] != fmt.Sprint(888+v) {
-			t.Errorf("v%d: %v", v, got)
-		}
+
+		what := fmt.Sprintf("AlterConfigs v%d", v)
+		expect.ErrorCode(t, what+" of a topic", rows[0].ErrorCode, nil)
+		expect.ErrorCode(t, what+" of a missing topic", rows[1].ErrorCode, kerr.UnknownTopicOrPartition)
+		expect.Equal(t, "configs after "+what, topicSettings(), map[string]string{"segment.ms": fmt.Sprint(888 + v)})
 	}
 }
 
@@ -314,10 +302,8 @@ func TestAlterConfigs_CFGAPI_11_rows_keep_the_order_of_the_request(t *testing.T)
 	for _, row := range ask[*kmsg.IncrementalAlterConfigsResponse](b, 1, req).Resources {
 		codes = append(codes, row.ErrorCode)
 	}
-	if !slices.Equal(codes, []int16{kerr.InvalidRequest.Code, kerr.UnknownTopicOrPartition.Code, kerr.InvalidRequest.Code,
-		0}) {
-		t.Errorf("%v", codes)
-	}
+	expect.Equal(t, "error codes of the resources", codes,
+		[]int16{kerr.InvalidRequest.Code, kerr.UnknownTopicOrPartition.Code, kerr.InvalidRequest.Code, 0})
 }
 
 func TestAlterConfigs_CFGAPI_19_loggers(t *testing.T) {
@@ -325,33 +311,34 @@ func TestAlterConfigs_CFGAPI_19_loggers(t *testing.T) {
 	for _, c := range []struct {
 		node, logger, level string
 		op                  metadata.ConfigOp
-		code                int16
+		code                *kerr.Error
 		text                string
 	}{
-		{"1", "nosuch", "INFO", metadata.ConfigSet, kerr.InvalidConfig.Code, "Logger nosuch does not exist!"},
-		{"1", "root", "LOUD", metadata.ConfigSet, kerr.InvalidConfig.Code,
+		{"1", "nosuch", "INFO", metadata.ConfigSet, kerr.InvalidConfig, "Logger nosuch does not exist!"},
+		{"1", "root", "LOUD", metadata.ConfigSet, kerr.InvalidConfig,
 			"Cannot set the log level of root to LOUD as it is not a supported log level. Valid log levels are DEBUG, ERROR, " +
 				"FATAL, INFO, TRACE, WARN"},
-		{"1", "root", "INFO", metadata.ConfigDelete, kerr.InvalidRequest.Code,
+		{"1", "root", "INFO", metadata.ConfigDelete, kerr.InvalidRequest,
 			"Removing the log level of the root logger is not allowed"},
-		{"1", "root", "INFO", metadata.ConfigAppend, kerr.InvalidRequest.Code,
+		{"1", "root", "INFO", metadata.ConfigAppend, kerr.InvalidRequest,
 			"APPEND operation is not allowed for the BROKER_LOGGER resource"},
-		{"9", "root", "INFO", metadata.ConfigSet, kerr.InvalidRequest.Code, "Unexpected node id. Expected 1, but received 9"},
-		{"x", "root", "INFO", metadata.ConfigSet, kerr.InvalidRequest.Code, "Node id must be an integer, but it is: x"},
+		{"9", "root", "INFO", metadata.ConfigSet, kerr.InvalidRequest, "Unexpected node id. Expected 1, but received 9"},
+		{"x", "root", "INFO", metadata.ConfigSet, kerr.InvalidRequest, "Node id must be an integer, but it is: x"},
 	} {
 		row := ask[*kmsg.IncrementalAlterConfigsResponse](b, 1,
 			alterRequest(metadata.ResourceBrokerLogger, c.node, c.op, c.logger, c.level)).Resources[0]
-		wantCode(t, c.text, row.ErrorCode, c.code)
-		wantText(t, c.node, row.ErrorMessage, c.text)
+		what := fmt.Sprintf("operation %d with level %s on logger %s of node %s", c.op, c.level, c.logger, c.node)
+		expect.ErrorCode(t, what, row.ErrorCode, c.code)
+		expect.Equal(t, what+": error message", row.ErrorMessage, &c.text)
 	}
-	levels := func(want ...string) {
+
+	levels := func(root, storage string) {
 		t.Helper()
-		got := b.describe(metadata.ResourceBrokerLogger, "1")
-		if len(got) != 2 || got["root"] != want[0]+" from 6" || got["storage"] != want[1]+" from 6" {
-			t.Errorf("%v, want %v", got, want)
-		}
+		want := map[string]string{"root": root + " from 6", "storage": storage + " from 6"}
+		expect.Equal(t, "log levels", b.describe(metadata.ResourceBrokerLogger, "1"), want)
 	}
-	alter := func(code int16, validateOnly bool, changes ...string) { // changes are "logger=LEVEL", or "logger" to delete
+	// The changes are "logger=LEVEL", or "logger" to delete its level.
+	alter := func(code *kerr.Error, validateOnly bool, changes ...string) {
 		t.Helper()
 		req := alterRequest(metadata.ResourceBrokerLogger, "1", metadata.ConfigSet, "", "")
 		req.ValidateOnly, req.Resources[0].Configs = validateOnly, nil
@@ -364,28 +351,27 @@ func TestAlterConfigs_CFGAPI_19_loggers(t *testing.T) {
 			}
 			req.Resources[0].Configs = append(req.Resources[0].Configs, c)
 		}
-		wantCode(t, strings.Join(changes, " "), ask[*kmsg.IncrementalAlterConfigsResponse](b, 1, req).Resources[0].ErrorCode,
-			code)
+		row := ask[*kmsg.IncrementalAlterConfigsResponse](b, 1, req).Resources[0]
+		expect.ErrorCode(t, fmt.Sprintf("change of the log levels %q", changes), row.ErrorCode, code)
 	}
+
 	levels("INFO", "INFO")
-	alter(0, true, "root=DEBUG", "storage=ERROR")
+	alter(nil, true, "root=DEBUG", "storage=ERROR")
 	levels("INFO", "INFO")
-	alter(kerr.InvalidConfig.Code, false, "root=DEBUG", "nosuch=ERROR")
-	alter(kerr.InvalidRequest.Code, false, "root=DEBUG", "root=ERROR")
+	alter(kerr.InvalidConfig, false, "root=DEBUG", "nosuch=ERROR")
+	alter(kerr.InvalidRequest, false, "root=DEBUG", "root=ERROR")
 	levels("INFO", "INFO")
-	alter(0, false, "storage=FATAL")
+	alter(nil, false, "storage=FATAL")
 	levels("INFO", "FATAL")
-	alter(0, false, "root=WARN")
+	alter(nil, false, "root=WARN")
 	levels("WARN", "FATAL")
-	alter(0, false, "storage")
+	alter(nil, false, "storage")
 	levels("WARN", "WARN")
-	alter(0, false, "storage")
-	alter(0, false, "root=TRACE")
+	alter(nil, false, "storage")
+	alter(nil, false, "root=TRACE")
 	levels("TRACE", "TRACE")
-	if got := b.describe(metadata.ResourceBrokerLogger, "1", "storage", "nosuch"); len(got) != 1 ||
-		got["storage"] != "TRACE from 6" {
-		t.Errorf("one logger: %v", got)
-	}
+	expect.Equal(t, "log levels of a known and an unknown logger",
+		b.describe(metadata.ResourceBrokerLogger, "1", "storage", "nosuch"), map[string]string{"storage": "TRACE from 6"})
 }
 
 // AlterConfigs, which replaces all configs, doesn't work for loggers.
@@ -398,11 +384,9 @@ func TestAlterConfigs_CFGAPI_19_loggers_are_altered_incrementally_only(t *testin
 	res.Configs = []kmsg.AlterConfigsRequestResourceConfig{{Name: "root", Value: &level}}
 	req.Resources = append(req.Resources, res)
 	row := ask[*kmsg.AlterConfigsResponse](b, 2, req).Resources[0]
-	wantCode(t, "replace", row.ErrorCode, kerr.InvalidRequest.Code)
-	wantText(t, "replace", row.ErrorMessage, "Unknown resource type 8")
-	if got := b.describe(metadata.ResourceBrokerLogger, "1"); got["root"] != "INFO from 6" {
-		t.Errorf("%v", got)
-	}
+	expect.ErrorCode(t, "AlterConfigs of a logger", row.ErrorCode, kerr.InvalidRequest)
+	expect.Equal(t, "error message", row.ErrorMessage, new("Unknown resource type 8"))
+	expect.Equal(t, "level of the root logger", b.describe(metadata.ResourceBrokerLogger, "1")["root"], "INFO from 6")
 }
 
 func TestListConfigResources_CFGAPI_20(t *testing.T) {
@@ -429,14 +413,13 @@ func TestListConfigResources_CFGAPI_20(t *testing.T) {
 			}
 			got = append(got, row.Name, row.Type)
 		}
-		if fmt.Sprint(got) != c.want {
-			t.Errorf("v%d %v: %v, want %s", c.version, c.types, got, c.want)
-		}
+		expect.Equal(t, fmt.Sprintf("v%d: names and types of the resources for %v", c.version, c.types), fmt.Sprint(got),
+			c.want)
 	}
+
 	req := kmsg.NewPtrListConfigResourcesRequest()
 	req.ResourceTypes = []int8{2, 77}
-	if resp := ask[*kmsg.ListConfigResourcesResponse](b, 1, req); resp.ErrorCode != kerr.UnsupportedVersion.Code ||
-		len(resp.ConfigResources) != 0 {
-		t.Errorf("%+v", resp)
-	}
+	resp := ask[*kmsg.ListConfigResourcesResponse](b, 1, req)
+	expect.ErrorCode(t, "ListConfigResources with an unknown type", resp.ErrorCode, kerr.UnsupportedVersion)
+	expect.Equal(t, "its resources", resp.ConfigResources, nil, cmpopts.EquateEmpty())
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -18,6 +19,7 @@ import (
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage"
@@ -163,22 +165,19 @@ func send[R kmsg.Response](c *client, version int16, req kmsg.Request) waiting[R
 // get reads the response. It also returns the time since the request was sent.
 func (w waiting[R]) get() (R, time.Duration) {
 	w.c.t.Helper()
+	what := fmt.Sprintf("response to %s v%d", kmsg.NameForKey(w.req.Key()), w.req.GetVersion())
 	body := w.c.frame()
-	if id := int32(binary.BigEndian.Uint32(body)); id != w.id {
-		w.c.t.Fatalf("the answer to %d, want %d", id, w.id)
-	}
+	expect.RequireEqual(w.c.t, what+": correlation ID", int32(binary.BigEndian.Uint32(body)), w.id)
 	body = body[4:]
 	if w.req.IsFlexible() && w.req.Key() != int16(kmsg.ApiVersions) {
-		body = body[1:]
+		body = body[1:] // the header's tags
 	}
+
 	resp := w.req.ResponseKind()
 	resp.SetVersion(w.req.GetVersion())
-	if err := resp.ReadFrom(body); err != nil {
-		w.c.t.Fatalf("%T v%d: %v", resp, w.req.GetVersion(), err)
-	}
+	expect.RequireNoError(w.c.t, "decoding the "+what, resp.ReadFrom(body))
 	if again := resp.AppendTo(nil); !bytes.Equal(again, body) {
-		// The response must have exactly the bytes that kmsg writes.
-		w.c.t.Errorf("%T v%d: the answer is\n%x\nkmsg has\n%x", resp, w.req.GetVersion(), body, again)
+		w.c.t.Errorf("%s: got the bytes\n%x\nwant those that kmsg writes\n%x", what, body, again)
 	}
 	return resp.(R), time.Since(w.sent)
 }
@@ -193,21 +192,21 @@ func do[R kmsg.Response](c *client, version int16, req kmsg.Request) R {
 func (c *client) frame() []byte {
 	c.t.Helper()
 	var size [4]byte
-	if _, err := io.ReadFull(c.conn, size[:]); err != nil {
-		c.t.Fatal("no answer: ", err)
-	}
+	_, err := io.ReadFull(c.conn, size[:])
+	expect.RequireNoError(c.t, "reading the size of the next response", err)
 	body := make([]byte, binary.BigEndian.Uint32(size[:]))
-	if _, err := io.ReadFull(c.conn, body); err != nil {
-		c.t.Fatal(err)
-	}
+	_, err = io.ReadFull(c.conn, body)
+	expect.RequireNoError(c.t, "reading the next response", err)
 	return body
 }
 
-// closed fails the test unless the broker closes the connection without sending another byte.
-func (c *client) closed() {
+// wantClosed fails the test unless the broker closes the connection without sending another byte.
+func (c *client) wantClosed(after string) {
 	c.t.Helper()
-	if n, err := c.conn.Read(make([]byte, 1)); n != 0 || !(errors.Is(err, io.EOF) || errors.Is(err, io.ErrClosedPipe)) {
-		c.t.Errorf("%d bytes, %v; want the end of the connection", n, err)
+	n, err := c.conn.Read(make([]byte, 1))
+	closed := errors.Is(err, io.EOF) || errors.Is(err, io.ErrClosedPipe)
+	if n != 0 || !closed {
+		c.t.Errorf("read after %s: got %d bytes and the error %v, want a closed connection", after, n, err)
 	}
 }
 
@@ -216,7 +215,7 @@ func (c *client) wantNoResponse(d time.Duration) {
 	c.t.Helper()
 	_ = c.conn.SetReadDeadline(time.Now().Add(d))
 	if n, err := c.conn.Read(make([]byte, 1)); n != 0 || err == nil {
-		c.t.Fatalf("%d bytes, %v; want silence", n, err)
+		c.t.Fatalf("got a response, want none within %v", d)
 	}
 	_ = c.conn.SetReadDeadline(time.Time{})
 }
@@ -228,7 +227,7 @@ func (b *dataBroker) create(name string, partitions int32, settings ...string) m
 	req.TimeoutMillis = 5000
 	req.Topics = append(req.Topics, newTopicRow(name, partitions, settings...))
 	row := do[*kmsg.CreateTopicsResponse](b.client, 7, req).Topics[0]
-	wantCode(b.t, "create "+name, row.ErrorCode, 0)
+	expect.ErrorCode(b.t, "creation of topic "+name, row.ErrorCode, nil)
 	return row.TopicID
 }
 
@@ -237,7 +236,8 @@ func (b *dataBroker) delete(name string) {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.TimeoutMillis = 5000
 	req.TopicNames = []string{name}
-	wantCode(b.t, "delete "+name, do[*kmsg.DeleteTopicsResponse](b.client, 5, req).Topics[0].ErrorCode, 0)
+	expect.ErrorCode(b.t, "deletion of topic "+name, do[*kmsg.DeleteTopicsResponse](b.client, 5, req).Topics[0].ErrorCode,
+		nil)
 }
 
 // fill appends one batch for each size. The batch has one record with a value of this many bytes.
@@ -311,9 +311,9 @@ func produceTopicOf(topic string, partition int32, records []byte) kmsg.ProduceR
 func (c *client) produced(version int16, topic string, records []byte) kmsg.ProduceResponseTopicPartition {
 	c.t.Helper()
 	resp := do[*kmsg.ProduceResponse](c, version, produceOf(topic, records))
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Topic != topic {
-		c.t.Fatalf("rows %+v", resp.Topics)
-	}
+	expect.RequireEqual(c.t, "topics in the Produce response", len(resp.Topics), 1)
+	expect.RequireEqual(c.t, "topic in the Produce response", resp.Topics[0].Topic, topic)
+	expect.RequireEqual(c.t, "partitions in the Produce response", len(resp.Topics[0].Partitions), 1)
 	return resp.Topics[0].Partitions[0]
 }
 
@@ -348,19 +348,29 @@ func (c *client) fetched(version int16, req *kmsg.FetchRequest) kmsg.FetchRespon
 	c.t.Helper()
 	resp := do[*kmsg.FetchResponse](c, version, req)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		c.t.Fatalf("error %d, rows %+v", resp.ErrorCode, resp.Topics)
+		c.t.Fatalf("Fetch v%d: got error code %d and the topics %+v, want one partition", version, resp.ErrorCode,
+			resp.Topics)
 	}
 	return resp.Topics[0].Partitions[0]
+}
+
+// firstBatch checks that records start with a complete batch whose CRC is valid, and returns its header.
+func firstBatch(t testing.TB, what string, records []byte) batch.Header {
+	t.Helper()
+	h, err := batch.ParseHeader(records)
+	expect.RequireNoError(t, what+": parsing the header", err)
+	if h.Size() > len(records) {
+		t.Fatalf("%s: got %d bytes, want the %d that the header declares", what, len(records), h.Size())
+	}
+	expect.RequireEqual(t, what+": the CRC is valid", batch.ValidCRC(records[:h.Size()]), true)
+	return h
 }
 
 // batches returns the base offsets of the batches in records. All batches must be complete.
 func batches(t testing.TB, records []byte) (offsets []int64) {
 	t.Helper()
 	for len(records) > 0 {
-		h, err := batch.ParseHeader(records)
-		if err != nil || h.Size() > len(records) || !batch.ValidCRC(records[:h.Size()]) {
-			t.Fatalf("after %d batches comes no whole one: %v", len(offsets), err)
-		}
+		h := firstBatch(t, fmt.Sprintf("batch %d of the records", len(offsets)), records)
 		offsets = append(offsets, h.BaseOffset)
 		records = records[h.Size():]
 	}

@@ -1,12 +1,13 @@
 package handlers
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -21,8 +22,9 @@ func (r *replicaClient) startsAt(start int64, topics ...kmsg.FetchRequestTopic) 
 		}
 	}
 	r.epoch++
-	if resp := do[*kmsg.FetchResponse](r.client, 18, req); resp.ErrorCode != 0 {
-		r.t.Fatal(resp.ErrorCode)
+	resp := do[*kmsg.FetchResponse](r.client, 18, req)
+	if !expect.ErrorCode(r.t, fmt.Sprintf("follower's fetch with log start offset %d", start), resp.ErrorCode, nil) {
+		r.t.FailNow()
 	}
 }
 
@@ -37,57 +39,50 @@ func wantDeletion(t *testing.T, w waiting[*kmsg.DeleteRecordsResponse], code *ke
 	after time.Duration) {
 	t.Helper()
 	resp, took := w.get()
-	row, want := resp.Topics[0].Partitions[0], int16(0)
-	if code != nil {
-		want = code.Code
-	}
-	if row.ErrorCode != want || row.LowWatermark != low || took != after {
-		t.Errorf("error %d, low watermark %d after %v; want %d, %d after %v", row.ErrorCode, row.LowWatermark, took, want,
-			low, after)
-	}
+	row := resp.Topics[0].Partitions[0]
+	expect.ErrorCode(t, "DeleteRecords", row.ErrorCode, code)
+	expect.Equal(t, "low watermark", row.LowWatermark, low)
+	expect.Equal(t, "response time of DeleteRecords", took, after)
 }
 
 // With more than one replica, the response waits until the logs of all live replicas start at the requested offset, or
 // until the timeout expires.
 func TestDeleteRecords_DREC_06_waits_for_the_other_replicas(t *testing.T) {
 	for name, test := range map[string]func(t *testing.T, b *dataBroker, r *replicaClient, at kmsg.FetchRequestTopic){
-		"until they begin there": func(t *testing.T, b *dataBroker, r *replicaClient, at kmsg.FetchRequestTopic) {
+		"until their logs start there": func(t *testing.T, b *dataBroker, r *replicaClient, at kmsg.FetchRequestTopic) {
 			w := r.fetches(5 * time.Second)
 			time.Sleep(time.Second)
 			d := deletion(b, 2, 30_000)
-			wantReplica(t, "the follower is told", w, "0:[] hw 3 ", time.Second)
+			wantReplica(t, "a new log start offset", w, "0:[] hw 3 ", time.Second)
 			time.Sleep(time.Second)
 			r.startsAt(1, at)
 			time.Sleep(1013 * time.Millisecond) // avoid the times at which the leader checks the partition anyway
 			r.startsAt(2, at)
 			wantDeletion(t, d, nil, 2, 2013*time.Millisecond)
 		},
-		"until they begin there, the high watermark being asked for": func(t *testing.T, b *dataBroker, r *replicaClient,
+		"until their logs start at the high watermark": func(t *testing.T, b *dataBroker, r *replicaClient,
 			at kmsg.FetchRequestTopic) {
 			d := deletion(b, -1, 30_000)
 			time.Sleep(time.Second)
 			r.startsAt(3, at)
 			wantDeletion(t, d, nil, 3, time.Second)
 		},
-		"not where they do already": func(t *testing.T, b *dataBroker, r *replicaClient, at kmsg.FetchRequestTopic) {
+		"not if their logs already start there": func(t *testing.T, b *dataBroker, r *replicaClient,
+			at kmsg.FetchRequestTopic) {
 			wantDeletion(t, deletion(b, 2, 0), kerr.RequestTimedOut, 0, 0)
 			r.startsAt(2, at)
 			wantDeletion(t, deletion(b, 1, 0), nil, 2, 0)
 			wantDeletion(t, deletion(b, 2, 0), nil, 2, 0)
 		},
-		"until the time is over": func(t *testing.T, b *dataBroker, r *replicaClient, at kmsg.FetchRequestTopic) {
+		"until the timeout": func(t *testing.T, b *dataBroker, r *replicaClient, at kmsg.FetchRequestTopic) {
 			d := deletion(b, 2, 3000)
 			time.Sleep(time.Second)
 			r.startsAt(1, at)
 			wantDeletion(t, d, kerr.RequestTimedOut, 1, 3*time.Second)
-			p, err := b.node.Partition("t", 0)
-			testkit.Check(t, err)
-			if start, _, _ := p.Offsets(); start != 2 {
-				t.Errorf("the log starts at %d", start)
-			}
+			expect.Equal(t, "log start offset after the timeout", logStart(t, b.node, "t", 0), 2)
 			r.startsAt(2, at) // no request waits for this any more
 		},
-		"until whoever is late is fenced": func(t *testing.T, b *dataBroker, _ *replicaClient, _ kmsg.FetchRequestTopic) {
+		"until the slow replica is fenced": func(t *testing.T, b *dataBroker, _ *replicaClient, _ kmsg.FetchRequestTopic) {
 			d := deletion(b, 2, 30_000)
 			time.Sleep(time.Second)
 			b.change(func(img *metadata.Image) []metadata.Record {
@@ -97,13 +92,13 @@ func TestDeleteRecords_DREC_06_waits_for_the_other_replicas(t *testing.T) {
 			})
 			wantDeletion(t, d, nil, 2, time.Second)
 		},
-		"until another leads": func(t *testing.T, b *dataBroker, _ *replicaClient, _ kmsg.FetchRequestTopic) {
+		"until another broker leads": func(t *testing.T, b *dataBroker, _ *replicaClient, _ kmsg.FetchRequestTopic) {
 			d := deletion(b, 2, 30_000)
 			time.Sleep(time.Second)
 			b.leadElsewhere("t", 0)
 			wantDeletion(t, d, kerr.NotLeaderForPartition, -1, time.Second)
 		},
-		"until the client goes": func(t *testing.T, b *dataBroker, r *replicaClient, at kmsg.FetchRequestTopic) {
+		"until the client disconnects": func(t *testing.T, b *dataBroker, r *replicaClient, at kmsg.FetchRequestTopic) {
 			deletion(b, 2, 30_000)
 			synctest.Wait()
 			_ = b.client.conn.Close()
@@ -133,6 +128,7 @@ func TestDeleteRecords_DREC_06_rows_wait_for_each_other(t *testing.T) {
 		b.fill("t", 1, 1)
 		at := []kmsg.FetchRequestTopic{byID(fetchTopicOf("t", 0, 1), id), byID(fetchTopicOf("t", 1, 1), id)}
 		r, _ := b.follower(at...)
+
 		req := deleteRecordsRequest("t", 0, 1)
 		req.TimeoutMillis = 5000
 		for _, more := range []*kmsg.DeleteRecordsRequest{deleteRecordsRequest("t", 1, -1),
@@ -142,15 +138,20 @@ func TestDeleteRecords_DREC_06_rows_wait_for_each_other(t *testing.T) {
 		w := send[*kmsg.DeleteRecordsResponse](b.client, 2, req)
 		time.Sleep(time.Second)
 		r.startsAt(1, at[1])
+
 		resp, took := w.get()
+		expect.Equal(t, "response time", took, 5*time.Second)
 		rows := append(resp.Topics[0].Partitions, resp.Topics[1].Partitions...)
 		for i, want := range []struct {
-			code int16
-			low  int64
-		}{{kerr.RequestTimedOut.Code, 0}, {0, 1}, {0, 1}, {kerr.UnknownTopicOrPartition.Code, -1}} {
-			if rows[i].ErrorCode != want.code || rows[i].LowWatermark != want.low || took != 5*time.Second {
-				t.Errorf("row %d: %+v after %v", i, rows[i], took)
-			}
+			partition string
+			code      *kerr.Error
+			low       int64
+		}{
+			{"t-0", kerr.RequestTimedOut, 0}, {"t-1", nil, 1}, {"alone-0", nil, 1},
+			{"alone-3", kerr.UnknownTopicOrPartition, -1},
+		} {
+			expect.ErrorCode(t, "DeleteRecords of "+want.partition, rows[i].ErrorCode, want.code)
+			expect.Equal(t, "low watermark of "+want.partition, rows[i].LowWatermark, want.low)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -26,11 +27,7 @@ func TestErrors_TXN_23_PROD_27_what_the_layers_below_say_has_its_code(t *testing
 		{quorum.ErrControllerMoved, kerr.RequestTimedOut},
 		{quorum.ErrNoController, kerr.RequestTimedOut},
 	} {
-		if got := h.code(fmt.Errorf("partition 3: %w", c.err)); got != c.want.Code {
-			t.Errorf("%v: %d, want %v", c.err, got, c.want)
-		}
+		expect.ErrorCode(t, fmt.Sprintf("the wrapped error %q", c.err), h.code(fmt.Errorf("partition 3: %w", c.err)), c.want)
 	}
-	if got := h.code(nil); got != 0 {
-		t.Errorf("no error: %d", got)
-	}
+	expect.ErrorCode(t, "no error", h.code(nil), nil)
 }

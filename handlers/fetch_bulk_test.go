@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/base/yield"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -24,8 +25,6 @@ func TestFetch_only_many_old_records_from_memory_are_bulk(t *testing.T) {
 			rows[i].read.OlderSegment = c.old
 			rows[i].read.Records.Chunks = []vfs.Chunk{c.chunk}
 		}
-		if got := isBulk(rows); got != c.want {
-			t.Errorf("%s: %t", name, got)
-		}
+		expect.Equal(t, "isBulk of records ("+name+")", isBulk(rows), c.want)
 	}
 }

@@ -1,26 +1,26 @@
 package handlers
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // wantFetchError checks an error entry (FETCH-14).
-func wantFetchError(t testing.TB, what string, row kmsg.FetchResponseTopicPartition, code int16) {
+func wantFetchError(t testing.TB, what string, row kmsg.FetchResponseTopicPartition, code *kerr.Error) {
 	t.Helper()
-	if row.ErrorCode != code || row.HighWatermark != -1 || row.LastStableOffset != -1 || row.LogStartOffset != -1 ||
-		len(row.RecordBatches) != 0 || row.RecordBatches == nil {
-		t.Errorf("%s: error %d with %d, %d, %d and %d bytes of records (null: %v); want error %d, -1, -1, -1 and none",
-			what, row.ErrorCode, row.HighWatermark, row.LastStableOffset, row.LogStartOffset, len(row.RecordBatches),
-			row.RecordBatches == nil, code)
-	}
+	expect.ErrorCode(t, what, row.ErrorCode, code)
+	expect.Equal(t, what+": high watermark", row.HighWatermark, -1)
+	expect.Equal(t, what+": last stable offset", row.LastStableOffset, -1)
+	expect.Equal(t, what+": log start offset", row.LogStartOffset, -1)
+	expect.Equal(t, what+": records", row.RecordBatches, []byte{})
 }
 
 func TestFetch_FETCH_13_14_22_24_31_errors_affect_only_their_partition(t *testing.T) {
@@ -56,24 +56,24 @@ func TestFetch_FETCH_13_14_22_24_31_errors_affect_only_their_partition(t *testin
 				}
 				req := fetchOf(0, c.topic, fetchTopicOf("t", 1, 0))
 				resp := do[*kmsg.FetchResponse](b.client, v, req)
-				n := 0
+
+				what := fmt.Sprintf("Fetch v%d, %s", v, name)
+				expect.ErrorCode(t, what+": the whole request", resp.ErrorCode, nil)
+				partitions := 0
 				for _, topic := range resp.Topics {
 					for _, got := range topic.Partitions {
-						n++
-						if topic.Topic == c.topic.Topic && got.Partition == c.topic.Partitions[0].Partition {
-							if c.code != nil {
-								wantFetchError(t, name, got, c.code.Code)
-							} else {
-								wantCode(t, name, got.ErrorCode, 0)
-							}
-						} else {
-							wantCode(t, name+": the partition beside it", got.ErrorCode, 0)
+						partitions++
+						switch {
+						case topic.Topic != c.topic.Topic || got.Partition != c.topic.Partitions[0].Partition:
+							expect.ErrorCode(t, what+": the other partition", got.ErrorCode, nil)
+						case c.code == nil:
+							expect.ErrorCode(t, what, got.ErrorCode, nil)
+						default:
+							wantFetchError(t, what, got, c.code)
 						}
 					}
 				}
-				if n != 2 || resp.ErrorCode != 0 {
-					t.Errorf("%s: %d rows, error %d", name, n, resp.ErrorCode)
-				}
+				expect.Equal(t, what+": partitions", partitions, 2)
 			}
 		}
 	})
@@ -82,23 +82,28 @@ func TestFetch_FETCH_13_14_22_24_31_errors_affect_only_their_partition(t *testin
 func TestFetch_FETCH_24_25_fenced_and_moved_name_the_leader_from_v16_on(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
-		for _, err := range []error{replica.ErrNotLeader, replica.ErrFencedLeaderEpoch} {
+		for err, code := range map[error]*kerr.Error{
+			replica.ErrNotLeader:         kerr.NotLeaderForPartition,
+			replica.ErrFencedLeaderEpoch: kerr.FencedLeaderEpoch,
+		} {
 			b.faults.broken("t", 0, err)
 			for v := int16(9); v <= fetchMax; v++ {
 				resp := do[*kmsg.FetchResponse](b.client, v, fetchOf(5000, byID(fetchTopicOf("t", 0, 0), id)))
 				row := resp.Topics[0].Partitions[0]
-				wantFetchError(t, fmt.Sprint("v", v), row, b.h.code(err))
+				what := fmt.Sprintf("Fetch v%d with %s", v, code.Message)
+				wantFetchError(t, what, row, code)
+
 				// NOT_LEADER_OR_FOLLOWER has no current leader: this broker knows no other one, and the client would retry
 				// immediately.
-				named := v >= 16 && errors.Is(err, replica.ErrFencedLeaderEpoch)
-				switch {
-				case !named && (row.CurrentLeader.LeaderID != -1 || len(resp.Brokers) != 0):
-					t.Errorf("v%d names a leader: %+v", v, row.CurrentLeader)
-				case named && (row.CurrentLeader.LeaderID != 1 || row.CurrentLeader.LeaderEpoch != 0 || len(resp.Brokers) != 1 ||
-					resp.Brokers[0].NodeID != 1 ||
-					resp.Brokers[0].Host != "host-of-PLAINTEXT" || resp.Brokers[0].Port != 9001 || *resp.Brokers[0].Rack != "r1"):
-					t.Errorf("v%d: leader %+v, brokers %+v", v, row.CurrentLeader, resp.Brokers)
+				if v < 16 || code == kerr.NotLeaderForPartition {
+					expect.Equal(t, what+": current leader", row.CurrentLeader.LeaderID, -1)
+					expect.Equal(t, what+": node endpoints", resp.Brokers, nil, cmpopts.EquateEmpty())
+					continue
 				}
+				expect.Equal(t, what+": current leader", row.CurrentLeader.LeaderID, 1)
+				expect.Equal(t, what+": current leader epoch", row.CurrentLeader.LeaderEpoch, 0)
+				expect.Equal(t, what+": node endpoints", resp.Brokers,
+					[]kmsg.FetchResponseBroker{{NodeID: 1, Host: "host-of-PLAINTEXT", Port: 9001, Rack: new("r1")}})
 			}
 		}
 	})
@@ -112,16 +117,20 @@ func TestFetch_FETCH_23_META_14_topic_ids(t *testing.T) {
 		b.fill("t", 0, 10)
 		for name, c := range map[string]struct {
 			id   metadata.TopicID
-			code int16
-		}{"living": {id, 0}, "deleted": {old, kerr.UnknownTopicID.Code},
-			"nobody's": {metadata.TopicID{1}, kerr.UnknownTopicID.Code},
-			"zero":     {metadata.TopicID{}, kerr.UnknownTopicID.Code}} {
+			code *kerr.Error
+		}{
+			"current": {id, nil},
+			"deleted": {old, kerr.UnknownTopicID},
+			"unknown": {metadata.TopicID{1}, kerr.UnknownTopicID},
+			"zero":    {metadata.TopicID{}, kerr.UnknownTopicID},
+		} {
 			for _, v := range []int16{13, 18} {
 				resp := do[*kmsg.FetchResponse](b.client, v, fetchOf(0, byID(fetchTopicOf("", 0, 0), c.id)))
-				if row := resp.Topics[0].Partitions[0]; resp.Topics[0].TopicID != c.id || row.ErrorCode != c.code ||
-					(len(row.RecordBatches) > 0) != (c.code == 0) {
-					t.Errorf("v%d %s: %+v", v, name, row)
-				}
+				row := resp.Topics[0].Partitions[0]
+				what := fmt.Sprintf("Fetch v%d with the %s topic ID", v, name)
+				expect.ErrorCode(t, what, row.ErrorCode, c.code)
+				expect.Equal(t, what+": topic ID", resp.Topics[0].TopicID, c.id)
+				expect.Equal(t, what+" has records", len(row.RecordBatches) > 0, c.code == nil)
 			}
 		}
 	})
@@ -135,14 +144,17 @@ func TestFetch_FETCH_29_diverging_epoch(t *testing.T) {
 		req.Topics[0].Partitions[0].LastFetchedEpoch = 0
 		resp, took := send[*kmsg.FetchResponse](b.client, 12, req).get()
 		row := resp.Topics[0].Partitions[0]
-		if row.ErrorCode != 0 || row.DivergingEpoch.Epoch != 0 || row.DivergingEpoch.EndOffset != 2 ||
-			len(row.RecordBatches) != 0 || row.HighWatermark != 2 || took != 0 {
-			t.Errorf("after %v %+v", took, row)
-		}
+		expect.ErrorCode(t, "Fetch beyond the end of epoch 0", row.ErrorCode, nil)
+		expect.Equal(t, "diverging epoch", row.DivergingEpoch.Epoch, 0)
+		expect.Equal(t, "end offset of the diverging epoch", row.DivergingEpoch.EndOffset, 2)
+		expect.Equal(t, "record bytes", len(row.RecordBatches), 0)
+		expect.Equal(t, "high watermark", row.HighWatermark, 2)
+		expect.Equal(t, "response time", took, 0)
+
 		req.Topics[0].Partitions[0].FetchOffset = 1
-		if row = b.client.fetched(12, req); row.DivergingEpoch.EndOffset != -1 || len(row.RecordBatches) == 0 {
-			t.Errorf("a history that fits: %+v", row)
-		}
+		row = b.client.fetched(12, req)
+		expect.Equal(t, "end offset of the diverging epoch for a matching log", row.DivergingEpoch.EndOffset, -1)
+		expect.Equal(t, "base offsets for a matching log", batches(t, row.RecordBatches), []int64{1})
 	})
 }
 
@@ -157,7 +169,7 @@ func TestFetch_FETCH_31_a_client_with_a_replica_id(t *testing.T) {
 			if v >= 15 {
 				req.ReplicaState.ID, req.ReplicaID = 5, -1
 			}
-			wantFetchError(t, fmt.Sprint("v", v), c.fetched(v, req), kerr.NotLeaderForPartition.Code)
+			wantFetchError(t, fmt.Sprintf("Fetch v%d", v), c.fetched(v, req), kerr.NotLeaderForPartition)
 		}
 	})
 }
@@ -166,9 +178,9 @@ func TestFetch_storage_errors_by_version(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fails("t", 0, fmt.Errorf("read: %w", storage.ErrStorage))
-		for v, code := range map[int16]int16{4: kerr.NotLeaderForPartition.Code, 5: kerr.NotLeaderForPartition.Code,
-			6: kerr.KafkaStorageError.Code, 12: kerr.KafkaStorageError.Code} {
-			wantFetchError(t, fmt.Sprint("v", v), b.client.fetched(v, fetchOf(0, fetchTopicOf("t", 0, 0))), code)
+		for v, code := range map[int16]*kerr.Error{4: kerr.NotLeaderForPartition, 5: kerr.NotLeaderForPartition,
+			6: kerr.KafkaStorageError, 12: kerr.KafkaStorageError} {
+			wantFetchError(t, fmt.Sprintf("Fetch v%d", v), b.client.fetched(v, fetchOf(0, fetchTopicOf("t", 0, 0))), code)
 		}
 	})
 }

@@ -1,12 +1,12 @@
 package handlers
 
 import (
-	"bytes"
 	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -155,13 +155,13 @@ func responseCases() []responseCase {
 			func(v int16) kmsg.FetchResponseTopicPartition {
 				return led(1, v, kerr.NotLeaderForPartition.Code, 3, 21)
 			}},
-		{"FETCH_25 led by nobody there is", fetchRow{request: ask(2), code: kerr.NotLeaderForPartition.Code},
+		{"FETCH_25 led by an unregistered broker", fetchRow{request: ask(2), code: kerr.NotLeaderForPartition.Code},
 			func(v int16) kmsg.FetchResponseTopicPartition {
 				return led(2, v, kerr.NotLeaderForPartition.Code, 4, 22)
 			}},
 		{"FETCH_25 led elsewhere, but not known", fetchRow{request: ask(9), code: kerr.NotLeaderForPartition.Code},
 			func(int16) kmsg.FetchResponseTopicPartition { return plainRow(9, kerr.NotLeaderForPartition.Code) }},
-		{"an unknown epoch names nobody", fetchRow{request: ask(0), code: kerr.UnknownLeaderEpoch.Code},
+		{"an unknown epoch names no leader", fetchRow{request: ask(0), code: kerr.UnknownLeaderEpoch.Code},
 			func(int16) kmsg.FetchResponseTopicPartition { return plainRow(0, kerr.UnknownLeaderEpoch.Code) }},
 	}
 }
@@ -169,14 +169,11 @@ func responseCases() []responseCase {
 // wantBody checks that a body has the bytes that kmsg writes, and that kmsg can read it.
 func wantBody(t *testing.T, got []byte, want *kmsg.FetchResponse) {
 	t.Helper()
-	if b := want.AppendTo(nil); !bytes.Equal(got, b) {
-		t.Errorf("v%d: the body is\n%x\nwant\n%x", want.Version, got, b)
-	}
+	expect.Equal(t, fmt.Sprintf("bytes of the Fetch v%d response", want.Version), got, want.AppendTo(nil))
+
 	read := kmsg.NewPtrFetchResponse()
 	read.Version = want.Version
-	if err := read.ReadFrom(got); err != nil {
-		t.Errorf("v%d: %v", want.Version, err)
-	}
+	expect.ErrorIs(t, fmt.Sprintf("decoding the Fetch v%d response", want.Version), read.ReadFrom(got), nil)
 }
 
 func nodeOf(id int32, rack *string) kmsg.FetchResponseBroker {

@@ -2,11 +2,11 @@ package handlers
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -26,13 +26,17 @@ func TestFetch_FETCH_03_05_06_no_limit_makes_a_reader_miss_a_batch_at_the_end_of
 				req.MaxBytes, req.Topics[0].Partitions[0].PartitionMaxBytes = 50<<20, limit
 				row := b.client.fetched(12, req)
 				got := batches(t, row.RecordBatches)
-				if len(got) == 0 || len(got) > 1 && len(row.RecordBatches) > int(limit) {
-					t.Fatalf("limit %d: from %d came %d bytes", limit, next, len(row.RecordBatches))
+
+				what := fmt.Sprintf("fetch from offset %d with a limit of %d bytes", next, limit)
+				if len(got) == 0 {
+					t.Fatalf("%s: got no batch, want at least one", what)
 				}
-				for _, o := range got {
-					if o != next {
-						t.Fatalf("limit %d: %v, want %d", limit, got, next)
-					}
+				if len(got) > 1 && len(row.RecordBatches) > int(limit) {
+					t.Fatalf("%s: got %d batches of %d bytes in all, want them within the limit", what, len(got),
+						len(row.RecordBatches))
+				}
+				for i, offset := range got {
+					expect.RequireEqual(t, fmt.Sprintf("%s: base offset of batch %d", what, i), offset, next)
 					next++
 				}
 			}
@@ -50,13 +54,14 @@ func TestFetch_FETCH_13_between_the_high_watermark_and_the_end(t *testing.T) {
 		for v := int16(fetchMin); v <= fetchMax; v++ {
 			for offset, want := range map[int64]int{2: 1, 3: 0, 4: 0} {
 				row := b.client.fetched(v, fetchOf(0, byID(fetchTopicOf("t", 0, offset), id)))
-				if n := len(batches(t, row.RecordBatches)); row.ErrorCode != 0 || n != want || row.HighWatermark != 3 {
-					t.Errorf("v%d from %d: error %d, %d batches, high watermark %d", v, offset, row.ErrorCode, n, row.HighWatermark)
-				}
+				what := fmt.Sprintf("Fetch v%d from offset %d", v, offset)
+				expect.ErrorCode(t, what, row.ErrorCode, nil)
+				expect.Equal(t, what+": batches", len(batches(t, row.RecordBatches)), want)
+				expect.Equal(t, what+": high watermark", row.HighWatermark, 3)
 			}
 			for _, offset := range []int64{1, 5, 1 << 62} {
-				wantFetchError(t, fmt.Sprintf("v%d from %d", v, offset),
-					b.client.fetched(v, fetchOf(5000, byID(fetchTopicOf("t", 0, offset), id))), kerr.OffsetOutOfRange.Code)
+				wantFetchError(t, fmt.Sprintf("Fetch v%d from offset %d", v, offset),
+					b.client.fetched(v, fetchOf(5000, byID(fetchTopicOf("t", 0, offset), id))), kerr.OffsetOutOfRange)
 			}
 		}
 	})
@@ -86,13 +91,16 @@ func TestFetch_FETCH_16_17_18_19_20_21_transactions_in_every_version(t *testing.
 						gotAborted += fmt.Sprintf("%d@%d", a.ProducerID, a.FirstOffset)
 					}
 				}
-				got := fmt.Sprint(batches(t, row.RecordBatches))
-				if end := b.logEnd("t", 0); row.ErrorCode != 0 || got != want || row.LastStableOffset != stable ||
-					row.HighWatermark != end || gotAborted != aborted || took != after {
-					t.Errorf("v%d, %s: error %d, batches %s, stable %d, high watermark %d of %d, aborted %s, after %v", v, what,
-						row.ErrorCode, got, row.LastStableOffset, row.HighWatermark, end, gotAborted, took)
-				}
+
+				what = fmt.Sprintf("Fetch v%d, %s", v, what)
+				expect.ErrorCode(t, what, row.ErrorCode, nil)
+				expect.Equal(t, what+": base offsets", fmt.Sprint(batches(t, row.RecordBatches)), want)
+				expect.Equal(t, what+": last stable offset", row.LastStableOffset, stable)
+				expect.Equal(t, what+": high watermark", row.HighWatermark, b.logEnd("t", 0))
+				expect.Equal(t, what+": aborted transactions (producer@offset)", gotAborted, aborted)
+				expect.Equal(t, what+": response time", took, after)
 			}
+
 			check("FETCH_20 an empty log", read(1, 0, 0), "[]", 0, "", 0)
 			b.append("t", 0, storage.OriginClient, transactional(0))
 			check("FETCH_20 a log that begins with an open transaction", read(1, 0, 0), "[]", 0, "", 0)
@@ -127,45 +135,58 @@ func TestFetch_FETCH_24_25_real_leader_epochs_in_every_version(t *testing.T) {
 		b.fill("t", 0, 1)
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 5 })
 		for v := int16(fetchMin); v <= fetchMax; v++ {
-			for epoch, code := range map[int32]int16{-1: 0, -7: 0, 5: 0, 4: kerr.FencedLeaderEpoch.Code,
-				0: kerr.FencedLeaderEpoch.Code, 6: kerr.UnknownLeaderEpoch.Code} {
+			for epoch, code := range map[int32]*kerr.Error{-1: nil, -7: nil, 5: nil, 4: kerr.FencedLeaderEpoch,
+				0: kerr.FencedLeaderEpoch, 6: kerr.UnknownLeaderEpoch} {
 				if v < 9 {
-					code = 0 // these versions don't have the field
+					code = nil // these versions don't have the field
 				}
 				req := fetchOf(0, byID(fetchTopicOf("t", 0, 0), id))
 				req.Topics[0].Partitions[0].CurrentLeaderEpoch = epoch
 				row := b.client.fetched(v, req)
-				wantCode(t, fmt.Sprintf("v%d epoch %d", v, epoch), row.ErrorCode, code)
-				if told := row.CurrentLeader.LeaderEpoch == 5 &&
-					row.CurrentLeader.LeaderID == 1; told != (v >= 16 && code == kerr.FencedLeaderEpoch.Code) {
-					t.Errorf("v%d epoch %d: leader %+v", v, epoch, row.CurrentLeader)
+
+				what := fmt.Sprintf("Fetch v%d with leader epoch %d", v, epoch)
+				expect.ErrorCode(t, what, row.ErrorCode, code)
+				want := kmsg.NewFetchResponseTopicPartitionCurrentLeader()
+				if v >= 16 && code == kerr.FencedLeaderEpoch {
+					want.LeaderID, want.LeaderEpoch = 1, 5
 				}
+				expect.Equal(t, what+": current leader", row.CurrentLeader, want)
 			}
 		}
+
 		b.join()
 		b.leadElsewhere("t", 0)
 		for v := int16(fetchMin); v <= fetchMax; v++ {
 			row := do[*kmsg.FetchResponse](b.client, v, fetchOf(5000, byID(fetchTopicOf("t", 0, 0), id))).Topics[0].Partitions[0]
+			what := fmt.Sprintf("Fetch v%d from a follower", v)
 			if v < followerFetchSince {
-				wantFetchError(t, fmt.Sprintf("v%d led elsewhere", v), row, kerr.NotLeaderForPartition.Code) // FETCH_22
-			} else if row.ErrorCode != 0 || len(batches(t, row.RecordBatches)) != 1 { // FETCH_28
-				t.Errorf("v%d of a follower: %+v", v, row)
+				wantFetchError(t, what, row, kerr.NotLeaderForPartition) // FETCH_22
+				continue
 			}
+			expect.ErrorCode(t, what, row.ErrorCode, nil) // FETCH_28
+			expect.Equal(t, what+": batches", len(batches(t, row.RecordBatches)), 1)
 		}
+
 		debug := fetchOf(0, fetchTopicOf("t", 0, 0)) // FETCH_31: a debugging consumer may read from any replica
 		debug.ReplicaID = -2
-		if row := b.client.fetched(12, debug); row.ErrorCode != 0 || len(batches(t, row.RecordBatches)) != 1 {
-			t.Errorf("%+v", row)
-		}
+		row := b.client.fetched(12, debug)
+		expect.ErrorCode(t, "Fetch of a debugging consumer", row.ErrorCode, nil)
+		expect.Equal(t, "batches for a debugging consumer", len(batches(t, row.RecordBatches)), 1)
+
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.Replicas, p.ISR = []int32{2}, []int32{2} })
 		for v := int16(fetchMin); v <= fetchMax; v++ {
 			resp := do[*kmsg.FetchResponse](b.client, v, fetchOf(5000, byID(fetchTopicOf("t", 0, 0), id)))
 			row := resp.Topics[0].Partitions[0]
-			wantFetchError(t, fmt.Sprintf("v%d hosted elsewhere", v), row, kerr.NotLeaderForPartition.Code) // FETCH_22
-			if told := row.CurrentLeader.LeaderID == 2 && row.CurrentLeader.LeaderEpoch == 6 && len(resp.Brokers) == 1 &&
-				resp.Brokers[0].Port == 9002; told != (v >= 16) {
-				t.Errorf("v%d: leader %+v, brokers %+v", v, row.CurrentLeader, resp.Brokers)
+			what := fmt.Sprintf("Fetch v%d from a broker without a replica", v)
+			wantFetchError(t, what, row, kerr.NotLeaderForPartition) // FETCH_22
+			if v < 16 {
+				expect.Equal(t, what+": current leader", row.CurrentLeader.LeaderID, -1)
+				continue
 			}
+			expect.Equal(t, what+": current leader", row.CurrentLeader.LeaderID, 2)
+			expect.Equal(t, what+": current leader epoch", row.CurrentLeader.LeaderEpoch, 6)
+			expect.RequireEqual(t, what+": node endpoints", len(resp.Brokers), 1)
+			expect.Equal(t, what+": port of the leader", resp.Brokers[0].Port, 9002)
 		}
 	})
 }
@@ -180,26 +201,25 @@ func TestFetch_FETCH_29_histories_that_differ(t *testing.T) {
 			for _, c := range []struct {
 				epoch        int32
 				offset       int64
-				code         int16
+				code         *kerr.Error
 				divergeEpoch int32
 				divergeEnd   int64
 			}{
-				{-1, 3, 0, -1, -1}, {0, 1, 0, -1, -1}, {0, 2, 0, -1, -1}, {3, 3, 0, -1, -1},
-				{0, 3, 0, 0, 2}, {1, 2, 0, 0, 2}, {2, 1, 0, 0, 2}, {3, 5, 0, 3, 4},
-				{4, 4, kerr.OffsetOutOfRange.Code, -1, -1},
+				{-1, 3, nil, -1, -1}, {0, 1, nil, -1, -1}, {0, 2, nil, -1, -1}, {3, 3, nil, -1, -1},
+				{0, 3, nil, 0, 2}, {1, 2, nil, 0, 2}, {2, 1, nil, 0, 2}, {3, 5, nil, 3, 4},
+				{4, 4, kerr.OffsetOutOfRange, -1, -1},
 			} {
 				req := fetchOf(5000, byID(fetchTopicOf("t", 0, c.offset), id))
 				req.Topics[0].Partitions[0].LastFetchedEpoch = c.epoch
 				resp, took := send[*kmsg.FetchResponse](b.client, v, req).get()
 				row := resp.Topics[0].Partitions[0]
-				what := fmt.Sprintf("v%d epoch %d offset %d", v, c.epoch, c.offset)
-				wantCode(t, what, row.ErrorCode, c.code)
-				if row.DivergingEpoch.Epoch != c.divergeEpoch || row.DivergingEpoch.EndOffset != c.divergeEnd || took != 0 {
-					t.Errorf("%s: %+v after %v, want %d, %d", what, row.DivergingEpoch, took, c.divergeEpoch, c.divergeEnd)
-				}
-				if data := len(row.RecordBatches) > 0; data != (c.code == 0 && c.divergeEpoch < 0) {
-					t.Errorf("%s: data %v", what, data)
-				}
+
+				what := fmt.Sprintf("Fetch v%d from offset %d with last fetched epoch %d", v, c.offset, c.epoch)
+				expect.ErrorCode(t, what, row.ErrorCode, c.code)
+				expect.Equal(t, what+": diverging epoch", row.DivergingEpoch.Epoch, c.divergeEpoch)
+				expect.Equal(t, what+": end offset of the diverging epoch", row.DivergingEpoch.EndOffset, c.divergeEnd)
+				expect.Equal(t, what+": response time", took, 0)
+				expect.Equal(t, what+" has records", len(row.RecordBatches) > 0, c.code == nil && c.divergeEpoch < 0)
 			}
 		}
 	})
@@ -212,10 +232,10 @@ func TestFetch_FETCH_30_zstd_is_served_in_every_version(t *testing.T) {
 		stored := b.stored("t", 0)
 		for v := int16(fetchMin); v <= fetchMax; v++ {
 			row := b.client.fetched(v, fetchOf(0, byID(fetchTopicOf("t", 0, 0), id)))
-			if h, err := batch.ParseHeader(row.RecordBatches); row.ErrorCode != 0 || err != nil || h.Codec() != batch.Zstd ||
-				!slices.Equal(row.RecordBatches, stored) {
-				t.Errorf("v%d: error %d, codec %v, %v", v, row.ErrorCode, h.Codec(), err)
-			}
+			what := fmt.Sprintf("Fetch v%d", v)
+			expect.ErrorCode(t, what, row.ErrorCode, nil)
+			expect.Equal(t, what+": codec", firstBatch(t, what, row.RecordBatches).Codec(), batch.Zstd)
+			expect.Equal(t, what+": records", row.RecordBatches, stored)
 		}
 	})
 }
@@ -227,15 +247,13 @@ func TestFetch_FETCH_34_AV_03_versions_of_old_formats_are_not_served(t *testing.
 		for v := int16(0); v < fetchMin; v++ {
 			c := b.dial()
 			send[*kmsg.FetchResponse](c, v, fetchOf(0, fetchTopicOf("t", 0, 0)))
-			c.closed()
+			c.wantClosed(fmt.Sprintf("Fetch v%d", v))
 		}
 		for v := int16(0); v < 3; v++ {
 			c := b.dial()
 			send[*kmsg.ProduceResponse](c, v, produceOf("t", values([]byte("v"))))
-			c.closed()
+			c.wantClosed(fmt.Sprintf("Produce v%d", v))
 		}
-		if end := b.logEnd("t", 0); end != 1 {
-			t.Errorf("the log ends at %d", end)
-		}
+		expect.Equal(t, "log end offset", b.logEnd("t", 0), 1)
 	})
 }

@@ -2,13 +2,13 @@ package handlers
 
 import (
 	"fmt"
-	"reflect"
 	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -43,6 +43,7 @@ func TestFetch_FETCH_08_many_partitions_get_the_same_response_after_a_wait(t *te
 				}
 				return req
 			}
+
 			w := send[*kmsg.FetchResponse](b.client, version, ask(60_000))
 			for range 3 {
 				synctest.Wait()
@@ -52,13 +53,11 @@ func TestFetch_FETCH_08_many_partitions_get_the_same_response_after_a_wait(t *te
 			synctest.Wait()
 			b.fill("t", partitions-1, 10)
 			b.fill("u", 3, 200)
+
 			waited, took := w.get()
-			if took != 3*time.Second {
-				t.Errorf("version %d: answered after %v", version, took)
-			}
-			if at := do[*kmsg.FetchResponse](b.client, version, ask(0)); !reflect.DeepEqual(waited, at) {
-				t.Errorf("version %d: after a wait\n%+v\nat once\n%+v", version, waited, at)
-			}
+			expect.Equal(t, fmt.Sprintf("response time of Fetch v%d", version), took, 3*time.Second)
+			immediate := do[*kmsg.FetchResponse](b.client, version, ask(0))
+			expect.Equal(t, fmt.Sprintf("response of Fetch v%d after a wait", version), waited, immediate)
 		})
 	}
 }
@@ -104,6 +103,7 @@ func TestFetch_CONN_22_thousands_of_partitions_that_wait_take_little_memory(t *t
 				for range conns {
 					clients = append(clients, b.dial())
 				}
+
 				before := liveHeap()
 				var sessions []int32
 				for i := 0; c.sessions && i < conns*each; i++ {
@@ -117,6 +117,7 @@ func TestFetch_CONN_22_thousands_of_partitions_that_wait_take_little_memory(t *t
 						t.Errorf("%s take %d bytes, want at most %d times the %d that were sent", what, took, most, sent)
 					}
 				}
+
 				waits := int32(1)
 				if c.sessions {
 					waits = 3

@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"runtime"
@@ -13,7 +14,9 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -29,6 +32,7 @@ func TestFetch_FETCH_08_thousands_that_wait_cost_no_goroutines(t *testing.T) {
 		}
 		synctest.Wait()
 		before := runtime.NumGoroutine()
+
 		waits := make([][]waiting[*kmsg.FetchResponse], conns)
 		for range each {
 			for i, c := range clients {
@@ -36,27 +40,24 @@ func TestFetch_FETCH_08_thousands_that_wait_cost_no_goroutines(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if n := watching.Load(); n != conns*each {
-			t.Fatalf("%d watch", n)
-		}
+		expect.RequireEqual(t, "watchers while the fetches are parked", watching.Load(), conns*each)
 		const others = 10 // the broker's own occasional goroutines
 		if n := runtime.NumGoroutine() - before; n > others {
-			t.Errorf("%d goroutines for %d fetches", n, conns*each)
+			t.Errorf("new goroutines for %d parked fetches: got %d, want at most %d", conns*each, n, others)
 		}
+
 		b.fill("t", 0, 10)
 		for i := range waits {
 			for _, w := range waits[i] {
-				if resp, took := w.get(); took != 0 || offsets(t, resp) != "0:[0] " {
-					t.Fatalf("after %v: %s", took, offsets(t, resp))
+				if !wantFetched(t, "parked fetch after an append", w, "0:[0] ", 0) {
+					t.FailNow()
 				}
 			}
 		}
 		synctest.Wait()
-		if n := watching.Load(); n != 0 {
-			t.Errorf("%d still watch", n)
-		}
+		expect.Equal(t, "watchers after the responses", watching.Load(), 0)
 		if n := runtime.NumGoroutine() - before; n > others {
-			t.Errorf("%d goroutines are left", n)
+			t.Errorf("new goroutines after the responses: got %d, want at most %d", n, others)
 		}
 	})
 }
@@ -91,8 +92,7 @@ func (m hookedPartition) Watch(w replica.Watcher) {
 // An event that occurs while a fetch is being parked or polled must end the wait, just as if it had occurred later.
 func TestFetch_FETCH_08_nothing_that_comes_in_between_is_missed(t *testing.T) {
 	for name, meddle := range map[string]func(b *dataBroker, m *hookedPartition){
-		"before it watches": func(b *dataBroker,
-			m *hookedPartition) {
+		"before it watches": func(b *dataBroker, m *hookedPartition) {
 			m.beforeWatch = func(replica.Watcher) { b.fill("t", 0, 100) }
 		},
 		"after it watches": func(b *dataBroker, m *hookedPartition) { m.after = func() { b.fill("t", 0, 100) } },
@@ -110,7 +110,7 @@ func TestFetch_FETCH_08_nothing_that_comes_in_between_is_missed(t *testing.T) {
 				}
 			}
 		},
-		"piece by piece": func(b *dataBroker, m *hookedPartition) {
+		"in several appends": func(b *dataBroker, m *hookedPartition) {
 			m.afterRead = func(n int32) {
 				if n <= 4 {
 					b.fill("t", 0, 1)
@@ -118,7 +118,7 @@ func TestFetch_FETCH_08_nothing_that_comes_in_between_is_missed(t *testing.T) {
 			}
 			m.after = func() { b.fill("t", 0, 1) }
 		},
-		"the topic goes after the second read": func(b *dataBroker, m *hookedPartition) {
+		"the topic is deleted after the second read": func(b *dataBroker, m *hookedPartition) {
 			m.afterRead = func(n int32) {
 				if n == 2 {
 					b.remove("t")
@@ -136,12 +136,11 @@ func TestFetch_FETCH_08_nothing_that_comes_in_between_is_missed(t *testing.T) {
 					wrapper.Partition = p
 					return wrapper, nil
 				})
+
 				req := fetchOf(60_000, fetchTopicOf("t", 0, 0))
 				req.MinBytes = int32(len(values(make([]byte, 100))))
 				_, took := send[*kmsg.FetchResponse](b.client, 12, req).get()
-				if took != 0 {
-					t.Errorf("answered after %v", took)
-				}
+				expect.Equal(t, "response time of the fetch", took, 0)
 			})
 		})
 	}
@@ -174,6 +173,7 @@ func TestFetch_FETCH_08_09_readers_that_follow_writers_see_everything_once(t *te
 		for p := range int32(partitions) {
 			b.faults.wrap("t", p, func(p Partition) (Partition, error) { return releases{p, held, twice}, nil })
 		}
+
 		var all sync.WaitGroup
 		for w := range writers {
 			all.Go(func() {
@@ -202,8 +202,8 @@ func TestFetch_FETCH_08_09_readers_that_follow_writers_see_everything_once(t *te
 					req.IsolationLevel = int8(i % 2)
 					for _, row := range do[*kmsg.FetchResponse](c, 12, req).Topics[0].Partitions {
 						for _, base := range batches(t, row.RecordBatches) {
-							if base != next[row.Partition] {
-								t.Errorf("reader %d, partition %d: batch %d, want %d", i, row.Partition, base, next[row.Partition])
+							what := fmt.Sprintf("reader %d, partition %d: next base offset", i, row.Partition)
+							if !expect.Equal(t, what, base, next[row.Partition]) {
 								return
 							}
 							next[row.Partition]++
@@ -213,11 +213,11 @@ func TestFetch_FETCH_08_09_readers_that_follow_writers_see_everything_once(t *te
 				}
 			})
 		}
+
 		all.Wait()
 		synctest.Wait()
-		if held.Load() != 0 || twice.Load() != 0 {
-			t.Errorf("%d reads not given back, %d given back twice", held.Load(), twice.Load())
-		}
+		expect.Equal(t, "reads that weren't released", held.Load(), 0)
+		expect.Equal(t, "reads that were released twice", twice.Load(), 0)
 	})
 }
 
@@ -234,10 +234,10 @@ func TestFetch_CONN_19_20_concurrent_completions_of_a_parked_request(t *testing.
 			watching, held, twice := &atomic.Int32{}, &atomic.Int32{}, &atomic.Int32{}
 			for p := range int32(2) {
 				b.faults.wrap("t", p, func(p Partition) (Partition, error) {
-					return watched{releases{p, held, twice}, watching},
-						nil
+					return watched{releases{p, held, twice}, watching}, nil
 				})
 			}
+
 			const clients, each = 6, 5
 			var conns []*client
 			var responses sync.WaitGroup
@@ -265,15 +265,17 @@ func TestFetch_CONN_19_20_concurrent_completions_of_a_parked_request(t *testing.
 						}
 						got++
 					}
-					if got > each || i%2 == 1 && got != each {
-						t.Errorf("round %d: client %d got %d responses", round, i, got)
+					if i%2 == 1 { // these clients don't disconnect
+						expect.Equal(t, fmt.Sprintf("round %d: responses to client %d", round, i), got, each)
+					} else if got > each {
+						t.Errorf("round %d: responses to client %d: got %d, want at most %d", round, i, got, each)
 					}
 				})
 			}
 			synctest.Wait()
-			if n := watching.Load(); n != 2*clients*each {
-				t.Fatalf("%d watch", n)
-			}
+			expect.RequireEqual(t, fmt.Sprintf("round %d: watchers while the fetches are parked", round), watching.Load(),
+				2*clients*each)
+
 			time.Sleep(time.Second - time.Nanosecond)
 			var together sync.WaitGroup
 			ends := []func(){func() { b.fill("t", 1, 500) }, func() { b.fill("t", 0, 500) }}
@@ -288,15 +290,15 @@ func TestFetch_CONN_19_20_concurrent_completions_of_a_parked_request(t *testing.
 			}
 			together.Wait()
 			synctest.Wait()
+
 			for _, c := range conns {
 				c.conn.Close()
 			}
 			responses.Wait()
 			synctest.Wait()
-			if watching.Load() != 0 || held.Load() != 0 || twice.Load() != 0 {
-				t.Errorf("round %d: %d still watch, %d reads not given back, %d given back twice", round, watching.Load(),
-					held.Load(), twice.Load())
-			}
+			expect.Equal(t, fmt.Sprintf("round %d: watchers after the responses", round), watching.Load(), 0)
+			expect.Equal(t, fmt.Sprintf("round %d: reads that weren't released", round), held.Load(), 0)
+			expect.Equal(t, fmt.Sprintf("round %d: reads that were released twice", round), twice.Load(), 0)
 		})
 	}
 }
@@ -308,15 +310,13 @@ func TestFetch_CONN_10_a_parked_fetch_holds_back_only_its_own_connection(t *test
 		w := send[*kmsg.FetchResponse](waiter, 12, fetchOf(5000, fetchTopicOf("t", 0, 0)))
 		behind := send[*kmsg.ApiVersionsResponse](waiter, 0, kmsg.NewPtrApiVersionsRequest())
 		synctest.Wait()
-		if _, took := send[*kmsg.ApiVersionsResponse](b.client, 0, kmsg.NewPtrApiVersionsRequest()).get(); took != 0 {
-			t.Errorf("another connection waited %v", took)
-		}
-		if _, took := w.get(); took != 5*time.Second {
-			t.Errorf("the fetch took %v", took)
-		}
-		if _, took := behind.get(); took != 5*time.Second {
-			t.Errorf("the request behind it took %v", took)
-		}
+
+		_, took := send[*kmsg.ApiVersionsResponse](b.client, 0, kmsg.NewPtrApiVersionsRequest()).get()
+		expect.Equal(t, "response time on another connection", took, 0)
+		_, took = w.get()
+		expect.Equal(t, "response time of the parked fetch", took, 5*time.Second)
+		_, took = behind.get()
+		expect.Equal(t, "response time of the request behind the fetch", took, 5*time.Second)
 	})
 }
 
@@ -330,14 +330,11 @@ func TestFetch_CONN_20_a_stopping_broker_completes_parked_fetches(t *testing.T) 
 		req.MinBytes = 1 << 19
 		w := send[*kmsg.FetchResponse](b.client, 12, req)
 		synctest.Wait()
+
 		stop()
-		if resp, took := w.get(); took != 0 || offsets(t, resp) != "0:[0] " {
-			t.Errorf("after %v: %s", took, offsets(t, resp))
-		}
-		// Later fetches don't wait, either.
-		if _, took := send[*kmsg.FetchResponse](b.client, 12, req).get(); took != 0 {
-			t.Errorf("answered after %v", took)
-		}
+		wantFetched(t, "parked fetch when the broker stops", w, "0:[0] ", 0)
+		_, took := send[*kmsg.FetchResponse](b.client, 12, req).get()
+		expect.Equal(t, "response time of a later fetch", took, 0)
 	})
 }
 
@@ -349,10 +346,9 @@ func TestFetch_FETCH_08_an_error_completes_a_parked_fetch_immediately(t *testing
 		time.Sleep(time.Second)
 		b.leadElsewhere("t", 0)
 		resp, took := w.get()
-		wantCode(t, "led elsewhere", resp.Topics[0].Partitions[0].ErrorCode, 6)
-		if took != time.Second {
-			t.Errorf("after %v", took)
-		}
+		expect.ErrorCode(t, "parked fetch after a leader change", resp.Topics[0].Partitions[0].ErrorCode,
+			kerr.NotLeaderForPartition)
+		expect.Equal(t, "response time", took, time.Second)
 	})
 }
 
@@ -372,10 +368,7 @@ func TestFetch_FETCH_09_unreadable_records_do_not_complete_a_parked_fetch(t *tes
 				b.append(topic, 0, 0, batch.NewBuilder().SetProducer(7, 0, int32(i)).SetTransactional().Append(now(), nil,
 					make([]byte, 1000)).Build())
 			}
-			resp, took := w.get()
-			if took != 5*time.Second || offsets(t, resp) != "0:[] " {
-				t.Errorf("%s: after %v: %s", topic, took, offsets(t, resp))
-			}
+			wantFetched(t, fmt.Sprintf("fetch of topic %s with isolation level %d", topic, isolation), w, "0:[] ", 5*time.Second)
 		}
 	})
 }
@@ -396,6 +389,7 @@ func TestFetch_FETCH_08_what_comes_during_a_look_is_counted(t *testing.T) {
 					}
 				}}, nil
 		})
+
 		c := b.dial()
 		req := fetchOf(60_000, fetchTopicOf("t", 0, 1))
 		req.MinBytes = int32(3 * len(values(make([]byte, 100))))
@@ -404,14 +398,11 @@ func TestFetch_FETCH_08_what_comes_during_a_look_is_counted(t *testing.T) {
 		synctest.Wait()
 		fetch.Wake(0, false) // another event triggers a poll
 		c.wantNoResponse(time.Second)
-		if n := reads.Load(); n != 3 {
-			t.Fatalf("%d reads", n)
-		}
+		expect.RequireEqual(t, "reads after the poll", reads.Load(), 3)
+
 		b.fill("t", 0, 100)
 		c.wantNoResponse(time.Second)
 		b.fill("t", 0, 100)
-		if resp, took := w.get(); took != 3*time.Second || offsets(t, resp) != "0:[1 2 3] " {
-			t.Errorf("after %v: %s", took, offsets(t, resp))
-		}
+		wantFetched(t, "fetch that needs three batches", w, "0:[1 2 3] ", 3*time.Second)
 	})
 }

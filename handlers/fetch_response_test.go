@@ -1,11 +1,12 @@
 package handlers
 
 import (
-	"bytes"
+	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/kbroker/kbroker/wire"
@@ -76,9 +77,10 @@ func TestFetch_responses_are_encoded_as_kmsg_does(t *testing.T) {
 				want := expectedFetch(v, rows)
 				released = 0
 				body := f.body(77, append([]fetchRow(nil), rows...))
-				if got := flat(t, body); !bytes.Equal(got, want.AppendTo(nil)) {
-					t.Errorf("%s, v%d:\n%x, want\n%x", name, v, got, want.AppendTo(nil))
-				}
+
+				what := fmt.Sprintf("Fetch v%d, %s", v, name)
+				expect.Equal(t, what+": bytes of the response", flat(t, body), want.AppendTo(nil))
+
 				held, empty := 0, 0
 				for _, row := range rows {
 					if row.read.Records.Release != nil {
@@ -88,16 +90,11 @@ func TestFetch_responses_are_encoded_as_kmsg_does(t *testing.T) {
 						}
 					}
 				}
-				if released != empty {
-					t.Errorf("%s, v%d: %d reads given back before they were sent, want %d without records", name, v, released,
-						empty)
-				}
+				expect.Equal(t, what+": releases before the response is sent, of reads without records", released, empty)
 				if body.Release != nil {
 					body.Release()
 				}
-				if released != held {
-					t.Errorf("%s, v%d: %d of %d reads given back", name, v, released, held)
-				}
+				expect.Equal(t, what+": releases after the response is sent", released, held)
 			}
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -51,6 +52,7 @@ func (p sessionProbe) Unwatch(w replica.Watcher) {
 }
 
 func newIdleSession(b *dataBroker, partitions int32) *idleSession {
+	b.t.Helper()
 	s := &idleSession{b: b, watches: map[[2]any]bool{}}
 	b.create("t", partitions)
 	var positions []int64
@@ -77,8 +79,8 @@ func (s *idleSession) poll(minBytes int32, partitionsAndOffsets ...int64) waitin
 
 func (s *idleSession) wantImmediately(w waiting[*kmsg.FetchResponse], want string) {
 	s.b.t.Helper()
-	if resp, took := w.get(); offsets(s.b.t, resp) != want || took != 0 {
-		s.b.t.Fatalf("%q after %v, want %q immediately", offsets(s.b.t, resp), took, want)
+	if !wantFetched(s.b.t, fmt.Sprintf("fetch at session epoch %d", s.epoch), w, want, 0) {
+		s.b.t.FailNow()
 	}
 	synctest.Wait()
 }
@@ -99,9 +101,7 @@ func TestFetchSession_a_record_costs_the_same_beside_more_idle_partitions(t *tes
 			calls[partitions] = s.calls
 		})
 	}
-	if calls[200] != calls[20] {
-		t.Errorf("calls by number of partitions: %v", calls)
-	}
+	expect.Equal(t, "reads and watches with 200 partitions, compared with 20", calls[200], calls[20])
 }
 
 func TestFetchSession_no_record_of_an_idle_partition_waits_for_the_timeout(t *testing.T) {
@@ -162,9 +162,9 @@ func TestFetchSession_reports_errors_of_idle_partitions(t *testing.T) {
 	wantError := func(t *testing.T, w waiting[*kmsg.FetchResponse], code *kerr.Error, after time.Duration) {
 		t.Helper()
 		resp, took := w.get()
-		if len(resp.Topics) == 0 || resp.Topics[0].Partitions[0].ErrorCode != code.Code || took != after {
-			t.Errorf("%+v after %v, want %v after %v", resp.Topics, took, code, after)
-		}
+		expect.Equal(t, "response time", took, after)
+		expect.RequireEqual(t, "topics in the response", len(resp.Topics), 1)
+		expect.ErrorCode(t, "the idle partition", resp.Topics[0].Partitions[0].ErrorCode, code)
 	}
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		s := newIdleSession(b, 20)
@@ -190,15 +190,13 @@ func TestFetchSession_a_closed_session_watches_nothing(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		s := newIdleSession(b, 20)
 		s.epoch++
-		b.client.wantRows("forgetting", 12, forget(inSession(s.id, s.epoch), "t", 0), "")
+		b.client.wantRows("a forgotten partition", 12, forget(inSession(s.id, s.epoch), "t", 0), "")
 		w := s.poll(1)
 		synctest.Wait()
-		b.dial().wantRows("closing", 12, inSession(s.id, finalEpoch), "")
+		b.dial().wantRows("the final epoch", 12, inSession(s.id, finalEpoch), "")
 		synctest.Wait()
 		b.fill("t", 4, 10)
 		s.wantImmediately(w, "4:[0] ")
-		if len(s.watches) > 0 {
-			t.Errorf("%d watches are left", len(s.watches))
-		}
+		expect.Equal(t, "watches after the session is closed", len(s.watches), 0)
 	})
 }

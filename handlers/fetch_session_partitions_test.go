@@ -20,8 +20,9 @@ func TestSessionPartitions_are_those_of_a_plain_list(t *testing.T) {
 		at := s.find(ask.topic, ask.id, ask.partition)
 		i := slices.IndexFunc(want, func(p fetchPartition) bool { return p.key() == ask.key() })
 		if (at < 0) != (i < 0) {
-			t.Fatalf("step %d: found at %d, want %d", step, at, i)
+			t.Fatalf("step %d: the session has %s-%d: got %t, want %t", step, ask.topic, ask.partition, at >= 0, i >= 0)
 		}
+
 		switch what := random.IntN(4); {
 		case at < 0 && what < 1+step/1000%2: // alternate between many and few partitions
 			s.add(&ask)
@@ -39,6 +40,7 @@ func TestSessionPartitions_are_those_of_a_plain_list(t *testing.T) {
 			want = slices.Delete(want, i, i+1)
 		}
 		s.compact()
+
 		var got []fetchPartition
 		for _, p := range s.order {
 			if !p.removed {
@@ -46,10 +48,13 @@ func TestSessionPartitions_are_those_of_a_plain_list(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got, want) {
-			t.Fatalf("step %d:\n%v, want\n%v", step, got, want)
+			t.Fatalf("step %d: partitions of the session: got\n%+v\nwant\n%+v", step, got, want)
 		}
-		if len(s.order) > 2*len(want)+16 || len(s.topics) > topics {
-			t.Fatalf("step %d: %d entries and %d topics for %d partitions", step, len(s.order), len(s.topics), len(want))
+		if limit := 2*len(want) + 16; len(s.order) > limit {
+			t.Fatalf("step %d: entries for %d partitions: got %d, want at most %d", step, len(want), len(s.order), limit)
+		}
+		if len(s.topics) > topics {
+			t.Fatalf("step %d: topics of the session: got %d, want at most %d", step, len(s.topics), topics)
 		}
 	}
 }

@@ -3,14 +3,15 @@ package handlers
 import (
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -34,7 +35,8 @@ func (c *client) opened(version int16, topics ...kmsg.FetchRequestTopic) int32 {
 	c.t.Helper()
 	resp := do[*kmsg.FetchResponse](c, version, inSession(0, 0, topics...))
 	if resp.ErrorCode != 0 || resp.SessionID <= 0 {
-		c.t.Fatalf("no session: %+v", resp)
+		c.t.Fatalf("Fetch v%d at session epoch 0: got error code %d and session ID %d, want a new session", version,
+			resp.ErrorCode, resp.SessionID)
 	}
 	return resp.SessionID
 }
@@ -43,9 +45,9 @@ func (c *client) opened(version int16, topics ...kmsg.FetchRequestTopic) int32 {
 func (c *client) wantRows(what string, version int16, req *kmsg.FetchRequest, want string) *kmsg.FetchResponse {
 	c.t.Helper()
 	resp := do[*kmsg.FetchResponse](c, version, req)
-	if got := offsets(c.t, resp); resp.ErrorCode != 0 || got != want {
-		c.t.Errorf("%s: error %d, rows %q, want %q", what, resp.ErrorCode, got, want)
-	}
+	what = fmt.Sprintf("Fetch v%d, %s", version, what)
+	expect.ErrorCode(c.t, what, resp.ErrorCode, nil)
+	expect.Equal(c.t, what+": base offsets by partition", offsets(c.t, resp), want)
 	return resp
 }
 
@@ -53,9 +55,10 @@ func (c *client) wantRows(what string, version int16, req *kmsg.FetchRequest, wa
 func (c *client) wantRejected(what string, version int16, req *kmsg.FetchRequest, code *kerr.Error) {
 	c.t.Helper()
 	resp := do[*kmsg.FetchResponse](c, version, req)
-	if resp.ErrorCode != code.Code || resp.SessionID != 0 || len(resp.Topics) != 0 {
-		c.t.Errorf("%s: %+v, want error %d", what, resp, code.Code)
-	}
+	what = fmt.Sprintf("Fetch v%d, %s", version, what)
+	expect.ErrorCode(c.t, what, resp.ErrorCode, code)
+	expect.Equal(c.t, what+": session ID", resp.SessionID, 0)
+	expect.Equal(c.t, what+": topics", resp.Topics, nil, cmpopts.EquateEmpty())
 }
 
 func (b *dataBroker) sessions() int {
@@ -70,32 +73,31 @@ func TestFetchSession_SESS_01_02_03_session_creation_and_closing(t *testing.T) {
 			id := b.create("t", 1)
 			b.fill("t", 0, 10)
 			topic := byID(fetchTopicOf("t", 0, 0), id)
-			if resp := b.client.wantRows("sessionless", v, inSession(0, -1, topic), "0:[0] "); resp.SessionID != 0 ||
-				b.sessions() != 0 {
-				t.Errorf("v%d: session %d, %d kept", v, resp.SessionID, b.sessions())
-			}
+
+			resp := b.client.wantRows("no session", v, inSession(0, -1, topic), "0:[0] ")
+			expect.Equal(t, fmt.Sprintf("v%d: session ID of a sessionless fetch", v), resp.SessionID, 0)
+			expect.Equal(t, fmt.Sprintf("v%d: sessions after a sessionless fetch", v), b.sessions(), 0)
+
 			first := b.client.opened(v, topic)
-			resp := b.client.wantRows("epoch 0 with an id", v, inSession(first, 0, topic), "0:[0] ")
-			if resp.SessionID == first || resp.SessionID == 0 || b.sessions() != 1 {
-				t.Errorf("v%d: the session %d should have made room for %d, %d kept", v, first, resp.SessionID, b.sessions())
+			second := b.client.wantRows("epoch 0 with a session ID", v, inSession(first, 0, topic), "0:[0] ").SessionID
+			if second == first || second == 0 {
+				t.Errorf("v%d: session ID after epoch 0 in session %d: got %d, want a new one", v, first, second)
 			}
-			b.client.wantRejected("the first", v, inSession(first, 1), kerr.FetchSessionIDNotFound)
-			second := resp.SessionID
-			if resp = b.client.wantRows("epoch -1 with an id", v, inSession(second, -1, topic),
-				"0:[0] "); resp.SessionID != 0 || b.sessions() != 0 {
-				t.Errorf("v%d: session %d, %d kept", v, resp.SessionID, b.sessions())
-			}
-			b.client.wantRejected("the second", v, inSession(second, 1), kerr.FetchSessionIDNotFound)
+			expect.Equal(t, fmt.Sprintf("v%d: sessions after one has replaced another", v), b.sessions(), 1)
+			b.client.wantRejected("the replaced session", v, inSession(first, 1), kerr.FetchSessionIDNotFound)
+
+			resp = b.client.wantRows("epoch -1 with a session ID", v, inSession(second, -1, topic), "0:[0] ")
+			expect.Equal(t, fmt.Sprintf("v%d: session ID after the final epoch", v), resp.SessionID, 0)
+			expect.Equal(t, fmt.Sprintf("v%d: sessions after the final epoch", v), b.sessions(), 0)
+			b.client.wantRejected("the closed session", v, inSession(second, 1), kerr.FetchSessionIDNotFound)
 		})
 	}
 	bubble(t, func(t *testing.T, b *dataBroker) { // versions below 7 have no sessions
 		b.create("t", 1)
 		for v := int16(fetchMin); v < 7; v++ {
-			b.client.wantRows("below v7", v, inSession(0, 0, fetchTopicOf("t", 0, 0)), "0:[] ")
+			b.client.wantRows("epoch 0", v, inSession(0, 0, fetchTopicOf("t", 0, 0)), "0:[] ")
 		}
-		if b.sessions() != 0 {
-			t.Errorf("%d sessions", b.sessions())
-		}
+		expect.Equal(t, "sessions of versions below 7", b.sessions(), 0)
 	})
 }
 
@@ -109,39 +111,35 @@ func TestFetchSession_SESS_04_08_responses_contain_only_changes(t *testing.T) {
 				}
 				b.fill("t", 0, 10)
 				s := do[*kmsg.FetchResponse](b.client, v, inSession(0, 0, ask(0, 0, 1, 0)))
-				if got := offsets(t, s); got != "0:[0] 1:[] " {
-					t.Errorf("the first answer has all: %s", got)
-				}
+				expect.Equal(t, "base offsets by partition in the full response", offsets(t, s), "0:[0] 1:[] ")
+
 				next := int32(0)
 				step := func(what, want string, topics ...kmsg.FetchRequestTopic) *kmsg.FetchResponse {
 					t.Helper()
 					next++
 					resp := b.client.wantRows(what, v, inSession(s.SessionID, next, topics...), want)
-					if resp.SessionID != s.SessionID {
-						t.Errorf("%s: session %d", what, resp.SessionID)
-					}
+					expect.Equal(t, what+": session ID", resp.SessionID, s.SessionID)
 					return resp
 				}
 				step("partition 0 still has records at 0", "0:[0] ")
-				step("partition 0 moves on", "", ask(0, 1))
-				step("nothing new", "")
+				step("the offset of partition 0 advances", "", ask(0, 1))
+				step("no change", "")
 				b.fill("t", 1, 10)
 				step("partition 1 has records", "1:[0] ")
-				step("and goes on having them", "1:[0] ")
-				step("partition 1 moves on, 2 comes", "2:[] ", ask(1, 1, 2, 0))
+				step("partition 1 still has records", "1:[0] ")
+				step("the offset of partition 1 advances, and partition 2 is added", "2:[] ", ask(1, 1, 2, 0))
 				b.fill("t", 2, 10)
 				b.deleteRecords("t", 2, 0)
 				step("partition 2 has records", "2:[0] ")
-				step("partition 2 moves on", "", ask(2, 1))
+				step("the offset of partition 2 advances", "", ask(2, 1))
 				b.fill("t", 0, 10)
 				b.deleteRecords("t", 0, 1)
-				step("partition 0 has records and another start", "0:[1] ")
-				step("moved on again", "", ask(0, 2))
+				step("partition 0 has records and a new log start offset", "0:[1] ")
+				step("the offset of partition 0 advances again", "", ask(0, 2))
 				b.deleteRecords("t", 0, 2)
-				if rows := step("the log's start alone", "0:[] ").Topics[0].Partitions; rows[0].LogStartOffset != 2 {
-					t.Errorf("log start %d", rows[0].LogStartOffset)
-				}
-				step("told once", "")
+				resp := step("only the log start offset changes", "0:[] ")
+				expect.Equal(t, "log start offset", resp.Topics[0].Partitions[0].LogStartOffset, 2)
+				step("no change after the log start offset", "")
 			})
 		})
 	}
@@ -151,17 +149,19 @@ func TestFetchSession_SESS_05_SESS_07_epochs(t *testing.T) {
 	for _, v := range []int16{7, 12, 13, 18} {
 		bubble(t, func(t *testing.T, b *dataBroker) {
 			topic := byID(fetchTopicOf("t", 0, 0), b.create("t", 1))
-			b.client.wantRejected("unknown", v, inSession(123, 1), kerr.FetchSessionIDNotFound)
-			b.client.wantRejected("id 0", v, inSession(0, 1, topic), kerr.FetchSessionIDNotFound)
+			b.client.wantRejected("an unknown session", v, inSession(123, 1), kerr.FetchSessionIDNotFound)
+			b.client.wantRejected("session ID 0", v, inSession(0, 1, topic), kerr.FetchSessionIDNotFound)
 			b.client.wantRejected("epoch -2", v, inSession(0, -2, topic), kerr.FetchSessionIDNotFound)
+
 			id := b.client.opened(v, topic)
 			b.client.wantRejected("a later epoch", v, inSession(id, 2), kerr.InvalidFetchSessionEpoch)
-			b.client.wantRows("the epoch", v, inSession(id, 1), "")
-			b.client.wantRejected("the epoch again", v, inSession(id, 1), kerr.InvalidFetchSessionEpoch)
-			b.client.wantRejected("a negative one", v, inSession(id, -2), kerr.InvalidFetchSessionEpoch)
+			b.client.wantRows("the next epoch", v, inSession(id, 1), "")
+			b.client.wantRejected("a repeated epoch", v, inSession(id, 1), kerr.InvalidFetchSessionEpoch)
+			b.client.wantRejected("a negative epoch", v, inSession(id, -2), kerr.InvalidFetchSessionEpoch)
+
 			b.h.fetches.sessions[id].epoch = math.MaxInt32
-			b.client.wantRows("the last epoch", v, inSession(id, math.MaxInt32), "")
-			b.client.wantRows("and the one after it", v, inSession(id, 1), "")
+			b.client.wantRows("the highest epoch", v, inSession(id, math.MaxInt32), "")
+			b.client.wantRows("epoch 1 after the highest", v, inSession(id, 1), "")
 		})
 	}
 }
@@ -172,8 +172,8 @@ func TestFetchSession_SESS_06_names_and_ids_do_not_mix(t *testing.T) {
 		byName, byIDs := b.client.opened(12, topic), b.client.opened(13, topic)
 		b.client.wantRejected("ids in a session of names", 13, inSession(byName, 1, topic), kerr.FetchSessionTopicIDError)
 		b.client.wantRejected("names in a session of ids", 12, inSession(byIDs, 1, topic), kerr.FetchSessionTopicIDError)
-		b.client.wantRows("neither harmed it", 12, inSession(byName, 1), "")
-		b.client.wantRows("nor it", 13, inSession(byIDs, 1), "")
+		b.client.wantRows("the session of names after the rejection", 12, inSession(byName, 1), "")
+		b.client.wantRows("the session of IDs after the rejection", 13, inSession(byIDs, 1), "")
 	})
 }
 
@@ -189,25 +189,18 @@ func TestFetchSession_SESS_08_09_errors_are_always_reported_and_so_is_recovery(t
 			}
 			return codes
 		}
+
 		for epoch := int32(1); epoch < 4; epoch++ {
-			if got := code(inSession(id, epoch)); !slices.Equal(got, []int16{kerr.OffsetOutOfRange.Code}) {
-				t.Errorf("epoch %d: %v", epoch, got)
-			}
+			expect.Equal(t, fmt.Sprintf("error codes at epoch %d", epoch), code(inSession(id, epoch)),
+				[]int16{kerr.OffsetOutOfRange.Code})
 		}
-		if got := code(inSession(id, 4, fetchTopicOf("t", 1, 0))); !slices.Equal(got, []int16{0}) {
-			t.Errorf("mended: %v", got)
-		}
-		if got := code(inSession(id, 5)); got != nil {
-			t.Errorf("told twice: %v", got)
-		}
+		expect.Equal(t, "error codes with a valid offset", code(inSession(id, 4, fetchTopicOf("t", 1, 0))), []int16{0})
+		expect.Equal(t, "error codes after the recovery was reported", code(inSession(id, 5)), nil)
+
 		b.faults.broken("t", 0, replica.ErrNotLeader)
-		if got := code(inSession(id, 6)); !slices.Equal(got, []int16{kerr.NotLeaderForPartition.Code}) {
-			t.Errorf("led elsewhere: %v", got)
-		}
+		expect.Equal(t, "error codes after a leader change", code(inSession(id, 6)), []int16{kerr.NotLeaderForPartition.Code})
 		b.faults.wrap("t", 0, nil)
-		if got := code(inSession(id, 7)); !slices.Equal(got, []int16{0}) {
-			t.Errorf("led here again, nothing else changed: %v", got)
-		}
+		expect.Equal(t, "error codes when this broker leads again", code(inSession(id, 7)), []int16{0})
 	})
 }
 
@@ -220,12 +213,12 @@ func TestFetchSession_FETCH_29_a_diverging_epoch_is_reported_until_the_client_tr
 		id := b.client.opened(12, topic)
 		for epoch := int32(1); epoch < 3; epoch++ {
 			resp := do[*kmsg.FetchResponse](b.client, 12, inSession(id, epoch))
-			if len(resp.Topics) != 1 || resp.Topics[0].Partitions[0].DivergingEpoch.EndOffset != 1 {
-				t.Errorf("epoch %d: %+v", epoch, resp)
-			}
+			expect.RequireEqual(t, fmt.Sprintf("topics at session epoch %d", epoch), len(resp.Topics), 1)
+			diverging := resp.Topics[0].Partitions[0].DivergingEpoch
+			expect.Equal(t, fmt.Sprintf("end offset of the diverging epoch at session epoch %d", epoch), diverging.EndOffset, 1)
 		}
-		b.client.wantRows("truncated", 12, inSession(id, 3, fetchTopicOf("t", 0, 1)), "0:[] ")
-		b.client.wantRows("told once", 12, inSession(id, 4), "")
+		b.client.wantRows("after the truncation", 12, inSession(id, 3, fetchTopicOf("t", 0, 1)), "0:[] ")
+		b.client.wantRows("no change after the truncation", 12, inSession(id, 4), "")
 	})
 }
 
@@ -236,14 +229,14 @@ func TestFetchSession_SESS_04_10_forgotten_partitions(t *testing.T) {
 			b.fill("t", p, 10)
 		}
 		id := b.client.opened(12, fetchTopicOf("t", 0, 0, 1, 0, 2, 0))
-		b.client.wantRows("1 and 2 are left", 12, forget(inSession(id, 1), "t", 0), "1:[0] 2:[0] ")
-		b.client.wantRows("one that isn't there", 12, forget(inSession(id, 2), "t", 0, 77), "1:[0] 2:[0] ")
-		b.client.wantRows("changed and forgotten", 12, forget(inSession(id, 3, fetchTopicOf("t", 2, 0)), "t", 2), "1:[0] ")
-		resp := b.client.wantRows("the last one", 12, forget(inSession(id, 4), "t", 1), "")
-		if resp.SessionID != 0 || b.sessions() != 0 {
-			t.Errorf("session %d, %d kept", resp.SessionID, b.sessions())
-		}
-		b.client.wantRejected("afterwards", 12, inSession(id, 5), kerr.FetchSessionIDNotFound)
+		b.client.wantRows("partition 0 is forgotten", 12, forget(inSession(id, 1), "t", 0), "1:[0] 2:[0] ")
+		b.client.wantRows("unknown partitions are forgotten", 12, forget(inSession(id, 2), "t", 0, 77), "1:[0] 2:[0] ")
+		b.client.wantRows("partition 2 is changed and forgotten", 12,
+			forget(inSession(id, 3, fetchTopicOf("t", 2, 0)), "t", 2), "1:[0] ")
+		resp := b.client.wantRows("the last partition is forgotten", 12, forget(inSession(id, 4), "t", 1), "")
+		expect.Equal(t, "session ID without partitions", resp.SessionID, 0)
+		expect.Equal(t, "sessions", b.sessions(), 0)
+		b.client.wantRejected("the closed session", 12, inSession(id, 5), kerr.FetchSessionIDNotFound)
 	})
 }
 
@@ -252,11 +245,11 @@ func TestFetchSession_without_partitions_at_first(t *testing.T) {
 		b.create("t", 1)
 		b.fill("t", 0, 10)
 		id := b.client.opened(12)
-		b.client.wantRows("one comes", 12, inSession(id, 1, fetchTopicOf("t", 0, 0)), "0:[0] ")
+		b.client.wantRows("a partition is added", 12, inSession(id, 1, fetchTopicOf("t", 0, 0)), "0:[0] ")
+
 		id = b.client.opened(12)
-		if resp := b.client.wantRows("none comes", 12, inSession(id, 1), ""); resp.SessionID != 0 {
-			t.Errorf("session %d", resp.SessionID)
-		}
+		resp := b.client.wantRows("no partition is added", 12, inSession(id, 1), "")
+		expect.Equal(t, "session ID if the session stays empty", resp.SessionID, 0)
 	})
 }
 
@@ -266,28 +259,32 @@ func TestFetchSession_SESS_11_slots_and_who_gives_way(t *testing.T) {
 		small, large := fetchTopicOf("t", 0, 0, 1, 0), fetchTopicOf("t", 0, 0, 1, 0, 2, 0)
 		rejected := func(what string, topic kmsg.FetchRequestTopic) {
 			t.Helper()
-			if resp := do[*kmsg.FetchResponse](b.client, 12, inSession(0, 0, topic)); resp.SessionID != 0 ||
-				resp.ErrorCode != 0 || len(resp.Topics) != 1 {
-				t.Errorf("%s: session %d, error %d, want a full fetch without one", what, resp.SessionID, resp.ErrorCode)
-			}
+			resp := do[*kmsg.FetchResponse](b.client, 12, inSession(0, 0, topic))
+			expect.ErrorCode(t, what, resp.ErrorCode, nil)
+			expect.Equal(t, what+": session ID", resp.SessionID, 0)
+			expect.Equal(t, what+": topics", len(resp.Topics), 1)
 		}
+
 		first, second := b.client.opened(12, small), b.client.opened(12, small)
-		rejected("two slots, both taken", small)
-		rejected("larger, but the others are young", large)
+		rejected("a third session for two slots", small)
+		rejected("a larger session while the others are new", large)
+
 		epochs := map[int32]int32{}
 		use := func(id int32) {
 			t.Helper()
 			epochs[id]++
-			b.client.wantRows("in use", 12, inSession(id, epochs[id]), "")
+			b.client.wantRows("a session in use", 12, inSession(id, epochs[id]), "")
 		}
+
 		time.Sleep(sessionEvictionAge)
 		use(first)
 		use(second)
-		rejected("not older than the limit", large)
+		rejected("a larger session while the others are at the eviction age", large)
 		time.Sleep(time.Second)
 		use(first)
 		use(second)
-		rejected("of the same size", small)
+		rejected("a session of the same size as the old ones", small)
+
 		third := b.client.opened(12, large) // evicts a smaller session that is older than the limit
 		alive := 0
 		for _, id := range []int32{first, second} {
@@ -297,25 +294,21 @@ func TestFetchSession_SESS_11_slots_and_who_gives_way(t *testing.T) {
 				epochs[id]++
 			}
 		}
-		if alive != 1 {
-			t.Errorf("%d of two small sessions are alive", alive)
-		}
+		expect.Equal(t, "small sessions after a larger one was created", alive, 1)
+
 		time.Sleep(sessionEvictionAge / 2)
 		use(third)
 		time.Sleep(sessionEvictionAge/2 + time.Second)
 		fourth := b.client.opened(12, fetchTopicOf("t", 0, 0)) // evicts first, which has been idle for long enough
-		b.client.wantRejected("the unused one", 12, inSession(first, epochs[first]+1), kerr.FetchSessionIDNotFound)
+		b.client.wantRejected("the idle session", 12, inSession(first, epochs[first]+1), kerr.FetchSessionIDNotFound)
 		use(third)
 		use(fourth)
-		if n := b.sessions(); n != 2 {
-			t.Errorf("%d sessions", n)
-		}
+		expect.Equal(t, "sessions", b.sessions(), 2)
 	}, "max.incremental.fetch.session.cache.slots", "2")
 	bubble(t, func(t *testing.T, b *dataBroker) { // SESS-15
 		b.create("t", 1)
-		if resp := do[*kmsg.FetchResponse](b.client, 12, inSession(0, 0, fetchTopicOf("t", 0, 0))); resp.SessionID != 0 {
-			t.Errorf("a session without slots: %d", resp.SessionID)
-		}
+		resp := do[*kmsg.FetchResponse](b.client, 12, inSession(0, 0, fetchTopicOf("t", 0, 0)))
+		expect.Equal(t, "session ID without cache slots", resp.SessionID, 0)
 	}, "max.incremental.fetch.session.cache.slots", "0")
 }
 
@@ -324,22 +317,19 @@ func TestFetchSession_memory_is_bounded(t *testing.T) {
 		b.create("t", 1)
 		id := b.client.opened(12, fetchTopicOf("t", 0, 0))
 		b.h.fetches.partitions = maxSessionPartitions - 1 // as if other sessions had that many partitions
-		if resp := do[*kmsg.FetchResponse](b.client, 12,
-			inSession(0, 0, fetchTopicOf("t", 0, 0, 1, 0))); resp.SessionID != 0 {
-			t.Error("a session beyond the limit")
-		}
-		b.client.wantRejected("one that grows beyond it", 12, inSession(id, 1, fetchTopicOf("t", 1, 0, 2, 0)),
+		resp := do[*kmsg.FetchResponse](b.client, 12, inSession(0, 0, fetchTopicOf("t", 0, 0, 1, 0)))
+		expect.Equal(t, "session ID beyond the limit of partitions", resp.SessionID, 0)
+		b.client.wantRejected("a session that grows beyond the limit", 12, inSession(id, 1, fetchTopicOf("t", 1, 0, 2, 0)),
 			kerr.FetchSessionIDNotFound)
-		if b.sessions() != 0 || b.h.fetches.partitions != maxSessionPartitions-2 {
-			t.Errorf("%d sessions, %d partitions", b.sessions(), b.h.fetches.partitions)
-		}
+		expect.Equal(t, "sessions", b.sessions(), 0)
+		expect.Equal(t, "partitions of all sessions", b.h.fetches.partitions, maxSessionPartitions-2)
+
 		long := strings.Repeat("x", maxSessionTopicName+1)
-		if resp := do[*kmsg.FetchResponse](b.client, 12, inSession(0, 0, fetchTopicOf(long, 0, 0))); resp.SessionID != 0 ||
-			resp.Topics[0].Partitions[0].ErrorCode != kerr.UnknownTopicOrPartition.Code {
-			t.Errorf("a name that no topic can have: %+v", resp)
-		}
+		resp = do[*kmsg.FetchResponse](b.client, 12, inSession(0, 0, fetchTopicOf(long, 0, 0)))
+		expect.Equal(t, "session ID with an overlong topic name", resp.SessionID, 0)
+		expect.ErrorCode(t, "the overlong topic name", resp.Topics[0].Partitions[0].ErrorCode, kerr.UnknownTopicOrPartition)
 		id = b.client.opened(12, fetchTopicOf("t", 0, 0))
-		b.client.wantRejected("one more such name", 12, inSession(id, 1, fetchTopicOf(long, 0, 0)),
+		b.client.wantRejected("an overlong topic name is added", 12, inSession(id, 1, fetchTopicOf(long, 0, 0)),
 			kerr.FetchSessionIDNotFound)
 	})
 }
@@ -352,14 +342,16 @@ func TestFetchSession_SESS_13_the_epoch_is_looked_at_again_when_the_wait_is_over
 		waiting.MaxWaitMillis = 60_000
 		first := send[*kmsg.FetchResponse](b.client, 12, waiting)
 		synctest.Wait()
+
 		other := b.dial() // the session can continue on another connection
 		other.wantRows("the next epoch", 12, inSession(id, 2), "")
-		if resp, took := first.get(); resp.ErrorCode != kerr.InvalidFetchSessionEpoch.Code || len(resp.Topics) != 0 ||
-			took != 0 {
-			t.Errorf("the overtaken request, after %v: %+v", took, resp)
-		}
+		resp, took := first.get()
+		expect.ErrorCode(t, "the overtaken fetch", resp.ErrorCode, kerr.InvalidFetchSessionEpoch)
+		expect.Equal(t, "topics of the overtaken fetch", resp.Topics, nil, cmpopts.EquateEmpty())
+		expect.Equal(t, "response time of the overtaken fetch", took, 0)
+
 		b.fill("t", 0, 10)
-		other.wantRows("what it would have got is still new", 12, inSession(id, 3), "0:[0] ")
+		other.wantRows("records after the overtaken fetch", 12, inSession(id, 3), "0:[0] ")
 	})
 }
 
@@ -370,7 +362,7 @@ func TestFetchSession_SESS_14_sessions_outlive_connections(t *testing.T) {
 		id := c.opened(12, fetchTopicOf("t", 0, 0))
 		c.conn.Close()
 		b.fill("t", 0, 10)
-		b.client.wantRows("continued", 12, inSession(id, 1), "0:[0] ")
+		b.client.wantRows("the session on another connection", 12, inSession(id, 1), "0:[0] ")
 	})
 }
 
@@ -387,13 +379,13 @@ func TestFetchSession_FETCH_35_partitions_with_records_go_to_the_end(t *testing.
 			req.MaxBytes = 1
 			seen[offsets(t, do[*kmsg.FetchResponse](b.client, 12, req))]++
 		}
+
 		for p := range 4 {
-			if n := seen[fmt.Sprintf("%d:[0] ", p)]; n != 2 {
-				t.Errorf("partition %d was served %d times of 8: %v", p, n, seen)
-			}
+			expect.Equal(t, fmt.Sprintf("responses for partition %d among %v", p, seen), seen[fmt.Sprintf("%d:[0] ", p)], 2)
 		}
-		if s := b.h.fetches.sessions[id]; len(s.order) > 2*len(s.partitions)+16 {
-			t.Errorf("%d entries for %d partitions", len(s.order), len(s.partitions))
+		s := b.h.fetches.sessions[id]
+		if limit := 2*len(s.partitions) + 16; len(s.order) > limit {
+			t.Errorf("entries for %d partitions: got %d, want at most %d", len(s.partitions), len(s.order), limit)
 		}
 	})
 }
@@ -405,22 +397,25 @@ func TestFetchSession_FETCH_23_topics_that_go_and_come_again(t *testing.T) {
 			t.Helper()
 			resp := do[*kmsg.FetchResponse](b.client, version, req)
 			if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-				t.Fatalf("%+v", resp)
+				t.Fatalf("Fetch v%d: got error code %d and the topics %+v, want one partition", version, resp.ErrorCode,
+					resp.Topics)
 			}
 			return resp.Topics[0].Partitions[0].ErrorCode
 		}
 		byIDs := b.client.opened(13, byID(fetchTopicOf("", 0, 0), id))
 		byName := b.client.opened(12, fetchTopicOf("t", 0, 0))
-		nobody := b.client.opened(13, byID(fetchTopicOf("", 0, 0), metadata.TopicID{7}))
+		unknown := b.client.opened(13, byID(fetchTopicOf("", 0, 0), metadata.TopicID{7}))
+
 		b.delete("t")
-		wantCode(t, "deleted, by id", row(13, inSession(byIDs, 1)), kerr.UnknownTopicOrPartition.Code)
-		wantCode(t, "deleted and named again, by id", row(13, inSession(byIDs, 2, byID(fetchTopicOf("", 0, 0), id))),
-			kerr.UnknownTopicOrPartition.Code)
-		wantCode(t, "deleted, by name", row(12, inSession(byName, 1)), kerr.UnknownTopicOrPartition.Code)
+		expect.ErrorCode(t, "a deleted topic, by ID", row(13, inSession(byIDs, 1)), kerr.UnknownTopicOrPartition)
+		expect.ErrorCode(t, "a deleted topic that is listed again, by ID",
+			row(13, inSession(byIDs, 2, byID(fetchTopicOf("", 0, 0), id))), kerr.UnknownTopicOrPartition)
+		expect.ErrorCode(t, "a deleted topic, by name", row(12, inSession(byName, 1)), kerr.UnknownTopicOrPartition)
+
 		b.create("t", 1)
 		b.fill("t", 0, 10)
-		wantCode(t, "another topic of the name, by id", row(13, inSession(byIDs, 3)), kerr.InconsistentTopicID.Code)
-		wantCode(t, "another topic of the name, by name", row(12, inSession(byName, 2)), 0)
-		wantCode(t, "an id that never was there", row(13, inSession(nobody, 1)), kerr.UnknownTopicID.Code)
+		expect.ErrorCode(t, "a recreated topic, by its old ID", row(13, inSession(byIDs, 3)), kerr.InconsistentTopicID)
+		expect.ErrorCode(t, "a recreated topic, by name", row(12, inSession(byName, 2)), nil)
+		expect.ErrorCode(t, "an ID that never existed", row(13, inSession(unknown, 1)), kerr.UnknownTopicID)
 	})
 }

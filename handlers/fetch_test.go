@@ -1,7 +1,6 @@
 package handlers
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -10,7 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -34,12 +35,33 @@ func offsets(t testing.TB, resp *kmsg.FetchResponse) string {
 	return s
 }
 
+// wantFetched reads the response of a waiting fetch, and checks its batches and when it arrived. want has the form that
+// offsets returns. It reports whether both are right.
+func wantFetched(t testing.TB, what string, w waiting[*kmsg.FetchResponse], want string, after time.Duration) bool {
+	t.Helper()
+	resp, took := w.get()
+	hasBatches := expect.Equal(t, what+": base offsets by partition", offsets(t, resp), want)
+	isOnTime := expect.Equal(t, what+": response time", took, after)
+	return hasBatches && isOnTime
+}
+
+// wantTopic checks how a Produce or Fetch response identifies a topic: by name before version 13, and then by ID.
+func wantTopic(t testing.TB, what string, version int16, gotName string, gotID [16]byte, name string, id [16]byte) {
+	t.Helper()
+	if version < 13 {
+		expect.Equal(t, what+": topic name", gotName, name)
+	} else {
+		expect.Equal(t, what+": topic ID", gotID, id)
+	}
+}
+
 func TestFetch_FETCH_04_15_17_18_26_27_33_34_in_every_version(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		first, second := values([]byte("a"), []byte("b"), []byte("c")), values([]byte("d"))
 		b.client.produced(9, "t", slices.Clone(first))
 		b.client.produced(9, "t", slices.Clone(second))
+
 		for v := int16(fetchMin); v <= fetchMax; v++ {
 			for _, iso := range []int8{0, 1} {
 				for from, want := range map[int64][]int64{0: {0, 3}, 1: {0, 3}, 2: {0, 3}, 3: {3}, 4: nil} {
@@ -47,35 +69,32 @@ func TestFetch_FETCH_04_15_17_18_26_27_33_34_in_every_version(t *testing.T) {
 					req.IsolationLevel, req.Rack = iso, "somewhere"
 					resp := do[*kmsg.FetchResponse](b.client, v, req)
 					row := resp.Topics[0].Partitions[0]
-					if got := batches(t, row.RecordBatches); row.ErrorCode != 0 || !slices.Equal(got, want) {
-						t.Errorf("v%d from %d: error %d, batches %v", v, from, row.ErrorCode, got)
+
+					what := fmt.Sprintf("Fetch v%d from offset %d with isolation level %d", v, from, iso)
+					expect.ErrorCode(t, what, resp.ErrorCode, nil)
+					expect.Equal(t, what+": session ID", resp.SessionID, 0)
+					expect.Equal(t, what+": node endpoints", resp.Brokers, nil, cmpopts.EquateEmpty())
+					wantTopic(t, what, v, resp.Topics[0].Topic, resp.Topics[0].TopicID, "t", id)
+					expect.Equal(t, what+": base offsets", batches(t, row.RecordBatches), want)
+					expect.Equal(t, what+": the records are null", row.RecordBatches == nil, false)
+
+					wantRow := kmsg.NewFetchResponseTopicPartition()
+					wantRow.HighWatermark, wantRow.LastStableOffset, wantRow.RecordBatches = 4, 4, row.RecordBatches
+					if v >= 5 { // earlier versions don't have the field
+						wantRow.LogStartOffset = 0
 					}
-					if v < 13 && resp.Topics[0].Topic != "t" || v >= 13 && resp.Topics[0].TopicID != id {
-						t.Errorf("v%d: topic %+v", v, resp.Topics[0])
+					if iso == 1 {
+						wantRow.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 					}
-					start := int64(0)
-					if v < 5 {
-						start = -1 // kmsg's default, since these versions don't have the field
-					}
-					if row.HighWatermark != 4 || row.LastStableOffset != 4 || row.LogStartOffset != start ||
-						row.PreferredReadReplica != -1 || row.RecordBatches == nil {
-						t.Errorf("v%d from %d: %+v", v, from, row)
-					}
-					if (row.AbortedTransactions == nil) != (iso == 0) || len(row.AbortedTransactions) != 0 {
-						t.Errorf("v%d isolation %d: aborted %v (null: %v)", v, iso, row.AbortedTransactions,
-							row.AbortedTransactions == nil)
-					}
-					if resp.ErrorCode != 0 || resp.SessionID != 0 || row.DivergingEpoch.EndOffset != -1 ||
-						row.CurrentLeader.LeaderID != -1 || len(resp.Brokers) != 0 {
-						t.Errorf("v%d: %+v", v, resp)
-					}
+					expect.Equal(t, what+": partition", row, wantRow)
 				}
 			}
 		}
+
+		// FETCH-33: the broker changes only the base offset and the leader epoch, which are in the first 16 bytes.
 		got := b.client.fetched(12, fetchOf(0, fetchTopicOf("t", 0, 0))).RecordBatches
-		if !bytes.Equal(got[16:len(first)], first[16:]) || !bytes.Equal(got[len(first)+16:], second[16:]) {
-			t.Error("FETCH-33: the records aren't those that were sent")
-		}
+		expect.Equal(t, "first batch from its magic byte on", got[16:len(first)], first[16:])
+		expect.Equal(t, "second batch from its magic byte on", got[len(first)+16:], second[16:])
 	})
 }
 
@@ -112,9 +131,8 @@ func TestFetch_FETCH_01_02_12_limits(t *testing.T) {
 					req.Topics[0].Partitions[i].PartitionMaxBytes = c.partitionMaxBytes
 				}
 				for _, v := range []int16{4, 12} {
-					if got := offsets(t, do[*kmsg.FetchResponse](b.client, v, req)); got != c.want {
-						t.Errorf("v%d: %s, want %s", v, got, c.want)
-					}
+					got := offsets(t, do[*kmsg.FetchResponse](b.client, v, req))
+					expect.Equal(t, fmt.Sprintf("Fetch v%d: base offsets by partition", v), got, c.want)
 				}
 			}, "fetch.max.bytes", setting)
 		})
@@ -124,10 +142,10 @@ func TestFetch_FETCH_01_02_12_limits(t *testing.T) {
 		b.fill("t", 0, 10)
 		req := fetchOf(0, fetchTopicOf("t", 0, 0))
 		req.MaxBytes = -1
-		wantFetchError(t, "negative limit", b.client.fetched(12, req), kerr.InvalidRequest.Code)
+		wantFetchError(t, "Fetch with negative max_bytes", b.client.fetched(12, req), kerr.InvalidRequest)
 		req = fetchOf(0, fetchTopicOf("t", 0, 0))
 		req.Topics[0].Partitions[0].PartitionMaxBytes = -1
-		wantFetchError(t, "negative limit of the partition", b.client.fetched(12, req), kerr.InvalidRequest.Code)
+		wantFetchError(t, "Fetch with negative partition_max_bytes", b.client.fetched(12, req), kerr.InvalidRequest)
 	})
 }
 
@@ -141,6 +159,7 @@ func TestFetch_FETCH_16_isolation(t *testing.T) {
 		if _, err := p.Append(replica.AppendRequest{Batch: batchtest.Parse(open), Acks: 1}); err != nil {
 			t.Fatal(err)
 		}
+
 		for _, c := range []struct {
 			isolation int8
 			replica   int32
@@ -149,24 +168,27 @@ func TestFetch_FETCH_16_isolation(t *testing.T) {
 			req := fetchOf(0, fetchTopicOf("t", 0, 0))
 			req.IsolationLevel, req.ReplicaID = c.isolation, c.replica
 			row := b.client.fetched(11, req)
-			if got := batches(t, row.RecordBatches); !slices.Equal(got, c.want) || row.HighWatermark != 2 ||
-				row.LastStableOffset != 1 {
-				t.Errorf("isolation %d, replica %d: %v, %+v", c.isolation, c.replica, got, row)
-			}
+			what := fmt.Sprintf("Fetch with isolation level %d and replica ID %d", c.isolation, c.replica)
+			expect.Equal(t, what+": base offsets", batches(t, row.RecordBatches), c.want)
+			expect.Equal(t, what+": high watermark", row.HighWatermark, 2)
+			expect.Equal(t, what+": last stable offset", row.LastStableOffset, 1)
 		}
+
 		// FETCH-19, FETCH-20: at the last stable offset there is nothing, and no error
 		req := fetchOf(0, fetchTopicOf("t", 0, 1))
 		req.IsolationLevel = 1
-		if row := b.client.fetched(11, req); row.ErrorCode != 0 || len(row.RecordBatches) != 0 {
-			t.Errorf("at the last stable offset: %+v", row)
-		}
+		row := b.client.fetched(11, req)
+		expect.ErrorCode(t, "Fetch from the last stable offset", row.ErrorCode, nil)
+		expect.Equal(t, "record bytes from the last stable offset", len(row.RecordBatches), 0)
+
 		for v := int16(fetchMin); v <= 12; v += 4 {
 			req.IsolationLevel = 9
 			resp := do[*kmsg.FetchResponse](b.client, v, req)
+			what := fmt.Sprintf("Fetch v%d with isolation level 9", v)
 			if v >= 7 {
-				wantCode(t, "isolation 9", resp.ErrorCode, kerr.InvalidRequest.Code)
+				expect.ErrorCode(t, what+": the whole request", resp.ErrorCode, kerr.InvalidRequest)
 			}
-			wantFetchError(t, "isolation 9", resp.Topics[0].Partitions[0], kerr.InvalidRequest.Code)
+			wantFetchError(t, what, resp.Topics[0].Partitions[0], kerr.InvalidRequest)
 		}
 	})
 }
@@ -179,6 +201,7 @@ func TestFetch_FETCH_35_CONN_15_rows_come_in_the_order_of_the_request_and_one_fo
 			b.fill("a", p, 10, 10)
 		}
 		b.fill("b", 0, 10)
+
 		resp := do[*kmsg.FetchResponse](b.client, 12,
 			fetchOf(0, fetchTopicOf("a", 3, 0, 50, 0, 0, 0), fetchTopicOf("b", 0, 0), fetchTopicOf("a", 1, 1)))
 		s := ""
@@ -187,24 +210,19 @@ func TestFetch_FETCH_35_CONN_15_rows_come_in_the_order_of_the_request_and_one_fo
 				s += fmt.Sprintf("%s%d%v ", topic.Topic, row.Partition, batches(t, row.RecordBatches))
 			}
 		}
-		if want := "a3[0 1] a0[0 1] b0[0] a1[1] a50[] "; s != want { // like Kafka, with unknown topics last
-			t.Errorf("%s, want %s", s, want)
-		}
-		if n := len(resp.Topics); n != 3 {
-			t.Errorf("%d topic entries, want 3: neighbours share one", n)
-		}
+		// As in Kafka, unknown partitions come last, and neighboring partitions of a topic share its entry.
+		expect.Equal(t, "partitions and base offsets", s, "a3[0 1] a0[0 1] b0[0] a1[1] a50[] ")
+		expect.Equal(t, "topic entries", len(resp.Topics), 3)
+
 		twice := fetchTopicOf("a", 0, 0, 1, 0, 0, 1)
-		if got := offsets(t, do[*kmsg.FetchResponse](b.client, 12, fetchOf(0, twice))); got != "0:[1] 1:[0 1] " {
-			t.Errorf("a partition asked for twice: %s", got)
-		}
+		b.client.wantRows("a partition that is listed twice", 12, fetchOf(0, twice), "0:[1] 1:[0 1] ")
+
 		for p := int64(4); p < 4+2*maxLinearSearch; p++ {
 			twice.Partitions = append(twice.Partitions, fetchTopicOf("a", p, 0).Partitions[0])
 		}
-		resp = do[*kmsg.FetchResponse](b.client, 12, fetchOf(0, twice))
-		if rows := resp.Topics[0].Partitions; len(rows) != 2+2*maxLinearSearch ||
-			!slices.Equal(batches(t, rows[0].RecordBatches), []int64{1}) {
-			t.Errorf("%d rows among many", len(rows))
-		}
+		rows := do[*kmsg.FetchResponse](b.client, 12, fetchOf(0, twice)).Topics[0].Partitions
+		expect.RequireEqual(t, "entries if one of many partitions is listed twice", len(rows), 2+2*maxLinearSearch)
+		expect.Equal(t, "base offsets of that partition", batches(t, rows[0].RecordBatches), []int64{1})
 	})
 }
 
@@ -269,9 +287,7 @@ func TestFetch_FETCH_07_fetches_that_complete_immediately(t *testing.T) {
 				if c.waits {
 					want = long * time.Millisecond
 				}
-				if took != want {
-					t.Errorf("answered after %v, want %v", took, want)
-				}
+				expect.Equal(t, "response time", took, want)
 			})
 		})
 	}
@@ -290,19 +306,12 @@ func TestFetch_FETCH_08_09_a_parked_fetch_is_woken_when_enough_is_there(t *testi
 		}
 		b.client.wantNoResponse(time.Second)
 		b.fill("t", 1, 100)
-		resp, took := w.get()
-		if got := offsets(t, resp); took != 3*time.Second || got != "0:[0] 1:[0 1] " {
-			t.Errorf("after %v %s", took, got)
-		}
-		w = send[*kmsg.FetchResponse](b.client, 12, func() *kmsg.FetchRequest { // after max_wait, it gets the available data
-			r := fetchOf(1000, fetchTopicOf("t", 0, 1, 1, 1))
-			r.MinBytes = 1 << 20
-			return r
-		}())
-		resp, took = w.get()
-		if got := offsets(t, resp); took != time.Second || got != "0:[] 1:[1] " {
-			t.Errorf("after %v %s", took, got)
-		}
+		wantFetched(t, "fetch that gets min_bytes", w, "0:[0] 1:[0 1] ", 3*time.Second)
+
+		// After max_wait, a fetch gets the available data.
+		req = fetchOf(1000, fetchTopicOf("t", 0, 1, 1, 1))
+		req.MinBytes = 1 << 20
+		wantFetched(t, "fetch that times out", send[*kmsg.FetchResponse](b.client, 12, req), "0:[] 1:[1] ", time.Second)
 	})
 }
 
@@ -317,18 +326,19 @@ func TestFetch_FETCH_08_a_parked_fetch_does_not_read_at_every_append(t *testing.
 		req.MinBytes = int32(1000 * len(values(make([]byte, 10))))
 		w := send[*kmsg.FetchResponse](b.client, 12, req)
 		synctest.Wait()
+
 		before := reads.Load()
 		for range 999 {
 			b.fill("t", 0, 10)
 		}
 		synctest.Wait()
 		if n := reads.Load() - before; n > 3 {
-			t.Errorf("%d reads for 999 appends that weren't enough", n)
+			t.Errorf("reads during 999 appends below min_bytes: got %d, want at most 3", n)
 		}
+
 		b.fill("t", 0, 10)
-		if resp, _ := w.get(); len(batches(t, resp.Topics[0].Partitions[0].RecordBatches)) != 1000 {
-			t.Error("not all that is there")
-		}
+		resp, _ := w.get()
+		expect.Equal(t, "batches in the response", len(batches(t, resp.Topics[0].Partitions[0].RecordBatches)), 1000)
 	})
 }
 
@@ -349,7 +359,7 @@ func TestFetch_FETCH_32_META_34_other_events_that_complete_a_long_poll(t *testin
 		code    *kerr.Error
 	}{
 		"the topic is deleted": {func(b *dataBroker) { b.delete("t") }, kerr.UnknownTopicOrPartition},
-		"the log's start moves on": {func(b *dataBroker) { b.fill("t", 1, 10); b.deleteRecords("t", 1, -1) },
+		"the log start advances": {func(b *dataBroker) { b.fill("t", 1, 10); b.deleteRecords("t", 1, -1) },
 			kerr.OffsetOutOfRange},
 	} {
 		for _, v := range []int16{4, 12, 13, 18} {
@@ -361,17 +371,16 @@ func TestFetch_FETCH_32_META_34_other_events_that_complete_a_long_poll(t *testin
 					req.MinBytes = 1000
 					w := send[*kmsg.FetchResponse](waiter, v, req)
 					waiter.wantNoResponse(time.Second)
+
 					c.happens(b)
 					resp, took := w.get()
-					if took != time.Second {
-						t.Errorf("after %v", took)
-					}
-					codes := map[int16]bool{}
+					expect.Equal(t, "response time", took, time.Second)
+					var codes []int16
 					for _, row := range resp.Topics[0].Partitions {
-						codes[row.ErrorCode] = true
+						codes = append(codes, row.ErrorCode)
 					}
-					if !codes[c.code.Code] {
-						t.Errorf("rows %+v", resp.Topics[0].Partitions)
+					if !slices.Contains(codes, c.code.Code) {
+						t.Errorf("error codes of the partitions: got %v, want %s (%d) among them", codes, c.code.Message, c.code.Code)
 					}
 				})
 			})
@@ -388,19 +397,18 @@ func TestFetch_FETCH_21_the_end_of_a_transaction_wakes_read_committed(t *testing
 			0).SetTransactional().Append(now(), nil, []byte("v")).Build()), Acks: 1}); err != nil {
 			t.Fatal(err)
 		}
+
 		req := fetchOf(60_000, fetchTopicOf("t", 0, 0))
 		req.IsolationLevel = 1
 		w := send[*kmsg.FetchResponse](b.client, 12, req)
 		b.client.wantNoResponse(time.Second)
+
 		marker := batch.EndTxnMarker(now(), 9, 0, batch.ControlCommit, 0)
 		if _, err := p.Append(replica.AppendRequest{Batch: batchtest.Parse(marker), Acks: 1,
 			Origin: storage.OriginCoordinator}); err != nil {
 			t.Fatal(err)
 		}
-		resp, took := w.get()
-		if got := offsets(t, resp); took != time.Second || got != "0:[0 1] " { // FETCH-18: including the marker
-			t.Errorf("after %v %s", took, got)
-		}
+		wantFetched(t, "parked fetch after the commit", w, "0:[0 1] ", time.Second) // FETCH-18: including the marker
 	})
 }
 
@@ -412,22 +420,15 @@ func TestFetch_CONN_08_10_19_20_a_parked_fetch_and_its_connection(t *testing.T) 
 		gone := b.dial()
 		send[*kmsg.FetchResponse](gone, 12, fetchOf(60_000, fetchTopicOf("t", 0, 0)))
 		synctest.Wait()
-		if held.Load() != 1 {
-			t.Fatalf("%d watch", held.Load())
-		}
+		expect.RequireEqual(t, "watchers while the fetch is parked", held.Load(), 1)
 		gone.conn.Close()
 		synctest.Wait()
-		if held.Load() != 0 {
-			t.Error("CONN-19: the fetch of a connection that ended still watches")
-		}
+		expect.Equal(t, "watchers after the disconnect", held.Load(), 0) // CONN-19
 
 		parked := b.dial()
 		w := send[*kmsg.FetchResponse](parked, 12, fetchOf(60_000, fetchTopicOf("t", 0, 0)))
 		behind := send[*kmsg.ProduceResponse](parked, 9, produceOf("t", values([]byte("mine"))))
-		resp, took := w.get()
-		if got := offsets(t, resp); took != 0 || got != "0:[0] " {
-			t.Errorf("the append behind it wakes it: after %v %s", took, got)
-		}
+		wantFetched(t, "fetch with a produce behind it", w, "0:[0] ", 0)
 		behind.get()
 
 		ctx, stop := context.WithCancel(context.Background())
@@ -435,13 +436,11 @@ func TestFetch_CONN_08_10_19_20_a_parked_fetch_and_its_connection(t *testing.T) 
 		w = send[*kmsg.FetchResponse](parked, 12, fetchOf(60_000, fetchTopicOf("t", 0, 1)))
 		parked.wantNoResponse(time.Second)
 		stop()
-		if resp, took = w.get(); took != time.Second || resp.Topics[0].Partitions[0].ErrorCode != 0 {
-			t.Errorf("CONN-20: after %v %+v", took, resp)
-		}
+		resp, took := w.get() // CONN-20
+		expect.ErrorCode(t, "parked fetch when the broker stops", resp.Topics[0].Partitions[0].ErrorCode, nil)
+		expect.Equal(t, "its response time", took, time.Second)
 		synctest.Wait()
-		if held.Load() != 0 {
-			t.Errorf("%d still watch", held.Load())
-		}
+		expect.Equal(t, "watchers after the broker has stopped", held.Load(), 0)
 	})
 }
 
@@ -457,7 +456,7 @@ func (w watched) Unwatch(x replica.Watcher) { w.n.Add(-1); w.Partition.Unwatch(x
 // The records of a read must be released exactly once, however the fetch ends.
 func TestFetch_gives_back_what_it_read(t *testing.T) {
 	for name, fetch := range map[string]func(b *dataBroker, c *client){
-		"answered at once": func(_ *dataBroker, c *client) {
+		"completed immediately": func(_ *dataBroker, c *client) {
 			do[*kmsg.FetchResponse](c, 12, fetchOf(0, fetchTopicOf("t", 0, 0)))
 		},
 		"in a session": func(_ *dataBroker, c *client) {
@@ -481,14 +480,14 @@ func TestFetch_gives_back_what_it_read(t *testing.T) {
 			b.fill("t", 0, 10)
 			w.get()
 		},
-		"parked, then gone": func(_ *dataBroker, c *client) {
+		"parked, then disconnected": func(_ *dataBroker, c *client) {
 			req := fetchOf(60_000, fetchTopicOf("t", 0, 0))
 			req.MinBytes = 1 << 19
 			send[*kmsg.FetchResponse](c, 12, req)
 			synctest.Wait()
 			c.conn.Close()
 		},
-		"gone before it was read": func(_ *dataBroker, c *client) {
+		"disconnected before the response": func(_ *dataBroker, c *client) {
 			send[*kmsg.FetchResponse](c, 12, fetchOf(0, fetchTopicOf("t", 0, 0)))
 			c.conn.Close()
 		},
@@ -514,9 +513,8 @@ func TestFetch_gives_back_what_it_read(t *testing.T) {
 				b.faults.wrap("t", 0, func(p Partition) (Partition, error) { return releases{p, held, twice}, nil })
 				fetch(b, b.dial())
 				synctest.Wait()
-				if held.Load() != 0 || twice.Load() != 0 {
-					t.Errorf("%d reads not given back, %d given back twice", held.Load(), twice.Load())
-				}
+				expect.Equal(t, "reads that weren't released", held.Load(), 0)
+				expect.Equal(t, "reads that were released twice", twice.Load(), 0)
 			})
 		})
 	}
@@ -561,11 +559,10 @@ func TestFetch_CONN_19_20_parked_on_a_connection_that_has_ended(t *testing.T) {
 			time.Sleep(time.Second)
 			return watched{p, held}, nil
 		})
+
 		send[*kmsg.FetchResponse](c, 12, fetchOf(60_000, fetchTopicOf("t", 0, 0)))
 		<-served
 		synctest.Wait()
-		if held.Load() != 0 {
-			t.Error("it still watches")
-		}
+		expect.Equal(t, "watchers after the connection has closed", held.Load(), 0)
 	})
 }

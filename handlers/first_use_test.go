@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestQuotas_QUOTA_09_topics_created_on_first_use(t *testing.T) {
@@ -18,17 +20,16 @@ func TestQuotas_QUOTA_09_topics_created_on_first_use(t *testing.T) {
 			req := metadataOf(topic)
 			req.AllowAutoTopicCreation = true
 			resp := do[*kmsg.MetadataResponse](b.named(client), 9, req)
-			if resp.ThrottleMillis != 0 {
-				t.Errorf("%s has to pause for %d ms", client, resp.ThrottleMillis)
-			}
+			expect.Equal(t, fmt.Sprintf("throttle time of client %s for topic %s", client, topic), resp.ThrottleMillis, 0)
 			return resp.Topics[0].ErrorCode
 		}
+
 		for i := range 12 { // one more than the quota allows
-			wantCode(t, "a topic with credit", use("app", "a"+string(rune('a'+i))), 0)
+			expect.ErrorCode(t, fmt.Sprintf("auto-creation %d within the quota", i+1), use("app", "a"+string(rune('a'+i))), nil)
 		}
-		wantCode(t, "a topic without credit", use("app", "b"), kerr.UnknownTopicOrPartition.Code)
-		wantCode(t, "another client", use("other", "c"), 0)
+		expect.ErrorCode(t, "auto-creation beyond the quota", use("app", "b"), kerr.UnknownTopicOrPartition)
+		expect.ErrorCode(t, "auto-creation by another client", use("other", "c"), nil)
 		time.Sleep(2 * time.Second)
-		wantCode(t, "later", use("app", "b"), 0)
+		expect.ErrorCode(t, "auto-creation two seconds later", use("app", "b"), nil)
 	})
 }

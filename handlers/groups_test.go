@@ -1,9 +1,11 @@
 package handlers
 
 import (
+	"fmt"
 	"net"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -17,9 +19,7 @@ func TestGroupCaller_addresses_are_written_as_in_Java(t *testing.T) {
 	} {
 		addr, err := net.ResolveTCPAddr("tcp", given)
 		testkit.Check(t, err)
-		if got := javaAddress(addr); got != want {
-			t.Errorf("%s: got %s, want %s", given, got, want)
-		}
+		expect.Equal(t, "javaAddress of "+given, javaAddress(addr), want)
 	}
 }
 
@@ -30,8 +30,6 @@ func TestFindCoordinator_keys_of_share_groups(t *testing.T) {
 		"g": false, "g:" + id: false, ":" + id + ":0": false, "g:" + id + ":x": false, "g:" + id + ":-1": true,
 		"g:short:0": false, "": false,
 	} {
-		if got := isShareKey(key); got != want {
-			t.Errorf("%q: got %v, want %v", key, got, want)
-		}
+		expect.Equal(t, fmt.Sprintf("isShareKey(%q)", key), isShareKey(key), want)
 	}
 }

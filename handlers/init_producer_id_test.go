@@ -8,31 +8,39 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestInitProducerID_IDEM_01_02_every_version_gives_a_fresh_id(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		seen := map[int64]bool{}
+		wantFreshID := func(what string, resp *kmsg.InitProducerIDResponse) {
+			t.Helper()
+			if !expect.ErrorCode(t, what, resp.ErrorCode, nil) {
+				t.FailNow()
+			}
+			expect.RequireEqual(t, what+": producer epoch", resp.ProducerEpoch, 0)
+			expect.RequireEqual(t, what+": throttle time", resp.ThrottleMillis, 0)
+			if resp.ProducerID < 0 || seen[resp.ProducerID] {
+				t.Fatalf("%s: producer ID: got %d, want a valid one that wasn't returned before", what, resp.ProducerID)
+			}
+			seen[resp.ProducerID] = true
+		}
+
 		for v := int16(0); v <= 5; v++ {
 			for range 300 { // more than one block of IDs in total
 				resp := do[*kmsg.InitProducerIDResponse](b.client, v, kmsg.NewPtrInitProducerIDRequest())
-				if resp.ErrorCode != 0 || resp.ProducerEpoch != 0 || resp.ProducerID < 0 || seen[resp.ProducerID] ||
-					resp.ThrottleMillis != 0 {
-					t.Fatalf("v%d: %+v, given out before: %v", v, resp, seen[resp.ProducerID])
-				}
-				seen[resp.ProducerID] = true
+				wantFreshID(fmt.Sprintf("InitProducerId v%d", v), resp)
 			}
 		}
+
 		// A producer that sends its previous ID still gets a new one, because without transactions there is nothing to fence.
 		for v := int16(3); v <= 5; v++ {
 			req := kmsg.NewPtrInitProducerIDRequest()
 			req.ProducerID, req.ProducerEpoch = 0, 3
-			if resp := do[*kmsg.InitProducerIDResponse](b.client, v, req); resp.ErrorCode != 0 || resp.ProducerEpoch != 0 ||
-				seen[resp.ProducerID] {
-				t.Errorf("v%d: %+v", v, resp)
-			} else {
-				seen[resp.ProducerID] = true
-			}
+			wantFreshID(fmt.Sprintf("InitProducerId v%d with a previous ID", v),
+				do[*kmsg.InitProducerIDResponse](b.client, v, req))
 		}
 	})
 }
@@ -59,13 +67,14 @@ func TestInitProducerID_TXN_38_rejected_requests(t *testing.T) {
 		} {
 			for v := c.since; v <= 5; v++ {
 				req := kmsg.NewPtrInitProducerIDRequest()
-				req.TransactionalID, req.TransactionTimeoutMillis, req.ProducerID, req.ProducerEpoch = c.id, c.timeout, c.producer,
-					c.epoch
+				req.TransactionalID, req.TransactionTimeoutMillis = c.id, c.timeout
+				req.ProducerID, req.ProducerEpoch = c.producer, c.epoch
 				resp := do[*kmsg.InitProducerIDResponse](b.client, v, req)
-				wantCode(t, fmt.Sprintf("%s, v%d", c.name, v), resp.ErrorCode, c.code.Code)
-				if resp.ProducerID != -1 || resp.ProducerEpoch != -1 {
-					t.Errorf("%s, v%d: %+v", c.name, v, resp)
-				}
+
+				what := fmt.Sprintf("InitProducerId v%d, %s", v, c.name)
+				expect.ErrorCode(t, what, resp.ErrorCode, c.code)
+				expect.Equal(t, what+": producer ID", resp.ProducerID, -1)
+				expect.Equal(t, what+": producer epoch", resp.ProducerEpoch, -1)
 			}
 		}
 	}, "transaction.max.timeout.ms", "5000")
@@ -80,9 +89,8 @@ func TestInitProducerID_IDEM_01_without_a_controller_the_client_gets_a_retriable
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.h.ProducerIDs = noIDs{errors.Join(errors.New("no block"), context.DeadlineExceeded)}
 		resp := do[*kmsg.InitProducerIDResponse](b.client, 4, kmsg.NewPtrInitProducerIDRequest())
-		wantCode(t, "no id", resp.ErrorCode, kerr.RequestTimedOut.Code)
-		if resp.ProducerID != -1 || resp.ProducerEpoch != -1 {
-			t.Errorf("%+v", resp)
-		}
+		expect.ErrorCode(t, "InitProducerId without a controller", resp.ErrorCode, kerr.RequestTimedOut)
+		expect.Equal(t, "producer ID", resp.ProducerID, -1)
+		expect.Equal(t, "producer epoch", resp.ProducerEpoch, -1)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -20,9 +21,10 @@ func TestMetadata_rejects_a_new_topic_that_differs_only_in_case_if_the_file_syst
 	h.Init()
 	b := &adminBroker{t: t, h: h, node: node}
 	b.conn = b.dial("PLAINTEXT")
+
 	req := metadataOf("Orders", "orders")
 	req.AllowAutoTopicCreation = true
 	rows := ask[*kmsg.MetadataResponse](b, 9, req).Topics
-	wantCode(t, "Orders", rows[0].ErrorCode, 0)
-	wantCode(t, "orders", rows[1].ErrorCode, kerr.InvalidTopicException.Code)
+	expect.ErrorCode(t, "auto-creation of Orders", rows[0].ErrorCode, nil)
+	expect.ErrorCode(t, "auto-creation of orders", rows[1].ErrorCode, kerr.InvalidTopicException)
 }

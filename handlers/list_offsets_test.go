@@ -7,6 +7,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -42,7 +43,7 @@ func (c *client) listed(version int16, req *kmsg.ListOffsetsRequest) kmsg.ListOf
 	c.t.Helper()
 	resp := do[*kmsg.ListOffsetsResponse](c, version, req)
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		c.t.Fatalf("rows %+v", resp.Topics)
+		c.t.Fatalf("ListOffsets v%d: got the topics %+v, want one partition", version, resp.Topics)
 	}
 	return resp.Topics[0].Partitions[0]
 }
@@ -57,16 +58,17 @@ func at(codec batch.Codec, times ...int64) []byte {
 }
 
 // wantOffset checks an entry, except for fields that its version doesn't have.
-func wantOffset(c *client, v int16, what string, row kmsg.ListOffsetsResponseTopicPartition, code int16, offset,
-	timestamp int64, epoch int32) {
+func wantOffset(c *client, v int16, what string, row kmsg.ListOffsetsResponseTopicPartition, code *kerr.Error,
+	offset, timestamp int64, epoch int32) {
 	c.t.Helper()
 	if v < 4 {
 		epoch = -1
 	}
-	if row.ErrorCode != code || row.Offset != offset || row.Timestamp != timestamp || row.LeaderEpoch != epoch {
-		c.t.Errorf("v%d %s: error %d, offset %d at %d of epoch %d; want error %d, offset %d at %d of epoch %d", v, what,
-			row.ErrorCode, row.Offset, row.Timestamp, row.LeaderEpoch, code, offset, timestamp, epoch)
-	}
+	what = fmt.Sprintf("ListOffsets v%d, %s", v, what)
+	expect.ErrorCode(c.t, what, row.ErrorCode, code)
+	expect.Equal(c.t, what+": offset", row.Offset, offset)
+	expect.Equal(c.t, what+": timestamp", row.Timestamp, timestamp)
+	expect.Equal(c.t, what+": leader epoch", row.LeaderEpoch, epoch)
 }
 
 func TestListOffsets_LOFF_01_02_03_04_05_06_07_10_every_version(t *testing.T) {
@@ -81,6 +83,7 @@ func TestListOffsets_LOFF_01_02_03_04_05_06_07_10_every_version(t *testing.T) {
 		b.append("t", 0, storage.OriginClient, at(batch.None, t0+30, t0+50, t0+100)) // 5, 6, 7
 		b.append("t", 0, storage.OriginClient, at(batch.None, t0+60))                // 8
 		b.deleteRecords("t", 0, 1)
+
 		for v := int16(listOffsetsMin); v <= listOffsetsMax; v++ {
 			for _, c := range []struct {
 				name      string
@@ -92,30 +95,30 @@ func TestListOffsets_LOFF_01_02_03_04_05_06_07_10_every_version(t *testing.T) {
 				epoch     int32
 			}{
 				{"LOFF_01 earliest", "t", -2, 1, 1, -1, 0},
-				{"LOFF_01 earliest of nothing", "empty", -2, 1, 0, -1, 0},
+				{"LOFF_01 earliest of an empty log", "empty", -2, 1, 0, -1, 0},
 				{"LOFF_02 latest", "t", -1, 1, 9, -1, 4},
-				{"LOFF_02 latest of nothing", "empty", -1, 1, 0, -1, 0},
+				{"LOFF_02 latest of an empty log", "empty", -1, 1, 0, -1, 0},
 				{"LOFF_03 from the beginning of time", "t", 0, 1, 1, t0, 0},
 				{"LOFF_03 exactly", "t", t0 + 10, 1, 2, t0 + 10, 0},
 				{"LOFF_03 between", "t", t0 + 11, 1, 3, t0 + 50, 0},
 				{"LOFF_03 the first one at or after, though later ones are earlier", "t", t0 + 20, 1, 3, t0 + 50, 0},
 				{"LOFF_03 in the next epoch", "t", t0 + 51, 1, 7, t0 + 100, 4},
 				{"LOFF_04 nothing that late", "t", t0 + 101, 1, -1, -1, -1},
-				{"LOFF_04 nothing in nothing", "empty", 0, 1, -1, -1, -1},
+				{"LOFF_04 an empty log", "empty", 0, 1, -1, -1, -1},
 				{"LOFF_05 the largest time", "t", -3, 7, 7, t0 + 100, 4},
-				{"LOFF_05 the largest time of nothing", "empty", -3, 7, -1, -1, -1},
+				{"LOFF_05 the largest time of an empty log", "empty", -3, 7, -1, -1, -1},
 				{"LOFF_06 earliest local", "t", -4, 8, 1, -1, 0},
 				{"LOFF_06 latest tiered", "t", -5, 9, -1, -1, -1},
 				{"LOFF_06 earliest pending upload", "t", -6, 11, -1, -1, -1},
-				{"LOFF_07 no such thing", "t", -7, 99, -1, -1, -1},
-				{"LOFF_07 no such thing at all", "t", -1 << 63, 99, -1, -1, -1},
+				{"LOFF_07 an unknown special timestamp", "t", -7, 99, -1, -1, -1},
+				{"LOFF_07 the lowest timestamp", "t", -1 << 63, 99, -1, -1, -1},
 			} {
 				row := b.client.listed(v, listOf(0, offsetQuery{c.topic, 0, -1, c.timestamp}))
 				if v < c.since { // LOFF_07
-					wantOffset(b.client, v, c.name, row, kerr.UnsupportedVersion.Code, -1, -1, -1)
+					wantOffset(b.client, v, c.name, row, kerr.UnsupportedVersion, -1, -1, -1)
 					continue
 				}
-				wantOffset(b.client, v, c.name, row, 0, c.offset, c.time, c.epoch)
+				wantOffset(b.client, v, c.name, row, nil, c.offset, c.time, c.epoch)
 			}
 		}
 	})
@@ -133,6 +136,7 @@ func TestListOffsets_LOFF_02_04_05_isolation(t *testing.T) {
 		b.append("held", 0, storage.OriginClient, at(batch.None, t0))
 		b.hold("held", 0)
 		b.append("held", 0, storage.OriginClient, at(batch.None, t0+10))
+
 		for v := int16(listOffsetsMin); v <= listOffsetsMax; v++ {
 			stable := int64(1)
 			found := [2]int64{-1, -1}
@@ -161,19 +165,19 @@ func TestListOffsets_LOFF_02_04_05_isolation(t *testing.T) {
 				{"LOFF_03 what is stable", 1, offsetQuery{"t", 0, -1, t0}, 0, t0},
 			} {
 				row := b.client.listed(v, listOf(c.isolation, c.ask))
-				wantOffset(b.client, v, c.name, row, 0, c.offset, c.time, epoch(c.offset))
+				wantOffset(b.client, v, c.name, row, nil, c.offset, c.time, epoch(c.offset))
 			}
 			if v >= 7 {
-				wantOffset(b.client, v, "LOFF_05 uncommitted", b.client.listed(v, listOf(0, offsetQuery{"t", 0, -1, -3})), 0, 1,
+				wantOffset(b.client, v, "LOFF_05 uncommitted", b.client.listed(v, listOf(0, offsetQuery{"t", 0, -1, -3})), nil, 1,
 					t0+10, 0)
 				wantOffset(b.client, v, "LOFF_05 beyond what is stable", b.client.listed(v, listOf(1, offsetQuery{"t", 0, -1, -3})),
-					0, -1, -1, -1)
+					nil, -1, -1, -1)
 				wantOffset(b.client, v, "LOFF_05 beyond the high watermark",
-					b.client.listed(v, listOf(0, offsetQuery{"held", 0, -1, -3})), 0, -1, -1, -1)
+					b.client.listed(v, listOf(0, offsetQuery{"held", 0, -1, -3})), nil, -1, -1, -1)
 			}
 			if v >= 2 {
-				wantOffset(b.client, v, "an isolation level that isn't one",
-					b.client.listed(v, listOf(7, offsetQuery{"t", 0, -1, -1})), kerr.InvalidRequest.Code, -1, -1, -1)
+				wantOffset(b.client, v, "an unknown isolation level", b.client.listed(v, listOf(7, offsetQuery{"t", 0, -1, -1})),
+					kerr.InvalidRequest, -1, -1, -1)
 			}
 		}
 	})
@@ -193,9 +197,7 @@ func TestListOffsets_LOFF_08_what_is_named_twice_has_one_row(t *testing.T) {
 				}
 				got += "| "
 			}
-			if want := "t/0:42 t/1:0 | missing/0:3 | "; got != want {
-				t.Errorf("v%d: %s, want %s", v, got, want)
-			}
+			expect.Equal(t, fmt.Sprintf("ListOffsets v%d: partitions and error codes", v), got, "t/0:42 t/1:0 | missing/0:3 | ")
 		}
 	})
 }
@@ -208,39 +210,41 @@ func TestListOffsets_LOFF_09_10_which_replicas_respond(t *testing.T) {
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 5 })
 		b.hold("t", 0)
 		b.fill("t", 0, 1)
+
 		for v := int16(listOffsetsMin); v <= listOffsetsMax; v++ {
-			for epoch, code := range map[int32]int16{-1: 0, 5: 0, 4: kerr.FencedLeaderEpoch.Code,
-				-2: kerr.FencedLeaderEpoch.Code, 6: kerr.UnknownLeaderEpoch.Code} {
+			for epoch, code := range map[int32]*kerr.Error{-1: nil, 5: nil, 4: kerr.FencedLeaderEpoch,
+				-2: kerr.FencedLeaderEpoch, 6: kerr.UnknownLeaderEpoch} {
 				row := b.client.listed(v, listOf(0, offsetQuery{"t", 0, epoch, -1}))
-				if v < 4 || code == 0 {
-					wantOffset(b.client, v, fmt.Sprint("epoch ", epoch), row, 0, 1, -1, 5)
+				if v < 4 || code == nil {
+					wantOffset(b.client, v, fmt.Sprint("epoch ", epoch), row, nil, 1, -1, 5)
 				} else {
 					wantOffset(b.client, v, fmt.Sprint("epoch ", epoch), row, code, -1, -1, -1)
 				}
 			}
 			debug := listOf(0, offsetQuery{"t", 0, -1, -1})
 			debug.ReplicaID = -2
-			wantOffset(b.client, v, "a debugging consumer sees the log's end", b.client.listed(v, debug), 0, 2, -1, 5)
+			wantOffset(b.client, v, "a debugging consumer sees the log's end", b.client.listed(v, debug), nil, 2, -1, 5)
 		}
+
 		b.join()
 		b.leadElsewhere("t", 0)
 		for v := int16(listOffsetsMin); v <= listOffsetsMax; v++ {
 			for _, timestamp := range []int64{-1, -2, 0} {
 				wantOffset(b.client, v, fmt.Sprint("led elsewhere, time ", timestamp),
-					b.client.listed(v, listOf(0, offsetQuery{"t", 0, -1, timestamp})), kerr.NotLeaderForPartition.Code, -1, -1, -1)
+					b.client.listed(v, listOf(0, offsetQuery{"t", 0, -1, timestamp})), kerr.NotLeaderForPartition, -1, -1, -1)
 			}
 			debug := listOf(0, offsetQuery{"t", 0, -1, -1})
 			debug.ReplicaID = -2
-			wantOffset(b.client, v, "a debugging consumer of a follower", b.client.listed(v, debug), 0, 2, -1, 6)
+			wantOffset(b.client, v, "a debugging consumer of a follower", b.client.listed(v, debug), nil, 2, -1, 6)
 			debug.Topics[0].Partitions[0].Timestamp = t0
-			wantOffset(b.client, v, "a debugging consumer of a follower, by time", b.client.listed(v, debug), 0, 0, t0, 0)
+			wantOffset(b.client, v, "a debugging consumer of a follower, by time", b.client.listed(v, debug), nil, 0, t0, 0)
 			if v >= 7 {
 				debug.Topics[0].Partitions[0].Timestamp = -3
-				wantOffset(b.client, v, "a debugging consumer of a follower, the largest time", b.client.listed(v, debug), 0, 0,
+				wantOffset(b.client, v, "a debugging consumer of a follower, the largest time", b.client.listed(v, debug), nil, 0,
 					t0, 0)
 			}
 			wantOffset(b.client, v, "no such partition", b.client.listed(v, listOf(0, offsetQuery{"t", 7, -1, -1})),
-				kerr.UnknownTopicOrPartition.Code, -1, -1, -1)
+				kerr.UnknownTopicOrPartition, -1, -1, -1)
 		}
 	})
 }
@@ -263,7 +267,7 @@ func TestListOffsets_PROD_34_a_log_that_cant_be_opened_has_no_offsets(t *testing
 		})
 		for _, timestamp := range []int64{-1, -2, -3, 0} {
 			wantOffset(b.client, 7, fmt.Sprint("time ", timestamp),
-				b.client.listed(7, listOf(0, offsetQuery{"t", 0, -1, timestamp})), kerr.KafkaStorageError.Code, -1, -1, -1)
+				b.client.listed(7, listOf(0, offsetQuery{"t", 0, -1, timestamp})), kerr.KafkaStorageError, -1, -1, -1)
 		}
 	})
 }
@@ -283,14 +287,15 @@ func TestListOffsets_LOFF_12_no_time_is_too_short(t *testing.T) {
 		b.fill("t", 0, 1, 1)
 		for v := int16(10); v <= 11; v++ {
 			for _, millis := range []int32{-1, 0, 1, 30_000} {
-				for timestamp, want := range map[int64]int64{offsetspec.Latest: 2, offsetspec.Earliest: 0,
-					offsetspec.LatestTiered: -1,
-					0:                       0} {
+				for timestamp, want := range map[int64]int64{
+					offsetspec.Latest: 2, offsetspec.Earliest: 0, offsetspec.LatestTiered: -1, 0: 0,
+				} {
 					req := listOf(0, offsetQuery{"t", 0, -1, timestamp})
 					req.TimeoutMillis = millis
-					if row := b.client.listed(v, req); row.ErrorCode != 0 || row.Offset != want {
-						t.Errorf("v%d, %d ms, %d: error %d, offset %d, want %d", v, millis, timestamp, row.ErrorCode, row.Offset, want)
-					}
+					row := b.client.listed(v, req)
+					what := fmt.Sprintf("ListOffsets v%d of timestamp %d with a timeout of %d ms", v, timestamp, millis)
+					expect.ErrorCode(t, what, row.ErrorCode, nil)
+					expect.Equal(t, what+": offset", row.Offset, want)
 				}
 			}
 		}

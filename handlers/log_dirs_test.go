@@ -6,11 +6,13 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 )
@@ -50,21 +52,18 @@ func TestAlterReplicaLogDirs_ADM_01_codes(t *testing.T) {
 			{Dir: "/b", Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: "t", Partitions: []int32{0}}}},
 		}
 		resp := ask[*kmsg.AlterReplicaLogDirsResponse](b, v, req)
-		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != len(want) {
-			t.Fatalf("%+v", resp)
-		}
+
+		what := fmt.Sprintf("AlterReplicaLogDirs v%d", v)
+		expect.RequireEqual(t, what+": topics", len(resp.Topics), 1)
+		expect.RequireEqual(t, what+": partitions", len(resp.Topics[0].Partitions), len(want))
 		for i, row := range resp.Topics[0].Partitions {
-			code := int16(0)
-			if want[i] != nil {
-				code = want[i].Code
-			}
-			if row.Partition != int32(i) || row.ErrorCode != code {
-				t.Errorf("v%d: %v gave %d, want %d", v, m.errs[i], row.ErrorCode, code)
-			}
+			expect.Equal(t, what+": partition index", row.Partition, int32(i))
+			expect.ErrorCode(t, fmt.Sprintf("%s with the error %v", what, m.errs[i]), row.ErrorCode, want[i])
 		}
-		if !slices.Contains(m.asked, "t-0 /b") || slices.Contains(m.asked, "t-0 /a") || len(m.asked) != len(want) {
-			t.Fatalf("asked for %q: the last directory counts", m.asked)
-		}
+		// The last directory of a partition applies.
+		slices.Sort(m.asked)
+		expect.RequireEqual(t, what+": moves", m.asked,
+			[]string{"t-0 /b", "t-1 /a", "t-2 /a", "t-3 /a", "t-4 /a", "t-5 /a", "t-6 /a", "t-7 /a"})
 	}
 }
 
@@ -86,22 +85,30 @@ func TestDescribeLogDirs_ADM_01_ADM_02_LOG_16_several(t *testing.T) {
 				req.Topics = []kmsg.DescribeLogDirsRequestTopic{{Topic: "t", Partitions: []int32{0}}}
 			}
 			resp := ask[*kmsg.DescribeLogDirsResponse](b, v, req)
-			a, moving, failed := resp.Dirs[0], resp.Dirs[1], resp.Dirs[2]
-			if resp.ErrorCode != 0 || a.ErrorCode != 0 || len(a.Topics) != 1 || a.Topics[0].Partitions[0].IsFuture {
-				t.Errorf("v%d: %+v", v, a)
+			what := fmt.Sprintf("DescribeLogDirs v%d, all topics %t", v, all)
+			expect.ErrorCode(t, what, resp.ErrorCode, nil)
+
+			current := resp.Dirs[0]
+			expect.ErrorCode(t, what+": /data", current.ErrorCode, nil)
+			expect.Equal(t, what+": /data is cordoned", current.IsCordoned, false)
+			expect.RequireEqual(t, what+": topics in /data", len(current.Topics), 1)
+			expect.Equal(t, what+": the replica in /data is a future one", current.Topics[0].Partitions[0].IsFuture, false)
+
+			target := resp.Dirs[1]
+			expect.Equal(t, what+": /b is cordoned", target.IsCordoned, v >= 5)
+			wantTopics := 1
+			if all {
+				wantTopics = 2
 			}
-			row := moving.Topics[len(moving.Topics)-1]
-			if p := row.Partitions[0]; row.Topic != "t" || p.Size != 77 || p.OffsetLag != 5 || !p.IsFuture ||
-				len(moving.Topics) == 2 != all {
-				t.Errorf("v%d: %+v", v, moving)
-			}
-			if moving.IsCordoned != (v >= 5) || a.IsCordoned {
-				t.Errorf("v%d: cordoned %v", v, moving.IsCordoned)
-			}
-			if failed.Dir != "/c" || failed.ErrorCode != kerr.KafkaStorageError.Code || len(failed.Topics) != 0 ||
-				failed.TotalBytes != -1 || failed.UsableBytes != -1 {
-				t.Errorf("v%d: %+v", v, failed)
-			}
+			expect.RequireEqual(t, what+": topics in /b", len(target.Topics), wantTopics)
+			last := target.Topics[wantTopics-1]
+			expect.Equal(t, what+": last topic in /b", last.Topic, "t")
+			expect.Equal(t, what+": replica in /b", last.Partitions[0],
+				kmsg.DescribeLogDirsResponseDirTopicPartition{Size: 77, OffsetLag: 5, IsFuture: true})
+
+			wantFailed := kmsg.DescribeLogDirsResponseDir{Dir: "/c", ErrorCode: kerr.KafkaStorageError.Code, TotalBytes: -1,
+				UsableBytes: -1}
+			expect.Equal(t, what+": the failed directory", resp.Dirs[2], wantFailed, cmpopts.EquateEmpty())
 		}
 	}
 }
@@ -114,26 +121,35 @@ func TestMetadata_META_16_LOG_16_offline_replicas(t *testing.T) {
 	if _, err := b.node.Do(t.Context(), failed); err != nil {
 		t.Fatal(err)
 	}
+
 	for v := int16(5); v <= 13; v++ {
 		req := kmsg.NewPtrMetadataRequest()
 		topic := kmsg.NewMetadataRequestTopic()
 		topic.Topic = kmsg.StringPtr("t")
 		req.Topics = append(req.Topics, topic)
 		rows := ask[*kmsg.MetadataResponse](b, v, req).Topics[0].Partitions
-		gone, fine := rows[0], rows[1]
-		if gone.ErrorCode != kerr.LeaderNotAvailable.Code || gone.Leader != -1 || len(gone.ISR) != 0 ||
-			!slices.Equal(gone.Replicas, []int32{1}) || !slices.Equal(gone.OfflineReplicas, []int32{1}) {
-			t.Errorf("v%d: %+v", v, gone)
-		}
-		if fine.ErrorCode != 0 || fine.Leader != 1 || !slices.Equal(fine.ISR, []int32{1}) || len(fine.OfflineReplicas) != 0 {
-			t.Errorf("v%d: %+v", v, fine)
-		}
+
+		what := fmt.Sprintf("Metadata v%d, offline partition", v)
+		expect.ErrorCode(t, what, rows[0].ErrorCode, kerr.LeaderNotAvailable)
+		expect.Equal(t, what+": leader", rows[0].Leader, -1)
+		expect.Equal(t, what+": replicas", rows[0].Replicas, []int32{1})
+		expect.Equal(t, what+": ISR", rows[0].ISR, nil, cmpopts.EquateEmpty())
+		expect.Equal(t, what+": offline replicas", rows[0].OfflineReplicas, []int32{1})
+
+		what = fmt.Sprintf("Metadata v%d, online partition", v)
+		expect.ErrorCode(t, what, rows[1].ErrorCode, nil)
+		expect.Equal(t, what+": leader", rows[1].Leader, 1)
+		expect.Equal(t, what+": ISR", rows[1].ISR, []int32{1})
+		expect.Equal(t, what+": offline replicas", rows[1].OfflineReplicas, nil, cmpopts.EquateEmpty())
 	}
+
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.Topics, req.ResponsePartitionLimit = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "t"}}, 10
-	gone := ask[*kmsg.DescribeTopicPartitionsResponse](b, 0, req).Topics[0].Partitions[0]
-	if gone.LeaderID != -1 || len(gone.ISR) != 0 || !slices.Equal(gone.EligibleLeaderReplicas, []int32{1}) ||
-		!slices.Equal(gone.LastKnownELR, []int32{1}) || !slices.Equal(gone.OfflineReplicas, []int32{1}) {
-		t.Errorf("%+v", gone)
-	}
+	offline := ask[*kmsg.DescribeTopicPartitionsResponse](b, 0, req).Topics[0].Partitions[0]
+	const what = "DescribeTopicPartitions, offline partition"
+	expect.Equal(t, what+": leader", offline.LeaderID, -1)
+	expect.Equal(t, what+": ISR", offline.ISR, nil, cmpopts.EquateEmpty())
+	expect.Equal(t, what+": ELR", offline.EligibleLeaderReplicas, []int32{1})
+	expect.Equal(t, what+": last known ELR", offline.LastKnownELR, []int32{1})
+	expect.Equal(t, what+": offline replicas", offline.OfflineReplicas, []int32{1})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage"
@@ -24,10 +25,8 @@ func TestWriteTxnMarkers_TXN_23_a_marker_that_arrives_late_ends_no_other_transac
 		b.create("t", 1)
 		p, err := b.node.Partition("t", 0)
 		testkit.Check(t, err)
-		b.h.Markers = &txncoord.LocalMarkers{Partition: func(storage.TopicPartition) (txncoord.MarkerPartition,
-			error) {
-			return p, nil
-		}, WallMillis: now}
+		partition := func(storage.TopicPartition) (txncoord.MarkerPartition, error) { return p, nil }
+		b.h.Markers = &txncoord.LocalMarkers{Partition: partition, WallMillis: now}
 		first, second := b.dialAsBroker(), b.dialAsBroker()
 		marker := func() *kmsg.WriteTxnMarkersRequest {
 			m := kmsg.NewWriteTxnMarkersRequestMarker()
@@ -46,28 +45,29 @@ func TestWriteTxnMarkers_TXN_23_a_marker_that_arrives_late_ends_no_other_transac
 				t.Fatal(err)
 			}
 		}
+
 		transaction(0)
 		row := do[*kmsg.WriteTxnMarkersResponse](second, 1, marker()).Markers[0].Topics[0].Partitions[0]
-		wantCode(t, "the marker that was sent again", row.ErrorCode, 0)
+		expect.ErrorCode(t, "the retried marker", row.ErrorCode, nil)
 		transaction(1)
 		row = do[*kmsg.WriteTxnMarkersResponse](first, 1, marker()).Markers[0].Topics[0].Partitions[0]
-		wantCode(t, "the one that comes late", row.ErrorCode, kerr.RequestTimedOut.Code)
+		expect.ErrorCode(t, "the late marker on the old connection", row.ErrorCode, kerr.RequestTimedOut)
+
 		// If the retry went to another leader in between, this broker has seen no newer connection.
 		send := func(leaderEpoch int32) int16 {
 			r := marker()
 			interbroker.SetMarkerEpochs(r, []int32{leaderEpoch})
 			return do[*kmsg.WriteTxnMarkersResponse](second, 2, r).Markers[0].Topics[0].Partitions[0].ErrorCode
 		}
-		wantCode(t, "one for another leader epoch", send(p.LeaderEpoch()-1), kerr.FencedLeaderEpoch.Code)
-		if _, _, lastStable := p.Offsets(); lastStable != 2 {
-			t.Errorf("the last stable offset is %d, the open transaction begins at 2", lastStable)
-		}
-		wantCode(t, "one for this leader epoch", send(p.LeaderEpoch()), 0)
+		expect.ErrorCode(t, "a marker for another leader epoch", send(p.LeaderEpoch()-1), kerr.FencedLeaderEpoch)
+		_, _, lastStable := p.Offsets()
+		expect.Equal(t, "last stable offset while the second transaction is open", lastStable, 2)
+		expect.ErrorCode(t, "a marker for this leader epoch", send(p.LeaderEpoch()), nil)
 
 		local := b.h.Markers.(*txncoord.LocalMarkers)
 		local.OffsetsTopic, local.EndTransaction = "t", func(_ int32, _ coord.Marker, done func(error)) { done(nil) }
-		wantCode(t, "offsets, for another leader epoch", send(p.LeaderEpoch()-1), kerr.FencedLeaderEpoch.Code)
-		wantCode(t, "offsets, for this leader epoch", send(p.LeaderEpoch()), 0)
+		expect.ErrorCode(t, "an offsets marker for another leader epoch", send(p.LeaderEpoch()-1), kerr.FencedLeaderEpoch)
+		expect.ErrorCode(t, "an offsets marker for this leader epoch", send(p.LeaderEpoch()), nil)
 	})
 }
 
@@ -83,16 +83,17 @@ func TestWriteTxnMarkers_TXN_23_a_slow_partition_is_given_up(t *testing.T) {
 		{"never", 0, kerr.RequestTimedOut.Code, markersTimeout}} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				start, answered := time.Now(), time.Duration(-1)
+				start, responded := time.Now(), time.Duration(-1)
 				rows := []int16{kerr.RequestTimedOut.Code, kerr.RequestTimedOut.Code}
 				var got []int16
 				a := &markersResponse{remaining: 2, reply: func() {
-					if answered >= 0 {
-						t.Error("answered twice")
+					if responded >= 0 {
+						t.Error("responses: got a second one, want one")
 					}
-					answered, got = time.Since(start), append(got, rows...)
+					responded, got = time.Since(start), append(got, rows...)
 				}}
 				a.timeout = time.AfterFunc(markersTimeout, a.expire)
+
 				a.done(&rows[0], 0)
 				if c.secondAt > 0 {
 					time.Sleep(c.secondAt)
@@ -100,9 +101,8 @@ func TestWriteTxnMarkers_TXN_23_a_slow_partition_is_given_up(t *testing.T) {
 				}
 				time.Sleep(3 * markersTimeout)
 				synctest.Wait() // so that what the timer's goroutine wrote may be read
-				if answered != c.respondedAt || got[0] != 0 || got[1] != c.want {
-					t.Errorf("%v after %v, want %v after %v", got, answered, c.want, c.respondedAt)
-				}
+				expect.Equal(t, "response time", responded, c.respondedAt)
+				expect.Equal(t, "error codes of the partitions", got, []int16{0, c.want})
 			})
 		})
 	}
@@ -110,32 +110,31 @@ func TestWriteTxnMarkers_TXN_23_a_slow_partition_is_given_up(t *testing.T) {
 
 // stallingMarkers writes markers to a partition whose disk stalls until the request has timed out.
 type stallingMarkers struct {
-	giveUp   func()
-	answered <-chan struct{}
-	written  []int32
+	giveUp    func()
+	responded <-chan struct{}
+	written   []int32
 }
 
 func (m *stallingMarkers) WriteMarker(tp storage.TopicPartition, _ coord.Marker, done func(error)) {
 	m.written = append(m.written, tp.Partition)
 	go m.giveUp()
-	<-m.answered
+	<-m.responded
 	done(nil)
 }
 
 // No marker may be written after the response, because the coordinator wouldn't know about it and would send it again.
 func TestWriteTxnMarkers_TXN_23_nothing_is_written_after_the_response(t *testing.T) {
-	answered := make(chan struct{})
-	m := &stallingMarkers{answered: answered}
+	responded := make(chan struct{})
+	m := &stallingMarkers{responded: responded}
 	req, resp := kmsg.NewPtrWriteTxnMarkersRequest(), kmsg.NewPtrWriteTxnMarkersResponse()
 	req.Markers = []kmsg.WriteTxnMarkersRequestMarker{
 		{Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "t", Partitions: []int32{0, 1}}}}}
 	resp.Markers = []kmsg.WriteTxnMarkersResponseMarker{
 		{Topics: []kmsg.WriteTxnMarkersResponseMarkerTopic{
 			{Partitions: make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, 2)}}}}
-	answer := &markersResponse{remaining: 2, reply: func() { close(answered) }}
-	m.giveUp = answer.expire
-	(&Handlers{Markers: m}).writeMarkers(req, resp, answer)
-	if len(m.written) != 1 {
-		t.Errorf("written to the partitions %v", m.written)
-	}
+	response := &markersResponse{remaining: 2, reply: func() { close(responded) }}
+	m.giveUp = response.expire
+
+	(&Handlers{Markers: m}).writeMarkers(req, resp, response)
+	expect.Equal(t, "partitions that got a marker", m.written, []int32{0})
 }

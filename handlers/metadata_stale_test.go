@@ -9,6 +9,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/wire"
 )
 
@@ -21,27 +22,30 @@ func (anyEndpoint) Endpoint(*wire.Conn, *metadata.BrokerInfo) (string, int32, bo
 
 func TestMetadata_a_broker_that_may_have_been_replaced_does_not_name_itself_leader(t *testing.T) {
 	for _, c := range []struct {
-		standing quorum.LeaseStatus
-		leader   int32
-		code     int16
-		brokers  int
+		lease   string
+		status  quorum.LeaseStatus
+		leader  int32
+		code    *kerr.Error
+		brokers int
 	}{
-		{quorum.LeaseCurrent, 1, 0, 3},
-		{quorum.LeaseExpired, -1, kerr.LeaderNotAvailable.Code, 3},
-		{quorum.LeaseFenced, -1, kerr.LeaderNotAvailable.Code, 2},
+		{"a current lease", quorum.LeaseCurrent, 1, nil, 3},
+		{"an expired lease", quorum.LeaseExpired, -1, kerr.LeaderNotAvailable, 3},
+		{"a fenced lease", quorum.LeaseFenced, -1, kerr.LeaderNotAvailable, 2},
 	} {
-		v := metadataView{h: &Handlers{NodeID: 1, Endpoints: anyEndpoint{}}, r: &wire.Request{}, status: c.standing,
+		v := metadataView{h: &Handlers{NodeID: 1, Endpoints: anyEndpoint{}}, r: &wire.Request{}, status: c.status,
 			img: metadatatest.Image(t, 3), resp: kmsg.NewPtrMetadataResponse()}
 		var own, other kmsg.MetadataResponseTopicPartition
 		v.partition(&own, 0, &metadata.PartitionInfo{Leader: 1})
 		v.partition(&other, 1, &metadata.PartitionInfo{Leader: 2})
 		v.brokers()
-		pages := topicPages{h: v.h, r: v.r, img: v.img, status: c.standing}
-		if described := pages.partition(0, &metadata.PartitionInfo{Leader: 1}); described.LeaderID != c.leader {
-			t.Errorf("standing %d: DescribeTopicPartitions returns %+v", c.standing, described)
-		}
-		if own.Leader != c.leader || own.ErrorCode != c.code || other.Leader != 2 || len(v.resp.Brokers) != c.brokers {
-			t.Errorf("standing %d: %+v, %+v, brokers %+v", c.standing, own, other, v.resp.Brokers)
-		}
+		pages := topicPages{h: v.h, r: v.r, img: v.img, status: c.status}
+		described := pages.partition(0, &metadata.PartitionInfo{Leader: 1})
+
+		what := "Metadata with " + c.lease
+		expect.ErrorCode(t, what+": own partition", own.ErrorCode, c.code)
+		expect.Equal(t, what+": leader of the own partition", own.Leader, c.leader)
+		expect.Equal(t, what+": leader of another broker's partition", other.Leader, 2)
+		expect.Equal(t, what+": brokers", len(v.resp.Brokers), c.brokers)
+		expect.Equal(t, "DescribeTopicPartitions with "+c.lease+": leader", described.LeaderID, c.leader)
 	}
 }

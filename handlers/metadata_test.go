@@ -5,8 +5,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -31,25 +33,23 @@ func TestMetadata_META_01_02_09_null_and_empty_topics_by_version(t *testing.T) {
 			all.Topics = []kmsg.MetadataRequestTopic{}
 		}
 		resp := ask[*kmsg.MetadataResponse](b, v, all)
-		if got := fmt.Sprint(names(resp)); got != "[a b]" {
-			t.Errorf("v%d: all topics are %s", v, got)
-		}
-		if len(resp.Brokers) != 1 || resp.Brokers[0].NodeID != 1 {
-			t.Errorf("v%d: brokers %+v", v, resp.Brokers)
-		}
+
+		what := fmt.Sprintf("Metadata v%d of all topics", v)
+		expect.Equal(t, what+": topics", names(resp), []string{"a", "b"})
+		expect.RequireEqual(t, what+": brokers", len(resp.Brokers), 1)
+		expect.Equal(t, what+": node ID", resp.Brokers[0].NodeID, 1)
 		for _, topic := range resp.Topics {
 			for n, p := range topic.Partitions {
-				if p.ErrorCode != 0 || p.Partition != int32(n) || p.Leader != 1 || !slices.Equal(p.Replicas, []int32{1}) ||
-					!slices.Equal(p.ISR, []int32{1}) || len(p.OfflineReplicas) != 0 {
-					t.Errorf("v%d: %s-%d is %+v", v, *topic.Topic, n, p)
-				}
+				want := kmsg.MetadataResponseTopicPartition{Partition: int32(n), Leader: 1, Replicas: []int32{1}, ISR: []int32{1}}
+				expect.Equal(t, fmt.Sprintf("%s: %s-%d", what, *topic.Topic, n), p, want, cmpopts.EquateEmpty(),
+					cmpopts.IgnoreFields(want, "LeaderEpoch"))
 			}
 		}
+
 		if v > 0 {
 			none := ask[*kmsg.MetadataResponse](b, v, metadataOf())
-			if len(none.Topics) != 0 || len(none.Brokers) != 1 {
-				t.Errorf("v%d: no topics gives %d, brokers %d", v, len(none.Topics), len(none.Brokers))
-			}
+			expect.Equal(t, fmt.Sprintf("Metadata v%d of no topics: topics", v), names(none), nil, cmpopts.EquateEmpty())
+			expect.Equal(t, fmt.Sprintf("Metadata v%d of no topics: brokers", v), len(none.Brokers), 1)
 		}
 	}
 }
@@ -57,24 +57,22 @@ func TestMetadata_META_01_02_09_null_and_empty_topics_by_version(t *testing.T) {
 func TestMetadata_META_03_04_controller_and_cluster_id(t *testing.T) {
 	b := startAdmin(t)
 	resp := ask[*kmsg.MetadataResponse](b, 12, metadataOf())
-	if resp.ControllerID != 1 || resp.ClusterID == nil || *resp.ClusterID != "testtesttesttesttesttQ" {
-		t.Errorf("controller %d, cluster %v", resp.ControllerID, resp.ClusterID)
-	}
+	expect.Equal(t, "controller", resp.ControllerID, 1)
+	expect.Equal(t, "cluster ID", resp.ClusterID, new("testtesttesttesttesttQ"))
 }
 
 func TestMetadata_META_05_08_unknown_and_bad_names_beside_good_ones(t *testing.T) {
 	b := startAdmin(t, "auto.create.topics.enable", "false")
 	b.create(1, "t")
-	want := map[string]int16{"t": 0, "missing": kerr.UnknownTopicOrPartition.Code, "": kerr.InvalidTopicException.Code,
-		"..":  kerr.InvalidTopicException.Code,
-		"a/b": kerr.InvalidTopicException.Code, "thé": kerr.InvalidTopicException.Code}
+	invalid := kerr.InvalidTopicException
+	want := map[string]*kerr.Error{
+		"t": nil, "missing": kerr.UnknownTopicOrPartition, "": invalid, "..": invalid, "a/b": invalid, "thé": invalid,
+	}
 	req := metadataOf("t", "t", "missing", "", "..", "a/b", "thé")
 	resp := ask[*kmsg.MetadataResponse](b, 9, req)
-	if len(resp.Topics) != len(want) {
-		t.Errorf("%d rows, want %d: a name that is there twice has one", len(resp.Topics), len(want))
-	}
+	expect.Equal(t, "topics, with one entry for the duplicate", len(resp.Topics), len(want))
 	for _, row := range resp.Topics {
-		wantCode(t, *row.Topic, row.ErrorCode, want[*row.Topic])
+		expect.ErrorCode(t, fmt.Sprintf("topic %q", *row.Topic), row.ErrorCode, want[*row.Topic])
 	}
 }
 
@@ -84,28 +82,31 @@ func TestMetadata_META_06_07_auto_creation_responds_with_the_leader(t *testing.T
 		req := metadataOf(fmt.Sprint("auto", v))
 		req.AllowAutoTopicCreation = true // versions below 4 don't have the field and always allow it
 		row := ask[*kmsg.MetadataResponse](b, v, req).Topics[0]
-		wantCode(t, *row.Topic, row.ErrorCode, 0)
-		if len(row.Partitions) != 2 || row.Partitions[0].Leader != 1 || row.Partitions[1].Leader != 1 {
-			t.Errorf("v%d: %+v", v, row.Partitions)
-		}
-		if _, err := b.node.Partition(*row.Topic, 1); err != nil {
-			t.Errorf("v%d: a produce would fail: %v", v, err)
-		}
+
+		what := fmt.Sprintf("auto-creation by Metadata v%d", v)
+		expect.ErrorCode(t, what, row.ErrorCode, nil)
+		expect.RequireEqual(t, what+": partitions", len(row.Partitions), 2)
+		expect.Equal(t, what+": leader of partition 0", row.Partitions[0].Leader, 1)
+		expect.Equal(t, what+": leader of partition 1", row.Partitions[1].Leader, 1)
+		_, err := b.node.Partition(*row.Topic, 1)
+		expect.ErrorIs(t, what+": lookup of partition 1", err, nil)
 	}
-	not := ask[*kmsg.MetadataResponse](b, 4, metadataOf("not.allowed")).Topics[0]
-	wantCode(t, "not allowed", not.ErrorCode, kerr.UnknownTopicOrPartition.Code)
+
+	row := ask[*kmsg.MetadataResponse](b, 4, metadataOf("not.allowed")).Topics[0]
+	expect.ErrorCode(t, "a new topic if the request doesn't allow auto-creation", row.ErrorCode,
+		kerr.UnknownTopicOrPartition)
+
+	// META-26
 	b.create(1, "co.llides")
 	bad := metadataOf("not/a/name", metadata.ClusterMetadataTopic, "co_llides")
 	bad.AllowAutoTopicCreation = true
-	for i, code := range []int16{kerr.InvalidTopicException.Code, kerr.UnknownTopicOrPartition.Code,
-		kerr.UnknownTopicOrPartition.Code} {
-		// META-26
+	for i, code := range []*kerr.Error{
+		kerr.InvalidTopicException, kerr.UnknownTopicOrPartition, kerr.UnknownTopicOrPartition,
+	} {
 		row := ask[*kmsg.MetadataResponse](b, 9, bad).Topics[i]
-		wantCode(t, *row.Topic, row.ErrorCode, code)
+		expect.ErrorCode(t, "auto-creation of "+*row.Topic, row.ErrorCode, code)
 	}
-	if b.node.Image().Topic("co_llides") != nil {
-		t.Error("a colliding topic was made")
-	}
+	expect.Equal(t, "the colliding topic exists", b.node.Image().Topic("co_llides") != nil, false)
 }
 
 // The controller may be another process, without the brokers' configs.
@@ -116,19 +117,16 @@ func TestMetadata_META_06_auto_creation_goes_by_the_broker_s_settings(t *testing
 	b.h.Static = static
 	req := metadataOf("auto")
 	req.AllowAutoTopicCreation = true
-	if row := ask[*kmsg.MetadataResponse](b, 9, req).Topics[0]; len(row.Partitions) != 3 {
-		t.Errorf("%d partitions", len(row.Partitions))
-	}
+	expect.Equal(t, "partitions of the new topic", len(ask[*kmsg.MetadataResponse](b, 9, req).Topics[0].Partitions), 3)
 }
 
 func TestMetadata_META_06_not_where_the_broker_forbids_it_nor_for_all(t *testing.T) {
 	b := startAdmin(t, "auto.create.topics.enable", "false")
 	req := metadataOf("auto")
 	req.AllowAutoTopicCreation = true
-	wantCode(t, "forbidden", ask[*kmsg.MetadataResponse](b, 9, req).Topics[0].ErrorCode, kerr.UnknownTopicOrPartition.Code)
-	if b.node.Image().NumTopics() != 0 {
-		t.Error("a topic was made")
-	}
+	row := ask[*kmsg.MetadataResponse](b, 9, req).Topics[0]
+	expect.ErrorCode(t, "a new topic while auto-creation is disabled", row.ErrorCode, kerr.UnknownTopicOrPartition)
+	expect.Equal(t, "topics", b.node.Image().NumTopics(), 0)
 }
 
 func TestMetadata_META_07_15_internal_topics_are_created_with_their_configs(t *testing.T) {
@@ -136,21 +134,20 @@ func TestMetadata_META_07_15_internal_topics_are_created_with_their_configs(t *t
 	req := metadataOf(metadata.ConsumerOffsetsTopic)
 	req.AllowAutoTopicCreation = true
 	row := ask[*kmsg.MetadataResponse](b, 9, req).Topics[0]
-	if row.ErrorCode != 0 || !row.IsInternal || len(row.Partitions) != 4 || len(row.Partitions[0].Replicas) != 1 {
-		t.Errorf("%+v", row)
-	}
-	if c := b.node.Image().Configs(metadata.ConfigResource{Type: metadata.ResourceTopic,
-		Name: metadata.ConsumerOffsetsTopic}); c["cleanup.policy"] != "compact" {
-		t.Errorf("settings %v", c)
-	}
-	made, err := b.h.ensureInternalTopic(t.Context(), metadata.ConsumerOffsetsTopic)
-	if err != nil || made.ID != row.TopicID && made.Name != metadata.ConsumerOffsetsTopic {
-		t.Errorf("%v %v", made, err)
-	}
-	if made, err = b.h.ensureInternalTopic(t.Context(), metadata.TransactionStateTopic); err != nil ||
-		len(made.Partitions) != 50 {
-		t.Errorf("%v %v", made, err)
-	}
+	expect.ErrorCode(t, "auto-creation of the offsets topic", row.ErrorCode, nil)
+	expect.Equal(t, "IsInternal", row.IsInternal, true)
+	expect.RequireEqual(t, "partitions of the offsets topic", len(row.Partitions), 4)
+	expect.Equal(t, "replicas of its first partition", len(row.Partitions[0].Replicas), 1)
+	resource := metadata.ConfigResource{Type: metadata.ResourceTopic, Name: metadata.ConsumerOffsetsTopic}
+	expect.Equal(t, "cleanup.policy of the offsets topic", b.node.Image().Configs(resource)["cleanup.policy"], "compact")
+
+	topic, err := b.h.ensureInternalTopic(t.Context(), metadata.ConsumerOffsetsTopic)
+	expect.RequireNoError(t, "ensureInternalTopic of the existing offsets topic", err)
+	expect.Equal(t, "name of the topic that it returns", topic.Name, metadata.ConsumerOffsetsTopic)
+
+	topic, err = b.h.ensureInternalTopic(t.Context(), metadata.TransactionStateTopic)
+	expect.RequireNoError(t, "ensureInternalTopic of the transaction state topic", err)
+	expect.Equal(t, "partitions of the transaction state topic", len(topic.Partitions), 50)
 }
 
 func TestMetadata_META_10_12_13_14_topic_ids_and_epochs(t *testing.T) {
@@ -166,44 +163,53 @@ func TestMetadata_META_10_12_13_14_topic_ids_and_epochs(t *testing.T) {
 		}
 		return req
 	}
+
 	for v := int16(0); v <= 13; v++ {
 		row := ask[*kmsg.MetadataResponse](b, v, metadataOf("t")).Topics[0]
-		if got := row.TopicID == [16]byte(id); got != (v >= 10) {
-			t.Errorf("v%d: id is there: %v", v, got)
+		expect.Equal(t, fmt.Sprintf("Metadata v%d has the topic ID", v), row.TopicID == [16]byte(id), v >= 10)
+		wantEpoch := int32(0)
+		if v < 7 {
+			wantEpoch = -1
 		}
-		if epoch := row.Partitions[0].LeaderEpoch; (epoch == 0) != (v >= 7) {
-			t.Errorf("v%d: epoch %d", v, epoch)
-		}
+		expect.Equal(t, fmt.Sprintf("Metadata v%d: leader epoch", v), row.Partitions[0].LeaderEpoch, wantEpoch)
 	}
+
 	for _, v := range []int16{12, 13} {
 		rows := ask[*kmsg.MetadataResponse](b, v, byID([16]byte{5}, id)).Topics
-		if len(rows) != 2 || rows[0].ErrorCode != kerr.UnknownTopicID.Code || rows[0].Topic != nil ||
-			rows[0].TopicID != [16]byte{5} || rows[1].ErrorCode != 0 || *rows[1].Topic != "t" {
-			t.Errorf("v%d: %+v", v, rows)
-		}
+		what := fmt.Sprintf("Metadata v%d by topic ID", v)
+		expect.RequireEqual(t, what+": topics", len(rows), 2)
+		expect.ErrorCode(t, what+": the unknown topic", rows[0].ErrorCode, kerr.UnknownTopicID)
+		expect.Equal(t, what+": name of the unknown topic", rows[0].Topic, nil)
+		expect.Equal(t, what+": ID of the unknown topic", rows[0].TopicID, [16]byte{5})
+		expect.ErrorCode(t, what+": the known topic", rows[1].ErrorCode, nil)
+		expect.Equal(t, what+": name of the known topic", rows[1].Topic, new("t"))
 	}
+
 	for _, v := range []int16{10, 11} {
 		resp := ask[*kmsg.MetadataResponse](b, v, byID(id))
-		if len(resp.Topics) != 1 || resp.Topics[0].ErrorCode != kerr.InvalidRequest.Code || *resp.Topics[0].Topic != "" ||
-			resp.ControllerID != -1 || len(resp.Brokers) != 0 {
-			t.Errorf("v%d: %+v", v, resp)
-		}
+		what := fmt.Sprintf("Metadata v%d by topic ID", v)
+		expect.RequireEqual(t, what+": topics", len(resp.Topics), 1)
+		expect.ErrorCode(t, what, resp.Topics[0].ErrorCode, kerr.InvalidRequest)
+		expect.Equal(t, what+": topic name", resp.Topics[0].Topic, new(""))
+		expect.Equal(t, what+": controller", resp.ControllerID, -1)
+		expect.Equal(t, what+": brokers", resp.Brokers, nil, cmpopts.EquateEmpty())
 	}
-	wantCode(t, "neither name nor id", ask[*kmsg.MetadataResponse](b, 12, byID([16]byte{})).Topics[0].ErrorCode,
-		kerr.InvalidRequest.Code)
+
+	unnamed := ask[*kmsg.MetadataResponse](b, 12, byID([16]byte{})).Topics[0]
+	expect.ErrorCode(t, "a topic with neither name nor ID", unnamed.ErrorCode, kerr.InvalidRequest)
 
 	del := kmsg.NewPtrDeleteTopicsRequest()
 	del.TimeoutMillis = 5000
 	row := kmsg.NewDeleteTopicsRequestTopic()
 	row.TopicID = id
 	del.Topics = append(del.Topics, row)
-	wantCode(t, "delete", ask[*kmsg.DeleteTopicsResponse](b, 6, del).Topics[0].ErrorCode, 0)
+	expect.ErrorCode(t, "deletion by topic ID", ask[*kmsg.DeleteTopicsResponse](b, 6, del).Topics[0].ErrorCode, nil)
 	b.create(1, "t")
-	if again := ask[*kmsg.MetadataResponse](b, 12, metadataOf("t")).Topics[0]; again.TopicID == [16]byte(id) ||
-		len(again.Partitions) != 1 {
-		t.Errorf("made again: %+v", again)
-	}
-	wantCode(t, "old id", ask[*kmsg.MetadataResponse](b, 12, byID(id)).Topics[0].ErrorCode, kerr.UnknownTopicID.Code)
+	recreated := ask[*kmsg.MetadataResponse](b, 12, metadataOf("t")).Topics[0]
+	expect.Equal(t, "the recreated topic has the old ID", recreated.TopicID == [16]byte(id), false)
+	expect.Equal(t, "partitions of the recreated topic", len(recreated.Partitions), 1)
+	old := ask[*kmsg.MetadataResponse](b, 12, byID(id)).Topics[0]
+	expect.ErrorCode(t, "the old topic ID", old.ErrorCode, kerr.UnknownTopicID)
 }
 
 func TestMetadata_META_17_18_authorized_operations(t *testing.T) {
@@ -212,18 +218,18 @@ func TestMetadata_META_17_18_authorized_operations(t *testing.T) {
 	for v := int16(8); v <= 13; v++ {
 		req := metadataOf("t")
 		plain := ask[*kmsg.MetadataResponse](b, v, req)
-		if plain.Topics[0].AuthorizedOperations != operationsOmitted || plain.AuthorizedOperations != operationsOmitted {
-			t.Errorf("v%d, not asked: %d %d", v, plain.Topics[0].AuthorizedOperations, plain.AuthorizedOperations)
-		}
+		what := fmt.Sprintf("Metadata v%d: authorized operations", v)
+		expect.Equal(t, what+" of the topic, not requested", plain.Topics[0].AuthorizedOperations, operationsOmitted)
+		expect.Equal(t, what+" of the cluster, not requested", plain.AuthorizedOperations, operationsOmitted)
+
 		req.IncludeTopicAuthorizedOperations, req.IncludeClusterAuthorizedOperations = true, true
 		wantCluster := operationsOmitted
 		if v <= 10 {
 			wantCluster = 8096
 		}
 		requested := ask[*kmsg.MetadataResponse](b, v, req)
-		if requested.Topics[0].AuthorizedOperations != 3576 || requested.AuthorizedOperations != wantCluster {
-			t.Errorf("v%d, asked: %d %d", v, requested.Topics[0].AuthorizedOperations, requested.AuthorizedOperations)
-		}
+		expect.Equal(t, what+" of the topic", requested.Topics[0].AuthorizedOperations, 3576)
+		expect.Equal(t, what+" of the cluster", requested.AuthorizedOperations, wantCluster)
 	}
 }
 
@@ -231,19 +237,20 @@ func TestMetadata_CONN_15_CONN_16_endpoints_are_those_of_the_listener(t *testing
 	b := startAdmin(t)
 	b.create(1, "t")
 	resp := ask[*kmsg.MetadataResponse](b, 9, metadataOf("t"))
-	if resp.Brokers[0].Host != "host-of-PLAINTEXT" || resp.Brokers[0].Port != 9001 {
-		t.Errorf("%+v", resp.Brokers)
-	}
+	expect.Equal(t, "host of the broker", resp.Brokers[0].Host, "host-of-PLAINTEXT")
+	expect.Equal(t, "port of the broker", resp.Brokers[0].Port, 9001)
+
 	other := b.dial("OTHER")
-	for v, code := range map[int16]int16{0: kerr.LeaderNotAvailable.Code, 5: kerr.LeaderNotAvailable.Code,
-		6: kerr.ListenerNotFound.Code, 13: kerr.ListenerNotFound.Code} {
+	for v, code := range map[int16]*kerr.Error{0: kerr.LeaderNotAvailable, 5: kerr.LeaderNotAvailable,
+		6: kerr.ListenerNotFound, 13: kerr.ListenerNotFound} {
 		resp := requestOn[*kmsg.MetadataResponse](b, other, v, metadataOf("t"))
 		p := resp.Topics[0].Partitions[0]
-		if p.ErrorCode != code || p.Leader != -1 || len(resp.Brokers) != 0 {
-			t.Errorf("v%d: %+v, brokers %v", v, p, resp.Brokers)
-		}
-		if v >= 5 && !slices.Equal(p.OfflineReplicas, []int32{1}) { // META-16
-			t.Errorf("v%d: offline %v", v, p.OfflineReplicas)
+		what := fmt.Sprintf("Metadata v%d on a listener without endpoints", v)
+		expect.ErrorCode(t, what, p.ErrorCode, code)
+		expect.Equal(t, what+": leader", p.Leader, -1)
+		expect.Equal(t, what+": brokers", resp.Brokers, nil, cmpopts.EquateEmpty())
+		if v >= 5 { // META-16
+			expect.Equal(t, what+": offline replicas", p.OfflineReplicas, []int32{1})
 		}
 	}
 }
@@ -254,30 +261,39 @@ func TestDescribeCluster_META_03_04_21_22(t *testing.T) {
 		req := kmsg.NewPtrDescribeClusterRequest()
 		req.IncludeClusterAuthorizedOperations = true
 		resp := ask[*kmsg.DescribeClusterResponse](b, v, req)
-		if resp.ErrorCode != 0 || resp.ErrorMessage != nil || resp.ClusterID != "testtesttesttesttesttQ" ||
-			resp.ControllerID != 1 || len(resp.Brokers) != 1 ||
-			resp.Brokers[0].Host != "host-of-PLAINTEXT" || resp.Brokers[0].Rack != nil ||
-			resp.ClusterAuthorizedOperations != 8096 || v > 0 && resp.EndpointType != 1 {
-			t.Errorf("v%d: %+v", v, resp)
+
+		what := fmt.Sprintf("DescribeCluster v%d", v)
+		expect.ErrorCode(t, what, resp.ErrorCode, nil)
+		expect.Equal(t, what+": error message", resp.ErrorMessage, nil)
+		expect.Equal(t, what+": cluster ID", resp.ClusterID, "testtesttesttesttesttQ")
+		expect.Equal(t, what+": controller", resp.ControllerID, 1)
+		expect.Equal(t, what+": authorized operations", resp.ClusterAuthorizedOperations, 8096)
+		expect.Equal(t, what+": brokers", resp.Brokers,
+			[]kmsg.DescribeClusterResponseBroker{{NodeID: 1, Host: "host-of-PLAINTEXT", Port: 9001}})
+		if v > 0 {
+			expect.Equal(t, what+": endpoint type", resp.EndpointType, 1)
 		}
 	}
+
 	for kind, want := range map[int8]struct {
-		code int16
+		code *kerr.Error
 		text string
 	}{
-		2: {kerr.MismatchedEndpointType.Code,
+		2: {kerr.MismatchedEndpointType,
 			"The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER"},
-		0: {kerr.UnsupportedEndpointType.Code, "Unsupported endpoint type 0"},
-		3: {kerr.UnsupportedEndpointType.Code, "Unsupported endpoint type 3"},
+		0: {kerr.UnsupportedEndpointType, "Unsupported endpoint type 0"},
+		3: {kerr.UnsupportedEndpointType, "Unsupported endpoint type 3"},
 	} {
 		req := kmsg.NewPtrDescribeClusterRequest()
 		req.EndpointType = kind
 		resp := ask[*kmsg.DescribeClusterResponse](b, 1, req)
-		wantCode(t, "endpoint type", resp.ErrorCode, want.code)
-		wantText(t, "endpoint type", resp.ErrorMessage, want.text)
-		if len(resp.Brokers) != 0 || resp.ControllerID != -1 || resp.EndpointType != 1 {
-			t.Errorf("%+v", resp)
-		}
+
+		what := fmt.Sprintf("DescribeCluster of endpoint type %d", kind)
+		expect.ErrorCode(t, what, resp.ErrorCode, want.code)
+		expect.Equal(t, what+": error message", resp.ErrorMessage, &want.text)
+		expect.Equal(t, what+": brokers", resp.Brokers, nil, cmpopts.EquateEmpty())
+		expect.Equal(t, what+": controller", resp.ControllerID, -1)
+		expect.Equal(t, what+": endpoint type", resp.EndpointType, 1)
 	}
 }
 
@@ -318,17 +334,17 @@ func TestDescribeTopicPartitions_META_23_pages(t *testing.T) {
 				resp := ask[*kmsg.DescribeTopicPartitionsResponse](b, 0, req)
 				var page []string
 				for _, topic := range resp.Topics {
-					if topic.AuthorizedOperations != topicOperations {
-						t.Errorf("operations %d", topic.AuthorizedOperations)
-					}
+					expect.Equal(t, "authorized operations of "+*topic.Topic, topic.AuthorizedOperations, topicOperations)
 					if topic.ErrorCode != 0 {
 						page = append(page, *topic.Topic+"!")
 					}
 					for _, p := range topic.Partitions {
 						page = append(page, fmt.Sprint(*topic.Topic, p.Partition))
-						if p.LeaderID != 1 || p.EligibleLeaderReplicas == nil || p.LastKnownELR == nil { // null breaks Kafka's tools
-							t.Errorf("%+v", p)
-						}
+						what := fmt.Sprintf("%s-%d", *topic.Topic, p.Partition)
+						expect.Equal(t, "leader of "+what, p.LeaderID, 1)
+						// null breaks Kafka's tools.
+						expect.Equal(t, "ELR of "+what, p.EligibleLeaderReplicas, []int32{})
+						expect.Equal(t, "last known ELR of "+what, p.LastKnownELR, []int32{})
 					}
 				}
 				pages += " " + fmt.Sprint(page)
@@ -338,14 +354,10 @@ func TestDescribeTopicPartitions_META_23_pages(t *testing.T) {
 				req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: resp.NextCursor.Topic,
 					Partition: resp.NextCursor.Partition}
 			}
-			if pages[1:] != c.want {
-				t.Errorf("pages%s, want %s", pages, c.want)
-			}
+			expect.Equal(t, "pages", pages[1:], c.want)
 		})
 	}
-	if b.node.Image().Topic("abc") != nil {
-		t.Error("describing made a topic")
-	}
+	expect.Equal(t, "the missing topic exists after it was described", b.node.Image().Topic("abc") != nil, false)
 }
 
 func TestDescribeTopicPartitions_META_23_bad_cursors(t *testing.T) {
@@ -355,22 +367,23 @@ func TestDescribeTopicPartitions_META_23_bad_cursors(t *testing.T) {
 		req := describePartitions(10, "t")
 		req.Cursor = &cursor
 		rows := ask[*kmsg.DescribeTopicPartitionsResponse](b, 0, req).Topics
-		if len(rows) != 1 || rows[0].ErrorCode != kerr.InvalidRequest.Code ||
-			rows[0].AuthorizedOperations != operationsOmitted {
-			t.Errorf("cursor %+v: %+v", cursor, rows)
-		}
+		what := fmt.Sprintf("cursor at %s, partition %d", cursor.Topic, cursor.Partition)
+		expect.RequireEqual(t, what+": topics", len(rows), 1)
+		expect.ErrorCode(t, what, rows[0].ErrorCode, kerr.InvalidRequest)
+		expect.Equal(t, what+": authorized operations", rows[0].AuthorizedOperations, operationsOmitted)
 	}
+
 	beyond := describePartitions(10, "t")
 	beyond.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: "t", Partition: 77}
-	if rows := ask[*kmsg.DescribeTopicPartitionsResponse](b, 0, beyond).Topics; len(rows) != 1 ||
-		rows[0].ErrorCode != 0 || len(rows[0].Partitions) != 0 {
-		t.Errorf("beyond the end: %+v", rows)
-	}
+	rows := ask[*kmsg.DescribeTopicPartitionsResponse](b, 0, beyond).Topics
+	expect.RequireEqual(t, "cursor beyond the last partition: topics", len(rows), 1)
+	expect.ErrorCode(t, "cursor beyond the last partition", rows[0].ErrorCode, nil)
+	expect.Equal(t, "cursor beyond the last partition: partitions", rows[0].Partitions, nil, cmpopts.EquateEmpty())
+
 	gone := kmsg.NewPtrDescribeTopicPartitionsRequest() // all topics; the cursor's topic may be deleted
 	gone.ResponsePartitionLimit = 10
 	gone.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: "s", Partition: 1}
-	if rows := ask[*kmsg.DescribeTopicPartitionsResponse](b, 0, gone).Topics; len(rows) != 1 ||
-		len(rows[0].Partitions) != 2 {
-		t.Errorf("after a topic that is gone: %+v", rows)
-	}
+	rows = ask[*kmsg.DescribeTopicPartitionsResponse](b, 0, gone).Topics
+	expect.RequireEqual(t, "cursor at a deleted topic: topics", len(rows), 1)
+	expect.Equal(t, "cursor at a deleted topic: partitions", len(rows[0].Partitions), 2)
 }

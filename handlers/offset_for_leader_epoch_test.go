@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -12,7 +13,7 @@ import (
 // epochQuery is one entry of a request, with its expected response.
 type epochQuery struct {
 	partition, current, epoch int32
-	code                      int16
+	code                      *kerr.Error
 	wantEpoch                 int32
 	wantEnd                   int64
 }
@@ -26,16 +27,16 @@ func TestOffsetForLeaderEpoch_LOFF_13_14_15_every_version(t *testing.T) {
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 5 })
 		b.fill("t", 0, 1, 1) // epoch 5: 3, 4
 		requested := []epochQuery{
-			{0, -1, 0, 0, 0, 2}, {0, -1, 1, 0, 0, 2}, {0, -1, 2, 0, 0, 2}, // the largest epoch up to the requested one
-			{0, -1, 3, 0, 3, 3}, {0, -1, 4, 0, 3, 3},
-			{0, -1, 5, 0, 5, 5},                           // the latest epoch ends at the log end offset
-			{0, -1, 6, 0, -1, -1}, {0, -1, -1, 0, -1, -1}, // LOFF-14
+			{0, -1, 0, nil, 0, 2}, {0, -1, 1, nil, 0, 2}, {0, -1, 2, nil, 0, 2}, // the largest epoch up to the requested one
+			{0, -1, 3, nil, 3, 3}, {0, -1, 4, nil, 3, 3},
+			{0, -1, 5, nil, 5, 5},                             // the latest epoch ends at the log end offset
+			{0, -1, 6, nil, -1, -1}, {0, -1, -1, nil, -1, -1}, // LOFF-14
 			// before the first epoch there were no records
-			{0, -1, -7, 0, -7, 0},
+			{0, -1, -7, nil, -7, 0},
 			// LOFF_10
-			{0, 5, 3, 0, 3, 3}, {0, 4, 3, kerr.FencedLeaderEpoch.Code, -1, -1}, {0, 6, 3, kerr.UnknownLeaderEpoch.Code, -1, -1},
-			{1, -1, 0, 0, 0, 0}, // an empty log
-			{9, -1, 0, kerr.UnknownTopicOrPartition.Code, -1, -1}, {-1, -1, 0, kerr.UnknownTopicOrPartition.Code, -1, -1},
+			{0, 5, 3, nil, 3, 3}, {0, 4, 3, kerr.FencedLeaderEpoch, -1, -1}, {0, 6, 3, kerr.UnknownLeaderEpoch, -1, -1},
+			{1, -1, 0, nil, 0, 0}, // an empty log
+			{9, -1, 0, kerr.UnknownTopicOrPartition, -1, -1}, {-1, -1, 0, kerr.UnknownTopicOrPartition, -1, -1},
 		}
 		for v := int16(2); v <= 4; v++ {
 			for _, a := range requested {
@@ -47,19 +48,21 @@ func TestOffsetForLeaderEpoch_LOFF_13_14_15_every_version(t *testing.T) {
 					req.Topics = append(req.Topics, rt)
 				}
 				resp := do[*kmsg.OffsetForLeaderEpochResponse](b.client, v, req)
-				what := fmt.Sprintf("v%d %+v", v, a)
-				if len(resp.Topics) != 2 || resp.Topics[0].Topic != "t" || resp.Topics[1].Topic != "missing" {
-					t.Fatalf("%s: %+v", what, resp)
-				}
+
+				what := fmt.Sprintf("v%d, epoch %d of partition %d with current epoch %d", v, a.epoch, a.partition, a.current)
+				expect.RequireEqual(t, what+": topics", len(resp.Topics), 2)
+				expect.RequireEqual(t, what+": first topic", resp.Topics[0].Topic, "t")
+				expect.RequireEqual(t, what+": second topic", resp.Topics[1].Topic, "missing")
 				row := resp.Topics[0].Partitions[0]
-				if row.Partition != a.partition || row.ErrorCode != a.code || row.LeaderEpoch != a.wantEpoch ||
-					row.EndOffset != a.wantEnd {
-					t.Errorf("%s: %+v", what, row)
-				}
-				other := resp.Topics[1].Partitions[0]
-				if other.ErrorCode != kerr.UnknownTopicOrPartition.Code || other.LeaderEpoch != -1 || other.EndOffset != -1 {
-					t.Errorf("%s, beside it: %+v", what, other)
-				}
+				expect.ErrorCode(t, what, row.ErrorCode, a.code)
+				expect.Equal(t, what+": partition index", row.Partition, a.partition)
+				expect.Equal(t, what+": leader epoch", row.LeaderEpoch, a.wantEpoch)
+				expect.Equal(t, what+": end offset", row.EndOffset, a.wantEnd)
+
+				missing := resp.Topics[1].Partitions[0]
+				expect.ErrorCode(t, what+": the missing topic", missing.ErrorCode, kerr.UnknownTopicOrPartition)
+				expect.Equal(t, what+": leader epoch of the missing topic", missing.LeaderEpoch, -1)
+				expect.Equal(t, what+": end offset of the missing topic", missing.EndOffset, -1)
 			}
 		}
 	})
@@ -75,6 +78,6 @@ func TestOffsetForLeaderEpoch_LOFF_09_led_elsewhere(t *testing.T) {
 		rt.Topic, rt.Partitions = "t", append(rt.Partitions, rp)
 		req.Topics = append(req.Topics, rt)
 		row := do[*kmsg.OffsetForLeaderEpochResponse](b.client, 3, req).Topics[0].Partitions[0]
-		wantCode(t, "led elsewhere", row.ErrorCode, kerr.NotLeaderForPartition.Code)
+		expect.ErrorCode(t, "OffsetForLeaderEpoch on a follower", row.ErrorCode, kerr.NotLeaderForPartition)
 	})
 }

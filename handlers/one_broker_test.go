@@ -1,12 +1,16 @@
 package handlers
 
 import (
+	"fmt"
+	"maps"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -73,26 +77,23 @@ func TestAdmin_META_36_no_broker_returns_NOT_CONTROLLER(t *testing.T) {
 		}
 		for v := a.Min; v <= a.Max; v++ {
 			for _, req := range requests {
+				what := fmt.Sprintf("%s v%d", a.Key.Name(), v)
 				codes := map[int16]int{}
 				codesOf(reflect.ValueOf(ask[kmsg.Response](b, v, req)), codes)
-				if codes[kerr.NotController.Code] > 0 {
-					t.Errorf("%s v%d: %v", a.Key.Name(), v, codes)
-				}
-				if (a.Key == kmsg.CreateTopics && v == a.Min || a.Key == kmsg.IncrementalAlterConfigs) &&
-					(codes[0] == 0 || len(codes) != 1) {
-					t.Errorf("%s v%d: %v", a.Key.Name(), v, codes)
+				expect.Equal(t, what+": NOT_CONTROLLER errors", codes[kerr.NotController.Code], 0)
+
+				isFirstCreation := a.Key == kmsg.CreateTopics && v == a.Min
+				if isFirstCreation || a.Key == kmsg.IncrementalAlterConfigs {
+					expect.Equal(t, what+": distinct error codes", slices.Sorted(maps.Keys(codes)), []int16{0})
 				}
 			}
 		}
 	}
-	for name, change := range map[string]bool{"t": true, "made": false} { // the changes were made
-		if is := b.node.Image().Topic(name) != nil; is != change {
-			t.Errorf("%s is there: %v", name, is)
-		}
-	}
-	if n := len(b.node.Image().Topic("t").Partitions); n != 2 {
-		t.Errorf("%d partitions", n)
-	}
+
+	image := b.node.Image()
+	expect.Equal(t, "the deleted topic exists", image.Topic("made") != nil, false)
+	expect.RequireEqual(t, "topic t exists", image.Topic("t") != nil, true)
+	expect.Equal(t, "partitions of t after CreatePartitions", len(image.Topic("t").Partitions), 2)
 }
 
 // With one replica, the DeleteRecords response has the new low watermark, even if the request's timeout is very short.
@@ -109,10 +110,12 @@ func TestDeleteRecords_DREC_06_responds_once_every_replica_has_advanced(t *testi
 			req := deleteRecordsRequest("t", 0, want)
 			req.TimeoutMillis = millis
 			row := ask[*kmsg.DeleteRecordsResponse](b, v, req).Topics[0].Partitions[0]
-			wantCode(t, "delete", row.ErrorCode, 0)
-			if now, _, _ := p.Offsets(); row.LowWatermark != want || now != want {
-				t.Errorf("v%d, %d ms: answered %d, the log starts at %d, want %d", v, millis, row.LowWatermark, now, want)
-			}
+
+			what := fmt.Sprintf("DeleteRecords v%d with a timeout of %d ms", v, millis)
+			expect.ErrorCode(t, what, row.ErrorCode, nil)
+			expect.Equal(t, what+": low watermark", row.LowWatermark, want)
+			start, _, _ = p.Offsets()
+			expect.Equal(t, what+": log start offset", start, want)
 		}
 	}
 }
@@ -135,22 +138,24 @@ func TestAlterConfigs_CFGAPI_15_every_topic_setting_of_Kafkas_is_stored(t *testi
 			value = k.Default
 		}
 		effects[k.Effect]++
+
 		topic := "created." + k.Name
 		row := ask[*kmsg.CreateTopicsResponse](b, 7, createRequest(newTopicRow(topic, 1, k.Name, value))).Topics[0]
-		if row.ErrorCode != 0 {
-			t.Errorf("%s=%s at creation: %v %v", k.Name, value, kerr.ErrorForCode(row.ErrorCode), row.ErrorMessage)
+		what := fmt.Sprintf("CreateTopics with %s=%s (message: %s)", k.Name, value, shownText(row.ErrorMessage))
+		if !expect.ErrorCode(t, what, row.ErrorCode, nil) {
 			continue
 		}
+
 		altered := "altered." + k.Name
 		b.create(1, altered)
 		b.set(metadata.ResourceTopic, altered, k.Name, value)
 		for _, name := range []string{topic, altered} {
 			if got := b.describe(metadata.ResourceTopic, name, k.Name)[k.Name]; !strings.HasPrefix(got, value+" from 1;") {
-				t.Errorf("%s of %s: %q, want %s", k.Name, name, got, value)
+				t.Errorf("%s of topic %s: got %q, want %s from source 1", k.Name, name, got, value)
 			}
 		}
 	}
 	if effects[false] == 0 || effects[true] == 0 {
-		t.Errorf("settings by effect: %v", effects)
+		t.Errorf("topic configs: got %d with an effect and %d without, want some of each", effects[true], effects[false])
 	}
 }

@@ -1,15 +1,16 @@
 package handlers
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -21,12 +22,24 @@ const produceMin, produceMax = 3, 13
 
 // wantErrorRow checks the code of an error entry, and that its offsets and timestamps are -1 (PROD-16). The exception
 // is the log start offset, which must equal logStart.
-func wantErrorRow(t testing.TB, what string, row kmsg.ProduceResponseTopicPartition, code int16, logStart int64) {
+func wantErrorRow(t testing.TB, what string, row kmsg.ProduceResponseTopicPartition, code *kerr.Error, logStart int64) {
 	t.Helper()
-	if row.ErrorCode != code || row.BaseOffset != -1 || row.LogAppendTime != -1 || row.LogStartOffset != logStart {
-		t.Errorf("%s: error %d, offset %d, time %d, log start %d; want error %d and -1, -1, %d", what, row.ErrorCode,
-			row.BaseOffset, row.LogAppendTime, row.LogStartOffset, code, logStart)
+	expect.ErrorCode(t, what, row.ErrorCode, code)
+	expect.Equal(t, what+": base offset", row.BaseOffset, -1)
+	expect.Equal(t, what+": log append time", row.LogAppendTime, -1)
+	expect.Equal(t, what+": log start offset", row.LogStartOffset, logStart)
+}
+
+// wantRecordErrors checks which records of a batch an entry reports as rejected, and that each has a message.
+func wantRecordErrors(t testing.TB, what string, row kmsg.ProduceResponseTopicPartition, indexes ...int32) {
+	t.Helper()
+	var got []int32
+	for _, e := range row.ErrorRecords {
+		got = append(got, e.RelativeOffset)
+		expect.Equal(t, fmt.Sprintf("%s: record %d has an error message", what, e.RelativeOffset), e.ErrorMessage != nil,
+			true)
 	}
+	expect.RequireEqual(t, what+": indexes of the rejected records", got, indexes)
 }
 
 // failing is a partition whose appends and reads fail.
@@ -55,12 +68,15 @@ func TestProduce_PROD_34_errors_of_the_log(t *testing.T) {
 			err  error
 			code *kerr.Error
 		}{
-			{fmt.Errorf("append: %w", storage.ErrStorage), kerr.KafkaStorageError}, {storage.ErrMemoryBudget,
-				kerr.KafkaStorageError}, {storage.ErrInvalidProducerEpoch, kerr.InvalidProducerEpoch},
-			{replica.ErrShuttingDown, kerr.NotLeaderForPartition}, {errors.New("never heard of"), kerr.UnknownServerError},
+			{fmt.Errorf("append: %w", storage.ErrStorage), kerr.KafkaStorageError},
+			{storage.ErrMemoryBudget, kerr.KafkaStorageError},
+			{storage.ErrInvalidProducerEpoch, kerr.InvalidProducerEpoch},
+			{replica.ErrShuttingDown, kerr.NotLeaderForPartition},
+			{errors.New("never heard of"), kerr.UnknownServerError},
 		} {
 			b.fails("t", 0, c.err)
-			wantErrorRow(t, c.err.Error(), b.client.produced(9, "t", values([]byte("v"))), c.code.Code, -1)
+			row := b.client.produced(9, "t", values([]byte("v")))
+			wantErrorRow(t, fmt.Sprintf("Produce whose append fails with %q", c.err), row, c.code, -1)
 		}
 	})
 }
@@ -72,26 +88,29 @@ func TestProduce_PROD_17_18_20_21_rejected_records_are_listed(t *testing.T) {
 		null := batch.NewBuilder().Append(now(), []byte("k"), nil).Append(now(), nil, nil).Build()
 		for _, v := range []int16{7, 8, 12} {
 			row := b.client.produced(v, "c", slices.Clone(null))
-			wantErrorRow(t, "null key", row, kerr.InvalidRecord.Code, 0)
-			switch {
-			case v < 8 && (len(row.ErrorRecords) != 0 || row.ErrorMessage != nil):
-				t.Errorf("v%d has record errors: %+v", v, row)
-			case v >= 8 && (len(row.ErrorRecords) != 1 || row.ErrorRecords[0].RelativeOffset != 1 ||
-				row.ErrorRecords[0].ErrorMessage == nil || row.ErrorMessage == nil):
-				t.Errorf("v%d: %+v", v, row)
+			what := fmt.Sprintf("Produce v%d of a null key", v)
+			wantErrorRow(t, what, row, kerr.InvalidRecord, 0)
+			expect.Equal(t, what+" has an error message", row.ErrorMessage != nil, v >= 8)
+			if v < 8 {
+				wantRecordErrors(t, what, row)
+			} else {
+				wantRecordErrors(t, what, row, 1)
 			}
 		}
+
 		late := batch.NewBuilder().Append(now()-61_000, nil, nil).Append(now(), nil, nil).Append(now()+7_200_000, nil,
 			nil).Build()
 		row := b.client.produced(9, "t", late)
-		wantErrorRow(t, "too old and too new", row, kerr.InvalidTimestamp.Code, 0)
-		if len(row.ErrorRecords) != 2 || row.ErrorRecords[0].RelativeOffset != 0 ||
-			row.ErrorRecords[1].RelativeOffset != 2 || !strings.Contains(*row.ErrorRecords[1].ErrorMessage, "out of range") {
-			t.Errorf("record errors %+v", row.ErrorRecords)
+		const what = "Produce of records that are too old and too new"
+		wantErrorRow(t, what, row, kerr.InvalidTimestamp, 0)
+		wantRecordErrors(t, what, row, 0, 2)
+		if message := shownText(row.ErrorRecords[1].ErrorMessage); !strings.Contains(message, "out of range") {
+			t.Errorf(`error message of record 2: got %q, want "out of range" in it`, message)
 		}
+
 		// Kafka 4.4.0 accepts this timestamp type if the records' timestamps are valid.
 		stamped := batch.NewBuilder().SetLogAppendTime(now()).Append(now(), nil, nil).Build()
-		wantCode(t, "LogAppendTime in a CreateTime topic", b.client.produced(9, "t", stamped).ErrorCode, 0)
+		expect.ErrorCode(t, "LogAppendTime in a CreateTime topic", b.client.produced(9, "t", stamped).ErrorCode, nil)
 	})
 }
 
@@ -114,16 +133,14 @@ func TestProduce_what_is_named_twice_has_one_row(t *testing.T) {
 					req.Topics = append(req.Topics, produceTopicOf("a", int32(3+i), values(nil)))
 				}
 				resp := do[*kmsg.ProduceResponse](b.client, 9, req)
-				if len(resp.Topics) != 2 || len(resp.Topics[0].Partitions) != 2+extra || len(resp.Topics[1].Partitions) != 1 {
-					t.Fatalf("rows %+v", resp.Topics)
-				}
-				if end, err := b.node.Partition("a", 0); err != nil || end.LogEndOffset() != 2 {
-					t.Errorf("the last records of a-0 should be there alone: end %d, %v", end.LogEndOffset(), err)
-				}
+				expect.RequireEqual(t, "topics", len(resp.Topics), 2)
+				expect.RequireEqual(t, "partitions of topic a", len(resp.Topics[0].Partitions), 2+extra)
+				expect.RequireEqual(t, "partitions of topic b", len(resp.Topics[1].Partitions), 1)
+				expect.Equal(t, "log end offset of a-0, with only its last records", b.logEnd("a", 0), 2)
+
 				req.Topics = []kmsg.ProduceRequestTopic{empty}
-				if resp = do[*kmsg.ProduceResponse](b.client, 9, req); len(resp.Topics) != 0 {
-					t.Errorf("a topic without partitions has a row: %+v", resp.Topics)
-				}
+				resp = do[*kmsg.ProduceResponse](b.client, 9, req)
+				expect.Equal(t, "entries for a topic without partitions", resp.Topics, nil, cmpopts.EquateEmpty())
 			})
 		})
 	}
@@ -148,7 +165,7 @@ func TestProduce_IDEM_03_04_05_06_07_09_sequences(t *testing.T) {
 			{0, 4, 1, nil, 4}, {0, 5, 1, nil, 5}, {0, 0, 1, kerr.OutOfOrderSequenceNumber, -1}, {0, 1, 1, nil, 1}},
 		"IDEM-06 a higher epoch begins at 0": {{0, 0, 1, nil, 0}, {1, 1, 1, kerr.OutOfOrderSequenceNumber, -1},
 			{1, 0, 1, nil, 1}},
-		"IDEM-07 a stranger may begin anywhere": {{3, 77, 1, nil, 0}, {3, 78, 1, nil, 1}},
+		"IDEM-07 an unknown producer starts anywhere": {{3, 77, 1, nil, 0}, {3, 78, 1, nil, 1}},
 		"IDEM-09 a lower epoch": {{2, 0, 1, nil, 0}, {1, 0, 1, kerr.InvalidProducerEpoch, -1},
 			{2, 1, 1, nil, 1}},
 	} {
@@ -157,14 +174,9 @@ func TestProduce_IDEM_03_04_05_06_07_09_sequences(t *testing.T) {
 				b.create("t", 1)
 				for i, s := range steps {
 					row := b.client.produced(9, "t", sequenced(4711, s.epoch, s.sequence, s.records))
-					code := int16(0)
-					if s.code != nil {
-						code = s.code.Code
-					}
-					if row.ErrorCode != code || row.BaseOffset != s.offset {
-						t.Errorf("step %d, epoch %d sequence %d: error %d, offset %d; want %d and %d", i, s.epoch, s.sequence,
-							row.ErrorCode, row.BaseOffset, code, s.offset)
-					}
+					what := fmt.Sprintf("step %d, epoch %d, sequence %d", i, s.epoch, s.sequence)
+					expect.ErrorCode(t, what, row.ErrorCode, s.code)
+					expect.Equal(t, what+": base offset", row.BaseOffset, s.offset)
 				}
 			})
 		})
@@ -190,10 +202,10 @@ func TestProduce_IDEM_07_a_transaction_with_its_own_epoch_starts_at_0(t *testing
 			req.TransactionID = new("tx")
 			return do[*kmsg.ProduceResponse](b.client, version, req).Topics[0].Partitions[0].ErrorCode
 		}
-		wantCode(t, "v11 at 7", send(11, 1, 7), 0)
-		wantCode(t, "v12 at 7", send(12, 2, 7), kerr.OutOfOrderSequenceNumber.Code)
-		wantCode(t, "v12 at 0", send(12, 2, 0), 0)
-		wantCode(t, "v12 at 1", send(12, 2, 1), 0)
+		expect.ErrorCode(t, "Produce v11 that starts at sequence 7", send(11, 1, 7), nil)
+		expect.ErrorCode(t, "Produce v12 that starts at sequence 7", send(12, 2, 7), kerr.OutOfOrderSequenceNumber)
+		expect.ErrorCode(t, "Produce v12 that starts at sequence 0", send(12, 2, 0), nil)
+		expect.ErrorCode(t, "Produce v12 that continues at sequence 1", send(12, 2, 1), nil)
 	})
 }
 
@@ -208,9 +220,9 @@ func TestProduce_IDEM_13_idempotence_does_not_need_acks_all(t *testing.T) {
 				continue
 			}
 			resp, _ := w.get()
-			if row := resp.Topics[0].Partitions[0]; row.ErrorCode != 0 || row.BaseOffset != int64(i) {
-				t.Errorf("acks %d: %+v", acks, row)
-			}
+			row := resp.Topics[0].Partitions[0]
+			expect.ErrorCode(t, fmt.Sprintf("Produce with acks=%d", acks), row.ErrorCode, nil)
+			expect.Equal(t, fmt.Sprintf("base offset with acks=%d", acks), row.BaseOffset, int64(i))
 		}
 	})
 }
@@ -239,13 +251,13 @@ func TestProduce_plain_responses_are_encoded_as_kmsg_does(t *testing.T) {
 				}
 				want.Topics = append(want.Topics, rt)
 			}
+
 			var got []byte
 			for _, chunk := range plainProduceBody(v, list).Chunks {
 				got = append(got, chunk.Bytes...)
 			}
-			if !bytes.Equal(got, want.AppendTo(nil)) {
-				t.Errorf("v%d, %d topics:\n%x, want\n%x", v, len(list), got, want.AppendTo(nil))
-			}
+			expect.Equal(t, fmt.Sprintf("bytes of the Produce v%d response with %d topics", v, len(list)), got,
+				want.AppendTo(nil))
 		}
 	}
 }

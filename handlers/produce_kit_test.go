@@ -2,9 +2,11 @@ package handlers
 
 import (
 	"context"
+	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -37,6 +39,15 @@ func (b *dataBroker) logEnd(topic string, partition int32) int64 {
 	p, err := b.node.Partition(topic, partition)
 	testkit.Check(b.t, err)
 	return p.LogEndOffset()
+}
+
+// logStart returns the log start offset of a partition.
+func logStart(t testing.TB, node *cluster.Node, topic string, partition int32) int64 {
+	t.Helper()
+	p, err := node.Partition(topic, partition)
+	testkit.Check(t, err)
+	start, _, _ := p.Offsets()
+	return start
 }
 
 // stored returns all bytes of a partition's log.
@@ -84,15 +95,18 @@ func (b *dataBroker) info(topic string, partition int32, change func(*metadata.P
 
 // hold gives a partition a second replica that is in sync but never fetches. Nothing more is committed until shrinkISR.
 func (b *dataBroker) hold(topic string, partition int32) {
+	b.t.Helper()
 	b.info(topic, partition, func(p *metadata.PartitionInfo) { p.Replicas, p.ISR = []int32{1, 2}, []int32{1, 2} })
 }
 
 func (b *dataBroker) shrinkISR(topic string, partition int32) {
+	b.t.Helper()
 	b.info(topic, partition, func(p *metadata.PartitionInfo) { p.ISR = []int32{1} })
 }
 
 // leadElsewhere makes broker 2 the leader of a partition. This broker keeps its replica.
 func (b *dataBroker) leadElsewhere(topic string, partition int32) {
+	b.t.Helper()
 	b.info(topic, partition, func(p *metadata.PartitionInfo) {
 		p.Leader, p.Replicas, p.ISR = 2, []int32{1, 2}, []int32{1, 2}
 		p.LeaderEpoch++
@@ -101,6 +115,7 @@ func (b *dataBroker) leadElsewhere(topic string, partition int32) {
 
 // join registers broker 2.
 func (b *dataBroker) join() {
+	b.t.Helper()
 	rack := "r2"
 	b.change(func(*metadata.Image) []metadata.Record {
 		return []metadata.Record{metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 2, Epoch: 1, Rack: &rack,

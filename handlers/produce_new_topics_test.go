@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // A client can learn of a new topic from another broker before this broker does.
@@ -18,8 +20,9 @@ func TestProduce_IDEM_07_waits_for_the_metadata_of_an_unknown_partition(t *testi
 			}
 			return nil
 		}
-		wantCode(t, "a new topic", b.client.produced(9, "new", values([]byte("v"))).ErrorCode, 0)
-		wantCode(t, "no topic", b.client.produced(9, "none", values([]byte("v"))).ErrorCode,
-			kerr.UnknownTopicOrPartition.Code)
+		expect.ErrorCode(t, "Produce to a topic that the catch-up finds",
+			b.client.produced(9, "new", values([]byte("v"))).ErrorCode, nil)
+		expect.ErrorCode(t, "Produce to a topic that doesn't exist",
+			b.client.produced(9, "none", values([]byte("v"))).ErrorCode, kerr.UnknownTopicOrPartition)
 	})
 }

@@ -2,15 +2,16 @@ package handlers
 
 import (
 	"encoding/binary"
+	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Pipelined requests get the same responses as if each had been sent on its own.
 func TestProduce_pipelined_requests(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 2)
@@ -24,18 +25,19 @@ func TestProduce_pipelined_requests(t *testing.T) {
 		damaged[len(damaged)-1] ^= 1
 		requests := []struct {
 			*kmsg.ProduceRequest
-			offsets []int64 // of each partition; -1 means rejected
-			code    int16   // of those that are rejected
+			offsets []int64     // of each partition; -1 means rejected
+			code    *kerr.Error // of those that are rejected
 		}{
-			{to("t", -1, v, v), []int64{0, 0}, 0},
-			{to("t", 1, v), []int64{1}, 0},
-			{to("t", -1, v, v), []int64{2, 1}, 0},
-			{to("t", -1, damaged, v), []int64{-1, 2}, kerr.CorruptMessage.Code},
-			{to("none", -1, v), []int64{-1}, kerr.UnknownTopicOrPartition.Code},
-			{to("t", 7, v), []int64{-1}, kerr.InvalidRequiredAcks.Code},
-			{to("t", -1, v), []int64{3}, 0},
-			{to("t", -1, v), []int64{4}, 0},
+			{to("t", -1, v, v), []int64{0, 0}, nil},
+			{to("t", 1, v), []int64{1}, nil},
+			{to("t", -1, v, v), []int64{2, 1}, nil},
+			{to("t", -1, damaged, v), []int64{-1, 2}, kerr.CorruptMessage},
+			{to("none", -1, v), []int64{-1}, kerr.UnknownTopicOrPartition},
+			{to("t", 7, v), []int64{-1}, kerr.InvalidRequiredAcks},
+			{to("t", -1, v), []int64{3}, nil},
+			{to("t", -1, v), []int64{4}, nil},
 		}
+
 		var frames []byte
 		for i, r := range requests {
 			r.SetVersion(9)
@@ -44,23 +46,21 @@ func TestProduce_pipelined_requests(t *testing.T) {
 		if _, err := b.client.conn.Write(frames); err != nil {
 			t.Fatal(err)
 		}
+
 		for i, r := range requests {
 			frame := b.client.frame()
-			if id := int32(binary.BigEndian.Uint32(frame)); id != int32(i) {
-				t.Fatalf("answer %d at place %d", id, i)
-			}
+			expect.RequireEqual(t, "correlation ID of the next response", int32(binary.BigEndian.Uint32(frame)), int32(i))
 			resp := kmsg.NewPtrProduceResponse()
 			resp.SetVersion(9)
 			testkit.Check(t, resp.ReadFrom(frame[5:]))
 			for j, row := range resp.Topics[0].Partitions {
-				code := int16(0)
+				var code *kerr.Error
 				if r.offsets[j] < 0 {
 					code = r.code
 				}
-				if row.BaseOffset != r.offsets[j] || row.ErrorCode != code {
-					t.Errorf("request %d, partition %d: error %d, offset %d; want %d, %d", i, j, row.ErrorCode, row.BaseOffset,
-						code, r.offsets[j])
-				}
+				what := fmt.Sprintf("request %d, partition %d", i, j)
+				expect.ErrorCode(t, what, row.ErrorCode, code)
+				expect.Equal(t, what+": base offset", row.BaseOffset, r.offsets[j])
 			}
 		}
 	})
@@ -82,10 +82,9 @@ func TestProduce_PROD_02_requests_behind_an_error_without_a_response(t *testing.
 		if _, err := b.client.conn.Write(frames); err != nil {
 			t.Fatal(err)
 		}
+
 		b.client.frame()
-		b.client.closed()
-		if end := b.logEnd("t", 0); end != 1 {
-			t.Errorf("the log ends at %d", end)
-		}
+		b.client.wantClosed("a failed Produce with acks=0")
+		expect.Equal(t, "log end offset", b.logEnd("t", 0), 1)
 	})
 }

@@ -7,11 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -25,6 +27,7 @@ func TestProduce_PROD_14_15_every_version_returns_the_offset(t *testing.T) {
 		b.fill("stamped", 0, 1, 1)
 		b.deleteRecords("plain", 0, 1)
 		b.deleteRecords("stamped", 0, 1)
+
 		for v := int16(3); v <= 13; v++ {
 			next := b.logEnd("plain", 0)
 			for _, c := range []struct {
@@ -33,23 +36,19 @@ func TestProduce_PROD_14_15_every_version_returns_the_offset(t *testing.T) {
 				appendTime int64
 			}{{"plain", plain, -1}, {"stamped", stamped, now()}} {
 				resp := producedTo(b.client, v, c.topic, c.id, values([]byte("a"), []byte("b"), []byte("c")), values([]byte("d")))
-				if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 2 {
-					t.Fatalf("v%d: %+v", v, resp)
-				}
-				if rt := resp.Topics[0]; v < 13 && rt.Topic != c.topic || v >= 13 && rt.TopicID != c.id {
-					t.Errorf("v%d: the topic is %q, %x", v, rt.Topic, rt.TopicID)
-				}
+
+				what := fmt.Sprintf("Produce v%d to %s", v, c.topic)
+				expect.RequireEqual(t, what+": topics", len(resp.Topics), 1)
+				expect.RequireEqual(t, what+": partitions", len(resp.Topics[0].Partitions), 2)
+				wantTopic(t, what, v, resp.Topics[0].Topic, resp.Topics[0].TopicID, c.topic, c.id)
 				for i, offset := range []int64{next, int64(v - 3)} {
-					row := resp.Topics[0].Partitions[i]
-					start := int64(1 - i)
-					if v < 5 {
-						start = -1
+					want := kmsg.NewProduceResponseTopicPartition()
+					want.Partition, want.BaseOffset, want.LogAppendTime = int32(i), offset, c.appendTime
+					if v >= 5 {
+						want.LogStartOffset = int64(1 - i)
 					}
-					if row.Partition != int32(i) || row.ErrorCode != 0 || row.BaseOffset != offset ||
-						row.LogAppendTime != c.appendTime || row.LogStartOffset != start || row.ErrorMessage != nil ||
-						len(row.ErrorRecords) != 0 {
-						t.Errorf("v%d %s-%d: %+v, want offset %d, time %d, log start %d", v, c.topic, i, row, offset, c.appendTime, start)
-					}
+					expect.Equal(t, fmt.Sprintf("%s: partition %d", what, i), resp.Topics[0].Partitions[i], want,
+						cmpopts.EquateEmpty())
 				}
 			}
 		}
@@ -66,28 +65,23 @@ func TestProduce_PROD_14_19_FETCH_33_what_is_stored_is_what_was_sent_but_for_off
 			batch.RecordHeader{Key: "h", Value: []byte("x")}).Append(now()+1, nil, nil)
 		sent := w.Build()
 		for range 2 {
-			wantCode(t, "produce", b.client.produced(9, "t", bytes.Clone(sent)).ErrorCode, 0)
-		}
-		got := b.stored("t", 0)
-		if len(got) != 2*len(sent) {
-			t.Fatalf("%d bytes are stored, want %d", len(got), 2*len(sent))
-		}
-		second := got[len(sent):]
-		h, err := batch.ParseHeader(second)
-		if err != nil || h.BaseOffset != 2 || h.LeaderEpoch != 3 {
-			t.Fatalf("%+v, %v", h, err)
-		}
-		if !bytes.Equal(second[16:], sent[16:]) {
-			t.Error("a byte from the magic on was changed")
+			expect.ErrorCode(t, "Produce of a compressed batch", b.client.produced(9, "t", bytes.Clone(sent)).ErrorCode, nil)
 		}
 
+		got := b.stored("t", 0)
+		expect.RequireEqual(t, "stored bytes", len(got), 2*len(sent))
+		second := got[len(sent):]
+		h := firstBatch(t, "the second batch", second)
+		expect.RequireEqual(t, "base offset of the second batch", h.BaseOffset, 2)
+		expect.RequireEqual(t, "leader epoch of the second batch", h.LeaderEpoch, 3)
+		expect.Equal(t, "second batch from its magic byte on", second[16:], sent[16:])
+
 		old := batch.NewBuilder().Append(now()-5000, nil, []byte("v")).Build()
-		wantCode(t, "produce", b.client.produced(9, "stamped", old).ErrorCode, 0)
-		h, err = batch.ParseHeader(b.stored("stamped", 0))
-		if err != nil || h.MaxTimestamp != now() || h.TimestampType() != batch.LogAppendTime ||
-			!batch.ValidCRC(b.stored("stamped", 0)) {
-			t.Errorf("LogAppendTime: %+v, %v", h, err)
-		}
+		expect.ErrorCode(t, "Produce to a topic with LogAppendTime", b.client.produced(9, "stamped", old).ErrorCode, nil)
+		h = firstBatch(t, "the batch with LogAppendTime", b.stored("stamped", 0))
+		expect.Equal(t, "its max timestamp", h.MaxTimestamp, now())
+		expect.Equal(t, "its timestamp type", h.TimestampType(), batch.LogAppendTime)
+		expect.Equal(t, "stored bytes of its topic", len(b.stored("stamped", 0)), h.Size())
 	})
 }
 
@@ -99,13 +93,12 @@ func TestProduce_PROD_01_other_acks_are_rejected(t *testing.T) {
 				req := produceRequestTo("t", metadata.TopicID{}, values([]byte("v")), values([]byte("v")))
 				req.Acks = acks
 				rows := do[*kmsg.ProduceResponse](b.client, v, req).Topics[0].Partitions
-				wantCode(t, "acks", rows[0].ErrorCode, kerr.InvalidRequiredAcks.Code)
-				wantCode(t, "acks, unknown partition", rows[1].ErrorCode, kerr.UnknownTopicOrPartition.Code)
+				what := fmt.Sprintf("Produce v%d with acks=%d", v, acks)
+				expect.ErrorCode(t, what, rows[0].ErrorCode, kerr.InvalidRequiredAcks)
+				expect.ErrorCode(t, what+" to an unknown partition", rows[1].ErrorCode, kerr.UnknownTopicOrPartition)
 			}
 		}
-		if end := b.logEnd("t", 0); end != 0 {
-			t.Errorf("%d records were appended", end)
-		}
+		expect.Equal(t, "log end offset", b.logEnd("t", 0), 0)
 	})
 }
 
@@ -117,10 +110,9 @@ func TestProduce_PROD_02_CONN_17_without_acks_there_is_no_response_and_an_error_
 			req.Acks = 0
 			send[*kmsg.ProduceResponse](b.client, v, req)
 			do[*kmsg.ApiVersionsResponse](b.client, 0, kmsg.NewPtrApiVersionsRequest()) // gets the next response
-			if end := b.logEnd("t", 0); end != int64(v-2) {
-				t.Fatalf("v%d: the log ends at %d", v, end)
-			}
+			expect.RequireEqual(t, fmt.Sprintf("log end offset after Produce v%d", v), b.logEnd("t", 0), int64(v-2))
 		}
+
 		before := b.logEnd("t", 0)
 		for name, req := range map[string]*kmsg.ProduceRequest{
 			"an unknown partition": produceRequestTo("t", id, values([]byte("v")), values([]byte("v"))),
@@ -129,12 +121,9 @@ func TestProduce_PROD_02_CONN_17_without_acks_there_is_no_response_and_an_error_
 			c := b.dial()
 			req.Acks = 0
 			send[*kmsg.ProduceResponse](c, 12, req)
-			t.Log(name)
-			c.closed()
+			c.wantClosed("a Produce with acks=0 and " + name)
 		}
-		if end := b.logEnd("t", 0); end != before+1 {
-			t.Errorf("the log ends at %d: what was right beside the error is appended, nothing else", end)
-		}
+		expect.Equal(t, "log end offset, with the valid partition of a failed request", b.logEnd("t", 0), before+1)
 	})
 }
 
@@ -229,20 +218,18 @@ func wantRejected(b *dataBroker, c badRecord) {
 		if v < 5 {
 			start = -1
 		}
-		wantErrorRow(t, fmt.Sprintf("v%d", v), row, c.code.Code, start)
-		switch told := v >= 8 && c.record >= 0; {
-		case !told && len(row.ErrorRecords) != 0:
-			t.Errorf("v%d: records %+v", v, row.ErrorRecords)
-		case told && (len(row.ErrorRecords) != 1 || row.ErrorRecords[0].RelativeOffset != int32(c.record) ||
-			row.ErrorRecords[0].ErrorMessage == nil):
-			t.Errorf("v%d: records %+v, want record %d", v, row.ErrorRecords, c.record)
-		case told && (row.ErrorMessage == nil || !strings.HasPrefix(*row.ErrorMessage, c.message)):
-			t.Errorf("v%d: message %v", v, row.ErrorMessage)
+		what := fmt.Sprintf("Produce v%d", v)
+		wantErrorRow(t, what, row, c.code, start)
+		if v < 8 || c.record < 0 {
+			wantRecordErrors(t, what, row)
+			continue
+		}
+		wantRecordErrors(t, what, row, int32(c.record))
+		if row.ErrorMessage == nil || !strings.HasPrefix(*row.ErrorMessage, c.message) {
+			t.Errorf("%s: error message: got %q, want one that starts with %q", what, shownText(row.ErrorMessage), c.message)
 		}
 	}
-	if end := b.logEnd(c.topic, 0); end != 0 {
-		t.Errorf("the log ends at %d", end)
-	}
+	expect.Equal(t, "log end offset", b.logEnd(c.topic, 0), 0)
 }
 
 func TestProduce_PROD_12_13_what_every_codec_carries_is_read_and_kept(t *testing.T) {
@@ -257,9 +244,11 @@ func TestProduce_PROD_12_13_what_every_codec_carries_is_read_and_kept(t *testing
 				sent := batch.NewBuilder().SetCodec(codec, batch.DefaultLevel).Append(now(), nil,
 					bytes.Repeat([]byte("v"), 100)).Build()
 				row := producedTo(b.client, v, "t", id, sent).Topics[0].Partitions[0]
-				if row.ErrorCode != 0 || row.BaseOffset != offset {
-					t.Fatalf("codec %d, v%d: %+v, want offset %d", codec, v, row, offset)
+				what := fmt.Sprintf("Produce v%d with codec %v", v, codec)
+				if !expect.ErrorCode(t, what, row.ErrorCode, nil) {
+					t.FailNow()
 				}
+				expect.RequireEqual(t, what+": base offset", row.BaseOffset, offset)
 				offset++
 			}
 		}
@@ -273,11 +262,12 @@ func TestProduce_PROD_32_a_topic_with_a_codec_of_its_own_recompresses(t *testing
 			b.create(topic, 1, "compression.type", topic)
 			sent := batch.NewBuilder().SetCodec(batch.LZ4, batch.DefaultLevel).Append(now(), nil,
 				bytes.Repeat([]byte("v"), 100)).Build()
-			wantCode(t, topic, b.client.produced(9, topic, sent).ErrorCode, 0)
-			got := b.stored(topic, 0)
-			if h, err := batch.ParseHeader(got); err != nil || h.Codec() != want || !batch.ValidCRC(got) {
-				t.Errorf("%s is stored with codec %v, %v", topic, h.Codec(), err)
-			}
+			what := "topic with compression.type " + topic
+			expect.ErrorCode(t, "Produce to a "+what, b.client.produced(9, topic, sent).ErrorCode, nil)
+			stored := b.stored(topic, 0)
+			h := firstBatch(t, what, stored)
+			expect.Equal(t, what+": codec", h.Codec(), want)
+			expect.Equal(t, what+": stored bytes", len(stored), h.Size())
 		}
 	})
 }
@@ -291,28 +281,25 @@ func TestProduce_PROD_26_29_partitions_fail_independently_and_nothing_is_created
 			before := b.logEnd("t", 1)
 			req := produceRequestTo("missing", metadata.TopicID{}, values([]byte("v")))
 			req.Topics = append(req.Topics,
-				produceTopicOf("t", 2, values([]byte("v"))), produceTopicOf("t", -1, values([]byte("v"))), produceTopicOf("t", 0,
-					[]byte("rubbish")),
-				produceTopicOf("broken", 0, values([]byte("v"))), produceTopicOf("t", 1, values([]byte("v"))))
+				produceTopicOf("t", 2, values([]byte("v"))),
+				produceTopicOf("t", -1, values([]byte("v"))),
+				produceTopicOf("t", 0, []byte("rubbish")),
+				produceTopicOf("broken", 0, values([]byte("v"))),
+				produceTopicOf("t", 1, values([]byte("v"))))
 			got := map[string]int16{}
 			for _, rt := range do[*kmsg.ProduceResponse](b.client, v, req).Topics {
 				for _, row := range rt.Partitions {
 					got[fmt.Sprintf("%s/%d", rt.Topic, row.Partition)] = row.ErrorCode
 				}
 			}
+
 			// PROD_34
 			want := map[string]int16{"missing/0": 3, "t/2": 3, "t/-1": 3, "t/0": kerr.InvalidRecord.Code,
 				"broken/0": kerr.KafkaStorageError.Code, "t/1": 0}
-			if fmt.Sprint(got) != fmt.Sprint(want) {
-				t.Errorf("v%d: %v, want %v", v, got, want)
-			}
-			if end := b.logEnd("t", 1); end != before+1 {
-				t.Errorf("v%d: the log ends at %d", v, end)
-			}
+			expect.Equal(t, fmt.Sprintf("Produce v%d: error codes by partition", v), got, want)
+			expect.Equal(t, fmt.Sprintf("Produce v%d: log end offset of t-1", v), b.logEnd("t", 1), before+1)
 		}
-		if b.node.Image().Topic("missing") != nil {
-			t.Error("the topic was created")
-		}
+		expect.Equal(t, "the missing topic exists", b.node.Image().Topic("missing") != nil, false)
 	}, "auto.create.topics.enable", "true")
 }
 
@@ -324,20 +311,18 @@ func TestProduce_PROD_27_the_current_leader_is_returned_from_v10_on(t *testing.T
 		for v := int16(3); v <= 13; v++ {
 			resp := producedTo(b.client, v, "t", id, values([]byte("v")))
 			row := resp.Topics[0].Partitions[0]
-			wantCode(t, "produce", row.ErrorCode, kerr.NotLeaderForPartition.Code)
+
+			what := fmt.Sprintf("Produce v%d to a follower", v)
+			expect.ErrorCode(t, what, row.ErrorCode, kerr.NotLeaderForPartition)
 			if v < 10 {
-				if len(resp.Brokers) != 0 || row.CurrentLeader.LeaderID != -1 {
-					t.Errorf("v%d: %+v", v, resp)
-				}
+				expect.Equal(t, what+": current leader", row.CurrentLeader.LeaderID, -1)
+				expect.Equal(t, what+": node endpoints", resp.Brokers, nil, cmpopts.EquateEmpty())
 				continue
 			}
-			if row.CurrentLeader.LeaderID != 2 || row.CurrentLeader.LeaderEpoch != 1 {
-				t.Errorf("v%d: leader %+v", v, row.CurrentLeader)
-			}
-			if len(resp.Brokers) != 1 || resp.Brokers[0].NodeID != 2 || resp.Brokers[0].Host != "host-of-PLAINTEXT" ||
-				resp.Brokers[0].Port != 9002 || *resp.Brokers[0].Rack != "r2" {
-				t.Errorf("v%d: brokers %+v", v, resp.Brokers)
-			}
+			expect.Equal(t, what+": current leader", row.CurrentLeader.LeaderID, 2)
+			expect.Equal(t, what+": current leader epoch", row.CurrentLeader.LeaderEpoch, 1)
+			expect.Equal(t, what+": node endpoints", resp.Brokers,
+				[]kmsg.ProduceResponseBroker{{NodeID: 2, Host: "host-of-PLAINTEXT", Port: 9002, Rack: new("r2")}})
 		}
 	})
 }
@@ -347,17 +332,12 @@ func TestProduce_PROD_28_META_14_an_unknown_id_is_never_another_topic(t *testing
 		old := b.create("t", 1)
 		b.delete("t")
 		b.create("t", 1)
-		for name, id := range map[string]metadata.TopicID{"an id of a topic that was deleted": old, "no id": {},
-			"some id": {1: 2}} {
+		for name, id := range map[string]metadata.TopicID{"a deleted topic ID": old, "no ID": {}, "an unknown ID": {1: 2}} {
 			resp := producedTo(b.client, 13, "t", id, values([]byte("v")))
-			wantCode(t, name, resp.Topics[0].Partitions[0].ErrorCode, kerr.UnknownTopicID.Code)
-			if resp.Topics[0].TopicID != id {
-				t.Errorf("%s: answered for %x", name, resp.Topics[0].TopicID)
-			}
+			expect.ErrorCode(t, "Produce with "+name, resp.Topics[0].Partitions[0].ErrorCode, kerr.UnknownTopicID)
+			expect.Equal(t, "topic ID in the response to "+name, resp.Topics[0].TopicID, id)
 		}
-		if end := b.logEnd("t", 0); end != 0 {
-			t.Errorf("the log ends at %d", end)
-		}
+		expect.Equal(t, "log end offset of the recreated topic", b.logEnd("t", 0), 0)
 	})
 }
 
@@ -367,16 +347,16 @@ func TestProduce_PROD_30_internal_topics_are_only_for_the_admin_client(t *testin
 			t.Fatal(err)
 		}
 		record := func() []byte { return batch.NewBuilder().Append(now(), []byte("k"), []byte("v")).Build() }
-		wantCode(t, "a client", b.client.produced(9, "__consumer_offsets", record()).ErrorCode,
-			kerr.InvalidTopicException.Code)
-		wantCode(t, "__cluster_metadata", b.client.produced(9, "__cluster_metadata", record()).ErrorCode,
-			kerr.UnknownTopicOrPartition.Code)
+
+		expect.ErrorCode(t, "Produce of an ordinary client", b.client.produced(9, "__consumer_offsets", record()).ErrorCode,
+			kerr.InvalidTopicException)
+		expect.ErrorCode(t, "Produce to __cluster_metadata", b.client.produced(9, "__cluster_metadata", record()).ErrorCode,
+			kerr.UnknownTopicOrPartition)
+
 		admin := b.dial()
 		admin.id = "__admin_client"
-		wantCode(t, "the admin client", admin.produced(9, "__consumer_offsets", record()).ErrorCode, 0)
-		if end := b.logEnd("__consumer_offsets", 0); end != 1 {
-			t.Errorf("the log ends at %d", end)
-		}
+		expect.ErrorCode(t, "Produce of the admin client", admin.produced(9, "__consumer_offsets", record()).ErrorCode, nil)
+		expect.Equal(t, "log end offset", b.logEnd("__consumer_offsets", 0), 1)
 	}, "offsets.topic.replication.factor", "1")
 }
 
@@ -393,22 +373,22 @@ func TestProduce_PROD_31_pipelined_batches_keep_their_order(t *testing.T) {
 			resp := kmsg.NewPtrProduceResponse()
 			resp.Version = 9
 			testkit.Check(t, resp.ReadFrom(b.client.frame()[5:]))
-			if row := resp.Topics[0].Partitions[0]; row.ErrorCode != 0 || row.BaseOffset != int64(i) {
-				t.Fatalf("answer %d: %+v", i, row)
+			row := resp.Topics[0].Partitions[0]
+			if !expect.ErrorCode(t, fmt.Sprintf("response %d", i), row.ErrorCode, nil) {
+				t.FailNow()
 			}
+			expect.RequireEqual(t, fmt.Sprintf("base offset in response %d", i), row.BaseOffset, int64(i))
 		}
+
 		records := b.stored("t", 0)
 		for i := range requests {
 			h, err := batch.ParseHeader(records)
-			testkit.Check(t, err)
-			if err := batch.EachRecord(records[:h.Size()], 1<<20, func(_ int, r batch.Record) error {
-				if string(r.Value) != fmt.Sprint(i) {
-					t.Errorf("record %d is %s", i, r.Value)
-				}
+			testkit.Check(b.t, err)
+			err = batch.EachRecord(records[:h.Size()], 1<<20, func(_ int, r batch.Record) error {
+				expect.Equal(t, fmt.Sprintf("value at offset %d", i), string(r.Value), fmt.Sprint(i))
 				return nil
-			}); err != nil {
-				t.Fatal(err)
-			}
+			})
+			expect.RequireNoError(t, fmt.Sprintf("reading batch %d", i), err)
 			records = records[h.Size():]
 		}
 	})
@@ -430,19 +410,22 @@ func TestProduce_a_partition_named_twice_is_appended_once_with_the_last_records(
 					produceTopicOf("t", 0, values([]byte("last"), []byte("one"))))
 				more(req)
 				resp := do[*kmsg.ProduceResponse](b.client, 9, req)
-				if len(resp.Topics) != 2 || resp.Topics[0].Topic != "t" || resp.Topics[1].Topic != "u" ||
-					len(resp.Topics[1].Partitions) != 1 {
-					t.Fatalf("%+v", resp.Topics)
+
+				expect.RequireEqual(t, "topics", len(resp.Topics), 2)
+				expect.RequireEqual(t, "first topic", resp.Topics[0].Topic, "t")
+				expect.RequireEqual(t, "second topic", resp.Topics[1].Topic, "u")
+				expect.RequireEqual(t, "partitions of topic u", len(resp.Topics[1].Partitions), 1)
+				row := resp.Topics[0].Partitions[0]
+				expect.Equal(t, "first partition of topic t", row.Partition, 0)
+				expect.ErrorCode(t, "Produce to t-0", row.ErrorCode, nil)
+				expect.Equal(t, "base offset of t-0", row.BaseOffset, 0)
+
+				expect.Equal(t, "log end offset of t-0", b.logEnd("t", 0), 2)
+				wantEnd := int64(0)
+				if name == "many" {
+					wantEnd = 1
 				}
-				if row := resp.Topics[0].Partitions[0]; row.Partition != 0 || row.ErrorCode != 0 || row.BaseOffset != 0 {
-					t.Errorf("%+v", row)
-				}
-				if end := b.logEnd("t", 0); end != 2 {
-					t.Errorf("the log ends at %d", end)
-				}
-				if end := b.logEnd("t", 1); end > 1 || name == "many" && end != 1 {
-					t.Errorf("the other log ends at %d", end)
-				}
+				expect.Equal(t, "log end offset of t-1", b.logEnd("t", 1), wantEnd)
 			})
 		})
 	}
@@ -456,17 +439,19 @@ func TestProduce_TXN_18_transactional_batches_need_an_id_and_a_coordinator(t *te
 		}
 		rows := producedTo(b.client, 9, "t", metadata.TopicID{}, values([]byte("v")), transactional()).Topics[0].Partitions
 		for _, row := range rows {
-			wantCode(t, "without an id", row.ErrorCode, kerr.TransactionalIDAuthorizationFailed.Code)
+			expect.ErrorCode(t, fmt.Sprintf("partition %d without a transactional ID", row.Partition), row.ErrorCode,
+				kerr.TransactionalIDAuthorizationFailed)
 		}
+
 		req := produceRequestTo("t", metadata.TopicID{}, values([]byte("v")), transactional())
 		id := "tx"
 		req.TransactionID = &id
 		rows = do[*kmsg.ProduceResponse](b.client, 9, req).Topics[0].Partitions
-		wantCode(t, "a plain batch with an id", rows[0].ErrorCode, 0)
-		wantCode(t, "no coordinator", rows[1].ErrorCode, kerr.NotEnoughReplicas.Code) // TXN_17: clients retry
-		if b.logEnd("t", 0) != 1 || b.logEnd("t", 1) != 0 {
-			t.Errorf("the logs end at %d, %d", b.logEnd("t", 0), b.logEnd("t", 1))
-		}
+		expect.ErrorCode(t, "a plain batch with a transactional ID", rows[0].ErrorCode, nil)
+		// TXN_17: clients retry
+		expect.ErrorCode(t, "a transactional batch without a coordinator", rows[1].ErrorCode, kerr.NotEnoughReplicas)
+		expect.Equal(t, "log end offset of the plain batch's partition", b.logEnd("t", 0), 1)
+		expect.Equal(t, "log end offset of the transactional batch's partition", b.logEnd("t", 1), 0)
 	})
 }
 
@@ -498,26 +483,29 @@ func TestProduce_TXN_15_16_unverified_records_are_not_appended(t *testing.T) {
 			id := "tx"
 			req.TransactionID = &id
 			rows := do[*kmsg.ProduceResponse](b.client, version, req).Topics[0].Partitions
-			wantCode(t, "a partition that was another broker's", rows[1].ErrorCode, kerr.NotLeaderForPartition.Code)
+			expect.ErrorCode(t, fmt.Sprintf("Produce v%d to the unverified partition", version), rows[1].ErrorCode,
+				kerr.NotLeaderForPartition)
 		}
-		if end := b.logEnd("t", 1); end != 0 {
-			t.Errorf("the log ends at %d", end)
-		}
+		expect.Equal(t, "log end offset of the unverified partition", b.logEnd("t", 1), 0)
 	})
 }
 
 func TestProduce_PROD_22_24_too_few_in_sync_reject_acks_all_before_the_append(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1, "min.insync.replicas", "2")
-		wantCode(t, "as many as there are replicas", b.client.produced(9, "t", values([]byte("v"))).ErrorCode, 0)
-		b.info("t", 0, func(p *metadata.PartitionInfo) { p.Replicas = []int32{1, 2} })
 		row := b.client.produced(9, "t", values([]byte("v")))
-		wantCode(t, "acks all", row.ErrorCode, kerr.NotEnoughReplicas.Code)
-		if row.BaseOffset != -1 || row.LogStartOffset != 0 || b.logEnd("t", 0) != 1 {
-			t.Errorf("%+v, the log ends at %d", row, b.logEnd("t", 0))
-		}
+		expect.ErrorCode(t, "Produce with min.insync.replicas above the number of replicas", row.ErrorCode, nil)
+
+		b.info("t", 0, func(p *metadata.PartitionInfo) { p.Replicas = []int32{1, 2} })
+		row = b.client.produced(9, "t", values([]byte("v")))
+		expect.ErrorCode(t, "Produce with acks=all and too few in-sync replicas", row.ErrorCode, kerr.NotEnoughReplicas)
+		expect.Equal(t, "base offset", row.BaseOffset, -1)
+		expect.Equal(t, "log start offset", row.LogStartOffset, 0)
+		expect.Equal(t, "log end offset", b.logEnd("t", 0), 1)
+
 		req := produceOf("t", values([]byte("v")))
 		req.Acks = 1
-		wantCode(t, "acks 1", do[*kmsg.ProduceResponse](b.client, 9, req).Topics[0].Partitions[0].ErrorCode, 0)
+		row = do[*kmsg.ProduceResponse](b.client, 9, req).Topics[0].Partitions[0]
+		expect.ErrorCode(t, "Produce with acks=1 and too few in-sync replicas", row.ErrorCode, nil)
 	})
 }

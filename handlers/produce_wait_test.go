@@ -20,7 +20,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
-	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -90,22 +90,18 @@ func TestProduce_PROD_25_acks_all_waits_for_the_high_watermark_of_every_partitio
 			c.wantNoResponse(time.Second)
 			b.shrinkISR("t", 1)
 			resp, took := w.get()
-			if took != 2*time.Second {
-				t.Errorf("v%d: answered after %v", v, took)
-			}
+
+			what := fmt.Sprintf("Produce v%d", v)
+			expect.Equal(t, what+": response time", took, 2*time.Second)
 			for i, row := range resp.Topics[0].Partitions {
-				want := int16(0)
 				if i == 3 {
-					want = 3
+					expect.ErrorCode(t, what+": unknown partition", row.ErrorCode, kerr.UnknownTopicOrPartition)
+					continue
 				}
-				wantCode(t, fmt.Sprintf("v%d partition %d", v, i), row.ErrorCode, want)
-				if want == 0 && row.BaseOffset != int64(v-3) {
-					t.Errorf("v%d partition %d: offset %d", v, i, row.BaseOffset)
-				}
+				expect.ErrorCode(t, fmt.Sprintf("%s: partition %d", what, i), row.ErrorCode, nil)
+				expect.Equal(t, fmt.Sprintf("%s: base offset of partition %d", what, i), row.BaseOffset, int64(v-3))
 			}
-			if name := resp.Topics[0].Topic; v < 13 && name != "t" {
-				t.Errorf("v%d: topic %q", v, name)
-			}
+			wantTopic(t, what, v, resp.Topics[0].Topic, resp.Topics[0].TopicID, "t", id)
 		}
 	})
 }
@@ -121,18 +117,15 @@ func TestProduce_PROD_25_when_time_is_over_the_rows_that_wait_say_so_and_the_dat
 			req := produceRequestTo("t", metadata.TopicID{}, values([]byte("v")), values([]byte("v")))
 			req.TimeoutMillis = c.timeout
 			resp, took := send[*kmsg.ProduceResponse](b.client, 9, req).get()
-			if took != c.want {
-				t.Errorf("timeout %d: answered after %v, want %v", c.timeout, took, c.want)
-			}
+
+			what := fmt.Sprintf("Produce with a timeout of %d ms", c.timeout)
+			expect.Equal(t, what+": response time", took, c.want)
 			rows := resp.Topics[0].Partitions
-			wantCode(t, "held", rows[0].ErrorCode, kerr.RequestTimedOut.Code)
-			wantCode(t, "committed", rows[1].ErrorCode, 0)
-			if rows[0].BaseOffset != -1 || rows[1].BaseOffset != 0 {
-				t.Errorf("%+v", rows)
-			}
-			if end := b.logEnd("t", 0); end != 1 {
-				t.Errorf("the log ends at %d", end)
-			}
+			expect.ErrorCode(t, what+": uncommitted partition", rows[0].ErrorCode, kerr.RequestTimedOut)
+			expect.Equal(t, what+": base offset of the uncommitted partition", rows[0].BaseOffset, -1)
+			expect.Equal(t, what+": log end offset of the uncommitted partition", b.logEnd("t", 0), 1)
+			expect.ErrorCode(t, what+": committed partition", rows[1].ErrorCode, nil)
+			expect.Equal(t, what+": base offset of the committed partition", rows[1].BaseOffset, 0)
 		})
 	}
 }
@@ -144,10 +137,8 @@ func TestProduce_PROD_25_acks_1_and_0_dont_wait(t *testing.T) {
 		req := produceOf("t", values([]byte("v")))
 		req.Acks = 1
 		resp, took := send[*kmsg.ProduceResponse](b.client, 9, req).get()
-		wantCode(t, "acks 1", resp.Topics[0].Partitions[0].ErrorCode, 0)
-		if took != 0 {
-			t.Errorf("took %v", took)
-		}
+		expect.ErrorCode(t, "Produce with acks=1", resp.Topics[0].Partitions[0].ErrorCode, nil)
+		expect.Equal(t, "response time", took, 0)
 	})
 }
 
@@ -158,12 +149,12 @@ func TestProduce_PROD_23_an_isr_that_became_too_small_is_reported(t *testing.T) 
 		c := b.dial()
 		w := send[*kmsg.ProduceResponse](c, 9, produceOf("t", values([]byte("v"))))
 		c.wantNoResponse(time.Second)
+
 		b.shrinkISR("t", 0)
 		resp, _ := w.get()
-		wantCode(t, "produce", resp.Topics[0].Partitions[0].ErrorCode, kerr.NotEnoughReplicasAfterAppend.Code)
-		if end := b.logEnd("t", 0); end != 1 {
-			t.Errorf("the log ends at %d", end)
-		}
+		expect.ErrorCode(t, "parked Produce after the ISR has shrunk", resp.Topics[0].Partitions[0].ErrorCode,
+			kerr.NotEnoughReplicasAfterAppend)
+		expect.Equal(t, "log end offset", b.logEnd("t", 0), 1)
 	})
 }
 
@@ -174,12 +165,13 @@ func TestProduce_a_topic_deleted_while_a_produce_waits_completes_it(t *testing.T
 		c := b.dial()
 		w := send[*kmsg.ProduceResponse](c, 9, produceOf("t", values([]byte("v"))))
 		c.wantNoResponse(time.Second)
+
 		b.delete("t")
 		resp, took := w.get()
-		wantCode(t, "produce", resp.Topics[0].Partitions[0].ErrorCode, kerr.UnknownTopicOrPartition.Code)
-		if took != time.Second || resp.Topics[0].Topic != "t" {
-			t.Errorf("after %v: %+v", took, resp.Topics)
-		}
+		expect.ErrorCode(t, "parked Produce after the deletion", resp.Topics[0].Partitions[0].ErrorCode,
+			kerr.UnknownTopicOrPartition)
+		expect.Equal(t, "topic name", resp.Topics[0].Topic, "t")
+		expect.Equal(t, "response time", took, time.Second)
 	})
 }
 
@@ -193,18 +185,15 @@ func TestProduce_CONN_20_a_stopping_broker_completes_parked_requests_with_a_retr
 		b.faults.wrap("t", 0, held.wrapper)
 		w := send[*kmsg.ProduceResponse](b.client, 9, produceOf("t", values([]byte("v"))))
 		synctest.Wait()
-		if n := held.count(); n != 1 {
-			t.Fatalf("%d wait", n)
-		}
+		expect.RequireEqual(t, "commit waits while the request is parked", held.count(), 1)
+
 		stop()
 		resp, took := w.get()
-		row := resp.Topics[0].Partitions[0]
-		if err := kerr.ErrorForCode(row.ErrorCode); took != 0 || !kerr.IsRetriable(err) {
-			t.Errorf("after %v: %v", took, err)
+		if err := kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode); !kerr.IsRetriable(err) {
+			t.Errorf("parked Produce when the broker stops: got the error %v, want a retriable one", err)
 		}
-		if n := held.count(); n != 0 {
-			t.Errorf("%d still wait", n)
-		}
+		expect.Equal(t, "response time", took, 0)
+		expect.Equal(t, "commit waits after the response", held.count(), 0)
 	})
 }
 
@@ -217,17 +206,12 @@ func TestProduce_CONN_19_a_client_that_goes_leaves_nothing_behind(t *testing.T) 
 		c := b.dial()
 		send[*kmsg.ProduceResponse](c, 9, produceRequestTo("t", metadata.TopicID{}, values([]byte("v")), values([]byte("v"))))
 		synctest.Wait()
-		if n := held.count(); n != 2 {
-			t.Fatalf("%d wait", n)
-		}
+		expect.RequireEqual(t, "commit waits while the request is parked", held.count(), 2)
+
 		c.conn.Close()
 		synctest.Wait()
-		if n := held.count(); n != 0 {
-			t.Errorf("%d still wait", n)
-		}
-		if end := b.logEnd("t", 0); end != 1 {
-			t.Errorf("the log ends at %d", end)
-		}
+		expect.Equal(t, "commit waits after the disconnect", held.count(), 0)
+		expect.Equal(t, "log end offset", b.logEnd("t", 0), 1)
 	})
 }
 
@@ -242,6 +226,7 @@ func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
 			ids[name(i)] = b.create(name(i), 2)
 			b.faults.wrap(name(i), 0, holds.wrapper)
 		}
+
 		for _, v := range []int16{3, 9, 12, 13} {
 			var requested []waiting[*kmsg.ProduceResponse]
 			for i := range requests {
@@ -249,28 +234,27 @@ func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
 				requested = append(requested, send[*kmsg.ProduceResponse](b.client, v, req))
 			}
 			synctest.Wait()
-			if n := holds.count(); n != requests {
-				t.Fatalf("%d wait", n)
-			}
+			expect.RequireEqual(t, fmt.Sprintf("Produce v%d: commit waits", v), holds.count(), requests)
+
 			go holds.commit(nil)
 			for i, w := range requested {
 				resp, _ := w.get()
 				rt := resp.Topics[0]
-				if v < 13 && rt.Topic != name(i) || v >= 13 && rt.TopicID != ids[name(i)] {
-					t.Errorf("v%d: answer %d is for %q %x", v, i, rt.Topic, rt.TopicID)
-				}
-				if len(rt.Partitions) != 2 || rt.Partitions[0].ErrorCode != 0 || rt.Partitions[1].Partition != 1 ||
-					rt.Partitions[1].ErrorCode != kerr.CorruptMessage.Code {
-					t.Errorf("v%d: answer %d: %+v", v, i, rt.Partitions)
-				}
+				what := fmt.Sprintf("Produce v%d, response %d", v, i)
+				wantTopic(t, what, v, rt.Topic, rt.TopicID, name(i), ids[name(i)])
+				expect.RequireEqual(t, what+": partitions", len(rt.Partitions), 2)
+				expect.ErrorCode(t, what+": valid batch", rt.Partitions[0].ErrorCode, nil)
+				expect.ErrorCode(t, what+": invalid batch", rt.Partitions[1].ErrorCode, kerr.CorruptMessage)
+				expect.Equal(t, what+": partition of the invalid batch", rt.Partitions[1].Partition, 1)
 			}
 		}
+
 		for i := range requests {
 			rest := b.stored(name(i), 0)
 			for len(rest) > 0 {
-				h, err := batch.ParseHeader(rest)
-				if err != nil || !batch.ValidCRC(rest[:h.Size()]) || !bytes.Contains(rest[:h.Size()], []byte(name(i))) {
-					t.Fatalf("topic %d holds something else: %v", i, err)
+				h := firstBatch(t, "a batch of topic "+name(i), rest)
+				if !bytes.Contains(rest[:h.Size()], []byte(name(i))) {
+					t.Fatalf("a batch of topic %s: got %q, want the topic's name as its value", name(i), rest[:h.Size()])
 				}
 				rest = rest[h.Size():]
 			}
@@ -308,11 +292,12 @@ func TestProduce_concurrent_completions_of_a_parked_request(t *testing.T) {
 						}
 					}
 					if i%2 == 1 && n < 4 { // these clients don't disconnect
-						t.Errorf("round %d: client %d got no answer", round, i)
+						t.Errorf("round %d: client %d got %d bytes, want a response", round, i, n)
 					}
 				})
 			}
 			synctest.Wait()
+
 			time.Sleep(time.Second - time.Nanosecond)
 			var at sync.WaitGroup
 			for i, h := range holds {
@@ -328,11 +313,10 @@ func TestProduce_concurrent_completions_of_a_parked_request(t *testing.T) {
 			}
 			at.Wait()
 			synctest.Wait()
+
 			time.Sleep(time.Second)
 			for i, h := range holds {
-				if n := h.count(); n != 0 {
-					t.Errorf("round %d: %d still wait for partition %d", round, n, i)
-				}
+				expect.Equal(t, fmt.Sprintf("round %d: remaining commit waits of partition %d", round, i), h.count(), 0)
 			}
 			for _, c := range conns {
 				c.conn.Close()
@@ -366,47 +350,46 @@ func TestProduce_PROD_25_in_fsync_mode_what_isnt_durable_isnt_acknowledged_or_re
 		b.create("t", 1) // not in the directory of the metadata, so that the broker survives its failure
 		gate := &syncGate{topic: "t", open: make(chan error)}
 		fs.SetFault(gate.fault)
+
 		for i := range 3 {
 			c := b.dial()
 			w := send[*kmsg.ProduceResponse](c, 9, produceOf("t", values([]byte("v"))))
 			c.wantNoResponse(4 * time.Second)
 			row := b.client.fetched(12, fetchOf(0, fetchTopicOf("t", 0, int64(i))))
-			if row.HighWatermark != int64(i) || len(row.RecordBatches) != 0 {
-				t.Errorf("high watermark %d, %d bytes before the sync", row.HighWatermark, len(row.RecordBatches))
-			}
+			what := fmt.Sprintf("record %d", i)
+			expect.Equal(t, what+": high watermark before the sync", row.HighWatermark, int64(i))
+			expect.Equal(t, what+": fetched bytes before the sync", len(row.RecordBatches), 0)
+
 			gate.open <- nil
 			resp, took := w.get()
-			if got := resp.Topics[0].Partitions[0]; took != 4*time.Second || got.ErrorCode != 0 || got.BaseOffset != int64(i) {
-				t.Errorf("after %v: %+v", took, got)
-			}
+			expect.ErrorCode(t, what+": Produce", resp.Topics[0].Partitions[0].ErrorCode, nil)
+			expect.Equal(t, what+": base offset", resp.Topics[0].Partitions[0].BaseOffset, int64(i))
+			expect.Equal(t, what+": response time", took, 4*time.Second)
+
 			synctest.Wait()
-			if row = b.client.fetched(12, fetchOf(0, fetchTopicOf("t", 0, int64(i)))); row.HighWatermark != int64(i+1) ||
-				len(row.RecordBatches) == 0 {
-				t.Errorf("high watermark %d, %d bytes after the sync", row.HighWatermark, len(row.RecordBatches))
-			}
+			row = b.client.fetched(12, fetchOf(0, fetchTopicOf("t", 0, int64(i))))
+			expect.Equal(t, what+": high watermark after the sync", row.HighWatermark, int64(i+1))
+			expect.Equal(t, what+": fetched base offsets after the sync", batches(t, row.RecordBatches), []int64{int64(i)})
 		}
+
 		// PROD_34: a failed sync takes the directory offline, and requests that wait for the sync get the error.
 		c := b.dial()
 		w := send[*kmsg.ProduceResponse](c, 9, produceOf("t", values([]byte("v"))))
 		c.wantNoResponse(time.Second)
 		gate.open <- errors.New("disk")
 		resp, took := w.get()
-		wantCode(t, "a failed sync", resp.Topics[0].Partitions[0].ErrorCode, kerr.KafkaStorageError.Code)
-		if took != time.Second {
-			t.Errorf("answered after %v", took)
-		}
+		expect.ErrorCode(t, "Produce whose sync fails", resp.Topics[0].Partitions[0].ErrorCode, kerr.KafkaStorageError)
+		expect.Equal(t, "its response time", took, time.Second)
 		fs.SetFault(nil)
+
 		// The response stays the same, both before the controller knows of the failure and after it has removed this broker
 		// as the leader.
-		wantCode(t, "a log that failed", b.client.produced(9, "t", values([]byte("v"))).ErrorCode,
-			kerr.KafkaStorageError.Code)
+		produce := func(topic string) int16 { return b.client.produced(9, topic, values([]byte("v"))).ErrorCode }
+		expect.ErrorCode(t, "Produce to the failed log", produce("t"), kerr.KafkaStorageError)
 		synctest.Wait()
-		if p := b.node.Image().Partition("t", 0); p.Leader != -1 {
-			t.Errorf("%+v", p)
-		}
-		wantCode(t, "a log without a leader", b.client.produced(9, "t", values([]byte("v"))).ErrorCode,
-			kerr.KafkaStorageError.Code)
-		wantCode(t, "a log in another directory", b.client.produced(9, "beside", values([]byte("v"))).ErrorCode, 0)
+		expect.Equal(t, "leader of the failed log", b.node.Image().Partition("t", 0).Leader, -1)
+		expect.ErrorCode(t, "Produce to the failed log without a leader", produce("t"), kerr.KafkaStorageError)
+		expect.ErrorCode(t, "Produce to a log in another directory", produce("beside"), nil)
 	})
 }
 
@@ -426,33 +409,31 @@ func TestProduce_PROD_25_in_fsync_mode_what_is_acknowledged_is_there(t *testing.
 				}
 				return nil
 			})
+
 			for i := range int64(20) {
 				req := produceOf("t", values([]byte("v")))
 				req.Acks = acks
 				if w := send[*kmsg.ProduceResponse](b.client, 9, req); acks != 0 {
 					w.get()
 				}
+
+				what := fmt.Sprintf("after record %d with acks=%d", i, acks)
 				switch i % 3 {
 				case 0:
-					if row := b.client.listed(5, listOf(0, offsetQuery{"t", 0, -1, offsetspec.Latest})); row.Offset != i+1 {
-						t.Fatalf("acks %d: the latest offset is %d after record %d", acks, row.Offset, i)
-					}
-					continue
+					row := b.client.listed(5, listOf(0, offsetQuery{"t", 0, -1, offsetspec.Latest}))
+					expect.RequireEqual(t, "latest offset "+what, row.Offset, i+1)
 				case 1:
-					fetch := fetchOf(0, fetchTopicOf("t", 0, i))
-					fetch.MaxWaitMillis = 0
-					if row := b.client.fetched(12, fetch); len(row.RecordBatches) == 0 {
-						t.Fatalf("acks %d: a fetch doesn't find record %d", acks, i)
-					}
-					continue
+					row := b.client.fetched(12, fetchOf(0, fetchTopicOf("t", 0, i)))
+					expect.RequireEqual(t, "fetched base offsets "+what, batches(t, row.RecordBatches), []int64{i})
+				case 2:
+					del := kmsg.NewPtrDeleteRecordsRequest()
+					dt, dp := kmsg.NewDeleteRecordsRequestTopic(), kmsg.NewDeleteRecordsRequestTopicPartition()
+					dt.Topic, dp.Offset = "t", i+1
+					dt.Partitions = append(dt.Partitions, dp)
+					del.Topics = append(del.Topics, dt)
+					row := do[*kmsg.DeleteRecordsResponse](b.client, 2, del).Topics[0].Partitions[0]
+					expect.ErrorCode(t, "DeleteRecords "+what, row.ErrorCode, nil)
 				}
-				del := kmsg.NewPtrDeleteRecordsRequest()
-				dt, dp := kmsg.NewDeleteRecordsRequestTopic(), kmsg.NewDeleteRecordsRequestTopicPartition()
-				dt.Topic, dp.Offset = "t", i+1
-				dt.Partitions = append(dt.Partitions, dp)
-				del.Topics = append(del.Topics, dt)
-				wantCode(t, "deleting up to the record",
-					do[*kmsg.DeleteRecordsResponse](b.client, 2, del).Topics[0].Partitions[0].ErrorCode, 0)
 			}
 		})
 	}
@@ -487,7 +468,7 @@ func TestProduce_PROD_25_events_during_parking(t *testing.T) {
 			done(replica.ErrNotEnoughReplicasAfterAppend)
 			return false
 		}, kerr.NotEnoughReplicasAfterAppend},
-		"told twice": {func(_ *dataBroker, _ func(), done func(error)) bool {
+		"notified twice": {func(_ *dataBroker, _ func(), done func(error)) bool {
 			done(nil)
 			done(errors.New("again"))
 			return true
@@ -510,21 +491,18 @@ func TestProduce_PROD_25_events_during_parking(t *testing.T) {
 						return &earlyCommitPartition{p, func(done func(error)) bool { return c.await(b, stop, done) }, left}, nil
 					})
 				}
+
 				resp, took := send[*kmsg.ProduceResponse](b.client, 9,
 					produceRequestTo("t", metadata.TopicID{}, values([]byte("v")), values([]byte("v")))).get()
 				for _, row := range resp.Topics[0].Partitions {
-					want := int16(0)
-					if c.code != nil {
-						want = c.code.Code
-					}
-					wantCode(t, "produce", row.ErrorCode, want)
+					expect.ErrorCode(t, fmt.Sprintf("partition %d", row.Partition), row.ErrorCode, c.code)
 				}
 				if took > time.Millisecond {
-					t.Errorf("answered after %v", took)
+					t.Errorf("response time: got %v, want at most 1ms", took)
 				}
 				time.Sleep(time.Second)
-				if n := left.Load(); n != 0 && c.code == kerr.RequestTimedOut {
-					t.Errorf("%d still wait", n)
+				if c.code == kerr.RequestTimedOut {
+					expect.Equal(t, "commit waits after the response", left.Load(), 0)
 				}
 			})
 		})

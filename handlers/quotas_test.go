@@ -1,10 +1,13 @@
 package handlers
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -29,7 +32,7 @@ func quotaOf(key string, perSecond float64, entity ...string) *kmsg.AlterClientQ
 func (b *dataBroker) limit(key string, perSecond float64, entity ...string) {
 	b.t.Helper()
 	for _, row := range do[*kmsg.AlterClientQuotasResponse](b.client, 1, quotaOf(key, perSecond, entity...)).Entries {
-		wantCode(b.t, key, row.ErrorCode, 0)
+		expect.ErrorCode(b.t, "AlterClientQuotas of "+key, row.ErrorCode, nil)
 	}
 }
 
@@ -54,7 +57,7 @@ func produceBytes(topic string, n int, acks int16) *kmsg.ProduceRequest {
 func wantThrottle(t *testing.T, what string, got int32, want time.Duration) {
 	t.Helper()
 	if d := time.Duration(got) * time.Millisecond; d < want*95/100 || d > want*105/100 {
-		t.Errorf("%s: throttle time %v, want about %v", what, d, want)
+		t.Errorf("%s: throttle time: got %v, want about %v", what, d, want)
 	}
 }
 
@@ -66,17 +69,16 @@ func TestQuotas_QUOTA_03_QUOTA_07_QUOTA_14_produce(t *testing.T) {
 			return do[*kmsg.ProduceResponse](c, version, produceBytes("t", 100_000, 1)).ThrottleMillis
 		}
 		for v := int16(3); v <= 12; v++ {
-			wantThrottle(t, "without a quota", produced(app, v), 0)
+			wantThrottle(t, fmt.Sprintf("Produce v%d without a quota", v), produced(app, v), 0)
 		}
+
 		b.limit(metadata.ProducerByteRate, 5000, "client-id", "app")
-		wantThrottle(t, "another client", produced(b.client, 9), 0)
+		wantThrottle(t, "Produce of another client", produced(b.client, 9), 0)
 		pause := produced(app, 9)
-		wantThrottle(t, "the first", pause, 10*time.Second)
+		wantThrottle(t, "first Produce over the quota", pause, 10*time.Second)
 		_, took := send[*kmsg.MetadataResponse](app, 9, metadataOf("t")).get()
-		if took != time.Duration(pause)*time.Millisecond {
-			t.Errorf("the next request is answered after %v", took)
-		}
-		wantThrottle(t, "the second", produced(b.named("app"), 3), 30*time.Second)
+		expect.Equal(t, "response time of the next request", took, time.Duration(pause)*time.Millisecond)
+		wantThrottle(t, "second Produce over the quota", produced(b.named("app"), 3), 30*time.Second)
 
 		b.limit(metadata.ProducerByteRate, 4000, "client-id", "silent")
 		idle := b.named("silent")
@@ -86,7 +88,7 @@ func TestQuotas_QUOTA_03_QUOTA_07_QUOTA_14_produce(t *testing.T) {
 		_, err := idle.conn.Write(testkit.Frame("silent", req, idle.next))
 		testkit.Check(t, err)
 		if _, took := send[*kmsg.MetadataResponse](idle, 9, metadataOf("t")).get(); took < 15*time.Second {
-			t.Errorf("after acks 0 the next request is answered after %v", took)
+			t.Errorf("response time after a Produce with acks=0 over the quota: got %v, want at least 15s", took)
 		}
 	})
 }
@@ -101,27 +103,29 @@ func TestQuotas_QUOTA_04_QUOTA_06_a_throttled_fetch_is_empty_and_free(t *testing
 			req.SessionID, req.SessionEpoch = session, epoch
 			return do[*kmsg.FetchResponse](b.dial(), version, req)
 		}
+
 		first := fetch(12, 0, 0, 0)
-		if got := offsets(t, first); got != "0:[0 1] " || first.ThrottleMillis != 0 || first.SessionID == 0 {
-			t.Errorf("two batches fit into the windows: %s, %d ms, session %d", got, first.ThrottleMillis, first.SessionID)
-		}
+		expect.Equal(t, "base offsets of the batches that fit into the quota windows", offsets(t, first), "0:[0 1] ")
+		expect.Equal(t, "throttle time of the first fetch", first.ThrottleMillis, 0)
+		expect.Equal(t, "the first fetch has a session", first.SessionID != 0, true)
+
 		for epoch := range int32(3) { // they aren't charged, so the throttle time doesn't grow
 			session := first.SessionID
 			if epoch == 0 {
 				session = 0 // a full fetch creates no session
 			}
 			empty := fetch(12, session, epoch, 2)
-			if len(empty.Topics) != 0 || empty.SessionID != session || empty.ErrorCode != 0 {
-				t.Errorf("%+v", empty)
-			}
-			wantThrottle(t, "throttled", empty.ThrottleMillis, 2300*time.Millisecond)
+			what := fmt.Sprintf("throttled fetch at session epoch %d", epoch)
+			expect.ErrorCode(t, what, empty.ErrorCode, nil)
+			expect.Equal(t, what+": topics", empty.Topics, nil, cmpopts.EquateEmpty())
+			expect.Equal(t, what+": session ID", empty.SessionID, session)
+			wantThrottle(t, what, empty.ThrottleMillis, 2300*time.Millisecond)
 		}
+
 		time.Sleep(time.Minute)
 		large := fetch(12, 0, -1, 3)
-		if got := offsets(t, large); got != "0:[3] " {
-			t.Errorf("a batch larger than all windows: %s, %d ms", got, large.ThrottleMillis)
-		}
-		wantThrottle(t, "paid for afterwards", large.ThrottleMillis, 20*time.Second)
+		expect.Equal(t, "base offset of a batch that is larger than all windows", offsets(t, large), "0:[3] ")
+		wantThrottle(t, "fetch of that batch", large.ThrottleMillis, 20*time.Second)
 	})
 }
 
@@ -132,20 +136,19 @@ func TestQuotas_QUOTA_08_QUOTA_10_the_time_of_requests(t *testing.T) {
 		b.limit(metadata.RequestPercentage, 0.5, "client-id", "app")
 		app := b.named("app")
 		resp, took := send[*kmsg.ProduceResponse](app, 9, produceBytes("t", 10, 1)).get()
-		wantThrottle(t, "100 ms of 50 ms", resp.ThrottleMillis, time.Second)
-		if took != 100*time.Millisecond {
-			t.Errorf("took %v", took)
-		}
+		wantThrottle(t, "a request of 100 ms with a quota of 50 ms", resp.ThrottleMillis, time.Second)
+		expect.Equal(t, "its response time", took, 100*time.Millisecond)
+
 		b.limit(metadata.ProducerByteRate, 1, "client-id", "app")
 		resp = do[*kmsg.ProduceResponse](b.named("app"), 9, produceBytes("t", 10_000, 1))
 		if resp.ThrottleMillis < 9_000_000 {
-			t.Errorf("the larger time counts, not %d", resp.ThrottleMillis)
+			t.Errorf("throttle time with two quotas: got %d ms, want the longer one, at least 9000000 ms", resp.ThrottleMillis)
 		}
+
 		brokers := b.dialAsBroker()
 		brokers.id = "app"
-		if resp := do[*kmsg.MetadataResponse](brokers, 9, metadataOf("t")); resp.ThrottleMillis != 0 {
-			t.Error("another broker is throttled")
-		}
+		expect.Equal(t, "throttle time of another broker",
+			do[*kmsg.MetadataResponse](brokers, 9, metadataOf("t")).ThrottleMillis, 0)
 	})
 }
 
@@ -158,29 +161,32 @@ func TestQuotas_QUOTA_09_changes_of_topics(t *testing.T) {
 			req.TimeoutMillis, req.Topics = 5000, topics
 			return do[*kmsg.CreateTopicsResponse](b.named("app"), version, req)
 		}
-		throttled := kerr.ThrottlingQuotaExceeded.Code
+		throttled := kerr.ThrottlingQuotaExceeded
+
 		first := create(7, newTopicRow("no name", 50), newTopicRow("a", 21), newTopicRow("b", 1), newTopicRow("old", 9))
-		for i, want := range []int16{kerr.InvalidTopicException.Code, 0, throttled, kerr.TopicAlreadyExists.Code} {
-			wantCode(t, first.Topics[i].Topic, first.Topics[i].ErrorCode, want)
+		for i, want := range []*kerr.Error{kerr.InvalidTopicException, nil, throttled, kerr.TopicAlreadyExists} {
+			expect.ErrorCode(t, fmt.Sprintf("creation of topic %q", first.Topics[i].Topic), first.Topics[i].ErrorCode, want)
 		}
-		wantThrottle(t, "create", first.ThrottleMillis, 10*time.Second)
+		wantThrottle(t, "CreateTopics v7", first.ThrottleMillis, 10*time.Second)
+
 		grow := kmsg.NewPtrCreatePartitionsRequest()
 		grow.TimeoutMillis = 5000
 		grow.Topics = append(grow.Topics, kmsg.CreatePartitionsRequestTopic{Topic: "old", Count: 2})
 		grown := do[*kmsg.CreatePartitionsResponse](b.named("app"), 3, grow)
-		wantCode(t, "grow", grown.Topics[0].ErrorCode, throttled)
+		expect.ErrorCode(t, "CreatePartitions over the quota", grown.Topics[0].ErrorCode, throttled)
+
 		remove := kmsg.NewPtrDeleteTopicsRequest()
 		remove.TimeoutMillis, remove.TopicNames = 5000, []string{"old", "none"}
 		removed := do[*kmsg.DeleteTopicsResponse](b.named("app"), 5, remove)
-		wantCode(t, "delete", removed.Topics[0].ErrorCode, throttled)
-		wantCode(t, "delete what isn't there", removed.Topics[1].ErrorCode, kerr.UnknownTopicOrPartition.Code)
+		expect.ErrorCode(t, "DeleteTopics over the quota", removed.Topics[0].ErrorCode, throttled)
+		expect.ErrorCode(t, "DeleteTopics of a missing topic", removed.Topics[1].ErrorCode, kerr.UnknownTopicOrPartition)
 
 		older := create(5, newTopicRow("c", 1))
-		wantCode(t, "an older version", older.Topics[0].ErrorCode, 0)
-		wantThrottle(t, "an older version", older.ThrottleMillis, 11*time.Second)
+		expect.ErrorCode(t, "CreateTopics v5 over the quota", older.Topics[0].ErrorCode, nil)
+		wantThrottle(t, "CreateTopics v5", older.ThrottleMillis, 11*time.Second)
 		b.create("d", 100) // another client
 		time.Sleep(11 * time.Second)
-		wantCode(t, "after the pause", create(7, newTopicRow("b", 1)).Topics[0].ErrorCode, 0)
+		expect.ErrorCode(t, "CreateTopics after the throttle time", create(7, newTopicRow("b", 1)).Topics[0].ErrorCode, nil)
 	})
 }
 
@@ -192,21 +198,22 @@ func TestQuotas_QUOTA_11_are_described_and_removed(t *testing.T) {
 		c.EntityType, c.MatchType = "user", kmsg.QuotasMatchTypeAny
 		req.Components = append(req.Components, c)
 		for _, version := range []int16{0, 1} {
-			got := do[*kmsg.DescribeClientQuotasResponse](b.client, version, req)
-			if len(got.Entries) != 1 || len(got.Entries[0].Entity) != 2 || *got.Entries[0].Entity[1].Name != "alice" ||
-				got.Entries[0].Values[0].Value != 12.5 {
-				t.Errorf("%+v", got)
-			}
+			entries := do[*kmsg.DescribeClientQuotasResponse](b.client, version, req).Entries
+			what := fmt.Sprintf("DescribeClientQuotas v%d", version)
+			expect.RequireEqual(t, what+": entries", len(entries), 1)
+			expect.RequireEqual(t, what+": parts of the entity", len(entries[0].Entity), 2)
+			expect.Equal(t, what+": user", entries[0].Entity[1].Name, new("alice"))
+			expect.Equal(t, what+": quota", entries[0].Values[0].Value, 12.5)
 		}
+
 		b.limit(metadata.RequestPercentage, 0, "client-id", "app", "user", "alice")
-		if got := do[*kmsg.DescribeClientQuotasResponse](b.client, 1, req); len(got.Entries) != 0 || got.Entries == nil {
-			t.Errorf("%+v", got)
-		}
+		removed := do[*kmsg.DescribeClientQuotasResponse](b.client, 1, req)
+		expect.Equal(t, "entries after the removal", removed.Entries, []kmsg.DescribeClientQuotasResponseEntry{})
+
 		c.Match = text("x")
 		req.Components[0] = c
-		if got := do[*kmsg.DescribeClientQuotasResponse](b.client, 1, req); got.ErrorCode != kerr.InvalidRequest.Code ||
-			got.Entries != nil {
-			t.Errorf("%+v", got)
-		}
+		invalid := do[*kmsg.DescribeClientQuotasResponse](b.client, 1, req)
+		expect.ErrorCode(t, "a filter for any user that has a name", invalid.ErrorCode, kerr.InvalidRequest)
+		expect.Equal(t, "entries for the invalid filter", invalid.Entries, nil)
 	})
 }

@@ -3,12 +3,12 @@ package handlers
 import (
 	"context"
 	"fmt"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -66,7 +66,8 @@ func (b *dataBroker) follower(topics ...kmsg.FetchRequestTopic) (*replicaClient,
 	c := b.dialAsBroker()
 	resp := do[*kmsg.FetchResponse](c, 18, asReplica(0, 0, 0, topics...))
 	if resp.ErrorCode != 0 || resp.SessionID == 0 {
-		b.t.Fatalf("no session: %+v", resp)
+		b.t.Fatalf("follower's first fetch: got error code %d and session ID %d, want a new session", resp.ErrorCode,
+			resp.SessionID)
 	}
 	return &replicaClient{c, resp.SessionID, 1}, replicaRows(b.t, resp)
 }
@@ -79,12 +80,23 @@ func (r *replicaClient) fetches(wait time.Duration, topics ...kmsg.FetchRequestT
 	return w
 }
 
+// wantReplica reads the response of a follower's fetch, and checks when it arrived. want has the form that replicaRows
+// returns.
 func wantReplica(t *testing.T, what string, w waiting[*kmsg.FetchResponse], want string, after time.Duration) {
 	t.Helper()
 	resp, took := w.get()
-	if got := replicaRows(t, resp); resp.ErrorCode != 0 || got != want || took != after {
-		t.Errorf("%s: error %d, %q after %v; want %q after %v", what, resp.ErrorCode, got, took, want, after)
-	}
+	what = "follower's fetch, " + what
+	expect.ErrorCode(t, what, resp.ErrorCode, nil)
+	expect.Equal(t, what+": base offsets and high watermarks", replicaRows(t, resp), want)
+	expect.Equal(t, what+": response time", took, after)
+}
+
+// wantAcknowledged reads the response of a waiting produce, and checks that it succeeded and when it arrived.
+func wantAcknowledged(t *testing.T, what string, w waiting[*kmsg.ProduceResponse], after time.Duration) {
+	t.Helper()
+	resp, took := w.get()
+	expect.ErrorCode(t, what, resp.Topics[0].Partitions[0].ErrorCode, nil)
+	expect.Equal(t, what+": response time", took, after)
 }
 
 func TestFetch_REPL_16_FETCH_31_only_brokers_fetch_as_replicas(t *testing.T) {
@@ -95,14 +107,15 @@ func TestFetch_REPL_16_FETCH_31_only_brokers_fetch_as_replicas(t *testing.T) {
 			req := asReplica(0, 0, 0, byID(fetchTopicOf("t", 0, 0), id))
 			req.ReplicaID = 2
 			c := b.dial()
-			wantFetchError(t, fmt.Sprint("v", v), c.fetched(v, req), kerr.NotLeaderForPartition.Code)
+			wantFetchError(t, fmt.Sprintf("Fetch v%d as a replica on the clients' listener", v), c.fetched(v, req),
+				kerr.NotLeaderForPartition)
 		}
+
 		req := asReplica(0, 0, 0, byID(fetchTopicOf("t", 0, 0), id))
 		req.ReplicaState.ID = 9
-		b.dialAsBroker().wantRejected("a broker that nobody knows", 18, req, kerr.BrokerIDNotRegistered)
-		if _, rows := b.follower(byID(fetchTopicOf("t", 0, 0), id)); rows != "0:[0] hw 0 " {
-			t.Errorf("a follower gets %q", rows)
-		}
+		b.dialAsBroker().wantRejected("an unregistered broker", 18, req, kerr.BrokerIDNotRegistered)
+		_, rows := b.follower(byID(fetchTopicOf("t", 0, 0), id))
+		expect.Equal(t, "response to a registered follower", rows, "0:[0] hw 0 ")
 	})
 }
 
@@ -113,20 +126,18 @@ func TestFetch_REPL_01_04_PROD_25_what_followers_have_is_committed(t *testing.T)
 		id := b.replicated("t", 1)
 		at := func(offset int64) kmsg.FetchRequestTopic { return byID(fetchTopicOf("t", 0, offset), id) }
 		r, rows := b.follower(at(0))
-		if rows != "0:[] hw 0 " {
-			t.Fatalf("at first: %q", rows)
-		}
+		expect.RequireEqual(t, "response to the follower's first fetch", rows, "0:[] hw 0 ")
+
 		w := r.fetches(5 * time.Second)
 		time.Sleep(time.Second)
 		p := send[*kmsg.ProduceResponse](b.client, 9, produceOf("t", values([]byte("a"))))
 		wantReplica(t, "an append ends the wait", w, "0:[0] hw 0 ", time.Second)
+
 		time.Sleep(time.Second)
 		w = r.fetches(5*time.Second, at(1))
-		if resp, took := p.get(); resp.Topics[0].Partitions[0].ErrorCode != 0 || took != time.Second {
-			t.Errorf("acknowledged after %v: %+v", took, resp.Topics[0].Partitions[0])
-		}
-		wantReplica(t, "the high watermark is news", w, "0:[] hw 1 ", highWatermarkLinger)
-		wantReplica(t, "nothing is", r.fetches(2*time.Second), "", 2*time.Second)
+		wantAcknowledged(t, "Produce once the follower has the record", p, time.Second)
+		wantReplica(t, "a new high watermark", w, "0:[] hw 1 ", highWatermarkLinger)
+		wantReplica(t, "no change", r.fetches(2*time.Second), "", 2*time.Second)
 	})
 }
 
@@ -138,18 +149,21 @@ func TestFetch_high_watermark_updates_wait_for_records(t *testing.T) {
 		b.fill("t", 0, 1)
 		b.fill("t", 1, 1)
 		r, _ := b.follower(at(0, 0), at(1, 0))
-		wantReplica(t, "no records come", r.fetches(time.Second, at(0, 1)), "0:[] hw 1 ", highWatermarkLinger)
+		wantReplica(t, "a new high watermark without records", r.fetches(time.Second, at(0, 1)), "0:[] hw 1 ",
+			highWatermarkLinger)
+
 		w := r.fetches(time.Second, at(1, 1))
 		time.Sleep(highWatermarkLinger - 1)
 		b.fill("t", 0, 1)
-		wantReplica(t, "records carry it", w, "1:[] hw 1 0:[1] hw 1 ", highWatermarkLinger-1)
+		wantReplica(t, "a new high watermark with records", w, "1:[] hw 1 0:[1] hw 1 ", highWatermarkLinger-1)
+
 		time.Sleep(time.Second)
 		w = r.fetches(time.Second, at(0, 2))
 		time.Sleep(highWatermarkLinger / 2)
 		second := r.fetches(time.Second) // completes w, but doesn't extend the delay of the high watermark update
-		wantReplica(t, "a request that ended early", w, "", highWatermarkLinger/2)
-		wantReplica(t, "the next one", second, "0:[] hw 2 ", highWatermarkLinger/2)
-		wantReplica(t, "what is told is no news", r.fetches(time.Second), "", time.Second)
+		wantReplica(t, "completed by the next request", w, "", highWatermarkLinger/2)
+		wantReplica(t, "the delayed high watermark", second, "0:[] hw 2 ", highWatermarkLinger/2)
+		wantReplica(t, "no change", r.fetches(time.Second), "", time.Second)
 	})
 }
 
@@ -160,14 +174,14 @@ func TestFetch_a_partition_is_sent_again_when_it_is_named(t *testing.T) {
 		at := func(p, offset int64) kmsg.FetchRequestTopic { return byID(fetchTopicOf("t", p, offset), id) }
 		r, _ := b.follower(at(0, 0), at(1, 0))
 		b.fill("t", 0, 1)
-		wantReplica(t, "records", r.fetches(time.Second), "0:[0] hw 0 ", 0)
+		wantReplica(t, "records of partition 0", r.fetches(time.Second), "0:[0] hw 0 ", 0)
 		b.fill("t", 0, 1)
 		w := r.fetches(time.Second)
 		time.Sleep(time.Second / 2)
 		b.fill("t", 1, 1)
-		wantReplica(t, "the other one", w, "1:[0] hw 0 ", time.Second/2)
-		wantReplica(t, "it failed to append, and asks again", r.fetches(time.Second, at(0, 0)), "0:[0 1] hw 0 ", 0)
-		wantReplica(t, "it goes on", r.fetches(time.Second, at(0, 2)), "0:[] hw 2 ", highWatermarkLinger)
+		wantReplica(t, "records of partition 1 while partition 0 is in progress", w, "1:[0] hw 0 ", time.Second/2)
+		wantReplica(t, "the same offset after a failed append", r.fetches(time.Second, at(0, 0)), "0:[0 1] hw 0 ", 0)
+		wantReplica(t, "the next offset", r.fetches(time.Second, at(0, 2)), "0:[] hw 2 ", highWatermarkLinger)
 	})
 }
 
@@ -179,8 +193,8 @@ func TestFetch_a_follower_with_a_new_position_does_not_wait(t *testing.T) {
 		first := r.fetches(5 * time.Second)
 		time.Sleep(time.Second)
 		second := r.fetches(5*time.Second, byID(fetchTopicOf("t", 1, 0), id))
-		wantReplica(t, "the first", first, "", time.Second)
-		wantReplica(t, "the second", second, "1:[] hw 0 ", 0)
+		wantReplica(t, "completed by the next request", first, "", time.Second)
+		wantReplica(t, "a new partition", second, "1:[] hw 0 ", 0)
 	})
 }
 
@@ -194,6 +208,7 @@ func TestFetch_FETCH_35_REPL_limits_of_a_followers_fetch(t *testing.T) {
 			b.fill("t", int32(p), 1000, 1000)
 			all = append(all, byID(fetchTopicOf("t", p, 0), id))
 		}
+
 		c := b.dialAsBroker()
 		req := asReplica(0, 0, 0, all...)
 		req.MaxBytes = 2500
@@ -204,10 +219,10 @@ func TestFetch_FETCH_35_REPL_limits_of_a_followers_fetch(t *testing.T) {
 			req.MaxBytes = 2500
 			got += "| " + replicaRows(t, do[*kmsg.FetchResponse](c, 18, req))
 		}
+
 		// The first response also has the high watermarks of the partitions whose records didn't fit.
-		if want := "0:[0 1] hw 0 1:[] hw 0 2:[] hw 0 3:[] hw 0 4:[] hw 0 | 1:[0 1] hw 0 | 2:[0 1] hw 0 "; got != want {
-			t.Errorf("%q, want %q", got, want)
-		}
+		expect.Equal(t, "three responses to the follower", got,
+			"0:[0 1] hw 0 1:[] hw 0 2:[] hw 0 3:[] hw 0 4:[] hw 0 | 1:[0 1] hw 0 | 2:[0 1] hw 0 ")
 	})
 }
 
@@ -218,17 +233,17 @@ func TestFetch_SESS_05_sessions_of_followers(t *testing.T) {
 		r, _ := b.follower(ask)
 		r.wantRejected("another session's id", 18, asReplica(r.session+1, 1, 0), kerr.FetchSessionIDNotFound)
 		r.wantRejected("another epoch", 18, asReplica(r.session, 2, 0), kerr.InvalidFetchSessionEpoch)
+
 		waits := r.fetches(5 * time.Second)
 		synctest.Wait()
 		again, _ := b.follower(ask) // the follower has restarted, and its old connection is still open
-		wantReplica(t, "what waited", waits, "", 0)
+		wantReplica(t, "parked in the replaced session", waits, "", 0)
 		r.wantRejected("the old session", 18, asReplica(r.session, r.epoch, 0), kerr.FetchSessionIDNotFound)
+
 		again.fetches(5 * time.Second)
 		_ = again.conn.Close()
 		synctest.Wait()
-		if n := len(b.h.replicas.byReplica); n != 0 {
-			t.Errorf("%d sessions after the connection's end", n)
-		}
+		expect.Equal(t, "followers' sessions after the disconnect", len(b.h.replicas.byReplica), 0)
 		b.fill("t", 0, 1) // no request waits for this any more
 	})
 }
@@ -247,30 +262,34 @@ func TestFetch_FETCH_24_32_errors_in_a_followers_session(t *testing.T) {
 			r.epoch++
 			return send[*kmsg.FetchResponse](r.client, 18, req)
 		}
+
 		wantReplica(t, "a newer epoch", named(1, 0, -1), "0:error 75 ", 0)
-		wantReplica(t, "it is told once", r.fetches(time.Second), "", time.Second)
+		wantReplica(t, "no change after the error", r.fetches(time.Second), "", time.Second)
 		wantReplica(t, "beyond the end", named(0, 7, -1), "0:error 1 ", 0)
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 1 })
 		wantReplica(t, "an older epoch", named(0, 0, -1), "0:error 74 ", 0)
+
 		b.fill("t", 0, 1)
 		resp, _ := named(1, 5, 0).get()
-		if d := resp.Topics[0].Partitions[0].DivergingEpoch; d.Epoch != 0 || d.EndOffset != 0 {
-			t.Errorf("diverging: %+v", d)
-		}
-		wantReplica(t, "that is told once, too", r.fetches(time.Second), "", time.Second)
+		diverging := resp.Topics[0].Partitions[0].DivergingEpoch
+		expect.Equal(t, "diverging epoch", diverging.Epoch, 0)
+		expect.Equal(t, "end offset of the diverging epoch", diverging.EndOffset, 0)
+		wantReplica(t, "no change after the diverging epoch", r.fetches(time.Second), "", time.Second)
 		w := named(1, 1, 1)
 		wantReplica(t, "caught up", w, "0:[] hw 1 ", highWatermarkLinger)
+
 		w = r.fetches(5 * time.Second)
 		time.Sleep(time.Second)
 		b.leadElsewhere("t", 0)
-		wantReplica(t, "led elsewhere", w, "0:error 6 ", time.Second)
+		wantReplica(t, "a leader change", w, "0:error 6 ", time.Second)
 		w = r.fetches(5*time.Second, ask(1, 0))
-		wantReplica(t, "another one", w, "1:[] hw 0 ", 0)
+		wantReplica(t, "another partition", w, "1:[] hw 0 ", 0)
+
 		w = r.fetches(5 * time.Second)
 		time.Sleep(time.Second)
 		b.delete("t")
-		wantReplica(t, "deleted", w, "1:error 3 ", time.Second)
-		wantReplica(t, "named after that", r.fetches(time.Second, ask(1, 0)), "1:error 100 ", 0)
+		wantReplica(t, "the topic is deleted", w, "1:error 3 ", time.Second)
+		wantReplica(t, "the deleted topic is listed again", r.fetches(time.Second, ask(1, 0)), "1:error 100 ", 0)
 	})
 }
 
@@ -282,7 +301,7 @@ func TestFetch_REPL_08_QUOTA_13_throttled_leaders(t *testing.T) {
 		row := do[*kmsg.IncrementalAlterConfigsResponse](b.client, 1,
 			alterRequest(metadata.ResourceBroker, "1", metadata.ConfigSet, "leader.replication.throttled.rate",
 				"1000")).Resources[0]
-		wantCode(t, "the rate", row.ErrorCode, 0)
+		expect.ErrorCode(t, "setting leader.replication.throttled.rate", row.ErrorCode, nil)
 		for p := range int64(2) {
 			b.info("t", int32(p), func(p *metadata.PartitionInfo) { p.ISR = []int32{1} })
 			for range 5 {
@@ -294,15 +313,16 @@ func TestFetch_REPL_08_QUOTA_13_throttled_leaders(t *testing.T) {
 			t.Partitions[0].PartitionMaxBytes = 2500
 			return t
 		}
+
 		r, rows := b.follower(at(0, 0), at(1, 0))
-		if want := "0:[0] hw 5 1:[0] hw 5 "; rows != want {
-			t.Fatalf("%q, want %q", rows, want)
-		}
-		wantReplica(t, "the other partition", r.fetches(10*time.Second, at(1, 1), at(0, 1)), "1:[1] hw 5 ", 0)
+		expect.RequireEqual(t, "response to the follower's first fetch", rows, "0:[0] hw 5 1:[0] hw 5 ")
+		wantReplica(t, "the unthrottled partition", r.fetches(10*time.Second, at(1, 1), at(0, 1)), "1:[1] hw 5 ", 0)
 		resp, took := r.fetches(10 * time.Second).get()
-		if rows := replicaRows(t, resp); rows != "0:[1] hw 5 " || took < time.Second || took > 2*time.Second {
-			t.Errorf("%q after %v", rows, took)
+		expect.Equal(t, "response with the throttled partition", replicaRows(t, resp), "0:[1] hw 5 ")
+		if took < time.Second || took > 2*time.Second {
+			t.Errorf("response time of the throttled partition: got %v, want 1s to 2s", took)
 		}
+
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.ISR = []int32{1, 2} })
 		wantReplica(t, "in sync", r.fetches(10*time.Second, at(0, 2)), "0:[2] hw 5 ", 0)
 	})
@@ -318,14 +338,13 @@ func TestFetch_REPL_05_an_idle_follower_stays_in_sync(t *testing.T) {
 		for range 300 {
 			r.fetches(500 * time.Millisecond).get()
 		}
+
 		w := r.fetches(5 * time.Second)
 		synctest.Wait()
 		b.fill("t", 0, 1)
-		wantReplica(t, "records at last", w, "0:[1] hw 1 ", 0)
+		wantReplica(t, "records after the idle time", w, "0:[1] hw 1 ", 0)
 		time.Sleep(20 * time.Second) // the follower processes the records, for less than replica.lag.time.max.ms
-		if isr := b.node.Image().Partition("t", 0).ISR; len(isr) != 2 {
-			t.Errorf("in sync: %v", isr)
-		}
+		expect.Equal(t, "ISR", b.node.Image().Partition("t", 0).ISR, []int32{1, 2})
 	})
 }
 
@@ -343,55 +362,48 @@ func TestFetch_REPL_05_a_follower_without_space_is_not_waited_for(t *testing.T) 
 		at := func(offset int64) kmsg.FetchRequestTopic { return byID(fetchTopicOf("t", 0, offset), id) }
 		full, _ := b.follower(at(0))
 		third := b.dialAsBroker()
-		tells := func(offset int64) {
+		thirdFetches := func(offset int64) {
 			req := asReplica(0, 0, 0, at(offset))
 			req.ReplicaState.ID = 3
 			do[*kmsg.FetchResponse](third, 18, req)
 		}
-		tells(0)
+		isr := func() []int32 { return b.node.Image().Partition("t", 0).ISR }
+
+		thirdFetches(0)
 		p := send[*kmsg.ProduceResponse](b.client, 9, produceOf("t", values([]byte("a"))))
 		wantReplica(t, "the records", full.fetches(time.Second), "0:[0] hw 0 ", 0)
-		tells(1)
+		thirdFetches(1)
 		for range 3 {
 			time.Sleep(100 * time.Millisecond)
-			wantReplica(t, "the same again", full.fetches(time.Second, at(0)), "0:[0] hw 0 ", 0)
+			wantReplica(t, "the same offset again", full.fetches(time.Second, at(0)), "0:[0] hw 0 ", 0)
 		}
-		if resp, took := p.get(); resp.Topics[0].Partitions[0].ErrorCode != 0 || took != 300*time.Millisecond {
-			t.Errorf("acknowledged after %v: %+v", took, resp.Topics[0].Partitions[0])
-		}
+		wantAcknowledged(t, "Produce while a follower repeats its fetch", p, 300*time.Millisecond)
 		synctest.Wait() // the node publishes a new image only after it has applied it
-		if isr := b.node.Image().Partition("t", 0).ISR; !slices.Equal(isr, []int32{1, 3}) {
-			t.Errorf("in sync: %v", isr)
-		}
+		expect.Equal(t, "ISR after the repeated fetches", isr(), []int32{1, 3})
+
 		full.fetches(0, at(1)).get() // the follower has free disk space again
 		time.Sleep(time.Minute)
-		if isr := b.node.Image().Partition("t", 0).ISR; len(isr) != 3 {
-			t.Errorf("in sync, with room again: %v", isr)
-		}
+		expect.Equal(t, "size of the ISR once the follower has free space", len(isr()), 3)
+
 		b.change(func(img *metadata.Image) []metadata.Record {
 			second := *img.Broker(2)
 			second.Full = true
 			return []metadata.Record{metadata.BrokerRecord{BrokerInfo: second}}
 		})
-		tells(1)
+		thirdFetches(1)
 		full.fetches(0, at(1)).get()
 		p = send[*kmsg.ProduceResponse](b.client, 9, produceOf("t", values([]byte("b"))))
-		wantReplica(t, "the next one", full.fetches(time.Second), "0:[1] hw 1 ", 0)
-		tells(2)
+		wantReplica(t, "the second record", full.fetches(time.Second), "0:[1] hw 1 ", 0)
+		thirdFetches(2)
 		moved := asReplica(full.session, full.epoch, 0, at(1))
 		moved.Topics[0].Partitions[0].LogStartOffset = 1
 		do[*kmsg.FetchResponse](full.client, 18, moved)
 		full.epoch++
 		synctest.Wait()
-		if isr := b.node.Image().Partition("t", 0).ISR; len(isr) != 3 {
-			t.Errorf("in sync, after its log start has moved: %v", isr)
-		}
+		expect.Equal(t, "size of the ISR after the follower's log start has moved", len(isr()), 3)
 		full.fetches(0, at(1)).get() // reports a different log start offset again
 		full.fetches(0, at(1)).get()
-		if resp, took := p.get(); resp.Topics[0].Partitions[0].ErrorCode != 0 || took != 0 {
-			t.Errorf("where the controller knows that it is full: acknowledged after %v: %+v", took,
-				resp.Topics[0].Partitions[0])
-		}
+		wantAcknowledged(t, "Produce when the controller knows that the follower is full", p, 0)
 	})
 }
 
@@ -414,6 +426,7 @@ func TestFetch_REPL_05_KIP_903_a_follower_that_registered_again_joins_immediatel
 				return []metadata.Record{metadata.BrokerRecord{BrokerInfo: next}}
 			})
 		}
+
 		lives(1, true)
 		for p := range int32(partitions) {
 			b.info("t", p, func(p *metadata.PartitionInfo) { p.ISR = []int32{1} })
@@ -429,16 +442,13 @@ func TestFetch_REPL_05_KIP_903_a_follower_that_registered_again_joins_immediatel
 			return n
 		}
 		time.Sleep(100 * time.Millisecond) // less than the time until the next refresh
-		if n := inSync(); n != 0 {
-			t.Errorf("in sync in %d partitions before a fetch under the new epoch", n)
-		}
+		expect.Equal(t, "partitions in sync before a fetch with the new broker epoch", inSync(), 0)
+
 		req := asReplica(r.session, r.epoch, 0)
 		req.ReplicaState.Epoch = 2
 		do[*kmsg.FetchResponse](r.client, 18, req)
 		time.Sleep(100 * time.Millisecond)
-		if n := inSync(); n != partitions {
-			t.Errorf("in sync in %d of %d partitions", n, partitions)
-		}
+		expect.Equal(t, "partitions in sync after that fetch", inSync(), partitions)
 	})
 }
 
@@ -454,12 +464,13 @@ func TestFetch_FETCH_07_26_28_REPL_13_consumers_read_from_their_rack(t *testing.
 			req.Rack = rack
 			resp, took := send[*kmsg.FetchResponse](b.client, version, req).get()
 			row := resp.Topics[0].Partitions[0]
-			wantCode(t, "row", row.ErrorCode, 0)
+			expect.ErrorCode(t, fmt.Sprintf("Fetch v%d from rack %q", version, rack), row.ErrorCode, nil)
 			return row.PreferredReadReplica, fmt.Sprint(batches(t, row.RecordBatches)), took
 		}
-		if p, _, _ := ask(18, "r2", 0); p != -1 {
-			t.Errorf("sent to %d, which hasn't fetched yet", p)
-		}
+
+		preferred, _, _ := ask(18, "r2", 0)
+		expect.Equal(t, "preferred read replica before the follower has fetched", preferred, -1)
+
 		r, _ := b.follower(byID(fetchTopicOf("t", 0, 0), id))
 		r.fetches(0, byID(fetchTopicOf("t", 0, 1), id)).get()
 		for _, c := range []struct {
@@ -474,28 +485,28 @@ func TestFetch_FETCH_07_26_28_REPL_13_consumers_read_from_their_rack(t *testing.
 			{"the follower is in its rack", 18, "r2", 0, 2, "[]", 0},
 			{"where the follower's log ends", 11, "r2", 1, 2, "[]", 0},
 			{"the leader is in its rack", 18, "r1", 0, -1, "[0]", 0},
-			{"nobody is in its rack", 18, "r3", 0, -1, "[0]", 0},
+			{"no replica is in its rack", 18, "r3", 0, -1, "[0]", 0},
 			{"it has no rack", 18, "", 0, -1, "[0]", 0},
-			{"it doesn't know of this", 10, "r2", 0, -1, "[0]", 0},
+			{"its version has no rack", 10, "r2", 0, -1, "[0]", 0},
 		} {
 			p, records, took := ask(c.version, c.rack, c.offset)
 			if c.version < 11 {
 				p = -1
 			}
-			if p != c.preferred || records != c.records || took != c.took {
-				t.Errorf("%s: sent to %d, %s after %v; want %d, %s after %v", c.what, p, records, took, c.preferred, c.records,
-					c.took)
-			}
+			expect.Equal(t, c.what+": preferred read replica", p, c.preferred)
+			expect.Equal(t, c.what+": base offsets", records, c.records)
+			expect.Equal(t, c.what+": response time", took, c.took)
 		}
+
 		r.fetches(0, byID(fetchTopicOf("t", 0, 2), id)).get()
 		// Fence the broker, because a fenced one doesn't return to the ISR by itself.
 		if _, err := b.node.Do(context.Background(),
 			metadata.FenceBroker{BrokerID: 2, BrokerEpoch: b.node.Image().Broker(2).Epoch}); err != nil {
 			t.Fatal(err)
 		}
-		if p, records, _ := ask(18, "r2", 0); p != -1 || records != "[0 1]" {
-			t.Errorf("out of sync: sent to %d with %s", p, records)
-		}
+		preferred, records, _ := ask(18, "r2", 0)
+		expect.Equal(t, "preferred read replica while the follower is out of sync", preferred, -1)
+		expect.Equal(t, "base offsets while the follower is out of sync", records, "[0 1]")
 	}, "replica.selector.class", "org.apache.kafka.common.replica.RackAwareReplicaSelector")
 }
 
@@ -507,9 +518,9 @@ func TestFetch_FETCH_27_a_rack_alone_changes_nothing(t *testing.T) {
 		r.fetches(0, byID(fetchTopicOf("t", 0, 1), id)).get()
 		req := fetchOf(0, byID(fetchTopicOf("t", 0, 0), id))
 		req.Rack = "r2"
-		if row := b.client.fetched(18, req); row.PreferredReadReplica != -1 || len(batches(t, row.RecordBatches)) != 1 {
-			t.Errorf("%+v", row)
-		}
+		row := b.client.fetched(18, req)
+		expect.Equal(t, "preferred read replica without a replica selector", row.PreferredReadReplica, -1)
+		expect.Equal(t, "batches", len(batches(t, row.RecordBatches)), 1)
 	})
 }
 
@@ -520,20 +531,22 @@ func TestListOffsets_LOFF_11_a_new_leader_doesnt_know_its_offsets_yet(t *testing
 		b.fill("t", 0, 1)
 		b.info("t", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 1 })
 		for v := int16(listOffsetsMin); v <= listOffsetsMax; v++ {
-			want := kerr.OffsetNotAvailable.Code
+			want := kerr.OffsetNotAvailable
 			if v < 5 {
-				want = kerr.LeaderNotAvailable.Code
+				want = kerr.LeaderNotAvailable
 			}
 			for _, timestamp := range []int64{-1, now() - 1000} {
 				wantOffset(b.client, v, fmt.Sprint("at ", timestamp),
 					b.client.listed(v, listOf(0, offsetQuery{"t", 0, -1, timestamp})), want, -1, -1, -1)
 			}
-			wantOffset(b.client, v, "the earliest", b.client.listed(v, listOf(0, offsetQuery{"t", 0, -1, -2})), 0, 0, -1, 0)
+			wantOffset(b.client, v, "the earliest", b.client.listed(v, listOf(0, offsetQuery{"t", 0, -1, -2})), nil, 0, -1, 0)
 		}
+
 		r, _ := b.follower()
 		req := asReplica(r.session, 1, 0, byID(fetchTopicOf("t", 0, 1), id))
 		req.Topics[0].Partitions[0].CurrentLeaderEpoch = 1
 		do[*kmsg.FetchResponse](r.client, 18, req)
-		wantOffset(b.client, 7, "once it knows", b.client.listed(7, listOf(0, offsetQuery{"t", 0, -1, -1})), 0, 1, -1, 1)
+		wantOffset(b.client, 7, "after the follower's fetch", b.client.listed(7, listOf(0, offsetQuery{"t", 0, -1, -1})), nil,
+			1, -1, 1)
 	})
 }

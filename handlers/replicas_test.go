@@ -1,10 +1,12 @@
 package handlers
 
 import (
-	"slices"
+	"fmt"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -40,38 +42,40 @@ func TestMetadata_REPL_10_META_02_META_16_META_22_fenced_brokers(t *testing.T) {
 		}
 		return ids
 	}
+
 	for v := int16(5); v <= 13; v++ {
 		md := ask[*kmsg.MetadataResponse](b, v, metadataOf("t"))
 		p := md.Topics[0].Partitions[0]
-		if !slices.Equal(ids(md), []int32{1, 2}) || !slices.Equal(p.Replicas, []int32{3, 1, 2}) ||
-			!slices.Equal(p.ISR, []int32{1}) || !slices.Equal(p.OfflineReplicas, []int32{3}) || p.Leader != 1 ||
-			p.ErrorCode != 0 {
-			t.Errorf("v%d: brokers %v, %+v", v, ids(md), p)
-		}
+		what := fmt.Sprintf("Metadata v%d", v)
+		expect.Equal(t, what+": brokers", ids(md), []int32{1, 2})
+		expect.ErrorCode(t, what+": partition", p.ErrorCode, nil)
+		expect.Equal(t, what+": leader", p.Leader, 1)
+		expect.Equal(t, what+": replicas", p.Replicas, []int32{3, 1, 2})
+		expect.Equal(t, what+": ISR", p.ISR, []int32{1})
+		expect.Equal(t, what+": offline replicas", p.OfflineReplicas, []int32{3})
 	}
+
 	for v := int16(0); v <= 2; v++ {
 		for _, include := range []bool{false, true} {
 			req := kmsg.NewPtrDescribeClusterRequest()
 			req.IncludeFencedBrokers = include
+			what := fmt.Sprintf("DescribeCluster v%d, with fenced brokers %t", v, include)
 			var got []int32
 			for _, row := range ask[*kmsg.DescribeClusterResponse](b, v, req).Brokers {
-				if got = append(got, row.NodeID); row.IsFenced != (row.NodeID == 3) {
-					t.Errorf("v%d: %+v", v, row)
-				}
+				got = append(got, row.NodeID)
+				expect.Equal(t, fmt.Sprintf("%s: broker %d is fenced", what, row.NodeID), row.IsFenced, row.NodeID == 3)
 			}
 			want := []int32{1, 2}
 			if include && v >= 2 {
 				want = []int32{1, 2, 3}
 			}
-			if !slices.Equal(got, want) {
-				t.Errorf("v%d, with fenced ones %v: %v", v, include, got)
-			}
+			expect.Equal(t, what+": brokers", got, want)
 		}
 	}
+
 	b.setPartition("t", func(p *metadata.PartitionInfo) { p.Leader, p.LeaderEpoch = 3, p.LeaderEpoch+1 })
-	if p := ask[*kmsg.MetadataResponse](b, 12, metadataOf("t")).Topics[0].Partitions[0]; p.Leader != -1 {
-		t.Errorf("clients are sent to a broker that isn't listed: %+v", p)
-	}
+	p := ask[*kmsg.MetadataResponse](b, 12, metadataOf("t")).Topics[0].Partitions[0]
+	expect.Equal(t, "leader in Metadata if the leader is fenced", p.Leader, -1)
 }
 
 func TestDescribeTopicPartitions_REPL_12_META_23_eligible_leaders(t *testing.T) {
@@ -81,13 +85,15 @@ func TestDescribeTopicPartitions_REPL_12_META_23_eligible_leaders(t *testing.T) 
 	b.setPartition("t", func(p *metadata.PartitionInfo) {
 		p.Replicas, p.ISR, p.Leader, p.ELR, p.LastKnownELR = []int32{1, 2, 3}, nil, -1, []int32{2, 3}, []int32{1}
 	})
+
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
 	req.Topics, req.ResponsePartitionLimit = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "t"}}, 10
 	p := ask[*kmsg.DescribeTopicPartitionsResponse](b, 0, req).Topics[0].Partitions[0]
-	if !slices.Equal(p.EligibleLeaderReplicas, []int32{2, 3}) || !slices.Equal(p.LastKnownELR, []int32{1}) ||
-		len(p.ISR) != 0 || p.LeaderID != -1 || !slices.Equal(p.OfflineReplicas, []int32{3}) {
-		t.Errorf("%+v", p)
-	}
+	expect.Equal(t, "leader", p.LeaderID, -1)
+	expect.Equal(t, "ISR", p.ISR, nil, cmpopts.EquateEmpty())
+	expect.Equal(t, "ELR", p.EligibleLeaderReplicas, []int32{2, 3})
+	expect.Equal(t, "last known ELR", p.LastKnownELR, []int32{1})
+	expect.Equal(t, "offline replicas", p.OfflineReplicas, []int32{3})
 }
 
 func TestListPartitionReassignments_ADM_04_REPL_08(t *testing.T) {
@@ -100,9 +106,10 @@ func TestListPartitionReassignments_ADM_04_REPL_08(t *testing.T) {
 		req.Topics = topics
 		return ask[*kmsg.ListPartitionReassignmentsResponse](b, 0, req)
 	}
-	if resp := list(); resp.ErrorCode != 0 || len(resp.Topics) != 0 {
-		t.Errorf("nothing is under way: %+v", resp)
-	}
+	initial := list()
+	expect.ErrorCode(t, "ListPartitionReassignments", initial.ErrorCode, nil)
+	expect.Equal(t, "initial reassignments", initial.Topics, nil, cmpopts.EquateEmpty())
+
 	reassign := func(replicas ...int32) kmsg.AlterPartitionAssignmentsResponseTopicPartition {
 		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 		req.TimeoutMillis = 10_000
@@ -110,39 +117,29 @@ func TestListPartitionReassignments_ADM_04_REPL_08(t *testing.T) {
 			Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: 1, Replicas: replicas}}}}
 		return ask[*kmsg.AlterPartitionAssignmentsResponse](b, 0, req).Topics[0].Partitions[0]
 	}
-	if row := reassign(2); row.ErrorCode != 0 {
-		t.Fatalf("%+v", row)
+	if !expect.ErrorCode(t, "reassignment of t-1", reassign(2).ErrorCode, nil) {
+		t.FailNow()
 	}
-	all := list()
-	if len(all.Topics) != 1 || all.Topics[0].Topic != "t" || len(all.Topics[0].Partitions) != 1 {
-		t.Fatalf("%+v", all)
-	}
-	row := all.Topics[0].Partitions[0]
-	if row.Partition != 1 || !slices.Equal(row.Replicas, []int32{2, 1}) ||
-		!slices.Equal(row.AddingReplicas, []int32{2}) || !slices.Equal(row.RemovingReplicas, []int32{1}) {
-		t.Errorf("%+v", row)
-	}
+	want := []kmsg.ListPartitionReassignmentsResponseTopic{{
+		Topic: "t",
+		Partitions: []kmsg.ListPartitionReassignmentsResponseTopicPartition{
+			{Partition: 1, Replicas: []int32{2, 1}, AddingReplicas: []int32{2}, RemovingReplicas: []int32{1}},
+		},
+	}}
+	expect.RequireEqual(t, "all reassignments", list().Topics, want)
 	md := ask[*kmsg.MetadataResponse](b, 12, metadataOf("t")).Topics[0].Partitions[1]
-	if !slices.Equal(md.Replicas, []int32{2, 1}) || !slices.Equal(md.ISR, []int32{1}) || md.Leader != 1 {
-		t.Errorf("meanwhile: %+v", md)
-	}
+	expect.Equal(t, "leader during the reassignment", md.Leader, 1)
+	expect.Equal(t, "replicas during the reassignment", md.Replicas, []int32{2, 1})
+	expect.Equal(t, "ISR during the reassignment", md.ISR, []int32{1})
+
 	requested := func(topic string, partitions ...int32) kmsg.ListPartitionReassignmentsRequestTopic {
 		return kmsg.ListPartitionReassignmentsRequestTopic{Topic: topic, Partitions: partitions}
 	}
-	if some := list(requested("t", 0, 1, 7, -1), requested("other", 0), requested("missing", 0)); len(some.Topics) != 1 ||
-		len(some.Topics[0].Partitions) != 1 || some.Topics[0].Partitions[0].Partition != 1 {
-		t.Errorf("%+v", some)
-	}
-	if none := list(requested("t", 0)); len(none.Topics) != 0 {
-		t.Errorf("%+v", none)
-	}
-	if row := reassign(); row.ErrorCode != 0 {
-		t.Errorf("cancelled: %+v", row)
-	}
-	if row := reassign(); row.ErrorCode != kerr.NoReassignmentInProgress.Code {
-		t.Errorf("cancelled again: %+v", row)
-	}
-	if resp := list(); len(resp.Topics) != 0 {
-		t.Errorf("after the end: %+v", resp)
-	}
+	some := list(requested("t", 0, 1, 7, -1), requested("other", 0), requested("missing", 0))
+	expect.Equal(t, "reassignments of several partitions, including t-1", some.Topics, want)
+	expect.Equal(t, "reassignments of t-0", list(requested("t", 0)).Topics, nil, cmpopts.EquateEmpty())
+
+	expect.ErrorCode(t, "cancellation", reassign().ErrorCode, nil)
+	expect.ErrorCode(t, "second cancellation", reassign().ErrorCode, kerr.NoReassignmentInProgress)
+	expect.Equal(t, "reassignments after the cancellation", list().Topics, nil, cmpopts.EquateEmpty())
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func upsertScram(user string, mechanism int8, iterations int32) *kmsg.AlterUserSCRAMCredentialsRequest {
@@ -31,24 +32,28 @@ func describeScram(users ...string) *kmsg.DescribeUserSCRAMCredentialsRequest {
 func TestUserScramCredentials_ADM_03(t *testing.T) {
 	b := startAdmin(t)
 	altered := ask[*kmsg.AlterUserSCRAMCredentialsResponse](b, 0, upsertScram("alice", 1, 5000))
-	if len(altered.Results) != 1 || altered.Results[0].ErrorCode != 0 || altered.Results[0].User != "alice" {
-		t.Fatalf("%+v", altered)
+	expect.RequireEqual(t, "results of the upsertion", len(altered.Results), 1)
+	expect.RequireEqual(t, "user of the upsertion", altered.Results[0].User, "alice")
+	if !expect.ErrorCode(t, "upsertion", altered.Results[0].ErrorCode, nil) {
+		t.FailNow()
 	}
 	stored, _ := b.node.Image().ScramCredential(sasl.ScramSHA256, "alice")
-	if want := sasl.NewCredential(sasl.ScramSHA256, []byte("salted"), []byte("salt"), 5000); string(stored.StoredKey) !=
-		string(want.StoredKey) || string(stored.ServerKey) != string(want.ServerKey) || string(stored.Salt) != "salt" {
-		t.Error("another credential is stored")
-	}
+	credential := sasl.NewCredential(sasl.ScramSHA256, []byte("salted"), []byte("salt"), 5000)
+	expect.Equal(t, "stored key", string(stored.StoredKey), string(credential.StoredKey))
+	expect.Equal(t, "server key", string(stored.ServerKey), string(credential.ServerKey))
+	expect.Equal(t, "salt", string(stored.Salt), "salt")
+
 	rejected := ask[*kmsg.AlterUserSCRAMCredentialsResponse](b, 0, upsertScram("bob", 1, 1))
-	wantCode(t, "too few iterations", rejected.Results[0].ErrorCode, kerr.UnacceptableCredential.Code)
+	expect.ErrorCode(t, "upsertion with too few iterations", rejected.Results[0].ErrorCode, kerr.UnacceptableCredential)
 
 	all := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](b, 0, describeScram())
-	if len(all.Results) != 1 || all.Results[0].User != "alice" || len(all.Results[0].CredentialInfos) != 1 ||
-		all.Results[0].CredentialInfos[0].Mechanism != 1 || all.Results[0].CredentialInfos[0].Iterations != 5000 {
-		t.Errorf("%+v", all)
-	}
+	expect.RequireEqual(t, "users with credentials", len(all.Results), 1)
+	expect.Equal(t, "user with credentials", all.Results[0].User, "alice")
+	expect.Equal(t, "credentials of alice", all.Results[0].CredentialInfos,
+		[]kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{{Mechanism: 1, Iterations: 5000}})
+
 	some := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](b, 0, describeScram("bob", "alice", "carol", "carol"))
-	for i, want := range []int16{kerr.ResourceNotFound.Code, 0, kerr.DuplicateResource.Code} {
-		wantCode(t, some.Results[i].User, some.Results[i].ErrorCode, want)
+	for i, want := range []*kerr.Error{kerr.ResourceNotFound, nil, kerr.DuplicateResource} {
+		expect.ErrorCode(t, "description of user "+some.Results[i].User, some.Results[i].ErrorCode, want)
 	}
 }

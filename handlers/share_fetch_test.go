@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/share"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -40,9 +41,9 @@ func TestShareFetch_SHARE_04_05_10_14_a_record_is_accepted_released_and_rejected
 func wantShared(t testing.TB, w waiting[*kmsg.ShareFetchResponse], want string, after time.Duration) {
 	t.Helper()
 	resp, took := w.get()
-	if got := shared(t, resp); got != want || took != after {
-		t.Errorf("got %q after %v, want %q after %v", got, took, want, after)
-	}
+	what := describeShareFetch(w.req.(*kmsg.ShareFetchRequest))
+	expect.Equal(t, "batches and acquired records of "+what, shared(t, resp), want)
+	expect.Equal(t, "response time of "+what, took, after)
 }
 
 func TestShareFetch_SHARE_16_waits_for_records_and_for_released_ones(t *testing.T) {
@@ -91,15 +92,18 @@ func TestShareFetch_SHARE_16_min_bytes_max_records_and_batch_size(t *testing.T) 
 			change(req)
 			return req
 		}
+
 		b.fetches(1, with(0, func(r *kmsg.ShareFetchRequest) { r.MaxRecords = 4 }, 0), "0:[0 3] 0-5*1")
 		b.fetches(2, with(1, func(r *kmsg.ShareFetchRequest) { r.MaxRecords, r.ShareAcquireMode = 1, 1 }), "0:[6] 6-6*1")
 		b.fetches(2, with(2, func(r *kmsg.ShareFetchRequest) { r.BatchSize = 1 }), "0:[6 9] 7-8*1 9-11*1")
+
 		b.fill("t", 0, 10)
 		many := with(3, func(r *kmsg.ShareFetchRequest) { r.MinBytes, r.MaxWaitMillis = 10_000, 2000 })
 		w := send[*kmsg.ShareFetchResponse](b.client, 1, many)
 		time.Sleep(time.Second)
 		b.fill("t", 0, 10)
 		wantShared(t, w, "0:[12 13] 12-13*1", 2*time.Second)
+
 		b.fill("t", 0, 10)
 		many = with(4, func(r *kmsg.ShareFetchRequest) { r.MinBytes, r.MaxWaitMillis = 10_000, 2000 })
 		w = send[*kmsg.ShareFetchResponse](b.client, 1, many)
@@ -117,6 +121,7 @@ func TestShareFetch_SHARE_15_acknowledgements_are_stored_before_the_response(t *
 		hold := make(chan struct{})
 		b.states.hold = hold
 		b.states.mu.Unlock()
+
 		req := b.asks("m", 1, 0)
 		req.MaxWaitMillis = 0
 		req.Topics[0].Partitions[0].AcknowledgementBatches = []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
@@ -129,6 +134,7 @@ func TestShareFetch_SHARE_15_acknowledgements_are_stored_before_the_response(t *
 		third := b.dial()
 		last := send[*kmsg.ShareAcknowledgeResponse](third, 2, b.acknowledges("m", 3, 2, 2, share.Release))
 		time.Sleep(time.Second)
+
 		b.states.mu.Lock()
 		b.states.hold = nil
 		b.states.mu.Unlock()
@@ -136,10 +142,9 @@ func TestShareFetch_SHARE_15_acknowledgements_are_stored_before_the_response(t *
 		wantShared(t, w, "0:", 3*time.Second)
 		more.get()
 		last.get()
+
 		b.states.mu.Lock()
-		if b.states.writes != 2 {
-			t.Errorf("%d writes, want 2", b.states.writes)
-		}
+		expect.Equal(t, "writes of the share state for three acknowledgements", b.states.writes, 2)
 		b.states.refuse = kerr.UnknownServerError.Code
 		b.states.mu.Unlock()
 		b.fetches(2, b.asks("m", 4), "0:[2] 2-2*2")
@@ -188,11 +193,13 @@ func TestShareFetch_SHARE_10_11_12_sessions(t *testing.T) {
 				change(req)
 				b.fetches(v, req, kerr.InvalidRequest.Error())
 			}
+
 			for i := range 10 {
 				b.fetches(v, b.asks(fmt.Sprint(i), 0, 1), "1:")
 			}
 			w := send[*kmsg.ShareFetchResponse](b.client, v, b.asks("m", 0, 0))
 			wantShared(t, w, kerr.ShareSessionLimitReached.Error(), 500*time.Millisecond)
+
 			ctx, stop := context.WithCancel(b.h.Context)
 			b.h.Context = ctx
 			time.AfterFunc(time.Second, stop) // the broker stops
@@ -215,6 +222,7 @@ func TestShareAcknowledge_SHARE_14_17_rejections_and_renewals(t *testing.T) {
 			epoch[member]++
 			b.acked(2, b.acknowledges(member, epoch[member], first, last, types...), want)
 		}
+
 		try("n", kerr.InvalidRecordState, 0, 0, share.Accept)
 		try("m", kerr.InvalidRequest, 1, 0, share.Accept)
 		try("m", kerr.InvalidRequest, 0, 0)
@@ -223,6 +231,7 @@ func TestShareAcknowledge_SHARE_14_17_rejections_and_renewals(t *testing.T) {
 		try("m", kerr.InvalidRequest, 0, 0, share.Renew) // without IsRenewAck
 		try("m", kerr.InvalidRequest, 0, 4, share.Accept)
 		b.acked(1, b.acknowledges("m", 7, 0, 0, share.Renew), kerr.InvalidRequest)
+
 		time.Sleep(20 * time.Second)
 		renew := b.acknowledges("m", 8, 0, 1, share.Renew)
 		renew.IsRenewAck = true
@@ -292,6 +301,7 @@ func TestShareFetch_SHARE_08_20_21_where_a_group_starts_and_resumes(t *testing.T
 			clear(b.states.states)
 			b.states.mu.Unlock()
 		}
+
 		b.settings.Reset = share.Reset{Earliest: true}
 		b.fetches(2, b.asks("m", 0, 0), "0:[0 1 2 3] 0-3*1")
 		b.acked(2, b.acknowledges("m", 1, 1, 2, share.Accept, share.Release), nil)
@@ -317,8 +327,9 @@ func TestShareFetch_errors_of_single_partitions(t *testing.T) {
 		want := []string{"0:[0] 0-0*1, 5:UNKNOWN_TOPIC_OR_PARTITION, 0:UNKNOWN_TOPIC_ID",
 			"0:UNKNOWN_TOPIC_ID, 0:[0] 0-0*1, 5:UNKNOWN_TOPIC_OR_PARTITION"}
 		if !slices.Contains(want, got) {
-			t.Errorf("got %q", got)
+			t.Errorf("known and unknown partitions: got %q, want one of %q", got, want)
 		}
+
 		b.fetches(2, b.asks("n", 0, 0), "0:")
 		waits := b.asks("n", 1)
 		waits.MaxWaitMillis = 5000
@@ -327,14 +338,16 @@ func TestShareFetch_errors_of_single_partitions(t *testing.T) {
 		b.leadElsewhere("t", 0)
 		resp, took := w.get()
 		row := resp.Topics[0].Partitions[0]
-		if row.ErrorCode != kerr.NotLeaderForPartition.Code || row.CurrentLeader.LeaderID != 2 ||
-			len(resp.NodeEndpoints) != 1 || resp.NodeEndpoints[0].NodeID != 2 || took != time.Second {
-			t.Errorf("after %v: %+v, %+v", took, row, resp.NodeEndpoints)
-		}
+		expect.ErrorCode(t, "parked ShareFetch after a leader change", row.ErrorCode, kerr.NotLeaderForPartition)
+		expect.Equal(t, "its response time", took, time.Second)
+		expect.Equal(t, "its current leader", row.CurrentLeader.LeaderID, 2)
+		expect.RequireEqual(t, "its node endpoints", len(resp.NodeEndpoints), 1)
+		expect.Equal(t, "node ID of its endpoint", resp.NodeEndpoints[0].NodeID, 2)
+
 		ack := do[*kmsg.ShareAcknowledgeResponse](b.client, 2, b.acknowledges("n", 2, 0, 0, share.Accept))
-		if row := ack.Topics[0].Partitions[0]; row.ErrorCode != kerr.NotLeaderForPartition.Code ||
-			row.CurrentLeader.LeaderID != 2 || len(ack.NodeEndpoints) != 1 {
-			t.Errorf("%+v, %+v", row, ack.NodeEndpoints)
-		}
+		acked := ack.Topics[0].Partitions[0]
+		expect.ErrorCode(t, "ShareAcknowledge after a leader change", acked.ErrorCode, kerr.NotLeaderForPartition)
+		expect.Equal(t, "its current leader", acked.CurrentLeader.LeaderID, 2)
+		expect.Equal(t, "its node endpoints", len(ack.NodeEndpoints), 1)
 	})
 }

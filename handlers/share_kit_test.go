@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/share"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -175,13 +176,20 @@ func shared(t testing.TB, resp *kmsg.ShareFetchResponse) string {
 	return strings.Join(s, ", ")
 }
 
-func (b *shareBroker) fetches(v int16, req *kmsg.ShareFetchRequest, want string) {
-	b.t.Helper()
-	if got := shared(b.t, do[*kmsg.ShareFetchResponse](b.client, v, req)); got != want {
-		b.t.Errorf("got %q, want %q", got, want)
-	}
+// describeShareFetch names a request in a failure message.
+func describeShareFetch(req *kmsg.ShareFetchRequest) string {
+	return fmt.Sprintf("ShareFetch v%d of member %q at session epoch %d", req.Version, shownText(req.MemberID),
+		req.ShareSessionEpoch)
 }
 
+// fetches sends a ShareFetch and checks its response. want has the form that shared returns.
+func (b *shareBroker) fetches(v int16, req *kmsg.ShareFetchRequest, want string) {
+	b.t.Helper()
+	got := shared(b.t, do[*kmsg.ShareFetchResponse](b.client, v, req))
+	expect.Equal(b.t, "batches and acquired records of "+describeShareFetch(req), got, want)
+}
+
+// acked sends a ShareAcknowledge, and checks the error of the request or else of its partition.
 func (b *shareBroker) acked(v int16, req *kmsg.ShareAcknowledgeRequest, want *kerr.Error) {
 	b.t.Helper()
 	resp := do[*kmsg.ShareAcknowledgeResponse](b.client, v, req)
@@ -189,7 +197,6 @@ func (b *shareBroker) acked(v int16, req *kmsg.ShareAcknowledgeRequest, want *ke
 	if code == 0 && len(resp.Topics) > 0 {
 		code = resp.Topics[0].Partitions[0].ErrorCode
 	}
-	if got := kerr.TypedErrorForCode(code); got != want {
-		b.t.Errorf("got %v, want %v", got, want)
-	}
+	what := fmt.Sprintf("ShareAcknowledge v%d of member %q at session epoch %d", v, *req.MemberID, req.ShareSessionEpoch)
+	expect.ErrorCode(b.t, what, code, want)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/share"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -41,9 +42,8 @@ func TestShareFetch_SHARE_02_04_13_members_share_a_partition(t *testing.T) {
 				time.Sleep(10 * time.Millisecond)
 			}
 			members.Wait()
-			if len(all.finished) != records {
-				t.Errorf("seed %d: %d records are finished, want %d", seed, len(all.finished), records)
-			}
+
+			expect.Equal(t, fmt.Sprintf("seed %d: finished records", seed), len(all.finished), records)
 			for _, p := range all.problems {
 				t.Errorf("seed %d: %s", seed, p)
 			}
@@ -91,7 +91,8 @@ func (b *shareBroker) reads(all *sharedRecords, member string, rng *rand.Rand, r
 			row := do[*kmsg.ShareAcknowledgeResponse](c, 2, ack)
 			if code := max(row.ErrorCode, row.Topics[0].Partitions[0].ErrorCode); code != 0 {
 				all.mu.Lock()
-				all.problem("%s acknowledges %d to %d: %v", member, a.FirstOffset, a.LastOffset, kerr.ErrorForCode(code))
+				all.problem("%s acknowledges %d to %d: got the error %v, want none", member, a.FirstOffset, a.LastOffset,
+					kerr.ErrorForCode(code))
 				all.mu.Unlock()
 			}
 			epoch++
@@ -105,7 +106,8 @@ func (s *sharedRecords) take(member string, acquired []kmsg.ShareFetchResponseTo
 	for _, a := range acquired {
 		for o := a.FirstOffset; o <= a.LastOffset; o++ {
 			if s.holder[o] != "" || s.finished[o] {
-				s.problem("%s gets record %d, which %q holds (finished: %v)", member, o, s.holder[o], s.finished[o])
+				s.problem("%s acquired record %d, want only available records (holder %q, finished %t)", member, o, s.holder[o],
+					s.finished[o])
 			}
 			s.holder[o] = member
 		}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord/streams"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -25,8 +27,8 @@ func (n missingTopicsGroup) StreamsGroupHeartbeat(_ GroupCaller, r *kmsg.Streams
 	done(resp, n.missing)
 }
 
-// TestStreamsGroupHeartbeat_STRM_02_internal_topics checks that a heartbeat gets its response immediately, while its
-// topics are being created. A topic that can't be created is reported in later responses, and retried.
+// A heartbeat gets its response immediately, while its topics are being created. A topic that can't be created is
+// reported in later responses, and retried.
 func TestStreamsGroupHeartbeat_STRM_02_internal_topics(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		value := "no number"
@@ -43,37 +45,32 @@ func TestStreamsGroupHeartbeat_STRM_02_internal_topics(t *testing.T) {
 			synctest.Wait()
 			return detail
 		}
-		if got := beat(); got != "lacks" {
-			t.Errorf("the first answer says %q", got)
+
+		expect.Equal(t, "status detail of the first heartbeat", beat(), "lacks")
+		good := b.node.Image().Topic("good")
+		expect.RequireEqual(t, "the valid topic exists", good != nil, true)
+		expect.Equal(t, "partitions of the valid topic", len(good.Partitions), 3)
+		if got, want := beat(), "lacks; Creation failed: bad ("; !strings.HasPrefix(got, want) {
+			t.Errorf("status detail after a failed creation: got %q, want the prefix %q", got, want)
 		}
-		if topic := b.node.Image().Topic("good"); topic == nil || len(topic.Partitions) != 3 {
-			t.Errorf("the topic is %v", topic)
-		}
-		if got := beat(); !strings.HasPrefix(got, "lacks; Creation failed: bad (") {
-			t.Errorf("after a failure the answer says %q", got)
-		}
+
 		time.Sleep(streamsRetryBackoff)
 		value = "1000"
-		if got := beat(); got != "lacks" || b.node.Image().Topic("bad") == nil {
-			t.Errorf("later the answer says %q, and the topic is %v", got, b.node.Image().Topic("bad"))
-		}
+		expect.Equal(t, "status detail after the backoff", beat(), "lacks")
+		expect.Equal(t, "the corrected topic exists", b.node.Image().Topic("bad") != nil, true)
 	})
 }
 
-// TestStreamsGroups_can_be_turned_off covers the cluster's feature and the broker config.
 func TestStreamsGroups_can_be_turned_off(t *testing.T) {
-	const unsupported = 35
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		c := b.dial()
 		beat := do[*kmsg.StreamsGroupHeartbeatResponse](c, 1, kmsg.NewPtrStreamsGroupHeartbeatRequest())
-		if beat.ErrorCode != unsupported {
-			t.Errorf("the heartbeat got %d", beat.ErrorCode)
-		}
+		expect.ErrorCode(t, "StreamsGroupHeartbeat", beat.ErrorCode, kerr.UnsupportedVersion)
+
 		r := kmsg.NewPtrStreamsGroupDescribeRequest()
 		r.Groups = []string{"g"}
 		groups := do[*kmsg.StreamsGroupDescribeResponse](c, 1, r).Groups
-		if len(groups) != 1 || groups[0].ErrorCode != unsupported {
-			t.Errorf("the group is described as %v", groups)
-		}
+		expect.RequireEqual(t, "described groups", len(groups), 1)
+		expect.ErrorCode(t, "StreamsGroupDescribe", groups[0].ErrorCode, kerr.UnsupportedVersion)
 	}, "group.coordinator.rebalance.protocols", "classic,consumer")
 }

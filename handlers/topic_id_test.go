@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -22,16 +23,14 @@ func TestTopicIDs_PROD_FETCH_a_topic_is_recreated_meanwhile(t *testing.T) {
 			})
 			return old
 		}
+
 		row := producedTo(b.dial(), 13, "t", recreated(), values([]byte("v"))).Topics[0].Partitions[0]
-		wantCode(t, "produce", row.ErrorCode, kerr.UnknownTopicID.Code)
-		if end := b.logEnd("t", 0); end != 1 {
-			t.Errorf("the new topic's log ends at %d", end)
-		}
+		expect.ErrorCode(t, "Produce with the old topic ID", row.ErrorCode, kerr.UnknownTopicID)
+		expect.Equal(t, "log end offset of the new topic", b.logEnd("t", 0), 1)
+
 		b.delete("t")
 		got := b.dial().fetched(13, fetchOf(0, byID(fetchTopicOf("", 0, 0), recreated())))
-		wantCode(t, "fetch", got.ErrorCode, kerr.InconsistentTopicID.Code)
-		if len(got.RecordBatches) > 0 {
-			t.Errorf("%d bytes of the new topic", len(got.RecordBatches))
-		}
+		expect.ErrorCode(t, "Fetch with the old topic ID", got.ErrorCode, kerr.InconsistentTopicID)
+		expect.Equal(t, "bytes fetched from the new topic", len(got.RecordBatches), 0)
 	})
 }

@@ -1,11 +1,14 @@
 package handlers
 
 import (
+	"fmt"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -26,31 +29,28 @@ func TestCreateTopics_META_31_CFGAPI_03_responses_by_version(t *testing.T) {
 	for v := int16(2); v <= 7; v++ {
 		name := "t" + nodeName(int32(v))
 		row := ask[*kmsg.CreateTopicsResponse](b, v, createRequest(newTopicRow(name, 2, "retention.ms", "1234567"))).Topics[0]
-		wantCode(t, name, row.ErrorCode, 0)
-		if row.ErrorMessage != nil {
-			t.Errorf("v%d: message %q", v, *row.ErrorMessage)
-		}
-		made := b.node.Image().Topic(name)
-		if got := row.TopicID == [16]byte(made.ID); got != (v >= 7) {
-			t.Errorf("v%d: id is there: %v", v, got)
-		}
-		if _, err := b.node.Partition(name, 1); err != nil {
-			t.Errorf("v%d: a produce would fail: %v", v, err)
-		}
+
+		what := fmt.Sprintf("CreateTopics v%d", v)
+		expect.ErrorCode(t, what, row.ErrorCode, nil)
+		expect.Equal(t, what+": error message", row.ErrorMessage, nil)
+		expect.Equal(t, what+" has the topic ID", row.TopicID == [16]byte(b.node.Image().Topic(name).ID), v >= 7)
+		_, err := b.node.Partition(name, 1)
+		expect.ErrorIs(t, what+": lookup of partition 1", err, nil)
 		if v < 5 {
 			continue
 		}
+
+		expect.Equal(t, what+": partitions", row.NumPartitions, 2)
+		expect.Equal(t, what+": replication factor", row.ReplicationFactor, 1)
 		sources := map[string]int8{}
 		for _, c := range row.Configs {
 			sources[c.Name] = c.Source
-			if c.Value == nil {
-				t.Errorf("v%d: %s is null", v, c.Name)
-			}
+			expect.Equal(t, what+": "+c.Name+" has a value", c.Value != nil, true)
 		}
-		if row.NumPartitions != 2 || row.ReplicationFactor != 1 || len(sources) != len(config.Keys(config.Topic)) ||
-			sources["retention.ms"] != 1 || sources["segment.ms"] != 5 || sources["min.insync.replicas"] != 3 {
-			t.Errorf("v%d: %d partitions, %d replicas, settings from %v", v, row.NumPartitions, row.ReplicationFactor, sources)
-		}
+		expect.Equal(t, what+": configs", len(sources), len(config.Keys(config.Topic)))
+		expect.Equal(t, what+": source of retention.ms", sources["retention.ms"], 1)
+		expect.Equal(t, what+": source of segment.ms", sources["segment.ms"], 5)
+		expect.Equal(t, what+": source of min.insync.replicas", sources["min.insync.replicas"], 3)
 	}
 }
 
@@ -61,12 +61,14 @@ func TestCreateTopics_META_31_rejected_topics_have_an_empty_config_list(t *testi
 			req := createRequest(newTopicRow("bad name", 1), newTopicRow("t", 1))
 			req.ValidateOnly = validate
 			rows := ask[*kmsg.CreateTopicsResponse](b, v, req).Topics
-			if rows[0].Configs == nil || rows[0].NumPartitions != -1 || rows[0].ReplicationFactor != -1 ||
-				rows[0].ErrorCode != kerr.InvalidTopicException.Code {
-				t.Errorf("v%d: %+v", v, rows[0])
-			}
-			if rows[1].ErrorCode == 0 && len(rows[1].Configs) == 0 { // META-30: also with validateOnly
-				t.Errorf("v%d, validate %v: no settings", v, validate)
+
+			what := fmt.Sprintf("CreateTopics v%d, validate only %t", v, validate)
+			expect.ErrorCode(t, what+": invalid name", rows[0].ErrorCode, kerr.InvalidTopicException)
+			expect.Equal(t, what+": configs of the rejected topic", rows[0].Configs, []kmsg.CreateTopicsResponseTopicConfig{})
+			expect.Equal(t, what+": partitions of the rejected topic", rows[0].NumPartitions, -1)
+			expect.Equal(t, what+": replication factor of the rejected topic", rows[0].ReplicationFactor, -1)
+			if rows[1].ErrorCode == 0 { // META-30: also with validateOnly
+				expect.Equal(t, what+": the accepted topic has configs", len(rows[1].Configs) > 0, true)
 			}
 		}
 	}
@@ -75,48 +77,48 @@ func TestCreateTopics_META_31_rejected_topics_have_an_empty_config_list(t *testi
 func TestAdmin_META_38_no_time_is_a_timeout_and_changes_nothing(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
-	const timedOut = 7
+
 	create := createRequest(newTopicRow("u", 1))
 	create.TimeoutMillis = 0
 	row := ask[*kmsg.CreateTopicsResponse](b, 7, create).Topics[0]
-	wantCode(t, "create", row.ErrorCode, timedOut)
-	if row.Configs == nil {
-		t.Error("settings are null")
-	}
+	expect.ErrorCode(t, "CreateTopics", row.ErrorCode, kerr.RequestTimedOut)
+	expect.Equal(t, "configs of the topic", row.Configs, []kmsg.CreateTopicsResponseTopicConfig{})
 
 	del := kmsg.NewPtrDeleteTopicsRequest()
 	ref := kmsg.NewDeleteTopicsRequestTopic()
 	ref.Topic = text("t")
 	del.Topics, del.TopicNames, del.TimeoutMillis = append(del.Topics, ref), []string{"t"}, 0
 	for _, v := range []int16{1, 6} {
-		wantCode(t, "delete", ask[*kmsg.DeleteTopicsResponse](b, v, del).Topics[0].ErrorCode, timedOut)
+		deleted := ask[*kmsg.DeleteTopicsResponse](b, v, del).Topics[0]
+		expect.ErrorCode(t, fmt.Sprintf("DeleteTopics v%d", v), deleted.ErrorCode, kerr.RequestTimedOut)
 	}
 
 	grow := kmsg.NewPtrCreatePartitionsRequest()
 	more := kmsg.NewCreatePartitionsRequestTopic()
 	more.Topic, more.Count = "t", 5
 	grow.Topics, grow.TimeoutMillis = append(grow.Topics, more), 0
-	wantCode(t, "grow", ask[*kmsg.CreatePartitionsResponse](b, 3, grow).Topics[0].ErrorCode, timedOut)
+	grown := ask[*kmsg.CreatePartitionsResponse](b, 3, grow).Topics[0]
+	expect.ErrorCode(t, "CreatePartitions", grown.ErrorCode, kerr.RequestTimedOut)
 
 	elect := kmsg.NewPtrElectLeadersRequest()
 	of := kmsg.NewElectLeadersRequestTopic()
 	of.Topic, of.Partitions = "t", []int32{0}
 	elect.Topics, elect.TimeoutMillis = append(elect.Topics, of), 0
 	elected := ask[*kmsg.ElectLeadersResponse](b, 2, elect)
-	wantCode(t, "elect", elected.ErrorCode, timedOut)
-	wantCode(t, "elect, row", elected.Topics[0].Partitions[0].ErrorCode, timedOut)
+	expect.ErrorCode(t, "ElectLeaders", elected.ErrorCode, kerr.RequestTimedOut)
+	expect.ErrorCode(t, "partition of ElectLeaders", elected.Topics[0].Partitions[0].ErrorCode, kerr.RequestTimedOut)
 
 	reassign := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	at := kmsg.NewAlterPartitionAssignmentsRequestTopic()
 	at.Topic, at.Partitions = "t", append(at.Partitions, kmsg.NewAlterPartitionAssignmentsRequestTopicPartition())
 	reassign.Topics, reassign.TimeoutMillis = append(reassign.Topics, at), 0
 	moved := ask[*kmsg.AlterPartitionAssignmentsResponse](b, 1, reassign)
-	wantCode(t, "reassign", moved.ErrorCode, timedOut)
-	wantCode(t, "reassign, row", moved.Topics[0].Partitions[0].ErrorCode, timedOut)
+	expect.ErrorCode(t, "AlterPartitionReassignments", moved.ErrorCode, kerr.RequestTimedOut)
+	expect.ErrorCode(t, "partition of AlterPartitionReassignments", moved.Topics[0].Partitions[0].ErrorCode,
+		kerr.RequestTimedOut)
 
-	if img := b.node.Image(); img.Topic("u") != nil || img.Topic("t") == nil || img.NumPartitions() != 1 {
-		t.Error("something changed")
-	}
+	expect.Equal(t, "topics after all requests", b.node.Image().TopicNames(), []string{"t"})
+	expect.Equal(t, "partitions after all requests", b.node.Image().NumPartitions(), 1)
 }
 
 func TestDeleteTopics_META_33_34(t *testing.T) {
@@ -131,16 +133,21 @@ func TestDeleteTopics_META_33_34(t *testing.T) {
 		ref.Topic = text("t")
 		req.Topics = append(req.Topics, ref)
 		row := ask[*kmsg.DeleteTopicsResponse](b, v, req).Topics[0]
-		if row.ErrorCode != 0 || *row.Topic != "t" || (row.TopicID == [16]byte(id)) != (v >= 6) || row.ErrorMessage != nil {
-			t.Errorf("v%d: %+v", v, row)
-		}
+
+		what := fmt.Sprintf("DeleteTopics v%d", v)
+		expect.ErrorCode(t, what, row.ErrorCode, nil)
+		expect.Equal(t, what+": error message", row.ErrorMessage, nil)
+		expect.Equal(t, what+": topic name", row.Topic, new("t"))
+		expect.Equal(t, what+" has the topic ID", row.TopicID == [16]byte(id), v >= 6)
 		if _, err := b.node.Partition("t", 0); err == nil {
-			t.Errorf("v%d: the partition is still served", v)
+			t.Errorf("%s: lookup of the deleted partition: got no error, want one", what)
 		}
+
 		again := ask[*kmsg.DeleteTopicsResponse](b, v, req).Topics[0]
-		wantCode(t, "again", again.ErrorCode, kerr.UnknownTopicOrPartition.Code)
+		expect.ErrorCode(t, what+", repeated", again.ErrorCode, kerr.UnknownTopicOrPartition)
 		if v >= 5 {
-			wantText(t, "again", again.ErrorMessage, "This server does not host this topic-partition.")
+			expect.Equal(t, what+", repeated: error message", again.ErrorMessage,
+				new("This server does not host this topic-partition."))
 		}
 	}
 }
@@ -150,13 +157,12 @@ func TestDeleteTopics_META_33_can_be_forbidden(t *testing.T) {
 	b.create(1, "t")
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.TimeoutMillis, req.TopicNames = 5000, []string{"t"}
-	for v, code := range map[int16]int16{1: kerr.InvalidRequest.Code, 2: kerr.InvalidRequest.Code,
-		3: kerr.TopicDeletionDisabled.Code, 5: kerr.TopicDeletionDisabled.Code} {
-		wantCode(t, "delete", ask[*kmsg.DeleteTopicsResponse](b, v, req).Topics[0].ErrorCode, code)
+	for v, code := range map[int16]*kerr.Error{1: kerr.InvalidRequest, 2: kerr.InvalidRequest,
+		3: kerr.TopicDeletionDisabled, 5: kerr.TopicDeletionDisabled} {
+		row := ask[*kmsg.DeleteTopicsResponse](b, v, req).Topics[0]
+		expect.ErrorCode(t, fmt.Sprintf("DeleteTopics v%d while deletion is disabled", v), row.ErrorCode, code)
 	}
-	if b.node.Image().Topic("t") == nil {
-		t.Error("it is gone")
-	}
+	expect.Equal(t, "the topic exists", b.node.Image().Topic("t") != nil, true)
 }
 
 func TestCreatePartitions_META_35_new_partitions_are_served(t *testing.T) {
@@ -170,18 +176,18 @@ func TestCreatePartitions_META_35_new_partitions_are_served(t *testing.T) {
 			row.Topic, row.Count = name, count
 			req.Topics = append(req.Topics, row)
 		}
+
 		for _, row := range ask[*kmsg.CreatePartitionsResponse](b, v, req).Topics {
-			want := int16(0)
+			var want *kerr.Error
 			if row.Topic == "missing" {
-				want = kerr.UnknownTopicOrPartition.Code
+				want = kerr.UnknownTopicOrPartition
 			}
-			if row.ErrorCode != want || row.ErrorMessage != nil {
-				t.Errorf("v%d: %+v", v, row)
-			}
+			what := fmt.Sprintf("CreatePartitions v%d of topic %s", v, row.Topic)
+			expect.ErrorCode(t, what, row.ErrorCode, want)
+			expect.Equal(t, what+": error message", row.ErrorMessage, nil)
 		}
-		if _, err := b.node.Partition("t", int32(v)+1); err != nil {
-			t.Errorf("v%d: %v", v, err)
-		}
+		_, err := b.node.Partition("t", int32(v)+1)
+		expect.ErrorIs(t, fmt.Sprintf("lookup of the partition that v%d has added", v), err, nil)
 	}
 }
 
@@ -217,40 +223,40 @@ func TestDeleteRecords_DREC_01_DREC_02_DREC_03(t *testing.T) {
 	b.create(1, "t")
 	b.create(1, metadata.ConsumerOffsetsTopic)
 	for name, policy := range map[string]string{"compacted": "compact", "both": "compact,delete", "kept": ""} {
-		wantCode(t, name, ask[*kmsg.CreateTopicsResponse](b, 7,
-			createRequest(newTopicRow(name, 1, "cleanup.policy", policy))).Topics[0].ErrorCode, 0)
+		req := createRequest(newTopicRow(name, 1, "cleanup.policy", policy))
+		expect.ErrorCode(t, "creation of topic "+name, ask[*kmsg.CreateTopicsResponse](b, 7, req).Topics[0].ErrorCode, nil)
 	}
 	b.fill("t", 4)
+
 	for _, c := range []struct {
 		what   string
 		topic  string
 		p      int32
 		before int64
-		code   int16
+		code   *kerr.Error
 		low    int64
 	}{
-		{"before 2", "t", 0, 2, 0, 2},
-		{"below the log start", "t", 0, 1, 0, 2},
-		{"at the log start", "t", 0, 2, 0, 2},
-		{"above the high watermark", "t", 0, 9, kerr.OffsetOutOfRange.Code, -1},
-		{"-2", "t", 0, -2, kerr.OffsetOutOfRange.Code, -1},
-		{"everything", "t", 0, -1, 0, 4},
-		{"unknown partition", "t", 4, 0, kerr.UnknownTopicOrPartition.Code, -1},
-		{"unknown topic", "missing", 0, 0, kerr.UnknownTopicOrPartition.Code, -1},
-		{"internal", metadata.ConsumerOffsetsTopic, 0, 0, kerr.InvalidTopicException.Code, -1},
-		{"compacted", "compacted", 0, -1, kerr.PolicyViolation.Code, -1},
-		{"compacted and deleted", "both", 0, -1, 0, 0},
-		{"no policy", "kept", 0, -1, 0, 0},
+		{"before 2", "t", 0, 2, nil, 2},
+		{"below the log start", "t", 0, 1, nil, 2},
+		{"at the log start", "t", 0, 2, nil, 2},
+		{"above the high watermark", "t", 0, 9, kerr.OffsetOutOfRange, -1},
+		{"-2", "t", 0, -2, kerr.OffsetOutOfRange, -1},
+		{"everything", "t", 0, -1, nil, 4},
+		{"unknown partition", "t", 4, 0, kerr.UnknownTopicOrPartition, -1},
+		{"unknown topic", "missing", 0, 0, kerr.UnknownTopicOrPartition, -1},
+		{"internal", metadata.ConsumerOffsetsTopic, 0, 0, kerr.InvalidTopicException, -1},
+		{"compacted", "compacted", 0, -1, kerr.PolicyViolation, -1},
+		{"compacted and deleted", "both", 0, -1, nil, 0},
+		{"no policy", "kept", 0, -1, nil, 0},
 	} {
 		for v := int16(0); v <= 2; v++ {
 			if v > 0 && c.what == "before 2" {
 				continue
 			}
 			row := ask[*kmsg.DeleteRecordsResponse](b, v, deleteRecordsRequest(c.topic, c.p, c.before)).Topics[0].Partitions[0]
-			wantCode(t, c.what, row.ErrorCode, c.code)
-			if row.LowWatermark != c.low {
-				t.Errorf("%s: low watermark %d, want %d", c.what, row.LowWatermark, c.low)
-			}
+			what := fmt.Sprintf("DeleteRecords v%d, %s", v, c.what)
+			expect.ErrorCode(t, what, row.ErrorCode, c.code)
+			expect.Equal(t, what+": low watermark", row.LowWatermark, c.low)
 		}
 	}
 }
@@ -266,14 +272,13 @@ func TestDeleteRecords_DREC_01_rows_of_the_same_partition(t *testing.T) {
 			deleteRecordsRequest("t", 1, 0).Topics[0], deleteRecordsRequest("t", 0, 3).Topics[0])
 		req.Topics = append(req.Topics, kmsg.DeleteRecordsRequestTopic{Topic: "none"})
 		resp := ask[*kmsg.DeleteRecordsResponse](b, v, req)
-		if len(resp.Topics) != 2 || resp.Topics[0].Topic != "t" || len(resp.Topics[0].Partitions) != 2 ||
-			resp.Topics[1].Topic != "missing" {
-			t.Fatalf("%+v", resp.Topics)
-		}
-		if rows := resp.Topics[0].Partitions; rows[0].LowWatermark != 3 || rows[0].ErrorCode != 0 ||
-			rows[1].Partition != 1 || rows[1].LowWatermark != 0 {
-			t.Fatalf("%+v", rows)
-		}
+
+		what := fmt.Sprintf("DeleteRecords v%d", v)
+		expect.RequireEqual(t, what+": topics", len(resp.Topics), 2)
+		expect.RequireEqual(t, what+": first topic", resp.Topics[0].Topic, "t")
+		expect.RequireEqual(t, what+": second topic", resp.Topics[1].Topic, "missing")
+		expect.RequireEqual(t, what+": partitions of topic t", resp.Topics[0].Partitions,
+			[]kmsg.DeleteRecordsResponseTopicPartition{{Partition: 0, LowWatermark: 3}, {Partition: 1, LowWatermark: 0}})
 	}
 }
 
@@ -288,22 +293,33 @@ func TestDescribeLogDirs_ADM_01_02(t *testing.T) {
 		row.Topic, row.Partitions = "t", []int32{0, 1, 1, 9}
 		req.Topics = []kmsg.DescribeLogDirsRequestTopic{row}
 		resp := ask[*kmsg.DescribeLogDirsResponse](b, v, req)
-		d := resp.Dirs[0]
-		if resp.ErrorCode != 0 || len(resp.Dirs) != 1 || d.Dir != "/data" || len(d.Topics) != 1 ||
-			len(d.Topics[0].Partitions) != 2 || d.Topics[0].Partitions[0].Size == 0 || d.Topics[0].Partitions[1].Size != 0 {
-			t.Errorf("v%d: %+v", v, resp)
+
+		what := fmt.Sprintf("DescribeLogDirs v%d", v)
+		expect.ErrorCode(t, what, resp.ErrorCode, nil)
+		expect.RequireEqual(t, what+": directories", len(resp.Dirs), 1)
+		dir := resp.Dirs[0]
+		expect.Equal(t, what+": path", dir.Dir, "/data")
+		expect.Equal(t, what+": the directory is cordoned", dir.IsCordoned, false)
+		if v >= 4 {
+			expect.Equal(t, what+": total bytes", dir.TotalBytes, 1000)
+			expect.Equal(t, what+": usable bytes", dir.UsableBytes, 500)
 		}
-		if v >= 4 && (d.TotalBytes != 1000 || d.UsableBytes != 500) || d.IsCordoned {
-			t.Errorf("v%d: %+v", v, d)
+		expect.RequireEqual(t, what+": topics", len(dir.Topics), 1)
+		partitions := dir.Topics[0].Partitions
+		expect.RequireEqual(t, what+": partitions", len(partitions), 2)
+		if partitions[0].Size == 0 {
+			t.Errorf("%s: size of the partition with a record: got 0, want more", what)
 		}
+		expect.Equal(t, what+": size of the empty partition", partitions[1].Size, 0)
+
 		req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
-		if none := ask[*kmsg.DescribeLogDirsResponse](b, v, req); len(none.Dirs) != 1 || len(none.Dirs[0].Topics) != 0 {
-			t.Errorf("v%d: %+v", v, none)
-		}
+		none := ask[*kmsg.DescribeLogDirsResponse](b, v, req)
+		expect.RequireEqual(t, what+" of no topics: directories", len(none.Dirs), 1)
+		expect.Equal(t, what+" of no topics: topics", none.Dirs[0].Topics, nil, cmpopts.EquateEmpty())
+
 		req.Topics = nil
-		if all := ask[*kmsg.DescribeLogDirsResponse](b, v, req); len(all.Dirs[0].Topics) != 2 {
-			t.Errorf("v%d: %+v", v, all)
-		}
+		all := ask[*kmsg.DescribeLogDirsResponse](b, v, req)
+		expect.Equal(t, what+" of all topics: topics", len(all.Dirs[0].Topics), 2)
 	}
 }
 
@@ -314,39 +330,44 @@ func TestElectLeaders_REPL_17(t *testing.T) {
 		req := kmsg.NewPtrElectLeadersRequest()
 		req.TimeoutMillis = 5000
 		all := ask[*kmsg.ElectLeadersResponse](b, v, req)
-		if all.ErrorCode != 0 || len(all.Topics) != 1 || len(all.Topics[0].Partitions) != 0 {
-			t.Errorf("v%d: %+v", v, all)
-		}
+		what := fmt.Sprintf("ElectLeaders v%d", v)
+		expect.ErrorCode(t, what+" of all partitions", all.ErrorCode, nil)
+		expect.RequireEqual(t, what+" of all partitions: topics", len(all.Topics), 1)
+		expect.Equal(t, what+" of all partitions: partitions", all.Topics[0].Partitions, nil, cmpopts.EquateEmpty())
+
 		row := kmsg.NewElectLeadersRequestTopic()
 		row.Topic, row.Partitions = "t", []int32{0, 4}
 		req.Topics = append(req.Topics, row)
 		some := ask[*kmsg.ElectLeadersResponse](b, v, req).Topics[0].Partitions
-		wantCode(t, "the leader is right", some[0].ErrorCode, kerr.ElectionNotNeeded.Code)
-		wantCode(t, "no such partition", some[1].ErrorCode, kerr.UnknownTopicOrPartition.Code)
+		expect.ErrorCode(t, what+" if the preferred replica leads", some[0].ErrorCode, kerr.ElectionNotNeeded)
+		expect.ErrorCode(t, what+" of an unknown partition", some[1].ErrorCode, kerr.UnknownTopicOrPartition)
 		if v == 0 {
 			continue
 		}
+
 		req.ElectionType = 7
 		unknown := ask[*kmsg.ElectLeadersResponse](b, v, req)
-		wantCode(t, "unknown type", unknown.ErrorCode, kerr.InvalidRequest.Code)
-		wantCode(t, "unknown type, row", unknown.Topics[0].Partitions[1].ErrorCode, kerr.InvalidRequest.Code)
-		wantText(t, "unknown type", unknown.Topics[0].Partitions[1].ErrorMessage, "Unknown election type 7")
+		what += " of an unknown type"
+		expect.ErrorCode(t, what, unknown.ErrorCode, kerr.InvalidRequest)
+		partition := unknown.Topics[0].Partitions[1]
+		expect.ErrorCode(t, what+": partition", partition.ErrorCode, kerr.InvalidRequest)
+		expect.Equal(t, what+": error message", partition.ErrorMessage, new("Unknown election type 7"))
 	}
 }
 
 func TestReassignments_ADM_04_REPL_17(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
-	list := kmsg.NewPtrListPartitionReassignmentsRequest()
-	if resp := ask[*kmsg.ListPartitionReassignmentsResponse](b, 0, list); resp.ErrorCode != 0 || len(resp.Topics) != 0 ||
-		resp.ErrorMessage != nil {
-		t.Errorf("%+v", resp)
-	}
+	list := ask[*kmsg.ListPartitionReassignmentsResponse](b, 0, kmsg.NewPtrListPartitionReassignmentsRequest())
+	expect.ErrorCode(t, "ListPartitionReassignments", list.ErrorCode, nil)
+	expect.Equal(t, "its error message", list.ErrorMessage, nil)
+	expect.Equal(t, "reassignments", list.Topics, nil, cmpopts.EquateEmpty())
+
 	for v := int16(0); v <= 1; v++ {
 		for _, c := range []struct {
 			replicas []int32
-			code     int16
-		}{{nil, kerr.NoReassignmentInProgress.Code}, {[]int32{1}, 0}, {[]int32{4711}, kerr.InvalidReplicaAssignment.Code}} {
+			code     *kerr.Error
+		}{{nil, kerr.NoReassignmentInProgress}, {[]int32{1}, nil}, {[]int32{4711}, kerr.InvalidReplicaAssignment}} {
 			req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 			req.TimeoutMillis = 5000
 			row := kmsg.NewAlterPartitionAssignmentsRequestTopic()
@@ -355,9 +376,12 @@ func TestReassignments_ADM_04_REPL_17(t *testing.T) {
 			row.Topic, row.Partitions = "t", append(row.Partitions, p)
 			req.Topics = append(req.Topics, row)
 			resp := ask[*kmsg.AlterPartitionAssignmentsResponse](b, v, req)
-			wantCode(t, "reassign", resp.Topics[0].Partitions[0].ErrorCode, c.code)
-			if resp.ErrorCode != 0 || v >= 1 && !resp.AllowReplicationFactorChange {
-				t.Errorf("v%d: %+v", v, resp)
+
+			what := fmt.Sprintf("AlterPartitionReassignments v%d to the replicas %v", v, c.replicas)
+			expect.ErrorCode(t, what, resp.ErrorCode, nil)
+			expect.ErrorCode(t, what+": partition", resp.Topics[0].Partitions[0].ErrorCode, c.code)
+			if v >= 1 {
+				expect.Equal(t, what+": AllowReplicationFactorChange", resp.AllowReplicationFactorChange, true)
 			}
 		}
 	}
@@ -372,7 +396,8 @@ func TestAdmin_ADM_05_SASL_13_the_rest(t *testing.T) {
 	update := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
 	update.Feature, update.MaxVersionLevel, update.UpgradeType = "no.such.feature", 1, 1
 	features.FeatureUpdates = append(features.FeatureUpdates, update)
-	wantCode(t, "features", ask[*kmsg.UpdateFeaturesResponse](b, 2, features).ErrorCode, kerr.InvalidUpdateVersion.Code)
+	updated := ask[*kmsg.UpdateFeaturesResponse](b, 2, features)
+	expect.ErrorCode(t, "UpdateFeatures of an unknown feature", updated.ErrorCode, kerr.InvalidUpdateVersion)
 
 	producers := kmsg.NewPtrDescribeProducersRequest()
 	for _, name := range []string{"t", "missing", "a b"} {
@@ -381,19 +406,21 @@ func TestAdmin_ADM_05_SASL_13_the_rest(t *testing.T) {
 		producers.Topics = append(producers.Topics, row)
 	}
 	rows := ask[*kmsg.DescribeProducersResponse](b, 0, producers).Topics
-	for i, codes := range [][]int16{{0, 3}, {3, 3}, {17, 17}} {
+	unknown, invalid := kerr.UnknownTopicOrPartition, kerr.InvalidTopicException
+	for i, codes := range [][]*kerr.Error{{nil, unknown}, {unknown, unknown}, {invalid, invalid}} {
 		for n, code := range codes {
-			wantCode(t, "producers of "+rows[i].Topic, rows[i].Partitions[n].ErrorCode, code)
+			row := rows[i].Partitions[n]
+			expect.ErrorCode(t, fmt.Sprintf("DescribeProducers of %s-%d", rows[i].Topic, row.Partition), row.ErrorCode, code)
 		}
 	}
 
 	for v := int16(0); v <= 1; v++ {
-		wantCode(t, "handshake", ask[*kmsg.SASLHandshakeResponse](b, v, kmsg.NewPtrSASLHandshakeRequest()).ErrorCode,
-			kerr.IllegalSaslState.Code)
+		resp := ask[*kmsg.SASLHandshakeResponse](b, v, kmsg.NewPtrSASLHandshakeRequest())
+		expect.ErrorCode(t, fmt.Sprintf("SaslHandshake v%d without SASL", v), resp.ErrorCode, kerr.IllegalSaslState)
 	}
 	for v := int16(0); v <= 2; v++ {
-		wantCode(t, "authenticate", ask[*kmsg.SASLAuthenticateResponse](b, v, kmsg.NewPtrSASLAuthenticateRequest()).ErrorCode,
-			kerr.IllegalSaslState.Code)
+		resp := ask[*kmsg.SASLAuthenticateResponse](b, v, kmsg.NewPtrSASLAuthenticateRequest())
+		expect.ErrorCode(t, fmt.Sprintf("SaslAuthenticate v%d without SASL", v), resp.ErrorCode, kerr.IllegalSaslState)
 	}
 
 	create, del, describe := kmsg.NewPtrCreateACLsRequest(), kmsg.NewPtrDeleteACLsRequest(),
@@ -403,10 +430,12 @@ func TestAdmin_ADM_05_SASL_13_the_rest(t *testing.T) {
 	filter.ResourceType, filter.ResourcePatternType, filter.Operation, filter.PermissionType = 1, 1, 1, 1
 	describe.ResourceType, describe.ResourcePatternType, describe.Operation, describe.PermissionType = 1, 1, 1, 1
 	create.Creations, del.Filters = append(create.Creations, acl), append(del.Filters, filter)
-	wantCode(t, "describe ACLs", ask[*kmsg.DescribeACLsResponse](b, 3, describe).ErrorCode, kerr.SecurityDisabled.Code)
-	wantCode(t, "create ACLs", ask[*kmsg.CreateACLsResponse](b, 3, create).Results[0].ErrorCode,
-		kerr.SecurityDisabled.Code)
-	wantCode(t, "delete ACLs", ask[*kmsg.DeleteACLsResponse](b, 3, del).Results[0].ErrorCode, kerr.SecurityDisabled.Code)
+	described := ask[*kmsg.DescribeACLsResponse](b, 3, describe)
+	expect.ErrorCode(t, "DescribeACLs without an authorizer", described.ErrorCode, kerr.SecurityDisabled)
+	created := ask[*kmsg.CreateACLsResponse](b, 3, create).Results[0]
+	expect.ErrorCode(t, "CreateACLs without an authorizer", created.ErrorCode, kerr.SecurityDisabled)
+	deleted := ask[*kmsg.DeleteACLsResponse](b, 3, del).Results[0]
+	expect.ErrorCode(t, "DeleteACLs without an authorizer", deleted.ErrorCode, kerr.SecurityDisabled)
 
 	move := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	for _, dir := range []string{"/no/such/directory", "/data"} { // the last directory of a partition applies
@@ -417,11 +446,9 @@ func TestAdmin_ADM_05_SASL_13_the_rest(t *testing.T) {
 		move.Dirs = append(move.Dirs, d)
 	}
 	moved := ask[*kmsg.AlterReplicaLogDirsResponse](b, 2, move).Topics[0].Partitions
-	if len(moved) != 1 {
-		t.Fatalf("%d rows", len(moved))
-	}
-	wantCode(t, "where it is", moved[0].ErrorCode, 0)
+	expect.RequireEqual(t, "entries for a partition that is moved twice", len(moved), 1)
+	expect.ErrorCode(t, "move to the current directory", moved[0].ErrorCode, nil)
 	move.Dirs = move.Dirs[:1]
-	wantCode(t, "no such directory", ask[*kmsg.AlterReplicaLogDirsResponse](b, 2, move).Topics[0].Partitions[0].ErrorCode,
-		kerr.LogDirNotFound.Code)
+	moved = ask[*kmsg.AlterReplicaLogDirsResponse](b, 2, move).Topics[0].Partitions
+	expect.ErrorCode(t, "move to an unknown directory", moved[0].ErrorCode, kerr.LogDirNotFound)
 }

@@ -1,9 +1,11 @@
 package handlers
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage"
@@ -38,11 +40,11 @@ func (m *markersFirst) AddPartitions(r *txncoord.AddPartitions) {
 var movedCases = []struct {
 	name           string
 	waits, queries int
-	refused        bool
+	want           *kerr.Error
 }{
-	{"no marker comes", 0, 1, false},
-	{"the last transaction's marker comes", 1, 2, false},
-	{"a marker comes each time", 9, 2, true}, // the transaction may have ended again (TXN-20)
+	{"no marker comes", 0, 1, nil},
+	{"the last transaction's marker comes", 1, 2, nil},
+	{"a marker comes each time", 9, 2, kerr.NotEnoughReplicas}, // the transaction may have ended again (TXN-20)
 }
 
 func TestProduce_TXN_20_the_last_transactions_marker_arrives_during_verification(t *testing.T) {
@@ -58,21 +60,15 @@ func TestProduce_TXN_20_the_last_transactions_marker_arrives_during_verification
 				b.h.Admission = coordinator
 				req := produceRequestTo("t", [16]byte{}, record(1), record(1))
 				req.TransactionID = new("tx")
-				want := int16(0)
-				if c.refused {
-					want = kerr.NotEnoughReplicas.Code
-				}
+
 				for _, row := range do[*kmsg.ProduceResponse](b.client, 12, req).Topics[0].Partitions {
-					wantCode(t, "the next transaction's record", row.ErrorCode, want)
+					expect.ErrorCode(t, fmt.Sprintf("Produce to partition %d", row.Partition), row.ErrorCode, c.want)
 					p, err := b.node.Partition("t", row.Partition)
 					testkit.Check(t, err)
-					if _, ongoing := p.TxnPoint(7, 1, batch.NoSequence); ongoing == c.refused {
-						t.Errorf("partition %d has the next transaction: %v", row.Partition, ongoing)
-					}
+					_, ongoing := p.TxnPoint(7, 1, batch.NoSequence)
+					expect.Equal(t, fmt.Sprintf("the next transaction is open in partition %d", row.Partition), ongoing, c.want == nil)
 				}
-				if coordinator.queries != c.queries {
-					t.Errorf("%d queries, want %d", coordinator.queries, c.queries)
-				}
+				expect.Equal(t, "requests to the coordinator", coordinator.queries, c.queries)
 			})
 		})
 	}
@@ -90,12 +86,12 @@ func TestProduce_TXN_39_transactional_batches_of_two_producers(t *testing.T) {
 				req := produceRequestTo("t", [16]byte{}, record(txncoord.Producer{ID: 7, Epoch: 1}), record(second))
 				req.TransactionID = new("tx")
 				for _, row := range do[*kmsg.ProduceResponse](b.client, 12, req).Topics[0].Partitions {
-					wantCode(t, "produce", row.ErrorCode, kerr.InvalidProducerIDMapping.Code)
+					expect.ErrorCode(t, fmt.Sprintf("Produce to partition %d", row.Partition), row.ErrorCode,
+						kerr.InvalidProducerIDMapping)
 					p, err := b.node.Partition("t", row.Partition)
 					testkit.Check(t, err)
-					if _, end, _ := p.Offsets(); end != 0 {
-						t.Errorf("partition %d has %d records", row.Partition, end)
-					}
+					_, highWatermark, _ := p.Offsets()
+					expect.Equal(t, fmt.Sprintf("high watermark of partition %d", row.Partition), highWatermark, 0)
 				}
 			})
 		})
@@ -139,15 +135,10 @@ func TestTxnOffsetCommit_TXN_20_the_last_transactions_marker_arrives_during_veri
 				req.TransactionalID, req.Group, req.ProducerID, req.ProducerEpoch = "tx", "g", 7, 1
 				req.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: "t",
 					Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{kmsg.NewTxnOffsetCommitRequestTopicPartition()}}}
-				want := int16(0)
-				if c.refused {
-					want = kerr.NotEnoughReplicas.Code
-				}
+
 				row := do[*kmsg.TxnOffsetCommitResponse](b.client, 5, req).Topics[0].Partitions[0]
-				wantCode(t, "the next transaction's offsets", row.ErrorCode, want)
-				if coordinator.queries != c.queries {
-					t.Errorf("%d queries, want %d", coordinator.queries, c.queries)
-				}
+				expect.ErrorCode(t, "TxnOffsetCommit", row.ErrorCode, c.want)
+				expect.Equal(t, "requests to the coordinator", coordinator.queries, c.queries)
 			})
 		})
 	}

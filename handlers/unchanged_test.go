@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -60,18 +61,13 @@ func TestAdmin_what_changes_nothing_leaves_no_trace(t *testing.T) {
 		{"where a partition is", 0, reassign},
 		{"a feature", 1, features},
 	} {
-		answer := func() string { return string(ask[kmsg.Response](b, c.version, c.req).AppendTo(nil)) }
-		first := answer()
+		response := func() []byte { return ask[kmsg.Response](b, c.version, c.req).AppendTo(nil) }
+		first := response()
 		index := b.node.Image().Index
 		log.Reset()
-		if again := answer(); again != first {
-			t.Errorf("%s: the answer was % x, then % x", c.what, first, again)
-		}
-		if now := b.node.Image().Index; now != index {
-			t.Errorf("%s: %d entries in the metadata", c.what, now-index)
-		}
-		if log.Len() > 0 {
-			t.Errorf("%s: logged %s", c.what, log.String())
-		}
+
+		expect.Equal(t, c.what+": response to the repeated request", response(), first)
+		expect.Equal(t, c.what+": metadata index after the repeated request", b.node.Image().Index, index)
+		expect.Equal(t, c.what+": log of the repeated request", log.String(), "")
 	}
 }
