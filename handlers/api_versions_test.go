@@ -93,7 +93,7 @@ func TestApiVersions_AV_01_an_unknown_version_gets_the_supported_versions(t *tes
 	})
 }
 
-func TestApiVersions_AV_07_names_of_software(t *testing.T) {
+func TestApiVersions_AV_07_invalid_software_names_and_versions_are_rejected(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		bad := kerr.InvalidRequest
 		for name, code := range map[string]*kerr.Error{
@@ -118,7 +118,7 @@ func TestApiVersions_AV_07_names_of_software(t *testing.T) {
 	})
 }
 
-func TestApiVersions_AV_08_AV_09_AV_10_AV_18_features(t *testing.T) {
+func TestApiVersions_AV_08_AV_09_AV_10_AV_18_lists_supported_and_finalized_features(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		for v := int16(3); v <= 5; v++ {
 			resp := do[*kmsg.ApiVersionsResponse](b.client, v, apiVersionsOf("test", "1"))
@@ -163,7 +163,7 @@ func TestApiVersions_AV_08_AV_09_AV_10_AV_18_features(t *testing.T) {
 	})
 }
 
-func TestApiVersions_AV_16_who_the_client_thinks_it_talks_to(t *testing.T) {
+func TestApiVersions_AV_16_a_client_that_expects_another_cluster_or_node_is_rejected(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		ours, other := b.node.Image().ClusterID, "another-cluster-entirely"
 		for _, c := range []struct {

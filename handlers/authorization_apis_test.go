@@ -26,7 +26,7 @@ var authorizationErrors = []int16{kerr.TopicAuthorizationFailed.Code, kerr.Group
 
 // Without any permissions, every version of every API returns authorization errors or an empty list. The broker has no
 // coordinators, so the test fails if a handler calls one before it has checked the ACLs.
-func TestAPIs_ACL_06_nothing_is_done_without_a_right(t *testing.T) {
+func TestAPIs_ACL_06_nothing_is_done_without_a_permission(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
 	b.create(1, "t")

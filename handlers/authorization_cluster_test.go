@@ -31,7 +31,7 @@ const (
 	clusterRefusal = "31 Cluster authorization failed."
 )
 
-func TestDescribeConfigs_ACL_06_CFGAPI_04(t *testing.T) {
+func TestDescribeConfigs_ACL_06_CFGAPI_04_each_resource_needs_its_permission(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
 	b.create(1, "t")
@@ -73,7 +73,7 @@ func TestDescribeConfigs_ACL_06_CFGAPI_04(t *testing.T) {
 	expect.Equal(t, "a broker without a permission on the cluster", got[5], `BROKER "1": `+clusterRefusal)
 }
 
-func TestAlterConfigs_ACL_06_CFGAPI_11(t *testing.T) {
+func TestAlterConfigs_ACL_06_CFGAPI_11_each_resource_needs_its_permission(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
 	b.create(1, "t")
@@ -130,7 +130,7 @@ func TestAlterConfigs_ACL_06_CFGAPI_11(t *testing.T) {
 	}
 }
 
-func TestAdmin_ACL_06_what_needs_a_right_on_the_cluster(t *testing.T) {
+func TestAdmin_ACL_06_elections_reassignments_and_log_directories_need_a_permission_on_the_cluster(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
 	b.create(2, "t")

@@ -77,7 +77,7 @@ func TestAuthorization_ACL_06_classic_members_need_to_read_their_group(t *testin
 	})
 }
 
-func TestAuthorization_ACL_09_committed_offsets(t *testing.T) {
+func TestAuthorization_ACL_09_committed_offsets_need_permissions_on_the_group_and_each_topic(t *testing.T) {
 	guarded(t, func(t *testing.T, b *dataBroker, _ *accepting, open, hidden [16]byte) {
 		commit := func() kmsg.Request {
 			r := kmsg.NewPtrOffsetCommitRequest()
@@ -132,7 +132,7 @@ func TestAuthorization_ACL_09_committed_offsets(t *testing.T) {
 	})
 }
 
-func TestAuthorization_ACL_06_lists_and_descriptions_of_groups(t *testing.T) {
+func TestAuthorization_ACL_06_groups_are_listed_described_and_deleted_only_with_a_permission(t *testing.T) {
 	guarded(t, func(t *testing.T, b *dataBroker, _ *accepting, _, _ [16]byte) {
 		describe := func() kmsg.Request {
 			r := kmsg.NewPtrDescribeGroupsRequest()

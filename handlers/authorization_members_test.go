@@ -78,7 +78,7 @@ func application(topics ...string) func() kmsg.Request {
 }
 
 // No topic is created unless the application is authorized to create all missing ones.
-func TestAuthorization_ACL_08_internal_topics_of_applications(t *testing.T) {
+func TestAuthorization_ACL_08_streams_applications_need_a_permission_to_create_internal_topics(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.h.StreamsGroups = &missingTopicsGroup{missing: []metadata.NewTopic{
 			{Name: "app-a", Partitions: 1, ReplicationFactor: -1},
@@ -105,7 +105,7 @@ func TestAuthorization_ACL_08_internal_topics_of_applications(t *testing.T) {
 	})
 }
 
-func TestAuthorization_ACL_06_offsets_of_share_groups(t *testing.T) {
+func TestAuthorization_ACL_06_offsets_of_share_groups_need_permissions_on_the_group_and_each_topic(t *testing.T) {
 	guarded(t, func(t *testing.T, b *dataBroker, _ *accepting, _, _ [16]byte) {
 		describe := func(topics ...string) func() kmsg.Request {
 			return func() kmsg.Request {
@@ -148,7 +148,7 @@ func TestAuthorization_ACL_06_offsets_of_share_groups(t *testing.T) {
 	})
 }
 
-func TestAuthorization_ACL_06_records_of_share_groups(t *testing.T) {
+func TestAuthorization_ACL_06_share_consumers_need_to_read_their_group_and_topic(t *testing.T) {
 	sharing(t, func(t *testing.T, b *shareBroker) {
 		b.fill("t", 0, 1, 1, 1)
 		b.h.Authorizer = allow("describe group g", "read topic t")

@@ -61,7 +61,7 @@ func TestProduce_ACL_06_unauthorized_topics_do_not_affect_others(t *testing.T) {
 	})
 }
 
-func TestProduce_ACL_06_PROD_30_internal_topics_need_a_right_of_the_admin_client_too(t *testing.T) {
+func TestProduce_ACL_06_PROD_30_the_admin_client_needs_a_permission_for_internal_topics_too(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("__consumer_offsets", 1)
 		may := allow()
@@ -78,7 +78,7 @@ func TestProduce_ACL_06_PROD_30_internal_topics_need_a_right_of_the_admin_client
 	})
 }
 
-func TestProduce_ACL_06_TXN_18_transactions_need_their_id(t *testing.T) {
+func TestProduce_ACL_06_TXN_18_transactions_need_a_permission_on_their_ID(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.create("other", 1)
@@ -211,7 +211,7 @@ func TestFetch_ACL_10_sessions_and_waits_obey_changes_immediately(t *testing.T) 
 	})
 }
 
-func TestFetch_ACL_06_FETCH_31_followers_need_a_right_on_the_cluster(t *testing.T) {
+func TestFetch_ACL_06_FETCH_31_followers_need_a_permission_on_the_cluster(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		b.fill("t", 0, 10)
@@ -238,7 +238,7 @@ func TestFetch_ACL_06_FETCH_31_followers_need_a_right_on_the_cluster(t *testing.
 	})
 }
 
-func TestOffsets_ACL_06_unauthorized_topics(t *testing.T) {
+func TestOffsets_ACL_06_are_returned_only_for_authorized_topics(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("mine", 1)
 		b.create("other", 1)

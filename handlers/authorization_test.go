@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestAuthorization(t *testing.T) {
+func TestAuthorization_the_test_authorizer_grants_its_rules_and_what_they_imply(t *testing.T) {
 	t.Parallel()
 	a := allow("read topic orders", "alter_configs topic pay*", "all cluster")
 	for _, c := range []struct {

@@ -31,7 +31,7 @@ func metadataRows(resp *kmsg.MetadataResponse) (rows []string) {
 	return rows
 }
 
-func TestMetadata_META_19_ACL_06_what_stays_hidden(t *testing.T) {
+func TestMetadata_META_19_ACL_06_unauthorized_topics_stay_hidden(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
 	b.create(2, "mine", "other")
@@ -71,7 +71,7 @@ func TestMetadata_META_19_ACL_06_what_stays_hidden(t *testing.T) {
 	})
 }
 
-func TestMetadata_META_06_ACL_08_creation_on_first_use_needs_a_right(t *testing.T) {
+func TestMetadata_META_06_ACL_08_auto_creation_needs_a_permission(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t, "auto.create.topics.enable", "true", "offsets.topic.num.partitions", "3",
 		"offsets.topic.replication.factor", "1")
@@ -109,7 +109,7 @@ func TestMetadata_META_06_ACL_08_creation_on_first_use_needs_a_right(t *testing.
 	expect.ErrorIs(t, "creation of a coordinator's topic", err, nil)
 }
 
-func TestMetadata_META_17_21_ACL_06_authorized_operations_of_the_cluster(t *testing.T) {
+func TestMetadata_META_17_21_ACL_06_authorized_operations_of_the_cluster_follow_the_ACLs(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
 	may := allow("create cluster")
@@ -169,7 +169,7 @@ func TestDescribeTopicPartitions_META_23_ACL_06_unauthorized_topics_are_on_every
 		[]string{"a: 0, 2 partitions, operations 256", "next: e-0"})
 }
 
-func TestCreateTopics_ACL_08_META_31(t *testing.T) {
+func TestCreateTopics_ACL_08_META_31_needs_a_permission_on_the_topic_or_the_cluster(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
 	b.create(1, "old")
@@ -222,7 +222,7 @@ func TestCreateTopics_ACL_08_META_31(t *testing.T) {
 	})
 }
 
-func TestDeleteTopics_ACL_08_META_33(t *testing.T) {
+func TestDeleteTopics_ACL_08_META_33_needs_a_permission_on_the_topic_or_the_cluster(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
 	b.create(1, "mine", "seen", "hidden", "seen-id", "hidden-id", "mine-id")
@@ -276,7 +276,7 @@ func TestDeleteTopics_ACL_08_META_33(t *testing.T) {
 		[]string{"hidden, id false: 0 null", "none, id false" + missing})
 }
 
-func TestCreatePartitions_ACL_06_META_35(t *testing.T) {
+func TestCreatePartitions_ACL_06_META_35_needs_a_permission_on_the_topic(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
 	b.create(1, "mine", "other")
@@ -308,7 +308,7 @@ func TestCreatePartitions_ACL_06_META_35(t *testing.T) {
 		[]string{"other: 7 null", "mine: 7 null"})
 }
 
-func TestDeleteRecords_ACL_06(t *testing.T) {
+func TestDeleteRecords_ACL_06_needs_a_permission_on_the_topic(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
 	b.create(1, "mine", "other")
@@ -334,7 +334,7 @@ func TestDeleteRecords_ACL_06(t *testing.T) {
 	expect.Equal(t, "log start offset of the denied topic", logStart(t, b.node, "other", 0), 0)
 }
 
-func TestDescribeProducers_ACL_06_ADM_08(t *testing.T) {
+func TestDescribeProducers_ACL_06_ADM_08_needs_a_permission_on_the_topic(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
 	b.create(1, "mine", "other")

@@ -39,7 +39,7 @@ func (acceptingMarkers) WriteMarker(_ storage.TopicPartition, _ coord.Marker, do
 	done(nil)
 }
 
-func TestAuthorization_ACL_07_producer_ids(t *testing.T) {
+func TestAuthorization_ACL_07_a_producer_ID_needs_a_write_permission(t *testing.T) {
 	guarded(t, func(t *testing.T, b *dataBroker, _ *accepting, _, _ [16]byte) {
 		b.h.Transactions = acceptingTransactions{}
 		idempotent := func() kmsg.Request { return kmsg.NewPtrInitProducerIDRequest() }
@@ -67,7 +67,7 @@ func TestAuthorization_ACL_07_producer_ids(t *testing.T) {
 	})
 }
 
-func TestAuthorization_ACL_06_transactions(t *testing.T) {
+func TestAuthorization_ACL_06_transactions_need_permissions_on_their_ID_group_and_topics(t *testing.T) {
 	guarded(t, func(t *testing.T, b *dataBroker, _ *accepting, open, hidden [16]byte) {
 		b.h.Transactions, b.h.Admission, b.h.Markers = acceptingTransactions{}, acceptingTransactions{}, acceptingMarkers{}
 		b.create(offsetsTopic, 1)
@@ -152,7 +152,7 @@ func TestAuthorization_ACL_06_transactions(t *testing.T) {
 
 // A client that isn't authorized to describe a group or transactional ID can't find its coordinator, and doesn't
 // trigger the creation of the internal topic.
-func TestAuthorization_ACL_06_coordinators(t *testing.T) {
+func TestAuthorization_ACL_06_FindCoordinator_needs_a_permission_on_the_key(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		find := func(kind int8, key string) func() kmsg.Request {
 			return func() kmsg.Request {

@@ -60,7 +60,7 @@ func quorumRowsOf(topic string, partitions ...int32) kmsg.DescribeQuorumRequestT
 	return row
 }
 
-func TestDescribeQuorum_ADM_06_the_metadata_log_and_nothing_else(t *testing.T) {
+func TestDescribeQuorum_ADM_06_describes_only_the_metadata_log(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	for v := int16(0); v <= 2; v++ {
@@ -114,7 +114,7 @@ func TestDescribeQuorum_ADM_06_the_metadata_log_and_nothing_else(t *testing.T) {
 	}
 }
 
-func TestUnregisterBroker_ADM_07(t *testing.T) {
+func TestUnregisterBroker_ADM_07_removes_a_registered_broker_and_its_leadership(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	unregister := func(id int32) *kmsg.UnregisterBrokerResponse {
@@ -333,7 +333,7 @@ func TestMetadata_META_11_names_the_new_leader_after_NOT_LEADER(t *testing.T) {
 	}
 }
 
-func TestMetadata_META_20_v13_has_an_error_for_the_whole(t *testing.T) {
+func TestMetadata_META_20_an_unknown_topic_is_no_error_of_the_whole_request(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	md := ask[*kmsg.MetadataResponse](b, 13, metadataOf("t", "missing"))

@@ -66,7 +66,7 @@ func (b *adminBroker) describe(kind int8, name string, keys ...string) map[strin
 	return all
 }
 
-func TestDescribeConfigs_CFGAPI_01_requested_keys(t *testing.T) {
+func TestDescribeConfigs_CFGAPI_01_returns_the_requested_keys_or_all(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	for _, keys := range [][]string{nil, {}} {
@@ -83,7 +83,7 @@ func TestDescribeConfigs_CFGAPI_01_requested_keys(t *testing.T) {
 	expect.Equal(t, "configs for a known and an unknown key", slices.Collect(maps.Keys(got)), []string{"retention.ms"})
 }
 
-func TestDescribeConfigs_CFGAPI_02_03_14_layers_and_synonyms(t *testing.T) {
+func TestDescribeConfigs_CFGAPI_02_03_14_the_most_specific_source_applies_and_others_are_synonyms(t *testing.T) {
 	b := startAdmin(t, "log.retention.hours", "2", "message.max.bytes", "1500000")
 	b.create(1, "t")
 	want := func(level, key, shown string) {
@@ -122,7 +122,7 @@ func TestDescribeConfigs_CFGAPI_02_03_14_layers_and_synonyms(t *testing.T) {
 	}
 }
 
-func TestDescribeConfigs_CFGAPI_04_05_resources_stand_by_themselves(t *testing.T) {
+func TestDescribeConfigs_CFGAPI_04_05_resources_fail_independently_unless_a_type_is_unknown(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	cases := []struct {
@@ -164,7 +164,7 @@ func TestDescribeConfigs_CFGAPI_04_05_resources_stand_by_themselves(t *testing.T
 	}
 }
 
-func TestDescribeConfigs_CFGAPI_06_07_brokers(t *testing.T) {
+func TestDescribeConfigs_CFGAPI_06_07_broker_configs_are_documented_and_secrets_are_hidden(t *testing.T) {
 	b := startAdmin(t, "ssl.keystore.password", "secret", "num.partitions", "3")
 	req := describeRequest(metadata.ResourceBroker, "1")
 	req.IncludeDocumentation = true
@@ -208,7 +208,7 @@ func TestDescribeConfigs_CFGAPI_06_07_brokers(t *testing.T) {
 	})
 }
 
-func TestDescribeConfigs_CFGAPI_05_CFGT_05_cluster_defaults(t *testing.T) {
+func TestDescribeConfigs_CFGAPI_05_CFGT_05_cluster_defaults_list_only_what_is_set_for_the_cluster(t *testing.T) {
 	b := startAdmin(t)
 	want := map[string]string{"min.insync.replicas": "1 from 3; min.insync.replicas=1 3"}
 	expect.Equal(t, "initial cluster defaults", b.describe(metadata.ResourceBroker, ""), want)
@@ -219,7 +219,7 @@ func TestDescribeConfigs_CFGAPI_05_CFGT_05_cluster_defaults(t *testing.T) {
 	expect.Equal(t, "cluster defaults after the changes", b.describe(metadata.ResourceBroker, ""), want)
 }
 
-func TestDescribeConfigs_CFGAPI_17_18_CFGG_01_groups_and_client_metrics(t *testing.T) {
+func TestDescribeConfigs_CFGAPI_17_18_CFGG_01_groups_and_client_metrics_have_defaults_and_own_values(t *testing.T) {
 	b := startAdmin(t)
 	unset := b.describe(metadata.ResourceGroup, "g")
 	expect.Equal(t, "configs of a group", len(unset), len(config.Keys(config.Group)))
@@ -244,7 +244,7 @@ func TestDescribeConfigs_CFGAPI_17_18_CFGG_01_groups_and_client_metrics(t *testi
 		})
 }
 
-func TestAlterConfigs_CFGAPI_08_10_11_13_both_forms(t *testing.T) {
+func TestAlterConfigs_CFGAPI_08_10_11_13_only_valid_changes_apply_and_the_legacy_API_replaces_all(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	b.set(metadata.ResourceTopic, "t", "retention.ms", "1000")
@@ -306,7 +306,7 @@ func TestAlterConfigs_CFGAPI_11_rows_keep_the_order_of_the_request(t *testing.T)
 		[]int16{kerr.InvalidRequest.Code, kerr.UnknownTopicOrPartition.Code, kerr.InvalidRequest.Code, 0})
 }
 
-func TestAlterConfigs_CFGAPI_19_loggers(t *testing.T) {
+func TestAlterConfigs_CFGAPI_19_log_levels_are_validated_and_inherited_from_the_root_logger(t *testing.T) {
 	b := startAdmin(t)
 	for _, c := range []struct {
 		node, logger, level string
@@ -389,7 +389,7 @@ func TestAlterConfigs_CFGAPI_19_loggers_are_altered_incrementally_only(t *testin
 	expect.Equal(t, "level of the root logger", b.describe(metadata.ResourceBrokerLogger, "1")["root"], "INFO from 6")
 }
 
-func TestListConfigResources_CFGAPI_20(t *testing.T) {
+func TestListConfigResources_CFGAPI_20_lists_the_resources_of_the_requested_types(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	b.set(metadata.ResourceGroup, "g", "consumer.session.timeout.ms", "50000")

@@ -14,7 +14,7 @@ import (
 
 // Clients act on the error code: a fenced producer stops, and a client that reached the wrong broker refreshes its
 // metadata. Each error from the lower layers therefore needs its own code, even if it is wrapped.
-func TestErrors_TXN_23_PROD_27_what_the_layers_below_say_has_its_code(t *testing.T) {
+func TestErrors_TXN_23_PROD_27_errors_of_lower_layers_have_their_own_codes(t *testing.T) {
 	h := &Handlers{}
 	for _, c := range []struct {
 		err  error

@@ -109,7 +109,7 @@ func TestFetch_FETCH_24_25_fenced_and_moved_name_the_leader_from_v16_on(t *testi
 	})
 }
 
-func TestFetch_FETCH_23_META_14_topic_ids(t *testing.T) {
+func TestFetch_FETCH_23_META_14_only_the_ID_of_an_existing_topic_is_served(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		old := b.create("t", 1)
 		b.delete("t")
@@ -136,7 +136,7 @@ func TestFetch_FETCH_23_META_14_topic_ids(t *testing.T) {
 	})
 }
 
-func TestFetch_FETCH_29_diverging_epoch(t *testing.T) {
+func TestFetch_FETCH_29_a_diverging_epoch_is_reported_immediately_and_without_records(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fill("t", 0, 10, 10)
@@ -158,7 +158,7 @@ func TestFetch_FETCH_29_diverging_epoch(t *testing.T) {
 	})
 }
 
-func TestFetch_FETCH_31_a_client_with_a_replica_id(t *testing.T) {
+func TestFetch_FETCH_31_a_client_with_a_replica_ID_is_rejected(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		b.fill("t", 0, 10)
@@ -174,7 +174,7 @@ func TestFetch_FETCH_31_a_client_with_a_replica_id(t *testing.T) {
 	})
 }
 
-func TestFetch_storage_errors_by_version(t *testing.T) {
+func TestFetch_a_storage_error_is_NOT_LEADER_OR_FOLLOWER_before_v6(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fails("t", 0, fmt.Errorf("read: %w", storage.ErrStorage))

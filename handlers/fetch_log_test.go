@@ -44,7 +44,7 @@ func TestFetch_FETCH_03_05_06_no_limit_makes_a_reader_miss_a_batch_at_the_end_of
 	}
 }
 
-func TestFetch_FETCH_13_between_the_high_watermark_and_the_end(t *testing.T) {
+func TestFetch_FETCH_13_offsets_from_the_high_watermark_to_the_log_end_are_empty_but_in_range(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		b.fill("t", 0, 1, 1, 1)
@@ -67,7 +67,7 @@ func TestFetch_FETCH_13_between_the_high_watermark_and_the_end(t *testing.T) {
 	})
 }
 
-func TestFetch_FETCH_16_17_18_19_20_21_transactions_in_every_version(t *testing.T) {
+func TestFetch_FETCH_16_17_18_19_20_21_read_committed_ends_at_the_last_stable_offset_in_every_version(t *testing.T) {
 	transactional := func(sequence int32) []byte {
 		return batch.NewBuilder().SetProducer(7, 0, sequence).SetTransactional().Append(now(), nil, []byte("t")).Build()
 	}
@@ -129,7 +129,7 @@ func TestFetch_FETCH_16_17_18_19_20_21_transactions_in_every_version(t *testing.
 	}
 }
 
-func TestFetch_FETCH_24_25_real_leader_epochs_in_every_version(t *testing.T) {
+func TestFetch_FETCH_24_25_leader_epochs_are_checked_and_the_leader_is_named_in_every_version(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		b.fill("t", 0, 1)
@@ -191,7 +191,7 @@ func TestFetch_FETCH_24_25_real_leader_epochs_in_every_version(t *testing.T) {
 	})
 }
 
-func TestFetch_FETCH_29_histories_that_differ(t *testing.T) {
+func TestFetch_FETCH_29_the_diverging_epoch_is_where_the_logs_differ(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		b.fill("t", 0, 1, 1)

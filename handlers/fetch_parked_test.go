@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestFetch_FETCH_08_thousands_that_wait_cost_no_goroutines(t *testing.T) {
+func TestFetch_FETCH_08_thousands_of_parked_fetches_use_no_goroutines(t *testing.T) {
 	const conns, each = 20, 250
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
@@ -90,7 +90,7 @@ func (m hookedPartition) Watch(w replica.Watcher) {
 }
 
 // An event that occurs while a fetch is being parked or polled must end the wait, just as if it had occurred later.
-func TestFetch_FETCH_08_nothing_that_comes_in_between_is_missed(t *testing.T) {
+func TestFetch_FETCH_08_an_event_during_parking_or_a_poll_is_not_missed(t *testing.T) {
 	for name, meddle := range map[string]func(b *dataBroker, m *hookedPartition){
 		"before it watches": func(b *dataBroker, m *hookedPartition) {
 			m.beforeWatch = func(replica.Watcher) { b.fill("t", 0, 100) }
@@ -223,7 +223,7 @@ func TestFetch_FETCH_08_09_readers_that_follow_writers_see_everything_once(t *te
 
 // New data arrives, max_wait expires, the connection closes and the broker stops, all at the same moment. Each fetch
 // must get at most one response, stop watching its partitions, and release its records.
-func TestFetch_CONN_19_20_concurrent_completions_of_a_parked_request(t *testing.T) {
+func TestFetch_CONN_19_20_concurrent_completions_end_a_parked_fetch_once(t *testing.T) {
 	for round := range 20 {
 		bubble(t, func(t *testing.T, b *dataBroker) {
 			ctx, stop := context.WithCancel(b.h.Context)
@@ -375,7 +375,7 @@ func TestFetch_FETCH_09_unreadable_records_do_not_complete_a_parked_fetch(t *tes
 
 // Bytes that arrive during a poll count towards the next poll. The fetch needs three batches, and the first one arrives
 // in the middle of a poll.
-func TestFetch_FETCH_08_what_comes_during_a_look_is_counted(t *testing.T) {
+func TestFetch_FETCH_08_bytes_that_arrive_during_a_poll_are_counted(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fill("t", 0, 1) // the first record of a segment wakes every fetch, so append it now

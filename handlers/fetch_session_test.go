@@ -67,7 +67,7 @@ func (b *dataBroker) sessions() int {
 	return len(b.h.fetches.sessions)
 }
 
-func TestFetchSession_SESS_01_02_03_session_creation_and_closing(t *testing.T) {
+func TestFetchSession_SESS_01_02_03_epoch_0_creates_a_session_and_the_final_epoch_closes_it(t *testing.T) {
 	for v := int16(7); v <= fetchMax; v++ {
 		bubble(t, func(t *testing.T, b *dataBroker) {
 			id := b.create("t", 1)
@@ -145,7 +145,7 @@ func TestFetchSession_SESS_04_08_responses_contain_only_changes(t *testing.T) {
 	}
 }
 
-func TestFetchSession_SESS_05_SESS_07_epochs(t *testing.T) {
+func TestFetchSession_SESS_05_SESS_07_only_the_next_epoch_of_a_known_session_is_accepted(t *testing.T) {
 	for _, v := range []int16{7, 12, 13, 18} {
 		bubble(t, func(t *testing.T, b *dataBroker) {
 			topic := byID(fetchTopicOf("t", 0, 0), b.create("t", 1))
@@ -222,7 +222,7 @@ func TestFetchSession_FETCH_29_a_diverging_epoch_is_reported_until_the_client_tr
 	})
 }
 
-func TestFetchSession_SESS_04_10_forgotten_partitions(t *testing.T) {
+func TestFetchSession_SESS_04_10_forgotten_partitions_are_removed_and_an_empty_session_is_closed(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 3)
 		for p := range int32(3) {
@@ -240,7 +240,7 @@ func TestFetchSession_SESS_04_10_forgotten_partitions(t *testing.T) {
 	})
 }
 
-func TestFetchSession_without_partitions_at_first(t *testing.T) {
+func TestFetchSession_can_start_without_partitions(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) { // Kafka also creates a session without partitions
 		b.create("t", 1)
 		b.fill("t", 0, 10)
@@ -253,7 +253,7 @@ func TestFetchSession_without_partitions_at_first(t *testing.T) {
 	})
 }
 
-func TestFetchSession_SESS_11_slots_and_who_gives_way(t *testing.T) {
+func TestFetchSession_SESS_11_only_idle_or_smaller_old_sessions_are_evicted(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 4)
 		small, large := fetchTopicOf("t", 0, 0, 1, 0), fetchTopicOf("t", 0, 0, 1, 0, 2, 0)
@@ -334,7 +334,7 @@ func TestFetchSession_memory_is_bounded(t *testing.T) {
 	})
 }
 
-func TestFetchSession_SESS_13_the_epoch_is_looked_at_again_when_the_wait_is_over(t *testing.T) {
+func TestFetchSession_SESS_13_the_epoch_is_checked_again_after_the_wait(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		id := b.client.opened(12, fetchTopicOf("t", 0, 0))
@@ -390,7 +390,7 @@ func TestFetchSession_FETCH_35_partitions_with_records_go_to_the_end(t *testing.
 	})
 }
 
-func TestFetchSession_FETCH_23_topics_that_go_and_come_again(t *testing.T) {
+func TestFetchSession_FETCH_23_deleted_and_recreated_topics_are_reported(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		row := func(version int16, req *kmsg.FetchRequest) int16 {

@@ -55,7 +55,7 @@ func wantTopic(t testing.TB, what string, version int16, gotName string, gotID [
 	}
 }
 
-func TestFetch_FETCH_04_15_17_18_26_27_33_34_in_every_version(t *testing.T) {
+func TestFetch_FETCH_04_15_17_18_26_27_33_34_every_version_returns_whole_batches_as_they_were_sent(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		first, second := values([]byte("a"), []byte("b"), []byte("c")), values([]byte("d"))
@@ -98,7 +98,7 @@ func TestFetch_FETCH_04_15_17_18_26_27_33_34_in_every_version(t *testing.T) {
 	})
 }
 
-func TestFetch_FETCH_01_02_12_limits(t *testing.T) {
+func TestFetch_FETCH_01_02_12_byte_limits_apply_except_to_the_first_batch(t *testing.T) {
 	size := func(n int) int32 { return int32(len(values(make([]byte, n)))) }
 	one := size(1000)
 	for name, c := range map[string]struct {
@@ -149,7 +149,7 @@ func TestFetch_FETCH_01_02_12_limits(t *testing.T) {
 	})
 }
 
-func TestFetch_FETCH_16_isolation(t *testing.T) {
+func TestFetch_FETCH_16_the_isolation_level_decides_whether_open_transactions_are_returned(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fill("t", 0, 10)
@@ -228,7 +228,7 @@ func TestFetch_FETCH_35_CONN_15_rows_come_in_the_order_of_the_request_and_one_fo
 
 // Long polls.
 
-func TestFetch_FETCH_07_fetches_that_complete_immediately(t *testing.T) {
+func TestFetch_FETCH_07_a_fetch_waits_only_if_more_records_could_help(t *testing.T) {
 	const long = 5000
 	for name, c := range map[string]struct {
 		req   func(b *dataBroker) *kmsg.FetchRequest
@@ -353,7 +353,7 @@ func (c counted) Read(r replica.ReadRequest) (replica.ReadResult, error) {
 	return c.Partition.Read(r)
 }
 
-func TestFetch_FETCH_32_META_34_other_events_that_complete_a_long_poll(t *testing.T) {
+func TestFetch_FETCH_32_META_34_deleting_the_topic_or_its_records_completes_a_parked_fetch(t *testing.T) {
 	for name, c := range map[string]struct {
 		happens func(b *dataBroker)
 		code    *kerr.Error
@@ -412,7 +412,7 @@ func TestFetch_FETCH_21_the_end_of_a_transaction_wakes_read_committed(t *testing
 	})
 }
 
-func TestFetch_CONN_08_10_19_20_a_parked_fetch_and_its_connection(t *testing.T) {
+func TestFetch_CONN_08_10_19_20_a_parked_fetch_ends_with_a_disconnect_a_pipelined_produce_or_a_shutdown(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		held := &atomic.Int32{}
@@ -454,7 +454,7 @@ func (w watched) Watch(x replica.Watcher)   { w.n.Add(1); w.Partition.Watch(x) }
 func (w watched) Unwatch(x replica.Watcher) { w.n.Add(-1); w.Partition.Unwatch(x) }
 
 // The records of a read must be released exactly once, however the fetch ends.
-func TestFetch_gives_back_what_it_read(t *testing.T) {
+func TestFetch_releases_its_records_exactly_once(t *testing.T) {
 	for name, fetch := range map[string]func(b *dataBroker, c *client){
 		"completed immediately": func(_ *dataBroker, c *client) {
 			do[*kmsg.FetchResponse](c, 12, fetchOf(0, fetchTopicOf("t", 0, 0)))
@@ -544,7 +544,7 @@ func (r releases) Read(req replica.ReadRequest) (replica.ReadResult, error) {
 }
 
 // If a connection closes just before a fetch is parked on it, nothing may get stuck.
-func TestFetch_CONN_19_20_parked_on_a_connection_that_has_ended(t *testing.T) {
+func TestFetch_CONN_19_20_a_fetch_that_is_parked_on_a_closed_connection_stops_watching(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		server := wire.New(wire.Config{APIs: WireAPIs(), Handle: b.h.Handle, Limits: wire.DefaultLimits()})

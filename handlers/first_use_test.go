@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestQuotas_QUOTA_09_topics_created_on_first_use(t *testing.T) {
+func TestQuotas_QUOTA_09_auto_creation_counts_towards_the_mutation_quota(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.limit(metadata.ControllerMutationRate, 1, "client-id", "app")
 		use := func(client, topic string) int16 {

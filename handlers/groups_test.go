@@ -23,7 +23,7 @@ func TestGroupCaller_addresses_are_written_as_in_Java(t *testing.T) {
 	}
 }
 
-func TestFindCoordinator_keys_of_share_groups(t *testing.T) {
+func TestFindCoordinator_a_share_key_has_a_group_a_topic_ID_and_a_partition(t *testing.T) {
 	const id = "p6d2k39WTdanNPIes1m_IA"
 	for key, want := range map[string]bool{
 		"g:" + id + ":0": true, "a:b:" + id + ":12": true,

@@ -45,7 +45,7 @@ func TestInitProducerID_IDEM_01_02_every_version_gives_a_fresh_id(t *testing.T) 
 	})
 }
 
-func TestInitProducerID_TXN_38_rejected_requests(t *testing.T) {
+func TestInitProducerID_TXN_38_invalid_requests_are_rejected_without_a_producer_ID(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id, empty := "tx", ""
 		for _, c := range []struct {

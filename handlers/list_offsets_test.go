@@ -71,7 +71,7 @@ func wantOffset(c *client, v int16, what string, row kmsg.ListOffsetsResponseTop
 	expect.Equal(c.t, what+": leader epoch", row.LeaderEpoch, epoch)
 }
 
-func TestListOffsets_LOFF_01_02_03_04_05_06_07_10_every_version(t *testing.T) {
+func TestListOffsets_LOFF_01_02_03_04_05_06_07_10_every_version_resolves_the_timestamps_that_it_knows(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.create("empty", 1)
@@ -124,7 +124,7 @@ func TestListOffsets_LOFF_01_02_03_04_05_06_07_10_every_version(t *testing.T) {
 	})
 }
 
-func TestListOffsets_LOFF_02_04_05_isolation(t *testing.T) {
+func TestListOffsets_LOFF_02_04_05_returns_only_offsets_that_the_isolation_level_may_read(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.create("held", 1)
@@ -183,7 +183,7 @@ func TestListOffsets_LOFF_02_04_05_isolation(t *testing.T) {
 	})
 }
 
-func TestListOffsets_LOFF_08_what_is_named_twice_has_one_row(t *testing.T) {
+func TestListOffsets_LOFF_08_a_partition_that_is_listed_twice_has_one_entry(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 2)
 		for v := int16(listOffsetsMin); v <= listOffsetsMax; v++ {
@@ -202,7 +202,7 @@ func TestListOffsets_LOFF_08_what_is_named_twice_has_one_row(t *testing.T) {
 	})
 }
 
-func TestListOffsets_LOFF_09_10_which_replicas_respond(t *testing.T) {
+func TestListOffsets_LOFF_09_10_only_the_current_leader_responds_except_to_debugging_consumers(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		t0 := now()
@@ -281,7 +281,7 @@ type notServing struct {
 func (p notServing) Serving() error { return p.err }
 
 // The timeout applies only to lookups in tiered storage. There are none here, so any timeout is long enough.
-func TestListOffsets_LOFF_12_no_time_is_too_short(t *testing.T) {
+func TestListOffsets_LOFF_12_local_lookups_succeed_with_any_timeout(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.fill("t", 0, 1, 1)

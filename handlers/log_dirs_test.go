@@ -30,7 +30,7 @@ func (m *moving) MoveReplica(topic string, partition int32, dir string) error {
 	return m.errs[partition]
 }
 
-func TestAlterReplicaLogDirs_ADM_01_codes(t *testing.T) {
+func TestAlterReplicaLogDirs_ADM_01_each_error_of_a_move_has_its_code(t *testing.T) {
 	b := startAdmin(t)
 	m := &moving{}
 	b.h.Replicas = m
@@ -67,7 +67,7 @@ func TestAlterReplicaLogDirs_ADM_01_codes(t *testing.T) {
 	}
 }
 
-func TestDescribeLogDirs_ADM_01_ADM_02_LOG_16_several(t *testing.T) {
+func TestDescribeLogDirs_ADM_01_ADM_02_LOG_16_shows_future_replicas_and_cordoned_and_failed_directories(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	b.h.LogDirs = func() []LogDir {
@@ -113,7 +113,7 @@ func TestDescribeLogDirs_ADM_01_ADM_02_LOG_16_several(t *testing.T) {
 	}
 }
 
-func TestMetadata_META_16_LOG_16_offline_replicas(t *testing.T) {
+func TestMetadata_META_16_LOG_16_replicas_in_a_failed_directory_are_offline(t *testing.T) {
 	b := startAdmin(t)
 	b.create(2, "t")
 	failed := metadata.DirectoryFailed{BrokerID: 1, BrokerEpoch: b.node.Image().Broker(1).Epoch,

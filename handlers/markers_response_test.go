@@ -72,7 +72,7 @@ func TestWriteTxnMarkers_TXN_23_a_marker_that_arrives_late_ends_no_other_transac
 }
 
 // If the marker of one partition isn't committed, the coordinator's other transactions must not wait for it (TXN-23).
-func TestWriteTxnMarkers_TXN_23_a_slow_partition_is_given_up(t *testing.T) {
+func TestWriteTxnMarkers_TXN_23_a_slow_partition_times_out(t *testing.T) {
 	for _, c := range []struct {
 		name        string
 		secondAt    time.Duration // 0: never

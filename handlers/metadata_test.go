@@ -23,7 +23,7 @@ func names(resp *kmsg.MetadataResponse) []string {
 	return list
 }
 
-func TestMetadata_META_01_02_09_null_and_empty_topics_by_version(t *testing.T) {
+func TestMetadata_META_01_02_09_null_means_all_topics_and_empty_means_none_from_v1_on(t *testing.T) {
 	b := startAdmin(t)
 	b.create(3, "b")
 	b.create(1, "a")
@@ -54,14 +54,14 @@ func TestMetadata_META_01_02_09_null_and_empty_topics_by_version(t *testing.T) {
 	}
 }
 
-func TestMetadata_META_03_04_controller_and_cluster_id(t *testing.T) {
+func TestMetadata_META_03_04_has_the_controller_and_the_cluster_ID(t *testing.T) {
 	b := startAdmin(t)
 	resp := ask[*kmsg.MetadataResponse](b, 12, metadataOf())
 	expect.Equal(t, "controller", resp.ControllerID, 1)
 	expect.Equal(t, "cluster ID", resp.ClusterID, new("testtesttesttesttesttQ"))
 }
 
-func TestMetadata_META_05_08_unknown_and_bad_names_beside_good_ones(t *testing.T) {
+func TestMetadata_META_05_08_unknown_and_invalid_names_do_not_affect_other_topics(t *testing.T) {
 	b := startAdmin(t, "auto.create.topics.enable", "false")
 	b.create(1, "t")
 	invalid := kerr.InvalidTopicException
@@ -110,7 +110,7 @@ func TestMetadata_META_06_07_auto_creation_responds_with_the_leader(t *testing.T
 }
 
 // The controller may be another process, without the brokers' configs.
-func TestMetadata_META_06_auto_creation_goes_by_the_broker_s_settings(t *testing.T) {
+func TestMetadata_META_06_auto_creation_uses_the_configs_of_the_broker(t *testing.T) {
 	b := startAdmin(t)
 	static, err := config.NewStatic(config.Setting{Name: "num.partitions", Value: "3"})
 	testkit.Check(t, err)
@@ -120,7 +120,7 @@ func TestMetadata_META_06_auto_creation_goes_by_the_broker_s_settings(t *testing
 	expect.Equal(t, "partitions of the new topic", len(ask[*kmsg.MetadataResponse](b, 9, req).Topics[0].Partitions), 3)
 }
 
-func TestMetadata_META_06_not_where_the_broker_forbids_it_nor_for_all(t *testing.T) {
+func TestMetadata_META_06_auto_creation_can_be_disabled(t *testing.T) {
 	b := startAdmin(t, "auto.create.topics.enable", "false")
 	req := metadataOf("auto")
 	req.AllowAutoTopicCreation = true
@@ -150,7 +150,7 @@ func TestMetadata_META_07_15_internal_topics_are_created_with_their_configs(t *t
 	expect.Equal(t, "partitions of the transaction state topic", len(topic.Partitions), 50)
 }
 
-func TestMetadata_META_10_12_13_14_topic_ids_and_epochs(t *testing.T) {
+func TestMetadata_META_10_12_13_14_topic_IDs_and_leader_epochs_depend_on_the_version(t *testing.T) {
 	b := startAdmin(t)
 	b.create(2, "t")
 	id := b.node.Image().Topic("t").ID
@@ -212,7 +212,7 @@ func TestMetadata_META_10_12_13_14_topic_ids_and_epochs(t *testing.T) {
 	expect.ErrorCode(t, "the old topic ID", old.ErrorCode, kerr.UnknownTopicID)
 }
 
-func TestMetadata_META_17_18_authorized_operations(t *testing.T) {
+func TestMetadata_META_17_18_authorized_operations_are_returned_on_request(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	for v := int16(8); v <= 13; v++ {
@@ -255,7 +255,7 @@ func TestMetadata_CONN_15_CONN_16_endpoints_are_those_of_the_listener(t *testing
 	}
 }
 
-func TestDescribeCluster_META_03_04_21_22(t *testing.T) {
+func TestDescribeCluster_META_03_04_21_22_describes_the_brokers_and_rejects_other_endpoint_types(t *testing.T) {
 	b := startAdmin(t)
 	for v := int16(0); v <= 2; v++ {
 		req := kmsg.NewPtrDescribeClusterRequest()
@@ -308,7 +308,7 @@ func describePartitions(limit int32, topics ...string) *kmsg.DescribeTopicPartit
 	return req
 }
 
-func TestDescribeTopicPartitions_META_23_pages(t *testing.T) {
+func TestDescribeTopicPartitions_META_23_pages_follow_the_limit_and_the_cursor(t *testing.T) {
 	b := startAdmin(t, "max.request.partition.size.limit", "3")
 	b.create(2, "a")
 	b.create(3, "b")
@@ -360,7 +360,7 @@ func TestDescribeTopicPartitions_META_23_pages(t *testing.T) {
 	expect.Equal(t, "the missing topic exists after it was described", b.node.Image().Topic("abc") != nil, false)
 }
 
-func TestDescribeTopicPartitions_META_23_bad_cursors(t *testing.T) {
+func TestDescribeTopicPartitions_META_23_invalid_cursors_are_rejected_and_stale_ones_accepted(t *testing.T) {
 	b := startAdmin(t)
 	b.create(2, "t")
 	for _, cursor := range []kmsg.DescribeTopicPartitionsRequestCursor{{Topic: "zzz"}, {Topic: "t", Partition: -1}} {

@@ -18,7 +18,7 @@ type epochQuery struct {
 	wantEnd                   int64
 }
 
-func TestOffsetForLeaderEpoch_LOFF_13_14_15_every_version(t *testing.T) {
+func TestOffsetForLeaderEpoch_LOFF_13_14_15_every_version_returns_the_end_offset_of_an_epoch(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 3)
 		b.fill("t", 0, 1, 1) // epoch 0: 0, 1
@@ -68,7 +68,7 @@ func TestOffsetForLeaderEpoch_LOFF_13_14_15_every_version(t *testing.T) {
 	})
 }
 
-func TestOffsetForLeaderEpoch_LOFF_09_led_elsewhere(t *testing.T) {
+func TestOffsetForLeaderEpoch_LOFF_09_a_follower_returns_NOT_LEADER_OR_FOLLOWER(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.join()

@@ -121,7 +121,7 @@ func TestDeleteRecords_DREC_06_responds_once_every_replica_has_advanced(t *testi
 }
 
 // Every topic config of Kafka is accepted and can be described, including those that have no effect in kbroker.
-func TestAlterConfigs_CFGAPI_15_every_topic_setting_of_Kafkas_is_stored(t *testing.T) {
+func TestAlterConfigs_CFGAPI_15_every_topic_config_of_Kafka_is_stored(t *testing.T) {
 	b := startAdmin(t)
 	candidates := []string{"true", "false", "LogAppendTime", "gzip", "compact", "0.25", "1:1", "123456", "2000000", "7",
 		"3"}

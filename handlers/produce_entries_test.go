@@ -61,7 +61,7 @@ func (b *dataBroker) fails(topic string, partition int32, err error) {
 	b.faults.wrap(topic, partition, func(p Partition) (Partition, error) { return failing{p, err}, nil })
 }
 
-func TestProduce_PROD_34_errors_of_the_log(t *testing.T) {
+func TestProduce_PROD_34_each_error_of_the_log_has_its_code(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		for _, c := range []struct {
@@ -116,7 +116,7 @@ func TestProduce_PROD_17_18_20_21_rejected_records_are_listed(t *testing.T) {
 
 // A topic or partition that is listed more than once has one entry in the response, and a partition's last records
 // apply. This was observed with Kafka 4.4.0.
-func TestProduce_what_is_named_twice_has_one_row(t *testing.T) {
+func TestProduce_a_topic_or_partition_that_is_listed_twice_has_one_entry(t *testing.T) {
 	for name, extra := range map[string]int{"few partitions": 0, "many partitions": 2 * maxLinearSearch} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, b *dataBroker) {
@@ -146,7 +146,7 @@ func TestProduce_what_is_named_twice_has_one_row(t *testing.T) {
 	}
 }
 
-func TestProduce_IDEM_03_04_05_06_07_09_sequences(t *testing.T) {
+func TestProduce_IDEM_03_04_05_06_07_09_sequences_and_epochs_are_validated(t *testing.T) {
 	type step struct {
 		epoch    int16
 		sequence int32

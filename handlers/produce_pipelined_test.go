@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestProduce_pipelined_requests(t *testing.T) {
+func TestProduce_pipelined_requests_get_the_same_responses_as_separate_ones(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 2)
 		v := values([]byte("v"))
@@ -67,7 +67,7 @@ func TestProduce_pipelined_requests(t *testing.T) {
 }
 
 // With acks=0, an error closes the connection. Requests that were pipelined after it aren't appended.
-func TestProduce_PROD_02_requests_behind_an_error_without_a_response(t *testing.T) {
+func TestProduce_PROD_02_requests_behind_a_failed_one_with_acks_0_are_not_appended(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		var frames []byte

@@ -55,7 +55,7 @@ func TestProduce_PROD_14_15_every_version_returns_the_offset(t *testing.T) {
 	})
 }
 
-func TestProduce_PROD_14_19_FETCH_33_what_is_stored_is_what_was_sent_but_for_offset_and_epoch(t *testing.T) {
+func TestProduce_PROD_14_19_FETCH_33_a_batch_is_stored_unchanged_except_for_its_offset_and_epoch(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.create("stamped", 1, "message.timestamp.type", "LogAppendTime")
@@ -232,7 +232,7 @@ func wantRejected(b *dataBroker, c badRecord) {
 	expect.Equal(t, "log end offset", b.logEnd(c.topic, 0), 0)
 }
 
-func TestProduce_PROD_12_13_what_every_codec_carries_is_read_and_kept(t *testing.T) {
+func TestProduce_PROD_12_13_batches_of_every_codec_are_accepted(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.create("t", 1)
 		offset := int64(0)

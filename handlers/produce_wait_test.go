@@ -106,7 +106,7 @@ func TestProduce_PROD_25_acks_all_waits_for_the_high_watermark_of_every_partitio
 	})
 }
 
-func TestProduce_PROD_25_when_time_is_over_the_rows_that_wait_say_so_and_the_data_stay(t *testing.T) {
+func TestProduce_PROD_25_uncommitted_partitions_time_out_and_keep_their_records(t *testing.T) {
 	for _, c := range []struct {
 		timeout int32
 		want    time.Duration
@@ -130,7 +130,7 @@ func TestProduce_PROD_25_when_time_is_over_the_rows_that_wait_say_so_and_the_dat
 	}
 }
 
-func TestProduce_PROD_25_acks_1_and_0_dont_wait(t *testing.T) {
+func TestProduce_PROD_25_acks_1_does_not_wait_for_followers(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.hold("t", 0)
@@ -197,7 +197,7 @@ func TestProduce_CONN_20_a_stopping_broker_completes_parked_requests_with_a_retr
 	})
 }
 
-func TestProduce_CONN_19_a_client_that_goes_leaves_nothing_behind(t *testing.T) {
+func TestProduce_CONN_19_a_disconnect_cancels_the_waits_of_a_parked_request(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 2)
 		held := &held{}
@@ -216,7 +216,7 @@ func TestProduce_CONN_19_a_client_that_goes_leaves_nothing_behind(t *testing.T) 
 }
 
 // A produce request's buffer and structs are reused for the next request, so a parked request must not refer to them.
-func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
+func TestProduce_a_parked_request_does_not_refer_to_reused_buffers(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		const requests = 20
 		name := func(i int) string { return strings.Repeat(string(rune('a'+i)), 60) }
@@ -264,7 +264,7 @@ func TestProduce_what_waits_keeps_nothing_of_its_request(t *testing.T) {
 
 // Appends commit, timeouts expire, connections close and the broker stops, all at the same moment. Each request must
 // get at most one response, and none may wait forever.
-func TestProduce_concurrent_completions_of_a_parked_request(t *testing.T) {
+func TestProduce_concurrent_completions_end_a_parked_request_once(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 3)
 		holds := [3]*held{{}, {}, {}}
@@ -339,7 +339,7 @@ func (g *syncGate) fault(op vfs.Op) error {
 	return <-g.open
 }
 
-func TestProduce_PROD_25_in_fsync_mode_what_isnt_durable_isnt_acknowledged_or_read(t *testing.T) {
+func TestProduce_PROD_25_in_fsync_mode_records_are_acknowledged_and_readable_only_after_the_sync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var fs *vfs.Mem
 		b := startDataIn(t, []string{"/data", "/b"}, func(cfg *cluster.Config) {
@@ -394,7 +394,7 @@ func TestProduce_PROD_25_in_fsync_mode_what_isnt_durable_isnt_acknowledged_or_re
 }
 
 // A record that was acknowledged without a sync, or sent with acks=0, is visible to the next request.
-func TestProduce_PROD_25_in_fsync_mode_what_is_acknowledged_is_there(t *testing.T) {
+func TestProduce_PROD_25_in_fsync_mode_records_with_acks_0_or_1_are_visible_to_the_next_request(t *testing.T) {
 	for _, acks := range []int16{0, 1} {
 		synctest.Test(t, func(t *testing.T) {
 			var fs *vfs.Mem
@@ -456,7 +456,7 @@ func (p earlyCommitPartition) AwaitCommitted(_ int64, _ int32, done func(error))
 	return already, func() { p.left.Add(-1) }
 }
 
-func TestProduce_PROD_25_events_during_parking(t *testing.T) {
+func TestProduce_PROD_25_an_event_during_parking_completes_the_request(t *testing.T) {
 	for name, c := range map[string]struct {
 		await func(b *dataBroker, stop func(), done func(error)) (already bool)
 		code  *kerr.Error

@@ -61,7 +61,7 @@ func wantThrottle(t *testing.T, what string, got int32, want time.Duration) {
 	}
 }
 
-func TestQuotas_QUOTA_03_QUOTA_07_QUOTA_14_produce(t *testing.T) {
+func TestQuotas_QUOTA_03_QUOTA_07_QUOTA_14_a_producer_over_its_quota_is_throttled(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		app := b.named("app")
@@ -129,7 +129,7 @@ func TestQuotas_QUOTA_04_QUOTA_06_a_throttled_fetch_is_empty_and_free(t *testing
 	})
 }
 
-func TestQuotas_QUOTA_08_QUOTA_10_the_time_of_requests(t *testing.T) {
+func TestQuotas_QUOTA_08_QUOTA_10_request_time_is_throttled_except_for_brokers(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("t", 1)
 		b.faults.wrap("t", 0, func(p Partition) (Partition, error) { time.Sleep(100 * time.Millisecond); return p, nil })
@@ -152,7 +152,7 @@ func TestQuotas_QUOTA_08_QUOTA_10_the_time_of_requests(t *testing.T) {
 	})
 }
 
-func TestQuotas_QUOTA_09_changes_of_topics(t *testing.T) {
+func TestQuotas_QUOTA_09_topic_changes_beyond_the_mutation_quota_are_rejected(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.create("old", 1)
 		b.limit(metadata.ControllerMutationRate, 1, "client-id", "app")

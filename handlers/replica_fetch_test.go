@@ -199,7 +199,7 @@ func TestFetch_a_follower_with_a_new_position_does_not_wait(t *testing.T) {
 }
 
 // Records that don't fit into a response are sent in the following ones, and nothing is omitted.
-func TestFetch_FETCH_35_REPL_limits_of_a_followers_fetch(t *testing.T) {
+func TestFetch_FETCH_35_REPL_records_beyond_the_limit_reach_a_follower_in_later_responses(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		const partitions = 5
 		id := b.replicated("t", partitions)
@@ -226,7 +226,7 @@ func TestFetch_FETCH_35_REPL_limits_of_a_followers_fetch(t *testing.T) {
 	})
 }
 
-func TestFetch_SESS_05_sessions_of_followers(t *testing.T) {
+func TestFetch_SESS_05_a_follower_has_one_session_which_ends_with_its_connection(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 1)
 		ask := byID(fetchTopicOf("t", 0, 0), id)
@@ -249,7 +249,7 @@ func TestFetch_SESS_05_sessions_of_followers(t *testing.T) {
 }
 
 // An error is reported immediately, and not again until a request lists the partition.
-func TestFetch_FETCH_24_32_errors_in_a_followers_session(t *testing.T) {
+func TestFetch_FETCH_24_32_errors_in_a_followers_session_are_reported_once(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 2)
 		ask := func(partitionAndOffset ...int64) kmsg.FetchRequestTopic {
@@ -295,7 +295,7 @@ func TestFetch_FETCH_24_32_errors_in_a_followers_session(t *testing.T) {
 
 // A follower that isn't in sync is throttled if the topic's configs list the replica as throttled. One that is in sync
 // never is (KIP-73).
-func TestFetch_REPL_08_QUOTA_13_throttled_leaders(t *testing.T) {
+func TestFetch_REPL_08_QUOTA_13_a_leader_throttles_only_followers_that_are_out_of_sync(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		id := b.replicated("t", 2, "leader.replication.throttled.replicas", "0:1")
 		row := do[*kmsg.IncrementalAlterConfigsResponse](b.client, 1,

@@ -28,7 +28,7 @@ func (b *adminBroker) setPartition(topic string, edit func(p *metadata.Partition
 	b.change(metadata.PartitionRecord{TopicID: info.ID, PartitionInfo: next})
 }
 
-func TestMetadata_REPL_10_META_02_META_16_META_22_fenced_brokers(t *testing.T) {
+func TestMetadata_REPL_10_META_02_META_16_META_22_fenced_brokers_are_omitted_and_their_replicas_offline(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	b.addBroker(2, false)
@@ -78,7 +78,7 @@ func TestMetadata_REPL_10_META_02_META_16_META_22_fenced_brokers(t *testing.T) {
 	expect.Equal(t, "leader in Metadata if the leader is fenced", p.Leader, -1)
 }
 
-func TestDescribeTopicPartitions_REPL_12_META_23_eligible_leaders(t *testing.T) {
+func TestDescribeTopicPartitions_REPL_12_META_23_returns_the_eligible_leader_replicas(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	b.addBroker(2, false)
@@ -96,7 +96,7 @@ func TestDescribeTopicPartitions_REPL_12_META_23_eligible_leaders(t *testing.T) 
 	expect.Equal(t, "offline replicas", p.OfflineReplicas, []int32{3})
 }
 
-func TestListPartitionReassignments_ADM_04_REPL_08(t *testing.T) {
+func TestListPartitionReassignments_ADM_04_REPL_08_lists_a_reassignment_until_it_is_canceled(t *testing.T) {
 	b := startAdmin(t)
 	b.create(2, "t")
 	b.create(1, "other")

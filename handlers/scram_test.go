@@ -29,7 +29,7 @@ func describeScram(users ...string) *kmsg.DescribeUserSCRAMCredentialsRequest {
 	return req
 }
 
-func TestUserScramCredentials_ADM_03(t *testing.T) {
+func TestUserScramCredentials_ADM_03_are_validated_stored_and_described(t *testing.T) {
 	b := startAdmin(t)
 	altered := ask[*kmsg.AlterUserSCRAMCredentialsResponse](b, 0, upsertScram("alice", 1, 5000))
 	expect.RequireEqual(t, "results of the upsertion", len(altered.Results), 1)

@@ -82,7 +82,7 @@ func TestShareFetch_SHARE_16_waits_for_records_and_for_released_ones(t *testing.
 	})
 }
 
-func TestShareFetch_SHARE_16_min_bytes_max_records_and_batch_size(t *testing.T) {
+func TestShareFetch_SHARE_16_obeys_min_bytes_max_records_and_batch_size(t *testing.T) {
 	sharing(t, func(t *testing.T, b *shareBroker) {
 		for range 4 {
 			b.client.produced(9, "t", values([]byte("a"), []byte("b"), []byte("c")))
@@ -157,7 +157,7 @@ func TestShareFetch_SHARE_15_acknowledgements_are_stored_before_the_response(t *
 	})
 }
 
-func TestShareFetch_SHARE_10_11_12_sessions(t *testing.T) {
+func TestShareFetch_SHARE_10_11_12_sessions_are_validated_updated_and_limited(t *testing.T) {
 	for v := int16(1); v <= 2; v++ {
 		sharing(t, func(t *testing.T, b *shareBroker) {
 			none, bad := kerr.ShareSessionNotFound.Error(), kerr.InvalidShareSessionEpoch.Error()
@@ -211,7 +211,7 @@ func TestShareFetch_SHARE_10_11_12_sessions(t *testing.T) {
 	}
 }
 
-func TestShareAcknowledge_SHARE_14_17_rejections_and_renewals(t *testing.T) {
+func TestShareAcknowledge_SHARE_14_17_invalid_acknowledgements_are_rejected_and_locks_can_be_renewed(t *testing.T) {
 	sharing(t, func(t *testing.T, b *shareBroker) {
 		b.client.produced(9, "t", values([]byte("a"), []byte("b"), []byte("c"), []byte("d")))
 		b.fetches(2, b.asks("m", 0, 0), "0:[0] 0-3*1")
@@ -250,7 +250,7 @@ func TestShareAcknowledge_SHARE_14_17_rejections_and_renewals(t *testing.T) {
 	})
 }
 
-func TestShareFetch_SHARE_09_isolation(t *testing.T) {
+func TestShareFetch_SHARE_09_read_committed_skips_aborted_and_open_transactions(t *testing.T) {
 	for _, isolation := range []replica.Isolation{replica.ReadUncommitted, replica.ReadCommitted} {
 		sharing(t, func(t *testing.T, b *shareBroker) {
 			b.settings.Isolation = isolation
@@ -285,7 +285,7 @@ func TestShareFetch_SHARE_09_isolation(t *testing.T) {
 	}
 }
 
-func TestShareFetch_SHARE_08_20_21_where_a_group_starts_and_resumes(t *testing.T) {
+func TestShareFetch_SHARE_08_20_21_a_group_starts_at_its_reset_offset_and_resumes_from_its_state(t *testing.T) {
 	sharing(t, func(t *testing.T, b *shareBroker) {
 		b.fill("t", 0, 1, 1)
 		time.Sleep(5 * time.Minute)
@@ -316,7 +316,7 @@ func TestShareFetch_SHARE_08_20_21_where_a_group_starts_and_resumes(t *testing.T
 	})
 }
 
-func TestShareFetch_errors_of_single_partitions(t *testing.T) {
+func TestShareFetch_errors_affect_only_their_partition(t *testing.T) {
 	sharing(t, func(t *testing.T, b *shareBroker) {
 		b.join()
 		b.fill("t", 0, 1)

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestShareGroups_AV_10_turned_off(t *testing.T) {
+func TestShareGroups_AV_10_are_disabled_at_share_version_0(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		b.change(func(*metadata.Image) []metadata.Record {
 			return []metadata.Record{metadata.FeatureRecord{Name: "share.version", Level: 0}}

@@ -29,7 +29,7 @@ func (n missingTopicsGroup) StreamsGroupHeartbeat(_ GroupCaller, r *kmsg.Streams
 
 // A heartbeat gets its response immediately, while its topics are being created. A topic that can't be created is
 // reported in later responses, and retried.
-func TestStreamsGroupHeartbeat_STRM_02_internal_topics(t *testing.T) {
+func TestStreamsGroupHeartbeat_STRM_02_creates_internal_topics_in_the_background(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		value := "no number"
 		group := &missingTopicsGroup{missing: []metadata.NewTopic{
@@ -61,7 +61,7 @@ func TestStreamsGroupHeartbeat_STRM_02_internal_topics(t *testing.T) {
 	})
 }
 
-func TestStreamsGroups_can_be_turned_off(t *testing.T) {
+func TestStreamsGroups_are_disabled_unless_the_rebalance_protocols_list_them(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		c := b.dial()
 		beat := do[*kmsg.StreamsGroupHeartbeatResponse](c, 1, kmsg.NewPtrStreamsGroupHeartbeatRequest())

@@ -10,7 +10,7 @@ import (
 
 // Topics have IDs so that no client reads from or writes to a new topic with an old one's name. This must hold even if
 // the topic is replaced between the lookup in the metadata and that of the partition.
-func TestTopicIDs_PROD_FETCH_a_topic_is_recreated_meanwhile(t *testing.T) {
+func TestTopicIDs_PROD_FETCH_a_topic_that_is_recreated_during_a_request_is_not_used(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
 		recreated := func() (old metadata.TopicID) {
 			old = b.create("t", 1)

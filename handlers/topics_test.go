@@ -24,7 +24,7 @@ func createRequest(topics ...kmsg.CreateTopicsRequestTopic) *kmsg.CreateTopicsRe
 	return req
 }
 
-func TestCreateTopics_META_31_CFGAPI_03_responses_by_version(t *testing.T) {
+func TestCreateTopics_META_31_CFGAPI_03_later_versions_return_the_configs_and_the_topic_ID(t *testing.T) {
 	b := startAdmin(t)
 	for v := int16(2); v <= 7; v++ {
 		name := "t" + nodeName(int32(v))
@@ -74,7 +74,7 @@ func TestCreateTopics_META_31_rejected_topics_have_an_empty_config_list(t *testi
 	}
 }
 
-func TestAdmin_META_38_no_time_is_a_timeout_and_changes_nothing(t *testing.T) {
+func TestAdmin_META_38_a_timeout_of_0_expires_and_changes_nothing(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 
@@ -121,7 +121,7 @@ func TestAdmin_META_38_no_time_is_a_timeout_and_changes_nothing(t *testing.T) {
 	expect.Equal(t, "partitions after all requests", b.node.Image().NumPartitions(), 1)
 }
 
-func TestDeleteTopics_META_33_34(t *testing.T) {
+func TestDeleteTopics_META_33_34_a_deleted_topic_is_unknown_in_every_version(t *testing.T) {
 	b := startAdmin(t)
 	for v := int16(1); v <= 6; v++ {
 		b.create(1, "t")
@@ -218,7 +218,7 @@ func deleteRecordsRequest(topic string, partition int32, before int64) *kmsg.Del
 	return req
 }
 
-func TestDeleteRecords_DREC_01_DREC_02_DREC_03(t *testing.T) {
+func TestDeleteRecords_DREC_01_DREC_02_DREC_03_advances_the_log_start_offset_if_it_may(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	b.create(1, metadata.ConsumerOffsetsTopic)
@@ -262,7 +262,7 @@ func TestDeleteRecords_DREC_01_DREC_02_DREC_03(t *testing.T) {
 }
 
 // A topic or partition that is listed more than once has one entry in the response. The last offset applies.
-func TestDeleteRecords_DREC_01_rows_of_the_same_partition(t *testing.T) {
+func TestDeleteRecords_DREC_01_a_partition_that_is_listed_twice_has_one_entry(t *testing.T) {
 	b := startAdmin(t)
 	b.create(2, "t")
 	b.fill("t", 4)
@@ -282,7 +282,7 @@ func TestDeleteRecords_DREC_01_rows_of_the_same_partition(t *testing.T) {
 	}
 }
 
-func TestDescribeLogDirs_ADM_01_02(t *testing.T) {
+func TestDescribeLogDirs_ADM_01_02_returns_the_sizes_of_the_requested_partitions(t *testing.T) {
 	b := startAdmin(t)
 	b.create(2, "t")
 	b.create(1, "u")
@@ -323,7 +323,7 @@ func TestDescribeLogDirs_ADM_01_02(t *testing.T) {
 	}
 }
 
-func TestElectLeaders_REPL_17(t *testing.T) {
+func TestElectLeaders_REPL_17_needless_and_invalid_elections_are_rejected(t *testing.T) {
 	b := startAdmin(t)
 	b.create(2, "t")
 	for v := int16(0); v <= 2; v++ {
@@ -355,7 +355,7 @@ func TestElectLeaders_REPL_17(t *testing.T) {
 	}
 }
 
-func TestReassignments_ADM_04_REPL_17(t *testing.T) {
+func TestReassignments_ADM_04_REPL_17_a_single_broker_accepts_only_the_current_assignment(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	list := ask[*kmsg.ListPartitionReassignmentsResponse](b, 0, kmsg.NewPtrListPartitionReassignmentsRequest())
@@ -387,7 +387,7 @@ func TestReassignments_ADM_04_REPL_17(t *testing.T) {
 	}
 }
 
-func TestAdmin_ADM_05_SASL_13_the_rest(t *testing.T) {
+func TestAdmin_ADM_05_SASL_13_requests_for_unknown_or_disabled_things_have_their_own_errors(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	b.fill("t", 1)

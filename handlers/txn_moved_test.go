@@ -47,7 +47,7 @@ var movedCases = []struct {
 	{"a marker comes each time", 9, 2, kerr.NotEnoughReplicas}, // the transaction may have ended again (TXN-20)
 }
 
-func TestProduce_TXN_20_the_last_transactions_marker_arrives_during_verification(t *testing.T) {
+func TestProduce_TXN_20_verification_is_repeated_once_if_a_marker_arrives_during_it(t *testing.T) {
 	for _, c := range movedCases {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, b *dataBroker) {
@@ -74,7 +74,7 @@ func TestProduce_TXN_20_the_last_transactions_marker_arrives_during_verification
 	}
 }
 
-func TestProduce_TXN_39_transactional_batches_of_two_producers(t *testing.T) {
+func TestProduce_TXN_39_transactional_batches_of_two_producers_are_rejected(t *testing.T) {
 	for name, second := range map[string]txncoord.Producer{"ID": {ID: 8, Epoch: 1}, "epoch": {ID: 7, Epoch: 0}} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, b *dataBroker) {
@@ -122,7 +122,7 @@ func (o offsetsLog) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *st
 	done(resp)
 }
 
-func TestTxnOffsetCommit_TXN_20_the_last_transactions_marker_arrives_during_verification(t *testing.T) {
+func TestTxnOffsetCommit_TXN_20_verification_is_repeated_once_if_a_marker_arrives_during_it(t *testing.T) {
 	for _, c := range movedCases {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, b *dataBroker) {

@@ -12,7 +12,7 @@ import (
 
 // A request that changes nothing gets a response, but writes neither a metadata record nor a log message, because some
 // clients send such a request every second.
-func TestAdmin_what_changes_nothing_leaves_no_trace(t *testing.T) {
+func TestAdmin_a_request_that_changes_nothing_writes_no_record_and_no_log_message(t *testing.T) {
 	b := startAdmin(t)
 	b.create(1, "t")
 	var log bytes.Buffer

@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestOnlyABulkResponseGivesWay(t *testing.T) {
+func TestReplyBody_only_a_bulk_response_yields_to_other_requests(t *testing.T) {
 	const chunks = 8
 	want := make([]byte, chunks*yield.EveryBytes)
 	testkit.Must(rand.Read(want))

@@ -30,7 +30,7 @@ func TestFrame_CONN_01_a_request_may_come_in_single_bytes(t *testing.T) {
 	c.want(c.next)
 }
 
-func TestHeader_CONN_02_03_versions_of_headers(t *testing.T) {
+func TestHeader_CONN_02_03_flexible_responses_have_header_tags_except_ApiVersions(t *testing.T) {
 	var got []*Request
 	s := start(t, Limits{}, func(r *Request) { got = append(got, r); respondEmpty(r) })
 	c := s.dial()
@@ -64,7 +64,7 @@ func TestHeader_CONN_02_03_versions_of_headers(t *testing.T) {
 	}
 }
 
-func TestHeader_CONN_04_null_and_empty_client_ids(t *testing.T) {
+func TestHeader_CONN_04_null_and_empty_client_IDs_are_distinguished(t *testing.T) {
 	var got []*Request
 	s := start(t, Limits{}, func(r *Request) { got = append(got, r); respondEmpty(r) })
 	c := s.dial()

@@ -175,7 +175,7 @@ func TestBudget_CONN_22_frames_over_the_budget_wait_and_are_not_dropped(t *testi
 	s.awaitFreeBudget()
 }
 
-func TestBudget_serves_in_order_and_overdraws_for_one(t *testing.T) {
+func TestBudget_grants_memory_in_order_and_lets_one_holder_overdraw(t *testing.T) {
 	b := newBudget(100)
 	var first, second, third, fourth reservation
 	expect.RequireEqual(t, "tryReserve of 60 of 100 bytes", b.tryReserve(&first, 60), true)
@@ -458,7 +458,7 @@ func TestIdle_connections_hold_no_buffer(t *testing.T) {
 	}
 }
 
-func TestBudget_CONN_22_parked_requests_count_towards_it(t *testing.T) {
+func TestBudget_CONN_22_parked_requests_count_towards_the_budget(t *testing.T) {
 	limits := DefaultLimits()
 	limits.FrameMemory = 1 << 20
 	limits.MaxQueuedBytes = 64 << 20

@@ -46,7 +46,7 @@ func versioned(req kmsg.Request, version int16) kmsg.Request {
 	return req
 }
 
-func TestMute_QUOTA_03_encoded_responses_and_requests_without_one(t *testing.T) {
+func TestMute_QUOTA_03_applies_to_encoded_responses_and_to_requests_without_a_response(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pauses := map[int64]time.Duration{NoResponse: 2 * time.Second, 12: 3 * time.Second} // by the response's size
 		quota := func(_ *Request, bytes int64) time.Duration { return pauses[bytes] }

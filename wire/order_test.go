@@ -43,7 +43,7 @@ func TestOrder_CONN_08_responses_are_sent_in_request_order(t *testing.T) {
 	}
 }
 
-func TestOrder_CONN_08_responding_in_any_order_from_any_goroutine(t *testing.T) {
+func TestOrder_CONN_08_order_is_kept_if_any_goroutine_responds_in_any_order(t *testing.T) {
 	const requests = 3000
 	park := newParking(3)
 	c := start(t, Limits{}, park.handle).dial()
@@ -209,7 +209,7 @@ func TestClose_CONN_19_a_disconnect_right_after_the_request_is_noticed(t *testin
 	s.awaitConnections(0)
 }
 
-func TestReplyBody_runs_of_memory_and_files(t *testing.T) {
+func TestReplyBody_sends_any_mix_of_memory_and_file_chunks_intact(t *testing.T) {
 	content := make([]byte, 3<<20)
 	rng := rand.New(rand.NewPCG(5, 6))
 	for i := range content {

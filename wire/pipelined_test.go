@@ -10,7 +10,7 @@ import (
 )
 
 // The client sends several requests in one write. A handler that batches them may respond in any order.
-func TestNextPipelined(t *testing.T) {
+func TestNextPipelined_returns_the_following_requests_of_the_API_unless_they_are_intercepted(t *testing.T) {
 	var taken []int // by each call of the handler
 	handle := func(r *Request) {
 		all := []*Request{r}

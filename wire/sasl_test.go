@@ -134,7 +134,7 @@ func (s *saslTest) wantRejected() {
 	expect.Equal(s.t, "failed authentications", s.logins.Failed.Load(), 1)
 }
 
-func TestSASL_before_authentication(t *testing.T) {
+func TestSASL_only_ApiVersions_and_the_handshake_are_allowed_before_authentication(t *testing.T) {
 	withSASL(t, "SASL_01 ApiVersions is allowed once", func(t *testing.T, s *saslTest) {
 		s.want(s.send(2, apiVersions()))
 		s.wantHandled("ApiVersions User:ANONYMOUS")
@@ -186,7 +186,7 @@ func TestSASL_before_authentication(t *testing.T) {
 	})
 }
 
-func TestSASL_SASL_02_tokens(t *testing.T) {
+func TestSASL_SASL_02_tokens_are_exchanged_in_requests_or_in_bare_frames(t *testing.T) {
 	withSASL(t, "in requests", func(t *testing.T, s *saslTest) {
 		s.handshake(1, "NAME")
 		expect.Equal(t, "challenge", string(s.token("more").SASLAuthBytes), "who?")
@@ -243,7 +243,7 @@ func TestSASL_SASL_02_tokens(t *testing.T) {
 	})
 }
 
-func TestSASL_reauthentication(t *testing.T) {
+func TestSASL_a_session_that_expires_must_reauthenticate_as_the_same_principal(t *testing.T) {
 	withSASL(t, "SASL_13 the handler rejects it if the session never expires", func(t *testing.T, s *saslTest) {
 		s.login("alice")
 		expect.ErrorCode(t, "second SaslHandshake", s.handshake(1, "NAME").ErrorCode, kerr.IllegalSaslState)

@@ -112,7 +112,7 @@ func TestTLS_input_ends_before_a_corrupt_record(t *testing.T) {
 	}
 }
 
-func TestTLS_pipelined_requests_are_handled_together(t *testing.T) {
+func TestTLS_pipelined_requests_are_batched(t *testing.T) {
 	const inFlight = 5
 	for batchBytes, want := range map[int]int{10_000: inFlight, 100_000: 2} {
 		var grouped atomic.Bool

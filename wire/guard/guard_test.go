@@ -44,7 +44,7 @@ func name(req kmsg.Request, version int16) string {
 	return fmt.Sprintf("%s v%d", kmsg.NameForKey(req.Key()), version)
 }
 
-func TestCheck_lets_requests_of_defaults_through(t *testing.T) {
+func TestCheck_accepts_requests_with_default_values_unchanged(t *testing.T) {
 	each(t, func(t *testing.T, req kmsg.Request, version int16) {
 		body := req.AppendTo(nil)
 		got, _, err := Check(req.Key(), version, body)
@@ -96,7 +96,7 @@ func fill(rng *rand.Rand, v reflect.Value, depth int) {
 	}
 }
 
-func TestCheck_lets_random_requests_through_and_they_survive(t *testing.T) {
+func TestCheck_accepts_random_requests_unchanged(t *testing.T) {
 	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	defer func() {
