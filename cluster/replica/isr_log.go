@@ -24,10 +24,3 @@ func (r removalLog) write(log *slog.Logger) {
 			len(r[removal]), "first", r[removal][0].Name().String())
 	}
 }
-
-// PendingRemovals returns the followers that the ISR change in flight removes, with the reasons.
-func (p *Partition) PendingRemovals() []ISRRemoval {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.leader.removals()
-}

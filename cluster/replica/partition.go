@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -103,6 +102,50 @@ func (p *Partition) String() string {
 // LeaderEpoch returns the current leader epoch.
 func (p *Partition) LeaderEpoch() int32 { return p.state.Load().info.LeaderEpoch }
 
+// Size returns the log's size in bytes.
+func (p *Partition) Size() int64 {
+	l, err := p.logForClient()
+	if err != nil {
+		return 0
+	}
+	return l.Size()
+}
+
+// Dir returns the log's directory, or "" if the log cannot be opened (yet).
+func (p *Partition) Dir() string {
+	l, err := p.logForClient()
+	if err != nil {
+		return ""
+	}
+	return l.Dir()
+}
+
+// CheckEpoch compares the leader epoch that a client knows with the current one (KIP-320): ErrFencedLeaderEpoch if the
+// client's is older, ErrUnknownLeaderEpoch if it is newer. A negative epoch isn't checked.
+func (p *Partition) CheckEpoch(currentLeaderEpoch int32) error {
+	switch epoch := p.LeaderEpoch(); {
+	case currentLeaderEpoch < 0 || currentLeaderEpoch == epoch:
+		return nil
+	case currentLeaderEpoch < epoch:
+		return ErrFencedLeaderEpoch
+	default:
+		return ErrUnknownLeaderEpoch
+	}
+}
+
+// Serving returns nil if this node can serve the partition as its leader. Otherwise it returns the reason:
+// ErrNotLeader, why the partition was stopped, or why its log cannot be opened.
+func (p *Partition) Serving() error {
+	if _, err := p.logForClient(); err != nil {
+		return err
+	}
+	s, err := p.usable()
+	if err == nil && p.host.Metadata.Superseded(p.key.topic, p.key.partition, s.info.LeaderEpoch) {
+		return ErrNotLeader
+	}
+	return err
+}
+
 // usable returns the partition's state, or an error if this node doesn't lead the partition or the partition was
 // stopped.
 func (p *Partition) usable() (*partitionState, error) { return p.leading(p.host.mayLead()) }
@@ -123,68 +166,6 @@ func (p *Partition) leading(allowed bool) (*partitionState, error) {
 		return nil, errBehindTier
 	}
 	return s, nil
-}
-
-// wakeups collects the watchers and waiters to call once no lock is held. It lives on the caller's stack; up to four
-// watchers need no allocation.
-type wakeups struct {
-	readable        int64 // bytes that became readable; 0 means that watchers must check the partition
-	epoch           int32 // leader epoch of the append
-	propose         bool  // request an ISR change
-	abandoned       bool  // report abandoned epochs
-	singlePartition bool  // no other partition is part of the same request
-	err             error // result for the waiters; nil means committed
-	waiters         []*commitWaiter
-	n               int
-	few             [4]Watcher
-	more            []Watcher
-}
-
-func (w *wakeups) add(x Watcher) {
-	if w.n < len(w.few) {
-		w.few[w.n] = x
-		w.n++
-		return
-	}
-	w.more = append(w.more, x)
-}
-
-// publishHighWatermark publishes the leader's high watermark and collects the waiters whose records are now committed.
-// mu is held.
-func (p *Partition) publishHighWatermark(l *storage.Log, w *wakeups) {
-	held.Check(&p.mu)
-	p.highWatermark.Store(p.leader.highWatermark)
-	l.SetHighWatermark(p.leader.highWatermark)
-	if p.waiters.first != nil {
-		w.waiters = p.waiters.take(w.waiters, p.leader.highWatermark)
-	}
-	p.watchers.collect(w)
-}
-
-// wake calls the collected waiters and watchers. No lock is held.
-func (p *Partition) wake(w *wakeups) {
-	if len(w.waiters) > 0 {
-		err := w.err
-		if err == nil {
-			err = p.state.Load().afterCommit()
-		}
-		for _, waiter := range w.waiters {
-			waiter.done(err)
-		}
-	}
-	mayServe := w.singlePartition && len(w.more) == 0
-	for _, x := range w.few[:w.n] {
-		x.Wake(w.readable, mayServe)
-	}
-	for _, x := range w.more {
-		x.Wake(w.readable, mayServe)
-	}
-	if w.propose && p.host.OnISRChange != nil {
-		p.host.OnISRChange(p)
-	}
-	if w.abandoned && p.host.OnAbandonedEpochs != nil {
-		p.host.OnAbandonedEpochs()
-	}
 }
 
 // Reason returns the error to report after an operation on the log l failed with err. If the log was closed because the
@@ -226,92 +207,4 @@ func (p *Partition) fail(l *storage.Log, err error) {
 		}
 	}
 	p.failWaiters(err)
-}
-
-// failWaiters fails all commit waiters with err, and wakes all watchers.
-func (p *Partition) failWaiters(err error) {
-	p.mu.Lock()
-	waiters := p.waiters.takeAll(nil)
-	p.mu.Unlock()
-	for _, w := range waiters {
-		w.done(err)
-	}
-	p.WakeAll()
-}
-
-// Committed reports whether a record is committed, and enough replicas are in sync now. leaderEpoch is the epoch in
-// which the record was appended (see AppendInfo) or found in the log.
-func (p *Partition) Committed(offset int64, leaderEpoch int32) bool {
-	// Load the high watermark before the state. If the state then shows that this node has led without interruption, the
-	// high watermark can't have come from another leader.
-	highWatermark := p.highWatermark.Load()
-	s := p.state.Load()
-	return highWatermark > offset && s.ledSince(leaderEpoch) && s.afterCommit() == nil
-}
-
-// AwaitCommitted calls done(nil) once the high watermark is above the given offset. It calls done with an error if that
-// can no longer happen, or if too few replicas are in sync by then. leaderEpoch is the epoch in which the record was
-// appended or found in the log. When this node stops being the leader, done is called with ErrNotLeader immediately,
-// although the record may still be committed later.
-//
-// If the record is already committed, AwaitCommitted returns true and does not call done. Otherwise done may be called
-// before AwaitCommitted returns. The returned function cancels the wait.
-func (p *Partition) AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (already bool, withdraw func()) {
-	if p.Committed(offset, leaderEpoch) {
-		return true, func() {}
-	}
-	w := &commitWaiter{offset: offset, done: done}
-	l, err := p.Log()
-	p.mu.Lock()
-	if err == nil {
-		err = l.Err()
-	}
-	if s := p.state.Load(); s.err != nil {
-		err = s.err
-	} else if err == nil && (!s.ledSince(leaderEpoch) || !p.host.mayLead()) {
-		err = ErrNotLeader
-	} else if err == nil {
-		// Fail now if the ISR is too small, because the high watermark would not advance.
-		err = s.afterCommit()
-	}
-	if err == nil && p.highWatermark.Load() <= offset {
-		p.waiters.add(w)
-		// Start an fsync, in case the record was appended with AppendRequest.Lazy and none has been started.
-		p.startSync(l)
-		p.mu.Unlock()
-		return false, func() {
-			p.mu.Lock()
-			p.waiters.remove(w)
-			p.mu.Unlock()
-		}
-	}
-	p.mu.Unlock()
-	if err == nil {
-		return true, func() {}
-	}
-	done(err)
-	return false, func() {}
-}
-
-// Watch registers w to be woken whenever there may be more to read, until Unwatch is called. It is idempotent.
-func (p *Partition) Watch(w Watcher) {
-	p.mu.Lock()
-	p.watchers.readers = p.watchers.readers.with(w)
-	p.mu.Unlock()
-}
-
-// Unwatch removes a watcher. A call of Wake may still be running when Unwatch returns.
-func (p *Partition) Unwatch(w Watcher) {
-	p.mu.Lock()
-	p.watchers.readers.remove(w)
-	p.mu.Unlock()
-}
-
-// WakeAll makes every watcher check the partition again.
-func (p *Partition) WakeAll() {
-	p.mu.Lock()
-	var w wakeups
-	p.watchers.collect(&w)
-	p.mu.Unlock()
-	p.wake(&w)
 }

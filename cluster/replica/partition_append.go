@@ -171,3 +171,23 @@ func (p *Partition) appended(l *storage.Log, r *AppendRequest, info storage.Appe
 	}
 	p.watchers.followers.collect(w)
 }
+
+// TxnPoint reports whether a producer has an open transaction with the given producer epoch in this partition. It also
+// returns the producer's current state in the log. Pass that state as AppendRequest.Verified when appending the
+// producer's next transactional batch.
+func (p *Partition) TxnPoint(producerID int64, epoch int16, sequence int32) (point storage.TxnPoint, ongoing bool) {
+	l, err := p.Log()
+	if err != nil {
+		return storage.TxnPoint{}, false
+	}
+	return l.TxnPoint(producerID, epoch, sequence)
+}
+
+// Producers lists the producers that have state in the log.
+func (p *Partition) Producers() []storage.ProducerInfo {
+	l, err := p.Log()
+	if err != nil {
+		return nil
+	}
+	return l.Producers()
+}

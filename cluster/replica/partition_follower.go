@@ -1,0 +1,255 @@
+package replica
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// FollowerPosition is the leader and offset from which a follower continues to fetch.
+type FollowerPosition struct {
+	Leader, LeaderEpoch int32
+	// Offset is the log end offset, and LogStart is the log start offset.
+	Offset, LogStart int64
+	// LastFetchedEpoch is the leader epoch of the last record, or -1 if there is none.
+	LastFetchedEpoch int32
+	// CleanedBelow is storage.Log.CleanedBelow.
+	CleanedBelow int64
+	// ServesFrom is as in ReplicaRead.
+	ServesFrom int64
+	// InSync is set if this replica is in the ISR.
+	InSync bool
+	// Unsynced is set if SyncFollower must be called before the next fetch, because a fetch acknowledges the log's records
+	// to the leader.
+	Unsynced bool
+	// SkipsRemote is set if the log should restart at the end of the remote log instead of at Offset.
+	SkipsRemote bool
+}
+
+// Following returns the leader and offset to fetch from. ok is false if this node leads the partition, if it has no
+// leader, or if the log cannot be used (yet).
+func (p *Partition) Following() (f FollowerPosition, ok bool) {
+	l, err := p.logNoWait()
+	if err != nil || l.Err() != nil {
+		return FollowerPosition{}, false
+	}
+	p.leadership.RLock()
+	defer p.leadership.RUnlock()
+	s := p.state.Load()
+	if s.err != nil || s.info.Leader == p.host.NodeID || s.info.Leader < 0 {
+		return FollowerPosition{}, false
+	}
+	f = FollowerPosition{Leader: s.info.Leader, LeaderEpoch: s.info.LeaderEpoch, LogStart: l.LogStartOffset(),
+		Offset: l.LogEndOffset(), InSync: slices.Contains(s.info.ISR, p.host.NodeID), Unsynced: p.unsynced()}
+	f.CleanedBelow = l.CleanedBelow()
+	f.ServesFrom = servesFrom(l)
+	f.SkipsRemote = p.tier.skipsRemote(p.host, l, s)
+	f.LastFetchedEpoch = l.LatestEpoch()
+	if f.Offset > f.LogStart {
+		f.LastFetchedEpoch = l.EpochOf(f.Offset - 1)
+	}
+	return f, true
+}
+
+// asFollower calls fn if this node is a follower in leaderEpoch, and prevents role changes during the call. Otherwise
+// it returns ErrFencedLeaderEpoch.
+func (p *Partition) asFollower(leaderEpoch int32, fn func(l *storage.Log) error) error {
+	l, err := p.Log()
+	if err != nil {
+		return err
+	}
+	p.leadership.RLock()
+	s := p.state.Load()
+	switch {
+	case s.err != nil:
+		err = s.err
+	case s.info.Leader == p.host.NodeID || s.info.Leader < 0 || s.info.LeaderEpoch != leaderEpoch:
+		err = ErrFencedLeaderEpoch
+	default:
+		p.io.writes.Begin(p.host.NowMillis)
+		err = fn(l)
+		p.io.writes.End(p.host.NowMillis)
+	}
+	p.leadership.RUnlock()
+	if err != nil {
+		return p.Reason(l, err)
+	}
+	return nil
+}
+
+// Fetched is a partition's part of a leader's fetch response.
+type Fetched struct {
+	// Records holds zero or more whole batches with their offsets and epochs. An incomplete last batch is ignored, and so
+	// are batches that were already appended in the same epoch.
+	Records                             []byte
+	HighWatermark, LastStable, LogStart int64
+	Compaction
+}
+
+// Replicated is ApplyFetched for a log that isn't compacted.
+func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark, logStart int64) error {
+	return p.ApplyFetched(leaderEpoch, Fetched{Records: records, HighWatermark: highWatermark, LogStart: logStart})
+}
+
+// ApplyFetched appends the records of a fetch response, and adopts the leader's high watermark and log start offset.
+// ErrFencedLeaderEpoch means that this node is not a follower in leaderEpoch, and nothing was changed. Other errors are
+// those of an append.
+func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
+	var w wakeups
+	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
+		records, err := withoutAppended(f.Records, l)
+		if err != nil {
+			return err
+		}
+		if len(records) > 0 {
+			// This comes first, because a full disk may have no space for the records otherwise.
+			if err := p.followLogStart(l, f.LogStart, &w); err != nil {
+				return err
+			}
+			if err := p.host.admit(storage.OriginCoordinator, len(records)); err != nil {
+				return err
+			}
+			if err := p.resetToBatchStart(l, records, &w); err != nil {
+				return err
+			}
+			l.InheritCleaned(max(f.CleanedBelow, f.DeletionsRemovedBelow)) // older leaders send only the second
+			if _, err := l.AppendAsFollower(p.host.wallMillis(), records); err != nil {
+				return err
+			}
+			l.InheritRemovedDeletions(f.DeletionsRemovedBelow)
+			p.flusher.appended()
+		}
+		p.guard.endConflict() // this leader has all records of this log
+		if err := p.updateFromLeader(l, f.HighWatermark, f.LogStart, &w); err != nil {
+			return err
+		}
+		followLastStable(l, f)
+		return nil
+	})
+	p.wake(&w)
+	if err == nil && p.markers.missesMarker(p.OpenedLog(), leaderEpoch, f) {
+		return p.resetAsFollower(leaderEpoch, f.LogStart)
+	}
+	return err
+}
+
+// resetToBatchStart handles an empty log whose start offset is in the middle of the first batch in records, which can
+// happen after DeleteRecords on the leader. It resets the log to the base offset of that batch. The leader's log start
+// offset is applied after the batch is appended.
+func (p *Partition) resetToBatchStart(l *storage.Log, records []byte, w *wakeups) error {
+	h, err := batch.ParseHeader(records)
+	if end := l.LogEndOffset(); err != nil || h.BaseOffset >= end || h.BaseOffset < 0 || l.LogStartOffset() < end {
+		return nil //nolint:nilerr // the append reports the error
+	}
+	p.lowerHighWatermark(l, h.BaseOffset, w)
+	return l.ResetAsFollower(h.BaseOffset)
+}
+
+// withoutAppended strips the leading batches that are already in the log. Such batches arrive when the leader resends
+// what a follower appended but could not sync. They end where the log does; otherwise a base offset is corrupt, and
+// stripping that batch would leave a gap.
+func withoutAppended(records []byte, l *storage.Log) ([]byte, error) {
+	end := l.LogEndOffset()
+	var stripped *batch.Header
+	for len(records) > 0 {
+		b, more, ok, err := batch.Split(records)
+		if err != nil || !ok {
+			break
+		}
+		h, err := batch.ParseHeader(b)
+		if err == nil && stripped != nil && h.BaseOffset > end && !endsWith(l, stripped) {
+			return nil, fmt.Errorf("%w: the leader sent offset %d for offset %d", storage.ErrCorruptMessage,
+				stripped.BaseOffset, end)
+		}
+		if err != nil || h.LastOffset() >= end {
+			break
+		}
+		stripped = new(h)
+		records = more
+	}
+	return records, nil
+}
+
+// endsWith reports whether h describes the log's last batch.
+func endsWith(l *storage.Log, h *batch.Header) bool {
+	own, err := l.Fingerprints(storage.OffsetRange{Start: h.LastOffset(), End: l.LogEndOffset()})
+	return err == nil && len(own.Batches) == 1 && own.Batches[0].CRC == h.CRC
+}
+
+// updateFromLeader adopts a leader's high watermark and log start offset. The leadership lock is held for reading.
+func (p *Partition) updateFromLeader(l *storage.Log, highWatermark, logStart int64, w *wakeups) error {
+	own := p.highWatermark.Load()
+	if highWatermark >= own {
+		p.found.highWatermarkReached.Store(true)
+	}
+	if hw := followerHighWatermark(own, highWatermark, l.LogEndOffset()); hw != own {
+		p.setFollowerHighWatermark(l, hw, w)
+	}
+	if err := p.state.Load().compareStartWithLeader(l, logStart); err != nil {
+		return err
+	}
+	return p.followLogStart(l, logStart, w)
+}
+
+// followLogStart adopts a leader's log start offset, and has the segments below it deleted without waiting for the
+// next retention run. The leadership lock is held for reading.
+func (p *Partition) followLogStart(l *storage.Log, leaderStart int64, w *wakeups) error {
+	before := l.LogStartOffset()
+	start := followerLogStart(before, leaderStart, p.highWatermark.Load())
+	if start <= before {
+		return nil
+	}
+	if err := l.AdvanceLogStart(start); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	p.watchers.collect(w)
+	p.mu.Unlock()
+	if p.RemoteLog() == nil && l.RetentionDue(p.host.wallMillis(), start) {
+		p.host.deletions.add(p, func() int {
+			segments, err := l.ApplyRetention(p.host.wallMillis(), l.LogStartOffset())
+			p.HandleLogError(l, err) // the next retention run tries again
+			return segments
+		})
+	}
+	return nil
+}
+
+// setFollowerHighWatermark sets a follower's high watermark.
+func (p *Partition) setFollowerHighWatermark(l *storage.Log, highWatermark int64, w *wakeups) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.highWatermark.Store(highWatermark)
+	l.SetHighWatermark(highWatermark)
+	p.watchers.collect(w)
+}
+
+// lowerHighWatermark lowers the high watermark before the log is truncated below it, so that readers don't see the
+// offsets of removed records. A log is truncated below its high watermark only if PrepareTruncation allows it.
+func (p *Partition) lowerHighWatermark(l *storage.Log, end int64, w *wakeups) {
+	if p.highWatermark.Load() > end {
+		p.setFollowerHighWatermark(l, end, w)
+	}
+}
+
+// unsynced reports whether the log has records that a follower must sync before it acknowledges them.
+func (p *Partition) unsynced() bool {
+	l := p.opened.Load()
+	return p.host.Fsync && l != nil && l.DurableEndOffset() < l.LogEndOffset()
+}
+
+// SyncFollower syncs the replicated records if fsync durability is used. It must be called before the fetch that
+// acknowledges them.
+func (p *Partition) SyncFollower() error {
+	l, err := p.Log()
+	if err != nil || !p.unsynced() {
+		return err
+	}
+	if err := p.io.sync(l, p.host.NowMillis); err != nil {
+		p.onSyncFailure(l, err)
+		return err
+	}
+	return nil
+}
