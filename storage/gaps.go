@@ -19,17 +19,6 @@ import (
 //
 // The last two look like compaction's gaps in the files. Only the recorded loss tells them apart.
 
-// ReadAsConsumer is like Read, but skips recorded losses, and reads valid batches even if other replicas differ. If a
-// loss reaches up to upTo, it returns a placeholder. Without that, the reader would never arrive at the end of the log.
-func (l *Log) ReadAsConsumer(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
-	return readRequest{consumer, offset, upTo, maxBytes, atLeastOne}.from(l)
-}
-
-// ReadAsFollower is like ReadAsConsumer, but fails at offsets where other replicas have different batches.
-func (l *Log) ReadAsFollower(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
-	return readRequest{follower, offset, upTo, maxBytes, atLeastOne}.from(l)
-}
-
 // Placeholder returns a batch without records, as compaction would leave one, in place of a lost offset.
 func (l *Log) Placeholder(offset int64) Records {
 	b := batch.Header{BaseOffset: offset, Length: batch.HeaderSize - batch.Overhead, Magic: batch.Magic,

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -27,6 +26,17 @@ func noRelease() {}
 // log.
 func (l *Log) Read(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
 	return readRequest{copier, offset, upTo, maxBytes, atLeastOne}.from(l)
+}
+
+// ReadAsConsumer is like Read, but skips recorded losses, and reads valid batches even if other replicas differ. If a
+// loss reaches up to upTo, it returns a placeholder. Without that, the reader would never arrive at the end of the log.
+func (l *Log) ReadAsConsumer(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
+	return readRequest{consumer, offset, upTo, maxBytes, atLeastOne}.from(l)
+}
+
+// ReadAsFollower is like ReadAsConsumer, but fails at offsets where other replicas have different batches.
+func (l *Log) ReadAsFollower(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
+	return readRequest{follower, offset, upTo, maxBytes, atLeastOne}.from(l)
 }
 
 // reader determines which damage stops a read.
@@ -163,30 +173,6 @@ func (q readRequest) fromPrefix(s *segment, size, end int64) (Records, error) {
 	return s.handOut(h, r)
 }
 
-func (s *segment) readError(err error) error {
-	l := s.log
-	if errors.Is(err, ErrClosed) {
-		return ErrClosed
-	}
-	if isInvalidBatch(err) || s.isDamage(err) || s.fileVanished(err) {
-		s.markSuspect()
-		return fmt.Errorf("%w: %s segment %d: %w", ErrDamaged, l.name, s.base, err)
-	}
-	return fmt.Errorf("%w: reading segment %d of %s: %w", ErrStorage, s.base, l.name, err)
-}
-
-// fileVanished reports whether err means that another program has removed or shortened the .log file of s. That is
-// damage to one log, and no failure of the disk, as long as the partition's directory is still there.
-func (s *segment) fileVanished(err error) bool {
-	l := s.log
-	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, vfs.ErrShortRead) || l.manifest.Disabled() ||
-		s.deleted.Load() || s.renamingForDeletion.Load() || l.Err() != nil {
-		return false
-	}
-	_, err = l.fs.Stat(l.Dir())
-	return err == nil
-}
-
 func (q readRequest) fromFile(s *segment, h *handle, size, end int64) (Records, error) {
 	pos, err := s.position(h, size, q.offset)
 	if err != nil {
@@ -250,126 +236,26 @@ func (q readRequest) fromFile(s *segment, h *handle, size, end int64) (Records, 
 // allows reports whether the request accepts what an earlier read with the same maxBytes has returned.
 func (q readRequest) allows(bytes int64) bool { return q.atLeastOne || bytes <= q.maxBytes }
 
-// position returns the position of the first batch that ends at or after offset, or size if there is no such batch.
-func (s *segment) position(h *handle, size, offset int64) (int64, error) {
-	if offset <= s.base {
-		return 0, nil
+func (s *segment) readError(err error) error {
+	l := s.log
+	if errors.Is(err, ErrClosed) {
+		return ErrClosed
 	}
-	if pos, ok := s.hints.position(offset); ok && pos <= size {
-		return pos, nil
+	if isInvalidBatch(err) || s.isDamage(err) || s.fileVanished(err) {
+		s.markSuspect()
+		return fmt.Errorf("%w: %s segment %d: %w", ErrDamaged, l.name, s.base, err)
 	}
-	var found int64
-	err := s.withIndex(h, func(x *segmentIndex) error {
-		e, ok, err := s.floorOffset(h, x,
-			func(e offsetEntry) bool { return s.base+int64(e.rel) <= offset && int64(e.pos) < size })
-		if err != nil {
-			return err
-		}
-		w := s.newWalker(h, int64(e.pos), size)
-		defer w.close()
-		after := s.base
-		for first := ok; w.next(); first = false {
-			if first && w.header.LastOffset() != s.base+int64(e.rel) {
-				return errIndexCorrupt
-			}
-			if first {
-				after = w.header.BaseOffset
-			}
-			if err := w.checkBaseOffset(after); err != nil {
-				return err
-			}
-			if w.header.LastOffset() >= offset {
-				break
-			}
-			after = w.header.NextOffset()
-		}
-		if w.err != nil && w.pos == int64(e.pos) && ok {
-			return errIndexCorrupt
-		}
-		found = w.pos
-		return w.err
-	})
-	return found, err
+	return fmt.Errorf("%w: reading segment %d of %s: %w", ErrStorage, s.base, l.name, err)
 }
 
-// lastWithin finds the last batch that ends within maxBytes of pos, and not beyond the file position given by limit. It
-// returns the file position after that batch (end), and the offset at which to continue reading (next). That offset is
-// greater than the batch's last offset, and at most the base offset of the following batch.
-func (s *segment) lastWithin(h *handle, size, pos, limit, maxBytes int64, atLeastOne bool) (end, next int64,
-	err error) {
-	bound := min(pos+maxBytes, limit)
-	err = s.withIndex(h, func(x *segmentIndex) error {
-		e, ok, err := s.floorOffset(h, x, func(e offsetEntry) bool { return int64(e.pos) <= bound && int64(e.pos) < size })
-		if err != nil {
-			return err
-		}
-		ok = ok && int64(e.pos) > pos
-		from := pos
-		if ok {
-			from = int64(e.pos)
-		}
-		w := s.newWalker(h, from, limit)
-		defer w.close()
-		end, next = from, math.MinInt64
-		for first := true; w.next(); first = false {
-			if first && ok && w.header.LastOffset() != s.base+int64(e.rel) {
-				return errIndexCorrupt
-			}
-			if w.pos+w.size > bound && !(atLeastOne && w.pos == pos) {
-				if next == math.MinInt64 {
-					next = w.header.BaseOffset
-				}
-				return nil
-			}
-			end, next = w.pos+w.size, w.header.NextOffset()
-		}
-		if w.err != nil && w.pos == from && ok {
-			return errIndexCorrupt
-		}
-		return w.err
-	})
-	return end, next, err
-}
-
-// withIndex calls fn with the segment's index. If the index doesn't match the .log file, it calls fn again with a
-// rebuilt index. If that fails too, it calls fn with an empty index, so that fn scans the segment from its start.
-func (s *segment) withIndex(h *handle, fn func(x *segmentIndex) error) error {
-	x, err := s.loadIndex(h)
-	if err != nil {
-		return err
+// fileVanished reports whether err means that another program has removed or shortened the .log file of s. That is
+// damage to one log, and no failure of the disk, as long as the partition's directory is still there.
+func (s *segment) fileVanished(err error) bool {
+	l := s.log
+	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, vfs.ErrShortRead) || l.manifest.Disabled() ||
+		s.deleted.Load() || s.renamingForDeletion.Load() || l.Err() != nil {
+		return false
 	}
-	err = fn(x)
-	if err == nil || !mayBeIndexError(err) {
-		return err
-	}
-	if y, rerr := s.reindex(h, x, err); rerr == nil {
-		if err = fn(y); err == nil || !mayBeIndexError(err) {
-			return err
-		}
-	}
-	return fn(&segmentIndex{lastTime: noTimestamp})
-}
-
-func mayBeIndexError(err error) bool {
-	return errors.Is(err, errIndexCorrupt) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrClosed) ||
-		errors.Is(err, vfs.ErrShortRead)
-}
-
-// reindex rebuilds x, the index of a closed segment, after x was found not to match the .log file. It never rebuilds
-// the active segment's index, which is guarded by Log.mu and was checked at startup.
-func (s *segment) reindex(h *handle, x *segmentIndex, cause error) (*segmentIndex, error) {
-	s.openMu.Lock()
-	defer s.openMu.Unlock()
-	if now := s.index.Load(); now != x {
-		return now, nil
-	}
-	if s == s.log.view.Load().active() {
-		return nil, errIndexCorrupt
-	}
-	y, err := s.rebuildIndexes(h, cause)
-	if err != nil {
-		return nil, err
-	}
-	s.index.Store(y)
-	return y, nil
+	_, err = l.fs.Stat(l.Dir())
+	return err == nil
 }

@@ -222,55 +222,6 @@ func (s *segment) closeIndexFiles() {
 	}
 }
 
-// hints caches the start and end positions of the last few reads. A read that continues or repeats one of them needs no
-// index lookup.
-type hints struct {
-	ring [4]atomic.Pointer[hint]
-	next atomic.Uint32
-}
-
-// hint records the result of one read. The read started at offset, whose batch is at file position pos, and was limited
-// to maxBytes. It stopped at file position end, where the first batch at or after nextOffset starts. bounded is true if
-// the read stopped because of maxBytes, and false if it ran out of data.
-type hint struct {
-	offset, pos     int64
-	nextOffset, end int64
-	maxBytes        int64
-	bounded         bool
-}
-
-func (hs *hints) add(h *hint) { hs.ring[hs.next.Add(1)%uint32(len(hs.ring))].Store(h) }
-
-func (hs *hints) clear() {
-	for i := range hs.ring {
-		hs.ring[i].Store(nil)
-	}
-}
-
-// position returns the cached position of the first batch that ends at or after offset, if there is one.
-func (hs *hints) position(offset int64) (int64, bool) {
-	for i := range hs.ring {
-		if h := hs.ring[i].Load(); h != nil {
-			if h.offset == offset {
-				return h.pos, true
-			}
-			if h.nextOffset == offset {
-				return h.end, true
-			}
-		}
-	}
-	return 0, false
-}
-
-func (hs *hints) findBounded(pos, maxBytes int64) *hint {
-	for i := range hs.ring {
-		if h := hs.ring[i].Load(); h != nil && h.bounded && h.pos == pos && h.maxBytes == maxBytes {
-			return h
-		}
-	}
-	return nil
-}
-
 func (s *segment) removeFiles() error {
 	s.log.manifest.Unlist(&s.listing)
 	s.deleted.Store(true)
