@@ -9,6 +9,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -84,62 +85,16 @@ type Config struct {
 	Quota *replica.ReplicationQuota
 }
 
-// Key identifies a partition in a fetch session.
-type Key struct {
-	topic     metadata.TopicID
-	partition int32
-}
-
-// KeyOf returns the key of a topic's partition.
-func KeyOf(topic metadata.TopicID, partition int32) Key { return Key{topic, partition} }
-
-// position is the end of a follower's log, where its next fetch starts.
-type position struct {
-	leaderEpoch      int32
-	offset, logStart int64
-	cleanedBelow     int64
-	servesFrom       int64
-	lastFetchedEpoch int32 // -1 if the log is empty
-	skipsRemote      bool  // the local log should restart at the end of the remote (tiered) log
-}
-
-// followedState is a partition's state in the fetch cycle: it is listed in a request, gets a response, and has its
-// records appended.
-type followedState int8
-
-const (
-	followedIdle      followedState = iota // not in any of the states below
-	followedChanged                        // to be listed in the next request
-	followedRequested                      // listed in a request; awaiting the leader's response
-	followedBusy                           // its response is being processed
-	followedWaiting                        // to be tried again later
-	followedLookup                         // the leader's offset range is being looked up
-	followedFailed                         // failed with a non-retriable error; not fetched until Follow is called again
-)
-
-// followedPartition is a partition that this node follows.
-type followedPartition struct {
-	key       Key
-	tp        storage.TopicPartition
-	at        position
-	throttled bool
-
-	state     followedState
-	inSession bool  // the partition is in the leader's fetch session
-	listedIn  int64 // sequence number of the fetch that listed the current position
-	since     int64 // sequence number of the first fetch that listed it in this leader epoch, or 0
-	// generation is incremented to invalidate pending responses and work in progress.
-	generation  int64
-	retryAt     int64
-	failures    int
-	errorLogged bool // the current error was logged; reset by the next success
-
-	// leaderStart and leaderEnd are the leader's log start offset and log end offset, as returned by ListOffsets.
-	leaderStart, leaderEnd int64
-	leaderEndEpoch         int32
-	// lookupsDone is how many of the two offset lookups (log start and log end) have completed. While a lookup is in
-	// flight, the field holds the bitwise complement of that count, which is negative.
-	lookupsDone int
+// Settings returns the fetcher configuration for a broker's configs. The lower bounds prevent a follower from fetching
+// in a busy loop.
+func Settings(s *config.Static) Config {
+	return Config{
+		MaxWaitMillis:    int32(max(s.Int("replica.fetch.wait.max.ms"), minFetchBackoffMillis)),
+		MinBytes:         int32(s.Int("replica.fetch.min.bytes")),
+		MaxBytes:         int32(s.Int("replica.fetch.max.bytes")),
+		ResponseMaxBytes: int32(s.Int("replica.fetch.response.max.bytes")),
+		BackoffMillis:    max(s.Long("replica.fetch.backoff.ms"), minFetchBackoffMillis),
+	}
 }
 
 // sentRequest is a request in flight.
@@ -154,42 +109,6 @@ type lookupOf struct {
 	key        Key
 	generation int64
 }
-
-// Work is the action to take for one partition of a fetch response. Apply performs it, and Report records the result.
-type Work struct {
-	kind        workKind
-	key         Key
-	generation  int64
-	leaderEpoch int32
-
-	records                 []byte // part of the response's buffer; may be empty
-	highWatermark, logStart int64
-	diverging               storage.EpochEnd
-	startAt                 int64
-	lastStable              int64
-	compaction              replica.Compaction
-	advancesStart           bool
-	// remoteEnd is set by Prepare if the log restarts at the end of the remote log.
-	remoteEnd *replica.RemoteEnd
-}
-
-// workKind is the kind of work.
-type workKind int8
-
-const (
-	// fetchedRecords appends the records. If there are none, only the high watermark or log start offset changed.
-	fetchedRecords workKind = iota
-	// fetchedDiverging truncates the log to the point where it diverges from the leader's.
-	fetchedDiverging
-	// fetchedStartAt discards the log and restarts it at the leader's log start offset or log end offset.
-	fetchedStartAt
-	// fetchedSkipRemote discards the log and restarts it at the end of the remote log, if the object store is readable.
-	fetchedSkipRemote
-	// fetchedCorruptEpoch truncates the records whose leader epoch the partition has never had.
-	fetchedCorruptEpoch
-	// fetchedOutdated discards a log that has missed tombstones or markers, and restarts it at the leader's start.
-	fetchedOutdated
-)
 
 // New returns a disconnected fetcher without partitions.
 func New(cfg Config) *Fetcher {
@@ -259,47 +178,6 @@ func (f *Fetcher) Unfollow(key Key) {
 	if p.inSession && f.session != 0 {
 		f.forgotten = append(f.forgotten, key)
 	}
-}
-
-// dequeue removes a partition from the list for its current state, and invalidates its work in progress.
-func (f *Fetcher) dequeue(p *followedPartition) {
-	p.generation++
-	switch p.state {
-	case followedChanged:
-		f.changed = without(f.changed, p)
-	case followedWaiting:
-		f.waiting = without(f.waiting, p)
-	case followedLookup:
-		f.lookups = without(f.lookups, p)
-	case followedIdle, followedRequested, followedBusy, followedFailed:
-	}
-	p.state = followedIdle
-}
-
-func without(list []*followedPartition, p *followedPartition) []*followedPartition {
-	if i := slices.Index(list, p); i >= 0 {
-		return slices.Delete(list, i, i+1)
-	}
-	return list
-}
-
-// markChanged marks a partition to be listed in the next request.
-func (f *Fetcher) markChanged(p *followedPartition) {
-	if p.state == followedChanged {
-		p.generation++
-		return
-	}
-	f.dequeue(p)
-	p.state = followedChanged
-	f.changed = append(f.changed, p)
-}
-
-// delayPartition delays a partition's next fetch, with exponential backoff.
-func (f *Fetcher) delayPartition(now int64, p *followedPartition) {
-	f.dequeue(p)
-	p.failures++
-	p.state, p.retryAt = followedWaiting, now+f.backoff(p.failures)
-	f.waiting = append(f.waiting, p)
 }
 
 // backoff returns how many milliseconds to wait after the given number of consecutive failures.
@@ -433,38 +311,6 @@ func (f *Fetcher) mayFetch() bool {
 		return len(f.partitions) > 0 || len(f.forgotten) > 0
 	}
 	return len(f.changed) > 0 || len(f.forgotten) > 0 || f.urgent
-}
-
-// done records the result of a Work: the partition's new position, or an error. The last parameter is true if the error
-// isn't retriable. done returns false if the work was outdated.
-func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) bool {
-	p := f.partitions[w.key]
-	if p == nil || p.generation != w.generation {
-		return false // the partition was reset or isn't followed any more
-	}
-	switch {
-	case err != nil && final:
-		if p.inSession && f.session != 0 {
-			f.forgotten, p.inSession = append(f.forgotten, p.key), false
-		}
-		f.dequeue(p)
-		p.state = followedFailed
-	case err != nil:
-		// The failed write may have set skipsRemote: a follower whose disk is full can't fetch the records that are already
-		// in tiered storage, so it discards its local log and restarts at the end of the remote log. Keep the flag for the
-		// retry.
-		p.at.skipsRemote = at.skipsRemote
-		f.delayPartition(now, p)
-	case p.state == followedBusy:
-		p.at, p.failures, p.errorLogged = at, 0, false
-		f.markChanged(p)
-	// Send the new log start offset to the leader, because a DeleteRecords request waits until the followers have reported
-	// it. A new high watermark can also change which offsets the follower serves.
-	case p.state == followedRequested && (at.logStart != p.at.logStart || at.servesFrom != p.at.servesFrom):
-		p.at = at
-		f.markChanged(p)
-	}
-	return true
 }
 
 // HasInFlight reports whether a request is in flight.

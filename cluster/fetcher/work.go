@@ -5,21 +5,44 @@ import (
 	"errors"
 
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Settings returns the fetcher configuration for a broker's configs. The lower bounds prevent a follower from fetching
-// in a busy loop.
-func Settings(s *config.Static) Config {
-	return Config{
-		MaxWaitMillis:    int32(max(s.Int("replica.fetch.wait.max.ms"), minFetchBackoffMillis)),
-		MinBytes:         int32(s.Int("replica.fetch.min.bytes")),
-		MaxBytes:         int32(s.Int("replica.fetch.max.bytes")),
-		ResponseMaxBytes: int32(s.Int("replica.fetch.response.max.bytes")),
-		BackoffMillis:    max(s.Long("replica.fetch.backoff.ms"), minFetchBackoffMillis),
-	}
+// Work is the action to take for one partition of a fetch response. Apply performs it, and Report records the result.
+type Work struct {
+	kind        workKind
+	key         Key
+	generation  int64
+	leaderEpoch int32
+
+	records                 []byte // part of the response's buffer; may be empty
+	highWatermark, logStart int64
+	diverging               storage.EpochEnd
+	startAt                 int64
+	lastStable              int64
+	compaction              replica.Compaction
+	advancesStart           bool
+	// remoteEnd is set by Prepare if the log restarts at the end of the remote log.
+	remoteEnd *replica.RemoteEnd
 }
+
+// workKind is the kind of work.
+type workKind int8
+
+const (
+	// fetchedRecords appends the records. If there are none, only the high watermark or log start offset changed.
+	fetchedRecords workKind = iota
+	// fetchedDiverging truncates the log to the point where it diverges from the leader's.
+	fetchedDiverging
+	// fetchedStartAt discards the log and restarts it at the leader's log start offset or log end offset.
+	fetchedStartAt
+	// fetchedSkipRemote discards the log and restarts it at the end of the remote log, if the object store is readable.
+	fetchedSkipRemote
+	// fetchedCorruptEpoch truncates the records whose leader epoch the partition has never had.
+	fetchedCorruptEpoch
+	// fetchedOutdated discards a log that has missed tombstones or markers, and restarts it at the leader's start.
+	fetchedOutdated
+)
 
 // Key identifies the partition.
 func (w *Work) Key() Key { return w.key }
@@ -126,8 +149,34 @@ func (f *Fetcher) Report(now int64, w *Work, at replica.FollowerPosition, follow
 	return err
 }
 
-func positionOf(at replica.FollowerPosition) position {
-	return position{leaderEpoch: at.LeaderEpoch, offset: at.Offset, logStart: at.LogStart,
-		lastFetchedEpoch: at.LastFetchedEpoch, skipsRemote: at.SkipsRemote, cleanedBelow: at.CleanedBelow,
-		servesFrom: at.ServesFrom}
+// done records the result of a Work: the partition's new position, or an error. The last parameter is true if the error
+// isn't retriable. done returns false if the work was outdated.
+func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) bool {
+	p := f.partitions[w.key]
+	if p == nil || p.generation != w.generation {
+		return false // the partition was reset or isn't followed any more
+	}
+	switch {
+	case err != nil && final:
+		if p.inSession && f.session != 0 {
+			f.forgotten, p.inSession = append(f.forgotten, p.key), false
+		}
+		f.dequeue(p)
+		p.state = followedFailed
+	case err != nil:
+		// The failed write may have set skipsRemote: a follower whose disk is full can't fetch the records that are already
+		// in tiered storage, so it discards its local log and restarts at the end of the remote log. Keep the flag for the
+		// retry.
+		p.at.skipsRemote = at.skipsRemote
+		f.delayPartition(now, p)
+	case p.state == followedBusy:
+		p.at, p.failures, p.errorLogged = at, 0, false
+		f.markChanged(p)
+	// Send the new log start offset to the leader, because a DeleteRecords request waits until the followers have reported
+	// it. A new high watermark can also change which offsets the follower serves.
+	case p.state == followedRequested && (at.logStart != p.at.logStart || at.servesFrom != p.at.servesFrom):
+		p.at = at
+		f.markChanged(p)
+	}
+	return true
 }

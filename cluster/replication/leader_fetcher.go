@@ -1,0 +1,264 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strconv"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/kbroker/kbroker/cluster/fetcher"
+	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/wake"
+)
+
+// leaderFetcher performs the I/O for one fetcher. Its goroutine connects, reads responses and appends their records.
+// Requests are written by whichever goroutine has a new position to report.
+type leaderFetcher struct {
+	r      *Replicator
+	leader int32
+	cancel context.CancelFunc
+
+	mu         sync.Mutex
+	core       *fetcher.Fetcher
+	partitions map[fetcher.Key]*replica.Partition
+	conn       *interbroker.Conn // nil while the fetcher is disconnected
+	sending    bool              // set while a goroutine runs the send method; that goroutine also sends new requests
+	timer      *time.Timer
+
+	// The fields below are used only by the goroutine of run.
+	work []fetcher.Work
+	lost bool // the connection failure was logged
+}
+
+func (f *leaderFetcher) empty() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.core.Empty()
+}
+
+func (f *leaderFetcher) follows(key fetcher.Key, leaderEpoch int32) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.core.Follows(key, leaderEpoch)
+}
+
+func (f *leaderFetcher) follow(key fetcher.Key, p *replica.Partition, at replica.FollowerPosition, throttled bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.partitions[key] = p
+	f.core.Follow(p, at, throttled)
+}
+
+func (f *leaderFetcher) unfollow(key fetcher.Key) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	delete(f.partitions, key)
+	f.core.Unfollow(key)
+}
+
+// run connects, and reconnects whenever the connection closes, until ctx is done.
+func (f *leaderFetcher) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		err := f.connect(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		f.mu.Lock()
+		idle := f.core.Empty()
+		now := f.r.cfg.Now()
+		wait := f.core.Disconnect(now) - now
+		f.mu.Unlock()
+		if !f.lost && !idle {
+			f.lost = true
+			f.r.cfg.Log.Info("cannot fetch from leader; retrying", "leader", f.leader, "error", err)
+		}
+		wake.Sleep(ctx, time.Duration(wait)*time.Millisecond)
+	}
+}
+
+// connect opens and serves one connection, and returns why it ended.
+func (f *leaderFetcher) connect(ctx context.Context) error {
+	dialing, cancel := context.WithTimeout(ctx, replicaDialTimeout)
+	nc, err := f.r.cfg.Dial(dialing, f.leader)
+	cancel()
+	if err != nil {
+		return err
+	}
+	cfg := &f.r.cfg
+	polls := &pollConn{Conn: nc, timeout: f.responseTimeout()}
+	c := interbroker.NewConn(polls, "broker-"+strconv.Itoa(int(cfg.Self))+"-fetcher",
+		int(cfg.Fetcher.ResponseMaxBytes)+cfg.MaxRequestBytes+maxResponseOverheadBytes)
+	c.KeepLargeBuffer = keepBufferResponses
+	defer context.AfterFunc(ctx, c.Close)()
+	f.mu.Lock()
+	f.conn = c
+	f.core.Connect()
+	f.mu.Unlock()
+	err = f.serve(ctx, c, polls)
+	c.Close()
+	f.mu.Lock()
+	f.conn = nil
+	if f.timer != nil {
+		f.timer.Stop()
+	}
+	f.mu.Unlock()
+	return err
+}
+
+// responseTimeout is how long the leader may send nothing while a response is due, and how long writing a request may
+// take.
+func (f *leaderFetcher) responseTimeout() time.Duration {
+	return min(f.r.cfg.SocketTimeout, maxResponseDelay)
+}
+
+// serve sends requests and processes responses until the connection closes.
+func (f *leaderFetcher) serve(ctx context.Context, c *interbroker.Conn, polls *pollConn) error {
+	for {
+		f.send()
+		polls.poll = time.Duration(f.r.cfg.Fetcher.MaxWaitMillis) * time.Millisecond
+		body, err := c.Next()
+		if errors.Is(err, os.ErrDeadlineExceeded) && !f.responsesDue() {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if err := f.handleResponse(body); err != nil {
+			return err
+		}
+		if f.lost {
+			f.lost = false
+			f.r.cfg.Log.Info("fetching from leader again", "leader", f.leader)
+		}
+		f.doAll(ctx)
+	}
+}
+
+// handleResponse passes a response to the fetcher, which fills f.work.
+func (f *leaderFetcher) handleResponse(body []byte) (err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.work, err = f.core.HandleResponse(f.r.cfg.Now(), body, f.work[:0])
+	return err
+}
+
+func (f *leaderFetcher) responsesDue() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.core.HasInFlight()
+}
+
+// doAll applies f.work. Logs whose start offsets advance concurrently share their fsyncs, and the other partitions are
+// acknowledged before that.
+func (f *leaderFetcher) doAll(ctx context.Context) {
+	defer clear(f.work)
+	var advancing []*fetcher.Work
+	for i := range f.work {
+		if w := &f.work[i]; w.AdvancesStart() {
+			advancing = append(advancing, w)
+		} else {
+			f.do(ctx, w)
+		}
+	}
+	if len(advancing) == 0 {
+		return
+	}
+	f.send()
+	var g errgroup.Group
+	g.SetLimit(maxConcurrentAdvances)
+	for _, w := range advancing {
+		g.Go(func() error {
+			f.do(ctx, w)
+			return nil
+		})
+	}
+	_ = g.Wait() // the goroutines always return nil
+}
+
+// do applies one Work. Truncations and fsyncs run in the background.
+func (f *leaderFetcher) do(ctx context.Context, w *fetcher.Work) {
+	f.mu.Lock()
+	p := f.partitions[w.Key()]
+	f.mu.Unlock()
+	if p == nil {
+		return
+	}
+	if w.Truncates() {
+		f.truncateInBackground(ctx, *w, p)
+		return
+	}
+	err := w.Apply(p)
+	if err == nil && w.Moves() && f.r.cfg.Fsync {
+		done := w.Done()
+		f.r.running.Go(func() {
+			f.r.syncs <- struct{}{}
+			err := p.SyncFollower()
+			<-f.r.syncs
+			f.done(&done, p, err)
+			f.send()
+		})
+		return
+	}
+	f.done(w, p, err)
+}
+
+// done passes the result of a Work to the fetcher.
+func (f *leaderFetcher) done(w *fetcher.Work, p *replica.Partition, err error) {
+	at, following := p.Following()
+	f.mu.Lock()
+	err = f.core.Report(f.r.cfg.Now(), w, at, following, err)
+	f.mu.Unlock()
+	if err != nil && !errors.Is(err, replica.ErrShuttingDown) {
+		f.r.cfg.Log.Warn("follower cannot apply the leader's fetch response to its log",
+			"partition", p.Name().String(), "leader",
+			f.leader, "error", err)
+	}
+}
+
+// send writes the fetcher's pending requests. If another goroutine is already running this method, that goroutine
+// writes them.
+func (f *leaderFetcher) send() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.sending {
+		return
+	}
+	f.sending = true
+	defer func() { f.sending = false }()
+	for f.conn != nil {
+		req, wakeAt := f.core.Next(f.r.cfg.Now())
+		if req == nil {
+			f.wakeAt(wakeAt)
+			return
+		}
+		c := f.conn
+		f.mu.Unlock()
+		c.Add(req)
+		err := c.Flush(f.responseTimeout())
+		if err != nil {
+			c.Close() // the reader goroutine notices the closed connection and reconnects
+		}
+		f.mu.Lock()
+		if err != nil && f.conn == c {
+			return
+		}
+	}
+}
+
+// wakeAt schedules a call of the send method at a time in milliseconds. 0 means that no call is needed. f.mu is held.
+func (f *leaderFetcher) wakeAt(at int64) {
+	if at == 0 {
+		return
+	}
+	wait := time.Duration(max(at-f.r.cfg.Now(), 0)) * time.Millisecond
+	if f.timer == nil {
+		f.timer = time.AfterFunc(wait, f.send)
+		return
+	}
+	f.timer.Reset(wait)
+}
