@@ -22,6 +22,9 @@ func (l *leader) diverged(id, lastEpoch, inherited int32) {
 func (l *leader) abandonsEpochs() bool {
 	recopied := l.copiedInherited && l.end == l.epochStart && l.isrSize > 1
 	replaced := recopied || slices.ContainsFunc(l.members, func(m member) bool { return m.truncated })
-	return replaced && !l.belowMinISR() &&
-		!slices.ContainsFunc(l.members, func(m member) bool { return m.inISR && m.end < l.epochStart })
+	if !replaced || l.belowMinISR() {
+		return false
+	}
+	lacksInherited := func(m member) bool { return m.inISR && m.end < l.epochStart }
+	return !slices.ContainsFunc(l.members, lacksInherited)
 }

@@ -30,6 +30,9 @@ const (
 	ReadCommitted   Isolation = 1
 )
 
+// acksAll is the value of AppendRequest.Acks for acks=all.
+const acksAll = -1
+
 // AppendRequest is one batch to be appended by the partition's leader.
 type AppendRequest struct {
 	// Batch is updated in place with its base offset and leader epoch. No reference to its bytes is retained after the
@@ -90,7 +93,7 @@ type ReadResult struct {
 	// completes immediately (rule FETCH-10 in docs/contributing/kafka-rules.md).
 	OlderSegment bool
 	// EndSegment is the base offset of the segment in which the readable records end. A fetch that is waiting for records
-	// repeats its read when this value changes.
+	// repeats its read when this value changes. ReadAsReplica returns the log end offset here instead.
 	EndSegment int64
 	// Compaction is set only for followers.
 	Compaction Compaction

@@ -1,11 +1,11 @@
 package replica
 
-// commitWaiter waits for the high watermark to pass an offset.
+// commitWaiter is a call of AwaitCommitted that waits for the high watermark to pass an offset.
 type commitWaiter struct {
 	offset     int64
 	done       func(error)
 	prev, next *commitWaiter
-	waiting    bool
+	waiting    bool // it is in the list
 }
 
 // commitWaiters is a list sorted by offset. Waiters arrive nearly in that order, so adding and removing are cheap. The
@@ -13,16 +13,19 @@ type commitWaiter struct {
 type commitWaiters struct{ first, last *commitWaiter }
 
 func (l *commitWaiters) add(w *commitWaiter) {
-	w.waiting = true
-	before := l.last
-	for before != nil && before.offset > w.offset {
-		before = before.prev
+	prev := l.last
+	for prev != nil && prev.offset > w.offset {
+		prev = prev.prev
 	}
-	w.prev = before
-	if before == nil {
-		w.next, l.first = l.first, w
+
+	w.waiting = true
+	w.prev = prev
+	if prev == nil {
+		w.next = l.first
+		l.first = w
 	} else {
-		w.next, before.next = before.next, w
+		w.next = prev.next
+		prev.next = w
 	}
 	if w.next == nil {
 		l.last = w

@@ -12,6 +12,20 @@
 // log isn't open), foundLog (what is confirmed since startup), truncationGuard (what may be truncated), flusher (when
 // to sync), findings (what to report), watchers (whom to wake), tierState and tieredReader.
 //
+// # How an acks=all produce completes
+//
+//  1. Partition.Append writes the batch to the leader's log, and wakes the followers' waiting fetches.
+//  2. The caller passes the batch's last offset to Partition.AwaitCommitted, which registers a commit waiter.
+//  3. Each follower receives the batch from Partition.ReadAsReplica, appends it in Partition.ApplyFetched, and fetches
+//     again from its new log end offset. That next fetch is its acknowledgement.
+//  4. With fsync durability, the leader syncs its own log in the background meanwhile (partition_sync.go).
+//  5. Each of these events goes to the leader state machine, which raises the high watermark once the whole ISR has the
+//     batch (leader.advance). Removing a lagging follower from the ISR can have the same effect.
+//  6. The goroutine that raised it takes the waiters below it (Partition.publishHighWatermark), releases its locks, and
+//     calls them (Partition.wake). The waiter's callback completes the request.
+//
+// Without followers and without fsync durability, step 1 already commits the batch, and nothing waits.
+//
 // # Invariants
 //
 //   - Consumers read nothing above the high watermark, and with read_committed nothing above the last stable offset. A

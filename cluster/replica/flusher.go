@@ -43,7 +43,7 @@ func (f *flusher) recordAcknowledged(r *AppendRequest, last int64) {
 		return
 	}
 	lazyMarker := r.Lazy && r.Batch.IsControl()
-	withoutAcksAll := r.Acks != -1 && r.Origin == storage.OriginClient
+	withoutAcksAll := r.Acks != acksAll && r.Origin == storage.OriginClient
 	if lazyMarker || withoutAcksAll {
 		f.acknowledgedEnd.Store(max(f.acknowledgedEnd.Load(), last+1))
 	}

@@ -34,24 +34,28 @@ const (
 // checkContacts updates how long each follower has been idle, and probes those that are holding back the high
 // watermark.
 func (l *leader) checkContacts(now int64, contacts Contacts) {
-	step := int64(0)
+	elapsedMillis := int64(0)
 	if l.checkedMillis > 0 {
-		step = min(max(now-l.checkedMillis, 0), maxIdleStepMillis)
+		elapsedMillis = min(max(now-l.checkedMillis, 0), maxIdleStepMillis)
 	}
 	l.checkedMillis = now
+
 	for i := range l.members {
 		m := &l.members[i]
-		// A follower that is caught up is not probed. Cap its idle time, so that if it falls behind later, there is time to
-		// probe it before it counts as unreachable.
+		behind := m.end < l.end
 		switch count := contacts.Count(m.id); {
 		case count != m.contacts:
-			m.contacts, m.idleMillis = count, 0
-		case m.end < l.end:
-			m.idleMillis += step
+			m.contacts = count
+			m.idleMillis = 0
+		case behind:
+			m.idleMillis += elapsedMillis
 		default:
-			m.idleMillis = min(m.idleMillis+step, l.unreachableMillis/2)
+			// A follower that is caught up is not probed. Cap its idle time, so that if it falls behind later, there is time to
+			// probe it before it counts as unreachable.
+			m.idleMillis = min(m.idleMillis+elapsedMillis, l.unreachableMillis/2)
 		}
-		if m.inISR && m.end < l.end && m.idleMillis >= probeAfterMillis {
+
+		if m.inISR && behind && m.idleMillis >= probeAfterMillis {
 			contacts.Probe(m.id)
 		}
 	}
@@ -77,8 +81,14 @@ func (l *leader) recordRepeatedFetch(now int64, id int32, offset int64, full boo
 // outside the ISR still counts as full for fullMillis after its last repeated fetch, so that it doesn't rejoin too
 // soon. That delay doesn't apply if too few other replicas are in sync.
 func (l *leader) full(m *member) bool {
-	return l.nowMillis < m.fullUntilMillis &&
-		(m.end == m.repeatedOffset || !m.inISR && l.isrSize >= max(l.minISR, minISRAfterEarlyRemoval))
+	if l.nowMillis >= m.fullUntilMillis {
+		return false
+	}
+	if m.end == m.repeatedOffset { // it still can't append
+		return true
+	}
+	enoughInSync := l.isrSize >= max(l.minISR, minISRAfterEarlyRemoval)
+	return !m.inISR && enoughInSync
 }
 
 func (l *leader) unreachable(m *member) bool {
@@ -97,13 +107,16 @@ func (l *leader) removeUnavailable() (changed bool) {
 			remaining++
 		}
 	}
+
 	for i := range l.members {
 		m := &l.members[i]
 		if remaining <= max(l.minISR, minISRAfterEarlyRemoval) {
 			break
 		}
-		if m.inISR && !m.leaving && m.end < l.end && l.unavailable(m) {
-			m.leaving, changed = true, true
+		stays := m.inISR && !m.leaving
+		if stays && m.end < l.end && l.unavailable(m) {
+			m.leaving = true
+			changed = true
 			remaining--
 		}
 	}

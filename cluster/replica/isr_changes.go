@@ -45,8 +45,12 @@ type ISRChanges struct {
 func NewISRChanges(lagMillis int64, nowMillis func() int64,
 	send func(ctx context.Context, changes []metadata.AlterPartition) ([]metadata.AlteredPartition, error)) *ISRChanges {
 	return &ISRChanges{
-		send: send, nowMillis: nowMillis, interval: max(time.Millisecond, min(isrTick, SaturatedMillis(lagMillis/2))),
-		due: make(chan struct{}, 1), tickNow: make(chan struct{}, 1), led: map[*Partition]struct{}{},
+		send:      send,
+		nowMillis: nowMillis,
+		interval:  max(time.Millisecond, min(isrTick, SaturatedMillis(lagMillis/2))),
+		due:       make(chan struct{}, 1),
+		tickNow:   make(chan struct{}, 1),
+		led:       map[*Partition]struct{}{},
 	}
 }
 
@@ -63,12 +67,12 @@ func (c *ISRChanges) Track(p *Partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// The state is loaded under the lock, so that the last call of Track sees the latest state.
-	if s := p.state.Load(); s.err != nil || s.since < 0 || len(s.info.Replicas) < 2 {
+	if s := p.state.Load(); s.err != nil || !s.isLeader() || len(s.info.Replicas) < 2 {
 		delete(c.led, p)
 		return
 	}
 	c.led[p] = struct{}{}
-	if len(c.led) == 1 {
+	if len(c.led) == 1 { // the timer of Tick doesn't run while led is empty
 		wake.Signal(c.tickNow)
 	}
 }
@@ -81,7 +85,8 @@ func (c *ISRChanges) BrokersChanged() { wake.Signal(c.tickNow) }
 func (c *ISRChanges) Tick(ctx context.Context) {
 	timer := time.NewTimer(c.interval)
 	defer timer.Stop()
-	timer.Stop()
+	timer.Stop() // Track signals tickNow once there is a partition
+
 	var led []*Partition
 	for {
 		select {
@@ -90,12 +95,14 @@ func (c *ISRChanges) Tick(ctx context.Context) {
 		case <-timer.C:
 		case <-c.tickNow:
 		}
+
 		led = led[:0]
 		c.mu.Lock()
 		for p := range c.led {
 			led = append(led, p)
 		}
 		c.mu.Unlock()
+
 		now := c.nowMillis()
 		for _, p := range led {
 			p.Tick(now)
@@ -120,51 +127,64 @@ func (c *ISRChanges) Run(ctx context.Context) {
 	}
 }
 
-// sendSome sends one request and processes its response. It returns false if there was nothing to send.
+// sendSome sends one request and processes its response. It returns false if the queue was empty.
 func (c *ISRChanges) sendSome(ctx context.Context) bool {
-	c.mu.Lock()
-	ps := c.changed
-	if len(ps) > maxISRChanges {
-		ps = ps[:maxISRChanges]
-	}
-	c.changed = c.changed[len(ps):]
-	if len(c.changed) == 0 {
-		c.changed = nil
-	}
-	c.mu.Unlock()
-	if len(ps) == 0 {
+	queued := c.dequeue()
+	if len(queued) == 0 {
 		return false
 	}
-	var sent []*Partition
+
+	// These three slices have one element for each change.
+	var partitions []*Partition
 	var changes []metadata.AlterPartition
 	var removals [][]ISRRemoval
-	for _, p := range ps {
-		if a, ok := p.ISRChange(); ok {
-			sent, changes, removals = append(sent, p), append(changes, a), append(removals, p.PendingRemovals())
+	for _, p := range queued {
+		if change, due := p.ISRChange(); due {
+			partitions = append(partitions, p)
+			changes = append(changes, change)
+			removals = append(removals, p.PendingRemovals())
 		}
 	}
 	if len(changes) == 0 {
 		return true
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, isrTimeout)
-	rows, err := c.send(ctx, changes)
+	responses, err := c.send(ctx, changes)
 	cancel()
+	if err != nil {
+		responses = nil // each leader sends its change again after a backoff
+	}
+
 	now := c.nowMillis()
 	removed := removalLog{}
-	for i, p := range sent {
+	for i, change := range changes {
 		var response *metadata.AlteredPartition
-		if err == nil && i < len(rows) && rows[i].TopicID == changes[i].TopicID && rows[i].Partition == changes[i].Partition {
-			response = &rows[i]
+		if i < len(responses) && responses[i].TopicID == change.TopicID && responses[i].Partition == change.Partition {
+			response = &responses[i]
 		}
-		p.OnISRResponse(now, changes[i], response)
+		partitions[i].OnISRResponse(now, change, response)
 		if changeOutcomeOf(response) == changeAccepted {
-			removed.add(p, removals[i])
+			removed.add(partitions[i], removals[i])
 		}
 	}
 	if c.Log != nil {
 		removed.write(c.Log)
 	}
 	return true
+}
+
+// dequeue removes and returns the oldest queued partitions, as many as one request may have.
+func (c *ISRChanges) dequeue() []*Partition {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n := min(len(c.changed), maxISRChanges)
+	oldest := c.changed[:n]
+	c.changed = c.changed[n:]
+	if len(c.changed) == 0 {
+		c.changed = nil
+	}
+	return oldest
 }
 
 // changeOutcomeOf converts an entry of the controller's response to a changeOutcome. The entry is nil if there was no

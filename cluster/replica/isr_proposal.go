@@ -28,13 +28,13 @@ type isrChange struct {
 type changeState int8
 
 const (
-	changeNone    changeState = iota
-	changeDue                 // the change is ready to be sent
-	changeSent                // sent, no response yet
-	changeAwaited             // response received; waiting for the metadata to show the outcome
+	changeNone    changeState = iota // no change is pending
+	changeDue                        // the change is ready to be sent
+	changeSent                       // sent, no response yet
+	changeAwaited                    // response received; waiting for the metadata to show the outcome
 )
 
-func (c *isrChange) open() bool { return c.state != changeNone }
+func (c *isrChange) pending() bool { return c.state != changeNone }
 
 // isrRetryMillis is how long a leader waits after a change that wasn't accepted.
 const isrRetryMillis = 100
@@ -48,33 +48,40 @@ const isrRetryMillis = 100
 //   - A follower leaves if it hasn't caught up for lagMillis.
 //   - A follower leaves sooner if it is missing records and unavailable, as long as enough other replicas remain.
 func (l *leader) propose() bool {
-	if l.change.open() {
-		if l.change.state == changeSent || l.change.state == changeAwaited || l.nowMillis < l.change.retryMillis {
-			return false
-		}
-		return true
-	}
 	if l.nowMillis < l.change.retryMillis {
 		return false
 	}
-	changed := l.recovering
+	if l.change.pending() {
+		return l.change.state == changeDue
+	}
+
+	changed := l.recovering // the recovery is reported even if the ISR stays the same
 	for i := range l.members {
 		m := &l.members[i]
-		caughtUp := m.caughtUp(l.end, l.nowMillis, l.lagMillis)
-		// An uncleanly elected leader is the only ISR member until the controller knows that it has recovered.
-		m.joining = !l.recovering && !m.inISR && m.eligible && m.end >= max(l.highWatermark, l.epochStart) && caughtUp &&
-			!l.unavailable(m)
-		m.leaving = m.inISR && !caughtUp
+		m.joining = l.mayJoin(m)
+		m.leaving = m.inISR && !l.caughtUp(m)
 		m.proposedEpoch = m.brokerEpoch
 		changed = changed || m.joining || m.leaving
 	}
 	if l.removeUnavailable() {
 		changed = true
 	}
+
 	if changed {
 		l.change = isrChange{state: changeDue, partitionEpoch: l.partitionEpoch, recovered: l.recovering}
 	}
 	return changed
+}
+
+// mayJoin reports whether to add a follower to the ISR.
+func (l *leader) mayJoin(m *member) bool {
+	// An uncleanly elected leader is the only ISR member until the controller knows that it has recovered.
+	if m.inISR || l.recovering {
+		return false
+	}
+	// A new leader's high watermark may still be too low, but all that earlier leaders committed is below epochStart.
+	hasCommittedRecords := m.end >= max(l.highWatermark, l.epochStart)
+	return hasCommittedRecords && l.fitForISR(m)
 }
 
 // take returns the change to send and marks it as sent. The broker epoch is -1 for this node and for replicas that
@@ -84,16 +91,30 @@ func (l *leader) take() (metadata.AlterPartition, bool) {
 		return metadata.AlterPartition{}, false
 	}
 	l.change.state = changeSent
-	a := metadata.AlterPartition{LeaderEpoch: l.epoch, PartitionEpoch: l.change.partitionEpoch,
-		Recovered: l.change.recovered}
-	a.ISR = append(a.ISR, metadata.ISRMember{BrokerID: l.self, BrokerEpoch: -1})
+
+	isr := []metadata.ISRMember{{BrokerID: l.self, BrokerEpoch: -1}}
 	for i := range l.members {
-		if m := &l.members[i]; m.inISR && (!m.leaving || l.change.reverting) || m.joining && !l.change.reverting {
-			a.ISR = append(a.ISR, metadata.ISRMember{BrokerID: m.id, BrokerEpoch: m.epochInChange()})
+		if m := &l.members[i]; l.inProposedISR(m) {
+			isr = append(isr, metadata.ISRMember{BrokerID: m.id, BrokerEpoch: m.epochInChange()})
 		}
 	}
-	slices.SortFunc(a.ISR, func(a, b metadata.ISRMember) int { return cmp.Compare(a.BrokerID, b.BrokerID) })
-	return a, true
+	slices.SortFunc(isr, func(a, b metadata.ISRMember) int { return cmp.Compare(a.BrokerID, b.BrokerID) })
+
+	return metadata.AlterPartition{
+		LeaderEpoch:    l.epoch,
+		PartitionEpoch: l.change.partitionEpoch,
+		ISR:            isr,
+		Recovered:      l.change.recovered,
+	}, true
+}
+
+// inProposedISR reports whether the pending change lists a follower.
+func (l *leader) inProposedISR(m *member) bool {
+	if l.change.reverting {
+		return m.inISR
+	}
+	stays := m.inISR && !m.leaving
+	return stays || m.joining
 }
 
 // epochInChange returns the broker epoch with which an ISR change lists the member.
@@ -121,20 +142,26 @@ const (
 )
 
 // onChangeResponse handles the response to the request that was based on partitionEpoch in leaderEpoch.
-func (l *leader) onChangeResponse(now int64, leaderEpoch, partitionEpoch int32, a changeOutcome) (readable int64) {
+func (l *leader) onChangeResponse(now int64, leaderEpoch, partitionEpoch int32,
+	outcome changeOutcome) (readable int64) {
 	l.nowMillis = max(l.nowMillis, now)
-	if l.change.state != changeSent || leaderEpoch != l.epoch || partitionEpoch != l.change.partitionEpoch {
+	stillPending := l.change.state == changeSent && leaderEpoch == l.epoch && partitionEpoch == l.change.partitionEpoch
+	if !stillPending {
 		return 0
 	}
-	switch a {
+
+	switch outcome {
 	case changeAccepted:
+		// The metadata is applied before the response. If the change had advanced the partition epoch, updateMetadata would
+		// have finished it, so it had no effect.
 		l.finishChange(true)
 	case changeStale:
 		l.change.state = changeAwaited
 	case changeIneligible:
 		l.retryChange()
 		if !l.change.reverting {
-			l.change.reverting, l.change.retryMillis = true, l.nowMillis
+			l.change.reverting = true
+			l.change.retryMillis = l.nowMillis // this is a new request, so it needs no backoff
 		}
 	case changeUnknown:
 		l.retryChange()
@@ -144,17 +171,17 @@ func (l *leader) onChangeResponse(now int64, leaderEpoch, partitionEpoch int32, 
 
 // retryChange schedules the change to be sent again after a backoff.
 func (l *leader) retryChange() {
-	l.change.state, l.change.retryMillis = changeDue, l.nowMillis+isrRetryMillis
+	l.change.state = changeDue
+	l.change.retryMillis = l.nowMillis + isrRetryMillis
 }
 
 // finishChange clears the change once its outcome is known. If it had no effect, the next change is delayed by a
 // backoff.
 func (l *leader) finishChange(noEffect bool) {
-	next := int64(0)
+	l.change = isrChange{}
 	if noEffect {
-		next = l.nowMillis + isrRetryMillis
+		l.change.retryMillis = l.nowMillis + isrRetryMillis
 	}
-	l.change = isrChange{retryMillis: next}
 	for i := range l.members {
 		l.members[i].joining, l.members[i].leaving = false, false
 	}

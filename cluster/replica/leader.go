@@ -21,6 +21,9 @@ import (
 // is smaller than min.insync.replicas, the high watermark does not advance (KIP-966). The leader also waits for
 // replicas that are caught up but not yet in the ISR, since they might otherwise never reach the high watermark and
 // join.
+//
+// The methods for events that can raise the high watermark return the number of bytes that became readable, or
+// unknownBytes. Waiting fetches count them towards their fetch.min.bytes.
 type leader struct {
 	self  int32
 	fsync bool
@@ -53,6 +56,7 @@ type leader struct {
 	unread []appendedBytes
 }
 
+// appendedBytes is the end offset and the size of an append. The size may be unknownBytes.
 type appendedBytes struct{ end, bytes int64 }
 
 // member is the leader's state for one follower.
@@ -92,6 +96,20 @@ type member struct {
 	fullUntilMillis int64
 }
 
+// newMember returns the state of a follower that hasn't fetched in this leader epoch.
+func newMember(id int32) member {
+	return member{
+		id:             id,
+		end:            -1,
+		start:          -1,
+		brokerEpoch:    -1,
+		proposedEpoch:  -1,
+		caughtUpMillis: neverMillis,
+		fetchEnd:       -1,
+		repeatedOffset: -1,
+	}
+}
+
 // neverMillis is earlier than any other time.
 const neverMillis = math.MinInt64 / 2
 
@@ -99,10 +117,10 @@ const neverMillis = math.MinInt64 / 2
 // fetch (-1 if unknown).
 type eligibility func(id int32, brokerEpoch int64) bool
 
-// caughtUp reports whether the follower is fully caught up, or was caught up within the last lag milliseconds (Kafka's
+// caughtUp reports whether a follower is fully caught up, or was within replica.lag.time.max.ms (Kafka's
 // ReplicaState.isCaughtUp).
-func (m *member) caughtUp(end, now, lag int64) bool {
-	return m.end == end || now-m.caughtUpMillis <= lag
+func (l *leader) caughtUp(m *member) bool {
+	return m.end == l.end || l.nowMillis-m.caughtUpMillis <= l.lagMillis
 }
 
 // lead starts a leader epoch. The parameter end is the log end offset, durable is the offset up to which the log is
@@ -110,16 +128,25 @@ func (m *member) caughtUp(end, now, lag int64) bool {
 func (l *leader) lead(now int64, info *metadata.PartitionInfo, minISR int, end, durable, highWatermark int64,
 	eligible eligibility) (readable int64) {
 	l.nowMillis = max(l.nowMillis, now)
-	l.epoch, l.epochStart, l.copiedInherited = info.LeaderEpoch, end, false
-	l.end, l.durable, l.highWatermark = end, durable, highWatermark
-	l.members, l.unread = nil, nil
-	l.change, l.checkedMillis = isrChange{}, 0
+	l.epoch = info.LeaderEpoch
+	l.epochStart = end
+	l.end = end
+	l.durable = durable
+	l.highWatermark = highWatermark
+
+	// Nothing that was known about the followers carries over from an earlier epoch.
+	l.members = nil
+	l.copiedInherited = false
+	l.checkedMillis = 0
+	l.change = isrChange{}
+	l.unread = nil
 	return l.updateMetadata(info, minISR, eligible)
 }
 
 // resign ends the leadership.
 func (l *leader) resign() {
-	l.members, l.unread = nil, nil
+	l.members = nil
+	l.unread = nil
 	l.change = isrChange{}
 	l.recovering = false
 }
@@ -129,29 +156,30 @@ func (l *leader) updateMetadata(info *metadata.PartitionInfo, minISR int, eligib
 	if info.PartitionEpoch != l.partitionEpoch || info.LeaderEpoch != l.epoch {
 		l.finishChange(l.change.reverting) // the partition epoch advanced, so the change was accepted or is obsolete
 	}
-	l.partitionEpoch, l.minISR, l.recovering = info.PartitionEpoch, minISR, info.Recovering
+	l.partitionEpoch = info.PartitionEpoch
+	l.recovering = info.Recovering
 	l.isrSize = len(info.ISR)
-	old := l.members
-	l.members = make([]member, 0, max(len(info.Replicas)-1, 0))
+	l.minISR = minISR
+
+	members := make([]member, 0, max(len(info.Replicas)-1, 0))
 	for _, id := range info.Replicas {
 		if id == l.self {
 			continue
 		}
-		m := member{id: id, end: -1, start: -1, brokerEpoch: -1, proposedEpoch: -1, caughtUpMillis: neverMillis,
-			fetchEnd: -1, repeatedOffset: -1}
-		i := slices.IndexFunc(old, func(o member) bool { return o.id == id })
-		if i >= 0 {
-			m = old[i]
-		}
-		m.inISR = slices.Contains(info.ISR, id)
-		if i < 0 && m.inISR {
+		inISR := slices.Contains(info.ISR, id)
+		m := newMember(id)
+		if known := l.member(id); known != nil {
+			m = *known
+		} else if inISR {
 			// A new ISR member gets the full replica.lag.time.max.ms to catch up.
 			m.caughtUpMillis = l.nowMillis
 		}
+		m.inISR = inISR
 		m.offline = slices.Contains(info.Offline, id)
 		m.eligible = !m.offline && eligible(id, m.brokerEpoch)
-		l.members = append(l.members, m)
+		members = append(members, m)
 	}
+	l.members = members
 	return l.advance()
 }
 
@@ -172,6 +200,7 @@ func (l *leader) fetched(now int64, id int32, brokerEpoch, offset, start int64, 
 	if m == nil {
 		return 0
 	}
+
 	switch {
 	case offset >= l.end:
 		m.caughtUpMillis = max(m.caughtUpMillis, l.nowMillis)
@@ -180,10 +209,20 @@ func (l *leader) fetched(now int64, id int32, brokerEpoch, offset, start int64, 
 		// the time of that fetch.
 		m.caughtUpMillis = max(m.caughtUpMillis, m.fetchMillis)
 	}
-	m.end, m.start, m.brokerEpoch, m.truncated = offset, start, brokerEpoch, m.divergedAhead
-	l.copiedInherited = l.copiedInherited || offset < l.epochStart
-	m.fetchMillis, m.fetchEnd, m.idleMillis = l.nowMillis, l.end, 0
+	m.fetchMillis = l.nowMillis
+	m.fetchEnd = l.end
+	m.idleMillis = 0
+
+	m.end = offset
+	m.start = start
+	m.brokerEpoch = brokerEpoch
 	m.eligible = !m.offline && eligible(id, brokerEpoch)
+
+	// These two are the evidence for abandonsEpochs.
+	m.truncated = m.divergedAhead
+	if offset < l.epochStart {
+		l.copiedInherited = true
+	}
 	return l.advance()
 }
 
@@ -197,20 +236,23 @@ func (l *leader) tick(now int64, eligible eligibility) (readable int64) {
 	return l.advance()
 }
 
-// appended records that the log grew by the given number of bytes, and now ends at or after the given offset. It
-// returns the number of bytes that became readable. In both the argument and the result, 0 bytes means "unknown": every
-// waiting reader must then check the partition, regardless of its fetch.min.bytes.
+// appended records that the log grew by the given number of bytes, which may be unknownBytes, and now ends at or after
+// the given offset.
 func (l *leader) appended(end, bytes int64) (readable int64) {
 	l.end = max(l.end, end)
+
+	// An append that is committed immediately, as on a leader without followers, needs no entry in unread.
 	if len(l.unread) == 0 && l.committable() >= end {
 		l.advance()
 		return bytes
 	}
+
+	// Concurrent appends may get here in another order than they have in the log.
 	i := len(l.unread)
 	for i > 0 && l.unread[i-1].end > end {
 		i--
 	}
-	l.unread = slices.Insert(l.unread, i, appendedBytes{end, bytes})
+	l.unread = slices.Insert(l.unread, i, appendedBytes{end: end, bytes: bytes})
 	return l.advance()
 }
 
@@ -234,35 +276,54 @@ func (l *leader) needsSyncBelow(offset int64) bool {
 	return l.fsync && l.highWatermark < offset && l.highWatermark < l.minReplicatedOffset(l.end)
 }
 
-// minReplicatedOffset is like committable, but uses the parameter low as the end of this node's own log.
-func (l *leader) minReplicatedOffset(low int64) int64 {
+// minReplicatedOffset is like committable, but takes ownEnd for the end of this node's own log.
+func (l *leader) minReplicatedOffset(ownEnd int64) int64 {
 	if l.belowMinISR() {
-		return l.highWatermark
+		return l.highWatermark // REPL-04
 	}
+
+	lowest := ownEnd
 	for i := range l.members {
-		m := &l.members[i]
-		if m.end < low && (m.inISR || m.joining || m.eligible && m.end >= 0 && !l.unavailable(m) &&
-			m.caughtUp(l.end, l.nowMillis, l.lagMillis)) {
-			low = m.end
+		if m := &l.members[i]; m.end < lowest && l.waitsFor(m) {
+			lowest = m.end
 		}
 	}
-	return low
+	return lowest
 }
+
+// waitsFor reports whether a record is committed only once this follower has it.
+func (l *leader) waitsFor(m *member) bool {
+	if m.inISR || m.joining { // the maximal ISR
+		return true
+	}
+	// A follower that is about to join might never reach a high watermark that doesn't wait for it.
+	hasFetched := m.end >= 0
+	return hasFetched && l.fitForISR(m)
+}
+
+// fitForISR reports whether the metadata allows a follower in the ISR, and it wouldn't be removed again immediately.
+func (l *leader) fitForISR(m *member) bool { return m.eligible && l.caughtUp(m) && !l.unavailable(m) }
 
 // advance raises the high watermark as far as possible; it never decreases.
 func (l *leader) advance() (readable int64) {
 	l.highWatermark = max(l.highWatermark, l.committable())
-	n, look := 0, false
-	for n < len(l.unread) && l.unread[n].end <= l.highWatermark {
-		readable += l.unread[n].bytes
-		look = look || l.unread[n].bytes == 0
-		n++
+
+	committed := 0
+	sizeUnknown := false
+	for _, a := range l.unread {
+		if a.end > l.highWatermark {
+			break
+		}
+		committed++
+		readable += a.bytes
+		sizeUnknown = sizeUnknown || a.bytes == unknownBytes
 	}
-	if n > 0 {
-		l.unread = slices.Delete(l.unread, 0, n)
+	if committed > 0 {
+		l.unread = slices.Delete(l.unread, 0, committed)
 	}
-	if look {
-		return 0
+
+	if sizeUnknown {
+		return unknownBytes
 	}
 	return readable
 }

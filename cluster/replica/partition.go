@@ -54,7 +54,8 @@ type Partition struct {
 	waiters  commitWaiters
 	watchers watchers
 	// leads is true while the log is open and this node leads. Only then is the leader state machine in use.
-	leads   bool
+	leads bool
+	// syncing is set while a background sync is running (see startSync).
 	syncing bool
 	// isrQueued is set between the call of Host.OnISRChange and the call of ISRChange. Its only purpose is to prevent
 	// duplicate calls of OnISRChange.
@@ -150,16 +151,16 @@ func (p *Partition) Serving() error {
 // stopped.
 func (p *Partition) usable() (*partitionState, error) { return p.leading(p.host.mayLead()) }
 
-// leading is like usable, for a caller that already knows whether the node has a lease.
-func (p *Partition) leading(allowed bool) (*partitionState, error) {
+// leading is like usable, for a caller that decides itself whether the node may act as a leader at all.
+func (p *Partition) leading(nodeMayLead bool) (*partitionState, error) {
 	s := p.state.Load()
 	switch {
 	case s.err != nil:
 		return nil, s.err
-	case s.info.Leader != p.host.NodeID || !allowed:
+	case s.info.Leader != p.host.NodeID || !nodeMayLead:
 		// If the node lost the leadership because its data directory failed, return the storage error.
-		if off := p.offline.Load(); off != nil {
-			return nil, *off
+		if cause := p.offline.Load(); cause != nil {
+			return nil, *cause
 		}
 		return nil, ErrNotLeader
 	case s.behindTier || p.tier.pauses(s):
@@ -175,8 +176,8 @@ func (p *Partition) Reason(l *storage.Log, err error) error {
 		if s := p.state.Load(); s.err != nil {
 			return s.err
 		}
-		if off := p.offline.Load(); off != nil {
-			return *off
+		if cause := p.offline.Load(); cause != nil {
+			return *cause
 		}
 	}
 	p.HandleLogError(l, err)
@@ -197,14 +198,15 @@ func (p *Partition) HandleLogError(l *storage.Log, err error) {
 // fail fails all waiters after a failure of the log.
 func (p *Partition) fail(l *storage.Log, err error) {
 	if s := p.state.Load(); s.err != nil {
-		err = s.err
-	} else {
-		if cause := l.Err(); cause != nil {
-			err = cause
-		}
-		if !errors.Is(err, storage.ErrStorage) {
-			err = fmt.Errorf("%w: %w", storage.ErrStorage, err)
-		}
+		p.failWaiters(s.err)
+		return
+	}
+
+	if cause := l.Err(); cause != nil {
+		err = cause
+	}
+	if !errors.Is(err, storage.ErrStorage) {
+		err = fmt.Errorf("%w: %w", storage.ErrStorage, err)
 	}
 	p.failWaiters(err)
 }

@@ -23,15 +23,103 @@ func (p *Partition) AppendBatches(rs []AppendRequest, done []storage.Appended) {
 		rejectAll(done, err)
 		return
 	}
+
 	w := wakeups{singlePartition: rs[0].SinglePartition}
-	p.append(l, rs, done, &w)
+	leaderEpoch := p.appendAsLeader(l, rs, done, &w)
 	p.wake(&w)
+
 	for i := range done {
-		done[i].Info.LeaderEpoch = w.epoch
+		done[i].Info.LeaderEpoch = leaderEpoch
 		if done[i].Err != nil {
 			done[i].Err = p.Reason(l, done[i].Err)
 		}
 	}
+}
+
+// appendAsLeader is the part of AppendBatches during which the leader can't change. It returns the leader epoch of the
+// append, or 0 if the batches didn't reach the log.
+func (p *Partition) appendAsLeader(l *storage.Log, rs []AppendRequest, done []storage.Appended,
+	w *wakeups) (leaderEpoch int32) {
+	p.leadership.RLock()
+	defer p.leadership.RUnlock()
+
+	s, err := p.checkAppend(l, rs)
+	if err != nil {
+		rejectAll(done, err)
+		return 0
+	}
+
+	leaderEpoch = s.info.LeaderEpoch
+	p.writeBatches(l, leaderEpoch, rs, done)
+
+	// This comes first, because appended needs the local log start offset, which reportLogStart replaces.
+	written, lastAccepted := combineResults(done)
+	if remote := s.remote(); remote != nil {
+		reportLogStart(remote, done)
+	}
+
+	r := &rs[0]
+	switch {
+	case written.Bytes > 0:
+		p.stats.MessagesIn.Add(written.LastOffset - written.FirstOffset + 1)
+		p.stats.BytesIn.Add(int64(written.Bytes))
+		p.appended(l, r, written, w)
+		if r.Lazy && p.host.Fsync {
+			p.flusher.schedule(LazySyncMillis)
+		} else {
+			p.flusher.appended()
+		}
+	case lastAccepted >= 0:
+		// Only duplicates were accepted. The log hasn't grown, but their records are acknowledged like new ones.
+		p.mu.Lock()
+		p.flusher.recordAcknowledged(r, lastAccepted)
+		p.mu.Unlock()
+	}
+	return leaderEpoch
+}
+
+// checkAppend returns the partition's state if the batches may be passed to the log, which validates their contents.
+// The leadership lock is held for reading.
+func (p *Partition) checkAppend(l *storage.Log, rs []AppendRequest) (*partitionState, error) {
+	s, err := p.usable()
+	if err == nil {
+		err = s.checkMirrorAppend(p.tp.Topic, rs[0].Origin)
+	}
+	if err != nil {
+		// The client may have learned that this node is the leader before the node itself did. Record the rejection, because
+		// the client's next batch may be accepted and must not overtake this one.
+		recordRejected(l, rs)
+		return nil, err
+	}
+
+	if required := rs[0].LeaderEpoch; required != nil && *required != s.info.LeaderEpoch {
+		return nil, ErrFencedLeaderEpoch
+	}
+
+	if err := p.admit(l, s, rs); err != nil {
+		recordRejected(l, rs)
+		return nil, err
+	}
+	return s, nil
+}
+
+// admit returns an error unless enough replicas are in sync and there is disk space. It also delays the producers whose
+// sequence numbers can't be checked until another replica has repaired the log.
+func (p *Partition) admit(l *storage.Log, s *partitionState, rs []AppendRequest) error {
+	if rs[0].Acks == acksAll && len(s.info.ISR) < s.minISR {
+		return ErrNotEnoughReplicas // PROD-22
+	}
+
+	repairable := len(s.info.Replicas) > 1
+	bytes := 0
+	for i := range rs {
+		r := &rs[i]
+		if repairable && r.Origin == storage.OriginClient && l.MayMissBatchesOf(&r.Batch.Header) {
+			return fmt.Errorf("%w: the producer's latest batches may be missing from %v", storage.ErrDamaged, p.tp)
+		}
+		bytes += len(r.Batch.Bytes())
+	}
+	return p.host.admit(rs[0].Origin, bytes)
 }
 
 // recordRejected tells the log that these batches were rejected, so that it doesn't let later batches of the same
@@ -50,99 +138,49 @@ func rejectAll(done []storage.Appended, err error) {
 	}
 }
 
-func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Appended, w *wakeups) {
-	p.leadership.RLock()
-	defer p.leadership.RUnlock()
-	s, err := p.usable()
-	if err == nil {
-		err = s.checkMirrorAppend(p.tp.Topic, rs[0].Origin)
-	}
-	if err != nil {
-		// The client may have learned that this node is the leader before the node itself did. Record the rejection, because
-		// the client's next batch may be accepted and must not overtake this one.
-		recordRejected(l, rs)
-		rejectAll(done, err)
-		return
-	}
-	r := &rs[0]
-	if r.LeaderEpoch != nil && *r.LeaderEpoch != s.info.LeaderEpoch {
-		rejectAll(done, ErrFencedLeaderEpoch)
-		return
-	}
-	if err := p.admit(l, s, rs); err != nil {
-		recordRejected(l, rs)
-		rejectAll(done, err)
-		return
-	}
-	w.epoch = s.info.LeaderEpoch
+// writeBatches has the log validate and write the batches, and stores its results in done.
+func (p *Partition) writeBatches(l *storage.Log, leaderEpoch int32, rs []AppendRequest, done []storage.Appended) {
 	var few [storage.MaxBatchesPerAppend]storage.LeaderAppend // a fixed-size array avoids a heap allocation
-	batches, now := few[:len(rs)], p.host.wallMillis()
+	batches := few[:len(rs)]
+	now := p.host.wallMillis()
 	for i := range rs {
-		batches[i] = storage.LeaderAppend{NowMillis: now, LeaderEpoch: s.info.LeaderEpoch, Origin: r.Origin,
-			Verified: rs[i].Verified, BumpedEpoch: r.BumpedEpoch, Batch: rs[i].Batch}
+		batches[i] = storage.LeaderAppend{
+			NowMillis:   now,
+			LeaderEpoch: leaderEpoch,
+			Origin:      rs[0].Origin,
+			BumpedEpoch: rs[0].BumpedEpoch,
+			Verified:    rs[i].Verified,
+			Batch:       rs[i].Batch,
+		}
 	}
+
 	p.io.writes.Begin(p.host.NowMillis)
 	l.AppendBatches(batches, done)
 	p.io.writes.End(p.host.NowMillis)
-	info, lastOffset := combineResults(done)
-	if remote := s.remote(); remote != nil {
-		reportLogStart(remote, done)
-	}
-	if lastOffset < 0 {
-		return
-	}
-	if info.Bytes == 0 {
-		p.mu.Lock()
-		p.flusher.recordAcknowledged(r, lastOffset)
-		p.mu.Unlock()
-		return
-	}
-	p.stats.MessagesIn.Add(info.LastOffset - info.FirstOffset + 1)
-	p.stats.BytesIn.Add(int64(info.Bytes))
-	p.appended(l, r, info, w)
-	if r.Lazy && p.host.Fsync {
-		p.flusher.schedule(LazySyncMillis)
-		return
-	}
-	p.flusher.appended()
 }
 
-// admit returns an error unless enough replicas are in sync and there is disk space. It also delays the producers whose
-// sequence numbers can't be checked until another replica has repaired the log.
-func (p *Partition) admit(l *storage.Log, s *partitionState, rs []AppendRequest) error {
-	if rs[0].Acks == -1 && len(s.info.ISR) < s.minISR {
-		return ErrNotEnoughReplicas
-	}
-	bytes := 0
-	for i := range rs {
-		if len(s.info.Replicas) > 1 && rs[i].Origin == storage.OriginClient && l.MayMissBatchesOf(&rs[i].Batch.Header) {
-			return fmt.Errorf("%w: the producer's latest batches may be missing from %v", storage.ErrDamaged, p.tp)
-		}
-		bytes += len(rs[i].Batch.Bytes())
-	}
-	return p.host.admit(rs[0].Origin, bytes)
-}
-
-// combineResults combines the results of the appended batches, which are contiguous. info.Bytes is 0 if nothing was
-// appended. lastOffset is the last offset returned to the producers, including for duplicates, or -1 if there is none.
-func combineResults(done []storage.Appended) (info storage.AppendInfo, lastOffset int64) {
-	lastOffset = -1
+// combineResults describes the batches that were written, which are contiguous, as one. written.Bytes is 0 if there are
+// none. lastAccepted is the last offset returned to the producers, including for duplicates, or -1 if there is none.
+func combineResults(done []storage.Appended) (written storage.AppendInfo, lastAccepted int64) {
+	lastAccepted = -1
 	for i := range done {
-		d := &done[i]
-		if d.Err != nil {
+		if done[i].Err != nil {
 			continue
 		}
-		lastOffset = max(lastOffset, d.Info.LastOffset)
-		switch {
-		case d.Info.Duplicate:
-		case info.Bytes == 0:
-			info = d.Info
-		default:
-			info.LastOffset = d.Info.LastOffset
-			info.Bytes += d.Info.Bytes
+		info := &done[i].Info
+		lastAccepted = max(lastAccepted, info.LastOffset)
+		if info.Duplicate {
+			continue
+		}
+
+		if written.Bytes == 0 {
+			written = *info
+		} else {
+			written.LastOffset = info.LastOffset
+			written.Bytes += info.Bytes
 		}
 	}
-	return info, lastOffset
+	return written, lastAccepted
 }
 
 // appended advances the high watermark as far as possible after an append, starts a sync if the durability mode
@@ -151,24 +189,30 @@ func (p *Partition) appended(l *storage.Log, r *AppendRequest, info storage.Appe
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.flusher.recordAcknowledged(r, info.LastOffset)
-	before := p.leader.highWatermark
-	bytes := int64(info.Bytes)
+
+	// In two cases, every delayed fetch must check the partition regardless of fetch.min.bytes. A transaction marker can
+	// advance the last stable offset past earlier records, and a segment roll completes all delayed fetches (rule FETCH-10
+	// in docs/contributing/kafka-rules.md).
+	mayBeMarker := r.Origin != storage.OriginClient
 	rolled := info.FirstOffset > info.LogStartOffset && l.SegmentBaseOf(info.LastOffset) >= info.FirstOffset
-	if r.Origin != storage.OriginClient || rolled {
-		// Report 0 bytes, which makes every delayed fetch check the partition regardless of fetch.min.bytes. That is needed
-		// because a transaction marker can advance the last stable offset past earlier records, and because a segment roll
-		// completes all delayed fetches (rule FETCH-10 in docs/contributing/kafka-rules.md).
-		bytes = 0
+	bytes := int64(info.Bytes)
+	if mayBeMarker || rolled {
+		bytes = unknownBytes
 	}
+
+	oldHighWatermark := p.leader.highWatermark
 	w.readable = p.leader.appended(info.LastOffset+1, bytes)
 	if !r.Lazy {
 		p.startSync(l)
 	}
+
 	// A concurrent append of a later batch may have got here first, and already moved the high watermark past this batch.
-	if p.leader.highWatermark != before || info.LastOffset < before {
+	alreadyCommitted := info.LastOffset < oldHighWatermark
+	if p.leader.highWatermark != oldHighWatermark || alreadyCommitted {
 		p.publishHighWatermark(l, w)
 		return
 	}
+	// Nothing was committed, so only the followers have more to read.
 	p.watchers.followers.collect(w)
 }
 

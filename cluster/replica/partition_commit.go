@@ -26,47 +26,62 @@ func (p *Partition) AwaitCommitted(offset int64, leaderEpoch int32, done func(er
 	if p.Committed(offset, leaderEpoch) {
 		return true, func() {}
 	}
-	w := &commitWaiter{offset: offset, done: done}
-	l, err := p.Log()
+	waiter := &commitWaiter{offset: offset, done: done}
+	l, openErr := p.Log()
+
+	// Check again, and add the waiter, without releasing mu. Whatever commits the record or ends the leadership takes the
+	// waiters under mu, so it either shows in these checks or finds this waiter.
 	p.mu.Lock()
-	if err == nil {
-		err = l.Err()
-	}
-	if s := p.state.Load(); s.err != nil {
-		err = s.err
-	} else if err == nil && (!s.ledSince(leaderEpoch) || !p.host.mayLead()) {
-		err = ErrNotLeader
-	} else if err == nil {
-		// Fail now if the ISR is too small, because the high watermark would not advance.
-		err = s.afterCommit()
-	}
-	if err == nil && p.highWatermark.Load() <= offset {
-		p.waiters.add(w)
-		// Start an fsync, in case the record was appended with AppendRequest.Lazy and none has been started.
-		p.startSync(l)
+	if err := p.checkMayCommit(l, openErr, leaderEpoch); err != nil {
 		p.mu.Unlock()
-		return false, func() {
-			p.mu.Lock()
-			p.waiters.remove(w)
-			p.mu.Unlock()
-		}
+		done(err)
+		return false, func() {}
 	}
-	p.mu.Unlock()
-	if err == nil {
+	if p.highWatermark.Load() > offset {
+		p.mu.Unlock()
 		return true, func() {}
 	}
-	done(err)
-	return false, func() {}
+	p.waiters.add(waiter)
+	p.startSync(l) // an append with AppendRequest.Lazy hasn't started one
+	p.mu.Unlock()
+
+	return false, func() {
+		p.mu.Lock()
+		p.waiters.remove(waiter)
+		p.mu.Unlock()
+	}
 }
 
-// publishHighWatermark publishes the leader's high watermark and collects the waiters whose records are now committed.
-// mu is held.
+// checkMayCommit returns an error if it is pointless to wait for the commit of a record from the given leader epoch. l
+// and logErr are the results of Partition.Log. mu is held.
+func (p *Partition) checkMayCommit(l *storage.Log, logErr error, leaderEpoch int32) error {
+	if logErr == nil {
+		logErr = l.Err()
+	}
+
+	s := p.state.Load()
+	switch {
+	case s.err != nil:
+		return s.err
+	case logErr != nil:
+		return logErr
+	case !s.ledSince(leaderEpoch) || !p.host.mayLead():
+		return ErrNotLeader
+	}
+	// Fail now if the ISR is too small, because the high watermark would not advance.
+	return s.afterCommit()
+}
+
+// publishHighWatermark makes the leader state machine's high watermark visible to readers. It adds to w the waiters
+// whose records are now committed, and all watchers. mu is held.
 func (p *Partition) publishHighWatermark(l *storage.Log, w *wakeups) {
 	held.Check(&p.mu)
-	p.highWatermark.Store(p.leader.highWatermark)
-	l.SetHighWatermark(p.leader.highWatermark)
+	highWatermark := p.leader.highWatermark
+	p.highWatermark.Store(highWatermark)
+	l.SetHighWatermark(highWatermark)
+
 	if p.waiters.first != nil {
-		w.waiters = p.waiters.take(w.waiters, p.leader.highWatermark)
+		w.waiters = p.waiters.take(w.waiters, highWatermark)
 	}
 	p.watchers.collect(w)
 }
@@ -76,8 +91,9 @@ func (p *Partition) failWaiters(err error) {
 	p.mu.Lock()
 	waiters := p.waiters.takeAll(nil)
 	p.mu.Unlock()
-	for _, w := range waiters {
-		w.done(err)
+
+	for _, waiter := range waiters {
+		waiter.done(err)
 	}
 	p.WakeAll()
 }

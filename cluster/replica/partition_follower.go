@@ -8,6 +8,9 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
+// This file is the follower's side of replication. Package replication fetches from the position that Following
+// returns, passes the response to ApplyFetched, and calls SyncFollower before it fetches again.
+
 // FollowerPosition is the leader and offset from which a follower continues to fetch.
 type FollowerPosition struct {
 	Leader, LeaderEpoch int32
@@ -35,18 +38,26 @@ func (p *Partition) Following() (f FollowerPosition, ok bool) {
 	if err != nil || l.Err() != nil {
 		return FollowerPosition{}, false
 	}
+
 	p.leadership.RLock()
 	defer p.leadership.RUnlock()
 	s := p.state.Load()
-	if s.err != nil || s.info.Leader == p.host.NodeID || s.info.Leader < 0 {
+	if s.err != nil || !s.followsOther(p.host.NodeID) {
 		return FollowerPosition{}, false
 	}
-	f = FollowerPosition{Leader: s.info.Leader, LeaderEpoch: s.info.LeaderEpoch, LogStart: l.LogStartOffset(),
-		Offset: l.LogEndOffset(), InSync: slices.Contains(s.info.ISR, p.host.NodeID), Unsynced: p.unsynced()}
-	f.CleanedBelow = l.CleanedBelow()
-	f.ServesFrom = servesFrom(l)
-	f.SkipsRemote = p.tier.skipsRemote(p.host, l, s)
-	f.LastFetchedEpoch = l.LatestEpoch()
+
+	f = FollowerPosition{
+		Leader:           s.info.Leader,
+		LeaderEpoch:      s.info.LeaderEpoch,
+		LogStart:         l.LogStartOffset(),
+		Offset:           l.LogEndOffset(),
+		InSync:           slices.Contains(s.info.ISR, p.host.NodeID),
+		Unsynced:         p.unsynced(),
+		CleanedBelow:     l.CleanedBelow(),
+		ServesFrom:       servesFrom(l),
+		SkipsRemote:      p.tier.skipsRemote(p.host, l, s),
+		LastFetchedEpoch: l.LatestEpoch(),
+	}
 	if f.Offset > f.LogStart {
 		f.LastFetchedEpoch = l.EpochOf(f.Offset - 1)
 	}
@@ -60,12 +71,13 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(l *storage.Log) error)
 	if err != nil {
 		return err
 	}
+
 	p.leadership.RLock()
 	s := p.state.Load()
 	switch {
 	case s.err != nil:
 		err = s.err
-	case s.info.Leader == p.host.NodeID || s.info.Leader < 0 || s.info.LeaderEpoch != leaderEpoch:
+	case !s.followsOther(p.host.NodeID) || s.info.LeaderEpoch != leaderEpoch:
 		err = ErrFencedLeaderEpoch
 	default:
 		p.io.writes.Begin(p.host.NowMillis)
@@ -73,6 +85,7 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(l *storage.Log) error)
 		p.io.writes.End(p.host.NowMillis)
 	}
 	p.leadership.RUnlock()
+
 	if err != nil {
 		return p.Reason(l, err)
 	}
@@ -99,29 +112,12 @@ func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark,
 func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
-		records, err := withoutAppended(f.Records, l)
-		if err != nil {
+		if err := p.appendFetched(l, f, &w); err != nil {
 			return err
 		}
-		if len(records) > 0 {
-			// This comes first, because a full disk may have no space for the records otherwise.
-			if err := p.followLogStart(l, f.LogStart, &w); err != nil {
-				return err
-			}
-			if err := p.host.admit(storage.OriginCoordinator, len(records)); err != nil {
-				return err
-			}
-			if err := p.resetToBatchStart(l, records, &w); err != nil {
-				return err
-			}
-			l.InheritCleaned(max(f.CleanedBelow, f.DeletionsRemovedBelow)) // older leaders send only the second
-			if _, err := l.AppendAsFollower(p.host.wallMillis(), records); err != nil {
-				return err
-			}
-			l.InheritRemovedDeletions(f.DeletionsRemovedBelow)
-			p.flusher.appended()
-		}
 		p.guard.endConflict() // this leader has all records of this log
+
+		// This comes after the append, because a follower's high watermark is capped at its log end offset.
 		if err := p.updateFromLeader(l, f.HighWatermark, f.LogStart, &w); err != nil {
 			return err
 		}
@@ -129,45 +125,87 @@ func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 		return nil
 	})
 	p.wake(&w)
-	if err == nil && p.markers.missesMarker(p.OpenedLog(), leaderEpoch, f) {
-		return p.resetAsFollower(leaderEpoch, f.LogStart)
+	if err != nil {
+		return err
 	}
-	return err
+
+	if p.markers.missesMarker(p.OpenedLog(), leaderEpoch, f) {
+		return p.resetAsFollower(leaderEpoch, f.LogStart) // copy the log again
+	}
+	return nil
+}
+
+// appendFetched appends the batches of a fetch response that the log doesn't have yet. The leadership lock is held for
+// reading.
+func (p *Partition) appendFetched(l *storage.Log, f Fetched, w *wakeups) error {
+	records, err := withoutAppended(f.Records, l)
+	if err != nil || len(records) == 0 {
+		return err
+	}
+
+	// This comes first, because a full disk may have no space for the records otherwise.
+	if err := p.followLogStart(l, f.LogStart, w); err != nil {
+		return err
+	}
+	if err := p.host.admit(storage.OriginCoordinator, len(records)); err != nil {
+		return err
+	}
+	if err := p.resetToBatchStart(l, records, w); err != nil {
+		return err
+	}
+
+	l.InheritCleaned(max(f.CleanedBelow, f.DeletionsRemovedBelow)) // older leaders send only the second
+	if _, err := l.AppendAsFollower(p.host.wallMillis(), records); err != nil {
+		return err
+	}
+	l.InheritRemovedDeletions(f.DeletionsRemovedBelow)
+	p.flusher.appended()
+	return nil
 }
 
 // resetToBatchStart handles an empty log whose start offset is in the middle of the first batch in records, which can
 // happen after DeleteRecords on the leader. It resets the log to the base offset of that batch. The leader's log start
 // offset is applied after the batch is appended.
 func (p *Partition) resetToBatchStart(l *storage.Log, records []byte, w *wakeups) error {
-	h, err := batch.ParseHeader(records)
-	if end := l.LogEndOffset(); err != nil || h.BaseOffset >= end || h.BaseOffset < 0 || l.LogStartOffset() < end {
+	first, err := batch.ParseHeader(records)
+	if err != nil || first.BaseOffset < 0 {
 		return nil //nolint:nilerr // the append reports the error
 	}
-	p.lowerHighWatermark(l, h.BaseOffset, w)
-	return l.ResetAsFollower(h.BaseOffset)
+	end := l.LogEndOffset()
+	hasRecords := l.LogStartOffset() < end
+	if hasRecords || first.BaseOffset >= end {
+		return nil
+	}
+
+	p.lowerHighWatermark(l, first.BaseOffset, w)
+	return l.ResetAsFollower(first.BaseOffset)
 }
 
 // withoutAppended strips the leading batches that are already in the log. Such batches arrive when the leader resends
 // what a follower appended but could not sync. They end where the log does; otherwise a base offset is corrupt, and
 // stripping that batch would leave a gap.
 func withoutAppended(records []byte, l *storage.Log) ([]byte, error) {
-	end := l.LogEndOffset()
-	var stripped *batch.Header
+	logEnd := l.LogEndOffset()
+	var lastStripped *batch.Header
 	for len(records) > 0 {
-		b, more, ok, err := batch.Split(records)
-		if err != nil || !ok {
-			break
+		b, rest, complete, err := batch.Split(records)
+		if err != nil || !complete {
+			break // the append reports an invalid batch, and ignores an incomplete one
 		}
 		h, err := batch.ParseHeader(b)
-		if err == nil && stripped != nil && h.BaseOffset > end && !endsWith(l, stripped) {
-			return nil, fmt.Errorf("%w: the leader sent offset %d for offset %d", storage.ErrCorruptMessage,
-				stripped.BaseOffset, end)
-		}
-		if err != nil || h.LastOffset() >= end {
+		if err != nil {
 			break
 		}
-		stripped = new(h)
-		records = more
+
+		if lastStripped != nil && h.BaseOffset > logEnd && !endsWith(l, lastStripped) {
+			return nil, fmt.Errorf("%w: the leader sent offset %d for offset %d", storage.ErrCorruptMessage,
+				lastStripped.BaseOffset, logEnd)
+		}
+		if h.LastOffset() >= logEnd {
+			break
+		}
+		lastStripped = new(h)
+		records = rest
 	}
 	return records, nil
 }
@@ -179,34 +217,37 @@ func endsWith(l *storage.Log, h *batch.Header) bool {
 }
 
 // updateFromLeader adopts a leader's high watermark and log start offset. The leadership lock is held for reading.
-func (p *Partition) updateFromLeader(l *storage.Log, highWatermark, logStart int64, w *wakeups) error {
+func (p *Partition) updateFromLeader(l *storage.Log, leaderHighWatermark, leaderStart int64, w *wakeups) error {
 	own := p.highWatermark.Load()
-	if highWatermark >= own {
+	if leaderHighWatermark >= own {
 		p.found.highWatermarkReached.Store(true)
 	}
-	if hw := followerHighWatermark(own, highWatermark, l.LogEndOffset()); hw != own {
-		p.setFollowerHighWatermark(l, hw, w)
+	if next := followerHighWatermark(own, leaderHighWatermark, l.LogEndOffset()); next != own {
+		p.setFollowerHighWatermark(l, next, w)
 	}
-	if err := p.state.Load().compareStartWithLeader(l, logStart); err != nil {
+
+	if err := p.state.Load().compareStartWithLeader(l, leaderStart); err != nil {
 		return err
 	}
-	return p.followLogStart(l, logStart, w)
+	return p.followLogStart(l, leaderStart, w)
 }
 
 // followLogStart adopts a leader's log start offset, and has the segments below it deleted without waiting for the
 // next retention run. The leadership lock is held for reading.
 func (p *Partition) followLogStart(l *storage.Log, leaderStart int64, w *wakeups) error {
-	before := l.LogStartOffset()
-	start := followerLogStart(before, leaderStart, p.highWatermark.Load())
-	if start <= before {
+	own := l.LogStartOffset()
+	start := followerLogStart(own, leaderStart, p.highWatermark.Load())
+	if start <= own {
 		return nil
 	}
+
 	if err := l.AdvanceLogStart(start); err != nil {
 		return err
 	}
 	p.mu.Lock()
 	p.watchers.collect(w)
 	p.mu.Unlock()
+
 	if p.RemoteLog() == nil && l.RetentionDue(p.host.wallMillis(), start) {
 		p.host.deletions.add(p, func() int {
 			segments, err := l.ApplyRetention(p.host.wallMillis(), l.LogStartOffset())

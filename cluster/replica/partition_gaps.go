@@ -84,7 +84,7 @@ func (p *Partition) GapsChanged() { p.OldestDeleted() }
 // been in a recorded loss, or at an end of the log that was lost without a trace before this process opened it.
 func (p *Partition) TxnsInDoubt() (idle []storage.IdleTxn, leaderEpoch int32) {
 	l, s := p.opened.Load(), p.state.Load()
-	if l == nil || s.since < 0 || s.mirrorState.IsMirror() { // a mirror's coordinators are in another cluster
+	if l == nil || !s.isLeader() || s.mirrorState.IsMirror() { // a mirror's coordinators are in another cluster
 		return nil, -1
 	}
 	idle = l.TxnsIdleSince(max(p.found.end, l.CompleteFrom()))

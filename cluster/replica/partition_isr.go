@@ -2,6 +2,10 @@ package replica
 
 import "github.com/kbroker/kbroker/cluster/metadata"
 
+// An ISR change takes these steps. After a fetch, a Tick or new metadata, leader.propose marks the followers that join
+// or leave, and Host.OnISRChange queues the partition. ISRChanges then takes the change with ISRChange, sends it to the
+// controller, and passes the response to OnISRResponse. The ISR itself changes only when Update applies the metadata.
+
 // Tick runs the leader's periodic checks: it proposes to remove replicas from the ISR if they have lagged for too long,
 // and resends ISR changes whose backoff has elapsed. The parameter now is in milliseconds.
 func (p *Partition) Tick(now int64) {
@@ -9,15 +13,16 @@ func (p *Partition) Tick(now int64) {
 	if l == nil {
 		return
 	}
+
 	var w wakeups
 	p.mu.Lock()
 	if p.leads {
-		before := p.leader.highWatermark
+		oldHighWatermark := p.leader.highWatermark
 		if p.host.Contacts != nil {
 			p.leader.checkContacts(now, p.host.Contacts)
 		}
 		w.readable = p.leader.tick(now, p.host.eligible)
-		p.publishLeaderChanges(l, before, &w)
+		p.publishLeaderChanges(l, oldHighWatermark, &w)
 		// Wake the watchers of the low watermark: a broker may have died, and the low watermark ignores dead replicas.
 		p.watchers.starts.collect(&w)
 	}
@@ -34,21 +39,23 @@ func (p *Partition) ISRChange() (metadata.AlterPartition, bool) {
 	if s.err != nil || !p.leads {
 		return metadata.AlterPartition{}, false
 	}
-	a, ok := p.leader.take()
-	if !ok {
+	change, due := p.leader.take()
+	if !due {
 		return metadata.AlterPartition{}, false
 	}
-	a.TopicID, a.Partition = p.key.topic, p.tp.Partition
-	for i, m := range a.ISR {
-		// If an in-sync replica hasn't fetched yet, use its broker epoch from the metadata. That is safe: if the broker had
-		// restarted, the controller would have removed it from the ISR.
-		if m.BrokerEpoch < 0 {
-			if b := p.host.Metadata.Broker(m.BrokerID); b != nil {
-				a.ISR[i].BrokerEpoch = b.Epoch
-			}
+	change.TopicID, change.Partition = p.key.topic, p.tp.Partition
+
+	// If an in-sync replica hasn't fetched yet, use its broker epoch from the metadata. That is safe: if the broker had
+	// restarted, the controller would have removed it from the ISR.
+	for i, m := range change.ISR {
+		if m.BrokerEpoch >= 0 {
+			continue
+		}
+		if broker := p.host.Metadata.Broker(m.BrokerID); broker != nil {
+			change.ISR[i].BrokerEpoch = broker.Epoch
 		}
 	}
-	return a, true
+	return change, true
 }
 
 // PendingRemovals returns the followers that the ISR change in flight removes, with the reasons.
@@ -65,12 +72,13 @@ func (p *Partition) OnISRResponse(now int64, a metadata.AlterPartition, response
 	if l == nil {
 		return
 	}
+
 	var w wakeups
 	p.mu.Lock()
 	if p.leads {
-		before := p.leader.highWatermark
+		oldHighWatermark := p.leader.highWatermark
 		w.readable = p.leader.onChangeResponse(now, a.LeaderEpoch, a.PartitionEpoch, changeOutcomeOf(response))
-		p.publishLeaderChanges(l, before, &w)
+		p.publishLeaderChanges(l, oldHighWatermark, &w)
 	}
 	p.mu.Unlock()
 	p.wake(&w)

@@ -64,10 +64,15 @@ func (p *Partition) leadsMirror() (*partitionState, error) {
 // position. The leadership lock is held.
 func (p *Partition) checkMirrorPosition(l *storage.Log, from MirrorPosition) (*partitionState, error) {
 	s, err := p.leadsMirror()
-	if at := positionOf(l); err == nil && (at.End != from.End || at.LastEpoch != from.LastEpoch && at.LastEpoch >= 0) {
-		err = ErrMirrorMoved
+	if err != nil {
+		return s, err
 	}
-	return s, err
+	current := positionOf(l)
+	epochDiffers := current.LastEpoch >= 0 && current.LastEpoch != from.LastEpoch
+	if current.End != from.End || epochDiffers {
+		return s, ErrMirrorMoved
+	}
+	return s, nil
 }
 
 // AppendMirrored appends the complete batches that the source returned for a fetch at the given position. It returns
@@ -106,7 +111,7 @@ func (p *Partition) appendMirrored(l *storage.Log, from MirrorPosition, records 
 	}
 	p.stats.MessagesIn.Add(count)
 	p.stats.BytesIn.Add(int64(info.Bytes))
-	p.appended(l, &AppendRequest{Acks: -1, Origin: storage.OriginCoordinator}, info, w)
+	p.appended(l, &AppendRequest{Acks: acksAll, Origin: storage.OriginCoordinator}, info, w)
 	p.flusher.appended()
 	return nil
 }

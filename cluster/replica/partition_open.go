@@ -219,7 +219,7 @@ func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 		}
 		s = &checked
 	}
-	if s.since >= 0 && !s.mirrorState.IsMirror() {
+	if s.isLeader() && !s.mirrorState.IsMirror() {
 		if err := l.AssignEpoch(s.info.LeaderEpoch); err != nil {
 			return err
 		}

@@ -22,40 +22,53 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	if err != nil {
 		return ReadResult{}, err
 	}
+
 	s := p.state.Load()
-	asLeader := s.since >= 0 && p.host.mayLead()
-	asFollower := r.FromFollower && p.host.registered() && p.found.mayServe()
-	switch {
-	case s.err != nil:
-		return ReadResult{}, s.err
-	case !asLeader && !asFollower && !r.ToLogEnd:
-		return ReadResult{}, ErrNotLeader
-	}
-	if err := p.CheckEpoch(r.CurrentLeaderEpoch); err != nil {
-		return ReadResult{}, err
-	}
-	if err := p.StartKnown(); err != nil && !r.ToLogEnd {
+	if err := p.checkRead(s, &r); err != nil {
 		return ReadResult{}, err
 	}
 	if r.Acknowledged {
 		p.syncAcknowledged(l)
 	}
-	follows := s.info.Leader >= 0 && s.info.Leader != p.host.NodeID
+
+	mayRedirect := r.FromFollower && s.followsOther(p.host.NodeID)
 	for {
 		v := p.view(l)
 		if !r.ToLogEnd { // a coordinator loads whatever is left
 			v = v.withoutLostStart(l)
 		}
 		result, err := p.read(l, v, &r)
-		if follows && r.FromFollower && stallsAtGap(l, v, &r, err) {
+
+		if mayRedirect && stallsAtGap(l, v, &r, err) {
 			result = v.emptyResult(&r)
 			result.Redirect = new(s.info.Leader)
 			return result, nil
 		}
-		if err == nil || !errors.Is(err, storage.ErrOffsetOutOfRange) || !p.localStartMoved(l, v) {
-			return result, err
+		if errors.Is(err, storage.ErrOffsetOutOfRange) && p.localStartMoved(l, v) {
+			continue
 		}
+		return result, err
 	}
+}
+
+// checkRead returns an error unless this replica may serve the read.
+func (p *Partition) checkRead(s *partitionState, r *ReadRequest) error {
+	asLeader := s.isLeader() && p.host.mayLead()
+	asFollower := r.FromFollower && p.host.registered() && p.found.mayServe()
+	switch {
+	case s.err != nil:
+		return s.err
+	case !asLeader && !asFollower && !r.ToLogEnd:
+		return ErrNotLeader
+	}
+
+	if err := p.CheckEpoch(r.CurrentLeaderEpoch); err != nil {
+		return err
+	}
+	if r.ToLogEnd {
+		return nil
+	}
+	return p.StartKnown()
 }
 
 // localStartMoved reports whether local segments of a tiered partition have been deleted since v was loaded. Their
@@ -71,35 +84,43 @@ func (p *Partition) lastStableUnknown(l *storage.Log, v view) bool {
 		return false
 	}
 	damaged := l.Unreadable()
-	return len(damaged) > 0 && damaged[len(damaged)-1].End > v.lastStable && len(p.state.Load().info.Replicas) > 1
+	mayHideMarker := len(damaged) > 0 && damaged[len(damaged)-1].End > v.lastStable
+	return mayHideMarker && len(p.state.Load().info.Replicas) > 1
 }
 
-func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadResult, err error) {
-	result = v.emptyResult(r)
+// read performs one attempt of Read, within the offsets of v.
+func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (ReadResult, error) {
+	result := v.emptyResult(r)
 	if p.lastStableUnknown(l, v) {
 		if r.Isolation == ReadCommitted {
 			return ReadResult{}, fmt.Errorf("%w: a transaction's marker may be missing from %v", storage.ErrDamaged, p.tp)
 		}
 		result.LastStableOffset = -1
 	}
-	if result.Diverging, err = divergence(l, v, r.Offset, r.LastFetchedEpoch); err != nil {
+
+	diverging, err := divergence(l, v, r.Offset, r.LastFetchedEpoch)
+	if err != nil {
 		return ReadResult{}, err
 	}
-	if result.Diverging != nil {
+	if diverging != nil {
+		result.Diverging = diverging // FETCH-29
 		return result, nil
 	}
+
 	upTo := v.readable(r.Isolation)
 	if r.ToLogEnd {
 		upTo = v.end
 	}
 	result.EndSegment = l.SegmentBaseOf(upTo)
-	if r.Offset >= upTo {
+
+	switch {
+	case r.Offset >= upTo:
 		return result, nil
-	}
-	if r.Isolation == ReadCommitted {
+	case r.Isolation == ReadCommitted:
 		return p.readBetweenLosses(l, v, *r, upTo, result)
+	default:
+		return p.readRecords(l, v, r, upTo, result)
 	}
-	return p.readRecords(l, v, r, upTo, result)
 }
 
 // readBetweenLosses is like readRecords, but all records are on one side of each loss. A client drops a producer's
@@ -108,17 +129,23 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadRes
 func (p *Partition) readBetweenLosses(l *storage.Log, v view, r ReadRequest, upTo int64,
 	empty ReadResult) (ReadResult, error) {
 	for {
-		end, ok := l.EndOfNextLoss(r.Offset)
-		if !ok || end >= upTo {
+		lossEnd, hasLoss := l.EndOfNextLoss(r.Offset)
+		if !hasLoss || lossEnd >= upTo {
 			return p.readRecords(l, v, &r, upTo, empty)
 		}
-		result, err := p.readRecords(l, v, &r, end, empty)
-		foundNoBatch := result.Records.Bytes == 0 && r.AtLeastOne
-		if err != nil || !(foundNoBatch || result.Records.IsPlaceholder) {
+
+		result, err := p.readRecords(l, v, &r, lossEnd, empty)
+		if err != nil {
 			return result, err
 		}
+		foundNoBatch := result.Records.Bytes == 0 && r.AtLeastOne
+		if !foundNoBatch && !result.Records.IsPlaceholder {
+			return result, nil
+		}
+
+		// No records are left in front of this loss, so continue behind it.
 		result.Records.Release()
-		r.Offset = end
+		r.Offset = lossEnd
 	}
 }
 
@@ -130,8 +157,9 @@ func (p *Partition) readRecords(l *storage.Log, v view, r *ReadRequest, upTo int
 		if done, err := p.tiered().readRemote(l, v, r, upTo, &result); done {
 			return result, err
 		}
-		offset = v.localStart
+		offset = v.localStart // tiered storage has no more records
 	}
+
 	result.OlderSegment = l.SegmentBaseOf(offset) < result.EndSegment
 	p.io.reads.Begin(p.host.NowMillis)
 	records, err := l.ReadAsConsumer(offset, upTo, r.MaxBytes, r.AtLeastOne)
@@ -139,6 +167,8 @@ func (p *Partition) readRecords(l *storage.Log, v view, r *ReadRequest, upTo int
 	if err != nil {
 		return ReadResult{}, p.Reason(l, err)
 	}
+	result.Records = records
+
 	// A coordinator that loaded its state from corrupt bytes would act on it, although another replica is intact.
 	if r.ToLogEnd && len(p.state.Load().info.Replicas) > 1 {
 		if err := l.VerifyRead(offset, records); err != nil {
@@ -146,7 +176,8 @@ func (p *Partition) readRecords(l *storage.Log, v view, r *ReadRequest, upTo int
 			return ReadResult{}, err
 		}
 	}
-	result.Records = records
+
+	// Aborted records are sent like any others. The client drops them, by this list (FETCH-17).
 	if r.Isolation == ReadCommitted && records.Bytes > 0 {
 		aborted, err := l.AbortedTxns(offset, records.Next)
 		if errors.Is(err, storage.ErrDamaged) && !records.MayBeTransactional() {

@@ -7,6 +7,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
+// This file is the leader's side of a follower's fetch. The follower's side is in partition_follower.go.
+
 // ErrOffsetMovedToTieredStorage means that a follower has requested an offset that is only in tiered storage. The
 // leader never sends such records to followers. The ReadResult that is returned with this error has a valid high
 // watermark and log start offset.
@@ -47,25 +49,34 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 	if err != nil {
 		return ReadResult{}, err
 	}
+
+	// The fetch offset acknowledges all earlier records. Requests that waited only for this follower complete here.
 	w := wakeups{singlePartition: r.SinglePartition}
 	result, err := p.replicaFetched(l, r, &w)
 	p.wake(&w)
-	if err != nil || result.Diverging != nil || r.Offset >= result.EndSegment {
+	if err != nil || result.Diverging != nil {
 		return result, err
 	}
+	logEnd := result.EndSegment
+	if r.Offset >= logEnd {
+		return result, nil
+	}
+
 	// This comes before the read, because compaction raises the bound after it has removed records.
-	if below := min(l.CleanedBelow(), result.EndSegment); r.Offset < below {
+	if below := min(l.CleanedBelow(), logEnd); r.Offset < below {
 		result.Compaction.CleanedBelow = below
 	}
+
 	p.io.reads.Begin(p.host.NowMillis)
 	if r.Again {
 		verifyRefetched(l, r)
 	}
-	result.Records, err = l.ReadAsFollower(r.Offset, result.EndSegment, r.MaxBytes, r.AtLeastOne)
+	result.Records, err = l.ReadAsFollower(r.Offset, logEnd, r.MaxBytes, r.AtLeastOne)
 	p.io.reads.End(p.host.NowMillis)
 	if err != nil {
 		return ReadResult{}, p.Reason(l, err)
 	}
+
 	// This comes after the read, because compaction raises the bound before it removes anything.
 	if below := min(l.DeletionsRemovedBelow(), result.HighWatermark); r.Offset < below {
 		result.Compaction.DeletionsRemovedBelow = below
@@ -77,91 +88,138 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (ReadResult, error) {
 	p.leadership.RLock()
 	defer p.leadership.RUnlock()
+
+	s, err := p.checkReplicaFetch(r)
+	if err != nil {
+		return ReadResult{}, err
+	}
+	if err := s.compareStartWithFollower(p.host, l, r); err != nil {
+		return ReadResult{}, err
+	}
+
+	v := p.view(l)
+	result := ReadResult{Records: noRecords(r.Offset)}
+	onlyRemote := v.start <= r.Offset && r.Offset < v.localStart
+	if onlyRemote {
+		result.HighWatermark = v.highWatermark
+		result.LastStableOffset = -1
+		result.LogStartOffset = v.start
+		p.recordFollowerStart(r)
+		return result, ErrOffsetMovedToTieredStorage
+	}
+
+	result.Diverging, err = p.followerDivergence(l, s, v, r)
+	if err != nil {
+		return ReadResult{}, err
+	}
+	if err := p.checkCommonPrefix(l, s, r, result.Diverging); err != nil {
+		return ReadResult{}, err
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	follower := p.leader.member(r.ReplicaID)
+	if follower == nil {
+		return ReadResult{}, fmt.Errorf("%w: broker %d is not a known replica of %v", ErrUnknownLeaderEpoch,
+			r.ReplicaID, p.tp)
+	}
+	if result.Diverging != nil {
+		// The follower's last records aren't the leader's, so its offset acknowledges nothing.
+		p.leader.diverged(r.ReplicaID, r.LastFetchedEpoch, l.EpochOf(p.leader.epochStart-1))
+	} else {
+		p.recordFollowerPosition(l, follower, r, w)
+	}
+
+	v = p.view(l) // this fetch may have advanced the high watermark
+	result.HighWatermark = v.highWatermark
+	result.LastStableOffset = v.lastStable
+	result.LogStartOffset = v.startForFollowers()
+	result.EndSegment = v.end
+	return result, nil
+}
+
+// checkReplicaFetch returns the partition's state if this node leads it in the epoch that the follower expects, and the
+// fetch comes from the current process of the follower's broker.
+func (p *Partition) checkReplicaFetch(r ReplicaRead) (*partitionState, error) {
 	// Follower fetches don't require a lease: nothing is committed unless the whole ISR still follows this leader.
 	// Rejecting them would only make the followers lag when the lease is renewed. But they do require a
 	// registration: until then, the metadata describes the log that the broker's previous process had.
 	s, err := p.leading(p.host.registered())
 	if err != nil {
-		return ReadResult{}, err
+		return nil, err
 	}
 	if err := p.CheckEpoch(r.CurrentLeaderEpoch); err != nil {
-		return ReadResult{}, err
+		return nil, err
 	}
-	if r.ReplicaEpoch >= 0 {
-		if known := p.host.Metadata.Broker(r.ReplicaID); known != nil && r.ReplicaEpoch < known.Epoch {
-			return ReadResult{}, fmt.Errorf("%w: broker %d fetched with epoch %d, but its current epoch is %d", ErrStaleBrokerEpoch, r.ReplicaID,
-				r.ReplicaEpoch, known.Epoch)
-		}
+
+	if r.ReplicaEpoch < 0 {
+		return s, nil
 	}
-	if err := s.compareStartWithFollower(p.host, l, r); err != nil {
-		return ReadResult{}, err
+	if broker := p.host.Metadata.Broker(r.ReplicaID); broker != nil && r.ReplicaEpoch < broker.Epoch {
+		return nil, fmt.Errorf("%w: broker %d fetched with epoch %d, but its current epoch is %d", ErrStaleBrokerEpoch,
+			r.ReplicaID, r.ReplicaEpoch, broker.Epoch)
 	}
-	v := p.view(l)
-	result := ReadResult{Records: noRecords(r.Offset)}
-	if r.Offset >= v.start && r.Offset < v.localStart {
-		result.HighWatermark, result.LastStableOffset, result.LogStartOffset = v.highWatermark, -1, v.start
-		p.recordFollowerStart(r)
-		return result, ErrOffsetMovedToTieredStorage
-	}
+	return s, nil
+}
+
+// followerDivergence returns the diverging epoch that makes a follower truncate its log, or nil if it needn't.
+func (p *Partition) followerDivergence(l *storage.Log, s *partitionState, v view,
+	r ReplicaRead) (*storage.EpochEnd, error) {
 	compare := divergence
 	if s.mirrorState.IsMirror() {
 		compare = mirrorDivergence
 	}
+
 	diverging, err := compare(l, v, r.Offset, r.LastFetchedEpoch)
-	if diverging != nil {
-		err = p.guard.mayAnnounceDivergence(s, l, *diverging)
-	} else if err == nil && p.guard.mayStartInAbandonedHistory(s, v, r) {
-		diverging = &storage.EpochEnd{Epoch: -1, EndOffset: v.start}
+	switch {
+	case err != nil:
+		return nil, err
+	case diverging != nil:
+		return diverging, p.guard.mayAnnounceDivergence(s, l, *diverging)
+	case p.guard.mayStartInAbandonedHistory(s, v, r):
+		return &storage.EpochEnd{Epoch: -1, EndOffset: v.start}, nil
 	}
-	if err == nil {
-		err = p.checkCommonPrefix(l, s, r, diverging)
+	return nil, nil //nolint:nilnil // the logs have not diverged
+}
+
+// recordFollowerPosition passes a valid fetch to the leader state machine, and collects in w what that makes due. mu is
+// held.
+func (p *Partition) recordFollowerPosition(l *storage.Log, follower *member, r ReplicaRead, w *wakeups) {
+	follower.servesFrom = r.ServesFrom
+	if follower.start != r.LogStart { // DeleteRecords waits for the followers' log start offsets
+		p.watchers.starts.collect(w)
 	}
-	if err != nil {
-		return ReadResult{}, err
+	if r.Again {
+		p.leader.recordRepeatedFetch(p.host.NowMillis(), r.ReplicaID, r.Offset, p.host.full(r.ReplicaID))
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	member := p.leader.member(r.ReplicaID)
-	if member == nil {
-		return ReadResult{}, fmt.Errorf("%w: broker %d is not a known replica of %v", ErrUnknownLeaderEpoch,
-			r.ReplicaID, p.tp)
-	}
-	result.Diverging = diverging
-	if diverging == nil {
-		before := p.leader.highWatermark
-		member.servesFrom = r.ServesFrom
-		if member.start != r.LogStart {
-			p.watchers.starts.collect(w)
-		}
-		if r.Again {
-			p.leader.recordRepeatedFetch(p.host.NowMillis(), r.ReplicaID, r.Offset, p.host.full(r.ReplicaID))
-		}
-		w.readable = p.leader.fetched(p.host.NowMillis(), r.ReplicaID, r.ReplicaEpoch, r.Offset, r.LogStart, p.host.eligible)
-		p.publishLeaderChanges(l, before, w)
-	} else {
-		p.leader.diverged(r.ReplicaID, r.LastFetchedEpoch, l.EpochOf(p.leader.epochStart-1))
-	}
-	v = p.view(l)
-	result.HighWatermark, result.LastStableOffset, result.LogStartOffset, result.EndSegment = v.highWatermark,
-		v.lastStable, v.startForFollowers(), v.end
-	return result, nil
+
+	oldHighWatermark := p.leader.highWatermark
+	w.readable = p.leader.fetched(p.host.NowMillis(), r.ReplicaID, r.ReplicaEpoch, r.Offset, r.LogStart, p.host.eligible)
+	p.publishLeaderChanges(l, oldHighWatermark, w)
 }
 
 // divergence validates a fetch offset. If lastFetchedEpoch isn't negative, it also checks that the record before offset
 // has that epoch in this log (KIP-595). If not, it returns the diverging epoch: the largest epoch in this log that
 // isn't above lastFetchedEpoch, and its end offset.
 func divergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*storage.EpochEnd, error) {
+	if offset < v.start {
+		return nil, storage.ErrOffsetOutOfRange
+	}
+
+	// The epoch is checked before the log end offset: a reader that is ahead of this log needs to know where to truncate.
 	if lastFetchedEpoch >= 0 {
 		end := l.EndOffsetForEpoch(lastFetchedEpoch)
-		switch {
-		case end.Epoch < 0 || end.EndOffset < 0 || offset < v.start:
+		if end.Epoch < 0 || end.EndOffset < 0 {
 			return nil, storage.ErrOffsetOutOfRange
+		}
 		// No checksum covers the leader epoch checkpoint, so the batch has the last word.
-		case (end.Epoch < lastFetchedEpoch || end.EndOffset < offset) && !hasEpochAt(l, v, offset-1, lastFetchedEpoch):
+		checkpointDiffers := end.Epoch < lastFetchedEpoch || end.EndOffset < offset
+		if checkpointDiffers && !hasEpochAt(l, v, offset-1, lastFetchedEpoch) {
 			return &end, nil
 		}
 	}
-	if offset < v.start || offset > v.end {
+
+	if offset > v.end {
 		return nil, storage.ErrOffsetOutOfRange
 	}
 	return nil, nil //nolint:nilnil // the logs have not diverged

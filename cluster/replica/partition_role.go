@@ -16,7 +16,7 @@ func (p *Partition) nextState(old *partitionState, info *metadata.PartitionInfo,
 	}
 	if info.Leader == p.host.NodeID {
 		s.since = info.LeaderEpoch
-		if old != nil && old.since >= 0 {
+		if old != nil && old.isLeader() {
 			s.since = old.since
 		}
 	}
@@ -33,11 +33,13 @@ func (p *Partition) Update(info *metadata.PartitionInfo, minInSyncReplicas int) 
 	p.host.notifyRoleChange(p)
 }
 
+// applyMetadata is the part of Update that holds locks.
 func (p *Partition) applyMetadata(info *metadata.PartitionInfo, minInSyncReplicas int, w *wakeups) {
 	p.leadership.Lock()
 	defer p.leadership.Unlock()
 	p.activateMu.Lock()
 	defer p.activateMu.Unlock()
+
 	old := p.state.Load()
 	if old.err != nil {
 		return
@@ -45,29 +47,33 @@ func (p *Partition) applyMetadata(info *metadata.PartitionInfo, minInSyncReplica
 	s := p.nextState(old, info, minInSyncReplicas)
 	l := p.opened.Load()
 	if l == nil {
-		p.state.Store(s)
+		p.state.Store(s) // activate applies it once the log is open
 		return
 	}
-	if old.since < 0 || info.LeaderEpoch > old.info.LeaderEpoch {
-		s.checkTier(l)
+
+	ledThisEpoch := old.isLeader() && info.LeaderEpoch <= old.info.LeaderEpoch
+	if !ledThisEpoch {
+		s.checkTier(l) // if the log conflicts with the remote log, s.isLeader becomes false
 	}
+
 	p.io.writes.Begin(p.host.NowMillis)
 	if remote := old.remote(); remote != nil && s.remote() == nil {
 		// From now on, only the local log records the log start offset.
 		_ = p.followRemoteStart(l, remote) // the log reports its own error
 	}
 	switch {
-	case s.mirrorState.IsMirror():
-	case s.since >= 0 && (old.since < 0 || info.LeaderEpoch > old.info.LeaderEpoch):
+	case s.mirrorState.IsMirror(): // its log has only the source's epochs
+	case s.isLeader() && !ledThisEpoch:
 		_ = l.AssignEpoch(info.LeaderEpoch) // on an error, the log marks itself as failed
-	case s.since < 0 && old.since >= 0:
+	case !s.isLeader() && old.isLeader():
 		l.RemoveIdleEpochs()
 	}
 	p.io.writes.End(p.host.NowMillis)
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.state.Store(s)
-	if s.since < 0 && p.leads {
+	if p.leads && !s.isLeader() {
 		w.err = ErrNotLeader
 		w.waiters = p.waiters.takeAll(w.waiters)
 	}
@@ -78,23 +84,27 @@ func (p *Partition) applyMetadata(info *metadata.PartitionInfo, minInSyncReplica
 // applyRole updates the leader state machine to match s. mu is held, and no append is in progress.
 func (p *Partition) applyRole(l *storage.Log, s *partitionState, w *wakeups) {
 	held.Check(&p.mu)
-	switch {
-	case s.since < 0:
+	if !s.isLeader() {
 		if p.leads {
 			p.leads = false
 			p.leader.resign()
 			p.flusher.acknowledgedEnd.Store(0)
 		}
 		return
-	case !p.leads || s.info.LeaderEpoch != p.leader.epoch:
+	}
+
+	if p.leads && s.info.LeaderEpoch == p.leader.epoch {
+		p.leader.updateMetadata(s.info, s.minISR, p.host.eligible)
+	} else {
 		p.leads = true
 		p.guard.endConflict()
-		p.found.highWatermarkReached.Store(p.found.highWatermarkReached.Load() || p.host.registered())
+		if p.host.registered() {
+			p.found.highWatermarkReached.Store(true)
+		}
 		p.leader.lead(p.host.NowMillis(), s.info, s.minISR, l.LogEndOffset(), l.DurableEndOffset(), p.highWatermark.Load(),
 			p.host.eligible)
-	default:
-		p.leader.updateMetadata(s.info, s.minISR, p.host.eligible)
 	}
+
 	p.startSync(l)
 	p.publishLeaderChanges(l, p.highWatermark.Load(), w)
 	if p.leader.belowMinISR() {
@@ -103,18 +113,23 @@ func (p *Partition) applyRole(l *storage.Log, s *partitionState, w *wakeups) {
 	}
 }
 
-// publishLeaderChanges publishes the changes of the leader state machine: a new high watermark, and an ISR change to
-// send. The parameter before is the previous high watermark. mu is held.
-func (p *Partition) publishLeaderChanges(l *storage.Log, before int64, w *wakeups) {
+// publishLeaderChanges publishes what an event has changed in the leader state machine: a new high watermark, abandoned
+// epochs to report, and an ISR change to send. mu is held.
+func (p *Partition) publishLeaderChanges(l *storage.Log, oldHighWatermark int64, w *wakeups) {
 	held.Check(&p.mu)
-	if p.leader.highWatermark != before {
+	if p.leader.highWatermark != oldHighWatermark {
 		p.publishHighWatermark(l, w)
 	}
+
 	if p.leader.abandonsEpochs() && !p.state.Load().mirrorState.IsMirror() {
-		w.abandoned = p.findings.abandon(l, p.leader.epoch, p.leader.epochStart) || w.abandoned
+		if p.findings.abandon(l, p.leader.epoch, p.leader.epochStart) {
+			w.epochsAbandoned = true
+		}
 	}
+
 	if !p.isrQueued && p.leader.propose() {
-		p.isrQueued, w.propose = true, true
+		p.isrQueued = true
+		w.isrChangeDue = true
 	}
 }
 
@@ -132,8 +147,10 @@ func (p *Partition) Stop(err error) {
 		p.state.Store(&partitionState{info: old.info, minISR: old.minISR, since: old.since, err: err})
 	}
 	p.leadership.Unlock()
+
 	p.opener.mu.Lock()   // wait until a concurrent open has returned
 	p.opener.mu.Unlock() //nolint:staticcheck // the lock is taken only to wait for its holder
+
 	p.host.notifyRoleChange(p)
 	p.failWaiters(err)
 }

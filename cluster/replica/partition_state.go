@@ -18,10 +18,18 @@ type partitionState struct {
 	err error
 }
 
+// isLeader reports whether this node acts as the partition's leader. It doesn't consider the node's lease.
+func (s *partitionState) isLeader() bool { return s.since >= 0 }
+
+// followsOther reports whether the partition has a leader other than the given node.
+func (s *partitionState) followsOther(self int32) bool {
+	return s.info.Leader >= 0 && s.info.Leader != self
+}
+
 // ledSince reports whether this node has been the leader without interruption since leaderEpoch. If not, the records
 // that it appended in that epoch may have been replaced.
 func (s *partitionState) ledSince(leaderEpoch int32) bool {
-	return s.since >= 0 && s.since <= leaderEpoch && leaderEpoch <= s.info.LeaderEpoch
+	return s.isLeader() && s.since <= leaderEpoch && leaderEpoch <= s.info.LeaderEpoch
 }
 
 // afterCommit returns ErrNotEnoughReplicasAfterAppend if the ISR has shrunk below min.insync.replicas since the append

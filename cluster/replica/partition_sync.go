@@ -27,16 +27,20 @@ const LazySyncMillis = 1000
 // sync syncs the log until nothing is left to sync. All appends that arrive during one sync share the next one.
 func (p *Partition) sync(l *storage.Log) {
 	for more := true; more; {
-		err := p.io.sync(l, p.host.NowMillis)
-		var w wakeups
-		p.mu.Lock()
-		more = err == nil && p.synced(l, &w)
-		p.syncing = more
-		p.mu.Unlock()
-		if err != nil {
+		if err := p.io.sync(l, p.host.NowMillis); err != nil {
+			p.mu.Lock()
+			p.syncing = false
+			p.mu.Unlock()
 			p.onSyncFailure(l, err)
 			return
 		}
+
+		// An append that sees p.syncing relies on this loop, so check for more and clear the flag in one step.
+		var w wakeups
+		p.mu.Lock()
+		more = p.synced(l, &w)
+		p.syncing = more
+		p.mu.Unlock()
 		p.wake(&w)
 	}
 }
@@ -48,9 +52,10 @@ func (p *Partition) synced(l *storage.Log, w *wakeups) (more bool) {
 	if !p.leads { // a follower syncs before its next fetch
 		return false
 	}
-	before := p.leader.highWatermark
+
+	oldHighWatermark := p.leader.highWatermark
 	w.readable = p.leader.synced(l.DurableEndOffset())
-	if p.leader.highWatermark != before {
+	if p.leader.highWatermark != oldHighWatermark {
 		p.publishHighWatermark(l, w)
 	}
 	return p.leader.unsynced()
@@ -70,10 +75,12 @@ func (p *Partition) syncAcknowledged(l *storage.Log) {
 	if !needsSync {
 		return
 	}
+
 	if err := l.Sync(); err != nil {
 		p.onSyncFailure(l, err)
 		return
 	}
+
 	var w wakeups
 	p.mu.Lock()
 	p.synced(l, &w)
@@ -88,7 +95,8 @@ const SyncRetryMillis = 1000
 // from writing its auxiliary files. In that case the sync is retried later and the waiters keep waiting, so the records
 // are acknowledged once they are durable.
 func (p *Partition) onSyncFailure(l *storage.Log, err error) {
-	if !errors.Is(err, storage.ErrNoSpace) && !errors.Is(err, storage.ErrFileUnavailable) {
+	retriable := errors.Is(err, storage.ErrNoSpace) || errors.Is(err, storage.ErrFileUnavailable)
+	if !retriable {
 		p.fail(l, err)
 		return
 	}
@@ -103,7 +111,8 @@ func (p *Partition) Flush() {
 	if l == nil || l.DurableEndOffset() >= l.LogEndOffset() || l.Err() != nil {
 		return
 	}
-	if p.host.Fsync {
+
+	if p.host.Fsync { // the sync may commit records, so the leader state machine must learn of it
 		p.mu.Lock()
 		p.startSync(l)
 		p.mu.Unlock()

@@ -281,7 +281,8 @@ func needsResetToRemoteEnd(l *storage.Log, remote *metadata.RemoteLog) bool {
 		return false
 	}
 	end, last := l.LogEndOffset(), remote.Segments[len(remote.Segments)-1]
-	return end < last.End || end == last.End && last.LastEpoch >= 0 && l.EpochOf(end-1) < 0
+	resetInterrupted := end == last.End && last.LastEpoch >= 0 && l.EpochOf(end-1) < 0
+	return end < last.End || resetInterrupted
 }
 
 // conflictsWithRemote reports whether a local log is inconsistent with the remote log: it is shorter, or has different
@@ -373,7 +374,7 @@ func WriteLostMarkers(l *storage.Log, remote *metadata.RemoteLog, end *RemoteEnd
 // checkTier prevents a newly elected leader from leading if its log contradicts the remote log, or has lost the markers
 // of remote records. It must be called before s is published.
 func (s *partitionState) checkTier(l *storage.Log) {
-	if s.since >= 0 && (conflictsWithRemote(l, s.remote()) || len(lostMarkers(l, s.remote())) > 0) {
+	if s.isLeader() && (conflictsWithRemote(l, s.remote()) || len(lostMarkers(l, s.remote())) > 0) {
 		s.since, s.behindTier = -1, true
 	}
 }
@@ -394,7 +395,7 @@ func (p *Partition) resignForLostMarkers(lostFrom int64, w *wakeups) bool {
 	p.activateMu.Lock()
 	defer p.activateMu.Unlock()
 	s, l := *p.state.Load(), p.opened.Load()
-	if s.err != nil || s.since < 0 || l == nil || p.host.Tier == nil {
+	if s.err != nil || !s.isLeader() || l == nil || p.host.Tier == nil {
 		return false
 	}
 	// A marker would also end the producer's next transaction, if that has begun.
@@ -404,7 +405,7 @@ func (p *Partition) resignForLostMarkers(lostFrom int64, w *wakeups) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.leader.change.open() { // resigning would forget it, although the leader epoch continues
+	if p.leader.change.pending() { // resigning would forget it, although the leader epoch continues
 		return false
 	}
 	s.since, s.behindTier = -1, true

@@ -17,21 +17,25 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 	if err != nil {
 		return err
 	}
+
 	s := p.state.Load()
 	to := max(truncationOffset(end, l.LogEndOffset(), l.EndOffsetForEpoch), 0)
 	if p.guard.cutByUncleanElection(s, l, to) {
 		// The records that are cut off may have superseded earlier ones, which count again, and which only the leader has.
 		to = l.FirstCompacted(to)
 	}
+
 	// If compaction removed all records of an epoch before the leader fetched them, the leader doesn't know that epoch. It
 	// then seems to diverge early, although it has all committed offsets.
-	if compacted := l.Config().Compact && end.EndOffset >= p.highWatermark.Load(); !compacted {
-		if err := p.PrepareTruncation(leaderEpoch, to); err != nil {
-			return err
+	epochMayBeCompacted := l.Config().Compact && end.EndOffset >= p.highWatermark.Load()
+	if epochMayBeCompacted {
+		if p.guard.mayCutCommitted(s, l, to) && p.host.KeepTruncated != nil {
+			p.host.KeepTruncated(l, to)
 		}
-	} else if p.guard.mayCutCommitted(s, l, to) && p.host.KeepTruncated != nil {
-		p.host.KeepTruncated(l, to)
+	} else if err := p.PrepareTruncation(leaderEpoch, to); err != nil {
+		return err
 	}
+
 	var w wakeups
 	err = p.asFollower(leaderEpoch, func(l *storage.Log) error {
 		p.lowerHighWatermark(l, to, &w)
@@ -51,16 +55,30 @@ func (p *Partition) checkCommonPrefix(l *storage.Log, s *partitionState, r Repli
 	if diverging != nil {
 		end = min(end, diverging.EndOffset)
 	}
-	if slices.Contains(s.info.ISR, r.ReplicaID) || r.LastFetchedEpoch < 0 || end <= l.LogStartOffset() ||
-		!s.expectsBetterWitness(p.host, r.ReplicaID) || p.hasFetched(r.ReplicaID) ||
-		l.Losses().Cover(storage.OffsetRange{Start: end - 1, End: end}) {
+	lastShared := storage.OffsetRange{Start: end - 1, End: end}
+
+	switch {
+	case slices.Contains(s.info.ISR, r.ReplicaID):
+		return nil
+	case r.LastFetchedEpoch < 0 || end <= l.LogStartOffset(): // the logs share no batch
+		return nil
+	case !s.expectsBetterWitness(p.host, r.ReplicaID):
+		return nil
+	case p.hasFetched(r.ReplicaID):
+		return nil
+	case l.Losses().Cover(lastShared): // no copy has the batch
 		return nil
 	}
-	last, err := l.ReadIntact(storage.OffsetRange{Start: end - 1, End: l.LogEndOffset()}, 1)
-	if err == nil && (last.Covers.Start != end-1 || last.Covers.End < end) {
-		return fmt.Errorf("%w: offset %d of %v can't be compared with a follower's", storage.ErrDamaged, end-1, p.tp)
+
+	intact, err := l.ReadIntact(storage.OffsetRange{Start: lastShared.Start, End: l.LogEndOffset()}, 1)
+	if err != nil {
+		return err
 	}
-	return err
+	if intact.Covers.Start != lastShared.Start || intact.Covers.End < lastShared.End {
+		return fmt.Errorf("%w: offset %d of %v can't be compared with a follower's", storage.ErrDamaged, lastShared.Start,
+			p.tp)
+	}
+	return nil
 }
 
 // hasFetched reports whether the leader has accepted a follower's position in this epoch.
@@ -129,22 +147,23 @@ func (p *Partition) TruncateCorruptEpochs(leaderEpoch int32) error {
 // PrepareTruncation must succeed before a follower makes its log end at the given offset. If that would remove
 // committed records, it returns ErrConflict, or, after an unclean election, has a copy of the records kept.
 func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
-	var keep *storage.Log
-	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
-		keeps, err := p.guard.check(p.state.Load(), l, end, p.highWatermark.Load())
-		if keeps {
-			keep = l
-		}
+	var log *storage.Log
+	var keepCopy bool
+	err := p.asFollower(leaderEpoch, func(l *storage.Log) (err error) {
+		log = l
+		keepCopy, err = p.guard.check(p.state.Load(), l, end, p.highWatermark.Load())
 		return err
 	})
-	switch {
-	case errors.Is(err, ErrConflict) && p.host.OnConflict != nil:
+	if errors.Is(err, ErrConflict) && p.host.OnConflict != nil {
 		p.host.OnConflict()
-	case err == nil && keep != nil && p.host.KeepTruncated != nil:
-		p.host.KeepTruncated(keep, end) // this may take long, so no lock is held
 	}
-	if err == nil {
-		p.guard.endConflict()
+	if err != nil {
+		return err
 	}
-	return err
+
+	if keepCopy && p.host.KeepTruncated != nil {
+		p.host.KeepTruncated(log, end) // this may take long, so no lock is held
+	}
+	p.guard.endConflict()
+	return nil
 }

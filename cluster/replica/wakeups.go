@@ -1,27 +1,34 @@
 package replica
 
-// wakeups collects the watchers and waiters to call once no lock is held. It lives on the caller's stack; up to four
-// watchers need no allocation.
+// unknownBytes stands for a number of newly readable bytes that isn't known. It makes every waiting fetch check the
+// partition, regardless of its fetch.min.bytes (see Watcher).
+const unknownBytes = 0
+
+// wakeups collects the callbacks that an operation has made due. They may call the partition again, so the operation
+// fills a wakeups while it holds its locks, and passes it to Partition.wake once it has released them. It lives on the
+// caller's stack; up to four watchers need no allocation.
 type wakeups struct {
-	readable        int64 // bytes that became readable; 0 means that watchers must check the partition
-	epoch           int32 // leader epoch of the append
-	propose         bool  // request an ISR change
-	abandoned       bool  // report abandoned epochs
-	singlePartition bool  // no other partition is part of the same request
-	err             error // result for the waiters; nil means committed
-	waiters         []*commitWaiter
-	n               int
+	waiters []*commitWaiter
+	err     error // result for the waiters; nil means committed
+
+	// The watchers are few[:numFew], followed by more.
 	few             [4]Watcher
+	numFew          int
 	more            []Watcher
+	readable        int64 // bytes that became readable, or unknownBytes
+	singlePartition bool  // no other partition is part of the same request
+
+	isrChangeDue    bool // call Host.OnISRChange
+	epochsAbandoned bool // call Host.OnAbandonedEpochs
 }
 
-func (w *wakeups) add(x Watcher) {
-	if w.n < len(w.few) {
-		w.few[w.n] = x
-		w.n++
+func (w *wakeups) add(watcher Watcher) {
+	if w.numFew < len(w.few) {
+		w.few[w.numFew] = watcher
+		w.numFew++
 		return
 	}
-	w.more = append(w.more, x)
+	w.more = append(w.more, watcher)
 }
 
 // wake calls the collected waiters and watchers. No lock is held.
@@ -29,23 +36,26 @@ func (p *Partition) wake(w *wakeups) {
 	if len(w.waiters) > 0 {
 		err := w.err
 		if err == nil {
-			err = p.state.Load().afterCommit()
+			err = p.state.Load().afterCommit() // acks=all also fails if the ISR has become too small meanwhile
 		}
 		for _, waiter := range w.waiters {
 			waiter.done(err)
 		}
 	}
+
+	// Serving a fetch here delays the request that woke it, so that is limited to one partition and few watchers.
 	mayServe := w.singlePartition && len(w.more) == 0
-	for _, x := range w.few[:w.n] {
-		x.Wake(w.readable, mayServe)
+	for _, watcher := range w.few[:w.numFew] {
+		watcher.Wake(w.readable, mayServe)
 	}
-	for _, x := range w.more {
-		x.Wake(w.readable, mayServe)
+	for _, watcher := range w.more {
+		watcher.Wake(w.readable, mayServe)
 	}
-	if w.propose && p.host.OnISRChange != nil {
+
+	if w.isrChangeDue && p.host.OnISRChange != nil {
 		p.host.OnISRChange(p)
 	}
-	if w.abandoned && p.host.OnAbandonedEpochs != nil {
+	if w.epochsAbandoned && p.host.OnAbandonedEpochs != nil {
 		p.host.OnAbandonedEpochs()
 	}
 }
