@@ -105,6 +105,9 @@ type sentRequest struct {
 	requested []lookupOf
 }
 
+func (r sentRequest) isLookup() bool { return r.serial == 0 }
+
+// lookupOf identifies a partition in a lookup, with the generation for which the response is valid.
 type lookupOf struct {
 	key        Key
 	generation int64
@@ -144,27 +147,42 @@ func (f *Fetcher) Follows(key Key, leaderEpoch int32) bool {
 func (f *Fetcher) follow(tp storage.TopicPartition, topic metadata.TopicID, at position, throttled bool) {
 	key := Key{topic, tp.Partition}
 	p := f.partitions[key]
-	switch {
-	case p == nil:
+	if f.Follows(key, at.leaderEpoch) {
+		p.throttled = throttled
+		f.updateServedRange(p, at)
+		return
+	}
+
+	if p == nil {
 		p = &followedPartition{key: key, tp: tp}
+		f.partitions[key] = p
+		// If the partition was just unfollowed, the leader hasn't been told to forget it yet.
 		if i := slices.Index(f.forgotten, key); i >= 0 {
 			f.forgotten = slices.Delete(f.forgotten, i, i+1)
 			p.inSession = true
 		}
-		f.partitions[key] = p
-	case f.Follows(key, at.leaderEpoch):
-		p.throttled = throttled
-		changed := at.logStart > p.at.logStart || at.servesFrom != p.at.servesFrom
-		if at.offset == p.at.offset && changed {
-			p.at.logStart, p.at.servesFrom = max(at.logStart, p.at.logStart), at.servesFrom
-			if p.state == followedRequested {
-				f.markChanged(p)
-			}
-		}
+	}
+
+	p.at = at
+	p.throttled = throttled
+	p.failures = 0
+	p.firstListedIn = 0
+	f.markChanged(p)
+}
+
+// updateServedRange passes a higher log start offset, or a change of the log's gaps, on to the leader. It ignores a
+// position with another log end offset, because only the result of a Work moves that.
+func (f *Fetcher) updateServedRange(p *followedPartition, at position) {
+	changed := at.logStart > p.at.logStart || at.servesFrom != p.at.servesFrom
+	if !changed || at.offset != p.at.offset {
 		return
 	}
-	p.throttled, p.at, p.failures, p.since = throttled, at, 0, 0
-	f.markChanged(p)
+
+	p.at.logStart = max(at.logStart, p.at.logStart)
+	p.at.servesFrom = at.servesFrom
+	if p.state == followedRequested { // in the other states, it will be listed again anyway
+		f.markChanged(p)
+	}
 }
 
 // Unfollow stops following a partition and invalidates its work in progress.
@@ -203,8 +221,12 @@ func (f *Fetcher) Disconnect(now int64) (retryAt int64) {
 
 // discardInFlight discards the session and all in-flight requests.
 func (f *Fetcher) discardInFlight() {
-	f.inFlight, f.fetches, f.opening, f.urgent = f.inFlight[:0], 0, false, false
+	f.inFlight = f.inFlight[:0]
+	f.fetches = 0
+	f.opening = false
+	f.urgent = false
 	f.resetSession()
+
 	for _, p := range f.sorted() {
 		if p.state == followedLookup { // the response to the lookup will never arrive
 			f.markChanged(p)
@@ -244,10 +266,11 @@ func (f *Fetcher) sorted() []*followedPartition {
 func (f *Fetcher) Next(now int64) (req kmsg.Request, wakeAt int64) {
 	f.requeueAfterBackoff(now)
 	f.throttle(now)
-	if f.connected && now < f.retryAt {
-		return nil, f.retryAt
-	}
+
 	if f.connected {
+		if now < f.retryAt {
+			return nil, f.retryAt
+		}
 		if r := f.nextLookup(); r != nil {
 			return r, 0
 		}
@@ -255,6 +278,7 @@ func (f *Fetcher) Next(now int64) (req kmsg.Request, wakeAt int64) {
 			return f.nextFetch(), 0
 		}
 	}
+
 	for _, p := range f.waiting {
 		if wakeAt == 0 || p.retryAt < wakeAt {
 			wakeAt = p.retryAt
@@ -292,7 +316,8 @@ func (f *Fetcher) throttle(now int64) {
 			continue
 		}
 		p.generation++
-		p.state, p.retryAt = followedWaiting, min(until, now+throttleCheckMillis)
+		p.state = followedWaiting
+		p.retryAt = min(until, now+throttleCheckMillis)
 		f.waiting = append(f.waiting, p)
 	}
 	clear(f.changed[len(left):])
@@ -305,7 +330,7 @@ func (f *Fetcher) mayFetch() bool {
 	switch {
 	case f.opening || f.fetches >= fetchesInFlight:
 		return false
-	case f.session == 0:
+	case f.session == 0: // a new session starts once the responses of the old one have arrived
 		return f.fetches == 0 && len(f.changed) > 0
 	case f.fetches == 0:
 		return len(f.partitions) > 0 || len(f.forgotten) > 0

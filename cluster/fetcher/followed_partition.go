@@ -24,22 +24,22 @@ type followedPartition struct {
 	at        position
 	throttled bool
 
-	state     followedState
-	inSession bool  // the partition is in the leader's fetch session
-	listedIn  int64 // sequence number of the fetch that listed the current position
-	since     int64 // sequence number of the first fetch that listed it in this leader epoch, or 0
+	state         followedState
+	inSession     bool  // the partition is in the leader's fetch session
+	listedIn      int64 // sequence number of the fetch that listed the current position
+	firstListedIn int64 // sequence number of the first fetch that listed it in this leader epoch, or 0
 	// generation is incremented to invalidate pending responses and work in progress.
 	generation  int64
-	retryAt     int64
-	failures    int
-	errorLogged bool // the current error was logged; reset by the next success
+	retryAt     int64 // when a waiting partition is fetched again, in milliseconds
+	failures    int   // consecutive failures
+	errorLogged bool  // the current error was logged; reset by the next success
 
 	// leaderStart and leaderEnd are the leader's log start offset and log end offset, as returned by ListOffsets.
 	leaderStart, leaderEnd int64
 	leaderEndEpoch         int32
-	// lookupsDone is how many of the two offset lookups (log start and log end) have completed. While a lookup is in
-	// flight, the field holds the bitwise complement of that count, which is negative.
-	lookupsDone int
+	// lookupsDone is how many of the two offset lookups (log start, then log end) have completed.
+	lookupsDone    int
+	lookupInFlight bool
 }
 
 // position is the end of a follower's log, where its next fetch starts.
@@ -53,9 +53,15 @@ type position struct {
 }
 
 func positionOf(at replica.FollowerPosition) position {
-	return position{leaderEpoch: at.LeaderEpoch, offset: at.Offset, logStart: at.LogStart,
-		lastFetchedEpoch: at.LastFetchedEpoch, skipsRemote: at.SkipsRemote, cleanedBelow: at.CleanedBelow,
-		servesFrom: at.ServesFrom}
+	return position{
+		leaderEpoch:      at.LeaderEpoch,
+		offset:           at.Offset,
+		logStart:         at.LogStart,
+		cleanedBelow:     at.CleanedBelow,
+		servesFrom:       at.ServesFrom,
+		lastFetchedEpoch: at.LastFetchedEpoch,
+		skipsRemote:      at.SkipsRemote,
+	}
 }
 
 // followedState is a partition's state in the fetch cycle: it is listed in a request, gets a response, and has its
@@ -109,6 +115,17 @@ func (f *Fetcher) markChanged(p *followedPartition) {
 func (f *Fetcher) delayPartition(now int64, p *followedPartition) {
 	f.dequeue(p)
 	p.failures++
-	p.state, p.retryAt = followedWaiting, now+f.backoff(p.failures)
+	p.state = followedWaiting
+	p.retryAt = now + f.backoff(p.failures)
 	f.waiting = append(f.waiting, p)
+}
+
+// markFailed stops fetching a partition, and has the next request remove it from the session.
+func (f *Fetcher) markFailed(p *followedPartition) {
+	if p.inSession && f.session != 0 {
+		f.forgotten = append(f.forgotten, p.key)
+		p.inSession = false
+	}
+	f.dequeue(p)
+	p.state = followedFailed
 }

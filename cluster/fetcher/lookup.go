@@ -9,49 +9,68 @@ import (
 
 // This file looks up the leader's log start and end offsets after a fetch has failed with OFFSET_OUT_OF_RANGE.
 
+// startLookup stops fetching a partition until both offsets are known.
+func (f *Fetcher) startLookup(p *followedPartition) {
+	f.dequeue(p)
+	p.state = followedLookup
+	p.lookupsDone = 0
+	p.lookupInFlight = false
+	f.lookups = append(f.lookups, p)
+}
+
 // awaitsLookupResponse reports whether the next response belongs to a lookup.
 func (f *Fetcher) awaitsLookupResponse() bool {
-	return len(f.inFlight) > 0 && f.inFlight[0].serial == 0
+	return len(f.inFlight) > 0 && f.inFlight[0].isLookup()
 }
 
 // nextLookup returns a ListOffsets request for the leader's log start offset or log end offset, for all partitions that
 // need it. It returns nil if none does.
 func (f *Fetcher) nextLookup() *kmsg.ListOffsetsRequest {
+	// One request asks for one of the two offsets. The first partition in line decides which.
 	var timestamp int64
 	var requested []lookupOf
 	for _, p := range f.lookups {
-		if p.lookupsDone < 0 { // a lookup for this partition is already in flight
+		if p.lookupInFlight {
 			continue
 		}
+		needed := lookupTimestamps[p.lookupsDone]
 		if len(requested) == 0 {
-			timestamp = lookupTimestamps[p.lookupsDone]
+			timestamp = needed
 		}
-		if lookupTimestamps[p.lookupsDone] == timestamp {
-			requested = append(requested, lookupOf{p.key, p.generation})
+		if needed == timestamp {
+			p.lookupInFlight = true
+			requested = append(requested, lookupOf{key: p.key, generation: p.generation})
 		}
 	}
 	if len(requested) == 0 {
 		return nil
 	}
+
+	f.inFlight = append(f.inFlight, sentRequest{timestamp: timestamp, requested: requested})
+	f.urgent = f.fetches > 0 // responses arrive in order, so a parked fetch would delay this one
+	return f.lookupRequest(timestamp, requested)
+}
+
+func (f *Fetcher) lookupRequest(timestamp int64, requested []lookupOf) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.SetVersion(listOffsetsVersion)
 	req.ReplicaID = f.cfg.Self
-	for _, a := range requested {
-		p := f.partitions[a.key]
-		n := len(req.Topics)
-		if n == 0 || req.Topics[n-1].Topic != p.tp.Topic {
-			t := kmsg.NewListOffsetsRequestTopic()
-			t.Topic = p.tp.Topic
-			req.Topics = append(req.Topics, t)
-			n++
+
+	for _, lookup := range requested {
+		p := f.partitions[lookup.key]
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.tp.Topic {
+			topic := kmsg.NewListOffsetsRequestTopic()
+			topic.Topic = p.tp.Topic
+			req.Topics = append(req.Topics, topic)
 		}
-		rp := kmsg.NewListOffsetsRequestTopicPartition()
-		rp.Partition, rp.CurrentLeaderEpoch, rp.Timestamp = p.key.partition, p.at.leaderEpoch, timestamp
-		req.Topics[n-1].Partitions = append(req.Topics[n-1].Partitions, rp)
-		p.lookupsDone = ^p.lookupsDone
+
+		entry := kmsg.NewListOffsetsRequestTopicPartition()
+		entry.Partition = p.key.partition
+		entry.CurrentLeaderEpoch = p.at.leaderEpoch
+		entry.Timestamp = timestamp
+		topic := &req.Topics[len(req.Topics)-1]
+		topic.Partitions = append(topic.Partitions, entry)
 	}
-	f.inFlight = append(f.inFlight, sentRequest{timestamp: timestamp, requested: requested})
-	f.urgent = f.fetches > 0
 	return req
 }
 
@@ -64,12 +83,14 @@ func (f *Fetcher) handleLookupResponse(now int64, resp *kmsg.ListOffsetsResponse
 	if err != nil {
 		return work, err
 	}
-	if sent.serial != 0 {
+	if !sent.isLookup() {
 		return work, errUnexpectedResponse
 	}
-	for _, a := range sent.requested {
-		p := f.partitions[a.key]
-		if p == nil || p.generation != a.generation || p.state != followedLookup || p.lookupsDone >= 0 {
+
+	for _, lookup := range sent.requested {
+		p := f.partitions[lookup.key]
+		stillAwaited := p != nil && p.generation == lookup.generation && p.state == followedLookup && p.lookupInFlight
+		if !stillAwaited {
 			continue
 		}
 		row := lookupRow(resp, p.tp)
@@ -77,8 +98,10 @@ func (f *Fetcher) handleLookupResponse(now int64, resp *kmsg.ListOffsetsResponse
 			f.delayPartition(now, p)
 			continue
 		}
-		p.lookupsDone = ^p.lookupsDone + 1
-		if sent.timestamp == lookupTimestamps[0] {
+
+		p.lookupInFlight = false
+		p.lookupsDone++
+		if sent.timestamp == offsetspec.EarliestLocal {
 			p.leaderStart = row.Offset
 			continue
 		}
@@ -125,7 +148,9 @@ func (f *Fetcher) reconcileRange(now int64, p *followedPartition, work []Work) [
 		f.delayPartition(now, p)
 		return work
 	}
+
 	f.dequeue(p)
-	p.state, w.generation = followedBusy, p.generation
+	p.state = followedBusy
+	w.generation = p.generation
 	return append(work, w)
 }

@@ -15,27 +15,35 @@ import (
 func (f *Fetcher) nextFetch() *kmsg.FetchRequest {
 	f.serial++
 	f.clearRequest()
+
 	r := &f.request
 	r.SetVersion(fetchVersion)
-	r.ReplicaID, r.ReplicaState.ID, r.ReplicaState.Epoch = -1, f.cfg.Self, f.cfg.BrokerEpoch()
-	r.MaxWaitMillis, r.MinBytes, r.MaxBytes = f.cfg.MaxWaitMillis, f.cfg.MinBytes, f.cfg.ResponseMaxBytes
+	r.ReplicaID = -1 // replaced by ReplicaState (KIP-903)
+	r.ReplicaState.ID = f.cfg.Self
+	r.ReplicaState.Epoch = f.cfg.BrokerEpoch()
+	r.MaxWaitMillis = f.cfg.MaxWaitMillis
+	r.MinBytes = f.cfg.MinBytes
+	r.MaxBytes = f.cfg.ResponseMaxBytes
 	r.SessionID, r.SessionEpoch = f.session, f.epoch
+
 	for _, p := range f.changed {
 		f.addToRequest(p)
 	}
 	clear(f.changed)
 	f.changed = f.changed[:0]
+
 	if f.session == 0 {
 		// Ask for an immediate response, because further fetches need the session ID that it contains.
 		r.MaxWaitMillis = 0
 		f.opening = true
 	} else {
-		for _, k := range f.forgotten {
-			f.addForgottenTopics(k)
+		for _, key := range f.forgotten {
+			f.addForgottenTopics(key)
 		}
 		f.epoch = nextSessionEpoch(f.epoch)
 	}
 	f.forgotten = f.forgotten[:0]
+
 	f.urgent = false
 	f.fetches++
 	f.inFlight = append(f.inFlight, sentRequest{serial: f.serial, session: f.session})
@@ -66,34 +74,49 @@ func (f *Fetcher) clearRequest() {
 
 // addToRequest adds a partition to the request.
 func (f *Fetcher) addToRequest(p *followedPartition) {
+	entry := kmsg.NewFetchRequestTopicPartition()
+	entry.Partition = p.key.partition
+	entry.CurrentLeaderEpoch = p.at.leaderEpoch
+	entry.LastFetchedEpoch = p.at.lastFetchedEpoch
+	entry.FetchOffset = p.at.offset
+	entry.LogStartOffset = p.at.logStart
+	entry.PartitionMaxBytes = f.cfg.MaxBytes
+	entry.ReplicaDirectoryID = replica.EncodeServesFrom(p.at.servesFrom)
+
+	topic := f.requestTopic(p.key.topic)
+	topic.Partitions = append(topic.Partitions, entry)
+
+	p.state = followedRequested
+	p.inSession = true
+	p.listedIn = f.serial
+	if p.firstListedIn == 0 {
+		p.firstListedIn = f.serial
+	}
+}
+
+// requestTopic returns a topic's entry in the request, and adds it if necessary.
+func (f *Fetcher) requestTopic(topic metadata.TopicID) *kmsg.FetchRequestTopic {
 	r := &f.request
-	i := f.topicIndex(p.key.topic)
-	if i < 0 {
-		i = len(r.Topics)
-		if i < cap(r.Topics) {
-			// Reslice instead of appending, to reuse the Partitions slice of an earlier request.
-			r.Topics = r.Topics[:i+1]
-		} else {
-			r.Topics = append(r.Topics, kmsg.FetchRequestTopic{})
-		}
-		r.Topics[i].TopicID = p.key.topic
-		if i >= maxLinearSearchTopics {
-			if f.topicIndexes == nil {
-				f.topicIndexes = map[metadata.TopicID]int{}
-			}
-			f.topicIndexes[p.key.topic] = i
-		}
+	if i := f.topicIndex(topic); i >= 0 {
+		return &r.Topics[i]
 	}
-	t := &r.Topics[i]
-	rp := kmsg.NewFetchRequestTopicPartition()
-	rp.Partition, rp.CurrentLeaderEpoch, rp.LastFetchedEpoch = p.key.partition, p.at.leaderEpoch, p.at.lastFetchedEpoch
-	rp.FetchOffset, rp.LogStartOffset, rp.PartitionMaxBytes = p.at.offset, p.at.logStart, f.cfg.MaxBytes
-	rp.ReplicaDirectoryID = replica.EncodeServesFrom(p.at.servesFrom)
-	t.Partitions = append(t.Partitions, rp)
-	p.state, p.inSession, p.listedIn = followedRequested, true, f.serial
-	if p.since == 0 {
-		p.since = f.serial
+
+	i := len(r.Topics)
+	if i < cap(r.Topics) {
+		// Reslice instead of appending, to reuse the Partitions slice of an earlier request.
+		r.Topics = r.Topics[:i+1]
+	} else {
+		r.Topics = append(r.Topics, kmsg.FetchRequestTopic{})
 	}
+	r.Topics[i].TopicID = topic
+
+	if i >= maxLinearSearchTopics {
+		if f.topicIndexes == nil {
+			f.topicIndexes = map[metadata.TopicID]int{}
+		}
+		f.topicIndexes[topic] = i
+	}
+	return &r.Topics[i]
 }
 
 // topicIndex returns a topic's index in the request, or -1 if it isn't there. It checks the last topic first.

@@ -22,6 +22,7 @@ func (f *Fetcher) HandleResponse(now int64, body []byte, work []Work) ([]Work, e
 		}
 		return f.handleLookupResponse(now, resp, work)
 	}
+
 	f.response.SetVersion(fetchVersion)
 	if err := f.response.ReadFrom(body); err != nil {
 		return work, fmt.Errorf("decoding a Fetch response: %w", err)
@@ -35,34 +36,34 @@ func (f *Fetcher) handleFetchResponse(now int64, resp *kmsg.FetchResponse, work 
 	if err != nil {
 		return work, err
 	}
-	if sent.serial == 0 {
+	if sent.isLookup() {
 		return work, errUnexpectedResponse
 	}
 	f.fetches--
-	began := sent.session == 0 && f.opening
-	if began {
+	opensSession := sent.session == 0 && f.opening
+	if opensSession {
 		f.opening = false
 	}
+
 	if resp.ErrorCode != 0 {
 		f.handleRequestError(now, sent, resp.ErrorCode)
 		return work, nil
 	}
-	if began {
+	if opensSession {
 		if resp.SessionID == 0 {
 			return work, errNoSession
 		}
 		f.session, f.epoch = resp.SessionID, 1
 	}
 	f.failures = 0
+
 	for i := range resp.Topics {
-		t := &resp.Topics[i]
-		for j := range t.Partitions {
-			row := &t.Partitions[j]
-			p := f.partitions[Key{t.TopicID, row.Partition}]
-			if p == nil {
-				continue
+		topic := &resp.Topics[i]
+		for j := range topic.Partitions {
+			row := &topic.Partitions[j]
+			if p := f.partitions[Key{topic.TopicID, row.Partition}]; p != nil {
+				work = f.handlePartitionResponse(now, sent.serial, p, row, work)
 			}
-			work = f.handlePartitionResponse(now, sent.serial, p, row, work)
 		}
 	}
 	return work, nil
@@ -90,62 +91,75 @@ func (f *Fetcher) handleRequestError(now int64, sent sentRequest, code int16) {
 	if sent.session != f.session {
 		return // the request belongs to a fetch session that was already discarded
 	}
+	f.resetSession()
+
 	switch code {
 	case kerr.FetchSessionIDNotFound.Code, kerr.InvalidFetchSessionEpoch.Code, kerr.FetchSessionTopicIDError.Code:
-	default:
 		f.failures++
+	default:
+		f.failures += 2 // so that even the first one causes a backoff
 	}
-	f.resetSession()
-	f.failures++
 	if f.failures > 1 {
 		f.retryAt = now + f.backoff(f.failures)
 	}
 }
 
-// handlePartitionResponse processes one partition of a response.
+// handlePartitionResponse processes one partition of the response to the fetch with the given sequence number.
 func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartition,
 	row *kmsg.FetchResponseTopicPartition, work []Work) []Work {
-	w := Work{key: p.key, leaderEpoch: p.at.leaderEpoch, highWatermark: row.HighWatermark,
-		logStart: row.LogStartOffset, advancesStart: row.LogStartOffset > p.at.logStart}
-	if p.state != followedRequested || serial < p.listedIn { // the response is for an outdated position
-		if p.since == 0 || serial < p.since || row.ErrorCode != 0 || len(row.RecordBatches) > 0 ||
-			row.DivergingEpoch.EndOffset >= 0 {
+	w := Work{
+		key:           p.key,
+		leaderEpoch:   p.at.leaderEpoch,
+		highWatermark: row.HighWatermark,
+		logStart:      row.LogStartOffset,
+		advancesStart: row.LogStartOffset > p.at.logStart,
+	}
+	diverges := row.DivergingEpoch.EndOffset >= 0
+
+	forCurrentPosition := p.state == followedRequested && serial >= p.listedIn
+	if !forCurrentPosition {
+		forCurrentEpoch := p.firstListedIn != 0 && serial >= p.firstListedIn
+		hasOnlyOffsets := row.ErrorCode == 0 && len(row.RecordBatches) == 0 && !diverges
+		if !forCurrentEpoch || !hasOnlyOffsets {
 			return work
 		}
-		// Apply the response's high watermark anyway: it is still valid, and the leader won't send it again. Generation -1
-		// never matches the partition's, so this work won't change the partition's fetch state.
-		w.generation = -1
+		// Apply the response's high watermark anyway: it is still valid, and the leader won't send it again.
+		w.generation = noGeneration
 		return append(work, w)
 	}
+
 	switch {
 	case row.ErrorCode == kerr.OffsetOutOfRange.Code || row.ErrorCode == kerr.OffsetMovedToTieredStorage.Code:
-		f.dequeue(p)
-		p.state, p.lookupsDone = followedLookup, 0
-		f.lookups = append(f.lookups, p)
+		f.startLookup(p)
 		return work
 	case row.ErrorCode != 0:
 		f.delayPartition(now, p)
 		return work
-	case row.DivergingEpoch.EndOffset >= 0:
+	case diverges:
 		w.kind = fetchedDiverging
 		w.diverging = storage.EpochEnd{Epoch: row.DivergingEpoch.Epoch, EndOffset: row.DivergingEpoch.EndOffset}
 	case p.at.skipsRemote:
-		w.kind, w.startAt = fetchedSkipRemote, p.at.offset
+		w.kind = fetchedSkipRemote
+		w.startAt = p.at.offset
 	case p.at.missesDeletions(compactionOf(row).DeletionsRemovedBelow):
 		w.kind = fetchedOutdated
 	default:
-		w.records, w.lastStable, w.compaction = row.RecordBatches, row.LastStableOffset, compactionOf(row)
+		w.kind = fetchedRecords
+		w.records = row.RecordBatches
+		w.lastStable = row.LastStableOffset
+		w.compaction = compactionOf(row)
 		if p.throttled {
 			f.cfg.Quota.Take(now, int64(len(w.records)))
 		}
 	}
-	if w.kind == fetchedRecords && len(w.records) == 0 {
+
+	if w.Moves() {
+		// The partition isn't listed again, and so acknowledges nothing, until Report has its new position.
+		p.generation++
+		p.state = followedBusy
+	} else {
 		p.failures = 0
-		w.generation = p.generation
-		return append(work, w)
 	}
-	p.generation++
-	p.state = followedBusy
 	w.generation = p.generation
 	return append(work, w)
 }

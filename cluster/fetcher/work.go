@@ -10,21 +10,26 @@ import (
 
 // Work is the action to take for one partition of a fetch response. Apply performs it, and Report records the result.
 type Work struct {
-	kind        workKind
-	key         Key
+	kind workKind
+	key  Key
+	// generation is the partition's at the time of the response. Report ignores the work if that has changed since.
 	generation  int64
 	leaderEpoch int32
 
-	records                 []byte // part of the response's buffer; may be empty
-	highWatermark, logStart int64
-	diverging               storage.EpochEnd
-	startAt                 int64
-	lastStable              int64
-	compaction              replica.Compaction
-	advancesStart           bool
+	// These fields are the leader's response, as in replica.Fetched.
+	records                             []byte // part of the response's buffer; may be empty
+	highWatermark, lastStable, logStart int64
+	compaction                          replica.Compaction
+	advancesStart                       bool
+
+	diverging storage.EpochEnd // for fetchedDiverging
+	startAt   int64            // for fetchedStartAt and fetchedSkipRemote
 	// remoteEnd is set by Prepare if the log restarts at the end of the remote log.
 	remoteEnd *replica.RemoteEnd
 }
+
+// noGeneration matches no partition's generation, so its work never changes a partition's fetch state.
+const noGeneration = -1
 
 // workKind is the kind of work.
 type workKind int8
@@ -99,6 +104,7 @@ func (w *Work) Apply(p *replica.Partition) error {
 		}
 		return p.StartAtRemoteEnd(w.leaderEpoch, w.remoteEnd)
 	}
+
 	switch w.kind {
 	case fetchedSkipRemote:
 		p.FetchRemoteRecords(w.leaderEpoch)
@@ -113,8 +119,13 @@ func (w *Work) Apply(p *replica.Partition) error {
 		return p.DiscardOutdated(w.leaderEpoch, w.logStart)
 	case fetchedRecords:
 	}
-	return p.ApplyFetched(w.leaderEpoch, replica.Fetched{Records: w.records, HighWatermark: w.highWatermark,
-		LastStable: w.lastStable, LogStart: w.logStart, Compaction: w.compaction})
+	return p.ApplyFetched(w.leaderEpoch, replica.Fetched{
+		Records:       w.records,
+		HighWatermark: w.highWatermark,
+		LastStable:    w.lastStable,
+		LogStart:      w.logStart,
+		Compaction:    w.compaction,
+	})
 }
 
 // Truncates reports whether the work removes records. Removing records requires fsyncs, so the caller should run such
@@ -133,50 +144,54 @@ func (w *Work) Moves() bool { return w.kind != fetchedRecords || len(w.records) 
 // Report returns the error if the caller should log it. Failed work is retried, and only the first of consecutive
 // errors is returned.
 func (f *Fetcher) Report(now int64, w *Work, at replica.FollowerPosition, following bool, err error) error {
+	p := f.partitions[w.key]
+	if p == nil || p.generation != w.generation {
+		return nil // the partition was reset or isn't followed any more
+	}
 	if err == nil && !following {
 		err = replica.ErrFencedLeaderEpoch
 	}
-	final := errors.Is(err, storage.ErrStorage) || errors.Is(err, replica.ErrUnknownTopicOrPartition) ||
-		errors.Is(err, replica.ErrShuttingDown)
-	if !f.done(now, w, positionOf(at), err, final) || err == nil || errors.Is(err, replica.ErrFencedLeaderEpoch) {
+	if err == nil {
+		f.workSucceeded(p, positionOf(at))
 		return nil
 	}
-	p := f.partitions[w.key]
-	if p.errorLogged && !final {
+
+	permanent := errors.Is(err, storage.ErrStorage) || errors.Is(err, replica.ErrUnknownTopicOrPartition) ||
+		errors.Is(err, replica.ErrShuttingDown)
+	if permanent {
+		f.markFailed(p)
+	} else {
+		// The failed write may have set skipsRemote: a follower whose disk is full can't fetch the records that are already
+		// in tiered storage, so it discards its local log and restarts at the end of the remote log. Keep the flag for the
+		// retry.
+		p.at.skipsRemote = at.SkipsRemote
+		f.delayPartition(now, p)
+	}
+
+	roleChanged := errors.Is(err, replica.ErrFencedLeaderEpoch)
+	repeated := p.errorLogged && !permanent
+	if roleChanged || repeated {
 		return nil
 	}
 	p.errorLogged = true
 	return err
 }
 
-// done records the result of a Work: the partition's new position, or an error. The last parameter is true if the error
-// isn't retriable. done returns false if the work was outdated.
-func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) bool {
-	p := f.partitions[w.key]
-	if p == nil || p.generation != w.generation {
-		return false // the partition was reset or isn't followed any more
-	}
-	switch {
-	case err != nil && final:
-		if p.inSession && f.session != 0 {
-			f.forgotten, p.inSession = append(f.forgotten, p.key), false
-		}
-		f.dequeue(p)
-		p.state = followedFailed
-	case err != nil:
-		// The failed write may have set skipsRemote: a follower whose disk is full can't fetch the records that are already
-		// in tiered storage, so it discards its local log and restarts at the end of the remote log. Keep the flag for the
-		// retry.
-		p.at.skipsRemote = at.skipsRemote
-		f.delayPartition(now, p)
-	case p.state == followedBusy:
-		p.at, p.failures, p.errorLogged = at, 0, false
+// workSucceeded has the next request list the partition if a Work has changed its position.
+func (f *Fetcher) workSucceeded(p *followedPartition, at position) {
+	if p.state == followedBusy {
+		p.at = at
+		p.failures = 0
+		p.errorLogged = false
 		f.markChanged(p)
-	// Send the new log start offset to the leader, because a DeleteRecords request waits until the followers have reported
-	// it. A new high watermark can also change which offsets the follower serves.
-	case p.state == followedRequested && (at.logStart != p.at.logStart || at.servesFrom != p.at.servesFrom):
+		return
+	}
+
+	// The response had no records. Send a new log start offset to the leader, because a DeleteRecords request waits until
+	// the followers have reported it. A new high watermark can also change which offsets the follower serves.
+	servedRangeChanged := at.logStart != p.at.logStart || at.servesFrom != p.at.servesFrom
+	if p.state == followedRequested && servedRangeChanged {
 		p.at = at
 		f.markChanged(p)
 	}
-	return true
 }

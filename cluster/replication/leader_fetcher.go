@@ -31,8 +31,8 @@ type leaderFetcher struct {
 	timer      *time.Timer
 
 	// The fields below are used only by the goroutine of run.
-	work []fetcher.Work
-	lost bool // the connection failure was logged
+	work          []fetcher.Work
+	failureLogged bool // set from the first connection failure until the next response
 }
 
 func (f *leaderFetcher) empty() bool {
@@ -68,39 +68,47 @@ func (f *leaderFetcher) run(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+
 		f.mu.Lock()
 		idle := f.core.Empty()
 		now := f.r.cfg.Now()
-		wait := f.core.Disconnect(now) - now
+		backoffMillis := f.core.Disconnect(now) - now
 		f.mu.Unlock()
-		if !f.lost && !idle {
-			f.lost = true
+
+		if !f.failureLogged && !idle {
+			f.failureLogged = true
 			f.r.cfg.Log.Info("cannot fetch from leader; retrying", "leader", f.leader, "error", err)
 		}
-		wake.Sleep(ctx, time.Duration(wait)*time.Millisecond)
+		wake.Sleep(ctx, time.Duration(backoffMillis)*time.Millisecond)
 	}
 }
 
 // connect opens and serves one connection, and returns why it ended.
 func (f *leaderFetcher) connect(ctx context.Context) error {
+	cfg := &f.r.cfg
 	dialing, cancel := context.WithTimeout(ctx, replicaDialTimeout)
-	nc, err := f.r.cfg.Dial(dialing, f.leader)
+	socket, err := cfg.Dial(dialing, f.leader)
 	cancel()
 	if err != nil {
 		return err
 	}
-	cfg := &f.r.cfg
-	polls := &pollConn{Conn: nc, timeout: f.responseTimeout()}
-	c := interbroker.NewConn(polls, "broker-"+strconv.Itoa(int(cfg.Self))+"-fetcher",
-		int(cfg.Fetcher.ResponseMaxBytes)+cfg.MaxRequestBytes+maxResponseOverheadBytes)
+
+	polls := &pollConn{Conn: socket, timeout: f.responseTimeout()}
+	clientID := "broker-" + strconv.Itoa(int(cfg.Self)) + "-fetcher"
+	// A response's first batch is sent regardless of the limit (FETCH-01), and may be as large as a request.
+	maxResponseBytes := int(cfg.Fetcher.ResponseMaxBytes) + cfg.MaxRequestBytes + maxResponseOverheadBytes
+	c := interbroker.NewConn(polls, clientID, maxResponseBytes)
 	c.KeepLargeBuffer = keepBufferResponses
 	defer context.AfterFunc(ctx, c.Close)()
+
 	f.mu.Lock()
 	f.conn = c
 	f.core.Connect()
 	f.mu.Unlock()
+
 	err = f.serve(ctx, c, polls)
 	c.Close()
+
 	f.mu.Lock()
 	f.conn = nil
 	if f.timer != nil {
@@ -116,26 +124,28 @@ func (f *leaderFetcher) responseTimeout() time.Duration {
 	return min(f.r.cfg.SocketTimeout, maxResponseDelay)
 }
 
-// serve sends requests and processes responses until the connection closes.
+// serve is the follower's fetch loop: it sends a fetch, reads the response and applies it, until the connection closes.
 func (f *leaderFetcher) serve(ctx context.Context, c *interbroker.Conn, polls *pollConn) error {
 	for {
-		f.send()
+		f.send() // the new fetch offsets acknowledge what the previous round has appended
+
 		polls.poll = time.Duration(f.r.cfg.Fetcher.MaxWaitMillis) * time.Millisecond
 		body, err := c.Next()
 		if errors.Is(err, os.ErrDeadlineExceeded) && !f.responsesDue() {
-			continue
+			continue // the connection is only idle
 		}
 		if err != nil {
 			return err
 		}
+
 		if err := f.handleResponse(body); err != nil {
 			return err
 		}
-		if f.lost {
-			f.lost = false
+		if f.failureLogged {
+			f.failureLogged = false
 			f.r.cfg.Log.Info("fetching from leader again", "leader", f.leader)
 		}
-		f.doAll(ctx)
+		f.applyAll(ctx)
 	}
 }
 
@@ -153,35 +163,36 @@ func (f *leaderFetcher) responsesDue() bool {
 	return f.core.HasInFlight()
 }
 
-// doAll applies f.work. Logs whose start offsets advance concurrently share their fsyncs, and the other partitions are
-// acknowledged before that.
-func (f *leaderFetcher) doAll(ctx context.Context) {
+// applyAll applies f.work. Logs whose start offsets advance concurrently share their fsyncs, and the other partitions
+// are acknowledged before that.
+func (f *leaderFetcher) applyAll(ctx context.Context) {
 	defer clear(f.work)
 	var advancing []*fetcher.Work
 	for i := range f.work {
 		if w := &f.work[i]; w.AdvancesStart() {
 			advancing = append(advancing, w)
 		} else {
-			f.do(ctx, w)
+			f.apply(ctx, w)
 		}
 	}
 	if len(advancing) == 0 {
 		return
 	}
+
 	f.send()
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentAdvances)
 	for _, w := range advancing {
 		g.Go(func() error {
-			f.do(ctx, w)
+			f.apply(ctx, w)
 			return nil
 		})
 	}
 	_ = g.Wait() // the goroutines always return nil
 }
 
-// do applies one Work. Truncations and fsyncs run in the background.
-func (f *leaderFetcher) do(ctx context.Context, w *fetcher.Work) {
+// apply applies one Work and reports its result. Truncations and fsyncs run in the background.
+func (f *leaderFetcher) apply(ctx context.Context, w *fetcher.Work) {
 	f.mu.Lock()
 	p := f.partitions[w.Key()]
 	f.mu.Unlock()
@@ -192,31 +203,32 @@ func (f *leaderFetcher) do(ctx context.Context, w *fetcher.Work) {
 		f.truncateInBackground(ctx, *w, p)
 		return
 	}
+
 	err := w.Apply(p)
-	if err == nil && w.Moves() && f.r.cfg.Fsync {
-		done := w.Done()
-		f.r.running.Go(func() {
-			f.r.syncs <- struct{}{}
-			err := p.SyncFollower()
-			<-f.r.syncs
-			f.done(&done, p, err)
-			f.send()
-		})
+	needsSync := err == nil && w.Moves() && f.r.cfg.Fsync
+	if !needsSync {
+		f.report(w, p, err)
 		return
 	}
-	f.done(w, p, err)
+
+	// Reporting lets the next fetch acknowledge the records, so it must wait until they are durable.
+	applied := w.Done()
+	f.r.running.Go(func() {
+		err := f.r.syncLog(p)
+		f.report(&applied, p, err)
+		f.send()
+	})
 }
 
-// done passes the result of a Work to the fetcher.
-func (f *leaderFetcher) done(w *fetcher.Work, p *replica.Partition, err error) {
+// report passes the result of a Work to the fetcher.
+func (f *leaderFetcher) report(w *fetcher.Work, p *replica.Partition, err error) {
 	at, following := p.Following()
 	f.mu.Lock()
 	err = f.core.Report(f.r.cfg.Now(), w, at, following, err)
 	f.mu.Unlock()
 	if err != nil && !errors.Is(err, replica.ErrShuttingDown) {
 		f.r.cfg.Log.Warn("follower cannot apply the leader's fetch response to its log",
-			"partition", p.Name().String(), "leader",
-			f.leader, "error", err)
+			"partition", p.Name().String(), "leader", f.leader, "error", err)
 	}
 }
 
@@ -230,12 +242,15 @@ func (f *leaderFetcher) send() {
 	}
 	f.sending = true
 	defer func() { f.sending = false }()
+
 	for f.conn != nil {
 		req, wakeAt := f.core.Next(f.r.cfg.Now())
 		if req == nil {
 			f.wakeAt(wakeAt)
 			return
 		}
+
+		// The write may block, so mu is released. f.sending keeps others from calling Next, which would reuse req.
 		c := f.conn
 		f.mu.Unlock()
 		c.Add(req)

@@ -37,8 +37,8 @@ type Replicator struct {
 
 // placedReplica is a replica and the fetcher that it is assigned to.
 type placedReplica struct {
-	p *replica.Partition
-	f *leaderFetcher
+	partition *replica.Partition
+	fetcher   *leaderFetcher
 }
 
 // Config configures a Replicator.
@@ -81,13 +81,16 @@ const (
 
 // New creates a Replicator without starting it.
 func New(cfg Config) *Replicator {
-	r := &Replicator{
-		cfg: cfg, syncs: make(chan struct{}, replicaSyncs), queueChanged: make(chan struct{}, 1),
-		replicas: map[fetcher.Key]*replica.Partition{}, placed: map[fetcher.Key]placedReplica{},
-		fetchers: map[int32]*leaderFetcher{},
-		syncing:  map[fetcher.Key]bool{}, truncating: map[fetcher.Key]*replica.Partition{},
+	return &Replicator{
+		cfg:          cfg,
+		syncs:        make(chan struct{}, replicaSyncs),
+		queueChanged: make(chan struct{}, 1),
+		replicas:     map[fetcher.Key]*replica.Partition{},
+		placed:       map[fetcher.Key]placedReplica{},
+		fetchers:     map[int32]*leaderFetcher{},
+		syncing:      map[fetcher.Key]bool{},
+		truncating:   map[fetcher.Key]*replica.Partition{},
 	}
-	return r
 }
 
 // Follow queues a partition that is new, or whose leader, ISR or settings may have changed. It doesn't wait.
@@ -136,16 +139,19 @@ func (r *Replicator) Run(ctx context.Context) {
 	defer r.running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-r.queueChanged:
 		}
+
 		r.mu.Lock()
 		keys, replicas := r.queued, r.replicas
 		r.queued, r.replicas = nil, map[fetcher.Key]*replica.Partition{}
 		r.mu.Unlock()
+
 		touched := map[*leaderFetcher]bool{}
 		for _, key := range keys {
 			if ctx.Err() != nil {
@@ -164,40 +170,55 @@ func (r *Replicator) Run(ctx context.Context) {
 // Fetchers that may now have a request to send are added to the touched set.
 func (r *Replicator) place(ctx context.Context, key fetcher.Key, p *replica.Partition,
 	touched map[*leaderFetcher]bool) {
-	var at replica.FollowerPosition
-	ok := p != nil
-	if ok {
-		at, ok = p.Following()
-		ok = ok && at.Leader != r.cfg.Self
-	}
-	if ok && !r.follows(key, p, at) {
-		if r.awaitsTruncation(key, p) {
-			ok = false
-		} else if at.Unsynced {
-			r.syncFirst(ctx, key, p)
-			ok = false
-		}
-	}
-	throttled := ok && !at.InSync && r.cfg.Throttled(p.Name())
+	at, ready := r.prepareToFetch(ctx, key, p)
+	throttled := ready && !at.InSync && r.cfg.Throttled(p.Name())
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if old, known := r.placed[key]; known && (!ok || old.f.leader != at.Leader || old.p != p) {
-		old.f.unfollow(key)
-		touched[old.f] = true
+	old, wasPlaced := r.placed[key]
+	stays := wasPlaced && ready && old.partition == p && old.fetcher.leader == at.Leader
+	if wasPlaced && !stays {
+		old.fetcher.unfollow(key)
+		touched[old.fetcher] = true
 		delete(r.placed, key)
-		r.retire(old.f)
+		r.retire(old.fetcher)
 	}
-	if !ok {
+	if !ready {
 		return
 	}
+
 	f := r.fetchers[at.Leader]
 	if f == nil {
 		f = r.newFetcher(ctx, at.Leader)
 		r.fetchers[at.Leader] = f
 	}
-	r.placed[key] = placedReplica{p, f}
+	r.placed[key] = placedReplica{partition: p, fetcher: f}
 	f.follow(key, p, at, throttled)
 	touched[f] = true
+}
+
+// prepareToFetch returns the position from which to fetch a partition. ready is false if this node doesn't follow it,
+// or if its log must first be truncated or synced. In the latter cases, the partition is queued again afterwards. p is
+// nil if the replica was removed.
+func (r *Replicator) prepareToFetch(ctx context.Context, key fetcher.Key,
+	p *replica.Partition) (at replica.FollowerPosition, ready bool) {
+	if p == nil {
+		return at, false
+	}
+
+	at, following := p.Following()
+	switch {
+	case !following || at.Leader == r.cfg.Self:
+		return at, false
+	case r.follows(key, p, at): // its fetcher itself waits for truncations and syncs
+		return at, true
+	case r.awaitsTruncation(key, p):
+		return at, false
+	case at.Unsynced:
+		r.syncFirst(ctx, key, p)
+		return at, false
+	}
+	return at, true
 }
 
 // follows reports whether a partition is already being fetched from the given position's leader, in that position's
@@ -206,7 +227,7 @@ func (r *Replicator) follows(key fetcher.Key, p *replica.Partition, at replica.F
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old, known := r.placed[key]
-	return known && old.p == p && old.f.leader == at.Leader && old.f.follows(key, at.LeaderEpoch)
+	return known && old.partition == p && old.fetcher.leader == at.Leader && old.fetcher.follows(key, at.LeaderEpoch)
 }
 
 // syncFirst fsyncs a log and then queues its partition again. The fsync is needed because a fetch from the log end
@@ -218,11 +239,9 @@ func (r *Replicator) syncFirst(ctx context.Context, key fetcher.Key, p *replica.
 		return
 	}
 	r.syncing[key] = true
+
 	r.running.Go(func() {
-		r.syncs <- struct{}{}
-		err := p.SyncFollower()
-		<-r.syncs
-		if err != nil {
+		if err := r.syncLog(p); err != nil {
 			wake.Sleep(ctx, replica.SyncRetryMillis*time.Millisecond)
 		}
 		r.mu.Lock()
@@ -230,6 +249,14 @@ func (r *Replicator) syncFirst(ctx context.Context, key fetcher.Key, p *replica.
 		r.mu.Unlock()
 		r.Follow(p)
 	})
+}
+
+// syncLog fsyncs a follower's log, once fewer than replicaSyncs others are being synced or truncated.
+func (r *Replicator) syncLog(p *replica.Partition) error {
+	r.syncs <- struct{}{}
+	err := p.SyncFollower()
+	<-r.syncs
+	return err
 }
 
 // retire stops a fetcher that has had no partitions for replicaLinger. r.mu is held.
@@ -250,8 +277,12 @@ func (r *Replicator) retire(f *leaderFetcher) {
 func (r *Replicator) newFetcher(ctx context.Context, leader int32) *leaderFetcher {
 	f := &leaderFetcher{r: r, leader: leader, partitions: map[fetcher.Key]*replica.Partition{}}
 	cfg := r.cfg.Fetcher
-	cfg.Self, cfg.Leader, cfg.BrokerEpoch, cfg.Quota = r.cfg.Self, leader, r.cfg.BrokerEpoch, &r.quota
+	cfg.Self = r.cfg.Self
+	cfg.Leader = leader
+	cfg.BrokerEpoch = r.cfg.BrokerEpoch
+	cfg.Quota = &r.quota
 	f.core = fetcher.New(cfg)
+
 	ctx, f.cancel = context.WithCancel(ctx)
 	r.running.Go(func() { f.run(ctx) })
 	return f

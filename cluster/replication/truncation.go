@@ -20,7 +20,7 @@ func (f *leaderFetcher) truncateInBackground(ctx context.Context, w fetcher.Work
 			err = f.truncate(&w, p)
 		}
 		r.truncated(w.Key())
-		f.done(&w, p, err)
+		f.report(&w, p, err)
 		f.send()
 	})
 }
