@@ -7,6 +7,13 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
+// An append has four steps, which leaders (appendRun) and followers (appendReplicated) share. The caller holds mu.
+//
+//  1. prepareAppend does what else can fail, such as rolling the segment.
+//  2. write puts the bytes into the active segment's file, without a sync.
+//  3. applyBatch updates the indexes, the leader epochs and the producer state.
+//  4. publish shows readers the new log end offset.
+
 // AppendAsLeader validates a batch, sets its offsets and leader epoch in place, and writes it. It doesn't retain the
 // batch's bytes. If the batch is rejected, the log is unchanged and the error is an *AppendError. After ErrClosed, all
 // later appends fail too. The same is true after ErrStorage if the log is offline (see Log.Err). After ErrMemoryBudget
@@ -21,29 +28,31 @@ func (l *Log) AppendAsLeader(r LeaderAppend) (AppendInfo, error) {
 // the result of appending rs[i] in done[i], as if AppendAsLeader had been called for each in turn. Consecutive batches
 // are written with one system call.
 func (l *Log) AppendBatches(rs []LeaderAppend, done []Appended) {
+	// Validation reads every record, and needs none of the log's state, so it runs without the lock.
 	cfg := l.cfg.Load()
-	// A fixed-size array can stay on the stack, which avoids a heap allocation.
-	var few [MaxBatchesPerAppend]validatedBatch
+	var few [MaxBatchesPerAppend]validatedBatch // a fixed-size array avoids a heap allocation
 	batches := few[:len(rs)]
 	for i := range rs {
 		done[i] = Appended{Err: l.validateBatch(&rs[i], cfg, &batches[i])}
 	}
+
 	l.mu.Lock()
-	grown := false
+	accepted := false
 	for i := 0; i < len(rs); {
 		if done[i].Err != nil {
 			i++
 			continue
 		}
-		n := l.appendRun(&rs[i], cfg, batches[i:], done[i:])
-		grown = grown || done[i].Err == nil
-		i += n
+		runLength := l.appendRun(&rs[i], cfg, batches[i:], done[i:])
+		accepted = accepted || done[i].Err == nil
+		i += runLength
 	}
-	flush := grown && l.flushDue(cfg)
+	flush := accepted && l.flushDue(cfg)
 	l.mu.Unlock()
 	if !flush {
 		return
 	}
+
 	if err := l.Sync(); err != nil {
 		for i := range done {
 			if done[i].Err == nil {
@@ -69,37 +78,39 @@ func (l *Log) RecordRejectedBatch(h *batch.Header) {
 }
 
 func (l *Log) recordRejectedBatch(origin Origin, h *batch.Header) {
-	if origin == OriginClient && h.HasProducerID() && h.BaseSequence != batch.NoSequence &&
-		l.producers.producers[h.ProducerID] == nil {
+	hasSequence := origin == OriginClient && h.HasProducerID() && h.BaseSequence != batch.NoSequence
+	if hasSequence && l.producers.producers[h.ProducerID] == nil {
 		l.producers.recordExpectedSequence(h.ProducerID, h.ProducerEpoch, h.BaseSequence)
 	}
 }
 
 // prepareAppend performs all steps that can fail before a batch is written: it rolls the segment if necessary, and
 // flushes in-memory index entries to make room for new ones.
-func (l *Log) prepareAppend(cfg *LogConfig, now, timestamp, firstOffset, lastOffset int64, size int) error {
+func (l *Log) prepareAppend(cfg *LogConfig, now, maxTimestamp, firstOffset, lastOffset int64, size int) error {
 	l.nowMillis = max(l.nowMillis, now)
 	if err := l.repairBeforeAppend(); err != nil {
 		return err
 	}
 	v := l.view.Load()
 	s := v.active()
-	x, err := s.currentIndex()
+	index, err := s.currentIndex()
 	if err != nil {
 		return l.fail("reading the index of the active segment", err)
 	}
-	if l.rollDue(v, cfg, now, timestamp, lastOffset, size) {
+
+	if l.rollDue(v, cfg, now, maxTimestamp, lastOffset, size) {
 		base := v.leo
-		if lastOffset-base > MaxRelativeOffset {
+		if lastOffset-base > MaxRelativeOffset { // a follower's batch may come after a large gap
 			base = firstOffset
 		}
 		return l.roll(now, base)
 	}
-	if len(x.offTail) >= maxIndexTail {
+
+	if len(index.offTail) >= maxIndexTail {
 		if err := s.flushIndexes(false); err != nil {
 			return l.fail("writing an index", err)
 		}
-		l.dirUnsynced = true
+		l.dirUnsynced = true // the file may be new
 	}
 	if len(s.txns.tail) >= maxTxnTail {
 		if err := s.flushTxns(); err != nil {
@@ -120,41 +131,48 @@ func (l *Log) write(parts [][]byte) error {
 		return l.fail("opening the active segment", err)
 	}
 	defer h.unref()
+
 	s.durability.dirty.Store(true)
 	l.writeZeroPadding(s, h, parts)
-	n, err := vfs.WriteParts(h.log, parts, v.size)
+	written, err := vfs.WriteParts(h.log, parts, v.size)
 	if err == nil {
 		return nil
 	}
+
 	err = l.fail("appending", err)
 	// Check the file's size too, because after a partial write os.File may report that nothing was written.
-	size, serr := h.log.Size()
-	l.needsTruncation = l.needsTruncation || n > 0 || serr != nil || size > v.size
-	if l.Err() == nil {
-		if cerr := l.repairBeforeAppend(); cerr != nil && !errors.Is(cerr, ErrNoSpace) {
-			return cerr
-		}
+	fileSize, sizeErr := h.log.Size()
+	if written > 0 || sizeErr != nil || fileSize > v.size {
+		l.needsTruncation = true
+	}
+	if l.Err() != nil {
+		return err
+	}
+	if repairErr := l.repairBeforeAppend(); repairErr != nil && !errors.Is(repairErr, ErrNoSpace) {
+		return repairErr
 	}
 	return err
 }
 
-// applyBatch updates the indexes, the producer state and the leader epochs for a batch that was written at position pos
-// of the active segment. It can't fail.
-func (l *Log) applyBatch(now int64, h *batch.Header, m *marker, pos int64, interval int) {
+// applyBatch updates the indexes, the leader epochs and the producer state for a batch that was written at position pos
+// of the active segment. m is the batch's transaction marker, or nil. It can't fail.
+func (l *Log) applyBatch(now int64, h *batch.Header, m *marker, pos int64, indexIntervalBytes int) {
 	s := l.view.Load().active()
-	s.indexBatch(h.LastOffset(), indexedTime(h), pos, h.Size(), interval)
+	s.indexBatch(h.LastOffset(), indexedTime(h), pos, h.Size(), indexIntervalBytes)
 	s.addToSums(h.BaseOffset, pos)
 	if pos == 0 {
 		s.firstMillis = h.MaxTimestamp
 	}
+
 	if h.LeaderEpoch >= 0 && l.epochs.needsAssign(h.LeaderEpoch) {
 		l.epochs.assign(h.LeaderEpoch, h.BaseOffset)
 	}
-	l.epochs.idle = false
-	done, lastStable, ok := l.producers.apply(now, h, m)
-	if ok && done.aborted {
-		s.txns.tail = append(s.txns.tail, AbortedTxn{ProducerID: done.producerID, FirstOffset: done.first,
-			LastOffset: done.last, LastStableOffset: lastStable})
+	l.epochs.idle = false // the latest epoch has records, so the next sync must make it durable
+
+	txn, lastStable, endsTxn := l.producers.apply(now, h, m)
+	if endsTxn && txn.aborted {
+		s.txns.tail = append(s.txns.tail, AbortedTxn{ProducerID: txn.producerID, FirstOffset: txn.first,
+			LastOffset: txn.last, LastStableOffset: lastStable})
 		l.hasAborted.Store(true)
 	}
 }
@@ -162,10 +180,12 @@ func (l *Log) applyBatch(now int64, h *batch.Header, m *marker, pos int64, inter
 // publish makes newly written batches visible to readers. v is the view from before the write, leo is the new log end
 // offset, and written is the size of the batches in bytes.
 func (l *Log) publish(v *view, leo int64, written int) {
+	size := v.size + int64(written)
 	next := l.views.take()
-	*next = view{segments: v.segments, start: v.start, leo: leo, size: v.size + int64(written), closed: v.closed}
+	*next = view{segments: v.segments, start: v.start, leo: leo, size: size, closed: v.closed}
 	l.view.Store(next)
-	v.active().size.Store(v.size + int64(written))
+
+	v.active().size.Store(size)
 	l.dataDir.Load().bytes.Add(int64(written))
 }
 
@@ -191,15 +211,19 @@ func (l *Log) appendError(err error) *AppendError {
 			e.Err = ours
 		}
 	}
-	var be *batch.Error
-	if errors.As(err, &be) {
-		e.Message = be.Message
-		for _, r := range be.RecordErrors {
-			e.RecordErrors = append(e.RecordErrors, RecordError{BatchIndex: r.Index, Message: r.Message})
-		}
-		if e.Err == ErrCorruptMessage && !be.InRecords || e.Err == ErrMessageTooLarge { //nolint:errorlint // assigned above
-			e.LogStartOffset = -1
-		}
+
+	var invalid *batch.Error
+	if !errors.As(err, &invalid) {
+		return e
+	}
+	e.Message = invalid.Message
+	for _, r := range invalid.RecordErrors {
+		e.RecordErrors = append(e.RecordErrors, RecordError{BatchIndex: r.Index, Message: r.Message})
+	}
+
+	corruptAsWhole := errors.Is(e.Err, ErrCorruptMessage) && !invalid.InRecords
+	if corruptAsWhole || errors.Is(e.Err, ErrMessageTooLarge) {
+		e.LogStartOffset = -1
 	}
 	return e
 }

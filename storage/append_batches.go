@@ -15,7 +15,7 @@ const MaxBatchesPerAppend = 5
 type validatedBatch struct {
 	batch.Header
 	bytes  []byte
-	marker *marker
+	marker *marker // nil unless the batch is a transaction marker
 }
 
 // validateBatch validates the batch in r and stores the result in out.
@@ -38,7 +38,7 @@ func (l *Log) validateBatch(r *LeaderAppend, cfg *LogConfig, out *validatedBatch
 	if err != nil {
 		return l.appendError(err)
 	}
-	if len(valid.Batch) > cfg.SegmentBytes {
+	if len(valid.Batch) > cfg.SegmentBytes { // PROD-06
 		return &AppendError{
 			Err: ErrRecordListTooLarge,
 			Message: fmt.Sprintf(
@@ -47,7 +47,9 @@ func (l *Log) validateBatch(r *LeaderAppend, cfg *LogConfig, out *validatedBatch
 			LogStartOffset: -1,
 		}
 	}
-	out.bytes, out.Header = valid.Batch, valid.Header
+
+	out.Header = valid.Header
+	out.bytes = valid.Batch
 	if out.IsControl() && out.HasProducerID() {
 		if parsed, ok := parseMarker(out.bytes); ok {
 			out.marker = &parsed
@@ -56,15 +58,18 @@ func (l *Log) validateBatch(r *LeaderAppend, cfg *LogConfig, out *validatedBatch
 	return nil
 }
 
-// continues reports whether batch b directly follows batch a. That is the case if neither has a producer ID, or if both
-// have the same producer ID, epoch and transactional flag, and consecutive sequence numbers. If a has passed the checks
-// against the producer state, b then doesn't need them.
-func (b *validatedBatch) continues(a *validatedBatch) bool {
-	if b.ProducerID != a.ProducerID || b.ProducerEpoch != a.ProducerEpoch || b.IsControl() || a.IsControl() ||
-		b.IsTransactional() != a.IsTransactional() {
+// continues reports whether b directly follows the previous batch. That is the case if neither has a producer ID, or if
+// both have the same producer ID, epoch and transactional flag, and consecutive sequence numbers. If the previous batch
+// has passed the checks against the producer state, b then doesn't need them.
+func (b *validatedBatch) continues(previous *validatedBatch) bool {
+	if b.IsControl() || previous.IsControl() {
 		return false
 	}
-	return !b.HasProducerID() || isNextSequence(a.LastSequence(), b.BaseSequence)
+	sameProducer := b.ProducerID == previous.ProducerID && b.ProducerEpoch == previous.ProducerEpoch
+	if !sameProducer || b.IsTransactional() != previous.IsTransactional() {
+		return false
+	}
+	return !b.HasProducerID() || isNextSequence(previous.LastSequence(), b.BaseSequence)
 }
 
 // appendRun appends a run of batches with one write. The run starts with batches[0], and extends as long as each batch
@@ -74,25 +79,33 @@ func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []validatedBatc
 	held.Check(&l.mu)
 	info, err := l.prepareLeaderAppend(r, cfg, &batches[0])
 	if err != nil || info.Duplicate {
-		done[0] = Appended{info, err}
+		done[0] = Appended{Info: info, Err: err}
 		return 1
 	}
-	v := l.view.Load()
+	v := l.view.Load() // after any roll
 	run := batches[:l.runLength(v, cfg, r.NowMillis, batches, done)]
-	// A fixed-size array can stay on the stack, which avoids a heap allocation.
-	var few [MaxBatchesPerAppend][]byte
+
+	// Assign the offsets and the leader epoch in place. The checksum covers neither, so it stays valid (PROD-14).
+	var few [MaxBatchesPerAppend][]byte // a fixed-size array avoids a heap allocation
 	parts := few[:0]
-	next, size := v.leo, 0
+	nextOffset := v.leo
+	size := 0
 	for i := range run {
 		b := &run[i]
-		batch.SetBaseOffset(b.bytes, next)
-		batch.SetLeaderEpoch(b.bytes, r.LeaderEpoch)
-		b.BaseOffset, b.LeaderEpoch = next, r.LeaderEpoch
-		info.FirstOffset, info.LastOffset, info.Bytes = next, b.LastOffset(), len(b.bytes)
+		b.BaseOffset = nextOffset
+		b.LeaderEpoch = r.LeaderEpoch
+		batch.SetBaseOffset(b.bytes, b.BaseOffset)
+		batch.SetLeaderEpoch(b.bytes, b.LeaderEpoch)
+
+		info.FirstOffset, info.LastOffset = b.BaseOffset, b.LastOffset()
+		info.Bytes = len(b.bytes)
 		done[i].Info = info
+
 		parts = append(parts, b.bytes)
-		next, size = b.NextOffset(), size+len(b.bytes)
+		nextOffset = b.NextOffset()
+		size += len(b.bytes)
 	}
+
 	if err := l.write(parts); err != nil {
 		for i := range run {
 			l.recordRejectedBatch(r.Origin, &run[i].Header)
@@ -100,13 +113,14 @@ func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []validatedBatc
 		}
 		return len(run)
 	}
+
 	pos := v.size
 	for i := range run {
 		b := &run[i]
 		l.applyBatch(r.NowMillis, &b.Header, b.marker, pos, cfg.IndexIntervalBytes)
 		pos += int64(len(b.bytes))
 	}
-	l.publish(l.view.Load(), next, size)
+	l.publish(l.view.Load(), nextOffset, size)
 	return len(run)
 }
 
@@ -117,32 +131,44 @@ func (l *Log) prepareLeaderAppend(r *LeaderAppend, cfg *LogConfig, b *validatedB
 		return AppendInfo{}, err
 	}
 	v := l.view.Load()
-	info := AppendInfo{LogAppendTimeMillis: -1, LogStartOffset: v.start}
+
 	if b.HasProducerID() {
+		// A retry would fail the sequence check, so look for the original first (IDEM-03).
 		if p := l.producers.producers[b.ProducerID]; p != nil && r.Origin == OriginClient {
-			if sent, ok := p.duplicateOf(&b.Header); ok {
-				if err := l.confirmDuplicate(v, &b.Header, sent.lastOffset); err != nil {
-					return AppendInfo{}, err
-				}
-				info.FirstOffset, info.LastOffset = sent.lastOffset-int64(sent.delta), sent.lastOffset
-				info.LogAppendTimeMillis = sent.timestamp
-				info.Duplicate = true
-				return info, nil
+			if original, isDuplicate := p.duplicateOf(&b.Header); isDuplicate {
+				return l.acceptDuplicate(v, &b.Header, original)
 			}
 		}
 		if err := l.producers.check(r, &b.Header, b.marker, v.leo); err != nil {
 			return AppendInfo{}, l.appendError(err)
 		}
 	}
-	if cfg.TimestampType == batch.LogAppendTime {
-		info.LogAppendTimeMillis = r.NowMillis
-	}
-	last := v.leo + int64(b.LastOffsetDelta)
-	if err := l.prepareAppend(cfg, r.NowMillis, b.MaxTimestamp, v.leo, last, len(b.bytes)); err != nil {
+
+	lastOffset := v.leo + int64(b.LastOffsetDelta)
+	if err := l.prepareAppend(cfg, r.NowMillis, b.MaxTimestamp, v.leo, lastOffset, len(b.bytes)); err != nil {
 		l.recordRejectedBatch(r.Origin, &b.Header)
 		return AppendInfo{}, err
 	}
+
+	info := AppendInfo{LogAppendTimeMillis: -1, LogStartOffset: v.start}
+	if cfg.TimestampType == batch.LogAppendTime {
+		info.LogAppendTimeMillis = r.NowMillis
+	}
 	return info, nil
+}
+
+// acceptDuplicate returns the result for a batch that the log already has.
+func (l *Log) acceptDuplicate(v *view, h *batch.Header, original batchMetadata) (AppendInfo, error) {
+	if err := l.confirmDuplicate(v, h, original.lastOffset); err != nil {
+		return AppendInfo{}, err
+	}
+	return AppendInfo{
+		FirstOffset:         original.lastOffset - int64(original.delta),
+		LastOffset:          original.lastOffset,
+		LogAppendTimeMillis: original.timestamp,
+		LogStartOffset:      v.start,
+		Duplicate:           true,
+	}, nil
 }
 
 // runLength returns how many of the batches can be appended in one write. v is the current view.
@@ -151,11 +177,17 @@ func (l *Log) runLength(v *view, cfg *LogConfig, now int64, batches []validatedB
 	if v.size == 0 {
 		return 1
 	}
-	last, size := v.leo+int64(batches[0].LastOffsetDelta), len(batches[0].bytes)
+
+	lastOffset := v.leo + int64(batches[0].LastOffsetDelta)
+	size := len(batches[0].bytes)
 	for i := 1; i < len(batches); i++ {
 		b := &batches[i]
-		last, size = last+int64(b.LastOffsetDelta)+1, size+len(b.bytes)
-		if done[i].Err != nil || !b.continues(&batches[i-1]) || l.rollDue(v, cfg, now, b.MaxTimestamp, last, size) {
+		if done[i].Err != nil || !b.continues(&batches[i-1]) {
+			return i
+		}
+		lastOffset += int64(b.LastOffsetDelta) + 1
+		size += len(b.bytes)
+		if l.rollDue(v, cfg, now, b.MaxTimestamp, lastOffset, size) {
 			return i
 		}
 	}

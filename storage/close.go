@@ -67,7 +67,7 @@ func (l *Log) closeClean(now int64) error {
 	if err != nil {
 		return err
 	}
-	return l.sync(true)
+	return l.sync(allSegments)
 }
 
 // closeFiles closes the log without writing anything. The caller holds mu.

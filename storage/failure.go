@@ -93,15 +93,16 @@ func (l *Log) repairBeforeAppend() error {
 	if err := l.createDir(); err != nil {
 		return err
 	}
-	due := l.view.Load().active().durability.syncAgainMillis.Load()
-	if due == 0 && !l.needsTruncation {
+	syncAgainMillis := l.view.Load().active().durability.syncAgainMillis.Load()
+	if syncAgainMillis == 0 && !l.needsTruncation {
 		return nil
 	}
-	if l.nowMillis < due || !l.syncMu.TryLock() {
+
+	if l.nowMillis < syncAgainMillis || !l.syncMu.TryLock() {
 		return fmt.Errorf("%w: partition %v rejects writes until an fsync succeeds", ErrNoSpace, l.tp)
 	}
 	defer l.syncMu.Unlock()
-	if due > 0 {
+	if syncAgainMillis > 0 {
 		if err := l.retrySync(); err != nil {
 			return err
 		}
@@ -128,6 +129,7 @@ func (l *Log) truncateFailedAppend() error {
 		v.active().durability.syncDroppedData = vfs.NoSpaceToSync(err)
 		return l.syncError(v.segments[len(v.segments)-1:], err)
 	}
-	l.needsTruncation, v.active().padding.end = false, 0
+	l.needsTruncation = false
+	v.active().padding.end = 0
 	return nil
 }

@@ -300,5 +300,5 @@ func (l *Log) TxnPoint(producerID int64, epoch int16, sequence int32) (point Txn
 	if p == nil && sequence != batch.NoSequence {
 		l.producers.recordExpectedSequence(producerID, epoch, sequence)
 	}
-	return p.point(), p != nil && p.epoch == epoch && p.txnFirstOffset >= 0
+	return p.point(), p != nil && p.epoch == epoch && p.inTxn()
 }

@@ -52,11 +52,11 @@ func (l *idleProducers) remove(p *producer) {
 // touch updates p's position in the LRU list after a batch or marker was appended for p.
 func (s *producerState) touch(p *producer, now int64) {
 	p.seenMillis = now
-	if p == s.idle.newest && p.txnFirstOffset < 0 {
+	if p == s.idle.newest && !p.inTxn() {
 		return
 	}
 	s.idle.remove(p)
-	if p.txnFirstOffset < 0 {
+	if !p.inTxn() {
 		s.idle.add(p)
 	}
 }
@@ -82,8 +82,15 @@ func (s *producerState) canEvictOldest(now int64) bool {
 		return false
 	}
 	p.seenMillis = min(p.seenMillis, now) // the clock may have moved backwards
-	idleMillis, many := now-p.seenMillis, len(s.producers) > s.maxProducers
-	return idleMillis >= s.expiryMillis || many && (idleMillis >= retryMillis || s.atHardLimit(len(s.producers)-1))
+
+	idleMillis := now - p.seenMillis
+	if idleMillis >= s.expiryMillis {
+		return true
+	}
+	if len(s.producers) <= s.maxProducers {
+		return false
+	}
+	return idleMillis >= retryMillis || s.atHardLimit(len(s.producers)-1)
 }
 
 // atHardLimit reports whether a count of n producers is at or above the hard limit.

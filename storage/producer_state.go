@@ -68,6 +68,10 @@ type producer struct {
 	older, newer *producer // neighbours in the list of idle producers
 }
 
+// inTxn reports whether the producer has an open transaction in this log.
+func (p *producer) inTxn() bool { return p.txnFirstOffset >= 0 }
+
+// last returns the producer's latest batch, and false if it has none in its current epoch.
 func (p *producer) last() (batchMetadata, bool) {
 	if len(p.batches) == 0 {
 		return batchMetadata{lastOffset: -1, timestamp: noTimestamp, lastSequence: batch.NoSequence}, false
@@ -93,10 +97,11 @@ func (p *producer) duplicateOf(h *batch.Header) (batchMetadata, bool) {
 	if p.epoch != h.ProducerEpoch {
 		return batchMetadata{}, false
 	}
-	last := h.LastSequence()
+	lastSequence := h.LastSequence()
 	for _, b := range p.batches {
-		if b.lastSequence == last && b.firstSequence() == h.BaseSequence {
-			return b, !h.IsTransactional() || p.txnFirstOffset >= 0 && p.txnFirstOffset <= b.lastOffset
+		if b.lastSequence == lastSequence && b.firstSequence() == h.BaseSequence {
+			inOpenTxn := p.inTxn() && p.txnFirstOffset <= b.lastOffset
+			return b, inOpenTxn || !h.IsTransactional()
 		}
 	}
 	return batchMetadata{}, false
@@ -145,6 +150,7 @@ func (s *producerState) reset(end int64) {
 	s.publish()
 }
 
+// publish updates the fields that readers load without a lock.
 func (s *producerState) publish() {
 	if s.rebuilding {
 		return
@@ -161,47 +167,70 @@ func (s *producerState) publish() {
 }
 
 // apply updates the state for a batch that is in the log. m is the batch's transaction marker, or nil. If the batch
-// completed a transaction, ok is true and the other two results are that transaction and the last stable offset to
-// store in its transaction index entry.
-func (s *producerState) apply(now int64, h *batch.Header, m *marker) (done completedTxn, lastStable int64, ok bool) {
+// ends a transaction, it returns that transaction and the last stable offset to store in its transaction index entry.
+func (s *producerState) apply(now int64, h *batch.Header, m *marker) (txn completedTxn, lastStable int64, ends bool) {
 	s.end = h.NextOffset()
-	if !h.HasProducerID() || h.IsControl() && m == nil {
+	controlWithoutMarker := h.IsControl() && m == nil // for example, compaction has emptied it
+	if !h.HasProducerID() || controlWithoutMarker {
 		return completedTxn{}, 0, false
 	}
+
 	p := s.producers[h.ProducerID]
 	if p == nil {
-		if s.producers == nil {
-			s.producers = map[int64]*producer{}
-		}
-		p = &producer{id: h.ProducerID, epoch: h.ProducerEpoch, coordinatorEpoch: -1, txnFirstOffset: -1}
-		s.producers[h.ProducerID] = p
-		delete(s.expected, h.ProducerID)
-		s.expire(now, 2) // evict up to two idle producers per new one, so that they can't accumulate
+		p = s.addProducer(now, h)
 	}
-	defer s.touch(p, now)
-	if p.epoch != h.ProducerEpoch {
-		p.epoch, p.batches = h.ProducerEpoch, p.batches[:0]
+	if p.epoch != h.ProducerEpoch { // sequence numbers start again in each epoch
+		p.epoch = h.ProducerEpoch
+		p.batches = p.batches[:0]
 	}
 	p.lastTimestamp = h.MaxTimestamp
+
 	if m != nil {
-		p.coordinatorEpoch, p.afterMarker = m.coordinatorEpoch, h.NextOffset()
-		if p.txnFirstOffset < 0 {
-			return completedTxn{}, 0, false
-		}
-		done = completedTxn{openTxn: openTxn{producerID: h.ProducerID, first: p.txnFirstOffset, last: h.LastOffset()},
-			aborted: m.abort}
-		p.txnFirstOffset = -1
-		lastStable = s.complete(done.openTxn)
-		return done, lastStable, true
+		txn, lastStable, ends = s.applyMarker(p, h, m)
+	} else {
+		s.applyRecords(p, h)
 	}
+	s.touch(p, now) // last, because it depends on whether a transaction is open
+	return txn, lastStable, ends
+}
+
+// addProducer creates the state of the producer that has sent a batch.
+func (s *producerState) addProducer(now int64, h *batch.Header) *producer {
+	if s.producers == nil {
+		s.producers = map[int64]*producer{}
+	}
+	p := &producer{id: h.ProducerID, epoch: h.ProducerEpoch, coordinatorEpoch: -1, txnFirstOffset: -1}
+	s.producers[h.ProducerID] = p
+	delete(s.expected, h.ProducerID)
+	s.expire(now, 2) // evict up to two idle producers per new one, so that they can't accumulate
+	return p
+}
+
+// applyRecords caches a batch for the detection of duplicates. A producer's first transactional batch opens a
+// transaction, which holds back the last stable offset.
+func (s *producerState) applyRecords(p *producer, h *batch.Header) {
 	p.add(batchMetadata{lastOffset: h.LastOffset(), timestamp: h.MaxTimestamp, lastSequence: h.LastSequence(),
 		delta: h.LastOffsetDelta})
-	if h.IsTransactional() && p.txnFirstOffset < 0 {
+
+	if h.IsTransactional() && !p.inTxn() {
 		p.txnFirstOffset = h.BaseOffset
 		s.open = append(s.open, openTxn{producerID: h.ProducerID, first: h.BaseOffset, last: -1})
 		s.publish()
 	}
-	return completedTxn{}, 0, false
+}
+
+// applyMarker ends the producer's open transaction, if it has one. Its results are those of apply.
+func (s *producerState) applyMarker(p *producer, h *batch.Header, m *marker) (completedTxn, int64, bool) {
+	p.coordinatorEpoch = m.coordinatorEpoch
+	p.afterMarker = h.NextOffset()
+	if !p.inTxn() {
+		return completedTxn{}, 0, false
+	}
+
+	txn := openTxn{producerID: h.ProducerID, first: p.txnFirstOffset, last: h.LastOffset()}
+	p.txnFirstOffset = -1
+	lastStable := s.complete(txn)
+	return completedTxn{openTxn: txn, aborted: m.abort}, lastStable, true
 }
 
 // complete moves a transaction from open to unreplicated. It returns what the last stable offset will be once the
@@ -214,6 +243,7 @@ func (s *producerState) complete(t openTxn) (lastStable int64) {
 	j := sort.Search(len(s.unreplicated), func(i int) bool { return s.unreplicated[i].first >= t.first })
 	s.unreplicated = slices.Insert(s.unreplicated, j, t)
 	s.publish()
+
 	if len(s.open) > 0 {
 		return s.open[0].first
 	}

@@ -281,7 +281,7 @@ func (rp *logRepair) rebuildState() error {
 	if err != nil {
 		return fmt.Errorf("rebuilding the producer state of %v: %w", l.tp, err)
 	}
-	return l.sync(false)
+	return l.sync(closedSegments)
 }
 
 // errSegmentTooLarge means that the other copy is much less compacted than this one. That ends when it is compacted.

@@ -25,7 +25,7 @@ func (l *Log) jitter(base, limit int64) int64 {
 // lastOffset (Kafka's LogSegment.shouldRoll; LOG-05, LOG-07).
 func (l *Log) rollDue(v *view, cfg *LogConfig, now, timestamp, lastOffset int64, size int) bool {
 	s := v.active()
-	if lastOffset-s.base > math.MaxInt32 {
+	if lastOffset-s.base > math.MaxInt32 { // the indexes store offsets relative to the base offset, in 32 bits
 		return true
 	}
 	if v.size == 0 {
@@ -34,13 +34,17 @@ func (l *Log) rollDue(v *view, cfg *LogConfig, now, timestamp, lastOffset int64,
 	if v.size+int64(size) > int64(cfg.SegmentBytes) {
 		return true
 	}
-	if x := s.index.Load(); x != nil {
-		if x.numOffsets() >= cfg.SegmentIndexBytes/offsetEntrySize || x.numTimes() >= cfg.SegmentIndexBytes/timeEntrySize-1 {
+
+	if index := s.index.Load(); index != nil {
+		offsetIndexFull := index.numOffsets() >= cfg.SegmentIndexBytes/offsetEntrySize
+		timeIndexFull := index.numTimes() >= cfg.SegmentIndexBytes/timeEntrySize-1 // the roll adds a last entry
+		if offsetIndexFull || timeIndexFull {
 			return true
 		}
 	}
-	return s.age(now, timestamp) > cfg.maxSegmentMillis()-l.jitter(s.base,
-		min(cfg.SegmentJitterMillis, cfg.SegmentMillis))
+
+	jitterMillis := l.jitter(s.base, min(cfg.SegmentJitterMillis, cfg.SegmentMillis))
+	return s.age(now, timestamp) > cfg.maxSegmentMillis()-jitterMillis
 }
 
 // age returns a segment's age in milliseconds, for time-based rolling. The age is the new batch's timestamp minus that
@@ -82,6 +86,8 @@ func (l *Log) roll(now, base int64) error {
 	if err := l.repairBeforeAppend(); err != nil {
 		return err
 	}
+
+	// A closed segment's indexes are complete in their files.
 	if _, err := old.currentIndex(); err != nil {
 		return l.fail("closing a segment", err)
 	}
@@ -91,6 +97,8 @@ func (l *Log) roll(now, base int64) error {
 	if err := old.flushTxns(); err != nil {
 		return l.fail("closing a segment", err)
 	}
+
+	// Truncation and recovery rebuild the producer state from the snapshot at a segment's base offset.
 	if err := l.saveSnapshot(); err != nil {
 		return l.fail("writing a producer snapshot", err)
 	}
@@ -122,10 +130,13 @@ func (l *Log) startSegment(now, base int64) error {
 	if err != nil {
 		return l.fail("creating a segment", err)
 	}
+
+	// Readers share the old list, so it is copied.
 	segments := make([]*segment, len(v.segments)+1)
 	copy(segments, v.segments)
 	segments[len(v.segments)] = s
 	l.view.Store(&view{segments: segments, start: v.start, leo: v.leo, size: 0, closed: v.closed + v.size})
+
 	old.durability.timesUnsynced.Store(true)
 	old.listAsUnsynced(base)
 	return nil

@@ -19,7 +19,7 @@ type durability struct {
 	// unconfirmedRange is a byte range that must be rewritten before the next sync, because the kernel may have marked its
 	// pages as clean although they never reached the disk. Such pages can exist if an earlier process wrote the range, or
 	// if a sync ran out of space. Guarded by syncMu.
-	unconfirmedRange [2]int64
+	unconfirmedRange byteRange
 	// synced is the position up to which this process has made the file durable. Guarded by syncMu.
 	synced int64
 	// syncDroppedData means that the last sync ran out of space, so the operating system may have discarded the unwritten
@@ -30,12 +30,15 @@ type durability struct {
 	syncAgainMillis atomic.Int64
 }
 
-func (d *durability) hasUnconfirmed() bool { return d.unconfirmedRange[0] < d.unconfirmedRange[1] }
+// byteRange is the part of a file from one position up to another.
+type byteRange struct{ from, end int64 }
+
+func (d *durability) hasUnconfirmed() bool { return d.unconfirmedRange.from < d.unconfirmedRange.end }
 
 // markUnconfirmed is for bytes that an earlier process may not have synced.
 func (d *durability) markUnconfirmed(from, end int64) {
 	d.dirty.Store(true)
-	d.unconfirmedRange = [2]int64{from, end}
+	d.unconfirmedRange = byteRange{from: from, end: end}
 }
 
 // beforeSync makes everything unconfirmed that a failed sync may have dropped.
@@ -44,21 +47,25 @@ func (d *durability) beforeSync() {
 		return
 	}
 	if !d.hasUnconfirmed() {
-		d.unconfirmedRange[0] = d.synced
+		d.unconfirmedRange.from = d.synced
 	}
-	d.unconfirmedRange[1] = math.MaxInt64
+	d.unconfirmedRange.end = math.MaxInt64
 }
 
 func (d *durability) markSynced(size int64) {
-	d.synced, d.unconfirmedRange, d.syncDroppedData = size, [2]int64{}, false
+	d.synced = size
+	d.unconfirmedRange = byteRange{}
+	d.syncDroppedData = false
 }
 
 // inherit takes over the state of a file that is truncated to size.
 func (d *durability) inherit(old *durability, size int64) {
-	d.markUnconfirmed(min(old.unconfirmedRange[0], size), min(old.unconfirmedRange[1], size))
-	d.synced, d.syncDroppedData = min(old.synced, size), old.syncDroppedData
+	d.markUnconfirmed(min(old.unconfirmedRange.from, size), min(old.unconfirmedRange.end, size))
+	d.synced = min(old.synced, size)
+	d.syncDroppedData = old.syncDroppedData
 }
 
+// sync fsyncs the .log file. The caller holds syncMu.
 func (s *segment) sync() error {
 	h, err := s.acquire()
 	if err != nil {
@@ -70,8 +77,9 @@ func (s *segment) sync() error {
 		return err
 	}
 	defer h.unref()
+
 	s.durability.beforeSync()
-	end := s.size.Load()
+	end := s.size.Load() // the sync may miss what is appended from now on
 	if err = s.rewriteUnconfirmed(h); err == nil {
 		err = h.log.Sync()
 	}
@@ -79,6 +87,7 @@ func (s *segment) sync() error {
 		s.durability.syncDroppedData = vfs.NoSpaceToSync(err) || vfs.NoSpace(err)
 		return err
 	}
+
 	s.durability.markSynced(end)
 	s.padding.syncs.Add(1)
 	return nil
@@ -92,7 +101,7 @@ var errDropped = errors.New("the file system ran out of space and dropped record
 // still be read, but a later sync skips them. If the kernel may have discarded some of them (syncDroppedData), all
 // batches in the range are verified first.
 func (s *segment) rewriteUnconfirmed(h *handle) error {
-	from, end := s.durability.unconfirmedRange[0], min(s.durability.unconfirmedRange[1], s.size.Load())
+	from, end := s.durability.unconfirmedRange.from, min(s.durability.unconfirmedRange.end, s.size.Load())
 	if from >= end {
 		return nil
 	}
@@ -109,6 +118,7 @@ func (s *segment) rewriteUnconfirmed(h *handle) error {
 			return fmt.Errorf("%w: %w", errDropped, w.err)
 		}
 	}
+
 	for _, e := range s.badExtents() {
 		if err := rewrite(h.log, from, min(e.pos, end), b); err != nil {
 			return err

@@ -14,18 +14,26 @@ import (
 func (l *Log) Sync() error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
-	return l.sync(true)
+	return l.sync(allSegments)
 }
 
 // SyncClosed makes the closed segments durable. It corresponds to the flush that Kafka does after rolling a segment.
 func (l *Log) SyncClosed() error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
-	return l.sync(false)
+	return l.sync(closedSegments)
 }
 
-// sync syncs all segments, or all but the active one. The caller holds syncMu.
-func (l *Log) sync(all bool) error {
+// syncScope says whether a sync includes the active segment.
+type syncScope int8
+
+const (
+	allSegments syncScope = iota
+	closedSegments
+)
+
+// sync makes segments durable, and advances the recovery point to their end. The caller holds syncMu.
+func (l *Log) sync(scope syncScope) error {
 	l.mu.Lock()
 	if err := l.writable(); err != nil {
 		l.mu.Unlock()
@@ -33,50 +41,47 @@ func (l *Log) sync(all bool) error {
 	}
 	v := l.view.Load()
 	segments, end := v.segments, v.leo
-	if !all {
+	if scope == closedSegments {
 		segments, end = segments[:len(segments)-1], v.active().base
 	}
-	// The directory of an empty log doesn't have to be durable, because it is re-created after a crash.
-	if l.durable.Load() >= end && !l.epochs.needsSync() && (end == 0 || !l.dirUnsynced && l.dirCreatedChange == 0) {
+	if l.isDurableUpTo(end) {
 		l.mu.Unlock()
 		return l.updateManifest(end)
 	}
-	dir, dirCreated := l.dirUnsynced, l.dirCreatedChange
-	err := l.syncSmallFiles(segments, &dir)
-	// Nothing has been marked as synced yet, so if the disk was only full, the next sync tries again.
-	if err != nil {
-		l.dirUnsynced = dir
+
+	// Nothing has been marked as synced yet, so if this fails only because the disk is full, the next sync tries again.
+	if err := l.syncSmallFiles(segments); err != nil {
 		l.mu.Unlock()
 		return l.fail("syncing", err)
 	}
+
+	// Take over what is unsynced, and release mu, so that appends continue during the fsyncs. They set the flags again.
 	dirty := takeDirty(segments)
+	dirUnsynced, dirCreatedChange := l.dirUnsynced, l.dirCreatedChange
 	l.dirUnsynced, l.dirCreatedChange = false, 0
 	l.mu.Unlock()
 
-	if dirCreated > 0 {
-		err = l.dataDir.Load().sync(dirCreated)
-	}
-	if err == nil && dir {
-		err = l.fs.SyncDir(l.dir)
-	}
+	err := l.syncDirs(dirUnsynced, dirCreatedChange)
 	if vfs.OutOfDescriptors(err) { // no sync was attempted, so the next one starts over
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.dirUnsynced = l.dirUnsynced || dir
-		l.dirCreatedChange = max(l.dirCreatedChange, dirCreated)
+		l.dirUnsynced = l.dirUnsynced || dirUnsynced
+		l.dirCreatedChange = max(l.dirCreatedChange, dirCreatedChange)
 		return l.syncError(dirty, err)
 	}
 	if err != nil {
 		return l.failStop("syncing", err)
 	}
+
 	if rest, err := syncSegments(dirty); err != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return l.syncError(rest, err)
 	}
-	if all {
+	if scope == allSegments {
 		v.active().durability.syncAgainMillis.Store(0)
 	}
+
 	if err := l.updateManifest(end); err != nil {
 		return err
 	}
@@ -85,16 +90,41 @@ func (l *Log) sync(all bool) error {
 	return nil
 }
 
+// isDurableUpTo reports whether nothing has to be synced for the records below end. The caller holds mu.
+func (l *Log) isDurableUpTo(end int64) bool {
+	if l.durable.Load() < end || l.epochs.needsSync() {
+		return false
+	}
+	// The directory of an empty log doesn't have to be durable, because it is re-created after a crash.
+	dirDurable := !l.dirUnsynced && l.dirCreatedChange == 0
+	return dirDurable || end == 0
+}
+
+// syncDirs syncs the data directory if the log's own directory is new, and the log's directory if its files have
+// changed. The arguments are the values of the Log fields with these names.
+func (l *Log) syncDirs(dirUnsynced bool, dirCreatedChange int64) error {
+	if dirCreatedChange > 0 {
+		if err := l.dataDir.Load().sync(dirCreatedChange); err != nil {
+			return err
+		}
+	}
+	if dirUnsynced {
+		return l.fs.SyncDir(l.dir)
+	}
+	return nil
+}
+
 // syncSmallFiles syncs the leader epoch checkpoint and the transaction indexes if they have changed, because they must
-// be complete up to the recovery point. It sets *dir if the directory must also be synced. The caller holds mu.
-func (l *Log) syncSmallFiles(segments []*segment, dir *bool) error {
+// be complete up to the recovery point. The files may be new, so it then sets dirUnsynced. The caller holds mu.
+func (l *Log) syncSmallFiles(segments []*segment) error {
 	held.Check(&l.mu)
 	if l.epochs.needsSync() {
 		if err := l.epochs.sync(l.fs); err != nil {
 			return err
 		}
-		*dir = true
+		l.dirUnsynced = true
 	}
+
 	for _, s := range segments {
 		if s.renamingForDeletion.Load() { // the segment is being deleted, so only the directory needs a sync
 			continue
@@ -102,15 +132,17 @@ func (l *Log) syncSmallFiles(segments []*segment, dir *bool) error {
 		if err := s.flushTxns(); err != nil {
 			return err
 		}
-		if s.txns.unsynced {
-			if err := syncFile(l.fs, s.path(suffixTxns)); errors.Is(err, fs.ErrNotExist) {
-				s.markStaleState()
-			} else if err != nil {
-				return err
-			}
-			s.txns.unsynced = false
-			*dir = true
+		if !s.txns.unsynced {
+			continue
 		}
+
+		if err := syncFile(l.fs, s.path(suffixTxns)); errors.Is(err, fs.ErrNotExist) {
+			s.markStaleState()
+		} else if err != nil {
+			return err
+		}
+		s.txns.unsynced = false
+		l.dirUnsynced = true
 	}
 	return nil
 }

@@ -316,5 +316,5 @@ func (l *Log) changeClosed(s *segment, now, truncationSeq int64, change func()) 
 	if err != nil {
 		return err
 	}
-	return l.sync(false)
+	return l.sync(closedSegments)
 }

@@ -41,43 +41,53 @@ type zeroPadding struct {
 }
 
 // syncedOften reports whether the segment was synced frequently in the current or previous window.
-func (a *zeroPadding) syncedOften(now int64) bool {
-	n := a.syncs.Load()
-	enough := n-a.sinceSyncs >= frequentSyncCount
-	if passed := now - a.sinceMillis; passed >= frequentSyncMillis {
-		a.often = enough && passed < 2*frequentSyncMillis
-		a.sinceMillis, a.sinceSyncs = now, n
-		return a.often
+func (p *zeroPadding) syncedOften(now int64) bool {
+	syncs := p.syncs.Load()
+	enough := syncs-p.sinceSyncs >= frequentSyncCount
+	elapsedMillis := now - p.sinceMillis
+	if elapsedMillis < frequentSyncMillis {
+		return p.often || enough
 	}
-	return a.often || enough
+
+	// Start the next window.
+	p.often = enough && elapsedMillis < 2*frequentSyncMillis
+	p.sinceMillis, p.sinceSyncs = now, syncs
+	return p.often
 }
 
 // writeZeroPadding pads the active segment, if necessary, before parts are appended to it. It returns no error, because
 // the append also works without padding. The caller holds mu.
 func (l *Log) writeZeroPadding(s *segment, h *handle, parts [][]byte) {
 	held.Check(&l.mu)
-	a, size, n := &s.padding, s.size.Load(), 0
-	if a.syncs.Load() == 0 || a.noSpace {
+	padding := &s.padding
+	if padding.syncs.Load() == 0 || padding.noSpace {
 		return
 	}
-	for _, p := range parts {
-		n += len(p)
+
+	appendBytes := 0
+	for _, part := range parts {
+		appendBytes += len(part)
 	}
-	after := size + int64(n)
-	if after <= a.end || n > maxPaddedAppend || !a.syncedOften(l.nowMillis) {
+	size := s.size.Load()
+	sizeAfter := size + int64(appendBytes)
+	alreadyPadded := sizeAfter <= padding.end
+	if alreadyPadded || appendBytes > maxPaddedAppend || !padding.syncedOften(l.nowMillis) {
 		return
 	}
-	end := (after + paddingStep + paddingStep/2) / paddingStep * paddingStep
+
+	// The padding ends at the multiple of paddingStep that is closest to one step after this append.
+	end := (sizeAfter + paddingStep + paddingStep/2) / paddingStep * paddingStep
 	if end > int64(l.cfg.Load().SegmentBytes) {
 		return
 	}
-	from := max(size, a.end)
+	from := max(size, padding.end)
 	if _, err := h.log.WriteAt(zeros[:end-from], from); err != nil {
-		a.noSpace = true
+		padding.noSpace = true
 		l.needsTruncation = h.log.Truncate(size) != nil
-		end = 0
+		padding.end = 0
+		return
 	}
-	a.end = end
+	padding.end = end
 }
 
 // truncateZeroPadding removes the padding before the segment is rolled. The truncation is synced, because recovery

@@ -98,8 +98,7 @@ func Split(records []byte) (batch, rest []byte, ok bool, err error) {
 	length := int32(binary.BigEndian.Uint32(records[offLength:]))
 	if length < minLegacyLength {
 		return nil, nil, false, rejectBatch(ErrCorrupt, "record size %d is less than the minimum record overhead (%d)",
-			length,
-			minLegacyLength)
+			length, minLegacyLength)
 	}
 	if len(records) < headerUpToMagic {
 		return nil, nil, false, nil
@@ -126,16 +125,19 @@ func Validate(sent Batch, r Rules) (Validated, error) {
 	if err := checkHeader(b, &h, &r); err != nil {
 		return Validated{}, err
 	}
-	// The checker gets copies of r and h, because pointers would make them escape to the heap.
-	c := checker{rules: r, h: h, maxTimestamp: NoTimestamp}
+
 	source, target := h.Codec(), r.TargetCodec
-	var err error
-	if target == Producer || source == None && h.IsControl() {
+	uncompressedControl := source == None && h.IsControl()
+	if target == Producer || uncompressedControl {
 		target = source
 	}
+
+	// The checker gets copies of r and h, because pointers would make them escape to the heap.
+	c := checker{rules: r, h: h, maxTimestamp: NoTimestamp}
+	var err error
 	switch {
 	case source != target:
-		return recompress(b, target, &c)
+		return recompress(b, target, &c) // it checks the records on the way (PROD-32)
 	case source == None:
 		err = c.checkUncompressed(b[HeaderSize:])
 	default:
@@ -147,6 +149,7 @@ func Validate(sent Batch, r Rules) (Validated, error) {
 	if err != nil {
 		return Validated{}, asError(err)
 	}
+
 	if r.TimestampType == LogAppendTime {
 		c.maxTimestamp = r.NowMillis
 	}
@@ -181,9 +184,8 @@ func asError(err error) error {
 func checkHeader(b []byte, h *Header, r *Rules) error {
 	client := !r.AllowControl
 	if client && h.BaseOffset != 0 {
-		return rejectBatch(ErrInvalidRecord, "the base offset of the record batch in the append to %s should be 0, but it "+
-			"is %d",
-			r.Partition, h.BaseOffset)
+		return rejectBatch(ErrInvalidRecord,
+			"the base offset of the record batch in the append to %s should be 0, but it is %d", r.Partition, h.BaseOffset)
 	}
 	if r.MaxMessageBytes > 0 && len(b) > r.MaxMessageBytes {
 		return rejectBatch(ErrTooLarge,
@@ -199,21 +201,19 @@ func checkHeader(b []byte, h *Header, r *Rules) error {
 	}
 	if h.NumRecords < 0 {
 		return rejectBatch(ErrInvalidRecord, "invalid reported count for record batch: %d in topic partition %s",
-			h.NumRecords,
-			r.Partition)
+			h.NumRecords, r.Partition)
 	}
 	if !client {
 		return nil
 	}
+
 	switch {
 	case h.LastOffsetDelta < 0:
 		return rejectBatch(ErrInvalidRecord, "batch has an invalid offset range: [%d, %d] in topic partition %s",
-			h.BaseOffset,
-			h.LastOffset(), r.Partition)
+			h.BaseOffset, h.LastOffset(), r.Partition)
 	case h.NumRecords == 0:
 		return rejectBatch(ErrInvalidRecord, "invalid reported count for record batch: %d in topic partition %s",
-			h.NumRecords,
-			r.Partition)
+			h.NumRecords, r.Partition)
 	case int64(h.LastOffsetDelta)+1 != int64(h.NumRecords):
 		return rejectBatch(ErrInvalidRecord,
 			"inconsistent batch offset range [%d, %d] and count of records %d in topic partition %s",
@@ -296,6 +296,7 @@ func (c *checker) checkStream(payload []byte, out *rewriter) error {
 	if maxDecompressed <= 0 {
 		maxDecompressed = DefaultMaxDecompressedBytes
 	}
+
 	var src io.Reader
 	limit := decompressedLimit(len(payload)+HeaderSize, c.rules.MaxMessageBytes, maxDecompressed)
 	if codec := c.h.Codec(); codec == None {
@@ -310,19 +311,24 @@ func (c *checker) checkStream(payload []byte, out *rewriter) error {
 	}
 	st := openStream(src, limit)
 	defer st.release()
+
 	kind := "PartialDefaultRecord"
 	if out != nil {
 		kind = "DefaultRecord"
 	}
 	var s span
-	for skims := out == nil && c.maySkim(); c.index < c.h.NumRecords; {
+	skims := out == nil && c.maySkim()
+	for c.index < c.h.NumRecords {
+		// The fast path checks the records that are in the buffer (skim.go). The code below takes the one where it stops.
 		if skims {
-			var size int
-			if size, skims = c.skimDecompressed(st.buffered(), maxDecompressed); size > 0 {
-				st.start += size
+			var skimmedBytes int
+			skimmedBytes, skims = c.skimDecompressed(st.buffered(), maxDecompressed)
+			if skimmedBytes > 0 {
+				st.start += skimmedBytes
 				continue
 			}
 		}
+
 		left, err := st.head(maxDecompressed, &s)
 		if err != nil {
 			return err
@@ -336,8 +342,10 @@ func (c *checker) checkStream(payload []byte, out *rewriter) error {
 		if err := st.body(left, &s, w); err != nil {
 			return err
 		}
+
 		if s.offsetDelta != c.index && !c.offsetsDiffer {
-			c.offsetsDiffer, c.wrongOffset = true, c.index
+			c.offsetsDiffer = true
+			c.wrongOffset = c.index
 		}
 		c.checkRecord(&s, kind)
 	}
@@ -369,13 +377,16 @@ func (c *checker) checkRecord(s *span, kind string) {
 	ts := c.timestampOf(s)
 	index := c.index
 	c.index++
+
 	if c.rules.CompactedTopic && s.keyStart < 0 {
 		c.rejectRecord(index, "Compacted topic cannot accept message without key in topic partition "+c.rules.Partition)
 		return
 	}
+
 	if c.rules.TimestampType == CreateTime && ts != NoTimestamp {
 		// These differences may overflow, as they do in Kafka.
-		if age := c.rules.NowMillis - ts; age > c.rules.TimestampBeforeMaxMillis || -age > c.rules.TimestampAfterMaxMillis {
+		age := c.rules.NowMillis - ts
+		if age > c.rules.TimestampBeforeMaxMillis || -age > c.rules.TimestampAfterMaxMillis {
 			c.invalidTimestamp = true
 			c.rejectRecord(index, fmt.Sprintf(
 				"Timestamp %d of message with offset %d is out of range. The timestamp should be within [%d, %d]",
