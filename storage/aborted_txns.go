@@ -48,6 +48,7 @@ func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool
 	if !l.hasAborted.Load() && !everDamaged {
 		return search.found, false, nil
 	}
+
 	l.mu.Lock()
 	v := l.view.Load()
 	if l.txnSegments == nil {
@@ -56,14 +57,19 @@ func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool
 	segments := l.txnSegments.of(v)
 	l.mu.Unlock()
 
+	// A transaction's entry is in the segment of its marker, which may be any later one. The search fails if it reaches
+	// a segment whose index was derived while batches were missing.
 	rest := v.segments[v.floor(from):]
-	stale := -1
+	var firstStale *segment
 	if everDamaged {
-		stale = slices.IndexFunc(rest, hasStaleState)
+		if i := slices.IndexFunc(rest, hasStaleState); i >= 0 {
+			firstStale = rest[i]
+		}
 	}
+
 	first := sort.Search(len(segments), func(i int) bool { return segments[i].base >= rest[0].base })
 	for _, s := range segments[first:] {
-		if stale >= 0 && s.base >= rest[stale].base {
+		if firstStale != nil && s.base >= firstStale.base {
 			break
 		}
 		if changed, err := search.addSegment(s); changed || err != nil {
@@ -73,9 +79,9 @@ func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool
 			return search.found, false, nil
 		}
 	}
-	if stale >= 0 {
+	if firstStale != nil {
 		return nil, false, fmt.Errorf("%w: the aborted transactions in segment %d of %s are unknown", ErrDamaged,
-			rest[stale].base, l.name)
+			firstStale.base, l.name)
 	}
 	return search.found, false, nil
 }

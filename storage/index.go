@@ -56,43 +56,46 @@ func (x *segmentIndex) written() *segmentIndex {
 	return &segmentIndex{offsets: x.numOffsets(), times: x.numTimes(), lastTime: x.lastTime, onDisk: true}
 }
 
-var indexBlocks = sync.Pool{
-	New: func() any { return new([indexBlock / offsetEntrySize / 3 * 3 * offsetEntrySize]byte) }}
+var indexBlocks = sync.Pool{New: func() any { return new([indexBlock]byte) }}
 
 // searchFile does a binary search in an index file that has n entries, each size bytes long. It looks for the last
-// entry for which ok returns true. ok must be true for a prefix of the entries, and false for the rest. searchFile
-// copies the entry to out and returns its index, or -1 if there is no such entry.
-func searchFile(f vfs.File, n, size int, out []byte, ok func(entry []byte) bool) (int, error) {
-	lo, hi := 0, n // ok is true for all entries below lo, and false from hi on
+// entry for which inPrefix returns true. inPrefix must be true for a prefix of the entries, and false for the rest.
+// searchFile copies the entry to out and returns its index, or -1 if there is no such entry.
+func searchFile(f vfs.File, n, size int, out []byte, inPrefix func(entry []byte) bool) (int, error) {
+	// Read single entries until the remaining ones fit into a block.
+	lo, hi := 0, n // inPrefix is true for all entries below lo, and false from hi on
 	perBlock := indexBlock / size / 2
 	for hi-lo > perBlock {
 		mid := lo + (hi-lo)/2
 		if err := vfs.ReadFull(f, out[:size], int64(mid)*int64(size)); err != nil {
 			return -1, unreadableAs(errIndexCorrupt, err)
 		}
-		if ok(out[:size]) {
+		if inPrefix(out[:size]) {
 			lo = mid + 1
 		} else {
 			hi = mid
 		}
 	}
+
+	// Read those at once. The entry in front of lo is the result if none of them is in the prefix.
 	from := max(lo-1, 0)
 	count := hi - from
 	if count == 0 {
 		return -1, nil
 	}
-	block := indexBlocks.Get().(*[indexBlock / offsetEntrySize / 3 * 3 * offsetEntrySize]byte)
+	block := indexBlocks.Get().(*[indexBlock]byte)
 	defer indexBlocks.Put(block)
-	b := block[:count*size]
-	if err := vfs.ReadFull(f, b, int64(from)*int64(size)); err != nil {
+	entries := block[:count*size]
+	if err := vfs.ReadFull(f, entries, int64(from)*int64(size)); err != nil {
 		return -1, unreadableAs(errIndexCorrupt, err)
 	}
-	i := sort.Search(count, func(i int) bool { return !ok(b[i*size : (i+1)*size]) }) - 1
-	if i < 0 {
+
+	last := sort.Search(count, func(i int) bool { return !inPrefix(entries[i*size : (i+1)*size]) }) - 1
+	if last < 0 {
 		return -1, nil
 	}
-	copy(out[:size], b[i*size:])
-	return from + i, nil
+	copy(out[:size], entries[last*size:])
+	return from + last, nil
 }
 
 func decodeOffsetEntry(b []byte) offsetEntry {
@@ -119,22 +122,24 @@ func appendTimeEntries(dst []byte, entries []timeEntry) []byte {
 	return dst
 }
 
-// floorOffset returns the last offset index entry for which ok returns true. ok must be true for a prefix of the
-// entries, and false for the rest.
-func (s *segment) floorOffset(h *handle, x *segmentIndex, ok func(offsetEntry) bool) (offsetEntry, bool, error) {
-	if len(x.offTail) > 0 && ok(x.offTail[0]) {
-		i := sort.Search(len(x.offTail), func(i int) bool { return !ok(x.offTail[i]) })
+// floorOffset returns the last offset index entry for which inPrefix returns true, as in searchFile.
+func (s *segment) floorOffset(h *handle, x *segmentIndex, inPrefix func(offsetEntry) bool) (offsetEntry, bool, error) {
+	// The latest entries are in memory, so a read near the log end doesn't touch the file.
+	if len(x.offTail) > 0 && inPrefix(x.offTail[0]) {
+		i := sort.Search(len(x.offTail), func(i int) bool { return !inPrefix(x.offTail[i]) })
 		return x.offTail[i-1], true, nil
 	}
 	if x.offsets == 0 {
 		return offsetEntry{}, false, nil
 	}
+
 	f, err := s.indexFile(h, suffixIndex)
 	if err != nil {
 		return offsetEntry{}, false, err
 	}
 	var b [offsetEntrySize]byte
-	i, err := searchFile(f, x.offsets, offsetEntrySize, b[:], func(b []byte) bool { return ok(decodeOffsetEntry(b)) })
+	i, err := searchFile(f, x.offsets, offsetEntrySize, b[:],
+		func(b []byte) bool { return inPrefix(decodeOffsetEntry(b)) })
 	if err != nil || i < 0 {
 		return offsetEntry{}, false, err
 	}
@@ -143,20 +148,21 @@ func (s *segment) floorOffset(h *handle, x *segmentIndex, ok func(offsetEntry) b
 
 // floorTime returns the last time entry whose timestamp is below the given one.
 func (s *segment) floorTime(h *handle, x *segmentIndex, timestamp int64) (timeEntry, bool, error) {
-	ok := func(e timeEntry) bool { return e.timestamp < timestamp }
-	if len(x.timeTail) > 0 && ok(x.timeTail[0]) {
-		i := sort.Search(len(x.timeTail), func(i int) bool { return !ok(x.timeTail[i]) })
+	isBelow := func(e timeEntry) bool { return e.timestamp < timestamp }
+	if len(x.timeTail) > 0 && isBelow(x.timeTail[0]) {
+		i := sort.Search(len(x.timeTail), func(i int) bool { return !isBelow(x.timeTail[i]) })
 		return x.timeTail[i-1], true, nil
 	}
 	if x.times == 0 {
 		return timeEntry{}, false, nil
 	}
+
 	f, err := s.indexFile(h, suffixTimes)
 	if err != nil {
 		return timeEntry{}, false, err
 	}
 	var b [timeEntrySize]byte
-	i, err := searchFile(f, x.times, timeEntrySize, b[:], func(b []byte) bool { return ok(decodeTimeEntry(b)) })
+	i, err := searchFile(f, x.times, timeEntrySize, b[:], func(b []byte) bool { return isBelow(decodeTimeEntry(b)) })
 	if err != nil || i < 0 {
 		return timeEntry{}, false, err
 	}
@@ -241,56 +247,66 @@ func (s *segment) loadIndex(h *handle) (*segmentIndex, error) {
 func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 	size := s.size.Load()
 	x := &segmentIndex{lastTime: noTimestamp, onDisk: true}
-	var lastIndexed int64 // position of the last indexed batch
-	var largest timeEntry
-	for _, suffix := range []string{suffixIndex, suffixTimes} {
-		f, err := s.indexFile(h, suffix)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%w: %w", errIndexCorrupt, err)
-		}
-		if err != nil {
-			return nil, err
-		}
-		n, err := f.Size()
-		if err != nil {
-			return nil, err
-		}
-		entry := int64(offsetEntrySize)
-		if suffix == suffixTimes {
-			entry = timeEntrySize
-		}
-		if n%entry != 0 {
-			return nil, fmt.Errorf("%w: incomplete entry in segment %d", errIndexCorrupt, s.base)
-		}
-		if n == 0 {
-			continue
-		}
-		var b [timeEntrySize]byte
-		if err := vfs.ReadFull(f, b[:entry], n-entry); err != nil {
-			return nil, unreadableAs(errIndexCorrupt, err)
-		}
-		if suffix == suffixIndex {
-			e := decodeOffsetEntry(b[:])
-			if e.rel < 0 || e.pos <= 0 || int64(e.pos) >= size {
-				return nil, fmt.Errorf("%w: invalid last offset index entry in segment %d", errIndexCorrupt, s.base)
-			}
-			x.offsets, lastIndexed = int(n/entry), int64(e.pos)
-			continue
-		}
-		e := decodeTimeEntry(b[:])
-		// A last entry of all zeros is left over from an index file that was preallocated with zeros and never truncated.
-		if n > entry && e.timestamp <= 0 && e.rel == 0 {
-			return nil, fmt.Errorf("%w: invalid last time index entry in segment %d", errIndexCorrupt, s.base)
-		}
-		x.times, x.lastTime, largest = int(n/entry), e.timestamp, e
-	}
-	if err := s.checkLastTime(h, lastIndexed, x.lastTime); err != nil {
+
+	numOffsets, last, err := s.lastIndexEntry(h, suffixIndex, offsetEntrySize)
+	if err != nil {
 		return nil, err
 	}
-	if x.times > 0 {
+	var lastIndexed offsetEntry
+	if numOffsets > 0 {
+		lastIndexed = decodeOffsetEntry(last)
+		if lastIndexed.rel < 0 || lastIndexed.pos <= 0 || int64(lastIndexed.pos) >= size {
+			return nil, fmt.Errorf("%w: invalid last offset index entry in segment %d", errIndexCorrupt, s.base)
+		}
+		x.offsets = numOffsets
+	}
+
+	numTimes, last, err := s.lastIndexEntry(h, suffixTimes, timeEntrySize)
+	if err != nil {
+		return nil, err
+	}
+	var largest timeEntry
+	if numTimes > 0 {
+		largest = decodeTimeEntry(last)
+		// A last entry of all zeros is left over from an index file that was preallocated with zeros and never truncated.
+		if numTimes > 1 && largest.timestamp <= 0 && largest.rel == 0 {
+			return nil, fmt.Errorf("%w: invalid last time index entry in segment %d", errIndexCorrupt, s.base)
+		}
+		x.times = numTimes
+		x.lastTime = largest.timestamp
+	}
+
+	if err := s.checkLastTime(h, int64(lastIndexed.pos), x.lastTime); err != nil {
+		return nil, err
+	}
+	if numTimes > 0 {
 		s.maxTime.CompareAndSwap(nil, &largest)
 	}
 	return x, nil
+}
+
+// lastIndexEntry returns the number of entries in one of the index files and, if there are any, the last one.
+func (s *segment) lastIndexEntry(h *handle, suffix string, entrySize int64) (entries int, last []byte, err error) {
+	f, err := s.indexFile(h, suffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil, fmt.Errorf("%w: %w", errIndexCorrupt, err)
+	}
+	if err != nil {
+		return 0, nil, err
+	}
+	size, err := f.Size()
+	if err != nil || size == 0 {
+		return 0, nil, err
+	}
+	if size%entrySize != 0 {
+		return 0, nil, fmt.Errorf("%w: incomplete entry in segment %d", errIndexCorrupt, s.base)
+	}
+
+	last = make([]byte, entrySize)
+	if err := vfs.ReadFull(f, last, size-entrySize); err != nil {
+		return 0, nil, unreadableAs(errIndexCorrupt, err)
+	}
+	return int(size / entrySize), last, nil
 }
 
 // checkLastTime returns errIndexCorrupt if a batch has a larger timestamp than the last time index entry. This detects
@@ -423,23 +439,25 @@ func (b *indexBuilder) index() *segmentIndex {
 	return x
 }
 
-// indexBatch adds a batch that was just written at pos to the active segment's index. The caller holds the log's mu.
+// indexBatch adds a batch that was just written at pos to the active segment's index, by the rule of indexBuilder.
+// Readers hold no lock, so it publishes changed copies. The caller holds the log's mu.
 func (s *segment) indexBatch(lastOffset, maxTimestamp int64, pos int64, size, interval int) {
 	rel := int32(lastOffset - s.base)
-	if n := s.maxTime.Load(); n == nil || maxTimestamp > n.timestamp {
-		n := s.log.maxTimes.take()
-		*n = timeEntry{timestamp: maxTimestamp, rel: rel}
-		s.maxTime.Store(n)
+	if largest := s.maxTime.Load(); largest == nil || maxTimestamp > largest.timestamp {
+		next := s.log.maxTimes.take()
+		*next = timeEntry{timestamp: maxTimestamp, rel: rel}
+		s.maxTime.Store(next)
 	}
+
 	if s.sinceIndex > interval {
-		x := s.log.indexes.take()
-		*x = *s.index.Load()
-		x.offTail = append(x.offTail, offsetEntry{rel: rel, pos: int32(pos)})
-		if n := s.maxTime.Load(); n.timestamp > x.lastTime {
-			x.timeTail = append(x.timeTail, *n)
-			x.lastTime = n.timestamp
+		next := s.log.indexes.take()
+		*next = *s.index.Load()
+		next.offTail = append(next.offTail, offsetEntry{rel: rel, pos: int32(pos)})
+		if largest := s.maxTime.Load(); largest.timestamp > next.lastTime {
+			next.timeTail = append(next.timeTail, *largest)
+			next.lastTime = largest.timestamp
 		}
-		s.index.Store(x)
+		s.index.Store(next)
 		s.sinceIndex = 0
 	}
 	s.sinceIndex += size
@@ -452,27 +470,31 @@ func (s *segment) flushIndexes(seal bool) error {
 	if x == nil {
 		return nil // nothing was appended since startup, so the files are complete
 	}
-	if n := s.maxTime.Load(); seal && n != nil && n.timestamp > x.lastTime {
-		y := *x
-		y.timeTail = append(y.timeTail, *n)
-		y.lastTime = n.timestamp
-		x = &y
+	if largest := s.maxTime.Load(); seal && largest != nil && largest.timestamp > x.lastTime {
+		sealed := *x
+		sealed.timeTail = append(sealed.timeTail, *largest)
+		sealed.lastTime = largest.timestamp
+		x = &sealed
 	}
-	if len(x.offTail) > 0 || seal && !x.onDisk {
-		if err := appendToFile(s.log.fs, s.path(suffixIndex), int64(x.offsets)*offsetEntrySize,
-			appendOffsetEntries(nil, x.offTail)); err != nil {
+
+	// A closed segment needs both files even if they are empty, because a missing one counts as corrupt.
+	mustCreate := seal && !x.onDisk
+	if len(x.offTail) > 0 || mustCreate {
+		entries := appendOffsetEntries(nil, x.offTail)
+		if err := appendToFile(s.log.fs, s.path(suffixIndex), int64(x.offsets)*offsetEntrySize, entries); err != nil {
 			return err
 		}
 	}
-	if len(x.timeTail) > 0 || seal && !x.onDisk {
-		if err := appendToFile(s.log.fs, s.path(suffixTimes), int64(x.times)*timeEntrySize,
-			appendTimeEntries(nil, x.timeTail)); err != nil {
+	if len(x.timeTail) > 0 || mustCreate {
+		entries := appendTimeEntries(nil, x.timeTail)
+		if err := appendToFile(s.log.fs, s.path(suffixTimes), int64(x.times)*timeEntrySize, entries); err != nil {
 			return err
 		}
 	}
-	y := x.written()
-	y.onDisk = x.onDisk || seal
-	s.index.Store(y)
+
+	flushed := x.written()
+	flushed.onDisk = x.onDisk || seal
+	s.index.Store(flushed)
 	return nil
 }
 

@@ -8,6 +8,10 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
+// A read narrows down step by step: readRequest.from takes a view of the log, fromView picks the segment, fromSegment
+// stays clear of its damage, and fromFile finds the bytes with the offset index (segment_search.go). The result refers
+// to these bytes in the file.
+
 func noRelease() {}
 
 // Read returns whole batches from one segment, starting with the first batch that ends at or after offset, and ending
@@ -17,7 +21,7 @@ func noRelease() {}
 // offset (rules FETCH-01, FETCH-03 to FETCH-06, FETCH-13 and FETCH-33 in kafka-rules.md).
 //
 // A read never skips damage (see Damaged): it ends before the damaged offsets, and a read at those fails with
-// ErrDamaged.
+// ErrDamaged. Backups and repairs need that; Fetch requests use ReadAsConsumer and ReadAsFollower.
 //
 // To continue without skipping records, read at Records.Next. If upTo lies within a batch, that batch isn't returned
 // and Next is upTo; a read at that offset returns the whole batch.
@@ -25,18 +29,20 @@ func noRelease() {}
 // Read takes no lock, except to wait for a concurrent truncation of the data that it reads. It also works on an offline
 // log.
 func (l *Log) Read(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
-	return readRequest{copier, offset, upTo, maxBytes, atLeastOne}.from(l)
+	return readRequest{who: copier, offset: offset, upTo: upTo, maxBytes: maxBytes, atLeastOne: atLeastOne}.from(l)
 }
 
-// ReadAsConsumer is like Read, but skips recorded losses, and reads valid batches even if other replicas differ. If a
-// loss reaches up to upTo, it returns a placeholder. Without that, the reader would never arrive at the end of the log.
+// ReadAsConsumer serves a consumer's fetch. It is like Read, but skips recorded losses (gaps.go), and reads valid
+// batches even if other replicas differ. If a loss reaches up to upTo, it returns a placeholder. Without that, the
+// reader would never arrive at the end of the log.
 func (l *Log) ReadAsConsumer(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
-	return readRequest{consumer, offset, upTo, maxBytes, atLeastOne}.from(l)
+	return readRequest{who: consumer, offset: offset, upTo: upTo, maxBytes: maxBytes, atLeastOne: atLeastOne}.from(l)
 }
 
-// ReadAsFollower is like ReadAsConsumer, but fails at offsets where other replicas have different batches.
+// ReadAsFollower serves a follower's fetch. It is like ReadAsConsumer, but fails at offsets where other replicas have
+// different batches.
 func (l *Log) ReadAsFollower(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
-	return readRequest{follower, offset, upTo, maxBytes, atLeastOne}.from(l)
+	return readRequest{who: follower, offset: offset, upTo: upTo, maxBytes: maxBytes, atLeastOne: atLeastOne}.from(l)
 }
 
 // reader determines which damage stops a read.
@@ -77,16 +83,20 @@ func (l *Log) withView(fn func(v *view) error) error {
 		if err == nil {
 			return nil
 		}
-		if truncationSeq%2 != 0 || truncationSeq != l.truncationSeq.Load() {
-			// A truncation ran during fn, so fn's error is irrelevant. Wait for the truncation, which holds mu until it has
-			// completed or taken the log offline.
+
+		truncationRan := truncationSeq%2 != 0 || truncationSeq != l.truncationSeq.Load()
+		if truncationRan {
+			// The error is then irrelevant. Wait for the truncation, which holds mu until it has completed or taken the log
+			// offline.
 			l.mu.Lock()
 			l.mu.Unlock() //nolint:staticcheck // the lock is taken only to wait for its holder
 			continue
 		}
-		if v != l.view.Load() && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrClosed)) {
+		fileGone := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrClosed)
+		if fileGone && v != l.view.Load() {
 			continue
 		}
+
 		// After a truncation that failed halfway, the view references removed files. The log is then already offline, and the
 		// read error must not be reported as a failure of the data directory.
 		if l.Err() == nil && errors.Is(err, ErrStorage) && DiskFailed(err) {
@@ -101,141 +111,189 @@ func (q readRequest) fromView(l *Log, v *view) (Records, error) {
 		return Records{}, fmt.Errorf("%w: offset %d is outside the range [%d, %d] of %s", ErrOffsetOutOfRange, q.offset,
 			v.start, v.leo, l.name)
 	}
-	empty := Records{Next: q.offset, Release: noRelease}
 	q.upTo = min(q.upTo, v.leo)
 	wantsNothing := q.maxBytes == 0 && !q.atLeastOne
 	if q.offset >= q.upTo || wantsNothing {
-		return empty, nil
+		return q.nothing(), nil
 	}
+
 	// The offset may lie in an offset gap at the end of a segment. In that case, continue with the next segment.
 	for i := v.floor(q.offset); i < len(v.segments) && v.segments[i].base < q.upTo; i++ {
-		r, err := q.fromSegment(v, i)
-		if err != nil {
-			return Records{}, err
-		}
-		if r.Release != nil {
-			return r, nil
+		if r, found, err := q.fromSegment(v, i); found || err != nil {
+			return r, err
 		}
 	}
-	if q.who != copier && l.losses.Cover(OffsetRange{Start: q.upTo - 1, End: q.upTo}) {
+
+	endsInLoss := q.who != copier && l.losses.Cover(OffsetRange{Start: q.upTo - 1, End: q.upTo})
+	if endsInLoss {
 		return l.Placeholder(q.upTo - 1), nil
 	}
-	return empty, nil
+	return q.nothing(), nil
 }
 
-// fromSegment reads from segment i. If the segment has no batch between offset and upTo, the result's Release is nil.
-func (q readRequest) fromSegment(v *view, i int) (Records, error) {
+// nothing returns the result without batches.
+func (q readRequest) nothing() Records { return Records{Next: q.offset, Release: noRelease} }
+
+// fromSegment reads from segment i. found is false if the segment has no batch between offset and upTo. If the first
+// such batch exceeds maxBytes, found is true although the result may be empty.
+func (q readRequest) fromSegment(v *view, i int) (r Records, found bool, err error) {
 	s := v.segments[i]
 	s.markRead()
-	extents := s.badExtents()
+
+	damage := s.badExtents() // nil in an intact segment
 	if q.who == consumer {
-		extents = s.holes()
+		damage = s.holes()
 	}
-	for _, e := range extents {
-		if e.End <= max(q.offset, s.base) {
+	for _, bad := range damage {
+		if bad.End <= max(q.offset, s.base) {
 			continue
 		}
-		if e.Start > q.offset { // the read ends where the damage begins
-			if r, err := q.fromPrefix(s, e.pos, e.Start); err != nil || r.Release != nil {
-				return r, err
+		if bad.Start > q.offset { // the read ends where the damage begins
+			if r, found, err := q.fromPrefix(s, bad.pos, bad.Start); found || err != nil {
+				return r, found, err
 			}
-			if e.Start >= q.upTo {
-				return Records{}, nil
+			if bad.Start >= q.upTo {
+				return Records{}, false, nil
 			}
 		}
-		if q.who == copier || !s.log.losses.Cover(e.OffsetRange) {
-			return Records{}, s.log.damagedError(e.OffsetRange)
+
+		maySkip := q.who != copier && s.log.losses.Cover(bad.OffsetRange)
+		if !maySkip {
+			return Records{}, false, s.log.damagedError(bad.OffsetRange)
 		}
-		if q.offset = e.End; q.offset >= min(q.upTo, v.endOf(i)) {
-			return Records{}, nil
+		q.offset = bad.End
+		if q.offset >= min(q.upTo, v.endOf(i)) {
+			return Records{}, false, nil
 		}
 	}
+
 	return q.fromPrefix(s, v.sizeOf(i), v.endOf(i))
 }
 
-// fromPrefix is like fromSegment, for the part of s that ends at position size and at offset end.
-func (q readRequest) fromPrefix(s *segment, size, end int64) (Records, error) {
+// fromPrefix is like fromSegment, for the part of s that ends at position size and at endOffset.
+func (q readRequest) fromPrefix(s *segment, size, endOffset int64) (r Records, found bool, err error) {
 	if size == 0 {
-		return Records{}, nil
+		return Records{}, false, nil
 	}
 	h, err := s.acquire()
 	if err != nil {
-		return Records{}, s.readError(err)
+		return Records{}, false, s.readError(err)
 	}
-	r, err := q.fromFile(s, h, size, end)
-	if err != nil || len(r.Chunks) == 0 {
+
+	r, found, err = q.fromFile(s, h, size, endOffset)
+	if err != nil {
 		h.unref()
-		if err != nil {
-			return Records{}, s.readError(err)
-		}
-		return r, nil
+		return Records{}, false, s.readError(err)
 	}
-	return s.handOut(h, r)
+	if len(r.Chunks) == 0 {
+		h.unref()
+		return r, found, nil
+	}
+	r, err = s.handOut(h, r)
+	return r, true, err
 }
 
-func (q readRequest) fromFile(s *segment, h *handle, size, end int64) (Records, error) {
-	pos, err := s.position(h, size, q.offset)
+// fromFile is like fromPrefix, with the segment's file open. It leaves it to the caller to set Release for the chunks.
+func (q readRequest) fromFile(s *segment, h *handle, size, endOffset int64) (r Records, found bool, err error) {
+	span, found, err := q.findOffsets(s, h, size, endOffset)
+	if err != nil || !found {
+		return Records{}, false, err
+	}
+
+	if span.bytes() > q.maxBytes {
+		if err := q.limitToMaxBytes(s, h, size, &span); err != nil {
+			return Records{}, false, err
+		}
+		if span.bytes() <= 0 {
+			return q.nothing(), true, nil
+		}
+	}
+	if s.integrity().mustVerifyRead(span.pos) {
+		if err := s.limitToValid(h, size, OffsetRange{Start: q.offset, End: endOffset}, &span); err != nil {
+			return Records{}, false, err
+		}
+	}
+
+	chunks, err := h.log.Chunks(make([]vfs.Chunk, 0, 1), span.pos, span.bytes())
 	if err != nil {
-		return Records{}, err
-	}
-	if pos >= size {
-		return Records{}, nil
-	}
-	if pos == 0 {
-		if err := s.checkFirstOffset(h); err != nil {
-			return Records{}, err
-		}
-	}
-	limit, next := size, end
-	if q.upTo < end {
-		if limit, err = s.position(h, size, q.upTo); err != nil {
-			return Records{}, err
-		}
-		next = q.upTo
-		if limit <= pos {
-			return Records{}, nil
-		}
-	}
-	bounded := limit-pos > q.maxBytes
-	if bounded {
-		if known := s.hints.findBounded(pos, q.maxBytes); known != nil && known.end <= limit && q.allows(known.end-pos) {
-			limit, next = known.end, known.nextOffset
-		} else if limit, next, err = s.lastWithin(h, size, pos, limit, q.maxBytes, q.atLeastOne); err != nil {
-			return Records{}, err
-		}
-		if limit <= pos {
-			return Records{Next: q.offset, Release: noRelease}, nil
-		}
-	}
-	if s.integrity().mustVerifyRead(pos) {
-		if err := s.checkSums(h, size); err != nil {
-			return Records{}, err
-		}
-		valid, after, err := s.validPrefix(h, pos, limit, size, OffsetRange{Start: q.offset, End: end})
-		if err != nil {
-			return Records{}, err
-		}
-		if valid == pos {
-			return Records{}, fmt.Errorf("%w at position %d", ErrInvalidBatch, pos)
-		}
-		if valid < limit {
-			limit, next, bounded = valid, after, false
-		}
-	}
-	chunks, err := h.log.Chunks(make([]vfs.Chunk, 0, 1), pos, limit-pos)
-	if err != nil {
-		return Records{}, err
+		return Records{}, false, err
 	}
 	for i := range chunks {
 		chunks[i].Owner = s
 	}
-	s.hints.add(&hint{offset: q.offset, pos: pos, nextOffset: next, end: limit, maxBytes: q.maxBytes, bounded: bounded})
-	return Records{Chunks: chunks, Bytes: limit - pos, Next: next}, nil
+	s.hints.add(&hint{offset: q.offset, maxBytes: q.maxBytes, readSpan: span})
+	return Records{Chunks: chunks, Bytes: span.bytes(), Next: span.nextOffset}, true, nil
 }
 
-// allows reports whether the request accepts what an earlier read with the same maxBytes has returned.
-func (q readRequest) allows(bytes int64) bool { return q.atLeastOne || bytes <= q.maxBytes }
+// readSpan is the part of a .log file that a read returns: whole batches from position pos up to position end.
+type readSpan struct {
+	pos, end int64
+	// nextOffset is where the next read continues. The first batch that ends at or after it starts at end.
+	nextOffset int64
+	// bounded is true if the span ends because of maxBytes, and false if it ran out of data.
+	bounded bool
+}
 
+func (r readSpan) bytes() int64 { return r.end - r.pos }
+
+// findOffsets returns the span of all batches between offset and upTo. found is false if there are none.
+func (q readRequest) findOffsets(s *segment, h *handle, size, endOffset int64) (span readSpan, found bool, err error) {
+	pos, err := s.position(h, size, q.offset)
+	if err != nil || pos >= size {
+		return readSpan{}, false, err
+	}
+	if pos == 0 {
+		if err := s.checkFirstOffset(h); err != nil {
+			return readSpan{}, false, err
+		}
+	}
+
+	if q.upTo >= endOffset {
+		return readSpan{pos: pos, end: size, nextOffset: endOffset}, true, nil
+	}
+	end, err := s.position(h, size, q.upTo)
+	if err != nil || end <= pos {
+		return readSpan{}, false, err
+	}
+	return readSpan{pos: pos, end: end, nextOffset: q.upTo}, true, nil
+}
+
+// limitToMaxBytes shortens a span to the whole batches that fit into maxBytes (FETCH-03), which may be none.
+func (q readRequest) limitToMaxBytes(s *segment, h *handle, size int64, span *readSpan) (err error) {
+	span.bounded = true
+
+	// An earlier read may have found the end already, but with atLeastOne it may have exceeded maxBytes.
+	earlier := s.hints.findBounded(span.pos, q.maxBytes)
+	if earlier != nil && earlier.end <= span.end && (q.atLeastOne || earlier.bytes() <= q.maxBytes) {
+		span.end, span.nextOffset = earlier.end, earlier.nextOffset
+		return nil
+	}
+
+	span.end, span.nextOffset, err = s.lastWithin(h, size, span.pos, span.end, q.maxBytes, q.atLeastOne)
+	return err
+}
+
+// limitToValid verifies the batches of a span, which must end within the given offsets, and shortens it to the valid
+// prefix. It returns an error if the first batch is invalid.
+func (s *segment) limitToValid(h *handle, size int64, offsets OffsetRange, span *readSpan) error {
+	if err := s.checkSums(h, size); err != nil {
+		return err
+	}
+	validEnd, nextOffset, err := s.validPrefix(h, span.pos, span.end, size, offsets)
+	if err != nil {
+		return err
+	}
+	if validEnd == span.pos {
+		return fmt.Errorf("%w at position %d", ErrInvalidBatch, span.pos)
+	}
+
+	if validEnd < span.end {
+		*span = readSpan{pos: span.pos, end: validEnd, nextOffset: nextOffset}
+	}
+	return nil
+}
+
+// readError classifies the error of a read: damage to this segment, or a failure of the storage.
 func (s *segment) readError(err error) error {
 	l := s.log
 	if errors.Is(err, ErrClosed) {
@@ -252,8 +310,12 @@ func (s *segment) readError(err error) error {
 // damage to one log, and no failure of the disk, as long as the partition's directory is still there.
 func (s *segment) fileVanished(err error) bool {
 	l := s.log
-	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, vfs.ErrShortRead) || l.manifest.Disabled() ||
-		s.deleted.Load() || s.renamingForDeletion.Load() || l.Err() != nil {
+	removedOrShortened := errors.Is(err, fs.ErrNotExist) || errors.Is(err, vfs.ErrShortRead)
+	if !removedOrShortened || l.manifest.Disabled() {
+		return false
+	}
+	deletedByLog := s.deleted.Load() || s.renamingForDeletion.Load()
+	if deletedByLog || l.Err() != nil {
 		return false
 	}
 	_, err = l.fs.Stat(l.Dir())

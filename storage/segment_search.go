@@ -9,6 +9,10 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
+// This file finds positions in a segment's .log file. The offset index is sparse, so a search takes the closest entry
+// in front of its target, and walks the batch headers from there. The batch at that entry must be the one that the
+// entry describes; otherwise the index is corrupt, and withIndex repeats the search.
+
 // position returns the position of the first batch that ends at or after offset, or size if there is no such batch.
 func (s *segment) position(h *handle, size, offset int64) (int64, error) {
 	if offset <= s.base {
@@ -17,92 +21,105 @@ func (s *segment) position(h *handle, size, offset int64) (int64, error) {
 	if pos, ok := s.hints.position(offset); ok && pos <= size {
 		return pos, nil
 	}
-	var found int64
+
+	var pos int64
 	err := s.withIndex(h, func(x *segmentIndex) error {
-		e, ok, err := s.floorOffset(h, x,
+		// Without an entry, the walk starts at position 0.
+		entry, hasEntry, err := s.floorOffset(h, x,
 			func(e offsetEntry) bool { return s.base+int64(e.rel) <= offset && int64(e.pos) < size })
 		if err != nil {
 			return err
 		}
-		w := s.newWalker(h, int64(e.pos), size)
+
+		w := s.newWalker(h, int64(entry.pos), size)
 		defer w.close()
-		after := s.base
-		for first := ok; w.next(); first = false {
-			if first && w.header.LastOffset() != s.base+int64(e.rel) {
-				return errIndexCorrupt
+		expectedOffset := s.base
+		for atEntry := hasEntry; w.next(); atEntry = false {
+			if atEntry {
+				if w.header.LastOffset() != s.base+int64(entry.rel) {
+					return errIndexCorrupt
+				}
+				expectedOffset = w.header.BaseOffset
 			}
-			if first {
-				after = w.header.BaseOffset
-			}
-			if err := w.checkBaseOffset(after); err != nil {
+			if err := w.checkBaseOffset(expectedOffset); err != nil {
 				return err
 			}
 			if w.header.LastOffset() >= offset {
 				break
 			}
-			after = w.header.NextOffset()
+			expectedOffset = w.header.NextOffset()
 		}
-		if w.err != nil && w.pos == int64(e.pos) && ok {
+
+		noBatchAtEntry := hasEntry && w.err != nil && w.pos == int64(entry.pos)
+		if noBatchAtEntry {
 			return errIndexCorrupt
 		}
-		found = w.pos
+		pos = w.pos
 		return w.err
 	})
-	return found, err
+	return pos, err
 }
 
 // lastWithin finds the last batch that ends within maxBytes of pos, and not beyond the file position given by limit. It
-// returns the file position after that batch (end), and the offset at which to continue reading (next). That offset is
-// greater than the batch's last offset, and at most the base offset of the following batch.
-func (s *segment) lastWithin(h *handle, size, pos, limit, maxBytes int64, atLeastOne bool) (end, next int64,
+// returns the file position after that batch, and the offset at which to continue reading. That offset is greater than
+// the batch's last offset, and at most the base offset of the following batch.
+func (s *segment) lastWithin(h *handle, size, pos, limit, maxBytes int64, atLeastOne bool) (end, nextOffset int64,
 	err error) {
-	bound := min(pos+maxBytes, limit)
+	maxEnd := min(pos+maxBytes, limit)
 	err = s.withIndex(h, func(x *segmentIndex) error {
-		e, ok, err := s.floorOffset(h, x, func(e offsetEntry) bool { return int64(e.pos) <= bound && int64(e.pos) < size })
+		entry, hasEntry, err := s.floorOffset(h, x,
+			func(e offsetEntry) bool { return int64(e.pos) <= maxEnd && int64(e.pos) < size })
 		if err != nil {
 			return err
 		}
-		ok = ok && int64(e.pos) > pos
+		// All batches in front of the entry fit, so the walk can skip them.
 		from := pos
-		if ok {
-			from = int64(e.pos)
+		fromEntry := hasEntry && int64(entry.pos) > pos
+		if fromEntry {
+			from = int64(entry.pos)
 		}
+
 		w := s.newWalker(h, from, limit)
 		defer w.close()
-		end, next = from, math.MinInt64
+		end, nextOffset = from, math.MinInt64
 		for first := true; w.next(); first = false {
-			if first && ok && w.header.LastOffset() != s.base+int64(e.rel) {
-				return errIndexCorrupt
-			}
-			if w.pos+w.size > bound && !(atLeastOne && w.pos == pos) {
-				if next == math.MinInt64 {
-					next = w.header.BaseOffset
+			if first {
+				if fromEntry && w.header.LastOffset() != s.base+int64(entry.rel) {
+					return errIndexCorrupt
 				}
+				nextOffset = w.header.BaseOffset
+			}
+			fits := w.pos+w.size <= maxEnd
+			required := atLeastOne && w.pos == pos // FETCH-01
+			if !fits && !required {
 				return nil
 			}
-			end, next = w.pos+w.size, w.header.NextOffset()
+			end, nextOffset = w.pos+w.size, w.header.NextOffset()
 		}
-		if w.err != nil && w.pos == from && ok {
+
+		noBatchAtEntry := fromEntry && w.err != nil && w.pos == from
+		if noBatchAtEntry {
 			return errIndexCorrupt
 		}
 		return w.err
 	})
-	return end, next, err
+	return end, nextOffset, err
 }
 
 // withIndex calls fn with the segment's index. If the index doesn't match the .log file, it calls fn again with a
 // rebuilt index. If that fails too, it calls fn with an empty index, so that fn scans the segment from its start.
 func (s *segment) withIndex(h *handle, fn func(x *segmentIndex) error) error {
-	x, err := s.loadIndex(h)
+	index, err := s.loadIndex(h)
 	if err != nil {
 		return err
 	}
-	err = fn(x)
+	err = fn(index)
 	if err == nil || !mayBeIndexError(err) {
 		return err
 	}
-	if y, rerr := s.reindex(h, x, err); rerr == nil {
-		if err = fn(y); err == nil || !mayBeIndexError(err) {
+
+	if rebuilt, rebuildErr := s.reindex(h, index, err); rebuildErr == nil {
+		if err := fn(rebuilt); err == nil || !mayBeIndexError(err) {
 			return err
 		}
 	}
@@ -119,18 +136,19 @@ func mayBeIndexError(err error) bool {
 func (s *segment) reindex(h *handle, x *segmentIndex, cause error) (*segmentIndex, error) {
 	s.openMu.Lock()
 	defer s.openMu.Unlock()
-	if now := s.index.Load(); now != x {
-		return now, nil
+	if current := s.index.Load(); current != x {
+		return current, nil // another reader has rebuilt it, or an append has extended it
 	}
 	if s == s.log.view.Load().active() {
 		return nil, errIndexCorrupt
 	}
-	y, err := s.rebuildIndexes(h, cause)
+
+	rebuilt, err := s.rebuildIndexes(h, cause)
 	if err != nil {
 		return nil, err
 	}
-	s.index.Store(y)
-	return y, nil
+	s.index.Store(rebuilt)
+	return rebuilt, nil
 }
 
 // hints caches the start and end positions of the last few reads. A read that continues or repeats one of them needs no
@@ -140,14 +158,10 @@ type hints struct {
 	next atomic.Uint32
 }
 
-// hint records the result of one read. The read started at offset, whose batch is at file position pos, and was limited
-// to maxBytes. It stopped at file position end, where the first batch at or after nextOffset starts. bounded is true if
-// the read stopped because of maxBytes, and false if it ran out of data.
+// hint records the result of one read, which started at offset and was limited to maxBytes.
 type hint struct {
-	offset, pos     int64
-	nextOffset, end int64
-	maxBytes        int64
-	bounded         bool
+	offset, maxBytes int64
+	readSpan
 }
 
 func (hs *hints) add(h *hint) { hs.ring[hs.next.Add(1)%uint32(len(hs.ring))].Store(h) }
@@ -173,6 +187,7 @@ func (hs *hints) position(offset int64) (int64, bool) {
 	return 0, false
 }
 
+// findBounded returns an earlier read from pos that was cut short by the same maxBytes, or nil.
 func (hs *hints) findBounded(pos, maxBytes int64) *hint {
 	for i := range hs.ring {
 		if h := hs.ring[i].Load(); h != nil && h.bounded && h.pos == pos && h.maxBytes == maxBytes {

@@ -71,12 +71,14 @@ func (w *walker) close() {
 // complete batch at pos.
 func (w *walker) next() bool {
 	w.pos += w.size
-	w.size, w.skipped = 0, false
+	w.size = 0
+	w.skipped = false
 	for ; len(w.bad) > 0 && w.bad[0].pos <= w.pos; w.bad = w.bad[1:] {
 		if end := min(w.bad[0].end, w.end); end > w.pos {
 			w.pos, w.skipped = end, true
 		}
 	}
+
 	left := w.end - w.pos
 	if left <= 0 || w.err != nil {
 		return false
@@ -88,6 +90,7 @@ func (w *walker) next() bool {
 		}
 		return false
 	}
+
 	b, err := w.bytes(batch.HeaderSize)
 	if err != nil {
 		w.err = err
@@ -147,30 +150,40 @@ func (w *walker) bytes(n int) ([]byte, error) {
 	if w.buf == nil {
 		w.buf = walkBuffers.Get().(*[walkBuffer]byte)
 	}
-	if w.pos < w.bufPos || w.pos+int64(n) > w.bufPos+int64(w.bufLen) {
-		want := int64(walkBuffer)
-		if w.header.Size() >= walkBuffer/2 {
-			want = batch.HeaderSize
-		}
-		if len(w.bad) > 0 {
-			want = min(want, w.bad[0].pos-w.pos)
-		}
-		want = max(int64(n), min(want, w.end-w.pos))
-		w.bufLen = 0
-		m, err := w.file.ReadAt(w.buf[:want], w.pos)
-		if m < n && vfs.Unreadable(err) { // the bad sector may lie behind the wanted bytes
-			m, err = w.file.ReadAt(w.buf[:n], w.pos)
-		}
-		if m < n {
-			if err == nil || errors.Is(err, io.EOF) {
-				err = ErrTornBatch
-			}
+	buffered := w.pos >= w.bufPos && w.pos+int64(n) <= w.bufPos+int64(w.bufLen)
+	if !buffered {
+		if err := w.fill(n); err != nil {
 			return nil, err
 		}
-		w.bufPos, w.bufLen = w.pos, m
 	}
-	i := int(w.pos - w.bufPos)
-	return w.buf[i : i+n], nil
+	start := int(w.pos - w.bufPos)
+	return w.buf[start : start+n], nil
+}
+
+// fill reads at least n bytes at pos into the buffer.
+func (w *walker) fill(n int) error {
+	want := int64(walkBuffer)
+	if w.header.Size() >= walkBuffer/2 { // after a large batch, reading ahead is unlikely to reach another header
+		want = batch.HeaderSize
+	}
+	if len(w.bad) > 0 {
+		want = min(want, w.bad[0].pos-w.pos)
+	}
+	want = max(int64(n), min(want, w.end-w.pos))
+
+	w.bufLen = 0
+	got, err := w.file.ReadAt(w.buf[:want], w.pos)
+	if got < n && vfs.Unreadable(err) { // the bad sector may lie behind the wanted bytes
+		got, err = w.file.ReadAt(w.buf[:n], w.pos)
+	}
+	if got < n {
+		if err == nil || errors.Is(err, io.EOF) {
+			return ErrTornBatch
+		}
+		return err
+	}
+	w.bufPos, w.bufLen = w.pos, got
+	return nil
 }
 
 // batch reads the whole current batch. The allocation is safe, because next has checked that the batch fits in the
