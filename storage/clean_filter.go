@@ -56,12 +56,16 @@ func (f *recordFilter) apply(b []byte, h *batch.Header, last bool) ([]byte, erro
 		return nil, fmt.Errorf("%w: wrong checksum", ErrCorruptMessage)
 	}
 	f.recordsRead += int64(h.NumRecords)
-	last = last || h.HasProducerID() && f.isLast(h)
+	if !last && h.HasProducerID() {
+		last = f.isLast(h)
+	}
+
 	discardable, drop := false, false
 	if h.IsControl() {
 		discardable = f.txns.onControlBatch(h, b)
-		horizon, ok := h.DeleteHorizonMillis()
-		drop = discardable && (h.NumRecords == 0 || ok && f.hasPassed(horizon))
+		horizon, hasHorizon := h.DeleteHorizonMillis()
+		expired := hasHorizon && f.hasPassed(horizon)
+		drop = discardable && (expired || h.NumRecords == 0)
 		if drop && h.NumRecords > 0 {
 			f.lastMarkerDropped, f.deletionsRemovedBelow = h.LastOffset(), h.NextOffset()
 		}
@@ -121,11 +125,8 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, setHorizon bool)
 		}
 		records = f.records
 	}
-	hasHorizon := false
-	horizon := int64(0)
-	if at, ok := h.DeleteHorizonMillis(); ok {
-		hasHorizon, horizon = true, at
-	}
+
+	horizon, hasHorizon := h.DeleteHorizonMillis()
 	whole := h.NumRecords == h.LastOffsetDelta+1
 	f.kept = f.kept[:0]
 	inPlace, tombstones := true, false
@@ -175,7 +176,10 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, setHorizon bool)
 		maxTimestamp = max(maxTimestamp, h.BaseTimestamp+r.TimestampDelta)
 		f.kept = append(f.kept, *r)
 	}
-	setHorizon = setHorizon || tombstones && !hasHorizon
+
+	if tombstones && !hasHorizon {
+		setHorizon = true
+	}
 	f.recordsKept += int64(len(f.kept))
 	switch {
 	case len(f.kept) == 0:

@@ -104,9 +104,18 @@ func (c *FileCache) evict(limit, steps int, unsynced bool) (closed bool) {
 		c.hand = (c.hand + 1) % len(c.open)
 		old := c.open[c.hand]
 		h := old.handle.Load()
-		if h == nil || !unsynced && old.durability.dirty.Load() || h.refs.Load() > 1 || h.used.Swap(false) {
+		if h == nil {
 			continue
 		}
+		keepForSync := !unsynced && old.durability.dirty.Load()
+		inUse := h.refs.Load() > 1
+		if keepForSync || inUse {
+			continue
+		}
+		if h.used.Swap(false) { // a recently used file gets a second chance
+			continue
+		}
+
 		if old.handle.CompareAndSwap(h, nil) {
 			h.unref()
 			c.removeLocked(old)

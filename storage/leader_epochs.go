@@ -229,7 +229,8 @@ func (c *leaderEpochs) truncateEnd(end int64) {
 // startup ignores such epochs (see also idle).
 func (c *leaderEpochs) truncateIdle(end int64) {
 	n := len(c.load())
-	idle := c.idle || !c.unsaved && !c.unsynced
+	durable := !c.unsaved && !c.unsynced
+	idle := c.idle || durable
 	c.truncateEnd(end)
 	if len(c.load()) < n {
 		c.idle = idle
@@ -241,7 +242,8 @@ func (c *leaderEpochs) truncateIdle(end int64) {
 func (c *leaderEpochs) truncateStart(start int64) {
 	entries := c.load()
 	i := sort.Search(len(entries), func(i int) bool { return entries[i].start > start })
-	if i == 0 || entries[i-1].start == start && i == 1 {
+	alreadyTruncated := i == 1 && entries[0].start == start
+	if i == 0 || alreadyTruncated {
 		return
 	}
 	kept := slices.Clone(entries[i-1:])

@@ -109,7 +109,8 @@ func (s *producerState) decode(b []byte, end, now int64) error {
 		}
 		p.lastTimestamp, p.seenMillis = sent.timestamp, now
 		p.coordinatorEpoch, p.txnFirstOffset = e.CoordinatorEpoch, e.TxnFirstOffset
-		if sent.lastOffset >= 0 && sent.lastSequence != batch.NoSequence || sent.lastOffset >= 0 && sent.delta >= 0 {
+		hasBatch := sent.lastOffset >= 0 && (sent.lastSequence != batch.NoSequence || sent.delta >= 0)
+		if hasBatch {
 			p.add(sent)
 		}
 	}
@@ -142,7 +143,8 @@ func (s *producerState) decode(b []byte, end, now int64) error {
 // recent ones (see keptSnapshots), and those at a segment's base offset (isBase), because truncation and recovery need
 // them.
 func (s *producerState) save(fsys vfs.FS, dir string, isBase func(offset int64) bool) error {
-	if s.end == 0 && len(s.producers) == 0 || slices.Contains(s.snapshots, s.end) {
+	neverWritten := s.end == 0 && len(s.producers) == 0
+	if neverWritten || slices.Contains(s.snapshots, s.end) {
 		return nil
 	}
 	if err := vfs.WriteFile(fsys, dir+"/"+offsetFile(s.end, suffixSnapshot), s.encode(), false); err != nil {

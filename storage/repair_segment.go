@@ -229,8 +229,13 @@ func (r *segmentRepair) merge(fetched []verifiedBatch, covers OffsetRange) error
 	if err := r.keepLocalBelow(covers.Start); err != nil {
 		return err
 	}
-	for len(fetched) > 0 || r.hasLocal && r.local.header.BaseOffset < covers.End {
+	for {
 		own := &r.local.header
+		ownIsCovered := r.hasLocal && own.BaseOffset < covers.End
+		if len(fetched) == 0 && !ownIsCovered {
+			return r.local.err
+		}
+
 		var err error
 		switch {
 		case len(fetched) > 0 && (!r.hasLocal || fetched[0].BaseOffset < own.BaseOffset):
@@ -240,7 +245,8 @@ func (r *segmentRepair) merge(fetched []verifiedBatch, covers OffsetRange) error
 		case len(fetched) > 0 && fetched[0].BaseOffset == own.BaseOffset:
 			other := fetched[0]
 			fetched = fetched[1:]
-			if other.NumRecords > own.NumRecords || own.BaseOffset < r.adoptBelow && other.NumRecords < own.NumRecords {
+			adoptsCompaction := own.BaseOffset < r.adoptBelow && other.NumRecords < own.NumRecords
+			if other.NumRecords > own.NumRecords || adoptsCompaction {
 				r.dropLocal()
 				err = r.add(other)
 			} else {
@@ -255,7 +261,6 @@ func (r *segmentRepair) merge(fetched []verifiedBatch, covers OffsetRange) error
 			return err
 		}
 	}
-	return r.local.err
 }
 
 // restoreEpochs adds the leader epochs of fetched batches, if this log had to rebuild its epochs without them.

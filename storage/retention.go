@@ -88,7 +88,9 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 	n := 0
 	next := func(due func(i int) (bool, error)) error {
 		for ; n < len(v.segments); n++ {
-			if highWatermark < v.endOf(n) || n == len(v.segments)-1 && v.size == 0 {
+			committed := v.endOf(n) <= highWatermark
+			emptyActive := n == len(v.segments)-1 && v.size == 0
+			if !committed || emptyActive {
 				return nil
 			}
 			ok, err := due(n)

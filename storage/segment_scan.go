@@ -146,7 +146,10 @@ func (sc *segmentScan) run() error {
 		last = scannedBatch{Header: h, pos: pos, after: next}
 		pos, next = pos+int64(h.Size()), h.NextOffset()
 	}
-	if sc.file.size < sc.size || sc.shortened && next < sc.offsets.End {
+
+	lacksBytes := sc.file.size < sc.size
+	lacksLastOffsets := sc.shortened && next < sc.offsets.End
+	if lacksBytes || lacksLastOffsets {
 		sc.begin(sc.file.size, next)
 	}
 	sc.finish(sc.size, OffsetRange{Start: next, End: sc.offsets.End})
@@ -155,7 +158,9 @@ func (sc *segmentScan) run() error {
 
 // begin starts a damaged place, or continues the previous one if no valid batch lies between them.
 func (sc *segmentScan) begin(pos, offset int64) {
-	if n := len(sc.found); !sc.open && (n == 0 || sc.found[n-1].end < pos && n < maxBadExtents) {
+	n := len(sc.found)
+	extendsLast := n > 0 && (sc.found[n-1].end >= pos || n >= maxBadExtents)
+	if !sc.open && !extendsLast {
 		sc.found = append(sc.found, badExtent{OffsetRange: OffsetRange{Start: offset}, pos: pos})
 	}
 	sc.found[len(sc.found)-1].differs = false
@@ -196,7 +201,10 @@ func (sc *segmentScan) headerAt(pos int64) (batch.Header, bool) {
 // confirmsOffsets reports whether what follows a batch starts where the batch ends.
 func (sc *segmentScan) confirmsOffsets(h *batch.Header, pos int64) bool {
 	following, ok := sc.headerAt(pos + int64(h.Size()))
-	return h.NextOffset() == sc.offsets.End || ok && following.BaseOffset == h.NextOffset()
+	if ok && following.BaseOffset == h.NextOffset() {
+		return true
+	}
+	return h.NextOffset() == sc.offsets.End
 }
 
 // wrongEpoch reports whether a batch's leader epoch, which the checksum doesn't cover, is corrupt. Disagreeing with the
@@ -207,16 +215,23 @@ func (sc *segmentScan) wrongEpoch(h *batch.Header, pos int64, last *scannedBatch
 		return false
 	}
 	expected := sc.epochs.epochAt(h.BaseOffset)
+	if expected < 0 || h.LeaderEpoch == expected {
+		return false
+	}
+
+	// If a neighbour disagrees with the checkpoint too, the checkpoint proves nothing.
 	hasLast := last.Length > 0
-	if expected < 0 || h.LeaderEpoch == expected || hasLast && last.LeaderEpoch != sc.epochs.epochAt(last.BaseOffset) {
+	if hasLast && last.LeaderEpoch != sc.epochs.epochAt(last.BaseOffset) {
 		return false
 	}
 	following, hasNext := sc.headerAt(pos + int64(h.Size()))
 	if hasNext && following.LeaderEpoch != sc.epochs.epochAt(following.BaseOffset) {
 		return false
 	}
-	return h.LeaderEpoch < -1 || h.LeaderEpoch > sc.epochs.latest() ||
-		hasLast && hasNext && last.LeaderEpoch == following.LeaderEpoch
+
+	impossible := h.LeaderEpoch < -1 || h.LeaderEpoch > sc.epochs.latest()
+	neighboursAgree := hasLast && hasNext && last.LeaderEpoch == following.LeaderEpoch
+	return impossible || neighboursAgree
 }
 
 // resync returns the position of the next batch after the invalid one at pos, or the file's size. It follows the

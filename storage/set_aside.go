@@ -68,9 +68,14 @@ func (r *recovery) setTailAside(s *segment, h *handle, pos, next int64) error {
 	}
 	size := s.size.Load()
 	extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: next, End: math.MaxInt64}, from: pos})
-	if err != nil || len(extents) > 0 && extents[0].pos == pos && extents[0].end == size {
+	if err != nil {
 		return err
 	}
+	allInvalid := len(extents) > 0 && extents[0].pos == pos && extents[0].end == size
+	if allInvalid {
+		return nil
+	}
+
 	name := cutFileName(next, l.nowMillis)
 	if err = copyPart(l.fs, h.log, l.dir+"/"+name, pos, size); err == nil || vfs.Unreadable(err) {
 		return l.deletions.addCutFile(l.fs, l.dir+"/"+name, l.nowMillis)

@@ -53,11 +53,16 @@ func (l *Log) confirmDuplicate(v *view, h *batch.Header, lastOffset int64) error
 	if lastOffset < v.start || l.manifest.Disabled() {
 		return nil
 	}
-	i, contradicted := v.floor(lastOffset), lastOffset >= v.leo
+
+	i := v.floor(lastOffset)
+	contradicted := lastOffset >= v.leo
 	err := v.walkSegment(i, lastOffset, func(w *walker) error {
 		stored := &w.header
-		contradicted = contradicted || stored.BaseOffset <= lastOffset &&
-			(stored.ProducerID != h.ProducerID || stored.BaseSequence != h.BaseSequence)
+		hasOffset := stored.BaseOffset <= lastOffset
+		sameBatch := stored.ProducerID == h.ProducerID && stored.BaseSequence == h.BaseSequence
+		if hasOffset && !sameBatch {
+			contradicted = true
+		}
 		return errFound
 	})
 	// A batch that is compacted away or corrupt contradicts nothing, but a failed read leaves the question open.
@@ -67,6 +72,7 @@ func (l *Log) confirmDuplicate(v *view, h *batch.Header, lastOffset int64) error
 	if !contradicted {
 		return nil
 	}
+
 	if !v.segments[i].integrity().staleState {
 		l.logger.Error("the producer state contradicts the log; rebuilding it", "partition", l.name, "offset", lastOffset)
 		v.segments[i].markStaleState()

@@ -223,8 +223,10 @@ func (s *segment) fileWasReplaced() bool {
 		return false // the scan reports it
 	}
 	other := make([]byte, len(own))
-	err = vfs.ReadFull(named, other, from)
-	return errors.Is(err, vfs.ErrShortRead) || err == nil && !bytes.Equal(own, other)
+	if err := vfs.ReadFull(named, other, from); err != nil {
+		return errors.Is(err, vfs.ErrShortRead)
+	}
+	return !bytes.Equal(own, other)
 }
 
 // recreateFile replaces a .log file that was removed or replaced while the log was open. If the file is still open, its

@@ -180,7 +180,8 @@ type sink struct {
 }
 
 func (s *sink) Write(p []byte) (int, error) {
-	if s.overflowed || s.max >= 0 && len(s.b)+len(p) > s.max {
+	exceedsMax := s.max >= 0 && len(s.b)+len(p) > s.max
+	if s.overflowed || exceedsMax {
 		s.overflowed = true
 		return len(p), nil
 	}

@@ -97,8 +97,9 @@ func eachLegacy(set []byte, fn func(m legacyMessage) error) error {
 func FromLegacy(set []byte) ([]byte, error) {
 	builder, compressed := NewBuilder(), false
 	err := eachLegacy(set, func(m legacyMessage) error {
+		wrapperAfterOthers := m.codec() != None && builder.Len() > 0
 		switch {
-		case compressed || m.codec() != None && builder.Len() > 0:
+		case compressed || wrapperAfterOthers:
 			return fmt.Errorf("%w: a compressed message set must contain exactly one wrapper message", ErrInvalidRecord)
 		case m.magic != int8(set[offMagic]):
 			return fmt.Errorf("%w: the messages in a set have different magic values", ErrInvalidRecord)

@@ -18,7 +18,10 @@ func CommonPrefix(b Batch, ofKeys bool, header string) (prefix []byte, ok bool) 
 	var s span
 	pos, size, tries := 0, 0, maxLayoutMisses
 	for left := b.NumRecords; left > 0; left-- {
-		if scan(records, pos, &s) != nil || s.numHeaders > 0 && s.headersOf(records).has(header) {
+		if scan(records, pos, &s) != nil {
+			return nil, false
+		}
+		if s.numHeaders > 0 && s.headersOf(records).has(header) {
 			return nil, false
 		}
 		start, end := s.valueStart, s.valueEnd

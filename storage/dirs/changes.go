@@ -55,9 +55,13 @@ const (
 // if one of the directories has a metadata log that Apache Kafka wrote.
 func Check(l Layout, role Role) error {
 	own, err := readMetadataLog(l.FS, l.Metadata)
-	if err != nil || own.entries && l.Single() {
-		return nil // a read error is reported later, when the metadata log is opened
+	if err != nil {
+		return nil //nolint:nilerr // it is reported later, when the metadata log is opened
 	}
+	if own.entries && l.Single() {
+		return nil
+	}
+
 	all := l.scan()
 	if slices.ContainsFunc(all, func(c contents) bool { return c.log.writtenByKafka }) {
 		return nil
@@ -232,7 +236,8 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 	current := make(map[storage.TopicPartition]bool, len(logs))
 	for _, l := range logs {
 		id, hosted := want.Partitions[l.TP]
-		if !hosted || l.TopicID != id && l.TopicID != (storage.TopicID{}) {
+		ofOtherTopic := l.TopicID != id && l.TopicID != (storage.TopicID{})
+		if !hosted || ofOtherTopic {
 			continue
 		}
 		d, returned := unexpected[l.Dir]

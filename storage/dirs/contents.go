@@ -71,7 +71,8 @@ func readPartitionDir(fsys vfs.FS, dir, dirPath string, limit *int64, files []St
 	}
 	for _, e := range entries {
 		name, known := ParseFileName(e.Name())
-		if !known || name.Leftover != "" || name.Kind == storage.FileSnapshot && e.Name() != latest {
+		olderSnapshot := name.Kind == storage.FileSnapshot && e.Name() != latest
+		if !known || name.Leftover != "" || olderSnapshot {
 			continue
 		}
 		b, err := vfs.ReadFile(fsys, dir+"/"+dirPath+"/"+e.Name(), *limit)

@@ -40,26 +40,33 @@ func (m *Manager) resolveDuplicate(ml *managedLog, log openedLog, other *dataDir
 		log.Discard()
 		return openedLog{}, other, err
 	}
-	winner, loser, from := log, second, other
-	if c := compareProgress(second, log); c > 0 || c == 0 && second.marked {
+
+	winner, loser, loserDir := log, second, other
+	progress := compareProgress(second, log)
+	winsTie := progress == 0 && second.marked
+	if progress > 0 || winsTie {
+		winner, loser = second, log
 		m.mu.Lock()
-		winner, loser, from, ml.dir = second, log, ml.dir, other
+		loserDir = ml.dir
+		ml.dir = other
 		m.mu.Unlock()
 	}
 	loser.Discard()
-	if winner.marked && !loser.marked || loser.LogEndOffset() == 0 {
-		m.discardDir(from, loser.Dir(), tp)
+
+	leftByMove := winner.marked && !loser.marked
+	if leftByMove || loser.LogEndOffset() == 0 {
+		m.discardDir(loserDir, loser.Dir(), tp)
 		m.mu.Lock()
-		delete(from.stored, tp)
-		from.logs--
+		delete(loserDir.stored, tp)
+		loserDir.logs--
 		m.mu.Unlock()
 	} else {
 		m.cfg.Logger.Error("partition is in two data directories; using the newer copy and marking the other as stray",
 			"partition", tp.String(),
 			"kept", winner.Dir(), "stray", loser.Dir())
-		if err := m.renameDuplicateToStray(tp, from); err != nil {
+		if err := m.renameDuplicateToStray(tp, loserDir); err != nil {
 			winner.Discard()
-			return openedLog{}, from, err
+			return openedLog{}, loserDir, err
 		}
 	}
 	return winner, ml.dir, nil

@@ -62,7 +62,11 @@ func ReadInventory(fsys vfs.FS, dir string) (Inventory, error) {
 	}{{RecoveryPointCheckpoint, &inv.RecoveryPoints, false}, {HighWatermarkCheckpoint, &inv.HighWatermarks, false},
 		{LogStartCheckpoint, &inv.LogStarts, true}} {
 		*c.to, err = readOffsetsOrNone(fsys, dir+"/"+c.file)
-		if err != nil && (c.needed || !errors.Is(err, storage.ErrBadCheckpoint) && !errors.Is(err, vfs.ErrTooLarge)) {
+		corrupt := errors.Is(err, storage.ErrBadCheckpoint) || errors.Is(err, vfs.ErrTooLarge)
+		if corrupt && !c.needed {
+			continue
+		}
+		if err != nil {
 			return inv, err
 		}
 	}

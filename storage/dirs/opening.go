@@ -193,8 +193,11 @@ func (m *Manager) openLog(ml *managedLog, d *dataDir, id storage.TopicID, cfg st
 		o.OnlyCopy, o.RecoveryPoint = true, ml.lostEnd
 	}
 	m.mu.Unlock()
-	o.LazyDir = !exists && ml.lostEnd == 0 &&
-		(m.cfg.LazyDirs && len(m.dirs) == 1 || d.shared.Vacating(d.path+"/"+tp.String()))
+
+	if !exists && ml.lostEnd == 0 {
+		alwaysLazy := m.cfg.LazyDirs && len(m.dirs) == 1
+		o.LazyDir = alwaysLazy || d.shared.Vacating(d.path+"/"+tp.String())
+	}
 	o.Checkpointer, o.Canceled, o.OnMoveMark = ml, ml.canceled, func() { l.marked = true }
 	if id != (storage.TopicID{}) {
 		o.StartJournal = ml

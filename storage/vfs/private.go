@@ -14,7 +14,8 @@ import (
 // even if MakePrivate also returns an error. MakePrivate does nothing on an in-memory file system, or on Windows, where
 // permissions are inherited from the parent directory.
 func MakePrivate(fsys FS, dir string) (FS, error) {
-	if fsys != OS() && fsys != (privateFS{}) || runtime.GOOS == "windows" {
+	isOS := fsys == OS() || fsys == (privateFS{})
+	if !isOS || runtime.GOOS == "windows" {
 		return fsys, nil
 	}
 	files, err := os.ReadDir(dir)

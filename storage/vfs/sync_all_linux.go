@@ -37,5 +37,5 @@ func reportsFailedWrites() bool {
 		return false
 	}
 	n, _ := fmt.Sscanf(unix.ByteSliceToString(system.Release[:]), "%d.%d", &major, &minor)
-	return n == 2 && (major > 5 || major == 5 && minor >= 8)
+	return n == 2 && (major > 5 || (major == 5 && minor >= 8))
 }

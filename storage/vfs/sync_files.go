@@ -3,8 +3,10 @@ package vfs
 // SharesFlush reports whether SyncFiles is much faster than syncing each file. That is so on macOS, where a sync
 // consists of a cheap write to the drive and a flush of the drive's whole cache, which takes 5 to 18 ms.
 func SharesFlush(fsys FS) bool {
-	m, inMemory := fsys.(*Mem)
-	return inMemory && m.opts.SharedFlush || OnDisk(fsys) && sharesFlush
+	if m, inMemory := fsys.(*Mem); inMemory && m.opts.SharedFlush {
+		return true
+	}
+	return OnDisk(fsys) && sharesFlush
 }
 
 // SyncFiles makes files and directories durable, with one flush for each drive. It requires SharesFlush. List
