@@ -3,6 +3,7 @@ package replica_test
 import (
 	"errors"
 	"fmt"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
@@ -231,4 +232,27 @@ func TestPendingIOMeasuresTheTimeWithoutProgress(t *testing.T) {
 	expect.Equal(t, "WaitMillis after one has completed", io.WaitMillis(350), 50)
 	io.End(at(400))
 	expect.Equal(t, "WaitMillis with none pending", io.WaitMillis(999), 0)
+}
+
+func TestARetryIsCommittedIfTheSyncOfItsOriginalFailedForLackOfSpace(t *testing.T) {
+	n := newNode(t)
+	n.cfg.FlushMessages = 1
+	n.create(1, 1)
+	produce := func(sequence int32) (storage.AppendInfo, error) {
+		records := batch.NewBuilder().SetProducer(7, 0, sequence).Append(n.now, nil, []byte("v")).Build()
+		return n.p.Append(request(-1, records))
+	}
+	testkit.Must(produce(0))
+
+	n.fs.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpSync }, syscall.ENOSPC))
+	_, err := produce(1)
+	expect.RequireErrorIs(t, "the append whose sync fails", err, storage.ErrNoSpace)
+	expect.Equal(t, "high watermark after the failed sync", n.p.HighWatermark(), 1)
+
+	n.fs.SetFault(nil)
+	n.now += 5000 // the log rejects writes for a while
+	retry, err := produce(1)
+	expect.RequireNoError(t, "the retry", err)
+	expect.Equal(t, "the retry is a duplicate", retry.Duplicate, true)
+	expect.Equal(t, "high watermark after the retry", n.p.HighWatermark(), 2)
 }

@@ -70,12 +70,23 @@ func (p *Partition) appendAsLeader(l *storage.Log, rs []AppendRequest, done []st
 			p.flusher.appended()
 		}
 	case lastAccepted >= 0:
-		// Only duplicates were accepted. The log hasn't grown, but their records are acknowledged like new ones.
-		p.mu.Lock()
-		p.flusher.recordAcknowledged(r, lastAccepted)
-		p.mu.Unlock()
+		p.acceptedDuplicates(l, r, lastAccepted, w)
 	}
 	return leaderEpoch
+}
+
+// acceptedDuplicates handles an append that has only duplicates. The log hasn't grown, but their records are
+// acknowledged like new ones.
+func (p *Partition) acceptedDuplicates(l *storage.Log, r *AppendRequest, lastOffset int64, w *wakeups) {
+	p.mu.Lock()
+	p.flusher.recordAcknowledged(r, lastOffset)
+	knownToLeader := lastOffset < p.leader.end
+	p.mu.Unlock()
+
+	// An original stays in the log if its append has failed only in the sync for flush.messages.
+	if !knownToLeader {
+		p.appended(l, r, storage.AppendInfo{LastOffset: lastOffset, Bytes: unknownBytes}, w)
+	}
 }
 
 // checkAppend returns the partition's state if the batches may be passed to the log, which validates their contents.
