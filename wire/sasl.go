@@ -137,17 +137,6 @@ func (l *saslSession) step(frame []byte, now time.Time) error {
 	return fmt.Errorf("%w (%s)", errUnauthenticated, apiName(key))
 }
 
-// frameAPIKey returns the key of a request's API, or -1.
-func frameAPIKey(frame []byte) int16 {
-	if len(frame) < 2 {
-		return -1
-	}
-	return int16(binary.BigEndian.Uint16(frame))
-}
-
-// frameAPIVersion returns the version of a request, or -1.
-func frameAPIVersion(frame []byte) int16 { return frameAPIKey(frame[min(2, len(frame)):]) }
-
 // handshake starts authentication with the mechanism that the client has selected.
 func (l *saslSession) handshake(r *Request) {
 	req := r.Body.(*kmsg.SASLHandshakeRequest)
