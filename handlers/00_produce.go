@@ -247,15 +247,6 @@ func (p *produceCall) check(req *kmsg.ProduceRequest, topic string, i, j int, se
 	return part, verification.Point(), nil
 }
 
-// errorWithMessage is an error with a message that is sent to the client along with the error code.
-type errorWithMessage struct {
-	err     error
-	message string
-}
-
-func (e *errorWithMessage) Error() string { return e.err.Error() + ": " + e.message }
-func (e *errorWithMessage) Unwrap() error { return e.err }
-
 func (p *produceCall) fail(row *produceRow, err error) {
 	row.setError(p.h.code(err))
 	var rejected *storage.AppendError
@@ -298,65 +289,4 @@ func (p *produceCall) wait(timeout time.Duration) bool {
 	}
 	parked.park(timeout)
 	return true
-}
-
-// respond sends the response.
-func (p *produceCall) respond() {
-	if p.plain {
-		p.r.ReplyBody(plainProduceBody(p.r.Version, p.topics))
-		return
-	}
-	resp := kmsg.NewPtrProduceResponse()
-	resp.Version = p.r.Version
-	img := p.h.Metadata.ApplyingImage()
-	leaders := map[int32]bool{}
-	for _, t := range p.topics {
-		rt := kmsg.NewProduceResponseTopic()
-		rt.Topic, rt.TopicID = t.name, t.id
-		rt.Partitions = make([]kmsg.ProduceResponseTopicPartition, 0, len(t.rows))
-		for _, row := range t.rows {
-			rp := kmsg.NewProduceResponseTopicPartition()
-			rp.Partition, rp.ErrorCode = row.partition, row.code
-			rp.BaseOffset, rp.LogAppendTime, rp.LogStartOffset = row.info.FirstOffset, row.info.LogAppendTimeMillis,
-				row.info.LogStartOffset
-			rp.ErrorMessage = row.message
-			for _, e := range row.records {
-				re := kmsg.NewProduceResponseTopicPartitionErrorRecord()
-				re.RelativeOffset = e.BatchIndex
-				if e.Message != "" {
-					re.ErrorMessage = &e.Message
-				}
-				rp.ErrorRecords = append(rp.ErrorRecords, re)
-			}
-			// From v10 on, tell the client which broker now leads the partition (PROD-27).
-			if p.r.Version >= 10 && row.code == kerr.NotLeaderForPartition.Code {
-				if info := p.h.leaderHint(img, row.code, t.name, t.id, row.partition); info != nil {
-					rp.CurrentLeader.LeaderID, rp.CurrentLeader.LeaderEpoch = info.Leader, info.LeaderEpoch
-					leaders[info.Leader] = true
-				}
-			}
-			rt.Partitions = append(rt.Partitions, rp)
-		}
-		resp.Topics = append(resp.Topics, rt)
-	}
-	for id := range leaders {
-		if host, port, ok := p.h.endpointIn(img, p.r, id); ok {
-			b := kmsg.NewProduceResponseBroker()
-			b.NodeID, b.Host, b.Port, b.Rack = id, host, port, img.Broker(id).Rack
-			resp.Brokers = append(resp.Brokers, b)
-		}
-	}
-	p.r.Reply(resp)
-}
-
-// partitionOf finds a partition by topic name or, if the name is empty, by topic ID.
-func partitionOf(img *metadata.Image, name string, id metadata.TopicID, partition int32) *metadata.PartitionInfo {
-	if name == "" {
-		t := img.TopicByID(id)
-		if t == nil {
-			return nil
-		}
-		name = t.Name
-	}
-	return img.Partition(name, partition)
 }

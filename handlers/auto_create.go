@@ -6,6 +6,8 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/auth/quota"
+	"github.com/kbroker/kbroker/wire"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // autoCreateFor auto-creates topics for a client. It skips the topics that a cluster link mirrors or may mirror (see
@@ -30,4 +32,70 @@ func (h *Handlers) createWithinQuota(client quota.Client, timeout time.Duration,
 		env: metadata.Env{NowMillis: h.Now().UnixMilli(), NewUUID: metadata.RandomUUIDs(rand.Reader), NodeID: h.NodeID,
 			Static: h.Static}}
 	return m.create(op, do)
+}
+
+// autoCreate creates the topics that don't exist, if auto-creation is enabled, and returns the metadata image for the
+// response. As in Kafka, a topic that can't be created is reported to the client as unknown. The cause is only logged.
+// The exception are the colliding topics, whose names differ from others only in case: clients shouldn't wait for them.
+func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image,
+	names []string) (_ *metadata.Image, colliding map[string]bool) {
+	if !img.AutoCreatesTopics(h.settings.autoCreateTopics) {
+		return img, nil
+	}
+	op := metadata.CreateTopics{}
+	for _, name := range names {
+		if img.Topic(name) != nil || name == metadata.ClusterMetadataTopic || metadata.CheckTopicName(name) != nil {
+			continue
+		}
+		op.Topics = append(op.Topics, h.newTopic(name, img))
+	}
+	if len(op.Topics) == 0 {
+		return img, nil
+	}
+	result, err := h.autoCreateFor(quotaClient(r), maxAdminWait, op)
+	if err != nil {
+		h.Log.Warn("failed to auto-create topics", "topics", len(op.Topics), "error", err)
+		return h.Metadata.Image(), nil
+	}
+	colliding = map[string]bool{}
+	for _, t := range result.([]metadata.CreatedTopic) {
+		h.logCreated(t, "on first use")
+		colliding[t.Name] = t.Err.IsCaseCollision()
+	}
+	return h.Metadata.Image(), colliding
+}
+
+// newTopic returns the definition of an auto-created topic. As in Kafka, auto-created topics use this broker's
+// defaults, whereas topics created with CreateTopics use the controller's defaults, which may differ.
+func (h *Handlers) newTopic(name string, img *metadata.Image) metadata.NewTopic {
+	if t, internal := metadata.InternalTopic(name, h.Static, img); internal {
+		return t
+	}
+	t := metadata.NewTopic{Name: name, Partitions: -1, ReplicationFactor: -1, ClampReplicas: h.ClampReplicas}
+	static := img.WithOverrides(h.Static)
+	if static.IsSet("num.partitions") {
+		t.Partitions = int32(static.Int("num.partitions"))
+	}
+	if static.IsSet("default.replication.factor") {
+		t.ReplicationFactor = int16(static.Int("default.replication.factor"))
+	}
+	return t
+}
+
+// logCreated logs the result of a topic creation, unless the topic already existed. how describes what triggered the
+// creation.
+func (h *Handlers) logCreated(t metadata.CreatedTopic, how string) {
+	switch {
+	case t.Err != nil && t.Err.Kafka == kerr.TopicAlreadyExists:
+	case t.Err.IsCaseCollision():
+		h.Log.Warn("failed to create topic", "how", how, "topic", t.Name, "error", t.Err)
+	case t.Err != nil:
+		h.Log.Debug("failed to create topic", "how", how, "topic", t.Name, "error", t.Err)
+	default:
+		h.Log.Info("topic created", "how", how, "topic", t.Name, "partitions", t.Partitions, "replicas", t.Replicas)
+		if t.Clamped > 0 {
+			h.Log.Info("reduced the topic's replication factor to the number of brokers", "topic", t.Name,
+				"requested", t.Clamped, "replicas", t.Replicas)
+		}
+	}
 }

@@ -93,3 +93,12 @@ func (h *Handlers) code(err error) int16 {
 	}
 	return code
 }
+
+// errorWithMessage is an error with a message that is sent to the client along with the error code.
+type errorWithMessage struct {
+	err     error
+	message string
+}
+
+func (e *errorWithMessage) Error() string { return e.err.Error() + ": " + e.message }
+func (e *errorWithMessage) Unwrap() error { return e.err }

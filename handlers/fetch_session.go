@@ -3,7 +3,6 @@ package handlers
 import (
 	"container/list"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -29,14 +28,6 @@ const (
 	// maxSessionTopicName is the longest topic name that a session stores. Longer names are not valid topic names.
 	maxSessionTopicName = 249
 )
-
-// fetchSessionCache holds the fetch sessions of all consumers on this broker.
-type fetchSessionCache struct {
-	mu         sync.Mutex
-	sessions   map[int32]*fetchSession
-	byUse      list.List // holds *fetchSession values, the least recently used first
-	partitions int
-}
 
 // sessionKey identifies a partition in a request: by topic ID from v13 on, before that by name.
 type sessionKey struct {
@@ -286,98 +277,4 @@ func (s *fetchSession) finish(epoch int32, rows *[]fetchRow) (id int32, code int
 	}
 	s.compact()
 	return s.id, 0
-}
-
-func (c *fetchSessionCache) find(id int32) *fetchSession {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.sessions[id]
-}
-
-func (c *fetchSessionCache) remove(id int32) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s := c.sessions[id]; s != nil {
-		c.drop(s)
-	}
-}
-
-func (c *fetchSessionCache) drop(s *fetchSession) {
-	delete(c.sessions, s.id)
-	c.byUse.Remove(s.used)
-	c.partitions -= s.size
-	s.host.Go(s.stopWatching) // the caller may hold s.mu
-}
-
-// touch updates the last-used time and the size of a session. If the session's growth would exceed
-// maxSessionPartitions, touch evicts the session. It returns false if the session is no longer in the cache.
-func (c *fetchSessionCache) touch(s *fetchSession, size int, now time.Time) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.sessions[s.id] != s {
-		return false
-	}
-	if c.partitions+size-s.size > maxSessionPartitions && size > s.size {
-		c.drop(s)
-		return false
-	}
-	c.partitions += size - s.size
-	s.size, s.lastUsed, s.evictable = size, now, now.Sub(s.created) > sessionEvictionAge
-	c.byUse.MoveToBack(s.used)
-	return true
-}
-
-// create opens a session for a full fetch, with the partitions in response order. It returns the session ID, or 0 if
-// the cache is full.
-func (c *fetchSessionCache) create(ctx *fetchContext, rows []fetchRow) int32 {
-	now := ctx.h.Now()
-	s := &fetchSession{byID: ctx.byID, epoch: 1, sessionPartitions: newSessionPartitions(len(rows)), created: now,
-		lastUsed: now, size: len(rows), host: ctx.h.Host}
-	for i := range rows {
-		if len(rows[i].request.topic) > maxSessionTopicName {
-			return 0
-		}
-		s.add(rows[i].request).recordSent(&rows[i])
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.partitions+s.size > maxSessionPartitions ||
-		len(c.sessions) >= ctx.h.settings.maxFetchSessions && !c.evict(s) {
-		return 0
-	}
-	for s.id == 0 || c.sessions[s.id] != nil {
-		s.id = rand.Int32N(math.MaxInt32-1) + 1
-	}
-	if c.sessions == nil {
-		c.sessions = map[int32]*fetchSession{}
-	}
-	c.sessions[s.id] = s
-	s.used = c.byUse.PushBack(s)
-	c.partitions += s.size
-	return s.id
-}
-
-// evict frees a slot for session s (SESS-11). It removes the least recently used session if that session has been idle
-// for two minutes. Otherwise it removes the smallest session that is more than two minutes old and smaller than s. It
-// returns false if no session can be evicted.
-func (c *fetchSessionCache) evict(s *fetchSession) bool {
-	first := c.byUse.Front()
-	if first == nil {
-		return false
-	}
-	if oldest := first.Value.(*fetchSession); s.created.Sub(oldest.lastUsed) > sessionEvictionAge {
-		c.drop(oldest)
-		return true
-	}
-	var smallest *fetchSession
-	for e := first; e != nil; e = e.Next() {
-		if o := e.Value.(*fetchSession); o.evictable && o.size < s.size && (smallest == nil || o.size < smallest.size) {
-			smallest = o
-		}
-	}
-	if smallest == nil {
-		return false
-	}
-	c.drop(smallest)
-	return true
 }

@@ -1,9 +1,6 @@
 package handlers
 
-import (
-	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/twmb/franz-go/pkg/kerr"
-)
+import "github.com/kbroker/kbroker/cluster/metadata"
 
 // Fetching from followers (KIP-392). If replica.selector.class selects the rack-aware selector, a leader directs a
 // consumer to a replica in the consumer's rack. A follower serves records up to its own high watermark, to any consumer
@@ -42,19 +39,4 @@ func (f *fetchCall) preferred(row *fetchRow, img *metadata.Image) (id int32, ok 
 		}
 	}
 	return id, ok
-}
-
-// leaderHint returns the current leader for a client that sent its request to the wrong broker (KIP-951). It returns
-// nil if code isn't a leadership error or no leader is known. It also returns nil if NOT_LEADER_OR_FOLLOWER would name
-// this broker as the leader, because the client would then retry in a loop.
-func (h *Handlers) leaderHint(img *metadata.Image, code int16, name string, id metadata.TopicID,
-	partition int32) *metadata.PartitionInfo {
-	if code != kerr.NotLeaderForPartition.Code && code != kerr.FencedLeaderEpoch.Code {
-		return nil
-	}
-	info := partitionOf(img, name, id, partition)
-	if info == nil || info.Leader < 0 || info.Leader == h.NodeID && code == kerr.NotLeaderForPartition.Code {
-		return nil
-	}
-	return info
 }

@@ -1,10 +1,10 @@
 package handlers
 
 import (
-	"encoding/binary"
-
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/kbroker/kbroker/wire"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // plainProduceBody encodes a response whose partitions have only error codes, offsets and timestamps, which is nearly
@@ -55,63 +55,51 @@ func plainProduceBody(version int16, topics []produceTopic) wire.Body {
 	return body
 }
 
-// encoder appends Kafka's primitive types, in the flexible or the non-flexible encoding.
-type encoder struct {
-	buf        []byte
-	flexible   bool
-	firstError int16 // the first error code that isn't 0
-}
-
-// body returns the encoded response, which consists of chunks.
-func (e *encoder) body(chunks []vfs.Chunk) wire.Body {
-	return wire.Body{Chunks: chunks, AllocatedBytes: len(e.buf), ErrorCode: e.firstError}
-}
-
-func (e *encoder) errorCode(code int16) {
-	if e.firstError == 0 {
-		e.firstError = code
+// respond sends the response.
+func (p *produceCall) respond() {
+	if p.plain {
+		p.r.ReplyBody(plainProduceBody(p.r.Version, p.topics))
+		return
 	}
-	e.int16(code)
-}
-
-func (e *encoder) int16(v int16) { e.buf = binary.BigEndian.AppendUint16(e.buf, uint16(v)) }
-func (e *encoder) int32(v int32) { e.buf = binary.BigEndian.AppendUint32(e.buf, uint32(v)) }
-func (e *encoder) int64(v int64) { e.buf = binary.BigEndian.AppendUint64(e.buf, uint64(v)) }
-func (e *encoder) uvarint(v int) { e.buf = binary.AppendUvarint(e.buf, uint64(v)) }
-
-// arrayLen starts an array of n elements; -1 means null.
-func (e *encoder) arrayLen(n int) {
-	if e.flexible {
-		e.uvarint(n + 1)
-	} else {
-		e.int32(int32(n))
+	resp := kmsg.NewPtrProduceResponse()
+	resp.Version = p.r.Version
+	img := p.h.Metadata.ApplyingImage()
+	leaders := map[int32]bool{}
+	for _, t := range p.topics {
+		rt := kmsg.NewProduceResponseTopic()
+		rt.Topic, rt.TopicID = t.name, t.id
+		rt.Partitions = make([]kmsg.ProduceResponseTopicPartition, 0, len(t.rows))
+		for _, row := range t.rows {
+			rp := kmsg.NewProduceResponseTopicPartition()
+			rp.Partition, rp.ErrorCode = row.partition, row.code
+			rp.BaseOffset, rp.LogAppendTime, rp.LogStartOffset = row.info.FirstOffset, row.info.LogAppendTimeMillis,
+				row.info.LogStartOffset
+			rp.ErrorMessage = row.message
+			for _, e := range row.records {
+				re := kmsg.NewProduceResponseTopicPartitionErrorRecord()
+				re.RelativeOffset = e.BatchIndex
+				if e.Message != "" {
+					re.ErrorMessage = &e.Message
+				}
+				rp.ErrorRecords = append(rp.ErrorRecords, re)
+			}
+			// From v10 on, tell the client which broker now leads the partition (PROD-27).
+			if p.r.Version >= 10 && row.code == kerr.NotLeaderForPartition.Code {
+				if info := p.h.leaderHint(img, row.code, t.name, t.id, row.partition); info != nil {
+					rp.CurrentLeader.LeaderID, rp.CurrentLeader.LeaderEpoch = info.Leader, info.LeaderEpoch
+					leaders[info.Leader] = true
+				}
+			}
+			rt.Partitions = append(rt.Partitions, rp)
+		}
+		resp.Topics = append(resp.Topics, rt)
 	}
-}
-
-func (e *encoder) string(s string) {
-	s = wire.FitString(s)
-	if e.flexible {
-		e.uvarint(len(s) + 1)
-	} else {
-		e.int16(int16(len(s)))
+	for id := range leaders {
+		if host, port, ok := p.h.endpointIn(img, p.r, id); ok {
+			b := kmsg.NewProduceResponseBroker()
+			b.NodeID, b.Host, b.Port, b.Rack = id, host, port, img.Broker(id).Rack
+			resp.Brokers = append(resp.Brokers, b)
+		}
 	}
-	e.buf = append(e.buf, s...)
-}
-
-func (e *encoder) nullString() {
-	if e.flexible {
-		e.uvarint(0)
-	} else {
-		e.int16(-1)
-	}
-}
-
-// bytesLen writes the length prefix of a bytes field. The caller appends the n bytes.
-func (e *encoder) bytesLen(n int) { e.arrayLen(n) }
-
-// noTags ends a struct that has no tagged fields. It writes nothing in the non-flexible encoding.
-func (e *encoder) noTags() {
-	if e.flexible {
-		e.buf = append(e.buf, 0)
-	}
+	p.r.Reply(resp)
 }
