@@ -23,32 +23,36 @@ var errConnectionRate = errors.New("the client's IP address exceeds its connecti
 // accept accepts the connections of a listener until the server stops. If file descriptors or memory run out, it
 // retries with backoff.
 func (s *Server) accept(l Listener) error {
-	const maxBackoff = time.Second
-	backoff := time.Duration(0)
-	listenerRate := creationRate{} // this listener's connection creation rate
+	const minBackoff, maxBackoff = 5 * time.Millisecond, time.Second
+	var backoff time.Duration
+	var listenerRate creationRate
+
 	for s.awaitSlot(l) {
 		nc, err := l.Net.Accept()
 		if err != nil {
 			if s.isStopping() {
-				return nil
+				return nil // stopping closes the listener, which fails Accept
 			}
 			if !isTemporary(err) {
 				return err
 			}
-			if backoff == 0 {
+			if backoff == 0 { // log only the first failure of a series
 				s.log.Warn("failed to accept a connection", "listener", l.Name, "error", err)
 			}
-			backoff = min(max(2*backoff, 5*time.Millisecond), maxBackoff)
+			backoff = min(max(2*backoff, minBackoff), maxBackoff)
 			if !s.sleep(backoff) {
 				return nil
 			}
 			continue
 		}
 		backoff = 0
-		if wait := s.recordConnection(l, &listenerRate); wait > 0 && !s.sleep(wait) {
+
+		throttle := s.recordConnection(l, &listenerRate)
+		if throttle > 0 && !s.sleep(throttle) {
 			abort(nc)
 			return nil
 		}
+
 		if c := s.register(l, nc); c != nil {
 			go c.run()
 		}
@@ -96,6 +100,7 @@ func (s *Server) hasCapacity(l Listener) bool {
 	return l.Internal || s.limits.Load().hasCapacity(l.Name, s.perListener[l.Name], len(s.conns)-s.internal)
 }
 
+// sleep waits for d. It returns false if the server stops first.
 func (s *Server) sleep(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -107,9 +112,7 @@ func (s *Server) sleep(d time.Duration) bool {
 	}
 }
 
-// register adds a connection to the server. If the client's IP address is at the per-IP limit, register closes the
-// connection and returns nil. register waits while the broker-wide limit is reached, which happens if the limit was
-// lowered or another listener took the last slot.
+// register adds a connection to the server. If the server rejects the connection, register closes it and returns nil.
 func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	c := &Conn{srv: s, nc: nc, listener: l.Name, internal: l.Internal}
 	if !l.Internal {
@@ -122,18 +125,17 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 			return nil
 		}
 	}
+
 	c.session.Store(&auth.Session{Principal: auth.Anonymous, Host: c.ip})
 	c.changed.L = &c.mu
 	c.attach()
+
+	// The slot that accept has waited for may be gone: another listener can have taken it, or the limit was lowered.
 	s.mu.Lock()
 	for !s.stopping && !s.hasCapacity(l) {
 		s.changed.Wait()
 	}
-	limits := s.limits.Load()
-	limit, ok := limits.MaxConnectionsPerIPOverrides[c.ip]
-	if !ok {
-		limit = limits.MaxConnectionsPerIP
-	}
+
 	if s.stopping || s.isolated {
 		cause := errIsolated
 		if s.stopping {
@@ -144,6 +146,8 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 		abort(nc)
 		return nil
 	}
+
+	limit := s.limits.Load().maxConnectionsFrom(c.ip)
 	if !l.Internal && s.perIP[c.ip] >= limit {
 		s.mu.Unlock()
 		s.rejected.Add(1) // count the rejection before the client can see the connection close
@@ -152,6 +156,7 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 		_ = nc.Close()
 		return nil
 	}
+
 	s.nextID++
 	c.id = s.nextID
 	s.conns[c] = struct{}{}
@@ -159,8 +164,9 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 		wake.Signal(s.firstConn)
 	}
 	s.addToCounts(c, 1)
-	s.goroutines.Add(1)
+	s.goroutines.Add(1) // for the reader; remove calls Done
 	s.mu.Unlock()
+
 	s.accepted.Add(1)
 	c.lastRead.Store(s.nanos())
 	if l.SASL != nil {
@@ -203,16 +209,18 @@ func (s *Server) closeExcessConnections(limits *Limits) {
 	if surplus <= 0 {
 		return
 	}
+
 	var clients []*Conn
 	for c := range s.conns {
 		switch {
-		case c.internal:
+		case c.internal: // the limit doesn't apply
 		case c.isDead():
-			surplus--
+			surplus-- // its reader is about to close it
 		default:
 			clients = append(clients, c)
 		}
 	}
+
 	slices.SortFunc(clients, func(a, b *Conn) int { return cmp.Compare(a.lastRead.Load(), b.lastRead.Load()) })
 	for i := range max(0, min(surplus, len(clients))) {
 		clients[i].kill(errTooManyConnections)

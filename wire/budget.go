@@ -55,13 +55,16 @@ func (b *budget) tryReserve(s *reservation, n int64) bool {
 	return b.grant(s, n, false)
 }
 
-func (b *budget) grant(s *reservation, n int64, overdraw bool) bool {
+// grant adds n bytes to s if they are available. If mayOverdraw is set and no other holder has the overdraft, they
+// always are. b.mu must be held.
+func (b *budget) grant(s *reservation, n int64, mayOverdraw bool) bool {
 	switch {
 	case s.hasOverdraft:
 		b.overdraft += n
 	case b.used+n <= b.max:
 		b.used += n
-	case overdraw && b.overdraft == 0:
+	case mayOverdraw && b.overdraft == 0:
+		// The whole reservation moves to the overdraft, including the bytes that it already had.
 		s.hasOverdraft = true
 		b.used -= s.n
 		b.overdraft = s.n + n
@@ -77,11 +80,10 @@ func (b *budget) grant(s *reservation, n int64, overdraw bool) bool {
 func (b *budget) reserveOrWait(s *reservation, n, now int64) *budgetWaiter {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if s.hasOverdraft || len(b.growing) == 0 && (s.n > 0 || len(b.starting) == 0) {
-		if b.grant(s, n, true) {
-			return nil
-		}
+	if b.isFirstInLine(s) && b.grant(s, n, true) {
+		return nil
 	}
+
 	w := &budgetWaiter{budget: b, reservation: s, n: n, since: now, ready: make(chan bool, 1)}
 	if s.n > 0 {
 		b.growing = append(b.growing, w)
@@ -89,6 +91,18 @@ func (b *budget) reserveOrWait(s *reservation, n, now int64) *budgetWaiter {
 		b.starting = append(b.starting, w)
 	}
 	return w
+}
+
+// isFirstInLine reports whether no waiter has priority over s. b.mu must be held.
+func (b *budget) isFirstInLine(s *reservation) bool {
+	switch {
+	case s.hasOverdraft:
+		return true // the waiters may need this holder to finish and return the overdraft
+	case s.n > 0:
+		return len(b.growing) == 0
+	default:
+		return b.waiting() == 0
+	}
 }
 
 // cancel removes w from the queue. It does nothing if w has already been granted.
@@ -155,23 +169,23 @@ func (b *budget) releasePart(s *reservation, n int64) {
 	b.grantWaiters()
 }
 
+// grantWaiters grants memory to the waiters in order, and stops at the first whose request doesn't fit. b.mu must be
+// held.
 func (b *budget) grantWaiters() {
 	if b.used <= b.max {
 		b.fullSince = 0
 	}
-	for {
+
+	for b.waiting() > 0 {
 		queue := &b.growing
-		if len(*queue) == 0 {
+		if len(b.growing) == 0 {
 			queue = &b.starting
 		}
-		if len(*queue) == 0 {
+		first := (*queue)[0]
+		if !b.grant(first.reservation, first.n, true) {
 			return
 		}
-		next := (*queue)[0]
-		if !b.grant(next.reservation, next.n, true) {
-			return
-		}
-		next.ready <- true
+		first.ready <- true
 		(*queue)[0] = nil
 		*queue = (*queue)[1:]
 	}

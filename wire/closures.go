@@ -111,7 +111,7 @@ func (h *closureHistory) add(c Closure) (log bool, suppressed int) {
 }
 
 func dropNumbers(r rune) rune {
-	if r == '-' || r >= '0' && r <= '9' {
+	if r == '-' || ('0' <= r && r <= '9') {
 		return -1
 	}
 	return r

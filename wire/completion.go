@@ -93,14 +93,11 @@ func (a *Completion) Delay(d time.Duration) { a.delay += d }
 func (a *Completion) ReleaseWhenDone(ctx context.Context) { a.until = ctx }
 
 // Size returns the size of the response body in bytes.
-func (a *Completion) Size() (n int64) {
+func (a *Completion) Size() int64 {
 	if a.resp != nil {
 		return int64(len(a.resp.AppendTo(nil)))
 	}
-	for _, chunk := range a.body.Chunks {
-		n += chunk.Len()
-	}
-	return n
+	return a.body.size()
 }
 
 func (a *Completion) version() int16 {

@@ -28,13 +28,15 @@ type Conn struct {
 	ip         netip.Addr
 	session    atomic.Pointer[auth.Session] // only the reader goroutine changes the session
 
+	// readFn and writeFn are the method values c.readable and c.writable, which would otherwise be allocated for each use.
+	readFn, writeFn func(fd uintptr) bool
+
+	// The fields below are owned by the reader.
 	in              input
-	clientID        string // client ID of the last request, reused to avoid an allocation
-	readFn          func(fd uintptr) bool
-	writeFn         func(fd uintptr) bool
+	clientID        string      // client ID of the last request, reused to avoid an allocation
 	workReservation reservation // memory reserved from workBudget while a large request is handled
 	workBudget      *budget     // Server.work or Server.blockingWork
-	readErr         error       // why readFn stopped reading
+	readErr         error       // why readFn or onBytesRead stopped reading
 	throttlePending bool        // the next reader goroutine must wait out the throttle time before it reads
 
 	// The fields below are read by the goroutine that checks all connections for timeouts (sweep.go). Times are values of
@@ -57,30 +59,36 @@ type Conn struct {
 	// discardInput is set when the reader must discard all further input instead of handling it.
 	discardInput atomic.Bool
 
-	mu      sync.Mutex
-	changed sync.Cond // signaled when the queue or output shrinks, a handler returns, or dead is set
-	// head and tail are the ends of the request queue, which is in order of arrival.
-	head, tail       *Request
-	current          *Request       // the request that the reader handled last, until the next flush
-	call             uint32         // counts handler calls, each of which may handle several requests
-	queued           int            // requests in the queue
-	queuedBytes      int64          // bytes of these requests and of their ready responses
-	retainedBytes    int64          // the part of queuedBytes that is frames and decoded bodies
-	out              *responseBatch // responses to be sent next
-	writing          bool           // a goroutine is sending responses
-	sendScheduled    bool           // sendSoon is about to run
-	served           bool           // a response other than ApiVersions has been queued for sending
-	sent             bool           // the server has started to send a response other than ApiVersions
-	draining         bool           // close the connection once all queued requests have been responded to
-	closeAfterOutput bool           // accept no more responses, and close the connection once the output is sent
-	dead             bool
-	watchers         int // goroutines waiting for the connection's handlers and responses
-	cause            error
+	// mu guards the queue, the output and the closing state.
+	mu       sync.Mutex
+	changed  sync.Cond // signaled when the queue or output shrinks, a handler returns, or dead is set
+	watchers int       // goroutines waiting for the connection's handlers and responses (pause.go)
+
+	// The queue holds the requests in order of arrival, until their responses move to the output (queue.go).
+	head, tail    *Request
+	current       *Request // the request that the reader handled last, until the next flush
+	queued        int      // requests in the queue
+	queuedBytes   int64    // bytes of these requests and of their ready responses
+	retainedBytes int64    // the part of queuedBytes that is frames and decoded bodies
+	call          uint32   // counts handler calls, each of which may handle several requests
+
+	// The output holds the responses that no earlier request is holding up.
+	writing       bool           // a goroutine is sending responses
+	sendScheduled bool           // sendSoon is about to run
+	served        bool           // a response other than ApiVersions has been queued for sending
+	sent          bool           // the server has started to send a response other than ApiVersions
+	out           *responseBatch // responses to be sent next; nil if there are none
+
+	// The closing state.
+	draining         bool          // close the connection once all queued requests have been responded to
+	closeAfterOutput bool          // accept no more responses, and close the connection once the output is sent
+	dead             bool          // the connection is closed, or its reader is about to close it
+	cause            error         // the reason for closing
 	waiter           *budgetWaiter // the reader's pending request for memory; killLocked cancels it
 	onClose          map[uint64]func()
 	onCloseNext      uint64
 
-	// The fields below are owned by the goroutine that set writing to true.
+	// The fields below are the arguments and the result of writeFn. The goroutine that set writing to true owns them.
 	writeBatch *responseBatch
 	writeWaits bool
 	writeErr   error
@@ -194,11 +202,17 @@ func (c *Conn) awaitHandled(stop func() bool) {
 	}
 }
 
-// closeIfDone closes a draining connection if all its responses are sent. c.mu must be held.
+// closeIfDone closes a connection that is waiting to close, if it has nothing more to send. c.mu must be held.
 func (c *Conn) closeIfDone() {
 	held.Check(&c.mu)
-	if (c.closeAfterOutput || c.draining && c.head == nil) && c.current == nil && !c.writing && c.out == nil {
-		c.killLocked(errShutdown)
+	drained := c.draining && c.head == nil
+	if !drained && !c.closeAfterOutput {
+		return
+	}
+
+	allSent := !c.writing && c.out == nil
+	if allSent && c.current == nil { // otherwise the writer, or the reader's next flush, checks again
+		c.killLocked(errShutdown) // after Request.Close, c.cause is already set and remains the reason
 	}
 }
 
@@ -220,34 +234,29 @@ func abort(nc net.Conn) {
 // teardown closes the connection and releases its resources. Only the reader calls it, before it exits.
 func (c *Conn) teardown() {
 	c.mu.Lock()
-	head, out, callbacks, cause, sent := c.head, c.out, c.onClose, c.cause, c.sent
+	queue, out, closeCallbacks := c.head, c.out, c.onClose
 	c.head, c.tail, c.out, c.onClose = nil, nil, nil, nil
-	var disconnectHooks []func()
-	for r := head; r != nil; r = r.state.next {
-		if !r.state.completed && r.state.onDisconnect != nil {
-			disconnectHooks = append(disconnectHooks, r.state.onDisconnect)
-		}
-		if ic := r.state.interception; ic != nil && !ic.hooksCalled {
-			ic.hooksCalled = true
-			disconnectHooks = append(disconnectHooks,
-				func() { (&Completion{Outcome: Disconnected, Err: cause, r: r}).runHooks(ic) })
-		}
-		r.state.onDisconnect = nil
-	}
+	cause, sentAny := c.cause, c.sent
+	disconnectHooks := takeDisconnectHooks(queue, cause)
 	c.mu.Unlock()
+
 	c.reportClose(cause)
-	if !sent && errors.Is(cause, errShutdown) || errors.Is(cause, errIsolated) {
+	neverServed := !sentAny && errors.Is(cause, errShutdown)
+	if neverServed || errors.Is(cause, errIsolated) {
 		abort(c.nc)
 	} else {
 		_ = c.nc.Close()
 	}
+
+	// Wait for the writer to stop. The expired deadline has already woken it.
 	c.mu.Lock()
-	c.readerBlocked.Store(true)
-	for c.writing { // wait for the writer to stop; the expired deadline has already woken it
+	c.readerBlocked.Store(true) // makes the writer signal c.changed
+	for c.writing {
 		c.changed.Wait()
 	}
 	c.mu.Unlock()
-	for r := head; r != nil; {
+
+	for r := queue; r != nil; {
 		next := r.state.next
 		r.drop()
 		r = next
@@ -256,11 +265,29 @@ func (c *Conn) teardown() {
 		out.release(c)
 	}
 	c.dropBuffer()
+
 	for _, f := range disconnectHooks {
 		c.callRecovering(f)
 	}
-	for _, f := range callbacks {
+	for _, f := range closeCallbacks {
 		c.callRecovering(f)
 	}
 	c.srv.remove(c)
+}
+
+// takeDisconnectHooks unregisters and returns the functions that notify the handlers (Request.OnDisconnect) and the
+// interceptors (Request.OnCompletion) of a queue's requests that their connection has closed. Conn.mu must be held.
+func takeDisconnectHooks(queue *Request, cause error) (hooks []func()) {
+	for r := queue; r != nil; r = r.state.next {
+		if !r.state.completed && r.state.onDisconnect != nil {
+			hooks = append(hooks, r.state.onDisconnect)
+		}
+		r.state.onDisconnect = nil
+
+		if ic := r.state.interception; ic != nil && !ic.hooksCalled {
+			ic.hooksCalled = true
+			hooks = append(hooks, func() { (&Completion{Outcome: Disconnected, Err: cause, r: r}).runHooks(ic) })
+		}
+	}
+	return hooks
 }

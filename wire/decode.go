@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"sync"
 	"sync/atomic"
@@ -29,9 +30,8 @@ type servedAPI struct {
 	API
 	requestFlexibleFrom, responseFlexibleFrom int16
 	bodies                                    sync.Pool // pool of kmsg.Request, used if ReusesBody is set
-	// hasBytes is true if the request type has byte slices. Such slices point into the frame, so the frame may have to be
-	// retained.
-	hasBytes      bool
+	// retainsFrame is true if the request type has byte slices that the handler may keep. They point into the frame.
+	retainsFrame  bool
 	responseBytes atomic.Int64 // estimated size of recently queued responses
 }
 
@@ -46,6 +46,8 @@ func newServedAPI(a API) (*servedAPI, error) {
 		return nil, fmt.Errorf("cannot serve API key %d: package kmsg doesn't support the version range %d to %d",
 			a.Key, a.MinVersion, a.MaxVersion)
 	}
+
+	// kmsg tells only whether a given version is flexible, so search for the lowest such version.
 	s := &servedAPI{API: a, requestFlexibleFrom: neverFlexible, responseFlexibleFrom: neverFlexible}
 	resp := req.ResponseKind()
 	for v := req.MaxVersion(); v >= 0; v-- {
@@ -61,8 +63,18 @@ func newServedAPI(a API) (*servedAPI, error) {
 	if a.Key == apiVersionsKey {
 		s.responseFlexibleFrom = neverFlexible
 	}
-	s.hasBytes = !a.ReusesFrame && (hasBytes(reflect.TypeOf(req)) || guard.KeepsTags(a.Key))
+
+	s.retainsFrame = !a.ReusesFrame && (hasBytes(reflect.TypeOf(req)) || guard.KeepsTags(a.Key))
 	return s, nil
+}
+
+func (a *servedAPI) supports(version int16) bool {
+	return a.MinVersion <= version && version <= a.MaxVersion
+}
+
+// workBytes estimates the working memory of a request: what it takes to decode and handle a body of the given size.
+func (a *servedAPI) workBytes(size guard.Size) int64 {
+	return int64(size.Bytes) + int64(size.Elements)*int64(a.BytesPerElement)
 }
 
 // hasBytes reports whether a type contains byte slices, other than in unknown tagged fields.
@@ -95,46 +107,59 @@ type header struct {
 // parseHeader parses a request header and returns the body after it. The function flexible reports whether an API
 // version uses header version 2, which has tagged fields. Other API versions use header version 1.
 func parseHeader(frame []byte, flexible func(key, version int16) bool) (h header, body []byte, err error) {
-	if len(frame) < 10 {
+	const fixedBytes = 10 // the API key, version, correlation ID, and the length of the client ID
+	if len(frame) < fixedBytes {
 		return h, nil, errHeader
 	}
 	h.key = int16(binary.BigEndian.Uint16(frame))
 	h.version = int16(binary.BigEndian.Uint16(frame[2:]))
 	h.correlationID = int32(binary.BigEndian.Uint32(frame[4:]))
-	n := int(int16(binary.BigEndian.Uint16(frame[8:])))
-	body = frame[10:]
-	if n >= 0 {
-		if n > len(body) {
-			return h, nil, errHeader
-		}
-		h.clientID, body = body[:n:n], body[n:]
+	clientIDBytes := int(int16(binary.BigEndian.Uint16(frame[8:]))) // negative for null
+	body = frame[fixedBytes:]
+
+	if clientIDBytes > len(body) {
+		return h, nil, errHeader
 	}
+	if clientIDBytes >= 0 {
+		h.clientID = body[:clientIDBytes:clientIDBytes]
+		body = body[clientIDBytes:]
+	}
+
 	if !flexible(h.key, h.version) {
 		return h, body, nil
 	}
-	if len(body) > 0 && body[0] == 0 {
+	if len(body) > 0 && body[0] == 0 { // no tagged fields, which is the usual case
 		return h, body[1:], nil
 	}
-	count, body, ok := uvarint(body)
-	if !ok || count > maxHeaderTags {
-		return h, nil, errHeader
-	}
-	for range count {
-		var size uint32
-		if _, body, ok = uvarint(body); !ok {
-			return h, nil, errHeader
-		}
-		if size, body, ok = uvarint(body); !ok || int64(size) > int64(len(body)) {
-			return h, nil, errHeader
-		}
-		body = body[size:]
-	}
-	return h, body, nil
+	body, err = skipHeaderTags(body)
+	return h, body, err
 }
 
-func uvarint(b []byte) (uint32, []byte, bool) {
-	v, n := binary.Uvarint(b[:min(len(b), 5)])
-	if n <= 0 || v > 1<<32-1 {
+// skipHeaderTags returns what follows the tagged fields at the start of b (rule CONN-11 in kafka-rules.md).
+func skipHeaderTags(b []byte) ([]byte, error) {
+	count, b, ok := uvarint(b)
+	if !ok || count > maxHeaderTags {
+		return nil, errHeader
+	}
+
+	for range count {
+		_, afterTag, ok := uvarint(b)
+		if !ok {
+			return nil, errHeader
+		}
+		size, value, ok := uvarint(afterTag)
+		if !ok || int64(size) > int64(len(value)) {
+			return nil, errHeader
+		}
+		b = value[size:]
+	}
+	return b, nil
+}
+
+// uvarint reads an unsigned varint of at most 32 bits, and returns it with the rest of b.
+func uvarint(b []byte) (value uint32, rest []byte, ok bool) {
+	v, n := binary.Uvarint(b[:min(len(b), binary.MaxVarintLen32)])
+	if n <= 0 || v > math.MaxUint32 {
 		return 0, nil, false
 	}
 	return uint32(v), b[n:], true
@@ -183,9 +208,10 @@ func (c *Conn) parseRequest(frame []byte, now time.Time) (*Request, *servedAPI, 
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	if string(h.clientID) != c.clientID {
+	if string(h.clientID) != c.clientID { // unlike the assignment, the comparison doesn't allocate
 		c.clientID = string(h.clientID)
 	}
+
 	a := c.srv.api(h.key)
 	if a == nil {
 		return nil, nil, nil, c.srv.unsupportedError(h.key, h.version)

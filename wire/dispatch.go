@@ -17,79 +17,70 @@ func (c *Conn) handleFrame(frame []byte, now time.Time) error {
 	return c.handleRequest(frame, now, c.srv.handler)
 }
 
-// handleRequest decodes a request and calls its handler.
+// handleRequest checks and decodes a request, queues it, and calls its handler.
 func (c *Conn) handleRequest(frame []byte, now time.Time, handler func(*Request)) error {
-	s := c.srv
 	r, a, body, err := c.parseRequest(frame, now)
 	if err != nil {
 		return err
 	}
-	var checked []byte
+
+	// Check the body before kmsg sees it, because kmsg trusts the counts in it.
 	var size guard.Size
 	switch {
-	case r.Version >= a.MinVersion && r.Version <= a.MaxVersion:
-		if checked, size, err = guard.Check(r.Key, r.Version, body); err != nil {
+	case a.supports(r.Version):
+		body, size, err = guard.Check(r.Key, r.Version, body)
+		if err != nil {
 			return fmt.Errorf("%s version %d: %w", a.Name, r.Version, err)
 		}
 		if !a.ReusesBody {
-			if checked, err = c.retainRequest(r, a, frame, checked, size); err != nil {
+			body, err = c.retainRequest(r, a, frame, body, size)
+			if err != nil {
 				return err
 			}
 		}
-	case r.Key == apiVersionsKey:
-		r.UnsupportedVersion, r.state.flexible = true, false
+	case r.Key == apiVersionsKey: // gets a version 0 response (rule CONN-06 in kafka-rules.md)
+		r.UnsupportedVersion = true
+		r.state.flexible = false
 	default:
-		return s.unsupportedError(r.Key, r.Version)
+		return c.srv.unsupportedError(r.Key, r.Version)
 	}
-	work := int64(size.Bytes) + int64(size.Elements)*int64(a.BytesPerElement)
+
 	// Requests from other brokers never wait for working memory, so that client load can't delay them.
-	light := work <= freeWorkBytes || c.internal
-	if !light {
-		if work > max(maxRequestWork, workFactor*int64(len(frame))) {
-			s.budget.release(&r.state.reservation)
-			return fmt.Errorf("%s version %d: %w (%d elements)", a.Name, r.Version, errResponseTooLarge, size.Elements)
-		}
-		if err := c.reserveWorkMemory(a, work); err != nil {
-			s.budget.release(&r.state.reservation)
+	needsWorkMemory := a.workBytes(size) > freeWorkBytes && !c.internal
+	if needsWorkMemory {
+		if err := c.reserveWorkMemory(r, a, size); err != nil {
+			c.releaseUnhandled(r)
 			return err
 		}
 	}
+
 	if !r.UnsupportedVersion {
-		if err := r.decode(a, checked); err != nil {
-			c.releaseWorkMemory()
-			s.budget.release(&r.state.reservation)
+		if err := r.decode(a, body); err != nil {
+			c.releaseUnhandled(r)
 			return err
 		}
 	}
 	if !c.enqueue(r) {
-		c.releaseWorkMemory()
-		s.budget.release(&r.state.reservation)
+		c.releaseUnhandled(r)
 		return nil
 	}
-	if a.MayBlock && light {
+
+	// Ready responses must not wait for a handler that blocks. reserveWorkMemory has already sent them, and another flush
+	// would release the working memory.
+	if a.MayBlock && !needsWorkMemory {
 		c.flush()
 	}
-	decoded := r.Body
-	ok := c.callRecovering(func() {
-		s.notifyObserver(r)
-		if intercept := c.interceptor(r.Key); intercept != nil {
-			intercept(r, handler)
-		} else {
-			handler(r)
-		}
-	})
-	c.releaseWorkMemory()
-	if !ok {
-		for ; r != nil; r = r.pipelined {
-			r.Close(errPanic)
-		}
+
+	decoded := r.Body // the handler may set r.Body to nil
+	if !c.callHandler(r, handler) {
 		return nil
 	}
-	if a.ReusesBody && light {
+	if a.ReusesBody && !needsWorkMemory {
 		r.Body = nil
 		a.bodies.Put(decoded)
 		r.reusePipelined(a)
 	}
+
 	if c.outputLarge.Load() {
 		c.outputLarge.Store(false)
 		c.flush()
@@ -97,41 +88,87 @@ func (c *Conn) handleRequest(frame []byte, now time.Time, handler func(*Request)
 	return nil
 }
 
+// callHandler passes a queued request to the observer, and through the interceptors to the handler. If one of them
+// panics, it closes the connection and returns false.
+func (c *Conn) callHandler(r *Request, handler func(*Request)) bool {
+	returned := c.callRecovering(func() {
+		c.srv.notifyObserver(r)
+		if intercept := c.interceptor(r.Key); intercept != nil {
+			intercept(r, handler)
+		} else {
+			handler(r)
+		}
+	})
+	c.releaseWorkMemory()
+
+	if !returned {
+		// The handler may have taken further requests (NextPipelined). Close does nothing for those that it has completed.
+		for taken := r; taken != nil; taken = taken.pipelined {
+			taken.Close(errPanic)
+		}
+	}
+	return returned
+}
+
+// releaseUnhandled releases the memory that was reserved for a request that won't be queued.
+func (c *Conn) releaseUnhandled(r *Request) {
+	c.releaseWorkMemory()
+	c.srv.budget.release(&r.state.reservation)
+}
+
 // retainRequest reserves memory for the parts of a request that the handler may retain: the decoded body, and the frame
-// if the body references it. This memory counts towards the budget only once the connection retains more than
-// freeRetainedBytes. retainRequest returns the body to decode.
+// if the body references it. It returns the body to decode.
 func (c *Conn) retainRequest(r *Request, a *servedAPI, frame, body []byte, size guard.Size) ([]byte, error) {
-	if a.hasBytes && len(body) > 0 {
-		kept, s, err := c.retainFrame(frame)
+	if a.retainsFrame && len(body) > 0 {
+		kept, reserved, err := c.retainFrame(frame)
 		if err != nil {
 			return nil, err
 		}
-		r.state.reservation, r.state.retainedBytes = s, int64(len(kept))
-		// The body points into the frame unless guard.Check has copied it. Make it point into the retained frame.
-		if &body[len(body)-1] == &frame[len(frame)-1] {
+		r.state.reservation = reserved
+		r.state.retainedBytes = int64(len(kept))
+
+		// The body is the end of the frame, unless guard.Check has copied it. Make it the end of the retained frame.
+		bodyInFrame := &body[len(body)-1] == &frame[len(frame)-1]
+		if bodyInFrame {
 			body = kept[len(frame)-len(body):]
 		}
 	}
-	c.mu.Lock()
-	all := c.retainedBytes + int64(size.Bytes)
-	c.mu.Unlock()
-	if all > freeRetainedBytes {
-		if err := c.awaitMemory(c.srv.budget, &r.state.reservation, int64(size.Bytes)); err != nil {
-			c.srv.budget.release(&r.state.reservation)
-			return nil, err
-		}
+
+	if err := c.reserveRetained(&r.state.reservation, int64(size.Bytes)); err != nil {
+		c.srv.budget.release(&r.state.reservation)
+		return nil, err
 	}
 	r.state.retainedBytes += int64(size.Bytes)
 	return body, nil
 }
 
-// reserveWorkMemory waits for the memory that is needed to handle a large request. The reader must not block on the
-// peer until it has called releaseWorkMemory.
-func (c *Conn) reserveWorkMemory(a *servedAPI, bytes int64) error {
+// reserveRetained waits until n more bytes may be retained for a request. They count towards the budget, and are added
+// to s, only if the connection then retains more than freeRetainedBytes.
+func (c *Conn) reserveRetained(s *reservation, n int64) error {
+	c.mu.Lock()
+	retained := c.retainedBytes
+	c.mu.Unlock()
+
+	if retained+n <= freeRetainedBytes {
+		return nil
+	}
+	return c.awaitMemory(c.srv.budget, s, n)
+}
+
+// reserveWorkMemory waits for the memory that is needed to handle a large request, or rejects a request that needs too
+// much. The reader must not block on the peer until it has called releaseWorkMemory.
+func (c *Conn) reserveWorkMemory(r *Request, a *servedAPI, size guard.Size) error {
+	bytes := a.workBytes(size)
+	if bytes > max(maxRequestWork, workFactor*int64(r.Bytes)) {
+		return fmt.Errorf("%s version %d: %w (%d elements)", a.Name, r.Version, errResponseTooLarge, size.Elements)
+	}
+
+	// Both of these can block on the peer, so they come before the reservation.
 	c.flush()
 	c.mu.Lock()
 	c.awaitCapacity()
 	c.mu.Unlock()
+
 	c.workBudget = &c.srv.work
 	if a.MayBlock {
 		c.workBudget = &c.srv.blockingWork

@@ -20,6 +20,9 @@ const (
 	busyBufferBytes = 64 << 10
 )
 
+// sizePrefixBytes is the length of the size that precedes each request and response.
+const sizePrefixBytes = 4
+
 // freeRetainedBytes is how much memory a connection's parked requests may use before it counts towards the budget. A
 // request is parked if its handler has returned but it has no response yet.
 const freeRetainedBytes = 64 << 10
@@ -29,11 +32,13 @@ type buffers struct {
 	pools [len(bufferClasses)]sync.Pool
 }
 
-// buffer is a read buffer. class is its index in bufferClasses, or -1 if it isn't pooled.
+// buffer is a read buffer.
 type buffer struct {
 	b     []byte
-	class int
+	class int // the index in bufferClasses, or notPooled
 }
+
+const notPooled = -1
 
 func (p *buffers) get(class int) *buffer {
 	if b, ok := p.pools[class].Get().(*buffer); ok {
@@ -43,7 +48,7 @@ func (p *buffers) get(class int) *buffer {
 }
 
 func (p *buffers) put(b *buffer) {
-	if b != nil && b.class >= 0 {
+	if b != nil && b.class != notPooled {
 		p.pools[b.class].Put(b)
 	}
 }
@@ -82,6 +87,18 @@ type input struct {
 	sasl *saslSession
 }
 
+// buffered returns the number of bytes that have arrived but haven't been handled.
+func (in *input) buffered() int { return in.w - in.r }
+
+// raiseClassAfterFullRead makes the next buffer larger, up to busyBufferBytes. A read that fills the buffer suggests
+// that more input is waiting.
+func (in *input) raiseClassAfterFullRead() {
+	classBytes := bufferClasses[in.class]
+	if classBytes < busyBufferBytes && len(in.buf.b) >= classBytes {
+		in.class = classFor(min(4*classBytes, busyBufferBytes))
+	}
+}
+
 var (
 	errFrameSize        = errors.New("invalid request size")
 	errWaitCanceled     = errors.New("the connection closed while it was waiting for memory")
@@ -99,29 +116,34 @@ func (c *Conn) readSpace() ([]byte, error) {
 	if in.buf == nil {
 		c.takeBuffer(in.class)
 	}
-	if in.r == in.w {
+	if in.buffered() == 0 {
 		in.r, in.w = 0, 0
 	}
-	if in.r > 0 && (in.w == len(in.buf.b) || in.r+in.need > len(in.buf.b)) {
-		copy(in.buf.b, in.buf.b[in.r:in.w])
-		in.r, in.w = 0, in.w-in.r
+
+	// If the incomplete frame reaches beyond the buffer's end, move it to the front. Grow only if that leaves no space.
+	reachesEnd := in.w == len(in.buf.b) || in.r+in.need > len(in.buf.b)
+	if reachesEnd && in.r > 0 {
+		in.w = copy(in.buf.b, in.buf.b[in.r:in.w])
+		in.r = 0
 	}
 	if in.w == len(in.buf.b) {
 		if err := c.growBuffer(); err != nil {
 			return nil, err
 		}
 	}
-	end := len(in.buf.b)
-	if in.need > retainFrameBytes {
-		wanted := in.need
-		// A read over TLS rarely ends with a frame, so with room for only one, it would never get a second. The holder of
-		// the overdraft must stop at the frame's end, because only an empty buffer is released.
-		if _, encrypted := c.nc.(*secureConn); encrypted && !in.reservation.hasOverdraft {
-			wanted = max(1, (end-in.r)/in.need)*in.need + tlsOverheadBytes
-		}
-		end = min(end, in.r+wanted)
+
+	if in.need <= retainFrameBytes {
+		return in.buf.b[in.w:], nil
 	}
-	return in.buf.b[in.w:end], nil
+	wanted := in.need
+	// A read over TLS rarely ends with a frame, so with room for only one, it would never get a second. The holder of the
+	// overdraft must stop at the frame's end, because only an empty buffer is released.
+	_, encrypted := c.nc.(*secureConn)
+	if encrypted && !in.reservation.hasOverdraft {
+		frames := max(1, (len(in.buf.b)-in.r)/in.need)
+		wanted = frames*in.need + tlsOverheadBytes
+	}
+	return in.buf.b[in.w:min(len(in.buf.b), in.r+wanted)], nil
 }
 
 // takeBuffer gets a buffer of the given size class, or a smaller one if the budget is nearly exhausted.
@@ -138,34 +160,39 @@ func (c *Conn) takeBuffer(class int) {
 func (c *Conn) growBuffer() error {
 	in := &c.in
 	old := in.buf
+
+	// Grow in steps, so that a client can't claim memory with a size prefix alone.
 	size := min(max(in.need, 1), 4*len(old.b))
 	class := classFor(size)
-	if class < len(bufferClasses) {
+	pooled := class < len(bufferClasses)
+	if pooled {
 		size = bufferClasses[class]
 	} else {
-		class, size = -1, min(in.need, 2*len(old.b))
+		size = min(in.need, 2*len(old.b))
 	}
 	if size <= len(old.b) {
 		return errBufferCannotGrow // unreachable: the buffer is only full if the frame is larger
 	}
-	had := in.reservation.n
+
+	// Both buffers exist during the copy, so the old one stays reserved until that is done.
+	oldReserved := in.reservation.n
 	if size > freeBufferBytes {
 		if err := c.awaitMemory(c.srv.budget, &in.reservation, int64(size)); err != nil {
 			return err
 		}
 	}
-	var grown *buffer
-	if class >= 0 {
-		grown = c.srv.buffers.get(class)
+
+	if pooled {
+		in.buf = c.srv.buffers.get(class)
 	} else {
-		grown = &buffer{b: make([]byte, size), class: -1}
+		in.buf = &buffer{b: make([]byte, size), class: notPooled}
 	}
-	in.w = copy(grown.b, old.b[in.r:in.w])
+	in.w = copy(in.buf.b, old.b[in.r:in.w])
 	in.r = 0
-	in.buf = grown
+
 	c.srv.buffers.put(old)
-	if had > 0 {
-		c.srv.budget.releasePart(&in.reservation, had)
+	if oldReserved > 0 {
+		c.srv.budget.releasePart(&in.reservation, oldReserved)
 	}
 	return nil
 }
@@ -173,46 +200,55 @@ func (c *Conn) growBuffer() error {
 // awaitMemory reserves n bytes of budget b for the reservation s. Before it waits for that memory, it sends the
 // responses that are ready.
 func (c *Conn) awaitMemory(b *budget, s *reservation, n int64) error {
-	w := b.reserveOrWait(s, n, c.srv.nanos())
-	if w != nil {
-		c.flush()
-		c.mu.Lock()
-		dead := c.dead
-		c.waiter = w
-		c.mu.Unlock()
-		if dead {
-			w.cancel()
-		}
-		c.frameSince.Store(0) // stop the frame timeout, because the delay isn't the client's fault
-		granted := <-w.ready
-		c.mu.Lock()
-		c.waiter = nil
-		c.mu.Unlock()
-		if !granted {
+	forReadBuffer := s == &c.in.reservation // otherwise the frame is already complete
+
+	if w := b.reserveOrWait(s, n, c.srv.nanos()); w != nil {
+		if !c.awaitGrant(w) {
 			return errWaitCanceled
 		}
 		now := c.srv.nanos()
 		c.lastRead.Store(now)
-		// Restart the frame timeouts if the memory is for the read buffer. In all other cases the frame is already complete.
-		if s == &c.in.reservation {
+		if forReadBuffer {
 			c.frameStarted(now)
 		}
 	}
-	if s == &c.in.reservation {
+
+	if forReadBuffer {
 		c.holdsReservation.Store(true) // set it here, because onBytesRead runs only if more bytes arrive
 	}
 	return nil
 }
 
-// releaseEmptyBuffer returns the buffer to its pool if it is empty.
-func (c *Conn) releaseEmptyBuffer() {
-	in := &c.in
-	if in.buf == nil || in.r < in.w {
-		return
+// awaitGrant sends the ready responses, and waits until w gets its memory. It returns false if the connection is killed
+// first.
+func (c *Conn) awaitGrant(w *budgetWaiter) bool {
+	c.flush()
+
+	c.mu.Lock()
+	dead := c.dead
+	c.waiter = w
+	c.mu.Unlock()
+	if dead {
+		w.cancel() // killLocked ran before it could see the waiter
 	}
-	c.dropBuffer()
+
+	c.frameSince.Store(0) // stop the frame timeout, because the delay isn't the client's fault
+	granted := <-w.ready
+
+	c.mu.Lock()
+	c.waiter = nil
+	c.mu.Unlock()
+	return granted
 }
 
+// releaseEmptyBuffer returns the buffer to its pool if it is empty.
+func (c *Conn) releaseEmptyBuffer() {
+	if c.in.buf != nil && c.in.buffered() == 0 {
+		c.dropBuffer()
+	}
+}
+
+// dropBuffer releases the buffer and its reservation, and with them any unhandled input.
 func (c *Conn) dropBuffer() {
 	in := &c.in
 	c.srv.buffers.put(in.buf)
@@ -223,26 +259,30 @@ func (c *Conn) dropBuffer() {
 // shrinkBuffer moves an idle connection's incomplete frame into the smallest buffer that holds it.
 func (c *Conn) shrinkBuffer() {
 	in := &c.in
-	in.class, in.reads = 0, 0
+	in.class = 0
+	in.reads = 0
 	if in.buf == nil {
 		return
 	}
-	n := in.w - in.r
-	if n == 0 {
+	if in.buffered() == 0 {
 		c.dropBuffer()
 		return
 	}
-	class := classFor(n + 1)
+
+	class := classFor(in.buffered() + 1) // with space for the next read
 	if class >= len(bufferClasses) || bufferClasses[class] >= len(in.buf.b) {
-		return
+		return // no smaller buffer holds the input
 	}
-	small := &buffer{b: make([]byte, bufferClasses[class]), class: class}
-	copy(small.b, in.buf.b[in.r:in.w])
-	old := in.reservation.n
-	c.srv.buffers.put(in.buf)
-	in.buf, in.r, in.w = small, 0, n
-	if bufferClasses[class] > freeBufferBytes {
-		c.srv.budget.releasePart(&in.reservation, old-int64(bufferClasses[class]))
+	size := bufferClasses[class]
+
+	old := in.buf
+	in.buf = &buffer{b: make([]byte, size), class: class}
+	in.w = copy(in.buf.b, old.b[in.r:in.w])
+	in.r = 0
+	c.srv.buffers.put(old)
+
+	if size > freeBufferBytes {
+		c.srv.budget.releasePart(&in.reservation, in.reservation.n-int64(size))
 	} else {
 		c.srv.budget.release(&in.reservation)
 	}
@@ -266,65 +306,84 @@ func invalidFrame(input []byte, err error) error {
 // request queues of all connections exceed their memory limit.
 func (c *Conn) nextFrame() ([]byte, error) {
 	in := &c.in
-	have := in.w - in.r
 	in.need = 0
-	if have < 4 {
+	if in.buffered() < sizePrefixBytes {
 		return nil, nil
 	}
-	b := in.buf.b[in.r:in.w]
-	size := int(int32(binary.BigEndian.Uint32(b)))
-	if limit := c.srv.limits.Load().MaxRequestBytes; size < 0 || size > limit {
-		return nil, invalidFrame(b, fmt.Errorf("%w: %d bytes; socket.request.max.bytes is %d", errFrameSize, size, limit))
+
+	input := in.buf.b[in.r:in.w]
+	size := int(int32(binary.BigEndian.Uint32(input)))
+	limit := c.srv.limits.Load().MaxRequestBytes
+	if size < 0 || size > limit {
+		err := fmt.Errorf("%w: %d bytes; socket.request.max.bytes is %d", errFrameSize, size, limit)
+		return nil, invalidFrame(input, err)
 	}
-	if have < 4+size {
-		if in.sasl != nil && in.sasl.tooLong(size) {
-			return nil, invalidFrame(b, in.sasl.frameTooLarge(size))
+
+	end := sizePrefixBytes + size
+	if len(input) < end {
+		if err := c.checkIncompleteFrame(input, size); err != nil {
+			return nil, invalidFrame(input, err)
 		}
-		if in.sasl == nil && c.srv.cannotBeRequest(b) {
-			return nil, invalidFrame(b, c.srv.unsupportedError(frameAPIKey(b[4:]), frameAPIVersion(b[4:])))
-		}
-		in.need = 4 + size
+		in.need = end
 		return nil, nil
 	}
-	c.awaitQueueMemory(b[4 : 4+size])
-	in.r += 4 + size
-	if class := classFor(4 + size); class > in.class {
+
+	frame := input[sizePrefixBytes:end:end]
+	c.awaitQueueMemory(frame)
+	in.r += end
+	if class := classFor(end); class > in.class { // let the next buffer hold such a frame without growing
 		in.class = min(class, len(bufferClasses)-1)
 	}
-	return b[4 : 4+size : 4+size], nil
+	return frame, nil
 }
 
-// cannotBeRequest reports whether an incomplete frame can't be a valid request, so that the reader needn't wait for the
-// rest. That is the case if the API key isn't supported, or if the bytes are a TLS ClientHello (record type 22, version
-// 3.x, a length, and handshake type 1). A ClientHello parses as a Fetch request of 352 MiB, which
-// socket.request.max.bytes may allow, but no real Fetch request is that large.
-func (s *Server) cannotBeRequest(b []byte) bool {
-	return len(b) >= 6 && (s.api(int16(binary.BigEndian.Uint16(b[4:]))) == nil || b[0] == 22 && b[1] == 3 && b[5] == 1)
+// checkIncompleteFrame returns an error if the start of a frame already shows that the frame will be rejected, so that
+// the reader needn't wait for the rest. input starts with the size prefix, whose value is size.
+func (c *Conn) checkIncompleteFrame(input []byte, size int) error {
+	if sasl := c.in.sasl; sasl != nil { // the frame may be a raw SASL token, which has no API key
+		if sasl.tooLong(size) {
+			return sasl.frameTooLarge(size)
+		}
+		return nil
+	}
+
+	frame := input[sizePrefixBytes:]
+	if len(frame) < 2 {
+		return nil // the API key hasn't arrived
+	}
+	key := frameAPIKey(frame)
+
+	// A TLS ClientHello starts with record type 22, version 3.x, a length, and handshake type 1. That parses as a Fetch
+	// request of 352 MiB, which socket.request.max.bytes may allow, but no real Fetch request is that large.
+	isClientHello := input[0] == 22 && input[1] == 3 && input[5] == 1
+	if c.srv.api(key) == nil || isClientHello {
+		return c.srv.unsupportedError(key, frameAPIVersion(frame))
+	}
+	return nil
 }
 
 // retainFrame makes the frame that nextFrame last returned safe for the handler to retain, and returns it. If the frame
 // is large and fills most of the buffer, the buffer and its reservation are handed over to the request. Otherwise the
-// frame is copied. The copy counts towards the budget only once the connection retains more than freeRetainedBytes.
+// frame is copied.
 func (c *Conn) retainFrame(frame []byte) (kept []byte, s reservation, err error) {
 	in := &c.in
-	if len(frame) < retainFrameBytes || 2*len(frame) < len(in.buf.b) {
-		c.mu.Lock()
-		all := c.retainedBytes + int64(len(frame))
-		c.mu.Unlock()
-		if all > freeRetainedBytes {
-			if err := c.awaitMemory(c.srv.budget, &s, int64(len(frame))); err != nil {
-				return nil, s, err
-			}
+	worthTheBuffer := len(frame) >= retainFrameBytes && 2*len(frame) >= len(in.buf.b)
+	if !worthTheBuffer {
+		if err := c.reserveRetained(&s, int64(len(frame))); err != nil {
+			return nil, s, err
 		}
 		return append([]byte(nil), frame...), s, nil
 	}
-	old, taken := in.buf, in.reservation
-	left := old.b[in.r:in.w]
-	in.buf, in.reservation, in.r, in.w = nil, reservation{}, 0, 0
-	if len(left) > 0 {
-		size := bufferClasses[classFor(min(len(left), freeBufferBytes))]
-		in.buf = &buffer{b: make([]byte, max(len(left), size)), class: -1}
-		in.w = copy(in.buf.b, left)
+
+	// The request takes the buffer, so the input that follows the frame needs a new one.
+	taken := in.reservation
+	following := in.buf.b[in.r:in.w]
+	in.buf, in.r, in.w = nil, 0, 0
+	in.reservation = reservation{}
+	if len(following) > 0 {
+		size := bufferClasses[classFor(min(len(following), freeBufferBytes))]
+		in.buf = &buffer{b: make([]byte, max(len(following), size)), class: notPooled}
+		in.w = copy(in.buf.b, following)
 	}
 	return frame, taken, nil
 }

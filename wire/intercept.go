@@ -83,8 +83,12 @@ func (c *Conn) interceptor(key int16) Interceptor {
 	}
 }
 
+// forKey returns the interceptor if there is one and it applies to the API, and otherwise nil.
 func (p *filteredInterceptor) forKey(key int16) Interceptor {
-	if p.call == nil || p.matches != nil && !p.matches(key) {
+	if p.call == nil {
+		return nil
+	}
+	if p.matches != nil && !p.matches(key) {
 		return nil
 	}
 	return p.call
@@ -154,12 +158,18 @@ func (r *Request) intercept(a *Completion) {
 	ic.hooksCalled = true
 	r.state.onDisconnect = nil
 	c.mu.Unlock()
+
 	if !c.callRecovering(func() { a.runHooks(ic) }) {
 		a.Close(errPanic)
 	}
+
+	// Mark the response as held before the request is completed, which would otherwise send it.
 	c.mu.Lock()
-	ic.held = (a.withheld || a.delay > 0) && !ic.released && !c.draining && !c.dead
+	wantsHold := a.withheld || a.delay > 0
+	mayHold := !ic.released && !c.draining && !c.dead
+	ic.held = wantsHold && mayHold
 	c.mu.Unlock()
+
 	switch {
 	case a.withheld:
 		a.drop()
@@ -171,6 +181,7 @@ func (r *Request) intercept(a *Completion) {
 	default:
 		r.respond(a.resp, a.body)
 	}
+
 	c.mu.Lock()
 	if ic.held && !c.dead {
 		if !a.withheld {
@@ -243,9 +254,13 @@ func (c *Conn) releaseHeld() {
 	}
 }
 
-// isHeld reports whether the response is held back. Conn.mu must be held.
+// isHeld reports whether the response is held back, by an interceptor or because the server is suspended. Conn.mu must
+// be held.
 func (r *Request) isHeld() bool {
-	return r.state.interception != nil && r.state.interception.held || r.Conn.srv.suspended.Load()
+	if ic := r.state.interception; ic != nil && ic.held {
+		return true
+	}
+	return r.Conn.srv.suspended.Load()
 }
 
 // drop frees the resources of a response that won't be sent.

@@ -26,29 +26,39 @@ func (c *Conn) writePlain(b *responseBatch) error {
 	if s, encrypted := c.nc.(*secureConn); encrypted {
 		return s.writeBatch(b)
 	}
-	for _, run := range b.chunks[b.sent:] {
-		if run.Bytes != nil {
-			if err := c.writeAll(run.Bytes); err != nil {
-				return err
-			}
-			continue
+
+	for _, chunk := range b.chunks[b.sent:] {
+		var err error
+		if chunk.Bytes != nil {
+			err = c.writeAll(chunk.Bytes)
+		} else {
+			err = c.writeFileRange(b, chunk)
 		}
-		if cap(b.scratch) < maxPooledBatchBytes {
-			b.scratch = make([]byte, maxPooledBatchBytes)
-		}
-		for run.N > 0 {
-			p := b.scratch[:min(run.N, maxPooledBatchBytes)]
-			if n, err := run.ReadAt(p, run.Off); n < len(p) {
-				return fmt.Errorf("reading %d bytes from a log file for a response: %w", len(p), err)
-			}
-			if err := c.writeAll(p); err != nil {
-				return err
-			}
-			run.Off += int64(len(p))
-			run.N -= int64(len(p))
+		if err != nil {
+			return err
 		}
 	}
 	b.sent = len(b.chunks)
+	return nil
+}
+
+// writeFileRange copies a file range to the connection, through b's scratch buffer.
+func (c *Conn) writeFileRange(b *responseBatch, chunk vfs.Chunk) error {
+	if cap(b.scratch) < maxPooledBatchBytes {
+		b.scratch = make([]byte, maxPooledBatchBytes)
+	}
+
+	for chunk.N > 0 {
+		p := b.scratch[:min(chunk.N, maxPooledBatchBytes)]
+		if n, err := chunk.ReadAt(p, chunk.Off); n < len(p) {
+			return fmt.Errorf("reading %d bytes from a log file for a response: %w", len(p), err)
+		}
+		if err := c.writeAll(p); err != nil {
+			return err
+		}
+		chunk.Off += int64(len(p))
+		chunk.N -= int64(len(p))
+	}
 	return nil
 }
 
@@ -70,37 +80,40 @@ func (c *Conn) writeAll(p []byte) error {
 }
 
 // load reads a small file-backed chunk of the pending responses into memory.
-func (b *responseBatch) load(run *vfs.Chunk) error {
-	n := int(run.N)
+func (b *responseBatch) load(chunk *vfs.Chunk) error {
+	n := int(chunk.N)
 	if cap(b.scratch)-len(b.scratch) < n {
-		b.scratch = make([]byte, 0, max(4*n, smallFileBytes))
+		b.scratch = make([]byte, 0, max(4*n, smallFileBytes)) // earlier chunks keep pointing into the old buffer
 	}
-	at := len(b.scratch)
-	p := b.scratch[at : at+n : at+n]
-	if got, err := run.ReadAt(p, run.Off); got < n {
+
+	start := len(b.scratch)
+	p := b.scratch[start : start+n : start+n]
+	if got, err := chunk.ReadAt(p, chunk.Off); got < n {
 		return fmt.Errorf("reading %d bytes from a log file for a response: %w", n, err)
 	}
-	b.scratch = b.scratch[:at+n]
-	run.Bytes = p
+	b.scratch = b.scratch[:start+n]
+	chunk.Bytes = p
 	return nil
 }
 
 // advance records that n bytes were sent.
 func (b *responseBatch) advance(n int) {
 	for n > 0 {
-		run := &b.chunks[b.sent]
-		size := int(run.Len())
-		if n < size {
-			if run.Bytes != nil {
-				run.Bytes = run.Bytes[n:]
-			} else {
-				run.Off += int64(n)
-				run.N -= int64(n)
-			}
-			return
+		chunk := &b.chunks[b.sent]
+		if size := int(chunk.Len()); n >= size {
+			n -= size
+			b.sent++
+			continue
 		}
-		n -= size
-		b.sent++
+
+		// The chunk was sent in part, so trim it to the rest.
+		if chunk.Bytes != nil {
+			chunk.Bytes = chunk.Bytes[n:]
+		} else {
+			chunk.Off += int64(n)
+			chunk.N -= int64(n)
+		}
+		return
 	}
 }
 

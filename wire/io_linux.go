@@ -25,7 +25,8 @@ func (c *Conn) attachSocket() {
 	if err != nil {
 		return
 	}
-	c.raw, c.readFn, c.writeFn = raw, c.readable, c.writable
+	c.raw = raw
+	c.readFn, c.writeFn = c.readable, c.writable
 }
 
 // readable reads and handles the available input, and returns true if reading must stop. It is the callback of
@@ -42,6 +43,7 @@ func (c *Conn) readable(fd uintptr) bool {
 			c.readErr = err
 			return true
 		}
+
 		n, err := syscall.Read(int(fd), space)
 		switch {
 		case n > 0:
@@ -50,7 +52,8 @@ func (c *Conn) readable(fd uintptr) bool {
 				return true
 			}
 			c.in.reads++
-			if c.in.reads > busyReads && !full && c.in.r == c.in.w {
+			busy := c.in.reads > busyReads
+			if busy && !full && c.in.buffered() == 0 {
 				c.releaseEmptyBuffer()
 				return false
 			}
@@ -74,21 +77,27 @@ func (c *Conn) write(b *responseBatch, wait bool) (done bool, err error) {
 		return true, c.writePlain(b)
 	}
 	b.addBufferedChunk()
-	c.writeBatch, c.writeWaits, c.writeErr = b, wait, nil
-	err = c.raw.Write(c.writeFn)
+
+	c.writeBatch = b
+	c.writeWaits = wait
+	c.writeErr = nil
+	err = c.raw.Write(c.writeFn) // calls c.writable
 	c.writeBatch = nil
 	if err == nil {
 		err = c.writeErr
 	}
+
 	if c.writeSince.Load() != 0 {
 		c.writeSince.Store(0)
 	}
-	if err == nil && b.sent < len(b.chunks) {
-		return false, nil
+	if err != nil {
+		return true, err
 	}
-	return true, err
+	return b.sent == len(b.chunks), nil
 }
 
+// writable writes as much of c.writeBatch as the socket takes. It is the callback of RawConn.Write: if it returns
+// false, it is called again when the socket has space.
 func (c *Conn) writable(fd uintptr) bool {
 	b := c.writeBatch
 	if b.needsCork() {
@@ -97,6 +106,7 @@ func (c *Conn) writable(fd uintptr) bool {
 		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 1)
 		defer func() { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 0) }()
 	}
+
 	progress := false
 	for b.sent < len(b.chunks) {
 		if b.bulk {
@@ -107,13 +117,14 @@ func (c *Conn) writable(fd uintptr) bool {
 			progress = true
 			b.advance(n)
 		}
+
 		switch {
 		case err == nil, errors.Is(err, syscall.EINTR):
 		case errors.Is(err, syscall.EAGAIN):
 			if !c.writeWaits {
 				return true
 			}
-			if progress || c.writeSince.Load() == 0 {
+			if progress || c.writeSince.Load() == 0 { // WriteTimeout counts from the peer's last progress
 				c.writeSince.Store(c.srv.nanos())
 			}
 			return false
@@ -148,50 +159,60 @@ const maxVectors = 64
 
 // sendSome sends the next chunks of the responses with one system call, and returns how many bytes it sent.
 func (b *responseBatch) sendSome(fd int) (int, error) {
-	if run := b.chunks[b.sent]; needsSendfile(run) {
-		off := run.Off
-		n, err := unix.Sendfile(fd, int(run.File.Fd()), &off, int(min(run.N, 1<<30)))
-		if n == 0 && err == nil {
-			err = unix.EIO // sendfile found no bytes, so the file must have been truncated
-		}
-		if errors.Is(err, unix.EIO) {
-			run.ReportUnreadable()
-		}
-		return n, err
+	if chunk := b.chunks[b.sent]; needsSendfile(chunk) {
+		return sendFileRange(fd, chunk)
 	}
-	vectors := b.vectors[:0]
-	pieceLeft := yield.EveryBytes
-	i := b.sent
-	for ; i < len(b.chunks) && len(vectors) < maxVectors; i++ {
-		run := &b.chunks[i]
-		if needsSendfile(*run) {
-			break
+
+	more, err := b.gatherVectors()
+	switch {
+	case err != nil:
+		return 0, unix.EIO
+	case more:
+		return unix.SendmsgBuffers(fd, b.vectors, nil, nil, unix.MSG_MORE)
+	case len(b.vectors) == 1:
+		return syscall.Write(fd, b.vectors[0])
+	default:
+		return unix.Writev(fd, b.vectors)
+	}
+}
+
+// sendFileRange sends the start of a file range with sendfile, and returns how many bytes it sent.
+func sendFileRange(fd int, chunk vfs.Chunk) (int, error) {
+	offset := chunk.Off
+	n, err := unix.Sendfile(fd, int(chunk.File.Fd()), &offset, int(min(chunk.N, 1<<30)))
+	if n == 0 && err == nil {
+		err = unix.EIO // sendfile found no bytes, so the file must have been truncated
+	}
+	if errors.Is(err, unix.EIO) {
+		chunk.ReportUnreadable()
+	}
+	return n, err
+}
+
+// gatherVectors sets b.vectors to the next chunks that one system call can send from memory. It reads small file ranges
+// into memory for that. more reports whether further bytes follow the vectors.
+func (b *responseBatch) gatherVectors() (more bool, err error) {
+	b.vectors = b.vectors[:0]
+	bulkBytesLeft := yield.EveryBytes // a bulk response gives way to other connections after this many bytes
+	for i := b.sent; i < len(b.chunks); i++ {
+		chunk := &b.chunks[i]
+		if len(b.vectors) == maxVectors || needsSendfile(*chunk) {
+			return true, nil
 		}
-		if run.Bytes == nil {
-			if err := b.load(run); err != nil {
-				return 0, unix.EIO
+		if chunk.Bytes == nil {
+			if err := b.load(chunk); err != nil {
+				return false, err
 			}
 		}
-		if b.bulk && len(run.Bytes) > pieceLeft {
-			vectors = append(vectors, run.Bytes[:pieceLeft])
-			break
+
+		if b.bulk && len(chunk.Bytes) > bulkBytesLeft {
+			b.vectors = append(b.vectors, chunk.Bytes[:bulkBytesLeft])
+			return true, nil
 		}
-		vectors = append(vectors, run.Bytes)
-		pieceLeft -= len(run.Bytes)
+		b.vectors = append(b.vectors, chunk.Bytes)
+		bulkBytesLeft -= len(chunk.Bytes)
 	}
-	b.vectors = vectors
-	flags := 0
-	if i < len(b.chunks) {
-		flags = unix.MSG_MORE
-	}
-	switch {
-	case len(vectors) == 1 && flags == 0:
-		return syscall.Write(fd, vectors[0])
-	case flags == 0:
-		return unix.Writev(fd, vectors)
-	default:
-		return unix.SendmsgBuffers(fd, vectors, nil, nil, flags)
-	}
+	return false, nil
 }
 
 // socket returns the connection's file descriptor for querying its state, or nil if it has none.

@@ -123,6 +123,14 @@ func (l *Limits) hasCapacity(listener string, ofListener, all int) bool {
 	return all < l.MaxConnections
 }
 
+// maxConnectionsFrom returns the connection limit of an IP address.
+func (l *Limits) maxConnectionsFrom(ip netip.Addr) int {
+	if limit, overridden := l.MaxConnectionsPerIPOverrides[ip]; overridden {
+		return limit
+	}
+	return l.MaxConnectionsPerIP
+}
+
 func orDefault[T int | int64 | time.Duration](v *T, def T) {
 	if *v <= 0 {
 		*v = def

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"encoding/binary"
 	"maps"
 	"slices"
 	"sync"
@@ -75,9 +74,11 @@ func (c *Conn) awaitQueueMemory(frame []byte) {
 	if c.longQueueBytes(more) == 0 || c.mayQueue(more) {
 		return
 	}
+
 	c.frameCompleted() // stop the frame timeouts: the frame is complete
 	c.readerBlocked.Store(true)
 	for !c.mayQueue(more) {
+		// Ready responses must not wait with the reader. The queue can shrink while c.mu is released, so check again.
 		c.mu.Unlock()
 		c.flush()
 		c.mu.Lock()
@@ -91,18 +92,17 @@ func (c *Conn) awaitQueueMemory(frame []byte) {
 }
 
 // mayQueue reports whether another request may be queued: either the queue would stay short with the next response, or
-// the long queues are within their total limit. c.mu must be held.
+// the long queues are within their total limit. It also records this queue's share of that total. c.mu must be held.
 func (c *Conn) mayQueue(more int64) bool {
 	bytes := c.longQueueBytes(more)
-	return c.srv.budget.queues.set(c, bytes) <= c.srv.limits.Load().queueMemory() || bytes == 0
+	total := c.srv.budget.queues.set(c, bytes)
+	staysShort := bytes == 0
+	return staysShort || total <= c.srv.limits.Load().queueMemory()
 }
 
 // expectedResponseBytes estimates the size of a request's response from recent responses of the same API.
 func (s *Server) expectedResponseBytes(frame []byte) int64 {
-	if len(frame) < 2 {
-		return 0
-	}
-	a := s.api(int16(binary.BigEndian.Uint16(frame)))
+	a := s.api(frameAPIKey(frame))
 	if a == nil {
 		return 0
 	}
@@ -113,7 +113,8 @@ func (s *Server) expectedResponseBytes(frame []byte) int64 {
 // slowly.
 func (a *servedAPI) recordResponseSize(bytes int64) {
 	old := a.responseBytes.Load()
-	if bytes = max(bytes, old-old/8); bytes != old {
-		a.responseBytes.Store(bytes)
+	estimate := max(bytes, old-old/8)
+	if estimate != old {
+		a.responseBytes.Store(estimate)
 	}
 }

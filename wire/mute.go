@@ -60,28 +60,30 @@ func (r *Request) HandlerTime() time.Duration {
 // body. resp and the body are both nil if there is no response. c.mu must be held.
 func (r *Request) applyThrottle(resp kmsg.Response, b *Body) {
 	held.Check(&r.Conn.mu)
-	c, wait := r.Conn, r.state.throttle
+	wait := r.state.throttle
 	if quota := r.state.quota; quota != nil {
-		bytes := int64(0)
-		if b != nil {
-			for _, chunk := range b.Chunks {
-				bytes += chunk.Len()
-			}
-		} else if resp == nil {
-			bytes = NoResponse
+		var responseBytes int64 // stays 0 for a response that isn't encoded yet
+		switch {
+		case b != nil:
+			responseBytes = b.size()
+		case resp == nil:
+			responseBytes = NoResponse
 		}
-		wait = max(wait, quota(r, bytes))
+		wait = max(wait, quota(r, responseBytes))
 	}
 	if wait <= 0 {
 		return
 	}
-	millis := min(int64((wait+time.Millisecond-1)/time.Millisecond), math.MaxInt32)
+
+	millis := min(int64((wait+time.Millisecond-1)/time.Millisecond), math.MaxInt32) // rounded up
 	if t, ok := resp.(kmsg.SetThrottleResponse); ok {
 		t.SetThrottle(int32(millis))
 	}
 	if b != nil && len(b.ThrottleMillis) == 4 {
 		binary.BigEndian.PutUint32(b.ThrottleMillis, uint32(millis))
 	}
+
+	c := r.Conn
 	until := c.srv.nanos() + millis*int64(time.Millisecond)
 	if until > c.mutedUntil.Load() {
 		c.mutedUntil.Store(until)

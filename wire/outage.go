@@ -8,9 +8,12 @@ var errIsolated = fmt.Errorf("the broker is isolated from its clients: %w", ErrI
 // SetSuspended suspends or resumes the server, like SIGSTOP and SIGCONT. While it is suspended, no request is handled
 // and no response is sent. Connections stay open.
 func (s *Server) SetSuspended(suspended bool) {
-	if !s.suspended.CompareAndSwap(!suspended, suspended) || suspended {
+	wasSuspended := s.suspended.Swap(suspended)
+	if suspended || !wasSuspended {
 		return
 	}
+
+	// Wake the readers, and send the responses that became ready in the meantime.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {

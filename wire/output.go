@@ -36,20 +36,23 @@ const maxPooledBatchBytes = 64 << 10
 
 func newBatchPool() sync.Pool { return sync.Pool{New: func() any { return new(responseBatch) }} }
 
+// add appends an encoded body. Small chunks are copied, and the others are sent from where they are.
 func (b *responseBatch) add(body Body) {
 	for _, chunk := range body.Chunks {
+		inMemory := chunk.Bytes != nil
 		switch {
 		case chunk.Len() == 0:
-		case chunk.Bytes != nil && len(chunk.Bytes) <= copyBytes:
+		case inMemory && len(chunk.Bytes) <= copyBytes:
 			b.buf = append(b.buf, chunk.Bytes...)
 		default:
-			if chunk.Bytes != nil {
-				chunk.N = 0
+			if inMemory {
+				chunk.N = 0 // a hint for interceptors (Body.Chunks), which writers would take for the length of a file range
 			}
 			b.addBufferedChunk()
 			b.chunks = append(b.chunks, chunk)
 		}
 	}
+
 	b.bulk = b.bulk || body.Bulk
 	b.allocatedBytes += body.AllocatedBytes
 	if body.Release != nil {
@@ -57,6 +60,7 @@ func (b *responseBatch) add(body Body) {
 	}
 }
 
+// addBytes appends an encoded response. Like add, it copies only a small one.
 func (b *responseBatch) addBytes(p []byte) {
 	if len(p) <= copyBytes {
 		b.buf = append(b.buf, p...)
@@ -85,7 +89,8 @@ func (b *responseBatch) release(c *Conn) {
 		f()
 		b.releases[i] = nil
 	}
-	clear(b.chunks)
+
+	clear(b.chunks) // the pool must not keep records and files alive
 	clear(b.vectors)
 	if cap(b.buf) > maxPooledBatchBytes || cap(b.scratch) > maxPooledBatchBytes {
 		return

@@ -6,18 +6,13 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// chargeOutput adds the responses that are waiting to be read by the peer to the server's memory budget, if they are
-// large. c.mu must be held.
-func (c *Conn) chargeOutput() {
-	held.Check(&c.mu)
-	if c.out == nil {
-		return
-	}
-	if n := int64(len(c.out.buf)+c.out.allocatedBytes) - c.out.reservation.n; n > freeResponseBytes {
-		c.srv.budget.charge(&c.out.reservation, n, c.srv.nanos())
-		c.responseBytesHeld.Add(n)
-	}
-}
+// Requests complete in any order, but responses must be sent in request order (rule CONN-08 in kafka-rules.md). A
+// request therefore stays in its connection's queue until it and all earlier ones are completed. Its response then
+// moves to the output, which one goroutine at a time writes to the socket:
+//
+//   - the reader, when it has handled the frames in its buffer (flush);
+//   - the goroutine that completes a parked request, as far as it can without blocking (advanceQueue);
+//   - a new goroutine, if the write would block (sendRest) or more responses are likely to follow (sendSoon).
 
 // enqueue appends a request to the queue, waiting for capacity. It returns false if the connection is closed or
 // draining; the request is then treated as if it had never been read.
@@ -45,6 +40,7 @@ func (c *Conn) tryEnqueueBatched(r *Request) bool {
 	return true
 }
 
+// append adds a request to the end of the queue. c.mu must be held.
 func (c *Conn) append(r *Request) {
 	held.Check(&c.mu)
 	r.state.call = c.call
@@ -54,6 +50,7 @@ func (c *Conn) append(r *Request) {
 		c.tail.state.next = r
 	}
 	c.tail = r
+
 	c.queued++
 	c.retainedBytes += r.state.retainedBytes
 	c.queuedBytes += r.state.retainedBytes
@@ -74,8 +71,10 @@ func (c *Conn) awaitCapacity() {
 	if !c.queueFull() {
 		return
 	}
+
 	c.readerBlocked.Store(true)
 	for !c.dead && c.queueFull() {
+		// Ready responses must not wait with the reader. The queue can shrink while c.mu is released, so check again.
 		c.mu.Unlock()
 		c.flush()
 		c.mu.Lock()
@@ -85,7 +84,7 @@ func (c *Conn) awaitCapacity() {
 		c.changed.Wait()
 	}
 	c.readerBlocked.Store(false)
-	c.lastRead.Store(c.srv.nanos())
+	c.lastRead.Store(c.srv.nanos()) // the wait doesn't count as the client's idle time
 }
 
 // pop removes the head of the queue. c.mu must be held.
@@ -97,82 +96,127 @@ func (c *Conn) pop() {
 		c.tail = nil
 	}
 	r.state.next = nil
-	c.served = c.served || r.Key != apiVersionsKey && !r.state.noResponse && !r.state.closes
+
+	hasResponse := !r.state.noResponse && !r.state.closes
+	if hasResponse && r.Key != apiVersionsKey {
+		c.served = true
+	}
+
 	c.queued--
 	c.retainedBytes -= r.state.retainedBytes
 	c.queuedBytes -= r.state.retainedBytes + r.state.readyBytes
 	c.srv.budget.release(&r.state.reservation)
+	c.signalProgress()
+}
+
+// signalProgress wakes the goroutines that are waiting for the queue or the output to shrink. c.mu must be held.
+func (c *Conn) signalProgress() {
 	if c.readerBlocked.Load() || c.watchers > 0 {
 		c.changed.Broadcast()
 	}
 }
 
-// advanceQueue moves the ready responses at the head of the queue to the output, and sends them unless the reader is
-// about to flush. c.mu must be held; advanceQueue unlocks it.
+// advanceQueue is called when r was completed or released. It moves the ready responses at the head of the queue to the
+// output, and sees to it that they are sent. It never waits for the peer. c.mu must be held; advanceQueue unlocks it.
 func (c *Conn) advanceQueue(r *Request) {
 	held.Check(&c.mu)
-	for c.head != nil && c.head.state.completed && !c.head.isHeld() && !c.closeAfterOutput {
-		h := c.head
-		switch {
-		case h.state.closes:
-			c.closeAfterOutput, c.cause = true, h.state.err
-			if c.cause == nil {
-				c.cause = errClosedByHandler
-			}
-			h.observe(0)
-			c.pop()
-		case h.state.noResponse:
-			h.observe(0)
-			c.pop()
-		case h.state.hasBody:
-			out := c.output()
-			n := int64(0)
-			for _, chunk := range h.state.body.Chunks {
-				n += chunk.Len()
-			}
-			start := len(out.buf)
-			out.buf = h.appendHead(out.buf, n)
-			h.observe(len(out.buf) - start - 4 + int(n))
-			out.add(h.state.body)
-			h.state.body = Body{}
-			c.pop()
-		default:
-			out := c.output()
-			h.observe(len(h.state.head) - 4)
-			head := h.state.head
-			c.pop()
-			out.addBytes(head)
-		}
+	for c.headIsReady() {
+		c.moveHeadToOutput()
 	}
 	c.chargeOutput()
-	soon := c.current != nil && r.state.call == c.call
-	if soon || c.writing || c.dead || c.out == nil {
-		if !soon {
-			c.closeIfDone()
-		} else if c.out.pending() > flushBytes && !c.outputLarge.Load() {
+
+	// If r belongs to the reader's latest handler call, the reader has yet to flush. Leaving the write to it lets the
+	// responses to all frames in its buffer share one system call.
+	readerWillFlush := c.current != nil && r.state.call == c.call
+	switch {
+	case readerWillFlush:
+		if c.out.pending() > flushBytes && !c.outputLarge.Load() {
 			c.outputLarge.Store(true)
 		}
 		c.mu.Unlock()
-		return
-	}
-	// More requests are pending. Requests that wait for a commit tend to complete together, so send from a new goroutine,
-	// whose write can include the responses that become ready in the meantime.
-	if c.head != nil && !c.socketless {
+
+	case !c.needsWriter():
+		c.closeIfDone()
+		c.mu.Unlock()
+
+	case c.head != nil && !c.socketless:
+		// More requests are pending. Requests that wait for a commit tend to complete together, so send from a new
+		// goroutine, whose write can include the responses that become ready in the meantime.
 		if !c.sendScheduled {
 			c.sendScheduled = true
 			go c.sendSoon()
 		}
 		c.mu.Unlock()
+
+	default:
+		c.send(false)
+	}
+}
+
+// headIsReady reports whether the first request of the queue may leave it. c.mu must be held.
+func (c *Conn) headIsReady() bool {
+	if c.head == nil || c.closeAfterOutput {
+		return false
+	}
+	return c.head.state.completed && !c.head.isHeld()
+}
+
+// moveHeadToOutput removes the first request from the queue, and adds its response, if it has one, to the output. c.mu
+// must be held.
+func (c *Conn) moveHeadToOutput() {
+	r := c.head
+	switch {
+	case r.state.closes:
+		c.closeAfterOutput = true
+		c.cause = r.state.err
+		if c.cause == nil {
+			c.cause = errClosedByHandler
+		}
+		r.observe(0)
+
+	case r.state.noResponse:
+		r.observe(0)
+
+	case r.state.hasBody:
+		out := c.output()
+		bodyBytes := r.state.body.size()
+		start := len(out.buf)
+		out.buf = r.appendHeader(out.buf, bodyBytes)
+		headerBytes := len(out.buf) - start - sizePrefixBytes
+		r.observe(headerBytes + int(bodyBytes))
+		out.add(r.state.body)
+		r.state.body = Body{} // the output releases it
+
+	default:
+		r.observe(len(r.state.encoded) - sizePrefixBytes)
+		c.output().addBytes(r.state.encoded)
+	}
+	c.pop()
+}
+
+// chargeOutput adds the responses that are waiting to be read by the peer to the server's memory budget, if they are
+// large. c.mu must be held.
+func (c *Conn) chargeOutput() {
+	held.Check(&c.mu)
+	if c.out == nil {
 		return
 	}
-	c.send(false)
+	uncharged := int64(len(c.out.buf)+c.out.allocatedBytes) - c.out.reservation.n
+	if uncharged > freeResponseBytes {
+		c.srv.budget.charge(&c.out.reservation, uncharged, c.srv.nanos())
+		c.responseBytesHeld.Add(uncharged)
+	}
 }
+
+// needsWriter reports whether there is output that can be sent and that no goroutine is about to send. A goroutine that
+// is already writing continues until the output is empty. c.mu must be held.
+func (c *Conn) needsWriter() bool { return c.out != nil && !c.writing && !c.dead }
 
 // sendSoon runs in a new goroutine, and sends all responses that are ready by then.
 func (c *Conn) sendSoon() {
 	c.mu.Lock()
 	c.sendScheduled = false
-	if c.writing || c.dead || c.out == nil {
+	if !c.needsWriter() {
 		c.closeIfDone()
 		c.mu.Unlock()
 		return
@@ -183,20 +227,23 @@ func (c *Conn) sendSoon() {
 // flush sends the ready responses, and waits for the peer if necessary. Only the reader calls it.
 func (c *Conn) flush() {
 	c.releaseWorkMemory() // don't hold memory that other requests need while waiting for the peer
+
 	c.mu.Lock()
-	c.current = nil
+	c.current = nil // from here on, a goroutine that completes a request sends the response itself
 	if c.draining || c.watchers > 0 {
 		c.changed.Broadcast()
 	}
-	if c.writing && c.out != nil && !c.dead {
-		// The peer reads responses more slowly than they are produced, so let it catch up before reading more requests.
-		held := c.readerBlocked.Swap(true) // preserve the value that awaitCapacity may have set
-		for c.writing && c.out != nil && !c.dead {
+
+	// If the peer reads responses more slowly than they are produced, let it catch up before reading more requests.
+	if c.outputBackedUp() {
+		wasBlocked := c.readerBlocked.Swap(true) // preserve the value that awaitCapacity may have set
+		for c.outputBackedUp() {
 			c.changed.Wait()
 		}
-		c.readerBlocked.Store(held)
+		c.readerBlocked.Store(wasBlocked)
 	}
-	if c.writing || c.out == nil || c.dead {
+
+	if !c.needsWriter() {
 		c.closeIfDone()
 		c.mu.Unlock()
 		return
@@ -204,47 +251,51 @@ func (c *Conn) flush() {
 	c.send(true)
 }
 
+// outputBackedUp reports whether responses are waiting behind a write that hasn't finished. c.mu must be held.
+func (c *Conn) outputBackedUp() bool { return c.out != nil && c.writing && !c.dead }
+
 // send sends the output until there is none left. c.mu is held; send unlocks it. If wait is false and the write would
 // block, a new goroutine finishes the write.
 func (c *Conn) send(wait bool) {
 	held.Check(&c.mu)
 	c.writing = true
 	for !c.dead && c.out != nil {
+		// Take the output, so that the next one can collect responses while this one is written without the lock.
 		b := c.out
-		c.out, c.sent = nil, c.served
+		c.out = nil
+		c.sent = c.served
 		if b.reservation.n > 0 {
 			c.responseSince.Store(c.srv.nanos())
 		}
-		if c.readerBlocked.Load() || c.watchers > 0 {
-			c.changed.Broadcast()
-		}
+		c.signalProgress()
 		c.mu.Unlock()
-		var done bool
-		var err error
-		if !wait && (c.raw == nil || b.bulk) && !c.socketless {
-			done = false // a write to net.Conn may block and a bulk write yields, so leave it to another goroutine
-		} else {
-			done, err = c.write(b, wait)
+
+		mayBlock := c.raw == nil || b.bulk // a write to net.Conn can't be made non-blocking, and a bulk write yields
+		if mayBlock && !wait && !c.socketless {
+			go c.sendRest(b)
+			return
 		}
-		if !done && err == nil {
+		done, err := c.write(b, wait)
+		if !done && err == nil { // the socket's buffer is full
 			go c.sendRest(b)
 			return
 		}
 		b.release(c)
+
 		c.mu.Lock()
 		if err != nil {
 			c.killLocked(fmt.Errorf("writing a response: %w", err))
 		}
 	}
+
 	c.writing = false
-	if c.readerBlocked.Load() || c.watchers > 0 {
-		c.changed.Broadcast()
-	}
+	c.signalProgress()
 	c.closeIfDone()
 	c.mu.Unlock()
 }
 
-// sendRest finishes a write that has to wait for the peer, then sends what has become ready since.
+// sendRest finishes a write that has to wait for the peer, then sends what has become ready since. It takes over from
+// the goroutine that set c.writing.
 func (c *Conn) sendRest(b *responseBatch) {
 	_, err := c.write(b, true)
 	b.release(c)

@@ -13,27 +13,30 @@ import (
 
 // replyState is a request's place in its connection's queue, and its response. Conn.mu guards it.
 type replyState struct {
-	next         *Request
-	call         uint32 // the value of Conn.call when the request was queued
-	completed    bool
-	flexible     bool // the response header has tagged fields
-	closes       bool // the connection closes instead of responding
-	noResponse   bool // no response is sent
-	err          error
-	result       int16  // see Observation.Result
-	head         []byte // size, header and body of an encoded response that is waiting for earlier ones
-	body         Body
-	hasBody      bool
-	onDisconnect func()
+	next      *Request
+	call      uint32 // the value of Conn.call when the request was queued
+	flexible  bool   // the response header has tagged fields
+	completed bool
+
+	// A completed request in the queue has one of four outcomes: closes, noResponse, hasBody, or else encoded.
+	closes     bool   // the connection closes instead of responding, because of err
+	noResponse bool   // no response is sent
+	hasBody    bool   // the response is body, which still needs its size and header
+	result     int16  // see Observation.Result
+	encoded    []byte // the whole response: size, header and body
+	body       Body
+	err        error
+
 	// reservation is the memory reserved for the retained parts of the request, and for the waiting response.
 	reservation   reservation
 	retainedBytes int64 // bytes of the request that the handler may retain
 	readyBytes    int64 // bytes of the ready response
-	quota         Quota // nil if no quota applies
-	// interception is the interceptors' state for the response, or nil.
-	interception *interception
-	// throttle is the throttle time that the handler has requested.
-	throttle time.Duration
+
+	onDisconnect func()
+	interception *interception // the interceptors' state for the response, or nil
+
+	quota    Quota         // nil if no quota applies
+	throttle time.Duration // the throttle time that the handler has requested
 	// handling measures the handler's run time. While the handler runs, it holds the start time (Server.nanos). After the
 	// handler has returned, it holds the negated duration. It is 0 if the request isn't measured.
 	handling atomic.Int64
@@ -151,6 +154,7 @@ func (r *Request) markCompleted() bool {
 
 var errUnencodable = errors.New("cannot encode the response")
 
+// respond completes the request with resp or, if resp is nil, with the encoded body b.
 func (r *Request) respond(resp kmsg.Response, b Body) {
 	c := r.Conn
 	result := c.srv.results.of(resp, b)
@@ -172,35 +176,63 @@ func (r *Request) respond(resp kmsg.Response, b Body) {
 		c.advanceQueue(r)
 		return
 	}
+
 	r.applyThrottle(resp, nil)
+	var encoded bool
 	if c.head == r && !r.isHeld() {
-		out := c.output()
-		start := len(out.buf)
-		if buf := appendResponse(r.appendHead(out.buf, 0), resp); buf == nil {
-			r.markClosing(errUnencodable)
-			c.discardInput.Store(true)
-		} else {
-			out.buf = buf
-			binary.BigEndian.PutUint32(out.buf[start:], uint32(len(out.buf)-start-4))
-			r.observe(len(out.buf) - start - 4)
-			c.pop()
-		}
-		c.advanceQueue(r)
-		return
+		encoded = r.encodeIntoOutput(resp)
+	} else {
+		encoded = r.encodeIntoQueue(resp)
 	}
-	head := appendResponse(r.appendHead(nil, 0), resp)
-	if head == nil {
+	if !encoded {
 		r.markClosing(errUnencodable)
 		c.discardInput.Store(true)
-	} else {
-		binary.BigEndian.PutUint32(head, uint32(len(head)-4))
-		if cap(head) > len(head)+len(head)/8 { // drop unused capacity, because the response may be queued for a long time
-			head = bytes.Clone(head)
-		}
-		r.state.head = head
-		r.trackResponse(len(head))
 	}
 	c.advanceQueue(r)
+}
+
+// encodeIntoOutput encodes the response of the request at the head of the queue directly into the output, which saves a
+// copy, and removes the request from the queue. It returns false if resp can't be encoded. Conn.mu must be held.
+func (r *Request) encodeIntoOutput(resp kmsg.Response) bool {
+	out := r.Conn.output()
+	buf := r.appendFrame(out.buf, resp)
+	if buf == nil {
+		return false
+	}
+
+	r.observe(len(buf) - len(out.buf) - sizePrefixBytes)
+	out.buf = buf
+	r.Conn.pop()
+	return true
+}
+
+// encodeIntoQueue encodes a response that has to wait, and leaves it with its request in the queue. It returns false if
+// resp can't be encoded. Conn.mu must be held.
+func (r *Request) encodeIntoQueue(resp kmsg.Response) bool {
+	frame := r.appendFrame(nil, resp)
+	if frame == nil {
+		return false
+	}
+
+	// Drop unused capacity, because the response may be queued for a long time.
+	if cap(frame) > len(frame)+len(frame)/8 {
+		frame = bytes.Clone(frame)
+	}
+	r.state.encoded = frame
+	r.trackResponse(len(frame))
+	return true
+}
+
+// appendFrame appends the size, header and body of a response. It returns nil if resp can't be encoded.
+func (r *Request) appendFrame(dst []byte, resp kmsg.Response) []byte {
+	start := len(dst)
+	dst = appendResponse(r.appendHeader(dst, 0), resp)
+	if dst == nil {
+		return nil
+	}
+	// The size is known only once the body is encoded.
+	binary.BigEndian.PutUint32(dst[start:], uint32(len(dst)-start-sizePrefixBytes))
+	return dst
 }
 
 // trackResponse accounts for a ready response that may have to wait for earlier ones. Conn.mu must be held.
@@ -209,31 +241,39 @@ func (r *Request) trackResponse(bytes int) {
 	c := r.Conn
 	r.state.readyBytes = int64(bytes)
 	c.queuedBytes += r.state.readyBytes
-	if a := c.srv.api(r.Key); a != nil && c.head != r {
+	if c.head == r {
+		return // it waits for no other response; chargeOutput accounts for it in the output
+	}
+
+	if a := c.srv.api(r.Key); a != nil {
 		a.recordResponseSize(r.state.readyBytes)
 	}
-	if bytes > freeResponseBytes && c.head != r {
+	if bytes > freeResponseBytes {
 		c.srv.budget.charge(&r.state.reservation, r.state.readyBytes, c.srv.nanos())
 	}
 }
 
-// appendHead appends the size and header of a response whose body has bodyBytes bytes.
-func (r *Request) appendHead(dst []byte, bodyBytes int64) []byte {
-	size := 4 + bodyBytes
+// appendHeader appends the size and header of a response whose body has bodyBytes bytes.
+func (r *Request) appendHeader(dst []byte, bodyBytes int64) []byte {
+	const correlationIDBytes = 4
+	size := correlationIDBytes + bodyBytes
 	if r.state.flexible {
 		size++
 	}
+
 	dst = binary.BigEndian.AppendUint32(dst, uint32(size))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(r.CorrelationID))
 	if r.state.flexible {
-		dst = append(dst, 0)
+		dst = append(dst, 0) // no tagged fields
 	}
 	return dst
 }
 
+// observe reports a completed request to Config.Observe.
 func (r *Request) observe(bytesOut int) {
 	s := r.Conn.srv
-	if s.observe == nil || r.Received.IsZero() {
+	isPlaceholder := r.Received.IsZero() // queued for a protocol error or a SASL token, not for a request
+	if s.observe == nil || isPlaceholder {
 		return
 	}
 	s.observe(Observation{

@@ -71,6 +71,14 @@ type Body struct {
 	ErrorCode int16
 }
 
+// size returns the length of the body in bytes.
+func (b *Body) size() (n int64) {
+	for _, chunk := range b.Chunks {
+		n += chunk.Len()
+	}
+	return n
+}
+
 // Listener is a named network listener on which a Server accepts connections.
 type Listener struct {
 	Name string // PLAINTEXT, INTERNAL, ...

@@ -187,7 +187,7 @@ func (l *saslSession) rawToken(token []byte, now time.Time) error {
 	}
 	c.mu.Lock()
 	r.markCompleted()
-	r.state.head = append(binary.BigEndian.AppendUint32(nil, uint32(len(challenge))), challenge...)
+	r.state.encoded = append(binary.BigEndian.AppendUint32(nil, uint32(len(challenge))), challenge...)
 	c.advanceQueue(r)
 	return nil
 }

@@ -2,6 +2,16 @@
 // them to a single handler, and sends the responses in request order. It interprets only the request header. Requests
 // of unsupported versions are rejected, except for ApiVersions requests, which always reach the handler.
 //
+// # The way of a request
+//
+//  1. Server.accept starts a reader goroutine for each connection (accept.go).
+//  2. Conn.onBytesRead splits the input into frames (reader.go, input.go).
+//  3. Conn.handleRequest decodes a frame, adds the request to the connection's queue and calls the handler
+//     (dispatch.go).
+//  4. The handler completes the request, immediately or later, with Request.Reply or one of its relatives (reply.go).
+//  5. Conn.advanceQueue moves the responses at the head of the queue to the output, and Conn.send writes the output
+//     (queue.go).
+//
 // # Reading
 //
 // Each connection has one goroutine, its reader. The reader takes a buffer from a pool and calls the handler for each

@@ -17,13 +17,14 @@ func (s *Server) sweep(done <-chan struct{}) {
 		case <-done:
 			return
 		}
-		if now := s.limits.Load().sweepInterval(); now != every {
-			every = now
+		if wanted := s.limits.Load().sweepInterval(); wanted != every {
+			every = wanted
 			ticker.Reset(every)
 		}
 		if s.sweepOnce() {
 			continue
 		}
+
 		ticker.Stop()
 		select {
 		case <-s.firstConn:
@@ -39,10 +40,11 @@ func (s *Server) sweepOnce() bool {
 	limits := s.limits.Load()
 	now := s.nanos()
 	// The time for which a connection may hold memory is limited only while other connections are waiting for memory.
-	allowed := stallLimits{math.MaxInt64, math.MaxInt64}
+	allowed := stallLimits{stall: unlimited, total: unlimited}
 	if waited, contended := s.budget.longestWait(now); contended {
 		allowed = stallLimitsAfter(time.Duration(waited), limits)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
@@ -57,13 +59,15 @@ func (s *Server) sweepOnce() bool {
 // transfer may go without progress, and the field total limits the whole transfer.
 type stallLimits struct{ stall, total time.Duration }
 
+const unlimited time.Duration = math.MaxInt64
+
 // stallLimitsAfter returns the limits that apply once some connection has been waiting for memory for the given time.
 func stallLimitsAfter(waited time.Duration, limits *Limits) stallLimits {
-	p := stallLimits{stallLimitFor(waited), math.MaxInt64}
+	allowed := stallLimits{stall: stallLimitFor(waited), total: unlimited}
 	if waited >= minStallTime { // a short wait is no reason to disconnect a slow peer
-		p.total = limits.FrameTimeout
+		allowed.total = limits.FrameTimeout
 	}
-	return p
+	return allowed
 }
 
 // stallLimitFor returns how long a frame that holds memory may stall, given how long another connection has been
@@ -76,34 +80,28 @@ func stallLimitFor(waited time.Duration) time.Duration {
 // sweep closes a connection that has timed out, and wakes the reader of one that has become idle.
 func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 	idleFor := time.Duration(now - c.lastRead.Load())
-	if since := c.writeSince.Load(); since != 0 {
-		blockedFor := time.Duration(now - since)
-		if blockedFor > limits.WriteTimeout || c.responseBytesHeld.Load() > 0 &&
-			(blockedFor > allowed.stall || time.Duration(now-c.responseSince.Load()) > allowed.total) {
-			c.kill(errSlowPeer)
-			return
-		}
+	if c.writeTimedOut(now, limits, allowed) {
+		c.kill(errSlowPeer)
+		return
 	}
-	if since := c.frameSince.Load(); since != 0 {
-		if time.Duration(now-c.frameProgressAt.Load()) > limits.FrameTimeout || time.Duration(now-since) > allowed.total &&
-			c.holdsReservation.Load() {
-			c.kill(errSlowFrame)
-			return
-		}
-		if idleFor > allowed.stall && c.holdsReservation.Load() && (c.readerBlocked.Load() || !c.hasUnreadInput()) {
-			c.kill(errStalledFrame)
-			return
-		}
+	if err := c.checkFrameTimeouts(now, idleFor, limits, allowed); err != nil {
+		c.kill(err)
+		return
 	}
+
+	// A blocked reader isn't idle. It doesn't read either, so it can't notice by itself that the peer has gone.
 	if c.readerBlocked.Load() {
+		othersWaitForMemory := allowed.stall != unlimited
 		if c.peerDisconnected() {
 			c.kill(errPeerDisconnected)
-		} else if allowed.stall != math.MaxInt64 && c.holdsReservation.Load() && c.muted() {
-			c.unmute() // other connections are waiting for the memory that this connection holds
+		} else if othersWaitForMemory && c.holdsReservation.Load() && c.muted() {
+			c.unmute() // handling the buffered requests frees their memory
 		}
 		return
 	}
-	if idleFor > limits.IdleTimeout && time.Duration(now-c.mutedUntil.Load()) > limits.IdleTimeout && c.isIdle() {
+
+	unmutedFor := time.Duration(now - c.mutedUntil.Load()) // a client that waits out its throttle time isn't idle
+	if min(idleFor, unmutedFor) > limits.IdleTimeout && c.isIdle() {
 		c.kill(errIdle)
 		return
 	}
@@ -111,6 +109,47 @@ func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 		c.idle.Store(true)
 		c.wakeReader()
 	}
+}
+
+// writeTimedOut reports whether the peer is reading its responses too slowly.
+func (c *Conn) writeTimedOut(now int64, limits *Limits, allowed stallLimits) bool {
+	since := c.writeSince.Load()
+	if since == 0 {
+		return false // no write is waiting for the peer
+	}
+	blockedFor := time.Duration(now - since)
+	if blockedFor > limits.WriteTimeout {
+		return true
+	}
+
+	holdsMemory := c.responseBytesHeld.Load() > 0
+	if !holdsMemory {
+		return false
+	}
+	return blockedFor > allowed.stall || time.Duration(now-c.responseSince.Load()) > allowed.total
+}
+
+// checkFrameTimeouts returns the reason for closing the connection if the peer is sending a frame too slowly.
+func (c *Conn) checkFrameTimeouts(now int64, idleFor time.Duration, limits *Limits, allowed stallLimits) error {
+	since := c.frameSince.Load()
+	if since == 0 {
+		return nil // no frame is arriving
+	}
+	if time.Duration(now-c.frameProgressAt.Load()) > limits.FrameTimeout {
+		return errSlowFrame
+	}
+
+	if !c.holdsReservation.Load() {
+		return nil
+	}
+	if time.Duration(now-since) > allowed.total {
+		return errSlowFrame
+	}
+	// Unread input means that the server is behind, not the peer, unless the reader is blocked and won't read it.
+	if idleFor > allowed.stall && (c.readerBlocked.Load() || !c.hasUnreadInput()) {
+		return errStalledFrame
+	}
+	return nil
 }
 
 // isIdle reports whether no request is waiting for its response, and no response is waiting to be sent.

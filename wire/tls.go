@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 const (
@@ -168,67 +169,81 @@ func (s *secureConn) NetConn() net.Conn { return s.Conn }
 func (s *secureConn) writeBatch(b *responseBatch) error {
 	out := responseBuffers.Get().(*[tlsWriteBytes]byte)
 	defer responseBuffers.Put(out)
-	n := 0 // bytes used in out
-	write := func(p []byte) error {
-		if b.bulk {
-			s.conn.srv.giveWay()
-		}
-		s.conn.writeSince.Store(s.conn.srv.nanos())
-		if len(p) <= tlsRecordBytes {
-			_, err := s.Write(p)
-			return err
-		}
-		s.records.gather()
-		_, err := s.Write(p)
-		return errors.Join(err, s.records.flush())
-	}
 	defer s.conn.writeSince.Store(0)
-	for _, run := range b.chunks[b.sent:] {
-		for run.N > 0 || len(run.Bytes) > 0 {
+
+	used := 0 // bytes in out
+	for _, chunk := range b.chunks[b.sent:] {
+		for chunk.N > 0 || len(chunk.Bytes) > 0 {
 			// Data that fills whole TLS records is written directly, without being copied into the buffer.
-			if n == 0 && len(run.Bytes) >= tlsRecordBytes {
-				direct := min(len(run.Bytes)/tlsRecordBytes*tlsRecordBytes, tlsWriteBytes)
-				if err := write(run.Bytes[:direct]); err != nil {
+			fillsRecord := len(chunk.Bytes) >= tlsRecordBytes
+			if fillsRecord && used == 0 {
+				direct := min(len(chunk.Bytes)/tlsRecordBytes*tlsRecordBytes, tlsWriteBytes)
+				if err := s.writeRecords(b, chunk.Bytes[:direct]); err != nil {
 					return err
 				}
-				run.Bytes = run.Bytes[direct:]
+				chunk.Bytes = chunk.Bytes[direct:]
 				continue
 			}
-			free := out[n:]
-			if run.Bytes != nil {
+
+			free := out[used:]
+			if fillsRecord {
 				// Copy only enough to fill the current TLS record. The following records are written directly.
-				if len(run.Bytes) >= tlsRecordBytes {
-					free = out[n : (n/tlsRecordBytes+1)*tlsRecordBytes]
-				}
-				copied := copy(free, run.Bytes)
-				run.Bytes = run.Bytes[copied:]
-				n += copied
-				if len(run.Bytes) < tlsRecordBytes && n < tlsWriteBytes {
-					continue
-				}
-			} else {
-				free = free[:min(int64(len(free)), run.N)]
-				if got, err := run.ReadAt(free, run.Off); got < len(free) {
-					return fmt.Errorf("reading %d bytes from a log file for a response: %w", len(free), err)
-				}
-				run.Off += int64(len(free))
-				run.N -= int64(len(free))
-				n += len(free)
-				if n < tlsWriteBytes {
-					continue
-				}
+				free = out[used : (used/tlsRecordBytes+1)*tlsRecordBytes]
 			}
-			if err := write(out[:n]); err != nil {
+			n, err := takeFromChunk(free, &chunk)
+			if err != nil {
 				return err
 			}
-			n = 0
+			used += n
+
+			nextIsDirect := len(chunk.Bytes) >= tlsRecordBytes
+			if nextIsDirect || used == tlsWriteBytes {
+				if err := s.writeRecords(b, out[:used]); err != nil {
+					return err
+				}
+				used = 0
+			}
 		}
 	}
+
 	b.sent = len(b.chunks)
-	if n == 0 {
+	if used == 0 {
 		return nil
 	}
-	return write(out[:n])
+	return s.writeRecords(b, out[:used])
+}
+
+// takeFromChunk copies the start of a chunk to dst, removes those bytes from the chunk, and returns their number.
+func takeFromChunk(dst []byte, chunk *vfs.Chunk) (int, error) {
+	if chunk.Bytes != nil {
+		n := copy(dst, chunk.Bytes)
+		chunk.Bytes = chunk.Bytes[n:]
+		return n, nil
+	}
+
+	dst = dst[:min(int64(len(dst)), chunk.N)]
+	if got, err := chunk.ReadAt(dst, chunk.Off); got < len(dst) {
+		return 0, fmt.Errorf("reading %d bytes from a log file for a response: %w", len(dst), err)
+	}
+	chunk.Off += int64(len(dst))
+	chunk.N -= int64(len(dst))
+	return len(dst), nil
+}
+
+// writeRecords encrypts p, which is a part of b, and sends its TLS records with one system call.
+func (s *secureConn) writeRecords(b *responseBatch, p []byte) error {
+	if b.bulk {
+		s.conn.srv.giveWay()
+	}
+	s.conn.writeSince.Store(s.conn.srv.nanos())
+
+	if len(p) <= tlsRecordBytes {
+		_, err := s.Write(p)
+		return err
+	}
+	s.records.gather()
+	_, err := s.Write(p)
+	return errors.Join(err, s.records.flush())
 }
 
 // tlsWriteBytes is the number of response bytes that are encrypted and sent at a time.
