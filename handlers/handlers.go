@@ -153,15 +153,17 @@ func (h *Handlers) endpoint(r *wire.Request, nodeID int32) (host string, port in
 
 // Handle handles a request. It is the wire.Server's handler.
 func (h *Handlers) Handle(r *wire.Request) {
-	if a := h.table[r.Key]; a != nil { // package wire has already rejected unknown API keys
-		if h.quotas.Limits(quota.Produced, quota.Fetched, quota.Time) && !r.Internal() {
-			h.handleWithQuota(a, r)
-			return
-		}
-		a.handle(h, r)
+	a := h.table[r.Key]
+	if a == nil { // package wire has already rejected unknown API keys
+		r.Close(fmt.Errorf("this broker has no handler for API key %d", r.Key))
 		return
 	}
-	r.Close(fmt.Errorf("this broker has no handler for API key %d", r.Key))
+
+	if h.quotas.Limits(quota.Produced, quota.Fetched, quota.Time) && !r.Internal() {
+		h.handleWithQuota(a, r)
+		return
+	}
+	a.handle(h, r)
 }
 
 // layers returns the broker's config layers, plus those of the given topic if topic is not empty.

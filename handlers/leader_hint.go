@@ -14,7 +14,10 @@ func (h *Handlers) leaderHint(img *metadata.Image, code int16, name string, id m
 		return nil
 	}
 	info := partitionOf(img, name, id, partition)
-	if info == nil || info.Leader < 0 || info.Leader == h.NodeID && code == kerr.NotLeaderForPartition.Code {
+	if info == nil || info.Leader < 0 {
+		return nil
+	}
+	if info.Leader == h.NodeID && code == kerr.NotLeaderForPartition.Code {
 		return nil
 	}
 	return info

@@ -17,12 +17,13 @@ type parking struct {
 	// waitEnded is set when the wait has ended.
 	waitEnded bool
 	timer     coord.Alarm
-	stop      func() bool
+	// unregister removes the callback that ends the wait when the broker stops.
+	unregister func() bool
 }
 
 // startWait starts the wait. onExpire is called after the timeout, or when the broker stops. mu must be held.
 func (p *parking) startWait(h *Handlers, timeout time.Duration, onExpire func()) {
-	p.stop = context.AfterFunc(h.Context, onExpire)
+	p.unregister = context.AfterFunc(h.Context, onExpire)
 	p.timer = h.Host.AfterFunc(timeout, onExpire)
 }
 
@@ -33,7 +34,7 @@ func (p *parking) endWait() bool {
 	}
 	p.waitEnded = true
 	p.timer.Stop()
-	p.stop()
+	p.unregister()
 	return true
 }
 

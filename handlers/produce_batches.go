@@ -15,6 +15,8 @@ import (
 type parsedBatch struct {
 	batch.Batch
 	err error
+	// verification is the result of verifyBatches. It is nil for a batch that isn't subject to verification.
+	verification *batchVerification
 }
 
 // parseBatches parses the batch of each partition, and appends the results to batches in request order.
@@ -30,7 +32,7 @@ func (h *Handlers) parseBatches(batches []parsedBatch, req *kmsg.ProduceRequest)
 			if b.Codec() == batch.Zstd && req.Version < produceZstdSince {
 				err = storage.ErrUnsupportedCodec // see rule PROD-11 in kafka-rules.md
 			}
-			batches = append(batches, parsedBatch{b, err})
+			batches = append(batches, parsedBatch{Batch: b, err: err})
 		}
 	}
 	return batches
@@ -45,7 +47,9 @@ func (h *Handlers) parseBatch(version int16, records []byte) (batch.Batch, error
 	if version >= produceBatchesSince || !batch.IsLegacy(records) {
 		return batch.Parse(records)
 	}
-	defer h.settings.conversions.acquire()()
+
+	release := h.settings.conversions.acquire()
+	defer release()
 	converted, err := batch.FromLegacy(records)
 	if err != nil {
 		return batch.Batch{}, err
@@ -70,13 +74,16 @@ func transactional(batches []parsedBatch) bool {
 
 // mixedProducers reports whether the valid transactional batches differ in their producer ID or epoch.
 func mixedProducers(batches []parsedBatch) bool {
-	first := -1
+	var first *parsedBatch
 	for i := range batches {
-		switch b := &batches[i]; {
-		case b.err != nil || !b.IsTransactional():
-		case first < 0:
-			first = i
-		case b.ProducerID != batches[first].ProducerID || b.ProducerEpoch != batches[first].ProducerEpoch:
+		b := &batches[i]
+		if b.err != nil || !b.IsTransactional() {
+			continue
+		}
+		if first == nil {
+			first = b
+		}
+		if b.ProducerID != first.ProducerID || b.ProducerEpoch != first.ProducerEpoch {
 			return true
 		}
 	}

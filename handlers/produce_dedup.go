@@ -14,62 +14,71 @@ const maxLinearSearch = 16
 // partition keeps the position of its first occurrence and the records of its last. Topics without partitions are
 // removed. changed is false if the request was already normalized, which is the usual case.
 func dedupPartitions(req *kmsg.ProduceRequest) (changed bool) {
-	if !hasDuplicates(req.Topics) {
+	if !needsDedup(req.Topics) {
 		return false
 	}
-	type rowKey struct{ topic, partition int }
+
+	type partitionKey struct{ topicIndex, partition int }
+	topicIndexes := make(map[topicKey]int, len(req.Topics))
+	partitionIndexes := map[partitionKey]int{}
 	topics := req.Topics[:0]
-	at := make(map[topicKey]int, len(req.Topics))
-	rows := map[rowKey]int{}
 	for _, t := range req.Topics {
 		if len(t.Partitions) == 0 {
 			continue
 		}
-		i, known := at[topicKey{t.Topic, t.TopicID}]
-		if !known {
-			i = len(topics)
-			at[topicKey{t.Topic, t.TopicID}] = i
-			kept := t
-			kept.Partitions = nil
-			topics = append(topics, kept)
+		topicIndex, seen := topicIndexes[topicKey{t.Topic, t.TopicID}]
+		if !seen {
+			topicIndex = len(topics)
+			topicIndexes[topicKey{t.Topic, t.TopicID}] = topicIndex
+			topics = append(topics, t)
+			topics[topicIndex].Partitions = nil
 		}
+
+		kept := &topics[topicIndex]
 		for _, rp := range t.Partitions {
-			k := rowKey{i, int(rp.Partition)}
-			if j, duplicate := rows[k]; duplicate {
-				topics[i].Partitions[j].Records = rp.Records
+			key := partitionKey{topicIndex, int(rp.Partition)}
+			if first, seen := partitionIndexes[key]; seen {
+				kept.Partitions[first].Records = rp.Records
 				continue
 			}
-			rows[k] = len(topics[i].Partitions)
-			topics[i].Partitions = append(topics[i].Partitions, rp)
+			partitionIndexes[key] = len(kept.Partitions)
+			kept.Partitions = append(kept.Partitions, rp)
 		}
 	}
 	req.Topics = topics
 	return true
 }
 
-// hasDuplicates reports whether a topic or partition is listed twice, or a topic has no partitions.
-func hasDuplicates(topics []kmsg.ProduceRequestTopic) bool {
+// needsDedup reports whether a topic or partition is listed twice, or a topic has no partitions.
+func needsDedup(topics []kmsg.ProduceRequestTopic) bool {
 	var few [4 * maxLinearSearch]int32 // avoids a heap allocation for small requests
 	for i := range topics {
+		listed := topics[i].Partitions
 		partitions := few[:0]
-		for j := range topics[i].Partitions {
-			partitions = append(partitions, topics[i].Partitions[j].Partition)
+		for j := range listed {
+			partitions = append(partitions, listed[j].Partition)
 		}
 		slices.Sort(partitions)
-		if len(partitions) == 0 || len(slices.Compact(partitions)) < len(topics[i].Partitions) {
+		distinct := len(slices.Compact(partitions))
+		if distinct == 0 || distinct < len(listed) {
 			return true
 		}
 	}
+	return hasDuplicateTopic(topics)
+}
+
+func hasDuplicateTopic(topics []kmsg.ProduceRequestTopic) bool {
 	if len(topics) > maxLinearSearch {
-		names := make(map[topicKey]struct{}, len(topics))
+		distinct := make(map[topicKey]struct{}, len(topics))
 		for i := range topics {
-			names[topicKey{topics[i].Topic, topics[i].TopicID}] = struct{}{}
+			distinct[topicKey{topics[i].Topic, topics[i].TopicID}] = struct{}{}
 		}
-		return len(names) < len(topics)
+		return len(distinct) < len(topics)
 	}
+
 	for i := range topics {
-		for k := range i {
-			if topics[k].TopicID == topics[i].TopicID && topics[k].Topic == topics[i].Topic {
+		for earlier := range i {
+			if topics[earlier].TopicID == topics[i].TopicID && topics[earlier].Topic == topics[i].Topic {
 				return true
 			}
 		}

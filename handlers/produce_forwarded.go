@@ -5,8 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -15,36 +13,44 @@ import (
 // timeout.
 const maxForwardWait = 30 * time.Second
 
-// forward sends batches to the source cluster if their topics are mirrored by a cluster link with --forward. It returns
-// the remaining batches, which must be appended locally. The request is parked until the source cluster responds, like
-// a request with acks=-1 that waits for replication. The connection's next requests are processed in the meantime.
-func (p *produceCall) forward(img *metadata.Image, appends []rowAppend, nameOf func(int) string) []rowAppend {
-	timeout := time.Duration(p.r.Body.(*kmsg.ProduceRequest).TimeoutMillis) * time.Millisecond
+// forward sends batches to the source cluster if their topics are mirrored by a cluster link with --forward. It moves
+// the remaining batches, which must be appended locally, to the front of appends, and returns them. The request is
+// parked until the source cluster responds, like a request with acks=-1 that waits for replication. The connection's
+// next requests are processed in the meantime.
+func (p *produceCall) forward(img *metadata.Image, appends []rowAppend) (local []rowAppend) {
+	timeout := time.Duration(p.request().TimeoutMillis) * time.Millisecond
 	ctx, cancel := context.WithTimeout(p.h.Context, min(max(timeout, time.Second), maxForwardWait))
 	defer cancel()
+
+	// These three have one element for each forwarded batch.
 	var partitions []storage.TopicPartition
 	var batches [][]byte
 	var results []*forwardedAppend
-	local := appends[:0]
+
+	local = appends[:0]
 	for _, a := range appends {
-		topic, row := img.Topic(nameOf(a.topic)), &p.topics[a.topic].rows[a.row]
-		forward, err := false, error(nil)
-		if topic != nil {
-			forward, err = p.h.Links.Route(ctx, topic.Name)
+		name, _ := p.topicName(img, &p.topics[a.topic]) // checkTopic has rejected unknown IDs
+		topic := img.Topic(name)
+		if topic == nil {
+			local = append(local, a)
+			continue
 		}
+
+		forwards, err := p.h.Links.Route(ctx, topic.Name)
 		switch {
 		case err != nil:
-			p.fail(row, err)
-			p.hasErrors = true
-		case forward:
-			result := &forwardedAppend{Partition: a.part, row: row}
-			partitions = append(partitions, storage.TopicPartition{Topic: topic.Name, Partition: row.partition})
-			batches, results = append(batches, a.batch.Bytes()), append(results, result)
-			p.pending = append(p.pending, pendingAppend{p: result, topic: a.topic, row: a.row})
+			p.fail(a.row, err)
+		case forwards:
+			result := &forwardedAppend{Partition: a.part, row: a.row}
+			partitions = append(partitions, storage.TopicPartition{Topic: topic.Name, Partition: a.row.partition})
+			batches = append(batches, a.batch.Bytes())
+			results = append(results, result)
+			p.pending = append(p.pending, pendingAppend{part: result, row: a.row})
 		default:
 			local = append(local, a)
 		}
 	}
+
 	if len(results) > 0 {
 		p.h.Links.Forward(ctx, p.r.Conn, partitions, batches, func(i int, info storage.AppendInfo, err error) {
 			results[i].complete(info, err)
@@ -67,14 +73,17 @@ type forwardedAppend struct {
 	waiter    func(error)
 }
 
+// complete records the source cluster's response, and notifies the request if it is waiting.
 func (f *forwardedAppend) complete(info storage.AppendInfo, err error) {
 	f.mu.Lock()
-	f.completed, f.info, f.err = true, info, err
+	f.completed = true
+	f.info, f.err = info, err
 	waiter := f.waiter
 	if waiter != nil {
 		f.row.info = info
 	}
 	f.mu.Unlock()
+
 	if waiter != nil {
 		waiter(err)
 	}
@@ -86,17 +95,20 @@ func (f *forwardedAppend) Committed(int64, int32) bool { return false }
 // AwaitCommitted implements Partition.
 func (f *forwardedAppend) AwaitCommitted(_ int64, _ int32, done func(error)) (already bool, withdraw func()) {
 	f.mu.Lock()
-	completed, err := f.completed, f.err
-	if !completed {
+	err := f.err
+	switch {
+	case !f.completed:
 		f.waiter = done
-	} else if err == nil {
+	case err == nil:
 		f.row.info = f.info
+		already = true
 	}
 	f.mu.Unlock()
+
 	if err != nil {
 		done(err)
 	}
-	return completed && err == nil, func() {
+	return already, func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.waiter = nil

@@ -14,10 +14,11 @@ func (p *produceCall) checkRecords(part Partition, topic string, sent *parsedBat
 	if err == nil || !errors.Is(err, ingest.ErrRegistryUnavailable) {
 		return err
 	}
+
 	// The client will retry this batch. To keep the order, the log must reject the producer's later batches until then,
 	// even if it has no state for this producer yet.
 	if stored, ok := part.(interface{ Log() (*storage.Log, error) }); ok {
-		if log, offline := stored.Log(); offline == nil {
+		if log, logErr := stored.Log(); logErr == nil {
 			header := sent.Header
 			log.RecordRejectedBatch(&header)
 		}

@@ -21,6 +21,7 @@ func (h *Handlers) produceImage(r *wire.Request) *metadata.Image {
 	if h.CatchUp == nil || hasAllPartitions(img, r) {
 		return img
 	}
+
 	ctx, cancel := context.WithTimeout(h.Context, newTopicTimeout)
 	defer cancel()
 	_ = h.CatchUp(ctx) // on failure, the client gets UNKNOWN_TOPIC_OR_PARTITION
@@ -33,7 +34,7 @@ func hasAllPartitions(img *metadata.Image, r *wire.Request) bool {
 	for i := range topics {
 		t := &topics[i]
 		var topic *metadata.TopicInfo
-		if r.Version < 13 {
+		if r.Version < produceTopicIDsSince {
 			topic = img.Topic(t.Topic)
 		} else {
 			topic = img.TopicByID(t.TopicID)
