@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -27,6 +28,22 @@ import (
 //	v12  flexible; diverging epochs             v13  topic IDs
 //	v15  the replica ID is a tagged field       v16  current leader, if another broker leads
 
+const (
+	// storageErrorSince is the first version that supports KAFKA_STORAGE_ERROR (KIP-112). Older clients get
+	// NOT_LEADER_OR_FOLLOWER.
+	storageErrorSince  = 6
+	fetchSessionsSince = 7
+	fetchFlexibleSince = 12
+	fetchTopicIDsSince = 13
+	// replicaFetchSince is the oldest version that followers use. It is the first version that includes the follower's
+	// broker epoch (KIP-903).
+	replicaFetchSince    = 15
+	fetchLeaderHintSince = 16
+)
+
+// debugReplica is the replica ID of a debugging consumer, which may read up to the log end offset.
+const debugReplica = -2
+
 // fetchPartition is one partition of a fetch, as it appears in the request.
 type fetchPartition struct {
 	topic     string // empty from v13 on, which uses topic IDs
@@ -40,10 +57,22 @@ type fetchPartition struct {
 	lastFetchedEpoch   int32
 }
 
+// topicName returns the topic's name, whether the request has the name or an ID that has been resolved.
+func (p *fetchPartition) topicName() string { return cmp.Or(p.topic, p.resolved) }
+
+// resolveTopicID looks up the name for the topic ID, and reports whether there is one. If the topic has been deleted,
+// the name that a session has cached remains.
+func (p *fetchPartition) resolveTopicID(img *metadata.Image) bool {
+	if t := img.TopicByID(p.id); t != nil {
+		p.resolved = t.Name
+	}
+	return p.resolved != ""
+}
+
 // fetchRow is the response entry for one partition.
 type fetchRow struct {
 	request *fetchPartition
-	part    Partition
+	part    Partition // nil if the lookup has failed with code
 	code    int16
 	read    replica.ReadResult
 
@@ -72,7 +101,7 @@ type fetchCall struct {
 	rack               string // the consumer's rack
 
 	// all holds every response entry, in response order. It starts with the readable partitions (f.rows), followed by the
-	// partitions that don't exist or that the client isn't authorized to read. The errors of these remaining partitions
+	// rejected ones, which don't exist or which the client isn't authorized to read. The errors of rejected partitions
 	// don't end the wait for min_bytes (FETCH-07).
 	all  []fetchRow
 	rows []fetchRow // partitions that exist and may be read, in the order of the request
@@ -80,41 +109,41 @@ type fetchCall struct {
 
 func (h *Handlers) fetch(r *wire.Request) {
 	req := r.Body.(*kmsg.FetchRequest)
-	f := &fetchCall{
-		h: h, r: r, replicaID: req.ReplicaID, isolation: replica.Isolation(req.IsolationLevel),
-		maxWait: time.Duration(req.MaxWaitMillis) * time.Millisecond, rack: req.Rack,
+	replicaID := req.ReplicaID
+	if r.Version >= replicaFetchSince {
+		replicaID = req.ReplicaState.ID
 	}
-	if r.Version >= 15 {
-		f.replicaID = req.ReplicaState.ID
-	}
-	if f.replicaID >= 0 && r.Internal() && r.Version >= replicaFetchSince {
-		h.replicaFetch(r, req, f.replicaID, req.ReplicaState.Epoch)
+	isFollower := replicaID >= 0 && r.Internal() && r.Version >= replicaFetchSince
+	if isFollower {
+		h.replicaFetch(r, req, replicaID, req.ReplicaState.Epoch)
 		return
 	}
-	f.maxBytes = min(int64(req.MaxBytes), h.settings.fetchMaxBytes) // see rule FETCH-12 in kafka-rules.md
-	if r.Version < fetchBatchesSince {
-		f.maxBytes = min(f.maxBytes, maxLegacyFetchBytes)
-	}
-	f.maxBytes = h.maxFetchBytes(r, f.maxBytes)
-	f.minBytes = min(int64(req.MinBytes), f.maxBytes)
+
+	// Find out what to read. In a session, the request lists only the partitions that have changed.
+	f := h.newFetchCall(r, req, replicaID)
 	img := h.Metadata.Image()
-	requested, code := f.open(req, img)
+	requested, code := f.openSession(req, img)
 	r.Body = nil // the request may be parked for a long time, and the body is no longer needed
 	if code != 0 {
 		f.respondError(code, nil)
 		return
 	}
 	f.resolve(requested, img)
+
 	anyReadable := len(f.rows) > 0 || f.ctx.skipsIdle
-	if anyReadable && f.isolation != replica.ReadUncommitted && f.isolation != replica.ReadCommitted {
+	validIsolation := f.isolation == replica.ReadUncommitted || f.isolation == replica.ReadCommitted
+	if anyReadable && !validIsolation {
 		f.respondError(kerr.InvalidRequest.Code, errorRows(req, kerr.InvalidRequest.Code))
 		return
 	}
+
 	f.finalRead = f.maxWait <= 0
 	f.read()
-	if f.downloading {
-		f.maxWait, f.minBytes = time.Duration(h.settings.remoteFetchMaxWait.Load()), max(f.minBytes, 1)
+	if f.downloading { // wait for tiered storage, even if the client didn't ask to wait (FETCH-36)
+		f.maxWait = time.Duration(h.settings.remoteFetchMaxWait.Load())
+		f.minBytes = max(f.minBytes, 1)
 	}
+
 	if !anyReadable || f.maxWait <= 0 || f.satisfied() {
 		f.respond()
 		return
@@ -122,143 +151,183 @@ func (h *Handlers) fetch(r *wire.Request) {
 	f.park()
 }
 
-// resolve finds the partitions of the request that exist and that the client is authorized to read.
-func (f *fetchCall) resolve(requested []fetchPartition, img *metadata.Image) {
-	f.all = make([]fetchRow, len(requested))
-	type missing struct {
-		at   int32
-		code int16
+// newFetchCall returns the state of a consumer's fetch, with the request's size limits capped at the broker's (rule
+// FETCH-12 in kafka-rules.md).
+func (h *Handlers) newFetchCall(r *wire.Request, req *kmsg.FetchRequest, replicaID int32) *fetchCall {
+	maxBytes := min(int64(req.MaxBytes), h.settings.fetchMaxBytes)
+	if r.Version < fetchBatchesSince {
+		maxBytes = min(maxBytes, maxLegacyFetchBytes)
 	}
-	var unknownIDs, unknown []missing // unknown also includes the unauthorized partitions
-	permissions := topicPermissions{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
+	maxBytes = h.maxFetchBytes(r, maxBytes)
+
+	return &fetchCall{
+		h:         h,
+		r:         r,
+		minBytes:  min(int64(req.MinBytes), maxBytes),
+		maxBytes:  maxBytes,
+		maxWait:   time.Duration(req.MaxWaitMillis) * time.Millisecond,
+		isolation: replica.Isolation(req.IsolationLevel),
+		replicaID: replicaID,
+		rack:      req.Rack,
+	}
+}
+
+// resolve sets f.all and f.rows to new entries for the requested partitions. It looks up each partition, and rejects
+// those that don't exist or that the client isn't authorized to read.
+func (f *fetchCall) resolve(requested []fetchPartition, img *metadata.Image) {
+	// A client with a broker's replica ID needs a permission on the cluster, instead of one on each topic.
 	isReplica := f.replicaID >= 0
 	unauthorizedReplica := isReplica && !f.h.mayCluster(f.r, kmsg.ACLOperationClusterAction)
-	found := 0
-	for i := range requested {
-		a := &requested[i]
-		row := &f.all[found]
-		if unauthorizedReplica {
-			unknown = append(unknown, missing{int32(i), kerr.TopicAuthorizationFailed.Code})
-			continue
-		}
-		name := a.topic
-		if f.r.Version >= 13 {
-			if t := img.TopicByID(a.id); t != nil {
-				a.resolved = t.Name
-			} else if a.resolved == "" {
-				unknownIDs = append(unknownIDs, missing{int32(i), kerr.UnknownTopicID.Code})
-				continue
-			}
-			name = a.resolved
-		}
-		if !isReplica && !permissions.may(name) {
-			unknown = append(unknown, missing{int32(i), kerr.TopicAuthorizationFailed.Code})
-			continue
-		}
-		part, err := f.h.Partitions.Partition(name, a.partition)
-		if err != nil {
-			if row.code = f.h.code(err); row.code == kerr.UnknownTopicOrPartition.Code {
-				unknown = append(unknown, missing{int32(i), row.code})
-				row.code = 0
-				continue
-			}
-		} else if f.r.Version >= 13 && part.TopicID() != a.id { // the topic was re-created
-			row.code = kerr.InconsistentTopicID.Code
-		} else {
-			row.part = part
-		}
-		row.request = a
-		found++
+	permissions := topicPermissions{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
+
+	type rejection struct {
+		index int32 // in requested
+		code  int16
 	}
-	f.rows = f.all[:found:found]
-	for i, m := range append(unknownIDs, unknown...) { // Kafka lists unknown topic IDs first
-		row := &f.all[found+i]
-		row.request, row.code = &requested[m.at], m.code
+	var unknownIDs, rejected []rejection
+	f.all = make([]fetchRow, len(requested))
+	readable := 0
+	for i := range requested {
+		fp := &requested[i]
+		if unauthorizedReplica {
+			rejected = append(rejected, rejection{int32(i), kerr.TopicAuthorizationFailed.Code})
+			continue
+		}
+		if f.r.Version >= fetchTopicIDsSince && !fp.resolveTopicID(img) {
+			unknownIDs = append(unknownIDs, rejection{int32(i), kerr.UnknownTopicID.Code})
+			continue
+		}
+		if !isReplica && !permissions.may(fp.topicName()) {
+			rejected = append(rejected, rejection{int32(i), kerr.TopicAuthorizationFailed.Code})
+			continue
+		}
+		part, code := f.findPartition(fp)
+		if code == kerr.UnknownTopicOrPartition.Code {
+			rejected = append(rejected, rejection{int32(i), code})
+			continue
+		}
+
+		// Any other error, such as NOT_LEADER_OR_FOLLOWER, stays among the readable partitions, so that it ends the wait.
+		row := &f.all[readable]
+		row.request = fp
+		row.part, row.code = part, code
+		readable++
+	}
+	f.rows = f.all[:readable:readable]
+
+	for i, r := range append(unknownIDs, rejected...) { // Kafka lists unknown topic IDs first
+		row := &f.all[readable+i]
+		row.request = &requested[r.index]
+		row.code = r.code
 		row.read.Aborted = []storage.AbortedTxn{} // Kafka sends an empty list here, but null for other errors
 	}
 }
 
+// findPartition returns this broker's replica of a partition, or an error code.
+func (f *fetchCall) findPartition(fp *fetchPartition) (part Partition, code int16) {
+	part, err := f.h.Partitions.Partition(fp.topicName(), fp.partition)
+	if err != nil {
+		return nil, f.h.code(err)
+	}
+	if f.r.Version >= fetchTopicIDsSince && part.TopicID() != fp.id { // the topic was re-created
+		return nil, kerr.InconsistentTopicID.Code
+	}
+	return part, 0
+}
+
 // read reads every partition within the limits of the request (FETCH-01, FETCH-02).
 func (f *fetchCall) read() {
-	left, atLeastOne := f.maxBytes, true
 	f.downloading = false
-	var image *metadata.Image
-	if f.selectsReplica() {
-		image = f.h.Metadata.Image()
+	selectsReplica := f.selectsReplica()
+	var img *metadata.Image
+	if selectsReplica {
+		img = f.h.Metadata.Image()
 	}
+
+	bytesLeft := f.maxBytes
+	atLeastOne := true // until a partition has records, one batch may exceed the limits
 	for i := range f.rows {
 		row := &f.rows[i]
-		switch {
-		case row.part == nil: // resolve has already set its error code
-			continue
-		case f.replicaID >= 0:
-			// Follower fetches are only allowed on the inter-broker listener (FETCH-31).
+		if row.part == nil {
+			continue // resolve has already set its error code
+		}
+		if f.replicaID >= 0 { // follower fetches are only allowed on the inter-broker listener (FETCH-31)
 			row.code = kerr.NotLeaderForPartition.Code
 			continue
 		}
-		var err error
-		limit := min(int64(row.request.maxBytes), left)
-		readReq := replica.ReadRequest{
-			Offset: row.request.offset, MaxBytes: max(limit, 0), AtLeastOne: atLeastOne, Isolation: f.isolation,
-			CurrentLeaderEpoch: row.request.currentLeaderEpoch, LastFetchedEpoch: row.request.lastFetchedEpoch,
-			ToLogEnd:     f.replicaID == debugReplica && f.isolation == replica.ReadUncommitted,
-			FromFollower: f.replicaID == consumerReplica && f.r.Version >= followerFetchSince, // see rule FETCH-28
-			Acknowledged: f.finalRead,
+
+		if selectsReplica {
+			row.preferred, row.hasPreferred = f.preferred(row, img)
 		}
-		if image != nil {
-			if row.preferred, row.hasPreferred = f.preferred(row, image); row.hasPreferred {
-				readReq.MaxBytes, readReq.AtLeastOne = 0, false // the consumer must read from the preferred replica (FETCH-26)
-			}
+		limit := min(int64(row.request.maxBytes), bytesLeft)
+		if selectsReplica && row.hasPreferred {
+			f.readRow(row, 0, false) // only the offsets: the consumer must read from the preferred replica (FETCH-26)
+		} else {
+			f.readRow(row, max(limit, 0), atLeastOne)
 		}
-		switch {
-		case f.r.Version < fetchZstdSince && f.rejectsZstdTopic(row.request.topic):
-			row.read, err = replica.ReadResult{}, kerr.UnsupportedCompressionType
-		case f.r.Version < fetchBatchesSince:
-			row.read, err = f.readLegacy(row, readReq)
-		case f.replicaID == futureReplica && readReq.Offset < row.part.LocalLogStartOffset():
-			row.read, err = readMovedToTier(row.part, readReq)
-		default:
-			row.read, err = row.part.Read(readReq)
-		}
-		if err != nil && errors.Is(err, replica.ErrRemotePending) {
-			f.downloading = f.downloading || !errors.Is(err, replica.ErrRemoteThrottled)
-			err = nil
-		}
-		row.code = f.h.code(err)
-		if leader := row.read.Redirect; leader != nil {
-			row.preferred, row.hasPreferred = *leader, true
-		}
-		if err == nil && !row.wasRead {
-			row.wasRead, row.endSegment = true, row.read.EndSegment
-		}
+
 		if limit < 0 && row.hasRecords() { // with a negative limit, not even one batch may be sent
 			row.release()
 			row.code = kerr.InvalidRequest.Code
 		}
 		if row.hasRecords() {
-			left, atLeastOne = max(0, left-row.read.Records.Bytes), false
+			bytesLeft = max(0, bytesLeft-row.read.Records.Bytes)
+			atLeastOne = false
 		}
 	}
 }
 
-// storageErrorSince is the first version that supports KAFKA_STORAGE_ERROR (KIP-112). Older clients get
-// NOT_LEADER_OR_FOLLOWER.
-const storageErrorSince = 6
+// readRow reads up to maxBytes from a partition into its entry. If atLeastOne is set, the first batch may be larger.
+func (f *fetchCall) readRow(row *fetchRow, maxBytes int64, atLeastOne bool) {
+	req := replica.ReadRequest{
+		Offset:             row.request.offset,
+		MaxBytes:           maxBytes,
+		AtLeastOne:         atLeastOne,
+		Isolation:          f.isolation,
+		CurrentLeaderEpoch: row.request.currentLeaderEpoch,
+		LastFetchedEpoch:   row.request.lastFetchedEpoch,
+		ToLogEnd:           f.replicaID == debugReplica && f.isolation == replica.ReadUncommitted,
+		FromFollower:       f.replicaID == consumerReplica && f.r.Version >= followerFetchSince, // FETCH-28
+		Acknowledged:       f.finalRead,
+	}
 
-// replicaFetchSince is the oldest version that followers use. It is the first version that includes the follower's
-// broker epoch (KIP-903).
-const replicaFetchSince = 15
+	var err error
+	switch {
+	case f.r.Version < fetchZstdSince && f.rejectsZstdTopic(row.request.topic):
+		row.read, err = replica.ReadResult{}, kerr.UnsupportedCompressionType
+	case f.r.Version < fetchBatchesSince:
+		row.read, err = f.readLegacy(row, req)
+	case f.replicaID == futureReplica && req.Offset < row.part.LocalLogStartOffset():
+		row.read, err = readMovedToTier(row.part, req)
+	default:
+		row.read, err = row.part.Read(req)
+	}
 
-// debugReplica is the replica ID of a debugging consumer, which may read up to the log end offset.
-const debugReplica = -2
+	// Records that are in tiered storage are no error for the client. The fetch waits for their download, unless the
+	// quota for remote reads has prevented it (FETCH-37).
+	if err != nil && errors.Is(err, replica.ErrRemotePending) {
+		if !errors.Is(err, replica.ErrRemoteThrottled) {
+			f.downloading = true
+		}
+		err = nil
+	}
+	row.code = f.h.code(err)
 
-// satisfied reports whether the response can be sent before max_wait expires (FETCH-07, FETCH-10).
+	if leader := row.read.Redirect; leader != nil { // this broker is a follower with a gap in its log
+		row.preferred, row.hasPreferred = *leader, true
+	}
+	if err == nil && !row.wasRead {
+		row.wasRead = true
+		row.endSegment = row.read.EndSegment
+	}
+}
+
+// satisfied reports whether the response can be sent before max_wait expires.
 func (f *fetchCall) satisfied() bool {
-	bytes := int64(0)
+	var bytes int64
 	for i := range f.rows {
 		row := &f.rows[i]
-		if row.code != 0 || row.hasPreferred || row.read.Diverging != nil || row.read.OlderSegment ||
-			row.read.EndSegment > row.endSegment || row.exceedsLimit(f.isolation) {
+		if row.endsWait(f.isolation) {
 			return true
 		}
 		bytes += row.read.Records.Bytes
@@ -266,14 +335,24 @@ func (f *fetchCall) satisfied() bool {
 	return bytes >= f.minBytes
 }
 
-// exceedsLimit reports whether the partition has more data than its size limit allows, in which case waiting would not
-// add anything to the response (FETCH-11).
-func (row *fetchRow) exceedsLimit(iso replica.Isolation) bool {
-	readable := row.read.HighWatermark
-	if iso == replica.ReadCommitted {
-		readable = row.read.LastStableOffset
+// endsWait reports whether the entry completes its fetch, regardless of min_bytes.
+func (row *fetchRow) endsWait(iso replica.Isolation) bool {
+	// The consumer has to react: handle the error, change replicas or reset its position (FETCH-07, FETCH-08).
+	if row.code != 0 || row.hasPreferred || row.read.Diverging != nil {
+		return true
 	}
-	return row.read.Records.Bytes > 0 && row.read.Records.Next < readable
+
+	// The fetch offset is in an inactive segment, or the log has rolled during the wait (FETCH-10).
+	if row.read.OlderSegment || row.read.EndSegment > row.endSegment {
+		return true
+	}
+
+	// The partition has more data than its size limit allows, so waiting would add nothing (FETCH-11).
+	readableEnd := row.read.HighWatermark
+	if iso == replica.ReadCommitted {
+		readableEnd = row.read.LastStableOffset
+	}
+	return row.read.Records.Bytes > 0 && row.read.Records.Next < readableEnd
 }
 
 // reauthorize rejects the partitions for which the client has lost its read permission since the fetch arrived.
@@ -281,17 +360,17 @@ func (f *fetchCall) reauthorize() {
 	if f.h.Authorizer == nil || f.replicaID >= 0 {
 		return
 	}
+
 	permissions := topicPermissions{h: f.h, r: f.r, op: kmsg.ACLOperationRead}
 	for i := range f.rows {
 		row := &f.rows[i]
-		name := row.request.topic
-		if f.r.Version >= 13 {
-			name = row.request.resolved
+		if permissions.may(row.request.topicName()) {
+			continue
 		}
-		if !permissions.may(name) {
-			row.release()
-			row.code, row.hasPreferred, row.read.Aborted = kerr.TopicAuthorizationFailed.Code, false, []storage.AbortedTxn{}
-		}
+		row.release()
+		row.code = kerr.TopicAuthorizationFailed.Code
+		row.hasPreferred = false
+		row.read.Aborted = []storage.AbortedTxn{} // the same value that resolve sets
 	}
 }
 
@@ -319,18 +398,22 @@ func (f *fetchCall) respondError(code int16, rows []kmsg.FetchResponseTopic) {
 // errorRows returns entries that repeat a top-level error for every partition, because clients before version 13 check
 // only partition errors.
 func errorRows(req *kmsg.FetchRequest, code int16) []kmsg.FetchResponseTopic {
-	if req.Version >= 13 {
+	if req.Version >= fetchTopicIDsSince {
 		return nil
 	}
+
 	topics := make([]kmsg.FetchResponseTopic, 0, len(req.Topics))
-	for i := range req.Topics {
+	for _, requested := range req.Topics {
 		rt := kmsg.NewFetchResponseTopic()
-		rt.Topic = req.Topics[i].Topic
-		for j := range req.Topics[i].Partitions {
+		rt.Topic = requested.Topic
+		for j := range requested.Partitions {
 			rp := kmsg.NewFetchResponseTopicPartition()
-			rp.Partition, rp.ErrorCode, rp.RecordBatches = req.Topics[i].Partitions[j].Partition, code, []byte{}
-			rp.HighWatermark, rp.LastStableOffset, rp.LogStartOffset, rp.PreferredReadReplica = -1, -1, -1, -1
+			rp.Partition = requested.Partitions[j].Partition
+			rp.ErrorCode = code
+			rp.HighWatermark, rp.LastStableOffset, rp.LogStartOffset = -1, -1, -1
+			rp.PreferredReadReplica = -1
 			rp.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
+			rp.RecordBatches = []byte{}
 			rt.Partitions = append(rt.Partitions, rp)
 		}
 		topics = append(topics, rt)
@@ -341,16 +424,17 @@ func errorRows(req *kmsg.FetchRequest, code int16) []kmsg.FetchResponseTopic {
 // respond sends the records that were read. An incremental fetch omits the partitions without changes. It fails if a
 // newer request has arrived for the same session.
 func (f *fetchCall) respond() {
-	if f.throttled() {
+	if f.respondIfThrottled() {
 		return
 	}
-	rows := f.all
-	id, code := f.ctx.finish(&rows)
+
+	rows, sessionID, code := f.ctx.finish(f.all)
 	if code != 0 {
 		f.release()
 		f.respondError(code, nil)
 		return
 	}
+
 	for i := range rows {
 		row := &rows[i]
 		if row.code == kerr.KafkaStorageError.Code && f.r.Version < storageErrorSince {
@@ -360,5 +444,5 @@ func (f *fetchCall) respond() {
 			row.part.CountSent(row.read.Records.Bytes)
 		}
 	}
-	f.r.ReplyBody(f.body(id, rows))
+	f.r.ReplyBody(f.body(sessionID, rows))
 }

@@ -61,6 +61,12 @@ func (e *encoder) nullString() {
 // bytesLen writes the length prefix of a bytes field. The caller appends the n bytes.
 func (e *encoder) bytesLen(n int) { e.arrayLen(n) }
 
+// startTag starts a tagged field. The caller appends its value, which must have size bytes.
+func (e *encoder) startTag(tag, size int) {
+	e.uvarint(tag)
+	e.uvarint(size)
+}
+
 // noTags ends a struct that has no tagged fields. It writes nothing in the non-flexible encoding.
 func (e *encoder) noTags() {
 	if e.flexible {

@@ -44,6 +44,7 @@ func (f *fetchCall) readLegacy(row *fetchRow, readReq replica.ReadRequest) (repl
 	if strings.EqualFold(strings.TrimSpace(enabled), "false") {
 		return replica.ReadResult{}, kerr.UnsupportedVersion
 	}
+
 	magic := int8(0)
 	if f.r.Version >= fetchTimestampsSince {
 		magic = 1
@@ -54,25 +55,30 @@ func (f *fetchCall) readLegacy(row *fetchRow, readReq replica.ReadRequest) (repl
 	if truncate {
 		readReq.AtLeastOne = readReq.MaxBytes > 0
 	}
+
 	for skipped := 0; ; skipped++ {
 		read, err := row.part.Read(readReq)
 		stored := read.Records
 		if err != nil || stored.Bytes == 0 {
 			return read, err
 		}
+
 		set, next, err := f.h.toLegacy(stored, magic, readReq.Offset, readReq.MaxBytes)
 		if err != nil {
 			return replica.ReadResult{}, err
 		}
-		if truncate && stored.Bytes > readReq.MaxBytes && int64(len(set)) > int64(row.request.maxBytes) {
+		oversized := stored.Bytes > readReq.MaxBytes && int64(len(set)) > int64(row.request.maxBytes)
+		if truncate && oversized {
 			set = set[:row.request.maxBytes]
 		}
+
 		// The batches contained no messages. A client advances its position only when it receives a message, so the broker
 		// must skip these batches. Otherwise the client would fetch the same transaction markers forever.
 		if len(set) == 0 && skipped < maxSkippedReads {
 			readReq.Offset = next
 			continue
 		}
+
 		read.Records = storage.Records{Bytes: int64(len(set)), Next: next, Release: func() {}}
 		if len(set) > 0 {
 			read.Records.Chunks = []vfs.Chunk{{Bytes: set}}
@@ -86,11 +92,13 @@ func (f *fetchCall) readLegacy(row *fetchRow, readReq replica.ReadRequest) (repl
 func (h *Handlers) toLegacy(records storage.Records, magic int8, offset, maxBytes int64) (set []byte, next int64,
 	err error) {
 	defer records.Release()
-	defer h.settings.conversions.acquire()()
+	releaseSlot := h.settings.conversions.acquire()
+	defer releaseSlot()
 	batches, err := readChunks(records)
 	if err != nil {
 		return nil, 0, err
 	}
+
 	next = offset
 	for header := range batch.EachHeader(batches) {
 		longer, err := batch.AppendLegacy(set, batches[:header.Size()], magic, offset)
@@ -100,7 +108,9 @@ func (h *Handlers) toLegacy(records storage.Records, magic int8, offset, maxByte
 		if err != nil {
 			return nil, 0, err
 		}
-		set, next, batches = longer, header.NextOffset(), batches[header.Size():]
+		set = longer
+		next = header.NextOffset()
+		batches = batches[header.Size():]
 	}
 	return set, next, nil
 }

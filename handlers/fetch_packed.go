@@ -32,6 +32,9 @@ type packedRow struct {
 // little memory.
 func (p *parkedFetch) isLarge() bool { return cap(p.all) > maxLinearSearch }
 
+// isPacked reports whether the entries exist only in p.packed. During a poll, they exist in both forms.
+func (p *parkedFetch) isPacked() bool { return p.all == nil && p.packed != nil }
+
 // pack replaces the response entries of a large fetch with a packedFetch, to save memory until the next poll. It is
 // called after a poll that found too little data.
 func (p *parkedFetch) pack() {
@@ -73,7 +76,7 @@ func packRows(all []fetchRow, found int) *packedFetch {
 
 // unpack rebuilds the entries for another poll, if they are packed.
 func (p *parkedFetch) unpack() {
-	if p.all != nil || p.packed == nil {
+	if !p.isPacked() {
 		return
 	}
 	k := p.packed
@@ -108,7 +111,7 @@ func (r *packedRow) request(first fetchPartition) fetchPartition {
 
 // unwatch stops watching all partitions.
 func (p *parkedFetch) unwatch() {
-	if p.all == nil && p.packed != nil {
+	if p.isPacked() {
 		for i := range p.packed.rows[:p.packed.found] {
 			p.packed.rows[i].part.Unwatch(p)
 		}

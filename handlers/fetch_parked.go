@@ -12,29 +12,31 @@ type parkedFetch struct {
 	*fetchCall
 
 	missing atomic.Int64 // bytes that must still arrive before the next read
-	woken   atomic.Bool  // a poll is running or scheduled
+	woken   atomic.Bool  // a poll is scheduled and hasn't started to read yet
 
 	parking
 	packed *packedFetch // if the fetch has many partitions, this holds its entries in compact form between polls
 }
 
-// park parks the fetch. It reads the partitions again after registering as their watcher, so that records that arrive
-// between the first read and the registration are not missed.
+// park parks the fetch.
 func (f *fetchCall) park() {
 	p := &parkedFetch{fetchCall: f}
 	p.mu.Lock()
-	p.woken.Store(true)
+	p.woken.Store(true) // the poll below covers every change until then
 	p.watch()
 	p.startWait(f.h, f.maxWait, p.expire)
-	current := p.ctx.setParked(p)
+	isLatest := p.ctx.setParked(p)
 	p.mu.Unlock()
+
 	// Call OnDisconnect without holding the mutex, because it runs the callback immediately if the connection is already
 	// closed.
 	f.r.OnDisconnect(p.onDisconnect)
-	if !current {
+	if !isLatest {
 		p.superseded()
 		return
 	}
+
+	// Read again, because records that arrived between the first read and p.watch have woken nothing.
 	p.poll(false)
 }
 
@@ -47,11 +49,17 @@ func (p *parkedFetch) watch() {
 	}
 }
 
-// Wake is called when a partition has changed (replica.Watcher).
+// Wake is called when a partition has changed (replica.Watcher). more is the number of bytes that became readable, or 0
+// if that is unknown or something else has changed.
 func (p *parkedFetch) Wake(more int64, mayServe bool) {
-	if more > 0 && p.missing.Add(-more) > 0 || !p.woken.CompareAndSwap(false, true) {
-		return
+	if more > 0 && p.missing.Add(-more) > 0 {
+		return // still short of min_bytes
 	}
+	if !p.woken.CompareAndSwap(false, true) {
+		return // a poll is already scheduled
+	}
+
+	// Wake must not block, so it polls on this goroutine only if no other poll holds the mutex.
 	if mayServe && p.mu.TryLock() {
 		defer p.mu.Unlock()
 		p.pollLocked(false)
@@ -63,45 +71,54 @@ func (p *parkedFetch) Wake(more int64, mayServe bool) {
 // expire ends the wait and responds with the available data (rule FETCH-08 in kafka-rules.md).
 func (p *parkedFetch) expire() { p.poll(true) }
 
-// poll reads the partitions again, and responds if they have enough data. If last is true, the wait is over, so it
+// poll reads the partitions again, and responds if they have enough data. If expired is true, the wait is over, so it
 // responds in any case.
-func (p *parkedFetch) poll(last bool) {
+func (p *parkedFetch) poll(expired bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.pollLocked(last)
+	p.pollLocked(expired)
 }
 
 // pollLocked is like poll, for callers that hold p.mu.
-func (p *parkedFetch) pollLocked(last bool) {
+func (p *parkedFetch) pollLocked(expired bool) {
 	if p.waitEnded {
 		return
 	}
 	p.unpack()
+
 	for {
 		p.woken.Store(false) // from here on, a partition change schedules another poll
 		p.release()
 		// Bytes that arrive during the read may be counted twice. That can cause an extra poll, but never a missed one.
 		p.missing.Store(p.minBytes)
-		p.finalRead = last
+		p.finalRead = expired
 		anyGone := p.addActivated()
 		p.read()
-		if last || anyGone || p.satisfied() {
+
+		if expired || anyGone || p.satisfied() {
 			p.endWait()
-			p.end()
+			p.detach()
 			p.reauthorize()
 			p.respond()
 			return
 		}
+
+		// There is too little data. The fetch holds no records while it waits, only their size.
 		p.dropIdle()
-		found := int64(0)
+		var found int64
 		for i := range p.rows {
 			found += p.rows[i].read.Records.Bytes
 		}
 		p.release()
-		if p.missing.Add(-found) > 0 || p.woken.Load() || !p.woken.CompareAndSwap(false, true) {
-			p.pack()
-			return
+
+		// Together with the bytes that arrived during the read, there may be enough. Wake couldn't know that, so read again,
+		// unless another poll is already scheduled.
+		mayBeEnough := p.missing.Add(-found) <= 0
+		if mayBeEnough && p.woken.CompareAndSwap(false, true) {
+			continue
 		}
+		p.pack()
+		return
 	}
 }
 
@@ -115,14 +132,14 @@ func (p *parkedFetch) superseded() {
 	}
 }
 
-// discard cleans up a fetch whose records won't be sent. It stops watching the partitions, detaches the fetch from its
-// session, and releases the records.
+// discard cleans up a fetch whose records won't be sent.
 func (p *parkedFetch) discard() {
-	p.end()
+	p.detach()
 	p.release()
 }
 
-func (p *parkedFetch) end() {
+// detach unregisters the fetch from its partitions and its session.
+func (p *parkedFetch) detach() {
 	p.unwatch()
 	p.ctx.clearParked(p)
 }

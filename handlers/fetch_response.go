@@ -11,88 +11,98 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Approximate encoded sizes of a partition entry, a topic entry (excluding the topic name), and the current leader
-// field.
-const encodedFetchRow, encodedFetchTopic, encodedLeader = 48, 24, 16
+// Approximate encoded sizes of a response without its entries, a topic entry (excluding the topic name), a partition
+// entry, and the current leader field.
+const encodedFetchFrame, encodedFetchTopic, encodedFetchRow, encodedLeader = 64, 24, 48, 16
 
 // body encodes the response to a fetch. Records aren't copied: the body refers to them where they are, in the log's
 // files or in memory. They are released after the response is sent.
 func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
-	v := f.r.Version
-	size, chunks := 64, 1
-	for i := range rows {
-		size += encodedFetchRow
-		if i == 0 || !sameTopic(rows[i].request, rows[i-1].request) {
-			size += encodedFetchTopic + len(rows[i].request.topic)
-		}
-		if v >= 12 && rows[i].code != 0 {
-			size += encodedLeader
-		}
-		if n := len(rows[i].read.Records.Chunks); n > 0 {
-			chunks += n + 1
-		}
+	version := f.r.Version
+	out := newFetchEncoder(version, rows)
+	if version >= 1 {
+		out.int32(0) // package wire fills in the throttle time
 	}
-	out := fetchEncoder{encoder: encoder{buf: make([]byte, 0, size), flexible: v >= 12},
-		chunks: make([]vfs.Chunk, 0, chunks)}
-	if v >= 1 {
-		out.int32(0) // throttle time
-	}
-	if v >= 7 {
-		out.int16(0)
+	if version >= fetchSessionsSince {
+		out.int16(0) // no top-level error
 		out.int32(sessionID)
 	}
-	topics := 0
-	for i := range rows {
-		if i == 0 || !sameTopic(rows[i].request, rows[i-1].request) {
-			topics++
-		}
-	}
-	out.arrayLen(topics)
+
 	img := f.h.Metadata.ApplyingImage()
-	var leaders []int32
-	for i := 0; i < len(rows); {
-		n := 1
-		for i+n < len(rows) && sameTopic(rows[i].request, rows[i+n].request) {
-			n++
-		}
-		if v >= 13 {
-			out.buf = append(out.buf, rows[i].request.id[:]...)
-		} else {
-			out.string(rows[i].request.topic)
-		}
-		out.arrayLen(n)
-		for j := i; j < i+n; j++ {
-			var leader *metadata.PartitionInfo
-			if v >= 16 { // see rule FETCH-25 in kafka-rules.md
-				if fp := rows[j].request; f.replicaID >= 0 && rows[j].code == kerr.NotLeaderForPartition.Code {
-					// As in Kafka, the current leader is always included if the request has a replica ID.
-					leader = partitionOf(img, fp.topic, fp.id, fp.partition)
-				} else {
-					leader = f.h.leaderHint(img, rows[j].code, fp.topic, fp.id, fp.partition)
-				}
-			}
-			if leader != nil && f.replicaID < 0 && !slices.Contains(leaders, leader.Leader) {
-				leaders = append(leaders, leader.Leader)
-			}
-			out.row(&rows[j], v, leader)
-		}
-		out.noTags()
-		i += n
+	leaders := f.encodeTopics(&out, img, rows)
+	if version >= fetchFlexibleSince {
+		f.nodeEndpoints(&out, img, leaders)
 	}
-	f.nodeEndpoints(&out, img, leaders)
-	bulk := isBulk(rows)
+
+	bulk := isBulk(rows) // before finish, which clears some of the rows
 	body := out.finish(rows)
 	body.Bulk = bulk
-	if v >= 1 {
+	if version >= 1 {
 		body.ThrottleMillis = body.Chunks[0].Bytes[:4]
 	}
+
+	converted := version < fetchBatchesSince
 	for i := range rows {
-		converted := v < fetchBatchesSince
 		if records := &rows[i].read.Records; converted || records.Copied {
 			body.AllocatedBytes += int(records.Bytes)
 		}
 	}
 	return body
+}
+
+// encodeTopics encodes the entries. Consecutive partitions of the same topic share a topic entry. It returns the
+// current leaders whose addresses the response must include.
+func (f *fetchCall) encodeTopics(out *fetchEncoder, img *metadata.Image, rows []fetchRow) (leaders []int32) {
+	topics := 0
+	for i := range rows {
+		if startsTopic(rows, i) {
+			topics++
+		}
+	}
+	out.arrayLen(topics)
+
+	for len(rows) > 0 {
+		partitions := 1
+		for partitions < len(rows) && !startsTopic(rows, partitions) {
+			partitions++
+		}
+
+		if f.r.Version >= fetchTopicIDsSince {
+			out.buf = append(out.buf, rows[0].request.id[:]...)
+		} else {
+			out.string(rows[0].request.topic)
+		}
+		out.arrayLen(partitions)
+		for i := range partitions {
+			leader := f.currentLeader(img, &rows[i])
+			out.row(&rows[i], f.r.Version, leader)
+			if leader != nil && f.replicaID < 0 && !slices.Contains(leaders, leader.Leader) {
+				leaders = append(leaders, leader.Leader)
+			}
+		}
+		out.noTags()
+
+		rows = rows[partitions:]
+	}
+	return leaders
+}
+
+// currentLeader returns the leader that an entry must report, or nil (rule FETCH-25 in kafka-rules.md).
+func (f *fetchCall) currentLeader(img *metadata.Image, row *fetchRow) *metadata.PartitionInfo {
+	if f.r.Version < fetchLeaderHintSince {
+		return nil
+	}
+	fp := row.request
+	// As in Kafka, the current leader is always included if the request has a replica ID.
+	if f.replicaID >= 0 && row.code == kerr.NotLeaderForPartition.Code {
+		return partitionOf(img, fp.topic, fp.id, fp.partition)
+	}
+	return f.h.leaderHint(img, row.code, fp.topic, fp.id, fp.partition)
+}
+
+// startsTopic reports whether rows[i] is the first partition of a topic entry.
+func startsTopic(rows []fetchRow, i int) bool {
+	return i == 0 || !sameTopic(rows[i].request, rows[i-1].request)
 }
 
 func sameTopic(a, b *fetchPartition) bool { return a.topic == b.topic && a.id == b.id }
@@ -102,6 +112,29 @@ type fetchEncoder struct {
 	encoder
 	chunks []vfs.Chunk
 	start  int // index in buf of the first byte that isn't in chunks yet
+}
+
+// newFetchEncoder returns an encoder with enough capacity for a usual response with these entries.
+func newFetchEncoder(version int16, rows []fetchRow) fetchEncoder {
+	flexible := version >= fetchFlexibleSince
+	size, chunks := encodedFetchFrame, 1
+	for i := range rows {
+		size += encodedFetchRow
+		if startsTopic(rows, i) {
+			size += encodedFetchTopic + len(rows[i].request.topic)
+		}
+		if flexible && rows[i].code != 0 {
+			size += encodedLeader
+		}
+		if n := len(rows[i].read.Records.Chunks); n > 0 {
+			chunks += n + 1 // the records, and the encoded bytes before them
+		}
+	}
+
+	return fetchEncoder{
+		encoder: encoder{buf: make([]byte, 0, size), flexible: flexible},
+		chunks:  make([]vfs.Chunk, 0, chunks),
+	}
 }
 
 // appendRecords adds the bytes encoded so far as one chunk, followed by the chunks that hold the records. n is the size
@@ -122,6 +155,7 @@ func (e *fetchEncoder) row(row *fetchRow, v int16, leader *metadata.PartitionInf
 	if row.code != 0 && row.code != kerr.OffsetMovedToTieredStorage.Code {
 		highWatermark, lastStable, logStart = -1, -1, -1
 	}
+
 	e.int32(row.request.partition)
 	e.errorCode(row.code)
 	e.int64(highWatermark)
@@ -132,20 +166,21 @@ func (e *fetchEncoder) row(row *fetchRow, v int16, leader *metadata.PartitionInf
 		}
 		e.aborted(row)
 	}
-	if v >= 11 {
+	if v >= followerFetchSince {
 		if row.hasPreferred && row.code == 0 {
 			e.int32(row.preferred)
 		} else {
 			e.int32(-1)
 		}
 	}
+
 	if row.hasRecords() {
 		e.bytesLen(int(row.read.Records.Bytes))
 		e.appendRecords(row.read.Records.Chunks, row.read.Records.Bytes)
 	} else {
 		e.bytesLen(0)
 	}
-	if v >= 12 {
+	if v >= fetchFlexibleSince {
 		e.rowTags(row, leader)
 	}
 }
@@ -164,63 +199,54 @@ func (e *fetchEncoder) aborted(row *fetchRow) {
 	}
 }
 
-// rowTags encodes a partition's tagged fields. Tag 0 is the diverging epoch, and tag 1 is the current leader (from v16
-// on, as in KIP-951). The others are kbroker's own, for followers.
+// rowTags encodes a partition's tagged fields. Two are Kafka's: the diverging epoch, and the current leader (KIP-951).
+// The others are kbroker's own, for followers.
 func (e *fetchEncoder) rowTags(row *fetchRow, leader *metadata.PartitionInfo) {
-	tags := 0
-	if row.read.Diverging != nil {
-		tags++
-	}
-	if leader != nil {
-		tags++
-	}
+	const divergingEpochTag, currentLeaderTag = 0, 1
+	diverging := row.read.Diverging
 	removedBelow, cleanedBelow := row.read.Compaction.DeletionsRemovedBelow, row.read.Compaction.CleanedBelow
-	if removedBelow > 0 {
-		tags++
-	}
-	if cleanedBelow > 0 {
-		tags++
+
+	tags := 0
+	for _, present := range [...]bool{diverging != nil, leader != nil, removedBelow > 0, cleanedBelow > 0} {
+		if present {
+			tags++
+		}
 	}
 	e.uvarint(tags)
-	if d := row.read.Diverging; d != nil {
-		e.uvarint(0)
-		e.uvarint(4 + 8 + 1)
-		e.int32(d.Epoch)
-		e.int64(d.EndOffset)
+
+	if diverging != nil {
+		e.startTag(divergingEpochTag, 4+8+1)
+		e.int32(diverging.Epoch)
+		e.int64(diverging.EndOffset)
 		e.noTags()
 	}
 	if leader != nil {
-		e.uvarint(1)
-		e.uvarint(4 + 4 + 1)
+		e.startTag(currentLeaderTag, 4+4+1)
 		e.int32(leader.Leader)
 		e.int32(leader.LeaderEpoch)
 		e.noTags()
 	}
 	if removedBelow > 0 {
-		e.uvarint(replica.DeletionsRemovedTag)
-		e.uvarint(8)
+		e.startTag(replica.DeletionsRemovedTag, 8)
 		e.int64(removedBelow)
 	}
 	if cleanedBelow > 0 {
-		e.uvarint(replica.CleanedTag)
-		e.uvarint(8)
+		e.startTag(replica.CleanedTag, 8)
 		e.int64(cleanedBelow)
 	}
 }
 
 // nodeEndpoints encodes the top-level tagged fields: the addresses of the current leaders in the response.
 func (f *fetchCall) nodeEndpoints(out *fetchEncoder, img *metadata.Image, leaders []int32) {
-	if f.r.Version < 12 {
-		return
-	}
+	// The field starts with its size and the number of nodes, so the nodes are encoded separately first.
 	nodes := encoder{flexible: true}
-	n := 0
+	count := 0
 	for _, id := range leaders {
 		host, port, ok := f.h.endpointIn(img, f.r, id)
 		if !ok {
 			continue
 		}
-		n++
+		count++
 		nodes.int32(id)
 		nodes.string(host)
 		nodes.int32(port)
@@ -231,40 +257,43 @@ func (f *fetchCall) nodeEndpoints(out *fetchEncoder, img *metadata.Image, leader
 		}
 		nodes.noTags()
 	}
-	if n == 0 {
+	if count == 0 {
 		out.noTags()
 		return
 	}
+
+	const nodeEndpointsTag = 0
 	list := encoder{flexible: true}
-	list.arrayLen(n)
+	list.arrayLen(count)
 	list.buf = append(list.buf, nodes.buf...)
-	out.uvarint(1)
-	out.uvarint(0)
-	out.uvarint(len(list.buf))
+	out.uvarint(1) // the number of tagged fields
+	out.startTag(nodeEndpointsTag, len(list.buf))
 	out.buf = append(out.buf, list.buf...)
 }
 
 // finish returns the response body, whose Release function releases the records in rows. The body doesn't reference
 // rows itself, so that rows can be garbage-collected while the response waits to be sent.
 func (e *fetchEncoder) finish(rows []fetchRow) wire.Body {
-	e.appendRecords(nil, 0)
-	var held []func()
+	e.appendRecords(nil, 0) // the bytes after the last records become a chunk
+
+	var releases []func()
 	for i := range rows {
 		row := &rows[i]
 		if row.hasRecords() && row.read.Records.Release != nil {
-			held = append(held, row.read.Records.Release)
+			releases = append(releases, row.read.Records.Release)
 		} else {
 			row.release()
 		}
 	}
+
 	body := e.body(e.chunks)
-	switch len(held) {
+	switch len(releases) {
 	case 0:
 	case 1:
-		body.Release = held[0]
+		body.Release = releases[0]
 	default:
 		body.Release = func() {
-			for _, release := range held {
+			for _, release := range releases {
 				release()
 			}
 		}

@@ -77,40 +77,56 @@ func nextEpoch(epoch int32) int32 {
 	return epoch + 1
 }
 
-// open finds the session of a request, applies the request's changes to it, and returns the partitions to read.
-func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (requested []fetchPartition, code int16) {
-	f.ctx = fetchContext{h: f.h, byID: req.Version >= 13}
-	if req.SessionEpoch == initialEpoch || req.SessionEpoch == finalEpoch || req.Version < 7 {
-		if req.SessionID != 0 {
-			f.h.fetches.remove(req.SessionID)
-		}
-		f.ctx.creates = req.SessionEpoch == initialEpoch && req.Version >= 7
-		return fullFetch(req), 0
+// openSession finds the session of a request, applies the request's changes to it, and returns the partitions to read.
+// A nonzero code is a top-level error.
+func (f *fetchCall) openSession(req *kmsg.FetchRequest, img *metadata.Image) (requested []fetchPartition, code int16) {
+	f.ctx = fetchContext{h: f.h, byID: req.Version >= fetchTopicIDsSince}
+	supportsSessions := req.Version >= fetchSessionsSince
+	incremental := supportsSessions && req.SessionEpoch != initialEpoch && req.SessionEpoch != finalEpoch
+	if incremental {
+		return f.continueSession(req, img)
 	}
-	s := f.h.fetches.find(req.SessionID)
+
+	// A full fetch closes the session that it names (SESS-02, SESS-03). A new one is created with the response, whose
+	// offsets it must remember.
+	if req.SessionID != 0 {
+		f.h.fetches.remove(req.SessionID)
+	}
+	f.ctx.creates = supportsSessions && req.SessionEpoch == initialEpoch
+	return fullFetch(req), 0
+}
+
+// continueSession is openSession for an incremental fetch.
+func (f *fetchCall) continueSession(req *kmsg.FetchRequest, img *metadata.Image) ([]fetchPartition, int16) {
+	cache := &f.h.fetches
+	s := cache.find(req.SessionID)
 	if s == nil {
 		return nil, kerr.FetchSessionIDNotFound.Code
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case s.epoch != req.SessionEpoch:
+	if s.epoch != req.SessionEpoch {
 		return nil, kerr.InvalidFetchSessionEpoch.Code
-	case s.byID != f.ctx.byID:
+	}
+	if s.byID != f.ctx.byID {
 		return nil, kerr.FetchSessionTopicIDError.Code // see rule SESS-06 in kafka-rules.md
 	}
+
 	if !s.update(req) {
-		f.h.fetches.remove(s.id)
+		cache.remove(s.id)
 		return nil, kerr.FetchSessionIDNotFound.Code
 	}
 	if len(s.partitions) == 0 { // a session without partitions is closed (SESS-10)
-		f.h.fetches.remove(s.id)
+		cache.remove(s.id)
 		return fullFetch(req), 0
 	}
 	now := f.h.Now()
-	if !f.h.fetches.touch(s, len(s.partitions), now) {
+	if !cache.touch(s, len(s.partitions), now) {
 		return nil, kerr.FetchSessionIDNotFound.Code
 	}
+
+	// This request becomes the session's latest one.
 	s.epoch = nextEpoch(s.epoch)
 	f.ctx.session, f.ctx.epoch = s, s.epoch
 	if s.parked != nil {
@@ -118,11 +134,14 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (requested
 		f.h.Host.Go(s.parked.superseded)
 		s.parked = nil
 	}
-	if f.maxWait <= 0 || f.replicaID != consumerReplica || !now.Before(s.fullReadAt) {
+
+	// Only a consumer's fetch that can wait leaves out the idle partitions (fetch_session_idle.go).
+	maySkipIdle := f.maxWait > 0 && f.replicaID == consumerReplica && now.Before(s.fullReadAt)
+	if !maySkipIdle {
 		s.fullReadAt = now.Add(fullReadInterval)
 		s.activateAll()
 	}
-	requested = s.takeActive(img)
+	requested := s.takeActive(img)
 	f.ctx.skipsIdle = len(requested) < len(s.partitions)
 	return requested, 0
 }
@@ -135,10 +154,11 @@ func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 		n += len(req.Topics[i].Partitions)
 	}
 	requested := make([]fetchPartition, 0, n)
-	var indexes map[sessionKey]int
+	var indexes map[sessionKey]int // a small request is searched linearly, which allocates nothing
 	if n > maxLinearSearch {
 		indexes = make(map[sessionKey]int, n)
 	}
+
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
@@ -164,9 +184,8 @@ func indexOfPartition(requested []fetchPartition, indexes map[sessionKey]int, p 
 		}
 		return -1
 	}
-	return slices.IndexFunc(requested, func(a fetchPartition) bool {
-		return a.partition == p.partition &&
-			sameTopic(&a, p)
+	return slices.IndexFunc(requested, func(other fetchPartition) bool {
+		return other.partition == p.partition && sameTopic(&other, p)
 	})
 }
 
@@ -197,6 +216,7 @@ func (s *fetchSession) update(req *kmsg.FetchRequest) bool {
 			s.add(&fp)
 		}
 	}
+
 	for _, t := range req.ForgottenTopics {
 		for _, partition := range t.Partitions {
 			if at := s.find(t.Topic, t.TopicID, partition); at >= 0 {
@@ -208,16 +228,16 @@ func (s *fetchSession) update(req *kmsg.FetchRequest) bool {
 	return true
 }
 
-// finish returns the session ID for the response, and removes the entries of unchanged partitions from rows. A nonzero
-// code is a top-level error.
-func (c *fetchContext) finish(rows *[]fetchRow) (id int32, code int16) {
+// finish records a response in the fetch's session, or creates the session. It returns the entries that the response
+// must include, and its session ID. A nonzero code is a top-level error.
+func (c *fetchContext) finish(rows []fetchRow) (included []fetchRow, sessionID int32, code int16) {
 	switch {
 	case c.session != nil:
 		return c.session.finish(c.epoch, rows)
 	case c.creates:
-		return c.h.fetches.create(c, *rows), 0
+		return rows, c.h.fetches.create(c, rows), 0
 	default:
-		return 0, 0
+		return rows, 0, 0
 	}
 }
 
@@ -247,34 +267,40 @@ func (c *fetchContext) clearParked(p *parkedFetch) {
 	}
 }
 
-func (s *fetchSession) finish(epoch int32, rows *[]fetchRow) (id int32, code int16) {
+// finish is fetchContext.finish for an incremental fetch, whose response omits the partitions without changes
+// (SESS-08). The result reuses the memory of rows.
+func (s *fetchSession) finish(epoch int32, rows []fetchRow) (included []fetchRow, sessionID int32, code int16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.epoch != epoch { // a newer request has arrived for this session (SESS-13)
-		return 0, kerr.InvalidFetchSessionEpoch.Code
+		return nil, 0, kerr.InvalidFetchSessionEpoch.Code
 	}
-	kept := (*rows)[:0]
-	var last []int // partitions with records go to the end of the order (FETCH-35)
-	for _, row := range *rows {
+
+	included = rows[:0]
+	var withRecords []int // indexes into s.order
+	for _, row := range rows {
 		at := s.find(row.request.topic, row.request.id, row.request.partition)
 		if at < 0 {
-			kept = append(kept, row)
+			included = append(included, row)
 			continue
 		}
-		s.updateActivity(&s.order[at], &row)
-		if s.order[at].recordSent(&row) {
-			kept = append(kept, row)
+
+		p := &s.order[at]
+		s.updateActivity(p, &row)
+		if p.recordSent(&row) {
+			included = append(included, row)
 		} else {
 			row.release()
 		}
 		if row.hasRecords() {
-			last = append(last, at)
+			withRecords = append(withRecords, at)
 		}
 	}
-	*rows = kept
-	for _, at := range last {
+
+	// The next fetch reads these partitions last, so that they can't use up max_bytes every time (FETCH-35).
+	for _, at := range withRecords {
 		s.moveToEnd(at)
 	}
 	s.compact()
-	return s.id, 0
+	return included, s.id, 0
 }

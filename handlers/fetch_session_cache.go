@@ -13,7 +13,7 @@ type fetchSessionCache struct {
 	mu         sync.Mutex
 	sessions   map[int32]*fetchSession
 	byUse      list.List // holds *fetchSession values, the least recently used first
-	partitions int
+	partitions int       // the total of all sessions
 }
 
 func (c *fetchSessionCache) find(id int32) *fetchSession {
@@ -30,6 +30,7 @@ func (c *fetchSessionCache) remove(id int32) {
 	}
 }
 
+// drop removes a session from the cache. c.mu must be held.
 func (c *fetchSessionCache) drop(s *fetchSession) {
 	delete(c.sessions, s.id)
 	c.byUse.Remove(s.used)
@@ -45,12 +46,17 @@ func (c *fetchSessionCache) touch(s *fetchSession, size int, now time.Time) bool
 	if c.sessions[s.id] != s {
 		return false
 	}
-	if c.partitions+size-s.size > maxSessionPartitions && size > s.size {
+
+	growth := size - s.size
+	if growth > 0 && c.partitions+growth > maxSessionPartitions {
 		c.drop(s)
 		return false
 	}
-	c.partitions += size - s.size
-	s.size, s.lastUsed, s.evictable = size, now, now.Sub(s.created) > sessionEvictionAge
+	c.partitions += growth
+	s.size = size
+
+	s.lastUsed = now
+	s.evictable = now.Sub(s.created) > sessionEvictionAge
 	c.byUse.MoveToBack(s.used)
 	return true
 }
@@ -59,20 +65,32 @@ func (c *fetchSessionCache) touch(s *fetchSession, size int, now time.Time) bool
 // the cache is full.
 func (c *fetchSessionCache) create(ctx *fetchContext, rows []fetchRow) int32 {
 	now := ctx.h.Now()
-	s := &fetchSession{byID: ctx.byID, epoch: 1, sessionPartitions: newSessionPartitions(len(rows)), created: now,
-		lastUsed: now, size: len(rows), host: ctx.h.Host}
+	s := &fetchSession{
+		host:              ctx.h.Host,
+		byID:              ctx.byID,
+		created:           now,
+		size:              len(rows),
+		lastUsed:          now,
+		epoch:             nextEpoch(initialEpoch),
+		sessionPartitions: newSessionPartitions(len(rows)),
+	}
 	for i := range rows {
 		if len(rows[i].request.topic) > maxSessionTopicName {
 			return 0
 		}
 		s.add(rows[i].request).recordSent(&rows[i])
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.partitions+s.size > maxSessionPartitions ||
-		len(c.sessions) >= ctx.h.settings.maxFetchSessions && !c.evict(s) {
+	if c.partitions+s.size > maxSessionPartitions {
 		return 0
 	}
+	slotsFull := len(c.sessions) >= ctx.h.settings.maxFetchSessions
+	if slotsFull && !c.evict(s) {
+		return 0
+	}
+
 	for s.id == 0 || c.sessions[s.id] != nil {
 		s.id = rand.Int32N(math.MaxInt32-1) + 1
 	}
@@ -93,14 +111,20 @@ func (c *fetchSessionCache) evict(s *fetchSession) bool {
 	if first == nil {
 		return false
 	}
-	if oldest := first.Value.(*fetchSession); s.created.Sub(oldest.lastUsed) > sessionEvictionAge {
+	oldest := first.Value.(*fetchSession)
+	if s.created.Sub(oldest.lastUsed) > sessionEvictionAge {
 		c.drop(oldest)
 		return true
 	}
+
 	var smallest *fetchSession
 	for e := first; e != nil; e = e.Next() {
-		if o := e.Value.(*fetchSession); o.evictable && o.size < s.size && (smallest == nil || o.size < smallest.size) {
-			smallest = o
+		other := e.Value.(*fetchSession)
+		if !other.evictable || other.size >= s.size {
+			continue
+		}
+		if smallest == nil || other.size < smallest.size {
+			smallest = other
 		}
 	}
 	if smallest == nil {

@@ -32,14 +32,16 @@ func (w *idleWatch) Wake(more int64, mayServe bool) {
 	s := w.s
 	s.mu.Lock()
 	parked := s.parked
-	if at, ok := s.partitions[w.key]; ok && s.order[at].watch == w {
-		s.order[at].changed = true
-		s.activate(&s.order[at])
+	if at, ok := s.partitions[w.key]; ok && s.order[at].watch == w { // Wake may still run after Unwatch
+		p := &s.order[at]
+		p.changed = true
+		s.activate(p)
 		if parked == nil { // the consumer may be gone, and appends shouldn't pay for its session
-			s.order[at].unwatch()
+			p.unwatch()
 		}
 	}
 	s.mu.Unlock()
+
 	if parked != nil {
 		parked.Wake(more, mayServe)
 	}
@@ -63,11 +65,12 @@ func (p *sessionPartition) unwatch() {
 // updateActivity decides from the latest read whether a partition is active. It becomes idle only if it was watched
 // before that read, so no change is missed. s.mu is held.
 func (s *fetchSession) updateActivity(p *sessionPartition, row *fetchRow) {
+	watchesIdle := !s.dropped && len(s.partitions) >= minWatchedSession
 	switch {
-	case !row.caughtUp(p.offset) || s.dropped || len(s.partitions) < minWatchedSession:
+	case !watchesIdle || !row.caughtUp(p.offset):
 		p.unwatch()
 		s.activate(p)
-	case p.watch == nil:
+	case p.watch == nil: // it stays active for one more read, which finds what arrived before the watch
 		p.watch = &idleWatch{s: s, key: p.sessionPartitionKey, part: row.part}
 		row.part.Watch(p.watch)
 	case !p.changed:
@@ -86,13 +89,17 @@ func (row *fetchRow) caughtUp(offset int64) bool {
 // back.
 func (p *parkedFetch) dropIdle() {
 	s := p.ctx.session
-	if s == nil || !p.isLarge() || p.packed != nil {
+	if s == nil || !p.isLarge() {
 		return
 	}
+	if p.packed != nil {
+		return // the entries are those of an earlier poll, which has already dropped the idle partitions
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.epoch != p.ctx.epoch {
-		return
+		return // a newer request has taken over the session
 	}
 
 	kept := p.rows[:0]
@@ -106,6 +113,7 @@ func (p *parkedFetch) dropIdle() {
 			kept = append(kept, row)
 		}
 	}
+
 	rejected := p.all[len(p.rows):]
 	p.all = append(p.all[:len(kept)], rejected...)
 	p.rows = p.all[:len(kept):len(kept)]
@@ -142,7 +150,9 @@ func (s *sessionPartitions) activeIndexes() (indexes []int32) {
 			}
 		}
 	}
-	s.active, s.mostlyIdle = s.active[:0], len(indexes) < len(s.partitions)/2
+
+	s.active = s.active[:0]
+	s.mostlyIdle = len(indexes) < len(s.partitions)/2
 	if s.mostlyIdle {
 		for _, at := range indexes {
 			s.active = append(s.active, s.order[at].sessionPartitionKey)
@@ -203,6 +213,7 @@ func (p *parkedFetch) addActivated() (anyGone bool) {
 	if !p.ctx.skipsIdle {
 		return false
 	}
+
 	s, img := p.ctx.session, p.h.Metadata.Image()
 	var activated []fetchPartition
 	s.mu.Lock()
@@ -216,17 +227,20 @@ func (p *parkedFetch) addActivated() (anyGone bool) {
 	if len(activated) == 0 {
 		return false
 	}
-	readable, rejected := p.rows, p.all[len(p.rows):]
+
+	// resolve replaces the entries, so until they are merged below, p.rows and p.all have only the activated partitions.
+	oldReadable, oldRejected := p.rows, p.all[len(p.rows):]
 	p.resolve(activated, img)
 	anyGone = len(p.rows) < len(activated)
 	if !p.finalRead {
 		p.watch()
 	}
-	if len(readable)+len(rejected) > 0 {
-		found := len(readable) + len(p.rows)
-		p.all = slices.Concat(readable, p.all, rejected)
-		p.rows = p.all[:found:found]
+
+	if len(oldReadable)+len(oldRejected) > 0 {
+		readable := len(oldReadable) + len(p.rows)
+		p.all = slices.Concat(oldReadable, p.all, oldRejected)
+		p.rows = p.all[:readable:readable]
 	}
-	p.packed = nil
+	p.packed = nil // it doesn't have the new entries
 	return anyGone
 }

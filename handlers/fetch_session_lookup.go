@@ -19,7 +19,7 @@ type SessionPartition struct {
 func (h *Handlers) SessionOf(fetch kmsg.Request) (all []SessionPartition) {
 	switch req := fetch.(type) {
 	case *kmsg.FetchRequest:
-		if req.Version < 7 || req.SessionEpoch <= initialEpoch {
+		if req.Version < fetchSessionsSince || req.SessionEpoch <= initialEpoch {
 			return nil
 		}
 		if all, ok := h.replicas.partitionsOf(max(req.ReplicaID, req.ReplicaState.ID), req.SessionID); ok {

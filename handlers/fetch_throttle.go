@@ -20,43 +20,48 @@ func (h *Handlers) maxFetchBytes(r *wire.Request, maxBytes int64) int64 {
 	return maxBytes
 }
 
-// throttled checks the client's quotas. If one is exceeded, it sends an empty response with the throttle time and
-// returns true. The records that were read aren't charged to the quota (QUOTA-04), because the client fetches them
-// again later.
-//
-// There is one exception. If a batch is larger than the client's burst size (see maxFetchBytes), throttling would
-// prevent the client from ever fetching it. Such a batch is sent if the client is currently within its quota, and is
-// charged afterwards.
-func (f *fetchCall) throttled() bool {
-	if !f.h.quotas.Limits(quota.Fetched, quota.Time) || f.r.Internal() {
+// respondIfThrottled charges the records that were read to the client's quotas. If a quota is exceeded, it sends an
+// empty response with the throttle time instead of the records, and returns true.
+func (f *fetchCall) respondIfThrottled() bool {
+	quotas := f.h.quotas
+	if !quotas.Limits(quota.Fetched, quota.Time) || f.r.Internal() {
 		return false
 	}
-	client, bytes := quotaClient(f.r), 0.0
+
+	var bytes float64
 	for i := range f.rows {
 		if row := &f.rows[i]; row.hasRecords() {
 			bytes += float64(row.read.Records.Bytes + encodedFetchRow)
 		}
 	}
-	wait := max(f.h.quotas.Use(quota.Fetched, client, bytes), f.h.chargeRequestTime(f.r, client))
+	client := quotaClient(f.r)
+	wait := max(quotas.Use(quota.Fetched, client, bytes), f.h.chargeRequestTime(f.r, client))
 	if wait == 0 {
 		return false
 	}
+
+	// Refund the records, because the client fetches them again later (QUOTA-04).
 	f.r.Charged()
-	f.h.quotas.Use(quota.Fetched, client, -bytes)
-	if burst, ok := f.h.quotas.MaxBurst(quota.Fetched, client); ok && bytes > burst &&
-		f.h.quotas.Use(quota.Fetched, client, 0) == 0 {
-		f.r.Throttle(f.h.quotas.Use(quota.Fetched, client, bytes))
+	quotas.Use(quota.Fetched, client, -bytes)
+
+	// Throttling would prevent the client from ever fetching a batch that is larger than its burst size (see
+	// maxFetchBytes). Such a batch is sent if the client is currently within its quota, and is charged afterwards.
+	burst, limited := quotas.MaxBurst(quota.Fetched, client)
+	exceedsBurst := limited && bytes > burst
+	if exceedsBurst && quotas.Use(quota.Fetched, client, 0) == 0 {
+		f.r.Throttle(quotas.Use(quota.Fetched, client, bytes))
 		return false
 	}
+
 	f.release()
 	f.r.Throttle(wait)
-	id, code := f.ctx.finishEmpty()
+	sessionID, code := f.ctx.finishEmpty()
 	if code != 0 {
 		f.respondError(code, nil)
 		return true
 	}
 	resp := kmsg.NewPtrFetchResponse()
-	resp.SessionID = id
+	resp.SessionID = sessionID
 	f.r.Reply(resp)
 	return true
 }

@@ -29,13 +29,15 @@ func (f *fetchCall) preferred(row *fetchRow, img *metadata.Image) (id int32, ok 
 	if rackOf(f.h.NodeID) == f.rack {
 		return 0, false
 	}
-	end := int64(-1)
+
+	highestEnd := int64(-1)
 	for _, follower := range row.part.SyncFollowers(row.request.offset) {
-		if follower.End <= end || rackOf(follower.ID) != f.rack {
+		if follower.End <= highestEnd || rackOf(follower.ID) != f.rack {
 			continue
 		}
 		if _, _, reachable := f.h.endpointIn(img, f.r, follower.ID); reachable {
-			id, end, ok = follower.ID, follower.End, true
+			id, ok = follower.ID, true
+			highestEnd = follower.End
 		}
 	}
 	return id, ok
