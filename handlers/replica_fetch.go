@@ -28,6 +28,9 @@ import (
 //
 // The follower's position is always recorded for every partition that a request lists, even if the request's size limit
 // leaves no space for the partition's records.
+//
+// This file has the course of a request, replica_session.go the state that lasts between requests, and replica_read.go
+// the reading of the queued partitions.
 
 const (
 	// highWatermarkLinger is how long the leader delays a response that has only a new high watermark, in case records
@@ -50,9 +53,13 @@ type replicaFetch struct {
 // Wake is called when the partition has changed (replica.Watcher).
 func (p *replicaPartition) Wake(_ int64, mayServe bool) {
 	s := p.s
-	if p.awaitingRequest.Load() || !s.enqueue(p, true) {
+	if p.awaitingRequest.Load() {
+		return // the request that lists the partition will queue it
+	}
+	if mustWake := s.enqueue(p, true); !mustWake {
 		return
 	}
+
 	// Respond on this goroutine if possible, which is cheaper than starting a new one.
 	if mayServe && s.mu.TryLock() {
 		defer s.mu.Unlock()
@@ -70,28 +77,36 @@ func (s *replicaSession) enqueue(p *replicaPartition, wake bool) bool {
 		p.queued = true
 		s.queue = append(s.queue, p)
 	}
-	wake = wake && !s.awake
-	s.awake = s.awake || wake
-	return wake
+
+	if !wake || s.awake {
+		return false
+	}
+	s.awake = true
+	return true
 }
 
 // replicaFetch handles another broker's fetch.
-func (h *Handlers) replicaFetch(r *wire.Request, req *kmsg.FetchRequest, replica int32, brokerEpoch int64) {
+func (h *Handlers) replicaFetch(r *wire.Request, req *kmsg.FetchRequest, replicaID int32, brokerEpoch int64) {
 	f := &replicaFetch{fetchCall: fetchCall{
-		h: h, r: r, replicaID: replica, minBytes: int64(req.MinBytes), maxBytes: int64(req.MaxBytes),
-		maxWait: min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxReplicaWait),
+		h:         h,
+		r:         r,
+		replicaID: replicaID,
+		minBytes:  int64(req.MinBytes),
+		maxBytes:  int64(req.MaxBytes),
+		maxWait:   min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxReplicaWait),
 	}}
-	s, code := h.replicas.open(h, r, req, replica)
+
+	s, code := h.replicas.open(h, r, req, replicaID)
 	if code != 0 {
 		f.respondError(code, nil)
 		return
 	}
-	h.Replicas.RecordReplicaFetch(replica)
+	h.Replicas.RecordReplicaFetch(replicaID)
 	s.handle(f, req, brokerEpoch)
 }
 
-// release completes the parked request, if there is one, with an empty response. s.mu is held.
-func (s *replicaSession) release() {
+// completeParked completes the parked request, if there is one, with an empty response. s.mu is held.
+func (s *replicaSession) completeParked() {
 	f := s.parked
 	if f == nil {
 		return
@@ -106,25 +121,28 @@ func (s *replicaSession) release() {
 func (s *replicaSession) handle(f *replicaFetch, req *kmsg.FetchRequest, brokerEpoch int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case s.closed:
+	if s.closed {
 		f.respondError(kerr.FetchSessionIDNotFound.Code, nil)
 		return
-	case req.SessionEpoch > initialEpoch && req.SessionEpoch != s.epoch:
+	}
+	if req.SessionEpoch > initialEpoch && req.SessionEpoch != s.epoch {
 		f.respondError(kerr.InvalidFetchSessionEpoch.Code, nil)
 		return
 	}
-	s.release()
+
+	s.completeParked()
 	s.epoch = nextEpoch(max(req.SessionEpoch, initialEpoch))
-	// If the follower has a new broker epoch, its position must be recorded again in every partition.
-	registered := brokerEpoch != s.brokerEpoch
+	newBrokerEpoch := brokerEpoch != s.brokerEpoch
 	s.brokerEpoch = brokerEpoch
 	if !s.recordListed(req) {
 		f.respondError(kerr.PolicyViolation.Code, nil)
 		return
 	}
+
+	// The follower's position must be recorded again in every partition if it has a new broker epoch, and periodically, so
+	// that it counts as caught up in the idle ones.
 	now := s.h.Now()
-	if registered || !now.Before(s.refreshAt) {
+	if newBrokerEpoch || !now.Before(s.refreshAt) {
 		s.refreshAt = now.Add(s.idleReadInterval)
 		for _, p := range s.all {
 			if !p.awaitingRequest.Load() {
@@ -133,6 +151,7 @@ func (s *replicaSession) handle(f *replicaFetch, req *kmsg.FetchRequest, brokerE
 			}
 		}
 	}
+
 	f.deadline = now.Add(f.maxWait)
 	s.tryComplete(f, now)
 }
@@ -157,7 +176,8 @@ func (s *replicaSession) tryComplete(f *replicaFetch, now time.Time) {
 	s.parked = nil
 	for {
 		rows, enough, rereadAt := s.readQueue(f, now)
-		if enough || !now.Before(f.deadline) {
+		expired := !now.Before(f.deadline)
+		if enough || expired {
 			if s.timer != nil {
 				s.timer.Stop()
 			}
@@ -165,6 +185,8 @@ func (s *replicaSession) tryComplete(f *replicaFetch, now time.Time) {
 			f.reply(s.id, rows)
 			return
 		}
+
+		// The entries aren't sent yet, so their partitions must be read again even if they don't change.
 		for i, p := range s.rowPartitions {
 			rows[i].release()
 			s.deferred = append(s.deferred, p)
@@ -179,12 +201,13 @@ func (s *replicaSession) tryComplete(f *replicaFetch, now time.Time) {
 // woken no later than that. park returns false if a partition has already changed. s.mu is held.
 func (s *replicaSession) park(f *replicaFetch, now, rereadAt time.Time) bool {
 	s.queueMu.Lock()
-	s.awake = len(s.queue) > 0
-	awake := s.awake
+	changed := len(s.queue) > 0
+	s.awake = changed
 	s.queueMu.Unlock()
-	if awake {
+	if changed {
 		return false
 	}
+
 	s.parked = f
 	wait := f.deadline.Sub(now)
 	if !rereadAt.IsZero() {

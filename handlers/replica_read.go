@@ -11,41 +11,43 @@ import (
 // sent now. If not, rereadAt is when to read again, or zero if the next read can wait until a partition changes. The
 // partition of each entry is in s.rowPartitions. s.mu is held.
 func (s *replicaSession) readQueue(f *replicaFetch, now time.Time) (rows []fetchRow, enough bool, rereadAt time.Time) {
-	s.queueMu.Lock()
-	queue := s.queue
-	s.queue = s.spare[:0]
-	for _, p := range queue {
-		p.queued = false
-	}
-	s.queueMu.Unlock()
-	if n := len(s.deferred); n > 0 { // the partitions in s.deferred have waited longer, so they come first
-		s.deferred = append(s.deferred, queue...)
-		queue, s.deferred = s.deferred, queue[:0]
-	}
+	queue := s.takeQueue()
 	s.pass++
 	s.rowPartitions = s.rowPartitions[:0]
-	l := replicaReadPass{s: s, left: f.maxBytes, atLeastOne: true, singlePartition: len(queue) == 1,
-		throttledUntil: s.h.replicas.throttle(now)}
+	pass := replicaReadPass{
+		s:               s,
+		bytesLeft:       f.maxBytes,
+		atLeastOne:      true,
+		singlePartition: len(queue) == 1,
+		throttledUntil:  s.h.replicas.throttle(now),
+	}
 	for _, p := range queue {
-		if p.removed || p.pass == s.pass || p.awaitingRequest.Load() {
+		alreadyRead := p.pass == s.pass // a partition can be both deferred and queued
+		if alreadyRead || p.removed || p.awaitingRequest.Load() {
 			continue
 		}
 		p.pass = s.pass
-		rows = l.read(p, rows)
+		rows = pass.read(p, rows)
 	}
 	clear(queue)
 	s.spare = queue[:0]
-	if l.throttled {
-		rereadAt = time.UnixMilli(l.throttledUntil)
+
+	if pass.throttled {
+		rereadAt = time.UnixMilli(pass.throttledUntil)
 	}
-	switch {
-	case l.urgent || l.bytes > 0 && l.bytes >= f.minBytes:
+	enoughRecords := pass.bytes > 0 && pass.bytes >= f.minBytes
+	if enoughRecords || pass.urgent {
 		return rows, true, rereadAt
-	case len(rows) == 0:
+	}
+	if len(rows) == 0 {
 		return nil, false, rereadAt
-	case s.lingerUntil.IsZero():
+	}
+
+	// There are only new high watermarks, or fewer records than min_bytes. They wait for highWatermarkLinger.
+	if s.lingerUntil.IsZero() {
 		s.lingerUntil = now.Add(highWatermarkLinger)
-	case !now.Before(s.lingerUntil):
+	}
+	if !now.Before(s.lingerUntil) {
 		return rows, true, rereadAt
 	}
 	if rereadAt.IsZero() || s.lingerUntil.Before(rereadAt) {
@@ -54,61 +56,102 @@ func (s *replicaSession) readQueue(f *replicaFetch, now time.Time) (rows []fetch
 	return rows, false, rereadAt
 }
 
+// takeQueue returns the deferred and the queued partitions, and leaves both lists empty. s.mu is held.
+func (s *replicaSession) takeQueue() []*replicaPartition {
+	s.queueMu.Lock()
+	queued := s.queue
+	s.queue = s.spare[:0]
+	for _, p := range queued {
+		p.queued = false
+	}
+	s.queueMu.Unlock()
+
+	if len(s.deferred) == 0 {
+		return queued
+	}
+	all := append(s.deferred, queued...) // the deferred partitions have waited longer, so they come first
+	s.deferred = queued[:0]              // reuses the memory
+	return all
+}
+
 // replicaReadPass is the state of one pass over the queue.
 type replicaReadPass struct {
 	s               *replicaSession
-	left, bytes     int64
-	atLeastOne      bool
-	singlePartition bool // the queue has only one partition
-	urgent          bool // the response must not wait
+	bytes           int64 // bytes of the records that were read
+	bytesLeft       int64 // what remains of the request's max_bytes
+	atLeastOne      bool  // no partition has had records yet, so one batch may exceed the limits
+	singlePartition bool  // the queue has only one partition
+	urgent          bool  // the response must not wait
 	// throttledUntil is when throttled partitions may be read again, in Unix milliseconds, or 0 if they may be read now.
 	throttledUntil int64
 	throttled      bool // a partition was skipped because of throttling
 }
 
-// read records the follower's position in a partition, and reads from there. It appends a response entry if there is
-// something to send.
-func (l *replicaReadPass) read(p *replicaPartition, rows []fetchRow) []fetchRow {
-	s := l.s
-	if l.left <= 0 && !p.listed {
+// read reads a partition, and appends a response entry to rows if there is something to send.
+func (pass *replicaReadPass) read(p *replicaPartition, rows []fetchRow) []fetchRow {
+	s := pass.s
+	if pass.bytesLeft <= 0 && !p.listed { // no space for records, and no new position to record
 		s.deferred = append(s.deferred, p)
 		return rows
 	}
-	row := fetchRow{request: &p.fetchPartition}
-	if row.code = s.find(p); row.code == 0 {
+
+	row := fetchRow{request: &p.fetchPartition, code: s.find(p)}
+	if row.code == 0 {
 		row.part = p.part
-		held := l.throttledUntil > 0 && s.throttled(p)
-		r := replica.ReplicaRead{
-			ReplicaID: s.replica, ReplicaEpoch: s.brokerEpoch, Offset: p.offset, LogStart: p.logStart,
-			ServesFrom: p.servesFrom, MaxBytes: min(int64(p.maxBytes), l.left),
-			AtLeastOne: l.atLeastOne && !held, CurrentLeaderEpoch: p.currentLeaderEpoch, LastFetchedEpoch: p.lastFetchedEpoch,
-			Again: p.refetching, SinglePartition: l.singlePartition,
-		}
-		if held {
-			r.MaxBytes = 0
-		}
-		var err error
-		row.read, err = p.part.ReadAsReplica(r)
-		row.code = s.h.code(err)
-		if err == nil && row.read.Diverging == nil && row.read.Records.Bytes == 0 && row.read.EndSegment > p.offset {
-			s.deferred = append(s.deferred, p) // some records didn't fit; read them next time
-			l.throttled = l.throttled || held
-		}
+		row.read, row.code = pass.readRecords(p)
 	}
-	p.listed, p.refetching = false, false
+	p.listed = false
+	p.refetching = false
+
 	switch {
 	case row.code != 0 || row.read.Diverging != nil:
-		l.urgent = true
-	case row.read.Records.Bytes > 0:
-		l.bytes += row.read.Records.Bytes
-		l.left, l.atLeastOne = max(0, l.left-row.read.Records.Bytes), false
+		pass.urgent = true
+	case row.hasRecords():
+		pass.bytes += row.read.Records.Bytes
+		pass.bytesLeft = max(0, pass.bytesLeft-row.read.Records.Bytes)
+		pass.atLeastOne = false
 	case row.read.LogStartOffset != p.leaderStart:
-		l.urgent = true
+		pass.urgent = true
 	case row.read.HighWatermark == p.highWatermark:
-		return rows
+		return rows // nothing has changed for the follower
 	}
 	s.rowPartitions = append(s.rowPartitions, p)
 	return append(rows, row)
+}
+
+// readRecords reports the follower's position to the partition, and reads the records from there on. The position may
+// advance the high watermark, which completes the produce requests that wait for it (produce_parked.go).
+func (pass *replicaReadPass) readRecords(p *replicaPartition) (read replica.ReadResult, code int16) {
+	s := pass.s
+	req := replica.ReplicaRead{
+		ReplicaID:          s.replica,
+		ReplicaEpoch:       s.brokerEpoch,
+		Offset:             p.offset,
+		LogStart:           p.logStart,
+		ServesFrom:         p.servesFrom,
+		MaxBytes:           min(int64(p.maxBytes), pass.bytesLeft),
+		AtLeastOne:         pass.atLeastOne,
+		CurrentLeaderEpoch: p.currentLeaderEpoch,
+		LastFetchedEpoch:   p.lastFetchedEpoch,
+		Again:              p.refetching,
+		SinglePartition:    pass.singlePartition,
+	}
+	throttled := pass.throttledUntil > 0 && s.throttled(p)
+	if throttled { // only report the position
+		req.MaxBytes, req.AtLeastOne = 0, false
+	}
+
+	read, err := p.part.ReadAsReplica(req)
+	if err != nil || read.Diverging != nil {
+		return read, s.h.code(err)
+	}
+
+	logEnd := read.EndSegment // see Partition.ReadAsReplica
+	if read.Records.Bytes == 0 && p.offset < logEnd {
+		s.deferred = append(s.deferred, p) // the records didn't fit; read them next time
+		pass.throttled = pass.throttled || throttled
+	}
+	return read, 0
 }
 
 // throttle returns the time until which throttled partitions must wait, in Unix milliseconds, or 0 if they may be read

@@ -53,64 +53,82 @@ type replicaSession struct {
 
 // replicaPartition is a partition in a follower's session.
 type replicaPartition struct {
-	fetchPartition
-	s        *replicaSession
-	at       int       // its index in s.all
-	part     Partition // nil until it is looked up, and after an error
-	logStart int64     // the follower's log start offset
-	// servesFrom is replica.ReplicaRead.ServesFrom.
-	servesFrom int64
+	s    *replicaSession
+	at   int       // its index in s.all
+	part Partition // nil until it is looked up, and after an error
 
-	highWatermark, leaderStart int64 // the values last sent to the follower
-	listed                     bool  // a request has listed the partition, but the follower's position isn't recorded yet
-	sent                       bool  // records were sent, and no request has listed the partition since
-	refetching                 bool  // the follower fetches the same records again, because it couldn't append them
-	removed                    bool
-	pass                       uint64      // the last replicaSession.pass in which it was read
-	awaitingRequest            atomic.Bool // nothing is sent until a request lists the partition; written under s.mu
+	// What the follower has reported.
+	fetchPartition
+	logStart   int64 // the follower's log start offset
+	servesFrom int64 // see replica.ReplicaRead.ServesFrom
+
+	// What was last sent to the follower, or -1 if the next response must include the partition.
+	highWatermark, leaderStart int64
+
+	pass            uint64      // the last replicaSession.pass in which it was read
+	listed          bool        // a request has listed the partition, but the follower's position isn't recorded yet
+	sent            bool        // records were sent, and no request has listed the partition since
+	refetching      bool        // the follower fetches the same records again, because it couldn't append them
+	removed         bool        // the partition has left the session, but may still be in its queue
+	awaitingRequest atomic.Bool // nothing is sent until a request lists the partition; written under s.mu
 
 	queued bool // guarded by s.queueMu
 }
 
-// open finds the session of a request, or creates one. A session is closed with the connection that created it.
-func (c *replicaSessions) open(h *Handlers, r *wire.Request, req *kmsg.FetchRequest, replica int32) (s *replicaSession,
-	code int16) {
+// open finds the session of a request, or creates one. A nonzero code is a top-level error.
+func (c *replicaSessions) open(h *Handlers, r *wire.Request, req *kmsg.FetchRequest,
+	replicaID int32) (s *replicaSession, code int16) {
 	if req.SessionEpoch > initialEpoch {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		s = c.byReplica[replica]
+		s = c.byReplica[replicaID]
 		if s == nil || s.id != req.SessionID {
 			return nil, kerr.FetchSessionIDNotFound.Code
 		}
 		return s, 0
 	}
+
 	// The sender isn't a broker, or its registration hasn't reached this broker's metadata yet.
-	if h.Metadata.Image().Broker(replica) == nil {
+	if h.Metadata.Image().Broker(replicaID) == nil {
 		return nil, kerr.BrokerIDNotRegistered.Code
 	}
-	s = &replicaSession{h: h, replica: replica, id: rand.Int32N(math.MaxInt32-1) + 1,
-		partitions: map[sessionKey]*replicaPartition{}, awake: true}
-	s.idleReadInterval = min(maxIdleReadInterval, h.settings.replicaLagMax/4)
-	s.refreshAt = h.Now().Add(s.idleReadInterval)
+	return c.create(h, r.Conn, replicaID), 0
+}
+
+// create creates a session that replaces the follower's previous one, and that is closed with the connection.
+func (c *replicaSessions) create(h *Handlers, conn *wire.Conn, replicaID int32) *replicaSession {
+	// Idle partitions are read well within replica.lag.time.max.ms, after which the follower would leave their ISRs.
+	idleReadInterval := min(maxIdleReadInterval, h.settings.replicaLagMax/4)
+	s := &replicaSession{
+		h:                h,
+		replica:          replicaID,
+		id:               rand.Int32N(math.MaxInt32-1) + 1,
+		idleReadInterval: idleReadInterval,
+		partitions:       map[sessionKey]*replicaPartition{},
+		refreshAt:        h.Now().Add(idleReadInterval),
+		awake:            true,
+	}
+
 	c.mu.Lock()
-	old := c.byReplica[replica]
+	previous := c.byReplica[replicaID]
 	if c.byReplica == nil {
 		c.byReplica = map[int32]*replicaSession{}
 	}
-	c.byReplica[replica] = s
+	c.byReplica[replicaID] = s
 	c.mu.Unlock()
-	if old != nil {
-		old.close()
+	if previous != nil {
+		previous.close()
 	}
-	r.Conn.OnClose(func() {
+
+	conn.OnClose(func() {
 		c.mu.Lock()
-		if c.byReplica[replica] == s {
-			delete(c.byReplica, replica)
+		if c.byReplica[replicaID] == s {
+			delete(c.byReplica, replicaID)
 		}
 		c.mu.Unlock()
 		s.close()
 	})
-	return s, 0
+	return s
 }
 
 // close closes a session. A parked request gets a response, since its connection may still be open.
@@ -121,41 +139,34 @@ func (s *replicaSession) close() {
 		return
 	}
 	s.closed = true
-	for _, p := range slices.Backward(s.all) {
+	for _, p := range slices.Backward(s.all) { // backward, because remove moves the last element
 		s.remove(p)
 	}
-	s.release()
+	s.completeParked()
 }
 
-// recordListed records the partitions that a request lists. It returns false if the session would exceed
-// maxReplicaPartitions. s.mu is held.
+// recordListed adds, updates and removes the partitions that a request lists, and queues them to be read. It returns
+// false if the session would exceed maxReplicaPartitions. s.mu is held.
 func (s *replicaSession) recordListed(req *kmsg.FetchRequest) bool {
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		for j := range t.Partitions {
-			fp := requestedPartition(t, &t.Partitions[j])
+			listed := &t.Partitions[j]
+			fp := requestedPartition(t, listed)
 			p := s.partitions[fp.key()]
 			if p == nil {
 				if len(s.partitions) >= maxReplicaPartitions {
 					return false
 				}
 				p = &replicaPartition{s: s, at: len(s.all), highWatermark: -1, leaderStart: -1}
-				s.partitions[fp.key()], s.all = p, append(s.all, p)
-			} else if p.currentLeaderEpoch != fp.currentLeaderEpoch {
-				p.highWatermark, p.leaderStart = -1, -1
+				s.partitions[fp.key()] = p
+				s.all = append(s.all, p)
 			}
-			// If a follower requests the same offset again, it has usually failed to append the records that were sent. If its
-			// log start offset or gaps have changed, however, it may have sent this request before it received those records.
-			logStart := t.Partitions[j].LogStartOffset
-			servesFrom := replica.DecodeServesFrom(t.Partitions[j].ReplicaDirectoryID)
-			p.refetching = p.sent && p.offset == fp.offset && p.logStart == logStart && p.servesFrom == servesFrom &&
-				p.currentLeaderEpoch == fp.currentLeaderEpoch
-			p.fetchPartition, p.logStart, p.listed, p.sent = fp, logStart, true, false
-			p.servesFrom = servesFrom
-			p.awaitingRequest.Store(false)
+			p.applyRequest(&fp, listed.LogStartOffset, replica.DecodeServesFrom(listed.ReplicaDirectoryID))
 			s.enqueue(p, false)
 		}
 	}
+
 	for _, t := range req.ForgottenTopics {
 		for _, partition := range t.Partitions {
 			if p := s.partitions[sessionKey{t.Topic, t.TopicID, partition}]; p != nil {
@@ -166,7 +177,28 @@ func (s *replicaSession) recordListed(req *kmsg.FetchRequest) bool {
 	return true
 }
 
-// find looks up the partition and starts watching it.
+// applyRequest stores what a request reports for the partition. s.mu is held.
+func (p *replicaPartition) applyRequest(fp *fetchPartition, logStart, servesFrom int64) {
+	sameEpoch := p.currentLeaderEpoch == fp.currentLeaderEpoch
+	if !sameEpoch {
+		p.highWatermark, p.leaderStart = -1, -1
+	}
+
+	// If a follower requests the same offset again, it has usually failed to append the records that were sent. If its log
+	// start offset or gaps have changed, however, it may have sent this request before it received those records.
+	sameLog := p.offset == fp.offset && p.logStart == logStart && p.servesFrom == servesFrom
+	p.refetching = p.sent && sameEpoch && sameLog
+
+	p.fetchPartition = *fp
+	p.logStart = logStart
+	p.servesFrom = servesFrom
+
+	p.listed = true
+	p.sent = false
+	p.awaitingRequest.Store(false)
+}
+
+// find looks up the partition and starts watching it, unless that has been done. s.mu is held.
 func (s *replicaSession) find(p *replicaPartition) (code int16) {
 	if p.part != nil {
 		return 0
@@ -187,13 +219,18 @@ func (s *replicaSession) find(p *replicaPartition) (code int16) {
 	return 0
 }
 
+// remove removes a partition from the session. s.mu is held.
 func (s *replicaSession) remove(p *replicaPartition) {
 	p.removed = true
-	p.awaitingRequest.Store(true)
+	p.awaitingRequest.Store(true) // makes Wake ignore it
 	delete(s.partitions, p.key())
-	last := len(s.all) - 1
-	s.all[p.at], s.all[last].at = s.all[last], p.at
-	s.all = slices.Delete(s.all, last, last+1)
+
+	// Fill its place with the last partition.
+	last := s.all[len(s.all)-1]
+	last.at = p.at
+	s.all[p.at] = last
+	s.all = slices.Delete(s.all, len(s.all)-1, len(s.all))
+
 	p.drop()
 }
 
@@ -210,20 +247,23 @@ func (s *replicaSession) recordSent(rows []fetchRow, now time.Time) {
 	s.lingerUntil = time.Time{}
 	for i, p := range s.rowPartitions {
 		row := &rows[i]
-		if row.code != 0 || row.read.Diverging != nil || row.read.Records.Bytes > 0 {
-			p.awaitingRequest.Store(true)
+		failed, diverged := row.code != 0, row.read.Diverging != nil
+		p.sent = row.hasRecords()
+		if failed || diverged || p.sent {
+			p.awaitingRequest.Store(true) // the follower must process this entry first
 		}
-		p.sent = row.code == 0 && row.read.Records.Bytes > 0
-		if row.code != 0 {
+
+		if failed {
 			p.highWatermark, p.leaderStart = -1, -1
 			p.drop()
 			continue
 		}
 		p.highWatermark, p.leaderStart = row.read.HighWatermark, row.read.LogStartOffset
-		if row.read.Diverging != nil {
+		if diverged {
 			p.highWatermark = -1
 		}
-		if row.read.Records.Bytes > 0 && s.h.replicas.quota.Limited() && s.throttled(p) {
+
+		if p.sent && s.h.replicas.quota.Limited() && s.throttled(p) {
 			s.h.replicas.quota.Take(now.UnixMilli(), row.read.Records.Bytes)
 		}
 	}
