@@ -22,39 +22,57 @@ import (
 func (h *Handlers) metadata(r *wire.Request) {
 	req := r.Body.(*kmsg.MetadataRequest)
 	resp := req.ResponseKind().(*kmsg.MetadataResponse)
-	resp.ControllerID, resp.AuthorizedOperations = noController, operationsOmitted
+	resp.ControllerID = noController
+	resp.AuthorizedOperations = operationsOmitted
 
-	all := req.Topics == nil || r.Version == 0 && len(req.Topics) == 0
-	byID := false
+	// If any topic has an ID, the request is by ID, and its names are ignored. Versions 10 and 11 can encode IDs and null
+	// names, but allow neither (rule META-12 in kafka-rules.md).
+	var byID, anyNullName bool
 	for _, t := range req.Topics {
 		byID = byID || t.TopicID != [16]byte{}
+		anyNullName = anyNullName || t.Topic == nil
 	}
-	for _, t := range req.Topics {
-		if r.Version < 12 && (byID || t.Topic == nil) || !byID && t.Topic == nil {
-			h.rejectMetadata(r, req, resp)
-			return
-		}
+	valid := !anyNullName
+	if byID {
+		valid = r.Version >= 12
+	}
+	if !valid {
+		h.rejectMetadata(r, req, resp)
+		return
 	}
 
-	v := metadataView{h: h, r: r, resp: resp, withTopicOperations: r.Version >= 8 && req.IncludeTopicAuthorizedOperations}
-	v.img, v.status = h.Metadata.Image(), h.metadataStatus()
+	v := metadataView{
+		h:                   h,
+		r:                   r,
+		img:                 h.Metadata.Image(),
+		resp:                resp,
+		withTopicOperations: r.Version >= 8 && req.IncludeTopicAuthorizedOperations,
+		status:              h.metadataStatus(),
+	}
 	switch {
-	case all:
-		for _, name := range v.img.TopicNames() {
-			if h.mayTopic(r, kmsg.ACLOperationDescribe, name) { // unauthorized topics are omitted (META-19)
-				v.topic(v.img.Topic(name))
-			}
-		}
+	case requestsAllTopics(r.Version, req.Topics):
+		v.allTopics()
 	case byID:
 		v.byID(req.Topics)
 	default:
-		v.byNames(distinctNames(req.Topics), r.Version < 4 || req.AllowAutoTopicCreation)
+		allowsCreation := r.Version < 4 || req.AllowAutoTopicCreation // META-06
+		v.byNames(distinctNames(req.Topics), allowsCreation)
 	}
-	v.brokers()
-	if r.Version >= 8 && r.Version <= 10 && req.IncludeClusterAuthorizedOperations {
+	v.brokers() // after the topics, because auto-creation replaces v.img
+
+	hasClusterOperations := r.Version >= 8 && r.Version <= 10
+	if hasClusterOperations && req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = h.clusterOperations(r)
 	}
 	r.Reply(resp)
+}
+
+// requestsAllTopics reports whether a request is for all topics (META-01).
+func requestsAllTopics(version int16, topics []kmsg.MetadataRequestTopic) bool {
+	if version == 0 {
+		return len(topics) == 0
+	}
+	return topics == nil
 }
 
 // metadataStatus reports whether the partition leaders in this broker's metadata image can be assumed to be up to date.
@@ -80,7 +98,8 @@ func (h *Handlers) clusterOperations(r *wire.Request) int32 {
 func (h *Handlers) rejectMetadata(r *wire.Request, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse) {
 	for _, t := range req.Topics {
 		row := kmsg.NewMetadataResponseTopic()
-		row.ErrorCode, row.TopicID, row.Topic = kerr.InvalidRequest.Code, t.TopicID, t.Topic
+		row.ErrorCode = kerr.InvalidRequest.Code
+		row.Topic, row.TopicID = t.Topic, t.TopicID
 		if row.Topic == nil {
 			row.Topic = text("")
 		}
@@ -103,7 +122,7 @@ func distinctNames(topics []kmsg.MetadataRequestTopic) []string {
 	return names
 }
 
-// metadataView builds a Metadata response from a single metadata image.
+// metadataView builds a Metadata response from a single metadata image. Its methods add entries to resp.
 type metadataView struct {
 	h                   *Handlers
 	r                   *wire.Request
@@ -115,26 +134,45 @@ type metadataView struct {
 	colliding           map[string]bool // see autoCreate
 }
 
+// brokers adds the brokers that the client can reach, the controller and the cluster ID.
 func (v *metadataView) brokers() {
+	// A broker that knows that it is fenced omits itself, even if its image doesn't show that yet, unless it is the only
+	// broker.
+	omitsSelf := v.status == quorum.LeaseFenced && len(v.img.Brokers()) > 1
 	for _, b := range v.img.Brokers() {
-		host, port, ok := v.h.endpointIn(v.img, v.r, b.ID)
-		if !ok || b.ID == v.h.NodeID && v.status == quorum.LeaseFenced && len(v.img.Brokers()) > 1 {
+		isSelf := b.ID == v.h.NodeID
+		host, port, reachable := v.h.endpointIn(v.img, v.r, b.ID)
+		if !reachable || (isSelf && omitsSelf) {
 			continue
 		}
+
 		row := kmsg.NewMetadataResponseBroker()
-		row.NodeID, row.Host, row.Port, row.Rack = b.ID, host, port, b.Rack
+		row.NodeID, row.Rack = b.ID, b.Rack
+		row.Host, row.Port = host, port
 		v.resp.Brokers = append(v.resp.Brokers, row)
-		if v.resp.ControllerID == noController || b.ID == v.h.NodeID {
-			// Any broker can handle admin requests. This broker reports itself as the controller, so that the client needs no
-			// second connection.
+
+		// Any broker can handle admin requests. This broker reports itself as the controller, so that the client needs no
+		// second connection. If it isn't listed, it reports the first broker that is.
+		if isSelf || v.resp.ControllerID == noController {
 			v.resp.ControllerID = b.ID
 		}
 	}
+
 	if v.img.ClusterID != "" {
 		v.resp.ClusterID = &v.img.ClusterID
 	}
 }
 
+// allTopics describes all topics, except those that the client isn't authorized to describe (META-19).
+func (v *metadataView) allTopics() {
+	for _, name := range v.img.TopicNames() {
+		if v.h.mayTopic(v.r, kmsg.ACLOperationDescribe, name) {
+			v.topic(v.img.Topic(name))
+		}
+	}
+}
+
+// byID describes the topics that a request lists by ID.
 func (v *metadataView) byID(topics []kmsg.MetadataRequestTopic) {
 	seen := make(map[[16]byte]bool, len(topics))
 	for _, t := range topics {
@@ -142,44 +180,58 @@ func (v *metadataView) byID(topics []kmsg.MetadataRequestTopic) {
 			continue
 		}
 		seen[t.TopicID] = true
-		row := kmsg.NewMetadataResponseTopic()
-		row.ErrorCode, row.TopicID, row.AuthorizedOperations = kerr.UnknownTopicID.Code, t.TopicID, operationsOmitted
-		if topic := v.img.TopicByID(t.TopicID); topic != nil {
-			if v.h.mayTopic(v.r, kmsg.ACLOperationDescribe, topic.Name) {
-				v.topic(topic)
-				continue
-			}
-			row.ErrorCode = kerr.TopicAuthorizationFailed.Code // return the ID, but not the name
+
+		topic := v.img.TopicByID(t.TopicID)
+		switch {
+		case topic == nil:
+			v.rejectID(t.TopicID, kerr.UnknownTopicID)
+		case !v.h.mayTopic(v.r, kmsg.ACLOperationDescribe, topic.Name):
+			v.rejectID(t.TopicID, kerr.TopicAuthorizationFailed)
+		default:
+			v.topic(topic)
 		}
-		v.resp.Topics = append(v.resp.Topics, row)
 	}
 }
 
-// byNames describes topics by name. It auto-creates missing topics if create is set and the client is authorized. A
-// client that isn't authorized to describe a topic can't find out whether the topic exists (rule META-19 in
-// kafka-rules.md).
+// rejectID adds an error entry that has the topic's ID, but not its name.
+func (v *metadataView) rejectID(id metadata.TopicID, err *kerr.Error) {
+	row := kmsg.NewMetadataResponseTopic()
+	row.TopicID = id
+	row.ErrorCode = err.Code
+	row.AuthorizedOperations = operationsOmitted
+	v.resp.Topics = append(v.resp.Topics, row)
+}
+
+// byNames describes topics by name. It auto-creates missing topics if create is set and the client is authorized.
 func (v *metadataView) byNames(names []string, create bool) {
-	described := names
 	if v.h.Authorizer != nil {
-		described = make([]string, 0, len(names))
-		creates := create && v.h.Metadata.Image().AutoCreatesTopics(v.h.settings.autoCreateTopics)
-		for _, name := range names {
-			switch {
-			case !v.h.mayTopic(v.r, kmsg.ACLOperationDescribe, name):
-				v.unauthorized(name, false)
-			case creates && v.img.Topic(name) == nil && !v.h.mayCreate(v.r, name):
-				v.unauthorized(name, metadata.IsInternalTopic(name))
-			default:
-				described = append(described, name)
-			}
-		}
+		names = v.rejectUnauthorized(names, create)
 	}
 	if create {
-		v.img, v.colliding = v.h.autoCreate(v.r, v.img, described)
+		v.img, v.colliding = v.h.autoCreate(v.r, v.img, names)
 	}
-	for _, name := range described {
+	for _, name := range names {
 		v.byName(name)
 	}
+}
+
+// rejectUnauthorized adds error entries for the topics that the client may not describe, or would auto-create but may
+// not create. It returns the other names. A client that isn't authorized to describe a topic can't find out whether the
+// topic exists (META-19).
+func (v *metadataView) rejectUnauthorized(names []string, create bool) (allowed []string) {
+	allowed = make([]string, 0, len(names))
+	createsMissing := create && v.h.Metadata.Image().AutoCreatesTopics(v.h.settings.autoCreateTopics)
+	for _, name := range names {
+		switch {
+		case !v.h.mayTopic(v.r, kmsg.ACLOperationDescribe, name):
+			v.unauthorized(name, false)
+		case createsMissing && v.img.Topic(name) == nil && !v.h.mayCreate(v.r, name):
+			v.unauthorized(name, metadata.IsInternalTopic(name))
+		default:
+			allowed = append(allowed, name)
+		}
+	}
+	return allowed
 }
 
 // mayCreate reports whether the client may create a topic (ACL-08).
@@ -189,16 +241,19 @@ func (h *Handlers) mayCreate(r *wire.Request, topic string) bool {
 
 func (v *metadataView) unauthorized(name string, internal bool) {
 	row := kmsg.NewMetadataResponseTopic()
-	row.ErrorCode, row.Topic, row.IsInternal = kerr.TopicAuthorizationFailed.Code, &name, internal
+	row.Topic, row.IsInternal = &name, internal
+	row.ErrorCode = kerr.TopicAuthorizationFailed.Code
 	row.AuthorizedOperations = operationsOmitted
 	v.resp.Topics = append(v.resp.Topics, row)
 }
 
+// byName describes a topic, or adds an entry that tells why there is none with that name.
 func (v *metadataView) byName(name string) {
 	if topic := v.img.Topic(name); topic != nil {
 		v.topic(topic)
 		return
 	}
+
 	row := v.row(name)
 	row.ErrorCode = kerr.UnknownTopicOrPartition.Code
 	if rejected := metadata.CheckTopicName(name); rejected != nil {
@@ -209,15 +264,18 @@ func (v *metadataView) byName(name string) {
 	v.resp.Topics = append(v.resp.Topics, row)
 }
 
+// row returns an entry without partitions for a topic that the client may describe.
 func (v *metadataView) row(name string) kmsg.MetadataResponseTopic {
 	row := kmsg.NewMetadataResponseTopic()
-	row.Topic, row.IsInternal, row.AuthorizedOperations = &name, metadata.IsInternalTopic(name), operationsOmitted
+	row.Topic, row.IsInternal = &name, metadata.IsInternalTopic(name)
+	row.AuthorizedOperations = operationsOmitted
 	if v.withTopicOperations {
 		row.AuthorizedOperations = v.h.operations(v.r, kmsg.ACLResourceTypeTopic, name, topicOperations)
 	}
 	return row
 }
 
+// topic describes a topic that exists.
 func (v *metadataView) topic(t *metadata.TopicInfo) {
 	row := v.row(t.Name)
 	row.TopicID = t.ID
@@ -228,24 +286,39 @@ func (v *metadataView) topic(t *metadata.TopicInfo) {
 	v.resp.Topics = append(v.resp.Topics, row)
 }
 
+// partition fills in the entry of a topic's partition n.
 func (v *metadataView) partition(row *kmsg.MetadataResponseTopicPartition, n int32, p *metadata.PartitionInfo) {
-	row.Partition, row.Leader, row.LeaderEpoch = n, p.Leader, p.LeaderEpoch
-	row.Replicas, row.ISR, row.OfflineReplicas = p.Replicas, p.ISR, v.reachable.offline(v.h, v.img, v.r, p)
-	if !v.isReachable(p.Leader) {
-		row.Leader, row.ErrorCode = -1, kerr.LeaderNotAvailable.Code
-		if v.r.Version >= 6 && v.img.Broker(p.Leader) != nil {
-			row.ErrorCode = kerr.ListenerNotFound.Code
-		}
-	} else if p.Leader == v.h.NodeID && v.status != quorum.LeaseCurrent {
-		row.Leader, row.ErrorCode = -1, kerr.LeaderNotAvailable.Code
+	row.Partition = n
+	row.Leader, row.LeaderEpoch = p.Leader, p.LeaderEpoch
+	row.Replicas, row.ISR = p.Replicas, p.ISR
+	row.OfflineReplicas = v.reachable.offline(v.h, v.img, v.r, p)
+
+	if code := v.leaderError(p.Leader); code != 0 {
+		row.Leader = -1
+		row.ErrorCode = code
 	}
+
 	if v.r.Version == 0 { // v0 clients fail on replicas that aren't in the broker list
-		reaches := func(id int32) bool { return v.isReachable(id) }
-		row.Replicas, row.ISR = filtered(p.Replicas, reaches), filtered(p.ISR, reaches)
-		if row.ErrorCode == 0 && (len(row.Replicas) < len(p.Replicas) || len(row.ISR) < len(p.ISR)) {
+		row.Replicas, row.ISR = filtered(p.Replicas, v.isReachable), filtered(p.ISR, v.isReachable)
+		anyOmitted := len(row.Replicas) < len(p.Replicas) || len(row.ISR) < len(p.ISR)
+		if anyOmitted && row.ErrorCode == 0 {
 			row.ErrorCode = kerr.ReplicaNotAvailable.Code
 		}
 	}
+}
+
+// leaderError returns the error code of a partition with the given leader, or 0 if the client can be sent there.
+func (v *metadataView) leaderError(leader int32) int16 {
+	if !v.isReachable(leader) {
+		if v.r.Version >= 6 && v.img.Broker(leader) != nil { // CONN-16
+			return kerr.ListenerNotFound.Code
+		}
+		return kerr.LeaderNotAvailable.Code
+	}
+	if leader == v.h.NodeID && v.status != quorum.LeaseCurrent { // another broker may have taken over
+		return kerr.LeaderNotAvailable.Code
+	}
+	return 0
 }
 
 func (v *metadataView) isReachable(id int32) bool { return v.reachable.has(v.h, v.img, v.r, id) }

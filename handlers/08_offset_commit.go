@@ -6,31 +6,34 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// OffsetCommit (key 8), versions 2 to 10.
+// OffsetCommit (key 8), versions 2 to 10. The coordinator responds once the offsets are committed in
+// __consumer_offsets.
 //
 //	v2  retention time   v5  retention time removed   v6  leader epoch   v7  instance ID   v8  flexible
 //	v9  the generation may be a member epoch (KIP-848); an unknown group gets GROUP_ID_NOT_FOUND
 //	v10 topic IDs
 func (h *Handlers) offsetCommit(r *wire.Request) {
 	req := r.Body.(*kmsg.OffsetCommitRequest)
-	reply := func(resp *kmsg.OffsetCommitResponse) { r.Reply(resp) }
 	if !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
 		resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
 		resp.Topics = commitErrors(req.Topics, kerr.GroupAuthorizationFailed)
-		reply(resp)
+		r.Reply(resp)
 		return
 	}
+
+	// The coordinator gets only the topics that the client may read. The errors of the others are added to its response.
 	allowed, rejected := permitted(h, req.Topics, func(t *kmsg.OffsetCommitRequestTopic) bool {
 		return h.mayTopicOrID(r, kmsg.ACLOperationRead, t.Topic, t.TopicID)
 	})
 	req.Topics = allowed
-	if len(rejected) > 0 {
-		rows, response := commitErrors(rejected, kerr.TopicAuthorizationFailed), reply
-		reply = func(resp *kmsg.OffsetCommitResponse) {
-			resp.Topics = append(rows, resp.Topics...)
-			response(resp)
+	rejectedRows := commitErrors(rejected, kerr.TopicAuthorizationFailed)
+	reply := func(resp *kmsg.OffsetCommitResponse) {
+		if len(rejectedRows) > 0 {
+			resp.Topics = append(rejectedRows, resp.Topics...)
 		}
+		r.Reply(resp)
 	}
+
 	h.Groups.OffsetCommit(groupCaller(r), req, h.linkedCommit(r, req, reply))
 }
 

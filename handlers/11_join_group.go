@@ -14,23 +14,27 @@ import (
 //	v8  reason (KIP-800)   v9  skip assignment (KIP-814)
 func (h *Handlers) joinGroup(r *wire.Request) {
 	req := r.Body.(*kmsg.JoinGroupRequest)
-	var rejected *kerr.Error
-	switch {
-	case !h.mayGroup(r, kmsg.ACLOperationRead, req.Group):
-		rejected = kerr.GroupAuthorizationFailed
-	case req.MemberID == "" && h.holdsJoin(req.Group):
-		rejected = kerr.CoordinatorLoadInProgress
-	}
-	if rejected != nil {
-		resp := req.ResponseKind().(*kmsg.JoinGroupResponse)
-		resp.ErrorCode = rejected.Code
-		resp.Generation = -1
-		if r.Version < 7 {
-			resp.Protocol = text("")
-		}
-		r.Reply(resp)
+	if !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
+		rejectJoinGroup(r, kerr.GroupAuthorizationFailed)
 		return
 	}
-	h.Groups.JoinGroup(groupCaller(r), req,
-		func(resp *kmsg.JoinGroupResponse) { r.Reply(resp) })
+
+	// While a cluster link is migrating the group from its source cluster, a new member must retry.
+	isNewMember := req.MemberID == ""
+	if isNewMember && h.holdsJoin(req.Group) {
+		rejectJoinGroup(r, kerr.CoordinatorLoadInProgress)
+		return
+	}
+
+	h.Groups.JoinGroup(groupCaller(r), req, func(resp *kmsg.JoinGroupResponse) { r.Reply(resp) })
+}
+
+func rejectJoinGroup(r *wire.Request, err *kerr.Error) {
+	resp := r.Body.ResponseKind().(*kmsg.JoinGroupResponse)
+	resp.ErrorCode = err.Code
+	resp.Generation = -1
+	if r.Version < 7 { // the protocol can't be null
+		resp.Protocol = text("")
+	}
+	r.Reply(resp)
 }

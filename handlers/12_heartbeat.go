@@ -17,6 +17,6 @@ func (h *Handlers) heartbeat(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	h.Groups.Heartbeat(groupCaller(r), req,
-		func(resp *kmsg.HeartbeatResponse) { r.Reply(resp) })
+
+	h.Groups.Heartbeat(groupCaller(r), req, func(resp *kmsg.HeartbeatResponse) { r.Reply(resp) })
 }

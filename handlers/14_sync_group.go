@@ -11,15 +11,16 @@ import (
 //	v3  instance ID (KIP-345)   v4  flexible   v5  protocol type and name, in request and response (KIP-559)
 func (h *Handlers) syncGroup(r *wire.Request) {
 	req := r.Body.(*kmsg.SyncGroupRequest)
+
 	// From v5 on, the coordinator rejects a request without a protocol type and name. That error takes precedence over an
 	// authorization error, so the ACL check is skipped (rule CGRP-36 in kafka-rules.md).
-	hasProtocol := r.Version < 5 || req.ProtocolType != nil && req.Protocol != nil
-	if hasProtocol && !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
+	protocolMissing := r.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil)
+	if !protocolMissing && !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
 		resp := req.ResponseKind().(*kmsg.SyncGroupResponse)
 		resp.ErrorCode = kerr.GroupAuthorizationFailed.Code
 		r.Reply(resp)
 		return
 	}
-	h.Groups.SyncGroup(groupCaller(r), req,
-		func(resp *kmsg.SyncGroupResponse) { r.Reply(resp) })
+
+	h.Groups.SyncGroup(groupCaller(r), req, func(resp *kmsg.SyncGroupResponse) { r.Reply(resp) })
 }

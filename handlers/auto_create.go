@@ -13,7 +13,8 @@ import (
 // autoCreateFor auto-creates topics for a client. It skips the topics that a cluster link mirrors or may mirror (see
 // withoutLinkedTopics).
 func (h *Handlers) autoCreateFor(client quota.Client, timeout time.Duration, op metadata.CreateTopics) (any, error) {
-	if op.Topics = h.withoutLinkedTopics(op.Topics); len(op.Topics) == 0 {
+	op.Topics = h.withoutLinkedTopics(op.Topics)
+	if len(op.Topics) == 0 {
 		return []metadata.CreatedTopic(nil), nil
 	}
 	return h.createWithinQuota(client, timeout, op)
@@ -42,21 +43,26 @@ func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image,
 	if !img.AutoCreatesTopics(h.settings.autoCreateTopics) {
 		return img, nil
 	}
-	op := metadata.CreateTopics{}
+
+	var op metadata.CreateTopics
 	for _, name := range names {
-		if img.Topic(name) != nil || name == metadata.ClusterMetadataTopic || metadata.CheckTopicName(name) != nil {
+		if img.Topic(name) != nil {
 			continue
 		}
-		op.Topics = append(op.Topics, h.newTopic(name, img))
+		if name != metadata.ClusterMetadataTopic && metadata.CheckTopicName(name) == nil {
+			op.Topics = append(op.Topics, h.newTopic(name, img))
+		}
 	}
 	if len(op.Topics) == 0 {
 		return img, nil
 	}
+
 	result, err := h.autoCreateFor(quotaClient(r), maxAdminWait, op)
 	if err != nil {
 		h.Log.Warn("failed to auto-create topics", "topics", len(op.Topics), "error", err)
 		return h.Metadata.Image(), nil
 	}
+
 	colliding = map[string]bool{}
 	for _, t := range result.([]metadata.CreatedTopic) {
 		h.logCreated(t, "on first use")
