@@ -103,7 +103,9 @@ func (h *Handlers) checkApiVersions(r *wire.Request, req *kmsg.ApiVersionsReques
 // validSoftware reports whether s is a valid client software name or version: it consists of letters, digits, dashes
 // and dots, and starts and ends with a letter or digit.
 func validSoftware(s string) bool {
-	alphanumeric := func(c byte) bool { return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' }
+	alphanumeric := func(c byte) bool {
+		return ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9')
+	}
 	if s == "" || !alphanumeric(s[0]) || !alphanumeric(s[len(s)-1]) {
 		return false
 	}

@@ -109,5 +109,8 @@ func (h *Handlers) deleteRecordsOf(img *metadata.Image, topic string, partition 
 // allowsDeleteRecords reports whether a cleanup.policy allows DeleteRecords. A topic that is only compacted keeps the
 // latest record of every key forever. Before 4.2, Kafka also rejects the request if the policy is empty.
 func allowsDeleteRecords(release config.KafkaVersion, policies []string) bool {
-	return slices.Contains(policies, "delete") || release >= config.Kafka42 && !slices.Contains(policies, "compact")
+	if slices.Contains(policies, "delete") {
+		return true
+	}
+	return release >= config.Kafka42 && !slices.Contains(policies, "compact")
 }

@@ -19,6 +19,7 @@ func (h *Handlers) describeTopicPartitions(r *wire.Request) {
 		h: h, r: r, img: h.Metadata.Image(), resp: resp, status: h.metadataStatus(),
 		remaining: max(1, min(int(req.ResponsePartitionLimit), h.settings.maxDescribedPartitions)),
 	}
+
 	names := make([]string, 0, len(req.Topics))
 	for _, t := range req.Topics {
 		names = append(names, t.Topic)
@@ -29,19 +30,26 @@ func (h *Handlers) describeTopicPartitions(r *wire.Request) {
 	if all {
 		names = v.img.TopicNames()
 	}
+
 	cursor := kmsg.NewDescribeTopicPartitionsRequestCursor()
 	if req.Cursor != nil {
 		cursor = *req.Cursor
 		at, found := slices.BinarySearch(names, cursor.Topic)
-		if cursor.Partition < 0 || !found && !all {
+		topicRequested := all || found
+		if !topicRequested || cursor.Partition < 0 {
 			v.rejectRequest(req.Topics)
 			return
 		}
 		names = names[at:]
 	}
+
 	var rejected []string
-	for full := false; len(names) > 0 && !(full && all); names = names[1:] {
-		name, first := names[0], int32(0)
+	full := false
+	for _, name := range names {
+		if full && all {
+			break // only topics that the request names are still checked for authorization (see rejectTopics)
+		}
+		first := int32(0)
 		if name == cursor.Topic {
 			first = cursor.Partition
 		}
@@ -131,10 +139,14 @@ func (v *topicPages) cursor(topic string, partition int32) {
 
 func (v *topicPages) partition(n int32, p *metadata.PartitionInfo) kmsg.DescribeTopicPartitionsResponseTopicPartition {
 	row := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
-	row.Partition, row.LeaderID, row.LeaderEpoch, row.Replicas, row.ISR = n, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR
+	row.Partition = n
+	row.LeaderID, row.LeaderEpoch = p.Leader, p.LeaderEpoch
+	row.Replicas, row.ISR = p.Replicas, p.ISR
 	row.OfflineReplicas = v.reachable.offline(v.h, v.img, v.r, p)
 	row.EligibleLeaderReplicas, row.LastKnownELR = notNull(p.ELR), notNull(p.LastKnownELR)
-	if !v.reachable.has(v.h, v.img, v.r, p.Leader) || p.Leader == v.h.NodeID && v.status != quorum.LeaseCurrent {
+
+	mayBeReplaced := p.Leader == v.h.NodeID && v.status != quorum.LeaseCurrent // see metadataStatus
+	if !v.reachable.has(v.h, v.img, v.r, p.Leader) || mayBeReplaced {
 		row.LeaderID = -1
 	}
 	return row

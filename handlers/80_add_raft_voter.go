@@ -27,7 +27,7 @@ func (h *Handlers) addRaftVoter(r *wire.Request) {
 		resp.ErrorCode, resp.ErrorMessage = h.inconsistentCluster(*req.ClusterID)
 	case req.VoterID < 0 || req.VoterDirectoryID == [16]byte{}:
 		resp.ErrorCode, resp.ErrorMessage = kerr.InvalidRequest.Code, text("Add voter request didn't include a valid voter")
-	case len(req.Listeners) == 0 || !h.inCluster() && !hasListener(req.Listeners, controllerListener):
+	case !h.hasVoterEndpoint(req.Listeners):
 		resp.ErrorCode = kerr.InvalidRequest.Code
 		resp.ErrorMessage = text(
 			fmt.Sprintf("Add voter request didn't include the endpoint (%s) for the default listener ListenerName(%s)",
@@ -55,8 +55,15 @@ func (h *Handlers) inconsistentCluster(id string) (code int16, message *string) 
 		text(fmt.Sprintf("The given id %q doesn't match the cluster id %q", id, h.Metadata.Image().ClusterID))
 }
 
-func hasListener(listeners []kmsg.AddRaftVoterRequestListener, name string) bool {
-	return slices.ContainsFunc(listeners, func(l kmsg.AddRaftVoterRequestListener) bool { return l.Name == name })
+// hasVoterEndpoint reports whether a request lists the endpoint that a new voter needs. In a cluster, any listener is
+// accepted. A standalone broker requires the controller listener.
+func (h *Handlers) hasVoterEndpoint(listeners []kmsg.AddRaftVoterRequestListener) bool {
+	if h.inCluster() {
+		return len(listeners) > 0
+	}
+	return slices.ContainsFunc(listeners, func(l kmsg.AddRaftVoterRequestListener) bool {
+		return l.Name == controllerListener
+	})
 }
 
 // voterEndpoints formats the endpoints as in Kafka's message.

@@ -45,9 +45,13 @@ type topicPermissions struct {
 }
 
 func (t *topicPermissions) may(topic string) bool {
-	if t.h.Authorizer == nil || t.hasLast && t.last == topic {
-		return t.h.Authorizer == nil || t.allowed
+	if t.h.Authorizer == nil {
+		return true
 	}
+	if t.hasLast && t.last == topic {
+		return t.allowed
+	}
+
 	if t.hasLast {
 		if t.earlier == nil {
 			t.earlier = map[string]bool{}
@@ -58,7 +62,8 @@ func (t *topicPermissions) may(topic string) bool {
 	if !known {
 		allowed = t.h.mayTopic(t.r, t.op, topic)
 	}
-	t.hasLast, t.last, t.allowed = true, topic, allowed
+	t.last, t.hasLast = topic, true
+	t.allowed = allowed
 	return allowed
 }
 

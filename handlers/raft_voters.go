@@ -89,8 +89,11 @@ func checkVoterChange(q quorum.Quorum, id int32, pin metadata.VoterPin) error {
 		latest = max(latest, p.LastContactMillis)
 	}
 	running := func(node int32) bool {
+		if node == q.LeaderID {
+			return true
+		}
 		contact := q.Progress[node].LastContactMillis
-		return node == q.LeaderID || contact > 0 && latest-contact < voterContactMillis
+		return contact > 0 && latest-contact < voterContactMillis
 	}
 	if pin == metadata.VoterAdded {
 		if !running(id) {

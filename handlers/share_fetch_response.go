@@ -73,7 +73,8 @@ func (f *shareFetchCall) responseEntries() []shareRow {
 	rows := make([]shareRow, 0, len(f.rows))
 	for i := range f.rows {
 		row := &f.rows[i]
-		if row.fetched.Records.Bytes > 0 || row.code != 0 || row.Added && len(f.readable) > 0 {
+		reportsAddition := row.Added && len(f.readable) > 0
+		if row.fetched.Records.Bytes > 0 || row.code != 0 || reportsAddition { // rule SHARE-19 in kafka-rules.md
 			rows = append(rows, *row)
 		}
 	}

@@ -92,18 +92,26 @@ func (p *shareAckPartition) message() *string {
 // valid reports whether the acknowledged offset ranges of a partition are in order and have valid acknowledge types
 // (rule SHARE-14 in kafka-rules.md).
 func (a *shareAcks) valid(p *shareAckPartition) bool {
-	before := int64(-1)
+	previousLast := int64(-1)
 	for _, r := range p.acks {
-		if r.First > r.Last || r.First < before || len(r.Types) == 0 ||
-			len(r.Types) > 1 && r.Last-r.First != int64(len(r.Types)-1) {
+		if r.First > r.Last || r.First < previousLast {
+			return false
+		}
+		previousLast = r.Last
+
+		// A range has either one type for all its offsets, or one for each.
+		typePerOffset := r.Last-r.First == int64(len(r.Types)-1)
+		if len(r.Types) == 0 || (len(r.Types) > 1 && !typePerOffset) {
 			return false
 		}
 		for _, t := range r.Types {
-			if t < share.Gap || t > a.maxType || t == share.Renew && !a.renews {
+			if t < share.Gap || t > a.maxType {
+				return false
+			}
+			if t == share.Renew && !a.renews {
 				return false
 			}
 		}
-		before = r.Last
 	}
 	return true
 }

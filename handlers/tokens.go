@@ -20,7 +20,9 @@ type Tokens interface {
 // checkTokenRequest rejects clients that aren't authenticated, or have authenticated with a delegation token. Kafka
 // checks this before it checks whether tokens are enabled (rules DTOK-01, DTOK-02 in kafka-rules.md).
 func checkTokenRequest(r *wire.Request) error {
-	if s := r.Conn.Session(); s.Token != "" || s.Mechanism == "" && !s.Certificate {
+	s := r.Conn.Session()
+	authenticated := s.Mechanism != "" || s.Certificate
+	if !authenticated || s.Token != "" {
 		return kerr.DelegationTokenRequestNotAllowed
 	}
 	return nil
