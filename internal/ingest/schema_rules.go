@@ -39,12 +39,20 @@ func (r SchemaRules) Enabled() bool { return r.Key.ID || r.Value.ID }
 type ruleSettings struct{ confluent, redpanda, payload, confluentStrategy, redpandaStrategy string }
 
 var (
-	keySettings = ruleSettings{"confluent.key.schema.validation", "redpanda.key.schema.id.validation",
-		"kbroker.key.schema.payload.validation", "confluent.key.subject.name.strategy",
-		"redpanda.key.subject.name.strategy"}
-	valueSettings = ruleSettings{"confluent.value.schema.validation", "redpanda.value.schema.id.validation",
-		"kbroker.value.schema.payload.validation", "confluent.value.subject.name.strategy",
-		"redpanda.value.subject.name.strategy"}
+	keySettings = ruleSettings{
+		confluent:         "confluent.key.schema.validation",
+		redpanda:          "redpanda.key.schema.id.validation",
+		payload:           "kbroker.key.schema.payload.validation",
+		confluentStrategy: "confluent.key.subject.name.strategy",
+		redpandaStrategy:  "redpanda.key.subject.name.strategy",
+	}
+	valueSettings = ruleSettings{
+		confluent:         "confluent.value.schema.validation",
+		redpanda:          "redpanda.value.schema.id.validation",
+		payload:           "kbroker.value.schema.payload.validation",
+		confluentStrategy: "confluent.value.subject.name.strategy",
+		redpandaStrategy:  "redpanda.value.subject.name.strategy",
+	}
 )
 
 // SchemaRulesOf returns the rules that a topic's configs define. These configs have no broker-wide defaults.
@@ -79,8 +87,11 @@ func (s *ruleSettings) read(set map[string]string) (rule SchemaRule) {
 	if !rule.ID {
 		return rule
 	}
+
+	// The strategy is the name of a Java class, with or without its package.
 	class := strings.TrimSpace(cmp.Or(set[s.confluentStrategy], set[s.redpandaStrategy]))
-	switch class[strings.LastIndexByte(class, '.')+1:] {
+	simpleName := class[strings.LastIndexByte(class, '.')+1:]
+	switch simpleName {
 	case "RecordNameStrategy":
 		rule.Strategy = RecordName
 	case "TopicRecordNameStrategy":
