@@ -51,14 +51,14 @@ func (h *Handlers) metadata(r *wire.Request) {
 	}
 	switch {
 	case requestsAllTopics(r.Version, req.Topics):
-		v.allTopics()
+		v.addAllTopics()
 	case byID:
-		v.byID(req.Topics)
+		v.addTopicsByID(req.Topics)
 	default:
 		allowsCreation := r.Version < 4 || req.AllowAutoTopicCreation // META-06
-		v.byNames(distinctNames(req.Topics), allowsCreation)
+		v.addTopicsByName(distinctNames(req.Topics), allowsCreation)
 	}
-	v.brokers() // after the topics, because auto-creation replaces v.img
+	v.addBrokers() // after the topics, because auto-creation replaces v.img
 
 	hasClusterOperations := r.Version >= 8 && r.Version <= 10
 	if hasClusterOperations && req.IncludeClusterAuthorizedOperations {
@@ -122,7 +122,7 @@ func distinctNames(topics []kmsg.MetadataRequestTopic) []string {
 	return names
 }
 
-// metadataView builds a Metadata response from a single metadata image. Its methods add entries to resp.
+// metadataView builds a Metadata response from a single metadata image.
 type metadataView struct {
 	h                   *Handlers
 	r                   *wire.Request
@@ -134,8 +134,8 @@ type metadataView struct {
 	colliding           map[string]bool // see autoCreate
 }
 
-// brokers adds the brokers that the client can reach, the controller and the cluster ID.
-func (v *metadataView) brokers() {
+// addBrokers adds the brokers that the client can reach, the controller and the cluster ID.
+func (v *metadataView) addBrokers() {
 	// A broker that knows that it is fenced omits itself, even if its image doesn't show that yet, unless it is the only
 	// broker.
 	omitsSelf := v.status == quorum.LeaseFenced && len(v.img.Brokers()) > 1
@@ -163,17 +163,17 @@ func (v *metadataView) brokers() {
 	}
 }
 
-// allTopics describes all topics, except those that the client isn't authorized to describe (META-19).
-func (v *metadataView) allTopics() {
+// addAllTopics describes all topics, except those that the client isn't authorized to describe (META-19).
+func (v *metadataView) addAllTopics() {
 	for _, name := range v.img.TopicNames() {
 		if v.h.mayTopic(v.r, kmsg.ACLOperationDescribe, name) {
-			v.topic(v.img.Topic(name))
+			v.addTopic(v.img.Topic(name))
 		}
 	}
 }
 
-// byID describes the topics that a request lists by ID.
-func (v *metadataView) byID(topics []kmsg.MetadataRequestTopic) {
+// addTopicsByID describes the topics that a request lists by ID.
+func (v *metadataView) addTopicsByID(topics []kmsg.MetadataRequestTopic) {
 	seen := make(map[[16]byte]bool, len(topics))
 	for _, t := range topics {
 		if t.TopicID == [16]byte{} || seen[t.TopicID] {
@@ -188,7 +188,7 @@ func (v *metadataView) byID(topics []kmsg.MetadataRequestTopic) {
 		case !v.h.mayTopic(v.r, kmsg.ACLOperationDescribe, topic.Name):
 			v.rejectID(t.TopicID, kerr.TopicAuthorizationFailed)
 		default:
-			v.topic(topic)
+			v.addTopic(topic)
 		}
 	}
 }
@@ -202,8 +202,9 @@ func (v *metadataView) rejectID(id metadata.TopicID, err *kerr.Error) {
 	v.resp.Topics = append(v.resp.Topics, row)
 }
 
-// byNames describes topics by name. It auto-creates missing topics if create is set and the client is authorized.
-func (v *metadataView) byNames(names []string, create bool) {
+// addTopicsByName describes topics by name. It auto-creates missing topics if create is set and the client is
+// authorized.
+func (v *metadataView) addTopicsByName(names []string, create bool) {
 	if v.h.Authorizer != nil {
 		names = v.rejectUnauthorized(names, create)
 	}
@@ -211,7 +212,7 @@ func (v *metadataView) byNames(names []string, create bool) {
 		v.img, v.colliding = v.h.autoCreate(v.r, v.img, names)
 	}
 	for _, name := range names {
-		v.byName(name)
+		v.addTopicByName(name)
 	}
 }
 
@@ -224,9 +225,9 @@ func (v *metadataView) rejectUnauthorized(names []string, create bool) (allowed 
 	for _, name := range names {
 		switch {
 		case !v.h.mayTopic(v.r, kmsg.ACLOperationDescribe, name):
-			v.unauthorized(name, false)
+			v.addUnauthorized(name, false)
 		case createsMissing && v.img.Topic(name) == nil && !v.h.mayCreate(v.r, name):
-			v.unauthorized(name, metadata.IsInternalTopic(name))
+			v.addUnauthorized(name, metadata.IsInternalTopic(name))
 		default:
 			allowed = append(allowed, name)
 		}
@@ -239,7 +240,7 @@ func (h *Handlers) mayCreate(r *wire.Request, topic string) bool {
 	return h.mayCluster(r, kmsg.ACLOperationCreate) || h.mayTopic(r, kmsg.ACLOperationCreate, topic)
 }
 
-func (v *metadataView) unauthorized(name string, internal bool) {
+func (v *metadataView) addUnauthorized(name string, internal bool) {
 	row := kmsg.NewMetadataResponseTopic()
 	row.Topic, row.IsInternal = &name, internal
 	row.ErrorCode = kerr.TopicAuthorizationFailed.Code
@@ -247,14 +248,14 @@ func (v *metadataView) unauthorized(name string, internal bool) {
 	v.resp.Topics = append(v.resp.Topics, row)
 }
 
-// byName describes a topic, or adds an entry that tells why there is none with that name.
-func (v *metadataView) byName(name string) {
+// addTopicByName describes a topic, or adds an entry that tells why there is none with that name.
+func (v *metadataView) addTopicByName(name string) {
 	if topic := v.img.Topic(name); topic != nil {
-		v.topic(topic)
+		v.addTopic(topic)
 		return
 	}
 
-	row := v.row(name)
+	row := v.newRow(name)
 	row.ErrorCode = kerr.UnknownTopicOrPartition.Code
 	if rejected := metadata.CheckTopicName(name); rejected != nil {
 		row.ErrorCode = rejected.Kafka.Code
@@ -264,8 +265,8 @@ func (v *metadataView) byName(name string) {
 	v.resp.Topics = append(v.resp.Topics, row)
 }
 
-// row returns an entry without partitions for a topic that the client may describe.
-func (v *metadataView) row(name string) kmsg.MetadataResponseTopic {
+// newRow returns an entry without partitions for a topic that the client may describe.
+func (v *metadataView) newRow(name string) kmsg.MetadataResponseTopic {
 	row := kmsg.NewMetadataResponseTopic()
 	row.Topic, row.IsInternal = &name, metadata.IsInternalTopic(name)
 	row.AuthorizedOperations = operationsOmitted
@@ -275,19 +276,19 @@ func (v *metadataView) row(name string) kmsg.MetadataResponseTopic {
 	return row
 }
 
-// topic describes a topic that exists.
-func (v *metadataView) topic(t *metadata.TopicInfo) {
-	row := v.row(t.Name)
+// addTopic describes a topic that exists.
+func (v *metadataView) addTopic(t *metadata.TopicInfo) {
+	row := v.newRow(t.Name)
 	row.TopicID = t.ID
 	row.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
 	for n, p := range t.Partitions {
-		v.partition(&row.Partitions[n], int32(n), p)
+		v.describePartition(&row.Partitions[n], int32(n), p)
 	}
 	v.resp.Topics = append(v.resp.Topics, row)
 }
 
-// partition fills in the entry of a topic's partition n.
-func (v *metadataView) partition(row *kmsg.MetadataResponseTopicPartition, n int32, p *metadata.PartitionInfo) {
+// describePartition fills in the entry of a topic's partition n.
+func (v *metadataView) describePartition(row *kmsg.MetadataResponseTopicPartition, n int32, p *metadata.PartitionInfo) {
 	row.Partition = n
 	row.Leader, row.LeaderEpoch = p.Leader, p.LeaderEpoch
 	row.Replicas, row.ISR = p.Replicas, p.ISR

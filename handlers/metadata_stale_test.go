@@ -35,9 +35,9 @@ func TestMetadata_a_broker_that_may_have_been_replaced_does_not_name_itself_lead
 		v := metadataView{h: &Handlers{NodeID: 1, Endpoints: anyEndpoint{}}, r: &wire.Request{}, status: c.status,
 			img: metadatatest.Image(t, 3), resp: kmsg.NewPtrMetadataResponse()}
 		var own, other kmsg.MetadataResponseTopicPartition
-		v.partition(&own, 0, &metadata.PartitionInfo{Leader: 1})
-		v.partition(&other, 1, &metadata.PartitionInfo{Leader: 2})
-		v.brokers()
+		v.describePartition(&own, 0, &metadata.PartitionInfo{Leader: 1})
+		v.describePartition(&other, 1, &metadata.PartitionInfo{Leader: 2})
+		v.addBrokers()
 		pages := topicPages{h: v.h, r: v.r, img: v.img, status: c.status}
 		described := pages.partition(0, &metadata.PartitionInfo{Leader: 1})
 
