@@ -244,7 +244,8 @@ func (g *Group) lag(p groups.Partition, ends map[PartitionID]int64) int64 {
 	id := PartitionID{Topic: p.Topic, Partition: p.Partition}
 	end, hasEnd := ends[id]
 	start, hasStart := g.LogStarts[id]
-	if !hasEnd || !hasStart && p.Committed < 0 {
+	hasPosition := p.Committed >= 0 || hasStart // without a committed offset, the lag counts from the log start offset
+	if !hasEnd || !hasPosition {
 		return groups.Unknown
 	}
 	return offsets.Range{Start: start, End: end}.Lag(p.Committed)

@@ -26,13 +26,16 @@ func (c CORS) wrap(next http.Handler) http.Handler {
 		if preflight {
 			method = requested
 		}
+
 		listed := slices.ContainsFunc(c.Origins, func(o string) bool { return strings.EqualFold(o, origin) })
+		originAllowed := origin != "" && (listed || slices.Contains(c.Origins, "*"))
 		header := w.Header()
 		header.Add("Vary", "Origin")
-		if origin == "" || !listed && !slices.Contains(c.Origins, "*") || !slices.Contains(c.Methods, method) {
+		if !originAllowed || !slices.Contains(c.Methods, method) {
 			next.ServeHTTP(w, r)
 			return
 		}
+
 		header.Set("Access-Control-Allow-Origin", "*")
 		if listed { // only explicitly listed origins, not *, may use the browser's stored credentials
 			header.Set("Access-Control-Allow-Origin", origin)
@@ -44,6 +47,7 @@ func (c CORS) wrap(next http.Handler) http.Handler {
 			w.WriteHeader(http.StatusNoContent)
 			return
 		}
+
 		allowed := r.Clone(r.Context())
 		allowed.Header.Set("Origin", "http://"+r.Host)
 		next.ServeHTTP(w, allowed)

@@ -22,10 +22,13 @@ var (
 
 func checkOptions(options map[string]string, supported []string) error {
 	for _, name := range slices.Sorted(maps.Keys(options)) {
-		if !slices.ContainsFunc(supported, func(pattern string) bool {
-			prefix, isPrefix := strings.CutSuffix(pattern, "*")
-			return name == pattern || isPrefix && strings.HasPrefix(name, prefix)
-		}) {
+		matches := func(pattern string) bool {
+			if prefix, isPrefix := strings.CutSuffix(pattern, "*"); isPrefix {
+				return strings.HasPrefix(name, prefix)
+			}
+			return name == pattern
+		}
+		if !slices.ContainsFunc(supported, matches) {
 			return fmt.Errorf("%s: the option %.100s is not supported. Use only %s", jaasProperty, name,
 				strings.Join(supported, ", "))
 		}

@@ -63,9 +63,11 @@ func (s Settings) Password() (p sasl.Password, err error) {
 // mechanisms returns the SASL mechanisms to try, in order.
 func (s Settings) mechanisms() ([]franzsasl.Mechanism, error) {
 	name := strings.ToUpper(s.Property("sasl.mechanism"))
-	if s.Credentials != nil || name != "OAUTHBEARER" && name != "AWS_MSK_IAM" {
+	passwordless := name == "OAUTHBEARER" || name == "AWS_MSK_IAM"
+	if s.Credentials != nil || !passwordless {
 		return s.passwordMechanisms()
 	}
+
 	var options map[string]string
 	if jaas := s.Property(jaasProperty); jaas != "" {
 		entries, err := sasl.ParseJAAS(jaas)
@@ -74,6 +76,7 @@ func (s Settings) mechanisms() ([]franzsasl.Mechanism, error) {
 		}
 		options = entries[0].Options
 	}
+
 	// An MSK listener that accepts IAM tokens by OAUTHBEARER also accepts AWS_MSK_IAM.
 	if name == "AWS_MSK_IAM" || strings.HasPrefix(s.Property("sasl.login.callback.handler.class"), iamPackage) {
 		if err := checkIAMOptions(options); err != nil {

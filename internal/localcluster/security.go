@@ -50,11 +50,12 @@ func NewSecurity(protocol string, cfg *config.Config) (*Security, error) {
 	if !strings.HasSuffix(protocol, "SSL") && !cfg.TLS().On {
 		return s, nil
 	}
+
 	s.Flags["tls"] = "true"
 	hasKey := cfg.TLS().CertFile != "" || cfg.Static.IsSet(tlskeys.KeystoreLocation) ||
 		cfg.Static.IsSet(tlskeys.KeystoreKey)
-	// No certificate is needed if a key is already configured, or if the broker generates its own.
-	if hasKey || cfg.TLS().On && (!cfg.InMemory() || cfg.TLS().HTTP) {
+	brokerGeneratesKey := cfg.TLS().On && (!cfg.InMemory() || cfg.TLS().HTTP)
+	if hasKey || brokerGeneratesKey {
 		return s, nil
 	}
 	if err := s.createCertificate(security.CertificateNames(cfg)); err != nil {

@@ -62,7 +62,11 @@ func (a *Authorizer) Allowed(s *auth.Session, op kmsg.ACLOperation, kind kmsg.AC
 	}
 	q := newAccessCheck(s, op)
 	a.index.Load().evaluate(&q, kind, name)
-	return !q.denied && (q.allowed || a.cfg.OpenWithoutACL && !q.found)
+	if q.denied {
+		return false
+	}
+	open := a.cfg.OpenWithoutACL && !q.found
+	return q.allowed || open
 }
 
 // AllowedOnAny reports whether a client may perform op on at least one resource of a type, like Kafka's

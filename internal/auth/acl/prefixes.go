@@ -46,7 +46,8 @@ func (p *prefixes) longestOf(name string) int {
 	low, high := 0, len(p.heads)
 	for low < high {
 		middle := int(uint(low+high) >> 1)
-		if other := p.heads[middle]; other < head || other == head && p.list[middle].name <= name {
+		other := p.heads[middle]
+		if other < head || (other == head && p.list[middle].name <= name) {
 			low = middle + 1
 		} else {
 			high = middle

@@ -125,7 +125,7 @@ func (t *tokenizer) next() token {
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
 func isLetter(c byte) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= 0x80 || c == '-' || c == '_' || c == '$' || c == '*'
+	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c >= 0x80 || c == '-' || c == '_' || c == '$' || c == '*'
 }
 
 func (t *tokenizer) word(belongs func(byte) bool) string {

@@ -84,24 +84,33 @@ func (e *scramExchange) Next(token []byte, _ time.Time) ([]byte, *Login, error) 
 // handleClientFirst responds to the client-first message: n,[a=AUTHORIZATION ID],n=USER,r=NONCE[,EXTENSION]...
 func (e *scramExchange) handleClientFirst(message string) ([]byte, error) {
 	parts := strings.Split(message, ",")
-	if len(parts) < 4 || parts[0] != "n" && parts[0] != "y" {
+	if len(parts) < 4 {
 		return nil, errScram
 	}
-	as, _ := strings.CutPrefix(parts[1], "a=")
-	user, named := strings.CutPrefix(parts[2], "n=")
-	nonce, random := strings.CutPrefix(parts[3], "r=")
-	if parts[1] != "" && as == parts[1] || !named || user == "" || !random || nonce == "" {
+	if binding := parts[0]; binding != "n" && binding != "y" { // "p=" would require channel binding
 		return nil, errScram
 	}
-	var ok1, ok2 bool
-	e.authorizationID, ok1 = unescapeName(as)
-	e.user, ok2 = unescapeName(user)
-	if !ok1 || !ok2 {
+	authorizationID, hasAuthorizationID := strings.CutPrefix(parts[1], "a=")
+	if parts[1] != "" && !hasAuthorizationID {
 		return nil, errScram
 	}
+	user, hasUser := strings.CutPrefix(parts[2], "n=")
+	nonce, hasNonce := strings.CutPrefix(parts[3], "r=")
+	if !hasUser || user == "" || !hasNonce || nonce == "" {
+		return nil, errScram
+	}
+
+	var validID, validUser bool
+	e.authorizationID, validID = unescapeName(authorizationID)
+	e.user, validUser = unescapeName(user)
+	if !validID || !validUser {
+		return nil, errScram
+	}
+
 	e.findCredential(slices.ContainsFunc(parts[4:], func(s string) bool { return strings.EqualFold(s, "tokenauth=true") }))
 	e.header = message[:len(parts[0])+len(parts[1])+2]
-	e.clientNonce, e.nonce = nonce, nonce+rand.Text()
+	e.clientNonce = nonce
+	e.nonce = nonce + rand.Text()
 	response := fmt.Sprintf("r=%s,s=%s,i=%d", e.nonce, base64.StdEncoding.EncodeToString(e.credential.Salt),
 		e.credential.Iterations)
 	e.firstMessages = message[len(e.header):] + "," + response
@@ -134,11 +143,17 @@ func (e *scramExchange) handleClientFinal(message string) ([]byte, error) {
 	}
 	parts := strings.Split(message[:end], ",")
 	key, err := base64.StdEncoding.DecodeString(message[end+len(",p="):])
-	if err != nil || len(parts) < 2 || parts[0] != "c="+base64.StdEncoding.EncodeToString([]byte(e.header)) ||
-		parts[1] != "r="+e.nonce && parts[1] != "r="+e.clientNonce+e.nonce {
+	if err != nil || len(parts) < 2 {
 		return nil, errScram
 	}
-	h, signed := hashOf(e.mechanism.name), e.firstMessages+","+message[:end]
+	sameHeader := parts[0] == "c="+base64.StdEncoding.EncodeToString([]byte(e.header))
+	sameNonce := parts[1] == "r="+e.nonce || parts[1] == "r="+e.clientNonce+e.nonce
+	if !sameHeader || !sameNonce {
+		return nil, errScram
+	}
+
+	h := hashOf(e.mechanism.name)
+	signed := e.firstMessages + "," + message[:end]
 	signature := mac(h, e.credential.StoredKey, signed)
 	if len(key) != len(signature) {
 		return nil, errProof

@@ -136,35 +136,37 @@ func parseReplacement(s string, pattern *regexp.Regexp) (parts []replacementPart
 			add(group)
 			i += len("${}") + len(name) - 1
 		default:
-			end := i + 1
-			for isDigit(s, end) {
-				end++
-			}
-			group, known := -1, false
-			for ; end > i+1 && !known; end-- { // if there is no group 12, $12 means group 1 followed by "2"
-				n, err := strconv.Atoi(s[i+1 : end])
-				known = err == nil && n <= pattern.NumSubexp()
-				if known {
-					group = n
-					break
-				}
-			}
-			if !known && (end == i+1 && !isDigit(s, end) || pattern.NumSubexp() == 0) {
+			group, digits := leadingGroup(s[i+1:], pattern.NumSubexp())
+			switch {
+			case digits > 0:
+				add(group)
+				i += digits
+			case isDigit(s, i+1) && pattern.NumSubexp() > 0:
+				text.WriteByte('$')
+			default:
 				return nil, errors.New("$ must be followed by the number of a capture group in the pattern; write $1 for the " +
 					"first group, or \\$ for a dollar sign")
 			}
-			if !known {
-				text.WriteByte('$')
-				continue
-			}
-			add(group)
-			i = end - 1
 		}
 	}
 	if text.Len() > 0 {
 		parts = append(parts, replacementPart{text.String(), -1})
 	}
 	return parts, nil
+}
+
+// leadingGroup returns the longest group number that s starts with, and how many digits it has, or 0 digits if there is
+// none. If there is no group 12, "12" is group 1 followed by "2".
+func leadingGroup(s string, lastGroup int) (group, digits int) {
+	for isDigit(s, digits) {
+		digits++
+	}
+	for ; digits > 0; digits-- {
+		if n, err := strconv.Atoi(s[:digits]); err == nil && n <= lastGroup {
+			return n, digits
+		}
+	}
+	return 0, 0
 }
 
 func isDigit(s string, i int) bool { return i < len(s) && '0' <= s[i] && s[i] <= '9' }

@@ -71,7 +71,10 @@ func altHosts(c *x509.Certificate) []string {
 // isFor reports whether a certificate is valid for a host. As in Java, the common name is used if there are no subject
 // alternative names.
 func isFor(c *x509.Certificate, host string) bool {
-	return c.VerifyHostname(host) == nil || len(c.DNSNames) == 0 && strings.EqualFold(c.Subject.CommonName, host)
+	if c.VerifyHostname(host) == nil {
+		return true
+	}
+	return len(c.DNSNames) == 0 && strings.EqualFold(c.Subject.CommonName, host)
 }
 
 func hasName(c *x509.Certificate, pattern string) bool {

@@ -33,8 +33,13 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	case <-ctx.Done():
 		return Due{}, ctx.Err()
 	}
+
 	c.mu.Lock()
-	if s := c.shift.Load(); d > maxAhead || s != nil && s.wall > maxAhead-d || c.Elapsed() > maxElapsed-d {
+	var ahead time.Duration
+	if s := c.shift.Load(); s != nil {
+		ahead = s.wall
+	}
+	if d > maxAhead || ahead > maxAhead-d || c.Elapsed() > maxElapsed-d {
 		c.mu.Unlock()
 		return Due{}, fmt.Errorf("%w: %v is too large; the clock can be at most 100 years ahead of the system time, and "+
 			"all advances since startup are limited to 290 years in total", ErrMove, d)
@@ -43,7 +48,9 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	c.advancing, c.due = true, Due{}
 	from := c.Elapsed()
 	c.mu.Unlock()
+
 	err := c.advanceTo(ctx, from+d)
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil {
@@ -68,7 +75,8 @@ func (c *Clock) advanceTo(ctx context.Context, target time.Duration) error {
 			return err
 		}
 		changes, more := c.dueBy(target)
-		if changes != planned || fired && !more {
+		ranOut := fired && !more
+		if changes != planned || ranOut {
 			c.planRounds(target)
 			planned = changes
 		}

@@ -73,7 +73,9 @@ func (c *Clock) earliest() *Timer {
 	switch {
 	case len(c.timers) == 0 && len(c.rounds) == 0:
 		return nil
-	case len(c.rounds) == 0 || len(c.timers) > 0 && c.timers[0].Before(c.rounds[0]):
+	case len(c.timers) == 0:
+		return c.rounds[0].Value
+	case len(c.rounds) == 0 || c.timers[0].Before(c.rounds[0]):
 		return c.timers[0].Value
 	default:
 		return c.rounds[0].Value
@@ -84,7 +86,9 @@ func (c *Clock) earliest() *Timer {
 // left unchanged, and fires once without effect. The caller holds mu.
 func (c *Clock) arm() {
 	t := c.earliest()
-	if s := c.shift.Load(); t == nil || s != nil && !s.stopped.IsZero() {
+	s := c.shift.Load()
+	stopped := s != nil && !s.stopped.IsZero()
+	if t == nil || stopped {
 		if c.alarmAt != 0 {
 			c.alarm.Stop()
 			c.alarmAt = 0

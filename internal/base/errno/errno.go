@@ -12,7 +12,7 @@ import (
 // Is reports whether err is one of the given Unix errors, or this system's equivalent of one.
 func Is(err error, codes ...syscall.Errno) bool {
 	return slices.ContainsFunc(codes, func(code syscall.Errno) bool {
-		return errors.Is(err, code) || runtime.GOOS == "windows" && isOnWindows(err, code)
+		return errors.Is(err, code) || (runtime.GOOS == "windows" && isOnWindows(err, code))
 	})
 }
 

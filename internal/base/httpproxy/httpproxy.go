@@ -142,7 +142,8 @@ func (e *Error) Unwrap() error { return e.Err }
 // otherwise it returns err. An error page counts as such a failure, because the proxy has probably written it: the
 // services that kbroker uses send their errors as JSON or XML.
 func (r *Rule) Check(request *http.Request, response *http.Response, err error) error {
-	if err == nil && !isErrorPage(response) || errors.Is(request.Context().Err(), context.Canceled) {
+	succeeded := err == nil && !isErrorPage(response)
+	if succeeded || errors.Is(request.Context().Err(), context.Canceled) {
 		return err
 	}
 	proxy, _ := r.Proxy(request) // if this fails, err already says why

@@ -19,7 +19,10 @@ func (e *Entry[T]) Queued() bool { return e.position > 0 }
 
 // Before reports whether e is due before other.
 func (e *Entry[T]) Before(other *Entry[T]) bool {
-	return e.At < other.At || e.At == other.At && e.Order < other.Order
+	if e.At != other.At {
+		return e.At < other.At
+	}
+	return e.Order < other.Order
 }
 
 // Heap is a min-heap of entries, ordered by deadline. It is not safe for concurrent use.

@@ -61,9 +61,14 @@ func (g *Guard) ownOrigin(origin string, r *http.Request) bool {
 // Mozilla.
 func fromBrowser(h http.Header) bool {
 	has := func(name string) bool { _, ok := h[name]; return ok }
+	if has("Origin") || has("Sec-Fetch-Site") {
+		return true
+	}
+	if has("Accept-Language") && !has("Sec-Fetch-Mode") {
+		return true
+	}
 	agent := h.Get("User-Agent")
-	return has("Origin") || has("Sec-Fetch-Site") || has("Accept-Language") && !has("Sec-Fetch-Mode") ||
-		strings.HasPrefix(agent, "Mozilla/") && !strings.Contains(agent, "PowerShell")
+	return strings.HasPrefix(agent, "Mozilla/") && !strings.Contains(agent, "PowerShell")
 }
 
 // hostOf returns the host of HOST[:PORT] in lower case, without brackets or a trailing dot.
@@ -91,5 +96,5 @@ func private(host string) bool {
 
 func loopback(host string) bool {
 	a, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && a.IsLoopback()
+	return host == "localhost" || (err == nil && a.IsLoopback())
 }
