@@ -86,7 +86,8 @@ func isChunkName(name string) bool {
 // load reads the chunk's batches and verifies their checksum.
 func (c chunk) load(ctx context.Context, s objectstore.Store) ([]byte, error) {
 	batches, err := s.Get(ctx, c.path(), c.Bytes)
-	if errors.Is(err, objectstore.ErrTooLarge) || err == nil && checksum(batches) != c.SHA256 {
+	differs := err == nil && checksum(batches) != c.SHA256
+	if differs || errors.Is(err, objectstore.ErrTooLarge) {
 		return nil, fmt.Errorf("backup file %s is %w: its checksum doesn't match", c.path(), errCorrupt)
 	}
 	if err != nil {

@@ -110,7 +110,9 @@ func (c *Client) postWithRetries(ctx context.Context, route string, request any)
 		if deadline.IsZero() {
 			deadline = time.Now().Add(c.Wait)
 		}
-		if !time.Now().Before(deadline) || c.waited.Load() && backoff == maxBackoff {
+		timedOut := !time.Now().Before(deadline)
+		briefRetriesOver := c.waited.Load() && backoff == maxBackoff
+		if timedOut || briefRetriesOver {
 			c.waited.Store(true)
 			return resp, fmt.Errorf("%w (gave up after --wait %v)", err, c.Wait)
 		}

@@ -256,19 +256,25 @@ func trackTransaction(open map[int64]int64, h batch.Header) {
 func (h *history) joinEarlier(p, earlier *partition, extend bool) *join {
 	retention := h.retentionMillis(p)
 	first := slices.IndexFunc(earlier.Chunks, func(c chunk) bool {
-		return c.End > p.Start || extend && !isExpired(c.MaxMillis, retention, h.until)
+		if c.End > p.Start {
+			return true
+		}
+		return extend && !isExpired(c.MaxMillis, retention, h.until)
 	})
 	if first < 0 {
 		return nil
 	}
+
 	chunks := slices.Clone(earlier.Chunks[first:])
-	j, from := &join{end: earlier.End, chunks: len(chunks)}, max(earlier.End, p.Start)
+	j := &join{end: earlier.End, chunks: len(chunks)}
+	from := max(earlier.End, p.Start)
 	for _, c := range p.Chunks {
 		if c.End > from {
 			c.from = from
 			chunks = append(chunks, c)
 		}
 	}
+
 	if len(chunks) == j.chunks {
 		p.End = earlier.End
 	}
@@ -277,7 +283,8 @@ func (h *history) joinEarlier(p, earlier *partition, extend bool) *join {
 	} else if extend {
 		p.Start = min(p.Start, chunks[0].First)
 	}
-	p.Chunks, h.joins[p.TopicPartition()] = chunks, j
+	p.Chunks = chunks
+	h.joins[p.TopicPartition()] = j
 	return j
 }
 

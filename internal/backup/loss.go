@@ -123,7 +123,9 @@ func (c *lossCheck) unreadable(e chunk) {
 func (c *lossCheck) isLost(h batch.Header, found *batch.Header) bool {
 	sameOffsets := found != nil && found.BaseOffset == h.BaseOffset && found.NextOffset() == h.NextOffset()
 	switch {
-	case sameOffsets && (found.CRC == h.CRC || found.IsControl() && h.IsControl()): // lost markers are written again
+	case sameOffsets && found.CRC == h.CRC:
+		return false
+	case sameOffsets && found.IsControl() && h.IsControl(): // lost markers are written again
 		return false
 	case c.known, h.BaseOffset >= c.later.End:
 		return true
@@ -131,9 +133,14 @@ func (c *lossCheck) isLost(h batch.Header, found *batch.Header) bool {
 		return h.MaxTimestamp >= c.expiredMillis
 	case !c.earlier.Compact && !c.later.Compact:
 		return true
+	case found == nil:
+		// A replica may have fetched records that its leader had compacted, so any gap may be due to compaction.
+		return false
+	case !sameOffsets:
+		return true
 	}
-	// A replica may have fetched records that its leader had compacted, so any gap may be due to compaction.
-	return found != nil && (!sameOffsets || isUncompacted(h) && isUncompacted(*found))
+	// The batches differ, which only the compaction of one of them can explain.
+	return isUncompacted(h) && isUncompacted(*found)
 }
 
 func isUncompacted(h batch.Header) bool {

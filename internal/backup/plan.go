@@ -68,9 +68,12 @@ func (pl *plan) commits(tp storage.TopicPartition, producerID int64, epoch int16
 		return true
 	}
 	d, ok := pl.decided[producerID]
+	if !ok {
+		return false
+	}
 	// With transaction version 2, the commit decision bumps the producer epoch. Records that already have the bumped epoch
 	// belong to the next transaction, which may not appear in __transaction_state yet.
-	if !ok || d.ClientTransactionVersion >= 2 && epoch >= d.ProducerEpoch {
+	if d.ClientTransactionVersion >= 2 && epoch >= d.ProducerEpoch {
 		return false
 	}
 	return slices.ContainsFunc(d.Topics, func(t kmsg.TxnMetadataValueTopic) bool {

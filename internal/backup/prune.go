@@ -117,7 +117,12 @@ func (p pruner) deleteAbandonedFiles(ctx context.Context) (locks []objectstore.O
 		var paths []string
 		for _, o := range objects {
 			temporary := strings.HasPrefix(o.Name, objectstore.TempPrefix)
-			if temporary && p.reclaim || (temporary || dir == lockDir && isLockName(o.Name)) && p.abandoned(o) {
+			isLock := dir == lockDir && isLockName(o.Name)
+			if !temporary && !isLock {
+				continue
+			}
+			reclaimed := temporary && p.reclaim
+			if reclaimed || p.abandoned(o) {
 				paths = append(paths, dir+"/"+o.Name)
 			}
 		}

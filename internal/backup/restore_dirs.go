@@ -57,7 +57,9 @@ func (t targetDirs) check() error {
 		if err != nil {
 			return err
 		}
-		if len(names) > 0 && !marked || slices.Contains(names, restored.MetadataLog) {
+		hasOtherData := len(names) > 0 && !marked
+		brokerStarted := slices.Contains(names, restored.MetadataLog)
+		if hasOtherData || brokerStarted {
 			return fmt.Errorf("%s already contains broker data, which a restore never overwrites. Use an empty directory, or "+
 				"stop the broker and move this directory elsewhere", dir)
 		}

@@ -58,12 +58,15 @@ func readStream(ctx context.Context, r io.Reader, found func(dir, name string, d
 		case err != nil:
 			return fmt.Errorf("the stream is not a complete tar archive (decompress it first if it is compressed): %w", err)
 		}
+
 		dir, name := path.Base(path.Dir(h.Name)), path.Base(h.Name)
-		_, isManifest := backupName(name)
-		isManifest = isManifest && dir == manifestDir
-		if h.Typeflag != tar.TypeReg || !isManifest && (dir != chunkDir || !isChunkName(name)) {
+		_, hasManifestName := backupName(name)
+		isManifest := dir == manifestDir && hasManifestName
+		isChunk := dir == chunkDir && isChunkName(name)
+		if h.Typeflag != tar.TypeReg || !(isManifest || isChunk) {
 			continue
 		}
+
 		data, err := io.ReadAll(io.LimitReader(archive, maxChunkBytes))
 		if err != nil {
 			return fmt.Errorf("the stream is truncated: %w", err)

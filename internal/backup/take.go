@@ -323,20 +323,26 @@ func (t *taker) point(ctx context.Context) (*Manifest, error) {
 // inherit initializes a partition's chunks with those chunks of the previous backup that may be reusable. previous may
 // be nil.
 func (t *taker) inherit(p, previous *partition, compactionChecked bool) {
-	switch {
-	case previous == nil:
-	case p.Unavailable != "": // the partition can't be read, so keep the previous backup's data
+	if previous == nil {
+		return
+	}
+	if p.Unavailable != "" { // the partition can't be read, so keep the previous backup's data
 		reason := p.Unavailable
 		p.Extent, p.Chunks = previous.Extent, slices.Clone(previous.Chunks)
 		p.Holes = slices.Clone(previous.Holes)
 		p.Unavailable = reason
-	case compactionChecked && previous.Unavailable == "" || !p.mayBeCompacted() && !previous.mayBeCompacted():
-		p.Chunks = reusableChunks(previous, p.Extent, int64(t.chunkBytes/smallChunkRatio))
-		if n := len(previous.Chunks); n > 0 {
-			p.previousLast = previous.Chunks[n-1]
-		}
-		p.Holes = slices.Clone(previous.Holes)
+		return
 	}
+
+	checked := compactionChecked && previous.Unavailable == ""
+	if !checked && (p.mayBeCompacted() || previous.mayBeCompacted()) {
+		return // the previous backup may have missed tombstones or abort markers that compaction removed
+	}
+	p.Chunks = reusableChunks(previous, p.Extent, int64(t.chunkBytes/smallChunkRatio))
+	if n := len(previous.Chunks); n > 0 {
+		p.previousLast = previous.Chunks[n-1]
+	}
+	p.Holes = slices.Clone(previous.Holes)
 }
 
 // expectedBytes estimates how many bytes will be read for a partition, from the store and the source combined.

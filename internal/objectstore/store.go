@@ -105,7 +105,8 @@ func TooLarge(name string, maxBytes int64) error {
 // caller may have written that object itself, in an earlier attempt whose response was lost.
 func CompareExisting(ctx context.Context, s Store, name string, data []byte) error {
 	existing, err := s.Get(ctx, name, int64(len(data)))
-	if errors.Is(err, ErrTooLarge) || err == nil && !slices.Equal(existing, data) {
+	differs := err == nil && !slices.Equal(existing, data)
+	if differs || errors.Is(err, ErrTooLarge) {
 		return fmt.Errorf("%s: %w", name, ErrExists)
 	}
 	return err

@@ -105,7 +105,9 @@ func ScanBatches(batches []byte, offset, end int64) Scan {
 			break
 		}
 		// The CRC doesn't cover the base offset. If two batches overlap, either of them can have the wrong base offset.
-		if h.NextOffset() <= s.Next || s.Bytes > 0 && h.BaseOffset < s.Next {
+		// Only the first batch may start before the offset that is wanted next.
+		overlaps := s.Bytes > 0 && h.BaseOffset < s.Next
+		if overlaps || h.NextOffset() <= s.Next {
 			previous.Defect = fmt.Sprintf("the batches after offset %d are out of order", previous.Next)
 			return previous
 		}
@@ -167,4 +169,7 @@ func ReadIntactReplica(leader int32, isr []int32, read func(broker int32) (Respo
 // suspect reports whether the response may be corrupt, so that another replica should be read. An offset gap in a log
 // that was never compacted is usually caused by a corrupt batch header, although a restore or a cluster link can also
 // leave a gap.
-func (r Response) suspect() bool { return r.Corrupt != "" || r.Gap && r.Reach() == 0 }
+func (r Response) suspect() bool {
+	unexplainedGap := r.Gap && r.Reach() == 0
+	return r.Corrupt != "" || unexplainedGap
+}

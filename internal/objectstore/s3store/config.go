@@ -61,7 +61,10 @@ func Open(ctx context.Context, location string, o objectstore.S3Options) (*Store
 		if c.BaseEndpoint != nil {
 			c.BaseEndpoint = new(strings.TrimSpace(*c.BaseEndpoint))
 		}
-		c.UsePathStyle = o.Addressing == "path" || o.Addressing == "" && c.BaseEndpoint != nil
+		c.UsePathStyle = o.Addressing == "path"
+		if o.Addressing == "" {
+			c.UsePathStyle = c.BaseEndpoint != nil
+		}
 		// Many S3-compatible servers reject the SDK's default checksum, a CRC in an HTTP trailer. All of them accept
 		// Content-MD5, so addChecksum sends that instead.
 		c.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
@@ -72,7 +75,7 @@ func Open(ctx context.Context, location string, o objectstore.S3Options) (*Store
 	})
 	if endpoint := client.Options().BaseEndpoint; endpoint != nil {
 		u, err := url.Parse(*endpoint)
-		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 			return nil, errors.New("the S3 endpoint (AWS_ENDPOINT_URL) must be a URL such as https://s3.example.com:9000")
 		}
 	}

@@ -38,7 +38,7 @@ func CheckContract(t *testing.T, s objectstore.Store) {
 	returns := func(want string, wantErr error) func([]byte, error) {
 		return func(data []byte, err error) {
 			t.Helper()
-			if !errors.Is(err, wantErr) || err == nil && string(data) != want {
+			if !errors.Is(err, wantErr) || (err == nil && string(data) != want) {
 				t.Fatalf("got %q and error %v, want %q and %v", data, err, want, wantErr)
 			}
 		}

@@ -73,7 +73,8 @@ func (r *run) checkExpiringLocal() error {
 	var expiring, emptied []string
 	for _, t := range r.topics {
 		cfg := r.recoveredConfig(t)
-		if t.registered || !cfg.Delete || cfg.RetentionMillis < 0 && cfg.RetentionBytes < 0 {
+		unlimited := cfg.RetentionMillis < 0 && cfg.RetentionBytes < 0
+		if t.registered || !cfg.Delete || unlimited {
 			continue
 		}
 		for _, p := range t.partitions {
@@ -93,6 +94,7 @@ func (r *run) checkExpiringLocal() error {
 			}
 		}
 	}
+
 	if len(emptied) > 0 && r.recoversCluster() && !r.o.AcceptLoss {
 		return fmt.Errorf("%w of %s when the broker starts, and its configs may be outdated. Nothing was changed. Import "+
 			"with a longer retention in --topic-config, or pass --accept-loss", errExpiresAll, joinNames(emptied))

@@ -54,10 +54,15 @@ func fencedValue(key, value []byte) ([]byte, error) {
 		return nil, err
 	}
 	v, err := schema.ReadTxnMetadata(value)
-	if err != nil || v.ProducerEpoch >= exhausted && v.State != kmsg.TransactionStateOngoing {
+	if err != nil {
 		return nil, err
 	}
-	if v.State == kmsg.TransactionStateOngoing {
+	ongoing := v.State == kmsg.TransactionStateOngoing
+	if !ongoing && v.ProducerEpoch >= exhausted {
+		return nil, nil // already fenced
+	}
+
+	if ongoing {
 		v.State = kmsg.TransactionStatePrepareAbort
 	}
 	v.ProducerEpoch = max(min(v.ProducerEpoch, exhausted)+1, exhausted)

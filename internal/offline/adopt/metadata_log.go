@@ -150,7 +150,13 @@ func readMetadataFrom(fsys vfs.FS, logDir, snapshot string, logs []string) (*kaf
 
 // newer reports whether m is more recent than other, which was read from another node of the same cluster.
 func (m *kafkaMetadata) newer(other *kafkaMetadata) bool {
-	return other == nil || m.epoch > other.epoch || m.epoch == other.epoch && m.end > other.end
+	if other == nil {
+		return true
+	}
+	if m.epoch != other.epoch {
+		return m.epoch > other.epoch
+	}
+	return m.end > other.end
 }
 
 // metadataReplay applies the batches of the metadata log.

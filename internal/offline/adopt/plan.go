@@ -143,6 +143,7 @@ func (r *run) chooseTopics() error {
 			found[name] = &topic{name: name, id: t.id}
 		}
 	}
+
 	unknown := map[string]bool{}
 	for _, s := range r.sources {
 		for _, p := range s.Partitions {
@@ -151,11 +152,13 @@ func (r *run) chooseTopics() error {
 				continue
 			}
 			known := byName[name]
-			if r.metadata != nil && (known == nil || p.TopicID != known.id && p.TopicID != (storage.TopicID{})) {
+			otherID := known != nil && p.TopicID != (storage.TopicID{}) && p.TopicID != known.id
+			if r.metadata != nil && (known == nil || otherID) {
 				delete(s.partitions, p.TP)
 				unknown[name] = true
 				continue
 			}
+
 			id := p.TopicID
 			if known != nil {
 				id = known.id
@@ -173,6 +176,7 @@ func (r *run) chooseTopics() error {
 			found[name] = &topic{name: name, id: id}
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(unknown)) {
 		if found[name] == nil {
 			r.note("%s is skipped: the topic is not in the source's metadata, probably because it was deleted", name)

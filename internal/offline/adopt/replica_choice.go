@@ -67,13 +67,19 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 	if slices.ContainsFunc(intact, inSync) {
 		replicas = intact
 	}
+
 	best := slices.MaxFunc(replicas, func(a, b survivingReplica) int {
 		order := cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.end, b.end), cmp.Compare(len(b.damage), len(a.damage)))
-		if order == 0 && (remote != nil || inSync(a) && inSync(b)) {
-			return cmp.Or(cmp.Compare(b.start, a.start), cmp.Compare(a.bytes, b.bytes))
+		if order != 0 {
+			return order
 		}
-		return order
+		mayPreferEarlierStart := remote != nil || (inSync(a) && inSync(b))
+		if !mayPreferEarlierStart {
+			return 0
+		}
+		return cmp.Or(cmp.Compare(b.start, a.start), cmp.Compare(a.bytes, b.bytes))
 	})
+
 	p.mayLack = best.damage
 	if best.damage == "" {
 		var outvoted bool
@@ -85,6 +91,7 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 	}
 	p.from = best.source
 	p.survivor = best
+
 	for _, s := range sources {
 		if committed := s.HighWatermarks[p.tp]; p.mayLack == "" && best.end < committed {
 			p.mayLack = fmt.Sprintf("%s lacks offsets %d to %d, which %s has recorded as committed", best.source.dir, best.end,

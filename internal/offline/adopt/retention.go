@@ -79,9 +79,12 @@ func (r *run) hadOlderSegment(p *partition, age time.Duration) (bool, error) {
 		oldest := remote.Segments[0].MaxTimestamp
 		return oldest > 0 && time.UnixMilli(oldest).Add(age).Before(r.o.Now()), nil
 	}
-	if p.from == nil || len(p.sourceFiles.bases) == 0 || !p.from.Clean &&
-		!p.sourceFiles.closedBelow(p.sourceFiles.bases[0], p.from.recoveryPoint(p.tp)) {
-		return false, nil // there is no segment, or a crash may have left its time index incomplete
+
+	if p.from == nil || len(p.sourceFiles.bases) == 0 {
+		return false, nil
+	}
+	if !p.from.Clean && !p.sourceFiles.closedBelow(p.sourceFiles.bases[0], p.from.recoveryPoint(p.tp)) {
+		return false, nil // a crash may have left the segment's time index incomplete
 	}
 	stopped, err := r.o.FS.Stat(p.from.dir + "/" + dirs.RecoveryPointCheckpoint)
 	if err != nil {

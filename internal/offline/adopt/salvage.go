@@ -52,7 +52,8 @@ func (r *run) copyEvidence(p *partition, dir string) error {
 		name := e.Name()
 		_, suffix, _ := storage.SplitFileName(name)
 		_, copied := slices.BinarySearchFunc(p.sourceFiles.files, name, sourceFile.compareTarget)
-		if copied || !storage.IsManifest(name) && suffix != ".index" {
+		isEvidence := storage.IsManifest(name) || suffix == ".index"
+		if copied || !isEvidence {
 			continue
 		}
 		if err := copyFile(r.o.FS, p.sourceDir()+"/"+name, dir+"/"+name); err != nil {

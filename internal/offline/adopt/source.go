@@ -43,12 +43,14 @@ func (r *run) openSources() error {
 			}
 		}
 		info, err := r.o.FS.Stat(dir)
-		if errors.Is(err, fs.ErrNotExist) || err == nil && !info.IsDir() {
+		isFile := err == nil && !info.IsDir()
+		if isFile || errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("the source %s does not exist or is not a directory", dir)
 		}
 		if err != nil {
 			return fmt.Errorf("reading the source directory: %w", err)
 		}
+
 		s := &source{dir: dir, partitions: map[storage.TopicPartition]storage.TopicID{}}
 		if r.o.LockSource != nil {
 			if s.lock, err = r.o.LockSource(dir); err != nil {
@@ -62,12 +64,14 @@ func (r *run) openSources() error {
 		for _, p := range s.Partitions {
 			s.partitions[p.TP] = p.TopicID
 		}
+
 		if r.clusterID == "" {
 			r.clusterID = s.ClusterID
 		} else if s.ClusterID != "" && s.ClusterID != r.clusterID {
 			return fmt.Errorf("source directory %s belongs to cluster %s, but another source directory belongs to cluster %s",
 				dir, s.ClusterID, r.clusterID)
 		}
+
 		metadata, err := s.readMetadata(r.o.FS)
 		if err != nil {
 			return fmt.Errorf("source directory %s: %w", dir, err)

@@ -64,9 +64,11 @@ func (r *run) assignDirs() error {
 				}
 			}
 		}
+
 		best := -1
 		for i, dir := range r.o.DataDirs {
-			if p.dir == dir || p.dir == "" && (best < 0 || r.logs[i] < r.logs[best]) {
+			hasFewestLogs := best < 0 || r.logs[i] < r.logs[best]
+			if p.dir == dir || (p.dir == "" && hasFewestLogs) {
 				best = i
 			}
 		}
@@ -81,6 +83,7 @@ func (r *run) assignDirs() error {
 			}
 		}
 	}
+
 	for i, dir := range r.o.DataDirs {
 		if need[i] == 0 {
 			continue
@@ -147,7 +150,8 @@ func (r *run) linkedBytes(p *partition) (bytes int64) {
 // adoptsFile reports whether a file is imported. The indexes of segments that need recovery are skipped: they are
 // rebuilt anyway, and after a crash Kafka leaves them padded with zeros to 10 MB.
 func (p *partition) adoptsFile(f sourceFile) bool {
-	if p.from.Clean || !strings.HasSuffix(f.targetName, ".index") && !strings.HasSuffix(f.targetName, ".timeindex") {
+	isIndex := strings.HasSuffix(f.targetName, ".index") || strings.HasSuffix(f.targetName, ".timeindex")
+	if p.from.Clean || !isIndex {
 		return true
 	}
 	return p.sourceFiles.closedBelow(f.base, p.from.recoveryPoint(p.tp))

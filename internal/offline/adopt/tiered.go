@@ -86,7 +86,7 @@ func (r *run) onlyTiered(t *topic, p *partition) (from, to int64) {
 	case p.from.own && len(epochEntries(r.o.FS, p.sourceDir())) > 0:
 		// kbroker's checkpoint of log start offsets is no help, because it has the start of the local log.
 		return firstEpochOffset(r.o.FS, p.sourceDir()), p.localStart()
-	case t.tiered || t.configsUnknown && r.clusterIsTiered():
+	case t.tiered || (t.configsUnknown && r.clusterIsTiered()):
 		return max(p.from.LogStarts[p.tp], firstEpochOffset(r.o.FS, p.sourceDir())), p.localStart()
 	}
 	return 0, 0

@@ -137,8 +137,9 @@ func (d *dumper) dumpDir(dir string, depth int) error {
 func (d *dumper) skips(name storage.FileName, ends map[int64]int64) bool {
 	switch name.Kind {
 	case storage.FileLog:
-		end, ok := ends[name.Base]
-		return name.Base > d.o.ToOffset || ok && end <= d.o.FromOffset
+		end, hasEnd := ends[name.Base]
+		beforeRange := hasEnd && end <= d.o.FromOffset
+		return beforeRange || name.Base > d.o.ToOffset
 	case dirs.FileLock, dirs.FileCleanShutdown, storage.FileManifest, storage.FileCut:
 		return true
 	case storage.FileIndex, storage.FileTimeIndex, storage.FileTxnIndex:

@@ -23,7 +23,8 @@ type abortedTxn struct{ producer, first, last int64 }
 
 func (t *openTxns) apply(h *batch.Header, m *marker) error {
 	t.ended, t.empty = nil, false
-	if !h.HasProducerID() || !h.IsTransactional() && m == nil {
+	inTransaction := h.IsTransactional() || m != nil
+	if !h.HasProducerID() || !inTransaction {
 		return nil
 	}
 	if !h.IsControl() {
@@ -267,10 +268,12 @@ func (x *indexes) compareAborted(b *scanned) error {
 		x.lastAborted = e.LastOffset
 		x.nextAborted()
 	}
+
 	if e := x.abortedTxn; e != nil && e.LastOffset <= h.LastOffset() {
-		abort := ended != nil || x.p.txns.empty
-		if !abort || e.ProducerID != h.ProducerID || e.LastOffset != h.LastOffset() || ended != nil && !x.p.txns.full &&
-			e.FirstOffset > ended.first {
+		isAbortMarker := ended != nil || x.p.txns.empty
+		matchesMarker := isAbortMarker && e.ProducerID == h.ProducerID && e.LastOffset == h.LastOffset()
+		startsTooLate := ended != nil && !x.p.txns.full && e.FirstOffset > ended.first
+		if !matchesMarker || startsTooLate {
 			err := x.abandon(storage.FileTxnIndex, &x.aborted,
 				"of producer %d with offsets %d to %d has no abort marker", e.ProducerID, e.FirstOffset, e.LastOffset)
 			x.abortedTxn = nil
@@ -283,6 +286,7 @@ func (x *indexes) compareAborted(b *scanned) error {
 	if ended == nil || x.p.txns.full {
 		return nil
 	}
+
 	// A transaction was aborted, but the index doesn't have it.
 	s := x.p.auxiliarySeverity(h.LastOffset(), x.active)
 	if s == Repairable {

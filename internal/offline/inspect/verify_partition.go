@@ -90,7 +90,9 @@ func (p *partition) crashed() bool { return !p.report.Clean || p.tp.Topic == quo
 // A problem in the active segment of a running broker is also a Note, because the broker may not have written the data
 // yet.
 func (p *partition) auxiliarySeverity(offset int64, active bool) Severity {
-	if p.report.Running && active || p.crashed() && offset >= p.recoveryPoint {
+	beingWritten := p.report.Running && active
+	rebuiltAtStartup := p.crashed() && offset >= p.recoveryPoint
+	if beingWritten || rebuiltAtStartup {
 		return Note
 	}
 	return Repairable
