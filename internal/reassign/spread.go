@@ -149,7 +149,8 @@ func (s *spreader) printTopics(st *state, moves []balance.Move, raised []string)
 // override.
 func (s *spreader) toRaise(ctx context.Context, st *state) ([]string, error) {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(st.internal)), func(name string) bool {
-		return !s.Topics(name) || st.internal[name] && name != consumerOffsets
+		otherInternal := st.internal[name] && name != consumerOffsets
+		return !s.Topics(name) || otherInternal
 	})
 	settings, err := s.topicConfigs(ctx, names, minISRKey)
 	if err != nil {
@@ -159,7 +160,8 @@ func (s *spreader) toRaise(ctx context.Context, st *state) ([]string, error) {
 		is := settings[name][minISRKey]
 		n, err := strconv.Atoi(strings.TrimSpace(is.value))
 		// __consumer_offsets is an exception: its override is raised too, because the controller set it, not the user.
-		return err != nil || n >= s.minISR || is.isOverride && name != consumerOffsets
+		setByUser := is.isOverride && name != consumerOffsets
+		return err != nil || n >= s.minISR || setByUser
 	}), nil
 }
 

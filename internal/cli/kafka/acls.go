@@ -94,8 +94,8 @@ func (c *call) resources(action string) ([]resource, error) {
 	pattern := kmsg.ACLResourcePatternTypeLiteral
 	if c.has("resource-pattern-type") {
 		p, err := kmsg.ParseACLResourcePatternType(c.text("resource-pattern-type"))
-		if err != nil || action == "add" && p != kmsg.ACLResourcePatternTypeLiteral &&
-			p != kmsg.ACLResourcePatternTypePrefixed {
+		onlyForFilters := p != kmsg.ACLResourcePatternTypeLiteral && p != kmsg.ACLResourcePatternTypePrefixed
+		if err != nil || (action == "add" && onlyForFilters) {
 			return nil, usageErrorf("Invalid resource-pattern-type %s", c.text("resource-pattern-type"))
 		}
 		pattern = p
@@ -111,7 +111,7 @@ func (c *call) resources(action string) ([]resource, error) {
 			all = append(all, resource{o.kind, strings.TrimSpace(name), pattern})
 		}
 	}
-	if c.has("cluster") || c.has("idempotent") && !c.has("cluster") {
+	if c.has("cluster") || c.has("idempotent") {
 		all = append(all, resource{kmsg.ACLResourceTypeCluster, clusterName, kmsg.ACLResourcePatternTypeLiteral})
 	}
 	if len(all) == 0 && action != "list" {

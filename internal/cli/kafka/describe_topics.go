@@ -78,10 +78,10 @@ func overrides(all kadm.ResourceConfigs, topic string) (own string, minimum int)
 
 // matchesHealthFilter reports whether a partition matches the options that select unhealthy partitions.
 func (c *call) matchesHealthFilter(p kadm.PartitionDetail, minimum int) bool {
-	return c.has("under-replicated-partitions") && len(p.ISR) < len(p.Replicas) ||
-		c.has("unavailable-partitions") && p.Leader < 0 ||
-		c.has("under-min-isr-partitions") && len(p.ISR) < minimum ||
-		c.has("at-min-isr-partitions") && len(p.ISR) == minimum
+	return (c.has("under-replicated-partitions") && len(p.ISR) < len(p.Replicas)) ||
+		(c.has("unavailable-partitions") && p.Leader < 0) ||
+		(c.has("under-min-isr-partitions") && len(p.ISR) < minimum) ||
+		(c.has("at-min-isr-partitions") && len(p.ISR) == minimum)
 }
 
 // eligibleLeaders returns the ELR columns (KIP-966). Older brokers do not report them.

@@ -224,7 +224,7 @@ func (c *call) targetLevels(action string) (levels map[string]int16, err error) 
 		if _, repeated := levels[name]; repeated {
 			return nil, fmt.Errorf("Feature %s was specified more than once.", name)
 		}
-		if level < 0 || level == 0 && action == "upgrade" {
+		if level < 0 || (level == 0 && action == "upgrade") {
 			return nil, fmt.Errorf("feature %s can't be %sd to level %d", name, action, level)
 		}
 		levels[name] = level

@@ -65,6 +65,7 @@ func (c *call) produce() error {
 	if err != nil {
 		return err
 	}
+
 	limit := &lookup.BatchLimit{}
 	if err := c.connect(props, append(opts, limit.Option())...); err != nil {
 		return err
@@ -78,12 +79,11 @@ func (c *call) produce() error {
 	if err != nil {
 		return err
 	}
+
 	var failed atomic.Int64
 	done := func(_ *kgo.Record, err error) {
-		if err != nil {
-			if failed.Add(1) == 1 {
-				fmt.Fprintf(c.Err, "failed to produce a record: %v\n", err)
-			}
+		if err != nil && failed.Add(1) == 1 {
+			fmt.Fprintf(c.Err, "failed to produce a record: %v\n", err)
 		}
 	}
 	ctx, cancel := kafkaclient.WithGracePeriod(c.ctx)
@@ -95,9 +95,11 @@ func (c *call) produce() error {
 			c.printf(">")
 		}
 		line, err := lines.ReadString('\n')
-		if line == "" && err != nil || errors.Is(err, context.Canceled) {
+		endOfInput := line == "" && err != nil
+		if endOfInput || errors.Is(err, context.Canceled) {
 			break
 		}
+
 		r, problem := reader.record(strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r"), number)
 		if problem == nil {
 			if problem = encode(r); problem != nil {
@@ -108,6 +110,7 @@ func (c *call) produce() error {
 			_ = kafkaclient.Flush(ctx, c.client, c.Err)
 			return problem
 		}
+
 		r.Topic = c.text("topic")
 		if c.has("sync") {
 			done(r, c.client.ProduceSync(ctx, r).FirstErr())
@@ -118,6 +121,7 @@ func (c *call) produce() error {
 			break
 		}
 	}
+
 	if err := kafkaclient.Flush(ctx, c.client, c.Err); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -215,16 +216,22 @@ func propose(current assignments, racks map[int32]string) (assignments, error) {
 		proposed[at] = []int32{brokers[i%len(brokers)]}
 		load[proposed[at][0]]++
 	}
+
 	for i, at := range partitions {
 		inRack := map[string]int{racks[proposed[at][0]]: 1}
+		isBetter := func(a, b int32) bool {
+			return cmp.Or(cmp.Compare(inRack[racks[a]], inRack[racks[b]]), cmp.Compare(load[a], load[b])) < 0
+		}
 		for len(proposed[at]) < len(current[at]) {
 			best := int32(-1)
 			for step := range brokers {
 				// Vary the broker at which the search starts, so that partitions with the same leader do not all fail over to the
 				// same follower.
 				id := brokers[(i+1+i/len(brokers)+step)%len(brokers)]
-				if !slices.Contains(proposed[at], id) && (best < 0 || inRack[racks[id]] < inRack[racks[best]] ||
-					inRack[racks[id]] == inRack[racks[best]] && load[id] < load[best]) {
+				if slices.Contains(proposed[at], id) {
+					continue
+				}
+				if best < 0 || isBetter(id, best) {
 					best = id
 				}
 			}

@@ -51,14 +51,22 @@ func (c *call) format() error {
 		Standalone:           c.has("standalone") || c.has("s"),
 		InitialControllers:   cmp.Or(c.text("initial-controllers"), c.text("I")),
 		NoInitialControllers: c.has("no-initial-controllers") || c.has("N")}
-	if f.Standalone && f.NoInitialControllers || f.InitialControllers != "" && (f.Standalone || f.NoInitialControllers) {
+	modes := 0
+	for _, given := range []bool{f.Standalone, f.InitialControllers != "", f.NoInitialControllers} {
+		if given {
+			modes++
+		}
+	}
+	if modes > 1 {
 		return usageErrorf("Only one of --standalone, --initial-controllers and --no-initial-controllers may be given")
 	}
+
 	users := append(c.arguments["add-scram"], c.arguments["S"]...)
 	file := cmp.Or(c.text("config"), c.text("c"))
 	if file == "" && len(users) > 0 {
 		return usageErrorf("--add-scram needs --config")
 	}
+
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(flags)
 	// Ignore a missing config file unless there are users to add. Scripts written for Kafka's container images pass the

@@ -42,7 +42,9 @@ func LocalRegistryURL() (string, *tls.Config) {
 	if err != nil {
 		host, port, _ = net.SplitHostPort(defaultHTTPAddress)
 	}
-	if a, err := netip.ParseAddr(host); host == "" || err == nil && a.IsUnspecified() {
+	ip, err := netip.ParseAddr(host)
+	isWildcard := err == nil && ip.IsUnspecified()
+	if host == "" || isWildcard {
 		host = "127.0.0.1"
 	}
 	if encrypted, _ := strconv.ParseBool(os.Getenv(config.Environment("http-tls"))); encrypted {

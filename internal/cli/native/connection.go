@@ -135,6 +135,7 @@ func (a *connectionFlags) settings() (s kafkaclient.Settings, err error) {
 		s.SkipVerification = file.SkipVerification
 		a.reportUnsupported(file.Unsupported)
 	}
+
 	source, brokers := "--broker", cmp.Or(a.brokers, os.Getenv(brokersVariable))
 	if ofFile, set := s.Properties["bootstrap.servers"]; brokers == "" && set {
 		source, brokers = "bootstrap.servers in "+a.clientConfig, ofFile
@@ -144,11 +145,13 @@ func (a *connectionFlags) settings() (s kafkaclient.Settings, err error) {
 	if s.Brokers, err = kafkaclient.Addresses(brokers); err != nil {
 		return s, fmt.Errorf("%s: %w", source, err)
 	}
+
 	if s.Credentials, err = a.credentials(); err != nil {
 		return s, err
 	}
 	// If the properties file enables TLS, the trust store from that file is used, unless --tls-ca is given.
-	if a.caFile != "" || a.encrypted && !strings.Contains(strings.ToUpper(s.Properties["security.protocol"]), "SSL") {
+	fileEnablesTLS := strings.Contains(strings.ToUpper(s.Properties["security.protocol"]), "SSL")
+	if a.caFile != "" || (a.encrypted && !fileEnablesTLS) {
 		s.TLS, err = a.tlsConfig()
 	}
 	return s, err

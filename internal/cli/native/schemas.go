@@ -124,27 +124,27 @@ func (s *Session) listSubjects(ctx context.Context, registry *client.Client, _ [
 
 // showSchema prints only the schema to standard output, so that it can be redirected to a file.
 func (s *Session) showSchema(ctx context.Context, registry *client.Client, args []string, version, id int) (err error) {
-	var v client.Version
-	switch {
-	case (len(args) == 0) == (id == 0) || id != 0 && version != 0:
+	bySubject, byID := len(args) > 0, id != 0
+	if bySubject == byID || (byID && version != 0) {
 		return errors.New("specify one schema: SUBJECT, SUBJECT --version N, or --id N")
-	case id != 0:
+	}
+
+	var v client.Version
+	if byID {
 		v, err = registry.ByID(ctx, id, "")
 		v.ID = id
-	case version == 0:
-		version = client.Latest
-		fallthrough
-	default:
-		v, err = registry.Version(ctx, args[0], version)
+	} else {
+		v, err = registry.Version(ctx, args[0], cmp.Or(version, client.Latest))
 		err = explainSubject(ctx, registry, args[0], err)
 	}
 	if err != nil {
 		return err
 	}
+
 	if s.asJSON {
 		return s.printJSON(v)
 	}
-	if len(args) > 0 {
+	if bySubject {
 		s.notice("%s version %d (%s, ID %d)", args[0], v.Version, typeName(v.Type), v.ID)
 	}
 	for _, r := range v.References {
@@ -226,12 +226,15 @@ func (s *Session) definition(ctx context.Context, registry *client.Client, path 
 // typeOf detects a schema's type. The file extension is not enough, because Avro schemas are often saved as .json too.
 func typeOf(path, content string) schema.Type {
 	content = strings.TrimSpace(jsontext.WithoutComments(content))
-	switch extension := strings.ToLower(filepath.Ext(path)); {
+	extension := strings.ToLower(filepath.Ext(path))
+	mayBeJSON := extension == ".json" || strings.HasPrefix(content, "{")
+	switch {
 	case extension == ".avsc" || strings.HasPrefix(content, "[") || strings.HasPrefix(content, `"`):
 		return schema.Avro
-	case extension == ".proto" || extension != ".json" && !strings.HasPrefix(content, "{"):
+	case extension == ".proto" || !mayBeJSON:
 		return schema.Protobuf
 	}
+
 	var top map[string]any
 	// Invalid JSON is ignored here; the registry reports it later.
 	_ = json.Unmarshal([]byte(content), &top)

@@ -26,7 +26,9 @@ func (c *call) infoCommand() *cobra.Command {
 			if brokers || all {
 				sections = append(sections, section{"BROKERS", brokerRows(m)})
 			}
-			if rows := topicRows(m.Topics.Sorted(), internal || all); topics || all && len(rows) > 1 {
+			rows := topicRows(m.Topics.Sorted(), internal || all)
+			hasTopics := len(rows) > 1 // the first row is the header
+			if topics || (all && hasTopics) {
 				sections = append(sections, section{"TOPICS", rows})
 			}
 			c.printSections(sections)

@@ -101,7 +101,9 @@ func (r *consumeRun) options(topics []string) ([]kgo.Opt, error) {
 const idleTime = 500 * time.Millisecond
 
 func (r *consumeRun) done() bool {
-	return r.maxRecords > 0 && r.count == r.maxRecords || r.left != nil && len(r.left) == 0
+	reachedCount := r.maxRecords > 0 && r.count == r.maxRecords
+	reachedEnds := r.left != nil && len(r.left) == 0
+	return reachedCount || reachedEnds
 }
 
 func (r *consumeRun) run(topics []string) (err error) {
@@ -188,7 +190,8 @@ func (r *consumeRun) write(fetches kgo.Fetches) error {
 		at := topicPartition{p.Topic, p.Partition}
 		for _, record := range p.Records {
 			s := r.left[at]
-			if r.done() || r.left != nil && s == nil {
+			partitionDone := r.left != nil && s == nil
+			if r.done() || partitionDone {
 				return
 			}
 			if !record.Attrs.IsControl() && (s == nil || record.Offset < s.end) {

@@ -136,7 +136,8 @@ func (c *call) describeCommand() *cobra.Command {
 	var summary, settings, partitions, all bool
 	cmd := &cobra.Command{Use: "describe TOPIC...", Aliases: []string{"info", "show"}, Short: "Describe topics",
 		Args: cobra.MinimumNArgs(1), RunE: c.connected(func(names []string) error {
-			byDefault := all || !summary && !settings && !partitions
+			noneChosen := !summary && !settings && !partitions
+			byDefault := all || noneChosen
 			topics, err := c.matchingTopics(names, false)
 			if err != nil {
 				return err

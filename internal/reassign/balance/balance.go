@@ -23,7 +23,12 @@ type Broker struct {
 }
 
 // Fits reports whether the broker can store the given number of additional bytes.
-func (b Broker) Fits(bytes int64) bool { return b.Spare == nil || *b.Spare > 0 && bytes <= *b.Spare }
+func (b Broker) Fits(bytes int64) bool {
+	if b.Spare == nil {
+		return true
+	}
+	return *b.Spare > 0 && bytes <= *b.Spare
+}
 
 // Unlimited returns a copy of the brokers without their capacity limits.
 func Unlimited(brokers []Broker) []Broker {
