@@ -29,7 +29,10 @@ var (
 // isPermanent reports whether an error from copying ACLs or quotas is non-retriable.
 func isPermanent(err error) bool {
 	kafka, responded := errors.AsType[*kerr.Error](err)
-	return responded && !kafka.Retriable || errors.Is(err, errUnsupported) || errors.Is(err, errRejected)
+	if responded && !kafka.Retriable {
+		return true
+	}
+	return errors.Is(err, errUnsupported) || errors.Is(err, errRejected)
 }
 
 // orUnsupported returns errUnsupported if the source does not support the API of a failed request. Otherwise it returns

@@ -176,7 +176,9 @@ func (s *Service) Update(ctx context.Context, name string, u Update) error {
 		if len(topicsIn(s.Node.Image(), name, metadata.Promoting, metadata.Sealed)) > 0 {
 			return l, invalid("link %s cannot be updated while a promotion is in progress", name)
 		}
-		if u.From != nil || u.Properties != nil || l.Forward && !old.Forward {
+
+		startsForwarding := l.Forward && !old.Forward
+		if u.From != nil || u.Properties != nil || startsForwarding {
 			if err := s.checkSource(ctx, l); err != nil {
 				return l, unusableSource(err)
 			}
@@ -186,6 +188,7 @@ func (s *Service) Update(ctx context.Context, name string, u Update) error {
 				return l, err
 			}
 		}
+
 		// Clear the results of the latest sync, which don't apply to the new settings.
 		_, err = s.do(ctx, metadata.SetLinkNotes{Link: name, Notes: replaceNotes(s.Node.Image(), name, partNote, nil)})
 		return l, err
@@ -399,7 +402,9 @@ func (l *link) promoteStopped(ctx context.Context, a Promote, p metadata.Promoti
 		return metadata.NewAPIError(kerr.PolicyViolation, "topic %s is stopped and was not promoted: %s", stopped[0],
 			f.Reason)
 	}
-	if p.All && !a.Force && len(differences) > 0 || len(stopped) > 0 {
+
+	acceptsDifferences := p.All && !a.Force && len(differences) > 0
+	if acceptsDifferences || len(stopped) > 0 {
 		// If topics that were still being mirrored were promoted too, their promotion has already recorded the differences.
 		if l.note(acceptedNote+fmt.Sprint(p.BegunMillis)) == "" {
 			if err := l.recordAccepted(ctx, p.BegunMillis, differences); err != nil {
@@ -407,6 +412,7 @@ func (l *link) promoteStopped(ctx context.Context, a Promote, p metadata.Promoti
 			}
 		}
 	}
+
 	if len(stopped) == 0 {
 		return nil
 	}

@@ -158,7 +158,8 @@ func (s *Service) awaitFirstSync(ctx context.Context, link string, parts []strin
 		_, unreachable := img.LinkNote(link, unreachableNote)
 		for _, part := range parts {
 			result, _ := img.LinkNote(link, partNote+part)
-			if result == "" || strings.HasPrefix(result, notChecked) && !unreachable {
+			checkExpected := strings.HasPrefix(result, notChecked) && !unreachable
+			if result == "" || checkExpected {
 				return false
 			}
 		}

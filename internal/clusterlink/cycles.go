@@ -35,10 +35,13 @@ func checkCycle(img *metadata.Image, l metadata.Link, m sourceMetadata) error {
 			others = true
 		}
 	}
-	if len(own) == 0 || others && !l.Forward {
+	if len(own) == 0 {
 		return nil
 	}
-	return &cycleError{topics: own}
+	if l.Forward || !others {
+		return &cycleError{topics: own}
+	}
+	return nil
 }
 
 type cycleError struct{ topics []string }

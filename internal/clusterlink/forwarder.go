@@ -149,8 +149,13 @@ func (f *forwarder) enqueue(r *forwardRequest) (queued bool, err error) {
 			return false, replica.ErrNotLeader
 		}
 	}
+
+	// A request that exceeds the limit by itself is accepted when no other is in flight.
+	if f.bytes > 0 && f.bytes+r.bytes > maxForwardedBytes {
+		return false, nil
+	}
 	held := f.leases[r.key]
-	if f.bytes > 0 && f.bytes+r.bytes > maxForwardedBytes || held != nil && !held.conn.usable() {
+	if held != nil && !held.conn.usable() {
 		return false, nil
 	}
 	if held == nil {
@@ -159,6 +164,7 @@ func (f *forwarder) enqueue(r *forwardRequest) (queued bool, err error) {
 		}
 		f.leases[r.key] = held
 	}
+
 	if len(f.forwarded) >= maxFingerprints {
 		clear(f.forwarded)
 	}
@@ -183,7 +189,8 @@ func (f *forwarder) newLease(address string) *lease {
 			best = fc
 		}
 	}
-	if best == nil || best.requests > 0 && len(f.conns[address]) < maxForwardConns {
+	belowLimit := len(f.conns[address]) < maxForwardConns
+	if best == nil || (best.requests > 0 && belowLimit) {
 		best = &forwardConn{address: address, queued: make(chan struct{}, 1)}
 		if !f.link.spawn(func(ctx context.Context) { f.runConn(ctx, best) }) {
 			return nil
@@ -345,14 +352,21 @@ func (f *forwarder) resultOf(b forwardedBatch, row *kmsg.ProduceResponseTopicPar
 		}
 		return storage.AppendInfo{}, &metadata.APIError{Kafka: metadata.KafkaError(row.ErrorCode), Message: message}
 	}
+
 	// A promotion does not wait for this broker if the promotion is forced or the broker is fenced. In those cases the
 	// batch may never be mirrored, so the producer has to resend it.
 	img := f.link.Node.Image()
 	self := img.Broker(f.link.Node.NodeID())
-	if _, err := b.local.MirrorPosition(); err != nil && (self == nil || self.Fenced || b.isLedBy(img, self.ID)) ||
-		!isMirrored(img, b.tp.Topic) {
+	if _, err := b.local.MirrorPosition(); err != nil {
+		fenced := self == nil || self.Fenced
+		if fenced || b.isLedBy(img, self.ID) {
+			return storage.AppendInfo{}, replica.ErrNotLeader
+		}
+	}
+	if !isMirrored(img, b.tp.Topic) {
 		return storage.AppendInfo{}, replica.ErrNotLeader
 	}
+
 	return storage.AppendInfo{FirstOffset: row.BaseOffset, LastOffset: row.BaseOffset + int64(b.header.LastOffsetDelta),
 		LogAppendTimeMillis: row.LogAppendTime, LogStartOffset: row.LogStartOffset}, nil
 }

@@ -69,9 +69,14 @@ func (s *Service) HoldsJoin(group string) (holds bool) {
 
 func (l *link) holdsJoin(group string) bool {
 	m := &l.moves
-	if _, mayJoin := m.isLocal(group); l.note(joinedNote+group) != "" || mayJoin && !l.isKnown(group) {
+	_, mayJoin := m.isLocal(group)
+	if l.note(joinedNote+group) != "" { // the group has already moved
 		return false
 	}
+	if mayJoin && !l.isKnown(group) {
+		return false
+	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	_, moving := m.joining[group]
@@ -155,8 +160,13 @@ func (l *link) moveViewOf(group string, g *copiedGroup) moveView {
 	// An error code from a source broker, other than an authorization error, is transient. Such an error doesn't reveal
 	// whether the group exists at the source, so assume that the group exists.
 	_, responded := errors.AsType[*kerr.Error](g.err)
-	return moveView{err: g.err, known: l.isKnown(group) || len(g.source) > 0 || responded && !isAuthError(g.err),
-		finished: g.err != nil && isFullyPromoted(l.Node.Image(), l.Name), behind: g.behind()}
+	mayExist := responded && !isAuthError(g.err)
+	return moveView{
+		err:      g.err,
+		known:    l.isKnown(group) || len(g.source) > 0 || mayExist,
+		finished: g.err != nil && isFullyPromoted(l.Node.Image(), l.Name),
+		behind:   g.behind(),
+	}
 }
 
 // activeAtSource reports whether a group of any protocol has members at the source.

@@ -93,9 +93,14 @@ func (v groupView) offsetsToCommit(renew bool) groupOffsets {
 	next := groupOffsets{}
 	for tp, o := range v.source {
 		r, mirrored := v.ranges[tp]
+		if !mirrored || v.moved {
+			continue
+		}
 		o.offset = min(o.offset, r.end)
 		local, exists := v.local[tp]
-		if mirrored && !v.moved && (!exists || o.offset > local.offset || renew && o.offset == local.offset) {
+		advances := !exists || o.offset > local.offset
+		renews := renew && o.offset == local.offset
+		if advances || renews {
 			next[tp] = o
 		}
 	}

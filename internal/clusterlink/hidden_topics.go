@@ -33,9 +33,12 @@ func (l *link) hiddenTopics(ctx context.Context, listed map[string]sourceTopic) 
 	unlisted := slices.DeleteFunc(stored, func(name string) bool {
 		_, visible := listed[name]
 		_, owner := img.MirrorState(name) // a mirror that has become hidden reports that itself
-		return visible || owner == l.Name || !l.selection.has(name) || name == metadata.ClusterMetadataTopic ||
-			name == schemasTopic && l.importsSchemas(img)
+		if visible || owner == l.Name || !l.selection.has(name) || name == metadata.ClusterMetadataTopic {
+			return true
+		}
+		return name == schemasTopic && l.importsSchemas(img)
 	})
+
 	// Ask by name, because a topic is also unlisted if it has just been created or deleted.
 	hidden, err := l.deniedTopics(ctx, unlisted)
 	if len(hidden) > 0 {
@@ -45,6 +48,7 @@ func (l *link) hiddenTopics(ctx context.Context, listed map[string]sourceTopic) 
 	if complete || err != nil {
 		return nil, err
 	}
+
 	if denied, err := l.deniedTopics(ctx, l.selection.probes()); len(denied) == 0 {
 		return nil, err
 	}

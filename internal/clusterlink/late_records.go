@@ -135,7 +135,8 @@ func (l *link) recordLateRecords(ctx context.Context, topics map[string]*lateTop
 		if t.late != "" && l.note(lateNote+name) == "" {
 			l.log.Warn("the source has records that were written after the promotion", "topic", name, "offsets", t.late)
 		}
-		if t.late != "" || complete && t.gone == "" {
+		mayClear := complete && t.gone == ""
+		if t.late != "" || mayClear {
 			notes[lateNote+name] = t.late
 		}
 	}

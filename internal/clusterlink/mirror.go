@@ -230,10 +230,12 @@ func (m *mirror) stopDiverged() {
 // verify compares the mirror with the source's end offset for the mirror's last leader epoch, and truncates the mirror
 // if the logs have diverged.
 func (m *mirror) verify(end storage.EpochEnd) error {
+	sourceKnowsEnd := end.EndOffset >= 0
+	sourceLacksEpoch := end.Epoch >= 0 && end.Epoch < m.at.LastEpoch
 	switch {
-	case end.EndOffset < 0 && m.at.LastEpoch > m.epoch:
+	case !sourceKnowsEnd && m.at.LastEpoch > m.epoch:
 		m.stopDiverged()
-	case end.EndOffset >= 0 && (end.Epoch >= 0 && end.Epoch < m.at.LastEpoch || end.EndOffset < m.at.End):
+	case sourceKnowsEnd && (sourceLacksEpoch || end.EndOffset < m.at.End):
 		return m.truncate(end)
 	default:
 		m.verifiedEpoch = m.epoch
@@ -361,11 +363,14 @@ func (m *mirror) append(now time.Time, records []byte) error {
 			return m.truncate(storage.EpochEnd{Epoch: -1, EndOffset: h.BaseOffset})
 		}
 		highestEpoch = max(highestEpoch, h.LeaderEpoch)
-		direct = m.wasForwarded != nil && !m.wasForwarded(m.tp, h) || direct
+		if m.wasForwarded != nil && !m.wasForwarded(m.tp, h) {
+			direct = true
+		}
 	}
 	if len(records) == 0 {
 		return nil
 	}
+
 	if direct { // set before the append, so that a reader that sees the records also sees this time
 		m.updateReport(func(r *report) { r.directWriteAt = now })
 	}

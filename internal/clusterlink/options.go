@@ -144,7 +144,8 @@ func (u Update) apply(l metadata.Link, now time.Time) (_ metadata.Link, err erro
 	}
 	if u.Rate != nil {
 		l.BytesPerSecond, err = config.ParseSize(strings.TrimSuffix(cmp.Or(*u.Rate, "0"), "/s"))
-		if err != nil || l.BytesPerSecond != 0 && l.BytesPerSecond < minRate {
+		tooLow := l.BytesPerSecond != 0 && l.BytesPerSecond < minRate
+		if err != nil || tooLow {
 			return l, invalid("rate is %q; it must be a size of at least 1KiB, such as 50MiB, or 0 for no limit", *u.Rate)
 		}
 	}

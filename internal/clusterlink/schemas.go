@@ -48,11 +48,13 @@ func (l *link) copiesSchemas(img *metadata.Image) bool {
 
 // importsSchemas reports whether the link imports the source's schemas, rather than mirroring the schemas topic.
 func (l *link) importsSchemas(img *metadata.Image) bool {
-	state, owner := img.MirrorState(l.SchemasTopic)
-	if !l.copiesSchemas(img) || owner == l.Name && state != metadata.Promoted {
+	if !l.copiesSchemas(img) {
 		return false
 	}
-	return owner == l.Name || l.Properties[registryURLProperty] != "" || l.note(localSchemasNote) != ""
+	if state, owner := img.MirrorState(l.SchemasTopic); owner == l.Name {
+		return state == metadata.Promoted
+	}
+	return l.Properties[registryURLProperty] != "" || l.note(localSchemasNote) != ""
 }
 
 // BeforeSchemaChange is called before the registry writes a client's change to a subject. It makes the schemas topic

@@ -31,7 +31,7 @@ func newRegistryClient(properties map[string]string) (*sr.Client, func(), error)
 	var urls []string
 	for text := range strings.SplitSeq(properties[registryURLProperty], ",") {
 		u, err := url.Parse(strings.TrimSpace(text))
-		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 			return nil, nil, errors.New("the schema registry's URL must start with http:// or https://")
 		}
 		if u.User != nil { // remove the credentials, because errors include the URL
@@ -101,6 +101,7 @@ func (l *link) changedVersions(ctx context.Context, client *sr.Client, subject s
 	if err != nil && !isNotFound(err) {
 		return nil, err
 	}
+
 	local := map[int]catalog.Version{}
 	err = l.Schemas.Read(ctx, func(c *catalog.Catalog) error {
 		versions, _ := c.Versions(subject, catalog.All) // an error means that there are no versions
@@ -112,14 +113,18 @@ func (l *link) changedVersions(ctx context.Context, client *sr.Client, subject s
 	if err != nil {
 		return nil, err
 	}
+
 	var records []catalog.Record
 	for _, number := range all {
-		deleted, name := !slices.Contains(live, number), subject+"/"+strconv.Itoa(number)
+		name := subject + "/" + strconv.Itoa(number)
+		deleted := !slices.Contains(live, number)
 		v, exists := local[number]
 		_, verified := l.verifiedSchemas.Load(name)
-		if exists && verified && v.Deleted == deleted || l.note(schemaConflictNote+name) != "" {
+		unchanged := exists && verified && v.Deleted == deleted
+		if unchanged || l.note(schemaConflictNote+name) != "" {
 			continue
 		}
+
 		schema, err := client.SchemaByVersion(withDeleted, subject, number)
 		if err != nil {
 			return nil, err
@@ -139,12 +144,15 @@ func (l *link) changedVersions(ctx context.Context, client *sr.Client, subject s
 // source's. It returns no record if the two levels are equal, or if the source has none.
 func (l *link) changedLevel(ctx context.Context, client *sr.Client, subject string) ([]catalog.Record, error) {
 	result := client.Compatibility(ctx, subject)[0]
-	if isNotFound(result.Err) || result.Err == nil && result.Level.String() == "" {
+	switch {
+	case isNotFound(result.Err):
+		return nil, nil
+	case result.Err != nil:
+		return nil, result.Err
+	case result.Level.String() == "":
 		return nil, nil
 	}
-	if result.Err != nil {
-		return nil, result.Err
-	}
+
 	var records []catalog.Record
 	err := l.Schemas.Read(ctx, func(c *catalog.Catalog) error {
 		if own, _ := c.OwnSettings(subject); own.Level != catalog.Level(result.Level.String()) {

@@ -66,10 +66,13 @@ func mirroredSettings(entries []kmsg.DescribeConfigsResponseResourceConfig, defa
 		return e.Name == metadata.RemoteStorageEnable && e.Value != nil && strings.EqualFold(*e.Value, "true")
 	})
 	for _, e := range entries {
-		if e.Value != nil && (!isSourceSpecific(e.Name) || tiered && isTieringSetting(e.Name)) {
-			values[e.Name], own[e.Name] = *e.Value, e.Source == kmsg.ConfigSourceDynamicTopicConfig
+		portable := !isSourceSpecific(e.Name) || (tiered && isTieringSetting(e.Name))
+		if portable && e.Value != nil {
+			values[e.Name] = *e.Value
+			own[e.Name] = e.Source == kmsg.ConfigSourceDynamicTopicConfig
 		}
 	}
+
 	if limit, ok := values[timestampDifference]; ok {
 		delete(values, timestampDifference)
 		for _, name := range []string{timestampBefore, timestampAfter} {
@@ -78,6 +81,7 @@ func mirroredSettings(entries []kmsg.DescribeConfigsResponseResourceConfig, defa
 			}
 		}
 	}
+
 	for _, name := range sortedKeys(values) {
 		value := values[name]
 		switch k, known := config.Lookup(config.Topic, name); {

@@ -110,7 +110,10 @@ func isSelf(img *metadata.Image, link string, m sourceMetadata) bool {
 	for name, t := range m.topics {
 		local := img.Topic(name)
 		_, owner := img.MirrorState(name)
-		if owner == link || local == nil || local.ID != t.id && t.id != (metadata.TopicID{}) {
+		if owner == link || local == nil {
+			return false
+		}
+		if t.id != (metadata.TopicID{}) && t.id != local.ID {
 			return false
 		}
 	}
@@ -120,9 +123,13 @@ func isSelf(img *metadata.Image, link string, m sourceMetadata) bool {
 // nextTopicState returns the state and reason that a link's topic should have, given the source's list of topics. A
 // topic that is not listed may just be hidden by an ACL; the mirrorManager finds out whether it was deleted.
 func nextTopicState(f metadata.MirrorTopic, t sourceTopic, listed, selected bool) (metadata.MirrorState, string) {
+	forcePromoted := f.State == metadata.Promoting && f.Promotion.Force
+	if !f.State.IsMirror() || forcePromoted {
+		return f.State, f.Reason
+	}
+
 	stopped := f.State == metadata.Stopped
 	switch {
-	case !f.State.IsMirror() || f.State == metadata.Promoting && f.Promotion.Force:
 	case wasRecreated(f, t):
 		return metadata.Stopped, reasonRecreated
 	case !selected && !stopped:
