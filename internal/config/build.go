@@ -333,11 +333,14 @@ func (b *builder) dataDir(c *Config) error {
 	if len(dirs) == 0 {
 		v.values = []string{""}
 	}
+
 	for i, dir := range v.values {
+		inMemory := dir == MemoryDataDir && len(v.values) == 1
+		meansMemory := dir == "memory" || strings.HasPrefix(dir, MemoryDataDir)
 		switch {
 		case strings.TrimSpace(dir) == "":
 			return v.problem(ownDataDir, "is empty. It must be a path or %s", MemoryDataDir)
-		case dir == "memory" || strings.HasPrefix(dir, MemoryDataDir) && (dir != MemoryDataDir || len(v.values) > 1):
+		case meansMemory && !inMemory:
 			return v.problem(ownDataDir, "%q is not a path. Use directory paths, or %q on its own for in-memory storage", dir,
 				MemoryDataDir)
 		case slices.Contains(v.values[:i], dir):
@@ -349,6 +352,7 @@ func (b *builder) dataDir(c *Config) error {
 			}
 		}
 	}
+
 	c.DataDirs = v.values
 	b.own[ownDataDir] = v
 	shown := slices.Clone(c.DataDirs)
@@ -368,9 +372,12 @@ func (b *builder) dataDir(c *Config) error {
 
 // sameDirectory reports whether two paths name the same directory, literally or through a link.
 func sameDirectory(a, b string) bool {
-	first, err := os.Stat(a)
-	second, err2 := os.Stat(b)
-	return filepath.Clean(a) == filepath.Clean(b) || err == nil && err2 == nil && os.SameFile(first, second)
+	if filepath.Clean(a) == filepath.Clean(b) {
+		return true
+	}
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
 // maxClusterID is the maximum length of a cluster ID in bytes. Kafka accepts any text as a cluster ID.
@@ -392,23 +399,28 @@ func (b *builder) parseClusterID() (string, error) {
 // static sets c.Static to the broker's static properties, and cross-validates them. It lists the properties that
 // kbroker ignores in c.Ignored.
 func (b *builder) static(c *Config) error {
-	_, restricted := b.get("authorizer.class.name")
+	_, hasAuthorizer := b.get("authorizer.class.name")
 	for name := range b.kafka {
 		if strings.HasPrefix(name, configProviders+".") { // all references to providers have been resolved
 			delete(b.kafka, name)
 			continue
 		}
-		if k, ok := LookupBroker(name); !ok || (!k.Effect && !c.usedOnlyAtLoad(name)) ||
-			!restricted && (name == superUsers || name == openWithoutACL) ||
-			(name == quorumVoters || name == bootstrapServers) && name != b.votersFrom {
+		k, known := LookupBroker(name)
+		if !known {
 			c.Ignored = append(c.Ignored, name)
-			if !ok {
-				delete(b.kafka, name)
-			}
+			delete(b.kafka, name)
+			continue
+		}
+		noEffect := !k.Effect && !c.usedOnlyAtLoad(name)
+		lacksAuthorizer := (name == superUsers || name == openWithoutACL) && !hasAuthorizer
+		unusedVoters := (name == quorumVoters || name == bootstrapServers) && name != b.votersFrom
+		if noEffect || lacksAuthorizer || unusedVoters {
+			c.Ignored = append(c.Ignored, name)
 		}
 	}
 	slices.Sort(c.Ignored)
 	c.Ignored = append(c.Ignored, b.unknown...)
+
 	listening := endpointsOf(c.Listeners)
 	if listening != "" { // a dedicated controller has no client listeners
 		b.kafka["listeners"] = Setting{Name: "listeners", Value: listening, Origin: b.listenFrom}
@@ -422,6 +434,7 @@ func (b *builder) static(c *Config) error {
 	} else {
 		delete(b.kafka, "advertised.listeners")
 	}
+
 	if _, set := b.kafka["process.roles"]; !set {
 		b.kafka["process.roles"] = Setting{Name: "process.roles", Value: "broker,controller"}
 	}
@@ -430,6 +443,7 @@ func (b *builder) static(c *Config) error {
 			b.kafka[s.Name] = s
 		}
 	}
+
 	var settings []Setting
 	for _, name := range sortedKeys(b.kafka) {
 		settings = append(settings, b.kafka[name])

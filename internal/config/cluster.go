@@ -321,8 +321,11 @@ func (v ownValue) advertisedHost() (string, error) {
 	if strings.EqualFold(host, "auto") || host == "" {
 		return "", nil
 	}
-	if a, err := netip.ParseAddr(host); strings.ContainsAny(host, " /@") || err != nil && strings.Contains(host, ":") ||
-		err == nil && a.IsUnspecified() || len(host) > maxAdvertisedHost {
+
+	ip, err := netip.ParseAddr(host)
+	hasPort := err != nil && strings.Contains(host, ":")
+	isWildcard := err == nil && ip.IsUnspecified()
+	if hasPort || isWildcard || strings.ContainsAny(host, " /@") || len(host) > maxAdvertisedHost {
 		return "", v.problem(ownClusterAdvertise,
 			"%q must be auto, or a name or address that other brokers can reach, without a port", v.joined())
 	}

@@ -33,9 +33,13 @@ func (b *builder) checkDataLocation() error {
 		if i := slices.IndexFunc(paths, isURL); i >= 0 {
 			return propertyProblem(s)(notLocal, paths[i])
 		}
-		overridden := name != "metadata.log.dir" && s.Origin.Kind <= dataDir.origin.Kind &&
-			!slices.EqualFunc(paths, dirs, sameDirectory)
-		if set && (overridden || inMemory && name == "metadata.log.dir") {
+		var ignored bool
+		if name == "metadata.log.dir" {
+			ignored = inMemory
+		} else {
+			ignored = s.Origin.Kind <= dataDir.origin.Kind && !slices.EqualFunc(paths, dirs, sameDirectory)
+		}
+		if set && ignored {
 			b.warn(s.Origin, "%s is ignored: data is stored in %s, as set by %s", name, dataDir.joined(),
 				dataDir.origin.place())
 		}

@@ -17,7 +17,7 @@ func WithChanges(list []EffectiveSetting, layers Layers) []EffectiveSetting {
 			}
 			i := slices.IndexFunc(list, func(e EffectiveSetting) bool { return e.Kafka && e.Name == name })
 			// If kbroker ignores the dynamic value but uses the value from startup, list both.
-			if i < 0 || s.Ignored && !list[i].Ignored {
+			if i < 0 || (s.Ignored && !list[i].Ignored) {
 				list = append(list, s)
 			} else {
 				list[i] = s

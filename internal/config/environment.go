@@ -32,15 +32,18 @@ var containerOnly = map[string]bool{
 // isScriptVariable reports whether a variable is meant for an image's scripts or for Java, and is therefore not a
 // property.
 func isScriptVariable(name string) bool {
-	return containerOnly[name] || isBitnamiCredential(name) || slices.Contains(javaOptions, name) ||
-		strings.HasPrefix(name, "KAFKA_TLS_") && strings.HasSuffix(name, "_CLIENT_AUTH")
+	isClientAuth := strings.HasPrefix(name, "KAFKA_TLS_") && strings.HasSuffix(name, "_CLIENT_AUTH")
+	return containerOnly[name] || isBitnamiCredential(name) || slices.Contains(javaOptions, name) || isClientAuth
 }
 
 // kubernetesLink reports whether a variable is a service link, such as KAFKA_SERVICE_HOST. Kubernetes sets these
 // variables for every Service, so a Service named kafka or kbroker-http produces variables that look like settings.
 // name is the part of the variable's name after KAFKA_ or KBROKER_.
 func kubernetesLink(name, value string) bool {
-	if strings.HasPrefix(name, "SERVICE_") || (name == "PORT" || strings.HasPrefix(name, "PORT_")) && !isNumber(value) {
+	if strings.HasPrefix(name, "SERVICE_") {
+		return true
+	}
+	if (name == "PORT" || strings.HasPrefix(name, "PORT_")) && !isNumber(value) {
 		return true
 	}
 	if _, port, found := strings.Cut("_"+name, "_PORT_"); found { // as in HTTP_PORT_9644_TCP_ADDR
@@ -48,8 +51,11 @@ func kubernetesLink(name, value string) bool {
 			return true
 		}
 	}
-	return strings.HasSuffix(name, "_SERVICE_HOST") || strings.Contains(name, "_SERVICE_PORT") ||
-		strings.HasSuffix(name, "_PORT") && (strings.HasPrefix(value, "tcp://") || strings.HasPrefix(value, "udp://"))
+	if strings.HasSuffix(name, "_SERVICE_HOST") || strings.Contains(name, "_SERVICE_PORT") {
+		return true
+	}
+	isURL := strings.HasPrefix(value, "tcp://") || strings.HasPrefix(value, "udp://")
+	return strings.HasSuffix(name, "_PORT") && isURL
 }
 
 func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }

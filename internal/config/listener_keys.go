@@ -62,7 +62,7 @@ func LookupBroker(name string) (*Key, bool) {
 	own := *k
 	own.Name, own.Hidden, own.Synonyms = name, true, []string{name, base}
 	own.UpdateMode = ReadOnly // Kafka reports these as read-only, although some are dynamic
-	own.Effect = slices.Contains(effectiveListenerKeys, base) ||
-		k.Effect && (strings.HasPrefix(base, "ssl.") || strings.HasPrefix(base, "sasl."))
+	isSecurity := strings.HasPrefix(base, "ssl.") || strings.HasPrefix(base, "sasl.")
+	own.Effect = slices.Contains(effectiveListenerKeys, base) || (isSecurity && k.Effect)
 	return &own, true
 }

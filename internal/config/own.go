@@ -294,15 +294,21 @@ const minMemoryBudget = 16 << 20
 // parseSize parses sizes such as 512MiB, 1.5g or a number of bytes. All units are powers of 1024, even GB.
 func parseSize(s string) (int64, error) {
 	m := sizePattern().FindStringSubmatch(normalizeInteger(strings.TrimSpace(s)))
-	if m == nil || m[2] != "" && m[3] == "" {
+	var whole, fraction, unit string
+	if m != nil {
+		whole, fraction, unit = m[1], m[2], m[3]
+	}
+	fractionOfByte := fraction != "" && unit == ""
+	if m == nil || fractionOfByte {
 		return 0, fmt.Errorf("%q is not a size: use bytes, or a number with KiB, MiB, GiB or TiB, such as 1.5GiB", s)
 	}
-	shift := map[string]int{"": 0, "k": 10, "m": 20, "g": 30, "t": 40}[strings.ToLower(m[3])]
-	n, err := strconv.ParseInt(m[1], 10, 64)
+
+	shift := map[string]int{"": 0, "k": 10, "m": 20, "g": 30, "t": 40}[strings.ToLower(unit)]
+	n, err := strconv.ParseInt(whole, 10, 64)
 	if err != nil || n > (1<<62)>>shift {
 		return 0, fmt.Errorf("the size %q is too large", s)
 	}
-	part, _ := strconv.ParseFloat("0."+m[2], 64)
+	part, _ := strconv.ParseFloat("0."+fraction, 64)
 	return n<<shift + int64(part*float64(int64(1)<<shift)), nil
 }
 

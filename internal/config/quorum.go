@@ -52,17 +52,21 @@ func (b *builder) staticQuorum(s Setting) (*quorum, error) {
 		return b.hasNodeID(id)
 	})
 	single := len(entries) == 1 && roles.broker
+	singleCombined := single && roles.controller
 	switch {
-	case single && (listed || roles.controller && (err != nil || b.mayBeOwnController(voters[0]))):
+	case single && listed:
+		return nil, nil // this broker is the only voter, so it runs standalone
+	case singleCombined && (err != nil || b.mayBeOwnController(voters[0])):
 		return nil, nil
 	case err != nil:
 		return nil, propertyProblem(s)("%v", err)
-	case !listed && (!roles.broker || single && roles.controller):
+	case !listed && (!roles.broker || singleCombined):
 		return nil, propertyProblem(s)("this node has the controller role, but its node.id is not among the voters. Set " +
 			"node.id to one of their IDs, or set process.roles=broker")
 	}
+
 	q := &quorum{setting: s, controllers: voters}
-	if listed || roles.controller && !IsLoopback(voters[0].host) {
+	if listed || (roles.controller && !IsLoopback(voters[0].host)) {
 		q.bootstrapNodes = len(voters)
 	}
 	return q, nil
@@ -82,6 +86,7 @@ func (b *builder) dynamicQuorum(f loadedFormat) (*quorum, error) {
 	if err != nil {
 		return nil, propertyProblem(s)("%v", err)
 	}
+
 	q := &quorum{setting: s, controllers: servers}
 	switch {
 	case f.InitialControllers != "":
@@ -103,10 +108,15 @@ func (b *builder) dynamicQuorum(f loadedFormat) (*quorum, error) {
 	case len(servers) == 1 && roles.broker && IsLoopback(servers[0].host), b.isBootstrapServer(servers):
 		q.bootstrapNodes = len(servers)
 	}
+
 	// A broker that is the only voter runs standalone, without the gossip and internal listeners, in two cases: if its
 	// address is localhost, as in Kafka's default server.properties, or if it has no usable cluster key.
-	if roles.broker && q.bootstrapNodes == 1 && len(q.controllers) == 1 &&
-		(IsLoopback(q.controllers[0].host) || !b.hasKeyOrClusterID() && !b.insecureCluster() || b.hasSecuredControllers()) {
+	onlyVoter := roles.broker && q.bootstrapNodes == 1 && len(q.controllers) == 1
+	if !onlyVoter {
+		return q, nil
+	}
+	lacksKey := !b.hasKeyOrClusterID() && !b.insecureCluster()
+	if IsLoopback(q.controllers[0].host) || lacksKey || b.hasSecuredControllers() {
 		return nil, nil
 	}
 	return q, nil

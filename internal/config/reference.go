@@ -126,7 +126,7 @@ func (k *Key) referenceRow() string {
 
 // applies returns when a new value of the key takes effect.
 func (k *Key) applies() string {
-	if k.AtStart || k.Scope == Broker && k.UpdateMode == ReadOnly {
+	if k.AtStart || (k.Scope == Broker && k.UpdateMode == ReadOnly) {
 		return "at startup"
 	}
 	return "immediately"

@@ -142,7 +142,8 @@ func (v KafkaVersion) RemovedBrokerKeys() []*Key {
 // Key returns k with the range of valid values that k has in this release. Before 4.1, Kafka allowed tiny segments,
 // which tests of retention and compaction rely on.
 func (v KafkaVersion) Key(k *Key) *Key {
-	if v >= Kafka41 || k.Name != "segment.bytes" && k.Name != "log.segment.bytes" {
+	isSegmentSize := k.Name == "segment.bytes" || k.Name == "log.segment.bytes"
+	if v >= Kafka41 || !isSegmentSize {
 		return k
 	}
 	former := *k
@@ -170,7 +171,9 @@ func (v KafkaVersion) Shown(scope Scope, set map[string]string) []*Key {
 	}
 	keys = slices.DeleteFunc(keys, func(k *Key) bool {
 		_, isSet := set[k.Name]
-		return !isSet && (scope == Topic && topicKeysAdded[k.Name] > v || scope == Group && !v.HasGroupKey(k.Name))
+		newerTopicKey := scope == Topic && topicKeysAdded[k.Name] > v
+		newerGroupKey := scope == Group && !v.HasGroupKey(k.Name)
+		return !isSet && (newerTopicKey || newerGroupKey)
 	})
 	if scope != Topic {
 		return keys
@@ -184,8 +187,8 @@ func (v KafkaVersion) Shown(scope Scope, set map[string]string) []*Key {
 // message.timestamp.before.max.ms or message.timestamp.after.max.ms falls back to message.timestamp.difference.max.ms.
 // Other values are returned unchanged.
 func (l Layers) timestampLimit(name, resolved string) string {
-	if resolved != noLimitMillis || l.Static.KafkaVersion() >= Kafka40 ||
-		name != "message.timestamp.after.max.ms" && name != "message.timestamp.before.max.ms" {
+	hasFallback := name == "message.timestamp.after.max.ms" || name == "message.timestamp.before.max.ms"
+	if resolved != noLimitMillis || l.Static.KafkaVersion() >= Kafka40 || !hasFallback {
 		return resolved
 	}
 	return cmp.Or(trim(l.Topic[timestampDifferenceMax]), resolved)

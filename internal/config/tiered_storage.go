@@ -142,10 +142,12 @@ func (b *builder) pluginLocation(c *Config, enable Setting) ownValue {
 			consequence, rsmEncryption)
 		return ownValue{}
 	}
+
 	for _, plugin := range []struct{ property, class, scheme string }{
 		{rsmBucket, "S3Storage", "s3://"}, {rsmRoot, "FileSystemStorage", ""}, {rsmDir, "", ""},
 	} {
-		if _, set := b.get(plugin.property); !set || hasBackend && class != plugin.class {
+		otherBackend := hasBackend && class != plugin.class
+		if _, set := b.get(plugin.property); !set || otherBackend {
 			continue
 		}
 		s := b.take(plugin.property)
@@ -156,6 +158,7 @@ func (b *builder) pluginLocation(c *Config, enable Setting) ownValue {
 		}
 		return ownValue{values: []string{location}, origin: s.Origin}
 	}
+
 	switch {
 	case hasBackend && class != "S3Storage" && class != "FileSystemStorage":
 		b.warn(backend.Origin, "the storage backend %.100s is not supported, %s. Use S3 or a directory", class, consequence)
@@ -233,9 +236,11 @@ func (b *builder) s3Properties(t *TieredStorage) error {
 	t.Endpoint, t.Region = endpoint.Value, b.take(rsmRegion).Value
 	t.AccessKeyID, t.SecretAccessKey = Secret(key.Value), Secret(secret.Value)
 	t.Addressing = map[string]string{"true": "path", "false": "virtual"}[normalizeBool(style.Value)]
+
 	u, err := url.Parse(t.Endpoint)
+	isHTTP := err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
 	switch {
-	case t.Endpoint != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https"):
+	case t.Endpoint != "" && !isHTTP:
 		return propertyProblem(endpoint)("must be a URL such as https://s3.example.com:9000")
 	case style.Value != "" && t.Addressing == "":
 		return propertyProblem(style)("must be true or false, not %.100q", style.Value)

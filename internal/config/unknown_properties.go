@@ -19,7 +19,9 @@ var formerProperties = []string{"port", "host.name", "advertised.port", "adverti
 // addFromKafka adds a property that was written for Kafka.
 func (b *builder) addFromKafka(s Setting) {
 	k, ok := Lookup(Broker, s.Name)
-	if ok && k.DynamicOnly || !ok && !isIgnoredProperty(s.Name) {
+	dynamicOnly := ok && k.DynamicOnly
+	unknown := !ok && !isIgnoredProperty(s.Name)
+	if dynamicOnly || unknown {
 		b.unknownProperties = append(b.unknownProperties, s)
 		return
 	}

@@ -152,7 +152,8 @@ func (b *builder) joinOnOneMachine(s Setting, voters []voter) error {
 				ownGossip, v.port, gossipPortOffset+1, ownJoin)
 		}
 		join.values = append(join.values, v.gossip())
-		if b.hasNodeID(v.id) || v.id == "" && v.port == self.port {
+		matchesByPort := v.id == "" && v.port == self.port
+		if b.hasNodeID(v.id) || matchesByPort {
 			self = v
 		}
 	}

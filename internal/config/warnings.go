@@ -60,7 +60,10 @@ func (b *builder) hasListener(c *Config, name string) bool {
 	_, mapped := b.get("listener.security.protocol.map")
 	protocols, _ := b.protocols() // validated when the listeners were resolved
 	_, inMap := protocols[name]
-	return mapped && inMap || slices.Contains(b.upper("controller.listener.names"), name) ||
+	if mapped && inMap {
+		return true
+	}
+	return slices.Contains(b.upper("controller.listener.names"), name) ||
 		slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Name == name })
 }
 
