@@ -98,7 +98,8 @@ func (c content) show(limit int) datum {
 // isText reports whether b is UTF-8 without control characters other than line breaks and tabs.
 func isText(b []byte) bool {
 	for _, c := range b {
-		if c < ' ' && c != '\n' && c != '\r' && c != '\t' || c == 0x7f {
+		isControl := c < ' ' || c == 0x7f
+		if isControl && c != '\n' && c != '\r' && c != '\t' {
 			return false
 		}
 	}

@@ -181,7 +181,9 @@ func appendWithoutFormulas(dst, document []byte) []byte {
 			inString = !inString
 		}
 		escaped = c == '\\' && !escaped
-		cellBegins = c == ',' || c == ';' || c == '"' || cellBegins && c == ' '
+		if c != ' ' { // a formula may follow leading spaces
+			cellBegins = c == ',' || c == ';' || c == '"'
+		}
 	}
 	return dst
 }

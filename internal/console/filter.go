@@ -39,11 +39,15 @@ func newSearchTerm(text string) *searchTerm {
 }
 
 func (n *searchTerm) in(b []byte) bool {
-	if n == nil || n.binary != nil && bytes.Contains(b, n.binary) {
+	if n == nil {
+		return true
+	}
+	if n.binary != nil && bytes.Contains(b, n.binary) {
 		return true
 	}
 	plain := jsontext.Unescape(b)
-	return n.inText(plain) || len(plain) != len(b) && n.inText(b)
+	hasEscapes := len(plain) != len(b)
+	return n.inText(plain) || (hasEscapes && n.inText(b))
 }
 
 func (n *searchTerm) inText(b []byte) bool {
@@ -52,7 +56,7 @@ func (n *searchTerm) inText(b []byte) bool {
 }
 
 func (n *searchTerm) inContent(c content) bool {
-	return n.in(c.raw) || c.readable() != nil && n.in(c.readable())
+	return n.in(c.raw) || (c.readable() != nil && n.in(c.readable()))
 }
 
 // recordFilter selects records. All conditions that are set must match.
@@ -80,8 +84,13 @@ func (f *recordFilter) wantsHeaders(r *record) bool {
 		return true
 	}
 	for name, value := range r.headers.All() {
-		if f.headerName == nil && (f.header.in(name) || f.header.in(value)) ||
-			f.headerName != nil && strings.EqualFold(string(name), *f.headerName) && f.header.in(value) {
+		var matches bool
+		if f.headerName == nil {
+			matches = f.header.in(name) || f.header.in(value)
+		} else {
+			matches = strings.EqualFold(string(name), *f.headerName) && f.header.in(value)
+		}
+		if matches {
 			return true
 		}
 	}

@@ -155,6 +155,7 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 	if now.Sub(s.startedAt) > watchTimeout {
 		s = &groupSnapshot{}
 	}
+
 	snapshot := &groupSnapshot{startedAt: now, groups: groups, readers: map[string][]*group{},
 		samples: make(map[string][]sample, len(groups)), stalls: map[groupPartition]stall{}}
 	peeks := 0
@@ -166,14 +167,18 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 			if p.Lag <= 0 {
 				continue
 			}
+
 			at := groupPartition{g.Name, p.partitionID}
 			w, known := s.stalls[at]
-			if !known || w.next != p.Next || w.noVisibleRecords && w.end != p.End {
+			moved := w.next != p.Next
+			mayHaveVisibleRecords := w.noVisibleRecords && w.end != p.End // the log has grown since it was peeked
+			if !known || moved || mayHaveVisibleRecords {
 				w = stall{next: p.Next, firstEnd: p.End, since: now}
 			}
 			// A consumer that has never committed may have started at the log end offset, so its lag may not be real. It counts
 			// as stalled only if new records arrive and it still doesn't commit.
-			if len(g.Members) == 0 || p.Committed == unknown && p.End == w.firstEnd {
+			lagUncertain := p.Committed == unknown && p.End == w.firstEnd
+			if len(g.Members) == 0 || lagUncertain {
 				w.since = now
 			}
 			w.end = p.End
@@ -184,6 +189,7 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 			snapshot.stalls[at] = w
 		}
 		snapshot.markStalled(g, now)
+
 		// Snapshots can share the array behind this slice, because only the sampler appends to it, and only for the latest
 		// snapshot.
 		samples := s.samples[g.Name]

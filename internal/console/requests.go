@@ -82,6 +82,7 @@ func (c *call) listRequests() (any, error) {
 	after, _ := strconv.ParseUint(c.query.Get("after"), 10, 64)
 	before, _ := strconv.ParseUint(c.query.Get("before"), 10, 64)
 	words, failedOnly, withPolls := c.search(), c.query.Get("failed") != "", c.query.Get("polls") != "" || f.API != ""
+
 	found := struct {
 		Rows []requestRow `json:"rows"`
 		// More is set if there are older requests. Newest is the number of the latest request in the request log.
@@ -94,9 +95,15 @@ func (c *call) listRequests() (any, error) {
 		if e.Number <= after || c.ctx.Err() != nil {
 			break
 		}
-		if before > 0 && e.Number >= before || !e.Matches() || (failedOnly || isPolling(e) && !withPolls) && !e.Failed() {
+		tooNew := before > 0 && e.Number >= before
+		if tooNew || !e.Matches() {
 			continue
 		}
+		onlyIfFailed := failedOnly || (isPolling(e) && !withPolls)
+		if onlyIfFailed && !e.Failed() {
+			continue
+		}
+
 		row := describeRequest(e, 0)
 		if len(words) > 0 && !words.matches(row.API, row.ClientID, row.User, row.Address, strings.Join(row.Errors, " "),
 			string(row.Request.Request), string(row.Response)) {

@@ -144,7 +144,8 @@ func (c *call) summarize(t *metadata.TopicInfo, f partitionStats) topicRow {
 
 // internal reports whether a topic is internal.
 func (c *call) internal(topic string) bool {
-	return metadata.IsInternalTopic(topic) || c.cfg.Registry != nil && topic == c.cfg.SchemaTopic
+	holdsSchemas := c.cfg.Registry != nil && topic == c.cfg.SchemaTopic
+	return metadata.IsInternalTopic(topic) || holdsSchemas
 }
 
 // listTopics fetches offsets and sizes only for the topics on the requested page, unless the list is sorted by record
@@ -177,7 +178,8 @@ func (c *call) listTopics() (any, error) {
 func (c *call) findTopics(img *metadata.Image) []string {
 	words, withInternal := c.search(), c.query.Get("internal") != ""
 	return slices.DeleteFunc(slices.Clone(img.TopicNames()), func(name string) bool {
-		return !withInternal && c.internal(name) || !words.matches(name) || !c.canDescribe(onTopic, name)
+		hidden := !withInternal && c.internal(name)
+		return hidden || !words.matches(name) || !c.canDescribe(onTopic, name)
 	})
 }
 

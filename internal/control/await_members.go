@@ -33,7 +33,10 @@ type Comeback struct {
 
 // Includes reports whether the reset waits for the given group, assuming that the group had members before the reset.
 func (b Comeback) Includes(group string) bool {
-	return slices.Contains(b.Groups, group) || b.Await && len(b.Groups) == 0
+	if len(b.Groups) == 0 {
+		return b.Await
+	}
+	return slices.Contains(b.Groups, group)
 }
 
 func (b Comeback) check() error {

@@ -107,10 +107,12 @@ func nextLeader(topic string, partition int32, p *metadata.PartitionInfo, wanted
 	for _, id := range slices.Sorted(slices.Values(p.ISR)) {
 		inSync = append(inSync, strconv.Itoa(int(id)))
 		// Choose the next higher broker ID in the ISR, wrapping around, so that repeated calls rotate leadership.
-		if id != p.Leader && (after < 0 || after < p.Leader && id > p.Leader) {
+		firstAboveLeader := after < p.Leader && id > p.Leader
+		if id != p.Leader && (after < 0 || firstAboveLeader) {
 			after = id
 		}
 	}
+
 	what := fmt.Sprintf("partition %d of topic %s", partition, topic)
 	switch {
 	case wanted == nil && after < 0:

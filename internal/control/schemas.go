@@ -54,9 +54,11 @@ func (d *Decoded) is(wanted Data) bool {
 	if d == nil || d.JSON == nil {
 		return false
 	}
+	if wanted.Matches(d.JSON) {
+		return true
+	}
 	var text Data
-	return wanted.Matches(d.JSON) ||
-		d.JSON[0] == '"' && json.Unmarshal(d.JSON, &text) == nil && string(text) == string(wanted)
+	return d.JSON[0] == '"' && json.Unmarshal(d.JSON, &text) == nil && string(text) == string(wanted)
 }
 
 // codecOf returns a codec for the brokers' registry, or nil if the registry is disabled. The codec caches schemas by

@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -65,7 +66,10 @@ func (c *Control) recordsForHTTP(ctx context.Context, f RecordFilter) ([]Record,
 	}
 	isJSON := json.Unmarshal(*f.Key, &meant) == nil
 	return c.find(ctx, f, func(key []byte) bool {
-		return isJSON && meant.Matches(key) || bytes.Equal(jsontext.Unescape(key), *f.Key)
+		if isJSON && meant.Matches(key) {
+			return true
+		}
+		return bytes.Equal(jsontext.Unescape(key), *f.Key)
 	})
 }
 
@@ -295,24 +299,25 @@ func (r *Record) size() int {
 
 // merged returns the records found, up to the limit, merging the partitions by timestamp.
 func (s *search) merged() []Record {
-	all, at := []Record{}, map[int32]int{}
+	all := []Record{}
+	taken := map[int32]int{} // how many records of each partition are in all
 	for len(all) < s.filter.Limit {
-		next, any := int32(0), false
+		var earliest *Record
+		var from int32
 		for partition, list := range s.lists {
-			if at[partition] == len(list) {
+			if taken[partition] == len(list) {
 				continue
 			}
-			r := &list[at[partition]]
-			if !any || r.Timestamp.Before(s.lists[next][at[next]].Timestamp) ||
-				r.Timestamp.Equal(s.lists[next][at[next]].Timestamp) && partition < next {
-				next, any = partition, true
+			r := &list[taken[partition]]
+			if earliest == nil || cmp.Or(r.Timestamp.Compare(earliest.Timestamp), cmp.Compare(partition, from)) < 0 {
+				earliest, from = r, partition
 			}
 		}
-		if !any {
+		if earliest == nil {
 			break
 		}
-		all = append(all, s.lists[next][at[next]])
-		at[next]++
+		all = append(all, *earliest)
+		taken[from]++
 	}
 	return all
 }

@@ -162,7 +162,8 @@ func negative[N int | int64](n *N) bool { return n != nil && *n < 0 }
 
 // evaluate evaluates a condition, and adds the result to the Reached value that is passed as the last argument.
 func (c *Control) evaluate(ctx context.Context, m *Condition, brokers []Broker, w *waiter, now *Reached) error {
-	if m.Topic != "" && m.Group == "" || m.Records != nil || m.EndOffset != nil {
+	topicWithoutGroup := m.Topic != "" && m.Group == ""
+	if topicWithoutGroup || m.Records != nil || m.EndOffset != nil {
 		if err := m.evaluateTopic(ctx, brokers, w, now); err != nil {
 			return err
 		}
@@ -189,10 +190,11 @@ func (m *Condition) evaluateTopic(ctx context.Context, brokers []Broker, w *wait
 		what = fmt.Sprintf("partition %d of topic %s", *m.Partition, m.Topic)
 	}
 	t := withLatestMetadata(brokers).Node().Image().Topic(m.Topic)
-	if t == nil || m.Partition != nil && int(*m.Partition) >= len(t.Partitions) {
+	if t == nil || (m.Partition != nil && int(*m.Partition) >= len(t.Partitions)) {
 		now.addUnmet("%s doesn't exist", what)
 		return nil
 	}
+
 	state := TopicState{Topic: m.Topic, Partition: m.Partition}
 	for i := range int32(len(t.Partitions)) {
 		if m.Partition != nil && *m.Partition != i {
@@ -214,6 +216,7 @@ func (m *Condition) evaluateTopic(ctx context.Context, brokers []Broker, w *wait
 			state.Records += n
 		}
 	}
+
 	now.Topics = append(now.Topics, state)
 	if m.Records != nil && state.Records < *m.Records {
 		now.addUnmet("%s has %d of %d records", what, state.Records, *m.Records)

@@ -100,7 +100,8 @@ func (c *connection) noteMember(group, id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	known, ok := c.members[group]
-	if known == id || !ok && len(c.members) >= maxGroupsPerConnection {
+	exceedsLimit := !ok && len(c.members) >= maxGroupsPerConnection
+	if known == id || exceedsLimit {
 		return
 	}
 	if c.members == nil {

@@ -61,7 +61,7 @@ func (p *planner) runRedpanda(command []string) error {
 	}
 	// The module for Node.js copies redpanda.yaml after its start script. Its .bootstrap.yaml is the sign.
 	_, hasBootstrapConfig := p.files[bootstrapConfigFile]
-	if hasNodeConfig || hasBootstrapConfig && len(options.advertised) == 0 {
+	if hasNodeConfig || (hasBootstrapConfig && len(options.advertised) == 0) {
 		p.await(nodeConfigFile)
 	}
 	if err := options.addNodeConfig(string(p.files[nodeConfigFile])); err != nil {
@@ -107,7 +107,8 @@ func (o *startOptions) addNodeConfig(content string) error {
 		key, value, _ := strings.Cut(strings.TrimPrefix(line, "- "), ":")
 		isAddress := strings.HasPrefix(line, "- localhost:")
 		authenticates := key == "authentication_method" && strings.TrimSpace(value) != "none"
-		if authenticates || !isAddress && !slices.Contains(nodeConfigKeys, key) {
+		known := isAddress || slices.Contains(nodeConfigKeys, key)
+		if authenticates || !known {
 			return fmt.Errorf("its redpanda.yaml has a line that kbroker doesn't support: %s", line)
 		}
 	}

@@ -35,7 +35,7 @@ func newServer(given string) (*server, error) {
 		given = "http://" + given
 	}
 	u, err := url.Parse(given)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 		return nil, errors.New("the broker URL must point to its HTTP port, such as http://localhost:9644")
 	}
 	// Don't use a proxy, which couldn't reach local ports. Don't keep idle connections, which tests would count as leaks.

@@ -39,10 +39,15 @@ var respondsWithAll = map[int16]bool{int16(kmsg.Metadata): true, int16(kmsg.Offs
 func coversAllTopics(req kmsg.Request) bool {
 	switch req := req.(type) {
 	case *kmsg.MetadataRequest:
-		return req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
+		if req.Version == 0 { // this version has no null array
+			return len(req.Topics) == 0
+		}
+		return req.Topics == nil
 	case *kmsg.OffsetFetchRequest:
-		return req.Version < 8 && req.Topics == nil || slices.ContainsFunc(req.Groups,
-			func(g kmsg.OffsetFetchRequestGroup) bool { return g.Topics == nil })
+		if req.Version < 8 && req.Topics == nil {
+			return true
+		}
+		return slices.ContainsFunc(req.Groups, func(g kmsg.OffsetFetchRequestGroup) bool { return g.Topics == nil })
 	case *kmsg.DescribeTopicPartitionsRequest:
 		return len(req.Topics) == 0
 	case *kmsg.DescribeLogDirsRequest:
@@ -80,7 +85,10 @@ func (l *List) decide(q *request) *action {
 			continue
 		}
 		c := f.narrowed(q)
-		if c.only != nil && len(c.only) == 0 || c.code != 0 && c.placement(q) == nowhere {
+		if c.only != nil && len(c.only) == 0 { // no record matches
+			continue
+		}
+		if c.code != 0 && c.placement(q) == nowhere { // the response has no place for the error
 			continue
 		}
 		if f.skipped < f.Skip {
@@ -90,6 +98,7 @@ func (l *List) decide(q *request) *action {
 		if f.Probability > 0 && f.random.Float64() >= float64(f.Probability) {
 			continue
 		}
+
 		f.hits++
 		if f.left > 0 {
 			f.left--
@@ -99,6 +108,7 @@ func (l *List) decide(q *request) *action {
 		}
 		f.last = append(f.last, q.hit())
 		l.wakeWatchers()
+
 		if !f.Observe {
 			a := &action{checkedRule: c, delay: f.Delay, bandwidth: f.bandwidth, ctx: f.ctx}
 			if f.Jitter > 0 {
@@ -112,9 +122,12 @@ func (l *List) decide(q *request) *action {
 
 // matches reports whether the rule selects a request.
 func (c *checkedRule) matches(q *request) bool {
-	if c.api >= 0 && c.api != q.api || c.Version != nil && *c.Version != q.version ||
-		c.ClientID != "" && c.ClientID != q.clientID || c.Broker != nil && *c.Broker != q.broker ||
-		(c.From == Brokers) != q.fromBroker {
+	switch {
+	case c.api >= 0 && c.api != q.api,
+		c.Version != nil && *c.Version != q.version,
+		c.ClientID != "" && c.ClientID != q.clientID,
+		c.Broker != nil && *c.Broker != q.broker,
+		(c.From == Brokers) != q.fromBroker:
 		return false
 	}
 	if c.Topic == "" && c.Group == "" && c.TransactionalID == "" {

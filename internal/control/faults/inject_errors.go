@@ -89,7 +89,7 @@ func (c *checkedRule) placement(q *request) placement {
 		}
 	case f.Response(q.body) != nil:
 		return taken
-	case dirs || respondsWithAll[q.api] && q.all:
+	case dirs || (respondsWithAll[q.api] && q.all):
 		return marked
 	}
 	return nowhere

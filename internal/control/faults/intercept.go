@@ -91,7 +91,9 @@ func newRequest(r *wire.Request, id int32, broker Broker) *request {
 	q.hit = func() Hit {
 		h := Hit{Time: r.Received, Broker: id, API: message.APIName(r.Key), Version: r.Version, ClientID: r.ClientID,
 			Address: r.Conn.RemoteAddr().String()}
-		if r.Body == nil || r.Bytes > maxRequestBytes && r.Key != int16(kmsg.Produce) {
+		// A large Produce request may still fit once it is condensed.
+		tooLarge := r.Bytes > maxRequestBytes && r.Key != int16(kmsg.Produce)
+		if r.Body == nil || tooLarge {
 			return h
 		}
 		view := message.View{TopicName: broker.TopicName}

@@ -100,10 +100,13 @@ func (l *List) Add(r Rule) (Fault, error) {
 		}
 		l.remove(exhausted, exhausted+1)
 	}
-	if (c.Probability > 0 && c.Probability < 1 || c.Jitter > 0) && c.Seed == 0 {
+
+	byChance := c.Probability > 0 && c.Probability < 1
+	if (byChance || c.Jitter > 0) && c.Seed == 0 {
 		// Choose a random seed. It is returned to the caller with the fault, so that the run can be reproduced.
 		c.Seed = uint64(rand.Uint32()) + 1
 	}
+
 	l.lastID++
 	f := &fault{checkedRule: c, id: l.lastID, left: int(c.Times), random: rand.New(rand.NewPCG(c.Seed, 0))}
 	f.ctx, f.cancel = context.WithCancel(context.Background())

@@ -21,8 +21,10 @@ func (r *Rule) selectsByRecord() bool {
 }
 
 func (r *Rule) matchesRecord(rec *batch.Record) bool {
-	if r.Key != nil && !r.Key.Matches(rec.Key) || r.Value != nil && !r.Value.Matches(rec.Value) ||
-		!bytes.Contains(rec.Value, []byte(r.Contains)) {
+	switch {
+	case r.Key != nil && !r.Key.Matches(rec.Key),
+		r.Value != nil && !r.Value.Matches(rec.Value),
+		!bytes.Contains(rec.Value, []byte(r.Contains)):
 		return false
 	}
 	return !slices.ContainsFunc(r.Headers, func(wanted record.Header) bool {

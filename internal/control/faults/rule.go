@@ -152,22 +152,23 @@ func (r Rule) check() (c checkedRule, err error) {
 
 // checkAction validates the rule's action, and the fields that aren't specific to an API.
 func (r Rule) checkAction() error {
-	ends := 0
+	outcomes := 0
 	for _, given := range []bool{r.Error != "", r.Close != "", r.NoAnswer, r.Observe} {
 		if given {
-			ends++
+			outcomes++
 		}
 	}
-	late := r.Delay != 0 || r.Jitter != 0 || r.Bandwidth != 0 || r.Throttle != 0
+	slows := r.Delay != 0 || r.Jitter != 0 || r.Bandwidth != 0 || r.Throttle != 0
 	pattern := len(r.Key) + len(r.Value) + len(r.Contains)
 	for _, h := range r.Headers {
 		pattern += len(h.Key) + len(h.Value) + 1
 	}
+
 	switch {
-	case ends == 0 && !late:
+	case outcomes == 0 && !slows:
 		return &rest.Problem{Status: 400, Text: "the rule has no action; give the fault one, such as error or delay",
 			Allowed: []string{"error", "delay", "jitter", "bandwidth", "throttle", "close", "noAnswer", "observe"}}
-	case ends > 1 || late && ends > 0 && r.Error == "":
+	case outcomes > 1, outcomes == 1 && slows && r.Error == "":
 		return rest.BadRequest("set only one of error, close, noAnswer and observe; delay, jitter, bandwidth and throttle can " +
 			"be combined with error only")
 	case r.Close != "" && r.Close != Before && r.Close != After:

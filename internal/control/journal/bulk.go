@@ -39,7 +39,10 @@ func (j *Journal) Wants(key int16) bool {
 	default:
 		return true
 	}
-	if j.bulk.recorded.Load() || key == int16(kmsg.Fetch) && j.positions.Load() != nil {
+	if j.bulk.recorded.Load() {
+		return true
+	}
+	if key == int16(kmsg.Fetch) && j.positions.Load() != nil { // see WatchPositions
 		return true
 	}
 	if j.bulk.missed.Load()&bit == 0 {

@@ -59,8 +59,11 @@ func (f Filter) check(names TopicNames) (*filter, error) {
 }
 
 func (f *filter) matches(e *entry) bool {
-	if f.api != nil && *f.api != e.key || f.ClientID != "" && f.ClientID != e.clientID ||
-		f.Broker != nil && *f.Broker != e.broker || e.time.Before(f.Since) {
+	switch {
+	case f.api != nil && *f.api != e.key,
+		f.ClientID != "" && f.ClientID != e.clientID,
+		f.Broker != nil && *f.Broker != e.broker,
+		e.time.Before(f.Since):
 		return false
 	}
 	if f.Topic != "" || f.Partition != nil || f.Group != "" || f.TransactionalID != "" {
@@ -76,7 +79,10 @@ func (f *filter) matches(e *entry) bool {
 	}
 	if f.error != nil {
 		errors := errorsOf(e.decodeResponse())
-		return slices.Contains(errors, *f.error) || *f.error == 0 && len(errors) == 0
+		if len(errors) == 0 {
+			return *f.error == 0
+		}
+		return slices.Contains(errors, *f.error)
 	}
 	return true
 }

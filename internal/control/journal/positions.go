@@ -64,7 +64,12 @@ func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
 	n := 0
 	for _, q := range []ClientPartition{byName, byID} {
 		for _, s := range p.known[q] {
-			if (s.fetch || len(joined) == 1) && (s.time.After(last) || !s.sessionless && s.time.After(first)) {
+			if !s.fetch && len(joined) > 1 {
+				continue
+			}
+			// A fetch session need not list the partition again, so a request from before the last join counts too.
+			sessionListed := !s.sessionless && s.time.After(first)
+			if s.time.After(last) || sessionListed {
 				n++
 			}
 		}

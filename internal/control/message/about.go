@@ -20,20 +20,21 @@ func About(req kmsg.Request) []string {
 		// A fault can't select by resource in these APIs, because their responses don't name the resources.
 		return nil
 	}
+
 	resources := found[resourceName]
-	_, settings := reflect.TypeOf(req).Elem().FieldByName("Resources")
+	_, aboutConfigs := reflect.TypeOf(req).Elem().FieldByName("Resources")
 	var about []string
-	for _, one := range []struct {
-		name string
-		is   bool
-	}{
-		{"topic", found[topicName] || found[topicID] || resources}, {"partition", found[partition]},
-		{"group", found[group] || found[coordinatorKey] || resources},
-		{"transactionalId", found[transactionalID] || found[coordinatorKey] || resources && !settings},
-	} {
-		if one.is {
-			about = append(about, one.name)
-		}
+	if found[topicName] || found[topicID] || resources {
+		about = append(about, "topic")
+	}
+	if found[partition] {
+		about = append(about, "partition")
+	}
+	if found[group] || found[coordinatorKey] || resources {
+		about = append(about, "group")
+	}
+	if found[transactionalID] || found[coordinatorKey] || (resources && !aboutConfigs) {
+		about = append(about, "transactionalId")
 	}
 	return about
 }
@@ -51,7 +52,10 @@ func collectRoles(t reflect.Type, found map[role]bool) {
 func hasPartitionErrors(t reflect.Type) bool {
 	fields := fieldsOf(t)
 	has := func(r role) bool { return slices.ContainsFunc(fields, func(f field) bool { return f.role == r }) }
-	return has(partition) && has(errorCode) || slices.ContainsFunc(fields, func(f field) bool {
+	if has(partition) && has(errorCode) {
+		return true
+	}
+	return slices.ContainsFunc(fields, func(f field) bool {
 		return f.rows && hasPartitionErrors(structIn(t.Field(f.index).Type))
 	})
 }

@@ -69,11 +69,11 @@ func fieldsOf(t reflect.Type) []field {
 	if known, ok := structs.Load(t); ok {
 		return known.([]field)
 	}
-	_, whole := reflect.New(t).Interface().(Message)
+	_, isMessage := reflect.New(t).Interface().(Message)
 	fields := []field{}
 	for i := range t.NumField() {
 		f := t.Field(i)
-		if f.Type == tagsType || whole && f.Name == "Version" {
+		if f.Type == tagsType || (isMessage && f.Name == "Version") {
 			continue
 		}
 		elem := f.Type

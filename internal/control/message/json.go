@@ -93,7 +93,10 @@ func hasName(v reflect.Value, has []bool) bool {
 	for i, f := range fieldsOf(v.Type()) {
 		if f.name == "Topic" && (has == nil || has[i]) {
 			of := v.Field(f.index)
-			return of.Kind() != reflect.Pointer && of.Len() > 0 || of.Kind() == reflect.Pointer && !of.IsNil()
+			if of.Kind() == reflect.Pointer {
+				return !of.IsNil()
+			}
+			return of.Len() > 0
 		}
 	}
 	return false

@@ -60,12 +60,14 @@ func same(a, b reflect.Value) bool {
 			continue
 		}
 		x, y := a.Field(f.index), b.Field(f.index)
-		if f.role == partition || !x.IsZero() && !y.IsZero() {
-			if !reflect.DeepEqual(x.Interface(), y.Interface()) {
-				return false
-			}
-			equal = true
+		missing := f.role != partition && (x.IsZero() || y.IsZero()) // 0 is a valid partition
+		if missing {
+			continue
 		}
+		if !reflect.DeepEqual(x.Interface(), y.Interface()) {
+			return false
+		}
+		equal = true
 	}
 	return equal
 }

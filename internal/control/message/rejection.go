@@ -131,7 +131,10 @@ func (d *division) hasCode(t reflect.Type) bool {
 		return false
 	}
 	for _, f := range fieldsOf(t) {
-		if f.role == errorCode && d.responseFields.has(t, f.name) || f.rows && d.hasCode(t.Field(f.index).Type) {
+		if f.role == errorCode && d.responseFields.has(t, f.name) {
+			return true
+		}
+		if f.rows && d.hasCode(t.Field(f.index).Type) {
 			return true
 		}
 	}
@@ -252,7 +255,7 @@ func (f Rejection) fail(v reflect.Value) {
 func (k versionFields) has(t reflect.Type, name string) bool {
 	for i, f := range fieldsOf(t) {
 		if f.name == name {
-			return k == nil || k[t] != nil && k[t][i]
+			return k == nil || (k[t] != nil && k[t][i])
 		}
 	}
 	return false

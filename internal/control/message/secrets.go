@@ -2,6 +2,7 @@ package message
 
 import (
 	"reflect"
+	"slices"
 	"sync"
 
 	"github.com/kbroker/kbroker/internal/config"
@@ -71,16 +72,15 @@ func mayHaveSecrets(t reflect.Type) bool {
 	if known, ok := secretsByType.Load(t); ok {
 		return known.(bool)
 	}
-	found := false
-	for _, f := range fieldsOf(t) {
+	_, named := t.FieldByName("Name")
+	found := slices.ContainsFunc(fieldsOf(t), func(f field) bool {
 		of := t.Field(f.index).Type
-		_, named := t.FieldByName("Name")
-		found = found || secrets[f.name] || f.name == "Value" && named && of.Kind() == reflect.Pointer
-		for of.Kind() == reflect.Slice || of.Kind() == reflect.Pointer {
-			of = of.Elem()
+		isNamedValue := named && f.name == "Value" && of.Kind() == reflect.Pointer
+		if secrets[f.name] || isNamedValue {
+			return true
 		}
-		found = found || f.rows && mayHaveSecrets(of)
-	}
+		return f.rows && mayHaveSecrets(structIn(of))
+	})
 	secretsByType.Store(t, found)
 	return found
 }

@@ -68,11 +68,16 @@ func withParameters(given json.RawMessage, t reflect.Type, r *http.Request) (jso
 			return given, nil
 		}
 	}
-	all := map[string]json.RawMessage{}
-	if t.Kind() != reflect.Struct || given != nil && json.Unmarshal(given, &all) != nil {
-		// The parameters can't be merged. Return the body unchanged; coerce reports any error in it.
+
+	// If the parameters can't be merged, return the body unchanged; coerce reports any error in it.
+	if t.Kind() != reflect.Struct {
 		return given, nil
 	}
+	all := map[string]json.RawMessage{}
+	if given != nil && json.Unmarshal(given, &all) != nil {
+		return given, nil
+	}
+
 	for name, values := range query {
 		f, err := fieldByName(t, name)
 		if err != nil {

@@ -82,7 +82,7 @@ func writeObject(b *bytes.Buffer, v reflect.Value) error {
 	first := true
 	for _, f := range fields(v.Type()) {
 		value, err := v.FieldByIndexErr(f.index)
-		if err != nil || f.omitEmpty && empty(value) {
+		if err != nil || (f.omitEmpty && empty(value)) {
 			continue
 		}
 		if !first {
@@ -153,7 +153,8 @@ var fieldsByType sync.Map
 func findFields(t reflect.Type) (all []field) {
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if !f.IsExported() || name == "-" || f.Anonymous && name == "" {
+		inlined := f.Anonymous && name == "" // VisibleFields lists its fields too
+		if !f.IsExported() || name == "-" || inlined {
 			continue
 		}
 		if name == "" {

@@ -34,7 +34,8 @@ func (o *offsetGaps) write(w write) []writeChange {
 		if o.firstTopic == "" {
 			o.firstTopic = p.Topic
 		}
-		if w.byTest || !w.transactional && (p.Topic == o.firstTopic || o.isConsumed(p)) {
+		isInput := p.Topic == o.firstTopic || o.isConsumed(p)
+		if w.byTest || (isInput && !w.transactional) {
 			changes[i] = withMarker
 		}
 	}
@@ -62,7 +63,10 @@ func (r rejectedBatch) write(w write) []writeChange {
 		return nil
 	}
 	i := slices.IndexFunc(w.partitions, func(p traffic.Partition) bool {
-		return r.Topic == p.Topic || r.Topic == "" && !r.isConsumed(p)
+		if r.Topic == p.Topic {
+			return true
+		}
+		return r.Topic == "" && !r.isConsumed(p)
 	})
 	if i < 0 {
 		r.Summary = r.whySpared(w.partitions[0].Topic)

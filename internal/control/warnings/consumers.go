@@ -101,7 +101,8 @@ func foreignCommit(g *traffic.Group, c traffic.Commit, withheld []traffic.Partit
 	found := map[traffic.Partition]Warning{}
 	for p, offset := range c.Offsets {
 		before, had := g.Committed[p]
-		if had && before == offset || !hasMoved(g, m, p, withheld) {
+		unchanged := had && before == offset
+		if unchanged || !hasMoved(g, m, p, withheld) {
 			continue
 		}
 		found[p] = Warning{

@@ -192,6 +192,7 @@ func brokersIn(file []byte) (brokers []Broker, err error) {
 			return nil, fmt.Errorf("%w: invalid entry %q", ErrCorrupt, h.Name)
 		}
 		contents := file[from : from+h.Size : from+h.Size]
+
 		node, name, _ := strings.Cut(h.Name, "/")
 		id, err := strconv.ParseInt(node, 10, 32)
 		switch {
@@ -201,9 +202,12 @@ func brokersIn(file []byte) (brokers []Broker, err error) {
 			brokers = append(brokers, Broker{NodeID: int32(id), Metadata: contents})
 			continue
 		}
+
 		name, isLog := strings.CutPrefix(name, logs)
 		object, isObject := strings.CutPrefix(h.Name, node+"/"+remote)
-		if len(brokers) == 0 || brokers[len(brokers)-1].NodeID != int32(id) || !isObject && (!isLog || !isSafePath(name)) {
+		followsItsMetadata := len(brokers) > 0 && brokers[len(brokers)-1].NodeID == int32(id)
+		validName := isObject || (isLog && isSafePath(name))
+		if !followsItsMetadata || !validName {
 			return nil, fmt.Errorf("%w: invalid entry %q", ErrCorrupt, h.Name)
 		}
 		b := &brokers[len(brokers)-1]
