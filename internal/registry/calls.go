@@ -92,6 +92,7 @@ func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a resp
 	if err != nil {
 		return a, err
 	}
+
 	limit := requestTimeout
 	if c.Read != nil {
 		limit = readTimeout
@@ -103,10 +104,15 @@ func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a resp
 			defer cancel()
 			_ = b.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // also returns when ctx is done
 				p := img.Partition(b.Topic, 0)
-				return p == nil || p.Leader != leader && img.Broker(leader) != nil && img.Broker(leader).Fenced
+				if p == nil {
+					return true
+				}
+				called := img.Broker(leader)
+				return p.Leader != leader && called != nil && called.Fenced
 			})
 		}()
 	}
+
 	encoded, err := b.Call(ctx, leader, request)
 	if err == nil && !IsCall(encoded) {
 		return a, errNoRegistry
@@ -114,6 +120,7 @@ func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a resp
 	if err == nil {
 		err = json.Unmarshal(encoded[1:], &a)
 	}
+
 	var unsent interface{ NotSent() bool }
 	switch {
 	case err != nil && c.Change != nil && !errors.As(err, &unsent):

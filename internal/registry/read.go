@@ -72,14 +72,18 @@ func (r *Registry) catchUp(ctx context.Context, b Broker) error {
 	if r.readDone > startedBefore && r.known.isOf(b.Node) {
 		return nil
 	}
+
 	number := r.readsStarted.Add(1)
 	t, err := b.topic(ctx)
 	if err != nil {
 		return err
 	}
-	if g := cmp.Or(r.loading, r.known); !g.isOf(b.Node) || t == nil && g.at != (position{}) {
+	current := cmp.Or(r.loading, r.known)
+	outdated := !current.isOf(b.Node) // also if there is no scan yet
+	if outdated || (t == nil && current.at != position{}) {
 		r.restartScan(b, position{})
 	}
+
 	for end := int64(-1); t != nil; {
 		g := cmp.Or(r.loading, r.known)
 		p, err := r.readChunk(ctx, b, t, g.at)
@@ -104,6 +108,7 @@ func (r *Registry) catchUp(ctx context.Context, b Broker) error {
 			return err
 		}
 	}
+
 	if r.loading != nil {
 		r.mu.Lock()
 		r.known, r.loading = r.loading, nil

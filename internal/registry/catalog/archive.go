@@ -123,7 +123,10 @@ func (s *archived) forClients() Version {
 // archivedByID returns the archived schema with the given ID. It returns nil if there is none, or if c itself has
 // already used that ID.
 func (c *Catalog) archivedByID(context string, id int32) *archived {
-	if x := c.contexts[context]; c.archive == nil || x != nil && (x.ids[id] != nil || x.purged[id]) {
+	if c.archive == nil {
+		return nil
+	}
+	if x := c.contexts[context]; x != nil && (x.ids[id] != nil || x.purged[id]) {
 		return nil
 	}
 	return c.archive.ids[contextID{context, id}]
@@ -148,8 +151,10 @@ func (c *Catalog) archivedVersion(name string, number int32) (Version, bool) {
 	_, subject := Split(name)
 	digits, ok := strings.CutPrefix(subject, archiveSubject)
 	index, err := strconv.Atoi(digits)
-	if !ok || err != nil || c.archive == nil || index < 0 || index >= len(c.archive.all) ||
-		number != 1 && number != Latest {
+	if !ok || err != nil || c.archive == nil || index < 0 || index >= len(c.archive.all) {
+		return Version{}, false
+	}
+	if number != 1 && number != Latest { // each of these subjects has one version
 		return Version{}, false
 	}
 	v := c.archive.all[index].forClients()

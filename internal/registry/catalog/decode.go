@@ -171,7 +171,7 @@ func unquote(raw []byte) (string, error) {
 	plain := 0 // the index of the first byte that has not been copied yet
 	for i := 0; i < len(inner); i++ {
 		switch c := inner[i]; {
-		case c < ' ' || c == '"' || c == '\\' && i+1 == len(inner):
+		case c < ' ' || c == '"' || (c == '\\' && i+1 == len(inner)):
 			return slowPath()
 		case c == '\\':
 			s.Write(inner[plain:i])

@@ -134,8 +134,10 @@ func (c *Catalog) Search(q Search) (found []Version) {
 		slices.Sort(aliases[s.name])
 		latest := s.latest(q.Filter)
 		for _, v := range s.versions {
-			if !q.Filter.matches(v) || q.LatestOnly && v != latest ||
-				q.RuleType != "" && !slices.ContainsFunc(v.RuleSet.all(), func(r Rule) bool { return r.Type == q.RuleType }) {
+			if !q.Filter.matches(v) || (q.LatestOnly && v != latest) {
+				continue
+			}
+			if q.RuleType != "" && !slices.ContainsFunc(v.RuleSet.all(), func(r Rule) bool { return r.Type == q.RuleType }) {
 				continue
 			}
 			if len(found) >= q.Limit {
@@ -308,8 +310,9 @@ func (c *Catalog) Counts() Counts {
 // it returns the stored text. v must come from this catalog, with no call of Apply in between.
 func (c *Catalog) Formatted(v Version, format string) (string, error) {
 	format = strings.ToLower(format)
-	if !(v.Type == schema.Avro && format == "resolved" ||
-		v.Type == schema.Protobuf && (format == "serialized" || format == "ignore_extensions")) {
+	isAvroFormat := v.Type == schema.Avro && format == "resolved"
+	isProtobufFormat := v.Type == schema.Protobuf && (format == "serialized" || format == "ignore_extensions")
+	if !isAvroFormat && !isProtobufFormat {
 		return v.Text, nil
 	}
 	s, err := c.Parsed(v)

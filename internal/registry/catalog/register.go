@@ -34,21 +34,24 @@ type candidate struct {
 func (c *Catalog) newCandidate(name string, d Draft, normalize bool) (*candidate, error) {
 	n := &candidate{Draft: d, subject: name, settings: c.EffectiveSettings(name), ownMetadata: d.Metadata != nil,
 		ownRules: d.RuleSet != nil}
-	n.normalize = normalize || n.settings.Normalize != nil && *n.settings.Normalize
+	n.normalize = normalize || (n.settings.Normalize != nil && *n.settings.Normalize)
 	if err := d.RuleSet.check(); err != nil {
 		return nil, err
 	}
+
 	if latest := c.subjects[name].latest(Live); d.Text == "" && latest != nil && (n.ownMetadata || n.ownRules) {
 		// The request has only metadata or rules, so reuse the schema of the latest version.
 		n.Type, n.Text, n.References = latest.Type, latest.Text, latest.References
 	}
-	switch n.normalizeEmptyFields(); {
+	n.normalizeEmptyFields()
+	switch {
 	case n.Type != schema.Avro && n.Type != schema.Protobuf && n.Type != schema.JSON:
 		return nil, Errorf(InvalidSchema, "Invalid schema type %s. It must be AVRO, PROTOBUF or JSON",
 			truncateForMessage(string(n.Type)))
 	case strings.TrimSpace(n.Text) == "":
 		return nil, Errorf(InvalidSchema, "Empty schema")
 	}
+
 	n.References = slices.Clone(n.References)
 	for i, r := range n.References {
 		if latest := c.subjects[Qualify(contextOf(name), r.Subject)].latest(Live); latest != nil && r.Version == Latest {
@@ -133,8 +136,10 @@ func (c *Catalog) findExisting(n *candidate, among Filter) (*version, error) {
 	}
 	return c.findMatching(n, among, func(v *version) bool {
 		if slices.Equal(v.References, n.References) {
-			return v.Text == n.Text || c.formsOf(v.entry).identity == n.identity ||
-				n.normalize && c.formsOf(v.entry).normalized == n.identity
+			if v.Text == n.Text || c.formsOf(v.entry).identity == n.identity {
+				return true
+			}
+			return n.normalize && c.formsOf(v.entry).normalized == n.identity
 		}
 		// An Avro request without references can match a stored schema with references, if the request defines the referenced
 		// types inline.
@@ -146,7 +151,8 @@ func (c *Catalog) findExisting(n *candidate, among Filter) (*version, error) {
 // one is given, version number.
 func (c *Catalog) findMatching(n *candidate, among Filter, sameSchema func(*version) bool) *version {
 	for _, v := range slices.Backward(c.subjects[n.subject].all()) {
-		if !among.matches(v) || v.Type != n.Type || n.Version > 0 && v.number != int32(n.Version) || !sameSchema(v) {
+		otherNumber := n.Version > 0 && v.number != int32(n.Version)
+		if !among.matches(v) || v.Type != n.Type || otherNumber || !sameSchema(v) {
 			continue
 		}
 		metadata := v.Metadata

@@ -61,8 +61,9 @@ func New(urls string, options Options) (*Client, error) {
 			one = "http://" + one
 		}
 		u, err := url.Parse(one) // don't return this error: it contains the password
-		if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery != "" ||
-			strings.Contains(one, "#") || strings.Contains(u.Path, "@") {
+		isHTTP := err == nil && u.Hostname() != "" && (u.Scheme == "http" || u.Scheme == "https")
+		// A password with an unescaped ?, # or / ends up in the query, the fragment or the path.
+		if !isHTTP || u.RawQuery != "" || strings.Contains(one, "#") || strings.Contains(u.Path, "@") {
 			return nil, errors.New("invalid registry URL: it must be http[s]://[USER:PASSWORD@]HOST[:PORT][/PATH], " +
 				"with special characters in the password percent-encoded")
 		}
@@ -75,6 +76,7 @@ func New(urls string, options Options) (*Client, error) {
 		}
 		c.urls = append(c.urls, strings.TrimRight(u.String(), "/"))
 	}
+
 	c.transport = httpproxy.NewTransport(&http.Transport{TLSClientConfig: options.TLS, IdleConnTimeout: time.Minute})
 	c.http = &http.Client{CheckRedirect: checkRedirect, Transport: boundedTransport{c.transport}}
 	credentials := sr.BearerToken(c.options.Token)

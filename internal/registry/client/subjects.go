@@ -99,7 +99,8 @@ func (c *Client) Level(ctx context.Context, subject string) (string, error) {
 		result := cl.Compatibility(ctx, subject)[0]
 		return result.Level, result.Err
 	})
-	if subject != "" && (hasStatus(err, http.StatusNotFound) || err == nil && level == 0) {
+	unset := hasStatus(err, http.StatusNotFound) || (err == nil && level == 0)
+	if subject != "" && unset {
 		return c.Level(ctx, "")
 	}
 	return level.String(), err

@@ -59,8 +59,10 @@ func call[T any](ctx context.Context, c *Client, request func(context.Context, *
 			err = userError(c.urls[i], err)
 		}
 		cancel()
-		rejected, ok := errors.AsType[*Error](err)
-		if err == nil || ctx.Err() != nil || ok && rejected.Status < http.StatusInternalServerError {
+
+		rejection, responded := errors.AsType[*Error](err)
+		isClientError := responded && rejection.Status < http.StatusInternalServerError
+		if err == nil || ctx.Err() != nil || isClientError {
 			return result, err
 		}
 		failures = append(failures, err)

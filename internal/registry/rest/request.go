@@ -40,7 +40,7 @@ func (q *request) number() (int32, error) {
 	switch {
 	case strings.EqualFold(given, "latest"):
 		return catalog.Latest, nil
-	case err != nil || n < 1 && n != catalog.Latest:
+	case err != nil || (n < 1 && n != catalog.Latest):
 		return 0, catalog.Errorf(catalog.InvalidVersion, "The specified version '%s' is not a valid version id. Allowed "+
 			"values are between [1, 2^31-1] and the string \"latest\"", given)
 	}

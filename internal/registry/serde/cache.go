@@ -97,7 +97,8 @@ func (c *cache) put(a *lookupResult) {
 	}
 	c.results[a.key] = c.byUse.PushFront(a)
 	c.bytes += a.bytes
-	for len(c.results) > maxCached || c.bytes > maxCachedBytes && len(c.results) > 1 {
+	// The new result stays, even if it exceeds the size limit by itself.
+	for len(c.results) > maxCached || (c.bytes > maxCachedBytes && len(c.results) > 1) {
 		c.remove(c.byUse.Back())
 	}
 }

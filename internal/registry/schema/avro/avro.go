@@ -49,7 +49,7 @@ var kindNames = [...]string{"null", "boolean", "int", "long", "float", "double",
 
 func (k kind) String() string  { return kindNames[k] }
 func (k kind) primitive() bool { return k <= kindString }
-func (k kind) named() bool     { return k >= kindRecord && k <= kindFixed || k == kindUndefined }
+func (k kind) named() bool     { return (k >= kindRecord && k <= kindFixed) || k == kindUndefined }
 
 func kindOf(name string) (kind, bool) {
 	for k := kindNull; k <= kindUnion; k++ {

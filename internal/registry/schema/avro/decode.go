@@ -261,7 +261,9 @@ func (d *decoder) float(bits int) error {
 	if bits == 64 {
 		f = math.Float64frombits(binary.LittleEndian.Uint64(b))
 	}
-	if abs := math.Abs(f); d.style == Readable && (abs == 0 || abs >= 1e-6 && abs < 1e21) {
+	abs := math.Abs(f)
+	withoutExponent := abs == 0 || (abs >= 1e-6 && abs < 1e21)
+	if d.style == Readable && withoutExponent {
 		d.out = strconv.AppendFloat(d.out, f, 'f', -1, bits)
 	} else {
 		d.out = append(d.out, jsontree.JavaFloat(f, bits)...)
@@ -291,7 +293,7 @@ func (d *decoder) binary(n *node, data []byte) {
 		switch {
 		case c == '"' || c == '\\':
 			d.out = append(d.out, '\\', c)
-		case c < ' ' || c > '~' && d.style == Readable:
+		case c < ' ' || (c > '~' && d.style == Readable):
 			d.out = jsontree.AppendEscape(d.out, c)
 		default:
 			d.out = utf8.AppendRune(d.out, rune(c))
@@ -309,7 +311,7 @@ func (d *decoder) union(n *node, depth int) error {
 	if branch.kind == kindNull {
 		return d.value(branch, depth)
 	}
-	tagged := d.style == Standard || branch.acceptsJSONKind(jsontree.Object) && n.jsonKinds[jsontree.Object] > 1
+	tagged := d.style == Standard || (branch.acceptsJSONKind(jsontree.Object) && n.jsonKinds[jsontree.Object] > 1)
 	if tagged {
 		d.out = jsontree.AppendKey(append(d.out, '{'), branch.label())
 	}

@@ -118,7 +118,8 @@ func (e *encoder) value(n *node, v *jsontree.Value, depth int) error {
 		}
 	case kindInt, kindLong:
 		i, ok := integerOf(n, v)
-		if !ok || n.kind == kindInt && int64(int32(i)) != i {
+		overflows := n.kind == kindInt && int64(int32(i)) != i
+		if !ok || overflows {
 			return typeMismatch{n, v}
 		}
 		e.out = binary.AppendVarint(e.out, i)
@@ -305,11 +306,15 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 			}
 		}
 	}
+
 	if err := e.spend(len(n.branches)/8, depth); err != nil {
 		return err
 	}
 	for i, branch := range n.branches {
-		if !branch.acceptsJSONKind(v.Kind) || !e.inDefault && n.hasBetterBranch(branch, v) {
+		if !branch.acceptsJSONKind(v.Kind) {
+			continue
+		}
+		if !e.inDefault && n.hasBetterBranch(branch, v) {
 			continue
 		}
 		err := try(i, v)
@@ -320,6 +325,7 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 			intendedErr = err
 		}
 	}
+
 	if _, special := specialFloat(v); special {
 		for _, label := range [...]string{"double", "float"} {
 			if i, ok := n.position[label]; ok {
@@ -365,7 +371,8 @@ func (n *node) branchNamed(label string, steps *int64) (int, bool) {
 	for i, branch := range n.branches {
 		// If a record branch has a field with this name, the object is more likely a value of that record than a wrapper that
 		// names a branch.
-		if _, isField := branch.position[label]; branch.kind == kindMap || branch.kind == kindRecord && isField {
+		_, isField := branch.position[label]
+		if branch.kind == kindMap || (branch.kind == kindRecord && isField) {
 			return 0, false
 		}
 		if branch.kind.named() && branch.name.short == label {

@@ -58,8 +58,9 @@ func (n *node) findLogicalType() {
 		if scale := n.source.Get("scale"); scale != nil && fits {
 			n.scale, fits = smallNumber(scale)
 		}
-		fits = fits && n.precision > 0 && n.scale <= n.precision && n.precision <= maxDecimalDigits &&
-			(n.kind == kindBytes || n.kind == kindFixed && n.size > 0 && n.size <= maxDecimalDigits)
+		validDigits := n.precision > 0 && n.scale <= n.precision && n.precision <= maxDecimalDigits
+		validFixed := n.kind == kindFixed && n.size > 0 && n.size <= maxDecimalDigits
+		fits = fits && validDigits && (n.kind == kindBytes || validFixed)
 	case logicalUUID:
 		fits = n.kind == kindFixed && n.size == uuidBytes
 	case logicalDate, logicalTimeMillis:
@@ -101,8 +102,11 @@ func (l logicalType) formatTime(n int64) (string, bool) {
 	if l == logicalDate {
 		seconds, nanos = n*secondsPerDay, 0
 	}
+	if seconds < firstSecond || seconds > lastSecond {
+		return "", false
+	}
 	timeOfDay := l == logicalTimeMillis || l == logicalTimeMicros
-	if seconds < firstSecond || seconds > lastSecond || timeOfDay && (n < 0 || seconds >= secondsPerDay) {
+	if timeOfDay && (n < 0 || seconds >= secondsPerDay) {
 		return "", false
 	}
 	return time.Unix(seconds, nanos).UTC().Format(l.layout()), true
@@ -218,11 +222,11 @@ func (n *node) acceptsJSONKind(k jsontree.Kind) bool {
 	case kindBoolean:
 		return k == jsontree.Bool
 	case kindInt, kindLong, kindFloat, kindDouble:
-		return k == jsontree.Number || k == jsontree.String && n.logical != logicalNone
+		return k == jsontree.Number || (k == jsontree.String && n.logical != logicalNone)
 	case kindArray:
 		return k == jsontree.Array
 	case kindMap, kindRecord:
 		return k == jsontree.Object
 	}
-	return k == jsontree.String || k == jsontree.Number && n.logical == logicalDecimal
+	return k == jsontree.String || (k == jsontree.Number && n.logical == logicalDecimal)
 }

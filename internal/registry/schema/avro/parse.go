@@ -226,7 +226,9 @@ func (p *parser) checkIdentifier(s string) error {
 	valid := s != "" && len(s) <= maxNameBytes
 	for i := 0; i < len(s) && valid && p.strict; i++ {
 		c := s[i]
-		valid = c == '_' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || i > 0 && c >= '0' && c <= '9'
+		isLetter := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
+		isDigit := c >= '0' && c <= '9'
+		valid = c == '_' || isLetter || (isDigit && i > 0)
 	}
 	if !valid {
 		return fmt.Errorf("%q is not a valid name: it must match [A-Za-z_][A-Za-z0-9_]* and have at most %d bytes",

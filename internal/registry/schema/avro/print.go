@@ -58,12 +58,17 @@ func definition(n *node) string {
 	return string(p.out)
 }
 
+// needsDefinition reports whether a named type is printed in full at this point, rather than by its name.
+func (p *printer) needsDefinition(n *node) bool {
+	return !p.done[n.name] && (p.resolve || p.pending[n.name])
+}
+
 func (p *printer) node(n *node, space string, depth int) {
 	switch {
 	case p.err != nil:
 	case len(p.out) > maxPrintBytes:
 		p.err = fmt.Errorf("the schema's canonical form is longer than %d bytes", maxPrintBytes)
-	case n.kind.named() && (p.done[n.name] || !p.resolve && !p.pending[n.name]):
+	case n.kind.named() && !p.needsDefinition(n):
 		p.out = jsontree.AppendString(p.out, n.name.within(space))
 	case n.kind.primitive() && len(p.ownAttributes(n.source, n.reserves)) == 0:
 		p.out = jsontree.AppendString(p.out, n.kind.String())

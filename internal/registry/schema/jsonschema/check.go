@@ -176,8 +176,11 @@ func (c *checker) key(v *jsontree.Value) string {
 // checkOwnKeywords checks the keywords that have no subschemas, such as type, enum and minimum.
 func (c *checker) checkOwnKeywords(n *node, v *jsontree.Value, at *verdict.Path) *failure {
 	fits := func(t jsonType) bool {
-		return t == jsonType(v.Kind) || t == typeInteger && v.Kind == jsontree.Number &&
-			(v.IsInteger() || n.draft > draft4 && jsontree.DecimalOf(v.Text).IsWhole())
+		if t != typeInteger || v.Kind != jsontree.Number {
+			return t == jsonType(v.Kind)
+		}
+		// After draft 4, a number such as 1.0 is an integer too.
+		return v.IsInteger() || (n.draft > draft4 && jsontree.DecimalOf(v.Text).IsWhole())
 	}
 	if len(n.types) > 0 && !slices.ContainsFunc(n.types, fits) {
 		names := n.types[0].String()
@@ -202,7 +205,7 @@ func (c *checker) checkOwnKeywords(n *node, v *jsontree.Value, at *verdict.Path)
 		case jsontree.String:
 			measure = decimalOf(utf8.RuneCountInString(v.Text))
 		}
-		if b.beyond(measure) || b.exclusive && measure == b.value {
+		if b.beyond(measure) || (b.exclusive && measure == b.value) {
 			return &failure{at, v, "violates " + b.keyword + " %s", b.literal}
 		}
 	}
@@ -269,8 +272,14 @@ func (c *checker) items(a *arrayRules, v *jsontree.Value, at *verdict.Path, seen
 			}
 		}
 	}
-	if count := decimalOf(contained); a.contains != nil &&
-		(count.Compare(a.minContains) < 0 || a.hasMaxContains && count.Compare(a.maxContains) > 0) {
+
+	if a.contains == nil {
+		return nil
+	}
+	count := decimalOf(contained)
+	tooFew := count.Compare(a.minContains) < 0
+	tooMany := a.hasMaxContains && count.Compare(a.maxContains) > 0
+	if tooFew || tooMany {
 		return &failure{at, v, `has too few or too many items that match "contains": %s`, strconv.Itoa(contained)}
 	}
 	return nil

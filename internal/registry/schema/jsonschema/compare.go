@@ -75,7 +75,12 @@ type rulePass struct {
 }
 
 // done reports whether the remaining rules cannot change the result.
-func (j *rulePass) done() bool { return j.failed && !j.reporting || j.reporting && j.report.Full() }
+func (j *rulePass) done() bool {
+	if j.reporting {
+		return j.report.Full()
+	}
+	return j.failed
+}
 
 // fail records a violated rule. In its description, %[1]s is the path, %[2]s the reader and %[3]s the writer.
 func (j *rulePass) fail(name string, at *verdict.Path, description string) {
@@ -140,7 +145,8 @@ func (j *rulePass) rules(r, w *shape, at *verdict.Path) {
 // alike reports whether two shapes are of the same kind and type, treating integers as numbers.
 func alike(a, b *shape) bool {
 	isNumber := func(s *shape) bool { return s.typ == typeNumber || s.typ == typeInteger }
-	return a.kind == b.kind && (a.typ == b.typ || isNumber(a) && isNumber(b))
+	bothNumbers := isNumber(a) && isNumber(b)
+	return a.kind == b.kind && (a.typ == b.typ || bothNumbers)
 }
 
 // indexOfAlike returns the index of the first part that has the same kind and type as s, or -1.
@@ -196,7 +202,8 @@ func (j *rulePass) allOf(r, w *shape, at *verdict.Path) {
 	for i := 0; i < len(r.parts) && !j.done(); i++ {
 		p, path := j.shapes.ofPart(r.parts[i]), at.To(r.parts[i].path...)
 		inPlace := w.kind == shapeAllOf && i < len(w.parts)
-		if inPlace && j.accepts(p, j.shapes.ofPart(w.parts[i])) || j.accepts(p, w) {
+		acceptsPart := inPlace && j.accepts(p, j.shapes.ofPart(w.parts[i]))
+		if acceptsPart || j.accepts(p, w) {
 			continue
 		}
 		if len(r.parts) > 1 && (w.kind != shapeAllOf || len(r.parts) > len(w.parts)) {

@@ -20,7 +20,8 @@ const (
 // added checks a property or item that only the reader declares. others is the writer's schema for undeclared ones.
 func (j *rulePass) added(m member, r, others *node, at *verdict.Path) {
 	switch {
-	case m == property && j.lenient || j.acceptsNode(r, others):
+	case m == property && j.lenient:
+	case j.acceptsNode(r, others):
 	case j.shapes.of(others).kind == shapeAnything:
 		j.fail(string(m)+"_ADDED_TO_OPEN_CONTENT_MODEL", at, "The %[2]s schema has a property or item at path '%[1]s' "+
 			"which is missing in the %[3]s schema, whose open content model allows anything there")

@@ -100,7 +100,10 @@ type bound struct {
 // beyond reports whether x is outside the bound.
 func (b bound) beyond(x jsontree.Decimal) bool {
 	order := x.Compare(b.value)
-	return b.upper && order > 0 || !b.upper && order < 0
+	if b.upper {
+		return order > 0
+	}
+	return order < 0
 }
 
 // lexicalContext is what a subschema inherits from the schemas that enclose it.

@@ -74,16 +74,23 @@ func (p *pattern) match(s string, spent *time.Duration) (bool, error) {
 
 // isUnusualSpace reports whether Go and ECMAScript may disagree on whether "." or \s matches r.
 func isUnusualSpace(r rune) bool {
-	return r == '\r' || r == '\v' || r > unicode.MaxASCII && (unicode.IsSpace(r) || r == '\uFEFF')
+	if r <= unicode.MaxASCII {
+		return r == '\r' || r == '\v'
+	}
+	return unicode.IsSpace(r) || r == '\uFEFF'
 }
 
 // compileBacktracking compiles a pattern for the backtracking engine. It tries ECMAScript's Unicode mode, which JSON
 // Schema asks for, and then ECMAScript's more tolerant legacy mode. The last resort is a mode with Java's extensions,
 // which Confluent's serializers accept. The legacy mode is skipped if it would misread the pattern.
 func compileBacktracking(text string) (engine *regexp2.Regexp, err error) {
-	if len(text) > maxPatternBytes || len(text) > maxFoldingPatternBytes && foldsWideRanges(translate(text)) {
+	if len(text) > maxPatternBytes {
 		return nil, errPatternTooLarge
 	}
+	if len(text) > maxFoldingPatternBytes && foldsWideRanges(translate(text)) {
+		return nil, errPatternTooLarge
+	}
+
 	modes := []regexp2.RegexOptions{regexp2.ECMAScript | regexp2.Unicode, regexp2.ECMAScript, regexp2.RE2}
 	if hasEscape(text, "pPAzZQ") {
 		modes = []regexp2.RegexOptions{modes[0], regexp2.RE2}

@@ -218,7 +218,9 @@ type container interface {
 func checkUses(c container) error {
 	for i := range c.Extensions().Len() {
 		x := c.Extensions().Get(i)
-		if m := x.ContainingMessage(); m == nil || !m.IsPlaceholder() && !m.ExtensionRanges().Has(x.Number()) {
+		extended := x.ContainingMessage()
+		inRange := extended != nil && (extended.IsPlaceholder() || extended.ExtensionRanges().Has(x.Number()))
+		if !inRange {
 			return fmt.Errorf("extension %s has a field number outside the extension ranges of the extended message",
 				x.FullName())
 		}

@@ -198,10 +198,12 @@ func escape(s string, isText bool) string {
 	for i := 0; i < len(s); i++ {
 		c := s[i]
 		r, size := utf8.DecodeRuneInString(s[i:])
+		isPrintableASCII := c >= ' ' && c <= '~'
+		isMultibyte := size > 1 && r != utf8.RuneError
 		switch special := strings.IndexByte("\a\b\f\n\r\t\v\"'\\", c); {
 		case special >= 0:
 			out.WriteString(`\` + `abfnrtv"'\`[special:special+1])
-		case c >= ' ' && c <= '~' || isText && size > 1 && r != utf8.RuneError:
+		case isPrintableASCII, isText && isMultibyte:
 			out.WriteString(s[i : i+size])
 			i += size - 1
 		default:

@@ -154,8 +154,12 @@ func (p printer) scopeOf(messages []*messageProto, fields ...[]*fieldProto) scop
 	}
 	for _, m := range messages {
 		f := users[m.GetName()]
-		asMap := p.normalize || p.source != nil && p.source.isMapShorthand(m)
-		if f != nil && (isGroup(f) || asMap && m.Options.GetMapEntry()) {
+		if f == nil {
+			continue
+		}
+		prefersShorthand := p.normalize || (p.source != nil && p.source.isMapShorthand(m))
+		asMap := prefersShorthand && m.Options.GetMapEntry()
+		if isGroup(f) || asMap {
 			s.inside[f], s.taken[m] = m, true
 		}
 	}

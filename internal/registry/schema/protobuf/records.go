@@ -115,7 +115,8 @@ func (s *Schema) ToJSON(data []byte, indexes []int, names Names) (_ []byte, err 
 	format := protojson.MarshalOptions{Resolver: anyResolver{s.types()}, UseProtoNames: names == Written,
 		EmitDefaultValues: in.softErr == nil, AllowPartial: true}
 	text, err := format.Marshal(m)
-	if err != nil || in.softErr != nil && string(text) == "{}" {
+	nothingDecoded := in.softErr != nil && string(text) == "{}"
+	if err != nil || nothingDecoded {
 		return nil, cmp.Or(in.softErr, wrapLibraryError(err))
 	}
 	var compact bytes.Buffer // protojson deliberately adds spaces at random, so remove them
@@ -282,7 +283,9 @@ func (in *inspection) any(m protoreflect.Message, depth int) error {
 	} else if inner, err = in.read(known.Descriptor(), payload, depth+1); err != nil {
 		return err
 	}
-	if in.validateOnly || in.softErr == nil && in.unknownTypeErr == nil {
+
+	unchanged := in.softErr == nil && in.unknownTypeErr == nil
+	if in.validateOnly || unchanged {
 		return nil
 	}
 	payload, err = proto.MarshalOptions{AllowPartial: true}.Marshal(inner) // re-encode it with the inspection's changes

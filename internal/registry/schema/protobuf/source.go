@@ -74,7 +74,7 @@ func countTokens(text string) (count int) {
 	inWord := false
 	for i := 0; i < len(text); i++ {
 		c := text[i]
-		isWord := c == '_' || c >= '0' && c <= '9' || c|0x20 >= 'a' && c|0x20 <= 'z'
+		isWord := c == '_' || (c >= '0' && c <= '9') || (c|0x20 >= 'a' && c|0x20 <= 'z')
 		if c > ' ' && (!isWord || !inWord) {
 			count++
 		}

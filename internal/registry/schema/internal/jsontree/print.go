@@ -93,7 +93,7 @@ func JavaFloat(f float64, bits int) string {
 		return `"Infinity"`
 	case math.IsInf(f, -1):
 		return `"-Infinity"`
-	case abs == 0 || abs >= 1e-3 && abs < 1e7:
+	case abs == 0 || (abs >= 1e-3 && abs < 1e7):
 		return withPoint(strconv.FormatFloat(f, 'f', -1, bits))
 	}
 	digits, exponent, _ := strings.Cut(strconv.FormatFloat(f, 'e', -1, bits), "e")
