@@ -162,7 +162,9 @@ func (w *acquirer) acquireUnit(i, j int, from, last, limit int64) (got int64) {
 		if !r.available() || r.last < from || r.first > last {
 			continue
 		}
-		first, n := max(r.first, from), min(r.last, last)-max(r.first, from)+1
+
+		first := max(r.first, from)
+		n := min(r.last, last) - first + 1
 		lastAttempt := !rules.Unthrottled && rules.DeliveryLimit > 2 && r.deliveries >= rules.DeliveryLimit-1
 		if lastAttempt {
 			if got > 0 {
@@ -182,12 +184,13 @@ func (w *acquirer) acquireUnit(i, j int, from, last, limit int64) (got int64) {
 		if n <= 0 {
 			break
 		}
+
 		r.first, r.last = first, first+n-1
 		r.deliveries++
 		w.modified = append(w.modified, w.locked(r))
 		w.deliver(r.first, r.last, r.deliveries, begin)
 		got += n
-		if lastAttempt || got == most || w.Exact && got == limit {
+		if lastAttempt || got == most || (w.Exact && got == limit) {
 			break
 		}
 	}

@@ -337,7 +337,8 @@ func (b *batchLists) byteRangeOf(deliveries []Delivery) (from, to int64) {
 
 // setTimer schedules the release of the locks that expire at the given time.
 func (p *GroupPartition) setTimer(at time.Duration) {
-	if at == 0 || p.timerAt != 0 && p.timerAt <= at || p.failed != nil {
+	firesInTime := p.timerAt != 0 && p.timerAt <= at
+	if at == 0 || firesInTime || p.failed != nil {
 		return
 	}
 	p.timerAt = at
@@ -385,6 +386,7 @@ func (p *GroupPartition) Available(minBytes, maxBytes int64) int64 {
 	if !ok {
 		return 0
 	}
+
 	r, err := p.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: maxBytes, AtLeastOne: true, Isolation: g.Isolation,
 		CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1, Unmetered: true})
 	if errors.Is(err, replica.ErrRemotePending) {
@@ -394,7 +396,8 @@ func (p *GroupPartition) Available(minBytes, maxBytes int64) int64 {
 		return minBytes
 	}
 	r.Records.Release()
-	if r.OlderSegment || r.Records.Bytes > 0 && r.Records.Next < readableEnd(&r, g.Isolation) {
+	hasMore := r.Records.Bytes > 0 && r.Records.Next < readableEnd(&r, g.Isolation)
+	if r.OlderSegment || hasMore {
 		return minBytes
 	}
 	return r.Records.Bytes

@@ -66,8 +66,9 @@ var errInvalidState = errors.New("invalid stored share partition state")
 func New(start int64, stored []StateBatch) (*Partition, error) {
 	p := &Partition{start: start, end: start}
 	for _, s := range stored {
+		overlapsPrevious := p.end > start && s.First < p.end
 		switch {
-		case s.Last < s.First || s.First < p.end && p.end > start || s.Last == math.MaxInt64:
+		case s.Last < s.First || overlapsPrevious || s.Last == math.MaxInt64:
 			return nil, fmt.Errorf("%w: offset range %d to %d is invalid or starts before offset %d", errInvalidState, s.First,
 				s.Last, p.end)
 		case s.State < Available || s.State > Archived || s.State == Acquired:

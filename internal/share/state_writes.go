@@ -145,7 +145,8 @@ func (p *GroupPartition) onWriteDone(err *kerr.Error) {
 // takeDeadLetters returns the records that are to be written to the dead-letter topic.
 func (p *GroupPartition) takeDeadLetters() []DeadLetterRange {
 	g := p.group.settings.Load()
-	if !g.DeadLetters && !p.mayDeadLetter || p.failed != nil {
+	enabled := g.DeadLetters || p.mayDeadLetter
+	if !enabled || p.failed != nil {
 		return nil
 	}
 	p.mayDeadLetter = true // finish pending records even if dead-lettering is disabled later

@@ -43,13 +43,21 @@ func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
 	if s.deferIfWriting(out, t, rerun, rejectWith) || s.waitForMarkerSync(out, t, rerun, rejectWith) {
 		return
 	}
-	// In transaction version 2, the epoch distinguishes a retry from a request to end the next transaction.
-	repeated := r.V2 && t != nil && (t.producerID == r.Producer.ID && t.producerEpoch == r.Producer.Epoch+1 ||
-		t.previousProducerID == r.Producer.ID && r.Producer.Epoch == epochLimit && t.producerEpoch == 0)
+	if t == nil {
+		r.respond(out, noProducer, kerr.InvalidProducerIDMapping.Code)
+		return
+	}
+
+	// In transaction version 2, the epoch distinguishes a retry from a request to end the next transaction. The first
+	// attempt has bumped the epoch or, if the epoch was exhausted, has replaced the producer ID.
+	epochBumped := t.producerID == r.Producer.ID && t.producerEpoch == r.Producer.Epoch+1
+	idReplaced := t.previousProducerID == r.Producer.ID && r.Producer.Epoch == epochLimit && t.producerEpoch == 0
+	repeated := r.V2 && (epochBumped || idReplaced)
+
 	switch {
-	case t != nil && t.isSuccessor(r.Producer): // this request ends the next transaction
+	case t.isSuccessor(r.Producer): // this request ends the next transaction
 		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, rerun, rejectWith)
-	case t == nil, t.producerID != r.Producer.ID && !repeated:
+	case t.producerID != r.Producer.ID && !repeated:
 		r.respond(out, noProducer, kerr.InvalidProducerIDMapping.Code)
 	case r.V2 && !s.validEpoch(t, r, repeated), !r.V2 && t.producerEpoch != r.Producer.Epoch:
 		r.respond(out, noProducer, kerr.ProducerFenced.Code)

@@ -84,13 +84,17 @@ func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 
 func (s *Shard) replay(offset int64, key, value []byte) error {
 	kind, err := schema.KindOf(key)
-	if err != nil || kind != schema.KindShareSnapshot && kind != schema.KindShareUpdate {
-		return err // skip unknown record types, which later Kafka versions may write
+	if err != nil {
+		return err
+	}
+	if kind != schema.KindShareSnapshot && kind != schema.KindShareUpdate {
+		return nil // skip unknown record types, which later Kafka versions may write
 	}
 	var k Key
 	if err := schema.ReadKey(key, &k); err != nil {
 		return err
 	}
+
 	switch {
 	case value == nil:
 		if old := s.states[k]; old != nil {
@@ -119,6 +123,7 @@ func (s *Shard) replay(offset int64, key, value []byte) error {
 		s.states[k] = next
 		return nil
 	}
+
 	v, err := readUpdate(value)
 	if err != nil {
 		return err
