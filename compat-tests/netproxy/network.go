@@ -86,7 +86,7 @@ func (n *Network) Set(from, to string, r Rule) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for s := range n.streams {
-		if s.caller == from && s.place == to || s.caller == to && s.place == from {
+		if (s.caller == from && s.place == to) || (s.caller == to && s.place == from) {
 			s.reset()
 		}
 	}

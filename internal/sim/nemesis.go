@@ -88,7 +88,8 @@ func (w *world) diskError(b *broker) {
 			return nil
 		}
 		left--
-		if left > 0 || once && left < 0 {
+		recovered := once && left < 0
+		if left > 0 || recovered {
 			return nil
 		}
 		w.Note("disk error in %v", op)

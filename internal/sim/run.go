@@ -210,7 +210,7 @@ func names(of []storage.TopicPartition) []string {
 }
 
 // synced reports whether acknowledged records of a topic are synced.
-func (w *world) synced(topic string) bool { return w.fsync || w.cfg.Lossy && !w.Recorded(topic) }
+func (w *world) synced(topic string) bool { return w.fsync || (w.cfg.Lossy && !w.Recorded(topic)) }
 
 // losesPower randomly decides whether a crash is a power loss.
 func (w *world) losesPower(chance float64) bool { return (w.fsync || w.cfg.Lossy) && w.Chance(chance) }

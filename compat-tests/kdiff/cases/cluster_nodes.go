@@ -98,7 +98,10 @@ func brokerConfigsElsewhere(l *diff.List) {
 				}
 				t.Until(label+", known to "+name, 10*time.Second, func() bool {
 					now := diff.Do(c, "describe", 4, describeConfig(broker, name, key)).Resources[0].Configs[0].Value
-					return now == nil && want == "" || now != nil && *now == want
+					if now == nil {
+						return want == ""
+					}
+					return *now == want
 				})
 				diff.Do(c, label+", "+name, 4, withSynonyms(describeConfig(broker, name, key)))
 			}

@@ -22,8 +22,9 @@ func objectsOf(t *diff.T, topic kit.Topic) (paths []string) {
 	kafkaID, kbrokerID := base64.RawURLEncoding.EncodeToString(topic.ID[:]), hex.EncodeToString(topic.ID[:])
 	// Errors are ignored, because other cases delete directories during the walk.
 	_ = filepath.WalkDir(t.StoreDir(), func(path string, _ fs.DirEntry, _ error) error {
-		if strings.Contains(path, kafkaID) && strings.HasSuffix(path, ".log") ||
-			strings.Contains(path, kbrokerID) && strings.HasSuffix(path, ".segment") {
+		ofKafka := strings.Contains(path, kafkaID) && strings.HasSuffix(path, ".log")
+		ofKbroker := strings.Contains(path, kbrokerID) && strings.HasSuffix(path, ".segment")
+		if ofKafka || ofKbroker {
 			paths = append(paths, path)
 		}
 		return nil

@@ -103,7 +103,8 @@ func (o *outage) leave() {
 
 // advance stops or starts the node once all running cases wait for that. Its caller holds mu.
 func (o *outage) advance() {
-	if o.waiting < o.running || o.running == 0 && !o.stopped {
+	finished := o.running == 0 && !o.stopped // a stopped node is started again even if no case is left
+	if o.waiting < o.running || finished {
 		return
 	}
 	action := "stop"

@@ -46,8 +46,11 @@ func before40(versions maxVersions) bool {
 
 // Has reports whether the oracle has a version of an API that the latest Kafka has.
 func (t *T) Has(key kmsg.Key, version int16) bool {
+	if t.side.Older == nil {
+		return true
+	}
 	highest, ok := t.side.Older[int16(key)]
-	return t.side.Older == nil || ok && version <= highest
+	return ok && version <= highest
 }
 
 // Skip ends a case that doesn't apply to the oracle.
@@ -69,7 +72,8 @@ func (t *T) versionFor(key, version int16) int16 {
 		return version
 	}
 	highest, ok := t.side.Older[key]
-	if !ok || t.quiet == 0 && t.about != nil && *t.about == version {
+	underTest := t.quiet == 0 && t.about != nil && *t.about == version
+	if !ok || underTest {
 		t.Require(kmsg.Key(key), version)
 	}
 	return highest

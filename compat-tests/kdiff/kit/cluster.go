@@ -60,7 +60,11 @@ func knowsLeaders(c *diff.Conn, id int32, name string) bool {
 	}
 	for _, p := range resp.Topics[0].Partitions {
 		code := diff.Do(c, "latest", 5, ListOffsets(Topic{Name: name}, p.Partition, -1)).Topics[0].Partitions[0].ErrorCode
-		if leads := p.Leader == id; leads != (code == 0) || !leads && code != notLeader {
+		want := int16(notLeader)
+		if p.Leader == id {
+			want = 0
+		}
+		if code != want {
 			return false
 		}
 	}

@@ -63,7 +63,8 @@ func (l *life) copyDisk() {
 
 // damage stops or kills some nodes, and has the disk of l's node damaged before it starts again.
 func (w *world) damage(l *life, down []*node) {
-	if l.n.controllerOnly || l.ownEpoch == 0 || w.damaged != nil && w.damaged != l.n || w.Now < 4*events.Second {
+	anotherDamaged := w.damaged != nil && w.damaged != l.n
+	if l.n.controllerOnly || l.ownEpoch == 0 || anotherDamaged || w.Now < 4*events.Second {
 		return
 	}
 	w.damaged, l.n.damageDue = l.n, true

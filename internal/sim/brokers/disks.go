@@ -134,7 +134,8 @@ func (c countingFS) SyncDir(name string) error {
 
 func (c countingFS) Open(name string, flag int) (vfs.File, error) {
 	f, err := c.Mem.Open(name, flag)
-	if err != nil || path.Ext(name) != ".log" && !strings.Contains(name, quorum.QuorumStateFile) {
+	counted := path.Ext(name) == ".log" || strings.Contains(name, quorum.QuorumStateFile)
+	if err != nil || !counted {
 		return f, err
 	}
 	return countingFile{f, c.fsyncs}, nil

@@ -134,7 +134,7 @@ func (w *world) checkStability(d metadata.Delta, old, img *metadata.Image) {
 			continue
 		}
 		w.stats.Fencings++
-		if w.noFencing || w.limitFencings && w.stats.Fencings > maxFencings {
+		if w.noFencing || (w.limitFencings && w.stats.Fencings > maxFencings) {
 			w.Broken("Stable", "broker %d is running and was fenced during the %s", b.ID, w.cfg.Incident)
 		}
 	}

@@ -123,8 +123,12 @@ func (w *world) progress() {
 	w.After(step, "progress", w.progress)
 	whole := true
 	for _, n := range w.nodes {
-		whole = whole && (n.gone || n.voters == nil || n.life != nil && !n.life.Paused()) &&
-			max(n.disk.hangsUntil, n.disk.slowUntil) <= w.Now
+		expected := !n.gone && n.voters != nil
+		down := n.life == nil || n.life.Paused()
+		diskImpaired := max(n.disk.hangsUntil, n.disk.slowUntil) > w.Now
+		if (expected && down) || diskImpaired {
+			whole = false
+		}
 	}
 	for _, until := range w.cut {
 		whole = whole && until <= w.Now
@@ -308,7 +312,8 @@ func (w *world) checkVoters() string {
 	nodes := w.present()
 	for _, n := range nodes {
 		q := n.life.member.q.Quorum()
-		if len(q.Voters) != w.wantedVoters() || w.left && slices.Contains(q.Voters, w.leaving.id) {
+		departedNodeVotes := w.left && slices.Contains(q.Voters, w.leaving.id)
+		if len(q.Voters) != w.wantedVoters() || departedNodeVotes {
 			return "the quorum isn't what it should be"
 		}
 		if rack := w.majorityRack(q.Voters); rack != "" && !w.cfg.Faulty.IgnoreRacks {

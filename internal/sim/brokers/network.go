@@ -29,7 +29,7 @@ func (w *world) message(from *life, to int32, what string, f func(l *life)) (sen
 	target := w.nodes[to-1]
 	arrive := func() {
 		l := target.life
-		if l == nil || from != l && !w.reachable(from.n.id, to) {
+		if l == nil || (from != l && !w.reachable(from.n.id, to)) {
 			return
 		}
 		l.Do(func() { f(l) })

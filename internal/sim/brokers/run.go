@@ -83,6 +83,7 @@ func (w *world) choose() {
 	w.syncTime = []int64{events.Millisecond, 20 * events.Millisecond, 100 * events.Millisecond}[w.Rand.IntN(3)]
 	w.Loss = []float64{0, 0.002, 0.01}[w.Rand.IntN(3)]
 	w.calm = []int64{800 * events.Millisecond, 3 * events.Second, 8 * events.Second}[w.Rand.IntN(3)]
+
 	w.topics = []clients.Topic{{Name: topicName, Partitions: 3}, {Name: txncoord.StateTopic, Partitions: 2}}
 	if w.reads() {
 		w.topics = append(w.topics, clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
@@ -105,6 +106,7 @@ func (w *world) choose() {
 	if w.cfg.UncleanElections {
 		w.topics = append(w.topics, clients.Topic{Name: lossy.Topic, Partitions: 1})
 	}
+
 	if w.cfg.Retention {
 		w.History.Forgotten = map[string]int64{}
 		w.retentionMillis = 2000 + w.Rand.Int64N(8000)
@@ -115,6 +117,7 @@ func (w *world) choose() {
 			w.History.Compacted[name] = true
 		}
 	}
+
 	w.txnTimeoutMillis = 2000 + w.Rand.Int64N(6000)
 	w.lagMillis = 1500
 	if w.cfg.Topology.fixed() {
@@ -131,6 +134,7 @@ func (w *world) choose() {
 		// delay every acknowledgement.
 		w.fsync = w.fsync && w.cfg.Incident != SlowElection
 	}
+
 	settings := []config.Setting{
 		{Name: "min.insync.replicas", Value: fmt.Sprint(minISR)},
 		{Name: "default.replication.factor", Value: fmt.Sprint(numNodes)},
@@ -144,7 +148,7 @@ func (w *world) choose() {
 		settings = append(settings, w.compactionSettings()...)
 	}
 	// A growing session timeout makes fencings rare, so half of the runs with random faults use a fixed one.
-	if w.cfg.Faulty.FixedSession || w.cfg.Incident == "" && w.Chance(0.5) {
+	if w.cfg.Faulty.FixedSession || (w.cfg.Incident == "" && w.Chance(0.5)) {
 		settings = append(settings, config.Setting{Name: "broker.session.timeout.ms", Value: "2000"})
 	}
 	w.static = server.Settings(settings...)

@@ -59,7 +59,7 @@ func (c *consumer) run(of []storage.TopicPartition, followers float64) {
 	for !w.Over {
 		var brokers []int32
 		for _, k := range c.cursors {
-			if k.broker == 0 || !w.Healing && w.Chance(0.1) {
+			if k.broker == 0 || (!w.Healing && w.Chance(0.1)) {
 				k.follower, k.broker = w.Chance(followers), 0
 				if id, ok := w.Cluster.Find(c.Client, To{Partition: k.tp, Follower: k.follower}); ok {
 					k.broker = id

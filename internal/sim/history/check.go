@@ -287,7 +287,9 @@ func (c *checker) lostWrite() {
 	for _, p := range c.h.Positions {
 		for _, w := range byPartition[p.Partition] {
 			f := c.finals[w.Partition]
-			if w.Offset < p.From || w.Offset >= p.Next || c.h.Compacted[w.Partition] || f != nil && w.Offset < f.LogStart {
+			readPast := p.From <= w.Offset && w.Offset < p.Next
+			deleted := f != nil && w.Offset < f.LogStart
+			if !readPast || deleted || c.h.Compacted[w.Partition] {
 				continue
 			}
 			if p.Committed && w.Transaction != nil && w.Transaction.Outcome != Done {
@@ -309,8 +311,9 @@ func (c *checker) lostWrite() {
 func (c *checker) unseen() {
 	for _, w := range c.h.Writes {
 		f := c.finals[w.Partition]
-		if f == nil || w.Outcome != Done || w.Transaction != nil && w.Transaction.Outcome != Done || w.Offset < 0 ||
-			c.mayBeGone(w, f) || c.markerLost(w) {
+		acknowledged := w.Outcome == Done && w.Offset >= 0
+		committed := w.Transaction == nil || w.Transaction.Outcome == Done
+		if f == nil || !acknowledged || !committed || c.mayBeGone(w, f) || c.markerLost(w) {
 			continue
 		}
 		if c.stable[Place{w.Partition, w.Offset}] != w.Value {

@@ -182,7 +182,7 @@ func (p *process) Do(_ context.Context, op metadata.Operation) (any, error) {
 		s.interleave(p.broker)
 	}
 	lost := !s.quiet && !s.store.reliable && s.Chance(0.03)
-	if p.dead || lost && s.Chance(0.5) {
+	if p.dead || (lost && s.Chance(0.5)) {
 		return nil, context.DeadlineExceeded
 	}
 	err := p.broker.cluster.decide(op)

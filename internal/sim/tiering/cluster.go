@@ -174,14 +174,14 @@ func (c *cluster) expected(name string) *topic { return c.topics[c.image.Topic(n
 func (c *cluster) administer() {
 	s, name := c.sim, c.anyTopic()
 	switch n := s.Rand.IntN(10); {
-	case name == "" || n < 3 && c.image.NumTopics() < maxTopics:
+	case name == "", n < 3 && c.image.NumTopics() < maxTopics:
 		c.createTopic()
 	case n == 3:
 		s.note("%s deletes %s", c.name, name)
 		c.expected(name).deleted = true
 		c.commit(metadata.RemoveTopicRecord{ID: c.image.Topic(name).ID})
 		c.earlier = nil // the topic's logs are gone too
-	case n == 4 && !c.unresolved || !c.info(name).Remote.Active():
+	case n == 4 && !c.unresolved, !c.info(name).Remote.Active():
 		c.toggleTiering(name)
 	case c.leader(name) != nil:
 		before := s.Rand.Int64N(c.leader(name).HighWatermark()/2 + 1)
@@ -252,7 +252,7 @@ func (c *cluster) replicate(name string) {
 		for range 3 { // for the ISR, the high watermark and the followers' copy of it
 			var isr []int32
 			for _, b := range c.brokers {
-				if h := b.process.replica(name); h == leader || h != nil && b.process.fetch(h, leader) {
+				if h := b.process.replica(name); h == leader || (h != nil && b.process.fetch(h, leader)) {
 					isr = append(isr, b.id)
 				}
 			}

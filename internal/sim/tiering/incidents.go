@@ -71,7 +71,8 @@ func (c *cluster) loseSegment() {
 	b.kill()
 	for _, e := range must(b.disk.ReadDir(logDir(name))) {
 		ofSegment := strings.HasPrefix(e.Name(), fmt.Sprintf("%020d.", lost.Base))
-		if ofSegment || s.HideDamage && strings.HasPrefix(e.Name(), "segment-manifest") {
+		isManifest := strings.HasPrefix(e.Name(), "segment-manifest")
+		if ofSegment || (isManifest && s.HideDamage) {
 			check(b.disk.Remove(logDir(name) + "/" + e.Name()))
 		}
 	}

@@ -130,11 +130,15 @@ func (c *cluster) checkDeletion(key string) {
 	}
 	s.stats.ObjectsDeleted++
 	s.store.deleted[key] = true
+
 	t := c.topics[k.Topic]
-	decided := c.discarded[key] || t != nil && (t.deleted || k.Segment.Version < t.version)
+	obsolete := t != nil && (t.deleted || k.Segment.Version < t.version)
+	decided := c.discarded[key] || obsolete
 	for _, offset := range slices.Sorted(maps.Keys(values)) {
 		held, _ := c.remoteValue(k.Topic, offset)
-		if (t == nil || offset >= t.start) && (c.lists(key) || !decided && held != values[offset]) {
+		retained := t == nil || offset >= t.start
+		losesValue := !decided && held != values[offset]
+		if retained && (c.lists(key) || losesValue) {
 			s.violate("Evidence", "%s deletes %s, which has offset %d", c.name, key, offset)
 			return
 		}
@@ -248,7 +252,9 @@ func (c *cluster) checkRestore() {
 			return c.key(t.ID, a) == c.key(t.ID, b) && a.Bytes == b.Bytes && a.MaxTimestamp == b.MaxTimestamp
 		})
 		complete := len(want) == len(c.remote(t.ID).From(0))
-		if !same || complete != (len(got.Losses) == 0) || complete && len(want) > 0 && got.Start != c.remote(t.ID).Start {
+		wrongLosses := complete != (len(got.Losses) == 0)
+		wrongStart := complete && len(want) > 0 && got.Start != c.remote(t.ID).Start
+		if !same || wrongLosses || wrongStart {
 			s.violate("Restore", "%s is restored as %+v, but has %+v", name, got, c.remote(t.ID))
 		}
 	}

@@ -69,7 +69,8 @@ var marshaler = reflect.TypeFor[json.Marshaler]()
 
 // visit records for each field whether any value has set it.
 func visit(fields map[string]bool, name string, v reflect.Value) {
-	fields[name] = fields[name] || !v.IsZero() || v.Kind() == reflect.Struct && v.NumField() == 0
+	alwaysZero := v.Kind() == reflect.Struct && v.NumField() == 0
+	fields[name] = fields[name] || !v.IsZero() || alwaysZero
 	if v.Type().Implements(marshaler) {
 		return
 	}
