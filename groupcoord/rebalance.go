@@ -26,8 +26,8 @@ import (
 // In the sync phase (sync.go), SyncGroup requests are delayed. The leader's request contains the assignment, which is
 // written to __consumer_offsets. Once that write is committed, completeSync makes the group Stable and responds to the
 // SyncGroup requests. This ends the rebalance: it doesn't wait for the other members' requests. The group returns to
-// the join phase if the write fails, if a member sends no SyncGroup within the rebalance timeout, or if anything
-// happens that starts a rebalance.
+// the join phase if the write fails, or if anything happens that starts a rebalance. That includes the removal of the
+// members that send no SyncGroup within the rebalance timeout.
 
 // rebalance starts a rebalance. If the group is already in the join phase, it instead checks whether that phase can
 // end.

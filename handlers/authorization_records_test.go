@@ -108,7 +108,7 @@ func TestProduce_ACL_06_TXN_18_transactions_need_a_permission_on_their_ID(t *tes
 			t.Error("the allowed topic: got TRANSACTIONAL_ID_AUTHORIZATION_FAILED, although the ID is allowed")
 		}
 		expect.ErrorCode(t, "the denied topic, with a permission on the ID", got[1], kerr.TopicAuthorizationFailed)
-		expect.Equal(t, "partitions added to the transaction", coordinator.added, []string{"t-0"})
+		expect.Equal(t, "partitions added to the transaction while topic other is denied", coordinator.added, []string{"t-0"})
 	})
 }
 

@@ -151,7 +151,8 @@ func TestRetain_LOG_08_LOG_09_LOG_10_LOG_11_LOG_14_deletes_by_age_and_size_below
 				before := len(segmentsOf(l))
 				n, err := l.ApplyRetention(c.now, c.high)
 				testkit.Check(t, err)
-				expect.RequireEqual(t, "segments after retention", segmentsOf(l), c.want)
+				expect.RequireEqual(t, fmt.Sprint("base offsets of the segments after retention at high watermark ", c.high),
+					segmentsOf(l), c.want)
 				wantOffsets(t, "after retention", l, c.start, 10)
 				wantDeleted := before - len(c.want)
 				if c.start == 10 {

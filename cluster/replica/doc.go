@@ -14,7 +14,7 @@
 //
 // # How an acks=all produce completes
 //
-//  1. Partition.Append writes the batch to the leader's log, and wakes the followers' waiting fetches.
+//  1. Partition.AppendBatches writes the batch to the leader's log, and wakes the followers' waiting fetches.
 //  2. The caller passes the batch's last offset to Partition.AwaitCommitted, which registers a commit waiter.
 //  3. Each follower receives the batch from Partition.ReadAsReplica, appends it in Partition.ApplyFetched, and fetches
 //     again from its new log end offset. That next fetch is its acknowledgement.
@@ -30,9 +30,8 @@
 //
 //   - Consumers read nothing above the high watermark, and with read_committed nothing above the last stable offset. A
 //     read loads each of these offsets once, so its result is consistent.
-//   - A leader's high watermark never decreases. It is the smallest log end offset in the maximal ISR, which is the
-//     committed ISR plus the replicas that the leader has asked to add. It does not advance while the ISR is smaller
-//     than min.insync.replicas.
+//   - A leader's high watermark never decreases. It advances only to offsets that every replica of the maximal ISR has
+//     reached, and not while the ISR is smaller than min.insync.replicas. The type leader has the exact rule.
 //   - A caller that waits for a record to be committed must pass the leader epoch of the append, because a later leader
 //     may write a different record at that offset.
 //   - With fsync durability, nothing is committed before it is synced. If a log fails, all callers that are waiting for

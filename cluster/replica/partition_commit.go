@@ -20,8 +20,8 @@ func (p *Partition) Committed(offset int64, leaderEpoch int32) bool {
 // appended or found in the log. When this node stops being the leader, done is called with ErrNotLeader immediately,
 // although the record may still be committed later.
 //
-// If the record is already committed, AwaitCommitted returns true and does not call done. Otherwise done may be called
-// before AwaitCommitted returns. The returned function cancels the wait.
+// If the record is already committed and enough replicas are in sync, AwaitCommitted returns true and does not call
+// done. Otherwise done may be called before AwaitCommitted returns. The returned function cancels the wait.
 func (p *Partition) AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (already bool, withdraw func()) {
 	if p.Committed(offset, leaderEpoch) {
 		return true, func() {}

@@ -13,10 +13,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
-
-	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
@@ -62,6 +61,17 @@ func parseScript(script string) (steps []step) {
 	return steps
 }
 
+// shownHistory is how many of the commands and comments before a failed command are printed with it.
+const shownHistory = 5
+
+// indented formats lines as a block of a failure message.
+func indented(lines []string) string {
+	if len(lines) == 0 {
+		return " nothing"
+	}
+	return "\n" + eventIndent + strings.Join(lines, "\n"+eventIndent)
+}
+
 // runScript reports the first command of each test case whose events differ. With -update, it rewrites the file.
 func runScript(t *testing.T, file string, newDriver func() Driver) {
 	script, err := os.ReadFile(file)
@@ -77,16 +87,20 @@ func runScript(t *testing.T, file string, newDriver func() Driver) {
 	var (
 		run     Driver
 		title   string
-		differs bool // later differences of the case would only be consequences
+		differs bool     // later differences of the case would only be consequences
+		history []string // the earlier commands of the case
 		actual  []string
 	)
 	for _, s := range parseScript(string(script)) {
 		command := strings.TrimSpace(s.line)
 		if next, isTitle := strings.CutPrefix(command, "== "); isTitle {
-			run, title, differs = nil, next, false
+			run, title, differs, history = nil, next, false, nil
 			command = ""
 		}
-		where := fmt.Sprintf("%s:%d: case %q, command %q", file, s.number, title, command)
+		where := fmt.Sprintf("%s:%d: command %q", file, s.number, command)
+		if title != "" {
+			where += fmt.Sprintf(" of case %q", title)
+		}
 
 		var events []string
 		if command != "" && command[0] != '#' {
@@ -98,8 +112,13 @@ func runScript(t *testing.T, file string, newDriver func() Driver) {
 			running = ""
 		}
 
-		if !*update && !differs {
-			differs = !expect.Equal(t, where+": events", events, s.events, cmpopts.EquateEmpty())
+		if !*update && !differs && !slices.Equal(events, s.events) {
+			differs = true
+			before := history[max(len(history)-shownHistory, 0):]
+			t.Errorf("%s\nafter:%s\ngot:%s\nwant:%s", where, indented(before), indented(events), indented(s.events))
+		}
+		if command != "" {
+			history = append(history, command)
 		}
 		actual = append(actual, s.line)
 		for _, event := range events {
