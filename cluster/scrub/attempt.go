@@ -14,6 +14,9 @@ var ErrNoCopy = errors.New("no other copy has these records")
 // errDeferred means that another copy has the records, but that there is no space for them.
 var errDeferred = errors.New("the repair is deferred, because it would fill the disk")
 
+// errGapUnconfirmed means that a copy has an ordinary gap at damaged offsets, which counts only once it is in sync.
+var errGapUnconfirmed = errors.New("it has a gap at these offsets that may be from compaction, but it is not in sync")
+
 // Attempt is one attempt to repair a log. It has no goroutine and no clock.
 type Attempt struct {
 	Log       *storage.Log
@@ -80,15 +83,9 @@ func (a Attempt) adoptGaps(ctx context.Context) error {
 		if !source.InSync {
 			continue
 		}
-		var gaps []storage.OffsetRange
-		for _, damaged := range a.Log.Unreadable() {
-			found, err := source.Read(ctx, damaged)
-			if err != nil {
-				return sourceError(source, err)
-			}
-			if len(found.Records) == 0 && overlap(found.Covers, damaged) {
-				gaps = append(gaps, found.Covers)
-			}
+		gaps, err := ordinaryGaps(ctx, source, a.Log.Unreadable())
+		if err != nil {
+			return err
 		}
 		if len(gaps) == 0 {
 			continue
@@ -98,6 +95,51 @@ func (a Attempt) adoptGaps(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// Lost returns the offsets that a leader records as lost after Run has returned ErrNoCopy. asked is the log's damage
+// from before Run: the copies weren't asked for what was found later.
+//
+// Offsets at which an out-of-sync copy has an ordinary gap aren't lost, because compaction may have left no record
+// there. That copy may have diverged, so its gap can't be adopted either. The offsets stay damaged until it is in sync,
+// and the error says so. The other offsets are returned even then: the copy may have to skip them to catch up.
+func (a Attempt) Lost(ctx context.Context, asked []storage.OffsetRange) (lost []storage.OffsetRange, undecided error) {
+	absent, _ := a.Log.Losses().Absent()
+	lost = intersect(absent, asked)
+	for _, source := range a.Sources {
+		if source.InSync {
+			continue
+		}
+		gaps, err := ordinaryGaps(ctx, source, lost)
+		if err != nil {
+			return nil, err
+		}
+		if len(gaps) > 0 {
+			lost = storage.SubtractRanges(lost, gaps)
+			undecided = sourceError(source, errGapUnconfirmed)
+		}
+	}
+	return lost, undecided
+}
+
+// ordinaryGaps returns where, among the sorted offsets, a copy has neither records nor damage.
+func ordinaryGaps(ctx context.Context, source Source, offsets []storage.OffsetRange) ([]storage.OffsetRange, error) {
+	var gaps []storage.OffsetRange
+	for _, wanted := range offsets {
+		// A read ends at the copy's own damage, and another gap may follow that.
+		for wanted.Start < wanted.End {
+			found, err := source.Read(ctx, wanted)
+			if err != nil {
+				return nil, sourceError(source, err)
+			}
+			if len(found.Records) > 0 || !overlap(found.Covers, wanted) {
+				break
+			}
+			gaps = append(gaps, found.Covers)
+			wanted.Start = found.Covers.End
+		}
+	}
+	return gaps, nil
 }
 
 func sourceError(source Source, err error) error { return fmt.Errorf("%s: %w", source.Name, err) }

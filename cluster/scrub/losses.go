@@ -1,6 +1,7 @@
 package scrub
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,9 @@ import (
 //	absent            don't have them      the leader records a loss  it is acknowledged
 //	corrupt           don't have them      consumers wait             an acknowledged loss is recorded
 //	either            don't all respond    consumers wait             a loss is recorded
+//	absent            have a gap there     consumers wait             a loss is recorded
+//
+// The last row lasts only until a copy with the gap is in sync. Then the gap repairs the damage (Attempt.Lost).
 //
 // Consumers skip a recorded loss. Only an acknowledged one changes files: each replica turns it into an ordinary gap.
 // restored.go says when a loss is over.
@@ -47,18 +51,19 @@ func intersect(a, b []storage.OffsetRange) []storage.OffsetRange {
 }
 
 // continueWithout acts on the damage of which all copies have just confirmed that they can't repair it. It returns
-// ErrNoCopy if damage is left.
-func (s *Scrubber) continueWithout(ctx context.Context, r Replica, l *storage.Log, asked []storage.OffsetRange) error {
-	absent, _ := l.Losses().Absent()
-	if absent = intersect(absent, asked); len(absent) > 0 && r.Serving() == nil && !s.cfg.StopsOnLoss() {
-		if err := s.recordLoss(ctx, r, absent); err != nil {
+// why damage is left.
+func (s *Scrubber) continueWithout(ctx context.Context, r Replica, attempt Attempt, asked []storage.OffsetRange) error {
+	l := attempt.Log
+	lost, undecided := attempt.Lost(ctx, asked)
+	if len(lost) > 0 && r.Serving() == nil && !s.cfg.StopsOnLoss() {
+		if err := s.recordLoss(ctx, r, lost); err != nil {
 			return fmt.Errorf("%w, and the loss can't be recorded: %w", ErrNoCopy, err)
 		}
 	}
 	if err := s.giveUp(r, l, intersect(asked, recordedOffsets(l, true))); err != nil || !l.NeedsRepair() {
 		return err
 	}
-	return ErrNoCopy
+	return cmp.Or(undecided, ErrNoCopy)
 }
 
 func (s *Scrubber) recordLoss(ctx context.Context, r Replica, offsets []storage.OffsetRange) error {

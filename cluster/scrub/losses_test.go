@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -187,4 +188,41 @@ func TestGaps_of_an_earlier_compaction_are_no_damage(t *testing.T) {
 	testkit.Check(t, b.log.Verify(request))
 	testkit.Check(t, Attempt{Log: b.log, Sources: sourcesOf(b, all)}.Run(t.Context()))
 	expect.Equal(t, "size of the repaired log, against its source", b.log.Size(), all[1].log.Size())
+}
+
+// A replica that has copied a compacted log after its topic stopped being compacted doesn't know why it has gaps.
+func TestLoss_is_not_recorded_where_an_out_of_sync_copy_has_a_gap(t *testing.T) {
+	for name, c := range map[string]struct {
+		// copied are the batches of the other copy. The leader had those at 0, 1, 4 and 7.
+		copied []int64
+		lost   string
+	}{
+		"the copy is complete":      {copied: []int64{0, 1, 4, 7}, lost: "[]"},
+		"the copy ends in the hole": {copied: []int64{0, 1, 4}, lost: "[5..7]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			leader, other := logWithOffsets(t, 0, 1, 4, 7), logWithOffsets(t, c.copied...)
+			all := []*broker{leader, other}
+			leader.Scrubber = New(Config{Logger: slog.New(slog.DiscardHandler), NowMillis: func() int64 { return 1 },
+				ChangeLosses: metadataOf(all), StopsOnLoss: leader.stopsOnLoss.Load, Space: leader.space, FS: leader.fs,
+				Dir: "/", Replicas: slices.Values([]Replica{leader}),
+				Sources: func(Replica) []Source { return sourcesOf(leader, all) }})
+			leader.leads.Store(true)
+			other.outOfSync.Store(true)
+			leader.empty(t, 0)
+			testkit.Check(t, leader.log.Verify(storage.VerifyRequest{VerifiedBeforeMillis: 9}))
+
+			err := leader.repair(t.Context(), leader, leader.log)
+			expect.Equal(t, "losses while the copy is out of sync", fmt.Sprint(recordedOffsets(leader.log, false)), c.lost)
+			expect.ErrorIs(t, "repair while the copy is out of sync", err, errGapUnconfirmed)
+			if len(leader.log.Unreadable()) == 0 {
+				t.Error("unreadable offsets while the copy is out of sync: got none, want its gaps")
+			}
+
+			other.outOfSync.Store(false)
+			_ = leader.repair(t.Context(), leader, leader.log) // a recorded loss remains damage
+			expect.Equal(t, "losses once the copy is in sync", fmt.Sprint(recordedOffsets(leader.log, false)), c.lost)
+			expect.Equal(t, "damage once the copy is in sync", fmt.Sprint(leader.log.Damaged()), c.lost)
+		})
+	}
 }

@@ -79,13 +79,14 @@ func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error 
 	}
 	r.GapsChanged() // until the repair has ended, no consumer must be sent here for these offsets
 	mayDefer := r.Serving() != nil || time.Since(last.since) < handOverWait
-	err := Attempt{Log: l, Sources: s.cfg.Sources(r), NowMillis: s.cfg.NowMillis(), Deferred: mayDefer && s.wouldRefill(l),
-		Throttle: func(bytes int) error { return s.urgent.wait(ctx, bytes) }}.Run(ctx)
+	attempt := Attempt{Log: l, Sources: s.cfg.Sources(r), NowMillis: s.cfg.NowMillis(),
+		Deferred: mayDefer && s.wouldRefill(l), Throttle: func(bytes int) error { return s.urgent.wait(ctx, bytes) }}
+	err := attempt.Run(ctx)
 	switch {
 	case err == nil:
 		s.reportRepaired(r, before)
 	case errors.Is(err, ErrNoCopy):
-		err = s.continueWithout(ctx, r, l, before)
+		err = s.continueWithout(ctx, r, attempt, before)
 	}
 	r.GapsChanged() // a marker that was missing may have advanced the last stable offset
 	if ctx.Err() != nil {

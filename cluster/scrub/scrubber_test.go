@@ -38,6 +38,8 @@ type broker struct {
 	fs   *vfs.Mem
 	log  *storage.Log
 	down atomic.Bool
+	// outOfSync is set while the replica is not in the ISR.
+	outOfSync atomic.Bool
 	// lastCopy is set while a reassignment waits for the verification.
 	lastCopy                       atomic.Bool
 	leads, stopsOnLoss, nearlyFull atomic.Bool
@@ -119,7 +121,7 @@ func sourcesOf(self *broker, brokers []*broker) (sources []Source) {
 			return b.log.ReadIntact(wanted, 1<<20)
 		}
 		if b != self {
-			sources = append(sources, Source{Name: "peer", InSync: true, Read: read})
+			sources = append(sources, Source{Name: "peer", InSync: !b.outOfSync.Load(), Read: read})
 		}
 	}
 	return sources

@@ -202,16 +202,22 @@ func (l *life) repair(r *hostedReplica) {
 	err := attempt.Run(context.Background())
 	r.p.GapsChanged()
 	w.Note("node %d repairs %v of %v: %v; %v is left", l.n.id, asked, r.tp, err, r.log().Damaged())
-	absent, _ := r.log().Losses().Absent()
-	absent = storage.SubtractRanges(absent, storage.SubtractRanges(absent, asked))
-	if !errors.Is(err, scrub.ErrNoCopy) || len(absent) == 0 || r.p.Serving() != nil || w.cfg.Faulty.StopOnLoss {
+	if !errors.Is(err, scrub.ErrNoCopy) || r.p.Serving() != nil || w.cfg.Faulty.StopOnLoss {
 		return
 	}
-	if !w.cleanedUp(r.tp) || len(storage.SubtractRanges(absent, []storage.OffsetRange{w.removed.OffsetRange})) > 0 {
-		w.Broken("Lost write", "node %d gives up %v of %v", l.n.id, absent, r.tp)
+
+	lost, undecided := attempt.Lost(context.Background(), asked)
+	if undecided != nil {
+		w.Note("node %d can't tell yet what is lost of %v: %v", l.n.id, r.tp, undecided)
+	}
+	if len(lost) == 0 {
+		return
+	}
+	if !w.cleanedUp(r.tp) || len(storage.SubtractRanges(lost, []storage.OffsetRange{w.removed.OffsetRange})) > 0 {
+		w.Broken("Lost write", "node %d gives up %v of %v", l.n.id, lost, r.tp)
 	}
 	op := metadata.ChangeLosses{TopicID: r.p.TopicID(), Partition: r.tp.Partition}
-	for _, offsets := range absent {
+	for _, offsets := range lost {
 		op.Add = append(op.Add, metadata.Loss{Loss: storage.Loss{OffsetRange: offsets}})
 	}
 	l.Decide(op, func(any, error) {}) // the next attempt repeats it
