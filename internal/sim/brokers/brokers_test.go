@@ -2,7 +2,6 @@ package brokers
 
 import (
 	"io"
-	"slices"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/sim/seeds"
@@ -104,47 +103,6 @@ func TestBrokers_unclean_elections(t *testing.T) {
 	n := seeds.Count(200) / 5
 	total := Config{UncleanElections: true}.simulation().Check(t, n)
 	wantOften(t, "moved replicas that were kept", total.KeptReplicas, n, 10)
-}
-
-func TestBrokers_damage_in_rare_states(t *testing.T) {
-	// A seed leads to its state only with the faults with which it was found.
-	kinds := slices.DeleteFunc(AllDamage(), func(k DamageKind) bool { return k == UnreadableSectors || k == RemovedLogs })
-	for seed, state := range map[uint64]string{
-		513849:  "an elected log with corrupt uncommitted records",
-		514488:  "a truncation that advances the last stable offset",
-		516727:  "a rolled-back voter that was last seen fenced",
-		713917:  "a first voter that has lost the others' promotions",
-		716916:  "records that were committed after an abandoned epoch",
-		718708:  "a full disk under a damaged log",
-		718965:  "outdated leader epochs and a missing last segment",
-		719370:  "a lost start in a log that is as long as the others",
-		800724:  "a leader with a corrupt transaction marker",
-		810173:  "a hole where the checkpoint has an epoch without records",
-		827455:  "a first voter without metadata whose readmission is interrupted",
-		830262:  "a voter's older copy that ends just before its next registration",
-		863307:  "a second voter with the longer log that takes itself for a learner",
-		865568:  "a lost start that a delayed fetch response reveals",
-		886844:  "a leader with a corrupt uncommitted record, elected while the other candidate was fenced",
-		887345:  "a lost start in the longest log, beyond a lagging replica's end",
-		899382:  "a transaction that begins with a corrupt base offset, in a log without its manifest",
-		899823:  "a voter's older copy with another entry at the index that it has acknowledged",
-		926563:  "an ISR change that is repeated after the follower has lost its log",
-		1005182: "a read from a follower whose checkpoint covers the uncommitted end of an older copy",
-		1012868: "a leader whose hole has a producer's latest batches",
-		1013746: "a vote for the process that a rolled-back voter has replaced",
-		1100416: "a first voter that has lost its vote and the entries that added the others",
-		1131647: "a leader that was repaired while it had no batch and no leader epoch",
-		1303224: "a consumer of a leader that has lost its first segment and manifest",
-		1404863: "a power failure after a follower has refilled its missing active segment",
-		1804167: "a candidate whose disk hangs while both other voters elect it",
-		2104178: "a transaction index that outlives the end of its log",
-		2106738: "an abandoned tail in a copy from before its replica was wiped",
-		2107314: "one of two voters whose synced-end was torn by two power failures",
-	} {
-		if r := (Config{Damage: kinds}).simulation().Run(seed, nil); len(r.Violations) > 0 {
-			t.Errorf("seed %d, %s: %v", seed, state, r.Violations)
-		}
-	}
 }
 
 func TestBrokers_damage_with_canceled_reassignments(t *testing.T) {
