@@ -3,6 +3,8 @@
 package program
 
 import (
+	"os"
+	"os/signal"
 	"strings"
 	"syscall"
 	"testing"
@@ -12,6 +14,12 @@ import (
 
 func TestExecSignals_reach_the_command_once(t *testing.T) {
 	t.Parallel()
+	// Under nohup, the commands would inherit an ignored SIGHUP. A signal that this process handles has its default action
+	// in them.
+	if signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
+
 	signals := []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1,
 		syscall.SIGALRM}
 	for name, target := range map[string]func(*session) int{
@@ -22,9 +30,9 @@ func TestExecSignals_reach_the_command_once(t *testing.T) {
 			t.Parallel()
 			inScript(t, "trap : INT TERM HUP QUIT USR1 ALRM; $WRAP sh counter; "+printCode, func(s *session) {
 				s.await("ready")
-				for _, signal := range signals {
-					s.signal(target(s), signal)
-					s.await(strings.TrimPrefix(unix.SignalName(signal), "SIG"))
+				for _, sent := range signals {
+					s.signal(target(s), sent)
+					s.await(strings.TrimPrefix(unix.SignalName(sent), "SIG"))
 				}
 				s.stopCounter()
 			}, "ready", "INT", "TERM", "HUP", "QUIT", "USR1", "ALRM", "code 0")
