@@ -46,6 +46,8 @@ func TestTiered_a_backup_keeps_an_outcome_whose_marker_is_lost(t *testing.T) {
 			original.Stop()
 			original.Restart(t)
 			awaitDescribed(t, store, `"end":6`, `"never"`)
+			// The config can be described later than the end, and the restored broker needs it for its local retention.
+			awaitDescribed(t, store, `"local.retention.bytes":"0"`, `"never"`)
 			original.Kill()
 			testkit.Check(t, os.Remove(testkit.Must(filepath.Glob(store + "/*/*/0/*02-3-*.segment"))[0]))
 
