@@ -165,8 +165,8 @@ func afterMoveCrash(t *testing.T, fsys *vfs.Mem, synced []byte) (end string) {
 	}
 	wantState(t, "once no move is left", l, want)
 	testkit.Check(t, m.RemoveDeleted(testNow+1e9))
-	expect.RequireEqual(t, "directories in /a and /b", append(folders(t, fsys, "/a"), folders(t, fsys, "/b")...),
-		[]string{"t-0"})
+	inBoth := append(testkit.Subdirs(t, fsys, "/a"), testkit.Subdirs(t, fsys, "/b")...)
+	expect.RequireEqual(t, "directories in /a and /b", inBoth, []string{"t-0"})
 
 	testkit.Check(t, m.Close())
 	m = openTwoDirs(t, fsys)

@@ -45,20 +45,6 @@ func appendInEpoch(t testing.TB, l *Log, epoch int32, p produce) {
 	}
 }
 
-// folders lists the directories in a data directory.
-func folders(t testing.TB, fsys vfs.FS, dir string) []string {
-	t.Helper()
-	entries, err := fsys.ReadDir(dir)
-	testkit.Check(t, err)
-	var names []string
-	for _, e := range entries {
-		if e.IsDir() {
-			names = append(names, e.Name())
-		}
-	}
-	return names
-}
-
 // A move carries over everything, even while the log is written to: records, segments, epochs, producers with their
 // windows, open and aborted transactions, and the log start.
 func TestMove_ADM_01_carries_everything_over(t *testing.T) {
@@ -87,8 +73,8 @@ func TestMove_ADM_01_carries_everything_over(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			expect.RequireEqual(t, "first directory in /a before the move", folders(t, fsys, "/a")[0], "t-0")
-			expect.RequireEqual(t, "directories in /b before the move", folders(t, fsys, "/b"), nil)
+			expect.RequireEqual(t, "first directory in /a before the move", testkit.Subdirs(t, fsys, "/a")[0], "t-0")
+			expect.RequireEqual(t, "directories in /b before the move", testkit.Subdirs(t, fsys, "/b"), nil)
 
 			seq := int32(0)
 			moveTo(t, m, testTP, "/b", c.stepBytes, func(step int) {
@@ -100,9 +86,9 @@ func TestMove_ADM_01_carries_everything_over(t *testing.T) {
 			expect.RequireEqual(t, "directory after the move", l.Dir(), "/b/t-0")
 			expect.RequireEqual(t, "the log is still moving", l.Moving(), false)
 			expect.RequireEqual(t, "moves in progress", len(m.Moves()), 0)
-			expect.RequireEqual(t, "directories in /b after the move", folders(t, fsys, "/b"), []string{"t-0"})
+			expect.RequireEqual(t, "directories in /b after the move", testkit.Subdirs(t, fsys, "/b"), []string{"t-0"})
 			deleted := regexp.MustCompile(`^t-0\.[0-9a-f]{32}-delete$`)
-			if got := folders(t, fsys, "/a"); len(got) != 1 || !deleted.MatchString(got[0]) {
+			if got := testkit.Subdirs(t, fsys, "/a"); len(got) != 1 || !deleted.MatchString(got[0]) {
 				t.Fatalf("directories in /a after the move: got %q, want one that matches %s", got, deleted)
 			}
 			if c.writes && seq == 0 {
@@ -113,7 +99,7 @@ func TestMove_ADM_01_carries_everything_over(t *testing.T) {
 			testkit.Check(t, l.Sync())
 			after := state(t, l)
 			testkit.Check(t, m.RemoveDeleted(testNow+1e9))
-			expect.RequireEqual(t, "directories in /a after the removal", folders(t, fsys, "/a"), nil)
+			expect.RequireEqual(t, "directories in /a after the removal", testkit.Subdirs(t, fsys, "/a"), nil)
 
 			for _, survival := range []vfs.Survival{vfs.LoseUnsynced, vfs.KeepAll} {
 				crashed := fsys.Clone().Crash(vfs.CrashOptions{Unsynced: survival})

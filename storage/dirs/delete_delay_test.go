@@ -21,11 +21,11 @@ func TestManager_removes_an_unopened_log_after_the_brokers_delay(t *testing.T) {
 	testkit.Check(t, m.Delete(testTP))
 
 	testkit.Check(t, m.RemoveDeleted(testNow+delayMillis-1))
-	if left := folders(t, fsys, "/data"); len(left) != 1 {
+	if left := testkit.Subdirs(t, fsys, "/data"); len(left) != 1 {
 		t.Errorf("before the delay has elapsed, the directories are %v, want the deleted one", left)
 	}
 	testkit.Check(t, m.RemoveDeleted(testNow+delayMillis))
-	if left := folders(t, fsys, "/data"); len(left) != 0 {
+	if left := testkit.Subdirs(t, fsys, "/data"); len(left) != 0 {
 		t.Errorf("after the delay, the directories are %v, want none", left)
 	}
 }

@@ -41,16 +41,16 @@ func TestDirectories_are_renamed_while_they_are_read(t *testing.T) {
 			testkit.Check(t, err)
 
 			c.do(t, m, testTP)
-			if got := folders(t, fsys, "/a"); len(got) != 1 || !strings.HasSuffix(got[0], deleteSuffix) {
+			if got := testkit.Subdirs(t, fsys, "/a"); len(got) != 1 || !strings.HasSuffix(got[0], deleteSuffix) {
 				t.Errorf("directories in /a: got %q, want one that ends with %s", got, deleteSuffix)
 			}
-			expect.Equal(t, "directories in /b", folders(t, fsys, "/b"), c.left)
+			expect.Equal(t, "directories in /b", testkit.Subdirs(t, fsys, "/b"), c.left)
 			headers := headersOf(t, r)
 			expect.RequireEqual(t, "batches that the reader gets", len(headers), 1)
 			expect.Equal(t, "base offset of the reader's batch", headers[0].BaseOffset, 0)
 
 			expect.ErrorIs(t, "RemoveDeleted", m.RemoveDeleted(testNow+cfg.FileDeleteDelayMillis), nil)
-			expect.Equal(t, "directories in /a after the removal", folders(t, fsys, "/a"), nil)
+			expect.Equal(t, "directories in /a after the removal", testkit.Subdirs(t, fsys, "/a"), nil)
 			for _, d := range m.Dirs() {
 				expect.ErrorIs(t, "state of the data directory "+d.Path, d.Err, nil)
 			}
@@ -68,7 +68,7 @@ func TestDirectories_are_deleted_on_a_full_disk_while_they_are_read(t *testing.T
 
 	fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpMkdir }, syscall.ENOSPC))
 	expect.RequireNoError(t, "Delete on the full disk", m.Delete(testTP))
-	expect.RequireEqual(t, "directories after the deletion", folders(t, fsys, "/data"), nil)
+	expect.RequireEqual(t, "directories after the deletion", testkit.Subdirs(t, fsys, "/data"), nil)
 	expect.Equal(t, "batches that the reader gets", len(headersOf(t, r)), 1)
 	expect.ErrorIs(t, "RemoveDeleted", m.RemoveDeleted(testNow+defaultFileDeleteMillis), nil)
 }

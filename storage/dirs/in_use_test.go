@@ -114,7 +114,7 @@ func TestDelete_finishes_later_while_another_program_holds_a_file(t *testing.T) 
 
 		next = testkit.Must(openTestManager(t, managerConfig(fsys)).Open(testTP, otherID, testConfig()))
 		expect.Equal(t, "batches of the new topic after "+file+" was held", len(readAll(t, next)), 2)
-		expect.Equal(t, "directories after "+file+" was held", folders(t, fsys, "/data"), []string{"t-0"})
+		expect.Equal(t, "directories after "+file+" was held", testkit.Subdirs(t, fsys, "/data"), []string{"t-0"})
 	}
 }
 
@@ -131,7 +131,7 @@ func TestOpenManager_starts_while_another_program_holds_deleted_files(t *testing
 	fill(t, l, 1)
 	release()
 	testkit.Check(t, m.RemoveDeleted(testNow))
-	expect.Equal(t, "directories after the removal", folders(t, fsys, "/data"), []string{"t-0"})
+	expect.Equal(t, "directories after the removal", testkit.Subdirs(t, fsys, "/data"), []string{"t-0"})
 }
 
 func TestClose_is_not_clean_if_a_held_file_could_not_be_written(t *testing.T) {

@@ -56,5 +56,5 @@ func TestLog_on_the_disk_outlasts_a_program_that_holds_a_segment(t *testing.T) {
 	testkit.Check(t, m.Delete(testTP))
 	testkit.Check(t, held.Close())
 	testkit.Check(t, m.RemoveDeleted(muchLater))
-	expect.Equal(t, "directories after the deletion", folders(t, vfs.OS(), dir), nil)
+	expect.Equal(t, "directories after the deletion", testkit.Subdirs(t, vfs.OS(), dir), nil)
 }

@@ -193,20 +193,6 @@ func exists(t testing.TB, fsys vfs.FS, name string) bool {
 	return true
 }
 
-// folders lists the directories in a data directory.
-func folders(t testing.TB, fsys vfs.FS, dir string) []string {
-	t.Helper()
-	entries, err := fsys.ReadDir(dir)
-	testkit.Check(t, err)
-	var names []string
-	for _, e := range entries {
-		if e.IsDir() {
-			names = append(names, e.Name())
-		}
-	}
-	return names
-}
-
 func slurp(t testing.TB, fsys vfs.FS, name string) []byte {
 	t.Helper()
 	b, err := vfs.ReadFile(fsys, name, 1<<20)

@@ -89,7 +89,7 @@ func TestReplica_the_directory_of_another_partition_is_set_aside(t *testing.T) {
 		expect.Equal(t, fmt.Sprintf("log end offset of %v at start %d", other, start),
 			testkit.Must(m.OpenKnown(other, id, cfg)).LogEndOffset(), 0)
 		testkit.Check(t, m.Close())
-		if names := folders(t, fsys, "/data"); len(names) != 2 || !strings.HasSuffix(names[1], straySuffix) {
+		if names := testkit.Subdirs(t, fsys, "/data"); len(names) != 2 || !strings.HasSuffix(names[1], straySuffix) {
 			t.Errorf("directories after start %d: got %q, want the new one and one that ends with %s", start, names, straySuffix)
 		}
 	}

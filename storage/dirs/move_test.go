@@ -64,7 +64,7 @@ func TestMove_ADM_01_ends_without_leftovers_if_it_is_redirected_canceled_or_dele
 		t.Errorf("lag of the future log: got %d, want 1 to %d", lag, l.LogEndOffset()-1)
 	}
 	future := regexp.MustCompile(`^t-0\.[0-9a-f]{32}-future$`)
-	if got := folders(t, fsys, "/b"); len(got) != 1 || !future.MatchString(got[0]) {
+	if got := testkit.Subdirs(t, fsys, "/b"); len(got) != 1 || !future.MatchString(got[0]) {
 		t.Fatalf("directories in /b: got %q, want one that matches %s", got, future)
 	}
 	expect.RequireEqual(t, "a repeated request continues the same move", begin("/b") == mv, true)
@@ -77,8 +77,8 @@ func TestMove_ADM_01_ends_without_leftovers_if_it_is_redirected_canceled_or_dele
 	expect.RequireEqual(t, "moves in progress", len(m.Moves()), 0)
 	expect.RequireEqual(t, "the log is still moving", l.Moving(), false)
 	testkit.Check(t, m.RemoveDeleted(testNow))
-	expect.Equal(t, "directories in /b after the removal", folders(t, fsys, "/b"), nil)
-	expect.Equal(t, "directories in /c after the removal", folders(t, fsys, "/c"), nil)
+	expect.Equal(t, "directories in /b after the removal", testkit.Subdirs(t, fsys, "/b"), nil)
+	expect.Equal(t, "directories in /c after the removal", testkit.Subdirs(t, fsys, "/c"), nil)
 	expect.Equal(t, "directory of the log", l.Dir(), "/a/t-0")
 	expect.Equal(t, "state of the log", state(t, l), before)
 
@@ -87,7 +87,7 @@ func TestMove_ADM_01_ends_without_leftovers_if_it_is_redirected_canceled_or_dele
 	wantStep(t, "the move of a deleted partition", mv, true)
 	testkit.Check(t, m.RemoveDeleted(testNow+1e9))
 	for _, dir := range []string{"/a", "/b"} {
-		expect.Equal(t, "directories in "+dir+" after the deletion", folders(t, fsys, dir), nil)
+		expect.Equal(t, "directories in "+dir+" after the deletion", testkit.Subdirs(t, fsys, dir), nil)
 	}
 }
 
@@ -166,7 +166,7 @@ func TestMove_of_two_directories_of_a_partition_the_complete_one_is_used(t *test
 			l := openIn(t, m, testConfig())
 			expect.RequireEqual(t, "data directory of the log", path.Dir(l.Dir()), c.want)
 			expect.RequireEqual(t, "log end offset", l.LogEndOffset(), int64(max(c.a, c.b)))
-			all := append(folders(t, fsys, "/a"), folders(t, fsys, "/b")...)
+			all := append(testkit.Subdirs(t, fsys, "/a"), testkit.Subdirs(t, fsys, "/b")...)
 			if len(all) != 2 || !slices.ContainsFunc(all, func(n string) bool { return strings.HasSuffix(n, c.aside) }) {
 				t.Fatalf("directories in /a and /b: got %q, want the log's and one that ends with %s", all, c.aside)
 			}
@@ -229,14 +229,14 @@ func TestMove_restarts_if_its_copy_cannot_be_resumed(t *testing.T) {
 	testkit.Check(t, m.Move(testTP, "/b"))
 	wantStep(t, "the first move", m.Moves()[0], false)
 	testkit.Check(t, m.Close())
-	spit(t, fsys, "/b/"+folders(t, fsys, "/b")[0]+"/partition.metadata",
+	spit(t, fsys, "/b/"+testkit.Subdirs(t, fsys, "/b")[0]+"/partition.metadata",
 		[]byte("version: 0\ntopic_id: "+storage.FormatID(storage.TopicID{9})))
 
 	m, l = open()
 	moveTo(t, m, testTP, "/b", 1000)
 	expect.Equal(t, "directory of the log", l.Dir(), "/b/t-0")
 	expect.Equal(t, "state of the log", state(t, l), want)
-	if got := folders(t, fsys, "/b"); len(got) != 2 || !strings.HasSuffix(got[1], deleteSuffix) {
+	if got := testkit.Subdirs(t, fsys, "/b"); len(got) != 2 || !strings.HasSuffix(got[1], deleteSuffix) {
 		t.Fatalf("directories in /b: got %q, want the log's and the old copy, ending with %s", got, deleteSuffix)
 	}
 }
