@@ -201,16 +201,7 @@ func TestLoss_is_not_recorded_where_an_out_of_sync_copy_has_a_gap(t *testing.T) 
 		"the copy ends in the hole": {copied: []int64{0, 1, 4}, lost: "[5..7]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			leader, other := logWithOffsets(t, 0, 1, 4, 7), logWithOffsets(t, c.copied...)
-			all := []*broker{leader, other}
-			leader.Scrubber = New(Config{Logger: slog.New(slog.DiscardHandler), NowMillis: func() int64 { return 1 },
-				ChangeLosses: metadataOf(all), StopsOnLoss: leader.stopsOnLoss.Load, Space: leader.space, FS: leader.fs,
-				Dir: "/", Replicas: slices.Values([]Replica{leader}),
-				Sources: func(Replica) []Source { return sourcesOf(leader, all) }})
-			leader.leads.Store(true)
-			other.outOfSync.Store(true)
-			leader.empty(t, 0)
-			testkit.Check(t, leader.log.Verify(storage.VerifyRequest{VerifiedBeforeMillis: 9}))
+			leader, other := damagedBesideOutOfSyncCopy(t, c.copied...)
 
 			err := leader.repair(t.Context(), leader, leader.log)
 			expect.Equal(t, "losses while the copy is out of sync", fmt.Sprint(recordedOffsets(leader.log, false)), c.lost)
@@ -225,4 +216,29 @@ func TestLoss_is_not_recorded_where_an_out_of_sync_copy_has_a_gap(t *testing.T) 
 			expect.Equal(t, "damage once the copy is in sync", fmt.Sprint(leader.log.Damaged()), c.lost)
 		})
 	}
+}
+
+func TestAcceptLoss_ends_the_wait_for_an_out_of_sync_copy(t *testing.T) {
+	leader, _ := damagedBesideOutOfSyncCopy(t, 0, 1, 4, 7)
+	expect.ErrorIs(t, "repair", leader.repair(t.Context(), leader, leader.log), errGapUnconfirmed)
+
+	testkit.Check(t, leader.acceptLoss(t.Context(), leader, leader.log))
+	expect.Equal(t, "unreadable offsets after accepting the loss", fmt.Sprint(leader.log.Unreadable()), "[]")
+}
+
+// damagedBesideOutOfSyncCopy returns a leader that has lost its batches at 0, 1, 4 and 7, and an out-of-sync replica
+// that has the batches at the copied offsets.
+func damagedBesideOutOfSyncCopy(t *testing.T, copied ...int64) (leader, other *broker) {
+	t.Helper()
+	leader, other = logWithOffsets(t, 0, 1, 4, 7), logWithOffsets(t, copied...)
+	all := []*broker{leader, other}
+	leader.Scrubber = New(Config{Logger: slog.New(slog.DiscardHandler), NowMillis: func() int64 { return 1 },
+		ChangeLosses: metadataOf(all), StopsOnLoss: leader.stopsOnLoss.Load, Space: leader.space, FS: leader.fs,
+		Dir: "/", Replicas: slices.Values([]Replica{leader}),
+		Sources: func(Replica) []Source { return sourcesOf(leader, all) }})
+	leader.leads.Store(true)
+	other.outOfSync.Store(true)
+	leader.empty(t, 0)
+	testkit.Check(t, leader.log.Verify(storage.VerifyRequest{VerifiedBeforeMillis: 9}))
+	return leader, other
 }
