@@ -77,13 +77,20 @@ func (p *Partition) checkMayCommit(l *storage.Log, logErr error, leaderEpoch int
 func (p *Partition) publishHighWatermark(l *storage.Log, w *wakeups) {
 	held.Check(&p.mu)
 	highWatermark := p.leader.highWatermark
-	p.highWatermark.Store(highWatermark)
-	l.SetHighWatermark(highWatermark)
+	p.setHighWatermark(l, highWatermark)
 
 	if p.waiters.first != nil {
 		w.waiters = p.waiters.take(w.waiters, highWatermark)
 	}
 	p.watchers.collect(w)
+}
+
+// setHighWatermark sets the high watermark of the log, which advances the last stable offset, and only then that of the
+// partition. So whoever finds a marker committed can also read its transaction with read_committed. mu is held.
+func (p *Partition) setHighWatermark(l *storage.Log, highWatermark int64) {
+	held.Check(&p.mu)
+	l.SetHighWatermark(highWatermark)
+	p.highWatermark.Store(highWatermark)
 }
 
 // failWaiters fails all commit waiters with err, and wakes all watchers.

@@ -262,8 +262,7 @@ func (p *Partition) followLogStart(l *storage.Log, leaderStart int64, w *wakeups
 func (p *Partition) setFollowerHighWatermark(l *storage.Log, highWatermark int64, w *wakeups) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.highWatermark.Store(highWatermark)
-	l.SetHighWatermark(highWatermark)
+	p.setHighWatermark(l, highWatermark)
 	p.watchers.collect(w)
 }
 
