@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +14,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -31,7 +31,7 @@ func TestFetch_FETCH_08_thousands_of_parked_fetches_use_no_goroutines(t *testing
 			clients = append(clients, b.dial())
 		}
 		synctest.Wait()
-		before := runtime.NumGoroutine()
+		before := testkit.Goroutines()
 
 		waits := make([][]waiting[*kmsg.FetchResponse], conns)
 		for range each {
@@ -42,7 +42,7 @@ func TestFetch_FETCH_08_thousands_of_parked_fetches_use_no_goroutines(t *testing
 		synctest.Wait()
 		expect.RequireEqual(t, "watchers while the fetches are parked", watching.Load(), conns*each)
 		const others = 10 // the broker's own occasional goroutines
-		if n := runtime.NumGoroutine() - before; n > others {
+		if n := testkit.Goroutines() - before; n > others {
 			t.Errorf("new goroutines for %d parked fetches: got %d, want at most %d", conns*each, n, others)
 		}
 
@@ -56,7 +56,7 @@ func TestFetch_FETCH_08_thousands_of_parked_fetches_use_no_goroutines(t *testing
 		}
 		synctest.Wait()
 		expect.Equal(t, "watchers after the responses", watching.Load(), 0)
-		if n := runtime.NumGoroutine() - before; n > others {
+		if n := testkit.Goroutines() - before; n > others {
 			t.Errorf("new goroutines after the responses: got %d, want at most %d", n, others)
 		}
 	})

@@ -157,7 +157,7 @@ func TestReset_leaves_nothing_behind(t *testing.T) {
 		runtime.GC()
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
-		return m.HeapAlloc, runtime.NumGoroutine()
+		return m.HeapAlloc, testkit.Goroutines()
 	}
 	reset := func(n int) {
 		for range n {
