@@ -354,6 +354,16 @@ var busyOps = []struct {
 	}},
 }
 
+// busyOp returns the operation of busyOps that has the given name.
+func busyOp(name string) func(*busyLog) error {
+	for _, op := range busyOps {
+		if op.name == name {
+			return op.do
+		}
+	}
+	panic("no operation is named " + name)
+}
+
 func (b *busyLog) checkDirs() {
 	b.t.Helper()
 	expect.RequireNoError(b.t, "state of the data directories", errors.Join(b.m.Errors()...))

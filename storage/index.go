@@ -331,11 +331,15 @@ func (s *segment) checkLastTime(h *handle, from, lastTime int64) error {
 	return w.err
 }
 
-// rebuildIndexes rebuilds both indexes from the batch headers. If the files can't be written, the entries stay in
-// memory. The caller holds openMu, or the segment isn't shared yet.
+// rebuildIndexes rebuilds both indexes from the batch headers. If the files can't be written, or the segment is
+// retired, the entries stay in memory. The caller holds openMu, or the segment isn't shared yet.
 func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) {
-	s.log.logger.Warn("a segment's index is missing or corrupt; rebuilding the index from the log",
-		"partition", s.log.tp.String(), "segment", s.base, "cause", cause)
+	retired := s.retired() // its index files are then expected to be missing, or to describe another segment
+	if !retired {
+		s.log.logger.Warn("a segment's index is missing or corrupt; rebuilding the index from the log",
+			"partition", s.log.tp.String(), "segment", s.base, "cause", cause)
+	}
+
 	b := indexBuilder{interval: s.log.cfg.Load().IndexIntervalBytes, base: s.base,
 		maxTime: timeEntry{timestamp: noTimestamp}}
 	w := s.newWalker(h, 0, s.size.Load())
@@ -353,6 +357,10 @@ func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) 
 	}
 	if b.maxTime.timestamp != noTimestamp {
 		s.setMaxTime(b.maxTime)
+	}
+
+	if retired {
+		return x, nil
 	}
 	if err := s.writeIndexes(x); err != nil {
 		s.log.logger.Warn("failed to write the rebuilt index of a segment; keeping the index in memory",

@@ -107,9 +107,13 @@ func (h *handle) unref() {
 	if h.refs.Add(-1) != 0 {
 		return
 	}
+	_ = h.log.Close() // the error can be ignored, because write errors are reported by syncs
+	h.closeIndexFiles()
+}
+
+func (h *handle) closeIndexFiles() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	_ = h.log.Close() // the error can be ignored, because write errors are reported by syncs
 	if h.index != nil {
 		_ = h.index.Close()
 	}
@@ -173,6 +177,13 @@ func (s *segment) wasRenamedForDeletion(err error) bool {
 	return err != nil && s.renamingForDeletion.Load() && errors.Is(err, fs.ErrNotExist)
 }
 
+// retired reports whether the names of the segment's files may be gone or belong to another segment, because the
+// segment has left the log or the log is closed. Readers may still hold it, but must not write under those names.
+// Whoever retires a segment calls release before the names are reused, which waits for a reader that holds openMu.
+func (s *segment) retired() bool {
+	return s.deleted.Load() || s.renamingForDeletion.Load() || s.log.shutDown.Load()
+}
+
 // release closes the files once their readers have finished. The files can be reopened, unless the segment was deleted
 // or the log is closed.
 func (s *segment) release() {
@@ -209,15 +220,7 @@ func (s *segment) indexFile(h *handle, suffix string) (vfs.File, error) {
 // closeIndexFiles closes the index files after they were replaced, so that the next reader opens the new ones.
 func (s *segment) closeIndexFiles() {
 	if h := s.handle.Load(); h != nil && h.ref() {
-		h.mu.Lock()
-		if h.index != nil {
-			_ = h.index.Close()
-		}
-		if h.times != nil {
-			_ = h.times.Close()
-		}
-		h.index, h.times = nil, nil
-		h.mu.Unlock()
+		h.closeIndexFiles()
 		h.unref()
 	}
 }
