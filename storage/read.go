@@ -314,8 +314,7 @@ func (s *segment) fileVanished(err error) bool {
 	if !removedOrShortened || l.manifest.Disabled() {
 		return false
 	}
-	deletedByLog := s.deleted.Load() || s.renamingForDeletion.Load()
-	if deletedByLog || l.Err() != nil {
+	if s.deletedByLog() || l.Err() != nil {
 		return false
 	}
 	_, err = l.fs.Stat(l.Dir())

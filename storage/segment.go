@@ -180,9 +180,10 @@ func (s *segment) wasRenamedForDeletion(err error) bool {
 // retired reports whether the names of the segment's files may be gone or belong to another segment, because the
 // segment has left the log or the log is closed. Readers may still hold it, but must not write under those names.
 // Whoever retires a segment calls release before the names are reused, which waits for a reader that holds openMu.
-func (s *segment) retired() bool {
-	return s.deleted.Load() || s.renamingForDeletion.Load() || s.log.shutDown.Load()
-}
+func (s *segment) retired() bool { return s.deletedByLog() || s.log.shutDown.Load() }
+
+// deletedByLog reports whether the log has renamed or removed the segment's files, or has begun to.
+func (s *segment) deletedByLog() bool { return s.deleted.Load() || s.renamingForDeletion.Load() }
 
 // release closes the files once their readers have finished. The files can be reopened, unless the segment was deleted
 // or the log is closed.
