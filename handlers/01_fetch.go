@@ -244,7 +244,7 @@ func (f *fetchCall) read() {
 		img = f.h.Metadata.Image()
 	}
 
-	bytesLeft := f.maxBytes
+	bytesLeft, memoryLeft := f.maxBytes, f.r.ResponseMemory()
 	atLeastOne := true // until a partition has records, one batch may exceed the limits
 	for i := range f.rows {
 		row := &f.rows[i]
@@ -273,8 +273,26 @@ func (f *fetchCall) read() {
 		if row.hasRecords() {
 			bytesLeft = max(0, bytesLeft-row.read.Records.Bytes)
 			atLeastOne = false
+
+			// Records that are held in memory are limited further. The remaining partitions wait for the next fetch.
+			if memoryLeft -= f.memoryHeld(&row.read.Records); memoryLeft < 0 {
+				bytesLeft = 0
+			}
 		}
 	}
+}
+
+// memoryHeld returns how much memory records keep in use until they are sent. That is none for records in a log.
+func (f *fetchCall) memoryHeld(records *storage.Records) (bytes int64) {
+	if converted := f.r.Version < fetchBatchesSince; converted {
+		return records.Bytes
+	}
+	for _, chunk := range records.Chunks {
+		if chunk.Buffer != nil {
+			bytes += chunk.Buffer.Size
+		}
+	}
+	return bytes
 }
 
 // readRow reads up to maxBytes from a partition into its entry. If atLeastOne is set, the first batch may be larger.

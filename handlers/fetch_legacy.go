@@ -123,7 +123,7 @@ func readChunks(records storage.Records) ([]byte, error) {
 		part := rest[:chunk.Len()]
 		if chunk.Bytes != nil {
 			copy(part, chunk.Bytes)
-		} else if n, err := chunk.ReadAt(part, chunk.Off); n < len(part) {
+		} else if n, err := chunk.File.ReadAt(part, chunk.Off); n < len(part) {
 			return nil, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 		}
 		rest = rest[len(part):]

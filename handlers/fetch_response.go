@@ -41,10 +41,9 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 		body.ThrottleMillis = body.Chunks[0].Bytes[:4]
 	}
 
-	converted := version < fetchBatchesSince
-	for i := range rows {
-		if records := &rows[i].read.Records; converted || records.Copied {
-			body.AllocatedBytes += int(records.Bytes)
+	if converted := version < fetchBatchesSince; converted {
+		for i := range rows {
+			body.AllocatedBytes += int(rows[i].read.Records.Bytes)
 		}
 	}
 	return body

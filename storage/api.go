@@ -123,8 +123,6 @@ type Records struct {
 	// Next is the offset at which to continue reading. If nothing was read, it is the requested offset.
 	Next    int64
 	Release func()
-	// Copied is set if the bytes were copied into memory for this result, because too many files are open.
-	Copied bool
 	// IsPlaceholder is set if the only batch stands in for lost records (see Log.Placeholder).
 	IsPlaceholder bool
 }

@@ -132,7 +132,6 @@ func (w *cleanedWriter) finish(txns []AbortedTxn, withTxns bool) (*segment, erro
 	}{{suffixIndex, appendOffsetEntries(nil, x.offTail)}, {suffixTimes, appendTimeEntries(nil, x.timeTail)},
 		{suffixTxns, appendTxnEntries(nil, txns)}}
 	h := &handle{log: w.file}
-	h.refs.Store(1)
 	indexBytes := int64(0)
 	for _, c := range files {
 		if c.suffix == suffixTxns && !withTxns {
@@ -168,7 +167,7 @@ func (w *cleanedWriter) finish(txns []AbortedTxn, withTxns bool) (*segment, erro
 	maxTime := w.index.maxTime
 	s.maxTime.Store(&maxTime)
 	s.index.Store(x.written())
-	s.handle.Store(h)
+	s.setHandle(h)
 	s.indexBytesPlusOne.Store(indexBytes + 1)
 	w.file = nil
 	return s, nil

@@ -38,6 +38,7 @@ func (q *deletionQueue) addSegment(s *segment, dueMillis int64) (bytes int64, er
 			return 0, err
 		}
 	}
+	defer s.reopenIfLent()()
 	bytes = s.size.Load() + s.indexBytes(true)
 	q.add(pendingDeletion{handle: s.handle.Load(), files: pathsOf([]*segment{s}, suffixDeleted), bytes: bytes,
 		dueMillis: dueMillis})

@@ -3,7 +3,6 @@ package storage
 import (
 	"fmt"
 	"math"
-	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -72,31 +71,6 @@ func TestLog_stays_online_without_file_descriptors(t *testing.T) {
 			recovered.LogEndOffset(), 3)
 		if hadEnough := fsys.left >= 0 && fsys.left <= descriptors; hadEnough {
 			return
-		}
-	}
-}
-
-func TestRead_copies_records_once_too_many_results_keep_a_file_open(t *testing.T) {
-	const mayKeepOpen = 2
-	dir, files := vfs.Path(t.TempDir()), NewFileCache(4, mayKeepOpen*lentShare)
-	l := testkit.Must(OpenLog(vfs.OS(), dir+"/t-0", testTP, testID, configWith(func(*LogConfig) {}),
-		OpenOptions{NowMillis: testNow, DataDir: NewDataDir(vfs.OS(), dir, files, new(atomic.Int64), func(error) {})}))
-	defer l.Discard()
-	testkit.Must(l.AppendAsFollower(testNow, oneRecordAt(0)))
-	testkit.Must(l.AppendAsFollower(testNow, oneRecordAt(1)))
-
-	for round := range 2 { // released results make room again
-		var results []Records
-		for i := range mayKeepOpen + 1 {
-			r := testkit.Must(l.Read(1, 2, 1000, true))
-			results = append(results, r)
-			wantCopy := i >= mayKeepOpen
-			expect.Equal(t, fmt.Sprintf("read %d of round %d is copied", i, round), r.Copied, wantCopy)
-			expect.Equal(t, fmt.Sprintf("read %d of round %d has a file", i, round), r.Chunks[0].File != nil, !wantCopy)
-		}
-		expect.Equal(t, fmt.Sprintf("copied bytes in round %d", round), results[mayKeepOpen].Chunks[0].Bytes, oneRecordAt(1))
-		for _, r := range results {
-			r.Release()
 		}
 	}
 }

@@ -7,19 +7,20 @@ import (
 
 // FileCache limits the number of idle segments that keep their files open, using the clock (second chance) eviction
 // algorithm. Segments with unsynced bytes are evicted last. Closing their files is still safe: a later sync reopens the
-// file, and the operating system then reports any write that failed in the meantime.
+// file, and the operating system then reports any write that failed in the meantime. Segments whose records are waiting
+// to be sent are evicted last too (see loan).
 type FileCache struct {
 	// softLimit and hardLimit are numbers of open segments. Once softLimit is reached, the cache closes idle segments that
-	// have no unsynced bytes. Once hardLimit is reached, it closes any idle segment.
+	// won't be needed soon. Once hardLimit is reached, it closes any idle segment.
 	softLimit, hardLimit int
 	mu                   sync.Mutex
 	open                 []*segment
 	hand                 int
 	// skipEvictions is the number of upcoming opens that will skip the eviction search, because the last search found only
-	// files with unsynced bytes.
+	// files that will be needed soon.
 	skipEvictions int
-	// lent counts the read results that refer to an open file, which can't be closed until they are released.
-	lent atomic.Int32
+	// kept counts the files that have left the cache, and stay open until their read results are released.
+	kept atomic.Int32
 }
 
 const (
@@ -32,9 +33,8 @@ const (
 	evictionBackoff = 64
 	// releaseBatchSize is the number of files that ReleaseDescriptors closes.
 	releaseBatchSize = 256
-	// lentShare limits the read results that keep a file open to 1/lentShare of the hard limit. Each may keep two index
-	// files open too.
-	lentShare = 8
+	// keptShare limits the kept files to 1/keptShare of the hard limit. Each may keep two index files open too.
+	keptShare = 8
 )
 
 // NewFileCache returns a cache that closes synced files once softLimit files are open, and unsynced files too once
@@ -82,21 +82,20 @@ func (c *FileCache) enforceHardLimit(descriptor int) {
 	c.evict(limit, 2*len(c.open), true)
 }
 
-// lend reports whether another read result may keep its file open. If so, the result's release must call takeBack. One
-// fetch can return records of thousands of partitions, and its response may wait for a slow client.
-func (c *FileCache) lend() bool {
-	if int(c.lent.Add(1)) > max(1, c.hardLimit/lentShare) {
+// keep reports whether another file may stay open outside the cache. If so, takeBack must be called when it is closed.
+func (c *FileCache) keep() bool {
+	if int(c.kept.Add(1)) > max(1, c.hardLimit/keptShare) {
 		c.takeBack()
 		return false
 	}
 	return true
 }
 
-func (c *FileCache) takeBack() { c.lent.Add(-1) }
+func (c *FileCache) takeBack() { c.kept.Add(-1) }
 
 // evict closes files until the number of open files is below limit. It examines at most steps segments, and skips files
-// with unsynced bytes unless the last argument is true. It reports whether it closed any file.
-func (c *FileCache) evict(limit, steps int, unsynced bool) (closed bool) {
+// that will be needed soon unless force is set. It reports whether it closed any file.
+func (c *FileCache) evict(limit, steps int, force bool) (closed bool) {
 	for range steps {
 		if len(c.open) < limit {
 			return closed
@@ -107,9 +106,9 @@ func (c *FileCache) evict(limit, steps int, unsynced bool) (closed bool) {
 		if h == nil {
 			continue
 		}
-		keepForSync := !unsynced && old.durability.dirty.Load()
+		neededSoon := old.durability.dirty.Load() || h.loan.isOut()
 		inUse := h.refs.Load() > 1
-		if keepForSync || inUse {
+		if inUse || (neededSoon && !force) {
 			continue
 		}
 		if h.used.Swap(false) { // a recently used file gets a second chance

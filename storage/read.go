@@ -189,8 +189,7 @@ func (q readRequest) fromPrefix(s *segment, size, endOffset int64) (r Records, f
 		h.unref()
 		return r, found, nil
 	}
-	r, err = s.handOut(h, r)
-	return r, true, err
+	return h.handOut(r), true, nil
 }
 
 // fromFile is like fromPrefix, with the segment's file open. It leaves it to the caller to set Release for the chunks.
@@ -217,9 +216,6 @@ func (q readRequest) fromFile(s *segment, h *handle, size, endOffset int64) (r R
 	chunks, err := h.log.Chunks(make([]vfs.Chunk, 0, 1), span.pos, span.bytes())
 	if err != nil {
 		return Records{}, false, err
-	}
-	for i := range chunks {
-		chunks[i].Owner = s
 	}
 	s.hints.add(&hint{offset: q.offset, maxBytes: q.maxBytes, readSpan: span})
 	return Records{Chunks: chunks, Bytes: span.bytes(), Next: span.nextOffset}, true, nil

@@ -69,7 +69,7 @@ func (r Records) Copy() ([]byte, error) {
 		}
 		at := len(b)
 		b = slices.Grow(b, int(c.N))[:at+int(c.N)]
-		if _, err := c.ReadAt(b[at:], c.Off); err != nil {
+		if _, err := c.File.ReadAt(b[at:], c.Off); err != nil {
 			return nil, err
 		}
 	}

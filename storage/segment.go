@@ -24,7 +24,9 @@ type segment struct {
 	size atomic.Int64
 	// handle holds the segment's open files. It is nil while the files aren't open.
 	handle atomic.Pointer[handle]
-	openMu sync.Mutex
+	// loan is shared by all handles until the next release. It is nil if no file has been opened since the last one.
+	loan   atomic.Pointer[loan]
+	openMu sync.Mutex // held while handle is opened or released, and while loan changes
 	// index is the part of the offset and time indexes that is in memory, or nil if it hasn't been loaded yet.
 	index atomic.Pointer[segmentIndex]
 	hints hints
@@ -78,6 +80,7 @@ func (s *segment) path(suffix string) string { return s.dir + "/" + offsetFile(s
 // one. The last unref closes the files.
 type handle struct {
 	log  vfs.File
+	loan *loan
 	refs atomic.Int32
 	// used is the reference bit for FileCache's eviction. It is set whenever a reference is taken. If the cache finds it
 	// set, the cache clears it and leaves the files open.
@@ -157,10 +160,19 @@ func (s *segment) open(flag int) (*handle, error) {
 		return nil, err
 	}
 	h := &handle{log: f}
-	h.refs.Store(1)
-	s.handle.Store(h)
+	s.setHandle(h)
 	s.log.dataDir.Load().files.add(s, vfs.Descriptor(f))
 	return h, nil
+}
+
+// setHandle gives the segment its open files. The caller holds openMu, unless the segment is new.
+func (s *segment) setHandle(h *handle) {
+	if s.loan.Load() == nil {
+		s.loan.Store(&loan{segment: s})
+	}
+	h.loan = s.loan.Load()
+	h.refs.Store(1)
+	s.handle.Store(h)
 }
 
 // openFile opens one of the segment's files, even if it was just renamed for removal.
@@ -191,7 +203,11 @@ func (s *segment) release() {
 	s.openMu.Lock()
 	defer s.openMu.Unlock()
 	s.log.dataDir.Load().files.remove(s)
-	if h := s.handle.Swap(nil); h != nil {
+	h := s.handle.Swap(nil)
+	if l := s.loan.Swap(nil); l != nil {
+		l.end(h)
+	}
+	if h != nil {
 		h.unref()
 	}
 }

@@ -25,10 +25,6 @@ func unreadableAs(corrupt, err error) error {
 	return err
 }
 
-// ChunkUnreadable implements vfs.ChunkOwner. A fetch doesn't read the bytes that it returns, so only their sender
-// notices a bad sector.
-func (s *segment) ChunkUnreadable() { s.markSuspect() }
-
 func isUnreadable(e badExtent) bool { return e.unreadable }
 
 // onlyUnreadable reports whether there are damaged places, and the disk couldn't deliver any of them.

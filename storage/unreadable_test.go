@@ -117,15 +117,6 @@ func TestUnreadable_OneFailedReadDuringRecoveryLosesNothing(t *testing.T) {
 	}
 }
 
-func TestUnreadable_AChunkThatCannotBeSentMakesItsSegmentSuspect(t *testing.T) {
-	_, l := closedWorkload(t)
-	records := testkit.Must(l.Read(0, l.LogEndOffset(), 1, true))
-	defer records.Release()
-	expect.Equal(t, "the log has suspect segments before the report", l.HasSuspects(), false)
-	records.Chunks[0].ReportUnreadable()
-	expect.Equal(t, "the log has suspect segments after the report", l.HasSuspects(), true)
-}
-
 func TestVerify_ContinuesAfterASegmentThatItCannotCheck(t *testing.T) {
 	fsys, _, hole := damagedLog(t, corruptRecords, 2)
 	l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})

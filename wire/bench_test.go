@@ -140,7 +140,7 @@ func BenchmarkFetch1MBFromFile(b *testing.B) {
 	}
 	head, tail := make([]byte, 60), make([]byte, 10)
 	s := start(b, DefaultLimits(), func(r *Request) {
-		r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: head}, {File: file, N: 1 << 20}, {Bytes: tail}}})
+		r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: head}, {File: vfs.OpenChunkFile{File: file}, N: 1 << 20}, {Bytes: tail}}})
 	})
 	req := metadata()
 	req.SetVersion(1)

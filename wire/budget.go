@@ -17,11 +17,8 @@ import (
 type budget struct {
 	mu        sync.Mutex
 	max       int64
-	used      int64 // bytes in use, excluding the overdraft
-	overdraft int64 // bytes that one holder was granted beyond the budget
-	// fullSince is the time (Server.nanos) at which the bytes in use first exceeded the limit. It is 0 while they are
-	// within the limit.
-	fullSince int64
+	used      int64           // bytes in use, excluding the overdraft
+	overdraft int64           // bytes that one holder was granted beyond the budget
 	growing   []*budgetWaiter // waiters that already hold memory
 	starting  []*budgetWaiter // waiters that hold no memory yet
 
@@ -120,22 +117,6 @@ func (w *budgetWaiter) cancel() {
 	}
 }
 
-// charge adds n bytes to s for memory that has already been allocated, even if that exceeds the budget. Other holders
-// then wait until memory is free again. now is the current time, as Server.nanos returns it.
-func (b *budget) charge(s *reservation, n, now int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	s.n += n
-	if s.hasOverdraft {
-		b.overdraft += n
-		return
-	}
-	b.used += n
-	if b.used > b.max && b.fullSince == 0 {
-		b.fullSince = now
-	}
-}
-
 // release returns all bytes of the reservation s to the budget.
 func (b *budget) release(s *reservation) {
 	if s.n == 0 {
@@ -172,10 +153,6 @@ func (b *budget) releasePart(s *reservation, n int64) {
 // grantWaiters grants memory to the waiters in order, and stops at the first whose request doesn't fit. b.mu must be
 // held.
 func (b *budget) grantWaiters() {
-	if b.used <= b.max {
-		b.fullSince = 0
-	}
-
 	for b.waiting() > 0 {
 		queue := &b.growing
 		if len(b.growing) == 0 {
@@ -200,8 +177,7 @@ func (b *budget) setMax(n int64) {
 	b.grantWaiters()
 }
 
-// longestWait returns the longer of two durations: how long the first waiter has waited, and how long the budget has
-// been exceeded. ok is false if there are no waiters and the budget isn't exceeded.
+// longestWait returns how long the first waiter has waited. ok is false if there are no waiters.
 func (b *budget) longestWait(now int64) (nanos int64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -209,9 +185,6 @@ func (b *budget) longestWait(now int64) (nanos int64, ok bool) {
 		if len(queue) > 0 {
 			nanos, ok = max(nanos, now-queue[0].since), true
 		}
-	}
-	if b.fullSince != 0 {
-		nanos, ok = max(nanos, now-b.fullSince), true
 	}
 	return nanos, ok
 }

@@ -134,7 +134,7 @@ func (a *Completion) decode(keep int64) (kmsg.Response, error) {
 		case chunk.Bytes == nil:
 			at := len(buf)
 			buf = append(buf, make([]byte, chunk.N)...)
-			if got, err := chunk.ReadAt(buf[at:], chunk.Off); int64(got) < chunk.N {
+			if got, err := chunk.File.ReadAt(buf[at:], chunk.Off); int64(got) < chunk.N {
 				if err == nil {
 					err = io.ErrUnexpectedEOF
 				}

@@ -49,9 +49,6 @@ type Conn struct {
 	readerBlocked    atomic.Bool  // the reader is waiting for capacity in the queue or the output
 	holdsReservation atomic.Bool  // the incomplete frame's buffer counts towards the memory budget
 
-	responseBytesHeld atomic.Int64 // bytes of the budget held by responses that are waiting for the peer
-	responseSince     atomic.Int64 // when writing those responses started
-
 	mutedUntil atomic.Int64 // end of the throttle time
 
 	// outputLarge is set while the responses that are ready to send exceed flushBytes.

@@ -32,7 +32,7 @@ func (c *Conn) writePlain(b *responseBatch) error {
 		if chunk.Bytes != nil {
 			err = c.writeAll(chunk.Bytes)
 		} else {
-			err = c.writeFileRange(b, chunk)
+			err = c.writeFileRange(chunk)
 		}
 		if err != nil {
 			return err
@@ -42,16 +42,15 @@ func (c *Conn) writePlain(b *responseBatch) error {
 	return nil
 }
 
-// writeFileRange copies a file range to the connection, through b's scratch buffer.
-func (c *Conn) writeFileRange(b *responseBatch, chunk vfs.Chunk) error {
-	if cap(b.scratch) < maxPooledBatchBytes {
-		b.scratch = make([]byte, maxPooledBatchBytes)
-	}
+// writeFileRange copies a file range to the connection.
+func (c *Conn) writeFileRange(chunk vfs.Chunk) error {
+	buffer := responseBuffers.Get().(*[tlsWriteBytes]byte)
+	defer responseBuffers.Put(buffer)
 
 	for chunk.N > 0 {
-		p := b.scratch[:min(chunk.N, maxPooledBatchBytes)]
-		if n, err := chunk.ReadAt(p, chunk.Off); n < len(p) {
-			return fmt.Errorf("reading %d bytes from a log file for a response: %w", len(p), err)
+		p := buffer[:min(chunk.N, tlsWriteBytes)]
+		if err := readChunk(p, &chunk); err != nil {
+			return err
 		}
 		if err := c.writeAll(p); err != nil {
 			return err
@@ -79,20 +78,11 @@ func (c *Conn) writeAll(p []byte) error {
 	return nil
 }
 
-// load reads a small file-backed chunk of the pending responses into memory.
-func (b *responseBatch) load(chunk *vfs.Chunk) error {
-	n := int(chunk.N)
-	if cap(b.scratch)-len(b.scratch) < n {
-		b.scratch = make([]byte, 0, max(4*n, smallFileBytes)) // earlier chunks keep pointing into the old buffer
+// readChunk fills p from the start of a file range.
+func readChunk(p []byte, chunk *vfs.Chunk) error {
+	if n, err := chunk.File.ReadAt(p, chunk.Off); n < len(p) {
+		return fmt.Errorf("reading %d bytes from a log file for a response: %w", len(p), err)
 	}
-
-	start := len(b.scratch)
-	p := b.scratch[start : start+n : start+n]
-	if got, err := chunk.ReadAt(p, chunk.Off); got < n {
-		return fmt.Errorf("reading %d bytes from a log file for a response: %w", n, err)
-	}
-	b.scratch = b.scratch[:start+n]
-	chunk.Bytes = p
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"sync"
 	"syscall"
 
 	"github.com/kbroker/kbroker/internal/base/yield"
@@ -124,6 +125,7 @@ func (c *Conn) writable(fd uintptr) bool {
 			if !c.writeWaits {
 				return true
 			}
+			clear(b.vectors[:cap(b.vectors)])         // they point into a buffer of loadedRanges
 			if progress || c.writeSince.Load() == 0 { // WriteTimeout counts from the peer's last progress
 				c.writeSince.Store(c.srv.nanos())
 			}
@@ -163,10 +165,12 @@ func (b *responseBatch) sendSome(fd int) (int, error) {
 		return sendFileRange(fd, chunk)
 	}
 
-	more, err := b.gatherVectors()
+	var loaded loadedRanges
+	defer loaded.release()
+	more, err := b.gatherVectors(&loaded)
 	switch {
 	case err != nil:
-		return 0, unix.EIO
+		return 0, err
 	case more:
 		return unix.SendmsgBuffers(fd, b.vectors, nil, nil, unix.MSG_MORE)
 	case len(b.vectors) == 1:
@@ -177,40 +181,76 @@ func (b *responseBatch) sendSome(fd int) (int, error) {
 }
 
 // sendFileRange sends the start of a file range with sendfile, and returns how many bytes it sent.
-func sendFileRange(fd int, chunk vfs.Chunk) (int, error) {
-	offset := chunk.Off
-	n, err := unix.Sendfile(fd, int(chunk.File.Fd()), &offset, int(min(chunk.N, 1<<30)))
-	if n == 0 && err == nil {
-		err = unix.EIO // sendfile found no bytes, so the file must have been truncated
-	}
-	if errors.Is(err, unix.EIO) {
-		chunk.ReportUnreadable()
-	}
+func sendFileRange(fd int, chunk vfs.Chunk) (n int, err error) {
+	start, size := chunk.Off, int(min(chunk.N, 1<<30))
+	err = chunk.File.WithOpen(func(f *os.File) (err error) {
+		offset := start
+		n, err = unix.Sendfile(fd, int(f.Fd()), &offset, size)
+		wasTruncated := n == 0 && err == nil
+		if wasTruncated || errors.Is(err, unix.EIO) {
+			return &os.PathError{Op: "read", Path: f.Name(), Err: unix.EIO}
+		}
+		return err
+	})
 	return n, err
 }
 
+// loadedRanges holds small file ranges for one system call. What the socket doesn't take is read again for the next
+// call, so a response that waits for its peer holds no records in memory.
+type loadedRanges struct {
+	buffer *[maxLoadedBytes]byte
+	used   int64
+}
+
+// maxLoadedBytes is the maximum size of the file ranges in one system call.
+const maxLoadedBytes = 16 * smallFileBytes
+
+var loadBuffers = sync.Pool{New: func() any { return new([maxLoadedBytes]byte) }}
+
+func (l *loadedRanges) fits(chunk *vfs.Chunk) bool {
+	return chunk.Bytes != nil || l.used+chunk.N <= maxLoadedBytes
+}
+
+// bytesOf returns a chunk's bytes, which it reads if they are in a file.
+func (l *loadedRanges) bytesOf(chunk *vfs.Chunk) ([]byte, error) {
+	if chunk.Bytes != nil {
+		return chunk.Bytes, nil
+	}
+	if l.buffer == nil {
+		l.buffer = loadBuffers.Get().(*[maxLoadedBytes]byte)
+	}
+	p := l.buffer[l.used : l.used+chunk.N]
+	l.used += chunk.N
+	return p, readChunk(p, chunk)
+}
+
+func (l *loadedRanges) release() {
+	if l.buffer != nil {
+		loadBuffers.Put(l.buffer)
+	}
+}
+
 // gatherVectors sets b.vectors to the next chunks that one system call can send from memory. It reads small file ranges
-// into memory for that. more reports whether further bytes follow the vectors.
-func (b *responseBatch) gatherVectors() (more bool, err error) {
+// into loaded for that. more reports whether further bytes follow the vectors.
+func (b *responseBatch) gatherVectors(loaded *loadedRanges) (more bool, err error) {
 	b.vectors = b.vectors[:0]
 	bulkBytesLeft := yield.EveryBytes // a bulk response gives way to other connections after this many bytes
 	for i := b.sent; i < len(b.chunks); i++ {
 		chunk := &b.chunks[i]
-		if len(b.vectors) == maxVectors || needsSendfile(*chunk) {
+		if len(b.vectors) == maxVectors || needsSendfile(*chunk) || !loaded.fits(chunk) {
 			return true, nil
 		}
-		if chunk.Bytes == nil {
-			if err := b.load(chunk); err != nil {
-				return false, err
-			}
+		bytes, err := loaded.bytesOf(chunk)
+		if err != nil {
+			return false, err
 		}
 
-		if b.bulk && len(chunk.Bytes) > bulkBytesLeft {
-			b.vectors = append(b.vectors, chunk.Bytes[:bulkBytesLeft])
+		if b.bulk && len(bytes) > bulkBytesLeft {
+			b.vectors = append(b.vectors, bytes[:bulkBytesLeft])
 			return true, nil
 		}
-		b.vectors = append(b.vectors, chunk.Bytes)
-		bulkBytesLeft -= len(chunk.Bytes)
+		b.vectors = append(b.vectors, bytes)
+		bulkBytesLeft -= len(bytes)
 	}
 	return false, nil
 }
@@ -228,6 +268,18 @@ func (c *Conn) socket() syscall.RawConn {
 		}
 	}
 	return nil
+}
+
+// awaitSendSpace waits until the socket has space for more bytes.
+func (c *Conn) awaitSendSpace() error {
+	socket := c.socket()
+	if socket == nil {
+		return nil
+	}
+	return socket.Write(func(fd uintptr) bool {
+		ready, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0)
+		return ready > 0 || err != nil // the write reports any error
+	})
 }
 
 // peerDisconnected reports whether the peer has closed the connection, even if there are still bytes to read.

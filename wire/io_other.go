@@ -13,3 +13,6 @@ func (c *Conn) write(b *responseBatch, _ bool) (done bool, err error) { return t
 func (c *Conn) peerDisconnected() bool { return false }
 
 func (c *Conn) hasUnreadInput() bool { return false }
+
+// awaitSendSpace returns immediately, so the write itself waits for the peer.
+func (c *Conn) awaitSendSpace() error { return nil }

@@ -12,8 +12,8 @@ import (
 const None = -1
 
 // Limits bounds the resources that peers can use. SetLimits changes the limits at run time. For MaxRequestBytes,
-// FrameMemory, MaxParked and MaxQueuedBytes, zero or less selects the default. For the other fields it means unlimited,
-// except that a connection limit of None allows no connections.
+// FrameMemory, ResponseMemory, MaxParked and MaxQueuedBytes, zero or less selects the default. For the other fields it
+// means unlimited, except that a connection limit of None allows no connections.
 type Limits struct {
 	// MaxRequestBytes is the maximum frame size (socket.request.max.bytes).
 	MaxRequestBytes int
@@ -22,6 +22,8 @@ type Limits struct {
 	// until enough memory is free. Buffers up to freeBufferBytes don't count. One frame at a time may exceed the limit, so
 	// that at least one frame can always complete.
 	FrameMemory int64
+	// ResponseMemory is the total memory of the responses that are waiting to be sent (response_memory.go).
+	ResponseMemory int64
 	// FrameTimeout limits how slowly a client may send a frame: at least minProgressBytes must arrive in each period of
 	// this length. If other connections are waiting for the memory that the frame holds, the whole frame must arrive
 	// within one period. Time spent waiting for memory doesn't count.
@@ -67,6 +69,7 @@ func DefaultLimits() Limits {
 	return Limits{
 		MaxRequestBytes: 100 << 20,
 		FrameMemory:     256 << 20,
+		ResponseMemory:  256 << 20,
 		FrameTimeout:    30 * time.Second,
 		IdleTimeout:     10 * time.Minute,
 		WriteTimeout:    time.Minute,
@@ -80,6 +83,7 @@ func (l Limits) normalized() *Limits {
 	d := DefaultLimits()
 	orDefault(&l.MaxRequestBytes, d.MaxRequestBytes)
 	orDefault(&l.FrameMemory, d.FrameMemory)
+	orDefault(&l.ResponseMemory, d.ResponseMemory)
 	orDefault(&l.MaxParked, d.MaxParked)
 	orDefault(&l.MaxQueuedBytes, d.MaxQueuedBytes)
 	orDefault(&l.FrameTimeout, math.MaxInt64)
@@ -179,7 +183,7 @@ const (
 	// shortQueueBytes is the memory that a connection's queue may always use. It is enough for at least five small
 	// requests.
 	shortQueueBytes = 6 << 10
-	// freeResponseBytes is how much memory a connection's unsent responses may use before it counts towards the budget.
+	// freeResponseBytes is how much memory a connection's unsent responses may use before that is counted.
 	freeResponseBytes = 32 << 10
 	// flushBytes is the size at which ready responses are sent even though more requests are in the read buffer.
 	flushBytes = 64 << 10

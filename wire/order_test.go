@@ -250,7 +250,7 @@ func TestReplyBody_sends_any_mix_of_memory_and_file_chunks_intact(t *testing.T) 
 							want = append(want, content[at:at-n]...)
 							at -= n
 						} else {
-							body.Chunks = append(body.Chunks, vfs.Chunk{File: file, Off: int64(at), N: int64(n)})
+							body.Chunks = append(body.Chunks, vfs.Chunk{File: vfs.OpenChunkFile{File: file}, Off: int64(at), N: int64(n)})
 							want = append(want, content[at:at+n]...)
 							at += n
 						}

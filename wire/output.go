@@ -24,11 +24,13 @@ type responseBatch struct {
 	chunks         []vfs.Chunk
 	sent           int // number of chunks that were sent completely
 	releases       []func()
-	allocatedBytes int         // bytes that were allocated for these responses only
-	reservation    reservation // budget memory held by these responses
-	vectors        [][]byte    // reused for each system call
-	scratch        []byte      // file ranges that were read into memory
-	bulk           bool        // one of the responses has Body.Bulk
+	allocatedBytes int      // bytes that were allocated for these responses only
+	vectors        [][]byte // reused for each system call
+	bulk           bool     // one of the responses has Body.Bulk
+
+	charge        *responseCharge // nil if the responses hold too little memory to be counted
+	chargedBytes  int64
+	chargedChunks int
 }
 
 // maxPooledBatchBytes is the size of the largest buffer that is returned to the pool.
@@ -81,10 +83,7 @@ func (b *responseBatch) addBufferedChunk() {
 
 // release frees the resources that the responses hold, whether or not they were sent.
 func (b *responseBatch) release(c *Conn) {
-	if b.reservation.n > 0 {
-		c.responseBytesHeld.Add(-b.reservation.n)
-		c.srv.budget.release(&b.reservation)
-	}
+	c.srv.responses.release(b.charge)
 	for i, f := range b.releases {
 		f()
 		b.releases[i] = nil
@@ -92,10 +91,9 @@ func (b *responseBatch) release(c *Conn) {
 
 	clear(b.chunks) // the pool must not keep records and files alive
 	clear(b.vectors)
-	if cap(b.buf) > maxPooledBatchBytes || cap(b.scratch) > maxPooledBatchBytes {
+	if cap(b.buf) > maxPooledBatchBytes || int64(cap(b.chunks))*chunkBytes > maxPooledBatchBytes {
 		return
 	}
-	*b = responseBatch{buf: b.buf[:0], chunks: b.chunks[:0], releases: b.releases[:0], vectors: b.vectors[:0],
-		scratch: b.scratch[:0]}
+	*b = responseBatch{buf: b.buf[:0], chunks: b.chunks[:0], releases: b.releases[:0], vectors: b.vectors[:0]}
 	c.srv.batches.Put(b)
 }

@@ -105,7 +105,7 @@ func (c *Conn) pop() {
 	c.queued--
 	c.retainedBytes -= r.state.retainedBytes
 	c.queuedBytes -= r.state.retainedBytes + r.state.readyBytes
-	c.srv.budget.release(&r.state.reservation)
+	r.releaseMemory()
 	c.signalProgress()
 }
 
@@ -194,17 +194,19 @@ func (c *Conn) moveHeadToOutput() {
 	c.pop()
 }
 
-// chargeOutput adds the responses that are waiting to be read by the peer to the server's memory budget, if they are
-// large. c.mu must be held.
+// chargeOutput counts the memory of the responses that are waiting to be read by the peer. c.mu must be held.
 func (c *Conn) chargeOutput() {
 	held.Check(&c.mu)
-	if c.out == nil {
+	b := c.out
+	if b == nil {
 		return
 	}
-	uncharged := int64(len(c.out.buf)+c.out.allocatedBytes) - c.out.reservation.n
-	if uncharged > freeResponseBytes {
-		c.srv.budget.charge(&c.out.reservation, uncharged, c.srv.nanos())
-		c.responseBytesHeld.Add(uncharged)
+	bytes := int64(len(b.buf)+b.allocatedBytes) + int64(len(b.chunks))*chunkBytes - b.chargedBytes
+	chunks := b.chunks[b.chargedChunks:]
+	if worthCharging(bytes, chunks) {
+		b.charge = c.chargeResponse(b.charge, bytes, chunks)
+		b.chargedBytes += bytes
+		b.chargedChunks = len(b.chunks)
 	}
 }
 
@@ -264,9 +266,6 @@ func (c *Conn) send(wait bool) {
 		b := c.out
 		c.out = nil
 		c.sent = c.served
-		if b.reservation.n > 0 {
-			c.responseSince.Store(c.srv.nanos())
-		}
 		c.signalProgress()
 		c.mu.Unlock()
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -27,10 +28,10 @@ type replyState struct {
 	body       Body
 	err        error
 
-	// reservation is the memory reserved for the retained parts of the request, and for the waiting response.
-	reservation   reservation
-	retainedBytes int64 // bytes of the request that the handler may retain
-	readyBytes    int64 // bytes of the ready response
+	reservation   reservation     // the memory reserved for the retained parts of the request
+	charge        *responseCharge // the memory of the response while it waits for earlier ones, or nil
+	retainedBytes int64           // bytes of the request that the handler may retain
+	readyBytes    int64           // bytes of the ready response
 
 	onDisconnect func()
 	interception *interception // the interceptors' state for the response, or nil
@@ -172,7 +173,7 @@ func (r *Request) respond(resp kmsg.Response, b Body) {
 	if resp == nil {
 		r.applyThrottle(nil, &b)
 		r.state.body, r.state.hasBody = b, true
-		r.trackResponse(b.AllocatedBytes)
+		r.trackResponse(int64(b.AllocatedBytes), b.Chunks)
 		c.advanceQueue(r)
 		return
 	}
@@ -219,7 +220,7 @@ func (r *Request) encodeIntoQueue(resp kmsg.Response) bool {
 		frame = bytes.Clone(frame)
 	}
 	r.state.encoded = frame
-	r.trackResponse(len(frame))
+	r.trackResponse(int64(len(frame)), nil)
 	return true
 }
 
@@ -236,10 +237,10 @@ func (r *Request) appendFrame(dst []byte, resp kmsg.Response) []byte {
 }
 
 // trackResponse accounts for a ready response that may have to wait for earlier ones. Conn.mu must be held.
-func (r *Request) trackResponse(bytes int) {
+func (r *Request) trackResponse(bytes int64, chunks []vfs.Chunk) {
 	held.Check(&r.Conn.mu)
 	c := r.Conn
-	r.state.readyBytes = int64(bytes)
+	r.state.readyBytes = bytes
 	c.queuedBytes += r.state.readyBytes
 	if c.head == r {
 		return // it waits for no other response; chargeOutput accounts for it in the output
@@ -248,9 +249,16 @@ func (r *Request) trackResponse(bytes int) {
 	if a := c.srv.api(r.Key); a != nil {
 		a.recordResponseSize(r.state.readyBytes)
 	}
-	if bytes > freeResponseBytes {
-		c.srv.budget.charge(&r.state.reservation, r.state.readyBytes, c.srv.nanos())
+	if bytes += int64(len(chunks)) * chunkBytes; worthCharging(bytes, chunks) {
+		r.state.charge = c.chargeResponse(nil, bytes, chunks)
 	}
+}
+
+// releaseMemory is called when the request leaves the queue. Conn.mu must be held.
+func (r *Request) releaseMemory() {
+	s := r.Conn.srv
+	s.budget.release(&r.state.reservation)
+	s.responses.release(r.state.charge)
 }
 
 // appendHeader appends the size and header of a response whose body has bodyBytes bytes.
@@ -291,7 +299,7 @@ func (r *Request) drop() {
 	if r.state.interception != nil {
 		r.state.interception.stopWaiting()
 	}
-	c.srv.budget.release(&r.state.reservation)
+	r.releaseMemory()
 	c.mu.Unlock()
 	if b.Release != nil {
 		c.callRecovering(b.Release)

@@ -25,7 +25,7 @@
 //
 // Any goroutine may respond at any time without waiting for the peer: a new goroutine writes whatever can't be written
 // immediately. A connection's request queue is bounded in length and bytes. While the queue is full, the server doesn't
-// read from the connection.
+// read from the connection. The responses that wait for slow peers share one memory limit (response_memory.go).
 //
 // # Throttling
 //
@@ -93,6 +93,7 @@ type Server struct {
 	log          *slog.Logger
 	limits       atomic.Pointer[Limits]
 	budget       *budget
+	responses    responseMemory
 	work         budget // memory for decoding and handling large requests
 	blockingWork budget // like work, for handlers that may block (API.MayBlock)
 	buffers      buffers
@@ -189,6 +190,8 @@ type Stats struct {
 	ConnectionsRejected uint64
 	// FrameMemoryInUse is the number of bytes of the frame budget that are in use. FrameMemory is the size of the budget.
 	FrameMemoryInUse, FrameMemory int64
+	// ResponseMemoryInUse is the memory of the responses that are waiting to be sent. ResponseMemory is its limit.
+	ResponseMemoryInUse, ResponseMemory int64
 	// FramesWaiting is the number of frames waiting for memory.
 	FramesWaiting int
 	// Parked is the number of queued requests, including completed requests whose responses wait behind an incomplete one.
@@ -199,6 +202,7 @@ type Stats struct {
 func (s *Server) Stats() Stats {
 	st := Stats{ConnectionsTotal: s.accepted.Load(), ConnectionsRejected: s.rejected.Load()}
 	st.FrameMemoryInUse, st.FrameMemory, st.FramesWaiting = s.budget.state()
+	st.ResponseMemoryInUse, st.ResponseMemory = s.responses.used.Load(), s.limits.Load().ResponseMemory
 	s.mu.Lock()
 	st.Connections = len(s.conns)
 	for c := range s.conns {

@@ -55,7 +55,7 @@ func (s *Server) sweepOnce() bool {
 	return len(s.conns) > 0
 }
 
-// stallLimits are the time limits for a frame or response that holds memory. The field stall limits how long the
+// stallLimits are the time limits for a frame that holds memory. The field stall limits how long the
 // transfer may go without progress, and the field total limits the whole transfer.
 type stallLimits struct{ stall, total time.Duration }
 
@@ -80,7 +80,7 @@ func stallLimitFor(waited time.Duration) time.Duration {
 // sweep closes a connection that has timed out, and wakes the reader of one that has become idle.
 func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 	idleFor := time.Duration(now - c.lastRead.Load())
-	if c.writeTimedOut(now, limits, allowed) {
+	if c.writeTimedOut(now, limits) {
 		c.kill(errSlowPeer)
 		return
 	}
@@ -111,22 +111,10 @@ func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 	}
 }
 
-// writeTimedOut reports whether the peer is reading its responses too slowly.
-func (c *Conn) writeTimedOut(now int64, limits *Limits, allowed stallLimits) bool {
-	since := c.writeSince.Load()
-	if since == 0 {
-		return false // no write is waiting for the peer
-	}
-	blockedFor := time.Duration(now - since)
-	if blockedFor > limits.WriteTimeout {
-		return true
-	}
-
-	holdsMemory := c.responseBytesHeld.Load() > 0
-	if !holdsMemory {
-		return false
-	}
-	return blockedFor > allowed.stall || time.Duration(now-c.responseSince.Load()) > allowed.total
+// writeTimedOut reports whether the peer has stopped reading its responses.
+func (c *Conn) writeTimedOut(now int64, limits *Limits) bool {
+	since := c.writeSince.Load() // 0 if no write is waiting for the peer
+	return since != 0 && time.Duration(now-since) > limits.WriteTimeout
 }
 
 // checkFrameTimeouts returns the reason for closing the connection if the peer is sending a frame too slowly.

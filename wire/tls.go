@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/auth"
-	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 const (
@@ -167,67 +166,62 @@ func (s *secureConn) NetConn() net.Conn { return s.Conn }
 
 // writeBatch sends responses in full-size TLS records, several records per system call.
 func (s *secureConn) writeBatch(b *responseBatch) error {
-	out := responseBuffers.Get().(*[tlsWriteBytes]byte)
-	defer responseBuffers.Put(out)
 	defer s.conn.writeSince.Store(0)
-
-	used := 0 // bytes in out
-	for _, chunk := range b.chunks[b.sent:] {
-		for chunk.N > 0 || len(chunk.Bytes) > 0 {
-			// Data that fills whole TLS records is written directly, without being copied into the buffer.
-			fillsRecord := len(chunk.Bytes) >= tlsRecordBytes
-			if fillsRecord && used == 0 {
-				direct := min(len(chunk.Bytes)/tlsRecordBytes*tlsRecordBytes, tlsWriteBytes)
-				if err := s.writeRecords(b, chunk.Bytes[:direct]); err != nil {
-					return err
-				}
-				chunk.Bytes = chunk.Bytes[direct:]
-				continue
-			}
-
-			free := out[used:]
-			if fillsRecord {
-				// Copy only enough to fill the current TLS record. The following records are written directly.
-				free = out[used : (used/tlsRecordBytes+1)*tlsRecordBytes]
-			}
-			n, err := takeFromChunk(free, &chunk)
-			if err != nil {
+	for b.sent < len(b.chunks) {
+		s.conn.writeSince.Store(s.conn.srv.nanos())
+		// Wait for a slow peer before taking buffers, because thousands of connections may be waiting.
+		if b.exceeds(tlsRecordBytes) {
+			if err := s.conn.awaitSendSpace(); err != nil {
 				return err
 			}
-			used += n
-
-			nextIsDirect := len(chunk.Bytes) >= tlsRecordBytes
-			if nextIsDirect || used == tlsWriteBytes {
-				if err := s.writeRecords(b, out[:used]); err != nil {
-					return err
-				}
-				used = 0
-			}
+		}
+		if err := s.writeNext(b); err != nil {
+			return err
 		}
 	}
-
-	b.sent = len(b.chunks)
-	if used == 0 {
-		return nil
-	}
-	return s.writeRecords(b, out[:used])
+	return nil
 }
 
-// takeFromChunk copies the start of a chunk to dst, removes those bytes from the chunk, and returns their number.
-func takeFromChunk(dst []byte, chunk *vfs.Chunk) (int, error) {
-	if chunk.Bytes != nil {
-		n := copy(dst, chunk.Bytes)
-		chunk.Bytes = chunk.Bytes[n:]
-		return n, nil
+// exceeds reports whether more than n bytes of the chunks are unsent.
+func (b *responseBatch) exceeds(n int64) bool {
+	for i := b.sent; i < len(b.chunks) && n >= 0; i++ {
+		n -= b.chunks[i].Len()
+	}
+	return n < 0
+}
+
+// writeNext sends up to tlsWriteBytes of the chunks.
+func (s *secureConn) writeNext(b *responseBatch) error {
+	// Data that fills whole TLS records is written directly, without being copied into a buffer.
+	if p := b.chunks[b.sent].Bytes; len(p) >= tlsRecordBytes {
+		direct := min(len(p)/tlsRecordBytes*tlsRecordBytes, tlsWriteBytes)
+		b.advance(direct)
+		return s.writeRecords(b, p[:direct])
 	}
 
-	dst = dst[:min(int64(len(dst)), chunk.N)]
-	if got, err := chunk.ReadAt(dst, chunk.Off); got < len(dst) {
-		return 0, fmt.Errorf("reading %d bytes from a log file for a response: %w", len(dst), err)
+	out := responseBuffers.Get().(*[tlsWriteBytes]byte)
+	defer responseBuffers.Put(out)
+	used := 0 // bytes in out
+	for b.sent < len(b.chunks) && used < tlsWriteBytes {
+		chunk, free := &b.chunks[b.sent], out[used:]
+		if fillsRecord := len(chunk.Bytes) >= tlsRecordBytes; fillsRecord {
+			// Copy only enough to fill the current TLS record. The following records are written directly.
+			if used%tlsRecordBytes == 0 {
+				break
+			}
+			free = free[:tlsRecordBytes-used%tlsRecordBytes]
+		}
+
+		free = free[:min(int64(len(free)), chunk.Len())]
+		if chunk.Bytes != nil {
+			copy(free, chunk.Bytes)
+		} else if err := readChunk(free, chunk); err != nil {
+			return err
+		}
+		b.advance(len(free))
+		used += len(free)
 	}
-	chunk.Off += int64(len(dst))
-	chunk.N -= int64(len(dst))
-	return len(dst), nil
+	return s.writeRecords(b, out[:used])
 }
 
 // writeRecords encrypts p, which is a part of b, and sends its TLS records with one system call.
@@ -235,7 +229,6 @@ func (s *secureConn) writeRecords(b *responseBatch, p []byte) error {
 	if b.bulk {
 		s.conn.srv.giveWay()
 	}
-	s.conn.writeSince.Store(s.conn.srv.nanos())
 
 	if len(p) <= tlsRecordBytes {
 		_, err := s.Write(p)

@@ -148,7 +148,7 @@ func BenchmarkTLS_fetch(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer f.Close()
-	s := startTLS(b, func(r *Request) { r.ReplyBody(Body{Chunks: []vfs.Chunk{{File: f, N: size}}}) }, nil)
+	s := startTLS(b, func(r *Request) { r.ReplyBody(Body{Chunks: []vfs.Chunk{{File: vfs.OpenChunkFile{File: f}, N: size}}}) }, nil)
 	c := s.dialTLS()
 	fetch := kmsg.NewPtrFetchRequest()
 	fetch.SetVersion(4)

@@ -71,8 +71,8 @@ func TestWork_CONN_22_a_request_that_needs_too_much_memory_is_rejected(t *testin
 	c.wantClosed()
 }
 
-// Unread responses hold memory. If others wait for it, their connections are closed.
-func TestWork_CONN_22_unread_responses_release_their_memory_to_waiters(t *testing.T) {
+// Unread responses hold memory until the write timeout, but none that frames need.
+func TestWork_CONN_22_unread_responses_make_no_frame_wait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limits := DefaultLimits()
 		limits.FrameMemory = 1 << 20
@@ -99,26 +99,27 @@ func TestWork_CONN_22_unread_responses_release_their_memory_to_waiters(t *testin
 			s.dial().send(4, kmsg.NewPtrFindCoordinatorRequest())
 		}
 		synctest.Wait()
-		if used := s.Stats().FrameMemoryInUse; used < 2*(200<<10+300_000) {
-			t.Errorf("frame memory of four unread responses: got %d bytes, want at least %d", used, 2*(200<<10+300_000))
+		if used := s.Stats().ResponseMemoryInUse; used < 2*(200<<10+300_000) {
+			t.Errorf("memory of four unread responses: got %d bytes, want at least %d", used, 2*(200<<10+300_000))
 		}
 
 		time.Sleep(limits.WriteTimeout / 2)
-		expect.Equal(t, "open connections while no frame needs their memory", s.Stats().Connections, 4)
+		expect.Equal(t, "open connections before the write timeout", s.Stats().Connections, 4)
 
-		for range 2 { // the first one overdraws the budget
+		began := time.Now()
+		for range 2 {
 			c := s.dial()
 			go c.send(7, produceOf(900<<10))
 			c.want(1)
 		}
+		expect.Equal(t, "time for two large requests", time.Since(began), 0)
 
 		s.dial().send(1, metadata()) // one more response that the client doesn't read
-		began := time.Now()
-		for s.Stats().FrameMemoryInUse > 0 && time.Since(began) < time.Hour {
+		for s.Stats().ResponseMemoryInUse > 0 && time.Since(began) < time.Hour {
 			time.Sleep(time.Second)
 		}
 		if took := time.Since(began); took > 2*limits.WriteTimeout {
-			t.Errorf("time until all frame memory is released: got %v, want at most %v", took, 2*limits.WriteTimeout)
+			t.Errorf("time until all response memory is released: got %v, want at most %v", took, 2*limits.WriteTimeout)
 		}
 	})
 }

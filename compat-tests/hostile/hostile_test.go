@@ -77,18 +77,7 @@ func honest(ctx context.Context, t *testing.T, b *proc.Broker) (stop func()) {
 // peakMB returns the most memory that the process ever took.
 func peakMB(t *testing.T, b *proc.Broker) int {
 	t.Helper()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.Pid()))
-	if err != nil {
-		t.Skip("no /proc here: the broker's memory can't be seen")
-	}
-	for line := range strings.Lines(string(status)) {
-		var kb int
-		if _, err := fmt.Sscanf(line, "VmHWM: %d kB", &kb); err == nil {
-			return kb >> 10
-		}
-	}
-	t.Fatal("no VmHWM")
-	return 0
+	return int(b.PeakMemory(t) >> 20)
 }
 
 func checkMemory(t *testing.T, b *proc.Broker) {

@@ -72,7 +72,7 @@ func (b *Broker) newHTTPServer() {
 	})
 }
 
-// memoryBudgets lists the budgets for the metrics: that of requests, and that of an in-memory broker's records.
+// memoryBudgets lists the budgets for the metrics: those of requests and responses, and that of an in-memory broker's records.
 func (b *Broker) memoryBudgets() []httpapi.Budget {
 	budgets := []httpapi.Budget{{Name: "requests", State: func() (used, limit int64) {
 		if !b.up.Load() {
@@ -80,6 +80,12 @@ func (b *Broker) memoryBudgets() []httpapi.Budget {
 		}
 		stats := b.server.Stats()
 		return stats.FrameMemoryInUse, stats.FrameMemory
+	}}, {Name: "responses", State: func() (used, limit int64) {
+		if !b.up.Load() {
+			return 0, 0
+		}
+		stats := b.server.Stats()
+		return stats.ResponseMemoryInUse, stats.ResponseMemory
 	}}}
 	if b.cfg.InMemory() {
 		budgets = append(budgets, httpapi.Budget{Name: "records", State: func() (used, limit int64) {

@@ -93,7 +93,7 @@ func ReadChunks(chunks []vfs.Chunk, b []byte, pos int64) error {
 		n := int(min(int64(len(b)), c.Len()-pos))
 		if c.Bytes != nil {
 			copy(b, c.Bytes[pos:])
-		} else if m, err := c.ReadAt(b[:n], c.Off+pos); m < n {
+		} else if m, err := c.File.ReadAt(b[:n], c.Off+pos); m < n {
 			return err
 		}
 		b = b[n:]

@@ -116,5 +116,5 @@ func (f osFile) Chunks(dst []Chunk, off, n int64) ([]Chunk, error) {
 	if n == 0 {
 		return dst, nil
 	}
-	return append(dst, Chunk{File: f.f, Off: off, N: n}), nil
+	return append(dst, Chunk{File: OpenChunkFile{f.f}, Off: off, N: n}), nil
 }

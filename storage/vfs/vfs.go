@@ -11,7 +11,6 @@ package vfs
 import (
 	"io"
 	"io/fs"
-	"os"
 )
 
 // FS is a file system. All methods are safe for concurrent use. Errors satisfy errors.Is with
@@ -52,24 +51,6 @@ type File interface {
 	// either to a range of a file or to memory. The range must lie within the file. The chunks stay valid until the file
 	// is closed.
 	Chunks(dst []Chunk, off, n int64) ([]Chunk, error)
-}
-
-// Chunk is a range of bytes to be sent. The bytes are in Bytes or, if Bytes is nil, are the N bytes of File that start
-// at Off.
-type Chunk struct {
-	Bytes []byte
-	File  *os.File
-	Off   int64
-	N     int64
-	Owner ChunkOwner // may be nil
-}
-
-// Len returns the chunk's length in bytes.
-func (c Chunk) Len() int64 {
-	if c.Bytes != nil {
-		return int64(len(c.Bytes))
-	}
-	return c.N
 }
 
 // OnDisk reports whether syncs have to wait for a disk, in which case it is worth doing other work concurrently.

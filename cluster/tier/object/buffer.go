@@ -3,6 +3,8 @@ package object
 import (
 	"runtime"
 	"sync/atomic"
+
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 const (
@@ -57,7 +59,8 @@ func bufferBytes(blockBytes int64) int64 {
 
 // get returns a buffer for a block, with one reference. Its contents are undefined.
 func (p bufferPool) get(blockBytes int64) *sharedBuffer {
-	b, size := &sharedBuffer{pool: p}, bufferBytes(blockBytes)
+	size := bufferBytes(blockBytes)
+	b := &sharedBuffer{pool: p, identity: vfs.SharedBuffer{Size: size}}
 	b.refs.Store(1)
 	if size == maxBlockBytes {
 		select {
@@ -99,6 +102,8 @@ type sharedBuffer struct {
 	*Buffer
 	pool bufferPool
 	refs atomic.Int32
+	// identity lets the holders of read results count the buffer, which outlives its eviction while they hold it.
+	identity vfs.SharedBuffer
 }
 
 func (b *sharedBuffer) retain() { b.refs.Add(1) }

@@ -140,7 +140,7 @@ func take(b *block, q Request, records *storage.Records, held *references) bool 
 	}
 	held.add(b.buffer)
 	data := b.batches(first, end)
-	records.Chunks = append(records.Chunks, vfs.Chunk{Bytes: data})
+	records.Chunks = append(records.Chunks, vfs.Chunk{Bytes: data, Buffer: &b.buffer.identity})
 	records.Bytes += int64(len(data))
 	records.Next = b.header(end - 1).NextOffset()
 	return end == b.batchCount()

@@ -19,6 +19,9 @@ const (
 	// frameMemoryShare limits the buffers of in-flight requests to 1/frameMemoryShare of the memory budget. A single
 	// request may exceed this limit, so that the largest valid request can be handled even on the smallest machine.
 	frameMemoryShare = 4
+	// responseMemoryShare limits unsent responses to 1/responseMemoryShare of the memory budget, within these bounds.
+	responseMemoryShare                  = 4
+	minResponseMemory, maxResponseMemory = 32 << 20, 512 << 20
 	// hostLookupTimeout limits the lookup of one host in max.connections.per.ip.overrides.
 	hostLookupTimeout = time.Second
 )
@@ -43,6 +46,7 @@ func Limits(ctx context.Context, cfg *config.Config, l config.Layers, memoryBudg
 	} else {
 		limits.FrameMemory = memoryBudget / frameMemoryShare
 	}
+	limits.ResponseMemory = min(max(memoryBudget/responseMemoryShare, minResponseMemory), maxResponseMemory)
 	if ms := cfg.Static.Long("connections.max.idle.ms"); ms > 0 {
 		limits.IdleTimeout = time.Duration(min(ms, int64(maxIdleTimeout/time.Millisecond))) * time.Millisecond
 	} else if ms < 0 {
