@@ -42,6 +42,7 @@ type Broker struct {
 	log    *tail
 	done   chan struct{}
 	ready  *readyWatcher
+	disk   *slowDisk // nil: fsyncs aren't delayed
 	// portOnly is set for a program that may never print readyText.
 	portOnly bool
 }
@@ -188,10 +189,14 @@ func (b *Broker) Begin() error {
 	output := io.MultiWriter(b.log, cmp.Or(b.Tee, io.Discard), b.ready)
 	b.cmd.Stderr, b.cmd.Stdout = output, output
 	b.cmd.Env = append(os.Environ(), "KBROKER_READY_TEXT="+readyText+"(for the test)")
-	if err := b.cmd.Start(); err != nil {
+	done := make(chan struct{})
+	start := b.cmd.Start
+	if b.disk != nil {
+		start = func() error { return b.disk.start(b.cmd, done) }
+	}
+	if err := start(); err != nil {
 		return err
 	}
-	done := make(chan struct{})
 	b.done = done
 	cmd := b.cmd
 	go func() {
