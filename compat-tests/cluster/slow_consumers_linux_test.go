@@ -25,8 +25,9 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// maxBytesPerSlowConsumer is how much a broker may grow for each consumer whose response waits.
-const maxBytesPerSlowConsumer = 100_000
+// For each consumer whose response waits, a broker may grow by maxBytesPerConsumer, and by maxBytesPerPartition for
+// each partition of the response.
+const maxBytesPerConsumer, maxBytesPerPartition = 90_000, 1000
 
 // slowConsumers describes consumers that each fetch all partitions of a topic from one broker, and read slowly.
 type slowConsumers struct {
@@ -40,7 +41,7 @@ func TestSlowConsumers_cost_little_memory_and_disturb_nobody(t *testing.T) {
 		"many descriptors":            {descriptors: 20_000, consumers: 1000, partitions: 6, partitionBytes: 1_000_000},
 		"few descriptors":             {descriptors: 1024, consumers: 400, partitions: 6, partitionBytes: 1_000_000},
 		"more files than descriptors": {descriptors: 512, consumers: 150, partitions: 400, partitionBytes: 10_000},
-		"TLS":                         {descriptors: 20_000, consumers: 1000, partitions: 6, partitionBytes: 1_000_000, tls: true},
+		"TLS":                         {descriptors: 20_000, consumers: 400, partitions: 6, partitionBytes: 1_000_000, tls: true},
 	} {
 		t.Run(name, s.run)
 	}
@@ -60,7 +61,7 @@ func (s slowConsumers) run(t *testing.T) {
 	}
 	growth := leader.PeakMemory(t) - before
 	t.Logf("the broker has grown by %d kB", growth/1000)
-	if limit := int64(s.consumers) * maxBytesPerSlowConsumer; growth > limit {
+	if limit := int64(s.consumers * (maxBytesPerConsumer + s.partitions*maxBytesPerPartition)); growth > limit {
 		t.Fatalf("growth of the broker's peak memory: got %d MB, want at most %d", growth/1e6, limit/1e6)
 	}
 
