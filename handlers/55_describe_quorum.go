@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"cmp"
 	"net"
 	"strconv"
 
@@ -99,7 +100,7 @@ func (h *Handlers) quorumRow(q quorum.Quorum) kmsg.DescribeQuorumResponseTopicPa
 		}
 		if id == q.LeaderID {
 			r.LogEndOffset = q.LogEndOffset
-			r.LastFetchTimestamp = h.WallMillis()
+			r.LastFetchTimestamp = cmp.Or(q.AsOfMillis(), h.WallMillis()) // a standalone broker reports no progress
 			r.LastCaughtUpTimestamp = r.LastFetchTimestamp
 		} else if p, known := q.Progress[id]; known && p.LastContactMillis > 0 {
 			r.LogEndOffset, r.LastFetchTimestamp = int64(p.Match), p.LastContactMillis

@@ -84,16 +84,12 @@ func (h *Handlers) changeVoter(id int32, directory [16]byte, pin metadata.VoterP
 // checkVoterChange returns an error if a node to add is not running, or if a removal would leave the quorum without a
 // majority of running voters.
 func checkVoterChange(q quorum.Quorum, id int32, pin metadata.VoterPin) error {
-	var latest int64 // approximates the current time on the controller's clock
-	for _, p := range q.Progress {
-		latest = max(latest, p.LastContactMillis)
-	}
 	running := func(node int32) bool {
 		if node == q.LeaderID {
 			return true
 		}
 		contact := q.Progress[node].LastContactMillis
-		return contact > 0 && latest-contact < voterContactMillis
+		return contact > 0 && q.AsOfMillis()-contact < voterContactMillis
 	}
 	if pin == metadata.VoterAdded {
 		if !running(id) {

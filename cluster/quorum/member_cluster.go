@@ -375,11 +375,14 @@ func (m *Member) DescribeQuorum() (Quorum, error) {
 	if m.sup != nil {
 		q.StalledDisks = m.sup.stalledBrokers()
 	}
+	wall, now := m.cfg.WallMillis(), m.cfg.NowMillis()
 	for id, p := range q.Progress {
-		if p.LastContactMillis > 0 { // convert from this node's monotonic clock
-			p.LastContactMillis += m.cfg.WallMillis() - m.cfg.NowMillis()
-			q.Progress[id] = p
+		if id == q.LeaderID {
+			p.LastContactMillis = wall // for AsOfMillis
+		} else if p.LastContactMillis > 0 { // convert from this node's monotonic clock
+			p.LastContactMillis += wall - now
 		}
+		q.Progress[id] = p
 	}
 	return q, nil
 }

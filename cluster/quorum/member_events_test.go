@@ -491,7 +491,7 @@ func TestMember_AssignsTheLowestFreeNodeIDOrThePreviousOne(t *testing.T) {
 	}
 
 	progress := testkit.Must(m.DescribeQuorum()).Progress
-	expect.Equal(t, "last contact with the controller itself", progress[0].LastContactMillis, 0)
+	expect.Equal(t, "last contact with the controller itself", progress[0].LastContactMillis, m.cfg.WallMillis())
 	expect.Equal(t, "last contact with the follower", progress[1].LastContactMillis, m.cfg.WallMillis())
 }
 

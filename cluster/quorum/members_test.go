@@ -59,7 +59,7 @@ func TestOnlyTheControllerDecidesAndAllNodesApply(t *testing.T) {
 	q := testkit.Must(controller.DescribeQuorum())
 	expect.Equal(t, "progress of the follower", q.Progress[1],
 		quorum.ReplicaProgress{Match: index, LastContactMillis: c.now + wallOffset})
-	expect.Equal(t, "last contact with the controller itself", q.Progress[0].LastContactMillis, 0)
+	expect.Equal(t, "last contact with the controller itself", q.Progress[0].LastContactMillis, c.now+wallOffset)
 	expect.Equal(t, "high watermark", q.HighWatermark, int64(index))
 	expect.Equal(t, "log end offset", q.LogEndOffset, int64(index))
 

@@ -23,6 +23,16 @@ type Quorum struct {
 	StalledDisks []int32 `json:",omitempty"`
 }
 
+// AsOfMillis returns the time of this state on the leader's clock, which is the only clock that LastContactMillis may be
+// compared with. The leader reports it as its last contact with itself. For a leader of an earlier release, which
+// doesn't, the latest contact with another node approximates it.
+func (q Quorum) AsOfMillis() (millis int64) {
+	for _, p := range q.Progress {
+		millis = max(millis, p.LastContactMillis)
+	}
+	return millis
+}
+
 // ReplicaProgress is a node's progress in the metadata log, as known to the leader.
 type ReplicaProgress struct {
 	// Match is the index of the last entry that the node is known to have.

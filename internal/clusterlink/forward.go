@@ -87,9 +87,7 @@ func (l *link) awaitPromotion(ctx context.Context, topic string, state metadata.
 		return state
 	}
 	f, _ := l.Node.Image().MirrorTopic(topic)
-	// The age can be negative, because BegunMillis comes from another broker's clock.
-	age := max(time.Since(time.UnixMilli(f.Promotion.BegunMillis)), 0)
-	ctx, cancel := context.WithTimeout(ctx, maxHold-age)
+	ctx, cancel := context.WithDeadline(ctx, l.firstSeen.at(f.Promotion.BegunMillis).Add(maxHold))
 	defer cancel()
 	// After a timeout, the returned state shows that the promotion is still in progress.
 	_ = l.Node.AwaitImage(ctx, func(img *metadata.Image) bool {
@@ -169,7 +167,7 @@ func (l *link) reportDrained(ctx context.Context) {
 			wait = promotionInterval
 			// No new write to these topics can start: enqueue checks the topic's state and counts the batch under one lock.
 			if l.Link.Forward && !p.Force && l.forwarder.idle(topics) {
-				reports[strconv.FormatInt(p.BegunMillis, 10)] = asJSON(l.drainReportOf(topics))
+				reports[strconv.FormatInt(p.BegunMillis, 10)] = asJSON(l.drainReportOf(p, topics))
 			}
 		}
 		// If the write fails, the next iteration repeats it.
@@ -180,12 +178,12 @@ func (l *link) reportDrained(ctx context.Context) {
 	}
 }
 
-func (l *link) drainReportOf(topics []string) (r drainReport) {
+func (l *link) drainReportOf(p metadata.Promotion, topics []string) (r drainReport) {
 	for _, m := range l.mirrors.shared.Load().mirrors {
 		if _, found := slices.BinarySearch(topics, m.tp.Topic); found {
 			// Read the offset before directWriteAt, so that the reported time accounts for all records below this offset.
 			r.Offsets += m.local.LogEndOffset()
-			r.DirectWriteMillis = max(r.DirectWriteMillis, m.currentReport().directWriteAt.UnixMilli())
+			r.DirectWriteMillis = max(r.DirectWriteMillis, l.firstSeen.toRequester(p, m.currentReport().directWriteAt))
 		}
 	}
 	return r
@@ -204,6 +202,7 @@ func (l *link) drainReports(p metadata.Promotion) (reports []drainReport, err er
 		if json.Unmarshal([]byte(text), &r) != nil {
 			return nil, fmt.Errorf("broker %d is still forwarding writes to the source", b.ID)
 		}
+		r.DirectWriteMillis = l.firstSeen.toLocal(p, r.DirectWriteMillis).UnixMilli()
 		reports = append(reports, r)
 	}
 	return reports, nil

@@ -110,10 +110,11 @@ func TestForwarder_AcknowledgesOnlyWhatWillBeMirrored(t *testing.T) {
 
 func TestRoute_HoldsWritesForALimitedPartOfAPromotion(t *testing.T) {
 	withScriptedLink(t, Start{Forward: true}, func(t *testing.T, l *scriptedLink) {
-		p := metadata.Promotion{BegunMillis: time.Now().UnixMilli()}
+		began := time.Now()
+		p := metadata.Promotion{BegunMillis: began.Add(-30 * time.Second).UnixMilli()} // the requester's clock is behind
 		l.moveOrders(p, metadata.Promoting)
 		wantEqual(t, "forwarded", testkit.Must(l.Route(t.Context(), "orders")), false)
-		wantEqual(t, "held", time.Since(time.UnixMilli(p.BegunMillis)), maxHold)
+		wantEqual(t, "held", time.Since(began), maxHold)
 		l.setNote(brokerPrefix(drainedNote, 1)+fmt.Sprint(p.BegunMillis), "{}")
 		_, err := l.drainReports(p)
 		l.setFenced(2, true)
@@ -121,8 +122,8 @@ func TestRoute_HoldsWritesForALimitedPartOfAPromotion(t *testing.T) {
 			[]any{err != nil, len(testkit.Must(l.drainReports(p)))}, []any{true, 1})
 		l.mirrors.shared.Store(&mirrorView{mirrors: []*mirror{newMirror(l.w.partitions[ordersZero], time.Now()),
 			newMirror(l.w.partitions[ordersOne], time.Now())}})
-		wantEqual(t, "offsets reported", []int64{l.drainReportOf([]string{"orders"}).Offsets, l.drainReportOf(nil).Offsets},
-			[]int64{4, 0})
+		wantEqual(t, "offsets reported",
+			[]int64{l.drainReportOf(p, []string{"orders"}).Offsets, l.drainReportOf(p, nil).Offsets}, []int64{4, 0})
 		l.links.Store(&map[string]*link{})
 		forward, err := l.Route(t.Context(), "orders")
 		wantEqual(t, "before the link runs", []any{forward, err}, []any{false, replica.ErrNotLeader})

@@ -35,6 +35,7 @@ func (l *link) runPromotions(ctx context.Context) {
 	attempts := map[metadata.Promotion]*attempt{}
 	for {
 		changed, img := l.changed.Wait(), l.Node.Image()
+		l.firstSeen.observe(img, l.Name)
 		wait := l.interval()
 		if !l.isCoordinator(img) {
 			clear(attempts)
@@ -113,7 +114,7 @@ func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
 		_, err := l.do(ctx, move)
 		return err
 	}
-	deadline := time.UnixMilli(a.DeadlineMillis)
+	deadline := l.firstSeen.toLocal(a.Promotion, a.DeadlineMillis)
 	var accepted []string
 	var err error
 	switch {
@@ -345,7 +346,7 @@ func (l *link) makeWritable(ctx context.Context, img *metadata.Image, topics []s
 	for _, name := range topics {
 		f, _ := img.MirrorTopic(name)
 		forced = forced || f.Promotion.Force
-		recent = recent || millis(l.Node.WallMillis()-f.SealedMillis) < txnImportTimeout
+		recent = recent || time.Since(l.firstSeen.at(f.SealedMillis)) < txnImportTimeout
 		for n, p := range img.Topic(name).Partitions {
 			partitions[partition{Topic: name, Partition: int32(n)}] = p.LeaderEpoch
 		}

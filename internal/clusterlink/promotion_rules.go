@@ -81,7 +81,8 @@ func (a *attempt) checkCaughtUp(local map[partition]listed) error {
 // drainReport is a broker's confirmation that it has no forwarded writes in flight for a promotion's topics.
 type drainReport struct {
 	// Offsets is the sum of the log end offsets of the partitions that the broker leads. DirectWriteMillis is when the
-	// broker last mirrored a batch that was written directly to the source, rather than forwarded.
+	// broker last mirrored a batch that was written directly to the source, rather than forwarded. In a note, it is on
+	// the clock of the broker that requested the promotion.
 	Offsets           int64 `json:"offsets"`
 	DirectWriteMillis int64 `json:"directWriteMillis"`
 }

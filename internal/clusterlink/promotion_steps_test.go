@@ -39,7 +39,7 @@ func TestStepPromotions_IsBusyUntilTopicsAreOpenOrTheLinkIsGone(t *testing.T) {
 		step(true, metadata.Sealed)
 		l.setNote(transactionNote+"id", "{}")
 		f, _ := l.w.Image().MirrorTopic("orders")
-		time.Sleep(time.Until(time.UnixMilli(f.SealedMillis).Add(txnImportTimeout - promotionInterval)))
+		time.Sleep(time.Until(l.firstSeen.at(f.SealedMillis).Add(txnImportTimeout - promotionInterval)))
 		step(true, metadata.Sealed)
 		step(true, metadata.Promoted)
 		wantEqual(t, "links", len(l.w.Image().Links()), 1)

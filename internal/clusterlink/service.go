@@ -127,6 +127,7 @@ type link struct {
 	mirrors   *mirrorManager
 	forwarder *forwarder
 	moves     groupMoves
+	firstSeen firstSeen
 	// verifiedSchemas has the versions, as SUBJECT/VERSION, that are known to equal those in the source's registry.
 	verifiedSchemas sync.Map
 	schemaRefresh   schemaRefresh

@@ -33,7 +33,6 @@ type statusBuilder struct {
 	full bool
 	// memoryExhausted is true if this in-memory broker has exhausted its memory budget.
 	memoryExhausted bool
-	nowMillis       int64
 	// maxListed is the maximum number of unhealthy partitions to list.
 	maxListed int
 	versions  map[int32]string // versions of the other running nodes; nil if unknown
@@ -354,7 +353,7 @@ func (m statusBuilder) members(ids []int32) []httpapi.QuorumReplica {
 			lag = max(0, m.quorum.LogEndOffset-int64(p.Match))
 			r.Lag = &lag
 			if p.LastContactMillis > 0 {
-				idleMillis = max(0, m.nowMillis-p.LastContactMillis)
+				idleMillis = m.quorum.AsOfMillis() - p.LastContactMillis
 				r.SilentMillis = &idleMillis
 			}
 		}

@@ -53,7 +53,7 @@ func testImage(t *testing.T,
 
 func statusOf(t *testing.T, img *metadata.Image, q quorum.Quorum) statusBuilder {
 	t.Helper()
-	return statusBuilder{img: img, quorum: q, static: &config.Static{}, self: 1, nowMillis: 100_000, maxListed: 10,
+	return statusBuilder{img: img, quorum: q, static: &config.Static{}, self: 1, maxListed: 10,
 		versions: map[int32]string{2: "1.0"}}
 }
 
@@ -61,8 +61,8 @@ func statusOf(t *testing.T, img *metadata.Image, q quorum.Quorum) statusBuilder 
 func goodQuorum() quorum.Quorum {
 	return quorum.Quorum{
 		LeaderID: 1, LeaderEpoch: 5, HighWatermark: 41, LogEndOffset: 42, Voters: []int32{3, 1, 2}, Learners: []int32{4},
-		Progress: map[int32]quorum.ReplicaProgress{2: {Match: 42, LastContactMillis: 99_900},
-			3: {Match: 40, LastContactMillis: 99_000}, 4: {Match: 2}},
+		Progress: map[int32]quorum.ReplicaProgress{1: {Match: 42, LastContactMillis: 100_000},
+			2: {Match: 42, LastContactMillis: 99_900}, 3: {Match: 40, LastContactMillis: 99_000}, 4: {Match: 2}},
 	}
 }
 

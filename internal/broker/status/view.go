@@ -131,7 +131,6 @@ func (v *View) builder(n *cluster.Node, q quorum.Quorum) statusBuilder {
 		static:       v.cfg.Load().Static,
 		self:         n.NodeID(),
 		notServing:   !v.source.Started() || !v.inContact(),
-		nowMillis:    n.Clock().NowMillis(),
 		deletedEarly: map[int32]int64{},
 	}
 	if members := v.members.Load(); members != nil {
