@@ -30,7 +30,7 @@ QUICK_COMPAT = ./compat-tests/franzgo $$($(HAS_KCAT) && echo ./compat-tests/kcat
 COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed 's|.*/compat-tests/|./compat-tests/|'))
 # Tests with real processes mostly wait, so more of them run at a time than there are processors.
 COMPAT_TEST = $(WITH_BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
-LAST_RELEASE := 18ea133
+LAST_RELEASE := 1872593d
 # The commit whose brokers `make upgrade` replaces.
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
 # The systems other than linux/amd64 that the program is to run on.
@@ -113,8 +113,9 @@ test-all: ## everything that CI runs: make test, then make test-more
 test-more: build ## the rest of CI: linters, the public API, simulations, slow tests, clusters of real processes, the packages in sdk/, the race detector
 	$(WITH_BIN) GO='$(GO)' MAKE='$(MAKE)' .ci/test-more.sh $(SIMULATIONS) $(ANALYSES)
 
-test-nightly: build ## what CI leaves out: every seed and crash point, Kafka's responses beside ours, Kafka's own tests, all clients, an upgrade, the race detector on all packages
+test-nightly: build ## what CI leaves out: every seed and crash point, background work during restarts, Kafka's responses beside ours, Kafka's own tests, all clients, an upgrade, the race detector on all packages
 	failed=0; $(GO) test -p 3 -timeout 30m $(UNIT) || failed=1; \
+	$(WITH_BIN) KBROKER_CHAOS=5m $(GO) test -count=1 -timeout 30m ./compat-tests/chaos -run TestBackgroundWork || failed=1; \
 	$(MAKE) --keep-going api cross test-portable test-first-run kdiff kafka-tests compat upgrade race lint FROM=$(LAST_RELEASE) && exit $$failed
 
 api: ## compare the public Go API with that of each released commit, and run their kbrokertest tests; needs the git history
@@ -170,7 +171,7 @@ sim: ## 10,000 seeds of the simulations of a broker, of share groups, of disks, 
 	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$(( $(SIMSEEDS) - half )) -seed $$(( $(SIMSEED) + half )) -v; second=$$?; \
 	wait $$first && exit $$second
 
-chaos: build ## CHAOSTIME (20m) each of kill -9 under load, of that with transactions and killed clients, of a cluster whose nodes are killed, paused and cut off, and of one with tiered storage
+chaos: build ## CHAOSTIME (20m) each of kill -9 under load, of that with transactions and killed clients, of a cluster whose nodes are killed, paused and cut off, of one with tiered storage, and of all background work during rolling restarts
 	$(WITH_BIN) KBROKER_CHAOS=$(CHAOSTIME) $(GO) test -count=1 -p 1 -timeout 0 -v ./compat-tests/crash ./compat-tests/chaos
 
 fuzz: ## every fuzz target for FUZZTIME (20s)

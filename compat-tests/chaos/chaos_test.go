@@ -96,6 +96,8 @@ type world struct {
 	settings map[string]*string
 	// patience is how long clients retry to connect to a broker that refuses.
 	patience time.Duration
+	// healthyClients means that no client is killed or paused, so that none may get a fatal error.
+	healthyClients bool
 	// least is how many transactions must be committed. With fewer, a run proves nothing. Other events must happen a
 	// fraction as often.
 	least int
@@ -127,16 +129,20 @@ func round(t *testing.T, w world) {
 	untilStopped, stopAsking := context.WithCancel(watching)
 	defer stopAsking()
 	rec, all, saw, reg := &recorder{}, &counts{n: map[string]int{}}, &observer{}, &register{began: time.Now()}
+	live := lives
+	if w.healthyClients {
+		live = healthyLife(t)
+	}
 	var clients, watchers, askers sync.WaitGroup
 	for i := range writers {
 		l := life{id: fmt.Sprintf("writer-%d", i), addr: w.addr, patience: w.patience, rec: rec, counts: all,
 			rnd: rand.New(rand.NewPCG(seed, uint64(1+i)))}
-		clients.Go(func() { lives(ctx, l, (*life).write) })
+		clients.Go(func() { live(ctx, l, (*life).write) })
 	}
 	for i := range copiers {
 		l := life{id: fmt.Sprintf("copier-%d", i), addr: w.addr, patience: w.patience, rec: rec, counts: all,
 			rnd: rand.New(rand.NewPCG(seed, uint64(100+i)))}
-		clients.Go(func() { lives(ctx, l, (*life).copy) })
+		clients.Go(func() { live(ctx, l, (*life).copy) })
 	}
 	for i := range loggers {
 		clients.Go(func() { writeLog(ctx, w.addr, i, rec, all, rand.New(rand.NewPCG(seed, uint64(200+i)))) })

@@ -1,15 +1,18 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/sim/history"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -19,6 +22,7 @@ type life struct {
 	instance int
 	addr     string
 	patience time.Duration
+	timeout  time.Duration // of transactions; 0 means transactionTimeout
 	gate     *gate
 	rec      *recorder
 	rnd      *rand.Rand
@@ -57,7 +61,8 @@ const transactionTimeout = 5 * time.Second
 
 func (l *life) options() []kgo.Opt {
 	return append(clientOptions(l.addr),
-		kgo.Dialer(l.gate.dial), kgo.TransactionalID(l.id), kgo.TransactionTimeout(transactionTimeout),
+		kgo.Dialer(l.gate.dial), kgo.TransactionalID(l.id),
+		kgo.TransactionTimeout(cmp.Or(l.timeout, transactionTimeout)),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
 }
 
@@ -132,7 +137,8 @@ func (l *life) transaction(ctx context.Context, cl *kgo.Client) bool {
 	err := failure
 	mu.Unlock()
 	if commit := err == nil && l.rnd.IntN(4) != 0; !commit {
-		if cl.EndTransaction(ctx, kgo.TryAbort) != nil {
+		if err := cl.EndTransaction(ctx, kgo.TryAbort); err != nil {
+			l.counts.add("not aborted: " + err.Error())
 			return false
 		}
 		l.rec.end(t, history.Rejected)
@@ -197,11 +203,13 @@ func (l *life) copy(ctx context.Context) {
 		mu.Unlock()
 		if err != nil || l.rnd.IntN(10) == 0 {
 			if _, err := s.End(ctx, kgo.TryAbort); err != nil {
+				l.counts.add("copies not aborted: " + err.Error())
 				return
 			}
 			l.rec.end(t, history.Rejected)
 			l.counts.add("copies aborted")
 			if err != nil {
+				l.counts.add("copies failed: " + err.Error())
 				return
 			}
 			continue
@@ -271,6 +279,21 @@ func lives(ctx context.Context, first life, work func(*life, context.Context)) {
 			l.gate.cut()
 			cancel()
 		}
+	}
+}
+
+// healthyLife is like lives, but runs one instance that nothing disturbs. The test fails if it gives up.
+func healthyLife(t *testing.T) func(context.Context, life, func(*life, context.Context)) {
+	return func(ctx context.Context, l life, work func(*life, context.Context)) {
+		l.gate, l.timeout = newGate(l.patience), time.Minute
+		work(&l, ctx)
+		if ctx.Err() == nil {
+			t.Errorf("%s got a fatal error; all events: %v", l.id, l.counts)
+		}
+
+		// A successor aborts the transaction that was interrupted.
+		successor := testkit.Client(t, l.options()...)
+		l.begin(t.Context(), successor)
 	}
 }
 
