@@ -110,9 +110,9 @@ func TestForwarder_AcknowledgesOnlyWhatWillBeMirrored(t *testing.T) {
 
 func TestRoute_HoldsWritesForALimitedPartOfAPromotion(t *testing.T) {
 	withScriptedLink(t, Start{Forward: true}, func(t *testing.T, l *scriptedLink) {
-		began := time.Now()
-		p := metadata.Promotion{BegunMillis: began.Add(-30 * time.Second).UnixMilli()} // the requester's clock is behind
+		p := metadata.Promotion{BegunMillis: time.Now().Add(-30 * time.Second).UnixMilli()} // the requester's clock is behind
 		l.moveOrders(p, metadata.Promoting)
+		began := time.Now()
 		wantEqual(t, "forwarded", testkit.Must(l.Route(t.Context(), "orders")), false)
 		wantEqual(t, "held", time.Since(began), maxHold)
 		l.setNote(brokerPrefix(drainedNote, 1)+fmt.Sprint(p.BegunMillis), "{}")

@@ -202,7 +202,7 @@ func TestClusterStats(t *testing.T) {
 	want := httpapi.ClusterStats{
 		Leaders: 1, Replicas: 3, UnderReplicated: 1, UnderMinISR: 1, Fenced: 1, Active: 2, ActiveController: true, Term: 5,
 		CommittedOffset: 41, AppliedOffset: 41,
-		Voters: 3, Observers: 1, VoterLag: map[int32]int64{2: 0, 3: 2, 4: 40},
+		Voters: 3, Observers: 1, VoterLag: map[int32]int64{1: 0, 2: 0, 3: 2, 4: 40},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
