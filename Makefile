@@ -73,14 +73,14 @@ clean: ## remove what was built
 ##@ Check a change
 
 # With -short, a test of many seeds or crash points runs a sample of them.
-test: ## unit tests, franz-go and kcat (which it installs if it can); needs only Go, and prints only progress and failures
+test: ## unit tests, franz-go and kcat (which it installs only as root or in CI); needs only Go, and prints only progress and failures
 	@echo "building $(BIN); the first build takes a few minutes"
 	@compat-tests/kcat/install.sh & kcat=$$!; $(MAKE) --no-print-directory --silent build; built=$$?; \
 	if ! wait $$kcat && [ -n "$$CI" ]; then exit 1; fi; exit $$built
 	@set -o pipefail; $(WITH_BIN) KBROKER_SKIP_SLOW_TESTS=1 $(GO) test -short -p 5 -timeout 10m \
 	$(WAITING) $(QUICK_COMPAT) $(filter-out $(SIMULATIONS) $(subst ./,%/,$(ANALYSES)),$(WITH_TESTS)) | \
 	compat-tests/summary.sh; passed=$$?; \
-	$(HAS_KCAT) || echo "Skipped the tests with kcat, which couldn't be installed. Install the package kcat, and run make test again."; \
+	$(HAS_KCAT) || { echo "Skipped the tests with kcat."; compat-tests/kcat/install.sh; }; \
 	exit $$passed
 
 unit: ## vet and the tests of every package, without external clients

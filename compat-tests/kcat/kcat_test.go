@@ -33,7 +33,7 @@ func run(t *testing.T, input string, args ...string) string {
 func broker(t *testing.T, args ...string) *proc.Broker {
 	t.Helper()
 	if _, err := exec.LookPath("kcat"); err != nil {
-		t.Fatal("kcat is missing: compat-tests/kcat/install.sh installs it (make test does)")
+		t.Fatal("kcat is missing: run compat-tests/kcat/install.sh")
 	}
 	return proc.Start(t, args...)
 }
