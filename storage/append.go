@@ -158,7 +158,7 @@ func (l *Log) write(parts [][]byte) error {
 // of the active segment. m is the batch's transaction marker, or nil. It can't fail.
 func (l *Log) applyBatch(now int64, h *batch.Header, m *marker, pos int64, indexIntervalBytes int) {
 	s := l.view.Load().active()
-	s.indexBatch(h.LastOffset(), indexedTime(h), pos, h.Size(), indexIntervalBytes)
+	s.indexBatch(h.LastOffset(), IndexedTime(h), pos, h.Size(), indexIntervalBytes)
 	s.addToSums(h.BaseOffset, pos)
 	if pos == 0 {
 		s.firstMillis = h.MaxTimestamp

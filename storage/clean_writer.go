@@ -60,7 +60,7 @@ func (w *cleanedWriter) add(b []byte, h *batch.Header) error {
 
 // record accounts for the next batch of the new segment.
 func (w *cleanedWriter) record(h *batch.Header, size int) {
-	w.index.add(h.LastOffset(), indexedTime(h), int32(w.end), size)
+	w.index.add(h.LastOffset(), IndexedTime(h), int32(w.end), size)
 	w.sums.Add(h.BaseOffset, w.end)
 	w.end += int64(size)
 }
@@ -189,13 +189,4 @@ func (w *cleanedWriter) discard(s *segment) {
 			_ = w.log.fs.Remove(w.dir + "/" + offsetFile(w.base, suffix) + end)
 		}
 	}
-}
-
-// indexedTime returns the timestamp under which a batch is entered in the time index. It returns noTimestamp for an
-// empty batch, because a lookup by time would find no record in it.
-func indexedTime(h *batch.Header) int64 {
-	if h.NumRecords == 0 {
-		return noTimestamp
-	}
-	return h.MaxTimestamp
 }

@@ -155,6 +155,15 @@ type TimeIndexEntry struct {
 	RelativeOffset  int32
 }
 
+// IndexedTime returns the timestamp under which a batch is entered in the time index. It returns -1 for a batch that
+// compaction has emptied, because a lookup by time would find no record in it.
+func IndexedTime(h *batch.Header) int64 {
+	if h.NumRecords == 0 {
+		return noTimestamp
+	}
+	return h.MaxTimestamp
+}
+
 // DecodeTimeIndexEntry decodes TimeIndexEntrySize bytes.
 func DecodeTimeIndexEntry(b []byte) TimeIndexEntry {
 	e := decodeTimeEntry(b)

@@ -320,7 +320,7 @@ func (s *segment) checkLastTime(h *handle, from, lastTime int64) error {
 	w := s.newWalker(h, from, s.size.Load())
 	defer w.close()
 	for w.next() {
-		if indexedTime(&w.header) > lastTime {
+		if IndexedTime(&w.header) > lastTime {
 			return fmt.Errorf("%w: the time index of segment %d ends before the segment's largest timestamp",
 				errIndexCorrupt, s.base)
 		}
@@ -423,7 +423,7 @@ func (b *indexBuilder) addCurrent(w *walker) {
 	if w.skipped {
 		b.sinceIndex = b.interval + 1
 	}
-	b.add(w.header.LastOffset(), indexedTime(&w.header), int32(w.pos), w.header.Size())
+	b.add(w.header.LastOffset(), IndexedTime(&w.header), int32(w.pos), w.header.Size())
 }
 
 // addTime adds the largest timestamp to the time index, unless it is already the last entry.

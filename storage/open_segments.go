@@ -173,7 +173,7 @@ func (op *opener) findEnd(recoveryPoint int64) error {
 		if err := w.checkBaseOffsetAtStartup(v.leo, recoveryPoint); err != nil {
 			return err
 		}
-		if t := indexedTime(&w.header); t > largest.timestamp {
+		if t := IndexedTime(&w.header); t > largest.timestamp {
 			largest = timeEntry{timestamp: t, rel: int32(w.header.LastOffset() - s.base)}
 		}
 		v.leo = w.header.NextOffset()

@@ -196,7 +196,7 @@ func (s *segment) scanMaxTime(size int64) (timeEntry, error) {
 	w := s.newWalker(h, 0, size)
 	defer w.close()
 	for w.next() {
-		if t := indexedTime(&w.header); t > largest.timestamp {
+		if t := IndexedTime(&w.header); t > largest.timestamp {
 			largest = timeEntry{timestamp: t, rel: int32(w.header.LastOffset() - s.base)}
 		}
 	}

@@ -233,16 +233,16 @@ func (x *indexes) compareTimes(b *scanned) error {
 		problem = fmt.Sprintf("with timestamp %d and offset %d is invalid: no batch has that offset", e.TimestampMillis,
 			x.base+int64(e.RelativeOffset))
 	case int64(e.RelativeOffset) > last:
-		x.largest = max(x.largest, h.MaxTimestamp)
+		x.largest = max(x.largest, storage.IndexedTime(h))
 		return nil
 	case x.largest > e.TimestampMillis:
 		problem = fmt.Sprintf("with timestamp %d and offset %d is invalid: an earlier batch has the larger timestamp %d",
 			e.TimestampMillis, x.base+int64(e.RelativeOffset), x.largest)
-	case h.MaxTimestamp != e.TimestampMillis:
+	case h.MaxTimestamp != e.TimestampMillis: // Kafka also enters emptied batches
 		problem = fmt.Sprintf("with timestamp %d and offset %d is invalid: that batch has the max timestamp %d",
 			e.TimestampMillis, x.base+int64(e.RelativeOffset), h.MaxTimestamp)
 	}
-	x.largest = max(x.largest, h.MaxTimestamp)
+	x.largest = max(x.largest, storage.IndexedTime(h))
 	if problem != "" {
 		err := x.abandon(storage.FileTimeIndex, &x.times, "%s", problem)
 		x.time = nil
