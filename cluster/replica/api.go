@@ -87,7 +87,7 @@ type ReadResult struct {
 	Aborted []storage.AbortedTxn
 	// Diverging is set if LastFetchedEpoch and Offset diverge from this log.
 	Diverging *storage.EpochEnd
-	// Redirect, if set, is the leader. This follower has a gap, so the consumer must continue there.
+	// Redirect, if set, is the leader. This follower lacks the records, so the consumer must continue there.
 	Redirect *int32
 	// OlderSegment indicates that Offset is in an earlier segment than the end of the readable records. Such a fetch
 	// completes immediately (rule FETCH-10 in docs/contributing/kafka-rules.md).

@@ -39,7 +39,7 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 		}
 		result, err := p.read(l, v, &r)
 
-		if mayRedirect && stallsAtGap(l, v, &r, err) {
+		if mayRedirect && (stallsAtGap(l, v, &r, err) || failsBelowLocalLog(&r, err)) {
 			result = v.emptyResult(&r)
 			result.Redirect = new(s.info.Leader)
 			return result, nil
@@ -49,6 +49,14 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 		}
 		return result, err
 	}
+}
+
+// failsBelowLocalLog reports whether a consumer's read has failed at offsets that a follower doesn't have on disk. That
+// is no evidence of a loss: a follower learns of a deletion from its leader, possibly before its metadata shows it. The
+// leader knows, and doesn't send the consumer back.
+func failsBelowLocalLog(r *ReadRequest, err error) bool {
+	isConsumer := !r.Unmetered
+	return isConsumer && errors.Is(err, ErrRemoteUnavailable)
 }
 
 // checkRead returns an error unless this replica may serve the read.

@@ -174,6 +174,21 @@ func TestTheControllerMovesTheStartOfATieredLog(t *testing.T) {
 	})
 }
 
+func TestAFollowerReportsNoStorageErrorForADeletionThatItsMetadataLacks(t *testing.T) {
+	withRemoteRecords(t, []int64{10, 30, 20}, func(t *testing.T, n *tieredNode) {
+		n.elect(2)
+		testkit.Check(t, n.p.Replicated(1, stored(3, 1, 1), 5, 4)) // the leader's log starts at 4
+		r := consumerRead(3)
+		r.FromFollower = true
+		result, err := n.read(r)
+		expect.RequireNoError(t, "a read of a deleted offset before the metadata arrives", err)
+		expect.Equal(t, "the broker that the consumer is sent to", result.Redirect, new(int32(2)))
+
+		testkit.Check(t, n.AdvanceLogStart(n.p, 1, 4))
+		expect.ErrorIs(t, "the same read afterwards", errOf(n.read(r)), storage.ErrOffsetOutOfRange)
+	})
+}
+
 func TestAFollowerDeletesOnlyCommittedRecordsThatTheStoreHasToo(t *testing.T) {
 	for name, c := range map[string]struct {
 		highWatermark int64
