@@ -44,7 +44,7 @@ func (m *Manager) retire(tp storage.TopicPartition, suffix string) error {
 	m.mu.Unlock()
 	<-ready
 	m.mu.Lock()
-	if m.logs[tp] != ml {
+	if m.logs[tp] != ml || m.moves[tp] != nil { // the log was opened meanwhile, or a move has started
 		m.mu.Unlock()
 		return m.retire(tp, suffix)
 	}

@@ -62,7 +62,7 @@ func (mv *Move) Completed() bool {
 // Step copies up to about maxBytes and, once the future log has caught up, swaps the partition directories. It returns
 // the number of bytes copied, and whether the move has ended. idle is true if the swap has to wait for a running
 // compaction. After an error, the next Step retries, unless the log is corrupt or a directory has failed: in those
-// cases the move ends, and ended is true.
+// cases the move ends, and ended is true. A cancelled move ends without an error.
 func (mv *Move) Step(maxBytes int64) (copied int64, ended, idle bool, err error) {
 	mv.stepMu.Lock()
 	defer mv.stepMu.Unlock()
@@ -71,7 +71,8 @@ func (mv *Move) Step(maxBytes int64) (copied int64, ended, idle bool, err error)
 		return 0, true, false, nil
 	}
 	if err := mv.open(); err != nil {
-		return 0, mv.endIfFatal(err), false, err
+		ended, err = mv.stepFailed(err)
+		return 0, ended, false, err
 	}
 	copied, near, err := mv.copy.Advance(mv.m.cfg.NowMillis(), maxBytes)
 	if near {
@@ -81,7 +82,8 @@ func (mv *Move) Step(maxBytes int64) (copied int64, ended, idle bool, err error)
 		})
 	}
 	if err != nil {
-		return copied, mv.endIfFatal(err), false, err
+		ended, err = mv.stepFailed(err)
+		return copied, ended, false, err
 	}
 	return copied, ended, idle, nil
 }
@@ -93,14 +95,19 @@ func (mv *Move) ended() bool {
 	return mv.state == moveCancelled || mv.state == moveDone
 }
 
-// endIfFatal ends the move if err means that the log is corrupt, and reports whether the move has ended.
-func (mv *Move) endIfFatal(err error) bool {
-	if !errors.Is(err, storage.ErrCorruptMessage) && !mv.ended() {
-		return false
+// stepFailed ends the move if it was cancelled during the step, or if the log is corrupt. It returns the error to report.
+func (mv *Move) stepFailed(err error) (ended bool, _ error) {
+	switch {
+	case mv.ended():
+		if mv.m.offline(mv.from) == nil && mv.m.offline(mv.to) == nil {
+			err = nil // the step may have failed only because the partition was deleted
+		}
+	case !errors.Is(err, storage.ErrCorruptMessage):
+		return false, err
 	}
 	mv.m.dropMove(mv)
 	mv.abandon()
-	return true
+	return true, err
 }
 
 // cancel makes the next Step end the move. If the partition directories are being swapped, it waits for the swap, which

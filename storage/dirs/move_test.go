@@ -91,6 +91,34 @@ func TestMove_ADM_01_ends_without_leftovers_if_it_is_redirected_canceled_or_dele
 	}
 }
 
+func TestMove_is_cancelled_without_an_error_if_its_partition_is_deleted_during_a_step(t *testing.T) {
+	for _, step := range []int64{300, 1 << 20} {
+		// A step reads the clock before it opens the future log, before it copies, and before it swaps.
+		for deleteAt := range 3 {
+			fsys := vfs.NewMem(vfs.MemOptions{})
+			m := openTwoDirs(t, fsys)
+			fill(t, openIn(t, m, testConfig()), 60)
+			testkit.Check(t, m.Move(testTP, "/b"))
+			mv, readings := m.Moves()[0], 0
+			m.cfg.NowMillis = func() int64 {
+				if readings++; readings == deleteAt+1 {
+					testkit.Check(t, m.Delete(testTP))
+				}
+				return testNow
+			}
+
+			what := fmt.Sprintf("steps of %d bytes, with a deletion at reading %d", step, deleteAt)
+			for ended := false; !ended; {
+				var err error
+				_, ended, _, err = mv.Step(step)
+				expect.RequireNoError(t, what, err)
+			}
+			testkit.Check(t, m.RemoveDeleted(muchLater))
+			expect.Equal(t, "directories in /b after "+what, testkit.Subdirs(t, fsys, "/b"), nil)
+		}
+	}
+}
+
 func TestMove_ADM_01_rejects_unknown_and_offline_directories_and_too_long_names(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	m := openTestManager(t, managerConfig(fsys, "/a", "/b", "/c"))
