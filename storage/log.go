@@ -123,8 +123,7 @@ type OpenOptions struct {
 	RecoveryPoint, LogStart int64
 	// Replica is true on a cluster node, whose logs keep the evidence that comparisons with other replicas rely on.
 	Replica bool
-	// OnlyCopy is true if no leader can refill the log. If it ends below RecoveryPoint, the missing offsets are then
-	// damage, and aren't reused.
+	// OnlyCopy is true if no leader can refill the log. It then keeps a lost end on less evidence (see requiredEnd).
 	OnlyCopy bool
 	// ExpectManifest is true if only versions that keep a manifest have written the log. Without one, its start offset is
 	// then unverified, and a gap between two segments is damage.

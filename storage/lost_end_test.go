@@ -65,6 +65,36 @@ func TestLostEnd_is_repaired_by_putting_the_file_back(t *testing.T) {
 	expect.Equal(t, "offset that a reader reaches", testkit.Must(readUntilError(t, l, 0)), o.RecoveryPoint)
 }
 
+func TestLostEnd_of_a_replica_is_kept_with_its_leader_epochs(t *testing.T) {
+	for _, f := range segmentFaults[:5] {
+		for _, clean := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s, clean %v", f.name, clean), func(t *testing.T) {
+				fsys, only := closedOnlyCopy(t, true)
+				o := replicaOptions(clean, only.RecoveryPoint)
+				l := openTest(t, fsys, DefaultLogConfig(), o)
+				epochs := l.epochs.load()
+				l.Discard()
+
+				lost := applyFault(t, fsys, f, 1)
+				l = openTest(t, fsys, DefaultLogConfig(), o)
+				defer l.Discard()
+				wantDamaged(t, l, lost)
+				expect.Equal(t, "log end offset", l.LogEndOffset(), o.RecoveryPoint)
+				expect.Equal(t, "leader epochs", fmt.Sprint(l.epochs.load()), fmt.Sprint(epochs))
+			})
+		}
+	}
+}
+
+// The leader refills such a log. With a hole, its epochs would make it seem to have diverged.
+func TestLostEnd_of_a_replica_is_not_assumed_in_an_older_copy_of_its_directory(t *testing.T) {
+	fsys, only := closedOnlyCopy(t, true)
+	l := openTest(t, fsys, DefaultLogConfig(), replicaOptions(true, only.RecoveryPoint+100))
+	defer l.Discard()
+	wantDamaged(t, l)
+	expect.Equal(t, "log end offset", l.LogEndOffset(), only.RecoveryPoint)
+}
+
 func TestOnlyCopy_ignores_a_log_start_offset_that_only_the_checkpoint_has(t *testing.T) {
 	fsys, o := closedOnlyCopy(t, false)
 	l := openTest(t, fsys, DefaultLogConfig(), o)

@@ -269,12 +269,27 @@ func (p *openPlan) planEnd(d *dirListing, o *OpenOptions) {
 	if n := len(p.records); n > 0 {
 		p.intactEnd = max(p.intactEnd, p.records[n-1].End)
 	}
-	if o.OnlyCopy && d.keepsManifest {
-		p.requiredEnd = o.RecoveryPoint
-	}
+	p.requiredEnd = requiredEnd(d, o)
 	if start := p.start.Offset; len(p.segments) == 0 && p.hasLostEnd(OffsetRange{Start: start, End: start}) {
 		p.require(start)
 	}
+}
+
+// requiredEnd returns the end that a log keeps if its last records are gone. Every replica keeps it, because the others
+// may have lost the same records, and their offsets must not be reused.
+//
+// A replica's leader epochs must describe the missing offsets, or it would seem to have diverged. Its directory may be
+// an older copy, so the recovery point counts only as far as a producer snapshot shows that the directory has come.
+func requiredEnd(d *dirListing, o *OpenOptions) int64 {
+	switch {
+	case !d.keepsManifest:
+		return 0
+	case o.OnlyCopy:
+		return o.RecoveryPoint
+	case o.Replica && d.has(roleEpochs) && d.has(roleSnapshot):
+		return min(o.RecoveryPoint, slices.Max(d.offsets(roleSnapshot)))
+	}
+	return 0
 }
 
 // hasLostEnd reports whether a last segment with the given offsets lacks durable records that must count as damage.

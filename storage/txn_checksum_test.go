@@ -123,7 +123,7 @@ func TestTxnIndex_LosesTheEntriesOfALostEnd(t *testing.T) {
 	testkit.Check(t, o.Close(testNow))
 	spit(t, o.mem, o.fileName(0, suffixLog), kept)
 
-	o.open(DefaultLogConfig(), replicaOptions(true, 3))
+	o.open(DefaultLogConfig(), replicaOptions(true, 1)) // the checkpoint is as old as the segment
 	endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
 	mustAppend(t, o.Log, txn(1, 0, 1))
 	endTxn(t, o.Log, 1, 0, batch.ControlCommit, 0)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/kbroker/kbroker/storage"
 )
@@ -60,6 +61,13 @@ func stallsAtGap(l *storage.Log, v view, r *ReadRequest, err error) bool {
 	}
 	waitsForMarker := r.Isolation == ReadCommitted && v.lastStable <= r.Offset && r.Offset < v.highWatermark
 	return waitsForMarker && mayLackMarker(l)
+}
+
+// endsInHole reports whether a follower with the given log end offset has reached offsets that the leader can't read.
+func endsInHole(leader *storage.Log, followerEnd int64) bool {
+	return slices.ContainsFunc(leader.Unreadable(), func(hole storage.OffsetRange) bool {
+		return hole.Start < followerEnd && followerEnd < hole.End
+	})
 }
 
 // EarliestKnown returns an error while the files of the oldest records are gone, and it is undecided whether they are

@@ -70,14 +70,19 @@ func (p *Partition) StartKnown() error {
 // errStartUnverified delays consumers, and a follower that would drop its log to restart at its leader's start.
 var errStartUnverified = fmt.Errorf("%w: its log start offset is not verified yet", ErrNotLeader)
 
-// expectsBetterWitness reports whether another follower has all committed records, unlike the given one. It counts even
-// while it is down: the given one would copy the leader's start and confirm it, and the other would delete to match.
+// expectsBetterWitness reports whether there are any betterWitnesses.
 func (s *partitionState) expectsBetterWitness(h *Host, follower int32) bool {
+	return len(s.betterWitnesses(h, follower)) > 0
+}
+
+// betterWitnesses returns the other followers that have all committed records, unlike the given one. They count even
+// while they are down: the given one would copy the leader's start and confirm it, and they would delete to match.
+func (s *partitionState) betterWitnesses(h *Host, follower int32) []int32 {
 	complete := slices.Concat(s.info.ISR, s.info.ELR, s.info.LastKnownELR)
 	if slices.Contains(complete, follower) {
-		return false
+		return nil
 	}
-	return slices.ContainsFunc(complete, func(id int32) bool {
-		return id != h.NodeID && h.Metadata.Broker(id) != nil && !slices.Contains(s.info.Offline, id)
+	return slices.DeleteFunc(complete, func(id int32) bool {
+		return id == h.NodeID || h.Metadata.Broker(id) == nil || slices.Contains(s.info.Offline, id)
 	})
 }

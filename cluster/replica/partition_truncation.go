@@ -62,7 +62,7 @@ func (p *Partition) checkCommonPrefix(l *storage.Log, s *partitionState, r Repli
 		return nil
 	case r.LastFetchedEpoch < 0 || end <= l.LogStartOffset(): // the logs share no batch
 		return nil
-	case !s.expectsBetterWitness(p.host, r.ReplicaID):
+	case !p.mayRepair(s.betterWitnesses(p.host, r.ReplicaID), lastShared.Start):
 		return nil
 	case p.hasFetched(r.ReplicaID):
 		return nil
@@ -79,6 +79,17 @@ func (p *Partition) checkCommonPrefix(l *storage.Log, s *partitionState, r Repli
 			p.tp)
 	}
 	return nil
+}
+
+// mayRepair reports whether one of the followers may have the given offset. That is assumed until its fetches show a
+// gap that reaches the offset, or the end of its log.
+func (p *Partition) mayRepair(followers []int32, offset int64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(followers, func(id int32) bool {
+		m := p.leader.member(id)
+		return m == nil || m.end <= 0 || m.servesFrom <= min(offset, m.end-1)
+	})
 }
 
 // hasFetched reports whether the leader has accepted a follower's position in this epoch.

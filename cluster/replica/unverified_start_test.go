@@ -90,6 +90,27 @@ func TestALeaderDoesNotVouchForAFollowerWhoseLogEndsInItsHole(t *testing.T) {
 	testkit.Check(t, fetch(2, 6))
 }
 
+func TestALeaderTellsTheOnlyFollowerThatCanFillItsHoleWhatIsCommitted(t *testing.T) {
+	n, _ := withUnverifiedStart(t)
+	testkit.Check(t, n.p.Replicated(n.info.LeaderEpoch, stored(5, 0), 6, 2))
+	n.setISR(1, 3)
+	n.elect(1)
+	fetch := func(follower int32, offset, servesFrom int64) (replica.ReadResult, error) {
+		r := n.replicaRead(follower, offset)
+		r.LogStart, r.LastFetchedEpoch, r.ServesFrom = 2, 0, servesFrom
+		return released(n.p.ReadAsReplica(r))
+	}
+	testkit.Must(fetch(3, 6, 0))
+	expect.ErrorIs(t, "a fetch within the hole while the in-sync follower is intact", errOf(fetch(2, 4, 0)),
+		storage.ErrDamaged)
+
+	testkit.Must(fetch(3, 6, 5))
+	result, err := fetch(2, 4, 0)
+	expect.RequireNoError(t, "the same fetch once that follower has the hole too", err)
+	expect.Equal(t, "bytes in the response", result.Records.Bytes, 0)
+	expect.Equal(t, "high watermark in the response", result.HighWatermark, 6)
+}
+
 func TestAnEmptyFollowerThatStartsLaterRefetchesAfterAnUncleanElection(t *testing.T) {
 	n := newNode(t).create(1, 1, 2)
 	n.setISR(1)

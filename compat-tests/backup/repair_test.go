@@ -232,7 +232,7 @@ func TestRepair_all_replicas_of_a_cluster(t *testing.T) {
 	holds(t, r.Broker, values)
 }
 
-func TestRepair_a_gap_before_an_end_that_all_replicas_have_lost(t *testing.T) {
+func TestRepair_an_end_that_all_replicas_have_lost(t *testing.T) {
 	c, r := newRepairableCluster(t)
 	values := produce(t, uncompressed(t, r.Broker), 4, 600<<10)
 	r.backUp()
@@ -243,10 +243,11 @@ func TestRepair_a_gap_before_an_end_that_all_replicas_have_lost(t *testing.T) {
 		}
 	}
 	proc.StartTogether(t, c.Nodes...)
-	testkit.Produce(t, client(t, c.Addrs()), &kgo.Record{Topic: "orders", Value: []byte("at a reused offset")})
+	testkit.Produce(t, client(t, c.Addrs()), &kgo.Record{Topic: "orders", Value: []byte("newer")})
 
-	says(t, run(t, r.repairCommand()...), "offsets 2..2, from backup")
-	holds(t, r.Broker, append(values[:3], "at a reused offset"))
+	says(t, run(t, r.repairCommand()...), "offsets 2..3, from backup", "Every local log is intact")
+	holds(t, r.Broker, append(values, "newer"))
+	testkit.Check(t, c.AwaitWell(t.Context(), patience))
 }
 
 func TestRepair_checks_its_flags_before_it_contacts_a_broker(t *testing.T) {

@@ -19,6 +19,8 @@ type removal struct {
 	storage.OffsetRange
 	// withIndexes is set if the segments' indexes are removed too.
 	withIndexes bool
+	// active is set if the script also removes each active segment, whichever that is at the shutdown.
+	active bool
 }
 
 // cleanUp chooses committed offsets, and has every replica lose the segments with them before it starts again.
@@ -53,7 +55,7 @@ func (w *world) cleanUp(l *life) {
 	}
 
 	w.Note("-- all replicas lose %v of %v, and some %v", target, tp, removed)
-	w.removed = removal{tp: tp, OffsetRange: removed, withIndexes: w.Chance(0.5)}
+	w.removed = removal{tp: tp, OffsetRange: removed, withIndexes: w.Chance(0.5), active: w.cfg.CleanUpActive}
 	w.stats.CleanUps++
 	for _, n := range w.present() {
 		n.toRemove, n.away = files[n], 6*events.Second+w.Between(0, 3*events.Second)
@@ -83,8 +85,29 @@ func (n *node) runScript() {
 	if n.toRemove == nil {
 		return
 	}
+	if n.w.removed.active {
+		n.chooseActiveSegment()
+	}
 	diskDamage{n.w, n}.removeSegments(n.toRemove, n.w.removed.withIndexes)
 	n.fs, n.toRemove = settledCopy(n.fs), nil
+}
+
+// chooseActiveSegment adds the active segment to the files to remove, if the node has shut down cleanly. After a crash,
+// nothing shows where its log ended.
+func (n *node) chooseActiveSegment() {
+	if _, err := n.fs.Stat(path.Join(dataDir, ".kafka_cleanshutdown")); err != nil {
+		return
+	}
+	removed := &n.w.removed
+	dir := path.Join(dataDir, removed.tp.String())
+	entries, _ := n.fs.ReadDir(dir) // the replica may have moved away
+	for _, e := range entries {
+		name, _ := storage.ParseFileName(e.Name())
+		removed.End = max(removed.End, name.Base) // a producer snapshot is named after the log end offset
+	}
+	if all := (diskDamage{n.w, n}).segments(dir); len(all) > 0 {
+		n.toRemove = append(n.toRemove, all[len(all)-1])
+	}
 }
 
 // cleanedUp reports whether the script has affected a partition.

@@ -31,6 +31,8 @@ type Config struct {
 	Compaction bool
 	// CleanUp removes the same segments from all replicas of one partition. It excludes Compaction and Damage.
 	CleanUp bool
+	// CleanUpActive extends CleanUp to the active segments.
+	CleanUpActive bool
 	// Retention makes the records of the log expire within seconds. It excludes Compaction and CleanUp.
 	Retention bool
 	// Deletions adds a topic that is deleted and created again, while transactions write to it and consumers read it.
