@@ -237,8 +237,4 @@ func (n *Node) freeDiskSpace(ctx context.Context, usedBefore, uploadingBytes int
 }
 
 // removeDeletedNow removes the files of deleted logs without waiting for file.delete.delay.ms.
-func (n *Node) removeDeletedNow() {
-	if err := n.cfg.Manager.RemoveDeleted(math.MaxInt64); err != nil {
-		n.log.Error("cannot remove the files of deleted logs", "error", err)
-	}
-}
+func (n *Node) removeDeletedNow() { n.removeDeleted(math.MaxInt64) }

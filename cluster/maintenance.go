@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/base/timeheap"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // In Kafka, these intervals are internal configs with the same default values.
@@ -69,11 +70,7 @@ func (n *Node) maintain(ctx context.Context, started func()) {
 			}
 			committed.reschedule()
 		case <-deleted.C:
-			err := n.cfg.Manager.RemoveDeleted(n.cfg.Clock.NowMillis())
-			if err != nil {
-				n.log.Error("cannot remove the files of deleted logs", "error", err)
-			}
-			deleted.EndRound(err == nil)
+			deleted.EndRound(n.removeDeleted(n.cfg.Clock.NowMillis()))
 		case <-n.flushes.changed:
 		case <-flush.C:
 		}
@@ -85,6 +82,15 @@ func (n *Node) maintain(ctx context.Context, started func()) {
 			flush.Reset(replica.SaturatedMillis(max(0, next-nowMillis())))
 		}
 	}
+}
+
+// removeDeleted removes the files of deleted logs that are due at the given time, and reports whether it has succeeded.
+func (n *Node) removeDeleted(nowMillis int64) bool {
+	err := n.cfg.Manager.RemoveDeleted(nowMillis)
+	if err != nil && !vfs.Unavailable(err) {
+		n.log.Error("cannot remove the files of deleted logs", "error", err)
+	}
+	return err == nil
 }
 
 // task is a periodic task. The interval is measured from the end of the previous run.

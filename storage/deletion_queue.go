@@ -14,6 +14,8 @@ type deletionQueue struct {
 	pending []pendingDeletion
 	// bytes is the total size of the files. It can be read without a lock.
 	bytes atomic.Int64
+	// refusal is why the last call of removeDue has left files that were due, or nil.
+	refusal error
 }
 
 type pendingDeletion struct {
@@ -31,20 +33,15 @@ func (q *deletionQueue) add(d pendingDeletion) {
 	q.bytes.Add(d.bytes)
 }
 
-// addSegment schedules the removal of a segment's files. The segment must no longer be in the log's view.
-func (q *deletionQueue) addSegment(s *segment, dueMillis int64) (bytes int64, err error) {
-	if !s.renamingForDeletion.Load() {
-		if err := s.renameForDeletion(); err != nil {
-			return 0, err
-		}
-	}
+// addSegment schedules the removal of a segment's renamed files. The segment must no longer be in the log's view.
+func (q *deletionQueue) addSegment(s *segment, dueMillis int64) (bytes int64) {
 	defer s.reopenIfLent()()
 	bytes = s.size.Load() + s.indexBytes(true)
 	q.add(pendingDeletion{handle: s.handle.Load(), files: pathsOf([]*segment{s}, suffixDeleted), bytes: bytes,
 		dueMillis: dueMillis})
 	s.deleted.Store(true)
 	s.release()
-	return bytes, nil
+	return bytes
 }
 
 // addCutFile schedules the removal of a file that was set aside at the given time.
@@ -64,16 +61,21 @@ func (q *deletionQueue) replaceWith(other *deletionQueue) {
 
 // removeDue removes the files whose delay has elapsed and that have no readers, and returns their size.
 func (q *deletionQueue) removeDue(fsys vfs.FS, now int64) (bytes int64, failure error) {
+	q.refusal = nil
 	q.pending = slices.DeleteFunc(q.pending, func(d pendingDeletion) bool {
 		if failure != nil || !d.isDue(now) {
 			return false
 		}
-		if err := removeReserved(fsys, d.files); err != nil {
-			failure = ignoreUnavailable(err)
-			return false
+		err := removeReserved(fsys, d.files)
+		switch {
+		case err == nil:
+			bytes += d.bytes
+		case vfs.Unavailable(err):
+			q.refusal = err
+		default:
+			failure = err
 		}
-		bytes += d.bytes
-		return true
+		return err == nil
 	})
 	if len(q.pending) == 0 {
 		q.pending = nil
@@ -84,21 +86,32 @@ func (q *deletionQueue) removeDue(fsys vfs.FS, now int64) (bytes int64, failure 
 
 var segmentFiles = [...]string{suffixLog, suffixIndex, suffixTimes, suffixTxns}
 
-// renameForDeletion adds the suffix .deleted to a segment's files. If the disk is too full for the rename, it removes
-// the files immediately.
-func (s *segment) renameForDeletion() error {
+// renameForDeletion adds the suffix .deleted to a segment's files, and returns the former names of those that it has
+// changed. If the disk is too full for the rename, it removes the files immediately. After an error, it can be repeated.
+func (s *segment) renameForDeletion() (changed []string, err error) {
 	s.indexBytes(true) // cache the size of the indexes before they are renamed
 	s.renamingForDeletion.Store(true)
 	for _, suffix := range segmentFiles {
-		err := s.log.fs.Rename(s.path(suffix), s.path(suffix)+suffixDeleted)
-		if vfs.OutOfSpace(err) {
-			err = s.log.fs.Remove(s.path(suffix))
+		name := s.path(suffix)
+		err := s.log.fs.Rename(name, name+suffixDeleted)
+		if vfs.InUse(err) { // perhaps only the file cache has it open
+			done := s.reopenIfLent()
+			s.release()
+			done()
+			err = s.log.fs.Rename(name, name+suffixDeleted)
 		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
+		if vfs.OutOfSpace(err) {
+			if err = ignoreMissing(s.log.fs.Remove(name + suffixDeleted)); err == nil { // so that no undo takes it
+				err = s.log.fs.Remove(name)
+			}
+		}
+		if err == nil {
+			changed = append(changed, name)
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return changed, err
 		}
 	}
-	return nil
+	return changed, nil
 }
 
 // RemovalDue reports whether RemoveDeleted would remove something.
@@ -123,7 +136,11 @@ func (l *Log) RemoveDeleted(now int64) error {
 
 // removeScheduled is RemoveDeleted for a caller that holds mu.
 func (l *Log) removeScheduled(now int64) error {
+	warned := l.deletions.refusal != nil
 	bytes, err := l.deletions.removeDue(l.fs, now)
+	if cause := l.deletions.refusal; cause != nil && !warned {
+		l.warnSegmentInUse(cause)
+	}
 	l.dataDir.Load().bytes.Add(-bytes)
 	if err != nil {
 		return l.fail("removing a deleted segment", err)

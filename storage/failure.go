@@ -47,7 +47,7 @@ func ignoreOutOfSpace(err error) error {
 // unchanged, or call failStop instead.
 func (l *Log) fail(op string, err error) error {
 	switch {
-	case errors.Is(err, ErrNoSpace):
+	case errors.Is(err, ErrNoSpace), errors.Is(err, ErrFileUnavailable):
 		return err
 	case errors.Is(err, vfs.ErrBudget):
 		return fmt.Errorf("%w: %s: %w", ErrMemoryBudget, op, err)

@@ -12,7 +12,8 @@ import (
 
 // On Windows, another program that has a file open can prevent it from being renamed or removed. An operation that
 // can't be undone halfway therefore reserves its files first (vfs.Reserve). If that fails, nothing has changed, and the
-// operation is repeated later.
+// operation is repeated later. Other systems can't reserve a file, so retention and compaction also survive a refused
+// rename.
 
 // ErrFileUnavailable means that another program has one of the log's files open, or that the process has no file
 // descriptor left. The log stays online, and the operation may succeed later.
@@ -57,8 +58,7 @@ func (l *Log) reserveOldest(n int) (reserved int, release func()) {
 	for i := range n {
 		r, err := l.reserve(pathsOf(segments[i:i+1], "", suffixDeleted))
 		if err != nil {
-			l.logger.Warn("can't delete a segment while another program has it open; retrying later", "partition", l.name,
-				"cause", err)
+			l.warnSegmentInUse(err)
 			break
 		}
 		releases = append(releases, r)
@@ -68,6 +68,10 @@ func (l *Log) reserveOldest(n int) (reserved int, release func()) {
 			r()
 		}
 	}
+}
+
+func (l *Log) warnSegmentInUse(cause error) {
+	l.logger.Warn("can't delete a segment while its files are open; retrying later", "partition", l.name, "cause", cause)
 }
 
 // reserveSwap reserves the files that swapIn renames when the cleaned segment s replaces the old ones.

@@ -190,8 +190,15 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	if l.closed {
 		return 0, 0, ErrClosed
 	}
+	kept := first
 	for _, s := range v.segments[:n] {
-		if err := s.renameForDeletion(); err != nil {
+		_, err := s.renameForDeletion()
+		if vfs.InUse(err) { // the rest stays below the log start offset until the next run, as after DeleteRecords
+			l.warnSegmentInUse(err)
+			kept = s.base
+			break
+		}
+		if err != nil {
 			return 0, 0, l.failStop("deleting a segment", err)
 		}
 	}
@@ -208,11 +215,11 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	if err != nil {
 		return 0, 0, l.failStop("deleting a segment", err)
 	}
-	l.durableFirstBase.Store(first)
+	l.durableFirstBase.Store(kept)
 	if l.closed {
 		return 0, 0, ErrClosed
 	}
-	segments, bytes, err = l.publishStart(first, first, dueMillis)
+	segments, bytes, err = l.publishStart(first, kept, dueMillis)
 	if err != nil {
 		return segments, bytes, l.fail("deleting a segment", err)
 	}
@@ -235,11 +242,8 @@ func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes in
 	l.trimEpochs(start)
 	l.producers.replicatedTo(start)
 	for _, s := range v.segments[:n] {
-		b, err := l.deletions.addSegment(s, dueMillis)
-		if err != nil {
-			return segments, bytes, err
-		}
-		segments, bytes = segments+1, bytes+b
+		segments++
+		bytes += l.deletions.addSegment(s, dueMillis)
 	}
 	if n == 0 && l.startJournal != nil {
 		return 0, 0, nil // SyncStart updates the files

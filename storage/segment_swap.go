@@ -34,8 +34,8 @@ var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}
 
 // swapIn replaces the old segments with the cleaned segment s, whose files are open and have the suffix .cleaned. If
 // the log was truncated since the compaction started (see Log.truncationSeq), it does nothing and returns
-// errSegmentsGone. Any other error leaves the log unchanged if it occurs before step 2 is complete, and takes the log
-// offline if it occurs after that.
+// errSegmentsGone. Any other error leaves the log unchanged if it occurs before step 2 is complete, or if an old file is
+// in use. Otherwise it takes the log offline.
 func (c *cleaning) swapIn(s *segment, old []*segment, txns []AbortedTxn) error {
 	l := c.log
 	l.startMu.Lock()
@@ -88,6 +88,9 @@ func (c *cleaning) swapIn(s *segment, old []*segment, txns []AbortedTxn) error {
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return l.failStop("swapping in a cleaned segment", err)
 	}
+	if err := c.renameOld(s, old); err != nil {
+		return err
+	}
 	if err := c.finishSwap(s, old, txns, at); err != nil {
 		return l.failStop("swapping in a cleaned segment", err)
 	}
@@ -110,7 +113,50 @@ func indexOfSegments(v *view, old []*segment) int {
 	return at
 }
 
-// finishSwap publishes the new segment to readers, and performs steps 3 and 4 of the procedure at the top of this file.
+// renameOld renames the old segments' files for step 3. If one is in use, it goes back to step 1.
+func (c *cleaning) renameOld(s *segment, old []*segment) error {
+	l := c.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var renamed []string
+	for _, o := range old {
+		names, err := o.renameForDeletion()
+		renamed = append(renamed, names...)
+		if err == nil {
+			continue
+		}
+		if !vfs.InUse(err) {
+			return l.failStop("swapping in a cleaned segment", err)
+		}
+		if err := s.undoSwap(renamed); err != nil {
+			return l.failStop("undoing the swap of a cleaned segment", err)
+		}
+		for _, o := range old {
+			o.renamingForDeletion.Store(false)
+		}
+		return l.unavailable("swapping in a cleaned segment", err)
+	}
+	return nil
+}
+
+// undoSwap gives the old files their names back, and then makes the new segment invalid. Both steps are durable.
+func (s *segment) undoSwap(renamed []string) error {
+	fsys := s.log.fs
+	for _, name := range renamed {
+		if err := fsys.Rename(name+suffixDeleted, name); err != nil {
+			return err
+		}
+	}
+	if err := fsys.SyncDir(s.dir); err != nil {
+		return err
+	}
+	if err := fsys.Rename(s.path(suffixLog)+suffixSwap, s.path(suffixLog)+suffixCleaned); err != nil {
+		return err
+	}
+	return fsys.SyncDir(s.dir)
+}
+
+// finishSwap publishes the new segment to readers, and completes steps 3 and 4 of the procedure at the top of this file.
 // The caller holds startMu and syncMu.
 func (c *cleaning) finishSwap(s *segment, old []*segment, txns []AbortedTxn, at int) error {
 	l := c.log
@@ -138,17 +184,11 @@ func (c *cleaning) finishSwap(s *segment, old []*segment, txns []AbortedTxn, at 
 	}
 	l.view.Store(&view{segments: segments, start: v.start, leo: v.leo, size: v.size, closed: closed})
 	due := max(l.nowMillis, c.now) + l.cfg.Load().FileDeleteDelayMillis
-	var err error
 	for _, o := range old {
-		if _, err = l.deletions.addSegment(o, due); err != nil {
-			break
-		}
+		l.deletions.addSegment(o, due)
 	}
 	l.mu.Unlock()
-	if err == nil {
-		err = s.takeFinalNames()
-	}
-	if err != nil {
+	if err := s.takeFinalNames(); err != nil {
 		return err
 	}
 	s.txns.swapped.Store(nil)

@@ -120,7 +120,7 @@ func (m *Manager) readDir(d *dataDir) error {
 			continue
 		}
 		if strings.HasSuffix(name, deleteSuffix) {
-			if err := m.removeAtStart(d, name); err != nil {
+			if err := m.removeWhenFree(d, name); err != nil {
 				return err
 			}
 			continue

@@ -1,6 +1,7 @@
 package dirs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,13 +22,17 @@ type deletedDir struct {
 	path      string
 	bytes     int64
 	dueMillis int64
-	// from is the partition's directory while it still has files that another program has open, and otherwise "".
+	// from is the partition's directory while open files keep it from being renamed to path, and otherwise "".
 	from string
+	// stray is true if the directory is only renamed.
+	stray bool
+	// warned is true once a delay has been logged.
+	warned bool
 }
 
 // Delete closes a partition's log, if it is open, and adds the suffix -delete to the name of its directory. The files
 // are removed by RemoveDeleted after file.delete.delay.ms, or at the next startup. It is not an error if the partition
-// doesn't exist. If another program has one of its files open, RemoveDeleted finishes the renaming later.
+// doesn't exist. If open files prevent the renaming, RemoveDeleted finishes it later.
 func (m *Manager) Delete(tp storage.TopicPartition) error { return m.retire(tp, deleteSuffix) }
 
 // KeepAsStray is like Delete, but leaves the files in a stray directory.
@@ -89,7 +94,12 @@ func (m *Manager) retire(tp storage.TopicPartition, suffix string) error {
 	from := d.path + "/" + tp.String()
 	to := d.path + "/" + uniqueDirName(tp, suffix)
 	if suffix == straySuffix {
-		return vfs.RenameWhenFree(m.cfg.FS, from, to)
+		err := m.cfg.FS.Rename(from, to)
+		if !vfs.InUse(err) {
+			return err
+		}
+		m.scheduleRemoval(deletedDir{in: d, path: to, stray: true}, from, err)
+		return nil
 	}
 	err := renameDir(m.cfg.FS, from, to)
 	if err != nil && !vfs.InUse(err) {
@@ -108,9 +118,8 @@ func (m *Manager) retire(tp storage.TopicPartition, suffix string) error {
 // scheduleRemoval leaves a directory to RemoveDeleted. renameErr is the result of renameDir(from, d.path).
 func (m *Manager) scheduleRemoval(d deletedDir, from string, renameErr error) {
 	if vfs.InUse(renameErr) {
-		m.cfg.Logger.Warn("can't remove a partition's directory while another program has a file in it open; retrying later",
-			"dir", from, "cause", renameErr)
 		d.from = from
+		m.warnInUse(&d, renameErr)
 		d.in.shared.SetVacating(from, true)
 	}
 	m.mu.Lock()
@@ -118,8 +127,17 @@ func (m *Manager) scheduleRemoval(d deletedDir, from string, renameErr error) {
 	m.deleted = append(m.deleted, d)
 }
 
-// removeAtStart removes a deleted partition's directory that the previous process has left in d.
-func (m *Manager) removeAtStart(d *dataDir, name string) error {
+// warnInUse logs, once, that open files delay a removal.
+func (m *Manager) warnInUse(d *deletedDir, cause error) {
+	if !d.warned {
+		m.cfg.Logger.Warn("can't remove a partition's directory while a file in it is open; retrying later",
+			"dir", cmp.Or(d.from, d.path), "cause", cause)
+	}
+	d.warned = true
+}
+
+// removeWhenFree removes a directory in d that is no longer needed. If its files are open, RemoveDeleted retries.
+func (m *Manager) removeWhenFree(d *dataDir, name string) error {
 	err := m.cfg.FS.RemoveAll(d.path + "/" + name)
 	if vfs.Unavailable(err) {
 		m.scheduleRemoval(deletedDir{in: d, path: d.path + "/" + name}, "", nil)
@@ -134,11 +152,19 @@ func (d deletedDir) due(now int64) bool { return d.from != "" || now >= d.dueMil
 // remove finishes renaming the directory, and removes it if its delay has elapsed. It reports whether it is gone.
 func (d *deletedDir) remove(fsys vfs.FS, now int64) (gone bool, err error) {
 	if d.from != "" {
-		if err := moveFiles(fsys, d.from, d.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if d.stray { // it stays in one piece
+			err = fsys.Rename(d.from, d.path)
+		} else {
+			err = moveFiles(fsys, d.from, d.path)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return false, err
 		}
 		d.in.shared.SetVacating(d.from, false)
 		d.from = ""
+	}
+	if d.stray {
+		return true, nil
 	}
 	if now < d.dueMillis {
 		return false, nil
@@ -156,7 +182,7 @@ func (m *Manager) RemovalDue(now int64) bool {
 }
 
 // RemoveDeleted removes the directories of deleted partitions and the files of deleted segments whose
-// file.delete.delay.ms has elapsed.
+// file.delete.delay.ms has elapsed. An error that satisfies vfs.Unavailable has been logged, and the next call retries.
 func (m *Manager) RemoveDeleted(now int64) error {
 	errs := []error{m.RemoveDeletedPartitions(now)}
 	for _, l := range m.Logs() {
@@ -187,6 +213,9 @@ func (m *Manager) RemoveDeletedPartitions(now int64) error {
 	var errs []error
 	for _, d := range due {
 		gone, err := d.remove(m.cfg.FS, now)
+		if vfs.Unavailable(err) {
+			m.warnInUse(&d, err)
+		}
 		if !gone {
 			m.scheduleRemoval(d, "", nil)
 		}

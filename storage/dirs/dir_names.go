@@ -13,9 +13,9 @@ import (
 )
 
 // renameDir renames a partition's directory that is to be deleted. The new name must not be a valid partition name. A
-// slow fetch may still have files in it open, and Windows can't rename such a directory. In that case the files are
-// moved to a new directory one by one, which Windows allows. A crash while the files are being moved leaves either an
-// empty directory, or a prefix of the log together with its partition.metadata.
+// slow fetch may still have files in it open, and some file systems can't rename such a directory. In that case the
+// files are moved to a new directory one by one. A crash while the files are being moved leaves either an empty
+// directory, or a prefix of the log together with its partition.metadata.
 func renameDir(fsys vfs.FS, from, to string) error {
 	err := fsys.Rename(from, to)
 	if !vfs.InUse(err) {

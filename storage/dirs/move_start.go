@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // futureSuffix is the suffix of a future log's directory.
@@ -149,16 +150,14 @@ func (m *Manager) discardDir(d *dataDir, dir string, tp storage.TopicPartition) 
 	if err == nil {
 		err = m.cfg.FS.SyncDir(d.path)
 	}
-	if err != nil {
+	if err != nil && !vfs.InUse(err) {
 		if storage.DiskFailed(err) {
 			m.failDir(d, err)
 		}
 		m.cfg.Logger.Error("failed to mark a partition directory for deletion", "dir", dir, "error", err)
 		return
 	}
-	m.mu.Lock()
-	m.deleted = append(m.deleted, deletedDir{in: d, path: to, dueMillis: m.cfg.NowMillis()})
-	m.mu.Unlock()
+	m.scheduleRemoval(deletedDir{in: d, path: to, dueMillis: m.cfg.NowMillis()}, dir, err)
 }
 
 // discardExtraFutures discards future directories until each partition has at most one. It also discards a future

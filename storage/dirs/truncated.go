@@ -95,22 +95,23 @@ func writeChunks(out io.Writer, chunks []vfs.Chunk) (err error) {
 // ExpireTruncated removes the directories that KeepTruncated wrote more than KeepTruncatedMillis before now.
 func (m *Manager) ExpireTruncated(now int64) error {
 	var errs []error
-	for _, d := range m.Dirs() {
-		if d.Err != nil {
+	for _, d := range m.dirs {
+		if m.offline(d) != nil {
 			continue
 		}
-		entries, err := m.cfg.FS.ReadDir(d.Path)
+		entries, err := m.cfg.FS.ReadDir(d.path)
 		errs = append(errs, err)
 		for _, e := range entries {
 			if e.IsDir() && strings.HasSuffix(e.Name(), truncatedSuffix) {
-				errs = append(errs, m.expireTruncated(path.Join(d.Path, e.Name()), now))
+				errs = append(errs, m.expireTruncated(d, e.Name(), now))
 			}
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (m *Manager) expireTruncated(dir string, now int64) error {
+func (m *Manager) expireTruncated(d *dataDir, name string, now int64) error {
+	dir := path.Join(d.path, name)
 	files, err := m.cfg.FS.ReadDir(dir)
 	if err != nil || len(files) == 0 { // an empty directory is being written
 		return err
@@ -122,5 +123,5 @@ func (m *Manager) expireTruncated(dir string, now int64) error {
 		}
 	}
 	m.cfg.Logger.Info("removing the expired copy of records that an unclean election truncated", "dir", dir)
-	return m.cfg.FS.RemoveAll(dir)
+	return m.removeWhenFree(d, name)
 }

@@ -13,13 +13,14 @@ import (
 //   - A file can't be renamed, replaced or removed while another program has it open, unless that program allows it.
 //     Editors, virus scanners and backup programs often don't. This package always does.
 //
-// Mem enforces both rules on every system, so that tests on Mem are also valid for Windows.
+// Some file systems have such rules on other systems too (refusal.go), where files can't be reserved. Mem enforces both
+// rules on every system, so that tests on Mem are also valid for Windows.
 
-// errInUse is Mem's error for an operation that these rules prevent.
+// errInUse marks an operation that these rules prevent.
 var errInUse = errors.New("the file, or a file in the directory, is open")
 
-// InUse reports whether an operation failed, or may have failed, because of open files. On Windows this can't be known
-// for certain, because an operation without permission fails with the same error.
+// InUse reports whether an operation failed, or may have failed, because of open files. This can't be known for
+// certain, because an operation without permission fails with the same error.
 func InUse(err error) bool { return errors.Is(err, errInUse) || inUse(err) }
 
 // Reserve makes sure that no other program prevents the named files from being renamed, replaced or removed until

@@ -258,7 +258,9 @@ func (m *Mem) create(key string) (*memNode, error) {
 }
 
 // Remove removes a file or an empty directory.
-func (m *Mem) Remove(name string) error {
+func (m *Mem) Remove(name string) error { return explainRemoval(m, m.removePlainly(name), name) }
+
+func (m *Mem) removePlainly(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.remove(m.resolve(name)); err != nil {
@@ -295,7 +297,9 @@ func (m *Mem) remove(key string) error {
 
 // RemoveAll removes name and everything below it, one by one in lexical order. After a failure or crash, the entries
 // that it hadn't reached yet still exist.
-func (m *Mem) RemoveAll(name string) error {
+func (m *Mem) RemoveAll(name string) error { return explainRemoval(m, m.removeAllPlainly(name), name) }
+
+func (m *Mem) removeAllPlainly(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.crashed.Load() {
@@ -329,6 +333,10 @@ func (m *Mem) removeAll(key string, n *memNode) error {
 
 // Rename renames a file or a directory. Renaming a file replaces an existing file at the target.
 func (m *Mem) Rename(from, to string) error {
+	return explainRefusal(m, m.renamePlainly(from, to), from, to)
+}
+
+func (m *Mem) renamePlainly(from, to string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.rename(m.resolve(from), m.resolve(to)); err != nil {

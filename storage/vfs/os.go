@@ -36,7 +36,7 @@ func (o osFS) Open(name string, flag int) (File, error) {
 }
 
 func (o osFS) RemoveAll(name string) error {
-	return o.shortage.retry(func() error { return removeAll(name) })
+	return explainRemoval(o, o.shortage.retry(func() error { return removeAll(name) }), name)
 }
 
 func (o osFS) ReadDir(name string) (entries []fs.DirEntry, err error) {
@@ -47,8 +47,9 @@ func (o osFS) ReadDir(name string) (entries []fs.DirEntry, err error) {
 	return entries, err
 }
 
-func (osFS) Remove(name string) error              { return remove(name) }
-func (osFS) Rename(from, to string) error          { return rename(from, to) }
+func (o osFS) Remove(name string) error            { return explainRemoval(o, remove(name), name) }
+func (o osFS) Rename(from, to string) error        { return explainRefusal(o, rename(from, to), from, to) }
+func (osFS) removePlainly(name string) error       { return remove(name) }
 func (osFS) Stat(name string) (fs.FileInfo, error) { return os.Stat(systemPath(name)) }
 
 // MkdirAll first tries to create only the last path element, because the parents usually exist.

@@ -12,7 +12,7 @@ func removeAll(name string) error { return os.RemoveAll(name) }
 
 func systemPath(name string) string { return name }
 
-// inUse returns false, because open files never prevent a rename.
+// inUse returns false, because no error code means that a file is open (see refusal.go).
 func inUse(error) bool { return false }
 
 func syncDir(name string) error {
