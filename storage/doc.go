@@ -122,6 +122,7 @@
 // at startup, and recovery or Verify finds the others. In a cluster, a gap that the manifest doesn't explain is
 // damage too (manifest_bounds.go). A missing segment is replaced by an empty file, and a damaged active segment is
 // rolled, so damage is always a list of places in a closed segment (badExtent). The manifest remembers their offsets.
+// A log that ends before its recovery point keeps that end, and the missing offsets are damage (requiredEnd).
 // Damage and all doubt about a segment are one value, whose transitions are in integrity.go.
 //
 // Walkers step over these places, so that the rest of the log stays usable, but readers stop there: see Damaged. State

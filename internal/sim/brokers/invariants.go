@@ -23,6 +23,9 @@ func (l *life) checkReplica(r *hostedReplica) {
 	if l.Dead || r.p.Stopped() || r.log() == nil || r.log().Err() != nil || l.n == w.damaged {
 		return
 	}
+	if damaged := r.log().Damaged(); len(damaged) > 0 && w.stats.Damages+w.stats.CleanUps+w.stats.UncleanElections == 0 {
+		w.Broken("No false alarm", "%v on node %d has the holes %v, but no file was damaged", r.tp, l.n.id, damaged)
+	}
 	if r.tp == lossy {
 		l.trackLossy(r)
 		return
