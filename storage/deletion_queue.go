@@ -87,7 +87,7 @@ func (q *deletionQueue) removeDue(fsys vfs.FS, now int64) (bytes int64, failure 
 var segmentFiles = [...]string{suffixLog, suffixIndex, suffixTimes, suffixTxns}
 
 // renameForDeletion adds the suffix .deleted to a segment's files, and returns the former names of those that it has
-// changed. If the disk is too full for the rename, it removes the files immediately. After an error, it can be repeated.
+// changed. If the disk is too full for the rename, it removes the files immediately. It can be repeated.
 func (s *segment) renameForDeletion() (changed []string, err error) {
 	s.indexBytes(true) // cache the size of the indexes before they are renamed
 	s.renamingForDeletion.Store(true)

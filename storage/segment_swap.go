@@ -34,8 +34,8 @@ var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}
 
 // swapIn replaces the old segments with the cleaned segment s, whose files are open and have the suffix .cleaned. If
 // the log was truncated since the compaction started (see Log.truncationSeq), it does nothing and returns
-// errSegmentsGone. Any other error leaves the log unchanged if it occurs before step 2 is complete, or if an old file is
-// in use. Otherwise it takes the log offline.
+// errSegmentsGone. Any other error leaves the log unchanged if it occurs before step 2 is complete, or if an old file
+// is in use. Otherwise it takes the log offline.
 func (c *cleaning) swapIn(s *segment, old []*segment, txns []AbortedTxn) error {
 	l := c.log
 	l.startMu.Lock()
@@ -156,7 +156,7 @@ func (s *segment) undoSwap(renamed []string) error {
 	return fsys.SyncDir(s.dir)
 }
 
-// finishSwap publishes the new segment to readers, and completes steps 3 and 4 of the procedure at the top of this file.
+// finishSwap publishes the new segment to readers, and completes steps 3 and 4 at the top of this file.
 // The caller holds startMu and syncMu.
 func (c *cleaning) finishSwap(s *segment, old []*segment, txns []AbortedTxn, at int) error {
 	l := c.log

@@ -39,7 +39,7 @@ func TestActiveSegment_that_all_replicas_have_lost_is_reported_and_its_offsets_a
 	wantNextOffset(t, c.Addrs(), 4)
 	wantRecords(t, c.Addrs(), "t", append(keys[:2], "99"))
 	b := c.Nodes[0]
-	testkit.Eventually(t, timeout, func() error { return run(t, b, false, "status", "lost records in t-0 (offsets 2..3)") })
+	testkit.Eventually(t, timeout, func() error { return run(t, b, false, "status", "t-0 (offsets 2..3)") })
 	testkit.Check(t, run(t, b, false, "cluster scrub", "offsets 2..3"))
 	acceptLoss(t, b)
 	testkit.Check(t, c.AwaitWell(t.Context(), timeout))

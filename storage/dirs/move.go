@@ -95,8 +95,8 @@ func (mv *Move) ended() bool {
 	return mv.state == moveCancelled || mv.state == moveDone
 }
 
-// stepFailed ends the move if it was cancelled during the step, or if the log is corrupt. It returns the error to report.
-func (mv *Move) stepFailed(err error) (ended bool, _ error) {
+// stepFailed ends the move if it was cancelled during the step, or if the log is corrupt.
+func (mv *Move) stepFailed(err error) (ended bool, reported error) {
 	switch {
 	case mv.ended():
 		if mv.m.offline(mv.from) == nil && mv.m.offline(mv.to) == nil {
