@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -183,7 +184,7 @@ func contents(t testing.TB, r Records) []byte {
 			continue
 		}
 		p := make([]byte, c.N)
-		if _, err := c.File.ReadAt(p, c.Off); err != nil && err != io.EOF {
+		if _, err := c.File.ReadAt(p, c.Off); err != nil && !errors.Is(err, io.EOF) {
 			t.Fatal(err)
 		}
 		b = append(b, p...)
