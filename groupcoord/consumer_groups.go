@@ -28,18 +28,17 @@ func (s *Service) ConsumerGroupHeartbeat(c Caller, r *kmsg.ConsumerGroupHeartbea
 	for {
 		var unmatched []string
 		var wall int64
-		err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) {
-			unmatched = shard.consumerHeartbeat(out, c, r, matched, done)
+		s.serve(r.Group, func(code int16) { fail(code, "") }, func(shard *Shard, out *coord.Output, guard coord.Guard) {
+			unmatched = shard.consumerHeartbeat(out, c, r, matched, func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
+				guard.Send(func() { done(resp) }, resp.ErrorCode)
+			})
 			wall = out.Wall
 		})
-		if err != nil {
-			fail(responseCode(err), "")
-			return
-		}
 		if len(unmatched) == 0 {
 			return
 		}
 
+		var err error
 		matched, err = consumer.Match(unmatched, r.SubscribedTopicRegex, s.topics, c.CanDescribe, wall)
 		if err != nil {
 			fail(kerr.InvalidRegularExpression.Code, err.Error())
@@ -127,8 +126,12 @@ func (s *Service) ConsumerGroupDescribe(_ Caller, r *kmsg.ConsumerGroupDescribeR
 	done func(*kmsg.ConsumerGroupDescribeResponse)) {
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
 	resp.Version = r.Version
-	resp.Groups = describeEach(s, r.Groups, (*Shard).DescribeConsumerGroup, consumerDescribeError)
-	done(resp)
+	resp.Groups = make([]kmsg.ConsumerGroupDescribeResponseGroup, len(r.Groups))
+	describeEach(s, r.Groups, resp.Groups, describer[kmsg.ConsumerGroupDescribeResponseGroup]{
+		describe: (*Shard).DescribeConsumerGroup,
+		code:     func(d *kmsg.ConsumerGroupDescribeResponseGroup) int16 { return d.ErrorCode },
+		failed:   consumerDescribeError,
+	}, func() { done(resp) })
 }
 
 func consumerDescribeError(group string, code int16) kmsg.ConsumerGroupDescribeResponseGroup {

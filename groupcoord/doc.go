@@ -31,7 +31,7 @@
 //   - Offsets are returned only once their records and all earlier writes are committed in the log, and only if no
 //     other broker can have accepted newer offsets before the request arrived (Service.SetReadBarrier). Other read-only
 //     responses may be stale until the broker notices that it has lost its session with the controller
-//     (Service.LeaseEnded).
+//     (Service.LeaseEnded). An error that is fatal to a client is never stale (coord.Guard).
 //   - A delayed JoinGroup or SyncGroup request gets exactly one response: when it completes, when a newer request
 //     replaces it, or when the shard is unloaded. The member's session timeout is suspended until then. For a new
 //     member, newMemberJoinTimeoutMillis applies instead.

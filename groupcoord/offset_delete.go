@@ -61,10 +61,17 @@ func (s *Service) OffsetDelete(_ Caller, r *kmsg.OffsetDeleteRequest, done func(
 		}
 		done(resp)
 	}
-	if err := s.runtime.Do(s.PartitionFor(r.Group),
-		func(m *Shard, out *coord.Output) { m.deleteOffsets(out, r.Group, known, put) }); err != nil {
-		put(nil, responseCode(err))
-	}
+	s.serve(r.Group, func(code int16) { put(nil, code) }, func(m *Shard, out *coord.Output, guard coord.Guard) {
+		m.deleteOffsets(out, r.Group, known, func(topics []kmsg.OffsetDeleteResponseTopic, code int16) {
+			codes := []int16{code}
+			for _, t := range topics {
+				for _, p := range t.Partitions {
+					codes = append(codes, p.ErrorCode)
+				}
+			}
+			guard.Send(func() { put(topics, code) }, codes...)
+		})
+	})
 }
 
 // deleteOffsets deletes offsets of topics that the group doesn't subscribe to (OFFS-17). done receives the result for

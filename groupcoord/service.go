@@ -108,6 +108,20 @@ func (s *Service) PartitionFor(group string) int32 {
 	return coord.PartitionFor(group, numPartitions)
 }
 
+// serve runs a request on its group's shard, as coord.Runtime.Serve does. fail gets the error code for the client.
+func (s *Service) serve(group string, fail func(code int16), op func(*Shard, *coord.Output, coord.Guard)) {
+	s.runtime.Serve(s.PartitionFor(group), func(err error) { fail(responseCode(err)) }, op)
+}
+
+// codesOf returns the error code of each row.
+func codesOf[R any](rows []R, code func(*R) int16) []int16 {
+	codes := make([]int16, len(rows))
+	for i := range rows {
+		codes[i] = code(&rows[i])
+	}
+	return codes
+}
+
 // JoinGroup handles a JoinGroup request. The response is delayed until the group's next generation starts.
 func (s *Service) JoinGroup(c Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.JoinGroupResponse)) {
 	fail := func(memberID string, code int16) {
@@ -125,10 +139,9 @@ func (s *Service) JoinGroup(c Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.
 		return
 	}
 
-	err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) { shard.Join(out, c, r, done) })
-	if err != nil {
-		fail("", responseCode(err))
-	}
+	s.serve(r.Group, func(code int16) { fail("", code) }, func(shard *Shard, out *coord.Output, guard coord.Guard) {
+		shard.Join(out, c, r, func(resp *kmsg.JoinGroupResponse) { guard.Send(func() { done(resp) }, resp.ErrorCode) })
+	})
 }
 
 // SyncGroup handles a SyncGroup request. The response is delayed until the generation's assignment is available.
@@ -151,10 +164,9 @@ func (s *Service) SyncGroup(_ Caller, r *kmsg.SyncGroupRequest, done func(*kmsg.
 		return
 	}
 
-	err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) { shard.sync(out, r, done) })
-	if err != nil {
-		fail(responseCode(err))
-	}
+	s.serve(r.Group, fail, func(shard *Shard, out *coord.Output, guard coord.Guard) {
+		shard.sync(out, r, func(resp *kmsg.SyncGroupResponse) { guard.Send(func() { done(resp) }, resp.ErrorCode) })
+	})
 }
 
 // Heartbeat renews a member's session. While the shard is loading, the response has no error instead of
@@ -168,35 +180,39 @@ func (s *Service) Heartbeat(_ Caller, r *kmsg.HeartbeatRequest, done func(*kmsg.
 		return
 	}
 
-	err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) {
-		resp.ErrorCode = errorCode(shard.heartbeat(out, r))
-		out.Reply(func() { done(resp) })
-	})
-	if err != nil {
-		resp.ErrorCode = responseCode(err)
-		if resp.ErrorCode == kerr.CoordinatorLoadInProgress.Code {
+	fail := func(code int16) {
+		resp.ErrorCode = code
+		if code == kerr.CoordinatorLoadInProgress.Code {
 			resp.ErrorCode = 0
 		}
 		done(resp)
 	}
+	s.serve(r.Group, fail, func(shard *Shard, out *coord.Output, guard coord.Guard) {
+		resp.ErrorCode = errorCode(shard.heartbeat(out, r))
+		out.Reply(func() { guard.Send(func() { done(resp) }, resp.ErrorCode) })
+	})
 }
 
 // LeaveGroup handles a LeaveGroup request.
 func (s *Service) LeaveGroup(_ Caller, r *kmsg.LeaveGroupRequest, done func(*kmsg.LeaveGroupResponse)) {
-	resp := kmsg.NewPtrLeaveGroupResponse()
-	resp.Version = r.Version
-	resp.Members = []kmsg.LeaveGroupResponseMember{}
-	if r.Group == "" {
-		resp.ErrorCode = kerr.InvalidGroupID.Code
+	fail := func(code int16) {
+		resp := kmsg.NewPtrLeaveGroupResponse()
+		resp.Version = r.Version
+		resp.ErrorCode = code
+		resp.Members = []kmsg.LeaveGroupResponseMember{}
 		done(resp)
+	}
+	if r.Group == "" {
+		fail(kerr.InvalidGroupID.Code)
 		return
 	}
 
-	err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) { shard.Leave(out, r, done) })
-	if err != nil {
-		resp.ErrorCode = responseCode(err)
-		done(resp)
-	}
+	s.serve(r.Group, fail, func(shard *Shard, out *coord.Output, guard coord.Guard) {
+		shard.Leave(out, r, func(resp *kmsg.LeaveGroupResponse) {
+			codes := codesOf(resp.Members, func(m *kmsg.LeaveGroupResponseMember) int16 { return m.ErrorCode })
+			guard.Send(func() { done(resp) }, append(codes, resp.ErrorCode)...)
+		})
+	})
 }
 
 // resultCollector collects results from several shards, and calls done after the last one.
@@ -243,35 +259,47 @@ func (s *Service) byPartition(groups []string) (partitions []int32, indexes map[
 func (s *Service) DescribeGroups(_ Caller, r *kmsg.DescribeGroupsRequest, done func(*kmsg.DescribeGroupsResponse)) {
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	resp.Version = r.Version
-	resp.Groups = describeEach(s, r.Groups, func(m *Shard, id string) kmsg.DescribeGroupsResponseGroup {
-		return m.Describe(id, r.Version)
-	}, func(id string, code int16) kmsg.DescribeGroupsResponseGroup {
-		d := kmsg.NewDescribeGroupsResponseGroup()
-		d.Group, d.ErrorCode = id, code
-		return d
-	})
-	done(resp)
+	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(r.Groups))
+	describeEach(s, r.Groups, resp.Groups, describer[kmsg.DescribeGroupsResponseGroup]{
+		describe: func(m *Shard, id string) kmsg.DescribeGroupsResponseGroup { return m.Describe(id, r.Version) },
+		code:     func(d *kmsg.DescribeGroupsResponseGroup) int16 { return d.ErrorCode },
+		failed: func(id string, code int16) kmsg.DescribeGroupsResponseGroup {
+			d := kmsg.NewDescribeGroupsResponseGroup()
+			d.Group, d.ErrorCode = id, code
+			return d
+		},
+	}, func() { done(resp) })
 }
 
-// describeEach describes groups in the given order. For a group whose shard is unavailable, it calls failed to build
-// the result.
-func describeEach[D any](s *Service, ids []string, describe func(m *Shard, id string) D,
-	failed func(id string, code int16) D) []D {
-	all := make([]D, len(ids))
+// describer builds the descriptions of one API.
+type describer[D any] struct {
+	describe func(m *Shard, id string) D
+	code     func(*D) int16
+	// failed returns the result for a group whose shard is unavailable.
+	failed func(id string, code int16) D
+}
+
+// describeEach stores the description of ids[i] in results[i], and then calls done.
+func describeEach[D any](s *Service, ids []string, results []D, d describer[D], done func()) {
 	partitions, indexes := s.byPartition(ids)
+	all := newResultCollector(len(partitions), done)
 	for _, p := range partitions {
-		err := s.runtime.Do(p, func(m *Shard, _ *coord.Output) {
+		finish := func() { all.add(func() {}) } // each shard has its own elements of results
+		fail := func(err error) {
 			for _, i := range indexes[p] {
-				all[i] = describe(m, ids[i])
+				results[i] = d.failed(ids[i], responseCode(err))
 			}
-		})
-		if err != nil {
-			for _, i := range indexes[p] {
-				all[i] = failed(ids[i], responseCode(err))
-			}
+			finish()
 		}
+		s.runtime.Serve(p, fail, func(m *Shard, out *coord.Output, guard coord.Guard) {
+			var codes []int16
+			for _, i := range indexes[p] {
+				results[i] = d.describe(m, ids[i])
+				codes = append(codes, d.code(&results[i]))
+			}
+			out.Reply(func() { guard.Send(finish, codes...) })
+		})
 	}
-	return all
 }
 
 // ListGroups lists the groups of all shards on this broker.
@@ -326,7 +354,7 @@ func (s *Service) DeleteGroups(_ Caller, r *kmsg.DeleteGroupsRequest, done func(
 				}
 			})
 		}
-		if err := s.deleteGroups(p, ids, put); err != nil {
+		fail := func(err error) {
 			results := make([]kmsg.DeleteGroupsResponseGroup, len(ids))
 			for n, id := range ids {
 				results[n] = kmsg.NewDeleteGroupsResponseGroup()
@@ -334,6 +362,12 @@ func (s *Service) DeleteGroups(_ Caller, r *kmsg.DeleteGroupsRequest, done func(
 			}
 			put(results)
 		}
+		s.runtime.Serve(p, fail, func(m *Shard, out *coord.Output, guard coord.Guard) {
+			s.deleteGroups(m, out, p, ids, func(results []kmsg.DeleteGroupsResponseGroup) {
+				codes := codesOf(results, func(g *kmsg.DeleteGroupsResponseGroup) int16 { return g.ErrorCode })
+				guard.Send(func() { put(results) }, codes...)
+			})
+		})
 	}
 }
 

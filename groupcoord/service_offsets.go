@@ -74,12 +74,12 @@ func (s *Service) OffsetCommit(_ Caller, r *kmsg.OffsetCommitRequest, done func(
 		result.addAll(partitions, codes)
 		done(resp)
 	}
-	err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) {
-		shard.commitOffsets(out, r, partitions, respond)
+	fail := func(code int16) { respond(slices.Repeat([]int16{code}, len(partitions))) }
+	s.serve(r.Group, fail, func(shard *Shard, out *coord.Output, guard coord.Guard) {
+		shard.commitOffsets(out, r, partitions, func(codes []int16) {
+			guard.Send(func() { respond(codes) }, codes...)
+		})
 	})
-	if err != nil {
-		respond(slices.Repeat([]int16{responseCode(err)}, len(partitions)))
-	}
 }
 
 // existingPartitions returns the existing partitions that an OffsetCommit request names. For each partition that
@@ -131,12 +131,12 @@ func (s *Service) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *stor
 		result.addAll(partitions, codes)
 		done(txnCommitResponse(r.Version, plain))
 	}
-	err := s.runtime.Do(s.PartitionFor(r.Group), func(shard *Shard, out *coord.Output) {
-		shard.commitTxnOffsets(out, r, partitions, verified, respond)
+	fail := func(code int16) { respond(slices.Repeat([]int16{code}, len(partitions))) }
+	s.serve(r.Group, fail, func(shard *Shard, out *coord.Output, guard coord.Guard) {
+		shard.commitTxnOffsets(out, r, partitions, verified, func(codes []int16) {
+			guard.Send(func() { respond(codes) }, codes...)
+		})
 	})
-	if err != nil {
-		respond(slices.Repeat([]int16{responseCode(err)}, len(partitions)))
-	}
 }
 
 // plainCommitTopics converts the topics of a TxnOffsetCommit request to those of an OffsetCommit request.

@@ -96,23 +96,21 @@ func validateShareHeartbeat(r *kmsg.ShareGroupHeartbeatRequest) (message string,
 func (s *Service) shareHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatRequest,
 	done func(resp *kmsg.ShareGroupHeartbeatResponse, g *share.Group, early bool)) {
 	fail := func(code int16, message string) { done(share.ErrorResponse(r.Version, code, message), nil, false) }
-	err := s.runtime.Do(s.PartitionFor(r.GroupID), func(m *Shard, out *coord.Output) {
+	s.serve(r.GroupID, func(code int16) { fail(code, "") }, func(m *Shard, out *coord.Output, guard coord.Guard) {
 		g, kafkaErr := m.shareGroup(out, r.GroupID, r.MemberEpoch == 0)
 		if kafkaErr != nil {
-			out.Reply(func() { fail(kafkaErr.Code, groupErrorMessage(kafkaErr, modern.Share, r.GroupID)) })
+			reject := func() { fail(kafkaErr.Code, groupErrorMessage(kafkaErr, modern.Share, r.GroupID)) }
+			out.Reply(func() { guard.Send(reject, kafkaErr.Code) })
 			return
 		}
 		g.Heartbeat(out, c, r, func(resp *kmsg.ShareGroupHeartbeatResponse,
 			initialize *kmsg.InitializeShareGroupStateRequest, early bool) {
-			done(resp, g, early)
+			guard.Send(func() { done(resp, g, early) }, resp.ErrorCode)
 			if initialize != nil {
 				s.initializeShare(g, initialize, func(*kmsg.InitializeShareGroupStateResponse, error) {})
 			}
 		})
 	})
-	if err != nil {
-		fail(responseCode(err), "")
-	}
 }
 
 // shareGroup returns the share group that a request is for. If create is set, it creates the group if the ID is unused.
@@ -170,8 +168,12 @@ func (s *Service) ShareGroupDescribe(_ Caller, r *kmsg.ShareGroupDescribeRequest
 	done func(*kmsg.ShareGroupDescribeResponse)) {
 	resp := kmsg.NewPtrShareGroupDescribeResponse()
 	resp.Version = r.Version
-	resp.Groups = describeEach(s, r.GroupIDs, (*Shard).DescribeShareGroup, shareDescribeError)
-	done(resp)
+	resp.Groups = make([]kmsg.ShareGroupDescribeResponseGroup, len(r.GroupIDs))
+	describeEach(s, r.GroupIDs, resp.Groups, describer[kmsg.ShareGroupDescribeResponseGroup]{
+		describe: (*Shard).DescribeShareGroup,
+		code:     func(d *kmsg.ShareGroupDescribeResponseGroup) int16 { return d.ErrorCode },
+		failed:   shareDescribeError,
+	}, func() { done(resp) })
 }
 
 func shareDescribeError(group string, code int16) kmsg.ShareGroupDescribeResponseGroup {

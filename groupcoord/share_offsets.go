@@ -151,10 +151,20 @@ func (s *Service) AlterShareGroupOffsets(r *kmsg.AlterShareGroupOffsetsRequest,
 		fail(kerr.InvalidGroupID)
 		return
 	}
-	err := s.runtime.Do(s.PartitionFor(r.GroupID), func(m *Shard, out *coord.Output) {
+	s.runtime.Serve(s.PartitionFor(r.GroupID), fail, func(m *Shard, out *coord.Output, guard coord.Guard) {
+		reject := func(err error) { guard.Send(func() { fail(err) }, responseCode(err)) }
+		respond := func() {
+			var codes []int16
+			for _, t := range resp.Topics {
+				for _, p := range t.Partitions {
+					codes = append(codes, p.ErrorCode)
+				}
+			}
+			guard.Send(func() { done(resp) }, codes...)
+		}
 		g, kafkaErr := m.shareGroup(out, r.GroupID, true)
 		if kafkaErr != nil {
-			out.Reply(func() { fail(kafkaErr) })
+			out.Reply(func() { reject(kafkaErr) })
 			return
 		}
 		g.Alter(out, r.Topics, func(rows []kmsg.AlterShareGroupOffsetsResponseTopic,
@@ -162,24 +172,21 @@ func (s *Service) AlterShareGroupOffsets(r *kmsg.AlterShareGroupOffsetsRequest,
 			resp.Topics = rows
 			switch {
 			case err != nil:
-				fail(err)
+				reject(err)
 			case initialize == nil:
-				done(resp)
+				respond()
 			default:
 				s.initializeShare(g, initialize, func(result *kmsg.InitializeShareGroupStateResponse, err error) {
 					if err != nil {
-						fail(err)
+						reject(err)
 						return
 					}
 					addFailures(rows, result)
-					done(resp)
+					respond()
 				})
 			}
 		})
 	})
-	if err != nil {
-		fail(err)
-	}
 }
 
 // addFailures sets the errors of partitions that the share coordinator failed to initialize.
@@ -227,35 +234,36 @@ func (s *Service) DeleteShareGroupOffsets(r *kmsg.DeleteShareGroupOffsetsRequest
 	for _, t := range r.Topics {
 		names = append(names, t.Topic)
 	}
-	err := s.runtime.Do(s.PartitionFor(r.GroupID), func(m *Shard, out *coord.Output) {
+	s.runtime.Serve(s.PartitionFor(r.GroupID), fail, func(m *Shard, out *coord.Output, guard coord.Guard) {
+		reject := func(err error) { guard.Send(func() { fail(err) }, responseCode(err)) }
+		respond := func(topics []kmsg.DeleteShareGroupOffsetsResponseTopic) {
+			resp.Topics = topics
+			codes := codesOf(topics, func(t *kmsg.DeleteShareGroupOffsetsResponseTopic) int16 { return t.ErrorCode })
+			guard.Send(func() { done(resp) }, codes...)
+		}
 		g, kafkaErr := m.shareGroup(out, r.GroupID, false)
 		if kafkaErr != nil {
-			out.Reply(func() { fail(kafkaErr) })
+			out.Reply(func() { reject(kafkaErr) })
 			return
 		}
 		g.DeleteOffsets(out, names, func(failed []kmsg.DeleteShareGroupOffsetsResponseTopic,
 			deleteReq *kmsg.DeleteShareGroupStateRequest, err error) {
 			switch {
 			case err != nil:
-				fail(err)
+				reject(err)
 			case deleteReq == nil:
-				resp.Topics = failed
-				done(resp)
+				respond(failed)
 			default:
 				s.deleteShareState(g, deleteReq, func(result *kmsg.DeleteShareGroupStateResponse, err error) {
 					if err != nil {
-						fail(err)
+						reject(err)
 						return
 					}
-					resp.Topics = append(s.deletionResults(result), failed...)
-					done(resp)
+					respond(append(s.deletionResults(result), failed...))
 				})
 			}
 		})
 	})
-	if err != nil {
-		fail(err)
-	}
 }
 
 // deletionResults returns the result for each topic.
@@ -305,45 +313,44 @@ func (s *Service) deleteShareState(g *share.Group, r *kmsg.DeleteShareGroupState
 
 // deleteGroups first asks the share coordinator to delete the state of any share groups in ids, and then calls
 // Shard.delete. A group whose state can't be deleted is kept.
-func (s *Service) deleteGroups(partition int32, ids []string, done func([]kmsg.DeleteGroupsResponseGroup)) error {
-	return s.runtime.Do(partition, func(m *Shard, out *coord.Output) {
-		groups := map[string]*share.Group{}
-		for _, id := range ids {
-			if g, ok := m.modernGroup(id).(*share.Group); ok && g.NumMembers() == 0 {
-				groups[id] = g
-			}
+func (s *Service) deleteGroups(m *Shard, out *coord.Output, partition int32, ids []string,
+	done func([]kmsg.DeleteGroupsResponseGroup)) {
+	groups := map[string]*share.Group{}
+	for _, id := range ids {
+		if g, ok := m.modernGroup(id).(*share.Group); ok && g.NumMembers() == 0 {
+			groups[id] = g
 		}
-		if len(groups) == 0 {
-			m.delete(out, ids, done)
-			return
-		}
-		failed := map[string]int16{}
-		all := newResultCollector(len(groups), func() { s.deleteRemainingGroups(partition, ids, failed, done) })
-		for _, id := range slices.Sorted(maps.Keys(groups)) {
-			finish := func(code int16) {
-				all.add(func() {
-					if code != 0 {
-						failed[id] = code
-					}
-				})
-			}
-			groups[id].PrepareDeletion(out, func(deleteReq *kmsg.DeleteShareGroupStateRequest, err error) {
-				if deleteReq == nil {
-					finish(responseCode(err))
-					return
+	}
+	if len(groups) == 0 {
+		m.delete(out, ids, done)
+		return
+	}
+	failed := map[string]int16{}
+	all := newResultCollector(len(groups), func() { s.deleteRemainingGroups(partition, ids, failed, done) })
+	for _, id := range slices.Sorted(maps.Keys(groups)) {
+		finish := func(code int16) {
+			all.add(func() {
+				if code != 0 {
+					failed[id] = code
 				}
-				s.share.States.Delete(deleteReq, func(result *kmsg.DeleteShareGroupStateResponse) {
-					code := int16(0)
-					for i := range result.Topics {
-						if code == 0 {
-							code = firstError(&result.Topics[i])
-						}
-					}
-					finish(code)
-				})
 			})
 		}
-	})
+		groups[id].PrepareDeletion(out, func(deleteReq *kmsg.DeleteShareGroupStateRequest, err error) {
+			if deleteReq == nil {
+				finish(responseCode(err))
+				return
+			}
+			s.share.States.Delete(deleteReq, func(result *kmsg.DeleteShareGroupStateResponse) {
+				code := int16(0)
+				for i := range result.Topics {
+					if code == 0 {
+						code = firstError(&result.Topics[i])
+					}
+				}
+				finish(code)
+			})
+		})
+	}
 }
 
 // deleteRemainingGroups deletes the groups in ids, except those that have an error code in failed.

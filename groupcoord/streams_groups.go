@@ -17,10 +17,12 @@ func (s *Service) StreamsGroupHeartbeat(c Caller, r *kmsg.StreamsGroupHeartbeatR
 		done(streams.ErrorResponse(r, kafkaErr), nil)
 		return
 	}
-	err := s.runtime.Do(s.PartitionFor(r.Group), func(m *Shard, out *coord.Output) { m.streamsHeartbeat(out, c, r, done) })
-	if err != nil {
-		done(streams.FailureResponse(r.Version, err), nil)
-	}
+	fail := func(err error) { done(streams.FailureResponse(r.Version, err), nil) }
+	s.runtime.Serve(s.PartitionFor(r.Group), fail, func(m *Shard, out *coord.Output, guard coord.Guard) {
+		m.streamsHeartbeat(out, c, r, func(resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic) {
+			guard.Send(func() { done(resp, missing) }, resp.ErrorCode)
+		})
+	})
 }
 
 // streamsHeartbeat looks up the request's group and passes the request to streams.Group.Heartbeat.
@@ -41,8 +43,12 @@ func (s *Service) StreamsGroupDescribe(_ Caller, r *kmsg.StreamsGroupDescribeReq
 	done func(*kmsg.StreamsGroupDescribeResponse)) {
 	resp := kmsg.NewPtrStreamsGroupDescribeResponse()
 	resp.Version = r.Version
-	resp.Groups = describeEach(s, r.Groups, (*Shard).DescribeStreamsGroup, streamsDescribeError)
-	done(resp)
+	resp.Groups = make([]kmsg.StreamsGroupDescribeResponseGroup, len(r.Groups))
+	describeEach(s, r.Groups, resp.Groups, describer[kmsg.StreamsGroupDescribeResponseGroup]{
+		describe: (*Shard).DescribeStreamsGroup,
+		code:     func(d *kmsg.StreamsGroupDescribeResponseGroup) int16 { return d.ErrorCode },
+		failed:   streamsDescribeError,
+	}, func() { done(resp) })
 }
 
 func streamsDescribeError(group string, code int16) kmsg.StreamsGroupDescribeResponseGroup {

@@ -3,7 +3,7 @@ package handlers
 import (
 	"slices"
 
-	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,33 +14,34 @@ import (
 func (h *Handlers) describeTransactions(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeTransactionsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)
-	for _, id := range req.TransactionalIDs {
-		row := kmsg.NewDescribeTransactionsResponseTransactionState()
+	resp.TransactionStates = make([]kmsg.DescribeTransactionsResponseTransactionState, len(req.TransactionalIDs))
+	all := newCountdown(len(req.TransactionalIDs), func() { r.Reply(resp) })
+	for i, id := range req.TransactionalIDs {
+		row := &resp.TransactionStates[i]
+		row.Default()
 		row.TransactionalID = id
-		resp.TransactionStates = append(resp.TransactionStates, h.describeTransaction(r, id, row))
+		respond := func(d txncoord.Description, code int16) {
+			row.ErrorCode = code
+			if code == 0 {
+				h.fillTransactionState(r, row, d)
+			}
+			all.done()
+		}
+
+		switch {
+		case !h.mayTransaction(r, kmsg.ACLOperationDescribe, id):
+			respond(txncoord.Description{}, kerr.TransactionalIDAuthorizationFailed.Code)
+		case id == "":
+			respond(txncoord.Description{}, kerr.InvalidRequest.Code)
+		default:
+			h.Transactions.DescribeTransaction(id, respond)
+		}
 	}
-	r.Reply(resp)
+	all.done()
 }
 
-func (h *Handlers) describeTransaction(r *wire.Request, id string,
-	row kmsg.DescribeTransactionsResponseTransactionState) kmsg.DescribeTransactionsResponseTransactionState {
-	if !h.mayTransaction(r, kmsg.ACLOperationDescribe, id) {
-		row.ErrorCode = kerr.TransactionalIDAuthorizationFailed.Code
-		return row
-	}
-	if id == "" {
-		row.ErrorCode = kerr.InvalidRequest.Code
-		return row
-	}
-	d, found, err := h.Transactions.Describe(id)
-	switch {
-	case err != nil:
-		row.ErrorCode = coord.ResponseCode(err)
-		return row
-	case !found:
-		row.ErrorCode = kerr.TransactionalIDNotFound.Code
-		return row
-	}
+func (h *Handlers) fillTransactionState(r *wire.Request, row *kmsg.DescribeTransactionsResponseTransactionState,
+	d txncoord.Description) {
 	row.State, row.TimeoutMillis, row.StartTimestamp = d.State.String(), d.TimeoutMillis, d.StartMillis
 	row.ProducerID, row.ProducerEpoch = d.Producer.ID, d.Producer.Epoch
 	for i, p := range d.Partitions {
@@ -55,5 +56,4 @@ func (h *Handlers) describeTransaction(r *wire.Request, id string,
 	row.Topics = slices.DeleteFunc(row.Topics, func(t kmsg.DescribeTransactionsResponseTransactionStateTopic) bool {
 		return !h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
 	})
-	return row
 }

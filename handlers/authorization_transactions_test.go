@@ -23,9 +23,9 @@ func (acceptingTransactions) VerifyPartitions(r *txncoord.VerifyPartitions) {
 }
 func (acceptingTransactions) EndTxn(r txncoord.EndTxn) { r.Reply(txncoord.Producer{}, 0) }
 
-func (acceptingTransactions) Describe(id string) (d txncoord.Description, found bool, err error) {
-	return txncoord.Description{ID: id,
-		Partitions: []storage.TopicPartition{{Topic: "hidden"}, {Topic: "open"}, {Topic: "open", Partition: 1}}}, true, nil
+func (acceptingTransactions) DescribeTransaction(id string, done func(txncoord.Description, int16)) {
+	done(txncoord.Description{ID: id,
+		Partitions: []storage.TopicPartition{{Topic: "hidden"}, {Topic: "open"}, {Topic: "open", Partition: 1}}}, 0)
 }
 
 func (acceptingTransactions) List() (list []txncoord.Description, loading bool) {

@@ -20,7 +20,7 @@ type Transactions interface {
 	AddPartitions(r *txncoord.AddPartitions)
 	VerifyPartitions(r *txncoord.VerifyPartitions)
 	EndTxn(r txncoord.EndTxn)
-	Describe(id string) (d txncoord.Description, found bool, err error)
+	DescribeTransaction(id string, done func(d txncoord.Description, code int16))
 	List() (list []txncoord.Description, loading bool)
 }
 

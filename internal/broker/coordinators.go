@@ -153,6 +153,7 @@ func (s *state) startCoordinators() {
 func (s *state) coordinatorTopic(name string) *coord.Topic {
 	return &coord.Topic{
 		Name: name, NodeID: s.broker.cfg.NodeID, MaxBatchBytes: func() int { return s.maxBatchBytes.Of(name) },
+		AwaitLatestMetadata: s.node.AwaitLatestMetadata,
 		Partition: func(partition int32) (coord.Partition, error) {
 			p, err := s.node.Partition(name, partition)
 			if err != nil {

@@ -23,6 +23,9 @@
 // requests. A request that is already running gets its response only after its Write has confirmed that the epoch is
 // still current. A read-only request uses a Write without records for this, which is called a barrier.
 //
+// The partition, too, learns of a leader change only after the new leader may have started. An error that is fatal to a
+// client is therefore sent only once the latest metadata confirms the shard's epoch (Runtime.Serve and Guard).
+//
 // Requests to a loading shard fail with ErrLoading. If the log cannot be read, the load is retried and requests keep
 // failing with ErrLoading. Requests to a shard that this broker does not host, or has unloaded, fail with
 // ErrNotCoordinator.
@@ -92,6 +95,9 @@ type Log interface {
 	AwaitCommitted(offset int64, done func(error)) (already bool, cancel func())
 	// CheckLeader returns nil while this broker leads the partition under the leader epoch that this Log was created for.
 	CheckLeader() error
+	// AwaitLatestMetadata calls done with nil once CheckLeader reflects every leader change that was made before the call,
+	// or with an error after a bounded wait.
+	AwaitLatestMetadata(done func(error))
 	// MaxBatchBytes returns the maximum batch size that the log accepts.
 	MaxBatchBytes() int
 }

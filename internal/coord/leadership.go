@@ -13,6 +13,9 @@ type Topic struct {
 	Partition func(partition int32) (Partition, error)
 	// MaxBatchBytes returns the topic's current max.message.bytes.
 	MaxBatchBytes func() int
+	// AwaitLatestMetadata calls done with nil once the partitions reflect all metadata that was committed before the call,
+	// or with an error after a bounded wait. It is nil if there are no other brokers.
+	AwaitLatestMetadata func(done func(error))
 	// Failed is called for a partition that this broker leads but can't load. Requests for it fail with NOT_COORDINATOR.
 	Failed func(partition int32, err error)
 }
@@ -59,7 +62,7 @@ func loadPartition[M Machine](r *Runtime[M], t *Topic, c metadata.PartitionChang
 		t.Failed(c.Partition, err)
 		return
 	}
-	log := PartitionLog(p, c.New.LeaderEpoch, t.MaxBatchBytes)
+	log := PartitionLog(p, c.New.LeaderEpoch, t.MaxBatchBytes, t.AwaitLatestMetadata)
 	if newInCluster && c.Old == nil {
 		if end, err := log.LogEndOffset(); err == nil && end == 0 {
 			r.LoadEmpty(c.Partition, c.New.LeaderEpoch, log)

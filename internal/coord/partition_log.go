@@ -23,15 +23,16 @@ type Partition interface {
 }
 
 // PartitionLog returns the Log of a partition that this broker leads under leaderEpoch. maxBatchBytes returns the
-// topic's current max.message.bytes.
-func PartitionLog(p Partition, leaderEpoch int32, maxBatchBytes func() int) Log {
-	return &partitionLog{p, leaderEpoch, maxBatchBytes}
+// topic's current max.message.bytes. awaitLatestMetadata is as in Topic.
+func PartitionLog(p Partition, leaderEpoch int32, maxBatchBytes func() int, awaitLatestMetadata func(func(error))) Log {
+	return &partitionLog{p, leaderEpoch, maxBatchBytes, awaitLatestMetadata}
 }
 
 type partitionLog struct {
-	p             Partition
-	leaderEpoch   int32
-	maxBatchBytes func() int
+	p                   Partition
+	leaderEpoch         int32
+	maxBatchBytes       func() int
+	awaitLatestMetadata func(done func(error))
 }
 
 // LogStartOffset fails while the log may have lost its first records, because a shard would load without their state.
@@ -77,6 +78,14 @@ func (l *partitionLog) CheckLeader() error {
 		return err
 	}
 	return l.p.CheckEpoch(l.leaderEpoch)
+}
+
+func (l *partitionLog) AwaitLatestMetadata(done func(error)) {
+	if l.awaitLatestMetadata == nil {
+		done(nil)
+		return
+	}
+	l.awaitLatestMetadata(done)
 }
 
 func (l *partitionLog) MaxBatchBytes() int { return l.maxBatchBytes() }

@@ -33,7 +33,7 @@ func TestPartitionLog_a_lazy_marker_is_done_before_it_is_synced(t *testing.T) {
 	p := replica.NewPartition(host, tp, metadata.TopicID{1}, &metadata.PartitionInfo{Replicas: []int32{0},
 		ISR: []int32{0}}, 0, &replica.TopicStats{})
 	r := newRuntime(t)
-	r.LoadEmpty(0, 0, coord.PartitionLog(p, 0, func() int { return 1 << 20 }))
+	r.LoadEmpty(0, 0, coord.PartitionLog(p, 0, func() int { return 1 << 20 }, nil))
 	for _, c := range []struct {
 		lazy    bool
 		durable int64
@@ -73,7 +73,7 @@ func (p *lateStart) StartKnown() error {
 
 func TestPartitionLog_has_no_start_offset_until_that_is_verified(t *testing.T) {
 	p := &lateStart{}
-	l := coord.PartitionLog(p, 0, nil)
+	l := coord.PartitionLog(p, 0, nil, nil)
 	if start, err := l.LogStartOffset(); !errors.Is(err, storage.ErrDamaged) {
 		t.Errorf("before the comparison: %d, %v", start, err)
 	}

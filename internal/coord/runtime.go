@@ -204,6 +204,8 @@ func (r *Runtime[M]) DoLoaded(partition int32, op func(m M, out *Output)) error 
 // Do runs a client request on a shard. If this broker may have lost the partition's leadership, Do returns
 // ErrNotCoordinator without running op, because another coordinator may have newer state. If the shard is loading, Do
 // waits for the load. It returns ErrLoading if the load hasn't finished within loadWaitTimeout of the call to Load.
+//
+// A Kafka request that op may reject must use Serve instead.
 func (r *Runtime[M]) Do(partition int32, op func(m M, out *Output)) error {
 	s, err := r.shardOf(partition)
 	if err != nil {

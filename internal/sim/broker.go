@@ -161,7 +161,7 @@ func (b *broker) coordinators(logger *slog.Logger) {
 		interbroker.NoPeers{}, host)
 	load := func(what string, name string, take func(log coord.Log)) {
 		tp := storage.TopicPartition{Topic: name}
-		log := coord.PartitionLog(b.parts[tp], b.epoch, func() int { return b.logs[tp].Config().MaxMessageBytes })
+		log := coord.PartitionLog(b.parts[tp], b.epoch, func() int { return b.logs[tp].Config().MaxMessageBytes }, nil)
 		b.Later(w.Between(0, 300*millisecond), what, func() { take(log) })
 	}
 	load("load groups", groupcoord.OffsetsTopic, func(log coord.Log) {

@@ -170,23 +170,32 @@ func (s *Service) initProducerID(r *InitProducerID) {
 			s.initProducerID(&withID)
 		}, func(code int16) { r.Reply(noProducer, code) })
 	}
-	if err := s.do(r.ID, func(m *Shard, out *coord.Output) { m.initProducerID(out, r) }); err != nil {
-		r.Reply(noProducer, coord.ResponseCode(err))
-	}
+	fail := func(err error) { r.Reply(noProducer, coord.ResponseCode(err)) }
+	s.runtime.Serve(s.PartitionFor(r.ID), fail, func(m *Shard, out *coord.Output, guard coord.Guard) {
+		guarded := *r
+		guarded.Reply = func(p Producer, code int16) { guard.Send(func() { r.Reply(p, code) }, code) }
+		m.initProducerID(out, &guarded)
+	})
 }
 
 // AddPartitions adds partitions to a transaction.
 func (s *Service) AddPartitions(r *AddPartitions) {
-	if err := s.do(r.ID, func(m *Shard, out *coord.Output) { m.addPartitions(out, r) }); err != nil {
-		r.Reply(coord.ResponseCode(err))
-	}
+	fail := func(err error) { r.Reply(coord.ResponseCode(err)) }
+	s.runtime.Serve(s.PartitionFor(r.ID), fail, func(m *Shard, out *coord.Output, guard coord.Guard) {
+		guarded := *r
+		guarded.Reply = func(code int16) { guard.Send(func() { r.Reply(code) }, code) }
+		m.addPartitions(out, &guarded)
+	})
 }
 
 // VerifyPartitions reports which of the partitions are part of a transaction.
 func (s *Service) VerifyPartitions(r *VerifyPartitions) {
-	if err := s.do(r.ID, func(m *Shard, out *coord.Output) { m.verifyPartitions(out, r) }); err != nil {
-		r.Reply(slices.Repeat([]int16{coord.ResponseCode(err)}, len(r.Partitions)))
-	}
+	fail := func(err error) { r.Reply(slices.Repeat([]int16{coord.ResponseCode(err)}, len(r.Partitions))) }
+	s.runtime.Serve(s.PartitionFor(r.ID), fail, func(m *Shard, out *coord.Output, guard coord.Guard) {
+		guarded := *r
+		guarded.Reply = func(codes []int16) { guard.Send(func() { r.Reply(codes) }, codes...) }
+		m.verifyPartitions(out, &guarded)
+	})
 }
 
 // EndTxn commits or aborts a transaction. The caller sets only ID, Producer, Commit, V2 and Reply.
@@ -205,9 +214,25 @@ func (s *Service) endTxn(r *EndTxn) {
 			s.endTxn(&withID)
 		}, func(code int16) { r.Reply(noProducer, code) })
 	}
-	if err := s.do(r.ID, func(m *Shard, out *coord.Output) { m.endTxn(out, r) }); err != nil {
-		r.Reply(noProducer, coord.ResponseCode(err))
-	}
+	fail := func(err error) { r.Reply(noProducer, coord.ResponseCode(err)) }
+	s.runtime.Serve(s.PartitionFor(r.ID), fail, func(m *Shard, out *coord.Output, guard coord.Guard) {
+		guarded := *r
+		guarded.Reply = func(p Producer, code int16) { guard.Send(func() { r.Reply(p, code) }, code) }
+		m.endTxn(out, &guarded)
+	})
+}
+
+// DescribeTransaction is Describe for a client. It calls done once, with the error code for the response.
+func (s *Service) DescribeTransaction(id string, done func(d Description, code int16)) {
+	fail := func(err error) { done(Description{}, coord.ResponseCode(err)) }
+	s.runtime.Serve(s.PartitionFor(id), fail, func(m *Shard, out *coord.Output, guard coord.Guard) {
+		var code int16
+		d, found := m.describe(id)
+		if !found {
+			code = kerr.TransactionalIDNotFound.Code
+		}
+		out.Reply(func() { guard.Send(func() { done(d, code) }, code) })
+	})
 }
 
 // Describe returns the state of a transactional ID. found is false if there is no such ID; err is set if the

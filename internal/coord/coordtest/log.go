@@ -23,6 +23,9 @@ type Log struct {
 	readGate      chan struct{}
 	readErr       error
 	leaderErr     error
+	// metadataWaiters has the callers of AwaitLatestMetadata while delaysMetadata is set.
+	metadataWaiters []func(error)
+	delaysMetadata  bool
 }
 
 type waiter struct {
@@ -99,6 +102,38 @@ func (l *Log) CheckLeader() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.leaderErr
+}
+
+// DelayMetadata makes AwaitLatestMetadata wait for DeliverMetadata.
+func (l *Log) DelayMetadata() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.delaysMetadata = true
+}
+
+// DeliverMetadata completes the pending calls of AwaitLatestMetadata with err, and returns their number.
+func (l *Log) DeliverMetadata(err error) int {
+	l.mu.Lock()
+	waiters := l.metadataWaiters
+	l.metadataWaiters = nil
+	l.mu.Unlock()
+	for _, done := range waiters {
+		done(err)
+	}
+	return len(waiters)
+}
+
+// AwaitLatestMetadata implements coord.Log.
+func (l *Log) AwaitLatestMetadata(done func(error)) {
+	l.mu.Lock()
+	delayed := l.delaysMetadata
+	if delayed {
+		l.metadataWaiters = append(l.metadataWaiters, done)
+	}
+	l.mu.Unlock()
+	if !delayed {
+		done(nil)
+	}
 }
 
 // GateReads blocks all reads until the returned function is called.

@@ -158,13 +158,23 @@ func (s *Service) executeQueued(shard int32, q *shardQueue) (more bool) {
 	ops := q.waiting
 	q.waiting = nil
 	s.mu.Unlock()
-	if err := s.runtime.Do(shard, func(m *Shard, out *coord.Output) { m.Do(out, ops) }); err != nil {
-		fail(ops, coord.ResponseCode(err))
-	}
+	failAll := func(err error) { fail(ops, coord.ResponseCode(err)) }
+	s.runtime.Serve(shard, failAll, func(m *Shard, out *coord.Output, guard coord.Guard) { m.Do(out, guarded(ops, guard)) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q.busy = len(q.waiting) > 0
 	return q.busy
+}
+
+// guarded returns copies of the operations whose results pass through the guard, each on its own.
+func guarded(ops []*Operation, guard coord.Guard) []*Operation {
+	copies := make([]*Operation, len(ops))
+	for i, op := range ops {
+		own := guard.Or(func(err error) { op.Done(op.Kind.failed(coord.ResponseCode(err))) })
+		copies[i] = new(*op)
+		copies[i].Done = func(a Result) { own.Send(func() { op.Done(a) }, a.Code) }
+	}
+	return copies
 }
 
 func fail(ops []*Operation, code int16) {

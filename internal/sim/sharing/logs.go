@@ -109,6 +109,9 @@ func (l leaderLog) CheckLeader() error {
 	return nil
 }
 
+// AwaitLatestMetadata has nothing to wait for, because CheckLeader always knows the latest epoch.
+func (l leaderLog) AwaitLatestMetadata(done func(error)) { done(nil) }
+
 func (l leaderLog) LogStartOffset() (int64, error) { return l.start, l.CheckLeader() }
 func (l leaderLog) LogEndOffset() (int64, error)   { return l.end, l.CheckLeader() }
 func (l leaderLog) MaxBatchBytes() int             { return 1 << 20 }
