@@ -62,7 +62,7 @@ var rules = []rule{
 	{"cluster/formation", []string{metadata, "cluster cluster/quorum cluster/gossip"}},
 
 	{"internal/coord/...", []string{node}},
-	{"internal/coord/coordtest", []string{node, "internal/coord internal/testutil/scenario"}},
+	{"internal/coord/coordtest", []string{node, "internal/coord internal/testutil/scenario internal/testutil/expect"}},
 	{"groupcoord/...", []string{node, "internal/coord/..."}},
 	{"internal/txncoord/...", []string{node, "internal/coord/..."}},
 	{"internal/share/...", []string{node, "internal/coord/..."}},
