@@ -25,6 +25,7 @@ func TestBrokers(t *testing.T) {
 	// Other tests have these.
 	total.Damages, total.DeferredRepairs, total.Cleanings, total.CleanUps, total.LostMarkers = n, n, n, n, n
 	total.Expirations, total.Deletions, total.Redirects, total.UncleanElections, total.KeptReplicas = n, n, n, n, n
+	total.MetadataDelays = n
 	seeds.Often(t, total, n, 10)
 }
 
@@ -121,6 +122,14 @@ func TestBrokers_damage_in_larger_clusters(t *testing.T) {
 // Groups' coordinators are cut off while others take their place.
 func TestBrokers_handovers(t *testing.T) {
 	Config{Handovers: true}.simulation().Check(t, seeds.Count(200)/4)
+}
+
+// A broker is the last to learn that it no longer coordinates, and clients still reach it.
+func TestBrokers_late_metadata(t *testing.T) {
+	n := seeds.Count(200) / 8
+	total := Config{LateMetadata: true}.simulation().Check(t, n)
+	wantOften(t, "delays of the metadata", total.MetadataDelays, n, 1)
+	wantOften(t, "commits", total.Commits, n, 1)
 }
 
 // Members of a group use the classic protocol, the consumer protocol, or both.

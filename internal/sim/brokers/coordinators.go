@@ -73,7 +73,7 @@ func (l *life) coordinate(logger *slog.Logger) {
 
 // coordinatorTopic describes a coordinator's topic on this broker.
 func (l *life) coordinatorTopic(name string) *coord.Topic {
-	return &coord.Topic{
+	topic := &coord.Topic{
 		Name: name, NodeID: l.n.id, MaxBatchBytes: func() int { return storage.DefaultLogConfig().MaxMessageBytes },
 		Partition: func(partition int32) (coord.Partition, error) {
 			p, err := l.hosted(storage.TopicPartition{Topic: name, Partition: partition})
@@ -89,6 +89,10 @@ func (l *life) coordinatorTopic(name string) *coord.Topic {
 			}
 		},
 	}
+	if !l.w.cfg.Faulty.UnconfirmedErrors {
+		topic.AwaitLatestMetadata = l.awaitLatestMetadata
+	}
+	return topic
 }
 
 // follow loads and unloads the coordinators' shards after a metadata change.

@@ -32,6 +32,7 @@
 //   - Clocks differ in speed and jump.
 //   - Messages are late, lost, or arrive twice. Requests still arrive after their client has closed the connection.
 //   - A node is reported dead although it isn't.
+//   - With Config.LateMetadata, one broker's metadata is delayed while it stops or is reported dead.
 //   - With Config.Damage, one broker at a time comes back with other storage than it had (see DamageKind). It must be
 //     repaired without an operator.
 //   - With Config.CleanUp, a script removes segments on all brokers, and with them the markers of transactions. Their
@@ -57,6 +58,7 @@
 //     again.
 //   - What was once below a high watermark never changes. When it is committed, every member of the ISR has it.
 //   - Clients get no UNKNOWN_SERVER_ERROR from the controller.
+//   - A client that nobody has replaced and that misses no timeout gets no fatal error (with Config.LateMetadata).
 //   - After the last fault, the cluster recovers completely: each partition accepts records, consumers reach its end,
 //     and a scrub finds nothing.
 //   - Before the first storage fault, no broker logs an error or a warning of loss, reports damage or sets records

@@ -110,6 +110,8 @@ func TestBrokers_finds_the_cause_of_each_incident(t *testing.T) {
 			"Evidence"},
 		{"consumers are sent to a follower's gap", Config{Topology: three, Damage: []DamageKind{RemovedLogs}},
 			Faulty{IgnoreFollowerGaps: true}, 1, "Progress"},
+		{"a replaced coordinator rejects clients", Config{LateMetadata: true}, Faulty{UnconfirmedErrors: true}, 3,
+			"No fatal error"},
 		{"a new topic gets no replica in a rack that is down", Config{Topology: seven, Incident: RackLoss},
 			Faulty{PlaceOnActiveBrokers: true}, 1, "Placement"},
 	} {

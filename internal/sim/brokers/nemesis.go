@@ -103,6 +103,9 @@ func (w *world) nemesis() {
 	if w.cfg.Handovers {
 		faults = append(faults, fault{40, "handover", w.handOver})
 	}
+	if w.cfg.LateMetadata {
+		faults = append(faults, fault{80, "late metadata", w.delayMetadata})
+	}
 	if w.cfg.Faulty.ElectOutsideISR {
 		faults = append(faults, fault{8, "elect anyone",
 			func(l *life) { l.Decide(electAnyone{w.Rand.Int32N(3)}, func(any, error) {}) }})

@@ -83,8 +83,7 @@ func (l *life) sendRaft(to int32, message []byte) {
 	}
 	sent := l.w.message(l, to, "raft", func(t *life) {
 		t.meet(l)
-		t.member.q.Receive(from, message)
-		t.turn()
+		t.receiveRaft(from, message)
 	})
 	if n := l.w.nodes[to-1]; snapshot && !sent {
 		n.waited = max(0, n.waited-snapshotRetry)

@@ -56,6 +56,8 @@ type node struct {
 	disk           disk
 	// narrowUntil is the time until which this node receives fetch responses slowly.
 	narrowUntil int64
+	// metadataHeldUntil is the time until which the Raft messages for this node are held back.
+	metadataHeldUntil int64
 	// copies are older copies of its disk. damageDue is set if the disk is damaged before its next start.
 	copies    []diskCopy
 	damageDue bool

@@ -85,7 +85,7 @@ func (w *world) choose() {
 	w.calm = []int64{800 * events.Millisecond, 3 * events.Second, 8 * events.Second}[w.Rand.IntN(3)]
 
 	w.topics = []clients.Topic{{Name: topicName, Partitions: 3}, {Name: txncoord.StateTopic, Partitions: 2}}
-	if w.reads() {
+	if w.reads() || w.cfg.LateMetadata {
 		w.topics = append(w.topics, clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
 	} else if w.copiesByChance() || w.cfg.Handovers {
 		w.copying = true
@@ -127,6 +127,9 @@ func (w *world) choose() {
 	if len(w.cfg.Damage) > 0 || w.cfg.UncleanElections {
 		w.length += 10 * events.Second
 	}
+	if w.cfg.LateMetadata {
+		w.calm = 3 * events.Second // the cluster must mostly recover between two faults, for its coordinators to move
+	}
 	if w.cfg.Incident != "" {
 		w.length, w.lagMillis, w.Timeout = 150*events.Second, 30_000, 2*events.Second
 		w.Loss, w.Slow, w.syncTime = 0, min(w.Slow, 20*events.Millisecond), min(w.syncTime, 20*events.Millisecond)
@@ -146,6 +149,9 @@ func (w *world) choose() {
 	}
 	if w.cfg.Compaction {
 		settings = append(settings, w.compactionSettings()...)
+	}
+	if w.cfg.LateMetadata {
+		settings = append(settings, config.Setting{Name: "group.consumer.session.timeout.ms", Value: "60000"})
 	}
 	// A growing session timeout makes fencings rare, so half of the runs with random faults use a fixed one.
 	if w.cfg.Faulty.FixedSession || (w.cfg.Incident == "" && w.Chance(0.5)) {
@@ -220,6 +226,9 @@ func (w *world) clients() {
 	case w.cfg.Incident != "":
 		w.Spawn("uncommitted", func(t *clients.Task) { clients.Consumer(t, log, replica.ReadUncommitted, 0.3) })
 		return
+	case w.cfg.LateMetadata:
+		w.spawnHealthyClients()
+		return
 	case w.cfg.Groups:
 		clients.Readers(&w.World, readGroup, w.topics[0])
 		return
@@ -276,7 +285,7 @@ func (w *world) heal() {
 	w.Loss, w.Slow = 0, min(w.Slow, 5*events.Millisecond)
 	clear(w.cut)
 	for _, n := range w.nodes {
-		n.disk, n.narrowUntil = disk{}, 0
+		n.disk, n.narrowUntil, n.metadataHeldUntil = disk{}, 0, 0
 		if n.life != nil {
 			n.life.Resume()
 			n.fs.SetFault(nil)

@@ -20,6 +20,9 @@ type Config struct {
 	// Handovers repeatedly moves the group coordinator while the previous one is isolated. Clients commit and read offsets
 	// meanwhile.
 	Handovers bool
+	// LateMetadata repeatedly delays one broker's metadata while its coordinators move. Its clients must never get a
+	// fatal error.
+	LateMetadata bool
 	// Groups replaces transactions with a group whose members read the log, using the classic and the consumer protocol.
 	Groups bool
 	// Streams replaces transactions with instances of a Kafka Streams application that read the log.
@@ -71,6 +74,8 @@ type Faulty struct {
 	IgnoreOlderSnapshots bool
 	// OldOffsets makes a group coordinator return offsets without checking that no other one has replaced it.
 	OldOffsets bool
+	// UnconfirmedErrors makes coordinators send fatal errors without checking that no other one has replaced them.
+	UnconfirmedErrors bool
 	// IgnoreRacks hides the racks from the controller.
 	IgnoreRacks bool
 	// AnonymousExits reports the exit of a node's process without identifying the process.
@@ -127,6 +132,8 @@ type Stats struct {
 	Copied, Rebalances, OffsetReads, FullDisks                                             int
 	Joins, Replacements, Unregistrations, SnapshotsSent                                    int
 	SlowDisks, HangingDisks, NarrowLinks                                                   int
+	// MetadataDelays counts the faults of Config.LateMetadata.
+	MetadataDelays int
 	// Fencings counts how often a running broker was fenced.
 	Fencings int
 	// Coalesced counts the batches that were written in the same append as an earlier batch.

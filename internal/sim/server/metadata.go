@@ -5,19 +5,19 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// Settings returns the configuration of simulated brokers: the given settings, plus group session timeouts as short as
-// those of the classic members.
+// Settings returns the configuration of simulated brokers: group session timeouts as short as those of the classic
+// members, and the given settings, which take precedence.
 func Settings(more ...config.Setting) *config.Static {
-	return must(config.NewStatic(append(more,
-		config.Setting{Name: "group.consumer.min.session.timeout.ms", Value: "1500"},
-		config.Setting{Name: "group.consumer.session.timeout.ms", Value: "1500"},
-		config.Setting{Name: "group.consumer.assignment.interval.ms", Value: "200"},
-		config.Setting{Name: "group.streams.min.session.timeout.ms", Value: "1500"},
-		config.Setting{Name: "group.streams.session.timeout.ms", Value: "1500"},
-		config.Setting{Name: "group.streams.assignment.interval.ms", Value: "200"},
-		config.Setting{Name: "group.streams.initial.rebalance.delay.ms", Value: "100"},
-		config.Setting{Name: "group.streams.num.standby.replicas", Value: "1"},
-	)...))
+	return must(config.NewStatic(append([]config.Setting{
+		{Name: "group.consumer.min.session.timeout.ms", Value: "1500"},
+		{Name: "group.consumer.session.timeout.ms", Value: "1500"},
+		{Name: "group.consumer.assignment.interval.ms", Value: "200"},
+		{Name: "group.streams.min.session.timeout.ms", Value: "1500"},
+		{Name: "group.streams.session.timeout.ms", Value: "1500"},
+		{Name: "group.streams.assignment.interval.ms", Value: "200"},
+		{Name: "group.streams.initial.rebalance.delay.ms", Value: "100"},
+		{Name: "group.streams.num.standby.replicas", Value: "1"},
+	}, more...)...))
 }
 
 // NewImage returns the initial metadata of a cluster, for simulations without a controller.
