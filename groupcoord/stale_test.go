@@ -51,7 +51,8 @@ func TestService_sends_a_fatal_error_only_as_confirmed_coordinator(t *testing.T)
 			w.TxnOffsetCommit(req, nil, func(r *kmsg.TxnOffsetCommitResponse) { done(r.Topics[0].Partitions[0].ErrorCode) })
 		}},
 		"OffsetDelete": {kerr.GroupIDNotFound, func(w *world, done func(int16)) {
-			w.OffsetDelete(c, &kmsg.OffsetDeleteRequest{Group: "new"}, func(r *kmsg.OffsetDeleteResponse) { done(r.ErrorCode) })
+			w.OffsetDelete(c, &kmsg.OffsetDeleteRequest{Group: "new"},
+				func(r *kmsg.OffsetDeleteResponse) { done(r.ErrorCode) })
 		}},
 		"DeleteGroups": {kerr.NonEmptyGroup, func(w *world, done func(int16)) {
 			w.DeleteGroups(c, &kmsg.DeleteGroupsRequest{Groups: []string{"g"}},

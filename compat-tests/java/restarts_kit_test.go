@@ -73,7 +73,8 @@ func (c restartable) wantCommittedOnce(t *testing.T, topic string, values []stri
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.FetchMaxWait(100*time.Millisecond))
 	const partitions, last = 3, "the end"
 	for p := range int32(partitions) {
-		testkit.Check(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Partition: p, Value: []byte(last)}).FirstErr())
+		end := &kgo.Record{Topic: topic, Partition: p, Value: []byte(last)}
+		testkit.Check(t, cl.ProduceSync(t.Context(), end).FirstErr())
 	}
 
 	read := map[string]int{}
@@ -95,5 +96,6 @@ func (c restartable) wantCommittedOnce(t *testing.T, topic string, values []stri
 		wrong = append(wrong, fmt.Sprintf("%q is there, but wasn't committed", value))
 	}
 	slices.Sort(wrong)
-	expect.Equal(t, fmt.Sprintf("the first of %d differences in topic %s", len(wrong), topic), wrong[:min(len(wrong), 10)], nil)
+	first := wrong[:min(len(wrong), 10)]
+	expect.Equal(t, fmt.Sprintf("the first of %d differences in topic %s", len(wrong), topic), first, nil)
 }

@@ -45,7 +45,7 @@ func TestSlowDisk_restarts_stop_no_transactional_producer(t *testing.T) {
 		expect.Equal(t, "exit code after SIGTERM", slow.Stop(), 0)
 		slow.Restart(t)
 		_, failures := producers.state()
-		t.Logf("restart %d: %d producers have failed so far", i+1, len(failures))
+		t.Logf("errors after restart %d: %v", i+1, failures)
 	}
 	producers.awaitProgress(t, 2*producersPerClient)
 	stopJava()

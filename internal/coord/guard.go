@@ -34,7 +34,8 @@ type Guard struct {
 
 // Send calls send, which sends a response with the given error codes. If none of them is fatal, it does so immediately.
 // Otherwise it first waits for the latest metadata. If that shows another leader epoch or doesn't arrive in time, the
-// request fails with ErrNotCoordinator instead, so the client looks for its coordinator and retries. No lock may be held.
+// request fails with ErrNotCoordinator instead, so the client looks for its coordinator and retries.
+// The caller must hold no lock.
 func (g Guard) Send(send func(), codes ...int16) {
 	if !slices.ContainsFunc(codes, isFatal) {
 		send()
@@ -53,8 +54,8 @@ func (g Guard) Send(send func(), codes ...int16) {
 // share an operation.
 func (g Guard) Or(fail func(error)) Guard { return Guard{g.log, fail} }
 
-// Serve is like Do, for a request that the shard may reject. op must send its response through the Guard. fail is called
-// in place of that response if op can't run, or if this broker can't confirm a fatal error.
+// Serve is like Do, for a request that the shard may reject. op must send its response through the Guard. fail is
+// called in place of that response if op can't run, or if this broker can't confirm a fatal error.
 func (r *Runtime[M]) Serve(partition int32, fail func(error), op func(m M, out *Output, guard Guard)) {
 	s, err := r.shardOf(partition)
 	if err == nil {

@@ -159,7 +159,9 @@ func (s *Service) executeQueued(shard int32, q *shardQueue) (more bool) {
 	q.waiting = nil
 	s.mu.Unlock()
 	failAll := func(err error) { fail(ops, coord.ResponseCode(err)) }
-	s.runtime.Serve(shard, failAll, func(m *Shard, out *coord.Output, guard coord.Guard) { m.Do(out, guarded(ops, guard)) })
+	s.runtime.Serve(shard, failAll, func(m *Shard, out *coord.Output, guard coord.Guard) {
+		m.Do(out, guarded(ops, guard))
+	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q.busy = len(q.waiting) > 0

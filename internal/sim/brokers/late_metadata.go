@@ -11,8 +11,8 @@ import (
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
 
-// delayMetadata holds back a coordinator's Raft messages, as a slow metadata log does, while its heartbeats keep its lease
-// alive. Usually its partitions then move to other brokers, so that it is the last to know.
+// delayMetadata holds back a coordinator's Raft messages, as a slow metadata log does, while its heartbeats keep its
+// lease alive. Usually its partitions then move to other brokers, so that it is the last to know.
 func (w *world) delayMetadata(*life) {
 	controller := w.controller()
 	if controller == nil {
@@ -58,5 +58,7 @@ func (w *world) spawnHealthyClients() {
 			func(t *clients.Task) { clients.HealthyProducer(t, i%2 == 0, w.partitions(topicName)) })
 		w.Spawn(fmt.Sprintf("healthy-member-%d", i), func(t *clients.Task) { clients.HealthyMember(t, topicName) })
 	}
-	w.Spawn("committed", func(t *clients.Task) { clients.Consumer(t, w.partitions(topicName), replica.ReadCommitted, 0.3) })
+	w.Spawn("committed", func(t *clients.Task) {
+		clients.Consumer(t, w.partitions(topicName), replica.ReadCommitted, 0.3)
+	})
 }
