@@ -13,8 +13,8 @@ import (
 )
 
 // start starts a process under a seccomp filter that suspends each of its fsyncs until this process lets it continue.
-// That needs Linux 5.19, but no privileges and no tracer, so signals and exit codes work as usual. exited must be closed
-// when the process has exited.
+// That needs Linux 5.19, but no privileges and no tracer, so signals and exit codes work as usual. exited must be
+// closed when the process has exited.
 func (d *slowDisk) start(cmd *exec.Cmd, exited <-chan struct{}) error {
 	started := make(chan error)
 	go func() {
