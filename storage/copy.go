@@ -31,6 +31,8 @@ type Copy struct {
 	// resumed means that the directory may already hold a future log.
 	resumed bool
 	buf     []byte
+	// closedTxnsCopied is set once copyClosedTxns has succeeded.
+	closedTxnsCopied bool
 }
 
 // NewCopy creates a Copy of a log without accessing any file or taking any lock. resumed means that the directory
@@ -128,6 +130,9 @@ func (c *Copy) Open(dir string, o OpenOptions) error {
 // if the future log has caught up and has few unsynced bytes. Finish would then hold the source's locks only briefly.
 func (c *Copy) Advance(now, maxBytes int64) (copied int64, near bool, err error) {
 	if copied, err = c.catchUp(now, maxBytes); err != nil || copied >= maxBytes {
+		return copied, false, err
+	}
+	if err := c.copyClosedTxns(); err != nil {
 		return copied, false, err
 	}
 	if err := c.future.Load().Sync(); err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -228,8 +229,42 @@ func TestCopy_IsDurableBeforeItIsMarkedComplete(t *testing.T) {
 	var c *Copy
 	expect.Equal(t, "files synced by Open", o.syncsOf(func() error { c = openCopy(t, o, false); return nil }),
 		"1.snapshot.tmp")
-	_, _, err := c.Advance(testNow, 1<<20)
-	testkit.Check(t, err)
+	advanced := o.syncsOf(func() error { _, _, err := c.Advance(testNow, 1<<20); return err })
+	expect.Equal(t, "Advance has synced the transaction index, among "+advanced,
+		slices.Contains(strings.Fields(advanced), "1.txnindex"), true)
 	expect.Equal(t, "files synced by Finish", o.syncsOf(func() error { finishCopy(t, o, c); return nil }),
-		"1.txnindex.tmp 1.txnindex t-0.future epochs 2.snapshot.tmp partition.metadata move-complete.tmp t-0.future")
+		"epochs 2.snapshot.tmp partition.metadata move-complete.tmp t-0.future")
+}
+
+// The swap blocks appends, so on a slow disk, fsyncs for each segment would look like a stall.
+func TestCopy_SwapsWithTheSameSyncsHoweverManySegmentsHaveAbortedTransactions(t *testing.T) {
+	syncsOfSwap := func(segments int) int {
+		o := newObservedLog(t, DefaultLogConfig())
+		for producer := range int64(segments) {
+			appendInEpoch(t, o.Log, 1, txn(producer, 0, 0))
+		}
+		o.rollSegment()
+		start := o.LogEndOffset()
+		for producer := range int64(segments) {
+			marker := batch.EndTxnMarker(0, producer, 0, batch.ControlAbort, 0)
+			testkit.Must(appendAsLeader(o, testNow, 1, OriginCoordinator, marker))
+			o.rollSegment()
+		}
+
+		// Without the first segment and its snapshot, only the indexes know where the transactions began.
+		o.SetHighWatermark(o.LogEndOffset())
+		testkit.Check(t, o.AdvanceLogStart(start))
+		testkit.Must(o.ApplyRetention(testNow, o.LogEndOffset()))
+		testkit.Check(t, o.fs.Remove(o.Dir()+"/"+offsetFile(start, suffixSnapshot)))
+		want := mustListAborted(t, o.Log, start, o.LogEndOffset())
+		expect.RequireEqual(t, "aborted transactions before the move", len(want), segments)
+
+		c := openCopy(t, o, false)
+		_, _, err := c.Advance(testNow, 1<<20)
+		testkit.Check(t, err)
+		synced := o.syncsOf(func() error { finishCopy(t, o, c); return nil })
+		expect.Equal(t, "aborted transactions after the move", mustListAborted(t, o.Log, start, o.LogEndOffset()), want)
+		return len(strings.Fields(synced))
+	}
+	expect.Equal(t, "syncs during the swap of 20 segments, compared with 2", syncsOfSwap(20), syncsOfSwap(2))
 }

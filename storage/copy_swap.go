@@ -85,10 +85,12 @@ func (c *Copy) complete(now int64) error {
 			return err
 		}
 	}
-	if l.hasAborted.Load() || f.hasAborted.Load() {
-		if err := c.copyTxnIndexes(v); err != nil {
-			return err
-		}
+	txns, err := c.sourceTxns()
+	if err == nil {
+		err = c.setTxns(txns, f.view.Load().segments)
+	}
+	if err != nil {
+		return err
 	}
 	f.manifest.InheritBounds(l.manifest)
 	if err := f.Sync(); err != nil {
@@ -96,7 +98,7 @@ func (c *Copy) complete(now int64) error {
 	}
 	epochs := leaderEpochs{dir: f.dir}
 	epochs.set(l.epochs.load())
-	err := epochs.sync(fsys)
+	err = epochs.sync(fsys)
 	if err == nil {
 		err = f.withdraw(nil, l.manifest.Start())
 	}
@@ -115,37 +117,6 @@ func (c *Copy) complete(now int64) error {
 	if err != nil {
 		return f.fail("completing a move between data directories", err)
 	}
-	return nil
-}
-
-// copyTxnIndexes copies the source's transaction index entries into the future log's segments. The future log can't
-// derive all entries from its batches, because some transactions started before its first segment.
-func (c *Copy) copyTxnIndexes(v *view) error {
-	l, f := c.source, c.future.Load()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	fv := f.view.Load()
-	found := map[*segment][]AbortedTxn{}
-	for i := v.floor(v.start); i < len(v.segments); i++ {
-		s := v.segments[i]
-		if err := s.flushTxns(); err != nil {
-			return l.fail("writing a transaction index", err)
-		}
-		txns, err := s.readTxns()
-		if err != nil {
-			return s.readError(err)
-		}
-		for _, t := range txns {
-			to := fv.segments[fv.floor(t.LastOffset)]
-			found[to] = append(found[to], t)
-		}
-	}
-	for _, s := range fv.segments {
-		if err := s.replaceTxns(found[s]); err != nil {
-			return f.fail("writing a transaction index", err)
-		}
-	}
-	f.dirUnsynced = true
 	return nil
 }
 
