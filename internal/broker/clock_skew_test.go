@@ -40,7 +40,8 @@ func TestCluster_a_node_whose_clock_is_ahead_reports_no_problem(t *testing.T) {
 	response := testkit.Must(testkit.Exchange(testkit.Dial(t, ahead.Addrs()[0]), request))
 	voters := response.(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0].CurrentVoters
 	for _, v := range voters {
-		if apart := time.Duration(v.LastFetchTimestamp-voters[0].LastFetchTimestamp) * time.Millisecond; apart.Abs() > skew/2 {
+		apart := time.Duration(v.LastFetchTimestamp-voters[0].LastFetchTimestamp) * time.Millisecond
+		if apart.Abs() > skew/2 {
 			t.Errorf("last fetches of voters %d and %d: got %v apart, want readings of one clock", voters[0].ReplicaID,
 				v.ReplicaID, apart)
 		}

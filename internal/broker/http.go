@@ -72,7 +72,7 @@ func (b *Broker) newHTTPServer() {
 	})
 }
 
-// memoryBudgets lists the budgets for the metrics: those of requests and responses, and that of an in-memory broker's records.
+// memoryBudgets lists the budgets for the metrics: requests, responses, and an in-memory broker's records.
 func (b *Broker) memoryBudgets() []httpapi.Budget {
 	budgets := []httpapi.Budget{{Name: "requests", State: func() (used, limit int64) {
 		if !b.up.Load() {
