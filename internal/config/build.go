@@ -151,6 +151,9 @@ func (b *builder) build() (*Config, error) {
 	if err := b.checkTLS(c); err != nil {
 		return nil, err
 	}
+	if c.ZooKeeper, err = b.zooKeeper(c); err != nil {
+		return nil, err
+	}
 	b.warnOfIneffective(c)
 	if err := b.httpPaths(c); err != nil {
 		return nil, err
@@ -405,6 +408,10 @@ func (b *builder) static(c *Config) error {
 			delete(b.kafka, name)
 			continue
 		}
+		if c.ZooKeeper != nil && (name == zooKeeperConnect || name == zooKeeperTimeout) {
+			delete(b.kafka, name)
+			continue
+		}
 		k, known := LookupBroker(name)
 		if !known {
 			c.Ignored = append(c.Ignored, name)
@@ -452,6 +459,7 @@ func (b *builder) static(c *Config) error {
 	if c.Static, err = NewStaticOf(b.release, settings...); err != nil {
 		return err
 	}
+	c.Static.growsTopics = c.ZooKeeper != nil
 	if b.forTests {
 		if c.Static, err = c.Static.withTestDefaults(); err != nil {
 			return err

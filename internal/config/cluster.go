@@ -144,6 +144,9 @@ func (b *builder) clusterOf() (*Cluster, error) {
 		}
 		wanted = ofVoters || given(ownGossip) || given(ownInternal)
 	}
+	if _, mayFindOthers := b.get(zooKeeperConnect); !wanted && mayFindOthers {
+		return nil, nil
+	}
 	if !wanted {
 		for _, name := range []string{ownClusterKey, ownClusterKeyFile, ownInternalCert, ownInternalCertKey, ownInternalCA,
 			ownInternalNames} {
@@ -175,15 +178,6 @@ func (b *builder) clusterOf() (*Cluster, error) {
 	if c.Join, err = b.own[ownJoin].joinNames(); err != nil {
 		return nil, err
 	}
-	if c.Advertise, err = b.own[ownClusterAdvertise].advertisedHost(); err != nil {
-		return nil, err
-	}
-	if c.Key, c.KeyNote, err = b.clusterKey(); err != nil {
-		return nil, err
-	}
-	if strings.HasPrefix(string(c.Key), derivedKeyPrefix) {
-		c.KeyNote = derivedKeyWarning
-	}
 	if v, given := b.own[ownBootstrapExpect]; given {
 		n, err := strconv.Atoi(strings.TrimSpace(v.joined()))
 		if err != nil || n < 1 || n > MaxBootstrapExpect {
@@ -192,13 +186,27 @@ func (b *builder) clusterOf() (*Cluster, error) {
 		}
 		c.BootstrapExpect = n
 	}
-	if err := b.autoRebalance(c); err != nil {
-		return nil, err
-	}
-	if err := b.certificates(c); err != nil {
+	if err := b.commonClusterSettings(c); err != nil {
 		return nil, err
 	}
 	return c, b.checkKeyless(c)
+}
+
+// commonClusterSettings reads the settings that don't depend on how the node finds the others.
+func (b *builder) commonClusterSettings(c *Cluster) (err error) {
+	if c.Advertise, err = b.own[ownClusterAdvertise].advertisedHost(); err != nil {
+		return err
+	}
+	if c.Key, c.KeyNote, err = b.clusterKey(); err != nil {
+		return err
+	}
+	if strings.HasPrefix(string(c.Key), derivedKeyPrefix) {
+		c.KeyNote = derivedKeyWarning
+	}
+	if err := b.autoRebalance(c); err != nil {
+		return err
+	}
+	return b.certificates(c)
 }
 
 // autoRebalance reads --auto-rebalance.
@@ -392,7 +400,7 @@ func (c *Config) WithNodeID(id int32) (*Config, error) {
 		settings = append(settings, s)
 	}
 	var err error
-	next.Static, err = NewStaticOf(c.Static.KafkaVersion(), settings...)
+	next.Static, err = c.Static.With(settings...)
 	return &next, err
 }
 

@@ -108,6 +108,8 @@ type Config struct {
 	AdvertisedAtRunTime bool
 	// Cluster configures how the node finds the other nodes. It is nil for a standalone broker.
 	Cluster *Cluster
+	// ZooKeeper is where a broker that has no cluster settings looks for other brokers. It is nil if it doesn't.
+	ZooKeeper *ZooKeeper
 	// Static holds Kafka's broker properties, including the properties that the fields above were derived from.
 	Static *Static
 	// Ignored names the properties that were set but have no effect in kbroker, and environment variables that have

@@ -68,6 +68,7 @@ type Setting struct {
 type Static struct {
 	settings     map[string]Setting
 	kafkaVersion KafkaVersion // 0 means LatestKafka
+	growsTopics  bool         // see GrowsTopics
 }
 
 // NewStatic validates the settings. If a name occurs twice, the later value applies. The error names the setting and
@@ -93,7 +94,11 @@ func NewStaticOf(release KafkaVersion, settings ...Setting) (*Static, error) {
 
 // With returns a copy with further settings, which override earlier ones.
 func (s *Static) With(settings ...Setting) (*Static, error) {
-	return NewStaticOf(s.KafkaVersion(), append(s.Settings(), settings...)...)
+	next, err := NewStaticOf(s.KafkaVersion(), append(s.Settings(), settings...)...)
+	if err == nil {
+		next.growsTopics = s.GrowsTopics()
+	}
+	return next, err
 }
 
 // Settings lists the settings that are set, sorted by name.

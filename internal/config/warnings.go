@@ -32,10 +32,6 @@ func (b *builder) warn(at Origin, format string, args ...any) {
 
 // warnOfIneffective warns about valid settings that users rely on but that have no effect in kbroker.
 func (b *builder) warnOfIneffective(c *Config) {
-	if s, set := b.get("zookeeper.connect"); set && c.Cluster == nil {
-		b.warn(s.Origin, "ZooKeeper is not supported, so this broker runs standalone. To form a cluster, use %s or --%s",
-			quorumVoters, ownJoin)
-	}
 	for _, name := range sortedKeys(b.kafka) {
 		s := b.kafka[name]
 		listener, base := SplitListenerName(name)

@@ -41,7 +41,7 @@ func TestWarnings_name_the_setting_and_what_was_meant(t *testing.T) {
 		"line 2: ignoring a line":             serverProperties(strings.Repeat("xyzzy", 12)),
 		"line 2: the file isn't UTF-8":        serverProperties("broker.rack=Z\xfcrich"),
 		"is treated as " + standardAuthorizer: serverProperties("authorizer.class.name=" + oldAuthorizers[0]),
-		"ZooKeeper is not supported":          serverProperties("zookeeper.connect=zookeeper:2181"),
+		"ZooKeeper is not contacted":          serverProperties("zookeeper.connect=zookeeper:port"),
 		"there is no listener OUTSIDE":        serverProperties("listener.name.outside.ssl.client.auth=required"),
 		"principal.builder.class has no":      serverProperties("principal.builder.class=org.example.Builder"),
 		"is used literally":                   serverProperties("ssl.key.password=${xyzzy:a}"),
