@@ -250,6 +250,7 @@ func (e *imageEdit) removeTopic(id TopicID) error {
 	delete(e.fresh, id)
 	e.removeResource(uncleanEpochsOf(id))
 	e.removeResource(lossesOf(id))
+	e.removeResource(wantedReplicasOf(id))
 	r := ConfigResource{Type: ResourceTopic, Name: t.Name}
 	e.configs.Remove(shardOfResource(r), r)
 	clear(e.freshConfigs[r])

@@ -13,7 +13,8 @@ const maxInternalReplicas = 3
 // three, whichever is lower. This is needed because internal topics are created with no more replicas than there are
 // brokers. Replicas are added by reassignment, and the preferred leaders are balanced. Once the new replicas of all
 // partitions are in sync, the topic's min.insync.replicas is raised too (raisedMinISR). The cluster-wide
-// min.insync.replicas is raised as the number of brokers grows (matchMinISR). The result is a topicGrowth.
+// min.insync.replicas is raised as the number of brokers grows (matchMinISR). Other topics grow only if their requested
+// replication factor was recorded (wanted_replicas.go). The result is a topicGrowth.
 type GrowInternalTopics struct{}
 
 // topicGrowth is the result of GrowInternalTopics.
@@ -40,12 +41,11 @@ func (op GrowInternalTopics) Decide(img *Image, env Env) (Decision, error) {
 	var growth topicGrowth
 	e := newElections(img, env)
 	cordoned := cordonedBrokers(img, env)
-	for _, internal := range internalTopics() {
-		t := img.Topic(internal.name)
-		if t == nil {
-			continue
+	for _, target := range growthTargets(img, env.Static) {
+		t, factor := target.topic, min(target.replicas, usableBrokers(img))
+		if !IsInternalTopic(t.Name) && minReplicationFactor(t, nil) >= target.replicas {
+			d.Records = append(d.Records, forgetWantedReplicas(t.ID))
 		}
-		factor := min(env.Static.Int(internal.prefix+".replication.factor"), maxInternalReplicas, usableBrokers(img))
 		place, r := newPlacement(img, 1, cordoned)
 		if r != nil {
 			continue // no broker can take a replica
@@ -54,15 +54,15 @@ func (op GrowInternalTopics) Decide(img *Image, env Env) (Decision, error) {
 			if len(p.Replicas) >= factor {
 				continue
 			}
-			target := place.grown(placementStart(t.ID)+n, p.Replicas, factor)
-			if p.Reassigning() || p.Leader == noBroker || len(target) == len(p.Replicas) {
+			grown := place.grown(placementStart(t.ID)+n, p.Replicas, factor)
+			if p.Reassigning() || p.Leader == noBroker || len(grown) == len(p.Replicas) {
 				continue
 			}
 			if growth.Partitions == maxPartitionsGrownAtATime {
 				growth.More = true
 				break
 			}
-			next, changed := e.resolve(t, int32(n), e.reassigned(p, target), electAny, noLosses())
+			next, changed := e.resolve(t, int32(n), e.reassigned(p, grown), electAny, noLosses())
 			if changed {
 				d.Records = append(d.Records, PartitionRecord{TopicID: t.ID, Partition: int32(n), PartitionInfo: next})
 				growth.Partitions++

@@ -168,6 +168,9 @@ func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *APIError {
 		value := configs[key]
 		c.records = append(c.records, ConfigRecord{Resource: resource, Key: key, Value: &value})
 	}
+	if result.Clamped > 0 && c.env.Static.GrowsTopics() && !IsInternalTopic(t.Name) {
+		c.records = append(c.records, wantReplicas(id, result.Clamped))
+	}
 	for n, p := range partitions {
 		p.LeaderEpoch += former.LeaderEpoch
 		c.records = append(c.records, PartitionRecord{TopicID: id, Partition: int32(n), PartitionInfo: p})

@@ -28,6 +28,7 @@ const (
 	resourceLosses         resourceType = -40 // losses.go
 
 	resourceIncompleteImport resourceType = -50 // recoveries.go
+	resourceWantedReplicas   resourceType = -60 // wanted_replicas.go
 )
 
 // named returns one of the type's resources.
