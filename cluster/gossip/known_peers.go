@@ -13,6 +13,7 @@ import (
 
 // Peer is the last known gossip address of a node of this member's cluster.
 type Peer struct {
+	// NodeID is -1 if it is unknown. Such a peer is contacted even if it may be a member already.
 	NodeID int32 `json:"nodeId"`
 	// Address is HOST:PORT. The host may be a name.
 	Address string `json:"address"`
@@ -34,7 +35,7 @@ func (g *Gossip) joinKnownPeers(ctx context.Context, list *memberlist.Memberlist
 		members := g.Members()
 		var attempts sync.WaitGroup
 		for _, peer := range g.cfg.Peers() {
-			if !slices.ContainsFunc(members, func(m Member) bool { return m.NodeID == peer.NodeID }) {
+			if peer.NodeID < 0 || !slices.ContainsFunc(members, func(m Member) bool { return m.NodeID == peer.NodeID }) {
 				attempts.Go(func() { g.joinPeer(ctx, list, peer) })
 			}
 		}

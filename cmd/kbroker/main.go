@@ -24,6 +24,7 @@ import (
 	"github.com/kbroker/kbroker/internal/cli/rpk"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/localcluster"
+	"github.com/kbroker/kbroker/internal/zookeeper"
 )
 
 // programVersion returns the version to show.
@@ -57,7 +58,7 @@ func runBroker(ctx context.Context, cfg *config.Config, log *slog.Logger) error 
 		log.Info("keeping the default timer slack, which takes more CPU time", "error", err)
 	}
 	defer runtime.KeepAlive(newBallast())
-	if cfg.Cluster != nil {
+	if cfg.Cluster != nil || cfg.ZooKeeper != nil {
 		defer notifySystemdAfter(log, clusterStartTimeout)()
 		// Heartbeats allocate memory even without clients, so an idle broker periodically returns memory to the OS.
 		go whenIdle(ctx, debug.FreeOSMemory)
@@ -72,10 +73,14 @@ func runBroker(ctx context.Context, cfg *config.Config, log *slog.Logger) error 
 	// The error is ignored, because the process is about to exit.
 	defer func() { _ = clusters.CloseAll() }()
 
-	return broker.Run(ctx, cfg, log, broker.Options{
+	options := broker.Options{
 		Ready: func(b *broker.Broker) { announceReady(cfg, b, log, os.Stdout) },
 		Deps:  broker.Deps{Clusters: clusters, TieredStore: bucket},
-	})
+	}
+	if z := cfg.ZooKeeper; z != nil {
+		return broker.RunWithZooKeeper(ctx, cfg, log, options, zookeeper.New(z.Servers, z.Chroot))
+	}
+	return broker.Run(ctx, cfg, log, options)
 }
 
 // kafkaTool returns the name of the Kafka tool to run, such as kafka-topics, or "" if there is none. The name is either

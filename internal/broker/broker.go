@@ -112,6 +112,8 @@ type Options struct {
 	// FallbackHTTP, if set, is the address of the HTTP server if the configured one is unavailable.
 	FallbackHTTP string
 	Deps
+
+	meeting *meetingLoop // nil unless the broker runs under RunWithZooKeeper
 }
 
 // componentLoggers lists the loggers other than root: one per component, named after its package.

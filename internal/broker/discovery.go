@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"time"
 
@@ -124,7 +125,7 @@ func (d *gossipDiscovery) start(ctx context.Context, s *state) {
 		Advertise: d.gossipAddress,
 		Key:       string(d.cfg.Key),
 		Join:      d.cfg.Join,
-		Peers:     d.known.List,
+		Peers:     func() []gossip.Peer { return slices.Concat(d.known.List(), s.broker.options.meeting.peers()) },
 		Resolver:  d.resolver,
 		Self:      self,
 		Logger:    d.log,

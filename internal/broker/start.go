@@ -63,6 +63,9 @@ func newBroker(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 	// ctx applies only to startup. The components keep running until Stop.
 	b.components, b.failed = errgroup.WithContext(context.WithoutCancel(ctx))
 	b.view = status.NewView(cfg, statusSource{b})
+	if options.meeting != nil {
+		b.view.SetSeparateClusters(options.meeting.problem)
+	}
 
 	first := newState(b)
 	first.propagateFailure()
@@ -345,6 +348,7 @@ func (s *state) serve(ctx context.Context) error {
 	if s.resumes { // the state continues with existing data, to which --topic doesn't apply
 		return nil
 	}
+	s.broker.options.meeting.awaitRedundancy(ctx, s)
 	s.awaitSeedBrokers(ctx)
 	inSetupFile := func(t config.SeedTopic) bool { return s.broker.setup.HasTopic(t.Name) }
 	topics := slices.DeleteFunc(slices.Clone(s.broker.cfg.Topics), inSetupFile)

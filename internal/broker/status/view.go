@@ -29,6 +29,8 @@ type View struct {
 	members atomic.Pointer[func() []gossip.Member]
 	// formation is nil for a standalone broker, and before the cluster bootstrap has started.
 	formation atomic.Pointer[formation.Formation]
+	// separateClusters is nil unless the broker looks for others in ZooKeeper.
+	separateClusters func() string
 }
 
 // NewView returns the view of a broker that is about to start. The Set methods add its parts as they start.
@@ -174,6 +176,7 @@ func (v *View) Status(ctx context.Context, most int) (httpapi.ClusterStatus, boo
 	status := s.status()
 	v.explainOffline(ctx, n, &status)
 	addDamage(ctx, n, s.availability(), &status)
+	v.addSeparateClusters(&status)
 	for i := range status.Nodes {
 		if status.Nodes[i].ID == n.NodeID() {
 			status.Nodes[i].Version = v.cfg.Load().Version

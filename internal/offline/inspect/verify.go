@@ -206,7 +206,7 @@ func (v *verifier) dataDir(dir string, entries []fs.DirEntry) error {
 
 // brokerFiles matches the files that other broker components keep in a data directory.
 var brokerFiles = regexp.MustCompile(
-	`^((former-)?tls-[a-z-]+\.pem|kbroker-(manifests|restored|shutdown)|cluster-peers|quorum-format\.json)$`)
+	`^((former-)?tls-[a-z-]+\.pem|kbroker-(manifests|restored|shutdown)|cluster-(peers|meeting)|quorum-format\.json)$`)
 
 // dirFile reports files that don't belong in a data directory.
 func (v *verifier) dirFile(p, name string) error {

@@ -46,6 +46,8 @@ var rules = []rule{
 
 	{"cluster/diskbudget", nil},
 	{"cluster/gossip", nil},
+	{"cluster/meeting", nil},
+	{"internal/zookeeper", []string{"cluster/meeting"}},
 	{"cluster/peers", nil},
 	{"cluster/interbroker", nil},
 	{"cluster/metadata/...", []string{logs}},
@@ -92,7 +94,8 @@ var rules = []rule{
 	{"internal/localcluster/...", []string{brokers}},
 	{"internal/cli/...", []string{clients, "internal/redpanda internal/control/record internal/coord/schema"}},
 	{"internal/testcontainers", []string{brokers, "internal/cli/..."}},
-	{"cmd/kbroker/...", []string{brokers, "internal/cli/... internal/objectstore/... internal/testcontainers"}},
+	{"cmd/kbroker/...", []string{brokers, "internal/cli/... internal/objectstore/... internal/testcontainers",
+		"internal/zookeeper"}},
 	{"kbrokertest", []string{brokers}},
 	{"control/...", []string{"kbrokertest"}},
 

@@ -107,7 +107,8 @@ func TestKbrokertestLinksNoHeavyLibraries(t *testing.T) {
 		}
 		seen[pkg] = true
 		for _, imported := range all[pkg] {
-			for _, heavy := range []string{"github.com/aws/", "github.com/minio/", "github.com/spf13/cobra"} {
+			for _, heavy := range []string{"github.com/aws/", "github.com/minio/", "github.com/spf13/cobra",
+				"github.com/go-zookeeper/"} {
 				if strings.HasPrefix(imported, heavy) {
 					t.Errorf("kbrokertest links %s through %s", imported, pkg)
 				}

@@ -1,0 +1,139 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/cluster/meeting"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// meetingPlace stands in for ZooKeeper. compat-tests/posted has the tests with a real one.
+type meetingPlace struct {
+	mu         sync.Mutex
+	isUp       bool
+	registered map[*visitor]meeting.Registration
+}
+
+// visitor is a broker under RunWithZooKeeper, and its ZooKeeper client.
+type visitor struct {
+	place   *meetingPlace
+	views   chan meeting.View
+	address string
+	ready   chan *Broker
+	ended   chan error
+}
+
+func (p *meetingPlace) change(do func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	do()
+	for v, own := range p.registered {
+		view := meeting.View{Err: errors.New("no such host"), Absent: true}
+		if p.isUp {
+			byName := func(a, b meeting.Registration) int { return strings.Compare(a.Name, b.Name) }
+			view = meeting.View{Others: slices.DeleteFunc(slices.SortedFunc(maps.Values(p.registered), byName),
+				func(r meeting.Registration) bool { return r.Name == own.Name })}
+		}
+		select {
+		case <-v.views:
+		default:
+		}
+		v.views <- view
+	}
+}
+
+func (v *visitor) Views() <-chan meeting.View { return v.views }
+
+func (v *visitor) Publish(r meeting.Registration) {
+	v.place.change(func() { v.place.registered[v] = r })
+}
+
+func (v *visitor) Run(ctx context.Context) {
+	<-ctx.Done()
+	v.place.change(func() { delete(v.place.registered, v) })
+}
+
+// start starts a broker, and returns once it is ready.
+func (p *meetingPlace) start(t *testing.T, dataDir string) *visitor {
+	t.Helper()
+	v := &visitor{place: p, views: make(chan meeting.View, 1), address: testkit.FreeAddr(t),
+		ready: make(chan *Broker, 2), ended: make(chan error, 1)}
+	flags := pflag.NewFlagSet("kbroker", pflag.ContinueOnError)
+	config.AddFlags(flags)
+	cfg := testkit.Must(sources.LoadFrom(flags, []string{"KAFKA_ZOOKEEPER_CONNECT=localhost", "KBROKER_HTTP=off",
+		"KBROKER_LISTEN=" + v.address, "KBROKER_DATA_DIR=" + dataDir, "KAFKA_CREATE_TOPICS=orders:1:3"}))
+	cfg.ZooKeeper.Cluster.Gossip = testkit.FreeAddr(t)
+
+	var output testkit.Output
+	options := Options{Ready: func(b *Broker) { v.ready <- b }}
+	go func() {
+		defer close(v.ended)
+		v.ended <- RunWithZooKeeper(t.Context(), cfg, slog.New(slog.NewTextHandler(&output, nil)), options, v)
+	}()
+	t.Cleanup(func() {
+		expect.ErrorIs(t, "stopping "+v.address, <-v.ended, nil)
+		if t.Failed() {
+			t.Logf("the log of %s:\n%s", v.address, &output)
+		}
+	})
+	v.awaitReady(t)
+	return v
+}
+
+func (v *visitor) awaitReady(t *testing.T) *Broker {
+	t.Helper()
+	select {
+	case b := <-v.ready:
+		return b
+	case err := <-v.ended:
+		t.Fatalf("the broker %s has ended: %v", v.address, err)
+	case <-time.After(2 * time.Minute):
+		t.Fatalf("the broker %s isn't ready", v.address)
+	}
+	return nil
+}
+
+func (v *visitor) produce(t *testing.T, value string) {
+	t.Helper()
+	cl := testkit.ClientOf(t, v.address)
+	defer cl.Close()
+	testkit.Produce(t, cl, &kgo.Record{Topic: "orders", Value: []byte(value)})
+}
+
+func TestRunWithZooKeeper_makes_one_cluster_of_brokers_that_started_alone(t *testing.T) {
+	testkit.Slow(t)
+	testkit.NeedUDP(t)
+	for name, dataDir := range map[string]func() string{
+		"on disk":   t.TempDir,
+		"in memory": func() string { return config.MemoryDataDir },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			place := &meetingPlace{registered: map[*visitor]meeting.Registration{}}
+			brokers := []*visitor{place.start(t, dataDir()), place.start(t, dataDir()), place.start(t, dataDir())}
+			brokers[1].produce(t, "early")
+
+			place.change(func() { place.isUp = true })
+			for _, v := range brokers {
+				img := v.awaitReady(t).current.Load().node.Image()
+				expect.Equal(t, "the in-sync replicas at "+v.address, len(img.Topic("orders").Partitions[0].ISR), 3)
+			}
+			consumer := testkit.ClientOf(t, brokers[0].address, kgo.ConsumeTopics("orders"))
+			expect.Equal(t, "the records", testkit.Poll(t, consumer, 1), []string{"early"})
+		})
+	}
+}

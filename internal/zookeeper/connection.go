@@ -1,0 +1,83 @@
+package zookeeper
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/meeting"
+)
+
+var errNotZooKeeper = errors.New("the server doesn't speak ZooKeeper's plaintext protocol")
+
+// connection is a TCP connection that carries one session.
+type connection struct {
+	net.Conn
+	used, responded bool // owned by the library's connection loop, which starts before its readers
+	foreign         atomic.Bool
+}
+
+// dialAll connects to all servers at the same time. The view describes the failure if there is no connection.
+func dialAll(ctx context.Context, servers []string, timeout time.Duration) (conns []*connection, failure meeting.View) {
+	var dials sync.WaitGroup
+	var mu sync.Mutex
+	failure.Absent = true
+	for _, server := range servers {
+		dials.Go(func() {
+			conn, err := (&net.Dialer{Timeout: timeout}).DialContext(ctx, "tcp", server)
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				conns = append(conns, &connection{Conn: conn})
+			} else if failure.Absent {
+				failure = meeting.View{Err: err, Absent: isAbsent(err)}
+			}
+		})
+	}
+	dials.Wait()
+	return conns, failure
+}
+
+// isAbsent reports whether a dial failed because the name doesn't resolve, or because nothing listens on loopback.
+func isAbsent(err error) bool {
+	if dial, ok := errors.AsType[*net.OpError](err); ok {
+		if address, ok := dial.Addr.(*net.TCPAddr); ok {
+			return address.IP.IsLoopback()
+		}
+	}
+	return errors.As(err, new(*net.DNSError))
+}
+
+// useOnce is the library's dialer. It doesn't reconnect, because Client.Run does.
+func (c *connection) useOnce(string, string, time.Duration) (net.Conn, error) {
+	if c.used {
+		return nil, net.ErrClosed
+	}
+	c.used = true
+	return c, nil
+}
+
+// Read rejects the first response unless it starts with a small length. The library would allocate any length.
+func (c *connection) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 && !c.responded {
+		c.responded = true
+		if p[0] != 0 {
+			c.foreign.Store(true)
+			return 0, errNotZooKeeper
+		}
+	}
+	return n, err
+}
+
+// explain adds the server to an error of the library, and replaces the error if the server isn't ZooKeeper.
+func (c *connection) explain(err error) error {
+	if c.foreign.Load() {
+		err = errNotZooKeeper
+	}
+	return fmt.Errorf("%s: %w", c.RemoteAddr(), err)
+}
