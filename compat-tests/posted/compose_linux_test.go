@@ -59,12 +59,25 @@ type project struct {
 	// hosts are their addresses by name. published are addresses in them, by the port of the host.
 	hosts, published map[string]string
 	healthchecks     map[*container]string
+	// named has all containers, and commands their first processes.
+	named    map[string]*container
+	commands map[*container][]string
 	// setups are the commands of the setup containers, which aren't in containers.
 	setups map[*container][]string
 }
 
 // up starts a compose file. A server.properties is started as on a machine of its own that is called kafka.
 func (e *engine) up(t *testing.T, file string) *project {
+	t.Helper()
+	p := e.createProject(t, file)
+	for _, c := range p.containers {
+		c.start(t, p.commands[c])
+	}
+	return p
+}
+
+// createProject creates the containers of a file, and starts none.
+func (e *engine) createProject(t *testing.T, file string) *project {
 	t.Helper()
 	var compose struct{ Services map[string]service }
 	env := e.env
@@ -77,10 +90,11 @@ func (e *engine) up(t *testing.T, file string) *project {
 		testkit.Check(t, yaml.Unmarshal([]byte(strings.ReplaceAll(string(content), "$$", "$")), &compose))
 	}
 	p := &project{hosts: map[string]string{}, published: map[string]string{}, healthchecks: map[*container]string{},
-		setups: map[*container][]string{}}
+		setups: map[*container][]string{}, named: map[string]*container{}, commands: map[*container][]string{}}
 	names, hosts := slices.Sorted(maps.Keys(compose.Services)), "127.0.0.1 localhost\n"
 	for _, name := range names {
 		c := e.create(t)
+		p.named[name] = c
 		p.containers, p.hosts[name], hosts = append(p.containers, c), c.ip, hosts+c.ip+" "+name+"\n"
 	}
 	for i, c := range p.containers {
@@ -114,7 +128,7 @@ func (e *engine) up(t *testing.T, file string) *project {
 			p.setups[c] = slices.Concat(s.Entrypoint, s.Command)
 			continue
 		}
-		c.start(t, slices.Concat(s.Entrypoint, s.Command))
+		p.commands[c] = slices.Concat(s.Entrypoint, s.Command)
 	}
 	p.containers = slices.DeleteFunc(p.containers, func(c *container) bool { return p.setups[c] != nil })
 	return p

@@ -33,6 +33,7 @@ func init() { runtime.LockOSThread() }
 // TestMain runs the tests in a second process with namespaces of its own. Its mounts and networks end with it.
 func TestMain(m *testing.M) {
 	if os.Getenv(scratchVariable) == "" {
+		installZooKeeper()
 		code, err := inNamespaces()
 		if unavailable = err; err == nil {
 			os.Exit(code)
@@ -88,6 +89,17 @@ type engine struct {
 
 // programs are those of Alpine that the image's scripts and people's commands use.
 var programs = strings.Fields("awk cat chmod curl env grep ln mkdir mv rm sleep stat tail")
+
+var theEngine *engine
+
+// sharedEngine returns the engine, of which a process can have only one. It must not be called by parallel tests.
+func sharedEngine(t *testing.T) *engine {
+	t.Helper()
+	if theEngine == nil {
+		theEngine = newEngine(t)
+	}
+	return theEngine
+}
 
 func newEngine(t *testing.T) *engine {
 	t.Helper()
@@ -157,8 +169,10 @@ type container struct {
 	root, ip string
 	env      []string
 	// jobs are run by the one thread that is in the container's network.
-	jobs   chan func()
-	output testkit.Output
+	jobs chan func()
+	// output, pid and ended belong to the latest start.
+	output *testkit.Output
+	pid    int
 	ended  chan struct{}
 }
 
@@ -166,8 +180,7 @@ type container struct {
 func (e *engine) create(t *testing.T) *container {
 	t.Helper()
 	n := e.made.Add(1)
-	c := &container{root: fmt.Sprintf("%s/%d", e.scratch, n), ip: fmt.Sprintf("10.77.0.%d", n), jobs: make(chan func()),
-		ended: make(chan struct{})}
+	c := &container{root: fmt.Sprintf("%s/%d", e.scratch, n), ip: fmt.Sprintf("10.77.0.%d", n), jobs: make(chan func())}
 	testkit.Check(t, run(t, "", "cp", "-al", e.image, c.root))
 	testkit.Check(t, syscall.Mount("/proc", c.root+"/proc", "", syscall.MS_BIND|syscall.MS_REC, ""))
 	testkit.Check(t, writeFile(c.root+"/dev/null", nil))
@@ -211,16 +224,30 @@ func (c *container) exec(t *testing.T, output *testkit.Output, args []string) *e
 // start starts the container's first process.
 func (c *container) start(t *testing.T, args []string) {
 	t.Helper()
-	cmd := c.exec(t, &c.output, args)
+	c.output = new(testkit.Output)
+	c.watch(t, c.exec(t, c.output, args))
+}
+
+// watch makes a running command the container's first process.
+func (c *container) watch(t *testing.T, cmd *exec.Cmd) {
+	output, ended := c.output, make(chan struct{})
+	c.pid, c.ended = cmd.Process.Pid, ended
 	go func() {
-		defer close(c.ended)
+		defer close(ended)
 		_ = cmd.Wait() // its output says why
 	}()
 	t.Cleanup(func() {
-		if <-c.ended; t.Failed() {
-			t.Logf("the output of %v:\n%s", args, &c.output)
+		if <-ended; t.Failed() {
+			t.Logf("the output of %v at %s:\n%s", cmd.Args, c.ip, output)
 		}
 	})
+}
+
+// stop sends a signal to the container's processes, and waits until the first one has ended.
+func (c *container) stop(t *testing.T, signal syscall.Signal) {
+	t.Helper()
+	testkit.Check(t, syscall.Kill(-c.pid, signal))
+	<-c.ended
 }
 
 // dial connects from within the container to an IP address.

@@ -50,8 +50,7 @@ var posted = map[string]struct {
 	"reporters.properties": {clients: []client{{address: "kafka:9092"}},
 		warns: []string{"cruise.control.metrics.topic", "cruise.control.metrics.reporter", "kafka.metrics.graphite"}},
 	"distribution.properties": {clients: []client{{address: "kafka:6667"}},
-		warns: []string{"did you mean listeners?", "did you mean advertised.listeners?", "controlled.shutdown.max.retries",
-			"ZooKeeper is not supported"}},
+		warns: []string{"did you mean listeners?", "did you mean advertised.listeners?", "controlled.shutdown.max.retries"}},
 	"windows.properties": {clients: []client{{address: "kafka:9092"}}},
 	"secrets.properties": {warns: []string{"Kerberos"}, clients: []client{
 		{address: "kafka:9092", login: "PLAIN app app-secret"},
@@ -61,7 +60,7 @@ var posted = map[string]struct {
 
 	"mistyped.yml": {clients: []client{{address: "localhost:29092"}, {address: "kafka:9092"}},
 		warns: []string{"KAFKA_AUTO_CREATE_TOPICS_ENABLE?", "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR?",
-			"KAFKA_SASL_ENABLED_MECHANISMS?", "ZooKeeper is not supported"}},
+			"KAFKA_SASL_ENABLED_MECHANISMS?"}},
 	"jaas-lines.yml": {clients: []client{{address: "localhost:29092", login: "PLAIN shop shop-secret"},
 		{address: "broker:9092", login: "PLAIN broker broker-secret"},
 		{address: "localhost:29092", login: "PLAIN broker broker-secret", fails: kerr.SaslAuthenticationFailed}}},
@@ -121,7 +120,7 @@ var posted = map[string]struct {
 }
 
 func TestPosted(t *testing.T) {
-	e := newEngine(t)
+	e := sharedEngine(t)
 	files, err := os.ReadDir("testdata")
 	testkit.Check(t, err)
 	for _, file := range slices.DeleteFunc(files, os.DirEntry.IsDir) {
