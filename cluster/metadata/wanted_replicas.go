@@ -17,7 +17,8 @@ func wantedReplicasOf(topic TopicID) ConfigResource {
 }
 
 func wantReplicas(topic TopicID, replicas int16) Record {
-	return ConfigRecord{Resource: wantedReplicasOf(topic), Key: wantedReplicasKey, Value: new(strconv.Itoa(int(replicas)))}
+	value := strconv.Itoa(int(replicas))
+	return ConfigRecord{Resource: wantedReplicasOf(topic), Key: wantedReplicasKey, Value: &value}
 }
 
 func forgetWantedReplicas(topic TopicID) Record {
@@ -34,7 +35,8 @@ type growthTarget struct {
 func growthTargets(img *Image, static *config.Static) (targets []growthTarget) {
 	for _, internal := range internalTopics() {
 		if t := img.Topic(internal.name); t != nil {
-			targets = append(targets, growthTarget{t, min(static.Int(internal.prefix+".replication.factor"), maxInternalReplicas)})
+			configured := static.Int(internal.prefix + ".replication.factor")
+			targets = append(targets, growthTarget{t, min(configured, maxInternalReplicas)})
 		}
 	}
 	for _, name := range img.namesOf(resourceWantedReplicas) {

@@ -66,7 +66,8 @@ type registrations struct {
 // RunWithZooKeeper is like Run, for a configuration with ZooKeeper. It restarts a standalone broker as a node of a
 // cluster when another broker registers, so options.Ready may be called again.
 func RunWithZooKeeper(ctx context.Context, cfg *config.Config, log *slog.Logger, options Options, zk ZooKeeper) error {
-	m := &meetingLoop{cfg: cfg, options: options, zk: zk, log: logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root),
+	m := &meetingLoop{cfg: cfg, options: options, zk: zk,
+		log:  logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root),
 		self: meeting.Registration{Name: registrationName(ctx, cfg), Process: rand.Text()}}
 	m.options.meeting, m.options.FallbackHTTP = m, cfg.ZooKeeper.FallbackHTTP
 	if cfg.InMemory() {

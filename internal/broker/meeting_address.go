@@ -28,8 +28,8 @@ func registrationName(ctx context.Context, cfg *config.Config) string {
 	return fmt.Sprintf("%s@%s", host, net.JoinHostPort(ip, port))
 }
 
-// clusterHost returns the host at which the other brokers reach this one. It prefers the name that Kafka's brokers would
-// use, because that stays valid when the container is re-created. A name that leads to a published port won't do.
+// clusterHost returns the host at which the other brokers reach this one. It prefers the name that Kafka would use,
+// because that stays valid when the container is re-created. A name that leads to a published port won't do.
 func (m *meetingLoop) clusterHost(ctx context.Context) string {
 	z := m.cfg.ZooKeeper
 	bound, _, _ := net.SplitHostPort(z.Cluster.Gossip)

@@ -66,8 +66,8 @@ func TestZooKeeper_derives_the_cluster_ports(t *testing.T) {
 		"127.0.0.1:7946": {"KAFKA_ZOOKEEPER_CONNECT=localhost"},
 		":7947":          {"KAFKA_LISTENERS=PLAINTEXT://localhost:9093"},
 		":7946":          {"KAFKA_LISTENERS=PLAINTEXT://:443"},
-		":17946": {"KAFKA_ADVERTISED_LISTENERS=OUT://localhost:9092,IN://kafka:19092", "KAFKA_INTER_BROKER_LISTENER_NAME=IN",
-			"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=OUT:PLAINTEXT,IN:PLAINTEXT"},
+		":17946": {"KAFKA_ADVERTISED_LISTENERS=OUT://localhost:9092,IN://kafka:19092",
+			"KAFKA_INTER_BROKER_LISTENER_NAME=IN", "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=OUT:PLAINTEXT,IN:PLAINTEXT"},
 	} {
 		t.Run(want, func(t *testing.T) {
 			c := mustLoad(t, variables(append([]string{"KAFKA_ZOOKEEPER_CONNECT=zk"}, more...)...))
@@ -86,13 +86,15 @@ func TestInZooKeeperCluster(t *testing.T) {
 		expect.Equal(t, "whether topics grow", testkit.Must(c.WithNodeID(2)).Static.GrowsTopics(), true)
 	})
 	t.Run("keeps a configured key and node ID", func(t *testing.T) {
-		alone := withZooKeeper(t, "zk", "KBROKER_PROFILE=production", "KBROKER_CLUSTER_KEY="+clusterKey, "KAFKA_BROKER_ID=0")
+		alone := withZooKeeper(t, "zk", "KBROKER_PROFILE=production", "KBROKER_CLUSTER_KEY="+clusterKey,
+			"KAFKA_BROKER_ID=0")
 		c := testkit.Must(alone.InZooKeeperCluster("found", "kafka", 0))
 		expect.Equal(t, "the key", c.Cluster.Key, clusterKey)
 		expect.Equal(t, "the node ID", c.NodeID, 0)
 		expect.Equal(t, "whether a key is missing", alone.ZooKeeper.NeedsKey, false)
 	})
 	t.Run("needs a key in production", func(t *testing.T) {
-		expect.Equal(t, "whether a key is missing", withZooKeeper(t, "zk", "KBROKER_PROFILE=production").ZooKeeper.NeedsKey, true)
+		c := withZooKeeper(t, "zk", "KBROKER_PROFILE=production")
+		expect.Equal(t, "whether a key is missing", c.ZooKeeper.NeedsKey, true)
 	})
 }

@@ -140,7 +140,9 @@ func (c *Client) runSession(ctx context.Context, conn *connection) (registered b
 }
 
 // awaitChange returns when a registration has changed. Meanwhile, it writes the changes of this broker's.
-func (c *Client) awaitChange(ctx context.Context, session *zk.Conn, changed <-chan zk.Event, lost <-chan struct{}) error {
+func (c *Client) awaitChange(
+	ctx context.Context, session *zk.Conn, changed <-chan zk.Event, lost <-chan struct{},
+) error {
 	for {
 		select {
 		case <-ctx.Done():
