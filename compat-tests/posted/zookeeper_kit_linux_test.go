@@ -96,11 +96,13 @@ func (s *stack) awaitLog(containers []*container, texts ...string) {
 	s.t.Helper()
 	for _, c := range containers {
 		testkit.Await(s.t, patience, fmt.Sprintf("%q in the log of %s", texts, c.ip), func() bool {
-			rest, found := c.output.String(), true
+			rest := c.output.String()
 			for _, text := range texts {
-				if _, rest, found = strings.Cut(rest, text); !found {
+				_, after, found := strings.Cut(rest, text)
+				if !found {
 					return false
 				}
+				rest = after
 			}
 			return true
 		})
