@@ -24,6 +24,7 @@ var descriptionChecks = map[string]func(*tieredNode){
 
 func (n *tieredNode) wantRestorableTopic(after string) {
 	n.t.Helper()
+	synctest.Wait() // a restore expects a stopped cluster, so the node must not be replacing the description just now
 	found := testkit.Must(tier.Recover(n.t.Context(), n.store.faulty(), n.Image().RemoteStoreID(), nil))
 	if len(found.Topics) != 1 {
 		n.t.Errorf("what a restore finds after %s: got %+v, want one topic", after, found)
@@ -40,6 +41,8 @@ func TestTiering_a_description_that_vanishes_is_written_again(t *testing.T) {
 				testkit.Check(n.t, n.store.Delete(n.t.Context(), dir+"/"+o.Name))
 			}
 			notice(n)
+			described := len(testkit.Must(n.store.List(n.t.Context(), dir))) > 0
+			expect.Equal(n.t, "there is a description after "+name, described, true)
 			n.wantRestorableTopic(name)
 		})
 	}
