@@ -245,6 +245,11 @@ func (s *Scrubber) repairPass(ctx context.Context, p *pass, step Step) {
 				Error: "accepting the loss: " + err.Error()})
 		}
 	}
+	for r, l := range s.openLogs {
+		if leadsWithLosses(r, l) { // so that the status is current when the pass ends
+			_ = s.reviewLosses(ctx, r, l) // the routine review retries, and logs the error
+		}
+	}
 	if ctx.Err() != nil {
 		return // the logs are being closed, so they would look undamaged
 	}

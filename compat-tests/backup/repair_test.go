@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -246,8 +247,32 @@ func TestRepair_an_end_that_all_replicas_have_lost(t *testing.T) {
 	testkit.Produce(t, client(t, c.Addrs()), &kgo.Record{Topic: "orders", Value: []byte("newer")})
 
 	says(t, run(t, r.repairCommand()...), "offsets 2..3, from backup", "Every local log is intact")
+	testkit.Check(t, c.AwaitMetadata(t.Context(), patience))
+	says(t, run(t, "status", "--http", r.HTTP), "Healthy")
 	holds(t, r.Broker, append(values, "newer"))
-	testkit.Check(t, c.AwaitWell(t.Context(), patience))
+}
+
+func TestRepair_a_log_that_ends_in_an_accepted_loss_can_be_backed_up(t *testing.T) {
+	r := newRepairable(t)
+	r.writeSegments("a", "b")
+	testkit.Produce(t, client(t, r.Addr), &kgo.Record{Topic: "orders", Value: []byte("lost")})
+	r.remove(2)
+	run(t, "cluster", "scrub", "--accept-loss", "orders-0", "--http", r.HTTP)
+	r.backUp()
+	r.backUp()
+	run(t, "backup", "verify", r.backups)
+
+	restored := repairable{proc.New(t, flags()...), t, r.backups}
+	run(t, "restore", r.backups, "--data-dir", restored.Dir)
+	restored.Restart(t)
+	for _, b := range []repairable{r, restored} {
+		next := &kgo.Record{Topic: "orders", Value: []byte("next")}
+		testkit.Produce(t, client(t, b.Addr), next)
+		expect.Equal(t, "offset of the record after the loss", next.Offset, 3)
+		b.wantCommitted("a", "b", "next")
+	}
+	r.backUp()
+	run(t, "backup", "verify", r.backups)
 }
 
 func TestRepair_checks_its_flags_before_it_contacts_a_broker(t *testing.T) {
