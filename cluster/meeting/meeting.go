@@ -107,8 +107,9 @@ func decision(action Action, format string, args ...any) Decision {
 
 // keepOneRemedy is the way out of separate clusters.
 const keepOneRemedy = "To get one cluster, delete the data of all brokers (docker compose down -v). To keep the " +
-	"records of one, delete only the others' data, and give all brokers its host name in KBROKER_JOIN and the same " +
-	"secret in KBROKER_CLUSTER_KEY"
+	"records of one, delete only the others' data. Give all brokers their host names in KBROKER_JOIN, their number " +
+	"in KBROKER_BOOTSTRAP_EXPECT and the same secret in KBROKER_CLUSTER_KEY, and leave these set. Then run " +
+	"kbroker cluster spread, which gives the topics their replicas"
 
 // Decide returns what the broker self does next.
 func Decide(self Registration, others []Registration) Decision {
@@ -159,8 +160,9 @@ func decideWaiting(self Registration, others []Registration) Decision {
 		oldest := slices.MinFunc(members, func(a, b Registration) int { return compareAge(a.Cluster, b.Cluster) })
 		if self.HasRecords {
 			return decision(Reject, "this broker has run alone and has records, which can't be merged into the cluster "+
-				"of the broker %s. To join that cluster, delete this broker's data. To read the records, start it "+
-				"without zookeeper.connect", oldest.Name)
+				"of the broker %s. To keep this broker's records, stop the other brokers, delete their data, and start "+
+				"this one before them. To keep the cluster's records, delete this broker's data. To read both, start "+
+				"this broker without zookeeper.connect", oldest.Name)
 		}
 		return Decision{Action: Join, Cluster: oldest.Cluster}
 	}
