@@ -8,30 +8,6 @@ import (
 	"github.com/kbroker/kbroker/storage/manifest"
 )
 
-// OffsetRange is the offsets from Start up to, but not including, End.
-type OffsetRange struct {
-	Start int64 `json:"start"`
-	End   int64 `json:"end"`
-}
-
-func (r OffsetRange) empty() bool { return r.Start >= r.End }
-
-// intersect returns the offsets that are in both ranges. The result may be empty.
-func (r OffsetRange) intersect(o OffsetRange) OffsetRange {
-	return OffsetRange{Start: max(r.Start, o.Start), End: min(r.End, o.End)}
-}
-
-// span returns the smallest range that includes both. o must not be empty.
-func (r OffsetRange) span(o OffsetRange) OffsetRange {
-	if r.empty() {
-		return o
-	}
-	return OffsetRange{Start: min(r.Start, o.Start), End: max(r.End, o.End)}
-}
-
-// String returns the first and the last offset, as in "40..59".
-func (r OffsetRange) String() string { return fmt.Sprintf("%d..%d", r.Start, r.End-1) }
-
 // ErrDamaged means that an operation needs records that the log should hold, but that are missing or corrupt. It may
 // succeed after a repair. The error wraps ErrCorruptMessage.
 var ErrDamaged = fmt.Errorf("%w: the log is damaged", ErrCorruptMessage)
@@ -52,51 +28,24 @@ type badExtent struct {
 }
 
 // Damaged returns the offsets that the log should hold but can't serve, because a closed segment is missing, shortened
-// or corrupt. The ranges are sorted, don't touch each other, and lie between the log start offset and the log end
-// offset. Gaps that compaction, retention or a cluster link explain are never included.
+// or corrupt. They lie between the log start offset and the log end offset. Gaps that compaction, retention or a
+// cluster link explain are never included.
 //
 // Missing and shortened segments are known as soon as the log is open. Corrupt bytes are known once recovery or Verify
 // has read them. Damage is remembered across restarts, until Repair, AcceptLoss, retention or a truncation removes it.
 // Damaged takes no lock and does no I/O.
-func (l *Log) Damaged() []OffsetRange {
+func (l *Log) Damaged() OffsetSet {
 	if !l.findings.everDamaged.Load() {
 		return nil
 	}
 	v := l.view.Load()
-	var ranges []OffsetRange
+	var offsets OffsetSet
 	for _, s := range v.segments {
 		for _, e := range s.badExtents() {
-			ranges = appendRange(ranges, e.intersect(OffsetRange{Start: v.start, End: v.leo}))
+			offsets.Add(e.Intersect(OffsetRange{Start: v.start, End: v.leo}))
 		}
-	}
-	return ranges
-}
-
-// firstUndamaged returns the first part of the offsets that isn't damaged, or the zero range.
-func (l *Log) firstUndamaged(offsets OffsetRange) OffsetRange {
-	for _, r := range l.Damaged() {
-		if r.Start <= offsets.Start {
-			offsets.Start = max(offsets.Start, r.End)
-		} else {
-			offsets.End = min(offsets.End, r.Start)
-		}
-	}
-	if offsets.empty() {
-		return OffsetRange{}
 	}
 	return offsets
-}
-
-// appendRange appends r to sorted ranges, unless it is empty. It merges ranges that touch.
-func appendRange(ranges []OffsetRange, r OffsetRange) []OffsetRange {
-	if r.empty() {
-		return ranges
-	}
-	if n := len(ranges); n > 0 && ranges[n-1].End >= r.Start {
-		ranges[n-1].End = max(ranges[n-1].End, r.End)
-		return ranges
-	}
-	return append(ranges, r)
 }
 
 // NeedsRepair reports whether Repair has work to do. That is the case if Damaged isn't empty, but also if the log only
@@ -123,13 +72,13 @@ func (s *segment) holes() []badExtent {
 }
 
 // damagedRanges returns the offsets of the holes.
-func (s *segment) damagedRanges() []OffsetRange { return rangesOf(s.holes()) }
+func (s *segment) damagedRanges() OffsetSet { return extentOffsets(s.holes()) }
 
-func rangesOf(extents []badExtent) (ranges []OffsetRange) {
+func extentOffsets(extents []badExtent) (offsets OffsetSet) {
 	for _, e := range extents {
-		ranges = appendRange(ranges, e.OffsetRange)
+		offsets.Add(e.OffsetRange)
 	}
-	return ranges
+	return offsets
 }
 
 // setDamage records the damaged places of a segment. It does nothing if there are none.
@@ -165,7 +114,7 @@ func (s *segment) reportDamage(extents []badExtent) {
 	s.setDamage(extents)
 	if len(s.holes()) == 0 {
 		s.log.logger.Warn("a segment differs from the other replicas; fetching their records", "partition", s.log.name,
-			"segment", s.base, "offsets", fmt.Sprint(rangesOf(extents)))
+			"segment", s.base, "offsets", fmt.Sprint(extentOffsets(extents)))
 		return
 	}
 	s.log.logger.Error("a segment is missing, incomplete or corrupt", "partition", s.log.name, "segment", s.base,
@@ -189,7 +138,7 @@ func (s *segment) setMaxTime(latest timeEntry) {
 func markReplayOverDamage(v *view, from int64) {
 	for _, s := range v.segments[v.floor(from):] {
 		s.markReplayed()
-		if ranges := s.damagedRanges(); len(ranges) > 0 && ranges[len(ranges)-1].End > from {
+		if len(s.damagedRanges().EndingAbove(from)) > 0 {
 			s.markStaleState()
 		}
 	}

@@ -100,8 +100,8 @@ func (l *Log) FingerprintSum(wanted OffsetRange) (Fingerprints, error) {
 
 func (l *Log) fingerprints(wanted OffsetRange, list func(*Fingerprints, Fingerprint)) (found Fingerprints, err error) {
 	err = l.withView(func(v *view) error {
-		found = Fingerprints{Covers: l.firstUndamaged(wanted.intersect(OffsetRange{Start: v.start, End: v.leo}))}
-		if found.Covers.empty() {
+		found = Fingerprints{Covers: l.Damaged().FirstOutside(wanted.Intersect(OffsetRange{Start: v.start, End: v.leo}))}
+		if found.Covers.Empty() {
 			return nil
 		}
 		found.DeletionsRemovedBelow = l.DeletionsRemovedBelow()

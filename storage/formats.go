@@ -356,7 +356,7 @@ type Truncation struct {
 type Opened struct {
 	LogStartOffset, LogEndOffset int64
 	Segments                     int
-	Damaged                      []OffsetRange
+	Damaged                      OffsetSet
 }
 
 // TryOpen opens and recovers a log like OpenLog, and then closes it without further writes. On a vfs.Overlay, it

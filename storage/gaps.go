@@ -35,14 +35,14 @@ func isPlaceholder(h *batch.Header) bool {
 }
 
 // Unreadable returns the offsets at which consumers stop: the holes that no recorded loss covers.
-func (l *Log) Unreadable() (offsets []OffsetRange) {
+func (l *Log) Unreadable() (offsets OffsetSet) {
 	if !l.NeedsRepair() {
 		return nil
 	}
 	v := l.view.Load()
 	for _, s := range v.segments {
 		for _, e := range s.holes() {
-			offsets = appendRange(offsets, e.intersect(OffsetRange{Start: v.start, End: v.leo}))
+			offsets.Add(e.Intersect(OffsetRange{Start: v.start, End: v.leo}))
 		}
 	}
 	return l.losses.Unrecorded(offsets)
@@ -51,12 +51,7 @@ func (l *Log) Unreadable() (offsets []OffsetRange) {
 // CompleteFrom returns the offset from which no gap of any form affects a read, or 0 if the log has none. A hole can
 // leave the aborted transactions of later segments unknown until it is repaired, and even those of future records.
 func (l *Log) CompleteFrom() (offset int64) {
-	if damaged := l.Damaged(); len(damaged) > 0 {
-		offset = damaged[len(damaged)-1].End
-	}
-	if lost := l.losses.offsets(); len(lost) > 0 {
-		offset = max(offset, lost[len(lost)-1].End)
-	}
+	offset = max(l.Damaged().End(), l.losses.offsets().End())
 	if !l.NeedsRepair() {
 		return offset
 	}
@@ -74,24 +69,22 @@ func (l *Log) CompleteFrom() (offset int64) {
 
 // EndOfNextLoss returns the offset after the first recorded loss that ends above the given offset.
 func (l *Log) EndOfNextLoss(offset int64) (end int64, ok bool) {
-	for _, lost := range l.losses.offsets() {
-		if lost.End > offset {
-			return lost.End, true
-		}
+	if later := l.losses.offsets().EndingAbove(offset); len(later) > 0 {
+		return later[0].End, true
 	}
 	return 0, false
 }
 
 // Lacking returns the part of the offsets that is damaged, or lies in emptied segments.
-func (l *Log) Lacking(offsets OffsetRange) (lacking []OffsetRange) {
+func (l *Log) Lacking(offsets OffsetRange) (lacking OffsetSet) {
 	v := l.view.Load()
 	offsets.Start = max(offsets.Start, v.start)
 	for i, s := range v.segments {
 		if v.isGap(i) {
-			lacking = appendRange(lacking, offsets.intersect(OffsetRange{Start: s.base, End: v.endOf(i)}))
+			lacking.Add(offsets.Intersect(OffsetRange{Start: s.base, End: v.endOf(i)}))
 		}
 		for _, e := range s.badExtents() {
-			lacking = appendRange(lacking, offsets.intersect(e.OffsetRange))
+			lacking.Add(offsets.Intersect(e.OffsetRange))
 		}
 	}
 	return lacking

@@ -24,10 +24,7 @@ func (l *Log) TxnsIdleSince(offset int64) (idle []IdleTxn) {
 	if slices.ContainsFunc(l.view.Load().segments, hasStaleState) {
 		return nil
 	}
-	repairableEnd := int64(0)
-	if holes := l.Unreadable(); len(holes) > 0 {
-		repairableEnd = holes[len(holes)-1].End
-	}
+	repairableEnd := l.Unreadable().End()
 
 	for _, txn := range l.producers.open {
 		p := l.producers.producers[txn.producerID]

@@ -26,7 +26,7 @@ type Losses struct {
 type recordedLosses struct {
 	list []Loss
 	// offsets is the union of the list's ranges.
-	offsets []OffsetRange
+	offsets OffsetSet
 }
 
 // Losses returns the log's recorded losses.
@@ -40,7 +40,7 @@ func (ls *Losses) Set(losses []Loss) {
 	}
 	r := &recordedLosses{list: losses}
 	for _, loss := range losses {
-		r.offsets = appendRange(r.offsets, loss.OffsetRange)
+		r.offsets.Add(loss.OffsetRange)
 	}
 	ls.recorded.Store(r)
 }
@@ -54,7 +54,7 @@ func (ls *Losses) Recorded() []Loss {
 }
 
 // offsets returns the sorted offsets of the recorded losses.
-func (ls *Losses) offsets() []OffsetRange {
+func (ls *Losses) offsets() OffsetSet {
 	if r := ls.recorded.Load(); r != nil {
 		return r.offsets
 	}
@@ -62,23 +62,23 @@ func (ls *Losses) offsets() []OffsetRange {
 }
 
 // Unrecorded returns the part of the sorted ranges that no recorded loss covers.
-func (ls *Losses) Unrecorded(ranges []OffsetRange) []OffsetRange {
+func (ls *Losses) Unrecorded(ranges OffsetSet) OffsetSet {
 	if r := ls.recorded.Load(); r != nil {
-		return SubtractRanges(ranges, r.offsets)
+		return ranges.Minus(r.offsets)
 	}
 	return ranges
 }
 
 // Unskipped returns the damaged offsets that no recorded loss covers.
-func (ls *Losses) Unskipped() []OffsetRange { return ls.Unrecorded(ls.log.Damaged()) }
+func (ls *Losses) Unskipped() OffsetSet { return ls.Unrecorded(ls.log.Damaged()) }
 
 // Cover reports whether all of the offsets are recorded as lost, apart from those below the log start offset.
 func (ls *Losses) Cover(offsets OffsetRange) bool {
-	if ls.recorded.Load() == nil || offsets.empty() {
+	if ls.recorded.Load() == nil || offsets.Empty() {
 		return false
 	}
 	offsets.Start = max(offsets.Start, ls.log.LogStartOffset())
-	return len(ls.Unrecorded([]OffsetRange{offsets})) == 0
+	return ls.offsets().Contains(offsets)
 }
 
 func (ls *Losses) unacknowledged() bool {
@@ -94,28 +94,28 @@ func (ls *Losses) skipAll(s *segment) bool {
 
 // Absent returns the unskipped damage whose bytes are gone, because a file was removed or shortened. Kafka would skip
 // these offsets, unlike those of a corrupt batch. bytes estimates how much their repair would add to the log.
-func (ls *Losses) Absent() (offsets []OffsetRange, bytes int64) {
+func (ls *Losses) Absent() (offsets OffsetSet, bytes int64) {
 	v := ls.log.view.Load()
-	var unlisted []OffsetRange
+	var unlisted int64 // offsets in files whose size is unknown
 	for _, s := range v.segments[v.floor(v.start):] {
 		absent, shortBy := s.absentOffsets()
-		absent = ls.Unrecorded(SubtractRanges(absent, []OffsetRange{{End: v.start}}))
+		absent = ls.Unrecorded(absent.Within(OffsetRange{Start: v.start, End: math.MaxInt64}))
 		if len(absent) == 0 {
 			continue
 		}
 		if bytes += shortBy; shortBy == 0 {
-			unlisted = append(unlisted, absent...)
+			unlisted += absent.Count()
 		}
 		for _, r := range absent {
-			offsets = appendRange(offsets, r)
+			offsets.Add(r)
 		}
 	}
-	bytesPerOffset := float64(v.closed+v.size) / float64(max(v.leo-v.start-countOffsets(offsets), 1))
-	return offsets, bytes + int64(bytesPerOffset*float64(countOffsets(unlisted)))
+	bytesPerOffset := float64(v.closed+v.size) / float64(max(v.leo-v.start-offsets.Count(), 1))
+	return offsets, bytes + int64(bytesPerOffset*float64(unlisted))
 }
 
 // absentOffsets returns the holes of s that have no corrupt batch, and how many bytes its file is known to have lost.
-func (s *segment) absentOffsets() (offsets []OffsetRange, shortBy int64) {
+func (s *segment) absentOffsets() (offsets OffsetSet, shortBy int64) {
 	holes := s.holes()
 	if len(holes) == 0 {
 		return nil, 0
@@ -132,7 +132,7 @@ func (s *segment) absentOffsets() (offsets []OffsetRange, shortBy int64) {
 	for _, e := range holes {
 		cutOff := shortBy > 0 && e.end >= file.Size()
 		if e.pos == e.end || cutOff {
-			offsets = appendRange(offsets, e.OffsetRange)
+			offsets.Add(e.OffsetRange)
 		}
 	}
 	return offsets, shortBy
@@ -156,13 +156,11 @@ func (ls *Losses) cleanableFrom(v *view) (offset int64, ok bool) {
 	return offset, true
 }
 
-// GiveUp turns the damage within the sorted ranges into an ordinary gap. Unlike Set, it rewrites segments.
-func (ls *Losses) GiveUp(ranges []OffsetRange, now int64) error {
+// GiveUp turns the damage within the offsets into an ordinary gap. Unlike Set, it rewrites segments.
+func (ls *Losses) GiveUp(offsets OffsetSet, now int64) error {
 	nothing := func(wanted OffsetRange) (IntactRecords, error) {
-		for _, r := range ranges {
-			if covers := r.intersect(wanted); !covers.empty() {
-				return IntactRecords{Covers: covers}, nil
-			}
+		if covered := offsets.Within(wanted); len(covered) > 0 {
+			return IntactRecords{Covers: covered[0]}, nil
 		}
 		return IntactRecords{}, nil
 	}

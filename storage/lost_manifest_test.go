@@ -59,7 +59,7 @@ func TestLostManifest_AMissingSegmentBehindACorruptOneIsDamage(t *testing.T) {
 	options := replicaOptions(false, good.LogEndOffset())
 	options.verifyAll = true
 	l := openTest(t, fsys, testConfig(), options)
-	wantDamaged(t, l, appendRange([]OffsetRange{corrupt}, hole)...)
+	wantDamaged(t, l, OffsetSetOf(corrupt, hole)...)
 	wantRepairedFrom(t, l, good)
 }
 

@@ -43,9 +43,9 @@ func (op *opener) loadSegments() error {
 func (op *opener) compareWithManifest(i int, e manifest.Record, file fs.FileInfo) error {
 	v := op.view
 	s := v.segments[i]
-	var known []OffsetRange
+	var known OffsetSet
 	for _, r := range e.Missing {
-		known = append(known, OffsetRange(r))
+		known.Add(OffsetRange(r))
 	}
 	op.log.manifest.Attach(&s.listing, e.Entry)
 	otherTxns, err := s.hasOtherClosedTxns(e.Txns)
@@ -78,7 +78,7 @@ func (op *opener) compareWithManifest(i int, e manifest.Record, file fs.FileInfo
 		m.Unlist(&s.listing)
 		s.markStaleState()
 	}
-	if len(known) > 0 && slices.Equal(rangesOf(extents), known) { // an earlier process has reported it
+	if len(known) > 0 && slices.Equal(extentOffsets(extents), known) { // an earlier process has reported it
 		s.setDamage(extents)
 	} else {
 		s.reportDamage(extents)

@@ -34,8 +34,8 @@ func (l *Log) compactedBelow() int64 {
 // ReadIntact returns the first undamaged part of the wanted offsets, of about maxBytes, with verified checksums. It is
 // how a replica helps another one to repair its log.
 func (l *Log) ReadIntact(wanted OffsetRange, maxBytes int64) (IntactRecords, error) {
-	covers := l.firstUndamaged(wanted.intersect(OffsetRange{Start: l.LogStartOffset(), End: l.LogEndOffset()}))
-	if covers.empty() {
+	covers := l.Damaged().FirstOutside(wanted.Intersect(OffsetRange{Start: l.LogStartOffset(), End: l.LogEndOffset()}))
+	if covers.Empty() {
 		return IntactRecords{}, nil
 	}
 	records, err := l.Read(covers.Start, covers.End, maxBytes, true)
@@ -229,7 +229,7 @@ func (rp *logRepair) planReconciliation() error {
 		if err != nil {
 			return err
 		}
-		if !probe.Covers.empty() {
+		if !probe.Covers.Empty() {
 			rp.reconcileBelow, rp.adoptBelow = rp.trustGapsBelow, min(r.End, rp.trustGapsBelow)
 		}
 	}

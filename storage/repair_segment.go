@@ -21,7 +21,7 @@ type segmentRepair struct {
 	// next is the offset after the last batch that was written.
 	next int64
 	// settled are the offsets that the other copy has accounted for.
-	settled []OffsetRange
+	settled OffsetSet
 	// reconciled is true if batches outside of the damage were added, replaced or dropped.
 	reconciled bool
 }
@@ -95,25 +95,22 @@ func (r *segmentRepair) shouldSplit(h *batch.Header) bool {
 // write writes the new segment and makes it durable. It returns nil if there is nothing to gain from it.
 func (r *segmentRepair) write() (*segment, []AbortedTxn, error) {
 	readable := OffsetRange{Start: max(r.offsets.Start, r.view.start), End: r.offsets.End}
-	var damaged []OffsetRange
-	for _, d := range rangesOf(r.old.badExtents()) {
-		damaged = appendRange(damaged, d.intersect(readable))
-	}
+	damaged := extentOffsets(r.old.badExtents()).Within(readable)
 	wanted := damaged
 	if r.old.base < r.reconcileBelow {
-		wanted = []OffsetRange{readable}
+		wanted = OffsetSetOf(readable)
 	}
 	for _, w := range wanted {
 		if err := r.fetchAndMerge(w); err != nil {
 			return nil, nil, err
 		}
 	}
-	missing := SubtractRanges(damaged, r.settled)
-	if len(SubtractRanges(missing, r.old.damagedRanges())) > 0 {
+	missing := damaged.Minus(r.settled)
+	if len(missing.Minus(r.old.damagedRanges())) > 0 {
 		return nil, nil, nil // a place that consumers can read must not become a hole
 	}
 	onlyBadBytes := len(damaged) == 0 && r.old.badExtents() != nil
-	if !r.reconciled && !onlyBadBytes && countOffsets(missing) == countOffsets(damaged) {
+	if !r.reconciled && !onlyBadBytes && missing.Count() == damaged.Count() {
 		return nil, nil, nil
 	}
 	if err := r.keepLocalBelow(math.MaxInt64); err != nil {
@@ -147,13 +144,13 @@ func (r *segmentRepair) write() (*segment, []AbortedTxn, error) {
 
 // fetchAndMerge merges everything that the other copy has of the wanted offsets.
 func (r *segmentRepair) fetchAndMerge(wanted OffsetRange) error {
-	for r.Fetch != nil && !wanted.empty() {
+	for r.Fetch != nil && !wanted.Empty() {
 		got, err := r.Fetch(wanted)
 		if err != nil {
 			return err
 		}
-		covers := got.Covers.intersect(wanted)
-		if covers.empty() {
+		covers := got.Covers.Intersect(wanted)
+		if covers.Empty() {
 			return nil
 		}
 		if err := r.beforeIO(len(got.Records)); err != nil {
@@ -280,11 +277,11 @@ func (r *segmentRepair) restoreEpochs(batches []verifiedBatch) {
 // settle records which offsets the other copy has accounted for, with a batch or with a gap that can be trusted.
 func (r *segmentRepair) settle(batches []verifiedBatch, covers OffsetRange) {
 	if r.InSync && len(r.old.holes()) == 0 { // no record is known to be missing
-		r.settled = appendRange(r.settled, covers)
+		r.settled.Add(covers)
 	}
-	r.settled = appendRange(r.settled, covers.intersect(OffsetRange{End: r.trustGapsBelow}))
+	r.settled.Add(covers.Intersect(OffsetRange{End: r.trustGapsBelow}))
 	for _, b := range batches {
-		r.settled = appendRange(r.settled, OffsetRange{Start: b.BaseOffset, End: b.NextOffset()})
+		r.settled.Add(OffsetRange{Start: b.BaseOffset, End: b.NextOffset()})
 	}
 }
 
@@ -343,25 +340,4 @@ func (r *segmentRepair) reserve(h *batch.Header) error {
 	}
 	r.next = h.NextOffset()
 	return nil
-}
-
-// SubtractRanges returns the offsets that are in a, but not in b. Both are sorted.
-func SubtractRanges(a, b []OffsetRange) (rest []OffsetRange) {
-	for _, r := range a {
-		for _, minus := range b {
-			if !minus.intersect(r).empty() {
-				rest = appendRange(rest, OffsetRange{Start: r.Start, End: minus.Start})
-				r.Start = minus.End
-			}
-		}
-		rest = appendRange(rest, r)
-	}
-	return rest
-}
-
-func countOffsets(ranges []OffsetRange) (n int64) {
-	for _, r := range ranges {
-		n += r.End - r.Start
-	}
-	return n
 }

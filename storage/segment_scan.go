@@ -32,7 +32,7 @@ type segmentScan struct {
 	// from is the position at which the scan starts. size is where it ends, or 0 for the segment's size.
 	from, size int64
 	// missing are offsets that are already known to be damaged. Any other gap between valid batches is legitimate.
-	missing []OffsetRange
+	missing OffsetSet
 	// isRestored and isMissing, if set, are asked about those other gaps. The first makes a gap a hole, and the second a
 	// difference.
 	isRestored, isMissing func(gap OffsetRange) bool
@@ -83,15 +83,17 @@ func (s *segment) scan(sc segmentScan) ([]badExtent, error) {
 	defer sc.file.close()
 	explained := len(sc.missing) > 0
 	err = sc.run()
-	if err == nil && !sc.displaced.empty() {
+	if err == nil && !sc.displaced.Empty() {
 		// A repair drops those batches, so the gaps that they may belong in aren't compaction's.
-		sc.missing, sc.found, sc.index = append(slices.Clip(sc.missing), sc.displaced), nil, nil
+		sc.missing = slices.Clone(sc.missing)
+		sc.missing.Add(sc.displaced)
+		sc.found, sc.index = nil, nil
 		err = sc.run()
 	}
-	explained = explained || slices.ContainsFunc(sc.found, func(e badExtent) bool { return !e.empty() })
+	explained = explained || slices.ContainsFunc(sc.found, func(e badExtent) bool { return !e.Empty() })
 	if err == nil && sc.shortened && !explained {
 		// Whole batches were removed from the middle, so no gap in this segment can be trusted.
-		sc.missing, sc.found, sc.index = []OffsetRange{sc.offsets}, nil, nil
+		sc.missing, sc.found, sc.index = OffsetSetOf(sc.offsets), nil, nil
 		err = sc.run()
 	}
 	if expected, known := s.expectedSums(actual); err == nil && known && len(sc.found) == 0 && sc.sums != expected {
@@ -172,7 +174,7 @@ func (sc *segmentScan) finish(pos int64, gap OffsetRange) {
 	if sc.isHole(gap) {
 		sc.begin(pos, gap.Start)
 	}
-	if !sc.open && !gap.empty() && sc.isMissing != nil && len(sc.found) < maxBadExtents && sc.isMissing(gap) {
+	if !sc.open && !gap.Empty() && sc.isMissing != nil && len(sc.found) < maxBadExtents && sc.isMissing(gap) {
 		sc.found = append(sc.found, badExtent{OffsetRange: gap, pos: pos, end: pos, differs: true})
 	}
 	if sc.open {
@@ -184,12 +186,10 @@ func (sc *segmentScan) finish(pos int64, gap OffsetRange) {
 
 // isHole reports whether records are known to be missing from a gap between valid batches.
 func (sc *segmentScan) isHole(gap OffsetRange) bool {
-	for _, r := range sc.missing {
-		if !r.intersect(gap).empty() {
-			return true
-		}
+	if sc.missing.Overlaps(gap) {
+		return true
 	}
-	return !gap.empty() && sc.isRestored != nil && sc.isRestored(gap)
+	return !gap.Empty() && sc.isRestored != nil && sc.isRestored(gap)
 }
 
 // headerAt returns the header at pos, if it is that of a batch that this segment could hold.

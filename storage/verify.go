@@ -87,7 +87,7 @@ func (l *Log) Verify(r VerifyRequest) error {
 	}
 	v := l.view.Load()
 	last := v.active().base // segments that are created from here on are new enough
-	if !r.Within.empty() {
+	if !r.Within.Empty() {
 		last = v.segments[v.floor(max(r.Within.End-1, v.start))].base
 	}
 	var failure error
@@ -136,8 +136,8 @@ type verification struct {
 
 // isRestored reports whether another copy has records that were lost in a gap of the segment.
 func (c *verification) isRestored(gap OffsetRange) bool {
-	for _, lost := range c.log.losses.offsets() {
-		if lost = lost.intersect(gap); !lost.empty() && c.request.IsRestored(lost) {
+	for _, lost := range c.log.losses.offsets().Within(gap) {
+		if c.request.IsRestored(lost) {
 			c.foundRestored = true
 			return true
 		}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sort"
 	"strings"
+
+	"github.com/kbroker/kbroker/storage"
 )
 
 // RemoteStorageEnable is the topic config that enables tiered storage.
@@ -54,6 +56,11 @@ type RemoteSegment struct {
 	// Origin is empty, unless the cluster was restored from tiered storage and the object is still in the directory of the
 	// cluster that wrote it. Origin is then that cluster's Image.RemoteStoreID.
 	Origin string `json:"Origin,omitempty"`
+}
+
+// Offsets returns the range from Base up to End.
+func (s RemoteSegment) Offsets() storage.OffsetRange {
+	return storage.OffsetRange{Start: s.Base, End: s.End}
 }
 
 // Active reports whether the partition is tiered.

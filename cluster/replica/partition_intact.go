@@ -18,11 +18,11 @@ func (p *Partition) ReadIntact(wanted storage.OffsetRange, maxBytes int64) (stor
 	if err != nil {
 		return storage.IntactRecords{}, err
 	}
-	undamaged := storage.SubtractRanges([]storage.OffsetRange{wanted}, l.Damaged())
-	if len(undamaged) == 0 {
+	undamaged := l.Damaged().FirstOutside(wanted)
+	if undamaged.Empty() {
 		return storage.IntactRecords{}, nil
 	}
-	wanted.Start = undamaged[0].Start
+	wanted.Start = undamaged.Start
 	highWatermark := p.highWatermark.Load()
 	if wanted.Start >= highWatermark && wanted.Start < l.LogEndOffset() {
 		return storage.IntactRecords{}, ErrNotCommittedYet

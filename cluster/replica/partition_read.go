@@ -91,8 +91,7 @@ func (p *Partition) lastStableUnknown(l *storage.Log, v view) bool {
 	if v.lastStable == v.highWatermark {
 		return false
 	}
-	damaged := l.Unreadable()
-	mayHideMarker := len(damaged) > 0 && damaged[len(damaged)-1].End > v.lastStable
+	mayHideMarker := l.Unreadable().End() > v.lastStable
 	return mayHideMarker && len(p.state.Load().info.Replicas) > 1
 }
 

@@ -54,11 +54,11 @@ func (t *tieredReader) readRemote(
 		MaxBytes: r.MaxBytes, AtLeastOne: r.AtLeastOne, Enough: r.Enough, Aborted: r.Isolation == ReadCommitted,
 		Unmetered: r.Unmetered})
 	from := v.remote.Next()
-	uncopied := []storage.OffsetRange{{Start: from, End: v.localStart}}
+	uncopied := storage.OffsetRange{Start: from, End: v.localStart}
 	switch {
 	case err != nil:
 		return true, err
-	case found.Exhausted && from < v.localStart && len(l.Losses().Unrecorded(uncopied)) > 0:
+	case found.Exhausted && len(l.Losses().Unrecorded(storage.OffsetSetOf(uncopied))) > 0:
 		return true, fmt.Errorf("%w: offsets %d to %d of %v are neither in tiered storage nor in this replica's log",
 			ErrRemoteUnavailable, from, v.localStart-1, t.tp)
 	case found.Exhausted && v.localStart >= upTo && !r.Unmetered: // a consumer must arrive at the end of the log

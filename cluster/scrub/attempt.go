@@ -103,9 +103,9 @@ func (a Attempt) adoptGaps(ctx context.Context) error {
 // Offsets at which an out-of-sync copy has an ordinary gap aren't lost, because compaction may have left no record
 // there. That copy may have diverged, so its gap can't be adopted either. The offsets stay damaged until it is in sync,
 // and the error says so. The other offsets are returned even then: the copy may have to skip them to catch up.
-func (a Attempt) Lost(ctx context.Context, asked []storage.OffsetRange) (lost []storage.OffsetRange, undecided error) {
+func (a Attempt) Lost(ctx context.Context, asked storage.OffsetSet) (lost storage.OffsetSet, undecided error) {
 	absent, _ := a.Log.Losses().Absent()
-	lost = intersect(absent, asked)
+	lost = absent.Intersect(asked)
 	for _, source := range a.Sources {
 		if source.InSync {
 			continue
@@ -115,27 +115,27 @@ func (a Attempt) Lost(ctx context.Context, asked []storage.OffsetRange) (lost []
 			return nil, err
 		}
 		if len(gaps) > 0 {
-			lost = storage.SubtractRanges(lost, gaps)
+			lost = lost.Minus(gaps)
 			undecided = sourceError(source, errGapUnconfirmed)
 		}
 	}
 	return lost, undecided
 }
 
-// ordinaryGaps returns where, among the sorted offsets, a copy has neither records nor damage.
-func ordinaryGaps(ctx context.Context, source Source, offsets []storage.OffsetRange) ([]storage.OffsetRange, error) {
-	var gaps []storage.OffsetRange
+// ordinaryGaps returns where, among the offsets, a copy has neither records nor damage.
+func ordinaryGaps(ctx context.Context, source Source, offsets storage.OffsetSet) (storage.OffsetSet, error) {
+	var gaps storage.OffsetSet
 	for _, wanted := range offsets {
 		// A read ends at the copy's own damage, and another gap may follow that.
-		for wanted.Start < wanted.End {
+		for !wanted.Empty() {
 			found, err := source.Read(ctx, wanted)
 			if err != nil {
 				return nil, sourceError(source, err)
 			}
-			if len(found.Records) > 0 || !overlap(found.Covers, wanted) {
+			if len(found.Records) > 0 || !found.Covers.Overlaps(wanted) {
 				break
 			}
-			gaps = append(gaps, found.Covers)
+			gaps.Add(found.Covers)
 			wanted.Start = found.Covers.End
 		}
 	}

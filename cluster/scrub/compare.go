@@ -39,9 +39,9 @@ type Comparison struct {
 
 // Run compares committed offsets, and reports whether it has turned any into damage (storage.Log.Reject).
 func (c Comparison) Run(ctx context.Context, offsets storage.OffsetRange) (rejected bool, err error) {
-	for len(c.Peers) > 0 && offsets.Start < offsets.End {
+	for len(c.Peers) > 0 && !offsets.Empty() {
 		own, err := c.Log.FingerprintSum(offsets)
-		if err != nil || !overlap(own.Covers, offsets) {
+		if err != nil || !own.Covers.Overlaps(offsets) {
 			return rejected, err
 		}
 		if c.Throttle != nil {
@@ -53,7 +53,7 @@ func (c Comparison) Run(ctx context.Context, offsets storage.OffsetRange) (rejec
 			offsets.Start = own.Covers.End
 			continue
 		}
-		if own, err = c.Log.Fingerprints(offsets); err != nil || !overlap(own.Covers, offsets) {
+		if own, err = c.Log.Fingerprints(offsets); err != nil || !own.Covers.Overlaps(offsets) {
 			return rejected, err
 		}
 		wrong, found, err := c.vote(ctx, own)
@@ -73,9 +73,9 @@ func (c Comparison) Run(ctx context.Context, offsets storage.OffsetRange) (rejec
 // lists for it would cost more than reading the logs.
 func (c Comparison) hasSameSum(ctx context.Context, peer Peer, own storage.Fingerprints) bool {
 	sum := uint64(0)
-	for wanted := own.Covers; wanted.Start < wanted.End; {
+	for wanted := own.Covers; !wanted.Empty(); {
 		other, err := peer.FingerprintSum(ctx, wanted)
-		if err != nil || other.Covers.Start != wanted.Start || !overlap(other.Covers, wanted) {
+		if err != nil || other.Covers.Start != wanted.Start || !other.Covers.Overlaps(wanted) {
 			return false
 		}
 		// Only the manifest has this bound, so a replica that has lost it learns the bound again here.
@@ -128,9 +128,9 @@ type verdict struct {
 
 func askPeer(ctx context.Context, peer Peer, own storage.Fingerprints) (verdict, error) {
 	complete := true
-	for wanted := own.Covers; wanted.Start < wanted.End; {
+	for wanted := own.Covers; !wanted.Empty(); {
 		other, err := peer.Fingerprints(ctx, wanted)
-		if err != nil || !overlap(other.Covers, wanted) {
+		if err != nil || !other.Covers.Overlaps(wanted) {
 			return verdict{}, err
 		}
 		if c, found := firstContradiction(own, other); found {

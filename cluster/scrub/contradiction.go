@@ -23,7 +23,7 @@ func firstContradiction(own, other storage.Fingerprints) (contradiction, bool) {
 		case sameBatch(a[0], b[0]):
 			a = a[1:]
 			b = b[1:]
-		case overlap(a[0].Offsets, b[0].Offsets):
+		case a[0].Offsets.Overlaps(b[0].Offsets):
 			return pair, true
 		case a[0].Whole && b[0].Whole && a[0].CRC == b[0].CRC && lacks(other, a[0]) && lacks(own, b[0]):
 			// One base offset is wrong. If these were two equal batches, no compaction would have kept only the first.
@@ -41,7 +41,7 @@ func firstContradiction(own, other storage.Fingerprints) (contradiction, bool) {
 func FirstDifference(a, b *storage.Log) (offset int64, differs bool, err error) {
 	wanted := storage.OffsetRange{Start: max(a.LogStartOffset(), b.LogStartOffset()),
 		End: min(a.LogEndOffset(), b.LogEndOffset())}
-	for wanted.Start < wanted.End {
+	for !wanted.Empty() {
 		own, err := a.Fingerprints(wanted)
 		if err != nil {
 			return 0, false, err
@@ -62,16 +62,14 @@ func FirstDifference(a, b *storage.Log) (offset int64, differs bool, err error) 
 	return 0, false, nil
 }
 
-func overlap(a, b storage.OffsetRange) bool { return a.Start < b.End && b.Start < a.End }
-
 // lacks reports whether a replica is known to have a gap in place of a batch.
 func lacks(replica storage.Fingerprints, batch storage.Fingerprint) bool {
 	for _, b := range replica.Batches {
-		if overlap(b.Offsets, batch.Offsets) {
+		if b.Offsets.Overlaps(batch.Offsets) {
 			return false
 		}
 	}
-	return overlap(replica.Covers, batch.Offsets)
+	return replica.Covers.Overlaps(batch.Offsets)
 }
 
 // outvoted returns a batch in whose place two other replicas have one and the same other batch. Each element of found

@@ -36,7 +36,9 @@ func asLosses(ranges []storage.OffsetRange, acknowledged bool) (losses []storage
 	return losses
 }
 
-func recordedOffsets(l *storage.Log, acknowledged bool) (ranges []storage.OffsetRange) {
+// recordedRanges returns the range of each acknowledged, or each unacknowledged, loss. They aren't merged into a set,
+// because the metadata identifies a loss by its range.
+func recordedRanges(l *storage.Log, acknowledged bool) (ranges []storage.OffsetRange) {
 	for _, loss := range l.Losses().Recorded() {
 		if loss.Acknowledged == acknowledged {
 			ranges = append(ranges, loss.OffsetRange)
@@ -45,14 +47,9 @@ func recordedOffsets(l *storage.Log, acknowledged bool) (ranges []storage.Offset
 	return ranges
 }
 
-// intersect returns the offsets that are in both sorted lists.
-func intersect(a, b []storage.OffsetRange) []storage.OffsetRange {
-	return storage.SubtractRanges(a, storage.SubtractRanges(a, b))
-}
-
 // continueWithout acts on the damage of which all copies have just confirmed that they can't repair it. It returns
 // why damage is left.
-func (s *Scrubber) continueWithout(ctx context.Context, r Replica, attempt Attempt, asked []storage.OffsetRange) error {
+func (s *Scrubber) continueWithout(ctx context.Context, r Replica, attempt Attempt, asked storage.OffsetSet) error {
 	l := attempt.Log
 	lost, undecided := attempt.Lost(ctx, asked)
 	if len(lost) > 0 && r.Serving() == nil && !s.cfg.StopsOnLoss() {
@@ -60,13 +57,14 @@ func (s *Scrubber) continueWithout(ctx context.Context, r Replica, attempt Attem
 			return fmt.Errorf("%w, and the loss can't be recorded: %w", ErrNoCopy, err)
 		}
 	}
-	if err := s.giveUp(r, l, intersect(asked, recordedOffsets(l, true))); err != nil || !l.NeedsRepair() {
+	acknowledged := storage.OffsetSetOf(recordedRanges(l, true)...)
+	if err := s.giveUp(r, l, asked.Intersect(acknowledged)); err != nil || !l.NeedsRepair() {
 		return err
 	}
 	return cmp.Or(undecided, ErrNoCopy)
 }
 
-func (s *Scrubber) recordLoss(ctx context.Context, r Replica, offsets []storage.OffsetRange) error {
+func (s *Scrubber) recordLoss(ctx context.Context, r Replica, offsets storage.OffsetSet) error {
 	if err := s.cfg.ChangeLosses(ctx, r, LossChange{Add: asLosses(offsets, false)}); err != nil {
 		return err
 	}
@@ -77,8 +75,8 @@ func (s *Scrubber) recordLoss(ctx context.Context, r Replica, offsets []storage.
 }
 
 // giveUp turns the damage within the offsets into an ordinary gap.
-func (s *Scrubber) giveUp(r Replica, l *storage.Log, offsets []storage.OffsetRange) error {
-	if offsets = intersect(l.Damaged(), offsets); len(offsets) == 0 {
+func (s *Scrubber) giveUp(r Replica, l *storage.Log, offsets storage.OffsetSet) error {
+	if offsets = offsets.Intersect(l.Damaged()); len(offsets) == 0 {
 		return nil
 	}
 	if err := l.Losses().GiveUp(offsets, s.cfg.NowMillis()); err != nil {
@@ -89,7 +87,7 @@ func (s *Scrubber) giveUp(r Replica, l *storage.Log, offsets []storage.OffsetRan
 	return nil
 }
 
-func (s *Scrubber) reportGivenUp(r Replica, offsets []storage.OffsetRange) {
+func (s *Scrubber) reportGivenUp(r Replica, offsets storage.OffsetSet) {
 	name := r.Name().String()
 	s.cfg.Logger.Info("the loss of records is acknowledged", "partition", name, "offsets", fmt.Sprint(offsets))
 	s.mu.Lock()
@@ -106,7 +104,7 @@ func (s *Scrubber) acceptLoss(ctx context.Context, r Replica, l *storage.Log) er
 	s.repairMu.Lock()
 	defer s.repairMu.Unlock()
 	defer r.GapsChanged()
-	unreadable := intersect(l.Unreadable(), asked)
+	unreadable := l.Unreadable().Intersect(asked)
 	leads := r.Serving() == nil
 	if failure != nil && !errors.Is(failure, ErrNoCopy) {
 		if !leads || len(unreadable) == 0 || errors.Is(failure, errDeferred) {
@@ -114,12 +112,13 @@ func (s *Scrubber) acceptLoss(ctx context.Context, r Replica, l *storage.Log) er
 		}
 		return s.recordLoss(ctx, r, unreadable)
 	}
-	skipped := recordedOffsets(l, false)
-	lost := slices.Concat(skipped, unreadable)
+	unacknowledged := recordedRanges(l, false)
+	lost := slices.Concat(unacknowledged, unreadable)
 	if len(lost) == 0 {
 		return nil
 	}
-	withoutHole := storage.SubtractRanges(skipped, l.Damaged())
+	skipped := storage.OffsetSetOf(unacknowledged...)
+	withoutHole := skipped.Minus(l.Damaged())
 	if err := s.confirmNoCopy(ctx, r, withoutHole); err != nil {
 		return err
 	}
@@ -136,7 +135,7 @@ func (s *Scrubber) acceptLoss(ctx context.Context, r Replica, l *storage.Log) er
 
 // confirmNoCopy returns an error unless every other copy responds without records at the offsets. A replica that has
 // copied a gap from its leader isn't damaged, so no repair has asked for them.
-func (s *Scrubber) confirmNoCopy(ctx context.Context, r Replica, offsets []storage.OffsetRange) error {
+func (s *Scrubber) confirmNoCopy(ctx context.Context, r Replica, offsets storage.OffsetSet) error {
 	for _, source := range s.cfg.Sources(r) {
 		for _, wanted := range offsets {
 			found, err := source.Read(ctx, wanted)

@@ -68,7 +68,7 @@ func (b *broker) empty(t *testing.T, i int) {
 func (b *broker) wantLosses(t *testing.T, want string) {
 	t.Helper()
 	time.Sleep(3 * maxRepairBackoff)
-	expect.RequireEqual(t, "unacknowledged losses", fmt.Sprint(recordedOffsets(b.log, false)), want)
+	expect.RequireEqual(t, "unacknowledged losses", fmt.Sprint(recordedRanges(b.log, false)), want)
 }
 
 func TestLoss_is_recorded_only_for_absent_records_that_no_copy_has(t *testing.T) {
@@ -204,7 +204,7 @@ func TestLoss_is_not_recorded_where_an_out_of_sync_copy_has_a_gap(t *testing.T) 
 			leader, other := damagedBesideOutOfSyncCopy(t, c.copied...)
 
 			err := leader.repair(t.Context(), leader, leader.log)
-			expect.Equal(t, "losses while the copy is out of sync", fmt.Sprint(recordedOffsets(leader.log, false)), c.lost)
+			expect.Equal(t, "losses while the copy is out of sync", fmt.Sprint(recordedRanges(leader.log, false)), c.lost)
 			expect.ErrorIs(t, "repair while the copy is out of sync", err, errGapUnconfirmed)
 			if len(leader.log.Unreadable()) == 0 {
 				t.Error("unreadable offsets while the copy is out of sync: got none, want its gaps")
@@ -212,7 +212,7 @@ func TestLoss_is_not_recorded_where_an_out_of_sync_copy_has_a_gap(t *testing.T) 
 
 			other.outOfSync.Store(false)
 			_ = leader.repair(t.Context(), leader, leader.log) // a recorded loss remains damage
-			expect.Equal(t, "losses once the copy is in sync", fmt.Sprint(recordedOffsets(leader.log, false)), c.lost)
+			expect.Equal(t, "losses once the copy is in sync", fmt.Sprint(recordedRanges(leader.log, false)), c.lost)
 			expect.Equal(t, "damage once the copy is in sync", fmt.Sprint(leader.log.Damaged()), c.lost)
 		})
 	}

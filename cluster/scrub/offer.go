@@ -130,7 +130,7 @@ func (s *Scrubber) Offer(r Replica, offer Offer) (OfferProgress, error) {
 
 // read is the backup's Source.Read.
 func (o *offeredRepair) read(ctx context.Context, wanted storage.OffsetRange) (storage.IntactRecords, error) {
-	if !overlap(wanted, o.offer.Offsets) {
+	if !reachesBackup(wanted, o.offer.Offsets) {
 		return storage.IntactRecords{}, nil
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, offerReadTimeout, errOfferAbandoned)
@@ -167,8 +167,13 @@ func (s *Scrubber) runOffers(ctx context.Context) {
 	}
 }
 
+// reachesBackup reports whether offsets overlap those of a backup, or surround the place of one without records.
+func reachesBackup(offsets, backup storage.OffsetRange) bool {
+	return offsets.Start < backup.End && backup.Start < offsets.End
+}
+
 // repairFromOffer returns the offsets that the backup has repaired, and why damage is left.
-func (s *Scrubber) repairFromOffer(ctx context.Context, o *offeredRepair) ([]storage.OffsetRange, error) {
+func (s *Scrubber) repairFromOffer(ctx context.Context, o *offeredRepair) (storage.OffsetSet, error) {
 	r, l := o.replica, onlineLog(o.replica)
 	switch {
 	case l == nil:
@@ -182,7 +187,7 @@ func (s *Scrubber) repairFromOffer(ctx context.Context, o *offeredRepair) ([]sto
 	}
 
 	before := l.Damaged()
-	inBackup := func(damaged storage.OffsetRange) bool { return overlap(damaged, o.offer.Offsets) }
+	inBackup := func(damaged storage.OffsetRange) bool { return reachesBackup(damaged, o.offer.Offsets) }
 	if !slices.ContainsFunc(before, inBackup) {
 		return nil, ErrNoCopy
 	}
@@ -200,5 +205,5 @@ func (s *Scrubber) repairFromOffer(ctx context.Context, o *offeredRepair) ([]sto
 	if err == nil {
 		s.reportRepaired(r, before)
 	}
-	return storage.SubtractRanges(before, l.Damaged()), err
+	return before.Minus(l.Damaged()), err
 }

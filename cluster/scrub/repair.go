@@ -109,7 +109,7 @@ func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error 
 	return err
 }
 
-func (s *Scrubber) reportRepaired(r Replica, offsets []storage.OffsetRange) {
+func (s *Scrubber) reportRepaired(r Replica, offsets storage.OffsetSet) {
 	name := r.Name().String()
 	s.cfg.Logger.Info("repaired a damaged log", "partition", name, "offsets", fmt.Sprint(offsets))
 	s.repaired.Add(1)

@@ -35,7 +35,7 @@ func hasRecords(found storage.IntactRecords) bool {
 
 // hasUnnoticedGap reports whether a copy has no records at the offsets, and doesn't know that as damage.
 func hasUnnoticedGap(found storage.IntactRecords) bool {
-	return found.Covers.Start < found.Covers.End && !hasRecords(found)
+	return !found.Covers.Empty() && !hasRecords(found)
 }
 
 // probes returns the places at which two copies of lost offsets are compared. Segments are restored one by one, so the

@@ -23,7 +23,7 @@ func checkSameHistory(ctx context.Context, l *storage.Log, backup Source, offset
 		return errOutdated
 	}
 	for _, damaged := range l.Damaged() {
-		if !overlap(damaged, offsets) {
+		if !reachesBackup(damaged, offsets) {
 			continue
 		}
 		before := storage.OffsetRange{Start: damaged.Start - 1, End: damaged.Start}

@@ -12,15 +12,14 @@ import (
 var errOnlyOutOfSync = errors.New("it has them, but is not in sync")
 
 func hasDoubtfulStart(r Replica, _ *storage.Log) bool {
-	doubtful := r.DoubtfulOffsets()
-	return doubtful.Start < doubtful.End
+	return !r.DoubtfulOffsets().Empty()
 }
 
 // verifyStart asks the other copies for a replica's DoubtfulOffsets. They become damage if an in-sync copy has them,
 // and count as deleted if no copy does. An error means that they stay in doubt.
 func (s *Scrubber) verifyStart(ctx context.Context, r Replica, l *storage.Log) error {
 	doubtful := r.DoubtfulOffsets()
-	if doubtful.Start >= doubtful.End {
+	if doubtful.Empty() {
 		return nil
 	}
 	start := doubtful.End
@@ -30,7 +29,7 @@ func (s *Scrubber) verifyStart(ctx context.Context, r Replica, l *storage.Log) e
 		switch {
 		case err != nil:
 			undecided = sourceError(source, err)
-		case found.Covers.Start >= found.Covers.End:
+		case found.Covers.Empty():
 		case source.InSync:
 			start = min(start, found.Covers.Start)
 		default:

@@ -71,7 +71,7 @@ func (rs *resolver) recordLosses(
 ) (err error) {
 	var ops []metadata.ChangeLosses
 	for _, k := range lost {
-		ranges := []storage.OffsetRange{offsetsOf(k.Segment)}
+		ranges := []storage.OffsetRange{k.Segment.Offsets()}
 		if !missing[k] {
 			if ranges, err = rs.checker.lostOffsets(ctx, k); err != nil {
 				return err

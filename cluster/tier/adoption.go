@@ -39,7 +39,7 @@ func (a adoption) add(k metadata.RemoteKey) {
 	if n := len(a[dir]); n > 0 && a[dir][n-1].End == k.Segment.Base {
 		a[dir][n-1].End = k.Segment.End
 	} else {
-		a[dir] = append(a[dir], offsetsOf(k.Segment))
+		a[dir] = append(a[dir], k.Segment.Offsets())
 	}
 }
 

@@ -214,7 +214,7 @@ func (rs *resolver) describeFindings(f *findings, report *Report) {
 func (rs *resolver) describeUncopiedDamage() (problems []string) {
 	rs.eachTiered(func(p *replica.Partition) bool {
 		holes := p.OpenedLog().Damaged()
-		if v, ok := p.TieredLeader(); ok && len(holes) > 0 && holes[len(holes)-1].End > v.Remote.Next() {
+		if v, ok := p.TieredLeader(); ok && len(holes.EndingAbove(v.Remote.Next())) > 0 {
 			problems = append(problems, fmt.Sprintf("%v: offsets %v are damaged, so they can't be copied. Run kbroker "+
 				"cluster scrub", p.Name(), holes[len(holes)-1]))
 		}

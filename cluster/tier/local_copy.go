@@ -66,7 +66,7 @@ func (ck *checker) compareWithLocal(p *replica.Partition, k metadata.RemoteKey, 
 		return nil
 	}
 	wanted := storage.OffsetRange{Start: k.Segment.Base, End: min(k.Segment.End, p.CopiedEnd())}
-	for wanted.Start < wanted.End {
+	for !wanted.Empty() {
 		local, err := p.OpenedLog().Fingerprints(wanted)
 		if err != nil || local.Covers.End <= max(wanted.Start, local.Covers.Start) {
 			return nil //nolint:nilerr // a local copy that can't be read is no evidence against the object

@@ -61,15 +61,11 @@ func (x lossIndex) covering(k metadata.RemoteKey, offsets storage.OffsetRange) (
 
 func isPending(l metadata.Loss) bool { return !l.Acknowledged }
 
-func offsetsOf(s metadata.RemoteSegment) storage.OffsetRange {
-	return storage.OffsetRange{Start: s.Base, End: s.End}
-}
-
 // unaccepted returns the missing objects whose loss no operator has accepted.
 func unaccepted(img *metadata.Image, missing []metadata.RemoteKey) []metadata.RemoteKey {
 	losses := indexLosses(img)
 	return slices.DeleteFunc(slices.Clone(missing), func(k metadata.RemoteKey) bool {
-		_, found := losses.covering(k, offsetsOf(k.Segment))
+		_, found := losses.covering(k, k.Segment.Offsets())
 		return found
 	})
 }
@@ -82,7 +78,7 @@ func (e *env) unsettled(missing []metadata.RemoteKey) []metadata.RemoteKey {
 	}
 	losses, local := indexLosses(e.node.Image()), setOf(e.locallyHeld())
 	return slices.DeleteFunc(slices.Clone(missing), func(k metadata.RemoteKey) bool {
-		l, _ := losses.covering(k, offsetsOf(k.Segment))
+		l, _ := losses.covering(k, k.Segment.Offsets())
 		return l.Acknowledged && !local[k]
 	})
 }
@@ -96,7 +92,7 @@ func (ck *checker) lostOffsets(ctx context.Context, k metadata.RemoteKey) (lost 
 		return nil, err
 	}
 	if err != nil || footer.Bytes != k.Segment.Bytes || footer.MaxTimestamp != k.Segment.MaxTimestamp {
-		return []storage.OffsetRange{offsetsOf(k.Segment)}, nil
+		return []storage.OffsetRange{k.Segment.Offsets()}, nil
 	}
 	for sum := range footer.Sums() {
 		switch _, err := r.readBatches(ctx, id, k.Segment, sum.Offsets.Start, (*object.Footer).BlockAt); {

@@ -13,7 +13,7 @@ import (
 func (ck *checker) readIntact(
 	ctx context.Context, p *replica.Partition, wanted storage.OffsetRange, maxBytes int64,
 ) (storage.IntactRecords, error) {
-	for wanted.Start < wanted.End {
+	for !wanted.Empty() {
 		records, readErr := p.ReadIntactRemote(ctx, wanted, maxBytes)
 		segments := overlapping(p.RemoteLog(), wanted)
 		if !errors.Is(readErr, replica.ErrRemoteUnavailable) || len(segments) == 0 {

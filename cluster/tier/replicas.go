@@ -57,7 +57,7 @@ func compareStarts(remote *metadata.RemoteLog, localStart int64, followers []rep
 	return s
 }
 
-func (s replicaStarts) lacks() bool { return s.lacking.Start < s.lacking.End }
+func (s replicaStarts) lacks() bool { return !s.lacking.Empty() }
 
 // hasGap reports whether the leader's log doesn't continue the remote log.
 func (s replicaStarts) hasGap() bool { return s.lacks() && !s.first }
@@ -118,13 +118,13 @@ func (up *uploader) starts(p *replica.Partition, v replica.LeaderView) replicaSt
 
 // isGivenUp reports whether an operator has acknowledged the loss of offsets that were never copied.
 func isGivenUp(img *metadata.Image, p *replica.Partition, offsets storage.OffsetRange) bool {
-	left := []storage.OffsetRange{offsets}
+	var acknowledged storage.OffsetSet
 	for _, l := range img.LogLosses(p.TopicID(), p.Name().Partition) {
 		if l.Acknowledged {
-			left = storage.SubtractRanges(left, []storage.OffsetRange{l.OffsetRange})
+			acknowledged.Add(l.OffsetRange)
 		}
 	}
-	return len(left) == 0
+	return acknowledged.Contains(offsets)
 }
 
 // checkDamage returns an error if the leader's log has lost records among the upload's offsets. If the rest were

@@ -134,11 +134,3 @@ func (f chunkFiles) checkAll(partitions []*partition) error {
 	}
 	return nil
 }
-
-// offsets formats the half-open offset range [first, end) for use in a message.
-func offsets(first, end int64) string {
-	if end == first+1 {
-		return fmt.Sprintf("offset %d", first)
-	}
-	return fmt.Sprintf("offsets %d to %d", first, end-1)
-}

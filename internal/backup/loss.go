@@ -6,6 +6,7 @@ import (
 	"sort"
 
 	"github.com/kbroker/kbroker/internal/backup/service"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -17,7 +18,7 @@ type loss struct {
 	// Backup is the last backup that has the records.
 	Backup string `json:"backup"`
 	service.PartitionID
-	Offsets offsetSet `json:"offsets"`
+	Offsets storage.OffsetSet `json:"offsets"`
 	// LogStart is the log start offset when the loss was found. It may result from the loss, so only a higher one is a
 	// sign of deletion.
 	LogStart int64 `json:"log_start"`
@@ -35,7 +36,7 @@ type lossCheck struct {
 	loss
 	earlier, later *partition
 	// wanted are the offsets to check.
-	wanted offsetSet
+	wanted storage.OffsetSet
 	// known is set if the wanted offsets were lost before. They stay lost unless the same batches are back.
 	known bool
 	// expiredMillis is the timestamp below which retention explains that a batch is below the log start offset.
@@ -58,7 +59,7 @@ func newLossCheck(backup string, earlier, later *partition, from, millis int64, 
 	if retention := later.RetentionMillis; retention != nil && *retention >= 0 {
 		c.expiredMillis = millis - *retention
 	}
-	c.wanted.add(from, upTo)
+	c.wanted.Add(storage.OffsetRange{Start: from, End: upTo})
 	return c
 }
 
@@ -70,7 +71,7 @@ func (l loss) recheck(earlier, later *partition) *lossCheck {
 		if later.Start > l.LogStart {
 			r.Start = max(r.Start, later.Start)
 		}
-		c.wanted.add(r.Start, r.End)
+		c.wanted.Add(r)
 	}
 	return c
 }
@@ -85,7 +86,7 @@ func (c *lossCheck) suspects() []chunk {
 		if contained[e.SHA256] { // a restore omits the part below the log start offset
 			e.End = min(e.End, c.later.Start)
 		}
-		return e.First >= e.End || !c.wanted.overlaps(e.First, e.End)
+		return !c.wanted.Overlaps(e.offsets())
 	})
 }
 
@@ -107,7 +108,7 @@ func (c *lossCheck) compare(earlier, later []batch.Header) {
 			found = &later[0]
 		}
 		if h.NumRecords > 0 && c.isLost(h, found) {
-			c.add(h.BaseOffset, h.NextOffset())
+			c.add(batchOffsets(h))
 		}
 	}
 }
@@ -115,7 +116,7 @@ func (c *lossCheck) compare(earlier, later []batch.Header) {
 // unreadable replaces compare for a suspect that is corrupt or missing. That neither shows a loss nor ends one.
 func (c *lossCheck) unreadable(e chunk) {
 	if c.known {
-		c.add(e.First, e.End)
+		c.add(e.offsets())
 	}
 }
 
@@ -149,16 +150,12 @@ func isUncompacted(h batch.Header) bool {
 }
 
 // add adds the wanted part of a range to the result.
-func (c *lossCheck) add(from, upTo int64) {
-	for _, r := range c.wanted {
-		start, end := max(from, r.Start), min(upTo, r.End)
-		if start >= end {
-			continue
+func (c *lossCheck) add(lost storage.OffsetRange) {
+	for _, r := range c.wanted.Within(lost) {
+		if len(c.Offsets) == maxLostRanges {
+			r.Start = c.Offsets.End()
 		}
-		if n := len(c.Offsets); n == maxLostRanges {
-			start = c.Offsets[n-1].End
-		}
-		c.Offsets.add(start, end)
+		c.Offsets.Add(r)
 	}
 }
 

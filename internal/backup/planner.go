@@ -260,7 +260,7 @@ func (pl *planner) finish() (*metadata.Image, error) {
 	}
 	for _, losses := range byBackup(pl.backup.Losses) {
 		pl.note("Backup %s has records that the cluster had lost by the time of this one, such as %v of %v.",
-			losses[0].Backup, losses[0].Offsets, losses[0].PartitionID)
+			losses[0].Backup, describeSet(losses[0].Offsets), losses[0].PartitionID)
 	}
 	pl.noteExpiringOffsets()
 	pl.noteTiering()

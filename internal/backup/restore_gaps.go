@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sort"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/tier"
-	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -16,44 +14,9 @@ import (
 // A source doesn't report a gap whose loss an earlier command has accepted, but the other source may still have those
 // records. Such a gap can be inside a chunk or an object, so only the batches show it.
 
-// offsetSet is a sorted list of ranges that don't touch each other.
-type offsetSet []storage.OffsetRange
-
-// add adds the range [from, upTo), which must not start before any earlier one.
-func (s *offsetSet) add(from, upTo int64) {
-	if n := len(*s); n > 0 && from <= (*s)[n-1].End {
-		(*s)[n-1].End = max((*s)[n-1].End, upTo)
-	} else if from < upTo {
-		*s = append(*s, storage.OffsetRange{Start: from, End: upTo})
-	}
-}
-
-// gaps returns the offsets of [from, upTo) that aren't in s.
-func (s offsetSet) gaps(from, upTo int64) (gaps offsetSet) {
-	for _, r := range s {
-		gaps.add(from, min(r.Start, upTo))
-		from = max(from, r.End)
-	}
-	gaps.add(from, upTo)
-	return gaps
-}
-
-func (s offsetSet) overlaps(from, upTo int64) bool {
-	i := sort.Search(len(s), func(i int) bool { return s[i].End > from })
-	return i < len(s) && s[i].Start < upTo
-}
-
-// coversRecords reports whether a batch has data records and overlaps s.
-func (s offsetSet) coversRecords(h batch.Header) bool {
-	return !h.IsControl() && h.NumRecords > 0 && s.overlaps(h.BaseOffset, h.NextOffset())
-}
-
-func (s offsetSet) String() string {
-	var ranges []string
-	for _, r := range s {
-		ranges = append(ranges, offsets(r.Start, r.End))
-	}
-	return text.Some(ranges, 10)
+// hasRecordsIn reports whether a batch has data records, and overlaps the offsets.
+func hasRecordsIn(h batch.Header, offsets storage.OffsetSet) bool {
+	return !h.IsControl() && h.NumRecords > 0 && offsets.Overlaps(batchOffsets(h))
 }
 
 // storeHasBackup reports whether intact objects hold all of the backup's records that haven't expired since.
@@ -61,21 +24,22 @@ func (t *tieredPlanner) storeHasBackup(ctx context.Context, o *overlap) (bool, e
 	if o.stored.Lacks(o.backup.Start, o.backup.End) {
 		return false, nil
 	}
-	var stored offsetSet
+	var stored storage.OffsetSet
 	for _, s := range o.stored.Segments {
 		if max(s.Base, o.backup.Start) >= min(s.End, o.backup.End) {
 			continue
 		}
 		if o.backup.Compact { // compaction explains the gaps inside an object
-			stored.add(s.Base, s.End)
+			stored.Add(s.Offsets())
 		}
-		intact, err := o.scanObject(ctx, s, func(h batch.Header) { stored.add(h.BaseOffset, h.NextOffset()) })
+		intact, err := o.scanObject(ctx, s, func(h batch.Header) { stored.Add(batchOffsets(h)) })
 		if !intact {
 			return false, err
 		}
 	}
-	gaps, hasAll := stored.gaps(max(o.backup.Start, o.stored.Start), o.backup.End), true
-	err := t.scanBackup(ctx, o, gaps, func(h batch.Header) { hasAll = hasAll && !gaps.coversRecords(h) })
+	unexpired := storage.OffsetRange{Start: max(o.backup.Start, o.stored.Start), End: o.backup.End}
+	gaps, hasAll := storage.OffsetSetOf(unexpired).Minus(stored), true
+	err := t.scanBackup(ctx, o, gaps, func(h batch.Header) { hasAll = hasAll && !hasRecordsIn(h, gaps) })
 	return hasAll, err
 }
 
@@ -85,20 +49,20 @@ func (t *tieredPlanner) findOnlyStored(ctx context.Context, o *overlap) error {
 	if o.conflict >= 0 || !o.usesBackup() || from >= upTo {
 		return nil
 	}
-	var backedUp offsetSet
-	shared := offsetSet{{Start: from, End: upTo}}
-	err := t.scanBackup(ctx, o, shared, func(h batch.Header) { backedUp.add(h.BaseOffset, h.NextOffset()) })
+	var backedUp storage.OffsetSet
+	shared := storage.OffsetSet{{Start: from, End: upTo}}
+	err := t.scanBackup(ctx, o, shared, func(h batch.Header) { backedUp.Add(batchOffsets(h)) })
 	if err != nil {
 		return err
 	}
-	gaps := backedUp.gaps(from, upTo)
+	gaps := shared.Minus(backedUp)
 	collect := func(h batch.Header) {
-		if gaps.coversRecords(h) {
-			o.onlyStored.add(h.BaseOffset, h.NextOffset())
+		if hasRecordsIn(h, gaps) {
+			o.onlyStored.Add(batchOffsets(h))
 		}
 	}
 	for _, s := range o.stored.Segments {
-		if gaps.overlaps(s.Base, s.End) {
+		if gaps.Overlaps(s.Offsets()) {
 			if _, err := o.scanObject(ctx, s, collect); err != nil {
 				return err
 			}
@@ -108,10 +72,12 @@ func (t *tieredPlanner) findOnlyStored(ctx context.Context, o *overlap) error {
 }
 
 // scanBackup visits the batches of the chunks that overlap wanted.
-func (t *tieredPlanner) scanBackup(ctx context.Context, o *overlap, wanted offsetSet, visit func(batch.Header)) error {
+func (t *tieredPlanner) scanBackup(
+	ctx context.Context, o *overlap, wanted storage.OffsetSet, visit func(batch.Header),
+) error {
 	return t.runScan(ctx, &scan{
 		chunks: t.plan.chunks(o.backup),
-		skip:   func(c chunk) bool { return !wanted.overlaps(c.First, c.End) },
+		skip:   func(c chunk) bool { return !wanted.Overlaps(c.offsets()) },
 		visit: func(h batch.Header, _ []byte) bool {
 			visit(h)
 			return true

@@ -144,10 +144,10 @@ func (t *tieredPlanner) useBackup(o *overlap, op *metadata.AttachRemoteLogs) {
 	}
 	if len(o.onlyStored) > 0 {
 		t.losses = append(t.losses, fmt.Sprintf("%v: it comes from the backup, which lacks %v. Tiered storage has those "+
-			"records; to read them, restore without the backup", tp, o.onlyStored))
+			"records; to read them, restore without the backup", tp, describeSet(o.onlyStored)))
 	}
 	for _, s := range o.stored.Segments {
-		if s.End <= p.End && o.unreadable == nil && !o.onlyStored.overlaps(s.Base, s.End) {
+		if s.End <= p.End && o.unreadable == nil && !o.onlyStored.Overlaps(s.Offsets()) {
 			t.onDisk = append(t.onDisk, metadata.RemoteKey{Topic: o.contents.Topic, Partition: tp.Partition, Segment: s})
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -34,7 +35,7 @@ type overlap struct {
 	// merge is nil if one of the two is enough.
 	merge *merge
 	// onlyStored has the store's records in the backup's gaps, if the partition comes from the backup.
-	onlyStored offsetSet
+	onlyStored storage.OffsetSet
 }
 
 // compareLogs compares the partitions that both sources have, and returns those of the topics that haven't diverged.

@@ -23,8 +23,8 @@ func (s *storedLog) offsets() storage.OffsetRange {
 
 // read is like storage.Log.ReadIntact.
 func (s *storedLog) read(ctx context.Context, wanted storage.OffsetRange, maxBytes int) (storage.IntactRecords, error) {
-	covers, ok := s.firstCovered(wanted)
-	if !ok {
+	covers := s.firstCovered(wanted)
+	if covers.Empty() {
 		return storage.IntactRecords{}, nil
 	}
 	// The manifest doesn't record which tombstones were removed, but compaction has removed none beyond Cleaned.
@@ -55,19 +55,13 @@ func (s *storedLog) read(ctx context.Context, wanted storage.OffsetRange, maxByt
 	return found, nil
 }
 
-// firstCovered returns the first part of the wanted offsets for which the backup has all records.
-func (s *storedLog) firstCovered(wanted storage.OffsetRange) (_ storage.OffsetRange, ok bool) {
-	wanted.Start = max(wanted.Start, s.partition.Start)
-	wanted.End = min(wanted.End, s.partition.End)
-	var holes []storage.OffsetRange
+// firstCovered returns the first part of the wanted offsets for which the backup has all records. It may be empty.
+func (s *storedLog) firstCovered(wanted storage.OffsetRange) storage.OffsetRange {
+	var holes storage.OffsetSet
 	for _, h := range s.partition.Holes {
-		holes = append(holes, storage.OffsetRange{Start: h.Start, End: h.End})
+		holes.Add(storage.OffsetRange{Start: h.Start, End: h.End})
 	}
-	covered := storage.SubtractRanges([]storage.OffsetRange{wanted}, holes)
-	if len(covered) == 0 {
-		return storage.OffsetRange{}, false
-	}
-	return covered[0], true
+	return holes.FirstOutside(wanted.Intersect(s.offsets()))
 }
 
 func (s *storedLog) load(ctx context.Context, c chunk) ([]byte, error) {

@@ -155,7 +155,7 @@ func (t *taker) reportLosses(m *Manifest) {
 	for _, losses := range byBackup(m.Losses) {
 		var lost []string
 		for _, l := range losses {
-			lost = append(lost, fmt.Sprintf("%v of %v", l.Offsets, l.PartitionID))
+			lost = append(lost, fmt.Sprintf("%v of %v", describeSet(l.Offsets), l.PartitionID))
 		}
 		t.warn("Backup %s is exempt from --keep, because it is the last with records that the cluster seems to have lost: "+
 			"%s. Once you no longer need them, back up with --accept-loss.", losses[0].Backup, text.Some(lost, 10))

@@ -48,13 +48,11 @@ func (m *Manager) KeepTruncated(l *storage.Log, from int64) (dir string, err err
 // copySegment copies the batches from an offset up to the end of its segment, or to the next damaged range, into a new
 // file in dir. It returns the offset at which to continue.
 func (m *Manager) copySegment(l *storage.Log, dir string, from, end int64) (next int64, err error) {
-	for _, damaged := range l.Damaged() {
-		if damaged.Start <= from && from < damaged.End {
-			return damaged.End, nil
+	if damaged := l.Damaged().EndingAbove(from); len(damaged) > 0 {
+		if damaged[0].Start <= from {
+			return damaged[0].End, nil
 		}
-		if from < damaged.Start {
-			end = min(end, damaged.Start)
-		}
+		end = min(end, damaged[0].Start)
 	}
 	name := path.Join(dir, storage.SegmentFileName(from, storage.FileLog))
 	f, err := m.cfg.FS.Open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC)

@@ -5,27 +5,17 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Lost returns the offsets in a partition's objects whose loss is acknowledged, sorted.
-func (r *Reader) Lost(topic metadata.TopicID, partition int32) (lost []storage.OffsetRange) {
+// Lost returns the offsets in a partition's objects whose loss is acknowledged.
+func (r *Reader) Lost(topic metadata.TopicID, partition int32) (lost storage.OffsetSet) {
 	if r.cfg.Image == nil {
 		return nil
 	}
 	for _, l := range r.cfg.Image().Losses(topic, partition) {
 		if l.Object != "" && l.Acknowledged {
-			lost = append(lost, l.OffsetRange)
+			lost.Add(l.OffsetRange)
 		}
 	}
 	return lost
-}
-
-// skipLost returns the first offset, from the given one on, that isn't lost.
-func skipLost(lost []storage.OffsetRange, offset int64) int64 {
-	for _, r := range lost {
-		if r.Start <= offset && offset < r.End {
-			offset = r.End
-		}
-	}
-	return offset
 }
 
 // isLost reports whether an acknowledged loss explains why a download has failed.
@@ -34,5 +24,5 @@ func (r *Reader) isLost(e *entry) bool {
 	if e.key.part != indexPart {
 		from, upTo = e.info.nextOffset-1, e.info.nextOffset
 	}
-	return skipLost(r.Lost(e.key.topic, e.name.Partition), from) >= upTo
+	return r.Lost(e.key.topic, e.name.Partition).Contains(storage.OffsetRange{Start: from, End: upTo})
 }

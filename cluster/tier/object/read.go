@@ -64,7 +64,7 @@ func (r *Reader) Read(l *Log, q Request) (Result, error) {
 // past lost offsets, so that no transaction is reported as aborted whose marker the reader would never see.
 func (r *Reader) read(l *Log, q *Request, records *storage.Records) (*index, error) {
 	for segments := l.from(q.Offset); len(segments) > 0; segments = segments[1:] {
-		q.Offset = skipLost(l.Lost, max(q.Offset, segments[0].Base))
+		q.Offset = l.Lost.Skip(max(q.Offset, segments[0].Base))
 		if q.Offset >= segments[0].End {
 			continue
 		}
@@ -200,7 +200,7 @@ func (r *Reader) OffsetForTimestamp(l *Log, timestampMillis, from int64) (storag
 // parameter is the offset at which the search starts. The caller must release the block's buffer.
 func (r *Reader) blockForTimestamp(l *Log, timestampMillis, from int64) (*entry, error) {
 	for _, seg := range l.from(from) {
-		if seg.MaxTimestamp < timestampMillis || skipLost(l.Lost, seg.Base) >= seg.End {
+		if seg.MaxTimestamp < timestampMillis || l.Lost.Skip(seg.Base) >= seg.End {
 			continue
 		}
 		if e, err := r.blockOfSegment(l, seg, timestampMillis, from); e != nil || err != nil {
@@ -219,7 +219,7 @@ func (r *Reader) blockOfSegment(l *Log, seg metadata.RemoteSegment, timestampMil
 	}
 	for n := e.index.blockOf(from); n < len(e.index.blocks); n++ {
 		info := e.index.blocks[n]
-		if info.maxTimestamp >= timestampMillis && skipLost(l.Lost, info.nextOffset-1) < info.nextOffset {
+		if info.maxTimestamp >= timestampMillis && l.Lost.Skip(info.nextOffset-1) < info.nextOffset {
 			found, err := r.demand(part{l, seg, n, info})
 			if err == nil {
 				found.block.buffer.retain()

@@ -49,7 +49,7 @@ type Log struct {
 	// Segments are in ascending order.
 	Segments []metadata.RemoteSegment
 	// Lost are the offsets that reads skip, sorted.
-	Lost   []storage.OffsetRange
+	Lost   storage.OffsetSet
 	Waiter Waiter
 }
 

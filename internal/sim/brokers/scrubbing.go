@@ -213,7 +213,7 @@ func (l *life) repair(r *hostedReplica) {
 	if len(lost) == 0 {
 		return
 	}
-	if !w.cleanedUp(r.tp) || len(storage.SubtractRanges(lost, []storage.OffsetRange{w.removed.OffsetRange})) > 0 {
+	if !w.cleanedUp(r.tp) || len(lost.Minus(storage.OffsetSetOf(w.removed.OffsetRange))) > 0 {
 		w.Broken("Lost write", "node %d gives up %v of %v", l.n.id, lost, r.tp)
 	}
 	op := metadata.ChangeLosses{TopicID: r.p.TopicID(), Partition: r.tp.Partition}
