@@ -30,7 +30,7 @@ type logStart struct {
 }
 
 func logStartOf(l *storage.Log) logStart {
-	return logStart{topicID: l.TopicID(), offset: l.LogStartOffset(), repairs: l.Repairs()}
+	return logStart{topicID: l.TopicID(), offset: l.LogStartOffset(), repairs: l.Integrity().Repairs()}
 }
 
 // sameAs reports whether the topic ID is unchanged and the log start offset hasn't advanced since an earlier logStart.

@@ -210,7 +210,7 @@ func TestLeaderChange_REPL_03_15_PROD_26_keeps_committed_records_and_fails_the_o
 			expect.Equal(t, "follower's log start offset", start, 0)
 			expect.Equal(t, "follower's high watermark", highWatermark, 11)
 			expect.Equal(t, "follower's log end offset", one.LogEndOffset(), 11)
-			expect.Equal(t, "offsets to repair", l.Damaged(), []storage.OffsetRange{{Start: 0, End: 5}})
+			expect.Equal(t, "offsets to repair", l.Integrity().Damaged(), []storage.OffsetRange{{Start: 0, End: 5}})
 		})
 	t.Run("responses of another epoch change nothing", func(t *testing.T) {
 		one, two, info := handPair(t)

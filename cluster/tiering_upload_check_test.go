@@ -19,7 +19,7 @@ func TestTiering_a_segment_with_a_wrong_base_offset_is_not_uploaded(t *testing.T
 		n.write(1)
 		rounds(5)
 		expect.Equal(n.t, "end of the remote log", n.remote().End, 2)
-		if len(l.Damaged()) == 0 {
+		if len(l.Integrity().Damaged()) == 0 {
 			n.t.Error("damaged offsets: got none, want those of the changed batch")
 		}
 	})

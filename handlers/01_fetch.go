@@ -331,7 +331,7 @@ func (f *fetchCall) readRow(row *fetchRow, maxBytes int64, atLeastOne bool) {
 	}
 	row.code = f.h.code(err)
 
-	if leader := row.read.Redirect; leader != nil { // this broker is a follower with a gap in its log
+	if leader := row.read.Redirect; leader != nil { // this broker is a follower whose log is damaged
 		row.preferred, row.hasPreferred = *leader, true
 	}
 	if err == nil && !row.wasRead {

@@ -4,7 +4,7 @@ import "github.com/kbroker/kbroker/cluster/metadata"
 
 // Fetching from followers (KIP-392). If replica.selector.class selects the rack-aware selector, a leader directs a
 // consumer to a replica in the consumer's rack. A follower serves records up to its own high watermark, to any consumer
-// whose Fetch version supports follower fetching. At a gap in its log, it directs the consumer back to the leader.
+// whose Fetch version supports follower fetching. At damage in its log, it directs the consumer back to the leader.
 
 // followerFetchSince is the first version in which consumers read from followers.
 const followerFetchSince = 11

@@ -44,7 +44,7 @@ func (l *Log) abortedTxns(from, upTo int64) ([]AbortedTxn, error) {
 // replaced concurrently, in which case the caller must retry.
 func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool, err error) {
 	search := abortedSearch{from: from, upTo: upTo, found: []AbortedTxn{}}
-	everDamaged := l.findings.everDamaged.Load()
+	everDamaged := l.integrity.everDamaged.Load()
 	if !l.hasAborted.Load() && !everDamaged {
 		return search.found, false, nil
 	}

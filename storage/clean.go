@@ -178,14 +178,14 @@ func (c *cleaning) run() error {
 	}
 	l.compactionReach.Store(max(reached, l.compactionReach.Load()))
 	c.filter.from, c.filter.to = from, reached
-	start, ok := l.losses.cleanableFrom(v)
+	start, ok := l.integrity.cleanableFrom(v)
 	if !ok || start > from { // the damage has changed meanwhile
 		return errSegmentsGone
 	}
 	afterHoles := start > v.start
 	// Lost records may come back, and those in front of a hole aren't compacted.
 	c.filter.txns.keepAll = afterHoles
-	c.filter.keepDeletions = c.filter.keepDeletions || afterHoles || l.losses.unacknowledged()
+	c.filter.keepDeletions = c.filter.keepDeletions || afterHoles || l.integrity.hasUnacknowledgedLoss()
 	first := v.floor(start)
 	last := first // index after the last segment that has something to clean
 	for last < len(v.segments)-1 && v.segments[last].base < reached {
@@ -207,7 +207,7 @@ func (c *cleaning) run() error {
 		first += n
 	}
 	if afterHoles {
-		l.losses.cleanedTo.Store(reached)
+		l.integrity.cleanedTo.Store(reached)
 	} else if err := c.setCleanedOffset(reached); err != nil {
 		return err
 	}

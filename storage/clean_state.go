@@ -48,13 +48,13 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 	if s.FirstDirty < v.start || s.FirstDirty > v.leo {
 		s.FirstDirty = v.start
 	}
-	from, ok := l.losses.cleanableFrom(v)
+	from, ok := l.integrity.cleanableFrom(v)
 	if !ok {
 		s.FirstUncleanable = s.FirstDirty
 		return s, nil
 	}
 	if from > v.start {
-		s.FirstDirty = max(s.FirstDirty, from, min(l.losses.cleanedTo.Load(), v.leo))
+		s.FirstDirty = max(s.FirstDirty, from, min(l.integrity.cleanedTo.Load(), v.leo))
 	}
 	limit := l.lastStable(v)
 	first := v.floor(s.FirstDirty)

@@ -101,7 +101,7 @@ func (c *Copy) Open(dir string, o OpenOptions) error {
 	f, err := OpenLog(l.fs, dir, l.tp, l.id, cfg, o)
 	if err == nil && c.resumed {
 		var end int64
-		if f.NeedsRepair() {
+		if f.integrity.NeedsRepair() {
 			err = ErrDamaged
 		} else if end, err = c.matchingEndOffset(f); err == nil {
 			err = f.TruncateTo(end)
@@ -224,7 +224,7 @@ func (c *Copy) catchUp(now, limit int64) (copied int64, err error) {
 // future log are kept in futureErr, so that withView doesn't treat them as errors of the source.
 func (c *Copy) copyBatches(now, limit int64) (int64, error) {
 	f, l := c.future.Load(), c.source
-	if l.NeedsRepair() {
+	if l.integrity.NeedsRepair() {
 		return 0, fmt.Errorf("%w: %s can't be moved until it is repaired", ErrDamaged, l.name)
 	}
 	if at := c.truncation.Swap(math.MaxInt64); at < f.LogEndOffset() {

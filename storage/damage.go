@@ -27,39 +27,6 @@ type badExtent struct {
 	unreadable bool
 }
 
-// Damaged returns the offsets that the log should hold but can't serve, because a closed segment is missing, shortened
-// or corrupt. They lie between the log start offset and the log end offset. Gaps that compaction, retention or a
-// cluster link explain are never included.
-//
-// Missing and shortened segments are known as soon as the log is open. Corrupt bytes are known once recovery or Verify
-// has read them. Damage is remembered across restarts, until Repair, AcceptLoss, retention or a truncation removes it.
-// Damaged takes no lock and does no I/O.
-func (l *Log) Damaged() OffsetSet {
-	if !l.findings.everDamaged.Load() {
-		return nil
-	}
-	v := l.view.Load()
-	var offsets OffsetSet
-	for _, s := range v.segments {
-		for _, e := range s.badExtents() {
-			offsets.Add(e.Intersect(OffsetRange{Start: v.start, End: v.leo}))
-		}
-	}
-	return offsets
-}
-
-// NeedsRepair reports whether Repair has work to do. That is the case if Damaged isn't empty, but also if the log only
-// has invalid bytes or a stale transaction index, which Repair fixes without another copy.
-func (l *Log) NeedsRepair() bool {
-	if !l.findings.everDamaged.Load() {
-		return false
-	}
-	v := l.view.Load()
-	return slices.ContainsFunc(v.segments[v.floor(v.start):], func(s *segment) bool {
-		return s.badExtents() != nil || s.integrity().staleState
-	})
-}
-
 func isDifference(e badExtent) bool { return e.differs }
 
 // holes returns the damaged places that can't be read.
@@ -71,8 +38,8 @@ func (s *segment) holes() []badExtent {
 	return extents
 }
 
-// damagedRanges returns the offsets of the holes.
-func (s *segment) damagedRanges() OffsetSet { return extentOffsets(s.holes()) }
+// holeOffsets returns the offsets of the holes.
+func (s *segment) holeOffsets() OffsetSet { return extentOffsets(s.holes()) }
 
 func extentOffsets(extents []badExtent) (offsets OffsetSet) {
 	for _, e := range extents {
@@ -118,7 +85,7 @@ func (s *segment) reportDamage(extents []badExtent) {
 		return
 	}
 	s.log.logger.Error("a segment is missing, incomplete or corrupt", "partition", s.log.name, "segment", s.base,
-		"offsets", fmt.Sprint(s.damagedRanges()), "unreadable", slices.ContainsFunc(extents, isUnreadable))
+		"offsets", fmt.Sprint(s.holeOffsets()), "unreadable", slices.ContainsFunc(extents, isUnreadable))
 }
 
 // reportMissingEnd reports offsets that should follow the segment's last byte.
@@ -138,7 +105,7 @@ func (s *segment) setMaxTime(latest timeEntry) {
 func markReplayOverDamage(v *view, from int64) {
 	for _, s := range v.segments[v.floor(from):] {
 		s.markReplayed()
-		if len(s.damagedRanges().EndingAbove(from)) > 0 {
+		if len(s.holeOffsets().EndingAbove(from)) > 0 {
 			s.markStaleState()
 		}
 	}

@@ -100,7 +100,7 @@ func verifyAll(t *testing.T, l *Log) {
 
 func wantDamaged(t *testing.T, l *Log, want ...OffsetRange) {
 	t.Helper()
-	expect.RequireEqual(t, "damaged offsets", l.Damaged(), want, cmpopts.EquateEmpty())
+	expect.RequireEqual(t, "damaged offsets", l.Integrity().Damaged(), want, cmpopts.EquateEmpty())
 }
 
 // readUntilError reads from offset on, and returns the offset that it reached.
@@ -165,7 +165,7 @@ func TestDamage_IsFoundKeptAndRepaired(t *testing.T) {
 					wantDamaged(t, l, hole)
 					testkit.Check(t, l.Repair(repairFrom(good)))
 					for _, when := range []string{"after the repair", "after the repair and a restart"} {
-						expect.Equal(t, "the log needs a repair "+when, l.NeedsRepair(), false)
+						expect.Equal(t, "the log needs a repair "+when, l.Integrity().NeedsRepair(), false)
 						wantState(t, when, l, state(t, good))
 						l = reopenClean(t, l)
 						verifyAll(t, l)

@@ -123,12 +123,13 @@
 // damage too (manifest_bounds.go). A missing segment is replaced by an empty file, and a damaged active segment is
 // rolled, so damage is always a list of places in a closed segment (badExtent). The manifest remembers their offsets.
 // A log that ends before its recovery point keeps that end, and the missing offsets are damage (requiredEnd).
-// Damage and all doubt about a segment are one value, whose transitions are in integrity.go.
+// Damage and all doubt about a segment are one value, whose transitions are in segment_integrity.go.
 //
-// Walkers step over these places, so that the rest of the log stays usable, but readers stop there: see Damaged. State
-// that was derived while batches were missing is marked as stale, and rebuilt after the repair (stale_state.go). A
-// damaged log is neither compacted nor moved. Repair fills the places from another copy. If there is none, the metadata
-// records a loss: clients and followers then skip those places, and compaction resumes after them (see gaps.go).
+// Walkers step over these places, so that the rest of the log stays usable, but readers stop there (see Integrity).
+// State that was derived while batches were missing is marked as stale, and rebuilt after the repair
+// (stale_state.go). A damaged log is neither compacted nor moved. Repair fills the places from another copy. If there
+// is none, the metadata records a Loss: clients and followers then skip those places, and compaction resumes after
+// them. docs/contributing/damage.md has the states and their transitions.
 //
 // # Moving
 //

@@ -100,7 +100,8 @@ func (l *Log) FingerprintSum(wanted OffsetRange) (Fingerprints, error) {
 
 func (l *Log) fingerprints(wanted OffsetRange, list func(*Fingerprints, Fingerprint)) (found Fingerprints, err error) {
 	err = l.withView(func(v *view) error {
-		found = Fingerprints{Covers: l.Damaged().FirstOutside(wanted.Intersect(OffsetRange{Start: v.start, End: v.leo}))}
+		inLog := wanted.Intersect(OffsetRange{Start: v.start, End: v.leo})
+		found = Fingerprints{Covers: l.integrity.Damaged().FirstOutside(inLog)}
 		if found.Covers.Empty() {
 			return nil
 		}
@@ -144,27 +145,6 @@ func (s *segment) addFingerprints(to *Fingerprints, size int64, list func(*Finge
 		next = w.header.NextOffset()
 	}
 	return w.err
-}
-
-// TakeUnrecognized returns, once, the first offset of each segment whose file may have been replaced: those that have
-// changed, and those that weren't in the manifest when the log was opened, such as the active one. For a closed
-// segment it also returns the last offset, because an older copy of the file may differ only in its tail.
-func (l *Log) TakeUnrecognized() (offsets []int64) {
-	if !l.findings.hasUnrecognized.Swap(false) {
-		return nil
-	}
-	v := l.view.Load()
-	for i := v.floor(v.start); i < len(v.segments); i++ {
-		s := v.segments[i]
-		if !s.takeUnrecognized() {
-			continue
-		}
-		offsets = append(offsets, max(s.base, v.start))
-		if s != v.active() {
-			offsets = append(offsets, v.endOf(i)-1)
-		}
-	}
-	return offsets
 }
 
 // Reject turns a batch that the other replicas contradict into damage, together with the gap in front of it and the

@@ -371,5 +371,6 @@ func TryOpen(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	}
 	defer l.Discard()
 	v := l.view.Load()
-	return Opened{LogStartOffset: v.start, LogEndOffset: v.leo, Segments: len(v.segments), Damaged: l.Damaged()}, nil
+	return Opened{LogStartOffset: v.start, LogEndOffset: v.leo, Segments: len(v.segments),
+		Damaged: l.integrity.Damaged()}, nil
 }

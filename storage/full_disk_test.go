@@ -456,7 +456,7 @@ func TestFullDisk_the_only_segment_is_deleted_without_space(t *testing.T) {
 			fsys.SetFault(nil)
 			for when, l := range map[string]*Log{"after the deletion": l, "after a crash": recovered} {
 				wantOffsets(t, when, l, batches, batches)
-				expect.Equal(t, "the log needs a repair "+when, l.NeedsRepair(), false)
+				expect.Equal(t, "the log needs a repair "+when, l.Integrity().NeedsRepair(), false)
 				mustAppend(t, l, produce{producer: true, pid: 1, seq: batches})
 			}
 		})

@@ -24,7 +24,7 @@ func (l *Log) TxnsIdleSince(offset int64) (idle []IdleTxn) {
 	if slices.ContainsFunc(l.view.Load().segments, hasStaleState) {
 		return nil
 	}
-	repairableEnd := l.Unreadable().End()
+	repairableEnd := l.integrity.UnresolvedHoles().End()
 
 	for _, txn := range l.producers.open {
 		p := l.producers.producers[txn.producerID]

@@ -132,7 +132,7 @@ func TestLoan_a_chunk_that_cannot_be_sent_makes_its_segment_suspect(t *testing.T
 	}
 
 	failWith(syscall.EPIPE)
-	expect.Equal(t, "the log has suspect segments after a failure of the connection", l.HasSuspects(), false)
+	expect.Equal(t, "the log has suspect segments after a failure of the connection", l.Integrity().HasSuspects(), false)
 	failWith(&fs.PathError{Op: "read", Err: syscall.EIO})
-	expect.Equal(t, "the log has suspect segments after a failure of the disk", l.HasSuspects(), true)
+	expect.Equal(t, "the log has suspect segments after a failure of the disk", l.Integrity().HasSuspects(), true)
 }

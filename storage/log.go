@@ -44,14 +44,9 @@ type Log struct {
 	copy atomic.Pointer[Copy]
 
 	// replica is OpenOptions.Replica, for a log that has a manifest.
-	replica  bool
-	manifest *manifest.Manifest
-	losses   Losses
-	findings findings
-	// survivingStart caches FirstSurvivingOffset while the oldest records are lost.
-	survivingStart atomic.Pointer[survivingStart]
-	// repairs counts the completed repairs.
-	repairs atomic.Int64
+	replica   bool
+	manifest  *manifest.Manifest
+	integrity Integrity
 
 	// canceled holds the OpenOptions.Canceled function while the log is being opened, and is nil afterwards.
 	canceled func() bool

@@ -217,8 +217,8 @@ func headersOf(t testing.TB, b []byte) []batch.Header {
 // readAll returns the headers of all batches from the log start to the end, reading at most maxBytes at a time.
 func readAll(t testing.TB, l *Log, maxBytes int64) []batch.Header {
 	t.Helper()
-	if l.NeedsRepair() {
-		t.Fatalf("the log needs a repair, want an intact log; its damaged offsets are %v", l.Damaged())
+	if l.Integrity().NeedsRepair() {
+		t.Fatalf("the log needs a repair, want an intact log; its damaged offsets are %v", l.Integrity().Damaged())
 	}
 	var hs []batch.Header
 	for at := l.LogStartOffset(); at < l.LogEndOffset(); {

@@ -31,16 +31,16 @@ func TestLosses_AreSkippedUntilTheyAreRepaired(t *testing.T) {
 		for i := range 3 {
 			t.Run(fmt.Sprint(f.name, " ", i), func(t *testing.T) {
 				l, good, hole := openDamaged(t, f, i)
-				absent, bytes := l.Losses().Absent()
+				absent, bytes := l.Integrity().Absent()
 				expect.Equal(t, fmt.Sprintf("Absent reports a loss (%v, %d bytes)", absent, bytes), len(absent) > 0 && bytes > 0,
 					f.atOpen)
 
-				l.Losses().Set([]Loss{{OffsetRange: hole}})
+				l.Integrity().SetLosses([]Loss{{OffsetRange: hole}})
 				want := slices.DeleteFunc(readAll(t, good, 1<<20), func(h batch.Header) bool {
 					return hole.Start <= h.BaseOffset && h.BaseOffset < hole.End
 				})
 				expect.Equal(t, "batches that a consumer gets", consumeAll(t, l, l.LogEndOffset()), want)
-				expect.Equal(t, "first surviving offset", l.FirstSurvivingOffset(), want[0].BaseOffset)
+				expect.Equal(t, "first surviving offset", l.Integrity().FirstSurvivingOffset(), want[0].BaseOffset)
 				mustFindTimestamp(t, l, 0, l.LogEndOffset())
 				mustFindMaxTimestamp(t, l, l.LogEndOffset())
 				upToHole := consumeAll(t, l, hole.End)
@@ -87,12 +87,12 @@ func TestLosses_CompactionContinuesAfterThemAndKeepsTombstones(t *testing.T) {
 	testkit.Check(t, l.Close(testNow))
 	hole := applyFault(t, fsys, removeSegment, 1)
 	l = openTest(t, fsys, cfg, OpenOptions{CleanShutdown: true})
-	l.Losses().Set([]Loss{{OffsetRange: hole}})
+	l.Integrity().SetLosses([]Loss{{OffsetRange: hole}})
 	expect.Equal(t, "offsets that compaction leaves before the loss is acknowledged", compactTwice(), []int64{0, 2, 4})
 	wantDamaged(t, l, hole)
 
-	l.Losses().Set([]Loss{{OffsetRange: hole, Acknowledged: true}})
-	testkit.Check(t, l.Losses().GiveUp([]OffsetRange{hole}, testNow))
+	l.Integrity().SetLosses([]Loss{{OffsetRange: hole, Acknowledged: true}})
+	testkit.Check(t, l.GiveUp([]OffsetRange{hole}, testNow))
 	expect.Equal(t, "offsets that compaction leaves after the loss is given up", compactTwice(), []int64{6})
 }
 
@@ -114,7 +114,7 @@ func TestRetention_DoesNotWaitForARemovedFileToBeRestored(t *testing.T) {
 	workload(t, l)
 	removed := applyFault(t, l.fs, removeSegment, 0)
 	l.CheckFiles()
-	expect.Equal(t, "the log has suspect segments", l.HasSuspects(), true)
+	expect.Equal(t, "the log has suspect segments", l.Integrity().HasSuspects(), true)
 	mustRetain(t, l, testNow, l.LogEndOffset())
 	if start := l.LogStartOffset(); start <= removed.End {
 		t.Errorf("log start offset after retention: got %d, want more than %d, the end of the removed segment", start,

@@ -185,7 +185,8 @@ func TestDeletionsRemovedBelow_ASegmentFromBeforeTheCompactionIsDamage(t *testin
 
 	testkit.Check(t, l.Close(testNow))
 	spit(t, l.fs, path, before)
-	if damaged := openTest(t, l.fs, cfg, replicaOptions(true, 4)).Damaged(); len(damaged) == 0 || damaged[0].Start != 0 {
+	damaged := openTest(t, l.fs, cfg, replicaOptions(true, 4)).Integrity().Damaged()
+	if len(damaged) == 0 || damaged[0].Start != 0 {
 		t.Errorf("damaged offsets: got %v, want a range that starts at 0", damaged)
 	}
 }

@@ -89,7 +89,7 @@ func (s *segment) amendEntry(change func(*manifest.Entry)) { s.log.manifest.Amen
 // KnownDamage implements manifest.Segment.
 func (s *segment) KnownDamage() manifest.Damage {
 	d := manifest.Damage{StaleState: s.integrity().staleState}
-	for _, r := range s.damagedRanges() {
+	for _, r := range s.holeOffsets() {
 		d.Missing = append(d.Missing, manifest.Range(r))
 	}
 	return d

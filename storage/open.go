@@ -55,7 +55,7 @@ func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	if o.ProducerExpiryMillis > 0 {
 		l.producers.expiryMillis = o.ProducerExpiryMillis
 	}
-	l.losses.log = l
+	l.integrity.log = l
 	l.producers.firstUnstable.Store(-1)
 	l.firstDirty.Store(max(o.FirstDirty, 0))
 	l.durableFirstBase.Store(-1)

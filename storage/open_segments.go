@@ -229,7 +229,7 @@ func (op *opener) findGapsBehindUnlisted() error {
 		if complete {
 			continue
 		}
-		extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, missing: s.damagedRanges(),
+		extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, missing: s.holeOffsets(),
 			shortened: true})
 		if err != nil {
 			return err
@@ -271,7 +271,7 @@ func (op *opener) settleDamage() error {
 	if s.badExtents() != nil {
 		return l.roll(op.options.NowMillis, v.leo)
 	}
-	if l.NeedsRepair() && len(l.Damaged()) == 0 {
+	if l.integrity.NeedsRepair() && len(l.integrity.Damaged()) == 0 {
 		return ignoreOutOfSpace(l.newStateRebuild(op.options.NowMillis).install()) // Repair tries again
 	}
 	return nil

@@ -17,7 +17,7 @@ func (op *opener) epochsReplayOffset(replayFrom int64) int64 {
 	if replayFrom < 0 {
 		trusted = v.leo
 	}
-	for _, d := range slices.Backward(l.Damaged()) { // only a batch that can be read tells its epoch
+	for _, d := range slices.Backward(l.integrity.Damaged()) { // only a batch that can be read tells its epoch
 		if d.Start < trusted && trusted <= d.End {
 			trusted = d.Start
 		}

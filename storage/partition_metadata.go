@@ -97,7 +97,7 @@ func (l *Log) restoreTopicID() error {
 	if stored, _ := ReadTopicID(l.fs, l.Dir()); stored == l.id || stored == (TopicID{}) { // a start rewrites the latter
 		return nil
 	}
-	if l.CheckFiles(); l.HasSuspects() || l.NeedsRepair() {
+	if l.CheckFiles(); l.integrity.HasSuspects() || l.integrity.NeedsRepair() {
 		return nil
 	}
 	l.mu.Lock()

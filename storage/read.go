@@ -20,7 +20,7 @@ func noRelease() {}
 // result has no chunks. ErrOffsetOutOfRange means that offset is below the log start offset or beyond the log end
 // offset (rules FETCH-01, FETCH-03 to FETCH-06, FETCH-13 and FETCH-33 in kafka-rules.md).
 //
-// A read never skips damage (see Damaged): it ends before the damaged offsets, and a read at those fails with
+// A read never skips damage (see Integrity): it ends before the damaged offsets, and a read at those fails with
 // ErrDamaged. Backups and repairs need that; Fetch requests use ReadAsConsumer and ReadAsFollower.
 //
 // To continue without skipping records, read at Records.Next. If upTo lies within a batch, that batch isn't returned
@@ -32,7 +32,7 @@ func (l *Log) Read(offset, upTo, maxBytes int64, atLeastOne bool) (Records, erro
 	return readRequest{who: copier, offset: offset, upTo: upTo, maxBytes: maxBytes, atLeastOne: atLeastOne}.from(l)
 }
 
-// ReadAsConsumer serves a consumer's fetch. It is like Read, but skips recorded losses (gaps.go), and reads valid
+// ReadAsConsumer serves a consumer's fetch. It is like Read, but skips recorded losses (see Loss), and reads valid
 // batches even if other replicas differ. If a loss reaches up to upTo, it returns a placeholder. Without that, the
 // reader would never arrive at the end of the log.
 func (l *Log) ReadAsConsumer(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
@@ -124,7 +124,7 @@ func (q readRequest) fromView(l *Log, v *view) (Records, error) {
 		}
 	}
 
-	endsInLoss := q.who != copier && l.losses.Cover(OffsetRange{Start: q.upTo - 1, End: q.upTo})
+	endsInLoss := q.who != copier && l.integrity.IsLost(OffsetRange{Start: q.upTo - 1, End: q.upTo})
 	if endsInLoss {
 		return l.Placeholder(q.upTo - 1), nil
 	}
@@ -157,7 +157,7 @@ func (q readRequest) fromSegment(v *view, i int) (r Records, found bool, err err
 			}
 		}
 
-		maySkip := q.who != copier && s.log.losses.Cover(bad.OffsetRange)
+		maySkip := q.who != copier && s.log.integrity.IsLost(bad.OffsetRange)
 		if !maySkip {
 			return Records{}, false, s.log.damagedError(bad.OffsetRange)
 		}

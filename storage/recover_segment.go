@@ -128,7 +128,7 @@ func (r *recovery) findDamage(i int) error {
 	if !last {
 		offsets.End = v.endOf(i)
 	}
-	extents, err := s.scan(segmentScan{offsets: offsets, missing: s.damagedRanges(),
+	extents, err := s.scan(segmentScan{offsets: offsets, missing: s.holeOffsets(),
 		throttle: func(int) error { return l.checkCanceled() }})
 	if slices.ContainsFunc(extents, isUnreadable) {
 		if err := checkDisk(l.fs, l.dir); err != nil {

@@ -34,7 +34,8 @@ func (l *Log) compactedBelow() int64 {
 // ReadIntact returns the first undamaged part of the wanted offsets, of about maxBytes, with verified checksums. It is
 // how a replica helps another one to repair its log.
 func (l *Log) ReadIntact(wanted OffsetRange, maxBytes int64) (IntactRecords, error) {
-	covers := l.Damaged().FirstOutside(wanted.Intersect(OffsetRange{Start: l.LogStartOffset(), End: l.LogEndOffset()}))
+	inLog := wanted.Intersect(OffsetRange{Start: l.LogStartOffset(), End: l.LogEndOffset()})
+	covers := l.integrity.Damaged().FirstOutside(inLog)
 	if covers.Empty() {
 		return IntactRecords{}, nil
 	}
@@ -133,7 +134,8 @@ type RepairRequest struct {
 
 // Repair fills the damaged offsets with as much as the other copy has, and verifies what it receives. Each segment is
 // rewritten and swapped in as after a compaction, so appends and reads continue, and a crash loses nothing. Call
-// Damaged for what is left. Once nothing is, Repair also rebuilds stale producer state and transaction indexes.
+// Integrity.Damaged for what is left. Once nothing is, Repair also rebuilds stale producer state and transaction
+// indexes.
 //
 // In a compacted log, the two copies may have removed different records. Filling only the hole could then bring back a
 // value whose tombstone is gone, or leave a transaction without its marker. Repair therefore reconciles the whole
@@ -146,13 +148,27 @@ func (l *Log) Repair(r RepairRequest) error {
 	}
 }
 
-// AcceptLoss gives up the damaged offsets: they become an ordinary gap, which readers skip.
+// GiveUp turns the damage within the offsets into a gap. It rewrites the segments.
+func (l *Log) GiveUp(offsets OffsetSet, now int64) error {
+	nothing := func(wanted OffsetRange) (IntactRecords, error) {
+		if covered := offsets.Within(wanted); len(covered) > 0 {
+			return IntactRecords{Covers: covered[0]}, nil
+		}
+		return IntactRecords{}, nil
+	}
+	return l.withRepair(RepairRequest{NowMillis: now, Fetch: nothing}, func(rp *logRepair) error {
+		rp.trustGapsBelow = math.MaxInt64
+		return rp.repairDamagedSegments()
+	})
+}
+
+// AcceptLoss gives up all damaged offsets, with a warning.
 func (l *Log) AcceptLoss(now int64) error {
-	lost := l.Damaged()
+	lost := l.integrity.Damaged()
 	if len(lost) > 0 {
 		l.logger.Warn("accepting the loss of damaged records", "partition", l.name, "offsets", fmt.Sprint(lost))
 	}
-	return l.losses.GiveUp(lost, now)
+	return l.GiveUp(lost, now)
 }
 
 // logRepair is one call of Repair. Like a compaction, it ends when the log is truncated or closed.
@@ -168,7 +184,7 @@ type logRepair struct {
 }
 
 func (l *Log) withRepair(r RepairRequest, repair func(*logRepair) error) error {
-	if !l.NeedsRepair() {
+	if !l.integrity.NeedsRepair() {
 		return nil
 	}
 	l.cleanMu.Lock()
@@ -190,15 +206,12 @@ func (l *Log) withRepair(r RepairRequest, repair func(*logRepair) error) error {
 	if err := repair(rp); err != nil {
 		return fmt.Errorf("repairing %v: %w", l.tp, err)
 	}
-	if err := rp.rebuildState(); err != nil || l.NeedsRepair() {
+	if err := rp.rebuildState(); err != nil || l.integrity.NeedsRepair() {
 		return err
 	}
-	l.repairs.Add(1)
+	l.integrity.repairs.Add(1)
 	return nil
 }
-
-// Repairs returns how often the log has stopped needing a repair through Repair or AcceptLoss.
-func (l *Log) Repairs() int64 { return l.repairs.Load() }
 
 func (rp *logRepair) run() error {
 	if err := rp.planReconciliation(); err != nil {
@@ -221,7 +234,7 @@ func (rp *logRepair) run() error {
 func (rp *logRepair) planReconciliation() error {
 	l := rp.log
 	rp.trustGapsBelow = max(l.compactedBelow(), rp.CompactedBelow)
-	for _, r := range l.Damaged() {
+	for _, r := range l.integrity.Damaged() {
 		if rp.Fetch == nil || r.Start >= rp.trustGapsBelow {
 			break
 		}
@@ -255,11 +268,11 @@ func (rp *logRepair) repairDamagedSegments() error {
 	return nil
 }
 
-// rebuildState rebuilds stale state once all damage is repaired or skipped. Appends wait only while the active
+// rebuildState rebuilds stale state once all damage is repaired or lost. Appends wait only while the active
 // segment is read.
 func (rp *logRepair) rebuildState() error {
 	l := rp.log
-	if !slices.ContainsFunc(l.view.Load().segments, hasStaleState) || len(l.losses.Unskipped()) > 0 {
+	if !slices.ContainsFunc(l.view.Load().segments, hasStaleState) || len(l.integrity.Unresolved()) > 0 {
 		return nil
 	}
 	l.mu.Lock()
@@ -274,7 +287,7 @@ func (rp *logRepair) rebuildState() error {
 	defer l.syncMu.Unlock()
 	l.mu.Lock()
 	err := l.unchanged(v.active(), rp.truncationSeq)
-	if err == nil && len(l.losses.Unskipped()) == 0 {
+	if err == nil && len(l.integrity.Unresolved()) == 0 {
 		err = rebuild.install()
 	}
 	l.mu.Unlock()

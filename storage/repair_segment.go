@@ -106,7 +106,7 @@ func (r *segmentRepair) write() (*segment, []AbortedTxn, error) {
 		}
 	}
 	missing := damaged.Minus(r.settled)
-	if len(missing.Minus(r.old.damagedRanges())) > 0 {
+	if len(missing.Minus(r.old.holeOffsets())) > 0 {
 		return nil, nil, nil // a place that consumers can read must not become a hole
 	}
 	onlyBadBytes := len(damaged) == 0 && r.old.badExtents() != nil
@@ -130,7 +130,7 @@ func (r *segmentRepair) write() (*segment, []AbortedTxn, error) {
 		return nil, nil, err
 	}
 	// A rebuild would reopen the transactions that a lost segment had ended, which the producer snapshots know better.
-	if wholeSegmentLost := r.writer.end == 0 && r.log.losses.skipAll(r.old); stale && !wholeSegmentLost {
+	if wholeSegmentLost := r.writer.end == 0 && r.log.integrity.onlyLost(r.old); stale && !wholeSegmentLost {
 		s.markStaleState()
 	}
 	if len(missing) == 0 {
@@ -181,7 +181,7 @@ func (r *segmentRepair) verifyFetched(records []byte, covers OffsetRange, end in
 	if err != nil {
 		return nil, err
 	}
-	for _, d := range r.log.Damaged() { // the place may continue in the next segments
+	for _, d := range r.log.integrity.Damaged() { // the place may continue in the next segments
 		if d.Start <= end {
 			end = max(end, d.End)
 		}

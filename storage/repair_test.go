@@ -115,7 +115,7 @@ func TestRead_VerifiesASegmentWhoseFileHasChanged(t *testing.T) {
 	fsys, _, hole := damagedLog(t, corruptRecords, 1)
 	l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
 	wantReadStopsAt(t, l, hole.Start)
-	expect.Equal(t, "the log has suspect segments", l.HasSuspects(), true)
+	expect.Equal(t, "the log has suspect segments", l.Integrity().HasSuspects(), true)
 	testkit.Check(t, l.Verify(VerifyRequest{}))
 	wantDamaged(t, l, hole)
 }
@@ -199,7 +199,7 @@ func TestRepair_NeverBringsBackADeletedKey(t *testing.T) {
 			expect.Equal(t, "bytes to compact", testkit.Must(l.CleanState(l.now)).CleanableBytes, 0)
 			testkit.Check(t, l.Repair(repairFrom(other.Log)))
 			expect.Equal(t, "latest values after the repair", latestValues(t, l.Log), map[string]string{"b": "1", "d": "1"})
-			expect.Equal(t, "the log still needs a repair", l.NeedsRepair(), false)
+			expect.Equal(t, "the log still needs a repair", l.Integrity().NeedsRepair(), false)
 		})
 	}
 }

@@ -47,7 +47,7 @@ type segment struct {
 	txns       txnIndex
 	listing    manifest.Listing
 	// state is what integrity returns, or nil for the zero value.
-	state atomic.Pointer[integrity]
+	state atomic.Pointer[segmentIntegrity]
 	// sums covers the batches if this process has written all of them. It is guarded by Log.mu until the segment is
 	// closed.
 	sums manifest.OffsetSums

@@ -22,13 +22,13 @@ type stateRebuild struct {
 }
 
 // hasStaleState reports whether a rebuild can improve the state that s has contributed. It can't for skipped holes.
-func hasStaleState(s *segment) bool { return s.integrity().staleState && !s.log.losses.skipAll(s) }
+func hasStaleState(s *segment) bool { return s.integrity().staleState && !s.log.integrity.onlyLost(s) }
 
 // MayMissBatchesOf reports whether the producer state can't tell if a client's batch is a duplicate or in sequence,
 // because its producer's latest batches may lie in damaged segments. A batch that starts a sequence doesn't count, so
 // that a new producer can write to a log that nobody repairs.
 func (l *Log) MayMissBatchesOf(h *batch.Header) bool {
-	if !l.findings.everDamaged.Load() || !h.HasProducerID() || h.BaseSequence <= 0 {
+	if !l.integrity.everDamaged.Load() || !h.HasProducerID() || h.BaseSequence <= 0 {
 		return false
 	}
 	l.mu.Lock()
@@ -180,7 +180,7 @@ func (r *stateRebuild) install() error {
 		return l.failStop("reloading the producer state", err)
 	}
 	for _, s := range v.segments {
-		s.setStaleState(l.losses.skipAll(s)) // its batches may still come back
+		s.setStaleState(l.integrity.onlyLost(s)) // its batches may still come back
 	}
 	l.manifest.MarkChanged()
 	return nil

@@ -36,7 +36,7 @@ func (l *Log) offsetForTimestamp(v *view, timestampMillis, upTo int64) (Timestam
 		if err != nil {
 			return timestampNotFound, v.segments[i].readError(err)
 		}
-		for _, r := range l.losses.Unrecorded(v.segments[i].damagedRanges()) {
+		for _, r := range v.segments[i].holeOffsets().Minus(l.integrity.Lost()) {
 			if r.End > v.start && r.Start < upTo && (found.Offset < 0 || found.Offset > r.Start) {
 				return timestampNotFound, l.damagedError(r) // the first match may be among the missing records
 			}
@@ -133,7 +133,7 @@ func (l *Log) maxTimestamp(v *view, upTo int64) (TimestampOffset, error) {
 	best, at := timeEntry{timestamp: noTimestamp}, -1
 	for i, s := range v.segments {
 		latest, err := v.maxTimeEntry(i)
-		if l.losses.skipAll(s) { // the stored timestamp may be that of a lost record
+		if l.integrity.onlyLost(s) { // the stored timestamp may be that of a lost record
 			latest, err = s.scanMaxTime(v.sizeOf(i))
 		}
 		if err != nil {
@@ -146,7 +146,7 @@ func (l *Log) maxTimestamp(v *view, upTo int64) (TimestampOffset, error) {
 	if at < 0 {
 		return timestampNotFound, nil
 	}
-	if missing := v.segments[at].damagedRanges(); len(missing) > 0 && !l.losses.skipAll(v.segments[at]) {
+	if missing := v.segments[at].holeOffsets(); len(missing) > 0 && !l.integrity.onlyLost(v.segments[at]) {
 		return timestampNotFound, l.damagedError(missing[0])
 	}
 	found, err := v.firstWithMaxTimestamp(at, best)
@@ -207,10 +207,10 @@ func (s *segment) scanMaxTime(size int64) (timeEntry, error) {
 // records behind it, so that it doesn't keep them from expiring.
 func (v *view) maxTimestampMillis(i int) (int64, error) {
 	own, err := v.ownMaxTimestampMillis(i)
-	if err != nil || !v.isGap(i) {
+	if err != nil || !v.staysEmpty(i) {
 		return own, err
 	}
-	for v.isGap(i) {
+	for v.staysEmpty(i) {
 		i++
 	}
 	behind, err := v.ownMaxTimestampMillis(i)

@@ -93,7 +93,7 @@ func (v *view) truncationPoint(offset int64) (int64, error) {
 
 // findCorruption scans a segment that ends at offset end, and records its damage.
 func (s *segment) findCorruption(end int64) error {
-	extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: end}, missing: s.damagedRanges()})
+	extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: end}, missing: s.holeOffsets()})
 	s.reportDamage(extents)
 	return err
 }

@@ -48,7 +48,7 @@ func TestTxnIndex_AWrongEntryIsRebuilt(t *testing.T) {
 
 				o.open(DefaultLogConfig(), OpenOptions{CleanShutdown: c.clean, RecoveryPoint: end})
 				expect.Equal(t, "aborted transactions", mustListAborted(t, o.Log, 0, end), want)
-				expect.Equal(t, "the log needs a repair", o.NeedsRepair(), false)
+				expect.Equal(t, "the log needs a repair", o.Integrity().NeedsRepair(), false)
 			})
 		}
 	}

@@ -37,7 +37,7 @@ func TestUnreadable_VerifyContinuesAndRepairReplacesTheFile(t *testing.T) {
 	unreadable, corrupt := applyFault(t, fsys, unreadableFile, 0), applyFault(t, fsys, corruptRecords, 2)
 	_, err := readUntilError(t, l, 0)
 	expect.ErrorIs(t, "read of an unreadable segment", err, ErrDamaged)
-	expect.Equal(t, "the log has suspect segments", l.HasSuspects(), true)
+	expect.Equal(t, "the log has suspect segments", l.Integrity().HasSuspects(), true)
 	verifyAll(t, l)
 	wantDamaged(t, l, unreadable, corrupt)
 	l = reopenClean(t, l)

@@ -45,10 +45,6 @@ func (r *VerifyRequest) selects(s *segment) bool {
 	return state.verifiedMillis < r.VerifiedBeforeMillis || readAndDue
 }
 
-// HasSuspects reports whether a segment is suspect: its file has changed, or a read has found an invalid batch in it.
-// Reads of a suspect segment verify their batches, until Verify has checked it.
-func (l *Log) HasSuspects() bool { return l.findings.hasSuspects.Load() }
-
 // CheckFiles marks the segments as suspect whose files another program has removed or changed. It reads no file.
 func (l *Log) CheckFiles() {
 	if !l.HasDir() || l.shutDown.Load() || l.Err() != nil {
@@ -78,7 +74,7 @@ func (l *Log) Verify(r VerifyRequest) error {
 		return nil
 	}
 	if r.onlySuspects() {
-		l.findings.hasSuspects.Store(false)
+		l.integrity.hasSuspects.Store(false)
 	}
 	if r.VerifiedBeforeMillis != 0 { // the other requests come every few seconds
 		if err := l.restoreTopicID(); err != nil {
@@ -107,7 +103,7 @@ func (l *Log) Verify(r VerifyRequest) error {
 			continue // verify the segment that holds these offsets now
 		case err != nil:
 			if r.onlySuspects() {
-				l.findings.hasSuspects.Store(true)
+				l.integrity.hasSuspects.Store(true)
 			}
 			failure = cmp.Or(failure, err)
 		}
@@ -136,7 +132,7 @@ type verification struct {
 
 // isRestored reports whether another copy has records that were lost in a gap of the segment.
 func (c *verification) isRestored(gap OffsetRange) bool {
-	for _, lost := range c.log.losses.offsets().Within(gap) {
+	for _, lost := range c.log.integrity.Lost().Within(gap) {
 		if c.request.IsRestored(lost) {
 			c.foundRestored = true
 			return true
@@ -173,7 +169,7 @@ func (c *verification) run(v *view, i int) error {
 	if entry := s.listing.Entry(); entry != nil && !entry.Describes(file) && !c.segmentChanged() {
 		s.release() // the name may refer to another file now
 	}
-	scan := segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, size: size, missing: s.damagedRanges(),
+	scan := segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, size: size, missing: s.holeOffsets(),
 		epochs: &l.epochs, throttle: func(bytes int) error {
 			if l.shutDown.Load() {
 				return ErrClosed
@@ -186,7 +182,7 @@ func (c *verification) run(v *view, i int) error {
 	if r.IsMissing != nil && max(l.compactedBelow(), l.CleanedBelow()) <= s.base {
 		scan.isMissing = func(gap OffsetRange) bool { return gap.End == v.endOf(i) && r.IsMissing(gap) }
 	}
-	if r.IsRestored != nil && len(l.losses.offsets()) > 0 {
+	if r.IsRestored != nil && len(l.integrity.Lost()) > 0 {
 		scan.isRestored = c.isRestored
 	}
 	extents, err := s.scan(scan)

@@ -110,7 +110,7 @@ func TestVerify_accepts_the_transaction_indexes_that_recovery_has_rebuilt(t *tes
 	l.Discard()
 	l = openTest(t, fsys, testConfig(), OpenOptions{BootID: "boot"})
 	verifyAll(t, l)
-	expect.Equal(t, "the log needs a repair", l.NeedsRepair(), false)
+	expect.Equal(t, "the log needs a repair", l.Integrity().NeedsRepair(), false)
 }
 
 func TestLog_stays_online_if_its_snapshots_are_removed(t *testing.T) {

@@ -120,7 +120,7 @@ func New(cfg Config) *Fetcher {
 
 // Follow starts to replicate a partition from position at, the end of the local log. If the partition is already
 // followed, its position is reset only if the leader epoch has changed or the partition has failed. A higher log start
-// offset, or a change of the log's gaps, is always passed on to the leader.
+// offset, or a change of the log's damage, is always passed on to the leader.
 func (f *Fetcher) Follow(p *replica.Partition, at replica.FollowerPosition, throttled bool) {
 	f.follow(p.Name(), p.TopicID(), positionOf(at), throttled)
 }
@@ -170,7 +170,7 @@ func (f *Fetcher) follow(tp storage.TopicPartition, topic metadata.TopicID, at p
 	f.markChanged(p)
 }
 
-// updateServedRange passes a higher log start offset, or a change of the log's gaps, on to the leader. It ignores a
+// updateServedRange passes a higher log start offset, or a change of the log's damage, on to the leader. It ignores a
 // position with another log end offset, because only the result of a Work moves that.
 func (f *Fetcher) updateServedRange(p *followedPartition, at position) {
 	changed := at.logStart > p.at.logStart || at.servesFrom != p.at.servesFrom

@@ -24,7 +24,7 @@ func (r *Replicas) openLog(p *replica.Partition) (*storage.Log, error) {
 		return nil, err
 	}
 	l.SetProducerExpiry(metadata.ProducerExpiryMillis(layers))
-	l.Losses().Set(img.LogLosses(p.TopicID(), tp.Partition))
+	l.Integrity().SetLosses(img.LogLosses(p.TopicID(), tp.Partition))
 	return l, nil
 }
 

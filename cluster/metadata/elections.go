@@ -119,8 +119,8 @@ func (e *elections) hasMinISR(p *PartitionInfo) bool {
 	return len(p.ISR) >= p.EffectiveMinISR(e.minISR)
 }
 
-// losses identifies brokers whose replicas may have lost records.
-type losses struct {
+// restartedBrokers identifies brokers whose replicas may have lost records in a restart.
+type restartedBrokers struct {
 	// unclean is a broker that crashed and may have lost its latest records.
 	unclean int32
 	// wiped is a broker that may have lost all records: it restarted with another metadata directory, or without the
@@ -130,13 +130,15 @@ type losses struct {
 	restarted int32
 }
 
-func noLosses() losses { return losses{unclean: noBroker, wiped: noBroker, restarted: noBroker} }
+func noRestarts() restartedBrokers {
+	return restartedBrokers{unclean: noBroker, wiped: noBroker, restarted: noBroker}
+}
 
 // resolve returns the final state of a partition, given its proposed state, next. In next, the caller
 // has changed Replicas, ISR, Offline, Adding, Removing or Recovering. resolve completes a reassignment if possible,
 // elects a leader, and sets all other fields. It also reports whether the final state differs from the old one.
 func (e *elections) resolve(t *TopicInfo, partition int32, next PartitionInfo, kind electionKind,
-	lost losses) (settled PartitionInfo, changed bool) {
+	restarts restartedBrokers) (settled PartitionInfo, changed bool) {
 	old := t.Partitions[partition]
 	e.selectPartition(t, partition)
 
@@ -146,8 +148,8 @@ func (e *elections) resolve(t *TopicInfo, partition int32, next PartitionInfo, k
 	if !reassignmentWaits {
 		completeReassignment(&next)
 	}
-	e.updateELR(old, &next, lost)
-	e.updateLastKnownELR(old, &next, lost)
+	e.updateELR(old, &next, restarts)
+	e.updateLastKnownELR(old, &next, restarts)
 	e.elect(old, &next, kind)
 	e.trimLastKnownELR(&next)
 
@@ -165,11 +167,11 @@ func (e *elections) resolve(t *TopicInfo, partition int32, next PartitionInfo, k
 
 // updateELR keeps the former members of an ISR eligible to lead when the ISR has become too small or empty. It moves
 // them to the ELR, or keeps them in the ISR if ELR is disabled.
-func (e *elections) updateELR(old, next *PartitionInfo, lost losses) {
+func (e *elections) updateELR(old, next *PartitionInfo, restarts restartedBrokers) {
 	if !e.elrEnabled {
 		if len(next.ISR) == 0 {
 			former := withinIDs(unionIDs(old.ISR, old.ELR), next.Replicas)
-			next.ISR = keepIDs(former, func(id int32) bool { return id != lost.wiped && id != lost.restarted })
+			next.ISR = keepIDs(former, func(id int32) bool { return id != restarts.wiped && id != restarts.restarted })
 		}
 		next.ELR = nil
 		return
@@ -181,7 +183,7 @@ func (e *elections) updateELR(old, next *PartitionInfo, lost losses) {
 
 	former := withinIDs(unionIDs(old.ELR, old.ISR), next.Replicas)
 	next.ELR = keepIDs(former, func(id int32) bool {
-		mayHaveLostRecords := id == lost.unclean || id == lost.wiped || id == lost.restarted
+		mayHaveLostRecords := id == restarts.unclean || id == restarts.wiped || id == restarts.restarted
 		return !mayHaveLostRecords && !slices.Contains(next.ISR, id)
 	})
 	slices.Sort(next.ELR)
@@ -289,7 +291,7 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 
 // updateLastKnownELR adds two kinds of replica to LastKnownELR: a member of the ISR or the ELR that has restarted, and,
 // in the first place, the one that led when the ISR became empty.
-func (e *elections) updateLastKnownELR(old, next *PartitionInfo, lost losses) {
+func (e *elections) updateLastKnownELR(old, next *PartitionInfo, restarts restartedBrokers) {
 	known := old.LastKnownELR
 	if e.elrEnabled && len(next.ISR) == 0 {
 		switch {
@@ -300,12 +302,12 @@ func (e *elections) updateLastKnownELR(old, next *PartitionInfo, lost losses) {
 		}
 	}
 
-	if slices.Contains(old.ISR, lost.restarted) || slices.Contains(old.ELR, lost.restarted) {
-		known = unionIDs(known, []int32{lost.restarted})
+	if slices.Contains(old.ISR, restarts.restarted) || slices.Contains(old.ELR, restarts.restarted) {
+		known = unionIDs(known, []int32{restarts.restarted})
 	}
 
 	next.LastKnownELR = keepIDs(withinIDs(known, next.Replicas), func(id int32) bool {
-		return id != lost.wiped && !slices.Contains(next.ISR, id)
+		return id != restarts.wiped && !slices.Contains(next.ISR, id)
 	})
 }
 
@@ -353,11 +355,11 @@ func (p *PartitionInfo) Reassigning() bool { return len(p.Adding)+len(p.Removing
 
 // change calls the edit function on a partition, resolves the resulting state, and appends a record if anything
 // changed.
-func (e *elections) change(records []Record, t *TopicInfo, partition int32, kind electionKind, lost losses,
-	edit func(next *PartitionInfo)) []Record {
+func (e *elections) change(records []Record, t *TopicInfo, partition int32, kind electionKind,
+	restarts restartedBrokers, edit func(next *PartitionInfo)) []Record {
 	next := *t.Partitions[partition]
 	edit(&next)
-	if settled, changed := e.resolve(t, partition, next, kind, lost); changed {
+	if settled, changed := e.resolve(t, partition, next, kind, restarts); changed {
 		return e.appendResolved(records, settled)
 	}
 	return records
@@ -366,7 +368,7 @@ func (e *elections) change(records []Record, t *TopicInfo, partition int32, kind
 // reconsider resolves a partition that the operation doesn't edit, because something else that its election depends on
 // has changed. It appends a record if that changes the partition.
 func (e *elections) reconsider(records []Record, t *TopicInfo, partition int32) []Record {
-	return e.change(records, t, partition, electAny, noLosses(), func(*PartitionInfo) {})
+	return e.change(records, t, partition, electAny, noRestarts(), func(*PartitionInfo) {})
 }
 
 // appendResolved appends the records for the state that resolve has just returned.
@@ -383,7 +385,7 @@ func (e *elections) leave(broker int32) (records []Record) {
 	e.leaves = broker
 	affected := func(p *PartitionInfo) bool { return p.Leader == broker || slices.Contains(p.ISR, broker) }
 	for t, n := range e.img.partitionsWhere(affected) {
-		records = e.change(records, t, n, electAny, noLosses(), func(next *PartitionInfo) { e.removeFromISR(next, broker) })
+		records = e.change(records, t, n, electAny, noRestarts(), func(next *PartitionInfo) { e.removeFromISR(next, broker) })
 	}
 	return records
 }

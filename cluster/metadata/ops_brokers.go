@@ -146,18 +146,18 @@ func (op RegisterBroker) partitionsAfterRestart(img *Image, env Env, logDirs []T
 	for t, n := range img.partitionsWhere(func(p *PartitionInfo) bool { return slices.Contains(p.Replicas, id) }) {
 		tp, p := storage.TopicPartition{Topic: t.Name, Partition: n}, t.Partitions[n]
 
-		lost := noLosses()
+		restarts := noRestarts()
 		if op.Unclean || replaced {
-			lost.unclean = id
+			restarts.unclean = id
 		}
 		if replaced || (missingAreLost && missing[tp]) {
-			lost.wiped = id
+			restarts.wiped = id
 		}
 		if op.Reports && len(p.Replicas) > 1 {
-			lost.restarted = id
+			restarts.restarted = id
 		}
 
-		records = e.change(records, t, n, electAny, lost, func(next *PartitionInfo) {
+		records = e.change(records, t, n, electAny, restarts, func(next *PartitionInfo) {
 			e.removeFromISR(next, id)
 			if returned[tp] && p.recoversFromReturnedDir(id) {
 				next.ISR = []int32{id}

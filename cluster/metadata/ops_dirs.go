@@ -31,7 +31,7 @@ func (op DirectoryFailed) Decide(img *Image, env Env) (Decision, error) {
 		}
 		seen[tp] = true
 
-		d.Records = e.change(d.Records, t, tp.Partition, electAny, noLosses(), func(next *PartitionInfo) {
+		d.Records = e.change(d.Records, t, tp.Partition, electAny, noRestarts(), func(next *PartitionInfo) {
 			next.ISR = withoutID(next.ISR, op.BrokerID)
 			next.Offline = unionIDs(next.Offline, []int32{op.BrokerID})
 		})

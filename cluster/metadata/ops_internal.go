@@ -62,7 +62,7 @@ func (op GrowInternalTopics) Decide(img *Image, env Env) (Decision, error) {
 				growth.More = true
 				break
 			}
-			next, changed := e.resolve(t, int32(n), e.reassigned(p, grown), electAny, noLosses())
+			next, changed := e.resolve(t, int32(n), e.reassigned(p, grown), electAny, noRestarts())
 			if changed {
 				d.Records = append(d.Records, PartitionRecord{TopicID: t.ID, Partition: int32(n), PartitionInfo: next})
 				growth.Partitions++

@@ -95,7 +95,7 @@ func (a AlterPartition) resolve(e *elections) PartitionInfo {
 		next.Recovering = false
 	}
 
-	settled, changed := e.resolve(t, a.Partition, next, electAny, noLosses())
+	settled, changed := e.resolve(t, a.Partition, next, electAny, noRestarts())
 	if !changed {
 		// A request that changes nothing means that the leader is withdrawing an earlier request. Bumping the partition
 		// epoch ensures that a delayed copy of that request is rejected.

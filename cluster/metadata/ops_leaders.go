@@ -101,7 +101,7 @@ func (e *elections) electLeader(t *TopicInfo, partition int32, kind ElectionType
 		return *p, NewAPIError(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
 	}
 
-	next, changed := e.resolve(t, partition, *p, how, noLosses())
+	next, changed := e.resolve(t, partition, *p, how, noRestarts())
 	switch {
 	case changed && next.Leader != noBroker:
 		return next, nil
@@ -144,7 +144,7 @@ func (op BalanceLeaders) Decide(img *Image, env Env) (Decision, error) {
 		if leaderless(p) {
 			how = electAny // which may be an unclean election, if the topic allows that
 		}
-		next, changed := e.resolve(t, n, *p, how, noLosses())
+		next, changed := e.resolve(t, n, *p, how, noRestarts())
 		if changed && next.Leader != p.Leader && next.Leader != noBroker {
 			d.Records = e.appendResolved(d.Records, next)
 			balance.Elected++

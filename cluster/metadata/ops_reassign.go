@@ -68,7 +68,7 @@ func (op AlterReassignments) reassign(e *elections, topic *TopicInfo, name strin
 		if next, r = e.cancelled(topic, to.Partition); r != nil {
 			return next, false, r
 		}
-		next, differs = e.resolve(topic, to.Partition, next, electAny, noLosses())
+		next, differs = e.resolve(topic, to.Partition, next, electAny, noRestarts())
 		return next, differs, nil
 	}
 	if r := checkAssignment(e.img, to.Replicas, 0); r != nil {
@@ -79,7 +79,7 @@ func (op AlterReassignments) reassign(e *elections, topic *TopicInfo, name strin
 			factor,
 			len(to.Replicas))
 	}
-	next, differs = e.resolve(topic, to.Partition, e.reassigned(p, to.Replicas), electAny, noLosses())
+	next, differs = e.resolve(topic, to.Partition, e.reassigned(p, to.Replicas), electAny, noRestarts())
 	return next, differs, nil
 }
 

@@ -110,7 +110,7 @@ func (s StartNode) Decide(img *Image, env Env) (Decision, error) {
 	for t, n := range img.partitionsWhere(s.mayAffect) {
 		tp, old := storage.TopicPartition{Topic: t.Name, Partition: n}, t.Partitions[n]
 
-		next, lost := *old, noLosses()
+		next, restarts := *old, noRestarts()
 		next.Offline = withoutID(old.Offline, b.ID)
 		switch {
 		case returned[tp] && old.recoversFromReturnedDir(b.ID):
@@ -120,10 +120,10 @@ func (s StartNode) Decide(img *Image, env Env) (Decision, error) {
 			next.Offline = append(next.Offline, b.ID)
 		case missing[tp]:
 			next.ISR = withoutID(old.ISR, b.ID)
-			lost.wiped = b.ID
+			restarts.wiped = b.ID
 		}
 
-		if settled, changed := s.partitionAfterStart(e, t, n, next, lost); changed {
+		if settled, changed := s.partitionAfterStart(e, t, n, next, restarts); changed {
 			d.Records = append(d.Records, PartitionRecord{TopicID: t.ID, Partition: n, PartitionInfo: settled})
 		}
 	}
@@ -137,12 +137,12 @@ func (s StartNode) mayAffect(p *PartitionInfo) bool {
 
 // partitionAfterStart returns the state of a partition after this broker's startup.
 func (s StartNode) partitionAfterStart(e *elections, t *TopicInfo, partition int32, next PartitionInfo,
-	lost losses) (_ PartitionInfo, changed bool) {
+	restarts restartedBrokers) (_ PartitionInfo, changed bool) {
 	id, old := s.Broker.ID, t.Partitions[partition]
-	next, changed = e.resolve(t, partition, next, electAny, lost)
+	next, changed = e.resolve(t, partition, next, electAny, restarts)
 
 	// resolve starts a new leader epoch only for another leader, but a leader that may have lost records needs one too.
-	wiped := lost.wiped == id
+	wiped := restarts.wiped == id
 	mayHaveLostRecords := s.Unclean || wiped
 	staysLeader := old.Leader == id && next.Leader == id
 	if !mayHaveLostRecords || !staysLeader {

@@ -73,7 +73,7 @@ type Host struct {
 	// OnRoleChange, if set, is called when this node may have gained or lost the leadership of the partition, or the set
 	// of followers may have changed. No lock is held.
 	OnRoleChange func(p *Partition)
-	// OnLocalDeletion, if set, is called when this replica has deleted its oldest segments, or its log's gaps have
+	// OnLocalDeletion, if set, is called when this replica has deleted its oldest segments, or its log's damage has
 	// changed. No lock is held.
 	OnLocalDeletion func(p *Partition)
 	// HasLease reports whether this node holds a lease: the controller's promise not to fence it for missed heartbeats

@@ -80,7 +80,7 @@ func TestALeaderReportsNoLastStableOffsetWhileACorruptBatchMayBeAMarker(t *testi
 	testkit.Must(segment.WriteAt([]byte("bad"), int64(len(open))+batchBytes-4))
 	testkit.Check(t, segment.Close())
 	testkit.Check(t, l.Verify(storage.VerifyRequest{NowMillis: n.now, VerifiedBeforeMillis: math.MaxInt64}))
-	expect.RequireEqual(t, "damaged offsets", l.Damaged(), []storage.OffsetRange{{Start: 1, End: 2}})
+	expect.RequireEqual(t, "damaged offsets", l.Integrity().Damaged(), []storage.OffsetRange{{Start: 1, End: 2}})
 
 	expect.ErrorIs(t, "a read_committed read", errOf(n.read(committed)), storage.ErrDamaged)
 	expect.Equal(t, "last stable offset of another read", testkit.Must(n.read(consumerRead(2))).LastStableOffset, -1)

@@ -18,7 +18,7 @@ func (p *Partition) ReadIntact(wanted storage.OffsetRange, maxBytes int64) (stor
 	if err != nil {
 		return storage.IntactRecords{}, err
 	}
-	undamaged := l.Damaged().FirstOutside(wanted)
+	undamaged := l.Integrity().Damaged().FirstOutside(wanted)
 	if undamaged.Empty() {
 		return storage.IntactRecords{}, nil
 	}

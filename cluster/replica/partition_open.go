@@ -253,6 +253,6 @@ func (p *Partition) Configure(s *LogSettings) {
 func (p *Partition) applySettings(l *storage.Log, s *LogSettings) {
 	p.flusher.intervalMillis.Store(s.Log.FlushMillis)
 	l.SetConfig(s.Log)
-	l.Losses().Set(s.Losses)
+	l.Integrity().SetLosses(s.Losses)
 	l.SetProducerExpiry(s.ProducerExpiryMillis)
 }

@@ -39,7 +39,7 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 		}
 		result, err := p.read(l, v, &r)
 
-		if mayRedirect && (stallsAtGap(l, v, &r, err) || failsBelowLocalLog(&r, err)) {
+		if mayRedirect && (stallsAtDamage(l, v, &r, err) || failsBelowLocalLog(&r, err)) {
 			result = v.emptyResult(&r)
 			result.Redirect = new(s.info.Leader)
 			return result, nil
@@ -91,7 +91,7 @@ func (p *Partition) lastStableUnknown(l *storage.Log, v view) bool {
 	if v.lastStable == v.highWatermark {
 		return false
 	}
-	mayHideMarker := l.Unreadable().End() > v.lastStable
+	mayHideMarker := l.Integrity().UnresolvedHoles().End() > v.lastStable
 	return mayHideMarker && len(p.state.Load().info.Replicas) > 1
 }
 
@@ -136,11 +136,12 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (ReadResult, er
 func (p *Partition) readBetweenLosses(l *storage.Log, v view, r ReadRequest, upTo int64,
 	empty ReadResult) (ReadResult, error) {
 	for {
-		lossEnd, hasLoss := l.EndOfNextLoss(r.Offset)
-		if !hasLoss || lossEnd >= upTo {
+		later := l.Integrity().Lost().EndingAbove(r.Offset)
+		if len(later) == 0 || later[0].End >= upTo {
 			return p.readRecords(l, v, &r, upTo, empty)
 		}
 
+		lossEnd := later[0].End
 		result, err := p.readRecords(l, v, &r, lossEnd, empty)
 		if err != nil {
 			return result, err

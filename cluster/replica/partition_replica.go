@@ -22,7 +22,7 @@ type ReplicaRead struct {
 	// Offset is the replica's log end offset, or its synced end offset with fsync durability. LogStart is its log start
 	// offset.
 	Offset, LogStart int64
-	// ServesFrom is the first offset for which consumers may be sent to the replica. It is 0 if its log has no gap.
+	// ServesFrom is the first offset for which consumers may be sent to the replica (see servesFrom).
 	ServesFrom int64
 	MaxBytes   int64
 	// AtLeastOne returns the first batch even if it is larger than MaxBytes.

@@ -66,7 +66,7 @@ func (p *Partition) checkCommonPrefix(l *storage.Log, s *partitionState, r Repli
 		return nil
 	case p.hasFetched(r.ReplicaID):
 		return nil
-	case l.Losses().Cover(lastShared): // no copy has the batch
+	case l.Integrity().IsLost(lastShared): // no copy has the batch
 		return nil
 	}
 
@@ -138,9 +138,9 @@ func (p *Partition) TruncateCorruptEpochs(leaderEpoch int32) error {
 	if to < 0 {
 		return nil
 	}
-	for _, hole := range l.Damaged() {
-		if hole.Start < to && to < hole.End { // the offset may lie within a missing batch
-			to = hole.Start
+	for _, damaged := range l.Integrity().Damaged() {
+		if damaged.Start < to && to < damaged.End { // the offset may lie within a missing batch
+			to = damaged.Start
 		}
 	}
 	if to < p.highWatermark.Load() && p.host.KeepTruncated != nil {

@@ -9,7 +9,7 @@ type SyncFollower struct {
 	End int64
 }
 
-// SyncFollowers lists the in-sync followers whose log has no gap from the given offset on, or ends at it (KIP-392).
+// SyncFollowers lists the in-sync followers whose log is complete from the given offset on, or ends at it (KIP-392).
 // Any other follower would delay the consumer. The list is empty if this node isn't the leader.
 func (p *Partition) SyncFollowers(offset int64) []SyncFollower {
 	isr := p.state.Load().info.ISR

@@ -88,7 +88,7 @@ func (p *Partition) needsReport() bool {
 	if s.err != nil || len(s.info.Replicas) < 2 {
 		return false
 	}
-	damaged := l != nil && len(l.Losses().Unskipped()) > 0
+	damaged := l != nil && len(l.Integrity().Unresolved()) > 0
 	return s.info.Leader < 0 || damaged || p.guard.conflict.Load() != nil || p.findings.current(s.info)
 }
 
@@ -111,7 +111,7 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 	}
 	// First, so that Damaged includes what the scrub has found. A lost start shows only beside another replica.
 	report.Scrubbed = p.findings.scrubbedIn(s.info.PartitionEpoch) && !StartInDoubt(l, s.remote())
-	report.Damaged = len(l.Losses().Unskipped()) > 0
+	report.Damaged = len(l.Integrity().Unresolved()) > 0
 	report.Abandoned = p.findings.abandonedIn(s.info.LeaderEpoch)
 	if report.Damaged && len(s.info.ISR) < s.minISR { // the high watermark can't advance
 		report.HighWatermark = p.highWatermark.Load()

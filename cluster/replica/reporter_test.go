@@ -271,7 +271,7 @@ func TestALeaderDelaysTheProducersWhoseLatestBatchesMayBeInItsHole(t *testing.T)
 	n, l := withUnverifiedStart(t)
 	testkit.Check(t, n.p.Replicated(n.info.LeaderEpoch, nil, 5, 2))
 	n.elect(1)
-	expect.Equal(t, "damaged offsets", l.Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
+	expect.Equal(t, "damaged offsets", l.Integrity().Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
 	produce := func(producer int64, sequence int32) error {
 		b := batch.NewBuilder().SetProducer(producer, 0, sequence).Append(n.now, nil, []byte("value")).Build()
 		return errOf(n.p.Append(request(1, b)))
@@ -293,7 +293,7 @@ func TestACoordinatorDoesNotLoadCorruptBatches(t *testing.T) {
 	testkit.Must(segment.WriteAt([]byte("bad"), 2*batchBytes-4))
 	testkit.Check(t, segment.Close())
 	expect.ErrorIs(t, "the read of a corrupt batch", errOf(n.read(load)), storage.ErrDamaged)
-	expect.Equal(t, "the log has suspects for the scrubber", n.p.OpenedLog().HasSuspects(), true)
+	expect.Equal(t, "the log has suspects for the scrubber", n.p.OpenedLog().Integrity().HasSuspects(), true)
 }
 
 func FuzzReadShutdownRecord(f *testing.F) {

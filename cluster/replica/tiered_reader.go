@@ -58,7 +58,7 @@ func (t *tieredReader) readRemote(
 	switch {
 	case err != nil:
 		return true, err
-	case found.Exhausted && len(l.Losses().Unrecorded(storage.OffsetSetOf(uncopied))) > 0:
+	case found.Exhausted && !l.Integrity().Lost().Contains(uncopied):
 		return true, fmt.Errorf("%w: offsets %d to %d of %v are neither in tiered storage nor in this replica's log",
 			ErrRemoteUnavailable, from, v.localStart-1, t.tp)
 	case found.Exhausted && v.localStart >= upTo && !r.Unmetered: // a consumer must arrive at the end of the log

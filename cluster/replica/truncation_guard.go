@@ -87,8 +87,9 @@ func (g *truncationGuard) uncleanElectionSince(s *partitionState, epoch int32) b
 // mayAnnounceDivergence returns an error while a leader needs a follower's records for a repair, and Diverged may
 // remove those too.
 func (g *truncationGuard) mayAnnounceDivergence(s *partitionState, l *storage.Log, end storage.EpochEnd) error {
-	holes := l.Losses().Unskipped()
-	if len(holes) > 0 && holes[0].Start < end.EndOffset && l.Config().Compact && g.uncleanElectionSince(s, end.Epoch) {
+	unresolved := l.Integrity().Unresolved()
+	needsRecords := len(unresolved) > 0 && unresolved[0].Start < end.EndOffset
+	if needsRecords && l.Config().Compact && g.uncleanElectionSince(s, end.Epoch) {
 		return storage.ErrDamaged
 	}
 	return nil

@@ -21,14 +21,14 @@ func withUnverifiedStart(t *testing.T) (*node, *storage.Log) {
 func TestUnverifiedStart_a_follower_lacks_the_records_that_its_leader_has(t *testing.T) {
 	n, l := withUnverifiedStart(t)
 	testkit.Check(t, n.p.Replicated(n.info.LeaderEpoch, nil, 5, 2))
-	expect.Equal(t, "damaged offsets", l.Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
+	expect.Equal(t, "damaged offsets", l.Integrity().Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
 }
 
 func TestUnverifiedStart_a_leader_does_not_make_a_follower_delete_records(t *testing.T) {
 	n, l := withUnverifiedStart(t)
 	n.elect(1)
 	expect.Equal(t, "log start offset in the follower's response", n.fetch(2, 5).LogStartOffset, 0)
-	expect.Equal(t, "damaged offsets", l.Damaged(), []storage.OffsetRange{{Start: 0, End: 5}})
+	expect.Equal(t, "damaged offsets", l.Integrity().Damaged(), []storage.OffsetRange{{Start: 0, End: 5}})
 }
 
 func TestUnverifiedStart_only_an_in_sync_follower_verifies_it(t *testing.T) {
@@ -155,5 +155,5 @@ func TestUnverifiedStart_a_tiered_leader_waits_for_a_witness(t *testing.T) {
 	n.elect(1)
 	expect.ErrorIs(t, "StartKnown before the witness has fetched", n.p.StartKnown(), replica.ErrNotLeader)
 	n.fetch(2, 5)
-	expect.Equal(t, "damaged offsets", l.Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
+	expect.Equal(t, "damaged offsets", l.Integrity().Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
 }

@@ -36,7 +36,7 @@ func (p *Partition) view(l *storage.Log) view {
 // does after DeleteRecords. Followers and backups keep the earlier start, because the files may come back.
 func (v view) withoutLostStart(l *storage.Log) view {
 	if v.remote == nil {
-		v.start = min(l.FirstSurvivingOffset(), v.highWatermark)
+		v.start = min(l.Integrity().FirstSurvivingOffset(), v.highWatermark)
 		v.lastStable = max(v.start, v.lastStable)
 	}
 	return v

@@ -30,16 +30,16 @@ type Attempt struct {
 
 // Run tries each copy in turn, until the log needs no repair. It returns why damage is left.
 func (a Attempt) Run(ctx context.Context) error {
-	if len(a.Log.Losses().Unskipped()) == 0 {
+	if len(a.Log.Integrity().Unresolved()) == 0 {
 		err := a.Log.Repair(storage.RepairRequest{NowMillis: a.NowMillis, Throttle: a.Throttle})
-		if err != nil || !a.Log.NeedsRepair() {
+		if err != nil || !a.Log.Integrity().NeedsRepair() {
 			return err
 		}
 	}
 	var failure error
 	for _, source := range a.Sources {
 		switch err := a.repairFrom(ctx, source); {
-		case !a.Log.NeedsRepair():
+		case !a.Log.Integrity().NeedsRepair():
 			return nil
 		case errors.Is(err, errDeferred):
 			return errDeferred
@@ -50,7 +50,7 @@ func (a Attempt) Run(ctx context.Context) error {
 	if failure != nil {
 		return failure
 	}
-	if err := a.adoptGaps(ctx); err != nil || !a.Log.NeedsRepair() {
+	if err := a.adoptGaps(ctx); err != nil || !a.Log.Integrity().NeedsRepair() {
 		return err
 	}
 	return ErrNoCopy
@@ -69,7 +69,8 @@ func (a Attempt) repairFrom(ctx context.Context, source Source) error {
 		return found, err
 	}
 	err := a.Log.Repair(request)
-	if left := a.Log.Damaged(); err != nil || !source.InSync || len(left) == 0 || left[0].Start >= compactedBelow {
+	left := a.Log.Integrity().Damaged()
+	if err != nil || !source.InSync || len(left) == 0 || left[0].Start >= compactedBelow {
 		return err
 	}
 	request.CompactedBelow = compactedBelow
@@ -83,14 +84,14 @@ func (a Attempt) adoptGaps(ctx context.Context) error {
 		if !source.InSync {
 			continue
 		}
-		gaps, err := ordinaryGaps(ctx, source, a.Log.Unreadable())
+		gaps, err := ordinaryGaps(ctx, source, a.Log.Integrity().UnresolvedHoles())
 		if err != nil {
 			return err
 		}
 		if len(gaps) == 0 {
 			continue
 		}
-		if err := a.Log.Losses().GiveUp(gaps, a.NowMillis); err != nil {
+		if err := a.Log.GiveUp(gaps, a.NowMillis); err != nil {
 			return err
 		}
 	}
@@ -104,7 +105,7 @@ func (a Attempt) adoptGaps(ctx context.Context) error {
 // there. That copy may have diverged, so its gap can't be adopted either. The offsets stay damaged until it is in sync,
 // and the error says so. The other offsets are returned even then: the copy may have to skip them to catch up.
 func (a Attempt) Lost(ctx context.Context, asked storage.OffsetSet) (lost storage.OffsetSet, undecided error) {
-	absent, _ := a.Log.Losses().Absent()
+	absent, _ := a.Log.Integrity().Absent()
 	lost = absent.Intersect(asked)
 	for _, source := range a.Sources {
 		if source.InSync {

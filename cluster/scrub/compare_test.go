@@ -121,7 +121,7 @@ func TestPass_changes_nothing_without_a_majority(t *testing.T) {
 				expect.RequireEqual(t, of+"damaged replicas", len(p.Damaged), 1)
 				expect.Equal(t, of+"whether the damage is disputed", p.Damaged[0].Disputed, true)
 				expect.Equal(t, of+"disputed offsets", p.Damaged[0].Offsets[0].String(), "9..9")
-				expect.Equal(t, of+"whether the log needs a repair", brokers[i].log.NeedsRepair(), false)
+				expect.Equal(t, of+"whether the log needs a repair", brokers[i].log.Integrity().NeedsRepair(), false)
 				expect.Equal(t, of+"whether the segment has the original batch", brokers[i].intact(2), i == 0)
 			}
 		})

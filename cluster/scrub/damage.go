@@ -60,7 +60,7 @@ func remedy(d Damage, failure error) string {
 // Damaged lists the first MaxListed damaged replicas, sorted by name, and returns how many there are in all.
 func (s *Scrubber) Damaged() (listed []Damage, total int) {
 	for r, l := range s.openLogs {
-		if dispute, _ := s.difference(l); dispute == nil && !l.NeedsRepair() {
+		if dispute, _ := s.difference(l); dispute == nil && !l.Integrity().NeedsRepair() {
 			continue
 		}
 		if total++; total <= MaxListed {
@@ -86,19 +86,22 @@ func (s *Scrubber) Repairing() (n int) {
 }
 
 // awaitsRepair reports whether a log has damage other than recorded losses.
-func awaitsRepair(l *storage.Log) bool { return l.NeedsRepair() && !allSkipped(l) }
+func awaitsRepair(l *storage.Log) bool { return l.Integrity().NeedsRepair() && !onlyLost(l) }
 
-func allSkipped(l *storage.Log) bool { return len(l.Damaged()) > 0 && len(l.Losses().Unskipped()) == 0 }
+// onlyLost reports whether a log is damaged, and all of its damage is lost.
+func onlyLost(l *storage.Log) bool {
+	return len(l.Integrity().Damaged()) > 0 && len(l.Integrity().Unresolved()) == 0
+}
 
 func (s *Scrubber) damageOf(r Replica, l *storage.Log) Damage {
-	ranges, failure := l.Losses().Unskipped(), s.failure(l)
+	ranges, failure := l.Integrity().Unresolved(), s.failure(l)
 	d := Damage{Partition: r.Name().String(), Offsets: listedRanges(ranges)}
 	switch dispute, _ := s.difference(l); {
 	case dispute != nil && len(ranges) == 0:
 		d.Offsets, d.Disputed = []storage.OffsetRange{dispute.Offsets}, true
 		failure = dispute
-	case allSkipped(l):
-		d.Offsets, d.Skipped = listedRanges(l.Damaged()), true
+	case onlyLost(l):
+		d.Offsets, d.Skipped = listedRanges(l.Integrity().Damaged()), true
 	}
 	if failure != nil {
 		d.Error, d.Remedy = failure.Error(), remedy(d, failure)

@@ -115,7 +115,7 @@ func (s *Scrubber) findChanged(want wantFunc) {
 	closedSamples, closedDifferences := maps.Clone(s.samples), maps.Clone(s.differing)
 	s.mu.Unlock()
 	for r, l := range s.openLogs {
-		unrecognized := l.TakeUnrecognized()
+		unrecognized := l.Integrity().TakeUnrecognized()
 		s.addSamples(l, unrecognized)
 		_, differs := closedDifferences[l]
 		pending := differs || len(unrecognized)+len(closedSamples[l]) > 0

@@ -39,7 +39,7 @@ func asLosses(ranges []storage.OffsetRange, acknowledged bool) (losses []storage
 // recordedRanges returns the range of each acknowledged, or each unacknowledged, loss. They aren't merged into a set,
 // because the metadata identifies a loss by its range.
 func recordedRanges(l *storage.Log, acknowledged bool) (ranges []storage.OffsetRange) {
-	for _, loss := range l.Losses().Recorded() {
+	for _, loss := range l.Integrity().Losses() {
 		if loss.Acknowledged == acknowledged {
 			ranges = append(ranges, loss.OffsetRange)
 		}
@@ -58,7 +58,7 @@ func (s *Scrubber) continueWithout(ctx context.Context, r Replica, attempt Attem
 		}
 	}
 	acknowledged := storage.OffsetSetOf(recordedRanges(l, true)...)
-	if err := s.giveUp(r, l, asked.Intersect(acknowledged)); err != nil || !l.NeedsRepair() {
+	if err := s.giveUp(r, l, asked.Intersect(acknowledged)); err != nil || !l.Integrity().NeedsRepair() {
 		return err
 	}
 	return cmp.Or(undecided, ErrNoCopy)
@@ -76,10 +76,10 @@ func (s *Scrubber) recordLoss(ctx context.Context, r Replica, offsets storage.Of
 
 // giveUp turns the damage within the offsets into an ordinary gap.
 func (s *Scrubber) giveUp(r Replica, l *storage.Log, offsets storage.OffsetSet) error {
-	if offsets = offsets.Intersect(l.Damaged()); len(offsets) == 0 {
+	if offsets = offsets.Intersect(l.Integrity().Damaged()); len(offsets) == 0 {
 		return nil
 	}
-	if err := l.Losses().GiveUp(offsets, s.cfg.NowMillis()); err != nil {
+	if err := l.GiveUp(offsets, s.cfg.NowMillis()); err != nil {
 		return err
 	}
 	r.LossAccepted(offsets[0].Start)
@@ -99,27 +99,27 @@ func (s *Scrubber) reportGivenUp(r Replica, offsets storage.OffsetSet) {
 
 // acceptLoss applies Step.AcceptLoss to one replica.
 func (s *Scrubber) acceptLoss(ctx context.Context, r Replica, l *storage.Log) error {
-	asked := l.Damaged()
+	asked := l.Integrity().Damaged()
 	failure := s.repair(ctx, r, l)
 	s.repairMu.Lock()
 	defer s.repairMu.Unlock()
-	defer r.GapsChanged()
-	unreadable := l.Unreadable().Intersect(asked)
+	defer r.DamageChanged()
+	holes := l.Integrity().UnresolvedHoles().Intersect(asked)
 	leads := r.Serving() == nil
 	if failure != nil && !errors.Is(failure, ErrNoCopy) {
-		if !leads || len(unreadable) == 0 || errors.Is(failure, errDeferred) {
+		if !leads || len(holes) == 0 || errors.Is(failure, errDeferred) {
 			return nil
 		}
-		return s.recordLoss(ctx, r, unreadable)
+		return s.recordLoss(ctx, r, holes)
 	}
 	unacknowledged := recordedRanges(l, false)
-	lost := slices.Concat(unacknowledged, unreadable)
+	lost := slices.Concat(unacknowledged, holes)
 	if len(lost) == 0 {
 		return nil
 	}
-	skipped := storage.OffsetSetOf(unacknowledged...)
-	withoutHole := skipped.Minus(l.Damaged())
-	if err := s.confirmNoCopy(ctx, r, withoutHole); err != nil {
+	alreadyLost := storage.OffsetSetOf(unacknowledged...)
+	gaps := alreadyLost.Minus(l.Integrity().Damaged())
+	if err := s.confirmNoCopy(ctx, r, gaps); err != nil {
 		return err
 	}
 	// Under an older controller, the gap itself is the only record.
@@ -127,10 +127,10 @@ func (s *Scrubber) acceptLoss(ctx context.Context, r Replica, l *storage.Log) er
 	if err != nil && !errors.Is(err, ErrUnsupported) {
 		return err
 	}
-	if len(withoutHole) > 0 {
-		s.reportGivenUp(r, withoutHole)
+	if len(gaps) > 0 {
+		s.reportGivenUp(r, gaps)
 	}
-	return errors.Join(s.giveUp(r, l, skipped), s.giveUp(r, l, unreadable))
+	return errors.Join(s.giveUp(r, l, alreadyLost), s.giveUp(r, l, holes))
 }
 
 // confirmNoCopy returns an error unless every other copy responds without records at the offsets. A replica that has

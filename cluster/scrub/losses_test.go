@@ -45,14 +45,14 @@ func metadataOf(brokers []*broker) func(context.Context, Replica, LossChange) er
 	return func(_ context.Context, r Replica, change LossChange) error {
 		mu.Lock()
 		defer mu.Unlock()
-		losses := slices.Clone(r.OpenedLog().Losses().Recorded())
+		losses := slices.Clone(r.OpenedLog().Integrity().Losses())
 		for _, replaced := range slices.Concat(change.Remove, change.Add) {
 			losses = slices.DeleteFunc(losses, func(l storage.Loss) bool { return l.OffsetRange == replaced.OffsetRange })
 		}
 		losses = append(losses, change.Add...)
 		slices.SortFunc(losses, func(a, b storage.Loss) int { return cmp.Compare(a.Start, b.Start) })
 		for _, b := range brokers {
-			b.log.Losses().Set(losses)
+			b.log.Integrity().SetLosses(losses)
 		}
 		return nil
 	}
@@ -125,7 +125,7 @@ func TestLoss_is_not_acknowledged_by_a_replica_without_a_hole_until_all_copies_c
 		brokers := startBrokers(t, 2, 0)
 		b, other := brokers[0], brokers[1]
 		accept := func(id string, lost storage.OffsetRange) {
-			b.log.Losses().Set([]storage.Loss{{OffsetRange: lost}})
+			b.log.Integrity().SetLosses([]storage.Loss{{OffsetRange: lost}})
 			runPass(t, brokers[:1], Step{ID: id, AcceptLoss: []string{"t-0"}})
 		}
 		accept("the other copy has them", storage.OffsetRange{Start: 4, End: 8})
@@ -180,8 +180,8 @@ func TestGaps_of_an_earlier_compaction_are_no_damage(t *testing.T) {
 	b := all[0]
 	request := storage.VerifyRequest{VerifiedBeforeMillis: 9, IsMissing: func(storage.OffsetRange) bool { return true }}
 	testkit.Check(t, b.log.Verify(request))
-	if b.log.NeedsRepair() {
-		t.Fatalf("damage of a log with gaps: got %v, want none", b.log.Damaged())
+	if b.log.Integrity().NeedsRepair() {
+		t.Fatalf("damage of a log with gaps: got %v, want none", b.log.Integrity().Damaged())
 	}
 
 	b.empty(t, 0)
@@ -206,14 +206,14 @@ func TestLoss_is_not_recorded_where_an_out_of_sync_copy_has_a_gap(t *testing.T) 
 			err := leader.repair(t.Context(), leader, leader.log)
 			expect.Equal(t, "losses while the copy is out of sync", fmt.Sprint(recordedRanges(leader.log, false)), c.lost)
 			expect.ErrorIs(t, "repair while the copy is out of sync", err, errGapUnconfirmed)
-			if len(leader.log.Unreadable()) == 0 {
-				t.Error("unreadable offsets while the copy is out of sync: got none, want its gaps")
+			if len(leader.log.Integrity().UnresolvedHoles()) == 0 {
+				t.Error("unresolved holes while the copy is out of sync: got none, want its gaps")
 			}
 
 			other.outOfSync.Store(false)
 			_ = leader.repair(t.Context(), leader, leader.log) // a recorded loss remains damage
 			expect.Equal(t, "losses once the copy is in sync", fmt.Sprint(recordedRanges(leader.log, false)), c.lost)
-			expect.Equal(t, "damage once the copy is in sync", fmt.Sprint(leader.log.Damaged()), c.lost)
+			expect.Equal(t, "damage once the copy is in sync", fmt.Sprint(leader.log.Integrity().Damaged()), c.lost)
 		})
 	}
 }
@@ -223,7 +223,8 @@ func TestAcceptLoss_ends_the_wait_for_an_out_of_sync_copy(t *testing.T) {
 	expect.ErrorIs(t, "repair", leader.repair(t.Context(), leader, leader.log), errGapUnconfirmed)
 
 	testkit.Check(t, leader.acceptLoss(t.Context(), leader, leader.log))
-	expect.Equal(t, "unreadable offsets after accepting the loss", fmt.Sprint(leader.log.Unreadable()), "[]")
+	expect.Equal(t, "unresolved holes after accepting the loss",
+		fmt.Sprint(leader.log.Integrity().UnresolvedHoles()), "[]")
 }
 
 // damagedBesideOutOfSyncCopy returns a leader that has lost its batches at 0, 1, 4 and 7, and an out-of-sync replica

@@ -178,7 +178,7 @@ func (s *Scrubber) repairFromOffer(ctx context.Context, o *offeredRepair) (stora
 	switch {
 	case l == nil:
 		return nil, errors.New("the log is offline")
-	case !l.NeedsRepair():
+	case !l.Integrity().NeedsRepair():
 		return nil, nil
 	case o.offer.TopicID != storage.FormatID(storage.TopicID(r.TopicID())):
 		return nil, errOtherTopic
@@ -186,7 +186,7 @@ func (s *Scrubber) repairFromOffer(ctx context.Context, o *offeredRepair) (stora
 		return nil, errDeferred
 	}
 
-	before := l.Damaged()
+	before := l.Integrity().Damaged()
 	inBackup := func(damaged storage.OffsetRange) bool { return reachesBackup(damaged, o.offer.Offsets) }
 	if !slices.ContainsFunc(before, inBackup) {
 		return nil, ErrNoCopy
@@ -201,9 +201,9 @@ func (s *Scrubber) repairFromOffer(ctx context.Context, o *offeredRepair) (stora
 	defer s.repairMu.Unlock()
 	err := Attempt{Log: l, Sources: []Source{source}, NowMillis: s.cfg.NowMillis(),
 		Throttle: func(bytes int) error { return s.urgent.wait(ctx, bytes) }}.Run(ctx)
-	r.GapsChanged()
+	r.DamageChanged()
 	if err == nil {
 		s.reportRepaired(r, before)
 	}
-	return before.Minus(l.Damaged()), err
+	return before.Minus(l.Integrity().Damaged()), err
 }

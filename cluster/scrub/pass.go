@@ -228,7 +228,7 @@ func (s *Scrubber) repairPass(ctx context.Context, p *pass, step Step) {
 			if dispute, _ := s.difference(l); dispute != nil {
 				left = true
 			}
-			if l.NeedsRepair() && s.repair(ctx, r, l) != nil {
+			if l.Integrity().NeedsRepair() && s.repair(ctx, r, l) != nil {
 				left = true
 			}
 		}

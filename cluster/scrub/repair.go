@@ -42,7 +42,7 @@ func (s *Scrubber) failure(l *storage.Log) error {
 func (s *Scrubber) findDamaged(want wantFunc) {
 	damaged := map[*storage.Log]bool{}
 	for r, l := range s.openLogs {
-		if l.NeedsRepair() {
+		if l.Integrity().NeedsRepair() {
 			damaged[l] = true
 			want(r, 0)
 		}
@@ -53,11 +53,11 @@ func (s *Scrubber) findDamaged(want wantFunc) {
 }
 
 func (s *Scrubber) repairInBackground(ctx context.Context, r Replica, l *storage.Log) outcome {
-	before := l.Damaged()
+	before := l.Integrity().Damaged()
 	switch {
 	case s.repair(ctx, r, l) == nil: // an error is logged, and is part of the status
 		return done
-	case slices.Equal(before, l.Damaged()):
+	case slices.Equal(before, l.Integrity().Damaged()):
 		return stalled
 	}
 	return progressed // a repair may reveal the next damaged segment
@@ -67,17 +67,17 @@ func (s *Scrubber) repairInBackground(ctx context.Context, r Replica, l *storage
 func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error {
 	s.repairMu.Lock()
 	defer s.repairMu.Unlock()
-	if !l.NeedsRepair() {
+	if !l.Integrity().NeedsRepair() {
 		return nil
 	}
-	before := l.Damaged()
+	before := l.Integrity().Damaged()
 	s.mu.Lock()
 	last, repeated := s.failures[l]
 	s.mu.Unlock()
 	if !repeated {
 		last.since = time.Now()
 	}
-	r.GapsChanged() // until the repair has ended, no consumer must be sent here for these offsets
+	r.DamageChanged() // until the repair has ended, no consumer must be sent here for these offsets
 	mayDefer := r.Serving() != nil || time.Since(last.since) < handOverWait
 	attempt := Attempt{Log: l, Sources: s.cfg.Sources(r), NowMillis: s.cfg.NowMillis(),
 		Deferred: mayDefer && s.wouldRefill(l), Throttle: func(bytes int) error { return s.urgent.wait(ctx, bytes) }}
@@ -88,7 +88,7 @@ func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error 
 	case errors.Is(err, ErrNoCopy):
 		err = s.continueWithout(ctx, r, attempt, before)
 	}
-	r.GapsChanged() // a marker that was missing may have advanced the last stable offset
+	r.DamageChanged() // a marker that was missing may have advanced the last stable offset
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -19,7 +19,7 @@ const (
 	probeBytes = 1 << 20
 )
 
-func hasLosses(_ Replica, l *storage.Log) bool { return len(l.Losses().Recorded()) > 0 }
+func hasLosses(_ Replica, l *storage.Log) bool { return len(l.Integrity().Losses()) > 0 }
 
 func leadsWithLosses(r Replica, l *storage.Log) bool { return hasLosses(r, l) && r.Serving() == nil }
 
@@ -63,7 +63,7 @@ func IsRestored(ctx context.Context, sources []Source, lost storage.OffsetRange)
 
 // findRestored turns the unnoticed gaps of a replica into holes, where another copy has the records again.
 func (s *Scrubber) findRestored(ctx context.Context, r Replica, l *storage.Log) outcome {
-	for _, loss := range l.Losses().Recorded() {
+	for _, loss := range l.Integrity().Losses() {
 		for _, probe := range probes(loss.OffsetRange) {
 			if own, err := l.ReadIntact(probe, probeBytes); err != nil || !hasUnnoticedGap(own) {
 				continue
@@ -85,13 +85,13 @@ func (s *Scrubber) reviewLosses(ctx context.Context, r Replica, l *storage.Log) 
 		return err
 	}
 	var change LossChange
-	for _, loss := range l.Losses().Recorded() {
+	for _, loss := range l.Integrity().Losses() {
 		expired := loss.Acknowledged && loss.End <= start
 		if !expired && !s.isOver(ctx, r, l, loss.OffsetRange) {
 			continue
 		}
 		change.Remove = append(change.Remove, loss)
-		change.Add = append(change.Add, asLosses(l.Lacking(loss.OffsetRange), loss.Acknowledged)...)
+		change.Add = append(change.Add, asLosses(l.Integrity().Unrestored(loss.OffsetRange), loss.Acknowledged)...)
 	}
 	if len(change.Remove) == 0 {
 		return nil

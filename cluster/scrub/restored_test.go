@@ -56,13 +56,13 @@ func TestLoss_is_over_once_a_replica_that_has_copied_the_gap_has_the_records(t *
 					cfg := b.log.Config()
 					cfg.Compact = c.compacted
 					b.log.SetConfig(cfg)
-					b.log.Losses().Set([]storage.Loss{loss})
+					b.log.Integrity().SetLosses([]storage.Loss{loss})
 					b.down.Store(true)
 				}
 				wantRecorded := func(when string, want ...storage.Loss) {
 					t.Helper()
 					time.Sleep(3 * maxRepairBackoff)
-					expect.RequireEqual(t, "recorded losses "+when, leader.log.Losses().Recorded(), want, cmpopts.EquateEmpty())
+					expect.RequireEqual(t, "recorded losses "+when, leader.log.Integrity().Losses(), want, cmpopts.EquateEmpty())
 				}
 
 				wantRecorded("while the follower doesn't respond", loss)
@@ -71,8 +71,8 @@ func TestLoss_is_over_once_a_replica_that_has_copied_the_gap_has_the_records(t *
 				leader.down.Store(false)
 				wantRecorded("in the end")
 				expect.Equal(t, "follower's records, against the leader's", follower.countRecords(), leader.countRecords())
-				if follower.log.NeedsRepair() {
-					t.Errorf("follower's damage: got %v, want none", follower.log.Damaged())
+				if follower.log.Integrity().NeedsRepair() {
+					t.Errorf("follower's damage: got %v, want none", follower.log.Integrity().Damaged())
 				}
 			})
 		})

@@ -22,7 +22,7 @@ func checkSameHistory(ctx context.Context, l *storage.Log, backup Source, offset
 	if l.DeletionsRemovedBelow() > offsets.End {
 		return errOutdated
 	}
-	for _, damaged := range l.Damaged() {
+	for _, damaged := range l.Integrity().Damaged() {
 		if !reachesBackup(damaged, offsets) {
 			continue
 		}

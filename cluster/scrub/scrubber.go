@@ -39,8 +39,8 @@ type Replica interface {
 	AwaitsScrub() (done func())
 	// DoubtfulOffsets returns the offsets in front of the log that it may have lost, if no fetch would show that.
 	DoubtfulOffsets() storage.OffsetRange
-	// GapsChanged reports that damage was found, repaired or given up.
-	GapsChanged()
+	// DamageChanged reports that damage was found, repaired or given up.
+	DamageChanged()
 	// LossAccepted reports that the log has given up damaged offsets, of which lostFrom is the first.
 	LossAccepted(lostFrom int64)
 }

@@ -52,7 +52,7 @@ func (b *broker) TopicID() metadata.TopicID    { return metadata.TopicID{1} }
 func (b *broker) Stopped() bool                { return false }
 func (b *broker) HighWatermark() int64         { return b.log.LogEndOffset() }
 func (b *broker) LossAccepted(int64)           {}
-func (b *broker) GapsChanged()                 {}
+func (b *broker) DamageChanged()               {}
 
 func (b *broker) DoubtfulOffsets() storage.OffsetRange {
 	if b.log.StartVerified() {
@@ -196,8 +196,8 @@ func TestPass_restores_a_lost_start_once_another_copy_responds(t *testing.T) {
 		time.Sleep(2 * maxRepairBackoff)
 		expect.Equal(t, "log start offset once the other copy responds", b.log.LogStartOffset(), 0)
 		expect.Equal(t, "size of the log, against the other copy", b.log.Size(), brokers[1].log.Size())
-		if b.log.NeedsRepair() {
-			t.Errorf("damage once the other copy responds: got %v, want none", b.log.Damaged())
+		if b.log.Integrity().NeedsRepair() {
+			t.Errorf("damage once the other copy responds: got %v, want none", b.log.Integrity().Damaged())
 		}
 	})
 }
@@ -238,7 +238,7 @@ func TestRepair_accepts_the_gaps_of_an_in_sync_copy_that_was_compacted(t *testin
 			b.repairMu.Lock()
 			defer b.repairMu.Unlock()
 			testkit.Check(t, Attempt{Log: b.log}.repairFrom(t.Context(), Source{InSync: c.inSync, Read: gap}))
-			expect.Equal(t, fmt.Sprintf("whether the log needs a repair (%+v)", c), b.log.NeedsRepair(), !c.repaired)
+			expect.Equal(t, fmt.Sprintf("whether the log needs a repair (%+v)", c), b.log.Integrity().NeedsRepair(), !c.repaired)
 		})
 	}
 }

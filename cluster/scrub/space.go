@@ -27,15 +27,15 @@ type absentBytes struct {
 // wouldRefill reports whether a log's files were deleted, and restoring those of all logs would fill the disk again.
 // The caller holds repairMu.
 func (s *Scrubber) wouldRefill(l *storage.Log) bool {
-	_, own := l.Losses().Absent()
+	_, own := l.Integrity().Absent()
 	if own == 0 {
 		return false
 	}
 	if time.Since(s.absent.countedAt) >= tick {
 		s.absent.total = 0
 		for _, other := range s.openLogs {
-			if other.NeedsRepair() {
-				_, bytes := other.Losses().Absent()
+			if other.Integrity().NeedsRepair() {
+				_, bytes := other.Integrity().Absent()
 				s.absent.total += bytes
 			}
 		}

@@ -37,7 +37,7 @@ func (s *Scrubber) checkFiles(context.Context, Replica) outcome {
 	return done
 }
 
-func hasSuspects(_ Replica, l *storage.Log) bool { return l.HasSuspects() }
+func hasSuspects(_ Replica, l *storage.Log) bool { return l.Integrity().HasSuspects() }
 
 func (s *Scrubber) verifySuspects(ctx context.Context, r Replica, l *storage.Log) error {
 	return s.verifyInBackground(ctx, r, l, storage.VerifyRequest{}, s.urgent)

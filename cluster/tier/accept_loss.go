@@ -23,7 +23,7 @@ func (rs *resolver) acceptLoss(ctx context.Context, f *findings, report *Report)
 		report.Problems = append(report.Problems, "no loss was accepted, because unexplained objects may hold the records")
 		return nil
 	}
-	if err := rs.acceptGaps(ctx, report); err != nil {
+	if err := rs.acceptUncopied(ctx, report); err != nil {
 		return err
 	}
 	replaced, err := rs.replaceUnreadable(ctx, f, report)
@@ -48,19 +48,19 @@ func (rs *resolver) acceptLoss(ctx context.Context, f *findings, report *Report)
 	return rs.awaitSettled(ctx, f, lost, report)
 }
 
-// acceptGaps gives up the records that were never copied, in the partitions that this broker leads.
-func (rs *resolver) acceptGaps(ctx context.Context, report *Report) error {
-	for _, g := range rs.uploader.gaps() {
-		name := g.partition.Name()
-		err := rs.do(ctx, metadata.ChangeLosses{TopicID: g.partition.TopicID(), Partition: name.Partition,
-			Add: []metadata.Loss{{Loss: storage.Loss{OffsetRange: g.lacking, Acknowledged: true}}}})
+// acceptUncopied gives up the records that were never copied, in the partitions that this broker leads.
+func (rs *resolver) acceptUncopied(ctx context.Context, report *Report) error {
+	for _, c := range rs.uploader.stalledCopies() {
+		name := c.partition.Name()
+		err := rs.do(ctx, metadata.ChangeLosses{TopicID: c.partition.TopicID(), Partition: name.Partition,
+			Add: []metadata.Loss{{Loss: storage.Loss{OffsetRange: c.lacking, Acknowledged: true}}}})
 		if err != nil {
 			return fmt.Errorf("recording the loss in %v: %w", name, err)
 		}
 		rs.log.Warn("accepting the loss of records that were never copied to tiered storage", "partition", name.String(),
-			"first_offset", g.lacking.Start, "last_offset", g.lacking.End-1)
-		report.Done = append(report.Done, fmt.Sprintf("%v: consumers skip offsets %d to %d", name, g.lacking.Start,
-			g.lacking.End-1))
+			"first_offset", c.lacking.Start, "last_offset", c.lacking.End-1)
+		report.Done = append(report.Done, fmt.Sprintf("%v: consumers skip offsets %d to %d", name, c.lacking.Start,
+			c.lacking.End-1))
 	}
 	return nil
 }

@@ -190,14 +190,14 @@ func (rs *resolver) describeFindings(f *findings, report *Report) {
 		problem("%s-%d: the store lacks %s. Put them back, or run kbroker tier accept-loss if they are lost",
 			f.topicName(k.Topic), k.Partition, objects)
 	})
-	for _, g := range rs.uploader.gaps() {
-		if f.disputed[g.partition.TopicID()] == nil {
+	for _, c := range rs.uploader.stalledCopies() {
+		if f.disputed[c.partition.TopicID()] == nil {
 			advice := "No other replica has them, so run kbroker tier accept-loss"
-			if waiting := slices.Concat(g.holders, g.silent); len(waiting) > 0 {
+			if waiting := slices.Concat(c.holders, c.silent); len(waiting) > 0 {
 				advice = fmt.Sprintf("Bring brokers %v back in sync, or run kbroker tier accept-loss if they are lost", waiting)
 			}
-			problem("%v: offsets %d to %d are neither in the store nor in the leader's log. %s", g.partition.Name(),
-				g.lacking.Start, g.lacking.End-1, advice)
+			problem("%v: offsets %d to %d are neither in the store nor in the leader's log. %s", c.partition.Name(),
+				c.lacking.Start, c.lacking.End-1, advice)
 		}
 	}
 	report.Problems = slices.Concat(report.Problems, rs.describeUncopiedDamage(), rs.describeUnreadable(f))
@@ -210,13 +210,13 @@ func (rs *resolver) describeFindings(f *findings, report *Report) {
 	}
 }
 
-// describeUncopiedDamage lists the holes in this broker's logs at which copying stops.
+// describeUncopiedDamage lists the damage in this broker's logs at which copying stops.
 func (rs *resolver) describeUncopiedDamage() (problems []string) {
 	rs.eachTiered(func(p *replica.Partition) bool {
-		holes := p.OpenedLog().Damaged()
-		if v, ok := p.TieredLeader(); ok && len(holes.EndingAbove(v.Remote.Next())) > 0 {
+		damaged := p.OpenedLog().Integrity().Damaged()
+		if v, ok := p.TieredLeader(); ok && len(damaged.EndingAbove(v.Remote.Next())) > 0 {
 			problems = append(problems, fmt.Sprintf("%v: offsets %v are damaged, so they can't be copied. Run kbroker "+
-				"cluster scrub", p.Name(), holes[len(holes)-1]))
+				"cluster scrub", p.Name(), damaged[len(damaged)-1]))
 		}
 		return true
 	})

@@ -130,7 +130,7 @@ func isGivenUp(img *metadata.Image, p *replica.Partition, offsets storage.Offset
 // checkDamage returns an error if the leader's log has lost records among the upload's offsets. If the rest were
 // uploaded, the other replicas would delete their intact copies.
 func (u *upload) checkDamage() error {
-	for _, r := range u.leader.Log.Damaged() {
+	for _, r := range u.leader.Log.Integrity().Damaged() {
 		if r.Start < u.segment.End && r.End > u.base {
 			return fmt.Errorf("%w: offsets %d to %d of its log are missing or corrupt. Copying resumes once they are "+
 				"repaired, or given up with kbroker cluster scrub --accept-loss %v", ErrLeaderLacksRecords, r.Start, r.End-1,
@@ -196,25 +196,25 @@ func (up *uploader) replicasLoop(ctx context.Context) {
 	}
 }
 
-// gap is a partition whose copying waits for records that its leader lacks.
-type gap struct {
+// stalledCopy is a partition whose copying waits for records that its leader lacks.
+type stalledCopy struct {
 	replicaStarts
 	partition *replica.Partition
 }
 
-// gaps returns the gaps in the partitions that this broker leads, sorted by name.
-func (up *uploader) gaps() (gaps []gap) {
+// stalledCopies returns those among the partitions that this broker leads, sorted by name.
+func (up *uploader) stalledCopies() (stalled []stalledCopy) {
 	up.eachTiered(func(p *replica.Partition) bool {
 		if v, ok := p.TieredLeader(); ok {
 			// If an in-sync follower may have the records, the leadership is about to move there.
 			if s := up.starts(p, v); s.check() != nil && s.successor < 0 && !s.awaited {
-				gaps = append(gaps, gap{s, p})
+				stalled = append(stalled, stalledCopy{s, p})
 			}
 		}
 		return true
 	})
-	slices.SortFunc(gaps, func(a, b gap) int {
+	slices.SortFunc(stalled, func(a, b stalledCopy) int {
 		return strings.Compare(a.partition.Name().String(), b.partition.Name().String())
 	})
-	return gaps
+	return stalled
 }

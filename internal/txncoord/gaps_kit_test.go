@@ -54,7 +54,7 @@ func (l *leader) start() {
 	l.log = testkit.Must(storage.OpenLog(l.fs, logDir, partitionName, storage.TopicID{}, storage.DefaultLogConfig(),
 		storage.OpenOptions{NowMillis: nowMillis(), CleanShutdown: l.closedAt >= 0, RecoveryPoint: max(l.closedAt, 0),
 			Replica: l.inCluster, VerifyReads: l.inCluster, OnlyCopy: !l.inCluster}))
-	l.log.Losses().Set(l.losses)
+	l.log.Integrity().SetLosses(l.losses)
 	host := &replica.Host{NodeID: 1, NowMillis: nowMillis, Metadata: &metadatatest.View{},
 		Background: func(f func()) { f() }, FlushLater: func(*replica.Partition, int64) {},
 		Open: func(*replica.Partition) (*storage.Log, error) { return l.log, nil }}
@@ -93,7 +93,7 @@ func (l *leader) changeLosses(_ context.Context, _ scrub.Replica, change scrub.L
 	losses = append(losses, change.Add...)
 	slices.SortFunc(losses, func(a, b storage.Loss) int { return cmp.Compare(a.Start, b.Start) })
 	l.losses = losses
-	l.log.Losses().Set(losses)
+	l.log.Integrity().SetLosses(losses)
 	return nil
 }
 

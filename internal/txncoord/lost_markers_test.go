@@ -66,7 +66,7 @@ func TestLostMarkers(t *testing.T) {
 				}
 				produce(0)
 				if !c.noLoss {
-					p.OpenedLog().Losses().Set([]storage.Loss{{OffsetRange: storage.OffsetRange{End: 1}}})
+					p.OpenedLog().Integrity().SetLosses([]storage.Loss{{OffsetRange: storage.OffsetRange{End: 1}}})
 				}
 				find := func(context.Context, []int64) (map[int64]Description, bool) {
 					if c.continues {

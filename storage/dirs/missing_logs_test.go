@@ -64,7 +64,7 @@ func TestOpenAs_reports_the_removed_directory_of_an_only_replica_as_damage(t *te
 		cfg.Replicated = c.inCluster
 		for start := range 2 {
 			m = openTestManager(t, cfg)
-			damaged := testkit.Must(m.OpenAs(testTP, l.TopicID(), testConfig(), c.how)).Damaged()
+			damaged := testkit.Must(m.OpenAs(testTP, l.TopicID(), testConfig(), c.how)).Integrity().Damaged()
 			expect.Equal(t, fmt.Sprintf("%s: damaged offsets at start %d", name, start), fmt.Sprint(damaged), c.damaged)
 			testkit.Check(t, m.Close())
 		}

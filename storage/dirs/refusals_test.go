@@ -138,7 +138,7 @@ func TestRefusal_delays_retention_and_compaction(t *testing.T) {
 				for _, file := range fileNames(t, fsys, l.Dir()) {
 					logs += strings.Count(file, ".log")
 				}
-				return fmt.Sprintf("%d .log files, start %d, damage %v\n%s", logs, l.LogStartOffset(), l.Damaged(),
+				return fmt.Sprintf("%d .log files, start %d, damage %v\n%s", logs, l.LogStartOffset(), l.Integrity().Damaged(),
 					lines(readAll(t, l)))
 			}
 			fsys, _, l := severalSegments(t)

@@ -48,7 +48,7 @@ func (m *Manager) KeepTruncated(l *storage.Log, from int64) (dir string, err err
 // copySegment copies the batches from an offset up to the end of its segment, or to the next damaged range, into a new
 // file in dir. It returns the offset at which to continue.
 func (m *Manager) copySegment(l *storage.Log, dir string, from, end int64) (next int64, err error) {
-	if damaged := l.Damaged().EndingAbove(from); len(damaged) > 0 {
+	if damaged := l.Integrity().Damaged().EndingAbove(from); len(damaged) > 0 {
 		if damaged[0].Start <= from {
 			return damaged[0].End, nil
 		}

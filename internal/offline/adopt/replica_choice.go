@@ -186,7 +186,7 @@ func (r *run) examine(p *partition, s *source) survivingReplica {
 	if replica.end = l.LogEndOffset(); replica.end > 0 {
 		replica.epoch = l.EpochOf(replica.end - 1)
 	}
-	replica.needsSalvage = l.NeedsRepair() || r.lostItsStart(p, l)
+	replica.needsSalvage = l.Integrity().NeedsRepair() || r.lostItsStart(p, l)
 	replica.damage = strings.Join(r.describeDamage(p, l, s, truncated), "; ")
 	return replica
 }
@@ -195,8 +195,8 @@ func (r *run) examine(p *partition, s *source) survivingReplica {
 func (r *run) describeDamage(p *partition, l *storage.Log, s *source, truncated bool) (found []string) {
 	add := func(format string, args ...any) { found = append(found, fmt.Sprintf(format, args...)) }
 	end := l.LogEndOffset()
-	if holes := l.Damaged(); len(holes) > 0 {
-		add("offsets %v are missing or corrupt in %s", holes, s.dir)
+	if damaged := l.Integrity().Damaged(); len(damaged) > 0 {
+		add("offsets %v are missing or corrupt in %s", damaged, s.dir)
 	}
 	if point := max(s.recoveryPoint(l.Partition()), s.HighWatermarks[l.Partition()]); end < point {
 		add("offsets %d to %d are missing or corrupt in %s", end, point-1, s.dir)

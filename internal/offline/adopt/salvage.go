@@ -31,8 +31,8 @@ func (r *run) salvage(p *partition, dir string) error {
 				r.repairFrom(l, p, s)
 			}
 		}
-		if holes := l.Damaged(); len(holes) > 0 && !r.o.AcceptLoss {
-			err = fmt.Errorf("%w: offsets %v of the copy are missing or corrupt", storage.ErrCorruptMessage, holes)
+		if damaged := l.Integrity().Damaged(); len(damaged) > 0 && !r.o.AcceptLoss {
+			err = fmt.Errorf("%w: offsets %v of the copy are missing or corrupt", storage.ErrCorruptMessage, damaged)
 		} else {
 			err = l.AcceptLoss(o.NowMillis)
 		}

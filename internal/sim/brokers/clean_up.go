@@ -119,7 +119,7 @@ func (w *world) finalLosses() {
 	tp := w.removed.tp
 	r := w.serving(tp).replicas[tp]
 	lost := func(offset int64) bool {
-		return slices.ContainsFunc(r.log().Losses().Recorded(),
+		return slices.ContainsFunc(r.log().Integrity().Losses(),
 			func(l storage.Loss) bool { return l.Start <= offset && offset < l.End })
 	}
 	if tp != table {
@@ -130,7 +130,7 @@ func (w *world) finalLosses() {
 	for offset := range r.p.HighWatermark() {
 		_, found := slices.BinarySearchFunc(read, offset, func(r history.Read, o int64) int { return int(r.Offset - o) })
 		if !found && !lost(offset) {
-			w.Broken("Lost write", "%v lacks offset %d, and the losses are %v", table, offset, r.log().Losses().Recorded())
+			w.Broken("Lost write", "%v lacks offset %d, and the losses are %v", table, offset, r.log().Integrity().Losses())
 			return
 		}
 	}

@@ -89,11 +89,11 @@ func (l *life) confirm(r *hostedReplica) bool {
 	if end == 0 {
 		return true
 	}
-	if end > r.p.HighWatermark() || r.log().NeedsRepair() {
+	if end > r.p.HighWatermark() || r.log().Integrity().NeedsRepair() {
 		return false
 	}
 	err := l.compare(r)
-	if err == nil && !r.log().NeedsRepair() {
+	if err == nil && !r.log().Integrity().NeedsRepair() {
 		compared()
 		return true
 	}

@@ -23,7 +23,8 @@ func (l *life) checkReplica(r *hostedReplica) {
 	if l.Dead || r.p.Stopped() || r.log() == nil || r.log().Err() != nil || l.n == w.damaged {
 		return
 	}
-	if damaged := r.log().Damaged(); len(damaged) > 0 && w.stats.Damages+w.stats.CleanUps+w.stats.UncleanElections == 0 {
+	damaged := r.log().Integrity().Damaged()
+	if len(damaged) > 0 && w.stats.Damages+w.stats.CleanUps+w.stats.UncleanElections == 0 {
 		w.Broken("No false alarm", "%v on node %d has the holes %v, but no file was damaged", r.tp, l.n.id, damaged)
 	}
 	if r.tp == lossy {
@@ -178,7 +179,7 @@ func (w *world) settled() string {
 				return tp.String() + " has a leader and an ISR that aren't whole"
 			}
 			if r := node.life.replicas[tp]; r != nil {
-				if r.log() != nil && len(r.log().Losses().Unskipped()) > 0 {
+				if r.log() != nil && len(r.log().Integrity().Unresolved()) > 0 {
 					return tp.String() + " has damage that is neither repaired nor skipped"
 				}
 				_, highWatermark, lastStable := r.p.Offsets()

@@ -59,8 +59,8 @@ func (l *life) scrub() {
 		if w.hasTable() && w.Chance(0.02) {
 			l.verifyAll(r)
 		}
-		if r.log().NeedsRepair() && !l.Dead {
-			l.alarm("reports damage in %v: %v", r.tp, r.log().Damaged())
+		if r.log().Integrity().NeedsRepair() && !l.Dead {
+			l.alarm("reports damage in %v: %v", r.tp, r.log().Integrity().Damaged())
 			l.repair(r)
 		}
 	}
@@ -85,11 +85,11 @@ func (l *life) scrubDamaged() {
 		} else if r.log().Verify(storage.VerifyRequest{NowMillis: l.n.wall()}) != nil {
 			r.verified = false
 		}
-		replaceable := info.Leader == l.n.id && len(info.ISR) > 1 && len(r.log().Damaged()) > 0
-		if r.log().NeedsRepair() && !replaceable && w.Chance(0.2) {
+		replaceable := info.Leader == l.n.id && len(info.ISR) > 1 && len(r.log().Integrity().Damaged()) > 0
+		if r.log().Integrity().NeedsRepair() && !replaceable && w.Chance(0.2) {
 			l.repair(r)
 		}
-		whole = whole && r.verified && !r.log().NeedsRepair() && r.log().StartVerified() &&
+		whole = whole && r.verified && !r.log().Integrity().NeedsRepair() && r.log().StartVerified() &&
 			slices.Contains(info.ISR, l.n.id) && len(info.ISR) >= minISR
 	}
 	if whole && !l.Dead {
@@ -134,8 +134,8 @@ func (l *life) verifyAll(r *hostedReplica) bool {
 func (w *world) finalScrub() {
 	for _, n := range w.present() {
 		for _, r := range n.life.sorted() {
-			if !n.life.verifyAll(r) || len(r.log().Losses().Unskipped()) > 0 {
-				w.Broken("No false alarm", "%v on node %d is damaged in the end: %v", r.tp, n.id, r.log().Damaged())
+			if !n.life.verifyAll(r) || len(r.log().Integrity().Unresolved()) > 0 {
+				w.Broken("No false alarm", "%v on node %d is damaged in the end: %v", r.tp, n.id, r.log().Integrity().Damaged())
 			}
 		}
 	}
@@ -169,7 +169,7 @@ func (l *life) compare(r *hostedReplica) error {
 	}
 	rejected, err := c.Run(context.Background(), storage.OffsetRange{End: r.p.HighWatermark()})
 	if rejected {
-		l.w.Note("node %d is outvoted in %v: %v; %v is damaged", l.n.id, r.tp, err, r.log().Damaged())
+		l.w.Note("node %d is outvoted in %v: %v; %v is damaged", l.n.id, r.tp, err, r.log().Integrity().Damaged())
 	}
 	return err
 }
@@ -193,15 +193,15 @@ func (l *life) sources(r *hostedReplica) (sources []scrub.Source) {
 
 // repair fills a log's holes from the other replicas. A leader records the loss of what none of them has.
 func (l *life) repair(r *hostedReplica) {
-	w, asked := l.w, r.log().Damaged()
+	w, asked := l.w, r.log().Integrity().Damaged()
 	attempt := scrub.Attempt{Log: r.log(), Sources: l.sources(r), NowMillis: l.n.wall(),
 		Deferred: l.n.nearlyFull && r.p.Serving() != nil}
 	if attempt.Deferred {
 		w.stats.DeferredRepairs++
 	}
 	err := attempt.Run(context.Background())
-	r.p.GapsChanged()
-	w.Note("node %d repairs %v of %v: %v; %v is left", l.n.id, asked, r.tp, err, r.log().Damaged())
+	r.p.DamageChanged()
+	w.Note("node %d repairs %v of %v: %v; %v is left", l.n.id, asked, r.tp, err, r.log().Integrity().Damaged())
 	if !errors.Is(err, scrub.ErrNoCopy) || r.p.Serving() != nil || w.cfg.Faulty.StopOnLoss {
 		return
 	}

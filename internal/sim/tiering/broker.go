@@ -153,7 +153,7 @@ func (p *process) track(d metadata.Delta) {
 }
 
 func (h *hosted) remember(l *storage.Log) {
-	h.start, h.end, h.damaged = l.LogStartOffset(), l.LogEndOffset(), l.Damaged()
+	h.start, h.end, h.damaged = l.LogStartOffset(), l.LogEndOffset(), l.Integrity().Damaged()
 }
 
 func (p *process) NodeID() int32 { return p.broker.id }

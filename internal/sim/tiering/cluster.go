@@ -283,7 +283,7 @@ func (c *cluster) repairReplicas() {
 		for _, b := range c.brokers {
 			h := b.process.replica(name)
 			repairFrom := func(source any, fetch func(storage.OffsetRange) (storage.IntactRecords, error)) {
-				if l := h.OpenedLog(); l.NeedsRepair() {
+				if l := h.OpenedLog(); l.Integrity().NeedsRepair() {
 					err := l.Repair(storage.RepairRequest{NowMillis: nowMillis(), InSync: true, Fetch: fetch})
 					c.sim.note("%v repairs %s from %v: %v", b, name, source, err)
 				}

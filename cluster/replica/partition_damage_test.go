@@ -36,7 +36,7 @@ func TestAFollowerThatHasCopiedAGapServesNobodyWhileItMayLackAMarker(t *testing.
 	n.wantServesFrom(0)
 	n.wantRedirect("at an open transaction", 5, false)
 
-	n.p.OpenedLog().Losses().Set([]storage.Loss{{OffsetRange: storage.OffsetRange{Start: 1, End: 5}}})
+	n.p.OpenedLog().Integrity().SetLosses([]storage.Loss{{OffsetRange: storage.OffsetRange{Start: 1, End: 5}}})
 	n.wantServesFrom(math.MaxInt64)
 	n.wantRedirect("behind the loss", 5, true)
 

@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// This file applies a log's gaps (storage/gaps.go) to the choice of a read replica, to open transactions, and to the
-// earliest offset.
+// This file applies a log's damage and losses (storage.Integrity) to the choice of a read replica, to open
+// transactions, and to the earliest offset.
 
 // EncodeServesFrom returns ReplicaRead.ServesFrom as the ReplicaDirectoryId of a follower's Fetch request. In Kafka
 // only the metadata quorum uses that field, so older leaders ignore it, and it is omitted while it is zero. A tagged
@@ -29,18 +29,18 @@ func servesFrom(l *storage.Log) int64 {
 	if mayLackMarker(l) {
 		return math.MaxInt64
 	}
-	return l.CompleteFrom()
+	return l.Integrity().CompleteFrom()
 }
 
-// mayLackMarker reports whether the transaction that holds back the last stable offset may have ended in a gap. If its
-// first records are deleted, so may be a hole that was never repaired.
+// mayLackMarker reports whether the transaction that holds back the last stable offset may have ended in damaged or
+// lost offsets. If its first records are deleted, so may be a hole that was never repaired.
 func mayLackMarker(l *storage.Log) bool {
 	first, open := l.FirstUnstableOffset()
 	if !open {
 		return false
 	}
 	beganInDeleted := first > 0 && first <= l.LogStartOffset()
-	return beganInDeleted || first < l.CompleteFrom()
+	return beganInDeleted || first < l.Integrity().CompleteFrom()
 }
 
 // followLastStable ends a follower's transactions from deleted offsets once the leader shows that they have ended.
@@ -53,9 +53,9 @@ func followLastStable(l *storage.Log, f Fetched) {
 	}
 }
 
-// stallsAtGap reports whether a gap in a follower's log keeps a consumer from making progress, given the error of its
-// read. The leader knows of that gap, or soon will, and then doesn't send the consumer back.
-func stallsAtGap(l *storage.Log, v view, r *ReadRequest, err error) bool {
+// stallsAtDamage reports whether damage in a follower's log keeps a consumer from making progress, given the error of
+// its read. The leader knows of that damage, or soon will, and then doesn't send the consumer back.
+func stallsAtDamage(l *storage.Log, v view, r *ReadRequest, err error) bool {
 	if err != nil {
 		return errors.Is(err, storage.ErrDamaged) && r.Offset < servesFrom(l)
 	}
@@ -65,7 +65,7 @@ func stallsAtGap(l *storage.Log, v view, r *ReadRequest, err error) bool {
 
 // endsInHole reports whether a follower with the given log end offset has reached offsets that the leader can't read.
 func endsInHole(leader *storage.Log, followerEnd int64) bool {
-	return slices.ContainsFunc(leader.Unreadable(), func(hole storage.OffsetRange) bool {
+	return slices.ContainsFunc(leader.Integrity().UnresolvedHoles(), func(hole storage.OffsetRange) bool {
 		return hole.Start < followerEnd && followerEnd < hole.End
 	})
 }
@@ -75,18 +75,18 @@ func endsInHole(leader *storage.Log, followerEnd int64) bool {
 // auto.offset.reset, which may skip all surviving records.
 func (p *Partition) EarliestKnown() error {
 	l := p.opened.Load()
-	if l == nil || !l.NeedsRepair() || p.RemoteLog() != nil {
+	if l == nil || !l.Integrity().NeedsRepair() || p.RemoteLog() != nil {
 		return nil
 	}
-	if absent, _ := l.Losses().Absent(); len(absent) > 0 && absent[0].Start <= l.FirstSurvivingOffset() {
+	if absent, _ := l.Integrity().Absent(); len(absent) > 0 && absent[0].Start <= l.Integrity().FirstSurvivingOffset() {
 		return fmt.Errorf("%w: the oldest offsets of %v, %v, are missing", storage.ErrDamaged, p.tp, absent[0])
 	}
 	return nil
 }
 
-// GapsChanged must be called after damage was found, repaired or given up. Waiting fetches read again, and a follower
+// DamageChanged must be called after damage was found, repaired or given up. Waiting fetches read again, and a follower
 // tells its leader which offsets it can serve.
-func (p *Partition) GapsChanged() { p.OldestDeleted() }
+func (p *Partition) DamageChanged() { p.OldestDeleted() }
 
 // TxnsInDoubt returns a leader's open transactions whose markers may be lost, and its leader epoch. A marker may have
 // been in a recorded loss, or at an end of the log that was lost without a trace before this process opened it.
@@ -95,7 +95,7 @@ func (p *Partition) TxnsInDoubt() (idle []storage.IdleTxn, leaderEpoch int32) {
 	if l == nil || !s.isLeader() || s.mirrorState.IsMirror() { // a mirror's coordinators are in another cluster
 		return nil, -1
 	}
-	idle = l.TxnsIdleSince(max(p.found.end, l.CompleteFrom()))
+	idle = l.TxnsIdleSince(max(p.found.end, l.Integrity().CompleteFrom()))
 	if len(idle) == 0 || p.Serving() != nil {
 		return nil, -1
 	}

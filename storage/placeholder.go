@@ -1,0 +1,21 @@
+package storage
+
+import (
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// Placeholder returns a batch without records, as compaction would leave one, in place of a lost offset.
+func (l *Log) Placeholder(offset int64) Records {
+	b := batch.Header{BaseOffset: offset, Length: batch.HeaderSize - batch.Overhead, Magic: batch.Magic,
+		LeaderEpoch: l.epochs.epochAt(offset), BaseTimestamp: noTimestamp, MaxTimestamp: noTimestamp,
+		ProducerID: batch.NoProducerID, ProducerEpoch: -1, BaseSequence: -1}.AppendTo(nil)
+	batch.SetCRC(b)
+	return Records{Chunks: []vfs.Chunk{{Bytes: b}}, Bytes: int64(len(b)), Next: offset + 1, IsPlaceholder: true,
+		Release: noRelease}
+}
+
+// isPlaceholder reports whether a stored batch is one that a follower has received from Placeholder.
+func isPlaceholder(h *batch.Header) bool {
+	return h.NumRecords == 0 && !h.HasProducerID() && h.MaxTimestamp == noTimestamp
+}
