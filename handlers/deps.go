@@ -50,8 +50,7 @@ type Partition interface {
 	Read(r replica.ReadRequest) (replica.ReadResult, error)
 	// SyncFollowers lists the followers that can serve a consumer's fetch at the given offset.
 	SyncFollowers(offset int64) []replica.SyncFollower
-	// ReadAsReplica records a follower's fetch position and reads the records from there on. In the result, EndSegment is
-	// the log end offset.
+	// ReadAsReplica records a follower's fetch position and reads the records from there on.
 	ReadAsReplica(r replica.ReplicaRead) (replica.ReadResult, error)
 	// Serving returns nil if this broker can serve the partition as its leader. Otherwise it returns ErrNotLeader, or the
 	// error of the partition or its log.

@@ -146,8 +146,7 @@ func (pass *replicaReadPass) readRecords(p *replicaPartition) (read replica.Read
 		return read, s.h.code(err)
 	}
 
-	logEnd := read.EndSegment // see Partition.ReadAsReplica
-	if read.Records.Bytes == 0 && p.offset < logEnd {
+	if read.Records.Bytes == 0 && p.offset < read.LogEndOffset {
 		s.deferred = append(s.deferred, p) // the records didn't fit; read them next time
 		pass.throttled = pass.throttled || throttled
 	}

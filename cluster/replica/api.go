@@ -93,10 +93,11 @@ type ReadResult struct {
 	// completes immediately (rule FETCH-10 in docs/contributing/kafka-rules.md).
 	OlderSegment bool
 	// EndSegment is the base offset of the segment in which the readable records end. A fetch that is waiting for records
-	// repeats its read when this value changes. ReadAsReplica returns the log end offset here instead.
+	// repeats its read when this value changes. It is set only for consumers.
 	EndSegment int64
-	// Compaction is set only for followers.
-	Compaction Compaction
+	// LogEndOffset and Compaction are set only for followers.
+	LogEndOffset int64
+	Compaction   Compaction
 }
 
 // Watcher is notified when a partition may have new data for a reader. Wake is called without any partition lock held.

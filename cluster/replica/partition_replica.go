@@ -57,7 +57,7 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 	if err != nil || result.Diverging != nil {
 		return result, err
 	}
-	logEnd := result.EndSegment
+	logEnd := result.LogEndOffset
 	if r.Offset >= logEnd {
 		return result, nil
 	}
@@ -90,7 +90,7 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 	return result, nil
 }
 
-// replicaFetched is like ReadAsReplica, but doesn't read the records. It returns the log end offset in EndSegment.
+// replicaFetched is like ReadAsReplica, but doesn't read the records.
 func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (ReadResult, error) {
 	p.leadership.RLock()
 	defer p.leadership.RUnlock()
@@ -140,7 +140,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	result.HighWatermark = v.highWatermark
 	result.LastStableOffset = v.lastStable
 	result.LogStartOffset = v.startForFollowers()
-	result.EndSegment = v.end
+	result.LogEndOffset = v.end
 	return result, nil
 }
 
