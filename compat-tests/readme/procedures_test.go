@@ -170,13 +170,13 @@ func TestProcedure_repair_from_a_replica(t *testing.T) {
 	o := newOperator(t, c.Nodes...)
 	o.createOrders()
 	corruptSegment(t, c.Nodes[0])
-	o.follow(c.Nodes[0], procedure(t, "storage.md", "Damaged logs")...)
+	o.follow(c.Nodes[0], procedure(t, "damaged-logs.md", "Damaged logs")...)
 	o.expectRecords(topicRecords)
 }
 
 func TestProcedure_discarding_a_replica(t *testing.T) {
 	o, nodes := threeBrokers(t)
-	o.follow(nodes[0], procedure(t, "storage.md", "Two replicas have different records")...)
+	o.follow(nodes[0], procedure(t, "damaged-logs.md", "Two replicas have different records")...)
 	o.follow(nodes[0], step{"kbroker log dump /var/lib/kbroker/orders-0", "batch ... offsets=3000..3999 ..."})
 }
 
@@ -193,7 +193,7 @@ func TestProcedure_corrupt_segment_with_a_transaction_that_was_open_during_the_b
 	testkit.Check(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
 	corruptAt(t, b, "orders-0/00000000000000000000.log", 1_500_000)
 	o.follow(b, step{"! kbroker consume orders >/dev/null", "... corrupt batch: ... 'kbroker cluster scrub' ..."})
-	o.follow(b, procedure(t, "storage.md", "A segment is corrupt")...)
+	o.follow(b, procedure(t, "damaged-logs.md", "A segment is corrupt")...)
 	o.expectRecords(topicRecords + 2)
 }
 
@@ -201,7 +201,7 @@ func TestProcedure_deleted_segment_with_a_backup(t *testing.T) {
 	o, b := standalone(t)
 	o.backUp()
 	deleteSegment(t, b)
-	o.follow(b, procedure(t, "storage.md", "Segment files were deleted")...)
+	o.follow(b, procedure(t, "damaged-logs.md", "Segment files were deleted")...)
 	o.expectRecords(topicRecords + 1)
 }
 
@@ -213,9 +213,9 @@ func TestProcedure_damaged_segment_without_a_backup(t *testing.T) {
 		t.Run(heading, func(t *testing.T) {
 			o, b := standalone(t)
 			damage(t, b)
-			o.follow(b, procedure(t, "storage.md", heading)[0])
+			o.follow(b, procedure(t, "damaged-logs.md", heading)[0])
 			o.expectAgreement(b, recordsDamaged)
-			o.follow(b, procedure(t, "storage.md", "Accepting a loss")...)
+			o.follow(b, procedure(t, "damaged-logs.md", "Accepting a loss")...)
 			o.expectRecords(topicRecords - batchRecords)
 		})
 	}

@@ -159,9 +159,9 @@ func TestReturningStraysToKafka_can_be_repeated_after_a_failure(t *testing.T) {
 
 func TestMovingAside_again_leaves_both_directories_in_place(t *testing.T) {
 	for page, dirs := range map[string]struct{ live, aside string }{
-		"backup.md":   {"var/lib/kbroker", "var/lib/kbroker.old"},
-		"recovery.md": {"var/lib/kbroker", "var/lib/kbroker.old"},
-		"storage.md":  {"var/lib/kbroker/orders-0", "var/tmp/orders-0.wrong"},
+		"backup.md":       {"var/lib/kbroker", "var/lib/kbroker.old"},
+		"recovery.md":     {"var/lib/kbroker", "var/lib/kbroker.old"},
+		"damaged-logs.md": {"var/lib/kbroker/orders-0", "var/tmp/orders-0.wrong"},
 	} {
 		m := newMachine(t, files{dirs.live + "/0.log": "old", "var/tmp/other": ""})
 		m.paste(lineWith(t, page, "sudo mv"))
