@@ -6,24 +6,24 @@ import (
 	"compress/gzip"
 	"errors"
 	"io"
-	"maps"
 	"net/http"
 	"path"
+
+	"github.com/kbroker/kbroker/internal/testcontainers/shell"
 )
 
-// maxCopiedBytes limits what a client copies to one container, counted both packed and unpacked.
-const maxCopiedBytes = 256 << 20
+// maxArchiveBytes limits an archive, and all that are saved for the engine. It leaves room for their padding.
+const maxArchiveBytes = 2 * shell.MaxBytes
 
-var errTooLarge = errorf(http.StatusRequestEntityTooLarge, "kbroker: a Kafka container holds at most %d MiB of files",
-	maxCopiedBytes>>20)
+var errTooLarge = errorf(http.StatusRequestEntityTooLarge, "kbroker: %v", shell.ErrFull)
 
 // copyArchive adds the files of a tar archive to the container.
 func copyArchive(_ http.ResponseWriter, r *http.Request, c *container) error {
-	body, err := readBody(r, maxCopiedBytes)
+	body, err := readBody(r, maxArchiveBytes)
 	if err != nil {
 		return err
 	}
-	files, size, err := unpack(body, r.URL.Query().Get("path"), maxCopiedBytes)
+	files, err := unpack(body, r.URL.Query().Get("path"), shell.MaxBytes)
 	if err != nil {
 		return err
 	}
@@ -33,57 +33,54 @@ func copyArchive(_ http.ResponseWriter, r *http.Request, c *container) error {
 	if c.status == removed || c.idInEngine() != "" { // another request came first
 		return notFound(c.id)
 	}
-	if err := c.prepare(saved(r, body), size); err != nil {
-		return err
-	}
-	maps.Copy(c.files, files)
-	c.advance()
-	return nil
-}
-
-// prepare charges a request and its files to the container, and saves the request if the engine may need it.
-func (c *container) prepare(r request, fileBytes int64) error {
-	size := int64(len(r.body)) + fileBytes
-	if c.copiedBytes+size > maxCopiedBytes {
+	if c.files.Add(files) != nil {
 		return errTooLarge
 	}
-	c.copiedBytes += size
-	if c.status == created && c.server.engine != nil {
-		c.preparations = append(c.preparations, r)
+	if c.run != nil {
+		c.run.changed.Broadcast()
 	}
+	return c.prepare(saved(r, body))
+}
+
+// prepare saves a request if the engine may need it.
+func (c *container) prepare(r request) error {
+	if c.status != created || c.server.engine == nil {
+		return nil
+	}
+	if c.preparedBytes += len(r.body); c.preparedBytes > maxArchiveBytes {
+		return errTooLarge
+	}
+	c.preparations = append(c.preparations, r)
 	return nil
 }
 
-// unpack returns the files of an archive by their paths below a directory, and the size of the uncompressed archive.
-// A link becomes an empty file.
-func unpack(archive []byte, directory string, limit int64) (files map[string][]byte, size int64, _ error) {
+// unpack returns the files of an archive by their paths below a directory. A link becomes an empty file.
+func unpack(archive []byte, directory string, limit int64) (map[string]shell.File, error) {
 	var stream io.Reader = bytes.NewReader(archive)
 	if uncompressed, err := gzip.NewReader(bytes.NewReader(archive)); err == nil {
 		stream = uncompressed
 	}
 
-	const headerBytes = 512
-	files = map[string][]byte{}
+	files := map[string]shell.File{}
 	entries := tar.NewReader(stream)
 	for {
 		header, err := entries.Next()
 		if errors.Is(err, io.EOF) {
-			return files, size, nil
+			return files, nil
 		}
 		if err != nil {
-			return nil, 0, errorf(http.StatusBadRequest, "invalid archive: %v", err)
+			return nil, errorf(http.StatusBadRequest, "invalid archive: %v", err)
 		}
-		size += headerBytes + int64(len(header.Name))
-		if header.Size > limit-size {
-			return nil, 0, errTooLarge
+		name, file := path.Join("/", directory, header.Name), shell.Directory()
+		if limit -= file.Size(name); header.Size > limit {
+			return nil, errTooLarge
 		}
-		content, err := io.ReadAll(entries)
-		if err != nil {
-			return nil, 0, errorf(http.StatusBadRequest, "invalid archive: %v", err)
-		}
-		size += int64(len(content))
 		if header.Typeflag != tar.TypeDir {
-			files[path.Join("/", directory, header.Name)] = content
+			file = shell.File{Mode: header.FileInfo().Mode().Perm()}
+			if file.Content, err = io.ReadAll(entries); err != nil {
+				return nil, errorf(http.StatusBadRequest, "invalid archive: %v", err)
+			}
 		}
+		files[name], limit = file, limit-int64(len(file.Content))
 	}
 }

@@ -2,14 +2,10 @@ package testcontainers
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/http"
-	"net/url"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +13,7 @@ import (
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/reset"
+	"github.com/kbroker/kbroker/internal/testcontainers/shell"
 )
 
 // status is a container's state, in Docker's words.
@@ -37,15 +34,7 @@ const (
 	exitTerminated = 143
 )
 
-const (
-	freeAddress = "127.0.0.1:0"
-	// readyLine has the log lines that the modules wait for.
-	readyLine = "[KafkaServer id=%d] started: Kafka Server started, Kafka broker started, Transitioning from RECOVERY " +
-		"to RUNNING, Started Kafka API server, Successfully started Redpanda!\n"
-)
-
-// configDirectories are where the images look for files at each start.
-var configDirectories = []string{"/bitnami/", "/docker-entrypoint-initdb.d/", "/etc/", "/mnt/", "/opt/"}
+const freeAddress = "127.0.0.1:0"
 
 // container is a Kafka container.
 type container struct {
@@ -62,11 +51,10 @@ type container struct {
 	mu     sync.Mutex
 	status status
 	// preparations are the requests between the creation and the first start, in case the container is passed on.
-	preparations []request
-	networks     map[string]endpoint
-	files        map[string][]byte
-	// copiedBytes counts the archives and the files in them.
-	copiedBytes int64
+	preparations  []request
+	preparedBytes int
+	networks      map[string]endpoint
+	files         *shell.Files
 	// hostPorts has the published ports. A restart keeps them, because the start script names them.
 	hostPorts             map[string]string
 	startedAt, finishedAt time.Time
@@ -79,46 +67,12 @@ type container struct {
 	history  *reset.History
 }
 
-// run is the time from a container's start until it exits.
-type run struct {
-	ctx       context.Context
-	end       context.CancelFunc
-	published *publisher
-	// broker is nil while the container's command waits for a file.
-	broker *broker.Broker
-	// targets has the broker's addresses, by the container's port.
-	targets   map[string]string
-	idlePorts []string
-}
-
 // String names the container in messages.
 func (c *container) String() string { return c.spec.Image + " (" + c.name + ")" }
 
-// plan returns the container's launch, or the reason why kbroker doesn't serve it.
-func (c *container) plan() (launch, error) {
-	if err := c.spec.checkServable(); err != nil {
-		return launch{}, err
-	}
-	if len(c.networks) > 0 && c.server.engine != nil {
-		return launch{}, errors.New("it joins a network, where other containers may need it")
-	}
-	l, err := planLaunch(&c.spec, c.image, c.files)
-	if err != nil {
-		return launch{}, err
-	}
-	for _, file := range l.unreadFiles(c.files) {
-		// A file that arrived after the broker's start is usually meant for a tool.
-		inConfig := slices.ContainsFunc(configDirectories, func(d string) bool { return strings.HasPrefix(file, d) })
-		if !c.launched || inConfig {
-			return launch{}, fmt.Errorf("it has the file %s", file)
-		}
-	}
-	return l, nil
-}
-
 // start starts the container, here or in the engine.
 func (c *container) start(r *http.Request) error {
-	l, reason := c.plan()
+	direct, reason := c.checkStart(r.Context())
 	switch {
 	case reason == nil:
 	case c.status == created && c.server.engine != nil:
@@ -132,22 +86,28 @@ func (c *container) start(r *http.Request) error {
 		return c.reject(reason)
 	}
 
-	ctx, end := context.WithCancel(context.WithoutCancel(r.Context()))
-	published, err := publish(ctx, c.hostPorts)
-	if err != nil {
-		end()
+	run := c.newRun(context.WithoutCancel(r.Context()), c.files)
+	run.direct = direct
+	var err error
+	if run.published, err = publish(run.ctx, c.hostPorts, run.target); err != nil {
+		run.end()
 		return err
 	}
-	c.run = &run{ctx: ctx, end: end, published: published}
-	c.status, c.startedAt = running, time.Now()
-	c.hostPorts = published.hostPorts()
+	c.run, c.status, c.startedAt = run, running, time.Now()
+	c.hostPorts = run.published.hostPorts()
 	c.preparations = nil
-
-	if l.banner != "" {
-		fmt.Fprintln(c.log.writer(stdout), l.banner)
-	}
-	c.advance()
+	go run.execute(c.mainProcess())
 	return nil
+}
+
+// awaitDirectStart holds back the response to a start until the broker runs, unless its command waits for the client.
+// The client's next requests then don't race with the broker's start.
+func (c *container) awaitDirectStart() {
+	if run, err := c.currentRun(); err == nil && run.direct {
+		ctx, cancel := context.WithTimeout(run.ctx, shortWait)
+		defer cancel()
+		run.await(ctx, run.ready.Load)
+	}
 }
 
 // passOn creates the container in the engine, as the client has described it so far.
@@ -162,7 +122,7 @@ func (c *container) passOn(ctx context.Context, reason error) error {
 	s.count(&s.counts.PassedOn)
 
 	preparations := c.preparations
-	c.preparations, c.files = nil, nil
+	c.preparations, c.files = nil, new(shell.Files)
 	for _, r := range preparations {
 		if _, err := s.engine.send(ctx, r.forContainer(id)); err != nil {
 			return err
@@ -185,59 +145,6 @@ func (c *container) reject(reason error) error {
 	return unsupported("%s", message)
 }
 
-// advance starts the broker of a running container, once its command has the files that it waits for.
-func (c *container) advance() {
-	if c.status != running || c.run.broker != nil {
-		return
-	}
-	l, err := c.plan()
-	if err == nil && !l.waiting {
-		err = c.startBroker(l)
-	}
-	if err != nil {
-		_ = c.reject(err) // the client learns of it from the container's state and log
-		c.exit(exitFailed)
-	}
-}
-
-func (c *container) startBroker(l launch) error {
-	s, run := c.server, c.run
-	cfg, err := s.Brokers.Configure(slices.Concat(c.ownVariables(), l.variables))
-	if err != nil {
-		return fmt.Errorf("its settings are invalid: %w", err)
-	}
-	if err := confine(cfg); err != nil {
-		return err
-	}
-
-	targets := map[string]string{}
-	deps := broker.Deps{Memory: c.memory, History: c.history, Listen: func(_, address string) (net.Listener, error) {
-		listener, err := new(net.ListenConfig).Listen(run.ctx, "tcp", freeAddress)
-		if err == nil {
-			_, port, _ := net.SplitHostPort(address)
-			targets[port] = listener.Addr().String()
-		}
-		return listener, err
-	}}
-	b, err := s.Brokers.Start(run.ctx, cfg, c.log.writer(stderr), deps)
-	if err != nil {
-		return fmt.Errorf("its broker didn't start: %w", err)
-	}
-	if registry, err := url.Parse(b.RegistryURL()); err == nil && c.image.redpanda {
-		targets[registryPort], targets[adminPort] = registry.Host, b.HTTPAddr().String()
-	}
-
-	run.broker, run.targets, run.idlePorts = b, targets, l.idlePorts
-	run.published.setTargets(targets)
-	if !c.launched {
-		c.launched = true
-		s.count(&s.counts.Served)
-	}
-	fmt.Fprintf(c.log.writer(stdout), readyLine, cfg.NodeID)
-	go c.exitOnFailure(run, b)
-	return nil
-}
-
 // ownVariables returns kbroker's own settings for the container's broker.
 func (c *container) ownVariables() (variables []string) {
 	flags := map[string]string{"listen": "0.0.0.0:" + defaultPort, "data-dir": config.MemoryDataDir, "control": "on",
@@ -256,19 +163,6 @@ func (c *container) ownVariables() (variables []string) {
 		variables = append(variables, config.Environment(flag)+"="+flags[flag])
 	}
 	return variables
-}
-
-// exitOnFailure ends a run if its broker fails.
-func (c *container) exitOnFailure(run *run, b *broker.Broker) {
-	select {
-	case <-run.ctx.Done():
-	case <-b.Failed():
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if c.run == run {
-			c.exit(exitFailed)
-		}
-	}
 }
 
 // exit ends the container's run, if it has one. Only exitTerminated is a graceful shutdown.
@@ -302,6 +196,7 @@ func (c *container) setPaused(pause bool) {
 	} else {
 		c.status = running
 		c.run.published.resume()
+		c.run.changed.Broadcast()
 	}
 }
 
@@ -316,7 +211,7 @@ func (c *container) removeLocked() {
 	c.exit(exitKilled)
 	c.status = removed
 	c.memory.Clear()
-	c.files = nil
+	c.files = new(shell.Files)
 
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()

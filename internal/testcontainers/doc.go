@@ -3,12 +3,11 @@
 // one.
 //
 // Nothing that a client sends runs on the host, names one of the host's files, or reaches another broker: commands and
-// start scripts are matched against known forms, copied files stay in memory, and tools run for a machine.Container.
-// Whatever doesn't match is passed to the engine or rejected with a reason. It is never ignored.
+// start scripts run in package shell, copied files stay in memory, and tools run for a machine.Container. Whatever is
+// beyond that is passed to the engine or rejected with a reason. It is never ignored.
 //
-// The decisions have no I/O: images.go recognizes images, spec.go and settings.go say why a container can't be served,
-// launch.go and redpanda.go turn its command and files into a broker's variables, and commands.go reads the commands
-// of an exec.
+// images.go recognizes images, and programs.go has their scripts and programs. decision.go says whether a container is
+// served, with spec.go and settings.go. A run executes the container's command, which starts the broker.
 //
 // Server.mu guards the tables of containers, execs and networks. Each container has a mutex of its own, which is held
 // while its state changes, and is taken before Server.mu.

@@ -6,28 +6,18 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"net/http"
-	"path"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/base/wake"
-	"github.com/kbroker/kbroker/internal/cli/kafka"
-	"github.com/kbroker/kbroker/internal/cli/machine"
-	"github.com/kbroker/kbroker/internal/cli/rpk"
+	"github.com/kbroker/kbroker/internal/testcontainers/shell"
 )
 
-const (
-	// maxExecs is the number of commands whose results are kept. Clients ask for a result right after the output.
-	maxExecs      = 10_000
-	probeInterval = 20 * time.Millisecond
-	// exitNotFound is a shell's exit code for a command that doesn't exist.
-	exitNotFound = 127
-)
+// maxExecs is the number of commands whose results are kept. Clients ask for a result right after the output.
+const maxExecs = 10_000
 
 // execSpec is the body of a request to create an exec.
 type execSpec struct {
@@ -116,9 +106,11 @@ func (s *Server) startExec(w http.ResponseWriter, r *http.Request, e *execution)
 		return errorf(http.StatusConflict, "exec %s has already run", e.id)
 	}
 
-	streams := kafka.IO{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard, Version: s.Version}
+	c := e.container
+	p := shell.Process{Args: e.Cmd, Dir: cmp.Or(e.WorkingDir, c.spec.WorkingDir),
+		Env: slices.Concat(c.image.variables, c.spec.Env, e.Env), Stdout: io.Discard, Stderr: io.Discard}
 	if options.Detach {
-		go e.execute(run, streams)
+		go e.execute(run, p)
 		return nil
 	}
 	conn, input, err := takeOver(w, r, options.Tty)
@@ -126,17 +118,18 @@ func (s *Server) startExec(w http.ResponseWriter, r *http.Request, e *execution)
 		return err
 	}
 	defer conn.Close()
+	// A program may be waiting for the client.
+	defer context.AfterFunc(run.ctx, func() { _ = conn.SetDeadline(time.Now()) })()
 	if e.AttachStdin {
-		streams.In = input
-		defer context.AfterFunc(run.ctx, func() { conn.Close() })() // a tool may be waiting for input
+		p.Stdin = input
 	}
 	if e.AttachStdout {
-		streams.Out = output(conn, stdout, options.Tty)
+		p.Stdout = output(conn, stdout, options.Tty)
 	}
 	if e.AttachStderr {
-		streams.Err = output(conn, stderr, options.Tty)
+		p.Stderr = output(conn, stderr, options.Tty)
 	}
-	e.execute(run, streams)
+	e.execute(run, p)
 	return nil
 }
 
@@ -158,78 +151,18 @@ func takeOver(w http.ResponseWriter, r *http.Request, terminal bool) (_ net.Conn
 }
 
 // execute runs the command, and stores its exit code.
-func (e *execution) execute(run *run, streams kafka.IO) {
-	code := e.dispatch(run, streams)
-	if run.ctx.Err() != nil {
-		code = exitKilled // a tool may take the end of its context for a normal end
+func (e *execution) execute(run *run, p shell.Process) {
+	c := e.container
+	code, problem := run.newShell().Run(run.ctx, p)
+	if problem != nil { // many tests ignore the exit code
+		c.server.noteOnce("can't run %.300q in %s, because %v", strings.Join(e.Cmd, " "), c.spec.Image, problem)
 	}
+	if run.ctx.Err() != nil {
+		code = exitKilled
+	}
+	run.changed.Broadcast() // the command may have written the start script
+
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.exitCode = &code
-}
-
-func (e *execution) dispatch(run *run, streams kafka.IO) (exitCode int) {
-	command := []string(e.Cmd)
-	if script, isScript := shellScript(command); isScript {
-		if p, isProbe := parseProbe(script); isProbe {
-			return e.container.probe(run, p)
-		}
-		if content, isQuarkus := parseQuarkusScript(script); isQuarkus {
-			e.container.writeFile(quarkusScript, content)
-			return 0
-		}
-		if words, isSimple := splitCommand(script); isSimple {
-			command = words
-		}
-	}
-
-	if tool := kafka.Named(command[0]); tool != "" {
-		return kafka.CallIn(run.ctx, e.machine(run), tool, command[1:], streams)
-	}
-	if path.Base(command[0]) == "rpk" {
-		return rpk.CallIn(run.ctx, e.machine(run), command[1:], streams.In, streams.Out, streams.Err)
-	}
-	// Many tests ignore the exit code, so the user is told as well.
-	message := fmt.Sprintf("can't run %q in %s. A container that kbroker serves has only Kafka's tools and rpk, and no "+
-		"shell", strings.Join(e.Cmd, " "), e.container.spec.Image)
-	fmt.Fprintln(streams.Err, "kbroker:", message)
-	e.container.server.noteOnce("%s", message)
-	return exitNotFound
-}
-
-// machine returns the container as the command's tool sees it.
-func (e *execution) machine(run *run) *machine.Container {
-	c := e.container
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	names := []string{c.spec.Hostname, c.name}
-	for _, network := range c.networks {
-		names = append(names, network.Aliases...)
-	}
-	return &machine.Container{Files: maps.Clone(c.files), Directory: cmp.Or(e.WorkingDir, c.spec.WorkingDir),
-		Variables: variablesOf(slices.Concat(c.spec.Env, e.Env)), Names: names, Ports: run.targets}
-}
-
-func (c *container) writeFile(name, content string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.run != nil {
-		c.files[name] = []byte(content)
-		c.advance()
-	}
-}
-
-// probe evaluates a probe, and returns its exit code.
-func (c *container) probe(run *run, p probe) (exitCode int) {
-	isClosed := func(port string) bool {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		return run.targets[port] == "" && !slices.Contains(run.idlePorts, port)
-	}
-	for slices.ContainsFunc(p.ports, isClosed) {
-		if !p.repeats || !wake.Sleep(run.ctx, probeInterval) {
-			return 1
-		}
-	}
-	return 0
 }

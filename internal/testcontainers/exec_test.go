@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -42,6 +41,29 @@ func TestExec_runs_tools_with_the_files_of_the_container(t *testing.T) {
 
 	status, subjects := testkit.HTTP(t, http.MethodGet, "http://"+f.address(id, registryPort)+"/subjects", "")
 	wantEqual(t, "the registry's response", fmt.Sprint(status, " ", strings.TrimSpace(subjects)), "200 []")
+}
+
+func TestExec_runs_the_commands_of_tests(t *testing.T) {
+	f := newFixture(t, "none")
+	id := f.startRedpanda()
+	f.copy(id, "/tmp/records", "second\n")
+	const own = " --bootstrap-server localhost:9092 --topic orders"
+	for _, c := range []struct{ script, want string }{
+		{"kafka-topics --create" + own + " && kafka-topics --list" + own, "0 Created topic orders.\norders"},
+		{"echo first | /opt/kafka/bin/kafka-console-producer.sh" + own, "0 "},
+		{"kafka-console-producer" + own + " < /tmp/records", "0 "},
+		{"rpk topic consume orders -n 2 -f '%v\n'", "0 first\nsecond"},
+		{"rpk cluster health | grep -q 'Healthy:.*true' && cub kafka-ready -b $HOSTNAME:9092 1 60", "0 "},
+		{"kafka-topics --describe" + own + "-absent", "1 "},
+		{"kafka-topics --colour" + own, "127 colour is not a recognized option"},
+		{"rpk topic list --colour", "127 rpk: unknown flag: --colour"},
+		{"rpk acl list", "127 rpk: kbroker doesn't support rpk acl"},
+	} {
+		code, output := f.exec(id, "bash", "-lc", c.script)
+		if got := fmt.Sprint(code, " ", output); !strings.HasPrefix(got, c.want) {
+			t.Errorf("%s: the exit code and the output are %q, want them to start with %q", c.script, got, c.want)
+		}
+	}
 }
 
 func TestExec_passes_input_over_an_upgraded_connection(t *testing.T) {
@@ -87,7 +109,7 @@ func TestExec_reaches_nothing_of_the_host(t *testing.T) {
 	const own, noFile = " --bootstrap-server localhost:9092 --topic orders", "copied no such file"
 	const avro = "kafka-avro-console-producer" + own + " --property "
 	for command, want := range map[string]string{
-		"touch " + absent: "has only Kafka's tools",
+		"/usr/bin/cp " + file + " " + absent:                                                "the program /usr/bin/cp isn't supported",
 		"kafka-producer-perf-test" + own + " --num-records 1 --payload-file " + file:        noFile,
 		"kafka-topics --describe" + own + " --command-config " + file:                       noFile,
 		"kafka-configs --alter" + own + " --add-config-file " + file:                        noFile,
@@ -101,9 +123,12 @@ func TestExec_reaches_nothing_of_the_host(t *testing.T) {
 		avro + "schema.registry.ssl.truststore.location=" + file:                            "TLS isn't supported",
 		"kafka-console-producer" + own + " --producer-property security.protocol=SSL":       "TLS isn't supported",
 		"kafka-console-producer" + own + " --producer-property sasl.mechanism=OAUTHBEARER":  "OAUTHBEARER isn't supported",
-		"kafka-storage format -t a -c " + file:                                              "isn't supported",
-		"kafka-run-class StorageTool format -t a -c " + file:                                "isn't supported",
-		"cub kafka-ready -b " + address + " 1 1":                                            "isn't supported",
+		"kafka-storage format -S a -c " + file:                                              "isn't supported",
+		"kafka-run-class StorageTool format -S a -c " + file:                                "isn't supported",
+		"cub kafka-ready -b " + address + " 1 1":                                            "nothing listens",
+		"cub sr-ready " + strings.Replace(address, ":", " ", 1) + " 1":                      "nothing listens",
+		"cub kafka-ready -b localhost:9092 1 1 -c " + file:                                  noFile,
+		"nc -z " + strings.Replace(address, ":", " ", 1):                                    "nothing listens",
 		"kafka-topics --list --bootstrap-server " + address:                                 "nothing listens",
 		"kafka-topics --list --bootstrap-server elsewhere.invalid:9092":                     "isn't this container",
 		"rpk topic list -X brokers=" + address:                                              "nothing listens",
@@ -116,10 +141,12 @@ func TestExec_reaches_nothing_of_the_host(t *testing.T) {
 		}
 	}
 	code, _ := f.exec(id, "sh", "-c", "rpk topic list > "+absent)
-	wantEqual(t, "the exit code of a redirection", code, exitNotFound)
-	wantContains(t, "the topics", f.run(id, "rpk topic list"), "orders")
+	wantEqual(t, "the exit code of a redirection", code, 0)
+	wantContains(t, "the container's file", f.run(id, "cat "+absent), "orders")
+	code, _ = f.exec(id, "bash", "-c", "echo > /dev/tcp/"+strings.Replace(address, ":", "/", 1))
+	wantEqual(t, "the exit code of a connection to the host's server", code, 1)
 
-	wantContains(t, "the note", f.said(), `can't run "touch `)
+	wantContains(t, "the note", f.said(), `can't run "/usr/bin/cp `)
 	wantEqual(t, "the number of connections to the host's server", connections.Load(), 0)
 	if _, err := os.Stat(absent); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("%s: got %v, want it not to exist", absent, err)
@@ -157,40 +184,10 @@ func TestExec_evaluates_the_probes_of_the_clients(t *testing.T) {
 	f.copy(id, scriptPath, "zookeeper-server-start zookeeper.properties &\n/etc/confluent/docker/run")
 	wantEqual(t, "the exit code of Java's loop", <-looped, 0)
 	check(9092, 0)
+	f.exec(id, "sh", "-c", fmt.Sprintf(javaLoop, 2181))
 	check(2181, 0)
 	check(8082, 1)
 
 	code, _ := f.exec(id, "/bin/sh", "-c", "nc -vz -w 1 localhost 9092 && create-topics")
-	wantEqual(t, "the exit code of a probe with another command", code, exitNotFound)
-}
-
-func TestSplitCommand(t *testing.T) {
-	for script, want := range map[string][]string{
-		` a  --b=c "d e" 'f"$g'h `: {"a", "--b=c", "d e", `f"$gh`},
-		"a \\\n b ''":              {"a", "b", ""},
-		"a | b":                    nil,
-		"a; b":                     nil,
-		"a\nb":                     nil,
-		"a $B":                     nil,
-		`a "$(b)"`:                 nil,
-		"a *":                      nil,
-		"a 'b":                     nil,
-		"":                         nil,
-	} {
-		if got, _ := splitCommand(script); !slices.Equal(got, want) {
-			t.Errorf("%q has the words %q, want %q", script, got, want)
-		}
-	}
-}
-
-func FuzzCommands(f *testing.F) {
-	f.Add(`nc -vz -w 1 localhost 9092 || a 'b' "c"`)
-	f.Fuzz(func(t *testing.T, script string) {
-		if words, ok := splitCommand(script); ok && len(words) == 0 {
-			t.Error("a command has no words")
-		}
-		if p, ok := parseProbe(script); ok && len(p.ports) == 0 {
-			t.Error("a probe has no ports")
-		}
-	})
+	wantEqual(t, "the exit code of a probe with another command", code, 127)
 }

@@ -2,6 +2,7 @@ package testcontainers
 
 import (
 	"archive/tar"
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/binary"
@@ -149,7 +150,21 @@ func (f *fixture) startModule(variables ...string) (id, bootstrap string) {
 	bootstrap = f.address(id, "9092")
 	f.copy(id, scriptPath, "#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://"+bootstrap+
 		",BROKER://elsewhere.invalid:9093\n/etc/kafka/docker/run \n")
+	f.awaitLog(id, "Kafka Server started")
 	return id, bootstrap
+}
+
+// awaitLog follows a container's log until it has a text.
+func (f *fixture) awaitLog(id, text string) {
+	f.t.Helper()
+	response := f.send("GET /containers/"+id+"/logs?stdout=1&stderr=1&follow=1", nil)
+	defer response.Body.Close()
+	for lines := bufio.NewScanner(response.Body); lines.Scan(); {
+		if strings.Contains(lines.Text(), text) {
+			return
+		}
+	}
+	f.t.Fatalf("the log is %q, want it to contain %q", f.logs(id, ""), text)
 }
 
 func (f *fixture) act(id, action string) {
@@ -181,7 +196,7 @@ func (f *fixture) address(id, port string) string {
 func archiveOf(name, content string) []byte {
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
-	_ = w.WriteHeader(&tar.Header{Name: name, Size: int64(len(content))}) // a buffer can't fail
+	_ = w.WriteHeader(&tar.Header{Name: name, Mode: 0o755, Size: int64(len(content))}) // a buffer can't fail
 	_, _ = io.WriteString(w, content)
 	_ = w.Close()
 	return archive.Bytes()

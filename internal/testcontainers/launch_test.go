@@ -2,6 +2,7 @@ package testcontainers
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 )
@@ -73,88 +74,133 @@ redpanda:
       port: 9092
       authentication_method: none
   advertised_kafka_api:
-    - address: localhost
+    - address: chosen
       name: external
       port: 40000
 `
 
-func TestPlanLaunch(t *testing.T) {
-	const kafka, redpanda = "confluentinc/cp-kafka", "redpandadata/redpanda"
-	type files = map[string]string
+type files = map[string]string
+
+// advertised returns what a container's broker advertises on one of its ports.
+func (f *fixture) advertised(id, port string) string {
+	return f.run(id, "rpk cluster info -X brokers=localhost:"+port)
+}
+
+// Each case has the shape of a module's command and script. Its broker must advertise the host "chosen".
+func TestStart_runs_the_scripts_of_the_modules(t *testing.T) {
+	const (
+		export    = "export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://chosen:1"
+		confluent = "/etc/confluent/docker/"
+	)
 	script := func(lines ...string) files { return files{scriptPath: strings.Join(lines, "\n")} }
-	waitForScript := words{"sh", "-c", loop}
-	entrypoint := strings.Join(entrypointLines, "\n  ")
-	waitForConfig := words{entrypointFile, "redpanda", "start", "--mode=dev-container"}
-
-	for _, c := range []struct {
-		name, image string
-		command     words
-		files       files
-		want        string // a part of the variables or of the reason, or "waiting"
+	for name, c := range map[string]struct {
+		image, command string
+		files          files
+		exec           string
 	}{
-		{"waits for the script", kafka, waitForScript, nil, "waiting"},
-		{"takes the advertised addresses", kafka, waitForScript, script("#!/bin/bash",
-			"  echo 'clientPort=2181' > zookeeper.properties", "export KAFKA_ADVERTISED_LISTENERS=A://$(hostname -i):1",
-			"/etc/confluent/docker/configure", "/etc/confluent/docker/launch"), "KAFKA_ADVERTISED_LISTENERS=A://host:1"},
-		{"rejects SCRAM users", kafka, waitForScript, script(`echo 'kafka-storage format --ignore-formatted -t "a" `+
-			`-c /etc/kafka/kafka.properties --add-scram "b"' >> /etc/confluent/docker/configure`,
-			"/etc/confluent/docker/run"), "known to write"},
-		{"rejects another variable", kafka, waitForScript, script("export KAFKA_ADVERTISED_LISTENERS=A://a:1 B=c",
-			"/etc/confluent/docker/run"), "known to write"},
-		{"rejects a command after the start", kafka, waitForScript, script("/etc/confluent/docker/run &", "create-topics"),
-			"known to write"},
-		{"rejects an empty script", kafka, waitForScript, script(), "doesn't start a broker"},
-		{"rejects a client", kafka, words{"kafka-topics", "--list"}, nil, "runs the command kafka-topics --list"},
-		{"reads Quarkus's options", "quay.io/ogunalp/kafka-native", waitForScript,
-			script("/work/kafka -Dkafka.advertised.listeners=PLAINTEXT://a:1"), "LISTENERS=PLAINTEXT://a:1"},
-
-		{"reads rpk's options", redpanda, waitForScript, script(`/usr/bin/rpk redpanda start --smp 1 --check=false \`,
-			"--kafka-addr A://0.0.0.0:1 --advertise-kafka-addr A://b:2 --set redpanda.default_topic_partitions=3"),
-			"KAFKA_NUM_PARTITIONS=3 KAFKA_LISTENERS=A://0.0.0.0:1 KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT " +
-				"KAFKA_ADVERTISED_LISTENERS=A://b:2"},
-		{"rejects seeds", redpanda, words{"redpanda start", "--seeds a:1"}, nil, "--seeds"},
-		{"waits for redpanda.yaml", redpanda, waitForConfig, files{entrypointFile: entrypoint}, "waiting"},
-		{"waits for redpanda.yaml after the script", redpanda, waitForScript,
-			files{scriptPath: "rpk redpanda start", bootstrapConfigFile: "kafka_enable_authorization: false"}, "waiting"},
-		{"reads redpanda.yaml", redpanda, waitForConfig, files{entrypointFile: entrypoint, nodeConfigFile: nodeConfig},
-			"KAFKA_ADVERTISED_LISTENERS=external://localhost:40000"},
-		{"rejects SASL", redpanda, waitForConfig,
-			files{entrypointFile: entrypoint, nodeConfigFile: strings.Replace(nodeConfig, "none", "sasl", 1)}, "sasl"},
-		{"rejects TLS", redpanda, waitForConfig,
-			files{entrypointFile: entrypoint, nodeConfigFile: nodeConfig + "  kafka_api_tls: []"}, "kafka_api_tls"},
-		{"rejects authorization before the script", redpanda, waitForScript,
-			files{bootstrapConfigFile: "kafka_enable_authorization: true"}, "Redpanda's kafka_enable_authorization"},
-		{"rejects another entry point", redpanda, waitForConfig, files{entrypointFile: "true"}, "isn't that of"},
+		"Quarkus": {"apache/kafka-native", strings.Replace(loop, "-f", "-x", 1), script("#!/bin/bash", export,
+			"if [ -f /opt/kafka/kafka.Kafka ]; then exec /opt/kafka/kafka.Kafka start ${KAFKA_OPTS-}",
+			"else exec /etc/kafka/docker/run; fi"), ""},
+		"Quarkus's kafka-native": {"quay.io/ogunalp/kafka-native", loop, nil,
+			`echo -e "/work/kafka -Dkafka.advertised.listeners=PLAINTEXT://chosen:1" >> ` + scriptPath},
+		".NET": {"apache/kafka", loop, script("#!/bin/bash\r", export+",\r", "exec /etc/kafka/docker/run\r"), ""},
+		"Rust": {"apache/kafka", strings.Replace(loop, "done;", "done; chmod 755 "+scriptPath+" &&", 1), nil,
+			"echo '#!/usr/bin/env bash\n" + export + "\n/etc/kafka/docker/run' > " + scriptPath},
+		"Java 1.15": {"confluentinc/cp-kafka:5.4.3", loop, script("echo clientPort=2181 > zk", "zookeeper-server-start zk &",
+			"export KAFKA_ADVERTISED_LISTENERS='PLAINTEXT://chosen:1'", ". "+confluent+"bash-config",
+			confluent+"configure", confluent+"launch"), ""},
+		"edits of the image's scripts": {"confluentinc/cp-kafka", loop, script("echo > "+confluent+"ensure",
+			"sed -i '/ZOOKEEPER/d' "+confluent+"configure", export+",BROKER://$(hostname -i | cut -d' ' -f1):2",
+			`echo 'kafka-storage format -t "$(kafka-storage random-uuid)" -c a' >> `+confluent+"configure",
+			confluent+"run"), ""},
+		"a tool after the start": {"apache/kafka", export + "; /etc/kafka/docker/run & " + createTopic + " && wait", nil, ""},
+		"rpk's options": {"redpandadata/redpanda", loop,
+			script("/usr/bin/rpk redpanda start --smp 1 --kafka-addr A://0.0.0.0:9092 --advertise-kafka-addr A://chosen:1"), ""},
+		"redpanda.yaml": {"redpandadata/redpanda", "until grep -q Injected " + nodeConfigFile +
+			"; do sleep 0.1; done; exec /entrypoint.sh 'redpanda start'", files{nodeConfigFile: nodeConfig}, ""},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			i, _ := recognize(c.image)
-			copied := map[string][]byte{}
+		t.Run(name, func(t *testing.T) {
+			f, e := newFixtureWithEngine(t)
+			spec := moduleSpec()
+			spec["Image"], spec["Cmd"] = c.image, words{"sh", "-c", c.command}
+			id := f.create("/containers/create", spec)
+			f.act(id, "start")
 			for name, content := range c.files {
-				copied[name] = []byte(content)
+				f.copy(id, name, content)
 			}
-			l, err := planLaunch(&spec{Hostname: "host", Cmd: c.command}, i, copied)
-			got := strings.Join(l.variables, " ")
-			if err != nil {
-				got = err.Error()
-			} else if l.waiting {
-				got = "waiting"
-			}
-			wantContains(t, "the launch", got, c.want)
+			f.exec(id, "sh", "-c", c.exec)
+
+			f.awaitLog(id, "Kafka Server started")
+			wantContains(t, "the brokers", f.advertised(id, "9092"), "chosen")
+			wantEqual(t, "the engine's requests", e.take(), "")
 		})
 	}
 }
 
-func FuzzPlanLaunch(f *testing.F) {
-	f.Add("rpk redpanda start --set a=b", nodeConfig)
-	f.Add("export KAFKA_ADVERTISED_LISTENERS=A://a:1\n/etc/kafka/docker/run", "")
-	f.Fuzz(func(t *testing.T, script, yaml string) {
-		i, _ := recognize("redpandadata/redpanda")
-		l, _ := planLaunch(&spec{Cmd: words{"sh", "-c", script}}, i,
-			map[string][]byte{nodeConfigFile: []byte(yaml), bootstrapConfigFile: nil})
-		for _, variable := range l.variables {
-			if !strings.HasPrefix(variable, "KAFKA_") {
-				t.Errorf("the script sets %s, want only Kafka's variables", variable)
-			}
+func TestStart_ends_the_container_rather_than_drop_a_part_of_its_script(t *testing.T) {
+	for line, want := range map[string]string{
+		"keytool -genkey || true":                              "127 the program keytool isn't supported",
+		"x=$(grep -P a /etc/hosts)":                            "127 grep -P a",
+		"kafka-storage format -t a -c b --add-scram c":         "127 --add-scram",
+		"sed -i s/a/b/ /etc/kafka/docker/configure":            "127 sed -i s/a/b/",
+		". /opt/bitnami/scripts/libkafka.sh":                   "127 libkafka.sh doesn't exist",
+		"rpk redpanda start --seeds a:1":                       "127 --seeds",
+		"exit":                                                 "0 without starting a broker",
+		"echo num.partitions=2 >> /etc/kafka/kafka.properties": "1 it has the file /etc/kafka/kafka.properties",
+		"export KAFKA_SSL_KEYSTORE_LOCATION=/a":                "1 names a file",
+		"export KAFKA_ADVERTISED_LISTENERS=OTHER://a:1":        "1 there is no listener OTHER",
+	} {
+		f := newFixture(t, "none")
+		id := f.create("/containers/create", moduleSpec())
+		f.act(id, "start")
+		f.copy(id, scriptPath, line+"\n/etc/kafka/docker/run")
+
+		code, reason, _ := strings.Cut(want, " ")
+		wantContains(t, "the result of "+line, string(f.expect(http.StatusOK, "POST /containers/"+id+"/wait", nil)),
+			`"StatusCode":`+code+"}")
+		wantContains(t, "the log", f.logs(id, ""), reason)
+		wantContains(t, "the note", f.said(), reason)
+		wantEqual(t, "the number of brokers that have run", len(f.stopped), 0)
+	}
+}
+
+func TestStart_passes_on_what_is_known_to_be_beyond_kbroker(t *testing.T) {
+	const start = "/etc/kafka/docker/run"
+	for reason, c := range map[string]struct {
+		variable, command string
+		files             files
+	}{
+		"authorizer.class.name":        {"KAFKA_AUTHORIZER_CLASS_NAME=com.example.Own", loop, nil},
+		"the program /usr/bin/python3": {"", start + " & until nc -z a 1; do sleep 9; done; /usr/bin/python3", nil},
+		"the program apk":              {"", "while [ ! -f /ready ]; do sleep 9; done; apk add jq; " + start, nil},
+		"the program keytool":          {"", "/own.sh", files{"/own.sh": "keytool; " + start}},
+		"--colour":                     {"", start + " & kafka-topics --colour; wait", nil},
+		"without starting a broker":    {"", listTopics, nil},
+		"the file /tmp/tool.py":        {"", loop, files{"/tmp/tool.py": ""}},
+		"Redpanda's enable_sasl":       {"", loop, files{bootstrapConfigFile: "enable_sasl: true"}},
+		"kafka_api_tls":                {"", "rpk redpanda start", files{nodeConfigFile: nodeConfig + "  kafka_api_tls: []"}},
+		"authentication_method: sasl": {"", "rpk redpanda start",
+			files{nodeConfigFile: strings.Replace(nodeConfig, "none", "sasl", 1)}},
+	} {
+		f, e := newFixtureWithEngine(t)
+		spec := moduleSpec(c.variable)
+		spec["Image"], spec["Cmd"] = "redpandadata/redpanda", words{"sh", "-c", c.command}
+		id := f.create("/containers/create", spec)
+		for name, content := range c.files {
+			f.copy(id, name, content)
+		}
+		f.send("POST /containers/"+id+"/start", nil).Body.Close()
+		wantContains(t, "the note", f.said(), reason)
+		wantContains(t, "the engine's requests for "+reason, e.take(), "/containers/real/start")
+	}
+}
+
+func FuzzNodeConfig(f *testing.F) {
+	f.Add(nodeConfig)
+	f.Fuzz(func(t *testing.T, yaml string) {
+		var options startOptions
+		if options.addNodeConfig(yaml) == nil {
+			wantContains(t, "the first variable", options.listenerVariables()[0], "KAFKA_LISTENERS=")
 		}
 	})
 }

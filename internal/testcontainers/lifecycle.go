@@ -11,6 +11,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/reset"
+	"github.com/kbroker/kbroker/internal/testcontainers/shell"
 )
 
 const (
@@ -21,7 +22,7 @@ const (
 )
 
 func (s *Server) createContainer(w http.ResponseWriter, r *http.Request) error {
-	c := &container{server: s, id: newID(), createdAt: time.Now(), status: created, files: map[string][]byte{},
+	c := &container{server: s, id: newID(), createdAt: time.Now(), status: created, files: new(shell.Files),
 		memory: new(broker.Memory), history: new(reset.History)}
 	body, err := readJSON(r, &c.spec)
 	if err != nil {
@@ -36,9 +37,12 @@ func (s *Server) createContainer(w http.ResponseWriter, r *http.Request) error {
 	c.creation = saved(r, body)
 	c.networks = c.spec.networks()
 	c.hostPorts = c.spec.publishedPorts()
+	if err := c.files.Add(imageFiles()); err != nil {
+		return err
+	}
 
 	// If the reason is known already, the client gets the engine's own ID, and nothing has to be replayed.
-	if _, reason := c.plan(); reason != nil && s.engine != nil {
+	if reason := c.checkSpec(); reason != nil && s.engine != nil {
 		if err := c.passOn(r.Context(), reason); err != nil {
 			return err
 		}
@@ -178,6 +182,7 @@ func (c *container) need(wanted ...status) error {
 }
 
 func startContainer(w http.ResponseWriter, r *http.Request, c *container) error {
+	defer c.awaitDirectStart()
 	return c.change(w, func() error {
 		if c.run != nil {
 			return errNotModified
@@ -197,6 +202,7 @@ func stopContainer(w http.ResponseWriter, _ *http.Request, c *container) error {
 }
 
 func restartContainer(w http.ResponseWriter, r *http.Request, c *container) error {
+	defer c.awaitDirectStart()
 	return c.change(w, func() error {
 		c.exit(exitTerminated)
 		return c.start(r)
@@ -236,7 +242,6 @@ func unpauseContainer(w http.ResponseWriter, _ *http.Request, c *container) erro
 			return err
 		}
 		c.setPaused(false)
-		c.advance()
 		return nil
 	})
 }

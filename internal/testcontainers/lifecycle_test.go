@@ -58,6 +58,7 @@ func TestContainer_keeps_its_records_and_its_port_across_restarts(t *testing.T) 
 		f.expect(http.StatusConflict, "POST /containers/"+id+"/exec", object{"Cmd": []string{"rpk"}})
 		f.expect(http.StatusNotModified, "POST /containers/"+id+"/stop", nil)
 		f.act(id, "start")
+		f.run(id, listTopics)
 	}
 	f.act(id, "restart")
 
@@ -104,25 +105,6 @@ func TestContainer_has_its_name_and_fixed_port_until_it_is_removed(t *testing.T)
 	f.expect(http.StatusNoContent, "DELETE /containers/shared?force=true", nil)
 	f.expect(http.StatusNotFound, "GET /containers/shared/json", nil)
 	f.act(other, "start")
-}
-
-func TestContainer_exits_with_the_reason_if_its_broker_cannot_start(t *testing.T) {
-	for script, reason := range map[string]string{
-		"touch /tmp/ready\n/etc/kafka/docker/run":                              "known to write: touch /tmp/ready",
-		"export KAFKA_ADVERTISED_LISTENERS=OTHER://a:1\n/etc/kafka/docker/run": "there is no listener OTHER",
-	} {
-		f := newFixture(t, "none")
-		id := f.create("/containers/create", moduleSpec())
-		f.act(id, "start")
-		followed := f.send("GET /containers/"+id+"/logs?stderr=1&follow=1&tail=-1&since=0.5", nil)
-		f.copy(id, scriptPath, script)
-
-		wantContains(t, "the log", demultiplex(testkit.Must(io.ReadAll(followed.Body))), reason)
-		followed.Body.Close()
-		wantContains(t, "the note", f.said(), reason)
-		wantContains(t, "the result", string(f.expect(http.StatusOK, "POST /containers/"+id+"/wait", nil)), `"StatusCode":1}`)
-		wantEqual(t, "the counts", f.server.counts, Counts{Rejected: 1})
-	}
 }
 
 func TestWithoutEngine_rejects_what_needs_one(t *testing.T) {
@@ -189,6 +171,9 @@ func TestLogs_keep_the_latest_lines_and_select_by_time(t *testing.T) {
 
 	wantEqual(t, "the log's start", f.logs(id, "")[:5], "kept\n")
 	wantEqual(t, "the tail", f.logs(id, "&tail=1"), "last\n")
+	testkit.Must(io.WriteString(log, strings.Repeat("a", maxLogLineBytes)+"in "))
+	testkit.Must(io.WriteString(log, "pieces\n"))
+	wantEqual(t, "the rest of a long line", f.logs(id, "&tail=1"), "in pieces\n")
 	wantEqual(t, "the log since the year 2286", f.logs(id, "&since=9999999999.5"), "")
 }
 
@@ -199,14 +184,12 @@ func TestLimits(t *testing.T) {
 
 	id := f.create("/containers/create", moduleSpec())
 	f.expect(http.StatusBadRequest, "PUT /containers/"+id+"/archive?path=/", []byte("not an archive"))
-	f.server.find(id).copiedBytes = maxCopiedBytes - 100
-	f.expect(http.StatusRequestEntityTooLarge, "PUT /containers/"+id+"/archive?path=/", archiveOf("a", ""))
 
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
 	testkit.Must(w.Write(archiveOf("a", strings.Repeat("a", 1<<20))))
 	testkit.Check(t, w.Close())
-	if _, _, err := unpack(packed.Bytes(), "/", 1<<20); !errors.Is(err, errTooLarge) {
+	if _, err := unpack(packed.Bytes(), "/", 1<<20); !errors.Is(err, errTooLarge) {
 		t.Errorf("unpacking more than the limit: got %v, want %v", err, errTooLarge)
 	}
 
@@ -239,12 +222,14 @@ func FuzzUnpack(f *testing.F) {
 	f.Add(archiveOf("../a", "content"))
 	f.Fuzz(func(t *testing.T, archive []byte) {
 		const limit = 1 << 16
-		files, size, _ := unpack(archive, "/", limit)
+		files, _ := unpack(archive, "/", limit)
+		size := 0
+		for name, file := range files {
+			wantEqual(t, "the first character of "+name, name[0], '/')
+			size += len(file.Content)
+		}
 		if size > limit {
 			t.Errorf("unpacked %d bytes, want at most %d", size, limit)
-		}
-		for name := range files {
-			wantEqual(t, "the first character of "+name, name[0], '/')
 		}
 	})
 }

@@ -19,8 +19,12 @@ const (
 	stderr stream = 2
 )
 
-// maxLogLines is the number of lines that a container's log keeps.
-const maxLogLines = 10_000
+const (
+	// maxLogLines is the number of lines that a container's log keeps.
+	maxLogLines = 10_000
+	// maxLogLineBytes is the length at which a line is split, as in Docker.
+	maxLogLineBytes = 16 << 10
+)
 
 // writerFunc is a function as an io.Writer.
 type writerFunc func(data []byte) (int, error)
@@ -59,17 +63,24 @@ type containerLog struct {
 	mu      sync.Mutex
 	lines   []logLine
 	dropped int
+	// partial has the start of each stream's next line.
+	partial [stderr + 1][]byte
 	// grown is closed at the next line. It is nil until a reader waits.
 	grown chan struct{}
 }
 
-// writer returns a writer for whole lines.
+// writer returns a writer for a stream. A line appears once it is complete.
 func (l *containerLog) writer(s stream) io.Writer {
 	return writerFunc(func(data []byte) (int, error) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		for text := range bytes.Lines(data) {
-			l.lines = append(l.lines, logLine{time.Now(), s, slices.Clone(text)})
+		for line := range bytes.Lines(append(l.partial[s], data...)) {
+			for text := range slices.Chunk(line, maxLogLineBytes) {
+				l.partial[s] = slices.Clone(text)
+				if len(text) == maxLogLineBytes || text[len(text)-1] == '\n' {
+					l.lines, l.partial[s] = append(l.lines, logLine{time.Now(), s, l.partial[s]}), nil
+				}
+			}
 		}
 		excess := max(len(l.lines)-maxLogLines, 0)
 		l.lines, l.dropped = l.lines[excess:], l.dropped+excess

@@ -129,7 +129,7 @@ func (s *Server) changeMembership(w http.ResponseWriter, r *http.Request) error 
 	case len(c.networks) >= maxNetworks:
 		return errorf(http.StatusTooManyRequests, "kbroker: the container has %d networks already", maxNetworks)
 	}
-	if err := c.prepare(saved(r, body), 0); err != nil {
+	if err := c.prepare(saved(r, body)); err != nil {
 		return err
 	}
 	c.networks[name] = membership.EndpointConfig

@@ -23,17 +23,18 @@ type publisher struct {
 	ctx context.Context
 	// bound has the listeners on localhost, by the container's port.
 	bound map[string][]net.Listener
+	// target returns the broker's address for a port of the container, or "". It waits until the broker runs.
+	target func(ctx context.Context, port string) string
 
 	mu sync.Mutex
-	// targets has the broker's addresses, by the container's port. It is nil until the broker runs.
-	targets map[string]string
 	// resumed is closed at the end of a pause. It is nil unless the container is paused.
 	resumed chan struct{}
 }
 
 // publish opens the host's ports, given by the container's port. They are closed by close.
-func publish(ctx context.Context, ports map[string]string) (*publisher, error) {
-	p := &publisher{ctx: ctx, bound: map[string][]net.Listener{}}
+func publish(ctx context.Context, ports map[string]string, target func(context.Context, string) string,
+) (*publisher, error) {
+	p := &publisher{ctx: ctx, target: target, bound: map[string][]net.Listener{}}
 	for port, hostPort := range ports {
 		if hostPort == "" {
 			hostPort = "0"
@@ -68,12 +69,6 @@ func (p *publisher) hostPorts() map[string]string {
 	return ports
 }
 
-func (p *publisher) setTargets(targets map[string]string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.targets = targets
-}
-
 func (p *publisher) accept(l net.Listener, port string) {
 	for {
 		client, err := l.Accept()
@@ -89,10 +84,8 @@ func (p *publisher) accept(l net.Listener, port string) {
 // relay connects a client to the broker. If nothing listens on the container's port, it closes the connection.
 func (p *publisher) relay(client net.Conn, port string) {
 	defer client.Close()
-	p.mu.Lock()
-	target, listens := p.targets[port]
-	p.mu.Unlock()
-	if !listens {
+	target := p.target(p.ctx, port)
+	if target == "" {
 		return
 	}
 	server, err := new(net.Dialer).DialContext(p.ctx, "tcp", target)

@@ -2,6 +2,7 @@ package testcontainers
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,65 +14,43 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/kbroker/kbroker/internal/redpanda"
+	"github.com/kbroker/kbroker/internal/testcontainers/shell"
 )
 
 const (
 	nodeConfigFile      = "/etc/redpanda/redpanda.yaml"
 	bootstrapConfigFile = "/etc/redpanda/.bootstrap.yaml"
-	// entrypointFile is the script with which the modules for Java and Go wait for nodeConfigFile.
-	entrypointFile = "/entrypoint-tc.sh"
 
 	registryPort  = "8081"
 	httpProxyPort = "8082"
 	adminPort     = "9644"
 )
 
-var entrypointLines = []string{`until grep -q "# Injected by testcontainers" "/etc/redpanda/redpanda.yaml"`, "do",
-	"sleep 0.1", "done", "exec /entrypoint.sh $@"}
-
 // nodeConfigKeys are the keys that the modules write to redpanda.yaml, other than those for TLS.
 var nodeConfigKeys = strings.Fields(`redpanda admin kafka_api advertised_kafka_api schema_registry schema_registry_api
 	schema_registry_client pandaproxy pandaproxy_api advertised_pandaproxy_api pandaproxy_client rpk brokers address name
 	port authentication_method auto_create_topics_enabled`)
 
-// runRedpanda handles the arguments of the image's entry point, which are also those of rpk.
-func (p *planner) runRedpanda(command []string) error {
-	command = strings.Fields(strings.Join(command, " ")) // the entry point splits them again
-	hasNodeConfig := false
-	if len(command) > 0 && command[0] == entrypointFile {
-		script, found := p.await(entrypointFile)
-		if found && !slices.Equal(scriptLines(script), entrypointLines) {
-			return fmt.Errorf("its %s isn't that of a Testcontainers module", entrypointFile)
-		}
-		if !found {
-			return nil
-		}
-		command, hasNodeConfig = command[1:], true
-	}
-	if len(command) == 0 {
-		command = []string{"redpanda", "start"}
-	}
-	if !strings.HasPrefix(strings.Join(command, " ")+" ", "redpanda start ") {
-		return fmt.Errorf("it runs the command %s", strings.Join(command, " "))
-	}
-
-	options, err := parseStartOptions(command[2:])
+// startRedpanda implements rpk redpanda start.
+func (r *run) startRedpanda(ctx context.Context, p *shell.Process) error {
+	options, err := parseStartOptions(p.Args[3:])
 	if err != nil {
-		return fmt.Errorf("it starts Redpanda with options that kbroker doesn't have: %w", err)
+		return shell.Unsupportedf("it starts Redpanda with options that kbroker doesn't have: %w", err)
 	}
 	// The module for Node.js copies redpanda.yaml after its start script. Its .bootstrap.yaml is the sign.
-	_, hasBootstrapConfig := p.files[bootstrapConfigFile]
-	if hasNodeConfig || (hasBootstrapConfig && len(options.advertised) == 0) {
-		p.await(nodeConfigFile)
+	has := func(name string) bool { _, err := r.files.Read(name); return err == nil }
+	if has(bootstrapConfigFile) && len(options.advertised) == 0 && !r.rehearsing {
+		waiting, cancel := context.WithTimeout(ctx, startTimeout)
+		defer cancel()
+		r.await(waiting, func() bool { return has(nodeConfigFile) })
 	}
-	if err := options.addNodeConfig(string(p.files[nodeConfigFile])); err != nil {
-		return err
-	}
-	cluster, err := p.clusterVariables(options.properties)
 
-	p.variables = slices.Concat(p.variables, cluster, options.listenerVariables())
-	p.idlePorts = append(p.idlePorts, httpProxyPort)
-	return err
+	nodeConfig, _ := r.files.Read(nodeConfigFile) // it is optional
+	cluster, err := clusterVariables(r.files, options.properties)
+	if err = cmp.Or(options.addNodeConfig(string(nodeConfig)), err); err != nil {
+		return shell.Unsupportedf("%w", err)
+	}
+	return r.serve(ctx, slices.Concat(p.Env, cluster, options.listenerVariables()))
 }
 
 // startOptions are the options of rpk redpanda start that clients can observe.
@@ -103,7 +82,10 @@ func parseStartOptions(args []string) (o startOptions, err error) {
 
 // addNodeConfig takes the addresses that the options don't have from redpanda.yaml.
 func (o *startOptions) addNodeConfig(content string) error {
-	for _, line := range scriptLines(content) {
+	for line := range strings.Lines(content) {
+		if line = strings.Join(strings.Fields(line), " "); line == "" || strings.HasPrefix(line, "#") {
+			continue
+		}
 		key, value, _ := strings.Cut(strings.TrimPrefix(line, "- "), ":")
 		isAddress := strings.HasPrefix(line, "- localhost:")
 		authenticates := key == "authentication_method" && strings.TrimSpace(value) != "none"
@@ -165,10 +147,11 @@ func (o *startOptions) listenerVariables() []string {
 }
 
 // clusterVariables translates the cluster properties of the files and of the --set options.
-func (p *planner) clusterVariables(options []string) ([]string, error) {
+func clusterVariables(files *shell.Files, options []string) ([]string, error) {
+	nodeConfig, _ := files.Read(nodeConfigFile) // both are optional
+	bootstrapConfig, _ := files.Read(bootstrapConfigFile)
 	properties := redpanda.Startup{}
-	err := errors.Join(properties.AddNodeConfig(string(p.files[nodeConfigFile])),
-		properties.AddBootstrapConfig(string(p.files[bootstrapConfigFile])))
+	err := errors.Join(properties.AddNodeConfig(string(nodeConfig)), properties.AddBootstrapConfig(string(bootstrapConfig)))
 	if err != nil {
 		return nil, fmt.Errorf("its Redpanda configuration is invalid: %w", err)
 	}

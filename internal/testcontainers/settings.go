@@ -10,10 +10,10 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// brokerVariables returns the container's variables that configure its broker, as NAME=VALUE. It returns an error for
+// brokerVariables returns the variables that configure a broker, as NAME=VALUE. It returns an error for
 // a variable that would make the broker look outside this process.
-func (s *spec) brokerVariables() (kept []string, _ error) {
-	for _, entry := range s.Env {
+func brokerVariables(entries []string) (kept []string, _ error) {
+	for _, entry := range entries {
 		name, value, _ := strings.Cut(entry, "=")
 		if strings.TrimSpace(value) == "" {
 			continue

@@ -45,11 +45,6 @@ func (w *words) UnmarshalJSON(data []byte) error {
 	return json.Unmarshal(data, (*[]string)(w))
 }
 
-// command returns the container's entry point with its arguments. Clients remove an image's entry point with "".
-func (s *spec) command() []string {
-	return slices.DeleteFunc(slices.Concat(s.Entrypoint, s.Cmd), func(word string) bool { return word == "" })
-}
-
 func isDefaultNetwork(name string) bool { return name == "" || name == "default" || name == "bridge" }
 
 // networks returns the user-defined networks that the container joins at its creation.
@@ -99,6 +94,6 @@ func (s *spec) checkServable() error {
 	case len(s.Healthcheck.Test) > 0 && s.Healthcheck.Test[0] != "NONE":
 		return errors.New("it has a health check")
 	}
-	_, err := s.brokerVariables()
+	_, err := brokerVariables(s.Env)
 	return err
 }

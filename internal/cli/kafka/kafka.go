@@ -114,17 +114,10 @@ func CallIn(ctx context.Context, c *machine.Container, name string, args []strin
 	return run(ctx, c, name, args, io)
 }
 
-// hostOnly lists the tools that use files and servers without a Machine.
-var hostOnly = []string{"cub", "ub", "kafka-storage"}
-
 func run(ctx context.Context, m machine.Machine, name string, args []string, io IO) int {
-	if slices.Contains(hostOnly, name) && !machine.IsHost(m) {
-		fmt.Fprintf(io.Err, "%s isn't supported in a container that kbroker serves\n", name)
-		return 1
-	}
 	switch name {
 	case "cub", "ub":
-		return ready(ctx, args, io)
+		return ready(ctx, m, args, io)
 	case "kafka-run-class":
 		return runClass(ctx, m, args, io)
 	}
@@ -132,7 +125,7 @@ func run(ctx context.Context, m machine.Machine, name string, args []string, io 
 	if !here {
 		fmt.Fprintf(io.Err, "%s: kbroker doesn't have this tool; use the one from the Kafka distribution, which works with "+
 			"kbroker\n", name)
-		return 1
+		return machine.UnsupportedCode(m)
 	}
 	c := &call{IO: io, name: name, machine: m, ctx: ctx}
 	err := t.start(c, args)
@@ -152,6 +145,9 @@ func run(ctx context.Context, m machine.Machine, name string, args []string, io 
 		t.help(io.Err)
 	case !errors.Is(err, errReported):
 		fmt.Fprintf(io.Err, "%s: %s\n", name, text.Printable(err.Error()))
+	}
+	if u.unsupported {
+		return machine.UnsupportedCode(m)
 	}
 	return 1
 }
@@ -173,7 +169,7 @@ func (t tool) start(c *call, args []string) (err error) {
 	if len(args) > 0 && indexOf(known, args[0]) >= 0 { // kafka-cluster and kafka-storage start with a subcommand
 		args = append([]string{"--" + args[0]}, args[1:]...)
 	}
-	if c.arguments, err = parse(known, args); err != nil {
+	if c.arguments, err = c.parseWithZooKeeper(known, args); err != nil {
 		return err
 	}
 	for _, word := range c.arguments[stray] {
@@ -198,6 +194,21 @@ func (t tool) start(c *call, args []string) (err error) {
 		}
 	}
 	return t.run(c)
+}
+
+// parseWithZooKeeper is like parse. In a container of Kafka 2.x, it also takes --zookeeper for --bootstrap-server.
+func (c *call) parseWithZooKeeper(known []option, args []string) (arguments, error) {
+	container, ok := c.machine.(*machine.Container)
+	if !ok || container.ZooKeeper == nil {
+		return parse(known, args)
+	}
+	found, err := parse(append(slices.Clip(known), option{"zookeeper", "<HOST:PORT>", ""}), args)
+	if err != nil || !found.has("zookeeper") {
+		return found, err
+	}
+	broker, err := container.ZooKeeper(found.text("zookeeper"))
+	found["bootstrap-server"] = []string{broker}
+	return found, err
 }
 
 // help lists the options, in two columns.

@@ -24,11 +24,19 @@ func (o option) multiValued() bool { return strings.HasSuffix(o.argument, "...")
 func (o option) repeatable() bool { return o.multiValued() || strings.HasSuffix(o.doc, "Repeatable.") }
 
 // usage is the error for an invalid command line. Its message is followed by the list of options.
-type usage struct{ text string }
+type usage struct {
+	text string
+	// unsupported is set if the tool lacks an option.
+	unsupported bool
+}
 
 func (u usage) Error() string { return u.text }
 
-func usageErrorf(format string, args ...any) error { return usage{fmt.Sprintf(format, args...)} }
+func usageErrorf(format string, args ...any) error { return usage{text: fmt.Sprintf(format, args...)} }
+
+func unsupportedf(format string, args ...any) error {
+	return usage{text: fmt.Sprintf(format, args...), unsupported: true}
+}
 
 // arguments maps each option of an invocation to its values.
 type arguments map[string][]string
@@ -59,9 +67,9 @@ func parse(known []option, args []string) (arguments, error) {
 		switch {
 		case i >= 0:
 		case name == "zookeeper" || name == "authorizer-properties" || name == "bootstrap-controller":
-			return nil, usageErrorf("%s is not a recognized option: specify the brokers with --bootstrap-server HOST:PORT", name)
+			return nil, unsupportedf("%s is not a recognized option: specify the brokers with --bootstrap-server HOST:PORT", name)
 		default:
-			return nil, usageErrorf("%s is not a recognized option", name)
+			return nil, unsupportedf("%s is not a recognized option", name)
 		}
 		o := known[i]
 		switch {

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/cli/machine"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -21,22 +23,25 @@ const readyPollInterval = 100 * time.Millisecond
 // number of brokers is live, and returns the exit code.
 //
 //	cub kafka-ready -b HOST:PORT BROKERS SECONDS
-func ready(ctx context.Context, args []string, io IO) int {
+func ready(ctx context.Context, m machine.Machine, args []string, io IO) int {
 	fail := func(err error) int {
 		fmt.Fprintln(io.Err, text.Printable(err.Error()))
+		if u, _ := errors.AsType[usage](err); u.unsupported {
+			return machine.UnsupportedCode(m)
+		}
 		return 1
 	}
 	if len(args) > 0 && args[0] == "zk-ready" {
 		return 0 // there is no ZooKeeper to wait for
 	}
 	if len(args) > 0 && services[args[0]] != "" {
-		if err := serviceReady(ctx, args[0], args[1:]); err != nil {
+		if err := serviceReady(ctx, m, args[0], args[1:]); err != nil {
 			return fail(err)
 		}
 		return 0
 	}
 	if len(args) == 0 || args[0] != "kafka-ready" {
-		return fail(usageErrorf("usage: cub kafka-ready -b HOST:PORT BROKERS SECONDS, cub %s HOST PORT SECONDS",
+		return fail(unsupportedf("usage: cub kafka-ready -b HOST:PORT BROKERS SECONDS, cub %s HOST PORT SECONDS",
 			strings.Join(sortedKeys(services), "|")))
 	}
 	var s kafkaclient.Settings
@@ -55,12 +60,12 @@ func ready(ctx context.Context, args []string, io IO) int {
 		case "-b", "--bootstrap_broker_list", "--bootstrap-servers":
 			s.Brokers, err = kafkaclient.Addresses(value)
 		case "-c", "--config":
-			s.Properties, err = kafkaclient.ReadProperties(value)
+			s.Properties, err = m.ReadProperties(value)
 		case "-s", "--security-protocol":
 			s.Properties = kafkaclient.Merge(s.Properties, map[string]string{"security.protocol": value})
 		case "-z", "--zookeeper_connect":
 		default:
-			err = usageErrorf("unknown option %s", rest[0])
+			err = unsupportedf("unknown option %s", rest[0])
 		}
 		if err != nil {
 			return fail(err)
@@ -72,7 +77,7 @@ func ready(ctx context.Context, args []string, io IO) int {
 	s.ConnectTimeout = time.Duration(numbers[1]) * time.Second
 	ctx, cancel := context.WithTimeout(ctx, s.ConnectTimeout)
 	defer cancel()
-	client, err := kafkaclient.New(ctx, s)
+	client, err := m.Connect(ctx, s)
 	if err != nil {
 		return fail(err)
 	}

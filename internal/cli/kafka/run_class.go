@@ -35,7 +35,7 @@ func runClass(ctx context.Context, m machine.Machine, args []string, io IO) int 
 	if name == "" {
 		fmt.Fprintf(io.Err, "kafka-run-class: unsupported class %s. kbroker supports only the main classes of these "+
 			"tools: %s\n", text.Printable(args[0]), strings.Join(sortedKeys(tools()), ", "))
-		return 1
+		return machine.UnsupportedCode(m)
 	}
 	return run(ctx, m, name, args[1:], io)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/httpproxy"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/cli/machine"
 )
 
 // services maps the other readiness commands of cub to the HTTP path that each one polls.
@@ -19,7 +20,7 @@ var services = map[string]string{"sr-ready": "/config", "kr-ready": "/topics", "
 // serviceReady waits until an HTTP service responds. Startup scripts typically run this check after cub kafka-ready:
 //
 //	cub sr-ready HOST PORT SECONDS
-func serviceReady(ctx context.Context, name string, args []string) error {
+func serviceReady(ctx context.Context, m machine.Machine, name string, args []string) error {
 	if len(args) != 3 {
 		return usageErrorf("usage: cub %s HOST PORT SECONDS", name)
 	}
@@ -29,7 +30,10 @@ func serviceReady(ctx context.Context, name string, args []string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds*float64(time.Second)))
 	defer cancel()
-	url := "http://" + net.JoinHostPort(args[0], args[1]) + services[name]
+	url, err := m.URL("http://" + net.JoinHostPort(args[0], args[1]) + services[name])
+	if err != nil {
+		return err
+	}
 	for {
 		problem := checkHTTP(ctx, url)
 		if problem == nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/auth/firstusers"
 	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/cli/machine"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/config/sources"
 )
@@ -65,6 +66,13 @@ func (c *call) format() error {
 	file := cmp.Or(c.text("config"), c.text("c"))
 	if file == "" && len(users) > 0 {
 		return usageErrorf("--add-scram needs --config")
+	}
+
+	if !machine.IsHost(c.machine) { // its broker is standalone and in memory, so there is nothing to format
+		if len(users) > 0 {
+			return unsupportedf("--add-scram isn't supported in a container that kbroker serves")
+		}
+		return nil
 	}
 
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)

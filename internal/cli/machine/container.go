@@ -23,17 +23,22 @@ var ErrTLS = errors.New("TLS isn't supported in a container that kbroker serves"
 
 var errNotCopied = errors.New("the test has copied no such file to the container")
 
+// ExitUnsupported is the exit code of a tool in a Container that lacks a command or an option. As the real tool may have
+// it, the caller must be able to tell this from a failure.
+const ExitUnsupported = 127
+
 // Container is a container that exists only in this process.
 type Container struct {
-	// Files holds the content of its files, by absolute path.
-	Files map[string][]byte
+	// Read returns the content of a file, given its absolute path.
+	Read func(name string) ([]byte, error)
 	// Directory is the working directory.
 	Directory string
 	Variables map[string]string
-	// Names are its host names, other than those of the loopback interface.
-	Names []string
-	// Ports maps each port on which it listens to the HOST:PORT at which this process reaches that listener.
-	Ports map[string]string
+	// Resolve returns the HOST:PORT at which this process reaches the listener that has an address in the container.
+	Resolve func(address string) (string, error)
+	// ZooKeeper returns the broker's address for that of the container's ZooKeeper. It is nil unless the tools of the
+	// container's Kafka release have the option --zookeeper.
+	ZooKeeper func(address string) (string, error)
 }
 
 // ReadFile implements Machine.
@@ -42,8 +47,8 @@ func (c *Container) ReadFile(name string) ([]byte, error) {
 	if !path.IsAbs(name) {
 		absolute = path.Join("/", c.Directory, name)
 	}
-	content, found := c.Files[absolute]
-	if !found {
+	content, err := c.Read(absolute)
+	if err != nil {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: errNotCopied}
 	}
 	return content, nil
@@ -107,7 +112,7 @@ func (c *Container) Connect(ctx context.Context, s kafkaclient.Settings, opts ..
 		return nil, fmt.Errorf("sasl.mechanism %s isn't supported in a container that kbroker serves", mechanism)
 	}
 
-	listener, err := c.resolve(s.Brokers[0])
+	listener, err := c.Resolve(s.Brokers[0])
 	if err != nil {
 		return nil, err
 	}
@@ -127,24 +132,9 @@ func (c *Container) URL(given string) (string, error) {
 	if err != nil || u.Scheme != "http" || strings.Contains(given, ",") {
 		return "", errors.New("in a container that kbroker serves, a URL must be one http://HOST:PORT")
 	}
-	listener, err := c.resolve(u.Host)
+	listener, err := c.Resolve(u.Host)
 	if err != nil {
 		return "", err
 	}
 	return (&url.URL{Scheme: "http", User: u.User, Host: listener, Path: u.Path}).String(), nil
-}
-
-// resolve returns the address of the listener that has this address inside the container.
-func (c *Container) resolve(address string) (string, error) {
-	host, port, _ := net.SplitHostPort(address)
-	loopback := []string{"", "localhost", "127.0.0.1", "0.0.0.0", "::1"}
-	if !slices.Contains(loopback, host) && !slices.Contains(c.Names, host) {
-		return "", fmt.Errorf("%s isn't this container. In a container that kbroker serves, tools reach only its own broker",
-			address)
-	}
-	listener, found := c.Ports[port]
-	if !found {
-		return "", fmt.Errorf("nothing listens on %s in the container", address)
-	}
-	return listener, nil
 }

@@ -63,3 +63,11 @@ func (Host) URL(given string) (string, error) { return given, nil }
 
 // IsHost reports whether m is the host. Only then may a tool use the file system or the network directly.
 func IsHost(m Machine) bool { return m == Host{} }
+
+// UnsupportedCode returns the exit code for a command or an option that a tool doesn't have.
+func UnsupportedCode(m Machine) int {
+	if IsHost(m) {
+		return 1
+	}
+	return ExitUnsupported
+}

@@ -16,7 +16,6 @@ func TestTools_use_the_host_only_through_a_Machine(t *testing.T) {
 		`http\.(NewRequest\w*|Get|Post)|client\.New|tls\.Load\w+|signal\.\w+)\(`)
 	// Each of these runs only on the host, or checks machine.IsHost or calls Machine.URL first.
 	reviewed := map[string][]string{
-		"ready.go":         {"kafkaclient.ReadProperties", "kafkaclient.New"},
 		"service_ready.go": {"http.NewRequestWithContext"},
 		"signals.go":       {"signal.Ignore", "signal.Notify", "signal.Stop"},
 		"storage.go":       {"os.Stat"},

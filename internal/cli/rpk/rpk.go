@@ -12,6 +12,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -33,6 +34,9 @@ type call struct {
 // errReported is a failure that has already been printed.
 var errReported = errors.New("already reported")
 
+// unsupportedError is the error for a command or a flag that isn't implemented.
+type unsupportedError struct{ error }
+
 // Call runs a command line without the program's name, and returns the exit code.
 func Call(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int {
 	return CallIn(ctx, machine.Host{}, args, in, out, errs)
@@ -51,6 +55,7 @@ func CallIn(ctx context.Context, m machine.Machine, args []string, in io.Reader,
 	root.SilenceErrors, root.SilenceUsage, root.CompletionOptions.DisableDefaultCmd = true, true, true
 	c.addFlags(root.PersistentFlags())
 	root.SetGlobalNormalizationFunc(flagAliases)
+	root.SetFlagErrorFunc(markUnknownFlag)
 	root.SetArgs(append([]string{}, args...))
 	root.SetOut(out)
 	root.SetErr(errs)
@@ -64,7 +69,17 @@ func CallIn(ctx context.Context, m machine.Machine, args []string, in io.Reader,
 	if !errors.Is(err, errReported) {
 		fmt.Fprintln(errs, "rpk:", text.Printable(err.Error()))
 	}
+	if _, isUnsupported := errors.AsType[unsupportedError](err); isUnsupported {
+		return machine.UnsupportedCode(m)
+	}
 	return 1
+}
+
+func markUnknownFlag(_ *cobra.Command, err error) error {
+	if _, isUnknown := errors.AsType[*pflag.NotExistError](err); isUnknown {
+		return unsupportedError{err}
+	}
+	return err
 }
 
 // group returns a command that only has subcommands. It rejects the rpk subcommands that aren't implemented.
@@ -81,8 +96,8 @@ func group(name, about string, commands ...*cobra.Command) *cobra.Command {
 			if len(args) == 0 {
 				return cmd.Help()
 			}
-			return fmt.Errorf("kbroker doesn't support %s %s. Use one of: %s", cmd.CommandPath(), args[0],
-				strings.Join(names, ", "))
+			return unsupportedError{fmt.Errorf("kbroker doesn't support %s %s. Use one of: %s", cmd.CommandPath(), args[0],
+				strings.Join(names, ", "))}
 		}}
 	cmd.AddCommand(commands...)
 	return cmd

@@ -93,7 +93,7 @@ var rules = []rule{
 	{"internal/broker/...", []string{services, "internal/testutil/memnet"}},
 	{"internal/localcluster/...", []string{brokers}},
 	{"internal/cli/...", []string{clients, "internal/redpanda internal/control/record internal/coord/schema"}},
-	{"internal/testcontainers", []string{brokers, "internal/cli/..."}},
+	{"internal/testcontainers/...", []string{brokers, "internal/cli/..."}},
 	{"cmd/kbroker/...", []string{brokers, "internal/cli/... internal/objectstore/... internal/testcontainers",
 		"internal/zookeeper"}},
 	{"kbrokertest", []string{brokers}},

@@ -1,0 +1,89 @@
+package testcontainers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testcontainers/shell"
+)
+
+// configDirectories are where the images look for settings, scripts and plug-ins at each start.
+var configDirectories = []string{"/bitnami/", "/docker-entrypoint-initdb.d/", "/etc/", "/mnt/", "/opt/", "/usr/share/"}
+
+// checkSpec returns the reason why kbroker doesn't serve the container, if its creation shows one.
+func (c *container) checkSpec() error {
+	if err := c.spec.checkServable(); err != nil || c.server.engine == nil {
+		return err
+	}
+	if len(c.networks) > 0 {
+		return errors.New("it joins a network, where other containers may need it")
+	}
+	// A start script may yet correct the variables, so without an engine they get that chance.
+	_, err := c.configure(c.mainProcess().Env)
+	return err
+}
+
+// checkStart is like checkSpec, and also rehearses the container's command with the files that have arrived. It
+// reports whether the command starts the broker without waiting for anything.
+func (c *container) checkStart(ctx context.Context) (direct bool, _ error) {
+	files := new(shell.Files)
+	if err := cmp.Or(c.checkSpec(), files.Add(c.files.Tree("/"))); err != nil {
+		return false, err
+	}
+	r := c.newRun(ctx, files)
+	defer r.end()
+	r.rehearsing = true
+	outcome := r.newShell().Rehearse(ctx, c.mainProcess())
+	if outcome.Finished && !r.launching.Load() {
+		outcome.Problem = cmp.Or(outcome.Problem, errNoBroker)
+	}
+
+	// What follows a wait is uncertain, and only the engine is sure to get it right.
+	canPassOn := c.status == created && c.server.engine != nil
+	if outcome.Problem != nil && (canPassOn || !outcome.Waited) {
+		return false, outcome.Problem
+	}
+	direct = r.launching.Load() && !outcome.Waited
+	if canPassOn {
+		return direct, c.checkFiles(files, "/") // any file may be meant for a program that only the image has
+	}
+	return direct, c.checkFiles(files, configDirectories...)
+}
+
+// checkFiles returns an error for a file in these directories that would have no effect on the broker.
+func (c *container) checkFiles(files *shell.Files, directories ...string) error {
+	tree := files.Tree("/")
+	if c.image.redpanda {
+		if _, err := clusterVariables(files, nil); err != nil {
+			return err
+		}
+		delete(tree, nodeConfigFile)
+		delete(tree, bootstrapConfigFile)
+	}
+	for _, name := range slices.Sorted(maps.Keys(tree)) {
+		isInside := slices.ContainsFunc(directories, func(d string) bool { return strings.HasPrefix(name, d) })
+		if isInside && !tree[name].Used {
+			return fmt.Errorf("it has the file %s", name)
+		}
+	}
+	return nil
+}
+
+// configure returns the configuration of the container's broker for the variables of its start command.
+func (c *container) configure(environment []string) (*config.Config, error) {
+	variables, err := brokerVariables(environment)
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := c.server.Brokers.Configure(slices.Concat(c.ownVariables(), variables))
+	if err != nil {
+		return nil, fmt.Errorf("its settings are invalid: %w", err)
+	}
+	return cfg, confine(cfg)
+}

@@ -1,0 +1,258 @@
+package testcontainers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testcontainers/shell"
+)
+
+const (
+	// startTimeout is how long a tool or a connection waits for a broker that has yet to start.
+	startTimeout = time.Minute
+	// shortWait limits a wait for something that takes milliseconds if it happens at all.
+	shortWait = 5 * time.Second
+	// socketsFile is where the clients' probes look for ports that listen.
+	socketsFile = "/proc/net/tcp"
+	// readyLine has the log lines that the modules wait for.
+	readyLine = "[KafkaServer id=%d] started: Kafka Server started, Kafka broker started, Transitioning from RECOVERY " +
+		"to RUNNING, Started Kafka API server, Successfully started Redpanda!\n"
+)
+
+var errNoBroker = errors.New("its command ends without starting a broker")
+
+// run is the time from a container's start until it exits.
+type run struct {
+	container *container
+	ctx       context.Context
+	end       context.CancelFunc
+	files     *shell.Files
+	published *publisher
+	// changed tells of new files, open ports and the end of a pause.
+	changed *wake.Broadcaster
+	// rehearsing is set if the run only shows what the command needs. It has no effect outside its copy of the files,
+	// and its caller holds the container's mutex.
+	rehearsing bool
+	// direct is set if the command starts the broker without waiting for anything.
+	direct bool
+	// launching is set once a start command has been called, and ready once the ports are open.
+	launching, ready atomic.Bool
+	// broker is nil until it has started. The container's mutex guards it.
+	broker *broker.Broker
+
+	mu sync.Mutex
+	// ports has the addresses of the listeners, by the container's port. "" means that nothing is served there.
+	ports map[string]string
+}
+
+func (c *container) newRun(ctx context.Context, files *shell.Files) *run {
+	r := &run{container: c, files: files, changed: wake.NewBroadcaster(), ports: map[string]string{}}
+	r.ctx, r.end = context.WithCancel(ctx)
+	r.open(nil)
+	return r
+}
+
+func (r *run) newShell() *shell.Shell {
+	return &shell.Shell{Files: r.files, Hostname: r.container.spec.Hostname, Programs: r.program, Probe: r.probe,
+		Changed: r.changed.Wait}
+}
+
+// execute runs the container's command. The container exits with it.
+func (r *run) execute(p shell.Process) {
+	sh := r.newShell()
+	sh.Strict = true
+	code, problem := sh.Run(r.ctx, p)
+	if !r.launching.Load() {
+		problem = cmp.Or(problem, errNoBroker)
+	}
+	r.finish(code, problem)
+}
+
+// finish makes the container exit, unless the run has ended already. The reason is nil if it isn't kbroker's doing.
+func (r *run) finish(exitCode int, reason error) {
+	c := r.container
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.run != r {
+		return
+	}
+	if reason != nil {
+		_ = c.reject(reason) // the client learns of it from the container's state and log
+	}
+	c.exit(exitCode)
+}
+
+// serve is the end of every start command. It starts the broker, and returns when the command is stopped.
+func (r *run) serve(ctx context.Context, environment []string) error {
+	if r.launching.Swap(true) {
+		return shell.Unsupportedf("it starts a second broker")
+	}
+	cfg, err := r.container.configure(environment)
+	if err = cmp.Or(err, r.container.checkFiles(r.files, configDirectories...)); r.rehearsing {
+		if err != nil {
+			return shell.Unsupportedf("%w", err)
+		}
+		return nil
+	}
+
+	if err == nil {
+		r.await(ctx, func() bool { _, err := r.container.currentRun(); return err == nil }) // it may be paused
+		err = r.startBroker(ctx, cfg)
+	}
+	if err != nil && ctx.Err() == nil {
+		r.finish(exitFailed, err)
+	}
+	return r.remain(ctx)
+}
+
+// remain returns when a server's command is stopped.
+func (r *run) remain(ctx context.Context) error {
+	if r.rehearsing {
+		return nil
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func (r *run) startBroker(ctx context.Context, cfg *config.Config) error {
+	c := r.container
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+
+	ports := map[string]string{}
+	deps := broker.Deps{Memory: c.memory, History: c.history, Listen: func(_, address string) (net.Listener, error) {
+		listener, err := new(net.ListenConfig).Listen(r.ctx, "tcp", freeAddress)
+		if err == nil {
+			_, port, _ := net.SplitHostPort(address)
+			ports[port] = listener.Addr().String()
+		}
+		return listener, err
+	}}
+	b, err := c.server.Brokers.Start(r.ctx, cfg, c.log.writer(stderr), deps)
+	if err != nil {
+		return fmt.Errorf("its broker didn't start: %w", err)
+	}
+	if registry, err := url.Parse(b.RegistryURL()); err == nil && c.image.redpanda {
+		ports[registryPort], ports[adminPort], ports[httpProxyPort] = registry.Host, b.HTTPAddr().String(), ""
+	}
+
+	r.broker = b
+	r.becomeReady(ports)
+	fmt.Fprintf(c.log.writer(stdout), readyLine, cfg.NodeID)
+	go func() {
+		select {
+		case <-r.ctx.Done():
+		case <-b.Failed():
+			r.finish(exitFailed, nil)
+		}
+	}()
+	return nil
+}
+
+// becomeReady opens the ports of the container's server. The caller holds the container's mutex.
+func (r *run) becomeReady(ports map[string]string) {
+	if c := r.container; !c.launched {
+		c.launched = true
+		c.server.count(&c.server.counts.Served)
+	}
+	r.open(ports)
+	r.ready.Store(true)
+	r.changed.Broadcast()
+}
+
+// open adds ports that listen.
+func (r *run) open(ports map[string]string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.Copy(r.ports, ports)
+	table := []byte("sl local_address rem_address st\n")
+	for i, port := range slices.Sorted(maps.Keys(r.ports)) {
+		number, _ := strconv.Atoi(port)
+		table = fmt.Appendf(table, "%d: 00000000:%04X 00000000:0000 0A\n", i, number)
+	}
+	// If the files are at their limit, the probes have other ways.
+	_ = r.files.Add(map[string]shell.File{socketsFile: {Content: table, Mode: 0o444, Used: true}})
+	r.changed.Broadcast()
+}
+
+// await waits until a condition holds or ctx ends.
+func (r *run) await(ctx context.Context, condition func() bool) {
+	for changed := r.changed.Wait(); !condition() && ctx.Err() == nil; changed = r.changed.Wait() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// target returns the address of the listener for a port of the container, or "". It waits until the broker runs.
+func (r *run) target(ctx context.Context, port string) string {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	r.await(ctx, r.ready.Load)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.ports[port]
+}
+
+// probe returns an error unless the container listens on an address now.
+func (r *run) probe(address string) error {
+	if r.rehearsing {
+		return nil
+	}
+	host, port, _ := net.SplitHostPort(address)
+	isLoopback := slices.Contains([]string{"", "localhost", "127.0.0.1", "0.0.0.0", "::1"}, host)
+	if !isLoopback && !r.container.hasHostname(host) {
+		return fmt.Errorf("%s isn't this container. In a container that kbroker serves, tools reach only its own broker",
+			address)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, listens := r.ports[port]; !listens {
+		return fmt.Errorf("nothing listens on %s in the container", address)
+	}
+	return nil
+}
+
+// resolve returns the address of the listener that has this address inside the container.
+func (r *run) resolve(ctx context.Context, address string) (string, error) {
+	if r.rehearsing {
+		return "", errNoBroker
+	}
+	_, port, _ := net.SplitHostPort(address)
+	target := r.target(ctx, port)
+	if err := r.probe(address); err != nil {
+		return "", err
+	}
+	if target == "" {
+		return "", fmt.Errorf("nothing is served on %s in the container", address)
+	}
+	return target, nil
+}
+
+// hasHostname reports whether the container has a name in its networks.
+func (c *container) hasHostname(host string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	names := []string{c.spec.Hostname, c.name}
+	for _, network := range c.networks {
+		names = append(names, network.Aliases...)
+	}
+	return slices.Contains(names, host)
+}

@@ -1,0 +1,147 @@
+package shell
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func newShell() *Shell {
+	return &Shell{Files: new(Files), Hostname: "box", Programs: func(string) Program { return nil },
+		Probe: func(string) error { return errors.New("closed") }, Changed: func() <-chan struct{} { return nil }}
+}
+
+// run returns a script's exit code, its standard output and its problem, as one text.
+func run(ctx context.Context, s *Shell, script string, variables ...string) string {
+	var output strings.Builder
+	code, problem := s.Run(ctx, Process{Args: []string{"sh", "-c", script}, Env: variables, Stdout: &output,
+		Stderr: io.Discard})
+	s.background.Wait()
+	if problem != nil {
+		fmt.Fprint(&output, "! ", problem)
+	}
+	return fmt.Sprint(code, " ", strings.Join(strings.Fields(output.String()), " "))
+}
+
+// check compares the results of scripts. A result that ends in ... is a prefix.
+func check(t *testing.T, results map[string]string, variables ...string) {
+	t.Helper()
+	for script, want := range results {
+		got := run(testkit.Within(t, time.Minute), newShell(), script, variables...)
+		if prefix, isPrefix := strings.CutSuffix(want, "..."); !isPrefix || !strings.HasPrefix(got, prefix) {
+			expect.Equal(t, fmt.Sprintf("the result of %.200s", script), got, want)
+		}
+	}
+}
+
+func TestRun_has_the_utilities(t *testing.T) {
+	check(t, map[string]string{
+		`mkdir -p /a/b; cd /a; touch c; echo *; pwd; [ -d b ] && hostname`:               "0 b c /a box",
+		`echo 'echo $0 $1 $A$B' > f; [ -x f ] || chmod +x f; A=a; [ -x f ] && B=b ./f 1`: "0 /f 1 b",
+		`echo 'A=$1; return; A=no' > f; . f yes; echo $A ~ "~a" $UID`:                    "0 yes /home/appuser ~a 1000",
+		`printf 'a\nb+\nc\n' > f; sed -i /^c$/d f; cat f f | wc -l; grep 'b+' f`:         "0 4 b+",
+		`printf 'Ab\nb c\n' > f; grep -ciE 'a|z' f; grep -vw b < f; grep -x b f`:         "1 1 Ab",
+		`echo a:b c | awk '{print $1}' | cut -d: -f2; env A=a /bin/echo b`:               "0 b b",
+		"cat <<END\n~a\nEND\nbash -euo pipefail -c 'false | true; echo no'":              "1 ~a",
+		`timeout 0.01 tail -f /dev/null`:                                                 "124 ",
+		`absent || echo $?`:                                                              "0 127 ! the program absent isn't supported",
+		`cat -n`:                                                                         "127 ! the command cat -n isn't...",
+		`read -t 1`:                                                                      "127 ! the option -t of read...",
+		`set -o posix`:                                                                   "127 ! an option of set...",
+		`declare -i a`:                                                                   "127 ! the shell syntax declare -i a...",
+		`exec 3> f`:                                                                      "127 ! the shell syntax 3> f...",
+		`if`:                                                                             "127 ! a script can't be parsed...",
+	})
+}
+
+func TestRun_reaches_nothing_of_the_host(t *testing.T) {
+	// The host has a directory with a program and a link. It is also the place for temporary files.
+	directory := t.TempDir()
+	program := filepath.Join(directory, "program")
+	testkit.Check(t, os.WriteFile(program, []byte("#!/bin/sh\necho of the host\n"), 0o700))
+	testkit.Check(t, os.Symlink(t.TempDir(), filepath.Join(directory, "link")))
+	t.Setenv("TMPDIR", directory)
+	t.Setenv("OF_THE_HOST", "set")
+	name := testkit.Must(user.Current()).Username
+
+	check(t, map[string]string{
+		`program`:                      "127 ! the program program...",
+		`exec $D/program`:              "127 ! the program /...",
+		`echo "#!$D/program" > f; ./f`: "127 ! the program /...",
+		`sh $D/program`:                "127 ! the script /...",
+		`. program`:                    "127 ! the script /program doesn't exist",
+		`echo echo own > program; source program`: "0 own",
+		`cat $D/program || cat < $D/program`:      "1 ",
+		`echo "$(< $D/program)$OF_THE_HOST"`:      "0 ",
+		`echo a > $D/new; chmod 0 $D/program`:     "1 ",
+		`[ -e $D ] || [[ -r $D ]] || cd $D`:       "1 ",
+		`cd /; a=($D/*); echo "${a##*/}"`:         "0 *",
+		`mkdir $D/link; cd $D/link; pwd -P`:       "0 " + directory + "/link",
+		`type -p program`:                         "127 ! the builtin type isn't supported",
+		`command -v program`:                      "127 ! the builtin command isn't supported",
+		`builtin pwd -P`:                          "127 ! the builtin builtin isn't supported",
+		`kill -0 $$`:                              "127 ! the builtin kill isn't supported",
+		`trap 'echo ~` + name + `' EXIT`:          "127 ! the builtin trap isn't supported",
+		`cat <(echo a)`:                           "127 ! the shell syntax <(echo a)...",
+		`eval 'echo a > >(cat)'`:                  "127 ! the shell syntax >(cat)...",
+		`echo ~` + name:                           "127 ! the shell syntax ~...",
+		`echo 'A=b:~` + name + `' > f; . f`:       "127 ! the shell syntax b:~...",
+		`touch f; [[ -O f ]]`:                     "127 ! the shell syntax -O f...",
+		`touch f; [ -G f ]`:                       "127 ! the options -O and -G...",
+		`touch f; [ -N f -o f -ef f -o -t 1 ]; :`: "0 ",
+	}, "D="+directory, "PATH="+directory, "TMPDIR="+directory)
+
+	expect.Equal(t, "the number of the host's files", len(testkit.Must(os.ReadDir(directory))), 2)
+	expect.Equal(t, "the mode of the host's program", testkit.Must(os.Stat(program)).Mode().Perm(), 0o700)
+}
+
+func TestRun_is_bounded(t *testing.T) {
+	const tooMany = "127 ! a command has more than 256 background jobs and pipes"
+	check(t, map[string]string{
+		`for i in {1..999}; do sleep 999 & done; wait`:      tooMany,
+		`f() { sleep 999 | f; }; f`:                         tooMany,
+		`for i in {1..999}; do echo | cat > f & wait; done`: "0 ",
+		`echo ./f > f; ./f`:                                 "127 ! sh runs inside more than 32...",
+		`f() { f; }; f`:                                     "1 ",
+		`a=a; for i in {1..21}; do a=$a$a; done; eval $a`:   "127 ! the script eval is larger than 1 MiB",
+	})
+
+	s := newShell()
+	testkit.Check(t, s.Files.Add(map[string]File{"/large": {Content: make([]byte, MaxBytes-10_000)}}))
+	expect.Equal(t, "the result of endless output", run(t.Context(), s, "while :; do echo a; done > f"),
+		"127 ! "+ErrFull.Error())
+}
+
+func TestRun_sleeps_until_a_change_and_ends_with_its_context(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, changed := newShell(), make(chan struct{}, 1)
+		s.Changed = func() <-chan struct{} { return changed }
+		changed <- struct{}{}
+		start := time.Now()
+		run(t.Context(), s, "sleep 2; sleep 0.5; sleep 0.25")
+		expect.Equal(t, "the time, without the first short sleep", time.Since(start), 2250*time.Millisecond)
+
+		// The bubble ends only if no job is left.
+		run(testkit.Within(t, time.Hour), s, "sh -c 'sleep infinity &'; while :; do sleep 1m; done")
+	})
+}
+
+func FuzzRehearse(f *testing.F) {
+	f.Add(`echo a | grep -q a && . f; cut -f1 <<< "$(hostname)"`)
+	f.Fuzz(func(t *testing.T, script string) {
+		if o := newShell().Rehearse(t.Context(), Process{Args: []string{"sh", "-c", script}}); o.Problem != nil {
+			expect.Equal(t, "whether the problem has a text", o.Problem.Error() != "", true)
+		}
+	})
+}
