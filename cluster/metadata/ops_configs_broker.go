@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -17,12 +18,18 @@ const MinInsyncReplicas = "min.insync.replicas"
 // belong to a plugin.
 func (a *alteration) checkBroker(next map[string]string) *APIError {
 	var readOnly, unprefixed, perBroker []string
+	static := cmp.Or(a.static, a.env.Static)
 	for _, name := range sortedKeys(next) {
 		key, known := config.Lookup(config.Broker, name)
 		switch listener, base := config.SplitListenerName(name); {
 		case listener != "" && !slices.Contains(clusterListenerKeys, base):
 			perBroker = append(perBroker, name)
 		case !known:
+		case name == config.AdvertisedListeners && static.AllowsAdvertisedChanges():
+			if _, err := static.ParseAdvertised(next[name]); err != nil {
+				return NewAPIError(kerr.InvalidRequest, "Invalid value for %s: %v", name, err)
+			}
+			perBroker = append(perBroker, name)
 		case key.UpdateMode == config.ReadOnly:
 			readOnly = append(readOnly, name)
 		case key.UpdateMode == config.PerBroker:

@@ -74,7 +74,7 @@ func runBroker(ctx context.Context, cfg *config.Config, log *slog.Logger) error 
 	defer func() { _ = clusters.CloseAll() }()
 
 	options := broker.Options{
-		Ready: func(b *broker.Broker) { announceReady(cfg, b, log, os.Stdout) },
+		Ready: func(b *broker.Broker) { announceReady(cfg, b, log, os.Stdout, os.Stderr) },
 		Deps:  broker.Deps{Clusters: clusters, TieredStore: bucket},
 	}
 	if z := cfg.ZooKeeper; z != nil {

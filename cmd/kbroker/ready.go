@@ -16,11 +16,17 @@ import (
 type addresses interface {
 	Addrs() []string
 	RegistryURL() string
+	PrintStartupLines(stdout, stderr io.Writer)
 }
 
+// startupLinesText is the --ready-text that stands for the log lines of Kafka and Redpanda.
+const startupLinesText = "{startup-lines}"
+
 // announceReady prints --ready-text and notifies systemd.
-func announceReady(cfg *config.Config, at addresses, log *slog.Logger, out io.Writer) {
-	if cfg.ReadyText != "" {
+func announceReady(cfg *config.Config, at addresses, log *slog.Logger, out, errOut io.Writer) {
+	if cfg.ReadyText == startupLinesText {
+		at.PrintStartupLines(out, errOut)
+	} else if cfg.ReadyText != "" {
 		names := strings.NewReplacer("{listen}", strings.Join(at.Addrs(), ","), "{registry}", at.RegistryURL())
 		fmt.Fprintln(out, names.Replace(cfg.ReadyText))
 	}

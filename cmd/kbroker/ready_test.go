@@ -38,7 +38,7 @@ func TestAnnounce(t *testing.T) {
 	cfg, err := config.New(config.Given{Own: map[string][]string{"ready-text": {"Kafka Server started, at last"}}})
 	testkit.Check(t, err)
 	var out, log strings.Builder
-	announceReady(cfg, &broker.Broker{}, slog.New(slog.NewTextHandler(&log, nil)), &out)
+	announceReady(cfg, &broker.Broker{}, slog.New(slog.NewTextHandler(&log, nil)), &out, &log)
 	if out.String() != "Kafka Server started, at last\n" || log.Len() > 0 {
 		t.Errorf("printed %q, logged %q", out.String(), log.String())
 	}

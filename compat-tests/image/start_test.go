@@ -23,7 +23,8 @@ func TestStart(t *testing.T) {
 			c := start(t, nil, strings.Fields(cmd)...).awaitReady()
 			check(t, "ready lines", strings.Count(c.log(), readyLine+"1] started"), 1)
 			contains(t, c.log(), "Transitioning from RECOVERY to RUNNING", "Kafka Server started", "Kafka broker started",
-				"Started Kafka API server", "Successfully started Redpanda!")
+				"Started Kafka API server", "Successfully started Redpanda!", "started (kafka.server.KafkaServer)",
+				"[KafkaRaftServer nodeId=1] Kafka Server started", "Kafka startTimeMs", "Awaiting socket connections")
 			c.sh(write)
 			check(t, "the record", c.sh(read), "hello")
 			check(t, "the user", c.sh("stat -c %U /proc/$(pidof kbroker)"), "appuser")

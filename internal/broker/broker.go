@@ -177,10 +177,12 @@ func (b *Broker) watchNode(node *cluster.Node) {
 	b.recordRequests(node)
 }
 
-// applySettings applies broker configs to the components that survive a reset: connection limits and TLS keys.
+// applySettings applies broker configs to the components that survive a reset: connection limits, TLS keys and
+// advertised addresses.
 func (b *Broker) applySettings(l config.Layers) {
 	b.changeLimits(l)
 	b.encryption.ApplyConfigs(l)
+	b.endpoints.ApplyConfigs(l)
 }
 
 // Addrs lists the addresses of the Kafka listeners.

@@ -32,6 +32,7 @@ func (b *Broker) newWireServer(ctx context.Context) error {
 	s := b.current.Load()
 	b.use(s)
 	b.watchNode(s.node)
+	b.endpoints.ApplyConfigs(s.node.Image().Layers(b.cfg.Static, b.cfg.NodeID, ""))
 	b.up.Store(true)
 	return nil
 }

@@ -177,7 +177,8 @@ var loggingSettings = []ownSetting{
 	{name: ownLogFormat, argument: "text|json", fallback: "text", doc: "Log format."},
 	{name: ownReadyText, argument: "TEXT",
 		doc: "Print this line to standard output when the broker is ready, regardless of the log level. {listen} and " +
-			"{registry} are replaced with the listener addresses and the schema registry URL."},
+			"{registry} are replaced with the listener addresses and the schema registry URL. The text {startup-lines} " +
+			"prints the startup lines of Kafka and Redpanda that tools wait for; kbroker's container images set it."},
 }
 
 // ownValue is the value of one of kbroker's own settings, and its source.

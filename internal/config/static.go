@@ -69,6 +69,8 @@ type Static struct {
 	settings     map[string]Setting
 	kafkaVersion KafkaVersion // 0 means LatestKafka
 	growsTopics  bool         // see GrowsTopics
+	// advertisable has the names of the listeners if advertised.listeners is dynamic.
+	advertisable []string
 }
 
 // NewStatic validates the settings. If a name occurs twice, the later value applies. The error names the setting and
@@ -95,8 +97,8 @@ func NewStaticOf(release KafkaVersion, settings ...Setting) (*Static, error) {
 // With returns a copy with further settings, which override earlier ones.
 func (s *Static) With(settings ...Setting) (*Static, error) {
 	next, err := NewStaticOf(s.KafkaVersion(), append(s.Settings(), settings...)...)
-	if err == nil {
-		next.growsTopics = s.GrowsTopics()
+	if err == nil && s != nil {
+		next.growsTopics, next.advertisable = s.growsTopics, s.advertisable
 	}
 	return next, err
 }

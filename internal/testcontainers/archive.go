@@ -4,10 +4,15 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"net/http"
 	"path"
+	"slices"
+	"strings"
 
 	"github.com/kbroker/kbroker/internal/testcontainers/shell"
 )
@@ -40,6 +45,34 @@ func copyArchive(_ http.ResponseWriter, r *http.Request, c *container) error {
 		c.run.changed.Broadcast()
 	}
 	return c.prepare(saved(r, body))
+}
+
+// sendArchive responds with a tar archive of one of the container's files or directories.
+func sendArchive(w http.ResponseWriter, r *http.Request, c *container) error {
+	root := path.Join("/", r.URL.Query().Get("path"))
+	c.mu.Lock()
+	tree := c.files.Tree(root)
+	c.mu.Unlock()
+	if len(tree) == 0 {
+		return errorf(http.StatusNotFound, "Could not find the file %s in container %s. kbroker has only the files that "+
+			"the test has copied or written", root, c.id)
+	}
+
+	info := tree[root].Info(root)
+	stat, _ := json.Marshal(object{"name": info.Name(), "size": info.Size(), "mode": info.Mode(), "mtime": c.createdAt})
+	w.Header().Set("X-Docker-Container-Path-Stat", base64.StdEncoding.EncodeToString(stat))
+	w.Header().Set("Content-Type", "application/x-tar")
+
+	// Writing fails only if the client is gone.
+	archive := tar.NewWriter(w)
+	for _, name := range slices.Sorted(maps.Keys(tree)) {
+		header, _ := tar.FileInfoHeader(tree[name].Info(name), "")
+		header.Name, header.ModTime = strings.TrimPrefix(name[len(path.Dir(root)):], "/"), c.createdAt
+		_ = archive.WriteHeader(header)
+		_, _ = archive.Write(tree[name].Content)
+	}
+	_ = archive.Close()
+	return nil
 }
 
 // prepare saves a request if the engine may need it.

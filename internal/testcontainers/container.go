@@ -34,7 +34,11 @@ const (
 	exitTerminated = 143
 )
 
-const freeAddress = "127.0.0.1:0"
+const (
+	freeAddress = "127.0.0.1:0"
+	// directStartTimeout limits awaitDirectStart, for a command that waits after all.
+	directStartTimeout = 5 * time.Second
+)
 
 // container is a Kafka container.
 type container struct {
@@ -104,7 +108,7 @@ func (c *container) start(r *http.Request) error {
 // The client's next requests then don't race with the broker's start.
 func (c *container) awaitDirectStart() {
 	if run, err := c.currentRun(); err == nil && run.direct {
-		ctx, cancel := context.WithTimeout(run.ctx, shortWait)
+		ctx, cancel := context.WithTimeout(run.ctx, directStartTimeout)
 		defer cancel()
 		run.await(ctx, run.ready.Load)
 	}

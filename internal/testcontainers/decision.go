@@ -49,15 +49,13 @@ func (c *container) checkStart(ctx context.Context) (direct bool, _ error) {
 	if outcome.Problem != nil && (canPassOn || !outcome.Waited) {
 		return false, outcome.Problem
 	}
-	direct = r.launching.Load() && !outcome.Waited
-	if canPassOn {
-		return direct, c.checkFiles(files, "/") // any file may be meant for a program that only the image has
-	}
-	return direct, c.checkFiles(files, configDirectories...)
+	// A copied file may also be meant for a program that only the image has.
+	needsEngine := func(name string) bool { _, err := c.files.Read(name); return canPassOn && err == nil }
+	return r.launching.Load() && !outcome.Waited, c.checkFiles(files, needsEngine)
 }
 
-// checkFiles returns an error for a file in these directories that would have no effect on the broker.
-func (c *container) checkFiles(files *shell.Files, directories ...string) error {
+// checkFiles returns an error for a file that nothing has used, if it may configure the broker or matters otherwise.
+func (c *container) checkFiles(files *shell.Files, matters func(name string) bool) error {
 	tree := files.Tree("/")
 	if c.image.redpanda {
 		if _, err := clusterVariables(files, nil); err != nil {
@@ -67,8 +65,8 @@ func (c *container) checkFiles(files *shell.Files, directories ...string) error 
 		delete(tree, bootstrapConfigFile)
 	}
 	for _, name := range slices.Sorted(maps.Keys(tree)) {
-		isInside := slices.ContainsFunc(directories, func(d string) bool { return strings.HasPrefix(name, d) })
-		if isInside && !tree[name].Used {
+		isConfig := slices.ContainsFunc(configDirectories, func(d string) bool { return strings.HasPrefix(name, d) })
+		if !tree[name].Used && (isConfig || matters(name)) {
 			return fmt.Errorf("it has the file %s", name)
 		}
 	}

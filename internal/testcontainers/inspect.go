@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/kbroker/kbroker/internal/testcontainers/shell"
 )
 
 func inspectContainer(w http.ResponseWriter, _ *http.Request, c *container) error {
@@ -40,7 +42,8 @@ func inspectContainer(w http.ResponseWriter, _ *http.Request, c *container) erro
 
 	return respond(w, object{"Id": c.id, "Name": "/" + c.name, "Created": c.createdAt.UTC(), "Image": c.spec.Image,
 		"Platform": "linux", "State": state, "Config": config, "HostConfig": host, "Mounts": []object{},
-		"NetworkSettings": object{"Ports": ports, "Networks": networks}})
+		"NetworkSettings": object{"Ports": ports, "Networks": networks, "IPAddress": shell.Address,
+			"Gateway": shell.Address}})
 }
 
 // labels returns the container's labels, and never nil.
@@ -64,15 +67,14 @@ func (c *container) publishedAddresses() map[string][]*net.TCPAddr {
 	return all
 }
 
-// describeNetworks returns the container's networks. It has no IP address in them: with 127.0.0.1 and a container's
-// port, a client would reach whichever broker has that port on the host.
+// describeNetworks returns the container's networks. Its published ports are at its address and at the gateway.
 func (c *container) describeNetworks() object {
 	all := object{}
 	for name, e := range c.networks {
-		all[name] = object{"NetworkID": name, "Aliases": e.Aliases, "IPAddress": "", "Gateway": ""}
+		all[name] = object{"NetworkID": name, "Aliases": e.Aliases, "IPAddress": shell.Address, "Gateway": shell.Address}
 	}
 	if len(all) == 0 {
-		all["bridge"] = object{"NetworkID": "bridge", "IPAddress": "", "Gateway": ""}
+		all["bridge"] = object{"NetworkID": "bridge", "IPAddress": shell.Address, "Gateway": shell.Address}
 	}
 	return all
 }

@@ -178,7 +178,8 @@ type inspection struct {
 		ExitCode int
 	}
 	NetworkSettings struct {
-		Ports map[string][]struct{ HostPort string }
+		Ports    map[string][]struct{ HostPort string }
+		Networks map[string]struct{ Gateway, IPAddress string }
 	}
 }
 

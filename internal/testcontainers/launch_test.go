@@ -113,6 +113,8 @@ func TestStart_runs_the_scripts_of_the_modules(t *testing.T) {
 			"sed -i '/ZOOKEEPER/d' "+confluent+"configure", export+",BROKER://$(hostname -i | cut -d' ' -f1):2",
 			`echo 'kafka-storage format -t "$(kafka-storage random-uuid)" -c a' >> `+confluent+"configure",
 			confluent+"run"), ""},
+		"Java 1.16": {"confluentinc/cp-kafka:5.4.3", "echo clientPort=2181 > zk; zookeeper-server-start zk &\n" + export +
+			"\n" + confluent + "run", nil, ""},
 		"a tool after the start": {"apache/kafka", export + "; /etc/kafka/docker/run & " + createTopic + " && wait", nil, ""},
 		"rpk's options": {"redpandadata/redpanda", loop,
 			script("/usr/bin/rpk redpanda start --smp 1 --kafka-addr A://0.0.0.0:9092 --advertise-kafka-addr A://chosen:1"), ""},

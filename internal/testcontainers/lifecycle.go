@@ -29,7 +29,7 @@ func (s *Server) createContainer(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	var isKafka bool
-	if c.image, isKafka = recognize(c.spec.Image); !isKafka {
+	if c.image, isKafka = recognize(c.spec.Image); !isKafka && !c.isRegistry() {
 		return s.createOther(w, r, c.spec.Image, body)
 	}
 	c.name = cmp.Or(strings.TrimPrefix(r.URL.Query().Get("name"), "/"), "kafka-"+c.id[:shortID])

@@ -119,7 +119,7 @@ func TestWithoutEngine_rejects_what_needs_one(t *testing.T) {
 		"it has the file /etc/kafka/secrets/keystore.jks")
 
 	id, _ = f.startModule()
-	f.expect(http.StatusNotImplemented, "GET /containers/"+id+"/archive?path=/etc/passwd", nil)
+	f.expect(http.StatusNotFound, "GET /containers/"+id+"/archive?path=/etc/passwd", nil)
 	f.expect(http.StatusNotImplemented, "POST /containers/"+id+"/kill?signal=HUP", nil)
 	f.expect(http.StatusNotImplemented, "POST /networks/bridge/disconnect", object{"Container": id})
 	f.copy(id, "/mnt/shared/config/server.properties", "num.partitions=2")

@@ -14,9 +14,12 @@ type network struct {
 	Name   string
 	Driver string
 	Labels map[string]string
+	IPAM   object
 }
 
-var bridge = network{ID: "bridge", Name: "bridge", Driver: "bridge"}
+// Clients that run in a container look for published ports at the bridge's gateway.
+var bridge = network{ID: "bridge", Name: "bridge", Driver: "bridge",
+	IPAM: object{"Config": []object{{"Subnet": "127.0.0.0/8", "Gateway": "127.0.0.1"}}}}
 
 func (s *Server) createNetwork(w http.ResponseWriter, r *http.Request) error {
 	var n network

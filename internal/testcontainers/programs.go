@@ -9,6 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/cli/kafka"
 	"github.com/kbroker/kbroker/internal/cli/machine"
 	"github.com/kbroker/kbroker/internal/cli/rpk"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/testcontainers/shell"
 )
 
@@ -55,6 +56,8 @@ func (c *container) mainProcess() shell.Process {
 // program returns one of the images' programs, or nil.
 func (r *run) program(name string) shell.Program {
 	switch base := strings.TrimSuffix(path.Base(name), ".sh"); {
+	case base == "kafka-server-start" && r.container.isRegistry(): // its image has the same start scripts
+		return r.startRegistry
 	case base == "kafka-server-start":
 		return r.startKafka
 	case name == "/work/kafka":
@@ -112,6 +115,9 @@ func (r *run) runTool(ctx context.Context, p *shell.Process) error {
 	})
 	m := &machine.Container{Read: r.files.Read, Directory: p.Dir, Variables: variablesOf(p.Env),
 		Resolve: func(address string) (string, error) { return r.resolve(ctx, address) }}
+	if release, _ := r.container.image.kafkaVersion(); release < config.Kafka30 {
+		m.ZooKeeperBrokerPort = defaultPort // the modules' listener for brokers, and every image's default
+	}
 
 	var code int
 	if tool == "" {

@@ -23,13 +23,8 @@ import (
 const (
 	// startTimeout is how long a tool or a connection waits for a broker that has yet to start.
 	startTimeout = time.Minute
-	// shortWait limits a wait for something that takes milliseconds if it happens at all.
-	shortWait = 5 * time.Second
 	// socketsFile is where the clients' probes look for ports that listen.
 	socketsFile = "/proc/net/tcp"
-	// readyLine has the log lines that the modules wait for.
-	readyLine = "[KafkaServer id=%d] started: Kafka Server started, Kafka broker started, Transitioning from RECOVERY " +
-		"to RUNNING, Started Kafka API server, Successfully started Redpanda!\n"
 )
 
 var errNoBroker = errors.New("its command ends without starting a broker")
@@ -101,7 +96,8 @@ func (r *run) serve(ctx context.Context, environment []string) error {
 		return shell.Unsupportedf("it starts a second broker")
 	}
 	cfg, err := r.container.configure(environment)
-	if err = cmp.Or(err, r.container.checkFiles(r.files, configDirectories...)); r.rehearsing {
+	err = cmp.Or(err, r.container.checkFiles(r.files, func(string) bool { return false }))
+	if r.rehearsing {
 		if err != nil {
 			return shell.Unsupportedf("%w", err)
 		}
@@ -135,6 +131,7 @@ func (r *run) startBroker(ctx context.Context, cfg *config.Config) error {
 		return ctx.Err()
 	}
 
+	cfg.AllowAdvertisedChanges()
 	ports := map[string]string{}
 	deps := broker.Deps{Memory: c.memory, History: c.history, Listen: func(_, address string) (net.Listener, error) {
 		listener, err := new(net.ListenConfig).Listen(r.ctx, "tcp", freeAddress)
@@ -154,7 +151,7 @@ func (r *run) startBroker(ctx context.Context, cfg *config.Config) error {
 
 	r.broker = b
 	r.becomeReady(ports)
-	fmt.Fprintf(c.log.writer(stdout), readyLine, cfg.NodeID)
+	b.PrintStartupLines(c.log.writer(stdout), c.log.writer(stderr))
 	go func() {
 		select {
 		case <-r.ctx.Done():

@@ -177,6 +177,7 @@ func (s *Server) addRoutes() {
 		"GET /containers/{id}/json":     s.onContainer(inspectContainer),
 		"GET /containers/{id}/logs":     s.onContainer(streamLogs),
 		"PUT /containers/{id}/archive":  s.onContainer(copyArchive),
+		"GET /containers/{id}/archive":  s.onContainer(sendArchive),
 		"POST /containers/{id}/start":   s.onContainer(startContainer),
 		"POST /containers/{id}/stop":    s.onContainer(stopContainer),
 		"POST /containers/{id}/restart": s.onContainer(restartContainer),

@@ -139,6 +139,22 @@ func bindsIPv4Loopback(addresses []string, port uint16) bool {
 // normalizeAddr normalizes an address: it unmaps IPv4-mapped addresses and removes the zone.
 func normalizeAddr(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") }
 
+// ApplyConfigs takes the configured addresses from advertised.listeners, if that is a dynamic config.
+func (e *Endpoints) ApplyConfigs(l config.Layers) {
+	if !l.Static.AllowsAdvertisedChanges() {
+		return
+	}
+	listeners, _ := l.Static.ParseAdvertised(l.Effective(config.Broker, config.AdvertisedListeners)) // it was validated
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, listener := range listeners {
+		delete(e.configured, listener.Name)
+		if listener.AdvertisedHost != "" {
+			e.configured[listener.Name] = hostPort{listener.AdvertisedHost, listener.AdvertisedPort}
+		}
+	}
+}
+
 // SetAdvertised overrides, at run time, the address that a listener advertises. An empty host removes the override.
 func (e *Endpoints) SetAdvertised(listener, host string, port int32) {
 	e.mu.Lock()

@@ -199,16 +199,17 @@ func (t tool) start(c *call, args []string) (err error) {
 // parseWithZooKeeper is like parse. In a container of Kafka 2.x, it also takes --zookeeper for --bootstrap-server.
 func (c *call) parseWithZooKeeper(known []option, args []string) (arguments, error) {
 	container, ok := c.machine.(*machine.Container)
-	if !ok || container.ZooKeeper == nil {
+	if !ok || container.ZooKeeperBrokerPort == "" {
 		return parse(known, args)
 	}
 	found, err := parse(append(slices.Clip(known), option{"zookeeper", "<HOST:PORT>", ""}), args)
 	if err != nil || !found.has("zookeeper") {
 		return found, err
 	}
-	broker, err := container.ZooKeeper(found.text("zookeeper"))
-	found["bootstrap-server"] = []string{broker}
-	return found, err
+	// The host is kept, so that only this container's ZooKeeper leads to its broker.
+	host, _, _ := strings.Cut(found.text("zookeeper"), ":")
+	found["bootstrap-server"] = []string{host + ":" + container.ZooKeeperBrokerPort}
+	return found, nil
 }
 
 // help lists the options, in two columns.

@@ -36,9 +36,9 @@ type Container struct {
 	Variables map[string]string
 	// Resolve returns the HOST:PORT at which this process reaches the listener that has an address in the container.
 	Resolve func(address string) (string, error)
-	// ZooKeeper returns the broker's address for that of the container's ZooKeeper. It is nil unless the tools of the
-	// container's Kafka release have the option --zookeeper.
-	ZooKeeper func(address string) (string, error)
+	// ZooKeeperBrokerPort is the port that a tool uses in place of that of --zookeeper. It is "" unless the tools of
+	// the container's Kafka release have that option.
+	ZooKeeperBrokerPort string
 }
 
 // ReadFile implements Machine.

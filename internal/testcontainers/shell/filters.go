@@ -64,18 +64,6 @@ func cat(_ context.Context, p *Process) error {
 	return err
 }
 
-// wc only counts the lines of its standard input.
-func wc(_ context.Context, p *Process) error {
-	if !slices.Equal(p.Args[1:], []string{"-l"}) {
-		return p.unsupported()
-	}
-	count := 0
-	if err := p.eachLine(nil, func(string) error { count++; return nil }); err != nil {
-		return err
-	}
-	return p.println(count)
-}
-
 // extended converts a basic regular expression, in which some characters are special only after a backslash.
 func extended(basic string) string {
 	pairs := []string{`\\`, `\\`}

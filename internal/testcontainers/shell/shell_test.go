@@ -47,10 +47,10 @@ func check(t *testing.T, results map[string]string, variables ...string) {
 
 func TestRun_has_the_utilities(t *testing.T) {
 	check(t, map[string]string{
-		`mkdir -p /a/b; cd /a; touch c; echo *; pwd; [ -d b ] && hostname`:               "0 b c /a box",
+		`touch /a/b/d; cd /a; touch c; echo *; pwd; [ -d b ] && hostname`:                "0 b c /a box",
 		`echo 'echo $0 $1 $A$B' > f; [ -x f ] || chmod +x f; A=a; [ -x f ] && B=b ./f 1`: "0 /f 1 b",
 		`echo 'A=$1; return; A=no' > f; . f yes; echo $A ~ "~a" $UID`:                    "0 yes /home/appuser ~a 1000",
-		`printf 'a\nb+\nc\n' > f; sed -i /^c$/d f; cat f f | wc -l; grep 'b+' f`:         "0 4 b+",
+		`printf 'a\nb+\nc\n' > f; sed -i /^c$/d f; cat f f | grep -c .; grep 'b+' f`:     "0 4 b+",
 		`printf 'Ab\nb c\n' > f; grep -ciE 'a|z' f; grep -vw b < f; grep -x b f`:         "1 1 Ab",
 		`echo a:b c | awk '{print $1}' | cut -d: -f2; env A=a /bin/echo b`:               "0 b b",
 		"cat <<END\n~a\nEND\nbash -euo pipefail -c 'false | true; echo no'":              "1 ~a",
@@ -87,7 +87,7 @@ func TestRun_reaches_nothing_of_the_host(t *testing.T) {
 		`echo a > $D/new; chmod 0 $D/program`:     "1 ",
 		`[ -e $D ] || [[ -r $D ]] || cd $D`:       "1 ",
 		`cd /; a=($D/*); echo "${a##*/}"`:         "0 *",
-		`mkdir $D/link; cd $D/link; pwd -P`:       "0 " + directory + "/link",
+		`touch $D/link/a; cd $D/link; pwd -P`:     "0 " + directory + "/link",
 		`type -p program`:                         "127 ! the builtin type isn't supported",
 		`command -v program`:                      "127 ! the builtin command isn't supported",
 		`builtin pwd -P`:                          "127 ! the builtin builtin isn't supported",

@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"net"
-	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -30,8 +29,8 @@ func utility(name string) Program {
 		}
 	}
 	return map[string]Program{"awk": awk, "bash": sh, "cat": cat, "chmod": chmod, "cut": cut, "env": env, "grep": grep,
-		"hostname": hostname, "mkdir": mkdir, "nc": nc, "sed": sed, "sh": sh, "sleep": sleep, "tail": tail,
-		"timeout": timeout, "touch": touch, "wc": wc}[name]
+		"hostname": hostname, "nc": nc, "sed": sed, "sh": sh, "sleep": sleep, "tail": tail,
+		"timeout": timeout, "touch": touch}[name]
 }
 
 // options parses the arguments. The letters of valued are options with a value. An option that was given has a value
@@ -160,26 +159,19 @@ func nc(_ context.Context, p *Process) error {
 	return p.shell.Probe(net.JoinHostPort(operands[0], operands[1]))
 }
 
-// eachPath calls do for each operand of a utility whose options make no difference here.
-func (p *Process) eachPath(switches string, do func(name string) error) error {
-	_, operands, err := p.options(switches, "")
+// eachPath calls do for each operand of a utility without options.
+func (p *Process) eachPath(operands []string, do func(name string) error) (err error) {
 	for _, operand := range operands {
+		if strings.HasPrefix(operand, "-") {
+			return p.unsupported()
+		}
 		err = cmp.Or(err, do(p.Path(operand)))
 	}
 	return err
 }
 
 func touch(_ context.Context, p *Process) error {
-	return p.eachPath("", func(name string) error { return p.shell.Files.update(name, func(*File) {}) })
-}
-
-func mkdir(_ context.Context, p *Process) error {
-	return p.eachPath("p", func(name string) error {
-		if _, err := p.shell.Files.Read(name); err == nil {
-			return fmt.Errorf("%s is a file", name)
-		}
-		return p.shell.Files.Add(map[string]File{name: Directory()})
-	})
+	return p.eachPath(p.Args[1:], func(name string) error { return p.shell.Files.update(name, func(*File) {}) })
 }
 
 // chmod takes an octal mode, or one that adds permissions. There is only one user, so it adds them for all.
@@ -195,8 +187,7 @@ func chmod(_ context.Context, p *Process) error {
 		return p.unsupported()
 	}
 
-	p.Args = slices.Concat([]string{path.Base(p.Args[0])}, p.Args[2:])
-	return p.eachPath("", func(name string) error {
+	return p.eachPath(p.Args[2:], func(name string) error {
 		if _, err := p.shell.Files.get(name); err != nil {
 			return err
 		}
