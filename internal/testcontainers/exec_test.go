@@ -109,7 +109,7 @@ func TestExec_reaches_nothing_of_the_host(t *testing.T) {
 	const own, noFile = " --bootstrap-server localhost:9092 --topic orders", "copied no such file"
 	const avro = "kafka-avro-console-producer" + own + " --property "
 	for command, want := range map[string]string{
-		"/usr/bin/cp " + file + " " + absent:                                                "the program /usr/bin/cp isn't supported",
+		"/usr/bin/cp " + file + " " + absent:                                                "cp isn't supported",
 		"kafka-producer-perf-test" + own + " --num-records 1 --payload-file " + file:        noFile,
 		"kafka-topics --describe" + own + " --command-config " + file:                       noFile,
 		"kafka-configs --alter" + own + " --add-config-file " + file:                        noFile,

@@ -151,7 +151,8 @@ func clusterVariables(files *shell.Files, options []string) ([]string, error) {
 	nodeConfig, _ := files.Read(nodeConfigFile) // both are optional
 	bootstrapConfig, _ := files.Read(bootstrapConfigFile)
 	properties := redpanda.Startup{}
-	err := errors.Join(properties.AddNodeConfig(string(nodeConfig)), properties.AddBootstrapConfig(string(bootstrapConfig)))
+	err := errors.Join(properties.AddNodeConfig(string(nodeConfig)),
+		properties.AddBootstrapConfig(string(bootstrapConfig)))
 	if err != nil {
 		return nil, fmt.Errorf("its Redpanda configuration is invalid: %w", err)
 	}

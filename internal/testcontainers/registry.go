@@ -63,7 +63,7 @@ func (r *run) startRegistry(ctx context.Context, p *shell.Process) error {
 	}
 	server := &http.Server{ReadHeaderTimeout: headerTimeout, Handler: c.server.registryBehind(store)}
 	go func() { _ = server.Serve(listener) }() // it ends only with Close
-	defer server.Close()
+	defer func() { _ = server.Close() }()
 
 	_, port := splitAddress(listeners)
 	c.mu.Lock()

@@ -23,8 +23,8 @@ var ErrTLS = errors.New("TLS isn't supported in a container that kbroker serves"
 
 var errNotCopied = errors.New("the test has copied no such file to the container")
 
-// ExitUnsupported is the exit code of a tool in a Container that lacks a command or an option. As the real tool may have
-// it, the caller must be able to tell this from a failure.
+// ExitUnsupported is the exit code of a tool in a Container that lacks a command or an option. As the real tool may
+// have it, the caller must be able to tell this from a failure.
 const ExitUnsupported = 127
 
 // Container is a container that exists only in this process.

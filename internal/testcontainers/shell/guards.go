@@ -85,7 +85,7 @@ func hasOtherOption(argument, letters string) bool {
 	return strings.HasPrefix(argument, "-") && strings.Trim(argument, "-"+letters) != ""
 }
 
-// rejectSubstitution keeps the interpreter from creating a named pipe on the host, even for text that parse hasn't seen.
+// rejectSubstitution keeps the interpreter from creating a named pipe on the host, even in text that parse misses.
 func rejectSubstitution(context.Context, syntax.ProcOperator) (*interp.ProcSubstFile, error) {
 	return nil, Unsupportedf("process substitution isn't supported")
 }

@@ -47,21 +47,22 @@ func check(t *testing.T, results map[string]string, variables ...string) {
 
 func TestRun_has_the_utilities(t *testing.T) {
 	check(t, map[string]string{
-		`touch /a/b/d; cd /a; touch c; echo *; pwd; [ -d b ] && hostname`:                "0 b c /a box",
-		`echo 'echo $0 $1 $A$B' > f; [ -x f ] || chmod +x f; A=a; [ -x f ] && B=b ./f 1`: "0 /f 1 b",
-		`echo 'A=$1; return; A=no' > f; . f yes; echo $A ~ "~a" $UID`:                    "0 yes /home/appuser ~a 1000",
-		`printf 'a\nb+\nc\n' > f; sed -i /^c$/d f; cat f f | grep -c .; grep 'b+' f`:     "0 4 b+",
-		`printf 'Ab\nb c\n' > f; grep -ciE 'a|z' f; grep -vw b < f; grep -x b f`:         "1 1 Ab",
-		`echo a:b c | awk '{print $1}' | cut -d: -f2; env A=a /bin/echo b`:               "0 b b",
-		"cat <<END\n~a\nEND\nbash -euo pipefail -c 'false | true; echo no'":              "1 ~a",
-		`timeout 0.01 tail -f /dev/null`:                                                 "124 ",
-		`absent || echo $?`:                                                              "0 127 ! the program absent isn't supported",
-		`cat -n`:                                                                         "127 ! the command cat -n isn't...",
-		`read -t 1`:                                                                      "127 ! the option -t of read...",
-		`set -o posix`:                                                                   "127 ! an option of set...",
-		`declare -i a`:                                                                   "127 ! the shell syntax declare -i a...",
-		`exec 3> f`:                                                                      "127 ! the shell syntax 3> f...",
-		`if`:                                                                             "127 ! a script can't be parsed...",
+		`touch /a/b/d; cd /a; touch c; echo *; pwd; [ -d b ] && hostname`:            "0 b c /a box",
+		`echo 'echo $0 $1 $A$B' > f; chmod +x f; A=a; [ -x f ] && B=b ./f 1`:         "0 /f 1 b",
+		`sh -c 'printf %s "$1" > $2' name a f; [ -x f ] || cat f`:                    "0 a",
+		`echo 'A=$1; return; A=no' > f; . f yes; echo $A ~ "~a" $UID`:                "0 yes /home/appuser ~a 1000",
+		`printf 'a\nb+\nc\n' > f; sed -i /^c$/d f; cat f f | grep -c .; grep 'b+' f`: "0 4 b+",
+		`printf 'Ab\nb c\n' > f; grep -ciE 'a|z' f; grep -vw b < f; grep -x b f`:     "1 1 Ab",
+		`echo a:b c | awk '{print $1}' | cut -d: -f2; env A=a /bin/echo b`:           "0 b b",
+		"cat <<END\n~a\nEND\nbash -euo pipefail -c 'false | true; echo no'":          "1 ~a",
+		`timeout 0.01 tail -f /dev/null`:                                             "124 ",
+		`absent || echo $?`:                                                          "0 127 ! the program absent isn't supported",
+		`cat -n`:                                                                     "127 ! the command cat -n isn't...",
+		`read -t 1`:                                                                  "127 ! the option -t of read...",
+		`set -o posix`:                                                               "127 ! an option of set...",
+		`declare -i a`:                                                               "127 ! the shell syntax declare -i a...",
+		`exec 3> f`:                                                                  "127 ! the shell syntax 3> f...",
+		`if`:                                                                         "127 ! a script can't be parsed...",
 	})
 }
 
