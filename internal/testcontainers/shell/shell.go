@@ -284,7 +284,12 @@ func (s *Shell) interpret(ctx context.Context, p *Process, script, name string, 
 	}
 	runner.Dir = p.Dir // interp.Dir would look for it on the host
 
-	defer s.background.Go(runner.WaitBackground)
+	ended := make(chan struct{})
+	defer close(ended)
+	s.background.Go(func() {
+		<-ended
+		runner.WaitBackground()
+	})
 	return runner.Run(ctx, file)
 }
 
