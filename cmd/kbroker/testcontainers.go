@@ -70,7 +70,7 @@ func (p program) runWithContainers(ctx context.Context, flags *pflag.FlagSet, o 
 		p.notef("no Kafka client connected to a container's broker")
 	}
 	p.summarize(o, brokers.outcome)
-	p.notef("%s", describeCounts(counts))
+	p.notef("%s", describeCounts(counts, server.Rejections()))
 	if brokers.failure != nil {
 		return brokers.failure
 	}
@@ -94,10 +94,11 @@ func checkContainerFlags(flags *pflag.FlagSet) (err error) {
 // chosenRelease returns the Kafka release that the user's environment selects, or "".
 func chosenRelease() string { return os.Getenv(config.Environment("kafka-version")) }
 
-func describeCounts(counts testcontainers.Counts) string {
+func describeCounts(counts testcontainers.Counts, rejections []string) string {
 	line := fmt.Sprintf("served %s, passed %d to Docker", text.Counted(counts.Served, "container"), counts.PassedOn)
 	if counts.Rejected > 0 {
-		line += fmt.Sprintf(", rejected %d", counts.Rejected)
+		line += fmt.Sprintf(", rejected %d: %s", counts.Rejected, strings.Join(rejections, "; "))
+		line = strings.Join(strings.Fields(line), " ") // a reason may quote several lines of a script
 	}
 	return line
 }

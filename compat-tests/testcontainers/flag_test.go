@@ -60,8 +60,12 @@ func TestFlag(t *testing.T) {
 		{name: "fails on warnings if no container started", flags: "--fail-on-warnings", script: "true", exitCode: 1,
 			want: []string{"started no container", "nothing used the broker"}},
 		{name: "sets no address", script: `echo "[$KAFKA_BOOTSTRAP_SERVERS$KBROKER_URL]"`, want: []string{"[]"}},
-		{name: "names an image that needs an engine", script: `api POST /containers/create '{"Image": "postgres:17"}'`,
-			want: []string{"kbroker: postgres:17 isn't an image that kbroker serves", "passed 0 to Docker, rejected 1\n"}},
+		{name: "names each rejected image and the reason",
+			script: `for i in 1 2; do api POST /containers/create '{"Image": "postgres:17"}'; done
+				api POST /containers/create?name=a '{"Image": "apache/kafka", "HostConfig": {"Binds": ["/a:/b"]}}'
+				api POST /containers/a/start`,
+			want: []string{"kbroker: postgres:17 isn't an image that kbroker serves", "passed 0 to Docker, rejected 3: " +
+				"postgres:17, because it needs a Docker engine; apache/kafka, because it mounts /a:/b\n"}},
 		{name: "stops if the tests would bypass it", variable: "HOME=" + redirected, script: "exit 7", exitCode: 1,
 			want: []string{"the command was not run", "sets tc.host"}},
 		{name: "stops at a missing setup file", flags: "--setup=absent.yaml", script: "exit 7", exitCode: 1,

@@ -51,6 +51,8 @@ type container struct {
 	log       containerLog
 	// engineID is a string once the container has been passed on. The engine has its name and state from then on.
 	engineID atomic.Value
+	// users are the IDs of the processes that have sent requests for it. Server.mu guards them.
+	users []int
 
 	mu     sync.Mutex
 	status status
@@ -118,7 +120,7 @@ func (c *container) awaitDirectStart() {
 func (c *container) passOn(ctx context.Context, reason error) error {
 	s := c.server
 	s.noteOnce("passing %s to the Docker engine, because %v", c.spec.Image, reason)
-	id, err := s.engine.create(ctx, c.spec.Image, c.creation)
+	id, err := s.engine.create(ctx, c.spec.Image, c.creation.withReason(c.labels(), reason))
 	if err != nil {
 		return err
 	}
@@ -145,7 +147,7 @@ func (c *container) reject(reason error) error {
 	message := fmt.Sprintf("can't serve %s, because %v. %s", c.spec.Image, reason, remedy)
 	fmt.Fprintln(c.log.writer(stderr), "kbroker:", message)
 	s.noteOnce("%s", message)
-	s.count(&s.counts.Rejected)
+	s.countRejection(c.spec.Image, reason)
 	return unsupported("%s", message)
 }
 

@@ -33,8 +33,8 @@ type engine struct {
 	proxy     *httputil.ReverseProxy
 	// ownSocket is the path of its socket on the machine that runs its containers.
 	ownSocket string
-	// earlierKafka has the IDs of the Kafka containers that it had at startup. Tests must not find and reuse them.
-	earlierKafka map[string]bool
+	// earlierKafka has the images of the Kafka containers that it had at startup, by ID.
+	earlierKafka map[string]string
 }
 
 func newEngine(address string) (*engine, error) {
@@ -42,7 +42,7 @@ func newEngine(address string) (*engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &engine{ownSocket: usualSocket, earlierKafka: map[string]bool{}}
+	e := &engine{ownSocket: usualSocket, earlierKafka: map[string]string{}}
 	if network == "unix" && runtime.GOOS == "linux" { // on other systems, the engine runs in a VM
 		e.ownSocket = target
 	}
@@ -80,17 +80,10 @@ func (e *engine) connect(ctx context.Context) error {
 	}
 	for _, c := range containers {
 		if _, isKafka := recognize(c.Image); isKafka {
-			e.earlierKafka[c.ID] = true
+			e.earlierKafka[c.ID] = c.Image
 		}
 	}
 	return nil
-}
-
-// forward passes a request on, with its streams.
-func (e *engine) forward(w http.ResponseWriter, r *http.Request) {
-	// The Node.js client reads a command's output while the body of its request is still open.
-	_ = http.NewResponseController(w).EnableFullDuplex()
-	e.proxy.ServeHTTP(w, r)
 }
 
 // request is a request for the engine. target is its path and query.
@@ -136,7 +129,7 @@ func (e *engine) send(ctx context.Context, r request) ([]byte, error) {
 	}
 	var problem struct{ Message string }
 	_ = json.Unmarshal(body, &problem) // the body may be plain text
-	return nil, &apiError{response.StatusCode, cmp.Or(problem.Message, string(body))}
+	return nil, &apiError{response.StatusCode, cmp.Or(problem.Message, strings.TrimSpace(string(body)))}
 }
 
 // call is like send, and decodes the response.

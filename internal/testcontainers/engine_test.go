@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -20,6 +22,8 @@ type fakeEngine struct {
 	mu       sync.Mutex
 	requests []string
 	pulled   bool
+	created  []byte // the body of the latest creation
+	earlier  string // the inspection of the Kafka container that it has from the start
 }
 
 func newFixtureWithEngine(t *testing.T) (*fixture, *fakeEngine) {
@@ -44,6 +48,8 @@ func (e *fakeEngine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch path := strings.TrimPrefix(r.URL.Path, "/v1.41"); {
 	case path == "/containers/json":
 		fmt.Fprint(w, `[{"Id": "earlier", "Image": "apache/kafka:4.1.1"}, {"Id": "database", "Image": "postgres"}]`)
+	case path == "/containers/earlier/json":
+		fmt.Fprint(w, e.earlier)
 	case path == "/images/create" && strings.Contains(r.URL.RawQuery, "private"):
 		fmt.Fprint(w, `{"status": "Pulling"}`+"\n"+`{"error": "access denied"}`+"\n")
 	case path == "/images/create":
@@ -51,6 +57,7 @@ func (e *fakeEngine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case path == "/containers/create" && !e.pulled:
 		http.Error(w, `{"message": "No such image"}`, http.StatusNotFound)
 	case path == "/containers/create":
+		e.created = body
 		w.WriteHeader(http.StatusCreated)
 		fmt.Fprint(w, `{"Id": "real"}`)
 	default:
@@ -131,7 +138,7 @@ func TestCommandEnvironment(t *testing.T) {
 	wantEqual(t, socketOverride, variables[socketOverride], usualSocket)
 	wantEqual(t, "Ryuk's switch with an engine", variables["TESTCONTAINERS_RYUK_DISABLED"], "")
 
-	s := newFixture(t, "unix://"+filepath.Join(t.TempDir(), "absent")).server
+	s := newFixture(t, "none").server
 	s.Environment = append(s.Environment, "DOCKER_TLS_VERIFY=1", "TC_HOST=docker", hostOverride+"=docker", "OWN=kept")
 	variables = variablesOf(s.CommandEnvironment())
 	for name, want := range map[string]string{"DOCKER_HOST": "unix://" + s.socket, "DOCKER_TLS_VERIFY": "", "TC_HOST": "",
@@ -157,13 +164,87 @@ func TestEngineAddresses_follow_the_order_of_the_clients(t *testing.T) {
 	write(".docker/config.json", `{"currentContext": "colima"}`)
 	write(fmt.Sprintf(".docker/contexts/meta/%x/meta.json", sha256.Sum256([]byte("colima"))),
 		`{"Endpoints": {"docker": {"Host": "unix:///context"}}}`)
-	check("[unix:///context]")
+	check("[unix:///context unix:///var/run/docker.sock ")
 	write(".testcontainers.properties", "docker.host=unix\\:///properties\r\n")
-	check("[unix:///properties]")
+	check("[unix:///properties unix:///context unix:///var")
 	variables["DOCKER_HOST"] = "unix:///variable"
-	check("[unix:///variable]")
+	check("[unix:///variable unix:///properties unix:///context unix:///var")
+	variables["DOCKER_HOST"] = "ssh://remote"
+	check("isn't on this machine")
 	write(".testcontainers.properties", "tc.host = tcp://127.0.0.1:1")
 	check("sets tc.host")
+}
+
+func TestFindEngine_tries_each_address_and_says_why_it_failed(t *testing.T) {
+	f := newFixture(t, "none")
+	working, broken := httptest.NewServer(&fakeEngine{}), httptest.NewServer(http.NotFoundHandler())
+	defer working.Close()
+	defer broken.Close()
+	stale := "unix://" + filepath.Join(filepath.Dir(f.server.socket), "absent")
+
+	testkit.Check(t, f.server.findEngine(t.Context(), []string{stale, broken.URL}))
+	wantEqual(t, "why there is no engine", f.server.noEngine.Error(),
+		"no engine responds at "+stale+" (no such file or directory) or "+broken.URL+" (404 page not found)")
+	err := f.server.findEngine(t.Context(), []string{"ssh://remote", stale})
+	wantContains(t, "the error with only a remote context", fmt.Sprint(err), "isn't on this machine")
+
+	testkit.Check(t, f.server.findEngine(t.Context(), []string{"ssh://remote", stale, working.URL}))
+	wantContains(t, "the note", f.said(), "using the Docker engine at "+working.URL+", because none responds at ssh:")
+}
+
+func TestEngine_lists_an_earlier_Kafka_container_only_if_it_would_go_there_again(t *testing.T) {
+	f, e := newFixtureWithEngine(t)
+	withFile := f.create("/containers/create", moduleSpec())
+	f.copy(withFile, "/etc/kafka/secrets/keystore.jks", "")
+	f.act(withFile, "start")
+	wantContains(t, "the labels in the engine", string(e.created), `"session":"a"`)
+
+	for inspection, reason := range map[string]string{
+		`{"Config": {"Cmd": ["own"]}, "NetworkSettings": {"Networks": {"bridge": {}}}}`: "",
+		`{"NetworkSettings": {"Networks": {"shop": {}}}}`:                               "it joins a network",
+		`{"HostConfig": {"Binds": ["/a:/b"]}}`:                                          "it mounts /a:/b",
+		`{"Config": ` + string(e.created) + `}`:                                         "it has the file",
+	} {
+		e.earlier = inspection
+		list := string(f.expect(http.StatusOK, `GET /containers/json?filters={"label":["hash"]}`, nil))
+		wantEqual(t, "whether the list has "+inspection, strings.Contains(list, "earlier"), reason != "")
+		if reason != "" {
+			wantContains(t, "the note", f.said(), "engine's apache/kafka:4.1.1 (earlier), because "+reason)
+		}
+	}
+}
+
+func TestEngine_streams_pass_unchanged(t *testing.T) {
+	const raw = "HTTP/1.1 200 OK\r\nContent-Type: application/vnd.docker.raw-stream\r\n\r\n"
+	const upgraded = "HTTP/1.1 101 UPGRADED\r\nUpgrade: tcp\r\nConnection: Upgrade\r\n\r\n"
+	const notFound = "HTTP/1.1 404 Not Found\r\nContent-Length: 2\r\n\r\n{}"
+	const sized, chunked = "Content-Length: 2\r\n\r\n{}", "Transfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n"
+	for _, c := range []struct{ path, rest, response, want string }{
+		{"/exec/e/start", "Connection: Upgrade\r\nUpgrade: tcp\r\n" + sized + "input", upgraded, upgraded + "{}input"},
+		{"/exec/e/start", sized, raw, raw + "{}"},
+		{"/exec/e/start", chunked, raw, raw + "2\r\n{}\r\n"}, // Node.js leaves the body open
+		{"/containers/c/attach?stream=1", "\r\ninput", raw, raw + "input"},
+		{"/exec/e/start", sized, notFound, strings.Replace(notFound, "Content", "Connection: close\r\nContent", 1)},
+	} {
+		// After its response, the engine echoes all that follows the request's header.
+		engine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.RequestURI != "/v1.41"+c.path {
+				fmt.Fprint(w, "null")
+				return
+			}
+			conn, input, _ := http.NewResponseController(w).Hijack()
+			defer conn.Close()
+			fmt.Fprint(conn, c.response, string(testkit.Must(io.ReadAll(input))))
+		}))
+		defer engine.Close()
+
+		conn := testkit.Must(new(net.Dialer).DialContext(t.Context(), "unix", newFixture(t, engine.URL).server.socket))
+		defer conn.Close()
+		testkit.Check(t, conn.SetDeadline(time.Now().Add(hangTimeout)))
+		fmt.Fprintf(conn, "POST /v1.41%s HTTP/1.1\r\nHost: docker\r\n%s", c.path, c.rest)
+		testkit.Check(t, conn.(*net.UnixConn).CloseWrite())
+		wantEqual(t, "the response to "+c.path, string(testkit.Must(io.ReadAll(conn))), c.want)
+	}
 }
 
 func TestEngine_must_have_its_ports_on_localhost(t *testing.T) {

@@ -60,28 +60,36 @@ func (s *Server) CommandEnvironment() []string {
 	return append(entries, socketOverride+"="+cmp.Or(variablesOf(s.Environment)[socketOverride], s.engine.ownSocket))
 }
 
-// findEngine sets s.engine or s.noEngine.
-func (s *Server) findEngine(ctx context.Context) error {
-	variables := variablesOf(s.Environment)
-	addresses, err := engineAddresses(variables)
-	if err != nil {
-		return err
-	}
-
-	s.noEngine = errors.New("DOCKER_HOST is none")
+// findEngine sets s.engine to the first engine that responds, or s.noEngine to why each address failed.
+func (s *Server) findEngine(ctx context.Context, addresses []string) error {
+	var failures []string
+	var remote error
 	for _, address := range addresses {
 		e, err := newEngine(address)
 		if err != nil {
-			return err
-		}
-		if err := e.connect(ctx); err != nil {
-			s.noEngine = fmt.Errorf("no engine responds at %s", strings.Join(addresses, " or "))
+			remote = err
+			failures = append(failures, address+" (not on this machine)")
 			continue
 		}
+		if err := e.connect(ctx); err != nil {
+			if call, ok := errors.AsType[*os.SyscallError](err); ok {
+				err = call.Err // without the address
+			}
+			failures = append(failures, fmt.Sprintf("%s (%v)", address, err))
+			continue
+		}
+		if len(failures) > 0 {
+			s.Notef("using the Docker engine at %s, because none responds at %s", address, strings.Join(failures, " or "))
+		}
 		s.engine = e
-		return checkPortsAreLocal(variables, isInContainer())
+		return checkPortsAreLocal(variablesOf(s.Environment), isInContainer())
 	}
-	return nil
+
+	s.noEngine = errors.New("DOCKER_HOST is none")
+	if len(failures) > 0 {
+		s.noEngine = fmt.Errorf("no engine responds at %s", strings.Join(failures, " or "))
+	}
+	return remote
 }
 
 // engineAddresses returns the addresses at which Testcontainers would look for an engine, in order.
@@ -94,18 +102,28 @@ func engineAddresses(variables map[string]string) ([]string, error) {
 			"its address in DOCKER_HOST if the tests also start other containers", file)
 	}
 
-	switch named := cmp.Or(variables["DOCKER_HOST"], properties["docker.host"], contextAddress(variables)); named {
-	case "none":
+	named := cmp.Or(variables["DOCKER_HOST"], properties["docker.host"])
+	if named == "none" {
 		return nil, nil
-	case "":
-	default:
-		return []string{named}, nil
 	}
-	addresses := []string{"unix://" + usualSocket}
+	// No other engine may take the place of one that was named and may well be running.
+	if _, _, err := dialTarget(named); named != "" && err != nil {
+		return nil, err
+	}
+
+	places := []string{variables["DOCKER_HOST"], properties["docker.host"], contextAddress(variables),
+		"unix://" + usualSocket}
 	if directory := variables["XDG_RUNTIME_DIR"]; directory != "" {
-		addresses = append(addresses, "unix://"+directory+"/docker.sock")
+		places = append(places, "unix://"+directory+"/docker.sock")
 	}
-	return append(addresses, "unix://"+home+"/.docker/run/docker.sock", "unix://"+home+"/.docker/desktop/docker.sock"), nil
+	places = append(places, "unix://"+home+"/.docker/run/docker.sock", "unix://"+home+"/.docker/desktop/docker.sock")
+	var addresses []string
+	for _, address := range places {
+		if address != "" && address != "none" && !slices.Contains(addresses, address) {
+			addresses = append(addresses, address)
+		}
+	}
+	return addresses, nil
 }
 
 // readProperties reads a properties file. Like Testcontainers, it treats one that it can't read as empty.

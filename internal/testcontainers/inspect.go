@@ -100,7 +100,7 @@ func (s *Server) listContainers(w http.ResponseWriter, r *http.Request) error {
 	}
 	for _, entry := range others {
 		var other struct{ ID string }
-		if json.Unmarshal(entry, &other) == nil && !s.engine.earlierKafka[other.ID] {
+		if json.Unmarshal(entry, &other) == nil && s.isListed(r, other.ID) {
 			listed = append(listed, entry)
 		}
 	}

@@ -3,6 +3,7 @@ package testcontainers
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -28,6 +29,8 @@ func (s *Server) createContainer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	s.makeRoom(r.URL.Query().Get("name"), c.spec.publishedPorts())
+	c.recordUser(r)
 	var isKafka bool
 	if c.image, isKafka = recognize(c.spec.Image); !isKafka && !c.isRegistry() {
 		return s.createOther(w, r, c.spec.Image, body)
@@ -59,7 +62,7 @@ func (s *Server) createOther(w http.ResponseWriter, r *http.Request, image strin
 	if s.engine == nil {
 		const message = "%s isn't an image that kbroker serves. It needs a Docker engine, and %v"
 		s.noteOnce(message, image, s.noEngine)
-		s.count(&s.counts.Rejected)
+		s.countRejection(image, errors.New("it needs a Docker engine"))
 		return unsupported(message, image, s.noEngine)
 	}
 	response, err := s.engine.send(r.Context(), saved(r, body))
@@ -136,6 +139,7 @@ func (s *Server) onContainer(h containerHandler) handler {
 		case c == nil:
 			return s.forward(w, r)
 		case c.idInEngine() == "":
+			c.recordUser(r)
 			return h(w, r, c)
 		}
 

@@ -12,10 +12,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,8 +29,8 @@ const (
 	// maxBodyBytes limits the body of a request other than an archive.
 	maxBodyBytes  = 4 << 20
 	headerTimeout = time.Minute
-	// maxSocketPath is the longest path of a Unix socket that macOS accepts.
-	maxSocketPath = 103
+	// maxRejections limits the rejections that are kept for the end of the run.
+	maxRejections = 20
 )
 
 // Brokers runs the brokers of the containers. Its methods are called concurrently.
@@ -64,18 +63,21 @@ type Counts struct{ Served, PassedOn, Rejected int }
 type Server struct {
 	Options
 	socket string
-	engine *engine // nil if there is none
+	lock   io.Closer // tells later runs that the socket is in use; may be nil
+	engine *engine   // nil if there is none
 	// noEngine says why there is no engine.
 	noEngine error
 	routes   *http.ServeMux
 	http     *http.Server
-	cancel   context.CancelFunc // ends all requests
+	ctx      context.Context // ends all requests
+	cancel   context.CancelFunc
 
 	mu         sync.Mutex
 	containers map[string]*container // by ID
 	execs      []*execution          // the latest maxExecs, the oldest first
 	networks   map[string]*network   // by ID; used only if there is no engine
 	counts     Counts
+	rejections []string        // distinct, the first maxRejections
 	notes      map[string]bool // what noteOnce has said
 }
 
@@ -84,7 +86,11 @@ type Server struct {
 func Start(ctx context.Context, o Options) (*Server, error) {
 	s := &Server{Options: o, containers: map[string]*container{}, networks: map[string]*network{},
 		notes: map[string]bool{}}
-	if err := s.findEngine(ctx); err != nil {
+	addresses, err := engineAddresses(variablesOf(o.Environment))
+	if err != nil {
+		return nil, err
+	}
+	if err := s.findEngine(ctx, addresses); err != nil {
 		return nil, err
 	}
 	listener, err := s.listen(ctx)
@@ -94,34 +100,16 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 
 	s.addRoutes()
 	// The tests still need their containers while they clean up after Ctrl-C.
-	ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	s.ctx, s.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	s.http = &http.Server{Handler: http.HandlerFunc(s.serveHTTP), ReadHeaderTimeout: headerTimeout,
-		BaseContext: func(net.Listener) context.Context { return ctx },
-		ErrorLog:    slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
+		BaseContext: func(net.Listener) context.Context { return s.ctx },
+		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
+			return context.WithValue(ctx, peerKey{}, peerOf(conn))
+		},
+		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
 	go func() { _ = s.http.Serve(listener) }() // it ends only with Close
 	return s, nil
 }
-
-// listen opens the socket in a new directory, which only this user can enter. The socket may lead to a real engine.
-func (s *Server) listen(ctx context.Context) (net.Listener, error) {
-	const pattern, name = "kbroker-", "docker.sock"
-	parent := os.TempDir()
-	if len(filepath.Join(parent, pattern+"4294967295", name)) > maxSocketPath || !filepath.IsAbs(parent) {
-		parent = "/tmp"
-	}
-	directory, err := os.MkdirTemp(parent, pattern)
-	if err != nil {
-		return nil, err
-	}
-	s.socket = filepath.Join(directory, name)
-	listener, err := new(net.ListenConfig).Listen(ctx, "unix", s.socket)
-	if err != nil {
-		return nil, errors.Join(err, s.removeSocket())
-	}
-	return listener, nil
-}
-
-func (s *Server) removeSocket() error { return os.RemoveAll(filepath.Dir(s.socket)) }
 
 // Close kills the brokers and removes the socket. Containers that were passed on are left to Testcontainers.
 func (s *Server) Close() (Counts, error) {
@@ -209,7 +197,10 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request) error {
 	if s.engine == nil {
 		return unsupported("%s %s needs a Docker engine, and %v", r.Method, r.URL.Path, s.noEngine)
 	}
-	s.engine.forward(w, r)
+	if wantsStream(r) {
+		return s.engine.forwardStream(s.ctx, w, r)
+	}
+	s.engine.proxy.ServeHTTP(w, r)
 	return nil
 }
 
@@ -262,6 +253,28 @@ func (s *Server) count(counter *int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	*counter++
+}
+
+// countRejection counts a container that runs neither here nor in the engine.
+func (s *Server) countRejection(image string, reason error) {
+	rejection := fmt.Sprintf("%s, because %v", image, reason)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.counts.Rejected++
+	switch {
+	case slices.Contains(s.rejections, rejection):
+	case len(s.rejections) < maxRejections:
+		s.rejections = append(s.rejections, rejection)
+	default:
+		s.rejections = append(s.rejections[:maxRejections], "and others")
+	}
+}
+
+// Rejections names the images of the rejected containers, each with the reason.
+func (s *Server) Rejections() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.rejections)
 }
 
 // object is a JSON object.
