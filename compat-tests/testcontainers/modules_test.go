@@ -53,11 +53,17 @@ func need(t *testing.T, program string) {
 }
 
 func TestModules_without_an_engine(t *testing.T) {
+	const oldJava = "mvn --quiet --batch-mode --file testdata/java-old test -Dtestcontainers.version="
 	for _, suite := range []struct{ name, program, command, served string }{
 		{"python", "python3", "../image/python/run.sh", "3 containers"},
 		{"go", "go", "../image/go/run.sh", "3 containers"},
 		{"node", "npm", "../image/node/run.sh", "3 containers"},
+		{"node-10.2", "npm", "npm test --silent --prefix testdata/node-10.2", "1 container"},
+		{"rust", "cargo", "cargo test --quiet --locked --manifest-path testdata/rust/Cargo.toml " +
+			"--target-dir ../../.cache/cargo", "3 containers"},
 		{"java", "mvn", "../image/java/run.sh testcontainers", "7 containers"},
+		{"java-1.15", "mvn", oldJava + "1.15.3", "1 container"},
+		{"java-1.17", "mvn", oldJava + "1.17.6", "1 container"},
 		{"java-1.19", "mvn", "mvn --quiet --batch-mode --file testdata/java-1.19 test", "4 containers"},
 		{"spring-boot", "mvn", "../image/java/run.sh spring-boot", "1 container"},
 		{"quarkus", "mvn", "../image/java/run.sh quarkus", "2 containers"},

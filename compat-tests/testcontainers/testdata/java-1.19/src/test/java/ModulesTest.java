@@ -13,8 +13,8 @@ import org.testcontainers.containers.wait.strategy.Wait;
 import org.testcontainers.redpanda.RedpandaContainer;
 import org.testcontainers.utility.DockerImageName;
 
-/** The oldest release of Testcontainers for Java that kbroker serves. */
-class OldestModulesTest {
+/** Release 1.19, whose modules have ZooKeeper, KRaft and Redpanda. */
+class ModulesTest {
     private static final String CREATE = "kafka-topics --bootstrap-server localhost:9092 --create --topic orders";
 
     @ParameterizedTest
