@@ -184,8 +184,11 @@ func (d dotNetClient) start(m dotNetModule) (container, bootstrap string) {
 	d.call("PUT "+container+"/archive?path=%2F", archive.Bytes(), nil)
 
 	logs := fmt.Sprintf("GET %s/logs?stdout=1&stderr=1&since=%d&until=0", container, time.Now().Add(-time.Hour).Unix())
-	testkit.Eventually(d.t, "the line "+m.ready, func() bool {
-		return regexp.MustCompile(m.ready).Match(d.call(logs, nil, nil))
+	testkit.Eventually(d.t, time.Minute, func() error {
+		if log := d.call(logs, nil, nil); !regexp.MustCompile(m.ready).Match(log) {
+			return fmt.Errorf("the log is %q, want a match of %s", log, m.ready)
+		}
+		return nil
 	})
 	return container, bootstrap
 }
