@@ -67,6 +67,8 @@ func TestModules_without_an_engine(t *testing.T) {
 		{"java-1.19", "mvn", "mvn --quiet --batch-mode --file testdata/java-1.19 test", "4 containers"},
 		{"spring-boot", "mvn", "../image/java/run.sh spring-boot", "1 container"},
 		{"quarkus", "mvn", "../image/java/run.sh quarkus", "2 containers"},
+		{"quarkus-3.38", "mvn", "mvn --quiet --batch-mode --file ../image/java/quarkus test " +
+			"-Dbom.group=io.quarkus.platform -Dquarkus.version=3.38.1", "2 containers"},
 	} {
 		t.Run(suite.name, func(t *testing.T) {
 			if testing.Short() && suite.name != "python" {

@@ -81,8 +81,7 @@ func (s *Server) whyNotServed(ctx context.Context, id string) error {
 		return errors.New(reason)
 	}
 	inspected.NetworkingConfig.EndpointsConfig = inspected.NetworkSettings.Networks
-	_, reason := (&container{server: s, spec: inspected.spec, networks: inspected.networks()}).plan()
-	return reason
+	return (&container{server: s, spec: inspected.spec, networks: inspected.networks()}).checkSpec()
 }
 
 // isListed reports whether a container of the engine belongs in the response to a list request. Tests reuse what they

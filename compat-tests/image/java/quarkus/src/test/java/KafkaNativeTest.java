@@ -6,7 +6,7 @@ import java.util.Map;
 /** The same with the dev service's provider for native images of Kafka. */
 @QuarkusTest
 @TestProfile(KafkaNativeTest.Provider.class)
-class KafkaNativeTest extends RedpandaTest {
+class KafkaNativeTest extends DefaultProviderTest {
     public static class Provider implements QuarkusTestProfile {
         @Override
         public Map<String, String> getConfigOverrides() {

@@ -12,9 +12,9 @@ import org.eclipse.microprofile.config.inject.ConfigProperty;
 import org.junit.jupiter.api.Assertions;
 import org.junit.jupiter.api.Test;
 
-/** Quarkus' dev service starts kbroker's image in the place of Redpanda's, which is its default. */
+/** Quarkus' dev service with its default provider: redpanda in 3.33, and upstream-kafka-native in 3.38. */
 @QuarkusTest
-class RedpandaTest {
+class DefaultProviderTest {
     @ConfigProperty(name = "kafka.bootstrap.servers")
     String bootstrap;
 
