@@ -62,6 +62,7 @@ func TestModules_without_an_engine(t *testing.T) {
 		{"rust", "cargo", "cargo test --quiet --locked --manifest-path testdata/rust/Cargo.toml " +
 			"--target-dir ../../.cache/cargo", "3 containers"},
 		{"java", "mvn", "../image/java/run.sh testcontainers", "7 containers"},
+		{"java-1.12", "mvn", oldJava + "1.12.5", "1 container"},
 		{"java-1.15", "mvn", oldJava + "1.15.3", "1 container"},
 		{"java-1.17", "mvn", oldJava + "1.17.6", "1 container"},
 		{"java-1.19", "mvn", "mvn --quiet --batch-mode --file testdata/java-1.19 test", "4 containers"},
