@@ -8,6 +8,7 @@
 //
 // images.go recognizes images, and programs.go has their scripts and programs. decision.go says whether a container is
 // served, with spec.go and settings.go. A run executes the container's command, which starts the broker.
+// leftovers.go deals with the containers of processes and runs that have ended.
 //
 // Server.mu guards the tables of containers, execs and networks. Each container has a mutex of its own, which is held
 // while its state changes, and is taken before Server.mu.
