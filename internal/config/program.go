@@ -106,6 +106,8 @@ type Config struct {
 	// AdvertisedAtRunTime allows the advertised address to be changed while the broker runs, with the HTTP request PUT
 	// /advertised.
 	AdvertisedAtRunTime bool
+	// InlineKeysOnly keeps the listeners from reading key stores and trust stores from files.
+	InlineKeysOnly bool
 	// Cluster configures how the node finds the other nodes. It is nil for a standalone broker.
 	Cluster *Cluster
 	// ZooKeeper is where a broker that has no cluster settings looks for other brokers. It is nil if it doesn't.

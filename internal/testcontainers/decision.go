@@ -25,7 +25,10 @@ func (c *container) checkSpec() error {
 		return errors.New("it joins a network, where other containers may need it")
 	}
 	// A start script may yet correct the variables, so without an engine they get that chance.
-	_, err := c.configure(c.mainProcess().Env)
+	cfg, err := c.configure(c.mainProcess().Env)
+	if err == nil && slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Protocol.TLS() }) {
+		return errors.New("it has a TLS listener, which its tools couldn't use")
+	}
 	return err
 }
 

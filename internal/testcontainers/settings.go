@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -74,8 +75,11 @@ func classifyVariable(name, value string) (keep bool, problem string) {
 }
 
 // confine checks that a broker with this configuration stays inside the process, however its settings were spelled.
-// It also turns off the HTTP API through which a test could link the broker to another one.
+// It also turns off the ways in which a test could link the broker to another one, or name a key store of the host.
 func confine(cfg *config.Config) error {
+	lacksKey := func(l config.Listener) bool {
+		return l.Protocol.TLS() && config.Layers{Static: cfg.Static}.OfListener(l.Name, tlskeys.KeystoreKey) == ""
+	}
 	switch tier := cfg.TieredStorage.Location; {
 	case !cfg.InMemory() || cfg.MetadataDir != "":
 		return errors.New("its broker would store data on the host")
@@ -83,10 +87,9 @@ func confine(cfg *config.Config) error {
 		return errors.New("its broker would use an object store")
 	case cfg.Cluster != nil:
 		return errors.New("its broker would join a cluster")
-	case slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Protocol.TLS() }):
-		// Only a TLS listener reads the key stores that a client names with AlterConfigs.
-		return errors.New("it has a TLS listener")
+	case cfg.TLS().On || slices.ContainsFunc(cfg.Listeners, lacksKey):
+		return errors.New("it has a TLS listener whose key isn't in a variable")
 	}
-	cfg.Follow.Control = false
+	cfg.Follow.Control, cfg.InlineKeysOnly = false, true
 	return nil
 }

@@ -1,8 +1,11 @@
 package testcontainers
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -58,6 +61,29 @@ func TestConfine_rejects_a_broker_that_would_leave_the_process(t *testing.T) {
 		cfg := testkit.Must(new(fixture).Configure(strings.Fields(variables)))
 		wantContains(t, "the error for "+variables, fmt.Sprint(confine(cfg)), want)
 	}
+}
+
+func TestTLS_listener_takes_its_key_from_variables_and_never_from_the_host(t *testing.T) {
+	ca := testkit.NewCA("ca")
+	leaf := testkit.Certify(ca, "localhost", x509.Certificate{DNSNames: []string{"localhost"}})
+	certFile, keyFile := leaf.Save(t, t.TempDir())
+	oneLine := func(file string) string { return strings.ReplaceAll(string(testkit.Must(os.ReadFile(file))), "\n", `\n`) }
+	variables := []string{"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=BROKER:PLAINTEXT,PLAINTEXT:SSL,CONTROLLER:PLAINTEXT",
+		"KAFKA_SSL_KEYSTORE_TYPE=PEM", "KAFKA_SSL_KEYSTORE_KEY=" + oneLine(keyFile),
+		"KAFKA_SSL_KEYSTORE_CERTIFICATE_CHAIN=" + oneLine(certFile)}
+	f := newFixture(t, "none")
+	id, bootstrap := f.startModule(variables...)
+	roots := x509.NewCertPool()
+	roots.AddCert(ca.Certificate)
+	testkit.Must((&tls.Dialer{Config: &tls.Config{RootCAs: roots}}).DialContext(t.Context(), "tcp", bootstrap)).Close()
+
+	_, output := f.exec(id, strings.Fields("kafka-configs --bootstrap-server localhost:9093 --broker 7 --alter "+
+		"--add-config listener.name.plaintext.ssl.truststore.type=PEM,listener.name.plaintext.ssl.truststore.location="+
+		certFile)...)
+	wantContains(t, "the response to a trust store on the host", output, "reads no files")
+
+	f, _ = newFixtureWithEngine(t)
+	wantEqual(t, "the ID beside an engine", f.create("/containers/create", moduleSpec(variables...)), "real")
 }
 
 func TestRunningBroker_cannot_be_pointed_at_the_host(t *testing.T) {

@@ -46,7 +46,7 @@ func (n tlsValidatingNode) Do(ctx context.Context, op metadata.Operation) (any, 
 		layers := n.Image().Layers(n.static, n.nodeID, "")
 		layers.Broker = changedSettings(layers.Broker, r.Changes, alter.Incremental)
 		for _, listener := range n.keys.listenersOf(r.Changes) {
-			if err := n.keys.reloaders[listener].Check(n.keys.settings(listener, layers)); err != nil {
+			if err := n.keys.check(listener, layers); err != nil {
 				rejected := make([]*metadata.APIError, len(alter.Resources))
 				copy(rejected, alter.LocalErrors)
 				rejected[i] = metadata.NewAPIError(kerr.InvalidRequest, "%s", n.keys.changeProblem(listener, err))
@@ -61,6 +61,16 @@ func (n tlsValidatingNode) Do(ctx context.Context, op metadata.Operation) (any, 
 		n.keys.reloadKeys(named)
 	}
 	return result, err
+}
+
+// check returns an error if a listener can't switch to the keys of these configs.
+func (e *Encryption) check(listener string, layers config.Layers) error {
+	for _, setting := range []string{tlskeys.KeystoreLocation, tlskeys.TruststoreLocation} {
+		if e.isForbidden(setting) && layers.OfListener(listener, setting) != "" {
+			return &tlskeys.SettingError{Setting: setting, Err: errors.New("this broker reads no files; pass the PEM text")}
+		}
+	}
+	return e.reloaders[listener].Check(e.settings(listener, layers))
 }
 
 // changedSettings returns a broker's configs after a change. APPEND and SUBTRACT operations are ignored.

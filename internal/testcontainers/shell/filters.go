@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -129,21 +128,34 @@ func grepPattern(pattern string, given map[string]string) (*regexp.Regexp, error
 
 // sed only deletes lines from a file. The images' scripts are stubs here, so any other edit of them would be lost.
 func sed(_ context.Context, p *Process) error {
-	given, operands, err := p.options("i", "")
+	given, operands, err := p.options("iE", "")
 	if err != nil || given["i"] == "" || len(operands) != 2 {
 		return p.unsupported()
 	}
-	expression, opened := strings.CutPrefix(operands[0], "/")
-	expression, closed := strings.CutSuffix(expression, "/d")
-	pattern, invalid := regexp.Compile(extended(expression))
+	addresses := regexp.MustCompile(`^/((?:[^/\\]|\\.)+)/(?:,/((?:[^/\\]|\\.)+)/)?d$`).FindStringSubmatch(operands[0])
 	content, missing := p.shell.Files.Read(p.Path(operands[1]))
-	if !opened || !closed || invalid != nil || missing != nil {
+	if addresses == nil || missing != nil {
+		return p.unsupported()
+	}
+	syntax := map[string]string{"E": given["E"]}
+	first, invalidFirst := grepPattern(addresses[1], syntax)
+	last, invalidLast := grepPattern(addresses[2], syntax)
+	if invalidFirst != nil || invalidLast != nil {
 		return p.unsupported()
 	}
 
-	kept := bytes.Join(slices.DeleteFunc(slices.Collect(bytes.Lines(content)), func(line []byte) bool {
-		return pattern.Match(bytes.TrimSuffix(line, []byte("\n")))
-	}), nil)
+	var kept []byte
+	inRange := false
+	for line := range bytes.Lines(content) {
+		switch text := bytes.TrimSuffix(line, []byte("\n")); {
+		case inRange:
+			inRange = !last.Match(text)
+		case first.Match(text):
+			inRange = addresses[2] != ""
+		default:
+			kept = append(kept, line...)
+		}
+	}
 	return p.shell.Files.update(p.Path(operands[1]), func(f *File) { f.Content = kept })
 }
 
