@@ -106,17 +106,18 @@ func Server(s Settings) (*tls.Config, error) {
 }
 
 // caPool returns the pool of trusted certificates. If there are none, it returns nil, and the system's CAs are used,
-// just as Kafka falls back to the JDK's default truststore. As in Java, a CA in the truststore remains trusted after
-// its own certificate has expired; only the certificates that it issued have to be valid.
+// just as Kafka falls back to the JDK's default truststore. As in Java, the expiry and the extended key usage of a CA
+// in the truststore don't count; only the certificates that it issued have to be valid.
 func caPool(trusted []*x509.Certificate) *x509.CertPool {
 	if len(trusted) == 0 {
 		return nil
 	}
 	pool := x509.NewCertPool()
 	for _, c := range trusted {
-		timeless := *c
-		timeless.NotBefore, timeless.NotAfter = time.Time{}, time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
-		pool.AddCert(&timeless)
+		anchor := *c
+		anchor.NotBefore, anchor.NotAfter = time.Time{}, time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)
+		anchor.ExtKeyUsage, anchor.UnknownExtKeyUsage = nil, nil
+		pool.AddCert(&anchor)
 	}
 	return pool
 }

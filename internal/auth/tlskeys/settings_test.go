@@ -2,12 +2,14 @@ package tlskeys
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -87,6 +89,19 @@ func TestServer_TLS_02_trusts_client_certificates_from_the_truststore_CAs(t *tes
 			}
 		}
 	}
+}
+
+func TestCAPool_checks_the_extended_key_usage_of_a_client_but_not_of_its_CA(t *testing.T) {
+	forClients, forServers := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	ca := testkit.Certify(nil, "ca", x509.Certificate{ExtKeyUsage: forServers})
+	options := x509.VerifyOptions{Roots: caPool([]*x509.Certificate{ca.Certificate}), KeyUsages: forClients}
+
+	_, err := testkit.Certify(ca, "client", x509.Certificate{ExtKeyUsage: forClients}).Verify(options)
+	expect.ErrorIs(t, "verifying a client's certificate", err, nil)
+	_, err = testkit.Certify(ca, "server", x509.Certificate{ExtKeyUsage: forServers}).Verify(options)
+	expect.ErrorContains(t, "verifying a server's certificate as a client's", err, "incompatible key usage")
+	_, err = ca.Verify(options)
+	expect.ErrorContains(t, "verifying the CA's own certificate as a client's", err, "incompatible key usage")
 }
 
 func TestServer_errors_name_the_invalid_setting(t *testing.T) {
