@@ -66,6 +66,9 @@ func TestFlag(t *testing.T) {
 				api POST /containers/a/start`,
 			want: []string{"kbroker: postgres:17 isn't an image that kbroker serves", "passed 0 to Docker, rejected 3: " +
 				"postgres:17, because it needs a Docker engine; apache/kafka, because it mounts /a:/b\n"}},
+		{name: "names the first 50 rejections",
+			script: `for i in $(seq 51); do api POST /containers/create '{"Image": "a:'$i'"}'; done`,
+			want:   []string{"rejected 51: a:1,", "a:50, because it needs a Docker engine\n"}},
 		{name: "stops if the tests would bypass it", variable: "HOME=" + redirected, script: "exit 7", exitCode: 1,
 			want: []string{"the command was not run", "sets tc.host"}},
 		{name: "stops at a missing setup file", flags: "--setup=absent.yaml", script: "exit 7", exitCode: 1,

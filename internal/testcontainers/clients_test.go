@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -28,14 +29,14 @@ func TestContainer_has_the_startup_lines_and_an_address(t *testing.T) {
 	id, bootstrap := f.startModule()
 	for _, line := range []string{"[KafkaServer id=7] started (kafka.server.KafkaServer)", "Kafka startTimeMs",
 		"[KafkaRaftServer nodeId=7] Kafka Server started", "Awaiting socket connections on 0.0.0.0:9092."} {
-		wantEqual(t, "the number of lines with "+line, strings.Count(f.logs(id, ""), line), 1)
+		expect.Equal(t, "the number of lines with "+line, strings.Count(f.logs(id, ""), line), 1)
 	}
 	wantContains(t, "standard error", string(f.expect(http.StatusOK, "GET /containers/"+id+"/logs?stderr=1", nil)),
 		"Successfully started Redpanda!")
 
 	network := f.inspect(id).NetworkSettings.Networks["bridge"]
 	for _, host := range []string{network.Gateway, network.IPAddress} {
-		wantEqual(t, "the address", host, "127.0.0.1")
+		expect.Equal(t, "the address", host, "127.0.0.1")
 		testkit.Check(t, testkit.ClientOf(t, strings.Replace(bootstrap, "localhost", host, 1)).Ping(t.Context()))
 	}
 }
@@ -60,7 +61,7 @@ func TestArchive_copies_files_out_and_counts_each_once(t *testing.T) {
 	f.exec(id, "sh", "-c", "echo written > /tmp/out/a")
 	for path, name := range map[string]string{"/tmp/out/a": "/a", "/tmp/out/": "/out/a"} {
 		copied := testkit.Must(unpack(f.expect(http.StatusOK, "GET /containers/"+id+"/archive?path="+path, nil), "/", 1<<20))
-		wantEqual(t, "the copy of "+path, string(copied[name].Content), "written\n")
+		expect.Equal(t, "the copy of "+path, string(copied[name].Content), "written\n")
 	}
 
 	large := strings.Repeat("a", 130<<20)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -80,14 +81,14 @@ func TestEngine_gets_other_containers_unchanged_and_no_served_one(t *testing.T) 
 	id, _ := f.startModule()
 	f.run(id, listTopics)
 	f.expect(http.StatusNotImplemented, "POST /networks/shop/connect", object{"Container": id})
-	wantEqual(t, "the engine's share of a served container", e.take(), "")
+	expect.Equal(t, "the engine's share of a served container", e.take(), "")
 
 	f.expect(http.StatusNotFound, "POST /containers/create", object{"Image": "postgres"})
 	f.expect(http.StatusOK, "POST /images/create?fromImage=postgres", nil)
-	wantEqual(t, "the ID", f.create("/containers/create?name=db", object{"Image": "postgres"}), "real")
+	expect.Equal(t, "the ID", f.create("/containers/create?name=db", object{"Image": "postgres"}), "real")
 	f.expect(http.StatusOK, "GET /containers/real/logs?follow=1", nil)
 	f.expect(http.StatusOK, "GET /version", nil)
-	wantEqual(t, "the engine's requests", e.take(), `POST /v1.41/containers/create
+	expect.Equal(t, "the engine's requests", e.take(), `POST /v1.41/containers/create
 POST /v1.41/images/create?fromImage=postgres
 POST /v1.41/containers/create?name=db
 GET /v1.41/containers/real/logs?follow=1
@@ -97,8 +98,8 @@ GET /v1.41/version`)
 	for _, entry := range decode[[]struct{ ID string }](f.expect(http.StatusOK, "GET /containers/json", nil)) {
 		listed = append(listed, entry.ID)
 	}
-	wantEqual(t, "the list", fmt.Sprint(listed), fmt.Sprint([]string{id, "database"}))
-	wantEqual(t, "the counts", f.server.counts, Counts{Served: 1, PassedOn: 1})
+	expect.Equal(t, "the list", fmt.Sprint(listed), fmt.Sprint([]string{id, "database"}))
+	expect.Equal(t, "the counts", f.server.counts, Counts{Served: 1, PassedOn: 1})
 }
 
 func TestEngine_gets_a_Kafka_container_at_its_start_and_the_ID_stays_valid(t *testing.T) {
@@ -110,7 +111,7 @@ func TestEngine_gets_a_Kafka_container_at_its_start_and_the_ID_stays_valid(t *te
 	f.expect(http.StatusOK, "GET /containers/"+id+"/json", nil)
 	f.expect(http.StatusNoContent, "DELETE /containers/"+id+"?force=1", nil)
 
-	wantEqual(t, "the engine's requests", e.take(), `POST /v1.41/containers/create?name=kafka
+	expect.Equal(t, "the engine's requests", e.take(), `POST /v1.41/containers/create?name=kafka
 POST /images/create?fromImage=apache%2Fkafka%3A3.9.1
 POST /v1.41/containers/create?name=kafka
 PUT /v1.41/containers/real/archive?path=/
@@ -119,7 +120,7 @@ POST /v1.41/containers/real/start
 GET /v1.41/containers/real/json
 DELETE /v1.41/containers/real?force=1`)
 	wantContains(t, "the note", f.said(), "passing apache/kafka:3.9.1 to the Docker engine, because it joins a network")
-	wantEqual(t, "the counts", f.server.counts, Counts{PassedOn: 1})
+	expect.Equal(t, "the counts", f.server.counts, Counts{PassedOn: 1})
 }
 
 func TestEngine_gets_a_Kafka_container_at_its_creation_if_the_reason_is_known(t *testing.T) {
@@ -129,21 +130,21 @@ func TestEngine_gets_a_Kafka_container_at_its_creation_if_the_reason_is_known(t 
 		"failed to pull private/apache/kafka: access denied")
 
 	onNetwork["Image"] = "apache/kafka"
-	wantEqual(t, "the ID", f.create("/containers/create", onNetwork), "real")
+	expect.Equal(t, "the ID", f.create("/containers/create", onNetwork), "real")
 }
 
 func TestCommandEnvironment(t *testing.T) {
 	withEngine, _ := newFixtureWithEngine(t)
 	variables := variablesOf(withEngine.server.CommandEnvironment())
-	wantEqual(t, socketOverride, variables[socketOverride], usualSocket)
-	wantEqual(t, "Ryuk's switch with an engine", variables["TESTCONTAINERS_RYUK_DISABLED"], "")
+	expect.Equal(t, socketOverride, variables[socketOverride], usualSocket)
+	expect.Equal(t, "Ryuk's switch with an engine", variables["TESTCONTAINERS_RYUK_DISABLED"], "")
 
 	s := newFixture(t, "none").server
 	s.Environment = append(s.Environment, "DOCKER_TLS_VERIFY=1", "TC_HOST=docker", hostOverride+"=docker", "OWN=kept")
 	variables = variablesOf(s.CommandEnvironment())
 	for name, want := range map[string]string{"DOCKER_HOST": "unix://" + s.socket, "DOCKER_TLS_VERIFY": "", "TC_HOST": "",
 		hostOverride: "localhost", "TESTCONTAINERS_RYUK_DISABLED": "true", "OWN": "kept"} {
-		wantEqual(t, name, variables[name], want)
+		expect.Equal(t, name, variables[name], want)
 	}
 }
 
@@ -183,7 +184,7 @@ func TestFindEngine_tries_each_address_and_says_why_it_failed(t *testing.T) {
 	stale := "unix://" + filepath.Join(filepath.Dir(f.server.socket), "absent")
 
 	testkit.Check(t, f.server.findEngine(t.Context(), []string{stale, broken.URL}))
-	wantEqual(t, "why there is no engine", f.server.noEngine.Error(),
+	expect.Equal(t, "why there is no engine", f.server.noEngine.Error(),
 		"no engine responds at "+stale+" (no such file or directory) or "+broken.URL+" (404 page not found)")
 	err := f.server.findEngine(t.Context(), []string{"ssh://remote", stale})
 	wantContains(t, "the error with only a remote context", fmt.Sprint(err), "isn't on this machine")
@@ -207,7 +208,7 @@ func TestEngine_lists_an_earlier_Kafka_container_only_if_it_would_go_there_again
 	} {
 		e.earlier = inspection
 		list := string(f.expect(http.StatusOK, `GET /containers/json?filters={"label":["hash"]}`, nil))
-		wantEqual(t, "whether the list has "+inspection, strings.Contains(list, "earlier"), reason != "")
+		expect.Equal(t, "whether the list has "+inspection, strings.Contains(list, "earlier"), reason != "")
 		if reason != "" {
 			wantContains(t, "the note", f.said(), "engine's apache/kafka:4.1.1 (earlier), because "+reason)
 		}
@@ -243,7 +244,7 @@ func TestEngine_streams_pass_unchanged(t *testing.T) {
 		testkit.Check(t, conn.SetDeadline(time.Now().Add(hangTimeout)))
 		fmt.Fprintf(conn, "POST /v1.41%s HTTP/1.1\r\nHost: docker\r\n%s", c.path, c.rest)
 		testkit.Check(t, conn.(*net.UnixConn).CloseWrite())
-		wantEqual(t, "the response to "+c.path, string(testkit.Must(io.ReadAll(conn))), c.want)
+		expect.Equal(t, "the response to "+c.path, string(testkit.Must(io.ReadAll(conn))), c.want)
 	}
 }
 

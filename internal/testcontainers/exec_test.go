@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -40,7 +41,7 @@ func TestExec_runs_tools_with_the_files_of_the_container(t *testing.T) {
 	wantContains(t, "the health", f.run(id, "rpk cluster health"), "true")
 
 	status, subjects := testkit.HTTP(t, http.MethodGet, "http://"+f.address(id, registryPort)+"/subjects", "")
-	wantEqual(t, "the registry's response", fmt.Sprint(status, " ", strings.TrimSpace(subjects)), "200 []")
+	expect.Equal(t, "the registry's response", fmt.Sprint(status, " ", strings.TrimSpace(subjects)), "200 []")
 }
 
 func TestExec_runs_the_commands_of_tests(t *testing.T) {
@@ -141,13 +142,13 @@ func TestExec_reaches_nothing_of_the_host(t *testing.T) {
 		}
 	}
 	code, _ := f.exec(id, "sh", "-c", "rpk topic list > "+absent)
-	wantEqual(t, "the exit code of a redirection", code, 0)
+	expect.Equal(t, "the exit code of a redirection", code, 0)
 	wantContains(t, "the container's file", f.run(id, "cat "+absent), "orders")
 	code, _ = f.exec(id, "bash", "-c", "echo > /dev/tcp/"+strings.Replace(address, ":", "/", 1))
-	wantEqual(t, "the exit code of a connection to the host's server", code, 1)
+	expect.Equal(t, "the exit code of a connection to the host's server", code, 1)
 
 	wantContains(t, "the note", f.said(), `can't run "/usr/bin/cp `)
-	wantEqual(t, "the number of connections to the host's server", connections.Load(), 0)
+	expect.Equal(t, "the number of connections to the host's server", connections.Load(), 0)
 	if _, err := os.Stat(absent); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("%s: got %v, want it not to exist", absent, err)
 	}
@@ -171,7 +172,7 @@ func TestExec_evaluates_the_probes_of_the_clients(t *testing.T) {
 		t.Helper()
 		for _, probe := range probes {
 			code, _ := f.exec(id, "/bin/sh", "-c", fmt.Sprintf(probe, port))
-			wantEqual(t, "the exit code of "+fmt.Sprintf(probe, port), code, want)
+			expect.Equal(t, "the exit code of "+fmt.Sprintf(probe, port), code, want)
 		}
 	}
 
@@ -182,12 +183,12 @@ func TestExec_evaluates_the_probes_of_the_clients(t *testing.T) {
 		looped <- code
 	}()
 	f.copy(id, scriptPath, "zookeeper-server-start zookeeper.properties &\n/etc/confluent/docker/run")
-	wantEqual(t, "the exit code of Java's loop", <-looped, 0)
+	expect.Equal(t, "the exit code of Java's loop", <-looped, 0)
 	check(9092, 0)
 	f.exec(id, "sh", "-c", fmt.Sprintf(javaLoop, 2181))
 	check(2181, 0)
 	check(8082, 1)
 
 	code, _ := f.exec(id, "/bin/sh", "-c", "nc -vz -w 1 localhost 9092 && create-topics")
-	wantEqual(t, "the exit code of a probe with another command", code, 127)
+	expect.Equal(t, "the exit code of a probe with another command", code, 127)
 }

@@ -246,10 +246,3 @@ func wantContains(t *testing.T, what, got, want string) {
 		t.Errorf("%s is %q, want it to contain %q", what, got, want)
 	}
 }
-
-func wantEqual[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s is %+v, want %+v", what, got, want)
-	}
-}

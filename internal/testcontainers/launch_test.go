@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestRecognize_finds_the_release_behind_any_prefix(t *testing.T) {
@@ -32,7 +34,7 @@ func TestRecognize_finds_the_release_behind_any_prefix(t *testing.T) {
 		} else if !exact {
 			got = "near " + got
 		}
-		wantEqual(t, reference, got, want)
+		expect.Equal(t, reference, got, want)
 	}
 }
 
@@ -134,7 +136,7 @@ func TestStart_runs_the_scripts_of_the_modules(t *testing.T) {
 
 			f.awaitLog(id, "Kafka Server started")
 			wantContains(t, "the brokers", f.advertised(id, "9092"), "chosen")
-			wantEqual(t, "the engine's requests", e.take(), "")
+			expect.Equal(t, "the engine's requests", e.take(), "")
 		})
 	}
 }
@@ -162,7 +164,7 @@ func TestStart_ends_the_container_rather_than_drop_a_part_of_its_script(t *testi
 			`"StatusCode":`+code+"}")
 		wantContains(t, "the log", f.logs(id, ""), reason)
 		wantContains(t, "the note", f.said(), reason)
-		wantEqual(t, "the number of brokers that have run", len(f.stopped), 0)
+		expect.Equal(t, "the number of brokers that have run", len(f.stopped), 0)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -35,7 +36,7 @@ func TestContainer_is_its_own_broker_with_its_variables(t *testing.T) {
 	f.run(first, createTopic)
 	wantContains(t, "the topic", f.run(first, "kafka-topics --bootstrap-server localhost:9092 --describe"),
 		"PartitionCount: 5")
-	wantEqual(t, "the second broker's list of topics", strings.TrimSpace(f.run(second, listTopics)), "")
+	expect.Equal(t, "the second broker's list of topics", strings.TrimSpace(f.run(second, listTopics)), "")
 	wantContains(t, "the log", f.logs(first, ""), "[KafkaServer id=7] started")
 	wantContains(t, "the release of the tag 3.9.1",
 		f.run(first, "kafka-features --bootstrap-server localhost:9092 describe"), "3.9-IV0")
@@ -53,8 +54,8 @@ func TestContainer_keeps_its_records_and_its_port_across_restarts(t *testing.T) 
 	for action, exitCode := range map[string]int{"stop": exitTerminated, "kill": exitKilled} {
 		f.act(id, action)
 		state := f.inspect(id).State
-		wantEqual(t, "the status after "+action, state.Status, "exited")
-		wantEqual(t, "the exit code after "+action, state.ExitCode, exitCode)
+		expect.Equal(t, "the status after "+action, state.Status, "exited")
+		expect.Equal(t, "the exit code after "+action, state.ExitCode, exitCode)
 		f.expect(http.StatusConflict, "POST /containers/"+id+"/exec", object{"Cmd": []string{"rpk"}})
 		f.expect(http.StatusNotModified, "POST /containers/"+id+"/stop", nil)
 		f.act(id, "start")
@@ -63,9 +64,9 @@ func TestContainer_keeps_its_records_and_its_port_across_restarts(t *testing.T) 
 	f.act(id, "restart")
 
 	consumer := testkit.ClientOf(t, bootstrap, kgo.ConsumeTopics("orders"))
-	wantEqual(t, "the record", testkit.Poll(t, consumer, 1)[0], "kept")
-	wantEqual(t, "the number of brokers that reported their end", len(f.stopped), 3)
-	wantEqual(t, "the counts", f.server.counts, Counts{Served: 1})
+	expect.Equal(t, "the record", testkit.Poll(t, consumer, 1)[0], "kept")
+	expect.Equal(t, "the number of brokers that reported their end", len(f.stopped), 3)
+	expect.Equal(t, "the counts", f.server.counts, Counts{Served: 1})
 }
 
 func TestContainer_responds_only_after_a_pause(t *testing.T) {
@@ -75,7 +76,7 @@ func TestContainer_responds_only_after_a_pause(t *testing.T) {
 	testkit.Check(t, client.Ping(t.Context()))
 
 	f.act(id, "pause")
-	wantEqual(t, "the status", f.inspect(id).State.Status, "paused")
+	expect.Equal(t, "the status", f.inspect(id).State.Status, "paused")
 	if client.Ping(testkit.Within(t, 100*time.Millisecond)) == nil {
 		t.Error("the paused broker responded")
 	}
@@ -159,7 +160,7 @@ func TestList_applies_the_filters(t *testing.T) {
 		for _, entry := range decode[[]struct{ Names []string }](list) {
 			names += entry.Names[0]
 		}
-		wantEqual(t, "the list for "+c.filters, names, c.want)
+		expect.Equal(t, "the list for "+c.filters, names, c.want)
 	}
 }
 
@@ -169,12 +170,12 @@ func TestLogs_keep_the_latest_lines_and_select_by_time(t *testing.T) {
 	log := f.server.find(id).log.writer(stdout)
 	testkit.Must(io.WriteString(log, "dropped\n"+strings.Repeat("kept\n", maxLogLines-1)+"last\n"))
 
-	wantEqual(t, "the log's start", f.logs(id, "")[:5], "kept\n")
-	wantEqual(t, "the tail", f.logs(id, "&tail=1"), "last\n")
+	expect.Equal(t, "the log's start", f.logs(id, "")[:5], "kept\n")
+	expect.Equal(t, "the tail", f.logs(id, "&tail=1"), "last\n")
 	testkit.Must(io.WriteString(log, strings.Repeat("a", maxLogLineBytes)+"in "))
 	testkit.Must(io.WriteString(log, "pieces\n"))
-	wantEqual(t, "the rest of a long line", f.logs(id, "&tail=1"), "in pieces\n")
-	wantEqual(t, "the log since the year 2286", f.logs(id, "&since=9999999999.5"), "")
+	expect.Equal(t, "the rest of a long line", f.logs(id, "&tail=1"), "in pieces\n")
+	expect.Equal(t, "the log since the year 2286", f.logs(id, "&since=9999999999.5"), "")
 }
 
 func TestLimits(t *testing.T) {
@@ -211,8 +212,8 @@ func TestClose_leaves_nothing_of_a_private_socket(t *testing.T) {
 		t.Errorf("the socket's directory has the mode %v, want one only for its owner", info.Mode())
 	}
 
-	wantEqual(t, "the counts", testkit.Must(f.server.Close()), Counts{Served: 1})
-	wantEqual(t, "the number of stopped brokers", len(f.stopped), 1)
+	expect.Equal(t, "the counts", testkit.Must(f.server.Close()), Counts{Served: 1})
+	expect.Equal(t, "the number of stopped brokers", len(f.stopped), 1)
 	if _, err := os.Stat(directory); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the socket's directory: got %v, want it not to exist", err)
 	}
@@ -225,7 +226,7 @@ func FuzzUnpack(f *testing.F) {
 		files, _ := unpack(archive, "/", limit)
 		size := 0
 		for name, file := range files {
-			wantEqual(t, "the first character of "+name, name[0], '/')
+			expect.Equal(t, "the first character of "+name, name[0], '/')
 			size += len(file.Content)
 		}
 		if size > limit {

@@ -30,7 +30,7 @@ const (
 	maxBodyBytes  = 4 << 20
 	headerTimeout = time.Minute
 	// maxRejections limits the rejections that are kept for the end of the run.
-	maxRejections = 20
+	maxRejections = 50
 )
 
 // Brokers runs the brokers of the containers. Its methods are called concurrently.
@@ -261,12 +261,8 @@ func (s *Server) countRejection(image string, reason error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.counts.Rejected++
-	switch {
-	case slices.Contains(s.rejections, rejection):
-	case len(s.rejections) < maxRejections:
+	if len(s.rejections) < maxRejections && !slices.Contains(s.rejections, rejection) {
 		s.rejections = append(s.rejections, rejection)
-	default:
-		s.rejections = append(s.rejections[:maxRejections], "and others")
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -67,7 +68,9 @@ func TestTLS_listener_takes_its_key_from_variables_and_never_from_the_host(t *te
 	ca := testkit.NewCA("ca")
 	leaf := testkit.Certify(ca, "localhost", x509.Certificate{DNSNames: []string{"localhost"}})
 	certFile, keyFile := leaf.Save(t, t.TempDir())
-	oneLine := func(file string) string { return strings.ReplaceAll(string(testkit.Must(os.ReadFile(file))), "\n", `\n`) }
+	oneLine := func(file string) string {
+		return strings.ReplaceAll(string(testkit.Must(os.ReadFile(file))), "\n", `\n`)
+	}
 	variables := []string{"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=BROKER:PLAINTEXT,PLAINTEXT:SSL,CONTROLLER:PLAINTEXT",
 		"KAFKA_SSL_KEYSTORE_TYPE=PEM", "KAFKA_SSL_KEYSTORE_KEY=" + oneLine(keyFile),
 		"KAFKA_SSL_KEYSTORE_CERTIFICATE_CHAIN=" + oneLine(certFile)}
@@ -83,7 +86,7 @@ func TestTLS_listener_takes_its_key_from_variables_and_never_from_the_host(t *te
 	wantContains(t, "the response to a trust store on the host", output, "reads no files")
 
 	f, _ = newFixtureWithEngine(t)
-	wantEqual(t, "the ID beside an engine", f.create("/containers/create", moduleSpec(variables...)), "real")
+	expect.Equal(t, "the ID beside an engine", f.create("/containers/create", moduleSpec(variables...)), "real")
 }
 
 func TestRunningBroker_cannot_be_pointed_at_the_host(t *testing.T) {
@@ -101,5 +104,5 @@ func TestRunningBroker_cannot_be_pointed_at_the_host(t *testing.T) {
 	}
 
 	status, _ := testkit.HTTP(t, http.MethodGet, "http://"+f.address(id, adminPort)+"/follow", "")
-	wantEqual(t, "the status of the API for cluster links", status, http.StatusForbidden)
+	expect.Equal(t, "the status of the API for cluster links", status, http.StatusForbidden)
 }

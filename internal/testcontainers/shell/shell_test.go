@@ -52,7 +52,7 @@ func TestRun_has_the_utilities(t *testing.T) {
 		`sh -c 'printf %s "$1" > $2' name a f; [ -x f ] || cat f`:                    "0 a",
 		`echo 'A=$1; return; A=no' > f; . f yes; echo $A ~ "~a" $UID`:                "0 yes /home/appuser ~a 1000",
 		`printf 'a\nb+\nc\n' > f; sed -i /^c$/d f; cat f f | grep -c .; grep 'b+' f`: "0 4 b+",
-		`printf 'a\nif\nb\nfi\nfi\n' > f; sed -i -E '/^(x|if)/,/^fi/d' f; cat f`: "0 a fi",
+		`printf 'a\nif\nb\nfi\nfi\n' > f; sed -i -E '/^(x|if)/,/^fi/d' f; cat f`:     "0 a fi",
 		`printf 'Ab\nb c\n' > f; grep -ciE 'a|z' f; grep -vw b < f; grep -x b f`:     "1 1 Ab",
 		`echo a:b c | awk '{print $1}' | cut -d: -f2; env A=a /bin/echo b`:           "0 b b",
 		"cat <<END\n~a\nEND\nbash -euo pipefail -c 'false | true; echo no'":          "1 ~a",

@@ -10,6 +10,9 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
+// The value of this socket option begins with the peer's process ID.
+const peerLevel, peerOption = unix.SOL_SOCKET, unix.SO_PEERCRED
+
 // readTimeout limits awaitRead, for a client that doesn't read before it writes.
 const readTimeout = 5 * time.Second
 
