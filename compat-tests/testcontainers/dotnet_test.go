@@ -123,7 +123,8 @@ func (d dotNetClient) call(line string, body, into any) []byte {
 	if isStream {
 		r.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"tcp"}}
 	}
-	response := testkit.Must(d.http.Do(r))
+	response, err := d.http.Do(r)
+	testkit.Check(d.t, err)
 	defer response.Body.Close()
 
 	content := testkit.Must(io.ReadAll(response.Body))

@@ -57,6 +57,7 @@ func relayResponse(ctx context.Context, client net.Conn, engine *bufio.Reader) (
 	if err != nil {
 		return err
 	}
+	defer response.Body.Close()
 	isRaw := response.ContentLength < 0 && len(response.TransferEncoding) == 0
 	if !isRaw && response.StatusCode != http.StatusSwitchingProtocols {
 		response.Close = true // the client's next request on this connection would bypass kbroker

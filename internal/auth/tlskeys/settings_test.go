@@ -92,7 +92,8 @@ func TestServer_TLS_02_trusts_client_certificates_from_the_truststore_CAs(t *tes
 }
 
 func TestCAPool_checks_the_extended_key_usage_of_a_client_but_not_of_its_CA(t *testing.T) {
-	forClients, forServers := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	forClients := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+	forServers := []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	ca := testkit.Certify(nil, "ca", x509.Certificate{ExtKeyUsage: forServers})
 	options := x509.VerifyOptions{Roots: caPool([]*x509.Certificate{ca.Certificate}), KeyUsages: forClients}
 
