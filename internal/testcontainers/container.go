@@ -110,9 +110,7 @@ func (c *container) start(r *http.Request) error {
 // The client's next requests then don't race with the broker's start.
 func (c *container) awaitDirectStart() {
 	if run, err := c.currentRun(); err == nil && run.direct {
-		ctx, cancel := context.WithTimeout(run.ctx, directStartTimeout)
-		defer cancel()
-		run.await(ctx, run.ready.Load)
+		run.awaitFor(run.ctx, directStartTimeout, run.ready.Load)
 	}
 }
 

@@ -45,7 +45,9 @@ type fixture struct {
 // newFixture starts a server whose engine is at dockerHost.
 func newFixture(t *testing.T, dockerHost string) *fixture {
 	t.Helper()
-	needUnixSockets(t)
+	if runtime.GOOS == "windows" {
+		t.Skip("--testcontainers isn't available on Windows")
+	}
 	f := &fixture{t: t}
 	f.server = testkit.Must(Start(t.Context(), Options{Brokers: f, Notef: f.notef,
 		Environment: []string{"HOME=" + t.TempDir(), "DOCKER_HOST=" + dockerHost, hostOverride + "=localhost"}}))
@@ -55,12 +57,6 @@ func newFixture(t *testing.T, dockerHost string) *fixture {
 		}}}
 	t.Cleanup(func() { testkit.Must(f.server.Close()) })
 	return f
-}
-
-func needUnixSockets(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("--testcontainers isn't available on Windows")
-	}
 }
 
 func (*fixture) Configure(variables []string) (*config.Config, error) {

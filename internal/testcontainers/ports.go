@@ -1,6 +1,7 @@
 package testcontainers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -36,10 +37,7 @@ func publish(ctx context.Context, ports map[string]string, target func(context.C
 ) (*publisher, error) {
 	p := &publisher{ctx: ctx, target: target, bound: map[string][]net.Listener{}}
 	for port, hostPort := range ports {
-		if hostPort == "" {
-			hostPort = "0"
-		}
-		listeners, err := listen.All(ctx, net.JoinHostPort("localhost", hostPort))
+		listeners, err := listen.All(ctx, net.JoinHostPort("localhost", cmp.Or(hostPort, "0")))
 		if err != nil {
 			p.close()
 			return nil, listen.Error("port "+port, "localhost:"+hostPort, err, "publish another port")

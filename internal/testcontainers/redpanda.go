@@ -40,9 +40,7 @@ func (r *run) startRedpanda(ctx context.Context, p *shell.Process) error {
 	// The module for Node.js copies redpanda.yaml after its start script. Its .bootstrap.yaml is the sign.
 	has := func(name string) bool { _, err := r.files.Read(name); return err == nil }
 	if has(bootstrapConfigFile) && len(options.advertised) == 0 && !r.rehearsing {
-		waiting, cancel := context.WithTimeout(ctx, startTimeout)
-		defer cancel()
-		r.await(waiting, func() bool { return has(nodeConfigFile) })
+		r.awaitFor(ctx, startTimeout, func() bool { return has(nodeConfigFile) })
 	}
 
 	nodeConfig, _ := r.files.Read(nodeConfigFile) // it is optional

@@ -198,11 +198,16 @@ func (r *run) await(ctx context.Context, condition func() bool) {
 	}
 }
 
+// awaitFor is like await, with a timeout.
+func (r *run) awaitFor(ctx context.Context, timeout time.Duration, condition func() bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	r.await(ctx, condition)
+}
+
 // target returns the address of the listener for a port of the container, or "". It waits until the broker runs.
 func (r *run) target(ctx context.Context, port string) string {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	r.await(ctx, r.ready.Load)
+	r.awaitFor(ctx, startTimeout, r.ready.Load)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.ports[port]

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"net"
@@ -146,8 +145,7 @@ func hostname(_ context.Context, p *Process) error {
 	if given["i"]+given["I"] != "" {
 		name = Address
 	}
-	_, err = fmt.Fprintln(p.Stdout, name)
-	return err
+	return p.println(name)
 }
 
 // nc only checks whether a port listens.
