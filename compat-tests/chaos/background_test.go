@@ -30,6 +30,7 @@ const (
 // is broken, so besides a correct history, no client may get a fatal error, and nothing may raise an alarm. It runs
 // only if KBROKER_CHAOS is set, as by make chaos.
 func TestBackgroundWorkDisturbsNobody(t *testing.T) {
+	proc.SkipWithoutRoom(t)
 	length := proc.ChaosTime(t, 0)
 	if length == 0 {
 		t.Skip("set KBROKER_CHAOS to a duration, or run make chaos")

@@ -56,6 +56,8 @@ var topics = []string{topicIn, topicSide, topicOut, topicLog}
 // usualTime is how long a test runs without $KBROKER_CHAOS.
 const usualTime = 16 * time.Second
 
+func TestMain(m *testing.M) { proc.Main(m) }
+
 // TestTransactionsUnderKill9 runs half of its time with each durability. KBROKER_CHAOS_BROKER may be a command that
 // starts another make of broker; {port} and {dir} are replaced in it.
 func TestTransactionsUnderKill9(t *testing.T) {
@@ -119,7 +121,7 @@ func round(t *testing.T, w world) {
 	adm := kadm.NewClient(admin)
 	if made, err := adm.CreateTopics(t.Context(), partitions, w.replicas, w.settings, topics...); err != nil ||
 		made.Error() != nil {
-		t.Fatal(err, made.Error())
+		t.Fatalf("creating the topics: %v, %v", err, made.Error())
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())

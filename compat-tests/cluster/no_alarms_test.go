@@ -35,6 +35,7 @@ func flood(t *testing.T, c *proc.Cluster, topic string) {
 
 // If KBROKER_RELEASED_BIN is set, the first round of restarts is an upgrade.
 func TestUpgradeAndOtherRoutineWorkRaiseNoAlarm(t *testing.T) {
+	proc.SkipWithoutRoom(t)
 	t.Parallel()
 	c := proc.NewCluster(t, proc.ClusterConfig{Nodes: 3, Key: key,
 		Args: []string{"--log-level", "warn", "--set", "log.cleaner.backoff.ms=500"}})

@@ -67,8 +67,10 @@ func build(bin string) error {
 	return nil
 }
 
-// Main is a TestMain that builds the broker once, for packages that call Binary often.
+// Main is a TestMain that builds the broker once, for packages that call Binary often. It also keeps the brokers off a
+// disk that is nearly full.
 func Main(m *testing.M) {
+	noRoom = !findRoom()
 	if os.Getenv("KBROKER_BIN") == "" {
 		dir := testkit.Must(os.MkdirTemp("", "kbroker"))
 		defer os.RemoveAll(dir) //nolint:errcheck // the system cleans its temporary folder, too

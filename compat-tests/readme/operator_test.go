@@ -31,6 +31,8 @@ var (
 	verifyCommand = regexp.MustCompile(`kbroker (cluster scrub$|log verify)`)
 )
 
+func TestMain(m *testing.M) { proc.Main(m) }
+
 // step is a command of a procedure, with the output that the page shows.
 type step struct{ line, shown string }
 
@@ -70,6 +72,7 @@ type operator struct {
 }
 
 func newOperator(t *testing.T, nodes ...*proc.Broker) *operator {
+	proc.SkipWithoutRoom(t)
 	o := &operator{t: t, nodes: nodes, dir: t.TempDir(), spareAddr: testkit.FreeAddr(t), spareHTTP: testkit.FreeAddr(t)}
 	testkit.Check(t, os.Symlink(proc.Binary(t), filepath.Join(o.dir, "kbroker")))
 	return o

@@ -90,6 +90,7 @@ func (k *kbroker) awaitSuccess(t *testing.T, id int, command ...string) {
 
 // checkNoAlarm checks that an operator would find nothing to worry about or to clean up.
 func (k *kbroker) checkNoAlarm(t *testing.T) {
+	proc.SkipWithoutRoom(t)
 	k.awaitSuccess(t, 1, "cluster", "status")
 	k.awaitSuccess(t, 1, "cluster", "scrub")
 	for i, b := range k.nodes {
