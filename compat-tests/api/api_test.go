@@ -98,7 +98,7 @@ func TestPublicAPI(t *testing.T) {
 			t.Run(dir+" is compatible with "+commit, func(t *testing.T) {
 				for _, change := range incompatible(load(t, filepath.Join(checkout(t, commit), dir)), current) {
 					if !slices.Contains(accepted[commit], change) {
-						t.Error(change)
+						t.Errorf("incompatible change of the API: %s", change)
 					}
 				}
 			})

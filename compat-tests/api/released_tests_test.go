@@ -205,7 +205,7 @@ func (r *releasedTests) run(known []*regexp.Regexp) {
 		}
 		isKnown := slices.ContainsFunc(known, func(p *regexp.Regexp) bool { return p.MatchString(e.Test) })
 		if !isKnown && !hasFailedSubtest[e.Test] {
-			r.t.Errorf("%.3000s", output[e.Test])
+			r.t.Errorf("the released test %s has failed:\n%.3000s", e.Test, output[e.Test])
 		}
 	}
 	if passed == 0 || len(running) > 0 || strings.Contains(string(out), `"Output":"panic: `) {

@@ -100,7 +100,7 @@ func takeAmidKills(t *testing.T, l *load, nodes []*proc.Broker, store string) (a
 		victim.Kill()
 		victim.Restart(t)
 		if err := cmd.Wait(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("the backup while a broker is killed: %v\n%s", err, out)
 		}
 		all = append(all, taken{nameIn(out.String()), want})
 	}

@@ -39,7 +39,7 @@ func TestCost(t *testing.T) {
 			for kinds[kind] != nil && ctx.Err() == nil {
 				args := append([]string{"backup", store, "--http", b.HTTP}, kinds[kind]...)
 				if out, err := exec.CommandContext(ctx, proc.Binary(t), args...).CombinedOutput(); err != nil && ctx.Err() == nil {
-					t.Errorf("%v: %s", err, out)
+					t.Errorf("kbroker backup: %v\n%s", err, out)
 					return
 				}
 			}

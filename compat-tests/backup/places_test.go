@@ -173,6 +173,6 @@ func TestManyPartitionsNeedFewFiles(t *testing.T) {
 	out, err := exec.CommandContext(t.Context(), "sh", "-c", `ulimit -n 256 && exec "$@"`, "sh", proc.Binary(t), "restore",
 		store, "--data-dir", dir).CombinedOutput()
 	if err != nil || !strings.Contains(run(t, "log", "verify", dir), "records=300 ") {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("the restore with 256 file descriptors: want 300 records, got error %v and:\n%s", err, out)
 	}
 }

@@ -53,7 +53,7 @@ func callHTTP(t *testing.T, b *proc.Broker, method, path, body string) string {
 	testkit.Check(t, err)
 	defer response.Body.Close()
 	if response.StatusCode >= http.StatusMultipleChoices {
-		t.Fatalf("%s: %s", path, response.Status)
+		t.Fatalf("HTTP request for %s: got %s, want success", path, response.Status)
 	}
 	return string(testkit.Must(io.ReadAll(response.Body)))
 }

@@ -215,7 +215,7 @@ func TestStatus_REPL_05_REPL_10_a_broker_that_is_killed_and_comes_back(t *testin
 	}
 	topics, err := adm.ListTopics(t.Context(), "t")
 	if err != nil || topics.Error() != nil {
-		t.Fatal(err, topics.Error())
+		t.Fatalf("listing topic t: %v, %v", err, topics.Error())
 	}
 	for _, p := range topics["t"].Partitions {
 		if len(p.Replicas) != 3 || len(p.ISR) != 2 || slices.Contains(p.ISR, 3) || p.Leader == 3 {
@@ -272,7 +272,7 @@ func TestGrowAndShrink_REPL_08_a_fourth_broker_comes_takes_partitions_and_goes(t
 			req.Assign("t", p, replicas)
 		}
 		if resp, err := adm.AlterPartitionAssignments(t.Context(), req); err != nil || resp.Error() != nil {
-			t.Fatal(err, resp.Error())
+			t.Fatalf("reassigning the partitions: %v, %v", err, resp.Error())
 		}
 		await(t, c, func(s httpapi.ClusterStatus) error {
 			for id := int32(1); id <= 4; id++ {
@@ -390,7 +390,7 @@ func TestGrow_REPL_08_a_single_broker_becomes_a_cluster(t *testing.T) {
 		testkit.Check(t, c.AwaitMetadata(t.Context(), patience)) // the command may ask any broker
 		out, err := alone.Command(t, append([]string{"cluster", "spread", "--http", c.Nodes[2].HTTP}, args...)...)
 		if !strings.Contains(out, says) || ok != (err == nil) {
-			t.Fatalf("%v: %v\n%s", args, err, out)
+			t.Fatalf("cluster spread %v: want success=%t and %q, got error %v and:\n%s", args, ok, says, err, out)
 		}
 	}
 	spread("1 -> 3", true, "--dry-run")

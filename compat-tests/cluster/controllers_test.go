@@ -88,7 +88,7 @@ func TestControllers_that_are_no_brokers(t *testing.T) {
 	l.check(t, c.brokers)
 	wantStatus(t, c.controllers.Nodes[0], 0, "controller node", "1 active", "11 active observer")
 	if out, err := c.controllers.Nodes[0].Command(t, "healthcheck", c.controllers.Nodes[0].HTTP); err != nil {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("healthcheck of a controller: %v\n%s", err, out)
 	}
 }
 
@@ -115,7 +115,7 @@ func votersOf(t *testing.T, c *proc.Cluster) (voters []int32) {
 	ctx := testkit.Within(t, patience)
 	resp, err := req.RequestWith(ctx, client(t, c))
 	if err != nil || len(resp.Nodes) == 0 {
-		t.Fatalf("%+v, %v", resp, err)
+		t.Fatalf("DescribeQuorum: got %+v, %v, want a response with nodes", resp, err)
 	}
 	for _, v := range resp.Topics[0].Partitions[0].CurrentVoters {
 		voters = append(voters, v.ReplicaID)

@@ -54,7 +54,7 @@ func TestCommands_of_a_user_whose_ACLs_hide_a_topic(t *testing.T) {
 	for _, command := range [][]string{append([]string{"backup", store, "--http", first.HTTP}, asOps...),
 		{"restore", store, "--standalone", "--data-dir", restored}} {
 		if out, err := first.Command(t, command...); err != nil {
-			t.Fatalf("%v: %v\n%s", command, err, out)
+			t.Fatalf("kbroker %v: %v\n%s", command, err, out)
 		}
 	}
 	if found := testkit.Must(filepath.Glob(filepath.Join(restored, "secret-*"))); len(found) != 4 {

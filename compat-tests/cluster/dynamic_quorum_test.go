@@ -66,7 +66,7 @@ func (q *dynamicQuorum) format(t *testing.T, node int, args ...string) {
 	t.Helper()
 	args = append([]string{"format", "--cluster-id", formattedClusterID, "--config", q.files[node]}, args...)
 	if out, err := q.run(t, "kafka-storage", args...); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("kafka-storage format: %v\n%s", err, out)
 	}
 }
 
@@ -83,7 +83,8 @@ func (q *dynamicQuorum) wantOneCluster(t *testing.T) {
 	}
 	if m, err := kadm.NewClient(client(t, last)).BrokerMetadata(t.Context()); err != nil ||
 		m.Cluster != formattedClusterID || len(m.Brokers) != len(q.Nodes) {
-		t.Errorf("%+v, %v", m, err)
+		t.Errorf("the last node's metadata: got %+v, %v, want cluster %s with %d brokers", m, err, formattedClusterID,
+			len(q.Nodes))
 	}
 }
 
@@ -110,7 +111,7 @@ func TestDynamicQuorum_grows_from_a_standalone_controller_and_changes_its_voters
 		t.Helper()
 		out, err := q.run(t, "kafka-metadata-quorum", append([]string{"--bootstrap-server", q.Nodes[0].Addr}, args...)...)
 		if ok != (err == nil) || !strings.Contains(out, says) {
-			t.Fatalf("%v: %v\n%s", args, err, out)
+			t.Fatalf("kafka-metadata-quorum %v: want success=%t and %q, got error %v and:\n%s", args, ok, says, err, out)
 		}
 		return out
 	}

@@ -33,7 +33,7 @@ func TestFullDisk_others_lead_what_they_have_room_for(t *testing.T) {
 	awaitWell(t, c)
 	topics, err := kadm.NewClient(cl).ListTopics(t.Context(), "t")
 	if err != nil || topics.Error() != nil {
-		t.Fatal(err, topics.Error())
+		t.Fatalf("listing topic t: %v, %v", err, topics.Error())
 	}
 	var own, other int32
 	for _, p := range topics["t"].Partitions {

@@ -166,7 +166,7 @@ func runAdvisedElection(t *testing.T, b *proc.Broker, cause string) {
 		})
 	}
 	if out, err := b.Command(t, strings.Fields(command)...); err != nil {
-		t.Fatalf("%s: %v\n%s", command, err, out)
+		t.Fatalf("the advised command %s: %v\n%s", command, err, out)
 	}
 }
 

@@ -65,7 +65,7 @@ func (c caller) must(call string, body any) []byte {
 	c.t.Helper()
 	status, got := c.try(call, body)
 	if status >= 300 {
-		c.t.Fatalf("%s: %d %.500s", call, status, got)
+		c.t.Fatalf("%s: got HTTP %d %.500s, want success", call, status, got)
 	}
 	return got
 }

@@ -164,7 +164,7 @@ func readAll(t *testing.T, addr string) map[at]string {
 	cl := testkit.ClientOf(t, addr, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	ends, err := kadm.NewClient(cl).ListEndOffsets(ctx, topic)
 	if err != nil || ends.Error() != nil {
-		t.Fatal(err, ends.Error())
+		t.Fatalf("listing the end offsets: %v, %v", err, ends.Error())
 	}
 	all, want := map[at]string{}, int64(0)
 	ends.Each(func(o kadm.ListedOffset) { want += o.Offset })
@@ -233,7 +233,7 @@ func (r *register) check(t *testing.T, addr string) {
 	}
 	got, err := kadm.NewClient(cl).FetchOffsets(t.Context(), r.group)
 	if err != nil || got.Error() != nil {
-		t.Fatal(err, got.Error())
+		t.Fatalf("fetching the committed offsets: %v, %v", err, got.Error())
 	}
 	r.verify(t.Context(), t, kadm.NewClient(cl))
 }
@@ -253,7 +253,7 @@ func newResender(t *testing.T, addr string) *resender {
 	defer cl.Close()
 	id, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(t.Context(), cl)
 	if err != nil || id.ErrorCode != 0 {
-		t.Fatal(err, id)
+		t.Fatalf("InitProducerId: got %+v, %v, want no error", id, err)
 	}
 	r := &resender{addr: addr,
 		req: rawbatch.Batch{Topic: topic, ProducerID: id.ProducerID, ProducerEpoch: id.ProducerEpoch, Value: resendValue,

@@ -116,7 +116,7 @@ func TestCluster_is_cut_back_after_an_unclean_election(t *testing.T) {
 	b.awaitStatus("prod", "truncated from offset 10 to 5")
 	source.Nodes[1].Kill()
 	if out := b.follow("promote", "prod", "--force"); !strings.Contains(out, "whether the source has records after") {
-		t.Error(out)
+		t.Errorf("promote --force: got %q, want a warning that the source may have later records", out)
 	}
 	want := map[string][]byte{}
 	for topic := range others {

@@ -31,7 +31,7 @@ func BenchmarkForward(b *testing.B) {
 	here := proc.Start(b)
 	if out, err := here.Command(b, "follow", "start", "prod", "--from", source, "--forward",
 		"--http", here.HTTP); err != nil {
-		b.Fatal(err, out)
+		b.Fatalf("follow start: %v\n%s", err, out)
 	}
 	// connect returns a function that times some rounds of all producers.
 	connect := func(addr string) func(rounds int) time.Duration {

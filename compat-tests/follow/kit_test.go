@@ -268,7 +268,7 @@ func (l *ledger) produce(t *testing.T, cl *kgo.Client, topic, name string) (stop
 				func(r *kgo.Record, err error) {
 					defer running.Done()
 					if err != nil {
-						t.Errorf("%s: %v", value, err)
+						t.Errorf("producing %s: %v", value, err)
 						return
 					}
 					l.mu.Lock()

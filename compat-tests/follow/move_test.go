@@ -111,7 +111,7 @@ func producersMove(t *testing.T, s source) {
 	}
 	b.follow("stop", "prod")
 	if out := b.follow("status"); !strings.Contains(out, "There are no cluster links") {
-		t.Error(out)
+		t.Errorf("follow status after stop: got %q, want no cluster links", out)
 	}
 }
 
@@ -168,7 +168,7 @@ func TestForwarded_writes_wait_for_the_promotion(t *testing.T) {
 		var promoted atomic.Bool
 		go func() {
 			if out, err := b.try("promote", "prod", "--topic", topic); err != nil {
-				t.Error(out)
+				t.Errorf("follow promote: %v\n%s", err, out)
 			}
 			promoted.Store(true)
 		}()

@@ -25,7 +25,7 @@ func transact(t *testing.T, cl *kgo.Client, topic, value string, end kgo.Transac
 	t.Helper()
 	if err := errors.Join(cl.BeginTransaction(), cl.ProduceSync(t.Context(),
 		&kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr(), cl.EndTransaction(t.Context(), end)); err != nil {
-		t.Fatalf("%s: %v", value, err)
+		t.Fatalf("the transaction that writes %s: %v", value, err)
 	}
 }
 

@@ -30,7 +30,7 @@ func TestGroupsGoOnAfterKill9_CGRP_40_OFFS_01(t *testing.T) {
 	join.MemberID = first.MemberID
 	joined, err := join.RequestWith(t.Context(), cl)
 	if err != nil || joined.ErrorCode != 0 {
-		t.Fatal(err, joined.ErrorCode)
+		t.Fatalf("JoinGroup: got %+v, %v, want no error", joined, err)
 	}
 	sync := kmsg.NewPtrSyncGroupRequest()
 	sync.Group, sync.Generation, sync.MemberID = "g", joined.Generation, joined.MemberID
@@ -39,7 +39,7 @@ func TestGroupsGoOnAfterKill9_CGRP_40_OFFS_01(t *testing.T) {
 	sa.MemberID, sa.MemberAssignment = joined.MemberID, []byte("assignment")
 	sync.GroupAssignment = append(sync.GroupAssignment, sa)
 	if resp, err := sync.RequestWith(t.Context(), cl); err != nil || resp.ErrorCode != 0 {
-		t.Fatal(err, resp.ErrorCode)
+		t.Fatalf("SyncGroup: got %+v, %v, want no error", resp, err)
 	}
 	commit := func() int16 {
 		req := testkit.CommitRequest("g", "t", 0, 42)

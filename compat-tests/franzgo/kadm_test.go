@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -53,9 +54,7 @@ type kadmRun struct {
 // ok fails the test if the whole call failed.
 func (k *kadmRun) ok(what string, err error) {
 	k.Helper()
-	if err != nil {
-		k.Fatalf("%s: %v", what, err)
-	}
+	expect.RequireNoError(k, what, err)
 }
 
 // is checks that a row has this error of Kafka's, or none if want is nil.
@@ -63,7 +62,7 @@ func (k *kadmRun) is(what string, err error, want *kerr.Error) {
 	k.Helper()
 	switch {
 	case want == nil && err != nil:
-		k.Errorf("%s: %v", what, err)
+		k.Errorf("%s: got %v, want no error", what, err)
 	case want != nil && !errors.Is(err, want):
 		k.Errorf("%s: %v, want %s", what, err, want.Message)
 	}
@@ -118,15 +117,13 @@ func kadmTopics(k *kadmRun) {
 		map[string]*string{"retention.ms": new("1000000")}, "topics-a"))
 	if made.NumPartitions != 3 || made.ReplicationFactor != 1 || *made.Configs["retention.ms"].Value != "1000000" ||
 		made.Configs["retention.ms"].Source != kmsg.ConfigSourceDynamicTopicConfig {
-		k.Errorf("%+v", made)
+		k.Errorf("CreateTopic: got %+v, want 3 partitions, 1 replica and the topic's own retention.ms=1000000", made)
 	}
 	again := must[kadm.CreateTopicResponses](k)(admin.CreateTopics(ctx, 1, 1, nil, "topics-a", "topics-b", "bad name"))
 	k.is("there already", again["topics-a"].Err, kerr.TopicAlreadyExists)
 	k.is("new", again["topics-b"].Err, nil)
 	k.is("bad name", again["bad name"].Err, kerr.InvalidTopicException)
-	if again["topics-a"].ErrMessage != "Topic 'topics-a' already exists." {
-		k.Errorf("%q", again["topics-a"].ErrMessage)
-	}
+	expect.Equal(k, "the message for an existing topic", again["topics-a"].ErrMessage, "Topic 'topics-a' already exists.")
 	k.is("try to grow", must[kadm.CreatePartitionsResponses](k)(admin.ValidateCreatePartitions(ctx, 2,
 		"topics-a"))["topics-a"].Err, nil)
 	k.is("try to shrink", must[kadm.CreatePartitionsResponses](k)(admin.ValidateUpdatePartitions(ctx, 1,
@@ -137,7 +134,7 @@ func kadmTopics(k *kadmRun) {
 	listed := must[kadm.TopicDetails](k)(admin.ListTopics(ctx))
 	if len(listed["topics-a"].Partitions) != 5 || len(listed["topics-b"].Partitions) != 4 ||
 		listed["topics-a"].ID != made.ID {
-		k.Errorf("%+v", listed)
+		k.Errorf("ListTopics: got %+v, want topics-a with its ID and 5 partitions, and topics-b with 4", listed)
 	}
 	if _, err := admin.ListTopicsWithInternal(ctx); err != nil {
 		k.Error(err)
@@ -155,12 +152,13 @@ func kadmCluster(k *kadmRun) {
 	own, all := must[kadm.Metadata](k)(admin.BrokerMetadata(ctx)), must[kadm.Metadata](k)(admin.Metadata(ctx, "cluster"))
 	if len(brokers) != 1 || len(own.Brokers) != 1 || len(own.Cluster) != 22 || own.Cluster != all.Cluster ||
 		own.Controller != brokers[0].NodeID || len(own.Topics) != 0 || len(all.Topics["cluster"].Partitions) != 1 {
-		k.Errorf("%+v\n%+v\n%+v", brokers, own, all)
+		k.Errorf("want the same broker, controller and cluster ID, and only the requested topics; got\nListBrokers: "+
+			"%+v\nBrokerMetadata: %+v\nMetadata: %+v", brokers, own, all)
 	}
 	versions := must[kadm.BrokersApiVersions](k)(admin.ApiVersions(ctx))
 	served := versions[brokers[0].NodeID]
 	if low, high, ok := served.KeyVersions(int16(kmsg.UpdateFeatures)); served.Err != nil || !ok || low != 0 || high != 2 {
-		k.Errorf("%+v", served)
+		k.Errorf("ApiVersions: got %+v, want UpdateFeatures v0 to v2", served)
 	}
 }
 
@@ -183,7 +181,7 @@ func kadmConfigs(k *kadmRun) {
 		k.Helper()
 		k.ok(what, err)
 		if len(rs) != 1 {
-			k.Fatalf("%s: %+v", what, rs)
+			k.Fatalf("%s: got %+v, want one result", what, rs)
 		}
 		if want == nil {
 			k.ok(what, rs[0].Err)
@@ -231,7 +229,7 @@ func kadmConfigs(k *kadmRun) {
 	alter("broker as a whole", rs, err, nil)
 	resources := must[kadm.ListedConfigResources](k)(admin.ListConfigResources(ctx))
 	if resources.Err != nil || !slices.Contains(resources.Names(), "configs") {
-		k.Errorf("%+v", resources)
+		k.Errorf("ListConfigResources: got %+v, want \"configs\" among them", resources)
 	}
 }
 
@@ -260,7 +258,7 @@ func kadmOffsets(k *kadmRun) {
 	removed := must[kadm.DeleteRecordsResponses](k)(admin.DeleteRecords(ctx,
 		kadm.Offsets{"offsets": {0: {Topic: "offsets", At: 3}}}))
 	if r := removed["offsets"][0]; r.Err != nil || r.LowWatermark != 3 {
-		k.Errorf("%+v", r)
+		k.Errorf("DeleteRecords: got %+v, want low watermark 3", r)
 	}
 	listed, err := admin.ListStartOffsets(ctx, "offsets")
 	at("start", listed, err, 3)
@@ -286,7 +284,7 @@ func kadmOffsets(k *kadmRun) {
 		ends, err := ask()
 		k.ok(what, err)
 		if e := ends["offsets"][0]; e.Err != nil || e.EndOffset != 10 || e.LeaderEpoch != 0 {
-			k.Errorf("%s: %+v", what, e)
+			k.Errorf("%s: got %+v, want end offset 10 in leader epoch 0", what, e)
 		}
 	}
 }
@@ -302,7 +300,7 @@ func kadmGroups(k *kadmRun) {
 		k.Helper()
 		k.ok(what, err)
 		if o := rs["groups"][0]; o.Err != nil || o.At != 4 || o.Metadata != "here" {
-			k.Errorf("%s: %+v", what, o)
+			k.Errorf("%s: got %+v, want offset 4 with the metadata \"here\"", what, o)
 		}
 	}
 	rs, err := admin.FetchOffsets(ctx, "g")
@@ -332,17 +330,17 @@ func kadmGroups(k *kadmRun) {
 	k.ok("commit by member", member.CommitRecords(ctx, &kgo.Record{Topic: "groups", Offset: 6}))
 	groups := must[kadm.ListedGroups](k)(admin.ListGroups(ctx))
 	if groups["g"].State != "Empty" || groups["g3"].State != "Stable" || groups["g3"].ProtocolType != "consumer" {
-		k.Errorf("%+v", groups)
+		k.Errorf("ListGroups: got %+v, want g Empty, and g3 a Stable consumer group", groups)
 	}
 	if stable := must[kadm.ListedGroups](k)(admin.ListGroups(ctx, "stable")); len(stable) != 1 {
 		k.Errorf("stable: %+v", stable)
 	}
 	k.Run("ADM_09 unknown states and types find nothing", func(t *testing.T) {
 		if none := must[kadm.ListedGroups](k)(admin.ListGroups(ctx, "Flying")); len(none) != 0 {
-			t.Errorf("%+v", none)
+			t.Errorf("groups in an unknown state: got %+v, want none", none)
 		}
 		if none := must[kadm.ListedGroups](k)(admin.ListGroupsByType(ctx, []string{"flying"})); len(none) != 0 {
-			t.Errorf("%+v", none)
+			t.Errorf("groups of an unknown type: got %+v, want none", none)
 		}
 	})
 	if classic := must[kadm.ListedGroups](k)(admin.ListGroupsByType(ctx, []string{"classic"},
@@ -352,11 +350,11 @@ func kadmGroups(k *kadmRun) {
 	described := must[kadm.DescribedGroups](k)(admin.DescribeGroups(ctx, "g", "g3"))
 	if d := described["g3"]; d.Err != nil || d.State != "Stable" || len(d.Members) != 1 ||
 		*d.Members[0].InstanceID != "static" || !described.AssignedPartitions().Lookup("groups", 0) {
-		k.Errorf("%+v", d)
+		k.Errorf("DescribeGroups: got %+v, want Stable with one static member that has partition 0", d)
 	}
 	lag := must[kadm.DescribedGroupLags](k)(admin.Lag(ctx, "g3"))
 	if l := lag["g3"]; l.Error() != nil || l.Lag.Total() != 3 {
-		k.Errorf("%+v", l)
+		k.Errorf("the lag of g3: got %+v, want a total of 3", l)
 	}
 	k.is("delete a group with members", must[kadm.DeleteGroupResponses](k)(admin.DeleteGroups(ctx, "g3", "g2"))["g3"].Err,
 		kerr.NonEmptyGroup)
@@ -366,7 +364,7 @@ func kadmGroups(k *kadmRun) {
 	k.is("leave by nobody", left["nobody"].Err, kerr.UnknownMemberID)
 	if gone := must[kadm.DeleteOffsetsResponses](k)(admin.DeleteOffsets(ctx, "g",
 		topicsSet("groups", 0))); gone["groups"][0] != nil {
-		k.Errorf("%+v", gone)
+		k.Errorf("DeleteOffsets: got %+v, want no error", gone)
 	}
 	k.is("delete", must[kadm.DeleteGroupResponse](k)(admin.DeleteGroup(ctx, "g")).Err, nil)
 	_, err = admin.DeleteGroup(ctx, "g")
@@ -381,12 +379,12 @@ func kadmLogDirs(k *kadmRun) {
 	var dir string
 	for _, d := range one {
 		if d.Err != nil || len(d.Topics["dirs"]) != 1 || d.Topics["dirs"][0].Size == 0 {
-			k.Errorf("%+v", d)
+			k.Errorf("DescribeBrokerLogDirs: got %+v, want one partition of the topic dirs that isn't empty", d)
 		}
 		dir = d.Dir
 	}
 	if len(all) != 1 || all[1][dir].Topics["dirs"][0].Size != one[dir].Topics["dirs"][0].Size {
-		k.Errorf("%+v\n%+v", all, one)
+		k.Errorf("the log directories of all brokers: got %+v, want those of broker 1: %+v", all, one)
 	}
 	var valid, missingDir kadm.AlterReplicaLogDirsReq
 	valid.Add(dir, topicsSet("dirs", 0))
@@ -406,7 +404,7 @@ func kadmPartitions(k *kadmRun) {
 	k.is("elect nobody", elected["partitions"][7].Err, kerr.UnknownTopicOrPartition)
 	if all := must[kadm.ElectLeadersResults](k)(admin.ElectLeaders(ctx, kadm.ElectLiveReplica,
 		nil)); len(all["partitions"]) != 0 {
-		k.Errorf("%+v", all)
+		k.Errorf("an election in all partitions: got %+v, want no result for the topic", all)
 	}
 	var moves kadm.AlterPartitionAssignmentsReq
 	moves.Assign("partitions", 0, []int32{1})
@@ -420,12 +418,12 @@ func kadmPartitions(k *kadmRun) {
 		moves))["partitions"][0].Err, kerr.NoReassignmentInProgress)
 	if under := must[kadm.ListPartitionReassignmentsResponses](k)(admin.ListPartitionReassignments(ctx,
 		nil)); len(under) != 0 {
-		k.Errorf("%+v", under)
+		k.Errorf("reassignments in progress: got %+v, want none", under)
 	}
 	producers := must[kadm.DescribedProducersTopics](k)(admin.DescribeProducers(ctx, topicsSet("partitions", 0)))
 	if p := producers["partitions"].Partitions[0]; p.Err != nil || len(p.ActiveProducers) != 1 ||
 		p.ActiveProducers.Sorted()[0].LastSequence != 4 || p.ActiveProducers.Sorted()[0].CurrentTxnStartOffset != -1 {
-		k.Errorf("%+v", p)
+		k.Errorf("DescribeProducers: got %+v, want one producer at sequence 4 without a transaction", p)
 	}
 	try := must[kadm.UpdatedFeatures](k)(admin.UpdateFeatures(ctx, true,
 		kadm.FeatureUpdate{Feature: "share.version", MaxVersionLevel: 1, UpgradeType: 2}))
@@ -449,14 +447,14 @@ func kadmTransactions(k *kadmRun) {
 	k.is("find", admin.FindTxnCoordinators(ctx, "kadm-1")["kadm-1"].Err, nil)
 	d := must[kadm.DescribedTransactions](k)(admin.DescribeTransactions(ctx, "kadm-1"))["kadm-1"]
 	if d.Err != nil || d.State != "Ongoing" || !d.Topics.Lookup("transactions", 0) {
-		k.Errorf("%+v", d)
+		k.Errorf("DescribeTransactions: got %+v, want Ongoing with partition 0 of the topic", d)
 	}
 	if l := must[kadm.ListedTransactions](k)(admin.ListTransactions(ctx, []int64{d.ProducerID},
 		[]string{"Ongoing"})); l["kadm-1"].ProducerID != d.ProducerID {
-		k.Errorf("%+v", l)
+		k.Errorf("ongoing transactions of producer %d: got %+v, want kadm-1", d.ProducerID, l)
 	}
 	if l := must[kadm.ListedTransactions](k)(admin.ListTransactionsByTxPattern(ctx, nil, nil, "kadm-[2-9]")); len(l) != 0 {
-		k.Errorf("%+v", l)
+		k.Errorf("transactions that match kadm-[2-9]: got %+v, want none", l)
 	}
 	open := func() bool {
 		p := must[kadm.DescribedProducersTopics](k)(admin.DescribeProducers(ctx,
@@ -513,11 +511,11 @@ func kadmQuotas(k *kadmRun) {
 	all := []kadm.DescribeClientQuotaComponent{{Type: "user", MatchType: 2}}
 	got := must[kadm.DescribedClientQuotas](k)(admin.DescribeClientQuotas(ctx, true, all))
 	if len(got) != 1 || got[0].Entity.String() != alice.String() || got[0].Values[0].Value != 1e6 {
-		k.Errorf("%+v", got)
+		k.Errorf("DescribeClientQuotas: got %+v, want only alice's quota of 1e6", got)
 	}
 	k.is("remove", must[kadm.AlteredClientQuotas](k)(admin.AlterClientQuotas(ctx,
 		entry("consumer_byte_rate", 0, true)))[0].Err, nil)
 	if left := must[kadm.DescribedClientQuotas](k)(admin.DescribeClientQuotas(ctx, true, all)); len(left) != 0 {
-		k.Errorf("%+v", left)
+		k.Errorf("quotas after the removal: got %+v, want none", left)
 	}
 }

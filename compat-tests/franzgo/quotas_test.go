@@ -40,7 +40,7 @@ func TestQuotas_QUOTA_03_a_client_is_told_to_pause(t *testing.T) {
 		Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 45_000}}}
 	set, err := kadm.NewClient(cl).AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{quota})
 	if err != nil || set[0].Err != nil {
-		t.Fatal(set, err)
+		t.Fatalf("setting the quota: got %+v, %v, want no error", set, err)
 	}
 	// This takes what it may send in 11.1 seconds, of which 10 to 11 are free, whatever the machine's speed. The tests of
 	// handlers check the exact pause.

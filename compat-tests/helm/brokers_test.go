@@ -104,7 +104,7 @@ func (r release) runJob(t *testing.T, job podSpec, replace ...string) string {
 	}
 	out, err := exec.CommandContext(t.Context(), "/bin/sh", args...).CombinedOutput()
 	if err != nil {
-		t.Fatalf("%v: %v\n%s", args[4:], err, out)
+		t.Fatalf("the job's command %v: %v\n%s", args[4:], err, out)
 	}
 	return string(out)
 }

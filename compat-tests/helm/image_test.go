@@ -15,7 +15,7 @@ func TestChart_never_keeps_a_stale_latest_image(t *testing.T) {
 	pack := exec.CommandContext(t.Context(), "../../packaging/release/chart.sh", released)
 	pack.Env = append(os.Environ(), "RELEASE_TAG=v1.2.3-rc.1")
 	if out, err := pack.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("packaging the chart: %v\n%s", err, out)
 	}
 	const inRegistry = "image.repository=example.com/kbroker"
 	for _, c := range []struct{ chart, values, image, policy string }{

@@ -38,7 +38,7 @@ func TestPages_commands_backup_and_restore_work_with_production_yaml(t *testing.
 		case strings.HasPrefix(line, "cluster decommission"):
 			// Three brokers cannot shrink. To find that out, the command must reach all of them.
 			if out, _ := all[0].Command(t, "cluster", "decommission", "2"); !strings.Contains(out, "nodes would remain") {
-				t.Errorf("%s: %s", line, out)
+				t.Errorf("%s: got %q, want a rejection because too few nodes would remain", line, out)
 			}
 		case strings.HasPrefix(line, "topic"):
 			all[0].exec(line + client(all[0]))
@@ -84,7 +84,7 @@ func TestExternal_clients_get_their_own_address_and_a_certificate_for_it(t *test
 	user := testkit.Client(t, append(opts, kgo.SASL(scram.Auth{User: "admin", Pass: "xyzzy"}.AsSha256Mechanism()))...)
 	m, err := kadm.NewClient(user).BrokerMetadata(testkit.Within(t, patience))
 	if err != nil || len(m.Brokers) != 1 || fmt.Sprint(m.Brokers[0].Host, ":", m.Brokers[0].Port) != external {
-		t.Errorf("%+v, %v", m.Brokers, err)
+		t.Errorf("brokers in the metadata: got %+v, %v, want only %s", m.Brokers, err, external)
 	}
 	if testkit.Client(t, opts...).Ping(testkit.Within(t, patience)) == nil {
 		t.Error("an external client needs no credentials")

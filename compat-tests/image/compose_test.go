@@ -34,7 +34,7 @@ func (p project) run(args ...string) string {
 	p.t.Helper()
 	out, err := command(p.t, p.args[0], append(p.args[1:len(p.args):len(p.args)], args...)...)
 	if err != nil {
-		p.t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
+		p.t.Fatalf("running %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 	return out
 }

@@ -57,7 +57,7 @@ func TestTools(t *testing.T) {
 				contains(t, c.exec(strings.Fields(path+args)...), "4.")
 			}
 		} else if out, _ := command(t, "docker", "exec", c.id, name); !strings.Contains(out, "kafka-ready") {
-			t.Errorf("%s: %s", name, out)
+			t.Errorf("the tool %s: got %q, want a mention of kafka-ready", name, out)
 		}
 	}
 }

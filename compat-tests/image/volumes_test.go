@@ -78,6 +78,6 @@ func TestHostFolder(t *testing.T) {
 	check(t, "the record", c.sh(read), "hello")
 	found, err := os.ReadDir(folder)
 	if err != nil || !slices.ContainsFunc(found, func(f os.DirEntry) bool { return f.Name() == "greetings-0" }) {
-		t.Errorf("%v %v", found, err)
+		t.Errorf("files in the host's directory: got %v, %v, want greetings-0 among them", found, err)
 	}
 }

@@ -214,7 +214,7 @@ func awaitCompacted(t *testing.T, addr, dataDir string) {
 			var partition, offset, base int64
 			var millis, key string
 			if _, err := fmt.Sscanf(line, "%d/%d %s %s", &partition, &offset, &millis, &key); err != nil {
-				t.Fatalf("%q: %v", line, err)
+				t.Fatalf("parsing the record %q: %v", line, err)
 			}
 			if _, err := fmt.Sscanf(active, "%d", &base); err != nil {
 				t.Fatal(err)

@@ -288,7 +288,7 @@ func TestDisk_ours_is_opened_by_Kafka_LOG_17(t *testing.T) {
 	consumeSome(t, k.addr, "classic-group", false, 1)
 	k.stop(t, false)
 	if out, err := b.Command(t, "adopt", "--from", k.data(), "--data-dir", b.Dir); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("kbroker adopt: %v\n%s", err, out)
 	}
 	b.Restart(t)
 	fillOurs(t, b)

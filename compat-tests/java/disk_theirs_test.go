@@ -226,11 +226,11 @@ func TestDisk_theirs_is_adopted_LOG_17(t *testing.T) {
 			adopt := append([]string{"adopt", "--from", k.data(), "--data-dir", b.Dir}, c.args...)
 			out, err := b.Command(t, append(adopt, "--dry-run")...)
 			if err != nil {
-				t.Fatalf("%v\n%s", err, out)
+				t.Fatalf("kbroker adopt --dry-run: %v\n%s", err, out)
 			}
 			sameTree(t, "our directory after a dry run", treeOf(t, b.Dir), map[string]string{b.Dir: "folder"})
 			if out, err = b.Command(t, adopt...); err != nil {
-				t.Fatalf("%v\n%s", err, out)
+				t.Fatalf("kbroker adopt: %v\n%s", err, out)
 			}
 			t.Logf("%s", out)
 			for _, says := range []string{"groups with offsets or members: 2: classic-group, next-group"} {
@@ -265,7 +265,7 @@ func theirProducerGoesOn(t *testing.T, addr string) {
 	adm := kadm.NewClient(diskClient(t, addr))
 	before, err := adm.DescribeTransactions(ctx, "tx")
 	if err != nil || before["tx"].Err != nil {
-		t.Fatalf("%v %v", err, before)
+		t.Fatalf("describing the transaction: got %+v, %v, want no error", before, err)
 	}
 	cl := diskClient(t, addr, kgo.TransactionalID("tx"))
 	if err := cl.BeginTransaction(); err != nil {

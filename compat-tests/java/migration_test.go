@@ -20,10 +20,10 @@ func TestMigration_Java_MIGR_02_MIGR_03_MIGR_04_MIGR_06_MIGR_07(t *testing.T) {
 	var last string
 	for p.lines.Scan() {
 		if last = p.lines.Text(); last != "every record was read" {
-			t.Error(last)
+			t.Errorf("the Java program reports: %s", last)
 		}
 	}
 	if err := p.cmd.Wait(); err != nil || last == "" {
-		t.Errorf("%v: %s", err, p.errs.String())
+		t.Errorf("the Java program: want success and output, got error %v and:\n%s", err, p.errs.String())
 	}
 }

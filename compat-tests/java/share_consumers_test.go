@@ -37,10 +37,11 @@ func shareConsumers(t *testing.T, addrs string, killed *proc.Broker) {
 			p.answer(t)
 		case "every record is finished":
 		default:
-			t.Error(last)
+			t.Errorf("the share consumers report: %s", last)
 		}
 	}
 	if err := p.cmd.Wait(); err != nil || last != "every record is finished" {
-		t.Errorf("%v: %s", err, p.errs.String())
+		t.Errorf("the share consumers: want every record finished, got the last line %q, error %v and:\n%s", last, err,
+			p.errs.String())
 	}
 }

@@ -74,7 +74,7 @@ func readScript(t *testing.T, path, area string) script {
 		default:
 			st, err := parseStep(line)
 			if err != nil {
-				t.Fatalf("%s:%d: %v", path, i+1, err)
+				t.Fatalf("parsing %s:%d: %v", path, i+1, err)
 			}
 			s.steps = append(s.steps, st)
 		}

@@ -112,7 +112,7 @@ func compare(t *testing.T, sc script, sides []*jvm, excuses explained) [][]resul
 		}
 		d := difference(kafka.normal(st, results[0][i]), ours.normal(st, results[1][i]))
 		if d = excuses.unexplained(sc.area+": "+st.line, d); len(d) > 0 {
-			t.Errorf("%s\n%s", st.line, strings.Join(d, "\n"))
+			t.Errorf("%s: the output differs from Kafka's:\n%s", st.line, strings.Join(d, "\n"))
 		}
 	}
 	if err != nil {

@@ -69,7 +69,7 @@ func TestTransactions_Java_ACC_03_TXN_02_TXN_06_TXN_10_TXN_19_TXN_28_FETCH_16_LO
 		}
 	}
 	if err := p.wait(); err != nil {
-		t.Errorf("%v\n%s", err, p.errs.String())
+		t.Errorf("the Java program has failed: %v\n%s", err, p.errs.String())
 	}
 	if d := difference(strings.Split(strings.TrimSpace(string(want)), "\n"), got); len(d) > 0 {
 		t.Errorf("Kafka's lines behind -, ours behind +\n%s", strings.Join(d, "\n"))
@@ -131,7 +131,7 @@ func hangTransaction(t *testing.T, addr, topic string) {
 	defer cl.Close()
 	id, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(t.Context(), cl)
 	if err != nil || id.ErrorCode != 0 {
-		t.Fatal(err, id)
+		t.Fatalf("InitProducerId: got %+v, %v, want no error", id, err)
 	}
 	// kafka-transactions only finds old transactions.
 	b := rawbatch.Batch{Topic: topic, ProducerID: id.ProducerID, ProducerEpoch: 1, TransactionalID: "hanging",

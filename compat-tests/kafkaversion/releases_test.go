@@ -31,7 +31,7 @@ func send[R kmsg.Response](t *testing.T, b *kbrokertest.Broker, version int16, r
 	defer conn.Close()
 	resp, err := testkit.Exchange(conn, req)
 	if err != nil {
-		t.Fatalf("%s v%d: %v", kmsg.NameForKey(req.Key()), version, err)
+		t.Fatalf("sending %s v%d: %v", kmsg.NameForKey(req.Key()), version, err)
 	}
 	return resp.(R)
 }

@@ -166,15 +166,15 @@ func TestACLs_of_version_0_are_literal(t *testing.T) {
 	acl := kadm.NewACLs().Topics("t").Allow("User:a").AllowHosts("*").Operations(kadm.OpRead).
 		ResourcePatternType(kadm.ACLPatternLiteral)
 	if created, err := admin.CreateACLs(ctx, acl); err != nil || created[0].Err != nil {
-		t.Fatalf("%+v, %v", created, err)
+		t.Fatalf("CreateACLs: got %+v, %v, want no error", created, err)
 	}
 	for _, client := range []*kadm.Client{admin, kadm.NewClient(testkit.ClientOf(t, b.Addr()))} {
 		if described, err := client.DescribeACLs(ctx, acl); err != nil || len(described[0].Described) != 1 {
-			t.Errorf("%+v, %v", described, err)
+			t.Errorf("DescribeACLs: got %+v, %v, want one ACL", described, err)
 		}
 	}
 	if deleted, err := admin.DeleteACLs(ctx, acl); err != nil || len(deleted[0].Deleted) != 1 {
-		t.Errorf("%+v, %v", deleted, err)
+		t.Errorf("DeleteACLs: got %+v, %v, want one deleted ACL", deleted, err)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -155,9 +157,7 @@ func TestPosted(t *testing.T) {
 				}
 			}
 			for _, c := range want.clients {
-				if err := c.work(t, p); !errors.Is(err, c.fails) {
-					t.Errorf("%+v: %v", c, err)
-				}
+				expect.ErrorIs(t, fmt.Sprintf("client %+v", c), c.work(t, p), c.fails)
 			}
 		})
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -46,7 +47,7 @@ func TestDisks_LOG_16_ADM_01_one_goes_and_comes_back(t *testing.T) {
 	addr := p.addrs[0]
 	of, errs := dirsOf(t, addr)
 	if len(errs) != 3 || of["t"] == of["u"] || of["u"] == of["v"] || of["t"] == of["v"] {
-		t.Fatal(of, errs)
+		t.Fatalf("the topics' directories: got %v of %v, want t, u and v in three different ones", of, errs)
 	}
 	victim := ""
 	for topic, dir := range of {
@@ -61,7 +62,7 @@ func TestDisks_LOG_16_ADM_01_one_goes_and_comes_back(t *testing.T) {
 	}
 	for topic := range of {
 		if code := produce(topic, "first"); code != 0 {
-			t.Fatal(topic, kerr.ErrorForCode(code))
+			t.Fatalf("producing to %s: %v", topic, kerr.ErrorForCode(code))
 		}
 	}
 
@@ -88,7 +89,7 @@ func TestDisks_LOG_16_ADM_01_one_goes_and_comes_back(t *testing.T) {
 	}
 	if _, errs := dirsOf(t, addr); errs[dirs[2]] != kerr.KafkaStorageError.Code || errs[dirs[0]] != 0 ||
 		errs[dirs[1]] != 0 {
-		t.Fatal(errs)
+		t.Fatalf("the directories' error codes: got %v, want KAFKA_STORAGE_ERROR only for %s", errs, dirs[2])
 	}
 	p.log.await(t, "partitions are offline")
 	metadata := kmsg.NewPtrMetadataRequest()
@@ -105,25 +106,24 @@ func TestDisks_LOG_16_ADM_01_one_goes_and_comes_back(t *testing.T) {
 	p = start(t, args...)
 	addr = p.addrs[0]
 	if code := produce(victim, "third"); code != 0 {
-		t.Fatal(kerr.ErrorForCode(code))
+		t.Fatalf("producing after the restart: %v", kerr.ErrorForCode(code))
 	}
 	move := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	move.Version = 2
 	move.Dirs = []kmsg.AlterReplicaLogDirsRequestDir{{Dir: dirs[0],
 		Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: victim, Partitions: []int32{0}}}}}
 	if row := dial(t, addr).ask(move).(*kmsg.AlterReplicaLogDirsResponse).Topics[0].Partitions[0]; row.ErrorCode != 0 {
-		t.Fatal(kerr.ErrorForCode(row.ErrorCode))
+		t.Fatalf("AlterReplicaLogDirs: %v", kerr.ErrorForCode(row.ErrorCode))
 	}
 	p.log.await(t, "moved partition to another data directory")
-	if of, _ := dirsOf(t, addr); of[victim] != dirs[0] {
-		t.Fatal(of)
-	}
+	moved, _ := dirsOf(t, addr)
+	expect.RequireEqual(t, "the moved partition's directory", moved[victim], dirs[0])
 	cl := client(t, addr, kgo.ConsumeTopics(victim), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	var got []string
 	for len(got) == 0 || got[len(got)-1] != "third" {
 		got = append(got, testkit.Poll(t, cl, 1)...)
 	}
 	if got[0] != "first" || got[1] != big {
-		t.Fatalf("%.6q", got)
+		t.Fatalf("records after the move: got %.6q, want \"first\" and the large one at the start", got)
 	}
 }

@@ -62,7 +62,7 @@ func hasIPv6(t *testing.T) bool {
 func TestListen_by_default_on_both_families_of_loopback_and_nowhere_else(t *testing.T) {
 	t.Parallel()
 	if _, _, errOut := (invocation{args: []string{"config"}}).finish(t); errOut != "" {
-		t.Fatal(errOut)
+		t.Fatalf("kbroker config: got %q on stderr, want nothing", errOut)
 	}
 	_, out, _ := invocation{args: []string{"config"}}.finish(t)
 	if !strings.Contains(strings.Join(strings.Fields(out), " "), "listen localhost:9092 default") {

@@ -31,7 +31,7 @@ func badClients(t *testing.T, p *process) {
 			continue
 		}
 		if _, err := io.ReadAll(c); err != nil && !strings.Contains(err.Error(), "reset") {
-			t.Errorf("%q: %v", bytes, err)
+			t.Errorf("reading after sending %q: got %v, want the connection closed", bytes, err)
 		}
 	}
 	c := dial(t, p.addrs[0])
@@ -101,7 +101,7 @@ func TestLogs_JSON(t *testing.T) {
 			Msg   string
 		}
 		if err := json.Unmarshal([]byte(line), &entry); err != nil || entry.Time.IsZero() || entry.Level != "INFO" {
-			t.Errorf("%q: %v", line, err)
+			t.Errorf("log line %q: want JSON with a time and level INFO (decoding error: %v)", line, err)
 		}
 		messages = append(messages, entry.Msg)
 	}

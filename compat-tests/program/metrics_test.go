@@ -26,7 +26,7 @@ func metrics(t *testing.T, p *process) map[string]float64 {
 		}
 		v, err := strconv.ParseFloat(line[i+1:], 64)
 		if err != nil {
-			t.Fatalf("%q: %v", line, err)
+			t.Fatalf("parsing the metric %q: %v", line, err)
 		}
 		samples[line[:i]] = v
 	}

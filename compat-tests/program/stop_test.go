@@ -151,7 +151,7 @@ func TestStop_an_idle_broker_stops_at_once(t *testing.T) {
 func (p *process) checkNoTimeoutExpired(t *testing.T) {
 	t.Helper()
 	if found := p.log.with("shutdown timeout expired"); len(found) > 0 {
-		t.Error(found)
+		t.Errorf("the log has %v, want a shutdown without an expired timeout", found)
 	}
 }
 

@@ -38,6 +38,6 @@ func TestTransactions_ACC_02_TXN_06_TXN_28_FETCH_16(t *testing.T) {
 		}
 	}
 	if err := cmd.Wait(); err != nil {
-		t.Fatalf("%v\n%s", err, errs.String())
+		t.Fatalf("the Python program has failed: %v\n%s", err, errs.String())
 	}
 }

@@ -63,10 +63,10 @@ func hasLines(out []byte, shown string) error {
 func (r *reader) expect(line, shown string) {
 	out, err := r.command(line).CombinedOutput()
 	if err != nil {
-		r.t.Fatalf("%s: %v\n%s", line, err, out)
+		r.t.Fatalf("running %s: %v\n%s", line, err, out)
 	}
 	if err := hasLines(out, shown); err != nil {
-		r.t.Errorf("%s: %v", line, err)
+		r.t.Errorf("the output of %s: %v", line, err)
 	}
 	if !strings.Contains(shown, "...") && strings.Count(shown, "\n") != strings.Count(string(out), "\n") {
 		r.t.Errorf("%s prints more than the page shows:\n%s", line, out)

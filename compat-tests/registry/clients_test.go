@@ -47,7 +47,7 @@ func TestFranzGo(t *testing.T) {
 	check := func(what string, holds bool, got any) {
 		t.Helper()
 		if !holds {
-			t.Errorf("%s: %+v", what, got)
+			t.Errorf("%s: the unexpected result is %+v", what, got)
 		}
 	}
 	refused := func(err error, want *sr.Error) {

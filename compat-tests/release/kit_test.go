@@ -51,7 +51,7 @@ func (s shell) run(script string) string {
 	s.t.Helper()
 	out, err := s.try(script)
 	if err != nil {
-		s.t.Fatalf("%s: %v\n%s", script, err, out)
+		s.t.Fatalf("running %s: %v\n%s", script, err, out)
 	}
 	return out
 }

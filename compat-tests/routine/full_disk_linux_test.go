@@ -34,7 +34,7 @@ func (r *run) fillDisks(ids ...int32) {
 		}
 		f.Close()
 		if !errors.Is(err, syscall.ENOSPC) {
-			r.Fatal(err)
+			r.Fatalf("filling the disk: got error %v, want ENOSPC", err)
 		}
 	}
 }

@@ -388,10 +388,11 @@ func TestAdopt_prefers_the_intact_survivor_of_a_crash(t *testing.T) {
 	corrupt(t, segment(t, bad, "corrupt-0", 1))
 	adopt := []string{"adopt", "--node-id", "1", "--data-dir", t.TempDir(), "--from", bad.Dir}
 	if out, err := bad.Command(t, adopt...); err == nil || !strings.Contains(out, "--accept-loss") {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("adopting only the corrupt replica: want a failure that names --accept-loss, got error %v and:\n%s", err,
+			out)
 	}
 	out, err := bad.Command(t, append(adopt, "--from", c.Nodes[1].Dir)...)
 	if err != nil || strings.Count(out, "-0: offsets 0 to 12") != 2 {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("adopting both replicas: want offsets 0 to 12 in both partitions, got error %v and:\n%s", err, out)
 	}
 }

@@ -277,7 +277,7 @@ func output(t *testing.T, stdin io.Reader, name string, args ...string) []byte {
 	cmd.Stdin, cmd.Stderr = stdin, &errs
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%s %s: %v\n%s%s", name, strings.Join(args, " "), err, out, errs.String())
+		t.Fatalf("running %s %s: %v\n%s%s", name, strings.Join(args, " "), err, out, errs.String())
 	}
 	return out
 }

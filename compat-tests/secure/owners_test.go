@@ -29,7 +29,7 @@ func (p *place) otherOwners(t *testing.T, brokers []*broker) {
 		req.Creations = append(req.Creations, right)
 		resp, err := req.RequestWith(t.Context(), p.client(t, b, admin))
 		if err != nil || resp.Results[0].ErrorCode != 0 {
-			t.Fatal(b.name, err, resp)
+			t.Fatalf("CreateACLs on %s: got %+v, %v, want no error", b.name, resp, err)
 		}
 		until(t, b.name+", with the right", func() (err error) {
 			b.tokens["carol's"], err = client.CreateDelegationToken(t.Context(), forCarol)

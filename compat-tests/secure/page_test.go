@@ -127,7 +127,7 @@ func TestPage(t *testing.T) {
 		for _, command := range [][]string{{"healthcheck"}, {"cluster", "status"}} {
 			for _, how := range [][]string{{"https://" + p.http}, {p.http, "--http-tls"}} {
 				if out, err := b.Command(t, append(command, how...)...); err != nil {
-					t.Errorf("%v %v: %v\n%s", command, how, err, out)
+					t.Errorf("kbroker %v %v: %v\n%s", command, how, err, out)
 				}
 			}
 		}

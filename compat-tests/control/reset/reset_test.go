@@ -36,7 +36,7 @@ func makeCluster(t *testing.T, server string, spec control.ClusterRequest) (made
 	t.Helper()
 	status, answer := testkit.HTTP(t, http.MethodPost, server+"/v1/clusters", string(testkit.Must(json.Marshal(spec))))
 	if err := json.Unmarshal([]byte(answer), &made); err != nil || status != http.StatusOK {
-		t.Fatalf("%d %s, %v", status, answer, err)
+		t.Fatalf("creating a cluster: got HTTP %d %s, %v, want 200 and its description", status, answer, err)
 	}
 	return made
 }

@@ -20,7 +20,7 @@ func TestSnapshots_of_a_cluster(t *testing.T) {
 		t.Helper()
 		status, answer := testkit.HTTP(t, method, "http://"+b.HTTP+c.Control+path, body)
 		if status != http.StatusOK {
-			t.Fatalf("%s %s: %d %s", method, path, status, answer)
+			t.Fatalf("%s %s: got HTTP %d %s, want 200", method, path, status, answer)
 		}
 		return answer
 	}
@@ -28,12 +28,12 @@ func TestSnapshots_of_a_cluster(t *testing.T) {
 	call(http.MethodPost, "/topics/orders/records", `[{"value": "after"}]`)
 	if records := call(http.MethodGet, "/topics/orders/records?count=2&timeout=60s", ""); !strings.Contains(records,
 		"after") {
-		t.Fatal(records)
+		t.Fatalf("records before the restore: got %s, want \"after\" among them", records)
 	}
 	call(http.MethodPost, "/snapshots/filled/restore", "")
 	if records := call(http.MethodGet, "/topics/orders/records?count=1&timeout=60s", ""); strings.Contains(records,
 		"after") ||
 		!strings.Contains(records, "before") {
-		t.Error(records)
+		t.Errorf("records after the restore: got %s, want \"before\" and not \"after\"", records)
 	}
 }
