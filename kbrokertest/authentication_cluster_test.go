@@ -32,7 +32,7 @@ func TestCluster_SASL_09_a_new_password(t *testing.T) {
 		done, err := kadm.NewClient(dial(1, "admin", "secret")).AlterUserSCRAMs(ctx, nil,
 			[]kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}})
 		if err != nil || done.Error() != nil {
-			t.Fatal(err, done.Error())
+			t.Fatalf("setting alice's password: %v, %v", err, done.Error())
 		}
 	}
 	set("old")

@@ -189,7 +189,7 @@ func TestCluster_IDEM_10_batch_is_retried_on_the_next_leader(t *testing.T) {
 	newClusterTopic(t, cl, "t", 1)
 	init, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, cl)
 	if err != nil || init.ErrorCode != 0 {
-		t.Fatal(err, init)
+		t.Fatalf("InitProducerId: got %+v, %v, want no error", init, err)
 	}
 	for sequence := range int32(6) {
 		value := fmt.Sprint("v", sequence)

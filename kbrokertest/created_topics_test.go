@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -66,9 +67,7 @@ func TestCreateTopics_rebalances_a_group_that_waits_for_the_topic(t *testing.T) 
 			new(rawMember).connect(t, c).joinWith(t, tt.assigned...)
 			c.CreateTopics(t, kbrokertest.NewTopic{Name: tt.topic})
 			synctest.Wait()
-			if got := c.GroupInfo(t, "billing").State; got != tt.want {
-				t.Errorf("%+v: %s", tt, got)
-			}
+			expect.Equal(t, "the group's state after creating "+tt.topic, c.GroupInfo(t, "billing").State, tt.want)
 		})
 	}
 }

@@ -144,7 +144,7 @@ func TestFail_a_fetch_whose_session_names_no_partitions(t *testing.T) {
 			if errors.Is(err, kerr.KafkaStorageError) {
 				failed = append(failed, partition)
 			} else {
-				t.Error(err)
+				t.Errorf("fetching partition %d: got error %v, want KAFKA_STORAGE_ERROR", partition, err)
 			}
 		})
 	}

@@ -126,7 +126,7 @@ func TestStart_reads_neither_environment_nor_files(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("t", 0))
 	topics, err := kadm.NewClient(client(t, b)).ListTopics(t.Context(), "t")
 	if err != nil || len(topics["t"].Partitions) != 1 {
-		t.Errorf("%v, %v", topics, err)
+		t.Errorf("ListTopics: got %v, %v, want t with 1 partition", topics, err)
 	}
 	left, err := os.ReadDir(".")
 	if err != nil || len(left) != 1 {

@@ -22,7 +22,7 @@ func TestMain_has_its_broker_for_all_tests(t *testing.T) {
 	m = func() int {
 		produce(t, kafka, "orders", "a")
 		if got := consume(t, kafka, "orders", 1); got[0] != "a" {
-			t.Errorf("%q", got)
+			t.Errorf("records of the broker: got %q, want \"a\"", got)
 		}
 		return 0
 	}
@@ -34,7 +34,7 @@ func TestMain_has_its_broker_for_all_tests(t *testing.T) {
 		produce(t, brokers.Broker(1), "orders", "a")
 		brokers.Kill(1)
 		if got := consume(t, brokers.Broker(2), "orders", 1); got[0] != "a" {
-			t.Errorf("%q", got)
+			t.Errorf("records after broker 1 was killed: got %q, want \"a\"", got)
 		}
 		return 0
 	}

@@ -33,7 +33,7 @@ func TestModernGroups_AV_12_disabled_protocols(t *testing.T) {
 					update.Feature, update.UpgradeType = features[g.kind], unsafeDowngrade
 					req.FeatureUpdates = append(req.FeatureUpdates, update)
 					if resp := ask[*kmsg.UpdateFeaturesResponse](t, cl, req); resp.ErrorCode != 0 {
-						t.Fatal(features[g.kind], kerr.ErrorForCode(resp.ErrorCode))
+						t.Fatalf("downgrading the feature %s: %v", features[g.kind], kerr.ErrorForCode(resp.ErrorCode))
 					}
 				}
 				if _, code := g.beat("m", 0); code != kerr.UnsupportedVersion.Code {

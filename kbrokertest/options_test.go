@@ -32,7 +32,7 @@ func TestSecurityProtocol_has_ready_client_settings_and_leaves_no_file(t *testin
 		testkit.Check(t, err)
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusOK || resp.TLS == nil {
-			t.Errorf("%s: %s", c.RegistryURL(), resp.Status)
+			t.Errorf("the registry at %s: got %s, want 200 over TLS", c.RegistryURL(), resp.Status)
 		}
 	}
 	opts := []kbrokertest.Option{kbrokertest.SecurityProtocol("SASL_SSL"), kbrokertest.Topic("orders", 1)}

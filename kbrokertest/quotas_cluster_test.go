@@ -32,7 +32,7 @@ func TestCluster_QUOTA_12_quotas_are_enforced_per_broker(t *testing.T) {
 	quota := kadm.AlterClientQuotaEntry{Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &name}},
 		Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 5000}}}
 	if done, err := admin.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{quota}); err != nil || done[0].Err != nil {
-		t.Fatal(err, done)
+		t.Fatalf("setting the quota: got %+v, %v, want no error", done, err)
 	}
 	leaders := map[int32]bool{}
 	for _, p := range topics["t"].Partitions {
@@ -46,7 +46,7 @@ func TestCluster_QUOTA_12_quotas_are_enforced_per_broker(t *testing.T) {
 			return resp.ThrottleMillis > 0
 		})
 		if code := resp.Topics[0].Partitions[0].ErrorCode; code != 0 {
-			t.Fatal(kerr.ErrorForCode(code))
+			t.Fatalf("Produce: %v", kerr.ErrorForCode(code))
 		}
 		// 100 kB take 20 s at the quota's rate, of which the windows allow 10 s. Twice as much would be throttled for 30 s.
 		if pause := time.Duration(resp.ThrottleMillis) * time.Millisecond; pause > 15*time.Second {

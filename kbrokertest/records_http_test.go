@@ -32,11 +32,11 @@ func TestRecords_over_HTTP_keep_their_bytes_and_are_searchable(t *testing.T) {
 	const document = "{ \"id\": 1,\n\t\"half\": \"\\ud800\" }"
 	if status, answer := post(t, b, "/v1/topics/orders/records", `[{"key": {"id": 1}, "value": `+document+`}, {"key": "q"},
 		{"key": "\"q\""}, {"key": "r"}, {"key": {"base64": "6Q=="}}, {"key": null}, {"key": "a;b"}]`); status != 200 {
-		t.Fatal(answer)
+		t.Fatalf("producing: got HTTP %d %s, want 200", status, answer)
 	}
 	for _, body := range []string{"{\"value\": \"caf\xe9\"}", `{"value": "\ud800"}`, `{"headers": [{"key": "\udc00"}]}`} {
 		if status, answer := post(t, b, "/v1/topics/orders/records", body); status != http.StatusBadRequest {
-			t.Errorf("%q: %d %s", body, status, answer)
+			t.Errorf("producing %q: got HTTP %d %s, want 400", body, status, answer)
 		}
 	}
 	if all := b.Records(t, "orders", 7); len(all) != 7 || string(all[0].Value) != document {
@@ -55,7 +55,7 @@ func TestRecords_by_the_schemas_of_the_registry(t *testing.T) {
 	for subject, text := range map[string]string{"orders-key": `\"string\"`, "orders-value": `{\"type\": \"record\", ` +
 		`\"name\": \"Order\", \"fields\": [{\"name\": \"sum\", \"type\": \"long\"}]}`} {
 		if status, answer := post(t, b, "/registry/subjects/"+subject+"/versions", `{"schema": "`+text+`"}`); status != 200 {
-			t.Fatal(answer)
+			t.Fatalf("registering %s: got HTTP %d %s, want 200", subject, status, answer)
 		}
 	}
 	const path = "/v1/topics/orders/records?keySchema=orders-key&valueSchema=orders-value"
@@ -64,11 +64,11 @@ func TestRecords_by_the_schemas_of_the_registry(t *testing.T) {
 		`{"value": {"sum": 1}, "valueSchema": "bills"}`:    "there is no subject bills",
 	} {
 		if status, answer := post(t, b, path, body); status/100 != 4 || !strings.Contains(answer, want) {
-			t.Errorf("%d %s", status, answer)
+			t.Errorf("producing %s: got HTTP %d %s, want 4xx with %q", body, status, answer, want)
 		}
 	}
 	if status, answer := post(t, b, path, `[{"key": "ann", "value": {"sum": 5}}, {"key": "7"}]`); status != 200 {
-		t.Fatal(answer)
+		t.Fatalf("producing: got HTTP %d %s, want 200", status, answer)
 	}
 	type order struct {
 		Sum int64 `json:"sum"`
@@ -87,7 +87,7 @@ func TestRecords_by_the_schemas_of_the_registry(t *testing.T) {
 		t.Errorf("the tombstone: %+v", r)
 	}
 	if err := all[2].DecodedValue.Unmarshal(&large); err != nil || large.Sum != 1<<60 {
-		t.Errorf("%+v, %v", large, err)
+		t.Errorf("the decoded value: got %+v, %v, want the sum 1<<60", large, err)
 	}
 	if r := all[3]; r.DecodedKey != nil || r.DecodedValue.Error == "" || r.DecodedValue.JSON != nil ||
 		r.DecodedValue.Unmarshal(&large) == nil || len(r.Value) != 5 {
@@ -105,7 +105,7 @@ func TestReset_keeps_schemas_and_IDs_on_request(t *testing.T) {
 		c := kbrokertest.StartCluster(t, n, kbrokertest.Flag("http", "127.0.0.1:0"), kbrokertest.Schema("first", `"int"`))
 		status, answer := post(t, c.Broker(1), "/registry/subjects/later/versions", `{"schema": "\"long\""}`)
 		if status != http.StatusOK {
-			t.Fatal(answer)
+			t.Fatalf("registering a schema: got HTTP %d %s, want 200", status, answer)
 		}
 		for _, killed := range []int{0, n/2 + 1} {
 			for id := range killed {

@@ -54,7 +54,7 @@ func TestRegistryURL_of_a_cluster_outlives_a_broker(t *testing.T) {
 	c.Stop(1)
 	s, err := cl.CreateSchema(t.Context(), "a", sr.Schema{Schema: `"long"`})
 	if err != nil || s.ID != 2 || s.Version != 2 {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("CreateSchema after broker 1 has stopped: got %+v, %v, want ID 2 and version 2", s, err)
 	}
 	c.Reset(t, kbrokertest.KeepSchemas)
 	if s, err := cl.SchemaByID(t.Context(), 2); err != nil || s.Schema != `"long"` {

@@ -21,7 +21,7 @@ func TestCluster_META_07_CFGB_02_CFGB_17_default_topic_survives_the_loss_of_a_br
 	admin := kadm.NewClient(cl)
 	topics, err := admin.ListTopics(ctx, "t")
 	if err != nil || len(topics["t"].Partitions[0].Replicas) != 3 {
-		t.Fatalf("%+v, %v", topics, err)
+		t.Fatalf("ListTopics: got %+v, %v, want t with 3 replicas", topics, err)
 	}
 	told := func(configs kadm.ResourceConfigs, err error) map[string]string {
 		t.Helper()

@@ -85,7 +85,7 @@ func TestRequests_CONN_22_take_the_memory_that_they_waited_for(t *testing.T) {
 				body := req.AppendTo(nil)
 				_, size, err := guard.Check(api.Key, version, body)
 				if err != nil {
-					t.Errorf("%s: %v", what, err)
+					t.Errorf("the guard rejects %s: %v", what, err)
 					continue
 				}
 				if size.Elements < rows {

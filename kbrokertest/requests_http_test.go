@@ -44,25 +44,25 @@ func TestRequests_over_HTTP(t *testing.T) {
 	}
 	send(t, cl, "orders", "hello")
 	if status := callJSON(t, b, "GET", "/requests/count?api=Produce", &counted); status != http.StatusConflict {
-		t.Errorf("%d: %+v", status, counted)
+		t.Errorf("a count of requests that aren't recorded: got HTTP %d %+v, want 409", status, counted)
 	}
 	callJSON(t, b, "DELETE", "/requests", &struct{}{})
 	cl.AddConsumeTopics("orders") // not earlier, or it may join and fetch before requests are recorded
 	send(t, cl, "orders", "hello")
 	status := callJSON(t, b, "GET", "/requests/count?api=Produce&topic=orders", &counted)
 	if status != 200 || counted.Count != 1 {
-		t.Errorf("%d: %+v", status, counted)
+		t.Errorf("the count of Produce requests: got HTTP %d %+v, want 200 and 1", status, counted)
 	}
 	if status := callJSON(t, b, "GET", "/requests/count?api=Produce&atLeast=2&timeout=1ms", &counted); status != 504 ||
 		counted.Error != "after 1ms: 1 of 2 requests" {
-		t.Errorf("%d: %+v", status, counted)
+		t.Errorf("waiting for a second request: got HTTP %d %+v, want 504 and 1 of 2 requests", status, counted)
 	}
 	if status := callJSON(t, b, "GET", "/requests?api=Product", &counted); status != 400 {
-		t.Errorf("%d: %+v", status, counted)
+		t.Errorf("requests of an unknown API: got HTTP %d %+v, want 400", status, counted)
 	}
 
 	if fetches := cl.PollFetches(t.Context()); fetches.NumRecords() == 0 {
-		t.Fatal(fetches.Err())
+		t.Fatalf("polling: got no records, and the error %v", fetches.Err())
 	}
 	var fetched struct {
 		Requests []struct{ Response json.RawMessage }
@@ -72,7 +72,7 @@ func TestRequests_over_HTTP(t *testing.T) {
 		text := string(r.Response)
 		return strings.Contains(text, `"value":"hello"`) && strings.Contains(text, `"firstOffset":0`)
 	}) {
-		t.Errorf("%s", fetched.Requests)
+		t.Errorf("Fetch requests: got %s, want a response with \"hello\" at offset 0", fetched.Requests)
 	}
 	var clients []struct {
 		ClientID, Software string
@@ -81,7 +81,7 @@ func TestRequests_over_HTTP(t *testing.T) {
 	callJSON(t, b, "GET", "/clients", &clients)
 	if len(clients) != 1 || clients[0].ClientID != "till" || clients[0].Software != "kgo" ||
 		len(clients[0].Groups) != 1 || clients[0].Groups[0] != "billing" || len(clients[0].Addresses) == 0 {
-		t.Errorf("%+v", clients)
+		t.Errorf("clients: got %+v, want only the kgo client till, with an address and the group billing", clients)
 	}
 }
 

@@ -72,7 +72,7 @@ func joinByHand(t *testing.T, cl *kgo.Client, group string) (member string, gene
 	sync.Group, sync.MemberID, sync.Generation = group, join.MemberID, ask[*kmsg.JoinGroupResponse](t, cl, join).Generation
 	sync.ProtocolType, sync.Protocol = &join.ProtocolType, &join.Protocols[0].Name
 	if code := ask[*kmsg.SyncGroupResponse](t, cl, sync).ErrorCode; code != 0 {
-		t.Fatal(kerr.ErrorForCode(code))
+		t.Fatalf("SyncGroup: %v", kerr.ErrorForCode(code))
 	}
 	return sync.MemberID, sync.Generation
 }
@@ -83,7 +83,8 @@ func TestResetAndWait_reports_missing_members_and_ignores_disconnected_clients(t
 	var answer struct{ Error string }
 	status := callJSON(t, b, "POST", "/reset?await=true&timeout=10ms", &answer)
 	if status != http.StatusGatewayTimeout || !strings.Contains(answer.Error, "group deaf is Dead and has 0 of 1 member") {
-		t.Errorf("%d: %s", status, answer.Error)
+		t.Errorf("a reset that waits for a deaf member: got HTTP %d %q, want 504 and that the group has 0 of 1 member",
+			status, answer.Error)
 	}
 	killed := testkit.ClientOf(t, b.Addr(), kgo.ClientID("killed"))
 	joinByHand(t, killed, "dead")
@@ -133,7 +134,7 @@ func TestReset_never_redirects_a_client_to_another_coordinator(t *testing.T) {
 		answer, err := cl.SeedBrokers()[0].Request(ctx, &kmsg.HeartbeatRequest{Group: "billing", MemberID: "m"})
 		all.Wait()
 		if err != nil || answer.(*kmsg.HeartbeatResponse).ErrorCode != kerr.UnknownMemberID.Code {
-			t.Fatalf("%+v, %v", answer, err)
+			t.Fatalf("a heartbeat during the reset: got %+v, %v, want UNKNOWN_MEMBER_ID", answer, err)
 		}
 	}
 }
@@ -179,7 +180,7 @@ func TestReset_does_not_fence_a_producer_that_lost_a_response(t *testing.T) {
 			ProducerID: p.ProducerID, ProducerEpoch: p.ProducerEpoch,
 			Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "orders", Partitions: []int32{0}}}})
 		if err := errors.Join(kerr.ErrorForCode(added.Topics[0].Partitions[0].ErrorCode), end(true)); err != nil {
-			t.Fatalf("%s: %v", when, err)
+			t.Fatalf("the transaction %s: %v", when, err)
 		}
 	}
 	transaction("at first")

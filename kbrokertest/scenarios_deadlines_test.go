@@ -82,7 +82,7 @@ func TestScenarios_keep_the_deadlines_of_a_test(t *testing.T) {
 						}
 						s.wantDuplicates(t)
 						if state := s.scenario(t); state.TookEffect == (name == kbrokertest.LatePartition) {
-							t.Errorf("%+v", state)
+							t.Errorf("the scenario %s: got %+v, want TookEffect=%t", name, state, !state.TookEffect)
 						}
 						test("of the next test")
 					})
@@ -156,7 +156,7 @@ func TestRedelivery_takes_neither_new_output_nor_a_timer_for_duplicates(t *testi
 			}
 			s.wantDuplicates(t)
 			if !s.scenario(t).TookEffect {
-				t.Errorf("%+v", s.scenario(t))
+				t.Errorf("the scenario: got %+v, want that it took effect", s.scenario(t))
 			}
 		})
 	}

@@ -202,7 +202,7 @@ func TestRedelivery_reaches_a_member_that_starts_at_the_end_and_names_the_offset
 		}
 		if report := s.Report(); !strings.Contains(report, "redelivery took effect") ||
 			!strings.Contains(report, "orders-0, offsets 1-2: fetched twice") {
-			t.Error(report)
+			t.Errorf("the report: want that redelivery took effect at offsets 1-2 of orders-0, got:\n%s", report)
 		}
 	})
 }
@@ -311,7 +311,7 @@ func TestScenarios_spare_other_groups_and_topics(t *testing.T) {
 					kbrokertest.RejectedBatch)
 				testBilling(t, s.Control)
 				if state := s.scenario(t); state.TookEffect {
-					t.Errorf("%+v", state)
+					t.Errorf("the scenario: got %+v, want no effect", state)
 				}
 			})
 		}
@@ -356,7 +356,8 @@ func TestRebalance_returns_the_partitions_when_it_is_ended(t *testing.T) {
 					s.ProduceText(t, "orders", "b")
 					s.Wait(t, kbrokertest.Group("billing").Stable().Assigned(1).CaughtUp())
 					if all := s.Scenarios(t); how == "reset" && len(all) > 0 || how == "replaced" && !all[0].Ended {
-						t.Errorf("%+v", all)
+						t.Errorf("scenarios (%s): got %+v, want none after a reset, and the first ended after a replacement", how,
+							all)
 					}
 				})
 			})
@@ -372,7 +373,7 @@ func TestLatePartition_without_another_partition_reports_no_effect(t *testing.T)
 		commitAll(t, s.member(t))
 		s.Wait(t, kbrokertest.Group("billing").CaughtUp())
 		if state := s.scenario(t); state.TookEffect || !strings.Contains(state.Summary, "no other partition") {
-			t.Errorf("%+v", state)
+			t.Errorf("the scenario: got %+v, want no effect because there is no other partition", state)
 		}
 	})
 }
@@ -510,7 +511,8 @@ func TestScenarios_over_HTTP(t *testing.T) {
 	} {
 		status, body := testkit.HTTP(t, step.method, "http://"+b.HTTPAddr()+"/v1"+step.path, step.body)
 		if status != step.status || !strings.Contains(body, step.contains) {
-			t.Errorf("%s %s %s: %d %s", step.method, step.path, step.body, status, body)
+			t.Errorf("%s %s %s: got HTTP %d %s, want %d with %q", step.method, step.path, step.body, status, body,
+				step.status, step.contains)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -44,7 +45,7 @@ func TestCFGB_01_auto_create_topics_enable(t *testing.T) {
 	for value, want := range map[string]*kerr.Error{"true": nil, "false": kerr.UnknownTopicOrPartition} {
 		k := newSettingsBroker(t, kbrokertest.Set("auto.create.topics.enable", value))
 		if err := kerr.ErrorForCode(k.metadata(t, "a").ErrorCode); !same(err, want) {
-			t.Errorf("%s: %v", value, err)
+			t.Errorf("Metadata with auto.create.topics.enable=%s: got error %v, want %v", value, err, want)
 		}
 		if _, _, err := k.create(t, "b"); err != nil {
 			t.Errorf("%s: on purpose: %v", value, err)
@@ -132,7 +133,7 @@ func (k *settingsBroker) producers(t *testing.T, topic string) (ids []int64) {
 	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: []int32{0}}}
 	row := ask[*kmsg.DescribeProducersResponse](t, k.cl, req).Topics[0].Partitions[0]
 	if row.ErrorCode != 0 {
-		t.Fatal(kerr.ErrorForCode(row.ErrorCode))
+		t.Fatalf("DescribeProducers: %v", kerr.ErrorForCode(row.ErrorCode))
 	}
 	for _, p := range row.ActiveProducers {
 		ids = append(ids, p.ProducerID)
@@ -332,7 +333,7 @@ func TestBrokerSettings_defaults(t *testing.T) {
 		"allow.everyone.if.no.acl.found"}
 	req.Resources = append(req.Resources, resource)
 	if got := ask[*kmsg.DescribeConfigsResponse](t, k.cl, req).Resources[0]; got.ErrorCode != 0 || len(got.Configs) != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("DescribeConfigs: got %+v, want no error and no configs", got)
 	}
 }
 
@@ -455,16 +456,12 @@ func TestBrokerSettings_of_the_start_cannot_be_changed_CFGAPI_12(t *testing.T) {
 		"max.request.partition.size.limit": "1", "connections.max.idle.ms": "1",
 		"node.id": "2", "log.dirs": "/elsewhere", "broker.rack": "r",
 	} {
-		if err := k.alter(t, clusterDefault, key, &value); !errors.Is(err, kerr.InvalidRequest) {
-			t.Errorf("%s: %v", key, err)
-		}
+		expect.ErrorIs(t, "changing "+key+" for all brokers", k.alter(t, clusterDefault, key, &value), kerr.InvalidRequest)
 	}
 	for key, value := range map[string]string{"listeners": "PLAINTEXT://127.0.0.1:1",
 		"listener.security.protocol.map": "PLAINTEXT:SSL"} {
 		before, _ := k.shown(t, thisBroker, key)
-		if err := k.alter(t, thisBroker, key, &value); !errors.Is(err, kerr.InvalidRequest) {
-			t.Errorf("%s: %v", key, err)
-		}
+		expect.ErrorIs(t, "changing "+key+" for this broker", k.alter(t, thisBroker, key, &value), kerr.InvalidRequest)
 		k.set(t, thisBroker, key, before) // this changes nothing
 		if after, _ := k.shown(t, thisBroker, key); after != before {
 			t.Errorf("%s is shown as %s, was %s", key, after, before)

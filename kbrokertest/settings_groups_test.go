@@ -2,6 +2,7 @@ package kbrokertest_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -182,13 +184,12 @@ func TestCFGB_11_session_timeouts(t *testing.T) {
 		k.coordinator(t, "g")
 		for i, millis := range c.accepts {
 			if err := k.join(t, "accepted"+string(rune('0'+i)), millis); err != nil {
-				t.Errorf("%d: %v", millis, err)
+				t.Errorf("joining with a session timeout of %d ms: %v", millis, err)
 			}
 		}
 		for _, millis := range c.refuses {
-			if err := k.join(t, "g", millis); !errors.Is(err, kerr.InvalidSessionTimeout) {
-				t.Errorf("%d: %v", millis, err)
-			}
+			expect.ErrorIs(t, fmt.Sprintf("joining with a session timeout of %d ms", millis), k.join(t, "g", millis),
+				kerr.InvalidSessionTimeout)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func ask[R kmsg.Response](t *testing.T, cl *kgo.Client, req kmsg.Request) R {
 	t.Helper()
 	resp, err := cl.Broker(1).Request(t.Context(), req)
 	if err != nil {
-		t.Fatalf("%T: %v", req, err)
+		t.Fatalf("sending %T: %v", req, err)
 	}
 	return resp.(R)
 }

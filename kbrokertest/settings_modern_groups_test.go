@@ -94,7 +94,7 @@ func TestBrokerSettings_NGRP_28_assignment_intervals(t *testing.T) {
 			}
 			k.set(t, clusterDefault, setting, "0")
 			if _, code = g.beat("second", second); code != 0 {
-				t.Fatal(kerr.ErrorForCode(code))
+				t.Fatalf("the second member's heartbeat: %v", kerr.ErrorForCode(code))
 			}
 			if group, assignment := g.epochs(); group != assignment {
 				t.Errorf("group epoch %d, assignment %d", group, assignment)
@@ -144,7 +144,7 @@ func TestBrokerSettings_SHARE_25_dead_letter_topics(t *testing.T) {
 			AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{{
 				AcknowledgeTypes: []int8{reject}}}}}}}
 	if resp := ask[*kmsg.ShareAcknowledgeResponse](t, cl, req); resp.ErrorCode != 0 {
-		t.Fatal(kerr.ErrorForCode(resp.ErrorCode))
+		t.Fatalf("ShareAcknowledge: %v", kerr.ErrorForCode(resp.ErrorCode))
 	}
 	until(t, "there is a dead letter", func() bool {
 		topics := kmsg.NewPtrMetadataRequest() // it must not create the topic

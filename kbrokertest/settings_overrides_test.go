@@ -22,7 +22,7 @@ func TestBrokerSettings_overrides_change_the_defaults_of_new_topics(t *testing.T
 		t.Helper()
 		results, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: op, Name: name, Value: &value}})
 		if err != nil || results[0].Err != nil {
-			t.Fatalf("%s=%s: %+v, %v", name, value, results, err)
+			t.Fatalf("altering %s=%s: got %+v, %v, want no error", name, value, results, err)
 		}
 	}
 	// Another broker may have handled the change, so this waits until broker 1 applies it to a topic's first use.

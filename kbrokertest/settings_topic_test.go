@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -457,9 +458,8 @@ func TestCFGT_05_min_insync_replicas_counts_as_far_as_there_are_replicas(t *test
 	k.mustSend(t, topic, record(time.Now(), 10))
 	k.shows(t, ofTopic(topic), "min.insync.replicas", "2", config.SourceDynamicTopic)
 	k.unset(t, ofTopic(topic), "min.insync.replicas")
-	if value, _ := k.shown(t, ofTopic(topic), "min.insync.replicas"); value != "3" {
-		t.Errorf("%s", value)
-	}
+	value, _ := k.shown(t, ofTopic(topic), "min.insync.replicas")
+	expect.Equal(t, "min.insync.replicas without the topic's override", value, "3")
 }
 
 // This includes settings that matter only for compaction, for several brokers or for tiered storage.
@@ -520,7 +520,7 @@ func TestTopicSettings_CFGT_11_24_rejected_ones_change_nothing(t *testing.T) {
 		t.Run(c.id+"_"+c.key+"="+c.value, func(t *testing.T) {
 			//nolint:errorlint // it is kerr's own
 			if err := k.alter(t, ofTopic(topic), c.key, &c.value); err != kerr.InvalidConfig {
-				t.Errorf("%v", err)
+				t.Errorf("altering the topic: got error %v, want INVALID_CONFIG", err)
 			}
 			if code := k.send(t, topic, record(time.Now(), 1000)).ErrorCode; code != kerr.MessageTooLarge.Code {
 				t.Errorf("max.message.bytes holds no more: %v", kerr.ErrorForCode(code))

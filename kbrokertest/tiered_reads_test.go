@@ -16,6 +16,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/cli/lookup"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -93,7 +94,7 @@ func TestRequestsWaitForASlowStoreAndOthersDoNot_FETCH_36_LOFF_12(t *testing.T) 
 	testkit.Must(testkit.ReadResponse(conn, listed))
 	if !bytes.Contains(fetched.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches, []byte(segmentValue(0))) ||
 		listed.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset != 1 {
-		t.Errorf("%+v\n%+v", fetched, listed)
+		t.Errorf("want the first record and offset 1, got\nFetch: %+v\nListOffsets: %+v", fetched, listed)
 	}
 }
 
@@ -257,9 +258,7 @@ func TestReadCommittedSkipsTransactionsWhoseMarkersAreInLaterSegments(t *testing
 	k.mustSend(t, topic, segmentBatch(time.Now(), 9))
 	k.awaitLocalStart(t, topic, 9)
 	consumer := testkit.ClientOf(t, k.addr, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	if got := testkit.Poll(t, consumer, 3); !slices.Equal(got, append(segmentValues(2, 4), segmentValue(9))) {
-		t.Errorf("%q", got)
-	}
+	expect.Equal(t, "committed records", testkit.Poll(t, consumer, 3), append(segmentValues(2, 4), segmentValue(9)))
 }
 
 // Local retention deletes each segment moments after it was written, while the consumer reads it.
@@ -294,9 +293,8 @@ func TestShareGroupsReadTheTier(t *testing.T) {
 		k.set(t, metadata.ConfigResource{Type: metadata.ResourceGroup, Name: group}, "share.auto.offset.reset", c.reset)
 		member := testkit.ClientOf(t, k.addr, kgo.ConsumeTopics(topic), kgo.ShareGroup(group),
 			kgo.FetchMaxWait(100*time.Millisecond))
-		if got := testkit.Poll(t, member, 6-c.first); !slices.Equal(got, segmentValues(c.first, 6)) {
-			t.Errorf("%s: %q", c.reset, got)
-		}
+		expect.Equal(t, "records with the reset strategy "+c.reset, testkit.Poll(t, member, 6-c.first),
+			segmentValues(c.first, 6))
 	}
 }
 

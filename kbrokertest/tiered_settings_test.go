@@ -114,6 +114,6 @@ func TestReleasesBeforeTieredStorageDoNotKnowItsSettings(t *testing.T) {
 	k := tieredSettingsBroker(t, kbrokertest.KafkaVersion("3.5"))
 	//nolint:errorlint // it is kerr's own
 	if err := k.alter(t, ofTopic(k.topic(t, nil)), "remote.storage.enable", new("true")); err != kerr.InvalidConfig {
-		t.Error(err)
+		t.Errorf("enabling tiered storage: got error %v, want INVALID_CONFIG", err)
 	}
 }

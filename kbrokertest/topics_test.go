@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -54,7 +55,7 @@ func TestProduce_writes_what_clients_read(t *testing.T) {
 			switch key := string(r.Key); {
 			case key == "7" && (string(r.Value) != "\x00\xff" || !r.Timestamp.Equal(day) || len(r.Headers) != 2 ||
 				string(r.Headers[0].Value) != "1" || r.Headers[1].Value != nil):
-				t.Errorf("%+v", r)
+				t.Errorf("the record with key 7: got %+v, want its binary value, its timestamp, and the headers 1 and null", r)
 			case key == "8" && r.Value != nil:
 				t.Errorf("%q isn't a tombstone", r.Value)
 			case string(r.Value) == "ours" && r.Partition != places[key]:
@@ -110,14 +111,12 @@ func TestRecords_waits_for_records_from_a_client(t *testing.T) {
 			_ = cl.ProduceSync(context.WithoutCancel(t.Context()), kgo.StringRecord(value))
 		}
 	}()
-	if got := values(b.Records(t, "orders.dlq", 3)); got != "0:0=a 0:1=b 0:2=c" {
-		t.Error(got)
-	}
-	if said := failure(t, func(t testing.TB) {
+	expect.Equal(t, "records", values(b.Records(t, "orders.dlq", 3)), "0:0=a 0:1=b 0:2=c")
+	said := failure(t, func(t testing.TB) {
 		b.FindRecords(t, kbrokertest.RecordFilter{Topic: "orders.dlq", Count: 4, Timeout: time.Millisecond})
-	}); said != "kbrokertest: after 1ms: topic orders.dlq has 3 of 4 records" {
-		t.Error(said)
-	}
+	})
+	expect.Equal(t, "the failure of waiting for a fourth record", said,
+		"kbrokertest: after 1ms: topic orders.dlq has 3 of 4 records")
 }
 
 func TestTopics_maintenance(t *testing.T) {
@@ -151,7 +150,7 @@ func TestTopics_maintenance(t *testing.T) {
 	all := b.Topics(t)
 	if len(all) != 1 || len(all[0].Partitions) != 1 || all[0].Config["cleanup.policy"] != "compact" ||
 		all[0].Partitions[0].EndOffset != 3 {
-		t.Errorf("%+v", all)
+		t.Errorf("topics: got %+v, want one compacted topic with one partition that ends at offset 3", all)
 	}
 }
 
@@ -197,6 +196,6 @@ func TestTopics_bad_input(t *testing.T) {
 		}
 	}
 	if all := b.Topics(t); len(all) != 1 || all[0].Partitions[0].EndOffset != 0 {
-		t.Errorf("%+v", all)
+		t.Errorf("topics after the rejected calls: got %+v, want one empty topic", all)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -150,7 +151,7 @@ func TestTransactions_TXN_01_the_coordinator_is_where_the_id_hashes_to(t *testin
 	k.init("foo", 60000)
 	topics, err := kadm.NewClient(k.cl).ListTopicsWithInternal(t.Context())
 	if err != nil || len(topics["__transaction_state"].Partitions) != 50 {
-		t.Fatal(topics, err)
+		t.Fatalf("ListTopics: got %v, %v, want __transaction_state with 50 partitions", topics, err)
 	}
 	for p := range int32(50) {
 		_, high := k.ends("__transaction_state", p)
@@ -229,7 +230,7 @@ func TestTransactions_TXN_36_TXN_27_open_transaction_continues_on_a_new_connecti
 	b = kbrokertest.Start(t, kbrokertest.Dir(dir))
 	k = secondProtocol(t, b)
 	if state := k.describe("x"); state.State != "Ongoing" || state.ProducerEpoch != w.epoch {
-		t.Fatalf("%+v", state)
+		t.Fatalf("the transaction after the restart: got %+v, want Ongoing in epoch %d", state, w.epoch)
 	}
 	if stable, high := k.ends("t", 0); stable != 0 || high != 1 {
 		t.Fatalf("last stable offset %d, high watermark %d", stable, high)
@@ -237,9 +238,7 @@ func TestTransactions_TXN_36_TXN_27_open_transaction_continues_on_a_new_connecti
 	testkit.Check(t, k.send(&w, "t", 0, "after"))
 	before := w
 	testkit.Check(t, k.end(&w, true))
-	if got := committed(t, b, "t"); !slices.Equal(got, []string{"after", "before"}) {
-		t.Fatal(got)
-	}
+	expect.RequireEqual(t, "committed records", committed(t, b, "t"), []string{"after", "before"})
 	// Repeat the same request over another connection.
 	again := before
 	testkit.Check(t, secondProtocol(t, b).end(&again, true))
@@ -262,9 +261,7 @@ func TestTransactions_TXN_23_deleted_topic_does_not_block_completion(t *testing.
 	}
 	testkit.Check(t, k.end(&w, true))
 	until(t, "the transaction is complete", func() bool { return k.describe("x").State == "CompleteCommit" })
-	if got := committed(t, b, "t"); !slices.Equal(got, []string{"a"}) {
-		t.Fatal(got)
-	}
+	expect.RequireEqual(t, "committed records", committed(t, b, "t"), []string{"a"})
 }
 
 func TestTransactions_TXN_23_the_offsets_topic_is_deleted(t *testing.T) {
@@ -294,17 +291,15 @@ func TestTransactions_TXN_25_TXN_10_timed_out_transaction_is_aborted_and_its_pro
 	if state := k.describe("x"); state.ProducerEpoch != w.epoch+1 {
 		t.Fatalf("epoch %d", state.ProducerEpoch)
 	}
-	if err := k.send(&w, "t", 0, "late"); !errors.Is(err, kerr.InvalidProducerEpoch) {
-		t.Fatal(err)
-	}
+	expect.RequireErrorIs(t, "producing after the timeout", k.send(&w, "t", 0, "late"), kerr.InvalidProducerEpoch)
 	if err := k.end(&w, true); !errors.Is(err, kerr.InvalidTxnState) && !errors.Is(err, kerr.ProducerFenced) {
-		t.Fatal(err)
+		t.Fatalf("committing after the timeout: got error %v, want INVALID_TXN_STATE or PRODUCER_FENCED", err)
 	}
 	if stable, high := k.ends("t", 0); stable != 2 || high != 2 {
 		t.Fatalf("last stable offset %d of %d", stable, high)
 	}
 	if got := committed(t, b, "t"); len(got) != 0 {
-		t.Fatal(got)
+		t.Fatalf("committed records: got %q, want none", got)
 	}
 }
 
@@ -334,7 +329,7 @@ func TestTransactions_TXN_30_thousands_of_partitions(t *testing.T) {
 	// The next transaction starts without partitions.
 	testkit.Check(t, k.add(w, "t", 7))
 	if topics := k.describe("x").Topics; len(topics) != 1 || !slices.Equal(topics[0].Partitions, []int32{7}) {
-		t.Errorf("%+v", topics)
+		t.Errorf("the next transaction's topics: got %+v, want only partition 7 of t", topics)
 	}
 }
 
@@ -387,7 +382,8 @@ func TestCFGB_15_transaction_settings(t *testing.T) {
 		req := kmsg.NewPtrInitProducerIDRequest()
 		req.TransactionalID, req.TransactionTimeoutMillis = new("x"), 5001
 		if code := ask[*kmsg.InitProducerIDResponse](t, k.cl, req).ErrorCode; code != kerr.InvalidTransactionTimeout.Code {
-			t.Fatal(kerr.ErrorForCode(code))
+			t.Fatalf("InitProducerId with too long a timeout: got error %v, want INVALID_TRANSACTION_TIMEOUT",
+				kerr.ErrorForCode(code))
 		}
 	})
 	t.Run("transactional.id.expiration.ms TXN_26", func(t *testing.T) {
@@ -397,9 +393,7 @@ func TestCFGB_15_transaction_settings(t *testing.T) {
 		testkit.CreateTopic(t, k.cl, "t", 1, 1)
 		w := k.init("x", 60000)
 		until(t, "the id is forgotten", func() bool { return k.describe("x").ErrorCode == kerr.TransactionalIDNotFound.Code })
-		if err := k.add(w, "t", 0); !errors.Is(err, kerr.InvalidProducerIDMapping) {
-			t.Fatal(err)
-		}
+		expect.RequireErrorIs(t, "adding a partition with an expired ID", k.add(w, "t", 0), kerr.InvalidProducerIDMapping)
 		if next := k.init("x", 60000); next.producer == w.producer {
 			t.Fatalf("the producer id %d was given out twice", next.producer)
 		}
@@ -409,17 +403,15 @@ func TestCFGB_15_transaction_settings(t *testing.T) {
 		topic := s.topic(t, nil)
 		k := firstProtocol(t, s.b)
 		w := k.init("x", 60000)
-		if err := k.send(&w, topic, 0, "a"); !errors.Is(err, kerr.TransactionAbortable) {
-			t.Fatal(err)
-		}
+		expect.RequireErrorIs(t, "producing to a partition that wasn't added", k.send(&w, topic, 0, "a"),
+			kerr.TransactionAbortable)
 		s.set(t, clusterDefault, "transaction.partition.verification.enable", "false")
 		testkit.Check(t, k.send(&w, topic, 0, "a"))
 		s.set(t, clusterDefault, "transaction.partition.verification.enable", "true")
 		testkit.Check(t, k.send(&w, topic, 0, "b")) // the log already knows that the transaction is open
 		other := k.init("y", 60000)
-		if err := k.send(&other, topic, 0, "a"); !errors.Is(err, kerr.TransactionAbortable) {
-			t.Fatal(err)
-		}
+		expect.RequireErrorIs(t, "another producer's write to a partition that it hasn't added",
+			k.send(&other, topic, 0, "a"), kerr.TransactionAbortable)
 	})
 }
 

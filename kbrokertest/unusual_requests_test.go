@@ -138,7 +138,7 @@ func TestRequests_unusual_ones_get_a_valid_response(t *testing.T) {
 		}
 	}
 	for what, how := range found {
-		t.Errorf("%s: %s", what, how)
+		t.Errorf("invalid handling of %s: %s", what, how)
 	}
 	if t.Failed() {
 		t.Logf("seed %d", seed)

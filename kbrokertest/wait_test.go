@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -58,7 +59,8 @@ func TestWait_a_consumer_has_caught_up(t *testing.T) {
 			g := (<-reached).Groups[0]
 			if g.Type != kind || len(g.Members) != 1 || g.Members[0].ClientID != "kgo" || len(g.Partitions) != 2 ||
 				len(g.Members[0].Partitions["orders"]) != 2 || g.Members[0].Host != "127.0.0.1" || g.Lag != 0 {
-				t.Errorf("%+v", g)
+				t.Errorf("the group: got %+v, want type %v, no lag, and one kgo member at 127.0.0.1 with both partitions", g,
+					kind)
 			}
 		})
 	}
@@ -103,7 +105,7 @@ func TestWait_a_streams_group_has_caught_up(t *testing.T) {
 	streams := modernGroups(t, client(t, b))[2]
 	epoch, code := streams.beat("m", 0)
 	if code != 0 {
-		t.Fatal(code)
+		t.Fatalf("the streams group's heartbeat: got error code %d, want none", code)
 	}
 	b.Wait(t, kbrokertest.Group("streams").Members(1), kbrokertest.Within(patience))
 	reached := make(chan struct{})
@@ -114,7 +116,7 @@ func TestWait_a_streams_group_has_caught_up(t *testing.T) {
 	req := testkit.CommitRequest("streams", "t", 0, 2)
 	req.MemberID, req.Generation = "m", epoch
 	if resp := ask[*kmsg.OffsetCommitResponse](t, cl, req); resp.Topics[0].Partitions[0].ErrorCode != 0 {
-		t.Fatal(resp.Topics[0].Partitions[0].ErrorCode)
+		t.Fatalf("OffsetCommit: got error code %d, want none", resp.Topics[0].Partitions[0].ErrorCode)
 	}
 	<-reached
 }
@@ -157,9 +159,7 @@ func TestWait_transactions(t *testing.T) {
 	for _, r := range b.Records(t, "orders", 2) {
 		values = append(values, string(r.Value)+"@"+strconv.FormatInt(r.Offset, 10))
 	}
-	if got := strings.Join(values, " "); got != "first@2 second@4" {
-		t.Error(got)
-	}
+	expect.Equal(t, "records and their offsets", strings.Join(values, " "), "first@2 second@4")
 	if lag := b.GroupInfo(t, "billing").Lag; lag != 1 {
 		t.Errorf("the lag is %d", lag)
 	}
@@ -238,8 +238,6 @@ func TestWait_without_a_timeout_returns_the_current_state(t *testing.T) {
 		"topic=orders&records=2": "topic orders has 1 of 2 records"} {
 		var answer struct{ Error string }
 		callJSON(t, b, "GET", "/wait?timeout=0&"+query, &answer)
-		if answer.Error != want {
-			t.Errorf("%s: %q", query, answer.Error)
-		}
+		expect.Equal(t, "the error of /wait?"+query, answer.Error, want)
 	}
 }

@@ -245,11 +245,11 @@ func TestWarnings_stop_examining_heavy_traffic_and_say_so(t *testing.T) {
 		send(t, s.client(t, kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite()), "orders", "a")
 		synctest.Wait()
 		if report := s.Report(); !strings.Contains(report, note) || strings.Contains(report, "acks=0") {
-			t.Error(report)
+			t.Errorf("the report: want %q and no warning about acks=0, got:\n%s", note, report)
 		}
 		s.Reset(t)
 		if report := s.Report(); strings.Contains(report, note) {
-			t.Error(report)
+			t.Errorf("the report after a reset: want no %q, got:\n%s", note, report)
 		}
 	})
 }
