@@ -171,7 +171,7 @@ func TestClusterStatus_escapes_text_from_other_nodes(t *testing.T) {
 	status.Nodes[1].Rack = "a\x1b[2J\nb"
 	if r := execute(t, nil, "cluster", "status", serveCluster(t, http.StatusOK, status)); !strings.Contains(r.out,
 		`a\x1b[2J\nb`) {
-		t.Errorf("%q", r.out)
+		t.Errorf("cluster status: got %q, want the rack's control characters escaped", r.out)
 	}
 }
 

@@ -133,7 +133,7 @@ func TestRun_limits_the_heap_to_the_available_memory(t *testing.T) {
 func TestVersion(t *testing.T) {
 	for _, arg := range []string{"version", "--version", "-v"} {
 		if r := execute(t, nil, arg); r.code != 0 || !strings.HasPrefix(r.out, "kbroker 1.2.3 (go") || r.ran != nil {
-			t.Errorf("%s: %+v", arg, r)
+			t.Errorf("kbroker %s: got %+v, want exit code 0, the version 1.2.3 and no broker started", arg, r)
 		}
 	}
 	first := execute(t, nil, "--version").out
@@ -268,7 +268,7 @@ func TestDocs_the_generated_pages_are_up_to_date(t *testing.T) {
 func TestDocs_writes_the_pages(t *testing.T) {
 	dir := t.TempDir()
 	if r := execute(t, nil, "docs", "--out", dir); r.code != 0 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("kbroker docs: got %+v, want exit code 0", r)
 	}
 	for name := range pages() {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {

@@ -1,13 +1,14 @@
 package main
 
 import (
+	"fmt"
 	"reflect"
-	"strings"
 	"testing"
 
 	"github.com/spf13/pflag"
 
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -34,9 +35,8 @@ func TestForTests_ignores_the_variables_of_other_brokers_and_of_the_service(t *t
 
 func TestForTests_rejects_a_broker_without_the_control_API(t *testing.T) {
 	for _, args := range [][]string{{"--http=off"}, {"--control=off"}, {"--tls", "--http-tls"}} {
-		if _, err := configForTests(t, args...); err == nil || !strings.Contains(err.Error(), "plain HTTP") {
-			t.Errorf("%v: %v", args, err)
-		}
+		_, err := configForTests(t, args...)
+		expect.ErrorContains(t, fmt.Sprint("the configuration with ", args), err, "plain HTTP")
 	}
 }
 

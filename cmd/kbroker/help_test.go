@@ -102,7 +102,8 @@ func TestHelp_of_a_client_does_not_describe_flags_as_the_server_does(t *testing.
 		}
 		for _, name := range []string{"user", "http", "data-dir", "tls", "listen", "config"} {
 			if f := cmd.Flags().Lookup(name); f != nil && !f.Hidden && f.Usage == server.Lookup(name).Usage {
-				t.Errorf("%s --%s: %s", cmd.CommandPath(), name, f.Usage)
+				t.Errorf("the help of %s --%s: got the server's text %q, want the client's own", cmd.CommandPath(), name,
+					f.Usage)
 			}
 		}
 	})

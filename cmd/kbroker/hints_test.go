@@ -63,7 +63,7 @@ func TestHealthcheck_takes_an_address(t *testing.T) {
 	defer server.Close()
 	for _, address := range []string{server.Listener.Addr().String(), server.URL + "/"} {
 		if r := execute(t, nil, "healthcheck", address); r.code != 0 || r.out != "ready, but full\n" {
-			t.Errorf("%s: %+v", address, r)
+			t.Errorf("healthcheck %s: got %+v, want exit code 0 and the broker's response", address, r)
 		}
 	}
 }
@@ -71,10 +71,10 @@ func TestHealthcheck_takes_an_address(t *testing.T) {
 func TestHelp_of_a_command_lists_its_own_flags(t *testing.T) {
 	r := execute(t, nil, "log", "verify", "--help")
 	if !strings.Contains(r.out, "--quick") || strings.Contains(r.out, "--advertise") {
-		t.Errorf("%s", r.out)
+		t.Errorf("the help of log verify: want --quick and no --advertise, got:\n%s", r.out)
 	}
 	if r := execute(t, nil, "--help"); !strings.Contains(r.out, "--advertise") {
-		t.Errorf("%s", r.out)
+		t.Errorf("the help of the server: want --advertise, got:\n%s", r.out)
 	}
 }
 
@@ -82,7 +82,7 @@ func TestErrors_escape_terminal_control_characters(t *testing.T) {
 	for _, args := range [][]string{{"--log-level", "a\x1b[2J"}, {"a\x1b[2J"}, {"log", "dump", "a\x1b[2J"}} {
 		if r := execute(t, nil, args...); r.code == 0 || strings.Contains(r.errOut, "\x1b") ||
 			!strings.Contains(r.errOut, `\x1b[2J`) {
-			t.Errorf("%q: %q", args, r.errOut)
+			t.Errorf("kbroker %q: got the error %q, want a failure with the control character escaped", args, r.errOut)
 		}
 	}
 }

@@ -57,7 +57,8 @@ func TestLogVerify_exit_code_says_whether_anything_is_wrong(t *testing.T) {
 		var f struct{ Kind, Severity, Code, File, Partition string }
 		if err := json.Unmarshal([]byte(line), &f); err != nil || f.Kind == "" || f.Kind != "checked" &&
 			(f.Severity == "note" || f.Partition != "orders-0") {
-			t.Errorf("%s: %v", line, err)
+			t.Errorf("output line %s: want JSON with a kind, and only findings in orders-0 that aren't notes (decoding "+
+				"error: %v)", line, err)
 		}
 	}
 	if after, err := os.ReadFile(log); err != nil || len(after) != len(b)-1 {
@@ -71,7 +72,7 @@ func TestLogDump(t *testing.T) {
 		{"log", "dump", "--key=k", filepath.Dir(log)}} {
 		if r := execute(t, nil, args...); r.code != 0 ||
 			!strings.Contains(r.out, `offset=0       time=2023-11-14T22:13:20.000Z key="k" value="v"`) {
-			t.Errorf("%v: %+v", args, r)
+			t.Errorf("kbroker %v: got %+v, want exit code 0 and the record at offset 0", args, r)
 		}
 	}
 	if r := execute(t, nil, "log", "dump", "--key=nobody", dir); r.code != 0 || r.out != "" {
@@ -96,7 +97,7 @@ func TestLog_rejects_invalid_command_lines(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "missing")
 	for _, command := range []string{"dump", "verify"} {
 		if r := execute(t, nil, "log", command, missing); r.code != 1 || !strings.Contains(r.errOut, testkit.NoSuchFile()) {
-			t.Errorf("%s: %+v", command, r)
+			t.Errorf("log %s of a missing path: got %+v, want exit code 1 and that there is no such file", command, r)
 		}
 	}
 }

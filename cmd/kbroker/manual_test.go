@@ -11,7 +11,7 @@ func TestManual_has_a_page_for_each_command_with_its_own_flags(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("SOURCE_DATE_EPOCH", "86400")
 	if r := execute(t, nil, "manual", "--out", dir); r.code != 0 {
-		t.Fatal(r.errOut)
+		t.Fatalf("kbroker manual: got exit code %d, want 0:\n%s", r.code, r.errOut)
 	}
 	for name, parts := range map[string][]string{
 		"kbroker": {".TH KBROKER 1 1970\\-01\\-02 \"kbroker 1.2.3\"", "\\fB\\-\\-data\\-dir PATH",

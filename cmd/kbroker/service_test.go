@@ -53,7 +53,8 @@ func TestConfig_shows_the_files_of_an_unresponsive_service(t *testing.T) {
 	wantLines(t, r.out, "profile production environment KBROKER_PROFILE", "http off environment KBROKER_HTTP")
 	if !strings.Contains(r.out, "num.partitions") || !strings.Contains(r.errOut, "the service's configuration files") ||
 		!strings.Contains(r.errOut, "did you mean num.partitions?") || r.code != 0 {
-		t.Errorf("%+v", r)
+		t.Errorf("kbroker config: got %+v, want exit code 0, the settings of the service's files, and a hint at the typo",
+			r)
 	}
 	if r := execute(t, nil, "config", "--node-id=3"); strings.Contains(r.out, "production") || r.errOut != "" {
 		t.Errorf("with a flag: %+v", r)
@@ -76,6 +77,6 @@ func TestConfig_queries_the_service_as_its_first_user(t *testing.T) {
 	installService(t, "", "KBROKER_USER=alice:p@ss/word\nKBROKER_HTTP="+service.Listener.Addr().String())
 	r := execute(t, nil, "config")
 	if wantLines(t, r.out, "node-id 9 flag --node-id"); !strings.Contains(r.errOut, "the broker running at") {
-		t.Errorf("%+v", r)
+		t.Errorf("kbroker config: got %+v, want a note that it shows the running broker", r)
 	}
 }

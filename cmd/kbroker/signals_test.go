@@ -24,7 +24,7 @@ func TestSignals_within_one_second_count_as_one(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		signals <- os.Interrupt
 		if s := <-insisted; s != os.Interrupt {
-			t.Errorf("%v", s)
+			t.Errorf("the signal that insists: got %v, want an interrupt", s)
 		}
 	})
 }

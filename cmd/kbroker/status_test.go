@@ -73,6 +73,6 @@ func TestStatus_of_a_service_that_is_down_names_its_log(t *testing.T) {
 	server.Close()
 	installService(t, "", "KBROKER_HTTP="+server.Listener.Addr().String())
 	if r := execute(t, nil, "status"); r.code != 1 || !strings.Contains(r.out, "journalctl -u kbroker") {
-		t.Errorf("%+v", r)
+		t.Errorf("kbroker status: got %+v, want exit code 1 and the journalctl command", r)
 	}
 }

@@ -1,6 +1,11 @@
 package version
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+)
 
 func TestIsVersionCommand(t *testing.T) {
 	tests := map[string]struct {
@@ -14,9 +19,7 @@ func TestIsVersionCommand(t *testing.T) {
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
-			if got := isVersionCommand(tt.args); got != tt.want {
-				t.Errorf("%q: %v", tt.args, got)
-			}
+			expect.Equal(t, fmt.Sprintf("isVersionCommand(%q)", tt.args), isVersionCommand(tt.args), tt.want)
 		})
 	}
 }
