@@ -57,7 +57,7 @@ func TestRun_imports_records_ids_epochs_and_groups(t *testing.T) {
 			o.TopicSettings.Given = map[string]map[string]string{"logs": {"retention.ms": "1234"}}
 		})
 		if err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("adopting: %v\n%s", err, out)
 		}
 		if s.Topics != 5 || s.Partitions != 8 || fmt.Sprint(s.Groups) != "[billing]" {
 			t.Errorf("summary %+v\n%s", s, out)
@@ -103,7 +103,7 @@ func TestRun_a_dry_run_changes_nothing(t *testing.T) {
 	before, ops := tree(t, fsys, "/"), fsys.Ops()
 	if _, out, err := adoptAll(t, fsys, func(o *Options) { o.DryRun = true }); err != nil ||
 		!strings.Contains(out, "orders") {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the dry run: want the topic orders, got error %v and:\n%s", err, out)
 	}
 	if !maps.Equal(tree(t, fsys, "/"), before) || fsys.Ops() != ops {
 		t.Error("something was written")
@@ -218,7 +218,7 @@ func TestRun_missing_partitions_start_empty_on_request(t *testing.T) {
 	usual(t, fsys, true)
 	testkit.Check(t, fsys.RemoveAll("/kafka/orders-0"))
 	if _, out, err := adoptAll(t, fsys, func(o *Options) { o.MissingEmpty = true }); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("adopting with a missing partition: %v\n%s", err, out)
 	}
 	wantPartition(t, fsys, "/ours", "orders", 0, 0)
 	wantPartition(t, fsys, "/ours", "orders", 1, 3)
@@ -242,7 +242,7 @@ func TestRun_imports_the_leaders_replica_and_the_configs_in_the_metadata(t *test
 	}
 	_, out, err := adoptAll(t, fsys, func(o *Options) { o.From, o.MissingEmpty = []string{"/second", "/kafka"}, true })
 	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("adopting from two directories: %v\n%s", err, out)
 	}
 	wantPartition(t, fsys, "/ours", "orders", 0, 5) // taken from node 1, which was in sync
 	img := ourImage(t, fsys)
@@ -270,11 +270,11 @@ func TestRun_an_open_transaction_is_reported(t *testing.T) {
 	_, out, err := adoptAll(t, fsys.Clone(), nil)
 	if err != nil || !strings.Contains(out,
 		"tx-0 has an open transaction of producer ID 9 starting at offset 2: it stays open until") {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("adopting: want a report that the transaction stays open, got error %v and:\n%s", err, out)
 	}
 	_, out, err = adoptAll(t, fsys, func(o *Options) { o.NoTransactions = true })
 	if err != nil || !strings.Contains(out, "starting at offset 2: its transactional ID is not imported") {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("adopting without transactions: want a report that the ID isn't imported, got error %v and:\n%s", err, out)
 	}
 }
 
@@ -347,7 +347,7 @@ func TestRun_offsets_of_topics_that_come_later_are_kept(t *testing.T) {
 	_, out, err := adoptAll(t, fsys, only("orders"))
 	if err != nil || !strings.Contains(out,
 		"groups have offsets in 2 topics that are not imported: elsewhere, payments") {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("adopting orders: want a report of the offsets in 2 other topics, got error %v and:\n%s", err, out)
 	}
 	img := ourImage(t, fsys)
 	if e, ok := img.ExpectedTopic("payments"); !ok || e.ID != metadata.TopicID(topicID("payments")) ||
@@ -367,7 +367,7 @@ func TestRun_offsets_of_topics_that_come_later_are_kept(t *testing.T) {
 		batch.EndTxnMarker(testNow, 8, 0, batch.ControlCommit, 0), batch.EndTxnMarker(testNow, 9, 0, batch.ControlAbort, 0))
 	k.stop(true)
 	if _, out, err = adoptAll(t, fsys, only("payments")); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("adopting payments later: %v\n%s", err, out)
 	}
 	at := map[string]byte{}
 	for _, e := range []string{"orders", "payments"} {

@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -31,7 +32,7 @@ func TestRun_without_Kafkas_metadata_nothing_is_deleted(t *testing.T) {
 			"changelog": {"cleanup.policy": "compact", "made.up": "1"}, "elsewhere": {"retention.ms": "1"}}
 	})
 	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("adopting with described configs: %v\n%s", err, out)
 	}
 	for _, says := range []string{"configs of 2 topics are unknown: logs, orders\n",
 		"changelog: made.up=1 is not imported"} {
@@ -59,9 +60,7 @@ func TestRun_a_partition_in_a_directory_that_was_omitted(t *testing.T) {
 	usual(t, fsys, true)
 	_, _, err := adoptAll(t, fsys,
 		func(o *Options) { o.TopicSettings.Partitions = map[string]int32{"orders": 3, "logs": 1} })
-	if err == nil || !strings.Contains(err.Error(), "orders has 3 partitions, but partition 2 was not found") {
-		t.Errorf("%v", err)
-	}
+	expect.ErrorContains(t, "adopting without partition 2", err, "orders has 3 partitions, but partition 2 was not found")
 }
 
 // TestTopicSettings_reads_what_Kafkas_tools_print uses the output of Kafka 4, and of older tools that queried
@@ -92,7 +91,7 @@ func TestTopicSettings_reads_what_Kafkas_tools_print(t *testing.T) {
 	} {
 		var s TopicSettings
 		if err := s.Read(c.text); err != nil {
-			t.Errorf("%s: %v", c.name, err)
+			t.Errorf("reading %s: %v", c.name, err)
 			continue
 		}
 		if n := s.Partitions["orders"]; c.name == "kafka-topics" && n != 12 {
@@ -103,13 +102,13 @@ func TestTopicSettings_reads_what_Kafkas_tools_print(t *testing.T) {
 			t.Errorf("%s: orders has %v", c.name, got)
 		}
 		if got, there := s.Described["plain"]; !there || len(got) > 0 || len(s.Described) != 2 || s.Given != nil {
-			t.Errorf("%s: %+v", c.name, s)
+			t.Errorf("%s: got %+v, want 2 described topics, plain without configs, and no given configs", c.name, s)
 		}
 	}
 	var s TopicSettings
 	if err := s.Read("# ours\norders:retention.ms=5\n\norders:cleanup.policy=compact,delete\n"); err != nil ||
 		!maps.Equal(s.Given["orders"], map[string]string{"retention.ms": "5", "cleanup.policy": "compact,delete"}) {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("the given configs: got %+v, %v, want retention.ms and cleanup.policy of orders", s, err)
 	}
 	for _, bad := range []string{"orders", "orders:retention.ms", ":a=b", "  retention.ms=1000",
 		"Error while executing config command"} {
@@ -150,7 +149,7 @@ func TestRun_records_that_Kafka_still_had_are_kept(t *testing.T) {
 			o.TopicSettings.Described = map[string]map[string]string{"old": {}, "young": {}, "own": {"retention.ms": "5"}}
 		})
 		if err != nil {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("adopting: %v\n%s", err, out)
 		}
 		img, err := quorum.ReadImage(vfs.OS(), ours, 1)
 		testkit.Check(t, err)

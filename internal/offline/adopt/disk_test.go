@@ -117,7 +117,7 @@ func TestRun_a_new_metadata_directory_survives_a_power_failure(t *testing.T) {
 	k.partition("orders", 0, 3)
 	k.stop(true)
 	if _, out, err := adoptAll(t, fsys, func(o *Options) { o.MetadataDir = "/disk/metadata" }); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("adopting with a new metadata directory: %v\n%s", err, out)
 	}
 	img, err := quorum.ReadImage(fsys.Crash(vfs.CrashOptions{Unsynced: vfs.LoseUnsynced}), "/disk/metadata", 1)
 	if err != nil || img.Topic("orders") == nil {

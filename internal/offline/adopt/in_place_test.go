@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -122,9 +123,7 @@ func TestInPlace_a_full_disk_is_found_before_anything_is_changed(t *testing.T) {
 	before := tree(t, fsys, "/")
 	need := sizeOf(t, fsys, "/a", "orders", 8)
 	_, err := InPlace(context.Background(), inPlaceOptions(t, disk{fsys, "/a", minFreeBytes + need - 1}))
-	if err == nil || !strings.Contains(err.Error(), "would be copied there") {
-		t.Errorf("%v", err)
-	}
+	expect.ErrorContains(t, "adopting in place on a full disk", err, "would be copied there")
 	if !maps.Equal(tree(t, fsys, "/"), before) {
 		t.Error("something was changed")
 	}
@@ -146,6 +145,6 @@ func TestInPlace_reports_no_linked_bytes_without_hard_links(t *testing.T) {
 	_, err := InPlace(context.Background(), o)
 	testkit.Check(t, err)
 	if !strings.Contains(out.String(), "(0 B of it linked)") {
-		t.Error(out.String())
+		t.Errorf("the output: want 0 B linked, got:\n%s", out.String())
 	}
 }

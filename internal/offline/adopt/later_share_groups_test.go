@@ -53,7 +53,7 @@ func TestRun_share_groups_continue_with_topics_that_come_later(t *testing.T) {
 		return func(o *Options) { o.Topics = regexp.MustCompile("^" + topic + "$") }
 	}
 	if _, out, err := adoptAll(t, fsys, only("orders")); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("adopting orders: %v\n%s", err, out)
 	}
 	if e, ok := ourImage(t, fsys).ExpectedTopic("payments"); !ok || storage.TopicID(e.ID) != topicID("payments") {
 		t.Errorf("payments isn't expected, so its state would be deleted: %+v, %t", e, ok)
@@ -71,7 +71,7 @@ func TestRun_share_groups_continue_with_topics_that_come_later(t *testing.T) {
 		recordBatch(stateKey(schema.KindShareSnapshot, "new", "payments"), "new 1"))
 	k.stop(true)
 	if _, out, err := adoptAll(t, fsys, only("payments")); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("adopting payments later: %v\n%s", err, out)
 	}
 	for _, want := range []struct {
 		topic  string
@@ -97,7 +97,7 @@ func TestRun_share_groups_continue_with_topics_that_come_later(t *testing.T) {
 		all := recordsOf(t, fsys, "/ours/__consumer_offsets-0", string(key))
 		var v schema.ShareInitialized
 		if len(all) != 1 || schema.ReadValue([]byte(all[0]), &v) != nil {
-			t.Fatalf("%s: %q", group, all)
+			t.Fatalf("the initialization records of share group %s: got %q, want one that can be decoded", group, all)
 		}
 		var is []string
 		for _, topic := range v.Initialized {

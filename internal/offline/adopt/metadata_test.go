@@ -35,7 +35,7 @@ func TestMetadata_of_a_real_Kafka_is_the_same_from_every_snapshot_and_from_none(
 		realMetadata(t, fsys, "/kafka", func(name string) bool { return name == log || name <= newest && name != log })
 		m, err := readMetadata(fsys, "/kafka")
 		if err != nil {
-			t.Fatalf("%q: %v", newest, err)
+			t.Fatalf("reading the metadata with the snapshots up to %q: %v", newest, err)
 		}
 		var names []string
 		for _, topic := range m.topics {

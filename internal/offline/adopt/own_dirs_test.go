@@ -1,9 +1,9 @@
 package adopt
 
 import (
-	"errors"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -21,7 +21,5 @@ func TestRun_does_not_create_a_second_metadata_log(t *testing.T) {
 		return err
 	}
 	testkit.Check(t, into("/a", "/b"))
-	if err := into("/b", "/a"); !errors.Is(err, dirs.ErrMismatch) {
-		t.Error(err)
-	}
+	expect.ErrorIs(t, "adopting with the directories swapped", into("/b", "/a"), dirs.ErrMismatch)
 }

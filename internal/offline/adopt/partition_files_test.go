@@ -56,7 +56,7 @@ func TestPartitionFiles_a_compaction_that_a_crash_interrupted_is_completed_or_dr
 		}
 		f, err := readPartitionFiles(fsys, strings.TrimSuffix(dir, "/"))
 		if err != nil {
-			t.Errorf("%s: %v", c.what, err)
+			t.Errorf("reading the partition's files, %s: %v", c.what, err)
 			continue
 		}
 		var got []string
@@ -83,7 +83,7 @@ func TestRun_segments_after_the_recovery_point_may_have_gaps(t *testing.T) {
 	k.recovery[tp] = 0
 	k.stop(false)
 	if _, out, err := adoptAll(t, fsys, nil); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("adopting segments with gaps: %v\n%s", err, out)
 	}
 	if got := valuesOf(t, fsys, "/ours", tp); !maps.Equal(got, map[int64]string{4: "e", 9: "j", 10: "k"}) {
 		t.Errorf("our partition has %v", got)
@@ -112,7 +112,7 @@ func TestRun_a_torn_end_is_truncated_only_in_the_copy(t *testing.T) {
 	put(t, fsys, last, b[:len(b)-3])
 	before := tree(t, fsys, "/kafka")
 	if _, out, err := adoptAll(t, fsys, nil); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("adopting a log with a torn end: %v\n%s", err, out)
 	}
 	wantPartition(t, fsys, "/ours", "orders", 0, 19)
 	if !maps.Equal(tree(t, fsys, "/kafka"), before) {
@@ -158,12 +158,12 @@ func TestRun_linked_source_segments_are_never_modified(t *testing.T) {
 		t.Skip("no hard links on this system")
 	}
 	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("adopting with hard links: %v\n%s", err, out)
 	}
 	wantPartition(t, fsys, ours, "orders", 0, 25)
 	logs, err := filepath.Glob(ours + "/orders-0/*.log")
 	if err != nil || len(logs) < 3 {
-		t.Fatalf("%v, %v", logs, err)
+		t.Fatalf("adopted segments: got %v, %v, want at least 3", logs, err)
 	}
 	slices.Sort(logs)
 	for i, l := range logs {

@@ -39,7 +39,7 @@ func TestRun_producer_ids_continue_above_Kafkas(t *testing.T) {
 		c.fill(k)
 		k.stop(true)
 		if _, out, err := adoptAll(t, fsys, func(o *Options) { o.Topics = regexp.MustCompile("^orders$") }); err != nil {
-			t.Fatalf("%s: %v\n%s", c.name, err, out)
+			t.Fatalf("adopting, %s: %v\n%s", c.name, err, out)
 		}
 		next := ourImage(t, fsys).NextProducerID
 		if next <= c.above+producerIDGap/2 {

@@ -205,7 +205,7 @@ func TestRecovery_believes_the_manifest_rather_than_the_log_start_checkpoint(t *
 	dir := survivor(t, fsys, 2, 30, 2, 3)
 	put(t, fsys, dir+"/log-start-offset-checkpoint", []byte("0\n1\norders 0 9\n"))
 	if _, out, err := adoptAll(t, fsys, from(dir)); err != nil || !strings.Contains(out, "orders-0: offsets 0 to 30") {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("the recovery: want offsets 0 to 30 of orders-0, got error %v and:\n%s", err, out)
 	}
 }
 
@@ -239,7 +239,8 @@ func TestRecovery_reports_a_partition_that_the_metadata_lacks(t *testing.T) {
 		testkit.Check(t, fsys.Rename("/other/"+topic+"-1", dir+"/"+topic+"-1"))
 		_, _, err := adoptAll(t, fsys, from(dir))
 		if !errors.Is(err, errRecoveryLoss) || !strings.Contains(err.Error(), topic+"-1 (is left out") {
-			t.Errorf("%s: %v", topic, err)
+			t.Errorf("the recovery with an unknown %s-1: got error %v, want errRecoveryLoss that says it is left out", topic,
+				err)
 		}
 	}
 }

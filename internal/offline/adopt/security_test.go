@@ -29,7 +29,7 @@ func TestRun_imports_ACLs_users_and_quotas(t *testing.T) {
 	testkit.Check(t, err)
 	_, out, err := adoptAll(t, fsys, nil)
 	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("adopting: %v\n%s", err, out)
 	}
 	if says := "imported: 3 ACLs, quotas of 2 entities, 1 SCRAM credentials\n"; !strings.Contains(out, says) {
 		t.Errorf("the plan doesn't say %q:\n%s", says, out)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -242,22 +243,21 @@ func TestDump_limits_decompression(t *testing.T) {
 	spit(t, fsys, file, bomb)
 	text := dump(t, fsys, file, DumpOptions{Records: true, Limits: Limits{MaxDecompressedBytes: 1 << 20}})
 	if !strings.Contains(text, "crc=ok") || !strings.Contains(text, "decompress to more than 1048576 bytes") {
-		t.Error(text)
+		t.Errorf("the dump: want a valid CRC and the decompression limit, got:\n%s", text)
 	}
 	if text := dump(t, fsys, file,
 		DumpOptions{Records: true, Limits: Limits{MaxBatchBytes: 100}}); !strings.Contains(text,
 		"exceeds the read limit of 100 bytes") {
-		t.Error(text)
+		t.Errorf("the dump: want the read limit of 100 bytes, got:\n%s", text)
 	}
 }
 
 func TestDump_rejects_unknown_file_types(t *testing.T) {
 	fsys := dataDir(t)
 	spit(t, fsys, "/data/notes.txt", []byte("x"))
-	if err := Dump(context.Background(), fsys, "/data/notes.txt", &bytes.Buffer{},
-		DumpOptions{ToOffset: -1}); err == nil || !strings.Contains(err.Error(), "unknown file type") {
-		t.Errorf("%v", err)
-	}
+	err := Dump(context.Background(), fsys, "/data/notes.txt", &bytes.Buffer{},
+		DumpOptions{ToOffset: -1})
+	expect.ErrorContains(t, "dumping notes.txt", err, "unknown file type")
 	if err := Dump(context.Background(), fsys, "/data/missing", &bytes.Buffer{}, DumpOptions{}); err == nil {
 		t.Error("a file that isn't there")
 	}

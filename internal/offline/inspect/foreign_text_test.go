@@ -45,6 +45,6 @@ func TestVerify_knows_all_files_that_a_broker_writes(t *testing.T) {
 		f.Close()
 	}
 	if _, found := verify(t, fsys, "/data"); len(found) > 0 {
-		t.Errorf("%s", lines(found))
+		t.Errorf("want no findings, got:\n%s", lines(found))
 	}
 }

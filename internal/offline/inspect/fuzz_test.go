@@ -92,7 +92,7 @@ func FuzzVerify(f *testing.F) {
 			if op.Kind == vfs.OpRead {
 				return nil
 			}
-			t.Errorf("%v", op)
+			t.Errorf("Verify has done %v, want only reads", op)
 			return errors.New("read only")
 		})
 		var damage bool

@@ -19,6 +19,6 @@ func TestReadMetadata_treats_preallocated_zeros_as_the_end(t *testing.T) {
 	spit(t, fsys, "/m/"+storage.SegmentFileName(0, storage.FileLog), append(log, make([]byte, 64<<10-len(log))...))
 	img, err := readMetadata(fsys, "/m", Limits{MaxBatchBytes: 1 << 20, MaxDecompressedBytes: 1 << 20})
 	if err != nil || img.Topic("a") == nil {
-		t.Errorf("%v: %v", err, img.Topic("a"))
+		t.Errorf("reading the metadata: got error %v, want the topic a", err)
 	}
 }

@@ -20,6 +20,6 @@ func TestVerify_reports_that_corrupt_metadata_fails_startup(t *testing.T) {
 	spit(t, fsys, folder+"/00000000000000000000.log", log)
 	_, found := verify(t, fsys, "/data")
 	if text := lines(found); !strings.Contains(text, "startup would fail") || strings.Contains(text, "would truncate") {
-		t.Error(text)
+		t.Errorf("findings: want that startup would fail and truncate nothing, got:\n%s", text)
 	}
 }

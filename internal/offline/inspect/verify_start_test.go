@@ -15,6 +15,6 @@ func TestVerify_knows_a_log_start_offset_that_is_not_checkpointed_yet(t *testing
 	testkit.Check(t, errors.Join(l.AdvanceLogStart(30), l.Sync()))
 	m.Abandon()
 	if _, found := verify(t, fsys, "/data"); len(found) > 0 {
-		t.Errorf("%s", lines(found))
+		t.Errorf("want no findings, got:\n%s", lines(found))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -19,10 +20,11 @@ import (
 func TestVerify_finds_nothing_after_a_clean_shutdown(t *testing.T) {
 	r, found := verify(t, dataDir(t), "/data")
 	if len(found) > 0 || r.Wrong() {
-		t.Errorf("%s", lines(found))
+		t.Errorf("want no findings and nothing wrong, got:\n%s", lines(found))
 	}
 	if r.Partitions != 1 || r.Segments < 3 || r.Batches != 23 || r.Records != 75 || !r.Clean || r.Running {
-		t.Errorf("%+v", r)
+		t.Errorf("the result: got %+v, want a clean shutdown and 1 partition with 3 or more segments, 23 batches and 75 "+
+			"records", r)
 	}
 	if r, found := verify(t, dataDir(t), "/data/orders-0"); len(found) > 0 || r.Batches != 23 {
 		t.Errorf("the partition alone: %+v\n%s", r, lines(found))
@@ -38,7 +40,7 @@ func TestVerify_after_a_crash_there_are_notes_at_most(t *testing.T) {
 	}
 	r, found := verify(t, fsys, "/data")
 	if r.Wrong() || r.Note == 0 {
-		t.Errorf("%s", lines(found))
+		t.Errorf("findings after a crash: want notes and nothing worse, got:\n%s", lines(found))
 	}
 }
 
@@ -71,7 +73,7 @@ func TestVerify_changes_nothing(t *testing.T) {
 		if op.Kind == vfs.OpRead {
 			return nil
 		}
-		t.Errorf("%v", op)
+		t.Errorf("Verify has done %v, want only reads", op)
 		return errors.New("read only")
 	})
 	if r, _ := verify(t, fsys, "/data"); r.Corrupt == 0 {
@@ -206,7 +208,7 @@ func TestVerify_reports_each_kind_of_corruption_with_its_severity(t *testing.T) 
 				t.Errorf("no %s %s with %q in\n%s", tt.severity, tt.code, tt.message, lines(found))
 			}
 			if r.Wrong() != (tt.severity != Note) {
-				t.Errorf("%+v\n%s", r, lines(found))
+				t.Errorf("the result: got %+v, want Wrong()=%t; the findings:\n%s", r, tt.severity != Note, lines(found))
 			}
 			if tt.severity == Repairable && r.Corrupt > 0 {
 				t.Errorf("damage is told, too\n%s", lines(found))
@@ -265,7 +267,8 @@ func TestVerify_with_a_running_broker_tolerates_an_incomplete_tail(t *testing.T)
 	spit(t, fsys, files[len(files)-1], b[:len(b)-10])
 	r, found := verify(t, fsys, "/data")
 	if r.Wrong() || !r.Running || !strings.Contains(lines(found), "the broker is writing") {
-		t.Errorf("%+v\n%s", r, lines(found))
+		t.Errorf("the result: got %+v, want nothing wrong, and a running broker that is writing; the findings:\n%s", r,
+			lines(found))
 	}
 	b = slurp(t, fsys, files[0])
 	b[80] ^= 1
@@ -291,7 +294,8 @@ func TestVerify_with_a_running_broker_on_real_files(t *testing.T) {
 	}
 	r, found := verify(t, vfs.OS(), dir)
 	if r.Wrong() || !r.Running || r.Batches != 50 {
-		t.Errorf("%+v\n%s", r, lines(found))
+		t.Errorf("the result: got %+v, want nothing wrong, a running broker and 50 batches; the findings:\n%s", r,
+			lines(found))
 	}
 	if _, err := os.Stat(dir + "/.lock"); err != nil {
 		t.Error(err)
@@ -304,15 +308,13 @@ func TestVerify_returns_the_callbacks_error(t *testing.T) {
 	b[80] ^= 1
 	spit(t, fsys, logs(t, fsys)[0], b)
 	enough := errors.New("enough")
-	if _, err := Verify(t.Context(), fsys, "/data",
-		VerifyOptions{Found: func(Finding) error { return enough }}); !errors.Is(err, enough) {
-		t.Errorf("%v", err)
-	}
+	_, err := Verify(t.Context(), fsys, "/data",
+		VerifyOptions{Found: func(Finding) error { return enough }})
+	expect.ErrorIs(t, "Verify with a callback that fails", err, enough)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := Verify(ended, fsys, "/data", VerifyOptions{}); !errors.Is(err, context.Canceled) {
-		t.Errorf("%v", err)
-	}
+	_, err = Verify(ended, fsys, "/data", VerifyOptions{})
+	expect.ErrorIs(t, "Verify with a canceled context", err, context.Canceled)
 }
 
 func TestVerify_accepts_zero_padding(t *testing.T) {
@@ -325,7 +327,7 @@ func TestVerify_accepts_zero_padding(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r, found := verify(t, fsys, "/data"); r.Wrong() {
-		t.Errorf("%+v\n%s", r, lines(found))
+		t.Errorf("the result: got %+v, want nothing wrong; the findings:\n%s", r, lines(found))
 	}
 }
 
