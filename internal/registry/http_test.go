@@ -85,7 +85,7 @@ func setLimit(t *testing.T, b *kbrokertest.Broker, bytes int) {
 	limit := kadm.AlterConfig{Name: "max.message.bytes", Value: new(fmt.Sprint(bytes))}
 	if done, err := kadm.NewClient(cl).AlterTopicConfigs(t.Context(), []kadm.AlterConfig{limit}, "_schemas"); err != nil ||
 		done[0].Err != nil {
-		t.Fatal(done, err)
+		t.Fatalf("setting max.message.bytes of _schemas: got %+v, %v, want no error", done, err)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestDelete_of_more_versions_than_fit_into_a_batch(t *testing.T) {
 	setLimit(t, b, 500)
 	send(t, "DELETE", subject, "")
 	if r := send(t, "DELETE", subject+"?permanent=true", ""); r.status != 200 || strings.Count(r.body, ",") != 49 {
-		t.Errorf("%v", r)
+		t.Errorf("the permanent deletion: got %v, want 200 and 50 versions", r)
 	}
 	send(t, "GET", urlOf(b)+"/subjects?deleted=true", "").expect(t, 200, `[]`)
 }
@@ -160,7 +160,7 @@ func TestACLs(t *testing.T) {
 		acl := kadm.NewACLs().Allow("User:" + user).Topics(topic).Operations(kadm.OpWrite).
 			ResourcePatternType(kadm.ACLPatternLiteral)
 		if made, err := kadm.NewClient(cl).CreateACLs(t.Context(), acl); err != nil || made[0].Err != nil {
-			t.Fatal(made, err)
+			t.Fatalf("creating the ACL: got %+v, %v, want no error", made, err)
 		}
 	}
 	as := func(user, method, path, body string) response {

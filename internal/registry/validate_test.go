@@ -205,14 +205,14 @@ func TestValidation_in_schema_contexts(t *testing.T) {
 	} {
 		registered := send(t, "POST", urlOf(b)+"/contexts/.shop/subjects/"+c.subject+"/versions", body)
 		if !strings.Contains(registered.body, `"id":1`) {
-			t.Fatal(registered.body)
+			t.Fatalf("registering the schema: got %s, want ID 1", registered.body)
 		}
 		c.config["kbroker.value.schema.payload.validation"] = "true"
 		b.MakeTopics(t, kbrokertest.NewTopic{Name: c.topic, Partitions: 1, Config: c.config})
 		records := batch.NewBuilder()
 		records.Append(time.Now().UnixMilli(), nil, withID(1, 2))
 		if got := produceBatch(t, b.Addr(), c.topic, records); (got.ErrorCode == 0) != c.accepted {
-			t.Errorf("%s: %v", c.topic, kerr.ErrorForCode(got.ErrorCode))
+			t.Errorf("producing to %s: got error %v, want accepted=%t", c.topic, kerr.ErrorForCode(got.ErrorCode), c.accepted)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func replayed(t testing.TB, log []Record) *Catalog {
 	c := New("")
 	for _, r := range log {
 		if err := c.Apply(r); err != nil {
-			t.Fatalf("%s %s: %v", r.Key, r.Value, err)
+			t.Fatalf("applying the record %s %s: %v", r.Key, r.Value, err)
 		}
 	}
 	return c
@@ -153,7 +153,7 @@ func FuzzRecordsAndChanges(f *testing.F) {
 		if d, err := c.Decide(change); err == nil {
 			for _, r := range d.Records {
 				if err := c.Apply(r); err != nil {
-					t.Errorf("%s %s: %v", r.Key, r.Value, err)
+					t.Errorf("applying the decided record %s %s: %v", r.Key, r.Value, err)
 				}
 			}
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/registry/schema"
 	"github.com/kbroker/kbroker/internal/registry/serde"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -46,13 +47,6 @@ func respondWith(answers map[string]string) http.HandlerFunc {
 	}
 }
 
-func wantError(t *testing.T, err error, part string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), part) {
-		t.Errorf("the error is %.300v, want one with %q", err, part)
-	}
-}
-
 func TestNew_AcceptsLenientURLs(t *testing.T) {
 	for urls, want := range map[string]string{
 		"registry.test:8081":                         "http://registry.test:8081  ",
@@ -62,13 +56,13 @@ func TestNew_AcceptsLenientURLs(t *testing.T) {
 	} {
 		c, err := New(urls, Options{})
 		if err != nil || c.URL()+" "+c.options.User+" "+c.options.Password != want {
-			t.Errorf("%q: %+v, %v", urls, c, err)
+			t.Errorf("New(%q): got %+v, %v, want the URLs, user and password %q", urls, c, err, want)
 		}
 	}
 	for _, urls := range []string{"", "ftp://a.test", "http://me:secret/x@a.test", "http://me:1/secret@a.test",
 		"http://a.test?secret"} {
 		if _, err := New(urls, Options{}); err == nil || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%q: %v", urls, err)
+			t.Errorf("New(%q): got error %v, want one without the secret", urls, err)
 		}
 	}
 }
@@ -77,7 +71,7 @@ func TestClient_SendsCredentialsAndEscapesSubjects(t *testing.T) {
 	var paths []string
 	c := connect(t, "http://me:pw@registry.test/registry/", func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); user != "me" || password != "pw" {
-			t.Error(user, password)
+			t.Errorf("the request's credentials: got %q and %q, want me and pw", user, password)
 		}
 		paths = append(paths, r.URL.RequestURI())
 		io.WriteString(w, "[1]")
@@ -85,9 +79,7 @@ func TestClient_SendsCredentialsAndEscapesSubjects(t *testing.T) {
 	for _, subject := range []string{"a/b c?%", "..", ""} {
 		c.Versions(t.Context(), subject)
 	}
-	if got := fmt.Sprint(paths); got != "[/registry/subjects/a%2Fb%20c%3F%25/versions]" {
-		t.Error(got)
-	}
+	expect.Equal(t, "requested paths", fmt.Sprint(paths), "[/registry/subjects/a%2Fb%20c%3F%25/versions]")
 }
 
 func TestClient_WorksWithARegistryThatHasFewRoutes(t *testing.T) {
@@ -100,25 +92,24 @@ func TestClient_WorksWithARegistryThatHasFewRoutes(t *testing.T) {
 	}))
 	d := Definition{Type: schema.Avro, Text: `"int"`}
 	if v, err := c.Register(t.Context(), "s", d); v.Version != 2 || v.ID != 7 || v.Type != schema.Avro {
-		t.Error(v, err)
+		t.Errorf("Register: got %+v, %v, want Avro version 2 with ID 7", v, err)
 	}
 	if r, err := c.SchemaByID(t.Context(), 7, "other-value"); err != nil || r.ID != 7 || r.Schema.Canonical() != d.Text {
-		t.Error(r, err)
+		t.Errorf("SchemaByID: got %+v, %v, want ID 7 with the schema %s", r, err, d.Text)
 	}
 	if level, err := c.Level(t.Context(), "s"); level != "FULL" {
-		t.Error(level, err)
+		t.Errorf("Level: got %q, %v, want FULL", level, err)
 	}
 	if v, err := c.Check(t.Context(), "s", d); v.Compatible || fmt.Sprint(v.Reasons) != `[no\x1b]` {
-		t.Error(v, err)
+		t.Errorf("Check: got %+v, %v, want it incompatible, with the reason's control character escaped", v, err)
 	}
 	if v, err := c.Check(t.Context(), "new", d); !v.Compatible {
-		t.Error(v, err)
+		t.Errorf("Check of a new subject: got %+v, %v, want it compatible", v, err)
 	}
 	_, err := c.Check(t.Context(), "new", Definition{Text: "{"})
-	wantError(t, err, "is not valid JSON")
-	if _, err := c.LatestSchema(t.Context(), "new"); !errors.Is(err, serde.ErrNotFound) {
-		t.Error(err)
-	}
+	expect.ErrorContains(t, "Check of an invalid schema", err, "is not valid JSON")
+	_, err = c.LatestSchema(t.Context(), "new")
+	expect.ErrorIs(t, "LatestSchema of an unknown subject", err, serde.ErrNotFound)
 }
 
 func TestClient_FollowsReferencesInTheirContext(t *testing.T) {
@@ -129,7 +120,7 @@ func TestClient_FollowsReferencesInTheirContext(t *testing.T) {
 	r, err := c.SchemaByGUID(t.Context(), "g")
 	testkit.Check(t, err)
 	if got, _ := r.Schema.ToJSON([]byte{2, 'x'}, nil, schema.Readable); string(got) != `"x"` || r.GUID != "g" {
-		t.Error(string(got), r)
+		t.Errorf("got the JSON %s with the schema %+v, want \"x\" with GUID g", string(got), r)
 	}
 }
 
@@ -140,7 +131,7 @@ func TestClient_EndlessReferencesAreRejected(t *testing.T) {
 			version += step
 			fmt.Fprintf(w, `{"schema":"\"int\"","references":[{"name":"a","subject":"s","version":%d}]}`, version)
 		}).LatestSchema(t.Context(), "s")
-		wantError(t, err, part)
+		expect.ErrorContains(t, "LatestSchema with endless references", err, part)
 	}
 }
 
@@ -165,9 +156,9 @@ func TestClient_ReportsWhatIsWrongWithAResponse(t *testing.T) {
 			w.WriteHeader(c.status)
 			io.WriteString(w, c.body)
 		}).Subjects(t.Context())
-		wantError(t, err, c.part)
+		expect.ErrorContains(t, "Subjects", err, c.part)
 		if errors.Is(err, serde.ErrNotFound) || strings.Contains(err.Error(), "secret") {
-			t.Error(err)
+			t.Errorf("Subjects: got error %v, want neither ErrNotFound nor the secret", err)
 		}
 	}
 }
@@ -182,7 +173,7 @@ func TestClient_AnEndlessResponseIsRejected(t *testing.T) {
 		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(endless{})}, nil
 	})}
 	_, err := c.Subjects(t.Context())
-	wantError(t, err, "is longer than")
+	expect.ErrorContains(t, "Subjects with an endless response", err, "is longer than")
 }
 
 func TestClient_TriesTheNextAddressWhenOneIsUnresponsive(t *testing.T) {
@@ -194,12 +185,11 @@ func TestClient_TriesTheNextAddressWhenOneIsUnresponsive(t *testing.T) {
 			io.WriteString(w, `["s"]`)
 		}
 		if names, err := connect(t, "silent.test,good.test", handler).Subjects(t.Context()); len(names) != 1 {
-			t.Error(names, err)
+			t.Errorf("Subjects: got %q, %v, want the second address's one subject", names, err)
 		}
 		_, err := connect(t, "silent.test", handler).Subjects(t.Context())
-		if wantError(t, err, "did not respond within 15s"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Error(err)
-		}
+		expect.ErrorContains(t, "Subjects of an unresponsive registry", err, "did not respond within 15s")
+		expect.ErrorIs(t, "Subjects of an unresponsive registry", err, context.DeadlineExceeded)
 	})
 }
 
@@ -212,7 +202,7 @@ func FuzzAnswer(f *testing.F) {
 			io.WriteString(w, body)
 		}).SchemaByID(t.Context(), 1, "s")
 		if (err == nil) != (r.Schema != nil) {
-			t.Fatal(r, err)
+			t.Fatalf("SchemaByID: got %+v, %v, want either a schema or an error", r, err)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -34,7 +35,8 @@ func TestAvro_CustomAttributeOrderDoesNotAffectIdentity(t *testing.T) {
 		"{'type':'int','a':{'x':2,'y':1},'z':1}")
 	wantText(t, a.Normalized(), b.Canonical())
 	if a.Canonical() == b.Canonical() || a.Identity() != b.Identity() {
-		t.Error(a.Canonical(), a.Identity(), b.Identity())
+		t.Errorf("got the canonical form %s and the identities %v and %v, want different forms with one identity",
+			a.Canonical(), a.Identity(), b.Identity())
 	}
 	if a.Identity() == parse(t, schema.Avro, "{'type':'int','a':{'x':2,'y':1},'z':2}").Identity() {
 		t.Error("another value is the same schema")
@@ -92,7 +94,7 @@ func TestAvro_ReferencesStayNamesUnlessResolved(t *testing.T) {
 
 	_, err := schema.Parse(schema.Avro, js(text), []schema.Reference{ref("m.Weight", weight),
 		ref("m.Unit", parse(t, schema.Avro, strings.Replace(unit, "KG", "LB", 1)))})
-	wantError(t, err, "m.Unit has two conflicting definitions")
+	expect.ErrorContains(t, "Parse with conflicting references", err, "m.Unit has two conflicting definitions")
 }
 
 func TestAvro_Compatibility(t *testing.T) {
@@ -133,7 +135,7 @@ func TestAvro_ReasonsIncludeThePathAndTheSchemas(t *testing.T) {
 	older, newer := parse(t, schema.Avro, record("{'name':'n','type':'int'}")), parse(t, schema.Avro, record(""))
 	const want = "{errorType:'READER_FIELD_MISSING_DEFAULT_VALUE', description:'The field 'n' at path '/fields/0' in the old schema has no default value and is missing in the new schema', additionalInfo:'n'}"
 	if got := schema.Forward(newer, older, schema.Strict); len(got) != 1 || got[0] != want {
-		t.Error(got)
+		t.Errorf("reasons: got %q, want only %q", got, want)
 	}
 }
 
@@ -179,7 +181,7 @@ func TestAvro_ADecimalWithTooManyDigitsIsNotShownAsAnotherNumber(t *testing.T) {
 	s := parse(t, schema.Avro, "{'type':'bytes','logicalType':'decimal','precision':4,'scale':1}")
 	text, err := s.ToJSON([]byte("11"), nil, schema.Readable) // it is 1259.3
 	if string(text) != "1259.3" || err == nil || !strings.Contains(err.Error(), "more than the 4 digits") {
-		t.Errorf("%s, %v", text, err)
+		t.Errorf("ToJSON: got %s, %v, want 1259.3 and an error about more than 4 digits", text, err)
 	}
 }
 
@@ -212,7 +214,7 @@ func TestAvro_AcceptsLenientJSON(t *testing.T) {
 		"{id:1}": "is not valid JSON",
 	} {
 		_, err := s.FromJSON([]byte(js(text)), nil, schema.Readable)
-		wantError(t, err, part)
+		expect.ErrorContains(t, "FromJSON", err, part)
 	}
 }
 
@@ -238,7 +240,7 @@ func TestAvro_ReportsWhereARecordDoesNotMatch(t *testing.T) {
 	} {
 		data, _ := hex.DecodeString(c.data)
 		_, err := parse(t, schema.Avro, c.typ).ToJSON(data, nil, schema.Readable)
-		wantError(t, err, c.part)
+		expect.ErrorContains(t, "ToJSON of "+c.data, err, c.part)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -59,7 +60,7 @@ func TestBounds_HostileSchemasAreRejected(t *testing.T) {
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			_, err := schema.Parse(c.typ, js(c.text), nil)
-			wantError(t, err, c.part)
+			expect.ErrorContains(t, "Parse", err, c.part)
 		})
 	}
 }
@@ -118,9 +119,8 @@ func TestBounds_LargeSchemasAreCompared(t *testing.T) {
 
 func TestBounds_LimitsTheNumberOfReasons(t *testing.T) {
 	wide := parse(t, schema.Avro, record(repeat(1000, "{'name':'f%[1]d','type':'int'}", ",")))
-	if got := schema.Backward(wide, parse(t, schema.Avro, record("")), schema.Strict); len(got) != 100 {
-		t.Error(len(got))
-	}
+	got := schema.Backward(wide, parse(t, schema.Avro, record("")), schema.Strict)
+	expect.Equal(t, "the number of reasons", len(got), 100)
 }
 
 func TestBounds_HostileJSONIsRejected(t *testing.T) {
@@ -141,7 +141,7 @@ func TestBounds_HostileJSONIsRejected(t *testing.T) {
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			_, err := parse(t, c.typ, c.schema).FromJSON([]byte(js(c.json)), nil, schema.Readable)
-			wantError(t, err, c.part)
+			expect.ErrorContains(t, "FromJSON", err, c.part)
 		})
 	}
 }
@@ -156,18 +156,18 @@ func TestBounds_HostileProtobufRecordsAreRejected(t *testing.T) {
 	}
 	events := parse(t, schema.Protobuf, eventProto)
 	_, err := events.ToJSON(deep, nil, schema.Readable)
-	wantError(t, err, "recursion")
+	expect.ErrorContains(t, "ToJSON of deeply nested messages", err, "recursion")
 	_, err = events.ToJSON(anys, nil, schema.Readable)
-	wantError(t, err, "nested deeper")
+	expect.ErrorContains(t, "ToJSON of deeply nested Any values", err, "nested deeper")
 
 	wide := parse(t, schema.Protobuf, proto3+"message L { repeated M m = 1; } message M {"+repeat(1000,
 		"int32 f%d = %d;", "")+"}")
 	_, err = wide.ToJSON(bytes.Repeat(field(1, nil), 1000), nil, schema.Readable)
-	wantError(t, err, "the limit for an input of this size")
+	expect.ErrorContains(t, "ToJSON of many wide messages", err, "the limit for an input of this size")
 
 	impostor := parse(t, schema.Protobuf, "syntax = 'proto3'; package google.protobuf; message Timestamp { string s = 1; }")
 	_, err = impostor.ToJSON(nil, nil, schema.Readable)
-	wantError(t, err, "the Protobuf library failed to process")
+	expect.ErrorContains(t, "ToJSON of a false Timestamp", err, "the Protobuf library failed to process")
 }
 
 func TestBounds_ValidationIgnoresTheLengthOfTheJSON(t *testing.T) {
@@ -187,9 +187,10 @@ func TestBounds_ValidationIgnoresTheLengthOfTheJSON(t *testing.T) {
 		},
 	} {
 		_, err := c.s.ToJSON(c.data, nil, schema.Confluent)
-		wantError(t, err, "the limit for an input of this size")
+		expect.ErrorContains(t, "ToJSON", err, "the limit for an input of this size")
 		testkit.Check(t, c.s.Validate(c.data, nil))
 	}
 	nulls := parse(t, schema.Avro, "{'type':'array','items':'null'}")
-	wantError(t, nulls.Validate(binary.AppendVarint(nil, 1<<60), nil), "the limit for an input of this size")
+	expect.ErrorContains(t, "Validate of 2^60 nulls", nulls.Validate(binary.AppendVarint(nil, 1<<60), nil),
+		"the limit for an input of this size")
 }

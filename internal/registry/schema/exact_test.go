@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -153,9 +154,9 @@ func TestRecords_AcceptInformalTimestamps(t *testing.T) {
 			wantText(t, string(got), "{'at':'2026-03-04T10:11:00Z'}")
 		}
 		_, err := s.FromJSON([]byte(`{"at":"2026-03-04 10:11:00"}`), nil, schema.Readable) // the zone cannot be guessed
-		wantError(t, err, "at /at")
+		expect.ErrorContains(t, "FromJSON of a time without a zone", err, "at /at")
 		_, err = s.FromJSON([]byte(`{"at":"2026-03-04 10:11Z","at":"2026-03-04 10:12Z"}`), nil, schema.Readable)
-		wantError(t, err, `"at" appears twice`)
+		expect.ErrorContains(t, "FromJSON with a duplicate key", err, `"at" appears twice`)
 	}
 }
 
@@ -179,7 +180,7 @@ func TestRecords_ArePartlyDecodedOnError(t *testing.T) {
 		data := testkit.Must(hex.DecodeString(c.data))
 		got, err := c.s.ToJSON(data, nil, schema.Readable)
 		wantText(t, string(got), c.want)
-		wantError(t, err, c.problem)
+		expect.ErrorContains(t, "ToJSON of "+c.data, err, c.problem)
 		if err := c.s.Validate(data, nil); (err == nil) != c.valid {
 			t.Errorf("%s: Validate returns %v", c.data, err)
 		}
@@ -214,7 +215,8 @@ func TestProtobuf_OptionsWithoutTheirImport(t *testing.T) {
 	whole := parse(t, schema.Protobuf, head+"[(validate.rules) = {int32: {lt: 5, in: [1, 2]}}]; }")
 	wantText(t, dotted.Normalized(), whole.Normalized())
 	if !strings.Contains(whole.Normalized(), "validate/validate.proto") || strings.Count(dotted.Canonical(), "in:") != 1 {
-		t.Error(whole.Normalized(), dotted.Canonical())
+		t.Errorf("want the import in the normalized form, and \"in:\" once in the canonical form; got:\n%s\n%s",
+			whole.Normalized(), dotted.Canonical())
 	}
 }
 

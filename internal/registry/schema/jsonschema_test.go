@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 const (
@@ -49,7 +50,7 @@ func TestJSON_RejectsInvalidSchemas(t *testing.T) {
 func TestJSON_UnusedDefinitionsMayBeInvalid(t *testing.T) {
 	s := parse(t, schema.JSON, `{'items':{'$ref':'#/definitions/used'},'definitions':{'used':{'type':'integer'},
 		'//':'a remark','dead':{'$ref':'#/definitions/gone'},'unused':{'$ref':'#/definitions/dead'}}}`)
-	wantError(t, s.Validate([]byte("[true]"), nil), "true is not of type integer")
+	expect.ErrorContains(t, "Validate", s.Validate([]byte("[true]"), nil), "true is not of type integer")
 }
 
 func TestJSON_StoredSchemasMayHaveUnresolvedReferences(t *testing.T) {
@@ -73,7 +74,7 @@ func TestJSON_FindsReferencesByNameAndByID(t *testing.T) {
 	} {
 		s := parse(t, schema.JSON, user, ref(name, id))
 		_, err := s.FromJSON([]byte("[1,true]"), nil, schema.Readable)
-		wantError(t, err, "at /1: true is not of type integer")
+		expect.ErrorContains(t, "FromJSON with the reference "+name, err, "at /1: true is not of type integer")
 		other := parse(t, schema.JSON, user, ref(name, parse(t, schema.JSON, strings.ReplaceAll(text, "integer", "number"))))
 		wantText(t, reasonNames(schema.Forward(other, s, schema.Strict)), "TYPE_NARROWED")
 	}
@@ -121,7 +122,7 @@ func TestJSON_ChecksRecords(t *testing.T) {
 			t.Errorf("%s: %s gives %s, %v", c.keywords, c.good, got, err)
 		}
 		_, err = s.FromJSON([]byte(js(c.bad)), nil, schema.Readable)
-		wantError(t, err, c.part)
+		expect.ErrorContains(t, "FromJSON of "+c.bad, err, c.part)
 	}
 }
 

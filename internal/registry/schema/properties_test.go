@@ -87,7 +87,7 @@ func sortedJSON(t testing.TB, text []byte) string {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
 	if err := decoder.Decode(&v); err != nil {
-		t.Fatalf("%s: %v", text, err)
+		t.Fatalf("decoding %s: %v", text, err)
 	}
 	sorted, _ := json.Marshal(v)
 	return string(sorted)
@@ -109,7 +109,7 @@ func TestProperty_AJSONSchemaIsCompatibleWithItself(t *testing.T) {
 		text := js(newGenerator(seed, 1).jsonSchema(3, "", true))
 		described := reparse(t, schema.JSON, `{"description":"d",`+text[1:])
 		if reasons := schema.Backward(described, reparse(t, schema.JSON, text), schema.Strict); reasons != nil {
-			t.Fatalf("%s\n%s", text, reasons)
+			t.Fatalf("%s with a description: got the incompatibilities %q, want none", text, reasons)
 		}
 	}
 }

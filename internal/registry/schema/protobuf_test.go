@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 
 	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -165,7 +166,8 @@ func TestProtobuf_KeepsOptionsThatNothingDefines(t *testing.T) {
 	serialized, _ := s.Format("serialized")
 	if !strings.Contains(s.Canonical(), "(rules).int32") || !strings.Contains(s.Normalized(), "(rules) = {") ||
 		strings.Contains(parse(t, schema.Protobuf, serialized).Canonical(), "rules") {
-		t.Error(s.Canonical(), s.Normalized())
+		t.Errorf("want the option in the canonical and normalized forms, but not the serialized one; got:\n%s\n%s",
+			s.Canonical(), s.Normalized())
 	}
 }
 
@@ -174,7 +176,7 @@ func TestProtobuf_IgnoreExtensionsDropsCustomOptions(t *testing.T) {
 		extend google.protobuf.FieldOptions { bool own = 5000; }
 		message M { int32 n = 1 [(own) = true, deprecated = true]; }`).Format("ignore_extensions")
 	if !strings.HasSuffix(got, "\";\n\nmessage M {\n  int32 n = 1 [deprecated = true];\n}\n") {
-		t.Error(got)
+		t.Errorf("the schema without extensions: want only the option deprecated, got:\n%s", got)
 	}
 }
 
@@ -300,13 +302,13 @@ func TestProtobuf_RecordsInBothStyles(t *testing.T) {
 		wantText(t, string(again), string(text))
 	}
 	_, err := s.FromJSON([]byte(js("{'id':1}")), nil, schema.Readable)
-	wantError(t, err, `unknown field "id"`)
+	expect.ErrorContains(t, "FromJSON with an unknown field", err, `unknown field "id"`)
 	_, err = s.ToJSON([]byte{0x0A, 0}, nil, schema.Readable)
-	wantError(t, err, "shop.Event.event_id is not of type int64")
+	expect.ErrorContains(t, "ToJSON with a wrong wire type", err, "shop.Event.event_id is not of type int64")
 	_, err = s.ToJSON([]byte{0x1A, 3, 0x0A, 1, 'y'}, nil, schema.Readable)
-	wantError(t, err, `Any value has type "y"`)
+	expect.ErrorContains(t, "ToJSON with an unknown Any type", err, `Any value has type "y"`)
 	_, err = s.ToJSON([]byte{0x08}, nil, schema.Readable)
-	wantError(t, err, "invalid wire-format")
+	expect.ErrorContains(t, "ToJSON of truncated data", err, "invalid wire-format")
 }
 
 func TestProtobuf_FindsMessagesByNameAndByIndexes(t *testing.T) {
@@ -317,13 +319,13 @@ func TestProtobuf_FindsMessagesByNameAndByIndexes(t *testing.T) {
 		wantText(t, fmt.Sprint(indexes), want)
 	}
 	_, err := s.Indexes("Third")
-	wantError(t, err, "top-level messages: Event, Second")
+	expect.ErrorContains(t, "Indexes of an unknown message", err, "top-level messages: Event, Second")
 	wantText(t, s.Name([]int{1, 0}), "shop.Second.Inner")
 	wantText(t, s.Name([]int{1, 1}), "shop.Second.Inner") // as protoc counts, after the map's entry
 	_, err = s.ToJSON(nil, []int{2}, schema.Readable)
-	wantError(t, err, "no message with the message indexes [2]")
+	expect.ErrorContains(t, "ToJSON with an unknown index", err, "no message with the message indexes [2]")
 	_, err = parse(t, schema.Protobuf, proto3).ToJSON(nil, nil, schema.Readable)
-	wantError(t, err, "has no message")
+	expect.ErrorContains(t, "ToJSON without a message", err, "has no message")
 }
 
 func TestProtobuf_AnAnyMayHoldAWellKnownTypeWithoutItsImport(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -26,13 +27,6 @@ func parse(t testing.TB, typ schema.Type, text string, refs ...schema.Reference)
 
 func ref(name string, s *schema.Schema) schema.Reference {
 	return schema.Reference{Name: name, Schema: s}
-}
-
-func wantError(t testing.TB, err error, part string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), part) {
-		t.Errorf("the error is %.500v, want one with %q", err, part)
-	}
 }
 
 func wantText(t testing.TB, got, want string) {
@@ -89,13 +83,13 @@ func repeat(n int, format, between string) string {
 
 func TestParse_RejectsUnknownTypesAndMixedReferences(t *testing.T) {
 	_, err := schema.Parse("XML", "<a/>", nil)
-	wantError(t, err, "must be AVRO, PROTOBUF or JSON")
+	expect.ErrorContains(t, "Parse of XML", err, "must be AVRO, PROTOBUF or JSON")
 	_, err = schema.Parse(schema.JSON, " \n", nil)
-	wantError(t, err, "empty")
+	expect.ErrorContains(t, "Parse of white space", err, "empty")
 	_, err = schema.Parse(schema.JSON, "{}", []schema.Reference{ref("a", parse(t, "", "'int'"))})
-	wantError(t, err, "of type AVRO, not JSON")
+	expect.ErrorContains(t, "Parse with a reference of another type", err, "of type AVRO, not JSON")
 	_, err = schema.Parse(schema.JSON, "{}", []schema.Reference{ref("a", nil)})
-	wantError(t, err, "has no schema")
+	expect.ErrorContains(t, "Parse with a nil reference", err, "has no schema")
 }
 
 func TestParse_AcceptsAByteOrderMarkAndCRLF(t *testing.T) {
@@ -141,17 +135,17 @@ func TestParse_DiamondsOfReferencesCostNoMoreThanTheirSchemas(t *testing.T) {
 	resolved, err := top.Format("resolved")
 	testkit.Check(t, err)
 	if reasons := schema.Incompatibilities(top, parse(t, schema.Avro, resolved), schema.Strict); reasons != nil {
-		t.Error(reasons)
+		t.Errorf("incompatibilities with the resolved schema: got %q, want none", reasons)
 	}
 	_, err = top.ToJSON(nil, nil, schema.Readable) // no bytes, and 2^60 values
-	wantError(t, err, "the limit for an input of this size")
+	expect.ErrorContains(t, "ToJSON of 2^60 values", err, "the limit for an input of this size")
 }
 
 func TestIncompatibilities_AnotherLanguageIsIncompatible(t *testing.T) {
 	const text = "{'type':'string'}"
 	got := schema.Incompatibilities(parse(t, schema.Avro, text), parse(t, schema.JSON, text), schema.Strict)
 	if len(got) != 1 || !strings.Contains(got[0], "different schema type") {
-		t.Error(got)
+		t.Errorf("incompatibilities: got %q, want only the different schema type", got)
 	}
 }
 

@@ -4,13 +4,14 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -87,7 +88,8 @@ func TestCodec_WritesAndReadsConfluentsForms(t *testing.T) {
 		for part, data := range map[Part][]byte{Value: whole, Key: bare} {
 			d, err := codec.Decode(t.Context(), "t", part, data, []Header{header})
 			if string(d.JSON) != c.json || d.Name != c.name || d.ID != e.ID || d.GUID != e.GUID || d.Type != e.Schema.Type() {
-				t.Errorf("%s, %s: %s %+v (%v)", c.name, part, d.JSON, d, err)
+				t.Errorf("decoding %s, %s: got %s %+v (%v), want %s with the encoder's ID, GUID and type", c.name, part, d.JSON,
+					d, err, c.json)
 			}
 		}
 	}
@@ -97,14 +99,15 @@ func TestDecode_PrintsAsConfluentsToolsOnRequest(t *testing.T) {
 	r := newRegistry(t)
 	d, _ := New(r, schema.Confluent).Decode(t.Context(), "users", Key, unhex("0000000001 020241"), nil)
 	if string(d.JSON) != `{"name":{"string":"A"}}` || r.subject != "users-key" {
-		t.Error(string(d.JSON), r.subject)
+		t.Errorf("got the JSON %s from subject %s, want the union's branch by name, from users-key", string(d.JSON),
+			r.subject)
 	}
 }
 
 func TestDecode_ReadsTheIndexesOfOldPythonClients(t *testing.T) {
 	d, err := New(newRegistry(t), schema.Readable).Decode(t.Context(), "", Value, unhex("0000000002 0101"), nil)
 	if d.Name != "p.Second" {
-		t.Error(d, err)
+		t.Errorf("Decode: got %+v, %v, want the message p.Second", d, err)
 	}
 }
 
@@ -112,9 +115,8 @@ func TestDecode_LeavesPlainRecordsAlone(t *testing.T) {
 	r := newRegistry(t)
 	for _, data := range [][]byte{nil, {}, []byte("hello"), unhex("00000001"), unhex("0000000000000007"),
 		unhex("00ffffffff00")} {
-		if _, err := New(r, schema.Readable).Decode(t.Context(), "t", Value, data, nil); !errors.Is(err, ErrNoSchema) {
-			t.Errorf("%x: %v", data, err)
-		}
+		_, err := New(r, schema.Readable).Decode(t.Context(), "t", Value, data, nil)
+		expect.ErrorIs(t, fmt.Sprintf("decoding %x", data), err, ErrNoSchema)
 	}
 	if r.asked != 0 {
 		t.Error("the registry was asked")
@@ -134,20 +136,18 @@ func TestDecode_GivesAReason(t *testing.T) {
 	} {
 		d, err := codec.Decode(t.Context(), "t", Value, unhex(data), nil)
 		if err == nil || err.Error() != want || d.ID != int(unhex(data)[4]) || string(d.JSON) != partial[data] {
-			t.Errorf("%s: %+v, %v", data, d, err)
+			t.Errorf("decoding %s: got %+v, %v, want its schema ID, the partial JSON %q and the error %q", data, d, err,
+				partial[data], want)
 		}
 	}
 	_, err := codec.Decode(t.Context(), "t", Value, []byte("x"), []Header{{"__value_schema_id", []byte{1, 2}}})
-	if err == nil || !strings.Contains(err.Error(), "neither a schema GUID nor a schema ID") {
-		t.Error(err)
-	}
+	expect.ErrorContains(t, "decoding with a truncated header", err, "neither a schema GUID nor a schema ID")
 }
 
 func TestEncoder_RejectsWhatItCannotFind(t *testing.T) {
 	codec := New(newRegistry(t), schema.Readable)
-	if _, err := codec.Encoder(t.Context(), Target{Subject: "none"}); !errors.Is(err, ErrNotFound) {
-		t.Error(err)
-	}
+	_, err := codec.Encoder(t.Context(), Target{Subject: "none"})
+	expect.ErrorIs(t, "an encoder for an unknown subject", err, ErrNotFound)
 	if _, err := codec.Encoder(t.Context(), Target{ID: 2, Message: "Third"}); err == nil {
 		t.Error("an unknown message is taken")
 	}
@@ -180,14 +180,15 @@ func TestCache_EvictsTheLeastRecentlyUsedEntry(t *testing.T) {
 		codec.find(t.Context(), lookup{id: 2})
 	}
 	if len(codec.cache.results) != maxCached || r.asked != 2*maxCached+1 {
-		t.Error(len(codec.cache.results), r.asked)
+		t.Errorf("got %d cached results after %d requests, want %d after %d", len(codec.cache.results), r.asked, maxCached,
+			2*maxCached+1)
 	}
 	r.schemas[0], _ = schema.Parse(schema.JSON, `{"title":"`+strings.Repeat("x", 1<<20)+`"}`, nil)
 	for i := range 100 {
 		codec.find(t.Context(), lookup{id: 100_000 + i})
 	}
 	if len(codec.cache.results) > maxCachedBytes>>20 {
-		t.Error(len(codec.cache.results))
+		t.Errorf("cached large schemas: got %d, want at most %d", len(codec.cache.results), maxCachedBytes>>20)
 	}
 }
 
@@ -203,7 +204,7 @@ func FuzzDecode(f *testing.F) {
 			headers = []Header{{Value.HeaderKey(), header}}
 		}
 		if d, err := codec.Decode(t.Context(), "t", Value, data, headers); (err == nil) != json.Valid(d.JSON) {
-			t.Fatalf("%s, %v", d.JSON, err)
+			t.Fatalf("Decode: got %s, %v, want either valid JSON or an error", d.JSON, err)
 		}
 	})
 }
