@@ -92,7 +92,7 @@ func (d *disks) whole(names string, settings map[string]string) {
 		}
 	})
 	if aside, _ := filepath.Glob(d.path("*/*-stray")); len(aside) > 0 {
-		d.Error(aside)
+		d.Errorf("stray directories: got %v, want none", aside)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestDataDirs_a_startup_that_would_ignore_the_metadata_is_rejected(t *testin
 			d.must(b.Stop())
 		}
 		if !errors.Is(err, dirs.ErrMismatch) || !strings.Contains(err.Error(), c.says) {
-			t.Fatalf("%+v: %v", c, err)
+			t.Fatalf("startup with %+v: got error %v, want ErrMismatch with %q", c, err, c.says)
 		}
 	}
 	if entries, _ := os.ReadDir(d.root); len(entries) != 2 {

@@ -204,7 +204,7 @@ func TestEncryption_TLS_01_a_listener_may_get_its_key_at_run_time(t *testing.T) 
 		{Name: "listener.name.ssl.ssl.keystore.location", Value: &store},
 		{Name: "listener.name.ssl.ssl.keystore.type", Value: &pem}}, 1)
 	if err != nil || rows[0].Err != nil {
-		t.Fatal(err, rows)
+		t.Fatalf("setting the listener's keystore: got %+v, %v, want no error", rows, err)
 	}
 	if shown(t, b.Addrs()[0], trusting(t, authority)) == nil {
 		t.Error("the new certificate isn't shown")

@@ -46,6 +46,6 @@ func alter(t *testing.T, cl *kgo.Client, settings map[string]string) {
 	req.Resources = append(req.Resources, res)
 	resp, err := req.RequestWith(t.Context(), cl)
 	if err != nil || resp.Resources[0].ErrorCode != 0 {
-		t.Fatalf("%v, %v", resp, err)
+		t.Fatalf("IncrementalAlterConfigs: got %v, %v, want no error", resp, err)
 	}
 }

@@ -119,7 +119,7 @@ func TestMembership_its_own_name_comes_late(t *testing.T) {
 		hostIP := func(host string) (netip.Addr, error) { return listen.HostIP(t.Context(), names, host, nopLog()) }
 		time.AfterFunc(30*time.Second, func() { names.set("kbroker-0", "10.1.2.3") })
 		if ip, err := hostIP("kbroker-0.kbroker.test"); err != nil || ip.String() != "10.1.2.3" {
-			t.Errorf("%v, %v", ip, err)
+			t.Errorf("the address of a name that resolves late: got %v, %v, want 10.1.2.3", ip, err)
 		}
 		if _, err := hostIP("nobody.test"); err == nil || !strings.Contains(err.Error(), "no such host") {
 			t.Errorf("a name that never has an address: %v", err)

@@ -11,16 +11,14 @@ import (
 
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/testutil/configtest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func TestLimits_a_host_that_is_unknown_is_no_limit(t *testing.T) {
 	_, err := Start(t.Context(),
 		configtest.New(t, map[string]string{"kafka:max.connections.per.ip.overrides": "nosuch.invalid:4"}), nopLog())
-	if err == nil || !strings.Contains(err.Error(),
-		`max.connections.per.ip.overrides: can't resolve host "nosuch.invalid"`) {
-		t.Errorf("%v", err)
-	}
+	expect.ErrorContains(t, "startup", err, `max.connections.per.ip.overrides: can't resolve host "nosuch.invalid"`)
 }
 
 func TestLimits_without_a_budget_there_is_one_all_the_same(t *testing.T) {
@@ -122,7 +120,8 @@ func TestLimits_CFGB_18_of_one_listener(t *testing.T) {
 	limits, err := b.wireLimits(t.Context(), b.current.Load().node.Image().Layers(b.cfg.Static, b.cfg.NodeID, ""))
 	if err != nil || limits.Listeners["OUT"].ConnectionsPerSecond != 7 ||
 		limits.Listeners["IN"].ConnectionsPerSecond != 0 || limits.Listeners["IN"].MaxConnections != 1 {
-		t.Errorf("%+v, %v", limits.Listeners, err)
+		t.Errorf("the listeners' limits: got %+v, %v, want a rate of 7 only for OUT, and 1 connection for IN",
+			limits.Listeners, err)
 	}
 }
 
@@ -136,7 +135,7 @@ func TestLimits_QUOTA_01_of_new_connections_from_an_address(t *testing.T) {
 	entry.Ops = []kmsg.AlterClientQuotasRequestEntryOp{{Key: "connection_creation_rate", Value: 1}}
 	req.Entries = append(req.Entries, entry)
 	if resp, err := req.RequestWith(t.Context(), cl); err != nil || resp.Entries[0].ErrorCode != 0 {
-		t.Fatal(resp, err)
+		t.Fatalf("setting the quota: got %+v, %v, want no error", resp, err)
 	}
 	for range 1000 { // enough to exceed the limit
 		c, err := new(net.Dialer).DialContext(t.Context(), "tcp", b.Addrs()[0])

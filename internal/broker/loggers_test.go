@@ -25,7 +25,7 @@ func TestLoggers_levels_change_at_run_time_CFGAPI_19(t *testing.T) {
 		resp, err := cl.Broker(1).Request(t.Context(), req)
 		testkit.Check(t, err)
 		if code := resp.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode; code != 0 {
-			t.Fatalf("%s=%s: %v", name, level, kerr.ErrorForCode(code))
+			t.Fatalf("setting the level %s=%s: %v", name, level, kerr.ErrorForCode(code))
 		}
 	}
 	const ofHandlers, ofBroker = "configs altered", "connection limits set"

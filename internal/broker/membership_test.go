@@ -20,6 +20,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/gossip"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/testutil/configtest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -185,13 +186,13 @@ func TestMemberOf_a_node_whose_id_two_processes_claim(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for _, members := range [][]gossip.Member{{old, next, newcomer, other}, {other, newcomer, next, old}} {
 				if got := memberOf(members, 3, c.registered); got.Internal != c.want {
-					t.Errorf("%+v", got)
+					t.Errorf("the member with ID 3: got %+v, want the one at %q", got, c.want)
 				}
 			}
 		})
 	}
 	if got := memberOf([]gossip.Member{other, newcomer}, 3, nil); got.Internal != "" {
-		t.Errorf("%+v", got)
+		t.Errorf("the member with ID 3: got %+v, want none", got)
 	}
 }
 
@@ -224,9 +225,7 @@ func TestCluster_rejected_brokers(t *testing.T) {
 	}
 	t.Run("another key", func(t *testing.T) {
 		err := start(2*time.Second, map[string]string{"cluster-key": "another-key-for-tests", "data-dir": t.TempDir()})
-		if !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("%v", err)
-		}
+		expect.ErrorIs(t, "startup with another key", err, context.DeadlineExceeded)
 		if !strings.Contains(c.logs[1].String(), "cluster key is different") {
 			t.Error("it doesn't say why it waits")
 		}
@@ -236,17 +235,14 @@ func TestCluster_rejected_brokers(t *testing.T) {
 	})
 	t.Run("a number that is taken", func(t *testing.T) {
 		err := start(30*time.Second, map[string]string{"node-id": "1", "data-dir": t.TempDir()})
-		if err == nil || !strings.Contains(err.Error(), "node ID 1 belongs to a broker that is running") {
-			t.Errorf("%v", err)
-		}
+		expect.ErrorContains(t, "startup with a node ID that is in use", err,
+			"node ID 1 belongs to a broker that is running")
 	})
 	t.Run("data of another node", func(t *testing.T) {
 		c.mustStart(nil, 1)
 		c.stop(1)
 		err := start(10*time.Second, map[string]string{"node-id": "7"})
-		if err == nil || !strings.Contains(err.Error(), "the data belongs to node 2, not 7") {
-			t.Errorf("%v", err)
-		}
+		expect.ErrorContains(t, "startup with another node's data", err, "the data belongs to node 2, not 7")
 	})
 	t.Run("data of another cluster", func(t *testing.T) {
 		other := t.TempDir()
@@ -254,9 +250,7 @@ func TestCluster_rejected_brokers(t *testing.T) {
 		id := alone.current.Load().node.Image().ClusterID
 		testkit.Check(t, alone.Stop())
 		err := start(30*time.Second, map[string]string{"data-dir": other})
-		if err == nil || !strings.Contains(err.Error(), "the data belongs to cluster "+id) {
-			t.Errorf("%v", err)
-		}
+		expect.ErrorContains(t, "startup with another cluster's data", err, "the data belongs to cluster "+id)
 	})
 	t.Run("ports in use", func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "new")
@@ -264,7 +258,8 @@ func TestCluster_rejected_brokers(t *testing.T) {
 			{"internal", "internal: the address "}} {
 			err := start(10*time.Second, map[string]string{tc.setting: testkit.HeldAddr(t), "data-dir": dir})
 			if err == nil || !strings.Contains(err.Error(), tc.want) || !strings.Contains(err.Error(), "is in use") {
-				t.Errorf("%s: %v", tc.setting, err)
+				t.Errorf("startup with an occupied %s address: got error %v, want %q and \"is in use\"", tc.setting, err,
+					tc.want)
 			}
 		}
 		if _, err := filepath.Glob(dir); err != nil {

@@ -39,7 +39,7 @@ func TestMemory_deleted_topics_free_their_memory_immediately(t *testing.T) {
 		t.Errorf("metadata suffer from records: %v, %v", resp, err)
 	}
 	if resp, err := admin.DeleteTopic(t.Context(), "a"); err != nil {
-		t.Fatalf("%v, %v", resp, err)
+		t.Fatalf("deleting the topic: %v, %v", resp, err)
 	}
 	if used := b.current.Load().memory.fs.Used(); used > 8<<20 {
 		t.Errorf("%d bytes are still in use", used)

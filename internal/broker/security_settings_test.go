@@ -32,7 +32,8 @@ func TestStaticUsers_a_change_of_their_password_is_rejected(t *testing.T) {
 		{User: "bob", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "new"}})
 	if err != nil || !errors.Is(rows["alice"].Err, kerr.UnacceptableCredential) ||
 		!strings.Contains(rows["alice"].ErrMessage, "--user") || rows["bob"].Err != nil {
-		t.Errorf("%+v, %v", rows, err)
+		t.Errorf("changing passwords: got %+v, %v, want UNACCEPTABLE_CREDENTIAL that names --user for alice, and "+
+			"success for bob", rows, err)
 	}
 	img := b.current.Load().node.Image()
 	if len(img.ScramMechanisms("alice")) != 0 || len(img.ScramMechanisms("bob")) != 1 {

@@ -69,7 +69,8 @@ func TestStart_a_metadata_directory_is_locked_too(t *testing.T) {
 		configtest.New(t, map[string]string{"data-dir": filepath.Join(dir, "b"), "kafka:metadata.log.dir": meta}), nopLog())
 	if err == nil || !strings.Contains(err.Error(), "metadata.log.dir: ") ||
 		!strings.Contains(err.Error(), "use another directory") {
-		t.Errorf("%v", err)
+		t.Errorf("startup with a locked metadata.log.dir: got error %v, want the setting and the advice to use another "+
+			"directory", err)
 	}
 }
 
@@ -81,7 +82,7 @@ func TestStart_reports_once_why_the_node_failed(t *testing.T) {
 	testkit.Check(t, os.WriteFile(state, []byte(`{"version":1,"term":9,"vote":0,"voters":[2,3,4]}`), 0o600))
 	_, err := Start(t.Context(), configtest.New(t, map[string]string{"data-dir": dir}), nopLog())
 	if err == nil || strings.Count(err.Error(), "this node cannot start as a standalone broker") != 1 {
-		t.Errorf("%v", err)
+		t.Errorf("startup: got error %v, want it to say once that the node cannot start as a standalone broker", err)
 	}
 }
 

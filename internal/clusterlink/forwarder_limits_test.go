@@ -12,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -25,30 +26,31 @@ func TestForwarder_CountsWhatIsInFlightUpToItsLimits(t *testing.T) {
 		}
 		enqueued := func(r *forwardRequest) bool { return testkit.Must(f.enqueue(r)) }
 		large, small, rest := request(maxForwardedBytes+1), request(10), request(maxForwardedBytes-10)
-		wantEqual(t, "a large request alone", []bool{enqueued(large), enqueued(small), f.idle([]string{"orders"})},
+		expect.Equal(t, "a large request alone", []bool{enqueued(large), enqueued(small), f.idle([]string{"orders"})},
 			[]bool{true, false, false})
 		f.release(large)
-		wantEqual(t, "up to the limit", []bool{enqueued(small), enqueued(request(maxForwardedBytes - 9)), enqueued(rest)},
+		expect.Equal(t, "up to the limit",
+			[]bool{enqueued(small), enqueued(request(maxForwardedBytes - 9)), enqueued(rest)},
 			[]bool{true, false, true})
 		f.release(rest)
 		idleConn.broken = true
-		wantEqual(t, "behind a request on a broken connection", enqueued(request(1)), false)
+		expect.Equal(t, "behind a request on a broken connection", enqueued(request(1)), false)
 		f.release(small)
-		wantEqual(t, "afterwards", []any{f.idle([]string{"orders"}), f.bytes, len(f.leases), idleConn.requests},
+		expect.Equal(t, "afterwards", []any{f.idle([]string{"orders"}), f.bytes, len(f.leases), idleConn.requests},
 			[]any{true, 0, 0, 0})
 		for _, want := range []bool{true, true, true, false} {
-			wantEqual(t, "each batch was forwarded once", f.wasForwarded(ordersZero, batch.Header{}), want)
+			expect.Equal(t, "each batch was forwarded once", f.wasForwarded(ordersZero, batch.Header{}), want)
 		}
 		idleConn.broken = false
 		for id := range int64(maxFingerprints) {
 			f.forwarded[fingerprint{producerID: id}] = 1
 		}
-		wantEqual(t, "fingerprints after the limit", []any{enqueued(small), len(f.forwarded)}, []any{true, 1})
-		wantEqual(t, "close waits", timeOf(func() { f.close(t.Context()) }), closeTimeout)
+		expect.Equal(t, "fingerprints after the limit", []any{enqueued(small), len(f.forwarded)}, []any{true, 1})
+		expect.Equal(t, "close waits", timeOf(func() { f.close(t.Context()) }), closeTimeout)
 		f.release(small)
-		wantEqual(t, "close without requests", timeOf(func() { f.close(t.Context()) }), 0)
+		expect.Equal(t, "close without requests", timeOf(func() { f.close(t.Context()) }), 0)
 		_, err := f.enqueue(small)
-		wantErrorIs(t, "after close", err, replica.ErrNotLeader)
+		expect.ErrorIs(t, "after close", err, replica.ErrNotLeader)
 	})
 }
 
@@ -59,7 +61,7 @@ func TestForwarder_SharesTheLeastBusyConnectionAndRetiresIdleOnes(t *testing.T) 
 			f.conns[""] = append(f.conns[""],
 				&forwardConn{requests: 9 - min(i, 5), broken: i == 5, queued: make(chan struct{}, 1)})
 		}
-		wantEqual(t, "the connection", slices.Index(f.conns[""], f.newLease("").conn), 6)
+		expect.Equal(t, "the connection", slices.Index(f.conns[""], f.newLease("").conn), 6)
 		for _, c := range []struct {
 			requests       int
 			signaled, idle bool
@@ -69,17 +71,17 @@ func TestForwarder_SharesTheLeastBusyConnectionAndRetiresIdleOnes(t *testing.T) 
 				conn.queued <- struct{}{}
 			}
 			_, idle := f.next(t.Context(), conn)
-			wantEqual(t, fmt.Sprint(c), []bool{idle, conn.broken}, []bool{c.idle, c.idle})
+			expect.Equal(t, fmt.Sprint(c), []bool{idle, conn.broken}, []bool{c.idle, c.idle})
 		}
 		retired := f.conns[""][0]
 		f.retire(retired)
-		wantEqual(t, "retired", []any{retired.usable(), len(f.conns[""])}, []any{false, maxForwardConns - 1})
+		expect.Equal(t, "retired", []any{retired.usable(), len(f.conns[""])}, []any{false, maxForwardConns - 1})
 		l.cancel()
 		queued, err := f.enqueue(&forwardRequest{})
-		wantEqual(t, "after the link has stopped", []any{queued, err}, []any{false, replica.ErrNotLeader})
+		expect.Equal(t, "after the link has stopped", []any{queued, err}, []any{false, replica.ErrNotLeader})
 	})
 	r := produceRequest([]forwardedBatch{{tp: ordersZero}, {tp: ordersOne}, {tp: partition{Topic: "other"}}})
-	wantEqual(t, "topics, and the source times out first",
+	expect.Equal(t, "topics, and the source times out first",
 		[]any{len(r.Topics), millis(int64(r.TimeoutMillis)) < forwardTimeout}, []any{2, true})
 }
 
@@ -113,19 +115,19 @@ func TestRoute_HoldsWritesForALimitedPartOfAPromotion(t *testing.T) {
 		p := metadata.Promotion{BegunMillis: time.Now().Add(-30 * time.Second).UnixMilli()} // the requester's clock is behind
 		l.moveOrders(p, metadata.Promoting)
 		began := time.Now()
-		wantEqual(t, "forwarded", testkit.Must(l.Route(t.Context(), "orders")), false)
-		wantEqual(t, "held", time.Since(began), maxHold)
+		expect.Equal(t, "forwarded", testkit.Must(l.Route(t.Context(), "orders")), false)
+		expect.Equal(t, "held", time.Since(began), maxHold)
 		l.setNote(brokerPrefix(drainedNote, 1)+fmt.Sprint(p.BegunMillis), "{}")
 		_, err := l.drainReports(p)
 		l.setFenced(2, true)
-		wantEqual(t, "a report is missing, and that of a fenced broker isn't",
+		expect.Equal(t, "a report is missing, and that of a fenced broker isn't",
 			[]any{err != nil, len(testkit.Must(l.drainReports(p)))}, []any{true, 1})
 		l.mirrors.shared.Store(&mirrorView{mirrors: []*mirror{newMirror(l.w.partitions[ordersZero], time.Now()),
 			newMirror(l.w.partitions[ordersOne], time.Now())}})
-		wantEqual(t, "offsets reported",
+		expect.Equal(t, "offsets reported",
 			[]int64{l.drainReportOf(p, []string{"orders"}).Offsets, l.drainReportOf(p, nil).Offsets}, []int64{4, 0})
 		l.links.Store(&map[string]*link{})
 		forward, err := l.Route(t.Context(), "orders")
-		wantEqual(t, "before the link runs", []any{forward, err}, []any{false, replica.ErrNotLeader})
+		expect.Equal(t, "before the link runs", []any{forward, err}, []any{false, replica.ErrNotLeader})
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -39,8 +40,8 @@ func TestActiveAtSource_TrustsOnlyAClearResponse(t *testing.T) {
 		} {
 			group.members, l.fromSource = c.members, c.script
 			active, err := l.activeAtSource(t.Context(), "g")
-			wantEqual(t, name, active, c.active)
-			wantErrorIs(t, name, err, c.err)
+			expect.Equal(t, name, active, c.active)
+			expect.ErrorIs(t, name, err, c.err)
 		}
 	})
 }
@@ -64,19 +65,19 @@ func TestTryMove_RecordsOnlyGroupsThatTheSourceHas(t *testing.T) {
 			for range 2 { // another broker may have recorded the move
 				waits := l.tryMove(t.Context(), group) != ""
 				_, mayJoin := l.moves.isLocal(group)
-				wantEqual(t, group, []any{waits, mayJoin, l.note(joinedNote + group), l.awaitsOffsets(group)},
+				expect.Equal(t, group, []any{waits, mayJoin, l.note(joinedNote + group), l.awaitsOffsets(group)},
 					[]any{want.waits, want.local, want.note, want.waits})
 			}
 		}
-		wantEqual(t, "offsets are current", []bool{l.RefreshOffsets(t.Context(), []string{"both"}),
+		expect.Equal(t, "offsets are current", []bool{l.RefreshOffsets(t.Context(), []string{"both"}),
 			l.RefreshOffsets(t.Context(), []string{"both", "unstable"})},
 			[]bool{true, false})
 		l.setNote(groupStateNote+"new", groupSynced)
-		wantEqual(t, "a local group that has appeared at the source", l.awaitsOffsets("new"), true)
+		expect.Equal(t, "a local group that has appeared at the source", l.awaitsOffsets("new"), true)
 		l.toController = func(metadata.Operation) error { return errRefused }
-		wantEqual(t, "waits for the controller", l.tryMove(t.Context(), "new") != "", true)
+		expect.Equal(t, "waits for the controller", l.tryMove(t.Context(), "new") != "", true)
 		l.Ending = true
-		wantEqual(t, "offsets of a link that is ending", l.awaitsOffsets("new"), false)
+		expect.Equal(t, "offsets of a link that is ending", l.awaitsOffsets("new"), false)
 	})
 }
 
@@ -91,20 +92,21 @@ func TestHoldsJoin_LimitsAndAbandonsMoves(t *testing.T) {
 		}
 		var writes atomic.Int64
 		l.toController = func(metadata.Operation) error { writes.Add(1); return nil }
-		wantEqual(t, "held", []bool{l.HoldsJoin("g"), l.HoldsJoin("g")}, []bool{true, true})
+		expect.Equal(t, "held", []bool{l.HoldsJoin("g"), l.HoldsJoin("g")}, []bool{true, true})
 		time.Sleep(abandonedAfter)
-		wantEqual(t, "moves, writes, has a reason", []any{moving(), int(writes.Load()),
+		expect.Equal(t, "moves, writes, has a reason", []any{moving(), int(writes.Load()),
 			l.note(l.ownNote(waitingNote)+"g") != ""}, []any{1, 1, true})
 		time.Sleep(2 * moveInterval)
-		wantEqual(t, "after it is abandoned", []any{moving(), l.note(l.ownNote(waitingNote) + "g")}, []any{0, ""})
+		expect.Equal(t, "after it is abandoned", []any{moving(), l.note(l.ownNote(waitingNote) + "g")}, []any{0, ""})
 		for i := range maxMoves {
 			l.moves.joining[fmt.Sprint(i)] = time.Time{}
 		}
-		wantEqual(t, "at the limit", []any{l.HoldsJoin("new"), l.HoldsJoin("0"), moving(), l.moves.joining["0"].IsZero()},
+		expect.Equal(t, "at the limit",
+			[]any{l.HoldsJoin("new"), l.HoldsJoin("0"), moving(), l.moves.joining["0"].IsZero()},
 			[]any{true, true, maxMoves, false})
 		l.links.Store(&map[string]*link{})
 		l.setNote(joinedNote+"g", "moved")
-		wantEqual(t, "before the link runs", l.HoldsJoin("g"), true)
+		expect.Equal(t, "before the link runs", l.HoldsJoin("g"), true)
 	})
 }
 
@@ -120,18 +122,18 @@ func TestOffsetsCommitted_RecordsABaselineOnce(t *testing.T) {
 			return l.w.source.count(kmsg.OffsetFetch) - before
 		}
 		l.fromCluster = failingRequests(kmsg.ListOffsets, errRefused)
-		wantEqual(t, "requests after a failure, and during its backoff",
+		expect.Equal(t, "requests after a failure, and during its backoff",
 			[]int{commit("g", time.Second), commit("g", maxBackoff)}, []int{1, 0})
 		l.fromCluster = nil
-		wantEqual(t, "requests", []int{commit("g", time.Second), commit("g", time.Second), commit("new", time.Second),
+		expect.Equal(t, "requests", []int{commit("g", time.Second), commit("g", time.Second), commit("new", time.Second),
 			commit("new", time.Second)},
 			[]int{1, 0, 1, 0})
 		local, mayJoin := l.moves.isLocal("new")
-		wantEqual(t, "notes, local", []any{l.note(committedNote + "g"), l.note(committedNote + "new"), local, mayJoin},
+		expect.Equal(t, "notes, local", []any{l.note(committedNote + "g"), l.note(committedNote + "new"), local, mayJoin},
 			[]any{`{"orders":1}`, "", true, false})
 		l.moves.setLocal("new", true)
 		l.moves.setLocal("new", false)
-		wantEqual(t, "a commit doesn't hold members again", l.HoldsJoin("new"), false)
+		expect.Equal(t, "a commit doesn't hold members again", l.HoldsJoin("new"), false)
 	})
 }
 
@@ -144,31 +146,33 @@ func TestSyncGroups_ReportsWhatItCannotSee(t *testing.T) {
 		source.commit("beyond", "orders", 7, 1)
 		source.commit("share", "_other", 0, 1).share = true
 		sync := func() (groupSync, error) { return l.syncGroups(t.Context(), []string{"orders"}, groupSyncOptions{}) }
-		wantEqual(t, "groups", testkit.Must(sync()), groupSync{states: map[string]GroupStatus{"zero": {State: groupSynced}}})
+		expect.Equal(t, "groups", testkit.Must(sync()),
+			groupSync{states: map[string]GroupStatus{"zero": {State: groupSynced}}})
 		type shareOffsets = kmsg.DescribeShareGroupOffsetsResponse
 		for _, l.fromSource = range []func(kmsg.Response) error{failingRequests(kmsg.DescribeShareGroupOffsets, errRefused),
 			onResponse(func(r *shareOffsets) { r.Groups = nil }),
 			onResponse(func(r *shareOffsets) { r.Groups[0].ErrorCode = 1 })} {
-			wantEqual(t, "a share group that may read the topic", testkit.Must(sync()).states["share"].State, groupNotCopied)
+			expect.Equal(t, "a share group that may read the topic", testkit.Must(sync()).states["share"].State,
+				groupNotCopied)
 		}
 		source.denyOtherGroups = true
 		for code, hidden := range map[int16]bool{0: false, kerr.SecurityDisabled.Code: false,
 			kerr.ClusterAuthorizationFailed.Code: true} {
 			l.fromSource = onResponse(func(r *kmsg.DescribeACLsResponse) { r.ErrorCode = code })
-			wantEqual(t, fmt.Sprint("hidden after ", code), testkit.Must(sync()).hidden, hidden)
+			expect.Equal(t, fmt.Sprint("hidden after ", code), testkit.Must(sync()).hidden, hidden)
 		}
 		l.fromSource = failingRequests(kmsg.DescribeACLs, errRefused)
-		wantEqual(t, "hidden without a response", testkit.Must(sync()).hidden, true)
+		expect.Equal(t, "hidden without a response", testkit.Must(sync()).hidden, true)
 		l.fromSource, l.fromCluster = nil, onResponse(func(r *kmsg.OffsetFetchResponse) { r.Groups = nil })
 		_, err := sync()
-		wantErrorIs(t, "the local offsets are unknown", err, errOmitted)
+		expect.ErrorIs(t, "the local offsets are unknown", err, errOmitted)
 
 		l.setNote(groupStateNote+"old", groupSynced)
-		wantEqual(t, "an incomplete sync", []bool{l.syncAll(t.Context(), false), l.isKnown("old")}, []bool{true, true})
+		expect.Equal(t, "an incomplete sync", []bool{l.syncAll(t.Context(), false), l.isKnown("old")}, []bool{true, true})
 		l.fromCluster = failingRequests(kmsg.OffsetFetch, kerr.NotCoordinator)
-		wantEqual(t, "one to repeat soon", l.syncAll(t.Context(), false), false)
+		expect.Equal(t, "one to repeat soon", l.syncAll(t.Context(), false), false)
 		l.fromCluster = nil
-		wantEqual(t, "a complete one", []bool{l.syncAll(t.Context(), false), l.isKnown("old")}, []bool{true, false})
+		expect.Equal(t, "a complete one", []bool{l.syncAll(t.Context(), false), l.isKnown("old")}, []bool{true, false})
 	})
 }
 
@@ -184,13 +188,13 @@ func TestMirroredRanges_LooksUpTheSourcesStartOnlyForUnreadRecords(t *testing.T)
 			ranges, _ := l.mirroredRanges(t.Context(), groups)
 			return ranges
 		}
-		wantEqual(t, "at the start", ranges(ordersZero, 5, 6)[ordersZero], mirroredRange{0, 5, 5, false})
+		expect.Equal(t, "at the start", ranges(ordersZero, 5, 6)[ordersZero], mirroredRange{0, 5, 5, false})
 		for range 8 { // in any order of the groups
-			wantEqual(t, "below it", ranges(ordersZero, 6, 4, 7)[ordersZero], mirroredRange{1, 5, 5, false})
+			expect.Equal(t, "below it", ranges(ordersZero, 6, 4, 7)[ordersZero], mirroredRange{1, 5, 5, false})
 		}
 		l.promoteOrders()
-		wantEqual(t, "promoted", ranges(ordersOne, 1), map[partition]mirroredRange{ordersOne: {end: 2, sealed: true}})
-		wantEqual(t, "a partition that was added later", len(ranges(partition{Topic: "orders", Partition: 2}, 1)), 0)
+		expect.Equal(t, "promoted", ranges(ordersOne, 1), map[partition]mirroredRange{ordersOne: {end: 2, sealed: true}})
+		expect.Equal(t, "a partition that was added later", len(ranges(partition{Topic: "orders", Partition: 2}, 1)), 0)
 	})
 }
 
@@ -201,7 +205,7 @@ func TestGroupStatuses_ShowMovesSinceTheLatestSync(t *testing.T) {
 				joinedNote + "b": "{}", groupStateNote + "c": groupBehind, committedNote + "c": "{}",
 				groupStateNote + "d": groupConflict,
 				joinedNote + "d":     "{}", l.ownNote(waitingNote) + "d": "x", l.ownNote(waitingNote) + "e": "x"}))
-		wantEqual(t, "groups", groupStatuses(l.w.Image(), "prod"),
+		expect.Equal(t, "groups", groupStatuses(l.w.Image(), "prod"),
 			[]GroupStatus{{"a", groupSynced, ""}, {"b", groupMoved, ""},
 				{"c", groupMoved, ""}, {"d", groupConflict, ""}, {"e", groupWaiting, "x"}})
 	})

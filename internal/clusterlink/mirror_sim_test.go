@@ -201,7 +201,7 @@ func (w *simMirror) copyOnce() {
 	c := w.fetcher.mirrors[0]
 	r := c.currentReport()
 	if r.stopReason != "" {
-		w.t.Fatal(r.stopReason)
+		w.t.Fatalf("the mirror has stopped: %s", r.stopReason)
 	}
 	if r.staleMetadata {
 		c.updateReport(func(r *report) { r.staleMetadata = false })

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -23,9 +24,9 @@ func TestStepPromotions_IsBusyUntilTopicsAreOpenOrTheLinkIsGone(t *testing.T) {
 		attempts := map[metadata.Promotion]*attempt{}
 		step := func(busy bool, state metadata.MirrorState) {
 			t.Helper()
-			wantEqual(t, "busy, state", []any{l.stepPromotions(t.Context(), l.w.Image(), attempts), l.w.state("orders")},
+			expect.Equal(t, "busy, state", []any{l.stepPromotions(t.Context(), l.w.Image(), attempts), l.w.state("orders")},
 				[]any{busy, state})
-			wantEqual(t, "Promoting", l.Promoting(), state.InPromotion())
+			expect.Equal(t, "Promoting", l.Promoting(), state.InPromotion())
 			time.Sleep(promotionInterval)
 		}
 		step(false, metadata.Following)
@@ -42,7 +43,7 @@ func TestStepPromotions_IsBusyUntilTopicsAreOpenOrTheLinkIsGone(t *testing.T) {
 		time.Sleep(time.Until(l.firstSeen.at(f.SealedMillis).Add(txnImportTimeout - promotionInterval)))
 		step(true, metadata.Sealed)
 		step(true, metadata.Promoted)
-		wantEqual(t, "links", len(l.w.Image().Links()), 1)
+		expect.Equal(t, "links", len(l.w.Image().Links()), 1)
 		step(true, "")
 	})
 }
@@ -64,7 +65,7 @@ func TestMakeWritable_LowersOnlyOffsetsBeyondTheEndOfAForcedPromotion(t *testing
 			})
 			l.moveOrders(metadata.Promotion{BegunMillis: 1, Force: c.force}, metadata.Promoting, metadata.Sealed)
 			testkit.Check(t, l.makeWritable(t.Context(), l.w.Image(), []string{"orders"}))
-			wantEqual(t, fmt.Sprintf("%+v", c), []any{l.w.commits, l.w.offsets("g")},
+			expect.Equal(t, fmt.Sprintf("%+v", c), []any{l.w.commits, l.w.offsets("g")},
 				[]any{c.commits, map[partition]int64{ordersZero: int64(c.offset - c.commits), {Topic: "local"}: 9}})
 		})
 	}
@@ -95,9 +96,9 @@ func TestCompare_TellsDifferencesFromErrorsThatMayPass(t *testing.T) {
 		} {
 			l.fromSource = c.script
 			differences, err := l.compare(t.Context(), []string{c.topic}, c.all, false)
-			wantEqual(t, name, []any{len(differences), err != nil}, []any{c.differences, c.fails})
+			expect.Equal(t, name, []any{len(differences), err != nil}, []any{c.differences, c.fails})
 		}
-		wantEqual(t, "warnings about the rejected topic", l.takeWarnings(), 1)
+		expect.Equal(t, "warnings about the rejected topic", l.takeWarnings(), 1)
 	})
 }
 
@@ -123,18 +124,18 @@ func TestPrepareForced_WaitsForTheFetchersAndAbortsFromOffsetZero(t *testing.T) 
 				kmsg.DescribeTransactionsResponseTransactionState{TransactionalID: "denied", ErrorCode: 1})
 		})
 		testkit.Check(t, l.recordTransactions(t.Context(), partitions))
-		wantEqual(t, "transactional IDs", sortedKeys(l.w.Image().LinkNotes("prod", transactionNote)), []string{"txn-2"})
+		expect.Equal(t, "transactional IDs", sortedKeys(l.w.Image().LinkNotes("prod", transactionNote)), []string{"txn-2"})
 		testkit.Check(t, l.abortTransactions(t.Context(), partitions))
-		wantEqual(t, "aborted before the seal", l.takeWarnings(), 0)
+		expect.Equal(t, "aborted before the seal", l.takeWarnings(), 0)
 		l.moveOrders(a.Promotion, metadata.Promoting, metadata.Sealed)
 		testkit.Check(t, l.abortTransactions(t.Context(), partitions))
-		wantEqual(t, "aborted", l.w.values("orders", 0), []string{"a", "b", "|"})
+		expect.Equal(t, "aborted", l.w.values("orders", 0), []string{"a", "b", "|"})
 
 		l.fromCluster, l.fromSource = nil, func(kmsg.Response) error { return errRefused }
-		wantErrorIs(t, "without producers the source isn't needed",
+		expect.ErrorIs(t, "without producers the source isn't needed",
 			l.recordTransactions(t.Context(), map[partition]int32{ordersOne: -1}), nil)
-		wantErrorIs(t, "another broker's ID", l.importTransactionalID(t.Context(), "txn-2", "{}"), errNotTxnCoordinator)
-		wantErrorIs(t, "an unreadable note", l.importTransactionalID(t.Context(), "txn-2", "{"), nil)
+		expect.ErrorIs(t, "another broker's ID", l.importTransactionalID(t.Context(), "txn-2", "{}"), errNotTxnCoordinator)
+		expect.ErrorIs(t, "an unreadable note", l.importTransactionalID(t.Context(), "txn-2", "{"), nil)
 	})
 }
 
@@ -159,11 +160,11 @@ func TestPromoteStopped_NeedsAcceptLossAndRecordsItOnce(t *testing.T) {
 			}
 			if c.stopped {
 				l.stopTopic(t.Context(), "orders", "a test")
-				wantEqual(t, "warnings", l.takeWarnings(), 1)
+				expect.Equal(t, "warnings", l.takeWarnings(), 1)
 			}
 			l.spawn(l.runPromotions)
 			err := l.promoteStopped(t.Context(), c.a, p, c.differences)
-			wantEqual(t, fmt.Sprintf("%+v", c), []any{l.note(note), err != nil, l.w.state("orders") == metadata.Promoted},
+			expect.Equal(t, fmt.Sprintf("%+v", c), []any{l.note(note), err != nil, l.w.state("orders") == metadata.Promoted},
 				[]any{c.want, c.stopped && !c.a.AcceptLoss, c.stopped && c.a.AcceptLoss})
 		})
 	}
@@ -178,14 +179,14 @@ func TestCommands_RetryAConflictAFewTimes(t *testing.T) {
 			}
 			return kerr.InvalidUpdateVersion
 		}
-		wantErrorIs(t, "Pause", l.Pause(t.Context(), "prod"), kerr.InvalidUpdateVersion)
-		wantEqual(t, "attempts", attempts, maxModifyAttempts)
+		expect.ErrorIs(t, "Pause", l.Pause(t.Context(), "prod"), kerr.InvalidUpdateVersion)
+		expect.Equal(t, "attempts", attempts, maxModifyAttempts)
 		l.toController = func(metadata.Operation) error { return errRefused }
 		start := Start{From: []string{"s1:9092"}, Interval: "1s"}
-		wantErrorIs(t, "Keep without a change", l.Keep(t.Context(), "prod", start), nil)
-		wantErrorIs(t, "Keep of a new link", l.Keep(t.Context(), "new", start), errRefused)
+		expect.ErrorIs(t, "Keep without a change", l.Keep(t.Context(), "prod", start), nil)
+		expect.ErrorIs(t, "Keep of a new link", l.Keep(t.Context(), "new", start), errRefused)
 		start.Since = "1h"
-		wantErrorIs(t, "Keep with a change", l.Keep(t.Context(), "prod", start), errRefused)
+		expect.ErrorIs(t, "Keep with a change", l.Keep(t.Context(), "prod", start), errRefused)
 		l.toController = nil
 		testkit.Check(t, l.Keep(t.Context(), "prod", start))
 		first, _ := l.w.Image().Link("prod")
@@ -195,18 +196,19 @@ func TestCommands_RetryAConflictAFewTimes(t *testing.T) {
 		start.Since = ""
 		testkit.Check(t, l.Keep(t.Context(), "prod", start))
 		third, _ := l.w.Image().Link("prod")
-		wantEqual(t, "since is set, kept and removed", []bool{first.SinceMillis > 0, second.SinceMillis == first.SinceMillis,
-			third.SinceMillis == 0}, []bool{true, true, true})
+		expect.Equal(t, "since is set, kept and removed",
+			[]bool{first.SinceMillis > 0, second.SinceMillis == first.SinceMillis,
+				third.SinceMillis == 0}, []bool{true, true, true})
 
 		l.moveOrders(metadata.Promotion{BegunMillis: 1}, metadata.Promoting)
-		wantErrorIs(t, "Update during a promotion", l.Update(t.Context(), "prod", Update{Rate: new("1MiB")}),
+		expect.ErrorIs(t, "Update during a promotion", l.Update(t.Context(), "prod", Update{Rate: new("1MiB")}),
 			kerr.InvalidRequest)
-		wantErrorIs(t, "Update without a change", l.Update(t.Context(), "prod", Update{Rate: new("0")}), nil)
-		wantErrorIs(t, "an unknown topic", l.promote(t.Context(), "prod", Promote{Topics: []string{"x"}}),
+		expect.ErrorIs(t, "Update without a change", l.Update(t.Context(), "prod", Update{Rate: new("0")}), nil)
+		expect.ErrorIs(t, "an unknown topic", l.promote(t.Context(), "prod", Promote{Topics: []string{"x"}}),
 			kerr.InvalidRequest)
 		l.moveOrders(metadata.Promotion{BegunMillis: 1}, metadata.Following)
 		testkit.Check(t, l.Pause(t.Context(), "prod"))
-		wantErrorIs(t, "an invalid registry", l.Update(t.Context(), "prod", Update{Registry: new("ftp://x")}),
+		expect.ErrorIs(t, "an invalid registry", l.Update(t.Context(), "prod", Update{Registry: new("ftp://x")}),
 			kerr.InvalidRequest)
 		l.w.source.brokers = nil
 		if took := timeOf(func() {
@@ -227,7 +229,7 @@ func TestAwaitFirstSync_WaitsOnlyWhileAResultMayCome(t *testing.T) {
 			{kerr.UnsupportedVersion.Message, partOK, "", true}} {
 			testkit.Check(t, l.writeNotes(t.Context(), map[string]string{partNote + partTopics: c.topics,
 				partNote + partGroups: c.groups, unreachableNote: c.unreachable}))
-			wantEqual(t, fmt.Sprint(c), timeOf(func() {
+			expect.Equal(t, fmt.Sprint(c), timeOf(func() {
 				l.awaitFirstSync(t.Context(), "prod", []string{partGroups})
 			}) > 0, c.waits)
 		}
@@ -236,7 +238,7 @@ func TestAwaitFirstSync_WaitsOnlyWhileAResultMayCome(t *testing.T) {
 			warnings int
 		}{{errRefused, 1}, {errRefused, 0}, {nil, 0}, {kerr.UnsupportedVersion, 0}} {
 			l.recordPart(t.Context(), partGroups, nil, step.err)
-			wantEqual(t, fmt.Sprint("warnings after ", step.err), l.takeWarnings(), step.warnings)
+			expect.Equal(t, fmt.Sprint("warnings after ", step.err), l.takeWarnings(), step.warnings)
 		}
 	})
 }
@@ -260,7 +262,7 @@ func TestCoordinate_RetriesSoonOnlyAfterAFailure(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 1900*time.Millisecond)
 			defer cancel()
 			l.coordinate(ctx)
-			wantEqual(t, fmt.Sprint(c), []any{syncs, l.knownUnreachable()}, []any{c.syncs, c.fails})
+			expect.Equal(t, fmt.Sprint(c), []any{syncs, l.knownUnreachable()}, []any{c.syncs, c.fails})
 		})
 	}
 }
@@ -270,14 +272,14 @@ func TestLateRecords_AreClearedOnlyByACompleteCheck(t *testing.T) {
 		l.promoteOrders()
 		l.w.source.write("orders", 0, "late")
 		f, _ := l.w.Image().MirrorTopic("orders")
-		wantEqual(t, "topics since the seal, and since later",
+		expect.Equal(t, "topics since the seal, and since later",
 			[]int{len(testkit.Must(l.findLateRecords(t.Context(), f.SealedMillis))),
 				len(testkit.Must(l.findLateRecords(t.Context(), f.SealedMillis+1)))}, []int{1, 0})
 		watch := func(what string, late bool, warnings int) {
 			t.Helper()
 			current := l.lateRecords(t.Context())["orders"].late
 			l.watchLateRecords(t.Context())
-			wantEqual(t, what, []any{current != "", l.note(lateNote+"orders") != "", l.takeWarnings()},
+			expect.Equal(t, what, []any{current != "", l.note(lateNote+"orders") != "", l.takeWarnings()},
 				[]any{late, late, warnings})
 		}
 		watch("found", true, 1)
@@ -288,13 +290,13 @@ func TestLateRecords_AreClearedOnlyByACompleteCheck(t *testing.T) {
 		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{f.SealedMillis - 1, []int64{3, 2}}))
 		watch("recovered after an earlier promotion", true, 0)
 		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{f.SealedMillis, []int64{3}}))
-		wantEqual(t, "offsets of further partitions", l.recoveredOf("orders", 3).Next, []int64{3, 0, 0})
+		expect.Equal(t, "offsets of further partitions", l.recoveredOf("orders", 3).Next, []int64{3, 0, 0})
 		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{f.SealedMillis, []int64{3, 2}}))
 		watch("recovered", false, 0)
 		l.setNote(recoveryLockNote, fmt.Sprint(time.Now().Add(time.Second).UnixMilli()))
-		wantErrorIs(t, "another recovery runs", l.Recover(t.Context(), "prod"), kerr.PolicyViolation)
+		expect.ErrorIs(t, "another recovery runs", l.Recover(t.Context(), "prod"), kerr.PolicyViolation)
 		time.Sleep(time.Second - time.Millisecond)
-		wantErrorIs(t, "its lock has just expired", l.Recover(t.Context(), "prod"), nil)
+		expect.ErrorIs(t, "its lock has just expired", l.Recover(t.Context(), "prod"), nil)
 	})
 }
 
@@ -307,9 +309,9 @@ func TestAppendRecords_FillsOneBatch(t *testing.T) {
 		free := recoveredBatchBytes - batch.NewBuilder().Append(0, []byte{0}, []byte{0}).Size()
 		for want, records := range [][]*kgo.Record{nil, {sized(1, 1), sized(10, free-9)},
 			{sized(1, 1), sized(10, free-10), sized(1, 1)}} {
-			wantEqual(t, "records written", testkit.Must(l.appendRecords(t.Context(), ordersZero, records)), want)
+			expect.Equal(t, "records written", testkit.Must(l.appendRecords(t.Context(), ordersZero, records)), want)
 		}
-		wantEqual(t, "a large record", testkit.Must(l.appendRecords(t.Context(), ordersZero,
+		expect.Equal(t, "a large record", testkit.Must(l.appendRecords(t.Context(), ordersZero,
 			[]*kgo.Record{sized(1, 2*free), sized(1, 1)})), 1)
 	})
 }
@@ -328,7 +330,7 @@ func TestReadSource_GivesUpOnASourceThatReturnsNothing(t *testing.T) {
 		}
 		l.w.source.topics["orders"].partitions[0].start = 1
 		testkit.Check(t, errors.Join(read(0), read(1), read(2)))
-		wantEqual(t, "events", events, []string{"deleted 0 1", "0 1", "1 2", "1 2"})
+		expect.Equal(t, "events", events, []string{"deleted 0 1", "0 1", "1 2", "1 2"})
 		l.w.source.fetchesStall = true
 		var err error
 		if took := timeOf(func() { err = read(1) }); err == nil || took < maxEmptyFetchTime ||
@@ -353,19 +355,19 @@ func TestPromotionRules_AtTheirBoundaries(t *testing.T) {
 	quiet := func(millis int64) bool {
 		return a.checkQuiet(start.Add(time.Duration(millis)*time.Millisecond), ends, ends) == nil
 	}
-	wantEqual(t, "quiet", []bool{quiet(0), quiet(9), quiet(10)}, []bool{false, false, true})
+	expect.Equal(t, "quiet", []bool{quiet(0), quiet(9), quiet(10)}, []bool{false, false, true})
 	for _, c := range []struct {
 		reports []drainReport
 		quietAt int64
 	}{{nil, 100_050}, {[]drainReport{{3, 99_000}, {4, 99_990}}, 100_040}, {[]drainReport{{3, 99_000}}, 100_050},
 		{[]drainReport{{7, 100_020}}, 100_050}} {
-		wantEqual(t, fmt.Sprint(c), []bool{a.checkNoDirectWrites(time.UnixMilli(c.quietAt-1), c.reports) == nil,
+		expect.Equal(t, fmt.Sprint(c), []bool{a.checkNoDirectWrites(time.UnixMilli(c.quietAt-1), c.reports) == nil,
 			a.checkNoDirectWrites(time.UnixMilli(c.quietAt), c.reports) == nil}, []bool{false, true})
 	}
 	for end, differs := range map[int64]bool{3: true, 4: false, 5: true} {
-		wantEqual(t, fmt.Sprint("differs at ", end),
+		expect.Equal(t, fmt.Sprint("differs at ", end),
 			forcedDifference(metadata.MovedTopic{Name: "orders", Ends: []int64{3, end}}, ends) != "", differs)
 	}
 	open := []producerState{{ordersZero, 1, true, -1}, {ordersOne, 1, false, 0}, {ordersZero, 1, true, -1}}
-	wantEqual(t, "split transactions", len(splitTransactions(open, ends, ends)), 1)
+	expect.Equal(t, "split transactions", len(splitTransactions(open, ends, ends)), 1)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/scenario"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -152,7 +153,6 @@ func TestRateLimiter(t *testing.T) {
 
 func TestSummary(t *testing.T) {
 	items := strings.Split("a b c d e f g h i j", " ")
-	if got := summary(items[:8], "") + " " + summary(items, ""); got != "abcdefgh abcdefghand 2 more" {
-		t.Error(got)
-	}
+	expect.Equal(t, "summaries of 8 and 10 items", summary(items[:8], "")+" "+summary(items, ""),
+		"abcdefgh abcdefghand 2 more")
 }

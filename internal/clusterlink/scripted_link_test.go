@@ -3,9 +3,7 @@ package clusterlink
 import (
 	"bytes"
 	"context"
-	"errors"
 	"log/slog"
-	"reflect"
 	"testing"
 	"time"
 
@@ -16,20 +14,6 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
-
-func wantEqual[T any](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%s: got %+v, want %+v", what, got, want)
-	}
-}
-
-func wantErrorIs(t *testing.T, what string, got, want error) {
-	t.Helper()
-	if !errors.Is(got, want) {
-		t.Errorf("%s: got the error %v, want %v", what, got, want)
-	}
-}
 
 var ordersZero, ordersOne = partition{Topic: "orders"}, partition{Topic: "orders", Partition: 1}
 

@@ -19,6 +19,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -37,11 +38,11 @@ func TestApplyTopics_LimitsTheTopicsAndPartitionsOfOneChange(t *testing.T) {
 				topics = append(topics, metadata.SourceTopic{LeaderEpochs: make([]int32, n)})
 			}
 			l.toController = func(op metadata.Operation) error {
-				wantEqual(t, "topics of the first change", len(op.(metadata.FollowTopics).Topics), c.first)
+				expect.Equal(t, "topics of the first change", len(op.(metadata.FollowTopics).Topics), c.first)
 				return errRefused
 			}
 			_, err := l.applyTopics(t.Context(), topics)
-			wantErrorIs(t, "applyTopics", err, errRefused)
+			expect.ErrorIs(t, "applyTopics", err, errRefused)
 		}
 	})
 }
@@ -70,9 +71,9 @@ func TestSyncTopics_ChangesTheMetadataOnlyIfTheSourceDiffers(t *testing.T) {
 			changes = 0
 			testkit.Must(l.syncTopics(t.Context()))
 			testkit.Must(l.syncTopics(t.Context()))
-			wantEqual(t, "changes after "+step.name, changes, step.want)
+			expect.Equal(t, "changes after "+step.name, changes, step.want)
 		}
-		wantEqual(t, "retention", []string{l.w.setting("orders", "retention.ms"), l.w.setting("new", "retention.ms")},
+		expect.Equal(t, "retention", []string{l.w.setting("orders", "retention.ms"), l.w.setting("new", "retention.ms")},
 			[]string{"5", "-1"})
 	})
 }
@@ -80,14 +81,15 @@ func TestSyncTopics_ChangesTheMetadataOnlyIfTheSourceDiffers(t *testing.T) {
 func TestMirrorManager_SharesTheRateAndRefreshesUntilAllHaveLeaders(t *testing.T) {
 	withScriptedLink(t, Start{Rate: "8KiB"}, func(t *testing.T, l *scriptedLink) {
 		c := l.mirrors
-		wantEqual(t, "nothing to refresh", c.refresh(t.Context(), l.w.Image()), true)
-		wantEqual(t, "added, rate, mirrors",
+		expect.Equal(t, "nothing to refresh", c.refresh(t.Context(), l.w.Image()), true)
+		expect.Equal(t, "added, rate, mirrors",
 			[]any{c.findMirrors(l.w.Image()), c.findMirrors(l.w.Image()), c.limiter.fetchBytes(), len(c.active)},
 			[]any{true, false, int32(1024), 1})
 		m := c.shared.Load().mirrors[0]
 		refresh := func(what string, complete bool, origins int) {
 			t.Helper()
-			wantEqual(t, what, []any{c.refresh(t.Context(), l.w.Image()), len(c.origins(l.w.Image()))}, []any{complete, origins})
+			expect.Equal(t, what, []any{c.refresh(t.Context(), l.w.Image()), len(c.origins(l.w.Image()))},
+				[]any{complete, origins})
 		}
 		l.fromSource = failingRequests(kmsg.Metadata, errRefused)
 		refresh("unreachable", false, 0)
@@ -97,26 +99,26 @@ func TestMirrorManager_SharesTheRateAndRefreshesUntilAllHaveLeaders(t *testing.T
 		refresh("without a controller", false, 1)
 		l.toController = nil
 		refresh("a higher epoch", true, 1)
-		wantEqual(t, "epoch", m.local.LeaderEpoch(), 7)
+		expect.Equal(t, "epoch", m.local.LeaderEpoch(), 7)
 		l.setFenced(2, true)
 		c.findMirrors(l.w.Image())
-		wantEqual(t, "the rate of the only active broker", c.limiter.fetchBytes(), 2048)
+		expect.Equal(t, "the rate of the only active broker", c.limiter.fetchBytes(), 2048)
 
 		m.report.staleMetadata, m.report.problem = true, "x"
-		wantEqual(t, "stale", []bool{c.readReports(t.Context()), c.readReports(t.Context())}, []bool{true, false})
-		wantEqual(t, "problems", liveBrokerNotes(l.w.Image(), "prod", problemNote), map[string]string{"orders": "x"})
+		expect.Equal(t, "stale", []bool{c.readReports(t.Context()), c.readReports(t.Context())}, []bool{true, false})
+		expect.Equal(t, "problems", liveBrokerNotes(l.w.Image(), "prod", problemNote), map[string]string{"orders": "x"})
 		m.report.event, l.toController = "truncated", func(metadata.Operation) error { return errRefused }
 		c.readReports(t.Context())
 		l.toController = nil
 		c.readReports(t.Context())
 		event, _ := l.w.Image().LinkNote("prod", eventNote+"orders")
-		wantEqual(t, "the event is stored once there is a controller", strings.HasSuffix(event, " truncated"), true)
+		expect.Equal(t, "the event is stored once there is a controller", strings.HasSuffix(event, " truncated"), true)
 		delete(l.w.source.topics, "orders")
 		refresh("unknown", false, 0)
 		time.Sleep(deletionGrace - 2*time.Millisecond)
 		refresh("still unknown", false, 0)
 		refresh("deleted", true, 0)
-		wantEqual(t, "reason", m.report.stopReason, reasonDeleted)
+		expect.Equal(t, "reason", m.report.stopReason, reasonDeleted)
 	})
 }
 
@@ -126,18 +128,19 @@ func TestMeasures_ReportEachStateOnce(t *testing.T) {
 			return &mirror{tp: ordersZero, report: report{lag: 2, truncations: 3, caughtUpAt: time.Now()}}
 		}
 		l.mirrors.shared.Store(&mirrorView{mirrors: []*mirror{lagging(), lagging(), {tp: partition{Topic: "gone"}}}})
-		wantEqual(t, "measures", l.Measures(), []Measure{{"prod", "orders", "following", false, true, 4, 0, 6}})
+		expect.Equal(t, "measures", l.Measures(), []Measure{{"prod", "orders", "following", false, true, 4, 0, 6}})
 		testkit.Check(t, l.Pause(t.Context(), "prod"))
-		wantEqual(t, "paused", l.Measures()[0].State, statePaused)
+		expect.Equal(t, "paused", l.Measures()[0].State, statePaused)
 		for _, step := range [][2]metadata.MirrorState{{metadata.Promoting, metadata.Promoting},
 			{metadata.Sealed, metadata.Promoting}, {metadata.Promoted, metadata.Promoted}} {
 			l.moveOrders(metadata.Promotion{BegunMillis: 1}, step[0])
-			wantEqual(t, "states", []string{l.Measures()[0].State, l.topicStatuses(t.Context(), l.w.Image(), true)[0].State},
+			expect.Equal(t, "states",
+				[]string{l.Measures()[0].State, l.topicStatuses(t.Context(), l.w.Image(), true)[0].State},
 				[]string{string(step[1]), string(step[1])})
 		}
 	})
 	failed := map[string]string{partTopics: "failed"}
-	wantEqual(t, "healthy without topics, and once they are promoted", []bool{Status{Parts: failed}.isHealthy(),
+	expect.Equal(t, "healthy without topics, and once they are promoted", []bool{Status{Parts: failed}.isHealthy(),
 		Status{Parts: failed, Topics: []TopicStatus{{State: "promoted"}}}.isHealthy()}, []bool{false, true})
 }
 
@@ -145,19 +148,20 @@ func TestSchemas_AreImportedOnlyWithoutAnActiveMirror(t *testing.T) {
 	withScriptedLink(t, Start{}, func(t *testing.T, l *scriptedLink) {
 		want := func(what string, imports bool) {
 			t.Helper()
-			wantEqual(t, what, l.importsSchemas(l.w.Image()), imports)
+			expect.Equal(t, what, l.importsSchemas(l.w.Image()), imports)
 		}
 		want("by default", false)
-		wantErrorIs(t, "no schemas topic", l.importSchemasTopic(t.Context()), nil)
+		expect.ErrorIs(t, "no schemas topic", l.importSchemasTopic(t.Context()), nil)
 		topic := l.w.source.create(schemasTopic, 1)
 		topic.hidden = true
-		wantErrorIs(t, "a hidden one", l.importSchemasTopic(t.Context()), nil)
+		expect.ErrorIs(t, "a hidden one", l.importSchemasTopic(t.Context()), nil)
 		topic.hidden, l.fromSource = false, failingRequests(kmsg.Metadata, errRefused)
-		wantErrorIs(t, "an unreachable source", l.importSchemasTopic(t.Context()), errRefused)
+		expect.ErrorIs(t, "an unreachable source", l.importSchemasTopic(t.Context()), errRefused)
 		l.fromSource = nil
 		testkit.Must(l.syncTopics(t.Context()))
 		topic.hidden = true
-		wantErrorIs(t, "a mirrored one that is hidden now", l.importSchemasTopic(t.Context()), kerr.TopicAuthorizationFailed)
+		expect.ErrorIs(t, "a mirrored one that is hidden now", l.importSchemasTopic(t.Context()),
+			kerr.TopicAuthorizationFailed)
 		l.Properties = map[string]string{registryURLProperty: "http://registry"}
 		want("a URL beside a mirror", false)
 		l.SchemasTopic = "_unmirrored"
@@ -168,7 +172,7 @@ func TestSchemas_AreImportedOnlyWithoutAnActiveMirror(t *testing.T) {
 	for url, valid := range map[string]bool{"http://a": true, "https://a, http://b/": true, "ftp://a": false,
 		"http://": false, "http://a b": false} {
 		_, _, err := newRegistryClient(map[string]string{registryURLProperty: url})
-		wantEqual(t, url, err == nil, valid)
+		expect.Equal(t, url, err == nil, valid)
 	}
 }
 
@@ -193,7 +197,7 @@ func TestPlanImport_NeverReplacesOrDeletesALocalSchema(t *testing.T) {
 		"no JSON": {catalog.Record{Key: []byte("{")}, 0, 0},
 	} {
 		planned, conflicts := planImport(c, []catalog.Record{test.r}, "prod")
-		wantEqual(t, name, []int{len(planned), len(conflicts)}, []int{test.planned, test.conflicts})
+		expect.Equal(t, name, []int{len(planned), len(conflicts)}, []int{test.planned, test.conflicts})
 	}
 }
 
@@ -208,18 +212,18 @@ func TestSource_UsesTheBootstrapAddressOnlyForASingleBroker(t *testing.T) {
 		connected bool
 	}{{one, "x:1", true}, {one, "x:1", true}, {two, "a:1", false}, {two, "a:1", true}, {one, "a:1", true}} {
 		s.client.Store(new(clusterClient(&fakeConn{closed: make(chan struct{})})))
-		wantEqual(t, fmt.Sprint(step), []any{s.addressesOf(step.brokers)[0], s.client.Load() != nil},
+		expect.Equal(t, fmt.Sprint(step), []any{s.addressesOf(step.brokers)[0], s.client.Load() != nil},
 			[]any{step.address, step.connected})
 	}
 	topic := sourceTopic{leaders: []string{"a"}}
-	wantEqual(t, "leaders", []string{topic.leader(0), topic.leader(1),
+	expect.Equal(t, "leaders", []string{topic.leader(0), topic.leader(1),
 		sourceTopic{leaders: topic.leaders, err: errRefused}.leader(0)}, []string{"a", "", ""})
 	for err, want := range map[error]bool{kerr.GroupAuthorizationFailed: true, kerr.ClusterAuthorizationFailed: true,
 		kerr.TopicAuthorizationFailed:           true,
 		kerr.TransactionalIDAuthorizationFailed: true, kerr.RequestTimedOut: false, errRefused: false} {
-		wantEqual(t, err.Error(), []bool{isAuthError(err), isPermanent(err)}, []bool{want, want})
+		expect.Equal(t, err.Error(), []bool{isAuthError(err), isPermanent(err)}, []bool{want, want})
 	}
-	wantEqual(t, "permanent", []bool{isPermanent(errUnsupported), isPermanent(errRejected)}, []bool{true, true})
+	expect.Equal(t, "permanent", []bool{isPermanent(errUnsupported), isPermanent(errRejected)}, []bool{true, true})
 }
 
 // respondingConn is a connection with a fixed response.
@@ -254,9 +258,10 @@ func TestFetchConn_HonoursThrottlingAndClosesAfterAnError(t *testing.T) {
 				response: &c.response, err: c.err}
 			took := timeOf(func() {
 				_, err := (&fetchConn{conn: conn}).Request(t.Context(), nil)
-				wantErrorIs(t, "Request", err, c.err)
+				expect.ErrorIs(t, "Request", err, c.err)
 			})
-			wantEqual(t, fmt.Sprintf("%+v", c), []any{took, conn.released, conn.isClosed()}, []any{c.took, c.released, c.closed})
+			expect.Equal(t, fmt.Sprintf("%+v", c), []any{took, conn.released, conn.isClosed()},
+				[]any{c.took, c.released, c.closed})
 		}
 	})
 }
@@ -279,12 +284,12 @@ func TestFetcher_LooksUpSinceOnlyForNewMirrorsThatAreNotCompacted(t *testing.T) 
 				Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: offset}}}}}, nil
 		}), []*mirror{m}, c.since, func() time.Time { return mirrorTime })
 		_, requested := f.step(t.Context())
-		wantEqual(t, fmt.Sprint(c), []any{requested, m.at.Start, m.outOfRange, requests == 3},
+		expect.Equal(t, fmt.Sprint(c), []any{requested, m.at.Start, m.outOfRange, requests == 3},
 			[]any{true, c.start, false, c.start == 5})
 	}
 	f := newFetcher(nil, nil, 0, nil)
 	r := f.request([]*mirror{{tp: ordersZero}, {tp: ordersOne}, {tp: partition{Topic: "other"}}})
-	wantEqual(t, "topics of a fetch", len(r.Topics), 2)
+	expect.Equal(t, "topics of a fetch", len(r.Topics), 2)
 }
 
 func TestMirror_MovesItsSyncTimeWhenItReachesAnEarlierEnd(t *testing.T) {
@@ -293,20 +298,20 @@ func TestMirror_MovesItsSyncTimeWhenItReachesAnEarlierEnd(t *testing.T) {
 	for offset, step := range []struct{ highWatermark, syncedAt int64 }{{4, 0}, {9, 0}, {9, 1}, {9, 1}} {
 		next := int64(offset) + 1
 		testkit.Check(t, m.handleFetched(at(next), fetchedRow(step.highWatermark, sourceBatch(next, next, 2))))
-		wantEqual(t, fmt.Sprint("synced at offset ", next), m.syncedAt, at(step.syncedAt))
+		expect.Equal(t, fmt.Sprint("synced at offset ", next), m.syncedAt, at(step.syncedAt))
 	}
 	for _, forwarded := range []bool{true, false} {
 		m.wasForwarded = func(_ partition, h batch.Header) bool { return forwarded || h.BaseOffset > m.at.End }
 		testkit.Check(t, m.append(at(9), slices.Concat(sourceBatch(m.at.End, m.at.End, 2),
 			sourceBatch(m.at.End+1, m.at.End+1, 2))))
-		wantEqual(t, "a direct write", m.report.directWriteAt.Equal(at(9)), !forwarded)
+		expect.Equal(t, "a direct write", m.report.directWriteAt.Equal(at(9)), !forwarded)
 	}
 	testkit.Check(t, m.truncate(storage.EpochEnd{Epoch: 2, EndOffset: 3}))
-	wantEqual(t, "after a truncation", []any{m.report.truncations, m.report.neededEpoch, m.report.staleMetadata},
+	expect.Equal(t, "after a truncation", []any{m.report.truncations, m.report.neededEpoch, m.report.staleMetadata},
 		[]any{int64(1), int32(3), true})
 	thinned := sourceBatch(0, 1, 0)
 	binary.BigEndian.PutUint32(thinned[batch.HeaderSize-4:], 1)
-	wantEqual(t, "gaps", []bool{hasGap(sourceBatch(0, 1, 0), 0), hasGap(sourceBatch(1, 1, 0), 0), hasGap(thinned, 0)},
+	expect.Equal(t, "gaps", []bool{hasGap(sourceBatch(0, 1, 0), 0), hasGap(sourceBatch(1, 1, 0), 0), hasGap(thinned, 0)},
 		[]bool{false, true, true})
 }
 
@@ -326,7 +331,8 @@ func TestMirroredSettings_IncludeTieringOnlyForATieredTopicInATieredCluster(t *t
 		if c.want {
 			want = []string{"local.retention.ms", "preallocate", metadata.RemoteStorageEnable}
 		}
-		wantEqual(t, fmt.Sprint(asJSON(c.enable), c.canTier), []any{sortedKeys(settings), len(unsupported)}, []any{want, 0})
+		expect.Equal(t, fmt.Sprint(asJSON(c.enable), c.canTier), []any{sortedKeys(settings), len(unsupported)},
+			[]any{want, 0})
 	}
 	for _, c := range []struct {
 		byDefault string
@@ -345,7 +351,7 @@ func TestMirroredSettings_IncludeTieringOnlyForATieredTopicInATieredCluster(t *t
 		}
 		keepDefaultTiering(c.settings, mirror)
 		value, set := c.settings[metadata.RemoteStorageEnable]
-		wantEqual(t, fmt.Sprint(c), []any{value, set}, []any{c.want, c.want != ""})
+		expect.Equal(t, fmt.Sprint(c), []any{value, set}, []any{c.want, c.want != ""})
 	}
 }
 
@@ -355,23 +361,23 @@ func TestReconcile_RecordsWhatWasAppliedAndReportsARejection(t *testing.T) {
 			func(map[string]string) (map[string]error, error) {
 				return map[string]error{"a": errRefused}, nil
 			})
-		wantErrorIs(t, "reconcile", err, errRejected)
-		wantEqual(t, "notes", l.w.Image().LinkNotes("prod", aclNote), map[string]string{"b": "2"})
+		expect.ErrorIs(t, "reconcile", err, errRejected)
+		expect.Equal(t, "notes", l.w.Image().LinkNotes("prod", aclNote), map[string]string{"b": "2"})
 		l.setFenced(1, true)
 		l.setFenced(2, true)
-		wantEqual(t, "the coordinator without active brokers", l.isCoordinator(l.w.Image()), false)
+		expect.Equal(t, "the coordinator without active brokers", l.isCoordinator(l.w.Image()), false)
 		for id, want := range map[int32]error{-1: kerr.LeaderNotAvailable, 0: nil} {
 			_, err := localBroker{l.Service, id}.Request(t.Context(), &kmsg.ListGroupsRequest{})
-			wantErrorIs(t, "a request to a broker", err, want)
+			expect.ErrorIs(t, "a request to a broker", err, want)
 		}
 	})
 }
 
 func TestMirror_IsNotReadyOnceAnotherBrokerLeads(t *testing.T) {
 	m := mirrorWith(t, ordersZero, sourceBatch(0, 0, 0))
-	wantEqual(t, "beyond the source's end in epoch 0", m.state(m.handleOutOfRange(0, 0)), "0-1, stopped")
+	expect.Equal(t, "beyond the source's end in epoch 0", m.state(m.handleOutOfRange(0, 0)), "0-1, stopped")
 	m = mirrorWith(t, ordersZero)
 	m.local.Update(&metadata.PartitionInfo{Replicas: []int32{1, 2}, ISR: []int32{1, 2}, Leader: 2, LeaderEpoch: 3,
 		PartitionEpoch: 1}, 1)
-	wantEqual(t, "ready, retry", []any{m.ready(mirrorTime), m.retryAt.Sub(mirrorTime)}, []any{false, minBackoff})
+	expect.Equal(t, "ready, retry", []any{m.ready(mirrorTime), m.retryAt.Sub(mirrorTime)}, []any{false, minBackoff})
 }

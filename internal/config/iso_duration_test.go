@@ -19,7 +19,7 @@ func TestISODuration(t *testing.T) {
 	for _, s := range []string{"", "P", "PT", "P1", "1D", "PT1D", "P1H", "PT1.5H", "PT1S2M", "P-1D", "-P1D", "PTxS",
 		"PinfD", "P1e3D", "P1DT", "PT1.0000000001S", "PT1ſ"} {
 		if got, ok := ISODuration(s); ok {
-			t.Errorf("%q: %v", s, got)
+			t.Errorf("ISODuration(%q): got %v, want it rejected", s, got)
 		}
 	}
 }

@@ -18,15 +18,17 @@ func TestJAASFile_is_found_as_Java_finds_it(t *testing.T) {
 		"-Djava.security.auth.login.config=file://" + filepath.ToSlash(file)} {
 		if f := jaasFile(map[string]string{"KAFKA_OPTS": options}); f.Err != nil || string(f.Text) != "xyzzy" ||
 			strings.Contains(f.Place, "xyzzy") {
-			t.Errorf("%s: %s, %v", options, f.Place, f.Err)
+			t.Errorf("the JAAS file of %s: got the place %q and error %v, want its text, and a place that doesn't show "+
+				"the text", options, f.Place, f.Err)
 		}
 	}
 	if f := jaasFile(map[string]string{"KAFKA_OPTS": "-Djava.security.auth.login.config=/nowhere"}); f.Err == nil ||
 		f.Place != "environment KAFKA_OPTS: /nowhere" {
-		t.Errorf("%s, %v", f.Place, f.Err)
+		t.Errorf("a missing JAAS file: got the place %q and error %v, want an error, the variable and the path", f.Place,
+			f.Err)
 	}
 	if f := jaasFile(map[string]string{"KAFKA_OPTS": "-Xmx1G -Dx=y"}); f.Place != "" || f.Err != nil {
-		t.Errorf("%s, %v", f.Place, f.Err)
+		t.Errorf("options without a JAAS file: got the place %q and error %v, want neither", f.Place, f.Err)
 	}
 }
 
@@ -38,7 +40,8 @@ func TestJAASFile_accepts_every_JVM_options_variable_and_the_last_wins(t *testin
 		f := jaasFile(map[string]string{"JAVA_TOOL_OPTIONS": option + "/nowhere", variable: option + file,
 			"KAFKA_OPTS": "-Dx=y"})
 		if f.Err != nil || string(f.Text) != "xyzzy" || !strings.Contains(f.Place, variable) {
-			t.Errorf("%s: %s, %v", variable, f.Place, f.Err)
+			t.Errorf("the JAAS file of %s: got the place %q and error %v, want its text, and the variable as the place",
+				variable, f.Place, f.Err)
 		}
 	}
 }

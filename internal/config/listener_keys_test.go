@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -49,9 +50,8 @@ func TestLookupBroker_CFGAPI_02_settings_of_one_listener(t *testing.T) {
 			t.Errorf("whether a listener's %s has an effect: %t", name, k.Effect)
 		}
 	}
-	if ListenerName("INTERNAL", "max.connections") != "listener.name.internal.max.connections" {
-		t.Error(ListenerName("INTERNAL", "max.connections"))
-	}
+	expect.Equal(t, "the setting's name for a listener", ListenerName("INTERNAL", "max.connections"),
+		"listener.name.internal.max.connections")
 }
 
 func TestResolve_CFGAPI_02_listener_setting_falls_back_to_the_broker_setting(t *testing.T) {
@@ -72,7 +72,7 @@ func TestResolve_CFGAPI_02_listener_setting_falls_back_to_the_broker_setting(t *
 		t.Errorf("at the start:\n%s\nwant\n%s", got, want)
 	}
 	if n, set := l.Listener("IN", "max.connections"); n != 5 || !set {
-		t.Errorf("%d, %t", n, set)
+		t.Errorf("max.connections of listener IN: got %d, set=%t, want 5, set=true", n, set)
 	}
 	if n, set := l.Listener("OUT", "max.connections"); set {
 		t.Errorf("another listener has %d", n)
@@ -120,7 +120,6 @@ func TestReference_states_when_settings_apply(t *testing.T) {
 			t.Errorf("%s: %q, want %q", name, got, want)
 		}
 	}
-	if k, _ := Lookup(Topic, "segment.bytes"); k.applies() != "immediately" {
-		t.Error(k.applies())
-	}
+	k, _ := Lookup(Topic, "segment.bytes")
+	expect.Equal(t, "when segment.bytes applies", k.applies(), "immediately")
 }

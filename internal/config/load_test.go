@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -67,11 +68,11 @@ func TestLoad_defaults_to_the_dev_profile(t *testing.T) {
 	}
 	if c.Profile != ProfileDev || !c.ClampReplicas || !c.AdvertisedAtRunTime || c.Durability != DurabilityOS ||
 		c.NodeID != 1 || c.HTTP != "127.0.0.1:9644" {
-		t.Errorf("%+v", c)
+		t.Errorf("the configuration: got %+v, want the dev profile's defaults, node ID 1 and HTTP on loopback", c)
 	}
 	if !slices.Equal(c.DataDirs, []string{"./kbroker-data"}) || c.InMemory() || c.LogLevel != slog.LevelInfo ||
 		c.LogFormat != LogText || len(c.Ignored) > 0 {
-		t.Errorf("%+v", c)
+		t.Errorf("the configuration: got %+v, want ./kbroker-data, text logs at level INFO, and nothing ignored", c)
 	}
 	if c.Static.Int("group.initial.rebalance.delay.ms") != 0 || !c.Static.Bool("auto.create.topics.enable") {
 		t.Error("the dev profile's properties don't hold")
@@ -84,7 +85,7 @@ func TestLoad_defaults_to_the_dev_profile(t *testing.T) {
 func TestLoad_the_production_profile(t *testing.T) {
 	c := mustLoad(t, given{args: []string{"--profile=production"}})
 	if c.ClampReplicas || c.AdvertisedAtRunTime || c.Durability != DurabilityFsync {
-		t.Errorf("%+v", c)
+		t.Errorf("the production profile: got %+v, want fsync, and neither clamped replicas nor run-time advertising", c)
 	}
 	if c.Static.Int("group.initial.rebalance.delay.ms") != 3000 || c.Static.Bool("auto.create.topics.enable") {
 		t.Error("the production profile's properties don't hold")
@@ -139,7 +140,7 @@ func TestLoad_every_setting_by_flag_environment_and_file(t *testing.T) {
 		if !c.InMemory() || c.HTTP != "" || c.Profile != ProfileProduction || c.NodeID != 7 || c.MemoryBudget != 64<<20 ||
 			c.DiskBudget != 1<<30 || c.DiskSoftPercent != 70 || c.LogLevel != slog.LevelDebug || c.LogFormat != LogJSON ||
 			c.Durability != DurabilityOS {
-			t.Errorf("%+v", c)
+			t.Errorf("the configuration: got %+v, want each setting to have its given value", c)
 		}
 		if c.Static.Long("log.retention.ms") != 5 || c.Static.Long("num.partitions") != 4 {
 			t.Error("the properties don't hold")
@@ -329,7 +330,7 @@ func TestLoad_a_combined_mode_node_starts_unchanged(t *testing.T) {
 			t.Errorf("listeners %+v", c.Listeners)
 		}
 		if c.NodeID != 4 || c.ClusterID != "MkU3OEVBNTcwNTJENDM2Qk" || !slices.Equal(c.DataDirs, []string{"/data"}) {
-			t.Errorf("%+v", c)
+			t.Errorf("the configuration: got %+v, want node ID 4, the given cluster ID and the directory /data", c)
 		}
 		if want := []string{"confluent.balancer.enable", "controller.quorum.voters",
 			"inter.broker.protocol.version"}; !slices.Equal(c.Ignored, want) {
@@ -446,7 +447,7 @@ func TestNew_reads_no_environment(t *testing.T) {
 		"topic": {"a:3", "b"}}, Kafka: map[string]string{"num.partitions": "2"}})
 	testkit.Check(t, err)
 	if c.NodeID != 1 || !c.InMemory() || len(c.Topics) != 2 || c.Static.Int("num.partitions") != 2 {
-		t.Errorf("%+v", c)
+		t.Errorf("the configuration: got %+v, want node ID 1, memory storage, 2 topics and num.partitions=2", c)
 	}
 	if _, err := New(Given{Own: map[string][]string{"nope": {"x"}}}); err == nil {
 		t.Error("an unknown setting is accepted")
@@ -464,14 +465,13 @@ func TestEffective_shows_sources_and_hides_secrets(t *testing.T) {
 		}
 	}
 	if r := rows["http"]; r.Value != "off" || r.Origin != "environment KBROKER_HTTP" || r.Kafka {
-		t.Errorf("%+v", r)
+		t.Errorf("the row of http: got %+v, want our own setting, off by KBROKER_HTTP", r)
 	}
 	if r := rows["num.io.threads"]; r.Value != "9" || r.Origin != "flag --set" || !r.Ignored || !r.Kafka {
-		t.Errorf("%+v", r)
+		t.Errorf("the row of num.io.threads: got %+v, want an ignored Kafka setting, 9 by --set", r)
 	}
-	if r := rows["ssl.keystore.password"]; r.Value != "[hidden]" {
-		t.Errorf("%+v", r)
-	}
+	r := rows["ssl.keystore.password"]
+	expect.Equal(t, "the value of ssl.keystore.password", r.Value, "[hidden]")
 	if _, shown := rows["log.retention.hours"]; shown {
 		t.Error("a default is shown")
 	}

@@ -77,6 +77,6 @@ func TestResolveProviders_of_a_client(t *testing.T) {
 	t.Setenv("SECRET", "xyzzy")
 	p := map[string]string{"config.providers": "e", "config.providers.e.class": environmentProvider, "a": `"${e:SECRET}"`}
 	if err := ResolveProviders(p); err != nil || p["a"] != `"xyzzy"` {
-		t.Errorf("%v, %v", p, err)
+		t.Errorf("resolved properties: got %v, %v, want the variable's value in a", p, err)
 	}
 }

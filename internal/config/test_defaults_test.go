@@ -100,7 +100,7 @@ func TestLoadForTests_fits_the_heartbeat_interval_to_the_settings(t *testing.T) 
 		} {
 			cfg, err := LoadForTests(newMerger(), parsedFlags(t, c.args...), nil)
 			if err != nil {
-				t.Errorf("%v: %v", c.args, err)
+				t.Errorf("loading the configuration with %v: %v", c.args, err)
 				continue
 			}
 			if got, _ := cfg.Static.Get(prefix + ".heartbeat.interval.ms"); got != strconv.Itoa(c.want) {

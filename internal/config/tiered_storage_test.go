@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // aiven is a server.properties for Aiven's plug-in.
@@ -69,9 +71,7 @@ func TestAivensS3SettingsAreUsedAndTheirSecretsAreNeverShown(t *testing.T) {
 	c := mustLoad(t, propertiesFile(aiven))
 	want := TieredStorage{Location: "s3://history/shop", Endpoint: "http://127.0.0.1:1", Region: "eu-west-1",
 		Addressing: "path", AccessKeyID: "xyzzy-id", SecretAccessKey: "xyzzy"}
-	if c.TieredStorage != want {
-		t.Errorf("%+v", c.TieredStorage)
-	}
+	expect.Equal(t, "tiered storage", c.TieredStorage, want)
 	if !slices.Equal(c.Ignored, []string{"remote.log.metadata.manager.listener.name",
 		"remote.log.storage.manager.class.name", "rsm.config.chunk.size"}) {
 		t.Errorf("ignored: %v", c.Ignored)
@@ -104,7 +104,7 @@ func TestInvalidTieredStorageIsRejected(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			if _, err := load(t, g); err == nil || !strings.Contains(err.Error(), want) ||
 				strings.Contains(err.Error(), "xyzzy") {
-				t.Error(err)
+				t.Errorf("loading: got error %v, want one with %q and without the secret", err, want)
 			}
 		})
 	}

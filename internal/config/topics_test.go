@@ -20,7 +20,7 @@ func TestTopics(t *testing.T) {
 			"KBROKER_TOPIC": "orders:3:1,users:1:1:compact,audit,log:::delete"}},
 	} {
 		if got := mustLoad(t, g).Topics; !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %+v", name, got)
+			t.Errorf("the topics of %s: got %+v, want %+v", name, got, want)
 		}
 	}
 	for _, topic := range want {

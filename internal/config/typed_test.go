@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -206,8 +207,6 @@ func TestDataDir_listed_under_two_names_is_rejected(t *testing.T) {
 	}
 	for _, both := range []string{dir + "," + link, "new,./new/"} {
 		_, err := load(t, given{args: []string{"--data-dir", both}})
-		if err == nil || !strings.Contains(err.Error(), "are the same directory") {
-			t.Errorf("%s: %v", both, err)
-		}
+		expect.ErrorContains(t, "--data-dir "+both, err, "are the same directory")
 	}
 }

@@ -16,7 +16,8 @@ func TestVoters_on_several_machines_form_a_cluster(t *testing.T) {
 	if c.Cluster == nil || c.Cluster.BootstrapExpect != 3 || c.NodeID != 2 ||
 		!slices.Equal(c.Cluster.Join, []string{"kafka-1:7946", "kafka-2:7946", "kafka-3:7946"}) ||
 		!strings.Contains(string(c.Cluster.Key), c.ClusterID) || c.Cluster.KeyNote == "" {
-		t.Errorf("%+v", c.Cluster)
+		t.Errorf("the cluster: got %+v, want node 2 to join all 3 voters, with a key derived from the cluster ID and a "+
+			"note", c.Cluster)
 	}
 	own, err := load(t, given{args: []string{"--cluster-key=" + clusterKey}, env: map[string]string{
 		"KAFKA_CONTROLLER_QUORUM_VOTERS": three, "CLUSTER_ID": "x"}})
@@ -69,7 +70,7 @@ func TestVoters_dedicated_controllers(t *testing.T) {
 			if got.Cluster == nil || got.Static.ControllerOnly() != c.alone || got.Cluster.BootstrapExpect != c.expect ||
 				!slices.Equal(got.Cluster.Join, c.join) || got.Cluster.Internal != c.internal || got.Cluster.Gossip != ":7946" ||
 				len(got.Listeners) != c.listeners || got.Control == c.alone || got.Cluster.Key == "" {
-				t.Errorf("%+v, %+v", got.Cluster, got.Listeners)
+				t.Errorf("got the cluster %+v and the listeners %+v, want those of %+v", got.Cluster, got.Listeners, c)
 			}
 			if slices.Contains(got.Ignored, "controller.quorum.voters") {
 				t.Error("the voters count as ignored")
@@ -87,7 +88,7 @@ func TestVoters_dedicated_controllers(t *testing.T) {
 	} {
 		if _, err := load(t, c.given); err == nil || !strings.Contains(err.Error(), c.want) ||
 			!strings.Contains(err.Error(), "KAFKA_CONTROLLER_QUORUM_VOTERS") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got error %v, want %q and the variable's name", name, err, c.want)
 		}
 	}
 }

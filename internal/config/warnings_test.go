@@ -72,7 +72,7 @@ func TestWarnings_none_for_what_is_in_order(t *testing.T) {
 		"KAFKA_CFG_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH=required", "KAFKA_CFG_SSL_CLIENT_AUTH=required",
 		"KAFKA_CFG_LISTENER_NAME_CONTROLLER_SSL_CLIENT_AUTH=none", "KAFKA_CLIENT_PASSWORDS=a", "KAFKA_TLS_CLIENT_AUTH=none"))
 	if len(c.Warnings) > 0 {
-		t.Error(c.Warnings)
+		t.Errorf("warnings: got %q, want none", c.Warnings)
 	}
 }
 

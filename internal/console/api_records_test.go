@@ -148,7 +148,8 @@ func TestDownloadsHaveEveryMatchingRecordOrAreAborted(t *testing.T) {
 			testkit.Check(f.t, json.Unmarshal([]byte("["+lines+"]"), &got))
 			testkit.Check(f.t, json.Unmarshal([]byte("["+strings.Join(want, ",")+"]"), &wanted))
 			if !hasFields(got, wanted) || !strings.HasPrefix(w.Header().Get("Content-Disposition"), "attachment") {
-				f.t.Errorf("%s: %v %.600s", query, w.Header(), w.Body)
+				f.t.Errorf("the download of %s: got %v %.600s, want an attachment with %.600s", query, w.Header(), w.Body,
+					fmt.Sprint(want))
 			}
 		}
 		const escaped = `"\u003d1,\u002b2;\u002d3, \u00404 a-b"`

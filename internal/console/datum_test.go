@@ -25,7 +25,8 @@ func TestShow_detects_the_format_of_bytes(t *testing.T) {
 		d := content{raw: []byte(c.raw)}.show(10)
 		if d.Form != c.form || d.Text != c.text || !strings.Contains(d.Problem, c.problem) ||
 			c.problem == "" && d.Problem != "" {
-			t.Errorf("%q: %+v", c.raw, d)
+			t.Errorf("showing %q: got %+v, want the form %v, the text %q and the problem %q", c.raw, d, c.form, c.text,
+				c.problem)
 		}
 	}
 }
@@ -55,7 +56,7 @@ func FuzzLine(f *testing.F) {
 		d := json.NewDecoder(strings.NewReader(string(line)))
 		d.UseNumber()
 		if err := d.Decode(&read); err != nil || formula.Match(line) || !utf8.Valid(line) {
-			t.Fatalf("%q: %v", line, err)
+			t.Fatalf("the line %q: want JSON in valid UTF-8 without a formula (decoding error: %v)", line, err)
 		}
 		if imported, err := jsonrecord.Decode(line); err != nil || string(imported.Value.Data) != string(value) {
 			t.Fatalf("%q is imported as %q, %v", line, imported.Value.Data, err)

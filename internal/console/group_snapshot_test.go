@@ -34,7 +34,7 @@ func TestGroupSnapshot_DetectsStalledGroups(t *testing.T) {
 			s = s.next(now, []*group{g}, func(partitionID, span) bool { return c.markers })
 		}
 		if p := s.groups[0].Progress[0]; p.StalledMillis > 0 != c.still || p.Lag != c.lag {
-			t.Errorf("%s: %+v", c.name, p)
+			t.Errorf("%s: got the progress %+v, want stalled=%t and lag %d", c.name, p, c.still, c.lag)
 		}
 	}
 }

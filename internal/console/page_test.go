@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func get(c *Console, path string) *httptest.ResponseRecorder {
@@ -45,9 +47,8 @@ func TestPage_is_small_and_complete(t *testing.T) {
 		t.Errorf("the page has %d bytes", total)
 	}
 	for _, path := range []string{folder + "page.go", folder + "..%2fpage.go", folder + "%2e%2e", "/ui/api/none"} {
-		if w := get(c, path); w.Code != http.StatusNotFound {
-			t.Errorf("%s: %d", path, w.Code)
-		}
+		w := get(c, path)
+		expect.Equal(t, "the status of GET "+path, w.Code, http.StatusNotFound)
 	}
 }
 
@@ -96,7 +97,7 @@ func TestPage_caches_only_the_files_of_its_own_version(t *testing.T) {
 	}
 	for path, want := range map[string]string{"/" + own: "immutable", "/ui/other/dom.js": "no-store", "/ui": "no-store"} {
 		if w := get(c, path); w.Code != http.StatusOK || !strings.Contains(w.Header().Get("Cache-Control"), want) {
-			t.Errorf("%s: %d %v", path, w.Code, w.Header())
+			t.Errorf("GET %s: got %d %v, want 200 and Cache-Control with %q", path, w.Code, w.Header(), want)
 		}
 	}
 }

@@ -367,7 +367,7 @@ func TestApplyDelta_loads_and_unloads_race(t *testing.T) {
 		var offset int
 		var key string
 		if _, err := fmt.Sscanf(e, "%d:%s", &offset, &key); err != nil {
-			t.Fatal(e)
+			t.Fatalf("parsing the event %q: %v", e, err)
 		}
 		seen[key]++
 	}

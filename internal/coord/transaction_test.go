@@ -45,7 +45,8 @@ func TestWrite_OFFS_12_TXN_28_records_of_a_transaction_and_its_marker(t *testing
 	h, err := batch.ParseHeader(log.sent[0].Bytes)
 	if err != nil || h.ProducerID != 7 || h.ProducerEpoch != 2 || h.BaseSequence != batch.NoSequence ||
 		!h.IsTransactional() || h.IsControl() || h.NumRecords != 2 || log.sent[0].Verified != point {
-		t.Fatalf("%+v %v", h, err)
+		t.Fatalf("the batch: got %+v, %v, want 2 verified transactional records of producer 7, epoch 2, without a sequence",
+			h, err)
 	}
 	wantAll(t, "replayed", replayed(t, r), "0:a=1@7", "1:b=2@7")
 	ended := func() (list []string) {
@@ -70,7 +71,8 @@ func TestWrite_OFFS_12_TXN_28_records_of_a_transaction_and_its_marker(t *testing
 	h, err = batch.ParseHeader(log.sent[1].Bytes)
 	if err != nil || h.ProducerID != 7 || h.ProducerEpoch != 3 || !h.IsControl() || !h.IsTransactional() ||
 		!log.sent[1].RaisedEpoch {
-		t.Fatalf("%+v %v", h, err)
+		t.Fatalf("the marker: got %+v, %v, want a transactional control batch of producer 7 with the raised epoch 3", h,
+			err)
 	}
 	wantAll(t, "results", write(coord.Write{Marker: &coord.Marker{ProducerID: 8, Epoch: 0}}), nil)
 	wantAll(t, "ended", ended(), "7 true", "8 false")
@@ -97,7 +99,7 @@ func TestWrite_reserves_headroom_for_later_records(t *testing.T) {
 	}
 	testkit.Check(t, write(0))
 	if err := write(64); !errors.Is(err, coord.ErrTooLarge) || log.Batches() != 1 {
-		t.Fatal(err, log.Batches())
+		t.Fatalf("a write without headroom: got error %v and %d batches, want ErrTooLarge and 1 batch", err, log.Batches())
 	}
 }
 

@@ -19,7 +19,8 @@ func TestIndex_lists_the_paths(t *testing.T) {
 		s.Handler().ServeHTTP(w, r)
 		if body := w.Body.String(); w.Code != http.StatusOK || !strings.Contains(body, want) ||
 			!strings.Contains(body, "kbroker 1.2.3") || strings.Contains(body, "<") != strings.Contains(accept, "html") {
-			t.Errorf("%s: %d\n%s", accept, w.Code, body)
+			t.Errorf("the index for Accept %q: want 200, the version, %q, and HTML only if accepted; got %d:\n%s", accept,
+				want, w.Code, body)
 		}
 	}
 	// The Testcontainers module for Redpanda sends a request without the header and waits for a 404.

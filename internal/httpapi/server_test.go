@@ -374,7 +374,7 @@ func TestMetrics_are_compressed_for_clients_that_want_it(t *testing.T) {
 		if want != "" {
 			var err error
 			if body, err = gzip.NewReader(body); err != nil {
-				t.Fatalf("%q: %v", encodings, err)
+				t.Fatalf("decompressing the response to Accept-Encoding %q: %v", encodings, err)
 			}
 		}
 		text, err := io.ReadAll(body)

@@ -31,7 +31,7 @@ func TestConsole_is_the_default_page_for_browsers_unless_disabled(t *testing.T) 
 		w := httptest.NewRecorder()
 		newServer(t, c.deps).Handler().ServeHTTP(w, r)
 		if w.Code != c.status || (w.Body.String() == "console at /ui") != c.console {
-			t.Errorf("%s: %d %s", c.name, w.Code, w.Body)
+			t.Errorf("%s: got HTTP %d %s, want %d and console=%t", c.name, w.Code, w.Body, c.status, c.console)
 		}
 	}
 }

@@ -31,18 +31,18 @@ func TestInput_is_canceled_while_a_read_is_blocked(t *testing.T) {
 	lines := bufio.NewReader(kafkaclient.Input(ctx, typed))
 	go func() { _, _ = io.WriteString(keyboard, "one\n") }()
 	if line, err := lines.ReadString('\n'); line != "one\n" || err != nil {
-		t.Fatalf("%q, %v", line, err)
+		t.Fatalf("the first line: got %q, %v, want \"one\\n\"", line, err)
 	}
 	interrupt()
 	if line, err := lines.ReadString('\n'); line != "" || !errors.Is(err, context.Canceled) {
-		t.Errorf("%q, %v", line, err)
+		t.Errorf("a read after the interrupt: got %q, %v, want nothing and context.Canceled", line, err)
 	}
 }
 
 func TestInput_passes_on_EOF(t *testing.T) {
 	all, err := io.ReadAll(kafkaclient.Input(t.Context(), strings.NewReader("one\ntwo")))
 	if string(all) != "one\ntwo" || err != nil {
-		t.Errorf("%q, %v", all, err)
+		t.Errorf("all input: got %q, %v, want both lines and no error", all, err)
 	}
 }
 

@@ -47,7 +47,7 @@ func TestHost_clusters_over_HTTP(t *testing.T) {
 	status, text := a.call("POST", "/clusters", spec)
 	var made control.ClusterInfo
 	if err := json.Unmarshal([]byte(text), &made); err != nil || status != http.StatusOK || made.Brokers != 3 {
-		t.Fatalf("%d %s", status, text)
+		t.Fatalf("creating a cluster: got HTTP %d %s, want 200 and 3 brokers", status, text)
 	}
 	if _, again := a.call("POST", "/clusters", spec); again != text {
 		t.Errorf("made %s, then %s", text, again)
@@ -64,7 +64,7 @@ func TestHost_clusters_over_HTTP(t *testing.T) {
 		{"connect", control.BrokerRunning}} {
 		if status, text := a.call("POST", "/clusters/shop/brokers/2/"+c.path, ""); status != http.StatusOK ||
 			!strings.Contains(text, fmt.Sprintf("%q", c.state)) {
-			t.Errorf("%s: %d %s", c.path, status, text)
+			t.Errorf("POST %s: got HTTP %d %s, want 200 and the state %q", c.path, status, text, c.state)
 		}
 	}
 	for range 2 { // a reset restores the topics of the creation request, with their records
@@ -74,12 +74,12 @@ func TestHost_clusters_over_HTTP(t *testing.T) {
 		}
 		cl.Close()
 		if status, text := a.call("POST", "/clusters/shop/reset", ""); status != http.StatusOK {
-			t.Errorf("%d %s", status, text)
+			t.Errorf("resetting the cluster: got HTTP %d %s, want 200", status, text)
 		}
 	}
 	for range 2 {
 		if status, text := a.call("DELETE", "/clusters/shop", ""); status != http.StatusOK {
-			t.Errorf("%d %s", status, text)
+			t.Errorf("deleting the cluster: got HTTP %d %s, want 200", status, text)
 		}
 	}
 	if status, text := a.call("GET", "/clusters/shop", ""); status != http.StatusNotFound ||
@@ -100,23 +100,23 @@ func TestHost_rejects_invalid_requests(t *testing.T) {
 		{"/brokers/1/stop", ``, "runs in several processes"},
 	} {
 		if status, text := a.call("POST", c.path, c.body); status < 400 || status > 499 || !strings.Contains(text, c.says) {
-			t.Errorf("%s %s: %d %s", c.path, c.body, status, text)
+			t.Errorf("POST %s %s: got HTTP %d %s, want 4xx with %q", c.path, c.body, status, text, c.says)
 		}
 	}
 	if _, text := a.call("GET", "/clusters", ""); text != "[]" {
 		t.Errorf("left over: %s", text)
 	}
 	if status, text := a.call("POST", "/clusters", `{"id":"a"}`); status != http.StatusOK {
-		t.Fatal(text)
+		t.Fatalf("creating a cluster: got HTTP %d %s, want 200", status, text)
 	}
 	for path, says := range map[string]string{"/clusters/a/brokers/2/stop": `"allowed":["1"]`,
 		"/clusters/a/clusters": "can't start other clusters"} {
 		if status, text := a.call("POST", path, ""); status < 400 || !strings.Contains(text, says) {
-			t.Errorf("%s: %d %s", path, status, text)
+			t.Errorf("POST %s: got HTTP %d %s, want an error with %q", path, status, text, says)
 		}
 	}
 	if status, text := a.call("POST", "/clusters/a/brokers/1/cutoff",
 		`{"from":"nobody"}`); status != http.StatusBadRequest {
-		t.Errorf("%d %s", status, text)
+		t.Errorf("cutting a broker off from an unknown target: got HTTP %d %s, want 400", status, text)
 	}
 }

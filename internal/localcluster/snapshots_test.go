@@ -12,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/reset"
 	"github.com/kbroker/kbroker/internal/reset/statefile"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -58,9 +59,8 @@ func TestCluster_Snapshot_needs_all_brokers(t *testing.T) {
 		c := start(t, localcluster.Spec{Brokers: 3, InProcess: true})
 		for says, change := range map[string]func(int) error{"Start it first": c.Kill, "Resume": c.Pause} {
 			testkit.Check(t, change(2))
-			if _, err := c.Snapshot(t.Context()); err == nil || !strings.Contains(err.Error(), says) {
-				t.Errorf("%v", err)
-			}
+			_, err := c.Snapshot(t.Context())
+			expect.ErrorContains(t, "a snapshot while a broker isn't running", err, says)
 			testkit.Check(t, c.Reset(t.Context(), control.Replacement{}))
 		}
 	})
@@ -74,12 +74,8 @@ func TestReset_stops_a_broker_that_cannot_roll_back(t *testing.T) {
 		broken := errors.New("broken")
 		b := c.Broker(1)
 		cluster := reset.Cluster{Running: []reset.Broker{b.Resettable()}, Reconnect: func() error { return broken }}
-		if err := cluster.Reset(t.Context(), control.Replacement{}); !errors.Is(err, broken) {
-			t.Error(err)
-		}
+		expect.ErrorIs(t, "Reset", cluster.Reset(t.Context(), control.Replacement{}), broken)
 		<-b.Failed()
-		if err := c.Close(); !errors.Is(err, broken) {
-			t.Error(err)
-		}
+		expect.ErrorIs(t, "Close after the failed reset", c.Close(), broken)
 	})
 }

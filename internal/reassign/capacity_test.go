@@ -3,12 +3,14 @@ package reassign
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -23,7 +25,9 @@ func filledCluster() *fakeCluster {
 
 func wantNoCapacity(t *testing.T, err error, want string) {
 	t.Helper()
-	wantError(t, err, want)
+	if !expect.ErrorContains(t, "a plan beyond the capacity", err, want) {
+		t.FailNow()
+	}
 	if !errors.Is(err, ErrNoCapacity) {
 		t.Fatalf("%v is not ErrNoCapacity", err)
 	}
@@ -74,7 +78,9 @@ func TestDecommission_uses_the_broker_that_has_capacity(t *testing.T) {
 	f.brokers[5] = true
 	f.budgets[4] = 1500
 	testkit.Check(t, f.run().decommission(t.Context(), []int32{1}))
-	wantError(t, errors.New(f.loads()), " 4:1/")
+	if loads := f.loads(); !strings.Contains(loads, " 4:1/") {
+		t.Fatalf("loads: got %s, want %q among them", loads, " 4:1/")
+	}
 }
 
 func TestRebalance_fills_a_broker_only_up_to_its_capacity(t *testing.T) {
@@ -92,7 +98,9 @@ func TestSpread_adds_only_the_replicas_that_fit(t *testing.T) {
 	}
 	f.budgets[3] = 5500
 	wantNoCapacity(t, f.spread(t.Context(), ""), "of 3 partitions because brokers [3]")
-	wantError(t, errors.New(f.loads()), " 3:5/")
+	if loads := f.loads(); !strings.Contains(loads, " 3:5/") {
+		t.Fatalf("loads: got %s, want %q among them", loads, " 3:5/")
+	}
 }
 
 func TestRebalance_cancels_the_moves_to_a_broker_that_fills_up(t *testing.T) {
@@ -112,5 +120,5 @@ func TestRebalance_gives_up_on_a_broker_that_copies_nothing(t *testing.T) {
 		waited += d
 		return waited < 2*stalledTimeout
 	}
-	wantError(t, r.rebalance(t.Context()), "nothing has been copied for 10m0s")
+	expect.ErrorContains(t, "a stalled rebalance", r.rebalance(t.Context()), "nothing has been copied for 10m0s")
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -27,7 +28,8 @@ func TestDecommission_withdraws_its_cordon_if_a_simultaneous_one_conflicts(t *te
 			for _, p := range f.partitions {
 				p.replicas = []int32{1} // only the size of the quorum is at stake
 			}
-			wantError(t, f.run().decommission(t.Context(), []int32{c.own}), "another client is decommissioning")
+			expect.ErrorContains(t, "a concurrent decommission", f.run().decommission(t.Context(), []int32{c.own}),
+				"another client is decommissioning")
 			delete(f.configs, cordonOf(c.rival))
 			f.want(t, "1:2/2")
 		})

@@ -73,7 +73,7 @@ func TestRebalance_dry_run_changes_nothing(t *testing.T) {
 	testkit.Check(t, r.decommission(t.Context(), []int32{1}))
 	f.want(t, "1:40/40 2:40/0 3:40/0")
 	if !strings.Contains(f.out.String(), "Plan: move 30 replicas") || strings.Contains(f.out.String(), "more;") {
-		t.Error(&f.out)
+		t.Errorf("the output: want a plan of 30 moves with nothing omitted, got:\n%s", &f.out)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -59,9 +60,7 @@ func crashAgain(t *testing.T, s *Stash, n int64) {
 	fsys := s.FS.(*vfs.Mem)
 	fsys.SetFault(vfs.CrashAt(fsys.Ops() + 1 + n%7))
 	if err := s.Recover(); err != nil {
-		if !errors.Is(err, vfs.ErrCrashed) {
-			t.Fatal(err)
-		}
+		expect.RequireErrorIs(t, "the recovery during a crash", err, vfs.ErrCrashed)
 		s.FS = fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})
 	} else {
 		fsys.SetFault(nil)

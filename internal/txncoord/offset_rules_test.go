@@ -3,6 +3,7 @@ package txncoord
 import (
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -27,7 +28,7 @@ func TestOffsetRules_TXN_15_16_first_offset_commit_of_a_transaction_is_verified(
 		}
 		// Offsets have no sequence numbers, so the append must not ask for the first one.
 		if verified != nil && verified.FromZero {
-			t.Errorf("%+v: %+v", c, *verified)
+			t.Errorf("the verification of %+v: got %+v, want no FromZero", c, *verified)
 		}
 	}
 }
@@ -45,10 +46,8 @@ func TestOffsetRules_TXN_07_16_maps_coordinator_errors(t *testing.T) {
 	} {
 		v3, v4 := OffsetRules{Version: 3}.ErrorCode(c.said.Code), OffsetRules{Version: 4}.ErrorCode(c.said.Code)
 		if v3 != c.v3.Code || v4 != c.v4.Code {
-			t.Errorf("%v: %d, %d", c.said, v3, v4)
+			t.Errorf("error codes for %v in v3 and v4: got %d and %d, want %d and %d", c.said, v3, v4, c.v3.Code, c.v4.Code)
 		}
 	}
-	if code := (OffsetRules{}).ErrorCode(0); code != 0 {
-		t.Error(code)
-	}
+	expect.ErrorCode(t, "the code for a coordinator's success", OffsetRules{}.ErrorCode(0), nil)
 }

@@ -2,9 +2,11 @@ package txncoord
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -14,9 +16,7 @@ func TestProduceRules_apply_unless_disabled(t *testing.T) {
 		rules ProduceRules
 		want  bool
 	}{{ProduceRules{}, false}, {ProduceRules{Verify: true}, true}, {ProduceRules{V2: true}, true}} {
-		if got := c.rules.Enabled(); got != c.want {
-			t.Errorf("%+v: %v", c.rules, got)
-		}
+		expect.Equal(t, fmt.Sprintf("%+v is enabled", c.rules), c.rules.Enabled(), c.want)
 	}
 }
 
@@ -57,9 +57,8 @@ func TestProduceRules_TXN_16_17_map_coordinator_errors(t *testing.T) {
 		if !errors.Is(err, c.old) || !strings.Contains(message, c.message) || (message == "") != (c.message == "") {
 			t.Errorf("%v for older clients: %v, %q", c.said, err, message)
 		}
-		if _, err := (ProduceRules{SupportsAbortable: true}).BatchError(c.said.Code); !errors.Is(err, c.newer) {
-			t.Errorf("%v: %v", c.said, err)
-		}
+		_, err = (ProduceRules{SupportsAbortable: true}).BatchError(c.said.Code)
+		expect.ErrorIs(t, fmt.Sprint(c.said, " for newer clients"), err, c.newer)
 	}
 	if message, err := (ProduceRules{}).BatchError(0); err != nil || message != "" {
 		t.Errorf("no error: %v, %q", err, message)

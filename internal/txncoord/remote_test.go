@@ -12,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/coord/coordtest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -404,7 +405,8 @@ func TestAdmission_TXN_15_TXN_16_queries_the_current_coordinator(t *testing.T) {
 	r := first.req.(*kmsg.AddPartitionsToTxnRequest)
 	if first.node != 2 || len(r.Transactions) != 1 || !r.Transactions[0].VerifyOnly || r.Version < 4 ||
 		!slices.Equal(r.Transactions[0].Topics[0].Partitions, []int32{0, 1}) {
-		t.Fatalf("%d: %+v", first.node, r)
+		t.Fatalf("the first request: got node %d and %+v, want node 2 and v4 or later, verifying partitions 0 and 1",
+			first.node, r)
 	}
 	respondToAdmission(first, func(_ string, p int32) *kerr.Error {
 		if p == 1 {
@@ -416,7 +418,7 @@ func TestAdmission_TXN_15_TXN_16_queries_the_current_coordinator(t *testing.T) {
 	second := k.peers.next()
 	r = second.req.(*kmsg.AddPartitionsToTxnRequest)
 	if len(r.Transactions) != 2 || r.Transactions[0].VerifyOnly || !r.Transactions[1].VerifyOnly {
-		t.Fatalf("%+v", r)
+		t.Fatalf("the second request: got %+v, want one transaction to add and one to verify", r)
 	}
 	respondToAdmission(second, every(nil))
 	k.want(t, "y: NONE", "z: NONE")
@@ -514,7 +516,5 @@ func TestVerify_NoWait_returns_CONCURRENT_TRANSACTIONS_immediately(t *testing.T)
 		s.verifyPartitions(out, &VerifyPartitions{ID: "x", Producer: Producer{1000, 0}, Partitions: tp, NoWait: true,
 			Reply: func(codes []int16) { d.Event("verify %s", coordtest.CodeName(codes[0])) }})
 	})
-	if got := d.Take(); !slices.Equal(got, []string{"add CONCURRENT_TRANSACTIONS", "verify CONCURRENT_TRANSACTIONS"}) {
-		t.Errorf("%q", got)
-	}
+	expect.Equal(t, "responses", d.Take(), []string{"add CONCURRENT_TRANSACTIONS", "verify CONCURRENT_TRANSACTIONS"})
 }

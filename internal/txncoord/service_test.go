@@ -14,6 +14,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/coord/coordtest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -146,7 +147,7 @@ func state(t *testing.T, s *Service) State {
 	t.Helper()
 	d, ok, err := s.Describe("x")
 	if !ok || err != nil {
-		t.Fatal(ok, err)
+		t.Fatalf("Describe: got found=%t and error %v, want the transaction", ok, err)
 	}
 	return d.State
 }
@@ -208,9 +209,7 @@ func TestMarkers_TXN_23_are_retried_until_written(t *testing.T) {
 		x.set(t1, nil)
 		time.Sleep(markerRetryMax)
 		synctest.Wait()
-		if got := state(t, s); got != CompleteCommit {
-			t.Fatal(got)
-		}
+		expect.RequireEqual(t, "the state after the retries", state(t, s), CompleteCommit)
 		done := 0
 		for i, w := range x.writes {
 			switch w {
@@ -245,7 +244,7 @@ func TestMarkers_TXN_23_that_are_not_needed_are_skipped(t *testing.T) {
 			s.EndTxn(EndTxn{ID: "x", Producer: p, V2: false, Reply: a.end})
 			a.want(p, nil)
 			if got := state(t, s); got != CompleteAbort || x.written() != 2 {
-				t.Fatal(got, x.writes)
+				t.Fatalf("got the state %v and the marker writes %v, want CompleteAbort and 2 writes", got, x.writes)
 			}
 		})
 	}
@@ -285,16 +284,14 @@ func TestMarkers_of_an_earlier_shard_incarnation_are_ignored(t *testing.T) {
 		s.Runtime().Load(0, 9, log) // TXN-27: it completes the prepared transaction
 		s.Runtime().AwaitLoads()
 		if x.written() != 2 {
-			t.Fatal(x.writes)
+			t.Fatalf("marker writes after the new load: got %v, want 2", x.writes)
 		}
 		x.held[0]() // the earlier shard's marker is committed
 		if got := state(t, s); got != PrepareCommit {
 			t.Fatalf("%v by the report of an earlier life's marker", got)
 		}
 		x.held[1]()
-		if got := state(t, s); got != CompleteCommit {
-			t.Fatal(got)
-		}
+		expect.RequireEqual(t, "the state after the new incarnation's marker", state(t, s), CompleteCommit)
 	})
 }
 
@@ -354,9 +351,7 @@ func TestService_a_transaction_too_large_for_a_record(t *testing.T) {
 		a := &answer{t: t}
 		s.EndTxn(EndTxn{ID: "x", Producer: p, Commit: true, V2: true, Reply: a.end})
 		a.want(Producer{p.ID, 1}, nil)
-		if got := state(t, s); got != CompleteCommit {
-			t.Fatal(got)
-		}
+		expect.RequireEqual(t, "the state after EndTxn", state(t, s), CompleteCommit)
 	})
 }
 
@@ -408,15 +403,16 @@ func TestLocalMarkers(t *testing.T) {
 	}
 	m := coord.Marker{ProducerID: 7, Epoch: 3, Commit: true, CoordinatorEpoch: 5, RaisedEpoch: true}
 	if got := write(t0, m); len(got) != 1 || got[0] != nil {
-		t.Fatal(got)
+		t.Fatalf("results of writing a marker: got %v, want one success", got)
 	}
 	if r := part.got[0]; !r.BumpedEpoch || r.Origin != storage.OriginCoordinator || r.Batch.ProducerID != 7 ||
 		r.Batch.ProducerEpoch != 3 || !r.Batch.IsControl() {
-		t.Fatalf("%+v", r)
+		t.Fatalf("the append: got %+v, want the coordinator's control batch of producer 7 with the bumped epoch 3", r)
 	}
 	if got := write(TopicPartition{Topic: "__consumer_offsets", Partition: 8}, m); len(got) != 1 ||
 		!slices.Equal(ended, []int32{8}) || len(part.got) != 1 {
-		t.Fatal(got, ended)
+		t.Fatalf("a marker for __consumer_offsets-8: got the results %v and the shards %v, want one result from shard 8 "+
+			"alone", got, ended)
 	}
 	part.slow = true
 	if got := write(t0, m); len(got) != 0 {
@@ -439,11 +435,11 @@ func TestLocalMarkers(t *testing.T) {
 	part.err = storage.ErrClosed
 	if got := write(t0, m); len(got) != 1 || !errors.Is(got[0], storage.ErrClosed) ||
 		errors.Is(got[0], ErrMarkerNotNeeded) {
-		t.Fatal(got)
+		t.Fatalf("a marker for a closed log: got %v, want ErrClosed without ErrMarkerNotNeeded", got)
 	}
 	part.err = fmt.Errorf("refused: %w", storage.ErrInvalidProducerEpoch)
 	if got := write(t0, m); len(got) != 1 || !errors.Is(got[0], storage.ErrInvalidProducerEpoch) {
-		t.Fatal(got)
+		t.Fatalf("a marker with a rejected epoch: got %v, want ErrInvalidProducerEpoch", got)
 	}
 	part.open = true
 	if got := write(t0, m); len(got) != 1 || !errors.Is(got[0], ErrNextTxnStarted) {
@@ -452,7 +448,8 @@ func TestLocalMarkers(t *testing.T) {
 	// The partition may just have moved to another broker, or its directory is offline and may come back.
 	for _, partErr = range []error{replica.ErrUnknownTopicOrPartition, replica.ErrNotLeader} {
 		if got := write(t0, m); len(got) != 1 || got[0] == nil || errors.Is(got[0], ErrMarkerNotNeeded) {
-			t.Fatal(got)
+			t.Fatalf("a marker for a partition with the error %v: got %v, want an error other than ErrMarkerNotNeeded",
+				partErr, got)
 		}
 	}
 }

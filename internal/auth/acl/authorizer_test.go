@@ -70,7 +70,7 @@ func (f *testAuthorizer) create(op metadata.CreateACLs) {
 	f.t.Helper()
 	for i, r := range f.do(op).([]*metadata.APIError) {
 		if r != nil {
-			f.t.Fatalf("%s: %v", op.ACLs[i], r)
+			f.t.Fatalf("creating the ACL %s: %v", op.ACLs[i], r)
 		}
 	}
 }
@@ -86,13 +86,13 @@ func parse(t testing.TB, s string) (a metadata.ACL) {
 	var permission, operation, kind string
 	if _, err := fmt.Sscanf(s, "%s %s from %s %s %s %s", &permission, &a.Principal, &a.Host, &operation, &kind,
 		&a.Name); err != nil {
-		t.Fatalf("%q: %v", s, err)
+		t.Fatalf("parsing the ACL %q: %v", s, err)
 	}
 	p, err := kmsg.ParseACLPermissionType(permission)
 	o, err2 := kmsg.ParseACLOperation(operation)
 	k, err3 := kmsg.ParseACLResourceType(kind)
 	if err != nil || err2 != nil || err3 != nil {
-		t.Fatalf("%q: %v %v %v", s, err, err2, err3)
+		t.Fatalf("parsing the permission, operation and resource type of %q: %v %v %v", s, err, err2, err3)
 	}
 	a.Permission, a.Operation, a.ResourceType, a.PatternType = int8(p), int8(o), int8(k), metadata.ACLPatternLiteral
 	if name, prefixed := strings.CutSuffix(a.Name, "*"); prefixed && name != "" {

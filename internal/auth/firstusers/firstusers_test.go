@@ -22,7 +22,7 @@ func TestParse(t *testing.T) {
 		u, err := Parse(text, salt)
 		got := sasl.Credential{Salt: u.Salt, StoredKey: u.StoredKey, ServerKey: u.ServerKey, Iterations: u.Iterations}
 		if err != nil || u.Name != "alice" || u.Mechanism != sasl.ScramSHA512 || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %+v, %v", text, u, err)
+			t.Errorf("Parse(%q): got %+v, %v, want alice with the SCRAM-SHA-512 credential %+v", text, u, err, want)
 		}
 	}
 }
@@ -51,7 +51,7 @@ func TestParse_rejects_invalid_users_without_revealing_passwords(t *testing.T) {
 func TestSave(t *testing.T) {
 	dir := t.TempDir() + "/new"
 	if users, err := Read(dir); err != nil || len(users) > 0 {
-		t.Fatalf("%v, %v", users, err)
+		t.Fatalf("users before the directory exists: got %v, %v, want none", users, err)
 	}
 	u, err := Parse("SCRAM-SHA-256=[name=ann,password=x]", salt)
 	if err != nil {
@@ -63,12 +63,12 @@ func TestSave(t *testing.T) {
 		}
 	}
 	if users, err := Read(dir); err != nil || !reflect.DeepEqual(users, []User{u}) {
-		t.Errorf("%v, %v", users, err)
+		t.Errorf("the saved users: got %v, %v, want only %v", users, err, u)
 	}
 	if err := Remove(dir); err != nil {
 		t.Error(err)
 	}
 	if users, err := Read(dir); err != nil || len(users) > 0 {
-		t.Errorf("%v, %v", users, err)
+		t.Errorf("users after their removal: got %v, %v, want none", users, err)
 	}
 }

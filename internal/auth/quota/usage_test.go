@@ -8,6 +8,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // newTestTracker returns a book with Kafka's default windows.
@@ -124,9 +125,7 @@ func TestTracker_QUOTA_05_clients_get_their_rate_in_the_long_run(t *testing.T) {
 func TestTracker_QUOTA_08_request_time_throttling_is_capped_at_one_window(t *testing.T) {
 	b := newTestTracker()
 	b.Set(entity("", "*", ""), map[string]float64{metadata.RequestPercentage: 1})
-	if got := b.use(Time, Client{ID: "app"}, 5000, 0); got != time.Second {
-		t.Error(got)
-	}
+	expect.Equal(t, "throttle time", b.use(Time, Client{ID: "app"}, 5000, 0), time.Second)
 }
 
 func TestTracker_QUOTA_09_mutations_are_allowed_while_tokens_remain(t *testing.T) {

@@ -36,7 +36,7 @@ func TestPassword_authenticates_with_every_mechanism(t *testing.T) {
 		NewScram(ScramSHA512, users)} {
 		if l, err := logIn(t, Password{User: user, Password: secret}, m); err != nil || l == nil ||
 			l.Principal.Name != user {
-			t.Errorf("%s: %v, %v", m.Name(), l, err)
+			t.Errorf("authentication with %s: got %v, %v, want the user %q", m.Name(), l, err, user)
 		}
 		if l, err := logIn(t, Password{User: user, Password: "other"}, m); err == nil {
 			t.Errorf("%s lets %v in with another password", m.Name(), l)
@@ -57,7 +57,8 @@ func TestPassword_SCRAM_rejects_an_invalid_server_signature(t *testing.T) {
 		for i, answer := range answers {
 			_, err = next([]byte(strings.Replace(answer, "NONCE", nonce+"x", 1)))
 			if (err != nil) != (i == len(answers)-1) {
-				t.Errorf("%q: %v", answers[:i+1], err)
+				t.Errorf("the server's messages %q: got error %v, want one only for the last of %d", answers[:i+1], err,
+					len(answers))
 			}
 		}
 	}
@@ -80,12 +81,12 @@ func TestClientPassword(t *testing.T) {
 		p, err := ClientPassword(entries[0], c.mechanism)
 		if err != nil {
 			if !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "xyzzy") {
-				t.Errorf("%v: %v", c, err)
+				t.Errorf("ClientPassword for %v: got error %v, want one with %q and without the password", c, err, c.want)
 			}
 			continue
 		}
 		if !slices.Equal(p.Mechanisms, strings.Split(c.want, ",")) || p.User != "a" || p.Password != "xyzzy" {
-			t.Errorf("%v: %v", c, p)
+			t.Errorf("ClientPassword for %v: got %v, want a's password for %s", c, p, c.want)
 		}
 	}
 }

@@ -50,7 +50,7 @@ func TestParseJAAS_rejects_invalid_input(t *testing.T) {
 		_, err := ParseJAAS(text)
 		if want == "" {
 			if err != nil {
-				t.Errorf("%s: %v", text, err)
+				t.Errorf("ParseJAAS(%q): got %v, want no error", text, err)
 			}
 			continue
 		}

@@ -45,6 +45,6 @@ func TestJAAS_Users(t *testing.T) {
 	entries, err := ParseJAAS(PlainModule + ` required username="x" password="y" user_alice="a" user_="z";`)
 	testkit.Check(t, err)
 	if users := entries[0].Users(); len(users) != 1 || users["alice"] != "a" {
-		t.Errorf("%q", users)
+		t.Errorf("users: got %q, want only alice with the password \"a\"", users)
 	}
 }

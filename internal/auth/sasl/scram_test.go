@@ -127,7 +127,7 @@ func TestScram_matches_the_RFC_example(t *testing.T) {
 		firstMessages: first[3:] + ",r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"}
 	answer, _, err := e.Next([]byte(last), time.Time{})
 	if err != nil || string(answer) != "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=" {
-		t.Errorf("%s, %v", answer, err)
+		t.Errorf("the server's final message: got %s, %v, want the signature of the RFC's example", answer, err)
 	}
 }
 
@@ -176,7 +176,7 @@ func TestScram_accepts_the_repeated_nonce_of_older_librdkafka(t *testing.T) {
 		answer, _, err := e.Next([]byte("n,,n=alice,r=mine"), time.Time{})
 		salted, err2 := SaltedPassword(ScramSHA256, "secret", []byte("salt of alice"), ScramIterations)
 		if err != nil || err2 != nil {
-			t.Fatal(err, err2)
+			t.Fatalf("the first message and the salted password: got the errors %v, %v, want none", err, err2)
 		}
 		nonce, _, _ := strings.Cut(strings.TrimPrefix(string(answer), "r="), ",")
 		last, key := "c=biws,r="+before+nonce, mac(sha256.New, salted, "Client Key")

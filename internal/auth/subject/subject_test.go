@@ -94,7 +94,7 @@ func TestRules_reject_patterns_that_mean_something_else_in_Java(t *testing.T) {
 		`(a)\12`: true, `[a&b]&&`: false, `[\[\]]`: false, `\Q[&&[\E[a]`: false, `(?i)OU=U`: false, `\\1[^]]&&`: false,
 	} {
 		if _, err := ParseRules("RULE:" + pattern + "/x/"); (err != nil) != refused {
-			t.Errorf("%s: %v", pattern, err)
+			t.Errorf("the pattern %s: got error %v, want rejected=%t", pattern, err, refused)
 		}
 	}
 }

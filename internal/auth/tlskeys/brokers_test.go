@@ -37,7 +37,7 @@ func TestBrokers_distinguishes_brokers_from_clients(t *testing.T) {
 	} {
 		if err := c.brokers.Check(own, c.peer); (err == nil) != (c.problem == "") ||
 			err != nil && !strings.Contains(err.Error(), c.problem) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got error %v, want the problem %q", name, err, c.problem)
 		}
 	}
 	if names.CheckOwn(own) != nil || hosts.CheckOwn(own) == nil || names.CheckOwn(named("x", server)) == nil {

@@ -81,11 +81,11 @@ func TestServer_TLS_02_trusts_client_certificates_from_the_truststore_CAs(t *tes
 			cfg, err := Server(given(append(trust, KeystoreLocation, "testdata/keytool.p12", KeystorePassword, "store-secret",
 				ClientAuth, auth)...))
 			if err != nil {
-				t.Fatalf("%s: %v", name, err)
+				t.Fatalf("the TLS configuration with %s: %v", name, err)
 			}
 			if cfg.ClientAuth != want || cfg.ClientCAs == nil ||
 				len(cfg.ClientCAs.Subjects()) != 1 { //nolint:staticcheck // not the system's
-				t.Errorf("%s, %s: %v", name, auth, cfg.ClientAuth)
+				t.Errorf("%s, ssl.client.auth=%s: got %v, want %v and one client CA", name, auth, cfg.ClientAuth, want)
 			}
 		}
 	}
@@ -156,7 +156,7 @@ func TestServer_errors_name_the_invalid_setting(t *testing.T) {
 		var at *SettingError
 		if !errors.As(err, &at) || at.Setting != c.setting || !strings.Contains(err.Error(), c.says) ||
 			strings.ContainsAny(err.Error(), "\n") || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got error %v, want one line about %s with %q and no secret", name, err, c.setting, c.says)
 		}
 	}
 }
@@ -181,7 +181,7 @@ func TestServer_TLS_01_uses_the_configured_versions_and_cipher_suites(t *testing
 		cfg, err := Server(given(KeystoreLocation, "testdata/keytool.p12", KeystorePassword, "store-secret",
 			EnabledProtocols, c.protocols, CipherSuites, c.suites))
 		if err != nil {
-			t.Errorf("%q, %q: %v", c.protocols, c.suites, err)
+			t.Errorf("the protocols %q with the cipher suites %q: %v", c.protocols, c.suites, err)
 			continue
 		}
 		if cfg.MinVersion != c.low || cfg.MaxVersion != c.high || len(cfg.CipherSuites) != c.count {

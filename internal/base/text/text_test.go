@@ -9,6 +9,8 @@ import (
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/encoding/unicode/utf32"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestDecode_accepts_every_supported_encoding(t *testing.T) {
@@ -54,9 +56,7 @@ func TestDecode_rejects_binary_data(t *testing.T) {
 }
 
 func TestCheckUTF8_names_the_line(t *testing.T) {
-	if err := CheckUTF8("a: ü\nb: Z\xfcrich\n"); err == nil || !strings.Contains(err.Error(), `line 2: "b: Z\xfcrich"`) {
-		t.Error(err)
-	}
+	expect.ErrorContains(t, "CheckUTF8", CheckUTF8("a: ü\nb: Z\xfcrich\n"), `line 2: "b: Z\xfcrich"`)
 	if err := CheckUTF8("a: ü\n"); err != nil {
 		t.Error(err)
 	}
@@ -108,7 +108,7 @@ func TestParseProperties_errors_name_the_line_and_key(t *testing.T) {
 			}
 		}
 		if strings.Contains(err.Error(), "xyzzy") { // values may be secret
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("the error for %q shows the value: %v", text, err)
 		}
 	}
 }
@@ -148,6 +148,6 @@ func TestPrintableJSON_escapes_control_characters_and_keeps_the_meaning(t *testi
 		t.Errorf("%s is %q, %v", shown, got, err)
 	}
 	if strings.ContainsAny(string(shown), "\u009b\u202e\x7f\U000e0001") || !strings.Contains(string(shown), "Zürich 👩‍🔧") {
-		t.Errorf("%q", shown)
+		t.Errorf("printable JSON: got %q, want control characters escaped, and letters and emoji kept", shown)
 	}
 }

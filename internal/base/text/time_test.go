@@ -71,7 +71,7 @@ func TestParseTime_accepts_the_zones_that_other_programs_write(t *testing.T) {
 	for _, s := range []string{"2026-03-01T14:30:00.000+0000", "2026-03-01 15:30:00 +0100", "2026-03-01 09:30:00-05",
 		"2026-03-01T20:00 +05:30"} {
 		if got, err := ParseTime(s, time.FixedZone("", 7200)); err != nil || !got.Equal(want) {
-			t.Errorf("%s: %v, %v", s, got, err)
+			t.Errorf("ParseTime(%q): got %v, %v, want %v", s, got, err, want)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -22,9 +23,8 @@ func TestAddresses_where_clients_of_other_brokers_are_sent(t *testing.T) {
 	testkit.Check(t, err)
 	want := []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "127.0.0.1", Port: 9092},
 		{Listener: "OUT", Host: "broker.example", Port: 19192}, {Listener: "ALL", Host: "10.0.0.7", Port: 9292}}
-	if got := RegisteredEndpoints(cfg.Listeners, "10.0.0.7", Reserved(nil).Port); !slices.Equal(got, want) {
-		t.Errorf("%+v", got)
-	}
+	got := RegisteredEndpoints(cfg.Listeners, "10.0.0.7", Reserved(nil).Port)
+	expect.Equal(t, "registered endpoints", got, want)
 }
 
 func TestAddresses_reports_which_listeners_clients_of_other_machines_can_t_reach(t *testing.T) {

@@ -44,7 +44,8 @@ func TestDescriptors_segment_files_give_way_to_connections(t *testing.T) {
 		gives := 0
 		l := descriptorFreeingListener{Listener: c.accept, scarce: 100, releaseFiles: func() { gives++ }}
 		if conn, err := l.Accept(); conn != c.accept.conn || err != c.accept.err { //nolint:errorlint // the same value
-			t.Errorf("%s: %v, %v", c.name, conn, err)
+			t.Errorf("%s: Accept returned %v, %v, want the listener's own %v, %v", c.name, conn, err, c.accept.conn,
+				c.accept.err)
 		}
 		if gives != c.gives {
 			t.Errorf("%s: segment files gave way %d times", c.name, gives)

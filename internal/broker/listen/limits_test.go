@@ -62,7 +62,7 @@ func TestLimits_of_requests_come_from_settings_and_the_memory_budget(t *testing.
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			if l := limitsOf(t, tt.settings); !tt.check(l) {
-				t.Errorf("%+v", l)
+				t.Errorf("the limits %+v don't match the settings %v", l, tt.settings)
 			}
 		})
 	}

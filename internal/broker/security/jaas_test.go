@@ -48,7 +48,7 @@ func TestAuthentication_SASL_15_users_in_the_JAAS_file_of_KAFKA_OPTS(t *testing.
 	} {
 		logins, err := serversWithJAASFile(t, text, c.args...)
 		if err != nil {
-			t.Fatalf("%s: %v", c.name, err)
+			t.Fatalf("loading the JAAS file, %s: %v", c.name, err)
 		}
 		for name, want := range map[string]string{"A": c.a, "B": c.b} {
 			names, user, _ := strings.Cut(want, " ")

@@ -40,11 +40,11 @@ func TestSASL(t *testing.T) {
 		"listener.name.clients.sasl.server.max.receive.size=999")
 	testkit.Check(t, err)
 	if s.FailureDelay != 7*time.Millisecond || s.MaxFrameBytes != 999 || s.MaxSession[sasl.PLAIN] != 5*time.Second {
-		t.Errorf("%+v", s)
+		t.Errorf("the SASL server: got %+v, want a failure delay of 7 ms, frames of 999 bytes and sessions of 5 s", s)
 	}
 	_, l, err := s.Mechanism(sasl.PLAIN).Begin().Next([]byte("\x00alice\x00secret"), time.Time{})
 	if err != nil || l.Principal.Name != "alice" {
-		t.Errorf("%+v, %v", l, err)
+		t.Errorf("authentication with PLAIN: got %+v, %v, want alice", l, err)
 	}
 }
 
@@ -52,14 +52,14 @@ func TestSASL_SASL_11_a_mechanism_has_its_own_session_lifetime(t *testing.T) {
 	s, err := clientsServer(t, plainUsers, "connections.max.reauth.ms=5000",
 		"listener.name.clients.plain.connections.max.reauth.ms=9000")
 	if err != nil || s.MaxSession[sasl.PLAIN] != 9*time.Second {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("the SASL server: got %+v, %v, want PLAIN sessions of 9 s", s, err)
 	}
 }
 
 func TestSASL_SASL_15_without_mechanisms_those_that_have_users(t *testing.T) {
 	s, err := clientsServer(t, plainUsers)
 	if err != nil || strings.Join(s.Names(), ",") != sasl.PLAIN {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("the SASL server: got %+v, %v, want only PLAIN", s, err)
 	}
 }
 
@@ -67,7 +67,7 @@ func TestSASL_SCRAM_needs_no_JAAS_entry(t *testing.T) {
 	s, err := clientsServer(t, "sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256",
 		"listener.name.clients.scram-sha-256.sasl.jaas.config="+sasl.ScramModule+" required;")
 	if err != nil || strings.Join(s.Names(), ",") != "SCRAM-SHA-512,SCRAM-SHA-256" {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("the SASL server: got %+v, %v, want SCRAM-SHA-512 and SCRAM-SHA-256", s, err)
 	}
 }
 
@@ -101,6 +101,6 @@ func TestSASL_rejects_invalid_settings(t *testing.T) {
 func TestSASL_SASL_15_mechanisms_that_no_client_could_use_are_omitted(t *testing.T) {
 	s, err := clientsServer(t, "sasl.enabled.mechanisms=GSSAPI,PLAIN,SCRAM-SHA-256")
 	if err != nil || strings.Join(s.Names(), ",") != sasl.ScramSHA256 {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("the SASL server: got %+v, %v, want only SCRAM-SHA-256", s, err)
 	}
 }

@@ -121,7 +121,7 @@ func TestInternalRecords_older_versions_have_their_own_fields(t *testing.T) {
 		Value: value.AppendTo(nil)})
 	if want := `{"key":{"type":1,"data":{"group":"g","topic":"t","partition":2}},"value":{"version":1,"data":{"offset":3,` +
 		`"metadata":"","commitTimestamp":4,"expireTimestamp":5}}}`; err != nil || out.String() != want {
-		t.Errorf("%s, %v", out.String(), err)
+		t.Errorf("the formatted record: got %s, %v, want %s", out.String(), err, want)
 	}
 }
 
@@ -136,7 +136,7 @@ func FuzzInternalRecords_are_JSON_or_nothing(f *testing.F) {
 			var out bytes.Buffer
 			err := internalRecords(name+"MessageFormatter").write(&out, &kgo.Record{Key: key, Value: value})
 			if out.Len() > 0 && (err != nil || !json.Valid(out.Bytes())) {
-				t.Errorf("%s: %q, %v", name, out.String(), err)
+				t.Errorf("the %s formatter: got %q, %v, want valid JSON or no output", name, out.String(), err)
 			}
 		}
 	})

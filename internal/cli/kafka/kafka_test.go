@@ -31,7 +31,7 @@ func TestConfigs_a_user_gets_a_password_for_both_mechanisms(t *testing.T) {
 	}
 	if out, _, _ := run(t, broker, "kafka-configs --describe"+alice); !strings.Contains(out,
 		"SCRAM-SHA-256=iterations=8192, SCRAM-SHA-512=iterations=4096") {
-		t.Error(out)
+		t.Errorf("kafka-configs --describe: got %q, want both mechanisms with their iterations", out)
 	}
 }
 

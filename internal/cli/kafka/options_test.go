@@ -3,11 +3,13 @@ package kafka
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -55,7 +57,7 @@ func TestParse_reads_options_as_Java_s_tools_do(t *testing.T) {
 func TestParse_accepts_former_option_names(t *testing.T) {
 	got, err := parse(consumerTool().options, strings.Fields("--broker-list a:9092 --whitelist orders --new-consumer"))
 	if err != nil || got.text("bootstrap-server") != "a:9092" || got.text("include") != "orders" {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("parsed options: got %v, %v, want bootstrap-server a:9092 and include orders", got, err)
 	}
 }
 
@@ -115,17 +117,17 @@ func TestLineReader_splits_headers_key_and_value(t *testing.T) {
 	got, err := r.record("h1:a,h2:NULL\tk|v|w", 1)
 	if err != nil || string(got.Key) != "k" || string(got.Value) != "v|w" || len(got.Headers) != 2 ||
 		string(got.Headers[0].Value) != "a" || got.Headers[1].Value != nil {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("the record: got %+v, %v, want the key k, the value v|w, and the headers h1=a and h2=null", got, err)
 	}
 	if got, err := r.record("NULL\tNULL|NULL", 1); err != nil || got.Key != nil || got.Value != nil || got.Headers != nil {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("a line of null markers: got %+v, %v, want no key, value or headers", got, err)
 	}
 	if _, err := r.record("no separators", 7); err == nil || !strings.Contains(err.Error(), "line number 7") {
 		t.Errorf("error %v", err)
 	}
 	r.lenient = true
 	if got, err := r.record("no separators", 7); err != nil || string(got.Value) != "no separators" {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("a line without separators: got %+v, %v, want the whole line as the value", got, err)
 	}
 }
 
@@ -137,7 +139,7 @@ func TestFormat_shows_what_was_asked_for(t *testing.T) {
 	testkit.Check(t, err)
 	var out bytes.Buffer
 	if err := f(&out, r); err != nil || out.String() != "Partition:1|h:-|9|-\n" {
-		t.Errorf("%q", out.String())
+		t.Errorf("the formatted record: got %q, %v, want %q", out.String(), err, "Partition:1|h:-|9|-\n")
 	}
 }
 
@@ -152,7 +154,7 @@ func TestLatencies_give_percentiles_and_rates(t *testing.T) {
 	}
 	if got := l.summary(1, 1); !strings.HasPrefix(got, "1001 records sent, ") ||
 		!strings.HasSuffix(got, " 3600000.0 ms max latency") {
-		t.Error(got)
+		t.Errorf("the summary: got %q, want 1001 records and a max latency of 3600000.0 ms", got)
 	}
 }
 
@@ -160,10 +162,8 @@ func TestConsumerStats_rates_exclude_earlier_intervals(t *testing.T) {
 	began := time.UnixMilli(0)
 	all := consumerStats{records: 300, bytes: 3 << 20}
 	before := consumerStats{start: began, joining: time.Second, records: 100, bytes: 1 << 20}
-	if got := all.since(before, began.Add(2*time.Second)); got !=
-		"3.0000, 1.0000, 300, 100.0000, 1000, 1000, 2.0000, 200.0000" {
-		t.Error(got)
-	}
+	expect.Equal(t, "the interval's statistics", all.since(before, began.Add(2*time.Second)),
+		"3.0000, 1.0000, 300, 100.0000, 1000, 1000, 2.0000, 200.0000")
 }
 
 func TestRanges_have_an_exclusive_upper_bound(t *testing.T) {
@@ -175,9 +175,7 @@ func TestRanges_have_an_exclusive_upper_bound(t *testing.T) {
 		want      bool
 	}{{"orders", 1, true}, {"orders", 2, false}, {"users", 1, true}, {"users", 0, false}, {"logs-a", 9, true},
 		{"logs-a", 4, false}, {"other", 0, false}} {
-		if got := in(c.topic, c.partition); got != c.want {
-			t.Errorf("%s-%d: %v", c.topic, c.partition, got)
-		}
+		expect.Equal(t, fmt.Sprintf("the ranges include %s-%d", c.topic, c.partition), in(c.topic, c.partition), c.want)
 	}
 }
 

@@ -18,7 +18,7 @@ func TestPropose_spreads_over_racks_and_brokers(t *testing.T) {
 		}
 		proposed, err := propose(current, racks)
 		if err != nil || len(proposed) != len(current) {
-			t.Fatalf("%s: %v, %v", name, proposed, err)
+			t.Fatalf("%s: got the proposal %v, %v, want %d partitions", name, proposed, err, len(current))
 		}
 		leads, has := map[int32]int{}, map[int32]int{}
 		for at, replicas := range proposed {

@@ -13,7 +13,7 @@ func TestResetOffsets_commits_only_offsets_that_the_partition_has(t *testing.T) 
 	const reset = "kafka-consumer-groups --reset-offsets --execute --export --group billing "
 	for _, args := range []string{"--to-offset 9", "--shift-by 9223372036854775807"} {
 		if out, errs, _ := run(t, b.Addr(), reset+"--topic orders "+args); !strings.HasPrefix(out, "orders,0,2\n") {
-			t.Errorf("%s: %s%s", args, out, errs)
+			t.Errorf("a reset with %s: got %q and %q, want the end offset 2", args, out, errs)
 		}
 	}
 	b.Fail(t, kbrokertest.Fault{API: "ListOffsets", Topic: "orders", Error: "UNKNOWN_SERVER_ERROR",

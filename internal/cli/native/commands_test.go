@@ -38,7 +38,7 @@ func (s shell) notices(line string) string {
 	s.t.Helper()
 	var errOut strings.Builder
 	if _, err := s.executeWith(s.t.Context(), &errOut, "", strings.Fields(line+" -b "+s.broker)...); err != nil {
-		s.t.Fatalf("%s: %v", line, err)
+		s.t.Fatalf("kbroker %s: %v", line, err)
 	}
 	return errOut.String()
 }
@@ -61,7 +61,7 @@ func (s shell) want(input, line string, parts ...string) {
 	s.t.Helper()
 	out, err := s.run(input, strings.Fields(line)...)
 	if err != nil {
-		s.t.Fatalf("%s: %v", line, err)
+		s.t.Fatalf("kbroker %s: %v", line, err)
 	}
 	for _, part := range parts {
 		if !strings.Contains(out, part) {

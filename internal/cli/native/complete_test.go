@@ -13,7 +13,7 @@ func (s shell) completions(line string) []string {
 	s.t.Setenv("KBROKER_BROKER", s.broker)
 	out, err := s.execute("", append([]string{"__complete"}, strings.Split(line, " ")...)...)
 	if err != nil {
-		s.t.Fatalf("%s: %v", line, err)
+		s.t.Fatalf("completing %s: %v", line, err)
 	}
 	offered := strings.Split(strings.TrimSpace(out), "\n")
 	return offered[:len(offered)-1] // the last line disables file name completion

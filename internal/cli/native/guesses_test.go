@@ -28,7 +28,7 @@ func TestClientConfig_gives_the_address_unless_a_flag_or_variable_does(t *testin
 		t.Setenv("KBROKER_BROKER", c.variable)
 		out, err := shell{t: t}.execute("", "topic", clientConfig(t, c.property+"="+ofFile), "--broker="+c.flag)
 		if err != nil || !strings.Contains(out, c.want) {
-			t.Errorf("%+v: %q, %v", c, out, err)
+			t.Errorf("kbroker topic with %+v: got %q, %v, want %q", c, out, err, c.want)
 		}
 	}
 }

@@ -16,7 +16,7 @@ func TestEvery_export_can_be_imported_everywhere(t *testing.T) {
 	call := func(method, path, body string) string {
 		status, response := testkit.HTTP(t, method, "http://"+b.HTTPAddr()+path, body)
 		if status != http.StatusOK {
-			t.Fatalf("%s %s: %d %s", method, path, status, response)
+			t.Fatalf("%s %s: got HTTP %d %s, want 200", method, path, status, response)
 		}
 		return response
 	}

@@ -160,7 +160,7 @@ func TestFaults_install_no_interceptor_without_faults(t *testing.T) {
 	id = mustAdd(t, &f.List, Rule{Observe: true, Times: Always})
 	f.ask(commit("billing", 1))
 	if state, err := f.Get(id); err != nil || state.Hits != 1 {
-		t.Errorf("%+v, %v", state, err)
+		t.Errorf("the observing fault: got %+v, %v, want 1 hit", state, err)
 	}
 }
 

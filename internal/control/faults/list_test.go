@@ -191,7 +191,8 @@ func TestRule_errors_list_the_valid_values(t *testing.T) {
 		var p *rest.Problem
 		if !errors.As(err, &p) || p.Status != 400 || !strings.Contains(p.Text, test.want) ||
 			test.allowed != "" && !slices.Contains(p.Allowed, test.allowed) {
-			t.Errorf("%s: %+v", test.rule, err)
+			t.Errorf("adding %s: got error %+v, want status 400 with %q, and %q among the allowed values", test.rule, err,
+				test.want, test.allowed)
 		}
 	}
 }

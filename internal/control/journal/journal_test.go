@@ -76,7 +76,7 @@ func TestFilter(t *testing.T) {
 	for _, f := range []Filter{{API: "Commit"}, {Error: "OOPS"}} {
 		_, err := j.List(f, View{}, 1)
 		if p := (*rest.Problem)(nil); !errors.As(err, &p) || len(p.Allowed) == 0 {
-			t.Errorf("%+v: %v", f, err)
+			t.Errorf("listing with %+v: got error %v, want a problem that lists the allowed values", f, err)
 		}
 	}
 }
@@ -131,7 +131,7 @@ func TestJournal_is_bounded_and_counts_evictions(t *testing.T) {
 
 	j.Clear()
 	if list, err := j.List(Filter{}, View{}, 10); err != nil || len(list.Requests) != 0 || list.Gone != 0 {
-		t.Errorf("%+v, %v", list, err)
+		t.Errorf("the list after Clear: got %+v, %v, want no requests and no evictions", list, err)
 	}
 	j.add(heartbeat())
 	if n := c.Count(); n != maxRequests+2 {
@@ -219,7 +219,7 @@ func TestJournal_rejects_counts_that_would_miss_requests(t *testing.T) {
 		count(t, j, f)
 	}
 	if list, err := j.List(Filter{}, View{}, 1); err != nil || !slices.Equal(list.Missed, []string{"Produce"}) {
-		t.Errorf("%+v, %v", list, err)
+		t.Errorf("the list: got %+v, %v, want only Produce reported as missed", list, err)
 	}
 	if !j.Wants(int16(kmsg.Produce)) {
 		t.Error("still doesn't record produce requests")

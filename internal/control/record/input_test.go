@@ -91,13 +91,13 @@ func TestList_returns_what_was_appended(t *testing.T) {
 func TestDecode(t *testing.T) {
 	for document, want := range inputs {
 		if got, err := Decode([]byte(document)); err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: %+v, %v", document, got, err)
+			t.Errorf("Decode(%s): got %+v, %v, want %+v", document, got, err, want)
 		}
 	}
 	for _, document := range []string{`{"vaule": 1}`, `{"valueBase64": "!"}`, `{"time": "noon"}`, `"text"`,
 		`{"headers": [{"nmae": "a"}]}`, `{"key": "\ud800"}`, `{"time": 1772375400000000}`} {
 		if got, err := Decode([]byte(document)); err == nil {
-			t.Errorf("%s: %+v", document, got)
+			t.Errorf("Decode(%s): got %+v, want an error", document, got)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // dish has a field of each kind that calls have.
@@ -212,9 +213,8 @@ func TestUpload_accepts_a_file_of_any_type(t *testing.T) {
 func TestHandler_limits_the_body_size(t *testing.T) {
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/menu", io.LimitReader(spaces{}, 33<<20))
 	r.Header.Set("Content-Type", "application/json")
-	if got := answer(handler(), r); got != `413 {"error":"the body is larger than 33554432 bytes"}` {
-		t.Error(got)
-	}
+	expect.Equal(t, "the response to a body of 33 MiB", answer(handler(), r),
+		`413 {"error":"the body is larger than 33554432 bytes"}`)
 }
 
 type spaces struct{}
@@ -244,14 +244,11 @@ func TestHandler_limits_concurrent_calls(t *testing.T) {
 		go func() { answers <- ask() }()
 		<-began
 	}
-	if got := ask(); got != `503 {"error":"the limit of 1,000 concurrent calls is reached"}` {
-		t.Error(got)
-	}
+	expect.Equal(t, "the response to a call beyond the limit", ask(),
+		`503 {"error":"the limit of 1,000 concurrent calls is reached"}`)
 	close(end)
 	for range 1000 {
-		if got := <-answers; got != "200 {}" {
-			t.Fatal(got)
-		}
+		expect.RequireEqual(t, "the response to a call within the limit", <-answers, "200 {}")
 	}
 }
 
@@ -266,9 +263,7 @@ func TestHandler_times_out_only_the_body_read(t *testing.T) {
 		})}
 	}, nil, slog.New(slog.DiscardHandler))
 	h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/wait", nil))
-	if got := strings.Join(w.now, " "); got != "limited unlimited call" {
-		t.Error(got)
-	}
+	expect.Equal(t, "the order of read deadlines and the call", strings.Join(w.now, " "), "limited unlimited call")
 }
 
 // deadlines records changes to the read deadline.

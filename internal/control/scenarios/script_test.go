@@ -141,7 +141,7 @@ func TestLatePartition_waits_for_an_assigned_partition_up_to_its_limit(t *testin
 		}
 	}
 	if s.TookEffect || s.InProgress {
-		t.Errorf("%+v", s.State)
+		t.Errorf("the scenario: got %+v, want it ended without an effect", s.State)
 	}
 }
 
@@ -204,7 +204,7 @@ func TestRedelivery_never_undoes_the_commit_of_a_transaction(t *testing.T) {
 	r.advance()
 	wantChanges(t, s)
 	if s.InProgress {
-		t.Error(s.Summary)
+		t.Errorf("the scenario is still in progress, want it ended: %s", s.Summary)
 	}
 }
 

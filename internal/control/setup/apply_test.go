@@ -10,6 +10,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/localcluster"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -110,9 +111,7 @@ func TestApply_changes_nothing_at_a_restart_and_logs_differences(t *testing.T) {
 	for _, content := range []string{valid, valid, changed} {
 		s := spec(write(t, content), dir)
 		s.Logger = slog.New(slog.NewTextHandler(log, nil))
-		if got := contentsAfterStart(t, s); got != validContents {
-			t.Error(got)
-		}
+		expect.Equal(t, "contents after the start", contentsAfterStart(t, s), validContents)
 	}
 	logged := testkit.ReadFile(t, log.Name())
 	differences := []string{"rates has 2 partitions", "rates has compact", "without this schema", "only 4 records"}

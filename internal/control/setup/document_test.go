@@ -10,6 +10,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/control/record"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -60,9 +61,8 @@ func TestRead_has_limits(t *testing.T) {
 		{"keys.yaml", "{" + names(maxMappingKeys+1) + "}", "more than 100000 keys"},
 		{"field.yaml", "acls: {user: " + strings.Repeat("x", maxFieldBytes) + "}", "acls.user: the field is larger"},
 	} {
-		if _, err := Read(testkit.TempFile(t, c.name, c.content)); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v", c.name, err)
-		}
+		_, err := Read(testkit.TempFile(t, c.name, c.content))
+		expect.ErrorContains(t, "reading "+c.name, err, c.want)
 	}
 }
 

@@ -94,7 +94,7 @@ func TestReadValue_skips_unknown_tags(t *testing.T) {
 	b, _ := hex.DecodeString("0000" + strings.Repeat("00", 16) + "01" + "02" + "000100" + "0902ffff")
 	var p part
 	if err := ReadValue(b, &p); err != nil || p.Epochs != nil {
-		t.Errorf("%+v, %v", p, err)
+		t.Errorf("a value with unknown tags: got %+v, %v, want no error and no epochs", p, err)
 	}
 }
 

@@ -55,7 +55,7 @@ func TestGuard(t *testing.T) {
 		w := httptest.NewRecorder()
 		d.RejectCrossSite(served, refuse).ServeHTTP(w, r)
 		if w.Code != c.want {
-			t.Errorf("%s: %d %s", c.name, w.Code, w.Body)
+			t.Errorf("%s: got HTTP %d %s, want %d", c.name, w.Code, w.Body, c.want)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestAdmin(t *testing.T) {
 		w := httptest.NewRecorder()
 		New(c.cfg).RequireAdmin(served, refuse).ServeHTTP(w, r)
 		if w.Code != c.want {
-			t.Errorf("%s: %d %s", c.name, w.Code, w.Body)
+			t.Errorf("%s: got HTTP %d %s, want %d", c.name, w.Code, w.Body, c.want)
 		}
 	}
 	if CallerOf(t.Context()).MayOnCluster(kmsg.ACLOperationDescribe) {

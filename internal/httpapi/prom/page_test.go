@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -64,9 +65,7 @@ func (broken) Write([]byte) (int, error) { return 0, errors.ErrUnsupported }
 func TestPage_returns_write_errors(t *testing.T) {
 	var p Page
 	p.AddGo()
-	if err := p.Write(broken{}); !errors.Is(err, errors.ErrUnsupported) {
-		t.Error(err)
-	}
+	expect.ErrorIs(t, "writing to a broken writer", p.Write(broken{}), errors.ErrUnsupported)
 }
 
 func TestPage_Go_and_process(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -81,10 +82,10 @@ func TestAResponseWithoutProofIsConfirmedByASecondRequest(t *testing.T) {
 
 	for name, data := range map[string][]byte{"a/new": {1}, "a/two": {1, 2}, "a/large": make([]byte, 10_001)} {
 		m.then(respond(""))
-		wantError(t, s.Put(t.Context(), name, data), name+" was accepted, but")
+		expect.ErrorContains(t, "Put of "+name, s.Put(t.Context(), name, data), name+" was accepted, but")
 	}
 	m.then(respond(""))
-	wantError(t, s.Delete(t.Context(), "a/two"), "can't be confirmed")
+	expect.ErrorContains(t, "Delete", s.Delete(t.Context(), "a/two"), "can't be confirmed")
 }
 
 func TestAListingThatIsCutOffIsRepeated(t *testing.T) {
@@ -103,10 +104,10 @@ func TestAListingThatIsCutOffIsRepeated(t *testing.T) {
 	}
 	m.then(cut, cut, cut)
 	_, err := s.List(t.Context(), "a")
-	wantError(t, err, "cut off")
+	expect.ErrorContains(t, "List with a truncated response", err, "cut off")
 	m.always(respond("<ListBucketResult><Contents><Key>other/1</Key></Contents></ListBucketResult>"))
 	_, err = s.List(t.Context(), "a")
-	wantError(t, err, "another directory")
+	expect.ErrorContains(t, "List with a foreign key", err, "another directory")
 }
 
 func TestARangeThatIsNotTheRequestedOneIsRejected(t *testing.T) {
@@ -118,7 +119,7 @@ func TestARangeThatIsNotTheRequestedOneIsRejected(t *testing.T) {
 			w.Header().Set("Content-Range", contentRange)
 			fmt.Fprint(w, "da")
 		})
-		wantError(t, s.ReadAt(t.Context(), "a/b", make([]byte, 4), 2), want)
+		expect.ErrorContains(t, "ReadAt", s.ReadAt(t.Context(), "a/b", make([]byte, 4), 2), want)
 	}
 }
 
@@ -165,9 +166,9 @@ func TestAServerMayIgnoreARangeThatIsTheWholeObject(t *testing.T) {
 	if want := crc32.Checksum([]byte("data"), crc32.MakeTable(crc32.Castagnoli)); string(buf) != "data" || sum != want {
 		t.Errorf("got %q with the checksum %x, want data and %x", buf, sum, want)
 	}
-	wantError(t, s.ReadAt(t.Context(), "a/b", make([]byte, 3), 0), "requested range")
-	wantError(t, s.ReadAt(t.Context(), "a/b", make([]byte, 5), 0), "requested range")
-	wantError(t, s.ReadAt(t.Context(), "a/b", buf, 1), "requested range")
+	expect.ErrorContains(t, "ReadAt of 3 bytes", s.ReadAt(t.Context(), "a/b", make([]byte, 3), 0), "requested range")
+	expect.ErrorContains(t, "ReadAt of 5 bytes", s.ReadAt(t.Context(), "a/b", make([]byte, 5), 0), "requested range")
+	expect.ErrorContains(t, "ReadAt from position 1", s.ReadAt(t.Context(), "a/b", buf, 1), "requested range")
 
 	m.always(respond("soon")) // a maintenance page of the same length
 	if err := s.ReadAt(t.Context(), "a/b", buf, 0); !errors.Is(err, objectstore.ErrUnexpectedResponse) {

@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/objectstore/s3store"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -123,5 +124,5 @@ func TestTheDefaultsModeDoesNotRemoveTheTimeout(t *testing.T) {
 		}
 	})
 	_, err := open(t, objectstore.S3Options{IdleTimeout: 50 * time.Millisecond}).Get(t.Context(), "a/b", 1)
-	wantError(t, err, "timeout")
+	expect.ErrorContains(t, "Get from a stalled service", err, "timeout")
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/objectstore/s3store"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -143,13 +144,6 @@ func open(t *testing.T, o objectstore.S3Options) *s3store.Store {
 	return testkit.Must(s3store.Open(t.Context(), "s3://bucket//our shop/", o))
 }
 
-func wantError(t *testing.T, err error, words string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), words) {
-		t.Errorf("got error %v, want %q", err, words)
-	}
-}
-
 func TestS3(t *testing.T) {
 	m, _ := startMock(t, (*httptest.Server).Start)
 	setKeys(t)
@@ -179,7 +173,7 @@ func TestS3Failures(t *testing.T) {
 	testkit.Check(t, s.Create(ctx, "a/b", []byte("data")))
 
 	m.then(s3Error(404, "NoSuchKey")) // another process creates the object just after this response
-	wantError(t, s.Create(ctx, "a/b", []byte("else")), "already exists")
+	expect.ErrorContains(t, "Create of an existing object", s.Create(ctx, "a/b", []byte("else")), "already exists")
 
 	breakOff := func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", "4")
@@ -191,12 +185,13 @@ func TestS3Failures(t *testing.T) {
 	}
 	m.then(breakOff, breakOff, breakOff)
 	_, err := s.Get(ctx, "a/b", 4)
-	wantError(t, err, "unexpected EOF")
+	expect.ErrorContains(t, "Get with truncated responses", err, "unexpected EOF")
 
 	m.then(s3Error(403, "AccessDenied"))
-	wantError(t, s.Put(ctx, "a/b", nil), "writing s3://bucket/our shop/a/b: 403 AccessDenied: text")
+	expect.ErrorContains(t, "a denied Put", s.Put(ctx, "a/b", nil),
+		"writing s3://bucket/our shop/a/b: 403 AccessDenied: text")
 	m.then(s3Error(404, "NoSuchBucket"))
-	wantError(t, s.Delete(ctx, "a/b"), "NoSuchBucket")
+	expect.ErrorContains(t, "Delete in a missing bucket", s.Delete(ctx, "a/b"), "NoSuchBucket")
 	for _, full := range []http.HandlerFunc{s3Error(507, "XMinioStorageFull"), s3Error(403, "QuotaExceeded")} {
 		m.then(full)
 		if err := s.Put(ctx, "a/b", nil); !errors.Is(err, objectstore.ErrNoSpace) {
@@ -207,11 +202,11 @@ func TestS3Failures(t *testing.T) {
 		w.Header().Set("X-Amz-Bucket-Region", "eu-north-1")
 		s3Error(301, "PermanentRedirect")(w, r)
 	})
-	wantError(t, s.Put(ctx, "a/b", nil), "AWS_REGION=eu-north-1")
+	expect.ErrorContains(t, "Put in another region", s.Put(ctx, "a/b", nil), "AWS_REGION=eu-north-1")
 
 	m.then(respond("da"), respond("da"), respond("da"))
 	buf := make([]byte, 4)
-	wantError(t, s.ReadAt(ctx, "a/b", buf, 2), "range requests")
+	expect.ErrorContains(t, "ReadAt without range support", s.ReadAt(ctx, "a/b", buf, 2), "range requests")
 	ranged := func(h http.HandlerFunc) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Range", "bytes 2-5/6")
@@ -223,12 +218,12 @@ func TestS3Failures(t *testing.T) {
 		t.Errorf("a range whose first download breaks off: %q, %v", buf, err)
 	}
 	m.then(ranged(breakOff), ranged(breakOff), ranged(breakOff))
-	wantError(t, s.ReadAt(ctx, "a/b", buf, 2), "unexpected EOF")
+	expect.ErrorContains(t, "ReadAt with a short response", s.ReadAt(ctx, "a/b", buf, 2), "unexpected EOF")
 	m.then(ranged(respond("too long")))
-	wantError(t, s.ReadAt(ctx, "a/b", buf, 2), "more than 4 bytes")
+	expect.ErrorContains(t, "ReadAt with a long response", s.ReadAt(ctx, "a/b", buf, 2), "more than 4 bytes")
 	m.then(respond("<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>"))
 	_, err = s.List(ctx, "a")
-	wantError(t, err, "continuation token")
+	expect.ErrorContains(t, "List without a continuation token", err, "continuation token")
 }
 
 func TestS3GivesUpOnAnUnresponsiveServer(t *testing.T) {
@@ -238,13 +233,14 @@ func TestS3GivesUpOnAnUnresponsiveServer(t *testing.T) {
 	hang := func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 	m.then(hang, hang, hang)
 	_, err := open(t, objectstore.S3Options{IdleTimeout: 50 * time.Millisecond}).Get(t.Context(), "a/b", 1)
-	wantError(t, err, "timeout")
+	expect.ErrorContains(t, "Get without a response", err, "timeout")
 }
 
 func TestS3TrustsTheCABundle(t *testing.T) {
 	_, server := startMock(t, (*httptest.Server).StartTLS)
 	setKeys(t)
-	wantError(t, open(t, objectstore.S3Options{}).Put(t.Context(), "a/b", nil), "AWS_CA_BUNDLE")
+	expect.ErrorContains(t, "Put with an invalid CA bundle",
+		open(t, objectstore.S3Options{}).Put(t.Context(), "a/b", nil), "AWS_CA_BUNDLE")
 	bundle := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	t.Setenv("AWS_CA_BUNDLE", testkit.TempFile(t, "ca.pem", bundle))
 	testkit.Check(t, open(t, objectstore.S3Options{}).Put(t.Context(), "a/b", []byte("data")))
@@ -281,7 +277,8 @@ func TestS3FindsCredentials(t *testing.T) {
 		})
 	}
 	startMock(t, (*httptest.Server).Start)
-	wantError(t, open(t, objectstore.S3Options{}).Put(t.Context(), "a/b", nil), "no usable AWS credentials")
+	expect.ErrorContains(t, "Put without credentials", open(t, objectstore.S3Options{}).Put(t.Context(), "a/b", nil),
+		"no usable AWS credentials")
 }
 
 func TestOpenS3RejectsBadSettings(t *testing.T) {
@@ -289,7 +286,7 @@ func TestOpenS3RejectsBadSettings(t *testing.T) {
 	rejects := func(location string, o objectstore.S3Options, words string) {
 		t.Helper()
 		_, err := s3store.Open(t.Context(), location, o)
-		wantError(t, err, words)
+		expect.ErrorContains(t, "opening "+location, err, words)
 	}
 	rejects("s3://", objectstore.S3Options{}, "bucket name")
 	rejects("s3://localhost:9000/bucket", objectstore.S3Options{}, "AWS_ENDPOINT_URL")

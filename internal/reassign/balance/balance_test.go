@@ -195,7 +195,7 @@ func TestRebalance_swaps_large_replicas_for_small_ones(t *testing.T) {
 	moves := Rebalance(c.brokers, c.partitions)
 	wantEven(t, c, moves, 0)
 	if copies(moves) != 4 {
-		t.Errorf("%+v", moves)
+		t.Errorf("the moves %+v copy %d replicas, want 4", moves, copies(moves))
 	}
 }
 
@@ -207,7 +207,7 @@ func TestRebalance_passes_leaderships_along_a_chain(t *testing.T) {
 	moves := Rebalance(c.brokers, c.partitions)
 	wantEven(t, c, moves, 0)
 	if copies(moves) != 0 {
-		t.Errorf("%+v", moves)
+		t.Errorf("the moves %+v copy %d replicas, want none", moves, copies(moves))
 	}
 }
 
@@ -255,7 +255,7 @@ func TestEvacuate_replaces_the_replicas_of_an_unregistered_broker(t *testing.T) 
 	c := grid("abcbad", 4, func(int) int64 { return 0 })
 	moves, err := Evacuate(c.brokers[1:], c.partitions, []int32{0})
 	if loads := Loads(c.partitions, moves); err != nil || loads[4].Replicas != 2 || loads[5].Replicas != 2 {
-		t.Errorf("%+v, %v", loads, err)
+		t.Errorf("loads after the evacuation: got %+v, %v, want 2 replicas each on brokers 4 and 5", loads, err)
 	}
 }
 

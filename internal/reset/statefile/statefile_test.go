@@ -34,7 +34,7 @@ func TestDecode_returns_what_was_encoded(t *testing.T) {
 	brokers, file := example(t)
 	got, err := statefile.Decode(file)
 	if err != nil || !reflect.DeepEqual(got, brokers) {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("Decode: got %v, %v, want %v", got, err, brokers)
 	}
 	names := []string{}
 	for r := tar.NewReader(bytes.NewReader(file)); ; {

@@ -113,7 +113,7 @@ func TestRouter_forwards_to_other_brokers(t *testing.T) {
 			&Operation{Kind: Write, StartOffset: 6, Batches: []Batch{{6, 8, 2, 1}}},
 			&Operation{Kind: Write, Key: second, StartOffset: 7, CompleteCount: 3}) {
 			if a.Code != 0 {
-				t.Errorf("%d: %+v", i, a)
+				t.Errorf("operation %d: got %+v, want no error", i, a)
 			}
 		}
 		answers := p.do(&Operation{Kind: Read, LeaderEpoch: 3}, &Operation{Kind: Summarize, Key: second},
@@ -139,7 +139,7 @@ func TestRouter_waits_for_an_upgrade(t *testing.T) {
 		p := newPair(t)
 		p.old.Store(true)
 		if a := p.do(&Operation{Kind: Initialize})[0]; a.Code != kerr.CoordinatorNotAvailable.Code {
-			t.Errorf("%+v", a)
+			t.Errorf("the response of an old broker: got %+v, want COORDINATOR_NOT_AVAILABLE", a)
 		}
 		time.AfterFunc(time.Second, func() { p.old.Store(false) })
 		if a := p.do(&Operation{Kind: Initialize})[0]; a.Code != 0 {
@@ -155,7 +155,7 @@ func TestRouter_finds_a_coordinator_that_moves(t *testing.T) {
 		p.leader.Store(-1)
 		time.AfterFunc(time.Second, func() { p.leader.Store(1) })
 		if a := p.do(&Operation{Kind: Initialize, StartOffset: 9})[0]; a.Code != 0 || p.missing.Load() {
-			t.Errorf("%+v", a)
+			t.Errorf("the response: got %+v, want no error, and no report that the topic is missing", a)
 		}
 		p.leader.Store(-1)
 		if a := p.do(&Operation{Kind: Read})[0]; a.Code != kerr.CoordinatorNotAvailable.Code {
@@ -193,11 +193,11 @@ func TestWithin(t *testing.T) {
 		log.Release()
 		synctest.Wait()
 		if !slices.Equal(codes, []int16{kerr.CoordinatorNotAvailable.Code}) || time.Since(began) > 2*time.Second {
-			t.Error(codes)
+			t.Errorf("error codes: got %v after %v, want only COORDINATOR_NOT_AVAILABLE within 2 s", codes, time.Since(began))
 		}
 		WithTimeout(time.Second, coord.Host{}, s.Do)(initialization("g", note))
 		if len(codes) != 2 || codes[1] != 0 {
-			t.Error(codes)
+			t.Errorf("error codes: got %v, want a second response without an error", codes)
 		}
 	})
 }

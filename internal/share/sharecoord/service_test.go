@@ -79,7 +79,7 @@ func TestService_enforces_its_limits(t *testing.T) {
 		}))
 		synctest.Wait()
 		if len(codes) != 3 || codes[0] != kerr.CoordinatorNotAvailable.Code || codes[1] != 0 || codes[2] != 0 {
-			t.Error(codes)
+			t.Errorf("error codes: got %v, want COORDINATOR_NOT_AVAILABLE, NONE and NONE", codes)
 		}
 	})
 }
@@ -94,7 +94,7 @@ func TestService_responds_after_Close(t *testing.T) {
 		s.Close()
 		s.Do(initialization("comes too late", note))
 		if len(codes) != 2 || codes[0] != kerr.NotCoordinator.Code || codes[1] != kerr.NotCoordinator.Code {
-			t.Error(codes)
+			t.Errorf("error codes: got %v, want NOT_COORDINATOR twice", codes)
 		}
 	})
 }

@@ -18,7 +18,7 @@ func TestCheck_one_owner(t *testing.T) {
 		b.Group, b.Partition = a.Group, a.Partition
 		v := Check(&History{Holdings: []*Holding{&a, &b}})
 		if len(v) > 0 != c.wrong {
-			t.Errorf("%s: %v", name, v)
+			t.Errorf("%s: got the violations %v, want some=%t", name, v, c.wrong)
 		}
 	}
 }

@@ -70,7 +70,7 @@ func TestCheck_a_good_history_has_nothing(t *testing.T) {
 	h, _, _ := scene()
 	copyFirst(h, 1)
 	if v := Check(h); len(v) > 0 {
-		t.Fatal(v)
+		t.Fatalf("violations: got %v, want none", v)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestCheck_lossy(t *testing.T) {
 	h.Lossy = true
 	h.Finals[0].Uncommitted, h.Finals[0].Committed = h.Finals[0].Uncommitted[:2], h.Finals[0].Committed[:2]
 	if v := Check(h); len(v) > 0 {
-		t.Error(v)
+		t.Errorf("violations in a history that may lose records: got %v, want none", v)
 	}
 }
 

@@ -87,7 +87,7 @@ func TestBill_an_object_is_downloaded_at_most_once(t *testing.T) {
 			ratio := float64(b.DownloadedBytes) / float64(b.UploadedBytes)
 			t.Logf(`bill: {"verify_download": %s, "gib_downloaded_per_gib": %.3f}`, download, ratio)
 			if ratio < want-0.01 || ratio > want+0.01 { // indexes and the ends of uploads are read too
-				t.Errorf("%+v", b)
+				t.Errorf("bytes downloaded per uploaded byte: got %.3f, want %v; the bill is %+v", ratio, want, b)
 			}
 		})
 	}
@@ -129,7 +129,7 @@ func TestBill_a_restarted_broker_uploads_without_listing_the_directory(t *testin
 		b := w.store.take()
 		t.Logf(`bill: {"full_listings_after_restart": %d}`, b.FullLists)
 		if b.FullLists > 0 {
-			t.Errorf("%+v", b)
+			t.Errorf("the bill: got %+v, want no full listing", b)
 		}
 	})
 }

@@ -75,7 +75,7 @@ func (r *run) run() {
 	clients.Wait()
 	r.finish()
 	for _, v := range history.Check(&r.history) {
-		r.t.Error(v)
+		r.t.Errorf("violation in the history: %v", v)
 	}
 	testkit.Eventually(r.t, waitTimeout, func() error {
 		_, err := r.admin.DeleteTopic(r.t.Context(), topic)
