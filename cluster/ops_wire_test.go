@@ -105,11 +105,11 @@ func overTheWire(t *testing.T, err error) error {
 	t.Helper()
 	b, e := json.Marshal(controllerResponse{Error: newRemoteError(err)})
 	if e != nil {
-		t.Fatal(e)
+		t.Fatalf("encoding the controller's response: %v", e)
 	}
 	var a controllerResponse
 	if e := json.Unmarshal(b, &a); e != nil {
-		t.Fatal(e)
+		t.Fatalf("decoding the controller's response: %v", e)
 	}
 	return a.Error.restore()
 }

@@ -37,7 +37,7 @@ func render(t *testing.T, name string, args ...string) release {
 	if failed, ok := errors.AsType[*exec.ExitError](err); ok && failed.ExitCode() == 3 {
 		t.Skipf("%s", failed.Stderr)
 	} else if ok {
-		t.Fatalf("%s", failed.Stderr)
+		t.Fatalf("helm template has failed: %s", failed.Stderr)
 	} else if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func render(t *testing.T, name string, args ...string) release {
 			t.Fatal(err)
 		}
 		if wrong := validation.IsDNS1035Label(head.Name); wrong != nil && head.Kind != "PersistentVolumeClaim" {
-			t.Errorf("%s %s: %v", head.Kind, head.Name, wrong)
+			t.Errorf("the name of %s %s is no DNS label: %v", head.Kind, head.Name, wrong)
 		}
 		r.kinds = append(r.kinds, head.Kind)
 		switch head.APIVersion + " " + head.Kind {
@@ -125,7 +125,8 @@ func TestChart_passes_pod_settings_on(t *testing.T) {
 		s.ServiceAccountName != "brokers" || s.PriorityClassName != "high" || len(s.TopologySpreadConstraints) != 2 ||
 		s.TopologySpreadConstraints[0].LabelSelector.MatchLabels["app.kubernetes.io/name"] != "kbroker" ||
 		len(s.TopologySpreadConstraints[1].LabelSelector.MatchLabels) != 1 || s.Volumes[len(s.Volumes)-1].Name != "jaas" {
-		t.Errorf("%+v", pod)
+		t.Errorf("the pod: got %+v, want the labels, service account, priority class, spread constraints and volume of "+
+			"own.yaml", pod)
 	}
 }
 

@@ -57,7 +57,7 @@ func TestAFailedTestShowsTheBrokersTextAndReport(t *testing.T) {
 
 func TestAFailedStartReportsTheCause(t *testing.T) {
 	if _, err := Open(Flags("--tpic=a")); err == nil || !strings.Contains(err.Error(), "did you mean --topic") {
-		t.Error(err)
+		t.Errorf("Open with a mistyped flag: got error %v, want a suggestion of --topic", err)
 	}
 }
 
