@@ -152,11 +152,12 @@ func takeOver(w http.ResponseWriter, r *http.Request, terminal bool) (_ net.Conn
 
 // execute runs the command, and stores its exit code.
 func (e *execution) execute(run *run, p shell.Process) {
-	c := e.container
-	code, problem := run.newShell().Run(run.ctx, p)
-	if problem != nil { // many tests ignore the exit code
+	c, sh := e.container, run.newShell()
+	sh.Report = func(problem error) { // many tests ignore the exit code and the output
 		c.server.noteOnce("can't run %.300q in %s, because %v", strings.Join(e.Cmd, " "), c.spec.Image, problem)
+		fmt.Fprintln(p.Stderr, "kbroker:", problem)
 	}
+	code, _ := sh.Run(run.ctx, p)
 	if run.ctx.Err() != nil {
 		code = exitKilled
 	}

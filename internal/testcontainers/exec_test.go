@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -59,12 +60,21 @@ func TestExec_runs_the_commands_of_tests(t *testing.T) {
 		{"kafka-topics --colour" + own, "127 colour is not a recognized option"},
 		{"rpk topic list --colour", "127 rpk: unknown flag: --colour"},
 		{"rpk acl list", "127 rpk: kbroker doesn't support rpk acl"},
+		{"seq 9 2> /dev/null | kafka-console-producer" + own, "127 kbroker: the program seq isn't supported"},
 	} {
 		code, output := f.exec(id, "bash", "-lc", c.script)
 		if got := fmt.Sprint(code, " ", output); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s: the exit code and the output are %q, want them to start with %q", c.script, got, c.want)
 		}
 	}
+
+	f.exec(id, "bash", "-c", "(sleep 0.01; nohup kafka-topics) &")
+	testkit.Eventually(t, time.Minute, func() error {
+		if said := f.said(); !strings.Contains(said, "the program nohup isn't supported") {
+			return fmt.Errorf("no note about the background job in %q", said)
+		}
+		return nil
+	})
 }
 
 func TestExec_passes_input_over_an_upgraded_connection(t *testing.T) {

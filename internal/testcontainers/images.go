@@ -16,25 +16,34 @@ type imageKind struct {
 	release func(major, minor int) (int, int)
 	// variables are the image's defaults.
 	variables []string
-	redpanda  bool
+	// scripts are the image's start scripts by path, besides Apache's and Confluent's, which all images have.
+	scripts  map[string]string
+	redpanda bool
 }
 
 // kinds lists the images by name, without a registry.
 func kinds() map[string]imageKind {
 	apache := imageKind{release: func(major, minor int) (int, int) { return major, minor }}
+	bitnami := imageKind{release: apache.release, scripts: map[string]string{}}
+	for _, directory := range []string{"/opt/bitnami/scripts/kafka/", "/"} {
+		bitnami.scripts[directory+"entrypoint.sh"] = `exec "$@"`
+		bitnami.scripts[directory+"run.sh"] = "exec kafka-server-start"
+	}
+	// Redpanda's entry point splits its arguments again.
+	redpanda := imageKind{redpanda: true, scripts: map[string]string{"/entrypoint.sh": "exec rpk $@"}}
 	return map[string]imageKind{
 		"apache/kafka":          apache,
 		"apache/kafka-native":   apache,
-		"bitnami/kafka":         apache,
-		"bitnamilegacy/kafka":   apache,
+		"bitnami/kafka":         bitnami,
+		"bitnamilegacy/kafka":   bitnami,
 		"confluentinc/cp-kafka": {release: kafkaInConfluent},
 		"confluentinc/confluent-local": {release: kafkaInConfluent, variables: []string{
 			"KAFKA_LISTENERS=PLAINTEXT://localhost:29092,PLAINTEXT_HOST://0.0.0.0:9092",
 			"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT",
 			"KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER"}},
 		"ogunalp/kafka-native":  {}, // of Quarkus's dev service
-		"redpandadata/redpanda": {redpanda: true},
-		"vectorized/redpanda":   {redpanda: true},
+		"redpandadata/redpanda": redpanda,
+		"vectorized/redpanda":   redpanda,
 	}
 }
 

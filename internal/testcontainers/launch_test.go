@@ -117,6 +117,9 @@ func TestStart_runs_the_scripts_of_the_modules(t *testing.T) {
 			confluent+"run"), ""},
 		"Java 1.16": {"confluentinc/cp-kafka:5.4.3", "echo clientPort=2181 > zk; zookeeper-server-start zk &\n" + export +
 			"\n" + confluent + "run", nil, ""},
+		"Bitnami's scripts": {"bitnami/kafka", export + "; /entrypoint.sh /opt/bitnami/scripts/kafka/run.sh", nil, ""},
+		"a log in a file": {"apache/kafka", export + "; /etc/kafka/docker/run > /tmp/log &\n" +
+			"until grep 'Kafka Server started' /tmp/log; do sleep 0.1; done; wait", nil, ""},
 		"a tool after the start": {"apache/kafka", export + "; /etc/kafka/docker/run & " + createTopic + " && wait", nil, ""},
 		"rpk's options": {"redpandadata/redpanda", loop,
 			script("/usr/bin/rpk redpanda start --smp 1 --kafka-addr A://0.0.0.0:9092 --advertise-kafka-addr A://chosen:1"), ""},
@@ -135,6 +138,9 @@ func TestStart_runs_the_scripts_of_the_modules(t *testing.T) {
 			f.exec(id, "sh", "-c", c.exec)
 
 			f.awaitLog(id, "Kafka Server started")
+			if strings.Contains(c.command, "/tmp/log") {
+				wantContains(t, "the redirected output", f.run(id, "cat /tmp/log"), "Kafka startTimeMs")
+			}
 			wantContains(t, "the brokers", f.advertised(id, "9092"), "chosen")
 			expect.Equal(t, "the engine's requests", e.take(), "")
 		})

@@ -40,7 +40,7 @@ func (s *Server) createContainer(w http.ResponseWriter, r *http.Request) error {
 	c.creation = saved(r, body)
 	c.networks = c.spec.networks()
 	c.hostPorts = c.spec.publishedPorts()
-	if err := c.files.Add(imageFiles()); err != nil {
+	if err := c.files.Add(c.image.files()); err != nil {
 		return err
 	}
 

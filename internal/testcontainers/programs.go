@@ -15,8 +15,8 @@ import (
 
 const zooKeeperPort = "2181"
 
-// imageFiles returns the start scripts of all images. They are files, because modules edit them.
-func imageFiles() map[string]shell.File {
+// files returns the image's start scripts. They are files, because modules edit them.
+func (i image) files() map[string]shell.File {
 	const strict = "set -o errexit -o nounset"
 	files := map[string]shell.File{"/tmp": shell.Directory(), "/home/appuser": shell.Directory()}
 	add := func(name, script string) {
@@ -31,7 +31,9 @@ func imageFiles() map[string]shell.File {
 		add(directory+"run", strict+`; for setting; do export "$setting"; done; `+
 			directory+"configure; "+directory+"ensure; exec "+directory+"launch")
 	}
-	add("/entrypoint.sh", "exec rpk $@") // Redpanda's, which splits its arguments again
+	for name, script := range i.scripts {
+		add(name, script)
+	}
 	return files
 }
 
@@ -74,7 +76,7 @@ func (r *run) startKafka(ctx context.Context, p *shell.Process) error {
 	if len(p.Args) > 1 {
 		return shell.Unsupportedf("it starts Kafka with the argument %s", p.Args[1])
 	}
-	return r.serve(ctx, p.Env)
+	return r.serve(ctx, p, p.Env)
 }
 
 // startQuarkusNative is the program of Quarkus's provider kafka-native, which takes properties as options.
@@ -87,7 +89,7 @@ func (r *run) startQuarkusNative(ctx context.Context, p *shell.Process) error {
 		}
 		variables = append(variables, "KAFKA_ADVERTISED_LISTENERS="+addresses)
 	}
-	return r.serve(ctx, variables)
+	return r.serve(ctx, p, variables)
 }
 
 // startZooKeeper only makes ZooKeeper's port count as open, because the modules wait for it.

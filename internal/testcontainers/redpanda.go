@@ -48,7 +48,7 @@ func (r *run) startRedpanda(ctx context.Context, p *shell.Process) error {
 	if err = cmp.Or(options.addNodeConfig(string(nodeConfig)), err); err != nil {
 		return shell.Unsupportedf("%w", err)
 	}
-	return r.serve(ctx, slices.Concat(p.Env, cluster, options.listenerVariables()))
+	return r.serve(ctx, p, slices.Concat(p.Env, cluster, options.listenerVariables()))
 }
 
 // startOptions are the options of rpk redpanda start that clients can observe.

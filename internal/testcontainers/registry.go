@@ -68,7 +68,7 @@ func (r *run) startRegistry(ctx context.Context, p *shell.Process) error {
 	_, port := splitAddress(listeners)
 	c.mu.Lock()
 	r.becomeReady(map[string]string{port: listener.Addr().String()})
-	fmt.Fprintln(c.log.writer(stdout), "Server started, listening for requests...")
+	fmt.Fprintln(p.Stdout, "Server started, listening for requests...")
 	c.mu.Unlock()
 	return r.remain(ctx)
 }

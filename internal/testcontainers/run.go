@@ -67,9 +67,7 @@ func (r *run) newShell() *shell.Shell {
 
 // execute runs the container's command. The container exits with it.
 func (r *run) execute(p shell.Process) {
-	sh := r.newShell()
-	sh.Strict = true
-	code, problem := sh.Run(r.ctx, p)
+	code, problem := r.newShell().Run(r.ctx, p)
 	if !r.launching.Load() {
 		problem = cmp.Or(problem, errNoBroker)
 	}
@@ -91,7 +89,7 @@ func (r *run) finish(exitCode int, reason error) {
 }
 
 // serve is the end of every start command. It starts the broker, and returns when the command is stopped.
-func (r *run) serve(ctx context.Context, environment []string) error {
+func (r *run) serve(ctx context.Context, p *shell.Process, environment []string) error {
 	if r.launching.Swap(true) {
 		return shell.Unsupportedf("it starts a second broker")
 	}
@@ -106,7 +104,7 @@ func (r *run) serve(ctx context.Context, environment []string) error {
 
 	if err == nil {
 		r.await(ctx, func() bool { _, err := r.container.currentRun(); return err == nil }) // it may be paused
-		err = r.startBroker(ctx, cfg)
+		err = r.startBroker(ctx, p, cfg)
 	}
 	if err != nil && ctx.Err() == nil {
 		r.finish(exitFailed, err)
@@ -123,7 +121,7 @@ func (r *run) remain(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (r *run) startBroker(ctx context.Context, cfg *config.Config) error {
+func (r *run) startBroker(ctx context.Context, p *shell.Process, cfg *config.Config) error {
 	c := r.container
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -151,7 +149,7 @@ func (r *run) startBroker(ctx context.Context, cfg *config.Config) error {
 
 	r.broker = b
 	r.becomeReady(ports)
-	b.PrintStartupLines(c.log.writer(stdout), c.log.writer(stderr))
+	b.PrintStartupLines(p.Stdout, p.Stderr)
 	go func() {
 		select {
 		case <-r.ctx.Done():

@@ -216,19 +216,18 @@ func (s *Shell) open(ctx context.Context, name string, flag int, _ fs.FileMode) 
 	case err == nil && flag&os.O_TRUNC != 0:
 		err = s.Files.update(name, func(f *File) { f.Content = nil })
 	}
-	return stream{empty, appender{s, name, h.Stderr}}, err
+	return stream{empty, appender{s, name}}, err
 }
 
 // appender writes to a file. The interpreter's builtins ignore its errors, so a full file system ends the command.
 type appender struct {
-	shell  *Shell
-	name   string
-	stderr io.Writer
+	shell *Shell
+	name  string
 }
 
 func (a appender) Write(data []byte) (int, error) {
 	if err := a.shell.Files.update(a.name, func(f *File) { f.Content = append(f.Content, data...) }); err != nil {
-		_ = a.shell.abort(a.stderr, err)
+		_ = a.shell.abort(err)
 		return 0, err
 	}
 	return len(data), nil

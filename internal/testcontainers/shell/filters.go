@@ -118,6 +118,7 @@ func grepPattern(pattern string, given map[string]string) (*regexp.Regexp, error
 	} else if given["E"] == "" {
 		pattern = extended(pattern)
 	}
+	pattern = strings.NewReplacer(`\\`, `\\`, `\<`, `\b`, `\>`, `\b`).Replace(pattern)
 	for option, format := range map[string]string{"i": `(?i:%s)`, "w": `\b(?:%s)\b`, "x": `^(?:%s)$`} {
 		if given[option] != "" {
 			pattern = fmt.Sprintf(format, pattern)

@@ -92,10 +92,9 @@ func rejectSubstitution(context.Context, syntax.ProcOperator) (*interp.ProcSubst
 
 // guardCall returns the command that the interpreter runs in place of args.
 func (s *Shell) guardCall(ctx context.Context, parent *Process, args []string) []string {
-	stderr := interp.HandlerCtx(ctx).Stderr
 	failure := []string{"eval", "(exit " + strconv.Itoa(ExitUnsupported) + ")"}
 	if !s.admit(ctx) {
-		_ = s.abort(stderr, fmt.Errorf("a command has more than %d background jobs and pipes", maxParallel))
+		_ = s.abort(fmt.Errorf("a command has more than %d background jobs and pipes", maxParallel))
 		return failure
 	}
 	if s.rehearsal != nil && path.Base(args[0]) == "sleep" {
@@ -109,7 +108,7 @@ func (s *Shell) guardCall(ctx context.Context, parent *Process, args []string) [
 	p := parent.child(ctx, args)
 	replacement, err := s.guardBuiltin(&p)
 	if err != nil {
-		_ = s.reject(ctx, stderr, err)
+		_ = s.reject(ctx, err)
 		return failure
 	}
 	return replacement

@@ -34,7 +34,7 @@ func (s *Shell) Rehearse(ctx context.Context, p Process) Outcome {
 	ctx, cancel := context.WithTimeout(ctx, rehearsalTimeout)
 	defer cancel()
 	r := new(rehearsal)
-	s.rehearsal, s.Strict = r, true
+	s.rehearsal = r
 	p.Stdout, p.Stderr = io.Discard, io.Discard
 
 	_, _ = s.Run(ctx, p) // a background job may have a problem later

@@ -84,8 +84,8 @@ type Shell struct {
 	// Changed returns a channel that is closed when files have arrived or a port has opened. Scripts poll for both, so it
 	// ends a short sleep early.
 	Changed func() <-chan struct{}
-	// Strict ends the command at the first thing that is unsupported. Otherwise only that part fails.
-	Strict bool
+	// Report, if set, is called with the problem that ends the command. That of a background job may come after Run.
+	Report func(problem error)
 
 	stop       context.CancelFunc
 	background sync.WaitGroup
@@ -99,8 +99,8 @@ type Shell struct {
 	parallel map[any]func() bool
 }
 
-// Run runs the command, and returns its exit code and the first thing that was unsupported or exceeded a limit.
-// Background jobs go on until ctx ends.
+// Run runs the command, and returns its exit code. Background jobs go on until ctx ends. The first thing that is
+// unsupported or exceeds a limit ends all of it: a pipe would otherwise hide the failure, and a loop repeat it forever.
 func (s *Shell) Run(ctx context.Context, p Process) (exitCode int, problem error) {
 	ctx, s.stop = context.WithCancel(ctx)
 	s.changed = s.Changed()
@@ -126,12 +126,12 @@ func (s *Shell) Run(ctx context.Context, p Process) (exitCode int, problem error
 // execute runs a program, and returns nil or an Exit.
 func (s *Shell) execute(ctx context.Context, p Process) error {
 	if p.depth++; p.depth > maxDepth {
-		return s.abort(p.Stderr, fmt.Errorf("%s runs inside more than %d other programs", p.Args[0], maxDepth))
+		return s.abort(fmt.Errorf("%s runs inside more than %d other programs", p.Args[0], maxDepth))
 	}
 	program := s.find(&p)
 	if program == nil {
 		s.rehearsal.noteMissing(p.Path(p.Args[0]), s.stop)
-		return s.reject(ctx, p.Stderr, Unsupportedf("the program %s isn't supported", p.Args[0]))
+		return s.reject(ctx, Unsupportedf("the program %s isn't supported", p.Args[0]))
 	}
 
 	err := program(ctx, &p)
@@ -139,7 +139,7 @@ func (s *Shell) execute(ctx context.Context, p Process) error {
 		return err
 	}
 	if _, isUnsupported := errors.AsType[unsupportedError](err); isUnsupported {
-		return s.reject(ctx, p.Stderr, err)
+		return s.reject(ctx, err)
 	}
 	if ctx.Err() == nil {
 		fmt.Fprintf(p.Stderr, "%s: %v\n", p.Args[0], err)
@@ -174,27 +174,26 @@ func (s *Shell) locate(p *Process, name string) (file string, found bool) {
 	return "", false
 }
 
-// reject reports something that is unsupported, and returns the exit code.
-func (s *Shell) reject(ctx context.Context, stderr io.Writer, problem error) error {
+// reject is like abort, but ignores the problem of a program that has been stopped.
+func (s *Shell) reject(ctx context.Context, problem error) error {
 	if ctx.Err() != nil {
 		return Exit(ExitUnsupported)
 	}
+	return s.abort(problem)
+}
+
+// abort ends the whole command, and returns the exit code.
+func (s *Shell) abort(problem error) error {
+	defer s.stop()
 	s.mu.Lock()
+	isFirst := s.problem == nil
 	s.problem = cmp.Or(s.problem, problem)
 	s.mu.Unlock()
 
-	if s.Strict {
-		s.stop()
-	} else {
-		fmt.Fprintln(stderr, "kbroker:", problem)
+	if isFirst && s.Report != nil {
+		s.Report(problem)
 	}
 	return Exit(ExitUnsupported)
-}
-
-// abort is like reject, and always ends the whole command.
-func (s *Shell) abort(stderr io.Writer, problem error) error {
-	defer s.stop()
-	return s.reject(context.Background(), stderr, problem)
 }
 
 // runFile runs a script with the program that its first line names. As all files belong to the one user, it doesn't
