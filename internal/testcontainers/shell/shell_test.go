@@ -138,7 +138,7 @@ func TestRun_sleeps_until_a_change_and_ends_with_its_context(t *testing.T) {
 		expect.Equal(t, "the time, without the first short sleep", time.Since(start), 2250*time.Millisecond)
 
 		// The bubble ends only if no job is left.
-		run(testkit.Within(t, time.Hour), s, "sh -c 'sleep infinity &'; while :; do sleep 1m; done")
+		run(testkit.Within(t, time.Hour), newShell(), "sh -c 'sleep infinity &'; while :; do sleep 1m; done")
 	})
 }
 
