@@ -140,7 +140,8 @@ func BenchmarkFetch1MBFromFile(b *testing.B) {
 	}
 	head, tail := make([]byte, 60), make([]byte, 10)
 	s := start(b, DefaultLimits(), func(r *Request) {
-		r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: head}, {File: vfs.OpenChunkFile{File: file}, N: 1 << 20}, {Bytes: tail}}})
+		records := vfs.Chunk{File: vfs.OpenChunkFile{File: file}, N: 1 << 20}
+		r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: head}, records, {Bytes: tail}}})
 	})
 	req := metadata()
 	req.SetVersion(1)

@@ -339,7 +339,8 @@ func fetchBody(t *testing.T, version int16, records ...[]byte) Body {
 	for _, r := range records {
 		at := from + bytes.Index(all[from:], r)
 		body.Chunks = append(body.Chunks, vfs.Chunk{Bytes: all[from:at], N: int64(len(r))},
-			vfs.Chunk{File: vfs.OpenChunkFile{File: file}, Off: int64(at), N: 1}, vfs.Chunk{File: vfs.OpenChunkFile{File: file}, Off: int64(at) + 1, N: int64(len(r)) - 1})
+			vfs.Chunk{File: vfs.OpenChunkFile{File: file}, Off: int64(at), N: 1},
+			vfs.Chunk{File: vfs.OpenChunkFile{File: file}, Off: int64(at) + 1, N: int64(len(r)) - 1})
 		from = at + len(r)
 	}
 	body.Chunks = append(body.Chunks, vfs.Chunk{Bytes: all[from:]})

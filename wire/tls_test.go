@@ -148,7 +148,8 @@ func BenchmarkTLS_fetch(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer f.Close()
-	s := startTLS(b, func(r *Request) { r.ReplyBody(Body{Chunks: []vfs.Chunk{{File: vfs.OpenChunkFile{File: f}, N: size}}}) }, nil)
+	chunk := vfs.Chunk{File: vfs.OpenChunkFile{File: f}, N: size}
+	s := startTLS(b, func(r *Request) { r.ReplyBody(Body{Chunks: []vfs.Chunk{chunk}}) }, nil)
 	c := s.dialTLS()
 	fetch := kmsg.NewPtrFetchRequest()
 	fetch.SetVersion(4)

@@ -23,7 +23,7 @@ type Quorum struct {
 	StalledDisks []int32 `json:",omitempty"`
 }
 
-// AsOfMillis returns the time of this state on the leader's clock, which is the only clock that LastContactMillis may be
+// AsOfMillis returns the time of this state on the leader's clock, the only clock that LastContactMillis may be
 // compared with. The leader reports it as its last contact with itself. For a leader of an earlier release, which
 // doesn't, the latest contact with another node approximates it.
 func (q Quorum) AsOfMillis() (millis int64) {

@@ -41,7 +41,8 @@ func TestSlowConsumers_cost_little_memory_and_disturb_nobody(t *testing.T) {
 		"many descriptors":            {descriptors: 20_000, consumers: 1000, partitions: 6, partitionBytes: 1_000_000},
 		"few descriptors":             {descriptors: 1024, consumers: 400, partitions: 6, partitionBytes: 1_000_000},
 		"more files than descriptors": {descriptors: 512, consumers: 150, partitions: 400, partitionBytes: 10_000},
-		"TLS":                         {descriptors: 20_000, consumers: 400, partitions: 6, partitionBytes: 1_000_000, tls: true},
+
+		"TLS": {descriptors: 20_000, consumers: 400, partitions: 6, partitionBytes: 1_000_000, tls: true},
 	} {
 		t.Run(name, s.run)
 	}
