@@ -207,7 +207,7 @@ func (e *elections) mayLead(p *PartitionInfo, id int32) bool {
 	return slices.Contains(p.ISR, id) && e.live(p, id)
 }
 
-// damaged reports whether a broker has reported holes in its log of the partition that is being resolved.
+// damaged reports whether a broker has reported unresolved damage in its log of the partition being resolved.
 func (e *elections) damaged(id int32) bool { return e.reportOf(id).Damaged }
 
 // reportOf returns a broker's latest report about the partition that is being resolved, or the zero value.

@@ -127,8 +127,8 @@ func isGivenUp(img *metadata.Image, p *replica.Partition, offsets storage.Offset
 	return acknowledged.Contains(offsets)
 }
 
-// checkDamage returns an error if the leader's log has lost records among the upload's offsets. If the rest were
-// uploaded, the other replicas would delete their intact copies.
+// checkDamage returns an error if the leader's log has damage, lost or not, among the upload's offsets. If the
+// rest were uploaded, the other replicas would delete their intact copies.
 func (u *upload) checkDamage() error {
 	for _, r := range u.leader.Log.Integrity().Damaged() {
 		if r.Start < u.segment.End && r.End > u.base {

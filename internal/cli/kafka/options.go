@@ -67,7 +67,8 @@ func parse(known []option, args []string) (arguments, error) {
 		switch {
 		case i >= 0:
 		case name == "zookeeper" || name == "authorizer-properties" || name == "bootstrap-controller":
-			return nil, unsupportedf("%s is not a recognized option: specify the brokers with --bootstrap-server HOST:PORT", name)
+			return nil, unsupportedf("%s is not a recognized option: specify the brokers with --bootstrap-server HOST:PORT",
+				name)
 		default:
 			return nil, unsupportedf("%s is not a recognized option", name)
 		}
