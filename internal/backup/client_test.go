@@ -8,12 +8,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/kbroker/kbroker/internal/backup/service"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -30,13 +30,6 @@ func (h handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func testClient(h http.HandlerFunc) *Client {
 	return &Client{URL: "http://broker", HTTP: &http.Client{Transport: handlerTransport(h)}, Wait: time.Minute}
-}
-
-func wantError(t *testing.T, err error, words string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), words) {
-		t.Errorf("got error %v, want %q", err, words)
-	}
 }
 
 func TestClientRetriesOnlyWhatMaySucceed(t *testing.T) {
@@ -62,13 +55,13 @@ func TestClientRetriesOnlyWhatMaySucceed(t *testing.T) {
 			})
 			started := time.Now()
 			_, err := client.Point(t.Context(), service.PointRequest{})
-			wantError(t, err, c.want)
+			expect.ErrorContains(t, "Point", err, c.want)
 			waited := time.Since(started)
 			_, unavailable := errors.AsType[*UnavailableError](err)
 			if waited >= time.Minute != c.retried || waited > time.Minute+maxBackoff || unavailable != c.unavailable {
 				t.Errorf("%+v: waited %v, unavailable %v", c, waited, unavailable)
 			}
-			wantError(t, client.RecordBackup(t.Context(), started), c.want)
+			expect.ErrorContains(t, "RecordBackup", client.RecordBackup(t.Context(), started), c.want)
 			if again := time.Since(started) - waited; again > 2*maxBackoff || again > 0 != c.retried {
 				t.Errorf("%+v: the second request waited %v", c, again)
 			}

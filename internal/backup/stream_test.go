@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/backup/restored"
 	"github.com/kbroker/kbroker/internal/backup/service"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -55,7 +56,7 @@ func TestVerifyStream(t *testing.T) {
 	for size, want := range map[int]string{0: "no manifest", 2048: "no manifest",
 		100: "not a complete tar", 1550: "truncated"} {
 		_, err := verify(archive[:size])
-		wantError(t, err, want)
+		expect.ErrorContains(t, "verifying a cut archive", err, want)
 	}
 }
 
@@ -74,10 +75,10 @@ func TestRestoreStreamIntoDirectories(t *testing.T) {
 		return err == nil
 	}
 	testkit.Check(t, os.MkdirAll(data+"/old-0", 0o700))
-	wantError(t, restore(archive), "contains broker data")
+	expect.ErrorContains(t, "restoring beside a partition", restore(archive), "contains broker data")
 	testkit.Check(t, os.Remove(data+"/old-0"))
 
-	wantError(t, restore(archive[:2048]), "no manifest")
+	expect.ErrorContains(t, "restoring a cut archive", restore(archive[:2048]), "no manifest")
 	if !restored.Unfinished(vfs.OS(), meta) || exists(data+"/"+spoolDir) {
 		t.Fatal("a failed restore is not marked, or has left its spool")
 	}
@@ -98,7 +99,7 @@ func TestRestoreStreamIntoDirectories(t *testing.T) {
 	}
 	testkit.WriteFile(t, meta+"/"+restored.InProgressFile, "") // as if the restore was killed at its very end
 	testkit.WriteFile(t, data+"/"+restored.InProgressFile, "")
-	wantError(t, restore(archive), "contains broker data")
+	expect.ErrorContains(t, "restoring over a finished restore", restore(archive), "contains broker data")
 }
 
 func TestDecodeManifestRejects(t *testing.T) {
@@ -118,7 +119,7 @@ func TestDecodeManifestRejects(t *testing.T) {
 		fmt.Fprint(w, document)
 		testkit.Check(t, w.Close())
 		_, err := decodeManifest("path", file.Bytes())
-		wantError(t, err, want)
+		expect.ErrorContains(t, "decodeManifest", err, want)
 	}
 }
 
