@@ -2,6 +2,7 @@ package testcontainers
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -139,7 +140,10 @@ func (c *container) passOn(ctx context.Context, reason error) error {
 func (c *container) reject(reason error) error {
 	s := c.server
 	remedy := "Run this test without --testcontainers"
-	if s.engine == nil && c.status == created {
+	switch {
+	case errors.Is(reason, errNoBroker):
+		remedy = "Check its command and its log"
+	case s.engine == nil && c.status == created:
 		remedy = fmt.Sprintf("That needs a Docker engine, and %v", s.noEngine)
 	}
 	message := fmt.Sprintf("can't serve %s, because %v. %s", c.spec.Image, reason, remedy)
