@@ -193,7 +193,7 @@ func (r *segmentRepair) verifyFetched(records []byte, covers OffsetRange, end in
 		if before := r.log.BatchEpoch(covers.Start - 1); before >= 0 {
 			previous = min(previous, before)
 		}
-		following = max(following, r.log.BatchEpoch(end))
+		following = max(following, r.log.nextBatchEpoch(end))
 	}
 	for _, b := range batches {
 		if b.BaseOffset < r.next || b.LastOffset() < covers.Start || b.LastOffset() >= covers.End ||
@@ -213,6 +213,19 @@ func (r *segmentRepair) verifyFetched(records []byte, covers OffsetRange, end in
 		}
 	}
 	return batches, nil
+}
+
+// nextBatchEpoch returns the leader epoch of the first batch at or after offset, or -1 if there is none or it can't be
+// read. Within a gap, the leader epochs don't show it: they may have been rebuilt from the remaining batches.
+func (l *Log) nextBatchEpoch(offset int64) (epoch int32) {
+	_ = l.withView(func(v *view) error {
+		epoch = -1
+		return v.walk(offset, func(w *walker) error {
+			epoch = w.header.LeaderEpoch
+			return errFound
+		})
+	})
+	return epoch
 }
 
 // merge writes the batches of both copies up to the end of covers. Where both have a batch, or only this log has one,

@@ -258,3 +258,26 @@ func TestRepair_FillsAnEpochThatBeganInSeveralMissingSegments(t *testing.T) {
 	wantRepairedFrom(t, o.Log, good.Log)
 	expect.Equal(t, "epoch of offset 1", o.EpochOf(1), 1)
 }
+
+// Compaction has left no batch directly behind the hole, so only a later one shows how high its epochs can be.
+func TestRepair_FillsAnEpochInFrontOfAGap(t *testing.T) {
+	cfg := DefaultLogConfig()
+	cfg.Compact = true
+	good, o := newObservedLog(t, cfg), newObservedLog(t, cfg)
+	for _, l := range []*observedLog{good, o} {
+		l.replicate(0, 1, 0, testNow)
+		l.rollSegment()
+		l.replicate(1, 1, 1, testNow)
+		l.rollSegment()
+		l.replicate(5, 1, 2, testNow)
+	}
+	o.reopen(true, func() {
+		testkit.Check(t, o.mem.Remove(o.fileName(1, suffixLog)))
+		testkit.Check(t, o.mem.Remove(o.epochs.path()))
+	})
+	request := repairFrom(good.Log)
+	request.InSync = true
+	expect.RequireNoError(t, "repair", o.Repair(request))
+	wantDamaged(t, o.Log)
+	expect.Equal(t, "epoch of offset 1", o.EpochOf(1), 1)
+}

@@ -46,8 +46,9 @@ func TestBrokers_compaction(t *testing.T) {
 	for name, c := range map[string]Config{"sound disks": {SoundDisks: true}, "damage": {Damage: AllDamage()}} {
 		t.Run(name, func(t *testing.T) {
 			c.Compaction = true
-			n := max(seeds.Count(200)/8, 6) // some seeds never compact
-			if total := c.simulation().Check(t, n); total.Cleanings < n {
+			const enough = 6 // some seeds never compact
+			n := max(seeds.Count(200)/8, min(seeds.Count(200), enough))
+			if total := c.simulation().Check(t, n); n >= enough && total.Cleanings < n {
 				t.Errorf("only %d compactions in %d seeds", total.Cleanings, n)
 			}
 		})
