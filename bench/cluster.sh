@@ -5,7 +5,7 @@
 #   bench/cluster.sh                      kbroker only
 #   KPERF_KAFKA=1 bench/cluster.sh        and Kafka
 #   KPERF_TLS=1                           produce only, with TLS for clients and between the brokers
-#   KPERF_ROUNDS=10                       how often a node is killed, paused, restarted
+#   KPERF_ROUNDS=10                       rounds of each measurement (3)
 #   KPERF_ONLY="produce latency failover" some of: idle produce replication latency failover pause restart catchup scrub retention many full-restart
 #   KPERF_PARTITIONS=500                  how many partitions lose a segment to retention
 #   KBROKER_BIN=path                      another build
@@ -78,45 +78,45 @@ if [ "${KPERF_KAFKA:-}" = 1 ]; then
   kafka=127.0.0.1:$kafka_port,127.0.0.1:$((kafka_port + 1)),127.0.0.1:$((kafka_port + 2))
   kafka_pids=$(cat "$work"/kafka/node*/pid 2>/dev/null | paste -sd, || true)
   [ -n "$kafka_pids" ] || kafka_pids=$(pgrep -f "$work/kafka" | paste -sd,)
-  # The JIT compiler is still at work after 500 MB, which would be charged to Kafka's batches.
-  for _ in 1 2 3 4; do "$work/kperf" produce "${tls[@]}" -brokers "$kafka" -replicas 3 -topic warm -records 5000000 >/dev/null; done
 fi
-# settle flushes earlier writes to disk, so that no broker is measured during the writeback of another one's data.
-settle() { sync; sleep 3; }
-# both WHAT CMD ARGS...: Kafka's nodes are paused while kbroker is measured, because an idle JVM takes CPU, too. Then they first write
-# something, so that they have recovered from the pause.
-both() {
-  local what=$1 cmd=$2; shift 2
+# settle flushes earlier writes to disk, so that no broker is measured during the writeback of another one's data. It also prepares
+# the memory that the next load will write to.
+settle() { sync; sleep 3; bench/warm_memory.sh "$work" 900; }
+# without_kafka WHAT CMD ARGS...: Kafka's nodes are paused while kbroker is measured, because an idle JVM takes CPU, too.
+without_kafka() {
   [ -z "${kafka:-}" ] || kill -STOP ${kafka_pids//,/ }
   settle
-  measure kbroker "$what" "$cmd" -brokers "$ours" -pid "$(pids)" "$@"
+  measure kbroker "$@"
+  [ -z "${kafka:-}" ] || kill -CONT ${kafka_pids//,/ }
+}
+# both WHAT CMD ARGS...: before Kafka is measured, it gets the same load until it has recovered from the pause and is warm.
+both() {
+  local what=$1 cmd=$2; shift 2
+  without_kafka "$what" "$cmd" -brokers "$ours" -pid "$(pids)" "$@"
   [ -n "${kafka:-}" ] || return 0
-  kill -CONT ${kafka_pids//,/ }
   sleep 5
-  "$work/kperf" produce "${tls[@]}" -brokers "$kafka" -replicas 3 -topic warm -records 100000 >/dev/null
+  bench/warm_up.sh "$kafka_pids" "$work/kperf" "$cmd" -brokers "$kafka" "$@"
   settle
   measure kafka "$what" "$cmd" -brokers "$kafka" -pid "$kafka_pids" "$@"
 }
-for _ in $(seq 3); do
-  if wanted produce; then both "produce 10 KB" produce "${tls[@]}" -replicas 3 -topic r10 -batch 100 -records 2000000; fi
-  if wanted latency; then both latency latency -replicas 3 -topic lat -rate 1000 -seconds 10; fi
-done
-if wanted replication; then
-  # The same load on the cluster and on a single broker, in turns.
-  [ -z "${kafka:-}" ] || kill -STOP ${kafka_pids//,/ }
+if wanted replication; then # adds a single broker to the produce load
   single=127.0.0.1:$((base + 4))
   "$kbroker" --listen "$single" --http off --control off --data-dir "$work/single" --log-level warn >> "$work/single.log" 2>&1 &
   pid[single]=$!
   await "$kbroker" topic list -b "$single" >/dev/null
-  replicate() { sync; bench/warm_memory.sh "$work" 900; measure kbroker "$1" produce -topic copies -batch 100 -records 2000000 "${@:2}"; }
-  for _ in $(seq "$rounds"); do
-    replicate "three replicas" -brokers "$ours" -pid "$(pids)" -replicas 3
-    replicate "a single broker" -brokers "$single" -pid "${pid[single]}"
-  done
+fi
+load=(produce "${tls[@]}" -topic r10 -batch 100 -records 2000000)
+for _ in $(seq "$rounds"); do
+  if wanted replication; then without_kafka "produce 10 KB, a single broker" "${load[@]}" -brokers "$single" -pid "${pid[single]}"; fi
+  if wanted produce || wanted replication; then both "produce 10 KB" "${load[@]}" -replicas 3; fi
+done
+if wanted replication; then
   kill "${pid[single]}"
   unset 'pid[single]'
-  [ -z "${kafka:-}" ] || kill -CONT ${kafka_pids//,/ }
 fi
+for _ in $(seq "$rounds"); do
+  if wanted latency; then both latency latency -replicas 3 -topic lat -rate 1000 -seconds 10; fi
+done
 if [ -n "${kafka:-}" ] && wanted failover; then
   list=""; n=1; for p in ${kafka_pids//,/ }; do list=$list${list:+,}$n=$p; n=$((n + 1)); done
   measure kafka "node killed" failover -brokers "$kafka" -nodes "$list" -watch 20s

@@ -12,6 +12,10 @@
 #   KBROKER_BIN=path KPERF_BASELINE=path               another build, and an earlier one to measure beside it
 #   KPERF_START="kfake -port {port} -data {dir}"       a peer's command, to measure its start
 #   KPERF_OVER=baseline                                the table's ratios are to this broker instead of the floor
+#
+# The produce loads use four connections with five requests in flight on each. The codecs get batches of 1,000 keyed JSON events, 255 KB
+# before compression. The hot fetch reads the same megabyte again and again. `scale` writes a record to each partition and restarts the
+# broker; then it writes 1 GB to one more partition, and kills the broker.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 work=$(mktemp -d)
@@ -62,13 +66,19 @@ real() { # WHAT CMD ARGS...: the same load on every broker, one after the other
   local what=$1 cmd=$2; shift 2
   for p in "${ours[@]}" "${peers[@]}"; do
     IFS='=' read -r name addr pid <<< "$p"
+    if [ -n "$warming_up" ]; then
+      bench/warm_up.sh "$pid" "$work/kperf" "$cmd" -brokers "$addr" "$@" || echo "$name $what failed" >&2
+      continue
+    fi
     alone "$pid"
     measure "$name" "$what" "$cmd" -brokers "$addr" ${with_pid:+-pid "$pid"} "$@"
   done
 }
 each() { # WHAT CMD ARGS...: the same, and on the floor
-  alone "$floor"
-  measure floor "$1" "$2" -brokers "127.0.0.1:$floor_port" -pid "$floor" "${direct[@]}" "${@:3}"
+  if [ -z "$warming_up" ]; then
+    alone "$floor"
+    measure floor "$1" "$2" -brokers "127.0.0.1:$floor_port" -pid "$floor" "${direct[@]}" "${@:3}"
+  fi
   real "$@"
 }
 starts() {
@@ -97,13 +107,10 @@ start_ours kbroker "$port"
 [ -z "${KPERF_BASELINE:-}" ] || start_ours baseline $((port + 4))
 start_floor
 sleep 1
-with_pid=1 direct=(-direct)
+with_pid=1 warming_up=
 # The hot fetch reads the first topic that a new broker receives, as a user's first try does.
 if wanted fetch; then out=/dev/null real "first topic" produce -topic first -batch 100 -records $((10000 * percent)); fi
-# A first pass doesn't count: Java compiles what runs often, and the dev profile examines the first records.
-if wanted codecs; then for codec in "${codecs[@]}"; do out=/dev/null percent=$((3 * percent)) json "$codec"; done; fi
-for _ in $(seq "$rounds"); do
-  ours=("${ours[@]:1}" "${ours[0]}") # the builds take turns to go first
+round() {
   direct=(-direct)
   if wanted produce || wanted fetch; then
     each "produce 1 KB" produce -topic p1 -batch 10 -records $((10000 * percent))
@@ -120,6 +127,13 @@ for _ in $(seq "$rounds"); do
   if wanted admin; then real "create topic" admin -topics 50; fi
   if wanted txn; then real transactions txn -n "${KPERF_TXNS:-1000}"; fi
   if wanted group; then with_pid='' real "group of 10" group -members 10; fi
+}
+# The first round doesn't count: Java compiles what runs often, and the dev profile examines the first records.
+alone all
+warming_up=1 round
+for _ in $(seq "$rounds"); do
+  ours=("${ours[@]:1}" "${ours[0]}") # the builds take turns to go first
+  round
 done
 if wanted conns; then real "idle connections" conns -n $((80 * percent)); fi
 for build in "${!builds[@]}"; do

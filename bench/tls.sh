@@ -41,8 +41,6 @@ ssl.keystore.location=$work/kafka/store.pem
 CONF
   compat-tests/kafka.sh start "$work/kafka" 1 $((port + 2)) >&2
   kafka=$(cat "$work/kafka/node1.pid")
-  "$work/kperf" produce -tls -brokers "127.0.0.1:$((port + 3))" -topic warm -records 3000000 >/dev/null # warms up the JVM
-  "$work/kperf" fetch -tls -brokers "127.0.0.1:$((port + 3))" -topic warm -requests 500 >/dev/null
 fi
 
 measure() { local name=$1 what=$2 line; shift 2; line=$("$work/kperf" "$@"); echo "{\"broker\":\"$name\",\"what\":\"$what\",${line#\{}" >> "$out"; }
@@ -54,6 +52,7 @@ each() { # WHAT DIRECT COMMAND ARGS...: the same load on each, one after the oth
       kbroker) target=(-brokers "127.0.0.1:$port" -pid "$ours") ;;
       kafka) target=(-brokers "127.0.0.1:$((port + 3))" -pid "$kafka") ;;
     esac
+    [ "$name" != kafka ] || bench/warm_up.sh "$kafka" "$work/kperf" "$cmd" -tls "${target[@]}" "$@"
     [ "$cmd" != produce ] || bench/warm_memory.sh "$work" 700
     measure "$name" "$what" "$cmd" -tls "${target[@]}" "$@"
   done
