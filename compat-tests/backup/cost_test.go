@@ -18,7 +18,7 @@ import (
 )
 
 // TestCost measures four producers that each send one record of 1 KiB after the other, alone and beside full backups
-// of 512 MiB that follow each other. The kinds of run take turns.
+// of 512 MiB that follow each other. The kinds of run take turns. It needs KBROKER_BACKUP_COST=1.
 func TestCost(t *testing.T) {
 	if os.Getenv("KBROKER_BACKUP_COST") == "" {
 		t.Skip("set KBROKER_BACKUP_COST=1")

@@ -18,7 +18,8 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/proc"
 )
 
-// TestScale measures a registry of 10,000 subjects with 5 versions each, for docs/running/registry.md. It needs Linux.
+// TestScale measures a registry of 10,000 subjects with 5 versions each, for docs/reference/performance.md. It needs
+// Linux, and KBROKER_MEASURE=1.
 func TestScale(t *testing.T) {
 	if os.Getenv("KBROKER_MEASURE") == "" {
 		t.Skip("a measurement: set KBROKER_MEASURE=1")
