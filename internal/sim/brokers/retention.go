@@ -35,6 +35,7 @@ func (l *life) retain() {
 // applyRetention applies retention to a replica. checkLogStart then finds what it should not have deleted.
 func (l *life) applyRetention(r *hostedReplica) {
 	w, now := l.w, l.n.wall()
+	w.trackSkew()
 	l.checkReplica(r)
 	before, expirable := r.log().LogStartOffset(), l.expirable(r, now)
 	if w.cfg.Faulty.FollowersExpire {
@@ -62,12 +63,27 @@ func (l *life) expirable(r *hostedReplica, nowMillis int64) (offset int64) {
 	if r.tp.Topic != topicName {
 		return 0
 	}
+	holes := r.log().Integrity().UnresolvedHoles()
 	for offset = r.log().LogStartOffset(); offset < r.p.HighWatermark(); offset++ {
-		if nowMillis-l.w.committed[r.key][offset].millis < l.w.retentionMillis {
+		age := nowMillis - l.w.committed[r.key][offset].millis
+		if holes.Skip(offset) > offset {
+			// The replica can't read this timestamp. It counts from when it wrote the file, by its own clock.
+			age += l.w.maxSkewMillis
+		}
+		if age < l.w.retentionMillis {
 			break
 		}
 	}
 	return offset
+}
+
+// trackSkew updates maxSkewMillis.
+func (w *world) trackSkew() {
+	for _, a := range w.nodes {
+		for _, b := range w.nodes {
+			w.maxSkewMillis = max(w.maxSkewMillis, a.wall()-b.wall())
+		}
+	}
 }
 
 // trackRestart updates History.Forgotten if a follower that ended at the given offset has skipped expired records.

@@ -182,6 +182,8 @@ type world struct {
 	controllers map[int32]int32                             // the controller of each term
 
 	retentionMillis int64
+	// maxSkewMillis is the largest difference between two nodes' clocks at any run of retention so far.
+	maxSkewMillis int64
 	// removed is what Config.CleanUp has removed, or the zero value.
 	removed removal
 	// strandedUntil is the time until which a leader of the lossy partition is cut off or away.
