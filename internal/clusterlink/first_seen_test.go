@@ -45,3 +45,17 @@ func TestDrainReports_have_the_time_of_a_direct_write_on_the_local_clock(t *test
 		expect.Equal(t, "reports", testkit.Must(l.drainReports(p)), []drainReport{{DirectWriteMillis: written.UnixMilli()}})
 	})
 }
+
+// If the time of the sealing were forgotten, the wait for the source's transactions would restart in each step.
+func TestFirstSeen_remembers_when_a_topic_was_sealed(t *testing.T) {
+	withScriptedLink(t, Start{}, func(t *testing.T, l *scriptedLink) {
+		l.moveOrders(metadata.Promotion{BegunMillis: 1}, metadata.Promoting, metadata.Sealed)
+		topic, _ := l.w.Image().MirrorTopic("orders")
+		for range 2 {
+			l.firstSeen.observe(l.w.Image(), l.Name)
+			time.Sleep(time.Second)
+		}
+		expect.Equal(t, "time since the sealing was first seen", time.Since(l.firstSeen.at(topic.SealedMillis)),
+			2*time.Second)
+	})
+}
