@@ -70,7 +70,8 @@ func (i *Image) RemoteStoreClaims() []string {
 }
 
 // recentClaims is how many of the latest claim tokens are kept even if their claim objects were not found in the store.
-// They are kept because the upload of those objects may still be in progress.
+// They are kept because the upload of those objects may still be in progress. So is the last token of as many
+// processes, however often their successors renew the claim: it vouches for all earlier tokens of its process.
 const recentClaims = 16
 
 // ClaimRemoteStore adds a token to Image.RemoteStoreClaims. It has no result.
@@ -86,12 +87,17 @@ func (ClaimRemoteStore) NeedsSync() bool { return true }
 // Decide returns the record that stores the tokens.
 func (op ClaimRemoteStore) Decide(img *Image, _ Env) (Decision, error) {
 	var tokens []string
+	processes := map[string]bool{}
 	old := img.RemoteStoreClaims()
-	for n, token := range old {
-		if token != op.Token && (n >= len(old)-recentClaims || slices.Contains(op.Keep, token)) {
+	for n, token := range slices.Backward(old) {
+		process, _, _ := strings.Cut(token, "-")
+		lastOfProcess := !processes[process] && len(processes) < recentClaims
+		processes[process] = true
+		if token != op.Token && (n >= len(old)-recentClaims || lastOfProcess || slices.Contains(op.Keep, token)) {
 			tokens = append(tokens, token)
 		}
 	}
+	slices.Reverse(tokens)
 	value := strings.Join(append(tokens, op.Token), " ")
 	return Decision{Records: []Record{ConfigRecord{remoteStoreResource, remoteClaimsKey, &value}}}, nil
 }
