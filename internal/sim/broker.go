@@ -71,6 +71,7 @@ func (w *world) start() {
 		Process: process.Start(w.Queue, 1), w: w, life: w.lives, epoch: w.leaderEpoch, fs: w.disk.fs,
 		parts: map[storage.TopicPartition]*replica.Partition{}, logs: map[storage.TopicPartition]*storage.Log{},
 	}
+	w.Cleanup(b.Release)
 	w.broker = b
 	w.Note("broker %d starts, leader epoch %d", b.life, b.epoch)
 	logger := w.WatchAlarms(b.Logger(slog.LevelDebug), func() bool {

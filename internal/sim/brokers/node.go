@@ -158,6 +158,7 @@ func (n *node) start() {
 	if !w.cfg.Faulty.NoProbes {
 		l.contacts.Send = l.probe
 	}
+	w.Cleanup(l.Release)
 	n.life, l.Ended = l, l.onExit
 	w.Note("node %d starts, life %d", n.id, l.number)
 	if w.cfg.Faulty.ForgetVotes && n.lives > 1 {

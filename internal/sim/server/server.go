@@ -60,7 +60,6 @@ func New(w *clients.World, p *process.Process, b Broker, groups *groupcoord.Serv
 	s.wire = wire.New(wire.Config{APIs: handlers.WireAPIs(), Handle: h.Handle, Logger: h.Log, Now: p.Now})
 	// Don't intercept Produce requests, because wire batches them only if no interceptor is installed for them.
 	s.wire.Intercept(wire.HandlerSide, s.intercept, func(key int16) bool { return kmsg.Key(key) != kmsg.Produce })
-	w.Cleanup(p.Release)
 	return s
 }
 

@@ -31,6 +31,7 @@ type broker struct {
 func (b *broker) start() {
 	w := b.w
 	b.Process = process.Start(w.Queue, 1)
+	w.Cleanup(b.Release)
 	host := b.CoordinatorHost(func() int64 { return w.Now / events.Millisecond })
 	cfg := sharecoord.DefaultConfig()
 	cfg.UpdatesPerSnapshot, cfg.ColdSnapshotMillis, cfg.PruneMillis = 10, 2000, 1000
