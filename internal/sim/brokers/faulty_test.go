@@ -15,25 +15,25 @@ func TestBrokers_finds_what_is_broken_on_purpose(t *testing.T) {
 		shows []string
 	}{
 		{"REPL-03 followers cut their logs to their high watermark and believe the rest",
-			Faulty{TruncateToHighWatermark: true}, 4, []string{"One value", "In sync", "Lost write", "Durable"}},
+			Faulty{TruncateToHighWatermark: true}, 7, []string{"One value", "In sync", "Lost write", "Durable"}},
 		{"PROD-22 an acknowledgement comes before those in sync have the record",
 			Faulty{Mistakes: server.Mistakes{AckBeforeCommit: true}}, 3,
 			[]string{"Lost write", "One value", "Dedup survives", "End offset"}},
-		{"a handler's wake-up is lost", Faulty{Mistakes: server.Mistakes{LostWakeUps: true}}, 3, []string{"Woken"}},
+		{"a handler's wake-up is lost", Faulty{Mistakes: server.Mistakes{LostWakeUps: true}}, 2, []string{"Woken"}},
 		{"SESS-04 a session forgets a partition", Faulty{Mistakes: server.Mistakes{ForgetfulSessions: true}}, 1,
 			[]string{"Progress"}},
 		{"a leader is elected that isn't in sync", Faulty{ElectOutsideISR: true}, 7,
 			[]string{"Lost write", "One value", "In sync"}},
-		{"the quorum forgets its votes", Faulty{ForgetVotes: true}, 7, []string{"One leader"}},
+		{"the quorum forgets its votes", Faulty{ForgetVotes: true}, 118, []string{"One leader"}},
 		{"TXN-16 a new leader lets records in whose transaction's coordinator doesn't know the partition",
-			Faulty{NewLeadersSkipVerification: true}, 2, []string{"Aborted unseen", "Atomic"}},
-		{"TXN-23 a marker that comes late, when it was sent again, is written", Faulty{LateMarkers: true}, 24,
+			Faulty{NewLeadersSkipVerification: true}, 10, []string{"Aborted unseen", "Atomic"}},
+		{"TXN-23 a marker that comes late, when it was sent again, is written", Faulty{LateMarkers: true}, 122,
 			[]string{"Aborted unseen", "Atomic"}},
 		{"brokers that are let in ignore snapshots of the metadata that are older than they are",
 			Faulty{IgnoreOlderSnapshots: true}, 11, []string{"Progress"}},
 		{"a group's last coordinator doesn't ask whether there is another one", Faulty{OldOffsets: true}, 7,
 			[]string{"Commit register", "EOS copy"}},
-		{"followers tell of what they haven't synced", Faulty{AckBeforeFollowerSync: true}, 211,
+		{"followers tell of what they haven't synced", Faulty{AckBeforeFollowerSync: true}, 725,
 			[]string{"Lost write", "One value", "In sync", "Durable"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -56,11 +56,11 @@ func TestBrokers_finds_the_losses_that_damaged_storage_causes(t *testing.T) {
 		shows  []string
 	}{
 		{"a leader that has lost its tail serves followers before it registers", LostTails,
-			Faulty{ServeUnregistered: true, TruncateCommitted: true}, 7, lost},
+			Faulty{ServeUnregistered: true, TruncateCommitted: true}, 40, lost},
 		{"a replica whose directory is missing is believed", MissingPartitions, believed, 1, lost},
-		{"an older copy is believed", OlderDisk, believed, 8, lost},
-		{"a missing segment isn't noticed", MissingSegments, Faulty{NoManifests: true}, 1, append(lost, "In sync")},
-		{"a replica with a hole stays the leader", MissingSegments, Faulty{HideHoles: true}, 10, []string{"Progress"}},
+		{"an older copy is believed", OlderDisk, believed, 14, lost},
+		{"a missing segment isn't noticed", MissingSegments, Faulty{NoManifests: true}, 5, append(lost, "In sync")},
+		{"a replica with a hole stays the leader", MissingSegments, Faulty{HideHoles: true}, 2, []string{"Progress"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			sound := Config{Damage: []DamageKind{c.damage}}
