@@ -100,6 +100,19 @@ func TestALazyAppendIsSyncedLaterOrWhenItIsAwaited(t *testing.T) {
 	n.wantOffsets(0, 4, 4)
 }
 
+// Compaction and checkpoints sync a log without its partition.
+func TestALazyAppendIsCommittedIfAnotherSyncHasCoveredIt(t *testing.T) {
+	n := newSyncingNode(t, 1, 1)
+	r := request(-1, records(1))
+	r.Lazy, r.Origin = true, storage.OriginCoordinator
+	testkit.Must(n.p.Append(r))
+	testkit.Check(t, n.p.OpenedLog().Sync())
+
+	n.p.Flush()
+	n.runBackground()
+	expect.Equal(t, "high watermark after the flush", n.p.HighWatermark(), 1)
+}
+
 func TestFlushMillisSchedulesOneSyncAtATime(t *testing.T) {
 	n := newNode(t).create(1, 1)
 	n.p.Flush() // the log isn't open

@@ -108,14 +108,19 @@ func (p *Partition) onSyncFailure(l *storage.Log, err error) {
 func (p *Partition) Flush() {
 	p.flusher.queued.Store(false)
 	l := p.opened.Load()
-	if l == nil || l.DurableEndOffset() >= l.LogEndOffset() || l.Err() != nil {
+	if l == nil || l.Err() != nil {
 		return
 	}
 
-	if p.host.Fsync { // the sync may commit records, so the leader state machine must learn of it
+	// A sync may commit records, so the leader state machine must learn of it, even if compaction or a checkpoint has
+	// already synced the log.
+	if p.host.Fsync {
 		p.mu.Lock()
 		p.startSync(l)
 		p.mu.Unlock()
+		return
+	}
+	if l.DurableEndOffset() >= l.LogEndOffset() {
 		return
 	}
 	if err := l.Sync(); err != nil {
