@@ -141,7 +141,7 @@ func (w *world) contents(l *life, r *hostedReplica, from, to int64) (values []re
 		}
 		from = next
 	}
-	if !w.cfg.Compaction && int64(len(values)) < wanted.End-wanted.Start {
+	if !w.cfg.Compaction && int64(len(values)) < storage.OffsetSetOf(wanted).Minus(w.unreplicated[r.key]).Count() {
 		w.Broken("Durable", "%v has only %d records at %v on node %d", r.tp, len(values), wanted, l.n.id)
 	}
 	return values

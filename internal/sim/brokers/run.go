@@ -36,6 +36,7 @@ func Run(cfg Config) Result {
 		cfg:   cfg, cut: map[[2]int32]int64{},
 		leaders: map[leadership]int32{}, latestEpoch: map[storage.TopicPartition]int32{},
 		committed: map[storage.TopicPartition]map[int64]record{}, controllers: map[int32]int32{},
+		unreplicated: map[storage.TopicPartition]storage.OffsetSet{},
 	}
 	w.Cluster, w.Recreated, w.Expired = w, temporaryName, map[storage.TopicPartition]int64{}
 	defer w.Stop()

@@ -213,7 +213,16 @@ func (l *life) repair(r *hostedReplica) {
 	if len(lost) == 0 {
 		return
 	}
-	if !w.cleanedUp(r.tp) || len(lost.Minus(storage.OffsetSetOf(w.removed.OffsetRange))) > 0 {
+	removedByScript := w.cleanedUp(r.tp) && len(lost.Minus(storage.OffsetSetOf(w.removed.OffsetRange))) == 0
+	switch {
+	case removedByScript:
+	case l.hadOnlyCopy(r, lost[0].Start):
+		all := w.unreplicated[r.key]
+		for _, offsets := range lost {
+			all.Add(offsets)
+		}
+		w.unreplicated[r.key] = all
+	default:
 		w.Broken("Lost write", "node %d gives up %v of %v", l.n.id, lost, r.tp)
 	}
 	op := metadata.ChangeLosses{TopicID: r.p.TopicID(), Partition: r.tp.Partition}
@@ -221,4 +230,21 @@ func (l *life) repair(r *hostedReplica) {
 		op.Add = append(op.Add, metadata.Loss{Loss: storage.Loss{OffsetRange: offsets}})
 	}
 	l.Decide(op, func(any, error) {}) // the next attempt repeats it
+}
+
+// hadOnlyCopy reports whether a leader's records from an offset on are uncommitted, and no follower has fetched them.
+// Damage to its disk then loses them. The history's check still fails if one of them is acknowledged.
+func (l *life) hadOnlyCopy(r *hostedReplica, offset int64) bool {
+	if _, committed := l.w.committed[r.key][offset]; committed || offset < r.p.HighWatermark() {
+		return false
+	}
+	for _, id := range l.img.Partition(r.tp.Topic, r.tp.Partition).Replicas {
+		if id == l.n.id {
+			continue
+		}
+		if other := l.w.counterpart(id, r); other == nil || other.log() == nil || other.log().LogEndOffset() > offset {
+			return false
+		}
+	}
+	return true
 }

@@ -181,6 +181,9 @@ type world struct {
 	committed   map[storage.TopicPartition]map[int64]record // the committed records, by offset
 	controllers map[int32]int32                             // the controller of each term
 
+	// unreplicated has the uncommitted records that were lost with the only disk that had them.
+	unreplicated map[storage.TopicPartition]storage.OffsetSet
+
 	retentionMillis int64
 	// maxSkewMillis is the largest difference between two nodes' clocks at any run of retention so far.
 	maxSkewMillis int64
