@@ -8,5 +8,5 @@ services:
       - |
         kafka-server-start.sh -daemon /opt/kafka/config/server.properties
         kafka-topics --bootstrap-server localhost:9092 --create --topic orders
-        tail -f /opt/kafka/logs/server.log
+        tail -n +1 -f /opt/kafka/logs/server.log
     healthcheck: {test: "kafka-topics --bootstrap-server localhost:9092 --list | grep -x orders"}
