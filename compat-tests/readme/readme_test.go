@@ -14,8 +14,9 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// limit is how long one snippet may take, including what it installs.
-const limit = 5 * time.Minute
+// limit detects a snippet that hangs. One may have to compile the broker with an empty cache, which takes about six
+// minutes of CPU time.
+const limit = 15 * time.Minute
 
 // snippet returns the clients page's code block in a language, with the broker's address instead of localhost:9092.
 func snippet(t *testing.T, b *proc.Broker, language string) string {
