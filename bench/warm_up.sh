@@ -4,7 +4,7 @@
 # such threads, and get the load once.
 #
 #   warm_up.sh PID,PID,... COMMAND...
-#   KPERF_WARM_UP_SECONDS=300           after this time, it warns and gives up
+#   KPERF_WARM_UP_SECONDS=300           after this time, it fails
 set -euo pipefail
 pids=${1//,/ }
 shift
@@ -26,6 +26,7 @@ while true; do
   [ "$percent" -ge 5 ] || exit 0
   if [ "$SECONDS" -ge "$limit_seconds" ]; then
     echo "not warm after $SECONDS s: the compiler still takes $percent% of the CPU time of: ${*:2}" >&2
-    exit 0
+    echo "Raise KPERF_WARM_UP_SECONDS, or use a less busy machine." >&2
+    exit 1
   fi
 done
