@@ -70,8 +70,8 @@ func (i *Image) RemoteStoreClaims() []string {
 }
 
 // recentClaims is how many of the latest claim tokens are kept even if their claim objects were not found in the store.
-// They are kept because the upload of those objects may still be in progress. So is the last token of as many
-// processes, however often their successors renew the claim: it vouches for all earlier tokens of its process.
+// They are kept because the upload of those objects may still be in progress. A successor's renewals must not push
+// such a token out, so the last token of each of as many processes is kept too. It covers that process's earlier ones.
 const recentClaims = 16
 
 // ClaimRemoteStore adds a token to Image.RemoteStoreClaims. It has no result.
@@ -93,7 +93,8 @@ func (op ClaimRemoteStore) Decide(img *Image, _ Env) (Decision, error) {
 		process, _, _ := strings.Cut(token, "-")
 		lastOfProcess := !processes[process] && len(processes) < recentClaims
 		processes[process] = true
-		if token != op.Token && (n >= len(old)-recentClaims || lastOfProcess || slices.Contains(op.Keep, token)) {
+		recent := n >= len(old)-recentClaims
+		if token != op.Token && (recent || lastOfProcess || slices.Contains(op.Keep, token)) {
 			tokens = append(tokens, token)
 		}
 	}
