@@ -200,6 +200,31 @@ func TestTiering_reattaching_never_replaces_records_written_after_a_rollback(t *
 	})
 }
 
+func TestTiering_discarded_objects_stay_discarded_if_the_log_start_moves_before_their_deletion(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		earlier := n.snapshot()
+		n.write(3)
+		rounds(2)
+		n.stop()
+
+		n.restart(earlier, n.store.faulty())
+		n.store.failSegments("delete", storetest.Fail)
+		n.resolve(tier.Discard)
+		n.write(1)
+		rounds(10)
+		testkit.Must(n.p().DeleteRecords(4))
+		n.stop() // the next process knows the garbage only from a listing
+
+		n.store.fault.Store(nil)
+		n.restart(n.snapshot(), n.store.faulty())
+		rounds(10)
+		n.wantStatus(nil)
+		n.wantNoGarbage()
+	})
+}
+
 func TestTiering_discarding_spares_the_objects_of_a_cluster_that_is_running(t *testing.T) {
 	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
 		n.write(2)

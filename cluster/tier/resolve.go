@@ -162,6 +162,9 @@ func (rs *resolver) planDiscard(
 	return discarded, nil
 }
 
+// maxTombstonesPerChange keeps a metadata change far below its size limit, however many objects are discarded.
+const maxTombstonesPerChange = 10_000
+
 // discardUnexplained records the decision to delete the disputed objects. The sweeper deletes them after its usual
 // checks, so a copy of the cluster that is still running keeps them.
 func (rs *resolver) discardUnexplained(ctx context.Context, action Action, f *findings, report *Report) error {
@@ -180,7 +183,7 @@ func (rs *resolver) discardUnexplained(ctx context.Context, action Action, f *fi
 		t, versions := f.img.TopicByID(id), map[int32]int64{}
 		for _, k := range f.disputed[id] {
 			p := partitionOf(f.img, k)
-			if p != nil && rivalMayHaveExpired(p.Remote, k.Segment) { // a skipped version is then no evidence
+			if p != nil { // a skipped version is no evidence once the earlier segments have expired
 				tombstones = append(tombstones, objectTombstone(k))
 			}
 			if t != nil && p == nil {
@@ -195,8 +198,8 @@ func (rs *resolver) discardUnexplained(ctx context.Context, action Action, f *fi
 			return err
 		}
 	}
-	if len(tombstones) > 0 {
-		if err := rs.do(ctx, metadata.ChangeTombstones{Add: slices.Compact(tombstones)}); err != nil {
+	for some := range slices.Chunk(slices.Compact(tombstones), maxTombstonesPerChange) {
+		if err := rs.do(ctx, metadata.ChangeTombstones{Add: some}); err != nil {
 			return err
 		}
 	}
