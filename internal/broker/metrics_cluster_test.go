@@ -35,7 +35,7 @@ func placeOrders(t *testing.T, c *localcluster.Cluster, cl *kgo.Client, brokers 
 	testkit.Await(t, time.Minute, "the partition is on its brokers, and the first one leads it", func() bool {
 		_, _ = kadm.NewClient(cl).ElectLeaders(t.Context(), kadm.ElectPreferredReplica, nil) // the result is checked below
 		p := nodeOf(c.Broker(brokers[0])).Image().Partition("orders", 0)
-		return p.Leader == replicas[0] && len(p.Replicas) == len(replicas) && len(p.ISR) == len(replicas)
+		return p != nil && p.Leader == replicas[0] && len(p.Replicas) == len(replicas) && len(p.ISR) == len(replicas)
 	})
 }
 
