@@ -171,12 +171,16 @@ func (d diskDamage) removeSegments(names []string, withIndexes bool) {
 	}
 }
 
-// removeManifests removes the files that list a log's segments.
+// removeManifests removes the files that list a log's segments, and the partition's mark, as a downgrade does. The mark
+// stays if a power failure has emptied partition.metadata: nothing could then tell the log from a later topic's.
 func (d diskDamage) removeManifests(dir string) {
 	entries, err := d.n.fs.ReadDir(dir)
 	d.check(err)
+	_, err = storage.ReadTopicID(d.n.fs, dir)
+	hasTopicID := err == nil
 	for _, e := range entries {
-		if name, _ := storage.ParseFileName(e.Name()); name.Kind == storage.FileManifest {
+		name, _ := storage.ParseFileName(e.Name())
+		if storage.IsManifest(e.Name()) || (name.Kind == storage.FileManifest && hasTopicID) {
 			d.check(d.n.fs.Remove(path.Join(dir, e.Name())))
 		}
 	}
