@@ -8,8 +8,12 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// maxReportedLogs is the largest number of logs in one request.
-const maxReportedLogs = 2000
+const (
+	// maxReportedLogs is the largest number of logs in one request.
+	maxReportedLogs = 2000
+	// maxRememberedReports limits the reports that are remembered although their replicas may have left the broker.
+	maxRememberedReports = 100_000
+)
 
 // replicaKey identifies a partition. Unlike its name, it is never reused.
 type replicaKey struct {
@@ -54,7 +58,7 @@ func (r *Reporter) Next(session ReportSession, partitions iter.Seq[*Partition]) 
 		clear(r.sent)
 	}
 	op = metadata.ReportLogs{BrokerID: r.nodeID, BrokerEpoch: session.BrokerEpoch}
-	kept := make(map[replicaKey]metadata.LogReport, len(r.sent))
+	kept := r.toWithdraw()
 	for p := range partitions {
 		sent, known := r.sent[p.key]
 		if !known && !p.needsReport() {
@@ -62,8 +66,7 @@ func (r *Reporter) Next(session ReportSession, partitions iter.Seq[*Partition]) 
 		}
 		report, ok := r.report(p)
 		opening = opening || !ok
-		// The controller must also learn that a log is no longer damaged, in conflict or scrubbed.
-		wanted := p.needsReport() || sent.Damaged || sent.Conflict || sent.Scrubbed
+		wanted := p.needsReport() || needsWithdrawal(sent)
 		if known && wanted {
 			kept[p.key] = sent
 		}
@@ -73,6 +76,23 @@ func (r *Reporter) Next(session ReportSession, partitions iter.Seq[*Partition]) 
 	}
 	r.sent = kept
 	return op, opening
+}
+
+// needsWithdrawal reports whether the controller acts on a report until it gets another one about the same replica.
+func needsWithdrawal(sent metadata.LogReport) bool {
+	return sent.Damaged || sent.Conflict || sent.Scrubbed
+}
+
+// toWithdraw returns the sent reports that need a withdrawal. That includes those of replicas that were moved away,
+// because the controller would apply them to a replica that is moved back.
+func (r *Reporter) toWithdraw() map[replicaKey]metadata.LogReport {
+	reports := map[replicaKey]metadata.LogReport{}
+	for key, sent := range r.sent {
+		if needsWithdrawal(sent) && len(reports) < maxRememberedReports {
+			reports[key] = sent
+		}
+	}
+	return reports
 }
 
 // Sent records that the controller has received the result of the latest call of Next.

@@ -89,6 +89,23 @@ func TestAFollowerTruncatesCommittedRecordsOnlyAfterAnUncleanElection(t *testing
 	expect.Equal(t, "further reports", len(n.send(reporter, 2)), 0)
 }
 
+func TestAReplicaThatIsMovedBackWithdrawsTheReportOfItsPredecessor(t *testing.T) {
+	n, reporter := newFollower(t), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
+	n.host.OnConflict = func() {}
+	expect.ErrorIs(t, "StartAt below the high watermark", n.p.StartAt(1, 0), replica.ErrConflict)
+	expect.Equal(t, "Conflict in the report", n.send(reporter, 1)[0].Conflict, true)
+
+	none := func(func(*replica.Partition) bool) {}
+	op, _ := reporter.Next(replica.ReportSession{BrokerEpoch: 11, ControllerEpoch: 1}, none)
+	expect.Equal(t, "reports without a replica", len(op.Logs), 0)
+
+	back := newFollower(t)
+	reports := back.send(reporter, 1)
+	expect.RequireEqual(t, "reports of the new replica", len(reports), 1)
+	expect.Equal(t, "Conflict in its report", reports[0].Conflict, false)
+	expect.Equal(t, "further reports", len(back.send(reporter, 1)), 0)
+}
+
 func TestAFollowerKeepsWhatAnUncleanElectionCutsAboveItsHighWatermark(t *testing.T) {
 	n, kept := newFollower(t), []int64{}
 	n.view.Unclean = new(int32(2))
