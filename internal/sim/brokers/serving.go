@@ -63,7 +63,10 @@ func (l *life) fetched(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPa
 		if marks.LogStartOffset < firstKept {
 			marks.LogStartOffset = -1
 		}
-		if marks.LastStableOffset < firstKept {
+		// As in Kafka, a leader without a producer snapshot doesn't know of an open transaction that lies in a hole.
+		holes := p.OpenedLog().Integrity().UnresolvedHoles()
+		mayMissTransaction := len(holes) > 0 && holes[0].Start < marks.LastStableOffset
+		if marks.LastStableOffset < firstKept || mayMissTransaction {
 			marks.LastStableOffset = -1
 		}
 		l.w.Marks(tp, &marks)
