@@ -197,6 +197,11 @@ func (c *cluster) toggleTiering(name string) {
 	if leader == nil {
 		return
 	}
+	// Disabling deletes the objects, which may be the last copy of what the leader lacks.
+	if damaged := leader.OpenedLog().Integrity().Damaged(); !enable && len(damaged) > 0 &&
+		damaged[0].Start < c.info(name).Remote.End {
+		return
+	}
 	c.sim.note("%s sets the tiering of %s to %v", c.name, name, enable)
 	c.commit(c.setConfig(name, metadata.RemoteStorageEnable, strconv.FormatBool(enable)))
 	t := c.expected(name)
