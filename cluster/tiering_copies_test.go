@@ -109,6 +109,37 @@ func TestTiering_an_object_that_returns_after_its_rival_has_expired_is_kept(t *t
 	})
 }
 
+func TestTiering_an_object_with_the_next_version_is_compared_although_its_offsets_have_left_the_disk(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		earlier := n.snapshot()
+		for range 3 { // a segment for each record, so that this history uses more versions for the same offsets
+			testkit.Check(n.t, n.RollTopic("t"))
+			mustAppend(n.t, n.p(), "lost")
+		}
+		rounds(4)
+		keys := n.store.segments(n.Image())
+		key := keys[3]
+		lost := testkit.Must(n.store.Get(n.t.Context(), key, 1<<20))
+		n.stop()
+		for _, later := range keys[1:] {
+			n.loseObject(later)
+		}
+		testkit.Check(n.t, tier.RemoveAll(n.t.Context(), &n.store.Memory, n.Image().RemoteStoreID()+"/claims"))
+		n.restart(earlier, n.store.faulty())
+		n.write(2)
+		rounds(5)
+		n.want(0, 6, 6)
+
+		testkit.Check(n.t, n.store.Put(n.t.Context(), key, lost))
+		n.resolve(tier.Check, "t-0: the metadata can't explain 1 object")
+		n.resolve(tier.Discard)
+		rounds(10)
+		n.wantNoGarbage()
+	})
+}
+
 func TestTiering_a_deleted_topic_keeps_its_tombstone_until_the_take_over(t *testing.T) {
 	withTieredNode(t, nil, func(n *tieredNode) {
 		rounds(2)

@@ -126,11 +126,15 @@ func (up *uploader) explains(
 	if max(s.Base, remote.Next()) < l.LogStartOffset() || s.End > l.LogEndOffset() {
 		return false, nil
 	}
+	r := &recovery{store: up.cfg.Store, storeID: img.RemoteStoreID()}
+	id := partitionID{topic: k.Topic, partition: k.Partition}
+	if s.End <= l.LogStartOffset() { // only the remote log still has these offsets
+		conflicts, err := r.conflicts(ctx, id, remote, s)
+		return !conflicts, err
+	}
 	if slices.ContainsFunc(l.Producers(), func(p storage.ProducerInfo) bool { return openAt(p, s.End-1) }) {
 		return false, nil // only the object knows how that transaction has ended
 	}
-	r := &recovery{store: up.cfg.Store, storeID: img.RemoteStoreID()}
-	id := partitionID{topic: k.Topic, partition: k.Partition}
 	same, err := r.sameHistory(ctx, id, s, l, s.End-1)
 	if same && err == nil {
 		same, err = r.survivedCompaction(ctx, id, l, s)
