@@ -43,6 +43,15 @@ func TestACopyThatHasMissedAMarkerStartsAgainOnce(t *testing.T) {
 	n.wantOffsets(0, 6, 6)
 }
 
+func TestALeaderTellsOfRemovedDeletionsAboveItsHighWatermark(t *testing.T) {
+	n := newNode(t).create(1, 1, 2, 3)
+	n.append(1, 9)
+	n.p.OpenedLog().InheritRemovedDeletions(5)
+	result := testkit.Must(released(n.p.ReadAsReplica(n.replicaRead(2, 0))))
+	expect.Equal(t, "the high watermark", result.HighWatermark, 0)
+	expect.Equal(t, "DeletionsRemovedBelow in the response", result.Compaction.DeletionsRemovedBelow, 5)
+}
+
 func TestDeletionsAreKeptOnlyForAReplicaThatIsExpectedBack(t *testing.T) {
 	n := newNode(t).create(1, 1, 2)
 	keepsAfter := func(b metadata.BrokerInfo, millis int64) bool {

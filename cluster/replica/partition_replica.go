@@ -83,8 +83,9 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 		return ReadResult{}, p.Reason(l, err)
 	}
 
-	// This comes after the read, because compaction raises the bound before it removes anything.
-	if below := min(l.DeletionsRemovedBelow(), result.HighWatermark); r.Offset < below {
+	// This comes after the read, because compaction raises the bound before it removes anything. The high watermark
+	// doesn't limit the bound: after a crash, it may be far lower than it was.
+	if below := min(l.DeletionsRemovedBelow(), logEnd); r.Offset < below {
 		result.Compaction.DeletionsRemovedBelow = below
 	}
 	return result, nil
