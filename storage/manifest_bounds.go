@@ -22,6 +22,12 @@ func (l *Log) InheritRemovedDeletions(below int64) {
 // tombstone or abort marker below this offset applies to any of them, even if the log hasn't reached it yet.
 func (l *Log) CleanedBelow() int64 { return l.manifest.Bound(manifest.CleanedBelow) }
 
+// KnownCompactedBelow returns the highest offset that a compaction is known to have reached, here or in a log that this
+// one was copied from.
+func (l *Log) KnownCompactedBelow() int64 {
+	return max(l.firstDirty.Load(), l.CleanedBelow(), l.manifest.Bound(manifest.DeletionsRemovedBelow))
+}
+
 // InheritCleaned must be called before batches are appended from a log with the given CleanedBelow.
 func (l *Log) InheritCleaned(below int64) {
 	v := l.view.Load()
@@ -31,17 +37,17 @@ func (l *Log) InheritCleaned(below int64) {
 	l.manifest.Lower(manifest.CleanedBelow, max(below, v.leo))
 }
 
+// mayHaveGaps reports whether the segment may have been written with gaps, as by a compaction or a copy of one.
+func (s *segment) mayHaveGaps() bool { return s.base < s.log.manifest.Bound(manifest.GapsBelow) }
+
 // mustBeGapless reports whether a gap between the segment's batches is damage.
-func (s *segment) mustBeGapless() bool {
-	m := s.log.manifest
-	return m.KnowsBounds() && s.base >= m.Bound(manifest.GapsBelow)
-}
+func (s *segment) mustBeGapless() bool { return s.log.manifest.KnowsBounds() && !s.mayHaveGaps() }
 
 // recordGaps must succeed before batches are appended that may leave a gap in the active segment. The caller holds mu.
 func (l *Log) recordGaps(headers []batch.Header) error {
 	held.Check(&l.mu)
 	m, v := l.manifest, l.view.Load()
-	if m.Disabled() || v.active().base < m.Bound(manifest.GapsBelow) || consecutive(headers, v.leo) {
+	if m.Disabled() || v.active().mayHaveGaps() || consecutive(headers, v.leo) {
 		return nil
 	}
 	if err := m.RaiseDurably(manifest.GapsBelow, v.active().base+1); err != nil {

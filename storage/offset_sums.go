@@ -18,7 +18,7 @@ func (s *segment) addToSums(base, pos int64) {
 
 // sumsForManifest returns the sums of a closed segment if it needs them.
 func (s *segment) sumsForManifest() manifest.OffsetSums {
-	if !s.log.replica || s.base >= s.log.manifest.Bound(manifest.GapsBelow) {
+	if !s.log.replica || !s.mayHaveGaps() {
 		return manifest.OffsetSums{}
 	}
 	return s.sums

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -26,7 +27,7 @@ type IntactRecords struct {
 // any offset, because a follower may have fetched records that its leader had compacted.
 func (l *Log) compactedBelow() int64 {
 	if !l.cfg.Load().Compact {
-		return l.firstDirty.Load()
+		return l.KnownCompactedBelow()
 	}
 	return math.MaxInt64
 }
@@ -246,13 +247,29 @@ func (rp *logRepair) planReconciliation() error {
 			rp.reconcileBelow, rp.adoptBelow = rp.trustGapsBelow, min(r.End, rp.trustGapsBelow)
 		}
 	}
-	if rp.reconcileBelow == 0 || !rp.cfg.Compact {
+	if rp.reconcileBelow == 0 {
 		return nil
 	}
-	// Superseded records may come back, so the next compaction has to start at the beginning.
+	return rp.restartCompaction()
+}
+
+// restartCompaction makes the next compaction start at the beginning, because superseded records may come back.
+// Otherwise it would remove their tombstones and keep them, even if the topic is compacted again only much later.
+func (rp *logRepair) restartCompaction() error {
+	l := rp.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.lowerFirstDirty(0)
+	firstDirty := l.firstDirty.Load()
+	if rp.cfg.Compact || firstDirty == 0 {
+		return l.lowerFirstDirty(0)
+	}
+
+	// The topic's config doesn't explain the log's gaps, so the manifest has to.
+	if err := l.manifest.RaiseDurably(manifest.CleanedBelow, firstDirty); err != nil {
+		return l.fail("writing the segment manifest", err)
+	}
+	l.firstDirty.Store(0)
+	return l.checkpointer.SaveFirstDirty()
 }
 
 func (rp *logRepair) repairDamagedSegments() error {

@@ -24,6 +24,8 @@ type segmentRepair struct {
 	settled OffsetSet
 	// reconciled is true if batches outside of the damage were added, replaced or dropped.
 	reconciled bool
+	// addedTxn is true if a transactional batch was taken from the other copy.
+	addedTxn bool
 }
 
 // repairSegment replaces segment i of the repair's view, unless that would change nothing.
@@ -123,8 +125,7 @@ func (r *segmentRepair) write() (*segment, []AbortedTxn, error) {
 	if err != nil && !errors.Is(err, errTxnIndexCorrupt) {
 		return nil, nil, err
 	}
-	otherBatches := slices.ContainsFunc(r.old.badExtents(), func(e badExtent) bool { return e.differs || e.valid })
-	stale := err != nil || r.old.integrity().staleState || r.old.base < r.reconcileBelow || otherBatches
+	stale := err != nil || r.old.integrity().staleState || r.mayHaveOtherBatches()
 	s, err := r.writer.finish(txns, true)
 	if err != nil {
 		return nil, nil, err
@@ -140,6 +141,21 @@ func (r *segmentRepair) write() (*segment, []AbortedTxn, error) {
 	s.maxTime.Store(r.old.maxTime.Load())
 	s.setDamage(extents)
 	return s, txns, err
+}
+
+// mayHaveOtherBatches reports whether the new segment may differ from the one that the log's state was derived from.
+func (r *segmentRepair) mayHaveOtherBatches() bool {
+	if r.old.base < r.reconcileBelow {
+		return true
+	}
+	// A follower doesn't always know that it has fetched compacted records. The other copy may then have aborted
+	// records in the gaps, for which the transaction index has no entry.
+	listed := r.old.listing.Entry()
+	hasFormerSize := listed != nil && listed.Bytes == r.writer.end
+	if r.addedTxn && r.old.mayHaveGaps() && !hasFormerSize {
+		return true
+	}
+	return slices.ContainsFunc(r.old.badExtents(), func(e badExtent) bool { return e.differs || e.valid })
 }
 
 // fetchAndMerge merges everything that the other copy has of the wanted offsets.
@@ -337,6 +353,7 @@ func (r *segmentRepair) add(b verifiedBatch) error {
 	if err := r.reserve(&b.Header); err != nil {
 		return err
 	}
+	r.addedTxn = r.addedTxn || b.IsTransactional()
 	return r.writer.add(b.bytes, &b.Header)
 }
 

@@ -117,7 +117,7 @@ func (sc *segmentScan) run() error {
 			next = last.after
 			sc.begin(last.pos, next)
 			// If the gap may be legitimate, either batch may be the wrong one.
-			if ok = sc.segment.base >= sc.segment.log.manifest.Bound(manifest.GapsBelow); !ok {
+			if ok = !sc.segment.mayHaveGaps(); !ok {
 				sc.displaced = sc.displaced.span(OffsetRange{Start: next, End: last.NextOffset()})
 			}
 		}

@@ -179,7 +179,7 @@ func (c *verification) run(v *view, i int) error {
 			}
 			return c.throttleErr
 		}}
-	if r.IsMissing != nil && max(l.compactedBelow(), l.CleanedBelow()) <= s.base {
+	if r.IsMissing != nil && l.compactedBelow() <= s.base {
 		scan.isMissing = func(gap OffsetRange) bool { return gap.End == v.endOf(i) && r.IsMissing(gap) }
 	}
 	if r.IsRestored != nil && len(l.integrity.Lost()) > 0 {

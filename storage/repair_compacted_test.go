@@ -1,0 +1,95 @@
+package storage
+
+import (
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// These tests repair a log whose topic is no longer compacted, from a copy that compaction had not reached.
+
+func (l *cleanLog) setCompacted(compacted bool) {
+	cfg := l.Config()
+	cfg.Compact, cfg.Delete = compacted, !compacted
+	l.SetConfig(cfg)
+}
+
+// followerOf returns a log that has fetched a leader's closed segments, and has never run a compaction itself.
+func followerOf(leader *cleanLog) *cleanLog {
+	l := openClean(leader.t, cleanConfig())
+	l.setCompacted(false)
+	v := leader.view.Load()
+	for i, s := range v.segments[:len(v.segments)-1] {
+		found := testkit.Must(leader.ReadIntact(OffsetRange{Start: s.base, End: v.endOf(i)}, 1<<20))
+		testkit.Must(l.AppendAsFollower(l.now, found.Records))
+		l.InheritRemovedDeletions(found.DeletionsRemovedBelow)
+		l.newSegment()
+	}
+	l.SetHighWatermark(l.LogEndOffset())
+	return l
+}
+
+func (l *cleanLog) replaceFirstSegmentFrom(other *cleanLog) {
+	l.t.Helper()
+	testkit.Check(l.t, l.Close(l.now))
+	testkit.Check(l.t, l.fs.Remove(files(l.t, l.fs, suffixLog)[0]))
+	l.reopen(true)
+	expect.Equal(l.t, "the log needs a repair", l.Integrity().NeedsRepair(), true)
+	testkit.Check(l.t, l.Repair(repairFrom(other.Log)))
+	expect.Equal(l.t, "the log still needs a repair", l.Integrity().NeedsRepair(), false)
+}
+
+func TestRepair_AbortedRecordsThatComeBackAreAborted(t *testing.T) {
+	leader, uncompacted := openClean(t, cleanConfig()), openClean(t, cleanConfig())
+	for _, l := range []*cleanLog{leader, uncompacted} {
+		l.send(send{records: []kv{{"a", "aborted"}}, pid: 7, txn: true})
+		l.end(7, batch.ControlAbort)
+		l.send(send{records: []kv{{"b", "committed"}}, pid: 7, seq: 1, txn: true})
+		l.end(7, batch.ControlCommit)
+		l.newSegment()
+	}
+	leader.compact()
+	l := followerOf(leader)
+
+	l.replaceFirstSegmentFrom(uncompacted)
+	expect.Equal(t, "aborted transactions", testkit.Must(l.AbortedTxns(0, 4)),
+		[]AbortedTxn{{ProducerID: 7, FirstOffset: 0, LastOffset: 1, LastStableOffset: 2}})
+}
+
+func TestRepair_ACopyOfACompactedLogGetsTheTombstonesOfRecordsThatComeBack(t *testing.T) {
+	leader := tombstoneHistory(t)
+	purgeTombstones(leader)
+	l := followerOf(leader)
+
+	l.replaceFirstSegmentFrom(tombstoneHistory(t))
+	expect.Equal(t, "latest values after the repair", latestValues(t, l.Log), map[string]string{"b": "1", "d": "1"})
+}
+
+func TestRepair_ALaterCompactionRemovesTheDeletedRecordsThatCameBack(t *testing.T) {
+	l := tombstoneHistory(t)
+	l.compact()
+	l.setCompacted(false)
+	l.replaceFirstSegmentFrom(tombstoneHistory(t))
+
+	l.setCompacted(true)
+	for range 2 {
+		l.put(kv{"d", "2"})
+		l.newSegment()
+		l.compact()
+		l.now += l.Config().DeleteRetentionMillis + 1
+	}
+	expect.Equal(t, "latest values", latestValues(t, l.Log), map[string]string{"b": "1", "d": "2"})
+}
+
+func TestRepair_ALogRemembersHowFarItWasCompacted(t *testing.T) {
+	l := tombstoneHistory(t)
+	l.compact()
+	l.setCompacted(false)
+	l.replaceFirstSegmentFrom(tombstoneHistory(t))
+
+	l.reopen(true)
+	offered := testkit.Must(l.ReadIntact(OffsetRange{End: 6}, 1<<20))
+	expect.Equal(t, "CompactedBelow after a repair and a restart", offered.CompactedBelow, 6)
+}
