@@ -170,7 +170,7 @@ func (r *recovery) sameHistory(
 func (r *recovery) survivedCompaction(
 	ctx context.Context, id partitionID, local *storage.Log, segments ...metadata.RemoteSegment,
 ) (bool, error) {
-	compacted := storage.OffsetRange{Start: local.LogStartOffset(), End: local.FirstDirtyOffset()}
+	compacted := storage.OffsetRange{Start: local.LogStartOffset(), End: local.KnownCompactedBelow()}
 	for _, s := range overlapping(&metadata.RemoteLog{Segments: segments}, compacted) {
 		footer, err := r.readFooter(ctx, id, s)
 		if err != nil {

@@ -311,7 +311,7 @@ func (a *reattachment) planExistingLog(
 	return a.planSegments(ctx, id, info, &l)
 }
 
-// planSegments adds the segments of l to a partition that this broker leads, unless that would lose local records.
+// planSegments adds the segments of l to a partition that this broker leads, unless a replica would lose records.
 func (a *reattachment) planSegments(
 	ctx context.Context, id partitionID, info *metadata.PartitionInfo, l *RecoveredLog,
 ) error {
@@ -324,6 +324,13 @@ func (a *reattachment) planSegments(
 	if err != nil || epoch != info.LeaderEpoch {
 		p.ResumeLeading()
 		a.reject(id, "its leadership is changing. Run the command again")
+		return nil
+	}
+	replaced := storage.OffsetRange{Start: info.Remote.Next(), End: min(local.LogEndOffset(), l.End)}
+	if ids := uncomparedFollowers(replaced, local.LogStartOffset(), p.FollowerStarts()); len(ids) > 0 {
+		p.ResumeLeading()
+		a.reject(id, "brokers %v may have other records than the objects at offsets %d to %d, which the leader lacks. Run "+
+			"the command again once those brokers are in sync. %s", ids, replaced.Start, replaced.End-1, restoreAdvice)
 		return nil
 	}
 	same, err := a.agrees(ctx, id, local, info.Remote.Next(), l.Segments)

@@ -296,6 +296,14 @@ func TestCompareStarts_protects_records_that_are_not_uploaded_and_that_only_some
 	}
 }
 
+func TestUncomparedFollowers(t *testing.T) {
+	followers := []replica.FollowerStart{{ID: 2, Offset: 19}, {ID: 3, Offset: 20}, {ID: 4, Offset: -1}}
+	offsets := storage.OffsetRange{Start: 10, End: 20}
+	expect.Equal(t, "if the leader has none of the offsets", uncomparedFollowers(offsets, 20, followers), []int32{2, 4})
+	expect.Equal(t, "if it has the last one", uncomparedFollowers(offsets, 19, followers), nil)
+	expect.Equal(t, "without offsets", uncomparedFollowers(storage.OffsetRange{Start: 20, End: 20}, 20, followers), nil)
+}
+
 // BenchmarkRecover reports how the cost of a recovery depends on the number and on the size of the objects.
 func BenchmarkRecover(b *testing.B) {
 	type cost struct{ seconds, allocated float64 }

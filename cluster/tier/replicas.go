@@ -82,6 +82,21 @@ func haveLastCopies(missingEnd, localStart int64, followers []replica.FollowerSt
 	return missingEnd > 0 && (localStart < missingEnd || slices.ContainsFunc(followers, mayHave))
 }
 
+// uncomparedFollowers returns the followers that may have records at the given offsets, if the leader's log starts
+// after all of them. Otherwise the leader's last record among them stands for the earlier ones.
+func uncomparedFollowers(offsets storage.OffsetRange, localStart int64, followers []replica.FollowerStart) []int32 {
+	if offsets.Empty() || localStart < offsets.End {
+		return nil
+	}
+	var ids []int32
+	for _, f := range followers {
+		if f.Offset < offsets.End { // an unknown start is negative
+			ids = append(ids, f.ID)
+		}
+	}
+	return ids
+}
+
 // check returns an error unless the leader may upload. Before the first upload, the log starts where the longest
 // replica does. Later it must continue at the end of the remote log.
 func (s replicaStarts) check() error {

@@ -362,6 +362,15 @@ func (c *cluster) recoverBrokers() {
 	}
 }
 
+// runTasks runs each task once on every broker.
+func (c *cluster) runTasks() {
+	for task := range tier.NumTasks {
+		for _, b := range c.brokers {
+			b.step(task)
+		}
+	}
+}
+
 // resolve does what the manual tells an operator to do if kbroker status fails.
 func (c *cluster) resolve() {
 	s := c.sim

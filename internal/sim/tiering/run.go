@@ -75,10 +75,15 @@ type simulation struct {
 	violations []history.Violation
 }
 
-// Run runs one seed. It must be called in a testing/synctest bubble.
-func Run(cfg Config) history.Result[Stats] {
+func newSimulation(cfg Config) *simulation {
 	s := &simulation{Config: cfg, Queue: events.New(cfg.Seed, randomStream, cfg.Trace), ctx: context.Background()}
 	s.store = newStore(s)
+	return s
+}
+
+// Run runs one seed. It must be called in a testing/synctest bubble.
+func Run(cfg Config) history.Result[Stats] {
+	s := newSimulation(cfg)
 	brokers := 1
 	if cfg.Incidents&(LostSegments|ShortReplicas) != 0 && (cfg.Incidents&TruncatedMetadata == 0 || s.Chance(0.5)) {
 		brokers = 3
@@ -264,11 +269,7 @@ func (s *simulation) finish() {
 		if round < 2 { // an upload of a former leader is deleted only once another has taken its place
 			c.produceEverywhere()
 		}
-		for task := range tier.NumTasks {
-			for _, b := range c.brokers {
-				b.step(task)
-			}
-		}
+		c.runTasks()
 		s.passTime()
 	}
 	c.checkRecords()
