@@ -198,10 +198,8 @@ func (rs *resolver) discardUnexplained(ctx context.Context, action Action, f *fi
 			return err
 		}
 	}
-	for some := range slices.Chunk(slices.Compact(tombstones), maxTombstonesPerChange) {
-		if err := rs.do(ctx, metadata.ChangeTombstones{Add: some}); err != nil {
-			return err
-		}
+	if err := rs.addTombstones(ctx, tombstones); err != nil {
+		return err
 	}
 	eachPartition(discarded, func(k metadata.RemoteKey, objects string) {
 		report.Done = append(report.Done, fmt.Sprintf("%s-%d: scheduled the deletion of %s", f.topicName(k.Topic),
@@ -262,5 +260,15 @@ func (rs *resolver) announceResolution(ctx context.Context, f *findings) error {
 		_ = rs.catalog.publish(ctx) // this and sweep log their own errors
 	}
 	wake.Signal(rs.uploader.startsChanged)
+	return nil
+}
+
+// addTombstones records the tombstones in changes of a limited size.
+func (rs *resolver) addTombstones(ctx context.Context, tombstones []string) error {
+	for some := range slices.Chunk(slices.Compact(tombstones), maxTombstonesPerChange) {
+		if err := rs.do(ctx, metadata.ChangeTombstones{Add: some}); err != nil {
+			return err
+		}
+	}
 	return nil
 }

@@ -127,10 +127,8 @@ func (rs *resolver) adoptLeftovers(ctx context.Context, origin string, objects [
 	for _, k := range later {
 		adopted.add(k)
 	}
-	if len(tombstones) > 0 {
-		if err := rs.do(ctx, metadata.ChangeTombstones{Add: slices.Compact(tombstones)}); err != nil {
-			return err
-		}
+	if err := rs.addTombstones(ctx, tombstones); err != nil {
+		return err
 	}
 	return rs.updateState(ctx, adoptionKey, adopted.encode())
 }
