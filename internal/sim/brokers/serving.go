@@ -63,7 +63,7 @@ func (l *life) fetched(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPa
 		if marks.LogStartOffset < firstKept {
 			marks.LogStartOffset = -1
 		}
-		// As in Kafka, a leader without a producer snapshot doesn't know of an open transaction that lies in a hole.
+		// A leader knows of an open transaction in a hole only if a producer snapshot has it, which this check can't see.
 		holes := p.OpenedLog().Integrity().UnresolvedHoles()
 		mayMissTransaction := len(holes) > 0 && holes[0].Start < marks.LastStableOffset
 		if marks.LastStableOffset < firstKept || mayMissTransaction {
