@@ -228,7 +228,25 @@ func (rp *logRepair) run() error {
 			return err
 		}
 	}
-	return rp.repairDamagedSegments()
+	if err := rp.repairDamagedSegments(); err != nil {
+		return err
+	}
+	rp.inheritCompaction()
+	return nil
+}
+
+// inheritCompaction records how far the log has adopted the other copy's compaction. Without that, its new gaps would
+// look like missing records beside a less compacted copy.
+func (rp *logRepair) inheritCompaction() {
+	l := rp.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	extentKnown := rp.CompactedBelow < math.MaxInt64
+	adopted := OffsetRange{End: min(rp.adoptBelow, rp.CompactedBelow)}
+	complete := len(l.integrity.Damaged().Within(adopted)) == 0
+	if extentKnown && complete && l.truncationSeq.Load() == rp.truncationSeq {
+		l.manifest.Raise(manifest.CleanedBelow, adopted.End)
+	}
 }
 
 // planReconciliation decides whether compaction may have reached the damage that the other copy can fill.

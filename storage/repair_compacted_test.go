@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"math"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/expect"
@@ -8,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// These tests repair a log whose topic is no longer compacted, from a copy that compaction had not reached.
+// These tests repair a log whose topic is no longer compacted, from a copy that was compacted to another extent.
 
 func (l *cleanLog) setCompacted(compacted bool) {
 	cfg := l.Config()
@@ -31,12 +32,17 @@ func followerOf(leader *cleanLog) *cleanLog {
 	return l
 }
 
-func (l *cleanLog) replaceFirstSegmentFrom(other *cleanLog) {
+func (l *cleanLog) loseFirstSegment() {
 	l.t.Helper()
 	testkit.Check(l.t, l.Close(l.now))
 	testkit.Check(l.t, l.fs.Remove(files(l.t, l.fs, suffixLog)[0]))
 	l.reopen(true)
 	expect.Equal(l.t, "the log needs a repair", l.Integrity().NeedsRepair(), true)
+}
+
+func (l *cleanLog) replaceFirstSegmentFrom(other *cleanLog) {
+	l.t.Helper()
+	l.loseFirstSegment()
 	testkit.Check(l.t, l.Repair(repairFrom(other.Log)))
 	expect.Equal(l.t, "the log still needs a repair", l.Integrity().NeedsRepair(), false)
 }
@@ -92,4 +98,28 @@ func TestRepair_ALogRemembersHowFarItWasCompacted(t *testing.T) {
 	l.reopen(true)
 	offered := testkit.Must(l.ReadIntact(OffsetRange{End: 6}, 1<<20))
 	expect.Equal(t, "CompactedBelow after a repair and a restart", offered.CompactedBelow, 6)
+}
+
+func TestRepair_AGapFromACompactedCopyIsNotReportedAsMissing(t *testing.T) {
+	l, other := openClean(t, cleanConfig()), openClean(t, cleanConfig())
+	for _, each := range []*cleanLog{l, other} {
+		each.put(kv{"a", "1"})
+		each.put(kv{"b", "1"})
+		each.newSegment()
+		each.put(kv{"b", "2"})
+		each.newSegment()
+	}
+	other.compact()
+	l.setCompacted(false)
+	l.loseFirstSegment()
+	request := repairFrom(other.Log)
+	request.InSync = true
+	request.CompactedBelow = other.KnownCompactedBelow()
+	testkit.Check(t, l.Repair(request))
+	wantDamaged(t, l.Log)
+
+	aThirdCopyHasRecords := func(OffsetRange) bool { return true }
+	testkit.Check(t, l.Verify(VerifyRequest{NowMillis: l.now, VerifiedBeforeMillis: math.MaxInt64,
+		IsMissing: aThirdCopyHasRecords}))
+	wantDamaged(t, l.Log)
 }
