@@ -22,6 +22,9 @@ func (l *Log) AbortedTxns(from, upTo int64) ([]AbortedTxn, error) {
 		}
 		txns, err = l.abortedTxns(from, upTo)
 	}
+	if err == nil {
+		txns, err = l.addSurvivingTxns(txns, OffsetRange{Start: from, End: upTo})
+	}
 	if err == nil && from < l.view.Load().segments[0].base {
 		return nil, fmt.Errorf("%w: offset %d is below the first segment of %s", ErrOffsetOutOfRange, from, l.name)
 	}

@@ -40,16 +40,21 @@ func (l *Log) readSnapshotInto(state *producerState, offset, now int64) bool {
 	return err == nil && state.decode(b, offset, now) == nil
 }
 
+// readLatestSnapshotInto replaces state with the snapshot at the start of segment i, or of the nearest earlier segment
+// that has one. If none has, the state is empty and ends at the first segment.
+func (l *Log) readLatestSnapshotInto(state *producerState, v *view, i int, now int64) {
+	for ; i >= 0; i-- {
+		if l.readSnapshotInto(state, v.segments[i].base, now) {
+			return
+		}
+	}
+	state.reset(v.segments[0].base)
+}
+
 // rewriteSnapshotAt derives the snapshot at the base offset of segment n from the latest earlier one and the batches in
 // between. It gives up on a corrupt batch or a full disk, because deleting the segments is the way out of both.
 func (l *Log) rewriteSnapshotAt(v *view, n int, state *producerState, now int64) (rewritten bool, err error) {
-	from := n - 1
-	for from >= 0 && !l.readSnapshotInto(state, v.segments[from].base, now) {
-		from--
-	}
-	if from < 0 {
-		state.reset(v.segments[0].base)
-	}
+	l.readLatestSnapshotInto(state, v, n-1, now)
 
 	base := v.segments[n].base
 	deleted := &view{segments: v.segments[:n], start: v.start, leo: base, size: v.sizeOf(n - 1)}

@@ -29,6 +29,8 @@ type txnIndex struct {
 	known atomic.Pointer[txnSummary]
 	// swapped has the entries while compaction is swapping the segment in. If it is nil, they are read from the file.
 	swapped atomic.Pointer[[]AbortedTxn]
+	// surviving caches the entries that a segment with lost holes may lack.
+	surviving atomic.Pointer[survivingTxns]
 	// tail has the entries that haven't been written yet. unsynced means that the file has entries that aren't synced
 	// yet. Both are guarded by Log.mu.
 	tail     []AbortedTxn
