@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/kbroker/kbroker/storage"
 )
@@ -63,11 +62,11 @@ func stallsAtDamage(l *storage.Log, v view, r *ReadRequest, err error) bool {
 	return waitsForMarker && mayLackMarker(l)
 }
 
-// endsInHole reports whether a follower with the given log end offset has reached offsets that the leader can't read.
-func endsInHole(leader *storage.Log, followerEnd int64) bool {
-	return slices.ContainsFunc(leader.Integrity().UnresolvedHoles(), func(hole storage.OffsetRange) bool {
-		return hole.Start < followerEnd && followerEnd < hole.End
-	})
+// mayFillHole reports whether a follower with the given log end offset waits at one of the leader's holes, and may have
+// records for that hole or an earlier one.
+func mayFillHole(leader *storage.Log, followerEnd int64) bool {
+	holes := leader.Integrity().UnresolvedHoles()
+	return holes.Contains(storage.OffsetRange{Start: followerEnd, End: followerEnd + 1}) && holes[0].Start < followerEnd
 }
 
 // EarliestKnown returns an error while the files of the oldest records are gone, and it is undecided whether they are

@@ -115,7 +115,7 @@ func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 		if err := p.appendFetched(l, f, &w); err != nil {
 			return err
 		}
-		p.guard.endConflict() // this leader has all records of this log
+		p.guard.recordAgreement(leaderEpoch) // this leader has all records of this log
 
 		// This comes after the append, because a follower's high watermark is capped at its log end offset.
 		if err := p.updateFromLeader(l, f.HighWatermark, f.LogStart, &w); err != nil {

@@ -11,8 +11,8 @@ import (
 // ErrNotCommittedYet means that a replica may have the wanted records, but doesn't know yet that they are committed.
 var ErrNotCommittedYet = errors.New("its high watermark has not reached these offsets")
 
-// ReadIntact returns committed records for the repair of another replica (see storage.Log.ReadIntact). It works on the
-// leader and on followers.
+// ReadIntact returns records for the repair of another replica (see storage.Log.ReadIntact). It works on the leader
+// and on followers.
 func (p *Partition) ReadIntact(wanted storage.OffsetRange, maxBytes int64) (storage.IntactRecords, error) {
 	l, err := p.logNoWait()
 	if err != nil {
@@ -23,12 +23,22 @@ func (p *Partition) ReadIntact(wanted storage.OffsetRange, maxBytes int64) (stor
 		return storage.IntactRecords{}, nil
 	}
 	wanted.Start = undamaged.Start
-	highWatermark := p.highWatermark.Load()
-	if wanted.Start >= highWatermark && wanted.Start < l.LogEndOffset() {
+	end := p.offeredEnd(l)
+	if wanted.Start >= end && wanted.Start < l.LogEndOffset() {
 		return storage.IntactRecords{}, ErrNotCommittedYet
 	}
-	wanted.End = min(wanted.End, highWatermark)
+	wanted.End = min(wanted.End, end)
 	return l.ReadIntact(wanted, maxBytes)
+}
+
+// offeredEnd returns the offset below which this replica's records may repair another. Above the high watermark they
+// may have diverged. But a leader with too small an ISR commits nothing until its followers have passed its holes, so a
+// follower then offers all that this leader has agreed with.
+func (p *Partition) offeredEnd(l *storage.Log) int64 {
+	if s := p.state.Load(); len(s.info.ISR) < s.minISR && p.guard.agreesWithLeader(s) {
+		return l.LogEndOffset()
+	}
+	return p.highWatermark.Load()
 }
 
 // Fingerprints describes batches for a comparison with another replica (see storage.Log.Fingerprints). It ignores the

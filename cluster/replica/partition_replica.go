@@ -73,9 +73,9 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 	}
 	result.Records, err = l.ReadAsFollower(r.Offset, logEnd, r.MaxBytes, r.AtLeastOne)
 	p.io.reads.End(p.host.NowMillis)
-	if errors.Is(err, storage.ErrDamaged) && endsInHole(l, r.Offset) {
-		// The follower offers its records for the repair once it knows that they are committed, and an error has no high
-		// watermark.
+	if errors.Is(err, storage.ErrDamaged) && mayFillHole(l, r.Offset) {
+		// The follower offers its records for the repair once it knows that they are this leader's (see offeredEnd). An
+		// error wouldn't tell it that.
 		result.Records = noRecords(r.Offset)
 		return result, nil
 	}

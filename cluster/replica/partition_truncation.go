@@ -62,7 +62,7 @@ func (p *Partition) checkCommonPrefix(l *storage.Log, s *partitionState, r Repli
 		return nil
 	case r.LastFetchedEpoch < 0 || end <= l.LogStartOffset(): // the logs share no batch
 		return nil
-	case !p.mayRepair(s.betterWitnesses(p.host, r.ReplicaID), lastShared.Start):
+	case !p.mayRepair(l, s.betterWitnesses(p.host, r.ReplicaID), lastShared.Start):
 		return nil
 	case p.hasFetched(r.ReplicaID):
 		return nil
@@ -81,14 +81,25 @@ func (p *Partition) checkCommonPrefix(l *storage.Log, s *partitionState, r Repli
 	return nil
 }
 
-// mayRepair reports whether one of the followers may have the given offset. That is assumed until its fetches show a
-// gap that reaches the offset, or the end of its log.
-func (p *Partition) mayRepair(followers []int32, offset int64) bool {
+// mayRepair reports whether one of the followers may have records for the leader's hole at the given offset. That is
+// assumed until its fetches show that its log ends before the hole, or that its own damage reaches the offset or the
+// end of its log.
+func (p *Partition) mayRepair(l *storage.Log, followers []int32, offset int64) bool {
+	holeStart := int64(0) // while the hole isn't known, it may start anywhere
+	for _, hole := range l.Integrity().UnresolvedHoles() {
+		if hole.Start <= offset && offset < hole.End {
+			holeStart = hole.Start
+		}
+	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.ContainsFunc(followers, func(id int32) bool {
 		m := p.leader.member(id)
-		return m == nil || m.end <= 0 || m.servesFrom <= min(offset, m.end-1)
+		if m == nil || m.end <= 0 {
+			return true
+		}
+		return m.end > holeStart && m.servesFrom <= min(offset, m.end-1)
 	})
 }
 

@@ -21,6 +21,8 @@ type truncationGuard struct {
 	found *foundLog
 	// conflict is set while this follower refuses to truncate its log.
 	conflict atomic.Pointer[conflict]
+	// agreedBelow is the leader epoch after the latest one whose leader has found no divergence in this log.
+	agreedBelow atomic.Int32
 }
 
 // conflict records that a follower has refused to truncate its log.
@@ -49,6 +51,17 @@ func (g *truncationGuard) endConflict() {
 	if g.conflict.Load() != nil { // every fetch response gets here
 		g.conflict.Store(nil)
 	}
+}
+
+// recordAgreement records that the log is a prefix of its leader's. It stays one for the rest of that epoch.
+func (g *truncationGuard) recordAgreement(leaderEpoch int32) {
+	g.endConflict()
+	g.agreedBelow.Store(leaderEpoch + 1)
+}
+
+// agreesWithLeader reports whether the log is known to be a prefix of the current leader's.
+func (g *truncationGuard) agreesWithLeader(s *partitionState) bool {
+	return s.info.LeaderEpoch < g.agreedBelow.Load()
 }
 
 // mayCutCommitted reports whether a truncation may remove committed records although the high watermark doesn't show

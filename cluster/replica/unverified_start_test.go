@@ -157,3 +157,19 @@ func TestUnverifiedStart_a_tiered_leader_waits_for_a_witness(t *testing.T) {
 	n.fetch(2, 5)
 	expect.Equal(t, "damaged offsets", l.Integrity().Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
 }
+
+func TestAFollowerDoesNotWaitForAWitnessThatEndsBeforeTheLeadersHole(t *testing.T) {
+	for witnessEnd, want := range map[int64]error{2: nil, 3: storage.ErrDamaged} {
+		n, _ := withUnverifiedStart(t)
+		testkit.Check(t, n.p.Replicated(n.info.LeaderEpoch, stored(5, 0), 6, 2)) // the hole starts at offset 2
+		n.setISR(1, 3)
+		n.elect(1)
+		fetch := func(follower int32, offset int64) error {
+			r := n.replicaRead(follower, offset)
+			r.LogStart, r.LastFetchedEpoch = 2, 0
+			return errOf(released(n.p.ReadAsReplica(r)))
+		}
+		_ = fetch(3, witnessEnd) // it may fail at the hole, but the leader learns where the log ends
+		expect.ErrorIs(t, fmt.Sprint("a fetch while the witness ends at ", witnessEnd), fetch(2, 5), want)
+	}
+}
