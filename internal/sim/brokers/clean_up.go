@@ -1,12 +1,14 @@
 package brokers
 
 import (
+	"math"
 	"path"
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // This file has Config.CleanUp: once in a run, all brokers stop, and a script removes segments of one partition on
@@ -21,6 +23,9 @@ type removal struct {
 	withIndexes bool
 	// active is set if the script also removes each active segment, whichever that is at the shutdown.
 	active bool
+	// uncommitted has the records that were on a disk, but not yet committed, when the script removed an active segment.
+	// Replicas that have diverged have different ones at the same offset.
+	uncommitted map[int64][]record
 }
 
 // cleanUp chooses committed offsets, and has every replica lose the segments with them before it starts again.
@@ -55,7 +60,8 @@ func (w *world) cleanUp(l *life) {
 	}
 
 	w.Note("-- all replicas lose %v of %v, and some %v", target, tp, removed)
-	w.removed = removal{tp: tp, OffsetRange: removed, withIndexes: w.Chance(0.5), active: w.cfg.CleanUpActive}
+	w.removed = removal{tp: tp, OffsetRange: removed, withIndexes: w.Chance(0.5), active: w.cfg.CleanUpActive,
+		uncommitted: map[int64][]record{}}
 	w.stats.CleanUps++
 	for _, n := range w.present() {
 		n.toRemove, n.away = files[n], 6*events.Second+w.Between(0, 3*events.Second)
@@ -107,7 +113,48 @@ func (n *node) chooseActiveSegment() {
 	}
 	if all := (diskDamage{n.w, n}).segments(dir); len(all) > 0 {
 		n.toRemove = append(n.toRemove, all[len(all)-1])
+		n.rememberUncommitted(all)
 	}
+}
+
+// rememberUncommitted adds the records of some segments to removal.uncommitted.
+func (n *node) rememberUncommitted(segments []string) {
+	removed, disk := &n.w.removed, diskDamage{n.w, n}
+	for _, name := range segments {
+		batches, err := vfs.ReadFile(n.fs, name, math.MaxInt32)
+		disk.check(err)
+		records, _, err := parseRecords(batches)
+		disk.check(err)
+		for _, r := range records {
+			_, committed := n.w.committed[removed.tp][r.offset]
+			if !committed && !slices.Contains(removed.uncommitted[r.offset], r) {
+				removed.uncommitted[r.offset] = append(removed.uncommitted[r.offset], r)
+			}
+		}
+	}
+}
+
+// recordsBeforeScript returns the records that the partition had up to the end of the removal, by offset.
+func (w *world) recordsBeforeScript() (records []record) {
+	for offset := range w.removed.End {
+		if r, committed := w.committed[w.removed.tp][offset]; committed {
+			records = append(records, r)
+		} else {
+			records = append(records, w.removed.uncommitted[offset]...)
+		}
+	}
+	return records
+}
+
+// hasSkippedMarker reports whether a follower's oldest open transaction has ended in a loss. Only a leader asks the
+// coordinator for the outcome, so the transaction stays open on the follower, which serves no consumers meanwhile.
+func (w *world) hasSkippedMarker(r *hostedReplica) bool {
+	at, follows := r.p.Following()
+	if !w.cleanedUp(r.tp) || !follows || at.ServesFrom < math.MaxInt64 {
+		return false
+	}
+	_, _, lastStable := r.p.Offsets()
+	return slices.Contains(w.undecidedOffsets(r.log().Integrity().Lost()), lastStable)
 }
 
 // cleanedUp reports whether the script has affected a partition.
@@ -118,18 +165,15 @@ func (w *world) cleanedUp(tp storage.TopicPartition) bool { return tp == w.remov
 func (w *world) finalLosses() {
 	tp := w.removed.tp
 	r := w.serving(tp).replicas[tp]
-	lost := func(offset int64) bool {
-		return slices.ContainsFunc(r.log().Integrity().Losses(),
-			func(l storage.Loss) bool { return l.Start <= offset && offset < l.End })
-	}
+	lost := r.log().Integrity().Lost()
 	if tp != table {
-		w.excuseLosses(tp, lost)
+		w.excuseLosses(lost)
 		return
 	}
 	read := w.Final(r.p).Uncommitted
 	for offset := range r.p.HighWatermark() {
 		_, found := slices.BinarySearchFunc(read, offset, func(r history.Read, o int64) int { return int(r.Offset - o) })
-		if !found && !lost(offset) {
+		if !found && !hasOffset(lost, offset) {
 			w.Broken("Lost write", "%v lacks offset %d, and the losses are %v", table, offset, r.log().Integrity().Losses())
 			return
 		}
@@ -137,27 +181,42 @@ func (w *world) finalLosses() {
 }
 
 // excuseLosses fills in History.Lost and History.MarkerLost.
-func (w *world) excuseLosses(tp storage.TopicPartition, lost func(offset int64) bool) {
-	h := &w.History
+func (w *world) excuseLosses(lost storage.OffsetSet) {
+	h, partition := &w.History, w.removed.tp.String()
 	h.Lost, h.MarkerLost = map[history.Place]bool{}, map[history.Place]bool{}
-	open := map[int64][]history.Place{} // the records of each producer's open transaction
 	for offset := range w.removed.End {
-		r, place := w.committed[tp][offset], history.Place{Partition: tp.String(), Offset: offset}
-		if lost(offset) {
-			h.Lost[place] = true
+		if hasOffset(lost, offset) {
+			h.Lost[history.Place{Partition: partition, Offset: offset}] = true
 		}
+	}
+	for _, offset := range w.undecidedOffsets(lost) {
+		h.MarkerLost[history.Place{Partition: partition, Offset: offset}] = true
+	}
+	for _, r := range w.recordsBeforeScript() {
+		if r.marker && hasOffset(lost, r.offset) {
+			w.stats.LostMarkers++
+		}
+	}
+}
+
+// undecidedOffsets returns the offsets of the records whose transaction markers are lost.
+func (w *world) undecidedOffsets(lost storage.OffsetSet) (undecided []int64) {
+	open := map[int64][]int64{} // the offsets of each producer's open transaction
+	for _, r := range w.recordsBeforeScript() {
 		switch {
 		case !r.transactional:
 		case !r.marker:
-			open[r.producer] = append(open[r.producer], place)
-		case lost(offset):
-			w.stats.LostMarkers++
-			for _, undecided := range open[r.producer] {
-				h.MarkerLost[undecided] = true
-			}
+			open[r.producer] = append(open[r.producer], r.offset)
+		case hasOffset(lost, r.offset):
+			undecided = append(undecided, open[r.producer]...)
 			delete(open, r.producer)
 		default:
 			delete(open, r.producer)
 		}
 	}
+	return undecided
+}
+
+func hasOffset(offsets storage.OffsetSet, offset int64) bool {
+	return offsets.Contains(storage.OffsetRange{Start: offset, End: offset + 1})
 }

@@ -183,7 +183,10 @@ func (w *world) settled() string {
 					return tp.String() + " has damage that is neither repaired nor skipped"
 				}
 				_, highWatermark, lastStable := r.p.Offsets()
-				ends = append(ends, r.p.LogEndOffset(), highWatermark, lastStable)
+				ends = append(ends, r.p.LogEndOffset(), highWatermark)
+				if !w.hasSkippedMarker(r) {
+					ends = append(ends, lastStable)
+				}
 			}
 		}
 		slices.Sort(ends)

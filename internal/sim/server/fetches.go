@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/handlers"
 	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -13,14 +14,14 @@ import (
 const wakingTime = 10 * events.Millisecond
 
 // watchFetch passes a fetch's response to the simulation, and checks that the fetch was woken. If it is still parked
-// after half of its max wait, the partitions' end offsets are recorded. A response that arrives much later must have no
-// records below them.
+// after half of its max wait, the partitions' readable offsets are recorded. A response that arrives much later must
+// have no records at them.
 func (s *Server) watchFetch(r *wire.Request, req *kmsg.FetchRequest) {
-	var overdue map[storage.TopicPartition]int64
+	var overdue map[storage.TopicPartition]storage.OffsetSet
 	isolation, follows := replica.Isolation(req.IsolationLevel), r.Internal()
 	half := s.p.Later(s.p.Virtual(int64(req.MaxWaitMillis))/2, "half of a fetch's time", func() {
-		ends := s.readableEnds(isolation, follows)
-		s.p.Later(wakingTime, "overdue", func() { overdue = ends })
+		readable := s.readableOffsets(isolation, follows)
+		s.p.Later(wakingTime, "overdue", func() { overdue = readable })
 	})
 	s.OnCompletion(r, func(resp kmsg.Response) {
 		s.w.Cancel(half)
@@ -33,7 +34,8 @@ func (s *Server) watchFetch(r *wire.Request, req *kmsg.FetchRequest) {
 			}
 			for i, row := range t.Partitions {
 				tp := storage.TopicPartition{Topic: t.Topic, Partition: row.Partition}
-				if first, err := batch.ParseHeader(row.RecordBatches); err == nil && first.LastOffset() < overdue[tp] {
+				first, err := batch.ParseHeader(row.RecordBatches)
+				if err == nil && overdue[tp].Contains(storage.OffsetRange{Start: first.BaseOffset, End: first.NextOffset()}) {
 					s.w.Broken("Woken", "%s waited for %v although it had offset %d", r.ClientID, tp, first.BaseOffset)
 				}
 				if !follows && row.ErrorCode == 0 {
@@ -44,9 +46,11 @@ func (s *Server) watchFetch(r *wire.Request, req *kmsg.FetchRequest) {
 	})
 }
 
-// readableEnds returns how far a follower, or a consumer with an isolation level, can read each partition.
-func (s *Server) readableEnds(isolation replica.Isolation, follows bool) map[storage.TopicPartition]int64 {
-	ends := map[storage.TopicPartition]int64{}
+// readableOffsets returns what a follower, or a consumer with an isolation level, can read of each partition.
+func (s *Server) readableOffsets(
+	isolation replica.Isolation, follows bool,
+) map[storage.TopicPartition]storage.OffsetSet {
+	readable := map[storage.TopicPartition]storage.OffsetSet{}
 	for t := range s.b.Image().Topics() {
 		for i := range t.Partitions {
 			tp := storage.TopicPartition{Topic: t.Name, Partition: int32(i)}
@@ -56,13 +60,25 @@ func (s *Server) readableEnds(isolation replica.Isolation, follows bool) map[sto
 			}
 			switch _, highWatermark, lastStable := p.Offsets(); {
 			case follows:
-				ends[tp] = p.LogEndOffset()
+				readable[tp] = readableByFollowers(p)
 			case isolation == replica.ReadCommitted:
-				ends[tp] = lastStable
+				readable[tp] = storage.OffsetSetOf(storage.OffsetRange{End: lastStable})
 			default:
-				ends[tp] = highWatermark
+				readable[tp] = storage.OffsetSetOf(storage.OffsetRange{End: highWatermark})
 			}
 		}
 	}
-	return ends
+	return readable
+}
+
+// readableByFollowers omits the holes, at which a follower's fetch may be parked, and the offset after each, at which
+// that fetch continues after a loss.
+func readableByFollowers(p handlers.Partition) storage.OffsetSet {
+	var blocked storage.OffsetSet
+	if stored, ok := p.(interface{ OpenedLog() *storage.Log }); ok && stored.OpenedLog() != nil {
+		for _, hole := range stored.OpenedLog().Integrity().UnresolvedHoles() {
+			blocked.Add(storage.OffsetRange{Start: hole.Start, End: hole.End + 1})
+		}
+	}
+	return storage.OffsetSetOf(storage.OffsetRange{End: p.LogEndOffset()}).Minus(blocked)
 }
