@@ -35,10 +35,9 @@ func (q *deletionQueue) add(d pendingDeletion) {
 
 // addSegment schedules the removal of a segment's renamed files. The segment must no longer be in the log's view.
 func (q *deletionQueue) addSegment(s *segment, dueMillis int64) (bytes int64) {
-	defer s.reopenIfLent()()
+	h := s.endLoanEarly()
 	bytes = s.size.Load() + s.indexBytes(true)
-	q.add(pendingDeletion{handle: s.handle.Load(), files: pathsOf([]*segment{s}, suffixDeleted), bytes: bytes,
-		dueMillis: dueMillis})
+	q.add(pendingDeletion{handle: h, files: pathsOf([]*segment{s}, suffixDeleted), bytes: bytes, dueMillis: dueMillis})
 	s.deleted.Store(true)
 	s.release()
 	return bytes
@@ -95,9 +94,8 @@ func (s *segment) renameForDeletion() (changed []string, err error) {
 		name := s.path(suffix)
 		err := s.log.fs.Rename(name, name+suffixDeleted)
 		if vfs.InUse(err) { // perhaps only the file cache has it open
-			done := s.reopenIfLent()
+			s.endLoanEarly()
 			s.release()
-			done()
 			err = s.log.fs.Rename(name, name+suffixDeleted)
 		}
 		if vfs.OutOfSpace(err) {

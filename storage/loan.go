@@ -21,7 +21,7 @@ type loan struct {
 	results atomic.Int32 // results that haven't been released; changes only under mu
 
 	mu    sync.Mutex
-	ended bool       // the segment was released, so the file can't be reopened
+	ended bool       // the segment is being released, so the file can't be reopened
 	kept  *handle    // the open file of an ended loan, or nil
 	cache *FileCache // the cache that counts kept
 }
@@ -158,15 +158,39 @@ func (l *loan) noteUnreadable(err error) error {
 	return err
 }
 
-// reopenIfLent opens the file if read results refer to it, so that release can keep it open for them. The caller calls
-// done after release. If the file can't be opened, reading those results fails.
-func (s *segment) reopenIfLent() (done func()) {
-	if l := s.loan.Load(); l == nil || !l.isOut() {
-		return noRelease
+// endLoanEarly ends the loan before release does, while the file can still be reopened for the results that are out.
+// Results that are handed out afterwards keep it open themselves. It returns the handle that readers may be using, or
+// nil. If the file can't be opened, reading the results fails.
+func (s *segment) endLoanEarly() *handle {
+	s.openMu.Lock()
+	defer s.openMu.Unlock()
+	l := s.currentLoan()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ended = true
+	h := s.handle.Load()
+	if !l.isOut() {
+		return h
 	}
-	h, err := s.acquire()
-	if err != nil {
-		return noRelease
+
+	if h == nil || !h.ref() { // the cache has closed it
+		f, err := s.openFile(suffixLog, os.O_RDONLY)
+		if err != nil {
+			return nil
+		}
+		h = &handle{log: f, loan: l}
+		h.refs.Store(1)
 	}
-	return h.unref
+	defer h.unref()
+	l.keep(h)
+	return h
+}
+
+// currentLoan returns the segment's loan, and starts one if it has none. The caller holds openMu, unless the segment is
+// new.
+func (s *segment) currentLoan() *loan {
+	if s.loan.Load() == nil {
+		s.loan.Store(&loan{segment: s})
+	}
+	return s.loan.Load()
 }

@@ -92,6 +92,20 @@ func TestLoan_a_result_never_reads_the_file_that_replaced_its_own(t *testing.T) 
 	expect.ErrorIs(t, "reading a result of a truncated segment", err, ErrFileUnavailable)
 }
 
+func TestLoan_a_result_that_is_handed_out_during_a_deletion_survives_an_eviction(t *testing.T) {
+	files := NewFileCache(1, keptShare)
+	l := lendingLog(t, files, 2)
+	s := l.view.Load().segments[0]
+
+	s.endLoanEarly()
+	late := readEach(l, 1)[0]
+	files.ReleaseDescriptors()
+	s.deleted.Store(true)
+	s.release()
+	expect.Equal(t, "the result", contents(t, late), oneRecordAt(0))
+	expect.Equal(t, "files that are kept open after its release", files.kept.Load(), 0)
+}
+
 func TestLoan_reads_race_with_evictions_and_deletions(t *testing.T) {
 	const segments, readers = 50, 4
 	files := NewFileCache(2, readers*keptShare)

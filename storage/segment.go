@@ -167,10 +167,7 @@ func (s *segment) open(flag int) (*handle, error) {
 
 // setHandle gives the segment its open files. The caller holds openMu, unless the segment is new.
 func (s *segment) setHandle(h *handle) {
-	if s.loan.Load() == nil {
-		s.loan.Store(&loan{segment: s})
-	}
-	h.loan = s.loan.Load()
+	h.loan = s.currentLoan()
 	h.refs.Store(1)
 	s.handle.Store(h)
 }
