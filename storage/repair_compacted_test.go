@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// These tests repair a log whose topic is no longer compacted, from a copy that was compacted to another extent.
+// These tests repair a log after cleanup.policy has changed to delete, from a copy that is compacted differently.
 
 func (l *cleanLog) setCompacted(compacted bool) {
 	cfg := l.Config()
