@@ -30,7 +30,7 @@ QUICK_COMPAT = ./compat-tests/franzgo $$($(HAS_KCAT) && echo ./compat-tests/kcat
 COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed 's|.*/compat-tests/|./compat-tests/|'))
 # Tests with real processes mostly wait, so more of them run at a time than there are processors.
 COMPAT_TEST = $(WITH_BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
-LAST_RELEASE := 1872593d
+LAST_RELEASE := a821d65e
 # The commit whose brokers `make upgrade` replaces.
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
 # The systems other than linux/amd64 that the program is to run on.
