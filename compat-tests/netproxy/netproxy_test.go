@@ -277,6 +277,32 @@ func TestLink_delays_and_slows(t *testing.T) {
 	receive(t, far, "soon")
 }
 
+func TestThrottle_shares_a_link_between_connections(t *testing.T) {
+	n := New()
+	defer n.Close()
+	n.Set("b", "a", Rule{BytesPerSecond: 1 << 20})
+
+	began := time.Now()
+	var reading sync.WaitGroup
+	for range 2 {
+		near, far := net.Pipe()
+		reading.Go(func() {
+			far.Write(make([]byte, 128<<10))
+			far.Close()
+		})
+		reading.Go(func() {
+			if got, err := io.Copy(io.Discard, n.Throttle(near, "b", "a")); got != 128<<10 || err != nil {
+				t.Errorf("read %d bytes, %v; want 128 KiB", got, err)
+			}
+		})
+	}
+	reading.Wait()
+
+	if took := time.Since(began); took < 240*time.Millisecond {
+		t.Errorf("twice 128 KiB took %s at 1 MiB/s", took)
+	}
+}
+
 // Callers with addresses of their own are at places of their own, so one can be cut off without the other.
 func TestNetwork_knows_callers_by_their_addresses(t *testing.T) {
 	if runtime.GOOS != "linux" {
