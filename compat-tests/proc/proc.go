@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -43,6 +44,8 @@ type Broker struct {
 	done   chan struct{}
 	ready  *readyWatcher
 	disk   *slowDisk // nil: fsyncs aren't delayed
+	// descriptors is the limit of open files; 0: that of the test.
+	descriptors int
 	// portOnly is set for a program that may never print readyText.
 	portOnly bool
 }
@@ -145,6 +148,9 @@ func New(t testing.TB, args ...string) *Broker {
 // Use makes the next start run another build of the program.
 func (b *Broker) Use(bin string) { b.bin = bin }
 
+// LimitDescriptors limits the open files of the processes that are started afterwards. n must be within the hard limit.
+func (b *Broker) LimitDescriptors(n int) { b.descriptors = n }
+
 // endWith ends the process when the test ends.
 func (b *Broker) endWith(t testing.TB) {
 	t.Cleanup(func() {
@@ -180,7 +186,11 @@ func (b *Broker) Begin() error {
 	if !b.other {
 		args = append([]string{"--listen", b.listen, "--http", b.HTTP, "--data-dir", b.Dir}, b.args...)
 	}
-	b.cmd = exec.CommandContext(context.Background(), b.bin, args...)
+	command := append([]string{b.bin}, args...)
+	if b.descriptors > 0 {
+		command = append([]string{"sh", "-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(b.descriptors)}, command...)
+	}
+	b.cmd = exec.CommandContext(context.Background(), command[0], command[1:]...)
 	if b.log == nil {
 		b.log = &tail{}
 		if err := b.log.keep(b.HTTP); err != nil {
