@@ -48,7 +48,7 @@ test test-all test-more test-nightly race: export GOFLAGS := $(shell $(GO) env G
 test test-more: export RAPID_SEED ?= 1
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster cluster-down build test test-all test-more test-nightly test-portable test-first-run test-windows test-arm64 api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-tests kafka-versions ecosystem upgrade compose image-test chaos docs docker dist sdk clean
+.PHONY: help run cluster cluster-down build test test-all test-more test-nightly test-portable test-first-run test-windows test-arm64 api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-tests kafka-versions ecosystem upgrade compare compose image-test chaos docs docker dist sdk clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^##@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -113,10 +113,10 @@ test-all: ## everything that CI runs: make test, then make test-more
 test-more: build ## the rest of CI: linters, the public API, simulations, slow tests, clusters of real processes, the packages in sdk/, the race detector
 	$(WITH_BIN) GO='$(GO)' MAKE='$(MAKE)' .ci/test-more.sh $(SIMULATIONS) $(ANALYSES)
 
-test-nightly: build ## what CI leaves out: every seed and crash point, background work during restarts, Kafka's responses beside ours, Kafka's own tests, all clients, an upgrade, the race detector on all packages
+test-nightly: build ## what CI leaves out: every seed and crash point, background work during restarts, Kafka's responses beside ours, Kafka's own tests, all clients, an upgrade, the comparison with the last release, the race detector on all packages
 	failed=0; $(GO) test -p 3 -timeout 30m $(UNIT) || failed=1; \
 	$(WITH_BIN) KBROKER_CHAOS=5m $(GO) test -count=1 -timeout 30m ./compat-tests/chaos -run TestBackgroundWork || failed=1; \
-	$(MAKE) --keep-going api cross test-portable test-first-run kdiff kafka-tests compat upgrade race lint FROM=$(LAST_RELEASE) && exit $$failed
+	$(MAKE) --keep-going api cross test-portable test-first-run kdiff kafka-tests compat upgrade compare race lint FROM=$(LAST_RELEASE) && exit $$failed
 
 api: ## compare the public Go API with that of each released commit, and run their kbrokertest tests; needs the git history
 	cd compat-tests/api && $(GO) test -count=1 -timeout 30m $(APIFLAGS) ./...
@@ -127,6 +127,13 @@ test-first-run: ## make test as a new user runs it: without root, from an archiv
 upgrade: build ## replace the brokers of an older commit (FROM) by this one, one after the other, while clients work
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; git archive $(FROM) | tar -x -C "$$dir" && (cd "$$dir" && $(GO) build -o released ./cmd/kbroker) && \
 	$(WITH_BIN) KBROKER_RELEASED_BIN="$$dir/released" $(GO) test -count=1 -v ./compat-tests/cluster ./compat-tests/backup ./compat-tests/routine -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
+
+compare: BASELINE = $(if $(filter file,$(origin FROM)),$(LAST_RELEASE),$(FROM))
+compare: build ## run the same workloads (all, or those that match ONLY) on this build and on the last release (or FROM), and fail if this one is clearly worse; needs Linux
+	@[ "$$(uname)" = Linux ] || { echo "make compare needs Linux, whose /proc shows what a broker has used"; exit 1; }
+	@set -o pipefail; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; git archive $(BASELINE) | tar -x -C "$$dir" && \
+	CGO_ENABLED=0 $(GO) build -C "$$dir" $(BUILDFLAGS) -ldflags '-s -w' -o baseline ./cmd/kbroker && \
+	$(WITH_BIN) $(GO) test -C compat-tests/compare -timeout 60m -baseline "$$dir/baseline" -only '$(value ONLY)'
 
 ##@ Real clients and Apache Kafka
 
