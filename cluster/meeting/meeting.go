@@ -8,6 +8,9 @@
 // A broker that is alone runs standalone. When another one registers, it stops. The waiting brokers then choose the
 // founder, which restarts as the first node of a cluster and keeps its data. The others join that cluster through
 // gossip. Records can't be merged, so a broker with records that isn't the founder is rejected.
+//
+// A waiting broker whose configured node ID belongs to another broker is a duplicate. The others ignore it, so none of
+// them stops for it.
 package meeting
 
 import (
@@ -56,6 +59,11 @@ type Registration struct {
 	// Obstacle says why the broker can run only alone, and what to do. It is empty if the broker can be in a cluster.
 	Obstacle string `json:"obstacle,omitempty"`
 
+	// NodeID is the configured node ID, or the one in a standalone broker's data. It is nil if there is neither, and for
+	// brokers with format version 12. FixedID is set if it is configured.
+	NodeID  *int32 `json:"nodeId,omitempty"`
+	FixedID bool   `json:"fixedId,omitempty"`
+
 	// HasRecords and Topics describe the data of a Waiting broker.
 	HasRecords bool `json:"hasRecords,omitempty"`
 	Topics     int  `json:"topics,omitempty"`
@@ -71,7 +79,7 @@ type Registration struct {
 type View struct {
 	Others []Registration
 	// Err is why that failed. Absent is set if waiting for ZooKeeper is pointless, for example because its name doesn't
-	// resolve.
+	// resolve or it rejects the broker.
 	Err    error
 	Absent bool
 }
@@ -92,6 +100,9 @@ const (
 	Stop
 	// Reject ends the process with an error.
 	Reject
+	// RejectDuplicate is like Reject, but only if it remains the decision for a while. The broker that has the node ID may
+	// be stopping, so that this one can replace it.
+	RejectDuplicate
 )
 
 // Decision is an action with its reason.
@@ -113,12 +124,17 @@ const keepOneRemedy = "To get one cluster, delete the data of all brokers (docke
 
 // Decide returns what the broker self does next.
 func Decide(self Registration, others []Registration) Decision {
-	live, silent := partition(others, self.isSeenBy)
+	responding, silent := partition(others, self.isSeenBy)
+	live := self.withoutDuplicates(responding)
 	switch self.State {
 	case Waiting:
 		if len(silent) > 0 {
 			return decision(Continue, "the broker %s hasn't responded; if it has stopped, its registration will expire",
 				silent[0].Name)
+		}
+		if i := slices.IndexFunc(live, self.isDuplicateOf); i >= 0 {
+			return decision(RejectDuplicate, "the broker %s has the same zookeeper.connect, and already has the broker ID "+
+				"%d. Give this broker another ID, or stop that one", live[i].Name, *self.NodeID)
 		}
 		return decideWaiting(self, live)
 	case Standalone:
@@ -195,6 +211,24 @@ func compareFounders(a, b Registration) int {
 	return 1
 }
 
+// isDuplicateOf reports whether r can't start because other has its node ID. Of two waiting brokers, the better founder
+// keeps the ID.
+func (r Registration) isDuplicateOf(other Registration) bool {
+	sameID := r.NodeID != nil && other.NodeID != nil && *r.NodeID == *other.NodeID
+	if !sameID || !r.FixedID || r.State != Waiting {
+		return false
+	}
+	return other.State != Waiting || compareFounders(other, r) < 0
+}
+
+// withoutDuplicates returns the brokers that are duplicates neither of r nor of each other.
+func (r Registration) withoutDuplicates(others []Registration) []Registration {
+	_, rest := partition(others, func(other Registration) bool {
+		return other.isDuplicateOf(r) || slices.ContainsFunc(others, other.isDuplicateOf)
+	})
+	return rest
+}
+
 func (r Registration) isSeenBy(other Registration) bool {
 	return slices.Contains(other.Sees, r.Process)
 }
@@ -204,10 +238,14 @@ func (r Registration) CanJoinThrough(other Registration) bool {
 	return other.State == Member && other.Cluster == r.Cluster
 }
 
-// Expects reports whether other is in r's cluster, or is about to join it.
-func (r Registration) Expects(other Registration) bool {
-	mayJoin := other.State == Waiting && other.Obstacle == "" && !other.HasRecords
-	return r.isSeenBy(other) && (mayJoin || other.Cluster == r.Cluster)
+// ExpectedBrokers returns how many brokers are in the cluster of self, or are about to join it. That includes self.
+func ExpectedBrokers(self Registration, others []Registration) int {
+	responding, _ := partition(others, self.isSeenBy)
+	expected, _ := partition(self.withoutDuplicates(responding), func(other Registration) bool {
+		mayJoin := other.State == Waiting && other.Obstacle == "" && !other.HasRecords
+		return mayJoin || other.Cluster == self.Cluster
+	})
+	return 1 + len(expected)
 }
 
 // Problem describes the running brokers that are not in one cluster with self and never will be. It returns "" if there

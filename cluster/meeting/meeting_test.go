@@ -31,6 +31,12 @@ func broker(name string, state State, traits ...string) Registration {
 			r.Cluster = younger
 		case "ready":
 			r.Ready = true
+		case "ID 0":
+			r.NodeID, r.FixedID = new(int32(0)), true
+		case "ID 1":
+			r.NodeID, r.FixedID = new(int32(1)), true
+		case "ran as 1":
+			r.NodeID = new(int32(1))
 		}
 	}
 	return r
@@ -89,6 +95,28 @@ func TestDecide(t *testing.T) {
 		"it always stops for one that serves": {
 			all{broker("a", Standalone, "obstacle"), broker("b", Standalone, "obstacle")}, Stop, "b has"},
 
+		"a duplicate is rejected": {
+			all{broker("a", Waiting, "ID 0", "records"), broker("b", Standalone, "ID 0")}, RejectDuplicate, "broker ID 0"},
+		"and nobody stops for it": {
+			all{broker("b", Standalone, "ID 0"), broker("a", Waiting, "ID 0", "records")}, Continue, ""},
+		"another ID is no duplicate": {
+			all{broker("b", Standalone, "ID 0"), broker("a", Waiting, "ID 1")}, Stop, "a has"},
+		"the default ID is taken too": {
+			all{broker("a", Waiting, "ID 1"), broker("b", Standalone, "ran as 1")}, RejectDuplicate, "broker ID 1"},
+		"a broker without a configured ID gets another": {
+			all{broker("a", Standalone, "ID 1"), broker("b", Waiting, "ran as 1")}, Stop, "b has"},
+		"a member keeps its ID": {
+			all{broker("a", Waiting, "ID 1"), broker("b", Member, "ID 1", "older")}, RejectDuplicate, "broker ID 1"},
+		"a replacement waits for a killed broker to expire": {
+			all{broker("a", Waiting, "ID 1"), broker("b", Standalone, "ID 1", "silent")}, Continue, "expire"},
+		"of two waiting brokers, the one with records keeps the ID": {
+			all{broker("b", Waiting, "ID 1", "records"), broker("a", Waiting, "ID 1")}, RunAlone, ""},
+		"and the other is the duplicate": {
+			all{broker("a", Waiting, "ID 1"), broker("b", Waiting, "ID 1", "records")}, RejectDuplicate, "broker b"},
+		"a duplicate doesn't keep others from founding": {
+			all{broker("a", Waiting, "ID 1"), broker("b", Waiting, "ID 0"), broker("c", Waiting, "ID 0", "obstacle")},
+			Found, ""},
+
 		"joining continues": {
 			all{broker("a", Joining, "older"), broker("b", Member, "older")}, Continue, ""},
 		"joining ends without a member": {
@@ -131,6 +159,14 @@ func TestDecide_exactly_one_of_the_waiting_brokers_founds(t *testing.T) {
 	}
 }
 
+func TestExpectedBrokers_omits_those_that_will_not_join(t *testing.T) {
+	self := broker("a", Member, "older", "ID 0")
+	expected := []Registration{broker("b", Joining, "older", "ID 1"), broker("c", Waiting)}
+	rest := []Registration{broker("d", Waiting, "ID 0"), broker("e", Waiting, "ID 1"), broker("f", Waiting, "records"),
+		broker("g", Waiting, "obstacle"), broker("h", Waiting, "silent"), broker("i", Member, "younger")}
+	expect.Equal(t, "the expected brokers", ExpectedBrokers(self, append(expected, rest...)), 3)
+}
+
 func TestProblem_names_the_running_brokers_of_other_clusters(t *testing.T) {
 	others := []Registration{broker("b", Member, "older"), broker("c", Member, "younger"), broker("d", Separate),
 		broker("e", Separate, "silent"), broker("f", Waiting)}
@@ -145,10 +181,13 @@ func TestProblem_names_the_running_brokers_of_other_clusters(t *testing.T) {
 
 // The field cluster is also the content of the file cluster-meeting.
 func TestReleased_registration_keeps_its_form(t *testing.T) {
-	want := broker("kafka-1@10.0.0.1:9092", Member, "records", "topics", "obstacle", "older", "ready")
-	want.Gossip = "kafka-1:7946"
-	var got Registration
-	testkit.Check(t, json.Unmarshal(released.Form(t, "registration.json", testkit.Must(json.Marshal(want))), &got))
-	released.Same(t, "registration.json", got, want)
-	released.Filled(t, want)
+	first := broker("kafka-1@10.0.0.1:9092", Member, "records", "topics", "obstacle", "older", "ready")
+	first.Gossip = "kafka-1:7946"
+	withID := broker("kafka-1@10.0.0.1:9092", Standalone, "ID 1")
+	for name, want := range map[string]Registration{"registration.json": first, "registration-id.json": withID} {
+		var got Registration
+		testkit.Check(t, json.Unmarshal(released.Form(t, name, testkit.Must(json.Marshal(want))), &got))
+		released.Same(t, name, got, want)
+	}
+	released.Filled(t, first, withID)
 }

@@ -28,6 +28,8 @@ const (
 	meetingSettleTime = time.Second
 	// meetingPollInterval is how often a starting broker checks its timeouts, and the progress of its new cluster.
 	meetingPollInterval = 50 * time.Millisecond
+	// duplicateTimeout is how long a broker waits for the one that has its node ID to stop.
+	duplicateTimeout = 10 * time.Second
 	// redundancyTimeout is how long a new node delays its clients until the cluster can survive the failure of a broker.
 	redundancyTimeout = 20 * time.Second
 )
@@ -51,6 +53,8 @@ type meetingLoop struct {
 	published meeting.Registration
 	view      *meeting.View // nil until the first attempt has ended
 	changedAt time.Time     // when the set of registered processes last changed
+	// duplicateSince is when this broker found that another one has its node ID. It is zero while none has.
+	duplicateSince time.Time
 	// stored is the content of meetingFile, or nil if there is none.
 	stored *meeting.Cluster
 	// isNew is set if the running broker has just founded its cluster, or is joining it.
@@ -176,7 +180,7 @@ func (m *meetingLoop) decideStart(deadline time.Time) meeting.Decision {
 	case m.view == nil:
 		return meeting.Decision{}
 	case m.view.Err == nil:
-		next := meeting.Decide(m.self, m.view.Others)
+		next := m.delayDuplicate(meeting.Decide(m.self, m.view.Others))
 		dependsOnAll := next.Action == meeting.RunAlone || next.Action == meeting.Found
 		if dependsOnAll && time.Since(m.changedAt) < meetingSettleTime {
 			return meeting.Decision{}
@@ -193,17 +197,36 @@ func (m *meetingLoop) decideStart(deadline time.Time) meeting.Decision {
 	return meeting.Decision{Action: meeting.RunAlone}
 }
 
+// delayDuplicate turns the rejection of a duplicate into waiting, until duplicateTimeout has passed.
+func (m *meetingLoop) delayDuplicate(next meeting.Decision) meeting.Decision {
+	if next.Action != meeting.RejectDuplicate {
+		m.duplicateSince = time.Time{}
+		return next
+	}
+	if m.duplicateSince.IsZero() {
+		m.duplicateSince = time.Now()
+	}
+	if time.Since(m.duplicateSince) < duplicateTimeout {
+		return meeting.Decision{Reason: fmt.Sprintf("%s within %s", next.Reason, duplicateTimeout)}
+	}
+	return next
+}
+
 // prepare changes the data and the registration of a Waiting broker as decided. It reports whether data remains.
 func (m *meetingLoop) prepare(ctx context.Context, next meeting.Decision, hasData bool) (bool, error) {
 	switch next.Action {
 	case meeting.RunAlone:
 		m.self.State = meeting.Standalone
+		m.self.NodeID = new(m.cfg.NodeID)
 	case meeting.Found:
 		m.self.State = meeting.Member
 		m.self.Cluster = meeting.Cluster{Key: rand.Text(), FoundedMillis: time.Now().UnixMilli()}
 		m.log.Info("founding a cluster with the brokers in ZooKeeper", "other_brokers", len(m.self.Sees))
 	case meeting.Join:
 		m.self.State, m.self.Cluster = meeting.Joining, next.Cluster
+		if !m.self.FixedID {
+			m.self.NodeID = nil // the cluster assigns one
+		}
 		if hasData {
 			return false, m.replaceData()
 		}
@@ -326,12 +349,7 @@ func (m *meetingLoop) awaitRedundancy(ctx context.Context, s *state) {
 
 func (m *meetingLoop) isRedundant(s *state) bool {
 	r, img := m.shared.Load(), s.node.Image()
-	expected := 1
-	for _, other := range r.others {
-		if r.self.Expects(other) {
-			expected++
-		}
-	}
+	expected := meeting.ExpectedBrokers(r.self, r.others)
 	var active []int32
 	for _, b := range img.Brokers() {
 		if b.Active() {

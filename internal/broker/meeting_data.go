@@ -64,6 +64,12 @@ func (m *meetingLoop) inspectData() (hasData bool, err error) {
 		m.self.State, m.self.Cluster = meeting.Member, *m.stored
 	}
 	m.isNew = m.self.State == meeting.Waiting
+
+	m.self.FixedID = !m.cfg.ZooKeeper.Cluster.AssignNodeID
+	hasStandaloneData := hasData && m.self.State != meeting.Member
+	if m.self.FixedID || hasStandaloneData {
+		m.self.NodeID = new(m.cfg.NodeID)
+	}
 	return hasData || s.mayHaveRecords(), nil
 }
 

@@ -35,6 +35,8 @@ type visitor struct {
 	address string
 	ready   chan *Broker
 	ended   chan error
+	output  testkit.Output
+	cancel  context.CancelFunc
 }
 
 func (p *meetingPlace) change(do func()) {
@@ -67,31 +69,54 @@ func (v *visitor) Run(ctx context.Context) {
 	v.place.change(func() { delete(v.place.registered, v) })
 }
 
+func newMeetingPlace() *meetingPlace {
+	return &meetingPlace{isUp: true, registered: map[*visitor]meeting.Registration{}}
+}
+
 // start starts a broker, and returns once it is ready.
-func (p *meetingPlace) start(t *testing.T, dataDir string) *visitor {
+func (p *meetingPlace) start(t *testing.T, dataDir string, variables ...string) *visitor {
 	t.Helper()
+	v := p.launch(t, dataDir, variables...)
+	v.awaitReady(t)
+	return v
+}
+
+func (p *meetingPlace) launch(t *testing.T, dataDir string, variables ...string) *visitor {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
 	v := &visitor{place: p, views: make(chan meeting.View, 1), address: testkit.FreeAddr(t),
-		ready: make(chan *Broker, 2), ended: make(chan error, 1)}
+		ready: make(chan *Broker, 2), ended: make(chan error, 1), cancel: cancel}
 	flags := pflag.NewFlagSet("kbroker", pflag.ContinueOnError)
 	config.AddFlags(flags)
-	cfg := testkit.Must(sources.LoadFrom(flags, []string{"KAFKA_ZOOKEEPER_CONNECT=localhost", "KBROKER_HTTP=off",
-		"KBROKER_LISTEN=" + v.address, "KBROKER_DATA_DIR=" + dataDir, "KAFKA_CREATE_TOPICS=orders:1:3"}))
+	cfg := testkit.Must(sources.LoadFrom(flags, append([]string{"KAFKA_ZOOKEEPER_CONNECT=localhost", "KBROKER_HTTP=off",
+		"KBROKER_LISTEN=" + v.address, "KBROKER_DATA_DIR=" + dataDir, "KAFKA_CREATE_TOPICS=orders:1:3"}, variables...)))
 	cfg.ZooKeeper.Cluster.Gossip = testkit.FreeAddr(t)
 
-	var output testkit.Output
 	options := Options{Ready: func(b *Broker) { v.ready <- b }}
 	go func() {
 		defer close(v.ended)
-		v.ended <- RunWithZooKeeper(t.Context(), cfg, slog.New(slog.NewTextHandler(&output, nil)), options, v)
+		v.ended <- RunWithZooKeeper(ctx, cfg, slog.New(slog.NewTextHandler(&v.output, nil)), options, v)
 	}()
 	t.Cleanup(func() {
 		expect.ErrorIs(t, "stopping "+v.address, <-v.ended, nil)
 		if t.Failed() {
-			t.Logf("the log of %s:\n%s", v.address, &output)
+			t.Logf("the log of %s:\n%s", v.address, &v.output)
 		}
 	})
-	v.awaitReady(t)
 	return v
+}
+
+func (v *visitor) stop(t *testing.T) {
+	t.Helper()
+	v.cancel()
+	expect.ErrorIs(t, "stopping "+v.address, <-v.ended, nil)
+}
+
+func (v *visitor) awaitLog(t *testing.T, text string) {
+	t.Helper()
+	testkit.Await(t, 2*time.Minute, text+" in the log of "+v.address, func() bool {
+		return strings.Contains(v.output.String(), text)
+	})
 }
 
 func (v *visitor) awaitReady(t *testing.T) *Broker {
@@ -136,4 +161,28 @@ func TestRunWithZooKeeper_makes_one_cluster_of_brokers_that_started_alone(t *tes
 			expect.Equal(t, "the records", testkit.Poll(t, consumer, 1), []string{"early"})
 		})
 	}
+}
+
+func TestRunWithZooKeeper_rejects_a_duplicate_without_a_restart_of_the_first_broker(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	place := newMeetingPlace()
+	first := place.start(t, t.TempDir(), "KAFKA_BROKER_ID=1")
+
+	duplicate := place.launch(t, t.TempDir(), "KAFKA_BROKER_ID=1")
+	expect.ErrorContains(t, "the duplicate", <-duplicate.ended, "already has the broker ID 1")
+	expect.Equal(t, "the restarts of the first broker", len(first.ready), 0)
+}
+
+func TestRunWithZooKeeper_starts_a_replacement_once_the_old_broker_has_stopped(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	place := newMeetingPlace()
+	old := place.start(t, t.TempDir(), "KAFKA_BROKER_ID=1")
+
+	replacement := place.launch(t, t.TempDir(), "KAFKA_BROKER_ID=1")
+	replacement.awaitLog(t, "already has the broker ID 1")
+	old.stop(t)
+	expect.Equal(t, "whether the replacement is standalone", replacement.awaitReady(t).cfg.Cluster == nil, true)
+	replacement.produce(t, "after")
 }
