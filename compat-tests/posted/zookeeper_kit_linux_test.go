@@ -68,11 +68,12 @@ func newStack(t *testing.T, e *engine, variables ...string) *stack {
 }
 
 // startZooKeeper runs this machine's Java in the network of the service, with the data of its previous start.
-func (s *stack) startZooKeeper() {
+func (s *stack) startZooKeeper(properties ...string) {
 	c := s.zooKeeper
-	cmd := exec.CommandContext(s.t.Context(), "java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-		"-XX:-UsePerfData", "-Dzookeeper.admin.enableServer=false", "-cp", zooKeeperClasspath(s.t),
-		"org.apache.zookeeper.server.ZooKeeperServerMain", "2181", c.root+"/zookeeper", "2000")
+	cmd := exec.CommandContext(s.t.Context(), "java", slices.Concat(properties, []string{
+		"-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData",
+		"-Dzookeeper.admin.enableServer=false", "-cp", zooKeeperClasspath(s.t),
+		"org.apache.zookeeper.server.ZooKeeperServerMain", "2181", c.root + "/zookeeper", "2000"})...)
 	c.output = new(testkit.Output)
 	cmd.Stderr, cmd.SysProcAttr = c.output, &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	testkit.Check(s.t, c.within(cmd.Start))
@@ -133,6 +134,14 @@ func (s *stack) run(c *container, command string) (string, error) {
 	output := new(testkit.Output)
 	err := c.exec(s.t, output, []string{"sh", "-c", command}).Wait()
 	return output.String(), err
+}
+
+// reset resets a broker through the control API, which only a standalone broker can do.
+func (s *stack) reset(c *container) {
+	s.t.Helper()
+	if output, err := s.run(c, "curl --silent --fail-with-body -X POST localhost:9644/v1/reset"); err != nil {
+		s.t.Fatalf("a reset of %s: %v: %s", c.ip, err, output)
+	}
 }
 
 // client returns a client that knows one broker's published port.

@@ -24,6 +24,8 @@ func TestZooKeeper(t *testing.T) {
 		"one broker is standalone":                              oneBroker,
 		"data of an earlier build stays separate":               earlierData,
 		"production needs a key":                                productionNeedsKey,
+		"a duplicate is rejected, and a replacement starts":     duplicateID,
+		"a ZooKeeper that requires SASL delays nothing":         zooKeeperRequiresSASL,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -171,9 +173,7 @@ func oneBroker(t *testing.T, e *engine) {
 
 	// The broker must not mistake the registration of its killed process for another broker.
 	for range 2 {
-		if output, err := s.run(only[0], "curl --silent --fail-with-body -X POST localhost:9644/v1/reset"); err != nil {
-			t.Fatalf("a reset: %v: %s", err, output)
-		}
+		s.reset(only[0])
 		s.stop(syscall.SIGKILL, only...)
 		s.start(only...)
 		s.awaitLog(only, "other_brokers=0")
@@ -229,4 +229,39 @@ func productionNeedsKey(t *testing.T, e *engine) {
 	s.start(s.brokers...)
 	s.awaitCluster(s.brokers...)
 	s.checkOneCluster()
+}
+
+func duplicateID(t *testing.T, e *engine) {
+	s := newStack(t, e, "KAFKA_BROKER_ID=1")
+	first, second, third := s.brokers[0], s.brokers[1], s.brokers[2]
+	s.startZooKeeper()
+	s.start(first)
+	s.awaitLog(s.brokers[:1], "registered in ZooKeeper", "msg=ready")
+
+	s.start(second)
+	s.awaitExit(second, "already has the broker ID 1")
+	expect.Equal(t, "the starts of the first broker", strings.Count(first.output.String(), "msg=ready"), 1)
+	s.reset(first)
+
+	// The replacement starts before the old broker stops.
+	s.start(second)
+	s.awaitLog(s.brokers[1:2], "already has the broker ID 1")
+	s.stop(syscall.SIGTERM, first)
+	s.awaitLog(s.brokers[1:2], "msg=ready")
+	s.reset(second)
+
+	// The old broker is killed, so its registration is still there.
+	s.stop(syscall.SIGKILL, second)
+	s.start(third)
+	s.awaitLog(s.brokers[2:], "msg=ready")
+	s.reset(third)
+}
+
+func zooKeeperRequiresSASL(t *testing.T, e *engine) {
+	s := newStack(t, e, "KAFKA_ZOOKEEPER_CONNECTION_TIMEOUT_MS=3600000") // a broker that waits fails the test
+	s.startZooKeeper("-Dzookeeper.sessionRequireClientSASLAuth=true",
+		"-Dzookeeper.authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider")
+	s.start(s.brokers[0])
+	s.awaitLog(s.brokers[:1], "starts standalone", "requires SASL", "msg=ready")
+	s.produce(s.brokers[0])
 }

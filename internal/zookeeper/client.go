@@ -80,7 +80,7 @@ func (c *Client) Run(ctx context.Context) {
 			if registered {
 				lastContact = time.Now()
 			}
-			failure = meeting.View{Err: err, Absent: errors.Is(err, zk.ErrNoAuth) || errors.Is(err, errNotZooKeeper)}
+			failure = meeting.View{Err: err, Absent: isRejection(err)}
 		}
 		replace(c.views, failure)
 

@@ -2,6 +2,7 @@ package zookeeper
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -44,6 +45,41 @@ func TestRun_gives_up_on_a_server_of_another_protocol(t *testing.T) {
 	})
 	expect.ErrorIs(t, "the attempt", view.Err, errNotZooKeeper)
 	expect.Equal(t, "whether waiting is pointless", view.Absent, true)
+}
+
+// rejectWith opens a session, responds to the first request with an error code, and waits for the client to leave.
+func rejectWith(code int32) func(net.Conn) {
+	return func(conn net.Conn) {
+		var request struct{ Length, ID int32 } // a connect request has the protocol version in place of the ID
+		read := func() {
+			_ = binary.Read(conn, binary.BigEndian, &request)
+			_, _ = io.CopyN(io.Discard, conn, int64(request.Length)-4)
+		}
+
+		read()
+		// The length, the protocol version, the timeout, the two halves of the session ID, and an empty password.
+		_ = binary.Write(conn, binary.BigEndian, []int32{20, 0, 6000, 0, 1, 0})
+		read()
+		// The length, the request's ID, the two halves of the transaction ID, and the error.
+		_ = binary.Write(conn, binary.BigEndian, []int32{16, request.ID, 0, 0, code})
+		_, _ = io.Copy(io.Discard, conn)
+	}
+}
+
+func TestRun_gives_up_on_a_server_that_rejects_it(t *testing.T) {
+	for code, want := range map[int32]string{-124: "requires SASL", -125: "quota", -102: "not authenticated",
+		-115: "authentication failed"} {
+		view := firstView(t, rejectWith(code))
+		expect.ErrorContains(t, "the attempt", view.Err, want)
+		expect.Equal(t, "whether waiting is pointless after "+want, view.Absent, true)
+	}
+}
+
+func TestRun_waits_for_a_server_that_is_overloaded(t *testing.T) {
+	const throttled = -127
+	view := firstView(t, rejectWith(throttled))
+	expect.ErrorContains(t, "the attempt", view.Err, "-127")
+	expect.Equal(t, "whether waiting is pointless", view.Absent, false)
 }
 
 // A published port does this while its container starts, and so does a server during an election.

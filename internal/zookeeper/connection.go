@@ -5,14 +5,31 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/go-zookeeper/zk"
+
 	"github.com/kbroker/kbroker/cluster/meeting"
 )
 
-var errNotZooKeeper = errors.New("the server doesn't speak ZooKeeper's plaintext protocol")
+var (
+	errNotZooKeeper = errors.New("the server doesn't speak ZooKeeper's plaintext protocol")
+	errNeedsSASL    = errors.New("the server requires SASL authentication, which is not supported")
+	errQuota        = errors.New("the server's quota for this path is exceeded")
+)
+
+// newerErrors are ZooKeeper's errors that the library doesn't know, by the text that it returns for them.
+var newerErrors = map[string]error{"unknown error: -124": errNeedsSASL, "unknown error: -125": errQuota}
+
+// isRejection reports whether an attempt has failed in a way that waiting doesn't change.
+func isRejection(err error) bool {
+	rejections := []error{errNotZooKeeper, errNeedsSASL, errQuota, zk.ErrNoAuth, zk.ErrAuthFailed, zk.ErrInvalidACL,
+		zk.ErrInvalidPath, zk.ErrBadArguments, zk.ErrNoChildrenForEphemerals}
+	return slices.ContainsFunc(rejections, func(rejection error) bool { return errors.Is(err, rejection) })
+}
 
 // connection is a TCP connection that carries one session.
 type connection struct {
@@ -74,8 +91,11 @@ func (c *connection) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// explain adds the server to an error of the library, and replaces the error if the server isn't ZooKeeper.
+// explain adds the server to an error of the library, and replaces an error that doesn't name the cause.
 func (c *connection) explain(err error) error {
+	if newer, ok := newerErrors[err.Error()]; ok {
+		err = newer
+	}
 	if c.foreign.Load() {
 		err = errNotZooKeeper
 	}
