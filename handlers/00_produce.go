@@ -91,6 +91,8 @@ type produceCall struct {
 	// needsFullResponse is set if an entry may have an error message, record errors or a current leader, none of which
 	// plainProduceBody can encode.
 	needsFullResponse bool
+	// transactional is set if the request has a transactional ID.
+	transactional bool
 }
 
 // pendingAppend is an append that must be committed before the request completes.
@@ -117,6 +119,7 @@ func (p *produceCall) request() *kmsg.ProduceRequest { return p.r.Body.(*kmsg.Pr
 func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	h, req := p.h, p.request()
 	img := h.produceImage(p.r)
+	p.transactional = req.TransactionID != nil
 
 	// The checks of the whole request apply to all batches that the client sent, including duplicates.
 	var few [maxStackBatches]parsedBatch // avoids a heap allocation for small requests
@@ -137,7 +140,7 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	if h.Authorizer != nil {
 		p.rejectUnauthorizedTopics(img)
 	}
-	if req.TransactionID != nil {
+	if p.transactional {
 		p.verifyBatches(img, batches)
 	}
 
@@ -272,9 +275,13 @@ func (p *produceCall) checkBatch(topic string, id metadata.TopicID, partition in
 
 // fail sets an entry's error code, and the details that err has for the client.
 func (p *produceCall) fail(row *produceRow, err error) {
-	row.setError(p.h.code(err))
 	p.needsFullResponse = true
+	if errors.Is(err, storage.ErrBatchLost) {
+		p.failLost(row, err)
+		return
+	}
 
+	row.setError(p.h.code(err))
 	if rejected, ok := errors.AsType[*storage.AppendError](err); ok {
 		row.info.LogStartOffset = rejected.LogStartOffset
 		row.recordErrors = rejected.RecordErrors

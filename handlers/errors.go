@@ -26,6 +26,8 @@ var errorCodes = []struct {
 	{replica.ErrOffsetMovedToTieredStorage, kerr.OffsetMovedToTieredStorage},
 	// Clients retry this error, and the log is usually repaired by then.
 	{storage.ErrDamaged, kerr.KafkaStorageError},
+	// A coordinator writes its marker again. For Produce, see produceCall.failLost.
+	{storage.ErrBatchLost, kerr.KafkaStorageError},
 	{storage.ErrCorruptMessage, kerr.CorruptMessage},
 	{storage.ErrInvalidRecord, kerr.InvalidRecord},
 	{storage.ErrInvalidTimestamp, kerr.InvalidTimestamp},

@@ -26,6 +26,8 @@ type Integrity struct {
 	repairs atomic.Int64
 
 	losses atomic.Pointer[recordedLosses]
+	// withoutCopy has the argument of SetWithoutCopy.
+	withoutCopy atomic.Pointer[OffsetSet]
 	// survivingStart caches FirstSurvivingOffset while the oldest records are lost.
 	survivingStart atomic.Pointer[survivingStart]
 	// cleanedTo stands in for the first dirty offset while only the segments after the last hole are compacted.

@@ -94,14 +94,20 @@ func (p *producer) add(b batchMetadata) {
 // transaction doesn't count. No client waits for its retry, and after a rollback, a coordinator may give its epoch to
 // a producer with other records.
 func (p *producer) duplicateOf(h *batch.Header) (batchMetadata, bool) {
+	b, isCached := p.batchWithSequencesOf(h)
+	inOpenTxn := p.inTxn() && p.txnFirstOffset <= b.lastOffset
+	return b, isCached && (inOpenTxn || !h.IsTransactional())
+}
+
+// batchWithSequencesOf is like duplicateOf, but includes the batches of ended transactions.
+func (p *producer) batchWithSequencesOf(h *batch.Header) (batchMetadata, bool) {
 	if p.epoch != h.ProducerEpoch {
 		return batchMetadata{}, false
 	}
 	lastSequence := h.LastSequence()
 	for _, b := range p.batches {
 		if b.lastSequence == lastSequence && b.firstSequence() == h.BaseSequence {
-			inOpenTxn := p.inTxn() && p.txnFirstOffset <= b.lastOffset
-			return b, inOpenTxn || !h.IsTransactional()
+			return b, true
 		}
 	}
 	return batchMetadata{}, false

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -36,6 +35,9 @@ func (l *Log) MayMissBatchesOf(h *batch.Header) bool {
 	v := l.view.Load()
 	from := v.start
 	if p := l.producers.producers[h.ProducerID]; p != nil {
+		if l.checkOriginal(v, p, h) != nil {
+			return false // the state has the batch, and the append rejects it
+		}
 		for _, known := range p.batches {
 			if known.firstSequence() <= h.BaseSequence {
 				from = max(from, known.lastOffset)
@@ -54,25 +56,18 @@ func (l *Log) confirmDuplicate(v *view, h *batch.Header, lastOffset int64) error
 		return nil
 	}
 
-	i := v.floor(lastOffset)
-	contradicted := lastOffset >= v.leo
-	err := v.walkSegment(i, lastOffset, func(w *walker) error {
-		stored := &w.header
-		hasOffset := stored.BaseOffset <= lastOffset
-		sameBatch := stored.ProducerID == h.ProducerID && stored.BaseSequence == h.BaseSequence
-		if hasOffset && !sameBatch {
-			contradicted = true
-		}
-		return errFound
-	})
-	// A batch that is compacted away or corrupt contradicts nothing, but a failed read leaves the question open.
-	if err != nil && !errors.Is(err, errFound) && !isInvalidBatch(err) {
-		return v.segments[i].readError(err)
+	// A batch that is compacted away contradicts nothing.
+	stored, found, err := v.headerAt(lastOffset)
+	if err != nil {
+		return err
 	}
+	sameBatch := stored.ProducerID == h.ProducerID && stored.BaseSequence == h.BaseSequence
+	contradicted := lastOffset >= v.leo || (found && !sameBatch)
 	if !contradicted {
 		return nil
 	}
 
+	i := v.floor(lastOffset)
 	if !v.segments[i].integrity().staleState {
 		l.logger.Error("the producer state contradicts the log; rebuilding it", "partition", l.name, "offset", lastOffset)
 		v.segments[i].markStaleState()
@@ -148,6 +143,7 @@ func (r *stateRebuild) install() error {
 	if err := r.replayClosed(v); err != nil {
 		return err
 	}
+	r.producers.keepLostBatches(&l.producers, l.integrity.Lost(), r.now)
 	snapshot := r.producers.encode()
 	if err := r.replay(v); err != nil {
 		return err

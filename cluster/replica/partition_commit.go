@@ -16,9 +16,10 @@ func (p *Partition) Committed(offset int64, leaderEpoch int32) bool {
 }
 
 // AwaitCommitted calls done(nil) once the high watermark is above the given offset. It calls done with an error if that
-// can no longer happen, or if too few replicas are in sync by then. leaderEpoch is the epoch in which the record was
-// appended or found in the log. When this node stops being the leader, done is called with ErrNotLeader immediately,
-// although the record may still be committed later.
+// can no longer happen, or if by then too few replicas are in sync, or damage has taken the record (see
+// storage.Log.CheckStored). leaderEpoch is the epoch in which the record was appended or found in the log. When this
+// node stops being the leader, done is called with ErrNotLeader immediately, although the record may still be committed
+// later.
 //
 // If the record is already committed and enough replicas are in sync, AwaitCommitted returns true and does not call
 // done. Otherwise done may be called before AwaitCommitted returns. The returned function cancels the wait.

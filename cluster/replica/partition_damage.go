@@ -10,7 +10,7 @@ import (
 )
 
 // This file applies a log's damage and losses (storage.Integrity) to the choice of a read replica, to open
-// transactions, and to the earliest offset.
+// transactions, to the earliest offset, and to acknowledgements.
 
 // EncodeServesFrom returns ReplicaRead.ServesFrom as the ReplicaDirectoryId of a follower's Fetch request. In Kafka
 // only the metadata quorum uses that field, so older leaders ignore it, and it is omitted while it is zero. A tagged
@@ -81,6 +81,16 @@ func (p *Partition) EarliestKnown() error {
 		return fmt.Errorf("%w: the oldest offsets of %v, %v, are missing", storage.ErrDamaged, p.tp, absent[0])
 	}
 	return nil
+}
+
+// checkStored returns an error if damage has taken a record while it was waiting for its commit. The high watermark
+// doesn't show that: followers skip lost offsets, and a leader that is alone in the ISR needs no follower.
+func (p *Partition) checkStored(offset int64) error {
+	l := p.opened.Load()
+	if l == nil {
+		return nil
+	}
+	return l.CheckStored(offset)
 }
 
 // DamageChanged must be called after damage was found, repaired or given up. Waiting fetches read again, and a follower

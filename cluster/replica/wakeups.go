@@ -1,5 +1,7 @@
 package replica
 
+import "cmp"
+
 // unknownBytes stands for a number of newly readable bytes that isn't known. It makes every waiting fetch check the
 // partition, regardless of its fetch.min.bytes (see Watcher).
 const unknownBytes = 0
@@ -39,7 +41,7 @@ func (p *Partition) wake(w *wakeups) {
 			err = p.state.Load().afterCommit() // acks=all also fails if the ISR has become too small meanwhile
 		}
 		for _, waiter := range w.waiters {
-			waiter.done(err)
+			waiter.done(cmp.Or(err, p.checkStored(waiter.offset)))
 		}
 	}
 

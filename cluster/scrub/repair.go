@@ -88,6 +88,11 @@ func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error 
 	case errors.Is(err, ErrNoCopy):
 		err = s.continueWithout(ctx, r, attempt, before)
 	}
+	var withoutCopy storage.OffsetSet
+	if errors.Is(err, ErrNoCopy) {
+		withoutCopy = before
+	}
+	l.Integrity().SetWithoutCopy(withoutCopy)
 	r.DamageChanged() // a marker that was missing may have advanced the last stable offset
 	if ctx.Err() != nil {
 		return ctx.Err()

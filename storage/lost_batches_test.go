@@ -1,0 +1,131 @@
+package storage
+
+import (
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// shortenedLog is the only copy of a log, which has lost the second of its two batches while it was closed.
+type shortenedLog struct {
+	*Log
+	t       *testing.T
+	options OpenOptions
+	// content is the segment's file from before the loss.
+	content []byte
+}
+
+var lostOffset = OffsetRange{Start: 1, End: 2}
+
+func newShortenedLog(t *testing.T, kept, lost produce) *shortenedLog {
+	t.Helper()
+	fsys := testDirFS(t)
+	s := &shortenedLog{t: t, options: OpenOptions{OnlyCopy: true, CleanShutdown: true, RecoveryPoint: 2}}
+	s.Log = openTest(t, fsys, DefaultLogConfig(), OpenOptions{})
+	mustAppend(t, s.Log, kept)
+	mustAppend(t, s.Log, lost)
+
+	s.restart(func(path string) {
+		s.content = slurp(t, fsys, path)
+		spit(t, fsys, path, s.content[:len(kept.batch())])
+	})
+	wantDamaged(t, s.Log, lostOffset)
+	return s
+}
+
+// restart calls change with the first segment's file while the log is closed. The recorded losses stay.
+func (s *shortenedLog) restart(change func(path string)) {
+	losses := s.Integrity().Losses()
+	testkit.Check(s.t, s.Close(testNow))
+	change(files(s.t, s.fs, suffixLog)[0])
+	s.Log = openTest(s.t, s.fs, DefaultLogConfig(), s.options)
+	s.Integrity().SetLosses(losses)
+}
+
+func (s *shortenedLog) recordLoss() { s.Integrity().SetLosses([]Loss{{OffsetRange: lostOffset}}) }
+
+func (s *shortenedLog) wantRejected(what string, p produce, want error) {
+	s.t.Helper()
+	end := s.LogEndOffset()
+	_, err := appendAsLeader(s.Log, testNow, 0, OriginClient, p.batch())
+	expect.ErrorIs(s.t, what, err, want)
+	expect.Equal(s.t, "log end offset after "+what, s.LogEndOffset(), end)
+}
+
+func TestRetry_of_a_lost_batch_is_neither_acknowledged_nor_appended(t *testing.T) {
+	for name, c := range map[string]struct{ kept, lost produce }{
+		"idempotent":                {idem(7, 0, 0, 1), idem(7, 0, 1, 1)},
+		"the producer's first":      {idem(8, 0, 0, 1), idem(7, 0, 0, 1)},
+		"the first of an epoch":     {idem(7, 0, 0, 1), idem(7, 1, 0, 1)},
+		"transactional":             {txn(7, 0, 0), txn(7, 0, 1)},
+		"the transaction's opening": {idem(8, 0, 0, 1), txn(7, 0, 0)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShortenedLog(t, c.kept, c.lost)
+			s.wantRejected("the retry while a repair is possible", c.lost, ErrDamaged)
+
+			s.Integrity().SetWithoutCopy(OffsetSetOf(lostOffset))
+			s.wantRejected("the retry once no copy has the batch", c.lost, ErrBatchLost)
+			header := headersOf(t, c.lost.batch())[0]
+			expect.Equal(t, "the retry has to wait for a repair", s.MayMissBatchesOf(&header), false)
+
+			s.recordLoss()
+			s.restart(func(string) {})
+			s.wantRejected("the retry within a recorded loss", c.lost, ErrBatchLost)
+
+			testkit.Check(t, s.GiveUp(OffsetSetOf(lostOffset), testNow))
+			wantDamaged(t, s.Log)
+			s.wantRejected("the retry after the rebuild of the producer state", c.lost, ErrBatchLost)
+			s.restart(func(string) {})
+			s.wantRejected("the retry after another restart", c.lost, ErrBatchLost)
+
+			next := c.lost
+			next.seq++
+			expect.Equal(t, "offset of the producer's next batch", mustAppend(t, s.Log, next).FirstOffset, 2)
+		})
+	}
+}
+
+func TestRetry_beside_a_loss_is_acknowledged(t *testing.T) {
+	kept := idem(7, 0, 0, 1)
+	s := newShortenedLog(t, kept, idem(7, 0, 1, 1))
+	expect.Equal(t, "the retry beside the hole is a duplicate", mustAppend(t, s.Log, kept).Duplicate, true)
+	s.recordLoss()
+	expect.Equal(t, "the retry beside the loss is a duplicate", mustAppend(t, s.Log, kept).Duplicate, true)
+}
+
+func TestRetry_is_acknowledged_once_its_lost_batch_is_back(t *testing.T) {
+	lost := idem(7, 0, 1, 1)
+	s := newShortenedLog(t, idem(7, 0, 0, 1), lost)
+	s.recordLoss()
+	s.restart(func(path string) { spit(t, s.fs, path, s.content) })
+
+	info := mustAppend(t, s.Log, lost)
+	expect.Equal(t, "the retry is a duplicate", info.Duplicate, true)
+	expect.Equal(t, "its offset", info.FirstOffset, 1)
+}
+
+func TestRetry_below_the_log_start_is_acknowledged_unless_its_batch_was_lost(t *testing.T) {
+	kept, lost := idem(7, 0, 0, 1), idem(7, 0, 1, 1)
+	s := newShortenedLog(t, kept, lost)
+	s.recordLoss()
+	later := int64(testNow + 1e12)
+	testkit.Must(appendAsLeader(s.Log, later, 0, OriginClient, produce{n: 1, ts: later}.batch()))
+	mustRetain(t, s.Log, later, 3)
+	expect.RequireEqual(t, "log start offset", s.LogStartOffset(), 2)
+
+	expect.Equal(t, "the retry of the expired batch is a duplicate", mustAppend(t, s.Log, kept).Duplicate, true)
+	s.wantRejected("the retry of the lost batch", lost, ErrBatchLost)
+}
+
+func TestOtherRecords_with_the_sequence_of_a_lost_batch_need_a_new_epoch(t *testing.T) {
+	s := newShortenedLog(t, idem(7, 0, 0, 1), idem(7, 0, 1, 1))
+	s.recordLoss()
+
+	other := idem(7, 0, 1, 1)
+	other.ts = testNow + 1
+	s.wantRejected("other records with the same sequence", other, ErrOutOfOrderSequence)
+	other.epoch, other.seq = 1, 0
+	expect.Equal(t, "their offset in a new epoch", mustAppend(t, s.Log, other).FirstOffset, 2)
+}
