@@ -18,11 +18,12 @@ import (
 // patience limits each step of the preparation.
 const patience = 2 * time.Minute
 
-// quickSettings shorten the preparation. Every baseline must know them.
-var quickSettings = []string{
+// settings shorten the preparation, and let share locks outlast a slow response. Every baseline must know them.
+var settings = []string{
 	"offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
 	"share.coordinator.state.topic.num.partitions=3",
 	"group.share.min.heartbeat.interval.ms=1000", "group.share.heartbeat.interval.ms=1000",
+	"group.share.record.lock.duration.ms=60000",
 	"remote.log.manager.task.interval.ms=200", "log.retention.check.interval.ms=200", "log.segment.delete.delay.ms=0",
 }
 
@@ -63,11 +64,17 @@ func startBrokers(t *testing.T, w comparison.Workload, bin string) (b brokers) {
 	if w.Brokers > 1 {
 		testkit.Check(t, b.AwaitWell(t.Context(), patience))
 	}
+
+	for _, node := range b.Nodes {
+		if err := node.LimitSendBuffers(sendBufferBytes); err != nil {
+			fmt.Printf("Send buffers keep their size, which may hide faults with slow consumers: %v\n", err)
+		}
+	}
 	return b
 }
 
 func flagsOf(t *testing.T, w comparison.Workload) (args []string) {
-	for _, setting := range quickSettings {
+	for _, setting := range settings {
 		args = append(args, "--set", setting)
 	}
 	if w.Budgets.MemoryMiB > 0 {

@@ -1,7 +1,6 @@
 package compare
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -15,25 +14,22 @@ import (
 )
 
 const (
-	// With loopback's large packets and growing buffers, the kernel would hold megabytes of each response, and the
-	// broker would hardly wait for a consumer.
-	segmentBytes, receiveBufferBytes = 1400, 64 << 10
+	// On loopback, the buffers of a connection would hold whole responses, and a broker would wait for no consumer.
+	// These sizes are those of a congested network. sendBufferBytes is Kafka's default.
+	segmentBytes, receiveBufferBytes, sendBufferBytes = 1400, 32 << 10, 100 << 10
 
 	// bytesBeforePause is more than any response without records has.
 	bytesBeforePause = 32 << 10
 )
 
-// dialSocket opens a connection with the buffers of a real network.
-func dialSocket(ctx context.Context, addr string) (net.Conn, error) {
-	dialer := net.Dialer{Control: func(_, _ string, raw syscall.RawConn) (err error) {
-		controlErr := raw.Control(func(fd uintptr) {
-			err = errors.Join(unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, segmentBytes),
-				unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBufferBytes))
-		})
-		return errors.Join(controlErr, err)
-	}}
-	return dialer.DialContext(ctx, "tcp", addr)
-}
+// smallBuffers opens the connections of consumers that aren't quick.
+var smallBuffers = &net.Dialer{Control: func(_, _ string, raw syscall.RawConn) (err error) {
+	controlErr := raw.Control(func(fd uintptr) {
+		err = errors.Join(unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, segmentBytes),
+			unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBufferBytes))
+	})
+	return errors.Join(controlErr, err)
+}}
 
 // secure adds TLS to a connection, if the brokers use it.
 func (b brokers) secure(c net.Conn) net.Conn {

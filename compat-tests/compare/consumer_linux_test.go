@@ -14,8 +14,12 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/comparison"
 )
 
-// largeFetchRecords lets a share consumer's large fetch be limited by its bytes.
-const largeFetchRecords = comparison.LargeFetchBytes / comparison.RecordBytes
+const (
+	// largeFetchRecords lets a share consumer's large fetch be limited by its bytes.
+	largeFetchRecords = comparison.LargeFetchBytes / comparison.RecordBytes
+	// longShareWait is a long timeout for ShareFetch, which franz-go abandons 5 s after its maximum wait.
+	longShareWait = 50 * time.Second
+)
 
 // consumer is a franz-go client that reads one topic from its start to its end.
 type consumer struct {
@@ -34,15 +38,14 @@ func (c *consumer) consume(ctx context.Context) error {
 	}
 	c.missing = c.Partitions * c.PartitionRecords()
 
-	// Closing a client interrupts its requests, which isn't the broker's fault.
-	counting, stopCounting := context.WithCancel(ctx)
-	defer stopCounting()
-	cl, err := kgo.NewClient(append(c.options(), kgo.WithHooks(errorCounter{counting, &c.counts}))...)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	cl, err := kgo.NewClient(append(c.options(), kgo.WithContext(ctx), kgo.WithHooks(errorCounter{ctx, &c.counts}))...)
 	if err != nil {
 		return err
 	}
 	defer func() {
-		stopCounting()
+		cancel() // so that Close waits for no fetch, and the errors that it causes don't count
 		cl.Close()
 	}()
 
@@ -64,8 +67,10 @@ func (c *consumer) consume(ctx context.Context) error {
 func (c *consumer) options() []kgo.Opt {
 	options := []kgo.Opt{kgo.SeedBrokers(strings.Split(c.brokers.Addrs(), ",")...), kgo.Dialer(c.dial),
 		kgo.ConsumeTopics(topicOf(c.Workload, c.number)), kgo.KeepRetryableFetchErrors()}
-	if c.Pace == comparison.SlowLink || c.Pace == comparison.Paused {
-		// These responses take nearly the default timeout, which would then count how busy the machine is.
+
+	// These responses may outlast the default timeouts, which would then count how busy the machine is.
+	takesLong := c.Pace == comparison.SlowLink || c.Pace == comparison.Paused
+	if takesLong {
 		options = append(options, kgo.RequestTimeoutOverhead(runLimit))
 	}
 
@@ -78,6 +83,9 @@ func (c *consumer) options() []kgo.Opt {
 		if c.LargeFetches {
 			options = append(options, kgo.ShareMaxRecords(largeFetchRecords))
 		}
+		if takesLong {
+			options = append(options, kgo.FetchMaxWait(longShareWait))
+		}
 	}
 
 	if c.LargeFetches {
@@ -88,7 +96,11 @@ func (c *consumer) options() []kgo.Opt {
 }
 
 func (c *consumer) dial(ctx context.Context, _, addr string) (net.Conn, error) {
-	conn, err := dialSocket(ctx, addr)
+	dialer := new(net.Dialer)
+	if c.pause != nil || c.LinkBytesPerSecond > 0 {
+		dialer = smallBuffers
+	}
+	conn, err := dialer.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package compare
 
 import (
 	"context"
-	"io"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,7 +10,6 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/netproxy"
 	"github.com/kbroker/kbroker/compat-tests/proc"
 	"github.com/kbroker/kbroker/internal/testutil/comparison"
-	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 const (
@@ -54,9 +52,7 @@ func measure(t *testing.T, w comparison.Workload, bin string) comparison.Run {
 
 	cpuBefore, readBefore := r.brokers.usage(t)
 	began := time.Now()
-	for i := range w.Stalled {
-		r.stall(t, topicOf(w, i))
-	}
+	stalled := stallFetches(t, w, r.brokers)
 
 	ctx, cancel := context.WithTimeout(t.Context(), runLimit)
 	finished := make(chan struct{})
@@ -74,32 +70,12 @@ func measure(t *testing.T, w comparison.Workload, bin string) comparison.Run {
 	cpu, read := r.brokers.usage(t)
 	result.CPU, result.ReadBytes = cpu-cpuBefore, read-readBefore
 	result.PeakMemoryBytes = r.brokers.most(t, func(b *proc.Broker) int64 { return b.PeakMemory(t) })
+	result.Closed += countClosed(stalled)
 
 	if err := r.counts.lastError.Load(); err != nil {
 		t.Logf("the last of %d errors: %v", result.Errors, *err)
 	}
 	return result
-}
-
-// stall fetches all partitions of a topic from the first broker, and reads only the start of the response. It needs no
-// client, which would allocate the whole response.
-func (r *run) stall(t *testing.T, topic string) {
-	socket, err := dialSocket(t.Context(), r.brokers.Nodes[0].Addr)
-	testkit.Check(t, err)
-	t.Cleanup(func() { _ = socket.Close() })
-	conn := r.brokers.secure(socket)
-
-	fetch := testkit.FetchRequest(topic, 0)
-	partition := fetch.Topics[0].Partitions[0]
-	for partition.Partition = 1; int(partition.Partition) < r.Partitions; partition.Partition++ {
-		fetch.Topics[0].Partitions = append(fetch.Topics[0].Partitions, partition)
-	}
-
-	testkit.Check(t, conn.SetDeadline(time.Now().Add(patience)))
-	_, err = conn.Write(testkit.Frame("stalled", fetch, 1))
-	testkit.Check(t, err)
-	_, err = io.CopyN(io.Discard, conn, bytesBeforePause)
-	testkit.Check(t, err)
 }
 
 // consumeAll returns when all consumers have ended.

@@ -54,14 +54,14 @@ func prepareTopics(t *testing.T, w comparison.Workload, b brokers) {
 }
 
 func createTopics(t *testing.T, w comparison.Workload, cl *kgo.Client) {
-	var settings []string
+	var configs []string
 	if w.Storage == comparison.Tiered {
 		// The values alone fill a segment, so the last batches roll it, and only they stay on the disk.
-		settings = []string{"remote.storage.enable=true", "local.retention.bytes=0",
+		configs = []string{"remote.storage.enable=true", "local.retention.bytes=0",
 			fmt.Sprint("segment.bytes=", w.PartitionBytes)}
 	}
 	for i := range w.Topics {
-		testkit.CreateTopic(t, cl, topicOf(w, i), int32(w.Partitions), int16(w.Brokers), settings...)
+		testkit.CreateTopic(t, cl, topicOf(w, i), int32(w.Partitions), int16(w.Brokers), configs...)
 	}
 }
 

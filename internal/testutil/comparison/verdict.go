@@ -42,14 +42,14 @@ type cost struct {
 	of            func(Run) float64
 	format        string
 	factor, slack float64
-	// perDisconnect is set if each closed connection adds to the count.
-	perDisconnect bool
+	// allowance, if set, returns further slack for a workload.
+	allowance func(w Workload, baseline Run) float64
 }
 
 var costs = []cost{
-	{name: "errors", format: "%.0f", factor: 2, slack: 5, perDisconnect: true,
+	{name: "errors", format: "%.0f", factor: 2, slack: 5, allowance: pausedIfMemoryIsShort,
 		of: func(r Run) float64 { return float64(r.Errors) }},
-	{name: "closed", format: "%.0f", factor: 2, slack: 2, perDisconnect: true,
+	{name: "closed", format: "%.0f", factor: 2, slack: 2, allowance: pausedIfMemoryIsShort,
 		of: func(r Run) float64 { return float64(r.Closed) }},
 	{name: "sent/B", format: "%.2f", factor: 1.3,
 		of: func(r Run) float64 { return float64(r.SentBytes) / r.deliveredBytes() }},
@@ -57,8 +57,21 @@ var costs = []cost{
 		of: func(r Run) float64 { return float64(r.ReadBytes) / r.deliveredBytes() }},
 	{name: "peak MB", format: "%.0f", factor: 1.5, slack: 32,
 		of: func(r Run) float64 { return float64(r.PeakMemoryBytes) / 1e6 }},
-	{name: "descriptors", format: "%.0f", factor: 1.5, slack: 32,
+	{name: "descriptors", format: "%.0f", factor: 1.5, slack: 32, allowance: stalledThatWereClosed,
 		of: func(r Run) float64 { return float64(r.PeakDescriptors) }},
+}
+
+// pausedIfMemoryIsShort allows a broker with a small budget to disconnect each paused consumer once.
+func pausedIfMemoryIsShort(w Workload, _ Run) float64 {
+	if w.Budgets != small {
+		return 0
+	}
+	return float64(w.Paused)
+}
+
+// stalledThatWereClosed allows for the descriptors that the baseline has saved by closing stalled connections.
+func stalledThatWereClosed(w Workload, baseline Run) float64 {
+	return float64(min(int64(w.Stalled), baseline.Closed))
 }
 
 const recordsName = "records"
@@ -70,8 +83,8 @@ func (r Round) worse(w Workload) (names []string) {
 	}
 	for _, c := range costs {
 		limit := c.of(r.Baseline)*c.factor + c.slack
-		if c.perDisconnect && w.Budgets == small {
-			limit += float64(w.Load.Paused) // a broker that is short of memory may disconnect them
+		if c.allowance != nil {
+			limit += c.allowance(w, r.Baseline)
 		}
 		if c.of(r.Candidate) > limit {
 			names = append(names, c.name)

@@ -85,6 +85,15 @@ func TestWorse_lets_only_small_budgets_disconnect_paused_consumers(t *testing.T)
 	expect.Equal(t, "others too", Row{short, disconnected(20)}.Worse(), []string{"errors", "closed"})
 }
 
+func TestWorse_lets_the_candidate_keep_stalled_connections_that_the_baseline_closes(t *testing.T) {
+	rounds := []Round{{healthy(func(r *Run) { r.Closed = 1000 }), healthy(func(r *Run) { r.PeakDescriptors += 1000 })}}
+	stalled := workload
+	stalled.Stalled = 1000
+
+	expect.Equal(t, "with stalled connections", Row{stalled, rounds}.Worse(), nil)
+	expect.Equal(t, "with clients that reconnect", Row{workload, rounds}.Worse(), []string{"descriptors"})
+}
+
 func TestPlan_repeats_a_row_only_while_the_same_count_is_worse(t *testing.T) {
 	fine := Round{healthy(), healthy()}
 	memory := Round{healthy(), healthy(func(r *Run) { r.PeakMemoryBytes = 3600e6 })}
