@@ -33,6 +33,8 @@ func (l Load) TrafficLimit() int64 { return l.Records() * RecordBytes * 3 / 2 }
 // deliveredBytes is at least one record's, so that it can be a divisor.
 func (r Run) deliveredBytes() float64 { return float64(max(r.Records, 1) * RecordBytes) }
 
+func (r Run) sentPerByte() float64 { return float64(r.SentBytes) / r.deliveredBytes() }
+
 // Round is a run of each build, one right after the other.
 type Round struct{ Baseline, Candidate Run }
 
@@ -51,8 +53,7 @@ var costs = []cost{
 		of: func(r Run) float64 { return float64(r.Errors) }},
 	{name: "closed", format: "%.0f", factor: 2, slack: 2, allowance: pausedIfMemoryIsShort,
 		of: func(r Run) float64 { return float64(r.Closed) }},
-	{name: "sent/B", format: "%.2f", factor: 1.3,
-		of: func(r Run) float64 { return float64(r.SentBytes) / r.deliveredBytes() }},
+	{name: "sent/B", format: "%.2f", factor: 1.3, allowance: moreIfBaselineRetries, of: Run.sentPerByte},
 	{name: "read/B", format: "%.2f", factor: 2, slack: 0.25,
 		of: func(r Run) float64 { return float64(r.ReadBytes) / r.deliveredBytes() }},
 	{name: "peak MB", format: "%.0f", factor: 1.5, slack: 32,
@@ -67,6 +68,14 @@ func pausedIfMemoryIsShort(w Workload, _ Run) float64 {
 		return 0
 	}
 	return float64(w.Paused)
+}
+
+// moreIfBaselineRetries allows for chance. At the traffic limit, the bytes sent per byte vary as much as the records.
+func moreIfBaselineRetries(_ Workload, baseline Run) float64 {
+	if !baseline.OverTrafficLimit {
+		return 0
+	}
+	return baseline.sentPerByte()
 }
 
 // stalledThatWereClosed allows for the descriptors that the baseline has saved by closing stalled connections.

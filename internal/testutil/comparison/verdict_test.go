@@ -67,7 +67,9 @@ func TestWorse_with_runs_that_reach_the_traffic_limit(t *testing.T) {
 		"only the candidate": {Round{healthy(), retrying(22_500, 1353)},
 			[]string{"records", "errors", "closed", "sent/B", "read/B"}},
 		"only the baseline": {Round{retrying(22_500, 1353), healthy()}, nil},
-		"both alike":        {Round{retrying(22_500, 1000), retrying(19_000, 1353)}, nil},
+		"both alike":        {Round{retrying(22_500, 1000), retrying(13_000, 1353)}, nil},
+		"both, but one far more": {Round{retrying(22_500, 1000), retrying(5000, 1353)},
+			[]string{"records", "sent/B", "read/B"}},
 	} {
 		expect.Equal(t, name, Row{workload, []Round{c.round}}.Worse(), c.want)
 	}
