@@ -129,6 +129,11 @@ func (n *Node) DiskStats() DiskStats {
 // there is no budget.
 func (n *Node) DiskLimit() int64 { return min(n.disk.limits.Soft, n.disk.limits.ForClients()) }
 
+// ShortOfDiskSpace reports whether produce requests are rejected for lack of space, or may soon be.
+func (n *Node) ShortOfDiskSpace() bool {
+	return n.disk.exhausted.Load() || n.disk.limits.NearlyUsed(n.cfg.Manager.DiskBytes()) || n.fileSystemNearlyFull()
+}
+
 // monitorDiskUsage keeps the logs within the disk budget, and frees as much space as possible if a file system is full.
 // It runs until ctx is done.
 func (n *Node) monitorDiskUsage(ctx context.Context) {

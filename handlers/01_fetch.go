@@ -22,7 +22,8 @@ import (
 //
 // A partition returns no records while they are being downloaded from tiered storage. Unless the other partitions
 // satisfy min_bytes, the fetch waits for the download. The timeout is then remote.fetch.max.wait.ms instead of max_wait
-// (rule FETCH-36 in kafka-rules.md).
+// (rule FETCH-36 in kafka-rules.md). Such records and converted ones stay in memory until they are sent. A partition
+// therefore also returns none while the connection waits for that memory (wire.ReadMemory).
 //
 //	v7   sessions (KIP-227, fetch_session.go)   v11  rack ID
 //	v12  flexible; diverging epochs             v13  topic IDs
@@ -92,10 +93,13 @@ type fetchCall struct {
 	r   *wire.Request
 	ctx fetchContext // fetch session state
 
+	memory wire.ReadMemory
+
 	minBytes, maxBytes int64
 	maxWait            time.Duration
 	finalRead          bool // if set, respond after the next read, even if it returns less than min_bytes
 	downloading        bool // in the last read, a partition was waiting for tiered storage
+	awaitsMemory       bool // in the last read, a partition was waiting for memory
 	isolation          replica.Isolation
 	replicaID          int32
 	rack               string // the consumer's rack
@@ -141,6 +145,8 @@ func (h *Handlers) fetch(r *wire.Request) {
 	f.read()
 	if f.downloading { // wait for tiered storage, even if the client didn't ask to wait (FETCH-36)
 		f.maxWait = time.Duration(h.settings.remoteFetchMaxWait.Load())
+	}
+	if f.downloading || f.awaitsMemory {
 		f.minBytes = max(f.minBytes, 1)
 	}
 
@@ -163,6 +169,7 @@ func (h *Handlers) newFetchCall(r *wire.Request, req *kmsg.FetchRequest, replica
 	return &fetchCall{
 		h:         h,
 		r:         r,
+		memory:    r.ReadMemory(),
 		minBytes:  min(int64(req.MinBytes), maxBytes),
 		maxBytes:  maxBytes,
 		maxWait:   time.Duration(req.MaxWaitMillis) * time.Millisecond,
@@ -237,14 +244,14 @@ func (f *fetchCall) findPartition(fp *fetchPartition) (part Partition, code int1
 
 // read reads every partition within the limits of the request (FETCH-01, FETCH-02).
 func (f *fetchCall) read() {
-	f.downloading = false
+	f.downloading, f.awaitsMemory = false, false
 	selectsReplica := f.selectsReplica()
 	var img *metadata.Image
 	if selectsReplica {
 		img = f.h.Metadata.Image()
 	}
 
-	bytesLeft, memoryLeft := f.maxBytes, f.r.ResponseMemory()
+	bytesLeft := f.maxBytes
 	atLeastOne := true // until a partition has records, one batch may exceed the limits
 	for i := range f.rows {
 		row := &f.rows[i]
@@ -273,26 +280,8 @@ func (f *fetchCall) read() {
 		if row.hasRecords() {
 			bytesLeft = max(0, bytesLeft-row.read.Records.Bytes)
 			atLeastOne = false
-
-			// Records that are held in memory are limited further. The remaining partitions wait for the next fetch.
-			if memoryLeft -= f.memoryHeld(&row.read.Records); memoryLeft < 0 {
-				bytesLeft = 0
-			}
 		}
 	}
-}
-
-// memoryHeld returns how much memory records keep in use until they are sent. That is none for records in a log.
-func (f *fetchCall) memoryHeld(records *storage.Records) (bytes int64) {
-	if converted := f.r.Version < fetchBatchesSince; converted {
-		return records.Bytes
-	}
-	for _, chunk := range records.Chunks {
-		if chunk.Buffer != nil {
-			bytes += chunk.Buffer.Size
-		}
-	}
-	return bytes
 }
 
 // readRow reads up to maxBytes from a partition into its entry. If atLeastOne is set, the first batch may be larger.
@@ -318,6 +307,7 @@ func (f *fetchCall) readRow(row *fetchRow, maxBytes int64, atLeastOne bool) {
 	case f.replicaID == futureReplica && req.Offset < row.part.LocalLogStartOffset():
 		row.read, err = readMovedToTier(row.part, req)
 	default:
+		req.Memory = &f.memory
 		row.read, err = row.part.Read(req)
 	}
 
@@ -327,6 +317,10 @@ func (f *fetchCall) readRow(row *fetchRow, maxBytes int64, atLeastOne bool) {
 		if !errors.Is(err, replica.ErrRemoteThrottled) {
 			f.downloading = true
 		}
+		err = nil
+	}
+	if errors.Is(err, replica.ErrMemoryPending) {
+		f.awaitsMemory = true
 		err = nil
 	}
 	row.code = f.h.code(err)
@@ -462,5 +456,6 @@ func (f *fetchCall) respond() {
 			row.part.CountSent(row.read.Records.Bytes)
 		}
 	}
+	f.memory.Responding()
 	f.r.ReplyBody(f.body(sessionID, rows))
 }

@@ -38,6 +38,7 @@ type shareRow struct {
 type shareFetchCall struct {
 	h             *Handlers
 	r             *wire.Request
+	memory        wire.ReadMemory
 	group, member string
 	epoch         int32
 
@@ -58,7 +59,7 @@ type shareFetchCall struct {
 
 func (h *Handlers) shareFetch(r *wire.Request) {
 	req := r.Body.(*kmsg.ShareFetchRequest)
-	f := &shareFetchCall{h: h, r: r, epoch: req.ShareSessionEpoch,
+	f := &shareFetchCall{h: h, r: r, memory: r.ReadMemory(), epoch: req.ShareSessionEpoch,
 		maxWait:    time.Duration(req.MaxWaitMillis) * time.Millisecond,
 		maxRecords: int64(req.MaxRecords), batchSize: int64(req.BatchSize), exact: req.ShareAcquireMode == 1}
 	f.maxBytes = min(int64(req.MaxBytes), h.settings.fetchMaxBytes)
@@ -200,7 +201,8 @@ func (f *shareFetchCall) poll(last bool) bool {
 		}
 		var err error
 		row.fetched, err = row.sharePart.Fetch(share.FetchRequest{Member: f.member, MaxBytes: min(each, left),
-			AtLeastOne: left == f.maxBytes, MaxRecords: records, Exact: f.exact, BatchSize: f.batchSize, Acknowledged: last})
+			AtLeastOne: left == f.maxBytes, MaxRecords: records, Exact: f.exact, BatchSize: f.batchSize, Acknowledged: last,
+			Memory: &f.memory})
 		if err != nil {
 			row.code = f.h.code(err)
 			failed++

@@ -63,7 +63,12 @@ func (f *fetchCall) readLegacy(row *fetchRow, readReq replica.ReadRequest) (repl
 			return read, err
 		}
 
-		set, next, err := f.h.toLegacy(stored, magic, readReq.Offset, readReq.MaxBytes)
+		allowed, admitted := f.memory.Allow(readReq.MaxBytes)
+		if !admitted || (allowed == 0 && !readReq.AtLeastOne) {
+			stored.Release()
+			return withoutRecords(read), replica.ErrMemoryPending
+		}
+		set, next, err := f.h.toLegacy(stored, magic, readReq.Offset, allowed)
 		if err != nil {
 			return replica.ReadResult{}, err
 		}
@@ -80,11 +85,22 @@ func (f *fetchCall) readLegacy(row *fetchRow, readReq replica.ReadRequest) (repl
 		}
 
 		read.Records = storage.Records{Bytes: int64(len(set)), Next: next, Release: func() {}}
-		if len(set) > 0 {
-			read.Records.Chunks = []vfs.Chunk{{Bytes: set}}
+		if len(set) == 0 {
+			return read, nil
+		}
+		read.Records.Chunks = []vfs.Chunk{{Bytes: set}}
+		read.Records.Release, _ = f.memory.Hold(read.Records.Chunks)
+		if read.Records.Release == nil {
+			return withoutRecords(read), replica.ErrMemoryPending
 		}
 		return read, nil
 	}
+}
+
+// withoutRecords returns the result of a read that has to wait: the offsets, and nothing that ends the fetch's wait.
+func withoutRecords(read replica.ReadResult) replica.ReadResult {
+	read.Records, read.OlderSegment = storage.Records{}, false
+	return read
 }
 
 // toLegacy down-converts records to a message set, and releases the records. It stops before the batch that would make

@@ -24,6 +24,7 @@ func (f *fetchCall) park() {
 	p.mu.Lock()
 	p.woken.Store(true) // the poll below covers every change until then
 	p.watch()
+	p.memory.StartWaiting(p)
 	p.startWait(f.h, f.maxWait, p.expire)
 	isLatest := p.ctx.setParked(p)
 	p.mu.Unlock()
@@ -67,6 +68,9 @@ func (p *parkedFetch) Wake(more int64, mayServe bool) {
 	}
 	p.h.Host.Go(func() { p.poll(false) })
 }
+
+// OnTurn is called when there is memory for the fetch's records (wire.TurnWaiter).
+func (p *parkedFetch) OnTurn() { p.Wake(0, false) }
 
 // expire ends the wait and responds with the available data (rule FETCH-08 in kafka-rules.md).
 func (p *parkedFetch) expire() { p.poll(true) }
@@ -138,8 +142,9 @@ func (p *parkedFetch) discard() {
 	p.release()
 }
 
-// detach unregisters the fetch from its partitions and its session.
+// detach unregisters the fetch from everything that can wake it.
 func (p *parkedFetch) detach() {
 	p.unwatch()
+	p.memory.StopWaiting()
 	p.ctx.clearParked(p)
 }

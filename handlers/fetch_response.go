@@ -40,12 +40,6 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 	if version >= 1 {
 		body.ThrottleMillis = body.Chunks[0].Bytes[:4]
 	}
-
-	if converted := version < fetchBatchesSince; converted {
-		for i := range rows {
-			body.AllocatedBytes += int(rows[i].read.Records.Bytes)
-		}
-	}
 	return body
 }
 

@@ -21,6 +21,7 @@ func (f *shareFetchCall) park() {
 			row.wait = row.sharePart.Wait(p)
 		}
 	}
+	p.memory.StartWaiting(p)
 	p.startWait(f.h, f.maxWait, p.expire)
 	p.mu.Unlock()
 	// Call OnDisconnect without holding the mutex, because it runs the callback immediately if the connection is already
@@ -31,6 +32,9 @@ func (f *shareFetchCall) park() {
 
 // TryComplete tries to acquire records, and responds if it gets any.
 func (p *parkedShareFetch) TryComplete() { p.retryFetch(false) }
+
+// OnTurn is called when there is memory for the fetch's records (wire.TurnWaiter).
+func (p *parkedShareFetch) OnTurn() { p.h.Host.Go(p.TryComplete) }
 
 // expire ends the wait.
 func (p *parkedShareFetch) expire() { p.retryFetch(true) }
@@ -69,6 +73,7 @@ func (p *parkedShareFetch) reauthorize() {
 func (p *parkedShareFetch) onDisconnect() { p.abortWait(p.end) }
 
 func (p *parkedShareFetch) end() {
+	p.memory.StopWaiting()
 	for _, i := range p.readable {
 		if row := &p.rows[i]; row.wait != nil {
 			row.sharePart.EndWait(row.wait)

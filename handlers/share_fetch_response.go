@@ -65,6 +65,7 @@ func (f *shareFetchCall) respond() {
 	body := out.body(out.chunks)
 	body.ThrottleMillis = out.chunks[0].Bytes[:4]
 	body.Release = shareRecordsReleaser(rows)
+	f.memory.Responding()
 	f.r.ReplyBody(body)
 }
 

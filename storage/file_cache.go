@@ -84,7 +84,7 @@ func (c *FileCache) enforceHardLimit(descriptor int) {
 
 // keep reports whether another file may stay open outside the cache. If so, takeBack must be called when it is closed.
 func (c *FileCache) keep() bool {
-	if int(c.kept.Add(1)) > max(1, c.hardLimit/keptShare) {
+	if int(c.kept.Add(1)) > c.maxKept() {
 		c.takeBack()
 		return false
 	}
@@ -92,6 +92,11 @@ func (c *FileCache) keep() bool {
 }
 
 func (c *FileCache) takeBack() { c.kept.Add(-1) }
+
+func (c *FileCache) maxKept() int { return max(1, c.hardLimit/keptShare) }
+
+// KeepsTooMany reports whether no further file may stay open outside the cache.
+func (c *FileCache) KeepsTooMany() bool { return int(c.kept.Load()) >= c.maxKept() }
 
 // evict closes files until the number of open files is below limit. It examines at most steps segments, and skips files
 // that will be needed soon unless force is set. It reports whether it closed any file.

@@ -128,6 +128,7 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 
 	c.session.Store(&auth.Session{Principal: auth.Anonymous, Host: c.ip})
 	c.changed.L = &c.mu
+	c.place.Owner = c
 	c.attach()
 
 	// The slot that accept has waited for may be gone: another listener can have taken it, or the limit was lowered.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/auth"
 	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/wire/admission"
 )
 
 // Conn is a client or inter-broker connection. It has one long-lived goroutine, the reader, which owns the input
@@ -48,6 +49,16 @@ type Conn struct {
 	idle             atomic.Bool  // the timeout check has found the connection idle and has woken its reader
 	readerBlocked    atomic.Bool  // the reader is waiting for capacity in the queue or the output
 	holdsReservation atomic.Bool  // the incomplete frame's buffer counts towards the memory budget
+
+	memoryHolds atomic.Int32 // how many charges and holds the connection has in responseMemory
+
+	// The goroutine that checks the timeouts owns these two fields (slow_readers.go).
+	progress      readProgress
+	writeWaitedAt int64 // when it has last seen a write wait for the peer
+
+	// responseMemory.mu guards the connection's place in the line for memory, and the requests that wait for its turn.
+	place       admission.Place[*Conn]
+	turnWaiters []TurnWaiter
 
 	mutedUntil atomic.Int64 // end of the throttle time
 
@@ -97,7 +108,6 @@ var (
 	errSlowFrame    = errors.New("timed out reading a request: the client is sending it too slowly")
 	errStalledFrame = errors.New("the client stopped sending in the middle of a request while other connections " +
 		"were waiting for memory")
-	errSlowPeer           = errors.New("timed out writing a response: the client isn't reading")
 	errShutdown           = errors.New("the server is shutting down")
 	errConnectionClosed   = errors.New("the connection is closed")
 	errPeerDisconnected   = errors.New("the peer has disconnected")
@@ -269,6 +279,7 @@ func (c *Conn) teardown() {
 	for _, f := range closeCallbacks {
 		c.callRecovering(f)
 	}
+	c.srv.responses.leaveLine(c)
 	c.srv.remove(c)
 }
 

@@ -307,7 +307,7 @@ func TestTimeout_peers_that_do_not_read_are_closed_without_blocking_others(t *te
 	r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: large}}, Release: released.call})
 	expect.Equal(t, "calls of OnClose before the write timeout", gone.count(), 0)
 
-	limits.WriteTimeout = 200 * time.Millisecond
+	limits.WriteTimeout, limits.IdleTimeout = 200*time.Millisecond, 200*time.Millisecond
 	s.SetLimits(limits)
 	awaitCount(t, "calls of OnClose after the write timeout", gone.count, 1)
 	awaitCount(t, "releases of the response", released.count, 1)

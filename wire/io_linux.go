@@ -297,6 +297,21 @@ func (c *Conn) peerDisconnected() bool {
 	return gone
 }
 
+// deliveredBytes returns how many bytes the peer's system has acknowledged, or 0 if that is unknown. Once the peer's
+// buffer is full, it grows only as the peer reads.
+func (c *Conn) deliveredBytes() (n int64) {
+	socket := c.socket()
+	if socket == nil {
+		return 0
+	}
+	_ = socket.Control(func(fd uintptr) {
+		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			n = int64(info.Bytes_acked)
+		}
+	})
+	return n
+}
+
 // hasUnreadInput reports whether the socket has unread input. If so, the connection is waiting for the server to read,
 // and the peer must not be disconnected as stalled.
 func (c *Conn) hasUnreadInput() bool {

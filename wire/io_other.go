@@ -12,6 +12,9 @@ func (c *Conn) write(b *responseBatch, _ bool) (done bool, err error) { return t
 // peerDisconnected returns false, so a connection whose reader is paused ends only once the reader resumes.
 func (c *Conn) peerDisconnected() bool { return false }
 
+// deliveredBytes returns 0, so only a completed write shows that the peer reads.
+func (c *Conn) deliveredBytes() int64 { return 0 }
+
 func (c *Conn) hasUnreadInput() bool { return false }
 
 // awaitSendSpace returns immediately, so the write itself waits for the peer.

@@ -31,6 +31,7 @@ type Limits struct {
 	// IdleTimeout is how long a connection may go without a request before it is closed (connections.max.idle.ms).
 	IdleTimeout time.Duration
 	// WriteTimeout is how long a peer may go without reading any pending response bytes before its connection is closed.
+	// A client gets IdleTimeout if that is longer, unless the broker is short of something (slow_readers.go).
 	WriteTimeout time.Duration
 	// MaxConnections is max.connections. When it is reached, the server stops accepting connections. If it is lowered, the
 	// connections that have been idle the longest are closed.

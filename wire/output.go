@@ -28,9 +28,8 @@ type responseBatch struct {
 	vectors        [][]byte // reused for each system call
 	bulk           bool     // one of the responses has Body.Bulk
 
-	charge        *responseCharge // nil if the responses hold too little memory to be counted
-	chargedBytes  int64
-	chargedChunks int
+	charge       *responseCharge // nil if the responses hold too little memory to be counted
+	chargedBytes int64
 }
 
 // maxPooledBatchBytes is the size of the largest buffer that is returned to the pool.

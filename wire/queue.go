@@ -202,11 +202,9 @@ func (c *Conn) chargeOutput() {
 		return
 	}
 	bytes := int64(len(b.buf)+b.allocatedBytes) + int64(len(b.chunks))*chunkBytes - b.chargedBytes
-	chunks := b.chunks[b.chargedChunks:]
-	if worthCharging(bytes, chunks) {
-		b.charge = c.chargeResponse(b.charge, bytes, chunks)
+	if bytes > freeResponseBytes {
+		b.charge = c.chargeResponse(b.charge, bytes)
 		b.chargedBytes += bytes
-		b.chargedChunks = len(b.chunks)
 	}
 }
 

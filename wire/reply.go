@@ -249,8 +249,8 @@ func (r *Request) trackResponse(bytes int64, chunks []vfs.Chunk) {
 	if a := c.srv.api(r.Key); a != nil {
 		a.recordResponseSize(r.state.readyBytes)
 	}
-	if bytes += int64(len(chunks)) * chunkBytes; worthCharging(bytes, chunks) {
-		r.state.charge = c.chargeResponse(nil, bytes, chunks)
+	if bytes += int64(len(chunks)) * chunkBytes; bytes > freeResponseBytes {
+		r.state.charge = c.chargeResponse(nil, bytes)
 	}
 }
 

@@ -58,7 +58,8 @@ type Body struct {
 	Chunks []vfs.Chunk
 	// Release, if set, is called once after the body was sent or dropped.
 	Release func()
-	// AllocatedBytes is the number of bytes of Chunks that were allocated for this response only.
+	// AllocatedBytes is the number of bytes of Chunks that were allocated for this response only, without the records
+	// that a ReadMemory holds.
 	AllocatedBytes int
 	// ThrottleMillis points to the 4 bytes of the throttle time field within one of the chunks, so that the server can
 	// fill in that field. ThrottleMillis is nil if the handler has already set the field, or if the version has no such

@@ -14,7 +14,6 @@ func TestResponseMemory_closes_the_connections_that_have_waited_longest(t *testi
 	const size, fit, peers = 1 << 20, 4, 10
 	records := make([]byte, size)
 	allocated := func() Body { return Body{Chunks: []vfs.Chunk{{Bytes: records}}, AllocatedBytes: size} }
-	shared := &vfs.SharedBuffer{Size: size}
 
 	for name, c := range map[string]struct {
 		body         func() Body
@@ -23,13 +22,7 @@ func TestResponseMemory_closes_the_connections_that_have_waited_longest(t *testi
 	}{
 		"allocated for each response": {body: allocated, wantOpen: fit},
 		"behind a parked request":     {body: allocated, behindParked: true, wantOpen: fit},
-		"a small part of a buffer for each response": {wantOpen: fit, body: func() Body {
-			return Body{Chunks: []vfs.Chunk{{Bytes: records[:2*copyBytes], Buffer: &vfs.SharedBuffer{Size: size}}}}
-		}},
-		"one buffer for all responses": {wantOpen: peers, body: func() Body {
-			return Body{Chunks: []vfs.Chunk{{Bytes: records, Buffer: shared}}}
-		}},
-		"records in a log": {wantOpen: peers, body: func() Body { return Body{Chunks: []vfs.Chunk{{Bytes: records}}} }},
+		"records in a log":            {wantOpen: peers, body: func() Body { return Body{Chunks: []vfs.Chunk{{Bytes: records}}} }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -75,7 +68,6 @@ func TestResponseMemory_when_it_is_full_no_other_client_waits(t *testing.T) {
 		s := startPiped(t, Config{APIs: table(), Limits: limits, Handle: park.handle})
 		s.dial().send(1, metadata())
 		slow := park.next(t)
-		expect.Equal(t, "memory for the first response", slow.ResponseMemory(), limits.ResponseMemory/responseShare)
 
 		var closed calls
 		slow.Conn.OnClose(closed.call)
@@ -87,7 +79,6 @@ func TestResponseMemory_when_it_is_full_no_other_client_waits(t *testing.T) {
 		quick := s.dial()
 		sent := quick.send(1, metadata())
 		r := park.next(t)
-		expect.Equal(t, "memory for the next response", r.ResponseMemory(), 0)
 		respondEmpty(r)
 		quick.want(sent)
 	})

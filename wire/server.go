@@ -25,7 +25,9 @@
 //
 // Any goroutine may respond at any time without waiting for the peer: a new goroutine writes whatever can't be written
 // immediately. A connection's request queue is bounded in length and bytes. While the queue is full, the server doesn't
-// read from the connection. The responses that wait for slow peers share one memory limit (response_memory.go).
+// read from the connection. The responses that wait for slow peers share one memory limit (response_memory.go), for
+// which reads take turns (read_memory.go). A peer that reads slowly is closed early only if others need what it holds
+// (slow_readers.go).
 //
 // # Throttling
 //
@@ -82,6 +84,9 @@ type Config struct {
 	// VersionHint, if set, is called when a request is rejected for its API key or version. It returns a hint to add to
 	// the log message, or "".
 	VersionHint func(key, version int16) string
+	// Short, if set, reports whether the broker is short of something that unread responses can keep in use: memory, file
+	// descriptors or disk space (Limits.WriteTimeout).
+	Short func() bool
 }
 
 // Server serves the Kafka protocol on any number of listeners.
@@ -90,6 +95,7 @@ type Server struct {
 	handler      func(*Request)
 	observe      func(Observation)
 	admit        func(netip.Addr) time.Duration
+	short        func() bool
 	log          *slog.Logger
 	limits       atomic.Pointer[Limits]
 	budget       *budget
@@ -126,6 +132,7 @@ type Server struct {
 	suspended          atomic.Bool
 	accepted, rejected atomic.Uint64
 	delayedRejections  atomic.Int32  // connections that are waiting to be closed (rejectAfter)
+	waitLoggedAt       int64         // when logWaitingReads has last logged, in nanos; 0 if never
 	stop               chan struct{} // closed when stopping is set
 	firstConn          chan struct{} // wakes the sweep goroutine when the first connection arrives; capacity 1
 	goroutines         sync.WaitGroup
@@ -139,13 +146,16 @@ var ErrServed = errors.New("cannot start the server: it was already started or s
 func New(cfg Config) *Server {
 	s := &Server{
 		handler: cfg.Handle, observe: cfg.Observe, admit: cfg.Admit, hint: cfg.VersionHint, log: cfg.Logger,
-		batches: newBatchPool(), clock: cfg.Now,
+		batches: newBatchPool(), clock: cfg.Now, short: cfg.Short,
 		conns: map[*Conn]struct{}{}, perIP: map[netip.Addr]int{}, perListener: map[string]int{}, stop: make(chan struct{}),
 		firstConn: make(chan struct{}, 1),
 		ctx:       context.Background(),
 	}
 	if s.clock == nil {
 		s.clock = time.Now
+	}
+	if s.short == nil {
+		s.short = func() bool { return false }
 	}
 	s.start = s.clock()
 	s.changed.L = &s.mu
@@ -167,6 +177,9 @@ func New(cfg Config) *Server {
 	limits := cfg.Limits.normalized()
 	s.limits.Store(limits)
 	s.budget = newBudget(limits.FrameMemory)
+	created := s.start
+	s.responses.now = func() time.Duration { return s.clock().Sub(created) }
+	s.responses.line.Limit = limits.ResponseMemory
 	s.work.max, s.blockingWork.max = limits.workMemory(), limits.workMemory()
 	return s
 }
@@ -176,6 +189,7 @@ func (s *Server) SetLimits(l Limits) {
 	limits := l.normalized()
 	s.limits.Store(limits)
 	s.budget.setMax(limits.FrameMemory)
+	s.responses.setLimit(limits.ResponseMemory)
 	s.work.setMax(limits.workMemory())
 	s.blockingWork.setMax(limits.workMemory())
 	s.mu.Lock()
@@ -202,7 +216,7 @@ type Stats struct {
 func (s *Server) Stats() Stats {
 	st := Stats{ConnectionsTotal: s.accepted.Load(), ConnectionsRejected: s.rejected.Load()}
 	st.FrameMemoryInUse, st.FrameMemory, st.FramesWaiting = s.budget.state()
-	st.ResponseMemoryInUse, st.ResponseMemory = s.responses.used.Load(), s.limits.Load().ResponseMemory
+	st.ResponseMemoryInUse, st.ResponseMemory = s.responses.state()
 	s.mu.Lock()
 	st.Connections = len(s.conns)
 	for c := range s.conns {

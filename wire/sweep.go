@@ -41,18 +41,30 @@ func (s *Server) sweepOnce() bool {
 	now := s.nanos()
 	// The time for which a connection may hold memory is limited only while other connections are waiting for memory.
 	allowed := stallLimits{stall: unlimited, total: unlimited}
-	if waited, contended := s.budget.longestWait(now); contended {
+	waited, framesWait := s.budget.longestWait(now)
+	if framesWait {
 		allowed = stallLimitsAfter(time.Duration(waited), limits)
 	}
 
+	waitingReads, responseMemoryShort := s.responses.advanceLine()
+	s.logWaitingReads(now, waitingReads, limits)
+	readers := slowReaders{readsWait: waitingReads > 0}
+
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	for c := range s.conns {
+		readers.check(c, now, limits)
 		c.sweep(now, limits, allowed)
 	}
 	s.budget.queues.refresh()
 	s.closeExcessConnections(limits)
-	return len(s.conns) > 0
+	anyOpen := len(s.conns) > 0
+	s.mu.Unlock()
+
+	// Config.Short may call the file system, so it runs without the mutex, and only if the result matters.
+	if len(readers.tolerated) > 0 && (framesWait || responseMemoryShort || s.short()) {
+		readers.closeTolerated()
+	}
+	return anyOpen
 }
 
 // stallLimits are the time limits for a frame that holds memory. The field stall limits how long the
@@ -80,10 +92,6 @@ func stallLimitFor(waited time.Duration) time.Duration {
 // sweep closes a connection that has timed out, and wakes the reader of one that has become idle.
 func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 	idleFor := time.Duration(now - c.lastRead.Load())
-	if c.writeTimedOut(now, limits) {
-		c.kill(errSlowPeer)
-		return
-	}
 	if err := c.checkFrameTimeouts(now, idleFor, limits, allowed); err != nil {
 		c.kill(err)
 		return
@@ -100,8 +108,9 @@ func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 		return
 	}
 
-	unmutedFor := time.Duration(now - c.mutedUntil.Load()) // a client that waits out its throttle time isn't idle
-	if min(idleFor, unmutedFor) > limits.IdleTimeout && c.isIdle() {
+	// A client isn't idle while it waits out its throttle time, or reads a response.
+	unoccupiedFor := time.Duration(now - max(c.mutedUntil.Load(), c.writeWaitedAt))
+	if min(idleFor, unoccupiedFor) > limits.IdleTimeout && c.isIdle() {
 		c.kill(errIdle)
 		return
 	}
@@ -109,12 +118,6 @@ func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 		c.idle.Store(true)
 		c.wakeReader()
 	}
-}
-
-// writeTimedOut reports whether the peer has stopped reading its responses.
-func (c *Conn) writeTimedOut(now int64, limits *Limits) bool {
-	since := c.writeSince.Load() // 0 if no write is waiting for the peer
-	return since != 0 && time.Duration(now-since) > limits.WriteTimeout
 }
 
 // checkFrameTimeouts returns the reason for closing the connection if the peer is sending a frame too slowly.

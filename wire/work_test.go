@@ -76,6 +76,7 @@ func TestWork_CONN_22_unread_responses_make_no_frame_wait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limits := DefaultLimits()
 		limits.FrameMemory = 1 << 20
+		limits.IdleTimeout = limits.WriteTimeout
 		text := strings.Repeat("x", 30_000)
 		s := startPiped(t, Config{APIs: table(), Limits: limits, Handle: func(r *Request) {
 			switch r.Key {

@@ -45,9 +45,9 @@ func (l Limits) HasBudget() bool { return l.Hard > 0 }
 // ForClients returns the size that a produce request must not make the logs exceed.
 func (l Limits) ForClients() int64 { return l.Hard - l.Reserve }
 
-// nearlyUsed reports whether the logs are so close to the budget that produce requests may soon be rejected. If early
+// NearlyUsed reports whether the logs are so close to the budget that produce requests may soon be rejected. If early
 // deletion starts before that, they must also be above the soft limit, because it frees no space below that limit.
-func (l Limits) nearlyUsed(usedBytes int64) bool {
+func (l Limits) NearlyUsed(usedBytes int64) bool {
 	if !l.HasBudget() {
 		return false
 	}

@@ -50,8 +50,8 @@ func TestLimits_the_budget_is_nearly_used_above_a_threshold(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			limits := NewLimits(1600, c.soft, false)
-			expect.Equal(t, "nearly used at the threshold", limits.nearlyUsed(c.threshold), false)
-			expect.Equal(t, "nearly used one byte above the threshold", limits.nearlyUsed(c.threshold+1), true)
+			expect.Equal(t, "nearly used at the threshold", limits.NearlyUsed(c.threshold), false)
+			expect.Equal(t, "nearly used one byte above the threshold", limits.NearlyUsed(c.threshold+1), true)
 		})
 	}
 }

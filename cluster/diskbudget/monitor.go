@@ -92,7 +92,7 @@ func (m *Monitor) FinishCheck(outcome Outcome, fileSystemNearlyFull func() bool)
 	// the leadership, so the end of their rejections doesn't show that there is space again.
 	if m.newRejections || m.state.ReportFull {
 		stuck := m.newRejections && !outcome.Freed
-		m.state.ReportFull = stuck || m.limits.nearlyUsed(outcome.UsedBytes) || fileSystemNearlyFull()
+		m.state.ReportFull = stuck || m.limits.NearlyUsed(outcome.UsedBytes) || fileSystemNearlyFull()
 	}
 
 	clientsFit := !m.limits.HasBudget() || outcome.UsedBytes < m.limits.ForClients()

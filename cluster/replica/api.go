@@ -5,6 +5,7 @@ import (
 
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // Errors that partitions and the controller return.
@@ -77,6 +78,17 @@ type ReadRequest struct {
 	Enough int64
 	// Unmetered exempts a read from the fetch quota of tiered storage.
 	Unmetered bool
+	// Memory, if set, admits a read from tiered storage.
+	Memory ReadMemory
+}
+
+// ReadMemory bounds the memory of records that stay in memory until a client has read them (*wire.ReadMemory).
+type ReadMemory interface {
+	// Allow reports whether a read of up to maxBytes may start, and how many bytes it should return at most.
+	Allow(maxBytes int64) (allowed int64, ok bool)
+	// Hold charges the records that a read has found, until release is called. If ownBytes is set, they must be copied
+	// out of any shared buffer. If release is nil, they don't fit, and must be dropped.
+	Hold(records []vfs.Chunk) (release func(), ownBytes bool)
 }
 
 // ReadResult is the result of a read. The offsets form a consistent view, and the records never extend beyond them.

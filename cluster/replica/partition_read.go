@@ -10,8 +10,8 @@ import (
 // Read returns records for a fetch, without waiting for new ones. It returns storage.ErrOffsetOutOfRange (below the log
 // start offset or beyond the log end offset; rule FETCH-13 in docs/contributing/kafka-rules.md), ErrNotLeader,
 // ErrFencedLeaderEpoch, ErrUnknownLeaderEpoch, ErrUnknownTopicOrPartition, or the error with which the log failed. A
-// read from tiered storage can also return ErrRemoteUnavailable or ErrRemotePending. With ErrRemotePending, the offsets
-// in the result are valid.
+// read from tiered storage can also return ErrRemoteUnavailable, ErrRemotePending or ErrMemoryPending. With the last
+// two, the offsets in the result are valid.
 func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	open := p.logForClient
 	// ToLogEnd reads wait until the log is recovered. They usually come from a coordinator that is loading its state.

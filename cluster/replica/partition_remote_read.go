@@ -16,6 +16,8 @@ var (
 	// ErrRemoteThrottled is a special case of ErrRemotePending: the download is delayed because the broker's fetch quota
 	// is exceeded.
 	ErrRemoteThrottled = object.ErrThrottled
+	// ErrMemoryPending means that ReadRequest.Memory hasn't admitted the read yet. Its owner knows when to repeat it.
+	ErrMemoryPending = errors.New("waiting for the memory of unsent responses")
 	// ErrRemoteUnavailable means that the store has failed, or that an object is missing or corrupt.
 	ErrRemoteUnavailable = object.ErrUnavailable
 

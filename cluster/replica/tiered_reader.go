@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"sync"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/tier/object"
@@ -50,7 +51,7 @@ func (t *tieredReader) readRemote(
 	if t.host.Remote == nil {
 		return true, errNoRemoteReader
 	}
-	found, err := t.host.Remote.Read(t.consumedLog(v.remoteOnly()), object.Request{Offset: r.Offset, UpTo: upTo,
+	found, err := t.readAdmitted(t.consumedLog(v.remoteOnly()), r.Memory, object.Request{Offset: r.Offset, UpTo: upTo,
 		MaxBytes: r.MaxBytes, AtLeastOne: r.AtLeastOne, Enough: r.Enough, Aborted: r.Isolation == ReadCommitted,
 		Unmetered: r.Unmetered})
 	from := v.remote.Next()
@@ -69,6 +70,40 @@ func (t *tieredReader) readRemote(
 	result.Records, result.Aborted = found.Records, append(result.Aborted, found.Aborted...)
 	result.OlderSegment = true
 	return true, nil
+}
+
+// readAdmitted reads from the object store within the limits of memory, which may be nil. A read that has to wait for
+// memory starts no download, because the cache could evict the block before the read's turn.
+func (t *tieredReader) readAdmitted(l *object.Log, memory ReadMemory, q object.Request) (object.Result, error) {
+	wantsRecords := q.MaxBytes > 0 || q.AtLeastOne
+	if memory == nil || !wantsRecords {
+		return t.host.Remote.Read(l, q)
+	}
+
+	var admitted bool
+	q.MaxBytes, admitted = memory.Allow(q.MaxBytes)
+	if !admitted {
+		return object.Result{}, ErrMemoryPending
+	}
+	found, err := t.host.Remote.Read(l, q)
+	if err != nil || found.Records.Bytes == 0 {
+		return found, err
+	}
+
+	releaseMemory, ownBytes := memory.Hold(found.Records.Chunks)
+	if releaseMemory == nil {
+		found.Records.Release()
+		return object.Result{}, ErrMemoryPending
+	}
+	if ownBytes {
+		found.CopyOutOfCache()
+	}
+	releaseRecords := found.Records.Release
+	found.Records.Release = sync.OnceFunc(func() {
+		releaseRecords()
+		releaseMemory()
+	})
+	return found, nil
 }
 
 // remoteOffsetForTimestamp is like storage.Log.OffsetForTimestamp, for the records that are only in tiered storage. The

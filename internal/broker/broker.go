@@ -90,6 +90,8 @@ type Broker struct {
 	ready     atomic.Bool
 	setup     *setup.File // nil without --setup
 	settingUp atomic.Bool // set until the setup file has been applied at startup
+	// fewDescriptorsAt is when a new connection has last found few file descriptors free, or nil.
+	fewDescriptorsAt atomic.Pointer[time.Time]
 
 	startErr   error           // why Start failed
 	components *errgroup.Group // all running components

@@ -27,6 +27,7 @@ func (b *Broker) newWireServer(ctx context.Context) error {
 		Logger:      b.loggers.Logger("wire"),
 		Observe:     b.http.Observe,
 		Admit:       b.admit,
+		Short:       b.shortOfResources,
 	})
 
 	s := b.current.Load()
@@ -99,6 +100,3 @@ func (b *Broker) boundPort(l config.Listener) int {
 	}
 	return 0
 }
-
-// releaseDescriptors closes segment files, so that their descriptors are free for connections.
-func (b *Broker) releaseDescriptors() { b.current.Load().releaseDescriptors() }

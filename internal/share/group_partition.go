@@ -206,6 +206,8 @@ type FetchRequest struct {
 	// Acknowledged makes the read include all records that were acknowledged to producers (see replica.ReadRequest). It is
 	// unrelated to the acknowledgements of share consumers.
 	Acknowledged bool
+	// Memory, if set, admits the read. A fetch that has to wait for memory acquires nothing.
+	Memory replica.ReadMemory
 }
 
 // Fetched is the result of a fetch: complete record batches, and the ranges in them that the member has acquired.
@@ -236,9 +238,9 @@ func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 		}
 		r, err := p.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: f.MaxBytes, AtLeastOne: f.AtLeastOne,
 			Isolation: g.Isolation, CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1, Acknowledged: f.Acknowledged,
-			Enough: upTo})
-		if errors.Is(err, replica.ErrRemotePending) { // Wake is called once the records are downloaded
-			return Fetched{}, nil
+			Enough: upTo, Memory: f.Memory})
+		if errors.Is(err, replica.ErrRemotePending) || errors.Is(err, replica.ErrMemoryPending) {
+			return Fetched{}, nil // the fetch is woken once the records are downloaded, or once it is its turn
 		}
 		if errors.Is(err, storage.ErrOffsetOutOfRange) {
 			if logStart, _, _ := p.log.Offsets(); logStart > offset {

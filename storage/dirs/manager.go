@@ -187,6 +187,9 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 // ReleaseDescriptors closes some unused segment files, because the process needs descriptors for something else.
 func (m *Manager) ReleaseDescriptors() { m.files.ReleaseDescriptors() }
 
+// KeepsTooManyFiles reports whether unreleased read results keep as many deleted files open as they may.
+func (m *Manager) KeepsTooManyFiles() bool { return m.files.KeepsTooMany() }
+
 func (m *Manager) unlock() {
 	for _, d := range m.dirs {
 		m.awaitBackground(d)

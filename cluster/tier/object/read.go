@@ -30,6 +30,18 @@ type Result struct {
 	Exhausted bool
 }
 
+// CopyOutOfCache moves the records to a buffer of their own size, so that they don't keep whole blocks in memory.
+func (r *Result) CopyOutOfCache() {
+	own := NewBuffer(r.Records.Bytes)
+	rest := own.Bytes
+	for _, chunk := range r.Records.Chunks {
+		rest = rest[copy(rest, chunk.Bytes):]
+	}
+	r.Records.Release()
+	r.Records.Chunks = []vfs.Chunk{{Bytes: own.Bytes}}
+	r.Records.Release = own.Free
+}
+
 // from returns the segments that end above offset.
 func (l *Log) from(offset int64) []metadata.RemoteSegment {
 	return (&metadata.RemoteLog{Segments: l.Segments}).From(offset)
