@@ -10,7 +10,8 @@ import (
 // AbortedTxns lists the aborted transactions that overlap the offset range [from, upTo), in the order of their markers,
 // like Kafka's UnifiedLog.collectAbortedTransactions. ErrOffsetOutOfRange means that the segment that held the start of
 // the range has been deleted, along with its transaction index. A caller that has read records from that segment must
-// not deliver them, because it can't tell which of them were aborted.
+// not deliver them, because it can't tell which of them were aborted. The call may replay a segment: see
+// AbortedTxnsPending.
 func (l *Log) AbortedTxns(from, upTo int64) ([]AbortedTxn, error) {
 	txns, err := l.abortedTxns(from, upTo)
 	if errors.Is(err, errTxnIndexCorrupt) {

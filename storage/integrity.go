@@ -3,6 +3,7 @@ package storage
 import (
 	"math"
 	"slices"
+	"sync"
 	"sync/atomic"
 )
 
@@ -15,8 +16,8 @@ import (
 //	unresolved  damaged, and not lost
 //	gap         no records and no damage, as after compaction or Log.GiveUp
 //
-// Each segment carries its own damage (segment_integrity.go), so that both are replaced together. Integrity takes no
-// lock and changes no file; Log.Verify, Log.Repair and Log.GiveUp do that.
+// Each segment carries its own damage (segment_integrity.go), so that both are replaced together. Its methods take no
+// lock and change no file; Log.Verify, Log.Repair and Log.GiveUp do that.
 type Integrity struct {
 	log *Log
 	// These summarize the segments, so that nothing has to go through those of an intact log. everDamaged is true if any
@@ -32,6 +33,8 @@ type Integrity struct {
 	survivingStart atomic.Pointer[survivingStart]
 	// cleanedTo stands in for the first dirty offset while only the segments after the last hole are compacted.
 	cleanedTo atomic.Int64
+	// replayMu lets only one goroutine replay partly lost segments (surviving_txns.go). It is taken before Log.mu.
+	replayMu sync.Mutex
 }
 
 // Integrity returns what is known about the log's damage and losses.

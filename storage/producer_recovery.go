@@ -33,6 +33,14 @@ func (l *Log) replayProducers(v *view, now int64, aborted func(s *segment, t Abo
 }
 
 func replayInto(l *Log, p *producerState, v *view, now int64, aborted func(s *segment, t AbortedTxn)) error {
+	return replayUnless(neverCanceled, l, p, v, now, aborted)
+}
+
+func neverCanceled() bool { return false }
+
+// replayUnless is like replayInto, but returns ErrClosed once canceled returns true.
+func replayUnless(canceled func() bool, l *Log, p *producerState, v *view, now int64,
+	aborted func(s *segment, t AbortedTxn)) error {
 	from := p.end
 	buf := scanBuffers.Get().(*[scanBuffer]byte)
 	defer scanBuffers.Put(buf)
@@ -40,6 +48,9 @@ func replayInto(l *Log, p *producerState, v *view, now int64, aborted func(s *se
 		s := v.segments[i]
 		next := s.base
 		err := v.walkSegment(i, from, func(w *walker) error {
+			if canceled() {
+				return ErrClosed
+			}
 			h := &w.header
 			if err := s.verifyReplayed(w, buf[:]); err != nil {
 				return err

@@ -36,7 +36,7 @@ func (l *Log) secureSnapshotAt(v *view, n int) error {
 
 // readSnapshotInto replaces state with the snapshot at an offset, and reports whether that exists and is valid.
 func (l *Log) readSnapshotInto(state *producerState, offset, now int64) bool {
-	b, err := readSnapshotFile(l.fs, l.dir+"/"+offsetFile(offset, suffixSnapshot))
+	b, err := readSnapshotFile(l.fs, l.Dir()+"/"+offsetFile(offset, suffixSnapshot))
 	return err == nil && state.decode(b, offset, now) == nil
 }
 

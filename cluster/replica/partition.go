@@ -48,6 +48,8 @@ type Partition struct {
 	// highWatermark is the leader's high watermark, or the last one that this follower received. It is written with mu
 	// held.
 	highWatermark atomic.Int64
+	// replaying is set while a background replay is running (see startReplay).
+	replaying atomic.Bool
 
 	mu       sync.Mutex
 	leader   leader

@@ -94,8 +94,13 @@ func (p *Partition) checkStored(offset int64) error {
 }
 
 // DamageChanged must be called after damage was found, repaired or given up. Waiting fetches read again, and a follower
-// tells its leader which offsets it can serve.
-func (p *Partition) DamageChanged() { p.OldestDeleted() }
+// tells its leader which offsets it can serve. A replay that has failed is repeated.
+func (p *Partition) DamageChanged() {
+	if l := p.opened.Load(); l != nil {
+		p.startReplay(l)
+	}
+	p.OldestDeleted()
+}
 
 // TxnsInDoubt returns a leader's open transactions whose markers may be lost, and its leader epoch. A marker may have
 // been in a recorded loss, or at an end of the log that was lost without a trace before this process opened it.

@@ -123,6 +123,8 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (ReadResult, er
 	switch {
 	case r.Offset >= upTo:
 		return result, nil
+	case p.awaitsReplay(l, r):
+		return result, ErrRemotePending
 	case r.Isolation == ReadCommitted:
 		return p.readBetweenLosses(l, v, *r, upTo, result)
 	default:

@@ -10,8 +10,9 @@ import (
 
 // Errors of reads from tiered storage.
 var (
-	// ErrRemotePending means that the data is being downloaded. When the download completes, the partition wakes its
-	// watchers, and the caller must repeat the call. Callers that can block may use AwaitRemote instead.
+	// ErrRemotePending means that the data is being downloaded, or that a partly lost segment is being replayed. When that
+	// completes, the partition wakes its watchers, and the caller must repeat the call. Callers that can block may use
+	// AwaitRemote instead.
 	ErrRemotePending = object.ErrPending
 	// ErrRemoteThrottled is a special case of ErrRemotePending: the download is delayed because the broker's fetch quota
 	// is exceeded.
