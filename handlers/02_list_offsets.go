@@ -152,7 +152,11 @@ func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRe
 	if replicaID == consumerReplica {
 		unknown = part.OffsetsKnown()
 	}
-	switch p.Timestamp {
+	timestamp := p.Timestamp
+	if timestamp == offsetspec.EarliestLocal && part.RemoteLog() == nil {
+		timestamp = offsetspec.Earliest
+	}
+	switch timestamp {
 	case offsetspec.Latest:
 		err = unknown
 		found.Offset = highWatermark
@@ -164,11 +168,8 @@ func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRe
 		}
 		found.LeaderEpoch = part.LeaderEpoch()
 	case offsetspec.Earliest:
-		if replicaID == consumerReplica {
-			err = part.EarliestKnown()
-		}
-		start, _, _ = part.Offsets() // the loss may have been recorded just now
-		found.Offset, found.LeaderEpoch = start, part.EpochOf(start)
+		found.Offset, err = earliestOffset(part, replicaID)
+		found.LeaderEpoch = part.EpochOf(found.Offset)
 	case offsetspec.EarliestLocal, offsetspec.LatestTiered, offsetspec.EarliestPendingUpload:
 		if found.Offset = tierBoundary(part, p.Timestamp, start); found.Offset >= 0 {
 			found.LeaderEpoch = part.EpochOf(found.Offset)
@@ -189,6 +190,15 @@ func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRe
 		rp.Offset, rp.Timestamp, rp.LeaderEpoch = found.Offset, found.TimestampMillis, found.LeaderEpoch
 	}
 	return err
+}
+
+// earliestOffset returns the log start offset. Only consumers have to wait while it is in doubt.
+func earliestOffset(part Partition, replicaID int32) (int64, error) {
+	if replicaID == consumerReplica {
+		return part.EarliestOffset()
+	}
+	start, _, _ := part.Offsets()
+	return start, nil
 }
 
 // tierBoundary returns the offset for one of the special timestamps of tiered storage, or -1 if there is none

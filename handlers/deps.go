@@ -76,8 +76,8 @@ type Partition interface {
 	OffsetsKnown() error
 	// StartKnown returns a retriable error while the log start offset may be the result of damage.
 	StartKnown() error
-	// EarliestKnown returns a retriable error while the earliest offset is about to move past lost records.
-	EarliestKnown() error
+	// EarliestOffset returns the offset at which a consumer starts, or a retriable error while that is about to move.
+	EarliestOffset() (int64, error)
 	// CheckEpoch returns ErrFencedLeaderEpoch or ErrUnknownLeaderEpoch if the argument differs from the partition's leader
 	// epoch. Negative epochs aren't checked.
 	CheckEpoch(currentLeaderEpoch int32) error

@@ -28,7 +28,7 @@ func (h *Handlers) listOffsetsV0(r *wire.Request, req *kmsg.ListOffsetsRequest) 
 					if !permissions.may(t.Topic) {
 						return kerr.TopicAuthorizationFailed
 					}
-					offsets, err := h.offsetsBefore(t.Topic, p.Partition, p.Timestamp, req.ReplicaID)
+					offsets, err := h.offsetsBefore(t.Topic, &p, req.ReplicaID)
 					row.OldStyleOffsets = offsets[:min(len(offsets), int(max(p.MaxNumOffsets, 0)))]
 					return err
 				}})
@@ -37,11 +37,12 @@ func (h *Handlers) listOffsetsV0(r *wire.Request, req *kmsg.ListOffsetsRequest) 
 	lookups.respond(0)
 }
 
-func (h *Handlers) offsetsBefore(topic string, partition int32, timestamp int64, replicaID int32) ([]int64, error) {
-	if timestamp < offsetspec.Earliest {
+func (h *Handlers) offsetsBefore(topic string, p *kmsg.ListOffsetsRequestTopicPartition,
+	replicaID int32) ([]int64, error) {
+	if p.Timestamp < offsetspec.Earliest {
 		return nil, kerr.UnsupportedVersion
 	}
-	part, err := h.Partitions.Partition(topic, partition)
+	part, err := h.Partitions.Partition(topic, p.Partition)
 	if err == nil && replicaID != debugReplica {
 		err = part.Serving()
 	}
@@ -51,23 +52,33 @@ func (h *Handlers) offsetsBefore(topic string, partition int32, timestamp int64,
 	if err != nil {
 		return nil, err
 	}
-	start, end, _ := part.Offsets()
+
+	start, startErr := earliestOffset(part, replicaID)
+	_, end, _ := part.Offsets()
 	if replicaID != consumerReplica {
 		end = part.LogEndOffset()
 	}
+
+	var offsets []int64
 	switch {
-	case timestamp == offsetspec.Earliest:
-		return []int64{start}, nil
-	case timestamp == offsetspec.Latest && replicaID == consumerReplica && part.OffsetsKnown() != nil:
+	case p.Timestamp == offsetspec.Earliest:
+	case p.Timestamp == offsetspec.Latest && replicaID == consumerReplica && part.OffsetsKnown() != nil:
 		return nil, kerr.LeaderNotAvailable
-	case timestamp != offsetspec.Latest && timestamp < h.WallMillis():
-		later, err := part.OffsetForTimestamp(timestamp+1, replica.ReadUncommitted)
+	case p.Timestamp != offsetspec.Latest && p.Timestamp < h.WallMillis():
+		later, err := part.OffsetForTimestamp(p.Timestamp+1, replica.ReadUncommitted)
 		if err != nil || later.Offset >= 0 || start == end {
 			return nil, err
 		}
-		return []int64{start}, nil
-	case start == end:
-		return []int64{start}, nil
+	case start != end:
+		offsets = append(offsets, end)
 	}
-	return []int64{end, start}, nil
+
+	// The start offset comes last, and matters only if the client has asked for that many.
+	if len(offsets) >= int(p.MaxNumOffsets) {
+		return offsets, nil
+	}
+	if startErr != nil {
+		return nil, startErr
+	}
+	return append(offsets, start), nil
 }

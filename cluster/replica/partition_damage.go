@@ -69,18 +69,32 @@ func mayFillHole(leader *storage.Log, followerEnd int64) bool {
 	return holes.Contains(storage.OffsetRange{Start: followerEnd, End: followerEnd + 1}) && holes[0].Start < followerEnd
 }
 
-// EarliestKnown returns an error while the files of the oldest records are gone, and it is undecided whether they are
-// repaired or lost. The earliest offset would then move, and a consumer that had started there would apply its
-// auto.offset.reset, which may skip all surviving records.
-func (p *Partition) EarliestKnown() error {
+// EarliestOffset returns the offset at which a consumer starts. It returns a retriable error while that may be the
+// result of damage (StartKnown), or while it is undecided whether missing oldest records are repaired or lost. The
+// offset would then move, and a consumer that had started there would apply its auto.offset.reset, which may skip all
+// surviving records.
+func (p *Partition) EarliestOffset() (int64, error) {
+	if err := p.StartKnown(); err != nil {
+		return -1, err
+	}
+	if missing := p.missingOldest(); !missing.Empty() {
+		return -1, fmt.Errorf("%w: the oldest offsets of %v, %v, are missing", storage.ErrDamaged, p.tp, missing)
+	}
+
+	start, _, _ := p.Offsets() // last, because the loss may have been recorded just now
+	return start, nil
+}
+
+// missingOldest returns the unresolved absent offsets with which an untiered log starts, or an empty range.
+func (p *Partition) missingOldest() storage.OffsetRange {
 	l := p.opened.Load()
 	if l == nil || !l.Integrity().NeedsRepair() || p.RemoteLog() != nil {
-		return nil
+		return storage.OffsetRange{}
 	}
 	if absent, _ := l.Integrity().Absent(); len(absent) > 0 && absent[0].Start <= l.Integrity().FirstSurvivingOffset() {
-		return fmt.Errorf("%w: the oldest offsets of %v, %v, are missing", storage.ErrDamaged, p.tp, absent[0])
+		return absent[0]
 	}
-	return nil
+	return storage.OffsetRange{}
 }
 
 // checkStored returns an error if damage has taken a record while it was waiting for its commit. The high watermark
