@@ -227,7 +227,7 @@ func (n *Node) fileSystemNearlyFull() bool {
 // freeDiskSpace reports whether anything was deleted. The caller can't tell that from the total size, since more may
 // have been written meanwhile.
 func (n *Node) freeDiskSpace(ctx context.Context, usedBefore, uploadingBytes int64) (freed bool) {
-	expired := len(n.applyRetention(ctx)) > 0
+	expired := len(n.applyRetention(ctx, everyPartition)) > 0
 	n.removeDeletedNow()
 	used := n.cfg.Manager.DiskBytes()
 

@@ -29,7 +29,8 @@ func (n *Node) maintain(ctx context.Context, started func()) {
 		n.anyOpen(ctx, (*replica.Partition).RetentionDue))
 	var retaining sync.WaitGroup
 	defer retaining.Wait()
-	retaining.Go(func() { n.runRetention(ctx, retain) })
+	retryRetention := make(chan struct{}, 1)
+	retaining.Go(func() { n.runRetention(ctx, retain, retryRetention) })
 	checkpoint := newTask(initialTaskDelay,
 		min(millis("log.flush.offset.checkpoint.interval.ms"), millis("log.flush.start.offset.checkpoint.interval.ms")))
 	expiry := millis("producer.id.expiration.check.interval.ms")
@@ -70,7 +71,9 @@ func (n *Node) maintain(ctx context.Context, started func()) {
 			}
 			committed.reschedule()
 		case <-deleted.C:
-			deleted.EndRound(n.removeDeleted(n.cfg.Clock.NowMillis()))
+			removed := n.removeDeleted(n.cfg.Clock.NowMillis())
+			n.reviewRefusals(retryRetention)
+			deleted.EndRound(removed)
 		case <-n.flushes.changed:
 		case <-flush.C:
 		}

@@ -158,6 +158,7 @@ type Node struct {
 
 	producerIDs *producerIDs
 	flushes     flushQueue
+	refusals    refusalTracker
 	cleaner     *cleaner
 	scrubber    *scrub.Scrubber
 	isr         *replica.ISRChanges

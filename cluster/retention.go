@@ -13,32 +13,41 @@ import (
 // followerRetentionTimeout limits how long one run of retention waits for the followers.
 const followerRetentionTimeout = 2 * time.Second
 
-// runRetention has its own goroutine, because it may wait for the controller, and flush.ms must not.
-func (n *Node) runRetention(ctx context.Context, rounds *clock.Rounds) {
+// runRetention has its own goroutine, because it may wait for the controller, and flush.ms must not. Between the
+// rounds, retry makes it repeat the deletions that the file system has refused.
+func (n *Node) runRetention(ctx context.Context, rounds *clock.Rounds, retry <-chan struct{}) {
 	defer rounds.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-rounds.C:
-			shortened := n.applyRetention(ctx)
+			shortened := n.applyRetention(ctx, everyPartition)
 			awaitFollowerStarts(ctx, shortened)
 			rounds.EndRound(len(shortened) > 0)
+		case <-retry:
+			n.applyRetention(ctx, isRetentionRefused)
 		}
 	}
 }
 
 // ApplyRetention applies retention to every log now.
-func (n *Node) ApplyRetention(ctx context.Context) { n.applyRetention(ctx) }
+func (n *Node) ApplyRetention(ctx context.Context) { n.applyRetention(ctx, everyPartition) }
 
-// applyRetention applies retention to every log, and returns the partitions that have lost segments.
-func (n *Node) applyRetention(ctx context.Context) (shortened []*replica.Partition) {
+func everyPartition(*replica.Partition) bool { return true }
+
+// applyRetention applies retention to the selected logs, and returns the partitions that have lost segments.
+func (n *Node) applyRetention(ctx context.Context,
+	isSelected func(*replica.Partition) bool) (shortened []*replica.Partition) {
 	now := n.cfg.Clock.NowMillis()
 	if !n.configsAreCurrent(ctx) {
 		return nil
 	}
 	segments := 0
 	n.eachOpen(ctx, func(p *replica.Partition) {
+		if !isSelected(p) {
+			return
+		}
 		if deleted := p.ApplyLeadersRetention(now); deleted > 0 {
 			segments += deleted
 			shortened = append(shortened, p)

@@ -32,13 +32,15 @@ var ErrBrokerDown = errors.New("it is down or doesn't respond")
 
 // scrubCall is a request to another broker's scrubber. With Read, the response is a storage.IntactRecords. With
 // Compare or Sum, it is a storage.Fingerprints, with Step a scrub.Progress, and with Offer a scrub.OfferProgress.
-// Otherwise it lists damaged replicas.
+// With Deletions, it lists each StuckDeletion. Otherwise it lists damaged replicas.
 type scrubCall struct {
 	Read    *intactRead  `json:"read,omitempty"`
 	Compare *intactRead  `json:"compare,omitempty"`
 	Sum     *intactRead  `json:"sum,omitempty"`
 	Step    *scrub.Step  `json:"step,omitempty"`
 	Offer   *scrub.Offer `json:"offer,omitempty"`
+
+	Deletions bool `json:"deletions,omitempty"`
 }
 
 type intactRead struct {
@@ -218,6 +220,8 @@ func (n *Node) serveScrubCall(call scrubCall) (any, error) {
 		return n.scrubber.Advance(*call.Step)
 	case call.Offer != nil:
 		return n.serveOffer(*call.Offer)
+	case call.Deletions:
+		return n.refusals.list(), nil
 	}
 	damaged, _ := n.scrubber.Damaged()
 	return damaged, nil

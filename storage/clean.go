@@ -83,6 +83,8 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	c.result.Keys = r.Keys.n
 	if err != nil {
 		err = c.toCleanError(err)
+	} else {
+		l.refusedSwap.Store(nil)
 	}
 	if errors.Is(err, ErrCorruptMessage) && c.reading != nil {
 		c.reading.markSuspect()

@@ -58,7 +58,7 @@ func (l *Log) reserveOldest(n int) (reserved int, release func()) {
 	for i := range n {
 		r, err := l.reserve(pathsOf(segments[i:i+1], "", suffixDeleted))
 		if err != nil {
-			l.warnSegmentInUse(err)
+			l.refuseRetention(segments[i], err)
 			break
 		}
 		releases = append(releases, r)
@@ -78,7 +78,7 @@ func (l *Log) warnSegmentInUse(cause error) {
 func (c *cleaning) reserveSwap(s *segment, old []*segment) (release func(), err error) {
 	names := append(pathsOf(old, "", suffixDeleted), pathsOf([]*segment{s}, suffixCleaned, suffixSwap)...)
 	if release, err = c.log.reserve(names); err != nil {
-		return nil, c.log.unavailable("swapping in a cleaned segment", err)
+		return nil, c.log.refuseSwap(old[0], err)
 	}
 	return release, nil
 }

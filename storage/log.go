@@ -103,6 +103,8 @@ type Log struct {
 	indexes  slab[segmentIndex]
 
 	deletions deletionQueue
+	// refusedRetention and refusedSwap can be read without a lock (refused_deletions.go).
+	refusedRetention, refusedSwap atomic.Pointer[refusedDeletion]
 }
 
 // TopicID is a topic's ID; the zero value means no ID.

@@ -28,8 +28,12 @@ func (l *Log) ApplyRetention(now, highWatermark int64) (deletedSegments int, err
 		return 0, err
 	}
 	n, err := l.deletableSegments(now, highWatermark)
-	if err != nil || n == 0 {
+	if err != nil {
 		return 0, err
+	}
+	if n == 0 {
+		l.refusedRetention.Store(nil)
+		return 0, nil
 	}
 	v := l.view.Load()
 	cfg := l.cfg.Load()
@@ -194,7 +198,7 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	for _, s := range v.segments[:n] {
 		_, err := s.renameForDeletion()
 		if vfs.InUse(err) { // the rest stays below the log start offset until the next run, as after DeleteRecords
-			l.warnSegmentInUse(err)
+			l.refuseRetention(s, err)
 			kept = s.base
 			break
 		}

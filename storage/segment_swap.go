@@ -134,7 +134,7 @@ func (c *cleaning) renameOld(s *segment, old []*segment) error {
 		for _, o := range old {
 			o.renamingForDeletion.Store(false)
 		}
-		return l.unavailable("swapping in a cleaned segment", err)
+		return l.refuseSwap(old[0], err)
 	}
 	return nil
 }

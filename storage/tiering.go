@@ -91,8 +91,12 @@ func (l *Log) RetainLocal(now, highWatermark, copied int64) (deletedSegments int
 			return 0, err
 		}
 	}
-	n = min(n, len(l.view.Load().segments)-1)
+	v := l.view.Load()
+	n = min(n, len(v.segments)-1)
 	if n == 0 {
+		if copied >= v.endOf(0) { // otherwise the caller hasn't checked whether the first segment may go
+			l.refusedRetention.Store(nil)
+		}
 		return 0, nil
 	}
 	deletedSegments, _, err = l.dropOldest(n, now+l.cfg.Load().FileDeleteDelayMillis)

@@ -26,8 +26,8 @@ type deletedDir struct {
 	from string
 	// stray is true if the directory is only renamed.
 	stray bool
-	// warned is true once a delay has been logged.
-	warned bool
+	// refusal is why the last attempt has failed, if open files can explain that.
+	refusal error
 }
 
 // Delete closes a partition's log, if it is open, and adds the suffix -delete to the name of its directory. The files
@@ -127,13 +127,13 @@ func (m *Manager) scheduleRemoval(d deletedDir, from string, renameErr error) {
 	m.deleted = append(m.deleted, d)
 }
 
-// warnInUse logs, once, that open files delay a removal.
+// warnInUse records, and logs once, that open files delay a removal.
 func (m *Manager) warnInUse(d *deletedDir, cause error) {
-	if !d.warned {
+	if d.refusal == nil {
 		m.cfg.Logger.Warn("can't remove a partition's directory while a file in it is open; retrying later",
 			"dir", cmp.Or(d.from, d.path), "cause", cause)
 	}
-	d.warned = true
+	d.refusal = cause
 }
 
 // removeWhenFree removes a directory in d that is no longer needed. If its files are open, RemoveDeleted retries.
@@ -215,6 +215,8 @@ func (m *Manager) RemoveDeletedPartitions(now int64) error {
 		gone, err := d.remove(m.cfg.FS, now)
 		if vfs.Unavailable(err) {
 			m.warnInUse(&d, err)
+		} else {
+			d.refusal = nil
 		}
 		if !gone {
 			m.scheduleRemoval(d, "", nil)

@@ -25,9 +25,14 @@ const (
 	lossesShown = 100
 )
 
-// addDamage adds the damaged replicas of all brokers to the cluster status.
-func addDamage(ctx context.Context, n *cluster.Node, a availability, status *httpapi.ClusterStatus) {
+// addLogProblems adds the damaged replicas, the losses and the stuck deletions of all brokers to the cluster status.
+func addLogProblems(ctx context.Context, n *cluster.Node, a availability, status *httpapi.ClusterStatus) {
+	// Both queries run at once, so that a broker that doesn't respond costs only one timeout.
+	stuckDeletions := make(chan []string, 1)
+	go func() { stuckDeletions <- stuckDeletionProblems(ctx, n) }()
 	results := damagedReplicas(ctx, n)
+
+	status.Problems = append(status.Problems, <-stuckDeletions...)
 	status.Problems = append(status.Problems, damageProblems(a, results)...)
 	status.Problems = append(status.Problems, lossProblems(n.Image(), n.Image().Topics())...)
 	status.Healthy = len(status.Problems) == 0

@@ -175,7 +175,7 @@ func (v *View) Status(ctx context.Context, most int) (httpapi.ClusterStatus, boo
 
 	status := s.status()
 	v.explainOffline(ctx, n, &status)
-	addDamage(ctx, n, s.availability(), &status)
+	addLogProblems(ctx, n, s.availability(), &status)
 	v.addSeparateClusters(&status)
 	for i := range status.Nodes {
 		if status.Nodes[i].ID == n.NodeID() {
