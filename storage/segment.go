@@ -156,6 +156,9 @@ func (s *segment) open(flag int) (*handle, error) {
 		return nil, fs.ErrNotExist
 	}
 	f, err := s.openFile(suffixLog, flag)
+	if errors.Is(err, fs.ErrPermission) && s.isClosed() { // an immutable file is no failure of the disk
+		f, err = s.openFile(suffixLog, os.O_RDONLY)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -163,6 +166,12 @@ func (s *segment) open(flag int) (*handle, error) {
 	s.setHandle(h)
 	s.log.dataDir.Load().files.add(s, vfs.Descriptor(f))
 	return h, nil
+}
+
+// isClosed reports whether the log is open, and appends to a later segment.
+func (s *segment) isClosed() bool {
+	v := s.log.view.Load()
+	return v != nil && s.base < v.active().base
 }
 
 // setHandle gives the segment its open files. The caller holds openMu, unless the segment is new.
