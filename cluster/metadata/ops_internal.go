@@ -97,8 +97,11 @@ func raisedMinISR(img *Image, env Env, changes []Record) (records []Record) {
 		}
 		before, after := minReplicationFactor(t, nil), minReplicationFactor(t, next)
 		want := defaultMinISR(after)
-		if internal.minISR != "" {
+		switch {
+		case internal.minISR != "":
 			want = min(env.Static.Int(internal.minISR), after-1)
+		case env.Static.GrowsTopics(): // the topic gets no higher value than if all brokers had started together
+			want = min(want, InitialMinISR(after, env.Static))
 		}
 		resource := ConfigResource{Type: ResourceTopic, Name: t.Name}
 		is, err := strconv.Atoi(img.Configs(resource)[MinInsyncReplicas])

@@ -140,8 +140,16 @@ func (c *Config) InZooKeeperCluster(key, advertise string, bootstrapExpect int) 
 	next.own[ownGossip] = ownValue{values: []string{cluster.Gossip}}
 
 	// Files for Kafka rely on its default: a topic with two replicas accepts writes while one of them is down.
-	if c.Profile == ProfileDev && !c.Static.IsSet("min.insync.replicas") {
-		next.Static, err = c.Static.With(Setting{Name: "min.insync.replicas", Value: "1"})
+	// The coordinators' topics get the same default, so that the last running broker can serve all clients.
+	var defaults []Setting
+	for _, name := range []string{"min.insync.replicas", "transaction.state.log.min.isr",
+		"share.coordinator.state.topic.min.isr"} {
+		if c.Profile == ProfileDev && !c.Static.IsSet(name) {
+			defaults = append(defaults, Setting{Name: name, Value: "1"})
+		}
+	}
+	if len(defaults) > 0 {
+		next.Static, err = c.Static.With(defaults...)
 	}
 	return &next, err
 }
