@@ -287,8 +287,10 @@ func (n *Node) newLifecycle() *brokerLifecycle {
 		controllerMoves: n.leaderChanged.Wait,
 		leaseChanged:    n.leaseChanged,
 	}
-	return newBrokerLifecycle(n.cfg.NodeID, quorum.HeartbeatMillis(n.cfg.Static), quorum.SessionMillis(n.cfg.Static), deps,
-		n.log)
+	lifecycle := newBrokerLifecycle(n.cfg.NodeID, quorum.HeartbeatMillis(n.cfg.Static), quorum.SessionMillis(n.cfg.Static),
+		deps, n.log)
+	lifecycle.core.SetVotePolicy(n.cfg.VotePolicy)
+	return lifecycle
 }
 
 // runLifecycle starts the broker's lifecycle, which runs until ctx is done. If the cluster rejects this broker

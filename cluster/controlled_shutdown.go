@@ -43,6 +43,16 @@ func (n *Node) Drain(ctx context.Context) error {
 	return err
 }
 
+// MayHandOverVote reports whether Drain may have a vote to move, even if the broker's startup isn't complete.
+func (n *Node) MayHandOverVote() bool {
+	select {
+	case <-n.registered:
+		return n.cfg.VotePolicy != quorum.VotesStay
+	default:
+		return false
+	}
+}
+
 // stopNoticeTimeout is how long a stopping broker keeps trying to notify unresponsive brokers.
 const stopNoticeTimeout = 200 * time.Millisecond
 

@@ -80,6 +80,8 @@ type Config struct {
 	// JoinedExisting is set if the node has joined an existing cluster, in which case Voters comes from the JoinResponse.
 	// The node does not vote until it has caught up.
 	JoinedExisting bool
+	// VotePolicy says whether votes move so that the quorum survives a controlled shutdown.
+	VotePolicy quorum.VotePolicy
 	// Discovered, if set, returns the other nodes of the cluster that gossip knows.
 	Discovered func() []int32
 	// Internal is the address at which other nodes reach this one, HOST:PORT.

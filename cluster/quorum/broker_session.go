@@ -23,8 +23,9 @@ type brokerSession struct {
 	ready   bool
 	// heard is set once the broker has sent a heartbeat to this controller in this epoch.
 	heard bool
-	// reportsLogs is Heartbeat.ReportsLogs of its last heartbeat.
+	// reportsLogs and votePolicy are those of its last heartbeat.
 	reportsLogs bool
+	votePolicy  VotePolicy
 
 	lost   bool // set if the broker's process is reported to have exited
 	lostAt int64
@@ -33,6 +34,7 @@ type brokerSession struct {
 	wantDrain bool
 	drainedAt uint64 // metadata index at which the stopping broker first led no partition, or 0
 	drainFrom int64  // when its controlled shutdown started, or 0
+	mayStop   bool   // set once the broker was told that its controlled shutdown is complete
 
 	// stalled is set while the broker reports a stalled disk. stalledAt is the time of its last such report, or 0.
 	stalled   bool
@@ -65,6 +67,7 @@ func (b *brokerSession) recordHeartbeat(at int64, h Heartbeat) {
 	b.ready = h.Ready
 	b.wantDrain = h.WantDrain
 	b.reportsLogs = h.ReportsLogs
+	b.votePolicy = h.VotePolicy
 
 	if h.Stalled {
 		if !b.stalled {

@@ -21,6 +21,9 @@ func (s *supervisor) mayStop(img *metadata.Image, info *metadata.BrokerInfo, b *
 	if !s.drained(img, info.ID, b) || slices.Contains(s.voters.awaitingThird, info.ID) {
 		return false
 	}
+	if s.voters.handoverPending(s, img) {
+		return false
+	}
 	// If the broker is this controller and another voter can take over, it must hand over first. The next controller then
 	// approves the shutdown.
 	mustHandOver := info.ID == s.cfg.NodeID && s.voters.canTransferLeader

@@ -54,6 +54,9 @@ type controller struct {
 	// lastIndex is the index of the last entry that Raft has appended in this process, durable or not.
 	lastIndex uint64
 	conf      *raftpb.ConfState
+	// lastThreeVoters are the voters before the latest change of three voters. It is nil if a member was removed since
+	// then, or if that change was before the snapshot that this process started from.
+	lastThreeVoters []int32
 	// votedTerm and votedFor are the term and vote that were most recently handed to the owner to be stored.
 	votedTerm, votedFor uint64
 	// electionTicks is Raft's election timeout.
@@ -537,10 +540,28 @@ func (c *controller) apply(e *raftpb.Entry) (b appliedBatch, ok bool, err error)
 		} else {
 			c.awaitingResponse[id] = e.GetIndex()
 		}
-		c.conf = c.raft.ApplyConfChange(change)
+		c.applyVoterChange(change)
 		return appliedBatch{Own: own != nil}, own != nil, nil
 	default:
 		return appliedBatch{}, false, fmt.Errorf("metadata entry %d has the unknown type %v",
 			e.GetIndex(), e.GetType())
 	}
+}
+
+func (c *controller) applyVoterChange(change *raftpb.ConfChange) {
+	switch voters := c.conf.GetVoters(); {
+	case change.GetType() == raftpb.ConfChangeRemoveNode:
+		c.lastThreeVoters = nil
+	case len(voters) == 3:
+		c.lastThreeVoters = nodesOfRaftIDs(voters)
+	}
+	c.conf = c.raft.ApplyConfChange(change)
+}
+
+// founder returns the node that started the cluster as its only voter, or -1 if there were several.
+func (c *controller) founder() int32 {
+	if initial := c.storage.bootstrap.GetVoters(); len(initial) == 1 {
+		return nodeOfRaftID(initial[0])
+	}
+	return -1
 }

@@ -44,7 +44,8 @@
 //
 // The number of voters is odd and at most five. If possible, they are chosen so that no rack holds a majority.
 // Dedicated controllers are preferred as voters. If there are fewer than three dedicated controllers, brokers vote too.
-// voterWatch.choose lists all rules.
+// voterWatch.choose lists all rules. In a cluster for development, the votes also follow brokers that stop cleanly, so
+// that the last running broker can serve (voteHandover).
 //
 // # Limits of detecting lost metadata
 //

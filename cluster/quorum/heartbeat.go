@@ -20,6 +20,8 @@ type Heartbeat struct {
 	Stalled bool `json:",omitempty"`
 	// ReportsLogs is set by brokers that send metadata.ReportLogs, which older brokers don't.
 	ReportsLogs bool `json:"ReportsLogs,omitempty"`
+	// VotePolicy says whether votes may move when brokers stop. Older brokers omit it, and older controllers ignore it.
+	VotePolicy VotePolicy `json:"VotePolicy,omitempty"`
 }
 
 // HeartbeatStatus is the outcome of a heartbeat.

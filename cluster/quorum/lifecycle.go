@@ -76,6 +76,8 @@ type Lifecycle struct {
 	heartbeat int64
 	// session is the configured session timeout.
 	session int64
+	// votePolicy is reported in each heartbeat.
+	votePolicy VotePolicy
 
 	// epoch is the broker epoch, or -1 if the broker isn't registered.
 	epoch           int64
@@ -273,7 +275,7 @@ func (l *Lifecycle) interval() int64 {
 // nextHeartbeat returns the next heartbeat.
 func (l *Lifecycle) nextHeartbeat(now int64) *Heartbeat {
 	h := &Heartbeat{BrokerID: l.nodeID, BrokerEpoch: l.epoch, Applied: l.applied, Ready: l.ready, WantDrain: l.drain,
-		Full: l.full, Stalled: l.stalled, HeardMillis: -1, ReportsLogs: true}
+		Full: l.full, Stalled: l.stalled, HeardMillis: -1, ReportsLogs: true, VotePolicy: l.votePolicy}
 	if l.heard {
 		h.HeardMillis = max(now-l.heardAt, 0)
 	}
@@ -443,6 +445,9 @@ func (l *Lifecycle) SetStalled(now int64, stalled bool) {
 		l.sendSoon(now)
 	}
 }
+
+// SetVotePolicy replaces the default, VotesStay.
+func (l *Lifecycle) SetVotePolicy(policy VotePolicy) { l.votePolicy = policy }
 
 // SetOtherBrokers sets the IDs and epochs of the other active brokers.
 func (l *Lifecycle) SetOtherBrokers(others map[int32]int64) { l.others = others }

@@ -268,6 +268,7 @@ func (m *Member) supervise(ctx context.Context) error {
 			return nil
 		}
 
+		m.sup.voters.founder, m.sup.voters.lastThree = m.core.founder(), m.core.lastThreeVoters
 		op, change, wakeAt := m.sup.next(now, m.core.Image(), m.quorumWithProgress())
 		if op == nil && change == nil {
 			m.wakeAt = wakeAt

@@ -34,8 +34,10 @@ type cluster struct {
 	nodes  []*node
 	// configure, unless nil, changes the configuration of each Member.
 	configure func(*quorum.MemberConfig)
-	sent      []message
-	processes uint64
+	// votePolicy is that of all brokers.
+	votePolicy quorum.VotePolicy
+	sent       []message
+	processes  uint64
 }
 
 type message struct {
@@ -93,6 +95,7 @@ func (n *node) open(changes ...func(*quorum.MemberConfig)) error {
 	c.processes++
 	n.process, n.image, n.diskJob, n.failure, n.reads = c.processes, nil, nil, nil, quorum.NewReadIndexQueue()
 	n.life = quorum.NewLifecycle(n.id, quorum.HeartbeatMillis(c.static), quorum.SessionMillis(c.static))
+	n.life.SetVotePolicy(c.votePolicy)
 	apply := func(img *metadata.Image) {
 		n.image = img
 		n.life.MetadataApplied(c.now, img.Index, img.Broker(n.id))

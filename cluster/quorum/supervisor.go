@@ -317,6 +317,7 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 
 	b.recordHeartbeat(s.at, h)
 	response.MayStop = h.WantDrain && s.mayStop(img, info, b)
+	b.mayStop = b.mayStop || response.MayStop
 	return response
 }
 

@@ -30,12 +30,16 @@ type voterChoice struct {
 //   - A voter that is down for deadVoterMillis is replaced by a learner. If two of five voters are down for
 //     deadVotersMillis, they are demoted even without a replacement.
 //   - A voter that was unregistered is removed.
+//   - If the brokers' VotePolicy allows it, the votes follow brokers that stop cleanly and return (voteHandover).
 //   - No change leaves fewer live voters than a majority.
 //   - An active controller that is shutting down, unregistered or about to be demoted transfers leadership to another
 //     voter.
 func (w *voterWatch) choose(s *supervisor, img *metadata.Image, q Quorum) (VoterChange, bool) {
 	c := w.newChoice(s, img, q)
 	if change, ok := w.removeUnregistered(s, q, c); ok {
+		return change, true
+	}
+	if change, ok := w.handoverStep(s, img, c); ok {
 		return change, true
 	}
 	if w.mustResign(s, img) {

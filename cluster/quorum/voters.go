@@ -50,6 +50,11 @@ type voterWatch struct {
 	// awaitingThird holds both voters while a learner is about to become the third, as after a broker was replaced. The
 	// quorum would stop with either of them.
 	awaitingThird []int32
+
+	// quorum is the state at the latest update. For founder and lastThree, see voteHandover.
+	quorum    Quorum
+	founder   int32
+	lastThree []int32
 }
 
 // memberWatch is the observed state of a voter or learner.
@@ -67,6 +72,7 @@ func (w *voterWatch) begin(at int64) {
 
 // update refreshes the state of all members.
 func (w *voterWatch) update(s *supervisor, now int64, img *metadata.Image, q Quorum) {
+	w.quorum = q
 	present := map[int32]bool{}
 	for _, id := range slices.Concat(q.Voters, q.Learners) {
 		present[id] = true

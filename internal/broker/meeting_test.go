@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -12,9 +13,11 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/cluster/meeting"
+	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
@@ -26,6 +29,8 @@ type meetingPlace struct {
 	mu         sync.Mutex
 	isUp       bool
 	registered map[*visitor]meeting.Registration
+	// hasStraggler adds a waiting broker that never joins. New nodes delay their clients for it.
+	hasStraggler bool
 }
 
 // visitor is a broker under RunWithZooKeeper, and its ZooKeeper client.
@@ -37,6 +42,7 @@ type visitor struct {
 	ended   chan error
 	output  testkit.Output
 	cancel  context.CancelFunc
+	dataDir string
 }
 
 func (p *meetingPlace) change(do func()) {
@@ -49,6 +55,10 @@ func (p *meetingPlace) change(do func()) {
 			byName := func(a, b meeting.Registration) int { return strings.Compare(a.Name, b.Name) }
 			view = meeting.View{Others: slices.DeleteFunc(slices.SortedFunc(maps.Values(p.registered), byName),
 				func(r meeting.Registration) bool { return r.Name == own.Name })}
+		}
+		if p.hasStraggler {
+			view.Others = append(view.Others, meeting.Registration{Name: "straggler", Process: "straggler",
+				State: meeting.Waiting, Sees: []string{own.Process}})
 		}
 		select {
 		case <-v.views:
@@ -69,6 +79,12 @@ func (v *visitor) Run(ctx context.Context) {
 	v.place.change(func() { delete(v.place.registered, v) })
 }
 
+func zooKeeperConfig(variables ...string) *config.Config {
+	flags := pflag.NewFlagSet("kbroker", pflag.ContinueOnError)
+	config.AddFlags(flags)
+	return testkit.Must(sources.LoadFrom(flags, append(variables, "KAFKA_ZOOKEEPER_CONNECT=localhost")))
+}
+
 func newMeetingPlace() *meetingPlace {
 	return &meetingPlace{isUp: true, registered: map[*visitor]meeting.Registration{}}
 }
@@ -85,11 +101,9 @@ func (p *meetingPlace) launch(t *testing.T, dataDir string, variables ...string)
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	v := &visitor{place: p, views: make(chan meeting.View, 1), address: testkit.FreeAddr(t),
-		ready: make(chan *Broker, 2), ended: make(chan error, 1), cancel: cancel}
-	flags := pflag.NewFlagSet("kbroker", pflag.ContinueOnError)
-	config.AddFlags(flags)
-	cfg := testkit.Must(sources.LoadFrom(flags, append([]string{"KAFKA_ZOOKEEPER_CONNECT=localhost", "KBROKER_HTTP=off",
-		"KBROKER_LISTEN=" + v.address, "KBROKER_DATA_DIR=" + dataDir, "KAFKA_CREATE_TOPICS=orders:1:3"}, variables...)))
+		ready: make(chan *Broker, 2), ended: make(chan error, 1), cancel: cancel, dataDir: dataDir}
+	cfg := zooKeeperConfig(append([]string{"KBROKER_HTTP=off", "KBROKER_LISTEN=" + v.address,
+		"KBROKER_DATA_DIR=" + dataDir, "KAFKA_CREATE_TOPICS=orders:1:3"}, variables...)...)
 	cfg.ZooKeeper.Cluster.Gossip = testkit.FreeAddr(t)
 
 	options := Options{Ready: func(b *Broker) { v.ready <- b }}
@@ -185,4 +199,129 @@ func TestRunWithZooKeeper_starts_a_replacement_once_the_old_broker_has_stopped(t
 	old.stop(t)
 	expect.Equal(t, "whether the replacement is standalone", replacement.awaitReady(t).cfg.Cluster == nil, true)
 	replacement.produce(t, "after")
+}
+
+// useCoordinators commits a transaction and an offset, and reads the offset back.
+func (v *visitor) useCoordinators(t *testing.T, offset int64) {
+	t.Helper()
+	cl := testkit.ClientOf(t, v.address, kgo.TransactionalID("payments"))
+	defer cl.Close()
+	testkit.Transact(t, cl, kgo.TryCommit, &kgo.Record{Topic: "orders"})
+
+	ctx, admin := testkit.Within(t, time.Minute), kadm.NewClient(cl)
+	var offsets kadm.Offsets
+	offsets.AddOffset("orders", 0, offset, -1)
+	testkit.Check(t, admin.CommitAllOffsets(ctx, "billing", offsets))
+	committed, _ := testkit.Must(admin.FetchOffsets(ctx, "billing")).Lookup("orders", 0)
+	expect.Equal(t, "the committed offset", committed.At, offset)
+}
+
+// fewPartitions keeps the coordinators' topics small.
+var fewPartitions = []string{"KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS=2", "KAFKA_TRANSACTION_STATE_LOG_NUM_PARTITIONS=2"}
+
+func TestRunWithZooKeeper_serves_after_rolling_updates_without_a_broker_ID(t *testing.T) {
+	testkit.Slow(t)
+	testkit.NeedUDP(t)
+	t.Parallel()
+	place := newMeetingPlace()
+	old := place.start(t, t.TempDir())
+	old.produce(t, "before")
+
+	next := place.start(t, t.TempDir())
+	old.stop(t)
+	next.produce(t, "after")
+	consumer := testkit.ClientOf(t, next.address, kgo.ConsumeTopics("orders"))
+	expect.Equal(t, "the records", testkit.Poll(t, consumer, 2), []string{"before", "after"})
+
+	last := place.start(t, t.TempDir())
+	next.stop(t)
+	cl := testkit.ClientOf(t, last.address)
+	testkit.CreateTopic(t, cl, "new", 1, -1)
+	testkit.Produce(t, cl, &kgo.Record{Topic: "new"})
+}
+
+func TestRunWithZooKeeper_serves_after_scaling_to_three_and_back(t *testing.T) {
+	testkit.Slow(t)
+	testkit.NeedUDP(t)
+	t.Parallel()
+	place := newMeetingPlace()
+	first := place.start(t, t.TempDir(), fewPartitions...)
+	first.useCoordinators(t, 1)
+
+	visitors := []*visitor{place.start(t, t.TempDir(), fewPartitions...), place.start(t, t.TempDir(), fewPartitions...)}
+	for _, v := range visitors {
+		v.cancel()
+	}
+	for _, v := range visitors {
+		v.stop(t)
+	}
+	first.useCoordinators(t, 2)
+}
+
+func TestRunWithZooKeeper_serves_after_visitors_that_stop_during_their_startup(t *testing.T) {
+	testkit.Slow(t)
+	testkit.NeedUDP(t)
+	t.Parallel()
+	place := newMeetingPlace()
+	first := place.start(t, t.TempDir())
+	first.produce(t, "before")
+
+	visitors := []*visitor{place.launch(t, t.TempDir()), place.launch(t, t.TempDir())}
+	first.awaitLog(t, "founding a cluster")
+	place.change(func() { place.hasStraggler = true })
+	testkit.Await(t, 2*time.Minute, "three voters", func() bool {
+		return strings.Count(first.output.String(), "promote node") >= 2
+	})
+	for _, v := range visitors {
+		v.stop(t)
+	}
+	place.change(func() { place.hasStraggler = false })
+
+	first.awaitReady(t)
+	testkit.CreateTopic(t, testkit.ClientOf(t, first.address), "new", 1, 1)
+}
+
+func TestRunWithZooKeeper_starts_a_chain_of_brokers_again(t *testing.T) {
+	testkit.Slow(t)
+	testkit.NeedUDP(t)
+	t.Parallel()
+	place := newMeetingPlace()
+	dataDirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
+	for range 2 {
+		var chain []*visitor
+		for i, dir := range dataDirs {
+			chain = append(chain, place.start(t, dir, fmt.Sprint("KAFKA_BROKER_ID=", i+1)))
+			chain[0].produce(t, "value")
+		}
+		for _, v := range slices.Backward(chain) {
+			v.stop(t)
+		}
+	}
+}
+
+func TestRunWithZooKeeper_logs_the_way_out_if_the_only_voter_has_stopped(t *testing.T) {
+	testkit.Slow(t)
+	testkit.NeedUDP(t)
+	t.Parallel()
+	place := newMeetingPlace()
+	first := place.start(t, t.TempDir(), "KAFKA_BROKER_ID=1")
+	first.produce(t, "before")
+	second := place.start(t, t.TempDir(), "KAFKA_BROKER_ID=2")
+
+	first.stop(t)
+	second.awaitLog(t, `voters=[1] stopped=[1] remedy="start the stopped voters`)
+	place.start(t, first.dataDir, "KAFKA_BROKER_ID=1")
+	second.produce(t, "after")
+}
+
+func TestVotePolicy_moves_votes_only_in_the_dev_profile_with_ZooKeeper(t *testing.T) {
+	expect.Equal(t, "the policy without ZooKeeper", (*meetingLoop)(nil).votePolicy(), quorum.VotesStay)
+	for variable, want := range map[string]quorum.VotePolicy{
+		"KAFKA_BROKER_ID=-1":         quorum.VotesToAnyBroker,
+		"KAFKA_BROKER_ID=1":          quorum.VotesToFounder,
+		"KBROKER_PROFILE=production": quorum.VotesStay,
+	} {
+		m := &meetingLoop{cfg: zooKeeperConfig("KBROKER_DATA_DIR="+t.TempDir(), variable)}
+		expect.Equal(t, "the policy with "+variable, m.votePolicy(), want)
+	}
 }

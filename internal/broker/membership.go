@@ -255,6 +255,7 @@ func (m *membership) configure(s *state, c *cluster.Config) {
 	c.Directory = m.formation.Directory()
 	c.Voters = m.formed.Voters
 	c.JoinedExisting = m.formed.JoinedExisting()
+	c.VotePolicy = s.broker.options.meeting.votePolicy()
 	c.Discovered = m.discovered
 	c.Endpoints = listen.RegisteredEndpoints(s.broker.cfg.Listeners, m.host, s.broker.boundPort)
 	if !c.Static.ControllerOnly() {

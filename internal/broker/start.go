@@ -216,6 +216,12 @@ func (s *state) startNode(ctx context.Context) (err error) {
 	})
 	// In a cluster, the node becomes ready only through the other nodes' Raft messages, so route those before waiting.
 	s.membership.setNode(s.node)
+	if s.membership != nil && s.broker.options.meeting != nil {
+		s.running.Go(func() error {
+			s.watchMajority(nodeCtx)
+			return nil
+		})
+	}
 
 	select {
 	case <-s.node.Ready():

@@ -19,7 +19,8 @@ func (b *Broker) stop() error {
 	s := b.beginStop()
 
 	servesClients := b.server != nil
-	if servesClients && b.failed.Err() == nil {
+	mayHandOverVote := s.node != nil && s.node.MayHandOverVote()
+	if (servesClients || mayHandOverVote) && b.failed.Err() == nil {
 		s.controlledShutdown()
 	}
 
