@@ -211,6 +211,23 @@ func earlierData(t *testing.T, e *engine) {
 
 	s.stop(syscall.SIGTERM, old[1])
 	s.awaitHealthy(old[0])
+
+	// The manual's steps keep the first broker's records.
+	s.stop(syscall.SIGTERM, old[0])
+	s.deleteData(s.brokers[1:]...)
+	for _, c := range s.brokers {
+		c.env = append(c.env, "KBROKER_JOIN=kafka-1,kafka-2,kafka-3", "KBROKER_BOOTSTRAP_EXPECT=3",
+			"KBROKER_CLUSTER_KEY=a-secret-of-16-or-more-characters")
+	}
+	s.start(old[0])
+	s.awaitCluster(old[0])
+	s.start(s.brokers[1:]...)
+	s.awaitCluster(s.brokers...)
+	if output, err := s.run(old[0], "kbroker cluster spread"); err != nil {
+		t.Fatalf("kbroker cluster spread: %v: %s", err, output)
+	}
+	s.awaitHealthy(old[0])
+	s.checkRecords(s.brokers[2])
 }
 
 func productionNeedsKey(t *testing.T, e *engine) {
