@@ -10,7 +10,7 @@ import (
 type VotePolicy int8
 
 const (
-	// VotesStay never moves votes, so the quorum stops. One running broker with this policy decides for the cluster.
+	// VotesStay lets the quorum stop. No voter is demoted for a shutdown while a broker with this policy runs.
 	VotesStay VotePolicy = iota
 	// VotesToFounder moves the votes to the founder if it keeps running. It suits a broker that is expected to return.
 	VotesToFounder
@@ -58,18 +58,20 @@ type voteHandover struct {
 //   - If two of the last three voters are back, all three vote again. The quorum is then as if no vote had moved.
 //   - If the founder is back beside one other broker, it becomes the only voter again.
 func (h voteHandover) next() (VoterChange, bool) {
-	keepsVotes := func(m handoverMember) bool { return m.presence != absent && m.policy == VotesStay }
-	if slices.ContainsFunc(h.members, keepsVotes) {
+	if h.member(h.controller).policy == VotesStay {
 		return VoterChange{}, false
 	}
+	// An older broker wouldn't complete a move as the controller. But it gets back a vote that moved while it was down.
+	keepsVotes := func(m handoverMember) bool { return m.presence != absent && m.policy == VotesStay }
+	mayMove := !slices.ContainsFunc(h.members, keepsVotes)
 
-	if heir, ok := h.heir(); ok {
+	if heir, ok := h.heir(); ok && mayMove {
 		return h.moveVotesTo(heir)
 	}
 	if h.canRestoreThree() {
 		return h.restoreThree()
 	}
-	if founder := h.member(h.founder); founder.presence == staying && h.isPair() {
+	if founder := h.member(h.founder); mayMove && founder.presence == staying && h.isPair() {
 		return h.moveVotesTo(founder)
 	}
 	return VoterChange{}, false

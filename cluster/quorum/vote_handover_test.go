@@ -87,6 +87,7 @@ func TestVoteHandover_next(t *testing.T) {
 		"two of three restore all three":    {"Rar", 1, fixed, three, "promote 3, promote 2"},
 		"also before the founder stops":     {"Sra", 1, fixed, three, "promote 2, promote 3"},
 		"one of three restores nothing":     {"Rsa", 1, fixed, three, ""},
+		"other clusters restore nothing":    {"Rar", 1, VotesStay, three, ""},
 		"visitors never get a vote":         {"Rar", 1, fixed, nil, ""},
 		"nor do they restore former voters": {"Raar", 1, assigned, three, ""},
 		"a growing quorum is left alone":    {"RRr", 1, assigned, nil, ""},
@@ -103,6 +104,12 @@ func TestVoteHandover_moves_nothing_while_an_older_broker_runs(t *testing.T) {
 	h := handoverOf("RSA", 2, VotesToAnyBroker)
 	h.members[0].policy = VotesStay
 	expect.Equal(t, "the changes", h.finish(t), "")
+}
+
+func TestVoteHandover_restores_the_vote_of_an_older_broker(t *testing.T) {
+	h := handoverOf("Rar", 1, VotesToFounder)
+	h.lastThree, h.members[2].policy = []int32{1, 2, 3}, VotesStay
+	expect.Equal(t, "the changes", h.finish(t), "promote 3, promote 2")
 }
 
 func TestVoteHandover_moves_nothing_to_a_broker_that_cannot_accept_writes(t *testing.T) {
