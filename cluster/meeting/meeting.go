@@ -119,8 +119,9 @@ func decision(action Action, format string, args ...any) Decision {
 // keepOneRemedy is the way out of separate clusters.
 const keepOneRemedy = "To get one cluster, delete the data of all brokers (docker compose down -v). To keep the " +
 	"records of one, delete only the others' data. Give all brokers their host names in KBROKER_JOIN, their number " +
-	"in KBROKER_BOOTSTRAP_EXPECT and the same secret in KBROKER_CLUSTER_KEY, and leave these set. Then run " +
-	"kbroker cluster spread, which gives the topics their replicas"
+	"in KBROKER_BOOTSTRAP_EXPECT and the same secret in KBROKER_CLUSTER_KEY, and leave these set. If clients use " +
+	"port 9093, also set KBROKER_INTERNAL=0.0.0.0:9193. Then run kbroker cluster spread, which gives the topics their " +
+	"replicas"
 
 // Decide returns what the broker self does next.
 func Decide(self Registration, others []Registration) Decision {

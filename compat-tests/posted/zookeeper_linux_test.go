@@ -217,7 +217,7 @@ func earlierData(t *testing.T, e *engine) {
 	s.deleteData(s.brokers[1:]...)
 	for _, c := range s.brokers {
 		c.env = append(c.env, "KBROKER_JOIN=kafka-1,kafka-2,kafka-3", "KBROKER_BOOTSTRAP_EXPECT=3",
-			"KBROKER_CLUSTER_KEY=a-secret-of-16-or-more-characters")
+			"KBROKER_CLUSTER_KEY=a-secret-of-16-or-more-characters", "KBROKER_INTERNAL=0.0.0.0:9193")
 	}
 	s.start(old[0])
 	s.awaitCluster(old[0])

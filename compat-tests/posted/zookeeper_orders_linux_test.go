@@ -29,7 +29,7 @@ const (
 	// attemptTimeout limits one check whether the cluster serves.
 	attemptTimeout = 15 * time.Second
 	// ordersPerCluster is how many orders one cluster goes through. The clusters mostly wait, so all run at once.
-	ordersPerCluster = 12
+	ordersPerCluster = 24
 )
 
 // orderKinds are the clusters that the file's lines name.
