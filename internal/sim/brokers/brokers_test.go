@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/sim/seeds"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func (c Config) simulation() seeds.Simulation[Stats] {
@@ -177,4 +178,10 @@ func TestBrokers_a_seed_gives_the_same_run_always(t *testing.T) {
 	Config{}.simulation().Replays(t, 10)
 	withRacks := Config{Topology: Topology{Brokers: 3}, Damage: AllDamage(), Retention: true, Deletions: true}
 	withRacks.simulation().Replays(t, seeds.Count(200)/50)
+}
+
+// A replica with a corrupt leader epoch is outvoted, restarts before its repair, and is verified while out of sync.
+func TestBrokers_a_difference_is_repaired_after_a_restart(t *testing.T) {
+	r := Run(Config{Seed: 900027, Compaction: true, Damage: AllDamage()})
+	expect.Equal(t, "violations", r.Violations, nil)
 }

@@ -92,10 +92,21 @@ func (l *life) scrubDamaged() {
 		whole = whole && r.verified && !r.log().Integrity().NeedsRepair() && r.log().StartVerified() &&
 			slices.Contains(info.ISR, l.n.id) && len(info.ISR) >= minISR
 	}
-	if whole && !l.Dead {
+	if whole && !slices.ContainsFunc(l.sorted(), l.mayDiffer) && !l.Dead {
 		w.Note("-- node %d is repaired", l.n.id)
 		w.damaged, l.n.nearlyFull = nil, false
 	}
+}
+
+// mayDiffer compares a replica with the others, and reports whether it may still have a valid but wrong batch. A
+// verification while it was out of sync hasn't looked for one, so the scrubber's pass would return to it.
+func (l *life) mayDiffer(r *hostedReplica) bool {
+	err := l.compare(r)
+	if _, disputed := errors.AsType[*scrub.DisputeError](err); disputed {
+		info := l.img.Partition(r.tp.Topic, r.tp.Partition)
+		return len(info.ISR) < len(info.Replicas) // another replica may still decide
+	}
+	return err != nil || r.log().Integrity().NeedsRepair()
 }
 
 // consumersAreDone reports whether the faults have ended, and the consumers have read this broker's partitions. A
