@@ -48,6 +48,8 @@ type intactRead struct {
 	TopicID   metadata.TopicID    `json:"topicId"`
 	Partition int32               `json:"partition"`
 	Offsets   storage.OffsetRange `json:"offsets"`
+	// LeaderEpoch is the latest one that the sender of a Read knows. It is new in format version 13.
+	LeaderEpoch int32 `json:"leaderEpoch,omitempty"`
 }
 
 func (n *Node) newScrubber() *scrub.Scrubber {
@@ -91,7 +93,7 @@ func (n *Node) repairSources(r scrub.Replica) []scrub.Source {
 		source := scrub.Source{Name: fmt.Sprintf("broker %d", id), InSync: slices.Contains(info.ISR, id),
 			Read: func(ctx context.Context, wanted storage.OffsetRange) (storage.IntactRecords, error) {
 				return callScrubber[storage.IntactRecords](ctx, n, id, scrubCall{Read: &intactRead{Topic: tp.Topic,
-					TopicID: p.TopicID(), Partition: tp.Partition, Offsets: wanted}})
+					TopicID: p.TopicID(), Partition: tp.Partition, Offsets: wanted, LeaderEpoch: info.LeaderEpoch}})
 			}}
 		switch {
 		case id == n.cfg.NodeID:
@@ -215,7 +217,7 @@ func (n *Node) serveScrubCall(call scrubCall) (any, error) {
 		if call.Compare != nil {
 			return p.Fingerprints(read.Offsets)
 		}
-		return p.ReadIntact(read.Offsets, repairChunkBytes)
+		return p.ReadIntact(read.LeaderEpoch, read.Offsets, repairChunkBytes)
 	case call.Step != nil:
 		return n.scrubber.Advance(*call.Step)
 	case call.Offer != nil:

@@ -12,8 +12,10 @@ import (
 var ErrNotCommittedYet = errors.New("its high watermark has not reached these offsets")
 
 // ReadIntact returns records for the repair of another replica (see storage.Log.ReadIntact). It works on the leader
-// and on followers.
-func (p *Partition) ReadIntact(wanted storage.OffsetRange, maxBytes int64) (storage.IntactRecords, error) {
+// and on followers. leaderEpoch is the latest one that the other replica knows, or 0 if its broker doesn't tell.
+func (p *Partition) ReadIntact(
+	leaderEpoch int32, wanted storage.OffsetRange, maxBytes int64,
+) (storage.IntactRecords, error) {
 	l, err := p.logNoWait()
 	if err != nil {
 		return storage.IntactRecords{}, err
@@ -23,7 +25,7 @@ func (p *Partition) ReadIntact(wanted storage.OffsetRange, maxBytes int64) (stor
 		return storage.IntactRecords{}, nil
 	}
 	wanted.Start = undamaged.Start
-	end := p.offeredEnd(l)
+	end := p.offeredEnd(l, leaderEpoch)
 	if wanted.Start >= end && wanted.Start < l.LogEndOffset() {
 		return storage.IntactRecords{}, ErrNotCommittedYet
 	}
@@ -33,9 +35,12 @@ func (p *Partition) ReadIntact(wanted storage.OffsetRange, maxBytes int64) (stor
 
 // offeredEnd returns the offset below which this replica's records may repair another. Above the high watermark they
 // may have diverged. But a leader with too small an ISR commits nothing until its followers have passed its holes, so a
-// follower then offers all that this leader has agreed with.
-func (p *Partition) offeredEnd(l *storage.Log) int64 {
-	if s := p.state.Load(); len(s.info.ISR) < s.minISR && p.guard.agreesWithLeader(s) {
+// follower then offers all that this leader has agreed with. If the other replica knows of a later leader epoch, the
+// follower has missed an election, and the new leader may have written other records there.
+func (p *Partition) offeredEnd(l *storage.Log, othersLeaderEpoch int32) int64 {
+	s := p.state.Load()
+	missedElection := s.info.LeaderEpoch < othersLeaderEpoch
+	if len(s.info.ISR) < s.minISR && p.guard.agreesWithLeader(s) && !missedElection {
 		return l.LogEndOffset()
 	}
 	return p.highWatermark.Load()

@@ -187,10 +187,10 @@ func (l *life) compare(r *hostedReplica) error {
 
 // sources returns the other replicas, those in sync first.
 func (l *life) sources(r *hostedReplica) (sources []scrub.Source) {
-	read := func(p *replica.Partition, wanted storage.OffsetRange) (storage.IntactRecords, error) {
-		return p.ReadIntact(wanted, 1<<20)
-	}
 	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
+	read := func(p *replica.Partition, wanted storage.OffsetRange) (storage.IntactRecords, error) {
+		return p.ReadIntact(info.LeaderEpoch, wanted, 1<<20)
+	}
 	for _, inSync := range []bool{true, false} {
 		for _, id := range info.Replicas {
 			if id != l.n.id && slices.Contains(info.ISR, id) == inSync {
