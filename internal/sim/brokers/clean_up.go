@@ -14,6 +14,9 @@ import (
 // This file has Config.CleanUp: once in a run, all brokers stop, and a script removes segments of one partition on
 // each. That is the table, or a partition of the log with its transactions.
 
+// lateProducers is the number of producers that start while the brokers stop.
+const lateProducers = 4
+
 // removal describes what the script has removed.
 type removal struct {
 	tp storage.TopicPartition
@@ -23,6 +26,8 @@ type removal struct {
 	withIndexes bool
 	// active is set if the script also removes each active segment, whichever that is at the shutdown.
 	active bool
+	// finishedAt is when the script ran on the last node.
+	finishedAt int64
 	// uncommitted has the records that were on a disk, but not yet committed, when the script removed an active segment.
 	// Replicas that have diverged have different ones at the same offset.
 	uncommitted map[int64][]record
@@ -63,6 +68,12 @@ func (w *world) cleanUp(l *life) {
 	w.removed = removal{tp: tp, OffsetRange: removed, withIndexes: w.Chance(0.5), active: w.cfg.CleanUpActive,
 		uncommitted: map[int64][]record{}}
 	w.stats.CleanUps++
+	if w.removed.active && tp != table {
+		// Their batches may still wait for a response when the brokers stop, and are then sent again after the loss.
+		for range lateProducers {
+			w.startProducer(tp)
+		}
+	}
 	for _, n := range w.present() {
 		n.toRemove, n.away = files[n], 6*events.Second+w.Between(0, 3*events.Second)
 		n.life.Do(n.life.terminate)
@@ -96,6 +107,7 @@ func (n *node) runScript() {
 	}
 	diskDamage{n.w, n}.removeSegments(n.toRemove, n.w.removed.withIndexes)
 	n.fs, n.toRemove = settledCopy(n.fs), nil
+	n.w.removed.finishedAt = n.w.Now
 }
 
 // chooseActiveSegment adds the active segment to the files to remove, if the node has shut down cleanly. After a crash,
@@ -180,10 +192,11 @@ func (w *world) finalLosses() {
 	}
 }
 
-// excuseLosses fills in History.Lost and History.MarkerLost.
+// excuseLosses fills in History.Lost, History.MarkerLost and History.LostAt.
 func (w *world) excuseLosses(lost storage.OffsetSet) {
 	h, partition := &w.History, w.removed.tp.String()
 	h.Lost, h.MarkerLost = map[history.Place]bool{}, map[history.Place]bool{}
+	h.LostAt = w.removed.finishedAt
 	for offset := range w.removed.End {
 		if hasOffset(lost, offset) {
 			h.Lost[history.Place{Partition: partition, Offset: offset}] = true

@@ -39,6 +39,7 @@ func Run(cfg Config) Result {
 		unreplicated: map[storage.TopicPartition]storage.OffsetSet{},
 	}
 	w.Cluster, w.Recreated, w.Expired = w, temporaryName, map[storage.TopicPartition]int64{}
+	w.WithLoss = map[storage.TopicPartition]bool{}
 	defer w.Stop()
 	old := rand.Reader
 	rand.Reader = seeded{w.Rand}

@@ -236,6 +236,7 @@ func (l *life) repair(r *hostedReplica) {
 	default:
 		w.Broken("Lost write", "node %d gives up %v of %v", l.n.id, lost, r.tp)
 	}
+	w.WithLoss[r.tp] = true
 	op := metadata.ChangeLosses{TopicID: r.p.TopicID(), Partition: r.tp.Partition}
 	for _, offsets := range lost {
 		op.Add = append(op.Add, metadata.Loss{Loss: storage.Loss{OffsetRange: offsets}})

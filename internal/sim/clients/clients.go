@@ -41,6 +41,8 @@ type World struct {
 	// Expired has the highest log start offset that a leader's retention has chosen for each partition. The next leader
 	// may not have learned of it.
 	Expired map[storage.TopicPartition]int64
+	// WithLoss has the partitions for which a leader has recorded a loss. A batch that was in it fails.
+	WithLoss map[storage.TopicPartition]bool
 	// Timeout is how long clients wait for a response, in µs.
 	Timeout int64
 	Tasks   []*Task

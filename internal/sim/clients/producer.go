@@ -41,7 +41,7 @@ type sender struct {
 	// last is the most recently acknowledged batch, as long as the partition has no batch with a later sequence number.
 	last   *outgoing
 	failed error // why nothing more can be sent
-	// excused is set if that is because a log has rightly forgotten one of its batches.
+	// excused is set if that is because a log has rightly forgotten or lost one of its batches.
 	excused bool
 }
 
@@ -200,6 +200,9 @@ func (s *sender) onResponse(o *outgoing, offset int64, err error) {
 		return
 	case retriable(err), errors.Is(err, kerr.OutOfOrderSequenceNumber) && !head:
 		s.later(o)
+	case s.c.w.WithLoss[o.tp] && errors.Is(err, s.lostBatchError()):
+		s.c.w.Note("%s: its batch for %v is lost", s.c.Name, o.tp)
+		s.failed, s.excused = err, true
 	default:
 		// Compaction removes all but a producer's last batch, so after a crash the log can no longer deduplicate the earlier
 		// ones.
@@ -218,6 +221,14 @@ func (s *sender) onResponse(o *outgoing, offset int64, err error) {
 		s.excused = errors.Is(err, kerr.OutOfOrderSequenceNumber) && !mustKnowBatch
 	}
 	s.pump()
+}
+
+// lostBatchError returns the error for a batch that was appended, and then lost on all replicas.
+func (s *sender) lostBatchError() error {
+	if s.txnID != "" {
+		return kerr.UnknownProducerID
+	}
+	return kerr.UnknownServerError
 }
 
 // remembersProducers reports whether a partition's leader must know each batch that the partition has acknowledged.

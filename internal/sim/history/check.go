@@ -153,7 +153,7 @@ func (c *checker) mayBeGone(w *Write, f *Final) bool {
 	if w.Offset >= 0 && w.Offset < f.LogStart {
 		return true
 	}
-	if c.h.Lost[Place{w.Partition, w.Offset}] {
+	if c.lostAfterAck(w) {
 		return true
 	}
 	if !c.h.Compacted[w.Partition] {
@@ -170,6 +170,11 @@ func (c *checker) mayBeGone(w *Write, f *Final) bool {
 	return ok && at.Offset > w.Offset
 }
 
+// lostAfterAck reports whether a storage fault has taken a record that wasn't acknowledged afterwards.
+func (c *checker) lostAfterAck(w *Write) bool {
+	return c.h.Lost[Place{w.Partition, w.Offset}] && w.LastAckAt <= c.h.LostAt
+}
+
 // markerLost reports whether a partition no longer shows how the transaction of a record has ended.
 func (c *checker) markerLost(w *Write) bool { return c.h.MarkerLost[c.places[w.Value]] }
 
@@ -182,7 +187,7 @@ func (c *checker) durable() {
 		}
 		if got, ok := c.final[Place{w.Partition, w.Offset}]; !ok || got != w.Value {
 			c.fail("Durable", "%q was acknowledged at %s@%d by time %d, where %q stands in the end (log start %d, end %d)",
-				w.Value, w.Partition, w.Offset, w.End, got, f.LogStart, f.End)
+				w.Value, w.Partition, w.Offset, w.LastAckAt, got, f.LogStart, f.End)
 		}
 	}
 }
@@ -296,7 +301,7 @@ func (c *checker) lostWrite() {
 				continue
 			}
 			mayBeFiltered := p.Committed && c.markerLost(w)
-			if mayBeFiltered || c.h.Lost[Place{w.Partition, w.Offset}] {
+			if mayBeFiltered || c.lostAfterAck(w) {
 				continue
 			}
 			if !had[who{p.Consumer, Place{w.Partition, w.Offset}}] {

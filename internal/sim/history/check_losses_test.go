@@ -11,19 +11,27 @@ func TestCheck_with_losses(t *testing.T) {
 		lost, markerLost int64
 		// missing is the offset that nobody reads. If it is -1, read_committed returns the aborted record instead.
 		missing int64
+		// retryAt is when the missing record is acknowledged again, or 0. The loss is at time 100.
+		retryAt int64
 		passes  bool
 	}{
 		"a lost record is missing":                     {lost: 1, markerLost: -1, missing: 1, passes: true},
+		"its retry was acknowledged before the loss":   {lost: 1, markerLost: -1, missing: 1, retryAt: 99, passes: true},
+		"its retry was acknowledged after the loss":    {lost: 1, markerLost: -1, missing: 1, retryAt: 101},
 		"a record behind the loss is missing":          {lost: 1, markerLost: -1, missing: 2},
 		"an aborted record without its marker is read": {lost: 5, markerLost: 4, missing: -1, passes: true},
 		"an aborted record with its marker is read":    {lost: 3, markerLost: 2, missing: -1},
 	} {
 		h, _, _ := scene()
 		h.Sequential = nil
-		h.Lost = map[Place]bool{{"p", c.lost}: true}
+		h.Lost, h.LostAt = map[Place]bool{{"p", c.lost}: true}, 100
 		h.MarkerLost = map[Place]bool{{"p", c.markerLost}: true}
 		for _, reads := range []*[]Read{&h.Reads, &h.Finals[0].Committed, &h.Finals[0].Uncommitted} {
 			*reads = slices.DeleteFunc(*reads, func(r Read) bool { return r.Offset == c.missing })
+		}
+		if c.retryAt > 0 {
+			i := slices.IndexFunc(h.Writes, func(w *Write) bool { return w.Offset == c.missing })
+			h.Writes[i].Acked(c.retryAt, c.missing)
 		}
 		if c.missing < 0 {
 			h.Reads = append(h.Reads, Read{Consumer: "r", Partition: "p", Offset: 4, Value: "d", Committed: true, At: 50})

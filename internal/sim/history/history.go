@@ -68,6 +68,8 @@ type Write struct {
 	// there was more than one.
 	Offset  int64
 	Offsets []int64
+	// LastAckAt is the time of the latest acknowledgement.
+	LastAckAt int64
 }
 
 // Acked records an acknowledgement.
@@ -75,6 +77,7 @@ func (w *Write) Acked(at, offset int64) {
 	if w.Outcome != Done {
 		w.Outcome, w.End, w.Offset = Done, at, offset
 	}
+	w.LastAckAt = at
 	if offset >= 0 {
 		w.Offsets = append(w.Offsets, offset)
 	}
@@ -211,6 +214,8 @@ type History struct {
 	// Lost holds the offsets that every replica has lost to a storage fault. MarkerLost holds those of the transactions
 	// whose marker was among them: read_committed may return such a record or not, whatever its transaction's outcome.
 	Lost, MarkerLost map[Place]bool
+	// LostAt is the time of that fault. It excuses no record that is acknowledged later, even as a duplicate.
+	LostAt int64
 	// Forgotten has the offset at which a replica of a partition has started over, because its leader's retention had
 	// deleted the records before. As in Kafka, that replica can't deduplicate them.
 	Forgotten map[string]int64
