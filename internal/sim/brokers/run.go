@@ -69,6 +69,7 @@ func Run(cfg Config) Result {
 		w.History.Copies = []history.Copy{{From: names(w.partitions(topicName)), To: names(w.partitions(copyName)),
 			Value: clients.Original}}
 	}
+	w.excuseMissedTransactions()
 	violations := append(w.Violations, history.Check(&w.History)...)
 	w.Sum()
 	for _, v := range violations {

@@ -63,11 +63,11 @@ func (l *life) fetched(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPa
 		if marks.LogStartOffset < firstKept {
 			marks.LogStartOffset = -1
 		}
-		// A leader knows of an open transaction in a hole only if a producer snapshot has it, which this check can't see.
-		holes := p.OpenedLog().Integrity().UnresolvedHoles()
-		mayMissTransaction := len(holes) > 0 && holes[0].Start < marks.LastStableOffset
-		if marks.LastStableOffset < firstKept || mayMissTransaction {
+		if marks.LastStableOffset < firstKept {
 			marks.LastStableOffset = -1
+		}
+		if holes := p.OpenedLog().Integrity().UnresolvedHoles(); len(holes) > 0 {
+			l.w.marksWithHoles = append(l.w.marksWithHoles, marksWithHoles{index: len(l.w.History.Marks), tp: tp, holes: holes})
 		}
 		l.w.Marks(tp, &marks)
 	}

@@ -183,6 +183,8 @@ type world struct {
 
 	// unreplicated has the uncommitted records that were lost with the only disk that had them.
 	unreplicated map[storage.TopicPartition]storage.OffsetSet
+	// marksWithHoles lists the responses whose last stable offset may have missed a transaction.
+	marksWithHoles []marksWithHoles
 
 	retentionMillis int64
 	// maxSkewMillis is the largest difference between two nodes' clocks at any run of retention so far.
