@@ -182,6 +182,6 @@ func TestBrokers_a_seed_gives_the_same_run_always(t *testing.T) {
 
 // A replica with a corrupt leader epoch is outvoted, restarts before its repair, and is verified while out of sync.
 func TestBrokers_a_difference_is_repaired_after_a_restart(t *testing.T) {
-	r := Run(Config{Seed: 900027, Compaction: true, Damage: AllDamage()})
+	r := Run(Config{Seed: 900027, Replication: usualReplication(), Compaction: true, Damage: AllDamage()})
 	expect.Equal(t, "violations", r.Violations, nil)
 }

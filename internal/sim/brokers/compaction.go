@@ -23,11 +23,11 @@ func (w *world) compactionFaults() []fault {
 // interruptCopy removes a replica of the table, or adds one and restarts the leader while that copies the log.
 func (w *world) interruptCopy(l *life) {
 	info, replicas := l.img.Partition(table.Topic, table.Partition), w.someReplicas()
-	if info == nil || info.Leader < 0 || len(replicas) < numNodes {
+	if info == nil || info.Leader < 0 || len(replicas) < w.replication.Replicas {
 		return
 	}
-	if len(info.Replicas) > minISR {
-		w.reassignTo(l, table, replicas[:minISR])
+	if reduced := w.replication.reduced(); len(info.Replicas) > reduced {
+		w.reassignTo(l, table, replicas[:reduced])
 		return
 	}
 	w.reassignTo(l, table, replicas)

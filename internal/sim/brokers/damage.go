@@ -51,7 +51,7 @@ func (w *world) copyDisks() {
 func (l *life) copyDisk() {
 	n := l.n
 	// A copy from the time when the node was the only voter would form a cluster of its own.
-	if l.ownEpoch == 0 || len(l.member.q.Quorum().Voters) < numNodes {
+	if l.ownEpoch == 0 || len(l.member.q.Quorum().Voters) < minVoters {
 		return
 	}
 	if len(n.copies) == maxCopies {
@@ -88,7 +88,7 @@ func (w *world) damage(l *life, down []*node) {
 // broker epoch. That is the case if the other nodes have all that the voter had, or know that it registered again. If
 // neither holds, the voter and a node that has missed the same entries are exactly a majority of an earlier time.
 func (w *world) mayRollBackQuorum(n *node, brokerEpoch int64) bool {
-	if len(n.quorum.Voters) < numNodes {
+	if len(n.quorum.Voters) < minVoters {
 		return false
 	}
 	covered, known := true, true

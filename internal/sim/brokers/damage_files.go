@@ -121,7 +121,7 @@ func (d diskDamage) damageLog(kind DamageKind, old diskCopy, dir string) {
 
 func (d diskDamage) damageMetadata(old diskCopy) {
 	w, n, segments := d.w, d.n, d.segments(metadataDir)
-	if len(n.quorum.Voters) < numNodes || len(n.copies) == 0 || len(segments) == 0 {
+	if len(n.quorum.Voters) < minVoters || len(n.copies) == 0 || len(segments) == 0 {
 		return // the node may be the only voter
 	}
 	// A corrupt last entry looks like an interrupted write, and is dropped like a lost tail.

@@ -1,6 +1,9 @@
-// Package brokers simulates a cluster from one seed: three to five brokers, or a Topology with racks and up to seven
+// Package brokers simulates a cluster from one seed: three to six brokers, or a Topology with racks and up to seven
 // brokers or dedicated controllers. The brokers' real state machines run with simulated clients, network, disks and
 // clocks. Package history checks what the clients saw; this package checks invariants inside the brokers.
+//
+// The seed also chooses one to five replicas, and min.insync.replicas from 1 up to that number. Config.Damage needs two
+// copies of each committed record, and Config.Incident needs partitions that stay writable without one rack.
 //
 // # What is real and what isn't
 //
@@ -62,12 +65,14 @@
 //   - After the last fault, the cluster recovers completely: each partition accepts records, consumers reach its end,
 //     and a scrub finds nothing.
 //   - Before the first storage fault, no broker logs an error or a warning of loss, reports damage or sets records
-//     aside. The exception is a stray directory for a replica that moved or was deleted while its broker was down.
+//     aside. The exceptions are a stray directory for a replica that moved or was deleted while its broker was down,
+//     and copies of the records that a leader lacks if it was elected without a comparison (metadata.UncomparedEpochs).
 //   - A replica deletes only records that have expired on a leader. A broker keeps no log of a deleted topic or a moved
 //     replica, except in a stray directory, and never deletes the last copy of a committed record.
 //   - No replica of a compacted partition keeps a deleted key.
 //
-// Faulty injects bugs. For each bug, the tests list a seed that detects it. A bug in the node's goroutines or I/O, such
-// as Faulty.BlockingTruncation, is injected into this package's replacement for them. That shows what the real state
-// machines need from the node; the tests of packages cluster, peers and replication check that the node provides it.
+// Faulty injects bugs. For each bug, the tests list a seed that detects it with three replicas. A bug in the node's
+// goroutines or I/O, such as Faulty.BlockingTruncation, is injected into this package's replacement for them. That
+// shows what the real state machines need from the node; the tests of packages cluster, peers and replication check
+// that the node provides it.
 package brokers

@@ -37,7 +37,7 @@ func TestBrokers_finds_what_is_broken_on_purpose(t *testing.T) {
 			[]string{"Lost write", "One value", "In sync", "Durable"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			sound := Config{Handovers: c.faulty.OldOffsets}
+			sound := Config{Replication: usualReplication(), Handovers: c.faulty.OldOffsets}
 			broken := sound
 			broken.Faulty = c.faulty
 			broken.simulation().Finds(t, sound.simulation(), c.seed, c.shows...)
@@ -63,7 +63,7 @@ func TestBrokers_finds_the_losses_that_damaged_storage_causes(t *testing.T) {
 		{"a replica with a hole stays the leader", MissingSegments, Faulty{HideHoles: true}, 2, []string{"Progress"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			sound := Config{Damage: []DamageKind{c.damage}}
+			sound := Config{Replication: usualReplication(), Damage: []DamageKind{c.damage}}
 			broken := sound
 			broken.Faulty = c.faulty
 			broken.simulation().Finds(t, sound.simulation(), c.seed, c.shows...)
@@ -116,6 +116,7 @@ func TestBrokers_finds_the_cause_of_each_incident(t *testing.T) {
 			Faulty{PlaceOnActiveBrokers: true}, 1, "Placement"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			c.sound.Replication = usualReplication()
 			broken := c.sound
 			broken.Faulty = c.faulty
 			broken.simulation().Finds(t, c.sound.simulation(), c.seed, c.shows)

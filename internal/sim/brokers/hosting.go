@@ -80,7 +80,10 @@ func (l *life) host(logger *slog.Logger) {
 	keepTruncated := host.KeepTruncated
 	host.KeepTruncated = func(log *storage.Log, from int64) {
 		// After a crash, a log without any committed record looks like a directory that was put back.
-		l.expectAlarmIf(l.crashed && from <= log.LogStartOffset(), func() { keepTruncated(log, from) })
+		looksPutBack := l.crashed && from <= log.LogStartOffset()
+		// If the only in-sync replica has restarted and was elected alone, nobody knows whether its disk was rolled back.
+		uncompared := l.img.UncomparedEpochs(log.TopicID(), log.Partition().Partition).Contains(log.EpochOf(from))
+		l.expectAlarmIf(looksPutBack || uncompared, func() { keepTruncated(log, from) })
 	}
 	if w.cfg.Faulty.TruncateCommitted {
 		host.Metadata = alwaysUnclean{host.Metadata}
@@ -139,9 +142,19 @@ func (l *life) applyChange(d metadata.Delta, img *metadata.Image) {
 	if l.w.cfg.Faulty.IgnoreDeletions {
 		d.DeletedTopics = nil
 	}
-	l.hosting.Apply(d, img)
+	l.expectAlarmIf(slices.ContainsFunc(d.Partitions, l.movesUncomparedReplica), func() { l.hosting.Apply(d, img) })
 	l.trackReplicas(d)
 	l.notify(d, func() { l.server.Changed(d, img) })
+}
+
+// movesUncomparedReplica reports whether a change removes the broker's out-of-sync replica, after the only in-sync one
+// has restarted and was elected alone. Nobody knows whether its disk was rolled back, so the broker may keep a stray.
+func (l *life) movesUncomparedReplica(c metadata.PartitionChange) bool {
+	if c.Old == nil || slices.Contains(c.Old.ISR, l.n.id) {
+		return false
+	}
+	moved := slices.Contains(c.Old.Replicas, l.n.id) && !slices.Contains(c.New.Replicas, l.n.id)
+	return moved && l.img.UncomparedEpochs(c.Topic.ID, c.Partition) != metadata.UncomparedEpochs{}
 }
 
 // leavingLogs returns the stored logs that the current image doesn't assign to the broker.

@@ -149,7 +149,7 @@ func (w *world) checkStability(d metadata.Delta, old, img *metadata.Image) {
 func (w *world) loseRack() {
 	rack := w.majorityRack(w.controller().member.q.Quorum().Voters)
 	if rack == "" {
-		rack = racks[w.Rand.IntN(3)]
+		rack = racks[w.Rand.IntN(numRacks)]
 	}
 	w.killRack(rack, 7*events.Second)
 	w.expectWrites(5 * events.Second)
@@ -164,7 +164,7 @@ func (w *world) createTopicInAllRacks() {
 		return
 	}
 	create := metadata.CreateTopics{Topics: []metadata.NewTopic{
-		{Name: name, Partitions: partitions, ReplicationFactor: numNodes}}}
+		{Name: name, Partitions: partitions, ReplicationFactor: numRacks}}}
 	var op metadata.Operation = create
 	if w.cfg.Faulty.PlaceOnActiveBrokers {
 		op = withoutInactiveBrokers{create}
@@ -177,7 +177,7 @@ func (w *world) createTopicInAllRacks() {
 			for _, id := range w.info(tp).Replicas {
 				used[w.nodes[id-1].rack] = true
 			}
-			if len(used) < numNodes {
+			if len(used) < numRacks {
 				w.Broken("Placement", "the replicas %v of %v are in only %d racks", w.info(tp).Replicas, tp, len(used))
 			}
 		}

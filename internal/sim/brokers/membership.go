@@ -25,13 +25,19 @@ func (n *node) install() {
 	n.fs = vfs.NewMem(vfs.MemOptions{TrackSync: true, Now: func() time.Time { return time.UnixMilli(n.wall()) }})
 }
 
-// begin starts the first brokers: either three that bootstrap a cluster together, or one that the others then join.
+// minBrokers returns the number of brokers that a cluster without a Topology begins with, and keeps.
+func (w *world) minBrokers() int { return max(minVoters, w.replication.Replicas) }
+
+// maxBrokers returns how far that cluster grows. The voters can reach their maximum, and a broker can leave.
+func (w *world) maxBrokers() int { return max(maxVoters, w.minBrokers()+1) }
+
+// begin starts the first brokers. Three of them bootstrap a cluster together, or one does, and the others join it.
 func (w *world) begin() {
 	first := []int32{1, 2, 3}
 	if w.Chance(0.3) {
 		first = first[:1]
 	}
-	for id := int32(1); id <= numNodes; id++ {
+	for id := int32(1); int(id) <= w.minBrokers(); id++ {
 		if len(first) < int(id) {
 			w.add(nil)
 			continue
@@ -44,7 +50,7 @@ func (w *world) begin() {
 
 // add makes a new broker join.
 func (w *world) add(*life) {
-	if len(w.nodes) == maxNodes {
+	if len(w.nodes) == w.maxBrokers() {
 		return
 	}
 	n := w.newNode(int32(len(w.nodes)+1), nil)
@@ -168,7 +174,7 @@ func (w *world) changeable(n *node) bool {
 	img := w.latestImage()
 	for _, tp := range w.partitions() {
 		if info := img.Partition(tp.Topic, tp.Partition); info != nil && slices.Contains(info.Replicas, n.id) &&
-			len(info.ISR) < minISR {
+			len(info.ISR) < info.EffectiveMinISR(w.replication.MinISR) {
 			return false
 		}
 	}
@@ -189,7 +195,7 @@ func (w *world) latestImage() *metadata.Image {
 // replace replaces a broker's machine with an empty one that has the same node ID.
 func (w *world) replace(l *life) {
 	n := l.n
-	if !w.changeable(n) {
+	if !w.replication.survivesDiskLoss() || !w.changeable(n) {
 		return
 	}
 	w.stats.Replacements++
@@ -223,7 +229,7 @@ func (w *world) unregister(l *life) {
 
 // dismiss removes a broker permanently if there are more than needed. That happens at most once in a run.
 func (w *world) dismiss(l *life) {
-	if w.leaving == nil && len(w.nodes) > numNodes && w.changeable(l.n) {
+	if w.leaving == nil && len(w.nodes) > w.minBrokers() && w.changeable(l.n) {
 		w.leaving = l.n
 		w.leave()
 	}
@@ -291,12 +297,12 @@ func (w *world) present() []*node {
 	return slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return n.gone || n.voters == nil })
 }
 
-// someReplicas randomly selects three nodes that will stay.
+// someReplicas randomly selects a partition's replicas among the nodes that will stay.
 func (w *world) someReplicas() []int32 {
 	var replicas []int32
 	nodes := w.brokers()
 	for _, i := range w.Rand.Perm(len(nodes)) {
-		if n := nodes[i]; n != w.leaving && len(replicas) < numNodes {
+		if n := nodes[i]; n != w.leaving && len(replicas) < w.replication.Replicas {
 			replicas = append(replicas, n.id)
 		}
 	}

@@ -172,7 +172,7 @@ func (w *world) handOver(l *life) {
 // election makes two nodes that cannot reach each other start an election. Both need the vote of a third node, which is
 // killed and restarted several times meanwhile.
 func (w *world) election(l *life) {
-	leader, between := l.member.q.Quorum().LeaderID, w.nodes[w.Rand.IntN(numNodes)]
+	leader, between := l.member.q.Quorum().LeaderID, w.nodes[w.Rand.IntN(minVoters)]
 	for _, n := range w.nodes {
 		for _, o := range w.nodes {
 			if n != between && o != between {
@@ -217,29 +217,29 @@ func (w *world) fullDisk(l *life) {
 // reassign reorders a partition's replicas, or removes one of them.
 func (w *world) reassign(l *life) {
 	replicas := w.someReplicas()
-	if len(replicas) < numNodes { // the brokers have not all joined yet
+	if len(replicas) < w.replication.Replicas { // the brokers have not all joined yet
 		return
 	}
 	if w.Chance(0.3) {
-		replicas = replicas[:numNodes-1]
+		replicas = replicas[:w.replication.reduced()]
 	}
 	all := w.partitions()
 	w.reassignTo(l, all[w.Rand.IntN(len(all))], replicas)
 }
 
-// reassignAndCancel moves the first partition to two brokers, and then cancels that or chooses two others.
+// reassignAndCancel moves the first partition to fewer brokers, and then cancels that or chooses others.
 func (w *world) reassignAndCancel(l *life) {
 	first := w.someReplicas()
 	second := w.someReplicas()
-	if len(first) < numNodes {
+	if len(first) < w.replication.Replicas {
 		return
 	}
-	second = second[:minISR]
+	second = second[:w.replication.reduced()]
 	if w.Chance(0.5) {
 		second = nil
 	}
 	tp := w.partitions(topicName)[0]
-	w.reassignTo(l, tp, first[:minISR])
+	w.reassignTo(l, tp, first[:w.replication.reduced()])
 	l.Later(w.Between(0, 2*events.Second), "cancel", func() { w.reassignTo(l, tp, second) })
 }
 

@@ -33,7 +33,7 @@ const recoveryTimeout = 150 * events.Second
 func Run(cfg Config) Result {
 	w := &world{
 		World: clients.World{Queue: events.New(cfg.Seed, 0xb0b, cfg.Trace), Timeout: 3 * events.Second, OneAtFirst: true},
-		cfg:   cfg, cut: map[[2]int32]int64{},
+		cfg:   cfg, replication: cfg.replication(), cut: map[[2]int32]int64{},
 		leaders: map[leadership]int32{}, latestEpoch: map[storage.TopicPartition]int32{},
 		committed: map[storage.TopicPartition]map[int64]record{}, controllers: map[int32]int32{},
 		unreplicated: map[storage.TopicPartition]storage.OffsetSet{},
@@ -142,8 +142,8 @@ func (w *world) choose() {
 	}
 
 	settings := []config.Setting{
-		{Name: "min.insync.replicas", Value: fmt.Sprint(minISR)},
-		{Name: "default.replication.factor", Value: fmt.Sprint(numNodes)},
+		{Name: "min.insync.replicas", Value: fmt.Sprint(w.replication.MinISR)},
+		{Name: "default.replication.factor", Value: fmt.Sprint(w.replication.Replicas)},
 		{Name: "replica.lag.time.max.ms", Value: fmt.Sprint(w.lagMillis)},
 		{Name: "leader.imbalance.check.interval.seconds", Value: "5"},
 		{Name: "log.index.interval.bytes", Value: "200"},
@@ -164,6 +164,7 @@ func (w *world) choose() {
 	w.controllerStatic = server.Settings(append(settings, config.Setting{Name: "process.roles", Value: "controller"})...)
 	w.Note("seed %d: fsync %v, length %d ms, delays up to %d µs, syncs up to %d µs, loss %v, a fault each %d ms at most",
 		w.cfg.Seed, w.fsync, w.length/events.Millisecond, w.Slow, w.syncTime, w.Loss, w.calm/events.Millisecond)
+	w.Note("%d replicas, min.insync.replicas=%d", w.replication.Replicas, w.replication.MinISR)
 }
 
 func (w *world) copiesByChance() bool {
@@ -201,7 +202,7 @@ func (w *world) createTopics() {
 
 // newTopic returns the request that creates a topic. Its segments are small, so that a run has many.
 func (w *world) newTopic(t clients.Topic) metadata.NewTopic {
-	topic := metadata.NewTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: numNodes,
+	topic := metadata.NewTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: int16(w.replication.Replicas),
 		Configs: []metadata.ConfigValue{{Key: "internal.segment.bytes", Value: new("2000")}}}
 	switch {
 	case t.Name == topicName && w.cfg.Retention:
@@ -273,7 +274,7 @@ func (w *world) spawnRackConsumers(name string) {
 	if !w.cfg.Topology.fixed() || w.cfg.Incident != "" {
 		return
 	}
-	for _, rack := range racks[:numNodes] {
+	for _, rack := range racks[:numRacks] {
 		isolation := replica.Isolation(w.Rand.IntN(2))
 		w.Spawn(name+" in rack "+rack, func(t *clients.Task) {
 			clients.RackConsumer(t, w.partitions(topicName), isolation, rack)

@@ -59,6 +59,9 @@ func (l *life) scrub() {
 		if w.hasTable() && w.Chance(0.02) {
 			l.verifyAll(r)
 		}
+		if verified := r.p.AwaitsScrub(); verified != nil && l.verifyAll(r) {
+			verified() // a reassignment may now remove the other replicas
+		}
 		if r.log().Integrity().NeedsRepair() && !l.Dead {
 			l.alarm("reports damage in %v: %v", r.tp, r.log().Integrity().Damaged())
 			l.repair(r)
@@ -90,7 +93,7 @@ func (l *life) scrubDamaged() {
 			l.repair(r)
 		}
 		whole = whole && r.verified && !r.log().Integrity().NeedsRepair() && r.log().StartVerified() &&
-			slices.Contains(info.ISR, l.n.id) && len(info.ISR) >= minISR
+			slices.Contains(info.ISR, l.n.id) && len(info.ISR) >= info.EffectiveMinISR(w.replication.MinISR)
 	}
 	if whole && !slices.ContainsFunc(l.sorted(), l.mayDiffer) && !l.Dead {
 		w.Note("-- node %d is repaired", l.n.id)

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/sim/events"
 )
 
-// Topology describes a cluster with fixed members. With the zero value, the cluster has three to five brokers, which a
+// Topology describes a cluster with fixed members. With the zero value, the cluster has three to six brokers, which a
 // simulated operator adds and removes.
 type Topology struct {
 	// Controllers is the number of dedicated controllers: 0 or 3.
@@ -35,7 +35,7 @@ func (w *world) beginFixed() {
 		}
 		w.nodes = append(w.nodes, n)
 		switch {
-		case i < numNodes:
+		case i < minVoters:
 			n.voters = []int32{1, 2, 3}
 			w.After(w.Between(0, 300*events.Millisecond), "start", n.start)
 		case i < 5 || t.Controllers > 0:
@@ -88,7 +88,7 @@ func (w *world) wantedVoters() int {
 	if t := w.cfg.Topology; t.Controllers > 0 {
 		return t.Controllers
 	}
-	n := min(len(w.present()), maxNodes)
+	n := min(len(w.present()), maxVoters)
 	return n - 1 + n%2
 }
 

@@ -28,6 +28,8 @@ type Config struct {
 	// Streams replaces transactions with instances of a Kafka Streams application that read the log.
 	Streams  bool
 	Topology Topology
+	// Replication is drawn from the seed if it is the zero value.
+	Replication Replication
 	// Damage lists what a broker's storage may come back as, in addition to the other random faults.
 	Damage []DamageKind
 	// Compaction compacts all topics, and removes their tombstones and markers within seconds.
@@ -156,8 +158,9 @@ type Stats struct {
 // world is one run.
 type world struct {
 	clients.World
-	cfg   Config
-	stats Stats
+	cfg         Config
+	stats       Stats
+	replication Replication
 
 	fsync                    bool
 	length, syncTime, calm   int64
@@ -210,10 +213,10 @@ type leadership struct {
 }
 
 const (
-	// numNodes is the initial number of brokers, and the replication factor. maxNodes is the maximum number of brokers.
-	numNodes   = 3
-	maxNodes   = 5
-	minISR     = 2
+	// minVoters and maxVoters bound the size of a complete quorum.
+	minVoters  = 3
+	maxVoters  = 5
+	numRacks   = 3
 	topicName  = "log"
 	copyName   = "copy"
 	wallMillis = int64(1_700_000_000_000)
