@@ -166,17 +166,16 @@ ecosystem: build ## Kafka Connect, Debezium, MirrorMaker 2, Flink and Spark agai
 
 ##@ Search for faults
 
-sim: ## 10,000 seeds of the simulations of a broker, of share groups, of disks, of a link, of tiered storage and of a cluster (SIMSEEDS), from SIMSEED on
-	$(GO) test -count=1 -timeout 60m ./internal/sim -run 'TestSim$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
-	$(GO) test -count=1 -timeout 60m ./internal/sim/sharing -run 'TestSharing$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
-	$(GO) test -count=1 -timeout 60m ./internal/clusterlink -run 'TestCopy|TestSimulation' -seeds $(SIMSEEDS)
-	$(GO) test -count=1 -timeout 60m ./internal/sim/disks -run 'TestDisks$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
-	$(GO) test -count=1 -timeout 60m ./internal/sim/tiering -run 'TestTiering$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
-	$(GO) test -count=1 -timeout 60m ./internal/sim/tiering -run 'TestWholeBrokers$$' -seeds $$(( ($(SIMSEEDS) + 49) / 50 ))
-	@half=$$(( $(SIMSEEDS) / 2 )); \
-	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$half -seed $(SIMSEED) -v & first=$$!; \
-	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$(( $(SIMSEEDS) - half )) -seed $$(( $(SIMSEED) + half )) -v; second=$$?; \
-	wait $$first && exit $$second
+# A simulation is in internal/sim, or takes its seeds from that directory's package seeds. Most can run only one seed at a time in a process,
+# so two processes share the seeds. -short skips the searches for injected bugs.
+SEEDED = $(shell $(GO) list -f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}} ' ./... | grep '/internal/sim/seeds ' | cut -d ' ' -f 1)
+sim: ## 10,000 seeds (SIMSEEDS) of every simulation, from SIMSEED on
+	@run() { [ $$2 = 0 ] || $(GO) test -short -count=1 -p 1 -timeout 0 $$3 -seed $$1 -seeds $$2; }; \
+	inside='$(filter $(SIMULATIONS),$(SEEDED))'; half=$$(( $(SIMSEEDS) / 2 )); failed=0; \
+	run $(SIMSEED) $$half "-v $$inside" & first=$$!; \
+	run $$(( $(SIMSEED) + half )) $$(( $(SIMSEEDS) - half )) "-v $$inside" || failed=1; \
+	wait $$first || failed=1; \
+	run $(SIMSEED) $(SIMSEEDS) '$(filter-out $(SIMULATIONS),$(SEEDED))' && exit $$failed
 
 chaos: build ## CHAOSTIME (20m) each of kill -9 under load, of that with transactions and killed clients, of a cluster whose nodes are killed, paused and cut off, of one with tiered storage, and of all background work during rolling restarts
 	$(WITH_BIN) KBROKER_CHAOS=$(CHAOSTIME) $(GO) test -count=1 -p 1 -timeout 0 -v ./compat-tests/crash ./compat-tests/chaos

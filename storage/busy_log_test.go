@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/sim/seeds"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -392,7 +393,7 @@ func (b *busyLog) check() {
 // Each pair is tried at one random moment, which depends on -seed. Retention and moves rename files before the log's
 // view changes: for these, the second operation is tried at each moment at which a directory is synced.
 func TestBusyLog_any_two_operations_may_run_concurrently(t *testing.T) {
-	r := rand.New(rand.NewPCG(*seed, 1))
+	r := rand.New(rand.NewPCG(seeds.First(), 1))
 	for _, first := range busyOps {
 		for _, second := range busyOps {
 			n, prepared := 1+r.IntN(1+r.IntN(60)), r.IntN(4)

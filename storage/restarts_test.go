@@ -1,37 +1,27 @@
 package storage
 
 import (
-	"flag"
-	"fmt"
 	"maps"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/sim/seeds"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
-)
-
-const defaultSeeds = 60
-
-var (
-	seeds = flag.Int("seeds", defaultSeeds, "how many seeds the test of many restarts runs")
-	seed  = flag.Uint64("seed", 1, "the first of them")
 )
 
 // A log goes through a series of processes. Each runs pairs of operations at the same time and ends at a random moment.
 // The next one must find all durable records; the others must be a state that the log had at some moment; and
 // everything that is derived from the batches must match them. To repeat a seed that failed, use -seeds 1 -seed N.
 func TestLog_keeps_its_durable_records_through_many_restarts(t *testing.T) {
-	for n := *seed; n < *seed+uint64(*seeds); n++ {
-		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			t.Parallel()
-			b := newBusyLog(t, n)
-			b.cfg.SegmentBytes, b.cfg.IndexIntervalBytes = 650+b.r.IntN(2500), 1+b.r.IntN(600)
-			for range 14 {
-				b.step()
-			}
-		})
-	}
+	seeds.Each(t, seeds.CountOr(60), func(t *testing.T, seed uint64) {
+		t.Parallel()
+		b := newBusyLog(t, seed)
+		b.cfg.SegmentBytes, b.cfg.IndexIntervalBytes = 650+b.r.IntN(2500), 1+b.r.IntN(600)
+		for range 14 {
+			b.step()
+		}
+	})
 }
 
 // lifeEnd is what was known about the log when its process ended.

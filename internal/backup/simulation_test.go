@@ -2,7 +2,6 @@ package backup
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -13,11 +12,10 @@ import (
 
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/sim/seeds"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 )
-
-var seeds = flag.Int("seeds", 40, "how many seeds the simulation runs, from KBROKER_SEED on")
 
 // simulation runs concurrent backups against a changing cluster and a faulty store, and checks every result against the
 // model. Each seed enables its own mix of troubles, so that rare orders of events get a chance.
@@ -41,13 +39,8 @@ type simulation struct {
 
 func TestSimulation(t *testing.T) {
 	counts := map[string]int{}
-	n := testkit.Sample(*seeds)
-	for i := range n {
-		seed := testkit.Seed(t) + uint64(i)
-		if !t.Run(fmt.Sprint("KBROKER_SEED=", seed), func(t *testing.T) { simulate(t, seed, counts) }) {
-			return
-		}
-	}
+	n := seeds.CountOr(testkit.Sample(40))
+	seeds.Each(t, n, func(t *testing.T, seed uint64) { simulate(t, seed, counts) })
 	t.Log(counts)
 	for _, outcome := range []string{"backup", "failed backup", "kill", "exact rewind", "joined rewind", "lossy rewind"} {
 		if n >= 20 && counts[outcome] == 0 {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -18,14 +17,13 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
+	"github.com/kbroker/kbroker/internal/sim/seeds"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
-
-var seeds = flag.Int("seeds", 200, "how many histories the simulation tries")
 
 // history is a log that the source has had.
 type history []storedBatch
@@ -266,49 +264,48 @@ func (w *simMirror) holds(p *replica.Partition, h history) (end int64, ok bool) 
 // Whatever the source does, each replica here is a prefix of one of its histories, and in the end of its last one.
 func TestCopy_is_always_a_prefix_of_a_history_of_the_source(t *testing.T) {
 	cuts := 0
-	for seed := range uint64(testkit.Sample(*seeds)) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			rng := rand.New(rand.NewPCG(seed, 0))
-			source := &simSource{rng: rng, old: seed%2 == 0}
-			w := newSimMirror(t, source)
-			for step := range 200 {
-				switch n := rng.IntN(100); {
-				case n < 30:
-					source.write()
-				case n < 62:
-					w.copyOnce()
-				case n < 85:
-					w.replicate()
-				case n < 93:
-					source.elect(n < 90)
-				case n < 95:
-					source.start += rng.Int64N(source.log.end() - source.start + 1)
-				default:
-					cuts += int(w.fetcher.mirrors[0].currentReport().truncations)
-					w.lead(rng.Int32N(2))
-				}
-				for id, p := range w.replicas {
-					if !slices.ContainsFunc(append(source.past, source.log), func(h history) bool {
-						_, ok := w.holds(p, h)
-						return ok
-					}) {
-						t.Fatalf("step %d: replica %d is torn", step, id)
-					}
-				}
-			}
-			for range 200 {
+	n := seeds.CountOr(testkit.Sample(200))
+	seeds.Each(t, n, func(t *testing.T, seed uint64) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		source := &simSource{rng: rng, old: seed%2 == 0}
+		w := newSimMirror(t, source)
+		for step := range 200 {
+			switch n := rng.IntN(100); {
+			case n < 30:
+				source.write()
+			case n < 62:
 				w.copyOnce()
+			case n < 85:
 				w.replicate()
+			case n < 93:
+				source.elect(n < 90)
+			case n < 95:
+				source.start += rng.Int64N(source.log.end() - source.start + 1)
+			default:
+				cuts += int(w.fetcher.mirrors[0].currentReport().truncations)
+				w.lead(rng.Int32N(2))
 			}
 			for id, p := range w.replicas {
-				if end, ok := w.holds(p, source.log); !ok || end != source.log.end() || p.HighWatermark() != end {
-					t.Errorf("replica %d ends at %d with a high watermark of %d, the source at %d; the same records: %t", id,
-						end, p.HighWatermark(), source.log.end(), ok)
+				if !slices.ContainsFunc(append(source.past, source.log), func(h history) bool {
+					_, ok := w.holds(p, h)
+					return ok
+				}) {
+					t.Fatalf("step %d: replica %d is torn", step, id)
 				}
 			}
-		})
-	}
-	if cuts == 0 {
+		}
+		for range 200 {
+			w.copyOnce()
+			w.replicate()
+		}
+		for id, p := range w.replicas {
+			if end, ok := w.holds(p, source.log); !ok || end != source.log.end() || p.HighWatermark() != end {
+				t.Errorf("replica %d ends at %d with a high watermark of %d, the source at %d; the same records: %t", id,
+					end, p.HighWatermark(), source.log.end(), ok)
+			}
+		}
+	})
+	if n >= 20 && cuts == 0 {
 		t.Error("no mirror was ever truncated")
 	}
 }

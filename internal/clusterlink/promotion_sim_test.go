@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/sim/seeds"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -39,19 +40,19 @@ type migration struct {
 // A promotion without --accept-loss leaves nothing behind, and a forced one splits no transaction.
 func TestSimulation_promotion_succeeds_only_if_nothing_is_missing(t *testing.T) {
 	checked, forced := 0, 0
-	n := testkit.Sample(*seeds)
-	for seed := range uint64(n) {
-		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
-			inWorld(t, func(_ *testing.T, w *world) {
-				m := &migration{world: w, rng: rand.New(rand.NewPCG(seed, 1)), forward: seed%2 == 0,
-					acknowledged: map[partition]map[int64][]byte{}, committed: map[int64][]partition{},
-					open: map[int64][]partition{}}
-				m.run()
-				checked, forced = checked+m.checked, forced+m.forced
-			})
+	n := seeds.CountOr(testkit.Sample(200))
+	seeds.Each(t, n, func(t *testing.T, seed uint64) {
+		inWorld(t, func(_ *testing.T, w *world) {
+			m := &migration{world: w, rng: rand.New(rand.NewPCG(seed, 1)), forward: seed%2 == 0,
+				acknowledged: map[partition]map[int64][]byte{}, committed: map[int64][]partition{},
+				open: map[int64][]partition{}}
+			m.run()
+			checked, forced = checked+m.checked, forced+m.forced
 		})
-	}
-	if t.Logf("checked %d promotions and %d forced ones", checked, forced); checked < n/4 || forced == 0 {
+	})
+	t.Logf("checked %d promotions and %d forced ones", checked, forced)
+	tooFew := checked < n/4 || forced == 0
+	if n >= 20 && tooFew {
 		t.Error("too few promotions succeeded to test anything")
 	}
 }

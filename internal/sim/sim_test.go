@@ -34,7 +34,7 @@ func TestSim_groups(t *testing.T) { testGroups(t, Config{Groups: true}) }
 func TestSim_streams(t *testing.T) { testGroups(t, Config{Streams: true}) }
 
 func testGroups(t *testing.T, cfg Config) {
-	n := seeds.Count(200) / 4
+	n := seeds.Count(50)
 	if total := cfg.simulation().Check(t, n); total.Rebalances < n {
 		t.Errorf("only %d rebalances in %d seeds", total.Rebalances, n)
 	}

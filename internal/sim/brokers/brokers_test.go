@@ -6,6 +6,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/sim/seeds"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func (c Config) simulation() seeds.Simulation[Stats] {
@@ -32,7 +33,7 @@ func TestBrokers(t *testing.T) {
 
 // One broker at a time comes back with other storage than it had.
 func TestBrokers_damage(t *testing.T) {
-	n := seeds.Count(200) / 4
+	n := seeds.Count(50)
 	if total := (Config{Damage: AllDamage()}).simulation().Check(t, n); n >= 10 && total.Damages < n {
 		t.Errorf("storage was damaged only %d times in %d seeds", total.Damages, n)
 	}
@@ -40,7 +41,7 @@ func TestBrokers_damage(t *testing.T) {
 
 // Crashes, restarts, reassignments and replaced brokers raise no alarm.
 func TestBrokers_sound_disks(t *testing.T) {
-	Config{SoundDisks: true}.simulation().Check(t, seeds.Count(200)/8)
+	Config{SoundDisks: true}.simulation().Check(t, seeds.Count(25))
 }
 
 func TestBrokers_compaction(t *testing.T) {
@@ -48,7 +49,7 @@ func TestBrokers_compaction(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c.Compaction = true
 			const enough = 6 // some seeds never compact
-			n := max(seeds.Count(200)/8, min(seeds.Count(200), enough))
+			n := seeds.Count(25)
 			if total := c.simulation().Check(t, n); n >= enough && total.Cleanings < n {
 				t.Errorf("only %d compactions in %d seeds", total.Cleanings, n)
 			}
@@ -57,12 +58,12 @@ func TestBrokers_compaction(t *testing.T) {
 }
 
 func TestBrokers_read_errors(t *testing.T) {
-	Config{Damage: []DamageKind{UnreadableSectors, CorruptSegments}}.simulation().Check(t, seeds.Count(200)/8)
+	Config{Damage: []DamageKind{UnreadableSectors, CorruptSegments}}.simulation().Check(t, seeds.Count(25))
 }
 
 // A script removes segments on all brokers.
 func TestBrokers_clean_up(t *testing.T) {
-	n := seeds.Count(200) / 8
+	n := seeds.Count(25)
 	total := Config{CleanUp: true}.simulation().Check(t, n)
 	wantOften(t, "scripts", total.CleanUps, n, 4)
 	wantOften(t, "lost transaction markers", total.LostMarkers, n, 4)
@@ -85,7 +86,7 @@ func TestBrokers_retention_and_deletions(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.Retention, c.Deletions = true, true
-			n := seeds.Count(200) / 10
+			n := seeds.Count(20)
 			total := c.simulation().Check(t, n)
 			wantOften(t, "expirations", total.Expirations, n, 1)
 			wantOften(t, "deleted topics", total.Deletions, n, 2)
@@ -95,7 +96,7 @@ func TestBrokers_retention_and_deletions(t *testing.T) {
 
 // A script removes files on one broker, which may have no space to repair them. Consumers in its rack must go on.
 func TestBrokers_follower_reads(t *testing.T) {
-	n := seeds.Count(200) / 10
+	n := seeds.Count(20)
 	total := Config{Topology: Topology{Brokers: 3}, Damage: []DamageKind{RemovedLogs}}.simulation().Check(t, n)
 	wantOften(t, "redirects", total.Redirects, n, 1)
 	wantOften(t, "deferred repairs", total.DeferredRepairs, n, 1)
@@ -103,43 +104,43 @@ func TestBrokers_follower_reads(t *testing.T) {
 
 // A partition moves away from the broker that has the last copy of some of its records.
 func TestBrokers_unclean_elections(t *testing.T) {
-	n := seeds.Count(200) / 5
+	n := seeds.Count(40)
 	total := Config{UncleanElections: true}.simulation().Check(t, n)
 	wantOften(t, "moved replicas that were kept", total.KeptReplicas, n, 10)
 }
 
 func TestBrokers_damage_with_canceled_reassignments(t *testing.T) {
-	Config{Damage: AllDamage(), Cancellations: true}.simulation().Check(t, seeds.Count(200)/25)
+	Config{Damage: AllDamage(), Cancellations: true}.simulation().Check(t, seeds.Count(8))
 }
 
 func TestBrokers_damage_in_larger_clusters(t *testing.T) {
 	larger := map[string]Topology{"7 brokers": {Brokers: 7}, "controllers": {Controllers: 3, Brokers: 3}}
 	for name, topology := range larger {
 		t.Run(name, func(t *testing.T) {
-			Config{Topology: topology, Damage: AllDamage()}.simulation().Check(t, seeds.Count(200)/25)
+			Config{Topology: topology, Damage: AllDamage()}.simulation().Check(t, seeds.Count(8))
 		})
 	}
 }
 
 // Groups' coordinators are cut off while others take their place.
 func TestBrokers_handovers(t *testing.T) {
-	Config{Handovers: true}.simulation().Check(t, seeds.Count(200)/4)
+	Config{Handovers: true}.simulation().Check(t, seeds.Count(50))
 }
 
 // A broker is the last to learn that it no longer coordinates, and clients still reach it.
 func TestBrokers_late_metadata(t *testing.T) {
-	n := seeds.Count(200) / 8
+	n := seeds.Count(25)
 	total := Config{LateMetadata: true}.simulation().Check(t, n)
 	wantOften(t, "delays of the metadata", total.MetadataDelays, n, 1)
 	wantOften(t, "commits", total.Commits, n, 1)
 }
 
 // Members of a group use the classic protocol, the consumer protocol, or both.
-func TestBrokers_groups(t *testing.T) { Config{Groups: true}.simulation().Check(t, seeds.Count(200)/4) }
+func TestBrokers_groups(t *testing.T) { Config{Groups: true}.simulation().Check(t, seeds.Count(50)) }
 
 // The group is a Kafka Streams application.
 func TestBrokers_streams(t *testing.T) {
-	Config{Streams: true}.simulation().Check(t, seeds.Count(200)/8)
+	Config{Streams: true}.simulation().Check(t, seeds.Count(25))
 }
 
 var topologies = []struct {
@@ -154,30 +155,25 @@ var topologies = []struct {
 // Random faults, including the loss of racks, on clusters with fixed members.
 func TestBrokers_topologies(t *testing.T) {
 	for _, c := range topologies {
-		t.Run(c.name, func(t *testing.T) { Config{Topology: c.Topology}.simulation().Check(t, seeds.Count(200)/25) })
+		t.Run(c.name, func(t *testing.T) { Config{Topology: c.Topology}.simulation().Check(t, seeds.Count(8)) })
 	}
 }
 
+// Any 30 consecutive seeds have each incident in each topology.
 func TestBrokers_incidents(t *testing.T) {
-	for _, incident := range []Incident{RackLoss, RollingRestart, SlowElection, HangingDisk, BriefStall, NarrowLinks,
-		Starvation, SlowTruncation, QuorumOutage, ClockJump} {
-		n := seeds.Count(200) / 100
-		if incident == QuorumOutage { // its runs are long
-			n /= 2
-		}
-		for _, c := range topologies {
-			t.Run(string(incident)+"/"+c.name, func(t *testing.T) {
-				Config{Topology: c.Topology, Incident: incident}.simulation().Check(t, n)
-			})
-		}
-	}
+	incidents := []Incident{RackLoss, RollingRestart, SlowElection, HangingDisk, BriefStall, NarrowLinks, Starvation,
+		SlowTruncation, QuorumOutage, ClockJump}
+	seeds.Simulation[Stats]{Serial: true, Run: func(seed uint64, trace io.Writer) Result {
+		incident, topology := incidents[seed%uint64(len(incidents))], topologies[seed%uint64(len(topologies))]
+		return Run(Config{Seed: seed, Trace: trace, Incident: incident, Topology: topology.Topology})
+	}}.Check(t, seeds.Count(120))
 }
 
 // Nothing depends on the order of a map, a goroutine or the time of day.
 func TestBrokers_a_seed_gives_the_same_run_always(t *testing.T) {
 	Config{}.simulation().Replays(t, 10)
 	withRacks := Config{Topology: Topology{Brokers: 3}, Damage: AllDamage(), Retention: true, Deletions: true}
-	withRacks.simulation().Replays(t, seeds.Count(200)/50)
+	withRacks.simulation().Replays(t, testkit.Sample(4))
 }
 
 // A replica with a corrupt leader epoch is outvoted, restarts before its repair, and is verified while out of sync.

@@ -1,5 +1,7 @@
 // Package seeds runs a simulation for its tests. -seeds N and -seed FIRST select the seeds; -seeds 1 -v shows what
 // happens in one. -find N lists which of N seeds detect each injected bug.
+//
+// make sim runs the tests of every package that uses this one, so a new simulation needs no entry in the Makefile.
 package seeds
 
 import (
@@ -11,6 +13,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -20,7 +23,7 @@ import (
 )
 
 var (
-	count = flag.Int("seeds", 0, "how many seeds a simulation's main test runs; others run a part of that")
+	count = flag.Int("seeds", 0, "how many seeds each simulation runs; 0 for its usual number")
 	first = flag.Uint64("seed", 1, "the first of them")
 	find  = flag.Int("find", 0, "list which of so many seeds find the mistakes on purpose")
 )
@@ -28,9 +31,9 @@ var (
 const (
 	// maxFailed is the number of failed seeds after which a test stops.
 	maxFailed = 10
-	// raceSeeds is the number of seeds to run under the race detector. It is small, because the detector finds little if
-	// only one goroutine runs at a time.
-	raceSeeds = 8
+	// raceDivisor divides the usual number of seeds under the race detector, which finds little if only one goroutine
+	// runs at a time.
+	raceDivisor = 25
 	// shortDivisor divides the usual number of seeds if the tests run with -short.
 	shortDivisor = 4
 	// maxSearched is the number of seeds within which an injected bug must be detected.
@@ -41,22 +44,35 @@ const (
 	memoryLimit = 2 << 30
 )
 
-func init() {
-	debug.SetGCPercent(gcPercent)
-	debug.SetMemoryLimit(memoryLimit)
-}
-
-// Count returns the number of seeds to run: the flag's value, or else the given default.
+// Count returns the number of seeds to run: the flag's value, or else the usual number. With -short or the race
+// detector, it is a part of that.
 func Count(usual int) int {
 	switch {
-	case *count > 0:
-		return *count
 	case held.Checked:
-		return raceSeeds
+		usual /= raceDivisor
 	case testing.Short():
-		return usual / shortDivisor
+		usual /= shortDivisor
 	}
-	return usual
+	return CountOr(max(usual, 1))
+}
+
+// CountOr returns the flag's value, or else n.
+func CountOr(n int) int { return cmp.Or(*count, n) }
+
+// First returns the first seed to run.
+func First() uint64 { return *first }
+
+// Each runs n seeds as subtests, for a simulation that reports its own failures. It stops after maxFailed of them.
+func Each(t *testing.T, n int, run func(t *testing.T, seed uint64)) {
+	t.Helper()
+	failed := 0
+	for seed := *first; seed < *first+uint64(n) && failed < maxFailed; seed++ {
+		passed := t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) { run(t, seed) })
+		if !passed {
+			failed++
+			t.Logf("again: -run '%s$' -seeds 1 -seed %d", t.Name(), seed)
+		}
+	}
 }
 
 // Simulation is a kind of run.
@@ -67,7 +83,7 @@ type Simulation[Stats any] struct {
 	Serial bool
 }
 
-// Check runs n seeds, at least one, of which none may have a violation. It returns the sum of their counts.
+// Check runs n seeds, of which none may have a violation. It returns the sum of their counts.
 func (s Simulation[Stats]) Check(t *testing.T, n int) (total Stats) {
 	t.Helper()
 	var trace io.Writer
@@ -75,7 +91,7 @@ func (s Simulation[Stats]) Check(t *testing.T, n int) (total Stats) {
 		trace = os.Stdout
 	}
 	failed := 0
-	s.each(max(n, 1), trace, func(seed uint64, r history.Result[Stats]) bool {
+	s.each(n, trace, func(seed uint64, r history.Result[Stats]) bool {
 		sum, more := reflect.ValueOf(&total).Elem(), reflect.ValueOf(r.Stats)
 		for i := range sum.NumField() {
 			sum.Field(i).SetInt(sum.Field(i).Int() + more.Field(i).Int())
@@ -147,6 +163,9 @@ func (s Simulation[Stats]) Finds(t *testing.T, sound Simulation[Stats], known ui
 
 // each runs n seeds on all processors, and passes their results to the callback, one at a time, until it returns false.
 func (s Simulation[Stats]) each(n int, trace io.Writer, see func(seed uint64, r history.Result[Stats]) bool) {
+	debug.SetGCPercent(gcPercent)
+	debug.SetMemoryLimit(memoryLimit)
+
 	workers := runtime.GOMAXPROCS(0)
 	if s.Serial {
 		workers = 1

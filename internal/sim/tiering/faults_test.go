@@ -40,15 +40,13 @@ type run struct {
 }
 
 func TestWholeBrokers(t *testing.T) {
-	for seed := range uint64(seeds.Count(3)) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := &run{world: newWorld(t, 2, "local.retention.bytes=1"), started: time.Now(),
-					rand: rand.New(rand.NewPCG(testkit.Seed(t), seed))}
-				r.run()
-			})
+	seeds.Each(t, seeds.Count(3), func(t *testing.T, seed uint64) {
+		synctest.Test(t, func(t *testing.T) {
+			r := &run{world: newWorld(t, 2, "local.retention.bytes=1"), started: time.Now(),
+				rand: rand.New(rand.NewPCG(testkit.Seed(t), seed))}
+			r.run()
 		})
-	}
+	})
 }
 
 func (r *run) now() int64 { return int64(time.Since(r.started)) }
