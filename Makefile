@@ -166,8 +166,8 @@ ecosystem: build ## Kafka Connect, Debezium, MirrorMaker 2, Flink and Spark agai
 
 ##@ Search for faults
 
-# A simulation is in internal/sim, or takes its seeds from that directory's package seeds. Most can run only one seed at a time in a process,
-# so two processes share the seeds. -short skips the searches for injected bugs.
+# Every simulation takes its seeds from internal/sim/seeds. Those in internal/sim take longest, and most of them run one seed at a time, so
+# two processes share their seeds. -short skips the searches for injected bugs.
 SEEDED = $(shell $(GO) list -f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}} ' ./... | grep '/internal/sim/seeds ' | cut -d ' ' -f 1)
 sim: ## 10,000 seeds (SIMSEEDS) of every simulation, from SIMSEED on
 	@run() { [ $$2 = 0 ] || $(GO) test -short -count=1 -p 1 -timeout 0 $$3 -seed $$1 -seeds $$2; }; \

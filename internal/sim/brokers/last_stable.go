@@ -18,7 +18,7 @@ type marksWithHoles struct {
 	holes storage.OffsetSet
 }
 
-// transaction has the offsets of a transaction's first record and of its marker. marker is math.MaxInt64 if it has none.
+// transaction has the offsets of a transaction's first record and of its marker, which is math.MaxInt64 if missing.
 type transaction struct{ first, marker int64 }
 
 // excuseMissedTransactions removes from the history the last stable offsets that have passed an open transaction which
