@@ -9,6 +9,19 @@
 // A response entry is the part of a response for one partition, topic or other resource; the code calls it a row. A
 // parked request is one whose response is delayed, like a request in Kafka's purgatory. IDs such as PROD-16 refer to
 // the rules in docs/contributing/kafka-rules.md.
+//
+// # Source files
+//
+//	the APIs        NN_*.go, table.go, release*.go, handlers.go, deps.go, host.go, settings.go
+//	responses       errors.go, encoder.go, leader_hint.go, parking.go, countdown.go
+//	Produce         produce_*.go
+//	Fetch           fetch_*.go, preferred_replica.go, replica_*.go
+//	offsets         list_offsets_*.go, delete_records_parked.go
+//	groups          groups.go, consumer_groups.go, share_*.go, streams_*.go
+//	transactions    transactions.go
+//	topics          auto_create.go, internal_topics.go, coordinator_topics.go
+//	administration  admin.go, raft_voters.go, links.go
+//	security        authoriz*.go, tokens.go, quotas.go, mutation_quota.go
 package handlers
 
 import (

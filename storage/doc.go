@@ -3,7 +3,29 @@
 // the directory's logs share, and a Checkpointer, which writes the log's offsets to the checkpoint files. IDs such as
 // PROD-16 in comments refer to the rules in docs/contributing/kafka-rules.md.
 //
-// # Files
+// # Source files
+//
+//	the log         api.go, log.go, config.go, view.go, close.go, failure.go, data_dir.go, checkpointer.go,
+//	                disk_bytes.go
+//	segments        segment.go, index.go, walker.go, batch_reader.go, segment_search.go, timestamps.go, names.go,
+//	                files.go, formats.go, slab.go
+//	open files      file_cache.go, loan.go, in_use.go
+//	appending       append*.go, roll.go, zero_padding.go, leader_epochs.go
+//	syncing         sync*.go, segment_sync.go
+//	reading         read.go, placeholder.go
+//	producers       producer_*.go, log_snapshot.go, start_snapshot.go
+//	transactions    txn_*.go, aborted_txns.go, idle_txns.go
+//	deleting        retention.go, early_deletion.go, deletion_queue.go, log_start.go, truncation.go, tiering.go
+//	startup         open*.go, lazy_dir.go, partition_*.go, manifest_*.go, outdated_files.go
+//	crash recovery  recovery.go, recover_segment.go, set_aside.go
+//	finding damage  verify*.go, segment_scan.go, base_offsets.go, offset_sums.go, unreadable.go, *fingerprints.go
+//	known damage    damage.go, integrity.go, segment_integrity.go, offset_set.go, losses.go, lost_batches.go,
+//	                surviving_txns.go
+//	repairs         repair*.go, stale_state.go, compacted_prefix.go
+//	compacting      clean*.go, offset_map.go, segment_swap.go
+//	moving          copy*.go, linked_segment.go
+//
+// # Files on disk
 //
 // All formats are Kafka's, byte for byte; kafka-dump-log.sh reads and verifies them. A partition is stored in the
 // directory <topic>-<partition>/ in a data directory. The files of a segment are named after the segment's base offset,

@@ -11,6 +11,21 @@
 // This package starts no goroutines, reads no clock and does no I/O. The outcome of an operation depends only on the
 // image, the operation and Env.
 //
+// # Source files
+//
+//	the image       image*.go, shard_map.go, id_lists.go, uuid.go
+//	records         record.go, record_codec.go, records_bytes.go
+//	operations      ops_*.go, admin.go
+//	elections       election*.go, log_reports.go, offline.go, *_epochs.go
+//	brokers         controllers.go, voter_pins.go, formation.go, features.go, cordons.go, decommissioned.go,
+//	                rebalanced.go
+//	topics          topic_*.go, internal_topics.go, expected_topics.go, letter_case.go
+//	replicas        placement.go, default_replication.go, wanted_replicas.go
+//	configs         log_config.go, node_settings.go, resource_types.go
+//	security        acl*.go, scram.go, tokens.go, quotas.go, cluster_ca.go
+//	copies of data  remote_log.go, links.go, losses.go, last_backup.go, restored.go, recovered.go, recoveries.go
+//	test resets     former.go, image_renewed.go
+//
 // # Formats
 //
 // Records and images are stored, and sent between brokers: record_codec.go and image_codec.go define the formats.

@@ -12,6 +12,25 @@
 // log isn't open), foundLog (what is confirmed since startup), truncationGuard (what may be truncated), flusher (when
 // to sync), findings (what to report), watchers (whom to wake), tierState and tieredReader.
 //
+// # Source files
+//
+//	the partition   api.go, host.go, partition.go, partition_state.go, partition_role.go, partition_lease.go, view.go,
+//	                topic_stats.go
+//	its log         opener.go, partition_open.go, found_log.go, shutdown_record.go, partition_sync.go, flusher.go,
+//	                pending_io.go
+//	producing       partition_append.go, partition_commit.go, commit_waiters.go
+//	consuming       partition_read.go, partition_offsets.go, preferred_replica.go, watcher*.go, wakeups.go
+//	the leader      leader.go, partition_replica.go, follower_lag.go, replication_quota.go
+//	the ISR         partition_isr.go, isr_*.go, follower_health.go, contacts.go
+//	the follower    follower.go, partition_follower.go, partition_truncation.go, truncation_guard.go,
+//	                abandoned_epochs.go
+//	deleting        partition_delete.go, partition_start.go, partition_maintenance.go, partition_roll.go,
+//	                deletion_queue.go
+//	compaction      absences.go, partition_outdated.go
+//	damage          partition_damage.go, partition_intact.go, findings.go, reporter.go
+//	tiered storage  partition_tier.go, partition_remote_read.go, tiered_reader.go, partition_last_copy.go
+//	mirrors         partition_mirror.go, partition_skip.go
+//
 // # How an acks=all produce completes
 //
 //  1. Partition.AppendBatches writes the batch to the leader's log, and wakes the followers' waiting fetches.
