@@ -15,13 +15,14 @@
 //	reading         read.go, placeholder.go
 //	producers       producer_*.go, log_snapshot.go, start_snapshot.go
 //	transactions    txn_*.go, aborted_txns.go, idle_txns.go
-//	deleting        retention.go, early_deletion.go, deletion_queue.go, log_start.go, truncation.go, tiering.go
+//	deleting        retention.go, early_deletion.go, deletion_queue.go, log_start.go, truncation.go, tiering.go,
+//	                refused_deletions.go
 //	startup         open*.go, lazy_dir.go, partition_*.go, manifest_*.go, outdated_files.go
 //	crash recovery  recovery.go, recover_segment.go, set_aside.go
-//	finding damage  verify*.go, segment_scan.go, base_offsets.go, offset_sums.go, unreadable.go, *fingerprints.go
+//	finding damage  verify.go, segment_scan.go, base_offsets.go, offset_sums.go, unreadable.go, fingerprints.go
 //	known damage    damage.go, integrity.go, segment_integrity.go, offset_set.go, losses.go, lost_batches.go,
 //	                surviving_txns.go
-//	repairs         repair*.go, stale_state.go, compacted_prefix.go
+//	repairs         repair*.go, stale_state.go
 //	compacting      clean*.go, offset_map.go, segment_swap.go
 //	moving          copy*.go, linked_segment.go
 //

@@ -43,6 +43,9 @@ type TxnPoint struct {
 	FromZero bool
 }
 
+// AfterMarker returns the offset after the producer's last marker. It is 0 if the log has none.
+func (p TxnPoint) AfterMarker() int64 { return p.marker }
+
 // point returns the producer's TxnPoint; p may be nil.
 func (p *producer) point() TxnPoint {
 	if p == nil {

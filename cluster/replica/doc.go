@@ -27,7 +27,7 @@
 //	deleting        partition_delete.go, partition_start.go, partition_maintenance.go, partition_roll.go,
 //	                deletion_queue.go
 //	compaction      absences.go, partition_outdated.go
-//	damage          partition_damage.go, partition_intact.go, findings.go, reporter.go
+//	damage          partition_damage.go, partition_intact.go, partition_replay.go, findings.go, reporter.go
 //	tiered storage  partition_tier.go, partition_remote_read.go, tiered_reader.go, partition_last_copy.go
 //	mirrors         partition_mirror.go, partition_skip.go
 //
