@@ -138,7 +138,7 @@ func TestVersion(t *testing.T) {
 	}
 	first := execute(t, nil, "--version").out
 	if r := execute(t, nil, "version"); strings.Count(first, "\n") != 1 ||
-		r.out != strings.TrimSpace(first)+" format version 12\n" {
+		r.out != strings.TrimSpace(first)+" format version 13\n" {
 		t.Errorf("--version prints %q, and version %q", first, r.out)
 	}
 }
