@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier/object"
 	"github.com/kbroker/kbroker/internal/sim/clients"
 	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/kbroker/kbroker/storage"
@@ -200,8 +201,22 @@ func (w *world) settled() string {
 		if left := w.Unread(l.replicas[tp].p); left != "" {
 			return left
 		}
+		if w.WithLoss[tp] && awaitsReplay(l.replicas[tp].p) {
+			return tp.String() + " is still replaying a partly lost segment"
+		}
 	}
 	return w.done()
+}
+
+// awaitsReplay reports whether a read_committed consumer has to wait. Like its first fetch, it starts the replay.
+func awaitsReplay(p *replica.Partition) bool {
+	start, _, _ := p.Offsets()
+	result, err := p.Read(replica.ReadRequest{Offset: start, AtLeastOne: true, Isolation: replica.ReadCommitted,
+		CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+	if err == nil {
+		result.Records.Release()
+	}
+	return errors.Is(err, object.ErrPending)
 }
 
 // done describes what the group has yet to copy or read, or returns "" if the group has caught up.
