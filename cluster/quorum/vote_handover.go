@@ -140,6 +140,9 @@ func (h voteHandover) restoreThree() (VoterChange, bool) {
 	learners := slices.DeleteFunc(slices.Clone(h.members), func(m handoverMember) bool {
 		return m.votes || !slices.Contains(h.lastThree, m.id)
 	})
+	if len(learners) == 0 { // the third was removed, and this node has received that in a snapshot
+		return VoterChange{}, false
+	}
 	first := slices.MaxFunc(learners, func(a, b handoverMember) int { return cmp.Compare(a.presence, b.presence) })
 	return VoterChange{Kind: promoteVoter, Node: first.id}, true
 }

@@ -88,6 +88,7 @@ func TestVoteHandover_next(t *testing.T) {
 		"also before the founder stops":     {"Sra", 1, fixed, three, "promote 2, promote 3"},
 		"one of three restores nothing":     {"Rsa", 1, fixed, three, ""},
 		"other clusters restore nothing":    {"Rar", 1, VotesStay, three, ""},
+		"a removed voter isn't restored":    {"RR", 1, fixed, three, ""},
 		"visitors never get a vote":         {"Rar", 1, fixed, nil, ""},
 		"nor do they restore former voters": {"Raar", 1, assigned, three, ""},
 		"a growing quorum is left alone":    {"RRr", 1, assigned, nil, ""},
