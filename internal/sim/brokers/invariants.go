@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/cluster/tier/object"
 	"github.com/kbroker/kbroker/internal/sim/clients"
 	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/kbroker/kbroker/storage"
@@ -216,7 +215,7 @@ func awaitsReplay(p *replica.Partition) bool {
 	if err == nil {
 		result.Records.Release()
 	}
-	return errors.Is(err, object.ErrPending)
+	return errors.Is(err, replica.ErrRemotePending)
 }
 
 // done describes what the group has yet to copy or read, or returns "" if the group has caught up.
