@@ -79,7 +79,7 @@ test: ## unit tests, franz-go and kcat (which it installs only as root or in CI)
 	if ! wait $$kcat && [ -n "$$CI" ]; then exit 1; fi; exit $$built
 	@set -o pipefail; $(WITH_BIN) KBROKER_SKIP_SLOW_TESTS=1 $(GO) test -short -p 5 -timeout 10m \
 	$(WAITING) $(QUICK_COMPAT) $(filter-out $(SIMULATIONS) $(subst ./,%/,$(ANALYSES)),$(WITH_TESTS)) | \
-	compat-tests/summary.sh; passed=$$?; \
+	$(GO) run ./internal/testutil/summary; passed=$$?; \
 	$(HAS_KCAT) || { echo "Skipped the tests with kcat."; compat-tests/kcat/install.sh; }; \
 	exit $$passed
 
