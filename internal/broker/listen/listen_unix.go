@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"runtime"
 	"strconv"
 	"syscall"
 
@@ -40,8 +41,22 @@ func bindOnlyIPv6(port int) (boundSocket, error) {
 }
 
 // bindFamily binds a new socket to one address. If dual is set, an IPv6 socket accepts IPv4, too.
-func bindFamily(a netip.Addr, port int, dual bool) (s boundSocket, err error) {
+func bindFamily(a netip.Addr, port int, dual bool) (boundSocket, error) {
 	a = a.Unmap()
+	if runtime.GOOS != "linux" && port != 0 { // Linux rejects an overlap by itself
+		if err := checkOverlap(a, port, dual); err != nil {
+			return boundSocket{}, err
+		}
+	}
+	return bindSocket(a, port, socketOptions{dual: dual, reuseAddress: true})
+}
+
+type socketOptions struct {
+	dual         bool // an IPv6 socket accepts IPv4, too
+	reuseAddress bool // SO_REUSEADDR
+}
+
+func bindSocket(a netip.Addr, port int, options socketOptions) (s boundSocket, err error) {
 	family := unix.AF_INET
 	var address unix.Sockaddr
 	if a.Is4() {
@@ -67,12 +82,14 @@ func bindFamily(a netip.Addr, port int, dual bool) (s boundSocket, err error) {
 			unix.Close(fd)
 		}
 	}()
-	if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
-		return boundSocket{}, err
+	if options.reuseAddress {
+		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
+			return boundSocket{}, err
+		}
 	}
 	if family == unix.AF_INET6 {
 		only := 1
-		if dual {
+		if options.dual {
 			only = 0
 		}
 		if err := unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, only); err != nil {

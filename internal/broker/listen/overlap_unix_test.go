@@ -1,0 +1,51 @@
+//go:build unix
+
+package listen
+
+import (
+	"io"
+	"net"
+	"net/netip"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// Linux rejects these addresses by itself, so the tests also call checkOverlap, on which the other systems depend.
+
+func TestAnAddressThatOverlapsAnotherProgramsIsInUse(t *testing.T) {
+	for name, c := range map[string]struct{ network, theirs, ours string }{
+		"loopback beside all IPv4 addresses":    {"tcp4", "0.0.0.0:0", "127.0.0.1"},
+		"loopback beside both address families": {"tcp", ":0", "127.0.0.1"},
+		"all IPv4 addresses beside loopback":    {"tcp4", "127.0.0.1:0", "0.0.0.0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			other := testkit.Must(net.Listen(c.network, c.theirs))
+			defer other.Close()
+			ours, port := netip.MustParseAddr(c.ours), other.Addr().(*net.TCPAddr).Port
+
+			if err := checkOverlap(ours, port, false); !addressInUse(err) {
+				t.Errorf("checkOverlap returned %v, want an address in use", err)
+			}
+			if _, err := All(t.Context(), netip.AddrPortFrom(ours, uint16(port)).String()); !addressInUse(err) {
+				t.Errorf("All returned %v, want an address in use", err)
+			}
+		})
+	}
+}
+
+func TestConnectionsInTimeWaitDoNotPreventARestart(t *testing.T) {
+	address := netip.MustParseAddrPort(testkit.FreeAddr(t))
+	listener := testkit.Must(All(t.Context(), address.String()))[0]
+	client := testkit.Must(net.Dial("tcp", address.String()))
+	testkit.Must(listener.Accept()).Close() // the side that closes first keeps the connection in TIME_WAIT
+	testkit.Must(io.ReadAll(client))
+	client.Close()
+	listener.Close()
+	if _, err := bindSocket(address.Addr(), int(address.Port()), socketOptions{}); !addressInUse(err) {
+		t.Fatalf("binding without SO_REUSEADDR returned %v, want an address in use", err)
+	}
+
+	testkit.Check(t, checkOverlap(address.Addr(), int(address.Port()), false))
+	testkit.Must(All(t.Context(), address.String()))[0].Close()
+}
