@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/base/systemroots"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -20,12 +21,21 @@ const plainHTTP, encryptedHTTP = "http://", "https://"
 func clientTLS(cfg *config.Config, address string) *tls.Config {
 	host, _, _ := net.SplitHostPort(address)
 	client := &tls.Config{ServerName: host, InsecureSkipVerify: config.IsLoopback(host)}
-	if ca, err := os.ReadFile(tlskeys.CAFileIn(cfg.DataDirs[0])); err == nil && !client.InsecureSkipVerify {
+	if client.InsecureSkipVerify {
+		return client
+	}
+
+	client.RootCAs = systemroots.Pool()
+	ca, err := os.ReadFile(tlskeys.CAFileIn(cfg.DataDirs[0]))
+	if err != nil {
+		return client
+	}
+	if client.RootCAs == nil {
 		if client.RootCAs, err = x509.SystemCertPool(); err != nil {
 			client.RootCAs = x509.NewCertPool()
 		}
-		client.RootCAs.AppendCertsFromPEM(ca)
 	}
+	client.RootCAs.AppendCertsFromPEM(ca)
 	return client
 }
 

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"crypto/x509"
 	"errors"
 	"os"
 	"strings"
@@ -21,6 +22,7 @@ import (
 	"github.com/aws/smithy-go/middleware"
 
 	"github.com/kbroker/kbroker/internal/base/httpproxy"
+	"github.com/kbroker/kbroker/internal/base/systemroots"
 )
 
 // defaultIdleTimeout is how long a connection may transfer nothing before its request is retried.
@@ -39,11 +41,7 @@ type Options struct {
 
 // Load resolves credentials, region, endpoint and CA bundle as the AWS CLI does. It sends no request.
 func Load(ctx context.Context, o Options) (aws.Config, error) {
-	options, err := loadOptions(o)
-	if err != nil {
-		return aws.Config{}, err
-	}
-	load := func(ctx context.Context) (aws.Config, error) { return config.LoadDefaultConfig(ctx, options...) }
+	load := func(ctx context.Context) (aws.Config, error) { return loadWithRoots(ctx, o, systemroots.Pool()) }
 	files := digestOfSharedFiles() // before loading, so that a concurrent change isn't missed
 	cfg, err := load(ctx)
 	if err != nil {
@@ -51,6 +49,27 @@ func Load(ctx context.Context, o Options) (aws.Config, error) {
 	}
 	cfg.Credentials = &reloadingCredentials{load: load, files: files, current: cfg.Credentials}
 	return cfg, nil
+}
+
+// loadWithRoots trusts roots, unless they are nil or a CA bundle is configured. The SDK would add the bundle to them,
+// although it is meant to replace the system's CAs.
+func loadWithRoots(ctx context.Context, o Options, roots *x509.CertPool) (aws.Config, error) {
+	load := func(roots *x509.CertPool) (aws.Config, error) {
+		options, err := loadOptions(o, roots)
+		if err != nil {
+			return aws.Config{}, err
+		}
+		return config.LoadDefaultConfig(ctx, options...)
+	}
+
+	cfg, err := load(nil)
+	if err != nil || roots == nil {
+		return cfg, err
+	}
+	if bundle := rootsOf(cfg); bundle != nil {
+		return cfg, nil
+	}
+	return load(roots)
 }
 
 // RenewCredentials makes the next request of a configuration from Load get new credentials.
@@ -66,9 +85,9 @@ func RenewCredentials(cfg aws.Config) {
 // env returns a variable without the newline that values from Kubernetes secrets and environment files often end in.
 func env(name string) string { return strings.TrimSpace(os.Getenv(name)) }
 
-func loadOptions(o Options) ([]func(*config.LoadOptions) error, error) {
+func loadOptions(o Options, roots *x509.CertPool) ([]func(*config.LoadOptions) error, error) {
 	rule := httpproxy.NewRule()
-	client := newHTTPClient(rule, cmp.Or(o.IdleTimeout, defaultIdleTimeout))
+	client := newHTTPClient(rule, cmp.Or(o.IdleTimeout, defaultIdleTimeout), roots)
 	apiOptions := []func(*middleware.Stack) error{nameProxy(rule)}
 	options := []func(*config.LoadOptions) error{
 		config.WithHTTPClient(client),

@@ -2,10 +2,12 @@ package awsconfig
 
 import (
 	"context"
+	"crypto/x509"
 	"net"
 	"net/http"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
@@ -17,12 +19,18 @@ import (
 const maxIdleConnections = 32
 
 // newHTTPClient returns the SDK's own type of client, because the SDK can add AWS_CA_BUNDLE to no other.
-func newHTTPClient(rule *httpproxy.Rule, idleTimeout time.Duration) *awshttp.BuildableClient {
+func newHTTPClient(rule *httpproxy.Rule, idleTimeout time.Duration, roots *x509.CertPool) *awshttp.BuildableClient {
 	return awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
 		t.MaxIdleConnsPerHost = maxIdleConnections
 		t.DialContext = dialWithIdleTimeout(idleTimeout)
 		t.Proxy = rule.Proxy
+		t.TLSClientConfig.RootCAs = roots
 	})
+}
+
+// rootsOf returns the CAs that a configuration's client trusts, or nil for the system's.
+func rootsOf(cfg aws.Config) *x509.CertPool {
+	return cfg.HTTPClient.(*awshttp.BuildableClient).GetTransport().TLSClientConfig.RootCAs
 }
 
 // nameProxy returns an API option that adds the proxy to the errors of requests that went through one.

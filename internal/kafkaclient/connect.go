@@ -21,6 +21,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/base/systemroots"
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
@@ -182,7 +183,7 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 		return conn, err
 	}
 	host, _, _ := net.SplitHostPort(address)
-	cfg := d.tls(host).Clone()
+	cfg := systemroots.Apply(d.tls(host)).Clone()
 	cfg.ServerName = host
 	encrypted := tls.Client(conn, cfg)
 	if err := encrypted.HandshakeContext(ctx); err != nil {

@@ -5,6 +5,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"strings"
+
+	"github.com/kbroker/kbroker/internal/base/systemroots"
 )
 
 // EndpointIdentification is the config that enables host name verification: "https" enables it, and "" disables it.
@@ -25,6 +27,7 @@ func Client(s Settings) (*tls.Config, error) {
 		return nil, err
 	}
 	cfg.RootCAs = caPool(trusted)
+	cfg = systemroots.Apply(cfg)
 	switch algorithm := s(EndpointIdentification); strings.ToLower(algorithm) {
 	case "https":
 	case "":

@@ -21,6 +21,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/base/systemroots"
 )
 
 const (
@@ -168,8 +170,12 @@ type Transport struct {
 	rule *Rule
 }
 
-// NewTransport makes t choose its proxy by a new Rule, and wraps it so that errors name the proxy.
-func NewTransport(t *http.Transport) *Transport { return NewRule().transport(t) }
+// NewTransport makes t choose its proxy by a new Rule, and wraps it so that errors name the proxy. Without a trust
+// store, t gets the roots of package systemroots.
+func NewTransport(t *http.Transport) *Transport {
+	t.TLSClientConfig = systemroots.Apply(t.TLSClientConfig)
+	return NewRule().transport(t)
+}
 
 func (r *Rule) transport(t *http.Transport) *Transport {
 	t.Proxy = r.Proxy

@@ -18,6 +18,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/kbroker/kbroker/internal/base/systemroots"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/registry/client"
 )
@@ -85,7 +86,8 @@ func fetchClusterID(ctx context.Context, url string, o client.Options) (string, 
 	if o.User != "" {
 		request.SetBasicAuth(o.User, o.Password)
 	}
-	response, err := (&http.Transport{TLSClientConfig: o.TLS, DisableKeepAlives: true}).RoundTrip(request)
+	transport := &http.Transport{TLSClientConfig: systemroots.Apply(o.TLS), DisableKeepAlives: true}
+	response, err := transport.RoundTrip(request)
 	if err != nil {
 		return "", err
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kbroker/kbroker/internal/base/systemroots"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/redpanda"
 )
@@ -96,7 +97,8 @@ func (c *call) requestAdmin(method, url string, settings map[string]string, body
 	if settings["user"] != "" {
 		request.SetBasicAuth(settings["user"], settings["pass"])
 	}
-	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request) // no proxy and no redirects
+	transport := &http.Transport{TLSClientConfig: systemroots.Apply(nil), DisableKeepAlives: true}
+	response, err := transport.RoundTrip(request) // no proxy and no redirects
 	if err != nil {
 		return 0, nil, err
 	}
