@@ -31,11 +31,8 @@ else
   missing shellcheck "shell scripts"
 fi
 
-actionlint=$(command -v actionlint || echo "$root/.cache/actionlint/bin/actionlint")
-if [ -x "$actionlint" ] || { command -v micromamba >/dev/null &&
-  micromamba create --quiet --yes --prefix "$root/.cache/actionlint" --channel conda-forge actionlint >/dev/null; } ||
-  GOBIN=$(dirname "$actionlint") go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12; then
-  "$actionlint" -shellcheck=
+if .ci/actionlint.sh -version >/dev/null; then
+  .ci/actionlint.sh -shellcheck=
 else
   missing actionlint workflows
 fi

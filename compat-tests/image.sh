@@ -2,7 +2,9 @@
 # Builds the image kbroker:kafka, unless KBROKER_IMAGE names one, and starts it as people and modules start Kafka's images.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-docker version >/dev/null 2>&1 || { echo "skipped: there is no Docker engine"; exit 0; }
+# shellcheck source=compat-tests/prerequisites.sh
+. compat-tests/prerequisites.sh
+need_docker
 if [ -z "${KBROKER_IMAGE:-}" ]; then
   for base in golang:1.26 alpine:3.22; do
     docker image inspect $base >/dev/null 2>&1 || docker pull -q $base || compat-tests/image/bases.sh $base

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Sends the same requests to Apache Kafka and to the built broker and prints every difference.
-# Needs java and mvn: without them it prints a notice and succeeds. Arguments go to kdiff (-run, -v, ...). The status is 0 if nothing differs but what compat-tests/kdiff/known.tsv explains.
+# Needs java and mvn. Arguments go to kdiff (-run, -v, ...). The status is 0 if nothing differs but what compat-tests/kdiff/known.tsv explains.
 # KAFKA_ORACLE_BROKER=3.9.1 compares that release with the broker under --kafka-version; known-MAJOR.MINOR.tsv and
 # known-before-4.0.tsv or known-before-4.4.tsv then apply as well.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-for c in java mvn; do
-  command -v $c >/dev/null || { echo "kdiff skipped: no $c on this machine"; exit 0; }
-done
+# shellcheck source=compat-tests/prerequisites.sh
+. compat-tests/prerequisites.sh
+need_programs java mvn
 release=${KAFKA_ORACLE_BROKER:-4.4.0}
 release=${release%.*}
 lists=compat-tests/kdiff/known

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # As kdiff.sh, but with three nodes on each side: requests for other nodes' partitions, groups and transactions, and replica placement. Node 3 of
-# both sides is stopped and started once. Needs java and mvn, and memory for three JVMs: without java and mvn it prints a notice and succeeds. Arguments go to kdiff.
+# both sides is stopped and started once. Needs java and mvn, and memory for three JVMs. Arguments go to kdiff.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -29,9 +29,9 @@ ours() {
 }
 if [ "${1:-}" = ours ]; then shift; ours "$@"; exit; fi # as kdiff calls it
 
-for c in java mvn; do
-  command -v $c >/dev/null || { echo "kdiff of clusters skipped: no $c on this machine"; exit 0; }
-done
+# shellcheck source=compat-tests/prerequisites.sh
+. compat-tests/prerequisites.sh
+need_programs java mvn
 work=$(mktemp -d)
 free() { ! (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 port=${KDIFF_CLUSTER_PORT:-21300} # and some above it; Kafka's controllers take those a thousand above its nodes'

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # As kdiff.sh, but with SASL authentication and ACLs: the response of each API without and with the permission to use it. Both start with
-# the same server.properties, but for ports and directory. Needs java and mvn: without them it prints a notice and succeeds. Arguments go to kdiff.
+# the same server.properties, but for ports and directory. Needs java and mvn. Arguments go to kdiff.
 # KDIFF_SECURE_KAFKA=HOST:PORT,HOST:PORT is a Kafka that runs already: its listeners without and with SASL.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -49,9 +49,9 @@ if [ -n "${KDIFF_SECURE_KAFKA:-}" ]; then
   kafka=${KDIFF_SECURE_KAFKA%,*} login=${KDIFF_SECURE_KAFKA#*,}
   seed= # a long-running Kafka needs new names
 else
-  for c in java mvn; do
-    command -v $c >/dev/null || { echo "kdiff of rights skipped: no $c on this machine"; exit 0; }
-  done
+  # shellcheck source=compat-tests/prerequisites.sh
+  . compat-tests/prerequisites.sh
+  need_programs java mvn
   kafka=127.0.0.1:$port login=127.0.0.1:$((port + 1)) seed=fixed
   mkdir "$work/kafka"
   properties "$port" "$work/kafka/data1" > "$work/kafka/extra.properties"

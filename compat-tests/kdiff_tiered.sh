@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # As kdiff.sh, but with tiered storage in a directory on both sides. Kafka uses the LocalTieredStorage plug-in of its
-# tests, and both brokers get the same properties. Needs java and mvn: without them it prints a notice and succeeds.
+# tests, and both brokers get the same properties. Needs java and mvn.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-for c in java mvn; do
-  command -v $c >/dev/null || { echo "kdiff of tiered storage skipped: no $c on this machine"; exit 0; }
-done
+# shellcheck source=compat-tests/prerequisites.sh
+. compat-tests/prerequisites.sh
+need_programs java mvn
 plugins=${KAFKA_ORACLE_HOME:-$HOME/.cache/kbroker-kafka}/plugins
 plugin=$plugins/kafka-storage-4.4.0-test-fixtures.jar
 [ -f "$plugin" ] ||

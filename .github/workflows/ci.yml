@@ -9,11 +9,8 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with: {fetch-depth: 0} # make api reads the released commits
-      - uses: actions/setup-go@v7
-        with: {go-version: 1.26.x, check-latest: true} # go.mod names the oldest release, without the later fixes
-      - uses: actions/setup-java@v5
-        with: {distribution: temurin, java-version: "17"}
-      - run: bash .ci/run
+      - uses: ./.github/actions/prerequisites
+      - run: .github/as-root.sh .ci/run
   other-systems:
     strategy:
       fail-fast: false

@@ -81,7 +81,7 @@ func (s slowConsumers) startCluster(t *testing.T) (c *proc.Cluster, secure *tls.
 	var limit unix.Rlimit
 	testkit.Check(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &limit))
 	if limit.Max < uint64(s.descriptors) {
-		t.Skipf("a process may have only %d descriptors", limit.Max)
+		testkit.MissingPrivilege(t, "a process may have only %d descriptors", limit.Max)
 	}
 
 	cfg := proc.ClusterConfig{Nodes: 3, Key: key}

@@ -24,9 +24,7 @@ import (
 
 // chromium installs what the browser tests need, and returns the browser's path.
 func chromium(t *testing.T) string {
-	if _, err := exec.LookPath("npm"); err != nil {
-		t.Skip("no Node.js on this machine")
-	}
+	testkit.NeedPrograms(t, "npm")
 	find := func() string {
 		debian, _ := exec.LookPath("chromium")
 		google, _ := exec.LookPath("google-chrome")
@@ -35,7 +33,7 @@ func chromium(t *testing.T) string {
 	install := exec.CommandContext(t.Context(), "./install.sh")
 	if find() == "" {
 		if _, err := exec.LookPath("apt-get"); err != nil || os.Geteuid() != 0 {
-			t.Skip("no Chromium on this machine: install it, or name it in KBROKER_CHROMIUM")
+			testkit.MissingSoftware(t, "no Chromium on this machine: install it, or name it in KBROKER_CHROMIUM")
 		}
 		install.Args = append(install.Args, "chromium")
 	}

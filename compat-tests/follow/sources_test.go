@@ -65,9 +65,7 @@ func TestKafka(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it downloads and starts Apache Kafka")
 	}
-	if c := proc.KafkaNeeds(); c != "" {
-		t.Skipf("no %s on this machine", c)
-	}
+	proc.NeedKafka(t)
 	s, controller := source{testkit.FreeAddr(t), testkit.FreeAddr(t)}, testkit.FreeAddr(t)
 	settings := append(guarded(s, ",CONTROLLER://"+controller), "controller.quorum.voters=1@"+controller)
 	proc.BeginKafka(t, s.addr, strings.Join(settings, "\n")+"\n", "").AwaitUp(t)

@@ -31,7 +31,7 @@ func helm(t *testing.T, args ...string) ([]byte, error) {
 	out, err := cmd.Output()
 	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
 		if failed.ExitCode() == 3 {
-			t.Skipf("%s", failed.Stderr)
+			testkit.MissingSoftware(t, "%s", failed.Stderr)
 		}
 		return nil, errors.New(string(out) + string(failed.Stderr))
 	}

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // project is a compose file with its containers.
@@ -22,7 +24,7 @@ func compose(t testing.TB, file string) project {
 	if _, err := command(t, "docker", "compose", "version"); err != nil {
 		p.args = []string{"docker-compose"}
 		if _, err := command(t, "docker-compose", "version"); err != nil {
-			t.Skip("there is neither docker compose nor docker-compose")
+			testkit.MissingSoftware(t, "there is neither docker compose nor docker-compose")
 		}
 	}
 	p.args = append(p.args, "-f", file, "-p", p.name)

@@ -2,7 +2,6 @@ package java
 
 import (
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -27,11 +26,7 @@ type clusterTools struct {
 
 func startClusterTools(t *testing.T, names ...string) clusterTools {
 	t.Helper()
-	for _, c := range []string{"java", "mvn"} {
-		if _, err := exec.LookPath(c); err != nil {
-			t.Skipf("no %s on this machine: Kafka's own tools can't run", c)
-		}
-	}
+	testkit.NeedPrograms(t, "java", "mvn")
 	var steps []step
 	for _, name := range names {
 		steps = append(steps, step{tool: name})

@@ -25,11 +25,7 @@ const diskLimit = 2 * time.Minute
 
 func needKafka(t *testing.T) {
 	t.Helper()
-	for _, c := range []string{"java", "mvn"} {
-		if _, err := exec.LookPath(c); err != nil {
-			t.Skipf("no %s on this machine: Kafka can't run", c)
-		}
-	}
+	testkit.NeedPrograms(t, "java", "mvn")
 }
 
 // kafkaNode is a real Kafka of one node.

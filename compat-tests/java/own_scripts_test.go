@@ -16,9 +16,7 @@ import (
 // is quicker than TestTools for whoever works on a tool.
 func TestOwnTools(t *testing.T) {
 	t.Parallel()
-	if missing := proc.KafkaNeeds(); missing != "" {
-		t.Skipf("no %s on this machine: Kafka's own tools can't run", missing)
-	}
+	proc.NeedKafka(t)
 	stages := map[string]func(*testing.T) stage{"three_brokers": threeBrokers, "two_disks": twoDisks,
 		"tokens": withTokens, "transactions": withTransactions, "formatters": withOddRecords,
 		"streams_reset": func(t *testing.T) stage { return oneBroker(t) }}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
 	"github.com/kbroker/kbroker/internal/testutil/freeport"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func TestMain(m *testing.M) { proc.Main(m) }
@@ -39,11 +40,7 @@ var kafkaShSettings = []string{
 // With KBROKER_TOOLS_OUT=DIR what each side printed is written there.
 func TestTools_ACC_03_ACC_10(t *testing.T) {
 	t.Parallel()
-	for _, c := range []string{"java", "mvn"} {
-		if _, err := exec.LookPath(c); err != nil {
-			t.Skipf("no %s on this machine: Kafka's own tools can't run", c)
-		}
-	}
+	testkit.NeedPrograms(t, "java", "mvn")
 	scripts := allScripts(t)
 	all := findTools(t, scripts)
 	kafkaAddr, kafkaDir, kafkaUp := startKafka(t)

@@ -42,7 +42,7 @@ func programs(t *testing.T) string {
 	out, err := exec.CommandContext(t.Context(), "./install.sh").Output()
 	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
 		if failed.ExitCode() == 3 {
-			t.Skipf("%s", failed.Stderr)
+			testkit.MissingSoftware(t, "%s", failed.Stderr)
 		}
 		t.Fatalf("install.sh: %v\n%s", err, failed.Stderr)
 	}

@@ -104,7 +104,7 @@ func sharedEngine(t *testing.T) *engine {
 func newEngine(t *testing.T) *engine {
 	t.Helper()
 	if unavailable != nil {
-		t.Skip("no containers can be made:", unavailable)
+		testkit.MissingPrivilege(t, "no containers can be made: %v", unavailable)
 	}
 	e := &engine{scratch: os.Getenv(scratchVariable)}
 	e.image = e.scratch + "/image"

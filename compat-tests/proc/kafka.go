@@ -27,9 +27,11 @@ type Kafka struct {
 	up    sync.Once
 }
 
+var kafkaPrograms = []string{"java", "javac", "mvn"}
+
 // KafkaNeeds names a program without which Apache Kafka and its clients can't run; empty if there are all.
 func KafkaNeeds() string {
-	for _, c := range []string{"java", "javac", "mvn"} {
+	for _, c := range kafkaPrograms {
 		if _, err := exec.LookPath(c); err != nil {
 			return c
 		}
@@ -37,12 +39,10 @@ func KafkaNeeds() string {
 	return ""
 }
 
-// NeedKafka skips the test where Apache Kafka and its clients can't run.
+// NeedKafka ends the test where Apache Kafka and its clients can't run.
 func NeedKafka(t testing.TB) {
 	t.Helper()
-	if missing := KafkaNeeds(); missing != "" {
-		t.Skipf("no %s on this machine", missing)
-	}
+	testkit.NeedPrograms(t, kafkaPrograms...)
 }
 
 // Classpath returns the class path of Apache Kafka's clients. script is the path of kafka.sh, which prints it.

@@ -15,15 +15,12 @@ import (
 const confluentKafka = "confluent-kafka==2.16.1"
 
 // Python returns the path of a Python that has confluent-kafka, the client on librdkafka. The first run installs it in
-// the user's cache directory. Without python3, or without a network on the first run, the test is skipped.
+// the user's cache directory.
 func Python(t testing.TB) string {
 	t.Helper()
-	python3, err := exec.LookPath("python3")
-	if err != nil {
-		t.Skip("no python3 on this machine")
-	}
+	testkit.NeedPrograms(t, "python3")
 	return Installed(t, confluentKafka, func(string) [][]string {
-		return [][]string{{python3, "-m", "venv", "--clear", "."},
+		return [][]string{{"python3", "-m", "venv", "--clear", "."},
 			{"bin/python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--only-binary=:all:",
 				confluentKafka}}
 	}) + "/bin/python"
@@ -32,12 +29,12 @@ func Python(t testing.TB) string {
 const installTime = 5 * time.Minute
 
 // Installed returns a directory in the user's cache directory. On first use, it runs the commands that prepare returns
-// in that directory. Without their program, or without a network on the first run, the test is skipped.
+// in that directory. If they fail, as without a network, it calls testkit.MissingSoftware.
 func Installed(t testing.TB, name string, prepare func(home string) (commands [][]string)) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
 	if err != nil {
-		t.Skip(err)
+		testkit.MissingSoftware(t, "%s can't be installed: %v", name, err)
 	}
 	home := filepath.Join(cache, "kbroker-compat", name)
 	testkit.Check(t, os.MkdirAll(home, 0o755))
@@ -54,7 +51,7 @@ func Installed(t testing.TB, name string, prepare func(home string) (commands []
 		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 		cmd.Dir = home
 		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Skipf("%s can't be installed: %v: %v\n%s", name, command, err, out)
+			testkit.MissingSoftware(t, "%s can't be installed: %v: %v\n%s", name, command, err, out)
 		}
 	}
 	testkit.Check(t, os.WriteFile(done, nil, 0o644))

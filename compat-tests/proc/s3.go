@@ -24,7 +24,8 @@ func s3Server(t *testing.T, variable, condaPackage, program string) string {
 		return bin
 	}
 	if _, err := exec.LookPath("micromamba"); err != nil {
-		t.Skipf("there is no micromamba to install %s, the S3 server of this test; or set %s", condaPackage, variable)
+		testkit.MissingSoftware(t, "there is no micromamba to install %s, the S3 server of this test; or set %s",
+			condaPackage, variable)
 	}
 	out, err := exec.CommandContext(t.Context(), "micromamba", "create", "-y", "-q", "-p", dir, "-c", "conda-forge",
 		condaPackage).CombinedOutput()

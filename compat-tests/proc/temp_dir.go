@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -63,6 +64,7 @@ func runsPrograms(dir string) bool {
 func SkipWithoutRoom(t testing.TB) {
 	t.Helper()
 	if noRoom {
-		t.Skipf("the disk of %s is nearly full, which kbroker status reports; set TMPDIR to another disk", os.TempDir())
+		testkit.MissingPrivilege(t, "the disk of %s is nearly full, which kbroker status reports; set TMPDIR to another disk",
+			os.TempDir())
 	}
 }

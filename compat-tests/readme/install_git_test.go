@@ -2,6 +2,7 @@ package readme
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -34,7 +35,7 @@ func readersCopy(t *testing.T) (url, commit string) {
 	if testing.Short() {
 		t.Skip("builds kbroker")
 	}
-	needs(t, "git")
+	testkit.NeedPrograms(t, "git")
 	if _, err := os.Stat("../../.git"); err != nil {
 		t.Skip("the source isn't a git repository")
 	}
@@ -64,7 +65,7 @@ func TestInstallFromGit_with_Go(t *testing.T) {
 }
 
 func TestInstallFromGit_with_pip(t *testing.T) {
-	needs(t, "python3")
+	testkit.NeedPrograms(t, "python3")
 	url, _ := readersCopy(t)
 	dir := t.TempDir()
 	run(t, dir, "python3", "-m", "venv", "v")
@@ -73,7 +74,7 @@ func TestInstallFromGit_with_pip(t *testing.T) {
 }
 
 func TestInstallFromGit_with_npm(t *testing.T) {
-	needs(t, "npm")
+	testkit.NeedPrograms(t, "npm")
 	url, _ := readersCopy(t)
 	dir := t.TempDir()
 	testkit.WriteFile(t, filepath.Join(dir, "package.json"), "{}")
@@ -134,7 +135,10 @@ func TestCIRecipes_build_the_pinned_commit_and_run_a_command(t *testing.T) {
 }
 
 func TestWorkflows_pass_actionlint(t *testing.T) {
-	needs(t, "actionlint")
+	const actionlint = "../../.ci/actionlint.sh"
+	if out, err := exec.CommandContext(t.Context(), actionlint, "-version").CombinedOutput(); err != nil {
+		testkit.MissingSoftware(t, "actionlint can't be installed: %v\n%s", err, out)
+	}
 	files := testkit.Must(filepath.Glob("../../.github/workflows/*.yml"))
-	run(t, ".", "actionlint", append(files, testkit.TempFile(t, "recipe.yml", installBlock(t, "runs-on")))...)
+	run(t, ".", actionlint, append(files, testkit.TempFile(t, "recipe.yml", installBlock(t, "runs-on")))...)
 }

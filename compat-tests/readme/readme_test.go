@@ -42,15 +42,6 @@ func run(t *testing.T, dir, name string, args ...string) string {
 	return string(out)
 }
 
-func needs(t *testing.T, programs ...string) {
-	t.Helper()
-	for _, p := range programs {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("no %s on this machine", p)
-		}
-	}
-}
-
 func prints(t *testing.T, got, want string) {
 	t.Helper()
 	if !strings.Contains(got, want) {
@@ -100,7 +91,7 @@ func TestGo(t *testing.T) {
 }
 
 func TestJava(t *testing.T) {
-	needs(t, "java", "javac", "mvn")
+	testkit.NeedPrograms(t, "java", "javac", "mvn")
 	b := proc.Start(t)
 	dir := t.TempDir()
 	testkit.WriteFile(t, filepath.Join(dir, "Greetings.java"), snippet(t, b, "java"))
@@ -110,9 +101,9 @@ func TestJava(t *testing.T) {
 }
 
 func TestPython(t *testing.T) {
-	needs(t, "python3")
+	testkit.NeedPrograms(t, "python3")
 	if err := exec.CommandContext(t.Context(), "python3", "-c", "import ensurepip").Run(); err != nil {
-		t.Skip("this machine's python3 can't make virtual environments")
+		testkit.MissingSoftware(t, "this machine's python3 can't make virtual environments")
 	}
 	b := proc.Start(t)
 	dir := t.TempDir()

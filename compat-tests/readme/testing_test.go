@@ -63,7 +63,7 @@ func startBilling(t *testing.T, addr string) {
 
 // TestTesting runs the page's commands one after the other, as a reader may do.
 func TestTesting(t *testing.T) {
-	needs(t, "curl")
+	testkit.NeedPrograms(t, "curl")
 	b := proc.Start(t, "--data-dir", "memory:")
 	startBilling(t, b.Addr)
 	run(t, ".", "bash", "-ec", "K=http://"+b.HTTP+"/v1\ncurl() { command curl -sS --fail-with-body \"$@\"; }\n"+

@@ -77,7 +77,7 @@ func (r *reader) expect(line, shown string) {
 // output.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
-	needs(t, "curl")
+	testkit.NeedPrograms(t, "curl")
 	bin := t.TempDir()
 	testkit.Check(t, os.Symlink(proc.Binary(t), filepath.Join(bin, "kbroker")))
 	addr := testkit.FreeAddr(t)

@@ -19,14 +19,10 @@ type shell struct {
 	env []string
 }
 
-// newShell skips the test if one of the tools is missing.
+// newShell returns a shell for a test that needs these tools.
 func newShell(t *testing.T, tools ...string) shell {
 	t.Helper()
-	for _, tool := range tools {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip("there is no " + tool)
-		}
-	}
+	testkit.NeedPrograms(t, tools...)
 	scripts := testkit.Must(filepath.Abs("../../packaging/release"))
 	home := t.TempDir()
 	return shell{t: t, dir: t.TempDir(), env: []string{"PATH=" + home + ":" + os.Getenv("PATH"), "HOME=" + home,

@@ -15,14 +15,15 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// mountNTFS mounts a new NTFS image through FUSE. It skips the test if that isn't possible.
+// mountNTFS mounts a new NTFS image through FUSE. That is a privilege.
 func mountNTFS(t *testing.T) (dir string) {
 	image, dir := filepath.Join(t.TempDir(), "image"), t.TempDir()
 	testkit.Check(t, os.WriteFile(image, nil, 0o600))
 	testkit.Check(t, os.Truncate(image, 256<<20))
 	for _, command := range [][]string{{"mkfs.ntfs", "--force", "--quick", image}, {"ntfs-3g", image, dir}} {
 		if out, err := exec.CommandContext(t.Context(), command[0], command[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("NTFS can't be mounted here (it takes root, FUSE and the package ntfs-3g): %v\n%s", err, out)
+			testkit.MissingPrivilege(t, "NTFS can't be mounted here (it takes root, FUSE and the package ntfs-3g): %v\n%s",
+				err, out)
 		}
 	}
 	t.Cleanup(func() { testkit.Check(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })

@@ -22,7 +22,7 @@ import (
 func wantKeys(t *testing.T, addrs, rack string, keys ...string) {
 	t.Helper()
 	wantRecords(t, addrs, "t", keys, kgo.Rack(rack))
-	if _, err := exec.LookPath("kcat"); err != nil {
+	if _, err := exec.LookPath("kcat"); err != nil && !testkit.SoftwareIsRequired() {
 		t.Log("kcat is missing, so only franz-go has read the records")
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // commandTime is how long a command may take, including downloads.
@@ -24,19 +25,10 @@ type shell struct {
 	env []string // added to the process's environment
 }
 
-// in returns a shell in a directory of the repository. If one of the programs is missing, it skips the test, or
-// fails it in CI.
+// in returns a shell in a directory of the repository, for a test that needs these programs.
 func in(t *testing.T, directory string, programs ...string) shell {
 	t.Helper()
-	for _, program := range programs {
-		if _, err := exec.LookPath(program); err == nil {
-			continue
-		}
-		if os.Getenv("CI") != "" {
-			t.Fatalf("there is no %s on this machine", program)
-		}
-		t.Skipf("there is no %s on this machine", program)
-	}
+	testkit.NeedPrograms(t, programs...)
 	return shell{t: t, dir: inRepository(t, directory), env: []string{"KBROKER_URL=", "KBROKER_BIN=" + proc.Binary(t),
 		"MAVEN_OPTS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC", "NO_COLOR=1"}}
 }

@@ -98,10 +98,11 @@ func (p *place) startOurs(t *testing.T) *broker {
 // startKafka starts Apache Kafka, and returns a function that waits until it is up. Both are nil where it can't run.
 func (p *place) startKafka(t *testing.T) (*broker, func()) {
 	t.Helper()
-	if missing := proc.KafkaNeeds(); missing != "" {
+	if missing := proc.KafkaNeeds(); missing != "" && !testkit.SoftwareIsRequired() {
 		t.Logf("no %s on this machine: nothing is compared with Apache Kafka", missing)
 		return nil, nil
 	}
+	proc.NeedKafka(t)
 	b, properties := p.properties(t, "Apache Kafka")
 	k := proc.BeginKafka(t, b.addrs["SASL_SSL"], properties,
 		"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls="+p.provider.url+",file://"+p.file("keys.json"))

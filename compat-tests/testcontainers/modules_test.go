@@ -47,9 +47,7 @@ func wantPassed(t *testing.T, variables []string, command, counts string) {
 
 func need(t *testing.T, program string) {
 	t.Helper()
-	if _, err := exec.LookPath(program); err != nil {
-		t.Skip("there is no " + program)
-	}
+	testkit.NeedPrograms(t, program)
 }
 
 func TestModules_without_an_engine(t *testing.T) {

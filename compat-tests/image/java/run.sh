@@ -2,8 +2,9 @@
 # Testcontainers for Java, and frameworks that use it, start kbroker's image under the names of Apache's, Confluent's and
 # Redpanda's. To run only some, pass the names of their directories beside this file.
 set -euo pipefail
-command -v mvn >/dev/null || { echo "skipped: there is no mvn"; exit 0; }
 cd "$(dirname "$0")"
+. ../../prerequisites.sh
+need_programs mvn
 . ../names.sh
 # Quarkus chooses the image of its provider unless it is given one.
 [ "${WITHOUT_ENGINE:-}" ] || export QUARKUS_KAFKA_DEVSERVICES_IMAGE_NAME=kbroker:kafka
