@@ -94,7 +94,7 @@ build_node() {
   "version": "$version",
   "description": "The kbroker binary for $npm",
   "license": "Apache-2.0",
-  "repository": $(npm pkg get repository),
+  "repository": $(node -p 'JSON.stringify(require("./package.json").repository)'),
   "os": ["${npm%-*}"],
   "cpu": ["${npm#*-}"],
   "preferUnplugged": true

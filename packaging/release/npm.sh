@@ -15,11 +15,12 @@ channel=latest
 
 name_of() { tar -xzOf "$1" package/package.json | jq -r .name; }
 
-# view SPEC FIELD: prints a field of a published package, or nothing if the registry responds that there is none
+# view SPEC FIELD: prints a field of a published package, or nothing if the registry responds that there is none. From
+# version 12 on, npm prints it in an array.
 view() {
   local response
   if response=$(npm view --json --prefer-online "$1" "$2" 2>"$work/errors"); then
-    jq -r . <<<"$response"
+    jq -r 'if type == "array" then .[] else . end' <<<"$response"
   elif [ "$(jq -r .error.code <<<"$response")" != E404 ]; then
     cat "$work/errors" >&2
     return 1
