@@ -49,6 +49,7 @@ test test-more: export RAPID_SEED ?= 1
 
 .DEFAULT_GOAL := help
 .PHONY: help run cluster cluster-down build test test-all test-more test-nightly test-portable test-first-run test-windows test-arm64 api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-tests kafka-versions ecosystem upgrade compare compose image-test chaos docs docker dist sdk clean
+.PHONY: release-check
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^##@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -208,7 +209,7 @@ test-arm64: ## the same with the Linux arm64 build, under qemu-user
 compose: ## build and run docker-compose.yml's three brokers, kill one after the other under load, and check; needs a Docker engine and ports 9092, 9192 and 9292
 	KBROKER_COMPOSE=1 $(GO) test -count=1 -timeout 20m -v ./compat-tests/cluster -run TestComposeUp
 
-image-test: ## start kbroker:kafka as Testcontainers, compose files and people start Kafka's images; needs a Docker engine
+image-test: ## build both images, and start kbroker:kafka as Testcontainers, compose files and people start Kafka's images; needs a Docker engine
 	compat-tests/image.sh
 
 ##@ Measure
@@ -234,6 +235,9 @@ dist: ## build what a release consists of into dist/: archives, .deb, .rpm, chec
 
 sdk: ## build the packages for pytest, JUnit and Node.js into sdk/dist; SDK_SYSTEMS=linux/amd64 for one system, SDK_BINARIES=dist takes make dist's programs
 	sdk/build.sh
+
+release-check: ## build and check all that a release of the last commit would publish, in a temporary clone; needs Linux, a Docker engine and bsdtar
+	packaging/release/check.sh
 
 docker: ## build the container images: kbroker:latest with the broker alone, kbroker:kafka in the place of Kafka's images
 	docker build --build-arg VERSION=$(VERSION) --target kafka -t kbroker:$(VERSION)-kafka -t kbroker:kafka .

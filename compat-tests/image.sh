@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Builds the image kbroker:kafka, unless KBROKER_IMAGE names one, and starts it as people and modules start Kafka's images.
+# Builds both images and stores a record in each. Then it starts kbroker:kafka as people and modules start Kafka's images.
+# KBROKER_IMAGE names an existing image to start instead.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=compat-tests/prerequisites.sh
@@ -9,7 +10,9 @@ if [ -z "${KBROKER_IMAGE:-}" ]; then
   for base in golang:1.26 alpine:3.22; do
     docker image inspect $base >/dev/null 2>&1 || docker pull -q $base || compat-tests/image/bases.sh $base
   done
-  docker build --target kafka -t kbroker:kafka .
+  make docker
+  compat-tests/image/smoke.sh kbroker:latest /kbroker
+  compat-tests/image/smoke.sh kbroker:kafka /usr/bin/kbroker
 fi
 export KBROKER_IMAGE=${KBROKER_IMAGE:-kbroker:kafka}
 go test -count=1 -timeout 20m "$@" ./compat-tests/image

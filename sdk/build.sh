@@ -61,7 +61,18 @@ program() {
 # sources LANGUAGE FILE... copies a package to $work, with the project's license.
 sources() {
   mkdir "$work/$1"
-  (cd "sdk/$1" && cp -R README.md "$root/LICENSE" "${@:2}" "$work/$1")
+  (cd "sdk/$1" && cp -R "$root/LICENSE" "${@:2}" "$work/$1")
+  readme <"sdk/$1/README.md" >"$work/$1/README.md"
+}
+
+# readme filters a README for the readers of a registry. A release omits the lines between <!-- unreleased --> and
+# <!-- end -->, and shows the text of each <!-- released: TEXT -->.
+readme() {
+  if [[ $version = *-dev* ]]; then
+    cat
+  else
+    sed -e '/^<!-- unreleased -->$/,/^<!-- end -->$/d' -e 's/^<!-- released: \(.*\) -->$/\1/'
+  fi
 }
 
 build_python() {
@@ -132,6 +143,7 @@ build_java() {
   mvn --batch-mode --quiet -Dexec.skip -Dmaven.test.skip package source:jar-no-fork javadoc:jar
   cp "target/kbroker-junit-$version"*.jar "${junit%/*}"
   cp "embedded-kafka/target/kbroker-embedded-kafka-$version"*.jar "${embedded%/*}"
+  for library in "$junit" "$embedded"; do jar --update --file "$library-javadoc.jar" LICENSE; done
   {
     sed '/The rest is for building/,$d' embedded-kafka/pom.xml
     printf '  </dependencies>\n</project>\n'
@@ -148,7 +160,7 @@ build_java() {
       mkdir -p "$work/jar-$os-$arch/kbroker-bin"
       cp -R "$bin" "$work/jar-$os-$arch/kbroker-bin"
       compress "$work/jar-$os-$arch/kbroker-bin/$os-$arch/$file"
-      jar --create --file "$binary-$os-$arch.jar" -C "$work/jar-$os-$arch" .
+      jar --create --file "$binary-$os-$arch.jar" -C "$work/jar-$os-$arch" . -C src/main/resources META-INF/LICENSE
       case $os in linux) is='<name>linux</name>' ;; darwin) is='<family>mac</family>' ;; *) is='<family>windows</family>' ;; esac
       cat <<XML
     <profile>

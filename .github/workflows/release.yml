@@ -4,24 +4,70 @@ on:
   push: {tags: ["v*"]}
 env:
   RELEASE_TAG: ${{ github.ref_name }}
+  RELEASE_IMAGE: ghcr.io/${{ github.repository_owner }}/kbroker
 permissions: {contents: read}
 jobs:
-  release:
-    permissions: {contents: write}
+  # These three jobs build and check everything, and publish nothing.
+  build:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
         with: {fetch-depth: 0} # Go derives the module's version from the tags
-      - uses: actions/setup-go@v7
-        with: {go-version: 1.26.x, check-latest: true} # go.mod names the oldest release, without the later fixes
-      - uses: actions/setup-java@v5
-        with: {distribution: temurin, java-version: "17"}
-      - uses: actions/setup-node@v7
-        with: {node-version: "24"}
+      - uses: ./.github/actions/prerequisites
       - run: packaging/release/build.sh
+      - run: sudo packaging/deb_test.sh dist/kbroker_amd64.deb
+      - uses: actions/upload-artifact@v7
+        with: {name: dist, path: dist, compression-level: 0, overwrite: true}
       - uses: actions/upload-artifact@v7
         with: {name: sdk, path: sdk/dist, compression-level: 0, overwrite: true}
+  build-images:
+    strategy:
+      matrix: {os: [ubuntu-latest, ubuntu-24.04-arm]}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v7
+        with: {fetch-depth: 0}
+      - uses: ./.github/actions/prerequisites
+      - run: packaging/release/images.sh "$RUNNER_TEMP/images"
+      - uses: actions/upload-artifact@v7
+        with: {name: "images-${{ runner.arch }}", path: "${{ runner.temp }}/images", overwrite: true}
+  check-java:
+    needs: build
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
+        with: {name: sdk, path: sdk/dist}
+      - run: packaging/release/maven.sh --check sdk/dist/java
+        env:
+          MAVEN_UPLOAD_URL: ${{ vars.MAVEN_UPLOAD_URL }}
+          MAVEN_TOKEN: ${{ secrets.MAVEN_TOKEN }}
+          MAVEN_GPG_KEY: ${{ secrets.MAVEN_GPG_KEY }}
+          MAVEN_GPG_PASSPHRASE: ${{ secrets.MAVEN_GPG_PASSPHRASE }}
+
+  # The images go first, because the release's chart refers to them.
+  images:
+    needs: [build, build-images, check-java]
+    runs-on: ubuntu-latest
+    permissions: {contents: read, packages: write}
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
+        with: {pattern: images-*, merge-multiple: true, path: "${{ runner.temp }}/images"}
+      - run: docker login "${RELEASE_IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+        env: {TOKEN: "${{ github.token }}"}
+      - run: packaging/release/push_images.sh "$RUNNER_TEMP/images"
+  release:
+    needs: images
+    runs-on: ubuntu-latest
+    permissions: {contents: write}
+    steps:
+      - uses: actions/checkout@v7
+        with: {fetch-depth: 0}
+      - uses: actions/download-artifact@v8
+        with: {name: dist, path: dist}
       - run: packaging/release/github.sh
         env: {GH_TOKEN: "${{ github.token }}"}
 

@@ -13,7 +13,7 @@ func TestChart_never_keeps_a_stale_latest_image(t *testing.T) {
 	t.Parallel()
 	released := t.TempDir()
 	pack := exec.CommandContext(t.Context(), "../../packaging/release/chart.sh", released)
-	pack.Env = append(os.Environ(), "RELEASE_TAG=v1.2.3-rc.1")
+	pack.Env = append(os.Environ(), "RELEASE_TAG=v1.2.3-rc.1", "RELEASE_IMAGE=example.com/Owner/kbroker")
 	if out, err := pack.CombinedOutput(); err != nil {
 		t.Fatalf("packaging the chart: %v\n%s", err, out)
 	}
@@ -23,6 +23,8 @@ func TestChart_never_keeps_a_stale_latest_image(t *testing.T) {
 		{chart, inRegistry + ",image.tag=v1.0.0", "example.com/kbroker:v1.0.0", "IfNotPresent"},
 		{chart, inRegistry + ",image.pullPolicy=Never", "example.com/kbroker:latest", "Never"},
 		{chart, "replicas=1", "kbroker:latest", "IfNotPresent"},
+		{released + "/kbroker", "replicas=1", "example.com/owner/kbroker:v1.2.3-rc.1", "IfNotPresent"},
+		{released + "/kbroker", "image.repository=kbroker,image.tag=latest", "kbroker:latest", "IfNotPresent"},
 		{released + "/kbroker", inRegistry, "example.com/kbroker:v1.2.3-rc.1", "IfNotPresent"},
 	} {
 		out, err := helm(t, "template", "kbroker", c.chart, "--set", c.values)

@@ -73,7 +73,7 @@ func TestWorkflow_builds_with_the_latest_fixes_of_the_modules_Go_version(t *test
 	t.Parallel()
 	minor := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindStringSubmatch(testkit.ReadFile(t, "../../go.mod"))[1]
 	want := "{go-version: " + minor + ".x, check-latest: true}"
-	if !strings.Contains(testkit.ReadFile(t, "../../.github/workflows/release.yml"), want) {
-		t.Errorf("release.yml doesn't set up Go with %s", want)
+	if !strings.Contains(testkit.ReadFile(t, "../../.github/actions/prerequisites/action.yml"), want) {
+		t.Errorf("the workflows don't set up Go with %s", want)
 	}
 }

@@ -91,6 +91,11 @@ func TestMaven_succeeds_only_once_the_deployment_is_published(t *testing.T) {
 	sh.fails("MAVEN_TOKEN=wrong "+publish, "the upload failed: invalid token")
 	sh.fails("cp -R java large; head -c 76000000 /dev/urandom >large/$FILE.jar; $SCRIPTS/maven.sh large",
 		"the bundle has 76 MB, and the limit is 75 MB")
+	sh.run("MAVEN_GPG_KEY= $SCRIPTS/maven_bundle.sh java unsigned.zip; unzip -l unsigned.zip $FILE.jar.sha1")
+	const check = "$SCRIPTS/maven.sh --check java"
+	sh.fails("MAVEN_TOKEN=wrong "+check, "rejects MAVEN_TOKEN with HTTP 401")
+	sh.fails("MAVEN_GPG_PASSPHRASE=wrong "+check, "signing failed")
+	sh.run(check) // the count of uploads below shows that it has made none
 	sh.fails(publish, "no public key")
 	sh.run(publish)
 	sh.prints(publish, "Maven Central already has 1.2.3")

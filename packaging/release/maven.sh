@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# maven.sh DIR: signs the Maven repository that sdk/build.sh has put into DIR, uploads it to Maven Central, and waits
-# until it is published. It can be run again after a failure.
+# maven.sh [--check] DIR: signs the Maven repository that sdk/build.sh has put into DIR, uploads it to Maven Central, and
+# waits until it is published. It can be run again after a failure. With --check, it stops before the upload.
 #
 #   MAVEN_UPLOAD_URL                       the Publisher API's address for bundles, ending in /api/v1/publisher/upload
 #   MAVEN_TOKEN                            USER:PASSWORD of a user token, in base64
@@ -9,16 +9,16 @@ set -euo pipefail
 # shellcheck source=packaging/release/common.sh
 . "$(dirname "$0")/common.sh"
 
-# Central allows about 80 MB a month. A release has six binaries, and takes most of that.
-max_megabytes=75
+only_check=
+if [ "$1" = --check ]; then
+  only_check=1
+  shift
+fi
 if prerelease; then
   echo "$version is a pre-release, so it isn't uploaded to Maven Central"
   exit
 fi
 for name in MAVEN_UPLOAD_URL MAVEN_TOKEN MAVEN_GPG_KEY; do [ "${!name:-}" ] || fail "$name is not set"; done
-for name in kbroker-junit kbroker-embedded-kafka; do
-  [ -f "$1/io/github/kbroker/$name/$version/$name-$version.pom" ] || fail "$1 has no $name $version"
-done
 
 # api PATH [CURL OPTION]...: prints the response. The token is passed in a file, because other users can read arguments.
 api() {
@@ -26,26 +26,22 @@ api() {
     "${@:2}" "${MAVEN_UPLOAD_URL%/upload*}/$1"
 }
 
-if api "published?namespace=io.github.kbroker&name=kbroker-junit&version=$version" | jq -e .published >/dev/null; then
+published="published?namespace=io.github.kbroker&name=kbroker-junit&version=$version"
+if api "$published" | jq -e .published >/dev/null; then
   echo "Maven Central already has $version"
   exit
 fi
 
-export GNUPGHOME=$work/gnupg
-trap 'gpgconf --kill gpg-agent; rm -rf "$work"' EXIT
-mkdir -m 700 "$GNUPGHOME"
-gpg --quiet --batch --import <<<"$MAVEN_GPG_KEY"
-cp -R "$1" "$work/bundle"
-find "$work/bundle" -name '*.jar' -o -name '*.pom' | while read -r file; do
-  gpg --batch --pinentry-mode loopback --passphrase-fd 0 --armor --detach-sign "$file" <<<"${MAVEN_GPG_PASSPHRASE:-}"
-  for sum in md5 sha1; do "${sum}sum" <"$file" | cut -d ' ' -f 1 >"$file.$sum"; done
-done
-(cd "$work/bundle" && python3 -m zipfile --create ../bundle.zip ./*)
-
-megabytes=$(($(wc -c <"$work/bundle.zip") / 1000000))
-((megabytes <= max_megabytes)) ||
-  fail "the bundle has $megabytes MB, and the limit is $max_megabytes MB. Was it built without xz?"
-echo "uploading $megabytes MB"
+"$(dirname "$0")/maven_bundle.sh" "$1" "$work/bundle.zip"
+if [ "$only_check" ]; then
+  code=$(api "$published" --output /dev/null --write-out '%{http_code}') || true
+  case $code in
+  000) fail "MAVEN_UPLOAD_URL can't be reached" ;;
+  401 | 403) fail "Maven Central rejects MAVEN_TOKEN with HTTP $code" ;;
+  esac
+  echo "the bundle of $version is signed, and wasn't uploaded"
+  exit
+fi
 id=$(api "upload?name=kbroker-$version&publishingType=AUTOMATIC" --form "bundle=@$work/bundle.zip") || fail "the upload failed: $id"
 
 # is_published: whether the deployment is complete. A failed status request is retried, a failed deployment isn't.
