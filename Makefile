@@ -30,6 +30,13 @@ QUICK_COMPAT = ./compat-tests/franzgo $$($(HAS_KCAT) && echo ./compat-tests/kcat
 COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed 's|.*/compat-tests/|./compat-tests/|'))
 # Tests with real processes mostly wait, so more of them run at a time than there are processors.
 COMPAT_TEST = $(WITH_BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
+# The parts of the nightly run, and the suites that they divide among themselves. Each part has a job of its own on GitHub.
+NIGHTLY := $(addprefix nightly-,unit simulations race race-simulations analyses first-run kdiff kafka-tests java clusters operations \
+	packages deployments clients installs background upgrade compare fuzz images)
+CLUSTER_SUITES := $(addprefix ./compat-tests/,chaos cluster crash scrub)
+OPERATION_SUITES := $(addprefix ./compat-tests/,backup follow monitoring routine)
+PACKAGE_SUITES := $(addprefix ./compat-tests/,sdk testcontainers)
+DEPLOYMENT_SUITES := $(addprefix ./compat-tests/,helm posted readme release)
 LAST_RELEASE := a821d65e
 # The commit whose brokers `make upgrade` replaces.
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
@@ -42,14 +49,14 @@ GOLANGCI_VERSION := 2.12.2
 GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
 # With the flags of the build, each package is compiled once. go vet's checks are part of make lint.
-test test-all test-more test-nightly: export CGO_ENABLED := 0
-test test-all test-more test-nightly race: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS) -vet=off
+test test-all test-more $(NIGHTLY): export CGO_ENABLED := 0
+test test-all test-more $(NIGHTLY) race: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS) -vet=off
 # In CI, the property tests try the same inputs in each run. The nightly run tries new ones.
 test test-more: export RAPID_SEED ?= 1
 
 .DEFAULT_GOAL := help
 .PHONY: help run cluster cluster-down build test test-all test-more test-nightly test-portable test-first-run test-windows test-arm64 api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-tests kafka-versions ecosystem upgrade compare compose image-test chaos docs docker dist sdk clean
-.PHONY: release-check
+.PHONY: $(NIGHTLY) nightly-parts kcat packaging-test vulnerabilities release-check
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^##@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -114,10 +121,49 @@ test-all: ## everything that CI runs: make test, then make test-more
 test-more: build ## the rest of CI: linters, the public API, simulations, slow tests, clusters of real processes, the packages in sdk/, the race detector
 	$(WITH_BIN) GO='$(GO)' MAKE='$(MAKE)' .ci/test-more.sh $(SIMULATIONS) $(ANALYSES)
 
-test-nightly: build ## what CI leaves out: every seed and crash point, background work during restarts, Kafka's responses beside ours, Kafka's own tests, all clients, an upgrade, the comparison with the last release, the race detector on all packages
-	failed=0; $(GO) test -p 3 -timeout 30m $(UNIT) || failed=1; \
-	$(WITH_BIN) KBROKER_CHAOS=5m $(GO) test -count=1 -timeout 30m ./compat-tests/chaos -run TestBackgroundWork || failed=1; \
-	$(MAKE) --keep-going api cross test-portable test-first-run kdiff kafka-tests compat upgrade compare race lint FROM=$(LAST_RELEASE) && exit $$failed
+test-nightly: ## what CI leaves out, in parts that can also run alone; make nightly-parts lists them
+	$(MAKE) --keep-going $(NIGHTLY)
+
+nightly-parts: ## list the parts of the nightly run, each of which is a target
+	@printf '%s\n' $(NIGHTLY)
+
+nightly-unit:
+	$(GO) test -p 3 -timeout 30m $(filter-out $(SIMULATIONS),$(UNIT))
+nightly-simulations:
+	$(GO) test -p 3 -timeout 30m $(SIMULATIONS)
+nightly-race:
+	$(MAKE) race RACED='$(filter-out $(SIMULATIONS),$(UNIT))'
+nightly-race-simulations:
+	$(MAKE) race RACED='$(SIMULATIONS)'
+nightly-analyses: api cross test-portable lint
+nightly-first-run: test-first-run
+nightly-kdiff: kdiff
+nightly-kafka-tests: kafka-tests
+nightly-java: build kcat
+	$(COMPAT_TEST) ./compat-tests/java
+nightly-clusters: build kcat
+	$(COMPAT_TEST) $(CLUSTER_SUITES)
+nightly-operations: build kcat
+	KBROKER_FOLLOW_JAVA=1 $(COMPAT_TEST) $(OPERATION_SUITES)
+nightly-packages: build kcat
+	$(COMPAT_TEST) $(PACKAGE_SUITES)
+nightly-deployments: build kcat packaging-test
+	$(COMPAT_TEST) $(DEPLOYMENT_SUITES)
+# This part has all other suites, so a new one can't be forgotten.
+nightly-clients: build kcat
+	$(COMPAT_TEST) $(filter-out ./compat-tests/java $(CLUSTER_SUITES) $(OPERATION_SUITES) $(PACKAGE_SUITES) $(DEPLOYMENT_SUITES),$(COMPAT))
+nightly-installs: build
+	KBROKER_SDK_INSTALL=1 $(COMPAT_TEST) ./compat-tests/sdk -run Install
+nightly-background: build
+	$(WITH_BIN) KBROKER_CHAOS=5m $(GO) test -count=1 -timeout 30m ./compat-tests/chaos -run TestBackgroundWork
+nightly-upgrade:
+	$(MAKE) upgrade FROM=$(LAST_RELEASE)
+nightly-compare: compare
+nightly-fuzz: fuzz
+nightly-images: image-test compose
+
+kcat:
+	compat-tests/kcat/install.sh
 
 api: ## compare the public Go API with that of each released commit, and run their kbrokertest tests; needs the git history
 	cd compat-tests/api && $(GO) test -count=1 -timeout 30m $(APIFLAGS) ./...
@@ -138,8 +184,7 @@ compare: build ## run the same workloads (all, or those that match ONLY) on this
 
 ##@ Real clients and Apache Kafka
 
-compat: build ## real clients against the built binary: franz-go, kcat, Java and Python where there are any, and kill -9
-	compat-tests/kcat/install.sh
+compat: build kcat ## real clients against the built binary: franz-go, kcat, Java and Python where there are any, and kill -9
 	$(COMPAT_TEST) ./compat-tests/java $(COMPAT) # java takes longest, so it starts first
 
 kdiff: build ## the same requests to Apache Kafka and to us, and every difference (needs Java and Maven)
@@ -186,6 +231,9 @@ fuzz: ## every fuzz target for FUZZTIME (20s)
 	for t in $$(grep -oE '^func Fuzz[A-Za-z0-9_]+' $$f | cut -c6-); do echo "== $$d $$t"; \
 	$(GO) test $$d -run '^$$' -fuzz "^$$t$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1x; done; done
 
+vulnerabilities: ## govulncheck of the program and the public packages; needs Go's vulnerability database on the internet
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./cmd/kbroker ./kbrokertest ./control/...
+
 mutate: ## how many of MUTANTS (60) one-line faults each package's own tests find, for MUTATE (directories); about 12 CPU minutes for all
 	$(GO) run ./internal/testutil/mutate -n $(MUTANTS) -seed $(MUTATESEED) $(MUTATE)
 
@@ -207,7 +255,14 @@ test-arm64: ## the same with the Linux arm64 build, under qemu-user
 	compat-tests/systems/arm64.sh $(PACKAGES)
 
 compose: ## build and run docker-compose.yml's three brokers, kill one after the other under load, and check; needs a Docker engine and ports 9092, 9192 and 9292
+	. compat-tests/prerequisites.sh && need_docker && \
 	KBROKER_COMPOSE=1 $(GO) test -count=1 -timeout 20m -v ./compat-tests/cluster -run TestComposeUp
+
+# -count=1, because cached results ignore the files of other modules.
+packaging-test: ## the Helm chart and the manual's manifests against Kubernetes' types, and the dashboard; needs Helm or micromamba
+	@packaging/helm/helm.sh version >/dev/null || [ -z "$$REQUIRE_PREREQUISITES" ]
+	$(GO) -C packaging/kubernetes test -count=1 ./...
+	$(GO) -C packaging/monitoring/generate test -count=1 ./...
 
 image-test: ## build both images, and start kbroker:kafka as Testcontainers, compose files and people start Kafka's images; needs a Docker engine
 	compat-tests/image.sh

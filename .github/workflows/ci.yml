@@ -14,7 +14,7 @@ jobs:
   other-systems:
     strategy:
       fail-fast: false
-      matrix: {os: [windows-latest, macos-latest]}
+      matrix: {os: [windows-latest, macos-latest, ubuntu-24.04-arm]}
     runs-on: ${{ matrix.os }}
     timeout-minutes: 90
     defaults: {run: {shell: bash}}

@@ -6,16 +6,13 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 [ "$(uname)" = Linux ] || fail "a release is built and checked on Linux"
-need go git bsdtar xz python3 npm mvn java
-packaging/helm/helm.sh version >/dev/null
+need go git make bsdtar xz python3 npm mvn java
 export REQUIRE_PREREQUISITES=${REQUIRE_PREREQUISITES:-software}
 packaging/release/tag.sh >/dev/null
 packaging/release/notes.sh >/dev/null
 [ -z "$(git status --porcelain)" ] || fail "the working tree has changes, so the release wouldn't match $tag"
 
-# -count=1, because cached results ignore the files of other modules.
-go -C packaging/kubernetes test -count=1 ./...
-go -C packaging/monitoring/generate test -count=1 ./...
+make packaging-test
 
 packaging/dist.sh
 SDK_BINARIES=dist sdk/build.sh

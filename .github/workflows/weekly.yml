@@ -1,0 +1,17 @@
+name: weekly
+on:
+  schedule: [{cron: "17 4 * * 0"}]
+  workflow_dispatch:
+permissions: {contents: read}
+jobs:
+  test:
+    strategy:
+      fail-fast: false
+      matrix: {target: [sim, chaos, kdiff-cluster, kafka-versions, ecosystem, release-check]}
+    runs-on: ubuntu-latest
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@v7
+        with: {fetch-depth: 0} # Go derives the module's version from the tags
+      - uses: ./.github/actions/prerequisites
+      - run: .github/as-root.sh make ${{ matrix.target }}
