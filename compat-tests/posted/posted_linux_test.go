@@ -96,6 +96,8 @@ var posted = map[string]struct {
 	"only-voter.yml":        {running: 1, ends: "KBROKER_BOOTSTRAP_EXPECT=1"},
 	"only-voter-joined.yml": {clients: []client{{address: "kafka-2:9092"}}},
 
+	"advertised-host.yml": {clients: []client{{address: "kafka:9092"}}},
+
 	"bitnami-no-host.yml": {clients: []client{{address: "kafka:9092"}, {address: "localhost:9094"}}},
 	"bitnami-users.yml": {clients: []client{{address: "kafka:9092"},
 		{address: "localhost:9093", login: "PLAIN alice alice-secret"},

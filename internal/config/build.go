@@ -96,7 +96,6 @@ func (b *builder) get(name string) (Setting, bool) {
 
 func (b *builder) build() (*Config, error) {
 	c := &Config{own: b.own}
-	b.warnUnknownProperties()
 	profile, err := b.oneOf(ownProfile, string(ProfileDev), string(ProfileProduction))
 	if err != nil {
 		return nil, err
@@ -138,6 +137,8 @@ func (b *builder) build() (*Config, error) {
 	} else if c.Listeners, err = b.resolveListeners(); err != nil {
 		return nil, err
 	}
+	b.applyAdvertisedVariables(c.Listeners)
+	b.warnUnknownProperties()
 	b.deriveHTTPPort(c)
 	if err := b.checkUsers(c); err != nil {
 		return nil, err

@@ -10,6 +10,9 @@ const (
 	ownBackups  = "backups"
 )
 
+// maxHostName is the maximum length of a DNS name.
+const maxHostName = 253
+
 var httpSettings = []ownSetting{
 	{name: ownHTTPHost, argument: "NAME", repeatable: true, separator: ",",
 		doc: "Host name that browsers may use to reach the --http listener. *.DOMAIN allows all names in that domain. IP " +
@@ -25,7 +28,7 @@ var httpSettings = []ownSetting{
 func (b *builder) httpPaths(c *Config) (err error) {
 	hosts := b.own[ownHTTPHost]
 	for _, name := range hosts.values {
-		if !isName(strings.TrimPrefix(name, "*."), 253, ".-_") {
+		if !isName(strings.TrimPrefix(name, "*."), maxHostName, ".-_") {
 			return hosts.problem(ownHTTPHost, "invalid host name %q: must be NAME or *.DOMAIN, without a port", name)
 		}
 	}

@@ -140,6 +140,9 @@ type Listener struct {
 	AdvertisedHost string
 	// AdvertisedPort is the port that is advertised with AdvertisedHost.
 	AdvertisedPort int32
+	// PublishedPort is the port on a container's host, if it is known. Without an AdvertisedHost, the clients that
+	// connect through that port get it.
+	PublishedPort int32
 }
 
 // advertised returns the advertised address as HOST:PORT, or auto.

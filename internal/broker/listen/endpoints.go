@@ -1,6 +1,7 @@
 package listen
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"slices"
@@ -38,6 +39,7 @@ type Endpoints struct {
 	hasPeers  func() bool
 	listeners []string
 	bound     map[string][]string // each listener's addresses, as HOST:PORT
+	published map[string]int32    // each listener's port on the container's host; 0 for its own port
 
 	mu         sync.RWMutex
 	configured map[string]hostPort // by listener; absent means auto
@@ -48,10 +50,12 @@ type Endpoints struct {
 // nil.
 func NewEndpoints(cfg *config.Config, hasPeers func() bool) *Endpoints {
 	e := &Endpoints{nodeID: cfg.NodeID, container: sync.OnceValue(findContainerNetwork), hasPeers: hasPeers,
-		bound: map[string][]string{}, configured: map[string]hostPort{}, override: map[string]hostPort{}}
+		bound: map[string][]string{}, published: map[string]int32{},
+		configured: map[string]hostPort{}, override: map[string]hostPort{}}
 	for _, l := range cfg.Listeners {
 		e.listeners = append(e.listeners, l.Name)
 		e.bound[l.Name] = l.Addresses
+		e.published[l.Name] = l.PublishedPort
 		if l.AdvertisedHost != "" {
 			e.configured[l.Name] = hostPort{l.AdvertisedHost, l.AdvertisedPort}
 		}
@@ -115,7 +119,7 @@ func (e *Endpoints) auto(listener string, localAddr, remoteAddr net.Addr) (strin
 	}
 	remote, err := netip.ParseAddrPort(remoteAddr.String())
 	if err == nil && !address.IsLoopback() && e.container().published(address, normalizeAddr(remote.Addr())) {
-		return "localhost", int32(local.Port()), true
+		return "localhost", cmp.Or(e.published[listener], int32(local.Port())), true
 	}
 	return address.String(), int32(local.Port()), true
 }

@@ -44,6 +44,21 @@ func TestEndpoints_auto_is_the_address_at_which_the_client_came_in(t *testing.T)
 	}
 }
 
+func TestEndpoints_only_clients_of_the_published_port_get_its_number(t *testing.T) {
+	cfg := configtest.New(t, nil)
+	cfg.Listeners[0].PublishedPort = 29092
+	e := NewEndpoints(cfg, nil)
+	e.container = func() containerNetwork {
+		return containerNetwork{gateways: map[netip.Addr]bool{netip.MustParseAddr("172.17.0.1"): true}}
+	}
+	for remote, want := range map[string]hostPort{"172.17.0.1:50000": {"localhost", 29092},
+		"172.17.0.3:50000": {"172.17.0.2", 9092}} {
+		if host, port, _ := e.auto("PLAINTEXT", tcp("172.17.0.2:9092"), tcp(remote)); (hostPort{host, port}) != want {
+			t.Errorf("the address for a client at %s: got %s:%d, want %v", remote, host, port, want)
+		}
+	}
+}
+
 func TestEndpoints_what_is_set_at_run_time_wins_over_the_configuration_and_that_over_auto(t *testing.T) {
 	cfg := configtest.New(t, map[string]string{
 		"kafka:listeners":                      "A://127.0.0.1:0,B://127.0.0.1:0",
