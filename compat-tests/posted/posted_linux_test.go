@@ -97,6 +97,7 @@ var posted = map[string]struct {
 	"only-voter-joined.yml": {clients: []client{{address: "kafka-2:9092"}}},
 
 	"advertised-host.yml": {clients: []client{{address: "kafka:9092"}}},
+	"shared-env-file.yml": {clients: []client{{address: "kafka:9092"}}, warns: []string{"valid only for clients"}},
 
 	"bitnami-no-host.yml": {clients: []client{{address: "kafka:9092"}, {address: "localhost:9094"}}},
 	"bitnami-users.yml": {clients: []client{{address: "kafka:9092"},

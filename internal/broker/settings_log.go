@@ -8,6 +8,10 @@ func (b *Broker) logSettings() {
 	for _, w := range b.cfg.Warnings {
 		b.log.Warn("setting may not have the intended effect", "setting", w.Place, "reason", w.Text)
 	}
+	for _, v := range b.cfg.SharedVariables {
+		b.log.Info("a variable that clients also use configures this broker", "variable", v.Name, "value", v.Value,
+			"effect", v.Effect)
+	}
 	if len(b.cfg.Ignored) > 0 {
 		b.log.Info("ignoring settings that have no effect in kbroker", "settings", strings.Join(b.cfg.Ignored, ", "))
 	}

@@ -163,7 +163,7 @@ func (b *builder) build() (*Config, error) {
 		return nil, err
 	}
 	c.ControllerListeners = b.unusedControllerListeners(c)
-	c.Warnings = b.warnings
+	c.Warnings, c.SharedVariables = b.warnings, b.sharedVariables()
 	return c, b.static(c)
 }
 

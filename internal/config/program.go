@@ -119,6 +119,8 @@ type Config struct {
 	Ignored []string
 	// Warnings lists settings that don't have the effect that a user would expect. The broker logs each warning.
 	Warnings []Warning
+	// SharedVariables lists the variables in effect that may have been meant for a client. The broker logs each.
+	SharedVariables []SharedVariable
 
 	own   map[string]ownValue
 	users users // the users from --user and --user-file

@@ -25,6 +25,10 @@ func (b *builder) addFromKafka(s Setting) {
 		b.unknownProperties = append(b.unknownProperties, s)
 		return
 	}
+	if ok && isOnlyForClients(k, s) {
+		b.warn(s.Origin, "ignoring %s=%.100s, which is valid only for clients", s.Name, s.Value)
+		return
+	}
 	// An empty controller.quorum.voters counts as not set. Kafka allows it if bootstrap servers are used instead.
 	if s.Name == quorumVoters && trim(s.Value) == "" {
 		delete(b.kafka, s.Name)

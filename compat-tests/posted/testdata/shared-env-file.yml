@@ -1,0 +1,5 @@
+# The broker gets the variables of an application.
+services:
+  kafka:
+    image: kbroker:kafka
+    environment: {KAFKA_COMPRESSION_TYPE: none}
