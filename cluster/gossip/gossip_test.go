@@ -297,3 +297,14 @@ func TestLogBridge_logs_unreadable_messages_once_per_interval(t *testing.T) {
 		t.Errorf("log after the interval: want two lines and suppressed=4, got\n%s", got)
 	}
 }
+
+func TestLogBridge_does_not_blame_the_key_for_a_probe_or_a_failed_connection(t *testing.T) {
+	log := &testkit.Output{}
+	l := newLogBridge(slog.New(slog.NewTextHandler(log, nil)))
+	for _, line := range []string{`discarding stream with unacceptable label "":`,
+		"failed to receive and remove the stream label header: read tcp: connection reset by peer",
+		"failed to receive: read tcp: i/o timeout"} {
+		fmt.Fprintln(l, "[ERR] memberlist:", line, "from=127.0.0.1:1")
+	}
+	expect.Equal(t, "the log", log.String(), "")
+}

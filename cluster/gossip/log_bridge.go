@@ -20,6 +20,11 @@ var unreadableMarkers = []string{
 	"encrypt", "remote state",
 }
 
+// connectionMarkers are substrings of the lines that say nothing about a key: the connection failed, or it had no
+// gossip. Nodes that wait for their controllers probe the gossip port with empty connections, and so do health checks.
+var connectionMarkers = []string{`stream with unacceptable label ""`, "i/o timeout", "connection reset",
+	"closed network connection"}
+
 // logBridge forwards memberlist's log lines. Lines about unreadable messages become warnings, at most one per
 // unreadableLogInterval. All others are logged at debug level, because Gossip itself logs membership changes.
 type logBridge struct {
@@ -50,7 +55,8 @@ func (l *logBridge) Write(p []byte) (int, error) {
 
 func isUnreadable(line string) bool {
 	lower := strings.ToLower(line)
-	return slices.ContainsFunc(unreadableMarkers, func(w string) bool { return strings.Contains(lower, w) })
+	inLine := func(marker string) bool { return strings.Contains(lower, marker) }
+	return slices.ContainsFunc(unreadableMarkers, inLine) && !slices.ContainsFunc(connectionMarkers, inLine)
 }
 
 func (l *logBridge) logUnreadable(line string) {
