@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/kbroker/kbroker/internal/base/text"
@@ -37,33 +38,57 @@ type JAASFile struct {
 // JAAS returns the JAAS file. If a listener uses SASL, the file was read when the configuration was loaded.
 func (c *Config) JAAS() JAASFile { return c.jaas }
 
-// jaasFile reads the JAAS file that the JVM options specify.
-func jaasFile(environ map[string]string) JAASFile {
-	f, variable := JAASFile{Properties: map[string]Secret{}}, ""
-	for _, options := range javaOptions {
+// JavaOptions is what the JVM options in the environment define.
+type JavaOptions struct {
+	// Properties holds the Java system properties.
+	Properties map[string]Secret
+	// JAASPath is the JAAS file, or "". JAASPlace names it with its variable, for error messages.
+	JAASPath, JAASPlace string
+}
+
+// ParseJavaOptions reads the JVM options in some variables. Later variables take precedence.
+func ParseJavaOptions(getenv func(string) string, variables ...string) JavaOptions {
+	o, jaasVariable := JavaOptions{Properties: map[string]Secret{}}, ""
+	for _, variable := range variables {
 		// Split at all spaces, even those between quotes, as Kafka's scripts do.
-		for _, option := range strings.Fields(unquote(environ[options])) {
+		for _, option := range strings.Fields(unquote(getenv(variable))) {
 			if definition, ok := strings.CutPrefix(unquote(option), "-D"); ok {
 				name, value, _ := strings.Cut(definition, "=")
-				f.Properties[name] = Secret(unquote(value))
+				o.Properties[name] = Secret(unquote(value))
 				if name == jaasProperty {
-					variable = options
+					jaasVariable = variable
 				}
 			}
 		}
 	}
+
 	// In -Dproperty==FILE, the second equals sign tells Java to ignore its default JAAS files. It is not part of the path.
-	named := strings.TrimPrefix(string(f.Properties[jaasProperty]), "=")
-	if named == "" {
+	if o.JAASPath = strings.TrimPrefix(string(o.Properties[jaasProperty]), "="); o.JAASPath == "" {
+		return o
+	}
+	o.JAASPlace = "environment " + jaasVariable + ": " + o.JAASPath
+	if u, err := url.Parse(o.JAASPath); err == nil && u.Scheme == "file" {
+		o.JAASPath = text.FileURLPath(u)
+	}
+	return o
+}
+
+// JavaOptionsOfTools reads the JVM options that apply to Kafka's command-line tools. Confluent's tools for schemas have
+// a variable of their own.
+func JavaOptionsOfTools(getenv func(string) string) JavaOptions {
+	variables := slices.DeleteFunc(slices.Clone(javaOptions), func(name string) bool { return name == "EXTRA_ARGS" })
+	return ParseJavaOptions(getenv, append([]string{"SCHEMA_REGISTRY_OPTS"}, variables...)...)
+}
+
+// jaasFile reads the JAAS file that the JVM options specify.
+func jaasFile(environ map[string]string) JAASFile {
+	o := ParseJavaOptions(func(name string) string { return environ[name] }, javaOptions...)
+	f := JAASFile{Place: o.JAASPlace, Properties: o.Properties}
+	if o.JAASPlace == "" {
 		return f
 	}
-	f.Place = "environment " + variable + ": " + named
-	path := named
-	if u, err := url.Parse(named); err == nil && u.Scheme == "file" {
-		path = text.FileURLPath(u)
-	}
-	var content string
-	if path, f.Err = Path(path); f.Err == nil {
+	var path, content string
+	if path, f.Err = Path(o.JAASPath); f.Err == nil {
 		content, f.Err = readSmallText(path)
 	}
 	f.Text = Secret(content)

@@ -265,7 +265,7 @@ func (c *call) connect(props map[string]string, opts ...kgo.Opt) (err error) {
 	if s.Brokers, err = kafkaclient.Addresses(c.text("bootstrap-server")); err != nil {
 		return usageErrorf("%v", err)
 	}
-	if c.client, err = c.machine.Connect(c.ctx, s, opts...); err == nil {
+	if c.client, err = connectLikeJava(c.ctx, c.machine, s, opts...); err == nil {
 		c.admin = kadm.NewClient(c.client)
 	}
 	return err

@@ -77,7 +77,7 @@ func ready(ctx context.Context, m machine.Machine, args []string, io IO) int {
 	s.ConnectTimeout = time.Duration(numbers[1]) * time.Second
 	ctx, cancel := context.WithTimeout(ctx, s.ConnectTimeout)
 	defer cancel()
-	client, err := m.Connect(ctx, s)
+	client, err := connectLikeJava(ctx, m, s)
 	if err != nil {
 		return fail(err)
 	}

@@ -44,6 +44,7 @@ const defaultRegistryURL = "http://localhost:8081"
 // The Kafka client must already be connected.
 func (c *call) registry(props map[string]string) (*client.Client, error) {
 	onHost := machine.IsHost(c.machine)
+	props = withRegistryStores(c.machine, props)
 	for name := range props {
 		if !onHost && strings.HasPrefix(name, "schema.registry.ssl.") {
 			return nil, machine.ErrTLS
