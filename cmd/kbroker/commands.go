@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -255,12 +256,16 @@ func (p program) healthCommand() *cobra.Command {
 				return awaitHealthy(cmd.Context(), wait, timeout,
 					func(ctx context.Context) error { return checkKafkaListener(ctx, cfg, cfg.Listeners[0]) })
 			}
-			address, err := brokerURL(cfg, args)
-			if err != nil {
+			if _, err := brokerURL(cfg, args); err != nil && !errors.Is(err, errNoHTTPPortYet) {
 				return err
 			}
-			return awaitHealthy(cmd.Context(), wait, timeout,
-				func(ctx context.Context) error { return checkReady(ctx, cfg, address, p.out) })
+			return awaitHealthy(cmd.Context(), wait, timeout, func(ctx context.Context) error {
+				address, err := brokerURL(cfg, args)
+				if err != nil {
+					return err
+				}
+				return checkReady(ctx, cfg, address, p.out)
+			})
 		},
 	}
 	cmd.Flags().Var(text.NewDurationFlag(&timeout, 2*time.Second), "timeout", "How long to wait for a response.")

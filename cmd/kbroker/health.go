@@ -38,6 +38,12 @@ func brokerURL(cfg *config.Config, args []string) (string, error) {
 			return "", usageError{fmt.Errorf("invalid HTTP address %q: must be HOST:PORT", args[0])}
 		}
 	}
+	if len(args) == 0 {
+		var err error
+		if address, err = boundHTTP(address); err != nil {
+			return "", err
+		}
+	}
 	if address == "" {
 		return "", errors.New("HTTP is disabled in this configuration. Use --http HOST:PORT to query a broker that has " +
 			"an HTTP listener")

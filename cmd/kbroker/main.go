@@ -40,6 +40,7 @@ func programVersion() string {
 
 func main() {
 	ctx := signalContext()
+	useBoundHTTP()
 	if tool, args := kafkaTool(os.Args); tool != "" {
 		os.Exit(kafka.Call(ctx, tool, args, kafka.IO{In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
 			Version: programVersion(), DescribeController: describeController}))
@@ -77,6 +78,7 @@ func runBroker(ctx context.Context, cfg *config.Config, log *slog.Logger) error 
 		Ready: func(b *broker.Broker) { announceReady(cfg, b, log, os.Stdout, os.Stderr) },
 		Deps:  broker.Deps{Clusters: clusters, TieredStore: bucket},
 	}
+	allowImageHTTPFallback(cfg, log, &options)
 	if z := cfg.ZooKeeper; z != nil {
 		return broker.RunWithZooKeeper(ctx, cfg, log, options, zookeeper.New(z.Servers, z.Chroot))
 	}

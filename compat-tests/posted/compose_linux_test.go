@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
@@ -103,8 +102,7 @@ func (e *engine) createProject(t *testing.T, file string) *project {
 		for _, volume := range s.Volumes {
 			from, to, _ := strings.Cut(volume, ":")
 			if from == "data" {
-				testkit.Check(t, os.MkdirAll(c.root+to, 0o755))
-				testkit.Check(t, syscall.Mount("tmpfs", c.root+to, "tmpfs", 0, ""))
+				c.mount(t, to)
 				continue
 			}
 			// The image's link to that folder is absolute, so it would lead out of the container from here.

@@ -113,6 +113,8 @@ type Options struct {
 	Ready func(*Broker)
 	// FallbackHTTP, if set, is the address of the HTTP server if the configured one is unavailable.
 	FallbackHTTP string
+	// HTTPBound, if set, is called with the address of the HTTP server before that serves requests.
+	HTTPBound func(net.Addr)
 	Deps
 
 	meeting *meetingLoop // nil unless the broker runs under RunWithZooKeeper

@@ -26,6 +26,9 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 			return listen.Error("http", b.cfg.HTTP, err, "choose another address, or pass --http off")
 		}
 		b.httpAddr = listeners[0].Addr()
+		if b.options.HTTPBound != nil {
+			b.options.HTTPBound(b.httpAddr)
+		}
 		for _, l := range listeners {
 			b.components.Go(func() error { return b.http.Serve(httpCtx, b.encryption.EncryptedHTTP(l)) })
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/systemroots"
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/redpanda"
 )
 
@@ -27,8 +28,9 @@ const (
 	healthInterval   = 250 * time.Millisecond
 )
 
-// adminURLs returns the addresses of the Admin API: admin.hosts, or else port 9644 of the brokers' hosts.
-func adminURLs(settings map[string]string) (urls []string) {
+// adminURLs returns the addresses of the Admin API: admin.hosts, or else port 9644 of the brokers' hosts. On this
+// machine, the port of localHTTP takes the place of 9644.
+func adminURLs(settings map[string]string, localHTTP string) (urls []string) {
 	given := settings["admin.hosts"] != ""
 	for address := range strings.SplitSeq(cmp.Or(settings["admin.hosts"], settings["brokers"], "127.0.0.1"), ",") {
 		scheme, address, found := strings.Cut(strings.TrimSuffix(strings.TrimSpace(address), "/"), "://")
@@ -44,6 +46,9 @@ func adminURLs(settings map[string]string) (urls []string) {
 		}
 		if err != nil || !given {
 			port = adminPort
+			if _, local, err := net.SplitHostPort(localHTTP); err == nil && config.IsLoopback(host) {
+				port = local
+			}
 		}
 		urls = append(urls, scheme+"://"+net.JoinHostPort(host, port))
 	}
@@ -63,7 +68,7 @@ func (c *call) callAdmin(method, path string, body, response any) error {
 		}
 	}
 	var failures []error
-	for _, url := range adminURLs(settings) {
+	for _, url := range adminURLs(settings, c.machine.Getenv(config.Environment("http"))) {
 		status, content, err := c.requestAdmin(method, url+path, settings, encoded)
 		if err != nil {
 			failures = append(failures, err)

@@ -1,0 +1,71 @@
+package posted
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func TestHostNetwork(t *testing.T) {
+	e := sharedEngine(t)
+	// secondOf starts a broker with the defaults, and creates a second container in the same network.
+	secondOf := func(t *testing.T, variables ...string) (first, second *container) {
+		first, second = e.createWith(t), e.createWith(t, append(variables, "KAFKA_NODE_ID=2",
+			"KAFKA_LISTENERS=PLAINTEXT://:19092,CONTROLLER://:19093", "KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER")...)
+		second.jobs = first.jobs
+		e.startBroker(t, first)
+		return first, second
+	}
+
+	t.Run("the second broker takes a free HTTP port, and its commands use that", func(t *testing.T) {
+		t.Parallel()
+		first, second := secondOf(t)
+		e.startBroker(t, second)
+		second.logs(t, "the default HTTP port is in use")
+		second.succeeds(t, "kbroker healthcheck && /usr/bin/kbroker status", "broker 2")
+		second.succeeds(t, "rpk cluster config set default_topic_partitions 7 && "+
+			"kbroker topic create orders -b localhost:19092", "7 partitions")
+		first.succeeds(t, "kbroker healthcheck && kbroker status", "broker 1")
+	})
+
+	t.Run("a second broker that waits for its cluster is unhealthy", func(t *testing.T) {
+		t.Parallel()
+		_, second := secondOf(t, "KAFKA_CONTROLLER_QUORUM_VOTERS=2@localhost:19093,3@localhost:29093,4@localhost:39093")
+		second.start(t, slices.Concat(e.entrypoint, e.command))
+		testkit.Await(t, patience, "the warning about the port", func() bool {
+			return strings.Contains(second.output.String(), "the default HTTP port is in use")
+		})
+		second.fails(t, "kbroker healthcheck --timeout 1m", "HTTP status 503")
+		second.fails(t, "rpk cluster health", "Healthy: false")
+	})
+
+	t.Run("a second broker that runs its init scripts is unhealthy", func(t *testing.T) {
+		t.Parallel()
+		_, second := secondOf(t)
+		testkit.Check(t, writeFile(second.root+"/docker-entrypoint-initdb.d/wait.sh",
+			[]byte("echo waiting; until [ -e /tmp/go ]; do sleep 0.05; done")))
+		second.start(t, slices.Concat(e.entrypoint, e.command))
+		testkit.Await(t, patience, "the init script", func() bool { return second.output.String() != "" })
+		second.fails(t, "kbroker healthcheck", "has not opened its HTTP port")
+		second.succeeds(t, ": >/tmp/go; kbroker healthcheck --wait 2m && kbroker status", "broker 2")
+	})
+
+	t.Run("a port that the user has chosen doesn't fall back", func(t *testing.T) {
+		t.Parallel()
+		_, second := secondOf(t, "KBROKER_HTTP=127.0.0.1:9644")
+		second.start(t, slices.Concat(e.entrypoint, e.command))
+		if last := second.await(t); !strings.Contains(last, "9644") {
+			t.Errorf("the last line: got %q, want an error about port 9644", last)
+		}
+	})
+
+	t.Run("a failed second start in one container leaves it healthy", func(t *testing.T) {
+		t.Parallel()
+		c := e.createWith(t)
+		e.startBroker(t, c)
+		c.fails(t, "kafka-server-start", "9092")
+		c.succeeds(t, "kbroker healthcheck", "")
+	})
+}
