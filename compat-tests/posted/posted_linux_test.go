@@ -99,6 +99,13 @@ var posted = map[string]struct {
 	"advertised-host.yml": {clients: []client{{address: "kafka:9092"}}},
 	"shared-env-file.yml": {clients: []client{{address: "kafka:9092"}}, warns: []string{"valid only for clients"}},
 
+	"wurstmeister-commands.yml": {clients: []client{{address: "kafka:9092"}, {address: "localhost:9094"}},
+		data: "/kafka/kafka-logs-kafka"},
+	"wurstmeister-log-dirs.yml": {clients: []client{{address: "kafka:9092"}}, data: "/kafka"},
+	"debezium.yml":              {clients: []client{{address: "kafka:9092"}}, data: "/kafka/data/7"},
+	"debezium-roles.yml":        {clients: []client{{address: "broker:9092"}}},
+	"strimzi.yml":               {clients: []client{{address: "kafka:29092"}, {address: "localhost:9092"}}},
+
 	"bitnami-no-host.yml": {clients: []client{{address: "kafka:9092"}, {address: "localhost:9094"}}},
 	"bitnami-users.yml": {clients: []client{{address: "kafka:9092"},
 		{address: "localhost:9093", login: "PLAIN alice alice-secret"},

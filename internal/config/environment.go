@@ -22,6 +22,8 @@ var containerOnly = map[string]bool{
 	"KAFKA_SSL_KEYSTORE_FILENAME": true, "KAFKA_SSL_KEYSTORE_CREDENTIALS": true, "KAFKA_SSL_KEY_CREDENTIALS": true,
 	"KAFKA_SSL_TRUSTSTORE_FILENAME": true, "KAFKA_SSL_TRUSTSTORE_CREDENTIALS": true,
 	createTopics: true, "KAFKA_CREATE_TOPICS_SEPARATOR": true,
+	// Variables of Debezium's image.
+	"KAFKA_BROKER": true, "KAFKA_DATA": true,
 	// Variables of Bitnami's image.
 	"KAFKA_ENABLE_KRAFT": true, "KAFKA_CLIENT_LISTENER_NAME": true, "KAFKA_CLIENT_SASL_MECHANISM": true,
 	"KAFKA_CONTROLLER_USER": true, "KAFKA_CONTROLLER_PASSWORD": true, "KAFKA_CERTIFICATE_PASSWORD": true,

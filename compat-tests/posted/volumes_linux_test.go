@@ -1,0 +1,68 @@
+package posted
+
+import (
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func TestVolumesBelowKafka(t *testing.T) {
+	e := sharedEngine(t)
+	const standard, debezium = "/var/lib/kafka/data", "/kafka/data/1"
+	kafkaWrote := func(t *testing.T, c *container) {
+		testkit.Check(t, os.CopyFS(c.root+debezium, os.DirFS("../../internal/offline/adopt/testdata/secured")))
+	}
+	for name, want := range map[string]struct {
+		mount, variable string
+		prepare         func(*testing.T, *container)
+		data, log       string
+	}{
+		"Kafka's data is imported": {mount: "/kafka/data", prepare: kafkaWrote, data: debezium,
+			log: "imported Kafka's data"},
+		"Kafka's data stays if importing is off": {mount: "/kafka/data", variable: "KBROKER_ADOPT=false",
+			prepare: kafkaWrote, data: standard, log: "can't be imported"},
+		"Kafka's data that can't be imported causes a warning": {mount: "/kafka/data", data: standard,
+			log: "can't be imported", prepare: func(t *testing.T, c *container) {
+				kafkaWrote(t, c)
+				testkit.WriteFile(t, c.root+debezium+"/meta.properties", "version=7\n")
+			}},
+		"a read-only volume causes a warning": {mount: "/kafka/data", data: standard, log: "is not writable",
+			prepare: func(t *testing.T, c *container) { testkit.Check(t, os.Chmod(c.root+"/kafka/data", 0o555)) }},
+		"a generated host name causes a warning": {mount: "/kafka", variable: "HOSTNAME=0123456789ab", data: standard,
+			log: "generated host name"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := e.createWith(t, strings.Fields(want.variable)...)
+			c.mount(t, want.mount)
+			if want.prepare != nil {
+				want.prepare(t, c)
+			}
+			e.startBroker(t, c)
+			c.logs(t, " data="+want.data+" ")
+			c.logs(t, want.log)
+
+			c.stop(t, syscall.SIGTERM)
+			e.startBroker(t, c)
+			c.logs(t, " data="+want.data+" ")
+		})
+	}
+
+	t.Run("existing data keeps its directory, its node ID and its cluster", func(t *testing.T) {
+		t.Parallel()
+		c := e.createWith(t)
+		e.startBroker(t, c)
+		c.succeeds(t, "kbroker topic create orders", "orders")
+		c.stop(t, syscall.SIGTERM)
+
+		c.env = append(c.env, "BROKER_ID=2", "ZOOKEEPER_CONNECT=localhost:2181")
+		c.mount(t, "/kafka/data")
+		e.startBroker(t, c)
+		c.logs(t, " data="+standard+" ")
+		c.logs(t, "it keeps its ID")
+		c.succeeds(t, "kafka-topics --bootstrap-server localhost:9092 --describe --topic orders", "Leader: 1")
+	})
+}

@@ -1,0 +1,3 @@
+#!/usr/libexec/kbroker/bash
+# The command of wurstmeister/kafka.
+exec kafka-server-start
