@@ -232,6 +232,7 @@ func (b *builder) checkProperties() error {
 		k, ok := LookupBroker(name)
 		switch {
 		case !ok && isIgnoredProperty(name):
+		case name == zooKeeperTimeout: // Kafka 4 ignores it, so an invalid value must not prevent the start
 		case !ok && slices.Contains(formerProperties, name):
 			b.warn(s.Origin, "ignoring %s, which Kafka no longer has%s", name, hintFor(s))
 			delete(b.kafka, name)
@@ -409,7 +410,10 @@ func (b *builder) static(c *Config) error {
 			delete(b.kafka, name)
 			continue
 		}
-		if c.ZooKeeper != nil && (name == zooKeeperConnect || name == zooKeeperTimeout) {
+		if name == zooKeeperConnect || name == zooKeeperTimeout { // tools would take the cluster for one without KRaft
+			if c.ZooKeeper == nil {
+				c.Ignored = append(c.Ignored, name)
+			}
 			delete(b.kafka, name)
 			continue
 		}

@@ -135,7 +135,7 @@ func TestTable_is_consistent(t *testing.T) {
 				t.Errorf("%s: scope %v, doc %q", k.Name, k.Scope, k.Doc)
 			}
 			vendor, _, _ := strings.Cut(k.Name, ".") // no later Kafka will use a vendor's prefix
-			if k.Own != (vendor == "kbroker" || vendor == "confluent" || vendor == "redpanda") {
+			if k.Own != (vendor == "kbroker" || vendor == "confluent" || vendor == "redpanda" || vendor == "zookeeper") {
 				t.Errorf("%s: the settings that Kafka does not have, and no others, start with a vendor's name", k.Name)
 			}
 			if k.HasDefault && k.Valid != "non-empty list" {

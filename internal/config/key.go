@@ -138,8 +138,8 @@ type Key struct {
 	// Hidden configs are returned by DescribeConfigs only if they are set. The hidden configs are the replication
 	// throttles and the configs that Kafka marks as internal.
 	Hidden bool
-	// Own is set if Apache Kafka doesn't have the setting. Its name starts with "kbroker.", "confluent." or "redpanda.".
-	// DescribeConfigs returns it only if it is set, so that tools don't copy it to a Kafka cluster.
+	// Own is set if Apache Kafka doesn't have the setting. Its name starts with "kbroker.", "confluent.", "redpanda." or
+	// "zookeeper.". DescribeConfigs returns it only if it is set, so that tools don't copy it to a Kafka cluster.
 	Own bool
 	// DynamicOnly settings can be set only as dynamic configs, not in the startup configuration.
 	DynamicOnly bool
@@ -191,7 +191,7 @@ func table(scope Scope) []*Key {
 var tables = [...]func() []*Key{
 	Topic: sorted(topicKeys),
 	Broker: sorted(brokerLogKeys, brokerNetworkKeys, brokerGroupKeys, brokerClusterKeys, brokerSecurityKeys,
-		brokerRemoteKeys, brokerHiddenKeys),
+		brokerRemoteKeys, brokerZooKeeperKeys, brokerHiddenKeys),
 	Group:         sorted(groupShownKeys, groupHiddenKeys),
 	ClientMetrics: sorted(clientMetricsKeys),
 }

@@ -13,8 +13,6 @@ import (
 const (
 	zooKeeperConnect = "zookeeper.connect"
 	zooKeeperTimeout = "zookeeper.connection.timeout.ms"
-	// defaultZooKeeperWait leaves an ensemble time to start on a busy machine.
-	defaultZooKeeperWait = 30 * time.Second
 	// zooKeeperGossipOffset is the difference between the defaults of --listen and --gossip. The gossip port follows the
 	// client port, so that it is the same after a restart, and differs between the brokers of one machine.
 	zooKeeperGossipOffset = 9092 - 7946
@@ -43,7 +41,7 @@ func (b *builder) zooKeeper(c *Config) (*ZooKeeper, error) {
 	if !set || c.Cluster != nil {
 		return nil, nil
 	}
-	z := &ZooKeeper{Wait: defaultZooKeeperWait}
+	z := &ZooKeeper{Wait: time.Duration(Layers{}.Long(Broker, zooKeeperTimeout)) * time.Millisecond}
 	if reason := cmp.Or(b.whyNoZooKeeper(), z.parse(unquote(trim(s.Value)))); reason != "" {
 		b.warn(s.Origin, "ZooKeeper is not contacted, because %s, so this broker runs standalone. To form a cluster, "+
 			"use %s or --%s", reason, quorumVoters, ownJoin)

@@ -98,3 +98,16 @@ func TestInZooKeeperCluster(t *testing.T) {
 		expect.Equal(t, "whether a key is missing", c.ZooKeeper.NeedsKey, true)
 	})
 }
+
+func TestZooKeeper_settings_are_in_the_reference(t *testing.T) {
+	for _, name := range []string{zooKeeperConnect, zooKeeperTimeout} {
+		expect.Equal(t, "whether the reference has "+name, strings.Contains(Reference(), "| `"+name+"` |"), true)
+	}
+}
+
+func TestZooKeeper_an_invalid_timeout_means_the_default(t *testing.T) {
+	for _, value := range []string{"", "0", "soon"} {
+		c := withZooKeeper(t, "zk", "KAFKA_ZOOKEEPER_CONNECTION_TIMEOUT_MS="+value)
+		expect.Equal(t, "the wait for "+value, c.ZooKeeper.Wait, 30*time.Second)
+	}
+}
