@@ -73,6 +73,10 @@ type Registration struct {
 	Gossip  string  `json:"gossip,omitempty"`
 	// Ready is set once the broker serves clients.
 	Ready bool `json:"ready,omitempty"`
+	// Plaintext lists, for Kafka's tools, the addresses at which a Ready broker needs neither TLS nor SASL. Secured is set
+	// if it has none. Brokers ignore both fields, and those with format version 12 set neither.
+	Plaintext []string `json:"plaintext,omitempty"`
+	Secured   bool     `json:"secured,omitempty"`
 }
 
 // View is the result of the latest attempt to register and to read the other registrations.

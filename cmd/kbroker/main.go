@@ -24,7 +24,6 @@ import (
 	"github.com/kbroker/kbroker/internal/cli/rpk"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/localcluster"
-	"github.com/kbroker/kbroker/internal/zookeeper"
 )
 
 // programVersion returns the version to show.
@@ -43,7 +42,7 @@ func main() {
 	useBoundHTTP()
 	if tool, args := kafkaTool(os.Args); tool != "" {
 		os.Exit(kafka.Call(ctx, tool, args, kafka.IO{In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
-			Version: programVersion(), DescribeController: describeController}))
+			Version: programVersion(), DescribeController: describeController, ZooKeeper: zooKeeperBrokers{}}))
 	}
 	if len(os.Args) > 1 && os.Args[1] == "rpk" {
 		os.Exit(rpk.Call(ctx, os.Args[2:], os.Stdin, os.Stdout, os.Stderr))
@@ -79,8 +78,8 @@ func runBroker(ctx context.Context, cfg *config.Config, log *slog.Logger) error 
 		Deps:  broker.Deps{Clusters: clusters, TieredStore: bucket},
 	}
 	allowImageHTTPFallback(cfg, log, &options)
-	if z := cfg.ZooKeeper; z != nil {
-		return broker.RunWithZooKeeper(ctx, cfg, log, options, zookeeper.New(z.Servers, z.Chroot))
+	if cfg.ZooKeeper != nil {
+		return broker.RunWithZooKeeper(ctx, cfg, log, options, newZooKeeperClient(ctx, cfg))
 	}
 	return broker.Run(ctx, cfg, log, options)
 }

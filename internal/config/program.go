@@ -122,6 +122,9 @@ type Config struct {
 	// SharedVariables lists the variables in effect that may have been meant for a client. The broker logs each.
 	SharedVariables []SharedVariable
 
+	// zooKeeperConnect is the value of zookeeper.connect, even if the broker doesn't contact ZooKeeper.
+	zooKeeperConnect string
+
 	own   map[string]ownValue
 	users users // the users from --user and --user-file
 	jaas  JAASFile

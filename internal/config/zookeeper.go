@@ -38,6 +38,7 @@ type ZooKeeper struct {
 // zooKeeper reads zookeeper.connect. It returns nil, usually with a warning, if the broker won't contact ZooKeeper.
 func (b *builder) zooKeeper(c *Config) (*ZooKeeper, error) {
 	s, set := b.get(zooKeeperConnect)
+	c.zooKeeperConnect = trim(s.Value)
 	if !set || c.Cluster != nil {
 		return nil, nil
 	}

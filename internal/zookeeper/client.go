@@ -208,17 +208,23 @@ func (c *Client) readOthers(session *zk.Conn) (others []meeting.Registration, ch
 	case !slices.Contains(names, c.latest.Name):
 		return nil, nil, errors.New("this broker's registration was deleted")
 	}
+	others, err = c.read(session, slices.DeleteFunc(names, func(name string) bool { return name == c.latest.Name }))
+	return others, changed, err
+}
+
+// read returns the registrations with these names, sorted by name.
+func (c *Client) read(session *zk.Conn, names []string) (all []meeting.Registration, err error) {
 	slices.Sort(names)
 	for _, name := range names {
 		data, _, err := session.Get(path.Join(c.dir, name))
 		if err != nil && !errors.Is(err, zk.ErrNoNode) {
-			return nil, nil, err
+			return nil, err
 		}
 		var r meeting.Registration
 		// Skip a node that has just been deleted, or that no broker has written.
-		if json.Unmarshal(data, &r) == nil && r.Name == name && name != c.latest.Name {
-			others = append(others, r)
+		if json.Unmarshal(data, &r) == nil && r.Name == name {
+			all = append(all, r)
 		}
 	}
-	return others, changed, nil
+	return all, nil
 }

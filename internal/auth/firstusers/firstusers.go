@@ -1,6 +1,6 @@
 // Package firstusers stores SCRAM users that are created before a broker's first startup, so that clients can
-// authenticate as soon as it is up. kafka-storage format --add-scram writes them to the metadata directory, and the
-// broker imports them when it starts.
+// authenticate as soon as it is up. kafka-storage format --add-scram and kafka-configs --zookeeper write them to
+// the metadata directory, and the broker imports them when it starts.
 //
 // The file is a JSON array of User, with byte slices in base64. It contains SCRAM credentials, but no passwords.
 package firstusers
@@ -13,6 +13,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -107,6 +108,33 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 	c := sasl.NewCredential(u.Mechanism, key, u.Salt, u.Iterations)
 	u.StoredKey, u.ServerKey = c.StoredKey, c.ServerKey
 	return u, nil
+}
+
+// New returns a user with a password.
+func New(name, mechanism, password string, salt []byte, iterations int) (User, error) {
+	if iterations < minIterations || iterations > maxIterations {
+		return User{}, fmt.Errorf("user %s: iterations is %d, but must be from %d to %d", name, iterations, minIterations,
+			maxIterations)
+	}
+	key, err := sasl.SaltedPassword(mechanism, password, salt, iterations)
+	if err != nil {
+		return User{}, fmt.Errorf("user %s: invalid password", name)
+	}
+	c := sasl.NewCredential(mechanism, key, salt, iterations)
+	return User{Name: name, Mechanism: mechanism, Salt: salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey,
+		Iterations: iterations}, nil
+}
+
+// Add is like Save, but keeps the stored credentials for other names and mechanisms.
+func Add(dir string, users []User) error {
+	stored, err := Read(dir)
+	if err != nil {
+		return err
+	}
+	stored = slices.DeleteFunc(stored, func(s User) bool {
+		return slices.ContainsFunc(users, func(u User) bool { return u.Name == s.Name && u.Mechanism == s.Mechanism })
+	})
+	return Save(dir, append(stored, users...))
 }
 
 // Save writes the users into a metadata directory, which it creates if necessary. The given users replace any that are

@@ -43,6 +43,9 @@ func configsTool() tool {
 			if err != nil {
 				return err
 			}
+			if stored, err := c.addFirstUser(entities); stored || err != nil {
+				return err
+			}
 			if err := c.connectAdmin(); err != nil {
 				return err
 			}

@@ -6,6 +6,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,8 @@ type IO struct {
 	Version string
 	// DescribeController queries the kbroker node that has the controller listener HOST:PORT. It may be nil.
 	DescribeController func(ctx context.Context, address string) (Quorum, error)
+	// ZooKeeper finds the brokers for --zookeeper. It may be nil.
+	ZooKeeper ZooKeeper
 }
 
 // tool is one of Kafka's tools.
@@ -196,22 +199,6 @@ func (t tool) start(c *call, args []string) (err error) {
 	return t.run(c)
 }
 
-// parseWithZooKeeper is like parse. In a container of Kafka 2.x, it also takes --zookeeper for --bootstrap-server.
-func (c *call) parseWithZooKeeper(known []option, args []string) (arguments, error) {
-	container, ok := c.machine.(*machine.Container)
-	if !ok || container.ZooKeeperBrokerPort == "" {
-		return parse(known, args)
-	}
-	found, err := parse(append(slices.Clip(known), option{"zookeeper", "<HOST:PORT>", ""}), args)
-	if err != nil || !found.has("zookeeper") {
-		return found, err
-	}
-	// The host is kept, so that only this container's ZooKeeper leads to its broker.
-	host, _, _ := strings.Cut(found.text("zookeeper"), ":")
-	found["bootstrap-server"] = []string{host + ":" + container.ZooKeeperBrokerPort}
-	return found, nil
-}
-
 // help lists the options, in two columns.
 func (t tool) help(w io.Writer) {
 	fmt.Fprintf(w, "%-40s Description\n%-40s -----------\n", "Option", "------")
@@ -256,13 +243,21 @@ func (c *call) clientProperties(files, lines []string) (map[string]string, error
 
 // connect creates the client from its properties.
 func (c *call) connect(props map[string]string, opts ...kgo.Opt) (err error) {
-	if err := c.need("bootstrap-server"); err != nil {
+	servers := c.text("bootstrap-server")
+	if c.throughZooKeeper() {
+		props = nil // they may have credentials
+		servers, err = c.findBroker(cmp.Or(c.connectTimeout, kafkaclient.DefaultConnectTimeout))
+	} else {
+		err = c.need("bootstrap-server")
+	}
+	if err != nil {
 		return err
 	}
+
 	s := kafkaclient.Settings{Properties: props, ConnectTimeout: c.connectTimeout, Waiting: func(err error) {
-		fmt.Fprintf(c.Err, "waiting for %s: %v\n", text.Printable(c.text("bootstrap-server")), err)
+		fmt.Fprintf(c.Err, "waiting for %s: %v\n", text.Printable(servers), err)
 	}}
-	if s.Brokers, err = kafkaclient.Addresses(c.text("bootstrap-server")); err != nil {
+	if s.Brokers, err = kafkaclient.Addresses(servers); err != nil {
 		return usageErrorf("%v", err)
 	}
 	if c.client, err = connectLikeJava(c.ctx, c.machine, s, opts...); err == nil {

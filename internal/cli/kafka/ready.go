@@ -23,6 +23,7 @@ const readyPollInterval = 100 * time.Millisecond
 // number of brokers is live, and returns the exit code.
 //
 //	cub kafka-ready -b HOST:PORT BROKERS SECONDS
+//	cub kafka-ready -z ZOOKEEPER BROKERS SECONDS
 func ready(ctx context.Context, m machine.Machine, args []string, io IO) int {
 	fail := func(err error) int {
 		fmt.Fprintln(io.Err, text.Printable(err.Error()))
@@ -46,6 +47,7 @@ func ready(ctx context.Context, m machine.Machine, args []string, io IO) int {
 	}
 	var s kafkaclient.Settings
 	var numbers []int
+	var zooKeeper string
 	for rest := args[1:]; len(rest) > 0; rest = rest[1:] {
 		name, value, assigned := strings.Cut(rest[0], "=")
 		if n, err := strconv.Atoi(rest[0]); err == nil {
@@ -64,6 +66,7 @@ func ready(ctx context.Context, m machine.Machine, args []string, io IO) int {
 		case "-s", "--security-protocol":
 			s.Properties = kafkaclient.Merge(s.Properties, map[string]string{"security.protocol": value})
 		case "-z", "--zookeeper_connect":
+			zooKeeper = value
 		default:
 			err = unsupportedf("unknown option %s", rest[0])
 		}
@@ -71,12 +74,24 @@ func ready(ctx context.Context, m machine.Machine, args []string, io IO) int {
 			return fail(err)
 		}
 	}
-	if len(numbers) != 2 || len(s.Brokers) == 0 {
+	canFind := zooKeeper != "" && io.ZooKeeper != nil
+	if len(numbers) != 2 || (len(s.Brokers) == 0 && !canFind) {
 		return fail(usageErrorf("usage: cub kafka-ready -b HOST:PORT BROKERS SECONDS"))
 	}
 	s.ConnectTimeout = time.Duration(numbers[1]) * time.Second
 	ctx, cancel := context.WithTimeout(ctx, s.ConnectTimeout)
 	defer cancel()
+	if len(s.Brokers) == 0 {
+		found, err := awaitBrokers(ctx, io.ZooKeeper, zooKeeper, io.Err,
+			func(f FoundBrokers) bool { return f.Address != "" || f.Ready >= numbers[0] })
+		if err != nil {
+			return fail(err)
+		}
+		if found.Address == "" {
+			return 0 // the brokers can't be asked without credentials, so their registrations count
+		}
+		s.Brokers, s.Properties = []string{found.Address}, nil
+	}
 	client, err := connectLikeJava(ctx, m, s)
 	if err != nil {
 		return fail(err)

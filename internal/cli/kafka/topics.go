@@ -67,7 +67,7 @@ func topicsTool() tool {
 		case "describe":
 			err = c.describeTopics()
 		case "alter":
-			err = c.addPartitions()
+			err = c.alterTopics()
 		case "delete":
 			err = c.deleteTopics()
 		}
@@ -81,7 +81,8 @@ func topicsTool() tool {
 
 // validateTopicOptions rejects options that belong to a different action and would have no effect.
 func (c *call) validateTopicOptions(action string) error {
-	if action == "alter" && c.has("config") {
+	altersConfigs := action == "alter" && c.has("zookeeper")
+	if action == "alter" && c.has("config") && !altersConfigs {
 		return usageErrorf("Option combination \"[[bootstrap-server], [config]]\" can't be used with option \"[alter]\" " +
 			"(To alter topic configurations, the kafka-configs tool can be used.)")
 	}
@@ -89,6 +90,9 @@ func (c *call) validateTopicOptions(action string) error {
 		"replica-assignment": "create alter", "if-exists": "alter delete describe", "if-not-exists": "create",
 		"exclude-internal": "list describe", "under-replicated-partitions": "describe", "unavailable-partitions": "describe",
 		"under-min-isr-partitions": "describe", "at-min-isr-partitions": "describe", "topics-with-overrides": "describe"}
+	if altersConfigs {
+		delete(belongs, "config")
+	}
 	for _, name := range sortedKeys(belongs) {
 		if c.has(name) && !strings.Contains(belongs[name], action) {
 			return usageErrorf("Option \"[%s]\" can't be used with option \"[%s]\"", name, action)
@@ -247,6 +251,16 @@ func (c *call) listTopics() error {
 	// Like Kafka's tool, print an empty line if there are no topics.
 	c.printf("%s\n", strings.Join(names, "\n"))
 	return nil
+}
+
+func (c *call) alterTopics() error {
+	hasConfigs := c.has("config") || c.has("delete-config")
+	if c.has("zookeeper") && hasConfigs {
+		if err := c.alterTopicConfigs(); err != nil || !c.has("partitions") {
+			return err
+		}
+	}
+	return c.addPartitions()
 }
 
 func (c *call) addPartitions() error {
