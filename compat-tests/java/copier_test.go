@@ -27,7 +27,7 @@ func TestTransactionalMessageCopier_copies_each_record_once_through_restarts(t *
 	needKafka(t)
 	c := newRestartable(t)
 	c.start(t, "input", "output")
-	java := append(javaFlags(t), "-cp", strings.TrimSpace(kafkaSh(t, "classpath")))
+	java := append(javaFlags(t, "OFF"), "-cp", strings.TrimSpace(kafkaSh(t, "classpath")))
 	producer := c.client(t, kgo.DefaultProduceTopic("input"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 
 	restarting, restartsDone := context.WithCancel(t.Context())

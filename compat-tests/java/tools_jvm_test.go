@@ -94,21 +94,30 @@ type result struct {
 	took time.Duration
 }
 
-// javaFlags make a JVM start quickly and print the same everywhere.
-func javaFlags(t *testing.T) []string {
+// javaFlags make a JVM start quickly and print the same everywhere. It logs at logLevel.
+func javaFlags(t *testing.T, logLevel string) []string {
 	t.Helper()
 	return []string{
 		"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto",
-		"-Duser.timezone=UTC", "-Duser.language=en", "-Duser.country=US", "-Dlog4j2.configurationFile=" + noLog(t),
+		"-Duser.timezone=UTC", "-Duser.language=en", "-Duser.country=US",
+		"-Dlog4j2.configurationFile=" + logConfig(t, logLevel),
 	}
 }
 
-// startJVM starts Steps.java, which ends when the test does.
+// startJVM starts Steps.java, which ends when the test does. The clients' log lines stay out of the output, because
+// they contain times and retries.
 func startJVM(t *testing.T, name string, all tools, broker, logDir string) *jvm {
 	t.Helper()
-	j := &jvm{name: name, tools: all, broker: broker, logDir: logDir, dir: t.TempDir()}
-	j.vars = map[string]string{"bootstrap": broker, "dir": j.dir}
-	j.java = append(javaFlags(t), "-cp", all.classpath)
+	j := startLoggingJVM(t, name, all, "OFF")
+	j.turnTo(stage{broker, logDir})
+	return j
+}
+
+// startLoggingJVM is like startJVM, with a log level and without a broker.
+func startLoggingJVM(t *testing.T, name string, all tools, logLevel string) *jvm {
+	t.Helper()
+	j := &jvm{name: name, tools: all, dir: t.TempDir()}
+	j.java = append(javaFlags(t, logLevel), "-cp", all.classpath)
 	cmd := exec.CommandContext(t.Context(), "java", append(slices.Clone(j.java), "Steps.java")...)
 	var err error
 	if j.stdin, err = cmd.StdinPipe(); err != nil {
@@ -135,11 +144,17 @@ func startJVM(t *testing.T, name string, all tools, broker, logDir string) *jvm 
 	return j
 }
 
-// noLog keeps the clients' log lines out of the output, because they contain times and retries.
-func noLog(t *testing.T) string {
+// logConfig writes a configuration that logs to standard error, like that of Kafka's tools.
+func logConfig(t *testing.T, level string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "log4j2.yaml")
-	if err := os.WriteFile(path, []byte("Configuration:\n  Loggers:\n    Root: {level: \"OFF\"}\n"), 0o600); err != nil {
+	content := `Configuration:
+  Appenders:
+    Console: {name: ERR, target: SYSTEM_ERR, follow: true, PatternLayout: {pattern: "%p %m%n"}}
+  Loggers:
+    Root: {level: "` + level + `", AppenderRef: {ref: ERR}}
+`
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return path

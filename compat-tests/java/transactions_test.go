@@ -90,7 +90,7 @@ type program struct {
 func startProgram(ctx context.Context, t *testing.T, args ...string) *program {
 	t.Helper()
 	p := &program{cmd: exec.CommandContext(ctx, "java",
-		slices.Concat(javaFlags(t), []string{"-cp", strings.TrimSpace(kafkaSh(t, "classpath"))}, args)...)}
+		slices.Concat(javaFlags(t, "OFF"), []string{"-cp", strings.TrimSpace(kafkaSh(t, "classpath"))}, args)...)}
 	var err error
 	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		t.Fatal(err)

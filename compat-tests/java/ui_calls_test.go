@@ -37,7 +37,7 @@ func TestUICalls(t *testing.T) {
 // uiPages returns the lines that UiCalls.java prints, without kbroker's own configs.
 func uiPages(t *testing.T, classpath, address, prefix string) []string {
 	t.Helper()
-	args := append(javaFlags(t), "-cp", classpath, "UiCalls.java", address, prefix)
+	args := append(javaFlags(t, "OFF"), "-cp", classpath, "UiCalls.java", address, prefix)
 	cmd := exec.CommandContext(testkit.Within(t, 5*time.Minute), "java", args...)
 	var errs strings.Builder
 	cmd.Stderr = &errs

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/kafkaclient"
@@ -43,22 +42,20 @@ func aclsTool() tool {
 		if err != nil {
 			return err
 		}
-		if err := c.connectAdmin(); err != nil {
-			return err
-		}
-		switch action {
-		case "add":
+		switch err = c.connectAdmin(); {
+		case err != nil:
+		case action == "add":
 			err = c.addACLs(acls)
-		case "remove":
+		case action == "remove":
 			err = c.removeACLs(acls)
 		default:
 			err = c.listACLs(acls)
 		}
-		if err != nil {
-			c.printf("Error while executing ACL command: %v\n", err)
-			return errReported
+		if _, isUsage := errors.AsType[usage](err); err == nil || isUsage {
+			return err
 		}
-		return nil
+		c.printf("Error while executing ACL command: %s\n", formatException(err))
+		return errReported
 	}}
 }
 
@@ -129,8 +126,8 @@ func (c *call) aclsFromOptions(action string) (map[resource][]aclEntry, error) {
 	}
 	for _, who := range slices.Concat(c.arguments["allow-principal"], c.arguments["deny-principal"]) {
 		if !strings.Contains(who, ":") {
-			c.printf("Error while executing ACL command: expected a string in format principalType:principalName but got %s\n",
-				who)
+			err := illegalArgumentf("expected a string in format principalType:principalName but got %s", who)
+			c.printf("Error while executing ACL command: %s\n%s\n", formatMessage(err), formatException(err))
 			return nil, errReported
 		}
 	}
@@ -221,7 +218,7 @@ func (c *call) addACLs(acls map[resource][]aclEntry) error {
 		return err
 	}
 	for _, a := range response.Results {
-		err = errors.Join(err, kafkaclient.ResponseError(a.ErrorCode, a.ErrorMessage))
+		err = cmp.Or(err, exception(a.ErrorCode, a.ErrorMessage))
 	}
 	return err
 }
@@ -270,7 +267,7 @@ func (c *call) removeACLs(acls map[resource][]aclEntry) error {
 		return err
 	}
 	for _, a := range response.Results {
-		err = errors.Join(err, kafkaclient.ResponseError(a.ErrorCode, a.ErrorMessage))
+		err = cmp.Or(err, exception(a.ErrorCode, a.ErrorMessage))
 	}
 	return err
 }
@@ -318,10 +315,7 @@ func (c *call) currentACLs(of map[resource][]aclEntry) (map[resource][]aclEntry,
 		}
 		response, err := request.RequestWith(c.ctx, c.client)
 		if err == nil {
-			err = kafkaclient.ResponseError(response.ErrorCode, response.ErrorMessage)
-		}
-		if response != nil && response.ErrorCode == kerr.SecurityDisabled.Code {
-			err = fmt.Errorf("org.apache.kafka.common.errors.SecurityDisabledException: %w", err)
+			err = exception(response.ErrorCode, response.ErrorMessage)
 		}
 		if err != nil {
 			return nil, err

@@ -73,7 +73,7 @@ func (c *call) alterClients(entities []entity, added map[string]string, removed 
 	}
 	for _, a := range results {
 		if a.Err != nil {
-			return errors.New(reason(a.Err, a.ErrMessage))
+			return exceptionOf(a.Err, a.ErrMessage)
 		}
 	}
 	return nil
@@ -88,7 +88,7 @@ func (c *call) alterCredentials(gone []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM)
 		}
 		for _, a := range results {
 			if a.Err != nil {
-				return errors.New(reason(a.Err, a.ErrMessage))
+				return exceptionOf(a.Err, a.ErrMessage)
 			}
 		}
 		return nil

@@ -9,8 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 func versionsTool() tool {
@@ -118,7 +116,7 @@ func (c *call) listEndpoints() error {
 	request.EndpointType, request.IncludeFencedBrokers = 1, c.has("include-fenced-brokers")
 	response, err := request.RequestWith(c.ctx, c.client)
 	if err == nil {
-		err = kafkaclient.ResponseError(response.ErrorCode, response.ErrorMessage)
+		err = exception(response.ErrorCode, response.ErrorMessage)
 	}
 	if err != nil {
 		return err
@@ -150,7 +148,7 @@ func (c *call) unregister() error {
 	request.BrokerID = int32(id)
 	response, err := request.RequestWith(c.ctx, c.client)
 	if err == nil {
-		err = kafkaclient.ResponseError(response.ErrorCode, response.ErrorMessage)
+		err = exception(response.ErrorCode, response.ErrorMessage)
 	}
 	if errors.Is(err, kerr.UnsupportedVersion) {
 		c.printf("The target cluster does not support the broker unregistration API.\n")

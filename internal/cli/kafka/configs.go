@@ -9,8 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 func configsTool() tool {
@@ -336,7 +334,7 @@ func (c *call) describeResource(e entity, kind kmsg.ConfigResourceType, name str
 		return err
 	}
 	result := response.Resources[0]
-	if err := kafkaclient.ResponseError(result.ErrorCode, result.ErrorMessage); err != nil {
+	if err := exception(result.ErrorCode, result.ErrorMessage); err != nil {
 		return err
 	}
 	extent := "Dynamic"

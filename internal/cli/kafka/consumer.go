@@ -108,6 +108,10 @@ func (c *call) consume() error {
 			return err
 		}
 		if fetches.NumRecords() == 0 && ended {
+			if c.ctx.Err() == nil {
+				fmt.Fprintln(c.Err, formatException(exception(kerr.RequestTimedOut.Code,
+					new(fmt.Sprintf("no record has arrived for %d ms", idle)))))
+			}
 			break
 		}
 		var n int64
@@ -150,10 +154,10 @@ func (c *call) fetchError(fetches kgo.Fetches) error {
 			return fmt.Errorf("%s: %w", cmp.Or(e.Topic, c.text("group")), e.Err)
 		}
 		if e.Topic == "" {
-			fmt.Fprintln(c.Err, e.Err)
+			fmt.Fprintln(c.Err, formatException(e.Err))
 			continue
 		}
-		fmt.Fprintf(c.Err, "%s-%d: %v\n", e.Topic, e.Partition, e.Err)
+		fmt.Fprintf(c.Err, "%s-%d: %s\n", e.Topic, e.Partition, formatException(e.Err))
 	}
 	return nil
 }

@@ -18,16 +18,16 @@ import (
 // group fetches the description of a group. Its errors have the same wording as in Kafka's tool.
 func (c *call) group(name string) (lookup.Group, error) {
 	if name == "" {
-		return lookup.Group{}, errors.New("org.apache.kafka.common.errors.InvalidGroupIdException: The group id is invalid.")
+		return lookup.Group{}, exception(kerr.InvalidGroupID.Code, new("The group id is invalid."))
 	}
 	g, err := lookup.DescribeGroup(c.ctx, c.admin, name)
 	switch {
 	case err != nil, g.Err == nil:
 		return g, err
 	case errors.Is(g.Err, kerr.GroupIDNotFound):
-		return g, fmt.Errorf("org.apache.kafka.common.errors.GroupIdNotFoundException: %s", c.missingGroupMessage(name))
+		return g, exception(kerr.GroupIDNotFound.Code, new(c.missingGroupMessage(name)))
 	}
-	return g, errors.New(formatException(g.Err))
+	return g, g.Err
 }
 
 // epochIn formats the epoch of a group or member, or "-" for the classic protocol.

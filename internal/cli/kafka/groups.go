@@ -74,7 +74,8 @@ func groupsTool() tool {
 		if u := (usage{}); err == nil || errors.As(err, &u) || errors.Is(err, errReported) {
 			return err
 		}
-		c.printf("\nError: Executing consumer group command failed due to %v\n", err)
+		c.printf("\nError: Executing consumer group command failed due to %s\n", formatException(err))
+		fmt.Fprintln(c.Err, formatException(err))
 		return nil // Kafka's tool exits with 0 after this error too
 	}}
 }

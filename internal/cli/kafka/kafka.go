@@ -135,10 +135,6 @@ func run(ctx context.Context, m machine.Machine, name string, args []string, io 
 	if c.client != nil {
 		c.client.Close()
 	}
-	if several := (*kadm.ShardErrors)(nil); errors.As(err, &several) && len(several.Errs) > 0 {
-		// Unwrap the error to drop the prefix that the client library adds to its message.
-		err = several.Errs[0].Err
-	}
 	u := usage{}
 	switch {
 	case err == nil:
@@ -147,7 +143,7 @@ func run(ctx context.Context, m machine.Machine, name string, args []string, io 
 		fmt.Fprintln(io.Err, text.Printable(u.text))
 		t.help(io.Err)
 	case !errors.Is(err, errReported):
-		fmt.Fprintf(io.Err, "%s: %s\n", name, text.Printable(err.Error()))
+		fmt.Fprintf(io.Err, "%s: %s\n", name, text.Printable(formatException(err)))
 	}
 	if u.unsupported {
 		return machine.UnsupportedCode(m)
@@ -281,11 +277,3 @@ func (c *call) printf(format string, args ...any) { fmt.Fprintf(c.Out, format, a
 const adminTimeout = 30 * time.Second
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
-
-// reason returns the broker's error message if there is one, and otherwise the text of err.
-func reason(err error, message string) string {
-	if message != "" {
-		return message
-	}
-	return err.Error()
-}

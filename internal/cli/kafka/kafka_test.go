@@ -99,3 +99,17 @@ func TestStreamsReset_leaves_the_topics_of_a_running_application(t *testing.T) {
 		t.Errorf("exit code %d, %s, topics %+v", code, errs, b.Topics(t))
 	}
 }
+
+func TestErrors_name_the_exception_on_the_streams_of_Kafkas_tool(t *testing.T) {
+	out, errs, code := run(t, kbrokertest.Start(t, kbrokertest.Topic("orders", 1)).Addr(),
+		"kafka-topics --create --topic orders")
+	const want = "Error while executing topic command : Topic 'orders' already exists.\n"
+	if code != 1 || out != want || !strings.Contains(errs, "org.apache.kafka.common.errors.TopicExistsException") {
+		t.Errorf("creating a topic twice: got exit code %d, %q and %q, want 1, %q and the exception", code, out, errs, want)
+	}
+
+	_, errs, code = run(t, testkit.FreeAddr(t), "kafka-console-consumer --topic orders --timeout-ms 50")
+	if code != 1 || !strings.Contains(errs, "org.apache.kafka.common.errors.TimeoutException") {
+		t.Errorf("consuming without a broker: got exit code %d and %q, want 1 and a TimeoutException", code, errs)
+	}
+}

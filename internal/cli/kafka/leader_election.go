@@ -66,7 +66,7 @@ func (c *call) elect() error {
 	case kerr.ClusterAuthorizationFailed.Code:
 		c.printf("Not authorized to perform leader election\n")
 	}
-	return exception(response.ErrorCode, nil)
+	return javaException{class: adminCommandFailed, message: formatException(exception(response.ErrorCode, nil))}
 }
 
 // electionPartitions returns the partitions specified on the command line or in the JSON file.
@@ -122,7 +122,8 @@ func (c *call) printElections(kind string, response *kmsg.ElectLeadersResponse) 
 		c.printf("Error completing leader election (%s) for partition: %s: %v\n", kind, at, failed[at])
 	}
 	if len(failed) > 0 {
-		return fmt.Errorf("%d replica(s) could not be elected", len(failed))
+		return javaException{class: adminCommandFailed, message: fmt.Sprintf("%d replica(s) could not be elected: %v",
+			len(failed), failed[sortedPartitions(failed)[0]])}
 	}
 	return nil
 }

@@ -67,7 +67,8 @@ func (c *call) initPositions(ctx context.Context, client *kgo.Client, group stri
 	}
 	selected, err := list(ctx, topics...)
 	if err != nil {
-		fmt.Fprintf(c.Err, "cannot look up the initial offsets of the assigned partitions: %v\n", err)
+		fmt.Fprintf(c.Err, "cannot look up the initial offsets of the assigned partitions: %s\n",
+			formatException(err))
 		return
 	}
 	positions := map[string]map[int32]kgo.EpochOffset{}

@@ -103,7 +103,8 @@ func (c *call) offsetsAt(timestamp int64, rows []topicPartition) (map[topicParti
 		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
 			for _, p := range t.Partitions {
 				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-					fmt.Fprintf(c.Err, "Skip getting offsets for topic-partition %s-%d due to error: %v\n", t.Topic, p.Partition, err)
+					fmt.Fprintf(c.Err, "Skip getting offsets for topic-partition %s-%d due to error: %s\n", t.Topic, p.Partition,
+						formatException(err))
 				} else if p.Offset >= 0 {
 					offsets[topicPartition{t.Topic, p.Partition}] = p.Offset
 				}

@@ -83,7 +83,7 @@ func (c *call) produce() error {
 	var failed atomic.Int64
 	done := func(_ *kgo.Record, err error) {
 		if err != nil && failed.Add(1) == 1 {
-			fmt.Fprintf(c.Err, "failed to produce a record: %v\n", err)
+			fmt.Fprintf(c.Err, "failed to produce a record: %s\n", formatException(err))
 		}
 	}
 	ctx, cancel := kafkaclient.WithGracePeriod(c.ctx)

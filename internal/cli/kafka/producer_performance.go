@@ -88,7 +88,7 @@ func (c *call) measureProducer() error {
 			if err != nil {
 				failed++
 				if failed == 1 {
-					fmt.Fprintf(c.Err, "failed to produce a record: %v\n", err)
+					fmt.Fprintf(c.Err, "failed to produce a record: %s\n", formatException(err))
 				}
 				return
 			}

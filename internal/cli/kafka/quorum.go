@@ -81,7 +81,7 @@ func (c *call) describeQuorum() error {
 	request.Topics = append(request.Topics, topic)
 	response, err := request.RequestWith(c.ctx, c.client)
 	if err == nil {
-		err = kafkaclient.ResponseError(response.ErrorCode, response.ErrorMessage)
+		err = exception(response.ErrorCode, response.ErrorMessage)
 	}
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (c *call) describeQuorum() error {
 		return errors.New("the broker's response has no metadata quorum information")
 	}
 	quorum := response.Topics[0].Partitions[0]
-	if err := kafkaclient.ResponseError(quorum.ErrorCode, quorum.ErrorMessage); err != nil {
+	if err := exception(quorum.ErrorCode, quorum.ErrorMessage); err != nil {
 		return err
 	}
 	if c.has("replication") {

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 // addController adds a voter to the metadata quorum. The node's configuration is read from --command-config.
@@ -58,7 +57,7 @@ func (c *call) addController() error {
 		if err != nil {
 			return err
 		}
-		if err := kafkaclient.ResponseError(response.ErrorCode, response.ErrorMessage); err != nil {
+		if err := exception(response.ErrorCode, response.ErrorMessage); err != nil {
 			return err
 		}
 		verb = "Added"
@@ -109,7 +108,7 @@ func (c *call) removeController() error {
 		if err != nil {
 			return err
 		}
-		if err := kafkaclient.ResponseError(response.ErrorCode, response.ErrorMessage); err != nil {
+		if err := exception(response.ErrorCode, response.ErrorMessage); err != nil {
 			return err
 		}
 		verb = "Removed "

@@ -26,7 +26,7 @@ const readyPollInterval = 100 * time.Millisecond
 //	cub kafka-ready -z ZOOKEEPER BROKERS SECONDS
 func ready(ctx context.Context, m machine.Machine, args []string, io IO) int {
 	fail := func(err error) int {
-		fmt.Fprintln(io.Err, text.Printable(err.Error()))
+		fmt.Fprintln(io.Err, text.Printable(formatException(err)))
 		if u, _ := errors.AsType[usage](err); u.unsupported {
 			return machine.UnsupportedCode(m)
 		}

@@ -50,10 +50,9 @@ func reassignTool() tool {
 		if err := c.checkAction(action, a.needs, a.takes); err != nil {
 			return err
 		}
-		if err := c.connectAdmin(); err != nil {
-			return err
+		if err = c.connectAdmin(); err == nil {
+			err = a.do()
 		}
-		err = a.do()
 		if _, isUsage := errors.AsType[usage](err); err == nil || isUsage || errors.Is(err, errReported) {
 			return err
 		}

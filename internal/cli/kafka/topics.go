@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"regexp"
 	"slices"
@@ -13,8 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 func topicsTool() tool {
@@ -56,26 +55,18 @@ func topicsTool() tool {
 		if err := c.validateTopicOptions(action); err != nil {
 			return err
 		}
-		if err := c.connectAdmin(); err != nil {
-			return err
+		if err = c.connectAdmin(); errors.Is(err, fs.ErrNotExist) {
+			return err // Kafka's tool reads its files before it executes the command
 		}
-		switch action {
-		case "create":
-			err = c.createTopic()
-		case "list":
-			err = c.listTopics()
-		case "describe":
-			err = c.describeTopics()
-		case "alter":
-			err = c.alterTopics()
-		case "delete":
-			err = c.deleteTopics()
+		if err == nil {
+			err = map[string]func() error{"create": c.createTopic, "list": c.listTopics, "describe": c.describeTopics,
+				"alter": c.alterTopics, "delete": c.deleteTopics}[action]()
 		}
 		if u := (usage{}); err == nil || errors.As(err, &u) {
 			return err
 		}
-		c.printf("Error while executing topic command : %v\n", err)
-		return errReported
+		c.printf("Error while executing topic command : %s\n", formatMessage(err))
+		return err
 	}}
 }
 
@@ -117,11 +108,11 @@ func (c *call) createTopic() error {
 	}
 	switch {
 	case name == "":
-		return errors.New("The given topic name '' cannot be represented in a request.")
+		return exception(kerr.InvalidTopicException.Code, new("The given topic name '' cannot be represented in a request."))
 	case c.has("partitions") && partitions < 1:
-		return errors.New("The partitions must be greater than 0")
+		return illegalArgumentf("The partitions must be greater than 0")
 	case c.has("replication-factor") && (replicas < 1 || replicas > math.MaxInt16):
-		return errors.New("The replication factor must be between 1 and 32767 inclusive")
+		return illegalArgumentf("The replication factor must be between 1 and 32767 inclusive")
 	}
 	t.NumPartitions, t.ReplicationFactor = int32(partitions), int16(replicas)
 	if c.has("replica-assignment") {
@@ -137,8 +128,8 @@ func (c *call) createTopic() error {
 	for _, given := range c.arguments["config"] {
 		name, value, _ := strings.Cut(given, "=")
 		if value == "" || strings.Contains(value, "=") {
-			return errors.New(`requirement failed: Invalid topic config: all configs to be added must be in the format ` +
-				`"key=val".`)
+			return illegalArgumentf(`requirement failed: Invalid topic config: all configs to be added must be in the ` +
+				`format "key=val".`)
 		}
 		settings[strings.TrimSpace(name)] = strings.TrimSpace(value)
 	}
@@ -158,11 +149,12 @@ func (c *call) createTopic() error {
 		return err
 	}
 	result := response.Topics[0]
-	switch err := kerr.ErrorForCode(result.ErrorCode); {
+	switch err := exception(result.ErrorCode, result.ErrorMessage); {
 	case errors.Is(err, kerr.TopicAlreadyExists) && c.has("if-not-exists"):
 		return nil
-	case err != nil && result.ErrorMessage != nil:
-		return errors.New(*result.ErrorMessage)
+	case errors.Is(err, kerr.InvalidConfig) && strings.HasPrefix(formatMessage(err), "Invalid value "):
+		// Kafka's tool parses the values itself.
+		return javaException{"org.apache.kafka.common.config.ConfigException", formatMessage(err), err}
 	case err != nil:
 		return err
 	}
@@ -181,7 +173,8 @@ func assignment(s string) (all []kmsg.CreateTopicsRequestTopicReplicaAssignment,
 				return nil, usageErrorf("%q is not a broker ID", id)
 			}
 			if slices.Contains(a.Replicas, int32(n)) {
-				return nil, fmt.Errorf("Partition replica lists may not contain duplicate entries: %d", n)
+				return nil, javaException{class: adminCommandFailed,
+					message: fmt.Sprintf("Partition replica lists may not contain duplicate entries: %d", n)}
 			}
 			a.Replicas = append(a.Replicas, int32(n))
 		}
@@ -215,10 +208,10 @@ func (c *call) matchingTopics() ([]kadm.TopicDetail, error) {
 		}
 	}
 	if len(found) == 0 && c.has("topic-id") && !c.has("if-exists") {
-		return nil, errors.New("TopicId '" + c.text("topic-id") + "' does not exist as expected")
+		return nil, illegalArgumentf("TopicId '%s' does not exist as expected", c.text("topic-id"))
 	}
 	if len(found) == 0 && c.has("topic") && !c.has("if-exists") && !c.has("list") {
-		return nil, errors.New("Topic '" + c.text("topic") + "' does not exist as expected")
+		return nil, illegalArgumentf("Topic '%s' does not exist as expected", c.text("topic"))
 	}
 	return found, nil
 }
@@ -298,7 +291,7 @@ func (c *call) addPartitions() error {
 		return err
 	}
 	for _, t := range response.Topics {
-		if err := kafkaclient.ResponseError(t.ErrorCode, t.ErrorMessage); err != nil {
+		if err := exception(t.ErrorCode, t.ErrorMessage); err != nil {
 			return err
 		}
 	}
@@ -320,7 +313,7 @@ func (c *call) deleteTopics() error {
 	}
 	for _, r := range responses.Sorted() {
 		if r.Err != nil {
-			return errors.New(reason(r.Err, r.ErrMessage))
+			return exceptionOf(r.Err, r.ErrMessage)
 		}
 	}
 	return nil

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/internal/base/wake"
@@ -100,10 +98,7 @@ func (c *call) produceVerifiably() error {
 	done := func(r *kgo.Record, err error) {
 		defer open.Done()
 		if err != nil {
-			class := "org.apache.kafka.common.errors.TimeoutException"
-			if rejection, ok := errors.AsType[*kerr.Error](err); ok {
-				class = exceptionClass(rejection)
-			}
+			class := cmp.Or(classOf(err), errorsPackage+"TimeoutException")
 			e.print("producer_send_error", "topic", r.Topic, "key", textOrNull(r.Key), "value", textOrNull(r.Value),
 				"exception", "class "+class, "message", err.Error())
 			return
