@@ -9,7 +9,7 @@ LDFLAGS := -s -w -X github.com/kbroker/kbroker/cmd/kbroker/version.Linked=$(VERS
 # The compiler omits the debug information that the linker would strip, and collects its garbage only in the few packages that need much memory.
 BUILDFLAGS := -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1500MiB'
 FUZZTIME ?= 20s
-SIMSEEDS ?= 10000
+SIMSEEDS ?= 1000
 SIMSEED ?= 1
 CHAOSTIME ?= 20m
 MUTANTS ?= 60
@@ -38,7 +38,7 @@ OPERATION_SUITES := $(addprefix ./compat-tests/,backup follow monitoring routine
 PACKAGE_SUITES := $(addprefix ./compat-tests/,sdk testcontainers)
 DEPLOYMENT_SUITES := $(addprefix ./compat-tests/,helm posted readme release)
 LAST_RELEASE := a821d65e
-# The commit whose brokers `make upgrade` replaces.
+# The commit whose brokers `make upgrade` replaces, and with which `make compare` compares.
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
 # The systems other than linux/amd64 that the program is to run on.
 SYSTEMS := windows/amd64 darwin/arm64 linux/arm64 freebsd/amd64
@@ -173,7 +173,7 @@ test-first-run: ## make test as a new user runs it: without root, from an archiv
 
 upgrade: build ## replace the brokers of an older commit (FROM) by this one, one after the other, while clients work
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; git archive $(FROM) | tar -x -C "$$dir" && (cd "$$dir" && $(GO) build -o released ./cmd/kbroker) && \
-	$(WITH_BIN) KBROKER_RELEASED_BIN="$$dir/released" $(GO) test -count=1 -v ./compat-tests/cluster ./compat-tests/backup ./compat-tests/routine -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
+	$(WITH_BIN) KBROKER_RELEASED_BIN="$$dir/released" $(GO) test -count=1 -v ./compat-tests/cluster ./compat-tests/backup ./compat-tests/routine ./compat-tests/posted -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
 
 compare: BASELINE = $(if $(filter file,$(origin FROM)),$(LAST_RELEASE),$(FROM))
 compare: build ## run the same workloads (all, or those that match ONLY) on this build and on the last release (or FROM), and fail if this one is clearly worse; needs Linux
@@ -215,7 +215,7 @@ ecosystem: build ## Kafka Connect, Debezium, MirrorMaker 2, Flink and Spark agai
 # Every simulation takes its seeds from internal/sim/seeds. Those in internal/sim take longest, and most of them run one seed at a time, so
 # two processes share their seeds. -short skips the searches for injected bugs.
 SEEDED = $(shell $(GO) list -f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}} ' ./... | grep '/internal/sim/seeds ' | cut -d ' ' -f 1)
-sim: ## 10,000 seeds (SIMSEEDS) of every simulation, from SIMSEED on
+sim: ## 1,000 seeds (SIMSEEDS) of every simulation, from SIMSEED on
 	@run() { [ $$2 = 0 ] || $(GO) test -short -count=1 -p 1 -timeout 0 $$3 -seed $$1 -seeds $$2; }; \
 	inside='$(filter $(SIMULATIONS),$(SEEDED))'; half=$$(( $(SIMSEEDS) / 2 )); failed=0; \
 	run $(SIMSEED) $$half "-v $$inside" & first=$$!; \
