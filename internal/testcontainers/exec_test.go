@@ -60,7 +60,10 @@ func TestExec_runs_the_commands_of_tests(t *testing.T) {
 		{"kafka-topics --colour" + own, "127 colour is not a recognized option"},
 		{"rpk topic list --colour", "127 rpk: unknown flag: --colour"},
 		{"rpk acl list", "127 rpk: kbroker doesn't support rpk acl"},
-		{"seq 9 2> /dev/null | kafka-console-producer" + own, "127 kbroker: the program seq isn't supported"},
+		{"seq 9 | kafka-console-producer" + own + "; rpk topic consume orders -n 11 | grep offset | wc -l", "0 11\n"},
+		{"cd /opt/redpanda/bin && ./rpk topic list | grep -c orders", "0 1\n"},
+		{"cd /opt/kafka/bin", "1 "},
+		{"yes 2> /dev/null | kafka-console-producer" + own, "127 kbroker: the program yes isn't supported"},
 	} {
 		code, output := f.exec(id, "bash", "-lc", c.script)
 		if got := fmt.Sprint(code, " ", output); !strings.HasPrefix(got, c.want) {

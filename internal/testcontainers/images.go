@@ -17,20 +17,23 @@ type imageKind struct {
 	// variables are the image's defaults.
 	variables []string
 	// scripts are the image's start scripts by path, besides Apache's and Confluent's, which all images have.
-	scripts  map[string]string
+	scripts map[string]string
+	// tools is the directory of the image's tools, if that isn't /usr/bin.
+	tools    string
 	redpanda bool
 }
 
 // kinds lists the images by name, without a registry.
 func kinds() map[string]imageKind {
-	apache := imageKind{release: func(major, minor int) (int, int) { return major, minor }}
-	bitnami := imageKind{release: apache.release, scripts: map[string]string{}}
+	apache := imageKind{release: func(major, minor int) (int, int) { return major, minor }, tools: "/opt/kafka/bin"}
+	bitnami := imageKind{release: apache.release, scripts: map[string]string{}, tools: "/opt/bitnami/kafka/bin"}
 	for _, directory := range []string{"/opt/bitnami/scripts/kafka/", "/"} {
 		bitnami.scripts[directory+"entrypoint.sh"] = `exec "$@"`
 		bitnami.scripts[directory+"run.sh"] = "exec kafka-server-start"
 	}
 	// Redpanda's entry point splits its arguments again.
-	redpanda := imageKind{redpanda: true, scripts: map[string]string{"/entrypoint.sh": "exec rpk $@"}}
+	redpanda := imageKind{redpanda: true, scripts: map[string]string{"/entrypoint.sh": "exec rpk $@"},
+		tools: "/opt/redpanda/bin"}
 	return map[string]imageKind{
 		"apache/kafka":          apache,
 		"apache/kafka-native":   apache,

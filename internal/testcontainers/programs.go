@@ -1,6 +1,7 @@
 package testcontainers
 
 import (
+	"cmp"
 	"context"
 	"path"
 	"slices"
@@ -19,6 +20,9 @@ const zooKeeperPort = "2181"
 func (i image) files() map[string]shell.File {
 	const strict = "set -o errexit -o nounset"
 	files := map[string]shell.File{"/tmp": shell.Directory(), "/home/appuser": shell.Directory()}
+	for _, directory := range []string{"/bin", "/usr/bin", cmp.Or(i.tools, "/bin")} {
+		files[directory] = shell.Directory()
+	}
 	add := func(name, script string) {
 		files[name] = shell.File{Content: []byte(script + "\n"), Mode: 0o755, Used: true}
 	}

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -114,14 +115,57 @@ func (f *Files) update(name string, change func(*File)) error {
 func (f *Files) Tree(root string) map[string]File {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	return f.tree(root)
+}
+
+func (f *Files) tree(root string) map[string]File {
 	tree := map[string]File{}
 	for name, file := range f.files {
-		if root == "/" || name == root || strings.HasPrefix(name, root+"/") {
+		if isWithin(name, root) {
 			file.Content = slices.Clip(file.Content)
 			tree[name] = file
 		}
 	}
 	return tree
+}
+
+// remove removes a file, or a directory and all that is in it.
+func (f *Files) remove(root string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.drop(f.tree(root))
+}
+
+func (f *Files) drop(files map[string]File) {
+	for name, file := range files {
+		delete(f.files, name)
+		f.size -= file.Size(name)
+	}
+}
+
+// move renames a file or a directory in one step.
+func (f *Files) move(from, to string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	source, target := f.tree(from), f.tree(to)
+	switch {
+	case len(source) == 0:
+		return &fs.PathError{Op: "move", Path: from, Err: syscall.ENOENT}
+	case isWithin(to, from):
+		return fmt.Errorf("can't move %s to itself", from)
+	case len(target) > 1, len(target) == 1 && target[to].Mode.IsDir() != source[from].Mode.IsDir():
+		return fmt.Errorf("can't replace %s with %s", to, from)
+	}
+
+	moved := map[string]File{}
+	for name, file := range source {
+		moved[to+name[len(from):]] = file
+	}
+	f.drop(source)
+	if err := f.add(moved); err != nil {
+		return errors.Join(err, f.add(source))
+	}
+	return nil
 }
 
 func (f *Files) get(name string) (File, error) {
@@ -193,7 +237,8 @@ func (s stream) Close() error {
 // it doesn't find it empty.
 func (s *Shell) open(ctx context.Context, name string, flag int, _ fs.FileMode) (io.ReadWriteCloser, error) {
 	h := interp.HandlerCtx(ctx)
-	name = resolve(h.Dir, strings.TrimPrefix(name, notOnHost))
+	name, isScript := strings.CutPrefix(name, notOnHost)
+	name = resolve(h.Dir, name)
 	empty := strings.NewReader("")
 	devices := map[string]io.Writer{"/dev/null": io.Discard, "/dev/stdout": h.Stdout, "/dev/stderr": h.Stderr}
 	if device, isDevice := devices[name]; isDevice {
@@ -209,6 +254,9 @@ func (s *Shell) open(ctx context.Context, name string, flag int, _ fs.FileMode) 
 
 	content, err := s.Files.Read(name)
 	switch {
+	case isScript && err == nil:
+		script, err := prepare(string(content), name)
+		return stream{strings.NewReader(script), io.Discard}, err
 	case flag == os.O_RDONLY:
 		return stream{bytes.NewReader(content), io.Discard}, err
 	case os.IsNotExist(err):
@@ -226,6 +274,9 @@ type appender struct {
 }
 
 func (a appender) Write(data []byte) (int, error) {
+	if isOwnTrace(data) {
+		return len(data), nil
+	}
 	if err := a.shell.Files.update(a.name, func(f *File) { f.Content = append(f.Content, data...) }); err != nil {
 		_ = a.shell.abort(err)
 		return 0, err

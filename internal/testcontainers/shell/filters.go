@@ -5,9 +5,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -56,11 +58,98 @@ func cat(_ context.Context, p *Process) error {
 	if err != nil {
 		return err
 	}
-	input, err := p.read(names)
-	if err == nil {
-		_, err = io.Copy(p.Stdout, input)
+	var missing error
+	for _, file := range eachInput(names) {
+		input, err := p.read(file)
+		if err != nil {
+			missing = cmp.Or(missing, err)
+		} else if _, err := io.Copy(p.Stdout, input); err != nil {
+			return err
+		}
 	}
-	return err
+	return missing
+}
+
+// eachInput returns an argument of read for each file, or one for the standard input.
+func eachInput(names []string) [][]string {
+	if len(names) == 0 {
+		return [][]string{nil}
+	}
+	return slices.Collect(slices.Chunk(names, 1))
+}
+
+// head prints the first lines or bytes of one input.
+func head(_ context.Context, p *Process) error {
+	if len(p.Args) > 1 && regexp.MustCompile(`^-\d+$`).MatchString(p.Args[1]) {
+		p.Args = slices.Concat([]string{p.Args[0], "-n", p.Args[1][1:]}, p.Args[2:])
+	}
+	given, names, err := p.options("", "cn")
+	count, invalid := strconv.ParseUint(cmp.Or(given["c"], given["n"], "10"), 10, 63)
+	if err != nil || invalid != nil || len(given) > 1 || len(names) > 1 {
+		return p.unsupported()
+	}
+	input, err := p.read(names)
+	if err != nil {
+		return err
+	}
+	if given["c"] != "" {
+		_, err := io.Copy(p.Stdout, io.LimitReader(input, int64(count)))
+		return err
+	}
+
+	for lines := bufio.NewReader(input); count > 0; {
+		part, readErr := lines.ReadSlice('\n')
+		if _, err := p.Stdout.Write(part); err != nil {
+			return err
+		}
+		switch {
+		case readErr == nil:
+			count--
+		case errors.Is(readErr, io.EOF):
+			return nil
+		case !errors.Is(readErr, bufio.ErrBufferFull):
+			return readErr
+		}
+	}
+	return nil
+}
+
+// wc prints one count for one input. The images' versions align several counts differently.
+func wc(_ context.Context, p *Process) error {
+	given, names, err := p.options("clw", "")
+	if err != nil || len(given) != 1 || len(names) > 1 {
+		return p.unsupported()
+	}
+	input, err := p.read(names)
+	if err != nil {
+		return err
+	}
+
+	var size, lines, words int
+	afterSpace := true
+	for buffered := bufio.NewReader(input); ; size++ {
+		b, err := buffered.ReadByte()
+		if errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			return err
+		}
+		isSpace := strings.IndexByte(" \t\n\v\f\r", b) >= 0
+		if afterSpace && !isSpace {
+			words++
+		}
+		if afterSpace = isSpace; b == '\n' {
+			lines++
+		}
+	}
+
+	count := size
+	if given["l"] != "" {
+		count = lines
+	} else if given["w"] != "" {
+		count = words
+	}
+	return p.println(strings.Join(append([]string{strconv.Itoa(count)}, names...), " "))
 }
 
 // extended converts a basic regular expression, in which some characters are special only after a backslash.
@@ -72,7 +161,6 @@ func extended(basic string) string {
 	return strings.NewReplacer(pairs...).Replace(basic)
 }
 
-// grep doesn't print the names of files.
 func grep(_ context.Context, p *Process) error {
 	given, operands, err := p.options("cEFiqsvwx", "e")
 	if given["e"] != "" {
@@ -86,8 +174,36 @@ func grep(_ context.Context, p *Process) error {
 		return p.unsupported()
 	}
 
-	count := 0
-	err = p.eachLine(operands[1:], func(line string) error {
+	var result error = Exit(1)
+	failed := false
+	for _, file := range eachInput(operands[1:]) {
+		label := ""
+		if len(operands) > 2 {
+			label = file[0] + ":"
+		}
+		count, err := p.grepInput(file, label, pattern, given)
+		switch {
+		case count > 0 && given["q"] != "":
+			return nil
+		case isBrokenPipe(err):
+			return err
+		case err != nil && given["s"] == "":
+			fmt.Fprintln(p.Stderr, "grep:", err)
+		case count > 0:
+			result = nil
+		}
+		failed = failed || err != nil
+	}
+	if failed {
+		return Exit(2)
+	}
+	return result
+}
+
+// grepInput prints what grep finds in one input, and returns the number of lines.
+func (p *Process) grepInput(file []string, label string, pattern *regexp.Regexp, given map[string]string,
+) (count int, err error) {
+	err = p.eachLine(file, func(line string) error {
 		if pattern.MatchString(line) == (given["v"] != "") {
 			return nil
 		}
@@ -98,18 +214,12 @@ func grep(_ context.Context, p *Process) error {
 		case given["c"] != "":
 			return nil
 		}
-		return p.println(line)
+		return p.println(label + line)
 	})
-	switch {
-	case given["q"] != "" && count > 0:
-		return nil
-	case err == nil && given["c"] != "":
-		err = p.println(count)
+	if err == nil && given["c"] != "" && given["q"] == "" {
+		err = p.println(label + strconv.Itoa(count))
 	}
-	if count == 0 && (err == nil || given["s"] != "") {
-		return Exit(1)
-	}
-	return err
+	return count, err
 }
 
 func grepPattern(pattern string, given map[string]string) (*regexp.Regexp, error) {
@@ -166,8 +276,12 @@ func cut(_ context.Context, p *Process) error {
 	if err != nil {
 		return err
 	}
-	return p.printField(given["f"], names, func(line string) []string {
-		return strings.Split(line, cmp.Or(given["d"], "\t"))
+	return p.printField(given["f"], names, func(line string, n int) string {
+		fields := strings.Split(line, cmp.Or(given["d"], "\t"))
+		if len(fields) == 1 {
+			return line
+		}
+		return field(fields, n)
 	})
 }
 
@@ -177,18 +291,21 @@ func awk(_ context.Context, p *Process) error {
 		return p.unsupported()
 	}
 	number := regexp.MustCompile(`^\s*\{\s*print \$(\d+)\s*\}\s*$`).ReplaceAllString(p.Args[1], "$1")
-	return p.printField(number, p.Args[2:], strings.Fields)
+	return p.printField(number, p.Args[2:], func(line string, n int) string { return field(strings.Fields(line), n) })
 }
 
-func (p *Process) printField(number string, names []string, split func(line string) []string) error {
+func (p *Process) printField(number string, names []string, pick func(line string, n int) string) error {
 	n, err := strconv.Atoi(number)
 	if err != nil || n < 1 {
 		return p.unsupported()
 	}
-	return p.eachLine(names, func(line string) error {
-		if fields := split(line); n <= len(fields) {
-			return p.println(fields[n-1])
-		}
-		return p.println("")
-	})
+	return p.eachLine(names, func(line string) error { return p.println(pick(line, n)) })
+}
+
+// field returns the field with a number that starts at 1, or "".
+func field(fields []string, n int) string {
+	if n > len(fields) {
+		return ""
+	}
+	return fields[n-1]
 }

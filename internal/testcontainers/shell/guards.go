@@ -2,16 +2,12 @@ package shell
 
 import (
 	"context"
-	"fmt"
-	"maps"
-	"os"
 	"path"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/interp"
@@ -20,21 +16,29 @@ import (
 
 const (
 	maxScriptBytes = 1 << 20
-	// maxParallel limits the background jobs and pipes that one command has at a time.
-	maxParallel = 256
 	// notOnHost precedes the path of a script for source. The interpreter looks for the script on the host before it asks
 	// its handler, and Go makes no system call for a path with a zero byte.
 	notOnHost = "/\x00"
 )
 
-// parse parses a script, and rejects the syntax for which the interpreter would go to the host or skip a command.
 func parse(script, name string) (*syntax.File, error) {
-	if len(script) > maxScriptBytes {
-		return nil, Unsupportedf("the script %s is larger than %d MiB", name, maxScriptBytes>>20)
-	}
 	file, err := syntax.NewParser().Parse(strings.NewReader(script), name)
 	if err != nil {
 		return nil, Unsupportedf("a script can't be parsed: %v", err)
+	}
+	return file, nil
+}
+
+// prepare returns the text that the interpreter runs for a script. It rejects the syntax for which the interpreter
+// would go to the host or skip a command.
+func prepare(script, name string) (string, error) {
+	if len(script) > maxScriptBytes {
+		return "", Unsupportedf("the script %s is larger than %d MiB", name, maxScriptBytes>>20)
+	}
+	script = strings.ReplaceAll(script, "\r\n", "\n") // as the parser does
+	file, err := parse(script, name)
+	if err != nil {
+		return "", err
 	}
 
 	documents := map[syntax.Node]bool{}
@@ -43,10 +47,10 @@ func parse(script, name string) (*syntax.File, error) {
 			documents[redirection.Hdoc] = true // a tilde is only text there
 		}
 		if !documents[node] && !isSupported(node) {
-			return nil, Unsupportedf("the shell syntax %.100s isn't supported", script[node.Pos().Offset():node.End().Offset()])
+			return "", Unsupportedf("the shell syntax %.100s isn't supported", script[node.Pos().Offset():node.End().Offset()])
 		}
 	}
-	return file, nil
+	return rewrite(script, file)
 }
 
 // otherHome matches ~user, which the interpreter looks up among the host's users.
@@ -91,10 +95,11 @@ func rejectSubstitution(context.Context, syntax.ProcOperator) (*interp.ProcSubst
 }
 
 // guardCall returns the command that the interpreter runs in place of args.
-func (s *Shell) guardCall(ctx context.Context, parent *Process, args []string) []string {
+func (s *Shell) guardCall(ctx context.Context, parent *Process, variables *environment, args []string) []string {
 	failure := []string{"eval", "(exit " + strconv.Itoa(ExitUnsupported) + ")"}
-	if !s.admit(ctx) {
-		_ = s.abort(fmt.Errorf("a command has more than %d background jobs and pipes", maxParallel))
+	h := interp.HandlerCtx(ctx)
+	if err := s.checkVariables(h.Env); err != nil {
+		_ = s.abort(err)
 		return failure
 	}
 	if s.rehearsal != nil && path.Base(args[0]) == "sleep" {
@@ -104,9 +109,12 @@ func (s *Shell) guardCall(ctx context.Context, parent *Process, args []string) [
 	if !interp.IsBuiltin(args[0]) {
 		return args
 	}
+	if len(args) == 1 && args[0] == "return" { // the interpreter would return 0
+		return []string{"return", strconv.Itoa(h.LastExitStatus)}
+	}
 
 	p := parent.child(ctx, args)
-	replacement, err := s.guardBuiltin(&p)
+	replacement, err := s.guardBuiltin(&p, variables)
 	if err != nil {
 		_ = s.reject(ctx, err)
 		return failure
@@ -115,7 +123,7 @@ func (s *Shell) guardCall(ctx context.Context, parent *Process, args []string) [
 }
 
 // guardBuiltin lets the builtins pass that stay in the container, with the options that the interpreter has.
-func (s *Shell) guardBuiltin(p *Process) (replacement []string, _ error) {
+func (s *Shell) guardBuiltin(p *Process, variables *environment) (replacement []string, _ error) {
 	args := p.Args
 	name, operands := args[0], args[1:]
 	if len(operands) == 0 {
@@ -141,15 +149,17 @@ func (s *Shell) guardBuiltin(p *Process) (replacement []string, _ error) {
 		}
 		return args, nil
 	case "set":
+		args = append([]string{name}, withoutErrTrace(args[1:])...)
 		if _, err := interp.New(interp.Dir("/"), interp.Env(expand.ListEnviron()), interp.Params(args[1:]...)); err != nil {
 			return nil, Unsupportedf("an option of set isn't supported: %v", err)
 		}
 		return args, nil
 	case "eval":
-		_, err := parse(strings.Join(operands, " "), name)
-		return args, err
+		script, err := prepare(strings.Join(operands, " "), name)
+		variables.noteUsers(script)
+		return []string{name, script}, err
 	case "source", ".":
-		return s.guardSource(p, operands)
+		return s.guardSource(p, variables, operands)
 	default: // type and command would search the host's directories
 		return nil, Unsupportedf("the builtin %s isn't supported", name)
 	}
@@ -161,30 +171,32 @@ func (s *Shell) guardBuiltin(p *Process) (replacement []string, _ error) {
 }
 
 // guardSource finds and checks the script of the builtin source.
-func (s *Shell) guardSource(p *Process, operands []string) (replacement []string, _ error) {
+func (s *Shell) guardSource(p *Process, variables *environment, operands []string) (replacement []string, _ error) {
 	file, found := s.locate(p, operands[0])
 	if !found {
 		file = p.Path(operands[0])
 	}
 	script, err := s.readScript(file)
 	if err == nil {
-		_, err = parse(string(script), file)
+		variables.noteUsers(string(script))
+		_, err = prepare(string(script), file)
 	}
 	return slices.Concat([]string{"source", notOnHost + file}, operands[1:]), err
 }
 
-// admit counts the background job and the pipe that a command runs in, and reports whether they are within the limit.
-// The interpreter has no handler for either, but each job has a context of its own, and each pipe a file.
-func (s *Shell) admit(ctx context.Context) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.parallel[ctx.Done()] = func() bool { return ctx.Err() != nil }
-	if pipe, isPipe := interp.HandlerCtx(ctx).Stdout.(*os.File); isPipe {
-		s.parallel[pipe] = func() bool { return pipe.SetWriteDeadline(time.Time{}) != nil }
+// withoutErrTrace removes -E and -o errtrace from the arguments of set. They affect only traps, which are rejected.
+func withoutErrTrace(args []string) (kept []string) {
+	for len(args) > 0 && len(args[0]) > 1 && args[0] != "--" && strings.ContainsAny(args[0][:1], "-+") {
+		option, value := strings.ReplaceAll(args[0], "E", ""), []string(nil)
+		if args = args[1:]; strings.HasSuffix(option, "o") && len(args) > 0 {
+			value, args = args[:1], args[1:]
+		}
+		if slices.Equal(value, []string{"errtrace"}) {
+			option, value = strings.TrimSuffix(option, "o"), nil
+		}
+		if len(option) > 1 {
+			kept = slices.Concat(kept, []string{option}, value)
+		}
 	}
-
-	if len(s.parallel) > maxParallel {
-		maps.DeleteFunc(s.parallel, func(_ any, hasEnded func() bool) bool { return hasEnded() })
-	}
-	return len(s.parallel) <= maxParallel
+	return append(kept, args...)
 }

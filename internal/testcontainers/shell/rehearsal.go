@@ -37,8 +37,19 @@ func (s *Shell) Rehearse(ctx context.Context, p Process) Outcome {
 	s.rehearsal = r
 	p.Stdout, p.Stderr = io.Discard, io.Discard
 
-	_, _ = s.Run(ctx, p) // a background job may have a problem later
-	s.background.Wait()
+	ended := make(chan struct{})
+	go func() {
+		_, _ = s.Run(ctx, p) // a background job may have a problem later
+		s.background.Wait()
+		close(ended)
+	}()
+	select {
+	case <-ended:
+	case <-ctx.Done(): // the script may be in a step that can't be interrupted
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	lacksFile := r.waited.Load() && r.hasAwaited.Load()
 	return Outcome{Problem: s.problem, Waited: r.waited.Load(), Finished: ctx.Err() == nil && !lacksFile}
 }

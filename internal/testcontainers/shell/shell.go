@@ -4,6 +4,10 @@
 // Nothing runs on the host, or reads or writes the host's files. The interpreter's handlers lead to [Files] and to the
 // programs. In some places it goes past its handlers, or skips what it doesn't know; guards.go rejects or replaces
 // those. Read the library's calls of os, filepath, user, exec and unix again when you upgrade it.
+//
+// The interpreter's control flow differs from Bash's, mostly in loops and set -e, so rewrite.go corrects each script
+// before it runs, with the commands of hooks.go. builtins.go replaces echo, printf and test. bash_test.go compares
+// generated scripts with Bash. A panic ends only the command that has caused it.
 package shell
 
 import (
@@ -13,10 +17,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/interp"
@@ -90,13 +97,16 @@ type Shell struct {
 	stop       context.CancelFunc
 	background sync.WaitGroup
 	rehearsal  *rehearsal // nil unless this is one
+	// parallel is the number of background jobs and pipes.
+	parallel  atomic.Int32
+	startedAt time.Time
+	// nextCount is the time after startedAt at which checkVariables counts again.
+	nextCount atomic.Int64
 
 	mu      sync.Mutex
 	problem error
 	// changed is the result of Changed from before the script's latest poll.
 	changed <-chan struct{}
-	// parallel has a function for each background job and pipe, which reports whether it has ended.
-	parallel map[any]func() bool
 }
 
 // Run runs the command, and returns its exit code. Background jobs go on until ctx ends. The first thing that is
@@ -104,7 +114,8 @@ type Shell struct {
 func (s *Shell) Run(ctx context.Context, p Process) (exitCode int, problem error) {
 	ctx, s.stop = context.WithCancel(ctx)
 	s.changed = s.Changed()
-	s.parallel = map[any]func() bool{}
+	s.startedAt = time.Now()
+	p.Stdout, p.Stderr = withoutOwnTrace{p.Stdout}, withoutOwnTrace{p.Stderr}
 	p.shell, p.Dir = s, resolve("/", p.Dir)
 	p.Env = slices.Concat(defaultVariables, []string{"HOSTNAME=" + s.Hostname}, p.Env)
 
@@ -124,7 +135,8 @@ func (s *Shell) Run(ctx context.Context, p Process) (exitCode int, problem error
 }
 
 // execute runs a program, and returns nil or an Exit.
-func (s *Shell) execute(ctx context.Context, p Process) error {
+func (s *Shell) execute(ctx context.Context, p Process) (err error) {
+	defer s.survivePanic(&err)
 	if p.depth++; p.depth > maxDepth {
 		return s.abort(fmt.Errorf("%s runs inside more than %d other programs", p.Args[0], maxDepth))
 	}
@@ -134,17 +146,54 @@ func (s *Shell) execute(ctx context.Context, p Process) error {
 		return s.reject(ctx, Unsupportedf("the program %s isn't supported", p.Args[0]))
 	}
 
-	err := program(ctx, &p)
-	if _, isExit := errors.AsType[Exit](err); isExit || err == nil {
-		return err
+	defer interruptPipes(ctx, p.Stdin, p.Stdout)()
+	return s.exitOf(ctx, p.Args[0], p.Stderr, program(ctx, &p))
+}
+
+// exitOf converts the result of a program to nil or an Exit.
+func (s *Shell) exitOf(ctx context.Context, name string, stderr io.Writer, err error) error {
+	if exit, isExit := errors.AsType[Exit](err); isExit || err == nil {
+		return exitWith(int(exit))
 	}
 	if _, isUnsupported := errors.AsType[unsupportedError](err); isUnsupported {
 		return s.reject(ctx, err)
 	}
+	if isBrokenPipe(err) {
+		return Exit(exitBrokenPipe)
+	}
 	if ctx.Err() == nil {
-		fmt.Fprintf(p.Stderr, "%s: %v\n", p.Args[0], err)
+		fmt.Fprintf(stderr, "%s: %v\n", name, err)
 	}
 	return Exit(1)
+}
+
+// survivePanic turns a panic into the end of the command. It must be deferred.
+func (s *Shell) survivePanic(result *error) {
+	if cause := recover(); cause != nil {
+		*result = s.abort(fmt.Errorf("kbroker's shell failed: %v", cause))
+	}
+}
+
+// interruptPipes makes reads and writes of those streams that are pipes fail when ctx ends, until stop is called.
+func interruptPipes(ctx context.Context, input io.Reader, output io.Writer) (stop func()) {
+	interrupted := make(chan struct{})
+	cancel := context.AfterFunc(ctx, func() {
+		setDeadlines(input, output, time.Now())
+		close(interrupted)
+	})
+	return func() {
+		if !cancel() {
+			<-interrupted
+		}
+	}
+}
+
+func setDeadlines(input io.Reader, output io.Writer, deadline time.Time) {
+	for _, stream := range []any{input, output} {
+		if pipe, isPipe := stream.(*os.File); isPipe {
+			_ = pipe.SetDeadline(deadline) // it may be closed
+		}
+	}
 }
 
 // find returns the program of a process, or nil. A file comes before a Go function.
@@ -248,7 +297,8 @@ func sh(ctx context.Context, p *Process) error {
 	if len(args) == 0 {
 		args = p.Args[:1]
 	}
-	return p.shell.interpret(ctx, p, string(script), args[0], slices.Concat(settings, []string{"--"}, args[1:]))
+	return p.shell.interpret(ctx, p, string(script), args[0],
+		slices.Concat(withoutErrTrace(settings), []string{"--"}, args[1:]))
 }
 
 // readScript returns a script that is about to run. A missing one is unsupported, because the real image may have it.
@@ -263,17 +313,24 @@ func (s *Shell) readScript(file string) ([]byte, error) {
 
 // interpret runs a script. Its name is $0, and settings are the arguments of the builtin set.
 func (s *Shell) interpret(ctx context.Context, p *Process, script, name string, settings []string) error {
-	file, err := parse(script, name)
+	corrected, err := prepare(script, name)
 	if err != nil {
 		return err
 	}
-	runner, err := interp.New(interp.Dir("/"), interp.Env(expand.ListEnviron(p.Env...)), interp.Params(settings...),
+	file, err := parse(corrected, name)
+	if err != nil {
+		return err
+	}
+	variables := newEnvironment(p.Env)
+	variables.noteUsers(script + " " + strings.Join(settings, " "))
+
+	runner, err := interp.New(interp.Dir("/"), interp.Env(variables), interp.Params(settings...),
 		interp.StdIO(p.Stdin, p.Stdout, p.Stderr),
 		interp.CallHandler(func(ctx context.Context, args []string) ([]string, error) {
-			return s.guardCall(ctx, p, args), nil
+			return s.guardCall(ctx, p, variables, args), nil
 		}),
 		interp.ExecHandlers(func(interp.ExecHandlerFunc) interp.ExecHandlerFunc {
-			return func(ctx context.Context, args []string) error { return s.execute(ctx, p.child(ctx, args)) }
+			return func(ctx context.Context, args []string) error { return s.dispatch(ctx, p, args) }
 		}),
 		interp.OpenHandler(s.open), interp.StatHandler(s.stat), interp.AccessHandler(s.access),
 		interp.ReadDirHandler2(func(_ context.Context, name string) ([]fs.DirEntry, error) { return s.Files.list(name) }),
@@ -289,7 +346,21 @@ func (s *Shell) interpret(ctx context.Context, p *Process, script, name string, 
 		<-ended
 		runner.WaitBackground()
 	})
+	if err := runner.Run(ctx, disableBuiltins()); err != nil {
+		return err
+	}
 	return runner.Run(ctx, file)
+}
+
+// dispatch runs a command of p's script that is neither a function nor one of the interpreter's builtins.
+func (s *Shell) dispatch(ctx context.Context, p *Process, args []string) error {
+	if strings.HasPrefix(args[0], ownPrefix) {
+		return s.runHook(ctx, p, args)
+	}
+	if isBuiltin, err := s.runBuiltin(ctx, args); isBuiltin {
+		return err
+	}
+	return s.execute(ctx, p.child(ctx, args))
 }
 
 // child returns the process for a command of p's script. ctx must be that of a handler.
@@ -299,7 +370,7 @@ func (p *Process) child(ctx context.Context, args []string) Process {
 		depth: p.depth, Env: slices.Clone(defaultVariables)}
 	for name := range h.Env.Each {
 		// Each also yields the values that an inner scope hides.
-		if v := h.Env.Get(name); v.Exported && v.IsSet() {
+		if v := h.Env.Get(name); v.Exported && v.IsSet() && !strings.HasPrefix(name, ownPrefix) {
 			child.Env = append(child.Env, name+"="+v.String())
 		}
 	}

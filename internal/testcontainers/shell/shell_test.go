@@ -66,7 +66,16 @@ func TestRun_has_the_utilities(t *testing.T) {
 		`set -o posix`:                                                               "127 ! an option of set...",
 		`declare -i a`:                                                               "127 ! the shell syntax declare -i a...",
 		`exec 3> f`:                                                                  "127 ! the shell syntax 3> f...",
-		`if`:                                                                         "127 ! a script can't be parsed...",
+		`seq -w 10`:                                                                  "127 ! the command seq -w 10 isn't...",
+		`echo | wc`:                                                                  "127 ! the command wc isn't...",
+		`printf %.1f 1`:                                                              "127 ! the format \"%.1f\" of printf isn't...",
+		`rm -rf /var/lib/kafka/data/*`:                                               "127 ! rm of /var/lib/kafka/data/* isn't...",
+		`KAFKA_LOG_DIRS=/a,/b rm -rf /b/c`:                                           "127 ! rm of /b/c isn't...",
+		`true | true; exit ${PIPESTATUS[0]}`:                                         "127 ! the variable PIPESTATUS isn't supported",
+		`true || echo $PIPESTATUS`:                                                   "0 ",
+		`set -e; a=$(false; echo a); echo no`:                                        "1 ",
+		`exec 2>&1; set -x; for i in 1; do echo a; done`:                             "0 + i=1 + echo a a",
+		`if`: "127 ! a script can't be parsed...",
 	})
 }
 
@@ -76,6 +85,7 @@ func TestRun_reaches_nothing_of_the_host(t *testing.T) {
 	program := filepath.Join(directory, "program")
 	testkit.Check(t, os.WriteFile(program, []byte("#!/bin/sh\necho of the host\n"), 0o700))
 	testkit.Check(t, os.Symlink(t.TempDir(), filepath.Join(directory, "link")))
+	mode := testkit.Must(os.Stat(program)).Mode()
 	t.Setenv("TMPDIR", directory)
 	t.Setenv("OF_THE_HOST", "set")
 	name := testkit.Must(user.Current()).Username
@@ -86,40 +96,44 @@ func TestRun_reaches_nothing_of_the_host(t *testing.T) {
 		`echo "#!$D/program" > f; ./f`: "127 ! the program /...",
 		`sh $D/program`:                "127 ! the script /...",
 		`. program`:                    "127 ! the script /program doesn't exist",
-		`echo echo own > program; source program`: "0 own",
-		`cat $D/program || cat < $D/program`:      "1 ",
-		`echo "$(< $D/program)$OF_THE_HOST"`:      "0 ",
-		`echo a > $D/new; chmod 0 $D/program`:     "1 ",
-		`[ -e $D ] || [[ -r $D ]] || cd $D`:       "1 ",
-		`cd /; a=($D/*); echo "${a##*/}"`:         "0 *",
-		`touch $D/link/a; cd $D/link; pwd -P`:     "0 " + directory + "/link",
-		`type -p program`:                         "127 ! the builtin type isn't supported",
-		`command -v program`:                      "127 ! the builtin command isn't supported",
-		`builtin pwd -P`:                          "127 ! the builtin builtin isn't supported",
-		`kill -0 $$`:                              "127 ! the builtin kill isn't supported",
-		`trap 'echo ~` + name + `' EXIT`:          "127 ! the builtin trap isn't supported",
-		`cat <(echo a)`:                           "127 ! the shell syntax <(echo a)...",
-		`eval 'echo a > >(cat)'`:                  "127 ! the shell syntax >(cat)...",
-		`echo ~` + name:                           "127 ! the shell syntax ~...",
-		`echo 'A=b:~` + name + `' > f; . f`:       "127 ! the shell syntax b:~...",
+		`echo echo own > program; source program`:                          "0 own",
+		`cat $D/program || cat < $D/program`:                               "1 ",
+		`echo "$(< $D/program)$OF_THE_HOST"`:                               "0 ",
+		`echo a > $D/new; chmod 0 $D/program`:                              "1 ",
+		`[ -e $D ] || [[ -r $D ]] || cd $D`:                                "1 ",
+		`cd /; a=($D/*); echo "${a##*/}"`:                                  "0 *",
+		`touch $D/link/a; cd $D/link; pwd -P`:                              "0 " + directory + "/link",
+		`type -p program`:                                                  "127 ! the builtin type isn't supported",
+		`command -v program`:                                               "127 ! the builtin command isn't supported",
+		`builtin pwd -P`:                                                   "127 ! the builtin builtin isn't supported",
+		`kill -0 $$`:                                                       "127 ! the builtin kill isn't supported",
+		`trap 'echo ~` + name + `' EXIT`:                                   "127 ! the builtin trap isn't supported",
+		`cat <(echo a)`:                                                    "127 ! the shell syntax <(echo a)...",
+		`eval 'echo a > >(cat)'`:                                           "127 ! the shell syntax >(cat)...",
+		`echo ~` + name:                                                    "127 ! the shell syntax ~...",
+		`echo 'A=b:~` + name + `' > f; . f`:                                "127 ! the shell syntax b:~...",
+		`declare -A a; a[~` + name + `]=1; echo ${!a[@]}`:                  "0 ~" + name,
+		`declare -A a; x='a[${u:-~` + name + `}]=1'; ((x)); echo ${!a[@]}`: "0 ~" + name,
+		`declare -A a; x='a[${u:-~` + name + `}]=1'; { ((x)); echo ${!a[@]}; } | cat`: "0 ~" + name,
 		`touch f; [[ -O f ]]`:                     "127 ! the shell syntax -O f...",
 		`touch f; [ -G f ]`:                       "127 ! the options -O and -G...",
 		`touch f; [ -N f -o f -ef f -o -t 1 ]; :`: "0 ",
 	}, "D="+directory, "PATH="+directory, "TMPDIR="+directory)
 
 	expect.Equal(t, "the number of the host's files", len(testkit.Must(os.ReadDir(directory))), 2)
-	expect.Equal(t, "the mode of the host's program", testkit.Must(os.Stat(program)).Mode().Perm(), 0o700)
+	expect.Equal(t, "the mode of the host's program", testkit.Must(os.Stat(program)).Mode(), mode)
 }
 
 func TestRun_is_bounded(t *testing.T) {
 	const tooMany = "127 ! a command has more than 256 background jobs and pipes"
 	check(t, map[string]string{
-		`for i in {1..999}; do sleep 999 & done; wait`:      tooMany,
-		`f() { sleep 999 | f; }; f`:                         tooMany,
-		`for i in {1..999}; do echo | cat > f & wait; done`: "0 ",
-		`echo ./f > f; ./f`:                                 "127 ! sh runs inside more than 32...",
-		`f() { f; }; f`:                                     "1 ",
-		`a=a; for i in {1..21}; do a=$a$a; done; eval $a`:   "127 ! the script eval is larger than 1 MiB",
+		`for i in {1..999}; do sleep 999 & done; wait`:                            tooMany,
+		`f() { sleep 999 | f; }; f`:                                               tooMany,
+		`for i in {1..999}; do echo | cat > f & wait; done`:                       "0 ",
+		`echo ./f > f; ./f`:                                                       "127 ! sh runs inside more than 32...",
+		`f() { f; }; f`:                                                           "1 ",
+		`a=a; for i in {1..21}; do a=$a$a; done; eval $a`:                         "127 ! the script eval is larger than 1 MiB",
+		`a=a; for i in {1..20}; do a=$a$a; done; while ((1)); do b[n++]=$a; done`: "127 ! a script has more than 256 MiB...",
 	})
 
 	s := newShell()
@@ -139,6 +153,47 @@ func TestRun_sleeps_until_a_change_and_ends_with_its_context(t *testing.T) {
 
 		// The bubble ends only if no job is left.
 		run(testkit.Within(t, time.Hour), newShell(), "sh -c 'sleep infinity &'; while :; do sleep 1m; done")
+	})
+}
+
+func TestRun_counts_SECONDS(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const script = `sleep 2; echo $SECONDS; SECONDS=10; sleep 3; echo $SECONDS
+			for ((end = SECONDS + 4; SECONDS < end; n++)); do sleep 1; done; until ((SECONDS > 20)); do sleep 1; done
+			echo $n $SECONDS`
+		expect.Equal(t, "the result", run(testkit.Within(t, time.Hour), newShell(), script), "0 2 13 4 21")
+	})
+}
+
+func TestRun_survives_a_panic(t *testing.T) {
+	for _, script := range []string{"%s", "%s | cat", "yes() { while :; do echo y; done; }; yes | %s", "%s & wait",
+		"echo | %s | cat", "eval '%s | cat'", "echo $(%s | cat)"} {
+		s := newShell()
+		s.Probe = func(string) error { panic("a mistake") } // the interpreter calls it, outside any program
+		script = fmt.Sprintf(script, ": < /dev/tcp/a/1")
+		expect.Equal(t, "the result of "+script, run(testkit.Within(t, time.Minute), s, script),
+			"127 ! kbroker's shell failed: a mistake")
+	}
+}
+
+func TestRun_leaves_no_pipe_waiting(t *testing.T) {
+	for _, script := range []string{
+		`{ sleep infinity > /dev/null & } | cat; echo a`,
+		`{ until [ -f f ]; do sleep 0.01; done; echo a; } | { timeout 0.01 cat; touch f; cat; }`,
+	} {
+		var output strings.Builder
+		code, _ := newShell().Run(testkit.Within(t, time.Minute), Process{Args: []string{"sh", "-c", script},
+			Stdout: &output, Stderr: io.Discard})
+		expect.Equal(t, "the result of "+script, fmt.Sprint(code, " ", &output), "0 a\n")
+	}
+}
+
+func TestRehearse_returns_although_a_program_hangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, released := newShell(), make(chan struct{})
+		defer close(released)
+		s.Programs = func(string) Program { return func(context.Context, *Process) error { <-released; return nil } }
+		expect.Equal(t, "the outcome", s.Rehearse(t.Context(), Process{Args: []string{"hang"}}), Outcome{})
 	})
 }
 

@@ -1,9 +1,11 @@
 package shell
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"net"
@@ -28,8 +30,8 @@ func utility(name string) Program {
 		}
 	}
 	return map[string]Program{"awk": awk, "bash": sh, "cat": cat, "chmod": chmod, "cut": cut, "env": env, "grep": grep,
-		"hostname": hostname, "nc": nc, "sed": sed, "sh": sh, "sleep": sleep, "tail": tail,
-		"timeout": timeout, "touch": touch}[name]
+		"head": head, "hostname": hostname, "mkdir": mkdir, "mv": mv, "nc": nc, "rm": rm, "sed": sed, "seq": seq, "sh": sh,
+		"sleep": sleep, "tail": tail, "timeout": timeout, "touch": touch, "wc": wc}[name]
 }
 
 // options parses the arguments. The letters of valued are options with a value. An option that was given has a value
@@ -113,12 +115,13 @@ func timeout(ctx context.Context, p *Process) error {
 	if err != nil {
 		return p.unsupported()
 	}
-	ctx, cancel := context.WithTimeout(ctx, d)
+	limited, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 
 	p.Args = p.Args[2:]
-	err = p.shell.execute(ctx, *p)
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	err = p.shell.execute(limited, *p)
+	if limited.Err() != nil && ctx.Err() == nil {
+		setDeadlines(p.Stdin, p.Stdout, time.Time{}) // the next command may use the same pipes
 		return Exit(exitTimedOut)
 	}
 	return err
@@ -134,6 +137,36 @@ func env(ctx context.Context, p *Process) error {
 	}
 	p.Args = args
 	return p.shell.execute(ctx, *p)
+}
+
+// seq prints integers.
+func seq(ctx context.Context, p *Process) error {
+	var numbers []int64
+	for _, operand := range p.Args[1:] {
+		n, err := strconv.ParseInt(operand, 10, 62) // no sum overflows
+		if err != nil {
+			return p.unsupported()
+		}
+		numbers = append(numbers, n)
+	}
+	switch len(numbers) {
+	case 1:
+		numbers = []int64{1, 1, numbers[0]}
+	case 2:
+		numbers = []int64{numbers[0], 1, numbers[1]}
+	}
+	if len(numbers) != 3 || numbers[1] == 0 {
+		return p.unsupported()
+	}
+
+	output := bufio.NewWriter(p.Stdout)
+	first, step, last := numbers[0], numbers[1], numbers[2]
+	for n := first; cmp.Compare(n, last) != cmp.Compare(step, 0); n += step {
+		if _, err := fmt.Fprintln(output, n); err != nil || ctx.Err() != nil {
+			return cmp.Or(err, ctx.Err())
+		}
+	}
+	return output.Flush()
 }
 
 func hostname(_ context.Context, p *Process) error {
@@ -163,7 +196,11 @@ func (p *Process) eachPath(operands []string, do func(name string) error) (err e
 		if strings.HasPrefix(operand, "-") {
 			return p.unsupported()
 		}
-		err = cmp.Or(err, do(p.Path(operand)))
+		failure := do(p.Path(operand))
+		if _, isUnsupported := errors.AsType[unsupportedError](failure); isUnsupported {
+			return failure
+		}
+		err = cmp.Or(err, failure)
 	}
 	return err
 }

@@ -1,0 +1,436 @@
+package shell
+
+import (
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"strconv"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+// rewriter corrects a script's text where the interpreter would differ from Bash. It adds no lines, so here-documents
+// and line numbers stay as they are. The commands and variables that it adds are those of hooks.go.
+type rewriter struct {
+	source string
+	// edits has the replacements so far, by their first offset. They don't overlap.
+	edits map[uint]edit
+	// checksum tells the loops of different scripts apart.
+	checksum uint32
+}
+
+type edit struct {
+	end  uint
+	text string
+}
+
+// scope is what surrounds a statement.
+type scope struct {
+	// isTested is set where set -e doesn't apply: in a condition, before && or ||, and after !.
+	isTested bool
+	// loops is the number of loops that break and continue can leave.
+	loops int
+	// hasJump is set once the outermost of those loops has had a break or a continue.
+	hasJump *bool
+}
+
+func (s scope) tested() scope {
+	s.isTested = true
+	return s
+}
+
+func (s scope) subshell() scope { return scope{isTested: s.isTested} }
+
+// rewrite returns the corrected text of a script. The file must have been parsed from source.
+func rewrite(source string, file *syntax.File) (string, error) {
+	if hasEscapesInBackquotes(source, file) { // the parser's offsets are inexact there, and the printer uses $( )
+		var printed strings.Builder
+		err := syntax.NewPrinter().Print(&printed, file)
+		if source = printed.String(); err == nil {
+			file, err = parse(source, file.Name)
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+
+	if clarified := clarify(source, file); clarified != source {
+		var err error
+		if file, err = parse(clarified, file.Name); err != nil {
+			return "", err
+		}
+		source = clarified
+	}
+
+	w := rewriter{source: source, edits: map[uint]edit{}, checksum: crc32.ChecksumIEEE([]byte(source))}
+	w.shellBody(file.Stmts, scope{})
+	corrected := w.take(0, uint(len(source)))
+	_, err := parse(corrected, file.Name)
+	return corrected, err
+}
+
+// clarify puts braces around a function's definition before && or ||, where the parser takes the whole list for the
+// body. It also escapes a backslash at the end, which would apply to whatever is added.
+func clarify(source string, file *syntax.File) string {
+	w := rewriter{source: source, edits: map[uint]edit{}}
+	for _, node := range slices.Backward(slices.Collect(syntax.Preorder(file))) { // inner definitions come first
+		definition, isDefinition := node.(*syntax.FuncDecl)
+		if !isDefinition {
+			continue
+		}
+		body := definition.Body
+		for list, isList := body.Cmd.(*syntax.BinaryCmd); isList; list, isList = body.Cmd.(*syntax.BinaryCmd) {
+			body = list.X
+		}
+		if _, end := span(body); body != definition.Body {
+			w.surround(definition.Pos().Offset(), end, "{ ", "; }")
+		}
+	}
+
+	backslashes := len(source) - len(strings.TrimRight(source, `\`))
+	return w.take(0, uint(len(source))) + strings.Repeat(`\`, backslashes%2)
+}
+
+func hasEscapesInBackquotes(source string, file *syntax.File) bool {
+	for node := range syntax.Preorder(file) {
+		c, isSubstitution := node.(*syntax.CmdSubst)
+		if isSubstitution && c.Backquotes && strings.Contains(source[c.Left.Offset():c.Right.Offset()], `\`) {
+			return true
+		}
+	}
+	return false
+}
+
+// take returns a part of the script with its edits, which it removes.
+func (w *rewriter) take(start, end uint) string {
+	var text strings.Builder
+	for start < end {
+		if e, isEdited := w.edits[start]; isEdited {
+			delete(w.edits, start)
+			text.WriteString(e.text)
+			start = e.end
+		} else {
+			text.WriteByte(w.source[start])
+			start++
+		}
+	}
+	return text.String()
+}
+
+func (w *rewriter) takeNode(node syntax.Node) string {
+	return w.take(node.Pos().Offset(), node.End().Offset())
+}
+
+// replace replaces a part of the script, with all of its edits.
+func (w *rewriter) replace(start, end uint, text string) {
+	w.take(start, end)
+	w.edits[start] = edit{end, text}
+}
+
+func (w *rewriter) surround(start, end uint, before, after string) {
+	w.edits[start] = edit{end, before + w.take(start, end) + after}
+}
+
+func (w *rewriter) wrap(s *syntax.Stmt, before, after string) {
+	start, end := span(s)
+	w.surround(start, end, before, after)
+}
+
+// span returns where a statement is, without the ; or & after it and without the bodies of its here-documents.
+func span(s *syntax.Stmt) (start, end uint) {
+	start = s.Pos().Offset()
+	if s.Cmd != nil && !s.Negated {
+		start = commandStart(s.Cmd) // the first command of a negated pipe has the position of the !
+	}
+	if s.Cmd != nil {
+		end = commandEnd(s.Cmd)
+	}
+	for _, r := range s.Redirs {
+		start, end = min(start, r.Pos().Offset()), max(end, r.Word.End().Offset())
+	}
+	return start, end
+}
+
+func commandStart(command syntax.Command) uint {
+	if binary, ok := command.(*syntax.BinaryCmd); ok {
+		start, _ := span(binary.X)
+		return start
+	}
+	return command.Pos().Offset()
+}
+
+func commandEnd(command syntax.Command) uint {
+	var last *syntax.Stmt
+	switch command := command.(type) {
+	case *syntax.CallExpr:
+		if len(command.Args) == 0 {
+			return assignmentEnd(command.Assigns[len(command.Assigns)-1])
+		}
+	case *syntax.DeclClause:
+		if len(command.Args) > 0 {
+			return assignmentEnd(command.Args[len(command.Args)-1])
+		}
+	case *syntax.BinaryCmd:
+		last = command.Y
+	case *syntax.FuncDecl:
+		last = command.Body
+	case *syntax.TimeClause:
+		last = command.Stmt
+	}
+	if last == nil {
+		return command.End().Offset()
+	}
+	_, end := span(last)
+	return end
+}
+
+func assignmentEnd(a *syntax.Assign) uint {
+	if a.Append && a.Value == nil && a.Array == nil { // the parser counts only one character of +=
+		return a.End().Offset() + 1
+	}
+	return a.End().Offset()
+}
+
+// withoutErrExit follows a statement that starts a shell. It turns off the interpreter's set -e, which ends a script
+// in places where Bash goes on. failedHook takes its place.
+const withoutErrExit = "; } && ((1))"
+
+// shellBody corrects the statements of a script or a subshell.
+func (w *rewriter) shellBody(statements []*syntax.Stmt, in scope) {
+	for _, s := range statements {
+		w.statement(s, in.subshell())
+		if !s.Background {
+			w.wrap(s, "{ ", withoutErrExit)
+		}
+	}
+}
+
+func (w *rewriter) list(statements []*syntax.Stmt, in scope) {
+	for _, s := range statements {
+		w.statement(s, in)
+	}
+}
+
+// statement corrects a statement. The result is one command, unless the statement is a list with && or ||.
+func (w *rewriter) statement(s *syntax.Stmt, in scope) {
+	followsJump := in.loops > 0 && *in.hasJump
+	if s.Background {
+		in = in.subshell()
+	}
+	if s.Negated {
+		in = in.tested()
+	}
+
+	for _, r := range s.Redirs {
+		w.substitutions(r, in)
+	}
+	redirections := ""
+	if s.Background { // a job holds a pipe open unless its own redirections replace that pipe
+		redirections = w.moveRedirections(s)
+	}
+	if s.Negated { // the interpreter would also negate the code of exit and return
+		w.replace(s.Pos().Offset(), s.Pos().Offset()+1, "")
+	}
+	w.command(s, in)
+	w.checkFailure(s, in)
+	w.provideVariables(s)
+	if s.Negated {
+		w.wrap(s, "if ", "; then ((0)); fi")
+	}
+
+	if s.Background {
+		w.isolate(s)
+		w.wrap(s, "", redirections)
+	}
+	if followsJump { // the interpreter completes the enclosing if, case or list before it leaves a loop
+		w.wrap(s, `case "$((`+jumpVariable+`))" in 0) `, ";; esac")
+	}
+}
+
+// moveRedirections removes the redirections of a statement's output, and returns them.
+func (w *rewriter) moveRedirections(s *syntax.Stmt) (text string) {
+	if s.Cmd == nil {
+		return ""
+	}
+	outputs := []syntax.RedirOperator{syntax.RdrOut, syntax.AppOut, syntax.RdrAll, syntax.AppAll, syntax.DplOut}
+	for _, r := range s.Redirs {
+		if !slices.Contains(outputs, r.Op) {
+			continue
+		}
+		start, end := r.Pos().Offset(), r.Word.End().Offset()
+		text += " " + w.take(start, end)
+		w.replace(start, end, "")
+	}
+	return text
+}
+
+// isolate makes a statement that has a goroutine of its own run inside jobHook.
+func (w *rewriter) isolate(s *syntax.Stmt) {
+	w.wrap(s, "{ { "+saveStatus+"; "+jobFunction+"() { "+restoreStatus+"; ", "; }; "+jobHook+withoutErrExit+"; }")
+}
+
+func (w *rewriter) command(s *syntax.Stmt, in scope) {
+	switch c := s.Cmd.(type) {
+	case nil:
+	case *syntax.CallExpr:
+		w.substitutions(c, in)
+		w.call(c, in)
+	case *syntax.BinaryCmd:
+		if isPipe(c) {
+			w.pipe(c, in)
+			w.wrap(c.Y, "{ { ", withoutErrExit+"; }")
+		} else {
+			w.statement(c.X, in.tested())
+			w.statement(c.Y, in)
+		}
+	case *syntax.Block:
+		w.list(c.Stmts, in)
+	case *syntax.Subshell:
+		w.shellBody(c.Stmts, in)
+	case *syntax.IfClause:
+		for ; c != nil; c = c.Else {
+			w.list(c.Cond, in.tested())
+			w.list(c.Then, in)
+		}
+	case *syntax.CaseClause:
+		w.substitutions(c.Word, in)
+		for _, item := range c.Items {
+			for _, pattern := range item.Patterns {
+				w.substitutions(pattern, in)
+			}
+			w.list(item.Stmts, in)
+		}
+	case *syntax.WhileClause:
+		w.whileLoop(c, in)
+	case *syntax.ForClause:
+		w.forLoop(c, in)
+	case *syntax.FuncDecl:
+		w.statement(c.Body, scope{})
+		w.wrap(c.Body, "{ ", "; }")
+	case *syntax.TimeClause:
+		if c.Stmt != nil {
+			w.statement(c.Stmt, in)
+		}
+	case *syntax.TestClause:
+		w.substitutions(c, in)
+		w.conditional(c)
+	default:
+		w.substitutions(c, in)
+	}
+}
+
+func isPipe(c *syntax.BinaryCmd) bool { return c.Op == syntax.Pipe || c.Op == syntax.PipeAll }
+
+// pipe corrects the commands of a pipe. All but the last have a goroutine of their own.
+func (w *rewriter) pipe(c *syntax.BinaryCmd, in scope) {
+	last := c.X
+	if earlier, ok := c.X.Cmd.(*syntax.BinaryCmd); ok && isPipe(earlier) {
+		w.pipe(earlier, in)
+		last = earlier.Y
+	} else {
+		w.statement(c.X, in.subshell())
+	}
+	w.isolate(last)
+	w.statement(c.Y, in.subshell())
+}
+
+// substitutions corrects the command substitutions in the words of a node.
+func (w *rewriter) substitutions(node syntax.Node, in scope) {
+	syntax.Walk(node, func(node syntax.Node) bool {
+		c, isSubstitution := node.(*syntax.CmdSubst)
+		if !isSubstitution || len(c.Stmts) == 0 {
+			return true
+		}
+		if readsFile := c.Stmts[0].Cmd == nil && len(c.Stmts) == 1; !readsFile {
+			w.shellBody(c.Stmts, in)
+			w.wrap(c.Stmts[0], "{ "+substitutionHook+withoutErrExit+"; ", "")
+		}
+		return false
+	})
+}
+
+// call corrects a simple command.
+func (w *rewriter) call(c *syntax.CallExpr, in scope) {
+	if len(c.Args) == 0 {
+		return
+	}
+	start, end := c.Pos().Offset(), c.End().Offset()
+	levels, isJump := jumpLevels(c)
+	switch {
+	case isJump && in.loops > 0:
+		*in.hasJump = true
+		levels = min(levels, in.loops)
+		target := strconv.Itoa(in.loops - levels + 1)
+		w.replace(start, end, fmt.Sprintf(`%s "$((%s = %s, %d))"`, c.Args[0].Lit(), jumpVariable, target, levels))
+	case in.isTested: // it may be a function
+		w.surround(start, end, testedVariable+"=1 ", "")
+	}
+}
+
+// jumpLevels returns the number of loops that a break or a continue names.
+func jumpLevels(c *syntax.CallExpr) (levels int, isJump bool) {
+	if name := c.Args[0].Lit(); name != "break" && name != "continue" {
+		return 0, false
+	}
+	if len(c.Args) == 1 {
+		return 1, true
+	}
+	levels, err := strconv.Atoi(c.Args[1].Lit())
+	return levels, err == nil && levels > 0 && len(c.Args) == 2
+}
+
+// checkFailure adds the check of set -e.
+func (w *rewriter) checkFailure(s *syntax.Stmt, in scope) {
+	if in.isTested {
+		return
+	}
+	switch c := s.Cmd.(type) {
+	case *syntax.FuncDecl, *syntax.TimeClause:
+		return
+	case *syntax.BinaryCmd:
+		if !isPipe(c) {
+			return
+		}
+	case *syntax.Block, *syntax.IfClause, *syntax.CaseClause, *syntax.WhileClause, *syntax.ForClause:
+		// The commands inside have had their checks, so only a redirection counts.
+		if len(s.Redirs) > 0 && !s.Background {
+			w.surround(c.Pos().Offset(), c.End().Offset(), "{ ", " || "+keepStatus(checkedVariable+" = 1")+"; }")
+			w.wrap(s, "{ ", fmt.Sprintf(` || %s "$((%s))" "$((%[2]s = 0))"; }`, failedHook, checkedVariable))
+		}
+		return
+	}
+	w.wrap(s, "{ ", " || "+failedHook+" 0; }")
+}
+
+// missingVariables are Bash's variables that decide what a script does, and that the interpreter leaves unset.
+var missingVariables = []string{"PIPESTATUS", "EPOCHSECONDS", "EPOCHREALTIME", "BASH_SUBSHELL"}
+
+// provideVariables updates SECONDS before a statement that may use it, and rejects one that uses a missing variable.
+func (w *rewriter) provideVariables(s *syntax.Stmt) {
+	if _, isList := s.Cmd.(*syntax.BinaryCmd); isList {
+		return
+	}
+	usesSeconds, missing := false, ""
+	syntax.Walk(s, func(node syntax.Node) bool {
+		switch node := node.(type) {
+		case *syntax.Stmt:
+			return node == s
+		case *syntax.Lit:
+			usesSeconds = usesSeconds || strings.Contains(node.Value, "SECONDS")
+		case *syntax.SglQuoted:
+			usesSeconds = usesSeconds || strings.Contains(node.Value, "SECONDS")
+		case *syntax.ParamExp:
+			if node.Param != nil && slices.Contains(missingVariables, node.Param.Value) {
+				missing = node.Param.Value
+			}
+		}
+		return true
+	})
+
+	if missing != "" {
+		w.wrap(s, "{ "+missingHook+" "+missing+"; ", "; }")
+	} else if usesSeconds {
+		w.wrap(s, "{ "+clockHook+"; ", "; }")
+	}
+}
