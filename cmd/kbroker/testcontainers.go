@@ -53,9 +53,15 @@ func (p program) runWithContainers(ctx context.Context, flags *pflag.FlagSet, o 
 	}
 
 	exit, err := p.runChild(ctx, args, o.environment(server.CommandEnvironment(), nil, execAddresses{}), nil)
-	counts, closeErr := server.Close()
-	if closeErr != nil {
-		p.notef("%v", closeErr)
+	var counts testcontainers.Counts
+	if abandoned := child.CleanUp(exit, func() {
+		var err error
+		if counts, err = server.Close(); err != nil {
+			p.notef("%v", err)
+		}
+	}); abandoned != nil {
+		p.notef("exiting although the containers haven't stopped")
+		return o.verdict(*abandoned, runOutcome{})
 	}
 	if err != nil {
 		return err

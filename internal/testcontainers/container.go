@@ -78,8 +78,8 @@ type container struct {
 func (c *container) String() string { return c.spec.Image + " (" + c.name + ")" }
 
 // start starts the container, here or in the engine.
-func (c *container) start(r *http.Request) error {
-	direct, reason := c.checkStart(r.Context())
+func (c *container) start(r *http.Request, outcome rehearsal) error {
+	direct, reason := c.checkStart(outcome)
 	switch {
 	case reason == nil:
 	case c.status == created && c.server.engine != nil:

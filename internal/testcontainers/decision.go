@@ -32,19 +32,38 @@ func (c *container) checkSpec() error {
 	return err
 }
 
-// checkStart is like checkSpec, and also rehearses the container's command with the files that have arrived. It
-// reports whether the command starts the broker without waiting for anything.
-func (c *container) checkStart(ctx context.Context) (direct bool, _ error) {
+// rehearsal is what a container's command has done with a copy of its files.
+type rehearsal struct {
+	shell.Outcome
+	files    *shell.Files
+	launches bool
+}
+
+// rehearse runs the container's command without effect. The caller must not hold the container's mutex.
+func (c *container) rehearse(ctx context.Context) rehearsal {
+	c.mu.Lock()
+	tree := c.files.Tree("/")
+	c.mu.Unlock()
 	files := new(shell.Files)
-	if err := cmp.Or(c.checkSpec(), files.Add(c.files.Tree("/"))); err != nil {
-		return false, err
+	if err := files.Add(tree); err != nil {
+		return rehearsal{Outcome: shell.Outcome{Problem: err}}
 	}
+
 	r := c.newRun(ctx, files)
 	defer r.end()
 	r.rehearsing = true
 	outcome := r.newShell().Rehearse(ctx, c.mainProcess())
 	if outcome.Finished && !r.launching.Load() {
 		outcome.Problem = cmp.Or(outcome.Problem, errNoBroker)
+	}
+	return rehearsal{outcome, files, r.launching.Load()}
+}
+
+// checkStart is like checkSpec, and also judges the rehearsal with the files that had arrived. It reports whether the
+// command starts the broker without waiting for anything.
+func (c *container) checkStart(outcome rehearsal) (direct bool, _ error) {
+	if err := c.checkSpec(); err != nil {
+		return false, err
 	}
 
 	// What follows a wait is uncertain, and only the engine is sure to get it right.
@@ -54,7 +73,7 @@ func (c *container) checkStart(ctx context.Context) (direct bool, _ error) {
 	}
 	// A copied file may also be meant for a program that only the image has.
 	needsEngine := func(name string) bool { _, err := c.files.Read(name); return canPassOn && err == nil }
-	return r.launching.Load() && !outcome.Waited, c.checkFiles(files, needsEngine)
+	return outcome.launches && !outcome.Waited, c.checkFiles(outcome.files, needsEngine)
 }
 
 // checkFiles returns an error for a file that nothing has used, if it may configure the broker or matters otherwise.

@@ -11,7 +11,8 @@
 // leftovers.go deals with the containers of processes and runs that have ended.
 //
 // Server.mu guards the tables of containers, execs and networks. Each container has a mutex of its own, which is held
-// while its state changes, and is taken before Server.mu.
+// while its state changes, and is taken before Server.mu. No script runs under a mutex, and nothing writes to a
+// script's streams under one: they may be pipes that nobody reads.
 //
 // There is no support for Compose, builds, volumes, events or attaching to a container.
 package testcontainers

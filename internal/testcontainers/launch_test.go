@@ -205,6 +205,24 @@ func TestStart_passes_on_what_is_known_to_be_beyond_kbroker(t *testing.T) {
 	}
 }
 
+func TestStart_lets_no_script_block_its_container(t *testing.T) {
+	for _, command := range []string{
+		"for ((;;)); do exec /etc/confluent/docker/run; done",
+		// The broker starts once the pipe is full.
+		"{ timeout 0.5 seq 99999999; /etc/confluent/docker/run; } | tail -f /dev/null",
+		"[ -z $U -o $U = b ] | cat; [ -z $U -o $U = b ] & /etc/confluent/docker/run",
+	} {
+		f := newFixture(t, "none")
+		spec := moduleSpec()
+		spec["Cmd"] = words{"sh", "-c", command}
+		id := f.create("/containers/create", spec)
+		f.act(id, "start")
+		f.run(id, createTopic)
+		f.act(id, "kill")
+		expect.Equal(t, "the exit code of "+command, f.inspect(id).State.ExitCode, exitKilled)
+	}
+}
+
 func FuzzNodeConfig(f *testing.F) {
 	f.Add(nodeConfig)
 	f.Fuzz(func(t *testing.T, yaml string) {

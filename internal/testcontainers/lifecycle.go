@@ -187,11 +187,12 @@ func (c *container) need(wanted ...status) error {
 
 func startContainer(w http.ResponseWriter, r *http.Request, c *container) error {
 	defer c.awaitDirectStart()
+	outcome := c.rehearse(r.Context())
 	return c.change(w, func() error {
 		if c.run != nil {
 			return errNotModified
 		}
-		return c.start(r)
+		return c.start(r, outcome)
 	})
 }
 
@@ -207,9 +208,10 @@ func stopContainer(w http.ResponseWriter, _ *http.Request, c *container) error {
 
 func restartContainer(w http.ResponseWriter, r *http.Request, c *container) error {
 	defer c.awaitDirectStart()
+	outcome := c.rehearse(r.Context())
 	return c.change(w, func() error {
 		c.exit(exitTerminated)
-		return c.start(r)
+		return c.start(r, outcome)
 	})
 }
 

@@ -104,9 +104,9 @@ func (l *containerLog) from(position int) (_ []logLine, next int, grown <-chan s
 
 // streamLogs responds with the container's log. It can follow the log until the container exits.
 func streamLogs(w http.ResponseWriter, r *http.Request, c *container) error {
-	// A client that polls sleeps for a second if it just misses the startup lines. They are printed under the mutex.
+	// A client that polls sleeps for a second if it just misses the startup lines.
 	if run, err := c.currentRun(); err == nil && !isSet(r, "follow") {
-		run.awaitFor(run.ctx, time.Second, run.ready.Load)
+		run.awaitFor(run.ctx, time.Second, run.announced.Load)
 	}
 	c.mu.Lock()
 	run := c.run

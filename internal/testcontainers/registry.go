@@ -68,8 +68,8 @@ func (r *run) startRegistry(ctx context.Context, p *shell.Process) error {
 	_, port := splitAddress(listeners)
 	c.mu.Lock()
 	r.becomeReady(map[string]string{port: listener.Addr().String()})
-	fmt.Fprintln(p.Stdout, "Server started, listening for requests...")
 	c.mu.Unlock()
+	r.announce(func() { fmt.Fprintln(p.Stdout, "Server started, listening for requests...") })
 	return r.remain(ctx)
 }
 

@@ -38,13 +38,13 @@ type run struct {
 	published *publisher
 	// changed tells of new files, open ports and the end of a pause.
 	changed *wake.Broadcaster
-	// rehearsing is set if the run only shows what the command needs. It has no effect outside its copy of the files,
-	// and its caller holds the container's mutex.
+	// rehearsing is set if the run only shows what the command needs. It has no effect outside its copy of the files.
 	rehearsing bool
 	// direct is set if the command starts the broker without waiting for anything.
 	direct bool
-	// launching is set once a start command has been called, and ready once the ports are open.
-	launching, ready atomic.Bool
+	// launching is set once a start command has been called, ready once the ports are open, and announced once the
+	// startup lines have been printed.
+	launching, ready, announced atomic.Bool
 	// broker is nil until it has started. The container's mutex guards it.
 	broker *broker.Broker
 
@@ -102,11 +102,14 @@ func (r *run) serve(ctx context.Context, p *shell.Process, environment []string)
 		return nil
 	}
 
+	var b *broker.Broker
 	if err == nil {
 		r.await(ctx, func() bool { _, err := r.container.currentRun(); return err == nil }) // it may be paused
-		err = r.startBroker(ctx, p, cfg)
+		b, err = r.startBroker(ctx, cfg)
 	}
-	if err != nil && ctx.Err() == nil {
+	if err == nil {
+		r.announce(func() { b.PrintStartupLines(p.Stdout, p.Stderr) })
+	} else if ctx.Err() == nil {
 		r.finish(exitFailed, err)
 	}
 	return r.remain(ctx)
@@ -121,12 +124,12 @@ func (r *run) remain(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (r *run) startBroker(ctx context.Context, p *shell.Process, cfg *config.Config) error {
+func (r *run) startBroker(ctx context.Context, cfg *config.Config) (*broker.Broker, error) {
 	c := r.container
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if ctx.Err() != nil {
-		return ctx.Err()
+		return nil, ctx.Err()
 	}
 
 	cfg.AllowAdvertisedChanges()
@@ -141,7 +144,7 @@ func (r *run) startBroker(ctx context.Context, p *shell.Process, cfg *config.Con
 	}}
 	b, err := c.server.Brokers.Start(r.ctx, cfg, c.log.writer(stderr), deps)
 	if err != nil {
-		return fmt.Errorf("its broker didn't start: %w", err)
+		return nil, fmt.Errorf("its broker didn't start: %w", err)
 	}
 	if registry, err := url.Parse(b.RegistryURL()); err == nil && c.image.redpanda {
 		ports[registryPort], ports[adminPort], ports[httpProxyPort] = registry.Host, b.HTTPAddr().String(), ""
@@ -149,7 +152,6 @@ func (r *run) startBroker(ctx context.Context, p *shell.Process, cfg *config.Con
 
 	r.broker = b
 	r.becomeReady(ports)
-	b.PrintStartupLines(p.Stdout, p.Stderr)
 	go func() {
 		select {
 		case <-r.ctx.Done():
@@ -157,7 +159,14 @@ func (r *run) startBroker(ctx context.Context, p *shell.Process, cfg *config.Con
 			r.finish(exitFailed, nil)
 		}
 	}()
-	return nil
+	return b, nil
+}
+
+// announce prints the startup lines. That may block, so the caller must hold no mutex.
+func (r *run) announce(printLines func()) {
+	printLines()
+	r.announced.Store(true)
+	r.changed.Broadcast()
 }
 
 // becomeReady opens the ports of the container's server. The caller holds the container's mutex.
