@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,6 +25,8 @@ import (
 const (
 	// connectTimeout is how long an engine may take to respond at startup. Docker Desktop may have to wake its VM.
 	connectTimeout = 30 * time.Second
+	// handshakeTimeout limits the check whether an engine that has failed uses TLS.
+	handshakeTimeout = 5 * time.Second
 	// maxResponseBytes limits a response of the engine that is read here, rather than forwarded.
 	maxResponseBytes = 64 << 20
 )
@@ -84,6 +88,21 @@ func (e *engine) connect(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// usesTLS reports whether the engine responds to a TLS handshake with a certificate, whether it is trusted or not.
+func (e *engine) usesTLS(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	conn, err := e.transport.DialContext(ctx, "", "")
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+
+	err = tls.Client(conn, &tls.Config{ServerName: "localhost", RootCAs: x509.NewCertPool()}).HandshakeContext(ctx)
+	_, hasCertificate := errors.AsType[*tls.CertificateVerificationError](err)
+	return hasCertificate
 }
 
 // request is a request for the engine. target is its path and query.

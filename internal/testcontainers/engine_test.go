@@ -2,8 +2,10 @@ package testcontainers
 
 import (
 	"crypto/sha256"
+	"crypto/tls"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -191,6 +193,18 @@ func TestFindEngine_tries_each_address_and_says_why_it_failed(t *testing.T) {
 
 	testkit.Check(t, f.server.findEngine(t.Context(), []string{"ssh://remote", stale, working.URL}))
 	wantContains(t, "the note", f.said(), "using the Docker engine at "+working.URL+", because none responds at ssh:")
+}
+
+func TestFindEngine_names_TLS_as_the_cause(t *testing.T) {
+	encrypted := httptest.NewUnstartedServer(&fakeEngine{})
+	encrypted.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+	encrypted.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert}
+	encrypted.StartTLS()
+	defer encrypted.Close()
+
+	s, address := newFixture(t, "none").server, "tcp://"+encrypted.Listener.Addr().String()
+	testkit.Check(t, s.findEngine(t.Context(), []string{address}))
+	wantContains(t, "why there is no engine", s.noEngine.Error(), address+" (it uses TLS")
 }
 
 func TestEngine_lists_an_earlier_Kafka_container_only_if_it_would_go_there_again(t *testing.T) {

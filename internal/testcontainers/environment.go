@@ -28,6 +28,9 @@ const (
 	noEngineAdvice = "If the tests start only Kafka, set DOCKER_HOST=none"
 )
 
+var errEngineTLS = errors.New("it uses TLS, which kbroker doesn't support for an engine. Set DOCKER_HOST to the " +
+	"engine's Unix socket")
+
 // bypassVariables would lead a client to another engine or host, or make it use TLS on the socket.
 var bypassVariables = []string{"DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH", "DOCKER_CONTEXT", "TC_HOST",
 	"TESTCONTAINERS_TC_HOST"}
@@ -72,7 +75,9 @@ func (s *Server) findEngine(ctx context.Context, addresses []string) error {
 			continue
 		}
 		if err := e.connect(ctx); err != nil {
-			if call, ok := errors.AsType[*os.SyscallError](err); ok {
+			if !strings.HasPrefix(address, "unix:") && e.usesTLS(ctx) {
+				err = errEngineTLS
+			} else if call, ok := errors.AsType[*os.SyscallError](err); ok {
 				err = call.Err // without the address
 			}
 			failures = append(failures, fmt.Sprintf("%s (%v)", address, err))

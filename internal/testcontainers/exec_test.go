@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,10 +23,22 @@ import (
 // startRedpanda starts a container that has all kinds of ports.
 func (f *fixture) startRedpanda() (id string) {
 	id = f.create("/containers/create", object{"Image": "redpandadata/redpanda:v24.1.2",
-		"ExposedPorts": object{"8081/tcp": object{}, "9644/tcp": object{}},
-		"HostConfig":   object{"PublishAllPorts": true}})
+		"HostConfig": object{"PublishAllPorts": true}})
 	f.act(id, "start")
 	return id
+}
+
+func TestRedpanda_has_the_ports_and_the_log_line_of_its_image(t *testing.T) {
+	f := newFixture(t, "none")
+	id := f.startRedpanda()
+	expect.Equal(t, "the published ports", slices.Sorted(maps.Keys(f.inspect(id).NetworkSettings.Ports)),
+		[]string{"8081/tcp", "8082/tcp", "9092/tcp", "9644/tcp"})
+
+	const line = "Initialized cluster_id to "
+	f.awaitLog(id, line)
+	_, clusterID, _ := strings.Cut(demultiplex(f.expect(http.StatusOK, "GET /containers/"+id+"/logs?stderr=1", nil)), line)
+	expect.Equal(t, "the cluster's ID", f.run(id, "kafka-cluster cluster-id --bootstrap-server localhost:9092"),
+		"Cluster ID: "+clusterID)
 }
 
 func TestExec_runs_tools_with_the_files_of_the_container(t *testing.T) {

@@ -61,6 +61,14 @@ func kafkaInConfluent(major, minor int) (int, int) {
 	return major - 4, minor
 }
 
+// ports returns the ports that the image exposes.
+func (k imageKind) ports() []string {
+	if k.redpanda {
+		return []string{registryPort, httpProxyPort, defaultPort, adminPort}
+	}
+	return []string{defaultPort}
+}
+
 // image is an image that kbroker stands in for.
 type image struct {
 	imageKind

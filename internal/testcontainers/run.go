@@ -108,7 +108,12 @@ func (r *run) serve(ctx context.Context, p *shell.Process, environment []string)
 		b, err = r.startBroker(ctx, cfg)
 	}
 	if err == nil {
-		r.announce(func() { b.PrintStartupLines(p.Stdout, p.Stderr) })
+		r.announce(func() {
+			b.PrintStartupLines(p.Stdout, p.Stderr)
+			if up := b.ControlledBrokers(); len(up) > 0 && r.container.image.redpanda { // the module for Rust waits for it
+				fmt.Fprintln(p.Stderr, "Initialized cluster_id to", up[0].Node().Image().ClusterID)
+			}
+		})
 	} else if ctx.Err() == nil {
 		r.finish(exitFailed, err)
 	}

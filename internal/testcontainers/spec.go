@@ -59,7 +59,10 @@ func (s *spec) networks() map[string]endpoint {
 func (s *spec) publishedPorts() map[string]string {
 	all := map[string]string{}
 	if s.HostConfig.PublishAllPorts {
-		all[defaultPort] = ""
+		image, _ := recognize(s.Image)
+		for _, port := range image.ports() {
+			all[port] = ""
+		}
 		for port := range s.ExposedPorts {
 			all[strings.TrimSuffix(port, "/tcp")] = ""
 		}
