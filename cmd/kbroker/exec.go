@@ -118,7 +118,7 @@ func dieIfInterrupted(ctx context.Context, run func(context.Context) error) erro
 
 // runWithBroker starts the broker, runs the command, and returns the result of the run.
 func (p program) runWithBroker(ctx context.Context, flags *pflag.FlagSet, o execOptions, args []string) (err error) {
-	b, err := p.startTestBroker(ctx, flags, testAddresses{})
+	b, err := p.startTestBroker(ctx, flags, testAddresses{registryPort: true})
 	if inUse, ok := errors.AsType[*listen.InUseError](err); ok && strings.Contains(inUse.Setting, "listen") {
 		return fmt.Errorf("the command was not run, because another program listens on %s. Stop that program, "+
 			"or pass --listen localhost:0 to use a free port", inUse.Address)

@@ -42,7 +42,11 @@ type testBroker struct {
 }
 
 // testAddresses holds a test broker's defaults for --listen and --http. An empty address means the usual default.
-type testAddresses struct{ kafka, http string }
+type testAddresses struct {
+	kafka, http string
+	// registryPort gives the schema registry a free port, if it has none.
+	registryPort bool
+}
 
 // startTestBroker starts a test broker, and returns when it is ready.
 func (p program) startTestBroker(ctx context.Context, flags *pflag.FlagSet, at testAddresses) (*testBroker, error) {
@@ -51,6 +55,9 @@ func (p program) startTestBroker(ctx context.Context, flags *pflag.FlagSet, at t
 		return nil, err
 	}
 	cfg.Version = p.version
+	if at.registryPort {
+		addRegistryPort(cfg)
+	}
 	limitMemory()
 	log := newLogger(cfg, p.errOut)
 	if !flags.Changed("log-level") {
@@ -72,6 +79,22 @@ func (p program) startTestBroker(ctx context.Context, flags *pflag.FlagSet, at t
 		return nil, errors.Join(err, b.close())
 	}
 	return b, nil
+}
+
+// addRegistryPort serves an enabled registry on a free loopback port too, because some clients can't use a URL with a
+// path. If --http names an address that other machines reach, the registry's URL stays there.
+func addRegistryPort(cfg *config.Config) {
+	hasPort := cfg.Registry.Address != "" || len(cfg.Registry.IfFree) > 0
+	if !cfg.Registry.On || hasPort {
+		return
+	}
+	host, _, _ := net.SplitHostPort(cfg.HTTP)
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		host = "localhost"
+	}
+	if config.IsLoopback(host) {
+		cfg.Registry.Address = net.JoinHostPort(host, "0")
+	}
 }
 
 // info returns what clients need to connect.
