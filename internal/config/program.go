@@ -106,8 +106,8 @@ type Config struct {
 	// AdvertisedAtRunTime allows the advertised address to be changed while the broker runs, with the HTTP request PUT
 	// /advertised.
 	AdvertisedAtRunTime bool
-	// InlineKeysOnly keeps the listeners from reading key stores and trust stores from files.
-	InlineKeysOnly bool
+	// ReadStore, if set, reads the listeners' key stores and trust stores in place of the host's file system.
+	ReadStore func(path string) ([]byte, error)
 	// Cluster configures how the node finds the other nodes. It is nil for a standalone broker.
 	Cluster *Cluster
 	// ZooKeeper is where a broker that has no cluster settings looks for other brokers. It is nil if it doesn't.

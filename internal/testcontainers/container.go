@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/auth/firstusers"
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/reset"
@@ -72,6 +73,8 @@ type container struct {
 	launched bool
 	memory   *broker.Memory
 	history  *reset.History
+	// queuedUsers are the SCRAM users that the broker gets before its ports open.
+	queuedUsers []firstusers.User
 }
 
 // String names the container in messages.

@@ -18,14 +18,19 @@ var configDirectories = []string{"/bitnami/", "/docker-entrypoint-initdb.d/", "/
 
 // checkSpec returns the reason why kbroker doesn't serve the container, if its creation shows one.
 func (c *container) checkSpec() error {
-	if err := c.spec.checkServable(); err != nil || c.server.engine == nil {
+	if c.server.engine == nil {
+		withoutSecrets := c.spec
+		_, withoutSecrets.Env = splitSecrets(c.spec.Env)
+		return withoutSecrets.checkServable()
+	}
+	if err := c.spec.checkServable(); err != nil { // secrets too, since the tools in the container may need them
 		return err
 	}
 	if len(c.networks) > 0 {
 		return errors.New("it joins a network, where other containers may need it")
 	}
 	// A start script may yet correct the variables, so without an engine they get that chance.
-	cfg, err := c.configure(c.mainProcess().Env)
+	cfg, err := c.configure(c.mainProcess().Env, fileReader(c.files, c.spec.WorkingDir))
 	if err == nil && slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Protocol.TLS() }) {
 		return errors.New("it has a TLS listener, which its tools couldn't use")
 	}
@@ -73,11 +78,12 @@ func (c *container) checkStart(outcome rehearsal) (direct bool, _ error) {
 	}
 	// A copied file may also be meant for a program that only the image has.
 	needsEngine := func(name string) bool { _, err := c.files.Read(name); return canPassOn && err == nil }
-	return outcome.launches && !outcome.Waited, c.checkFiles(outcome.files, needsEngine)
+	return outcome.launches && !outcome.Waited, c.checkFiles(outcome.files, c.spec.Env, needsEngine)
 }
 
 // checkFiles returns an error for a file that nothing has used, if it may configure the broker or matters otherwise.
-func (c *container) checkFiles(files *shell.Files, matters func(name string) bool) error {
+func (c *container) checkFiles(files *shell.Files, environment []string, matters func(name string) bool) error {
+	secrets, _ := splitSecrets(environment)
 	tree := files.Tree("/")
 	if c.image.redpanda {
 		if _, err := clusterVariables(files, nil); err != nil {
@@ -88,7 +94,8 @@ func (c *container) checkFiles(files *shell.Files, matters func(name string) boo
 	}
 	for _, name := range slices.Sorted(maps.Keys(tree)) {
 		isConfig := slices.ContainsFunc(configDirectories, func(d string) bool { return strings.HasPrefix(name, d) })
-		if !tree[name].Used && (isConfig || matters(name)) {
+		isIgnored := isConfig && !secrets.include(name)
+		if !tree[name].Used && (isIgnored || matters(name)) {
 			return fmt.Errorf("it has the file %s", name)
 		}
 	}
@@ -96,14 +103,20 @@ func (c *container) checkFiles(files *shell.Files, matters func(name string) boo
 }
 
 // configure returns the configuration of the container's broker for the variables of its start command.
-func (c *container) configure(environment []string) (*config.Config, error) {
-	variables, err := brokerVariables(environment)
+func (c *container) configure(environment []string, read func(name string) ([]byte, error)) (*config.Config, error) {
+	secrets, others := splitSecrets(environment)
+	variables, err := brokerVariables(others)
 	if err != nil {
 		return nil, err
 	}
-	cfg, err := c.server.Brokers.Configure(slices.Concat(c.ownVariables(), variables))
+	security, err := secrets.withPasswords(read)
+	if err != nil {
+		return nil, err
+	}
+
+	cfg, err := c.server.Brokers.Configure(slices.Concat(c.ownVariables(), variables, security))
 	if err != nil {
 		return nil, fmt.Errorf("its settings are invalid: %w", err)
 	}
-	return cfg, confine(cfg)
+	return cfg, confine(cfg, read)
 }

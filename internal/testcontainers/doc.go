@@ -8,7 +8,8 @@
 //
 // images.go recognizes images, and programs.go has their scripts and programs. decision.go says whether a container is
 // served, with spec.go and settings.go. A run executes the container's command, which starts the broker.
-// leftovers.go deals with the containers of processes and runs that have ended.
+// secrets.go and scram_users.go give it the container's keys and users. leftovers.go deals with the containers of
+// processes and runs that have ended.
 //
 // Server.mu guards the tables of containers, execs and networks. Each container has a mutex of its own, which is held
 // while its state changes, and is taken before Server.mu. No script runs under a mutex, and nothing writes to a

@@ -151,7 +151,7 @@ func TestExec_reaches_nothing_of_the_host(t *testing.T) {
 		avro + "schema.registry.ssl.truststore.location=" + file:                            "TLS isn't supported",
 		"kafka-console-producer" + own + " --producer-property security.protocol=SSL":       "TLS isn't supported",
 		"kafka-console-producer" + own + " --producer-property sasl.mechanism=OAUTHBEARER":  "OAUTHBEARER isn't supported",
-		"kafka-storage format -S a -c " + file:                                              "isn't supported",
+		"kafka-storage format -S a -c " + file:                                              "unknown SCRAM mechanism",
 		"kafka-run-class StorageTool format -S a -c " + file:                                "isn't supported",
 		"cub kafka-ready -b " + address + " 1 1":                                            "nothing listens",
 		"cub sr-ready " + strings.Replace(address, ":", " ", 1) + " 1":                      "nothing listens",

@@ -151,13 +151,12 @@ func TestStart_ends_the_container_rather_than_drop_a_part_of_its_script(t *testi
 	for line, want := range map[string]string{
 		"keytool -genkey || true":                              "127 the program keytool isn't supported",
 		"x=$(grep -P a /etc/hosts)":                            "127 grep -P a",
-		"kafka-storage format -t a -c b --add-scram c":         "127 --add-scram",
 		"sed -i s/a/b/ /etc/kafka/docker/configure":            "127 sed -i s/a/b/",
 		". /opt/bitnami/scripts/libkafka.sh":                   "127 libkafka.sh doesn't exist",
 		"rpk redpanda start --seeds a:1":                       "127 --seeds",
 		"exit":                                                 "0 without starting a broker. Check its command",
 		"echo num.partitions=2 >> /etc/kafka/kafka.properties": "1 it has the file /etc/kafka/kafka.properties",
-		"export KAFKA_SSL_KEYSTORE_LOCATION=/a":                "1 names a file",
+		"export KAFKA_SSL_KEYSTORE_PASSWORD_FILE=/a":           "1 names a file",
 		"export KAFKA_ADVERTISED_LISTENERS=OTHER://a:1":        "1 there is no listener OTHER",
 	} {
 		f := newFixture(t, "none")

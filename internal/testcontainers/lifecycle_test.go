@@ -115,9 +115,9 @@ func TestWithoutEngine_rejects_what_needs_one(t *testing.T) {
 	f.expect(http.StatusNotImplemented, "POST /build", nil)
 
 	id := f.create("/containers/create", moduleSpec())
-	f.copy(id, "/etc/kafka/secrets/keystore.jks", "")
+	f.copy(id, "/opt/kafka/libs/plugin.jar", "")
 	wantContains(t, "the error", string(f.expect(http.StatusNotImplemented, "POST /containers/"+id+"/start", nil)),
-		"it has the file /etc/kafka/secrets/keystore.jks")
+		"it has the file /opt/kafka/libs/plugin.jar")
 
 	id, _ = f.startModule()
 	f.expect(http.StatusNotFound, "GET /containers/"+id+"/archive?path=/etc/passwd", nil)

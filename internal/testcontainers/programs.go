@@ -3,6 +3,7 @@ package testcontainers
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -109,6 +110,21 @@ func (r *run) runTool(ctx context.Context, p *shell.Process) error {
 		return r.startRedpanda(ctx, p)
 	}
 
+	// SCRAM users go to the broker directly, because it may not be running yet, and has no listener without a login.
+	release, _ := r.container.image.kafkaVersion()
+	var firstUsers []string
+	if tool == "kafka-storage" && len(args) > 0 && args[0] == "format" {
+		firstUsers, args = cutAddScram(args)
+	} else if tool == "kafka-configs" && release < config.Kafka40 {
+		if name, users := r.zooKeeperUsers(p); len(users) > 0 {
+			if err := r.alterUsers(ctx, users); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(p.Stdout, "Completed updating config for entity: user-principal '%s'.\n", name)
+			return err
+		}
+	}
+
 	// A real tool ends when nothing reads its output any more.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -121,7 +137,7 @@ func (r *run) runTool(ctx context.Context, p *shell.Process) error {
 	})
 	m := &machine.Container{Read: r.files.Read, Directory: p.Dir, Variables: variablesOf(p.Env),
 		Resolve: func(address string) (string, error) { return r.resolve(ctx, address) }}
-	if release, _ := r.container.image.kafkaVersion(); release < config.Kafka30 {
+	if release < config.Kafka30 {
 		m.ZooKeeperBrokerPort = defaultPort // the modules' listener for brokers, and every image's default
 	}
 
@@ -135,6 +151,8 @@ func (r *run) runTool(ctx context.Context, p *shell.Process) error {
 	switch {
 	case code == machine.ExitUnsupported:
 		return shell.Unsupportedf("the command %.200s isn't supported", strings.Join(p.Args, " "))
+	case code == 0 && len(firstUsers) > 0:
+		return r.formatWithUsers(firstUsers)
 	case code == 0 || r.rehearsing: // a rehearsal has no broker
 		return nil
 	}

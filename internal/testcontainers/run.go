@@ -93,8 +93,8 @@ func (r *run) serve(ctx context.Context, p *shell.Process, environment []string)
 	if r.launching.Swap(true) {
 		return shell.Unsupportedf("it starts a second broker")
 	}
-	cfg, err := r.container.configure(environment)
-	err = cmp.Or(err, r.container.checkFiles(r.files, func(string) bool { return false }))
+	cfg, err := r.container.configure(environment, fileReader(r.files, p.Dir))
+	err = cmp.Or(err, r.container.checkFiles(r.files, environment, func(string) bool { return false }))
 	if r.rehearsing {
 		if err != nil {
 			return shell.Unsupportedf("%w", err)
@@ -156,6 +156,9 @@ func (r *run) startBroker(ctx context.Context, cfg *config.Config) (*broker.Brok
 	}
 
 	r.broker = b
+	if err := r.setQueuedUsers(r.ctx); err != nil {
+		return nil, err
+	}
 	r.becomeReady(ports)
 	go func() {
 		select {
@@ -231,8 +234,7 @@ func (r *run) probe(address string) error {
 		return nil
 	}
 	host, port, _ := net.SplitHostPort(address)
-	isLoopback := slices.Contains([]string{"", "localhost", "127.0.0.1", "0.0.0.0", "::1"}, host)
-	if !isLoopback && !r.container.hasHostname(host) {
+	if !r.container.isOwnHost(host) {
 		return fmt.Errorf("%s isn't this container. In a container that kbroker serves, tools reach only its own broker",
 			address)
 	}
@@ -258,6 +260,11 @@ func (r *run) resolve(ctx context.Context, address string) (string, error) {
 		return "", fmt.Errorf("nothing is served on %s in the container", address)
 	}
 	return target, nil
+}
+
+// isOwnHost reports whether a host means the container itself, inside it.
+func (c *container) isOwnHost(host string) bool {
+	return slices.Contains([]string{"", "localhost", "127.0.0.1", "0.0.0.0", "::1"}, host) || c.hasHostname(host)
 }
 
 // hasHostname reports whether the container has a name in its networks.

@@ -30,12 +30,17 @@ func brokerVariables(entries []string) (kept []string, _ error) {
 	return kept, nil
 }
 
-// classifyVariable reports whether a container's broker gets a variable, or says why the container can't be served.
-func classifyVariable(name, value string) (keep bool, problem string) {
-	// The ways to spell a property differ only in what separates its words.
-	property := strings.Join(strings.FieldsFunc(strings.ToLower(name), func(r rune) bool {
+// propertyOf returns a variable's name as a property, with the prefix kafka. The ways to spell a property differ only
+// in what separates its words.
+func propertyOf(name string) string {
+	return strings.Join(strings.FieldsFunc(strings.ToLower(name), func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r)
 	}), ".")
+}
+
+// classifyVariable reports whether a container's broker gets a variable, or says why the container can't be served.
+func classifyVariable(name, value string) (keep bool, problem string) {
+	property := propertyOf(name)
 	endsIn := func(suffixes ...string) bool {
 		return slices.ContainsFunc(suffixes, func(suffix string) bool { return strings.HasSuffix(property, suffix) })
 	}
@@ -75,10 +80,13 @@ func classifyVariable(name, value string) (keep bool, problem string) {
 }
 
 // confine checks that a broker with this configuration stays inside the process, however its settings were spelled.
-// It also turns off the ways in which a test could link the broker to another one, or name a key store of the host.
-func confine(cfg *config.Config) error {
+// It also turns off the ways in which a test could link the broker to another one, and makes it get its JAAS file and
+// its key stores from read.
+func confine(cfg *config.Config, read func(name string) ([]byte, error)) error {
+	layers := config.Layers{Static: cfg.Static}
 	lacksKey := func(l config.Listener) bool {
-		return l.Protocol.TLS() && config.Layers{Static: cfg.Static}.OfListener(l.Name, tlskeys.KeystoreKey) == ""
+		return l.Protocol.TLS() &&
+			layers.OfListener(l.Name, tlskeys.KeystoreKey)+layers.OfListener(l.Name, tlskeys.KeystoreLocation) == ""
 	}
 	switch tier := cfg.TieredStorage.Location; {
 	case !cfg.InMemory() || cfg.MetadataDir != "":
@@ -88,8 +96,9 @@ func confine(cfg *config.Config) error {
 	case cfg.Cluster != nil:
 		return errors.New("its broker would join a cluster")
 	case cfg.TLS().On || slices.ContainsFunc(cfg.Listeners, lacksKey):
-		return errors.New("it has a TLS listener whose key isn't in a variable")
+		return errors.New("it has a TLS listener without a key")
 	}
-	cfg.Follow.Control, cfg.InlineKeysOnly = false, true
+	cfg.Follow.Control, cfg.ReadStore = false, read
+	cfg.ReadHiddenJAASFile(read)
 	return nil
 }

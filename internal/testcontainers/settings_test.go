@@ -60,7 +60,7 @@ func TestConfine_rejects_a_broker_that_would_leave_the_process(t *testing.T) {
 		"<nil>":                  inMemory + "KAFKA_REMOTE_LOG_STORAGE_SYSTEM_ENABLE=true",
 	} {
 		cfg := testkit.Must(new(fixture).Configure(strings.Fields(variables)))
-		wantContains(t, "the error for "+variables, fmt.Sprint(confine(cfg)), want)
+		wantContains(t, "the error for "+variables, fmt.Sprint(confine(cfg, nil)), want)
 	}
 }
 
@@ -83,7 +83,7 @@ func TestTLS_listener_takes_its_key_from_variables_and_never_from_the_host(t *te
 	_, output := f.exec(id, strings.Fields("kafka-configs --bootstrap-server localhost:9093 --broker 7 --alter "+
 		"--add-config listener.name.plaintext.ssl.truststore.type=PEM,listener.name.plaintext.ssl.truststore.location="+
 		certFile)...)
-	wantContains(t, "the response to a trust store on the host", output, "reads no files")
+	wantContains(t, "the response to a trust store on the host", output, errNoFile.Error())
 
 	f, _ = newFixtureWithEngine(t)
 	expect.Equal(t, "the ID beside an engine", f.create("/containers/create", moduleSpec(variables...)), "real")

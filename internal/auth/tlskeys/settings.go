@@ -162,7 +162,7 @@ func keyStore(s Settings) ([]tls.Certificate, error) {
 	case path == "":
 		return nil, nil
 	}
-	content, err := readStore(KeystoreLocation, path)
+	content, path, err := loadStore(KeystoreLocation, path)
 	if err != nil {
 		return nil, err
 	}
@@ -222,7 +222,7 @@ func trustStore(s Settings) ([]*x509.Certificate, error) {
 		}
 		return nil, nil
 	}
-	content, err := readStore(TruststoreLocation, path)
+	content, path, err := loadStore(TruststoreLocation, path)
 	if err != nil {
 		return nil, err
 	}

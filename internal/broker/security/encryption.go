@@ -154,8 +154,8 @@ func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (
 func (e *Encryption) settings(listener string, layers config.Layers) tlskeys.Settings {
 	return func(name string) string {
 		switch {
-		case e.isForbidden(name):
-			return ""
+		case e.cfg.ReadStore != nil && (name == tlskeys.KeystoreLocation || name == tlskeys.TruststoreLocation):
+			return tlskeys.Preloaded(layers.OfListener(listener, name), e.cfg.ReadStore)
 		case name == tlskeys.ClientAuth:
 			return layers.ClientAuth(e.listener(listener))
 		case name != tlskeys.CertificateFile && name != tlskeys.KeyFile:
@@ -168,11 +168,6 @@ func (e *Encryption) settings(listener string, layers config.Layers) tlskeys.Set
 		}
 		return e.tlsFlags.KeyFile
 	}
-}
-
-// isForbidden reports whether a TLS setting names a file, and the broker must read none.
-func (e *Encryption) isForbidden(setting string) bool {
-	return e.cfg.InlineKeysOnly && (setting == tlskeys.KeystoreLocation || setting == tlskeys.TruststoreLocation)
 }
 
 // listener returns a listener by name. It must exist.

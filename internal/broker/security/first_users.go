@@ -38,13 +38,18 @@ func (f FirstUsers) Add(ctx context.Context) error {
 		if _, exists := f.Node.Image().ScramCredential(u.Mechanism, u.Name); exists {
 			continue
 		}
-		if err := f.addScramUser(ctx, u.Mechanism, u.Name, sasl.Credential{Salt: u.Salt, StoredKey: u.StoredKey,
-			ServerKey: u.ServerKey, Iterations: u.Iterations}); err != nil {
+		if err := f.Set(ctx, u); err != nil {
 			return err
 		}
 	}
 	f.Log.Info("imported the users added by kafka-storage format", "users", len(users))
 	return firstusers.Remove(f.MetadataDir)
+}
+
+// Set creates or replaces a user's credential. It needs only f.Node.
+func (f FirstUsers) Set(ctx context.Context, u firstusers.User) error {
+	return f.addScramUser(ctx, u.Mechanism, u.Name, sasl.Credential{Salt: u.Salt, StoredKey: u.StoredKey,
+		ServerKey: u.ServerKey, Iterations: u.Iterations})
 }
 
 // addImageUsers creates SCRAM credentials for the users from a container image's environment variables, as Bitnami's

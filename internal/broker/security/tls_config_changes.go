@@ -65,11 +65,6 @@ func (n tlsValidatingNode) Do(ctx context.Context, op metadata.Operation) (any, 
 
 // check returns an error if a listener can't switch to the keys of these configs.
 func (e *Encryption) check(listener string, layers config.Layers) error {
-	for _, setting := range []string{tlskeys.KeystoreLocation, tlskeys.TruststoreLocation} {
-		if e.isForbidden(setting) && layers.OfListener(listener, setting) != "" {
-			return &tlskeys.SettingError{Setting: setting, Err: errors.New("this broker reads no files; pass the PEM text")}
-		}
-	}
 	return e.reloaders[listener].Check(e.settings(listener, layers))
 }
 
