@@ -184,10 +184,16 @@ func TestReleased_registration_keeps_its_form(t *testing.T) {
 	first := broker("kafka-1@10.0.0.1:9092", Member, "records", "topics", "obstacle", "older", "ready")
 	first.Gossip = "kafka-1:7946"
 	withID := broker("kafka-1@10.0.0.1:9092", Standalone, "ID 1")
-	for name, want := range map[string]Registration{"registration.json": first, "registration-id.json": withID} {
+	plaintext := broker("kafka-1@10.0.0.1:9092", Standalone, "ready")
+	plaintext.Plaintext = []string{"kafka-1:9092"}
+	secured := broker("kafka-1@10.0.0.1:9092", Standalone, "ready")
+	secured.Secured = true
+
+	for name, want := range map[string]Registration{"registration.json": first, "registration-id.json": withID,
+		"registration-plaintext.json": plaintext, "registration-secured.json": secured} {
 		var got Registration
 		testkit.Check(t, json.Unmarshal(released.Form(t, name, testkit.Must(json.Marshal(want))), &got))
 		released.Same(t, name, got, want)
 	}
-	released.Filled(t, first, withID)
+	released.Filled(t, first, withID, plaintext, secured)
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// harmless lists the text settings that name no file, directory or server that the broker would use.
+// harmless lists the text settings that name no file, directory or server that the broker would use. Only
+// broker.RunWithZooKeeper contacts ZooKeeper, and no container's broker runs under it.
 var harmless = strings.Fields(`
 	advertised.listeners authorizer.class.name broker.rack compression.type controller.listener.names
 	delegation.token.secret.key errors.deadletterqueue.topic.name.prefix group.consumer.assignors
@@ -27,7 +28,7 @@ var harmless = strings.Fields(`
 	sasl.oauthbearer.sub.claim.name sasl.server.callback.handler.class ssl.cipher.suites ssl.client.auth
 	ssl.enabled.protocols ssl.key.password ssl.keystore.certificate.chain ssl.keystore.key ssl.keystore.password
 	ssl.keystore.type ssl.principal.mapping.rules ssl.truststore.certificates ssl.truststore.password
-	ssl.truststore.type`)
+	ssl.truststore.type zookeeper.connect`)
 
 // A new setting that takes text may name something of the host, so it needs a decision.
 func TestClassifyVariable_keeps_only_reviewed_text_settings(t *testing.T) {
