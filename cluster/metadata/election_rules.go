@@ -74,6 +74,7 @@ var exclusionRules = []struct {
 	{"a leader has replaced its end", faultOldSnapshot, (*elections).superseded},
 	{"more credible logs contradict its last epoch", faultOldSnapshot, (*elections).endsInAbandonedEpoch},
 	{"it was emptied before an unclean election", faultOldSnapshot, (*elections).emptiedInAbandonedHistory},
+	{"it never learned of commits that retention has deleted", faultCrash, (*elections).behindEmptiedCandidate},
 	{"only its last epoch speaks for it", faultFlippedBits, (*elections).hasFalseEpoch},
 	{"the longest log has holes, and a candidate has none", faultDeletedFiles, (*elections).yieldsToIntactCandidate},
 }

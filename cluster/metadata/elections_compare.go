@@ -216,6 +216,16 @@ func (e *elections) emptiedInAbandonedHistory(log comparedLog, logs []comparedLo
 	return lose > 0 && lose >= agree
 }
 
+// behindEmptiedCandidate reports whether an out-of-sync log is longer than a candidate's only by a tail that may have
+// diverged. A log that retention has emptied has no epoch to show that. But all offsets below its start were committed,
+// so a replica that doesn't know that has stopped following before.
+func (*elections) behindEmptiedCandidate(log comparedLog, logs []comparedLog) bool {
+	return !log.candidate && slices.ContainsFunc(logs, func(l comparedLog) bool {
+		emptied := l.Start == l.End && !l.Damaged && !l.StartUnverified
+		return l.candidate && emptied && log.HighWatermark < l.Start
+	})
+}
+
 // lostItsStart reports whether a log seems to have lost its first segments, and starts beyond the end of all other
 // logs. Their replicas couldn't repair it, and would drop their records to follow it. A high watermark at its start
 // shows nothing, because it is never lower.

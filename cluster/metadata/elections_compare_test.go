@@ -156,6 +156,20 @@ func TestComparison_anEmptyLogMayBeFromBeforeAnUncleanElection(t *testing.T) {
 	}
 }
 
+func TestComparison_aDivergedTailDoesNotWinOverLogsThatRetentionHasEmptied(t *testing.T) {
+	emptied := LogReport{LogPosition: LogPosition{Start: 58, End: 58, LastEpoch: -1}, HighWatermark: 58}
+	for outOfSync, leader := range map[LogReport]int32{
+		logOf(2, 59).with(func(r *LogReport) { r.HighWatermark = 57 }): 1,
+		logOf(4, 59).with(committed):                                   3, // the others have lost their tails
+	} {
+		s := newReportingStage(t, "1,2,3 isr 1,2 leader 1 e4")
+		s.env.Observed.Absent = []int32{1, 2, 3}
+		s.restart(1, 2, 3)
+		s.apply(s.reports(1, emptied), s.reports(2, emptied), s.reports(3, outOfSync))
+		s.requireLeader(fmt.Sprintf("broker 3 reported %+v", outOfSync), leader)
+	}
+}
+
 func TestComparison_anyTwoOfAnISRThatWentDownTogetherAreEnough(t *testing.T) {
 	s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 3 e4")
 	s.env.Observed.Absent = []int32{1, 2, 3}
