@@ -217,6 +217,9 @@ func (w *world) unregister(l *life) {
 		l.onExit()
 	}
 	w.After(w.Between(0, 3*events.Second), "unregister", func() {
+		if l.missesOnlyReplica() {
+			return
+		}
 		if o := w.nodes[w.Rand.IntN(len(w.nodes))].life; o != nil && o.member.q.CaughtUp() {
 			o.Decide(metadata.UnregisterBroker{BrokerID: l.n.id}, func(_ any, err error) {
 				if err == nil {
@@ -225,6 +228,19 @@ func (w *world) unregister(l *life) {
 			})
 		}
 	})
+}
+
+// missesOnlyReplica reports whether a broker has become a new partition's only replica since it last heard of the
+// metadata. Once it is unregistered, nothing tells the missing directory from a lost disk, so the partition would stay
+// offline until an unclean election.
+func (l *life) missesOnlyReplica() bool {
+	for t := range l.w.latestImage().Topics() {
+		isOnlyReplica := func(p *metadata.PartitionInfo) bool { return slices.Equal(p.Replicas, []int32{l.n.id}) }
+		if l.img.TopicByID(t.ID) == nil && slices.ContainsFunc(t.Partitions, isOnlyReplica) {
+			return true
+		}
+	}
+	return false
 }
 
 // dismiss removes a broker permanently if there are more than needed. That happens at most once in a run.
