@@ -69,6 +69,19 @@ func (l *Log) saveTrimmedEpochs() error {
 	return ignoreOutOfSpace(ignoreUnavailable(l.epochs.save(l.fs)))
 }
 
+// secureEpochsBefore makes the leader epochs durable if deleting the records below an offset leaves none. Recovery then
+// has no batch from which to learn the last epoch. A full disk must not prevent the deletion. The caller holds mu.
+func (l *Log) secureEpochsBefore(offset int64) error {
+	if offset < l.view.Load().leo || !l.epochs.needsSync() {
+		return nil
+	}
+	err := l.epochs.sync(l.fs)
+	if err == nil {
+		err = l.fs.SyncDir(l.dir)
+	}
+	return ignoreOutOfSpace(ignoreUnavailable(err))
+}
+
 // maxStraddledOffsets is how far below the log start offset a re-created first segment begins. After DeleteRecords,
 // that offset can lie within a batch, which the repair must be able to store whole.
 const maxStraddledOffsets = 1 << 24

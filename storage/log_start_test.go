@@ -275,3 +275,24 @@ func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_the_log_start_only_rises(t *test
 		})
 	})
 }
+
+// An earlier epoch would make the leader see a divergence, and the replica would truncate below its log start.
+func TestLogStart_a_log_that_retention_has_emptied_keeps_its_last_epoch_through_a_crash(t *testing.T) {
+	fsys, cfg := testDirFS(t).(*vfs.Mem), testConfig()
+	l := openTest(t, fsys, cfg, OpenOptions{})
+	defer l.Discard()
+	testkit.Check(t, fsys.SyncDir("/"))
+	testkit.Check(t, fsys.SyncDir("/data"))
+	testkit.Must(appendAsLeader(l, testNow, 0, OriginClient, produce{size: 200}.batch()))
+	testkit.Check(t, l.Sync())
+	testkit.Must(appendAsLeader(l, testNow, 1, OriginClient, produce{size: 200}.batch()))
+
+	cfg.RetentionBytes = 0
+	l.SetConfig(cfg)
+	testkit.Must(l.ApplyRetention(testNow, 2))
+
+	crashed := openTest(t, fsys.Crash(vfs.CrashOptions{Unsynced: vfs.LoseUnsynced}), cfg, OpenOptions{})
+	defer crashed.Discard()
+	expect.Equal(t, "log start offset after the crash", crashed.LogStartOffset(), 2)
+	expect.Equal(t, "latest leader epoch after the crash", crashed.LatestEpoch(), 1)
+}

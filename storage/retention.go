@@ -181,6 +181,9 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	if err := l.secureSnapshotAt(v, n); err != nil {
 		return 0, 0, l.fail("deleting a segment", err)
 	}
+	if err := l.secureEpochsBefore(first); err != nil {
+		return 0, 0, l.fail("deleting a segment", err)
+	}
 	start := l.manifest.Start()
 	if first > start.Offset {
 		start = manifest.Start{Offset: first}
