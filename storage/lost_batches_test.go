@@ -110,7 +110,7 @@ func TestRetry_below_the_log_start_is_acknowledged_unless_its_batch_was_lost(t *
 	kept, lost := idem(7, 0, 0, 1), idem(7, 0, 1, 1)
 	s := newShortenedLog(t, kept, lost)
 	s.recordLoss()
-	later := int64(testNow + 1e12)
+	later := testNow + 1e12
 	testkit.Must(appendAsLeader(s.Log, later, 0, OriginClient, produce{n: 1, ts: later}.batch()))
 	mustRetain(t, s.Log, later, 3)
 	expect.RequireEqual(t, "log start offset", s.LogStartOffset(), 2)

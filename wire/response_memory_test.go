@@ -14,6 +14,7 @@ func TestResponseMemory_closes_the_connections_that_have_waited_longest(t *testi
 	const size, fit, peers = 1 << 20, 4, 10
 	records := make([]byte, size)
 	allocated := func() Body { return Body{Chunks: []vfs.Chunk{{Bytes: records}}, AllocatedBytes: size} }
+	stored := func() Body { return Body{Chunks: []vfs.Chunk{{Bytes: records}}} }
 
 	for name, c := range map[string]struct {
 		body         func() Body
@@ -22,7 +23,7 @@ func TestResponseMemory_closes_the_connections_that_have_waited_longest(t *testi
 	}{
 		"allocated for each response": {body: allocated, wantOpen: fit},
 		"behind a parked request":     {body: allocated, behindParked: true, wantOpen: fit},
-		"records in a log":            {wantOpen: peers, body: func() Body { return Body{Chunks: []vfs.Chunk{{Bytes: records}}} }},
+		"records in a log":            {body: stored, wantOpen: peers},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
