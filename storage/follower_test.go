@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/expect"
@@ -108,6 +109,26 @@ func TestTruncateTo_REPL_01_at_a_gap_ends_the_log_before_the_gap(t *testing.T) {
 				t.Errorf("durable end offset after a crash: got %d, want at most %d", got, c.end)
 			}
 		})
+	}
+}
+
+func TestTruncateTo_a_crash_does_not_turn_a_gap_into_damage(t *testing.T) {
+	for allowed, done := 0, false; !done; allowed++ {
+		fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+		m, l := openCrashLog(t, fsys, testConfig())
+		for _, offset := range []int64{0, 50} {
+			testkit.Must(l.AppendAsFollower(testNow, leaderBatch(offset, 0, produce{n: 5})))
+		}
+		testkit.Check(t, errors.Join(l.Sync(), m.Checkpoint()))
+
+		operations := 0
+		fsys.SetFault(vfs.FailWhere(func(vfs.Op) bool { operations++; return operations > allowed }, syscall.EIO))
+		done = l.TruncateTo(50) == nil
+
+		_, l = openCrashLog(t, fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll}), testConfig())
+		if l.Integrity().NeedsRepair() {
+			t.Fatalf("damage after a crash at operation %d: got %v, want none", allowed, l.Integrity().Damaged())
+		}
 	}
 }
 

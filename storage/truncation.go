@@ -228,6 +228,20 @@ func (l *Log) syncRemovals() error {
 	return l.fs.SyncDir(l.dir)
 }
 
+// removeAfter removes all segments except the first, and the snapshots above offset.
+func (l *Log) removeAfter(segments []*segment, offset int64) error {
+	if err := l.withdraw(segments, l.manifest.Start()); err != nil {
+		return err
+	}
+	if err := removeSegments(segments[1:]); err != nil {
+		return err
+	}
+	if err := l.producers.dropSnapshotsAbove(l.fs, l.dir, offset); err != nil {
+		return err
+	}
+	return l.syncRemovals()
+}
+
 // truncate removes all records from offset on, and aborts a running compaction. offset must be the base offset of a
 // batch, and that batch must not be the first of the log. The caller holds mu.
 func (l *Log) truncate(v *view, offset int64) error {
@@ -237,18 +251,6 @@ func (l *Log) truncate(v *view, offset int64) error {
 	i := v.floor(offset)
 	if v.segments[i].base == offset {
 		i-- // segment i is removed entirely, so the previous one becomes the active segment
-	}
-	if err := l.withdraw(v.segments[i:], l.manifest.Start()); err != nil {
-		return err
-	}
-	if err := removeSegments(v.segments[i+1:]); err != nil {
-		return err
-	}
-	if err := l.producers.dropSnapshotsAbove(l.fs, l.dir, offset); err != nil {
-		return err
-	}
-	if err := l.syncRemovals(); err != nil {
-		return err
 	}
 	old := v.segments[i]
 	h, err := old.acquire()
@@ -271,10 +273,19 @@ func (l *Log) truncate(v *view, offset int64) error {
 	s.setDamage(damage)
 	s.durability.inherit(&old.durability, pos)
 	s.durability.syncAgainMillis.Store(v.active().durability.syncAgainMillis.Load())
+	b, leo, err := s.indexPrefix(h, pos)
+	if err == nil && len(damage) == 0 && leo < offset {
+		// An offset gap precedes the truncated batch. After a crash, a higher recovery point would make it look like damage.
+		if err := l.lowerOffsets(leo); err != nil {
+			return err
+		}
+	}
+	if err := l.removeAfter(v.segments[i:], offset); err != nil {
+		return err
+	}
 	if err := old.truncateLogFile(h, pos); err != nil {
 		return err
 	}
-	b, leo, err := s.indexPrefix(h, pos)
 	if s.isDamage(err) {
 		if err := s.findCorruption(offset); err != nil {
 			return err
@@ -302,7 +313,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 	s.txns.inherit(&old.txns)
 	old.deleted.Store(true)
 	old.release()
-	if leo < offset { // the log ends before offset, because there was an offset gap before the truncated batch
+	if leo < offset { // in a damaged segment, an offset gap before the truncated batch is only known now
 		if err := l.lowerOffsets(leo); err != nil {
 			return err
 		}
