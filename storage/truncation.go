@@ -273,8 +273,13 @@ func (l *Log) truncate(v *view, offset int64) error {
 	s.setDamage(damage)
 	s.durability.inherit(&old.durability, pos)
 	s.durability.syncAgainMillis.Store(v.active().durability.syncAgainMillis.Load())
+
 	b, leo, err := s.indexPrefix(h, pos)
-	if err == nil && len(damage) == 0 && leo < offset {
+	foundDamage := s.isDamage(err)
+	if err != nil && !foundDamage {
+		return err
+	}
+	if isIntact := !foundDamage && len(damage) == 0; isIntact && leo < offset {
 		// An offset gap precedes the truncated batch. After a crash, a higher recovery point would make it look like damage.
 		if err := l.lowerOffsets(leo); err != nil {
 			return err
@@ -286,15 +291,15 @@ func (l *Log) truncate(v *view, offset int64) error {
 	if err := old.truncateLogFile(h, pos); err != nil {
 		return err
 	}
-	if s.isDamage(err) {
+
+	if foundDamage { // the scan compares the segment with its file's size, so it follows the truncation
 		if err := s.findCorruption(offset); err != nil {
 			return err
 		}
 		damage = s.badExtents()
-		b, leo, err = s.indexPrefix(h, pos)
-	}
-	if err != nil {
-		return err
+		if b, leo, err = s.indexPrefix(h, pos); err != nil {
+			return err
+		}
 	}
 	if len(damage) > 0 {
 		leo = max(leo, damage[len(damage)-1].End)
