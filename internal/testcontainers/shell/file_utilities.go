@@ -31,7 +31,7 @@ func (p *Process) checkComplete(name string) error {
 			directories = append(directories, resolve("/", strings.TrimSpace(directory)))
 		}
 	}
-	if slices.ContainsFunc(directories, func(d string) bool { return isWithin(name, d) || name == "/" }) {
+	if slices.ContainsFunc(directories, func(d string) bool { return isWithin(name, d) || isWithin(d, name) }) {
 		return Unsupportedf("%s of %s isn't supported: the image's own files and the broker's data aren't files here",
 			p.Args[0], name)
 	}

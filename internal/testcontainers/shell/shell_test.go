@@ -71,6 +71,7 @@ func TestRun_has_the_utilities(t *testing.T) {
 		`printf %.1f 1`:                                                              "127 ! the format \"%.1f\" of printf isn't...",
 		`rm -rf /var/lib/kafka/data/*`:                                               "127 ! rm of /var/lib/kafka/data/* isn't...",
 		`KAFKA_LOG_DIRS=/a,/b rm -rf /b/c`:                                           "127 ! rm of /b/c isn't...",
+		`KAFKA_LOG_DIRS=/a/data rm -rf /a`:                                           "127 ! rm of /a isn't...",
 		`true | true; exit ${PIPESTATUS[0]}`:                                         "127 ! the variable PIPESTATUS isn't supported",
 		`true || echo $PIPESTATUS`:                                                   "0 ",
 		`set -e; a=$(false; echo a); echo no`:                                        "1 ",
