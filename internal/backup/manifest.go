@@ -63,9 +63,19 @@ type partition struct {
 	Holes []service.Hole `json:"holes,omitempty"`
 	// Missing describes the records at or after End that could not be copied. It is empty if the partition is complete.
 	Missing string `json:"missing,omitempty"`
+	// Uncopied is set if records below Start were deleted while the backup ran. Older versions ignore it.
+	Uncopied *uncopied `json:"uncopied,omitempty"`
 
 	// previousLast is the partition's last chunk in the previous backup. Only a running backup sets it.
 	previousLast chunk
+}
+
+// uncopied describes records that existed at the consistent point, but were deleted before they could be copied.
+type uncopied struct {
+	// Start is the log start offset at the consistent point.
+	Start int64 `json:"start"`
+	// WithinMillis is how long after the consistent point the records may still have existed.
+	WithinMillis int64 `json:"within_millis"`
 }
 
 // nextOffset returns the first offset that the chunks don't cover.

@@ -176,11 +176,12 @@ func (pl *planner) rewind(run scanner) bool {
 			"missing", pl.backup.Name, pl.backup.Time.Format(time.RFC3339Nano), until.UTC().Format(time.RFC3339Nano)))
 	}
 	if !pl.rewinds(pl.backup) {
+		pl.losses = append(pl.losses, pl.uncopiedRecords(pl.backup)...)
 		return true
 	}
 	h := &history{plan: pl.plan, until: pl.Until.UnixMilli(), splitPoints: pl.splits}
 	if pl.earlier != nil {
-		pl.losses = append(pl.losses, pl.deletedTopics()...)
+		pl.losses = slices.Concat(pl.losses, pl.deletedTopics(), pl.uncopiedRecords(pl.earlier))
 		// If the cluster was restored between the two backups, the same offsets can hold different records.
 		if img, err := metadata.DecodeSnapshot(pl.earlier.Metadata); err == nil && img.Formation() == pl.source.Formation() {
 			h.earlier = pl.earlier.byPartition()
@@ -236,6 +237,21 @@ func (pl *planner) deletedTopics() (losses []string) {
 		if p.Partition == 0 && remaining[p.PartitionID] == nil && pl.wantsTopic(p.Topic) {
 			losses = append(losses, fmt.Sprintf("%[1]s: the topic was deleted before the backup, and may have existed at the "+
 				"requested time; --backup %[2]s --only-topic %[1]s restores it", p.Topic, pl.earlier.Name))
+		}
+	}
+	return losses
+}
+
+// uncopiedRecords describes the requested records that a backup lacks because it was still running at the target time.
+func (pl *planner) uncopiedRecords(m *Manifest) (losses []string) {
+	if pl.Until.IsZero() {
+		return nil
+	}
+	afterPointMillis := pl.Until.Sub(m.Time).Milliseconds()
+	for _, p := range m.Partitions {
+		if p.Uncopied != nil && afterPointMillis <= p.Uncopied.WithinMillis && pl.wantsTopic(p.Topic) {
+			losses = append(losses, fmt.Sprintf("%v: %s may have existed at the requested time, but deletion removed records "+
+				"in that range before backup %s could copy them", p, offsets(p.Uncopied.Start, p.Start), m.Name))
 		}
 	}
 	return losses

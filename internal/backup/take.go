@@ -96,6 +96,8 @@ type taker struct {
 	// latest is the result of latestReadable at the start. It is nil for a stream.
 	latest      *Manifest
 	tierProblem string
+	// pointRequested is when the current round requested its consistent point.
+	pointRequested time.Time
 
 	mu       sync.Mutex
 	warnings []string
@@ -250,6 +252,7 @@ func (t *taker) copyAndCommit(ctx context.Context, previous *Manifest,
 func (t *taker) copyRound(ctx context.Context, previous *Manifest, round int) (*Manifest, error) {
 	resume := sync.OnceFunc(t.From.PauseCompaction(ctx, t.env.uniqueID()))
 	defer resume()
+	t.pointRequested = t.env.now()
 	m, err := t.point(ctx)
 	if err != nil {
 		return nil, err

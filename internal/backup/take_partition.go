@@ -172,6 +172,7 @@ func (t *taker) readChunk(ctx context.Context, p *partition, c chunk) (batches [
 // copyRecords reads a partition's new records as directed by a partitionCopy, and stores them as chunks.
 func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error {
 	var buffer []byte
+	startAtPoint := p.Start
 	c, restarts := newPartitionCopy(p), 0
 	for !c.done() {
 		r, err := t.readThrottled(ctx, c.request())
@@ -199,6 +200,7 @@ func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error 
 				t.needNewPoint("records of %v were deleted during the copy", p)
 			} else {
 				t.warn("The records of %v below offset %d were deleted before they could be copied.", p, p.Start)
+				p.Uncopied = &uncopied{Start: startAtPoint, WithinMillis: t.env.now().Sub(t.pointRequested).Milliseconds()}
 			}
 		case restart:
 			p.Chunks, buffer = nil, nil
