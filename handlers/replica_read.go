@@ -129,6 +129,7 @@ func (pass *replicaReadPass) readRecords(p *replicaPartition) (read replica.Read
 		Offset:             p.offset,
 		LogStart:           p.logStart,
 		ServesFrom:         p.servesFrom,
+		Unconfirmed:        p.unconfirmed,
 		MaxBytes:           min(int64(p.maxBytes), pass.bytesLeft),
 		AtLeastOne:         pass.atLeastOne,
 		CurrentLeaderEpoch: p.currentLeaderEpoch,
@@ -145,6 +146,7 @@ func (pass *replicaReadPass) readRecords(p *replicaPartition) (read replica.Read
 	if err != nil || read.Diverging != nil {
 		return read, s.h.code(err)
 	}
+	p.unconfirmed = 0 // the logs agree, so the reads of an idle partition needn't compare them again
 
 	if read.Records.Bytes == 0 && p.offset < read.LogEndOffset {
 		s.deferred = append(s.deferred, p) // the records didn't fit; read them next time

@@ -59,8 +59,8 @@ type replicaPartition struct {
 
 	// What the follower has reported.
 	fetchPartition
-	logStart   int64 // the follower's log start offset
-	servesFrom int64 // see replica.ReplicaRead.ServesFrom
+	logStart                int64 // the follower's log start offset
+	servesFrom, unconfirmed int64 // see replica.ReplicaRead
 
 	// What was last sent to the follower, or -1 if the next response must include the partition.
 	highWatermark, leaderStart int64
@@ -162,7 +162,7 @@ func (s *replicaSession) recordListed(req *kmsg.FetchRequest) bool {
 				s.partitions[fp.key()] = p
 				s.all = append(s.all, p)
 			}
-			p.applyRequest(&fp, listed.LogStartOffset, replica.DecodeServesFrom(listed.ReplicaDirectoryID))
+			p.applyRequest(&fp, listed)
 			s.enqueue(p, false)
 		}
 	}
@@ -178,7 +178,10 @@ func (s *replicaSession) recordListed(req *kmsg.FetchRequest) bool {
 }
 
 // applyRequest stores what a request reports for the partition. s.mu is held.
-func (p *replicaPartition) applyRequest(fp *fetchPartition, logStart, servesFrom int64) {
+func (p *replicaPartition) applyRequest(fp *fetchPartition, listed *kmsg.FetchRequestTopicPartition) {
+	logStart := listed.LogStartOffset
+	servesFrom, unconfirmed := replica.DecodeOwnFields(listed.ReplicaDirectoryID)
+
 	sameEpoch := p.currentLeaderEpoch == fp.currentLeaderEpoch
 	if !sameEpoch {
 		p.highWatermark, p.leaderStart = -1, -1
@@ -192,6 +195,7 @@ func (p *replicaPartition) applyRequest(fp *fetchPartition, logStart, servesFrom
 	p.fetchPartition = *fp
 	p.logStart = logStart
 	p.servesFrom = servesFrom
+	p.unconfirmed = unconfirmed
 
 	p.listed = true
 	p.sent = false

@@ -43,6 +43,31 @@ func (s *segment) mayHaveGaps() bool { return s.base < s.log.manifest.Bound(mani
 // mustBeGapless reports whether a gap between the segment's batches is damage.
 func (s *segment) mustBeGapless() bool { return s.log.manifest.KnowsBounds() && !s.mayHaveGaps() }
 
+// IsGap reports whether compaction has removed all batches of these offsets, here or in the log that this one was
+// copied from. Offsets that are damaged, lost, unreadable or outside the log are no gap.
+func (l *Log) IsGap(offsets OffsetRange) bool {
+	v := l.view.Load()
+	if offsets.Empty() || offsets.Start < v.start || offsets.End > v.leo {
+		return false
+	}
+	if l.integrity.Lost().FirstOutside(offsets) != offsets {
+		return false
+	}
+
+	for rest := offsets; !rest.Empty(); {
+		if !l.manifest.Disabled() && !v.segments[v.floor(rest.Start)].mayHaveGaps() {
+			return false
+		}
+		found, err := l.FingerprintSum(rest)
+		isKnown := err == nil && !found.Covers.Empty() && found.Covers.Start == rest.Start
+		if !isKnown || found.Bytes > 0 {
+			return false
+		}
+		rest.Start = found.Covers.End
+	}
+	return true
+}
+
 // recordGaps must succeed before batches are appended that may leave a gap in the active segment. The caller holds mu.
 func (l *Log) recordGaps(headers []batch.Header) error {
 	held.Check(&l.mu)

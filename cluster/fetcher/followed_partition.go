@@ -48,6 +48,7 @@ type position struct {
 	offset, logStart int64
 	cleanedBelow     int64
 	servesFrom       int64
+	unconfirmed      int64
 	lastFetchedEpoch int32 // -1 if the log is empty
 	skipsRemote      bool  // the local log should restart at the end of the remote (tiered) log
 }
@@ -59,6 +60,7 @@ func positionOf(at replica.FollowerPosition) position {
 		logStart:         at.LogStart,
 		cleanedBelow:     at.CleanedBelow,
 		servesFrom:       at.ServesFrom,
+		unconfirmed:      at.Unconfirmed,
 		lastFetchedEpoch: at.LastFetchedEpoch,
 		skipsRemote:      at.SkipsRemote,
 	}

@@ -81,7 +81,7 @@ func (f *Fetcher) addToRequest(p *followedPartition) {
 	entry.FetchOffset = p.at.offset
 	entry.LogStartOffset = p.at.logStart
 	entry.PartitionMaxBytes = f.cfg.MaxBytes
-	entry.ReplicaDirectoryID = replica.EncodeServesFrom(p.at.servesFrom)
+	entry.ReplicaDirectoryID = replica.EncodeOwnFields(p.at.servesFrom, p.at.unconfirmed)
 
 	topic := f.requestTopic(p.key.topic)
 	topic.Partitions = append(topic.Partitions, entry)

@@ -187,6 +187,8 @@ func (f *Fetcher) workSucceeded(p *followedPartition, at position) {
 		return
 	}
 
+	p.at.unconfirmed = at.unconfirmed
+
 	// The response had no records. Send a new log start offset to the leader, because a DeleteRecords request waits until
 	// the followers have reported it. A new high watermark can also change which offsets the follower serves.
 	servedRangeChanged := at.logStart != p.at.logStart || at.servesFrom != p.at.servesFrom

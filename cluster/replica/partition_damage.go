@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -11,17 +10,6 @@ import (
 
 // This file applies a log's damage and losses (storage.Integrity) to the choice of a read replica, to open
 // transactions, to the earliest offset, and to acknowledgements.
-
-// EncodeServesFrom returns ReplicaRead.ServesFrom as the ReplicaDirectoryId of a follower's Fetch request. In Kafka
-// only the metadata quorum uses that field, so older leaders ignore it, and it is omitted while it is zero. A tagged
-// field of our own would be dropped by package wire/guard.
-func EncodeServesFrom(offset int64) (field [16]byte) {
-	binary.BigEndian.PutUint64(field[:], uint64(offset))
-	return field
-}
-
-// DecodeServesFrom is the inverse of EncodeServesFrom.
-func DecodeServesFrom(field [16]byte) int64 { return int64(binary.BigEndian.Uint64(field[:])) }
 
 // servesFrom returns the first offset for which a leader may send consumers to this follower.
 func servesFrom(l *storage.Log) int64 {

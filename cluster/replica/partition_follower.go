@@ -20,8 +20,8 @@ type FollowerPosition struct {
 	LastFetchedEpoch int32
 	// CleanedBelow is storage.Log.CleanedBelow.
 	CleanedBelow int64
-	// ServesFrom is as in ReplicaRead.
-	ServesFrom int64
+	// ServesFrom and Unconfirmed are as in ReplicaRead.
+	ServesFrom, Unconfirmed int64
 	// InSync is set if this replica is in the ISR.
 	InSync bool
 	// Unsynced is set if SyncFollower must be called before the next fetch, because a fetch acknowledges the log's records
@@ -60,6 +60,7 @@ func (p *Partition) Following() (f FollowerPosition, ok bool) {
 	}
 	if f.Offset > f.LogStart {
 		f.LastFetchedEpoch = l.EpochOf(f.Offset - 1)
+		f.Unconfirmed = f.Offset - p.guard.confirmedEnd(s, f, p.highWatermark.Load())
 	}
 	return f, true
 }

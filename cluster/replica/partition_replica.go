@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"sort"
 
 	"github.com/kbroker/kbroker/storage"
 )
@@ -24,7 +26,9 @@ type ReplicaRead struct {
 	Offset, LogStart int64
 	// ServesFrom is the first offset for which consumers may be sent to the replica (see servesFrom).
 	ServesFrom int64
-	MaxBytes   int64
+	// Unconfirmed is the number of offsets in front of Offset whose records the leader may never have had.
+	Unconfirmed int64
+	MaxBytes    int64
 	// AtLeastOne returns the first batch even if it is larger than MaxBytes.
 	AtLeastOne bool
 	// CurrentLeaderEpoch is the leader epoch that the replica knows. LastFetchedEpoch is that of its last record, -1 if
@@ -36,6 +40,20 @@ type ReplicaRead struct {
 	// SinglePartition is set if the fetch has no other partition. Watchers may then complete their delayed fetches
 	// synchronously, inside ReadAsReplica.
 	SinglePartition bool
+}
+
+// EncodeOwnFields returns the fields of ReplicaRead that Kafka doesn't have, as the ReplicaDirectoryId of a follower's
+// Fetch request. In Kafka only the metadata quorum uses that field, so older leaders ignore it, and it is omitted while
+// it is zero. A tagged field of our own would be dropped by package wire/guard.
+func EncodeOwnFields(servesFrom, unconfirmed int64) (field [16]byte) {
+	binary.BigEndian.PutUint64(field[:8], uint64(servesFrom))
+	binary.BigEndian.PutUint64(field[8:], uint64(unconfirmed))
+	return field
+}
+
+// DecodeOwnFields is the inverse of EncodeOwnFields.
+func DecodeOwnFields(field [16]byte) (servesFrom, unconfirmed int64) {
+	return int64(binary.BigEndian.Uint64(field[:8])), int64(binary.BigEndian.Uint64(field[8:]))
 }
 
 // ReadAsReplica returns the records that a follower is missing, up to the log end offset. It also records the replica's
@@ -178,9 +196,14 @@ func (p *Partition) followerDivergence(l *storage.Log, s *partitionState, v view
 	}
 
 	diverging, err := compare(l, v, r.Offset, r.LastFetchedEpoch)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
+	}
+	if diverging == nil {
+		diverging = divergenceInGap(l, r)
+	}
+
+	switch {
 	case diverging != nil:
 		return diverging, p.guard.mayAnnounceDivergence(s, l, *diverging)
 	case p.guard.mayStartInAbandonedHistory(s, v, r):
@@ -230,6 +253,24 @@ func divergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*
 		return nil, storage.ErrOffsetOutOfRange
 	}
 	return nil, nil //nolint:nilnil // the logs have not diverged
+}
+
+// divergenceInGap makes a follower truncate the unconfirmed records that lie in a gap at the end of their epoch. A log
+// that was copied after a compaction doesn't know where in that gap the next epoch began. So these records either have
+// diverged, or were removed by compaction, and the follower needs them in neither case.
+func divergenceInGap(l *storage.Log, r ReplicaRead) *storage.EpochEnd {
+	if r.Unconfirmed <= 0 || r.LastFetchedEpoch < 0 {
+		return nil
+	}
+	epochEnd := l.EndOffsetForEpoch(r.LastFetchedEpoch).EndOffset
+	isGapFrom := func(offset int64) bool { return l.IsGap(storage.OffsetRange{Start: offset, End: epochEnd}) }
+	if !isGapFrom(r.Offset - 1) {
+		return nil
+	}
+
+	first := r.Offset - r.Unconfirmed
+	kept := sort.Search(int(r.Unconfirmed-1), func(i int) bool { return isGapFrom(first + int64(i)) })
+	return &storage.EpochEnd{Epoch: r.LastFetchedEpoch, EndOffset: first + int64(kept)}
 }
 
 // hasEpochAt reports whether the batch with the given offset is in the local log, and has that leader epoch.

@@ -64,6 +64,17 @@ func (g *truncationGuard) agreesWithLeader(s *partitionState) bool {
 	return s.info.LeaderEpoch < g.agreedBelow.Load()
 }
 
+// confirmedEnd returns the offset below which the current leader is known to have had this follower's records.
+func (g *truncationGuard) confirmedEnd(s *partitionState, at FollowerPosition, highWatermark int64) int64 {
+	switch {
+	case g.agreesWithLeader(s) || s.mirrorState.IsMirror(): // a mirror's epochs and gaps are those of its source
+		return at.Offset
+	case g.uncleanElectionSince(s, at.LastFetchedEpoch):
+		return at.LogStart
+	}
+	return min(max(highWatermark, at.LogStart), at.Offset)
+}
+
 // mayCutCommitted reports whether a truncation may remove committed records although the high watermark doesn't show
 // it. A copy of them is kept.
 func (g *truncationGuard) mayCutCommitted(s *partitionState, l *storage.Log, end int64) bool {

@@ -181,3 +181,9 @@ func TestBrokers_a_difference_is_repaired_after_a_restart(t *testing.T) {
 	r := Run(Config{Seed: 900027, Replication: usualReplication(), Compaction: true, Damage: AllDamage()})
 	expect.Equal(t, "violations", r.Violations, nil)
 }
+
+// A follower returns with an uncommitted tail, and its leader has copied those offsets after they were compacted.
+func TestBrokers_compaction_hides_no_divergence(t *testing.T) {
+	r := Run(Config{Seed: 10298, Compaction: true, SoundDisks: true})
+	expect.Equal(t, "violations", r.Violations, nil)
+}

@@ -1,0 +1,53 @@
+package replica_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+)
+
+func TestAFollowerTruncatesUnconfirmedRecordsInAGapBetweenEpochs(t *testing.T) {
+	// The leader has copied offsets 0 and 3 of epoch 0, and offset 9 of epoch 1.
+	n := newNode(t).create(2, 1, 2, 3)
+	n.elect(2)
+	testkit.Check(t, n.p.Replicated(1, slices.Concat(stored(0, 0), stored(3, 0), stored(9, 1)), 10, 0))
+	n.setISR(1, 2)
+	n.elect(1)
+
+	for name, c := range map[string]struct {
+		offset, unconfirmed int64
+		want                *storage.EpochEnd
+	}{
+		"the follower ends in the gap":     {7, 7, &storage.EpochEnd{EndOffset: 4}},
+		"it ends where the gap ends":       {9, 7, &storage.EpochEnd{EndOffset: 4}},
+		"its high watermark is in the gap": {7, 1, &storage.EpochEnd{EndOffset: 6}},
+		"all its records are committed":    {7, 0, nil},
+		"it ends in front of the gap":      {4, 4, nil},
+		"it ends in a gap within an epoch": {2, 2, nil},
+	} {
+		r := n.replicaRead(3, c.offset)
+		r.LastFetchedEpoch = 0
+		r.Unconfirmed = c.unconfirmed
+		result := testkit.Must(released(n.p.ReadAsReplica(r)))
+		expect.Equal(t, "the diverging epoch if "+name, result.Diverging, c.want)
+	}
+}
+
+func TestRecordsAboveTheHighWatermarkAreUnconfirmedUntilTheNewLeaderAgrees(t *testing.T) {
+	n := newFollower(t)
+	wantUnconfirmed := func(when string, want int64) {
+		t.Helper()
+		at, _ := n.p.Following()
+		expect.Equal(t, "unconfirmed offsets "+when, at.Unconfirmed, want)
+	}
+	wantUnconfirmed("after a fetch", 0)
+	n.elect(2)
+	wantUnconfirmed("after an election", 1)
+	n.view.Unclean = new(n.info.LeaderEpoch)
+	wantUnconfirmed("after an unclean election", 4)
+	testkit.Check(t, n.p.Replicated(n.info.LeaderEpoch, nil, 3, 0))
+	wantUnconfirmed("once the new leader has responded", 0)
+}
