@@ -57,7 +57,8 @@ func (s *slowReaders) check(c *Conn, now int64, limits *Limits) {
 		c.writeWaitedAt = now
 	}
 	c.updateProgress(now)
-	stalled := time.Duration(now - max(writeSince, c.progress.at))
+	c.progress.at = max(c.progress.at, writeSince) // a later sweep may come between two writes
+	stalled := time.Duration(now - c.progress.at)
 
 	switch {
 	case holdsMemory && s.readsWait && stalled > minReadPeriod:

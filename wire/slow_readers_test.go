@@ -86,3 +86,32 @@ func TestSlowReaders_a_client_that_handles_each_record_gets_its_whole_response(t
 		c.want(c.send(1, metadata()))
 	})
 }
+
+// A pipe doesn't show what its peer has read, like a socket outside Linux.
+func TestSlowReaders_a_holder_of_memory_keeps_its_progress_between_two_writes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var conn *Conn
+		limits := DefaultLimits()
+		s := startPiped(t, Config{APIs: table(), Limits: limits, Handle: func(r *Request) {
+			conn = r.Conn
+			conn.memoryHolds.Add(1)
+			respondFromLog(r)
+		}})
+		c := s.dial()
+		c.send(1, metadata())
+		expect.RequireNoError(t, "removing the test's deadline", c.nc.SetDeadline(time.Time{}))
+		for range 2 * minReadPeriod / time.Second {
+			_, err := io.ReadFull(c.nc, make([]byte, minReadBytes))
+			expect.RequireNoError(t, "reading a part of the response", err)
+			time.Sleep(time.Second)
+		}
+
+		synctest.Wait()
+		conn.writeSince.Store(0)
+		s.mu.Lock()
+		(&slowReaders{readsWait: true}).check(conn, s.nanos(), &limits)
+		s.mu.Unlock()
+		synctest.Wait()
+		expect.Equal(t, "open connections", s.Stats().Connections, 1)
+	})
+}
