@@ -50,10 +50,10 @@ func TestCluster_SASL_09_a_new_password(t *testing.T) {
 	for id := 1; id <= 2; id++ {
 		known(id, "new")
 		if request(dial(id, "alice", "old")) == nil {
-			t.Errorf("broker %d: the old password is good", id)
+			t.Errorf("broker %d accepts the old password, want it rejected", id)
 		}
 		if err := request(connected[id-1]); err != nil {
-			t.Errorf("broker %d, a connection that is open: %v", id, err)
+			t.Errorf("a request to broker %d on an existing connection: got error %v, want none", id, err)
 		}
 	}
 }

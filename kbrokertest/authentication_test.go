@@ -61,24 +61,24 @@ func TestAuthentication_DTOK_03_by_delegation_token(t *testing.T) {
 	}
 	client := byToken(true)
 	if _, err := client.ListTopics(ctx); err != nil {
-		t.Fatalf("the token isn't good: %v", err)
+		t.Fatalf("authenticating with the token: %v", err)
 	}
 	if _, err := client.CreateDelegationToken(ctx, kadm.CreateDelegationToken{}); !errors.Is(err,
 		kerr.DelegationTokenRequestNotAllowed) {
-		t.Errorf("a token gets another token: %v", err)
+		t.Errorf("creating a token with a token: got error %v, want DELEGATION_TOKEN_REQUEST_NOT_ALLOWED", err)
 	}
 	if _, err := byToken(false).ListTopics(ctx); err == nil {
-		t.Error("the token's id is a user")
+		t.Error("authenticating with the token's ID as a user name: got no error, want one")
 	}
 	bob := loginAs(t, b, plain.Auth{User: "bob", Pass: "bob-secret"}.AsMechanism())
 	if seen, err := bob.DescribeDelegationTokens(ctx); err != nil || len(seen) != 1 || seen[0].TokenID != token.TokenID {
-		t.Errorf("its renewer sees %v, %v", seen, err)
+		t.Errorf("the tokens that the renewer sees: got %v, %v, want only %s", seen, err, token.TokenID)
 	}
 	if _, err := bob.ExpireDelegationToken(ctx, token.HMAC, -time.Millisecond); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := byToken(true).ListTopics(ctx); err == nil {
-		t.Error("the token is good after its end")
+		t.Error("authenticating with an expired token: got no error, want one")
 	}
 }
 
@@ -105,7 +105,7 @@ func TestAuthentication_SASL_10_by_OAuth_token(t *testing.T) {
 		testkit.Check(t, err)
 		_, err = loginAs(t, b, oauth.Auth{Token: token}.AsMechanism()).ListTopics(ctx)
 		if (err == nil) != c.good {
-			t.Errorf("a token for %s: %v", c.audience, err)
+			t.Errorf("a token for the audience %s: got error %v, want it accepted: %t", c.audience, err, c.good)
 		}
 	}
 }

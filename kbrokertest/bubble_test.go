@@ -52,7 +52,7 @@ func TestNoPort_a_session_that_times_out(t *testing.T) {
 		writer := bubbleClient(t, []string{b.Addr()}, b.Dial)
 		send(t, writer, "orders", "one")
 		if got := first.PollFetches(t.Context()).Records(); len(got) != 1 {
-			t.Fatalf("the first member read %d records", len(got))
+			t.Fatalf("the first member read %d records, want 1", len(got))
 		}
 		mu.Lock()
 		alive = false
@@ -66,7 +66,7 @@ func TestNoPort_a_session_that_times_out(t *testing.T) {
 			t.Error("the second member read nothing")
 		}
 		if waited := time.Since(gone); waited < 40*time.Second || waited > time.Minute {
-			t.Errorf("the second member got the partition after %v", waited)
+			t.Errorf("the second member got the partition after %v, want 40s to 1m", waited)
 		}
 	})
 }
@@ -81,10 +81,10 @@ func TestNoPort_a_transaction_that_times_out(t *testing.T) {
 		testkit.Produce(t, writer, kgo.StringRecord("never committed"))
 		time.Sleep(11 * time.Minute)
 		if at := stableOffsets(t, writer, "orders")[0]; at != 2 { // the record and the marker that aborts it
-			t.Errorf("stable up to %d", at)
+			t.Errorf("the last stable offset: got %d, want 2", at)
 		}
 		if err := writer.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
-			t.Error("the transaction could be committed")
+			t.Error("committing after the timeout: got no error, want one")
 		}
 	})
 }

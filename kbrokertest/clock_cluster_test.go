@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -29,9 +30,8 @@ func TestClock_of_a_cluster(t *testing.T) {
 		for p := range int32(6) {
 			testkit.Produce(t, cl, &kgo.Record{Topic: "t", Partition: p, Value: []byte("v")})
 		}
-		if due := c.Clock().Advance(t, time.Minute); due != (kbrokertest.Due{TransactionsAborted: 1}) {
-			t.Errorf("due: %v", due)
-		}
+		expect.Equal(t, "due after the transaction's timeout", c.Clock().Advance(t, time.Minute),
+			kbrokertest.Due{TransactionsAborted: 1})
 		for p, at := range stableOffsets(t, other, "t") {
 			if want := int64(2 * (i + 1)); at != want { // a record and a marker in each round
 				t.Errorf("round %d: partition %d is stable up to %d, want %d", i, p, at, want)
@@ -48,11 +48,11 @@ func TestClock_of_a_cluster(t *testing.T) {
 	}
 	for p, start := range testkit.Offsets(t, admin.ListStartOffsets, "t") {
 		if start != 2*rounds {
-			t.Errorf("partition %d begins at %d after its retention", p, start)
+			t.Errorf("the log start offset of partition %d after retention: got %d, want %d", p, start, 2*rounds)
 		}
 	}
 	if got, err := admin.FetchOffsets(t.Context(), "g"); err != nil || len(got) != 0 {
-		t.Errorf("committed offsets %v, %v", got, err)
+		t.Errorf("committed offsets after a week: got %v, %v, want none", got, err)
 	}
 }
 
@@ -73,6 +73,6 @@ func TestClock_TXN_27_of_a_cluster_whose_coordinator_moves(t *testing.T) {
 		return err == nil && resp.TransactionStates[0].State == "Ongoing"
 	})
 	if due := c.Clock().Advance(t, 20*time.Second); due.TransactionsAborted != 1 {
-		t.Errorf("due: %v", due)
+		t.Errorf("due at the timeout: got %v, want 1 aborted transaction", due)
 	}
 }

@@ -3,7 +3,6 @@ package kbrokertest_test
 import (
 	"context"
 	"encoding/base64"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -51,17 +51,13 @@ func TestClock_CGRP_22_unresponsive_member_times_out(t *testing.T) {
 		testkit.Check(t, err)
 		return groups["g"].State, len(groups["g"].Members)
 	}
-	if due := b.Clock().Advance(t, 44*time.Second); due != (kbrokertest.Due{}) {
-		t.Errorf("due before the session's end: %v", due)
-	}
+	expect.Equal(t, "due before the session timeout", b.Clock().Advance(t, 44*time.Second), kbrokertest.Due{})
 	if s, members := state(); s != "Stable" || members != 1 {
-		t.Errorf("the group is %s with %d members", s, members)
+		t.Errorf("the group is %s with %d members, want Stable with 1", s, members)
 	}
-	if due := b.Clock().Advance(t, time.Second); due != (kbrokertest.Due{MembersExpired: 1}) {
-		t.Errorf("due: %v", due)
-	}
+	expect.Equal(t, "due at the session timeout", b.Clock().Advance(t, time.Second), kbrokertest.Due{MembersExpired: 1})
 	if s, members := state(); s != "Empty" || members != 0 {
-		t.Errorf("the group is %s with %d members", s, members)
+		t.Errorf("the group is %s with %d members, want Empty with 0", s, members)
 	}
 }
 
@@ -72,20 +68,19 @@ func TestClock_TXN_25_a_transaction_that_is_open_for_too_long_is_aborted(t *test
 	testkit.Check(t, cl.BeginTransaction())
 	testkit.Produce(t, cl, &kgo.Record{Topic: "t", Value: []byte("open")})
 	produce(t, b, "t", "after it")
-	if due := b.Clock().Advance(t, time.Minute); due != (kbrokertest.Due{TransactionsAborted: 1}) {
-		t.Errorf("due: %v", due)
-	}
+	expect.Equal(t, "due at the transaction's timeout", b.Clock().Advance(t, time.Minute),
+		kbrokertest.Due{TransactionsAborted: 1})
 	if at := stableOffsets(t, client(t, b), "t")[0]; at != 3 { // two records and a marker
-		t.Errorf("the partition is stable up to %d", at)
+		t.Errorf("the last stable offset: got %d, want 3", at)
 	}
 	reader := client(t, b, kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	got := reader.PollFetches(testContext(t)).Records()
 	if len(got) != 1 || string(got[0].Value) != "after it" {
-		t.Errorf("a consumer that reads committed records got %v", got)
+		t.Errorf("a consumer that reads committed records got %v, want only the record after the transaction", got)
 	}
 	if err := cl.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
-		t.Error("the transaction could be committed")
+		t.Error("committing after the timeout: got no error, want one")
 	}
 }
 
@@ -96,11 +91,11 @@ func TestClock_LOG_08_records_are_deleted_after_their_retention(t *testing.T) {
 	admin := kadm.NewClient(client(t, b))
 	left := func() int64 { return 3 - testkit.Offsets(t, admin.ListStartOffsets, "t")[0] }
 	if due := b.Clock().Advance(t, 7*day-time.Minute); due.SegmentsDeleted != 0 || left() != 3 {
-		t.Errorf("%d records are left before their time: %v", left(), due)
+		t.Errorf("before retention.ms: got %d records and %v due, want 3 and no deleted segment", left(), due)
 	}
 	// The broker checks every five minutes, but advancing the clock runs all work that is due.
 	if due := b.Clock().Advance(t, time.Minute); due != (kbrokertest.Due{SegmentsDeleted: 1}) || left() != 0 {
-		t.Errorf("%d records are left: %v", left(), due)
+		t.Errorf("after retention.ms: got %d records and %v due, want 0 and 1 deleted segment", left(), due)
 	}
 }
 
@@ -115,18 +110,10 @@ func TestClock_COMPACT_03_a_log_is_compacted_after_its_lag(t *testing.T) {
 	write("new")
 	b.Clock().Advance(t, 2*time.Minute)
 	write("newest") // rolls a new segment
-	if due := b.Clock().Advance(t, 57*time.Minute); due != (kbrokertest.Due{}) {
-		t.Errorf("due before the lag: %v", due)
-	}
-	if got := consume(t, b, "t", 3); !slices.Equal(got, []string{"old", "new", "newest"}) {
-		t.Errorf("read %q", got)
-	}
-	if due := b.Clock().Advance(t, 2*time.Minute); due != (kbrokertest.Due{LogsCompacted: 1}) {
-		t.Errorf("due: %v", due)
-	}
-	if got := consume(t, b, "t", 2); !slices.Equal(got, []string{"new", "newest"}) {
-		t.Errorf("read %q after the compaction", got)
-	}
+	expect.Equal(t, "due before the compaction lag", b.Clock().Advance(t, 57*time.Minute), kbrokertest.Due{})
+	expect.Equal(t, "records before the compaction", consume(t, b, "t", 3), []string{"old", "new", "newest"})
+	expect.Equal(t, "due after the compaction lag", b.Clock().Advance(t, 2*time.Minute), kbrokertest.Due{LogsCompacted: 1})
+	expect.Equal(t, "records after the compaction", consume(t, b, "t", 2), []string{"new", "newest"})
 }
 
 func TestClock_OFFS_13_committed_offsets_expire(t *testing.T) {
@@ -143,15 +130,11 @@ func TestClock_OFFS_13_committed_offsets_expire(t *testing.T) {
 		return len(got.Offsets()["t"])
 	}
 	b.Clock().Advance(t, 6*day)
-	if n := committed(); n != 2 {
-		t.Errorf("%d offsets are left before their time", n)
-	}
+	expect.Equal(t, "committed offsets after 6 days", committed(), 2)
 	if due := b.Clock().Advance(t, day+10*time.Minute); due.OffsetsExpired != 2 || due.GroupsExpired != 1 {
-		t.Errorf("due: %v", due)
+		t.Errorf("due after a week: got %v, want 2 expired offsets and 1 expired group", due)
 	}
-	if n := committed(); n != 0 {
-		t.Errorf("%d offsets are left", n)
-	}
+	expect.Equal(t, "committed offsets after a week", committed(), 0)
 }
 
 func TestClock_IDEM_11_producers_and_transactional_ids_expire(t *testing.T) {
@@ -159,14 +142,12 @@ func TestClock_IDEM_11_producers_and_transactional_ids_expire(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("t", 1))
 	testkit.Transact(t, client(t, b, kgo.TransactionalID("x")), kgo.TryCommit, &kgo.Record{Topic: "t"})
 	admin := kadm.NewClient(client(t, b))
-	if due := b.Clock().Advance(t, 25*time.Hour); due != (kbrokertest.Due{ProducersExpired: 1}) {
-		t.Errorf("due after a day: %v", due)
-	}
+	expect.Equal(t, "due after a day", b.Clock().Advance(t, 25*time.Hour), kbrokertest.Due{ProducersExpired: 1})
 	if due := b.Clock().Advance(t, 7*day); due.IDsExpired != 1 {
-		t.Errorf("due after a week: %v", due)
+		t.Errorf("due after a week: got %v, want 1 expired transactional ID", due)
 	}
 	if ids, err := admin.ListTransactions(t.Context(), nil, nil); err != nil || len(ids) != 0 {
-		t.Errorf("transactional ids %v, %v", ids, err)
+		t.Errorf("transactional IDs after a week: got %v, %v, want none", ids, err)
 	}
 }
 
@@ -184,13 +165,11 @@ func TestClock_DTOK_04_delegation_token_expires(t *testing.T) {
 	}
 	b.Clock().Advance(t, 23*time.Hour)
 	if err := byToken(); err != nil {
-		t.Errorf("before its end: %v", err)
+		t.Errorf("authenticating before the token expires: %v", err)
 	}
-	if due := b.Clock().Advance(t, 2*time.Hour); due != (kbrokertest.Due{TokensExpired: 1}) {
-		t.Errorf("due: %v", due)
-	}
+	expect.Equal(t, "due after 25 hours", b.Clock().Advance(t, 2*time.Hour), kbrokertest.Due{TokensExpired: 1})
 	if byToken() == nil {
-		t.Error("the token is good after its end")
+		t.Error("authenticating with an expired token: got no error, want one")
 	}
 }
 
@@ -201,13 +180,11 @@ func TestClock_SHARE_04_locked_records_become_available_again(t *testing.T) {
 	b.SetShareOffsets(t, "s", kbrokertest.NewOffset{Topic: "t", Offset: "start"})
 	member := client(t, b, kgo.ShareGroup("s"), kgo.ConsumeTopics("t"))
 	if got := member.PollFetches(testContext(t)).Records(); len(got) != 1 {
-		t.Fatalf("a member got %v", got)
+		t.Fatalf("the first poll: got %v, want 1 record", got)
 	}
-	if due := b.Clock().Advance(t, 30*time.Second); due != (kbrokertest.Due{LocksEnded: 1}) {
-		t.Errorf("due: %v", due)
-	}
+	expect.Equal(t, "due after the lock duration", b.Clock().Advance(t, 30*time.Second), kbrokertest.Due{LocksEnded: 1})
 	if got := member.PollFetches(testContext(t)).Records(); len(got) != 1 {
-		t.Errorf("it got %v again", got)
+		t.Errorf("the poll after the lock has expired: got %v, want 1 record", got)
 	}
 }
 
@@ -218,17 +195,17 @@ func TestClock_timestamps_of_new_records(t *testing.T) {
 	b.Clock().Advance(t, 400*day)
 	now := b.Clock().Now(t)
 	if ahead := time.Until(now); ahead < 399*day || ahead > 400*day {
-		t.Errorf("the broker's time is %v ahead", ahead)
+		t.Errorf("the broker's time is %v ahead, want 400 days", ahead)
 	}
 	produce(t, b, "t", "v")
 	reader := client(t, b, kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	got := reader.PollFetches(testContext(t)).Records()
 	if len(got) != 1 || got[0].Timestamp.UnixMilli() != now.UnixMilli() {
-		t.Errorf("read %v, written at %v", got, now)
+		t.Errorf("read %v, want 1 record with the timestamp %v", got, now)
 	}
 	b.Clock().Reset(t)
 	if behind := time.Since(b.Clock().Now(t)); behind > time.Minute {
-		t.Errorf("after a reset the broker's time is %v behind", behind)
+		t.Errorf("after a reset the broker's time is %v behind, want at most a minute", behind)
 	}
 }
 
@@ -260,11 +237,11 @@ func TestClock_nothing_blocks_while_it_is_frozen(t *testing.T) {
 			}
 			_, first := member()
 			if n := <-first; n != 2 {
-				t.Fatalf("the first member has %d partitions", n)
+				t.Fatalf("the first member has %d partitions, want 2", n)
 			}
 			_, second := member()
 			if n := <-second; n != 1 {
-				t.Fatalf("the second member has %d partitions", n)
+				t.Fatalf("the second member has %d partitions, want 1", n)
 			}
 			x := client(t, b, kgo.TransactionalID("x"))
 			for range 3 {
@@ -306,10 +283,8 @@ func TestClock_in_a_bubble(t *testing.T) {
 		testkit.Produce(t, cl, kgo.StringRecord("v"))
 		began := time.Now()
 		if due := b.Clock().Advance(t, 8*day); due.SegmentsDeleted != 1 {
-			t.Errorf("due: %v", due)
+			t.Errorf("due after 8 days: got %v, want 1 deleted segment", due)
 		}
-		if passed := time.Since(began); passed != 0 {
-			t.Errorf("%v have passed for the client", passed)
-		}
+		expect.Equal(t, "the time that has passed for the client", time.Since(began), 0)
 	})
 }

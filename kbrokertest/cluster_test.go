@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/kbroker/kbroker/internal/base/errno"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -140,9 +141,7 @@ func TestCluster_CGRP_40_OFFS_01_CGRP_41_a_group_outlives_its_coordinators(t *te
 		}
 		until(t, "the offset is committed", func() bool { return cl.CommitRecords(ctx, got...) == nil })
 		sum := committedSum(t, writer, "g", "t", 3)
-		if sum != n {
-			t.Fatalf("the committed offsets say %d, %d were committed", sum, n)
-		}
+		expect.RequireEqual(t, "the sum of the committed offsets", sum, n)
 	}
 	round()
 	_, generation := cl.GroupMetadata()
@@ -150,14 +149,14 @@ func TestCluster_CGRP_40_OFFS_01_CGRP_41_a_group_outlives_its_coordinators(t *te
 		restarted(c, id, func() {
 			round()
 			if at := coordinatorOf(t, writer, 0, "g"); at == id {
-				t.Errorf("broker %d coordinates, and is stopped", at)
+				t.Errorf("the coordinator is the stopped broker %d, want another", at)
 			}
 			round()
 		})
 		round()
 	}
 	if _, now := cl.GroupMetadata(); now != generation || len(assigned) != 1 {
-		t.Errorf("generation %d after %d, %d assignments", now, generation, len(assigned))
+		t.Errorf("got generation %d and %d assignments, want generation %d and 1", now, len(assigned), generation)
 	}
 }
 
@@ -195,19 +194,19 @@ func TestCluster_IDEM_10_batch_is_retried_on_the_next_leader(t *testing.T) {
 		value := fmt.Sprint("v", sequence)
 		offset, err := produceAs(ctx, cl, "t", init.ProducerID, sequence, value)
 		if err != nil || offset != int64(sequence) {
-			t.Fatalf("%s at %d, %v", value, offset, err)
+			t.Fatalf("producing %s: got offset %d, %v, want %d", value, offset, err, sequence)
 		}
 		meta, err := kadm.NewClient(cl).Metadata(ctx, "t")
 		testkit.Check(t, err)
 		restarted(c, int(meta.Topics["t"].Partitions[0].Leader), func() {
 			again, err := produceAs(ctx, cl, "t", init.ProducerID, sequence, value)
 			if err != nil || again != offset {
-				t.Errorf("%s sent again is at %d, %v; it was at %d", value, again, err, offset)
+				t.Errorf("retrying %s: got offset %d, %v, want the original %d", value, again, err, offset)
 			}
 		})
 		if sequence == 0 { // every leader rejects a sequence gap
 			if _, err := produceAs(ctx, cl, "t", init.ProducerID, 3, "hole"); !errors.Is(err, kerr.OutOfOrderSequenceNumber) {
-				t.Errorf("a hole: %v", err)
+				t.Errorf("producing with a sequence gap: got error %v, want OUT_OF_ORDER_SEQUENCE_NUMBER", err)
 			}
 		}
 	}
@@ -242,14 +241,14 @@ func TestCluster_TXN_23_TXN_27_TXN_24_transactions_over_all_brokers(t *testing.T
 				for p := range int32(3) {
 					cl.Produce(ctx, &kgo.Record{Topic: topic, Partition: p, Value: []byte(name)}, func(_ *kgo.Record, err error) {
 						if err != nil {
-							t.Errorf("%s to %d: %v", name, p, err)
+							t.Errorf("producing %s to partition %d: %v", name, p, err)
 						}
 					})
 				}
 				testkit.Check(t, cl.Flush(ctx))
 				meanwhile()
 				if err := cl.EndTransaction(ctx, kgo.TransactionEndTry(commit)); err != nil {
-					t.Fatalf("the end of %s: %v", name, err)
+					t.Fatalf("ending transaction %s: %v", name, err)
 				}
 				if commit {
 					want = append(want, name, name, name)
@@ -280,7 +279,7 @@ func TestCluster_TXN_23_TXN_27_TXN_24_transactions_over_all_brokers(t *testing.T
 			// No transaction is left open in any partition.
 			ends := testkit.Offsets(t, kadm.NewClient(cl).ListEndOffsets, topic)
 			if stable := stableOffsets(t, cl, topic); !maps.Equal(stable, ends) {
-				t.Errorf("the partitions are stable up to %v of %v", stable, ends)
+				t.Errorf("the last stable offsets: got %v, want the end offsets %v", stable, ends)
 			}
 		})
 	}
@@ -307,7 +306,7 @@ func TestCluster_TXN_27_TXN_25_a_transaction_times_out_on_the_next_coordinator(t
 		})
 	})
 	if err := cl.EndTransaction(ctx, kgo.TryCommit); err == nil {
-		t.Error("the transaction could be committed")
+		t.Error("committing after the timeout: got no error, want one")
 	}
 }
 

@@ -80,7 +80,8 @@ func TestCompaction_COMPACT_01_a_group_that_commits_often_stays_small(t *testing
 	for c := range committers {
 		last := int64((commits-1-c)/committers*committers + c)
 		if got[int32(c)] != last {
-			t.Fatalf("partition %d has %d, committed was %d: %v", c, got[int32(c)], last, got)
+			t.Fatalf("the committed offset of partition %d after the restart: got %d, want %d; all offsets: %v",
+				c, got[int32(c)], last, got)
 		}
 	}
 }

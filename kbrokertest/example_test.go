@@ -44,7 +44,7 @@ func ExampleStart() {
 	}
 	records := cl.PollFetches(ctx).Records()
 	if len(records) != 1 || string(records[0].Value) != "a book" {
-		t.Errorf("%d records were read", len(records))
+		t.Errorf("read %v, want only the record that was written", records)
 	}
 }
 

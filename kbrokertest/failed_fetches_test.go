@@ -23,7 +23,7 @@ func TestNoPort_a_failed_fetch_takes_time(t *testing.T) {
 			resp := testkit.Must(testkit.Exchange(conn, req)).(*kmsg.FetchResponse)
 			code, took := resp.Topics[0].Partitions[0].ErrorCode, time.Since(began)
 			if (code != 0) != fails || (took > 0) != fails {
-				t.Errorf("%s: error %d after %v", what, code, took)
+				t.Errorf("%s: got error code %d after %v, want an error and a delay: %t", what, code, took, fails)
 			}
 			return resp.SessionID
 		}

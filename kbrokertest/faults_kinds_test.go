@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -41,7 +42,7 @@ func TestFail_by_record_contents(t *testing.T) {
 			bad := poison
 			for _, r := range cl.ProduceSync(testContext(t), &bad, &kgo.Record{Partition: 1, Value: []byte("good")}) {
 				if refused := errors.Is(r.Err, kerr.InvalidRecord); refused != (c.hits && r.Record.Partition == 0) {
-					t.Errorf("partition %d: %v", r.Record.Partition, r.Err)
+					t.Errorf("producing to partition %d: got error %v, want INVALID_RECORD: %t", r.Record.Partition, r.Err, !refused)
 				}
 			}
 		})
@@ -72,22 +73,22 @@ func TestFail_jitter_and_bandwidth(t *testing.T) {
 				Times: kbrokertest.Always})
 			for i := range runs[run] {
 				if runs[run][i] = took("v"); runs[run][i] < time.Second || runs[run][i] > 2*time.Second {
-					t.Errorf("an answer takes %v", runs[run][i])
+					t.Errorf("a response took %v, want 1s to 2s", runs[run][i])
 				}
 			}
 			f.Remove()
 		}
 		if runs[0] != runs[1] || runs[0][0] == runs[0][1] {
-			t.Errorf("with the same seed: %v", runs)
+			t.Errorf("the delays of two runs with one seed: got %v, want equal runs of varying delays", runs)
 		}
 		b.Fail(t, kbrokertest.Fault{Topic: "orders", Bandwidth: 100_000, Times: kbrokertest.Always})
 		if d := took(strings.Repeat("v", 300_000)); d < 3*time.Second || d > 3100*time.Millisecond {
-			t.Errorf("writing 300 kB takes %v", d)
+			t.Errorf("writing 300 kB takes %v, want 3s to 3.1s", d)
 		}
 		began := time.Now()
 		testkit.Poll(t, testkit.ClientOf(t, b.Addr(), kgo.Dialer(b.Dial), kgo.ConsumeTopics("orders")), 12)
 		if d := time.Since(began); d < 3*time.Second || d > 3100*time.Millisecond {
-			t.Errorf("reading 300 kB takes %v", d)
+			t.Errorf("reading 300 kB takes %v, want 3s to 3.1s", d)
 		}
 	})
 }
@@ -107,7 +108,8 @@ func TestFail_releases_responses_once_the_fault_is_removed(t *testing.T) {
 			removed := time.Now()
 			f.Remove()
 			if err := <-answered; (err != nil) != fault.NoAnswer || time.Since(removed) > 0 || f.Hits() != 1 {
-				t.Errorf("%v after %v, %d hits", err, time.Since(removed), f.Hits())
+				t.Errorf("removing the fault: got error %v after %v and %d hits, want no delay, 1 hit, and an error: %t",
+					err, time.Since(removed), f.Hits(), fault.NoAnswer)
 			}
 		}
 	})
@@ -127,12 +129,12 @@ func TestFail_between_brokers(t *testing.T) {
 		func(_ *kgo.Record, err error) { acknowledged <- err })
 	send(t, cl, "bills", "second")
 	if got := testkit.Poll(t, clusterClient(t, c, kgo.ConsumeTopics("orders")), 1); got[0] != "first" {
-		t.Errorf("a client reads %v", got)
+		t.Errorf("a client read %q, want \"first\"", got)
 	}
 	c.Wait(t, kbrokertest.Hits(f.ID(), f.Hits()+10))
 	select {
 	case err := <-acknowledged:
-		t.Fatalf("a record that no follower has is answered: %v", err)
+		t.Fatalf("producing a record that no follower has: got a response with error %v, want none yet", err)
 	default:
 	}
 	f.Remove()
@@ -150,16 +152,14 @@ func TestPause_standalone_broker_withholds_pending_responses(t *testing.T) {
 		b.ProduceText(t, "orders", "second")
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		if n := cl.PollFetches(ctx).NumRecords(); n > 0 {
-			t.Error("a paused broker has answered")
-		}
+		expect.Equal(t, "records from a paused broker", cl.PollFetches(ctx).NumRecords(), 0)
 		b.Resume(t)
 		testkit.Poll(t, cl, 1)
 		testkit.Check(t, b.Kill())
 		b.Restart(t)
 		send(t, cl, "orders", "third")
 		if got := testkit.Poll(t, cl, 1); got[0] != "third" {
-			t.Errorf("after the restart: %v", got)
+			t.Errorf("records after the restart: got %q, want \"third\"", got)
 		}
 	})
 }

@@ -44,7 +44,7 @@ func TestFail_consumer_continues_after_two_failed_commits(t *testing.T) {
 	}
 	lags, err := kadm.NewClient(cl).Lag(t.Context(), "billing")
 	if err != nil || lags["billing"].Lag.Total() != 0 {
-		t.Errorf("the group lags behind: %+v, %v", lags, err)
+		t.Errorf("the group's lag: got %+v, %v, want 0", lags, err)
 	}
 }
 
@@ -81,11 +81,11 @@ func TestFail_fetch_without_a_response(t *testing.T) {
 	f.Wait(t, 1)
 	ctx := testkit.Within(t, 20*time.Millisecond)
 	if got := cl.PollFetches(ctx); got.NumRecords() > 0 {
-		t.Error("the fetch was answered")
+		t.Errorf("the withheld fetch: got %d records, want none", got.NumRecords())
 	}
 	again := client(t, b, kgo.ConsumeTopics("orders"))
 	if got := testkit.Poll(t, again, 1); got[0] != "one" {
-		t.Errorf("got %q", got)
+		t.Errorf("another client's records: got %q, want \"one\"", got)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestFail_reset_releases_withheld_responses(t *testing.T) {
 	b.Reset(t)
 	produce(t, b, "orders", "one")
 	if got := testkit.Poll(t, cl, 1); got[0] != "one" {
-		t.Errorf("got %q", got)
+		t.Errorf("records after the reset: got %q, want \"one\"", got)
 	}
 }
 
@@ -111,7 +111,8 @@ func TestFail_one_partition_of_several(t *testing.T) {
 	}
 	for _, r := range cl.ProduceSync(t.Context(), records...) {
 		if failed := errors.Is(r.Err, kerr.MessageTooLarge); failed != (r.Record.Partition == 1) || !failed && r.Err != nil {
-			t.Errorf("partition %d: %v", r.Record.Partition, r.Err)
+			t.Errorf("producing to partition %d: got error %v, want MESSAGE_TOO_LARGE for partition 1 and none for the others",
+				r.Record.Partition, r.Err)
 		}
 	}
 	if n := endOffset(t, cl, "orders"); n != 2 {
@@ -122,11 +123,11 @@ func TestFail_one_partition_of_several(t *testing.T) {
 		Times: kbrokertest.Always})
 	reader := client(t, b, kgo.ConsumeTopics("orders"))
 	if got := testkit.Poll(t, reader, 1); got[0] != "0" {
-		t.Errorf("got %q", got)
+		t.Errorf("records while partition 2 fails: got %q, want \"0\"", got)
 	}
 	b.RemoveFaults()
 	if got := testkit.Poll(t, reader, 1); got[0] != "2" {
-		t.Errorf("got %q", got)
+		t.Errorf("records after the fault's removal: got %q, want \"2\"", got)
 	}
 }
 
@@ -163,7 +164,7 @@ func TestFail_a_delay(t *testing.T) {
 	began := time.Now()
 	send(t, cl, "orders", "two")
 	if took := time.Since(began); took < 50*time.Millisecond {
-		t.Errorf("the answer took %v", took)
+		t.Errorf("the response took %v, want at least 50ms", took)
 	}
 }
 
@@ -173,7 +174,7 @@ func TestFail_client_is_throttled(t *testing.T) {
 	b.Fail(t, kbrokertest.Fault{API: "ListGroups", Throttle: 30 * time.Millisecond})
 	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(t.Context(), cl)
 	if err != nil || resp.ThrottleMillis != 30 {
-		t.Errorf("got %+v, %v; want 30 ms", resp, err)
+		t.Errorf("ListGroups: got %+v, %v, want a throttle time of 30 ms", resp, err)
 	}
 }
 
@@ -190,7 +191,7 @@ func TestFail_a_coordinator_that_is_loading(t *testing.T) {
 	testkit.Poll(t, cl, 1)
 	for i, f := range faults {
 		if f.Hits() != 1 {
-			t.Errorf("fault %d has hit %d requests", i, f.Hits())
+			t.Errorf("fault %d has hit %d requests, want 1", i, f.Hits())
 		}
 	}
 }
@@ -212,7 +213,7 @@ func TestFail_the_same_seed_hits_the_same_requests(t *testing.T) {
 		if run == 0 {
 			first = hits
 		} else if hits != first {
-			t.Fatalf("run %d: %s\nfirst run: %s", run, hits, first)
+			t.Fatalf("the error codes of run %d: got %s\nwant those of the first run: %s", run, hits, first)
 		}
 	}
 }
@@ -233,6 +234,6 @@ func TestFail_one_broker_of_a_cluster(t *testing.T) {
 	c.Stop(2)
 	c.Start(2)
 	if two := ask(2); two != kerr.CoordinatorLoadInProgress.Code {
-		t.Errorf("after its restart, broker 2 answers with error %d", two)
+		t.Errorf("ListGroups after broker 2 has restarted: got error code %d, want COORDINATOR_LOAD_IN_PROGRESS", two)
 	}
 }

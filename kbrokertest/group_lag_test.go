@@ -74,10 +74,10 @@ func TestLag_counts_from_the_log_start_without_a_committed_offset(t *testing.T) 
 	fill()
 	c.SetOffsets(t, "g", kbrokertest.NewOffset{Topic: "t", Partition: new(int32(0)), Offset: "end"})
 	if g := c.Wait(t, kbrokertest.Group("g").Lag(4)).Groups[0]; g.Lag != 4 || len(g.Partitions) != 3 {
-		t.Errorf("the group is %+v", g)
+		t.Errorf("the group: got %+v, want a lag of 4 in 3 partitions", g)
 	}
 	got := metricLines(t, c, "kafka_consumergroup_lag_sum")
 	if want := `kafka_consumergroup_lag_sum{consumergroup="g",topic="t"} 4`; !slices.Equal(got, []string{want}) {
-		t.Errorf("metrics have %q", got)
+		t.Errorf("the metrics: got %q, want only %q", got, want)
 	}
 }

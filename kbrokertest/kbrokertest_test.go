@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -51,14 +52,14 @@ func TestStart_several_brokers_side_by_side_share_nothing(t *testing.T) {
 		ports[b.Port()] = true
 	}
 	if len(ports) != brokers {
-		t.Fatalf("ports %v", ports)
+		t.Fatalf("the ports: got %v, want %d different ones", ports, brokers)
 	}
 	for i, b := range all {
 		produce(t, b, "t", fmt.Sprint("of broker ", i))
 	}
 	for i, b := range all {
 		if got := consume(t, b, "t", 1); len(got) != 1 || got[0] != fmt.Sprint("of broker ", i) {
-			t.Errorf("broker %d has %q", i, got)
+			t.Errorf("broker %d has %q, want only its own record", i, got)
 		}
 	}
 }
@@ -80,7 +81,7 @@ func TestTopic_is_there_with_its_partitions(t *testing.T) {
 	topics, err := kadm.NewClient(client(t, b)).ListTopics(t.Context())
 	testkit.Check(t, err)
 	if len(topics["a"].Partitions) != 3 || len(topics["b"].Partitions) != 2 {
-		t.Errorf("topics %v", topics)
+		t.Errorf("the topics: got %v, want a with 3 partitions and b with 2", topics)
 	}
 }
 
@@ -91,7 +92,7 @@ func TestStop_is_idempotent(t *testing.T) {
 	}
 	if c, err := new(net.Dialer).DialContext(t.Context(), "tcp", b.Addr()); err == nil {
 		c.Close()
-		t.Error("a stopped broker takes connections")
+		t.Error("connecting to a stopped broker: got no error, want one")
 	}
 }
 
@@ -108,9 +109,7 @@ func TestDir_keeps_the_data_for_the_next_broker(t *testing.T) {
 	if b.Port() != port {
 		t.Errorf("port %d, want %d", b.Port(), port)
 	}
-	if got := strings.Join(consume(t, b, "t", 2), " "); got != "one two" {
-		t.Errorf("found %q", got)
-	}
+	expect.Equal(t, "the next broker's records", strings.Join(consume(t, b, "t", 2), " "), "one two")
 }
 
 func TestStart_reads_neither_environment_nor_files(t *testing.T) {
@@ -130,7 +129,7 @@ func TestStart_reads_neither_environment_nor_files(t *testing.T) {
 	}
 	left, err := os.ReadDir(".")
 	if err != nil || len(left) != 1 {
-		t.Errorf("the folder has %v, %v", left, err)
+		t.Errorf("the working directory: got %v, %v, want only bad.yaml", left, err)
 	}
 }
 
@@ -147,14 +146,14 @@ func TestMemoryBudget_bounds_the_records(t *testing.T) {
 		err = cl.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: value}).FirstErr()
 	}
 	if !errors.Is(err, kerr.KafkaStorageError) || n < 8 {
-		t.Fatalf("%d records of 900 KiB, then %v", n, err)
+		t.Fatalf("record %d of 900 KiB got error %v, want KAFKA_STORAGE_ERROR, and not before record 8", n, err)
 	}
 	if got := len(consume(t, b, "t", n-1)); got != n-1 {
 		t.Errorf("%d records can be read, want %d", got, n-1)
 	}
 	testkit.Check(t, b.Stop())
 	if said := strings.Count(lines.String(), "memory budget is exceeded"); said != 1 {
-		t.Errorf("said %d times:\n%s", said, lines)
+		t.Errorf("the exceeded budget was logged %d times, want once:\n%s", said, lines)
 	}
 }
 
@@ -165,10 +164,10 @@ func TestStart_that_fails_leaves_nothing(t *testing.T) {
 		kbrokertest.Start(t, kbrokertest.Dir(dir), kbrokertest.Port(first.Port()))
 	})
 	if !strings.Contains(said, "in use") {
-		t.Errorf("failed with %q", said)
+		t.Errorf("Start failed with %q, want that the port is in use", said)
 	}
 	if _, err := os.Stat(dir); err == nil {
-		t.Error("the data directory was made")
+		t.Error("the failed start has created the data directory, want none")
 	}
 }
 
@@ -196,16 +195,14 @@ func TestFlag_sets_kbroker_settings(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Flag("profile", "production"))
 	resp, err := kadm.NewClient(client(t, b)).CreateTopic(t.Context(), 1, 3, nil, "t")
 	if !errors.Is(err, kerr.InvalidReplicationFactor) {
-		t.Errorf("three replicas in production: %v, %v", resp, err)
+		t.Errorf("creating 3 replicas in production: got %v, %v, want INVALID_REPLICATION_FACTOR", resp, err)
 	}
 }
 
 func TestHTTPAddr(t *testing.T) {
-	if a := kbrokertest.Start(t).HTTPAddr(); a != "" {
-		t.Errorf("HTTP is served on %s without being asked for", a)
-	}
+	expect.Equal(t, "HTTPAddr by default", kbrokertest.Start(t).HTTPAddr(), "")
 	if a := kbrokertest.Start(t, kbrokertest.Flag("http", "127.0.0.1:0")).HTTPAddr(); !strings.HasPrefix(a, "127.0.0.1:") {
-		t.Errorf("HTTP is served on %q", a)
+		t.Errorf("HTTPAddr with the flag http: got %q, want a port of 127.0.0.1", a)
 	}
 }
 

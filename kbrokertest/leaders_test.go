@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -25,9 +26,7 @@ func TestMoveLeader_and_coordinator(t *testing.T) {
 		c.MoveCoordinator(t, "billing", 0)
 	}
 	if slices.Sort(leaders); leaders[0] != 1 || leaders[3] != 3 {
-		t.Errorf("the leaders were %v", leaders)
+		t.Errorf("the leaders were %v, want brokers 1 and 3 among them", leaders)
 	}
-	if id := c.MoveLeader(t, "orders", 0, 2); id != 2 {
-		t.Errorf("broker %d leads", id)
-	}
+	expect.Equal(t, "the leader after a move to broker 2", c.MoveLeader(t, "orders", 0, 2), 2)
 }

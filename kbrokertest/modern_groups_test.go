@@ -37,7 +37,7 @@ func TestModernGroups_AV_12_disabled_protocols(t *testing.T) {
 					}
 				}
 				if _, code := g.beat("m", 0); code != kerr.UnsupportedVersion.Code {
-					t.Errorf("%s group: %v", g.kind, kerr.ErrorForCode(code))
+					t.Errorf("joining a %s group: got error %v, want UNSUPPORTED_VERSION", g.kind, kerr.ErrorForCode(code))
 				}
 			}
 		})
@@ -53,10 +53,11 @@ func TestModernGroups_NGRP_25_SHARE_24_enforce_the_maximum_size(t *testing.T) {
 	k.coordinator(t, "g")
 	for _, g := range modernGroups(t, client(t, k.b)) {
 		if _, code := g.beat("first", 0); code != 0 {
-			t.Errorf("%s group: %v", g.kind, kerr.ErrorForCode(code))
+			t.Errorf("the first member of a %s group: got error %v, want none", g.kind, kerr.ErrorForCode(code))
 		}
 		if _, code := g.beat("second", 0); code != kerr.GroupMaxSizeReached.Code {
-			t.Errorf("%s group, second member: %v", g.kind, kerr.ErrorForCode(code))
+			t.Errorf("the second member of a %s group: got error %v, want GROUP_MAX_SIZE_REACHED",
+				g.kind, kerr.ErrorForCode(code))
 		}
 	}
 }

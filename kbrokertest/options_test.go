@@ -45,7 +45,7 @@ func TestSecurityProtocol_has_ready_client_settings_and_leaves_no_file(t *testin
 		check(t, c.Control, c.Addr(2))
 	})
 	if left, _ := os.ReadDir(temp); len(left) > 0 {
-		t.Errorf("files are left: %v", left)
+		t.Errorf("temporary files after the tests: got %v, want none", left)
 	}
 }
 
@@ -63,6 +63,6 @@ func TestReport_lists_topics_and_closed_connections(t *testing.T) {
 	}
 	b.Reset(t)
 	if report := b.Report(); !strings.Contains(report, "connections closed by the broker: none") {
-		t.Errorf("after a reset:\n%s", report)
+		t.Errorf("the report after a reset: want no closed connections, got:\n%s", report)
 	}
 }

@@ -50,10 +50,10 @@ func TestCluster_QUOTA_12_quotas_are_enforced_per_broker(t *testing.T) {
 		}
 		// 100 kB take 20 s at the quota's rate, of which the windows allow 10 s. Twice as much would be throttled for 30 s.
 		if pause := time.Duration(resp.ThrottleMillis) * time.Millisecond; pause > 15*time.Second {
-			t.Errorf("broker %d has the client pause for %v", p.Leader, pause)
+			t.Errorf("broker %d throttles the client for %v, want at most 15s", p.Leader, pause)
 		}
 	}
 	if len(leaders) != 2 {
-		t.Fatalf("%d brokers lead partitions", len(leaders))
+		t.Fatalf("%d brokers lead partitions, want 2", len(leaders))
 	}
 }

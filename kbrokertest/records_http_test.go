@@ -40,12 +40,12 @@ func TestRecords_over_HTTP_keep_their_bytes_and_are_searchable(t *testing.T) {
 		}
 	}
 	if all := b.Records(t, "orders", 7); len(all) != 7 || string(all[0].Value) != document {
-		t.Errorf("%d records, the first with %q", len(all), all[0].Value)
+		t.Errorf("got %d records, the first with %q, want 7 and %q", len(all), all[0].Value, document)
 	}
 	for key, want := range map[string]int64{`{"id": 1}`: 0, `{"id":1}`: 0, `q`: 1, `"q"`: 2, `"r"`: 3, "\xe9": 4,
 		`{"base64": "6Q=="}`: 4, `null`: 5, `a;b`: 6} {
 		if got := offsetsFound(t, b, "key="+url.QueryEscape(key)); !slices.Equal(got, []int64{want}) {
-			t.Errorf("key %s finds %v", key, got)
+			t.Errorf("searching for the key %s: got offsets %v, want only %d", key, got, want)
 		}
 	}
 }
@@ -81,21 +81,23 @@ func TestRecords_by_the_schemas_of_the_registry(t *testing.T) {
 	var large order
 	if d := first.DecodedValue; string(first.Value[5:]) != "\x0a" || string(d.JSON) != `{"sum":5}` || d.Type != "AVRO" ||
 		string(first.DecodedKey.JSON) != `"ann"` {
-		t.Errorf("the first record: %q, %+v, %+v", first.Value, d, first.DecodedKey)
+		t.Errorf("the first record: got %q, decoded as %+v with the key %+v, want the sum 5 in Avro and the key ann",
+			first.Value, d, first.DecodedKey)
 	}
 	if r := all[1]; r.Value != nil || r.DecodedValue != nil || string(r.DecodedKey.JSON) != `"7"` {
-		t.Errorf("the tombstone: %+v", r)
+		t.Errorf("the tombstone: got %+v, want the key 7 and no value", r)
 	}
 	if err := all[2].DecodedValue.Unmarshal(&large); err != nil || large.Sum != 1<<60 {
 		t.Errorf("the decoded value: got %+v, %v, want the sum 1<<60", large, err)
 	}
 	if r := all[3]; r.DecodedKey != nil || r.DecodedValue.Error == "" || r.DecodedValue.JSON != nil ||
 		r.DecodedValue.Unmarshal(&large) == nil || len(r.Value) != 5 {
-		t.Errorf("the record that was cut: %+v, %+v", r, r.DecodedValue)
+		t.Errorf("the truncated record: got %+v, decoded as %+v, want a plain key, 5 bytes and a decoding error",
+			r, r.DecodedValue)
 	}
 	for _, query := range []string{"key=ann", "contains=" + url.QueryEscape(`"sum":5`)} {
 		if got := offsetsFound(t, b, query); !slices.Equal(got, []int64{0}) {
-			t.Errorf("%s finds %v", query, got)
+			t.Errorf("searching with %s: got offsets %v, want only 0", query, got)
 		}
 	}
 }
@@ -114,13 +116,13 @@ func TestReset_keeps_schemas_and_IDs_on_request(t *testing.T) {
 			c.Reset(t, kbrokertest.KeepSchemas)
 			c.ProduceEncoded(t, "orders", "later", 5)
 			if d := c.Records(t, "orders", 1)[0].DecodedValue; d.SchemaID != 2 || string(d.JSON) != "5" {
-				t.Errorf("%d brokers, %d killed: %+v", n, killed, d)
+				t.Errorf("%d brokers, %d killed: got the value %+v, want 5 with schema ID 2", n, killed, d)
 			}
 		}
 		c.Reset(t)
 		status, answer = post(t, c.Broker(1), "/v1/topics/orders/records?valueSchema=later", `{"value": 5}`)
 		if status != http.StatusNotFound {
-			t.Errorf("after a plain reset: %d %s", status, answer)
+			t.Errorf("producing with the schema after a plain reset: got HTTP %d %s, want 404", status, answer)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func TestSchema_is_registered_at_startup_and_after_a_reset(t *testing.T) {
 		if err != nil || !slices.EqualFunc(all, want, func(s sr.SubjectSchema, language sr.SchemaType) bool {
 			return s.Type == language && s.ID == int(s.Subject[0]-'a'+1)
 		}) {
-			t.Errorf("it has %+v, %v", all, err)
+			t.Errorf("the schemas: got %+v, %v, want the types %v with IDs from 1", all, err, want)
 		}
 	}
 	has(seeded...)
@@ -58,6 +58,6 @@ func TestRegistryURL_of_a_cluster_outlives_a_broker(t *testing.T) {
 	}
 	c.Reset(t, kbrokertest.KeepSchemas)
 	if s, err := cl.SchemaByID(t.Context(), 2); err != nil || s.Schema != `"long"` {
-		t.Errorf("after a reset that keeps schemas: %+v, %v", s, err)
+		t.Errorf("schema 2 after a reset that keeps schemas: got %+v, %v, want \"long\"", s, err)
 	}
 }

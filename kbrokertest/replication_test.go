@@ -33,12 +33,12 @@ func TestCluster_META_07_CFGB_02_CFGB_17_default_topic_survives_the_loss_of_a_br
 		return values
 	}
 	if got := told(admin.DescribeTopicConfigs(ctx, "t")); got["min.insync.replicas"] != "2" {
-		t.Errorf("the topic has min.insync.replicas=%s", got["min.insync.replicas"])
+		t.Errorf("the topic has min.insync.replicas=%s, want 2", got["min.insync.replicas"])
 	}
 	if got := told(admin.DescribeBrokerConfigs(ctx, 2)); got["min.insync.replicas"] != "2" ||
 		got["default.replication.factor"] != "3" {
-		t.Errorf("a broker has min.insync.replicas=%s, default.replication.factor=%s", got["min.insync.replicas"],
-			got["default.replication.factor"])
+		t.Errorf("a broker has min.insync.replicas=%s, default.replication.factor=%s, want 2 and 3",
+			got["min.insync.replicas"], got["default.replication.factor"])
 	}
 	restarted(c, int(topics["t"].Partitions[0].Leader), write)
 }

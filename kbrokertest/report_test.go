@@ -45,11 +45,11 @@ func TestReport_is_in_the_log_of_a_test_that_fails(t *testing.T) {
 		`2: api="Produce" times=1 error="NOT_ENOUGH_REPLICAS" delay="1ms" has hit 1 request`,
 		"kgo: Produce orders: NOT_ENOUGH_REPLICAS", "kgo: Produce orders: ok"} {
 		if strings.Count(report, line) != 1 {
-			t.Errorf("%q isn't there once in\n%s", line, report)
+			t.Errorf("the report: want %q exactly once, got:\n%s", line, report)
 		}
 	}
 	if strings.Contains(report, "observe") {
-		t.Errorf("a fault of before the reset is in\n%s", report)
+		t.Errorf("the report: want no fault from before the reset, got:\n%s", report)
 	}
 }
 
@@ -59,11 +59,11 @@ func TestClock_Frozen_is_undone_after_the_test(t *testing.T) {
 		b.Clock().Frozen(t)
 		b.Clock().Advance(t, 24*time.Hour)
 		if first, second := b.Clock().Now(t), b.Clock().Now(t); !first.Equal(second) {
-			t.Errorf("%v, then %v", first, second)
+			t.Errorf("the frozen clock: got %v and then %v, want the same time", first, second)
 		}
 	})
 	if now := b.Clock().Now(t); now.After(time.Now().Add(time.Hour)) {
-		t.Errorf("it is %v", now)
+		t.Errorf("the clock after the subtest: got %v, want the real time", now)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestCalls_wait_for_the_next_leader(t *testing.T) {
 		func() { c.SetOffsets(t, "billing", start) },
 		func() {
 			if found := c.FindRecords(t, kbrokertest.RecordFilter{Topic: "orders"}); len(found) != 3 {
-				t.Errorf("there are %d records", len(found))
+				t.Errorf("FindRecords: got %d records, want 3", len(found))
 			}
 		},
 		func() { c.MoveLeader(t, "orders", 0, 0) },
@@ -102,6 +102,6 @@ func TestFindRecords_waits_until_a_new_leader_knows_the_high_watermark(t *testin
 	c.ProduceText(t, "orders", "a")
 	c.Kill(1)
 	if found := c.FindRecords(t, kbrokertest.RecordFilter{Topic: "orders"}); len(found) != 1 {
-		t.Errorf("there are %d records", len(found))
+		t.Errorf("FindRecords: got %d records, want 1", len(found))
 	}
 }

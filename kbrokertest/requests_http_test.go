@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -90,20 +91,18 @@ func TestRequests_live(t *testing.T) {
 	cl := testkit.ClientOf(t, b.Addr())
 	stream := call(t, b, "GET", "/requests?api=Produce&records=1", "text/event-stream")
 	defer stream.Body.Close()
-	if kind := stream.Header.Get("Content-Type"); kind != "text/event-stream" {
-		t.Fatalf("got %s", kind)
-	}
+	expect.RequireEqual(t, "Content-Type", stream.Header.Get("Content-Type"), "text/event-stream")
 	lines := bufio.NewScanner(stream.Body)
 	for _, value := range []string{"one", "two"} {
 		testkit.Produce(t, cl, &kgo.Record{Topic: "orders", Value: []byte(value)})
 		for lines.Scan() && !strings.HasPrefix(lines.Text(), "data: ") {
 		}
 		if !strings.Contains(lines.Text(), `"value":"`+value+`"`) {
-			t.Errorf("got %q, want %s", lines.Text(), value)
+			t.Errorf("the next event: got %q, want the value %s", lines.Text(), value)
 		}
 	}
 	testkit.Check(t, b.Stop())
 	if rest, err := io.ReadAll(stream.Body); err != nil {
-		t.Errorf("the stream ends with %q, %v", rest, err)
+		t.Errorf("the stream after the broker has stopped: got %q and error %v, want a clean end", rest, err)
 	}
 }

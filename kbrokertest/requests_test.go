@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -20,11 +21,9 @@ func TestRequests_a_consumer_committed_once(t *testing.T) {
 	send(t, cl, "orders", "one")
 	commits := kbrokertest.RequestFilter{API: "OffsetCommit", Group: "billing"}
 	if fetched := cl.PollFetches(ctx); fetched.NumRecords() != 1 {
-		t.Fatalf("fetched %d records, %v", fetched.NumRecords(), fetched.Err())
+		t.Fatalf("fetched %d records, %v, want 1", fetched.NumRecords(), fetched.Err())
 	}
-	if n := b.CountRequests(t, commits); n != 0 {
-		t.Errorf("%d commits before the first", n)
-	}
+	expect.Equal(t, "OffsetCommit requests before the commit", b.CountRequests(t, commits), 0)
 	testkit.Check(t, cl.CommitUncommittedOffsets(ctx))
 	all := b.Requests(t, commits)
 	if len(all) != 1 {
@@ -40,7 +39,8 @@ func TestRequests_a_consumer_committed_once(t *testing.T) {
 	testkit.Check(t, json.Unmarshal(got.Request, &request))
 	if got.ClientID != "till" || got.Software != "kgo" || got.Errors != nil || len(request.Topics) != 1 ||
 		request.Topics[0].Topic != "orders" || request.Topics[0].Partitions[0].Offset != 1 {
-		t.Errorf("got %+v\n%s", got, got.Request)
+		t.Errorf("the request: got %+v\n%s\nwant a successful commit of offset 1 of orders by the kgo client till",
+			got, got.Request)
 	}
 	t.Logf("%s -> %s", got.Request, got.Response)
 }
@@ -75,7 +75,7 @@ func TestRequests_count_exactly_those_of_a_kind(t *testing.T) {
 		{kbrokertest.RequestFilter{API: "Produce", ClientID: "somebody"}, 0},
 	} {
 		if got := b.CountRequests(t, test.f); got != test.want {
-			t.Errorf("%+v: %d, want %d", test.f, got, test.want)
+			t.Errorf("CountRequests(%+v): got %d, want %d", test.f, got, test.want)
 		}
 	}
 }
@@ -92,7 +92,7 @@ func TestAwaitRequests_returns_with_the_last_one(t *testing.T) {
 	for range 3 {
 		select {
 		case <-waited:
-			t.Fatal("returned too early")
+			t.Fatal("AwaitRequests returned before the third request")
 		default:
 		}
 		testkit.Produce(t, cl, &kgo.Record{Topic: "orders"})
@@ -106,18 +106,18 @@ func TestCountRequests_fails_rather_than_counting_wrong(t *testing.T) {
 		return failure(t, func(t testing.TB) { b.CountRequests(t, f) })
 	}
 	if said := count(kbrokertest.RequestFilter{API: "OffsetComit"}); !strings.Contains(said, "API OffsetComit") {
-		t.Errorf("said %q", said)
+		t.Errorf("counting a misspelled API: got the failure %q, want one that names it", said)
 	}
 	produced := kbrokertest.RequestFilter{API: "Produce"}
 	if said := count(produced); said != "" {
-		t.Errorf("nothing was missed, but it said %q", said)
+		t.Errorf("counting before any request: got the failure %q, want none", said)
 	}
 
 	b = kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	produce(t, b, "orders", "one")
 	for range 2 {
 		if said := count(produced); !strings.Contains(said, "ClearRequests") {
-			t.Errorf("said %q", said)
+			t.Errorf("counting unrecorded requests: got the failure %q, want one that suggests ClearRequests", said)
 		}
 	}
 	b.ClearRequests(t)

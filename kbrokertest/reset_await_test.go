@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -54,7 +55,7 @@ func TestResetAndWait_member_starting_at_the_end_gets_the_next_record(t *testing
 			got = member.PollFetches(ctx).Records()
 		}
 		if len(got) != 1 || string(got[0].Value) != fmt.Sprint(round) {
-			t.Fatalf("round %d: the member has %v", round, got)
+			t.Fatalf("round %d: the member got %v, want only this round's record", round, got)
 		}
 	}
 }
@@ -108,18 +109,14 @@ func TestRestore_a_member_keeps_its_position_until_it_has_joined_again(t *testin
 		r := testkit.FetchRequest("orders", 1)
 		return kerr.ErrorForCode(ask[*kmsg.FetchResponse](t, cl, r).Topics[0].Partitions[0].ErrorCode)
 	}
-	if err := fetch(); !errors.Is(err, kerr.NotLeaderForPartition) {
-		t.Errorf("a fetch at the position of before gets %v", err)
-	}
+	expect.ErrorIs(t, "a fetch at the position from before the restore", fetch(), kerr.NotLeaderForPartition)
 	beat := &kmsg.HeartbeatRequest{Group: "billing", MemberID: member, Generation: generation}
 	if err := kerr.ErrorForCode(ask[*kmsg.HeartbeatResponse](t, cl, beat).ErrorCode); !errors.Is(err,
 		kerr.UnknownMemberID) {
-		t.Errorf("a heartbeat gets %v", err)
+		t.Errorf("a heartbeat after the restore: got error %v, want UNKNOWN_MEMBER_ID", err)
 	}
 	joinByHand(t, cl, "billing")
-	if err := fetch(); !errors.Is(err, kerr.OffsetOutOfRange) {
-		t.Errorf("a fetch beyond the end gets %v once the member is back", err)
-	}
+	expect.ErrorIs(t, "a fetch beyond the end after rejoining", fetch(), kerr.OffsetOutOfRange)
 }
 
 func TestReset_never_redirects_a_client_to_another_coordinator(t *testing.T) {
@@ -147,7 +144,7 @@ func TestReset_right_after_a_kill_keeps_transactional_producers(t *testing.T) {
 		err := errors.Join(cl.BeginTransaction(), cl.ProduceSync(ctx, kgo.StringRecord("r")).FirstErr(),
 			cl.EndTransaction(ctx, kgo.TryCommit))
 		if err != nil {
-			t.Fatalf("round %d: %v", round, err)
+			t.Fatalf("the transaction of round %d: %v", round, err)
 		}
 		find := &kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKeys: []string{"till"}}
 		found, err := find.RequestWith(ctx, cl)
@@ -190,7 +187,8 @@ func TestReset_does_not_fence_a_producer_that_lost_a_response(t *testing.T) {
 		transaction("before the " + name)
 		replace()
 		if commit, abort := end(true), end(false); !errors.Is(commit, kerr.TransactionAbortable) || abort != nil {
-			t.Errorf("%s: the repeated commit gets %v, the abort %v", name, commit, abort)
+			t.Errorf("%s: the repeated commit gets %v, the abort %v; want TRANSACTION_ABORTABLE and no error",
+				name, commit, abort)
 		}
 	}
 	raise(p.ProducerID, p.ProducerEpoch)
@@ -200,7 +198,7 @@ func TestReset_does_not_fence_a_producer_that_lost_a_response(t *testing.T) {
 	b.Reset(t)
 	cl = testkit.ClientOf(t, b.Addr(), kgo.MaxVersions(versions))
 	if p = raise(p.ProducerID, p.ProducerEpoch); p.ErrorCode != 0 {
-		t.Fatalf("the repeated InitProducerId gets %v", kerr.ErrorForCode(p.ErrorCode))
+		t.Fatalf("the repeated InitProducerId gets %v, want no error", kerr.ErrorForCode(p.ErrorCode))
 	}
 	b.Restore(t, snapshot)
 	b.Reset(t)
@@ -225,11 +223,10 @@ func TestRestore_does_not_fence_a_producer_with_an_open_transaction_in_the_snaps
 	}
 	testkit.Check(t, cl.EndTransaction(testContext(t), kgo.TryCommit))
 	if all := b.Records(t, "orders", 1); len(all) != 1 || string(all[0].Value) != "after the restore" {
-		t.Errorf("the topic has %+v", all)
+		t.Errorf("the topic has %+v, want only the record from after the restore", all)
 	}
-	if n := b.CountRequests(t, kbrokertest.RequestFilter{Error: "OUT_OF_ORDER_SEQUENCE_NUMBER"}); n > 0 {
-		t.Errorf("%d batches are refused", n)
-	}
+	expect.Equal(t, "requests rejected with OUT_OF_ORDER_SEQUENCE_NUMBER",
+		b.CountRequests(t, kbrokertest.RequestFilter{Error: "OUT_OF_ORDER_SEQUENCE_NUMBER"}), 0)
 }
 
 func TestRestore_at_startup_leaves_no_member_to_wait_for(t *testing.T) {
@@ -239,7 +236,7 @@ func TestRestore_at_startup_leaves_no_member_to_wait_for(t *testing.T) {
 	other := kbrokertest.Start(t, kbrokertest.Flag("restore", file))
 	for _, when := range []string{"at the start", "after a reset"} {
 		if g := other.GroupInfo(t, "billing"); len(g.Members) > 0 {
-			t.Errorf("%s the group is %+v", when, g)
+			t.Errorf("%s the group is %+v, want no members", when, g)
 		}
 		other.Reset(t)
 	}

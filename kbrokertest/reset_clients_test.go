@@ -77,11 +77,11 @@ func TestReset_a_long_lived_consumer_gets_each_record_once(t *testing.T) {
 						c.Reset(t)
 						service.expectOnce(t, c, fmt.Sprint("order ", i))
 						if n := len(c.Records(t, "orders", 1)); n != 1 {
-							t.Errorf("test %d: the topic has %d records", i, n)
+							t.Errorf("test %d: the topic has %d records, want 1", i, n)
 						}
 						// The bubble's clock moves only while everything waits, so this doesn't depend on the machine.
 						if took := time.Since(started); i > 0 && took > 1500*time.Millisecond {
-							t.Errorf("test %d took %v", i, took)
+							t.Errorf("test %d took %v, want at most 1.5s", i, took)
 						}
 					}
 				})
@@ -107,7 +107,8 @@ func TestReset_keeps_the_topic_of_a_long_lived_consumer_and_returns_to_the_basel
 			topics := c.Topics(t)
 			if len(topics) != 2 || topics[0].Partitions[0].EndOffset != 1 || len(topics[1].Partitions) != 3 ||
 				topics[1].Config["retention.ms"] != "-1" {
-				t.Errorf("test %d: %+v", i, topics)
+				t.Errorf("test %d: got the topics %+v, want customers with 1 record, and orders with 3 partitions and its config",
+					i, topics)
 			}
 		}
 	})
@@ -120,7 +121,7 @@ func TestReset_removes_a_consumer_that_a_test_has_left_behind(t *testing.T) {
 		startLongLived(t, c).expectOnce(t, c, "first")
 		c.Reset(t)
 		if groups, end := c.Groups(t), c.Topics(t)[0].Partitions[0].EndOffset; len(groups) != 0 || end != 0 {
-			t.Errorf("groups %+v, end offset %d", groups, end)
+			t.Errorf("after the reset: got the groups %+v and end offset %d, want none and 0", groups, end)
 		}
 	})
 }
@@ -134,7 +135,7 @@ func TestResetAndWait_starts_offsets_at_0_for_a_long_lived_consumer(t *testing.T
 				Comeback: kbrokertest.Comeback{Groups: []string{"billing"}}})
 			service.expectOnce(t, c, fmt.Sprint("order ", i))
 			if offset := c.Records(t, "orders", 1)[0].Offset; offset != 0 {
-				t.Errorf("test %d: offset %d", i, offset)
+				t.Errorf("test %d: got the first offset %d, want 0", i, offset)
 			}
 		}
 	})
@@ -153,7 +154,8 @@ func TestReset_schema_ID_stays_valid(t *testing.T) {
 	c.Start(1)
 	c.Reset(t)
 	if again := register("Order"); refund == order || again != order {
-		t.Errorf("Order %s, Refund %s, Order again %s", order, refund, again)
+		t.Errorf("schema IDs: got Order %s, Refund %s, Order again %s, want Order to keep an ID of its own",
+			order, refund, again)
 	}
 }
 
@@ -161,7 +163,7 @@ func TestSchema_accepts_a_registry_request_body(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Schema("names-value", `{"schema": "\"string\""}`))
 	b.ProduceEncoded(t, "names", "names-value", `"ann"`)
 	if got := b.Records(t, "names", 1)[0].DecodedValue.Type; got != "AVRO" {
-		t.Errorf("the schema's type is %s", got)
+		t.Errorf("the schema's type is %s, want AVRO", got)
 	}
 }
 

@@ -79,7 +79,7 @@ func testLoad(t *testing.T, b controlled, addrs ...string) {
 			}
 			if first := transactional.EndTransaction(ctx, commit); first != nil {
 				if err := transactional.EndTransaction(ctx, kgo.TryAbort); err != nil {
-					t.Errorf("transaction %d: %v after %v", n, err, first)
+					t.Errorf("aborting transaction %d: %v, after it failed to end with %v", n, err, first)
 					return
 				}
 			}
@@ -93,7 +93,7 @@ func testLoad(t *testing.T, b controlled, addrs ...string) {
 					var loss *kgo.ErrDataLoss
 					var rejoins *kgo.ErrGroupSession // a reset happened between JoinGroup and SyncGroup; the client continues
 					if !errors.As(e.Err, &loss) && !errors.As(e.Err, &rejoins) && running.Err() == nil {
-						t.Errorf("member: %v", e.Err)
+						t.Errorf("polling as a member: %v", e.Err)
 					}
 				}
 			}
@@ -105,7 +105,7 @@ func testLoad(t *testing.T, b controlled, addrs ...string) {
 		b.Reset(t)
 		ended.Add(1)
 		if _, err := admin.CreateTopic(ctx, 1, -1, nil, "made"); err != nil {
-			t.Errorf("after reset %d: %v", n+1, err)
+			t.Errorf("creating a topic after reset %d: %v", n+1, err)
 		}
 	}
 	time.Sleep(100 * time.Millisecond)
@@ -121,12 +121,12 @@ func testLoad(t *testing.T, b controlled, addrs ...string) {
 		r := string(record.Value)
 		found[r]++
 		if was, ok := acked[r]; !ok || was.ackedBefore < resets {
-			t.Errorf("record %q is there, %+v", r, was)
+			t.Errorf("the topic has record %q (%+v), want only those acknowledged since the last reset started", r, was)
 		}
 	}
 	for value, r := range acked {
 		if r.sentAfter == resets && found[value] != 1 {
-			t.Errorf("record %q, sent after the last reset, is there %d times", value, found[value])
+			t.Errorf("record %q, sent after the last reset, is there %d times, want once", value, found[value])
 		}
 	}
 	t.Log(strconv.Itoa(len(acked)), "records were acknowledged,", len(found), "of them after the last reset")

@@ -27,7 +27,7 @@ func TestReset_during_a_rebalance_a_long_lived_consumer_misses_no_record(t *test
 				c.Wait(t, kbrokertest.Group("billing").Members(2))
 				c.Reset(t)
 				if topics := c.Topics(t); len(topics) != 1 || len(topics[0].Partitions) != 2 {
-					t.Errorf("topics: %+v", topics)
+					t.Errorf("topics after the reset: got %+v, want one with 2 partitions", topics)
 				}
 				for range resets - 1 {
 					c.Reset(t)
@@ -56,7 +56,7 @@ func TestReset_recognizes_a_member_that_reconnects_to_rejoin(t *testing.T) {
 		r := testkit.Must(testkit.Exchange(m.conn, &kmsg.OffsetFetchRequest{Version: 5, Group: "billing",
 			Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "orders", Partitions: []int32{0}}}}))
 		if got := r.(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0].Offset; got != 0 {
-			t.Errorf("the member starts at offset %d", got)
+			t.Errorf("the member starts at offset %d, want 0", got)
 		}
 	})
 }

@@ -60,10 +60,10 @@ func testSettingsGo(t *testing.T, b controlled, addrs ...string) {
 			t.Error(err)
 		}
 		if users, err := admin.DescribeUserSCRAMs(ctx); err != nil || len(users) != 0 {
-			t.Errorf("users %v, %v", users, err)
+			t.Errorf("users after the reset: got %v, %v, want none", users, err)
 		}
 		if quotas, err := admin.DescribeClientQuotas(ctx, false, nil); err != nil || len(quotas) != 0 {
-			t.Errorf("quotas %v, %v", quotas, err)
+			t.Errorf("quotas after the reset: got %v, %v, want none", quotas, err)
 		}
 		acls, err := admin.DescribeACLs(ctx, everything)
 		if err != nil {
@@ -71,7 +71,7 @@ func testSettingsGo(t *testing.T, b controlled, addrs ...string) {
 		}
 		for _, r := range acls {
 			if len(r.Described) != 0 || r.Err != nil {
-				t.Errorf("rights %v, %v", r.Described, r.Err)
+				t.Errorf("ACLs after the reset: got %v, %v, want none", r.Described, r.Err)
 			}
 		}
 	}

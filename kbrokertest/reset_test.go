@@ -1,7 +1,6 @@
 package kbrokertest_test
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"runtime"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -28,7 +28,7 @@ func TestReset(t *testing.T) {
 		testkit.Check(t, err)
 		for _, e := range entries {
 			if strings.HasPrefix(e.Name(), "made") || strings.HasPrefix(e.Name(), "kbroker-replaced") {
-				t.Errorf("%s is left", e.Name())
+				t.Errorf("the data directory still has %s after the reset", e.Name())
 			}
 		}
 	})
@@ -59,23 +59,23 @@ func testReset(t *testing.T, opts ...kbrokertest.Option) {
 		topics, err := admin.ListTopicsWithInternal(ctx)
 		testkit.Check(t, err)
 		if names := topics.Names(); !slices.Equal(names, []string{"orders"}) || len(topics["orders"].Partitions) != 3 {
-			t.Fatalf("after the reset there are %v", topics)
+			t.Fatalf("topics after the reset: got %v, want only orders with 3 partitions", topics)
 		}
 		ends, err := admin.ListEndOffsets(ctx, "orders")
 		testkit.Check(t, err)
 		ends.Each(func(o kadm.ListedOffset) {
 			if o.Offset != 0 || o.Err != nil {
-				t.Errorf("partition %d ends at %d, %v", o.Partition, o.Offset, o.Err)
+				t.Errorf("the end offset of partition %d after the reset: got %d, %v, want 0", o.Partition, o.Offset, o.Err)
 			}
 		})
 		configs, err := admin.DescribeBrokerConfigs(ctx)
 		testkit.Check(t, err)
 		if slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == "log.cleaner.threads" }) {
-			t.Errorf("settings of the cluster: %v", configs[0].Configs)
+			t.Errorf("the cluster's configs after the reset: got %v, want no log.cleaner.threads", configs[0].Configs)
 		}
 		groups, err := admin.ListGroups(ctx)
 		if err != nil || len(groups) != 0 {
-			t.Errorf("groups %v, %v", groups, err)
+			t.Errorf("groups after the reset: got %v, %v, want none", groups, err)
 		}
 	}
 	if err := b.Stop(); err != nil {
@@ -134,11 +134,11 @@ func testClientsGoOn(t *testing.T, b controlled, addrs ...string) {
 			for len(seen) < len(want) {
 				fetches := consumer.PollFetches(ctx)
 				if ctx.Err() != nil {
-					t.Fatalf("round %d: %s has only %v, and %v", round, name, seen, fetches.Errors())
+					t.Fatalf("round %d: consumer %s got %v and the errors %v, want %q", round, name, seen, fetches.Errors(), want)
 				}
 				fetches.EachRecord(func(r *kgo.Record) {
 					if !slices.Contains(want, string(r.Value)) {
-						t.Errorf("round %d: %s has %q of before", round, name, r.Value)
+						t.Errorf("round %d: consumer %s got %q, want no record from before the reset", round, name, r.Value)
 					}
 					seen[string(r.Value)] = true
 				})
@@ -170,8 +170,8 @@ func TestReset_leaves_nothing_behind(t *testing.T) {
 	reset(1000)
 	heapAfter, goroutinesAfter := measure()
 	if heapAfter > heap+1<<20 || goroutinesAfter > goroutines+10 {
-		t.Errorf("before: %d bytes, %d goroutines; after: %d bytes, %d goroutines", heap, goroutines, heapAfter,
-			goroutinesAfter)
+		t.Errorf("before: %d bytes, %d goroutines; after: %d bytes, %d goroutines; want at most 1 MiB and 10 more",
+			heap, goroutines, heapAfter, goroutinesAfter)
 	}
 }
 
@@ -185,7 +185,5 @@ func TestReset_makes_members_rejoin(t *testing.T) {
 	heartbeat := kmsg.NewPtrHeartbeatRequest()
 	heartbeat.Group, heartbeat.MemberID, heartbeat.Generation = "billing", member, generation
 	answer := ask[*kmsg.HeartbeatResponse](t, cl, heartbeat)
-	if err := kerr.ErrorForCode(answer.ErrorCode); !errors.Is(err, kerr.UnknownMemberID) {
-		t.Errorf("the heartbeat's answer is %v", err)
-	}
+	expect.ErrorIs(t, "a heartbeat after the reset", kerr.ErrorForCode(answer.ErrorCode), kerr.UnknownMemberID)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -47,7 +48,7 @@ func (s shop) ownTest(t *testing.T) func(orders ...string) {
 			send(t, cl, "orders", order)
 			got := cl.PollFetches(deadline).Records()
 			if len(got) != 1 || !strings.HasPrefix(string(got[0].Value), order) {
-				t.Fatalf("%d invoices for order %s", len(got), order)
+				t.Fatalf("got %d invoices within a second, want only the one for order %s", len(got), order)
 			}
 			testkit.Check(t, cl.CommitRecords(t.Context(), got...))
 		}
@@ -174,7 +175,7 @@ func TestFinishScenario_does_not_wait_for_a_service_that_has_stopped(t *testing.
 			started := time.Now()
 			s.FinishScenario(t)
 			if waited := time.Since(started); waited > 0 || s.scenario(t).TookEffect {
-				t.Errorf("after %v: %+v", waited, s.scenario(t))
+				t.Errorf("FinishScenario took %v and left %+v, want no wait and no effect", waited, s.scenario(t))
 			}
 		})
 	}
@@ -187,7 +188,7 @@ func TestScenarios_when_deferred_still_expose_bugs_to_a_test_that_waits(t *testi
 			s.StartScenario(t, kbrokertest.Scenario{Name: name, Deferred: true})
 			startBilling(t, s.opts, name)
 			if failureOf(t, func(t testing.TB) { testBilling(t, s.Control) }) == "" {
-				t.Errorf("the test passed: %+v", s.scenario(t))
+				t.Errorf("the test of the buggy service passed, want it to fail under %+v", s.scenario(t))
 			}
 		})
 	}
@@ -203,9 +204,7 @@ func TestKBROKER_SCENARIO_applies_to_each_test_that_does_not_opt_out(t *testing.
 			}
 			b.Reset(t)
 			b.ProduceText(t, "orders", "a", "b")
-			if got := b.Records(t, "orders", 2)[1].Offset; got != want {
-				t.Errorf("offset %d, want %d", got, want)
-			}
+			expect.Equal(t, "the second record's offset", b.Records(t, "orders", 2)[1].Offset, want)
 		})
 	}
 }
@@ -219,6 +218,6 @@ func TestKBROKER_FAIL_ON_WARNINGS_fails_the_test_that_caused_the_warning(t *test
 	s.Records(t, "orders", 1)
 	first, second := failureOf(t, s.FinishScenario), failureOf(t, s.FinishScenario)
 	if !strings.Contains(first, "acks-0") || second != "" {
-		t.Errorf("failures: %q and %q", first, second)
+		t.Errorf("two calls of FinishScenario: got the failures %q and %q, want acks-0 and none", first, second)
 	}
 }

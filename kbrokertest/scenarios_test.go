@@ -3,7 +3,6 @@ package kbrokertest_test
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -19,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -142,10 +142,11 @@ func runBilling(t *testing.T, brokers int, opts []kgo.Opt, scenario string, earl
 		failure = failureOf(t, func(t testing.TB) { testBilling(t, s.Control) })
 		if state := s.scenario(t); !state.TookEffect || state.InProgress || len(state.Evidence) == 0 ||
 			len(bugs) == 0 && strings.Contains(state.Summary, " within ") {
-			t.Errorf("bugs %v: scenario %+v", bugs, state)
+			t.Errorf("bugs %v: got the scenario %+v, want it finished with an effect and evidence, in time if there is no bug",
+				bugs, state)
 		}
 		if warnings := s.Warnings(t); len(warnings) > 0 {
-			t.Errorf("bugs %v: warnings %v", bugs, warnings)
+			t.Errorf("bugs %v: got the warnings %v, want none", bugs, warnings)
 		}
 	})
 	return failure
@@ -193,7 +194,7 @@ func TestRedelivery_reaches_a_member_that_starts_at_the_end_and_names_the_offset
 
 		check := func(t testing.TB) { s.Wait(t, kbrokertest.Records("orders", 1), kbrokertest.Within(0)) }
 		if failure := failureOf(t, check); !strings.Contains(failure, "scenario redelivery is in progress") {
-			t.Errorf("a check during the scenario: %q", failure)
+			t.Errorf("a check during the scenario: got the failure %q, want that the scenario is in progress", failure)
 		}
 		// The condition has held all along, and the scenario takes longer than the timeout.
 		s.FindRecords(t, kbrokertest.RecordFilter{Topic: "orders", Count: 1, Timeout: 10 * time.Millisecond})
@@ -229,7 +230,8 @@ func TestScenarios_with_several_members_lose_nothing(t *testing.T) {
 				state := s.scenario(t)
 				if !state.TookEffect || strings.Contains(state.Summary, " within ") ||
 					name == kbrokertest.Redelivery && len(read) == 4 || len(slices.Compact(read)) != 4 {
-					t.Errorf("read %v: %+v", read, state)
+					t.Errorf("read %v under %+v, want an effect in time, all 4 records, and duplicates after a redelivery",
+						read, state)
 				}
 			})
 		}
@@ -255,7 +257,7 @@ func TestRedelivery_aborts_the_transaction_of_an_exactly_once_service(t *testing
 			return testkit.Must(session.End(t.Context(), kgo.TryCommit))
 		}
 		if bill() {
-			t.Fatal("the first transaction was committed")
+			t.Fatal("the first transaction was committed, want it aborted")
 		}
 		// If franz-go notices the loss of the partition only after the abort, it also aborts the next transaction.
 		committed := bill()
@@ -266,7 +268,7 @@ func TestRedelivery_aborts_the_transaction_of_an_exactly_once_service(t *testing
 			t.Fatal("the order was not billed")
 		}
 		if invoices := s.Records(t, "invoices", 1); len(invoices) != 1 || !s.scenario(t).TookEffect {
-			t.Errorf("invoices: %+v; scenario: %+v", invoices, s.scenario(t))
+			t.Errorf("got the invoices %+v and the scenario %+v, want 1 invoice and an effect", invoices, s.scenario(t))
 		}
 	})
 }
@@ -290,7 +292,7 @@ func TestRedelivery_keeps_the_offsets_until_the_records_are_fetched_again(t *tes
 			commit.MemberID, commit.Generation = "", -1
 		}
 		if committed := s.GroupInfo(t, "billing").Partitions[0].Committed; committed != 0 {
-			t.Errorf("the committed offset is %d", committed)
+			t.Errorf("the committed offset is %d, want 0", committed)
 		}
 	})
 }
@@ -328,7 +330,7 @@ func TestScenarios_give_up_on_a_member_that_never_commits(t *testing.T) {
 			started := time.Now()
 			s.Wait(t, kbrokertest.Group("billing").Stable().Assigned(1))
 			if waited := time.Since(started); waited < 10*time.Second || waited > 31*time.Second {
-				t.Errorf("%s held the wait for %v", name, waited)
+				t.Errorf("%s held the wait for %v, want 10s to 31s", name, waited)
 			}
 		})
 	}
@@ -350,7 +352,7 @@ func TestRebalance_returns_the_partitions_when_it_is_ended(t *testing.T) {
 					s.ProduceText(t, "orders", "a")
 					testkit.Await(t, time.Minute, "the rebalance", func() bool { return s.scenario(t).TookEffect })
 					if g := s.GroupInfo(t, "billing"); len(g.Members[0].Partitions) > 0 {
-						t.Fatalf("the partition hasn't left: %+v", g)
+						t.Fatalf("the group during the rebalance: got %+v, want a member without partitions", g)
 					}
 					end(t, s)
 					s.ProduceText(t, "orders", "b")
@@ -404,7 +406,7 @@ func TestOffsetGaps_follow_the_records_of_the_test_but_not_those_of_the_service(
 			t.Errorf("read_uncommitted: %s, want %s", got, want)
 		}
 		if invoices := s.Records(t, "invoices", 2); invoices[1].Offset != 1 {
-			t.Errorf("invoices: %+v", invoices)
+			t.Errorf("the invoices: got %+v, want the second at offset 1", invoices)
 		}
 	})
 }
@@ -421,7 +423,7 @@ func TestProduce_in_transactions(t *testing.T) {
 		// A record that is rejected leaves no transaction open.
 		tooLarge := func(t testing.TB) { s.ProduceCommitted(t, "orders", value(strings.Repeat("x", 2<<20))) }
 		if failure := failureOf(t, tooLarge); !strings.Contains(failure, "max.message.bytes") {
-			t.Errorf("a large record: %q", failure)
+			t.Errorf("producing a large record: got the failure %q, want one that names max.message.bytes", failure)
 		}
 		s.ProduceText(t, "orders", "d")
 		if got, want := offsetsRead(t, s, 3, kgo.FetchIsolationLevel(kgo.ReadCommitted())), "2=b 4=c 6=d"; got != want {
@@ -439,9 +441,7 @@ func TestRejectedBatch_spares_the_input_of_a_group(t *testing.T) {
 		cl := s.client(t)
 		send(t, cl, "orders", "a")
 		err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "invoices"}).FirstErr()
-		if !errors.Is(err, kerr.InvalidRecord) {
-			t.Errorf("the first invoice: %v", err)
-		}
+		expect.ErrorIs(t, "producing the first invoice", err, kerr.InvalidRecord)
 		send(t, cl, "invoices", "b")
 	})
 }
@@ -521,7 +521,7 @@ func TestScenarios_need_the_control_API(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Flag("control", "off"))
 	failure := failureOf(t, func(t testing.TB) { b.StartScenario(t, kbrokertest.Scenario{Name: "rebalance"}) })
 	if !strings.Contains(failure, "need the control API") {
-		t.Errorf("got %q", failure)
+		t.Errorf("StartScenario: got the failure %q, want that scenarios need the control API", failure)
 	}
 }
 
@@ -534,7 +534,7 @@ func TestWait_is_idle_while_only_its_lag_condition_holds(t *testing.T) {
 			s.Wait(t, kbrokertest.Group("billing").CaughtUp(), kbrokertest.Records("invoices", 1))
 		})
 		if !strings.HasSuffix(failure, "after 10s: topic invoices has 0 of 1 records") {
-			t.Errorf("got %q", failure)
+			t.Errorf("Wait: got the failure %q, want a timeout because invoices has 0 of 1 records", failure)
 		}
 	})
 }
@@ -566,7 +566,7 @@ func TestFaults_change_the_group_to_match_their_error(t *testing.T) {
 					t.Errorf("the group is %s, want %s", state, tt.state)
 				}
 				if <-committed == nil {
-					t.Fatal("the commit succeeded")
+					t.Fatalf("the commit: got no error, want %s", tt.error)
 				}
 				commitAll(t, cl)
 				s.ProduceText(t, "orders", "b")
@@ -583,12 +583,10 @@ func TestFaults_PRODUCER_FENCED_aborts_the_transaction(t *testing.T) {
 		testkit.Check(t, cl.BeginTransaction())
 		send(t, cl, "orders", "a")
 		s.Fail(t, kbrokertest.Fault{API: "EndTxn", Error: "PRODUCER_FENCED"})
-		if err := cl.EndTransaction(context.Background(), kgo.TryCommit); !errors.Is(err, kerr.ProducerFenced) {
-			t.Fatalf("the commit: %v", err)
-		}
+		expect.RequireErrorIs(t, "the commit", cl.EndTransaction(context.Background(), kgo.TryCommit), kerr.ProducerFenced)
 		s.ProduceText(t, "orders", "b")
 		if got := s.Records(t, "orders", 1); len(got) != 1 || string(got[0].Value) != "b" {
-			t.Errorf("read %+v", got)
+			t.Errorf("committed records: got %+v, want only b", got)
 		}
 	})
 }

@@ -48,7 +48,7 @@ func TestCFGB_01_auto_create_topics_enable(t *testing.T) {
 			t.Errorf("Metadata with auto.create.topics.enable=%s: got error %v, want %v", value, err, want)
 		}
 		if _, _, err := k.create(t, "b"); err != nil {
-			t.Errorf("%s: on purpose: %v", value, err)
+			t.Errorf("CreateTopics with auto.create.topics.enable=%s: %v", value, err)
 		}
 	}
 }
@@ -62,20 +62,18 @@ func same(err error, want *kerr.Error) bool {
 
 func TestCFGB_02_num_partitions_and_default_replication_factor(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("num.partitions", "3"), kbrokertest.Set("default.replication.factor", "2"))
-	if n := len(k.metadata(t, "made-on-first-use").Partitions); n != 3 {
-		t.Errorf("%d partitions on first use", n)
-	}
+	expect.Equal(t, "partitions of an automatically created topic", len(k.metadata(t, "made-on-first-use").Partitions), 3)
 	if partitions, replicas, err := k.create(t, "made-on-purpose"); partitions != 3 || replicas != 1 || err != nil {
 		// There is only one broker.
-		t.Errorf("%d partitions, %d replicas, %v", partitions, replicas, err)
+		t.Errorf("CreateTopics: got %d partitions, %d replicas, %v, want 3 and 1", partitions, replicas, err)
 	}
 	k = newSettingsBroker(t, kbrokertest.Flag("profile", "production"), kbrokertest.Set("default.replication.factor", "2"))
 	if _, _, err := k.create(t, "t"); !errors.Is(err, kerr.InvalidReplicationFactor) {
-		t.Errorf("two replicas in production: %v", err)
+		t.Errorf("creating 2 replicas in production: got error %v, want INVALID_REPLICATION_FACTOR", err)
 	}
 	k = newSettingsBroker(t)
 	if partitions, replicas, err := k.create(t, "t"); partitions != 1 || replicas != 1 || err != nil {
-		t.Errorf("by default: %d partitions, %d replicas, %v", partitions, replicas, err)
+		t.Errorf("CreateTopics by default: got %d partitions, %d replicas, %v, want 1 and 1", partitions, replicas, err)
 	}
 }
 
@@ -94,11 +92,11 @@ func TestCFGB_03_delete_topic_enable(t *testing.T) {
 		req.TopicNames, req.Topics, req.TimeoutMillis = []string{name}, append(req.Topics, topic), 5000
 		resp := ask[*kmsg.DeleteTopicsResponse](t, client(t, k.b, kgo.MaxVersions(versions)), req)
 		if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); resp.Version != version || !same(err, want) {
-			t.Errorf("version %d (%d): %v", version, resp.Version, err)
+			t.Errorf("DeleteTopics v%d: got v%d with error %v, want %v", version, resp.Version, err, want)
 		}
 	}
 	if code := k.metadata(t, "t").ErrorCode; code != 0 {
-		t.Errorf("the topic: %v", kerr.ErrorForCode(code))
+		t.Errorf("Metadata after the rejected deletions: got error %v, want none", kerr.ErrorForCode(code))
 	}
 }
 
@@ -117,10 +115,10 @@ func TestCFGB_04_fetch_max_bytes(t *testing.T) {
 		return n
 	}
 	if n := sizes(); n < 300_000 {
-		t.Errorf("%d bytes by default", n)
+		t.Errorf("fetched %d bytes by default, want at least 300,000", n)
 	}
 	if n := sizes(kbrokertest.Set("fetch.max.bytes", "1024")); n < 100_000 || n > 102_000 { // always one batch
-		t.Errorf("%d bytes with a limit", n)
+		t.Errorf("fetched %d bytes with fetch.max.bytes=1024, want one batch of about 100,000", n)
 	}
 }
 
@@ -152,7 +150,7 @@ func TestCFGB_15_producer_id_expiration_ms_holds_at_once(t *testing.T) {
 		t.Helper()
 		until(t, "the producer is forgotten", func() bool { return len(k.producers(t, topic)) == 0 })
 		if k.mustSend(t, topic, sent(id)).BaseOffset != k.offset(t, topic, -1)-1 {
-			t.Error("a batch that was sent before is known though its producer is forgotten")
+			t.Error("an expired producer's repeated batch was treated as a duplicate, want it appended")
 		}
 		until(t, "the producer is forgotten again", func() bool { return len(k.producers(t, topic)) == 0 })
 	}
@@ -169,7 +167,7 @@ func TestCFGB_15_producer_id_expiration_ms_holds_at_once(t *testing.T) {
 		id := int64(1000 + i)
 		k.mustSend(t, topic, sent(id))
 		if got := k.producers(t, topic); !slices.Equal(got, []int64{id}) {
-			t.Fatalf("%s: producers %v before", r.name, got)
+			t.Fatalf("%s: producers before the change: got %v, want only %d", r.name, got, id)
 		}
 		r.set("1")
 		forget(topic, id)
@@ -179,18 +177,14 @@ func TestCFGB_15_producer_id_expiration_ms_holds_at_once(t *testing.T) {
 		r.end()
 	}
 	k.mustSend(t, topic, sent(2000))
-	if got := k.producers(t, topic); !slices.Equal(got, []int64{2000}) {
-		t.Errorf("producers %v once the setting is removed", got)
-	}
+	expect.Equal(t, "producers after the setting's removal", k.producers(t, topic), []int64{2000})
 	k = newSettingsBroker(t, check, kbrokertest.Set("producer.id.expiration.ms", "1"))
 	topic = k.topic(t, nil)
 	k.mustSend(t, topic, sent(1))
 	forget(topic, 1)
 	k.set(t, clusterDefault, "producer.id.expiration.ms", "600000")
 	k.mustSend(t, topic, sent(2))
-	if got := k.producers(t, topic); !slices.Equal(got, []int64{2}) {
-		t.Errorf("producers %v with a longer time than at the start", got)
-	}
+	expect.Equal(t, "producers after raising the static value", k.producers(t, topic), []int64{2})
 }
 
 func TestCFGB_19_max_incremental_fetch_session_cache_slots(t *testing.T) {
@@ -203,10 +197,10 @@ func TestCFGB_19_max_incremental_fetch_session_cache_slots(t *testing.T) {
 			return ask[*kmsg.FetchResponse](t, k.cl, req).SessionID
 		}
 		if got := session() != 0; got != want {
-			t.Errorf("%s: a session %t", value, got)
+			t.Errorf("whether a fetch gets a session with %s slots: got %t, want %t", value, got, want)
 		}
 		if session() != 0 {
-			t.Errorf("%s: one session more than there are places", value)
+			t.Errorf("a second fetch got a session with %s slots, want none", value)
 		}
 	}
 }
@@ -220,7 +214,8 @@ func TestCFGB_19_max_request_partition_size_limit(t *testing.T) {
 	req.Topics, req.ResponsePartitionLimit = append(req.Topics, topic), 100
 	resp := ask[*kmsg.DescribeTopicPartitionsResponse](t, cl, req)
 	if len(resp.Topics[0].Partitions) != 2 || resp.NextCursor == nil || resp.NextCursor.Partition != 2 {
-		t.Errorf("%d partitions, cursor %+v", len(resp.Topics[0].Partitions), resp.NextCursor)
+		t.Errorf("got %d partitions and the cursor %+v, want 2 and a cursor at partition 2",
+			len(resp.Topics[0].Partitions), resp.NextCursor)
 	}
 }
 
@@ -232,9 +227,7 @@ func TestCFGB_06_log_retention_check_interval_ms(t *testing.T) {
 		k.mustSend(t, k.named(t, "t", map[string]string{"retention.ms": "1"}), record(old(), 10))
 	}
 	until(t, "the old record goes", func() bool { return often.offset(t, "t", -2) == 1 })
-	if start := k.offset(t, "t", -2); start != 0 {
-		t.Errorf("the log begins at %d though nobody looked", start)
-	}
+	expect.Equal(t, "the log start offset before the first retention check", k.offset(t, "t", -2), 0)
 }
 
 func TestCFGB_16_the_topic_of_transactions_is_made_as_its_settings_say(t *testing.T) {
@@ -366,24 +359,25 @@ func TestSettings_CFGAPI_02_survive_a_restart(t *testing.T) {
 		k.shows(t, ofTopic(topic), "segment.bytes", "2000000", config.SourceDynamicDefaultBroker)
 		k.shows(t, ofTopic(topic), "retention.ms", "70000", config.SourceDynamicTopic)
 		if value, _ := k.shown(t, thisBroker, "producer.id.expiration.ms"); value != "5000" {
-			t.Errorf("producer.id.expiration.ms is %q", value)
+			t.Errorf("producer.id.expiration.ms is %q, want 5000", value)
 		}
 		if code := k.send(t, topic, record(time.Now(), 1000)).ErrorCode; code != kerr.MessageTooLarge.Code {
-			t.Errorf("message.max.bytes holds no more: %v", kerr.ErrorForCode(code))
+			t.Errorf("a batch above the dynamic message.max.bytes: got error %v, want MESSAGE_TOO_LARGE",
+				kerr.ErrorForCode(code))
 		}
 		first := dial(t, k.b.Addr(), "127.0.0.9")
 		if ok, _ := answered(t, first, apiVersions(100), patience); !ok {
-			t.Error("the first connection isn't answered")
+			t.Error("the first connection got no response, want one")
 		}
 		if _, closed := answered(t, dial(t, k.b.Addr(), "127.0.0.9"), apiVersions(100), patience); !closed {
-			t.Error("max.connections.per.ip.overrides holds no more")
+			t.Error("a connection beyond max.connections.per.ip.overrides stays open, want it closed")
 		}
 		first.Close()
 	}
 	k.unset(t, thisBroker, "message.max.bytes")
 	k.mustSend(t, topic, record(time.Now(), 1000))
 	if code := k.send(t, topic, record(time.Now(), 6000)).ErrorCode; code != kerr.MessageTooLarge.Code {
-		t.Errorf("what the broker was started with doesn't hold: %v", kerr.ErrorForCode(code))
+		t.Errorf("a batch above the static message.max.bytes: got error %v, want MESSAGE_TOO_LARGE", kerr.ErrorForCode(code))
 	}
 	k.shows(t, ofTopic(topic), "max.message.bytes", "5000", config.SourceStaticBroker)
 }
@@ -464,7 +458,7 @@ func TestBrokerSettings_of_the_start_cannot_be_changed_CFGAPI_12(t *testing.T) {
 		expect.ErrorIs(t, "changing "+key+" for this broker", k.alter(t, thisBroker, key, &value), kerr.InvalidRequest)
 		k.set(t, thisBroker, key, before) // this changes nothing
 		if after, _ := k.shown(t, thisBroker, key); after != before {
-			t.Errorf("%s is shown as %s, was %s", key, after, before)
+			t.Errorf("%s is shown as %s, want it unchanged at %s", key, after, before)
 		}
 	}
 	k.set(t, clusterDefault, "num.io.threads", "9") // has no effect in kbroker, but tools set it

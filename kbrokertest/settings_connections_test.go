@@ -56,10 +56,10 @@ func TestCFGB_04_socket_request_max_bytes(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("socket.request.max.bytes", "2000"))
 	c := dial(t, k.b.Addr(), "127.0.0.1")
 	if ok, _ := answered(t, c, apiVersions(2000), patience); !ok {
-		t.Error("no answer to the largest request")
+		t.Error("a request of the maximum size got no response, want one")
 	}
 	if _, closed := answered(t, c, apiVersions(2001), patience); !closed {
-		t.Error("a larger request doesn't end the connection")
+		t.Error("the connection stays open after a larger request, want it closed")
 	}
 }
 
@@ -68,7 +68,7 @@ func TestCFGB_18_connections_max_idle_ms(t *testing.T) {
 	c := dial(t, k.b.Addr(), "127.0.0.1")
 	testkit.Check(t, c.SetDeadline(time.Now().Add(patience)))
 	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("an idle connection: %v", err)
+		t.Errorf("reading from an idle connection: got error %v, want EOF", err)
 	}
 }
 
@@ -85,37 +85,37 @@ func TestCFGB_18_connection_limits_apply_immediately(t *testing.T) {
 		from := "127.0.0." + string(rune('2'+i))
 		first := dial(t, k.b.Addr(), from)
 		if ok, _ := answered(t, first, apiVersions(ask), patience); !ok {
-			t.Fatalf("%s: the first connection isn't answered", c.key)
+			t.Fatalf("%s: the first connection got no response, want one", c.key)
 		}
 		k.set(t, clusterDefault, c.key, c.value)
 		if _, closed := answered(t, dial(t, k.b.Addr(), from), apiVersions(ask), patience); !closed {
 			t.Errorf("%s: the second connection isn't closed", c.key)
 		}
 		if ok, _ := answered(t, first, apiVersions(ask), patience); !ok {
-			t.Errorf("%s: the first connection has suffered", c.key)
+			t.Errorf("%s: the first connection got no response under the limit, want one", c.key)
 		}
 		k.unset(t, clusterDefault, c.key)
 		if ok, _ := answered(t, dial(t, k.b.Addr(), from), apiVersions(ask), patience); !ok {
-			t.Errorf("%s: the second connection is refused though the limit is gone", c.key)
+			t.Errorf("%s: a second connection got no response after the limit's removal, want one", c.key)
 		}
 	}
 	k.set(t, thisBroker, "max.connections", "1")
 	late := dial(t, k.b.Addr(), "127.0.0.1")
 	if ok, closed := answered(t, late, apiVersions(ask), soon); ok || closed {
-		t.Errorf("one connection more than max.connections: answered %t, closed %t", ok, closed)
+		t.Errorf("a connection beyond max.connections: got responded=%t, closed=%t, want it to wait", ok, closed)
 	}
 	k.unset(t, thisBroker, "max.connections")
 	if ok, _ := answered(t, late, nil, patience); !ok {
-		t.Error("what waited isn't answered though there is no limit any more")
+		t.Error("the waiting connection got no response after the limit's removal, want one")
 	}
 	k.set(t, clusterDefault, "max.connection.creation.rate", "20")
 	begin := time.Now()
 	for range 40 {
 		if ok, _ := answered(t, dial(t, k.b.Addr(), "127.0.0.1"), apiVersions(ask), patience); !ok {
-			t.Fatal("no answer")
+			t.Fatal("a connection under max.connection.creation.rate got no response, want one")
 		}
 	}
 	if took := time.Since(begin); took < 400*time.Millisecond {
-		t.Errorf("40 connections in %v at 20 a second", took)
+		t.Errorf("40 connections at 20 per second took %v, want at least 400ms", took)
 	}
 }

@@ -1,7 +1,6 @@
 package kbrokertest_test
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -63,7 +62,7 @@ func TestCFGB_09_offsets_topic_compression_codec(t *testing.T) {
 		k.restart(t, options...)
 		k.coordinator(t, "g")
 		if got := k.committed(t, "g"); got != 7 {
-			t.Errorf("%q: offset %d after a restart", value, got)
+			t.Errorf("codec %q: got the committed offset %d after a restart, want 7", value, got)
 		}
 	}
 }
@@ -90,11 +89,10 @@ func (k *settingsBroker) committed(t *testing.T, group string) int64 {
 func TestCFGB_10_offset_metadata_max_bytes(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("offset.metadata.max.bytes", "10"), kbrokertest.Topic("t", 1))
 	k.coordinator(t, "g")
-	if err := k.commit(t, "g", strings.Repeat("m", 11), -1); !errors.Is(err, kerr.OffsetMetadataTooLarge) {
-		t.Errorf("11 characters: %v", err)
-	}
+	expect.ErrorIs(t, "committing 11 bytes of metadata", k.commit(t, "g", strings.Repeat("m", 11), -1),
+		kerr.OffsetMetadataTooLarge)
 	if err := k.commit(t, "g", strings.Repeat("m", 10), -1); err != nil {
-		t.Errorf("10 characters: %v", err)
+		t.Errorf("committing 10 bytes of metadata: %v", err)
 	}
 }
 
@@ -111,13 +109,13 @@ func TestCFGT_04_max_message_bytes_of_the_offsets_topic_applies_immediately(t *t
 	refused("at the start")
 	k.set(t, ofTopic(offsetsTopic), "max.message.bytes", "5000")
 	if err := k.commit(t, "g", large, -1); err != nil {
-		t.Errorf("with a higher limit: %v", err)
+		t.Errorf("committing with a higher limit of the topic: %v", err)
 	}
 	k.unset(t, ofTopic(offsetsTopic), "max.message.bytes")
 	refused("once the limit is removed")
 	k.set(t, clusterDefault, "message.max.bytes", "5000")
 	if err := k.commit(t, "g", large, -1); err != nil {
-		t.Errorf("with a higher limit of the cluster: %v", err)
+		t.Errorf("committing with a higher limit of the cluster: %v", err)
 	}
 }
 
@@ -129,9 +127,7 @@ func TestCFGB_10_offsets_retention_check_interval_ms(t *testing.T) {
 		testkit.Check(t, k.commit(t, group, "", keep))
 	}
 	until(t, "the offset expires", func() bool { return k.committed(t, "g") == -1 })
-	if k.committed(t, "kept") != 7 {
-		t.Error("what is to be kept for long has gone too")
-	}
+	expect.Equal(t, "the offset with the default retention", k.committed(t, "kept"), 7)
 }
 
 // The minimum is one minute. So the test writes offsets with timestamps 90 seconds ago, which expire after the next
@@ -148,9 +144,7 @@ func TestCFGB_10_offsets_retention_minutes(t *testing.T) {
 		value.AppendTo(nil)).Build())
 	k.restart(t, kbrokertest.Set("offsets.retention.minutes", "2"))
 	k.coordinator(t, "g")
-	if got := k.committed(t, "g"); got != 7 {
-		t.Fatalf("found offset %d", got)
-	}
+	expect.RequireEqual(t, "the committed offset within its retention", k.committed(t, "g"), 7)
 	k.restart(t, kbrokertest.Set("offsets.retention.minutes", "1"),
 		kbrokertest.Set("offsets.retention.check.interval.ms", checkMillis))
 	k.coordinator(t, "g")
@@ -198,9 +192,7 @@ func TestCFGB_11_group_max_size(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("group.max.size", "1"))
 	k.coordinator(t, "g")
 	testkit.Check(t, k.join(t, "g", 6000))
-	if err := k.join(t, "g", 6000); !errors.Is(err, kerr.GroupMaxSizeReached) {
-		t.Errorf("the second member: %v", err)
-	}
+	expect.ErrorIs(t, "joining as the second member", k.join(t, "g", 6000), kerr.GroupMaxSizeReached)
 }
 
 func TestCFGB_11_group_initial_rebalance_delay_ms(t *testing.T) {
@@ -209,6 +201,6 @@ func TestCFGB_11_group_initial_rebalance_delay_ms(t *testing.T) {
 	begin := time.Now()
 	testkit.Check(t, k.join(t, "g", 6000))
 	if took := time.Since(begin); took < 150*time.Millisecond {
-		t.Errorf("the first rebalance took %v only", took)
+		t.Errorf("the first rebalance took %v, want at least 150ms", took)
 	}
 }

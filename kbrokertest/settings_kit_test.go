@@ -149,7 +149,7 @@ func (k *settingsBroker) offset(t *testing.T, topic string, which int64) int64 {
 	t.Helper()
 	row := ask[*kmsg.ListOffsetsResponse](t, k.cl, testkit.ListOffsetsRequest(topic, 0, which)).Topics[0].Partitions[0]
 	if row.ErrorCode != 0 {
-		t.Fatalf("offsets of %s: %v", topic, kerr.ErrorForCode(row.ErrorCode))
+		t.Fatalf("ListOffsets of %s: %v", topic, kerr.ErrorForCode(row.ErrorCode))
 	}
 	return row.Offset
 }
@@ -236,7 +236,7 @@ func (k *settingsBroker) alter(t *testing.T, r metadata.ConfigResource, key stri
 func (k *settingsBroker) set(t *testing.T, r metadata.ConfigResource, key, value string) {
 	t.Helper()
 	if err := k.alter(t, r, key, &value); err != nil {
-		t.Fatalf("%s=%s of %+v: %v", key, value, r, err)
+		t.Fatalf("setting %s=%s of %+v: %v", key, value, r, err)
 	}
 }
 
@@ -256,7 +256,8 @@ func (k *settingsBroker) shown(t *testing.T, r metadata.ConfigResource, key stri
 		ResourceName: r.Name, ConfigNames: []string{key}}}
 	row := ask[*kmsg.DescribeConfigsResponse](t, k.cl, req).Resources[0]
 	if row.ErrorCode != 0 || len(row.Configs) != 1 {
-		t.Fatalf("%s of %+v: %v, %d rows", key, r, kerr.ErrorForCode(row.ErrorCode), len(row.Configs))
+		t.Fatalf("describing %s of %+v: got error %v and %d configs, want none and 1",
+			key, r, kerr.ErrorForCode(row.ErrorCode), len(row.Configs))
 	}
 	c := row.Configs[0]
 	if c.Value == nil {

@@ -90,14 +90,15 @@ func TestBrokerSettings_NGRP_28_assignment_intervals(t *testing.T) {
 			})
 			second, code := g.beat("second", 0)
 			if group, assignment := g.epochs(); code != 0 || group <= assignment {
-				t.Fatalf("group epoch %d, assignment %d, %v", group, assignment, kerr.ErrorForCode(code))
+				t.Fatalf("within the interval: got group epoch %d, assignment epoch %d, %v, want an older assignment",
+					group, assignment, kerr.ErrorForCode(code))
 			}
 			k.set(t, clusterDefault, setting, "0")
 			if _, code = g.beat("second", second); code != 0 {
 				t.Fatalf("the second member's heartbeat: %v", kerr.ErrorForCode(code))
 			}
 			if group, assignment := g.epochs(); group != assignment {
-				t.Errorf("group epoch %d, assignment %d", group, assignment)
+				t.Errorf("without an interval: got group epoch %d and assignment epoch %d, want them equal", group, assignment)
 			}
 		})
 	}

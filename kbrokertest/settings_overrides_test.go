@@ -58,7 +58,8 @@ func TestBrokerSettings_overrides_change_the_defaults_of_new_topics(t *testing.T
 	awaitFirstUse("5 partitions, 2 replicas")
 	created, err := admin.CreateTopic(ctx, -1, -1, nil, "requested")
 	if err != nil || created.NumPartitions != 5 || created.ReplicationFactor != 2 {
-		t.Errorf("CreateTopics: %d partitions, %d replicas, %v", created.NumPartitions, created.ReplicationFactor, err)
+		t.Errorf("CreateTopics: got %d partitions, %d replicas, %v, want 5 and 2",
+			created.NumPartitions, created.ReplicationFactor, err)
 	}
 	alter(kadm.SetConfig, "kbroker.auto.create.topics.enable", "false")
 	awaitFirstUse(kerr.UnknownTopicOrPartition.Message)

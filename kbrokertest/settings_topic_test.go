@@ -53,7 +53,7 @@ func refuses(reason *kerr.Error, b func() []byte) func(*testing.T, *settingsBrok
 		t.Helper()
 		code := k.send(t, topic, b()).ErrorCode
 		if code != 0 && code != reason.Code {
-			t.Fatalf("refused with %v", kerr.ErrorForCode(code))
+			t.Fatalf("Produce: got error %v, want none or %v", kerr.ErrorForCode(code), reason)
 		}
 		return code != 0
 	}
@@ -118,7 +118,8 @@ func compressesAt(codec, key, level, other string) func(*testing.T, *settingsBro
 		}
 		at, usual, got := of(level), of(other), size(t, k, topic)
 		if at == usual || (got != at && got != usual) {
-			t.Fatalf("%d bytes; %d at level %s and %d at %s", got, at, level, usual, other)
+			t.Fatalf("the batch has %d bytes, want one of two different sizes: %d at level %s or %d at level %s",
+				got, at, level, usual, other)
 		}
 		return got == at
 	}
@@ -250,7 +251,8 @@ var topicSettings = []topicSetting{
 			resp := k.mustSend(t, topic, record(old(), 10))
 			h, _ := k.lastBatch(t, topic)
 			if (resp.LogAppendTime >= 0) != (h.TimestampType() == batch.LogAppendTime) {
-				t.Fatalf("answered %d, the batch has %v", resp.LogAppendTime, h.TimestampType())
+				t.Fatalf("got LogAppendTime %d in the response and timestamp type %v in the batch, want them to agree",
+					resp.LogAppendTime, h.TimestampType())
 			}
 			return resp.LogAppendTime >= 0
 		},
@@ -316,7 +318,7 @@ func (s topicSetting) check(t *testing.T, k *settingsBroker, topic string, want 
 		return
 	}
 	if s.holds(t, k, topic) != want {
-		t.Fatalf("%s: %s=%s holds: %t", when, s.key, s.value, !want)
+		t.Fatalf("%s: whether %s=%s applies: got %t, want %t", when, s.key, s.value, !want, want)
 	}
 }
 
@@ -488,7 +490,7 @@ func TestTopicSettings_that_are_stored_and_shown_CFGT_14_to_23(t *testing.T) {
 		t.Run(c.id+"_"+c.key, func(t *testing.T) {
 			key, ok := config.Lookup(config.Topic, c.key)
 			if !ok {
-				t.Fatal("unknown")
+				t.Fatalf("the table has no topic setting %s", c.key)
 			}
 			k.set(t, ofTopic(topic), c.key, c.value)
 			k.shows(t, ofTopic(topic), c.key, c.value, config.SourceDynamicTopic)
@@ -523,7 +525,7 @@ func TestTopicSettings_CFGT_11_24_rejected_ones_change_nothing(t *testing.T) {
 				t.Errorf("altering the topic: got error %v, want INVALID_CONFIG", err)
 			}
 			if code := k.send(t, topic, record(time.Now(), 1000)).ErrorCode; code != kerr.MessageTooLarge.Code {
-				t.Errorf("max.message.bytes holds no more: %v", kerr.ErrorForCode(code))
+				t.Errorf("a batch above max.message.bytes: got error %v, want MESSAGE_TOO_LARGE", kerr.ErrorForCode(code))
 			}
 		})
 	}

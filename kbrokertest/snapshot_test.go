@@ -32,7 +32,7 @@ func TestSnapshot(t *testing.T) {
 	inMemory.Restore(t, again.Snapshot(t))
 	if topics, err := kadm.NewClient(testkit.ClientOf(t, inMemory.Addr())).ListTopics(t.Context()); err != nil ||
 		len(topics) != 1 {
-		t.Errorf("a snapshot from disk has the topics %v in memory, %v", topics, err)
+		t.Errorf("topics of a snapshot from disk, restored in memory: got %v, %v, want 1", topics, err)
 	}
 	again.Reset(t) // returns to the startup snapshot
 	checkSnapshot(t, again.Addr())
@@ -61,14 +61,14 @@ func TestSnapshot_of_a_cluster(t *testing.T) {
 		testkit.Check(t, err)
 		err = small.Reset(t.Context(), control.Replacement{Snapshot: snapshot})
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%d brokers: %v", n, err)
+			t.Errorf("restoring to %d brokers: got error %v, want %q", n, err, want)
 		}
 		if err := small.Close(); err != nil {
 			t.Error(err)
 		}
 		spec.Flags = map[string][]string{"restore": {file}}
 		if _, err := localcluster.Start(t.Context(), spec); err == nil || !strings.Contains(err.Error(), "alone") {
-			t.Errorf("%d brokers with --restore: %v", n, err)
+			t.Errorf("%d brokers with --restore: got error %v, want one with \"alone\"", n, err)
 		}
 	}
 }
@@ -118,17 +118,17 @@ func checkSnapshot(t *testing.T, addrs ...string) {
 	for len(got) < 6 {
 		fetches := cl.PollFetches(ctx)
 		if ctx.Err() != nil {
-			t.Fatalf("only %d records: %v", len(got), fetches.Errors())
+			t.Fatalf("got %d records and the errors %v, want 6 records", len(got), fetches.Errors())
 		}
 		fetches.EachRecord(func(r *kgo.Record) { got = append(got, string(r.Value)) })
 	}
 	if strings.Join(got, " ") != strings.TrimSpace(strings.Repeat("before ", 6)) {
-		t.Errorf("records %v", got)
+		t.Errorf("restored records: got %q, want \"before\" 6 times", got)
 	}
 	admin := kadm.NewClient(cl)
 	topics, err := admin.ListTopics(ctx)
 	if err != nil || len(topics) != 2 || len(topics["made"].Partitions) != 4 {
-		t.Errorf("topics %v, %v", topics, err)
+		t.Errorf("restored topics: got %v, %v, want orders, and made with 4 partitions", topics, err)
 	}
 	// admin.FetchOffsets would fail if its coordinator lookup happened to go to a stopped broker.
 	if committed := committedSum(t, cl, "billing", "orders", 1); committed != 2 {

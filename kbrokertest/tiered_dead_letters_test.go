@@ -34,6 +34,6 @@ func TestDeadLettersCopyRecordsFromTheTier(t *testing.T) {
 	testkit.Check(t, member.FlushAcks(ctx))
 	if got := testkit.Poll(t, testkit.ClientOf(t, k.addr, kgo.ConsumeTopics(letters)), 1); !slices.Equal(got,
 		segmentValues(2, 3)) {
-		t.Errorf("the dead-letter topic has %q", got)
+		t.Errorf("the dead-letter topic has %q, want only the record at offset 2", got)
 	}
 }

@@ -55,7 +55,8 @@ func TestListOffsetsOverBothTiers_LOFF_03_05_06(t *testing.T) {
 	check(map[int64]int64{earliestOffset: 3, 0: 3})
 	if below, at := k.fetch(t, topic, 2), k.fetch(t, topic, 3); below.ErrorCode != kerr.OffsetOutOfRange.Code ||
 		at.LogStartOffset != 3 || len(at.RecordBatches) == 0 {
-		t.Errorf("below the log start: %+v; at it: %+v", below, at)
+		t.Errorf("Fetch below the log start: got %+v, want OFFSET_OUT_OF_RANGE; at it: got %+v, want records and start 3",
+			below, at)
 	}
 }
 
@@ -82,10 +83,10 @@ func TestRequestsWaitForASlowStoreAndOthersDoNot_FETCH_36_LOFF_12(t *testing.T) 
 	resp := exchange[*kmsg.FetchResponse](t, k.addr, both)
 	if c, l := resp.Topics[0].Partitions[0], resp.Topics[1].Partitions[0]; c.ErrorCode != 0 || c.HighWatermark != 6 ||
 		len(c.RecordBatches) > 0 || len(l.RecordBatches) == 0 {
-		t.Errorf("a fetch of both tiers: %+v", resp)
+		t.Errorf("a fetch of both tiers: got %+v, want only local records, and the remote partition's high watermark 6", resp)
 	}
 	if got := listOffset(t, k.addr, cold, k.at(5).UnixMilli()); got.Offset != 5 {
-		t.Errorf("a lookup of a local record: %+v", got)
+		t.Errorf("ListOffsets of a local record: got %+v, want offset 5", got)
 	}
 
 	release()
@@ -109,7 +110,7 @@ func TestWaitsForTheStoreHaveLimits_FETCH_36_LOFF_12(t *testing.T) {
 	fetch.MinBytes, fetch.MaxWaitMillis = 1, 3600_000
 	if got := exchange[*kmsg.FetchResponse](t, k.addr, fetch).Topics[0].Partitions[0]; got.ErrorCode != 0 ||
 		len(got.RecordBatches) > 0 {
-		t.Errorf("fetch: %+v", got)
+		t.Errorf("Fetch from a stalled store: got %+v, want no error and no records", got)
 	}
 	timesOut := func(version int16) {
 		t.Helper()
@@ -117,7 +118,7 @@ func TestWaitsForTheStoreHaveLimits_FETCH_36_LOFF_12(t *testing.T) {
 		req.Version, req.TimeoutMillis = version, 1
 		got := exchange[*kmsg.ListOffsetsResponse](t, k.addr, req).Topics[0].Partitions[0]
 		if got.ErrorCode != kerr.RequestTimedOut.Code || got.Offset != -1 {
-			t.Errorf("ListOffsets v%d: %+v", version, got)
+			t.Errorf("ListOffsets v%d: got %+v, want REQUEST_TIMED_OUT and offset -1", version, got)
 		}
 	}
 	timesOut(10)
@@ -137,12 +138,12 @@ func TestToolsDoNotMistakeASlowStoreForAGap(t *testing.T) {
 	details := testkit.Must(kadm.NewClient(k.cl).ListTopics(t.Context(), topic))
 	next, err := lookup.NextRecord(t.Context(), testkit.ClientOf(t, k.addr), details[topic], 0, 1, false)
 	if next != 1 || err != nil {
-		t.Errorf("the next record is said to be at %d: %v", next, err)
+		t.Errorf("NextRecord: got offset %d, %v, want 1", next, err)
 	}
 	time.AfterFunc(200*time.Millisecond, release)
 	status, body := testkit.HTTP(t, "GET", "http://"+k.httpAddr+"/ui/api/record?partition=0&offset=1&topic="+topic, "")
 	if status != http.StatusOK || !strings.Contains(body, segmentValue(1)) {
-		t.Errorf("console: %d %s", status, body)
+		t.Errorf("the console: got HTTP %d %s, want 200 and the record at offset 1", status, body)
 	}
 }
 
@@ -165,13 +166,13 @@ func TestMissingAndCorruptObjectsAreStorageErrors_FETCH_36(t *testing.T) {
 	for n := range 2 {
 		fetched, listed := k.fetch(t, topic, int64(n)), listOffset(t, k.addr, topic, k.at(n).UnixMilli())
 		if fetched.ErrorCode != kerr.KafkaStorageError.Code || listed.ErrorCode != kerr.KafkaStorageError.Code {
-			t.Errorf("offset %d: %+v, %+v", n, fetched, listed)
+			t.Errorf("Fetch and ListOffsets of offset %d: got %+v and %+v, want KAFKA_STORAGE_ERROR", n, fetched, listed)
 		}
 	}
 	k.mustSend(t, topic, segmentBatch(k.at(6), 6))
 	for _, offset := range []int64{2, 6} {
 		if got := k.fetch(t, topic, offset); got.ErrorCode != 0 || len(got.RecordBatches) == 0 || got.LogStartOffset != 0 {
-			t.Errorf("offset %d: %+v", offset, got)
+			t.Errorf("Fetch of the intact offset %d: got %+v, want records and log start offset 0", offset, got)
 		}
 	}
 	testkit.Check(t, k.store.Put(t.Context(), names[0], intact))
@@ -211,11 +212,12 @@ func TestFetchQuotaOfTheTier_FETCH_37(t *testing.T) {
 	}
 	beyond, local := k.fetch(t, topic, 0), k.fetch(t, topic, 5)
 	if fetches < 4 || fetches > 8 || beyond.ErrorCode != 0 || len(local.RecordBatches) == 0 {
-		t.Errorf("after %d fetches: %+v; local: %+v", fetches, beyond, local)
+		t.Errorf("throttled after %d fetches with %+v, local fetch %+v; want 4 to 8 fetches, no error, and local records",
+			fetches, beyond, local)
 	}
 	k.unset(t, clusterDefault, quota)
 	if got := k.fetch(t, topic, 0); len(got.RecordBatches) == 0 {
-		t.Errorf("without the quota: %+v", got)
+		t.Errorf("Fetch without the quota: got %+v, want records", got)
 	}
 }
 
@@ -231,14 +233,14 @@ func TestOldClientsReadTheTier(t *testing.T) {
 	list := testkit.ListOffsetsRequest(topic, 0, k.at(2).UnixMilli())
 	list.Version, list.Topics[0].Partitions[0].MaxNumOffsets = 0, 5
 	if got := exchange[*kmsg.ListOffsetsResponse](t, k.addr, list).Topics[0].Partitions[0]; got.ErrorCode != 0 {
-		t.Errorf("ListOffsets v0: %+v", got)
+		t.Errorf("ListOffsets v0: got %+v, want no error", got)
 	}
 	for version := range 4 {
 		req := testkit.FetchRequest(topic, int64(version))
 		req.Version = int16(version)
 		got := exchange[*kmsg.FetchResponse](t, k.addr, req).Topics[0].Partitions[0]
 		if !bytes.HasSuffix(got.RecordBatches, []byte(segmentValue(version))) || int(got.RecordBatches[16]) != version/2 {
-			t.Errorf("Fetch v%d: %+v", version, got)
+			t.Errorf("Fetch v%d: got %+v, want the record with magic %d", version, got, version/2)
 		}
 	}
 }
@@ -271,10 +273,10 @@ func TestConsumerNeverFallsBetweenTheTiers(t *testing.T) {
 		k.mustSend(t, topic, segmentBatch(k.at(n), n))
 		offset := int(min(listOffset(t, k.addr, topic, earliestLocalOffset).Offset, int64(n)))
 		if got := k.fetch(t, topic, int64(offset)); !bytes.Contains(got.RecordBatches, []byte(segmentValue(offset))) {
-			t.Fatalf("offset %d: %+v", offset, got)
+			t.Fatalf("Fetch of offset %d: got %+v, want its record", offset, got)
 		}
 		if got := listOffset(t, k.addr, topic, k.at(offset).UnixMilli()); got.Offset != int64(offset) {
-			t.Fatalf("time of offset %d: %+v", offset, got)
+			t.Fatalf("ListOffsets by the timestamp of offset %d: got %+v, want that offset", offset, got)
 		}
 	}
 }
@@ -316,10 +318,8 @@ func TestControlAPIReadsTheTierOfACluster(t *testing.T) {
 	c.Wait(t, kbrokertest.Records("a", 6))
 	if got := c.FindRecords(t, kbrokertest.RecordFilter{Topic: "a", From: third}); len(got) != 4 ||
 		string(got[0].Value) != segmentValue(2) {
-		t.Errorf("records from %s: %+v", third, got)
+		t.Errorf("records from %s: got %+v, want 4, starting at offset 2", third, got)
 	}
 	c.SetOffsets(t, "g", kbrokertest.NewOffset{Topic: "a", Offset: third})
-	if lag := c.GroupInfo(t, "g").Lag; lag != 4 {
-		t.Errorf("lag %d", lag)
-	}
+	expect.Equal(t, "the lag from the third record", c.GroupInfo(t, "g").Lag, 4)
 }

@@ -49,7 +49,7 @@ func TestTier_follows_the_clock(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Flag("tiered-storage", store))
 	fillArchive(t, b.Control)
 	if objects := testkit.Must(filepath.Glob(store + "/*/*/*/*.segment")); len(objects) != 1 {
-		t.Fatalf("after the clock has advanced, the store has %q", objects)
+		t.Fatalf("after the clock has advanced, the store has %q, want 1 object", objects)
 	}
 	wantArchive(t, b.Control, "0=a 1=b 2=c ")
 	b.Clock().Advance(t, 23*time.Hour)

@@ -81,7 +81,7 @@ func TestDisablingAndEnablingTieredStorage(t *testing.T) {
 	k.fillAndRetain(t, topic)
 	//nolint:errorlint // it is kerr's own
 	if err := k.alter(t, ofTopic(topic), "remote.storage.enable", nil); err != kerr.InvalidConfig {
-		t.Errorf("disabling without remote.log.delete.on.disable: %v", err)
+		t.Errorf("disabling without remote.log.delete.on.disable: got error %v, want INVALID_CONFIG", err)
 	}
 	k.hasOffsets(t, topic, 0, 3, 2)
 	k.set(t, ofTopic(topic), "remote.log.delete.on.disable", "true")
@@ -92,7 +92,7 @@ func TestDisablingAndEnablingTieredStorage(t *testing.T) {
 	k.fillAndRetain(t, topic)
 	k.hasOffsets(t, topic, 3, 7, 6)
 	if got := consume(t, k.b, topic, 5); got[0] != segmentValue(0) || got[1] != segmentValue(4) {
-		t.Errorf("records: %q", got)
+		t.Errorf("records: got %q, want the last of the first fill, and then the second fill", got)
 	}
 }
 

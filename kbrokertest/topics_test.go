@@ -92,7 +92,7 @@ func TestRecords_selects(t *testing.T) {
 	} {
 		c.filter.Topic = "orders"
 		if got := values(b.FindRecords(t, c.filter)); got != c.want {
-			t.Errorf("%+v: %s, want %s", c.filter, got, c.want)
+			t.Errorf("FindRecords(%+v): got %s, want %s", c.filter, got, c.want)
 		}
 	}
 }
@@ -130,19 +130,13 @@ func TestTopics_maintenance(t *testing.T) {
 		b.ProduceText(t, "short", value)
 		b.RollTopic(t, "short")
 	}
-	if removed := b.CompactTopic(t, "compacted"); removed != 2 {
-		t.Errorf("compaction removed %d records", removed)
-	}
-	if got := values(b.Records(t, "compacted", 1)); got != "0:2=c" {
-		t.Errorf("after compaction: %s", got)
-	}
+	expect.Equal(t, "records that compaction removed", b.CompactTopic(t, "compacted"), 2)
+	expect.Equal(t, "records after compaction", values(b.Records(t, "compacted", 1)), "0:2=c")
 	if removed := b.RetainTopic(t, "short"); removed != 2 { // the rest is as large as a segment
-		t.Errorf("retention removed %d records", removed)
+		t.Errorf("retention removed %d records, want 2", removed)
 	}
 	b.EmptyTopic(t, "compacted")
-	if got := values(b.Records(t, "compacted", 0)); got != "" {
-		t.Errorf("an emptied topic has %s", got)
-	}
+	expect.Equal(t, "records of an emptied topic", values(b.Records(t, "compacted", 0)), "")
 	b.DeleteTopic(t, "short")
 	b.DeleteTopic(t, "short")
 	b.MakeTopics(t, kbrokertest.NewTopic{Name: "compacted", Partitions: 9,
@@ -192,7 +186,7 @@ func TestTopics_bad_input(t *testing.T) {
 			"partition 0 of topic orders has no other in-sync replica (valid values: 1)"},
 	} {
 		if said, want := failure(t, c.call), "kbrokertest: "+c.want; said != want {
-			t.Errorf("%q, want %q", said, want)
+			t.Errorf("the call's failure: got %q, want %q", said, want)
 		}
 	}
 	if all := b.Topics(t); len(all) != 1 || all[0].Partitions[0].EndOffset != 0 {

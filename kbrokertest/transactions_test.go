@@ -60,7 +60,7 @@ func (k *txnKit) init(id string, timeoutMillis int32) who {
 	req.TransactionalID, req.TransactionTimeoutMillis = &id, timeoutMillis
 	resp := ask[*kmsg.InitProducerIDResponse](k.t, k.cl, req)
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		k.t.Fatalf("init of %s: %v", id, err)
+		k.t.Fatalf("InitProducerId of %s: %v", id, err)
 	}
 	return who{id: id, producer: resp.ProducerID, epoch: resp.ProducerEpoch}
 }
@@ -157,10 +157,10 @@ func TestTransactions_TXN_01_the_coordinator_is_where_the_id_hashes_to(t *testin
 		_, high := k.ends("__transaction_state", p)
 		if want := int64(0); p == 24 { // "foo".hashCode() is 101574
 			if high != 1 {
-				t.Fatalf("partition 24 ends at %d", high)
+				t.Fatalf("partition 24 ends at %d, want 1", high)
 			}
 		} else if high != want {
-			t.Fatalf("partition %d ends at %d", p, high)
+			t.Fatalf("partition %d ends at %d, want 0", p, high)
 		}
 	}
 }
@@ -196,7 +196,7 @@ func TestTransactions_TXN_30_many_partitions_and_groups_end_together(t *testing.
 				testkit.Check(t, k.commit(w, group, "u", 7))
 			}
 			if got := committed(t, b, "t"); len(got) != 0 {
-				t.Fatalf("seen before the end: %v", got)
+				t.Fatalf("committed records before EndTxn: got %v, want none", got)
 			}
 			testkit.Check(t, k.end(&w, c.commit))
 			if !c.commit {
@@ -205,14 +205,15 @@ func TestTransactions_TXN_30_many_partitions_and_groups_end_together(t *testing.
 			slices.Sort(want)
 			// The response waited for the markers, so a consumer now sees all records.
 			if got := committed(t, b, "t"); !slices.Equal(got, want) {
-				t.Fatalf("seen %v, want %v", got, want)
+				t.Fatalf("committed records: got %v, want %v", got, want)
 			}
 			for _, group := range []string{"g", "h"} {
 				offsets, err := kadm.NewClient(k.cl).FetchOffsets(t.Context(), group)
 				testkit.Check(t, err)
 				o, ok := offsets.Lookup("u", 0)
 				if ok != c.commit || ok && o.At != 7 {
-					t.Errorf("offset of %s: %v, %t", group, o.At, ok)
+					t.Errorf("the offset of group %s: got %v, found=%t, want 7 after a commit and none after an abort",
+						group, o.At, ok)
 				}
 			}
 		})
@@ -233,7 +234,7 @@ func TestTransactions_TXN_36_TXN_27_open_transaction_continues_on_a_new_connecti
 		t.Fatalf("the transaction after the restart: got %+v, want Ongoing in epoch %d", state, w.epoch)
 	}
 	if stable, high := k.ends("t", 0); stable != 0 || high != 1 {
-		t.Fatalf("last stable offset %d, high watermark %d", stable, high)
+		t.Fatalf("last stable offset %d, high watermark %d, want 0 and 1", stable, high)
 	}
 	testkit.Check(t, k.send(&w, "t", 0, "after"))
 	before := w
@@ -243,7 +244,7 @@ func TestTransactions_TXN_36_TXN_27_open_transaction_continues_on_a_new_connecti
 	again := before
 	testkit.Check(t, secondProtocol(t, b).end(&again, true))
 	if again.epoch != w.epoch || again.producer != w.producer {
-		t.Fatalf("%+v, want %+v", again, w)
+		t.Fatalf("the producer after a repeated EndTxn: got %+v, want %+v", again, w)
 	}
 }
 
@@ -289,14 +290,14 @@ func TestTransactions_TXN_25_TXN_10_timed_out_transaction_is_aborted_and_its_pro
 		func() bool { stable, high := k.ends("t", 0); return high == 2 && stable == 2 })
 	until(t, "the abort is complete", func() bool { return k.describe("x").State == "CompleteAbort" })
 	if state := k.describe("x"); state.ProducerEpoch != w.epoch+1 {
-		t.Fatalf("epoch %d", state.ProducerEpoch)
+		t.Fatalf("the producer epoch after the abort: got %d, want %d", state.ProducerEpoch, w.epoch+1)
 	}
 	expect.RequireErrorIs(t, "producing after the timeout", k.send(&w, "t", 0, "late"), kerr.InvalidProducerEpoch)
 	if err := k.end(&w, true); !errors.Is(err, kerr.InvalidTxnState) && !errors.Is(err, kerr.ProducerFenced) {
 		t.Fatalf("committing after the timeout: got error %v, want INVALID_TXN_STATE or PRODUCER_FENCED", err)
 	}
 	if stable, high := k.ends("t", 0); stable != 2 || high != 2 {
-		t.Fatalf("last stable offset %d of %d", stable, high)
+		t.Fatalf("last stable offset %d, high watermark %d, want 2 and 2", stable, high)
 	}
 	if got := committed(t, b, "t"); len(got) != 0 {
 		t.Fatalf("committed records: got %q, want none", got)
@@ -323,7 +324,7 @@ func TestTransactions_TXN_30_thousands_of_partitions(t *testing.T) {
 	// Each partition has a marker, and some have a record.
 	for p, want := range map[int32]int64{0: 2, 1: 1, 1500: 2, 2998: 1, 2999: 2} {
 		if stable, high := k.ends("t", p); stable != want || high != want {
-			t.Errorf("partition %d: last stable offset %d, high watermark %d", p, stable, high)
+			t.Errorf("partition %d: last stable offset %d, high watermark %d, want %d for both", p, stable, high, want)
 		}
 	}
 	// The next transaction starts without partitions.
@@ -339,16 +340,16 @@ func TestTransactions_TXN_35_two_phase_commit_stays_disabled(t *testing.T) {
 	resp := ask[*kmsg.ApiVersionsResponse](t, cl, kmsg.NewPtrApiVersionsRequest())
 	for _, a := range resp.ApiKeys {
 		if a.ApiKey == 22 && a.MaxVersion != 5 {
-			t.Fatalf("InitProducerId up to version %d", a.MaxVersion)
+			t.Fatalf("the maximum version of InitProducerId: got %d, want 5", a.MaxVersion)
 		}
 	}
 	for _, f := range resp.FinalizedFeatures {
 		if f.Name == "transaction.version" && f.MaxVersionLevel != 2 {
-			t.Fatalf("transaction.version %d", f.MaxVersionLevel)
+			t.Fatalf("transaction.version: got %d, want 2", f.MaxVersionLevel)
 		}
 	}
 	if resp.Version < 3 {
-		t.Fatal("features aren't told")
+		t.Fatalf("ApiVersions: got v%d, want at least v3, which has the features", resp.Version)
 	}
 }
 
@@ -365,10 +366,10 @@ func TestTransactions_TXN_20_a_late_record_leaves_no_transaction_open(t *testing
 			late := w
 			testkit.Check(t, k.end(&w, false))
 			if err := k.send(&late, "t", 0, "late"); err == nil {
-				t.Fatal("a record of the transaction that was aborted is taken")
+				t.Fatal("producing to an aborted transaction: got no error, want one")
 			}
 			if stable, high := k.ends("t", 0); stable != 2 || high != 2 {
-				t.Fatalf("last stable offset %d of %d", stable, high)
+				t.Fatalf("last stable offset %d, high watermark %d, want 2 and 2", stable, high)
 			}
 		})
 	}
@@ -426,7 +427,7 @@ func TestTransactions_TXN_34_are_shown_in_metrics(t *testing.T) {
 	for _, line := range []string{`kbroker_transactional_ids{state="Empty"} 1`,
 		`kbroker_transactional_ids{state="Ongoing"} 1`, "kbroker_transactions_open 1"} {
 		if !strings.Contains(shown(), line+"\n") {
-			t.Errorf("no %s", line)
+			t.Errorf("the metrics during the transaction have no line %q", line)
 		}
 	}
 	until(t, "its age rises",
@@ -435,7 +436,7 @@ func TestTransactions_TXN_34_are_shown_in_metrics(t *testing.T) {
 	for _, line := range []string{`kbroker_transactional_ids{state="CompleteCommit"} 1`, "kbroker_transactions_open 0",
 		"kbroker_transaction_oldest_open_seconds 0"} {
 		if !strings.Contains(shown(), line+"\n") {
-			t.Errorf("no %s", line)
+			t.Errorf("the metrics after the commit have no line %q", line)
 		}
 	}
 }

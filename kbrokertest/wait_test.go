@@ -160,9 +160,7 @@ func TestWait_transactions(t *testing.T) {
 		values = append(values, string(r.Value)+"@"+strconv.FormatInt(r.Offset, 10))
 	}
 	expect.Equal(t, "records and their offsets", strings.Join(values, " "), "first@2 second@4")
-	if lag := b.GroupInfo(t, "billing").Lag; lag != 1 {
-		t.Errorf("the lag is %d", lag)
-	}
+	expect.Equal(t, "the group's lag", b.GroupInfo(t, "billing").Lag, 1)
 }
 
 func TestWait_a_client_is_connected(t *testing.T) {
@@ -224,7 +222,7 @@ func TestWait_reports_unmet_conditions(t *testing.T) {
 			b.Wait(t, append(c.conditions, kbrokertest.Within(time.Millisecond))...)
 		})
 		if want := "kbrokertest: " + c.want; said != want {
-			t.Errorf("%q, want %q", said, want)
+			t.Errorf("the failure of Wait: got %q, want %q", said, want)
 		}
 	}
 }

@@ -22,7 +22,7 @@ func wantWarning(t *testing.T, s shop, kind, message string) {
 	got := s.Warnings(t)
 	if kind == "" {
 		if len(got) > 0 {
-			t.Errorf("warnings: %v", got)
+			t.Errorf("warnings: got %v, want none", got)
 		}
 		return
 	}
@@ -102,7 +102,7 @@ func TestWarnings_one_key_in_two_partitions(t *testing.T) {
 		s.Fail(t, kbrokertest.Fault{API: "Produce", Error: "INVALID_RECORD"})
 		rejected := &kgo.Record{Topic: "keyed", Key: []byte("same partition"), Partition: 1}
 		if one.ProduceSync(t.Context(), rejected).FirstErr() == nil {
-			t.Fatal("the batch was accepted")
+			t.Fatal("producing under the fault: got no error, want one")
 		}
 		write(t, one, "before the topic grew", 0)
 		testkit.Must(kadm.NewClient(one).CreatePartitions(t.Context(), 1, "keyed"))
@@ -224,7 +224,7 @@ func TestWarnings_a_commit_that_is_off_by_one_when_a_lag_wait_times_out(t *testi
 		caughtUp := func(t testing.TB) { s.Wait(t, kbrokertest.Group("billing").CaughtUp()) }
 		commit(1)
 		if failure := failureOf(t, caughtUp); !strings.HasSuffix(failure, "has a lag of 2, not 0") {
-			t.Errorf("a group that is further behind: %q", failure)
+			t.Errorf("waiting for a group that is further behind: got %q, want a lag of 2 and no hint", failure)
 		}
 		commit(2)
 		wantWarning(t, s, "", "")

@@ -9,6 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -51,7 +52,7 @@ func TestClusterSpread_authenticates(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			r := execute(t, nil, append([]string{"cluster", "spread", at}, c.args...)...)
 			if said := r.out + r.errOut; r.code != c.code || !strings.Contains(said, c.says) || strings.Contains(said, "xyzzy") {
-				t.Errorf("exit code %d, %s", r.code, said)
+				t.Errorf("got exit code %d and %q, want %d and %q, without the password", r.code, said, c.code, c.says)
 			}
 		})
 	}
@@ -66,13 +67,13 @@ func TestAccess_selects_listeners_that_match_its_security_settings(t *testing.T)
 	if r := execute(t, nil, "cluster", "spread", serveCluster(t, http.StatusOK, alone),
 		"--listen=SASL_PLAINTEXT://127.0.0.1:1", "--set=sasl.enabled.mechanisms=PLAIN"); r.code != 1 ||
 		!strings.Contains(r.errOut, "requires authentication") {
-		t.Errorf("without a login: %+v", r)
+		t.Errorf("cluster spread without credentials: got %+v, want exit code 1 and that authentication is required", r)
 	}
 	at := serveCluster(t, http.StatusOK, alone)
 	for _, args := range [][]string{{at}, {strings.TrimPrefix(at, "--http=")}} {
 		if r := execute(t, nil, append([]string{"cluster", "spread"}, args...)...); r.code != 1 ||
 			!strings.Contains(r.errOut, "doesn't report its Kafka address") {
-			t.Errorf("%v: perhaps another broker: %+v", args, r)
+			t.Errorf("cluster spread %v: got %+v, want exit code 1 and that the broker reports no Kafka address", args, r)
 		}
 	}
 	for _, c := range []struct {
@@ -94,7 +95,7 @@ func TestAccess_selects_listeners_that_match_its_security_settings(t *testing.T)
 			a.protocol = c.protocol
 			if e, err := a.endpoints(alone); err != nil || e[0].address != reachable(cfg.Listeners[0].Addresses[0]) ||
 				c.protocol != nil && e[0].protocol != *c.protocol {
-				t.Errorf("a broker without a cluster: %v, %v", e, err)
+				t.Errorf("endpoints of a standalone broker: got %v, %v, want the first listener, with the given protocol", e, err)
 			}
 			endpoints, err := a.endpoints(status)
 			testkit.Check(t, err)
@@ -102,9 +103,7 @@ func TestAccess_selects_listeners_that_match_its_security_settings(t *testing.T)
 			for _, e := range endpoints {
 				got = append(got, e.address)
 			}
-			if strings.Join(got, " ") != c.want {
-				t.Errorf("%v, want %s", got, c.want)
-			}
+			expect.Equal(t, "the endpoints", strings.Join(got, " "), c.want)
 		})
 	}
 }

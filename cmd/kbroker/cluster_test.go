@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -18,9 +19,7 @@ import (
 func serveCluster(t *testing.T, code int, status httpapi.ClusterStatus) string {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/cluster" {
-			t.Errorf("asked for %s", r.URL.Path)
-		}
+		expect.Equal(t, "the requested path", r.URL.Path, "/cluster")
 		w.WriteHeader(code)
 		_ = json.NewEncoder(w).Encode(status)
 	}))
@@ -59,7 +58,7 @@ func wantLines(t *testing.T, out string, want ...string) {
 func TestClusterStatus_shows_a_healthy_cluster(t *testing.T) {
 	r := execute(t, nil, "cluster", "status", serveCluster(t, http.StatusOK, wellCluster()))
 	if r.code != 0 || r.errOut != "" {
-		t.Errorf("exit code %d, %s", r.code, r.errOut)
+		t.Errorf("cluster status: got exit code %d and the error %q, want 0 and none", r.code, r.errOut)
 	}
 	wantLines(t, r.out,
 		"cluster abc",
@@ -70,7 +69,7 @@ func TestClusterStatus_shows_a_healthy_cluster(t *testing.T) {
 		"7 not registered observer - 0 0 - - - -",
 	)
 	if strings.Contains(r.out, "PROBLEM") {
-		t.Errorf("there is no trouble, but\n%s", r.out)
+		t.Errorf("the status of a healthy cluster: want no PROBLEM column, got:\n%s", r.out)
 	}
 }
 
@@ -90,9 +89,7 @@ func TestClusterStatus_shows_warnings_and_the_backup_without_failing(t *testing.
 	s.Warnings, s.LastBackup = []string{"a risk"}, time.Date(2026, 3, 1, 3, 0, 4, 0, time.UTC)
 	r := execute(t, nil, "cluster", "status", serveCluster(t, http.StatusOK, s))
 	wantLines(t, r.out, "warning a risk", "backup 2026-03-01T03:00:04Z")
-	if r.code != 0 {
-		t.Errorf("exit code %d", r.code)
-	}
+	expect.Equal(t, "the exit code", r.code, 0)
 }
 
 func TestClusterStatus_reports_problems_and_fails(t *testing.T) {
@@ -109,7 +106,7 @@ func TestClusterStatus_reports_problems_and_fails(t *testing.T) {
 	r := execute(t, nil, "cluster", "status", address)
 	if want := "kbroker: the cluster is unhealthy: broker 2 is fenced, there is no controller\n"; r.code != 1 ||
 		r.errOut != want {
-		t.Errorf("exit code %d, %q, want %q", r.code, r.errOut, want)
+		t.Errorf("cluster status: got exit code %d and %q, want 1 and %q", r.code, r.errOut, want)
 	}
 	wantLines(t, r.out, "controller none, epoch 4, metadata committed up to offset 30 (as seen by broker 1, at offset 29)",
 		"partitions 3, under-replicated 0, under min.insync.replicas 0, offline 0 (as seen by broker 1)",
@@ -118,7 +115,7 @@ func TestClusterStatus_reports_problems_and_fails(t *testing.T) {
 	r = execute(t, nil, "cluster", "status", "--json", address)
 	var got httpapi.ClusterStatus
 	if err := json.Unmarshal([]byte(r.out), &got); r.code != 1 || err != nil || !reflect.DeepEqual(got, s) {
-		t.Errorf("exit code %d, %v, %s", r.code, err, r.out)
+		t.Errorf("cluster status --json: got exit code %d, decoding error %v and %s, want 1 and %+v", r.code, err, r.out, s)
 	}
 }
 

@@ -33,7 +33,7 @@ func TestBackup_warns_of_a_location_that_looks_like_a_subcommand(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for location, warns := range map[string]bool{"list": true, "status": true, "./list": false, "backups": false} {
 		if r := execute(t, nil, "backup", location, "--http", "off"); strings.Contains(r.errOut, "subcommand") != warns {
-			t.Errorf("kbroker backup %s: %q", location, r.errOut)
+			t.Errorf("kbroker backup %s: got %q, want a warning about a subcommand: %t", location, r.errOut, warns)
 		}
 	}
 }
@@ -49,7 +49,7 @@ func TestHealthcheck_waits_only_on_request(t *testing.T) {
 	for wait, code := range map[string]int{"0": 1, "1ms": 1, "5m": 0} {
 		failures.Store(3)
 		if r := execute(t, nil, "healthcheck", server.URL, "--wait", wait); r.code != code {
-			t.Errorf("--wait %s: exit code %d, %q", wait, r.code, r.errOut)
+			t.Errorf("--wait %s: got exit code %d and %q, want %d", wait, r.code, r.errOut, code)
 		}
 	}
 }
@@ -71,7 +71,7 @@ func TestCommands_that_query_a_broker_accept_its_command_line(t *testing.T) {
 	for _, line := range []string{"--http off cluster status", "cluster --tls --http off status",
 		"cluster status --topic a:3 --http off", "cluster spread --memory-budget 1g --http off"} {
 		if r := execute(t, nil, strings.Fields(line)...); r.code != 1 || !strings.Contains(r.errOut, "HTTP is disabled") {
-			t.Errorf("kbroker %s: exit code %d, %q", line, r.code, r.errOut)
+			t.Errorf("kbroker %s: got exit code %d and %q, want 1 and that HTTP is disabled", line, r.code, r.errOut)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func TestCommands_of_the_first_release_accept_the_flags_of_the_broker(t *testing
 		"--profile production cluster", "completion bash --node-id 2", "--config y completion", "help --listen :1 log",
 		"--log-level warn log dump --help", "log --tls verify --config y --help"} {
 		if r := execute(t, nil, strings.Fields(line)...); r.code != 0 || r.out == "" || r.ran != nil {
-			t.Errorf("kbroker %s: exit code %d, %q", line, r.code, r.errOut)
+			t.Errorf("kbroker %s: got %+v, want exit code 0, some output and no broker started", line, r)
 		}
 	}
 }
@@ -98,7 +98,7 @@ func TestCompletion_offers_only_flags_that_have_an_effect(t *testing.T) {
 	} {
 		r := execute(t, nil, strings.Fields("__complete "+command+" --")...)
 		if !strings.Contains(r.out, test.offered+"\t") || strings.Contains(r.out, test.not+"\t") {
-			t.Errorf("after %q, the shell offers\n%s", command, r.out)
+			t.Errorf("completions after %q: want %s and not %s, got:\n%s", command, test.offered, test.not, r.out)
 		}
 	}
 }

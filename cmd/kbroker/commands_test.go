@@ -21,6 +21,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -94,15 +95,15 @@ func TestMain_exit_codes(t *testing.T) {
 func TestRun_passes_its_settings_to_the_broker(t *testing.T) {
 	r := execute(t, nil, "--data-dir=memory:", "--topic=a:3", "--log-format=json")
 	if r.ran == nil || !r.ran.InMemory() || len(r.ran.Topics) != 1 {
-		t.Fatalf("the broker ran with %+v", r.ran)
+		t.Fatalf("the broker ran with %+v, want memory storage and 1 topic", r.ran)
 	}
 	var line map[string]any
 	if err := json.Unmarshal([]byte(r.errOut), &line); err != nil || line["msg"] != "running" {
-		t.Errorf("the log is %q", r.errOut)
+		t.Errorf("the log is %q, want a JSON line with the message running", r.errOut)
 	}
 	// The broker itself filters by the level, because that can change at run time.
 	if r := execute(t, nil, "--log-level=error"); r.ran.LogLevel != slog.LevelError || r.errOut == "" {
-		t.Errorf("level %v, the log has %q", r.ran.LogLevel, r.errOut)
+		t.Errorf("--log-level=error: got level %v and the log %q, want ERROR and an unfiltered log", r.ran.LogLevel, r.errOut)
 	}
 }
 
@@ -121,12 +122,12 @@ func TestRun_limits_the_heap_to_the_available_memory(t *testing.T) {
 	defer debug.SetMemoryLimit(before)
 	t.Setenv("GOMEMLIMIT", "")
 	if code := p.main(t.Context(), []string{}); code != 0 || during >= limit || during <= limit/2 {
-		t.Errorf("exit code %d, limit %d of %d", code, during, limit)
+		t.Errorf("got exit code %d and the heap limit %d, want 0 and between half and all of %d", code, during, limit)
 	}
 	debug.SetMemoryLimit(before)
 	t.Setenv("GOMEMLIMIT", "1GiB")
 	if p.main(t.Context(), []string{}); during != before {
-		t.Errorf("GOMEMLIMIT doesn't win: the limit is %d", during)
+		t.Errorf("the heap limit with GOMEMLIMIT: got %d, want it unchanged at %d", during, before)
 	}
 }
 
@@ -139,7 +140,7 @@ func TestVersion(t *testing.T) {
 	first := execute(t, nil, "--version").out
 	if r := execute(t, nil, "version"); strings.Count(first, "\n") != 1 ||
 		r.out != strings.TrimSpace(first)+" format version 13\n" {
-		t.Errorf("--version prints %q, and version %q", first, r.out)
+		t.Errorf("--version prints %q, and version %q; want one line, to which version adds the format version", first, r.out)
 	}
 }
 
@@ -152,7 +153,7 @@ func TestConfig_prints_settings_with_their_sources(t *testing.T) {
 		}
 	}
 	if strings.Contains(r.out, "log.segment.bytes") {
-		t.Error("defaults are shown")
+		t.Error("kbroker config shows the default of log.segment.bytes, want that only with --all")
 	}
 	if r := execute(t, nil, "config", "--all"); !strings.Contains(r.out, "log.segment.bytes") {
 		t.Error("--all doesn't show defaults")
@@ -172,7 +173,7 @@ func TestConfig_prints_settings_with_their_sources(t *testing.T) {
 func TestCompletion(t *testing.T) {
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
 		if r := execute(t, nil, "completion", shell); r.code != 0 || !strings.Contains(r.out, "kbroker") {
-			t.Errorf("%s: exit code %d, %d bytes", shell, r.code, len(r.out))
+			t.Errorf("completion %s: got exit code %d and %d bytes, want 0 and a script for kbroker", shell, r.code, len(r.out))
 		}
 	}
 }
@@ -180,23 +181,21 @@ func TestCompletion(t *testing.T) {
 func TestHealthcheck_over_HTTP(t *testing.T) {
 	status := http.StatusOK
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/ready" {
-			t.Errorf("asked for %s", r.URL.Path)
-		}
+		expect.Equal(t, "the requested path", r.URL.Path, "/ready")
 		w.WriteHeader(status)
 	}))
 	defer server.Close()
 	address := "--http=" + server.Listener.Addr().String()
 	if r := execute(t, nil, "healthcheck", address); r.code != 0 {
-		t.Errorf("ready: %+v", r)
+		t.Errorf("a ready broker: got %+v, want exit code 0", r)
 	}
 	status = http.StatusServiceUnavailable
 	if r := execute(t, nil, "healthcheck", address); r.code != 1 || !strings.Contains(r.errOut, "503") {
-		t.Errorf("not ready: %+v", r)
+		t.Errorf("a broker that isn't ready: got %+v, want exit code 1 and HTTP 503", r)
 	}
 	server.Close()
 	if r := execute(t, nil, "healthcheck", address); r.code != 1 || !strings.Contains(r.errOut, "refused") {
-		t.Errorf("not there: %+v", r)
+		t.Errorf("a closed port: got %+v, want exit code 1 and a refused connection", r)
 	}
 }
 
@@ -222,7 +221,7 @@ func TestHealthcheck_over_Kafka(t *testing.T) {
 				return
 			}
 			if key := binary.BigEndian.Uint16(request); key != 18 {
-				t.Errorf("asked for API %d", key)
+				t.Errorf("the request's API key: got %d, want 18 (ApiVersions)", key)
 			}
 			_, _ = c.Write(answer(binary.BigEndian.Uint32(request[4:])))
 		}()
@@ -234,16 +233,16 @@ func TestHealthcheck_over_Kafka(t *testing.T) {
 		return append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...)
 	}
 	if r := execute(t, nil, "healthcheck", "--http=off", answerWith(t, kafka)); r.code != 0 {
-		t.Errorf("a broker: %+v", r)
+		t.Errorf("a Kafka broker: got %+v, want exit code 0", r)
 	}
 	stranger := func(uint32) []byte { return []byte("HTTP/1.1 400 Bad Request\r\n\r\n") }
 	if r := execute(t, nil, "healthcheck", "--http=off", answerWith(t, stranger)); r.code != 1 ||
 		!strings.Contains(r.errOut, "not a Kafka broker") {
-		t.Errorf("something else: %+v", r)
+		t.Errorf("an HTTP server: got %+v, want exit code 1 and that it is not a Kafka broker", r)
 	}
 	silent := func(uint32) []byte { return nil }
 	if r := execute(t, nil, "healthcheck", "--http=off", answerWith(t, silent)); r.code != 1 {
-		t.Errorf("silence: %+v", r)
+		t.Errorf("a server that doesn't respond: got %+v, want exit code 1", r)
 	}
 }
 

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"reflect"
 	"testing"
 
 	"github.com/spf13/pflag"
@@ -29,7 +28,8 @@ func TestForTests_ignores_the_variables_of_other_brokers_and_of_the_service(t *t
 	cfg, err := configForTests(t)
 	testkit.Check(t, err)
 	if !cfg.InMemory() || cfg.Profile != config.ProfileDev || cfg.HTTP != "127.0.0.1:0" {
-		t.Errorf("data in %v, profile %s, HTTP at %s", cfg.DataDirs, cfg.Profile, cfg.HTTP)
+		t.Errorf("got data in %v, profile %s and HTTP at %s, want memory, dev and 127.0.0.1:0",
+			cfg.DataDirs, cfg.Profile, cfg.HTTP)
 	}
 }
 
@@ -44,7 +44,5 @@ func TestForTests_reports_dialable_addresses_and_the_first_user(t *testing.T) {
 	cfg, err := configForTests(t, "--user=alice:s/cret")
 	testkit.Check(t, err)
 	want := testBrokerInfo{Bootstrap: "127.0.0.1:1", URL: "http://alice:s%2Fcret@[::1]:2"}
-	if got := newTestBrokerInfo(cfg, "[::]:1", "[::1]:2"); !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v, want %+v", got, want)
-	}
+	expect.Equal(t, "the broker's addresses", newTestBrokerInfo(cfg, "[::]:1", "[::1]:2"), want)
 }

@@ -28,13 +28,13 @@ func TestHelp_wraps_to_the_width_and_lists_every_flag_once(t *testing.T) {
 			for line := range strings.Lines(help) {
 				preformatted := line[0] <= ' ' && strings.Contains(cmd.Long+"\n"+cmd.Example+"\n", line)
 				if len([]rune(line)) > width+1 && len(strings.Fields(line)) > 1 && !preformatted {
-					t.Errorf("%s at width %d: %q", cmd.CommandPath(), width, line)
+					t.Errorf("the help of %s has a line beyond %d columns: %q", cmd.CommandPath(), width, line)
 				}
 			}
 			cmd.Flags().VisitAll(func(f *pflag.Flag) {
 				entry := regexp.MustCompile(`(?m)^  (-., )?--` + regexp.QuoteMeta(f.Name) + `\s`)
 				if n := len(entry.FindAllString(help, -1)); !f.Hidden && n != 1 {
-					t.Errorf("%s lists --%s %d times", cmd.CommandPath(), f.Name, n)
+					t.Errorf("%s lists --%s %d times, want once", cmd.CommandPath(), f.Name, n)
 				}
 			})
 		}
@@ -72,10 +72,10 @@ func TestHelp_groups_the_flags_of_the_broker(t *testing.T) {
 func TestHelp_appends_the_default_unless_the_description_explains_it(t *testing.T) {
 	root := newRoot()
 	if got := flagEntry(root.Flag("log-level")).description; !strings.HasSuffix(got, " Default: info") {
-		t.Errorf("--log-level: %s", got)
+		t.Errorf("the help of --log-level: got %q, want the default info appended", got)
 	}
 	if got := flagEntry(root.Flag("node-id")).description; strings.Contains(got, "Default:") {
-		t.Errorf("--node-id: %s", got)
+		t.Errorf("the help of --node-id: got %q, want no default appended", got)
 	}
 	// A command that replaces the description gets the default appended again.
 	adopt, _, err := root.Find([]string{"adopt"})
@@ -83,14 +83,14 @@ func TestHelp_appends_the_default_unless_the_description_explains_it(t *testing.
 		t.Fatal(err)
 	}
 	if got := flagEntry(adopt.Flag("node-id")).description; !strings.HasSuffix(got, " Default: 1") {
-		t.Errorf("adopt --node-id: %s", got)
+		t.Errorf("the help of adopt --node-id: got %q, want the default 1 appended", got)
 	}
 	restore, _, err := root.Find([]string{"restore"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := flagEntry(restore.Flag("node-id")).description; strings.Contains(got, "Default:") {
-		t.Errorf("restore --node-id: %s", got)
+		t.Errorf("the help of restore --node-id: got %q, want no default appended", got)
 	}
 }
 
@@ -138,7 +138,7 @@ func TestHelp_is_short_and_help_all_has_every_flag(t *testing.T) {
 	t.Setenv("COLUMNS", "80")
 	short := execute(t, nil, "--help").out
 	if lines := strings.Count(short, "\n"); lines > 90 || strings.Contains(short, "--internal-ca") {
-		t.Errorf("--help has %d lines:\n%s", lines, short)
+		t.Errorf("--help has %d lines, want at most 90 and no --internal-ca:\n%s", lines, short)
 	}
 	for _, want := range []string{"--data-dir", "--help-all", "consume", "kafka-topics", "rpk"} {
 		if !strings.Contains(short, want) {
@@ -148,7 +148,7 @@ func TestHelp_is_short_and_help_all_has_every_flag(t *testing.T) {
 	all := execute(t, nil, "--help-all")
 	if all.code != 0 || all.ran != nil || !strings.Contains(all.out, "--internal-ca") ||
 		!strings.Contains(all.out, "Client commands") {
-		t.Errorf("--help-all: %+v", all)
+		t.Errorf("--help-all: got %+v, want exit code 0, all flags and commands, and no broker started", all)
 	}
 }
 

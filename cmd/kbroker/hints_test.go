@@ -51,7 +51,7 @@ func TestHints(t *testing.T) {
 		r := execute(t, nil, strings.Fields(line)...)
 		if r.code != 2 || !strings.Contains(r.errOut, want) || !strings.Contains(r.errOut, "--help") ||
 			strings.Count(r.errOut, "\n") != 1 {
-			t.Errorf("kbroker %s: exit code %d, %q doesn't say %q", line, r.code, r.errOut, want)
+			t.Errorf("kbroker %s: got exit code %d and %q, want 2 and one line with %q and --help", line, r.code, r.errOut, want)
 		}
 	}
 }

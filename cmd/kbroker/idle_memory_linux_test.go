@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestWhenIdle(t *testing.T) {
@@ -14,14 +16,10 @@ func TestWhenIdle(t *testing.T) {
 		go whenIdle(ctx, func() { calls++ })
 		time.Sleep(3 * idleInterval) // simulated time, which uses almost no CPU
 		synctest.Wait()
-		if calls != 3 {
-			t.Errorf("%d calls in three idle intervals", calls)
-		}
+		expect.Equal(t, "calls in three idle intervals", calls, 3)
 		stop()
 		time.Sleep(idleInterval)
-		if calls != 3 {
-			t.Error("a call after the end")
-		}
+		expect.Equal(t, "calls one interval after the cancellation", calls, 3)
 	})
 }
 
@@ -34,7 +32,7 @@ func TestIdle(t *testing.T) {
 		{idleInterval / 20, false}, // a few hundred records per second
 	} {
 		if got := idle(c.used); got != c.want {
-			t.Errorf("%v of CPU time in %v: idle is %v", c.used, idleInterval, got)
+			t.Errorf("%v of CPU time in %v: idle is %v, want %v", c.used, idleInterval, got, c.want)
 		}
 	}
 }

@@ -39,18 +39,18 @@ func TestLogVerify_exit_code_says_whether_anything_is_wrong(t *testing.T) {
 	dir, log := dataDirectory(t)
 	if r := execute(t, nil, "log", "verify", dir); r.code != 0 || !strings.HasPrefix(r.out, "checked ") ||
 		!strings.Contains(r.out, "batches=1 records=1") {
-		t.Errorf("a good one: %+v", r)
+		t.Errorf("an intact log: got %+v, want exit code 0 and 1 batch with 1 record checked", r)
 	}
 	testkit.Check(t, os.Remove(strings.TrimSuffix(log, ".log")+".index"))
 	if r := execute(t, nil, "log", "verify", dir); r.code != 1 || !strings.HasPrefix(r.out, "mend ") {
-		t.Errorf("no index: %+v", r)
+		t.Errorf("a missing index: got %+v, want exit code 1 and a line that starts with mend", r)
 	}
 	b, err := os.ReadFile(log)
 	testkit.Check(t, err)
 	testkit.Check(t, os.WriteFile(log, b[:len(b)-1], 0o644))
 	r := execute(t, nil, "log", "verify", dir)
 	if r.code != 1 || !strings.Contains(r.out, "would truncate") || !strings.Contains(r.errOut, "found problems") {
-		t.Errorf("a torn batch: %+v", r)
+		t.Errorf("a torn batch: got %+v, want exit code 1 and that recovery would truncate it", r)
 	}
 	r = execute(t, nil, "log", "verify", "--json", "--quiet", filepath.Dir(log))
 	for line := range strings.Lines(r.out) {
@@ -62,7 +62,7 @@ func TestLogVerify_exit_code_says_whether_anything_is_wrong(t *testing.T) {
 		}
 	}
 	if after, err := os.ReadFile(log); err != nil || len(after) != len(b)-1 {
-		t.Errorf("the file was changed: %d bytes, %v", len(after), err)
+		t.Errorf("the segment after log verify: got %d bytes, %v, want it unchanged at %d", len(after), err, len(b)-1)
 	}
 }
 
@@ -76,12 +76,12 @@ func TestLogDump(t *testing.T) {
 		}
 	}
 	if r := execute(t, nil, "log", "dump", "--key=nobody", dir); r.code != 0 || r.out != "" {
-		t.Errorf("another key: %+v", r)
+		t.Errorf("log dump of an absent key: got %+v, want exit code 0 and no output", r)
 	}
 	r := execute(t, nil, "log", "dump", "--json", log)
 	for line := range strings.Lines(r.out) {
 		if !json.Valid([]byte(line)) {
-			t.Errorf("not JSON: %s", line)
+			t.Errorf("log dump --json: got the line %q, want JSON", line)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestLog_rejects_invalid_command_lines(t *testing.T) {
 		{"log", "dump", "--limit=-1", "."}, {"log", "dump", "--from-offset=-1", "."},
 		{"log", "verify", "--max-batch=0", "."}, {"log", "nope"}} {
 		if r := execute(t, nil, args...); r.code != 2 {
-			t.Errorf("%v: exit code %d", args, r.code)
+			t.Errorf("kbroker %v: got exit code %d, want 2", args, r.code)
 		}
 	}
 	missing := filepath.Join(t.TempDir(), "missing")

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestManual_has_a_page_for_each_command_with_its_own_flags(t *testing.T) {
@@ -36,14 +38,12 @@ func TestManual_has_a_page_for_each_command_with_its_own_flags(t *testing.T) {
 
 func TestRoff_escapes_what_would_be_a_request(t *testing.T) {
 	const text, want = "a-b \\ c\n\n.TH\n'x", "a\\-b \\e c\n.PP\n\\&.TH\n\\&'x"
-	if got := roff(text); got != want {
-		t.Errorf("%q, want %q", got, want)
-	}
+	expect.Equal(t, "the escaped text", roff(text), want)
 }
 
 func TestHelp_lists_the_flags_of_the_commands_above_but_not_the_brokers(t *testing.T) {
 	r := execute(t, nil, "topic", "create", "--help")
 	if !strings.Contains(r.out, "--client-config") || strings.Contains(r.out, "--disk-budget") {
-		t.Errorf("the help is\n%s", r.out)
+		t.Errorf("the help of topic create: want --client-config and no --disk-budget, got:\n%s", r.out)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -40,17 +41,13 @@ func TestAnnounce(t *testing.T) {
 	var out, log strings.Builder
 	announceReady(cfg, &broker.Broker{}, slog.New(slog.NewTextHandler(&log, nil)), &out, &log)
 	if out.String() != "Kafka Server started, at last\n" || log.Len() > 0 {
-		t.Errorf("printed %q, logged %q", out.String(), log.String())
+		t.Errorf("printed %q and logged %q, want the text of --ready-text and no log", out.String(), log.String())
 	}
-	if state := heard(manager); state != "READY=1" {
-		t.Errorf("the manager was told %q", state)
-	}
+	expect.Equal(t, "the notification to systemd", heard(manager), "READY=1")
 }
 
 func TestSystemd_doesnt_wait_for_the_other_brokers_of_a_cluster(t *testing.T) {
 	manager := systemd(t)
 	defer notifySystemdAfter(slog.New(slog.DiscardHandler), 0)()
-	if state := heard(manager); state != "READY=1" {
-		t.Errorf("the manager was told %q", state)
-	}
+	expect.Equal(t, "the notification to systemd", heard(manager), "READY=1")
 }

@@ -33,7 +33,7 @@ func TestEnvironmentFile_is_read_as_systemd_reads_it(t *testing.T) {
 	got := environmentFile("# A=no\n; B=no\nwords\n\n C = a b \r\n" +
 		"D=\"a \\\"b\\\" \\n\"\nE='a\nb\\'\nF=a\\\nb\nG=a=\"b\"\nH=")
 	if want := []string{"C=a b", `D=a "b" \n`, "E=a\nb\\", "F=ab", `G=a="b"`, "H="}; !slices.Equal(got, want) {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("the variables: got %q, want %q", got, want)
 	}
 }
 
@@ -57,10 +57,10 @@ func TestConfig_shows_the_files_of_an_unresponsive_service(t *testing.T) {
 			r)
 	}
 	if r := execute(t, nil, "config", "--node-id=3"); strings.Contains(r.out, "production") || r.errOut != "" {
-		t.Errorf("with a flag: %+v", r)
+		t.Errorf("config --node-id=3: got %+v, want neither the service's settings nor a note", r)
 	}
 	if r := execute(t, nil, "config", "--running"); r.code != 1 {
-		t.Errorf("with --running: %+v", r)
+		t.Errorf("config --running: got %+v, want exit code 1", r)
 	}
 }
 

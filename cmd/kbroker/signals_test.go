@@ -18,13 +18,13 @@ func TestSignals_within_one_second_count_as_one(t *testing.T) {
 			signals <- syscall.SIGTERM
 			synctest.Wait()
 			if len(insisted) > 0 {
-				t.Fatal("a signal that was told twice ended the process")
+				t.Fatal("a signal that was repeated within a second counts as a second signal, want it ignored")
 			}
 		}
 		time.Sleep(time.Millisecond)
 		signals <- os.Interrupt
 		if s := <-insisted; s != os.Interrupt {
-			t.Errorf("the signal that insists: got %v, want an interrupt", s)
+			t.Errorf("the second signal: got %v, want an interrupt", s)
 		}
 	})
 }

@@ -62,7 +62,8 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 			r := execute(t, nil, "status", server.Listener.Addr().String())
 			if !strings.Contains(r.out, want) || (r.code == 1) != strings.HasPrefix(want, "!") ||
 				strings.Count(r.out+r.errOut, "\n") > statusLines {
-				t.Errorf("exit code %d:\n%s%s", r.code, r.out, r.errOut)
+				t.Errorf("want %q in at most %d lines, and exit code 1 only for a problem; got exit code %d:\n%s%s",
+					want, statusLines, r.code, r.out, r.errOut)
 			}
 		})
 	}

@@ -2,8 +2,9 @@ package config
 
 import (
 	"reflect"
-	"slices"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestAuthorizer_ACL_01(t *testing.T) {
@@ -26,7 +27,6 @@ func TestAuthorizer_ACL_01(t *testing.T) {
 	}
 	cfg := mustLoad(t, given{file: map[string]string{
 		"server.properties": "super.users=User:a\nallow.everyone.if.no.acl.found=true"}})
-	if !slices.Equal(cfg.Ignored, []string{"allow.everyone.if.no.acl.found", "super.users"}) {
-		t.Error("without an authorizer, only these are ignored:", cfg.Ignored)
-	}
+	expect.Equal(t, "ignored settings without an authorizer", cfg.Ignored,
+		[]string{"allow.everyone.if.no.acl.found", "super.users"})
 }

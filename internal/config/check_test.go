@@ -113,7 +113,7 @@ func TestCheck_CFGAPI_11_messages_match_Kafka(t *testing.T) {
 				got = err.Error()
 			}
 			if got != tt.want {
-				t.Errorf("got  %s\nwant %s", got, tt.want)
+				t.Errorf("the error of Check:\ngot  %s\nwant %s", got, tt.want)
 			}
 		})
 	}
@@ -128,11 +128,11 @@ func TestTable_is_consistent(t *testing.T) {
 		before := ""
 		for _, k := range table(scope) {
 			if k.Name <= before {
-				t.Errorf("%s stands after %s", k.Name, before)
+				t.Errorf("%s comes after %s, want the table sorted and without duplicates", k.Name, before)
 			}
 			before = k.Name
 			if k.Scope != scope || k.Doc == "" {
-				t.Errorf("%s: scope %v, doc %q", k.Name, k.Scope, k.Doc)
+				t.Errorf("%s: got scope %v and description %q, want scope %v and a description", k.Name, k.Scope, k.Doc, scope)
 			}
 			vendor, _, _ := strings.Cut(k.Name, ".") // no later Kafka will use a vendor's prefix
 			if k.Own != (vendor == "kbroker" || vendor == "confluent" || vendor == "redpanda" || vendor == "zookeeper") {
@@ -151,7 +151,7 @@ func TestTable_is_consistent(t *testing.T) {
 		}
 	}
 	if _, ok := Lookup(Topic, "message.downconversion.enable"); ok { // CFGT-24
-		t.Error("message.downconversion.enable exists")
+		t.Error("the table has message.downconversion.enable, which Kafka has removed")
 	}
 }
 

@@ -6,6 +6,6 @@ func TestEnvironment_the_variables_of_clients_are_no_mistake(t *testing.T) {
 	b := &builder{}
 	err := b.readEnvironment(map[string]string{"KBROKER_BROKER": "localhost:9092", "KBROKER_URL": "http://localhost:9644"})
 	if err != nil || len(b.unknown) > 0 {
-		t.Errorf("%v, unknown: %q", err, b.unknown)
+		t.Errorf("reading the environment: got error %v and the unknown variables %q, want neither", err, b.unknown)
 	}
 }

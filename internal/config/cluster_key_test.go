@@ -32,7 +32,8 @@ func TestClusterKeyFile_warns_if_the_encoding_changes_the_key(t *testing.T) {
 			got, err := New(Given{Own: map[string][]string{"join": {"127.0.0.1:7946"}, "cluster-key-file": {file}}})
 			testkit.Check(t, err)
 			if string(got.Cluster.Key) != c.key || (got.Cluster.KeyNote != "") != c.note {
-				t.Errorf("the key is %q, the note %q", string(got.Cluster.Key), got.Cluster.KeyNote)
+				t.Errorf("got the key %q and the note %q, want %q and a note: %t",
+					string(got.Cluster.Key), got.Cluster.KeyNote, c.key, c.note)
 			}
 		})
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -16,10 +17,10 @@ const clusterKey = "0123456789abcdef"
 
 func TestCluster_is_nil_without_cluster_settings(t *testing.T) {
 	if c := mustLoad(t, given{}); c.Cluster != nil || c.NodeID != 1 {
-		t.Errorf("%+v, node %d", c.Cluster, c.NodeID)
+		t.Errorf("got the cluster %+v and node ID %d, want no cluster and 1", c.Cluster, c.NodeID)
 	}
 	if c := mustLoad(t, given{env: map[string]string{"KBROKER_CLUSTER_KEY": clusterKey}}); c.Cluster != nil {
-		t.Errorf("a key alone makes a cluster: %+v", c.Cluster)
+		t.Errorf("with only a cluster key: got the cluster %+v, want none", c.Cluster)
 	}
 }
 
@@ -60,7 +61,7 @@ func TestCluster_settings(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			c := mustLoad(t, tc.given)
 			if c.Cluster == nil || !reflect.DeepEqual(*c.Cluster, tc.want) || c.NodeID != tc.node {
-				t.Errorf("%#v, node %d", c.Cluster, c.NodeID)
+				t.Errorf("got %#v and node ID %d, want %#v and %d", c.Cluster, c.NodeID, tc.want, tc.node)
 			}
 		})
 	}
@@ -106,7 +107,7 @@ func TestCluster_rejects_invalid_settings(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			_, err := load(t, given{args: tc.args})
 			if err == nil {
-				t.Fatal("it is taken")
+				t.Fatalf("loading: got no error, want one with %q", tc.want)
 			}
 			for _, want := range tc.want {
 				if !strings.Contains(err.Error(), want) {
@@ -127,9 +128,7 @@ func TestCluster_the_key_is_never_shown(t *testing.T) {
 	for _, args := range [][]string{{"--join=a", "--cluster-key=" + clusterKey},
 		{"--join=a", "--cluster-key-file=" + file}} {
 		c := mustLoad(t, given{args: args})
-		if string(c.Cluster.Key) != clusterKey {
-			t.Errorf("the key is %q", string(c.Cluster.Key))
-		}
+		expect.Equal(t, "the cluster key", string(c.Cluster.Key), clusterKey)
 		asJSON, err := json.Marshal(c.Cluster)
 		testkit.Check(t, err)
 		shown := fmt.Sprintf("%v %+v %#v %s %v", c.Cluster, *c.Cluster, *c.Cluster, asJSON, c.Effective(true))
@@ -145,7 +144,8 @@ func TestCluster_assigned_ID_becomes_the_node_ID(t *testing.T) {
 	testkit.Check(t, err)
 	id, _ := next.Static.Get("node.id")
 	if next.NodeID != 5 || id != "5" || next.Static.Int("broker.id") != 5 || c.NodeID != -1 {
-		t.Errorf("node %d, node.id %s, before %d", next.NodeID, id, c.NodeID)
+		t.Errorf("got node ID %d, node.id %s, broker.id %d and the original's ID %d, want 5, 5, 5 and -1",
+			next.NodeID, id, next.Static.Int("broker.id"), c.NodeID)
 	}
 }
 

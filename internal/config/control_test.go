@@ -25,7 +25,7 @@ func TestControl_does_not_bypass_authentication_or_ACLs(t *testing.T) {
 			t.Errorf("%s: control %t and console %s, want %t", c.name, got.Control, got.UI, c.want)
 		}
 		if got.AdvertisedAtRunTime != (c.want && got.Profile == ProfileDev) {
-			t.Errorf("%s: PUT /advertised: %t", c.name, got.AdvertisedAtRunTime)
+			t.Errorf("%s: got AdvertisedAtRunTime=%t, want %t", c.name, got.AdvertisedAtRunTime, !got.AdvertisedAtRunTime)
 		}
 	}
 }

@@ -13,7 +13,7 @@ func TestISODuration(t *testing.T) {
 		"+P+1D": 24 * time.Hour, "PT1,5S": 1500 * time.Millisecond, "PT1.S": time.Second,
 	} {
 		if got, ok := ISODuration(s); !ok || got != want {
-			t.Errorf("%s: %v, %v, want %v", s, got, ok, want)
+			t.Errorf("ISODuration(%q): got %v, %v, want %v, true", s, got, ok, want)
 		}
 	}
 	for _, s := range []string{"", "P", "PT", "P1", "1D", "PT1D", "P1H", "PT1.5H", "PT1S2M", "P-1D", "-P1D", "PTxS",

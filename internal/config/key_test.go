@@ -27,7 +27,7 @@ func TestShown_has_hidden_and_own_settings_only_where_they_are_set(t *testing.T)
 			t.Errorf("%s is shown where it isn't set", k.Name)
 		}
 		if shown := Shown(Topic, map[string]string{k.Name: "1"}); !slices.Contains(shown, k) || len(shown) != len(kafkas)+1 {
-			t.Errorf("with %s, %d settings are shown; Kafka has %d", k.Name, len(shown), len(kafkas))
+			t.Errorf("with %s set, %d settings are shown, want it and Kafka's %d", k.Name, len(shown), len(kafkas))
 		}
 	}
 }
@@ -38,7 +38,7 @@ func TestReference_lists_kbroker_settings_separately(t *testing.T) {
 	ours, _, _ = strings.Cut(ours, "\n## ")
 	const row = "| `kbroker.colour` | The topic's colour. | string | null |  | immediately |"
 	if strings.Contains(kafkas, own.Name) || !strings.Contains(ours, row) {
-		t.Errorf("our own settings:\n%s", ours)
+		t.Errorf("want the row %q only in the section of kbroker's settings, which is:\n%s", row, ours)
 	}
 	if strings.Contains(ours, "### Client metrics") {
 		t.Error("a scope without settings has a table")

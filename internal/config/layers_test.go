@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -220,24 +221,14 @@ func TestEffective_CFGAPI_14_the_smallest_unit_wins(t *testing.T) {
 func TestLayers_typed_values(t *testing.T) {
 	l := Layers{Topic: map[string]string{"retention.ms": "+12", "preallocate": "True", "min.cleanable.dirty.ratio": ".25",
 		"cleanup.policy": "compact, delete"}}
-	if n := l.Long(Topic, "retention.ms"); n != 12 {
-		t.Errorf("retention.ms is %d", n)
-	}
-	if n := l.Int(Topic, "segment.bytes"); n != 1<<30 {
-		t.Errorf("segment.bytes is %d", n)
-	}
+	expect.Equal(t, "retention.ms", l.Long(Topic, "retention.ms"), 12)
+	expect.Equal(t, "segment.bytes", l.Int(Topic, "segment.bytes"), 1<<30)
 	if !l.Bool(Topic, "preallocate") {
-		t.Error("preallocate is false")
+		t.Error("preallocate: got false, want true")
 	}
-	if d := l.Double(Topic, "min.cleanable.dirty.ratio"); d != 0.25 {
-		t.Errorf("min.cleanable.dirty.ratio is %v", d)
-	}
-	if list := l.List(Topic, "cleanup.policy"); !slices.Equal(list, []string{"compact", "delete"}) {
-		t.Errorf("cleanup.policy is %v", list)
-	}
-	if v := l.Effective(Broker, "log.retention.ms"); v != "" {
-		t.Errorf("a null value is %q", v)
-	}
+	expect.Equal(t, "min.cleanable.dirty.ratio", l.Double(Topic, "min.cleanable.dirty.ratio"), 0.25)
+	expect.Equal(t, "cleanup.policy", l.List(Topic, "cleanup.policy"), []string{"compact", "delete"})
+	expect.Equal(t, "the null value of log.retention.ms", l.Effective(Broker, "log.retention.ms"), "")
 }
 
 func TestResolve_CFGAPI_06_sensitive_values_stay_inside(t *testing.T) {
@@ -246,6 +237,6 @@ func TestResolve_CFGAPI_06_sensitive_values_stay_inside(t *testing.T) {
 	k, _ := Lookup(Broker, "ssl.keystore.password")
 	e := Layers{Static: static, Broker: map[string]string{"ssl.keystore.password": "other"}}.Resolve(k)
 	if e.Value != nil || len(e.Synonyms) != 2 || e.Synonyms[0].Value != nil || e.Synonyms[1].Value != nil {
-		t.Errorf("a password is shown: %+v", e)
+		t.Errorf("ssl.keystore.password: got %+v, want no value, and 2 synonyms without values", e)
 	}
 }

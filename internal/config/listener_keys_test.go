@@ -31,7 +31,7 @@ func TestLookupBroker_CFGAPI_02_settings_of_one_listener(t *testing.T) {
 			listener, base := SplitListenerName(name)
 			got = fmt.Sprintf("%s %s %s", listener, base, k.Type)
 			if k.Name != name {
-				t.Errorf("%s is named %s", name, k.Name)
+				t.Errorf("the key of %s is named %s, want the same name", name, k.Name)
 			}
 		}
 		if got != want {
@@ -47,7 +47,7 @@ func TestLookupBroker_CFGAPI_02_settings_of_one_listener(t *testing.T) {
 		"sasl.kerberos.kinit.cmd": false, "socket.send.buffer.bytes": false,
 	} {
 		if k, _ := LookupBroker("listener.name.in." + name); k.Effect != want {
-			t.Errorf("whether a listener's %s has an effect: %t", name, k.Effect)
+			t.Errorf("whether a listener's %s has an effect: got %t, want %t", name, k.Effect, want)
 		}
 	}
 	expect.Equal(t, "the setting's name for a listener", ListenerName("INTERNAL", "max.connections"),
@@ -75,7 +75,7 @@ func TestResolve_CFGAPI_02_listener_setting_falls_back_to_the_broker_setting(t *
 		t.Errorf("max.connections of listener IN: got %d, set=%t, want 5, set=true", n, set)
 	}
 	if n, set := l.Listener("OUT", "max.connections"); set {
-		t.Errorf("another listener has %d", n)
+		t.Errorf("max.connections of listener OUT: got %d, want it unset", n)
 	}
 	l.Cluster = map[string]string{name: " 7 ", "max.connections": "70"}
 	if got, want := shown(l), "7 from 3, "+name+"= 7  3, max.connections=70 3, "+name+
@@ -84,7 +84,7 @@ func TestResolve_CFGAPI_02_listener_setting_falls_back_to_the_broker_setting(t *
 	}
 	l.Broker = map[string]string{name: "9"}
 	if n, _ := l.Listener("IN", "max.connections"); n != 9 {
-		t.Errorf("set for the broker: %d", n)
+		t.Errorf("max.connections of listener IN, set for the broker: got %d, want 9", n)
 	}
 }
 
@@ -106,7 +106,7 @@ func TestNew_CFGB_18_listener_limits_are_accepted_and_shown(t *testing.T) {
 	}
 	if _, err := New(Given{Own: map[string][]string{"data-dir": {MemoryDataDir}},
 		Kafka: map[string]string{"listener.name.plaintext.max.connections": "x"}}); err == nil {
-		t.Error("a bad value is taken")
+		t.Error("a listener's max.connections=x: got no error, want one")
 	}
 }
 

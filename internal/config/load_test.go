@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -63,9 +62,7 @@ func mustLoad(t *testing.T, g given) *Config {
 func TestLoad_defaults_to_the_dev_profile(t *testing.T) {
 	c := mustLoad(t, given{})
 	want := []Listener{{Name: "PLAINTEXT", Addresses: []string{"localhost:9092"}}}
-	if !reflect.DeepEqual(c.Listeners, want) {
-		t.Errorf("listeners %+v", c.Listeners)
-	}
+	expect.Equal(t, "the listeners", c.Listeners, want)
 	if c.Profile != ProfileDev || !c.ClampReplicas || !c.AdvertisedAtRunTime || c.Durability != DurabilityOS ||
 		c.NodeID != 1 || c.HTTP != "127.0.0.1:9644" {
 		t.Errorf("the configuration: got %+v, want the dev profile's defaults, node ID 1 and HTTP on loopback", c)
@@ -75,10 +72,11 @@ func TestLoad_defaults_to_the_dev_profile(t *testing.T) {
 		t.Errorf("the configuration: got %+v, want ./kbroker-data, text logs at level INFO, and nothing ignored", c)
 	}
 	if c.Static.Int("group.initial.rebalance.delay.ms") != 0 || !c.Static.Bool("auto.create.topics.enable") {
-		t.Error("the dev profile's properties don't hold")
+		t.Errorf("the dev profile: want group.initial.rebalance.delay.ms=0 and auto.create.topics.enable=true, got %v",
+			c.Static.Settings())
 	}
 	if c.MemoryBudget < minMemoryBudget {
-		t.Errorf("a budget of %d bytes", c.MemoryBudget)
+		t.Errorf("the memory budget: got %d bytes, want at least %d", c.MemoryBudget, minMemoryBudget)
 	}
 }
 
@@ -88,12 +86,14 @@ func TestLoad_the_production_profile(t *testing.T) {
 		t.Errorf("the production profile: got %+v, want fsync, and neither clamped replicas nor run-time advertising", c)
 	}
 	if c.Static.Int("group.initial.rebalance.delay.ms") != 3000 || c.Static.Bool("auto.create.topics.enable") {
-		t.Error("the production profile's properties don't hold")
+		t.Errorf("production: want group.initial.rebalance.delay.ms=3000 and auto.create.topics.enable=false, got %v",
+			c.Static.Settings())
 	}
 	c = mustLoad(t, given{args: []string{"--profile=production", "--durability=os", "--set",
 		"auto.create.topics.enable=true"}})
 	if c.Durability != DurabilityOS || !c.Static.Bool("auto.create.topics.enable") {
-		t.Error("what is set doesn't win over the profile")
+		t.Errorf("overriding the profile: got durability %v and auto.create.topics.enable=%t, want os and true",
+			c.Durability, c.Static.Bool("auto.create.topics.enable"))
 	}
 }
 
@@ -103,7 +103,7 @@ func TestLoad_flag_over_environment_over_file_over_default(t *testing.T) {
 	env := map[string]string{"KBROKER_NODE_ID": "2", "KAFKA_LOG_RETENTION_MS": "2", "KAFKA_NUM_PARTITIONS": "2"}
 	c := mustLoad(t, given{args: []string{"--node-id=1", "--set", "log.retention.ms=1"}, env: env, file: file})
 	if c.NodeID != 1 || c.LogLevel != slog.LevelWarn {
-		t.Errorf("node %d, level %v", c.NodeID, c.LogLevel)
+		t.Errorf("got node ID %d and log level %v, want the flag's 1 and the file's WARN", c.NodeID, c.LogLevel)
 	}
 	for name, want := range map[string]int64{"log.retention.ms": 1, "num.partitions": 2, "message.max.bytes": 3,
 		"node.id": 1} {
@@ -114,14 +114,14 @@ func TestLoad_flag_over_environment_over_file_over_default(t *testing.T) {
 	for name, want := range map[string]OriginKind{"log.retention.ms": FromFlag, "num.partitions": FromEnvironment,
 		"message.max.bytes": FromFile, "node.id": FromFlag} {
 		if got := c.Static.Origin(name).Kind; got != want {
-			t.Errorf("%s comes from %v", name, c.Static.Origin(name))
+			t.Errorf("%s comes from %v, want an origin of kind %v", name, c.Static.Origin(name), want)
 		}
 	}
 	if c := mustLoad(t, given{env: env, file: file}); c.NodeID != 2 {
-		t.Errorf("node %d: the environment doesn't win over the file", c.NodeID)
+		t.Errorf("the node ID: got %d, want the environment's 2", c.NodeID)
 	}
 	if c := mustLoad(t, given{file: file}); c.NodeID != 3 {
-		t.Errorf("node %d: the file doesn't win over the default", c.NodeID)
+		t.Errorf("the node ID: got %d, want the file's 3", c.NodeID)
 	}
 }
 
@@ -130,12 +130,10 @@ func TestLoad_every_setting_by_flag_environment_and_file(t *testing.T) {
 		t.Helper()
 		wantListeners := []Listener{{Name: "PLAINTEXT", Addresses: []string{"0.0.0.0:1", "[::1]:2"},
 			AdvertisedHost: "kafka.example.com", AdvertisedPort: 9}}
-		if !reflect.DeepEqual(c.Listeners, wantListeners) {
-			t.Errorf("listeners %+v", c.Listeners)
-		}
+		expect.Equal(t, "the listeners", c.Listeners, wantListeners)
 		if want := []SeedTopic{{Name: "a", Partitions: 3}, {Name: "b"}, {Name: "c", Partitions: 1}}; !slices.Equal(c.Topics,
 			want) {
-			t.Errorf("topics %+v", c.Topics)
+			t.Errorf("the topics: got %+v, want %+v", c.Topics, want)
 		}
 		if !c.InMemory() || c.HTTP != "" || c.Profile != ProfileProduction || c.NodeID != 7 || c.MemoryBudget != 64<<20 ||
 			c.DiskBudget != 1<<30 || c.DiskSoftPercent != 70 || c.LogLevel != slog.LevelDebug || c.LogFormat != LogJSON ||
@@ -143,7 +141,8 @@ func TestLoad_every_setting_by_flag_environment_and_file(t *testing.T) {
 			t.Errorf("the configuration: got %+v, want each setting to have its given value", c)
 		}
 		if c.Static.Long("log.retention.ms") != 5 || c.Static.Long("num.partitions") != 4 {
-			t.Error("the properties don't hold")
+			t.Errorf("got log.retention.ms=%d and num.partitions=%d, want 5 and 4",
+				c.Static.Long("log.retention.ms"), c.Static.Long("num.partitions"))
 		}
 	}
 	t.Run("flags", func(t *testing.T) {
@@ -279,7 +278,7 @@ func TestLoad_errors_name_the_setting_and_its_valid_values(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			c, err := load(t, tt.given)
 			if err == nil {
-				t.Fatalf("accepted: %+v", c)
+				t.Fatalf("loading: got %+v, want an error with %q", c, tt.want)
 			}
 			for _, part := range tt.want {
 				if !strings.Contains(err.Error(), part) {
@@ -326,15 +325,13 @@ func TestLoad_a_combined_mode_node_starts_unchanged(t *testing.T) {
 			{Name: "INTERNAL", Addresses: []string{"0.0.0.0:29092"}, AdvertisedHost: "kafka", AdvertisedPort: 29092},
 			{Name: "EXTERNAL", Addresses: []string{"0.0.0.0:9092"}, AdvertisedHost: "localhost", AdvertisedPort: 9092},
 		}
-		if !reflect.DeepEqual(c.Listeners, want) {
-			t.Errorf("listeners %+v", c.Listeners)
-		}
+		expect.Equal(t, "the listeners", c.Listeners, want)
 		if c.NodeID != 4 || c.ClusterID != "MkU3OEVBNTcwNTJENDM2Qk" || !slices.Equal(c.DataDirs, []string{"/data"}) {
 			t.Errorf("the configuration: got %+v, want node ID 4, the given cluster ID and the directory /data", c)
 		}
 		if want := []string{"confluent.balancer.enable", "controller.quorum.voters",
 			"inter.broker.protocol.version"}; !slices.Equal(c.Ignored, want) {
-			t.Errorf("ignored are %v", c.Ignored)
+			t.Errorf("ignored settings: got %v, want %v", c.Ignored, want)
 		}
 	})
 	t.Run("server.properties", func(t *testing.T) {
@@ -359,15 +356,11 @@ log.retention.check.interval.ms=300000
 `}})
 		want := []Listener{{Name: "PLAINTEXT", Addresses: []string{":9092"}, AdvertisedHost: "localhost",
 			AdvertisedPort: 9092}}
-		if !reflect.DeepEqual(c.Listeners, want) {
-			t.Errorf("listeners %+v", c.Listeners)
-		}
-		if !slices.Equal(c.DataDirs, []string{"/tmp/kraft-combined-logs"}) {
-			t.Errorf("data in %v", c.DataDirs)
-		}
+		expect.Equal(t, "the listeners", c.Listeners, want)
+		expect.Equal(t, "the data directories", c.DataDirs, []string{"/tmp/kraft-combined-logs"})
 		if want := []string{"controller.quorum.bootstrap.servers", "num.network.threads",
 			"socket.send.buffer.bytes"}; !slices.Equal(c.Ignored, want) {
-			t.Errorf("ignored are %v", c.Ignored)
+			t.Errorf("ignored settings: got %v, want %v", c.Ignored, want)
 		}
 	})
 }
@@ -433,7 +426,7 @@ func TestLoad_data_directory_precedence(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			if c := mustLoad(t, tt.given); !slices.Equal(c.DataDirs, tt.want) || c.MetadataDir != tt.metadata {
-				t.Errorf("data in %v, metadata in %q", c.DataDirs, c.MetadataDir)
+				t.Errorf("got data in %v and metadata in %q, want %v and %q", c.DataDirs, c.MetadataDir, tt.want, tt.metadata)
 			}
 		})
 	}
@@ -473,10 +466,10 @@ func TestEffective_shows_sources_and_hides_secrets(t *testing.T) {
 	r := rows["ssl.keystore.password"]
 	expect.Equal(t, "the value of ssl.keystore.password", r.Value, "[hidden]")
 	if _, shown := rows["log.retention.hours"]; shown {
-		t.Error("a default is shown")
+		t.Error("Effective(false) has the default of log.retention.hours, want it omitted")
 	}
 	if all := c.Effective(true); len(all) < 350 {
-		t.Errorf("%d settings with defaults", len(all))
+		t.Errorf("Effective(true): got %d settings, want at least 350", len(all))
 	}
 }
 
@@ -484,9 +477,8 @@ func TestEffective_describes_defaults_that_depend_on_the_cluster_size(t *testing
 	c, err := New(Given{Own: map[string][]string{"join": {"127.0.0.1:7946"}, "gossip": {"127.0.0.1:7946"},
 		"internal": {"127.0.0.1:9093"}}})
 	testkit.Check(t, err)
-	if got := effective(c, "default.replication.factor"); got != "the number of brokers, up to 3" {
-		t.Errorf("default.replication.factor is %s", got)
-	}
+	expect.Equal(t, "default.replication.factor", effective(c, "default.replication.factor"),
+		"the number of brokers, up to 3")
 }
 
 func TestPropertyOfVariable(t *testing.T) {
@@ -509,7 +501,7 @@ func TestParseSize(t *testing.T) {
 	}
 	for _, s := range []string{"", "-1", "1x", "99999999999999999999", "9999999999G", "1.5", "1,5G", "1.G"} {
 		if n, err := parseSize(s); err == nil {
-			t.Errorf("%q is %d", s, n)
+			t.Errorf("parseSize(%q): got %d, want an error", s, n)
 		}
 	}
 }
@@ -544,7 +536,7 @@ func TestMachineMemory(t *testing.T) {
 				testkit.Check(t, os.WriteFile(path, []byte(content), 0o600))
 			}
 			if got, contained := memoryUnder(root); got != tt.want || contained != tt.contained {
-				t.Errorf("%d contained %v, want %d %v", got, contained, tt.want, tt.contained)
+				t.Errorf("the memory limit: got %d, contained=%v, want %d, contained=%v", got, contained, tt.want, tt.contained)
 			}
 		})
 	}

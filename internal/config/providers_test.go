@@ -43,7 +43,8 @@ func TestProviders_resolve(t *testing.T) {
 	c := mustLoad(t, withProviders(t, "num.partitions=${file:{dir}/secrets:count}", "log.dirs=/${env:KAFKA_SECRET}"))
 	if c.Static.Int("num.partitions") != 7 || c.DataDirs[0] != "/xyzzy" || len(c.Warnings) > 0 ||
 		strings.Join(c.Ignored, " ") != "confluent.license" {
-		t.Errorf("data in %v, warnings %v, ignored %v", c.DataDirs, c.Warnings, c.Ignored)
+		t.Errorf("got %d partitions, data in %v, warnings %v, ignored %v; want 7, /xyzzy, none, confluent.license",
+			c.Static.Int("num.partitions"), c.DataDirs, c.Warnings, c.Ignored)
 	}
 }
 
@@ -68,7 +69,7 @@ func TestProviders_reject_unresolvable_references(t *testing.T) {
 		_, err := load(t, withProviders(t, "ssl.key.password="+value))
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "line 8: ssl.key.password") ||
 			strings.Contains(err.Error(), "xyzzy") {
-			t.Errorf("%s: %v, want %s", value, err, want)
+			t.Errorf("%s: got error %v, want %q with the line and the property, and without the secret", value, err, want)
 		}
 	}
 }

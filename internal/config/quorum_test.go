@@ -86,13 +86,15 @@ func TestDynamicQuorum_which_nodes_bootstrap(t *testing.T) {
 			testkit.Check(t, err)
 			if c.expect == singleNode {
 				if _, err := os.Stat(filepath.Join(got.DataDirs[0], quorumFormatFile)); got.Cluster != nil || err == nil {
-					t.Fatalf("cluster %+v, format file: %v", got.Cluster, err)
+					t.Fatalf("got the cluster %+v and the format file's error %v, want no cluster and no file", got.Cluster, err)
 				}
 				return
 			}
 			if got.Cluster == nil || got.Cluster.BootstrapExpect != c.expect || len(got.Cluster.Join) != c.joins ||
 				got.ClusterID != someClusterID || len(got.Warnings) > 0 || slices.Contains(got.Ignored, bootstrapServers) {
-				t.Errorf("cluster %q: %+v, warnings %v, ignored %v", got.ClusterID, got.Cluster, got.Warnings, got.Ignored)
+				t.Errorf("got cluster %q: %+v, warnings %v, ignored %v; want %q, BootstrapExpect %d, %d to join, no warnings, "+
+					"and the bootstrap servers used", got.ClusterID, got.Cluster, got.Warnings, got.Ignored, someClusterID, c.expect,
+					c.joins)
 			}
 		})
 	}

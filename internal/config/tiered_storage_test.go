@@ -58,10 +58,11 @@ func TestTieredStorageLocation(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg := mustLoad(t, c.given)
 			if cfg.TieredStorage.Location != c.location || cfg.Static.Bool(tieringEnable) != (c.location != "") {
-				t.Errorf("location %q, enabled %t", cfg.TieredStorage.Location, cfg.Static.Bool(tieringEnable))
+				t.Errorf("got the location %q, enabled=%t, want %q, enabled=%t",
+					cfg.TieredStorage.Location, cfg.Static.Bool(tieringEnable), c.location, c.location != "")
 			}
 			if got := fmt.Sprint(cfg.Warnings); !strings.Contains(got, c.warning) || c.warning == "" && got != "[]" {
-				t.Errorf("warnings: %s", got)
+				t.Errorf("the warnings: got %s, want %q", got, c.warning)
 			}
 		})
 	}
@@ -74,11 +75,11 @@ func TestAivensS3SettingsAreUsedAndTheirSecretsAreNeverShown(t *testing.T) {
 	expect.Equal(t, "tiered storage", c.TieredStorage, want)
 	if !slices.Equal(c.Ignored, []string{"remote.log.metadata.manager.listener.name",
 		"remote.log.storage.manager.class.name", "rsm.config.chunk.size"}) {
-		t.Errorf("ignored: %v", c.Ignored)
+		t.Errorf("ignored settings: got %v, want the listener name, the class name and the chunk size", c.Ignored)
 	}
 	if shown := fmt.Sprintf("%+v %+v %+v", c.TieredStorage, c.Effective(true), c.Static.Settings()); strings.Contains(
 		shown, "xyzzy") {
-		t.Error("a secret is shown")
+		t.Errorf("the printed settings: want no secret, got %s", shown)
 	}
 }
 
@@ -114,7 +115,7 @@ func TestRemoteCacheFitsTheMemoryBudget(t *testing.T) {
 	for flag, want := range map[string]int64{"--memory-budget=4GiB": 128 << 20, "--memory-budget=256MiB": 64 << 20,
 		"--memory-budget=16MiB": 16 << 20, "--set=" + RemoteCacheBytes + "=1073741824": 1 << 30} {
 		if got := mustLoad(t, arguments("--tiered-storage=s3://b", flag)).Static.Long(RemoteCacheBytes); got != want {
-			t.Errorf("%s: %d bytes", flag, got)
+			t.Errorf("the cache with %s: got %d bytes, want %d", flag, got, want)
 		}
 	}
 }

@@ -50,6 +50,6 @@ func TestTopics_invalid_entries_are_reported(t *testing.T) {
 func TestTopics_invalid_KAFKA_CREATE_TOPICS_entries_are_skipped(t *testing.T) {
 	c := mustLoad(t, variables("KAFKA_CREATE_TOPICS=a:2,a:3,b:none,c:1:1:compact --config=segment.ms=1000"))
 	if got := fmt.Sprint(c.Topics); got != "[a:2 c:1:1:compact]" || len(c.Warnings) != 3 {
-		t.Errorf("the topics are %s, the warnings %v", got, c.Warnings)
+		t.Errorf("got the topics %s and the warnings %v, want [a:2 c:1:1:compact] and 3 warnings", got, c.Warnings)
 	}
 }

@@ -120,11 +120,11 @@ func TestPath_expands_like_a_shell(t *testing.T) {
 		}
 	}
 	if got, err := Path("$NOWHERE/a"); err == nil || !strings.Contains(err.Error(), "NOWHERE") {
-		t.Errorf("a variable that isn't there gives %q, %v", got, err)
+		t.Errorf("a path with an unset variable: got %q, %v, want an error that names it", got, err)
 	}
 	testkit.Check(t, os.MkdirAll(filepath.Join("~", "a"), 0o755))
 	if got, err := Path("~/a"); err != nil || got != "~/a" {
-		t.Errorf("a folder of that very name is left for %q, %v", got, err)
+		t.Errorf("an existing directory named ~/a: got %q, %v, want it unexpanded", got, err)
 	}
 }
 
@@ -137,9 +137,7 @@ func TestLoad_expands_paths(t *testing.T) {
 		"properties":  {file: map[string]string{"server.properties": "log.dirs=\"~/a\", \"~/b\"\n"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := strings.Join(mustLoad(t, g).DataDirs, " "); got != "/home/kafka/a /home/kafka/b" {
-				t.Errorf("the data are in %s", got)
-			}
+			expect.Equal(t, "the data directories", strings.Join(mustLoad(t, g).DataDirs, " "), "/home/kafka/a /home/kafka/b")
 		})
 	}
 }
@@ -164,7 +162,7 @@ func TestLoad_suggests_the_closest_name_for_a_typo(t *testing.T) {
 	if got, want := strings.Join(c.Ignored, ", "),
 		"KBROKER_DEMO, KBROKER_PORT (did you mean "+
 			"KBROKER_LISTEN?)"; got != want {
-		t.Errorf("ignored are %s", got)
+		t.Errorf("ignored variables: got %q, want %q", got, want)
 	}
 }
 
@@ -190,10 +188,10 @@ func TestEnvironment_ignores_Kubernetes_service_variables(t *testing.T) {
 		}
 	}
 	if c := mustLoad(t, given{env: env}); len(c.Ignored)+len(c.Warnings) > 0 {
-		t.Errorf("ignored are %v, with the warnings %v", c.Ignored, c.Warnings)
+		t.Errorf("got the ignored settings %v and the warnings %v, want neither", c.Ignored, c.Warnings)
 	}
 	if _, err := load(t, given{env: map[string]string{"KBROKER_HTTP_PORT": "80"}}); err == nil {
-		t.Error("a typing mistake passes for a service")
+		t.Error("KBROKER_HTTP_PORT=80: got no error, want it rejected as a typo")
 	}
 }
 

@@ -29,14 +29,14 @@ func TestUsers_enable_authentication_on_the_default_listener(t *testing.T) {
 			t.Fatal(err)
 		}
 		if name, password := c.FirstUser(); name != "alice" || string(password) != "xyzzy" {
-			t.Errorf("the first user is %s", name)
+			t.Errorf("the first user: got %s:%s, want alice:xyzzy", name, string(password))
 		}
 		users := c.Users()
 		if len(users) != 2 || string(users["alice"]) != "xyzzy" || string(users["bob"]) != "a:b" {
-			t.Errorf("%d users, or others", len(users))
+			t.Errorf("the users: got %v, want alice and bob with their passwords", users)
 		}
 		if shown := fmt.Sprintf("%+v %#v", c.Effective(true), users); strings.Contains(shown, "xyzzy") {
-			t.Error("a password is shown")
+			t.Errorf("the printed settings: want no password, got %s", shown)
 		}
 	}
 }
@@ -59,7 +59,7 @@ func TestUsers_refuse(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := withUsers(t, c.own)
 			if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "secret") {
-				t.Errorf("%v, want %s", err, c.want)
+				t.Errorf("got error %v, want one with %q and without the password", err, c.want)
 			}
 		})
 	}
@@ -72,6 +72,6 @@ func TestUsers_empty_file_is_allowed_if_authentication_is_required_anyway(t *tes
 	c := mustLoad(t, given{args: []string{"--user-file", empty, "--listen", "SASL_PLAINTEXT://localhost:9092",
 		"--set", "sasl.enabled.mechanisms=SCRAM-SHA-256"}})
 	if said := fmt.Sprint(c.Warnings); !strings.Contains(said, "contains no users") {
-		t.Errorf("the warnings are %s", said)
+		t.Errorf("the warnings: got %s, want that the file contains no users", said)
 	}
 }

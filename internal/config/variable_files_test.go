@@ -29,8 +29,8 @@ func TestVariableFiles(t *testing.T) {
 	}})
 	if !c.InMemory() || c.NodeID != 7 || c.Static.Int("num.partitions") != 12 || c.ClusterID != "from-a-file" ||
 		string(c.Users()["alice"]) != "secret" {
-		t.Errorf("read %v, node %d, %d partitions, cluster %s, users %v", c.DataDirs, c.NodeID,
-			c.Static.Int("num.partitions"), c.ClusterID, c.Users())
+		t.Errorf("got data in %v, node %d, %d partitions, cluster %s, users %v; want memory, 7, 12, from-a-file, alice",
+			c.DataDirs, c.NodeID, c.Static.Int("num.partitions"), c.ClusterID, c.Users())
 	}
 	for name, want := range map[string]map[string]string{
 		"environment KAFKA_NUM_PARTITIONS_FILE: KAFKA_NUM_PARTITIONS is also set": {

@@ -22,11 +22,11 @@ func TestVoters_on_several_machines_form_a_cluster(t *testing.T) {
 	own, err := load(t, given{args: []string{"--cluster-key=" + clusterKey}, env: map[string]string{
 		"KAFKA_CONTROLLER_QUORUM_VOTERS": three, "CLUSTER_ID": "x"}})
 	if err != nil || string(own.Cluster.Key) != clusterKey || own.Cluster.KeyNote != "" {
-		t.Errorf("with a key of its own: %+v, %v", own.Cluster, err)
+		t.Errorf("with --cluster-key: got %+v, %v, want that key and no note", own.Cluster, err)
 	}
 	_, err = load(t, given{env: map[string]string{"KAFKA_CONTROLLER_QUORUM_VOTERS": "1@a:1,2@a:2", "CLUSTER_ID": "x"}})
 	if err == nil || !strings.Contains(err.Error(), "--join") {
-		t.Errorf("a name twice: %v", err)
+		t.Errorf("two voters on one host: got error %v, want one that suggests --join", err)
 	}
 }
 
@@ -136,7 +136,7 @@ controller.listener.names=CONTROLLER
 			if got.Cluster == nil || got.Cluster.BootstrapExpect != c.expect || !slices.Equal(got.Cluster.Join, c.join) ||
 				got.Cluster.Gossip != c.gossip || got.Cluster.Internal != c.internal || got.HTTP != c.http ||
 				got.Cluster.Key != "" {
-				t.Errorf("%+v, HTTP at %s", got.Cluster, got.HTTP)
+				t.Errorf("got the cluster %+v and HTTP at %s, want no key and the values of %+v", got.Cluster, got.HTTP, c)
 			}
 		})
 	}
@@ -159,7 +159,8 @@ func TestControllerListeners_omit_the_ports_that_kbroker_uses(t *testing.T) {
 			"KAFKA_CONTROLLER_QUORUM_VOTERS": c.voters, "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
 			"KAFKA_LISTENERS": "PLAINTEXT://:9092,CONTROLLER://" + c.listener}})
 		if !slices.Equal(got.ControllerListeners, c.want) {
-			t.Errorf("%+v: got %q", c, got.ControllerListeners)
+			t.Errorf("controller listeners for voters %s and listener %s: got %q, want %q",
+				c.voters, c.listener, got.ControllerListeners, c.want)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func TestWarnings_name_the_setting_and_what_was_meant(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			got := mustLoad(t, g).Warnings
 			if len(got) != 1 || !strings.Contains(got[0].String(), want) || strings.Contains(got[0].String(), "xyzzy") {
-				t.Errorf("the warnings are %v", got)
+				t.Errorf("the warnings: got %v, want one with %q and without the secret", got, want)
 			}
 		})
 	}
@@ -78,7 +78,7 @@ func TestWarnings_none_for_what_is_in_order(t *testing.T) {
 
 func TestWarnings_what_is_warned_of_is_not_applied(t *testing.T) {
 	if c := mustLoad(t, variables("KAFKA_NUM_PARTITION=5")); c.Static.Int("num.partitions") != 1 {
-		t.Error("a mistyped variable counts")
+		t.Errorf("num.partitions with a misspelled variable: got %d, want the default 1", c.Static.Int("num.partitions"))
 	}
 }
 
@@ -89,7 +89,7 @@ func TestWarnings_are_bounded(t *testing.T) {
 	}
 	if got := mustLoad(t, serverProperties(lines...)).Warnings; len(got) != maxWarnings+1 ||
 		!strings.Contains(got[maxWarnings].Text, "omitted") {
-		t.Errorf("%d warnings", len(got))
+		t.Errorf("got %d warnings, want %d and a note that the rest is omitted", len(got), maxWarnings)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestLoad_refuses_what_would_be_less_safe_than_asked_for(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			if _, err := load(t, g); err == nil || !strings.Contains(err.Error(), want) ||
 				strings.Contains(err.Error(), "xyzzy") {
-				t.Errorf("the error is %v", err)
+				t.Errorf("loading: got error %v, want one with %q and without the secret", err, want)
 			}
 		})
 	}
@@ -126,7 +126,7 @@ func TestLoad_refuses_what_would_be_less_safe_than_asked_for(t *testing.T) {
 		name, value, _ := strings.Cut(variable, "=")
 		g.env[name] = value
 		if c := mustLoad(t, g); string(c.Cluster.Key) != key {
-			t.Errorf("with %s the key is another", name)
+			t.Errorf("the cluster key with %s: got %q, want %q", name, string(c.Cluster.Key), key)
 		}
 	}
 	mustLoad(t, arguments("--tls-cert=a", "--tls-key=b", "--http-tls", "--listen=PLAINTEXT://:1"))
@@ -169,11 +169,12 @@ func TestImageUsers(t *testing.T) {
 	g := variables("KAFKA_CLIENT_USERS=alice;bob", "KAFKA_CLIENT_PASSWORDS=a, b", "KAFKA_INTER_BROKER_PASSWORD=c,d",
 		"KAFKA_BROKER_USER=bob", "KAFKA_BROKER_PASSWORD=other")
 	if c := mustLoad(t, g); len(c.ImageUsers()) > 0 || c.Listeners[0].Protocol != Plaintext {
-		t.Error("the users count without a listener that asks for them")
+		t.Errorf("without a SASL listener: got the users %v and protocol %s, want none and PLAINTEXT",
+			c.ImageUsers(), c.Listeners[0].Protocol)
 	}
 	g.env["KAFKA_CFG_LISTENERS"] = "SASL_PLAINTEXT://:1"
 	if u := mustLoad(t, g).ImageUsers(); len(u) != 3 || u["alice"] != "a" || u["bob"] != "b" || u["user"] != "c,d" {
-		t.Errorf("the users are %v, or have other passwords", u)
+		t.Errorf("the users: got %v, want alice, bob and user, with the first password given for each", u)
 	}
 }
 
@@ -181,6 +182,6 @@ func TestLoad_takes_what_Kafka_takes(t *testing.T) {
 	mustLoad(t, serverProperties("log.retention.hours=0", "log.retention.ms=1000"))
 	mustLoad(t, serverProperties("controller.quorum.voters=", "controller.quorum.bootstrap.servers=localhost:9093"))
 	if _, err := load(t, serverProperties("log.retention.hours=1", "log.retention.minutes=0")); err == nil {
-		t.Error("a retention of 0 that counts is taken")
+		t.Error("an effective retention of 0 minutes: got no error, want one")
 	}
 }

@@ -90,12 +90,13 @@ func TestRun_lends_its_broker_to_one_member_at_a_time(t *testing.T) {
 func TestRun_learns_of_its_members(t *testing.T) {
 	r := startRun(t)
 	if _, err := Join(t.Context(), "x"+r.Invitation(), nil); err == nil || r.HadMembers() {
-		t.Errorf("a member with a wrong secret got the error %v, and counts: %t", err, r.HadMembers())
+		t.Errorf("joining with a wrong secret: got error %v and HadMembers=%t, want an error and false", err, r.HadMembers())
 	}
 
 	m := testkit.Must(Join(t.Context(), r.Invitation(), nil))
 	if m.Broker != nil || !r.HadMembers() {
-		t.Errorf("a member that only joined got the broker %q, and counts: %t", m.Broker, r.HadMembers())
+		t.Errorf("joining without borrowing: got the broker %q and HadMembers=%t, want none and true",
+			m.Broker, r.HadMembers())
 	}
 
 	for range 2 {
