@@ -14,7 +14,7 @@ import (
 )
 
 // A user's new password is accepted by every broker, and the old one is rejected. Existing connections stay open.
-func TestCluster_SASL_09_a_new_password(t *testing.T) {
+func TestCluster_SASL_09_a_new_password_replaces_the_old_one_on_every_broker(t *testing.T) {
 	ctx := testContext(t)
 	c := kbrokertest.StartCluster(t, 2, kbrokertest.Set("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
 		kbrokertest.Flag("user", "admin:secret"), kbrokertest.Set("connection.failed.authentication.delay.ms", "0"))

@@ -47,7 +47,7 @@ func loginAs(t *testing.T, b *kbrokertest.Broker, m sasl.Mechanism) *kadm.Client
 	return kadm.NewClient(cl)
 }
 
-func TestAuthentication_DTOK_03_by_delegation_token(t *testing.T) {
+func TestAuthentication_DTOK_03_accepts_a_delegation_token_until_it_expires(t *testing.T) {
 	ctx := testContext(t)
 	b := startSASL(t, "sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512",
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config", plainUsers, "delegation.token.secret.key", "key")
@@ -82,7 +82,7 @@ func TestAuthentication_DTOK_03_by_delegation_token(t *testing.T) {
 	}
 }
 
-func TestAuthentication_SASL_10_by_OAuth_token(t *testing.T) {
+func TestAuthentication_SASL_10_accepts_an_OAuth_token_only_for_the_expected_audience(t *testing.T) {
 	ctx := testContext(t)
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	testkit.Check(t, err)

@@ -29,7 +29,7 @@ func bubbleClient(t *testing.T, addrs []string, dial func(context.Context, strin
 }
 
 // A member that disappears without leaving the group loses its partitions after the session timeout, here 45 seconds.
-func TestNoPort_a_session_that_times_out(t *testing.T) {
+func TestNoPort_a_session_times_out_in_virtual_time(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := kbrokertest.Start(t, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))
 		alive := true
@@ -72,7 +72,7 @@ func TestNoPort_a_session_that_times_out(t *testing.T) {
 }
 
 // A transaction that its producer leaves open is aborted after its timeout, here 10 minutes.
-func TestNoPort_a_transaction_that_times_out(t *testing.T) {
+func TestNoPort_a_transaction_times_out_in_virtual_time(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := kbrokertest.Start(t, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))
 		writer := bubbleClient(t, []string{b.Addr()}, b.Dial, kgo.DefaultProduceTopic("orders"), kgo.TransactionalID("shop"),
@@ -90,7 +90,7 @@ func TestNoPort_a_transaction_that_times_out(t *testing.T) {
 }
 
 // A partitioned broker keeps its partitions until its session expires. Then another broker becomes their leader.
-func TestNoPort_a_cluster_that_loses_a_leader(t *testing.T) {
+func TestNoPort_a_cluster_replaces_a_lost_leader_in_virtual_time(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := kbrokertest.StartCluster(t, 3, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))
 		cl := bubbleClient(t, c.Addrs(), c.Dial, kgo.DefaultProduceTopic("orders"))

@@ -16,7 +16,7 @@ import (
 
 // The coordinator, the partition leaders and their followers are on different brokers. All have finished their work
 // when advancing the clock returns.
-func TestClock_of_a_cluster(t *testing.T) {
+func TestClock_Advance_completes_the_due_work_on_every_broker(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3)
 	other := clusterClient(t, c)
@@ -57,7 +57,7 @@ func TestClock_of_a_cluster(t *testing.T) {
 }
 
 // If the coordinator stops before a transaction times out, the next coordinator aborts the transaction at its timeout.
-func TestClock_TXN_27_of_a_cluster_whose_coordinator_moves(t *testing.T) {
+func TestClock_TXN_27_a_new_coordinator_keeps_the_deadline_of_a_transaction(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3)
 	cl := clusterClient(t, c, kgo.TransactionalID("x"), kgo.TransactionTimeout(time.Minute))

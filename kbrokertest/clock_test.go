@@ -188,7 +188,7 @@ func TestClock_SHARE_04_locked_records_become_available_again(t *testing.T) {
 	}
 }
 
-func TestClock_timestamps_of_new_records(t *testing.T) {
+func TestClock_sets_the_log_append_time_of_new_records(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("t", 1), kbrokertest.Set("log.message.timestamp.type", "LogAppendTime"))
 	b.Clock().Freeze(t)
@@ -251,7 +251,7 @@ func TestClock_nothing_blocks_while_it_is_frozen(t *testing.T) {
 	}
 }
 
-func TestClock_over_HTTP(t *testing.T) {
+func TestClock_over_HTTP_applies_valid_changes_and_rejects_invalid_ones(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("t", 1), kbrokertest.Flag("http", "127.0.0.1:0"))
 	silentMember(t, b, "g", "t")
@@ -276,7 +276,7 @@ func TestClock_over_HTTP(t *testing.T) {
 }
 
 // In a bubble the broker's clock advances automatically, and can also be advanced explicitly.
-func TestClock_in_a_bubble(t *testing.T) {
+func TestClock_in_a_bubble_advances_without_moving_the_time_of_clients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := kbrokertest.Start(t, kbrokertest.NoPort(), kbrokertest.Topic("t", 1))
 		cl := bubbleClient(t, []string{b.Addr()}, b.Dial, kgo.DefaultProduceTopic("t"))

@@ -181,7 +181,7 @@ func produceAs(ctx context.Context, cl *kgo.Client, topic string, producer int64
 	return -1, ctx.Err()
 }
 
-func TestCluster_IDEM_10_batch_is_retried_on_the_next_leader(t *testing.T) {
+func TestCluster_IDEM_10_the_next_leader_deduplicates_a_retried_batch(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3)
 	ctx := testContext(t)
 	cl := clusterClient(t, c, kgo.MaxVersions(byName()))
@@ -214,7 +214,7 @@ func TestCluster_IDEM_10_batch_is_retried_on_the_next_leader(t *testing.T) {
 
 // Transactions span partitions of every broker, and every broker stops and comes back during one. Each transaction,
 // with the group offsets that it commits, must be visible as a whole or not at all.
-func TestCluster_TXN_23_TXN_27_TXN_24_transactions_over_all_brokers(t *testing.T) {
+func TestCluster_TXN_23_TXN_27_TXN_24_transactions_stay_atomic_while_brokers_restart(t *testing.T) {
 	testkit.Slow(t)
 	c := kbrokertest.StartCluster(t, 3)
 	for _, protocol := range []struct {

@@ -14,7 +14,7 @@ import (
 // t is the test whose body the examples show.
 var t *testing.T
 
-func TestExamples(test *testing.T) {
+func TestExamples_pass_as_tests(test *testing.T) {
 	test.Parallel()
 	for name, example := range map[string]func(){"Start": ExampleStart, "StartCluster": ExampleStartCluster,
 		"NoPort": ExampleNoPort} {

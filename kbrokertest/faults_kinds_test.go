@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-func TestFail_by_record_contents(t *testing.T) {
+func TestFail_rejects_only_batches_with_a_matching_record(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 2))
 	poison := kgo.Record{Key: []byte(`{"id": 7}`), Value: []byte(strings.Repeat("poison ", 100)),
 		Headers: []kgo.RecordHeader{{Key: "tenant", Value: []byte("a")}}}
@@ -59,7 +59,7 @@ func inBubble(t *testing.T, opts ...kgo.Opt) (*kbrokertest.Broker, *kgo.Client) 
 	return b, cl
 }
 
-func TestFail_jitter_and_bandwidth(t *testing.T) {
+func TestFail_jitter_and_bandwidth_delay_responses_reproducibly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, cl := inBubble(t)
 		took := func(value string) time.Duration {
@@ -115,7 +115,7 @@ func TestFail_releases_responses_once_the_fault_is_removed(t *testing.T) {
 	})
 }
 
-func TestFail_between_brokers(t *testing.T) {
+func TestFail_between_brokers_stalls_the_replication_of_only_its_topic(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Topic("orders", 1), kbrokertest.Topic("bills", 1))
 	cl := clusterClient(t, c)
 	send(t, cl, "orders", "first")

@@ -73,7 +73,7 @@ func TestFail_producer_writes_once_despite_a_closed_connection(t *testing.T) {
 	}
 }
 
-func TestFail_fetch_without_a_response(t *testing.T) {
+func TestFail_NoAnswer_withholds_the_response_to_one_fetch(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	f := b.Fail(t, kbrokertest.Fault{API: "Fetch", Topic: "orders", NoAnswer: true})
 	cl := client(t, b, kgo.ConsumeTopics("orders"))
@@ -101,7 +101,7 @@ func TestFail_reset_releases_withheld_responses(t *testing.T) {
 	}
 }
 
-func TestFail_one_partition_of_several(t *testing.T) {
+func TestFail_hits_only_the_selected_partition(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 3))
 	cl := client(t, b, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordRetries(0), kgo.DisableIdempotentWrite())
 	b.Fail(t, kbrokertest.Fault{API: "Produce", Topic: "orders", Partition: new(int32(1)), Error: "message_too_large"})
@@ -131,7 +131,7 @@ func TestFail_one_partition_of_several(t *testing.T) {
 	}
 }
 
-func TestFail_a_fetch_whose_session_names_no_partitions(t *testing.T) {
+func TestFail_hits_a_partition_that_an_incremental_fetch_omits(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 2))
 	cl := client(t, b, kgo.ConsumeTopics("orders"), kgo.KeepRetryableFetchErrors())
 	writer := client(t, b)
@@ -156,7 +156,7 @@ func TestFail_a_fetch_whose_session_names_no_partitions(t *testing.T) {
 	testkit.Poll(t, cl, 3)
 }
 
-func TestFail_a_delay(t *testing.T) {
+func TestFail_delays_the_response(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	cl := client(t, b)
 	send(t, cl, "orders", "one")
@@ -178,7 +178,7 @@ func TestFail_client_is_throttled(t *testing.T) {
 	}
 }
 
-func TestFail_a_coordinator_that_is_loading(t *testing.T) {
+func TestFail_consumer_joins_despite_a_loading_coordinator(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	produce(t, b, "orders", "one")
 	var faults []*kbrokertest.Failure
@@ -218,7 +218,7 @@ func TestFail_the_same_seed_hits_the_same_requests(t *testing.T) {
 	}
 }
 
-func TestFail_one_broker_of_a_cluster(t *testing.T) {
+func TestFail_hits_only_the_selected_broker_even_after_its_restart(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 2, kbrokertest.Topic("orders", 2))
 	cl := testkit.Client(t, kgo.SeedBrokers(c.Addrs()...), kgo.MetadataMinAge(10*time.Millisecond))
 	f := c.Fail(t, kbrokertest.Fault{API: "ListGroups", Broker: new(int32(2)), Error: "COORDINATOR_LOAD_IN_PROGRESS",

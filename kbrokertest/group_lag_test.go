@@ -36,7 +36,7 @@ func metrics(t *testing.T, b *kbrokertest.Broker) string {
 
 // A group's coordinator shows the lag for all partitions that the group has committed offsets for, whichever brokers
 // have them.
-func TestMetrics_lag_of_remote_partitions(t *testing.T) {
+func TestMetrics_report_the_lag_of_partitions_on_other_brokers(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Flag("http", "127.0.0.1:0"))
 	cl := clusterClient(t, c, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	ctx, adm := testContext(t), kadm.NewClient(cl)

@@ -64,7 +64,7 @@ func TestStart_several_brokers_side_by_side_share_nothing(t *testing.T) {
 	}
 }
 
-func TestStart_in_parallel(t *testing.T) {
+func TestStart_is_safe_for_concurrent_use(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
@@ -76,7 +76,7 @@ func TestStart_in_parallel(t *testing.T) {
 	wg.Wait()
 }
 
-func TestTopic_is_there_with_its_partitions(t *testing.T) {
+func TestTopic_is_created_with_its_partitions(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("a", 3), kbrokertest.Topic("b", 0), kbrokertest.Set("num.partitions", "2"))
 	topics, err := kadm.NewClient(client(t, b)).ListTopics(t.Context())
 	testkit.Check(t, err)
@@ -199,7 +199,7 @@ func TestFlag_sets_kbroker_settings(t *testing.T) {
 	}
 }
 
-func TestHTTPAddr(t *testing.T) {
+func TestHTTPAddr_is_empty_unless_HTTP_is_enabled(t *testing.T) {
 	expect.Equal(t, "HTTPAddr by default", kbrokertest.Start(t).HTTPAddr(), "")
 	if a := kbrokertest.Start(t, kbrokertest.Flag("http", "127.0.0.1:0")).HTTPAddr(); !strings.HasPrefix(a, "127.0.0.1:") {
 		t.Errorf("HTTPAddr with the flag http: got %q, want a port of 127.0.0.1", a)

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-func TestMoveLeader_and_coordinator(t *testing.T) {
+func TestMoveLeader_and_MoveCoordinator_let_a_consumer_continue(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3)
 	c.MakeTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 1})

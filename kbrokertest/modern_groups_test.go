@@ -11,7 +11,7 @@ import (
 
 // A group protocol is disabled if its feature is disabled or if the broker config omits it. Share groups depend only on
 // the feature.
-func TestModernGroups_AV_12_disabled_protocols(t *testing.T) {
+func TestModernGroups_AV_12_disabled_protocols_return_UNSUPPORTED_VERSION(t *testing.T) {
 	features := map[string]string{"consumer": "group.version", "share": "share.version", "streams": "streams.version"}
 	for _, by := range []string{"feature", "setting"} {
 		t.Run(by, func(t *testing.T) {

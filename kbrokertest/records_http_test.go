@@ -50,7 +50,7 @@ func TestRecords_over_HTTP_keep_their_bytes_and_are_searchable(t *testing.T) {
 	}
 }
 
-func TestRecords_by_the_schemas_of_the_registry(t *testing.T) {
+func TestRecords_are_encoded_and_decoded_with_registered_schemas(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1), kbrokertest.Flag("http", "127.0.0.1:0"))
 	for subject, text := range map[string]string{"orders-key": `\"string\"`, "orders-value": `{\"type\": \"record\", ` +
 		`\"name\": \"Order\", \"fields\": [{\"name\": \"sum\", \"type\": \"long\"}]}`} {

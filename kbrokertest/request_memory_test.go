@@ -66,7 +66,7 @@ func widen(v reflect.Value, depth, n, at int) (found bool) {
 
 // A request with thousands of elements must not use more memory than package wire has reserved for it, so that the
 // reservation limits how many requests run concurrently.
-func TestRequests_CONN_22_take_the_memory_that_they_waited_for(t *testing.T) {
+func TestRequests_CONN_22_use_no_more_memory_than_they_reserved(t *testing.T) {
 	testkit.Slow(t)
 	const rows, slack = 3000, 256 << 10 // slack: memory that any request may take, plus the rest of the broker
 	b := kbrokertest.Start(t, kbrokertest.Set("auto.create.topics.enable", "false"))

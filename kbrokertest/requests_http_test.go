@@ -36,7 +36,7 @@ func callJSON(t *testing.T, b *kbrokertest.Broker, method, path string, result a
 	return resp.StatusCode
 }
 
-func TestRequests_over_HTTP(t *testing.T) {
+func TestRequests_over_HTTP_are_counted_and_listed_once_recording_starts(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1), kbrokertest.Flag("http", "127.0.0.1:0"))
 	cl := testkit.ClientOf(t, b.Addr(), kgo.ClientID("till"), kgo.ConsumerGroup("billing"))
 	var counted struct {
@@ -86,7 +86,7 @@ func TestRequests_over_HTTP(t *testing.T) {
 	}
 }
 
-func TestRequests_live(t *testing.T) {
+func TestRequests_are_streamed_until_the_broker_stops(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1), kbrokertest.Flag("http", "127.0.0.1:0"))
 	cl := testkit.ClientOf(t, b.Addr())
 	stream := call(t, b, "GET", "/requests?api=Produce&records=1", "text/event-stream")

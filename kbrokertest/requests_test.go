@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-func TestRequests_a_consumer_committed_once(t *testing.T) {
+func TestRequests_returns_a_commit_with_its_client_and_offsets(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	cl := testkit.ClientOf(t, b.Addr(), kgo.ClientID("till"), kgo.ConsumerGroup("billing"),
 		kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())

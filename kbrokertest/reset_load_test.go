@@ -17,9 +17,9 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// TestReset_under_load runs producers and group members while the broker is reset repeatedly. No client fails, no data
+// This test runs producers and group members while the broker is reset repeatedly. No client fails, no data
 // from before a reset survives it, and no record acknowledged after a reset is lost.
-func TestReset_under_load(t *testing.T) {
+func TestReset_under_load_removes_earlier_records_and_loses_no_later_ones(t *testing.T) {
 	testkit.Slow(t)
 	onOneAndThree(t, testLoad, kbrokertest.Topic("orders", 3), kbrokertest.Topic("payments", 3),
 		kbrokertest.Set("group.initial.rebalance.delay.ms", "0"))

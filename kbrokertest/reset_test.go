@@ -18,8 +18,7 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// TestReset checks that everything clients created is removed and that the initial topics are re-created.
-func TestReset(t *testing.T) {
+func TestReset_removes_what_clients_created_and_recreates_the_initial_topics(t *testing.T) {
 	t.Run("in memory", func(t *testing.T) { testReset(t) })
 	t.Run("on disk", func(t *testing.T) {
 		dir := t.TempDir()
@@ -148,8 +147,8 @@ func testClientsGoOn(t *testing.T, b controlled, addrs ...string) {
 	}
 }
 
-// TestReset_leaves_nothing_behind: a thousand resets need no more memory, goroutines or files than one.
-func TestReset_leaves_nothing_behind(t *testing.T) {
+// A thousand resets need no more memory, goroutines or files than one.
+func TestReset_leaks_no_memory_or_goroutines(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 3))
 	cl := testkit.ClientOf(t, b.Addr(), kgo.DefaultProduceTopic("orders"))
 	measure := func() (heap uint64, goroutines int) {

@@ -92,7 +92,7 @@ func failureOf(t *testing.T, test func(testing.TB)) string {
 
 // Under each scenario, the service with the matching bug fails its ordinary test, and its correct twin passes.
 // KBROKER_SCENARIO_RUNS sets the number of runs.
-func TestScenarios_expose_a_bug_and_pass_its_twin(t *testing.T) {
+func TestScenarios_fail_a_buggy_service_and_pass_a_correct_one(t *testing.T) {
 	runs := testkit.Must(strconv.Atoi(cmp.Or(os.Getenv("KBROKER_SCENARIO_RUNS"), "1")))
 	symptoms := map[string]string{
 		kbrokertest.Redelivery:    "invoices for 3 orders",
@@ -411,7 +411,7 @@ func TestOffsetGaps_follow_the_records_of_the_test_but_not_those_of_the_service(
 	})
 }
 
-func TestProduce_in_transactions(t *testing.T) {
+func TestProduce_in_transactions_exposes_only_committed_records_and_leaves_none_open(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startShop(t, 1)
 		value := func(v string) kbrokertest.NewRecord { return kbrokertest.NewRecord{Value: []byte(v)} }
@@ -489,7 +489,7 @@ func TestEachScenario_names_its_subtests_and_starts_each_with_the_same_data(t *t
 	}
 }
 
-func TestScenarios_over_HTTP(t *testing.T) {
+func TestScenarios_over_HTTP_are_validated_started_listed_and_ended(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1), kbrokertest.Flag("http", "127.0.0.1:0"))
 	for _, step := range []struct {
 		method, path, body string

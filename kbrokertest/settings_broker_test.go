@@ -41,7 +41,7 @@ func (k *settingsBroker) create(t *testing.T, topic string) (partitions, replica
 	return int(got.NumPartitions), int(got.ReplicationFactor), kerr.ErrorForCode(got.ErrorCode)
 }
 
-func TestCFGB_01_auto_create_topics_enable(t *testing.T) {
+func TestCFGB_01_auto_create_topics_enable_decides_whether_Metadata_creates_a_topic(t *testing.T) {
 	for value, want := range map[string]*kerr.Error{"true": nil, "false": kerr.UnknownTopicOrPartition} {
 		k := newSettingsBroker(t, kbrokertest.Set("auto.create.topics.enable", value))
 		if err := kerr.ErrorForCode(k.metadata(t, "a").ErrorCode); !same(err, want) {
@@ -60,7 +60,7 @@ func same(err error, want *kerr.Error) bool {
 	return errors.Is(err, want)
 }
 
-func TestCFGB_02_num_partitions_and_default_replication_factor(t *testing.T) {
+func TestCFGB_02_num_partitions_and_default_replication_factor_apply_to_new_topics(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("num.partitions", "3"), kbrokertest.Set("default.replication.factor", "2"))
 	expect.Equal(t, "partitions of an automatically created topic", len(k.metadata(t, "made-on-first-use").Partitions), 3)
 	if partitions, replicas, err := k.create(t, "made-on-purpose"); partitions != 3 || replicas != 1 || err != nil {
@@ -77,7 +77,7 @@ func TestCFGB_02_num_partitions_and_default_replication_factor(t *testing.T) {
 	}
 }
 
-func TestCFGB_03_delete_topic_enable(t *testing.T) {
+func TestCFGB_03_delete_topic_enable_false_rejects_deletions(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("delete.topic.enable", "false"), kbrokertest.Topic("t", 1))
 	for version, want := range map[int16]*kerr.Error{
 		1: kerr.InvalidRequest, 2: kerr.InvalidRequest, 3: kerr.TopicDeletionDisabled, 4: kerr.TopicDeletionDisabled,
@@ -100,7 +100,7 @@ func TestCFGB_03_delete_topic_enable(t *testing.T) {
 	}
 }
 
-func TestCFGB_04_fetch_max_bytes(t *testing.T) {
+func TestCFGB_04_fetch_max_bytes_limits_a_response_but_allows_one_batch(t *testing.T) {
 	sizes := func(setting ...kbrokertest.Option) (n int) {
 		k := newSettingsBroker(t, setting...)
 		req := kmsg.NewPtrFetchRequest()
@@ -139,7 +139,7 @@ func (k *settingsBroker) producers(t *testing.T, topic string) (ids []int64) {
 	return ids
 }
 
-func TestCFGB_15_producer_id_expiration_ms_holds_at_once(t *testing.T) {
+func TestCFGB_15_producer_id_expiration_ms_applies_immediately(t *testing.T) {
 	check := kbrokertest.Set("producer.id.expiration.check.interval.ms", checkMillis)
 	sent := func(id int64) []byte {
 		return batch.NewBuilder().SetProducer(id, 0, 0).Append(time.Now().UnixMilli(), []byte("k"), nil).Build()
@@ -187,7 +187,7 @@ func TestCFGB_15_producer_id_expiration_ms_holds_at_once(t *testing.T) {
 	expect.Equal(t, "producers after raising the static value", k.producers(t, topic), []int64{2})
 }
 
-func TestCFGB_19_max_incremental_fetch_session_cache_slots(t *testing.T) {
+func TestCFGB_19_max_incremental_fetch_session_cache_slots_limits_the_sessions(t *testing.T) {
 	for value, want := range map[string]bool{"0": false, "1": true} {
 		k := newSettingsBroker(t, kbrokertest.Set("max.incremental.fetch.session.cache.slots", value),
 			kbrokertest.Topic("t", 1))
@@ -205,7 +205,7 @@ func TestCFGB_19_max_incremental_fetch_session_cache_slots(t *testing.T) {
 	}
 }
 
-func TestCFGB_19_max_request_partition_size_limit(t *testing.T) {
+func TestCFGB_19_max_request_partition_size_limit_paginates_DescribeTopicPartitions(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("max.request.partition.size.limit", "2"), kbrokertest.Topic("t", 3))
 	cl := client(t, k.b)
 	req := kmsg.NewPtrDescribeTopicPartitionsRequest()
@@ -220,7 +220,7 @@ func TestCFGB_19_max_request_partition_size_limit(t *testing.T) {
 }
 
 // With the default of five minutes, retention doesn't run during this test.
-func TestCFGB_06_log_retention_check_interval_ms(t *testing.T) {
+func TestCFGB_06_log_retention_check_interval_ms_decides_when_retention_runs(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("log.retention.check.interval.ms", "300000"))
 	often := newSettingsBroker(t, kbrokertest.Set("log.retention.check.interval.ms", checkMillis))
 	for _, k := range []*settingsBroker{k, often} {
@@ -230,7 +230,7 @@ func TestCFGB_06_log_retention_check_interval_ms(t *testing.T) {
 	expect.Equal(t, "the log start offset before the first retention check", k.offset(t, "t", -2), 0)
 }
 
-func TestCFGB_16_the_topic_of_transactions_is_made_as_its_settings_say(t *testing.T) {
+func TestCFGB_16_transaction_state_topic_is_created_with_its_configs(t *testing.T) {
 	for _, c := range []struct {
 		options      []kbrokertest.Option
 		partitions   int
@@ -248,8 +248,8 @@ func TestCFGB_16_the_topic_of_transactions_is_made_as_its_settings_say(t *testin
 	}
 }
 
-// TestBrokerSettings_defaults checks what tools see of a broker with default settings. "null" means no value.
-func TestBrokerSettings_defaults(t *testing.T) {
+// This test checks what tools see of a broker with default settings. "null" means no value.
+func TestBrokerSettings_defaults_are_those_of_Kafka(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Flag("profile", "production"))
 	for id, settings := range map[string]string{
 		"CFGB_02": "num.partitions=1 default.replication.factor=1",
@@ -382,7 +382,7 @@ func TestSettings_CFGAPI_02_survive_a_restart(t *testing.T) {
 	k.shows(t, ofTopic(topic), "max.message.bytes", "5000", config.SourceStaticBroker)
 }
 
-func TestCFGB_23_the_broker_says_who_it_is(t *testing.T) {
+func TestCFGB_23_DescribeConfigs_shows_the_ID_rack_listeners_and_directories(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("broker.rack", "r1"))
 	for key, want := range map[string]string{
 		"node.id": "1", "broker.id": "1", "broker.rack": "r1", "listeners": "PLAINTEXT://127.0.0.1:",
@@ -397,8 +397,8 @@ func TestCFGB_23_the_broker_says_who_it_is(t *testing.T) {
 	}
 }
 
-// TestBrokerSettings_all_that_change_at_run_time_are_tried fails if a setting in the table has no test.
-func TestBrokerSettings_all_that_change_at_run_time_are_tried(t *testing.T) {
+// This test fails if a setting in the table has no test.
+func TestBrokerSettings_each_dynamic_one_has_a_test(t *testing.T) {
 	tried := []string{
 		"min.insync.replicas", "producer.id.expiration.ms", "max.connections", "max.connections.per.ip",
 		"max.connections.per.ip.overrides",
@@ -437,7 +437,7 @@ func TestBrokerSettings_all_that_change_at_run_time_are_tried(t *testing.T) {
 	}
 }
 
-func TestBrokerSettings_of_the_start_cannot_be_changed_CFGAPI_12(t *testing.T) {
+func TestBrokerSettings_CFGAPI_12_static_ones_cannot_be_changed(t *testing.T) {
 	k := newSettingsBroker(t)
 	for key, value := range map[string]string{
 		"auto.create.topics.enable": "false", "num.partitions": "2", "default.replication.factor": "2",

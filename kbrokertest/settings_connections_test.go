@@ -52,7 +52,7 @@ func answered(t *testing.T, c net.Conn, request []byte, within time.Duration) (a
 	return true, false
 }
 
-func TestCFGB_04_socket_request_max_bytes(t *testing.T) {
+func TestCFGB_04_socket_request_max_bytes_closes_the_connection_of_a_larger_request(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("socket.request.max.bytes", "2000"))
 	c := dial(t, k.b.Addr(), "127.0.0.1")
 	if ok, _ := answered(t, c, apiVersions(2000), patience); !ok {
@@ -63,7 +63,7 @@ func TestCFGB_04_socket_request_max_bytes(t *testing.T) {
 	}
 }
 
-func TestCFGB_18_connections_max_idle_ms(t *testing.T) {
+func TestCFGB_18_connections_max_idle_ms_closes_an_idle_connection(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("connections.max.idle.ms", "20"))
 	c := dial(t, k.b.Addr(), "127.0.0.1")
 	testkit.Check(t, c.SetDeadline(time.Now().Add(patience)))

@@ -46,7 +46,7 @@ func TestCFGB_09_offsets_topic_is_created_with_its_configs(t *testing.T) {
 	}
 }
 
-func TestCFGB_09_offsets_topic_compression_codec(t *testing.T) {
+func TestCFGB_09_offsets_topic_compression_codec_compresses_commits(t *testing.T) {
 	for value, want := range map[string]batch.Codec{"": batch.None, "0": batch.None, "1": batch.Gzip, "2": batch.Snappy,
 		"3": batch.LZ4, "4": batch.Zstd} {
 		options := []kbrokertest.Option{kbrokertest.Set("offsets.topic.num.partitions", "1"), kbrokertest.Topic("t", 1)}
@@ -86,7 +86,7 @@ func (k *settingsBroker) committed(t *testing.T, group string) int64 {
 	return ask[*kmsg.OffsetFetchResponse](t, k.cl, req).Topics[0].Partitions[0].Offset
 }
 
-func TestCFGB_10_offset_metadata_max_bytes(t *testing.T) {
+func TestCFGB_10_offset_metadata_max_bytes_rejects_longer_metadata(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("offset.metadata.max.bytes", "10"), kbrokertest.Topic("t", 1))
 	k.coordinator(t, "g")
 	expect.ErrorIs(t, "committing 11 bytes of metadata", k.commit(t, "g", strings.Repeat("m", 11), -1),
@@ -119,7 +119,7 @@ func TestCFGT_04_max_message_bytes_of_the_offsets_topic_applies_immediately(t *t
 	}
 }
 
-func TestCFGB_10_offsets_retention_check_interval_ms(t *testing.T) {
+func TestCFGB_10_offsets_retention_check_interval_ms_schedules_the_removal_of_expired_offsets(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("offsets.retention.check.interval.ms", checkMillis),
 		kbrokertest.Topic("t", 1))
 	k.coordinator(t, "g")
@@ -132,7 +132,7 @@ func TestCFGB_10_offsets_retention_check_interval_ms(t *testing.T) {
 
 // The minimum is one minute. So the test writes offsets with timestamps 90 seconds ago, which expire after the next
 // start.
-func TestCFGB_10_offsets_retention_minutes(t *testing.T) {
+func TestCFGB_10_offsets_retention_minutes_expires_older_offsets(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("offsets.topic.num.partitions", "1"), kbrokertest.Topic("t", 1))
 	k.coordinator(t, "g")
 	committed := time.Now().Add(-90 * time.Second)
@@ -164,7 +164,7 @@ func (k *settingsBroker) join(t *testing.T, group string, sessionMillis int32) e
 	return kerr.ErrorForCode(ask[*kmsg.JoinGroupResponse](t, cl, req).ErrorCode)
 }
 
-func TestCFGB_11_session_timeouts(t *testing.T) {
+func TestCFGB_11_session_timeouts_outside_the_limits_are_rejected(t *testing.T) {
 	for _, c := range []struct {
 		options []kbrokertest.Option
 		accepts []int32
@@ -188,14 +188,14 @@ func TestCFGB_11_session_timeouts(t *testing.T) {
 	}
 }
 
-func TestCFGB_11_group_max_size(t *testing.T) {
+func TestCFGB_11_group_max_size_rejects_further_members(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("group.max.size", "1"))
 	k.coordinator(t, "g")
 	testkit.Check(t, k.join(t, "g", 6000))
 	expect.ErrorIs(t, "joining as the second member", k.join(t, "g", 6000), kerr.GroupMaxSizeReached)
 }
 
-func TestCFGB_11_group_initial_rebalance_delay_ms(t *testing.T) {
+func TestCFGB_11_group_initial_rebalance_delay_ms_delays_the_first_join(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Set("group.initial.rebalance.delay.ms", "150"))
 	k.coordinator(t, "g")
 	begin := time.Now()

@@ -74,7 +74,7 @@ func modernGroups(t *testing.T, cl *kgo.Client) []modernGroup {
 }
 
 // During the interval, a second member gets no assignment. Once the interval is 0, the next heartbeat returns one.
-func TestBrokerSettings_NGRP_28_assignment_intervals(t *testing.T) {
+func TestBrokerSettings_NGRP_28_assignment_intervals_delay_the_next_assignment(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Topic("t", 2), kbrokertest.Set("group.streams.initial.rebalance.delay.ms", "0"))
 	k.coordinator(t, "g")
 	cl := client(t, k.b)
@@ -105,7 +105,7 @@ func TestBrokerSettings_NGRP_28_assignment_intervals(t *testing.T) {
 }
 
 // A rejected record goes to the group's dead-letter topic if the broker allows its name, and creates it.
-func TestBrokerSettings_SHARE_25_dead_letter_topics(t *testing.T) {
+func TestBrokerSettings_SHARE_25_dead_letter_topics_are_created_for_rejected_records(t *testing.T) {
 	k := newSettingsBroker(t, kbrokertest.Topic("t", 1))
 	k.coordinator(t, "share")
 	cl := client(t, k.b)

@@ -351,7 +351,7 @@ func (s topicSetting) checkShown(t *testing.T, k *settingsBroker, topic string, 
 
 // Each setting is set on a topic that has data, then as the default of the cluster and of the broker, and is removed
 // each time. It must affect the very next request, and stop doing so as soon as it is removed.
-func TestTopicSettings_hold_at_once_on_living_partitions_LOG_15(t *testing.T) {
+func TestTopicSettings_LOG_15_apply_immediately_to_existing_partitions(t *testing.T) {
 	usual, checkpointing := newSettingsBroker(t), newSettingsBroker(t, fastCheckpoints...)
 	usual.addCanary(t)
 	checkpointing.addCanary(t)
@@ -390,9 +390,9 @@ func TestTopicSettings_hold_at_once_on_living_partitions_LOG_15(t *testing.T) {
 	}
 }
 
-// TestTopicSettings_of_the_start_CFGB_05_06_07_08 (CFGB-05, CFGB-06 for log.segment.delete.delay.ms, CFGB-07, CFGB-08)
-// starts a broker with each setting as its default. A topic that sets the usual value overrides it.
-func TestTopicSettings_of_the_start_CFGB_05_06_07_08(t *testing.T) {
+// A broker starts with each setting as its default (CFGB-05, CFGB-06 for log.segment.delete.delay.ms, CFGB-07,
+// CFGB-08). A topic that sets the usual value overrides it.
+func TestTopicSettings_CFGB_05_06_07_08_default_to_static_broker_settings(t *testing.T) {
 	for _, s := range topicSettings {
 		if s.broker == "" {
 			continue
@@ -412,8 +412,8 @@ func TestTopicSettings_of_the_start_CFGB_05_06_07_08(t *testing.T) {
 	}
 }
 
-// TestTopicSettings_all_that_have_an_effect_are_tried fails if a setting in the table has no test.
-func TestTopicSettings_all_that_have_an_effect_are_tried(t *testing.T) {
+// This test fails if a setting in the table has no test.
+func TestTopicSettings_each_one_with_an_effect_has_a_test(t *testing.T) {
 	tried := map[string]bool{"min.insync.replicas": true} // TestCFGT_05
 	for _, s := range topicSettings {
 		tried[s.key] = true
@@ -448,7 +448,7 @@ func TestTopicSettings_all_that_have_an_effect_are_tried(t *testing.T) {
 }
 
 // The broker never requires more in-sync replicas than the topic has (PROD-24).
-func TestCFGT_05_min_insync_replicas_counts_as_far_as_there_are_replicas(t *testing.T) {
+func TestCFGT_05_min_insync_replicas_is_capped_at_the_replication_factor(t *testing.T) {
 	k := newSettingsBroker(t)
 	topic := k.topic(t, nil)
 	k.mustSend(t, topic, record(time.Now(), 10))
@@ -465,7 +465,7 @@ func TestCFGT_05_min_insync_replicas_counts_as_far_as_there_are_replicas(t *test
 }
 
 // This includes settings that matter only for compaction, for several brokers or for tiered storage.
-func TestTopicSettings_that_are_stored_and_shown_CFGT_14_to_23(t *testing.T) {
+func TestTopicSettings_CFGT_14_to_23_are_stored_and_shown(t *testing.T) {
 	k := newSettingsBroker(t)
 	topic := k.topic(t, nil)
 	k.mustSend(t, topic, record(time.Now(), 10))

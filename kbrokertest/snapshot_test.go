@@ -14,7 +14,7 @@ import (
 )
 
 // A restore brings back records, topics, configs and offsets, including for clients that keep running.
-func TestSnapshot(t *testing.T) {
+func TestSnapshot_restores_records_topics_and_offsets_in_memory_and_on_disk(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	snapshot := testSnapshot(t, b, b.Addr())
 
@@ -39,7 +39,7 @@ func TestSnapshot(t *testing.T) {
 }
 
 // A cluster's snapshot can only be restored to a cluster with the same number of brokers.
-func TestSnapshot_of_a_cluster(t *testing.T) {
+func TestSnapshot_of_a_cluster_restores_only_to_the_same_number_of_brokers(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Topic("orders", 1))
 	snapshot := testSnapshot(t, c, c.Addrs()...)
 	other := kbrokertest.StartCluster(t, 3, kbrokertest.Topic("orders", 4))

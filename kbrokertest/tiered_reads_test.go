@@ -28,7 +28,7 @@ func segmentValues(from, upTo int) (values []string) {
 	return values
 }
 
-func TestListOffsetsOverBothTiers_LOFF_03_05_06(t *testing.T) {
+func TestListOffsetsSearchesBothTiers_LOFF_03_05_06(t *testing.T) {
 	k := newTieredBroker(t, "latest", nil)
 	topic := k.coldTopic(t)
 	check := func(want map[int64]int64) {
@@ -200,7 +200,7 @@ func TestFetchLimitsCoverBothTiers_FETCH_02(t *testing.T) {
 	})
 }
 
-func TestFetchQuotaOfTheTier_FETCH_37(t *testing.T) {
+func TestFetchQuotaOfTheTierThrottlesOnlyRemoteReads_FETCH_37(t *testing.T) {
 	const quota = "remote.log.manager.fetch.max.bytes.per.second"
 	k := newTieredBroker(t, "latest", map[string]string{"remote.log.manager.fetch.quota.window.num": "2",
 		"remote.log.manager.fetch.quota.window.size.seconds": "600"})
@@ -264,7 +264,7 @@ func TestReadCommittedSkipsTransactionsWhoseMarkersAreInLaterSegments(t *testing
 }
 
 // Local retention deletes each segment moments after it was written, while the consumer reads it.
-func TestConsumerNeverFallsBetweenTheTiers(t *testing.T) {
+func TestRecordsStayReadableWhileTheirLocalSegmentsAreDeleted(t *testing.T) {
 	const records = 300
 	k := newTieredBroker(t, "latest", map[string]string{"log.retention.check.interval.ms": "1",
 		"remote.log.manager.task.interval.ms": "1", "log.segment.delete.delay.ms": "0"})

@@ -44,7 +44,7 @@ func awaitObjects(t *testing.T, store string, n int) (objects []string) {
 	return objects
 }
 
-func TestTier_follows_the_clock(t *testing.T) {
+func TestTier_copies_and_expires_segments_when_the_clock_advances(t *testing.T) {
 	store := t.TempDir()
 	b := kbrokertest.Start(t, kbrokertest.Flag("tiered-storage", store))
 	fillArchive(t, b.Control)
@@ -81,7 +81,7 @@ func TestTier_snapshot_has_the_objects_and_a_reset_deletes_them(t *testing.T) {
 	}
 }
 
-func TestTier_snapshot_of_a_cluster(t *testing.T) {
+func TestTier_snapshot_of_a_cluster_restores_tiered_records(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.TieredStorage())
 	fillArchive(t, c.Control)
 	snapshot := c.Snapshot(t)

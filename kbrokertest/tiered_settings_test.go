@@ -41,7 +41,7 @@ func (k *settingsBroker) hasOffsets(t *testing.T, topic string, want ...int64) {
 	}
 }
 
-func TestTieredSettings_CFGT_22_23(t *testing.T) {
+func TestTieredSettings_CFGT_22_23_decide_which_segments_are_copied_and_kept_locally(t *testing.T) {
 	const twoAndAHalfHours = "9000000"
 	k := tieredSettingsBroker(t)
 	for _, c := range []struct {
@@ -75,7 +75,7 @@ func TestTieredSettings_CFGT_22_23(t *testing.T) {
 }
 
 // Kafka 4.4.0 copies nothing after tiering is enabled again, and local retention then deletes the only copy.
-func TestDisablingAndEnablingTieredStorage(t *testing.T) {
+func TestTieredStorageCopiesAgainAfterItIsDisabledAndEnabled(t *testing.T) {
 	k := tieredSettingsBroker(t)
 	topic := k.topic(t, tieredConfig("local.retention.bytes=1"))
 	k.fillAndRetain(t, topic)
@@ -96,7 +96,7 @@ func TestDisablingAndEnablingTieredStorage(t *testing.T) {
 	}
 }
 
-func TestNewTopicsAreTieredByDefault(t *testing.T) {
+func TestTieredByDefaultAppliesToNewTopicsUnlessCompacted(t *testing.T) {
 	k := tieredSettingsBroker(t, kbrokertest.Set(config.TieredByDefault, "true"), kbrokertest.Topic("seeded", 1))
 	k.b.ProduceText(t, "seeded", "a")
 	testkit.Produce(t, client(t, k.b, kgo.AllowAutoTopicCreation()), &kgo.Record{Topic: "auto"})

@@ -65,7 +65,7 @@ func TestProduce_writes_what_clients_read(t *testing.T) {
 	}
 }
 
-func TestRecords_selects(t *testing.T) {
+func TestFindRecords_returns_the_records_that_match_the_filter(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 2))
 	at := time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
@@ -119,7 +119,7 @@ func TestRecords_waits_for_records_from_a_client(t *testing.T) {
 		"kbrokertest: after 1ms: topic orders.dlq has 3 of 4 records")
 }
 
-func TestTopics_maintenance(t *testing.T) {
+func TestTopics_are_compacted_trimmed_emptied_and_deleted_on_request(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t)
 	b.MakeTopics(t,
@@ -149,7 +149,7 @@ func TestTopics_maintenance(t *testing.T) {
 }
 
 // A call that cannot complete in full changes nothing and reports the reason.
-func TestTopics_bad_input(t *testing.T) {
+func TestTopics_bad_input_changes_nothing_and_reports_the_reason(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	nine := int32(9)

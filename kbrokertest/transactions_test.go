@@ -165,7 +165,7 @@ func TestTransactions_TXN_01_the_coordinator_is_where_the_id_hashes_to(t *testin
 	}
 }
 
-func TestTransactions_TXN_30_many_partitions_and_groups_end_together(t *testing.T) {
+func TestTransactions_TXN_30_many_partitions_and_groups_commit_or_abort_atomically(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		kit    func(*testing.T, *kbrokertest.Broker) *txnKit
@@ -265,7 +265,7 @@ func TestTransactions_TXN_23_deleted_topic_does_not_block_completion(t *testing.
 	expect.RequireEqual(t, "committed records", committed(t, b, "t"), []string{"a"})
 }
 
-func TestTransactions_TXN_23_the_offsets_topic_is_deleted(t *testing.T) {
+func TestTransactions_TXN_23_deleted_offsets_topic_does_not_block_completion(t *testing.T) {
 	b := kbrokertest.Start(t)
 	k := secondProtocol(t, b)
 	testkit.CreateTopic(t, k.cl, "t", 1, 1)
@@ -304,7 +304,7 @@ func TestTransactions_TXN_25_TXN_10_timed_out_transaction_is_aborted_and_its_pro
 	}
 }
 
-func TestTransactions_TXN_30_thousands_of_partitions(t *testing.T) {
+func TestTransactions_TXN_30_thousands_of_partitions_get_their_markers(t *testing.T) {
 	const partitions = 3000
 	b := kbrokertest.Start(t)
 	k := firstProtocol(t, b)
@@ -375,7 +375,7 @@ func TestTransactions_TXN_20_a_late_record_leaves_no_transaction_open(t *testing
 	}
 }
 
-func TestCFGB_15_transaction_settings(t *testing.T) {
+func TestCFGB_15_transaction_settings_control_timeouts_expiration_and_verification(t *testing.T) {
 	t.Run("transaction.max.timeout.ms", func(t *testing.T) {
 		b := kbrokertest.Start(t, kbrokertest.Set("transaction.max.timeout.ms", "5000"))
 		k := secondProtocol(t, b)

@@ -43,7 +43,7 @@ func consumerKinds() map[string][]kgo.Opt {
 	}
 }
 
-func TestWait_a_consumer_has_caught_up(t *testing.T) {
+func TestWait_returns_when_a_consumer_has_caught_up(t *testing.T) {
 	t.Parallel()
 	for kind, opts := range consumerKinds() {
 		t.Run(kind, func(t *testing.T) {
@@ -66,7 +66,7 @@ func TestWait_a_consumer_has_caught_up(t *testing.T) {
 	}
 }
 
-func TestWait_a_share_group_has_caught_up(t *testing.T) {
+func TestWait_returns_when_a_share_group_has_caught_up(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t)
 	b.ProduceText(t, "orders", "a")
@@ -94,7 +94,7 @@ func TestWait_a_share_group_has_caught_up(t *testing.T) {
 }
 
 // The member and its commits are requests like those of a Kafka Streams program.
-func TestWait_a_streams_group_has_caught_up(t *testing.T) {
+func TestWait_returns_when_a_streams_group_has_caught_up(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("t", 1))
 	b.ProduceText(t, "t", "a", "b")
@@ -121,7 +121,7 @@ func TestWait_a_streams_group_has_caught_up(t *testing.T) {
 	<-reached
 }
 
-func TestWait_members_come_and_go(t *testing.T) {
+func TestWait_notices_members_that_join_leave_or_are_evicted(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 4))
 	opts := consumerKinds()["classic"]
@@ -146,7 +146,7 @@ func TestWait_members_come_and_go(t *testing.T) {
 }
 
 // A commit's marker takes an offset, and records of open and aborted transactions can't be read.
-func TestWait_transactions(t *testing.T) {
+func TestWait_counts_neither_transaction_markers_nor_aborted_records(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	cl := client(t, b, kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("orders"))
@@ -163,7 +163,7 @@ func TestWait_transactions(t *testing.T) {
 	expect.Equal(t, "the group's lag", b.GroupInfo(t, "billing").Lag, 1)
 }
 
-func TestWait_a_client_is_connected(t *testing.T) {
+func TestWait_returns_when_a_client_is_connected(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t)
 	connected := make(chan struct{})
@@ -176,7 +176,7 @@ func TestWait_a_client_is_connected(t *testing.T) {
 }
 
 // A wait covers all brokers of a cluster, even if brokers stop and start in the meantime.
-func TestWait_brokers_stop_and_start(t *testing.T) {
+func TestWait_continues_while_brokers_stop_and_start(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3)
 	c.MakeTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 3})

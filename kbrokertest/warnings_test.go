@@ -85,7 +85,7 @@ func TestWarnings_retention_deleted_records_that_had_expired_before_they_arrived
 	}
 }
 
-func TestWarnings_one_key_in_two_partitions(t *testing.T) {
+func TestWarnings_report_a_key_that_two_producers_partition_differently(t *testing.T) {
 	write := func(t *testing.T, cl *kgo.Client, key string, partition int32) {
 		testkit.Produce(t, cl, &kgo.Record{Topic: "keyed", Key: []byte(key), Partition: partition})
 	}
@@ -120,7 +120,7 @@ func TestWarnings_one_key_in_two_partitions(t *testing.T) {
 	})
 }
 
-func TestWarnings_aborted_records_that_were_delivered(t *testing.T) {
+func TestWarnings_report_aborted_records_that_were_delivered(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
 		s.ProduceCommitted(t, "invoices", kbrokertest.NewRecord{Value: []byte("committed")})
 		testkit.Poll(t, s.client(t, kgo.ConsumeTopics("invoices")), 1)
@@ -158,7 +158,7 @@ func (c carelessBalancer) Balance(b *kgo.ConsumerBalancer, _ map[string]int32) k
 	return plan
 }
 
-func TestWarnings_a_subscribed_partition_without_an_owner(t *testing.T) {
+func TestWarnings_report_a_subscribed_partition_without_an_owner(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
 		careless := kgo.Balancers(carelessBalancer{kgo.RangeBalancer(), "orders"})
 		cl := s.member(t, careless, kgo.ConsumeTopics("orders", "customers"))
@@ -187,7 +187,7 @@ func TestWarnings_none_for_new_partitions_different_subscriptions_or_cooperative
 	})
 }
 
-func TestWarnings_a_commit_by_a_former_owner(t *testing.T) {
+func TestWarnings_report_a_commit_by_a_former_owner(t *testing.T) {
 	for protocol, opts := range groupProtocols {
 		t.Run(protocol, func(t *testing.T) {
 			inShop(t, func(t *testing.T, s shop) {
@@ -213,7 +213,7 @@ func TestWarnings_a_commit_by_a_former_owner(t *testing.T) {
 	}
 }
 
-func TestWarnings_a_commit_that_is_off_by_one_when_a_lag_wait_times_out(t *testing.T) {
+func TestWarnings_report_a_commit_that_is_off_by_one_when_a_lag_wait_times_out(t *testing.T) {
 	inShop(t, func(t *testing.T, s shop) {
 		s.ProduceText(t, "orders", "a", "b", "c")
 		cl := s.member(t)

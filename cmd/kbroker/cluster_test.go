@@ -129,7 +129,7 @@ func TestClusterStatus_internal_topics_hide_no_others(t *testing.T) {
 	wantLines(t, r.out, "orders 0 1 1,2 1 under-replicated", "and 47 more of __consumer_offsets")
 }
 
-func TestClusterStatus_errors(t *testing.T) {
+func TestClusterStatus_explains_why_it_got_no_status(t *testing.T) {
 	gone := "--http=" + testkit.FreeAddr(t)
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = w.Write([]byte("hello"))

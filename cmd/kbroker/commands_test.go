@@ -59,7 +59,7 @@ func execute(t *testing.T, err error, args ...string) result {
 	return r
 }
 
-func TestMain_exit_codes(t *testing.T) {
+func TestMain_exits_with_1_after_a_failure_and_2_for_an_invalid_command_line(t *testing.T) {
 	tests := []struct {
 		name   string
 		err    error
@@ -131,7 +131,7 @@ func TestRun_limits_the_heap_to_the_available_memory(t *testing.T) {
 	}
 }
 
-func TestVersion(t *testing.T) {
+func TestVersion_prints_one_line_and_starts_no_broker(t *testing.T) {
 	for _, arg := range []string{"version", "--version", "-v"} {
 		if r := execute(t, nil, arg); r.code != 0 || !strings.HasPrefix(r.out, "kbroker 1.2.3 (go") || r.ran != nil {
 			t.Errorf("kbroker %s: got %+v, want exit code 0, the version 1.2.3 and no broker started", arg, r)
@@ -170,7 +170,7 @@ func TestConfig_prints_settings_with_their_sources(t *testing.T) {
 	}
 }
 
-func TestCompletion(t *testing.T) {
+func TestCompletion_prints_a_script_for_each_shell(t *testing.T) {
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
 		if r := execute(t, nil, "completion", shell); r.code != 0 || !strings.Contains(r.out, "kbroker") {
 			t.Errorf("completion %s: got exit code %d and %d bytes, want 0 and a script for kbroker", shell, r.code, len(r.out))
@@ -178,7 +178,7 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-func TestHealthcheck_over_HTTP(t *testing.T) {
+func TestHealthcheck_over_HTTP_succeeds_only_if_the_broker_is_ready(t *testing.T) {
 	status := http.StatusOK
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		expect.Equal(t, "the requested path", r.URL.Path, "/ready")
@@ -199,7 +199,7 @@ func TestHealthcheck_over_HTTP(t *testing.T) {
 	}
 }
 
-func TestHealthcheck_over_Kafka(t *testing.T) {
+func TestHealthcheck_over_Kafka_succeeds_only_after_an_ApiVersions_response(t *testing.T) {
 	answerWith := func(t *testing.T, answer func(correlation uint32) []byte) string {
 		l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 		testkit.Check(t, err)
@@ -246,7 +246,7 @@ func TestHealthcheck_over_Kafka(t *testing.T) {
 	}
 }
 
-func TestReachable(t *testing.T) {
+func TestReachable_replaces_a_wildcard_host_with_loopback(t *testing.T) {
 	for listen, want := range map[string]string{":9644": "127.0.0.1:9644", "0.0.0.0:1": "127.0.0.1:1",
 		"[::]:1": "127.0.0.1:1", "127.0.0.1:1": "127.0.0.1:1", "localhost:1": "localhost:1"} {
 		if got := reachable(listen); got != want {

@@ -8,7 +8,7 @@ import (
 )
 
 // Each case is a command line that users of Kafka, Redpanda, Docker or kcat may type, and the hint that it gets.
-func TestHints(t *testing.T) {
+func TestHints_suggest_a_correction_for_an_invalid_command_line(t *testing.T) {
 	for line, want := range map[string]string{
 		"start":                               "run kbroker without a command",
 		"redpanda start":                      "run kbroker without a command",

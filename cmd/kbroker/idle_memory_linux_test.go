@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestWhenIdle(t *testing.T) {
+func TestWhenIdle_calls_once_per_idle_interval_until_it_is_canceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		calls := 0
@@ -23,7 +23,7 @@ func TestWhenIdle(t *testing.T) {
 	})
 }
 
-func TestIdle(t *testing.T) {
+func TestIdle_allows_the_CPU_time_of_heartbeats_but_not_of_traffic(t *testing.T) {
 	for _, c := range []struct {
 		used time.Duration
 		want bool

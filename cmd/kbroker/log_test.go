@@ -66,7 +66,7 @@ func TestLogVerify_exit_code_says_whether_anything_is_wrong(t *testing.T) {
 	}
 }
 
-func TestLogDump(t *testing.T) {
+func TestLogDump_prints_the_selected_records_of_a_file_or_directory(t *testing.T) {
 	dir, log := dataDirectory(t)
 	for _, args := range [][]string{{"log", "dump", "--records", log}, {"log", "dump", "--records", dir},
 		{"log", "dump", "--key=k", filepath.Dir(log)}} {

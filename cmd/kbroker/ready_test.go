@@ -33,8 +33,8 @@ func heard(manager *net.UnixConn) string {
 	return string(state[:n])
 }
 
-// TestAnnounce checks that readiness is announced once, with the text of --ready-text and through systemd.
-func TestAnnounce(t *testing.T) {
+// Readiness is announced once, with the text of --ready-text and through systemd.
+func TestAnnounce_prints_and_notifies(t *testing.T) {
 	manager := systemd(t)
 	cfg, err := config.New(config.Given{Own: map[string][]string{"ready-text": {"Kafka Server started, at last"}}})
 	testkit.Check(t, err)

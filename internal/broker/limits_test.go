@@ -15,15 +15,15 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestLimits_a_host_that_is_unknown_is_no_limit(t *testing.T) {
+func TestLimits_an_override_for_an_unresolvable_host_fails_startup(t *testing.T) {
 	_, err := Start(t.Context(),
 		configtest.New(t, map[string]string{"kafka:max.connections.per.ip.overrides": "nosuch.invalid:4"}), nopLog())
 	expect.ErrorContains(t, "startup", err, `max.connections.per.ip.overrides: can't resolve host "nosuch.invalid"`)
 }
 
-func TestLimits_without_a_budget_there_is_one_all_the_same(t *testing.T) {
+func TestLimits_the_memory_budget_has_a_fallback(t *testing.T) {
 	if n := memoryBudget(&config.Config{}); n != unknownMachineBudget {
-		t.Errorf("%d bytes", n)
+		t.Errorf("the memory budget: got %d bytes, want %d", n, unknownMachineBudget)
 	}
 }
 

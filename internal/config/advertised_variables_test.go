@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestAdvertisedVariables(t *testing.T) {
+func TestAdvertisedVariables_apply_only_to_a_routable_host_without_other_listener_settings(t *testing.T) {
 	const host, port = "KAFKA_ADVERTISED_HOST_NAME=", "KAFKA_ADVERTISED_PORT="
 	for name, c := range map[string]struct {
 		variables  string

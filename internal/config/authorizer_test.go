@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestAuthorizer_ACL_01(t *testing.T) {
+func TestAuthorizer_ACL_01_its_settings_apply_only_if_its_class_is_set(t *testing.T) {
 	const class = "authorizer.class.name=" + standardAuthorizer
 	for _, c := range []struct {
 		file string

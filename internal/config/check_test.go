@@ -155,7 +155,7 @@ func TestTable_is_consistent(t *testing.T) {
 	}
 }
 
-func TestFormatJavaDouble(t *testing.T) {
+func TestFormatJavaDouble_matches_Double_toString(t *testing.T) {
 	tests := map[float64]string{
 		0: "0.0", math.Copysign(0, -1): "-0.0", 1: "1.0", 0.5: "0.5", 1e-4: "1.0E-4", 1e-3: "0.001", 1e7: "1.0E7",
 		9999999: "9999999.0", 12345678.5: "1.23456785E7",

@@ -2,7 +2,7 @@ package config
 
 import "testing"
 
-func TestEnvironment_the_variables_of_clients_are_no_mistake(t *testing.T) {
+func TestEnvironment_accepts_the_variables_of_clients(t *testing.T) {
 	b := &builder{}
 	err := b.readEnvironment(map[string]string{"KBROKER_BROKER": "localhost:9092", "KBROKER_URL": "http://localhost:9644"})
 	if err != nil || len(b.unknown) > 0 {

@@ -24,7 +24,7 @@ func TestCluster_is_nil_without_cluster_settings(t *testing.T) {
 	}
 }
 
-func TestCluster_settings(t *testing.T) {
+func TestCluster_settings_are_read_from_flags_variables_and_files(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		given

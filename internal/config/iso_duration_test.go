@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestISODuration(t *testing.T) {
+func TestISODuration_parses_days_to_seconds_and_rejects_other_forms(t *testing.T) {
 	for s, want := range map[string]time.Duration{
 		"P1D": 24 * time.Hour, "PT1H": time.Hour, "P2DT3H4M5.5S": 51*time.Hour + 4*time.Minute + 5500*time.Millisecond,
 		"pt0s": 0, "PT90M": 90 * time.Minute, "P999999999D": math.MaxInt64,

@@ -218,7 +218,7 @@ func TestEffective_CFGAPI_14_the_smallest_unit_wins(t *testing.T) {
 	}
 }
 
-func TestLayers_typed_values(t *testing.T) {
+func TestLayers_parse_values_by_their_type(t *testing.T) {
 	l := Layers{Topic: map[string]string{"retention.ms": "+12", "preallocate": "True", "min.cleanable.dirty.ratio": ".25",
 		"cleanup.policy": "compact, delete"}}
 	expect.Equal(t, "retention.ms", l.Long(Topic, "retention.ms"), 12)
@@ -231,7 +231,7 @@ func TestLayers_typed_values(t *testing.T) {
 	expect.Equal(t, "the null value of log.retention.ms", l.Effective(Broker, "log.retention.ms"), "")
 }
 
-func TestResolve_CFGAPI_06_sensitive_values_stay_inside(t *testing.T) {
+func TestResolve_CFGAPI_06_omits_sensitive_values(t *testing.T) {
 	static, err := NewStatic(Setting{Name: "ssl.keystore.password", Value: "secret"})
 	testkit.Check(t, err)
 	k, _ := Lookup(Broker, "ssl.keystore.password")

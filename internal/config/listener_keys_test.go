@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestLookupBroker_CFGAPI_02_settings_of_one_listener(t *testing.T) {
+func TestLookupBroker_CFGAPI_02_finds_settings_with_a_listener_prefix(t *testing.T) {
 	for name, want := range map[string]string{ // listener, the broker's setting and its type; empty if unknown
 		"listener.name.in.max.connections":                           "in max.connections INT",
 		"listener.name.in.scram-sha-256.sasl.jaas.config":            "in sasl.jaas.config PASSWORD",

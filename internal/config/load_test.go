@@ -80,7 +80,7 @@ func TestLoad_defaults_to_the_dev_profile(t *testing.T) {
 	}
 }
 
-func TestLoad_the_production_profile(t *testing.T) {
+func TestLoad_the_production_profile_sets_defaults_that_can_be_overridden(t *testing.T) {
 	c := mustLoad(t, given{args: []string{"--profile=production"}})
 	if c.ClampReplicas || c.AdvertisedAtRunTime || c.Durability != DurabilityFsync {
 		t.Errorf("the production profile: got %+v, want fsync, and neither clamped replicas nor run-time advertising", c)
@@ -97,7 +97,7 @@ func TestLoad_the_production_profile(t *testing.T) {
 	}
 }
 
-func TestLoad_flag_over_environment_over_file_over_default(t *testing.T) {
+func TestLoad_prefers_flag_over_environment_over_file_over_default(t *testing.T) {
 	file := map[string]string{
 		"k.yaml": "node-id: 3\nlog-level: warn\nkafka:\n  log.retention.ms: 3\n  num.partitions: 3\n  message.max.bytes: 3\n"}
 	env := map[string]string{"KBROKER_NODE_ID": "2", "KAFKA_LOG_RETENTION_MS": "2", "KAFKA_NUM_PARTITIONS": "2"}
@@ -125,7 +125,7 @@ func TestLoad_flag_over_environment_over_file_over_default(t *testing.T) {
 	}
 }
 
-func TestLoad_every_setting_by_flag_environment_and_file(t *testing.T) {
+func TestLoad_reads_the_same_settings_from_flags_environment_and_file(t *testing.T) {
 	check := func(t *testing.T, c *Config) {
 		t.Helper()
 		wantListeners := []Listener{{Name: "PLAINTEXT", Addresses: []string{"0.0.0.0:1", "[::1]:2"},
@@ -365,7 +365,7 @@ log.retention.check.interval.ms=300000
 	})
 }
 
-func TestLoad_listener_precedence(t *testing.T) {
+func TestLoad_prefers_listeners_from_flags_and_then_from_Kafka_properties(t *testing.T) {
 	tests := []struct {
 		name  string
 		given given
@@ -407,7 +407,7 @@ func TestLoad_listener_precedence(t *testing.T) {
 	}
 }
 
-func TestLoad_data_directory_precedence(t *testing.T) {
+func TestLoad_prefers_data_directories_from_flags_over_the_environment(t *testing.T) {
 	tests := []struct {
 		name     string
 		given    given
@@ -481,7 +481,7 @@ func TestEffective_describes_defaults_that_depend_on_the_cluster_size(t *testing
 		"the number of brokers, up to 3")
 }
 
-func TestPropertyOfVariable(t *testing.T) {
+func TestPropertyOfVariable_strips_the_prefix_and_translates_underscores(t *testing.T) {
 	for variable, want := range map[string]string{
 		"KAFKA_LOG_RETENTION_MS": "log.retention.ms", "KAFKA_A__B": "a_b", "KAFKA_A___B": "a-b",
 		"KAFKA_CFG_NODE_ID": "node.id",
@@ -492,7 +492,7 @@ func TestPropertyOfVariable(t *testing.T) {
 	}
 }
 
-func TestParseSize(t *testing.T) {
+func TestParseSize_uses_binary_units_and_rejects_invalid_sizes(t *testing.T) {
 	for s, want := range map[string]int64{"5": 5, "1k": 1 << 10, "2MiB": 2 << 20, "3 GB": 3 << 30, "1T": 1 << 40, "7b": 7,
 		"1.5GiB": 3 << 29, "512Mi": 512 << 20, "2 kb": 2 << 10, "1_000": 1000, "1e9": 1e9} {
 		if got, err := parseSize(s); err != nil || got != want {
@@ -506,7 +506,7 @@ func TestParseSize(t *testing.T) {
 	}
 }
 
-func TestMachineMemory(t *testing.T) {
+func TestMachineMemory_is_the_lowest_limit_of_the_machine_and_its_cgroups(t *testing.T) {
 	tests := []struct {
 		name      string
 		files     map[string]string

@@ -28,7 +28,7 @@ func withProviders(t *testing.T, lines ...string) given {
 	return g
 }
 
-func TestProviders_resolve(t *testing.T) {
+func TestProviders_resolve_references_to_files_directories_and_variables(t *testing.T) {
 	for value, want := range map[string]string{
 		"${file:{dir}/secrets:key}": "xyzzy", "${dir:{dir}:password}": "xyzzy", "${env:KAFKA_SECRET}": "xyzzy",
 		"a ${env:KAFKA_SECRET} b ${file:{dir}/secrets:count} ${c}":                "a xyzzy b 7 ${c}",
@@ -74,7 +74,7 @@ func TestProviders_reject_unresolvable_references(t *testing.T) {
 	}
 }
 
-func TestResolveProviders_of_a_client(t *testing.T) {
+func TestResolveProviders_replaces_references_in_client_properties(t *testing.T) {
 	t.Setenv("SECRET", "xyzzy")
 	p := map[string]string{"config.providers": "e", "config.providers.e.class": environmentProvider, "a": `"${e:SECRET}"`}
 	if err := ResolveProviders(p); err != nil || p["a"] != `"xyzzy"` {

@@ -46,7 +46,7 @@ func loadFormatted(t *testing.T, roles, servers string, f *QuorumFormat, more ma
 	return load(t, given{env: env})
 }
 
-func TestDynamicQuorum_which_nodes_bootstrap(t *testing.T) {
+func TestDynamicQuorum_initial_controllers_bootstrap_and_other_nodes_join(t *testing.T) {
 	const both, singleNode = "controller,broker", -1
 	id := map[string]string{"CLUSTER_ID": someClusterID}
 	with := func(name, value string) map[string]string {

@@ -29,7 +29,7 @@ func propertiesFile(lines ...string) given {
 	return given{file: map[string]string{"server.properties": strings.Join(lines, "\n")}}
 }
 
-func TestTieredStorageLocation(t *testing.T) {
+func TestTieredStorage_location_comes_from_the_flag_or_from_plugin_properties(t *testing.T) {
 	dir := t.TempDir()
 	const enable = "remote.log.storage.system.enable=true"
 	for name, c := range map[string]struct {

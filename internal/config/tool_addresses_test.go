@@ -15,7 +15,7 @@ func TestPlaintextAddresses_prefers_what_containers_reach_and_omits_secured_list
 		[]string{"kafka:9092", "192.0.2.7:9094", "192.0.2.7:9092", "localhost:29092"})
 }
 
-func TestUsesZooKeeper(t *testing.T) {
+func TestUsesZooKeeper_compares_servers_and_chroot(t *testing.T) {
 	for _, c := range []struct {
 		own, given string
 		want       bool

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestTopics(t *testing.T) {
+func TestTopics_are_parsed_alike_from_flags_and_variables(t *testing.T) {
 	want := []SeedTopic{{Name: "orders", Partitions: 3, Replicas: 1}, {Name: "users", Partitions: 1, Replicas: 1,
 		Cleanup: "compact"}, {Name: "audit"}, {Name: "log", Cleanup: "delete"}}
 	for name, g := range map[string]given{

@@ -41,7 +41,7 @@ func TestUsers_enable_authentication_on_the_default_listener(t *testing.T) {
 	}
 }
 
-func TestUsers_refuse(t *testing.T) {
+func TestUsers_invalid_settings_are_rejected_without_showing_a_password(t *testing.T) {
 	for _, c := range []struct {
 		name, want string
 		own        map[string][]string

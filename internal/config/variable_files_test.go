@@ -9,8 +9,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// TestVariableFiles checks that secrets can be read from files saved by any editor.
-func TestVariableFiles(t *testing.T) {
+// Secrets can be read from files saved by any editor.
+func TestVariableFiles_supply_the_values_of_variables(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, content string) string {
 		path := filepath.Join(dir, name)

@@ -31,7 +31,7 @@ func TestVoters_on_several_machines_form_a_cluster(t *testing.T) {
 }
 
 // Apache's example of controllers in containers of their own.
-func TestVoters_dedicated_controllers(t *testing.T) {
+func TestVoters_dedicated_controllers_bootstrap_and_brokers_join_them(t *testing.T) {
 	const three = "1@controller-1:9093,2@controller-2:9093,3@controller-3:9093"
 	node := func(id, roles, voters, listeners string, more ...string) given {
 		env := map[string]string{"KAFKA_NODE_ID": id, "KAFKA_PROCESS_ROLES": roles, "KAFKA_LISTENERS": listeners,
@@ -94,7 +94,7 @@ func TestVoters_dedicated_controllers(t *testing.T) {
 }
 
 // Kafka's own controller.properties and broker.properties, and clusters with controllers at several ports of localhost.
-func TestVoters_on_one_machine(t *testing.T) {
+func TestVoters_on_one_machine_get_distinct_loopback_ports_and_need_no_key(t *testing.T) {
 	for _, c := range []struct {
 		name       string
 		properties string

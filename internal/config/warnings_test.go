@@ -66,7 +66,7 @@ func TestWarnings_name_the_setting_and_what_was_meant(t *testing.T) {
 	}
 }
 
-func TestWarnings_none_for_what_is_in_order(t *testing.T) {
+func TestWarnings_none_for_a_valid_configuration(t *testing.T) {
 	c := mustLoad(t, variables("KBROKER_LISTEN="+imageListen, "KAFKA_HEAP_OPTS=-Xmx1g", "KAFKA_ENABLE_KRAFT=yes",
 		"KAFKA_CFG_LISTENERS=SASL_SSL://:1,CONTROLLER://:2", "KAFKA_CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER",
 		"KAFKA_CFG_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH=required", "KAFKA_CFG_SSL_CLIENT_AUTH=required",
@@ -76,7 +76,7 @@ func TestWarnings_none_for_what_is_in_order(t *testing.T) {
 	}
 }
 
-func TestWarnings_what_is_warned_of_is_not_applied(t *testing.T) {
+func TestWarnings_a_misspelled_variable_is_not_applied(t *testing.T) {
 	if c := mustLoad(t, variables("KAFKA_NUM_PARTITION=5")); c.Static.Int("num.partitions") != 1 {
 		t.Errorf("num.partitions with a misspelled variable: got %d, want the default 1", c.Static.Int("num.partitions"))
 	}
@@ -93,7 +93,7 @@ func TestWarnings_are_bounded(t *testing.T) {
 	}
 }
 
-func TestLoad_refuses_what_would_be_less_safe_than_asked_for(t *testing.T) {
+func TestLoad_rejects_settings_that_would_be_less_secure_than_requested(t *testing.T) {
 	packaged := serverProperties("listeners=PLAINTEXT://localhost:9092")
 	packaged.env = map[string]string{"KBROKER_TLS": "true"}
 	controllers := func(voters, protocol string) given {
@@ -165,7 +165,7 @@ func TestLoad_reads_values_as_Kafka_and_its_images_do(t *testing.T) {
 	}
 }
 
-func TestImageUsers(t *testing.T) {
+func TestImageUsers_exist_only_with_a_SASL_listener(t *testing.T) {
 	g := variables("KAFKA_CLIENT_USERS=alice;bob", "KAFKA_CLIENT_PASSWORDS=a, b", "KAFKA_INTER_BROKER_PASSWORD=c,d",
 		"KAFKA_BROKER_USER=bob", "KAFKA_BROKER_PASSWORD=other")
 	if c := mustLoad(t, g); len(c.ImageUsers()) > 0 || c.Listeners[0].Protocol != Plaintext {
@@ -178,7 +178,7 @@ func TestImageUsers(t *testing.T) {
 	}
 }
 
-func TestLoad_takes_what_Kafka_takes(t *testing.T) {
+func TestLoad_accepts_unusable_values_that_another_setting_overrides(t *testing.T) {
 	mustLoad(t, serverProperties("log.retention.hours=0", "log.retention.ms=1000"))
 	mustLoad(t, serverProperties("controller.quorum.voters=", "controller.quorum.bootstrap.servers=localhost:9093"))
 	if _, err := load(t, serverProperties("log.retention.hours=1", "log.retention.minutes=0")); err == nil {

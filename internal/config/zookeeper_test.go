@@ -76,7 +76,7 @@ func TestZooKeeper_derives_the_cluster_ports(t *testing.T) {
 	}
 }
 
-func TestInZooKeeperCluster(t *testing.T) {
+func TestInZooKeeperCluster_prefers_configured_values_to_those_from_ZooKeeper(t *testing.T) {
 	t.Run("takes the key from ZooKeeper, and Kafka's min.insync.replicas", func(t *testing.T) {
 		alone := withZooKeeper(t, "zk")
 		c := testkit.Must(alone.InZooKeeperCluster("found", "kafka", 0))

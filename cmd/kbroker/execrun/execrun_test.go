@@ -21,7 +21,7 @@ func flagsOf(commandLine string) Flags {
 	return flags
 }
 
-func TestFlags(t *testing.T) {
+func TestFlags_decide_whether_a_run_satisfies_a_member_and_what_the_member_inherits(t *testing.T) {
 	const run = "listen=:1 topic=a:3 setup=/s set=x=1 set=listeners=A://:2 kafka-version=3.9"
 	for _, c := range []struct {
 		wanted    string
@@ -87,7 +87,7 @@ func TestRun_lends_its_broker_to_one_member_at_a_time(t *testing.T) {
 	})
 }
 
-func TestRun_learns_of_its_members(t *testing.T) {
+func TestRun_collects_the_findings_of_members_that_have_its_secret(t *testing.T) {
 	r := startRun(t)
 	if _, err := Join(t.Context(), "x"+r.Invitation(), nil); err == nil || r.HadMembers() {
 		t.Errorf("joining with a wrong secret: got error %v and HadMembers=%t, want an error and false", err, r.HadMembers())

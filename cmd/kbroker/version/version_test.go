@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestIsVersionCommand(t *testing.T) {
+func TestIsVersionCommand_matches_only_kbroker_version_without_flags(t *testing.T) {
 	tests := map[string]struct {
 		args []string
 		want bool
