@@ -10,6 +10,22 @@
 //	supervisor    the active controller's view of the brokers: fencing, controlled shutdown, leader balance, voters
 //	Lifecycle     a broker's view of the controller: registration, heartbeats, its lease, controlled shutdown
 //
+// # Source files
+//
+//	the member     member.go, member_cluster.go, proposal.go, read_index.go, quorum.go
+//	Raft           controller.go, decisions.go, raft_logger.go
+//	elections      election_clock.go, fast_election.go, pre_vote.go, early_votes.go
+//	storage        metadata_log.go, metadata_space.go, disk_queue.go, snapshots.go, checkpoint_files.go,
+//	               unavailable.go
+//	stopped nodes  image_read.go, seed_image.go, stored_quorum.go
+//	joining        join.go, member_join.go, lineage.go, second_cluster.go
+//	brokers        supervisor.go, observations.go, broker_session.go, heartbeat.go, lifecycle.go,
+//	               controlled_shutdown.go, leader_balance.go
+//	failures       process_exit.go, stalled_disks.go, session_backoff.go, recent_times.go
+//	voters         voter*.go, vote_handover*.go
+//	lost metadata  lost_*.go, metadata_corruption.go, synced_end.go, forked_history.go, only_voter.go
+//	log messages   change_log.go, offline_log.go
+//
 // # Storage
 //
 // In a cluster, votes and entries are fsynced before the node acknowledges them, regardless of the durability mode.

@@ -12,6 +12,22 @@
 // Recover rebuilds topics from the store alone, for a restore. Manager.Resolve uses the same code to reattach objects
 // after a rollback.
 //
+// # Source files
+//
+//	the manager      manager.go, env.go, round.go, step.go, requests.go
+//	status           status.go, findings.go, verdict.go, controller_errors.go
+//	copying          plan.go, upload*.go, replicas.go, local_copy.go
+//	local deletion   release.go, checker.go, shared_checks.go, reassignment.go, remote_end.go
+//	remote deletion  sweeper.go, survey.go, evidence.go, audit.go, deleters.go, deletion_queue.go,
+//	                 default_retention.go
+//	store identity   identity.go, marker.go, location.go, confirmation.go
+//	other clusters   claims.go, liveness.go, ownership.go, adoption.go, take_over.go, restored_clusters.go
+//	descriptions     catalog.go, description.go, schemas.go
+//	damage           missing.go, bad_record.go, repair.go, replacement.go, losses.go
+//	rollbacks        rollback.go, conflicts.go, reattach.go, resumption.go
+//	restoring        recovery.go, chain.go, contents.go, stored_clusters.go
+//	kbroker tier     resolve.go, check.go, accept_loss.go, forecast.go
+//
 // # Invariants
 //
 //   - metadata.RemoteLog, the list of a partition's objects, is the only record of what has been copied. A leader

@@ -1,7 +1,3 @@
-// Command kbroker runs the broker. Its subcommands are clients and tools for operators.
-//
-// Exit codes: 0 on success or after a clean shutdown, 1 on failure (with a one-line message on standard error), 2 for
-// an invalid command line. "kbroker exec" exits with the code of its command.
 package main
 
 import (

@@ -1,26 +1,3 @@
-// Package broker assembles a broker from its components. Start (start.go) performs these steps in order, because each
-// depends on the previous ones:
-//
-//  1. Bind the addresses, so that a port in use is reported before anything is written.
-//  2. Start the HTTP server. Liveness probes succeed from then on, but readiness probes still fail.
-//  3. Reject data directories that don't match the metadata (data_dirs.go). Reject or adopt directories that Apache
-//     Kafka wrote (kafka_dirs.go).
-//  4. In a cluster: start gossip and the internal port, and determine this node's identity (membership.go).
-//  5. Lock the data directories and read their checkpoints. After a crash, recover the logs.
-//  6. Start the node (cluster.Node). It loads the cluster's metadata and opens the partitions.
-//  7. Load the coordinators' partitions. In a cluster, wait until the controller unfences this broker. Create the
-//     topics of --topic, and apply the file of --setup.
-//  8. Open the Kafka port. From then on, produce requests succeed.
-//
-// Stop (stop.go) works in the opposite order, so that no write is acknowledged while it could still be lost:
-//
-//  1. Mark the broker as not ready. In a cluster, transfer partition leadership to other brokers.
-//  2. Stop reading requests, and wait until appended records are committed and acknowledged.
-//  3. Complete parked requests (Kafka's purgatory): Fetch returns the available records, and JoinGroup returns
-//     NOT_COORDINATOR.
-//  4. Unload the coordinators' shards, starting with the transaction coordinator.
-//  5. Close the connections, then stop the node.
-//  6. Flush the logs and mark the directories as cleanly closed.
 package broker
 
 import (

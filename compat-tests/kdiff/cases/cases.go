@@ -1,5 +1,3 @@
-// Package cases holds kdiff's cases, one file per area. A case has no expected results: Kafka's responses are the
-// reference.
 package cases
 
 import "github.com/kbroker/kbroker/compat-tests/kdiff/diff"
