@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
@@ -50,4 +51,21 @@ func TestRecordsAboveTheHighWatermarkAreUnconfirmedUntilTheNewLeaderAgrees(t *te
 	wantUnconfirmed("after an unclean election", 4)
 	testkit.Check(t, n.p.Replicated(n.info.LeaderEpoch, nil, 3, 0))
 	wantUnconfirmed("once the new leader has responded", 0)
+}
+
+func TestCompactedRecordsAreConfirmedEvenAboveTheHighWatermark(t *testing.T) {
+	n := newNode(t).create(2, 1, 2)
+	testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: stored(3, 0, 0, 0),
+		Compaction: replica.Compaction{CleanedBelow: 5}}))
+	n.elect(2)
+	at, _ := n.p.Following()
+	expect.Equal(t, "unconfirmed offsets", at.Unconfirmed, 1)
+}
+
+func TestATruncationIntoAGapLeavesNoHighWatermarkAboveTheLogEnd(t *testing.T) {
+	n := newNode(t).create(2, 1, 2)
+	testkit.Check(t, n.p.Replicated(0, slices.Concat(stored(0, 0), stored(5, 0)), 3, 0))
+	n.elect(2)
+	testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{EndOffset: 3}))
+	n.wantOffsets(0, 1, 1)
 }

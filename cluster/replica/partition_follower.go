@@ -60,7 +60,9 @@ func (p *Partition) Following() (f FollowerPosition, ok bool) {
 	}
 	if f.Offset > f.LogStart {
 		f.LastFetchedEpoch = l.EpochOf(f.Offset - 1)
-		f.Unconfirmed = f.Offset - p.guard.confirmedEnd(s, f, p.highWatermark.Load())
+		// Only committed records are compacted, and a crash can leave the high watermark below them.
+		committed := max(p.highWatermark.Load(), l.KnownCompactedBelow())
+		f.Unconfirmed = f.Offset - p.guard.confirmedEnd(s, f, committed)
 	}
 	return f, true
 }

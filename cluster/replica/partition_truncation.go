@@ -38,11 +38,18 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 
 	var w wakeups
 	err = p.asFollower(leaderEpoch, func(l *storage.Log) error {
-		p.lowerHighWatermark(l, to, &w)
-		return l.TruncateTo(to)
+		return p.truncateTo(l, to, &w)
 	})
 	p.wake(&w)
 	p.WakeAll() // the reloaded producer state may have a later last stable offset
+	return err
+}
+
+// truncateTo truncates a follower's log, and keeps the high watermark within it.
+func (p *Partition) truncateTo(l *storage.Log, offset int64, w *wakeups) error {
+	p.lowerHighWatermark(l, offset, w)
+	err := l.TruncateTo(offset)
+	p.lowerHighWatermark(l, l.LogEndOffset(), w) // a gap in front of offset is removed too
 	return err
 }
 
@@ -159,8 +166,7 @@ func (p *Partition) TruncateCorruptEpochs(leaderEpoch int32) error {
 	}
 	var w wakeups
 	err = p.asFollower(leaderEpoch, func(l *storage.Log) error {
-		p.lowerHighWatermark(l, to, &w)
-		return l.TruncateTo(to)
+		return p.truncateTo(l, to, &w)
 	})
 	p.wake(&w)
 	return err

@@ -65,14 +65,14 @@ func (g *truncationGuard) agreesWithLeader(s *partitionState) bool {
 }
 
 // confirmedEnd returns the offset below which the current leader is known to have had this follower's records.
-func (g *truncationGuard) confirmedEnd(s *partitionState, at FollowerPosition, highWatermark int64) int64 {
+func (g *truncationGuard) confirmedEnd(s *partitionState, at FollowerPosition, committed int64) int64 {
 	switch {
 	case g.agreesWithLeader(s) || s.mirrorState.IsMirror(): // a mirror's epochs and gaps are those of its source
 		return at.Offset
 	case g.uncleanElectionSince(s, at.LastFetchedEpoch):
 		return at.LogStart
 	}
-	return min(max(highWatermark, at.LogStart), at.Offset)
+	return min(max(committed, at.LogStart), at.Offset)
 }
 
 // mayCutCommitted reports whether a truncation may remove committed records although the high watermark doesn't show
