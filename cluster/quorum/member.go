@@ -318,6 +318,10 @@ func (m *Member) Receive(from int32, b []byte) {
 	if m.trackRejections(from, message) {
 		return
 	}
+	// Raft would grant this pre-vote now, but respond only after the write, and so depose the winner of that vote.
+	if message.GetType() == raftpb.MsgPreVote && m.disk.storesVote() {
+		return
+	}
 	err = m.core.step(message)
 	if errors.Is(err, ErrLogBehind) {
 		m.abstain(message, err)

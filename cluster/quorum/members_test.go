@@ -457,3 +457,18 @@ func TestANodeStopsRatherThanHarmTheCluster(t *testing.T) {
 		expect.ErrorIs(t, "Drive of a cluster with a broker after another's vote request", n.Drive(t.Context()), nil)
 	})
 }
+
+func TestVotersWithFastDisksDoNotDeposeAWinnerWithASlowOne(t *testing.T) {
+	c := newCluster(t).form(5)
+	epoch := c.nodes[0].Quorum().LeaderEpoch
+	c.nodes[1].diskHangs, c.nodes[2].diskHangs = true, true
+	c.nodes[0].exit()
+	c.run(time.Second)
+
+	c.nodes[2].diskHangs = false
+	c.settle()
+	c.nodes[1].diskHangs = false
+	c.settle()
+	expect.Equal(t, "the controller", c.controllerID(), 1)
+	expect.Equal(t, "its epoch", c.nodes[1].Quorum().LeaderEpoch, epoch+1)
+}
