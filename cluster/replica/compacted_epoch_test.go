@@ -69,3 +69,22 @@ func TestATruncationIntoAGapLeavesNoHighWatermarkAboveTheLogEnd(t *testing.T) {
 	testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{EndOffset: 3}))
 	n.wantOffsets(0, 1, 1)
 }
+
+func TestAFollowerKeepsItsRecordsInAGapInFrontOfTheCurrentEpoch(t *testing.T) {
+	n := newNode(t)
+	n.cfg.Compact = true
+	n.create(2, 1, 2, 3)
+	testkit.Check(t, n.p.Replicated(0, stored(0, 0, 0, 0), 3, 0))
+	n.setISR(1)
+	n.elect(1)
+	n.append(1, 1)
+	l := n.p.OpenedLog()
+	testkit.Must(l.RollActive(n.now, 0))
+	testkit.Must(l.Clean(storage.CleanRequest{NowMillis: n.now, Keys: storage.NewOffsetMap(1<<16, 0.9)}))
+	expect.RequireEqual(t, "compaction has removed epoch 0", l.IsGap(storage.OffsetRange{End: 3}), true)
+
+	r := n.replicaRead(3, 2)
+	r.LastFetchedEpoch = 0
+	r.Unconfirmed = 2
+	expect.Equal(t, "the diverging epoch", testkit.Must(released(n.p.ReadAsReplica(r))).Diverging, nil)
+}

@@ -200,7 +200,7 @@ func (p *Partition) followerDivergence(l *storage.Log, s *partitionState, v view
 		return nil, err
 	}
 	if diverging == nil {
-		diverging = divergenceInGap(l, r)
+		diverging = divergenceInGap(l, s.info.LeaderEpoch, r)
 	}
 
 	switch {
@@ -258,11 +258,14 @@ func divergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*
 // divergenceInGap makes a follower truncate the unconfirmed records that lie in a gap at the end of their epoch. A log
 // that was copied after a compaction doesn't know where in that gap the next epoch began. So these records either have
 // diverged, or were removed by compaction, and the follower needs them in neither case.
-func divergenceInGap(l *storage.Log, r ReplicaRead) *storage.EpochEnd {
+func divergenceInGap(l *storage.Log, leaderEpoch int32, r ReplicaRead) *storage.EpochEnd {
 	if r.Unconfirmed <= 0 || r.LastFetchedEpoch < 0 {
 		return nil
 	}
 	epochEnd := l.EndOffsetForEpoch(r.LastFetchedEpoch).EndOffset
+	if l.EpochOf(epochEnd) == leaderEpoch { // a leader knows where its own epoch began
+		return nil
+	}
 	isGapFrom := func(offset int64) bool { return l.IsGap(storage.OffsetRange{Start: offset, End: epochEnd}) }
 	if !isGapFrom(r.Offset - 1) {
 		return nil

@@ -125,3 +125,15 @@ func (k *link) checkRestartedCopy(tp storage.TopicPartition) {
 	}
 	r.highWatermark, r.copiedCleaned = 0, 0
 }
+
+// forgetGapBelowHighWatermark is called before a truncation. A log ends with a batch, so its high watermark may fall
+// across offsets without any.
+func (l *life) forgetGapBelowHighWatermark(tp storage.TopicPartition) {
+	r := l.replicas[tp]
+	if r == nil || r.log() == nil || !l.w.cfg.Compaction {
+		return
+	}
+	for r.log().IsGap(storage.OffsetRange{Start: r.highWatermark - 1, End: r.highWatermark}) {
+		r.highWatermark--
+	}
+}

@@ -58,7 +58,7 @@
 // Only the simulation can see these:
 //   - Only one leader appends in an epoch, and only one node is the controller in a term.
 //   - A high watermark never decreases within one process, unless a follower has missed deletions and copies its log
-//     again.
+//     again, or a truncation removes a gap below it.
 //   - What was once below a high watermark never changes. When it is committed, every member of the ISR has it.
 //   - Clients get no UNKNOWN_SERVER_ERROR from the controller.
 //   - A client that nobody has replaced and that misses no timeout gets no fatal error (with Config.LateMetadata).

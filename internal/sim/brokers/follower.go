@@ -221,6 +221,9 @@ func (k *link) do(w *fetcher.Work) {
 // apply applies work to its partition, syncs the log if necessary, and reports the result to the fetcher.
 func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 	end := p.LogEndOffset()
+	if _, diverges := w.Diverging(); diverges {
+		k.l.forgetGapBelowHighWatermark(p.Name())
+	}
 	err := w.Apply(p)
 	k.l.w.trackRestart(p, end)
 	if w.Outdated() {
