@@ -225,6 +225,15 @@ func (p *partition) checkTopicID() error {
 
 func (p *partition) dataDirState() *dirState { return &p.verifier.dir }
 
+// epochsStart returns the first offset whose epoch the leader epoch checkpoint must have. A running broker may drop the
+// epochs of deleted records before it has checkpointed its log start offset.
+func (p *partition) epochsStart() int64 {
+	if p.report.Running && len(p.epochs) > 0 {
+		return max(p.logStart, p.epochs[0].StartOffset)
+	}
+	return p.logStart
+}
+
 // readEpochs reads the leader epoch checkpoint.
 func (p *partition) readEpochs() error {
 	const name = string(storage.FileLeaderEpochs)
@@ -366,8 +375,8 @@ func (p *partition) goodBatch(f vfs.File, name string, b *scanned, active bool) 
 		}
 	}
 	p.epoch = max(p.epoch, h.LeaderEpoch)
-	if p.epochsRead && h.LeaderEpoch >= 0 && h.LastOffset() >= p.logStart {
-		if at := epochOf(p.epochs, max(h.BaseOffset, p.logStart)); at != h.LeaderEpoch {
+	if start := p.epochsStart(); p.epochsRead && h.LeaderEpoch >= 0 && h.LastOffset() >= start {
+		if at := epochOf(p.epochs, max(h.BaseOffset, start)); at != h.LeaderEpoch {
 			file := string(storage.FileLeaderEpochs)
 			if err := p.reportFile(file, p.auxiliarySeverity(h.LastOffset(), active), "leader-epochs", -1, h.BaseOffset,
 				"the checkpoint file has leader epoch %d for offset %d, but the batch has leader epoch %d", at, h.BaseOffset,

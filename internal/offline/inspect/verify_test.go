@@ -278,6 +278,20 @@ func TestVerify_with_a_running_broker_tolerates_an_incomplete_tail(t *testing.T)
 	}
 }
 
+func TestVerify_with_a_running_broker_expects_no_epochs_for_segments_that_await_deletion(t *testing.T) {
+	fsys := dataDir(t)
+	spit(t, fsys, "/data/orders-0/leader-epoch-checkpoint", []byte("0\n1\n1 21\n"))
+	if r, _ := verify(t, fsys, "/data"); !r.Wrong() {
+		t.Error("after a clean shutdown: got no finding, want one for the missing epoch")
+	}
+
+	lock := testkit.Must(fsys.Lock("/data/.lock"))
+	defer lock.Close()
+	if r, found := verify(t, fsys, "/data"); r.Wrong() {
+		t.Errorf("with a running broker: want nothing wrong, got:\n%s", lines(found))
+	}
+}
+
 func TestVerify_with_a_running_broker_on_real_files(t *testing.T) {
 	dir := t.TempDir()
 	m, err := dirs.OpenManager(context.Background(),
