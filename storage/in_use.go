@@ -71,7 +71,8 @@ func (l *Log) reserveOldest(n int) (reserved int, release func()) {
 }
 
 func (l *Log) warnSegmentInUse(cause error) {
-	l.logger.Warn("can't delete a segment while its files are open; retrying later", "partition", l.name, "cause", cause)
+	l.logger.Warn("can't delete a segment while its files are open or protected; retrying later", "partition", l.name,
+		"cause", cause)
 }
 
 // reserveSwap reserves the files that swapIn renames when the cleaned segment s replaces the old ones.
