@@ -15,9 +15,7 @@ import (
 // exit code, and the exceptions that each stream names.
 func TestFailures(t *testing.T) {
 	t.Parallel()
-	if missing := proc.KafkaNeeds(); missing != "" {
-		t.Skipf("no %s on this machine: Kafka's own tools can't run", missing)
-	}
+	testkit.NeedPrograms(t, "java", "mvn")
 	sc := readScript(t, "testdata/failures.steps", "failures")
 	theirs := startLoggingJVM(t, "kbroker", findTools(t, []script{sc}), "ERROR")
 	own := &jvm{name: "own", dir: t.TempDir(), own: &ownTools{program: proc.Binary(t)}}
