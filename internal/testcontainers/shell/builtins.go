@@ -2,18 +2,18 @@ package shell
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/interp"
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/kbroker/kbroker/internal/base/errno"
 )
 
 // exitBrokenPipe is the exit code after SIGPIPE.
@@ -54,11 +54,8 @@ func (s *Shell) runBuiltin(ctx context.Context, args []string) (isBuiltin bool, 
 	return true, s.exitOf(ctx, args[0], h.Stderr, err)
 }
 
-// isBrokenPipe reports whether an error is that of a write to a pipe that nothing reads. Systems differ in its number.
-func isBrokenPipe(err error) bool {
-	failure, ok := errors.AsType[*fs.PathError](err)
-	return ok && failure.Op == "write" && !errors.Is(err, os.ErrDeadlineExceeded)
-}
+// isBrokenPipe reports whether an error is that of a write to a pipe that nothing reads.
+func isBrokenPipe(err error) bool { return errno.Is(err, syscall.EPIPE) }
 
 func echo(output io.Writer, args []string) error {
 	end, hasEscapes := "\n", false

@@ -189,6 +189,14 @@ func TestRun_leaves_no_pipe_waiting(t *testing.T) {
 	}
 }
 
+func TestRun_continues_after_a_write_that_fails_without_a_broken_pipe(t *testing.T) {
+	readOnly := testkit.Must(os.Open(testkit.TempFile(t, "output", "")))
+	defer readOnly.Close()
+	code, _ := newShell().Run(t.Context(), Process{Args: []string{"sh", "-c", "echo a || exit 7"}, Stdout: readOnly,
+		Stderr: io.Discard})
+	expect.Equal(t, "the exit code", code, 7)
+}
+
 func TestRehearse_returns_although_a_program_hangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, released := newShell(), make(chan struct{})
