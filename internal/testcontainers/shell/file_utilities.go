@@ -12,20 +12,25 @@ import (
 	"syscall"
 )
 
-// imageDirectories have files in a real container that this one lacks: programs, settings and the broker's data.
-var imageDirectories = []string{"/bin", "/bitnami", "/etc", "/opt", "/usr", "/var", "/tmp/kafka-logs",
-	"/tmp/kraft-combined-logs"}
+var (
+	// imageDirectories have files in a real container that this one lacks.
+	imageDirectories = []string{"/bitnami", "/etc", "/opt", "/usr", "/var"}
+	// emulatedDirectories have the programs and the broker's data, which exist here, but not as files.
+	emulatedDirectories = []string{"/bin", "/usr/bin", "/opt/kafka/bin", "/opt/bitnami/kafka/bin", "/opt/redpanda/bin",
+		"/bitnami/kafka/data", "/var/lib/kafka", "/var/lib/redpanda", "/tmp/kafka-logs", "/tmp/kraft-combined-logs"}
+)
 
 func isWithin(name, directory string) bool {
 	return directory == "/" || name == directory || strings.HasPrefix(name, directory+"/")
 }
 
-// checkComplete rejects the removal of a path if a real container may have more there than this one.
-func (p *Process) checkComplete(name string) error {
+// checkComplete rejects the removal of a path if a real container may have more there than this one: in the
+// emulated directories, or in the others that are given.
+func (p *Process) checkComplete(name string, others []string) error {
 	if file, err := p.shell.Files.get(name); err == nil && !file.Mode.IsDir() {
 		return nil
 	}
-	directories := slices.Clone(imageDirectories)
+	directories := slices.Concat(emulatedDirectories, others)
 	for _, variable := range []string{"KAFKA_LOG_DIRS", "KAFKA_LOG_DIR", "KAFKA_CFG_LOG_DIRS"} {
 		for directory := range strings.FieldsFuncSeq(p.Getenv(variable), func(r rune) bool { return r == ',' }) {
 			directories = append(directories, resolve("/", strings.TrimSpace(directory)))
@@ -67,8 +72,12 @@ func rm(_ context.Context, p *Process) error {
 	}
 	operands = slices.DeleteFunc(operands, func(operand string) bool { return operand == "" })
 
+	incomplete := imageDirectories
+	if given["f"] != "" {
+		incomplete = nil // the result is the same, whether the image has the file or not
+	}
 	return cmp.Or(p.eachPath(operands, func(name string) error {
-		if err := p.checkComplete(name); err != nil {
+		if err := p.checkComplete(name, incomplete); err != nil {
 			return err
 		}
 		file, err := p.shell.Files.get(name)
@@ -96,7 +105,7 @@ func mv(_ context.Context, p *Process) error {
 	}
 
 	return p.eachPath(sources, func(name string) error {
-		if err := p.checkComplete(name); err != nil {
+		if err := p.checkComplete(name, imageDirectories); err != nil {
 			return err
 		}
 		if intoDirectory {

@@ -80,6 +80,17 @@ func TestRun_has_the_utilities(t *testing.T) {
 	})
 }
 
+func TestRun_removes_a_missing_file_unless_that_would_change_a_real_container(t *testing.T) {
+	check(t, map[string]string{
+		`rm -f /var/run/ready /etc/kafka/client.properties`: "0 ",
+		`mkdir -p /var/a/b; rm -rf /var/a; [ -e /var/a ]`:   "1 ",
+		`rm /etc/kafka/log4j.properties`:                    "127 ! rm of /etc/kafka/log4j.properties isn't...",
+		`rm -f /var/lib/kafka/data/meta.properties`:         "127 ! rm of /var/lib/kafka/data/meta.properties isn't...",
+		`rm -f /usr/bin/kafka-topics`:                       "127 ! rm of /usr/bin/kafka-topics isn't...",
+		`rm -rf /var`:                                       "127 ! rm of /var isn't...",
+	})
+}
+
 func TestRun_reaches_nothing_of_the_host(t *testing.T) {
 	// The host has a directory with a program and a link. It is also the place for temporary files.
 	directory := t.TempDir()
