@@ -42,6 +42,9 @@ func (s *Shell) runBuiltin(ctx context.Context, args []string) (isBuiltin bool, 
 		err = printf(h.Stdout, args[1:])
 	case "test", "[":
 		err = test(args, h.Stderr, func(args ...string) bool {
+			if comparesFiles := len(args) == 3; comparesFiles {
+				return s.compareFiles(resolve(h.Dir, args[0]), args[1], resolve(h.Dir, args[2]))
+			}
 			return h.Builtin(ctx, append([]string{"test"}, args...)) == nil
 		})
 	default:
@@ -52,6 +55,23 @@ func (s *Shell) runBuiltin(ctx context.Context, args []string) (isBuiltin bool, 
 		return true, interp.Exit(exitBrokenPipe) // the signal ends the shell itself
 	}
 	return true, s.exitOf(ctx, args[0], h.Stderr, err)
+}
+
+// compareFiles evaluates -ef, -nt and -ot. Files have no links and no times.
+func (s *Shell) compareFiles(left, operator, right string) bool {
+	_, leftErr := s.Files.get(left)
+	_, rightErr := s.Files.get(right)
+	hasLeft, hasRight := leftErr == nil, rightErr == nil
+	switch {
+	case operator == "-ef":
+		return hasLeft && left == right
+	case hasLeft && hasRight:
+		_ = s.abort(Unsupportedf("the operator %s of test isn't supported", operator))
+		return false
+	case operator == "-nt":
+		return hasLeft
+	}
+	return hasRight
 }
 
 // isBrokenPipe reports whether an error is that of a write to a pipe that nothing reads.

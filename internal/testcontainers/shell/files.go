@@ -3,6 +3,7 @@ package shell
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -233,13 +234,36 @@ func (s stream) Close() error {
 	return nil
 }
 
+// deviceName returns the usual path of a standard stream, and any other path unchanged.
+func deviceName(name string) string {
+	directory, descriptor := path.Split(name)
+	if directory != "/dev/fd/" && directory != "/proc/self/fd/" {
+		return name
+	}
+	return cmp.Or(map[string]string{"0": "/dev/stdin", "1": "/dev/stdout", "2": "/dev/stderr"}[descriptor], name)
+}
+
+// checkDevice rejects the devices that generate data. In a pipe, a missing file would pass for an empty one.
+func checkDevice(name string) error {
+	if name == "/dev/zero" || name == "/dev/random" || name == "/dev/urandom" {
+		return Unsupportedf("the device %s isn't supported", name)
+	}
+	return nil
+}
+
 // open opens the file of a redirection. A new file appears only with its first content, so that a script that waits for
 // it doesn't find it empty.
 func (s *Shell) open(ctx context.Context, name string, flag int, _ fs.FileMode) (io.ReadWriteCloser, error) {
 	h := interp.HandlerCtx(ctx)
 	name, isScript := strings.CutPrefix(name, notOnHost)
-	name = resolve(h.Dir, name)
+	name = deviceName(resolve(h.Dir, name))
 	empty := strings.NewReader("")
+	if name == "/dev/stdin" {
+		return stream{cmp.Or[io.Reader](h.Stdin, empty), io.Discard}, nil
+	}
+	if err := checkDevice(name); err != nil {
+		return nil, s.abort(err)
+	}
 	devices := map[string]io.Writer{"/dev/null": io.Discard, "/dev/stdout": h.Stdout, "/dev/stderr": h.Stderr}
 	if device, isDevice := devices[name]; isDevice {
 		return stream{empty, device}, nil

@@ -24,6 +24,13 @@ func (p *Process) read(names []string) (io.Reader, error) {
 	}
 	var readers []io.Reader
 	for _, name := range names {
+		if name == "-" || deviceName(name) == "/dev/stdin" {
+			readers = append(readers, p.Input())
+			continue
+		}
+		if err := checkDevice(name); err != nil {
+			return nil, p.shell.abort(err)
+		}
 		content, err := p.shell.Files.Read(p.Path(name))
 		if err != nil && name != "/dev/null" {
 			p.shell.rehearsal.noteAwaited(p.Path(name))
@@ -42,6 +49,13 @@ func (p *Process) eachLine(names []string, do func(line string) error) error {
 	}
 	lines := bufio.NewScanner(input)
 	lines.Buffer(nil, maxLineBytes)
+	lines.Split(func(data []byte, atEOF bool) (int, []byte, error) { // unlike ScanLines, it keeps a carriage return
+		size, line, err := bufio.ScanLines(data, atEOF)
+		if size > 0 {
+			line = bytes.TrimSuffix(data[:size], []byte("\n"))
+		}
+		return size, line, err
+	})
 	for err == nil && lines.Scan() {
 		err = do(lines.Text())
 	}
@@ -229,10 +243,14 @@ func grepPattern(pattern string, given map[string]string) (*regexp.Regexp, error
 		pattern = extended(pattern)
 	}
 	pattern = strings.NewReplacer(`\\`, `\\`, `\<`, `\b`, `\>`, `\b`).Replace(pattern)
-	for option, format := range map[string]string{"i": `(?i:%s)`, "w": `\b(?:%s)\b`, "x": `^(?:%s)$`} {
-		if given[option] != "" {
-			pattern = fmt.Sprintf(format, pattern)
-		}
+	pattern = strings.ReplaceAll(pattern, "\n", "|") // each line is a pattern
+	if given["x"] != "" {
+		pattern = `^(?:` + pattern + `)$`
+	} else if given["w"] != "" {
+		pattern = `(?:^|\W)(?:` + pattern + `)(?:\W|$)`
+	}
+	if given["i"] != "" {
+		pattern = `(?i)` + pattern
 	}
 	return regexp.Compile(pattern)
 }
@@ -290,8 +308,11 @@ func awk(_ context.Context, p *Process) error {
 	if len(p.Args) < 2 {
 		return p.unsupported()
 	}
-	number := regexp.MustCompile(`^\s*\{\s*print \$(\d+)\s*\}\s*$`).ReplaceAllString(p.Args[1], "$1")
-	return p.printField(number, p.Args[2:], func(line string, n int) string { return field(strings.Fields(line), n) })
+	match := regexp.MustCompile(`^\s*\{\s*print \$(\d+)\s*\}\s*$`).FindStringSubmatch(p.Args[1])
+	if match == nil {
+		return p.unsupported()
+	}
+	return p.printField(match[1], p.Args[2:], func(line string, n int) string { return field(strings.Fields(line), n) })
 }
 
 func (p *Process) printField(number string, names []string, pick func(line string, n int) string) error {

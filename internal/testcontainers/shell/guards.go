@@ -137,7 +137,7 @@ func (s *Shell) guardBuiltin(p *Process, variables *environment) (replacement []
 	case "cd", "exec", "printf", "wait", "umask":
 		operands = operands[:1]
 	case "read":
-		options = "adnNprs"
+		options, args = "adnNprs", withoutPrompt(args)
 	case "unset":
 		options = "fv"
 	case "pwd": // -P would resolve the host's links
@@ -199,4 +199,15 @@ func withoutErrTrace(args []string) (kept []string) {
 		}
 	}
 	return append(kept, args...)
+}
+
+// withoutPrompt empties the prompt in the arguments of read. Bash prints it only to a terminal.
+func withoutPrompt(args []string) []string {
+	args = slices.Clone(args)
+	for i := 1; i+1 < len(args); i++ {
+		if strings.HasPrefix(args[i], "-") && strings.TrimLeft(args[i], "-rs") == "p" {
+			args[i+1] = ""
+		}
+	}
+	return args
 }

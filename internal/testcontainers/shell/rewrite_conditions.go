@@ -2,6 +2,7 @@ package shell
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
@@ -10,6 +11,8 @@ import (
 // arithmeticTests has the operators of [[ that compare arithmetic expressions. The interpreter takes only numbers.
 var arithmeticTests = map[syntax.BinTestOperator]string{syntax.TsEql: "==", syntax.TsNeq: "!=", syntax.TsLeq: "<=",
 	syntax.TsGeq: ">=", syntax.TsLss: "<", syntax.TsGtr: ">"}
+
+var fileComparisons = []syntax.BinTestOperator{syntax.TsNewer, syntax.TsOlder, syntax.TsDevIno}
 
 // conditional turns [[ into a list of single tests. The interpreter would expand all operands, and give !, && and ||
 // the same precedence.
@@ -57,6 +60,10 @@ func (w *rewriter) operand(e syntax.TestExpr) string {
 	if binary, ok := e.(*syntax.BinaryTest); ok && arithmeticTests[binary.Op] != "" {
 		return fmt.Sprintf("{ %s=%s %s=%s; ((%[1]s %[5]s %[3]s)); }", leftVariable, w.takeNode(binary.X), rightVariable,
 			w.takeNode(binary.Y), arithmeticTests[binary.Op])
+	}
+	if binary, ok := e.(*syntax.BinaryTest); ok && slices.Contains(fileComparisons, binary.Op) {
+		return fmt.Sprintf(`{ %s=%s %s=%s; [ "$%[1]s" %[5]s "$%[3]s" ]; }`, leftVariable, w.takeNode(binary.X),
+			rightVariable, w.takeNode(binary.Y), binary.Op)
 	}
 	return "[[ " + w.takeNode(e) + " ]]"
 }

@@ -370,7 +370,8 @@ func (p *Process) child(ctx context.Context, args []string) Process {
 		depth: p.depth, Env: slices.Clone(defaultVariables)}
 	for name := range h.Env.Each {
 		// Each also yields the values that an inner scope hides.
-		if v := h.Env.Get(name); v.Exported && v.IsSet() && !strings.HasPrefix(name, ownPrefix) {
+		v := h.Env.Get(name)
+		if v.Exported && v.IsSet() && v.Kind == expand.String && !strings.HasPrefix(name, ownPrefix) {
 			child.Env = append(child.Env, name+"="+v.String())
 		}
 	}

@@ -91,6 +91,15 @@ func TestRun_removes_a_missing_file_unless_that_would_change_a_real_container(t 
 	})
 }
 
+func TestRun_rejects_what_would_differ_from_Bash(t *testing.T) {
+	check(t, map[string]string{
+		`echo a b | awk 1`:             "127 ! the command awk 1 isn't...",
+		`head -c 4 /dev/urandom | cat`: "127 ! the device /dev/urandom isn't supported",
+		`head -c 4 < /dev/zero | cat`:  "127 ! the device /dev/zero isn't supported",
+		`touch a b; [[ a -nt b ]]`:     "127 ! the operator -nt of test isn't supported",
+	})
+}
+
 func TestRun_reaches_nothing_of_the_host(t *testing.T) {
 	// The host has a directory with a program and a link. It is also the place for temporary files.
 	directory := t.TempDir()

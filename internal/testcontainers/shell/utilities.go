@@ -21,6 +21,8 @@ import (
 // exitTimedOut is the exit code of timeout.
 const exitTimedOut = 124
 
+const forever time.Duration = 1<<63 - 1
+
 // utility returns one of the programs that every image has, or nil.
 func utility(name string) Program {
 	switch name {
@@ -67,7 +69,7 @@ func (p *Process) unsupported() error {
 
 func parseSeconds(text string) (time.Duration, error) {
 	if text == "infinity" {
-		return 1<<63 - 1, nil
+		return forever, nil
 	}
 	if d, err := time.ParseDuration(text + "s"); err == nil && !strings.HasSuffix(text, "m") {
 		return d, nil
@@ -115,7 +117,7 @@ func timeout(ctx context.Context, p *Process) error {
 	if err != nil {
 		return p.unsupported()
 	}
-	limited, cancel := context.WithTimeout(ctx, d)
+	limited, cancel := context.WithTimeout(ctx, cmp.Or(d, forever))
 	defer cancel()
 
 	p.Args = p.Args[2:]
