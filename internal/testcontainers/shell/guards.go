@@ -31,12 +31,12 @@ func parse(script, name string) (*syntax.File, error) {
 
 // prepare returns the text that the interpreter runs for a script. It rejects the syntax for which the interpreter
 // would go to the host or skip a command.
-func prepare(script, name string) (string, error) {
+func prepare(script string, from origin) (string, error) {
 	if len(script) > maxScriptBytes {
-		return "", Unsupportedf("the script %s is larger than %d MiB", name, maxScriptBytes>>20)
+		return "", Unsupportedf("the script %s is larger than %d MiB", from.name, maxScriptBytes>>20)
 	}
 	script = strings.ReplaceAll(script, "\r\n", "\n") // as the parser does
-	file, err := parse(script, name)
+	file, err := parse(script, from.name)
 	if err != nil {
 		return "", err
 	}
@@ -50,7 +50,7 @@ func prepare(script, name string) (string, error) {
 			return "", Unsupportedf("the shell syntax %.100s isn't supported", script[node.Pos().Offset():node.End().Offset()])
 		}
 	}
-	return rewrite(script, file)
+	return rewrite(script, file, from)
 }
 
 // otherHome matches ~user, which the interpreter looks up among the host's users.
@@ -155,7 +155,7 @@ func (s *Shell) guardBuiltin(p *Process, variables *environment) (replacement []
 		}
 		return args, nil
 	case "eval":
-		script, err := prepare(strings.Join(operands, " "), name)
+		script, err := prepare(strings.Join(operands, " "), origin{name: name})
 		variables.noteUsers(script)
 		return []string{name, script}, err
 	case "source", ".":
@@ -179,7 +179,7 @@ func (s *Shell) guardSource(p *Process, variables *environment, operands []strin
 	script, err := s.readScript(file)
 	if err == nil {
 		variables.noteUsers(string(script))
-		_, err = prepare(string(script), file)
+		_, err = prepare(string(script), origin{name: file})
 	}
 	return slices.Concat([]string{"source", notOnHost + file}, operands[1:]), err
 }

@@ -2,12 +2,12 @@ package shell
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"path"
 	"strconv"
-	"time"
 
 	"mvdan.cc/sh/v3/interp"
 )
@@ -23,8 +23,16 @@ const (
 	failedHook = ownPrefix + "failed"
 	// substitutionHook starts a command substitution.
 	substitutionHook = ownPrefix + "substitution"
-	// clockHook brings SECONDS up to date.
-	clockHook = ownPrefix + "clock"
+	// subshellHook starts any subshell.
+	subshellHook = ownPrefix + "subshell"
+	// pipeHook precedes a pipe, and gives it a number.
+	pipeHook = ownPrefix + "pipe"
+	// pipeCommandHook follows the command of a pipe whose index is its argument.
+	pipeCommandHook = ownPrefix + "pipe_command"
+	// statusesHook follows a simple command, or the pipe whose number is its argument.
+	statusesHook = ownPrefix + "statuses"
+	// variableHook brings the variable that its argument names up to date. The script's file follows.
+	variableHook = ownPrefix + "variable"
 	// missingHook rejects the variable that its argument names, unless the script has set it.
 	missingHook = ownPrefix + "missing"
 	// enableHook is the builtin enable, which scripts don't have.
@@ -50,6 +58,13 @@ const (
 	wordVariable = ownPrefix + "word"
 	// clockVariable is the Unix time at which SECONDS was right.
 	clockVariable = ownPrefix + "time"
+	// pipeVariable is the number of the latest pipe.
+	pipeVariable = ownPrefix + "pipe_number"
+	// These are the sources of PIPESTATUS, FUNCNAME, BASHPID and BASH_SUBSHELL.
+	statusesVariable  = ownPrefix + "last_statuses"
+	callsVariable     = ownPrefix + "calls"
+	processVariable   = ownPrefix + "process"
+	subshellsVariable = ownPrefix + "subshells"
 	// leftVariable and rightVariable have the operands of a comparison.
 	leftVariable, rightVariable = ownPrefix + "left", ownPrefix + "right"
 )
@@ -66,7 +81,7 @@ func keepStatus(arithmetic string) string { return statusHook + ` "$?" "$((` + a
 const maxParallel = 256
 
 // runHook runs a hook for the script of p. ctx must be that of the interpreter's exec handler.
-func (s *Shell) runHook(ctx context.Context, p *Process, args []string) error {
+func (s *Shell) runHook(ctx context.Context, p *Process, args []string) (err error) {
 	h := interp.HandlerCtx(ctx)
 	status, argument := h.LastExitStatus, ""
 	if len(args) > 1 {
@@ -85,11 +100,17 @@ func (s *Shell) runHook(ctx context.Context, p *Process, args []string) error {
 		if path.Base(p.Args[0]) == "bash" { // sh passes set -e on
 			_ = h.Builtin(ctx, []string{"set", "+e"}) // it can't fail
 		}
-	case clockHook:
-		update := fmt.Sprintf("((SECONDS += %d - %s, %[2]s = %[1]d, 1)) && ((1))", time.Now().Unix(), clockVariable)
-		if err := h.Builtin(ctx, []string{"eval", update}); err != nil {
-			return err
-		}
+	case subshellHook:
+		err = assign(ctx, fmt.Sprintf("%s=$(($$ + %d)) %s=$((%[3]s + 1))", processVariable, s.serial.Add(1),
+			subshellsVariable))
+	case pipeHook:
+		err = assign(ctx, fmt.Sprintf("%s=%d", pipeVariable, s.serial.Add(1)))
+	case pipeCommandHook:
+		s.statuses.Store(pipeCommand{h.Env.Get(pipeVariable).Str, argument}, status)
+	case statusesHook:
+		err = assign(ctx, statusesVariable+"=("+cmp.Or(s.takeStatuses(argument), strconv.Itoa(status))+")")
+	case variableHook:
+		err = assign(ctx, update(argument, args[len(args)-1]))
 	case missingHook:
 		if !h.Env.Get(argument).IsSet() {
 			return s.reject(ctx, Unsupportedf("the variable %s isn't supported", argument))
@@ -101,7 +122,7 @@ func (s *Shell) runHook(ctx context.Context, p *Process, args []string) error {
 	default:
 		return s.reject(ctx, Unsupportedf("the program %s isn't supported", args[0]))
 	}
-	return exitWith(status)
+	return cmp.Or(err, exitWith(status))
 }
 
 func exitWith(code int) error {

@@ -18,6 +18,18 @@ type rewriter struct {
 	edits map[uint]edit
 	// checksum tells the loops of different scripts apart.
 	checksum uint32
+	// file is the path of the script, or "".
+	file string
+	// Only a script that mentions them keeps track of PIPESTATUS, and of BASHPID and BASH_SUBSHELL.
+	usesPipeStatus, usesProcess bool
+}
+
+// origin is where a script comes from.
+type origin struct {
+	// name is for messages.
+	name string
+	// file is the script's path, or "".
+	file string
 }
 
 type edit struct {
@@ -43,7 +55,7 @@ func (s scope) tested() scope {
 func (s scope) subshell() scope { return scope{isTested: s.isTested} }
 
 // rewrite returns the corrected text of a script. The file must have been parsed from source.
-func rewrite(source string, file *syntax.File) (string, error) {
+func rewrite(source string, file *syntax.File, from origin) (string, error) {
 	if hasEscapesInBackquotes(source, file) { // the parser's offsets are inexact there, and the printer uses $( )
 		var printed strings.Builder
 		err := syntax.NewPrinter().Print(&printed, file)
@@ -63,7 +75,9 @@ func rewrite(source string, file *syntax.File) (string, error) {
 		source = clarified
 	}
 
-	w := rewriter{source: source, edits: map[uint]edit{}, checksum: crc32.ChecksumIEEE([]byte(source))}
+	w := rewriter{source: source, edits: map[uint]edit{}, checksum: crc32.ChecksumIEEE([]byte(source)), file: from.file,
+		usesPipeStatus: strings.Contains(source, "PIPESTATUS"),
+		usesProcess:    strings.Contains(source, "BASHPID") || strings.Contains(source, "BASH_SUBSHELL")}
 	w.shellBody(file.Stmts, scope{})
 	corrected := w.take(0, uint(len(source)))
 	_, err := parse(corrected, file.Name)
@@ -233,6 +247,7 @@ func (w *rewriter) statement(s *syntax.Stmt, in scope) {
 		w.replace(s.Pos().Offset(), s.Pos().Offset()+1, "")
 	}
 	w.command(s, in)
+	w.recordStatus(s)
 	w.checkFailure(s, in)
 	w.provideVariables(s)
 	if s.Negated {
@@ -240,6 +255,7 @@ func (w *rewriter) statement(s *syntax.Stmt, in scope) {
 	}
 
 	if s.Background {
+		w.inOwnProcess(s)
 		w.isolate(s)
 		w.wrap(s, "", redirections)
 	}
@@ -279,7 +295,6 @@ func (w *rewriter) command(s *syntax.Stmt, in scope) {
 	case *syntax.BinaryCmd:
 		if isPipe(c) {
 			w.pipe(c, in)
-			w.wrap(c.Y, "{ { ", withoutErrExit+"; }")
 		} else {
 			w.statement(c.X, in.tested())
 			w.statement(c.Y, in)
@@ -288,6 +303,7 @@ func (w *rewriter) command(s *syntax.Stmt, in scope) {
 		w.list(c.Stmts, in)
 	case *syntax.Subshell:
 		w.shellBody(c.Stmts, in)
+		w.surround(c.Lparen.Offset(), c.Lparen.Offset()+1, "", w.enterSubshell())
 	case *syntax.IfClause:
 		for ; c != nil; c = c.Else {
 			w.list(c.Cond, in.tested())
@@ -307,7 +323,7 @@ func (w *rewriter) command(s *syntax.Stmt, in scope) {
 		w.forLoop(c, in)
 	case *syntax.FuncDecl:
 		w.statement(c.Body, scope{})
-		w.wrap(c.Body, "{ ", "; }")
+		w.wrap(c.Body, "{ "+enterFunction(c.Name.Value), "; }")
 	case *syntax.TimeClause:
 		if c.Stmt != nil {
 			w.statement(c.Stmt, in)
@@ -324,15 +340,24 @@ func isPipe(c *syntax.BinaryCmd) bool { return c.Op == syntax.Pipe || c.Op == sy
 
 // pipe corrects the commands of a pipe. All but the last have a goroutine of their own.
 func (w *rewriter) pipe(c *syntax.BinaryCmd, in scope) {
-	last := c.X
-	if earlier, ok := c.X.Cmd.(*syntax.BinaryCmd); ok && isPipe(earlier) {
-		w.pipe(earlier, in)
-		last = earlier.Y
-	} else {
-		w.statement(c.X, in.subshell())
+	commands := pipeCommands(c)
+	for i, s := range commands {
+		w.statement(s, in.subshell())
+		w.inOwnProcess(s)
+		w.reportStatus(s, i)
+		if i < len(commands)-1 {
+			w.isolate(s)
+		} else {
+			w.wrap(s, "{ { ", withoutErrExit+"; }")
+		}
 	}
-	w.isolate(last)
-	w.statement(c.Y, in.subshell())
+}
+
+func pipeCommands(c *syntax.BinaryCmd) []*syntax.Stmt {
+	if earlier, ok := c.X.Cmd.(*syntax.BinaryCmd); ok && isPipe(earlier) {
+		return append(pipeCommands(earlier), c.Y)
+	}
+	return []*syntax.Stmt{c.X, c.Y}
 }
 
 // substitutions corrects the command substitutions in the words of a node.
@@ -344,7 +369,7 @@ func (w *rewriter) substitutions(node syntax.Node, in scope) {
 		}
 		if readsFile := c.Stmts[0].Cmd == nil && len(c.Stmts) == 1; !readsFile {
 			w.shellBody(c.Stmts, in)
-			w.wrap(c.Stmts[0], "{ "+substitutionHook+withoutErrExit+"; ", "")
+			w.wrap(c.Stmts[0], "{ "+substitutionHook+withoutErrExit+"; "+w.enterSubshell(), "")
 		}
 		return false
 	})
@@ -401,36 +426,4 @@ func (w *rewriter) checkFailure(s *syntax.Stmt, in scope) {
 		return
 	}
 	w.wrap(s, "{ ", " || "+failedHook+" 0; }")
-}
-
-// missingVariables are Bash's variables that decide what a script does, and that the interpreter leaves unset.
-var missingVariables = []string{"PIPESTATUS", "EPOCHSECONDS", "EPOCHREALTIME", "BASH_SUBSHELL"}
-
-// provideVariables updates SECONDS before a statement that may use it, and rejects one that uses a missing variable.
-func (w *rewriter) provideVariables(s *syntax.Stmt) {
-	if _, isList := s.Cmd.(*syntax.BinaryCmd); isList {
-		return
-	}
-	usesSeconds, missing := false, ""
-	syntax.Walk(s, func(node syntax.Node) bool {
-		switch node := node.(type) {
-		case *syntax.Stmt:
-			return node == s
-		case *syntax.Lit:
-			usesSeconds = usesSeconds || strings.Contains(node.Value, "SECONDS")
-		case *syntax.SglQuoted:
-			usesSeconds = usesSeconds || strings.Contains(node.Value, "SECONDS")
-		case *syntax.ParamExp:
-			if node.Param != nil && slices.Contains(missingVariables, node.Param.Value) {
-				missing = node.Param.Value
-			}
-		}
-		return true
-	})
-
-	if missing != "" {
-		w.wrap(s, "{ "+missingHook+" "+missing+"; ", "; }")
-	} else if usesSeconds {
-		w.wrap(s, "{ "+clockHook+"; ", "; }")
-	}
 }

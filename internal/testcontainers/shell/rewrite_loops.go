@@ -90,12 +90,9 @@ func (w *rewriter) forLoop(c *syntax.ForClause, in scope) {
 			return "(" + w.takeNode(expression) + ")"
 		}
 		initial, condition, step := part(header.Init), part(header.Cond), part(header.Post)
-		clock := ""
-		if strings.Contains(condition+step, "SECONDS") {
-			clock = clockHook + "; "
-		}
+		hooks := w.variableHooks(header)
 		lineEnds := strings.Repeat("\n", int(c.DoPos.Line()-c.ForPos.Line()))
-		w.replace(c.ForPos.Offset(), body, fmt.Sprintf("while %s; %s((%s || %s, %s)); %s", l.beforeCondition(), clock,
+		w.replace(c.ForPos.Offset(), body, fmt.Sprintf("while %s; %s((%s || %s, %s)); %s", l.beforeCondition(), hooks,
 			firstVariable, step, condition, lineEnds))
 		startBody(restoreStatus + ` "$((` + l.status + ` = 0))"`)
 		w.keepBodyStatus(c, l, fmt.Sprintf("%s; (( %s )); %s; ", saveStatus, initial, restoreStatus))

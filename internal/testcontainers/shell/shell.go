@@ -102,6 +102,10 @@ type Shell struct {
 	startedAt time.Time
 	// nextCount is the time after startedAt at which checkVariables counts again.
 	nextCount atomic.Int64
+	// serial numbers pipes and subshells.
+	serial atomic.Int64
+	// statuses has the exit code of each pipeCommand until its pipe has ended.
+	statuses sync.Map
 
 	mu      sync.Mutex
 	problem error
@@ -282,6 +286,7 @@ func sh(ctx context.Context, p *Process) error {
 	}
 
 	var script []byte
+	var file string
 	var err error
 	switch {
 	case len(args) == 0:
@@ -289,7 +294,8 @@ func sh(ctx context.Context, p *Process) error {
 	case isCommand:
 		script, args = []byte(args[0]), args[1:]
 	default:
-		script, err = p.shell.readScript(p.Path(args[0]))
+		file = args[0]
+		script, err = p.shell.readScript(p.Path(file))
 	}
 	if err != nil {
 		return err
@@ -297,7 +303,7 @@ func sh(ctx context.Context, p *Process) error {
 	if len(args) == 0 {
 		args = p.Args[:1]
 	}
-	return p.shell.interpret(ctx, p, string(script), args[0],
+	return p.shell.interpret(ctx, p, string(script), origin{name: args[0], file: file},
 		slices.Concat(withoutErrTrace(settings), []string{"--"}, args[1:]))
 }
 
@@ -312,12 +318,12 @@ func (s *Shell) readScript(file string) ([]byte, error) {
 }
 
 // interpret runs a script. Its name is $0, and settings are the arguments of the builtin set.
-func (s *Shell) interpret(ctx context.Context, p *Process, script, name string, settings []string) error {
-	corrected, err := prepare(script, name)
+func (s *Shell) interpret(ctx context.Context, p *Process, script string, from origin, settings []string) error {
+	corrected, err := prepare(script, from)
 	if err != nil {
 		return err
 	}
-	file, err := parse(corrected, name)
+	file, err := parse(corrected, from.name)
 	if err != nil {
 		return err
 	}

@@ -72,8 +72,8 @@ func TestRun_has_the_utilities(t *testing.T) {
 		`rm -rf /var/lib/kafka/data/*`:                                               "127 ! rm of /var/lib/kafka/data/* isn't...",
 		`KAFKA_LOG_DIRS=/a,/b rm -rf /b/c`:                                           "127 ! rm of /b/c isn't...",
 		`KAFKA_LOG_DIRS=/a/data rm -rf /a`:                                           "127 ! rm of /a isn't...",
-		`true | true; exit ${PIPESTATUS[0]}`:                                         "127 ! the variable PIPESTATUS isn't supported",
-		`true || echo $PIPESTATUS`:                                                   "0 ",
+		`mkdir d; cd $_`:                                                             "127 ! the variable _ isn't supported",
+		`echo ${SHLVL-} || echo $SHLVL`:                                              "0 ",
 		`set -e; a=$(false; echo a); echo no`:                                        "1 ",
 		`exec 2>&1; set -x; for i in 1; do echo a; done`:                             "0 + i=1 + echo a a",
 		`if`: "127 ! a script can't be parsed...",
@@ -183,6 +183,14 @@ func TestRun_counts_SECONDS(t *testing.T) {
 			for ((end = SECONDS + 4; SECONDS < end; n++)); do sleep 1; done; until ((SECONDS > 20)); do sleep 1; done
 			echo $n $SECONDS`
 		expect.Equal(t, "the result", run(testkit.Within(t, time.Hour), newShell(), script), "0 2 13 4 21")
+	})
+}
+
+func TestRun_has_the_time_of_day(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const script = `for ((end = EPOCHSECONDS + 2; EPOCHSECONDS < end; )); do sleep 1.01; done; echo $EPOCHREALTIME`
+		want := fmt.Sprintf("0 %d.020000", time.Now().Unix()+2)
+		expect.Equal(t, "the result", run(testkit.Within(t, time.Hour), newShell(), script), want)
 	})
 }
 

@@ -28,7 +28,8 @@ func utility(name string) Program {
 	switch name {
 	case "echo", "printf", "test", "[", "true", "false", "pwd":
 		return func(ctx context.Context, p *Process) error {
-			return p.shell.interpret(ctx, p, `"$@"`, name, slices.Concat([]string{"--", name}, p.Args[1:]))
+			return p.shell.interpret(ctx, p, `"$@"`, origin{name: name},
+				slices.Concat([]string{"--", name}, p.Args[1:]))
 		}
 	}
 	return map[string]Program{"awk": awk, "bash": sh, "cat": cat, "chmod": chmod, "cut": cut, "env": env, "grep": grep,
@@ -106,7 +107,7 @@ func tail(ctx context.Context, p *Process) error {
 	if !slices.Equal(p.Args[1:], []string{"-f", "/dev/null"}) {
 		return p.unsupported()
 	}
-	return p.shell.interpret(ctx, p, "sleep infinity", "tail", nil)
+	return p.shell.interpret(ctx, p, "sleep infinity", origin{name: "tail"}, nil)
 }
 
 func timeout(ctx context.Context, p *Process) error {

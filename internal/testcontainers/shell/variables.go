@@ -2,6 +2,7 @@ package shell
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"strconv"
 	"strings"
@@ -35,6 +36,7 @@ type environment struct {
 func newEnvironment(entries []string) *environment {
 	e := &environment{inherited: expand.ListEnviron(entries...), users: map[string]bool{},
 		own: map[string]string{"SECONDS": "0", clockVariable: strconv.FormatInt(time.Now().Unix(), 10)}}
+	maps.Copy(e.own, constantVariables)
 	for _, entry := range entries {
 		e.noteUsers(entry)
 	}
