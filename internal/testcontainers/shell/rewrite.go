@@ -88,6 +88,7 @@ func rewrite(source string, file *syntax.File, from origin) (string, error) {
 // body. It also escapes a backslash at the end, which would apply to whatever is added.
 func clarify(source string, file *syntax.File) string {
 	w := rewriter{source: source, edits: map[uint]edit{}}
+	w.endLinesOfDocuments(file)
 	for _, node := range slices.Backward(slices.Collect(syntax.Preorder(file))) { // inner definitions come first
 		definition, isDefinition := node.(*syntax.FuncDecl)
 		if !isDefinition {
@@ -104,6 +105,27 @@ func clarify(source string, file *syntax.File) string {
 
 	backslashes := len(source) - len(strings.TrimRight(source, `\`))
 	return w.take(0, uint(len(source))) + strings.Repeat(`\`, backslashes%2)
+}
+
+// endLinesOfDocuments adds a semicolon to a line that starts a here-document and ends in ]]. The parser would take the
+// document's first line for a command.
+func (w *rewriter) endLinesOfDocuments(file *syntax.File) {
+	var line uint // of the latest here-document
+	for node := range syntax.Preorder(file) {
+		switch node := node.(type) {
+		case *syntax.Redirect:
+			if node.Op == syntax.Hdoc || node.Op == syntax.DashHdoc {
+				line = node.Pos().Line()
+			}
+		case *syntax.TestClause:
+			end := node.End().Offset()
+			rest := strings.TrimLeft(w.source[end:], " \t")
+			endsLine := strings.HasPrefix(rest, "\n") || strings.HasPrefix(rest, "#")
+			if endsLine && node.Right.Line() == line {
+				w.surround(end-1, end, "", ";")
+			}
+		}
+	}
 }
 
 func hasEscapesInBackquotes(source string, file *syntax.File) bool {
