@@ -202,7 +202,7 @@ func (g *generator) symbol(name string) string {
 	case "jump":
 		switch {
 		case g.loops > 0 && g.IntN(4) > 0:
-			return g.pick("break", "continue", "break 2", "continue 2")
+			return g.pick("break", "continue", "break 2", "continue 2", "break ${#l[@]}", "eval 'continue; echo no'")
 		case g.inFunction:
 			return g.pick("return", "return 0", "return 3")
 		}

@@ -279,7 +279,7 @@ func (s *Shell) open(ctx context.Context, name string, flag int, _ fs.FileMode) 
 	content, err := s.Files.Read(name)
 	switch {
 	case isScript && err == nil:
-		script, err := prepare(string(content), origin{name: name, file: name})
+		script, err := prepare(string(content), origin{name: name, file: name, loops: number(ctx, loopsVariable)})
 		return stream{strings.NewReader(script), io.Discard}, err
 	case flag == os.O_RDONLY:
 		return stream{bytes.NewReader(content), io.Discard}, err

@@ -114,7 +114,7 @@ func (s *Shell) guardCall(ctx context.Context, parent *Process, variables *envir
 	}
 
 	p := parent.child(ctx, args)
-	replacement, err := s.guardBuiltin(&p, variables)
+	replacement, err := s.guardBuiltin(ctx, &p, variables)
 	if err != nil {
 		_ = s.reject(ctx, err)
 		return failure
@@ -123,7 +123,7 @@ func (s *Shell) guardCall(ctx context.Context, parent *Process, variables *envir
 }
 
 // guardBuiltin lets the builtins pass that stay in the container, with the options that the interpreter has.
-func (s *Shell) guardBuiltin(p *Process, variables *environment) (replacement []string, _ error) {
+func (s *Shell) guardBuiltin(ctx context.Context, p *Process, variables *environment) (replacement []string, _ error) {
 	args := p.Args
 	name, operands := args[0], args[1:]
 	if len(operands) == 0 {
@@ -132,7 +132,12 @@ func (s *Shell) guardBuiltin(p *Process, variables *environment) (replacement []
 
 	options := ""
 	switch name {
-	case ":", "true", "false", "echo", "exit", "return", "break", "continue", "shift", "getopts":
+	case ":", "true", "false", "echo", "exit", "return", "shift", "getopts":
+		return args, nil
+	case "break", "continue":
+		if number(ctx, jumpVariable) == 0 { // the rewriter hasn't seen it
+			return nil, Unsupportedf("%s isn't supported as the result of an expansion", name)
+		}
 		return args, nil
 	case "cd", "exec", "printf", "wait", "umask":
 		operands = operands[:1]
@@ -155,7 +160,7 @@ func (s *Shell) guardBuiltin(p *Process, variables *environment) (replacement []
 		}
 		return args, nil
 	case "eval":
-		script, err := prepare(strings.Join(operands, " "), origin{name: name})
+		script, err := prepare(strings.Join(operands, " "), origin{name: name, loops: number(ctx, loopsVariable)})
 		variables.noteUsers(script)
 		return []string{name, script}, err
 	case "source", ".":

@@ -52,6 +52,8 @@ const (
 	checkedVariable = ownPrefix + "checked"
 	// jumpVariable is the depth of the loop that a break or a continue is on its way to, or 0.
 	jumpVariable = ownPrefix + "jump"
+	// loopsVariable is the number of loops around an eval or a source, while it runs.
+	loopsVariable = ownPrefix + "loops"
 	// firstVariable is 1 at the start of a loop's first round.
 	firstVariable = ownPrefix + "first"
 	// wordVariable has the current word of a for loop.
@@ -65,7 +67,7 @@ const (
 	callsVariable     = ownPrefix + "calls"
 	processVariable   = ownPrefix + "process"
 	subshellsVariable = ownPrefix + "subshells"
-	// leftVariable and rightVariable have the operands of a comparison.
+	// leftVariable and rightVariable have the operands of a comparison, or the count of a break.
 	leftVariable, rightVariable = ownPrefix + "left", ownPrefix + "right"
 )
 
@@ -76,6 +78,12 @@ const (
 
 // keepStatus returns a command that evaluates arithmetic, and leaves $? as it is.
 func keepStatus(arithmetic string) string { return statusHook + ` "$?" "$((` + arithmetic + `))"` }
+
+// number returns the value of one of those variables, or 0. ctx must be that of a handler.
+func number(ctx context.Context, variable string) int {
+	n, _ := strconv.Atoi(interp.HandlerCtx(ctx).Env.Get(variable).Str)
+	return n
+}
 
 // maxParallel limits the background jobs and pipes that one command has at a time.
 const maxParallel = 256

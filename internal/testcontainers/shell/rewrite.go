@@ -30,6 +30,8 @@ type origin struct {
 	name string
 	// file is the script's path, or "".
 	file string
+	// loops is the number of loops around the eval or source that runs the script.
+	loops int
 }
 
 type edit struct {
@@ -78,7 +80,7 @@ func rewrite(source string, file *syntax.File, from origin) (string, error) {
 	w := rewriter{source: source, edits: map[uint]edit{}, checksum: crc32.ChecksumIEEE([]byte(source)), file: from.file,
 		usesPipeStatus: strings.Contains(source, "PIPESTATUS"),
 		usesProcess:    strings.Contains(source, "BASHPID") || strings.Contains(source, "BASH_SUBSHELL")}
-	w.shellBody(file.Stmts, scope{})
+	w.shellBody(file.Stmts, scope{loops: from.loops, hasJump: new(bool)})
 	corrected := w.take(0, uint(len(source)))
 	_, err := parse(corrected, file.Name)
 	return corrected, err
@@ -235,7 +237,7 @@ const withoutErrExit = "; } && ((1))"
 // shellBody corrects the statements of a script or a subshell.
 func (w *rewriter) shellBody(statements []*syntax.Stmt, in scope) {
 	for _, s := range statements {
-		w.statement(s, in.subshell())
+		w.statement(s, in)
 		if !s.Background {
 			w.wrap(s, "{ ", withoutErrExit)
 		}
@@ -324,7 +326,7 @@ func (w *rewriter) command(s *syntax.Stmt, in scope) {
 	case *syntax.Block:
 		w.list(c.Stmts, in)
 	case *syntax.Subshell:
-		w.shellBody(c.Stmts, in)
+		w.shellBody(c.Stmts, in.subshell())
 		w.surround(c.Lparen.Offset(), c.Lparen.Offset()+1, "", w.enterSubshell())
 	case *syntax.IfClause:
 		for ; c != nil; c = c.Else {
@@ -390,7 +392,7 @@ func (w *rewriter) substitutions(node syntax.Node, in scope) {
 			return true
 		}
 		if readsFile := c.Stmts[0].Cmd == nil && len(c.Stmts) == 1; !readsFile {
-			w.shellBody(c.Stmts, in)
+			w.shellBody(c.Stmts, in.subshell())
 			w.wrap(c.Stmts[0], "{ "+substitutionHook+withoutErrExit+"; "+w.enterSubshell(), "")
 		}
 		return false
@@ -403,28 +405,19 @@ func (w *rewriter) call(c *syntax.CallExpr, in scope) {
 		return
 	}
 	start, end := c.Pos().Offset(), c.End().Offset()
-	levels, isJump := jumpLevels(c)
-	switch {
-	case isJump && in.loops > 0:
-		*in.hasJump = true
-		levels = min(levels, in.loops)
-		target := strconv.Itoa(in.loops - levels + 1)
-		w.replace(start, end, fmt.Sprintf(`%s "$((%s = %s, %d))"`, c.Args[0].Lit(), jumpVariable, target, levels))
-	case in.isTested: // it may be a function
+	switch c.Args[0].Lit() {
+	case "break", "continue":
+		w.jump(c, in)
+		return
+	case "eval", "source", ".": // their text may leave the loops around them
+		w.surround(start, end, loopsVariable+"="+strconv.Itoa(in.loops)+" ", "")
+		if in.loops > 0 {
+			*in.hasJump = true
+		}
+	}
+	if in.isTested { // it may be a function
 		w.surround(start, end, testedVariable+"=1 ", "")
 	}
-}
-
-// jumpLevels returns the number of loops that a break or a continue names.
-func jumpLevels(c *syntax.CallExpr) (levels int, isJump bool) {
-	if name := c.Args[0].Lit(); name != "break" && name != "continue" {
-		return 0, false
-	}
-	if len(c.Args) == 1 {
-		return 1, true
-	}
-	levels, err := strconv.Atoi(c.Args[1].Lit())
-	return levels, err == nil && levels > 0 && len(c.Args) == 2
 }
 
 // checkFailure adds the check of set -e.

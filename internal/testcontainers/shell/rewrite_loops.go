@@ -22,6 +22,25 @@ func (w *rewriter) newLoop(node syntax.Node, in scope) loop {
 	return loop{inside: in, status: fmt.Sprintf("%sloop_%x_%d", ownPrefix, w.checksum, node.Pos().Offset())}
 }
 
+// jump corrects a break or a continue.
+func (w *rewriter) jump(c *syntax.CallExpr, in scope) {
+	start, end := c.Pos().Offset(), c.End().Offset()
+	if in.loops == 0 { // in a function, the interpreter would leave the caller's loop
+		w.replace(start, end, ":")
+		return
+	}
+
+	*in.hasJump = true
+	levels := "1"
+	if len(c.Args) > 1 {
+		levels = w.takeNode(c.Args[1])
+	}
+	// An empty count is 1, and a count beyond the outermost loop means that loop.
+	count := fmt.Sprintf("%s = %[1]s < 1 ? 1 : %[1]s > %d ? %[2]d : %[1]s", leftVariable, in.loops)
+	w.replace(start, end, fmt.Sprintf(`{ %s=%s; %s "$((%s, %s = %d - %[1]s, %[1]s))"; }`, leftVariable, levels,
+		c.Args[0].Lit(), count, jumpVariable, in.loops+1))
+}
+
 // endJump is the arithmetic that completes a break or a continue, if this loop is its target.
 func (l loop) endJump() string {
 	return fmt.Sprintf("%s = %[1]s == %d ? 0 : %[1]s", jumpVariable, l.inside.loops)

@@ -93,10 +93,11 @@ func TestRun_removes_a_missing_file_unless_that_would_change_a_real_container(t 
 
 func TestRun_rejects_what_would_differ_from_Bash(t *testing.T) {
 	check(t, map[string]string{
-		`echo a b | awk 1`:             "127 ! the command awk 1 isn't...",
-		`head -c 4 /dev/urandom | cat`: "127 ! the device /dev/urandom isn't supported",
-		`head -c 4 < /dev/zero | cat`:  "127 ! the device /dev/zero isn't supported",
-		`touch a b; [[ a -nt b ]]`:     "127 ! the operator -nt of test isn't supported",
+		`c=break; for i in 1; do $c; done`: "127 ! break isn't supported as the result of an expansion",
+		`echo a b | awk 1`:                 "127 ! the command awk 1 isn't...",
+		`head -c 4 /dev/urandom | cat`:     "127 ! the device /dev/urandom isn't supported",
+		`head -c 4 < /dev/zero | cat`:      "127 ! the device /dev/zero isn't supported",
+		`touch a b; [[ a -nt b ]]`:         "127 ! the operator -nt of test isn't supported",
 	})
 }
 
