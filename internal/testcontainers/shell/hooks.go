@@ -8,6 +8,7 @@ import (
 	"io"
 	"path"
 	"strconv"
+	"time"
 
 	"mvdan.cc/sh/v3/interp"
 )
@@ -33,6 +34,10 @@ const (
 	statusesHook = ownPrefix + "statuses"
 	// variableHook brings the variable that its argument names up to date. The script's file follows.
 	variableHook = ownPrefix + "variable"
+	// timerHook stores the time in the variable that its argument names.
+	timerHook = ownPrefix + "timer"
+	// timesHook prints the time since its first argument. The second is true for POSIX's format.
+	timesHook = ownPrefix + "times"
 	// missingHook rejects the variable that its argument names, unless the script has set it.
 	missingHook = ownPrefix + "missing"
 	// enableHook is the builtin enable, which scripts don't have.
@@ -119,6 +124,11 @@ func (s *Shell) runHook(ctx context.Context, p *Process, args []string) (err err
 		err = assign(ctx, statusesVariable+"=("+cmp.Or(s.takeStatuses(argument), strconv.Itoa(status))+")")
 	case variableHook:
 		err = assign(ctx, update(argument, args[len(args)-1]))
+	case timerHook:
+		err = assign(ctx, argument+"="+time.Since(s.startedAt).String())
+	case timesHook:
+		started, _ := time.ParseDuration(argument) // it comes from timerHook
+		fmt.Fprint(h.Stderr, formatTimes(time.Since(s.startedAt)-started, args[len(args)-1] == "true"))
 	case missingHook:
 		if !h.Env.Get(argument).IsSet() {
 			return s.reject(ctx, Unsupportedf("the variable %s isn't supported", argument))
@@ -131,6 +141,15 @@ func (s *Shell) runHook(ctx context.Context, p *Process, args []string) (err err
 		return s.reject(ctx, Unsupportedf("the program %s isn't supported", args[0]))
 	}
 	return cmp.Or(err, exitWith(status))
+}
+
+// formatTimes returns the output of time. The container's programs have no CPU time of their own.
+func formatTimes(elapsed time.Duration, isPOSIX bool) string {
+	if isPOSIX {
+		return fmt.Sprintf("real %.2f\nuser 0.00\nsys 0.00\n", elapsed.Seconds())
+	}
+	return fmt.Sprintf("\nreal\t%dm%.3fs\nuser\t0m0.000s\nsys\t0m0.000s\n", elapsed/time.Minute,
+		(elapsed % time.Minute).Seconds())
 }
 
 func exitWith(code int) error {

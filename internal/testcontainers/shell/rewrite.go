@@ -349,15 +349,25 @@ func (w *rewriter) command(s *syntax.Stmt, in scope) {
 		w.statement(c.Body, scope{})
 		w.wrap(c.Body, "{ "+enterFunction(c.Name.Value), "; }")
 	case *syntax.TimeClause:
-		if c.Stmt != nil {
-			w.statement(c.Stmt, in)
-		}
+		w.timed(c, in)
 	case *syntax.TestClause:
 		w.substitutions(c, in)
 		w.conditional(c)
 	default:
 		w.substitutions(c, in)
 	}
+}
+
+// timed replaces the keyword time, which the interpreter reports on standard output.
+func (w *rewriter) timed(c *syntax.TimeClause, in scope) {
+	command := ":"
+	if c.Stmt != nil {
+		w.statement(c.Stmt, in)
+		command = w.take(span(c.Stmt))
+	}
+	started := fmt.Sprintf("%sstarted_%x_%d", ownPrefix, w.checksum, c.Pos().Offset())
+	w.replace(c.Pos().Offset(), commandEnd(c), fmt.Sprintf(`{ %s %s; %s; %s "$%[2]s" %[5]t; }`, timerHook, started,
+		command, timesHook, c.PosixFormat))
 }
 
 func isPipe(c *syntax.BinaryCmd) bool { return c.Op == syntax.Pipe || c.Op == syntax.PipeAll }
