@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix: {part: "${{ fromJSON(needs.parts.outputs.names) }}"}
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7

@@ -9,7 +9,7 @@ permissions: {contents: read}
 jobs:
   # These three jobs build and check everything, and publish nothing.
   build:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
@@ -23,7 +23,7 @@ jobs:
         with: {name: sdk, path: sdk/dist, compression-level: 0, overwrite: true}
   build-images:
     strategy:
-      matrix: {os: [ubuntu-latest, ubuntu-24.04-arm]}
+      matrix: {os: [ubuntu-24.04, ubuntu-24.04-arm]}
     runs-on: ${{ matrix.os }}
     timeout-minutes: 90
     steps:

@@ -8,7 +8,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix: {target: [sim, chaos, kdiff-cluster, kafka-versions, ecosystem, release-check]}
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
       - uses: actions/checkout@v7

@@ -1,5 +1,5 @@
 name: prerequisites
-description: Installs what the tests need on an Ubuntu runner, which already has Maven, Python, Cargo, Chromium, PostgreSQL and Docker
+description: Installs what the tests need on the runner ubuntu-24.04, which already has Maven, Python, Cargo, Chromium, PostgreSQL and Docker
 runs:
   using: composite
   steps:
