@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 [ "$(uname)" = Linux ] || fail "a release is built and checked on Linux"
-need go git make bsdtar xz python3 npm mvn java
+need go git make bsdtar unzip xz python3 npm mvn java
 export REQUIRE_PREREQUISITES=${REQUIRE_PREREQUISITES:-software}
 packaging/release/tag.sh >/dev/null
 packaging/release/notes.sh >/dev/null

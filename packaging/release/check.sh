@@ -7,6 +7,10 @@ if [ -n "$(git status --porcelain)" ]; then
   echo "check.sh: the working tree has changes, which wouldn't be checked. Commit them first" >&2
   exit 1
 fi
+if ! docker version >/dev/null 2>&1; then
+  echo "check.sh: there is no Docker engine for the images. Start one first" >&2
+  exit 1
+fi
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -18,6 +22,8 @@ if [ -z "$RELEASE_TAG" ]; then
   git -c tag.gpgSign=false tag "$RELEASE_TAG"
 fi
 export RELEASE_TAG
+# With the local image's name, the check of the chart would pass even if the release didn't set its own.
+export RELEASE_IMAGE=${RELEASE_IMAGE:-registry.example.com/owner/kbroker}
 
 packaging/release/build.sh
 packaging/release/images.sh "$work/images"
