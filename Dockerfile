@@ -30,6 +30,7 @@ FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /kbroker /kbroker
 COPY --from=build /doc /usr/share/doc/kbroker
+COPY packaging/ca-notice.txt /usr/share/doc/kbroker/
 COPY --from=build --chown=65532:65532 /data /data
 USER 65532:65532
 ENV KBROKER_LISTEN=0.0.0.0:9092 KBROKER_DATA_DIR=/data KBROKER_HTTP=0.0.0.0:9644 KBROKER_REGISTRY_LISTEN=0.0.0.0:8081
