@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/base/logger"
+	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/cli/kafka"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/config/sources"
@@ -39,7 +40,7 @@ func acceptControllerProbes(ctx context.Context, cfg *config.Config, log *slog.L
 
 // closeConnections listens at address, and closes every connection that it accepts.
 func closeConnections(ctx context.Context, address string) error {
-	l, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+	l, err := listen.TCP(ctx, address)
 	if err != nil {
 		return err
 	}

@@ -85,7 +85,7 @@ func (d *gossipDiscovery) bind(ctx context.Context) (internal net.Listener, err 
 	if d.sockets, err = gossip.Listen(ctx, d.cfg.Gossip); err != nil {
 		return nil, listen.Error("gossip", d.cfg.Gossip, err, listen.FreeAddressRemedy)
 	}
-	if internal, err = (&net.ListenConfig{}).Listen(ctx, "tcp", d.cfg.Internal); err != nil {
+	if internal, err = listen.TCP(ctx, d.cfg.Internal); err != nil {
 		d.close()
 		return nil, listen.Error("internal", d.cfg.Internal, err, listen.FreeAddressRemedy)
 	}

@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/testutil/memnet"
 )
 
@@ -49,7 +50,7 @@ func (d *clientListeners) open(address string) (net.Listener, error) {
 	if d.private {
 		return d.network.Listen(address)
 	}
-	port, err := (&net.ListenConfig{}).Listen(context.Background(), "tcp", address)
+	port, err := listen.TCP(context.Background(), address)
 	if err != nil {
 		return nil, err
 	}

@@ -278,6 +278,12 @@ func All(ctx context.Context, address string) (listeners []net.Listener, err err
 	return listeners, nil
 }
 
+// TCP listens on one socket, as net.Listen does. Like the other functions here, it doesn't take over the local clients
+// of another program that has the port.
+func TCP(ctx context.Context, address string) (net.Listener, error) {
+	return listenConfig().Listen(ctx, "tcp", address)
+}
+
 // Open starts to accept connections at the reserved addresses. The reservations can't be used afterwards, even if Open
 // fails.
 func (reserved Reserved) Open() (listeners []wire.Listener, err error) {

@@ -21,6 +21,8 @@ type boundSocket struct {
 // addressInUse reports whether the error means that another socket has the address.
 func addressInUse(err error) bool { return errno.Is(err, syscall.EADDRINUSE) }
 
+func listenConfig() *net.ListenConfig { return &net.ListenConfig{} }
+
 // bind checks that an address is free. If port is 0, it chooses a free port. The zero address means all interfaces,
 // IPv4 and IPv6.
 func bind(a netip.Addr, port int) (boundSocket, error) {

@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"runtime"
 	"strconv"
 	"syscall"
 
@@ -43,7 +42,7 @@ func bindOnlyIPv6(port int) (boundSocket, error) {
 // bindFamily binds a new socket to one address. If dual is set, an IPv6 socket accepts IPv4, too.
 func bindFamily(a netip.Addr, port int, dual bool) (boundSocket, error) {
 	a = a.Unmap()
-	if runtime.GOOS != "linux" && port != 0 { // Linux rejects an overlap by itself
+	if !kernelRejectsOverlap && port != 0 {
 		if err := checkOverlap(a, port, dual); err != nil {
 			return boundSocket{}, err
 		}

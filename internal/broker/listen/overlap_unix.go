@@ -6,8 +6,12 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"runtime"
+	"syscall"
 	"time"
 )
+
+const kernelRejectsOverlap = runtime.GOOS == "linux"
 
 // overlapTimeout limits the connection attempt of checkOverlap. The kernel responds at once, unless a firewall drops
 // the packet.
@@ -34,6 +38,30 @@ func checkOverlap(a netip.Addr, port int, dual bool) error {
 		}
 	}
 	return nil
+}
+
+func listenConfig() *net.ListenConfig {
+	if kernelRejectsOverlap {
+		return &net.ListenConfig{}
+	}
+	return &net.ListenConfig{Control: checkOverlapBeforeBind}
+}
+
+// checkOverlapBeforeBind is checkOverlap for a net.ListenConfig, which has resolved the address by then.
+func checkOverlapBeforeBind(network, address string, _ syscall.RawConn) error {
+	local, err := net.ResolveTCPAddr("tcp", address)
+	if err != nil || local.Port == 0 {
+		return err
+	}
+
+	isWildcard := local.IP == nil || local.IP.IsUnspecified()
+	switch {
+	case !isWildcard:
+		return checkOverlap(local.AddrPort().Addr().Unmap(), local.Port, false)
+	case network == "tcp6": // Go binds both address families, also for 0.0.0.0
+		return checkOverlap(netip.IPv6Unspecified(), local.Port, true)
+	}
+	return checkOverlap(netip.IPv4Unspecified(), local.Port, false)
 }
 
 // destinationsOf returns the addresses at which clients on this machine reach a socket that is bound to a.

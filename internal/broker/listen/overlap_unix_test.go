@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"strconv"
+	"syscall"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -34,6 +36,33 @@ func TestAnAddressThatOverlapsAnotherProgramsIsInUse(t *testing.T) {
 	}
 }
 
+func TestASingleSocketThatOverlapsAnotherProgramsIsInUse(t *testing.T) {
+	for name, c := range map[string]struct{ theirs, ours string }{
+		"loopback beside all addresses":      {":0", "127.0.0.1"},
+		"a host name beside all addresses":   {":0", "localhost"},
+		"all IPv4 addresses beside loopback": {"127.0.0.1:0", "0.0.0.0"},
+		"all addresses beside loopback":      {"127.0.0.1:0", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			other := testkit.Must(net.Listen("tcp", c.theirs))
+			defer other.Close()
+			ours := net.JoinHostPort(c.ours, strconv.Itoa(other.Addr().(*net.TCPAddr).Port))
+
+			var checked error
+			config := net.ListenConfig{Control: func(network, address string, socket syscall.RawConn) error {
+				checked = checkOverlapBeforeBind(network, address, socket)
+				return checked
+			}}
+			if _, err := config.Listen(t.Context(), "tcp", ours); !addressInUse(checked) {
+				t.Errorf("the check returned %v and Listen %v, want an address in use from both", checked, err)
+			}
+			if _, err := TCP(t.Context(), ours); !addressInUse(err) {
+				t.Errorf("TCP returned %v, want an address in use", err)
+			}
+		})
+	}
+}
+
 func TestConnectionsInTimeWaitDoNotPreventARestart(t *testing.T) {
 	address := netip.MustParseAddrPort(testkit.FreeAddr(t))
 	listener := testkit.Must(All(t.Context(), address.String()))[0]
@@ -48,4 +77,6 @@ func TestConnectionsInTimeWaitDoNotPreventARestart(t *testing.T) {
 
 	testkit.Check(t, checkOverlap(address.Addr(), int(address.Port()), false))
 	testkit.Must(All(t.Context(), address.String()))[0].Close()
+	testkit.Check(t, checkOverlapBeforeBind("tcp4", address.String(), nil))
+	testkit.Must(TCP(t.Context(), address.String())).Close()
 }
