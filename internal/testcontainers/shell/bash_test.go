@@ -102,6 +102,7 @@ type generator struct {
 	*rand.Rand
 	depth, loops, names int
 	inFunction          bool
+	substitutions       int
 	functions           []string
 }
 
@@ -111,8 +112,8 @@ var grammar = map[string][]string{
 	"number":  {"0", "1", "2", "3", "$n", "$#", "${#a}", "$((<sum>))"},
 	"sum":     {"n + 1", "n++", "n * 2 % 5", "n > 1 ? 2 : 0", "n -= 1", "!n", "<number> - 1", "${#l[@]}"},
 	"word": {"a", "b", "''", `"$a"`, "$a", "$b", `"$b"`, "$e", `"$e"`, "${U-}", `"${U:-d}"`, "<number>", `"${1-}"`, "$?",
-		`"${b#* }"`, `"${b%% *}"`, `"${b/y/z}"`, `"${l[1]-}"`, `"${a:0:1}"`, `"${a^^}"`, "x:y", `"$( <subshell>)"`,
-		`"${i-}"`, "`echo <number>`"},
+		`"${b#* }"`, `"${b%% *}"`, `"${b/y/z}"`, `"${l[1]-}"`, `"${a:0:1}"`, `"${a^^}"`, "x:y",
+		`"$( <substitution>)"`, `"${i-}"`, "`echo <number>`"},
 	"words":   {"<word>", "<word> <word>", `"$@"`, `"${l[@]}"`, "{1..2}", "$(seq 2)", "$b"},
 	"compare": {"-eq", "-ne", "-lt", "-ge"},
 	"test": {"<word>", "-z <word>", "-n <word>", "<word> = <word>", "<word> != <word>", "<word> <compare> <number>",
@@ -136,7 +137,7 @@ var grammar = map[string][]string{
 		"if <command>; then <list>; elif <simple>; then <simple>; else <list>; fi",
 		"case <word> in a | 1) <list>;; '') <simple>;& *) <list>;; esac", "<loop>", "<loop>", "<loop>",
 		"{ echo <operand> | <filter>; }", "{ { <writer>; } | cat | <filter>; }", "{ <list>; } > /dev/null",
-		"{ { <subshell>; } & wait $!; }", "{ a=$( <subshell>); }", "{ cat <<END; <simple>\n$a $(echo $n)\nEND\n}"},
+		"{ { <subshell>; } & wait $!; }", "{ a=$( <substitution>); }", "<document>"},
 	// The commands of a pipe run at the same time, so only one of them may use the files.
 	"writer": {"echo <operand>; false; echo b", "seq 3", "for i in 1 2; do false && echo; done", "echo $?; exit 3"},
 }
@@ -191,7 +192,20 @@ func (g *generator) symbol(name string) string {
 	case "subshell":
 		defer func(loops int, inFunction bool) { g.loops, g.inFunction = loops, inFunction }(g.loops, g.inFunction)
 		g.loops, g.inFunction = 0, false
-		return g.expand("<list>")
+		list := g.expand("<list>")
+		if strings.HasPrefix(list, "!") { // against its manual, Bash applies set -e after the ! of a subshell's only command
+			list += "; exit"
+		}
+		return list
+	case "substitution":
+		g.substitutions++
+		defer func() { g.substitutions-- }()
+		return g.symbol("subshell")
+	case "document":
+		if g.substitutions > 0 { // Bash 5.2 loses a semicolon that follows a here-document there
+			return `cat <<< "$a $(echo $n)"`
+		}
+		return g.expand("{ cat <<END; <simple>\n$a $(echo $n)\nEND\n}")
 	case "loop":
 		g.loops, g.names = g.loops+1, g.names+1
 		defer func() { g.loops-- }()

@@ -61,8 +61,8 @@ const (
 	loopsVariable = ownPrefix + "loops"
 	// firstVariable is 1 at the start of a loop's first round.
 	firstVariable = ownPrefix + "first"
-	// wordVariable has the current word of a for loop.
-	wordVariable = ownPrefix + "word"
+	// wordVariable has the current word of a for loop, and wordsVariable all of them as it starts.
+	wordVariable, wordsVariable = ownPrefix + "word", ownPrefix + "words"
 	// clockVariable is the Unix time at which SECONDS was right.
 	clockVariable = ownPrefix + "time"
 	// pipeVariable is the number of the latest pipe.
@@ -72,7 +72,7 @@ const (
 	callsVariable     = ownPrefix + "calls"
 	processVariable   = ownPrefix + "process"
 	subshellsVariable = ownPrefix + "subshells"
-	// leftVariable and rightVariable have the operands of a comparison, or the count of a break.
+	// leftVariable and rightVariable have the operands of a comparison, a break or a case.
 	leftVariable, rightVariable = ownPrefix + "left", ownPrefix + "right"
 )
 

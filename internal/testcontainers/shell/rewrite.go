@@ -284,7 +284,7 @@ func (w *rewriter) statement(s *syntax.Stmt, in scope) {
 		w.wrap(s, "", redirections)
 	}
 	if followsJump { // the interpreter completes the enclosing if, case or list before it leaves a loop
-		w.wrap(s, `case "$((`+jumpVariable+`))" in 0) `, ";; esac")
+		w.wrap(s, `case "$((`+jumpVariable+`))" in 0) `, ";; *) "+statusHook+` "$?";; esac`)
 	}
 }
 
@@ -334,13 +334,7 @@ func (w *rewriter) command(s *syntax.Stmt, in scope) {
 			w.list(c.Then, in)
 		}
 	case *syntax.CaseClause:
-		w.substitutions(c.Word, in)
-		for _, item := range c.Items {
-			for _, pattern := range item.Patterns {
-				w.substitutions(pattern, in)
-			}
-			w.list(item.Stmts, in)
-		}
+		w.caseClause(c, in)
 	case *syntax.WhileClause:
 		w.whileLoop(c, in)
 	case *syntax.ForClause:
@@ -356,6 +350,31 @@ func (w *rewriter) command(s *syntax.Stmt, in scope) {
 	default:
 		w.substitutions(c, in)
 	}
+}
+
+func (w *rewriter) caseClause(c *syntax.CaseClause, in scope) {
+	w.substitutions(c.Word, in)
+	for _, item := range c.Items {
+		for _, pattern := range item.Patterns {
+			w.substitutions(pattern, in)
+		}
+		w.list(item.Stmts, in)
+	}
+
+	if hasSubstitution(c.Word) { // it sets $?, as in an assignment
+		word := w.takeNode(c.Word)
+		w.replace(c.Word.Pos().Offset(), c.Word.End().Offset(), `"$`+leftVariable+`"`)
+		w.surround(c.Pos().Offset(), c.End().Offset(), "{ "+leftVariable+"="+word+"; ", "; }")
+	}
+}
+
+func hasSubstitution(root syntax.Node) bool {
+	for node := range syntax.Preorder(root) {
+		if _, found := node.(*syntax.CmdSubst); found {
+			return true
+		}
+	}
+	return false
 }
 
 // timed replaces the keyword time, which the interpreter reports on standard output.

@@ -59,6 +59,16 @@ func (w *rewriter) keepBodyStatus(node syntax.Node, l loop, initial string) {
 		fmt.Sprintf(`; %s "$((%s, %s))"; }`, statusHook, l.endJump(), l.status))
 }
 
+// loopBody corrects the statements between do and done. After a break, no condition follows that saves the exit code.
+func (w *rewriter) loopBody(statements []*syntax.Stmt, l loop) {
+	for _, s := range statements {
+		w.statement(s, l.inside)
+		if *l.inside.hasJump && !s.Background {
+			w.wrap(s, "{ ", "; "+keepStatus(l.status+" = $?")+"; }")
+		}
+	}
+}
+
 // addAfter adds a command after a keyword.
 func (w *rewriter) addAfter(at syntax.Pos, keyword, command string) {
 	w.surround(at.Offset(), at.Offset()+uint(len(keyword)), "", " "+command+";")
@@ -67,7 +77,7 @@ func (w *rewriter) addAfter(at syntax.Pos, keyword, command string) {
 func (w *rewriter) whileLoop(c *syntax.WhileClause, in scope) {
 	l := w.newLoop(c, in)
 	w.list(c.Cond, l.inside.tested())
-	w.list(c.Do, l.inside)
+	w.loopBody(c.Do, l)
 
 	w.addAfter(c.WhilePos, "while", l.beforeCondition()) // until has the same length
 	w.addAfter(c.DoPos, "do", keepStatus(l.status+" = 0"))
@@ -77,7 +87,7 @@ func (w *rewriter) whileLoop(c *syntax.WhileClause, in scope) {
 func (w *rewriter) forLoop(c *syntax.ForClause, in scope) {
 	l := w.newLoop(c, in)
 	w.substitutions(c.Loop, in)
-	w.list(c.Do, l.inside)
+	w.loopBody(c.Do, l)
 
 	body := c.DoPos.Offset()
 	if c.Braces {
@@ -98,7 +108,13 @@ func (w *rewriter) forLoop(c *syntax.ForClause, in scope) {
 		name := header.Name
 		w.replace(name.Pos().Offset(), name.End().Offset(), wordVariable)
 		startBody(saveStatus, name.Value+"=$"+wordVariable, restoreStatus+` "$((`+l.endJump()+`))"`)
-		w.surround(c.Pos().Offset(), c.End().Offset(), "{ ", "; "+keepStatus(l.endJump())+"; }")
+		expansion := ""
+		if hasSubstitution(header) { // it sets $?, as in an assignment
+			start, end := header.Items[0].Pos().Offset(), header.End().Offset()
+			expansion = wordsVariable + "=(" + w.take(start, end) + "); "
+			w.replace(start, end, `"${`+wordsVariable+`[@]}"`)
+		}
+		w.surround(c.Pos().Offset(), c.End().Offset(), "{ "+expansion, "; "+keepStatus(l.endJump())+"; }")
 
 	case *syntax.CStyleLoop:
 		// The interpreter ends this loop when its body fails, and doesn't end it at exit 0. It becomes a while loop.
