@@ -82,8 +82,12 @@ func (zooKeeperBrokers) FirstUsersDir(z config.ZooKeeper) string {
 	if cfg == nil || cfg.InMemory() || imageBrokerRuns() {
 		return ""
 	}
-	// Only a broker's container has its listeners. In any other, the users would be lost.
-	if !slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Protocol.SASL() }) {
+
+	// In another container than the broker's, the users would be lost. A setup container may share all of the broker's
+	// variables. If they don't give it away, the image's shell fails when that container ends.
+	hasSASL := slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Protocol.SASL() })
+	endsContainer := os.Getpid() == 1
+	if !hasSASL || endsContainer || cfg.AdvertisesOtherContainer() {
 		return ""
 	}
 	return cmp.Or(cfg.MetadataDir, cfg.DataDirs[0])

@@ -140,3 +140,20 @@ func TestShell(t *testing.T) {
 	check(t, "a script as input", out, "42")
 	check(t, "its error", err, nil)
 }
+
+// TestFirstUsers adds a user in containers whose variables don't show whether a broker will start there.
+func TestFirstUsers(t *testing.T) {
+	const add = "kafka-configs --zookeeper localhost:2181 --alter --user a --add-config SCRAM-SHA-256=[password=a]"
+	variables := env("KAFKA_LISTENERS=SASL_PLAINTEXT://:9092", "KAFKA_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256")
+	withoutShell := start(t, variables, strings.Fields(add)...)
+
+	setup := start(t, variables, "sh", "-c", add+" && echo done")
+	setup.awaitFailure()
+	contains(t, setup.log(), "the SCRAM users were not created")
+
+	broker := start(t, variables, "sh", "-c", add+"; kafka-server-start & kbroker healthcheck --wait 2m")
+	check(t, "the exit code after a broker has started", broker.awaitEnd(), "0")
+
+	check(t, "the exit code without a shell", withoutShell.awaitEnd(), "1")
+	contains(t, withoutShell.log(), "no broker was reached")
+}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // TestSetupSteps runs the tools of Kafka 2 with ZooKeeper's address.
@@ -42,7 +44,8 @@ func TestSetupSteps(t *testing.T) {
 	t.Run("users that are added before the start can log in, also after a restart", func(t *testing.T) {
 		t.Parallel()
 		c := e.createWith(t, "KAFKA_ZOOKEEPER_CONNECT=localhost:2181", "KAFKA_LISTENERS=SASL_PLAINTEXT://:9092",
-			"KAFKA_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256")
+			"KAFKA_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256", "KAFKA_ADVERTISED_LISTENERS=SASL_PLAINTEXT://kafka:9092")
+		testkit.Check(t, writeFile(c.root+"/etc/hosts", []byte("127.0.0.1 localhost\n"+c.ip+" kafka\n")))
 		add := func(user string) string {
 			return "kafka-configs --zookeeper localhost:2181 --alter --entity-type users --entity-name " + user +
 				" --add-config SCRAM-SHA-256=[password=" + user + "-secret]; "
@@ -59,6 +62,22 @@ func TestSetupSteps(t *testing.T) {
 			c.fails(t, "set -- carol; "+login, "Authentication failed")
 			c.stop(t, syscall.SIGTERM)
 		}
+	})
+
+	t.Run("a setup container with the broker's variables keeps no user for itself", func(t *testing.T) {
+		t.Parallel()
+		s := newStack(t, e)
+		broker, setup := s.brokers[0], s.zooKeeper
+		broker.env = slices.Concat(e.env, []string{"KAFKA_ZOOKEEPER_CONNECT=zookeeper:2181",
+			"KAFKA_ZOOKEEPER_CONNECTION_TIMEOUT_MS=120000", "KAFKA_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256",
+			"KAFKA_LISTENERS=SASL_PLAINTEXT://:9092", "KAFKA_ADVERTISED_LISTENERS=SASL_PLAINTEXT://kafka-1:9092"})
+		setup.env = broker.env
+		s.startZooKeeper()
+		s.start(broker)
+
+		setup.succeeds(t, "cub kafka-ready -z zookeeper:2181 1 120", "")
+		setup.fails(t, "kafka-configs --zookeeper zookeeper:2181 --alter --user alice "+
+			"--add-config SCRAM-SHA-256=[password=secret]", "need TLS or credentials")
 	})
 
 	t.Run("a broker without zookeeper.connect is found in its container", func(t *testing.T) {

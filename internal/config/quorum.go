@@ -188,6 +188,10 @@ func (b *builder) isThisMachine(host string) bool {
 			return true
 		}
 	}
+	return resolvesToThisMachine(host)
+}
+
+func resolvesToThisMachine(host string) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
 	// If the name doesn't resolve, assume that it belongs to another machine.

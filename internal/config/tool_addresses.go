@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // ParseZooKeeper parses a value of zookeeper.connect. Only Servers and Chroot are set in the result.
@@ -33,6 +34,23 @@ func isSameServer(a, b string) bool {
 	hostB, portB, _ := net.SplitHostPort(b)
 	bothLoopback := IsLoopback(hostA) && IsLoopback(hostB)
 	return portA == portB && (hostA == hostB || bothLoopback)
+}
+
+// AdvertisesOtherContainer reports whether the settings are those of a broker elsewhere: they advertise a container's
+// name, and no advertised name leads here. Other addresses prove nothing, because they may be those of published ports.
+func (c *Config) AdvertisesOtherContainer() bool {
+	namesContainer := false
+	for _, l := range c.Listeners {
+		host := l.AdvertisedHost
+		if host == "" || IsLoopback(host) {
+			continue
+		}
+		if resolvesToThisMachine(host) {
+			return false
+		}
+		namesContainer = namesContainer || !strings.ContainsAny(host, ".:")
+	}
+	return namesContainer
 }
 
 // PlaintextAddresses returns where a tool may reach the listeners without TLS and SASL, the most promising address
