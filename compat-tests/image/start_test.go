@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/cli/kafka"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // TestStart starts the broker by the scripts of every original, and by what Redpanda's and Quarkus' modules call.
@@ -156,4 +157,11 @@ func TestFirstUsers(t *testing.T) {
 
 	check(t, "the exit code without a shell", withoutShell.awaitEnd(), "1")
 	contains(t, withoutShell.log(), "no broker was reached")
+}
+
+// TestMounts_replace_only_their_own_path mounts a user's files where the image has those of Debezium and Strimzi.
+func TestMounts_replace_only_their_own_path(t *testing.T) {
+	script := testkit.TempFile(t, "start.sh", "exec kafka-server-start /etc/kafka/server.properties")
+	mounts := []string{"-v", script + ":/docker-entrypoint.sh", "--tmpfs", "/home/appuser/config"}
+	start(t, mounts, "sh", "/docker-entrypoint.sh").awaitReady()
 }
