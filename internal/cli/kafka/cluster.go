@@ -84,8 +84,15 @@ func clusterTool() tool {
 			{"list-endpoints", "", "List the brokers' addresses."},
 			{"unregister", "", "Unregister a broker that was removed permanently."},
 			{"include-fenced-brokers", "", "Include fenced brokers."},
-			{"id", "<ID>", "The broker to unregister."}, {"config", "<FILE>", "Alias of --command-config."}}, connection),
+			{"id", "<ID>", "The broker to unregister."}, {"config", "<FILE>", "Alias of --command-config."},
+			{"b", "<HOST:PORT,...>", "Alias of --bootstrap-server."}, {"c", "<FILE>", "Alias of --command-config."},
+			{"i", "<ID>", "Alias of --id."}}, connection),
 		func(c *call) error {
+			for short, long := range map[string]string{"b": "bootstrap-server", "c": "command-config", "i": "id"} {
+				if c.has(short) {
+					c.arguments[long] = c.arguments[short]
+				}
+			}
 			action, err := c.oneAction("cluster-id", "list-endpoints", "unregister")
 			if err != nil {
 				return err
