@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"strconv"
+	"strings"
 
 	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/broker"
@@ -16,7 +17,8 @@ import (
 
 // Containers on the host's network share the image's default HTTP port. A broker that finds it in use takes a free one,
 // and writes "PORT PID" to a port file, where the commands in its container find it. The image's start script creates
-// the file, which is empty until the port is open.
+// the file, which is empty until the port is open. Its second line has the listeners without TLS and SASL, because a
+// tool that has started first lacks the settings that scripts give the broker.
 
 const (
 	// imageHTTP is the image's default for --http.
@@ -35,9 +37,17 @@ func allowImageHTTPFallback(cfg *config.Config, log *slog.Logger, options *broke
 	}
 	file := os.NewFile(uintptr(descriptor), "port file")
 	log = logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root)
+	var plaintext []string
+	for _, l := range cfg.Listeners {
+		if l.Protocol == config.Plaintext {
+			plaintext = append(plaintext, l.AddressFrom("127.0.0.1"))
+		}
+	}
+
 	record := func(port int) {
 		// The width is fixed, because a broker that restarts to join a cluster overwrites its earlier port.
-		if _, err := file.WriteAt(fmt.Appendf(nil, "%5d %d\n", port, os.Getpid()), 0); err != nil {
+		content := fmt.Appendf(nil, "%5d %d\n%s\n", port, os.Getpid(), strings.Join(plaintext, " "))
+		if _, err := file.WriteAt(content, 0); err != nil {
 			log.Warn("cannot record the HTTP port, so health checks in this container will fail", "error", err)
 		}
 	}

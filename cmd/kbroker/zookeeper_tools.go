@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -95,13 +96,10 @@ func (zooKeeperBrokers) FirstUsersDir(z config.ZooKeeper) string {
 
 // Find implements kafka.ZooKeeper.
 func (zooKeeperBrokers) Find(ctx context.Context, z config.ZooKeeper) (found kafka.FoundBrokers, err error) {
-	if cfg := containerBroker(z); cfg != nil && imageBrokerRuns() {
-		var addresses []string
-		for _, l := range cfg.Listeners {
-			if l.Protocol == config.Plaintext {
-				addresses = append(addresses, l.AddressFrom("127.0.0.1"))
-			}
-		}
+	if containerBroker(z) != nil && imageBrokerRuns() {
+		content, _ := readPortFile() // imageBrokerRuns has just read it
+		_, listeners, _ := strings.Cut(string(content), "\n")
+		addresses := strings.Fields(listeners)
 		if found.Address = firstOpen(ctx, addresses); found.Address != "" {
 			return found, nil
 		}

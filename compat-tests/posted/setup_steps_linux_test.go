@@ -83,7 +83,11 @@ func TestSetupSteps(t *testing.T) {
 	t.Run("a broker without zookeeper.connect is found in its container", func(t *testing.T) {
 		t.Parallel()
 		c := e.createWith(t)
-		c.start(t, []string{"kafka-server-start", "--override", "listeners=PLAINTEXT://:19092"})
-		c.succeeds(t, "kafka-topics --zookeeper localhost:2181 --create --topic orders", "Created topic orders.")
+		// The broker starts once the first tool has said that it waits.
+		c.start(t, []string{"sh", "-c", "until [ -s /tmp/waiting ]; do sleep 0.05; done; " +
+			"exec kafka-server-start --override listeners=PLAINTEXT://:19092"})
+		c.succeeds(t, "kafka-topics --zookeeper localhost:2181 --create --topic orders 2>/tmp/waiting",
+			"Created topic orders.")
+		c.succeeds(t, "kafka-topics --zookeeper localhost:2181 --list", "orders")
 	})
 }
