@@ -203,6 +203,9 @@ func (f *Files) list(directory string) (entries []fs.DirEntry, _ error) {
 }
 
 func (s *Shell) stat(_ context.Context, name string, _ bool) (fs.FileInfo, error) {
+	if name == "/dev/null" {
+		return (&tar.Header{Name: name, Typeflag: tar.TypeChar, Mode: 0o666}).FileInfo(), nil
+	}
 	file, err := s.Files.get(name)
 	if err != nil {
 		s.rehearsal.noteAwaited(name)
