@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // TestInstall runs each README's install commands, exactly as they are written, in an empty project next to a clone of
@@ -114,10 +115,10 @@ func installJava(sh shell, commands string) {
 	sh.write("pom.xml", pom(dependency, "org.apache.kafka:kafka-clients"))
 	contains(t, sh.run("mvn", "--batch-mode", "test"), "Tests run: 1, Failures: 0")
 
-	sh.run("cp", "-R", inRepository(t, "sdk/java/src/test/java/example/spring"), "src/test/java")
+	copySpringExamples(sh)
 	sh.write("pom.xml", pom(dependency, "org.springframework.boot:spring-boot-starter-kafka",
 		"org.springframework.boot:spring-boot-starter-test", "org.springframework.boot:spring-boot-testcontainers"))
-	contains(t, sh.run("mvn", "--batch-mode", "test"), "Tests run: 11, Failures: 0")
+	contains(t, sh.run("mvn", "--batch-mode", "test"), "Tests run: 14, Failures: 0")
 
 	// The oldest and the latest Spring Boot, with spring-kafka-test before and after kbroker on the classpath.
 	sh.run("rm", "-r", "src/test/java", "target")
@@ -131,6 +132,19 @@ func installJava(sh shell, commands string) {
 			contains(t, sh.run("mvn", "--batch-mode", "clean", "test"), "kbroker serves", "Tests run: 4, Failures: 0")
 		}
 	}
+}
+
+// copySpringExamples copies the examples, which are written for Spring Boot 3, into a project with Spring Boot 4. That
+// has moved KafkaProperties, and removed a parameter of its methods.
+func copySpringExamples(sh shell) {
+	tests := inRepository(sh.t, "sdk/java/src/test")
+	sh.run("cp", "-R", tests+"/java/example/spring", "src/test/java")
+	const profile = "/resources/application-elsewhere.properties"
+	sh.write("src/test"+profile, testkit.ReadFile(sh.t, tests+profile))
+
+	const eachClient = "src/test/java/spring/EachClientTest.java"
+	toBoot4 := strings.NewReplacer("autoconfigure.kafka", "kafka.autoconfigure", "Properties(null)", "Properties()")
+	sh.write(eachClient, toBoot4.Replace(testkit.ReadFile(sh.t, filepath.Join(sh.dir, eachClient))))
 }
 
 const latestBoot = "4.2.1"
