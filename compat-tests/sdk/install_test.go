@@ -102,7 +102,8 @@ func installGo(sh shell, commands string) {
 // installJava runs the README's example, and the Spring examples with Spring Boot 4 and JUnit 6.
 func installJava(sh shell, commands string) {
 	t := sh.t
-	sh = sh.with("XDG_CACHE_HOME=" + t.TempDir())
+	goCache := strings.TrimSpace(sh.run("go", "env", "GOCACHE")) // its default is below XDG_CACHE_HOME
+	sh = sh.with("XDG_CACHE_HOME="+t.TempDir(), "GOCACHE="+goCache)
 	home, _ := os.UserHomeDir()
 	t.Cleanup(func() { // the next run must not find them
 		for _, artifact := range []string{"kbroker-junit", "kbroker-embedded-kafka", "kbroker-binary"} {
