@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -16,6 +17,14 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
+
+// needUnixHost skips a test that depends on the host's paths, user names or pipe deadlines.
+func needUnixHost(t *testing.T) {
+	t.Helper()
+	if runtime.GOOS == "windows" {
+		t.Skip("--testcontainers isn't available on Windows")
+	}
+}
 
 func newShell() *Shell {
 	return &Shell{Files: new(Files), Hostname: "box", Programs: func(string) Program { return nil },
@@ -102,6 +111,8 @@ func TestRun_rejects_what_would_differ_from_Bash(t *testing.T) {
 }
 
 func TestRun_reaches_nothing_of_the_host(t *testing.T) {
+	needUnixHost(t)
+
 	// The host has a directory with a program and a link. It is also the place for temporary files.
 	directory := t.TempDir()
 	program := filepath.Join(directory, "program")
@@ -207,6 +218,7 @@ func TestRun_survives_a_panic(t *testing.T) {
 }
 
 func TestRun_leaves_no_pipe_waiting(t *testing.T) {
+	needUnixHost(t)
 	for _, script := range []string{
 		`{ sleep infinity > /dev/null & } | cat; echo a`,
 		`{ until [ -f f ]; do sleep 0.01; done; echo a; } | { timeout 0.01 cat; touch f; cat; }`,
