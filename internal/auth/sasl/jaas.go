@@ -64,7 +64,7 @@ func (t *tokenizer) entry(module string) (JAAS, error) {
 	for n := 1; ; n++ {
 		name := t.next()
 		switch {
-		case name.kind == tokenEnd:
+		case name.kind == tokenEnd || name.kind == '}':
 			return e, errors.New("the JAAS entry doesn't end with a semicolon")
 		case name.kind == ';':
 			return e, nil

@@ -29,7 +29,7 @@ clients-1.KafkaServer { };
 		`x.Module required a="xyzzy";`:                       "section 1 must start with its name and an opening brace",
 		`A { x.Module required a="xyzzy"; }`:                 "section A: the closing brace isn't followed by a semicolon",
 		`A { x.Module required a="xyzzy";`:                   "section A: expected a login module",
-		`A { x.Module required a="xyzzy" };`:                 "section A: option 2 of the login module has no valid name",
+		`A { x.Module required a="xyzzy" };`:                 "section A: the JAAS entry doesn't end with a semicolon",
 		`A { x.Module required a="xyzzy"; }; A { };`:         "duplicate section A",
 		`A { x.Module required a="xyzzy ${unknown}"; }; A {`: "no such Java system property is set",
 	} {
