@@ -119,7 +119,7 @@ func (s *Shell) Run(ctx context.Context, p Process) (exitCode int, problem error
 	ctx, s.stop = context.WithCancel(ctx)
 	s.changed = s.Changed()
 	s.startedAt = time.Now()
-	p.Stdout, p.Stderr = withoutOwnTrace{p.Stdout}, withoutOwnTrace{p.Stderr}
+	p.Stdout, p.Stderr = withoutOwnTrace{p.Stdout}, withoutOwnTrace{untilProblem{s, p.Stderr}}
 	p.shell, p.Dir = s, resolve("/", p.Dir)
 	p.Env = slices.Concat(defaultVariables, []string{"HOSTNAME=" + s.Hostname}, p.Env)
 
@@ -136,6 +136,22 @@ func (s *Shell) Run(ctx context.Context, p Process) (exitCode int, problem error
 		exit = ExitUnsupported
 	}
 	return int(exit), s.problem
+}
+
+// untilProblem drops what programs write once a problem has ended the command. They only report their cancellation.
+type untilProblem struct {
+	shell  *Shell
+	stderr io.Writer
+}
+
+func (u untilProblem) Write(b []byte) (int, error) {
+	u.shell.mu.Lock()
+	hasEnded := u.shell.problem != nil
+	u.shell.mu.Unlock()
+	if hasEnded {
+		return len(b), nil
+	}
+	return u.stderr.Write(b)
 }
 
 // execute runs a program, and returns nil or an Exit.

@@ -238,6 +238,14 @@ func TestRun_continues_after_a_write_that_fails_without_a_broken_pipe(t *testing
 	expect.Equal(t, "the exit code", code, 7)
 }
 
+func TestRun_reports_no_cancellation_after_a_rejection(t *testing.T) {
+	var stderr testkit.Output
+	_, problem := newShell().Run(t.Context(), Process{Args: []string{"bash", "-c", `echo "$(date) a"`},
+		Stdout: io.Discard, Stderr: &stderr})
+	expect.ErrorContains(t, "the problem", problem, "the program date isn't supported")
+	expect.Equal(t, "standard error", stderr.String(), "")
+}
+
 func TestRehearse_returns_although_a_program_hangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, released := newShell(), make(chan struct{})
