@@ -32,7 +32,9 @@ var destructive = map[string][]string{
 	"storage": {"TruncateTo", "Reset", "ResetAsFollower", "ResetTo", "AdvanceLogStart", "ApplyRetention", "RetainLocal",
 		"DropOldest", "Clean", "Repair", "AcceptLoss", "GiveUp",
 		"truncate", "truncateLogFile", "truncateDurably", "restartAt",
-		"dropOldest", "swapIn", "removeFiles", "removeSegments", "removeReserved", "setAside", "renameToCut"},
+		"dropOldest", "swapIn", "removeFiles", "removeSegments", "removeReserved", "setAside", "renameToCut",
+		"removeAfter"},
+	"cluster/replica": {"truncateTo"},
 }
 
 // notProduct are the directories whose code never runs on users' data.
