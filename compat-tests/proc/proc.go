@@ -219,7 +219,23 @@ func (b *Broker) Begin() error {
 }
 
 // Pause stops the process with SIGSTOP: it doesn't respond, and its connections stay open.
-func (b *Broker) Pause() error { return b.cmd.Process.Signal(syscall.SIGSTOP) }
+// Its other threads keep working until one has received the signal, so Pause waits for them where /proc shows them.
+func (b *Broker) Pause() error {
+	if err := b.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+		return err
+	}
+	return testkit.Retry(context.Background(), time.Minute, func() error {
+		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", b.cmd.Process.Pid))
+		for _, thread := range threads {
+			status, _ := os.ReadFile(thread) // the thread may have exited
+			_, state, _ := strings.Cut(string(status), "State:\t")
+			if state != "" && strings.Contains("RSD", state[:1]) {
+				return fmt.Errorf("%s has the state %s after SIGSTOP", thread, state[:1])
+			}
+		}
+		return err
+	})
+}
 
 // Resume continues a paused process, which doesn't notice that it was paused.
 func (b *Broker) Resume() error { return b.cmd.Process.Signal(syscall.SIGCONT) }
