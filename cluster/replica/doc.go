@@ -62,8 +62,10 @@
 // A fetch from an offset acknowledges everything before it. So a follower fetches a partition again only once it has
 // appended the previous records (and synced them, with fsync durability). Until then, the leader sends no more records
 // for that partition. If the logs have diverged, the leader returns the end offset of the follower's last epoch, and
-// the follower truncates there, never at its high watermark. Compaction can hide where an epoch ended (see
-// divergenceInGap). If the logs have no records in common, the follower restarts from the leader's log start offset.
+// the follower truncates there, not at its high watermark. Only if compaction has hidden where that epoch ended does
+// the high watermark limit the truncation (see divergenceInGap).
+//
+// If the logs have no records in common, the follower restarts from the leader's log start offset.
 //
 // # Damaged storage
 //
