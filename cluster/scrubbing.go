@@ -56,7 +56,7 @@ func (n *Node) newScrubber() *scrub.Scrubber {
 	return scrub.New(scrub.Config{
 		Rate: n.cfg.ScrubRate, Sources: n.repairSources, Behind: n.replicasBehind, NowMillis: n.cfg.Clock.NowMillis,
 		Peers: n.comparisonPeers, Logger: n.log, ChangeLosses: n.changeLosses, StopsOnLoss: n.stopsOnLoss,
-		Space: n.spaceFor, FS: n.cfg.FS, Dir: n.cfg.MetadataDir,
+		Space: n.spaceFor, MeasureSpace: func() { n.cfg.Manager.DiskBytes() }, FS: n.cfg.FS, Dir: n.cfg.MetadataDir,
 		Replicas: func(yield func(scrub.Replica) bool) {
 			n.Partitions(func(p *replica.Partition) bool { return yield(p) })
 		},

@@ -32,8 +32,10 @@ func (b *broker) Serving() error {
 	return nil
 }
 
+func (b *broker) measureSpace() { b.measured.Store(true) }
+
 func (b *broker) space(*storage.Log) []Space {
-	if b.nearlyFull.Load() {
+	if b.nearlyFull.Load() && b.measured.Load() {
 		return []Space{{Capacity: 1 << 30, Free: (batchesPerSegment + 1) * valueBytes}}
 	}
 	return nil

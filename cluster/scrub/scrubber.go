@@ -76,6 +76,8 @@ type Config struct {
 	StopsOnLoss func() bool
 	// Space returns the limits that apply to a log's size.
 	Space func(*storage.Log) []Space
+	// MeasureSpace makes Space count all logs that are open by now. It may be nil.
+	MeasureSpace func()
 	// NowMillis is the clock that the logs use.
 	NowMillis func() int64
 	Logger    *slog.Logger

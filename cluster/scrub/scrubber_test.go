@@ -43,6 +43,8 @@ type broker struct {
 	// lastCopy is set while a reassignment waits for the verification.
 	lastCopy                       atomic.Bool
 	leads, stopsOnLoss, nearlyFull atomic.Bool
+	// Until measured is set, the disk looks empty, as after a start.
+	measured atomic.Bool
 }
 
 func (b *broker) Name() storage.TopicPartition { return partition }
@@ -87,7 +89,8 @@ func startBrokers(t *testing.T, n int, rate int64) []*broker {
 		fill(t, b.log)
 		b.Scrubber = New(Config{Rate: rate, Replicas: slices.Values([]Replica{b}), Logger: slog.New(slog.DiscardHandler),
 			NowMillis:    func() int64 { return time.Now().UnixMilli() },
-			ChangeLosses: changeLosses, StopsOnLoss: b.stopsOnLoss.Load, Space: b.space, FS: b.fs, Dir: "/",
+			ChangeLosses: changeLosses, StopsOnLoss: b.stopsOnLoss.Load, Space: b.space, MeasureSpace: b.measureSpace,
+			FS: b.fs, Dir: "/",
 			Behind:  func() []storage.TopicPartition { return nil },
 			Peers:   func(Replica) ([]Peer, error) { return peersOf(b, brokers), nil },
 			Sources: func(Replica) []Source { return sourcesOf(b, brokers) }})

@@ -32,6 +32,9 @@ func (s *Scrubber) wouldRefill(l *storage.Log) bool {
 		return false
 	}
 	if time.Since(s.absent.countedAt) >= tick {
+		if s.cfg.MeasureSpace != nil {
+			s.cfg.MeasureSpace()
+		}
 		s.absent.total = 0
 		for _, other := range s.openLogs {
 			if other.Integrity().NeedsRepair() {
