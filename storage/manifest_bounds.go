@@ -44,28 +44,28 @@ func (s *segment) mayHaveGaps() bool { return s.base < s.log.manifest.Bound(mani
 func (s *segment) mustBeGapless() bool { return s.log.manifest.KnowsBounds() && !s.mayHaveGaps() }
 
 // IsGap reports whether compaction has removed all batches of these offsets, here or in the log that this one was
-// copied from. Offsets that are damaged, lost, unreadable or outside the log are no gap.
-func (l *Log) IsGap(offsets OffsetRange) bool {
+// copied from. Offsets that are damaged, lost or outside the log are no gap.
+func (l *Log) IsGap(offsets OffsetRange) (bool, error) {
 	v := l.view.Load()
 	if offsets.Empty() || offsets.Start < v.start || offsets.End > v.leo {
-		return false
+		return false, nil
 	}
 	if l.integrity.Lost().FirstOutside(offsets) != offsets {
-		return false
+		return false, nil
 	}
 
 	for rest := offsets; !rest.Empty(); {
 		if !l.manifest.Disabled() && !v.segments[v.floor(rest.Start)].mayHaveGaps() {
-			return false
+			return false, nil
 		}
 		found, err := l.FingerprintSum(rest)
 		isKnown := err == nil && !found.Covers.Empty() && found.Covers.Start == rest.Start
 		if !isKnown || found.Bytes > 0 {
-			return false
+			return false, err
 		}
 		rest.Start = found.Covers.End
 	}
-	return true
+	return true, nil
 }
 
 // recordGaps must succeed before batches are appended that may leave a gap in the active segment. The caller holds mu.

@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"errors"
 	"slices"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 func TestAFollowerTruncatesUnconfirmedRecordsInAGapBetweenEpochs(t *testing.T) {
@@ -35,6 +37,13 @@ func TestAFollowerTruncatesUnconfirmedRecordsInAGapBetweenEpochs(t *testing.T) {
 		result := testkit.Must(released(n.p.ReadAsReplica(r)))
 		expect.Equal(t, "the diverging epoch if "+name, result.Diverging, c.want)
 	}
+
+	n.fs.SetFault(vfs.FailWhere(func(vfs.Op) bool { return true }, errors.New("I/O error")))
+	r := n.replicaRead(2, 7)
+	r.LastFetchedEpoch = 0
+	r.Unconfirmed = 7
+	_, err := n.p.ReadAsReplica(r)
+	expect.ErrorIs(t, "a fetch while the gap can't be read", err, storage.ErrStorage)
 }
 
 func TestRecordsAboveTheHighWatermarkAreUnconfirmedUntilTheNewLeaderAgrees(t *testing.T) {
@@ -81,7 +90,7 @@ func TestAFollowerKeepsItsRecordsInAGapInFrontOfTheCurrentEpoch(t *testing.T) {
 	l := n.p.OpenedLog()
 	testkit.Must(l.RollActive(n.now, 0))
 	testkit.Must(l.Clean(storage.CleanRequest{NowMillis: n.now, Keys: storage.NewOffsetMap(1<<16, 0.9)}))
-	expect.RequireEqual(t, "compaction has removed epoch 0", l.IsGap(storage.OffsetRange{End: 3}), true)
+	expect.RequireEqual(t, "compaction has removed epoch 0", testkit.Must(l.IsGap(storage.OffsetRange{End: 3})), true)
 
 	r := n.replicaRead(3, 2)
 	r.LastFetchedEpoch = 0

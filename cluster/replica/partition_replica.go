@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -200,7 +201,9 @@ func (p *Partition) followerDivergence(l *storage.Log, s *partitionState, v view
 		return nil, err
 	}
 	if diverging == nil {
-		diverging = divergenceInGap(l, s.info.LeaderEpoch, r)
+		if diverging, err = divergenceInGap(l, s.info.LeaderEpoch, r); err != nil {
+			return nil, err
+		}
 	}
 
 	switch {
@@ -258,22 +261,27 @@ func divergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*
 // divergenceInGap makes a follower truncate the unconfirmed records that lie in a gap at the end of their epoch. A log
 // that was copied after a compaction doesn't know where in that gap the next epoch began. So these records either have
 // diverged, or were removed by compaction, and the follower needs them in neither case.
-func divergenceInGap(l *storage.Log, leaderEpoch int32, r ReplicaRead) *storage.EpochEnd {
+func divergenceInGap(l *storage.Log, leaderEpoch int32, r ReplicaRead) (*storage.EpochEnd, error) {
 	if r.Unconfirmed <= 0 || r.LastFetchedEpoch < 0 {
-		return nil
+		return nil, nil //nolint:nilnil // the logs have not diverged
 	}
 	epochEnd := l.EndOffsetForEpoch(r.LastFetchedEpoch).EndOffset
-	if l.EpochOf(epochEnd) == leaderEpoch { // a leader knows where its own epoch began
-		return nil
+	if l.EpochOf(epochEnd) == leaderEpoch {
+		return nil, nil //nolint:nilnil // a leader knows where its own epoch began
 	}
-	isGapFrom := func(offset int64) bool { return l.IsGap(storage.OffsetRange{Start: offset, End: epochEnd}) }
+	var readErr error
+	isGapFrom := func(offset int64) bool {
+		isGap, err := l.IsGap(storage.OffsetRange{Start: offset, End: epochEnd})
+		readErr = cmp.Or(readErr, err)
+		return isGap
+	}
 	if !isGapFrom(r.Offset - 1) {
-		return nil
+		return nil, readErr
 	}
 
 	first := r.Offset - r.Unconfirmed
 	kept := sort.Search(int(r.Unconfirmed-1), func(i int) bool { return isGapFrom(first + int64(i)) })
-	return &storage.EpochEnd{Epoch: r.LastFetchedEpoch, EndOffset: first + int64(kept)}
+	return &storage.EpochEnd{Epoch: r.LastFetchedEpoch, EndOffset: first + int64(kept)}, readErr
 }
 
 // hasEpochAt reports whether the batch with the given offset is in the local log, and has that leader epoch.

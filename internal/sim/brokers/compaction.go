@@ -133,7 +133,11 @@ func (l *life) forgetGapBelowHighWatermark(tp storage.TopicPartition) {
 	if r == nil || r.log() == nil || !l.w.cfg.Compaction {
 		return
 	}
-	for r.log().IsGap(storage.OffsetRange{Start: r.highWatermark - 1, End: r.highWatermark}) {
+	for {
+		isGap, err := r.log().IsGap(storage.OffsetRange{Start: r.highWatermark - 1, End: r.highWatermark})
+		if err != nil || !isGap {
+			return
+		}
 		r.highWatermark--
 	}
 }
