@@ -49,6 +49,9 @@ func releasedOperations() []releasedCall {
 		"Replication factor: 4 larger than available brokers: 3.")
 	losses := []metadata.Loss{{TopicID: metadata.TopicID{1}, Partition: 2, Object: "orders/40", MayLackMarkers: true,
 		Loss: storage.Loss{OffsetRange: storage.OffsetRange{Start: 40, End: 60}, Acknowledged: true}}}
+	withBatches := []metadata.Loss{{Loss: storage.Loss{OffsetRange: storage.OffsetRange{Start: 40, End: 60},
+		Batches: []storage.LostBatch{{ProducerID: 7, ProducerEpoch: 1, FirstSequence: 3, LastSequence: 5, LastOffset: 59,
+			MaxTimestamp: 1772334004120}}}}}
 	orders := []storage.TopicPartition{{Topic: "orders", Partition: 2}, {Topic: "payments", Partition: 1}}
 	elections := []metadata.TopicElections{{Topic: "orders",
 		Partitions: []metadata.PartitionOutcome{{Partition: 1},
@@ -160,6 +163,7 @@ func releasedOperations() []releasedCall {
 		call("RecordBackup", metadata.RecordBackup{Millis: 1772334004120}, nil),
 		call("ChangeLosses", metadata.ChangeLosses{TopicID: metadata.TopicID{1}, Partition: 2, Remove: losses, Add: losses},
 			nil),
+		call("ChangeLosses-batches", metadata.ChangeLosses{Remove: withBatches, Add: withBatches}, nil),
 		call("PinVoter", metadata.PinVoter{NodeID: 4, Pin: metadata.VoterAdded, Voters: []int32{1, 2, 3}}, nil),
 		call("MarkRebalanced", metadata.MarkRebalanced{Brokers: []int32{1, 2, 3}}, nil),
 		call("RegisterController", metadata.RegisterController{TakesOver: true, Controller: metadata.ControllerInfo{

@@ -134,7 +134,7 @@ func (l *Log) prepareLeaderAppend(r *LeaderAppend, cfg *LogConfig, b *validatedB
 
 	if b.HasProducerID() {
 		// A retry would fail the sequence check, so look for the original first (IDEM-03).
-		if p := l.producers.producers[b.ProducerID]; p != nil && r.Origin == OriginClient {
+		if p := l.producers.producers[b.ProducerID]; r.Origin == OriginClient {
 			if err := l.checkOriginal(v, p, &b.Header); err != nil {
 				return AppendInfo{}, err
 			}

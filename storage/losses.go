@@ -13,12 +13,16 @@ type Loss struct {
 	OffsetRange
 	// Acknowledged is true once an operator has given the records up.
 	Acknowledged bool `json:"acknowledged,omitempty"`
+	// Batches are those whose retries must fail, sorted by offset. They are new in format version 13.
+	Batches []LostBatch `json:"batches,omitempty"`
 }
 
 type recordedLosses struct {
 	list []Loss
 	// offsets is the union of the list's ranges.
 	offsets OffsetSet
+	// batches are those of the whole list.
+	batches []LostBatch
 }
 
 // SetLosses replaces the losses with those that the metadata records.
@@ -30,6 +34,7 @@ func (in *Integrity) SetLosses(losses []Loss) {
 	r := &recordedLosses{list: losses}
 	for _, loss := range losses {
 		r.offsets.Add(loss.OffsetRange)
+		r.batches = append(r.batches, loss.Batches...)
 	}
 	in.losses.Store(r)
 }

@@ -11,6 +11,76 @@ import (
 
 // A batch can fall into a hole before its producer has a response. It must not be acknowledged then. Nor may its retry
 // be appended, because the original can come back. So the producer state keeps such a batch, and the retry fails.
+// A replica that never had the batch learns of it from the recorded Loss.
+
+// MaxLostBatches limits the batches that the losses of one partition list. The newest ones are kept, because the others
+// have had their responses.
+const MaxLostBatches = 256
+
+// LostBatch identifies a batch of an idempotent producer within a Loss.
+type LostBatch struct {
+	ProducerID    int64 `json:"producer"`
+	ProducerEpoch int16 `json:"epoch,omitempty"`
+	FirstSequence int32 `json:"first,omitempty"`
+	LastSequence  int32 `json:"last,omitempty"`
+	LastOffset    int64 `json:"offset"`
+	MaxTimestamp  int64 `json:"time"`
+}
+
+func (p *producer) describe(b batchMetadata) LostBatch {
+	return LostBatch{ProducerID: p.id, ProducerEpoch: p.epoch, FirstSequence: b.firstSequence(),
+		LastSequence: b.lastSequence, LastOffset: b.lastOffset, MaxTimestamp: b.timestamp}
+}
+
+func (b LostBatch) hasSequencesOf(h *batch.Header) bool {
+	return b.ProducerID == h.ProducerID && b.ProducerEpoch == h.ProducerEpoch &&
+		b.FirstSequence == h.BaseSequence && b.LastSequence == h.LastSequence()
+}
+
+func (in *Integrity) recordedBatches() []LostBatch {
+	if r := in.losses.Load(); r != nil {
+		return r.batches
+	}
+	return nil
+}
+
+// DescribeLosses returns a Loss for each range, with the batches that the producer state or a recorded loss has there.
+func (l *Log) DescribeLosses(ranges []OffsetRange, acknowledged bool) (losses []Loss) {
+	batches := l.knownBatches(OffsetSetOf(ranges...))
+	for _, r := range ranges {
+		loss := Loss{OffsetRange: r, Acknowledged: acknowledged}
+		for _, b := range batches {
+			if r.Start <= b.LastOffset && b.LastOffset < r.End {
+				loss.Batches = append(loss.Batches, b)
+			}
+		}
+		losses = append(losses, loss)
+	}
+	return losses
+}
+
+// knownBatches returns the newest MaxLostBatches batches within the offsets that a client may retry, sorted by offset.
+func (l *Log) knownBatches(offsets OffsetSet) (known []LostBatch) {
+	add := func(b LostBatch) {
+		if b.LastSequence != batch.NoSequence && offsets.Contains(OffsetRange{Start: b.LastOffset, End: b.LastOffset + 1}) {
+			known = append(known, b)
+		}
+	}
+	for _, b := range l.integrity.recordedBatches() {
+		add(b)
+	}
+	l.mu.Lock()
+	for _, p := range l.producers.producers {
+		for _, b := range p.batches {
+			add(p.describe(b))
+		}
+	}
+	l.mu.Unlock()
+
+	slices.SortStableFunc(known, func(a, b LostBatch) int { return cmp.Compare(a.LastOffset, b.LastOffset) })
+	known = slices.Compact(known)
+	return known[max(len(known)-MaxLostBatches, 0):]
+}
 
 // ErrBatchLost means that a batch was appended, but that damage has taken it, and that no other copy has it.
 var ErrBatchLost = errors.New("the batch was appended, but is lost through damage to the log")
@@ -79,18 +149,39 @@ func (v *view) headerAt(offset int64) (h batch.Header, found bool, err error) {
 	return h, found, nil
 }
 
-// checkOriginal is CheckStored for the batch whose sequence numbers a client's batch repeats, if there is one. The
-// caller holds mu.
+// originalOf returns the batch whose sequence numbers a client's batch repeats. p may be nil. The caller holds mu.
+func (l *Log) originalOf(v *view, p *producer, h *batch.Header) (_ LostBatch, found bool) {
+	if b, isCached := p.batchWithSequencesOf(h); isCached {
+		return p.describe(b), true
+	}
+	for _, b := range l.integrity.recordedBatches() {
+		if b.hasSequencesOf(h) && b.LastOffset < v.leo && !p.wouldHaveEvicted(b) {
+			return b, true
+		}
+	}
+	return LostBatch{}, false
+}
+
+// wouldHaveEvicted reports whether a batch would have left the producer's cache by now. Sequence numbers wrap around,
+// so they don't identify it forever. p may be nil.
+func (p *producer) wouldHaveEvicted(b LostBatch) bool {
+	if p == nil {
+		return false
+	}
+	return p.epoch > b.ProducerEpoch || (len(p.batches) == dedupWindow && p.batches[0].lastOffset > b.LastOffset)
+}
+
+// checkOriginal is CheckStored for the result of originalOf, if there is one.
 func (l *Log) checkOriginal(v *view, p *producer, h *batch.Header) error {
-	original, isCached := p.batchWithSequencesOf(h)
-	if !isCached {
+	original, found := l.originalOf(v, p, h)
+	if !found {
 		return nil
 	}
-	err := l.checkStored(v, original.lastOffset)
+	err := l.checkStored(v, original.LastOffset)
 
 	// After a failed batch, some clients give its sequence numbers to their next records, which would then fail forever.
 	// This error makes them start a new epoch.
-	hasOtherRecords := h.TimestampType() == batch.CreateTime && h.MaxTimestamp != original.timestamp
+	hasOtherRecords := h.TimestampType() == batch.CreateTime && h.MaxTimestamp != original.MaxTimestamp
 	if errors.Is(err, ErrBatchLost) && hasOtherRecords {
 		return l.appendError(fmt.Errorf("%w: producer %d has already used sequence number %d for a lost batch in %v",
 			ErrOutOfOrderSequence, h.ProducerID, h.BaseSequence, l.tp))

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"math"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/expect"
@@ -128,4 +129,61 @@ func TestOtherRecords_with_the_sequence_of_a_lost_batch_need_a_new_epoch(t *test
 	s.wantRejected("other records with the same sequence", other, ErrOutOfOrderSequence)
 	other.epoch, other.seq = 1, 0
 	expect.Equal(t, "their offset in a new epoch", mustAppend(t, s.Log, other).FirstOffset, 2)
+}
+
+// followerOfLoss returns a replica that has copied the first batch, and a placeholder for the lost one.
+func followerOfLoss(t *testing.T, kept, lost produce) *shortenedLog {
+	leader := newShortenedLog(t, kept, lost)
+	follower := &shortenedLog{t: t, Log: openTest(t, testDirFS(t), DefaultLogConfig(), OpenOptions{})}
+	mustAppend(t, follower.Log, kept)
+	follower.Integrity().SetLosses(leader.DescribeLosses([]OffsetRange{lostOffset}, false))
+	testkit.Must(follower.AppendAsFollower(testNow, testkit.Must(leader.Placeholder(lostOffset.Start).Copy())))
+	return follower
+}
+
+func TestRetry_of_a_lost_batch_fails_on_a_replica_that_never_had_it(t *testing.T) {
+	for name, c := range map[string]struct{ kept, lost produce }{
+		"idempotent":           {idem(7, 0, 0, 1), idem(7, 0, 1, 1)},
+		"the producer's first": {idem(8, 0, 0, 1), idem(7, 0, 0, 1)},
+		"transactional":        {txn(7, 0, 0), txn(7, 0, 1)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := followerOfLoss(t, c.kept, c.lost)
+			s.wantRejected("the retry", c.lost, ErrBatchLost)
+
+			s.Integrity().SetLosses(s.DescribeLosses([]OffsetRange{lostOffset}, true))
+			s.wantRejected("the retry after this replica has replaced the loss", c.lost, ErrBatchLost)
+
+			next := c.lost
+			next.epoch, next.seq = 1, 0
+			expect.Equal(t, "offset of the next epoch's batch", mustAppend(t, s.Log, next).FirstOffset, 2)
+			s.wantRejected("the retry after that", c.lost, ErrInvalidProducerEpoch)
+		})
+	}
+}
+
+func TestA_recorded_batch_does_not_stop_sequence_numbers_that_wrap_around(t *testing.T) {
+	s := followerOfLoss(t, idem(8, 0, 0, 1), idem(7, 0, 0, 1))
+	for before := int32(dedupWindow - 1); before >= 0; before-- {
+		mustAppend(t, s.Log, idem(7, 0, math.MaxInt32-before, 1))
+	}
+	expect.Equal(t, "offset of sequence 0", mustAppend(t, s.Log, idem(7, 0, 0, 1)).FirstOffset, 2+dedupWindow)
+}
+
+func TestDescribeLosses_lists_only_the_newest_batches_within_the_offsets(t *testing.T) {
+	l := openTest(t, testDirFS(t), DefaultLogConfig(), OpenOptions{})
+	for id := range int64(MaxLostBatches + 2) {
+		mustAppend(t, l, idem(id+1, 0, 0, 1))
+	}
+	batches := l.DescribeLosses([]OffsetRange{{End: MaxLostBatches + 1}}, false)[0].Batches
+	expect.RequireEqual(t, "listed batches", len(batches), MaxLostBatches)
+	expect.Equal(t, "offset of the first", batches[0].LastOffset, 1)
+}
+
+func TestIsGap_is_false_for_damaged_and_lost_offsets(t *testing.T) {
+	s := newShortenedLog(t, idem(7, 0, 0, 1), idem(7, 0, 1, 1))
+	expect.Equal(t, "the hole is a gap", testkit.Must(s.IsGap(lostOffset)), false)
+	s.recordLoss()
+	testkit.Check(t, s.GiveUp(OffsetSetOf(lostOffset), testNow))
+	expect.Equal(t, "the loss is a gap", testkit.Must(s.IsGap(lostOffset)), false)
 }

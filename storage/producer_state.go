@@ -95,16 +95,19 @@ func (p *producer) add(b batchMetadata) {
 
 // duplicateOf returns the cached batch that has the same epoch and sequences, if there is one. A batch of an ended
 // transaction doesn't count. No client waits for its retry, and after a rollback, a coordinator may give its epoch to
-// a producer with other records.
+// a producer with other records. p may be nil.
 func (p *producer) duplicateOf(h *batch.Header) (batchMetadata, bool) {
 	b, isCached := p.batchWithSequencesOf(h)
+	if !isCached {
+		return b, false
+	}
 	inOpenTxn := p.inTxn() && p.txnFirstOffset <= b.lastOffset
-	return b, isCached && (inOpenTxn || !h.IsTransactional())
+	return b, inOpenTxn || !h.IsTransactional()
 }
 
 // batchWithSequencesOf is like duplicateOf, but includes the batches of ended transactions.
 func (p *producer) batchWithSequencesOf(h *batch.Header) (batchMetadata, bool) {
-	if p.epoch != h.ProducerEpoch {
+	if p == nil || p.epoch != h.ProducerEpoch {
 		return batchMetadata{}, false
 	}
 	lastSequence := h.LastSequence()

@@ -34,10 +34,11 @@ func (l *Log) MayMissBatchesOf(h *batch.Header) bool {
 	defer l.mu.Unlock()
 	v := l.view.Load()
 	from := v.start
-	if p := l.producers.producers[h.ProducerID]; p != nil {
-		if l.checkOriginal(v, p, h) != nil {
-			return false // the state has the batch, and the append rejects it
-		}
+	p := l.producers.producers[h.ProducerID]
+	if l.checkOriginal(v, p, h) != nil {
+		return false // the batch is known, and the append rejects it
+	}
+	if p != nil {
 		for _, known := range p.batches {
 			if known.firstSequence() <= h.BaseSequence {
 				from = max(from, known.lastOffset)

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 
@@ -118,7 +119,8 @@ func (op ChangeLosses) Decide(img *Image, _ Env) (Decision, error) {
 			losses = slices.Insert(losses, at, l)
 		}
 	}
-	if slices.Equal(before, losses) {
+	limitBatches(losses)
+	if slices.EqualFunc(before, losses, func(a, b Loss) bool { return reflect.DeepEqual(a, b) }) {
 		return Decision{}, nil
 	}
 	record := ConfigRecord{Resource: lossesOf(op.TopicID), Key: strconv.Itoa(int(op.Partition))}
@@ -130,6 +132,16 @@ func (op ChangeLosses) Decide(img *Image, _ Env) (Decision, error) {
 		record.Value = new(string(value))
 	}
 	return Decision{Records: []Record{record}}, nil
+}
+
+// limitBatches keeps the newest storage.MaxLostBatches batches of a partition's sorted losses.
+func limitBatches(losses []Loss) {
+	room := storage.MaxLostBatches
+	for n := len(losses) - 1; n >= 0; n-- {
+		batches := losses[n].Batches
+		losses[n].Batches = batches[max(len(batches)-room, 0):]
+		room -= len(losses[n].Batches)
+	}
 }
 
 // withoutPartition returns the stored form of losses, whose resource and key name their partition.

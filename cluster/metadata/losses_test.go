@@ -46,6 +46,15 @@ func TestChangeLosses_keeps_a_sorted_and_bounded_list(t *testing.T) {
 		t.Errorf("adding %d losses: got no error, want one", len(tooMany.Add))
 	}
 
+	older, newer := loss(1, false), loss(9, false)
+	older.Batches = []storage.LostBatch{{ProducerID: 1}, {ProducerID: 2}}
+	newer.Batches = make([]storage.LostBatch, storage.MaxLostBatches-1)
+	d, err := ChangeLosses{TopicID: id, Add: []Loss{newer, older, loss(1, true)}}.Decide(img, Env{})
+	expect.RequireNoError(t, "ChangeLosses with one batch too many", err)
+	apply(d.Records...)
+	older.Batches, older.Acknowledged = older.Batches[1:], true
+	expect.Equal(t, "losses without their oldest batch", img.TopicLosses(id), []Loss{older, loss(5, true), newer})
+
 	apply(RemoveTopicRecord{ID: id})
 	expect.Equal(t, "losses of the deleted topic", img.TopicLosses(id), nil)
 }

@@ -29,13 +29,6 @@ type LossChange struct{ Remove, Add []storage.Loss }
 // AcceptLossCommand is followed by the names of partitions.
 const AcceptLossCommand = "kbroker cluster scrub --accept-loss "
 
-func asLosses(ranges []storage.OffsetRange, acknowledged bool) (losses []storage.Loss) {
-	for _, r := range ranges {
-		losses = append(losses, storage.Loss{OffsetRange: r, Acknowledged: acknowledged})
-	}
-	return losses
-}
-
 // recordedRanges returns the range of each acknowledged, or each unacknowledged, loss. They aren't merged into a set,
 // because the metadata identifies a loss by its range.
 func recordedRanges(l *storage.Log, acknowledged bool) (ranges []storage.OffsetRange) {
@@ -53,7 +46,7 @@ func (s *Scrubber) continueWithout(ctx context.Context, r Replica, attempt Attem
 	l := attempt.Log
 	lost, undecided := attempt.Lost(ctx, asked)
 	if len(lost) > 0 && r.Serving() == nil && !s.cfg.StopsOnLoss() {
-		if err := s.recordLoss(ctx, r, lost); err != nil {
+		if err := s.recordLoss(ctx, r, l, lost); err != nil {
 			return fmt.Errorf("%w, and the loss can't be recorded: %w", ErrNoCopy, err)
 		}
 	}
@@ -64,8 +57,8 @@ func (s *Scrubber) continueWithout(ctx context.Context, r Replica, attempt Attem
 	return cmp.Or(undecided, ErrNoCopy)
 }
 
-func (s *Scrubber) recordLoss(ctx context.Context, r Replica, offsets storage.OffsetSet) error {
-	if err := s.cfg.ChangeLosses(ctx, r, LossChange{Add: asLosses(offsets, false)}); err != nil {
+func (s *Scrubber) recordLoss(ctx context.Context, r Replica, l *storage.Log, offsets storage.OffsetSet) error {
+	if err := s.cfg.ChangeLosses(ctx, r, LossChange{Add: l.DescribeLosses(offsets, false)}); err != nil {
 		return err
 	}
 	name := r.Name().String()
@@ -110,7 +103,7 @@ func (s *Scrubber) acceptLoss(ctx context.Context, r Replica, l *storage.Log) er
 		if !leads || len(holes) == 0 || errors.Is(failure, errDeferred) {
 			return nil
 		}
-		return s.recordLoss(ctx, r, holes)
+		return s.recordLoss(ctx, r, l, holes)
 	}
 	unacknowledged := recordedRanges(l, false)
 	lost := slices.Concat(unacknowledged, holes)
@@ -123,7 +116,7 @@ func (s *Scrubber) acceptLoss(ctx context.Context, r Replica, l *storage.Log) er
 		return err
 	}
 	// Under an older controller, the gap itself is the only record.
-	err := s.cfg.ChangeLosses(ctx, r, LossChange{Add: asLosses(lost, true)})
+	err := s.cfg.ChangeLosses(ctx, r, LossChange{Add: l.DescribeLosses(lost, true)})
 	if err != nil && !errors.Is(err, ErrUnsupported) {
 		return err
 	}

@@ -91,7 +91,7 @@ func (s *Scrubber) reviewLosses(ctx context.Context, r Replica, l *storage.Log) 
 			continue
 		}
 		change.Remove = append(change.Remove, loss)
-		change.Add = append(change.Add, asLosses(l.Integrity().Unrestored(loss.OffsetRange), loss.Acknowledged)...)
+		change.Add = append(change.Add, l.DescribeLosses(l.Integrity().Unrestored(loss.OffsetRange), loss.Acknowledged)...)
 	}
 	if len(change.Remove) == 0 {
 		return nil

@@ -11,12 +11,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/compat-tests/netproxy"
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/batch"
 )
 
 // producer runs one of the commands "begin", "commit", "abort" and "send KEY". It returns "ok", or "failed: " and why.
@@ -24,6 +27,8 @@ type producer func(command string) (result string)
 
 // startProducer starts an idempotent producer. transactionalID may be empty.
 type startProducer func(t *testing.T, addrs, topic, transactionalID string) producer
+
+var producers = map[string]startProducer{"franz-go": startFranzGo, "Java": startJava, "librdkafka": startLibrdkafka}
 
 func startFranzGo(t *testing.T, addrs, topic, transactionalID string) producer {
 	var opts []kgo.Opt
@@ -199,9 +204,8 @@ func skipOtherClientsIfShort(t *testing.T, clientName string) {
 
 func TestRetry_of_a_batch_that_all_replicas_have_lost_fails(t *testing.T) {
 	t.Parallel()
-	clients := map[string]startProducer{"franz-go": startFranzGo, "Java": startJava, "librdkafka": startLibrdkafka}
 	setups := map[string]func(*testing.T) unresponsive{"standalone": behindProxy, "cluster": withPausedFollower}
-	for clientName, start := range clients {
+	for clientName, start := range producers {
 		for setupName, setUp := range setups {
 			t.Run(clientName+"/"+setupName, func(t *testing.T) {
 				skipOtherClientsIfShort(t, clientName)
@@ -245,6 +249,43 @@ func testRetryOfLostBatch(t *testing.T, u unresponsive, start startProducer) {
 	u.start()
 	wantRecords(t, u.addrs, "plain", []string{"first", "unanswered", "later"})
 	wantRecords(t, u.addrs, "transactional", []string{"later"})
+}
+
+func TestRetry_of_a_lost_batch_fails_on_a_leader_that_never_had_it(t *testing.T) {
+	t.Parallel()
+	for clientName, start := range producers {
+		t.Run(clientName, func(t *testing.T) {
+			skipOtherClientsIfShort(t, clientName)
+			t.Parallel()
+			u := withPausedFollower(t)
+			u.createTopic(t, "t")
+			p := start(t, u.addrs, "t", "")
+			p.run(t, "send first")
+			answered := len(testkit.Must(os.ReadFile(firstSegment(u.brokers[0], "t"))))
+
+			u.hold()
+			wantResult := p.start(t, "send unanswered")
+			lost := u.loseUnanswered(t, "t")["t"][answered:]
+			batch.SetBaseOffset(lost, 0)
+			retry := testkit.ProduceRequest("t", 0, -1, lost)
+			wantResult("failed")
+
+			testkit.Eventually(t, timeout, func() error {
+				return run(t, u.brokers[2], false, "cluster status", "lost records in t-0")
+			})
+			assign(t, &proc.Cluster{Nodes: u.brokers}, 3, 1, 2)
+			conn := testkit.Dial(t, u.brokers[2].Addr)
+			var result error
+			testkit.Await(t, timeout, "a final result of the retry", func() bool {
+				response := testkit.Must(testkit.Exchange(conn, retry)).(*kmsg.ProduceResponse)
+				result = kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode)
+				return !kerr.IsRetriable(result)
+			})
+			expect.ErrorIs(t, "the retry on the new leader", result, kerr.UnknownServerError)
+			p.run(t, "send later")
+			wantRecords(t, u.addrs, "t", []string{"later"})
+		})
+	}
 }
 
 // librdkafka can't send such a batch without a response from the coordinator.

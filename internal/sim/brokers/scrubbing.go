@@ -241,8 +241,8 @@ func (l *life) repair(r *hostedReplica) {
 	}
 	w.WithLoss[r.tp] = true
 	op := metadata.ChangeLosses{TopicID: r.p.TopicID(), Partition: r.tp.Partition}
-	for _, offsets := range lost {
-		op.Add = append(op.Add, metadata.Loss{Loss: storage.Loss{OffsetRange: offsets}})
+	for _, loss := range r.log().DescribeLosses(lost, false) {
+		op.Add = append(op.Add, metadata.Loss{Loss: loss})
 	}
 	l.Decide(op, func(any, error) {}) // the next attempt repeats it
 }
