@@ -59,11 +59,14 @@ func parseDeclarations(fset *token.FileSet, name string, src []byte) (*ast.File,
 	return file, nil
 }
 
+// checkout returns a directory with a commit's files. If the repository has moved since, they get today's module path.
 func checkout(t *testing.T, commit string) string {
 	t.Helper()
 	dir := t.TempDir()
-	const script = `set -o pipefail; git archive "$0" | tar -x -C "$1"`
-	cmd := exec.CommandContext(t.Context(), "bash", "-c", script, commit, dir)
+	const script = `set -o pipefail; git archive "$0" | tar -x -C "$1" && cd "$1" || exit
+		old=$(sed -n 's/^module //p' go.mod)
+		[ "$old" = "$2" ] || find . \( -name '*.go' -o -name go.mod \) -exec perl -pi -e "s|$old|$2|g" {} +`
+	cmd := exec.CommandContext(t.Context(), "bash", "-c", script, commit, dir, module)
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("checking out %s, which needs the full git history: %v\n%s", commit, err, out)
