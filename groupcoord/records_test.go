@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/kbroker/kbroker/groupcoord/modern/moderntest"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,8 +23,10 @@ func FuzzDecodeRecord(f *testing.F) {
 		members: []*member{m}, assignment: func(*member) []byte { return []byte("a") }})
 	f.Add(g.Key, g.Value)
 	f.Add([]byte{0, 3, 0, 1}, []byte{0, 0})
+	f.Add([]byte{0, 4, 0, 1, 'g'}, []byte{0, 0, 1, 0}) // the partition metadata of a consumer group
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		s := newShard(DefaultConfig(), slog.New(slog.DiscardHandler), func() string { return "" }, anyTopic)
+		s.host.Topics, s.host.Settings = &moderntest.Topics{}, func(string) config.Layers { return config.Layers{} }
 		expect.RequireNoError(t, "Replay", s.Replay(coord.Position{ProducerID: -1}, key, value))
 		s.Loaded(&coord.Output{})
 		s.Groups(nil)
