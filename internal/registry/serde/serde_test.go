@@ -197,14 +197,16 @@ func FuzzDecode(f *testing.F) {
 	f.Add(unhex("0000000002 040200 0801"), []byte(nil))
 	f.Add(unhex("0801"), unhex("01 00112233445566778899aabbccddee02 00"))
 	f.Add([]byte("7"), unhex("0000000003"))
+	f.Add(unhex("0000000001 0206"), []byte(nil)) // an error, with the JSON of the readable part
 	codec := New(newRegistry(f), schema.Readable)
 	f.Fuzz(func(t *testing.T, data, header []byte) {
 		var headers []Header
 		if len(header) > 0 {
 			headers = []Header{{Value.HeaderKey(), header}}
 		}
-		if d, err := codec.Decode(t.Context(), "t", Value, data, headers); (err == nil) != json.Valid(d.JSON) {
-			t.Fatalf("Decode: got %s, %v, want either valid JSON or an error", d.JSON, err)
+		d, err := codec.Decode(t.Context(), "t", Value, data, headers)
+		if (err == nil || len(d.JSON) > 0) && !json.Valid(d.JSON) {
+			t.Fatalf("Decode: got %s, %v, want valid JSON, or an error without any", d.JSON, err)
 		}
 	})
 }
