@@ -14,7 +14,7 @@ import (
 // A replica that never had the batch learns of it from the recorded Loss.
 
 // MaxLostBatches limits the batches that the losses of one partition list. The newest ones are kept, because the others
-// have had their responses.
+// are more likely to have had their responses.
 const MaxLostBatches = 256
 
 // LostBatch identifies a batch of an idempotent producer within a Loss.
