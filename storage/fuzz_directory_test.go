@@ -126,17 +126,29 @@ func goodPrefix(t testing.TB, fsys vfs.FS, dir string) []batch.Header {
 		next = base
 		b := slurp(t, fsys, path.Join(dir, e.Name()))
 		for len(b) > 0 {
-			h, err := batch.ParseHeader(b)
-			if err != nil || h.Magic != batch.Magic || h.Size() < batch.HeaderSize || h.Size() > len(b) ||
-				h.LastOffsetDelta < 0 || h.BaseOffset < next ||
-				h.LastOffset()-base > MaxRelativeOffset || !batch.ValidCRC(b[:h.Size()]) {
+			h, ok := completeBatch(b)
+			if !ok || h.BaseOffset < next || h.LastOffset()-base > MaxRelativeOffset || !batch.ValidCRC(b[:h.Size()]) {
+				return kept
+			}
+			b = b[h.Size():]
+			// The checksum doesn't cover the base offset. It is too high if the batch overlaps the following one, and
+			// wouldn't without the gap in front of it.
+			endWithoutGap := next + h.NextOffset() - h.BaseOffset
+			if following, ok := completeBatch(b); ok && endWithoutGap <= following.BaseOffset &&
+				following.BaseOffset < h.NextOffset() {
 				return kept
 			}
 			kept, next = append(kept, h), h.NextOffset()
-			b = b[h.Size():]
 		}
 	}
 	return kept
+}
+
+// completeBatch returns the header at the start of b, if it is plausible and b has the whole batch.
+func completeBatch(b []byte) (batch.Header, bool) {
+	h, err := batch.ParseHeader(b)
+	return h, err == nil && h.Magic == batch.Magic && h.Size() >= batch.HeaderSize && h.Size() <= len(b) &&
+		h.LastOffsetDelta >= 0
 }
 
 // checkCorruptDir corrupts a copy of a directory, opens the log, and compares its batches with goodPrefix. Then
@@ -228,6 +240,7 @@ func FuzzRecovery_LOG_03_LOG_18_corrupt_directory(f *testing.F) {
 		f.Add([]byte{how, 2, 0, 90, flipBit, 5, 2, 2}, int64(-1), false)
 		f.Add([]byte{how, how, 0, 90}, end, how%2 == 0)
 	}
+	f.Add([]byte{emptyFile, 2, 0, 2, flipBit, 90, 0, 5}, int64(-1), false) // raises a base offset
 	f.Fuzz(func(t *testing.T, changes []byte, recoveryPoint int64, clean bool) {
 		checkCorruptDir(t, built, parseCorruption(changes), recoveryPoint, clean)
 	})
