@@ -46,6 +46,7 @@ func FuzzAvro(f *testing.F) {
 
 func FuzzProtobuf(f *testing.F) {
 	fuzzSchema(f, schema.Protobuf, untidyProto, eventProto, "edition = '2023'; message M { reserved a; int32 b = 1; }",
+		"import 'unknown.proto';",
 		"message M { optional group G = 1 { optional bytes b = 1 [default = 'a']; } extensions 5; extend M { optional M m = 5; } }")
 }
 

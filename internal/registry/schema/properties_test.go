@@ -3,6 +3,7 @@ package schema_test
 import (
 	"bytes"
 	"encoding/json"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -27,6 +28,11 @@ func reparse(t testing.TB, typ schema.Type, text string) *schema.Schema {
 	return s
 }
 
+// emptyDescriptor is a serialized Protobuf file that has only its name.
+const emptyDescriptor = "CgdkZWZhdWx0"
+
+var protobufDeclaration = regexp.MustCompile(`(?m)^(package|message|enum|service|extend) `)
+
 // checkPrints checks the invariants of every valid schema.
 func checkPrints(t testing.TB, s *schema.Schema) {
 	t.Helper()
@@ -41,6 +47,9 @@ func checkPrints(t testing.TB, s *schema.Schema) {
 	for _, name := range []string{"resolved", "serialized"} {
 		text, err := s.Format(name)
 		testkit.Check(t, err)
+		if text == emptyDescriptor && !protobufDeclaration.MatchString(s.Canonical()) {
+			continue // a descriptor omits unknown imports and options, and this schema has nothing else
+		}
 		forms = append(forms, reparse(t, s.Type(), text))
 	}
 	for _, form := range forms {
