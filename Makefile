@@ -227,10 +227,7 @@ chaos: build ## CHAOSTIME (20m) each of kill -9 under load, of that with transac
 	$(WITH_BIN) KBROKER_CHAOS=$(CHAOSTIME) $(GO) test -count=1 -p 1 -timeout 0 -v ./compat-tests/crash ./compat-tests/chaos
 
 fuzz: ## every fuzz target for FUZZTIME (20s)
-	@failed=; for f in $$(grep -rl --include='*_test.go' '^func Fuzz' . | sort); do d=$$(dirname $$f); \
-	for t in $$(grep -oE '^func Fuzz[A-Za-z0-9_]+' $$f | cut -c6-); do echo "== $$d $$t"; \
-	$(GO) test $$d -run '^$$' -fuzz "^$$t$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1x || failed="$$failed $$d:$$t"; done; done; \
-	[ -z "$$failed" ] || { echo "These targets have failed:"; printf '  %s\n' $$failed; exit 1; }
+	@GO='$(GO)' .ci/fuzz.sh $(FUZZTIME)
 
 vulnerabilities: ## govulncheck of the program and the public packages; needs Go's vulnerability database on the internet
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./cmd/kbroker ./kbrokertest ./control/...
