@@ -20,6 +20,7 @@ UNIT = $(shell $(GO) list ./... | grep -v /compat-tests/)
 # go test also compiles a package without tests, and some of the tools have large dependencies.
 WITH_TESTS = $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v /compat-tests/)
 SIMULATIONS = $(shell $(GO) list ./internal/sim/...)
+STORAGE = $(shell $(GO) list ./storage/...)
 # The unit tests that wait longest for real time. They start first, and wait while the others compile.
 WAITING := ./kbrokertest ./internal/broker ./wire ./storage
 # Tests that analyze the source with Go's type checker. make test leaves them and the simulations to make test-more.
@@ -31,8 +32,8 @@ COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed
 # Tests with real processes mostly wait, so more of them run at a time than there are processors.
 COMPAT_TEST = $(WITH_BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
 # The parts of the nightly run, and the suites that they divide among themselves. Each part has a job of its own on GitHub.
-NIGHTLY := $(addprefix nightly-,unit simulations race race-simulations analyses first-run kdiff kafka-tests java clusters operations \
-	packages deployments clients installs background upgrade compare fuzz images)
+NIGHTLY := $(addprefix nightly-,unit simulations race race-storage race-simulations analyses first-run kdiff kafka-tests java \
+	clusters operations packages deployments clients installs background upgrade compare fuzz images)
 CLUSTER_SUITES := $(addprefix ./compat-tests/,chaos cluster crash scrub)
 OPERATION_SUITES := $(addprefix ./compat-tests/,backup follow monitoring routine)
 PACKAGE_SUITES := $(addprefix ./compat-tests/,sdk testcontainers)
@@ -132,7 +133,9 @@ nightly-unit:
 nightly-simulations:
 	$(GO) test -p 3 -timeout 30m $(SIMULATIONS)
 nightly-race:
-	$(MAKE) race RACED='$(filter-out $(SIMULATIONS),$(UNIT))'
+	$(MAKE) race RACED='$(filter-out $(SIMULATIONS) $(STORAGE),$(UNIT))'
+nightly-race-storage:
+	$(MAKE) race RACED='$(STORAGE)'
 nightly-race-simulations:
 	$(MAKE) race RACED='$(SIMULATIONS)'
 nightly-analyses: api cross test-portable lint
