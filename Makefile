@@ -32,7 +32,7 @@ COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed
 # Tests with real processes mostly wait, so more of them run at a time than there are processors.
 COMPAT_TEST = $(WITH_BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
 # The parts of the nightly run, and the suites that they divide among themselves. Each part has a job of its own on GitHub.
-NIGHTLY := $(addprefix nightly-,unit simulations race race-storage race-simulations analyses first-run kdiff kafka-tests java \
+NIGHTLY := $(addprefix nightly-,unit simulations race race-storage race-simulations api analyses first-run kdiff kafka-tests java \
 	clusters operations packages deployments clients installs background upgrade compare fuzz images)
 CLUSTER_SUITES := $(addprefix ./compat-tests/,chaos cluster crash scrub)
 OPERATION_SUITES := $(addprefix ./compat-tests/,backup follow monitoring routine)
@@ -138,7 +138,8 @@ nightly-race-storage:
 	$(MAKE) race RACED='$(STORAGE)'
 nightly-race-simulations:
 	$(MAKE) race RACED='$(SIMULATIONS)'
-nightly-analyses: api cross test-portable lint
+nightly-api: api
+nightly-analyses: cross test-portable lint
 nightly-first-run: test-first-run
 nightly-kdiff: kdiff
 nightly-kafka-tests: kafka-tests
