@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -46,7 +47,7 @@ func other(c *proc.Cluster, node int, rnd *rand.Rand) int {
 
 var silent = netproxy.Rule{Mode: netproxy.Silent}
 
-func troubles() []trouble {
+func troubles(allDown *atomic.Bool) []trouble {
 	isolate := func(clients bool, r netproxy.Rule) func(*proc.Cluster, int, *rand.Rand) error {
 		return func(c *proc.Cluster, node int, _ *rand.Rand) error {
 			c.Isolate(node, clients, r)
@@ -91,7 +92,7 @@ func troubles() []trouble {
 	if testing.Short() { // TestOneBadCopyLosesNothing covers the most important ones
 		return all
 	}
-	return append(all, damageTroubles()...)
+	return append(all, damageTroubles(allDown)...)
 }
 
 // TestClusterUnderTrouble runs the same clients against a cluster of three nodes. One node after the other is killed,
@@ -100,10 +101,11 @@ func troubles() []trouble {
 // KBROKER_CHAOS_TROUBLE can name the kinds of failures to use, with commas.
 func TestClusterUnderTrouble_REPL_14_IDEM_10_PROD_22_TXN_27_CGRP_40_LOFF_12(t *testing.T) {
 	length := proc.ChaosTime(t, clusterTime)
-	kinds := troubles()
+	allDown := &atomic.Bool{}
+	kinds := troubles(allDown)
 	if wanted := os.Getenv("KBROKER_CHAOS_TROUBLE"); wanted != "" {
 		kinds = nil
-		for _, k := range troubles() {
+		for _, k := range troubles(allDown) {
 			for _, name := range strings.Split(wanted, ",") {
 				if name == k.name {
 					kinds = append(kinds, k)
@@ -114,7 +116,7 @@ func TestClusterUnderTrouble_REPL_14_IDEM_10_PROD_22_TXN_27_CGRP_40_LOFF_12(t *t
 			t.Fatalf("there is no trouble of the kinds %q", wanted)
 		}
 	}
-	deck := &deck{kinds: kinds}
+	deck := &deck{kinds: kinds, allDown: allDown}
 	each := min(roundLimit, length/2) // both kinds of cluster have their turn
 	for n, left := 0, length; left > 0; n, left = n+1, left-each {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
@@ -141,6 +143,8 @@ func TestClusterUnderTrouble_REPL_14_IDEM_10_PROD_22_TXN_27_CGRP_40_LOFF_12(t *t
 type deck struct {
 	kinds []trouble
 	left  []int
+	// allDown is true while one of them keeps all nodes down.
+	allDown *atomic.Bool
 }
 
 func (d *deck) next(rnd *rand.Rand) trouble {
@@ -160,7 +164,7 @@ func troubleOneAfterTheOther(t *testing.T, c *proc.Cluster, kinds *deck, rec *re
 	progress := make(chan struct{})
 	go func() {
 		defer close(progress)
-		watchProgress(ctx, t, all)
+		watchProgress(ctx, t, all, kinds.allDown)
 	}()
 	defer func() {
 		stop()
@@ -205,8 +209,9 @@ func troubleOneAfterTheOther(t *testing.T, c *proc.Cluster, kinds *deck, rec *re
 	return done
 }
 
-// watchProgress measures the longest time without an acknowledgement, and fails the test if it is too long.
-func watchProgress(ctx context.Context, t *testing.T, all *counts) {
+// watchProgress measures the longest time without an acknowledgement, and fails the test if it is too long. The time
+// for which the test keeps all nodes down doesn't count: on a busy disk, it needs seconds to change their files.
+func watchProgress(ctx context.Context, t *testing.T, all *counts, allDown *atomic.Bool) {
 	const interval = 20 * time.Millisecond
 	longest, last := time.Duration(0), time.Now()
 	logged, committed := 0, 0
@@ -219,7 +224,11 @@ func watchProgress(ctx context.Context, t *testing.T, all *counts) {
 			t.Errorf("Progress: nothing is acknowledged for %s", progressLimit)
 			return
 		}
+		slept := time.Now()
 		wake.Sleep(ctx, interval)
+		if allDown.Load() {
+			last = last.Add(time.Since(slept))
+		}
 	}
 	t.Logf("for at most %s nothing was acknowledged", longest.Round(interval))
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
@@ -102,22 +103,23 @@ var (
 )
 
 // damageTroubles are failures after which a node has other storage than before.
-func damageTroubles() []trouble {
+func damageTroubles(allDown *atomic.Bool) []trouble {
 	return []trouble{
-		damaged("rolled back", restoreOlderCopy),
-		damaged("without its partitions", removePartitions),
-		damaged("without the ends of its logs", loseTails),
-		damaged("without some segments", removeSegments),
-		damaged("left with empty segments", emptySegments),
-		damaged("left with corrupt batches", corruptBatches),
-		damaged("without its metadata", removeMetadata),
-		damaged("without its vote", removeVote),
+		damaged("rolled back", restoreOlderCopy, allDown),
+		damaged("without its partitions", removePartitions, allDown),
+		damaged("without the ends of its logs", loseTails, allDown),
+		damaged("without some segments", removeSegments, allDown),
+		damaged("left with empty segments", emptySegments, allDown),
+		damaged("left with corrupt batches", corruptBatches, allDown),
+		damaged("without its metadata", removeMetadata, allDown),
+		damaged("without its vote", removeVote, allDown),
 	}
 }
 
 // damaged returns a failure in which a node's storage is damaged while the node is down. It is stopped or killed, and
-// in half of the cases all other nodes are killed too. They start again in a random order.
-func damaged(name string, change damage) trouble {
+// in half of the cases all other nodes are killed too. They start again in a random order. allDown is true while no
+// node has a process.
+func damaged(name string, change damage, allDown *atomic.Bool) trouble {
 	const copyAge = 500 * time.Millisecond
 	var down []*proc.Broker
 	begin := func(c *proc.Cluster, node int, rnd *rand.Rand) (err error) {
@@ -141,9 +143,11 @@ func damaged(name string, change damage) trouble {
 		for _, n := range down {
 			n.Kill()
 		}
+		allDown.Store(len(down) == len(c.Nodes))
 		return change(b.Dir, older)
 	}
 	end := func(*proc.Cluster, int) (err error) {
+		allDown.Store(false)
 		for _, n := range down {
 			err = errors.Join(err, n.Begin())
 		}

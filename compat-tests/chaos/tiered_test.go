@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -43,10 +44,11 @@ func TestTieredClusterUnderTrouble(t *testing.T) {
 		t.Skip("set KBROKER_CHAOS to a duration, or run make chaos")
 	}
 	proc.StartS3(t)
-	kinds := slices.DeleteFunc(troubles(), func(k trouble) bool {
+	allDown := &atomic.Bool{}
+	kinds := slices.DeleteFunc(troubles(allDown), func(k trouble) bool {
 		return !slices.Contains([]string{"killed", "paused", "cut off from the other nodes", deprived().name}, k.name)
 	})
-	deck := &deck{kinds: append(kinds, kinds[0], replaced())}
+	deck := &deck{kinds: append(kinds, kinds[0], replaced()), allDown: allDown}
 	for n, left := 0, length; left > 0; n, left = n+1, left-roundLimit {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			location := fmt.Sprint("s3://tier/", n)
