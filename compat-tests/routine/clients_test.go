@@ -151,20 +151,29 @@ func (r *run) awaitISR(ids ...int32) {
 	})
 }
 
-// awaitInSync waits until all brokers are live, and all replicas of all topics are in sync.
+// awaitInSync waits until all brokers are live, and all replicas of all topics are in sync. It then returns the
+// group coordinator to its preferred broker. The controller would do so a few seconds later, and kcat exits if the
+// coordinator moves between its SyncGroup and OffsetFetch requests.
 func (r *run) awaitInSync() {
 	r.Helper()
+	offsets, moved := *r, false
+	offsets.topic = "__consumer_offsets"
 	r.awaitMetadata(func(m *kmsg.MetadataResponse) error {
 		if len(m.Brokers) < len(r.all) {
 			return fmt.Errorf("only %d brokers are live", len(m.Brokers))
 		}
 		for _, t := range m.Topics {
-			if p := t.Partitions[0]; p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
+			p := t.Partitions[0]
+			if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
 				return fmt.Errorf("%s is %+v", *t.Topic, p)
 			}
+			moved = moved || *t.Topic == offsets.topic && p.Leader != p.Replicas[0]
 		}
 		return nil
 	})
+	if moved {
+		offsets.electPreferred()
+	}
 }
 
 // electPreferred makes the topic's first replica its leader.
