@@ -55,7 +55,7 @@ func TestExec_takes_the_address_of_ZooKeeper_only_for_Kafka_2(t *testing.T) {
 	}
 }
 
-func TestArchive_copies_files_out_and_counts_each_once(t *testing.T) {
+func TestArchive_copies_files_out(t *testing.T) {
 	f := newFixture(t, "none")
 	id, _ := f.startModule()
 	f.exec(id, "sh", "-c", "echo written > /tmp/out/a")
@@ -63,7 +63,13 @@ func TestArchive_copies_files_out_and_counts_each_once(t *testing.T) {
 		copied := testkit.Must(unpack(f.expect(http.StatusOK, "GET /containers/"+id+"/archive?path="+path, nil), "/", 1<<20))
 		expect.Equal(t, "the copy of "+path, string(copied[name].Content), "written\n")
 	}
+}
 
+func TestArchive_counts_each_file_once_against_the_limit(t *testing.T) {
+	testkit.SlowInRace(t)
+	f := newFixture(t, "none")
+	id, _ := f.startModule()
+	f.client.Timeout *= 5 // under the race detector, such a request can take a minute
 	large := strings.Repeat("a", 130<<20)
 	f.copy(id, "/tmp/large", large)
 	f.expect(http.StatusRequestEntityTooLarge, "PUT /containers/"+id+"/archive?path=/", archiveOf("other", large))
