@@ -151,10 +151,10 @@ func (r *run) awaitISR(ids ...int32) {
 	})
 }
 
-// awaitInSync waits until all brokers are live, and all replicas of all topics are in sync. It then returns the
+// settle waits until all brokers are live, and all replicas of all topics are in sync. It then returns the
 // group coordinator to its preferred broker. The controller would do so a few seconds later, and kcat exits if the
 // coordinator moves between its SyncGroup and OffsetFetch requests.
-func (r *run) awaitInSync() {
+func (r *run) settle() {
 	r.Helper()
 	offsets, moved := *r, false
 	offsets.topic = "__consumer_offsets"

@@ -51,7 +51,7 @@ func TestFullDisks_a_lower_retention_frees_them_after_restarts(t *testing.T) {
 	r.configure("retention.bytes=1", "file.delete.delay.ms=0")
 	r.awaitKeys("e")
 	r.produce("new")
-	r.awaitInSync()
+	r.settle()
 }
 
 func TestFullDisks_no_repair_refills_the_disk_that_a_script_has_freed(t *testing.T) {
@@ -65,7 +65,7 @@ func TestFullDisks_no_repair_refills_the_disk_that_a_script_has_freed(t *testing
 		return strings.Contains(out, "deferred")
 	})
 	r.produce("new")
-	r.awaitInSync()
+	r.settle()
 	r.awaitKeys("a b c d e new")
 	r.shell(`test ! -s $P/00000000000000000000.log; rm `+fillerFile, 3)
 	k.awaitSuccess(t, 3, "cluster", "scrub")

@@ -39,7 +39,7 @@ func around(do func(*run)) func(*run) {
 	return func(r *run) {
 		r.fill(r.all...)
 		do(r)
-		r.awaitInSync()
+		r.settle()
 		r.use()
 	}
 }
@@ -65,7 +65,7 @@ func TestStandalone(t *testing.T) {
 			r.beginTransaction("aborted")(kgo.TryAbort)
 			end := r.beginTransaction("open")
 			restartAll(r)
-			r.awaitInSync()
+			r.settle()
 			r.note("before the commit", r.read())
 			end(kgo.TryCommit)
 			r.awaitKeys("open")
@@ -96,7 +96,7 @@ func TestCluster(t *testing.T) {
 			for _, id := range r.all {
 				r.stop(id)
 				r.start(id)
-				r.awaitInSync()
+				r.settle()
 			}
 			r.electPreferred()
 		})},
@@ -147,7 +147,7 @@ func whileAway(do func(*run)) func(*run) {
 		r.awaitISR(2, 3)
 		do(r)
 		r.start(1)
-		r.awaitInSync()
+		r.settle()
 		r.electPreferred()
 	})
 }
@@ -159,7 +159,7 @@ func deleteKeyWhileAway(r *run) {
 	r.produce("-a c d")
 	r.awaitKeys("b a c d")
 	r.start(1)
-	r.awaitInSync()
+	r.settle()
 	r.electPreferred()
 	r.awaitKeys("b a c d")
 	r.note("keys and sizes", r.kcat("-C", "-t", r.topic, "-f", "%k=%S "))
@@ -215,7 +215,7 @@ func endMissedCompaction(r *run) {
 	r.awaitKeys("a c b d e")
 	r.configure("cleanup.policy=delete")
 	r.start(3)
-	r.awaitInSync()
+	r.settle()
 	r.replace(2)
 	r.stop(3)
 	r.use()
@@ -233,13 +233,13 @@ func TestUpgrade_after_a_downgrade_takes_no_compaction_for_damage(t *testing.T) 
 	endMissedCompaction(r)
 	for _, bin := range []string{released, proc.Binary(t)} {
 		for _, id := range r.all {
-			r.awaitInSync()
+			r.settle()
 			r.stop(id)
 			k.nodes[id-1].Use(bin)
 			r.start(id)
 		}
 	}
-	r.awaitInSync()
+	r.settle()
 	k.checkNoAlarm(t)
 	r.stop(3)
 	r.awaitKeys("a c b d e new")

@@ -98,7 +98,7 @@ func recording(t *testing.T) string {
 func (s suite) observe(t *testing.T, d deployment, c testCase) string {
 	r := newRun(t, d, s.brokers, strings.ReplaceAll(c.name, " ", "-"))
 	c.do(r)
-	r.awaitInSync()
+	r.settle()
 	return r.seen.String()
 }
 
@@ -153,7 +153,7 @@ func (r *run) replace(id int32) {
 	r.stop(id)
 	r.check(os.RemoveAll(r.brokers.dataDir(id)))
 	r.start(id)
-	r.awaitInSync()
+	r.settle()
 }
 
 // segments returns the names of the topic's segment files on a broker, oldest first.

@@ -53,7 +53,7 @@ func cleanPartitions(r *run, end func(...int32), replicas, ids []int32) {
 		r.withTopic(i).shell(script, ids...)
 	}
 	r.start(ids...)
-	r.awaitInSync()
+	r.settle()
 	for i, script := range partitionScripts {
 		r.note("script", script)
 		r.withTopic(i).use()
@@ -81,7 +81,7 @@ func cleanInternal(script string) func(*run) {
 		offsets.shell(script, r.all...)
 		transactions.shell(script, r.all...)
 		r.start(r.all...)
-		r.awaitInSync()
+		r.settle()
 		r.use()
 		transactional.beginTransaction("committed")(kgo.TryCommit)
 		transactional.awaitKeys("committed")
