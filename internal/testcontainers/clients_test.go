@@ -69,7 +69,9 @@ func TestArchive_counts_each_file_once_against_the_limit(t *testing.T) {
 	testkit.SlowInRace(t)
 	f := newFixture(t, "none")
 	id, _ := f.startModule()
-	f.client.Timeout *= 5 // under the race detector, such a request can take a minute
+	if testkit.RaceDetector {
+		f.client.Timeout *= 5 // such a request can then take a minute
+	}
 	large := strings.Repeat("a", 130<<20)
 	f.copy(id, "/tmp/large", large)
 	f.expect(http.StatusRequestEntityTooLarge, "PUT /containers/"+id+"/archive?path=/", archiveOf("other", large))
