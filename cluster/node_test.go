@@ -223,6 +223,7 @@ func TestRestart_keeps_topics_configs_and_records(outer *testing.T) {
 }
 
 func TestMetadataSnapshots_a_restart_uses_the_latest_intact_one(t *testing.T) {
+	testkit.SlowInRace(t)
 	const topics = quorum.KeptEntries + 500
 	fs := newMem()
 	n := runNode(t, fs)

@@ -359,6 +359,7 @@ func TestTiering_a_gap_at_the_end_of_the_remote_log_is_no_contradiction(t *testi
 }
 
 func TestTiering_splits_a_large_segment_into_few_objects(t *testing.T) {
+	testkit.SlowInRace(t)
 	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
 		for i := range 70 {
 			n.written = append(n.written, fmt.Sprintf("%01000000d", i))

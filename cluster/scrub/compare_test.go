@@ -223,6 +223,7 @@ func TestFirstContradiction_ignores_what_compaction_explains(t *testing.T) {
 }
 
 func TestComparison_accepts_replicas_that_roll_and_compact_at_different_times(t *testing.T) {
+	testkit.SlowInRace(t)
 	for seed := range uint64(20) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		cfg := storage.DefaultLogConfig()

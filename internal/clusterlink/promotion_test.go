@@ -48,6 +48,7 @@ func TestPromote_waits_for_quiet_and_for_the_mirror(t *testing.T) {
 
 // Each case makes the clusters differ after the link's only sync.
 func TestPromote_names_differences_and_needs_accept_loss(t *testing.T) {
+	testkit.SlowInRace(t)
 	for want, differ := range map[string]func(w *world, s *fakeSource){
 		"group billing: the link's user is not authorized": func(_ *world, s *fakeSource) {
 			s.groups["billing"].denied = true

@@ -68,6 +68,7 @@ func TestHTTP_types_methods_and_bodies(t *testing.T) {
 }
 
 func TestHTTP_rejects_what_is_too_large_until_the_topic_allows_it(t *testing.T) {
+	testkit.SlowInRace(t)
 	b := kbrokertest.Start(t, withHTTP()...)
 	large := func(bytes int) response {
 		return send(t, "POST", urlOf(b)+"/subjects/a/versions", draft(`{"type":"int","x":"`+strings.Repeat("x", bytes)+`"}`))

@@ -183,6 +183,7 @@ func TestLogStart_LOG_04_LOG_10_DREC_05_never_moves_back(t *testing.T) {
 // The process is killed at any operation, and later the power fails. The log start that the second process showed
 // must still hold then. The second process may have found segments gone whose removal wasn't durable yet.
 func TestLogStart_LOG_04_survives_a_kill_and_then_a_power_failure(t *testing.T) {
+	testkit.SlowInRace(t)
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	var whole startWatch
 	testkit.Check(t, startScript(fsys, &whole))
