@@ -167,13 +167,16 @@ type endless struct{}
 
 func (endless) Read(p []byte) (int, error) { return len(p), nil }
 
+// In virtual time, the request's timeout can't come before the size limit on a slow machine.
 func TestClient_AnEndlessResponseIsRejected(t *testing.T) {
-	c := connect(t, "registry.test", nil)
-	c.http.Transport = boundedTransport{transport(func(*http.Request) (*http.Response, error) {
-		return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(endless{})}, nil
-	})}
-	_, err := c.Subjects(t.Context())
-	expect.ErrorContains(t, "Subjects with an endless response", err, "is longer than")
+	synctest.Test(t, func(t *testing.T) {
+		c := connect(t, "registry.test", nil)
+		c.http.Transport = boundedTransport{transport(func(*http.Request) (*http.Response, error) {
+			return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(endless{})}, nil
+		})}
+		_, err := c.Subjects(t.Context())
+		expect.ErrorContains(t, "Subjects with an endless response", err, "is longer than")
+	})
 }
 
 func TestClient_TriesTheNextAddressWhenOneIsUnresponsive(t *testing.T) {
