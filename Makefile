@@ -38,7 +38,7 @@ CLUSTER_SUITES := $(addprefix ./compat-tests/,chaos cluster crash scrub)
 OPERATION_SUITES := $(addprefix ./compat-tests/,backup follow monitoring routine)
 PACKAGE_SUITES := $(addprefix ./compat-tests/,sdk testcontainers)
 DEPLOYMENT_SUITES := $(addprefix ./compat-tests/,helm posted readme release)
-LAST_RELEASE := a821d65e
+LAST_RELEASE := d6a680ce
 # The commit whose brokers `make upgrade` replaces, and with which `make compare` compares.
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
 # The systems other than linux/amd64 that the program is to run on.
