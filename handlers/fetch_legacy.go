@@ -133,16 +133,9 @@ func (h *Handlers) toLegacy(records storage.Records, magic int8, offset, maxByte
 
 // readChunks returns the bytes of records as one slice.
 func readChunks(records storage.Records) ([]byte, error) {
-	all := make([]byte, records.Bytes)
-	rest := all
-	for _, chunk := range records.Chunks {
-		part := rest[:chunk.Len()]
-		if chunk.Bytes != nil {
-			copy(part, chunk.Bytes)
-		} else if n, err := chunk.File.ReadAt(part, chunk.Off); n < len(part) {
-			return nil, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
-		}
-		rest = rest[len(part):]
+	all, err := records.Copy()
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", kerr.KafkaStorageError, err)
 	}
 	return all, nil
 }

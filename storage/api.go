@@ -125,6 +125,8 @@ type Records struct {
 	Release func()
 	// IsPlaceholder is set if the only batch stands in for lost records (see Log.Placeholder).
 	IsPlaceholder bool
+	// MayHaveEmptyBatches is set if compaction may have removed all records of one of the batches.
+	MayHaveEmptyBatches bool
 }
 
 // TimestampOffset is the result of a lookup by time. Offset is -1 if nothing was found.

@@ -12,7 +12,7 @@
 //	open files      file_cache.go, loan.go, in_use.go
 //	appending       append*.go, roll.go, zero_padding.go, leader_epochs.go
 //	syncing         sync*.go, segment_sync.go
-//	reading         read.go, placeholder.go
+//	reading         read.go, placeholder.go, empty_batches.go
 //	producers       producer_*.go, log_snapshot.go, start_snapshot.go
 //	transactions    txn_*.go, aborted_txns.go, idle_txns.go
 //	deleting        retention.go, early_deletion.go, deletion_queue.go, log_start.go, truncation.go, tiering.go,

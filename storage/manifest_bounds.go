@@ -81,10 +81,10 @@ func (l *Log) recordGaps(headers []batch.Header) error {
 	return nil
 }
 
-// consecutive reports whether the batches have all offsets from the given one on.
+// consecutive reports whether the batches have a record for each offset from the given one on.
 func consecutive(headers []batch.Header, next int64) bool {
 	for i := range headers {
-		if headers[i].BaseOffset != next {
+		if headers[i].BaseOffset != next || isCompacted(headers[i]) {
 			return false
 		}
 		next = headers[i].NextOffset()

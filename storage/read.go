@@ -218,7 +218,8 @@ func (q readRequest) fromFile(s *segment, h *handle, size, endOffset int64) (r R
 		return Records{}, false, err
 	}
 	s.hints.add(&hint{offset: q.offset, maxBytes: q.maxBytes, readSpan: span})
-	return Records{Chunks: chunks, Bytes: span.bytes(), Next: span.nextOffset}, true, nil
+	return Records{Chunks: chunks, Bytes: span.bytes(), Next: span.nextOffset,
+		MayHaveEmptyBatches: s.mayHaveEmptyBatches()}, true, nil
 }
 
 // readSpan is the part of a .log file that a read returns: whole batches from position pos up to position end.

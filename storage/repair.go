@@ -63,17 +63,9 @@ func (l *Log) ReadIntact(wanted OffsetRange, maxBytes int64) (IntactRecords, err
 
 // Copy returns the bytes of the batches.
 func (r Records) Copy() ([]byte, error) {
-	b := make([]byte, 0, r.Bytes)
-	for _, c := range r.Chunks {
-		if c.Bytes != nil {
-			b = append(b, c.Bytes...)
-			continue
-		}
-		at := len(b)
-		b = slices.Grow(b, int(c.N))[:at+int(c.N)]
-		if _, err := c.File.ReadAt(b[at:], c.Off); err != nil {
-			return nil, err
-		}
+	b := make([]byte, r.Bytes)
+	if _, err := vfs.ChunkList(r.Chunks).ReadAt(b, 0); err != nil {
+		return nil, err
 	}
 	return b, nil
 }

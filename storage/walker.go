@@ -35,7 +35,7 @@ var walkBuffers = sync.Pool{New: func() any { return new([walkBuffer]byte) }}
 //	for w.next() { use w.header, w.pos }
 //	if w.err != nil { there is no valid batch at w.pos, before w.end }
 type walker struct {
-	file   vfs.File
+	file   vfs.Readable
 	end    int64
 	pos    int64        // position where the current batch begins
 	header batch.Header // header of the current batch
@@ -53,7 +53,7 @@ type walker struct {
 	bufLen int
 }
 
-func newWalker(f vfs.File, pos, end int64) walker { return walker{file: f, pos: pos, end: end} }
+func newWalker(f vfs.Readable, pos, end int64) walker { return walker{file: f, pos: pos, end: end} }
 
 // newWalker returns a walker for the segment's .log file, which h holds open. It steps over known damage.
 func (s *segment) newWalker(h *handle, pos, end int64) walker {

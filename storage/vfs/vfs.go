@@ -37,16 +37,21 @@ type FS interface {
 	Usage(name string) (total, free int64)
 }
 
+// Readable is the part of a File that a reader needs.
+type Readable interface {
+	io.ReaderAt
+	Name() string
+}
+
 // File is an open file.
 type File interface {
-	io.ReaderAt
+	Readable
 	io.WriterAt
 	io.Closer
 	Truncate(size int64) error
 	// Sync makes everything that was written to the file durable.
 	Sync() error
 	Size() (int64, error)
-	Name() string
 	// Chunks appends to dst references to the n bytes that start at off, without copying the bytes. Each chunk refers
 	// either to a range of a file or to memory. The range must lie within the file. The chunks stay valid until the file
 	// is closed.

@@ -37,7 +37,7 @@ func ReadFile(fsys FS, name string, limit int64) ([]byte, error) {
 var ErrShortRead = errors.New("file is shorter than expected")
 
 // ReadFull fills b with the file's bytes, starting at position off.
-func ReadFull(f File, b []byte, off int64) error {
+func ReadFull(f Readable, b []byte, off int64) error {
 	n, err := f.ReadAt(b, off)
 	switch {
 	case n == len(b):

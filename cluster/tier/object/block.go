@@ -15,6 +15,8 @@ type block struct {
 	buffer *sharedBuffer
 	// bounds holds the position of each batch in data, followed by the length of data.
 	bounds []uint32
+	// hasEmptyBatch is set if compaction has removed all records of one of the batches.
+	hasEmptyBatch bool
 }
 
 // parseBlock checks a downloaded block, whose bytes have the checksum sum.
@@ -28,6 +30,7 @@ func parseBlock(data []byte, sum uint32, info blockInfo) (*block, error) {
 		if err != nil {
 			return nil, corrupt("at byte %d: %v", info.position+int64(position), err)
 		}
+		b.hasEmptyBatch = b.hasEmptyBatch || h.NumRecords == 0
 		position += h.Size()
 		b.bounds = append(b.bounds, uint32(position))
 	}

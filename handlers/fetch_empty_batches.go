@@ -1,0 +1,76 @@
+package handlers
+
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// KafkaJS and kafka-go advance only when they receive a record. If a response has only batches that compaction has
+// emptied, KafkaJS repeats its fetch forever, and kafka-go rewinds. kafka-go also misparses adjacent empty batches.
+// Consumers with their Fetch versions therefore get an empty batch only if nothing follows it.
+
+const (
+	// fetchEmptyBatchesSince is the first version whose consumers get all batches as they are stored.
+	fetchEmptyBatchesSince = 12
+	// emptyBatchProbeBytes is the size of the reads that search for the end of a run of empty batches.
+	emptyBatchProbeBytes = 64 << 10
+)
+
+// readSkippingEmptyBatches is like Partition.Read, but omits batches without records. If only those remain, it returns
+// the last one, which takes other clients to the end of the log.
+func readSkippingEmptyBatches(part Partition, req replica.ReadRequest) (replica.ReadResult, error) {
+	fromOlderSegment, onlyEmptyRemain := false, false
+	for {
+		read, err := part.Read(req)
+		if err != nil || read.Records.Bytes == 0 {
+			return read, err
+		}
+		fromOlderSegment = fromOlderSegment || read.OlderSegment
+		read.OlderSegment = fromOlderSegment
+
+		kept, offsets := read.Records.WithoutEmptyBatches(req.Offset)
+		switch {
+		case kept.Bytes == read.Records.Bytes:
+			return read, nil
+		case kept.Bytes > 0:
+			read.Records = kept
+			read.Aborted = slices.DeleteFunc(read.Aborted, func(t storage.AbortedTxn) bool {
+				return t.LastOffset < offsets.Start || t.FirstOffset >= offsets.End
+			})
+			return read, nil
+		case onlyEmptyRemain:
+			return read, nil
+		}
+
+		read.Records.Release()
+		req.Offset, onlyEmptyRemain = seekPastEmptyBatches(part, req, offsets, read.Records.Next)
+	}
+}
+
+// seekPastEmptyBatches continues a read that has ended with the empty batch last, at the offset next. It returns the
+// offset at which a read finds records, or fails or has to wait. If there is none, it returns one of the last batch.
+func seekPastEmptyBatches(part Partition, req replica.ReadRequest, last storage.OffsetRange,
+	next int64) (offset int64, onlyEmptyRemain bool) {
+	req.MaxBytes, req.AtLeastOne = emptyBatchProbeBytes, true
+	for next > req.Offset { // a corrupt base offset must not cause an endless search
+		lastOffset := max(req.Offset, last.Start)
+		req.Offset = next
+		read, err := part.Read(req)
+		if err != nil || read.Redirect != nil {
+			return next, false
+		}
+		if read.Records.Bytes == 0 {
+			return lastOffset, true
+		}
+
+		kept, offsets := read.Records.WithoutEmptyBatches(next)
+		read.Records.Release()
+		if kept.Bytes > 0 {
+			return max(next, offsets.Start), false
+		}
+		last, next = offsets, read.Records.Next
+	}
+	return req.Offset, true
+}
