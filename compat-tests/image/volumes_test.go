@@ -1,6 +1,7 @@
 package image
 
 import (
+	"crypto/rand"
 	"fmt"
 	"os"
 	"slices"
@@ -8,10 +9,10 @@ import (
 	"testing"
 )
 
-// volume makes a volume that is removed with the test.
+// volume makes a named volume that is removed with the test.
 func volume(t *testing.T) string {
 	t.Helper()
-	name := docker(t, "volume", "create")
+	name := docker(t, "volume", "create", "kbroker-test-"+rand.Text())
 	t.Cleanup(func() { _, _ = command(t, "docker", "volume", "rm", "-f", name) })
 	return name
 }
@@ -67,6 +68,29 @@ func TestVolumes_of_other_users(t *testing.T) {
 			check(t, "files of others", second.sh("find /var/lib/kafka/data ! -user "+owner), "")
 		})
 	}
+}
+
+// TestVolumes_beside_one_at_kafka checks that the start script tells the image's anonymous volume from the user's.
+func TestVolumes_beside_one_at_kafka(t *testing.T) {
+	const standard, wurstmeister = "/var/lib/kafka/data", "/kafka/kafka-logs-kafka"
+	atKafka := []string{"--hostname", "kafka", "-v", volume(t) + ":/kafka"}
+	startIn := func(data string, flags ...string) container {
+		t.Helper()
+		c := start(t, slices.Concat(atKafka, flags)).awaitReady()
+		contains(t, c.log(), " data="+data+" ")
+		return c
+	}
+
+	used := volume(t) + ":" + standard
+	startIn(standard, "-v", used).stop()
+	startIn(standard, "--tmpfs", standard).stop()
+	c := startIn(wurstmeister)
+	c.sh(write)
+	c.stop()
+
+	// Existing data wins, and first that at the standard path.
+	startIn(standard, "-v", used).stop()
+	check(t, "the record", startIn(wurstmeister, "-v", volume(t)+":"+standard).sh(read), "hello")
 }
 
 // TestHostFolder mounts a folder that Docker makes, so that it belongs to root.

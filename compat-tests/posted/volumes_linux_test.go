@@ -66,3 +66,35 @@ func TestVolumesBelowKafka(t *testing.T) {
 		c.succeeds(t, "kafka-topics --bootstrap-server localhost:9092 --describe --topic orders", "Leader: 1")
 	})
 }
+
+func TestVolumesAtBothPaths(t *testing.T) {
+	e := sharedEngine(t)
+	const standard, wurstmeister = "/var/lib/kafka/data", "/kafka/kafka-logs-kafka"
+	for name, want := range map[string]struct {
+		volume string
+		// written lets a broker store its data below /kafka before the standard path is mounted.
+		written bool
+		data    string
+	}{
+		"a named volume wins":       {volume: "shop_kafka/_data", data: standard},
+		"an anonymous volume loses": {volume: strings.Repeat("a1", 32) + "/_data", data: wurstmeister},
+		"a directory in one wins":   {volume: strings.Repeat("a1", 32) + "/_data/pvc-1", data: standard},
+		"existing data wins":        {volume: "shop_kafka/_data", written: true, data: wurstmeister},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := e.createWith(t, "HOSTNAME=kafka")
+			c.mount(t, "/kafka")
+			if want.written {
+				e.startBroker(t, c)
+				c.stop(t, syscall.SIGTERM)
+			}
+
+			source := c.root + "/volumes/" + want.volume
+			testkit.Check(t, os.MkdirAll(source, 0o755))
+			testkit.Check(t, syscall.Mount(source, c.root+standard, "", syscall.MS_BIND, ""))
+			e.startBroker(t, c)
+			c.logs(t, " data="+want.data+" ")
+		})
+	}
+}
