@@ -81,18 +81,16 @@ func (p program) startTestBroker(ctx context.Context, flags *pflag.FlagSet, at t
 	return b, nil
 }
 
-// addRegistryPort serves an enabled registry on a free loopback port too, because some clients can't use a URL with a
-// path. If --http names an address that other machines reach, the registry's URL stays there.
+// addRegistryPort serves an enabled registry on a free port of the host of --http too, because some clients can't use a
+// URL with a path. If --http names one address that other machines reach, the registry's URL stays there.
 func addRegistryPort(cfg *config.Config) {
 	hasPort := cfg.Registry.Address != "" || len(cfg.Registry.IfFree) > 0
 	if !cfg.Registry.On || hasPort {
 		return
 	}
 	host, _, _ := net.SplitHostPort(cfg.HTTP)
-	if host == "" || net.ParseIP(host).IsUnspecified() {
-		host = "localhost"
-	}
-	if config.IsLoopback(host) {
+	isWildcard := host == "" || net.ParseIP(host).IsUnspecified()
+	if isWildcard || config.IsLoopback(host) {
 		cfg.Registry.Address = net.JoinHostPort(host, "0")
 	}
 }
