@@ -109,8 +109,8 @@ type generator struct {
 // grammar has the alternatives for each <symbol>. generator.symbol has the symbols that depend on their place.
 var grammar = map[string][]string{
 	"options": {"", "", "set -e", "set -e", "set -eu", "set -Eeo pipefail", "set -o pipefail", "set -u"},
-	"number":  {"0", "1", "2", "3", "$n", "$#", "${#a}", "$((<sum>))"},
-	"sum":     {"n + 1", "n++", "n * 2 % 5", "n > 1 ? 2 : 0", "n -= 1", "!n", "<number> - 1", "${#l[@]}"},
+	"number":  {"0", "1", "$?", "2", "3", "$n", "$?", "$#", "${#a}", "$((<sum>))"},
+	"sum":     {"n + 1", "$?", "n++", "n * 2 % 5", "n > 1 ? 2 : 0", "n -= 1", "!n", "<number> - 1", "${#l[@]}"},
 	"word": {"a", "b", "''", `"$a"`, "$a", "$b", `"$b"`, "$e", `"$e"`, "${U-}", `"${U:-d}"`, "<number>", `"${1-}"`, "$?",
 		`"${b#* }"`, `"${b%% *}"`, `"${b/y/z}"`, `"${l[1]-}"`, `"${a:0:1}"`, `"${a^^}"`, "x:y",
 		`"$( <substitution>)"`, `"${i-}"`, "`echo <number>`"},
@@ -118,7 +118,7 @@ var grammar = map[string][]string{
 	"compare": {"-eq", "-ne", "-lt", "-ge"},
 	"test": {"<word>", "-z <word>", "-n <word>", "<word> = <word>", "<word> != <word>", "<word> <compare> <number>",
 		"-f f", "-d d", "-s f", "! <test>", "<test> -a <test>", "<test> -o <test>", `\( <test> \)`},
-	"operand": {"a", `"$a"`, "$b", "$e", "${U-}", "<number>"},
+	"operand": {"a", "$?", `"$a"`, "$b", "$e", "${U-}", "<number>", `"$(echo $?; exit 2)"`},
 	"condition": {"<operand>", "-z <operand>", "<operand> == <operand>", "<operand> != x*", "$b =~ ^x.(y)", "-e f",
 		"<number> <compare> <number>", "n+1 <compare> $e", "! <condition>", "( <condition> )",
 		"<condition> && <condition>", "<condition> || <condition>"},
@@ -135,7 +135,7 @@ var grammar = map[string][]string{
 	"list": {"<command>", "<command>; <command>", "<command>\n<command>; <simple>"},
 	"compound": {"{ <list>; }", "( <subshell> )", "if <list>; then <list>; fi",
 		"if <command>; then <list>; elif <simple>; then <simple>; else <list>; fi",
-		"case <word> in a | 1) <list>;; '') <simple>;& *) <list>;; esac", "<loop>", "<loop>", "<loop>",
+		"case <word> in a | 1 | $?) <list>;; '') <simple>;& *) <list>;; esac", "<loop>", "<loop>", "<loop>",
 		"{ echo <operand> | <filter>; }", "{ { <writer>; } | cat | <filter>; }", "{ <list>; } > /dev/null",
 		"{ { <subshell>; } & wait $!; }", "{ a=$( <substitution>); }", "<document>"},
 	// The commands of a pipe run at the same time, so only one of them may use the files.
@@ -203,14 +203,15 @@ func (g *generator) symbol(name string) string {
 		return g.symbol("subshell")
 	case "document":
 		if g.substitutions > 0 { // Bash 5.2 loses a semicolon that follows a here-document there
-			return `cat <<< "$a $(echo $n)"`
+			return `cat <<< "$? $a $(echo $n)"`
 		}
-		return g.expand("{ cat <<END; <simple>\n$a $(echo $n)\nEND\n}")
+		return g.expand("{ cat <<END; <simple>\n$? $a $(echo $n)\nEND\n}")
 	case "loop":
 		g.loops, g.names = g.loops+1, g.names+1
 		defer func() { g.loops-- }()
 		counter := fmt.Sprint("c", g.names)
 		forms := []string{"for i in <words>; do <list>; done", "for ((C = 0; C < 2; C++)); do <list>; done",
+			"for ((C = 0, n = $?; n += $?, C < 2; C++, n += $?)); do <list>; done",
 			"{ C=0; while ((C++ < 2)); do <list>; done; }", "{ C=0; until [ $((C += 1)) -gt 2 ]\ndo <list>\ndone; }"}
 		return g.expand(strings.ReplaceAll(forms[g.IntN(len(forms))], "C", counter))
 	case "jump":
@@ -218,9 +219,9 @@ func (g *generator) symbol(name string) string {
 		case g.loops > 0 && g.IntN(4) > 0:
 			return g.pick("break", "continue", "break 2", "continue 2", "break ${#l[@]}", "eval 'continue; echo no'")
 		case g.inFunction:
-			return g.pick("return", "return 0", "return 3")
+			return g.pick("return", "return 0", "return 3", "return $?")
 		}
-		return g.pick("false", "false", "false", "false", "exit", "exit 0")
+		return g.pick("false", "false", "false", "false", "exit", "exit 0", "exit $?")
 	case "call":
 		if len(g.functions) == 0 {
 			return "false"

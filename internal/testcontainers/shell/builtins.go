@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -100,6 +102,39 @@ func echo(output io.Writer, args []string) error {
 // onlyInBash matches the conversions that only Bash's printf has. Any other error is an error there too.
 var onlyInBash = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`%[-+ 0-9]*[.*#'aAeEfFgGqQX(]`) })
 
+// formatPart matches an escape or a conversion of printf. The groups are a conversion's flags and width, its precision
+// and its letter.
+var formatPart = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\\.|%([-+ 0-9]*)(\.[0-9]*)?(.)`) })
+
+// applyPrecisions truncates the values of conversions such as %.3s, and removes those precisions from the format,
+// because the library has none.
+func applyPrecisions(format string, values []string) (string, []string) {
+	var lengths []int // the maximum for each conversion
+	format = formatPart().ReplaceAllStringFunc(format, func(part string) string {
+		groups := formatPart().FindStringSubmatch(part)
+		width, precision, letter := groups[1], groups[2], groups[3]
+		switch {
+		case letter == "" || letter == "%": // it takes no value
+		case letter == "s" && precision != "":
+			length, _ := strconv.Atoi(precision[1:]) // without digits, it is 0
+			lengths = append(lengths, length)
+			return "%" + width + letter
+		default:
+			lengths = append(lengths, math.MaxInt)
+		}
+		return part
+	})
+	if len(lengths) == 0 {
+		return format, values
+	}
+
+	truncated := make([]string, len(values))
+	for i, value := range values {
+		truncated[i] = value[:min(len(value), lengths[i%len(lengths)])]
+	}
+	return format, truncated
+}
+
 func printf(output io.Writer, args []string) error {
 	if len(args) > 0 && args[0] == "--" {
 		args = args[1:]
@@ -108,11 +143,11 @@ func printf(output io.Writer, args []string) error {
 		return Exit(2)
 	}
 
-	format, values := args[0], args[1:]
+	format, values := applyPrecisions(args[0], args[1:])
 	for {
 		text, used, err := expand.Format(nil, format, values)
 		if err != nil && onlyInBash().MatchString(format) {
-			return Unsupportedf("the format %.100q of printf isn't supported: %v", format, err)
+			return Unsupportedf("the format %.100q of printf isn't supported: %v", args[0], err)
 		} else if err != nil {
 			return err
 		}

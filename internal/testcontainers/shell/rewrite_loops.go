@@ -130,6 +130,6 @@ func (w *rewriter) forLoop(c *syntax.ForClause, in scope) {
 		w.replace(c.ForPos.Offset(), body, fmt.Sprintf("while %s; %s((%s || %s, %s)); %s", l.beforeCondition(), hooks,
 			firstVariable, step, condition, lineEnds))
 		startBody(restoreStatus + ` "$((` + l.status + ` = 0))"`)
-		w.keepBodyStatus(c, l, fmt.Sprintf("%s; (( %s )); %s; ", saveStatus, initial, restoreStatus))
+		w.keepBodyStatus(c, l, fmt.Sprintf("((%s = $?, %s)); %s; ", statusVariable, initial, restoreStatus))
 	}
 }

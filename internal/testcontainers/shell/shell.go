@@ -17,7 +17,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path"
 	"slices"
 	"strings"
@@ -194,28 +193,6 @@ func (s *Shell) survivePanic(result *error) {
 	}
 }
 
-// interruptPipes makes reads and writes of those streams that are pipes fail when ctx ends, until stop is called.
-func interruptPipes(ctx context.Context, input io.Reader, output io.Writer) (stop func()) {
-	interrupted := make(chan struct{})
-	cancel := context.AfterFunc(ctx, func() {
-		setDeadlines(input, output, time.Now())
-		close(interrupted)
-	})
-	return func() {
-		if !cancel() {
-			<-interrupted
-		}
-	}
-}
-
-func setDeadlines(input io.Reader, output io.Writer, deadline time.Time) {
-	for _, stream := range []any{input, output} {
-		if pipe, isPipe := stream.(*os.File); isPipe {
-			_ = pipe.SetDeadline(deadline) // it may be closed
-		}
-	}
-}
-
 // find returns the program of a process, or nil. A file comes before a Go function.
 func (s *Shell) find(p *Process) Program {
 	name := p.Args[0]
@@ -223,7 +200,7 @@ func (s *Shell) find(p *Process) Program {
 		return func(ctx context.Context, p *Process) error { return s.runFile(ctx, *p, file) }
 	}
 	if program := s.Programs(name); program != nil {
-		return program
+		return withLastOutput(program)
 	}
 	return utility(path.Base(name))
 }

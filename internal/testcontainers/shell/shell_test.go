@@ -263,3 +263,31 @@ func FuzzRehearse(f *testing.F) {
 		}
 	})
 }
+
+func TestRun_passes_on_what_a_program_prints_after_its_timeout(t *testing.T) {
+	needUnixHost(t)
+	programs := map[string]Program{
+		"consumer": func(_ context.Context, p *Process) error {
+			_, _ = io.ReadAll(p.Input()) // until the pipes are interrupted
+			for range 1000 {
+				fmt.Fprintln(p.Stderr, "summary")
+			}
+			return nil
+		},
+		"endless": func(_ context.Context, p *Process) (err error) {
+			for err == nil {
+				_, err = fmt.Fprintln(p.Stdout, "record")
+			}
+			return err
+		},
+	}
+	const idle = "until [ -f f ]; do sleep 0.01; done"
+	for script, want := range map[string]string{
+		idle + ` | { timeout 0.01 consumer 2>&1; touch f; } | grep -c summary`: "0 1000",
+		`{ timeout 0.01 endless; echo $? > f; } | ` + idle + `; cat f`:         "0 124",
+	} {
+		s := newShell()
+		s.Programs = func(name string) Program { return programs[name] }
+		expect.Equal(t, "the result of "+script, run(testkit.Within(t, time.Minute), s, script), want)
+	}
+}
