@@ -13,6 +13,10 @@ const (
 	advertisedPort     = "advertised.port"
 )
 
+// randomPortVariable is set by the image's start script if wurstmeister's image would ask Docker for the published
+// port.
+const randomPortVariable = "IMAGE_PORT_MAY_BE_RANDOM"
+
 // applyAdvertisedVariables applies KAFKA_ADVERTISED_HOST_NAME and KAFKA_ADVERTISED_PORT, unless another setting
 // describes the listeners. A variable that has no effect remains an unknown property, and gets that warning.
 func (b *builder) applyAdvertisedVariables(listeners []Listener) {
@@ -39,11 +43,20 @@ func (b *builder) applyAdvertisedVariables(listeners []Listener) {
 	given = b.unknownVariableFor(advertisedHostName)
 	e := endpoint{host: strings.Trim(trim(given.Value), "[]"), port: int(port)}
 	isQualified := isIPv6(e.host) || isName(e.host, maxHostName, ".-_") && strings.Contains(e.host, ".")
-	if isQualified && !IsLoopback(e.host) && advertisable(e) == nil {
-		l.AdvertisedHost, l.AdvertisedPort = e.host, int32(e.port)
-		b.advertiseFrom = given.Origin
-		b.markKnown(given)
+	if !isQualified || IsLoopback(e.host) || advertisable(e) != nil {
+		return
 	}
+	b.markKnown(given)
+
+	if l.PublishedPort == 0 && b.environ[randomPortVariable] != "" {
+		l.PublishedHost = e.host
+		b.warn(given.Origin, "the published port is unknown, because kbroker doesn't use Docker's socket. Only a standalone "+
+			"broker advertises %s, and only to clients outside the container's network. Publish a fixed port, and set "+
+			"KAFKA_ADVERTISED_PORT to it", net.JoinHostPort(e.host, listenPort))
+		return
+	}
+	l.AdvertisedHost, l.AdvertisedPort = e.host, int32(e.port)
+	b.advertiseFrom = given.Origin
 }
 
 // unknownVariableFor returns the variable that sets a property which isn't in the table, or the zero Setting.

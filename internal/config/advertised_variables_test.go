@@ -28,6 +28,9 @@ func TestAdvertisedVariables_apply_only_to_a_routable_host_without_other_listene
 		"listeners take precedence":       {host + "192.0.2.7 KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:9092", "auto", 0, 1},
 		"advertised.listeners takes precedence": {host + "192.0.2.7 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://a:9092",
 			"a:9092", 0, 1},
+		"a port that may be random keeps auto": {host + "192.0.2.7 IMAGE_PORT_MAY_BE_RANDOM=1", "auto", 0, 1},
+		"a given port isn't random": {host + "192.0.2.7 IMAGE_PORT_MAY_BE_RANDOM=1 " + port + "9092",
+			"192.0.2.7:9092", 9092, 0},
 		"--advertise takes precedence": {host + "192.0.2.7 KBROKER_ADVERTISE=auto", "auto", 0, 1},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"log/slog"
 	"net"
 	"slices"
@@ -148,7 +149,13 @@ type Listener struct {
 	// PublishedPort is the port on a container's host, if it is known. Without an AdvertisedHost, the clients that
 	// connect through that port get it.
 	PublishedPort int32
+	// PublishedHost takes the place of AdvertisedHost if the listener's port may not be open on that host. A standalone
+	// broker advertises it to the clients outside its container's network, which have no other way in.
+	PublishedHost string
 }
+
+// NamedHost returns the host that the settings name for clients, or "".
+func (l Listener) NamedHost() string { return cmp.Or(l.AdvertisedHost, l.PublishedHost) }
 
 // advertised returns the advertised address as HOST:PORT, or auto.
 func (l Listener) advertised() string {

@@ -66,6 +66,8 @@ func (c *Config) PlaintextAddresses(ownHost string) []string {
 		}
 		own := l.AddressFrom(ownHost)
 		switch {
+		case l.PublishedHost != "":
+			advertised, onHost = append(advertised, own), append(onHost, l.AddressFrom(l.PublishedHost))
 		case l.AdvertisedHost == "":
 			advertised = append(advertised, own)
 		case IsLoopback(l.AdvertisedHost):

@@ -59,7 +59,7 @@ func (b *builder) zooKeeper(c *Config) (*ZooKeeper, error) {
 	if i := slices.IndexFunc(c.Listeners, func(l Listener) bool { return l.Name == interBroker }); i >= 0 {
 		listener = c.Listeners[i]
 	}
-	z.BrokerHost = listener.AdvertisedHost
+	z.BrokerHost = listener.NamedHost()
 
 	// Listen on loopback only if both the clients and ZooKeeper are on this machine.
 	host := "127.0.0.1"

@@ -60,6 +60,11 @@ func (n containerNetwork) published(own, client netip.Addr) bool {
 	return network.IsValid() && !network.Contains(client)
 }
 
+// isNeighbor reports whether a client is on the container's own network, and isn't its gateway.
+func (n containerNetwork) isNeighbor(own, client netip.Addr) bool {
+	return n.network(own).Contains(client) && !n.gateways[client]
+}
+
 // findContainerNetwork detects the network environment from the files and environment variables that container engines
 // and orchestrators create.
 func findContainerNetwork() containerNetwork {

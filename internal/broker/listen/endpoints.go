@@ -26,7 +26,8 @@ type hostPort struct {
 // registered. For this broker, it uses the listener's run-time override if there is one, then the configured address,
 // and otherwise the automatic address ("auto"). The automatic address is the one that the client connected to. If the
 // client came through a container's published port, or through ::1 to a port that is open at 127.0.0.1 too, it is
-// localhost with the listener's port.
+// localhost with the listener's port. A listener's PublishedHost replaces it for clients outside the container's
+// network.
 //
 // If the cluster has several brokers, this broker's registered address is used instead of the automatic one. Otherwise
 // different brokers would give a client different addresses for this broker, and KafkaJS would conclude that the broker
@@ -39,7 +40,7 @@ type Endpoints struct {
 	hasPeers  func() bool
 	listeners []string
 	bound     map[string][]string // each listener's addresses, as HOST:PORT
-	published map[string]int32    // each listener's port on the container's host; 0 for its own port
+	published map[string]hostPort // each listener's address on the container's host, as far as it is known
 
 	mu         sync.RWMutex
 	configured map[string]hostPort // by listener; absent means auto
@@ -50,12 +51,16 @@ type Endpoints struct {
 // nil.
 func NewEndpoints(cfg *config.Config, hasPeers func() bool) *Endpoints {
 	e := &Endpoints{nodeID: cfg.NodeID, container: sync.OnceValue(findContainerNetwork), hasPeers: hasPeers,
-		bound: map[string][]string{}, published: map[string]int32{},
+		bound: map[string][]string{}, published: map[string]hostPort{},
 		configured: map[string]hostPort{}, override: map[string]hostPort{}}
 	for _, l := range cfg.Listeners {
 		e.listeners = append(e.listeners, l.Name)
 		e.bound[l.Name] = l.Addresses
-		e.published[l.Name] = l.PublishedPort
+		published := hostPort{port: l.PublishedPort}
+		if cfg.Cluster == nil { // a cluster's brokers would all advertise the same address
+			published.host = l.PublishedHost
+		}
+		e.published[l.Name] = published
 		if l.AdvertisedHost != "" {
 			e.configured[l.Name] = hostPort{l.AdvertisedHost, l.AdvertisedPort}
 		}
@@ -118,8 +123,17 @@ func (e *Endpoints) auto(listener string, localAddr, remoteAddr net.Addr) (strin
 		return "localhost", int32(local.Port()), true
 	}
 	remote, err := netip.ParseAddrPort(remoteAddr.String())
-	if err == nil && !address.IsLoopback() && e.container().published(address, normalizeAddr(remote.Addr())) {
-		return "localhost", cmp.Or(e.published[listener], int32(local.Port())), true
+	if err != nil || address.IsLoopback() {
+		return address.String(), int32(local.Port()), true
+	}
+
+	client, published := normalizeAddr(remote.Addr()), e.published[listener]
+	publishedPort := cmp.Or(published.port, int32(local.Port()))
+	switch {
+	case published.host != "" && !e.container().isNeighbor(address, client):
+		return published.host, publishedPort, true
+	case e.container().published(address, client):
+		return "localhost", publishedPort, true
 	}
 	return address.String(), int32(local.Port()), true
 }

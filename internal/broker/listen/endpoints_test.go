@@ -59,6 +59,31 @@ func TestEndpoints_only_clients_of_the_published_port_get_its_number(t *testing.
 	}
 }
 
+func TestEndpoints_only_outside_clients_of_a_standalone_broker_get_the_published_host(t *testing.T) {
+	for name, c := range map[string]struct {
+		local, remote, want string
+		cluster             *config.Cluster
+	}{
+		"another container":        {"172.17.0.2", "172.17.0.3", "172.17.0.2", nil},
+		"the container itself":     {"172.17.0.2", "172.17.0.2", "localhost", nil},
+		"loopback":                 {"127.0.0.1", "127.0.0.1", "127.0.0.1", nil},
+		"the gateway":              {"172.17.0.2", "172.17.0.1", "kafka.example", nil},
+		"another machine":          {"172.17.0.2", "192.0.2.9", "kafka.example", nil},
+		"the gateway of a cluster": {"172.17.0.2", "172.17.0.1", "localhost", new(config.Cluster)},
+	} {
+		e := NewEndpoints(&config.Config{Cluster: c.cluster,
+			Listeners: []config.Listener{{Name: "PLAINTEXT", PublishedHost: "kafka.example"}}}, nil)
+		e.container = func() containerNetwork {
+			return containerNetwork{isolated: true, gateways: map[netip.Addr]bool{netip.MustParseAddr("172.17.0.1"): true},
+				network: func(netip.Addr) netip.Prefix { return netip.MustParsePrefix("172.17.0.0/16") }}
+		}
+		host, port, _ := e.auto("PLAINTEXT", tcp(c.local+":9092"), tcp(c.remote+":50000"))
+		if host != c.want || port != 9092 {
+			t.Errorf("the address for %s: got %s:%d, want %s:9092", name, host, port, c.want)
+		}
+	}
+}
+
 func TestEndpoints_what_is_set_at_run_time_wins_over_the_configuration_and_that_over_auto(t *testing.T) {
 	cfg := configtest.New(t, map[string]string{
 		"kafka:listeners":                      "A://127.0.0.1:0,B://127.0.0.1:0",

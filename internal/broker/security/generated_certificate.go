@@ -88,7 +88,7 @@ func CertificateNames(cfg *config.Config) []string {
 		names = append(names, host)
 	}
 	for _, l := range cfg.Listeners {
-		names = append(names, l.AdvertisedHost)
+		names = append(names, l.NamedHost())
 		for _, address := range l.Addresses {
 			host, _, _ := net.SplitHostPort(address)
 			names = append(names, listen.ReachableHost(host))

@@ -33,7 +33,7 @@ func browserNames(cfg *config.Config) []string {
 	names := slices.Clone(cfg.HTTPHosts)
 	addresses := []string{cfg.HTTP, cfg.Registry.Address}
 	for _, l := range cfg.Listeners {
-		names = append(names, l.AdvertisedHost)
+		names = append(names, l.NamedHost())
 		addresses = append(addresses, l.Addresses...)
 	}
 	for _, address := range addresses {
