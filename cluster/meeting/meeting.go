@@ -67,6 +67,10 @@ type Registration struct {
 	// HasRecords and Topics describe the data of a Waiting broker.
 	HasRecords bool `json:"hasRecords,omitempty"`
 	Topics     int  `json:"topics,omitempty"`
+	// Served is set if this process has run standalone. PrefersServed is set if the broker considers that when it chooses
+	// the founder, which those with format version 13 or lower don't.
+	Served        bool `json:"served,omitempty"`
+	PrefersServed bool `json:"prefersServed,omitempty"`
 
 	// Cluster and Gossip, a HOST:PORT, are set while the broker is Joining or a Member.
 	Cluster Cluster `json:"cluster,omitzero"`
@@ -141,7 +145,7 @@ func Decide(self Registration, others []Registration) Decision {
 			return decision(RejectDuplicate, "the broker %s has the same zookeeper.connect, and already has the broker ID "+
 				"%d. Give this broker another ID, or stop that one", live[i].Name, *self.NodeID)
 		}
-		return decideWaiting(self, live)
+		return decideWaiting(self, live, others)
 	case Standalone:
 		for _, other := range live {
 			// A waiting broker is rejected if either has an obstacle, so there is no reason to stop for it.
@@ -167,8 +171,8 @@ func Decide(self Registration, others []Registration) Decision {
 	return Decision{}
 }
 
-// decideWaiting decides for a Waiting broker that all others have seen.
-func decideWaiting(self Registration, others []Registration) Decision {
+// decideWaiting decides for a Waiting broker that all others have seen. registered includes the duplicates.
+func decideWaiting(self Registration, others, registered []Registration) Decision {
 	if len(others) == 0 {
 		return Decision{Action: RunAlone}
 	}
@@ -199,31 +203,17 @@ func decideWaiting(self Registration, others []Registration) Decision {
 			return decision(Continue, "the broker %s has yet to stop or to join its cluster", other.Name)
 		}
 	}
-	if best := slices.MinFunc(others, compareFounders); compareFounders(best, self) < 0 {
-		return decision(Continue, "the broker %s is about to found the cluster", best.Name)
-	}
-	return Decision{Action: Found}
+	return decideFounder(self, others, registered)
 }
 
-// compareFounders puts the broker first whose data matters most.
-func compareFounders(a, b Registration) int {
-	switch {
-	case a.HasRecords == b.HasRecords:
-		return cmp.Or(cmp.Compare(b.Topics, a.Topics), cmp.Compare(a.Name, b.Name))
-	case a.HasRecords:
-		return -1
-	}
-	return 1
-}
-
-// isDuplicateOf reports whether r can't start because other has its node ID. Of two waiting brokers, the better founder
-// keeps the ID.
+// isDuplicateOf reports whether r can't start because other has its node ID. Of two waiting brokers, the one that
+// comes first for all versions keeps the ID.
 func (r Registration) isDuplicateOf(other Registration) bool {
 	sameID := r.NodeID != nil && other.NodeID != nil && *r.NodeID == *other.NodeID
 	if !sameID || !r.FixedID || r.State != Waiting {
 		return false
 	}
-	return other.State != Waiting || compareFounders(other, r) < 0
+	return other.State != Waiting || compareByName(other, r) < 0
 }
 
 // withoutDuplicates returns the brokers that are duplicates neither of r nor of each other.

@@ -2,6 +2,7 @@ package meeting
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,11 +15,17 @@ var older, younger = Cluster{Key: "z", FoundedMillis: 1}, Cluster{Key: "a", Foun
 
 // broker returns a registration that has seen the brokers a, b and c. Each trait changes it.
 func broker(name string, state State, traits ...string) Registration {
-	r := Registration{Name: name, Process: name, State: state, Sees: []string{"a", "b", "c"}}
+	r := Registration{Name: name, Process: name, State: state, Sees: []string{"a", "b", "c"}, PrefersServed: true}
 	for _, trait := range traits {
 		switch trait {
 		case "silent":
 			r.Sees = nil
+		case "doesn't see c":
+			r.Sees = []string{"a", "b"}
+		case "version 13":
+			r.PrefersServed = false
+		case "served":
+			r.Served = true
 		case "records":
 			r.HasRecords = true
 		case "topics":
@@ -63,6 +70,21 @@ func TestDecide(t *testing.T) {
 			all{broker("b", Waiting, "records"), broker("a", Waiting, "topics")}, Found, ""},
 		"topics yield to records": {
 			all{broker("a", Waiting, "topics"), broker("b", Waiting, "records")}, Continue, "b is about"},
+		"the broker that served comes before a lower ID": {
+			all{broker("b", Waiting, "served", "ID 1"), broker("a", Waiting, "ID 0")}, Found, ""},
+		"but yields to topics": {
+			all{broker("a", Waiting, "served"), broker("b", Waiting, "topics")}, Continue, "b is about"},
+		"the lowest ID comes before the name": {
+			all{broker("b", Waiting, "ID 0"), broker("a", Waiting, "ID 1")}, Found, ""},
+		"only a configured ID counts": {
+			all{broker("a", Waiting), broker("b", Waiting, "ran as 1")}, Found, ""},
+		"beside an earlier version, the name decides": {
+			all{broker("a", Waiting), broker("b", Waiting, "served"), broker("c", Waiting, "version 13")}, Found, ""},
+		"but only once the other candidate sees that version": {
+			all{broker("a", Waiting), broker("b", Waiting, "served", "doesn't see c"), broker("c", Waiting, "version 13")},
+			Continue, "b has yet to see"},
+		"and until the other candidate has seen it leave": {
+			all{broker("b", Waiting, "served", "doesn't see c"), broker("a", Waiting)}, Continue, "a has yet to see"},
 		"a stale broker is no reason to found": {
 			all{broker("a", Waiting), broker("b", Waiting, "silent")}, Continue, "expire"},
 		"a stale cluster isn't joined": {
@@ -114,7 +136,7 @@ func TestDecide(t *testing.T) {
 		"and the other is the duplicate": {
 			all{broker("a", Waiting, "ID 1"), broker("b", Waiting, "ID 1", "records")}, RejectDuplicate, "broker b"},
 		"a duplicate doesn't keep others from founding": {
-			all{broker("a", Waiting, "ID 1"), broker("b", Waiting, "ID 0"), broker("c", Waiting, "ID 0", "obstacle")},
+			all{broker("a", Waiting, "ID 0"), broker("b", Waiting, "ID 1"), broker("c", Waiting, "ID 1", "obstacle")},
 			Found, ""},
 
 		"joining continues": {
@@ -146,16 +168,21 @@ func TestDecide(t *testing.T) {
 }
 
 func TestDecide_exactly_one_of_the_waiting_brokers_founds(t *testing.T) {
-	traits := []string{"", "topics", "records"}
-	for n := range 27 {
-		a, b, c := broker("a", Waiting, traits[n%3]), broker("b", Waiting, traits[n/3%3]), broker("c", Waiting, traits[n/9])
+	traits := []string{"", "topics", "records", "served", "version 13"}
+	for n := range 125 {
+		ofA, ofB, ofC := traits[n%5], traits[n/5%5], traits[n/25]
+		a, b, c := broker("a", Waiting, ofA), broker("b", Waiting, ofB, "ID 1"), broker("c", Waiting, ofC, "ID 0")
 		founders := 0
 		for _, order := range [][]Registration{{a, b, c}, {b, c, a}, {c, a, b}} {
-			if Decide(order[0], order[1:]).Action == Found {
+			founds := Decide(order[0], order[1:]).Action == Found
+			if !order[0].PrefersServed {
+				founds = slices.MinFunc(order, compareByName).Name == order[0].Name
+			}
+			if founds {
 				founders++
 			}
 		}
-		expect.Equal(t, "the founders among "+traits[n%3]+","+traits[n/3%3]+","+traits[n/9], founders, 1)
+		expect.Equal(t, "the founders among "+ofA+","+ofB+","+ofC, founders, 1)
 	}
 }
 
@@ -181,19 +208,21 @@ func TestProblem_names_the_running_brokers_of_other_clusters(t *testing.T) {
 
 // The field cluster is also the content of the file cluster-meeting.
 func TestReleased_registration_keeps_its_form(t *testing.T) {
-	first := broker("kafka-1@10.0.0.1:9092", Member, "records", "topics", "obstacle", "older", "ready")
+	first := broker("kafka-1@10.0.0.1:9092", Member, "records", "topics", "obstacle", "older", "ready", "version 13")
 	first.Gossip = "kafka-1:7946"
-	withID := broker("kafka-1@10.0.0.1:9092", Standalone, "ID 1")
-	plaintext := broker("kafka-1@10.0.0.1:9092", Standalone, "ready")
+	withID := broker("kafka-1@10.0.0.1:9092", Standalone, "ID 1", "version 13")
+	plaintext := broker("kafka-1@10.0.0.1:9092", Standalone, "ready", "version 13")
 	plaintext.Plaintext = []string{"kafka-1:9092"}
-	secured := broker("kafka-1@10.0.0.1:9092", Standalone, "ready")
+	secured := broker("kafka-1@10.0.0.1:9092", Standalone, "ready", "version 13")
 	secured.Secured = true
+	served := broker("kafka-1@10.0.0.1:9092", Waiting, "served")
 
 	for name, want := range map[string]Registration{"registration.json": first, "registration-id.json": withID,
-		"registration-plaintext.json": plaintext, "registration-secured.json": secured} {
+		"registration-plaintext.json": plaintext, "registration-secured.json": secured,
+		"registration-served.json": served} {
 		var got Registration
 		testkit.Check(t, json.Unmarshal(released.Form(t, name, testkit.Must(json.Marshal(want))), &got))
 		released.Same(t, name, got, want)
 	}
-	released.Filled(t, first, withID, plaintext, secured)
+	released.Filled(t, first, withID, plaintext, secured, served)
 }

@@ -84,6 +84,38 @@ func TestZooKeeperOrders(t *testing.T) {
 	}
 }
 
+func TestZooKeeperChainWithoutTopicsStartsAgain(t *testing.T) {
+	s := newStack(t, sharedEngine(t), "KAFKA_CREATE_TOPICS=")
+	s.startZooKeeper()
+	// The brokers register under their addresses. The first of the chain has the last of those names.
+	chain := slices.SortedFunc(slices.Values(s.brokers), func(a, b *container) int {
+		return strings.Compare(b.ip+":", a.ip+":")
+	})
+	for range 2 {
+		for _, c := range chain {
+			s.start(c)
+			s.awaitLog([]*container{c}, "msg=ready")
+		}
+		s.awaitHealthy(chain[0])
+		s.stop(syscall.SIGTERM, chain[2], chain[1], chain[0])
+	}
+}
+
+// The founder gets the votes for the sake of the other topics, so the other two brokers can't serve this one.
+func TestZooKeeperTopicWithOwnMinISRWaitsForTheFounder(t *testing.T) {
+	s := newOrderStack(t, sharedEngine(t), "3-fixed")
+	s.startZooKeeper()
+	s.startChain()
+	s.brokers[0].succeeds(t, "kafka-topics --bootstrap-server kafka-1:19092 --create --topic payments "+
+		"--replication-factor 3 --config min.insync.replicas=2", "Created")
+
+	for _, step := range []string{"-3", "-2", "-1", "+23"} {
+		s.runStep(step)
+	}
+	s.awaitLog(s.brokers[1:2], "a majority of its voters isn't running", "stopped=[1]")
+	s.runOrder("+1")
+}
+
 // newOrderStack creates the containers of one of the orderKinds. Each broker gets a replica of each partition.
 func newOrderStack(t *testing.T, e *engine, kind string, variables ...string) *stack {
 	t.Helper()

@@ -217,6 +217,7 @@ func (m *meetingLoop) prepare(ctx context.Context, next meeting.Decision, hasDat
 	switch next.Action {
 	case meeting.RunAlone:
 		m.self.State = meeting.Standalone
+		m.self.Served = true
 		m.self.NodeID = new(m.cfg.NodeID)
 	case meeting.Found:
 		m.self.State = meeting.Member

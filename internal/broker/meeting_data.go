@@ -46,7 +46,8 @@ func (m *meetingLoop) inspectData() (hasData bool, err error) {
 		return false, dataDirProblem(err)
 	}
 
-	m.self = meeting.Registration{Name: m.self.Name, Process: m.self.Process, Sees: m.self.Sees, State: meeting.Waiting}
+	m.self = meeting.Registration{Name: m.self.Name, Process: m.self.Process, Sees: m.self.Sees, State: meeting.Waiting,
+		Served: m.self.Served, PrefersServed: true}
 	if m.cfg.ZooKeeper.NeedsKey {
 		m.self.Obstacle = noKeyObstacle
 	}
