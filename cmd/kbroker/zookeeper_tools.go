@@ -114,7 +114,7 @@ func (zooKeeperBrokers) Find(ctx context.Context, z config.ZooKeeper) (found kaf
 		found.Ready++
 		found.Secured = found.Secured || r.Secured
 		if found.Address == "" {
-			found.Address = firstOpen(ctx, addressesFor(z, r))
+			found.Address = firstOpen(ctx, addressesFor(ctx, z, r))
 		}
 	}
 	return found, view.Err
@@ -122,16 +122,27 @@ func (zooKeeperBrokers) Find(ctx context.Context, z config.ZooKeeper) (found kaf
 
 // addressesFor returns the registered addresses that may lead a tool to the broker. A loopback address does so only if
 // the tool reaches ZooKeeper at one, too. Otherwise it may belong to an unrelated broker.
-func addressesFor(z config.ZooKeeper, r meeting.Registration) []string {
+func addressesFor(ctx context.Context, z config.ZooKeeper, r meeting.Registration) []string {
 	isLoopback := func(address string) bool {
 		host, _, _ := net.SplitHostPort(address)
 		return config.IsLoopback(host)
 	}
 	addresses := slices.Clone(r.Plaintext[:min(len(r.Plaintext), maxToolAddresses)])
-	if slices.ContainsFunc(z.Servers, isLoopback) {
-		return addresses
+	for _, server := range z.Servers {
+		if isLoopback(server) || resolvesToLoopback(ctx, server) {
+			return addresses
+		}
 	}
 	return slices.DeleteFunc(addresses, isLoopback)
+}
+
+// resolvesToLoopback reports whether the host of HOST:PORT has a loopback address, as a machine's own name often does.
+func resolvesToLoopback(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, toolDialTimeout)
+	defer cancel()
+	host, _, _ := net.SplitHostPort(address)
+	resolved, _ := net.DefaultResolver.LookupIP(ctx, "ip", host) // after an error, the list is empty
+	return slices.ContainsFunc(resolved, net.IP.IsLoopback)
 }
 
 // firstOpen returns the first address that accepts a connection, or "".

@@ -41,6 +41,18 @@ func TestSetupSteps(t *testing.T) {
 		s.brokers[1].succeeds(t, "kafka-topics --zookeeper "+zooKeeper+" --list", "orders")
 	})
 
+	t.Run("a name of the loopback address leads to a broker on loopback", func(t *testing.T) {
+		t.Parallel()
+		s := newStack(t, e)
+		s.startZooKeeper()
+		c := e.create(t)
+		c.jobs = s.zooKeeper.jobs // both are on one machine
+		testkit.Check(t, writeFile(c.root+"/etc/hosts", []byte("127.0.0.1 localhost\n127.0.1.1 laptop\n")))
+		c.start(t, []string{"kbroker", "--set", "zookeeper.connect=localhost:2181", "--topic", "orders"})
+		s.awaitLog([]*container{c}, "registered in ZooKeeper")
+		c.succeeds(t, "kbroker kafka-topics --zookeeper laptop:2181 --list", "orders")
+	})
+
 	t.Run("users that are added before the start can log in, also after a restart", func(t *testing.T) {
 		t.Parallel()
 		c := e.createWith(t, "KAFKA_ZOOKEEPER_CONNECT=localhost:2181", "KAFKA_LISTENERS=SASL_PLAINTEXT://:9092",
