@@ -14,6 +14,7 @@ import (
 
 	"github.com/kbroker/kbroker/cmd/kbroker/timerslack"
 	"github.com/kbroker/kbroker/cmd/kbroker/version"
+	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/cli/kafka"
@@ -73,11 +74,27 @@ func runBroker(ctx context.Context, cfg *config.Config, log *slog.Logger) error 
 		Ready: func(b *broker.Broker) { announceReady(cfg, b, log, os.Stdout, os.Stderr) },
 		Deps:  broker.Deps{Clusters: clusters, TieredStore: bucket},
 	}
+	allowHTTPFallback(cfg, log, &options)
 	allowImageHTTPFallback(cfg, log, &options)
 	if cfg.ZooKeeper != nil {
 		return broker.RunWithZooKeeper(ctx, cfg, log, options, newZooKeeperClient(ctx, cfg))
 	}
 	return broker.Run(ctx, cfg, log, options)
+}
+
+// allowHTTPFallback applies cfg.FallbackHTTP, with a warning if the broker needs it.
+func allowHTTPFallback(cfg *config.Config, log *slog.Logger, options *broker.Options) {
+	if cfg.FallbackHTTP == "" {
+		return
+	}
+	log = logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root)
+	options.FallbackHTTP = cfg.FallbackHTTP
+	options.HTTPBound = func(address net.Addr) {
+		if address.String() != cfg.HTTP {
+			log.Warn("the default HTTP port is in use, so a free port is used; pass it to kbroker status and kbroker "+
+				"healthcheck with --http, or they query the other program", "default", cfg.HTTP, "http", address.String())
+		}
+	}
 }
 
 // kafkaTool returns the name of the Kafka tool to run, such as kafka-topics, or "" if there is none. The name is either

@@ -1,8 +1,10 @@
 package posted
 
 import (
+	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -68,4 +70,35 @@ func TestHostNetwork(t *testing.T) {
 		c.fails(t, "kafka-server-start", "9092")
 		c.succeeds(t, "kbroker healthcheck", "")
 	})
+}
+
+func TestSecondSingleNodeOfAMachine(t *testing.T) {
+	e := sharedEngine(t)
+	first := e.createWith(t)
+	e.startBroker(t, first)
+
+	for _, quorum := range []string{"voters=2@localhost:19093", "bootstrap.servers=localhost:19093"} {
+		second := e.createWith(t)
+		second.jobs = first.jobs
+		second.env = nil // it runs without the image's defaults and scripts
+		testkit.WriteFile(t, second.root+"/server.properties", "node.id=2\nprocess.roles=broker,controller\n"+
+			"listeners=PLAINTEXT://:19092,CONTROLLER://:19093\ncontroller.listener.names=CONTROLLER\n"+
+			"log.dirs=/tmp/second\ncontroller.quorum."+quorum)
+		const start, inUse = "kbroker --config /server.properties", "127.0.0.1:9644 is in use"
+		second.fails(t, start+" --profile production", inUse)
+		second.fails(t, start+" --http 127.0.0.1:9644", inUse)
+		second.fails(t, "kbroker --listen localhost:19092", inUse)
+
+		second.start(t, strings.Fields(start))
+		if last := second.await(t); last != "" {
+			t.Fatalf("the second broker isn't ready: %s", last)
+		}
+		warning := regexp.MustCompile(`WARN.*status.*healthcheck.* http=(127\.0\.0\.1:\d+)`)
+		found := warning.FindStringSubmatch(second.output.String())
+		if found == nil {
+			t.Fatalf("the log has no line that matches %s", warning)
+		}
+		second.succeeds(t, "kbroker healthcheck --http "+found[1]+" && kbroker status --http "+found[1], "broker 2")
+		second.stop(t, syscall.SIGTERM)
+	}
 }

@@ -140,6 +140,7 @@ func (b *builder) build() (*Config, error) {
 	b.applyAdvertisedVariables(c.Listeners)
 	b.warnUnknownProperties()
 	b.deriveHTTPPort(c)
+	c.FallbackHTTP = b.fallbackHTTP(c)
 	if err := b.checkUsers(c); err != nil {
 		return nil, err
 	}

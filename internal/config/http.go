@@ -51,6 +51,19 @@ func (b *builder) httpPaths(c *Config) (err error) {
 	return err
 }
 
+// fallbackHTTP returns a free loopback port for a single node that starts from Kafka's properties in the dev profile,
+// and otherwise "". Such properties give each broker of a machine its own ports, but know nothing of the HTTP port.
+func (b *builder) fallbackHTTP(c *Config) string {
+	_, hasListeners := b.get("listeners")
+	_, hasRoles := b.get("process.roles")
+	isFromKafka := hasListeners || hasRoles
+	isDefault := b.own[ownHTTP].origin.Kind == FromDefault
+	if isFromKafka && isDefault && c.Cluster == nil && c.Profile == ProfileDev {
+		return "127.0.0.1:0"
+	}
+	return ""
+}
+
 // onOrOff parses a boolean setting, and returns fallback if it isn't set.
 func (b *builder) onOrOff(name string, fallback bool) (bool, error) {
 	v, given := b.own[name]

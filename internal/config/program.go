@@ -67,8 +67,10 @@ type Config struct {
 	// ControllerListeners are the HOST:PORT addresses of Kafka's controller listeners whose ports kbroker doesn't use.
 	ControllerListeners []string
 	// HTTP is the HOST:PORT of the listener for health checks, metrics and the HTTP APIs. It is empty if HTTP is off.
-	HTTP       string
-	Durability Durability
+	HTTP string
+	// FallbackHTTP is the address to use if HTTP is in use. If it is empty, that is an error.
+	FallbackHTTP string
+	Durability   Durability
 	// Topics are created before the broker is ready, if they don't exist.
 	Topics []SeedTopic
 	// Setup is the path of the setup file, or empty if there is none.
