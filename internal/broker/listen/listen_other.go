@@ -21,7 +21,15 @@ type boundSocket struct {
 // addressInUse reports whether the error means that another socket has the address.
 func addressInUse(err error) bool { return errno.Is(err, syscall.EADDRINUSE) }
 
-func listenConfig() *net.ListenConfig { return &net.ListenConfig{} }
+// checkOverlap returns an error for which addressInUse is true if another program accepts connections at an address.
+// Windows binds 127.0.0.1:9092 beside another program's *:9092, and sends that program's local clients to the new
+// socket.
+func checkOverlap(a netip.Addr, port int, dual bool) error {
+	if isServed(a, port, dual) {
+		return syscall.EADDRINUSE
+	}
+	return nil
+}
 
 // bind checks that an address is free. If port is 0, it chooses a free port. The zero address means all interfaces,
 // IPv4 and IPv6.
@@ -42,6 +50,12 @@ func bindOnlyIPv6(port int) (boundSocket, error) {
 }
 
 func bindFamily(network string, a netip.Addr, port int) (boundSocket, error) {
+	if port != 0 {
+		if err := checkOverlap(a, port, network == "tcp"); err != nil {
+			return boundSocket{}, err
+		}
+	}
+
 	s := boundSocket{network: network, address: netip.AddrPortFrom(a, uint16(port))}
 	l, err := s.listen()
 	if err != nil {
