@@ -2,7 +2,6 @@ package image
 
 import (
 	"crypto/rand"
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -95,8 +94,10 @@ func TestVolumes_beside_one_at_kafka(t *testing.T) {
 
 // TestHostFolder mounts a folder that Docker makes, so that it belongs to root.
 func TestHostFolder(t *testing.T) {
-	folder := fmt.Sprintf("%s/new", t.TempDir())
-	t.Cleanup(func() { _ = os.RemoveAll(folder) })
+	parent, name := t.TempDir(), image(t)
+	folder := parent + "/new"
+	// The files belong to the container's user, so the test's user may be unable to delete them.
+	t.Cleanup(func() { docker(t, "run", "--rm", "-v", parent+":/parent", name, "rm", "-rf", "/parent/new") })
 	c := start(t, []string{"-v", folder + ":/var/lib/kafka/data"}).awaitReady()
 	c.sh(write)
 	check(t, "the record", c.sh(read), "hello")

@@ -58,6 +58,9 @@ func inNamespaces() (exitCode int, err error) {
 		cmd := exec.CommandContext(context.Background(), name, args...)
 		cmd.SysProcAttr = asUser(0, syscall.CLONE_NEWNET)
 		cmd.SysProcAttr.Unshareflags = syscall.CLONE_NEWNS
+		if os.Getuid() == 0 { // its privileges apply only to files of mapped users, and another may own the checkout
+			cmd.SysProcAttr.UidMappings, cmd.SysProcAttr.GidMappings = allIDs("uid_map"), allIDs("gid_map")
+		}
 		return cmd
 	}
 	if out, err := command(ip, "link", "add", "type", "veth").CombinedOutput(); err != nil {
@@ -70,6 +73,30 @@ func inNamespaces() (exitCode int, err error) {
 		return 0, err
 	}
 	return cmd.ProcessState.ExitCode(), nil
+}
+
+// allIDs maps each ID in this process's uid_map or gid_map to itself.
+func allIDs(file string) (mappings []syscall.SysProcIDMap) {
+	content, _ := os.ReadFile("/proc/self/" + file) // without it, there are no user namespaces
+	for line := range strings.Lines(string(content)) {
+		var first, outside, size int
+		if _, err := fmt.Sscan(line, &first, &outside, &size); err == nil {
+			mappings = append(mappings, syscall.SysProcIDMap{ContainerID: first, HostID: first, Size: size})
+		}
+	}
+	return mappings
+}
+
+func TestRootKeepsAccessToAnotherUsersCheckout(t *testing.T) {
+	sharedEngine(t)
+	if testkit.Must(os.Stat("/")).Sys().(*syscall.Stat_t).Uid != 0 { // any user is root in the namespace
+		testkit.MissingPrivilege(t, "the tests weren't started by root")
+	}
+	home := filepath.Join(t.TempDir(), "runner")
+	testkit.Check(t, os.Mkdir(home, 0o750))
+	testkit.Check(t, os.Chown(home, 1001, 1001))
+	_, err := os.ReadDir(home)
+	testkit.Check(t, err)
 }
 
 // asUser makes a process see this one's user under another id, in further new namespaces.
@@ -120,7 +147,7 @@ func newEngine(t *testing.T) *engine {
 	e.add(t, "bash", "/bin/sh")
 	e.add(t, "true", "/usr/bin/chown") // there is only one user
 	e.add(t, proc.Binary(t), "/usr/bin/kbroker")
-	testkit.Check(t, run(t, "", "cp", "-a", "../../packaging/image", e.image+"/usr/libexec/kbroker"))
+	testkit.Check(t, run(t, "", "cp", "-R", "../../packaging/image", e.image+"/usr/libexec/kbroker"))
 	install := exec.CommandContext(t.Context(), "/usr/libexec/kbroker/install")
 	install.SysProcAttr, install.Dir, install.Env = &syscall.SysProcAttr{Chroot: e.image}, "/", []string{path}
 	if out, err := install.CombinedOutput(); err != nil {
