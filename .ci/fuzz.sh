@@ -12,11 +12,13 @@ only_time_has_ended() {
   grep -qx '    context deadline exceeded' "$output" && ! grep -q 'Failing input written' "$output"
 }
 
+targets=0
 failed=
 for file in $(grep -rl --include='*_test.go' '^func Fuzz' . | sort); do
   package=$(dirname "$file")
   for target in $(grep -oE '^func Fuzz[A-Za-z0-9_]+' "$file" | cut -c6-); do
     echo "== $package $target"
+    targets=$((targets + 1))
     if "${GO:-go}" test "$package" -run '^$' -fuzz "^$target\$" -fuzztime "$1" -fuzzminimizetime 1x | tee "$output"; then
       continue
     elif only_time_has_ended; then
@@ -27,6 +29,10 @@ for file in $(grep -rl --include='*_test.go' '^func Fuzz' . | sort); do
   done
 done
 
+if [ $targets = 0 ]; then
+  echo "There is no fuzz target below $PWD. Run this script in the repository's root" >&2
+  exit 1
+fi
 if [ -n "$failed" ]; then
   printf 'These targets have failed:\n%s' "$failed"
   exit 1
