@@ -3,6 +3,7 @@
 package release
 
 import (
+	"encoding/xml"
 	"fmt"
 	"io"
 	"net/http"
@@ -10,6 +11,8 @@ import (
 	"os"
 	"sync"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // portal implements Maven Central's Publisher API. Like Central, it accepts every bundle and validates it later.
@@ -105,5 +108,20 @@ func TestMaven_succeeds_only_once_the_deployment_is_published(t *testing.T) {
 	server.Close()
 	if central.uploads != 2 || !central.published {
 		t.Errorf("%d uploads, published: %t", central.uploads, central.published)
+	}
+}
+
+func TestMaven_POMs_have_a_license_URL_and_SCM_connections(t *testing.T) {
+	t.Parallel()
+	for _, file := range []string{"pom-junit.xml", "embedded-kafka/pom.xml"} {
+		var pom struct {
+			LicenseURL          string `xml:"licenses>license>url"`
+			Connection          string `xml:"scm>connection"`
+			DeveloperConnection string `xml:"scm>developerConnection"`
+		}
+		testkit.Check(t, xml.Unmarshal([]byte(testkit.ReadFile(t, "../../sdk/java/"+file)), &pom))
+		if pom.LicenseURL == "" || pom.Connection == "" || pom.DeveloperConnection == "" {
+			t.Errorf("%s: got %+v, want all three values", file, pom)
+		}
 	}
 }

@@ -8,9 +8,13 @@
   <name>kbroker for JUnit and Spring</name>
   <description>A Kafka-compatible broker for tests: starts in milliseconds, needs no Docker and no sleeps</description>
   <url>https://github.com/kbroker/kbroker</url>
-  <licenses><license><name>Apache-2.0</name></license></licenses>
+  <licenses><license><name>Apache-2.0</name><url>https://www.apache.org/licenses/LICENSE-2.0.txt</url></license></licenses>
   <developers><developer><name>The kbroker project</name></developer></developers>
-  <scm><url>https://github.com/kbroker/kbroker</url></scm>
+  <scm>
+    <connection>scm:git:https://github.com/kbroker/kbroker.git</connection>
+    <developerConnection>scm:git:ssh://git@github.com/kbroker/kbroker.git</developerConnection>
+    <url>https://github.com/kbroker/kbroker</url>
+  </scm>
 
   <!-- The rest is for building. A release replaces it with a dependency on the binary for each platform. -->
   <properties>

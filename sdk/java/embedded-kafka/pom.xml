@@ -8,9 +8,13 @@
   <name>kbroker for Spring's EmbeddedKafka</name>
   <description>Runs unchanged EmbeddedKafka tests on kbroker</description>
   <url>https://github.com/kbroker/kbroker</url>
-  <licenses><license><name>Apache-2.0</name></license></licenses>
+  <licenses><license><name>Apache-2.0</name><url>https://www.apache.org/licenses/LICENSE-2.0.txt</url></license></licenses>
   <developers><developer><name>The kbroker project</name></developer></developers>
-  <scm><url>https://github.com/kbroker/kbroker</url></scm>
+  <scm>
+    <connection>scm:git:https://github.com/kbroker/kbroker.git</connection>
+    <developerConnection>scm:git:ssh://git@github.com/kbroker/kbroker.git</developerConnection>
+    <url>https://github.com/kbroker/kbroker</url>
+  </scm>
 
   <dependencies>
     <dependency>
