@@ -72,6 +72,14 @@ jobs:
         env: {GH_TOKEN: "${{ github.token }}"}
 
   # A job for each registry, so that one that has failed can be run again.
+  go: # GitHub may reject its push, so no job needs it
+    needs: release
+    runs-on: ubuntu-latest
+    permissions: {contents: write}
+    steps:
+      - uses: actions/checkout@v7
+        with: {fetch-depth: 0}
+      - run: packaging/release/go.sh
   python:
     needs: release
     runs-on: ubuntu-latest

@@ -66,7 +66,17 @@ func TestGitHub_publishes_only_a_complete_release_and_can_be_repeated(t *testing
 	sh.prints(state, "true\n1")
 	sh.run("$SCRIPTS/github.sh; grep -- --prerelease ~/release/options")
 	sh.run("echo 2 >dist/a.zip; $SCRIPTS/github.sh")
-	sh.prints(state, "false\n1\nsdk/go/v1.2.3-rc.1")
+	sh.prints(state, "false\n1")
+}
+
+func TestGo_reports_a_rejected_tag_and_can_be_repeated(t *testing.T) {
+	t.Parallel()
+	sh := repository(t).with("RELEASE_TAG=v1.2.3")
+	sh.run(stubGH + "; mkdir -p ~/origin/hooks; ln -s /bin/false ~/origin/hooks/pre-receive")
+	sh.run("$SCRIPTS/github.sh")
+	sh.fails("$SCRIPTS/go.sh", "Run this in your own clone: git push origin")
+	sh.run("rm ~/origin/hooks/pre-receive; $SCRIPTS/go.sh; $SCRIPTS/go.sh")
+	sh.prints("git -C ~/origin rev-parse sdk/go/v1.2.3", sh.run("git rev-parse HEAD"))
 }
 
 func TestWorkflow_builds_with_the_latest_fixes_of_the_modules_Go_version(t *testing.T) {

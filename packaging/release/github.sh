@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Publishes the files in dist/ as a GitHub release, and tags the Go module in sdk/go. It can be run again after a
-# failure: the release stays a draft until it has all files, and a published release isn't changed.
+# Publishes the files in dist/ as a GitHub release. It can be run again after a failure: the release stays a draft
+# until it has all files, and a published release isn't changed.
 set -euo pipefail
 # shellcheck source=packaging/release/common.sh
 . "$(dirname "$0")/common.sh"
@@ -21,5 +21,3 @@ for file in dist/*; do
   grep -qxF "${file##*/}" <<<"$uploaded" || fail "the release $tag doesn't have ${file##*/}"
 done
 [ "$draft" = false ] || gh release edit "$tag" --draft=false
-
-git push origin "HEAD:refs/tags/sdk/go/$tag"
