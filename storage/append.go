@@ -160,6 +160,7 @@ func (l *Log) applyBatch(now int64, h *batch.Header, m *marker, pos int64, index
 	s := l.view.Load().active()
 	s.indexBatch(h.LastOffset(), IndexedTime(h), pos, h.Size(), indexIntervalBytes)
 	s.addToSums(h.BaseOffset, pos)
+	s.writtenMillis.Store(now)
 	if pos == 0 {
 		s.firstMillis = h.MaxTimestamp
 	}

@@ -69,11 +69,11 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 			break
 		}
 		if cfg.MinCompactionLagMillis > 0 {
-			latest, err := v.maxTimeEntry(i)
+			latest, err := v.ownMaxTimestampMillis(i)
 			if err != nil {
 				return s, c.readError(err)
 			}
-			if latest.timestamp > now-cfg.MinCompactionLagMillis {
+			if latest > now-cfg.MinCompactionLagMillis {
 				break
 			}
 		}

@@ -262,6 +262,7 @@ func (c *Copy) copyBatches(now, limit int64) (int64, error) {
 			if _, futureErr = f.AppendAsFollower(now, b); futureErr != nil {
 				return nil
 			}
+			f.view.Load().active().writtenMillis.Store(s.writtenMillis.Load())
 			f.SetHighWatermark(f.LogEndOffset())
 			n = int64(len(b))
 		}
@@ -313,7 +314,7 @@ func (c *Copy) readSegment(s *segment, size, next, limit int64) ([]byte, error) 
 	return b, vfs.ReadFull(h.log, b, pos)
 }
 
-// rollAt starts a new segment of the future log with the same base offset and creation time as s.
+// rollAt starts a new segment of the future log with the same base offset and times as s.
 func (c *Copy) rollAt(s *segment, now int64) error {
 	l := c.future.Load()
 	l.mu.Lock()
@@ -324,6 +325,6 @@ func (c *Copy) rollAt(s *segment, now int64) error {
 	if err := l.roll(now, s.base); err != nil {
 		return err
 	}
-	l.view.Load().active().createdMillis = s.createdMillis
+	l.view.Load().active().inheritTimes(s)
 	return nil
 }

@@ -54,7 +54,8 @@ func (s *segment) setDamage(extents []badExtent) {
 		return
 	}
 	// Retention and lookups by time must still count the missing records.
-	latest := timeEntry{timestamp: s.createdMillis}
+	written := s.writtenMillis.Load()
+	latest := timeEntry{timestamp: written}
 	if e := s.listing.Entry(); e != nil {
 		latest.timestamp = e.MaxTimestamp
 	}
@@ -65,8 +66,8 @@ func (s *segment) setDamage(extents []badExtent) {
 		}
 	}
 	// So may the manifest's, if the segment was listed after its time index had been rebuilt from those bytes.
-	if e := s.listing.Entry(); e != nil && s.integrity().timesUnverified && s.createdMillis > latest.timestamp {
-		latest.timestamp = s.createdMillis
+	if e := s.listing.Entry(); e != nil && s.integrity().timesUnverified && written > latest.timestamp {
+		latest.timestamp = written
 		s.amendEntry(func(e *manifest.Entry) { e.MaxTimestamp = latest.timestamp })
 	}
 	s.maxTime.Store(&latest)
@@ -121,7 +122,7 @@ func (l *Log) addMissingSegment(missing OffsetRange, start manifest.Start) error
 	l.truncationSeq.Add(1) // ends a running compaction or repair
 	defer l.truncationSeq.Add(1)
 	s := newSegment(l, missing.Start)
-	s.createdMillis = l.nowMillis
+	s.setCreated(l.nowMillis)
 	s.setDamage([]badExtent{{OffsetRange: missing}})
 	s.markStaleState()
 	next := *l.view.Load()

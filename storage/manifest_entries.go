@@ -70,7 +70,7 @@ func (s *segment) newManifestEntry(end int64) (manifest.Entry, error) {
 	switch info, err := s.stat(suffixLog); {
 	case err == nil:
 		e.ModifiedNanos = info.ModTime().UnixNano()
-		e.MaxTimestamp = info.ModTime().UnixMilli()
+		e.MaxTimestamp = s.writtenMillis.Load()
 	case !errors.Is(err, fs.ErrNotExist): // a file that was removed belongs in the manifest all the more
 		return e, err
 	}

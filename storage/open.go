@@ -190,7 +190,7 @@ func (op *opener) restartAtLogStart() error {
 func (op *opener) startWithoutDir() {
 	l := op.log
 	s := newSegment(l, 0)
-	s.createdMillis = op.options.NowMillis
+	s.setCreated(op.options.NowMillis)
 	s.setEmpty()
 	l.producers.reset(0)
 	l.dirMissing.Store(true)

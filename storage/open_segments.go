@@ -19,7 +19,7 @@ func (op *opener) loadSegments() error {
 	for i, s := range v.segments {
 		file := op.listing.logFiles[s.base]
 		s.size.Store(file.Size())
-		s.createdMillis = min(op.options.NowMillis, file.ModTime().UnixMilli())
+		s.setCreated(min(op.options.NowMillis, file.ModTime().UnixMilli()))
 		if _, found := slices.BinarySearch(withTxns, s.base); !found {
 			s.txns.known.Store(noTxns)
 		}
@@ -48,6 +48,9 @@ func (op *opener) compareWithManifest(i int, e manifest.Record, file fs.FileInfo
 		known.Add(OffsetRange(r))
 	}
 	op.log.manifest.Attach(&s.listing, e.Entry)
+	if !e.ExactTime && e.Describes(file) { // a compaction or a move may have written the file after the last append
+		s.writtenMillis.Store(min(op.options.NowMillis, e.MaxTimestamp))
+	}
 	otherTxns, err := s.hasOtherClosedTxns(e.Txns)
 	if err != nil {
 		return err

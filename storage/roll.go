@@ -146,7 +146,7 @@ func (l *Log) startSegment(now, base int64) error {
 func (l *Log) createSegment(base, now int64) (*segment, error) {
 	held.Check(&l.mu)
 	s := newSegment(l, base)
-	s.createdMillis = now
+	s.setCreated(now)
 	s.markWritten(now)
 	s.txns.known.Store(noTxns)
 	s.setEmpty()

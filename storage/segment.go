@@ -32,6 +32,9 @@ type segment struct {
 	hints hints
 	// maxTime is the segment's largest timestamp, with the last offset of its batch, or nil if unknown.
 	maxTime atomic.Pointer[timeEntry]
+	// writtenMillis is the time of the last append, on the broker's clock. It stands in for maxTime if no batch has a
+	// timestamp. After a restart, it comes from the manifest, or is the modification time of the .log file.
+	writtenMillis atomic.Int64
 	// deleted means that the files were renamed or removed.
 	deleted atomic.Bool
 	// renamingForDeletion means that the files are being renamed for removal while the segment is still in the log's view.
@@ -58,7 +61,7 @@ type segment struct {
 	// if the batch hasn't been read yet or has no timestamp.
 	firstMillis int64
 	// createdMillis is the segment's creation time or, after a restart, the modification time of its .log file. It
-	// determines the segment's age if firstMillis is noTimestamp.
+	// determines when the segment is rolled if firstMillis is noTimestamp.
 	createdMillis int64
 	// sinceIndex is how many bytes were appended since the last entry of the offset index.
 	sinceIndex int
@@ -72,6 +75,18 @@ func newSegment(l *Log, base int64) *segment {
 	s := &segment{log: l, dir: l.dir, base: base, firstMillis: noTimestamp, slot: noSlot}
 	s.listing.Segment = s
 	return s
+}
+
+// setCreated sets the times of a segment that has had no append since the given time.
+func (s *segment) setCreated(millis int64) {
+	s.createdMillis = millis
+	s.writtenMillis.Store(millis)
+}
+
+// inheritTimes is for a segment that takes the place of old.
+func (s *segment) inheritTimes(old *segment) {
+	s.createdMillis = old.createdMillis
+	s.writtenMillis.Store(old.writtenMillis.Load())
 }
 
 func (s *segment) path(suffix string) string { return s.dir + "/" + offsetFile(s.base, suffix) }

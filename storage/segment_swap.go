@@ -169,8 +169,7 @@ func (c *cleaning) finishSwap(s *segment, old []*segment, txns []AbortedTxn, at 
 	l.dataDir.Load().bytes.Add(s.size.Load() + s.indexBytesPlusOne.Load() - 1)
 
 	l.mu.Lock()
-	last := old[len(old)-1]
-	s.createdMillis = last.createdMillis
+	s.inheritTimes(old[len(old)-1])
 	s.markWritten(c.now)
 	v := l.view.Load()
 	segments := make([]*segment, 0, len(v.segments)-len(old)+1)

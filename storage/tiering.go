@@ -18,7 +18,7 @@ type SegmentInfo struct {
 	// Base is the first offset, and End is the offset after the last record.
 	Base, End int64
 	Bytes     int64
-	// NewestMillis is the largest timestamp of the whole segment, or the segment's creation time if its records have no
+	// NewestMillis is the largest timestamp of the whole segment, or the time of its last append if its records have no
 	// timestamps.
 	NewestMillis int64
 	Active       bool
@@ -175,7 +175,7 @@ func (v *view) outlivedSegments(now, highWatermark, maxMillis int64) (n int, err
 			return 0, v.segments[n].readError(err)
 		}
 		if newest > now {
-			newest = v.segments[min(n+1, last)].createdMillis // a segment is written until the next one is created
+			newest = v.segments[n].writtenMillis.Load()
 		}
 		if now-newest < maxMillis {
 			break

@@ -221,7 +221,7 @@ func (v *view) maxTimestampMillis(i int) (int64, error) {
 }
 
 // ownMaxTimestampMillis returns the largest timestamp of segment i. If its batches have no timestamps, it returns the
-// time at which the segment was created or last modified.
+// time of its last append.
 func (v *view) ownMaxTimestampMillis(i int) (int64, error) {
 	s := v.segments[i]
 	largest, err := v.maxTimeEntry(i)
@@ -234,7 +234,7 @@ func (v *view) ownMaxTimestampMillis(i int) (int64, error) {
 	if largest.timestamp >= 0 {
 		return largest.timestamp, nil
 	}
-	return s.createdMillis, nil
+	return s.writtenMillis.Load(), nil
 }
 
 // maxTimeEntry returns the largest timestamp of segment i.

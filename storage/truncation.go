@@ -267,7 +267,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 	// Readers may still be using the old segment struct, whose cached file positions (hints) may lie in the truncated
 	// part. Create a new struct for the same files.
 	s := newSegment(l, old.base)
-	s.createdMillis = old.createdMillis
+	s.inheritTimes(old)
 	s.size.Store(pos)
 	s.inheritIntegrity(old)
 	s.setDamage(damage)

@@ -10,7 +10,7 @@ type Entry struct {
 	Bytes, ModifiedNanos int64
 	Txns                 TxnChecksum
 	Sums                 OffsetSums
-	// MaxTimestamp is the segment's largest timestamp if ExactTime is true, and otherwise its modification time.
+	// MaxTimestamp is the segment's largest timestamp if ExactTime is true, and otherwise that of its last append.
 	MaxTimestamp int64
 	ExactTime    bool
 	// Unsynced is true if the segment isn't durable yet.
