@@ -13,7 +13,7 @@ import (
 
 // compacted creates the topic "t", and compacts it into a layout with one batch for each letter: r has a record, e is
 // empty, a has an aborted record, and m is its marker. A space ends a segment. What follows a slash isn't compacted.
-func (b *dataBroker) compacted(t *testing.T, layout string) {
+func (b *dataBroker) compacted(t *testing.T, layout string) *storage.Log {
 	t.Helper()
 	b.create("t", 1)
 	p, err := b.node.Partition("t", 0)
@@ -44,6 +44,7 @@ func (b *dataBroker) compacted(t *testing.T, layout string) {
 	l.SetConfig(unmerged)
 	_, err = l.Clean(storage.CleanRequest{NowMillis: now(), Keys: storage.NewOffsetMap(1<<20, 0.9)})
 	testkit.Check(t, err)
+	return l
 }
 
 func TestFetch_omits_empty_batches_before_version_12(t *testing.T) {
@@ -85,11 +86,10 @@ func TestFetch_omits_empty_batches_before_version_12(t *testing.T) {
 
 func TestFetch_sends_the_last_batch_if_only_empty_ones_remain(t *testing.T) {
 	bubble(t, func(t *testing.T, b *dataBroker) {
-		b.compacted(t, "ree ee eee/a") // the open transaction is out of reach
+		l := b.compacted(t, "ree ee eee/r")
+		testkit.Check(t, l.TruncateTo(8))
 		for offset := int64(1); offset < 8; offset++ {
-			req := fetchOf(0, fetchTopicOf("t", 0, offset))
-			req.IsolationLevel = 1
-			row := b.client.fetched(11, req)
+			row := b.client.fetched(11, fetchOf(0, fetchTopicOf("t", 0, offset)))
 			expect.Equal(t, fmt.Sprintf("base offsets from %d", offset), batches(t, row.RecordBatches), []int64{7})
 		}
 	})

@@ -67,6 +67,11 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	if l.Moving() {
 		return CleanResult{}, fmt.Errorf("%w: %v is being moved to another data directory", ErrCleaningAborted, l.tp)
 	}
+	if l.exceedsCompactionLag(r.NowMillis) {
+		if _, err := l.RollActive(r.NowMillis, 0); err != nil {
+			return CleanResult{}, err
+		}
+	}
 	// A record may only be removed once the later record that replaces it is durable.
 	if err := l.SyncClosed(); err != nil {
 		return CleanResult{}, err
@@ -180,6 +185,7 @@ func (c *cleaning) run() error {
 	}
 	l.compactionReach.Store(max(reached, l.compactionReach.Load()))
 	c.filter.from, c.filter.to = from, reached
+	c.filter.stableEnd = l.lastStable(v)
 	start, ok := l.integrity.cleanableFrom(v)
 	if !ok || start > from { // the damage has changed meanwhile
 		return errSegmentsGone

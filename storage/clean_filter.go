@@ -17,7 +17,9 @@ type recordFilter struct {
 	// [from, to) is the offset range whose keys are in the offset map. Records beyond that range are retained unless they
 	// were aborted.
 	from, to int64
-	txns     cleanedTxns
+	// stableEnd is the last stable offset.
+	stableEnd int64
+	txns      cleanedTxns
 	// lastBatches has the last batch of each active producer, by producer ID. That batch is retained even if all its
 	// records are removed.
 	lastBatches map[int64]lastBatch
@@ -64,7 +66,7 @@ func (f *recordFilter) apply(b []byte, h *batch.Header, last bool) ([]byte, erro
 	if h.IsControl() {
 		discardable = f.txns.onControlBatch(h, b)
 		horizon, hasHorizon := h.DeleteHorizonMillis()
-		expired := hasHorizon && f.hasPassed(horizon)
+		expired := hasHorizon && f.mayRemoveDeletions(h, horizon)
 		drop = discardable && (expired || h.NumRecords == 0)
 		if drop && h.NumRecords > 0 {
 			f.lastMarkerDropped, f.deletionsRemovedBelow = h.LastOffset(), h.NextOffset()
@@ -87,7 +89,14 @@ func (f *recordFilter) apply(b []byte, h *batch.Header, last bool) ([]byte, erro
 	return f.rewrite(b, h, last, discardable && !hasHorizon)
 }
 
-func (f *recordFilter) hasPassed(horizon int64) bool { return horizon <= f.now && !f.keepDeletions }
+// mayRemoveDeletions reports whether the tombstones or the marker of a batch with that delete horizon have expired.
+func (f *recordFilter) mayRemoveDeletions(h *batch.Header, horizon int64) bool {
+	return horizon <= f.now && !f.keepDeletions && !f.endsLog(h)
+}
+
+// endsLog reports whether consumers may find no batch after h. Such a batch keeps its last record, because some clients
+// never reach the end of a log that ends without one.
+func (f *recordFilter) endsLog(h *batch.Header) bool { return h.NextOffset() == f.stableEnd }
 
 func (f *recordFilter) isLast(h *batch.Header) bool {
 	l, ok := f.lastBatches[h.ProducerID]
@@ -158,9 +167,10 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, setHorizon bool)
 			case offset >= f.to:
 				keep = true
 			case r.Key == nil: // drop a record without a key; it predates the compact cleanup policy
+				keep = f.endsLog(h) && offset == h.LastOffset()
 			case f.keys.latest(f.hashes[i]) > offset:
 			case r.Tombstone:
-				keep = !hasHorizon || !f.hasPassed(horizon)
+				keep = !hasHorizon || !f.mayRemoveDeletions(h, horizon)
 				tombstones = tombstones || keep
 				if !keep {
 					f.deletionsRemovedBelow = h.NextOffset()

@@ -12,6 +12,8 @@ type CleanState struct {
 	CleanBytes, CleanableBytes int64
 	// OverdueMillis is the oldest dirty record's age minus max.compaction.lag.ms, or 0 if that is negative.
 	OverdueMillis int64
+	// RollDue means that the active segment has exceeded max.compaction.lag.ms, so that Clean starts by rolling it.
+	RollDue bool
 }
 
 // DirtyRatio returns the fraction of dirty bytes, from 0 to 1, which is compared with min.cleanable.dirty.ratio.
@@ -24,6 +26,9 @@ func (s CleanState) DirtyRatio() float64 {
 
 // Due reports whether the log should be cleaned now (rule COMPACT-03 in kafka-rules.md).
 func (s CleanState) Due(cfg *LogConfig) bool {
+	if s.RollDue {
+		return true
+	}
 	return s.CleanableBytes > 0 && (s.OverdueMillis > 0 || s.DirtyRatio() > cfg.MinCleanableRatio)
 }
 
@@ -56,6 +61,7 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 	if from > v.start {
 		s.FirstDirty = max(s.FirstDirty, from, min(l.integrity.cleanedTo.Load(), v.leo))
 	}
+	s.RollDue = l.exceedsCompactionLag(now)
 	limit := l.lastStable(v)
 	first := v.floor(s.FirstDirty)
 	for _, c := range v.segments[:first] {
@@ -80,9 +86,9 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 		s.FirstUncleanable = v.endOf(i)
 		s.CleanableBytes += c.size.Load()
 		if cfg.MaxCompactionLagMillis < math.MaxInt64 {
-			if t := c.firstBatchMillis(); t > 0 {
-				oldest = min(oldest, t)
-			}
+			l.mu.Lock()
+			oldest = min(oldest, c.oldestMillis(now))
+			l.mu.Unlock()
 		}
 	}
 	// FirstUncleanable can be below FirstDirty, for example if FirstDirty lies in an offset gap at the end of a segment.
@@ -105,12 +111,18 @@ func (l *Log) lastStable(v *view) int64 {
 	return limit
 }
 
-// firstBatchMillis returns the timestamp of the segment's first batch, reading it from the file if it isn't cached.
-func (s *segment) firstBatchMillis() int64 {
-	s.log.mu.Lock()
-	defer s.log.mu.Unlock()
-	if s.firstMillis == noTimestamp {
-		s.readFirstMillis()
+// exceedsCompactionLag reports whether the active segment has a record that max.compaction.lag.ms no longer allows
+// there. In a quiet log, no append rolls it. The segment must be that old too, so that old timestamps cause at most one
+// roll per lag.
+func (l *Log) exceedsCompactionLag(now int64) bool {
+	cfg := l.cfg.Load()
+	if !cfg.Compact || cfg.MaxCompactionLagMillis == math.MaxInt64 {
+		return false
 	}
-	return s.firstMillis
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	v := l.view.Load()
+	s := v.active()
+	return v.size > 0 && now-max(s.oldestMillis(now), s.createdMillis) > cfg.MaxCompactionLagMillis
 }

@@ -175,6 +175,9 @@
 //   - Records of aborted transactions are removed.
 //   - The last batch of each active producer is retained, as an empty batch if all its records are removed.
 //
+// Unlike Kafka, Clean first rolls an active segment that exceeds max.compaction.lag.ms, and it never removes the last
+// record that consumers can read.
+//
 // Batches keep their offsets, so compaction leaves gaps: a read at a missing offset returns the next existing batch,
 // even if that is in a later segment. Adjacent segments that fit into one are merged, and a segment in which nothing
 // changes isn't rewritten.
