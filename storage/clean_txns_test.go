@@ -192,7 +192,7 @@ func TestClean_an_aborted_transaction_ends_even_if_its_marker_is_lost(t *testing
 
 func TestRecords_that_are_corrupt_may_be_transactional(t *testing.T) {
 	b := batch.NewBuilder().Append(1, nil, []byte("v")).Build()
-	records := Records{Chunks: []vfs.Chunk{{Bytes: b}}}
+	records := Records{Chunks: []vfs.Chunk{{Bytes: b}}, Bytes: int64(len(b))}
 	expect.Equal(t, "an intact batch may be transactional", records.MayBeTransactional(), false)
 	b[len(b)-1]++
 	expect.Equal(t, "a corrupt batch may be transactional", records.MayBeTransactional(), true)

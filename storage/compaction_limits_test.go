@@ -41,11 +41,11 @@ func TestCleanState_StopsAtTheHighWatermarkAndFollowsTheCompactionLags(t *testin
 		firstDirty, high, minLag, maxLag int64
 		want                             CleanState // in batches instead of bytes
 	}{
-		{0, 6, 0, never, CleanState{0, 6, 0, 6, 0}}, {2, 5, 0, never, CleanState{2, 4, 2, 2, 0}},
-		{6, 6, 0, 1, CleanState{6, 6, 6, 0, 0}}, {7, 6, 0, never, CleanState{0, 6, 0, 6, 0}},
-		{3, 3, 0, 1, CleanState{3, 3, 2, 0, 0}}, {0, 6, 15, never, CleanState{0, 4, 0, 4, 0}},
-		{0, 6, 16, never, CleanState{0, 2, 0, 2, 0}}, {2, 6, 0, 20, CleanState{2, 6, 2, 4, 5}},
-		{2, 6, 0, 25, CleanState{2, 6, 2, 4, 0}},
+		{0, 6, 0, never, CleanState{0, 6, 0, 6, 0, false}}, {2, 5, 0, never, CleanState{2, 4, 2, 2, 0, false}},
+		{6, 6, 0, 1, CleanState{6, 6, 6, 0, 0, false}}, {7, 6, 0, never, CleanState{0, 6, 0, 6, 0, false}},
+		{3, 3, 0, 1, CleanState{3, 3, 2, 0, 0, false}}, {0, 6, 15, never, CleanState{0, 4, 0, 4, 0, false}},
+		{0, 6, 16, never, CleanState{0, 2, 0, 2, 0, false}}, {2, 6, 0, 20, CleanState{2, 6, 2, 4, 5, false}},
+		{2, 6, 0, 25, CleanState{2, 6, 2, 4, 0, false}},
 	} {
 		o := keyedLog(t, "ab", "cd", "ef")
 		o.changeConfig(func(cfg *LogConfig) { cfg.MinCompactionLagMillis, cfg.MaxCompactionLagMillis = c.minLag, c.maxLag })

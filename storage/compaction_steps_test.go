@@ -25,6 +25,7 @@ func TestClean_KeepsExactlyTheMarkersAndBatchesThatAreNeeded(t *testing.T) {
 	testkit.Must(appendAsLeader(l, l.now, 0, OriginCoordinator, batch.EndTxnMarker(l.now, 4, 0, 9, 0)))
 	l.put(kv{"a", "3"}, kv{"b", ""})
 	l.newSegment()
+	l.put(kv{"c", "1"}) // the last batch would keep its tombstone
 
 	for _, step := range []struct {
 		after, read, kept int64
@@ -40,7 +41,7 @@ func TestClean_KeepsExactlyTheMarkersAndBatchesThatAreNeeded(t *testing.T) {
 		}
 		expect.Equal(t, fmt.Sprintf("records read after %d ms", step.after), r.RecordsRead, step.read)
 		expect.Equal(t, fmt.Sprintf("records kept after %d ms", step.after), r.RecordsKept, step.kept)
-		expect.Equal(t, fmt.Sprintf("records in each batch after %d ms", step.after), records, step.records)
+		expect.Equal(t, fmt.Sprintf("records in each batch after %d ms", step.after), records, append(step.records, 1))
 	}
 }
 

@@ -17,7 +17,7 @@ func untimedLog(t *testing.T) *cleanLog {
 	cfg.Delete, cfg.RetentionMillis = true, untimedRetentionMillis
 	l := &cleanLog{t: t, now: testNow}
 	fsys := vfs.NewMem(vfs.MemOptions{Now: func() time.Time { return time.UnixMilli(l.now) }})
-	testkit.Check(t, fsys.MkdirAll(testDir))
+	testkit.Check(t, fsys.MkdirAll("/data"))
 	l.Log = openTest(t, fsys, cfg, OpenOptions{})
 
 	for range 2 {

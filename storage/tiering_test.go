@@ -74,7 +74,7 @@ func TestRetainLocal_ignores_a_timestamp_in_the_future(t *testing.T) {
 	cfg := testConfig()
 	cfg.Tiering = TieringConfig{Enabled: true, LocalRetentionMillis: 1000, LocalRetentionBytes: -1}
 	l := openTest(t, testDirFS(t), cfg, OpenOptions{})
-	testkit.Must(appendAsLeader(l, testNow, 0, OriginClient, produce{size: 100}.batch()))
+	testkit.Must(appendAsLeader(l, created, 0, OriginClient, produce{size: 100}.batch()))
 	testkit.Must(l.RollActive(created, 0))
 	for age, want := range []int{999: 0, 1000: 1} {
 		expect.RequireEqual(t, fmt.Sprintf("segments deleted %d ms after the last write", age),
