@@ -40,6 +40,10 @@ func (l *Log) AppendBatches(rs []LeaderAppend, done []Appended) {
 	accepted := false
 	for i := 0; i < len(rs); {
 		if done[i].Err != nil {
+			// A known producer must not jump over this batch, which it may split and send again.
+			if h := &rs[i].Batch.Header; l.producers.producers[h.ProducerID] != nil {
+				l.recordRejectedBatch(rs[i].Origin, h)
+			}
 			i++
 			continue
 		}
@@ -68,9 +72,9 @@ func (l *Log) flushDue(cfg *LogConfig) bool {
 	return l.LogEndOffset()-l.DurableEndOffset() >= cfg.FlushMessages
 }
 
-// RecordRejectedBatch records that a client's batch was rejected with a retriable error. A log that has no state for a
-// producer normally accepts any sequence number. After this call, the log rejects that producer's batches with higher
-// sequence numbers until the producer has retried the rejected batch.
+// RecordRejectedBatch records that a client's batch was rejected with a retriable error. A log that doesn't know a
+// producer's next sequence number normally accepts any. After this call, the log rejects that producer's batches with
+// higher sequence numbers until the producer has retried the rejected batch.
 func (l *Log) RecordRejectedBatch(h *batch.Header) {
 	l.mu.Lock()
 	l.recordRejectedBatch(OriginClient, h)
@@ -78,8 +82,7 @@ func (l *Log) RecordRejectedBatch(h *batch.Header) {
 }
 
 func (l *Log) recordRejectedBatch(origin Origin, h *batch.Header) {
-	hasSequence := origin == OriginClient && h.HasProducerID() && h.BaseSequence != batch.NoSequence
-	if hasSequence && l.producers.producers[h.ProducerID] == nil {
+	if origin == OriginClient && h.HasProducerID() {
 		l.producers.recordExpectedSequence(h.ProducerID, h.ProducerEpoch, h.BaseSequence)
 	}
 }

@@ -142,7 +142,7 @@ func (l *Log) prepareLeaderAppend(r *LeaderAppend, cfg *LogConfig, b *validatedB
 				return l.acceptDuplicate(v, &b.Header, original)
 			}
 		}
-		if err := l.producers.check(r, &b.Header, b.marker, v.leo); err != nil {
+		if err := l.producers.check(r, &b.Header, b.marker, v.leo, l.removals(v, cfg)); err != nil {
 			return AppendInfo{}, l.appendError(err)
 		}
 	}

@@ -44,7 +44,8 @@
 //	            entries of 46 bytes (producer id int64, epoch int16, last sequence int32, last offset int64, offset
 //	            delta int32, timestamp int64, coordinator epoch int32, first offset of the open transaction int64).
 //	            Kafka writes one entry for each producer, its last batch. kbroker writes up to five, one for each batch
-//	            that is cached to detect duplicates, oldest first: Kafka reads the last entry, kbroker reads all
+//	            that is cached to detect duplicates, oldest first: Kafka reads the last entry, kbroker reads all. An
+//	            entry in front of those, with the last offset -1, has a doubt (producer_doubt.go) as its offset delta
 //	.deleted    appended to one of the names above: no longer part of the log, removed after file.delete.delay.ms
 //	.cleaned    appended to one of the first four: output of an unfinished compaction, removed at the next startup
 //	.swap       appended to one of the first four: output of a compaction that is replacing the old segments. It is valid

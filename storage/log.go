@@ -5,7 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -286,15 +285,13 @@ func (l *Log) LastOffsetOf(producerID int64) int64 {
 // producer's current state in the log, which the caller must pass as LeaderAppend.Verified when it appends the
 // transactional batch.
 //
-// sequence is the batch's base sequence, or batch.NoSequence. For a producer without state in the log, TxnPoint
+// sequence is the batch's base sequence, or batch.NoSequence. If the log doesn't know the next one, TxnPoint
 // remembers the lowest sequence number that it was given. This keeps the producer's batches in order: if the first
 // batch is rejected with a retriable error, later batches can't be appended ahead of it.
 func (l *Log) TxnPoint(producerID int64, epoch int16, sequence int32) (point TxnPoint, ongoing bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := l.producers.producers[producerID]
-	if p == nil && sequence != batch.NoSequence {
-		l.producers.recordExpectedSequence(producerID, epoch, sequence)
-	}
+	l.producers.recordExpectedSequence(producerID, epoch, sequence)
 	return p.point(), p != nil && p.epoch == epoch && p.inTxn()
 }

@@ -9,7 +9,7 @@ import (
 
 // check returns an error if a batch from a client or a coordinator must not be appended at offset. m is the batch's
 // transaction marker, or nil. It changes nothing.
-func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offset int64) error {
+func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offset int64, removed removals) error {
 	p := s.producers[h.ProducerID]
 	if r.Verified != nil {
 		if err := s.checkVerified(p, r.Verified, h, offset); err != nil {
@@ -29,7 +29,11 @@ func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offse
 	}
 
 	if r.Origin == OriginClient {
-		if err := s.checkSequence(p, h, offset); err != nil {
+		err := s.checkSequence(p, h, offset)
+		if err != nil && s.mayJumpTo(p, h, removed) {
+			err = s.checkFirstSequence(r, h, offset)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -56,13 +60,26 @@ func (s *producerState) checkVerified(p *producer, verified *TxnPoint, h *batch.
 	return nil
 }
 
-// checkNewProducer is check for a producer without state in this log. With two exceptions, such a producer may start at
-// any sequence number (IDEM-07).
+// checkNewProducer is check for a producer without state in this log.
 func (s *producerState) checkNewProducer(r *LeaderAppend, h *batch.Header, offset int64) error {
 	if h.IsControl() {
 		return nil // always accept a marker; apply evicts another producer if necessary
 	}
+	if err := s.checkFirstSequence(r, h, offset); err != nil {
+		return err
+	}
 
+	// A producer with an open transaction can't be evicted, so their number needs its own limit.
+	if h.IsTransactional() && s.atHardLimit(len(s.open)) {
+		return fmt.Errorf("%w: partition %v has %d open transactions, which is the limit", ErrTooManyProducers,
+			s.tp, len(s.open))
+	}
+	return nil
+}
+
+// checkFirstSequence checks a batch whose predecessor the log may not know. With two exceptions, it may have any
+// sequence number (IDEM-07).
+func (s *producerState) checkFirstSequence(r *LeaderAppend, h *batch.Header, offset int64) error {
 	// A producer that bumps its epoch for each transaction must start at sequence 0.
 	mustStartAtZero := r.Verified != nil && r.Verified.FromZero && h.IsTransactional()
 	if mustStartAtZero && h.BaseSequence != 0 {
@@ -80,12 +97,6 @@ func (s *producerState) checkNewProducer(r *LeaderAppend, h *batch.Header, offse
 			"%w: Out of order sequence number for producer %d at offset %d in partition %v: %d (incoming seq. number), %d "+
 				"(earliest seen sequence)",
 			ErrOutOfOrderSequence, h.ProducerID, offset, s.tp, h.BaseSequence, earliest.sequence)
-	}
-
-	// A producer with an open transaction can't be evicted, so their number needs its own limit.
-	if h.IsTransactional() && s.atHardLimit(len(s.open)) {
-		return fmt.Errorf("%w: partition %v has %d open transactions, which is the limit", ErrTooManyProducers,
-			s.tp, len(s.open))
 	}
 	return nil
 }
@@ -147,9 +158,12 @@ type expectedSequence struct {
 // its first successful append.
 const maxExpected = 1000
 
-// recordExpectedSequence records that a producer without records in this log has sent a batch with that sequence
-// (Kafka's VerificationStateEntry).
+// recordExpectedSequence records that a producer has sent a batch with that sequence, unless the log knows which one
+// comes next (Kafka's VerificationStateEntry).
 func (s *producerState) recordExpectedSequence(id int64, epoch int16, sequence int32) {
+	if sequence == batch.NoSequence || s.knowsNextSequence(id) {
+		return
+	}
 	if earliest, seen := s.expected[id]; seen {
 		isEarlier := epoch == earliest.epoch && sequence < earliest.sequence
 		if isEarlier || epoch > earliest.epoch {

@@ -71,6 +71,7 @@ func (s *producerState) expire(now int64, limit int) (more bool) {
 		p := s.idle.oldest
 		s.idle.remove(p)
 		delete(s.producers, p.id)
+		delete(s.expected, p.id) // it may stem from a duplicate, which no append follows
 	}
 	return true
 }

@@ -60,7 +60,7 @@ func replayUnless(canceled func() bool, l *Log, p *producerState, v *view, now i
 				return fmt.Errorf("%w: base offset %d is out of place", ErrInvalidBatch, h.BaseOffset)
 			}
 			next = h.NextOffset()
-			if h.BaseOffset < from || !h.HasProducerID() {
+			if h.BaseOffset < from {
 				return nil
 			}
 			var m *marker

@@ -62,7 +62,7 @@ func TestRecordRejectedBatch_AppliesOnlyToUnknownProducers(t *testing.T) {
 	} {
 		expect.ErrorIs(t, fmt.Sprintf("check of producer %d, epoch %d, sequence %d, origin %d", c.p.pid, c.p.epoch, c.p.seq,
 			c.origin),
-			l.producers.check(&LeaderAppend{Origin: c.origin}, producerHeader(1, c.p), nil, 1), c.want)
+			l.producers.check(&LeaderAppend{Origin: c.origin}, producerHeader(1, c.p), nil, 1, removals{}), c.want)
 	}
 }
 
@@ -81,11 +81,11 @@ func TestFirstUnstableOffset_FollowsMarkersAndTheHighWatermark(t *testing.T) {
 	_, err := appendAsLeader(l, testNow, 0, OriginClient, idem(0, 0, 1, 1).batch())
 	expect.ErrorIs(t, "a batch outside the open transaction", err, ErrInvalidTxnState)
 	expect.ErrorIs(t, "a marker without a new epoch", l.producers.check(&LeaderAppend{BumpedEpoch: true},
-		new(testkit.Must(batch.ParseHeader(batch.EndTxnMarker(0, 0, 0, batch.ControlAbort, 0)))), nil, 3),
+		new(testkit.Must(batch.ParseHeader(batch.EndTxnMarker(0, 0, 0, batch.ControlAbort, 0)))), nil, 3, removals{}),
 		ErrInvalidProducerEpoch)
 	expect.ErrorIs(t, "a batch of an open transaction, which needs no verification",
 		l.producers.check(&LeaderAppend{Verified: &TxnPoint{epoch: 9}},
-			producerHeader(3, txn(0, 0, 1)), nil, 3), nil)
+			producerHeader(3, txn(0, 0, 1)), nil, 3, removals{}), nil)
 
 	endTxn(t, l, 1, 0, batch.ControlCommit, 0)
 	wantFirstUnstable(t, "after the second transaction has ended", l, 0)

@@ -29,32 +29,41 @@ var errBadSnapshot = errors.New("malformed producer snapshot")
 // encode returns a snapshot in Kafka's format: version int16, CRC-32C uint32 of the rest, and an array of entries.
 // Kafka writes only a producer's last batch. kbroker also writes the older cached batches (see dedupWindow), as
 // separate entries before the entry for the last batch. Kafka reads only a producer's last entry. kbroker reads all of
-// them, so it still detects duplicates of those batches after a restart.
+// them, so it still detects duplicates of those batches after a restart. If there is doubt about a producer, its first
+// entry has no batch, and has the doubt in place of the offset delta. Kafka and older versions ignore that entry.
 func (s *producerState) encode() []byte {
 	n := 0
 	for _, p := range s.producers {
 		n += max(len(p.batches), 1)
+		if s.doubtAbout(p) != noDoubt {
+			n++
+		}
 	}
 	b := make([]byte, 0, snapshotHeaderSize+n*snapshotEntrySize)
 	b = binary.BigEndian.AppendUint16(b, snapshotVersion)
 	b = binary.BigEndian.AppendUint32(b, 0)
 	b = binary.BigEndian.AppendUint32(b, uint32(n))
 	for p := s.idle.oldest; p != nil; p = p.newer {
-		b = p.encode(b)
+		b = p.encode(b, s.doubtAbout(p))
 	}
 	for _, t := range s.open {
-		b = s.producers[t.producerID].encode(b)
+		p := s.producers[t.producerID]
+		b = p.encode(b, s.doubtAbout(p))
 	}
 	binary.BigEndian.PutUint32(b[2:], crc32.Checksum(b[6:], castagnoli))
 	return b
 }
 
-func (p *producer) encode(b []byte) []byte {
+func (p *producer) encode(b []byte, d doubt) []byte {
 	be := binary.BigEndian
 	batches := p.batches
 	if len(batches) == 0 {
 		last, _ := p.last()
 		batches = []batchMetadata{last}
+	}
+	if d != noDoubt {
+		note := batchMetadata{lastOffset: -1, timestamp: p.lastTimestamp, lastSequence: batch.NoSequence, delta: int32(d)}
+		batches = append([]batchMetadata{note}, batches...)
 	}
 	for i, sent := range batches {
 		timestamp, txn := sent.timestamp, int64(-1)
@@ -100,7 +109,7 @@ func (s *producerState) decode(b []byte, end, now int64) error {
 			timestamp: e.TimestampMillis}
 		p := producers[id]
 		if p == nil {
-			p = &producer{id: id, epoch: epoch}
+			p = &producer{id: id, epoch: epoch, doubt: e.doubt()}
 			producers[id] = p
 			inOrder = append(inOrder, p)
 		}
@@ -137,6 +146,14 @@ func (s *producerState) decode(b []byte, end, now int64) error {
 	})
 	s.publish()
 	return nil
+}
+
+// doubt returns the doubt that a producer's first entry records.
+func (e ProducerSnapshotEntry) doubt() doubt {
+	if e.LastOffset >= 0 || e.OffsetDelta <= 0 {
+		return noDoubt
+	}
+	return doubt(min(e.OffsetDelta, int32(doubtsEpoch)))
 }
 
 // save writes a snapshot at the current end offset, unless one exists. It then removes old snapshots. It keeps the most

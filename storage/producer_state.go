@@ -60,6 +60,7 @@ func (p TxnPoint) same(o TxnPoint) bool { return p.epoch == o.epoch && p.marker 
 type producer struct {
 	id               int64
 	epoch            int16
+	doubt            doubt // as of the last batch, marker or snapshot; see producerState.doubtAbout
 	coordinatorEpoch int32
 	lastTimestamp    int64 // timestamp of the last batch or marker
 	seenMillis       int64 // time of the last append or snapshot load; used for expiration
@@ -139,12 +140,14 @@ type producerState struct {
 	// The list open has the transactions without a marker. The list unreplicated has those whose marker isn't below the
 	// high watermark yet. Both are sorted by first offset.
 	open, unreplicated []openTxn
-	// expected maps producer IDs to the lowest sequence number seen, for each producer that has no records in this log
-	// yet. These numbers come from batches that are being verified with the transaction coordinator, or that were rejected
-	// with a retriable error. Batches with higher numbers are rejected, so that they can't overtake the first batch.
+	// expected maps producer IDs to the lowest sequence number seen, for each producer whose next one isn't known. These
+	// numbers come from batches that are being verified with the transaction coordinator, or that were rejected with a
+	// retriable error. Batches with higher numbers are rejected, so that they can't overtake the first batch.
 	expected map[int64]expectedSequence
 	// end is the offset after the last batch that was applied.
 	end int64
+	// gapEnd is the end of the last offset gap between the batches that were applied since the last reset, or 0.
+	gapEnd int64
 	// firstUnstable is the smallest first offset in open and unreplicated, or -1 if both are empty.
 	firstUnstable atomic.Int64
 	hasUnstable   atomic.Bool // whether unreplicated has entries
@@ -159,6 +162,7 @@ func (s *producerState) reset(end int64) {
 	s.producers, s.idle = nil, idleProducers{}
 	s.open, s.unreplicated = nil, nil
 	s.end = end
+	s.gapEnd = 0
 	s.publish()
 }
 
@@ -181,16 +185,18 @@ func (s *producerState) publish() {
 // apply updates the state for a batch that is in the log. m is the batch's transaction marker, or nil. If the batch
 // ends a transaction, it returns that transaction and the last stable offset to store in its transaction index entry.
 func (s *producerState) apply(now int64, h *batch.Header, m *marker) (txn completedTxn, lastStable int64, ends bool) {
-	s.end = h.NextOffset()
+	s.advancePast(h)
 	controlWithoutMarker := h.IsControl() && m == nil // for example, compaction has emptied it
 	if !h.HasProducerID() || controlWithoutMarker {
 		return completedTxn{}, 0, false
 	}
 
 	p := s.producers[h.ProducerID]
+	remaining := s.doubtAfter(p, h)
 	if p == nil {
 		p = s.addProducer(now, h)
 	}
+	p.doubt = remaining
 	if p.epoch != h.ProducerEpoch { // sequence numbers start again in each epoch
 		p.epoch = h.ProducerEpoch
 		p.batches = p.batches[:0]
@@ -213,7 +219,6 @@ func (s *producerState) addProducer(now int64, h *batch.Header) *producer {
 	}
 	p := &producer{id: h.ProducerID, epoch: h.ProducerEpoch, coordinatorEpoch: -1, txnFirstOffset: -1}
 	s.producers[h.ProducerID] = p
-	delete(s.expected, h.ProducerID)
 	s.expire(now, 2) // evict up to two idle producers per new one, so that they can't accumulate
 	return p
 }
@@ -223,6 +228,7 @@ func (s *producerState) addProducer(now int64, h *batch.Header) *producer {
 func (s *producerState) applyRecords(p *producer, h *batch.Header) {
 	p.add(batchMetadata{lastOffset: h.LastOffset(), timestamp: h.MaxTimestamp, lastSequence: h.LastSequence(),
 		delta: h.LastOffsetDelta})
+	delete(s.expected, p.id)
 
 	if h.IsTransactional() && !p.inTxn() {
 		p.txnFirstOffset = h.BaseOffset
