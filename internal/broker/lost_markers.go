@@ -2,7 +2,7 @@ package broker
 
 import "github.com/kbroker/kbroker/internal/txncoord"
 
-// startLostMarkers starts to end the transactions whose markers were lost with a segment.
+// startLostMarkers starts to end the transactions whose markers are lost.
 func (s *state) startLostMarkers() {
 	finder := &txncoord.Finder{NodeID: s.broker.cfg.NodeID, Local: s.transactions, Peers: s.queries,
 		Leaders: s.transactionCoordinators}
