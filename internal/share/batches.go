@@ -104,24 +104,3 @@ func ReadChunks(chunks []vfs.Chunk, b []byte, pos int64) error {
 	}
 	return io.ErrUnexpectedEOF
 }
-
-// sliceChunks returns the chunks that cover the byte range [from, to). It modifies chunks in place.
-func sliceChunks(chunks []vfs.Chunk, from, to int64) []vfs.Chunk {
-	kept := chunks[:0]
-	at := int64(0)
-	for _, c := range chunks {
-		n := c.Len()
-		first, end := max(from-at, 0), min(to-at, n)
-		at += n
-		if first >= end {
-			continue
-		}
-		if c.Bytes != nil {
-			c.Bytes = c.Bytes[first:end]
-		} else {
-			c.Off, c.N = c.Off+first, end-first
-		}
-		kept = append(kept, c)
-	}
-	return kept
-}

@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -262,7 +263,8 @@ func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 		got := p.acquire(&f, g, offset, r.LogStartOffset, found)
 		if len(got.Deliveries) > 0 {
 			from, to := found.byteRangeOf(got.Deliveries)
-			got.Records = storage.Records{Chunks: sliceChunks(r.Records.Chunks, from, to), Bytes: to - from,
+			chunks := vfs.ChunkList(r.Records.Chunks)
+			got.Records = storage.Records{Chunks: chunks.AppendRange(chunks[:0], from, to), Bytes: to - from,
 				Release: r.Records.Release}
 			return got, nil
 		}

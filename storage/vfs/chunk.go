@@ -45,7 +45,7 @@ func (f OpenChunkFile) WithOpen(use func(*os.File) error) error { return use(f.F
 // ChunkList is the concatenation of chunks.
 type ChunkList []Chunk
 
-// AppendRange appends to dst references to the list's bytes from pos up to end.
+// AppendRange appends to dst references to the list's bytes from pos up to end. dst may be l[:0].
 func (l ChunkList) AppendRange(dst []Chunk, pos, end int64) []Chunk {
 	for _, c := range l {
 		size := c.Len()
