@@ -207,7 +207,7 @@ func (q readRequest) fromFile(s *segment, h *handle, size, endOffset int64) (r R
 			return q.nothing(), true, nil
 		}
 	}
-	if s.integrity().mustVerifyRead(span.pos) {
+	if s.integrity().mustVerifyRead(q.offset, span) {
 		if err := s.limitToValid(h, size, OffsetRange{Start: q.offset, End: endOffset}, &span); err != nil {
 			return Records{}, false, err
 		}
@@ -284,6 +284,8 @@ func (s *segment) limitToValid(h *handle, size int64, offsets OffsetRange, span 
 		return fmt.Errorf("%w at position %d", ErrInvalidBatch, span.pos)
 	}
 
+	s.markRangeVerified(verifiedRange{bytes: byteRange{from: span.pos, end: validEnd},
+		offsets: OffsetRange{Start: offsets.Start, End: nextOffset}})
 	if validEnd < span.end {
 		*span = readSpan{pos: span.pos, end: validEnd, nextOffset: nextOffset}
 	}

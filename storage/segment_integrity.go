@@ -11,6 +11,8 @@ type segmentIntegrity struct {
 	verifiedMillis int64
 	// unverifiedBytes is how many bytes an earlier process wrote that reads must verify; see OpenOptions.VerifyReads.
 	unverifiedBytes int64
+	// verifiedByReads are the parts of those bytes that reads have verified since.
+	verifiedByReads verifiedRanges
 	// suspect makes reads verify all their batches, until Verify has checked the segment.
 	suspect bool
 	// wasRead is true if the segment has been read since its last verification started.
@@ -29,9 +31,12 @@ type segmentIntegrity struct {
 	staleState bool
 }
 
-// mustVerifyRead reports whether a read from a position has to check the batches that it returns.
-func (i *segmentIntegrity) mustVerifyRead(pos int64) bool {
-	return i.suspect || pos < i.unverifiedBytes
+// mustVerifyRead reports whether a read at an offset has to check the batches that it returns.
+func (i *segmentIntegrity) mustVerifyRead(offset int64, span readSpan) bool {
+	if i.suspect {
+		return true
+	}
+	return span.pos < i.unverifiedBytes && !i.verifiedByReads.cover(byteRange{from: span.pos, end: span.end}, offset)
 }
 
 // nothingKnown is the integrity of a segment without any transition.
@@ -79,6 +84,15 @@ func (s *segment) markRead() {
 	}
 }
 
+// markRangeVerified is for batches that a read has found valid. It says nothing about the rest of the segment.
+func (s *segment) markRangeVerified(r verifiedRange) {
+	s.transition(func(i *segmentIntegrity) {
+		if !i.suspect && i.unverifiedBytes > 0 {
+			i.verifiedByReads = i.verifiedByReads.with(r)
+		}
+	})
+}
+
 func (s *segment) markReplayed() { s.transition(func(i *segmentIntegrity) { i.replayed = true }) }
 
 func (s *segment) markSumsChecked() { s.transition(func(i *segmentIntegrity) { i.sumsChecked = true }) }
@@ -96,7 +110,10 @@ func (s *segment) takeUnrecognized() bool {
 // markSuspect is for a segment whose file has changed, or in which a read has found a bad batch.
 func (s *segment) markSuspect() {
 	if !s.log.manifest.Disabled() {
-		s.transition(func(i *segmentIntegrity) { i.suspect = true })
+		s.transition(func(i *segmentIntegrity) {
+			i.suspect = true
+			i.verifiedByReads = nil
+		})
 		s.log.integrity.hasSuspects.Store(true)
 		s.markUnrecognized()
 	}
@@ -115,6 +132,7 @@ func (s *segment) beginVerification() { s.transition(func(i *segmentIntegrity) {
 func (s *segment) markVerified(now int64) {
 	s.transition(func(i *segmentIntegrity) {
 		i.verifiedMillis, i.unverifiedBytes = now, 0
+		i.verifiedByReads = nil
 		i.suspect, i.timesUnverified = false, false
 	})
 }
