@@ -24,6 +24,8 @@ func (l *Log) awaitCleaning() {
 }
 
 func (l *Log) close(now int64) error {
+	l.unlinkMu.Lock()
+	defer l.unlinkMu.Unlock()
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
 	err := l.closeClean(now)
@@ -84,6 +86,8 @@ func (l *Log) closeFiles() {
 // be renamed.
 func (l *Log) Discard() {
 	defer l.awaitCleaning()
+	l.unlinkMu.Lock()
+	defer l.unlinkMu.Unlock()
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.syncMu.Lock()

@@ -18,6 +18,8 @@ func (c *Copy) Finish(now int64, swap func(Swap) error) (busy bool, err error) {
 		return true, nil // a compaction that started before the move is still running
 	}
 	defer l.cleanMu.Unlock()
+	l.unlinkMu.Lock()
+	defer l.unlinkMu.Unlock()
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.syncMu.Lock()

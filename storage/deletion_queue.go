@@ -14,7 +14,9 @@ type deletionQueue struct {
 	pending []pendingDeletion
 	// bytes is the total size of the files. It can be read without a lock.
 	bytes atomic.Int64
-	// refusal is why the last call of removeDue has left files that were due, or nil.
+	// unclosed has a reference to the open files of each segment that was just added, so that they aren't closed under mu.
+	unclosed []*handle
+	// refusal is why the last removal has left files that were due, or nil.
 	refusal error
 }
 
@@ -36,6 +38,9 @@ func (q *deletionQueue) add(d pendingDeletion) {
 // addSegment schedules the removal of a segment's renamed files. The segment must no longer be in the log's view.
 func (q *deletionQueue) addSegment(s *segment, dueMillis int64) (bytes int64) {
 	h := s.endLoanEarly()
+	if h != nil && h.ref() {
+		q.unclosed = append(q.unclosed, h)
+	}
 	bytes = s.size.Load() + s.indexBytes(true)
 	q.add(pendingDeletion{handle: h, files: pathsOf([]*segment{s}, suffixDeleted), bytes: bytes, dueMillis: dueMillis})
 	s.deleted.Store(true)
@@ -58,29 +63,25 @@ func (q *deletionQueue) replaceWith(other *deletionQueue) {
 	q.bytes.Store(other.bytes.Load())
 }
 
-// removeDue removes the files whose delay has elapsed and that have no readers, and returns their size.
-func (q *deletionQueue) removeDue(fsys vfs.FS, now int64) (bytes int64, failure error) {
-	q.refusal = nil
+// takeDue takes the files out of the queue whose delay has elapsed and that have no readers. Their bytes still count.
+func (q *deletionQueue) takeDue(now int64) (due []pendingDeletion) {
 	q.pending = slices.DeleteFunc(q.pending, func(d pendingDeletion) bool {
-		if failure != nil || !d.isDue(now) {
-			return false
+		isDue := d.isDue(now)
+		if isDue {
+			due = append(due, d)
 		}
-		err := removeReserved(fsys, d.files)
-		switch {
-		case err == nil:
-			bytes += d.bytes
-		case vfs.Unavailable(err):
-			q.refusal = err
-		default:
-			failure = err
-		}
-		return err == nil
+		return isDue
 	})
 	if len(q.pending) == 0 {
 		q.pending = nil
 	}
-	q.bytes.Add(-bytes)
-	return bytes, failure
+	return due
+}
+
+// takeUnclosed hands the references in unclosed to the caller.
+func (q *deletionQueue) takeUnclosed() (handles []*handle) {
+	handles, q.unclosed = q.unclosed, nil
+	return handles
 }
 
 var segmentFiles = [...]string{suffixLog, suffixIndex, suffixTimes, suffixTxns}
@@ -110,38 +111,4 @@ func (s *segment) renameForDeletion() (changed []string, err error) {
 		}
 	}
 	return changed, nil
-}
-
-// RemovalDue reports whether RemoveDeleted would remove something.
-func (l *Log) RemovalDue(now int64) bool {
-	if l.deletions.bytes.Load() == 0 {
-		return false
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.ContainsFunc(l.deletions.pending, func(d pendingDeletion) bool { return d.isDue(now) })
-}
-
-// RemoveDeleted removes the files of deleted segments whose delay has elapsed.
-func (l *Log) RemoveDeleted(now int64) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err := l.writable(); err != nil {
-		return err
-	}
-	return l.removeScheduled(now)
-}
-
-// removeScheduled is RemoveDeleted for a caller that holds mu.
-func (l *Log) removeScheduled(now int64) error {
-	warned := l.deletions.refusal != nil
-	bytes, err := l.deletions.removeDue(l.fs, now)
-	if cause := l.deletions.refusal; cause != nil && !warned {
-		l.warnSegmentInUse(cause)
-	}
-	l.dataDir.Load().bytes.Add(-bytes)
-	if err != nil {
-		return l.fail("removing a deleted segment", err)
-	}
-	return nil
 }

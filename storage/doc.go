@@ -12,11 +12,11 @@
 //	open files      file_cache.go, loan.go, in_use.go
 //	appending       append*.go, roll.go, zero_padding.go, leader_epochs.go
 //	syncing         sync*.go, segment_sync.go
-//	reading         read.go, placeholder.go, empty_batches.go
+//	reading         read.go, placeholder.go, empty_batches.go, verified_ranges.go
 //	producers       producer_*.go, log_snapshot.go, start_snapshot.go
 //	transactions    txn_*.go, aborted_txns.go, idle_txns.go
 //	deleting        retention.go, early_deletion.go, deletion_queue.go, log_start.go, truncation.go, tiering.go,
-//	                refused_deletions.go
+//	                unlink.go, refused_deletions.go
 //	startup         open*.go, lazy_dir.go, partition_*.go, manifest_*.go, outdated_files.go
 //	crash recovery  recovery.go, recover_segment.go, set_aside.go
 //	finding damage  verify.go, segment_scan.go, base_offsets.go, offset_sums.go, unreadable.go, fingerprints.go
@@ -159,8 +159,8 @@
 //
 // A Copy copies a log into another directory while appends and reads continue, then switches the log to that directory
 // while holding all of the log's locks. Callers keep using the same Log object. The locks are taken in this order:
-// cleanMu, startMu, syncMu, mu, then those of the Checkpointer. An empty file named move-complete marks a directory as
-// a complete copy.
+// cleanMu, unlinkMu, startMu, syncMu, mu, then those of the Checkpointer. An empty file named move-complete marks a
+// directory as a complete copy.
 //
 // # Compacting
 //

@@ -17,6 +17,7 @@ func (l *Log) ClosedSegment(i int, highWatermark int64) (newestMillis, bytes int
 // DropOldest frees disk space: it deletes up to n of the oldest closed segments below the high watermark, even if the
 // topic's retention would keep them. The next RemoveDeleted removes their files.
 func (l *Log) DropOldest(now, highWatermark int64, n int) (segments int, bytes int64, err error) {
+	defer l.pauseUnlinks()()
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.mu.Lock()

@@ -64,6 +64,9 @@ type Log struct {
 	// reference files that are being removed.
 	truncationSeq atomic.Int64
 
+	// unlinkMu is held while the files of the deletion queue are closed or unlinked, and by whatever must not overlap with
+	// that. It is taken before startMu.
+	unlinkMu sync.Mutex
 	// startMu serializes changes of the log start offset and segment deletions. It is taken before syncMu and mu, and is
 	// held until the change is durable.
 	startMu sync.Mutex

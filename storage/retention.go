@@ -17,14 +17,16 @@ import (
 // also removes the files of previously deleted segments once file.delete.delay.ms has elapsed. It returns the number of
 // deleted segments.
 func (l *Log) ApplyRetention(now, highWatermark int64) (deletedSegments int, err error) {
+	if err := l.RemoveDeleted(now); err != nil {
+		return 0, err
+	}
+
+	defer l.pauseUnlinks()()
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.writable(); err != nil {
-		return 0, err
-	}
-	if err := l.removeScheduled(now); err != nil {
 		return 0, err
 	}
 	n, err := l.deletableSegments(now, highWatermark)
@@ -305,10 +307,12 @@ func (l *Log) saveLogStart(offset int64) error {
 		}
 		v := l.view.Load()
 		if n := v.floor(offset); n > 0 {
-			if _, _, err := l.dropOldest(n, 0); err != nil {
-				return err
+			_, _, dropErr := l.dropOldest(n, 0)
+			unrefAll(l.deletions.takeUnclosed())
+			if dropErr != nil {
+				return dropErr
 			}
-			if err := l.removeScheduled(l.nowMillis); err != nil {
+			if err := l.removeForSpace(); err != nil {
 				return err
 			}
 			if v = l.view.Load(); v.start >= offset {

@@ -38,6 +38,7 @@ var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}
 // is in use. Otherwise it takes the log offline.
 func (c *cleaning) swapIn(s *segment, old []*segment, txns []AbortedTxn) error {
 	l := c.log
+	defer l.pauseUnlinks()()
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.syncMu.Lock()

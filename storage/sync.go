@@ -50,30 +50,34 @@ func (l *Log) sync(scope syncScope) error {
 	}
 
 	// Nothing has been marked as synced yet, so if this fails only because the disk is full, the next sync tries again.
-	if err := l.syncSmallFiles(segments); err != nil {
+	if err := l.writeSmallFiles(segments); err != nil {
 		l.mu.Unlock()
 		return l.fail("syncing", err)
 	}
 
 	// Take over what is unsynced, and release mu, so that appends continue during the fsyncs. They set the flags again.
-	dirty := takeDirty(segments)
-	dirUnsynced, dirCreatedChange := l.dirUnsynced, l.dirCreatedChange
-	l.dirUnsynced, l.dirCreatedChange = false, 0
+	files := l.takeUnsynced(segments)
 	l.mu.Unlock()
 
-	err := l.syncDirs(dirUnsynced, dirCreatedChange)
+	if err := syncTxnIndexes(files.txns); err != nil {
+		l.mu.Lock()
+		l.restoreUnsynced(files)
+		l.mu.Unlock()
+		return l.fail("syncing", err)
+	}
+
+	err := l.syncDirs(files.dir, files.dirCreated)
 	if vfs.OutOfDescriptors(err) { // no sync was attempted, so the next one starts over
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.dirUnsynced = l.dirUnsynced || dirUnsynced
-		l.dirCreatedChange = max(l.dirCreatedChange, dirCreatedChange)
-		return l.syncError(dirty, err)
+		l.restoreUnsynced(files)
+		return l.unavailable("syncing", err)
 	}
 	if err != nil {
 		return l.failStop("syncing", err)
 	}
 
-	if rest, err := syncSegments(dirty); err != nil {
+	if rest, err := syncSegments(files.dirty); err != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return l.syncError(rest, err)
@@ -114,9 +118,9 @@ func (l *Log) syncDirs(dirUnsynced bool, dirCreatedChange int64) error {
 	return nil
 }
 
-// syncSmallFiles syncs the leader epoch checkpoint and the transaction indexes if they have changed, because they must
-// be complete up to the recovery point. The files may be new, so it then sets dirUnsynced. The caller holds mu.
-func (l *Log) syncSmallFiles(segments []*segment) error {
+// writeSmallFiles syncs the leader epoch checkpoint and writes the transaction indexes if they have changed, because
+// they must be complete up to the recovery point. The caller holds mu.
+func (l *Log) writeSmallFiles(segments []*segment) error {
 	held.Check(&l.mu)
 	if l.epochs.needsSync() {
 		if err := l.epochs.sync(l.fs); err != nil {
@@ -132,17 +136,56 @@ func (l *Log) syncSmallFiles(segments []*segment) error {
 		if err := s.flushTxns(); err != nil {
 			return err
 		}
-		if !s.txns.unsynced {
-			continue
-		}
+	}
+	return nil
+}
 
-		if err := syncFile(l.fs, s.path(suffixTxns)); errors.Is(err, fs.ErrNotExist) {
+// unsyncedFiles is what a sync has taken over from a log.
+type unsyncedFiles struct {
+	dirty      []*segment // segments whose .log file must be synced
+	txns       []*segment // segments whose transaction index must be synced
+	dir        bool       // whether the directory must be synced
+	dirCreated int64      // Log.dirCreatedChange
+}
+
+// takeUnsynced clears the flags of what is unsynced. The caller holds mu, and must sync the files or restore the flags.
+func (l *Log) takeUnsynced(segments []*segment) unsyncedFiles {
+	held.Check(&l.mu)
+	files := unsyncedFiles{dirty: takeDirty(segments), dir: l.dirUnsynced, dirCreated: l.dirCreatedChange}
+	l.dirUnsynced, l.dirCreatedChange = false, 0
+	for _, s := range segments {
+		if s.txns.unsynced {
+			s.txns.unsynced = false
+			files.txns = append(files.txns, s)
+			files.dir = true // the file may be new
+		}
+	}
+	return files
+}
+
+// restoreUnsynced undoes takeUnsynced. The caller holds mu.
+func (l *Log) restoreUnsynced(files unsyncedFiles) {
+	held.Check(&l.mu)
+	for _, s := range files.dirty {
+		s.durability.dirty.Store(true)
+	}
+	for _, s := range files.txns {
+		s.txns.unsynced = true
+	}
+	l.dirUnsynced = l.dirUnsynced || files.dir
+	l.dirCreatedChange = max(l.dirCreatedChange, files.dirCreated)
+}
+
+// syncTxnIndexes syncs the segments' transaction indexes. Retention may be deleting the segments meanwhile.
+func syncTxnIndexes(segments []*segment) error {
+	for _, s := range segments {
+		switch err := syncFile(s.log.fs, s.path(suffixTxns)); {
+		case err == nil, s.wasRenamedForDeletion(err):
+		case errors.Is(err, fs.ErrNotExist):
 			s.markStaleState()
-		} else if err != nil {
+		default:
 			return err
 		}
-		s.txns.unsynced = false
-		l.dirUnsynced = true
 	}
 	return nil
 }

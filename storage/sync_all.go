@@ -37,14 +37,11 @@ func SyncLogs(logs []*Log, syncAll func(names []string) bool) {
 // pendingSync is a log sync that is waiting for the caller to sync the file system. The log's syncMu is held until end
 // is called.
 type pendingSync struct {
-	log        *Log
-	view       *view
-	dirty      []*segment
-	sizes      []int64    // sizes of the dirty segments, in bytes
-	txns       []*segment // segments whose transaction index must be synced
-	epochs     bool       // whether the leader epochs have to be synced
-	dir        bool       // whether the directory has to be synced
-	dirCreated int64
+	log  *Log
+	view *view
+	unsyncedFiles
+	sizes  []int64 // sizes of the dirty segments, in bytes
+	epochs bool    // whether the leader epochs have to be synced
 }
 
 // beginSync writes the files that Close would write, and records which files must be synced. It returns nil if there is
@@ -58,19 +55,11 @@ func beginSync(l *Log) *pendingSync {
 		l.syncMu.Unlock()
 		return nil
 	}
-	for _, s := range p.view.segments {
-		if s.txns.unsynced {
-			p.txns = append(p.txns, s)
-			s.txns.unsynced = false
-		}
-	}
-	p.dirty = takeDirty(p.view.segments)
+	p.unsyncedFiles = l.takeUnsynced(p.view.segments)
 	for _, s := range p.dirty {
 		p.sizes = append(p.sizes, s.size.Load())
 	}
 	p.epochs, l.epochs.unsynced = l.epochs.unsynced, false
-	p.dir, l.dirUnsynced = l.dirUnsynced, false
-	p.dirCreated, l.dirCreatedChange = l.dirCreatedChange, 0
 	return p
 }
 
@@ -134,13 +123,6 @@ func (p *pendingSync) end(done bool) {
 		l.durable.Store(max(l.durable.Load(), p.view.leo))
 		return
 	}
-	for _, s := range p.dirty {
-		s.durability.dirty.Store(true)
-	}
-	for _, s := range p.txns {
-		s.txns.unsynced = true
-	}
+	l.restoreUnsynced(p.unsyncedFiles)
 	l.epochs.unsynced = l.epochs.unsynced || p.epochs
-	l.dirUnsynced = l.dirUnsynced || p.dir
-	l.dirCreatedChange = max(l.dirCreatedChange, p.dirCreated)
 }

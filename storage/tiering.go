@@ -71,14 +71,16 @@ func (v *view) segmentInfo(i int, from int64) (info SegmentInfo, err error) {
 // copied and the active segment exceeds the local retention, RetainLocal rolls the active segment so that its records
 // can be copied too. For that, the age of its first batch counts.
 func (l *Log) RetainLocal(now, highWatermark, copied int64) (deletedSegments int, err error) {
+	if err := l.RemoveDeleted(now); err != nil {
+		return 0, err
+	}
+
+	defer l.pauseUnlinks()()
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.writable(); err != nil {
-		return 0, err
-	}
-	if err := l.removeScheduled(now); err != nil {
 		return 0, err
 	}
 	n, roll, err := l.deletableLocalSegments(now, highWatermark, copied)
