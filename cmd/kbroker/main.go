@@ -12,7 +12,6 @@ import (
 	"runtime"
 	"runtime/debug"
 
-	"github.com/kbroker/kbroker/cmd/kbroker/timerslack"
 	"github.com/kbroker/kbroker/cmd/kbroker/version"
 	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/base/text"
@@ -51,9 +50,6 @@ func main() {
 
 // runBroker runs a broker that has this process to itself, until ctx ends.
 func runBroker(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
-	if err := timerslack.Raise(ctx); err != nil {
-		log.Info("keeping the default timer slack, which takes more CPU time", "error", err)
-	}
 	defer runtime.KeepAlive(newBallast())
 	if cfg.Cluster != nil || cfg.ZooKeeper != nil {
 		defer notifySystemdAfter(log, clusterStartTimeout)()

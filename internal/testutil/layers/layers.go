@@ -103,7 +103,7 @@ var rules = []rule{
 	{"internal/testutil/configtest", []string{"internal/config internal/testutil/testkit"}},
 	{"internal/testutil/...", nil},
 	{"bench/...", nil},
-	{"bench/kperf", []string{"cmd/kbroker/timerslack"}},
+	{"bench/kperf", []string{"compat-tests/netproxy"}},
 	{"docs", nil},
 	{"packaging/...", nil},
 	{"compat-tests/...", []string{"internal/testutil/... internal/sim/history internal/objectstore/storetest", services}},
