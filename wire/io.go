@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/kbroker/kbroker/internal/base/tlsconn"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -23,8 +24,9 @@ func (c *Conn) attach() {
 // writePlain writes queued responses through net.Conn, without zero-copy. Files are read into a buffer first.
 func (c *Conn) writePlain(b *responseBatch) error {
 	b.addBufferedChunk()
-	if s, encrypted := c.nc.(*secureConn); encrypted {
-		return s.writeBatch(b)
+	switch c.nc.(type) {
+	case *secureConn, *tlsconn.Conn: // another broker's connection arrives after its handshake
+		return c.writeEncrypted(b)
 	}
 
 	for _, chunk := range b.chunks[b.sent:] {

@@ -80,7 +80,7 @@ func (c *Conn) readPlain() error {
 		n, err := c.nc.Read(space)
 		if n > 0 {
 			full := n == len(space)
-			if encrypted && secure.input.filled {
+			if encrypted && secure.filled() {
 				full = true // the encrypted bytes filled the space, and decryption has shrunk them
 			}
 			if !c.onBytesRead(n, full) {

@@ -9,11 +9,11 @@ import (
 	"io"
 	"net"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/base/tlsconn"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 	// closeNotifyTimeout limits how long Close waits to send the TLS close_notify alert to a peer that isn't reading.
 	closeNotifyTimeout = 100 * time.Millisecond
 	// tlsRecordBytes is the maximum payload of a TLS record.
-	tlsRecordBytes = 16 << 10
+	tlsRecordBytes = tlsconn.RecordBytes
 	// tlsOverheadBytes is room for the headers and authentication tags of the full records in the largest pooled buffer.
 	tlsOverheadBytes = 2 << 10
 )
@@ -59,19 +59,15 @@ func (l *encryptedListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &secureConn{Conn: nc, tls: l.tls, input: recordReader{Conn: nc}}
-	s.records.Conn = &s.input
-	return s, nil
+	return &secureConn{Conn: nc, tls: l.tls}, nil
 }
 
 // secureConn is a TLS connection. Deadlines are those of the underlying connection.
 type secureConn struct {
 	net.Conn // the underlying connection
 	tls      *TLS
-	input    recordReader
-	records  recordCoalescer
 	// session is nil until the handshake is complete. Only the reader sets it.
-	session atomic.Pointer[tls.Conn]
+	session atomic.Pointer[tlsconn.Conn]
 	conn    *Conn
 }
 
@@ -89,16 +85,22 @@ func (s *secureConn) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
-	return s.input.readDecrypted(session, p)
+	return session.Read(p)
+}
+
+// filled reports whether more input is likely waiting.
+func (s *secureConn) filled() bool {
+	session := s.session.Load()
+	return session != nil && session.Filled()
 }
 
 // handshake establishes the TLS session and sets the connection's principal.
-func (s *secureConn) handshake() (*tls.Conn, error) {
+func (s *secureConn) handshake() (*tlsconn.Conn, error) {
 	limit := s.tls.HandshakeTime
 	if limit <= 0 {
 		limit = defaultHandshakeTimeout
 	}
-	session := tls.Server(&s.records, s.tls.Config())
+	session := tlsconn.Server(promptCloser{s.Conn}, s.tls.Config())
 	if err := s.SetDeadline(time.Now().Add(limit)); err != nil {
 		return nil, err
 	}
@@ -164,153 +166,14 @@ func (s *secureConn) Close() error {
 // NetConn returns the underlying connection.
 func (s *secureConn) NetConn() net.Conn { return s.Conn }
 
-// writeBatch sends responses in full-size TLS records, several records per system call.
-func (s *secureConn) writeBatch(b *responseBatch) error {
-	defer s.conn.writeSince.Store(0)
-	for b.sent < len(b.chunks) {
-		s.conn.writeSince.Store(s.conn.srv.nanos())
-		// Wait for a slow peer before taking buffers, because thousands of connections may be waiting.
-		if b.exceeds(tlsRecordBytes) {
-			if err := s.conn.awaitSendSpace(); err != nil {
-				return err
-			}
-		}
-		if err := s.writeNext(b); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// exceeds reports whether more than n bytes of the chunks are unsent.
-func (b *responseBatch) exceeds(n int64) bool {
-	for i := b.sent; i < len(b.chunks) && n >= 0; i++ {
-		n -= b.chunks[i].Len()
-	}
-	return n < 0
-}
-
-// writeNext sends up to tlsWriteBytes of the chunks.
-func (s *secureConn) writeNext(b *responseBatch) error {
-	// Data that fills whole TLS records is written directly, without being copied into a buffer.
-	if p := b.chunks[b.sent].Bytes; len(p) >= tlsRecordBytes {
-		direct := min(len(p)/tlsRecordBytes*tlsRecordBytes, tlsWriteBytes)
-		b.advance(direct)
-		return s.writeRecords(b, p[:direct])
-	}
-
-	out := responseBuffers.Get().(*[tlsWriteBytes]byte)
-	defer responseBuffers.Put(out)
-	used := 0 // bytes in out
-	for b.sent < len(b.chunks) && used < tlsWriteBytes {
-		chunk, free := &b.chunks[b.sent], out[used:]
-		if fillsRecord := len(chunk.Bytes) >= tlsRecordBytes; fillsRecord {
-			// Copy only enough to fill the current TLS record. The following records are written directly.
-			if used%tlsRecordBytes == 0 {
-				break
-			}
-			free = free[:tlsRecordBytes-used%tlsRecordBytes]
-		}
-
-		free = free[:min(int64(len(free)), chunk.Len())]
-		if chunk.Bytes != nil {
-			copy(free, chunk.Bytes)
-		} else if err := readChunk(free, chunk); err != nil {
-			return err
-		}
-		b.advance(len(free))
-		used += len(free)
-	}
-	return s.writeRecords(b, out[:used])
-}
-
-// writeRecords encrypts p, which is a part of b, and sends its TLS records with one system call.
-func (s *secureConn) writeRecords(b *responseBatch, p []byte) error {
-	if b.bulk {
-		s.conn.srv.giveWay()
-	}
-
-	if len(p) <= tlsRecordBytes {
-		_, err := s.Write(p)
-		return err
-	}
-	s.records.gather()
-	_, err := s.Write(p)
-	return errors.Join(err, s.records.flush())
-}
-
-// tlsWriteBytes is the number of response bytes that are encrypted and sent at a time.
-const tlsWriteBytes = 4 * tlsRecordBytes
-
-// responseBuffers pools the buffers in which responses are assembled. An idle connection holds none.
-var responseBuffers = sync.Pool{New: func() any { return new([tlsWriteBytes]byte) }}
-
-// recordCoalescer is the connection that a tls.Conn writes to. It coalesces the TLS records of a response, each of
-// which would otherwise need a system call.
-type recordCoalescer struct {
-	net.Conn
-	mu       sync.Mutex
-	gathered *[gatheredBytes]byte // nil unless records are being coalesced
-	n        int                  // bytes in gathered
-}
-
-// gatheredBytes is the size of a buffer that can hold the TLS records for tlsWriteBytes bytes of responses.
-const gatheredBytes = tlsWriteBytes + tlsWriteBytes/tlsRecordBytes*128
-
-var gatheredBuffers = sync.Pool{New: func() any { return new([gatheredBytes]byte) }}
-
-func (r *recordCoalescer) gather() {
-	r.mu.Lock()
-	r.gathered = gatheredBuffers.Get().(*[gatheredBytes]byte)
-	r.mu.Unlock()
-}
-
-// flush writes the coalesced records.
-func (r *recordCoalescer) flush() error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.gathered == nil {
-		return nil
-	}
-	err := r.send()
-	gatheredBuffers.Put(r.gathered)
-	r.gathered = nil
-	return err
-}
-
-func (r *recordCoalescer) send() error {
-	if r.n == 0 {
-		return nil
-	}
-	_, err := r.Conn.Write(r.gathered[:r.n])
-	r.n = 0
-	return err
-}
-
-// Write writes a record, or buffers it until flush.
-func (r *recordCoalescer) Write(p []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.gathered == nil {
-		return r.Conn.Write(p)
-	}
-	if r.n+len(p) > len(r.gathered) {
-		if err := r.send(); err != nil {
-			return 0, err
-		}
-	}
-	if len(p) > len(r.gathered) {
-		return r.Conn.Write(p)
-	}
-	r.n += copy(r.gathered[r.n:], p)
-	return len(p), nil
-}
+// promptCloser is the connection below a TLS session.
+type promptCloser struct{ net.Conn }
 
 // SetWriteDeadline shortens the deadline that tls.Conn sets before it sends close_notify, because tls.Conn's timeout of
 // five seconds would delay the server's shutdown.
-func (r *recordCoalescer) SetWriteDeadline(t time.Time) error {
+func (c promptCloser) SetWriteDeadline(t time.Time) error {
 	if soon := time.Now().Add(closeNotifyTimeout); t.After(soon) {
 		t = soon
 	}
-	return r.Conn.SetWriteDeadline(t)
+	return c.Conn.SetWriteDeadline(t)
 }

@@ -14,8 +14,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/base/tlsconn"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // divertedConn is a connection whose reads or writes can be replaced after the handshake.
@@ -34,10 +36,10 @@ func (d *divertedConn) Write(p []byte) (int, error) { return d.write(p) }
 
 // tlsStream is a TLS session whose client writes to sent, from which the server reads.
 type tlsStream struct {
-	client, server *tls.Conn
-	socket         *divertedConn // the server's
-	input          recordReader
-	sent           bytes.Buffer
+	client *tls.Conn
+	server *tlsconn.Conn
+	socket *divertedConn // the server's
+	sent   bytes.Buffer
 }
 
 func newTLSStream(t *testing.T, version uint16) *tlsStream {
@@ -46,8 +48,7 @@ func newTLSStream(t *testing.T, version uint16) *tlsStream {
 	near, far := net.Pipe()
 	t.Cleanup(func() { _ = errors.Join(near.Close(), far.Close()) })
 	s := &tlsStream{socket: divertible(near)}
-	s.input.Conn = s.socket
-	s.server = tls.Server(&s.input, &tls.Config{Certificates: []tls.Certificate{certificate},
+	s.server = tlsconn.Server(s.socket, &tls.Config{Certificates: []tls.Certificate{certificate},
 		SessionTicketsDisabled: true})
 	out := divertible(far)
 	s.client = tls.Client(out, &tls.Config{RootCAs: trusted, ServerName: "broker", MaxVersion: version,
@@ -86,7 +87,7 @@ func TestTLS_input_is_intact_for_any_sizes_of_records_reads_and_buffers(t *testi
 		for err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			var n int
 			p := make([]byte, size())
-			n, err = s.input.readDecrypted(s.server, p)
+			n, err = s.server.Read(p)
 			got = append(got, p[:n]...)
 		}
 
@@ -105,7 +106,7 @@ func TestTLS_input_ends_before_a_corrupt_record(t *testing.T) {
 	}
 	s.sent.Bytes()[s.sent.Len()/2] ^= 1
 	p := make([]byte, 1000)
-	n, err := s.input.readDecrypted(s.server, p)
+	n, err := s.server.Read(p)
 	expect.Equal(t, "input before the corrupt record", string(p[:n]), "one")
 	if err == nil {
 		t.Error("reading a corrupt record: got no error, want one")
@@ -157,4 +158,21 @@ func TestTLS_the_holder_of_the_overdraft_reads_only_to_the_end_of_its_frame(t *t
 		reservation: reservation{hasOverdraft: true},
 	}}
 	expect.Equal(t, "bytes to read with 70,000 of 100,000 received", len(testkit.Must(c.readSpace())), 30_000)
+}
+
+func TestTLS_a_response_to_another_broker_takes_one_write(t *testing.T) {
+	s := newTLSStream(t, tls.VersionTLS13)
+	writes := 0
+	s.socket.write = func(p []byte) (int, error) {
+		writes++
+		return len(p), nil
+	}
+	var response responseBatch
+	for range 40 {
+		response.chunks = append(response.chunks, vfs.Chunk{Bytes: make([]byte, 1000)})
+	}
+
+	c := &Conn{nc: s.server, srv: New(Config{})}
+	testkit.Check(t, c.writePlain(&response))
+	expect.Equal(t, "writes for 40 chunks", writes, 1)
 }

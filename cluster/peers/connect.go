@@ -2,12 +2,13 @@ package peers
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/base/tlsconn"
 )
 
 // establishedConn is a connection whose hello (the first message; see the package documentation) was accepted.
@@ -33,7 +34,7 @@ func (p *Peers) secureServer(ctx context.Context, raw net.Conn) (net.Conn, error
 	if creds == nil {
 		return raw, nil
 	}
-	nc := tls.Server(raw, creds.server)
+	nc := tlsconn.Server(raw, creds.server)
 	return nc, nc.HandshakeContext(ctx)
 }
 
@@ -42,7 +43,7 @@ func (p *Peers) secureClient(ctx context.Context, raw net.Conn) (net.Conn, error
 	if creds == nil {
 		return raw, nil
 	}
-	nc := tls.Client(raw, creds.client)
+	nc := tlsconn.Client(raw, creds.client)
 	return nc, nc.HandshakeContext(ctx)
 }
 

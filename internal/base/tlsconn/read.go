@@ -1,4 +1,4 @@
-package wire
+package tlsconn
 
 import (
 	"crypto/tls"
@@ -7,8 +7,8 @@ import (
 	"net"
 )
 
-// tlsHeaderBytes is the size of a TLS record's header, whose last two bytes are the length of the rest.
-const tlsHeaderBytes = 5
+// headerBytes is the size of a TLS record's header, whose last two bytes are the length of the rest.
+const headerBytes = 5
 
 // recordReader is the connection that a tls.Conn reads from. By itself, a tls.Conn reads little more than one record
 // per system call and returns one record at a time, so pipelined requests couldn't share a write to the log or a write
@@ -20,7 +20,7 @@ type recordReader struct {
 	unread     []byte
 	// partialBytes is how much of an incomplete record the tls.Conn holds, and header is that record's header.
 	partialBytes int
-	header       [tlsHeaderBytes]byte
+	header       [headerBytes]byte
 	// filled reports whether the last read from the connection filled its buffer, so that more input is likely waiting.
 	filled bool
 }
@@ -93,7 +93,7 @@ func (r *recordReader) Read(p []byte) (int, error) {
 // advance counts the bytes at the start of input that belong to the current record, and returns their number.
 func (r *recordReader) advance(input []byte) int {
 	before := r.partialBytes
-	if before < tlsHeaderBytes {
+	if before < headerBytes {
 		r.partialBytes += copy(r.header[before:], input)
 	}
 	size := r.recordBytes()
@@ -104,8 +104,8 @@ func (r *recordReader) advance(input []byte) int {
 
 // recordBytes returns the size of the current record, or of a header while the size is unknown.
 func (r *recordReader) recordBytes() int {
-	if r.partialBytes < tlsHeaderBytes {
-		return tlsHeaderBytes
+	if r.partialBytes < headerBytes {
+		return headerBytes
 	}
-	return tlsHeaderBytes + int(binary.BigEndian.Uint16(r.header[tlsHeaderBytes-2:]))
+	return headerBytes + int(binary.BigEndian.Uint16(r.header[headerBytes-2:]))
 }
