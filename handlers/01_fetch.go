@@ -110,6 +110,8 @@ type fetchCall struct {
 	// don't end the wait for min_bytes (FETCH-07).
 	all  []fetchRow
 	rows []fetchRow // partitions that exist and may be read, in the order of the request
+
+	buffers *fetchBuffers // nil unless the entries are in pooled memory
 }
 
 func (h *Handlers) fetch(r *wire.Request) {
@@ -193,7 +195,7 @@ func (f *fetchCall) resolve(requested []fetchPartition, img *metadata.Image) {
 		code  int16
 	}
 	var unknownIDs, rejected []rejection
-	f.all = make([]fetchRow, len(requested))
+	f.all = f.newRows(len(requested))
 	readable := 0
 	for i := range requested {
 		fp := &requested[i]
@@ -461,5 +463,7 @@ func (f *fetchCall) respond() {
 		}
 	}
 	f.memory.Responding()
-	f.r.ReplyBody(f.body(sessionID, rows))
+	body := f.body(sessionID, rows)
+	f.dropEntries()
+	f.r.ReplyBody(body)
 }

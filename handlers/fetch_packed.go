@@ -44,7 +44,7 @@ func (p *parkedFetch) pack() {
 	if p.packed == nil {
 		p.packed = packRows(p.all, len(p.rows))
 	}
-	p.all, p.rows = nil, nil
+	p.dropEntries()
 }
 
 func packRows(all []fetchRow, found int) *packedFetch {
@@ -80,8 +80,8 @@ func (p *parkedFetch) unpack() {
 		return
 	}
 	k := p.packed
-	requested := make([]fetchPartition, len(k.rows))
-	p.all = make([]fetchRow, len(k.rows))
+	requested := p.newRequested(len(k.rows))[:len(k.rows)]
+	p.all = p.newRows(len(k.rows))
 	p.rows = p.all[:k.found:k.found]
 
 	i := 0

@@ -60,13 +60,25 @@ func (p *parkedFetch) Wake(more int64, mayServe bool) {
 		return // a poll is already scheduled
 	}
 
-	// Wake must not block, so it polls on this goroutine only if no other poll holds the mutex.
-	if mayServe && p.mu.TryLock() {
-		defer p.mu.Unlock()
-		p.pollLocked(false)
-		return
+	if !mayServe || !p.pollIfQuick() {
+		p.h.Host.Go(func() { p.poll(false) })
 	}
-	p.h.Host.Go(func() { p.poll(false) })
+}
+
+// maxQuickPollPartitions is the most partitions that a fetch reads within the request of the producer that wakes it.
+const maxQuickPollPartitions = 64
+
+// pollIfQuick polls on this goroutine, unless that would wait for another poll or read many partitions.
+func (p *parkedFetch) pollIfQuick() (polled bool) {
+	if !p.mu.TryLock() {
+		return false
+	}
+	defer p.mu.Unlock()
+	if p.isPacked() && p.packed.found > maxQuickPollPartitions {
+		return false
+	}
+	p.pollLocked(false)
+	return true
 }
 
 // OnTurn is called when there is memory for the fetch's records (wire.TurnWaiter).

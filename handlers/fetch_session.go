@@ -93,7 +93,7 @@ func (f *fetchCall) openSession(req *kmsg.FetchRequest, img *metadata.Image) (re
 		f.h.fetches.remove(req.SessionID)
 	}
 	f.ctx.creates = supportsSessions && req.SessionEpoch == initialEpoch
-	return fullFetch(req), 0
+	return f.fullFetch(req), 0
 }
 
 // continueSession is openSession for an incremental fetch.
@@ -119,7 +119,7 @@ func (f *fetchCall) continueSession(req *kmsg.FetchRequest, img *metadata.Image)
 	}
 	if len(s.partitions) == 0 { // a session without partitions is closed (SESS-10)
 		cache.remove(s.id)
-		return fullFetch(req), 0
+		return f.fullFetch(req), 0
 	}
 	now := f.h.Now()
 	if !cache.touch(s, len(s.partitions), now) {
@@ -148,40 +148,44 @@ func (f *fetchCall) continueSession(req *kmsg.FetchRequest, img *metadata.Image)
 
 // fullFetch lists the partitions in a request. If a partition is listed more than once, it keeps the position of its
 // first occurrence and gets the values of its last.
-func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
+func (f *fetchCall) fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 	n := 0
 	for i := range req.Topics {
 		n += len(req.Topics[i].Partitions)
 	}
-	requested := make([]fetchPartition, 0, n)
-	var indexes map[sessionKey]int // a small request is searched linearly, which allocates nothing
-	if n > maxLinearSearch {
-		indexes = make(map[sessionKey]int, n)
-	}
+	requested := f.newRequested(n)
 
+	topicNumbers := map[sessionKey]int32{}
 	for i := range req.Topics {
 		t := &req.Topics[i]
+		topic := sessionKey{topic: t.Topic, id: t.TopicID}
+		number, seen := topicNumbers[topic]
+		if !seen && len(t.Partitions) > 0 {
+			number = int32(i)
+			topicNumbers[topic] = number
+		}
+
 		for j := range t.Partitions {
 			fp := requestedPartition(t, &t.Partitions[j])
-			if at := indexOfPartition(requested, indexes, &fp); at >= 0 {
+			if at := f.earlierOccurrence(requested, number, &fp); at >= 0 {
 				requested[at] = fp
-				continue
+			} else {
+				requested = append(requested, fp)
 			}
-			if indexes != nil {
-				indexes[fp.key()] = len(requested)
-			}
-			requested = append(requested, fp)
 		}
 	}
 	return requested
 }
 
-// indexOfPartition returns the index of p in requested, or -1. If indexes is nil, it searches linearly.
-func indexOfPartition(requested []fetchPartition, indexes map[sessionKey]int, p *fetchPartition) int {
-	if indexes != nil {
-		if at, ok := indexes[p.key()]; ok {
+// earlierOccurrence returns the index of p in requested. If it returns -1, the caller must append p. A small request is
+// searched linearly, which allocates nothing.
+func (f *fetchCall) earlierOccurrence(requested []fetchPartition, topicNumber int32, p *fetchPartition) int {
+	if f.buffers != nil {
+		key := [2]int32{topicNumber, p.partition}
+		if at, ok := f.buffers.indexes[key]; ok {
 			return at
 		}
+		f.buffers.indexes[key] = len(requested)
 		return -1
 	}
 	return slices.IndexFunc(requested, func(other fetchPartition) bool {
