@@ -312,6 +312,9 @@ func (f *fetchCall) readRow(row *fetchRow, maxBytes int64, atLeastOne bool) {
 	case f.replicaID == consumerReplica && f.r.Version < fetchEmptyBatchesSince:
 		req.Memory = &f.memory
 		row.read, err = readSkippingEmptyBatches(row.part, req)
+	case f.replicaID == consumerReplica:
+		req.Memory = &f.memory
+		row.read, err = readThroughEmptyBatches(row.part, req)
 	default:
 		req.Memory = &f.memory
 		row.read, err = row.part.Read(req)

@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -10,12 +11,19 @@ import (
 // KafkaJS and kafka-go advance only when they receive a record. If a response has only batches that compaction has
 // emptied, KafkaJS repeats its fetch forever, and kafka-go rewinds. kafka-go also misparses adjacent empty batches.
 // Consumers with their Fetch versions therefore get an empty batch only if nothing follows it.
+//
+// Later versions get every batch, because cluster links fetch as consumers too. But librdkafka doubles its fetch size
+// for each response without a record, and fails at 1 GiB. So their responses don't end with a segment that has none.
 
 const (
 	// fetchEmptyBatchesSince is the first version whose consumers get all batches as they are stored.
 	fetchEmptyBatchesSince = 12
 	// emptyBatchProbeBytes is the size of the reads that search for the end of a run of empty batches.
 	emptyBatchProbeBytes = 64 << 10
+	// maxJoinedReads limits the segments in one response for a partition.
+	maxJoinedReads = 4096
+	// maxJoinedOffsets limits the offsets that those segments span, because a cluster link appends them to one segment.
+	maxJoinedOffsets = storage.MaxRelativeOffset / 2
 )
 
 // readSkippingEmptyBatches is like Partition.Read, but omits batches without records. If only those remain, it returns
@@ -73,4 +81,50 @@ func seekPastEmptyBatches(part Partition, req replica.ReadRequest, last storage.
 		last, next = offsets, read.Records.Next
 	}
 	return req.Offset, true
+}
+
+// readThroughEmptyBatches is like Partition.Read, but adds the batches of the following segments until one has a
+// record, within the same size limit.
+func readThroughEmptyBatches(part Partition, req replica.ReadRequest) (replica.ReadResult, error) {
+	read, err := part.Read(req)
+	if err != nil || !read.Records.HasOnlyEmptyBatches(req.Offset) {
+		return read, err
+	}
+
+	joined := read.Records
+	releases := []func(){joined.Release}
+	joined.Release = func() {
+		for _, release := range releases {
+			release()
+		}
+	}
+	rest := req
+	rest.AtLeastOne = false
+	rest.LastFetchedEpoch = -1 // it describes the client's position, which the first read has checked
+	for onlyEmpty := true; onlyEmpty && len(releases) < maxJoinedReads; {
+		rest.Offset, rest.MaxBytes = joined.Next, req.MaxBytes-joined.Bytes
+		next, err := part.Read(rest)
+		if errors.Is(err, replica.ErrRemotePending) {
+			joined.Release()
+			return next, err
+		}
+		if err != nil || next.Records.Bytes == 0 {
+			break // the next fetch gets any error
+		}
+		releases = append(releases, next.Records.Release)
+		if next.Records.Next-req.Offset > maxJoinedOffsets {
+			break
+		}
+
+		joined.Chunks = append(joined.Chunks, next.Records.Chunks...)
+		joined.Bytes += next.Records.Bytes
+		joined.Next = next.Records.Next
+		onlyEmpty = next.Records.HasOnlyEmptyBatches(rest.Offset)
+
+		// The last read has the latest offsets, and all aborted transactions that have records in the response.
+		next.OlderSegment = read.OlderSegment
+		read = next
+	}
+	read.Records = joined
+	return read, nil
 }

@@ -94,3 +94,15 @@ func TestFetch_sends_the_last_batch_if_only_empty_ones_remain(t *testing.T) {
 		}
 	})
 }
+
+func TestFetch_continues_behind_segments_without_records_from_version_12(t *testing.T) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
+		b.compacted(t, "e ee e re r/r")
+		for maxBytes, want := range map[int32][]int64{1: {0}, 3 * batch.HeaderSize: {0, 1, 2}, 1 << 20: {0, 1, 2, 3, 4, 5}} {
+			req := fetchOf(0, fetchTopicOf("t", 0, 0))
+			req.Topics[0].Partitions[0].PartitionMaxBytes = maxBytes
+			row := b.client.fetched(12, req)
+			expect.Equal(t, fmt.Sprintf("base offsets within %d bytes", maxBytes), batches(t, row.RecordBatches), want)
+		}
+	})
+}

@@ -51,6 +51,22 @@ func (r Records) WithoutEmptyBatches(offset int64) (Records, OffsetRange) {
 	return kept, offsets
 }
 
+// HasOnlyEmptyBatches reports whether r has batches, of which WithoutEmptyBatches would leave none. It reads nothing
+// unless r.MayHaveEmptyBatches is set.
+func (r Records) HasOnlyEmptyBatches(offset int64) bool {
+	if !r.MayHaveEmptyBatches {
+		return false
+	}
+	w := newWalker(vfs.ChunkList(r.Chunks), 0, r.Bytes)
+	defer w.close()
+	for w.next() {
+		if !w.hasNoRecordFrom(offset) {
+			return false
+		}
+	}
+	return w.err == nil
+}
+
 // findRecordRuns returns the bytes and the offsets for WithoutEmptyBatches.
 func (r Records) findRecordRuns(offset int64) (runs []recordRun, offsets OffsetRange) {
 	w := newWalker(vfs.ChunkList(r.Chunks), 0, r.Bytes)
