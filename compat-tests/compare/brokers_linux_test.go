@@ -80,6 +80,12 @@ func flagsOf(t *testing.T, w comparison.Workload) (args []string) {
 	if w.Budgets.MemoryMiB > 0 {
 		args = append(args, "--memory-budget", fmt.Sprintf("%dMiB", w.Budgets.MemoryMiB))
 	}
+	if w.Fsync {
+		args = append(args, "--durability", "fsync")
+	}
+	if w.TLS && w.Brokers > 1 {
+		args = append(args, "--cluster-key", "only-for-this-comparison")
+	}
 	if w.Storage == comparison.Tiered {
 		args = append(args, "--tiered-storage", t.TempDir())
 	}

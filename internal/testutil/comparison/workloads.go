@@ -51,7 +51,8 @@ type Choices struct {
 	Budgets      Budgets
 	LargeFetches bool // of LargeFetchBytes, instead of the client's defaults
 	Brokers      int
-	TLS          bool
+	TLS          bool // for clients, and with a cluster key between brokers
+	Fsync        bool
 }
 
 const (
@@ -98,12 +99,13 @@ var loads = map[Pace]Load{
 // pairwise has each pair of choices at least once. No table with fewer rows can, since two choices have three values.
 var pairwise = []Choices{
 	{Storage: Disk, Pace: Quick, Consumer: Share, Budgets: ample, LargeFetches: true, Brokers: 1},
-	{Storage: Disk, Pace: SlowLink, Consumer: ReadCommitted, Budgets: small, Brokers: 1},
-	{Storage: Disk, Pace: Paused, Consumer: Plain, Budgets: ample, Brokers: 3, TLS: true},
+	{Storage: Disk, Pace: SlowLink, Consumer: ReadCommitted, Budgets: small, Brokers: 1, Fsync: true},
+	{Storage: Disk, Pace: Paused, Consumer: Plain, Budgets: ample, Brokers: 3, TLS: true, Fsync: true},
 	{Storage: Memory, Pace: Quick, Consumer: Plain, Budgets: small, Brokers: 3},
-	{Storage: Memory, Pace: SlowLink, Consumer: Share, Budgets: ample, LargeFetches: true, Brokers: 3, TLS: true},
+	{Storage: Memory, Pace: SlowLink, Consumer: Share, Budgets: ample, LargeFetches: true, Brokers: 3, TLS: true,
+		Fsync: true},
 	{Storage: Memory, Pace: Paused, Consumer: ReadCommitted, Budgets: small, LargeFetches: true, Brokers: 1, TLS: true},
-	{Storage: Tiered, Pace: Quick, Consumer: ReadCommitted, Budgets: ample, Brokers: 3, TLS: true},
+	{Storage: Tiered, Pace: Quick, Consumer: ReadCommitted, Budgets: ample, Brokers: 3, TLS: true, Fsync: true},
 	{Storage: Tiered, Pace: SlowLink, Consumer: Plain, Budgets: small, LargeFetches: true, Brokers: 1},
 	{Storage: Tiered, Pace: Paused, Consumer: Share, Budgets: small, Brokers: 1},
 }
@@ -137,7 +139,7 @@ func Workloads() (all []Workload) {
 	return append(all, regressions...)
 }
 
-// name leaves out the usual choices: ample budgets, default fetches, one broker and plaintext.
+// name leaves out the usual choices: ample budgets, default fetches, one broker, plaintext and --durability os.
 func (c Choices) name() string {
 	words := []string{string(c.Storage), string(c.Pace), string(c.Consumer)}
 	if c.Budgets == small {
@@ -151,6 +153,9 @@ func (c Choices) name() string {
 	}
 	if c.TLS {
 		words = append(words, "tls")
+	}
+	if c.Fsync {
+		words = append(words, "fsync")
 	}
 	return strings.Join(words, "-")
 }

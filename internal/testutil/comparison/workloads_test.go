@@ -15,6 +15,7 @@ func TestPairwise_covers_each_pair_of_choices(t *testing.T) {
 		{"large fetches", []any{false, true}, func(c Choices) any { return c.LargeFetches }},
 		{"brokers", []any{1, 3}, func(c Choices) any { return c.Brokers }},
 		{"TLS", []any{false, true}, func(c Choices) any { return c.TLS }},
+		{"fsync", []any{false, true}, func(c Choices) any { return c.Fsync }},
 	}
 
 	for i, a := range choices {
