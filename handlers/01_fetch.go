@@ -18,8 +18,8 @@ import (
 // The partitions are read immediately, in order, within the request's size limits. The first partition with data
 // returns at least one batch, regardless of its size. If fewer than min_bytes are available and no partition has an
 // error, the fetch is parked for up to max_wait (fetch_parked.go). A parked fetch uses no goroutine; it is woken when
-// one of its partitions changes. Records are sent as they are stored (fetch_response.go), but consumers before v12
-// get no batches that compaction has emptied (fetch_empty_batches.go).
+// one of its partitions changes. Records are sent as they are stored (fetch_response.go), but some consumers get
+// no batches that compaction has emptied (fetch_empty_batches.go).
 //
 // A partition returns no records while they are being downloaded from tiered storage. Unless the other partitions
 // satisfy min_bytes, the fetch waits for the download. The timeout is then remote.fetch.max.wait.ms instead of max_wait
@@ -309,15 +309,9 @@ func (f *fetchCall) readRow(row *fetchRow, maxBytes int64, atLeastOne bool) {
 		row.read, err = f.readLegacy(row, req)
 	case f.replicaID == futureReplica && req.Offset < row.part.LocalLogStartOffset():
 		row.read, err = readMovedToTier(row.part, req)
-	case f.replicaID == consumerReplica && f.r.Version < fetchEmptyBatchesSince:
-		req.Memory = &f.memory
-		row.read, err = readSkippingEmptyBatches(row.part, req)
-	case f.replicaID == consumerReplica:
-		req.Memory = &f.memory
-		row.read, err = readThroughEmptyBatches(row.part, req)
 	default:
 		req.Memory = &f.memory
-		row.read, err = row.part.Read(req)
+		row.read, err = f.readBatches(row.part, req)
 	}
 
 	// Records that are in tiered storage are no error for the client. The fetch waits for their download, unless the

@@ -8,15 +8,15 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// KafkaJS and kafka-go advance only when they receive a record. If a response has only batches that compaction has
-// emptied, KafkaJS repeats its fetch forever, and kafka-go rewinds. kafka-go also misparses adjacent empty batches.
-// Consumers with their Fetch versions therefore get an empty batch only if nothing follows it.
+// Several clients fail at the batches that compaction has emptied:
 //
-// Later versions get every batch, because cluster links fetch as consumers too. But librdkafka doubles its fetch size
-// for each response without a record, and fails at 1 GiB. So their responses don't end with a segment that has none.
+//   - If a response has nothing else, KafkaJS repeats its fetch forever, and kafka-go rewinds. librdkafka doubles its
+//     fetch size each time, and fails at 1 GiB.
+//   - kafka-go misparses adjacent empty batches.
+//   - With read_committed, kafka-python and aiokafka fail at an empty control batch.
 
 const (
-	// fetchEmptyBatchesSince is the first version whose consumers get all batches as they are stored.
+	// fetchEmptyBatchesSince is the first version in which read_uncommitted consumers get all batches.
 	fetchEmptyBatchesSince = 12
 	// emptyBatchProbeBytes is the size of the reads that search for the end of a run of empty batches.
 	emptyBatchProbeBytes = 64 << 10
@@ -25,6 +25,18 @@ const (
 	// maxJoinedOffsets limits the offsets that those segments span, because a cluster link appends them to one segment.
 	maxJoinedOffsets = storage.MaxRelativeOffset / 2
 )
+
+// readBatches reads a partition in the way that suits the client. A cluster link needs every batch, and can't be told
+// from a read_uncommitted consumer with a recent version.
+func (f *fetchCall) readBatches(part Partition, req replica.ReadRequest) (replica.ReadResult, error) {
+	switch {
+	case f.replicaID != consumerReplica:
+		return part.Read(req)
+	case f.r.Version < fetchEmptyBatchesSince || f.isolation == replica.ReadCommitted:
+		return readSkippingEmptyBatches(part, req)
+	}
+	return readThroughEmptyBatches(part, req)
+}
 
 // readSkippingEmptyBatches is like Partition.Read, but omits batches without records. If only those remain, it returns
 // the last one, which takes other clients to the end of the log.
@@ -53,6 +65,7 @@ func readSkippingEmptyBatches(part Partition, req replica.ReadRequest) (replica.
 		}
 
 		read.Records.Release()
+		req.LastFetchedEpoch = -1 // it describes the client's position, which the first read has checked
 		req.Offset, onlyEmptyRemain = seekPastEmptyBatches(part, req, offsets, read.Records.Next)
 	}
 }
@@ -83,8 +96,8 @@ func seekPastEmptyBatches(part Partition, req replica.ReadRequest, last storage.
 	return req.Offset, true
 }
 
-// readThroughEmptyBatches is like Partition.Read, but adds the batches of the following segments until one has a
-// record, within the same size limit.
+// readThroughEmptyBatches is like a read_uncommitted Partition.Read, but adds the batches of the following segments
+// until one has a record, within the same size limit.
 func readThroughEmptyBatches(part Partition, req replica.ReadRequest) (replica.ReadResult, error) {
 	read, err := part.Read(req)
 	if err != nil || !read.Records.HasOnlyEmptyBatches(req.Offset) {
@@ -100,7 +113,7 @@ func readThroughEmptyBatches(part Partition, req replica.ReadRequest) (replica.R
 	}
 	rest := req
 	rest.AtLeastOne = false
-	rest.LastFetchedEpoch = -1 // it describes the client's position, which the first read has checked
+	rest.LastFetchedEpoch = -1
 	for onlyEmpty := true; onlyEmpty && len(releases) < maxJoinedReads; {
 		rest.Offset, rest.MaxBytes = joined.Next, req.MaxBytes-joined.Bytes
 		next, err := part.Read(rest)
@@ -121,7 +134,7 @@ func readThroughEmptyBatches(part Partition, req replica.ReadRequest) (replica.R
 		joined.Next = next.Records.Next
 		onlyEmpty = next.Records.HasOnlyEmptyBatches(rest.Offset)
 
-		// The last read has the latest offsets, and all aborted transactions that have records in the response.
+		// Only the last read's high watermark is sure to cover all batches.
 		next.OlderSegment = read.OlderSegment
 		read = next
 	}

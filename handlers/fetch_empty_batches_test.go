@@ -47,7 +47,7 @@ func (b *dataBroker) compacted(t *testing.T, layout string) *storage.Log {
 	return l
 }
 
-func TestFetch_omits_empty_batches_before_version_12(t *testing.T) {
+func TestFetch_omits_empty_batches_before_version_12_and_with_read_committed(t *testing.T) {
 	const all = 1 << 20
 	for _, c := range []struct {
 		name, layout string
@@ -71,11 +71,14 @@ func TestFetch_omits_empty_batches_before_version_12(t *testing.T) {
 				req.IsolationLevel = 1
 				req.Topics[0].Partitions[0].PartitionMaxBytes = c.maxBytes
 
-				for v := int16(4); v <= 11; v++ {
+				for v := int16(4); v <= 12; v++ {
 					row := b.client.fetched(v, req)
 					expect.Equal(t, fmt.Sprintf("base offsets in v%d", v), batches(t, row.RecordBatches), c.want)
 					expect.Equal(t, fmt.Sprintf("aborted transactions in v%d", v), len(row.AbortedTransactions), c.wantAborted)
 				}
+
+				req.IsolationLevel = 0
+				expect.Equal(t, "base offsets with read_uncommitted", batches(t, b.client.fetched(11, req).RecordBatches), c.want)
 				for i, offset := range batches(t, b.client.fetched(12, req).RecordBatches) {
 					expect.Equal(t, "base offset in v12", offset, c.offset+int64(i))
 				}
