@@ -1,7 +1,6 @@
 package handlers
 
 import (
-	"context"
 	"encoding/base64"
 	"strconv"
 	"strings"
@@ -104,12 +103,7 @@ func (f *coordinatorFinder) topic() *metadata.TopicInfo {
 	case coordinatorShare:
 		name = shareStateTopic
 	}
-	ctx, cancel := context.WithTimeout(f.h.Context, internalTopicTimeout)
-	defer cancel()
-	var err error
-	if f.info, err = f.h.ensureInternalTopic(ctx, name); err != nil && f.h.Context.Err() == nil {
-		f.h.Log.Warn("failed to create the coordinator's internal topic", "topic", name, "error", err)
-	}
+	f.info = f.h.coordinatorTopic(f.r, name)
 	return f.info
 }
 

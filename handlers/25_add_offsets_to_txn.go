@@ -8,15 +8,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AddOffsetsToTxn (key 25), versions 0 to 4, adds the group's partition of __consumer_offsets to the transaction.
+// AddOffsetsToTxn (key 25), versions 0 to 4, adds the group's partition of __consumer_offsets to the transaction. A
+// producer looks up the group's coordinator only afterwards, so this request may have to create that topic.
 //
 //	v2  PRODUCER_FENCED   v3  flexible   v4  TRANSACTION_ABORTABLE
 func (h *Handlers) addOffsetsToTxn(r *wire.Request) {
 	req := r.Body.(*kmsg.AddOffsetsToTxnRequest)
 	resp := req.ResponseKind().(*kmsg.AddOffsetsToTxnResponse)
-	tp := storage.TopicPartition{Topic: offsetsTopic, Partition: h.Groups.PartitionFor(req.Group)}
 	rejected := h.authorizeTxnOffsets(r, req.TransactionalID, req.Group)
-	if rejected == nil && h.Metadata.Image().Partition(tp.Topic, tp.Partition) == nil {
+	if rejected == nil && h.coordinatorTopic(r, offsetsTopic) == nil {
 		rejected = kerr.CoordinatorNotAvailable
 	}
 	if rejected != nil {
@@ -24,6 +24,8 @@ func (h *Handlers) addOffsetsToTxn(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
+
+	tp := storage.TopicPartition{Topic: offsetsTopic, Partition: h.Groups.PartitionFor(req.Group)}
 	h.Transactions.AddPartitions(&txncoord.AddPartitions{
 		ID: req.TransactionalID, Producer: txncoord.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
 		Partitions: []storage.TopicPartition{tp},
