@@ -56,14 +56,18 @@ func (h *Handlers) createTopics(r *wire.Request) {
 		return
 	}
 	layers := h.layers(h.Metadata.Image(), "")
-	for _, t := range append(result.([]metadata.CreatedTopic), atSources...) {
+	local := result.([]metadata.CreatedTopic)
+	for i, t := range append(local, atSources...) {
 		if !req.ValidateOnly {
 			h.logCreated(t, "on request")
 		}
 		row := newCreatedRow(t.Name)
 		row.ErrorCode, row.ErrorMessage = codeAndMessage(t.Err)
+		if t.Err == nil && !req.ValidateOnly && i < len(local) { // a link's source ignores the request's timeout
+			row.TopicID, row.ErrorCode = t.ID, changedTopicCode(req.TimeoutMillis)
+		}
 		switch {
-		case t.Err != nil:
+		case row.ErrorCode != 0:
 		case r.Version >= 5 && !h.mayTopic(r, kmsg.ACLOperationDescribeConfigs, t.Name):
 			row.TopicID, row.ConfigErrorCode = t.ID, kerr.TopicAuthorizationFailed.Code
 		default:

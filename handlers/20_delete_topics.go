@@ -29,7 +29,7 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 	switch {
 	case h.settings.deleteTopics:
 		op.Topics, rejected, err = h.deletable(r, requested, req.TimeoutMillis)
-		if err == nil && (len(op.Topics) > 0 || len(rejected) == 0 || req.TimeoutMillis <= 0) {
+		if err == nil && (len(op.Topics) > 0 || len(rejected) == 0 || h.adminWait(req.TimeoutMillis) == 0) {
 			result, err = h.submitWithQuota(r, req.TimeoutMillis, op)
 		}
 	case r.Version < 3:
@@ -52,6 +52,7 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 		row.Topic, row.TopicID = t.Name, t.ID
 		row.ErrorCode, row.ErrorMessage = codeAndMessage(t.Err)
 		if t.Err == nil {
+			row.ErrorCode = changedTopicCode(req.TimeoutMillis)
 			h.Log.Info("topic deleted", "topic", *t.Name)
 		}
 		resp.Topics = append(resp.Topics, row)

@@ -54,6 +54,9 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 		row := kmsg.NewCreatePartitionsResponseTopic()
 		row.Topic = t.Topic
 		row.ErrorCode, row.ErrorMessage = codeAndMessage(t.Err)
+		if t.Err == nil && !req.ValidateOnly {
+			row.ErrorCode = changedTopicCode(req.TimeoutMillis)
+		}
 		resp.Topics = append(resp.Topics, row)
 	}
 	r.Reply(resp)

@@ -12,6 +12,10 @@ import (
 // maxAdminWait is the longest time that an admin request waits for the controller, regardless of the request's timeout.
 const maxAdminWait = 2 * time.Minute
 
+// zooKeeperWriteWait is how long an admin request without a timeout waits for the controller, in the releases in which
+// it would wait for ZooKeeper.
+const zooKeeperWriteWait = 10 * time.Second
+
 // topicOperations and clusterOperations are the authorized-operations bit fields of a client that has all permissions.
 // Each bit is one of Kafka's AclOperation values (KIP-430). operationsOmitted is sent if the client didn't request the
 // field.
@@ -27,13 +31,36 @@ const (
 	invalidLowWatermark    int64 = -1
 )
 
-// submit submits an operation to the controller, and waits up to the request's timeout. If the timeout is zero or
-// negative, it returns a timeout error and changes nothing.
-func (h *Handlers) submit(timeoutMillis int32, op metadata.Operation) (any, error) {
+// adminWait returns how long an admin request with this timeout waits for the controller. If the timeout is zero or
+// negative, Kafka with KRaft changes nothing, whereas Kafka with ZooKeeper stores the change (rule META-38 in
+// kafka-rules.md).
+func (h *Handlers) adminWait(timeoutMillis int32) time.Duration {
+	if timeoutMillis > 0 {
+		return time.Duration(timeoutMillis) * time.Millisecond
+	}
+	if hasZooKeeper(h.Static.KafkaVersion()) {
+		return zooKeeperWriteWait
+	}
+	return 0
+}
+
+// changedTopicCode returns the error code for a topic that has been created, extended or deleted. A request without a
+// timeout doesn't wait for Kafka's brokers to apply the stored change, so it gets REQUEST_TIMED_OUT (META-38).
+func changedTopicCode(timeoutMillis int32) int16 {
 	if timeoutMillis <= 0 {
+		return kerr.RequestTimedOut.Code
+	}
+	return 0
+}
+
+// submit submits an operation to the controller, and waits for up to adminWait. If that is zero, it returns a timeout
+// error and changes nothing.
+func (h *Handlers) submit(timeoutMillis int32, op metadata.Operation) (any, error) {
+	wait := h.adminWait(timeoutMillis)
+	if wait == 0 {
 		return nil, kerr.RequestTimedOut
 	}
-	return h.submitWithin(time.Duration(timeoutMillis)*time.Millisecond, op)
+	return h.submitWithin(wait, op)
 }
 
 func (h *Handlers) submitWithin(timeout time.Duration, op metadata.Operation) (any, error) {

@@ -19,7 +19,7 @@ var strictQuotaSince = map[kmsg.Key]int16{kmsg.CreateTopics: 6, kmsg.CreateParti
 // submitWithQuota is like submit, but also enforces the controller mutation quota (rule QUOTA-09 in kafka-rules.md) on
 // operations that create or delete partitions. Topics that exceed the quota are rejected, and the others proceed.
 func (h *Handlers) submitWithQuota(r *wire.Request, timeoutMillis int32, op metadata.Operation) (any, error) {
-	if !h.quotas.Limits(quota.Mutations) || r.Internal() || timeoutMillis <= 0 {
+	if !h.quotas.Limits(quota.Mutations) || r.Internal() || h.adminWait(timeoutMillis) == 0 {
 		return h.submit(timeoutMillis, op)
 	}
 	m := mutationQuota{client: quotaClient(r), quotas: h.quotas, img: h.Metadata.Image(),

@@ -14,6 +14,9 @@ type maxVersionChange struct {
 	max   int16
 }
 
+// hasZooKeeper reports whether a release is emulated in ZooKeeper mode.
+func hasZooKeeper(release config.KafkaVersion) bool { return release < config.Kafka33 }
+
 // absent is used as the highest version of an API that a release doesn't support.
 const absent = -1
 

@@ -171,7 +171,42 @@ func topicBatches(l *diff.List) {
 		req.TimeoutMillis = 0
 		diff.Try(c, "timeout zero", 6, req)
 	})
+	l.Add("META/timeout_zero", "META-38", func(t *diff.T) { changesWithTimeout(t, 0) })
+	l.Add("META/timeout_negative", "META-38", func(t *diff.T) { changesWithTimeout(t, -1) })
 	moreMetadata(l)
+}
+
+// changesWithTimeout sends valid and invalid changes with a timeout that has already expired, and looks at their
+// effect.
+func changesWithTimeout(t *diff.T, millis int32) {
+	c := t.Dial()
+	grown, deleted := kit.NewTopic(t, c, "grown", 1), kit.NewTopic(t, c, "deleted", 1)
+	created, missing := t.Name("created"), t.Name("missing")
+
+	create := kit.CreateTopic(created, 1)
+	create.Topics = append(create.Topics, kit.CreateTopic(grown.Name, 1).Topics...)
+	grow := kmsg.NewPtrCreatePartitionsRequest()
+	grow.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: grown.Name, Count: 2}, {Topic: missing, Count: 2}}
+	remove := kit.DeleteTopic(deleted.Name, missing)
+	elect := kit.Elect(0, grown.Name, 0)
+	create.TimeoutMillis, grow.TimeoutMillis, remove.TimeoutMillis, elect.TimeoutMillis = millis, millis, millis, millis
+
+	create.ValidateOnly, grow.ValidateOnly = true, true
+	diff.Do(c, "validate create", 4, create)
+	diff.Do(c, "validate grow", 3, grow)
+	create.ValidateOnly, grow.ValidateOnly = false, false
+	diff.Do(c, "create", 7, create)
+	diff.Do(c, "grow", 3, grow)
+	diff.Do(c, "delete", 4, remove)
+	diff.Do(c, "elect", 2, elect)
+	move := kit.Reassign(grown.Name, 0, kit.NodeID(t, c))
+	move.TimeoutMillis = millis
+	diff.Do(c, "reassign", 0, move)
+
+	kit.NewTopic(t, c, "later", 1) // the controller applies changes in order
+	for _, name := range []string{created, grown.Name, deleted.Name} {
+		diff.Do(c, "afterwards", 5, kit.Metadata(name))
+	}
 }
 
 func moreMetadata(l *diff.List) {
