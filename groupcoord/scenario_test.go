@@ -207,7 +207,7 @@ func (d *driver) join(a scenario.Command) {
 	for _, p := range list(a.Text("protos", "range:m")) {
 		n, metadata, _ := strings.Cut(p, ":")
 		if topics, ok := strings.CutPrefix(metadata, "topics+"); ok {
-			metadata = subscription(strings.Split(topics, "+"), a.List("owns"))
+			metadata = subscription(strings.FieldsFunc(topics, func(r rune) bool { return r == '+' }), a.List("owns"))
 		}
 		r.Protocols = append(r.Protocols, kmsg.JoinGroupRequestProtocol{Name: n, Metadata: []byte(metadata)})
 	}

@@ -1,6 +1,7 @@
 package groupcoord
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/coord"
@@ -36,7 +37,7 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, newID st
 }
 
 // replaceInStableGroup replaces a static member without a rebalance, unless that changes the selected protocol
-// (CGRP-29).
+// (CGRP-29) or the member's topics.
 func (s *Shard) replaceInStableGroup(out *coord.Output, g *group, old, m *member, j *joinContext) {
 	replaced := g.metadata()
 	replaced.members = slices.Clone(g.members)
@@ -45,10 +46,16 @@ func (s *Shard) replaceInStableGroup(out *coord.Output, g *group, old, m *member
 		replaced.leader = m.id
 	}
 
-	selected, _ := selectProtocol(replaced.members)
-	if g.protocol == nil || selected != *g.protocol {
+	var reason string
+	switch selected, _ := selectProtocol(replaced.members); {
+	case g.protocol == nil || selected != *g.protocol:
+		reason = "static member changed its protocols"
+	case g.usesConsumerProtocol() && topicsChanged(old, m, selected):
+		reason = "static member changed its topics"
+	}
+	if reason != "" {
 		s.replaceMember(out, g, old, m, j.response)
-		s.prepareRebalance(out, g, "static member changed its protocols", "member", m.id, "client_reason", j.reason)
+		s.prepareRebalance(out, g, reason, "member", m.id, "client_reason", j.reason)
 		return
 	}
 
@@ -68,6 +75,19 @@ func (s *Shard) replaceInStableGroup(out *coord.Output, g *group, old, m *member
 		j.response.reply(out, g.replacementResponse(m, oldLeader, j.response.version, err))
 	}
 	s.writeGroup(out, g, groupRecord(g.id, replaced), onAppended, onDone)
+}
+
+// topicsChanged reports whether a consumer has restarted with another set of topics. Kafka doesn't check that, so its
+// group stays stable while no member reads a new topic.
+func topicsChanged(old, m *member, protocol string) bool {
+	before, after := map[string]struct{}{}, map[string]struct{}{}
+	if !addSubscription(before, old.metadata(protocol)) || !addSubscription(after, m.metadata(protocol)) {
+		return false
+	}
+	if len(after) == 0 { // a consumer with a pattern may join before it has metadata
+		return false
+	}
+	return !maps.Equal(before, after)
 }
 
 // replacementResponse returns the JoinGroup response for a static member that has rejoined without a rebalance.

@@ -242,14 +242,19 @@ func longLives(l *diff.List) {
 			kit.JoinStatic(old.Group, "", "i1", "range", kit.Subscription(t.Name("t"))))
 		m := kit.Member{Group: old.Group, ID: resp.MemberID, Generation: resp.Generation, Instance: new("i1")}
 		diff.Do(c, "sync", 5, kit.Sync(m, m.ID, "other"))
-		resp = diff.Do(c, "other subscription", v,
-			kit.JoinStatic(old.Group, "", "i1", "range", kit.Subscription(t.Name("t"), t.Name("u"))))
+		resp = diff.Do(c, "other metadata", v,
+			kit.JoinStatic(old.Group, "", "i1", "range", kit.Subscription(t.Name("t"), t.Name("t"))))
 		m.ID, m.Generation = resp.MemberID, resp.Generation
 		diff.Do(c, "sync again", 5, kit.Sync(m, m.ID, "third"))
 		diff.Do(c, "known id without instance", v, kit.Join(old.Group, m.ID, "range", kit.Subscription(t.Name("t"))))
 		diff.Do(c, "describe", 5, kit.DescribeGroup(old.Group))
 		diff.Do(c, "unknown id with the instance", v, kit.JoinStatic(old.Group, "stranger", "i1"))
 		diff.Do(c, "unknown id with a new instance", v, kit.JoinStatic(old.Group, "stranger", "i2"))
+	})
+	l.Each("CGRP/life/static_adds_a_topic", "CGRP-29", diff.Versions(5, 9), func(t *diff.T, v int16) {
+		c := t.Dial()
+		old := kit.JoinStaticAndSync(t, c, t.Name("g"), "i1", "range", kit.Subscription(t.Name("t")))
+		diff.Do(c, "join", v, kit.JoinStatic(old.Group, "", "i1", "range", kit.Subscription(t.Name("t"), t.Name("u"))))
 	})
 	l.Each("CGRP/life/leave_batches", "CGRP-26 CGRP-27", diff.Range(3, 5), func(t *diff.T, v int16) {
 		c1, c2 := t.Dial(), t.Dial()
