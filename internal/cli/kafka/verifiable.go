@@ -192,7 +192,7 @@ func (c *call) verifiableMember(props map[string]string, e *events) ([]kgo.Opt, 
 			e.print(name, "partitions", partitions)
 		}
 	}
-	opts := append(memberSettings(props), kgo.ConsumerGroup(c.text("group-id")), kgo.ConsumeTopics(c.text("topic")),
+	opts := append(memberSettings(props), kgo.ConsumerGroup(c.text("group-id")),
 		kgo.AllowAutoTopicCreation(), kgo.ConsumeResetOffset(begin), kgo.BlockRebalanceOnPoll(),
 		kgo.OnPartitionsAssigned(onRebalance("partitions_assigned")),
 		kgo.OnPartitionsRevoked(onRebalance("partitions_revoked")),
@@ -230,10 +230,14 @@ func (c *call) consumeVerifiably() error {
 	if err != nil {
 		return err
 	}
-	// Print this event before connecting, because the client joins the group as soon as it has connected.
 	e.print("startup_complete")
 	if err := c.connect(props, opts...); err != nil {
 		return err
+	}
+	if left != 0 {
+		onJoined := func() { e.print("partitions_assigned", "partitions", []any{}) }
+		c.awaitTopicAsMember(c.text("topic"), props["group.protocol"], onJoined)
+		c.client.AddConsumeTopics(c.text("topic"))
 	}
 	for left != 0 && err == nil && c.ctx.Err() == nil {
 		fetches := c.client.PollRecords(c.ctx, pollRecords)
