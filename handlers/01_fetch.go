@@ -357,16 +357,18 @@ func (row *fetchRow) endsWait(iso replica.Isolation) bool {
 		return true
 	}
 
-	// The fetch offset is in an inactive segment, or the log has rolled during the wait (FETCH-10).
-	if row.read.OlderSegment || row.read.EndSegment > row.endSegment {
-		return true
-	}
-
-	// The partition has more data than its size limit allows, so waiting would add nothing (FETCH-11).
 	readableEnd := row.read.HighWatermark
 	if iso == replica.ReadCommitted {
 		readableEnd = row.read.LastStableOffset
 	}
+
+	// The fetch offset is in an inactive segment, or the log has rolled during the wait (FETCH-10).
+	rolled := row.read.EndSegment > row.endSegment && row.request.offset < readableEnd
+	if row.read.OlderSegment || rolled {
+		return true
+	}
+
+	// The partition has more data than its size limit allows, so waiting would add nothing (FETCH-11).
 	return row.read.Records.Bytes > 0 && row.read.Records.Next < readableEnd
 }
 

@@ -257,3 +257,19 @@ func TestFetch_FETCH_34_AV_03_versions_of_old_formats_are_not_served(t *testing.
 		expect.Equal(t, "log end offset", b.logEnd("t", 0), 1)
 	})
 }
+
+func TestFetch_FETCH_10_a_roll_does_not_end_the_wait_while_nothing_is_readable(t *testing.T) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
+		b.create("t", 1, "segment.ms", "1")
+		b.fill("t", 0, 1)
+		req := fetchOf(8000, fetchTopicOf("t", 0, 1))
+		req.IsolationLevel = 1
+		w := send[*kmsg.FetchResponse](b.client, 11, req)
+
+		time.Sleep(time.Second)
+		b.append("t", 0, storage.OriginClient,
+			batch.NewBuilder().SetProducer(7, 0, 0).SetTransactional().Append(now(), nil, []byte("open")).Build())
+		_, took := w.get()
+		expect.Equal(t, "response time", took, 8*time.Second)
+	})
+}
