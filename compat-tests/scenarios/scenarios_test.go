@@ -36,9 +36,6 @@ import (
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
-// The tested releases, besides those in goservices/go.mod and package proc.
-const aiokafka, kafkaPython, kafkajs = "aiokafka==0.15.0", "kafka-python==3.0.13", "kafkajs@2.2.4"
-
 const (
 	// maxInstances is how many instances of a client's service run at the same time.
 	maxInstances = 16
@@ -62,10 +59,12 @@ func TestLibrdkafka(t *testing.T) {
 	startHost(t, nil, proc.Python(t), "billing.py", "librdkafka").testPairs(t, classic, consumer)
 }
 
-func TestKafkaPython(t *testing.T) { startPython(t, kafkaPython, "kafka-python").testPairs(t, classic) }
-func TestAiokafka(t *testing.T)    { startPython(t, aiokafka, "aiokafka").testPairs(t, classic) }
-func TestFranzGo(t *testing.T)     { startGo(t, "franz-go").testPairs(t, classic, consumer) }
-func TestSarama(t *testing.T)      { startGo(t, "sarama").testPairs(t, classic) }
+func TestKafkaPython(t *testing.T) {
+	startPython(t, proc.KafkaPython, "kafka-python").testPairs(t, classic)
+}
+func TestAiokafka(t *testing.T) { startPython(t, proc.Aiokafka, "aiokafka").testPairs(t, classic) }
+func TestFranzGo(t *testing.T)  { startGo(t, "franz-go").testPairs(t, classic, consumer) }
+func TestSarama(t *testing.T)   { startGo(t, "sarama").testPairs(t, classic) }
 
 func TestKafkaGo(t *testing.T) {
 	h := startGo(t, "kafka-go")
@@ -74,18 +73,11 @@ func TestKafkaGo(t *testing.T) {
 }
 
 func TestKafkaJS(t *testing.T) {
-	home := proc.Installed(t, kafkajs, func(home string) [][]string {
-		return [][]string{{"npm", "install", "--no-audit", "--no-fund", kafkajs, "--prefix", home}}
-	})
-	startHost(t, []string{"NODE_PATH=" + filepath.Join(home, "node_modules")}, "node", "billing.mjs").testPairs(t, classic)
+	startHost(t, []string{proc.NodePath(t, proc.KafkaJS)}, "node", "billing.mjs").testPairs(t, classic)
 }
 
 func startPython(t *testing.T, requirement, client string) *host {
-	python := proc.Python(t)
-	home := proc.Installed(t, requirement, func(home string) [][]string {
-		return [][]string{{python, "-m", "pip", "install", "--quiet", "--upgrade", requirement, "--target", home}}
-	})
-	return startHost(t, []string{"PYTHONPATH=" + home}, python, "billing.py", client)
+	return startHost(t, []string{proc.PythonPath(t, requirement)}, proc.Python(t), "billing.py", client)
 }
 
 func startGo(t *testing.T, client string) *host {
