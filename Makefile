@@ -33,11 +33,12 @@ COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed
 COMPAT_TEST = $(WITH_BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
 # The parts of the nightly run, and the suites that they divide among themselves. Each part has a job of its own on GitHub.
 NIGHTLY := $(addprefix nightly-,unit simulations race race-storage race-simulations api analyses first-run kdiff kafka-tests java \
-	clusters operations packages deployments clients installs background upgrade compare fuzz images)
+	clusters operations packages deployments old-logs client-suites clients installs background upgrade compare fuzz images)
 CLUSTER_SUITES := $(addprefix ./compat-tests/,chaos cluster crash scrub)
 OPERATION_SUITES := $(addprefix ./compat-tests/,backup follow monitoring routine)
 PACKAGE_SUITES := $(addprefix ./compat-tests/,sdk testcontainers)
 DEPLOYMENT_SUITES := $(addprefix ./compat-tests/,helm posted readme release)
+SUITES_WITH_OWN_PART := $(addprefix ./compat-tests/,java oldlogs clientsuites)
 LAST_RELEASE := d6a680ce
 # The commit whose brokers `make upgrade` replaces, and with which `make compare` compares.
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
@@ -153,9 +154,13 @@ nightly-packages: build kcat
 	$(COMPAT_TEST) $(PACKAGE_SUITES)
 nightly-deployments: build kcat packaging-test
 	$(COMPAT_TEST) $(DEPLOYMENT_SUITES)
+nightly-old-logs: build kcat
+	$(COMPAT_TEST) ./compat-tests/oldlogs
+nightly-client-suites: build
+	$(COMPAT_TEST) -timeout 50m ./compat-tests/clientsuites
 # This part has all other suites, so a new one can't be forgotten.
 nightly-clients: build kcat
-	$(COMPAT_TEST) $(filter-out ./compat-tests/java $(CLUSTER_SUITES) $(OPERATION_SUITES) $(PACKAGE_SUITES) $(DEPLOYMENT_SUITES),$(COMPAT))
+	$(COMPAT_TEST) $(filter-out $(SUITES_WITH_OWN_PART) $(CLUSTER_SUITES) $(OPERATION_SUITES) $(PACKAGE_SUITES) $(DEPLOYMENT_SUITES),$(COMPAT))
 nightly-installs: build
 	KBROKER_SDK_INSTALL=1 $(COMPAT_TEST) ./compat-tests/sdk -run Install
 nightly-background: build
@@ -175,9 +180,9 @@ api: ## compare the public Go API with that of each released commit, and run the
 test-first-run: ## make test as a new user runs it: without root, from an archive in a path with a space, beside a broker on port 9092
 	compat-tests/first_run.sh
 
-upgrade: build ## replace the brokers of an older commit (FROM) by this one, one after the other, while clients work
+upgrade: build kcat ## replace the brokers of an older commit (FROM) by this one, one after the other, while clients work
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; git archive $(FROM) | tar -x -C "$$dir" && (cd "$$dir" && $(GO) build -o released ./cmd/kbroker) && \
-	$(WITH_BIN) KBROKER_RELEASED_BIN="$$dir/released" $(GO) test -count=1 -v ./compat-tests/cluster ./compat-tests/backup ./compat-tests/routine ./compat-tests/posted -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
+	$(WITH_BIN) KBROKER_RELEASED_BIN="$$dir/released" $(GO) test -count=1 -timeout 30m -v ./compat-tests/cluster ./compat-tests/oldlogs ./compat-tests/backup ./compat-tests/routine ./compat-tests/posted -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
 
 compare: BASELINE = $(if $(filter file,$(origin FROM)),$(LAST_RELEASE),$(FROM))
 compare: build ## run the same workloads (all, or those that match ONLY) on this build and on the last release (or FROM), and fail if this one is clearly worse; needs Linux

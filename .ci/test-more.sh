@@ -51,7 +51,7 @@ raced=$(concurrent_packages | paste -sd ' ' -)
 part "other systems and the public API" nice -n 19 "$make" --keep-going cross api APIFLAGS=-short VET_SYSTEMS= &
 part "linters" nice -n 19 "$make" lint LINT_SHORT=1 &
 
-part "real processes" process_tests ./compat-tests/{chaos,cluster,crash,scrub,program,testcontainers}
+part "real processes" process_tests ./compat-tests/{chaos,cluster,crash,scrub,program,testcontainers,oldlogs}
 part "slow tests" slow_tests
 part "race detector" "$make" race RACEFLAGS=-short RACED="$raced"
 wait
