@@ -38,7 +38,7 @@ func TestIdleProducer_continues_on_a_replica_that_missed_its_last_batch(t *testi
 }
 
 // expireProducers lowers producer.id.expiration.ms until the leader has evicted all producers. With the default back,
-// another replica can't pass a test by evicting them too.
+// another replica can't pass a test by evicting them too. That is stricter than a constant setting, and fails on Kafka.
 func (l *topicLog) expireProducers() {
 	set := func(millis string) {
 		change := []kadm.AlterConfig{{Name: "producer.id.expiration.ms", Value: &millis}}
