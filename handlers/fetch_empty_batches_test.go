@@ -27,7 +27,8 @@ func (b *dataBroker) compacted(t *testing.T, layout string) *storage.Log {
 		case 'r':
 			b.append("t", 0, storage.OriginClient, batch.NewBuilder().Append(now(), fmt.Append(nil, i), []byte("v")).Build())
 		case 'e': // compaction drops a record without a key, but keeps a producer's last batch
-			b.append("t", 0, storage.OriginClient, batch.NewBuilder().SetProducer(int64(i), 0, 0).Append(now(), nil, nil).Build())
+			b.append("t", 0, storage.OriginClient,
+				batch.NewBuilder().SetProducer(int64(i), 0, 0).Append(now(), nil, nil).Build())
 		case 'a':
 			b.append("t", 0, storage.OriginClient,
 				batch.NewBuilder().SetProducer(abortingProducer, 0, 0).SetTransactional().Append(now(), nil, nil).Build())

@@ -16,7 +16,8 @@ import (
 
 func TestCluster_an_unclean_election_ends_the_transactions_whose_markers_it_drops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := kbrokertest.StartCluster(t, 3, kbrokertest.NoPort(), kbrokertest.Set("transaction.state.log.num.partitions", "1"))
+		c := kbrokertest.StartCluster(t, 3, kbrokertest.NoPort(),
+			kbrokertest.Set("transaction.state.log.num.partitions", "1"))
 		dial := func(opts ...kgo.Opt) *kgo.Client { return bubbleClient(t, c.Addrs(), c.Dial, opts...) }
 		cl := dial()
 		testkit.CreateTopic(t, cl, "t", 1, 2, "min.insync.replicas=1", "unclean.leader.election.enable=true")
