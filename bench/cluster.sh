@@ -185,4 +185,4 @@ if wanted full-restart; then
   done
 fi
 echo
-jq -rs 'group_by([.what, .broker]) | .[] | (.[0].what + " " + .[0].broker + ":") as $head | [ .[] | to_entries[] | select(.value | type == "number") ] | group_by(.key) | map(.[0].key + " " + ((map(.value) | sort | .[length / 2 | floor]) | tostring)) | $head + " " + join(", ")' "$out"
+jq -rs -f bench/medians.jq "$out"
