@@ -31,6 +31,8 @@ type leader struct {
 	lagMillis int64
 	// unreachableMillis is Host.UnreachableMillis.
 	unreachableMillis int64
+	// registered is Host.Registered, and may be nil.
+	registered func() bool
 
 	epoch, partitionEpoch int32
 	// epochStart is the log end offset at the start of the leader epoch. All records acknowledged in earlier epochs are
@@ -280,6 +282,11 @@ func (l *leader) needsSyncBelow(offset int64) bool {
 func (l *leader) minReplicatedOffset(ownEnd int64) int64 {
 	if l.belowMinISR() {
 		return l.highWatermark // REPL-04
+	}
+	// A restarted broker finds itself the leader in old metadata. It doesn't know the maximal ISR, because the controller
+	// may have accepted a request of the previous process since, or may still accept one.
+	if len(l.members) > 0 && l.registered != nil && !l.registered() {
+		return l.highWatermark
 	}
 
 	lowest := ownEnd

@@ -77,7 +77,8 @@ func NewPartition(h *Host, tp storage.TopicPartition, id metadata.TopicID, info 
 	p := &Partition{tp: tp, key: replicaKey{id, tp.Partition}, host: h, stats: stats}
 	p.guard = truncationGuard{host: h, key: p.key, found: &p.found}
 	p.state.Store(p.nextState(nil, info, minInSyncReplicas))
-	p.leader = leader{self: h.NodeID, fsync: h.Fsync, lagMillis: h.LagMillis, unreachableMillis: h.UnreachableMillis}
+	p.leader = leader{self: h.NodeID, fsync: h.Fsync, lagMillis: h.LagMillis, unreachableMillis: h.UnreachableMillis,
+		registered: h.registered}
 	p.flusher = flusher{fsync: h.Fsync, later: func(afterMillis int64) { h.FlushLater(p, afterMillis) }}
 	p.host.notifyRoleChange(p)
 	return p

@@ -187,3 +187,9 @@ func TestBrokers_compaction_hides_no_divergence(t *testing.T) {
 	r := Run(Config{Seed: 10298, Compaction: true, SoundDisks: true})
 	expect.Equal(t, "violations", r.Violations, nil)
 }
+
+// The only in-sync replica asks to add a follower, and restarts before the controller has accepted that.
+func TestBrokers_a_restarted_leader_commits_nothing_before_it_has_registered(t *testing.T) {
+	r := Run(Config{Seed: 270123, Streams: true})
+	expect.Equal(t, "violations", r.Violations, nil)
+}
