@@ -83,6 +83,7 @@ type fetchRow struct {
 
 	wasRead    bool  // the partition has been read at least once without an error
 	endSegment int64 // the segment that held the last readable offset when the partition was first read
+	atEnd      readAtEnd
 }
 
 // hasRecords reports whether the entry has records.
@@ -273,7 +274,7 @@ func (f *fetchCall) read() {
 		if selectsReplica && row.hasPreferred {
 			f.readRow(row, 0, false) // only the offsets: the consumer must read from the preferred replica (FETCH-26)
 		} else {
-			f.readRow(row, max(limit, 0), atLeastOne)
+			f.readRowIfChanged(row, max(limit, 0), atLeastOne)
 		}
 
 		if limit < 0 && row.hasRecords() { // with a negative limit, not even one batch may be sent

@@ -60,6 +60,8 @@ type Partition interface {
 	// Watch registers w to be woken whenever there may be more records to read. Unwatch unregisters it.
 	Watch(w replica.Watcher)
 	Unwatch(w replica.Watcher)
+	// Changes counts the changes that wake those watchers, whether or not there are any.
+	Changes() uint32
 	// WatchEnd registers w to be woken whenever there may be new data for a follower. UnwatchEnd unregisters it.
 	WatchEnd(w replica.Watcher)
 	UnwatchEnd(w replica.Watcher)

@@ -22,6 +22,7 @@ type packedRow struct {
 	part               Partition
 	offset             int64
 	endSegment         int64
+	atEnd              readAtEnd
 	partition          int32
 	maxBytes           int32
 	currentLeaderEpoch int32
@@ -68,7 +69,7 @@ func packRows(all []fetchRow, found int) *packedFetch {
 		k.rows[i] = packedRow{
 			part: row.part, offset: row.request.offset, endSegment: row.endSegment, partition: row.request.partition,
 			maxBytes: row.request.maxBytes, currentLeaderEpoch: row.request.currentLeaderEpoch,
-			lastFetchedEpoch: row.request.lastFetchedEpoch,
+			lastFetchedEpoch: row.request.lastFetchedEpoch, atEnd: row.atEnd,
 		}
 	}
 	return k
@@ -91,7 +92,7 @@ func (p *parkedFetch) unpack() {
 			requested[i] = packed.request(run.first)
 			p.all[i] = fetchRow{
 				request: &requested[i], part: packed.part, code: run.code, endSegment: packed.endSegment,
-				wasRead: i < k.found,
+				wasRead: i < k.found, atEnd: packed.atEnd,
 			}
 			if i >= k.found {
 				p.all[i].read.Aborted = []storage.AbortedTxn{} // the same value that resolve sets

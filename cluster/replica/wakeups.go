@@ -85,6 +85,9 @@ func (p *Partition) Unwatch(w Watcher) {
 	p.mu.Unlock()
 }
 
+// Changes returns a number that differs after each change of the partition's offsets or state that wakes its watchers.
+func (p *Partition) Changes() uint32 { return p.watchers.changes.Load() }
+
 // WatchEnd registers w to be woken when a follower's fetch may have a new result, for example because the log has grown
 // or the high watermark has moved. The registration lasts until UnwatchEnd is called. WatchEnd is idempotent.
 func (p *Partition) WatchEnd(w Watcher) {

@@ -1,6 +1,9 @@
 package replica
 
-import "slices"
+import (
+	"slices"
+	"sync/atomic"
+)
 
 const (
 	// maxFewWatchers is how many watchers a set keeps in a slice.
@@ -14,10 +17,13 @@ type watchers struct {
 	// readers wait for committed records, followers for the log to grow, and starts for a follower's log start offset to
 	// change.
 	readers, followers, starts *watcherSet
+	// changes counts the calls of collect. It is read without the lock.
+	changes atomic.Uint32
 }
 
-// collect adds all watchers to those that w will wake.
+// collect adds all watchers to those that w will wake. The change must already be visible to readers.
 func (all *watchers) collect(w *wakeups) {
+	all.changes.Add(1)
 	all.readers.collect(w)
 	all.followers.collect(w)
 	all.starts.collect(w)
