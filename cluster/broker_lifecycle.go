@@ -261,14 +261,14 @@ func (n *Node) brokerState() quorum.BrokerState {
 }
 
 // newIncarnation returns the incarnation ID with which this process registers.
-func (n *Node) newIncarnation() metadata.TopicID {
-	if id := n.cfg.Succession.Incarnation; id != (metadata.TopicID{}) {
+func (n *Node) newIncarnation() metadata.IncarnationID {
+	if id := n.cfg.Succession.Incarnation; id != (metadata.IncarnationID{}) {
 		return id
 	}
 	if n.cfg.Instance != 0 {
 		return quorum.IncarnationOf(n.cfg.Instance)
 	}
-	return metadata.RandomUUIDs(n.cfg.Random)()
+	return metadata.IncarnationID(metadata.RandomUUIDs(n.cfg.Random)())
 }
 
 // newLifecycle returns the broker's lifecycle; nil for a standalone node or a dedicated controller.

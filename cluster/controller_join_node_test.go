@@ -15,11 +15,11 @@ func TestQuorum_an_empty_node_that_replaces_the_first_one_forms_no_quorum_of_its
 		_, b, _ := grown(t, net)
 		net.kill(1)
 		awaitFenced(t, b, 1)
-		a, err := b.Join(t.Context(), JoinRequest{NodeID: 1, Directory: metadata.TopicID{15: 9}, New: true})
+		a, err := b.Join(t.Context(), JoinRequest{NodeID: 1, Directory: metadata.DirectoryID{15: 9}, New: true})
 		expect.RequireNoError(t, "join of the empty node", err)
 		expect.RequireEqual(t, "initial voters in the response", a.Voters, []int32{1})
 
-		net.config = func(c *Config) { c.JoinedExisting, c.Directory = true, metadata.TopicID{15: 9} }
+		net.config = func(c *Config) { c.JoinedExisting, c.Directory = true, metadata.DirectoryID{15: 9} }
 		net.cutOff(1, true)
 		back := net.start(t, 1, newMem(), a.Voters...)
 		for range 2 {
@@ -47,13 +47,13 @@ func TestQuorum_an_empty_node_that_replaces_the_first_one_forms_no_quorum_of_its
 // Node ID 0 is as good as any other: an empty node that replaces a voter loses the voter's vote.
 func TestJoin_an_empty_node_that_replaces_node_0_starts_as_a_learner(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
-		net.config = func(c *Config) { c.Directory = metadata.TopicID{14: 1, 15: byte(c.NodeID)} }
+		net.config = func(c *Config) { c.Directory = metadata.DirectoryID{14: 1, 15: byte(c.NodeID)} }
 		one, two := net.start(t, 1, newMem(), 1, 2, 0), net.start(t, 2, newMem(), 1, 2, 0)
 		up(t, one, two, net.start(t, 0, newMem(), 1, 2, 0))
 		net.kill(0)
 		awaitFenced(t, one, 0)
 
-		directory := metadata.TopicID{15: 9}
+		directory := metadata.DirectoryID{15: 9}
 		_, err := one.Join(t.Context(), JoinRequest{NodeID: 0, Directory: directory, New: true})
 		expect.RequireNoError(t, "join of the empty node", err)
 		expect.RequireEqual(t, "learners after the join", one.describeQuorum().Learners, []int32{0})
@@ -71,10 +71,11 @@ func TestJoin_a_node_that_was_replaced_is_not_let_in_again(t *testing.T) {
 		net.kill(3)
 		awaitFenced(t, a, 3)
 
-		first, second := metadata.TopicID{15: 3}, metadata.TopicID{15: 9}
+		first, second := metadata.DirectoryID{15: 3}, metadata.DirectoryID{15: 9}
 		_, err := a.Join(t.Context(), JoinRequest{NodeID: 3, Directory: second, New: true})
 		expect.RequireNoError(t, "join of the replacement", err)
-		a.do(metadata.RegisterBroker{Broker: metadata.BrokerInfo{ID: 3, Directory: second, Incarnation: second}})
+		a.do(metadata.RegisterBroker{Broker: metadata.BrokerInfo{ID: 3, Directory: second,
+			Incarnation: metadata.IncarnationID(second)}})
 
 		_, err = a.Join(t.Context(), JoinRequest{NodeID: 3, Directory: first})
 		expect.ErrorIs(t, "join of the node that was replaced", err, ErrNodeIDTaken)
@@ -88,7 +89,7 @@ func TestJoin_a_voter_without_its_metadata_joins_as_a_new_node(t *testing.T) {
 		net.kill(3)
 		awaitFenced(t, a, 3)
 
-		_, err := a.Join(t.Context(), JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 3}, New: true})
+		_, err := a.Join(t.Context(), JoinRequest{NodeID: 3, Directory: metadata.DirectoryID{15: 3}, New: true})
 		expect.RequireNoError(t, "join of the voter without its metadata", err)
 		expect.RequireEqual(t, "learners after the join", a.describeQuorum().Learners, []int32{3})
 

@@ -43,7 +43,7 @@ func registered(t testing.TB, nodes ...*testNode) {
 // join lets a broker into the cluster and starts it.
 func (n *testNet) join(t testing.TB, at *testNode, id int32) *testNode {
 	t.Helper()
-	a, err := at.Join(t.Context(), JoinRequest{NodeID: id, Directory: metadata.TopicID{15: byte(id)}, Internal: "i:1",
+	a, err := at.Join(t.Context(), JoinRequest{NodeID: id, Directory: metadata.DirectoryID{15: byte(id)}, Internal: "i:1",
 		New: true})
 	testkit.Check(t, err)
 	return n.start(t, id, newMem(), a.Voters...)
@@ -160,7 +160,7 @@ func TestControllerOnly_the_only_controller_may_exit(t *testing.T) {
 func TestControllerOnly_an_empty_replacement_takes_over_the_node_ID_and_later_the_vote(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		controllers, a, _ := apart(t, net)
-		fresh := metadata.TopicID{15: 99}
+		fresh := metadata.DirectoryID{15: 99}
 		join := JoinRequest{NodeID: 3, Directory: fresh, Internal: "i:3", New: true}
 		_, err := a.Join(t.Context(), join)
 		expect.ErrorIs(t, "join with the ID of a running controller", err, ErrNodeIDTaken)

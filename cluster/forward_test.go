@@ -135,7 +135,7 @@ func TestDo_a_node_that_cannot_respond_yet_is_retried(t *testing.T) {
 				net.mu.Unlock()
 
 				a, err := requested.Join(context.Background(),
-					JoinRequest{NodeID: -1, Directory: metadata.TopicID{15: 9}, Internal: "127.0.0.1:1"})
+					JoinRequest{NodeID: -1, Directory: metadata.DirectoryID{15: 9}, Internal: "127.0.0.1:1"})
 				expect.ErrorIs(t, "join whose first three attempts fail", err, nil)
 				expect.Equal(t, "assigned node ID", a.NodeID, 4)
 				expect.Equal(t, "attempts", tries.Load(), 4)
@@ -143,7 +143,7 @@ func TestDo_a_node_that_cannot_respond_yet_is_retried(t *testing.T) {
 				early.Store(1 << 30)
 				ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 				defer cancel()
-				_, err = requested.Join(ctx, JoinRequest{NodeID: -1, Directory: metadata.TopicID{15: 8}})
+				_, err = requested.Join(ctx, JoinRequest{NodeID: -1, Directory: metadata.DirectoryID{15: 8}})
 				expect.ErrorIs(t, "join whose attempts all fail", err, quorum.ErrNoController)
 			})
 		})

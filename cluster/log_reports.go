@@ -28,7 +28,7 @@ const (
 // logReports is the state with which a broker in a cluster tells the controller what its logs hold.
 type logReports struct {
 	// incarnation identifies this process in its registration.
-	incarnation metadata.TopicID
+	incarnation metadata.IncarnationID
 	// epoch is this process's broker epoch, once the partitions reflect its registration. It is 0 before.
 	epoch atomic.Int64
 	// due is signaled when there may be something to report.
@@ -38,7 +38,7 @@ type logReports struct {
 }
 
 // setUpLogReports connects the partitions of a broker in a cluster to its reports.
-func (n *Node) setUpLogReports(incarnation metadata.TopicID) {
+func (n *Node) setUpLogReports(incarnation metadata.IncarnationID) {
 	r := &n.reports
 	r.incarnation, r.due = incarnation, make(chan struct{}, 1)
 	n.host.Registered = func() bool { return r.epoch.Load() != 0 }

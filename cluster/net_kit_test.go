@@ -127,7 +127,7 @@ func (n *testNet) startIn(t testing.TB, id int32, fs vfs.FS, dirs []string, vote
 	node, err := newNodeIn(t, fs, dirs, func(c *Config) {
 		c.NodeID, c.Voters, c.ClusterID = id, voters, "the-cluster-of-the-test"
 		c.Transport = testTransport{n, id}
-		c.Internal, c.Directory = fmt.Sprintf("127.0.0.1:%d", 9093+id), metadata.TopicID{15: byte(id)}
+		c.Internal, c.Directory = fmt.Sprintf("127.0.0.1:%d", 9093+id), metadata.DirectoryID{15: byte(id)}
 		c.Endpoints = []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "localhost", Port: 9092 + id}}
 		if n.config != nil {
 			n.config(c)

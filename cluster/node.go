@@ -87,7 +87,7 @@ type Config struct {
 	// Internal is the address at which other nodes reach this one, HOST:PORT.
 	Internal string
 	// Directory is the ID of the node's metadata directory.
-	Directory metadata.TopicID
+	Directory metadata.DirectoryID
 	// Clock provides the user-visible time, for timestamps, retention and expiration. If it is nil, the system clock is
 	// used. Inter-broker protocols always use the system clock.
 	Clock *clock.Clock

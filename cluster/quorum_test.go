@@ -103,7 +103,7 @@ func TestJoin_assigns_node_IDs_and_rejects_those_in_use(t *testing.T) {
 
 		join := func(wish int32, dir byte) JoinResponse {
 			t.Helper()
-			a, err := seed.Join(context.Background(), JoinRequest{NodeID: wish, Directory: metadata.TopicID{15: dir},
+			a, err := seed.Join(context.Background(), JoinRequest{NodeID: wish, Directory: metadata.DirectoryID{15: dir},
 				Internal: "127.0.0.1:1"})
 			testkit.Check(t, err)
 			expect.RequireEqual(t, "cluster ID in the response", a.ClusterID, "the-cluster-of-the-test")
@@ -121,16 +121,16 @@ func TestJoin_assigns_node_IDs_and_rejects_those_in_use(t *testing.T) {
 		expect.Equal(t, "voters after two joins", len(q.Voters), 3)
 		expect.Equal(t, "learners after two joins", q.Learners, nil, cmpopts.EquateEmpty())
 
-		_, err := seed.Join(context.Background(), JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 9}})
+		_, err := seed.Join(context.Background(), JoinRequest{NodeID: 3, Directory: metadata.DirectoryID{15: 9}})
 		expect.ErrorIs(t, "join of another directory with the ID of a running broker", err, ErrNodeIDTaken)
 		seed.do(metadata.UnregisterBroker{BrokerID: 1})
-		_, err = seed.Join(context.Background(), JoinRequest{NodeID: 1, Directory: metadata.TopicID{15: 9}, New: true})
+		_, err = seed.Join(context.Background(), JoinRequest{NodeID: 1, Directory: metadata.DirectoryID{15: 9}, New: true})
 		expect.ErrorIs(t, "join of another directory with the controller's ID", err, ErrNodeIDTaken)
 
 		// A node that returns without its data has forgotten its votes, so it joins as a new one.
 		net.kill(3)
 		awaitFenced(t, seed, 3)
-		a, err := two.Join(context.Background(), JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 9}, New: true})
+		a, err := two.Join(context.Background(), JoinRequest{NodeID: 3, Directory: metadata.DirectoryID{15: 9}, New: true})
 		expect.RequireNoError(t, "join of node 3 without its data", err)
 		expect.RequireEqual(t, "node ID of node 3 without its data", a.NodeID, 3)
 		q = seed.describeQuorum()
@@ -145,8 +145,8 @@ func grown(t testing.TB, net *testNet) (a, b, c *testNode) {
 	a = net.start(t, 1, newMem(), 1)
 	up(t, a)
 	for id := range int32(2) {
-		if _, err := a.Join(context.Background(), JoinRequest{NodeID: id + 2, Directory: metadata.TopicID{15: byte(id + 2)},
-			Internal: "127.0.0.1:1"}); err != nil {
+		if _, err := a.Join(context.Background(), JoinRequest{NodeID: id + 2,
+			Directory: metadata.DirectoryID{15: byte(id + 2)}, Internal: "127.0.0.1:1"}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -211,8 +211,8 @@ func TestRejoin_a_node_that_was_replaced_exits(t *testing.T) {
 		net.mu.Unlock()
 		awaitFenced(t, one, 3)
 
-		other := metadata.RegisterBroker{Broker: metadata.BrokerInfo{ID: 3, Directory: metadata.TopicID{15: 9},
-			Incarnation: metadata.TopicID{15: 9}}}
+		other := metadata.RegisterBroker{Broker: metadata.BrokerInfo{ID: 3, Directory: metadata.DirectoryID{15: 9},
+			Incarnation: metadata.IncarnationID{15: 9}}}
 		one.do(other)
 		select {
 		case err := <-old.done:
@@ -240,13 +240,13 @@ func TestJoin_a_new_node_is_not_the_voter_that_was_unregistered(t *testing.T) {
 			expect.RequireEqual(t, "node ID in the response", a.NodeID, 3)
 		}
 
-		join(JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 3}})
+		join(JoinRequest{NodeID: 3, Directory: metadata.DirectoryID{15: 3}})
 		if q := one.describeQuorum(); !slices.Contains(q.Voters, 3) {
 			t.Errorf("voters after the voter itself has joined: got %v, want node 3 among them", q.Voters)
 		}
 
 		for range 2 { // asked again, since the first response may be lost
-			join(JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 9}, New: true})
+			join(JoinRequest{NodeID: 3, Directory: metadata.DirectoryID{15: 9}, New: true})
 			q := one.describeQuorum()
 			expect.Equal(t, "learners after the new node has joined", q.Learners, []int32{3})
 			expect.Equal(t, "voters after the new node has joined", len(q.Voters), 2)

@@ -36,7 +36,7 @@ type releasedCall struct {
 }
 
 // someID returns a different id for each n.
-func someID(n byte) (id metadata.TopicID) {
+func someID(n byte) (id [16]byte) {
 	for i := range id {
 		id[i] = n + byte(i)
 	}
@@ -117,7 +117,7 @@ func releasedOperations() []releasedCall {
 				ID: 2, Epoch: 31, Rack: new("a"), Fenced: true,
 				Endpoints: []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "broker-2", Port: 9092}}, Internal: "broker-2:7946",
 				Directory:   someID(3),
-				Incarnation: someID(4), Draining: true, Full: true, LogDirs: []metadata.TopicID{someID(3), someID(5)},
+				Incarnation: someID(4), Draining: true, Full: true, LogDirs: []metadata.DirectoryID{someID(3), someID(5)},
 			}}, metadata.BrokerRegistration{Epoch: 44}),
 		call("AlterPartitions", metadata.AlterPartitions{BrokerID: 1, BrokerEpoch: 30, Partitions: []metadata.AlterPartition{
 			{TopicID: someID(1), Partition: 2, LeaderEpoch: 7, PartitionEpoch: 18,

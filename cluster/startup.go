@@ -222,7 +222,8 @@ func (n *Node) standaloneRegistration(img *metadata.Image) (metadata.Operation, 
 // Logs that are missing from the disk must not be re-created until the first registration has reported them to the
 // controller. If the process exited after creating them but before reporting them, the next startup would mistake the
 // empty logs for the partitions' data.
-func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, reregister bool) (epoch int64, err error) {
+func (n *Node) register(ctx context.Context, incarnation metadata.IncarnationID,
+	reregister bool) (epoch int64, err error) {
 	found, err := n.replicas.CompareDirs(n.Image())
 	if err != nil {
 		return 0, err
@@ -263,7 +264,7 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, rereg
 }
 
 // dirIDs returns the IDs with which a broker registers its data directories.
-func dirIDs(found dirs.Findings) (ids []metadata.TopicID) {
+func dirIDs(found dirs.Findings) (ids []metadata.DirectoryID) {
 	for _, id := range found.Dirs {
 		ids = append(ids, id)
 	}

@@ -11,7 +11,7 @@ type Succession struct {
 	// Incarnation is the broker's incarnation ID. If the broker is already registered with this ID, it remains the leader
 	// of its partitions. If the field is zero, a new ID is generated, and leadership moves to other brokers as after a
 	// restart.
-	Incarnation metadata.TopicID
+	Incarnation metadata.IncarnationID
 	// SimultaneousStart is set if all nodes of the cluster start at the same moment. A voter then starts an election
 	// without first waiting to hear from an existing leader.
 	SimultaneousStart bool

@@ -112,6 +112,9 @@ type Log struct {
 // TopicID is a topic's ID; the zero value means no ID.
 type TopicID = [16]byte
 
+// DirectoryID is a data directory's ID; the zero value means no ID.
+type DirectoryID = [16]byte
+
 // OpenOptions are the options of OpenLog.
 type OpenOptions struct {
 	NowMillis int64

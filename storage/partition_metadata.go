@@ -76,10 +76,10 @@ func ParsePartitionMetadata(b []byte) (TopicID, error) {
 }
 
 // FormatID formats the ID of a topic, directory or cluster as Kafka's files and tools do.
-func FormatID(id TopicID) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
+func FormatID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
 // ParseID parses an ID in the format of FormatID.
-func ParseID(s string) (id TopicID, err error) {
+func ParseID(s string) (id [16]byte, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(s)
 	if err != nil || len(b) != len(id) {
 		return id, fmt.Errorf("%w: %q is not a valid base64-encoded UUID", ErrBadCheckpoint, s)

@@ -123,7 +123,7 @@ func NewClusterID() string {
 }
 
 // Directory returns the ID of the metadata directory.
-func (f *Formation) Directory() metadata.TopicID {
+func (f *Formation) Directory() metadata.DirectoryID {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.core.self().Bytes()

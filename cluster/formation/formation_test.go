@@ -329,7 +329,7 @@ func TestFormation_a_join_request_gets_the_verdict_of_the_node_or_a_retry(t *tes
 	s.SetJoiner(func(_ context.Context, r cluster.JoinRequest) (cluster.JoinResponse, error) {
 		expect.Equal(t, "node ID in the joiner's request", r.NodeID, -1)
 		expect.Equal(t, "address in the joiner's request", r.Internal, "b:1")
-		if r.Directory == (metadata.TopicID{}) {
+		if r.Directory == (metadata.DirectoryID{}) {
 			t.Error("directory ID in the joiner's request: got zero, want that of the joining node")
 		}
 		return cluster.JoinResponse{NodeID: 2, ClusterID: formed.ClusterID, Voters: []int32{1}}, answerErr

@@ -15,12 +15,12 @@ import (
 type DirectoryID string
 
 // DirectoryText converts a directory ID to its text form.
-func DirectoryText(id metadata.TopicID) DirectoryID {
+func DirectoryText(id metadata.DirectoryID) DirectoryID {
 	return DirectoryID(base64.RawURLEncoding.EncodeToString(id[:]))
 }
 
 // Bytes returns the binary form of the ID, or the zero ID if the text is invalid.
-func (d DirectoryID) Bytes() (id metadata.TopicID) {
+func (d DirectoryID) Bytes() (id metadata.DirectoryID) {
 	if b, err := base64.RawURLEncoding.DecodeString(string(d)); err == nil && len(b) == len(id) {
 		copy(id[:], b)
 	}
@@ -195,7 +195,7 @@ func decodeRequest(b []byte) (r request, err error) {
 			return r, errBadMessage
 		}
 	case kindJoin:
-		if r.Join == nil || r.Join.NodeID < -1 || r.Join.Directory.Bytes() == (metadata.TopicID{}) {
+		if r.Join == nil || r.Join.NodeID < -1 || r.Join.Directory.Bytes() == (metadata.DirectoryID{}) {
 			return r, errBadMessage
 		}
 	case kindIdentify:

@@ -95,7 +95,7 @@ func (c *coreConfig) checkClusterID(stored string) error {
 // chooseDirectoryID returns the ID of the metadata directory. It is the first that exists of: the ID in the directory's
 // identity, the one in Config.InitialVoters, the one in the formation state, and a new one.
 func (f *Formation) chooseDirectoryID(stored dirs.Identity, c coreConfig) DirectoryID {
-	if stored.DirectoryID != (storage.TopicID{}) {
+	if stored.DirectoryID != (storage.DirectoryID{}) {
 		return DirectoryText(stored.DirectoryID)
 	}
 	for _, voter := range f.cfg.InitialVoters {

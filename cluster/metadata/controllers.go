@@ -21,9 +21,9 @@ type ControllerInfo struct {
 	// Internal is the address at which other nodes reach the controller, HOST:PORT.
 	Internal string
 	// Directory is the ID of the controller's metadata directory. It distinguishes controllers that have the same node ID.
-	Directory TopicID
+	Directory DirectoryID
 	// Incarnation is a random ID that changes with each restart.
-	Incarnation TopicID
+	Incarnation IncarnationID
 	// Rack is the controller's broker.rack, or empty if that isn't set.
 	Rack string `json:",omitempty"`
 }
@@ -78,12 +78,12 @@ func parseController(name, value string) *ControllerInfo {
 	if c.Epoch, err = strconv.ParseInt(fields[0], 10, 64); err != nil {
 		return nil
 	}
-	for i, to := range []*TopicID{&c.Directory, &c.Incarnation} {
+	for i, to := range [][]byte{c.Directory[:], c.Incarnation[:]} {
 		b, err := hex.DecodeString(fields[1+i])
 		if err != nil || len(b) != len(to) {
 			return nil
 		}
-		copy(to[:], b)
+		copy(to, b)
 	}
 	c.Internal = fields[3]
 	if len(fields) > 4 {

@@ -20,7 +20,7 @@ func TestRegisterController_gives_a_node_ID_to_one_data_directory(t *testing.T) 
 		next, _ := mustApply(t, img, d.Records...)
 		return next
 	}
-	c := ControllerInfo{ID: 7, Internal: "controller-7:9093", Directory: TopicID{1, 2}, Incarnation: TopicID{3}}
+	c := ControllerInfo{ID: 7, Internal: "controller-7:9093", Directory: DirectoryID{1, 2}, Incarnation: IncarnationID{3}}
 	img := after(adminImage(t, 2), RegisterController{Controller: c})
 	first := *img.Controller(7)
 	if first.Epoch < 1 {
@@ -41,18 +41,18 @@ func TestRegisterController_gives_a_node_ID_to_one_data_directory(t *testing.T) 
 	expect.Equal(t, "records of the second registration", d.Records, nil, cmpopts.EquateEmpty())
 
 	next, other := c, c
-	next.Incarnation, other.Directory = TopicID{4}, TopicID{9}
+	next.Incarnation, other.Directory = IncarnationID{4}, DirectoryID{9}
 	if epoch := after(img, RegisterController{Controller: next}).Controller(7).Epoch; epoch <= first.Epoch {
 		t.Errorf("epoch of a new process: got %d, want more than %d", epoch, first.Epoch)
 	}
 
-	broker := func(id int32, directory TopicID) RegisterBroker {
-		return RegisterBroker{Broker: BrokerInfo{ID: id, Directory: directory, Incarnation: TopicID{8}}}
+	broker := func(id int32, directory DirectoryID) RegisterBroker {
+		return RegisterBroker{Broker: BrokerInfo{ID: id, Directory: directory, Incarnation: IncarnationID{8}}}
 	}
 	for name, op := range map[string]Operation{
 		"another controller with its ID":  RegisterController{Controller: other},
 		"a broker with its ID":            broker(7, other.Directory),
-		"a controller with a broker's ID": RegisterController{Controller: ControllerInfo{ID: 1, Directory: TopicID{9}}},
+		"a controller with a broker's ID": RegisterController{Controller: ControllerInfo{ID: 1, Directory: DirectoryID{9}}},
 	} {
 		_, err := op.Decide(img, adminEnv())
 		expect.ErrorIs(t, "registration of "+name, err, kerr.DuplicateBrokerRegistration)

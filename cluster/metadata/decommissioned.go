@@ -23,7 +23,7 @@ var decommissionedBrokers = resourceDecommissioned.single()
 
 // Decommissioned reports whether the node with this ID and metadata directory was decommissioned. It ignores the mark
 // that an older controller has set on a broker with replicas.
-func (i *Image) Decommissioned(id int32, directory TopicID) bool {
+func (i *Image) Decommissioned(id int32, directory DirectoryID) bool {
 	return i.Configs(decommissionedBrokers)[strconv.Itoa(int(id))] == hex.EncodeToString(directory[:]) &&
 		i.numReplicasOn(id) == 0
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestUnregisterBroker_never_bars_a_broker_that_has_replicas(t *testing.T) {
-	broker, on := BrokerInfo{ID: 9, Directory: TopicID{91}}, []int32{9}
+	broker, on := BrokerInfo{ID: 9, Directory: DirectoryID{91}}, []int32{9}
 	img, _ := mustApply(t, adminImage(t, 3), BrokerRecord{broker}, TopicRecord{Name: "hidden", ID: TopicID{77}},
 		PartitionRecord{TopicID: TopicID{77}, PartitionInfo: PartitionInfo{Replicas: on, ISR: on, Leader: 9}},
 		ConfigRecord{ConfigResource{Type: ResourceBroker, Name: "9"}, cordonedLogDirs, new("*")})

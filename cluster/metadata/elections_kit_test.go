@@ -100,7 +100,7 @@ func newStage(t testing.TB, partition string, settings ...string) *stage {
 	s.env.Static = staticOf(t)
 	for _, b := range s.img.Brokers() {
 		next := *b
-		next.Directory, next.Incarnation = TopicID{0: 7, 15: byte(b.ID)}, TopicID{0: 8, 15: byte(b.ID)}
+		next.Directory, next.Incarnation = DirectoryID{0: 7, 15: byte(b.ID)}, IncarnationID{0: 8, 15: byte(b.ID)}
 		s.img, _ = mustApply(t, s.img, BrokerRecord{next})
 	}
 	records := []Record{TopicRecord{"t", testID(1)}, PartitionRecord{testID(1), 0, partitionOf(t, partition)}}
@@ -166,8 +166,8 @@ func (s *stage) drain(id int32) Operation {
 
 // starts returns the registration of a broker's new process, which has its old data.
 func (s *stage) starts(id int32, unclean bool) RegisterBroker {
-	return RegisterBroker{Broker: BrokerInfo{ID: id, Directory: TopicID{0: 7, 15: byte(id)},
-		Incarnation: TopicID{0: 9, 1: byte(s.img.Index), 15: byte(id)}}, Unclean: unclean}
+	return RegisterBroker{Broker: BrokerInfo{ID: id, Directory: DirectoryID{0: 7, 15: byte(id)},
+		Incarnation: IncarnationID{0: 9, 1: byte(s.img.Index), 15: byte(id)}}, Unclean: unclean}
 }
 
 // inSync returns the leader's request for this ISR.

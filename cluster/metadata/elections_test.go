@@ -61,7 +61,7 @@ func TestRegisterBroker_REPL_02_a_new_process_starts_without_leadership(t *testi
 }
 
 func TestRegisterBroker_with_the_id_of_another_broker_is_rejected(t *testing.T) {
-	other := TopicID{0: 77}
+	other := DirectoryID{0: 77}
 	t.Run("while the broker is there", func(t *testing.T) {
 		s := newStage(t, "1,2 isr 1,2 leader 1 e0")
 		op := s.starts(1, false)
@@ -108,10 +108,10 @@ func TestRegisterBroker_with_the_id_of_another_broker_is_rejected(t *testing.T) 
 }
 
 func TestRegisterBroker_REPL_12_a_lost_data_directory_removes_a_broker_from_the_ELR(t *testing.T) {
-	a, b, c := TopicID{1}, TopicID{2}, TopicID{3}
+	a, b, c := DirectoryID{1}, DirectoryID{2}, DirectoryID{3}
 	s := newStage(t, "1,2 isr 1 leader 1 e4 elr 2", MinInsyncReplicas, "2")
 	it, none := []storage.TopicPartition{{Topic: "t"}}, []storage.TopicPartition(nil)
-	starts := func(lost, missing []storage.TopicPartition, dirs ...TopicID) RegisterBroker {
+	starts := func(lost, missing []storage.TopicPartition, dirs ...DirectoryID) RegisterBroker {
 		op := s.starts(2, false)
 		op.Lost, op.Missing, op.Broker.LogDirs = lost, missing, dirs
 		return op

@@ -8,9 +8,6 @@ import (
 	"sync/atomic"
 )
 
-// TopicID is a topic's UUID. The zero value means no ID.
-type TopicID [16]byte
-
 // ConfigResource is a resource with dynamic configs. Type uses Kafka's codes (2 topic, 4 broker, 8 broker logger, 16
 // client metrics, 32 group). Type 4 with an empty Name is the cluster-wide default.
 type ConfigResource struct {
@@ -46,9 +43,9 @@ type BrokerInfo struct {
 	// Directory is the ID of the broker's metadata directory. If a broker registers with a different directory ID, it has
 	// lost its data or is a different broker. The ID must not be exposed to clients, because SCRAM salts are derived from
 	// it.
-	Directory TopicID
+	Directory DirectoryID
 	// Incarnation is a random ID that changes with each restart.
-	Incarnation TopicID
+	Incarnation IncarnationID
 	// Draining is set during a controlled shutdown: the broker is not elected leader, and is removed from the ISRs.
 	Draining bool
 	// Full is set while the broker's disk is full. The broker then leads a partition only if no other in-sync replica has
@@ -56,7 +53,7 @@ type BrokerInfo struct {
 	Full bool
 	// LogDirs are the IDs of the broker's data directories (KIP-858). If a directory is missing at the next registration,
 	// the replicas in it are considered lost.
-	LogDirs []TopicID
+	LogDirs []DirectoryID
 }
 
 // PartitionInfo is the metadata of a partition. Values are shared and immutable.

@@ -138,7 +138,7 @@ func genInfo(t *rapid.T) PartitionInfo {
 }
 
 func genRecord(t *rapid.T) Record {
-	id := TopicID(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "id"))
+	id := [16]byte(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "id"))
 	text := rapid.String()
 	optional := rapid.Ptr(text, true)
 	switch rapid.IntRange(0, 8).Draw(t, "kind") {
@@ -166,7 +166,7 @@ func genRecord(t *rapid.T) Record {
 			b.Internal, b.Directory, b.Draining = text.Draw(t, "internal"), id, rapid.Bool().Draw(t, "draining")
 		}
 		for n := range rapid.IntRange(0, 2).Draw(t, "directories") {
-			b.LogDirs = append(b.LogDirs, TopicID{byte(n), 15: 1})
+			b.LogDirs = append(b.LogDirs, DirectoryID{byte(n), 15: 1})
 		}
 		return BrokerRecord{b}
 	case 7:

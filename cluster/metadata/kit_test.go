@@ -8,7 +8,8 @@ func releasedRecords() []Record {
 		BrokerRecord{BrokerInfo{
 			ID: 2, Epoch: 31, Rack: new("a"), Fenced: true, Endpoints: []Endpoint{{"PLAINTEXT", "broker-2", 9092},
 				{"OUT", "b.example", 19092}}, Internal: "broker-2:7946",
-			Directory: someID(3), Incarnation: someID(4), Draining: true, Full: true, LogDirs: []TopicID{someID(3), someID(5)},
+			Directory: someID(3), Incarnation: someID(4), Draining: true, Full: true,
+			LogDirs: []DirectoryID{someID(3), someID(5)},
 		}},
 		BrokerRecord{BrokerInfo{ID: 3, Epoch: 33}},
 		RemoveBrokerRecord{3},
@@ -32,7 +33,7 @@ func releasedRecords() []Record {
 }
 
 // someID returns a different ID for each n.
-func someID(n byte) (id TopicID) {
+func someID(n byte) (id [16]byte) {
 	for i := range id {
 		id[i] = n + byte(i)
 	}

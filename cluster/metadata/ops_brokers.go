@@ -64,7 +64,7 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	}
 
 	// A process that is registered already has lost nothing, so its state and its partitions stay as they are.
-	if old != nil && old.Incarnation == b.Incarnation && b.Incarnation != (TopicID{}) {
+	if old != nil && old.Incarnation == b.Incarnation && b.Incarnation != (IncarnationID{}) {
 		b.Epoch, b.Fenced, b.Draining, b.Full = old.Epoch, old.Fenced, old.Draining, old.Full
 		return Decision{Records: []Record{BrokerRecord{b}}, Result: BrokerRegistration{b.Epoch}}, nil
 	}
@@ -112,7 +112,7 @@ func (op RegisterBroker) check(img *Image) *APIError {
 	}
 
 	for _, other := range img.Brokers() {
-		if other.ID != id && other.Directory == directory && directory != (TopicID{}) {
+		if other.ID != id && other.Directory == directory && directory != (DirectoryID{}) {
 			return NewAPIError(kerr.InvalidRegistration,
 				"Broker %d is already registered with the data directory that broker %d is using. "+
 					"Each broker needs its own directory, which must not be a copy of another broker's.", other.ID, id)
@@ -127,12 +127,12 @@ func (op RegisterBroker) check(img *Image) *APIError {
 // replacesDirectoryOf reports whether the broker has another metadata directory than an earlier registration, which may
 // be nil. Either its disk was replaced, or it is a different broker with the same ID.
 func (op RegisterBroker) replacesDirectoryOf(old *BrokerInfo) bool {
-	return old != nil && old.Directory != (TopicID{}) && old.Directory != op.Broker.Directory
+	return old != nil && old.Directory != (DirectoryID{}) && old.Directory != op.Broker.Directory
 }
 
 // partitionsAfterRestart returns the records that remove the broker from all ISRs, and that reflect what each of its
 // replicas may have lost. logDirs are the data directories of the new registration.
-func (op RegisterBroker) partitionsAfterRestart(img *Image, env Env, logDirs []TopicID) (records []Record) {
+func (op RegisterBroker) partitionsAfterRestart(img *Image, env Env, logDirs []DirectoryID) (records []Record) {
 	id := op.Broker.ID
 	old := img.Broker(id)
 	replaced := op.replacesDirectoryOf(old)

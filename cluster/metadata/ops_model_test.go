@@ -24,7 +24,7 @@ type opsModel struct {
 	// emptied has, for each partition, the replicas that lost everything.
 	emptied map[changedPartition]map[int32]bool
 	// directories has the ID of each broker's metadata directory.
-	directories map[int32]TopicID
+	directories map[int32]DirectoryID
 	// uncleans counts elections of replicas that may lack acknowledged records.
 	uncleans int
 }
@@ -33,7 +33,7 @@ const modelBrokers = 5
 
 func newOpsModel(t *rapid.T) *opsModel {
 	m := &opsModel{t: t, img: &Image{}, env: adminEnv(), complete: map[changedPartition]map[int32]bool{},
-		emptied: map[changedPartition]map[int32]bool{}, directories: map[int32]TopicID{}}
+		emptied: map[changedPartition]map[int32]bool{}, directories: map[int32]DirectoryID{}}
 	m.do(FormatCluster{ClusterID: "modelmodelmodelmodelmQ",
 		MinInSyncReplicas: rapid.SampledFrom([]string{"1", "2"}).Draw(t, "min.insync.replicas")})
 	for id := int32(1); id <= modelBrokers; id++ {
@@ -52,10 +52,11 @@ func newOpsModel(t *rapid.T) *opsModel {
 // registers returns the registration of a broker's new process.
 func (m *opsModel) registers(id int32, unclean, replaced bool) RegisterBroker {
 	if _, known := m.directories[id]; replaced || !known {
-		m.directories[id] = m.env.NewUUID()
+		m.directories[id] = DirectoryID(m.env.NewUUID())
 	}
-	op := RegisterBroker{Broker: BrokerInfo{ID: id, Directory: m.directories[id], Incarnation: m.env.NewUUID(),
-		LogDirs: []TopicID{m.directories[id]}}, Unclean: unclean}
+	op := RegisterBroker{Broker: BrokerInfo{ID: id, Directory: m.directories[id],
+		Incarnation: IncarnationID(m.env.NewUUID()),
+		LogDirs:     []DirectoryID{m.directories[id]}}, Unclean: unclean}
 	if replaced {
 		op.Missing = m.hosted(id)
 	}
@@ -314,7 +315,7 @@ func (m *opsModel) step() {
 		m.do(m.registers(id, false, true))
 	case "disk":
 		op := m.registers(id, false, false)
-		op.Broker.LogDirs, op.Missing = []TopicID{m.env.NewUUID()}, m.hosted(id)[:min(1, len(m.hosted(id)))]
+		op.Broker.LogDirs, op.Missing = []DirectoryID{DirectoryID(m.env.NewUUID())}, m.hosted(id)[:min(1, len(m.hosted(id)))]
 		m.do(op)
 	case "unregister":
 		m.do(UnregisterBroker{id})

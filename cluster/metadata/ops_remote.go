@@ -104,11 +104,11 @@ func (op ClaimRemoteStore) Decide(img *Image, _ Env) (Decision, error) {
 }
 
 // SupportsTiering reports whether the given incarnation of a node has announced its support for tiered storage.
-func (i *Image) SupportsTiering(node int32, incarnation TopicID) bool {
+func (i *Image) SupportsTiering(node int32, incarnation IncarnationID) bool {
 	return i.Configs(tieringNodes)[strconv.Itoa(int(node))] == fmt.Sprintf("%x", incarnation[:])
 }
 
-func tieringSupportRecord(node int32, incarnation TopicID) Record {
+func tieringSupportRecord(node int32, incarnation IncarnationID) Record {
 	return ConfigRecord{tieringNodes, strconv.Itoa(int(node)), new(fmt.Sprintf("%x", incarnation[:]))}
 }
 
@@ -116,8 +116,8 @@ func tieringSupportRecord(node int32, incarnation TopicID) Record {
 // RegisterBroker carries the same information, but an older controller drops it, so a separate operation is needed. The
 // operation has no result.
 type AnnounceTiering struct {
-	NodeID      int32   `json:"NodeID"`
-	Incarnation TopicID `json:"Incarnation"`
+	NodeID      int32         `json:"NodeID"`
+	Incarnation IncarnationID `json:"Incarnation"`
 }
 
 // Decide returns the record for the announcement if the node is still registered with that incarnation ID.
@@ -129,14 +129,14 @@ func (op AnnounceTiering) Decide(img *Image, _ Env) (Decision, error) {
 }
 
 // Incarnation returns the incarnation ID with which a broker or dedicated controller is registered.
-func (i *Image) Incarnation(node int32) (TopicID, bool) {
+func (i *Image) Incarnation(node int32) (IncarnationID, bool) {
 	if b := i.Broker(node); b != nil {
 		return b.Incarnation, true
 	}
 	if c := i.Controller(node); c != nil {
 		return c.Incarnation, true
 	}
-	return TopicID{}, false
+	return IncarnationID{}, false
 }
 
 // CheckTieringAvailable returns an error if remote.storage.enable can't be set to true. Every registered node must
@@ -147,7 +147,7 @@ func (i *Image) CheckTieringAvailable(env Env) *APIError {
 		"log storage."
 
 	brokers := i.Brokers()
-	standalone := len(brokers) == 1 && brokers[0].Incarnation == (TopicID{})
+	standalone := len(brokers) == 1 && brokers[0].Incarnation == (IncarnationID{})
 	if standalone || len(brokers) == 0 {
 		if env.Static != nil && env.Static.Bool("remote.log.storage.system.enable") {
 			return nil

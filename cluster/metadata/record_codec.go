@@ -103,8 +103,8 @@ func (d *RecordDecoder) partitionTail(p *PartitionInfo) {
 // appendBrokerTail appends the fields that were added after the first version of the record, but only if at least one
 // of them is set. A standalone node never sets them.
 func appendBrokerTail(b []byte, i *BrokerInfo) []byte {
-	if i.Internal == "" && i.Directory == (TopicID{}) && i.Incarnation == (TopicID{}) && !i.Draining && !i.Full &&
-		len(i.LogDirs) == 0 {
+	if i.Internal == "" && i.Directory == (DirectoryID{}) && i.Incarnation == (IncarnationID{}) &&
+		!i.Draining && !i.Full && len(i.LogDirs) == 0 {
 		return b
 	}
 	b = appendString(b, i.Internal)
@@ -296,7 +296,7 @@ func (d *RecordDecoder) ints() []int32 {
 	return ints
 }
 
-func (d *RecordDecoder) id() (id TopicID) {
+func (d *RecordDecoder) id() (id [16]byte) {
 	copy(id[:], d.bytes(len(id)))
 	return id
 }

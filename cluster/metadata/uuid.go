@@ -2,6 +2,16 @@ package metadata
 
 import "io"
 
+// These are UUIDs. The zero value means no ID.
+type (
+	// TopicID identifies a topic.
+	TopicID [16]byte
+	// DirectoryID identifies a data directory (KIP-858).
+	DirectoryID [16]byte
+	// IncarnationID identifies one run of a node's process.
+	IncarnationID [16]byte
+)
+
 // RandomUUIDs returns a function for Env.NewUUID that generates version 4 UUIDs. These are never zero, and never one of
 // Kafka's reserved ones.
 func RandomUUIDs(random io.Reader) func() TopicID {

@@ -58,10 +58,10 @@ func TestPinVoter_rejects_an_unknown_node_or_pin_and_removing_the_last_voter(t *
 
 func TestUnregisterBroker_that_is_cordoned_keeps_its_data_out_of_the_cluster(t *testing.T) {
 	register := func(img *Image, directory byte) (Decision, error) {
-		return RegisterBroker{Broker: BrokerInfo{ID: 9, Directory: TopicID{directory}}}.Decide(img, adminEnv())
+		return RegisterBroker{Broker: BrokerInfo{ID: 9, Directory: DirectoryID{directory}}}.Decide(img, adminEnv())
 	}
 	own := ConfigResource{Type: ResourceBroker, Name: "9"}
-	img, _ := mustApply(t, adminImage(t, 3), BrokerRecord{BrokerInfo{ID: 9, Directory: TopicID{91}}})
+	img, _ := mustApply(t, adminImage(t, 3), BrokerRecord{BrokerInfo{ID: 9, Directory: DirectoryID{91}}})
 	_, err := register(applyDecision(t, img, UnregisterBroker{BrokerID: 9}), 91)
 	expect.ErrorIs(t, "return of a broker that was not cordoned", err, nil)
 

@@ -15,7 +15,7 @@ type JoinRequest struct {
 	NodeID int32
 	// Directory is the ID of the node's metadata directory. It lets the controller recognize a repeated request from the
 	// same node.
-	Directory metadata.TopicID
+	Directory metadata.DirectoryID
 	// Internal is the address at which other nodes reach the joining node, HOST:PORT.
 	Internal string
 	// New is set if the node has no metadata yet, in which case it must not be treated as the voter that previously had

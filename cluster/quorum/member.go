@@ -68,7 +68,7 @@ type MemberConfig struct {
 	// JoinedExisting is set if the node has joined an existing cluster. Such a node does not vote until it has caught up.
 	JoinedExisting bool
 	// Directory is the ID of the node's metadata directory. Internal is the address at which other nodes reach it.
-	Directory metadata.TopicID
+	Directory metadata.DirectoryID
 	Internal  string
 	// FoldsCase is metadata.Env.FoldsCase.
 	FoldsCase bool
@@ -152,7 +152,7 @@ type clusterState struct {
 	warnOfLineageAt int64
 	// assignedIDs holds the node IDs assigned to joining nodes, by metadata directory. If an ID was assigned twice, only
 	// the latest assignment is kept.
-	assignedIDs map[metadata.TopicID]assignedID
+	assignedIDs map[metadata.DirectoryID]assignedID
 	// knewController is set once this process has known an active controller, on any node.
 	knewController bool
 	// readmissions holds the nodes that have lost entries, while this node is the controller. See lost_entries.go.
@@ -172,7 +172,7 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 			Former: cfg.Former, FoldsCase: cfg.FoldsCase}}
 	m.clusterState = clusterState{heard: map[int32]int64{}, snapshotsTo: map[uint64]int64{},
 		peers: newPeerTracker(cfg.NodeID), readmissions: map[int32]readmission{},
-		leader: -1, assignedIDs: map[metadata.TopicID]assignedID{}, readIndexSentAt: -readIndexRetry.Milliseconds()}
+		leader: -1, assignedIDs: map[metadata.DirectoryID]assignedID{}, readIndexSentAt: -readIndexRetry.Milliseconds()}
 
 	var voters []uint64
 	for _, v := range cfg.Voters {

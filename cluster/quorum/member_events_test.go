@@ -452,9 +452,9 @@ func TestMember_AssignsTheLowestFreeNodeIDOrThePreviousOne(t *testing.T) {
 
 	for i, c := range []struct {
 		requested int32
-		directory metadata.TopicID
+		directory metadata.DirectoryID
 		want      int32
-	}{{-1, someID(20), 2}, {-1, someID(30), 3}, {-1, someID(40), 4}, {-1, metadata.TopicID{}, 5}, {-1, someID(40), 4},
+	}{{-1, someID(20), 2}, {-1, someID(30), 3}, {-1, someID(40), 4}, {-1, metadata.DirectoryID{}, 5}, {-1, someID(40), 4},
 		{9, someID(40), 9}, {-1, someID(50), 4}} {
 		change, _, err := m.JoinStep(JoinRequest{NodeID: c.requested, Directory: c.directory, New: true})
 		what := fmt.Sprintf("JoinStep %d, for ID %d and directory %x", i, c.requested, c.directory)

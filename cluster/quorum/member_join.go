@@ -76,7 +76,7 @@ func (m *Member) holderOf(id int32, r JoinRequest) idHolder {
 	holder := idHolder{epoch: -1}
 	if b := img.Broker(id); b != nil {
 		// A restore registers its brokers without directories. The formation shows that the node is one of them.
-		restored := b.Directory == metadata.TopicID{} && b.Fenced && r.Formation != "" && r.Formation == img.Formation()
+		restored := b.Directory == metadata.DirectoryID{} && b.Fenced && r.Formation != "" && r.Formation == img.Formation()
 		holder = idHolder{
 			isOtherNode: b.Directory != r.Directory && !restored,
 			running:     !b.Fenced,
@@ -104,11 +104,11 @@ func (m *Member) holderOf(id int32, r JoinRequest) idHolder {
 
 // recordAssignment remembers which ID the node with a metadata directory was given, in place of any other node that was
 // given that ID.
-func (m *Member) recordAssignment(directory metadata.TopicID, assignment assignedID) {
+func (m *Member) recordAssignment(directory metadata.DirectoryID, assignment assignedID) {
 	if len(m.assignedIDs) >= maxAssignedIDs {
 		clear(m.assignedIDs)
 	}
-	maps.DeleteFunc(m.assignedIDs, func(_ metadata.TopicID, other assignedID) bool { return other.id == assignment.id })
+	maps.DeleteFunc(m.assignedIDs, func(_ metadata.DirectoryID, a assignedID) bool { return a.id == assignment.id })
 	m.assignedIDs[directory] = assignment
 }
 
@@ -130,12 +130,12 @@ func (m *Member) nodeIDFor(r JoinRequest) int32 {
 	}
 
 	for _, b := range m.core.Image().Brokers() {
-		if b.Directory == r.Directory && r.Directory != (metadata.TopicID{}) {
+		if b.Directory == r.Directory && r.Directory != (metadata.DirectoryID{}) {
 			return b.ID
 		}
 	}
 	for _, c := range m.core.Image().Controllers() {
-		if c.Directory == r.Directory && r.Directory != (metadata.TopicID{}) {
+		if c.Directory == r.Directory && r.Directory != (metadata.DirectoryID{}) {
 			return c.ID
 		}
 	}

@@ -49,7 +49,7 @@ type node struct {
 	*quorum.Member // nil while the node is down
 	c              *cluster
 	id             int32
-	directory      metadata.TopicID
+	directory      metadata.DirectoryID
 	fs             *vfs.Mem
 	process        uint64
 	life           *quorum.Lifecycle

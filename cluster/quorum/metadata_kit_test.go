@@ -1,9 +1,7 @@
 package quorum
 
-import "github.com/kbroker/kbroker/cluster/metadata"
-
 // someID returns a different ID for each n.
-func someID(n byte) (id metadata.TopicID) {
+func someID(n byte) (id [16]byte) {
 	for i := range id {
 		id[i] = n + byte(i)
 	}

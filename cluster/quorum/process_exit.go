@@ -23,14 +23,14 @@ type ProcessExit struct {
 const instanceMarker = "instance"
 
 // IncarnationOf returns the incarnation ID with which the process with this instance ID registers.
-func IncarnationOf(instance uint64) (id metadata.TopicID) {
+func IncarnationOf(instance uint64) (id metadata.IncarnationID) {
 	binary.BigEndian.PutUint64(id[:], instance)
 	copy(id[8:], instanceMarker)
 	return id
 }
 
 // InstanceOf is the inverse of IncarnationOf. It returns 0 for any other incarnation ID.
-func InstanceOf(incarnation metadata.TopicID) uint64 {
+func InstanceOf(incarnation metadata.IncarnationID) uint64 {
 	if !bytes.HasSuffix(incarnation[:], []byte(instanceMarker)) {
 		return 0
 	}

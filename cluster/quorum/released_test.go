@@ -26,7 +26,7 @@ func releasedRecords() []metadata.Record {
 			ID: 2, Epoch: 31, Rack: text("a"), Fenced: true,
 			Endpoints: []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "broker-2", Port: 9092},
 				{Listener: "OUT", Host: "b.example", Port: 19092}}, Internal: "broker-2:7946",
-			Directory: someID(3), Incarnation: someID(4), Draining: true, Full: true, LogDirs: []metadata.TopicID{someID(3),
+			Directory: someID(3), Incarnation: someID(4), Draining: true, Full: true, LogDirs: []metadata.DirectoryID{someID(3),
 				someID(5)},
 		}},
 		metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 3, Epoch: 33}},

@@ -249,8 +249,8 @@ func (s *supervised) register(id int32) {
 		s.brokers[id] = b
 	}
 	*b = supervisedBroker{id: id, incarnation: b.incarnation + 1, alive: true, beatAt: s.now}
-	s.do(metadata.RegisterBroker{Broker: metadata.BrokerInfo{ID: id, Directory: metadata.TopicID{1: byte(id)},
-		Rack: s.racks[id], Incarnation: metadata.TopicID{1: byte(id), 2: b.incarnation}}})
+	s.do(metadata.RegisterBroker{Broker: metadata.BrokerInfo{ID: id, Directory: metadata.DirectoryID{1: byte(id)},
+		Rack: s.racks[id], Incarnation: metadata.IncarnationID{1: byte(id), 2: b.incarnation}}})
 }
 
 // inSync adds a broker to the ISR of all partitions of which it has a replica.
@@ -285,8 +285,9 @@ func (s *supervised) command(line string) []string {
 			metadata.FeatureRecord{Name: metadata.FeatureEligibleLeaderReplicas, Level: 1}}
 		for id := int32(1); id <= n; id++ {
 			records = append(records,
-				metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: id, Epoch: 1, Directory: metadata.TopicID{1: byte(id)},
-					Rack: s.racks[id], Incarnation: metadata.TopicID{1: byte(id)}}})
+				metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: id, Epoch: 1,
+					Directory: metadata.DirectoryID{1: byte(id)},
+					Rack:      s.racks[id], Incarnation: metadata.IncarnationID{1: byte(id)}}})
 			s.brokers[id] = &supervisedBroker{id: id, alive: true, beatAt: s.now + int64(id)*10}
 		}
 		if len(c.Words) > 1 {
@@ -370,8 +371,8 @@ func (s *supervised) command(line string) []string {
 			s.brokers[id] = &supervisedBroker{id: id, alive: true, beatAt: s.now}
 			rack := *cmp.Or(s.racks[id], new(""))
 			s.do(metadata.RegisterController{Controller: metadata.ControllerInfo{ID: id, Rack: rack, Internal: "host:1",
-				Directory:   metadata.TopicID{1: byte(id)},
-				Incarnation: metadata.TopicID{1: byte(id)}}})
+				Directory:   metadata.DirectoryID{1: byte(id)},
+				Incarnation: metadata.IncarnationID{1: byte(id)}}})
 		}
 	case "unregister":
 		each(func(id int32, _ *supervisedBroker) { s.do(metadata.UnregisterBroker{BrokerID: id}) })

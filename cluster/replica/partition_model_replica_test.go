@@ -231,7 +231,7 @@ func (m *replicaModel) restart(n *modelReplica) {
 	n.incarnation++
 	result, err := m.decide(metadata.RegisterBroker{Broker: metadata.BrokerInfo{ID: n.id,
 		Directory:   metadatatest.ID(int(n.id)),
-		Incarnation: metadata.TopicID{1, n.incarnation, byte(n.id)}}})
+		Incarnation: metadata.IncarnationID{1, n.incarnation, byte(n.id)}}})
 	if err != nil {
 		m.fail("registering broker %d: %v", n.id, err)
 	}

@@ -115,7 +115,7 @@ func (s *snapshot) copyLag(now int64) (segments int, bytes int64) {
 // returns -1 if there is none.
 func sweeperOf(img *metadata.Image) int32 {
 	for _, b := range img.Brokers() {
-		standalone := b.Incarnation == metadata.TopicID{}
+		standalone := b.Incarnation == metadata.IncarnationID{}
 		if !b.Fenced && (standalone || img.SupportsTiering(b.ID, b.Incarnation)) {
 			return b.ID
 		}

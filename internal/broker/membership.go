@@ -410,7 +410,7 @@ func (m *membership) replaced(node int32, directory [16]byte) bool {
 	if controller != nil {
 		return controller.Directory != directory
 	}
-	return info != nil && !info.Fenced && info.Directory != (metadata.TopicID{}) && info.Directory != directory
+	return info != nil && !info.Fenced && info.Directory != (metadata.DirectoryID{}) && info.Directory != directory
 }
 
 // memberOf returns the gossip member with the given node ID. Two members can have the same node ID if a replaced

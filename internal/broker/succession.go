@@ -31,7 +31,7 @@ type succession struct {
 	restoredAtStart bool
 	// incarnation is this broker's incarnation ID in the metadata that the state starts with. The broker reuses it, so
 	// that it remains the leader of its partitions. It is zero if the broker is standalone or has to register again.
-	incarnation metadata.TopicID
+	incarnation metadata.IncarnationID
 	// retired is set when the state is being replaced.
 	retired atomic.Bool
 }

@@ -178,7 +178,7 @@ func (c *Cluster) brokers(old swaps) (all []metadata.BrokerInfo) {
 		if known := img.Broker(id); known != nil {
 			info = *known
 		}
-		info.Incarnation = newID()
+		info.Incarnation = metadata.IncarnationID(newID())
 		all = append(all, info)
 	}
 	return all

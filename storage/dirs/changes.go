@@ -184,7 +184,7 @@ type Expected struct {
 	// MetadataDir is the directory that the metadata was read from.
 	MetadataDir string
 	// Dirs are the IDs of the data directories in the broker's last registration, or empty if they are unknown.
-	Dirs []storage.TopicID
+	Dirs []storage.DirectoryID
 	// Partitions are the broker's replicas, with their topic IDs.
 	Partitions map[storage.TopicPartition]storage.TopicID
 	// HasTopic reports whether the cluster has a topic with that ID.
@@ -194,7 +194,7 @@ type Expected struct {
 // Findings describes how a broker's directories and replicas have changed since its last registration.
 type Findings struct {
 	// Dirs are the IDs of the directories that can be read.
-	Dirs []storage.TopicID
+	Dirs []storage.DirectoryID
 	// Changed is set if Dirs differs from the expected directories. Gone is set if an expected directory is missing.
 	Changed, Gone bool
 	// Unreadable lists the replicas that weren't found, but may be in a directory that can't be read.
@@ -212,7 +212,7 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 	unexpected, unreadable, explained := map[string]DirState{}, false, 0
 	for _, d := range dirs {
 		unreadable = unreadable || d.Err != nil
-		if d.ID == (storage.TopicID{}) {
+		if d.ID == (storage.DirectoryID{}) {
 			continue
 		}
 		f.Dirs = append(f.Dirs, d.ID)

@@ -120,7 +120,7 @@ func TestCompare_finds_gone_returned_and_foreign_directories(t *testing.T) {
 		{"another broker's without topic ids", dirs{a, b, c}, append(in("/c", storage.TopicID{}), in("/b", topic)...),
 			"refused"},
 	} {
-		f, err := Compare(x.dirs, x.logs, Expected{MetadataDir: "/a", Dirs: []storage.TopicID{a.ID, b.ID},
+		f, err := Compare(x.dirs, x.logs, Expected{MetadataDir: "/a", Dirs: []storage.DirectoryID{a.ID, b.ID},
 			Partitions: map[storage.TopicPartition]storage.TopicID{tp: topic},
 			HasTopic:   func(id storage.TopicID) bool { return id == topic }})
 		var got []string

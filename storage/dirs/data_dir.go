@@ -46,7 +46,7 @@ type dataDir struct {
 // DirState is the current state of a data directory.
 type DirState struct {
 	Path string
-	ID   storage.TopicID
+	ID   storage.DirectoryID
 	// New is true if the directory's ID was assigned at this startup.
 	New bool
 	// Err is the error that took the directory offline, or nil if it is online.
@@ -91,7 +91,7 @@ func (m *Manager) openDir(p string) (*dataDir, error) {
 	if d.meta, err = ReadIdentity(fsys, p); err != nil {
 		return d, err
 	}
-	d.isNew = d.meta.DirectoryID == storage.TopicID{}
+	d.isNew = d.meta.DirectoryID == storage.DirectoryID{}
 	if d.meta.NodeID >= 0 && d.meta.NodeID != m.cfg.NodeID {
 		return d, fmt.Errorf("%w: the directory belongs to node %d, but this is node %d", ErrForeignNode, d.meta.NodeID,
 			m.cfg.NodeID)

@@ -20,9 +20,9 @@ var errBadMeta = errors.New("malformed meta.properties")
 // Identity is the contents of a data directory's meta.properties (Kafka's version 1), which says which cluster and node
 // the directory belongs to.
 type Identity struct {
-	ClusterID   string          // empty if not set yet
-	NodeID      int32           // -1 if not set
-	DirectoryID storage.TopicID // zero if not set
+	ClusterID   string              // empty if not set yet
+	NodeID      int32               // -1 if not set
+	DirectoryID storage.DirectoryID // zero if not set
 }
 
 // ReadIdentity reads a directory's meta.properties. If the file doesn't exist, NodeID is -1 and the other fields are
@@ -118,13 +118,13 @@ func writeMeta(fsys vfs.FS, dir string, meta Identity) error {
 // caller holds mu.
 func (m *Manager) writeIdentities() (failed []failedDir, err error) {
 	held.Check(&m.mu)
-	ids := map[storage.TopicID]string{}
+	ids := map[storage.DirectoryID]string{}
 	for _, d := range m.dirs {
 		if d.err != nil {
 			continue
 		}
 		if d.meta.ClusterID == "" && m.clusterID == "" {
-			if d.meta.DirectoryID == (storage.TopicID{}) {
+			if d.meta.DirectoryID == (storage.DirectoryID{}) {
 				d.meta.DirectoryID = NewDirectoryID()
 			}
 			continue // the file is written once the cluster ID is known
@@ -151,7 +151,7 @@ func (m *Manager) writeIdentities() (failed []failedDir, err error) {
 // Manager.
 func (m *Manager) writeIdentity(d *dataDir) error {
 	want := Identity{ClusterID: m.clusterID, NodeID: m.cfg.NodeID, DirectoryID: d.meta.DirectoryID}
-	if want.DirectoryID == (storage.TopicID{}) {
+	if want.DirectoryID == (storage.DirectoryID{}) {
 		want.DirectoryID = NewDirectoryID()
 	}
 	if want == d.meta {
@@ -166,7 +166,7 @@ func (m *Manager) writeIdentity(d *dataDir) error {
 
 // NewDirectoryID returns a random version 4 UUID. As with Kafka's Uuid.randomUuid, its base64 form never starts with a
 // dash.
-func NewDirectoryID() (id storage.TopicID) {
+func NewDirectoryID() (id storage.DirectoryID) {
 	for {
 		_, _ = rand.Read(id[:]) // rand.Read never fails
 		id[6] = id[6]&0x0f | 0x40

@@ -66,9 +66,9 @@ func Static(t testing.TB, settings ...string) *config.Static {
 	return s
 }
 
-// ID returns a different topic ID for each n.
-func ID(n int) metadata.TopicID {
-	return metadata.TopicID{0: 1, 7: byte(n * 31), 14: byte(n >> 8), 15: byte(n)}
+// ID returns a different UUID for each n.
+func ID(n int) [16]byte {
+	return [16]byte{0: 1, 7: byte(n * 31), 14: byte(n >> 8), 15: byte(n)}
 }
 
 // TopicRecords returns the records that create a topic whose topic ID is ID(n). Broker 1 has the only replica of each

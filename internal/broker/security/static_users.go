@@ -13,11 +13,11 @@ import (
 // based on a directory ID of the broker with the lowest node ID. That ID is suitable because all brokers know it,
 // clients can't read it, and it is stable as long as that broker keeps its data.
 func saltKey(img *metadata.Image) []byte {
-	var id metadata.TopicID
+	var id metadata.DirectoryID
 	if brokers := img.Brokers(); len(brokers) > 0 {
 		id = brokers[0].Directory
 		// A standalone broker registers without a Directory, so use the ID of its first log directory.
-		if id == (metadata.TopicID{}) && len(brokers[0].LogDirs) > 0 {
+		if id == (metadata.DirectoryID{}) && len(brokers[0].LogDirs) > 0 {
 			id = brokers[0].LogDirs[0]
 		}
 	}

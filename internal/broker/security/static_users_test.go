@@ -16,7 +16,7 @@ func imageWith(t *testing.T, directories ...byte) *metadata.Image {
 	records := []metadata.Record{metadata.ClusterRecord{ClusterID: "cluster"}}
 	for i, d := range directories {
 		records = append(records, metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: int32(i + 1), Epoch: 1,
-			LogDirs: []metadata.TopicID{{d}}}})
+			LogDirs: []metadata.DirectoryID{{d}}}})
 	}
 	img, _, err := new(metadata.Image).Apply(1, records)
 	testkit.Check(t, err)

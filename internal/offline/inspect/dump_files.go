@@ -182,7 +182,7 @@ func (d *fileDump) dumpSmallFile() error {
 		if m.NodeID >= 0 {
 			it.add("node_id", m.NodeID, 0)
 		}
-		if m.DirectoryID != (storage.TopicID{}) {
+		if m.DirectoryID != (storage.DirectoryID{}) {
 			it.add("directory_id", storage.FormatID(m.DirectoryID), 0)
 		}
 		return print(it)

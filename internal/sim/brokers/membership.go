@@ -21,7 +21,7 @@ func (w *world) newNode(id int32, voters []int32) *node {
 func (n *node) install() {
 	n.w.machines++
 	n.copies, n.unfenced = nil, map[int32]int64{}
-	n.directory = metadata.TopicID{13: byte(n.w.machines), 14: 1, 15: byte(n.id)}
+	n.directory = metadata.DirectoryID{13: byte(n.w.machines), 14: 1, 15: byte(n.id)}
 	n.fs = vfs.NewMem(vfs.MemOptions{TrackSync: true, Now: func() time.Time { return time.UnixMilli(n.wall()) }})
 }
 

@@ -42,7 +42,7 @@ type node struct {
 	// joinedExisting is set if the node has joined an existing cluster.
 	joinedExisting bool
 	// directory is the directory ID of its disk.
-	directory metadata.TopicID
+	directory metadata.DirectoryID
 	// joining is set if it has joined and has not been ready since. waited is how long it has been unready without any
 	// fault.
 	joining bool
