@@ -88,7 +88,7 @@ func (n *Node) forwardOperation(ctx context.Context, controller int32, op metada
 	}
 	response, err := n.call(ctx, controller, callOperation, call)
 	if err != nil {
-		return nil, orUnsupported(op, err)
+		return nil, orUnsupported(err)
 	}
 
 	result, err := decodeResult(op, response.Result)
@@ -218,9 +218,6 @@ func (n *Node) Call(ctx context.Context, from int32, request []byte) []byte {
 	}
 	return b
 }
-
-// The text of errBadCall must not change: orUnsupported looks for it in errors from nodes that run other versions.
-var errBadCall = errors.New("a request of another node can't be understood")
 
 // handleCall dispatches a request according to its kind.
 func (n *Node) handleCall(ctx context.Context, request []byte) (a controllerResponse, err error) {

@@ -6,15 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/cluster/quorum"
-	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/storage"
 )
 
 // operationKind describes a type of operation that nodes send to the controller, and the type of its result.
@@ -114,17 +110,13 @@ func decodeOperation(c operationCall) (metadata.Operation, error) {
 		}
 		return v.Elem().Interface().(metadata.Operation), nil
 	}
-	return nil, fmt.Errorf("%w: %s", errBadCall, unknownOperation(c.Name))
+	return nil, fmt.Errorf("%w %q", errUnknownOperation, c.Name)
 }
 
-// unknownOperation returns the text that ends a controller's error for an unknown operation. The text must be the same
-// in all versions.
-func unknownOperation(name string) string { return fmt.Sprintf("operation %q", name) }
-
-// orUnsupported returns UNSUPPORTED_VERSION if err indicates that the controller doesn't know op. During an upgrade,
+// orUnsupported returns UNSUPPORTED_VERSION if the controller doesn't know an operation. During an upgrade,
 // the controller may be older than this node.
-func orUnsupported(op metadata.Operation, err error) error {
-	if k, e := kindOf(op); e == nil && strings.HasSuffix(err.Error(), errBadCall.Error()+": "+unknownOperation(k.name)) {
+func orUnsupported(err error) error {
+	if errors.Is(err, errUnknownOperation) {
 		return metadata.NewAPIError(kerr.UnsupportedVersion, "The active controller runs an older version that does not support this operation.")
 	}
 	return err
@@ -142,82 +134,3 @@ func decodeResult(op metadata.Operation, b json.RawMessage) (any, error) {
 	}
 	return v.Elem().Interface(), nil
 }
-
-// remoteError is the serialized form of an error. It preserves sentinel errors and Kafka error codes; everything else
-// becomes text.
-type remoteError struct {
-	// Sentinel is the name of the sentinel that the error wraps.
-	Sentinel string `json:",omitempty"`
-	// Kafka is the Kafka error code, if any.
-	Kafka int16 `json:",omitempty"`
-	// IsAPIError indicates that the error is a *metadata.APIError with this Message.
-	IsAPIError bool   `json:"Refused,omitempty"`
-	Message    string `json:",omitempty"`
-}
-
-// sentinel is an error that callers test for with errors.Is, and its serialized name.
-type sentinel struct {
-	name string
-	err  error
-}
-
-// sentinels lists all sentinel errors. An error that matches several of them is sent as the first match.
-func sentinels() []sentinel {
-	return []sentinel{
-		{"not controller", quorum.ErrNotController}, {"controller moved", quorum.ErrControllerMoved},
-		{"no controller", quorum.ErrNoController}, {"shutting down", replica.ErrShuttingDown},
-		{"too big", quorum.ErrProposalTooBig}, {"node id taken", ErrNodeIDTaken}, {"no space", storage.ErrNoSpace},
-		{"memory budget", storage.ErrMemoryBudget},
-		{"storage", storage.ErrStorage}, {"unknown partition", replica.ErrUnknownTopicOrPartition},
-		{"not leader", replica.ErrNotLeader},
-		{"deadline", context.DeadlineExceeded}, {"canceled", context.Canceled},
-	}
-}
-
-func newRemoteError(err error) *remoteError {
-	e := &remoteError{Message: err.Error()}
-	var apiErr *metadata.APIError
-	var kafka *kerr.Error
-	switch {
-	case errors.As(err, &apiErr):
-		return &remoteError{IsAPIError: true, Kafka: apiErr.Kafka.Code, Message: apiErr.Message}
-	case errors.As(err, &kafka):
-		e.Kafka = kafka.Code
-	}
-	for _, s := range sentinels() {
-		if errors.Is(err, s.err) {
-			e.Sentinel = s.name
-			break
-		}
-	}
-	return e
-}
-
-// restore reconstructs the error from its serialized form. It returns nil if the receiver is nil.
-func (e *remoteError) restore() error {
-	switch {
-	case e == nil:
-		return nil
-	case e.IsAPIError:
-		return &metadata.APIError{Kafka: metadata.KafkaError(e.Kafka), Message: e.Message}
-	}
-	r := &restoredError{message: e.Message}
-	for _, s := range sentinels() {
-		if s.name == e.Sentinel {
-			r.cause = s.err
-		}
-	}
-	if e.Kafka != 0 {
-		r.cause = errors.Join(r.cause, metadata.KafkaError(e.Kafka))
-	}
-	return r
-}
-
-// restoredError has the original error's text, and wraps its sentinel or Kafka error.
-type restoredError struct {
-	message string
-	cause   error
-}
-
-func (e *restoredError) Error() string { return e.message }
-func (e *restoredError) Unwrap() error { return e.cause }

@@ -87,16 +87,18 @@ func TestAn_operation_that_an_older_controller_does_not_know_is_an_unsupported_v
 	var a controllerResponse
 	testkit.Check(t, json.Unmarshal([]byte(`{"Error":{"Message":`+
 		`"a request of another node can't be understood: operation \"CreateACLs\""}}`), &a))
-	err := orUnsupported(metadata.CreateACLs{}, a.Error.restore())
+	err := orUnsupported(a.Error.restore())
 	expect.ErrorIs(t, "CreateACLs on an older controller", err, kerr.UnsupportedVersion)
 
 	_, err = decodeOperation(operationCall{Name: "DeleteACLs"})
-	if err := orUnsupported(metadata.CreateACLs{}, overTheWire(t, err)); errors.Is(err, kerr.UnsupportedVersion) {
-		t.Errorf("CreateACLs with an error about DeleteACLs: got %v, want no UNSUPPORTED_VERSION", err)
+	if err := orUnsupported(overTheWire(t, err)); errors.Is(err, kerr.UnsupportedVersion) {
+		t.Errorf("a malformed operation: got %v, want no UNSUPPORTED_VERSION", err)
 	}
 
 	_, err = decodeOperation(operationCall{Name: "CreateRights"})
-	if want := unknownOperation("CreateRights"); !strings.HasSuffix(fmt.Sprint(err), want) {
+	expect.ErrorIs(t, "an unknown operation", orUnsupported(overTheWire(t, err)), kerr.UnsupportedVersion)
+	const want = `a request of another node can't be understood: operation "CreateRights"`
+	if !strings.HasSuffix(fmt.Sprint(err), want) {
 		t.Errorf("decoding an unknown operation: got %v, want an error that ends with %q", err, want)
 	}
 }

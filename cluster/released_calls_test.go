@@ -332,6 +332,7 @@ func TestReleased_errors_are_understood_as_by_other_versions(t *testing.T) {
 		{"storage", storage.ErrStorage}, {"unknown-partition", replica.ErrUnknownTopicOrPartition},
 		{"not-leader", replica.ErrNotLeader},
 		{"deadline", context.DeadlineExceeded}, {"canceled", context.Canceled},
+		{"unknown-operation", errUnknownOperation}, {"bad-call", errBadCall},
 		{"kafka", kerr.NotController}, {"refusal", metadata.NewAPIError(kerr.PolicyViolation, "why")},
 	}
 	for _, f := range forms {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -183,7 +182,7 @@ func callScrubber[T any](ctx context.Context, n *Node, broker int32, call scrubC
 	switch {
 	case errors.Is(err, quorum.ErrNotController), errors.Is(err, quorum.ErrControllerMoved):
 		return result, ErrBrokerDown
-	case err != nil && strings.Contains(err.Error(), errBadCall.Error()):
+	case errors.Is(err, errBadCall):
 		return result, scrub.ErrUnsupported
 	case err != nil:
 		return result, err

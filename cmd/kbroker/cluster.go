@@ -75,10 +75,10 @@ func (p program) clusterStatusCommand() *cobra.Command {
 			if asJSON {
 				_, err = p.out.Write(text.PrintableJSON(raw))
 			} else {
-				err = errors.Join(printCluster(p.out, status), printRemedies(p.out, status.Problems))
+				err = errors.Join(printCluster(p.out, status), printRemedies(p.out, status.ProblemDetails))
 			}
 			if err == nil && !status.Healthy {
-				err = unhealthyError(status.Problems)
+				err = unhealthyError(status.ProblemDetails)
 			}
 			return err
 		},
@@ -89,11 +89,11 @@ func (p program) clusterStatusCommand() *cobra.Command {
 }
 
 // printRemedies prints the problems that have a remedy, so that each command ends a line and can be copied.
-func printRemedies(out io.Writer, problems []string) error {
+func printRemedies(out io.Writer, problems []httpapi.Problem) error {
 	var b strings.Builder
 	for _, problem := range problems {
-		if cause, remedy, found := httpapi.CutRemedy(text.Printable(problem)); found {
-			fmt.Fprintf(&b, "\n%s\n  To resolve this: %s\n", cause, remedy)
+		if problem.Remedy != "" {
+			fmt.Fprintf(&b, "\n%s\n  To resolve this: %s\n", text.Printable(problem.Cause), text.Printable(problem.Remedy))
 		}
 	}
 	_, err := io.WriteString(out, b.String())
@@ -101,10 +101,10 @@ func printRemedies(out io.Writer, problems []string) error {
 }
 
 // unhealthyError lists the problems without their remedies.
-func unhealthyError(problems []string) error {
+func unhealthyError(problems []httpapi.Problem) error {
 	causes := make([]string, len(problems))
 	for i, problem := range problems {
-		causes[i], _, _ = httpapi.CutRemedy(problem)
+		causes[i] = problem.Cause
 	}
 	return errors.New("the cluster is unhealthy: " + strings.Join(causes, ", "))
 }
@@ -123,6 +123,7 @@ func fetchClusterStatus(ctx context.Context, cfg *config.Config, broker string) 
 	if err := json.Unmarshal(raw, &status); err != nil {
 		return status, nil, fmt.Errorf("%s is not a kbroker HTTP listener: %w", url, err)
 	}
+	status.InferKinds()
 	return status, raw, nil
 }
 

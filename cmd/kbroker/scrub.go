@@ -246,7 +246,7 @@ func scrubVerdict(r httpapi.ScrubResponse) error {
 	switch {
 	case len(damaged) > 0 && damaged[0].Remedy != "" && !damaged[0].Disputed:
 		problem := text.Counted(len(damaged), "replica") + " could not be repaired"
-		return errors.New(httpapi.WithRemedy(problem, text.Printable(firstRemedy(damaged))))
+		return errors.New(httpapi.Problem{Cause: problem, Remedy: text.Printable(firstRemedy(damaged))}.String())
 	case len(damaged) > 0 && unknown:
 		return fmt.Errorf("%s could not be repaired, and others could not be checked. Run the command again when all "+
 			"brokers are running and upgraded", text.Counted(len(damaged), "replica"))

@@ -91,19 +91,21 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 	}
 	var self httpapi.BrokerStatus
 	known := code == http.StatusOK && json.Unmarshal(body, &self) == nil && !self.Started.IsZero()
+	self.InferKinds()
 	if known && !self.Ready {
 		r.addBroker(self, "broker")
 		if self.Waiting == "" {
 			r.problem("the broker is still starting", "after a crash it recovers its logs first; see "+r.log)
 		} else {
 			advice := httpapi.NoControllerRemedy
-			if strings.Contains(self.Waiting, "stalled") {
+			if self.WaitingKind == httpapi.ProblemStalledDisk {
 				advice = "check the disk"
 			}
 			r.problem("the broker is not ready, "+self.Waiting, advice+"; see "+r.log)
 			// A broker that has lost its controller still knows which nodes are missing.
 			if cluster, _, err := fetchClusterStatus(ctx, cfg, address); err == nil {
-				cluster.Problems = slices.DeleteFunc(cluster.Problems, func(p string) bool { return p == self.Waiting })
+				isRepeated := func(p httpapi.Problem) bool { return p.Cause == self.Waiting }
+				cluster.ProblemDetails = slices.DeleteFunc(cluster.ProblemDetails, isRepeated)
 				r.addCluster(cluster)
 			}
 		}
@@ -168,7 +170,7 @@ func (r *report) addCluster(s httpapi.ClusterStatus) {
 	r.fact("partitions", "%d, under-replicated %d, offline %d%s", s.Partitions.Total, s.Partitions.UnderReplicated,
 		s.Partitions.Offline, reassigning)
 	r.warnings = s.Warnings
-	for _, problem := range httpapi.ExplainProblems(s.Problems) {
+	for _, problem := range httpapi.ExplainProblems(s.ProblemDetails) {
 		r.problem(problem.Cause, problem.Remedy)
 	}
 }

@@ -11,24 +11,24 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
-// Health reports the cluster's problems. A problem may end with a remedy: see httpapi.WithRemedy.
+// Health reports the cluster's problems.
 type Health interface {
 	// Status returns the cluster status, with at most maxPartitions unhealthy partitions, or false if it is unknown.
 	Status(ctx context.Context, maxPartitions int) (httpapi.ClusterStatus, bool)
 	// DamagedTopics returns the topics that have a damaged replica or an unacknowledged loss.
 	DamagedTopics(ctx context.Context) []string
 	// TopicProblems describes what keeps clients from reading or writing a topic.
-	TopicProblems(ctx context.Context, t *metadata.TopicInfo) []string
+	TopicProblems(ctx context.Context, t *metadata.TopicInfo) []httpapi.Problem
 }
 
 // maxUnhealthyShown is how many unhealthy partitions the page lists.
 const maxUnhealthyShown = 50
 
 // withRemedies orders problems as kbroker status does, and adds the same remedies.
-func withRemedies(problems []string) []string {
+func withRemedies(problems []httpapi.Problem) []string {
 	shown := []string{}
 	for _, p := range httpapi.ExplainProblems(problems) {
-		shown = append(shown, httpapi.WithRemedy(p.Cause, p.Remedy))
+		shown = append(shown, p.String())
 	}
 	return shown
 }
@@ -39,7 +39,7 @@ func (c *call) clusterStatus(maxPartitions int) (httpapi.ClusterStatus, error) {
 	if !ok {
 		return status, statusErrorf(http.StatusServiceUnavailable, "the broker has not joined its cluster yet")
 	}
-	status.Problems = withRemedies(status.Problems)
+	status.Problems, status.ProblemDetails = withRemedies(status.ProblemDetails), nil
 	return status, nil
 }
 

@@ -14,8 +14,8 @@ type Cluster interface {
 	Status(ctx context.Context, maxPartitions int) (ClusterStatus, bool)
 	// Stats returns the cluster-wide metrics and this broker's replication metrics.
 	Stats(ctx context.Context) (ClusterStats, bool)
-	// Waiting describes the cluster condition that keeps this broker from becoming ready, or returns "" if there is none.
-	Waiting() string
+	// Waiting returns the cluster condition that keeps this broker from becoming ready, or the zero value.
+	Waiting() Problem
 	// Behind returns the reason why a ready broker has not caught up with its cluster, or "" if it has.
 	Behind() string
 }
@@ -32,6 +32,8 @@ type ClusterStatus struct {
 	// Healthy is true if there are no Problems: there is a controller, all brokers are up, and all replicas are in sync.
 	Healthy  bool     `json:"healthy"`
 	Problems []string `json:"problems"`
+	// ProblemDetails has the same problems in the same order, with their kinds.
+	ProblemDetails []Problem `json:"problemDetails,omitempty"`
 	// Controller is the ID of the active controller; -1 if there is none.
 	Controller int32            `json:"controller"`
 	Quorum     QuorumStatus     `json:"quorum"`

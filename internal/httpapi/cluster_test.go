@@ -27,7 +27,7 @@ func (f *fakeCluster) Status(_ context.Context, most int) (ClusterStatus, bool) 
 
 func (f *fakeCluster) Stats(context.Context) (ClusterStats, bool) { return f.stats, f.status != nil }
 
-func (f *fakeCluster) Waiting() string { return f.waits }
+func (f *fakeCluster) Waiting() Problem { return Problem{Cause: f.waits} }
 
 func (f *fakeCluster) Behind() string { return f.waits }
 

@@ -30,7 +30,8 @@ type BrokerStatus struct {
 	Now   time.Time `json:"now"`
 	Ready bool      `json:"ready"`
 	// Waiting describes the cluster condition that keeps the broker from becoming ready.
-	Waiting string `json:"waiting,omitempty"`
+	Waiting     string      `json:"waiting,omitempty"`
+	WaitingKind ProblemKind `json:"waitingKind,omitempty"`
 	// Listeners lists the listeners as NAME://HOST:PORT.
 	Listeners   []string `json:"listeners"`
 	Connections int      `json:"connections"`
@@ -92,7 +93,8 @@ func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
 	status := s.deps.Self.Status()
 	status.Version, status.Ready, status.Certificates = s.deps.Version, s.deps.Ready(), s.deps.Self.Certificates()
 	if !status.Ready && s.deps.Cluster != nil {
-		status.Waiting = s.deps.Cluster.Waiting()
+		waiting := s.deps.Cluster.Waiting()
+		status.Waiting, status.WaitingKind = waiting.Cause, waiting.Kind
 	}
 	if s.deps.Connections != nil {
 		status.Connections = s.deps.Connections.Connections().Open

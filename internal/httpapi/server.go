@@ -185,7 +185,7 @@ func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
 // waiting returns the suffix for a "not ready" response, which describes what the broker is waiting for.
 func (s *Server) waiting() string {
 	if s.deps.Cluster != nil {
-		if what := s.deps.Cluster.Waiting(); what != "" {
+		if what := s.deps.Cluster.Waiting().Cause; what != "" {
 			return ": " + what
 		}
 	}

@@ -121,11 +121,11 @@ func (m statusBuilder) isFull(b *metadata.BrokerInfo) bool {
 	return b.Full
 }
 
-func (m statusBuilder) fullProblem(id int32) string {
+func (m statusBuilder) fullProblem(id int32) httpapi.Problem {
 	if m.memoryExhausted && id == m.self {
-		return fmt.Sprintf("the memory budget of broker %d is exhausted", id)
+		return httpapi.Problemf(httpapi.ProblemFullMemory, "the memory budget of broker %d is exhausted", id)
 	}
-	return fmt.Sprintf("the disk of broker %d is full", id)
+	return httpapi.Problemf(httpapi.ProblemFullDisk, "the disk of broker %d is full", id)
 }
 
 func (m statusBuilder) status() httpapi.ClusterStatus {
@@ -177,22 +177,22 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 	m.addEarlyDeletions(&s)
 	m.addCordons(&s)
 	m.addReassignments(&s)
-	s.Problems = append(s.Problems, m.problems(&s)...)
+	s.AddProblems(m.problems(&s)...)
 	for _, id := range m.splitOff {
-		s.Problems = append(s.Problems, fmt.Sprintf("node %d belongs to another cluster with the same ID and has "+
-			"separate data; stop the nodes of the cluster that is empty, or from before a restore", id))
+		s.AddProblems(httpapi.Problemf(httpapi.ProblemSeparateClusters, "node %d belongs to another cluster with the same "+
+			"ID and has separate data; stop the nodes of the cluster that is empty, or from before a restore", id))
 	}
 	for _, id := range m.nonMembers() {
 		// If this cluster has only one node, a non-member is reported as a problem instead of a warning. It and this node
 		// were most likely meant to form one cluster, but each formed its own.
 		finding := fmt.Sprintf("node %d is running with this cluster's ID, but is not a member", id)
 		if len(s.Nodes) == 1 {
-			s.Problems = append(s.Problems, finding+" and has separate data")
+			s.AddProblems(httpapi.Problemf(httpapi.ProblemNotMember, "%s and has separate data", finding))
 		} else {
 			s.Warnings = append(s.Warnings, finding+"; stop it if it was decommissioned")
 		}
 	}
-	s.Healthy, s.LastBackup = len(s.Problems) == 0, m.lastBackup()
+	s.LastBackup = m.lastBackup()
 	if rack, avoidable := quorum.MajorityRack(m.img, m.quorum.Voters); rack != "" && m.hasSeveralRacks() {
 		remedy := "add nodes so that the voters span three racks"
 		if avoidable {
@@ -204,53 +204,56 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 }
 
 // problems lists the cluster's problems, with the most serious one last.
-func (m statusBuilder) problems(s *httpapi.ClusterStatus) (all []string) {
+func (m statusBuilder) problems(s *httpapi.ClusterStatus) (all []httpapi.Problem) {
+	add := func(kind httpapi.ProblemKind, format string, args ...any) {
+		all = append(all, httpapi.Problemf(kind, format, args...))
+	}
 	for _, n := range s.Nodes {
 		switch n.State {
 		case httpapi.NodeFenced:
-			all = append(all, fmt.Sprintf("broker %d is fenced", n.ID))
+			add(httpapi.ProblemFenced, "broker %d is fenced", n.ID)
 		case httpapi.NodeMissing:
-			all = append(all, fmt.Sprintf("%s %d is missing", kindOf(n), n.ID))
+			add(httpapi.ProblemMissing, "%s %d is missing", kindOf(n), n.ID)
 		case httpapi.NodeFull:
 			all = append(all, m.fullProblem(n.ID))
 		}
 	}
 	for _, id := range m.quorum.StalledDisks {
-		all = append(all, fmt.Sprintf("a disk of node %d is stalled", id))
+		add(httpapi.ProblemStalledDisk, "a disk of node %d is stalled", id)
 	}
 	for _, r := range slices.Concat(s.Quorum.Voters, s.Quorum.Observers) {
 		if r.SilentMillis != nil && *r.SilentMillis > maxUnresponsive.Milliseconds() {
-			all = append(all, fmt.Sprintf("node %d of the quorum has been unresponsive for %s", r.ID,
-				(time.Duration(*r.SilentMillis)*time.Millisecond).Round(time.Second)))
+			add(httpapi.ProblemUnresponsive, "node %d of the quorum has been unresponsive for %s", r.ID,
+				(time.Duration(*r.SilentMillis) * time.Millisecond).Round(time.Second))
 		}
 	}
 	if a := m.availability(); m.notServing && !a.noController && a.active(m.self) {
-		all = append(all, fmt.Sprintf("broker %d is starting, stopping or cannot reach the controller", m.self))
+		add(httpapi.ProblemNotServing, "broker %d is starting, stopping or cannot reach the controller", m.self)
 	}
 	all = append(all, m.partitionProblems(s.Partitions)...)
 	if wanted := m.wantedVoters(s.Nodes); len(m.quorum.Voters) < wanted {
-		all = append(all, fmt.Sprintf("the metadata quorum has %d of %d voters", len(m.quorum.Voters), wanted))
+		add(httpapi.ProblemMissingVoters, "the metadata quorum has %d of %d voters", len(m.quorum.Voters), wanted)
 	}
 	if s.Controller < 0 {
-		all = append(all, noController)
+		add(httpapi.ProblemNoController, noController)
 	}
 	return all
 }
 
-func (m statusBuilder) partitionProblems(counts httpapi.PartitionsStatus) (all []string) {
-	add := func(n int, state string) {
+func (m statusBuilder) partitionProblems(counts httpapi.PartitionsStatus) (all []httpapi.Problem) {
+	add := func(kind httpapi.ProblemKind, n int, state string) {
 		switch {
 		case n == 1:
-			all = append(all, "1 partition is "+state)
+			all = append(all, httpapi.Problemf(kind, "1 partition is %s", state))
 		case n > 1:
-			all = append(all, fmt.Sprintf("%d partitions are %s", n, state))
+			all = append(all, httpapi.Problemf(kind, "%d partitions are %s", n, state))
 		}
 	}
 	if !m.availability().cutOff() { // otherwise all partitions are offline, which says it all
-		add(counts.UnderReplicated, "under-replicated")
-		add(counts.UnderMinISR, "under min.insync.replicas")
+		add(httpapi.ProblemUnderReplicated, counts.UnderReplicated, "under-replicated")
+		add(httpapi.ProblemUnderMinISR, counts.UnderMinISR, "under min.insync.replicas")
 	}
-	add(counts.Offline, "offline")
+	add(httpapi.ProblemOffline, counts.Offline, "offline")
 	return all
 }
 

@@ -34,7 +34,8 @@ func (m statusBuilder) addCordons(s *httpapi.ClusterStatus) {
 	}
 	replicas := metadata.DefaultReplicas(m.img, m.static)
 	if brokers := m.img.NumBrokers(); brokers >= replicas && brokers-len(cordoned) < replicas {
-		s.Problems = append(s.Problems, finding+" and new topics cannot get "+text.Counted(replicas, "replica"))
+		s.AddProblems(httpapi.Problemf(httpapi.ProblemCordoned, "%s and new topics cannot get %s", finding,
+			text.Counted(replicas, "replica")))
 	} else {
 		s.Warnings = append(s.Warnings, finding+"; a cordoned broker gets no new replicas")
 	}

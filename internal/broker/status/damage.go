@@ -28,17 +28,16 @@ const (
 // addLogProblems adds the damaged replicas, the losses and the stuck deletions of all brokers to the cluster status.
 func addLogProblems(ctx context.Context, n *cluster.Node, a availability, status *httpapi.ClusterStatus) {
 	// Both queries run at once, so that a broker that doesn't respond costs only one timeout.
-	stuckDeletions := make(chan []string, 1)
+	stuckDeletions := make(chan []httpapi.Problem, 1)
 	go func() { stuckDeletions <- stuckDeletionProblems(ctx, n) }()
 	results := damagedReplicas(ctx, n)
 
-	status.Problems = append(status.Problems, <-stuckDeletions...)
-	status.Problems = append(status.Problems, damageProblems(a, results)...)
-	status.Problems = append(status.Problems, lossProblems(n.Image(), n.Image().Topics())...)
-	status.Healthy = len(status.Problems) == 0
+	status.AddProblems(<-stuckDeletions...)
+	status.AddProblems(damageProblems(a, results)...)
+	status.AddProblems(lossProblems(n.Image(), n.Image().Topics())...)
 }
 
-func damageProblems(a availability, results []cluster.BrokerResult[[]scrub.Damage]) (problems []string) {
+func damageProblems(a availability, results []cluster.BrokerResult[[]scrub.Damage]) (problems []httpapi.Problem) {
 	for _, b := range results {
 		b.Result = slices.DeleteFunc(b.Result, func(d scrub.Damage) bool { return d.Skipped }) // see lossProblems
 		for _, d := range b.Result[:min(len(b.Result), damageShown)] {
@@ -46,23 +45,23 @@ func damageProblems(a availability, results []cluster.BrokerResult[[]scrub.Damag
 			if d.Error != "" {
 				problem += "; " + d.Error
 			}
-			problems = append(problems, httpapi.WithRemedy(problem+")", d.Remedy))
+			problems = append(problems, httpapi.Problem{Kind: httpapi.ProblemDamaged, Cause: problem + ")", Remedy: d.Remedy})
 		}
 		if more := len(b.Result) - damageShown; more > 0 {
-			problems = append(problems, fmt.Sprintf("the damaged replicas on broker %d include %s",
+			problems = append(problems, httpapi.Problemf(httpapi.ProblemDamaged, "the damaged replicas on broker %d include %s",
 				b.Broker, text.Counted(more, "other partition")))
 		}
 		// A fenced or missing broker is already reported.
 		if b.Err != nil && a.active(b.Broker) && !errors.Is(b.Err, scrub.ErrUnsupported) {
-			problems = append(problems,
-				fmt.Sprintf("it is unknown whether broker %d has damaged replicas: %v", b.Broker, b.Err))
+			problems = append(problems, httpapi.Problemf(httpapi.ProblemUnchecked,
+				"it is unknown whether broker %d has damaged replicas: %v", b.Broker, b.Err))
 		}
 	}
 	return problems
 }
 
 // lossProblems describes the lost local records that no operator has acknowledged, as one problem with one remedy.
-func lossProblems(img *metadata.Image, topics iter.Seq[*metadata.TopicInfo]) []string {
+func lossProblems(img *metadata.Image, topics iter.Seq[*metadata.TopicInfo]) []httpapi.Problem {
 	var partitions []string
 	offsets := map[string][]storage.OffsetRange{}
 	warning := ""
@@ -90,5 +89,6 @@ func lossProblems(img *metadata.Image, topics iter.Seq[*metadata.TopicInfo]) []s
 		described[i] = fmt.Sprintf("%s (%s)", name, httpapi.DescribeOffsets(scrub.Damage{Offsets: offsets[name]}))
 	}
 	problem := "consumers skip lost records in " + text.Some(described, lossesShown) + warning
-	return []string{httpapi.WithRemedy(problem, scrub.LossRemedy(partitions[:min(len(partitions), lossesShown)]...))}
+	remedy := scrub.LossRemedy(partitions[:min(len(partitions), lossesShown)]...)
+	return []httpapi.Problem{{Kind: httpapi.ProblemLostRecords, Cause: problem, Remedy: remedy}}
 }

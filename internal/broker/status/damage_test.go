@@ -7,6 +7,7 @@ import (
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/scrub"
+	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -19,7 +20,8 @@ func TestAnActiveBrokerThatDoesNotRespondIsAProblem(t *testing.T) {
 	a := availability{img: img}
 	got := damageProblems(a, []cluster.BrokerResult[[]scrub.Damage]{{Broker: 1, Err: cluster.ErrBrokerDown},
 		{Broker: 2, Err: cluster.ErrBrokerDown}, {Broker: 3, Err: scrub.ErrUnsupported}})
-	want := []string{"it is unknown whether broker 1 has damaged replicas: it is down or doesn't respond"}
+	want := []httpapi.Problem{{Kind: "unchecked",
+		Cause: "it is unknown whether broker 1 has damaged replicas: it is down or doesn't respond"}}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
 	}

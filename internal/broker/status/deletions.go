@@ -13,14 +13,14 @@ const stuckDeletionRemedy = "close the program that has the file open, or remove
 
 // stuckDeletionProblems asks all brokers for the deletions that keep failing. damageProblems reports a broker that
 // doesn't respond.
-func stuckDeletionProblems(ctx context.Context, n *cluster.Node) []string {
+func stuckDeletionProblems(ctx context.Context, n *cluster.Node) []httpapi.Problem {
 	ctx, cancel := context.WithTimeout(ctx, damageQueryTimeout)
 	defer cancel()
 	return describeStuckDeletions(n.StuckDeletions(ctx))
 }
 
 // describeStuckDeletions returns one problem for each broker that has some.
-func describeStuckDeletions(results []cluster.BrokerResult[[]cluster.StuckDeletion]) (problems []string) {
+func describeStuckDeletions(results []cluster.BrokerResult[[]cluster.StuckDeletion]) (problems []httpapi.Problem) {
 	for _, b := range results {
 		if len(b.Result) == 0 {
 			continue
@@ -31,7 +31,8 @@ func describeStuckDeletions(results []cluster.BrokerResult[[]cluster.StuckDeleti
 		if more := len(b.Result) - 1; more > 0 {
 			problem += " and " + text.Counted(more, "other partition")
 		}
-		problems = append(problems, httpapi.WithRemedy(problem, stuckDeletionRemedy))
+		problems = append(problems,
+			httpapi.Problem{Kind: httpapi.ProblemStuckDeletion, Cause: problem, Remedy: stuckDeletionRemedy})
 	}
 	return problems
 }

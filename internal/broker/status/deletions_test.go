@@ -14,5 +14,6 @@ func TestStuckDeletionsAreOneProblemForEachBroker(t *testing.T) {
 		{Broker: 2, Result: []cluster.StuckDeletion{{Dir: "/d/a-0", Cause: "not permitted"}, {Dir: "/d/b-0"}}},
 		{Broker: 3}})
 	problem := "broker 2 cannot delete old data in /d/a-0 (not permitted) and 1 other partition"
-	expect.Equal(t, "problems", got, []string{httpapi.WithRemedy(problem, stuckDeletionRemedy)})
+	expect.Equal(t, "problems", got,
+		[]httpapi.Problem{{Kind: "stuck-deletion", Cause: problem, Remedy: stuckDeletionRemedy}})
 }

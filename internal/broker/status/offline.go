@@ -19,12 +19,12 @@ const explainOfflineTimeout = 500 * time.Millisecond
 // runs an older version, the status only counts them.
 func (v *View) explainOffline(ctx context.Context, n *cluster.Node, status *httpapi.ClusterStatus) {
 	if status.Partitions.Offline > 0 && status.Controller >= 0 {
-		status.Problems = append(status.Problems, v.offlineProblems(ctx, n, "")...)
+		status.AddProblems(v.offlineProblems(ctx, n, "")...)
 	}
 }
 
 // offlineProblems describes the offline partitions of a topic, or of all topics if it is empty.
-func (v *View) offlineProblems(ctx context.Context, n *cluster.Node, topic string) (problems []string) {
+func (v *View) offlineProblems(ctx context.Context, n *cluster.Node, topic string) (problems []httpapi.Problem) {
 	ctx, cancel := context.WithTimeout(ctx, explainOfflineTimeout)
 	defer cancel()
 	op := metadata.ExplainOffline{Topic: topic}
@@ -39,7 +39,7 @@ func (v *View) offlineProblems(ctx context.Context, n *cluster.Node, topic strin
 			verb = "and " + text.Counted(c.Count-1, "other partition") + " are"
 		}
 		problem := fmt.Sprintf("%s-%d %s offline (%s)", c.Topic, c.Partition, verb, c.Cause)
-		problems = append(problems, httpapi.WithRemedy(problem, c.Remedy))
+		problems = append(problems, httpapi.Problem{Kind: httpapi.ProblemOffline, Cause: problem, Remedy: c.Remedy})
 	}
 	return problems
 }

@@ -11,6 +11,6 @@ func (v *View) addSeparateClusters(status *httpapi.ClusterStatus) {
 		return
 	}
 	if problem := v.separateClusters(); problem != "" {
-		status.Problems, status.Healthy = append(status.Problems, problem), false
+		status.AddProblems(httpapi.Problem{Kind: httpapi.ProblemSeparateClusters, Cause: problem})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/scrub"
+	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -35,7 +36,7 @@ func (v *View) DamagedTopics(ctx context.Context) []string {
 
 // TopicProblems describes what keeps clients from reading or writing a topic, in the words of the cluster status: its
 // offline partitions, full disks of its leaders, damaged replicas and unacknowledged losses.
-func (v *View) TopicProblems(ctx context.Context, t *metadata.TopicInfo) (problems []string) {
+func (v *View) TopicProblems(ctx context.Context, t *metadata.TopicInfo) (problems []httpapi.Problem) {
 	n, ok := v.Known()
 	if !ok {
 		return nil
@@ -51,7 +52,7 @@ func (v *View) TopicProblems(ctx context.Context, t *metadata.TopicInfo) (proble
 	}
 	switch isOffline := leaders[-1]; {
 	case isOffline && a.noController:
-		problems = []string{noController}
+		problems = append(problems, httpapi.Problemf(httpapi.ProblemNoController, noController))
 	case isOffline:
 		problems = v.offlineProblems(ctx, n, t.Name)
 	}
@@ -68,7 +69,7 @@ func (v *View) TopicProblems(ctx context.Context, t *metadata.TopicInfo) (proble
 	return slices.Concat(problems, damageProblems(a, results), topicLossProblems(s.img, t))
 }
 
-func topicLossProblems(img *metadata.Image, t *metadata.TopicInfo) []string {
+func topicLossProblems(img *metadata.Image, t *metadata.TopicInfo) []httpapi.Problem {
 	return lossProblems(img, slices.Values([]*metadata.TopicInfo{t}))
 }
 

@@ -52,23 +52,23 @@ func (v *View) SetMembers(members func() []gossip.Member) { v.members.Store(&mem
 // SetFormation sets the cluster bootstrap, which determines this broker's cluster and node ID.
 func (v *View) SetFormation(f *formation.Formation) { v.formation.Store(f) }
 
-// Waiting describes the cluster condition that keeps this broker from becoming ready, or returns "" if there is none.
-func (v *View) Waiting() string {
+// Waiting returns the cluster condition that keeps this broker from becoming ready, or the zero value.
+func (v *View) Waiting() httpapi.Problem {
 	if f := v.formation.Load(); f != nil {
 		if what := f.Waiting(); what != "" {
-			return what
+			return httpapi.Problem{Kind: httpapi.ProblemJoining, Cause: what}
 		}
 	}
 	if n := v.node.Load(); n != nil && n.Quorum().LeaderID < 0 {
-		return noController
+		return httpapi.Problemf(httpapi.ProblemNoController, noController)
 	}
 	if wait := v.diskStall(); wait > 0 {
-		return "a disk has been stalled for " + wait.Round(time.Second).String()
+		return httpapi.Problemf(httpapi.ProblemStalledDisk, "a disk has been stalled for %s", wait.Round(time.Second))
 	}
 	if !v.inContact() {
-		return "the broker is fenced or cannot reach the controller"
+		return httpapi.Problemf(httpapi.ProblemNotServing, "the broker is fenced or cannot reach the controller")
 	}
-	return ""
+	return httpapi.Problem{}
 }
 
 // inContact reports whether the node is a working part of its cluster. A broker without a lease leads no partition, so
@@ -97,7 +97,7 @@ func (v *View) diskStall() time.Duration {
 // CanServe reports whether the broker is in contact with a controller, and has no stalled disk.
 func (v *View) CanServe() bool { return v.inContact() && v.diskStall() == 0 }
 
-const noController = httpapi.NoController
+const noController = "there is no controller"
 
 // Known returns the node. The second result is false until the node has joined its cluster.
 func (v *View) Known() (*cluster.Node, bool) {
