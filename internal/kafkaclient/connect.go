@@ -193,6 +193,17 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	return encrypted, nil
 }
 
+// ConnectError means that no bootstrap server has accepted a connection within the timeout.
+type ConnectError struct {
+	Brokers string
+	Last    error // the error of the last attempt
+}
+
+func (e *ConnectError) Error() string {
+	return fmt.Sprintf("cannot connect to %s: %v", e.Brokers, e.Last)
+}
+func (e *ConnectError) Unwrap() error { return e.Last }
+
 // await waits until a broker responds. Only a failed connection attempt is retried: other errors are permanent.
 func (d *dialer) await(parent context.Context, client *kgo.Client, s Settings) error {
 	timeout := cmp.Or(s.ConnectTimeout, DefaultConnectTimeout)
@@ -215,7 +226,7 @@ func (d *dialer) await(parent context.Context, client *kgo.Client, s Settings) e
 			notified = true
 		}
 		if time.Since(start) >= timeout || !wake.Sleep(ctx, dialBackoff) {
-			return fmt.Errorf("cannot connect to %s: %w", strings.Join(d.bootstrap, ","), err)
+			return &ConnectError{Brokers: strings.Join(d.bootstrap, ","), Last: err}
 		}
 	}
 }

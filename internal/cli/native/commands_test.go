@@ -167,3 +167,16 @@ func TestACL_creates_and_deletes_ACLs(t *testing.T) {
 	s.want("", "acl remove alice read,write topic:orders-*")
 	s.rejected("acl remove alice read topic:orders-*", "no matching ACL")
 }
+
+func TestTopicCreate_says_if_the_topic_has_fewer_replicas(t *testing.T) {
+	s := shell{t, kbrokertest.Start(t).Addr()}
+	for line, want := range map[string]string{
+		"topic create a":      "",
+		"topic create b -r 1": "",
+		"topic create c -r 3": "Topic c has 1 replica instead of 3, because the cluster has too few brokers.\n",
+	} {
+		if got := s.notices(line); got != want {
+			t.Errorf("standard error of %s: got %q, want %q", line, got, want)
+		}
+	}
+}

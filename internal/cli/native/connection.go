@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -19,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/base/errno"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
@@ -176,6 +178,10 @@ func (a *connectionFlags) dial(ctx context.Context, opts ...kgo.Opt) (*kgo.Clien
 	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted && settings.TLS != nil {
 		return nil, fmt.Errorf("%w. Pass the broker's CA certificate with --tls-ca. If the broker generated its own CA, "+
 			"the file is tls-authority.pem in the broker's data directory", err)
+	}
+	if failed, ok := errors.AsType[*kafkaclient.ConnectError](err); ok && errno.Is(err, syscall.ECONNREFUSED) {
+		return nil, fmt.Errorf("cannot connect to %s: nothing listens there (connection refused). Start a broker with "+
+			"'kbroker', or name another one with --broker HOST:PORT", failed.Brokers)
 	}
 	if errors.Is(err, kerr.UnsupportedSaslMechanism) && settings.Credentials != nil {
 		return nil, fmt.Errorf("%w. Try another --mechanism, such as PLAIN", err)

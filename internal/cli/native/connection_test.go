@@ -1,6 +1,7 @@
 package native_test
 
 import (
+	"net"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -51,4 +52,13 @@ func TestClientConfig_accepts_what_kcat_does(t *testing.T) {
 	if want := "unsupported security settings in --client-config: ssl.crl.location."; strings.Count(notices, want) != 1 {
 		t.Errorf("got the notices %q, want %q once", notices, want)
 	}
+}
+
+func TestCommands_say_what_to_do_if_nothing_listens(t *testing.T) {
+	testkit.Slow(t)
+	listener := testkit.Must(net.Listen("tcp", "127.0.0.1:0"))
+	s := shell{t, listener.Addr().String()}
+	listener.Close()
+
+	s.rejected("topic list", "cannot connect to "+s.broker+": nothing listens there", "Start a broker", "--broker")
 }

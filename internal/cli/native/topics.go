@@ -234,6 +234,7 @@ func (s *Session) createTopics(ctx context.Context, names []string, t newTopic) 
 			created = append(created, a.Topic)
 			s.printLine("Created topic %s with %s.", a.Topic, text.Counted(int(a.NumPartitions), "partition"))
 			s.noticeNumber(a.Topic, names[0])
+			s.noticeFewerReplicas(a, t.replicas)
 		case t.ifNotExists && errors.Is(a.Err, kerr.TopicAlreadyExists):
 			s.printLine("Topic %s already exists.", a.Topic)
 		default:
@@ -241,6 +242,14 @@ func (s *Session) createTopics(ctx context.Context, names []string, t newTopic) 
 		}
 	}
 	return errors.Join(err, s.report("made", created))
+}
+
+// noticeFewerReplicas says if the broker has lowered the replication factor. Old Kafka versions don't report it.
+func (s *Session) noticeFewerReplicas(created kadm.CreateTopicResponse, requested int16) {
+	if replicas := created.ReplicationFactor; replicas > 0 && replicas < requested {
+		s.notice("Topic %s has %s instead of %d, because the cluster has too few brokers.", created.Topic,
+			text.Counted(int(replicas), "replica"), requested)
+	}
 }
 
 func (s *Session) deleteTopics(ctx context.Context, names []string, ifExists bool) error {
