@@ -143,9 +143,16 @@ func TestUsersAndACLsAreListed(t *testing.T) {
 	})
 }
 
+func TestRequests_name_the_APIs_whose_earlier_requests_are_missing(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.produce("orders", 0, "a")
+		f.expect("GET requests?api=Produce", `{"rows": [], "unrecorded": ["Produce"]}`)
+	})
+}
+
 func TestRequestsAreListedWithoutSuccessfulPolls(t *testing.T) {
 	withConsole(t, "orders:1", func(f *fixture) {
-		f.expect("GET requests", `{"rows": []}`) // from now on, fetches are recorded too
+		f.expect("GET requests", `{"rows": [], "unrecorded": null}`) // from now on, fetches are recorded too
 		f.produce("orders", 0, "a")
 		f.commit("billing", "orders", 0, 0)
 		broker := f.client.Broker(1)

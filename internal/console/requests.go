@@ -89,7 +89,9 @@ func (c *call) listRequests() (any, error) {
 		More    bool   `json:"more"`
 		Newest  uint64 `json:"newest"`
 		Session string `json:"session"`
-	}{Rows: []requestRow{}, Newest: after, Session: c.id}
+		// Unrecorded lists the APIs whose earlier requests are missing.
+		Unrecorded []string `json:"unrecorded,omitempty"`
+	}{Rows: []requestRow{}, Newest: after, Session: c.id, Unrecorded: c.cfg.Journal.Unrecorded()}
 	for e := range entries {
 		found.Newest = max(found.Newest, e.Number)
 		if e.Number <= after || c.ctx.Err() != nil {

@@ -78,6 +78,8 @@ function requestList(page) {
         ),
     ),
   );
+  const unrecorded = notice("", "");
+  unrecorded.hidden = true;
   const list = feed(
     page,
     filters,
@@ -105,7 +107,7 @@ function requestList(page) {
         { head: "Duration", look: "num s minor", cell: (r) => muted(duration(r.took / 1e6)) },
       ],
     }),
-    () => source(page),
+    () => source(page, unrecorded),
     "request",
   );
   return [
@@ -119,13 +121,22 @@ function requestList(page) {
       filterBox(page, "polls", "Fetches and heartbeats"),
       liveButton(page),
     ),
+    unrecorded,
     withPanel(page, "request", list, (id) => `Request ${id}`, requestPanel),
   ];
 }
 
-/** @param {Page} page @returns {import("./feed.js").Source<Row>} */
-function source(page) {
-  /** @typedef {{rows: Row[], more: boolean, newest: number, session: string}} Found */
+/** Says which APIs' earlier requests are missing, if any. @param {HTMLElement} element @param {string[]} apis */
+function explainUnrecorded(element, apis = []) {
+  element.hidden = apis.length === 0;
+  element.textContent =
+    `Earlier ${new Intl.ListFormat("en").format(apis)} requests are not listed. ` +
+    "To save CPU time, the broker records them only after this page is first opened.";
+}
+
+/** @param {Page} page @param {HTMLElement} unrecorded @returns {import("./feed.js").Source<Row>} */
+function source(page, unrecorded) {
+  /** @typedef {{rows: Row[], more: boolean, newest: number, session: string, unrecorded?: string[]}} Found */
   const query = page.pick(...filters);
   let [before, newest, more, session] = [0, 0, false, ""];
   /** @param {Found} found */
@@ -141,6 +152,7 @@ function source(page) {
       /** @type {Found} */
       const found = await get("requests", { ...query, before }, signal);
       if (!session) ({ newest, session } = found);
+      explainUnrecorded(unrecorded, found.unrecorded);
       continueAfter(found);
       return found.rows;
     },

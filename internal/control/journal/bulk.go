@@ -51,6 +51,9 @@ func (j *Journal) Wants(key int16) bool {
 	return false
 }
 
+// Unrecorded lists the APIs of which requests have arrived before RecordAll, and since the journal was cleared.
+func (j *Journal) Unrecorded() []string { return j.missed(&filter{}) }
+
 // missed lists the APIs whose requests could match the filter but weren't recorded.
 func (j *Journal) missed(f *filter) (apis []string) {
 	missed := j.bulk.missed.Load()
