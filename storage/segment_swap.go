@@ -39,6 +39,7 @@ var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}
 func (c *cleaning) swapIn(s *segment, old []*segment, txns []AbortedTxn) error {
 	l := c.log
 	defer l.pauseUnlinks()()
+	l.unlinkPredecessors(old)
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.syncMu.Lock()

@@ -112,11 +112,39 @@ func TestRetention_blocks_nobody_while_it_closes_or_unlinks(t *testing.T) {
 	}
 }
 
+func TestCompaction_blocks_nobody_while_it_unlinks_what_the_last_one_has_left(t *testing.T) {
+	l, fsys := openIntercepted(t)
+	cfg := l.Config()
+	cfg.FileDeleteDelayMillis = 60_000
+	l.SetConfig(cfg)
+	l.compact()
+	l.put(kv{"k", "3"})
+	l.newSegment()
+
+	fsys.hold(t, "unlink", suffixLog+suffixDeleted, func() {
+		l.appendAndFetch()
+		testkit.Check(t, l.Sync())
+	})
+	l.compact()
+}
+
+// move moves the log to another directory.
+func (l *cleanLog) move() {
+	c := NewCopy(l.Log, false)
+	testkit.Check(l.t, c.Open(futureDir, OpenOptions{NowMillis: l.now, DataDir: l.dataDir.Load()}))
+	testkit.Must(c.Finish(l.now, func(s Swap) error {
+		defer s.Unmark()
+		return s.SwitchTo("/other/t-0", func(Offsets) error { return l.fs.Rename(futureDir, "/other/t-0") })
+	}))
+	expect.Equal(l.t, "directory after the move", l.Dir(), "/other/t-0")
+}
+
 func TestRemoveDeleted_ends_before_the_files_change_hands(t *testing.T) {
 	for name, operation := range map[string]func(*cleanLog){
 		"a compaction's swap": func(l *cleanLog) { l.compact() },
 		"Close":               func(l *cleanLog) { testkit.Check(l.t, l.Close(l.now)) },
 		"Discard":             (*cleanLog).Discard,
+		"a move":              (*cleanLog).move,
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, fsys := openIntercepted(t)

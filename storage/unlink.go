@@ -57,6 +57,19 @@ func (l *Log) pauseUnlinks() (resume func()) {
 	}
 }
 
+// unlinkPredecessors removes the .log.deleted files that an earlier compaction has left under the names of these
+// segments. Renaming the segments would replace those files, and free their blocks under mu. The caller holds unlinkMu.
+func (l *Log) unlinkPredecessors(segments []*segment) {
+	l.mu.Lock()
+	mayExist := l.writable() == nil && len(l.deletions.pending) > 0
+	l.mu.Unlock()
+	for _, s := range segments {
+		if mayExist && !s.renamingForDeletion.Load() {
+			_ = l.fs.Remove(s.path(suffixLog) + suffixDeleted) // otherwise the rename replaces it, or reports the error
+		}
+	}
+}
+
 func unrefAll(handles []*handle) {
 	for _, h := range handles {
 		h.unref()
