@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"flag"
 	"go/ast"
 	"go/format"
 	"go/parser"
@@ -42,13 +43,25 @@ type releasedTests struct {
 	files     map[string]*ast.File // by path
 }
 
-// TestReleasedTestsPass runs each release's own tests of kbrokertest against today's code. It finds changes of
+var older = flag.Bool("older", false, "run the tests of the releases between the oldest and the last two")
+
+// selectedReleases keeps the usual run from growing with each release.
+func selectedReleases() []string {
+	all := public["kbrokertest"]
+	lastTwo := len(all) - 2
+	if *older {
+		return all[1:lastTwo]
+	}
+	return slices.Concat(all[:1], all[lastTwo:])
+}
+
+// TestReleasedTestsPass runs the releases' own tests of kbrokertest against today's code. It finds changes of
 // behavior, which TestPublicAPI can't see.
 func TestReleasedTestsPass(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes minutes")
 	}
-	for _, commit := range public["kbrokertest"] {
+	for _, commit := range selectedReleases() {
 		t.Run(commit, func(t *testing.T) {
 			r := copyTests(t, commit)
 			all := r.count()
