@@ -1,4 +1,4 @@
-# The steps are scripts in packaging/release. CONTRIBUTING.md lists the accounts and secrets that they need.
+# The steps are scripts in packaging/release. docs/contributing/releasing.md lists their accounts and secrets.
 name: release
 on:
   push: {tags: ["v*"]}
