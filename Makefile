@@ -178,7 +178,7 @@ api: ## compare the public Go API with that of each released commit, and run the
 	cd compat-tests/api && $(GO) test -count=1 -timeout 30m $(APIFLAGS) ./...
 
 api-older: ## run the kbrokertest tests of the other released commits
-	cd compat-tests/api && $(GO) test -count=1 -timeout 4h -run ReleasedTests . -older
+	$(GO) test -C ./compat-tests/api -count=1 -timeout 4h -run ReleasedTests . -older
 
 test-first-run: ## make test as a new user runs it: without root, from an archive in a path with a space, beside a broker on port 9092
 	compat-tests/first_run.sh

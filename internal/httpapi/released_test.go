@@ -61,5 +61,11 @@ func TestReleased_cluster_status(t *testing.T) {
 	got = ClusterStatus{}
 	testkit.Check(t, json.Unmarshal(released.Form(t, "cluster-moves.json", testkit.Must(json.Marshal(moving))), &got))
 	released.Same(t, "cluster-moves.json", got, moving)
-	released.Filled(t, want, later, moving)
+
+	var detailed ClusterStatus
+	detailed.AddProblems(Problem{Kind: ProblemOffline, Cause: "orders-2 is offline", Remedy: "start broker 2"})
+	got = ClusterStatus{}
+	testkit.Check(t, json.Unmarshal(released.Form(t, "cluster-problems.json", testkit.Must(json.Marshal(detailed))), &got))
+	released.Same(t, "cluster-problems.json", got, detailed)
+	released.Filled(t, want, later, moving, detailed)
 }
