@@ -14,13 +14,14 @@
 #   deletion   one producer sends 500 records a second to a partition whose 1 GiB segment expires
 #   cluster    the keyed load at half the rate, on three brokers with a cluster key. Kafka doesn't encrypt
 #   large      300 batches of 100 KB a second on those brokers
+#   cloud      the keyed load at a quarter of the rate on those brokers, with slow syncs
 #   distance   the load of cluster, with a round trip of 2 ms between the brokers. Kafka has one replica fetcher, and then four
 #   reread     the CPU of fetches before and after a restart of those brokers
 set -euo pipefail
 cd "$(dirname "$0")/.."
 work=$(mktemp -d)
 out=${KPERF_OUT:-bench/production.jsonl}
-only=" ${KPERF_ONLY:-keyed slow kcat deletion cluster large distance reread} "
+only=" ${KPERF_ONLY:-keyed slow kcat deletion cluster large cloud distance reread} "
 base=${KPERF_PORT:-27300} # a multiple of 10
 seed=127.0.0.1:$((base + 1))
 declare -A binaries=([kbroker]=${KBROKER_BIN:-bin/kbroker} [baseline]=${KPERF_BASELINE:-})
@@ -161,6 +162,10 @@ three_brokers() {
   if wanted large; then
     use 3 os
     steady "large, os" -topic large -partitions 6 -producers 4 -rate 300 -size 100000 -members 0
+  fi
+  if wanted cloud; then
+    use 3 fsync slow
+    steady "cluster, slow syncs, fsync" -rate 500
   fi
   if wanted distance; then
     use 3 os distance
