@@ -258,6 +258,7 @@ func TestJoin_a_new_node_is_not_the_voter_that_was_unregistered(t *testing.T) {
 // A follower was away for so long that the entries it needs are gone. It gets a snapshot, and carries out what has
 // changed in between.
 func TestQuorum_a_snapshot_brings_a_node_up_to_date(t *testing.T) {
+	testkit.Slow(t)
 	testkit.SlowInRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		net, c, away := threeAndController(t)

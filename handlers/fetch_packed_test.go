@@ -77,6 +77,7 @@ func liveHeap() int64 {
 // measured in later waits too. With one processor, the fetches end one after the other. The partitions' sets of
 // watchers then stay full while all their members are replaced, which costs most.
 func TestFetch_CONN_22_thousands_of_partitions_that_wait_take_little_memory(t *testing.T) {
+	testkit.Slow(t)
 	testkit.SlowInRace(t)
 	const partitions, conns, each, most = 1000, 10, 20, 8
 	cases := []struct {

@@ -25,7 +25,8 @@ jobs:
       - name: The README's two commands
         if: runner.os == 'macOS'
         run: |
-          go run ./cmd/kbroker >"$RUNNER_TEMP/broker.log" 2>&1 &
+          make build # so that the two commands don't write the binary at the same time
+          make run >"$RUNNER_TEMP/broker.log" 2>&1 &
           make test
           bin/kbroker healthcheck --wait 5m || { cat "$RUNNER_TEMP/broker.log"; exit 1; }
           echo hello | kcat -b localhost:9092 -P -t greetings

@@ -399,6 +399,7 @@ func (s *supervised) command(line string) []string {
 
 // The scripts in testdata/supervisor show what the active controller commits, and when.
 func TestSupervisor_REPL_07_REPL_09_REPL_10_commits_what_the_scenarios_expect(t *testing.T) {
+	testkit.Slow(t)
 	scenario.Run(t, "testdata/supervisor", func(t *testing.T) scenario.Driver {
 		s := &supervised{
 			t: t, now: 1000, img: &metadata.Image{}, q: Quorum{Progress: map[int32]ReplicaProgress{}},

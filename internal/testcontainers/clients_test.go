@@ -66,6 +66,7 @@ func TestArchive_copies_files_out(t *testing.T) {
 }
 
 func TestArchive_counts_each_file_once_against_the_limit(t *testing.T) {
+	testkit.Slow(t)
 	testkit.SlowInRace(t)
 	f := newFixture(t, "none")
 	id, _ := f.startModule()

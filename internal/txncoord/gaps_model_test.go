@@ -205,6 +205,7 @@ func (m *model) check(when string) {
 }
 
 func TestAGapCostsOnlyItsOwnRecords(t *testing.T) {
+	testkit.Slow(t)
 	testkit.SlowInRace(t)
 	first := testkit.Seed(t)
 	for seed := first; seed < first+uint64(testkit.Sample(2000)); seed++ {

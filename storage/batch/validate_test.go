@@ -465,6 +465,7 @@ func bomb(t testing.TB, codec Codec, one bool) []byte {
 }
 
 func TestValidate_bombs_cost_little(t *testing.T) {
+	testkit.Slow(t)
 	for _, codec := range []Codec{Gzip, Zstd} {
 		for _, one := range []bool{true, false} {
 			if codec == Gzip && !one && testing.Short() {

@@ -135,6 +135,7 @@ func startScript(fsys *vfs.Mem, w *startWatch) error {
 // A log start that readers can have seen before a crash, at any operation, still holds after that crash and after a
 // second one (LOG-04, LOG-10, DREC-05).
 func TestLogStart_LOG_04_LOG_10_DREC_05_never_moves_back(t *testing.T) {
+	testkit.Slow(t)
 	testkit.SlowInRace(t)
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	var whole startWatch

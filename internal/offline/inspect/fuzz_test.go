@@ -130,6 +130,7 @@ func openedAt(t testing.TB, fsys vfs.FS, recoveryPoint, logStart int64, clean bo
 
 // Files that claim to be huge but are empty inside must not cost memory or time in proportion to their size.
 func TestInspect_huge_sparse_files(t *testing.T) {
+	testkit.Slow(t)
 	const huge = 1 << 30
 	for _, name := range fileKinds() {
 		t.Run(name, func(t *testing.T) {

@@ -228,6 +228,7 @@ func opened(t testing.TB, fsys vfs.FS, recoveryPoint int64, clean bool) (lost bo
 }
 
 func TestVerify_reports_corruption_exactly_where_recovery_would_truncate_or_fail(t *testing.T) {
+	testkit.Slow(t)
 	built := dataDir(t)
 	afterCrash(t, built)
 	testkit.Check(t, built.Remove("/data/recovery-point-offset-checkpoint"))

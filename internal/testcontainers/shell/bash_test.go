@@ -83,6 +83,7 @@ func TestRun_agrees_with_Bash(t *testing.T) {
 }
 
 func TestRun_agrees_with_Bash_on_generated_scripts(t *testing.T) {
+	testkit.Slow(t)
 	needBash(t)
 	count := *seeds
 	if count == 0 {

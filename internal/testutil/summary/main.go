@@ -37,8 +37,7 @@ func summarize(in io.Reader, out io.Writer) bool {
 	for {
 		select {
 		case <-progress.C:
-			fmt.Fprintf(out, "compiling and testing for %.0f s: %d packages passed, %d failed\n",
-				time.Since(started).Seconds(), packages.passed, packages.failed)
+			fmt.Fprintf(out, "compiling and testing for %.0f s%s\n", time.Since(started).Seconds(), packages.soFar())
 		case line, more := <-lines:
 			if more {
 				packages.add(line, out)
@@ -72,6 +71,15 @@ func sendLines(in io.Reader, lines chan<- string) error {
 
 // totals counts packages.
 type totals struct{ passed, failed int }
+
+// soFar returns the end of a progress line. go test holds back all results until its first package has ended, so a
+// count of zero would be wrong.
+func (t *totals) soFar() string {
+	if *t == (totals{}) {
+		return "; the slowest packages report first"
+	}
+	return fmt.Sprintf(": %d packages passed, %d failed", t.passed, t.failed)
+}
 
 // add counts a line of go test, and prints it unless it only says that a package has passed or has no tests.
 func (t *totals) add(line string, out io.Writer) {

@@ -36,8 +36,9 @@ func TestSummary_prints_progress_while_go_test_is_silent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		in, goTest := io.Pipe()
 		go func() {
+			time.Sleep(progressInterval + time.Second)
 			io.WriteString(goTest, "ok  \ta\t1s\nok")
-			time.Sleep(2*progressInterval + time.Second)
+			time.Sleep(progressInterval)
 			io.WriteString(goTest, "  \tb\t31s\n")
 			goTest.Close()
 		}()
@@ -45,7 +46,7 @@ func TestSummary_prints_progress_while_go_test_is_silent(t *testing.T) {
 		var out strings.Builder
 		summarize(in, &out)
 
-		want := "compiling and testing for 15 s: 1 packages passed, 0 failed\n" +
+		want := "compiling and testing for 15 s; the slowest packages report first\n" +
 			"compiling and testing for 30 s: 1 packages passed, 0 failed\npackages: 2 passed, 0 failed\n"
 		if out.String() != want {
 			t.Errorf("the summary is %q, want %q", out.String(), want)
