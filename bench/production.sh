@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures ordinary workloads at a fixed offered rate (kperf steady), with production's defaults and with --durability os. Prints a
-# line of JSON per measurement to bench/production.jsonl, and the medians at the end. It needs Linux, jq, kcat and strace.
+# line of JSON per measurement to bench/production.jsonl, and the medians at the end. It needs Linux, jq and kcat.
 #
 #   bench/production.sh                 the built broker
 #   KPERF_BASELINE=path                 and another build
@@ -35,7 +35,7 @@ stop() { # SIGNAL
   local pid
   for pid in "${pids[@]}" "${proxy[@]}"; do kill "-$1" "$pid" 2>/dev/null || true; done
   for pid in "${pids[@]}" "${proxy[@]}"; do
-    while grep -qs '^State:\s*[^Z]\s' "/proc/$pid/status"; do sleep 0.1; done
+    while grep -qs '^State:\s*[^Z]\s' "/proc/$pid"/task/*/status; do sleep 0.1; done
   done
   pids=() proxy=()
 }
@@ -46,7 +46,7 @@ pid_list() { tr ' ' , <<<"${pids[*]}"; }
 # launch COMMAND... replaces the shell with a command, whose syncs are delayed if the setting is slow.
 launch() {
   [ "$setting" = slow ] || exec "$@"
-  exec strace -D -f -qq -o /dev/null --seccomp-bpf -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_enter=2000 "$@"
+  exec "$work/kperf" slow-syncs "$@"
 }
 
 start_kbroker() { # DURABILITY
@@ -140,7 +140,7 @@ one_broker() {
     for round in $(rounds); do
       kperf produce -topic "expiring$round" -partitions 1 -size 1000 -records 1100000 >/dev/null
       sync
-      kperf steady -topic "expiring$round" -producers 1 -rate 500 -members 0 -expire | record "deletion, os"
+      kperf steady -topic "expiring$round" -partitions 1 -producers 1 -rate 500 -members 0 -expire | record "deletion, os"
     done
   fi
   if wanted slow; then
