@@ -120,7 +120,7 @@ type ReadResult struct {
 // partition.
 //
 // The parameter mayServe indicates that the watcher may complete its fetch synchronously, inside Wake. It is set if the
-// request that caused the wakeup covers only this partition, and only a few watchers are being woken.
+// request or sync that caused the wakeup covers only this partition, and only a few watchers are being woken.
 type Watcher interface {
 	Wake(more int64, mayServe bool)
 }

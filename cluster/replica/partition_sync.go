@@ -40,6 +40,7 @@ func (p *Partition) sync(l *storage.Log) {
 		p.mu.Lock()
 		more = p.synced(l, &w)
 		p.syncing = more
+		w.singlePartition = !more
 		p.mu.Unlock()
 		p.wake(&w)
 	}

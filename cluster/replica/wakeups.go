@@ -18,7 +18,7 @@ type wakeups struct {
 	numFew          int
 	more            []Watcher
 	readable        int64 // bytes that became readable, or unknownBytes
-	singlePartition bool  // no other partition is part of the same request
+	singlePartition bool  // no other partition or sync waits for this goroutine
 
 	isrChangeDue    bool // call Host.OnISRChange
 	epochsAbandoned bool // call Host.OnAbandonedEpochs
