@@ -149,6 +149,7 @@ one_broker() {
     use 1 fsync slow
     steady "slow syncs, fsync"
     steady "slow syncs, fsync, acks=1" -acks 1
+    [ "$broker" = kafka ] || steady "slow syncs, fsync, twice the rate" -rate 4000 # Kafka is already behind
   fi
 }
 

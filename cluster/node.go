@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/scrub"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/base/diskjobs"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/objectstore"
@@ -175,6 +176,7 @@ type Node struct {
 	tier        *tier.Manager           // nil without an object store
 	counts      controllerCounts
 	background  sync.WaitGroup
+	diskJobs    diskjobs.Queue
 	dirFailures chan dirFailure
 }
 
@@ -247,7 +249,7 @@ func (n *Node) setUpPartitions() {
 		NowMillis:  n.nowMillis,
 		WallMillis: cfg.Clock.NowMillis,
 		Clock:      cfg.Clock,
-		Background: n.background.Go,
+		Background: func(job func()) { n.diskJobs.Go(&n.background, job) },
 		FlushLater: n.flushes.add,
 		LagMillis:  cfg.Static.Long("replica.lag.time.max.ms"),
 		OnOpen:     n.onLogOpened,

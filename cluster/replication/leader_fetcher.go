@@ -213,7 +213,7 @@ func (f *leaderFetcher) apply(ctx context.Context, w *fetcher.Work) {
 
 	// Reporting lets the next fetch acknowledge the records, so it must wait until they are durable.
 	applied := w.Done()
-	f.r.running.Go(func() {
+	f.r.diskJobs.Go(&f.r.running, func() {
 		err := f.r.syncLog(p)
 		f.report(&applied, p, err)
 		f.send()

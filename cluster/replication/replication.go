@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/fetcher"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/diskjobs"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -22,6 +23,7 @@ type Replicator struct {
 	syncs        chan struct{} // limits how many logs are fsynced or truncated concurrently
 	queueChanged chan struct{} // signals that partitions are queued
 	quota        replica.ReplicationQuota
+	diskJobs     diskjobs.Queue
 
 	mu       sync.Mutex
 	queued   []fetcher.Key                      // queued partitions, oldest first
