@@ -10,6 +10,7 @@
 #
 #   keyed      one broker; 50 producers send 2,000 keyed records of 1 KB a second to 300 partitions, and a group of 10 follows
 #   slow       the same, with syncs that block for 2 ms more, as on a cloud disk
+#   backlog    the same at twice the rate, which shows whether syncs stall requests. Kafka is already behind in slow
 #   kcat       two consumers without fetch sessions follow 100 records a second in 1,000 partitions
 #   deletion   one producer sends 500 records a second to a partition whose 1 GiB segment expires
 #   cluster    the keyed load at half the rate, on three brokers with a cluster key. Kafka doesn't encrypt
@@ -21,7 +22,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 work=$(mktemp -d)
 out=${KPERF_OUT:-bench/production.jsonl}
-only=" ${KPERF_ONLY:-keyed slow kcat deletion cluster large cloud distance reread} "
+only=" ${KPERF_ONLY:-keyed slow backlog kcat deletion cluster large cloud distance reread} "
 base=${KPERF_PORT:-27300} # a multiple of 10
 seed=127.0.0.1:$((base + 1))
 declare -A binaries=([kbroker]=${KBROKER_BIN:-bin/kbroker} [baseline]=${KPERF_BASELINE:-})
@@ -149,7 +150,10 @@ one_broker() {
     use 1 fsync slow
     steady "slow syncs, fsync"
     steady "slow syncs, fsync, acks=1" -acks 1
-    [ "$broker" = kafka ] || steady "slow syncs, fsync, twice the rate" -rate 4000 # Kafka is already behind
+  fi
+  if wanted backlog && [ "$broker" != kafka ]; then
+    use 1 fsync slow
+    steady "slow syncs, fsync, twice the rate" -rate 4000
   fi
 }
 
