@@ -32,8 +32,8 @@ type ClusterStatus struct {
 	// Healthy is true if there are no Problems: there is a controller, all brokers are up, and all replicas are in sync.
 	Healthy  bool     `json:"healthy"`
 	Problems []string `json:"problems"`
-	// ProblemDetails has the same problems in the same order, with their kinds.
-	ProblemDetails []Problem `json:"problemDetails,omitempty"`
+	// ProblemDetails has the same problems in the same order, with their kinds. Older brokers omit it.
+	ProblemDetails []Problem `json:"problemDetails,omitzero"`
 	// Controller is the ID of the active controller; -1 if there is none.
 	Controller int32            `json:"controller"`
 	Quorum     QuorumStatus     `json:"quorum"`

@@ -131,7 +131,7 @@ func (m statusBuilder) fullProblem(id int32) httpapi.Problem {
 func (m statusBuilder) status() httpapi.ClusterStatus {
 	s := httpapi.ClusterStatus{
 		ClusterID: m.img.ClusterID, Node: m.self, Problems: []string{}, Controller: m.quorum.LeaderID,
-		Nodes: []httpapi.NodeStatus{}, Unhealthy: []httpapi.PartitionStatus{},
+		Nodes: []httpapi.NodeStatus{}, Unhealthy: []httpapi.PartitionStatus{}, ProblemDetails: []httpapi.Problem{},
 		Quorum: httpapi.QuorumStatus{
 			LeaderEpoch: m.quorum.LeaderEpoch, HighWatermark: m.quorum.HighWatermark, LogEndOffset: m.quorum.LogEndOffset,
 			AppliedOffset: int64(m.img.Index),

@@ -181,12 +181,20 @@ func (a *connectionFlags) dial(ctx context.Context, opts ...kgo.Opt) (*kgo.Clien
 	}
 	if failed, ok := errors.AsType[*kafkaclient.ConnectError](err); ok && errno.Is(err, syscall.ECONNREFUSED) {
 		return nil, fmt.Errorf("cannot connect to %s: nothing listens there (connection refused). Start a broker with "+
-			"'kbroker', or name another one with --broker HOST:PORT", failed.Brokers)
+			"'%s', or name another one with --broker HOST:PORT", failed.Brokers, startCommand(failed.Brokers))
 	}
 	if errors.Is(err, kerr.UnsupportedSaslMechanism) && settings.Credentials != nil {
 		return nil, fmt.Errorf("%w. Try another --mechanism, such as PLAIN", err)
 	}
 	return client, err
+}
+
+// startCommand returns the command that starts a broker at the first of some addresses.
+func startCommand(brokers string) string {
+	if first, _, _ := strings.Cut(brokers, ","); first != defaultBroker {
+		return "kbroker --listen " + first
+	}
+	return "kbroker"
 }
 
 // connect creates the session's client, which the caller must close.

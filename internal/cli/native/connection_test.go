@@ -60,5 +60,5 @@ func TestCommands_say_what_to_do_if_nothing_listens(t *testing.T) {
 	s := shell{t, listener.Addr().String()}
 	listener.Close()
 
-	s.rejected("topic list", "cannot connect to "+s.broker+": nothing listens there", "Start a broker", "--broker")
+	s.rejected("topic list", "cannot connect to "+s.broker+": nothing listens there", "--listen "+s.broker, "--broker")
 }
