@@ -41,6 +41,11 @@ func (g Guard) Send(send func(), codes ...int16) {
 		send()
 		return
 	}
+	g.SendConfirmed(send)
+}
+
+// SendConfirmed is like Send with a fatal error. It is for a success that has needed no write, and may be stale too.
+func (g Guard) SendConfirmed(send func()) {
 	g.log.AwaitLatestMetadata(func(err error) {
 		if err != nil || g.log.CheckLeader() != nil {
 			g.fail(ErrNotCoordinator)

@@ -23,6 +23,9 @@ type AddPartitions struct {
 	// Reply is called once: when the record that adds the partitions to the transaction is committed, or when they can't
 	// be added.
 	Reply func(code int16)
+
+	// redundant is set before Reply is called if the transaction already had the partitions.
+	redundant bool
 }
 
 func (r *AddPartitions) respond(out *coord.Output, code int16) { out.Reply(func() { r.Reply(code) }) }
@@ -71,6 +74,7 @@ func (s *Shard) addPartitions(out *coord.Output, r *AddPartitions) {
 	}
 	newPartitions := next.missing(r.Partitions)
 	if len(newPartitions) == 0 && t.state == Ongoing {
+		r.redundant = true
 		s.awaitCommitted(out, done) // the record that added them may not be committed yet
 		return
 	}

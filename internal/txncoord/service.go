@@ -183,7 +183,17 @@ func (s *Service) AddPartitions(r *AddPartitions) {
 	fail := func(err error) { r.Reply(coord.ResponseCode(err)) }
 	s.runtime.Serve(s.PartitionFor(r.ID), fail, func(m *Shard, out *coord.Output, guard coord.Guard) {
 		guarded := *r
-		guarded.Reply = func(code int16) { guard.Send(func() { r.Reply(code) }, code) }
+		guarded.Reply = func(code int16) {
+			send := func() { r.Reply(code) }
+			// Clients add partitions themselves only in transaction version 1, whose transactions share an epoch. A replaced
+			// coordinator may therefore have found the partitions in the producer's previous transaction.
+			fromClient := !r.Implicit && !r.NoWait
+			if code == 0 && guarded.redundant && fromClient {
+				guard.SendConfirmed(send)
+			} else {
+				guard.Send(send, code)
+			}
+		}
 		m.addPartitions(out, &guarded)
 	})
 }

@@ -73,3 +73,21 @@ func TestService_a_successful_transaction_does_not_wait_for_metadata(t *testing.
 		expect.Equal(t, "requests for the latest metadata", log.DeliverMetadata(nil), 0)
 	})
 }
+
+func TestService_accepts_a_repeated_partition_only_as_confirmed_coordinator(t *testing.T) {
+	for metadataErr, want := range map[error]*kerr.Error{nil: nil, kerr.RequestTimedOut: kerr.NotCoordinator} {
+		synctest.Test(t, func(t *testing.T) {
+			s, log, p := newServiceWithProducer(t)
+			log.DelayMetadata()
+			first, repeated := &answer{t: t}, &answer{t: t}
+			for _, a := range []*answer{first, repeated} {
+				s.AddPartitions(&AddPartitions{ID: "a", Producer: p, Partitions: []TopicPartition{t0}, Reply: a.code1})
+				synctest.Wait()
+			}
+
+			expect.Equal(t, "requests for the latest metadata", log.DeliverMetadata(metadataErr), 1)
+			first.want(noProducer, nil)
+			repeated.want(noProducer, want)
+		})
+	}
+}

@@ -193,3 +193,8 @@ func TestBrokers_a_restarted_leader_commits_nothing_before_it_has_registered(t *
 	r := Run(Config{Seed: 270123, Streams: true})
 	expect.Equal(t, "violations", r.Violations, nil)
 }
+
+func TestBrokers_a_replaced_coordinator_adds_no_partition_to_an_earlier_transaction(t *testing.T) {
+	r := Run(Config{Seed: 270393, LateMetadata: true})
+	expect.Equal(t, "violations", r.Violations, nil)
+}
