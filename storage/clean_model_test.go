@@ -38,6 +38,8 @@ type cleanModel struct {
 	count   int
 	history []written
 	start   int64
+	// stableEnd is the last stable offset during a cleaning. The batch that ends there keeps its last record.
+	stableEnd int64
 }
 
 func (m *cleanModel) open() {
@@ -169,6 +171,7 @@ func (m *cleanModel) clean(t *rapid.T) {
 	state, err := m.l.CleanState(m.now)
 	testkit.Check(t, err)
 	aborted, open := m.aborted()
+	m.stableEnd = m.l.lastStable(m.l.view.Load())
 	active := bases[len(bases)-1]
 	if limit := max(state.FirstDirty, min(open, m.l.HighWatermark(), active)); state.FirstUncleanable > limit {
 		t.Fatalf("first uncleanable offset: got %d, want at most %d (first dirty %d, open transaction %d, "+
@@ -223,6 +226,8 @@ func (m *cleanModel) predict(before [][]stored, bases []int64, aborted map[int64
 func (m *cleanModel) leftOf(s stored, latest map[string]int64, aborted map[int64]bool, to int64, abortedSeen,
 	committedSeen map[int64]bool) stored {
 	horizon, stamped := s.DeleteHorizonMillis()
+	endsLog := s.NextOffset() == m.stableEnd
+	expired := stamped && horizon <= m.now && !endsLog
 	stamp := false
 	switch {
 	case s.IsControl():
@@ -235,7 +240,7 @@ func (m *cleanModel) leftOf(s stored, latest map[string]int64, aborted map[int64
 			useless = !seen[s.ProducerID]
 			delete(seen, s.ProducerID)
 		}
-		if useless && stamped && horizon <= m.now {
+		if useless && expired {
 			s.NumRecords = 0
 		}
 		stamp = useless && !stamped
@@ -249,8 +254,8 @@ func (m *cleanModel) leftOf(s stored, latest map[string]int64, aborted map[int64
 		var kept []storedRecord
 		for _, r := range s.records {
 			switch {
-			case r.offset >= to:
-			case r.key == "", latest[r.key] > r.offset, r.tombstone && stamped && horizon <= m.now:
+			case r.offset >= to, r.key == "" && endsLog && r.offset == s.LastOffset():
+			case r.key == "", latest[r.key] > r.offset, r.tombstone && expired:
 				continue
 			case r.tombstone && !stamped:
 				stamp = true

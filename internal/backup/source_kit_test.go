@@ -104,7 +104,7 @@ func (c *testCluster) createTopic(name string, configs map[string]string) {
 	cfg := metadata.LogConfig(config.Layers{Static: c.static, Topic: configs})
 	testkit.Check(c.t, vfs.MakeDurableDir(c.fs, topic.dir()))
 	topic.log = testkit.Must(storage.OpenLog(c.fs, topic.dir(), storage.TopicPartition{Topic: name},
-		storage.TopicID(metadatatest.ID(topic.number)), cfg, storage.OpenOptions{NowMillis: c.millis}))
+		metadatatest.ID(topic.number), cfg, storage.OpenOptions{NowMillis: c.millis}))
 }
 
 func (t *testTopic) dir() string { return fmt.Sprintf("/source%d/%s-0", t.number, t.name) }
