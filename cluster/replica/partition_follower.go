@@ -153,7 +153,7 @@ func (p *Partition) appendFetched(l *storage.Log, f Fetched, w *wakeups) error {
 	if err := p.host.admit(storage.OriginCoordinator, len(records)); err != nil {
 		return err
 	}
-	if err := p.resetToBatchStart(l, records, w); err != nil {
+	if err := p.resetToBatchStart(l, records, f.LogStart, w); err != nil {
 		return err
 	}
 
@@ -169,13 +169,15 @@ func (p *Partition) appendFetched(l *storage.Log, f Fetched, w *wakeups) error {
 // resetToBatchStart handles an empty log whose start offset is in the middle of the first batch in records, which can
 // happen after DeleteRecords on the leader. It resets the log to the base offset of that batch. The leader's log start
 // offset is applied after the batch is appended.
-func (p *Partition) resetToBatchStart(l *storage.Log, records []byte, w *wakeups) error {
+func (p *Partition) resetToBatchStart(l *storage.Log, records []byte, leaderStart int64, w *wakeups) error {
 	first, err := batch.ParseHeader(records)
 	if err != nil || first.BaseOffset < 0 {
 		return nil //nolint:nilerr // the append reports the error
 	}
 	end := l.LogEndOffset()
-	hasRecords := l.LogStartOffset() < end
+	// A mirror's leader can restart exactly where a follower's records from another history of the source end.
+	deletedAtSource := p.state.Load().mirrorState.IsMirror() && leaderStart >= end
+	hasRecords := l.LogStartOffset() < end && !deletedAtSource
 	if hasRecords || first.BaseOffset >= end {
 		return nil
 	}

@@ -129,6 +129,12 @@ func (p *Partition) RestartMirror(from MirrorPosition, offset int64) error {
 	return p.rewindMirror(from, func(l *storage.Log) error { return l.Reset(offset) })
 }
 
+// TrimMirror sets the log start offset of a mirror whose first batch begins below the source's start. It doesn't wait
+// for the followers: one that already starts there would take the earlier offsets for records that it has lost.
+func (p *Partition) TrimMirror(from MirrorPosition, start int64) error {
+	return p.rewindMirror(from, func(l *storage.Log) error { return l.AdvanceLogStart(start) })
+}
+
 // rewindMirror removes records and resets the leader state, because the positions that the followers have reported are
 // no longer valid.
 func (p *Partition) rewindMirror(from MirrorPosition, remove func(*storage.Log) error) error {

@@ -381,6 +381,22 @@ func (m *mirror) append(now time.Time, records []byte) error {
 	if err != nil {
 		return err
 	}
+
+	wasEmpty := m.at.Start == m.at.End
+	if err := m.readPosition(); err != nil || !wasEmpty {
+		return err
+	}
+	return m.trimFirstBatch()
+}
+
+// trimFirstBatch hides the records of a new log's first batch that the source has deleted.
+func (m *mirror) trimFirstBatch() error {
+	if m.targetStart <= m.at.Start || m.targetStart >= m.at.End {
+		return nil
+	}
+	if err := m.local.TrimMirror(m.at, m.targetStart); err != nil {
+		return err
+	}
 	return m.readPosition()
 }
 

@@ -125,8 +125,8 @@ func TestMirror_FollowsWhatTheSourceReportsOfItsLog(t *testing.T) {
 		"a divergence without effect":    {diverging(2, 9), "0-4, unverified, error"},
 		"a batch again":                  {fetched(sourceBatch(2, 3, 2), sourceBatch(4, 4, 2)), "0-5"},
 		"a batch that overlaps":          {fetched(sourceBatch(2, 4, 2)), "0-2, unverified"},
-		"a start inside a batch":         {emptyAt(6, fetched(sourceBatch(5, 7, 2))), "5-8"},
-		"a start at a batch's end":       {emptyAt(7, fetched(sourceBatch(5, 7, 2))), "5-8"},
+		"a start inside a batch":         {emptyAt(6, fetched(sourceBatch(5, 7, 2))), "6-8"},
+		"a start at a batch's end":       {emptyAt(7, fetched(sourceBatch(5, 7, 2))), "7-8"},
 		"a later epoch":                  {fetched(sourceBatch(4, 4, 3)), "0-4, error"},
 	} {
 		m := mirrorWith(t, partition{Topic: "t"}, sourceBatch(0, 1, 0), sourceBatch(2, 3, 2))

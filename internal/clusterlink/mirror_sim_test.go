@@ -165,7 +165,8 @@ func newSimMirror(t *testing.T, source *simSource) *simMirror {
 		}
 		t.Cleanup(func() { _ = m.Close() })
 		host := &replica.Host{NodeID: id, LagMillis: 1 << 40, NowMillis: func() int64 { return 1 },
-			Metadata: &metadatatest.View{Mirror: metadata.Following, Link: "link"},
+			Metadata:   &metadatatest.View{Mirror: metadata.Following, Link: "link"},
+			Background: func(job func()) { job() },
 			Open: func(p *replica.Partition) (*storage.Log, error) {
 				return m.Open(p.Name(), p.TopicID(), storage.DefaultLogConfig())
 			}}
@@ -307,5 +308,39 @@ func TestCopy_is_always_a_prefix_of_a_history_of_the_source(t *testing.T) {
 	})
 	if n >= 20 && cuts == 0 {
 		t.Error("no mirror was ever truncated")
+	}
+}
+
+func TestMirror_that_starts_within_a_batch_shows_its_follower_no_damage(t *testing.T) {
+	source := &simSource{rng: rand.New(rand.NewPCG(1, 0))}
+	for len(source.log) < 2 || source.log[len(source.log)-1].NumRecords == 1 {
+		source.write()
+	}
+	source.start = source.log.end() - 1
+	w := newSimMirror(t, source)
+	for w.replicas[0].LogEndOffset() < source.log.end() {
+		w.replicate()
+		w.copyOnce()
+	}
+
+	w.lead(1)
+	for range 3 {
+		w.replicate() // fails the test at damaged offsets
+	}
+	for id, p := range w.replicas {
+		if holes := p.OpenedLog().Integrity().UnresolvedHoles(); len(holes) > 0 {
+			t.Errorf("damaged offsets of replica %d: got %v, want none", id, holes)
+		}
+	}
+}
+
+func TestMirror_that_restarts_within_a_batch_resets_a_follower_that_ends_there(t *testing.T) {
+	w := newSimMirror(t, &simSource{})
+	follower, epoch := w.replicas[1], w.info.LeaderEpoch
+	testkit.Check(t, follower.Replicated(epoch, sourceBatch(0, 5, 0), 0, 0))
+
+	testkit.Check(t, follower.Replicated(epoch, sourceBatch(4, 7, 1), 6, 6))
+	if start, end, _ := follower.LogRange(); start != 6 || end != 8 {
+		t.Errorf("the follower's log: got %d-%d, want 6-8", start, end)
 	}
 }
