@@ -24,7 +24,7 @@ func (p *Partition) AppendBatches(rs []AppendRequest, done []storage.Appended) {
 		return
 	}
 
-	w := wakeups{singlePartition: rs[0].SinglePartition}
+	w := wakeups{mayServe: rs[0].SinglePartition}
 	leaderEpoch := p.appendAsLeader(l, rs, done, &w)
 	p.wake(&w)
 

@@ -168,7 +168,7 @@ func (p *Partition) appendFetched(l *storage.Log, f Fetched, w *wakeups) error {
 
 // resetToBatchStart handles an empty log whose start offset is in the middle of the first batch in records, which can
 // happen after DeleteRecords on the leader. It resets the log to the base offset of that batch. The leader's log start
-// offset is applied after the batch is appended.
+// offset is applied after the batch is appended. A mirror's log counts as empty if it ends at or below leaderStart.
 func (p *Partition) resetToBatchStart(l *storage.Log, records []byte, leaderStart int64, w *wakeups) error {
 	first, err := batch.ParseHeader(records)
 	if err != nil || first.BaseOffset < 0 {

@@ -70,7 +70,7 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 	}
 
 	// The fetch offset acknowledges all earlier records. Requests that waited only for this follower complete here.
-	w := wakeups{singlePartition: r.SinglePartition}
+	w := wakeups{mayServe: r.SinglePartition}
 	result, err := p.replicaFetched(l, r, &w)
 	p.wake(&w)
 	if err != nil || result.Diverging != nil {

@@ -40,7 +40,7 @@ func (p *Partition) sync(l *storage.Log) {
 		p.mu.Lock()
 		more = p.synced(l, &w)
 		p.syncing = more
-		w.singlePartition = !more
+		w.mayServe = !more
 		p.mu.Unlock()
 		p.wake(&w)
 	}

@@ -14,11 +14,11 @@ type wakeups struct {
 	err     error // result for the waiters; nil means committed
 
 	// The watchers are few[:numFew], followed by more.
-	few             [4]Watcher
-	numFew          int
-	more            []Watcher
-	readable        int64 // bytes that became readable, or unknownBytes
-	singlePartition bool  // no other partition or sync waits for this goroutine
+	few      [4]Watcher
+	numFew   int
+	more     []Watcher
+	readable int64 // bytes that became readable, or unknownBytes
+	mayServe bool  // no other partition or sync waits for this goroutine
 
 	isrChangeDue    bool // call Host.OnISRChange
 	epochsAbandoned bool // call Host.OnAbandonedEpochs
@@ -46,7 +46,7 @@ func (p *Partition) wake(w *wakeups) {
 	}
 
 	// Serving a fetch here delays the request that woke it, so that is limited to one partition and few watchers.
-	mayServe := w.singlePartition && len(w.more) == 0
+	mayServe := w.mayServe && len(w.more) == 0
 	for _, watcher := range w.few[:w.numFew] {
 		watcher.Wake(w.readable, mayServe)
 	}
@@ -86,6 +86,7 @@ func (p *Partition) Unwatch(w Watcher) {
 }
 
 // Changes returns a number that differs after each change of the partition's offsets or state that wakes its watchers.
+// The end of a download from tiered storage is no such change.
 func (p *Partition) Changes() uint32 { return p.watchers.changes.Load() }
 
 // WatchEnd registers w to be woken when a follower's fetch may have a new result, for example because the log has grown

@@ -64,7 +64,7 @@ type mirror struct {
 	// out of range at the source.
 	initialized, outOfRange bool
 	// targetStart is the offset to which the local log start offset must advance. The log start offset is advanced once
-	// the records below targetStart are committed.
+	// the records below targetStart are committed, except in trimFirstBatch.
 	targetStart int64
 
 	// syncedAt is used to detect missed tombstones. If the mirror has not fetched a tombstone yet, that tombstone's
