@@ -83,33 +83,71 @@ func (p *Partition) AppendMirrored(from MirrorPosition, records []byte) error {
 		return err
 	}
 	var w wakeups
-	err = p.appendMirrored(l, from, records, &w)
-	p.wake(&w)
-	return p.Reason(l, err)
+	defer p.wake(&w)
+	if base := firstBaseOffset(records, from.End); from.Start == from.End && base < from.Start {
+		return p.startMirrorWithinBatch(from, base, records, &w)
+	}
+	return p.Reason(l, p.appendMirrored(l, from, records, &w))
+}
+
+// firstBaseOffset returns the base offset of the first batch, or fallback if no batch is complete.
+func firstBaseOffset(records []byte, fallback int64) int64 {
+	for h := range batch.EachHeader(records) {
+		return h.BaseOffset
+	}
+	return fallback
 }
 
 func (p *Partition) appendMirrored(l *storage.Log, from MirrorPosition, records []byte, w *wakeups) error {
 	p.leadership.RLock()
 	defer p.leadership.RUnlock()
-	s, err := p.checkMirrorPosition(l, from)
-	if err != nil {
+	if _, err := p.checkMirrorPosition(l, from); err != nil {
 		return err
 	}
-	count := int64(0)
+	if err := p.admitMirrored(records); err != nil {
+		return err
+	}
+	return p.writeMirrored(l, records, w)
+}
+
+// startMirrorWithinBatch appends to an empty log whose start offset is in the middle of the first batch. The log starts
+// at the batch's base offset only while followers are locked out: they would report the earlier offsets as lost.
+func (p *Partition) startMirrorWithinBatch(from MirrorPosition, base int64, records []byte, w *wakeups) error {
+	return p.rewindMirror(from, func(l *storage.Log) error {
+		if err := p.admitMirrored(records); err != nil {
+			return err
+		}
+		if err := l.Reset(base); err != nil {
+			return err
+		}
+		if err := p.writeMirrored(l, records, w); err != nil {
+			return errors.Join(err, l.Reset(from.Start))
+		}
+		return l.AdvanceLogStart(from.Start)
+	})
+}
+
+// admitMirrored returns the reason why the batches can't be appended now, or nil. The leadership lock is held.
+func (p *Partition) admitMirrored(records []byte) error {
+	epoch := p.state.Load().info.LeaderEpoch
 	for h := range batch.EachHeader(records) {
-		if h.LeaderEpoch > s.info.LeaderEpoch {
+		if h.LeaderEpoch > epoch {
 			return ErrEpochAhead
 		}
-		count += int64(h.NumRecords)
 	}
-	if err := p.host.admit(storage.OriginClient, len(records)); err != nil {
-		return err
-	}
+	return p.host.admit(storage.OriginClient, len(records))
+}
+
+// writeMirrored appends admitted batches. The leadership lock is held.
+func (p *Partition) writeMirrored(l *storage.Log, records []byte, w *wakeups) error {
 	info, err := l.AppendAsFollower(p.host.wallMillis(), records)
 	if err != nil || info.Bytes == 0 {
 		return err
 	}
-	p.stats.MessagesIn.Add(count)
+
+	for h := range batch.EachHeader(records) {
+		p.stats.MessagesIn.Add(int64(h.NumRecords))
+	}
 	p.stats.BytesIn.Add(int64(info.Bytes))
 	p.appended(l, &AppendRequest{Acks: acksAll, Origin: storage.OriginCoordinator}, info, w)
 	p.flusher.appended()
@@ -127,12 +165,6 @@ func (p *Partition) TruncateMirror(from MirrorPosition, source storage.EpochEnd)
 // RestartMirror discards all records, and continues mirroring at offset.
 func (p *Partition) RestartMirror(from MirrorPosition, offset int64) error {
 	return p.rewindMirror(from, func(l *storage.Log) error { return l.Reset(offset) })
-}
-
-// TrimMirror sets the log start offset of a mirror whose first batch begins below the source's start. It doesn't wait
-// for the followers: one that already starts there would take the earlier offsets for records that it has lost.
-func (p *Partition) TrimMirror(from MirrorPosition, start int64) error {
-	return p.rewindMirror(from, func(l *storage.Log) error { return l.AdvanceLogStart(start) })
 }
 
 // rewindMirror removes records and resets the leader state, because the positions that the followers have reported are

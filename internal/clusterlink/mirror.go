@@ -64,7 +64,7 @@ type mirror struct {
 	// out of range at the source.
 	initialized, outOfRange bool
 	// targetStart is the offset to which the local log start offset must advance. The log start offset is advanced once
-	// the records below targetStart are committed, except in trimFirstBatch.
+	// the records below targetStart are committed.
 	targetStart int64
 
 	// syncedAt is used to detect missed tombstones. If the mirror has not fetched a tombstone yet, that tombstone's
@@ -354,12 +354,7 @@ func (m *mirror) append(now time.Time, records []byte) error {
 		case h.LastOffset() < wanted:
 			records = records[h.Size():]
 			continue
-		case h.BaseOffset < wanted && m.at.Start == wanted: // the log start offset is in the middle of this batch
-			if err := m.reset(h.BaseOffset); err != nil {
-				return err
-			}
-			m.targetStart = wanted
-		case h.BaseOffset < wanted:
+		case h.BaseOffset < wanted && m.at.Start < wanted: // only an empty log can continue within a batch
 			return m.truncate(storage.EpochEnd{Epoch: -1, EndOffset: h.BaseOffset})
 		}
 		highestEpoch = max(highestEpoch, h.LeaderEpoch)
@@ -379,22 +374,6 @@ func (m *mirror) append(now time.Time, records []byte) error {
 		m.updateReport(func(r *report) { r.neededEpoch = max(r.neededEpoch, highestEpoch) })
 	}
 	if err != nil {
-		return err
-	}
-
-	wasEmpty := m.at.Start == m.at.End
-	if err := m.readPosition(); err != nil || !wasEmpty {
-		return err
-	}
-	return m.trimFirstBatch()
-}
-
-// trimFirstBatch hides the records of a new log's first batch that the source has deleted.
-func (m *mirror) trimFirstBatch() error {
-	if m.targetStart <= m.at.Start || m.targetStart >= m.at.End {
-		return nil
-	}
-	if err := m.local.TrimMirror(m.at, m.targetStart); err != nil {
 		return err
 	}
 	return m.readPosition()

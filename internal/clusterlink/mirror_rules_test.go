@@ -102,6 +102,8 @@ func TestMirror_FollowsWhatTheSourceReportsOfItsLog(t *testing.T) {
 	emptyAt := func(offset int64, event func(*mirror) error) func(*mirror) error {
 		return func(m *mirror) error { return errors.Join(m.reset(offset), event(m)) }
 	}
+	corrupt := sourceBatch(5, 7, 2)
+	corrupt[len(corrupt)-1]++
 	// The mirror has offsets 0 and 1 in epoch 0, and 2 and 3 in epoch 2.
 	for name, c := range map[string]struct {
 		event func(*mirror) error
@@ -127,6 +129,8 @@ func TestMirror_FollowsWhatTheSourceReportsOfItsLog(t *testing.T) {
 		"a batch that overlaps":          {fetched(sourceBatch(2, 4, 2)), "0-2, unverified"},
 		"a start inside a batch":         {emptyAt(6, fetched(sourceBatch(5, 7, 2))), "6-8"},
 		"a start at a batch's end":       {emptyAt(7, fetched(sourceBatch(5, 7, 2))), "7-8"},
+		"a start inside a later epoch":   {emptyAt(6, fetched(sourceBatch(5, 7, 3))), "6-6, error"},
+		"a start inside a corrupt batch": {emptyAt(6, fetched(corrupt)), "6-6, error"},
 		"a later epoch":                  {fetched(sourceBatch(4, 4, 3)), "0-4, error"},
 	} {
 		m := mirrorWith(t, partition{Topic: "t"}, sourceBatch(0, 1, 0), sourceBatch(2, 3, 2))

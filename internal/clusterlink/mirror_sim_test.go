@@ -344,3 +344,21 @@ func TestMirror_that_restarts_within_a_batch_resets_a_follower_that_ends_there(t
 		t.Errorf("the follower's log: got %d-%d, want 6-8", start, end)
 	}
 }
+
+func TestMirror_that_starts_within_a_batch_never_shows_an_earlier_start(t *testing.T) {
+	for range 50 {
+		m := mirrorWith(t, partition{Topic: "t"})
+		testkit.Check(t, m.reset(6))
+		appended := make(chan error, 1)
+		go func() { appended <- m.handleFetched(mirrorTime, fetchedRow(8, sourceBatch(5, 7, 0))) }()
+
+		lowest := int64(6)
+		for len(appended) == 0 {
+			lowest = min(lowest, testkit.Must(m.local.MirrorPosition()).Start)
+		}
+		testkit.Check(t, <-appended)
+		if lowest != 6 {
+			t.Fatalf("the lowest log start offset: got %d, want 6", lowest)
+		}
+	}
+}
