@@ -82,12 +82,12 @@ clean: ## remove what was built
 
 ##@ Check a change
 
-# With -short, a test of many seeds or crash points runs a sample of them.
+# With -short, a test of many seeds or crash points runs a sample of them. Most tests have tiny heaps, which the default GOGC collects constantly.
 test: ## unit tests, franz-go and kcat (which it installs only as root or in CI); needs only Go, and prints only progress and failures
 	@echo "building $(BIN); the first build takes a few minutes"
 	@compat-tests/kcat/install.sh & kcat=$$!; $(MAKE) --no-print-directory --silent build; built=$$?; \
 	if ! wait $$kcat && [ -n "$$CI" ]; then exit 1; fi; exit $$built
-	@set -o pipefail; $(WITH_BIN) KBROKER_SKIP_SLOW_TESTS=1 $(GO) test -short -p 5 -timeout 10m \
+	@set -o pipefail; $(WITH_BIN) GOGC=400 KBROKER_SKIP_SLOW_TESTS=1 $(GO) test -short -p 5 -timeout 10m \
 	$(WAITING) $(QUICK_COMPAT) $(filter-out $(SIMULATIONS) $(subst ./,%/,$(ANALYSES)),$(WITH_TESTS)) | \
 	$(GO) run ./internal/testutil/summary; passed=$$?; \
 	$(HAS_KCAT) || { echo "Skipped the tests with kcat."; compat-tests/kcat/install.sh; }; \

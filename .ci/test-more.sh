@@ -40,7 +40,8 @@ slow_tests() {
 # Tests with real processes mostly wait, so more of them run at a time than there are processors.
 process_tests() { "$go" test -short -count=1 -p 2 -parallel 3 -timeout 30m "$@"; }
 
-raced=$(concurrent_packages | paste -sd ' ' -)
+# The registry is tested through its REST API.
+raced="$(concurrent_packages | paste -sd ' ' -) ./internal/registry/rest"
 
 {
   # This compiles what the race detector's tests link, so that they can start at once.

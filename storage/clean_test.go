@@ -532,6 +532,7 @@ func TestClean_a_failure_before_the_swap_leaves_the_log_as_it_was(t *testing.T) 
 
 // A batch that was accepted under a higher max.decompressed.message.bytes isn't treated as corrupt.
 func TestClean_compacts_a_batch_above_the_current_decompression_limit(t *testing.T) {
+	testkit.Slow(t)
 	testkit.SlowInRace(t)
 	l := openClean(t, cleanConfig())
 	cfg := l.Config()

@@ -41,6 +41,7 @@ func TestRead_keeps_values_as_they_were_written(t *testing.T) {
 }
 
 func TestRead_has_limits(t *testing.T) {
+	testkit.Slow(t)
 	nested := func(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
 	names := func(n int) string {
 		var list strings.Builder

@@ -19,6 +19,7 @@ func nested(n int, before, inner, after string) string {
 }
 
 func TestBounds_HostileSchemasAreRejected(t *testing.T) {
+	testkit.Slow(t)
 	long := strings.Repeat("n", 5000)
 	for _, c := range []struct {
 		what       string

@@ -158,6 +158,7 @@ func TestRun_reaches_nothing_of_the_host(t *testing.T) {
 }
 
 func TestRun_is_bounded(t *testing.T) {
+	testkit.Slow(t)
 	const tooMany = "127 ! a command has more than 256 background jobs and pipes"
 	check(t, map[string]string{
 		`for i in {1..999}; do sleep 999 & done; wait`:                            tooMany,

@@ -1,4 +1,4 @@
-package registry_test
+package rest_test
 
 import (
 	"net/url"
