@@ -139,7 +139,8 @@ func (c *Client) post(ctx context.Context, route string, request any) (resp serv
 		return resp, permanentError{fmt.Errorf("%w. Set SSL_CERT_FILE to the CA of the broker's certificate", err)}
 	}
 	if err != nil {
-		return resp, fmt.Errorf("the broker is not responding (--http must be its HTTP port, not its Kafka port): %w", err)
+		return resp, fmt.Errorf("the broker is not responding (it must be running, and --http must be its HTTP port, "+
+			"not its Kafka port): %w", err)
 	}
 	defer httpResponse.Body.Close()
 	c.reached.Store(true)
