@@ -83,11 +83,13 @@ func (p *Partition) AppendMirrored(from MirrorPosition, records []byte) error {
 		return err
 	}
 	var w wakeups
-	defer p.wake(&w)
-	if base := firstBaseOffset(records, from.End); from.Start == from.End && base < from.Start {
-		return p.startMirrorWithinBatch(from, base, records, &w)
+	if from.Start == from.End && firstBaseOffset(records, from.Start) < from.Start {
+		err = p.appendWithinBatch(l, from, records, &w)
+	} else {
+		err = p.appendMirrored(l, from, records, &w)
 	}
-	return p.Reason(l, p.appendMirrored(l, from, records, &w))
+	p.wake(&w)
+	return p.Reason(l, err)
 }
 
 // firstBaseOffset returns the base offset of the first batch, or fallback if no batch is complete.
@@ -101,37 +103,43 @@ func firstBaseOffset(records []byte, fallback int64) int64 {
 func (p *Partition) appendMirrored(l *storage.Log, from MirrorPosition, records []byte, w *wakeups) error {
 	p.leadership.RLock()
 	defer p.leadership.RUnlock()
-	if _, err := p.checkMirrorPosition(l, from); err != nil {
-		return err
-	}
-	if err := p.admitMirrored(records); err != nil {
+	if err := p.admitMirrored(l, from, records); err != nil {
 		return err
 	}
 	return p.writeMirrored(l, records, w)
 }
 
-// startMirrorWithinBatch appends to an empty log whose start offset is in the middle of the first batch. The log starts
+// appendWithinBatch appends to an empty log whose start offset is in the middle of the first batch. The log starts
 // at the batch's base offset only while followers are locked out: they would report the earlier offsets as lost.
-func (p *Partition) startMirrorWithinBatch(from MirrorPosition, base int64, records []byte, w *wakeups) error {
-	return p.rewindMirror(from, func(l *storage.Log) error {
-		if err := p.admitMirrored(records); err != nil {
-			return err
+func (p *Partition) appendWithinBatch(l *storage.Log, from MirrorPosition, records []byte, w *wakeups) (err error) {
+	p.leadership.Lock()
+	defer p.leadership.Unlock()
+	if err := p.admitMirrored(l, from, records); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			p.resetMirrorLeader(l, w)
 		}
-		if err := l.Reset(base); err != nil {
-			return err
-		}
-		if err := p.writeMirrored(l, records, w); err != nil {
-			return errors.Join(err, l.Reset(from.Start))
-		}
-		return l.AdvanceLogStart(from.Start)
-	})
+	}()
+
+	if err := l.Reset(firstBaseOffset(records, from.Start)); err != nil {
+		return err
+	}
+	if err := p.writeMirrored(l, records, w); err != nil {
+		return errors.Join(err, l.Reset(from.Start))
+	}
+	return l.AdvanceLogStart(from.Start)
 }
 
 // admitMirrored returns the reason why the batches can't be appended now, or nil. The leadership lock is held.
-func (p *Partition) admitMirrored(records []byte) error {
-	epoch := p.state.Load().info.LeaderEpoch
+func (p *Partition) admitMirrored(l *storage.Log, from MirrorPosition, records []byte) error {
+	s, err := p.checkMirrorPosition(l, from)
+	if err != nil {
+		return err
+	}
 	for h := range batch.EachHeader(records) {
-		if h.LeaderEpoch > epoch {
+		if h.LeaderEpoch > s.info.LeaderEpoch {
 			return ErrEpochAhead
 		}
 	}
@@ -167,29 +175,33 @@ func (p *Partition) RestartMirror(from MirrorPosition, offset int64) error {
 	return p.rewindMirror(from, func(l *storage.Log) error { return l.Reset(offset) })
 }
 
-// rewindMirror removes records and resets the leader state, because the positions that the followers have reported are
-// no longer valid.
+// rewindMirror removes records and resets the leader state.
 func (p *Partition) rewindMirror(from MirrorPosition, remove func(*storage.Log) error) error {
 	l, err := p.logNoWait()
 	if err != nil {
 		return err
 	}
-	w := wakeups{err: ErrNotLeader}
+	var w wakeups
 	p.leadership.Lock()
-	s, err := p.checkMirrorPosition(l, from)
-	if err == nil {
+	if _, err = p.checkMirrorPosition(l, from); err == nil {
 		err = remove(l)
-		p.mu.Lock()
-		w.waiters = p.waiters.takeAll(nil)
-		p.highWatermark.Store(max(min(p.highWatermark.Load(), l.LogEndOffset()), l.LogStartOffset()))
-		p.leads = false
-		p.applyRole(l, s, &w)
-		p.publishHighWatermark(l, &w)
-		p.mu.Unlock()
+		p.resetMirrorLeader(l, &w)
 	}
 	p.leadership.Unlock()
 	p.wake(&w)
 	return p.Reason(l, err)
+}
+
+// resetMirrorLeader forgets the positions that the followers have reported, which are invalid once the log's end has
+// moved other than by an append. The leadership lock is held for writing.
+func (p *Partition) resetMirrorLeader(l *storage.Log, w *wakeups) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	w.err, w.waiters = ErrNotLeader, p.waiters.takeAll(w.waiters)
+	p.highWatermark.Store(max(min(p.highWatermark.Load(), l.LogEndOffset()), l.LogStartOffset()))
+	p.leads = false
+	p.applyRole(l, p.state.Load(), w)
+	p.publishHighWatermark(l, w)
 }
 
 // AdvanceMirrorStart advances the log start offset towards the source's, but not beyond the local high watermark.

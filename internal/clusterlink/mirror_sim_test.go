@@ -322,6 +322,7 @@ func TestMirror_that_starts_within_a_batch_shows_its_follower_no_damage(t *testi
 		w.replicate()
 		w.copyOnce()
 	}
+	testkit.Check(t, w.replicas[0].OffsetsKnown()) // no election has taken place
 
 	w.lead(1)
 	for range 3 {
