@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/kbroker/kbroker/groupcoord/consumer"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -84,8 +85,13 @@ func topicsChanged(old, m *member, protocol string) bool {
 	if !addSubscription(before, old.metadata(protocol)) || !addSubscription(after, m.metadata(protocol)) {
 		return false
 	}
-	if len(after) == 0 { // a consumer with a pattern may join before it has metadata
+	if len(after) == 0 || maps.Equal(before, after) { // a consumer with a pattern may join before it has metadata
 		return false
+	}
+
+	// With a pattern, Kafka Streams reads the internal topics that it has created before its subscription lists them.
+	for _, topic := range consumer.AssignedTopics(old.assignment) {
+		before[topic] = struct{}{}
 	}
 	return !maps.Equal(before, after)
 }

@@ -86,6 +86,17 @@ func readAssignment(b []byte) (all []topicPartitions, hasUserData bool, err erro
 	return all, hasUserData, nil
 }
 
+// AssignedTopics returns the topics of which a classic member has partitions. A malformed assignment has none.
+func AssignedTopics(assignment []byte) (topics []string) {
+	all, _, _ := readAssignment(assignment)
+	for _, t := range all {
+		if len(t.partitions) > 0 {
+			topics = append(topics, t.topic)
+		}
+	}
+	return topics
+}
+
 // classicAssignment encodes partitions for a classic member, in the same version as the member's subscription.
 func (g *Group) classicAssignment(c *ClassicMember, p assign.Partitions) []byte {
 	var a kmsg.ConsumerMemberAssignment
