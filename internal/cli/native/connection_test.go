@@ -1,11 +1,11 @@
 package native_test
 
 import (
-	"net"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/freeport"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -56,9 +56,7 @@ func TestClientConfig_accepts_what_kcat_does(t *testing.T) {
 
 func TestCommands_say_what_to_do_if_nothing_listens(t *testing.T) {
 	testkit.Slow(t)
-	listener := testkit.Must(net.Listen("tcp", "127.0.0.1:0"))
-	s := shell{t, listener.Addr().String()}
-	listener.Close()
+	s := shell{t, testkit.Must(freeport.Addr(t.Context(), "127.0.0.1"))}
 
 	s.rejected("topic list", "cannot connect to "+s.broker+": nothing listens there", "--listen "+s.broker, "--broker")
 }
