@@ -10,9 +10,11 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
+	"github.com/kbroker/kbroker/internal/base/errno"
 	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/config"
 )
@@ -100,15 +102,41 @@ func send(cfg *config.Config, request *http.Request, limit int64) (status int, b
 		return 0, nil, fmt.Errorf("%w. To trust the broker's CA, set SSL_CERT_FILE to the path of the CA certificate", err)
 	}
 	if err != nil {
-		return 0, nil, fmt.Errorf("no response from the broker: %w", err)
+		return 0, nil, noResponse(err)
 	}
 	defer response.Body.Close()
 	if body, err = io.ReadAll(io.LimitReader(response.Body, limit)); err != nil {
-		return 0, nil, fmt.Errorf("no response from the broker: %w", err)
+		return 0, nil, noResponse(err)
 	}
 	// This is how Go's HTTPS server responds to a plaintext request.
 	if response.StatusCode == http.StatusBadRequest && bytes.Contains(body, []byte("HTTPS server")) {
 		return 0, nil, fmt.Errorf("%s requires TLS. Pass --http-tls", request.URL.Host)
 	}
 	return response.StatusCode, body, nil
+}
+
+// noResponse returns the error for an HTTP request that failed in transport.
+func noResponse(cause error) error {
+	err := fmt.Errorf("no response from the broker: %w", cause)
+	if errno.Is(cause, syscall.ECONNREFUSED) {
+		return notListeningError{err}
+	}
+	return err
+}
+
+// notListeningError adds advice to the error for a refused connection.
+type notListeningError struct{ cause error }
+
+func (e notListeningError) Error() string {
+	return e.cause.Error() + ". Nothing listens there. Start the broker, or pass its HTTP address with --http HOST:PORT"
+}
+
+func (e notListeningError) Unwrap() error { return e.cause }
+
+// withoutAdvice removes the advice of a notListeningError, for commands that give their own.
+func withoutAdvice(err error) error {
+	if refused, ok := errors.AsType[notListeningError](err); ok {
+		return refused.cause
+	}
+	return err
 }

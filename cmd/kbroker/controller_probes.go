@@ -79,7 +79,7 @@ func describeController(ctx context.Context, address string) (q kafka.Quorum, er
 	status, _, err := fetchClusterStatus(ctx, cfg, schemeOf(cfg, "")+net.JoinHostPort(host, port))
 	switch {
 	case err != nil:
-		return q, fmt.Errorf("%w. Set KBROKER_HTTP to the node's --http, or use --bootstrap-server", err)
+		return q, fmt.Errorf("%w. Set KBROKER_HTTP to the node's --http, or use --bootstrap-server", withoutAdvice(err))
 	case status.Controller < 0:
 		return q, errors.New("the metadata quorum has no leader")
 	}

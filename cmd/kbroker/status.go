@@ -86,7 +86,7 @@ func (r *report) problem(what, advice string) { r.problems = append(r.problems, 
 func (r *report) collect(ctx context.Context, cfg *config.Config, address string) {
 	code, body, err := get(ctx, cfg, address+"/status", maxStatusBytes)
 	if err != nil {
-		r.problem(oneLine(err), "if the broker has exited, see "+r.log+"; otherwise pass its HTTP address")
+		r.problem(oneLine(withoutAdvice(err)), "if the broker has exited, see "+r.log+"; otherwise pass its HTTP address")
 		return
 	}
 	var self httpapi.BrokerStatus

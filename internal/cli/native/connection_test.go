@@ -60,3 +60,10 @@ func TestCommands_say_what_to_do_if_nothing_listens(t *testing.T) {
 
 	s.rejected("topic list", "cannot connect to "+s.broker+": nothing listens there", "--listen "+s.broker, "--broker")
 }
+
+func TestSchema_says_what_to_do_if_nothing_listens(t *testing.T) {
+	url := "http://" + testkit.Must(freeport.Addr(t.Context(), "127.0.0.1"))
+
+	shell{t: t}.rejected("schema list --registry-url "+url, "cannot reach the registry at "+url, "Start the broker",
+		"--registry-url")
+}

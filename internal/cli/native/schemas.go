@@ -12,10 +12,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/kbroker/kbroker/internal/base/errno"
+	"github.com/kbroker/kbroker/internal/base/httpproxy"
 	"github.com/kbroker/kbroker/internal/base/jsontext"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
@@ -75,8 +78,16 @@ func (s *Session) withRegistry(do func(context.Context, *client.Client, []string
 			return err
 		}
 		defer registry.Close()
-		return do(cmd.Context(), registry, args)
+		return explainRefusal(do(cmd.Context(), registry, args))
 	}
+}
+
+// explainRefusal adds advice to the error if the registry, rather than a proxy, has refused the connection.
+func explainRefusal(err error) error {
+	if _, proxied := errors.AsType[*httpproxy.Error](err); proxied || !errno.Is(err, syscall.ECONNREFUSED) {
+		return err
+	}
+	return fmt.Errorf("%w. Start the broker or the registry, or name another registry with --registry-url", err)
 }
 
 // maxConcurrentSubjects is the maximum number of concurrent subject requests.
