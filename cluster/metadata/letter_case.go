@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// caseCollisionCause ends the message that rejects a topic because of Env.FoldsCase.
+// caseCollisionCause ends the message that rejects a topic because of Env.FoldsCase. It must not change, because
+// brokers of other releases recognize the controller's rejection by it.
 const caseCollisionCause = "the names differ only in case, which the broker's file system ignores. " +
 	"Choose another name, or use a case-sensitive file system."
 

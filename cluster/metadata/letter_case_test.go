@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
 )
@@ -46,4 +47,15 @@ func TestAttachRemoteLogs_creates_no_topic_that_would_share_a_directory(t *testi
 		_, _, rejection := op.topicRecords(img, env)
 		checkCaseCollision(t, op.Name, folds, rejection, folds)
 	}
+}
+
+func TestIsCaseCollision_recognizes_the_rejection_of_an_older_controller(t *testing.T) {
+	const sent = `{"Kafka":17,"Message":"Topic 'orders' collides with topic 'Orders': the names differ only in case, ` +
+		`which the broker's file system ignores. Choose another name, or use a case-sensitive file system."}`
+	var rejection APIError
+	if err := json.Unmarshal([]byte(sent), &rejection); err != nil {
+		t.Fatal(err)
+	}
+
+	checkCaseCollision(t, "orders", true, &rejection, true)
 }
