@@ -85,7 +85,9 @@ func topicsChanged(old, m *member, protocol string) bool {
 	if !addSubscription(before, old.metadata(protocol)) || !addSubscription(after, m.metadata(protocol)) {
 		return false
 	}
-	if len(after) == 0 || maps.Equal(before, after) { // a consumer with a pattern may join before it has metadata
+	// A consumer with a pattern may join before it has metadata. An equal subscription is no change, even if the member
+	// is assigned a topic outside it.
+	if len(after) == 0 || maps.Equal(before, after) {
 		return false
 	}
 
