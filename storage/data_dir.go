@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/kbroker/kbroker/internal/base/diskjobs"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -23,6 +24,7 @@ type DataDir struct {
 	// again in every package that uses a Log.
 	vacating   map[string]bool
 	vacatingMu sync.Mutex
+	syncSlots  diskjobs.Slots
 
 	// changes counts the partition directories that were created in dir. The count is the sequence number of the latest
 	// change.
@@ -45,6 +47,10 @@ func NewDataDir(fsys vfs.FS, dir string, files *FileCache, bytes *atomic.Int64, 
 func standaloneDataDir(fsys vfs.FS, dir string) *DataDir {
 	return NewDataDir(fsys, dir, NewFileCache(maxOpenSegments, maxOpenSegments), new(atomic.Int64), func(error) {})
 }
+
+// SyncSlots returns the slots of the log's data directory, for callers that sync many logs concurrently. The log itself
+// takes none.
+func (l *Log) SyncSlots() *diskjobs.Slots { return &l.dataDir.Load().syncSlots }
 
 // sharedConfig returns a copy of cfg. Logs that are opened consecutively with an equal config share the same copy.
 func (h *DataDir) sharedConfig(cfg LogConfig) *LogConfig {

@@ -3,6 +3,7 @@ package replica
 import (
 	"sync/atomic"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -40,11 +41,22 @@ func (io *PendingIO) WaitMillis(now int64) int64 {
 // diskIO tracks the disk operations of a partition that clients or followers wait for.
 type diskIO struct{ writes, syncs, reads PendingIO }
 
-// sync syncs the log as a tracked operation.
-func (io *diskIO) sync(l *storage.Log, nowMillis func() int64) error {
-	io.syncs.Begin(nowMillis)
-	defer io.syncs.End(nowMillis)
-	return l.Sync()
+// sync syncs the log in a slot of its data directory. The caller holds no lock and no other slot.
+//
+// The sync is tracked from when it has its slot, because a long queue that advances is no stall. The coordinators'
+// topics take no slot: their partitions are few, and a commit shouldn't wait for a burst of records.
+func (io *diskIO) sync(l *storage.Log, nowMillis func() int64) (err error) {
+	tracked := func() {
+		io.syncs.Begin(nowMillis)
+		defer io.syncs.End(nowMillis)
+		err = l.Sync()
+	}
+	if metadata.IsInternalTopic(l.Partition().Topic) {
+		tracked()
+	} else {
+		l.SyncSlots().Do(tracked)
+	}
+	return err
 }
 
 // DiskWaitMillis returns how long the partition has been waiting for its disk: for an append, a truncation, a read, or

@@ -214,7 +214,7 @@ func (f *leaderFetcher) apply(ctx context.Context, w *fetcher.Work) {
 	// Reporting lets the next fetch acknowledge the records, so it must wait until they are durable.
 	applied := w.Done()
 	f.r.diskJobs.Go(&f.r.running, func() {
-		err := f.r.syncLog(p)
+		err := p.SyncFollower()
 		f.report(&applied, p, err)
 		f.send()
 	})

@@ -20,7 +20,7 @@ import (
 // fetchers. Follow only queues a partition, so that applying metadata never waits for a log or a connection.
 type Replicator struct {
 	cfg          Config
-	syncs        chan struct{} // limits how many logs are fsynced or truncated concurrently
+	truncations  chan struct{} // limits how many logs are truncated concurrently
 	queueChanged chan struct{} // signals that partitions are queued
 	quota        replica.ReplicationQuota
 	diskJobs     diskjobs.Queue
@@ -70,8 +70,9 @@ const (
 	maxResponseDelay = 5 * time.Second
 	// replicaLinger is how long a fetcher without partitions keeps its connection.
 	replicaLinger = 3 * time.Second
-	// replicaSyncs is how many follower logs are fsynced concurrently.
-	replicaSyncs = 16
+	// maxConcurrentTruncations is how many follower logs are truncated concurrently. A truncation can't use a data
+	// directory's sync slot instead, because it ends with a sync that takes one.
+	maxConcurrentTruncations = 16
 	// maxConcurrentAdvances is how many log start offsets a fetcher advances concurrently.
 	maxConcurrentAdvances = 256
 	// keepBufferResponses is the number of consecutive small responses after which a fetcher frees its large read buffer.
@@ -85,7 +86,7 @@ const (
 func New(cfg Config) *Replicator {
 	return &Replicator{
 		cfg:          cfg,
-		syncs:        make(chan struct{}, replicaSyncs),
+		truncations:  make(chan struct{}, maxConcurrentTruncations),
 		queueChanged: make(chan struct{}, 1),
 		replicas:     map[fetcher.Key]*replica.Partition{},
 		placed:       map[fetcher.Key]placedReplica{},
@@ -243,7 +244,7 @@ func (r *Replicator) syncFirst(ctx context.Context, key fetcher.Key, p *replica.
 	r.syncing[key] = true
 
 	r.running.Go(func() {
-		if err := r.syncLog(p); err != nil {
+		if err := p.SyncFollower(); err != nil {
 			wake.Sleep(ctx, replica.SyncRetryMillis*time.Millisecond)
 		}
 		r.mu.Lock()
@@ -251,14 +252,6 @@ func (r *Replicator) syncFirst(ctx context.Context, key fetcher.Key, p *replica.
 		r.mu.Unlock()
 		r.Follow(p)
 	})
-}
-
-// syncLog fsyncs a follower's log, once fewer than replicaSyncs others are being synced or truncated.
-func (r *Replicator) syncLog(p *replica.Partition) error {
-	r.syncs <- struct{}{}
-	err := p.SyncFollower()
-	<-r.syncs
-	return err
 }
 
 // retire stops a fetcher that has had no partitions for replicaLinger. r.mu is held.

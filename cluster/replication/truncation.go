@@ -44,8 +44,8 @@ func (f *leaderFetcher) truncate(w *fetcher.Work, p *replica.Partition) error {
 		log.Info("follower's fetch offset is out of range on the leader; discarding the local log and resuming from "+
 			"a new offset", "offset", offset)
 	}
-	r.syncs <- struct{}{}
-	defer func() { <-r.syncs }()
+	r.truncations <- struct{}{}
+	defer func() { <-r.truncations }()
 	if err := w.Apply(p); err != nil || !r.cfg.Fsync {
 		return err
 	}

@@ -4,6 +4,8 @@
 // runtime may look only every 10 ms, and then never notices goroutines that each sync for 2 ms and end. They occupy all
 // processors in turn, and requests queue up behind them for as long as the load lasts. So a backlog of jobs is kept in
 // one queue instead. A goroutine that works through it is noticed, and the other jobs then run concurrently again.
+//
+// Each blocked system call also takes a thread. Slots limits their number.
 package diskjobs
 
 import (
@@ -15,14 +17,14 @@ import (
 // zero value is ready for concurrent use.
 type Queue struct {
 	mu   sync.Mutex
-	jobs []func()
+	jobs backlog
 }
 
 // Go runs a job in the background, as running.Go does. Each job adds a worker, so none waits for another to end. All
 // calls must pass the same group.
 func (q *Queue) Go(running *sync.WaitGroup, job func()) {
 	q.mu.Lock()
-	q.jobs = append(q.jobs, job)
+	q.jobs.push(job)
 	q.mu.Unlock()
 	running.Go(q.work)
 }
@@ -35,12 +37,22 @@ func (q *Queue) work() {
 }
 
 // take returns the oldest job, or nil.
-func (q *Queue) take() (job func()) {
+func (q *Queue) take() func() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.jobs) > 0 {
-		job, q.jobs[0] = q.jobs[0], nil
-		q.jobs = q.jobs[1:]
+	return q.jobs.pop()
+}
+
+// backlog holds jobs, the oldest first.
+type backlog []func()
+
+func (b *backlog) push(job func()) { *b = append(*b, job) }
+
+// pop removes and returns the oldest job, or nil.
+func (b *backlog) pop() (job func()) {
+	if jobs := *b; len(jobs) > 0 {
+		job, jobs[0] = jobs[0], nil
+		*b = jobs[1:]
 	}
 	return job
 }
