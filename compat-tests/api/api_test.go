@@ -23,9 +23,9 @@ const root = "../.."
 // public lists the directories of the public packages, and the released commits that have them.
 var public = map[string][]string{
 	"kbrokertest": {
-		"a7f620c", "d140190", "7bf09ef", "90b9386", "76e52d8", "18ea133", "1872593d", "a821d65e", "d6a680ce",
+		"a7f620c", "d140190", "7bf09ef", "90b9386", "76e52d8", "18ea133", "1872593d", "a821d65e", "d6a680ce", "d4a4e88e",
 	},
-	"sdk/go": {"7bf09ef", "90b9386", "76e52d8", "18ea133", "1872593d", "a821d65e", "d6a680ce"},
+	"sdk/go": {"7bf09ef", "90b9386", "76e52d8", "18ea133", "1872593d", "a821d65e", "d6a680ce", "d4a4e88e"},
 }
 
 // load type-checks a package from source, which is much faster than compiling it and its dependencies.
