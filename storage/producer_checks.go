@@ -30,7 +30,7 @@ func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offse
 
 	if r.Origin == OriginClient {
 		err := s.checkSequence(p, h, offset)
-		if err != nil && s.mayJumpTo(p, h, removed) {
+		if err != nil && s.mayJumpTo(p, h, removed, r.NowMillis) {
 			err = s.checkFirstSequence(r, h, offset)
 		}
 		if err != nil {

@@ -74,19 +74,28 @@ func (l *Log) removals(v *view, cfg *LogConfig) removals {
 }
 
 // mayJumpTo reports whether removed batches can explain the distance between a producer's state and its next batch.
-func (s *producerState) mayJumpTo(p *producer, h *batch.Header, removed removals) bool {
+func (s *producerState) mayJumpTo(p *producer, h *batch.Header, removed removals, now int64) bool {
 	d := s.doubtAbout(p)
 	if d == noDoubt {
 		return false
 	}
+
+	// Compaction keeps a live producer's last batch, so a jump of such a producer would overtake a batch in flight.
+	compacted := removed.compacted && s.hasExpiredByTimestamp(p, now)
 	if h.ProducerEpoch != p.epoch {
-		return d == doubtsEpoch && removed.compacted
+		return d == doubtsEpoch && compacted
 	}
 
 	last, hasBatch := p.last()
 	if !hasBatch {
-		return removed.trimmed || removed.compacted
+		return removed.trimmed || compacted
 	}
 	distance := (h.BaseSequence - last.lastSequence) & math.MaxInt32
-	return removed.compacted && distance > 0 && distance <= maxSequenceJump
+	return compacted && distance > 0 && distance <= maxSequenceJump
+}
+
+// hasExpiredByTimestamp reports whether Kafka would have expired a producer. It goes by the timestamp of the producer's
+// last batch or marker, which is the same on every replica.
+func (s *producerState) hasExpiredByTimestamp(p *producer, now int64) bool {
+	return p.lastTimestamp == noTimestamp || p.lastTimestamp <= now-s.expiryMillis
 }

@@ -171,3 +171,51 @@ func TestProducers_one_that_is_first_seen_through_a_marker(t *testing.T) {
 		l.wantResult("sequence 1", send{pid: 7, seq: 1, txn: true}, ErrOutOfOrderSequence)
 	})
 }
+
+func TestProducers_compaction_lets_only_an_expired_producer_jump(t *testing.T) {
+	writeBatch := func(l *cleanLog) { l.send(send{records: []kv{{"a", "1"}}, pid: 7}) }
+	for name, c := range map[string]struct {
+		write func(*cleanLog)
+		next  send
+	}{
+		"after a batch": {writeBatch, send{pid: 7, seq: 1}},
+		"after a batch that is overwritten": {
+			func(l *cleanLog) { l.send(send{records: []kv{{"b", "1"}}, pid: 7}) }, send{pid: 7, seq: 1}},
+		"in a new epoch":      {writeBatch, send{pid: 7, epoch: 1}},
+		"after only a marker": {func(l *cleanLog) { l.end(7, batch.ControlAbort) }, send{pid: 7, txn: true}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			leader := openClean(t, cleanConfig())
+			c.write(leader)
+			leader.put(kv{"b", "2"})
+			leader.put(kv{"b", "3"})
+			leader.newSegment()
+			leader.compact()
+			following := c.next
+			following.seq++
+
+			live := leader.newReplica()
+			live.now = testNow + defaultProducerExpiryMillis - 1
+			live.wantResult("an overtaking batch", following, ErrOutOfOrderSequence)
+			live.wantResult("its predecessor", c.next, nil)
+			live.wantResult("its retry", following, nil)
+
+			expired := leader.newReplica()
+			expired.now = testNow + defaultProducerExpiryMillis
+			expired.wantResult("a jump after the expiry", following, nil)
+		})
+	}
+}
+
+func TestProducers_one_without_timestamps_may_jump_in_a_compacted_log(t *testing.T) {
+	leader := openClean(t, cleanConfig())
+	leader.send(send{records: []kv{{"a", "1"}}, pid: 7, ts: noTimestamp})
+	leader.put(kv{"b", "2"})
+	leader.put(kv{"b", "3"})
+	leader.newSegment()
+	leader.compact()
+
+	l := leader.newReplica()
+	l.SetProducerExpiry(math.MaxInt64)
+	l.wantResult("a jump", send{pid: 7, seq: 2}, nil)
+}
