@@ -162,6 +162,7 @@ type Node struct {
 	producerIDs *producerIDs
 	flushes     flushQueue
 	refusals    refusalTracker
+	txnWaits    atomic.Pointer[[]replica.TxnWait]
 	cleaner     *cleaner
 	scrubber    *scrub.Scrubber
 	isr         *replica.ISRChanges

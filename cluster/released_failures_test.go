@@ -3,6 +3,7 @@ package cluster
 import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/cluster/replica"
 )
 
 // releasedRackOperations returns the operations that carry the rack of a dedicated controller.
@@ -18,5 +19,7 @@ func releasedFailureRequests() []releasedCall {
 			quorum.HeartbeatResponse{Overdue: []quorum.OverdueBroker{{BrokerID: 3, Millis: 1500, BrokerEpoch: 33}}}},
 		{"quorum-stalled", callQuorum, struct{}{}, quorum.Quorum{StalledDisks: []int32{2}}},
 		{"follower-probe", callFollowerProbe, followerProbe{LeaderID: 2}, true},
+		{"txn-waits", callScrub, map[string]bool{"txnWaits": true},
+			[]replica.TxnWait{{Topic: "t", Partition: 1, FirstOffset: 7, AwaitsUpgrade: true, RemainingMillis: 500}}},
 	}
 }

@@ -31,7 +31,8 @@ var ErrBrokerDown = errors.New("it is down or doesn't respond")
 
 // scrubCall is a request to another broker's scrubber. With Read, the response is a storage.IntactRecords. With
 // Compare or Sum, it is a storage.Fingerprints, with Step a scrub.Progress, and with Offer a scrub.OfferProgress.
-// With Deletions, it lists each StuckDeletion. Otherwise it lists damaged replicas.
+// With Deletions, it lists each StuckDeletion, and with TxnWaits each replica.TxnWait. Otherwise it lists damaged
+// replicas.
 type scrubCall struct {
 	Read    *intactRead  `json:"read,omitempty"`
 	Compare *intactRead  `json:"compare,omitempty"`
@@ -40,6 +41,7 @@ type scrubCall struct {
 	Offer   *scrub.Offer `json:"offer,omitempty"`
 
 	Deletions bool `json:"deletions,omitempty"`
+	TxnWaits  bool `json:"txnWaits,omitempty"`
 }
 
 type intactRead struct {
@@ -223,6 +225,8 @@ func (n *Node) serveScrubCall(call scrubCall) (any, error) {
 		return n.serveOffer(*call.Offer)
 	case call.Deletions:
 		return n.refusals.list(), nil
+	case call.TxnWaits:
+		return n.ownTxnWaits(), nil
 	}
 	damaged, _ := n.scrubber.Damaged()
 	return damaged, nil

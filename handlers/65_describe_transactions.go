@@ -3,6 +3,7 @@ package handlers
 import (
 	"slices"
 
+	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -44,6 +45,9 @@ func (h *Handlers) fillTransactionState(r *wire.Request, row *kmsg.DescribeTrans
 	d txncoord.Description) {
 	row.State, row.TimeoutMillis, row.StartTimestamp = d.State.String(), d.TimeoutMillis, d.StartMillis
 	row.ProducerID, row.ProducerEpoch = d.Producer.ID, d.Producer.Epoch
+	if r.Internal() {
+		interbroker.SetTxnVersion(row, d.Version)
+	}
 	for i, p := range d.Partitions {
 		if i == 0 || p.Topic != d.Partitions[i-1].Topic {
 			t := kmsg.NewDescribeTransactionsResponseTransactionStateTopic()

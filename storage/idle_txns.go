@@ -13,6 +13,9 @@ type IdleTxn struct {
 	Unchanged TxnPoint
 }
 
+// LastOffset returns the offset of the transaction's last record.
+func (t IdleTxn) LastOffset() int64 { return t.Unchanged.lastOffset }
+
 // TxnsIdleSince returns the open transactions that have no batch at or after the offset. It omits those whose marker a
 // repair may still find.
 func (l *Log) TxnsIdleSince(offset int64) (idle []IdleTxn) {

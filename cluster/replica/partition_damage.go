@@ -103,30 +103,3 @@ func (p *Partition) DamageChanged() {
 	}
 	p.OldestDeleted()
 }
-
-// TxnsInDoubt returns a leader's open transactions whose markers may be lost, and its leader epoch. A marker may have
-// been in a recorded loss, at an end of the log that was lost without a trace before this process opened it, or among
-// the records that an unclean election has dropped.
-func (p *Partition) TxnsInDoubt() (idle []storage.IdleTxn, leaderEpoch int32) {
-	l, s := p.opened.Load(), p.state.Load()
-	if l == nil || !s.isLeader() || s.mirrorState.IsMirror() { // a mirror's coordinators are in another cluster
-		return nil, -1
-	}
-	if _, anyOpen := l.FirstUnstableOffset(); !anyOpen {
-		return nil, -1
-	}
-	idle = l.TxnsIdleSince(max(p.found.end, l.Integrity().CompleteFrom(), p.uncleanElectionOffset(l)))
-	if len(idle) == 0 || p.Serving() != nil {
-		return nil, -1
-	}
-	return idle, s.info.LeaderEpoch
-}
-
-// uncleanElectionOffset returns the offset at which the winner of the latest unclean election continued the log, or -1.
-func (p *Partition) uncleanElectionOffset(l *storage.Log) int64 {
-	epoch := p.host.Metadata.UncleanEpoch(p.key.topic, p.key.partition)
-	if epoch <= 0 {
-		return -1
-	}
-	return l.EndOffsetForEpoch(epoch - 1).EndOffset
-}

@@ -7,10 +7,10 @@ func (s *state) startLostMarkers() {
 	finder := &txncoord.Finder{NodeID: s.broker.cfg.NodeID, Local: s.transactions, Peers: s.queries,
 		Leaders: s.transactionCoordinators}
 	lost := &txncoord.LostMarkers{Partitions: s.node.Partitions, Find: finder.Find, Markers: s.local,
-		Logger: s.broker.loggers.Logger("txncoord")}
+		Logger: s.broker.loggers.Logger("txncoord"), NowMillis: s.broker.options.Clock.ElapsedMillis}
 	ctx := s.handlers.Context
 	s.running.Go(func() error {
-		lost.Run(ctx)
+		lost.Run(ctx, s.node.SetTxnWaits)
 		return nil
 	})
 }

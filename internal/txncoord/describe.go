@@ -9,6 +9,8 @@ type Description struct {
 	// StartMillis is the start time of the transaction in Unix milliseconds, or -1 if the ID never had one.
 	StartMillis int64
 	Partitions  []TopicPartition // sorted; must not be modified
+	// Version is the transaction version with which the last transaction was ended, or interbroker.UnknownTxnVersion.
+	Version int16
 }
 
 // describe returns the current state of a transactional ID, or false if the shard doesn't have the ID.
@@ -18,7 +20,7 @@ func (s *Shard) describe(id string) (Description, bool) {
 		return Description{}, false
 	}
 	return Description{ID: id, Producer: t.producer(), State: t.state, TimeoutMillis: t.timeoutMillis,
-		StartMillis: t.startWall, Partitions: t.partitions}, true
+		StartMillis: t.startWall, Partitions: t.partitions, Version: t.version}, true
 }
 
 // List returns all transactional IDs, sorted.

@@ -120,7 +120,8 @@ func (f *Finder) describe(ctx context.Context, node int32, ids []string) (list [
 			return nil, err
 		}
 		d := Description{ID: t.TransactionalID, Producer: Producer{t.ProducerID, t.ProducerEpoch},
-			State: State(slices.Index(stateNames[:], t.State)), TimeoutMillis: t.TimeoutMillis, StartMillis: t.StartTimestamp}
+			State: State(slices.Index(stateNames[:], t.State)), TimeoutMillis: t.TimeoutMillis, StartMillis: t.StartTimestamp,
+			Version: interbroker.TxnVersion(&t)}
 		for _, topic := range t.Topics {
 			for _, partition := range topic.Partitions {
 				d.Partitions = append(d.Partitions, TopicPartition{Topic: topic.Topic, Partition: partition})

@@ -64,7 +64,8 @@ func (l *leader) start() {
 
 	l.markers = &txncoord.LocalMarkers{WallMillis: nowMillis,
 		Partition: func(storage.TopicPartition) (txncoord.MarkerPartition, error) { return l.p, nil }}
-	lost := &txncoord.LostMarkers{Partitions: slices.Values([]*replica.Partition{l.p}), Find: l.find,
+	lost := &txncoord.LostMarkers{NowMillis: func() int64 { return time.Now().UnixMilli() },
+		Partitions: slices.Values([]*replica.Partition{l.p}), Find: l.find,
 		Markers: l.markers, Logger: logger}
 	l.scrubber = scrub.New(scrub.Config{Replicas: slices.Values([]scrub.Replica{l.p}), NowMillis: nowMillis,
 		Logger: logger, ChangeLosses: l.changeLosses,
@@ -76,7 +77,7 @@ func (l *leader) start() {
 
 	ctx, cancel := context.WithCancel(l.t.Context())
 	var tasks sync.WaitGroup
-	tasks.Go(func() { lost.Run(ctx) })
+	tasks.Go(func() { lost.Run(ctx, func([]replica.TxnWait) {}) })
 	tasks.Go(func() { l.scrubber.Run(ctx) })
 	l.endTasks = func() {
 		cancel()

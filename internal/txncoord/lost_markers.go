@@ -1,16 +1,15 @@
 package txncoord
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/coord"
-	"github.com/kbroker/kbroker/storage"
 )
 
 // lostMarkerInterval is how often a leader looks for transactions whose marker may be lost.
@@ -26,69 +25,99 @@ type LostMarkers struct {
 	Find    func(ctx context.Context, producerIDs []int64) (found map[int64]Description, complete bool)
 	Markers MarkerWriter
 	Logger  *slog.Logger
+	// NowMillis is the monotonic clock of transaction timeouts.
+	NowMillis func() int64
 
-	// stillOpen has the transactions in doubt that their coordinators are going to end.
-	stillOpen map[txnInDoubt]bool
+	doubts map[txnInDoubt]*doubt
 }
 
 // txnInDoubt is one of a partition's replica.Partition.TxnsInDoubt.
 type txnInDoubt struct {
 	tp          TopicPartition
 	leaderEpoch int32
-	storage.IdleTxn
+	replica.TxnInDoubt
 }
 
-// Run looks for lost markers until ctx is done.
-func (m *LostMarkers) Run(ctx context.Context) {
+// doubt is what a leader remembers about a txnInDoubt.
+type doubt struct {
+	sinceMillis int64
+	// stillOpen is set if the coordinator is going to end the transaction.
+	stillOpen bool
+}
+
+// Run looks for lost markers until ctx is done. It passes each result of Resolve to report.
+func (m *LostMarkers) Run(ctx context.Context, report func([]replica.TxnWait)) {
 	for wake.Sleep(ctx, lostMarkerInterval) {
-		m.Resolve(ctx)
+		report(m.Resolve(ctx))
 	}
 }
 
-// Resolve asks the coordinators about the transactions in doubt, and ends those that they have completed.
-func (m *LostMarkers) Resolve(ctx context.Context) {
-	var unknown []txnInDoubt
-	var producerIDs []int64
-	stillOpen := map[txnInDoubt]bool{}
-	for p := range m.Partitions {
-		idle, leaderEpoch := p.TxnsInDoubt()
-		for _, txn := range idle {
-			if t := (txnInDoubt{p.Name(), leaderEpoch, txn}); m.stillOpen[t] {
-				stillOpen[t] = true
-			} else {
-				unknown, producerIDs = append(unknown, t), append(producerIDs, t.ProducerID)
-			}
-		}
+// Resolve asks the coordinators about the transactions in doubt, and ends those that they have completed. It returns
+// the completed ones that must stay open for the time being.
+func (m *LostMarkers) Resolve(ctx context.Context) (waits []replica.TxnWait) {
+	unresolved := m.refreshDoubts()
+	if len(unresolved) == 0 {
+		return nil
 	}
-	m.stillOpen = stillOpen
-	if len(unknown) == 0 {
-		return
+	producerIDs := make([]int64, len(unresolved))
+	for i, t := range unresolved {
+		producerIDs[i] = t.ProducerID
 	}
 
 	found, complete := m.Find(ctx, producerIDs)
-	for _, t := range unknown {
+	for _, t := range unresolved {
 		switch d, known := found[t.ProducerID]; {
-		case known && d.isInProgressIn(t.tp):
-			// After the decision, this partition's marker may already be written and lost. The next call asks again.
-			m.stillOpen[t] = d.State == Ongoing
 		case known:
-			m.end(t, d.hasCommitted(t.ProducerEpoch))
+			if wait, mustWait := m.resolve(t, d); mustWait {
+				waits = append(waits, wait)
+			}
 		case complete: // the transactional ID has expired
 			m.end(t, false)
 		}
 	}
+	return waits
 }
 
-// isInProgressIn reports whether a partition belongs to a transaction that isn't complete yet.
-func (d Description) isInProgressIn(tp TopicPartition) bool {
-	inProgress := d.State == Ongoing || d.State == PrepareCommit || d.State == PrepareAbort || d.State == PrepareEpochFence
-	return inProgress && slices.Contains(d.Partitions, tp)
+// refreshDoubts updates m.doubts from the partitions, and returns the transactions to ask the coordinators about.
+func (m *LostMarkers) refreshDoubts() (unresolved []txnInDoubt) {
+	doubts := map[txnInDoubt]*doubt{}
+	for p := range m.Partitions {
+		txns, leaderEpoch := p.TxnsInDoubt()
+		for _, txn := range txns {
+			t := txnInDoubt{p.Name(), leaderEpoch, txn}
+			doubts[t] = cmp.Or(m.doubts[t], &doubt{sinceMillis: m.NowMillis()})
+			if !doubts[t].stillOpen {
+				unresolved = append(unresolved, t)
+			}
+		}
+	}
+	m.doubts = doubts
+	return unresolved
 }
 
-// hasCommitted reports whether the transaction whose records have this producer epoch is known to be committed. A
-// coordinator remembers only the latest outcome, and only transaction version 2 shows whose outcome that is.
-func (d Description) hasCommitted(epoch int16) bool {
-	return d.State == CompleteCommit && d.Producer.Epoch == epoch+1
+// resolve acts on a coordinator's description of a transaction's producer.
+func (m *LostMarkers) resolve(t txnInDoubt, d Description) (wait replica.TxnWait, mustWait bool) {
+	wait = replica.TxnWait{Topic: t.tp.Topic, Partition: t.tp.Partition, FirstOffset: t.FirstOffset}
+	switch d.outcomeIn(t.tp, t.ProducerEpoch) {
+	case outcomePending:
+		// After the decision, this partition's marker may already be written and lost. The next call asks again.
+		m.doubts[t].stillOpen = d.State == Ongoing
+	case outcomeCommitted:
+		m.end(t, true)
+	case outcomeAborted:
+		m.end(t, false)
+	case outcomeUnproven:
+		wait.AwaitsUpgrade = true
+		return wait, true
+	case outcomeUnknown:
+		// Kafka leaves the transaction open, so that the producer's next commit in this partition includes its records.
+		wait.RemainingMillis = m.doubts[t].sinceMillis + int64(d.TimeoutMillis) - m.NowMillis()
+		if t.AfterUncleanElection && wait.RemainingMillis > 0 {
+			return wait, true
+		}
+		m.end(t, false)
+	}
+	return replica.TxnWait{}, false
 }
 
 // end writes a transaction's marker. If that fails, the transaction is still in doubt at the next call of Resolve.

@@ -11,8 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -38,13 +40,20 @@ func (r *markerRecorder) WriteMarker(tp TopicPartition, m coord.Marker, done fun
 func TestLostMarkers(t *testing.T) {
 	const producerID, epoch = 7, 4
 	latest := func(state State, epoch int16, partitions ...TopicPartition) *Description {
-		return &Description{Producer: Producer{producerID, epoch}, State: state, Partitions: partitions}
+		return &Description{Producer: Producer{producerID, epoch}, State: state, Partitions: partitions,
+			TimeoutMillis: 60_000, Version: ProtocolV2}
+	}
+	committedWith := func(version int16) *Description {
+		d := latest(CompleteCommit, epoch+1)
+		d.Version = version
+		return d
 	}
 	abort, commit := []string{"abort"}, []string{"commit"}
 	for name, c := range map[string]struct {
 		known                         *Description
 		incomplete, noLoss, continues bool
 		want                          []string
+		waits                         []replica.TxnWait
 	}{
 		"leaves an ongoing transaction":              {known: latest(Ongoing, epoch, t0)},
 		"leaves one whose markers are being written": {known: latest(PrepareCommit, epoch+1, t0)},
@@ -56,6 +65,9 @@ func TestLostMarkers(t *testing.T) {
 		"aborts if a later one may have committed":   {known: latest(CompleteCommit, epoch), want: abort},
 		"aborts if the next one is elsewhere":        {known: latest(Ongoing, epoch+1, t1), want: abort},
 		"aborts if its transactional ID has expired": {want: abort},
+		"aborts if a restarted producer committed":   {known: committedWith(0), want: abort},
+		"waits if an older broker shows a commit": {known: committedWith(interbroker.UnknownTxnVersion),
+			waits: []replica.TxnWait{{Topic: t0.Topic, Partition: t0.Partition, AwaitsUpgrade: true}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withStandalone(t, func(t *testing.T, s *standalone) {
@@ -80,9 +92,9 @@ func TestLostMarkers(t *testing.T) {
 
 				markers := &markerRecorder{MarkerWriter: s.local}
 				lost := &LostMarkers{Partitions: maps.Values(s.partitions), Find: find, Markers: markers,
-					Logger: slog.New(slog.DiscardHandler)}
+					Logger: slog.New(slog.DiscardHandler), NowMillis: func() int64 { return 0 }}
 				lost.Resolve(t.Context())
-				lost.Resolve(t.Context())
+				expect.Equal(t, "waits", lost.Resolve(t.Context()), c.waits)
 				if !slices.Equal(markers.written, c.want) {
 					t.Errorf("the written markers are %v, want %v", markers.written, c.want)
 				}
@@ -149,4 +161,10 @@ func TestFinder_IsCompleteOnlyIfEveryCoordinatorWasSearched(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFinder_does_not_guess_the_version_that_an_older_broker_omits(t *testing.T) {
+	finder := Finder{NodeID: 1, Leaders: func() []int32 { return []int32{2} }, Peers: remoteCoordinator{}}
+	found, _ := finder.Find(t.Context(), []int64{8})
+	expect.Equal(t, "transaction version", found[8].Version, interbroker.UnknownTxnVersion)
 }

@@ -25,13 +25,17 @@ const (
 	lossesShown = 100
 )
 
-// addLogProblems adds the damaged replicas, the losses and the stuck deletions of all brokers to the cluster status.
+// addLogProblems adds the damaged replicas, the losses, the stuck deletions and the lost transaction markers of all
+// brokers to the cluster status.
 func addLogProblems(ctx context.Context, n *cluster.Node, a availability, status *httpapi.ClusterStatus) {
-	// Both queries run at once, so that a broker that doesn't respond costs only one timeout.
+	// The queries run at once, so that a broker that doesn't respond costs only one timeout.
 	stuckDeletions := make(chan []httpapi.Problem, 1)
 	go func() { stuckDeletions <- stuckDeletionProblems(ctx, n) }()
+	txnWaits := make(chan []string, 1)
+	go func() { txnWaits <- txnWaitWarnings(ctx, n) }()
 	results := damagedReplicas(ctx, n)
 
+	status.Warnings = append(<-txnWaits, status.Warnings...)
 	status.AddProblems(<-stuckDeletions...)
 	status.AddProblems(damageProblems(a, results)...)
 	status.AddProblems(lossProblems(n.Image(), n.Image().Topics())...)

@@ -23,7 +23,7 @@ func (l *life) watchLostMarkers(logger *slog.Logger) {
 			return leaders
 		}}
 	lost := &txncoord.LostMarkers{Partitions: l.eachPartition, Find: finder.Find, Markers: l.coordinators.local,
-		Logger: logger}
+		Logger: logger, NowMillis: l.now}
 
 	var resolveLater func()
 	resolveLater = func() {
