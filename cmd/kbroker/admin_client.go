@@ -30,7 +30,7 @@ func newAdminClient(cmd *cobra.Command) (adminClient, error) {
 	if err != nil {
 		return adminClient{}, err
 	}
-	url, err := brokerURL(cfg, nil)
+	url, err := brokerURL(cmd.Context(), cfg, nil)
 	return adminClient{cfg: cfg, url: url}, err
 }
 

@@ -166,7 +166,7 @@ func (p program) backup(cmd *cobra.Command, location string, f backupFlags) erro
 	default:
 		o.To, report = backup.NewStream(p.out), p.errOut
 	}
-	client, err := newBackupClient(cfg, f.wait)
+	client, err := newBackupClient(cmd.Context(), cfg, f.wait)
 	if err != nil {
 		return err
 	}
@@ -225,8 +225,8 @@ func printList(out io.Writer, heading string, lines []string) {
 }
 
 // newBackupClient returns a client for the broker at --http. It authenticates as the first user given with --user.
-func newBackupClient(cfg *config.Config, wait time.Duration) (*backup.Client, error) {
-	address, err := brokerURL(cfg, nil)
+func newBackupClient(ctx context.Context, cfg *config.Config, wait time.Duration) (*backup.Client, error) {
+	address, err := brokerURL(ctx, cfg, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -62,12 +62,12 @@ func (p program) clusterStatusCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			address, err := brokerURL(cfg, args)
+			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			defer cancel()
+			address, err := brokerURL(ctx, cfg, args)
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
-			defer cancel()
 			status, raw, err := fetchClusterStatus(ctx, cfg, address)
 			if err != nil {
 				return err

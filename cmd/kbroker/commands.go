@@ -256,11 +256,11 @@ func (p program) healthCommand() *cobra.Command {
 				return awaitHealthy(cmd.Context(), wait, timeout,
 					func(ctx context.Context) error { return checkKafkaListener(ctx, cfg, cfg.Listeners[0]) })
 			}
-			if _, err := brokerURL(cfg, args); err != nil && !errors.Is(err, errNoHTTPPortYet) {
+			if _, err := configuredURL(cfg, args); err != nil && !errors.Is(err, errNoHTTPPortYet) {
 				return err
 			}
 			return awaitHealthy(cmd.Context(), wait, timeout, func(ctx context.Context) error {
-				address, err := brokerURL(cfg, args)
+				address, err := brokerURL(ctx, cfg, args)
 				if err != nil {
 					return err
 				}

@@ -3,67 +3,19 @@ package main
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 )
-
-// oneAddress accepts at most one argument: the HOST:PORT of a broker's HTTP listener.
-func oneAddress(cmd *cobra.Command, args []string) error {
-	if len(args) > 0 && strings.Contains(args[0], ":") {
-		args = args[1:]
-	}
-	return noArguments(cmd, args)
-}
-
-// brokerURL returns the URL of a broker's HTTP listener, from the command's argument or else from --http.
-func brokerURL(cfg *config.Config, args []string) (string, error) {
-	address, scheme := cfg.HTTP, schemeOf(cfg, "")
-	if len(args) > 0 {
-		scheme = schemeOf(cfg, args[0])
-		address = strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(args[0], plainHTTP), encryptedHTTP), "/")
-		if _, _, err := net.SplitHostPort(address); err != nil {
-			return "", usageError{fmt.Errorf("invalid HTTP address %q: must be HOST:PORT", args[0])}
-		}
-	}
-	if len(args) == 0 {
-		var err error
-		if address, err = boundHTTP(address); err != nil {
-			return "", err
-		}
-	}
-	if address == "" {
-		return "", errors.New("HTTP is disabled in this configuration. Use --http HOST:PORT to query a broker that has " +
-			"an HTTP listener")
-	}
-	return scheme + reachable(address), nil
-}
-
-// reachable returns the address to connect to for a broker's listen address. A wildcard host becomes the loopback
-// address.
-func reachable(address string) string {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return address
-	}
-	if a, err := netip.ParseAddr(host); host == "" || (err == nil && a.IsUnspecified()) {
-		// Use the IP address rather than "localhost", because some containers can't resolve names.
-		host = "127.0.0.1"
-	}
-	return net.JoinHostPort(host, port)
-}
 
 // healthPollInterval is the backoff between the checks of healthcheck --wait.
 const healthPollInterval = 100 * time.Millisecond

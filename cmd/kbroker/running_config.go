@@ -77,7 +77,7 @@ func settingsOf(cfg *config.Config, all bool) httpapi.Settings {
 func fetchSettings(ctx context.Context, cfg *config.Config, all bool) (s httpapi.Settings, err error) {
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()
-	address, err := brokerURL(cfg, nil)
+	address, err := brokerURL(ctx, cfg, nil)
 	if err != nil {
 		return s, err
 	}

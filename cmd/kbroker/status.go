@@ -53,12 +53,12 @@ func (p program) statusCommand() *cobra.Command {
 					r.problem("the service's configuration is invalid", oneLine(err))
 				}
 			}
-			address, err := brokerURL(cfg, args)
+			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+			defer cancel()
+			address, err := brokerURL(ctx, cfg, args)
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
-			defer cancel()
 			r.collect(ctx, cfg, address)
 			return r.print(p.out)
 		},

@@ -99,6 +99,10 @@ func TestSecondSingleNodeOfAMachine(t *testing.T) {
 			t.Fatalf("the log has no line that matches %s", warning)
 		}
 		second.succeeds(t, "kbroker healthcheck --http "+found[1]+" && kbroker status --http "+found[1], "broker 2")
+		for _, command := range []string{"backup /tmp/backup", "status", "healthcheck", "cluster status"} {
+			second.fails(t, "kbroker "+command+" --config /server.properties", "is not the one in this configuration")
+		}
+		second.succeeds(t, "kbroker status --config /server.properties --http "+found[1], "broker 2")
 		second.stop(t, syscall.SIGTERM)
 	}
 }

@@ -156,6 +156,7 @@ func (b *builder) build() (*Config, error) {
 	if c.ZooKeeper, err = b.zooKeeper(c); err != nil {
 		return nil, err
 	}
+	c.HTTPMayHaveMoved = b.httpMayHaveMoved(c)
 	b.warnOfIneffective(c)
 	if err := b.httpPaths(c); err != nil {
 		return nil, err

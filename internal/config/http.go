@@ -64,6 +64,14 @@ func (b *builder) fallbackHTTP(c *Config) string {
 	return ""
 }
 
+func (b *builder) httpMayHaveMoved(c *Config) bool {
+	if origin := b.own[ownHTTP].origin.Kind; origin == FromFlag || origin == FromEnvironment {
+		return false
+	}
+	fallsBackWithZooKeeper := c.ZooKeeper != nil && c.ZooKeeper.FallbackHTTP != ""
+	return c.FallbackHTTP != "" || fallsBackWithZooKeeper
+}
+
 // onOrOff parses a boolean setting, and returns fallback if it isn't set.
 func (b *builder) onOrOff(name string, fallback bool) (bool, error) {
 	v, given := b.own[name]

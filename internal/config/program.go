@@ -70,7 +70,10 @@ type Config struct {
 	HTTP string
 	// FallbackHTTP is the address to use if HTTP is in use. If it is empty, that is an error.
 	FallbackHTTP string
-	Durability   Durability
+	// HTTPMayHaveMoved is set if the broker may have fallen back from HTTP, and no flag or variable names that address.
+	// A command that connects there can reach another broker.
+	HTTPMayHaveMoved bool
+	Durability       Durability
 	// Topics are created before the broker is ready, if they don't exist.
 	Topics []SeedTopic
 	// Setup is the path of the setup file, or empty if there is none.
