@@ -216,8 +216,8 @@ func (e *elections) reportOf(id int32) LogReport {
 	return r
 }
 
-// awaitsRepair reports whether a reassignment would keep only replicas with holes, and remove one that may fill them.
-// One broker's storage may be bad without knowing it, so a last copy must have been verified first.
+// awaitsRepair reports whether a reassignment would keep only in-sync replicas with holes, and remove one that may fill
+// them. One broker's storage may be bad without knowing it, so a last copy must have been verified first.
 func (e *elections) awaitsRepair(p *PartitionInfo) bool {
 	if last := p.LastCopy(); last != noBroker && !e.env.Observed.older(last) {
 		report := e.reportOf(last)
@@ -228,8 +228,8 @@ func (e *elections) awaitsRepair(p *PartitionInfo) bool {
 	}
 
 	intact := func(id int32) bool { return !e.damaged(id) }
-	staysIntact := func(id int32) bool { return intact(id) && !slices.Contains(p.Removing, id) }
-	return slices.ContainsFunc(p.Removing, intact) && !slices.ContainsFunc(p.Replicas, staysIntact)
+	staysIntact := func(id int32) bool { return intact(id) && p.stays(id) }
+	return slices.ContainsFunc(p.Removing, intact) && !slices.ContainsFunc(p.ISR, staysIntact)
 }
 
 // full reports whether a broker's disk is full.
@@ -325,33 +325,6 @@ func (e *elections) trimLastKnownELR(p *PartitionInfo) {
 		return !slices.Contains(p.ISR, id) && !slices.Contains(p.ELR, id) && !e.env.Observed.older(id)
 	})
 }
-
-// completeReassignment completes a reassignment whose new replicas are all in sync (KIP-455).
-func completeReassignment(p *PartitionInfo) {
-	if !p.Reassigning() {
-		return
-	}
-	staying := func(id int32) bool { return !slices.Contains(p.Removing, id) }
-	replicas, isr := keepIDs(p.Replicas, staying), keepIDs(p.ISR, staying)
-	if len(replicas) == 0 || !containsIDs(isr, replicas) {
-		return
-	}
-
-	p.Replicas, p.ISR = replicas, isr
-	p.Adding, p.Removing = nil, nil
-	p.Offline = withinIDs(p.Offline, replicas)
-}
-
-// LastCopy returns the only replica that a reassignment keeps without adding any, or -1.
-func (p *PartitionInfo) LastCopy() int32 {
-	if len(p.Removing) == 0 || len(p.Adding) > 0 || len(p.Replicas)-len(p.Removing) != 1 {
-		return noBroker
-	}
-	return firstID(p.Replicas, func(id int32) bool { return !slices.Contains(p.Removing, id) })
-}
-
-// Reassigning reports whether a reassignment of the partition is in progress.
-func (p *PartitionInfo) Reassigning() bool { return len(p.Adding)+len(p.Removing) > 0 }
 
 // change calls the edit function on a partition, resolves the resulting state, and appends a record if anything
 // changed.

@@ -21,10 +21,10 @@ type TopicReassignment struct {
 // AlterReassignments moves replicas to other brokers (KIP-455). Its result is []TopicElections, one for each topic of
 // the request.
 //
-// New replicas are added to the old ones first. Once all replicas of the new list are in sync, the others are removed.
-// A change that adds no replica (a different order, or fewer replicas) takes effect immediately if the remaining
-// replicas are in sync. If another reassignment is in progress, the new one starts from the original replicas: replicas
-// that only the earlier one added are removed immediately, unless too few others have their records.
+// New replicas are added to the old ones first. Once they are in sync, the replicas that the new list omits are
+// removed. A change to fewer replicas waits until all of the new list are in sync, and a different order takes effect
+// immediately. If another reassignment is in progress, the new one starts from the original replicas: replicas that
+// only the earlier one added are removed immediately, unless too few others have their records.
 type AlterReassignments struct {
 	Topics []TopicReassignment
 	// KeepReplicationFactor rejects a change of the replication factor (KIP-860). If a reassignment is in progress, the

@@ -149,12 +149,12 @@ func TestAlterReassignments_REPL_08_removes_replicas_only_when_the_target_is_in_
 		s.must(reassign(1, 3), "1,3,2,4 isr 1,4 leader 1 e4 removing 2,4")
 		s.must(s.inSync(1, 3, 4), "1,3 isr 1,3 leader 1 e5")
 
-		const enough = "1,4,3,2 isr 1,2,4 leader 1 e4 adding 4 removing 2"
+		const enough = "1,4,3,2 isr 1,2,4 leader 1 e4 adding 3,4 removing 2"
 		s = newReportingStage(t, enough)
 		s.apply(s.reports(2, LogReport{Damaged: true}))
 		s.must(reassign(), enough)
 		s.apply(s.reports(2, LogReport{}))
-		s.must(reassign(), "1,3,2 isr 1,2 leader 1 e5")
+		s.must(reassign(), "1,2 isr 1,2 leader 1 e5")
 	})
 	t.Run("KIP-860, the factor that the reassignment under way leads to counts", func(t *testing.T) {
 		s := newStage(t, "1 isr 1 leader 1 e4")

@@ -91,11 +91,6 @@ func (e *elections) awaitsObjectCheck(old, next *PartitionInfo) bool {
 	return len(next.Removing) > 0 && !old.Remote.Empty() && !e.objectsChecked && !e.env.Observed.older(old.Leader)
 }
 
-// ReadyToRemoveReplicas reports whether a reassignment has replicas to remove, and all the others are in sync.
-func (p *PartitionInfo) ReadyToRemoveReplicas() bool {
-	return len(p.Removing) > 0 && containsIDs(unionIDs(p.ISR, p.Removing), p.Replicas)
-}
-
 // CompleteTieredReassignment lets a reassignment remove replicas of a partition that has remote segments. The leader
 // sends it once it has checked the objects of the records that no remaining replica has on disk. It fails with
 // INVALID_UPDATE_VERSION if the partition has changed since, and has no result.

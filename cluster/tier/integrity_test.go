@@ -50,8 +50,9 @@ func TestLeavingOffsets_are_those_that_only_a_removed_replica_has(t *testing.T) 
 		"has just started":    {removed: replica.FollowerStart{Offset: -1}, running: true, unknown: true},
 		"has not fetched yet": {removed: replica.FollowerStart{Offset: -1, InSync: true}, unknown: true},
 	} {
-		leaving, known := leavingOffsets([]int32{0}, []replica.FollowerStart{c.removed, {ID: 1, Offset: 15}},
-			func(int32) bool { return c.running })
+		// Brokers 2 and 3 stay too, but aren't in sync.
+		starts := []replica.FollowerStart{c.removed, {ID: 1, Offset: 15, InSync: true}, {ID: 2}, {ID: 3, Offset: -1}}
+		leaving, known := leavingOffsets([]int32{0}, starts, func(int32) bool { return c.running })
 		expect.Equal(t, "the removed replica "+name+": whether its offsets are known", known, !c.unknown)
 		expect.Equal(t, "the removed replica "+name+": objects with leaving offsets", len(overlapping(remote, leaving)),
 			c.objects)

@@ -15,18 +15,21 @@ import (
 // The controller therefore leaves its last step to the leader, which first checks the objects of those records.
 
 // leavingOffsets returns the offsets that only the replicas which are being removed have on disk. starts includes the
-// leader. It returns false until the log start offsets of all replicas are known that are in sync or on a running
-// broker. Another one that has never fetched from this leader doesn't count, because a dead broker must be removable.
+// leader. It returns false until the log start offsets of all replicas are known that are in sync, or leave a
+// running broker. Another one that has never fetched from this leader doesn't count, because a dead broker must be
+// removable.
 func leavingOffsets(
 	removing []int32, starts []replica.FollowerStart, running func(broker int32) bool,
 ) (leaving storage.OffsetRange, known bool) {
 	leaving = storage.OffsetRange{Start: math.MaxInt64, End: math.MaxInt64}
 	for _, r := range starts {
+		leaves := slices.Contains(removing, r.ID)
 		switch {
+		case !leaves && !r.InSync: // it may never return, so its records don't count
 		case r.Offset < 0 && (r.InSync || running(r.ID)):
 			return leaving, false
 		case r.Offset < 0:
-		case slices.Contains(removing, r.ID):
+		case leaves:
 			leaving.Start = min(leaving.Start, r.Offset)
 		default:
 			leaving.End = min(leaving.End, r.Offset)
