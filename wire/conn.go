@@ -60,7 +60,8 @@ type Conn struct {
 	place       admission.Place[*Conn]
 	turnWaiters []TurnWaiter
 
-	mutedUntil atomic.Int64 // end of the throttle time
+	mutedUntil   atomic.Int64 // end of the throttle time
+	lingersSince atomic.Int64 // when the throttled peer was found to have disconnected (linger.go)
 
 	// outputLarge is set while the responses that are ready to send exceed flushBytes.
 	outputLarge atomic.Bool
@@ -71,6 +72,8 @@ type Conn struct {
 	mu       sync.Mutex
 	changed  sync.Cond // signaled when the queue or output shrinks, a handler returns, or dead is set
 	watchers int       // goroutines waiting for the connection's handlers and responses (pause.go)
+	// awaitsUnmute is set while the throttle time is what blocks the reader.
+	awaitsUnmute bool
 
 	// The queue holds the requests in order of arrival, until their responses move to the output (queue.go).
 	head, tail    *Request

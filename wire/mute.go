@@ -15,7 +15,7 @@ import (
 // The response contains the throttle time (KIP-219), during which the connection is muted and its requests aren't
 // handled. A client that honors the throttle time costs the server nothing while it waits. If a client sends requests
 // anyway, the reader keeps the buffered input and waits in a new goroutine, which has a small stack. The periodic
-// timeout check (sweep.go) verifies that the peer is still connected, and unmutes the connection early if other
+// timeout check (sweep.go) notices if the peer disconnects (linger.go), and unmutes the connection early if other
 // connections are waiting for the memory that it holds. Requests that are handled after such an early unmute still
 // count towards the quota.
 
@@ -104,14 +104,16 @@ func (c *Conn) unmute() {
 	c.changed.Broadcast()
 }
 
-// awaitUnmuted waits until the connection is unmuted, dead or draining. Only the reader calls it.
+// awaitUnmuted waits until the connection is unmuted, dead or draining, or starts to linger. Only the reader calls it.
 func (c *Conn) awaitUnmuted() {
 	c.frameSince.Store(0) // stop the frame timeout, because the delay isn't the client's fault
 	c.holdsReservation.Store(c.in.reservation.n > 0)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.readerBlocked.Store(true)
-	for !c.dead && !c.draining && c.muted() {
+	c.awaitsUnmute = true
+	lingered := c.lingers()
+	for !c.dead && !c.draining && c.muted() && c.lingers() == lingered {
 		wake := time.AfterFunc(time.Duration(c.mutedUntil.Load()-c.srv.nanos()), func() {
 			c.mu.Lock()
 			c.changed.Broadcast()
@@ -120,6 +122,7 @@ func (c *Conn) awaitUnmuted() {
 		c.changed.Wait()
 		wake.Stop()
 	}
+	c.awaitsUnmute = false
 	c.readerBlocked.Store(false)
 	c.holdsReservation.Store(false)
 	c.lastRead.Store(c.srv.nanos())

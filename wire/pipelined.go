@@ -8,7 +8,7 @@ import "github.com/kbroker/kbroker/wire/guard"
 // API.ReusesBody is set.
 func (r *Request) NextPipelined() *Request {
 	c := r.Conn
-	if c.discardInput.Load() || c.muted() {
+	if c.discardInput.Load() || c.muted() || c.lingers() {
 		return nil
 	}
 	// SASL sessions, quotas and interceptors must see each request, and the returned one would bypass them.

@@ -142,7 +142,11 @@ func (c *Conn) onBytesRead(n int, full bool) bool {
 func (c *Conn) handleFrames(now time.Time) (handledAny, muted bool) {
 	flushedAt := now
 	for !c.discardInput.Load() {
-		if c.in.buffered() > 0 && c.muted() {
+		hasRequest := c.in.buffered() > 0
+		if c.lingers() {
+			hasRequest = c.skipAbandonedRequests()
+		}
+		if hasRequest && c.muted() {
 			return handledAny, true
 		}
 		frame, err := c.nextFrame()

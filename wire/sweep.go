@@ -96,12 +96,16 @@ func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 		c.kill(err)
 		return
 	}
+	if c.hasLingeredTooLong(now, limits) {
+		c.kill(errLingeredTooLong)
+		return
+	}
 
 	// A blocked reader isn't idle. It doesn't read either, so it can't notice by itself that the peer has gone.
 	if c.readerBlocked.Load() {
 		othersWaitForMemory := allowed.stall != unlimited
-		if c.peerDisconnected() {
-			c.kill(errPeerDisconnected)
+		if !c.lingers() && c.peerDisconnected() {
+			c.lingerOrClose(now)
 		} else if othersWaitForMemory && c.holdsReservation.Load() && c.muted() {
 			c.unmute() // handling the buffered requests frees their memory
 		}

@@ -264,6 +264,7 @@ func (s *swap) Activate() {
 	next.propagateFailure()
 	b.current.Store(next)
 	if s.emptied {
+		b.server.DiscardLingering()
 		s.removeOldObjects()
 	}
 	if s.stash.Dirs == nil {
