@@ -41,7 +41,7 @@ func (h *Handlers) describeClientQuotas(r *wire.Request) {
 			}
 			row.Entity = append(row.Entity, p)
 		}
-		for _, key := range slices.Sorted(maps.Keys(q.Values)) {
+		for _, key := range slices.SortedFunc(maps.Keys(q.Values), compareQuotaNames) {
 			v := kmsg.NewDescribeClientQuotasResponseEntryValue()
 			v.Key, v.Value = key, q.Values[key]
 			row.Values = append(row.Values, v)

@@ -45,6 +45,9 @@ func (h *Handlers) alterClientQuotas(r *wire.Request) {
 			p.Type, p.Name = part.Type, part.Name
 			row.Entity = append(row.Entity, p)
 		}
+		slices.SortFunc(row.Entity, func(a, b kmsg.AlterClientQuotasResponseEntryEntity) int {
+			return compareQuotaNames(a.Type, b.Type)
+		})
 		resp.Entries = append(resp.Entries, row)
 	}
 	r.Reply(resp)

@@ -217,3 +217,26 @@ func TestQuotas_QUOTA_11_are_described_and_removed(t *testing.T) {
 		expect.Equal(t, "entries for the invalid filter", invalid.Entries, nil)
 	})
 }
+
+func TestQuotas_QUOTA_15_responses_have_the_order_of_Kafka(t *testing.T) {
+	bubble(t, func(t *testing.T, b *dataBroker) {
+		for _, entity := range [][]string{{"user", "alice", "client-id", "app"}, {"client-id", "app", "user", "alice"}} {
+			b.limit(metadata.ProducerByteRate, 1000, entity...)
+			b.limit(metadata.RequestPercentage, 50, entity...)
+			altered := do[*kmsg.AlterClientQuotasResponse](b.client, 1, quotaOf(metadata.ConsumerByteRate, 1000, entity...))
+			var got []string
+			for _, part := range altered.Entries[0].Entity {
+				got = append(got, part.Type, *part.Name)
+			}
+			expect.Equal(t, "altered entity", got, []string{"client-id", "app", "user", "alice"})
+		}
+
+		entry := do[*kmsg.DescribeClientQuotasResponse](b.client, 1, kmsg.NewPtrDescribeClientQuotasRequest()).Entries[0]
+		got := []string{entry.Entity[0].Type, entry.Entity[1].Type}
+		for _, v := range entry.Values {
+			got = append(got, v.Key)
+		}
+		expect.Equal(t, "described entity types and quotas", got,
+			[]string{"client-id", "user", "consumer_byte_rate", "request_percentage", "producer_byte_rate"})
+	})
+}

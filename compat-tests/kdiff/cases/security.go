@@ -197,6 +197,26 @@ func quotas(l *diff.List) {
 		settle(t)
 		diff.Do(c, "nothing left", v, describeQuotas(false, "user", user))
 	})
+	for name, keys := range map[string][]string{
+		"byte_rates": {"producer_byte_rate", "consumer_byte_rate"},
+		"requests":   {"producer_byte_rate", "consumer_byte_rate", "request_percentage"},
+		"mutations":  {"producer_byte_rate", "controller_mutation_rate", "consumer_byte_rate"},
+	} {
+		l.Add("QUOTA/order/"+name, "QUOTA-15", func(t *diff.T) {
+			c, entity := t.Dial(), []string{"user", t.Name("u"), "client-id", t.Name("c")}
+			all := func(remove bool) *kmsg.AlterClientQuotasRequest {
+				req := quota(keys[0], 1e6, remove, entity...)
+				for _, key := range keys[1:] {
+					req.Entries[0].Ops = append(req.Entries[0].Ops, quota(key, 1e6, remove).Entries[0].Ops...)
+				}
+				return req
+			}
+			diff.Do(c, "set", 1, all(false))
+			t.Settle(time.Second)
+			diff.Do(c, "describe", 1, describeQuotas(true, entity...))
+			diff.Do(c, "remove", 1, all(true))
+		})
+	}
 	for name, req := range map[string]func(*diff.T) *kmsg.AlterClientQuotasRequest{
 		"unknown_key": func(t *diff.T) *kmsg.AlterClientQuotasRequest {
 			return quota("no_such_rate", 1, false, "user", t.Name("u"))
