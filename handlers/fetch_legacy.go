@@ -26,8 +26,7 @@ const (
 	// maxLegacyFetchBytes limits the size of a down-converted response. Unlike record batches, message sets have to be
 	// built in memory.
 	maxLegacyFetchBytes = 8 << 20
-	// maxSkippedReads is how many times a fetch retries at a later offset when a read finds only transaction markers or
-	// empty batches.
+	// maxSkippedReads is how many times a fetch retries at a later offset when a read finds only transaction markers.
 	maxSkippedReads = 100
 )
 
@@ -57,7 +56,7 @@ func (f *fetchCall) readLegacy(row *fetchRow, readReq replica.ReadRequest) (repl
 	}
 
 	for skipped := 0; ; skipped++ {
-		read, err := row.part.Read(readReq)
+		read, err := readSkippingEmptyBatches(row.part, readReq)
 		stored := read.Records
 		if err != nil || stored.Bytes == 0 {
 			return read, err
