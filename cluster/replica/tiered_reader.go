@@ -144,7 +144,11 @@ func (t *tieredReader) maxTimestamp(l *storage.Log, v view) (storage.TimestampOf
 	}
 	found, err := l.MaxTimestamp(v.end)
 	if err == nil && found.TimestampMillis <= largest {
+		local := found
 		found, err = t.remoteOffsetForTimestamp(v, largest, 0)
+		if err == nil && found.Offset < 0 { // a batch keeps its timestamp when compaction empties it
+			found = local
+		}
 	}
 	if found.Offset >= v.highWatermark {
 		found = noTimestampOffset
