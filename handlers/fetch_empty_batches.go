@@ -14,6 +14,8 @@ import (
 //     fetch size each time, and fails at 1 GiB.
 //   - kafka-go misparses adjacent empty batches.
 //   - With read_committed, kafka-python and aiokafka fail at an empty control batch.
+//   - An empty batch keeps its aborted transaction listed, unlike later ones without a batch. @platformatic/kafka
+//     1.35 extends a listed transaction to its producer's last abort marker, and drops the committed records between.
 
 const (
 	// fetchEmptyBatchesSince is the first version in which read_uncommitted consumers get all batches.
@@ -33,9 +35,23 @@ func (f *fetchCall) readBatches(part Partition, req replica.ReadRequest) (replic
 	case f.replicaID != consumerReplica:
 		return part.Read(req)
 	case f.r.Version < fetchEmptyBatchesSince || f.isolation == replica.ReadCommitted:
-		return readSkippingEmptyBatches(part, req)
+		read, err := readSkippingEmptyBatches(part, req)
+		read.Aborted = abortedToList(&read)
+		return read, err
 	}
 	return readThroughEmptyBatches(part, req)
+}
+
+// abortedToList returns the aborted transactions of a read, or none if compaction has left no record of any in it. It
+// never returns only some, because @platformatic/kafka 1.35 then fails at the abort marker of an unlisted producer.
+func abortedToList(read *replica.ReadResult) []storage.AbortedTxn {
+	if len(read.Aborted) == 0 || !read.Records.MayHaveEmptyBatches {
+		return read.Aborted
+	}
+	if storage.NewAbortedSet(read.Aborted).MayHaveRecordIn(read.Records) {
+		return read.Aborted
+	}
+	return read.Aborted[:0] // not null (FETCH-17)
 }
 
 // readSkippingEmptyBatches is like Partition.Read, but omits batches without records. If only those remain, it returns

@@ -43,7 +43,7 @@ func (r Records) WithoutEmptyBatches(offset int64) (Records, OffsetRange) {
 		return r, offsets
 	}
 
-	kept := Records{Next: offsets.End, Release: r.Release}
+	kept := Records{Next: offsets.End, Release: r.Release, MayHaveEmptyBatches: r.MayHaveEmptyBatches}
 	for _, run := range runs {
 		kept.Chunks = chunks.AppendRange(kept.Chunks, run.pos, run.end)
 		kept.Bytes += run.end - run.pos

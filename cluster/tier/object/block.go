@@ -15,8 +15,8 @@ type block struct {
 	buffer *sharedBuffer
 	// bounds holds the position of each batch in data, followed by the length of data.
 	bounds []uint32
-	// hasEmptyBatch is set if compaction has removed all records of one of the batches.
-	hasEmptyBatch bool
+	// compacted is set if a batch is empty, or if batches are missing between two others.
+	compacted bool
 }
 
 // parseBlock checks a downloaded block, whose bytes have the checksum sum.
@@ -25,12 +25,15 @@ func parseBlock(data []byte, sum uint32, info blockInfo) (*block, error) {
 		return nil, corrupt("wrong checksum for the block at byte %d", info.position)
 	}
 	b := &block{data: data, bounds: []uint32{0}}
+	var nextOffset int64
 	for position := 0; position == 0 || position < len(data); {
 		h, err := firstBatch(data[position:])
 		if err != nil {
 			return nil, corrupt("at byte %d: %v", info.position+int64(position), err)
 		}
-		b.hasEmptyBatch = b.hasEmptyBatch || h.NumRecords == 0
+		followsGap := position > 0 && h.BaseOffset > nextOffset
+		b.compacted = b.compacted || h.NumRecords == 0 || followsGap
+		nextOffset = h.NextOffset()
 		position += h.Size()
 		b.bounds = append(b.bounds, uint32(position))
 	}

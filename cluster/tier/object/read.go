@@ -155,7 +155,7 @@ func take(b *block, q Request, records *storage.Records, held *references) bool 
 	records.Chunks = append(records.Chunks, vfs.Chunk{Bytes: data, Buffer: &b.buffer.identity})
 	records.Bytes += int64(len(data))
 	records.Next = b.header(end - 1).NextOffset()
-	records.MayHaveEmptyBatches = records.MayHaveEmptyBatches || b.hasEmptyBatch
+	records.MayHaveEmptyBatches = records.MayHaveEmptyBatches || b.compacted
 	return end == b.batchCount()
 }
 
