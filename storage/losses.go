@@ -124,7 +124,7 @@ func (in *Integrity) FirstSurvivingOffset() int64 {
 	// Files may have been put back since the loss was recorded.
 	offset := lost.End
 	err := v.walk(v.start, func(w *walker) error {
-		if isPlaceholder(&w.header) {
+		if IsPlaceholder(&w.header) {
 			return nil
 		}
 		offset = min(max(w.header.BaseOffset, lost.Start), lost.End)

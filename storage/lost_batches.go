@@ -130,7 +130,7 @@ func (l *Log) batchLostError(lastOffset int64) error {
 // hasBatchAt reports whether a batch other than a placeholder has the offset.
 func (v *view) hasBatchAt(offset int64) (bool, error) {
 	stored, found, err := v.headerAt(offset)
-	return found && !isPlaceholder(&stored), err
+	return found && !IsPlaceholder(&stored), err
 }
 
 // headerAt returns the header of the batch that has the offset. found is false in a gap or a hole, and outside the log.

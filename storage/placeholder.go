@@ -15,7 +15,7 @@ func (l *Log) Placeholder(offset int64) Records {
 		Release: noRelease}
 }
 
-// isPlaceholder reports whether a stored batch is one that a follower has received from Placeholder.
-func isPlaceholder(h *batch.Header) bool {
+// IsPlaceholder reports whether a batch comes from Log.Placeholder. A follower stores those that it receives.
+func IsPlaceholder(h *batch.Header) bool {
 	return h.NumRecords == 0 && !h.HasProducerID() && h.MaxTimestamp == noTimestamp
 }

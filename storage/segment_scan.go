@@ -125,7 +125,7 @@ func (sc *segmentScan) run() error {
 			sc.displaced = sc.displaced.span(OffsetRange{Start: h.BaseOffset, End: h.NextOffset()})
 		}
 		ok = ok && h.BaseOffset >= next && !sc.wrongEpoch(&h, pos, &last)
-		if ok && isPlaceholder(&h) { // it must give way to the batch that has its offset
+		if ok && IsPlaceholder(&h) { // it must give way to the batch that has its offset
 			ok = !sc.isHole(OffsetRange{Start: next, End: h.NextOffset()})
 		}
 		if ok && !sc.open && h.BaseOffset > next && sc.segment.mustBeGapless() {

@@ -166,13 +166,19 @@ func (p *Partition) takeWrite() (w stateWrite, ok bool) {
 		r.unsaved = false
 	}
 	w.Complete = int32(min(complete, 1<<31-1))
-	return w, len(w.Ranges) > 0
+	p.progressWriting, p.progressUnsaved = p.progressUnsaved, false
+	return w, len(w.Ranges) > 0 || p.progressWriting
 }
 
 // onWriteDone applies the result of the last write. If the write failed, its records are rolled back to their state
 // before the acknowledgement. onWriteDone reports whether more records can now be acquired, either because some became
 // available or because the start offset advanced.
 func (p *Partition) onWriteDone(ok bool) (more bool) {
+	if p.progressWriting && !ok {
+		p.progressUnsaved = true
+	}
+	p.progressWriting = false
+
 	first, last := int64(-1), int64(-1)
 	for i := range p.runs {
 		if r := &p.runs[i]; r.writing {

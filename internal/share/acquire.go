@@ -11,6 +11,8 @@ type Batch struct {
 	First, Last int64
 	// Aborted is set if the batch belongs to an aborted transaction and the group uses read_committed.
 	Aborted bool
+	// Empty is set if the batch has nothing for an application: it is a marker, or compaction has removed its records.
+	Empty bool
 }
 
 // Acquisition is a request to acquire records for a member.
@@ -78,6 +80,7 @@ func (p *Partition) acquire(a Acquisition) []Delivery {
 	}
 	p.replaceRuns(w.modified)
 	w.dropAborted()
+	w.dropIfEmpty()
 	p.advance()
 	return w.deliveries
 }
@@ -321,10 +324,7 @@ func (w *acquirer) dropAborted() {
 			if b.First > d.First {
 				kept = append(kept, Delivery{d.First, b.First - 1, d.Deliveries})
 			}
-			w.p.rewrite(max(b.First, d.First), min(b.Last, d.Last), func(r run, add func(run)) {
-				r.setState(Archived)
-				add(r)
-			})
+			w.p.archive(max(b.First, d.First), min(b.Last, d.Last))
 			d.First = b.Last + 1
 		}
 		if d.First <= d.Last {
@@ -332,4 +332,39 @@ func (w *acquirer) dropAborted() {
 		}
 	}
 	w.deliveries = kept
+}
+
+// dropIfEmpty archives the acquired offsets if all their batches are empty. librdkafka never acknowledges a response
+// without messages, so they would hold back the start offset until their last lock has expired.
+func (w *acquirer) dropIfEmpty() {
+	if len(w.deliveries) == 0 || w.deliversRecords() {
+		return
+	}
+	for _, d := range w.deliveries {
+		w.p.archive(d.First, d.Last)
+	}
+	w.deliveries = nil
+	w.p.progressUnsaved = true
+}
+
+// deliversRecords reports whether a delivery overlaps a batch that isn't empty.
+func (w *acquirer) deliversRecords() bool {
+	deliveries := w.deliveries
+	for _, b := range w.Batches {
+		for len(deliveries) > 0 && deliveries[0].Last < b.First {
+			deliveries = deliveries[1:]
+		}
+		if !b.Empty && len(deliveries) > 0 && deliveries[0].First <= b.Last {
+			return true
+		}
+	}
+	return false
+}
+
+// archive archives the offset range [first, last], without waiting for the share coordinator.
+func (p *Partition) archive(first, last int64) {
+	p.rewrite(first, last, func(r run, add func(run)) {
+		r.setState(Archived)
+		add(r)
+	})
 }

@@ -3,7 +3,6 @@ package share
 import (
 	"errors"
 	"io"
-	"sort"
 	"sync"
 
 	"github.com/kbroker/kbroker/storage"
@@ -11,8 +10,12 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// scanBuffer is how many bytes are read at a time to locate batches. For large batches, only the header is read.
-const scanBuffer = 8 << 10
+const (
+	// scanBuffer is how many bytes are read at a time to locate batches.
+	scanBuffer = 8 << 10
+	// maxEmptyBytes is enough for a batch with a transaction marker. No more than that is read of large batches.
+	maxEmptyBytes = 128
+)
 
 var scanBuffers = sync.Pool{New: func() any { return new([scanBuffer]byte) }}
 
@@ -30,12 +33,12 @@ func findBatches(found []foundBatch, r *storage.Records, aborted []storage.Abort
 	buf := scanBuffers.Get().(*[scanBuffer]byte)
 	defer scanBuffers.Put(buf)
 	have, haveAt, size := buf[:0], int64(0), 0
-	txns := abortedByProducer(aborted)
+	txns := storage.NewAbortedSet(aborted)
 	for pos := int64(0); pos < r.Bytes; pos += int64(size) {
-		if pos+batch.HeaderSize > haveAt+int64(len(have)) {
+		if min(pos+maxEmptyBytes, r.Bytes) > haveAt+int64(len(have)) {
 			want := int64(scanBuffer)
 			if size > scanBuffer/2 {
-				want = batch.HeaderSize
+				want = maxEmptyBytes
 			}
 			have, haveAt = buf[:min(want, r.Bytes-pos)], pos
 			if err := ReadChunks(r.Chunks, have, pos); err != nil {
@@ -49,8 +52,9 @@ func findBatches(found []foundBatch, r *storage.Records, aborted []storage.Abort
 		if size = h.Size(); size < batch.HeaderSize || h.LastOffset() < h.BaseOffset {
 			return found, errIncompleteBatch
 		}
-		found = append(found, foundBatch{Batch{First: h.BaseOffset, Last: h.LastOffset(), Aborted: txns.contains(&h)},
-			pos, pos + int64(size)})
+		b := Batch{First: h.BaseOffset, Last: h.LastOffset(), Aborted: txns.Contains(&h),
+			Empty: isEmpty(&h, have[pos-haveAt:])}
+		found = append(found, foundBatch{b, pos, pos + int64(size)})
 		if h.LastOffset() >= upTo {
 			break
 		}
@@ -58,28 +62,13 @@ func findBatches(found []foundBatch, r *storage.Records, aborted []storage.Abort
 	return found, nil
 }
 
-// abortedTxns holds aborted transactions by producer ID, in offset order. One producer's transactions don't overlap.
-type abortedTxns map[int64][]storage.AbortedTxn
-
-func abortedByProducer(aborted []storage.AbortedTxn) abortedTxns {
-	if len(aborted) == 0 {
-		return nil
-	}
-	txns := abortedTxns{}
-	for _, t := range aborted {
-		txns[t.ProducerID] = append(txns[t.ProducerID], t)
-	}
-	return txns
-}
-
-// contains reports whether a batch belongs to one of the transactions.
-func (t abortedTxns) contains(h *batch.Header) bool {
-	if t == nil || !h.IsTransactional() || h.IsControl() {
+// isEmpty returns Batch.Empty for the batch at the start of b. A corrupt batch may have had records, and those of a
+// placeholder may return, so neither is empty.
+func isEmpty(h *batch.Header, b []byte) bool {
+	if h.NumRecords != 0 && !h.IsControl() {
 		return false
 	}
-	of := t[h.ProducerID]
-	i := sort.Search(len(of), func(i int) bool { return of[i].LastOffset >= h.BaseOffset })
-	return i < len(of) && of[i].FirstOffset <= h.BaseOffset
+	return !storage.IsPlaceholder(h) && h.Size() <= len(b) && batch.ValidCRC(b[:h.Size()])
 }
 
 // ReadChunks fills b from the concatenated chunks, starting at byte position pos.

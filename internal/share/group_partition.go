@@ -225,6 +225,13 @@ func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 	defer p.reading.Unlock()
 	found := foundBatches.Get().(*batchLists)
 	defer foundBatches.Put(found)
+
+	skipped := false
+	defer func() {
+		if skipped { // in the background, because a write may complete other requests, and the caller holds locks
+			p.svc.runInBackground(p.save)
+		}
+	}()
 	for {
 		p.mu.Lock()
 		if p.failed != nil || p.state == nil {
@@ -268,8 +275,10 @@ func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 				Release: r.Records.Release}
 			return got, nil
 		}
-		// Nothing was acquired, because all records were aborted or earlier records have become available in the meantime.
+		// Nothing was acquired, because all batches were aborted or empty, or earlier records have become available in the
+		// meantime.
 		r.Records.Release()
+		skipped = true
 	}
 }
 

@@ -50,6 +50,9 @@ type Partition struct {
 	// mayHaveAvailable is false only if none of the runs has available records.
 	mayHaveAvailable bool
 	spare            []run // buffer for rewrite
+	// progressUnsaved is set if offsets were archived that no acknowledgement may follow. The group's lag includes them
+	// until a write has stored the start offset and the number of complete records. progressWriting is set during it.
+	progressUnsaved, progressWriting bool
 }
 
 // StateBatch is a range of records as the share coordinator stores it.

@@ -14,7 +14,7 @@ import (
 //
 //	load START [FIRST-LAST:STATE*DELIVERIES ...]     what the share coordinator has stored
 //	rules [lock=MILLIS] [deliveries=N] [locks=N] [dead-letters]
-//	acquire MEMBER MAX [exact] [size=N] [from=OFFSET, where the log has nothing before] [aborted=FIRST]
+//	acquire MEMBER MAX [exact] [size=N] [from=OFFSET, where the log has nothing before] [aborted=FIRST] [empty=FIRST]
 //	ack MEMBER FIRST-LAST TYPE,... ...               accept, release, reject, gap, renew
 //	release MEMBER      write      saved      failed      tick MILLIS      log-start OFFSET
 //	dead                buried FIRST-LAST
@@ -147,7 +147,9 @@ func (d *driver) acquire(args []string, named map[string]int64) string {
 	var batches []Batch
 	for first := max(offset-offset%10, named["from"]); first <= max(upTo, named["from"]); first += 10 {
 		aborted, ok := named["aborted"]
-		batches = append(batches, Batch{First: first, Last: first + 9, Aborted: ok && aborted == first})
+		empty, hasEmpty := named["empty"]
+		batches = append(batches, Batch{First: first, Last: first + 9, Aborted: ok && aborted == first,
+			Empty: hasEmpty && empty == first})
 	}
 	got := d.p.acquire(Acquisition{Member: args[0], Now: d.now, Rules: &d.rules, MaxRecords: limit, Exact: len(args) > 2,
 		BatchSize: size, Offset: offset, Batches: batches})
