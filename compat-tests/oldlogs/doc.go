@@ -3,7 +3,8 @@
 //
 // histories_test.go has what happens to a log, and places_test.go where it is read. The expected records come from a
 // model of the log (log_test.go). A proxy in front of each broker shows whether a consumer idles or spins
-// (tap_test.go). With -short, franz-go, kcat and kafka-go run a sample.
+// (tap_test.go). With -short, franz-go, kcat and kafka-go run a sample. other_consumers_test.go has the consumers that
+// read only some logs, regardless of KBROKER_CLIENTS: a share consumer, @platformatic/kafka, and Fetch v0 to v3.
 //
 //	KBROKER_CLIENTS=kafka-go,KafkaJS    runs only these clients
 //	KBROKER_ORACLE=1                    runs Apache Kafka instead, to see which cases fail there
@@ -15,6 +16,7 @@
 // commands from its standard input, and exits when that is closed. ID is also the client ID.
 //
 //	ID consume SERVER TOPIC OFFSET FETCH_BYTES ISOLATION
+//	ID share SERVER TOPIC GROUP    (only librdkafka)
 //	ID produce SERVER TOPIC MODE
 //	ID send KEY
 //	ID stop

@@ -63,6 +63,16 @@ def consume_librdkafka(s: Session, config: dict[str, object], offset: int) -> No
             s.record(message.offset(), message.key(), message.value())
 
 
+def share_librdkafka(s: Session, group: str) -> None:
+    with client.ShareConsumer({"bootstrap.servers": s.server, "client.id": s.id, "group.id": group}) as consumer:
+        consumer.subscribe([s.topic])
+        while s.keys.empty():
+            for message in consumer.poll(POLL_MILLIS / 1000):
+                if message.error():
+                    raise client.KafkaException(message.error())
+                s.record(message.offset(), message.key(), message.value())
+
+
 def produce_librdkafka(s: Session, config: dict[str, object], transactional: bool) -> None:
     def check(error: object, _message: object) -> None:
         if error:
@@ -139,6 +149,9 @@ CLIENTS: dict[str, tuple[Any, Any]] = {
 def run(s: Session, verb: str, args: list[str]) -> None:
     consume, produce = CLIENTS[sys.argv[1]]
     try:
+        if verb == "share":
+            share_librdkafka(s, group=args[0])
+            return
         if verb == "consume":
             offset, fetch_bytes, isolation = args
             result = consume(s, s.consumer_config(int(fetch_bytes), isolation), int(offset))

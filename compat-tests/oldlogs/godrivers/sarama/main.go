@@ -1,7 +1,9 @@
-// The driver for Sarama.
+// The driver for Sarama. An optional argument is the Kafka release whose protocol the consumer uses.
 package main
 
 import (
+	"os"
+
 	"github.com/IBM/sarama"
 
 	"github.com/kbroker/kbroker/compat-tests/oldlogs/godrivers/driver"
@@ -13,6 +15,11 @@ func consume(s driver.Session) {
 	cfg := sarama.NewConfig()
 	cfg.ClientID = s.ID
 	cfg.Consumer.Return.Errors = true
+	if len(os.Args) > 1 {
+		release, err := sarama.ParseKafkaVersion(os.Args[1])
+		s.Check(err)
+		cfg.Version = release
+	}
 	if s.FetchBytes > 0 {
 		cfg.Consumer.Fetch.Default = s.FetchBytes
 	}
