@@ -10,9 +10,10 @@ import (
 
 	"github.com/kbroker/kbroker/internal/share"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestShareFetch_SHARE_09_delivers_empty_batches_and_markers_only_with_records(t *testing.T) {
+func TestShareFetch_SHARE_09_delivers_compacted_batches_only_with_records(t *testing.T) {
 	for _, c := range []struct{ name, layout, want string }{
 		{"more emptied segments than record locks", strings.Repeat("e ", 20) + "r/r", "0:[20] 20-20*1"},
 		{"a marker", "e am e/r", "0:[4] 4-4*1"},
@@ -32,10 +33,8 @@ func TestShareFetch_SHARE_09_delivers_empty_batches_and_markers_only_with_record
 
 func TestShareFetch_stores_the_start_offset_behind_a_skipped_marker(t *testing.T) {
 	sharing(t, func(t *testing.T, b *shareBroker) {
-		b.compactInto(t, "/am")
-		first := b.asks("m", 0, 0)
-		first.MaxRecords = 1
-		b.fetches(2, first, "0:[0] 0-0*1")
+		testkit.Check(t, b.compactInto(t, "r am/r").TruncateTo(3))
+		b.fetches(2, b.asks("m", 0, 0), "0:[0] 0-0*1")
 		b.acked(2, b.acknowledges("m", 1, 0, 0, share.Accept), nil)
 
 		failWrites := func(code int16) {
@@ -50,7 +49,7 @@ func TestShareFetch_stores_the_start_offset_behind_a_skipped_marker(t *testing.T
 		b.fetches(2, b.asks("m", 3), "")
 		synctest.Wait()
 
-		expect.Equal(t, "stored start offset", b.states.states[share.Key{Topic: b.topic}].start, 2)
+		expect.Equal(t, "stored start offset", b.states.states[share.Key{Topic: b.topic}].start, 3)
 		expect.Equal(t, "writes for the acknowledgement, the marker and one retry", b.states.writes, 3)
 	})
 }

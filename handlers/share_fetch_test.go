@@ -277,9 +277,7 @@ func TestShareFetch_SHARE_09_read_committed_skips_aborted_and_open_transactions(
 			end(batch.ControlAbort)
 			w := send[*kmsg.ShareFetchResponse](b.client, 2, b.asks("m", 1))
 			if isolation == replica.ReadCommitted {
-				wantShared(t, w, "", 500*time.Millisecond) // markers alone aren't delivered
-				b.fill("t", 0, 1)
-				b.fetches(2, b.asks("m", 2), "0:[9] 9-9*1")
+				wantShared(t, w, "0:[6 7 8] 6-6*1 8-8*1", 0)
 			} else {
 				wantShared(t, w, "0:[6 7 8] 6-8*1", 0)
 			}

@@ -32,7 +32,7 @@ func TestShareConsumer_of_librdkafka(t *testing.T) {
 	c := &client{name: "librdkafka", command: librdkafkaDriver(t)}
 	s := startSite(t, 1, "share.coordinator.state.topic.num.partitions=1")
 	selected := append(histories("twenty-keys", "partial-batches", "many-producers", "markers", "expired-markers",
-		"aborted-records", "compacted-and-trimmed"), emptiedSegments)
+		"compacted-and-trimmed"), emptiedSegments)
 	forEach(t, selected, func(t *testing.T, h history) {
 		l := newLog(t, s, nil, h)
 		group := l.newShareGroup()

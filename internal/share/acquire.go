@@ -11,7 +11,7 @@ type Batch struct {
 	First, Last int64
 	// Aborted is set if the batch belongs to an aborted transaction and the group uses read_committed.
 	Aborted bool
-	// Empty is set if the batch has nothing for an application: it is a marker, or compaction has removed its records.
+	// Empty is set if compaction has removed all records of the batch, or if it is a marker in a compacted segment.
 	Empty bool
 }
 

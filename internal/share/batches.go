@@ -53,7 +53,7 @@ func findBatches(found []foundBatch, r *storage.Records, aborted []storage.Abort
 			return found, errIncompleteBatch
 		}
 		b := Batch{First: h.BaseOffset, Last: h.LastOffset(), Aborted: txns.Contains(&h),
-			Empty: isEmpty(&h, have[pos-haveAt:])}
+			Empty: isEmpty(&h, have[pos-haveAt:], r.MayHaveEmptyBatches)}
 		found = append(found, foundBatch{b, pos, pos + int64(size)})
 		if h.LastOffset() >= upTo {
 			break
@@ -64,8 +64,10 @@ func findBatches(found []foundBatch, r *storage.Records, aborted []storage.Abort
 
 // isEmpty returns Batch.Empty for the batch at the start of b. A corrupt batch may have had records, and those of a
 // placeholder may return, so neither is empty.
-func isEmpty(h *batch.Header, b []byte) bool {
-	if h.NumRecords != 0 && !h.IsControl() {
+func isEmpty(h *batch.Header, b []byte, compacted bool) bool {
+	// Elsewhere, a member gets the same markers as from Kafka, whose tests wait for their acknowledgement (SHARE-09).
+	isCompactedMarker := compacted && h.IsControl()
+	if h.NumRecords != 0 && !isCompactedMarker {
 		return false
 	}
 	return !storage.IsPlaceholder(h) && h.Size() <= len(b) && batch.ValidCRC(b[:h.Size()])

@@ -35,7 +35,7 @@ func TestFindBatches_takes_only_intact_markers_and_emptied_batches_for_empty(t *
 		const copies = 1000 // some lie across the end of the scan buffer
 		large := batch.NewBuilder().Append(1, nil, make([]byte, scanBuffer)).Build()
 		log := append(large, bytes.Repeat(c.batch, copies)...)
-		records := storage.Records{Chunks: []vfs.Chunk{{Bytes: log}}, Bytes: int64(len(log))}
+		records := storage.Records{Chunks: []vfs.Chunk{{Bytes: log}}, Bytes: int64(len(log)), MayHaveEmptyBatches: true}
 		found := testkit.Must(findBatches(nil, &records, nil, math.MaxInt64))
 
 		expect.RequireEqual(t, "batches", len(found), 1+copies)

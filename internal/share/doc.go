@@ -21,7 +21,7 @@
 //     the record can be neither acquired nor acknowledged again.
 //   - The start offset advances only over complete records. For records that have reached the delivery count limit, it
 //     advances only once the share coordinator has persisted their final state.
-//   - Aborted records, and acquisitions of only markers and empty batches, are archived without a delivery.
+//   - Aborted records, and acquisitions of only empty batches (Batch.Empty), are archived without a delivery.
 //   - As in Kafka, delivery counts are persisted on acknowledgement or lock expiration, not on delivery.
 //
 // A record is complete once it is Acknowledged or Archived. IDs such as SHARE-14 refer to the rules in
