@@ -19,7 +19,10 @@ func (op *opener) loadSegments() error {
 	for i, s := range v.segments {
 		file := op.listing.logFiles[s.base]
 		s.size.Store(file.Size())
-		s.setCreated(min(op.options.NowMillis, file.ModTime().UnixMilli()))
+		// If the clock is behind, an early roll does no harm, but retention must not take the records for older ones.
+		modified := file.ModTime().UnixMilli()
+		s.createdMillis = min(op.options.NowMillis, modified)
+		s.writtenMillis.Store(modified)
 		if _, found := slices.BinarySearch(withTxns, s.base); !found {
 			s.txns.known.Store(noTxns)
 		}
@@ -49,7 +52,7 @@ func (op *opener) compareWithManifest(i int, e manifest.Record, file fs.FileInfo
 	}
 	op.log.manifest.Attach(&s.listing, e.Entry)
 	if !e.ExactTime && e.Describes(file) { // a compaction or a move may have written the file after the last append
-		s.writtenMillis.Store(min(op.options.NowMillis, e.MaxTimestamp))
+		s.writtenMillis.Store(e.MaxTimestamp)
 	}
 	otherTxns, err := s.hasOtherClosedTxns(e.Txns)
 	if err != nil {

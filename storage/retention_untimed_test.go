@@ -77,3 +77,37 @@ func TestClean_min_compaction_lag_protects_records_without_timestamps(t *testing
 	l.now++
 	expect.Equal(t, "offset cleaned to, after the lag", l.compact().CleanedTo, 2)
 }
+
+const monthMillis = 30 * 24 * 3600_000
+
+func TestRetention_keeps_records_without_timestamps_after_a_start_with_the_clock_behind(t *testing.T) {
+	for name, then := range map[string]func(l *cleanLog){
+		"in the active segment": func(*cleanLog) {},
+		"in a closed segment":   (*cleanLog).newSegment,
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := untimedLog(t)
+			written := l.now
+			then(l)
+			l.now -= monthMillis
+			l.reopen(true)
+
+			expect.Equal(t, "due before retention.ms", l.RetentionDue(written+untimedRetentionMillis-1, 2), false)
+			expect.Equal(t, "due after retention.ms", l.RetentionDue(written+untimedRetentionMillis, 2), true)
+		})
+	}
+}
+
+// A restart also sets back a test clock that was advanced.
+func TestRoll_counts_from_the_start_if_a_segment_was_written_in_the_future(t *testing.T) {
+	l := untimedLog(t)
+	l.now -= monthMillis
+	l.reopen(true)
+	cfg := l.Config()
+	cfg.SegmentMillis = 1000
+	l.SetConfig(cfg)
+
+	l.now += 1001
+	l.send(send{records: []kv{{"k", "v"}}, ts: noTimestamp})
+	expect.Equal(t, "base offset of the new record's segment", l.SegmentBaseOf(2), 2)
+}
