@@ -271,8 +271,22 @@ func (p *openPlan) planEnd(d *dirListing, o *OpenOptions) {
 	}
 	p.requiredEnd = requiredEnd(d, o)
 	if start := p.start.Offset; len(p.segments) == 0 && p.hasLostEnd(OffsetRange{Start: start, End: start}) {
-		p.require(start)
+		p.require(max(lostSegmentBase(d, start), p.requiredEnd-MaxRelativeOffset))
 	}
+}
+
+// lostSegmentBase returns the base offset for an empty file in place of the unlisted segment that had the log start
+// offset. A base offset above the original one would hide that file's records if it is put back.
+func lostSegmentBase(d *dirListing, start int64) int64 {
+	for _, base := range slices.Backward(d.offsets(roleIndex)) {
+		if base <= start {
+			return base
+		}
+	}
+	if slices.Contains(d.offsets(roleSnapshot), start) {
+		return start // no batch straddles it, and the producer state is rebuilt from the first segment's snapshot
+	}
+	return max(start-maxStraddledOffsets, 0)
 }
 
 // requiredEnd returns the end that a log keeps if its last records are gone. Every replica keeps it, because the others

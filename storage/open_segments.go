@@ -46,6 +46,12 @@ func (op *opener) loadSegments() error {
 func (op *opener) compareWithManifest(i int, e manifest.Record, file fs.FileInfo) error {
 	v := op.view
 	s := v.segments[i]
+	if file.Size() == 0 && v.endOf(i) <= op.plan.start.Offset {
+		// The file stood in for one with a higher base offset, which is back. Their entries must not overlap.
+		op.log.manifest.MarkChanged()
+		return nil
+	}
+
 	var known OffsetSet
 	for _, r := range e.Missing {
 		known.Add(OffsetRange(r))

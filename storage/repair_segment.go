@@ -49,7 +49,7 @@ func (rp *logRepair) repairSegment(i int) error {
 		err = rp.setRejectedAside(old, h)
 	}
 	if err == nil && s != nil {
-		if err = rp.swapIn(s, []*segment{old}, txns); err == nil {
+		if err = rp.swapIn(s, rp.view.replacedBy(s, i), txns); err == nil {
 			return nil
 		}
 	}
@@ -63,6 +63,13 @@ func (rp *logRepair) repairSegment(i int) error {
 		return old.readError(err)
 	}
 	return err
+}
+
+// replacedBy returns the segments whose place s takes as the repair of segment i. If s starts earlier (see extendTo),
+// a crash in a previous repair may have left a segment there, below the log start offset.
+func (v *view) replacedBy(s *segment, i int) []*segment {
+	first := slices.IndexFunc(v.segments, func(other *segment) bool { return other.base >= s.base })
+	return v.segments[first : i+1]
 }
 
 // split moves the offsets that didn't fit into the new segment to a segment of their own, and returns errSegmentSplit.
@@ -145,7 +152,7 @@ func (r *segmentRepair) write() (*segment, []AbortedTxn, error) {
 
 // mayHaveOtherBatches reports whether the new segment may differ from the one that the log's state was derived from.
 func (r *segmentRepair) mayHaveOtherBatches() bool {
-	if r.old.base < r.reconcileBelow {
+	if r.old.base < r.reconcileBelow || r.offsets.Start < r.old.base {
 		return true
 	}
 	// A follower doesn't always know that it has fetched compacted records. The other copy may then have aborted
@@ -172,6 +179,9 @@ func (r *segmentRepair) fetchAndMerge(wanted OffsetRange) error {
 		if err := r.beforeIO(len(got.Records)); err != nil {
 			return err
 		}
+		if first, err := batch.ParseHeader(got.Records); err == nil && r.startsWithin(&first) {
+			r.extendTo(first.BaseOffset)
+		}
 		batches, err := r.verifyFetched(got.Records, covers, wanted.End)
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrBadRepairSource, err)
@@ -188,6 +198,27 @@ func (r *segmentRepair) fetchAndMerge(wanted OffsetRange) error {
 		wanted.Start = covers.End
 	}
 	return nil
+}
+
+// startsWithin reports whether the segment was created at a log start offset within the given batch, without that
+// batch. A follower does so if it skips lost records. In a segment that began with a whole batch, a lower base offset
+// can only be corrupt.
+func (r *segmentRepair) startsWithin(h *batch.Header) bool {
+	hasLogStart := r.old.base <= r.view.start && r.view.start <= h.LastOffset()
+	if !hasLogStart || h.BaseOffset >= r.old.base || r.writer.end > 0 {
+		return false
+	}
+	listed := r.old.listing.Entry()
+	neverHadBatches := listed != nil && listed.Bytes == 0
+	return neverHadBatches || r.old.mayHaveGaps()
+}
+
+// extendTo lowers the base offset of the new segment, which must still be empty. The log start offset stays.
+func (r *segmentRepair) extendTo(base int64) {
+	r.offsets.Start = base
+	r.next = base
+	r.writer.base = base
+	r.writer.index.base = base
 }
 
 // verifyFetched checks that the batches are valid, fit into their place, and have leader epochs that this log could
@@ -213,7 +244,7 @@ func (r *segmentRepair) verifyFetched(records []byte, covers OffsetRange, end in
 	}
 	for _, b := range batches {
 		if b.BaseOffset < r.next || b.LastOffset() < covers.Start || b.LastOffset() >= covers.End ||
-			b.LastOffset()-r.old.base > MaxRelativeOffset {
+			b.LastOffset()-r.offsets.Start > MaxRelativeOffset {
 			return nil, fmt.Errorf("the batch at offset %d is outside the offsets %v", b.BaseOffset, covers)
 		}
 		lowest := epochs.epochAt(b.LastOffset())

@@ -67,7 +67,7 @@ func (c *cleaning) swapIn(s *segment, old []*segment, txns []AbortedTxn) error {
 	l.manifest.Raise(manifest.GapsBelow, s.base+1)
 
 	// A damaged segment stays in the manifest while it is repaired, so that a crash can't hide the damage.
-	if old[0].badExtents() == nil {
+	if old[len(old)-1].badExtents() == nil {
 		defer func() {
 			if !old[0].deleted.Load() {
 				l.manifest.Reinstate(listingsOf(old))
@@ -173,6 +173,9 @@ func (c *cleaning) finishSwap(s *segment, old []*segment, txns []AbortedTxn, at 
 	l.mu.Lock()
 	s.inheritTimes(old[len(old)-1])
 	s.markWritten(c.now)
+	if s.base < old[0].base {
+		l.durableFirstBase.Store(-1) // the file names no longer imply the log start offset
+	}
 	v := l.view.Load()
 	segments := make([]*segment, 0, len(v.segments)-len(old)+1)
 	segments = append(segments, v.segments[:at]...)

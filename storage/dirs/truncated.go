@@ -54,7 +54,7 @@ func (m *Manager) copySegment(l *storage.Log, dir string, from, end int64) (next
 		}
 		end = min(end, damaged[0].Start)
 	}
-	name := path.Join(dir, storage.SegmentFileName(from, storage.FileLog))
+	name := path.Join(dir, storage.SegmentFileName(batchBase(l, from), storage.FileLog))
 	f, err := m.cfg.FS.Open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {
 		return 0, err
@@ -74,6 +74,15 @@ func (m *Manager) copySegment(l *storage.Log, dir string, from, end int64) (next
 		next = max(records.Next, next+1)
 	}
 	return next, f.Sync()
+}
+
+// batchBase returns the base offset of the batch that contains an offset, or the offset if no readable batch does.
+func batchBase(l *storage.Log, offset int64) int64 {
+	found, err := l.Fingerprints(storage.OffsetRange{Start: offset, End: offset + 1})
+	if err != nil || len(found.Batches) == 0 {
+		return offset
+	}
+	return found.Batches[0].Offsets.Start
 }
 
 func writeChunks(out io.Writer, chunks []vfs.Chunk) (err error) {
