@@ -19,11 +19,11 @@ func (l *Log) Err() error {
 }
 
 // DiskFailed reports whether err indicates a disk failure. These errors aren't disk failures: a lack of space, memory
-// or file descriptors, a file that another program has open, corrupt data that was read without an I/O error, and a
-// closed log.
+// or file descriptors, a file that another program has open, corrupt data that was read without an I/O error, a
+// dangling symbolic link, and a closed log.
 func DiskFailed(err error) bool {
 	return BlamesStorage(err) && !errors.Is(err, ErrCorruptMessage) && !errors.Is(err, ErrInconsistentTopicID) &&
-		!isInvalidBatch(err) && !errors.Is(err, ErrOtherPartition)
+		!isInvalidBatch(err) && !errors.Is(err, ErrOtherPartition) && !errors.Is(err, vfs.ErrDanglingLink)
 }
 
 // BlamesStorage reports whether err shows that a log's disk or files are bad. After any other error, such as a lack of
@@ -69,10 +69,20 @@ func (l *Log) failStop(op string, err error) error {
 		l.logger.Error("log is offline after an I/O error; fix the cause and restart the broker",
 			"partition", l.tp.String(), "dir", l.Dir(), "op", op, "err", err)
 		if DiskFailed(err) {
-			l.dataDir.Load().failed(wrapped)
+			l.failDisk(wrapped)
 		}
 	}
 	return wrapped
+}
+
+// failDisk takes the data directory offline after an I/O error. If the log's directory is a symbolic link whose target
+// has disappeared, that explains the error, and only the log goes offline.
+func (l *Log) failDisk(cause error) {
+	if dangling := vfs.CheckDirLink(l.fs, l.Dir()); dangling != nil {
+		_ = l.failStop("following the partition's link", dangling)
+		return
+	}
+	l.dataDir.Load().failed(cause)
 }
 
 // writable returns an error if the log is closed or offline. The caller holds mu.

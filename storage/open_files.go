@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"math"
@@ -45,6 +46,9 @@ func (op *opener) listNames() error {
 	op.listing = dirListing{keepsManifest: !l.manifest.Disabled(), compacted: l.compactedBelow() > 0,
 		logFiles: map[int64]fs.FileInfo{}}
 	entries, err := l.fs.ReadDir(l.dir)
+	if err != nil {
+		err = cmp.Or(vfs.CheckDirLink(l.fs, l.dir), err)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return l.fs.MkdirAll(l.dir)
 	}

@@ -100,7 +100,7 @@ func (l *Log) withView(fn func(v *view) error) error {
 		// After a truncation that failed halfway, the view references removed files. The log is then already offline, and the
 		// read error must not be reported as a failure of the data directory.
 		if l.Err() == nil && errors.Is(err, ErrStorage) && DiskFailed(err) {
-			l.dataDir.Load().failed(err)
+			l.failDisk(err)
 		}
 		return err
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -100,17 +99,14 @@ func openExistingStore(ctx context.Context, location string, s3 objectstore.S3Op
 // logBytes returns the size of the .log files in a directory and its subdirectories, ignoring errors.
 func logBytes(dir string) (n int64) {
 	// Errors are ignored here, because the verification itself reports them.
-	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-		case e.IsDir() && path.Dir(name) != ".":
-			return fs.SkipDir
-		case path.Ext(name) == ".log":
-			if info, err := e.Info(); err == nil {
+	root := os.DirFS(dir)
+	for _, pattern := range []string{"*.log", "*/*.log"} { // unlike a walk, this follows symbolic links
+		names, _ := fs.Glob(root, pattern)
+		for _, name := range names {
+			if info, err := fs.Stat(root, name); err == nil {
 				n += info.Size()
 			}
 		}
-		return nil
-	})
+	}
 	return n
 }

@@ -94,7 +94,7 @@ func (s *state) requestHandler() func(*wire.Request) {
 func (s *state) watchShards() { s.broker.options.History.Watch(s.node, s.groups, s.transactions) }
 
 func (s *state) newStash(sync bool) reset.Stash {
-	return reset.Stash{FS: s.fs, Dirs: s.layout().All(), Sync: sync}
+	return reset.Stash{FS: s.fs, Dirs: s.layout().All(), Sync: sync, Logger: s.broker.log}
 }
 
 // recoverStash completes or rolls back a reset that was interrupted by a crash of the previous process.

@@ -3,6 +3,7 @@ package reset
 import (
 	"errors"
 	"io/fs"
+	"log/slog"
 	"slices"
 
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -26,6 +27,8 @@ type Stash struct {
 	Dirs []string
 	// Sync makes each step durable, so that these guarantees also hold after a power failure.
 	Sync bool
+	// Logger is told the targets of the symbolic links that Commit gives up.
+	Logger *slog.Logger
 }
 
 const (
@@ -130,8 +133,19 @@ func (s Stash) Commit() error {
 		if err := s.rename(dir, stashDir, stashDeleted); err != nil && i == 0 {
 			return err
 		}
+		s.logRemovedLinks(dir)
 	}
 	return nil
+}
+
+// logRemovedLinks logs the linked partitions among a directory's previous contents. Clean removes only their links.
+func (s Stash) logRemovedLinks(dir string) {
+	entries, _ := s.FS.ReadDir(dir + "/" + stashDeleted) // Clean reports a failure
+	for _, e := range entries {
+		if target, isLink := vfs.SymlinkTarget(s.FS, dir+"/"+stashDeleted+"/"+e.Name()); isLink {
+			dirs.LogRemovedLink(s.Logger, dir+"/"+e.Name(), target)
+		}
+	}
 }
 
 // Clean removes the previous contents after Commit. If it fails, the next startup removes the rest.

@@ -27,7 +27,7 @@ func TestStash_crashes(t *testing.T) {
 			found := map[string]int{}
 			for n := int64(1); ; n++ {
 				fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
-				s := Stash{fsys, []string{"/a", "/b"}, c.sync}
+				s := Stash{FS: fsys, Dirs: []string{"/a", "/b"}, Sync: c.sync}
 				for _, dir := range s.Dirs {
 					write(t, fsys, dir, "old")
 				}
@@ -36,7 +36,7 @@ func TestStash_crashes(t *testing.T) {
 				if err != nil && !errors.Is(err, vfs.ErrCrashed) {
 					t.Fatal(err)
 				}
-				after := Stash{fsys.Crash(c.opts), s.Dirs, c.sync}
+				after := Stash{FS: fsys.Crash(c.opts), Dirs: s.Dirs, Sync: c.sync}
 				crashAgain(t, &after, n)
 				what := contentsOf(t, after)
 				if committed && what != "new new" || what != "old old" && what != "new new" {

@@ -43,7 +43,7 @@ func ReadContents(fsys vfs.FS, dirs []string, limit int64) ([]StoredFile, error)
 					merged[e.Name()] = offsets{}
 				}
 				maps.Copy(merged[e.Name()], read)
-			case e.IsDir() && partition && tp.Topic != metadataTopic:
+			case IsDir(e) && partition && tp.Topic != metadataTopic:
 				if files, err = readPartitionDir(fsys, dir, e.Name(), &limit, files); err != nil {
 					return nil, err
 				}
@@ -144,7 +144,7 @@ func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 // and checkpoints, but not meta.properties or the lock file.
 func IsContent(e fs.DirEntry) bool {
 	name := e.Name()
-	if e.IsDir() {
+	if IsDir(e) {
 		_, partition := storage.ParsePartitionDir(name)
 		_, future := parseFutureDir(name)
 		return partition || future || strings.HasSuffix(name, deleteSuffix)

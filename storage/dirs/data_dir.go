@@ -19,6 +19,8 @@ type dataDir struct {
 	clean bool
 	// isNew means that the directory had no ID before this startup.
 	isNew bool
+	// linked has the partitions whose directories were symbolic links at startup.
+	linked map[storage.TopicPartition]bool
 	// err is the error that took the directory offline, or nil if it is online. A directory stays offline until the next
 	// startup. Manager.mu guards the fields from err to futures.
 	err error
@@ -70,7 +72,8 @@ func (m *Manager) Dirs() []DirState {
 // openDir locks a data directory and reads its files. The result is never nil, even after an error.
 func (m *Manager) openDir(p string) (*dataDir, error) {
 	fsys := m.cfg.FS
-	d := &dataDir{path: p, stored: map[storage.TopicPartition]storage.TopicID{}}
+	d := &dataDir{path: p, stored: map[storage.TopicPartition]storage.TopicID{},
+		linked: map[storage.TopicPartition]bool{}}
 	d.journal = newStartJournal(fsys, p)
 	d.shared = storage.NewDataDir(fsys, p, m.files, &m.usage.bytes, func(cause error) { m.failDir(d, cause) })
 	parents, err := vfs.MakeDir(fsys, p)
@@ -115,7 +118,7 @@ func (m *Manager) readDir(d *dataDir) error {
 	present := map[string]bool{}
 	for _, e := range entries {
 		name := e.Name()
-		if !e.IsDir() {
+		if !IsDir(e) {
 			present[name] = true
 			continue
 		}
@@ -145,6 +148,9 @@ func (m *Manager) readDir(d *dataDir) error {
 			return err
 		}
 		d.stored[tp] = id
+		if vfs.IsSymlink(e) {
+			d.linked[tp] = true
+		}
 	}
 	d.logs = len(d.stored)
 	if _, ok := d.stored[storage.TopicPartition{Topic: metadataTopic}]; ok {
@@ -185,10 +191,14 @@ func (m *Manager) readDir(d *dataDir) error {
 }
 
 // readTopicID returns the topic ID of a partition's directory, or zero if its partition.metadata is missing or corrupt.
+// A dangling link has no ID either, and is reported when its log is opened.
 func readTopicID(fsys vfs.FS, dir string) (storage.TopicID, error) {
 	id, err := storage.ReadTopicID(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, storage.ErrBadCheckpoint) {
-		err = nil
+		return id, nil
+	}
+	if err != nil && vfs.CheckDirLink(fsys, dir) != nil {
+		return id, nil
 	}
 	return id, err
 }

@@ -101,7 +101,7 @@ func (m *Manager) retire(tp storage.TopicPartition, suffix string) error {
 		m.scheduleRemoval(deletedDir{in: d, path: to, stray: true}, from, err)
 		return nil
 	}
-	err := renameDir(m.cfg.FS, from, to)
+	err := m.renameDir(from, to)
 	if err != nil && !vfs.InUse(err) {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil

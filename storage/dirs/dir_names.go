@@ -16,7 +16,15 @@ import (
 // slow fetch may still have files in it open, and some file systems can't rename such a directory. In that case the
 // files are moved to a new directory one by one. A crash while the files are being moved leaves either an empty
 // directory, or a prefix of the log together with its partition.metadata.
-func renameDir(fsys vfs.FS, from, to string) error {
+//
+// A symbolic link is removed instead, so that nothing is left under the new name.
+func (m *Manager) renameDir(from, to string) error {
+	fsys := m.cfg.FS
+	if target, isLink := vfs.SymlinkTarget(fsys, from); isLink {
+		LogRemovedLink(m.cfg.Logger, from, target)
+		return moveFiles(fsys, from, to)
+	}
+
 	err := fsys.Rename(from, to)
 	if !vfs.InUse(err) {
 		return err
@@ -25,8 +33,12 @@ func renameDir(fsys vfs.FS, from, to string) error {
 }
 
 // moveFiles moves a partition's files to another directory, and removes the partition's directory. It stops at the
-// first file that is in use, and can be called again.
+// first file that is in use, and can be called again. The files behind a symbolic link stay where they are.
 func moveFiles(fsys vfs.FS, from, to string) error {
+	if _, isLink := vfs.SymlinkTarget(fsys, from); isLink {
+		return fsys.Remove(from)
+	}
+
 	entries, err := fsys.ReadDir(from)
 	if err != nil {
 		return err

@@ -22,6 +22,8 @@ type Inventory struct {
 	Starts int64
 	// Partitions are sorted by topic and number. Deleted and stray directories are excluded.
 	Partitions []StoredLog
+	// Symlinks has the partitions whose directories are symbolic links, which may dangle.
+	Symlinks map[storage.TopicPartition]bool
 	// The contents of the checkpoint files, by partition.
 	RecoveryPoints, LogStarts, HighWatermarks map[storage.TopicPartition]int64
 }
@@ -30,7 +32,7 @@ type Inventory struct {
 // of recovery points or high watermarks is also treated as empty, because a broker can do without those offsets. A
 // corrupt log-start-offset-checkpoint is an error, because deleted records would become readable again without it.
 func ReadInventory(fsys vfs.FS, dir string) (Inventory, error) {
-	inv := Inventory{NodeID: -1, Starts: readStarts(fsys, dir)}
+	inv := Inventory{NodeID: -1, Starts: readStarts(fsys, dir), Symlinks: map[storage.TopicPartition]bool{}}
 	entries, err := fsys.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return inv, err
@@ -40,7 +42,7 @@ func ReadInventory(fsys vfs.FS, dir string) (Inventory, error) {
 			inv.Clean = true
 		}
 		tp, ok := storage.ParsePartitionDir(e.Name())
-		if !e.IsDir() || !ok {
+		if !IsDir(e) || !ok {
 			continue
 		}
 		id, err := readTopicID(fsys, dir+"/"+e.Name())
@@ -48,6 +50,9 @@ func ReadInventory(fsys vfs.FS, dir string) (Inventory, error) {
 			return inv, err
 		}
 		inv.Partitions = append(inv.Partitions, StoredLog{TP: tp, TopicID: id, Dir: dir})
+		if vfs.IsSymlink(e) {
+			inv.Symlinks[tp] = true
+		}
 	}
 	slices.SortFunc(inv.Partitions, func(a, b StoredLog) int { return a.TP.Compare(b.TP) })
 	meta, err := ReadIdentity(fsys, dir)

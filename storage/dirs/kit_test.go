@@ -128,14 +128,11 @@ func abortSome(t testing.TB, l *storage.Log, n int32) {
 	}
 }
 
-// headersOf releases a read from a file system in memory, and returns the headers of its batches. They must be intact.
+// headersOf releases a read, and returns the headers of its batches. They must be intact.
 func headersOf(t testing.TB, r storage.Records) (headers []batch.Header) {
 	t.Helper()
 	defer r.Release()
-	var b []byte
-	for _, c := range r.Chunks {
-		b = append(b, c.Bytes...)
-	}
+	b := testkit.Must(r.Copy())
 	for len(b) > 0 {
 		h, err := batch.ParseHeader(b)
 		expect.RequireNoError(t, "parsing a batch of a read", err)

@@ -121,7 +121,7 @@ func readContents(fsys vfs.FS, dir string) contents {
 // isPartitionDir reports whether an entry of a data directory is a partition other than the metadata log.
 func isPartitionDir(e fs.DirEntry) bool {
 	_, partition := storage.ParsePartitionDir(e.Name())
-	return partition && e.IsDir() && e.Name() != metadataDirName
+	return partition && IsDir(e) && e.Name() != metadataDirName
 }
 
 // partitionDirs lists the partitions in a data directory. A missing directory has none.

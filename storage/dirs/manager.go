@@ -178,6 +178,7 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 		m.unlock()
 		return nil, err
 	}
+	m.discardRedundantLinks()
 	m.indexSpellings()
 	m.discardExtraFutures()
 	m.findMissingLogs()

@@ -143,7 +143,7 @@ func (m *Manager) closeMoves() {
 // removes it.
 func (m *Manager) discardDir(d *dataDir, dir string, tp storage.TopicPartition) {
 	to := d.path + "/" + uniqueDirName(tp, deleteSuffix)
-	err := renameDir(m.cfg.FS, dir, to)
+	err := m.renameDir(dir, to)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}

@@ -22,7 +22,7 @@ func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 		mv.end(moveCopying)
 		return false, err
 	}
-	err = renameDir(m.cfg.FS, oldDir, old.path)
+	err = m.renameDir(oldDir, old.path)
 	if err == nil {
 		err = m.cfg.FS.SyncDir(mv.from.path)
 	}

@@ -81,6 +81,9 @@ func (m *Manager) renameStray(tp storage.TopicPartition, d *dataDir) error {
 
 // removeIfEmpty removes a directory without files, and reports whether it did.
 func removeIfEmpty(fsys vfs.FS, dir string) bool {
+	if _, isLink := vfs.SymlinkTarget(fsys, dir); isLink {
+		return false // its target may be the mount point of a missing disk
+	}
 	entries, err := fsys.ReadDir(dir)
 	return err == nil && len(entries) == 0 && fsys.Remove(dir) == nil
 }

@@ -1,6 +1,8 @@
 package dirs
 
 import (
+	"slices"
+
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -18,6 +20,8 @@ func (m *Manager) syncFileSystems() {
 		m.mu.Lock()
 		logs, lock, failed := m.openLogs(d), d.lock, d.err != nil
 		m.mu.Unlock()
+		// A linked partition may be on another file system.
+		logs = slices.DeleteFunc(logs, func(l *storage.Log) bool { return d.linked[l.Partition()] })
 		unsynced := 0
 		for _, l := range logs {
 			if l.DurableEndOffset() < l.LogEndOffset() {

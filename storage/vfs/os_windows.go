@@ -131,6 +131,9 @@ func removeAll(name string) error {
 
 // removeEach removes a directory and everything in it, one by one.
 func removeEach(name string) error {
+	if _, err := os.Readlink(name); err == nil {
+		return os.Remove(name) // like os.RemoveAll, leave the link's target alone
+	}
 	entries, err := os.ReadDir(name)
 	if err != nil {
 		return err

@@ -101,6 +101,9 @@ func Unfinished(fsys vfs.FS, paths []string) (bool, error) {
 func checkInPlace(ctx context.Context, o Options, paths []string, kafkaDirs []cluster.KafkaDir) error {
 	o.From, o.DryRun, o.Link, o.DataDirs = nil, true, true, slices.Clone(o.DataDirs)
 	for _, k := range kafkaDirs {
+		if err := checkMovableSymlinks(o.FS, k.Dir, paths); err != nil {
+			return err
+		}
 		o.From = append(o.From, k.Dir)
 	}
 	for _, dir := range paths {

@@ -61,6 +61,9 @@ func (r *run) openSources() error {
 		if s.Inventory, err = dirs.ReadInventory(r.o.FS, dir); err != nil {
 			return fmt.Errorf("source directory %s: %w", dir, err)
 		}
+		if err := s.checkSymlinks(r.o.FS); err != nil {
+			return err
+		}
 		for _, p := range s.Partitions {
 			s.partitions[p.TP] = p.TopicID
 		}

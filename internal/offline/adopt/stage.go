@@ -125,9 +125,9 @@ func (r *run) copiedBytes(p *partition, f sourceFile) int64 {
 }
 
 // isLinked reports whether a file is to be hard linked rather than copied. Only segments that can't change any more are
-// linked.
+// linked, and none behind a symbolic link, which usually leads to another file system.
 func (r *run) isLinked(p *partition, f sourceFile) bool {
-	if !r.o.Link || !strings.HasSuffix(f.targetName, suffixLog) {
+	if !r.o.Link || p.from.Symlinks[p.tp] || !strings.HasSuffix(f.targetName, suffixLog) {
 		return false
 	}
 	return p.sourceFiles.closedBelow(f.base, p.from.recoveryPoint(p.tp))

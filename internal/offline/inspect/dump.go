@@ -101,7 +101,7 @@ func (d *dumper) dumpDir(dir string, depth int) error {
 		if err := d.ctx.Err(); err != nil {
 			return err
 		}
-		if e.IsDir() {
+		if dirs.IsDir(e) {
 			if f := parseDirName(e.Name()); f.isPartition {
 				subdirs = append(subdirs, e.Name())
 			}
@@ -126,6 +126,10 @@ func (d *dumper) dumpDir(dir string, depth int) error {
 		return nil
 	}
 	for _, name := range subdirs {
+		if err := vfs.CheckDirLink(d.fs, path.Join(dir, name)); err != nil {
+			d.readErrors = append(d.readErrors, err)
+			continue
+		}
 		if err := d.dumpDir(path.Join(dir, name), depth+1); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -157,7 +157,7 @@ func (v *verifier) dataDir(dir string, entries []fs.DirEntry) error {
 			return err
 		}
 		p := path.Join(dir, e.Name())
-		if !e.IsDir() {
+		if !dirs.IsDir(e) {
 			if err := v.dirFile(p, e.Name()); err != nil {
 				return err
 			}
@@ -191,6 +191,13 @@ func (v *verifier) dataDir(dir string, entries []fs.DirEntry) error {
 			continue
 		}
 		seen[f.partition] = true
+		if dangling := vfs.CheckDirLink(v.fs, p); dangling != nil {
+			if err := v.foundIn(p, Corruption, "dangling-link", "startup takes the partition offline: %v",
+				dangling); err != nil {
+				return err
+			}
+			continue
+		}
 		if err := v.partition(f); err != nil {
 			return err
 		}
