@@ -24,13 +24,14 @@ type dirFailure struct {
 var errMetadataDir = errors.New("the metadata directory has failed")
 
 // watchDirs subscribes to directory failures. Each directory fails at most once and n.dirFailures has one slot per
-// directory, so the callback never blocks.
+// directory, so the callback never blocks. A partition's symbolic link counts as a directory.
 func (n *Node) watchDirs() error {
 	for _, d := range n.cfg.Manager.Dirs() {
 		if d.Err != nil && n.holdsMetadata(d.Path) {
 			return fmt.Errorf("%w: %w", errMetadataDir, d.Err)
 		}
 	}
+	n.dirFailures = make(chan dirFailure, n.cfg.Manager.MaxDirFailures())
 	n.cfg.Manager.OnDirFailure(func(path string, cause error) { n.dirFailures <- dirFailure{path, cause} })
 	return nil
 }

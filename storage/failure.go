@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -75,14 +76,9 @@ func (l *Log) failStop(op string, err error) error {
 	return wrapped
 }
 
-// failDisk takes the data directory offline after an I/O error. If the log's directory is a symbolic link whose target
-// has disappeared, that explains the error, and only the log goes offline.
+// failDisk reports an I/O error to the data directory's owner, or instead the dangling link that explains it.
 func (l *Log) failDisk(cause error) {
-	if dangling := vfs.CheckDirLink(l.fs, l.Dir()); dangling != nil {
-		_ = l.failStop("following the partition's link", dangling)
-		return
-	}
-	l.dataDir.Load().failed(cause)
+	l.dataDir.Load().failed(cmp.Or(vfs.CheckDirLink(l.fs, l.Dir()), cause))
 }
 
 // writable returns an error if the log is closed or offline. The caller holds mu.

@@ -197,7 +197,8 @@ type Findings struct {
 	Dirs []storage.DirectoryID
 	// Changed is set if Dirs differs from the expected directories. Gone is set if an expected directory is missing.
 	Changed, Gone bool
-	// Unreadable lists the replicas that weren't found, but may be in a directory that can't be read.
+	// Unreadable lists the replicas that weren't found, but may be in a directory that can't be read, and those
+	// behind a dangling link.
 	Unreadable []storage.TopicPartition
 	// Missing lists the replicas that have no up-to-date log in any directory. If Gone is set, their records were lost
 	// with the missing directory. Otherwise these replicas never contained records.
@@ -240,6 +241,10 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 		if !hosted || ofOtherTopic {
 			continue
 		}
+		// While any replica is unreadable, the controller counts no directory as gone. A link must not hide that loss.
+		if l.Dangling && (unreadable || !f.Gone) {
+			f.Unreadable = append(f.Unreadable, l.TP)
+		}
 		d, returned := unexpected[l.Dir]
 		if returned {
 			f.Returned = append(f.Returned, l.TP)
@@ -258,7 +263,7 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 	}
 	slices.SortFunc(f.Missing, storage.TopicPartition.Compare)
 	if unreadable {
-		f.Unreadable, f.Missing = f.Missing, nil
+		f.Unreadable, f.Missing = append(f.Unreadable, f.Missing...), nil
 	}
 	return f, nil
 }

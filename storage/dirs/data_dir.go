@@ -31,6 +31,8 @@ type dataDir struct {
 	hasManifests bool
 	// stored maps each partition in the directory to its topic ID.
 	stored map[storage.TopicPartition]storage.TopicID
+	// dangling has the stored partitions that are offline because of their symbolic links.
+	dangling map[storage.TopicPartition]bool
 	// logs counts the directory's partitions, including those that are being created in it or moved to it. New partitions
 	// go to the directory with the lowest count.
 	logs int
@@ -73,9 +75,9 @@ func (m *Manager) Dirs() []DirState {
 func (m *Manager) openDir(p string) (*dataDir, error) {
 	fsys := m.cfg.FS
 	d := &dataDir{path: p, stored: map[storage.TopicPartition]storage.TopicID{},
-		linked: map[storage.TopicPartition]bool{}}
+		linked: map[storage.TopicPartition]bool{}, dangling: map[storage.TopicPartition]bool{}}
 	d.journal = newStartJournal(fsys, p)
-	d.shared = storage.NewDataDir(fsys, p, m.files, &m.usage.bytes, func(cause error) { m.failDir(d, cause) })
+	d.shared = storage.NewDataDir(fsys, p, m.files, &m.usage.bytes, func(cause error) { m.failLinkOrDir(d, cause) })
 	parents, err := vfs.MakeDir(fsys, p)
 	if err != nil {
 		return d, err
@@ -150,6 +152,9 @@ func (m *Manager) readDir(d *dataDir) error {
 		d.stored[tp] = id
 		if vfs.IsSymlink(e) {
 			d.linked[tp] = true
+			if err := vfs.CheckDirLink(fsys, d.path+"/"+name); err != nil {
+				m.failLinkOrDir(d, err)
+			}
 		}
 	}
 	d.logs = len(d.stored)
@@ -191,7 +196,7 @@ func (m *Manager) readDir(d *dataDir) error {
 }
 
 // readTopicID returns the topic ID of a partition's directory, or zero if its partition.metadata is missing or corrupt.
-// A dangling link has no ID either, and is reported when its log is opened.
+// A dangling link has no ID either.
 func readTopicID(fsys vfs.FS, dir string) (storage.TopicID, error) {
 	id, err := storage.ReadTopicID(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, storage.ErrBadCheckpoint) {

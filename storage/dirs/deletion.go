@@ -76,6 +76,7 @@ func (m *Manager) retire(tp storage.TopicPartition, suffix string) error {
 	}
 	delete(m.logs, tp)
 	delete(d.stored, tp)
+	delete(d.dangling, tp)
 	delete(m.preferred, tp)
 	m.releaseSpelling(tp)
 	d.logs--

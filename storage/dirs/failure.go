@@ -79,6 +79,8 @@ func (m *Manager) anyOffline() error {
 
 // OnDirFailure registers fn to be called for each directory that fails, and calls fn immediately for those that have
 // already failed. fn must not block or call the Manager, because it may be called with a log's locks held.
+//
+// fn also gets the path of each partition's symbolic link that starts to dangle. Existing shows those that already do.
 func (m *Manager) OnDirFailure(fn func(path string, cause error)) {
 	m.mu.Lock()
 	m.dirFailed = fn
@@ -92,6 +94,15 @@ func (m *Manager) OnDirFailure(fn func(path string, cause error)) {
 	for _, f := range failed {
 		fn(f.dir.path, f.cause)
 	}
+}
+
+// MaxDirFailures returns how many directories and links can be reported through OnDirFailure.
+func (m *Manager) MaxDirFailures() int {
+	n := len(m.dirs)
+	for _, d := range m.dirs {
+		n += len(d.linked)
+	}
+	return n
 }
 
 // AbandonDir closes the files of a failed directory without writing anything, and releases the directory's lock, so

@@ -119,6 +119,8 @@ type StoredLog struct {
 	TP      storage.TopicPartition
 	TopicID storage.TopicID // zero if the partition directory has none
 	Dir     string          // the data directory
+	// Dangling is true if a Manager has found the partition's directory to be a dangling symbolic link.
+	Dangling bool
 }
 
 // OpenManager locks the data directories and lists their contents, but opens no log. An unreadable directory is marked
@@ -236,7 +238,7 @@ func (m *Manager) Existing() []StoredLog {
 		}
 		logs = slices.Grow(logs, len(d.stored))
 		for tp, id := range d.stored {
-			logs = append(logs, StoredLog{TP: tp, TopicID: id, Dir: d.path})
+			logs = append(logs, StoredLog{TP: tp, TopicID: id, Dir: d.path, Dangling: d.dangling[tp]})
 		}
 	}
 	slices.SortFunc(logs, func(a, b StoredLog) int { return a.TP.Compare(b.TP) })

@@ -100,7 +100,8 @@ func TestManager_LOG_04_DREC_05_offsets_and_producers_survive_a_clean_shutdown_a
 			expect.RequireEqual(t, "the clean-shutdown file exists after the start",
 				exists(t, fsys, "/data/.kafka_cleanshutdown"), false)
 			stored := m.Existing()
-			last := StoredLog{storage.TopicPartition{Topic: "a-b", Partition: 2}, storage.TopicID{9}, "/data"}
+			last := StoredLog{TP: storage.TopicPartition{Topic: "a-b", Partition: 2}, TopicID: storage.TopicID{9},
+				Dir: "/data"}
 			expect.RequireEqual(t, "stored logs", len(stored), 3)
 			expect.RequireEqual(t, "last stored log", stored[2], last)
 			for i, s := range stored {

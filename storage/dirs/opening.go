@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // managedLog is a Manager's entry for one partition. There can be hundreds of thousands, so it is kept small.
@@ -92,6 +93,9 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 		duplicates := m.otherDirsWith(tp, d)
 		m.mu.Unlock()
 		log, failedIn, err := m.openIn(ml, d, id, cfg, exists, duplicates)
+		if errors.Is(err, vfs.ErrDanglingLink) {
+			m.failLinkOrDir(failedIn, err)
+		}
 		if storage.DiskFailed(err) {
 			m.failDir(failedIn, err)
 			if !exists {

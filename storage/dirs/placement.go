@@ -50,11 +50,15 @@ func (m *Manager) Holds(tp storage.TopicPartition) bool {
 }
 
 // HoldsIn reports whether a partition is known to be in the data directory dir. It returns false for a partition that
-// is still being created, because such a partition would be created in another directory if dir failed.
+// is still being created, because such a partition would be created in another directory if dir failed. dir may also
+// be the path of a dangling link, which holds only its own partition.
 func (m *Manager) HoldsIn(tp storage.TopicPartition, dir string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, d := range m.dirs {
+		if d.dangling[tp] && d.path+"/"+tp.String() == dir {
+			return true
+		}
 		if d.path == dir {
 			_, ok := d.stored[tp]
 			if ml := m.logs[tp]; ml != nil && ml.log != nil {

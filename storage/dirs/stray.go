@@ -75,6 +75,7 @@ func (m *Manager) renameStray(tp storage.TopicPartition, d *dataDir) error {
 	// The partition's offsets are removed from the checkpoint files at their next write, which happens before a partition
 	// with the same name is created.
 	delete(d.stored, tp)
+	delete(d.dangling, tp)
 	d.logs--
 	return m.cfg.FS.SyncDir(d.path)
 }

@@ -1,8 +1,11 @@
 package dirs
 
 import (
+	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
+	"path"
 	"slices"
 
 	"github.com/kbroker/kbroker/storage"
@@ -26,6 +29,39 @@ func IsDir(e fs.DirEntry) bool {
 // LogRemovedLink tells the operator where the files of a linked partition remain.
 func LogRemovedLink(logger *slog.Logger, link, target string) {
 	logger.Warn("removing a partition's symbolic link; the files in its target are kept", "link", link, "target", target)
+}
+
+// failLinkOrDir is failDir, unless the cause is a dangling link. Then only that partition goes offline until the next
+// startup, and its link is reported like a failed directory.
+func (m *Manager) failLinkOrDir(d *dataDir, cause error) {
+	var link *fs.PathError
+	if !errors.Is(cause, vfs.ErrDanglingLink) || !errors.As(cause, &link) {
+		m.failDir(d, cause)
+		return
+	}
+	tp, _ := storage.ParsePartitionDir(path.Base(link.Path))
+	if !d.linked[tp] { // the data directory was changed while in use
+		m.failDir(d, cause)
+		return
+	}
+
+	m.mu.Lock()
+	if _, stored := d.stored[tp]; !stored || d.dangling[tp] {
+		m.mu.Unlock()
+		return
+	}
+	d.dangling[tp] = true
+	if ml := m.logs[tp]; ml != nil && ml.log != nil {
+		ml.log.Stop(fmt.Errorf("%w: %w", storage.ErrStorage, cause))
+	}
+	notify := m.dirFailed
+	m.mu.Unlock()
+
+	m.cfg.Logger.Error("a partition's symbolic link dangles; the replica is offline until the broker restarts",
+		"partition", tp.String(), "error", cause)
+	if notify != nil {
+		notify(link.Path, cause)
+	}
 }
 
 // discardRedundantLinks removes each link that leads to its partition's directory in another data directory. The log

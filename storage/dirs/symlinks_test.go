@@ -91,6 +91,9 @@ func TestManager_a_dangling_link_takes_only_its_partition_offline(t *testing.T) 
 			replace(t, p.target)
 
 			m := p.start(t)
+			hosted := Expected{Partitions: map[storage.TopicPartition]storage.TopicID{testTP: testID}}
+			found := testkit.Must(Compare(m.Dirs(), m.Existing(), hosted))
+			expect.Equal(t, "replicas to register as offline", found.Unreadable, []storage.TopicPartition{testTP})
 			_, err := m.OpenKnown(testTP, testID, testConfig())
 			expect.ErrorIs(t, "opening the log", err, vfs.ErrDanglingLink)
 			expect.ErrorIs(t, "the data directory", m.Dirs()[0].Err, nil)
@@ -112,9 +115,15 @@ func TestManager_a_target_that_disappears_takes_only_its_partition_offline(t *te
 	l := openIn(t, m, testConfig())
 	testkit.Check(t, os.Rename(p.target, p.target+".away"))
 
+	var failed []string
+	m.OnDirFailure(func(path string, _ error) { failed = append(failed, path) })
+
 	_, err := produce{size: 4000}.to(l)
 	expect.ErrorIs(t, "append that needs a new segment", err, storage.ErrStorage)
 	expect.ErrorIs(t, "the log", l.Err(), storage.ErrStorage)
+	expect.Equal(t, "reported paths", failed, []string{p.link})
+	expect.Equal(t, "the link holds its partition", m.HoldsIn(testTP, p.link), true)
+	expect.Equal(t, "the link holds another", m.HoldsIn(storage.TopicPartition{Topic: "u"}, p.link), false)
 	expect.ErrorIs(t, "the data directory", m.Dirs()[0].Err, nil)
 }
 
@@ -142,4 +151,15 @@ func TestManager_Close_syncs_a_linked_log_apart_from_the_file_system(t *testing.
 	for _, l := range m.Logs() {
 		expect.Equal(t, l.Partition().String()+" counts as durable", l.DurableEndOffset() == 1, l != linked)
 	}
+}
+
+func TestCompare_a_dangling_link_does_not_hide_a_lost_directory(t *testing.T) {
+	lost := storage.TopicPartition{Topic: "lost"}
+	want := Expected{Dirs: []storage.DirectoryID{{1}, {2}},
+		Partitions: map[storage.TopicPartition]storage.TopicID{testTP: testID, lost: {9}}}
+
+	found := testkit.Must(Compare([]DirState{{Path: "/a", ID: want.Dirs[0]}},
+		[]StoredLog{{TP: testTP, Dir: "/a", Dangling: true}}, want))
+	expect.Equal(t, "missing replicas", found.Missing, []storage.TopicPartition{lost})
+	expect.Equal(t, "unreadable replicas", len(found.Unreadable), 0)
 }

@@ -27,8 +27,8 @@ func SymlinkTarget(fsys FS, name string) (target string, isLink bool) {
 
 func (osFS) readLink(name string) (string, error) { return os.Readlink(systemPath(name)) }
 
-// CheckDirLink returns ErrDanglingLink if name is a symbolic link that doesn't lead to a directory. The error never
-// wraps fs.ErrNotExist, because the directory may be on a disk that isn't mounted.
+// CheckDirLink returns an *fs.PathError with ErrDanglingLink if name is a symbolic link that doesn't lead to a
+// directory. It never wraps fs.ErrNotExist, because the directory may be on a disk that isn't mounted.
 func CheckDirLink(fsys FS, name string) error {
 	target, isLink := SymlinkTarget(fsys, name)
 	if !isLink {
@@ -37,8 +37,8 @@ func CheckDirLink(fsys FS, name string) error {
 	if info, err := fsys.Stat(name); err == nil && info.IsDir() {
 		return nil
 	}
-	return fmt.Errorf("%w: %s points to %s, which is not an accessible directory. Mount its disk, or correct the link",
-		ErrDanglingLink, name, target)
+	return &fs.PathError{Op: "open", Path: name, Err: fmt.Errorf(
+		"%w: %s is not an accessible directory. Mount its disk, or correct the link", ErrDanglingLink, target)}
 }
 
 // SameFile reports whether two names are known to lead to the same file or directory.
