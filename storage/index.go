@@ -181,6 +181,43 @@ func (s *segment) readIndexes(size int64) ([]offsetEntry, []timeEntry, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	return s.decodeIndexes(ob, tb, size)
+}
+
+// currentIndexes is readIndexes for a segment that is in use, whose latest entries may be only in memory.
+func (s *segment) currentIndexes(h *handle, size int64) ([]offsetEntry, []timeEntry, error) {
+	x, err := s.loadIndex(h)
+	if err != nil {
+		return nil, nil, err
+	}
+	ob, err := s.readIndexStart(suffixIndex, x.offsets*offsetEntrySize)
+	if err != nil {
+		return nil, nil, err
+	}
+	tb, err := s.readIndexStart(suffixTimes, x.times*timeEntrySize)
+	if err != nil {
+		return nil, nil, err
+	}
+	return s.decodeIndexes(appendOffsetEntries(ob, x.offTail), appendTimeEntries(tb, x.timeTail), size)
+}
+
+// readIndexStart returns the first n bytes of an index file, which needn't exist if n is 0.
+func (s *segment) readIndexStart(suffix string, n int) ([]byte, error) {
+	if n == 0 {
+		return nil, nil
+	}
+	b, err := readIndexFile(s.log.fs, s.path(suffix), s.log.cfg.Load().SegmentIndexBytes)
+	if err != nil {
+		return nil, err
+	}
+	if len(b) < n {
+		return nil, fmt.Errorf("%w: entries are missing in segment %d", errIndexCorrupt, s.base)
+	}
+	return b[:n], nil
+}
+
+// decodeIndexes decodes and checks the contents of both index files, as readIndexes describes.
+func (s *segment) decodeIndexes(ob, tb []byte, size int64) ([]offsetEntry, []timeEntry, error) {
 	if len(ob)%offsetEntrySize != 0 || len(tb)%timeEntrySize != 0 {
 		return nil, nil, fmt.Errorf("%w: incomplete entry in segment %d", errIndexCorrupt, s.base)
 	}
@@ -402,6 +439,11 @@ type indexBuilder struct {
 	offsets    []offsetEntry
 	times      []timeEntry
 	maxTime    timeEntry
+}
+
+func (s *segment) newIndexBuilder() indexBuilder {
+	return indexBuilder{interval: s.log.cfg.Load().IndexIntervalBytes, base: s.base,
+		maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}
 }
 
 func (b *indexBuilder) add(lastOffset, maxTimestamp int64, pos int32, size int) {

@@ -87,6 +87,8 @@ type Log struct {
 	closed bool
 	// needsTruncation is true if a failed append may have left bytes after the log end that still have to be truncated.
 	needsTruncation bool
+	// truncationProgress is the argument of a running TruncateWithProgress, or nil.
+	truncationProgress func()
 	// nowMillis is the latest time that a caller passed in.
 	nowMillis   int64
 	producers   producerState

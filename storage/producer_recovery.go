@@ -27,7 +27,7 @@ func (l *Log) replayProducers(v *view, now int64, aborted func(s *segment, t Abo
 		return nil
 	}
 	markReplayOverDamage(v, p.end)
-	err := replayInto(l, p, v, now, aborted)
+	err := l.replayLocked(p, v, now, aborted)
 	p.end = v.leo
 	return err
 }
@@ -36,9 +36,18 @@ func replayInto(l *Log, p *producerState, v *view, now int64, aborted func(s *se
 	return replayUnless(neverCanceled, l, p, v, now, aborted)
 }
 
+// replayLocked is replayInto for a caller that holds mu, and may therefore be a truncation.
+func (l *Log) replayLocked(p *producerState, v *view, now int64, aborted func(s *segment, t AbortedTxn)) error {
+	eachBatch := func() (canceled bool) {
+		l.reportProgress()
+		return false
+	}
+	return replayUnless(eachBatch, l, p, v, now, aborted)
+}
+
 func neverCanceled() bool { return false }
 
-// replayUnless is like replayInto, but returns ErrClosed once canceled returns true.
+// replayUnless is like replayInto, but returns ErrClosed once canceled returns true. It calls that for each batch.
 func replayUnless(canceled func() bool, l *Log, p *producerState, v *view, now int64,
 	aborted func(s *segment, t AbortedTxn)) error {
 	from := p.end
@@ -181,7 +190,7 @@ func (l *Log) rebuildTxnIndexes(cause error) error {
 	p.reset(v.segments[0].base)
 	markReplayOverDamage(v, p.end)
 	found := map[*segment][]AbortedTxn{}
-	if err := replayInto(l, p, v, 0, func(s *segment, t AbortedTxn) { found[s] = append(found[s], t) }); err != nil {
+	if err := l.replayLocked(p, v, 0, func(s *segment, t AbortedTxn) { found[s] = append(found[s], t) }); err != nil {
 		return err
 	}
 	for _, s := range v.segments {

@@ -27,9 +27,9 @@ func (r *recovery) recoverSegment(i int, recoveryPoint int64) (next, first int64
 	}
 	defer h.unref()
 	size := s.size.Load()
-	b := indexBuilder{interval: l.cfg.Load().IndexIntervalBytes, base: s.base,
-		maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}
-	from, lastTrusted := s.trustedStart(h, size, recoveryPoint, &b)
+	b := s.newIndexBuilder()
+	indexes := func() ([]offsetEntry, []timeEntry, error) { return s.readIndexes(size) }
+	from, lastTrusted := s.trustedStart(h, size, recoveryPoint, indexes, &b)
 	next, first = s.base, s.base
 	if lastTrusted >= 0 {
 		next, first = lastTrusted, lastTrusted
@@ -164,21 +164,24 @@ func unexplainedByCrash(extents []badExtent, size, intactEnd int64, canRefetch b
 // MaxRelativeOffset is the largest distance of an offset from its segment's base offset.
 const MaxRelativeOffset = 1<<31 - 1
 
-// trustedStart returns the file position at which recovery of a segment begins. That is the position of the last
-// indexed batch below the recovery point, provided that the indexes are intact and the batch is at the indexed
-// position. trustedStart copies the index entries before that batch into b. lastTrusted is the batch's base offset, or
-// -1 if recovery begins at the start of the segment.
-func (s *segment) trustedStart(h *handle, size, recoveryPoint int64, b *indexBuilder) (from,
+// indexSource returns the index entries of a segment.
+type indexSource func() ([]offsetEntry, []timeEntry, error)
+
+// trustedStart returns the file position from which a recovery or a truncation has to index a segment again. That is
+// the position of the last indexed batch below trustedEnd, provided that the indexes are intact and the batch is at the
+// indexed position. trustedStart copies the index entries before that batch into b. lastTrusted is the batch's base
+// offset, or -1 if the whole segment has to be read.
+func (s *segment) trustedStart(h *handle, size, trustedEnd int64, indexes indexSource, b *indexBuilder) (from,
 	lastTrusted int64) {
-	if recoveryPoint <= s.base || size == 0 {
+	if trustedEnd <= s.base || size == 0 {
 		return 0, -1
 	}
-	offsets, times, err := s.readIndexes(size)
+	offsets, times, err := indexes()
 	if err != nil {
 		return 0, -1
 	}
 	n := len(offsets)
-	for n > 0 && s.base+int64(offsets[n-1].rel) >= recoveryPoint {
+	for n > 0 && s.base+int64(offsets[n-1].rel) >= trustedEnd {
 		n--
 	}
 	if n == 0 {
@@ -198,7 +201,7 @@ func (s *segment) trustedStart(h *handle, size, recoveryPoint int64, b *indexBui
 	if m > 0 {
 		b.maxTime = times[m-1]
 	}
-	// The entry e was dropped above, because recovery reads its batch again. Force a new index entry for that batch.
+	// The entry e was dropped above, because the caller reads its batch again. Force a new index entry for that batch.
 	b.sinceIndex = b.interval + 1
 	return int64(e.pos), w.header.BaseOffset
 }

@@ -15,7 +15,11 @@ import (
 // beyond the log end offset, it only removes leader epochs without records. If no record at or after the log start
 // offset would remain, the log is emptied and restarts at its log start offset, or at offset if that is lower. The high
 // watermark is lowered to the new log end offset.
-func (l *Log) TruncateTo(offset int64) error {
+func (l *Log) TruncateTo(offset int64) error { return l.TruncateWithProgress(offset, nil) }
+
+// TruncateWithProgress is like TruncateTo, and calls progress between its reads of batches, with the log's locks held.
+// Without a recent producer snapshot, a truncation reads a whole segment, which takes long on a healthy disk.
+func (l *Log) TruncateWithProgress(offset int64, progress func()) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.syncMu.Lock()
@@ -25,6 +29,9 @@ func (l *Log) TruncateTo(offset int64) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
+	l.truncationProgress = progress
+	defer func() { l.truncationProgress = nil }()
+
 	v := l.view.Load()
 	if offset >= v.leo {
 		l.removeIdleEpochs()
@@ -60,6 +67,13 @@ func (l *Log) TruncateTo(offset int64) error {
 	return nil
 }
 
+// reportProgress reports a completed read, if it belongs to a truncation. The caller holds mu, or is opening the log.
+func (l *Log) reportProgress() {
+	if l.truncationProgress != nil {
+		l.truncationProgress()
+	}
+}
+
 // RemoveIdleEpochs removes leader epochs that have no records. Such an epoch remains when a leader becomes a follower
 // without having appended anything.
 func (l *Log) RemoveIdleEpochs() {
@@ -93,7 +107,11 @@ func (v *view) truncationPoint(offset int64) (int64, error) {
 
 // findCorruption scans a segment that ends at offset end, and records its damage.
 func (s *segment) findCorruption(end int64) error {
-	extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: end}, missing: s.holeOffsets()})
+	extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: end}, missing: s.holeOffsets(),
+		throttle: func(int) error {
+			s.log.reportProgress()
+			return nil
+		}})
 	s.reportDamage(extents)
 	return err
 }
@@ -109,18 +127,30 @@ func findCorruptionInSuspects(v *view) error {
 	return nil
 }
 
-// indexPrefix reads the first size bytes of a segment. It returns their index entries, and the offset after them.
-func (s *segment) indexPrefix(h *handle, size int64) (b indexBuilder, end int64, err error) {
-	b = indexBuilder{interval: s.log.cfg.Load().IndexIntervalBytes, base: s.base,
-		maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}
-	w := s.newWalker(h, 0, size)
+// reusableIndex returns the index entries that a truncation keeps unchanged, and the position of the first batch that
+// they don't cover. The segment has the given size, and is truncated at offset, which is at position pos.
+func (s *segment) reusableIndex(h *handle, size, offset, pos int64) (b indexBuilder, from int64) {
+	b = s.newIndexBuilder()
+	if known := s.integrity(); known.damage != nil || known.suspect || known.timesUnverified {
+		return b, 0
+	}
+	// The entries are checked against the whole file, but the indexed batch must lie in the part that remains.
+	indexes := func() ([]offsetEntry, []timeEntry, error) { return s.currentIndexes(h, size) }
+	from, _ = s.trustedStart(h, pos, offset, indexes, &b)
+	return b, from
+}
+
+// indexFrom adds the batches of a truncated segment from a position on to b, and returns the offset after them.
+func (s *segment) indexFrom(h *handle, from int64, b *indexBuilder) (end int64, err error) {
+	w := s.newWalker(h, from, s.size.Load())
 	defer w.close()
 	end = s.base
 	for w.next() {
+		s.log.reportProgress()
 		b.addCurrent(&w)
 		end = w.header.NextOffset()
 	}
-	return b, end, w.err
+	return end, w.err
 }
 
 // batchBase returns the base offset of the batch that contains offset, or offset if none does.
@@ -274,7 +304,8 @@ func (l *Log) truncate(v *view, offset int64) error {
 	s.durability.inherit(&old.durability, pos)
 	s.durability.syncAgainMillis.Store(v.active().durability.syncAgainMillis.Load())
 
-	b, leo, err := s.indexPrefix(h, pos)
+	b, from := old.reusableIndex(h, size, offset, pos)
+	leo, err := s.indexFrom(h, from, &b)
 	foundDamage := s.isDamage(err)
 	if err != nil && !foundDamage {
 		return err
@@ -297,7 +328,8 @@ func (l *Log) truncate(v *view, offset int64) error {
 			return err
 		}
 		damage = s.badExtents()
-		if b, leo, err = s.indexPrefix(h, pos); err != nil {
+		b = s.newIndexBuilder()
+		if leo, err = s.indexFrom(h, 0, &b); err != nil {
 			return err
 		}
 	}

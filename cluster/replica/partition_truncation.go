@@ -48,7 +48,7 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 // truncateTo truncates a follower's log, and keeps the high watermark within it.
 func (p *Partition) truncateTo(l *storage.Log, offset int64, w *wakeups) error {
 	p.lowerHighWatermark(l, offset, w)
-	err := l.TruncateTo(offset)
+	err := l.TruncateWithProgress(offset, func() { p.io.recordProgress(p.host.NowMillis()) })
 	p.lowerHighWatermark(l, l.LogEndOffset(), w) // a gap in front of offset is removed too
 	return err
 }

@@ -10,7 +10,7 @@ import (
 // PendingIO tracks disk operations of one kind, to detect when they hang. It is safe for concurrent use.
 type PendingIO struct {
 	count atomic.Int32
-	// progressMillis is when an operation last completed, or when one started while none was pending.
+	// progressMillis is when an operation last completed or advanced, or when one started while none was pending.
 	progressMillis atomic.Int64
 }
 
@@ -40,6 +40,14 @@ func (io *PendingIO) WaitMillis(now int64) int64 {
 
 // diskIO tracks the disk operations of a partition that clients or followers wait for.
 type diskIO struct{ writes, syncs, reads PendingIO }
+
+// recordProgress is for a truncation that has completed a read. That counts for the partition's other operations too,
+// because they wait for the truncation.
+func (io *diskIO) recordProgress(now int64) {
+	io.writes.progressMillis.Store(now)
+	io.syncs.progressMillis.Store(now)
+	io.reads.progressMillis.Store(now)
+}
 
 // sync syncs the log in a slot of its data directory. The caller holds no lock and no other slot.
 //
