@@ -99,7 +99,7 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 			n := len(resp.Topics[at].Partitions)
 			resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, rp)
 			if rp.ErrorCode == 0 {
-				lookups.start(offsetLookup{topic: t.Topic, partition: p.Partition, row: [2]int{at, n},
+				lookups.add(offsetLookup{topic: t.Topic, partition: p.Partition, row: [2]int{at, n},
 					find: func(row *kmsg.ListOffsetsResponseTopicPartition) error {
 						return h.listOffset(r.Version, t.Topic, p, replica.Isolation(req.IsolationLevel), req.ReplicaID, row)
 					}})
@@ -146,7 +146,7 @@ func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRe
 	if err != nil {
 		return err
 	}
-	start, highWatermark, lastStable := part.Offsets()
+	start, highWatermark, lastStable := part.OffsetsNoSync()
 	found := storage.TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderEpoch: -1}
 	var unknown error // set if the high watermark isn't known yet (LOFF-11)
 	if replicaID == consumerReplica {
@@ -175,14 +175,15 @@ func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRe
 			found.LeaderEpoch = part.EpochOf(found.Offset)
 		}
 	case offsetspec.MaxTimestamp:
-		if found, err = part.MaxTimestamp(); err == nil && iso == replica.ReadCommitted && found.Offset >= lastStable {
+		found, err = part.MaxTimestampNoSync()
+		if err == nil && iso == replica.ReadCommitted && found.Offset >= lastStable {
 			found = storage.TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderEpoch: -1}
 		}
 		if err == nil && found.Offset < 0 {
 			err = unknown
 		}
 	default:
-		if found, err = part.OffsetForTimestamp(p.Timestamp, iso); err == nil && found.Offset < 0 {
+		if found, err = part.OffsetForTimestampNoSync(p.Timestamp, iso); err == nil && found.Offset < 0 {
 			err = unknown
 		}
 	}
@@ -197,7 +198,7 @@ func earliestOffset(part Partition, replicaID int32) (int64, error) {
 	if replicaID == consumerReplica {
 		return part.EarliestOffset()
 	}
-	start, _, _ := part.Offsets()
+	start, _, _ := part.OffsetsNoSync()
 	return start, nil
 }
 

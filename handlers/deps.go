@@ -45,7 +45,7 @@ type Partition interface {
 	// function cancels the wait.
 	AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (already bool, withdraw func())
 	Committed(offset int64, leaderEpoch int32) bool
-	// Read, OffsetForTimestamp and MaxTimestamp never wait for tiered storage. If they need remote data, they return
+	// Read and the lookups by timestamp never wait for tiered storage. If they need remote data, they return
 	// ErrRemotePending. The partition wakes its watchers when the call should be retried.
 	Read(r replica.ReadRequest) (replica.ReadResult, error)
 	// SyncFollowers lists the followers that can serve a consumer's fetch at the given offset.
@@ -69,6 +69,13 @@ type Partition interface {
 	// record was acknowledged before the call, it is below the returned high watermark, unless followers have yet to
 	// replicate it.
 	Offsets() (logStart, highWatermark, lastStable int64)
+	// BeginSync and SyncBelow give the same guarantee to a request for many partitions (see syncTargets), which then uses
+	// the methods that don't sync.
+	BeginSync() (end int64, needed bool)
+	SyncBelow(end int64)
+	OffsetsNoSync() (logStart, highWatermark, lastStable int64)
+	OffsetForTimestampNoSync(timestampMillis int64, iso replica.Isolation) (storage.TimestampOffset, error)
+	MaxTimestampNoSync() (storage.TimestampOffset, error)
 	LogEndOffset() int64
 	// LocalLogStartOffset is the first offset on this broker's disk.
 	LocalLogStartOffset() int64
@@ -86,7 +93,6 @@ type Partition interface {
 	// OffsetForTimestamp returns the first record at or after the given timestamp. Its Offset is -1 if no such record is
 	// visible at isolation level iso.
 	OffsetForTimestamp(timestampMillis int64, iso replica.Isolation) (storage.TimestampOffset, error)
-	MaxTimestamp() (storage.TimestampOffset, error)
 	// EpochOf returns the leader epoch of the record at offset, or -1 if it is unknown. For the log end offset, it returns
 	// the latest epoch.
 	EpochOf(offset int64) int32

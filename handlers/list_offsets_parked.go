@@ -58,15 +58,26 @@ func (c *offsetLookups) fail(l offsetLookup, code int16) {
 	c.entry(l).ErrorCode = code
 }
 
-func (c *offsetLookups) start(l offsetLookup) {
-	if !c.finish(l) {
-		c.pending = append(c.pending, l)
+// add adds a lookup for which the client is authorized.
+func (c *offsetLookups) add(l offsetLookup) { c.pending = append(c.pending, l) }
+
+// syncAcknowledged lets the lookups see all records that have been acknowledged so far.
+func (c *offsetLookups) syncAcknowledged() {
+	var targets syncTargets
+	for _, l := range c.pending {
+		// If the partition can't be found, its lookup reports the error.
+		if part, err := c.h.Partitions.Partition(l.topic, l.partition); err == nil {
+			targets.add(part)
+		}
 	}
+	targets.sync()
 }
 
-// respond sends the response when all lookups are done. timeoutMillis is the request's timeout, or 0 if it has none
-// (rule LOFF-12 in kafka-rules.md).
+// respond performs the lookups, and sends the response when all are done. timeoutMillis is the request's timeout, or 0
+// if it has none (rule LOFF-12 in kafka-rules.md).
 func (c *offsetLookups) respond(timeoutMillis int32) {
+	c.syncAcknowledged()
+	c.pending = slices.DeleteFunc(c.pending, c.finish)
 	if len(c.pending) == 0 {
 		c.r.Reply(c.resp)
 		return

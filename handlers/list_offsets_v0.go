@@ -23,11 +23,12 @@ func (h *Handlers) listOffsetsV0(r *wire.Request, req *kmsg.ListOffsetsRequest) 
 			entry := kmsg.NewListOffsetsResponseTopicPartition()
 			entry.Partition = p.Partition
 			resp.Topics[i].Partitions = append(resp.Topics[i].Partitions, entry)
-			lookups.start(offsetLookup{topic: t.Topic, partition: p.Partition, row: [2]int{i, j},
+			if !permissions.may(t.Topic) {
+				resp.Topics[i].Partitions[j].ErrorCode = kerr.TopicAuthorizationFailed.Code
+				continue
+			}
+			lookups.add(offsetLookup{topic: t.Topic, partition: p.Partition, row: [2]int{i, j},
 				find: func(row *kmsg.ListOffsetsResponseTopicPartition) error {
-					if !permissions.may(t.Topic) {
-						return kerr.TopicAuthorizationFailed
-					}
 					offsets, err := h.offsetsBefore(t.Topic, &p, req.ReplicaID)
 					row.OldStyleOffsets = offsets[:min(len(offsets), int(max(p.MaxNumOffsets, 0)))]
 					return err
@@ -54,7 +55,7 @@ func (h *Handlers) offsetsBefore(topic string, p *kmsg.ListOffsetsRequestTopicPa
 	}
 
 	start, startErr := earliestOffset(part, replicaID)
-	_, end, _ := part.Offsets()
+	_, end, _ := part.OffsetsNoSync()
 	if replicaID != consumerReplica {
 		end = part.LogEndOffset()
 	}
@@ -65,7 +66,7 @@ func (h *Handlers) offsetsBefore(topic string, p *kmsg.ListOffsetsRequestTopicPa
 	case p.Timestamp == offsetspec.Latest && replicaID == consumerReplica && part.OffsetsKnown() != nil:
 		return nil, kerr.LeaderNotAvailable
 	case p.Timestamp != offsetspec.Latest && p.Timestamp < h.WallMillis():
-		later, err := part.OffsetForTimestamp(p.Timestamp+1, replica.ReadUncommitted)
+		later, err := part.OffsetForTimestampNoSync(p.Timestamp+1, replica.ReadUncommitted)
 		if err != nil || later.Offset >= 0 || start == end {
 			return nil, err
 		}

@@ -17,6 +17,20 @@ func (l *Log) Sync() error {
 	return l.sync(allSegments)
 }
 
+// SyncBelow is like Sync, but does nothing if the records below end are durable, or become so while it waits for a
+// running sync.
+func (l *Log) SyncBelow(end int64) error {
+	if l.durable.Load() >= end {
+		return nil
+	}
+	l.syncMu.Lock()
+	defer l.syncMu.Unlock()
+	if l.durable.Load() >= end {
+		return nil
+	}
+	return l.sync(allSegments)
+}
+
 // SyncClosed makes the closed segments durable. It corresponds to the flush that Kafka does after rolling a segment.
 func (l *Log) SyncClosed() error {
 	l.syncMu.Lock()

@@ -69,7 +69,7 @@ func (p *Partition) EarliestOffset() (int64, error) {
 		return -1, fmt.Errorf("%w: the oldest offsets of %v, %v, are missing", storage.ErrDamaged, p.tp, missing)
 	}
 
-	start, _, _ := p.Offsets() // last, because the loss may have been recorded just now
+	start, _, _ := p.OffsetsNoSync() // last, because the loss may have been recorded just now
 	return start, nil
 }
 

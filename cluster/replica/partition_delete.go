@@ -23,7 +23,7 @@ func (p *Partition) DeleteRecords(before int64) (DeletedRecords, error) {
 	if err != nil {
 		return DeletedRecords{}, err
 	}
-	p.syncAcknowledged(l)
+	p.syncAcknowledged()
 	d, tiered, moved, err := p.advanceLogStart(l, before)
 	if tiered != nil {
 		d, err = p.deleteRemoteRecords(l, tiered.info.LeaderEpoch, d.Before)

@@ -6,9 +6,7 @@ import "github.com/kbroker/kbroker/storage"
 // log can't be opened. It syncs the log first if necessary, so that all records acknowledged before the call are below
 // the high watermark, unless followers haven't replicated them yet.
 func (p *Partition) Offsets() (logStart, highWatermark, lastStable int64) {
-	if l, err := p.Log(); err == nil {
-		p.syncAcknowledged(l)
-	}
+	p.syncAcknowledged()
 	return p.OffsetsNoSync()
 }
 
@@ -68,6 +66,12 @@ func (p *Partition) HighWatermarkPending() bool {
 // level. Offset is -1 if there is none (rules LOFF-03 and LOFF-04). The method also works on a follower; the caller
 // must check whether that is allowed. Like Read, it may return ErrRemotePending.
 func (p *Partition) OffsetForTimestamp(timestampMillis int64, iso Isolation) (storage.TimestampOffset, error) {
+	p.syncAcknowledged()
+	return p.OffsetForTimestampNoSync(timestampMillis, iso)
+}
+
+// OffsetForTimestampNoSync is like OffsetForTimestamp, but doesn't sync acknowledged records first.
+func (p *Partition) OffsetForTimestampNoSync(timestampMillis int64, iso Isolation) (storage.TimestampOffset, error) {
 	return p.lookUp(func(l *storage.Log, v view) (storage.TimestampOffset, error) {
 		return p.tiered().offsetForTimestamp(l, v, timestampMillis, v.readable(iso))
 	})
@@ -76,6 +80,12 @@ func (p *Partition) OffsetForTimestamp(timestampMillis int64, iso Isolation) (st
 // MaxTimestamp returns the record with the largest timestamp below the high watermark; Offset is -1 if there is none
 // (KIP-734). Like Read, it may return ErrRemotePending.
 func (p *Partition) MaxTimestamp() (storage.TimestampOffset, error) {
+	p.syncAcknowledged()
+	return p.MaxTimestampNoSync()
+}
+
+// MaxTimestampNoSync is like MaxTimestamp, but doesn't sync acknowledged records first.
+func (p *Partition) MaxTimestampNoSync() (storage.TimestampOffset, error) {
 	return p.lookUp(p.tiered().maxTimestamp)
 }
 
@@ -88,7 +98,6 @@ func (p *Partition) lookUp(find func(*storage.Log, view) (storage.TimestampOffse
 	if err := p.state.Load().err; err != nil {
 		return noTimestampOffset, err
 	}
-	p.syncAcknowledged(l)
 	for {
 		v := p.view(l)
 		found, err := find(l, v)

@@ -28,7 +28,7 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 		return ReadResult{}, err
 	}
 	if r.Acknowledged {
-		p.syncAcknowledged(l)
+		p.syncAcknowledged()
 	}
 
 	mayRedirect := r.FromFollower && s.followsOther(p.host.NodeID)

@@ -62,22 +62,42 @@ func (p *Partition) synced(l *storage.Log, w *wakeups) (more bool) {
 	return p.leader.unsynced()
 }
 
-// syncAcknowledged syncs records that were acknowledged before they were synced, so that they become readable. It does
-// nothing if the high watermark is waiting for followers rather than for the sync. It waits for a running sync, and
-// starts another if that one doesn't cover the records.
-func (p *Partition) syncAcknowledged(l *storage.Log) {
-	acknowledged := p.flusher.acknowledgedEnd.Load()
-	if acknowledged <= p.highWatermark.Load() {
-		return
+// BeginSync returns the end offset of the acknowledged records, and whether a sync would make more of them readable.
+// If so, that sync is under way in the background. A request for several partitions calls BeginSync on all of them
+// before it calls SyncBelow. Their syncs then overlap, and it doesn't wait for records that arrive meanwhile.
+func (p *Partition) BeginSync() (end int64, needed bool) {
+	l, end := p.opened.Load(), p.flusher.acknowledgedEnd.Load()
+	if l == nil || !p.needsSyncBelow(end) {
+		return end, false
 	}
 	p.mu.Lock()
-	needsSync := p.leads && p.leader.needsSyncBelow(acknowledged)
-	p.mu.Unlock()
-	if !needsSync {
+	defer p.mu.Unlock()
+	p.startSync(l) // a lazy append has started none
+	return end, true
+}
+
+// needsSyncBelow reports whether the high watermark is below end, and waits for a sync rather than for followers.
+func (p *Partition) needsSyncBelow(end int64) bool {
+	if end <= p.highWatermark.Load() {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.leads && p.leader.needsSyncBelow(end)
+}
+
+// syncAcknowledged is SyncBelow for all records that have been acknowledged.
+func (p *Partition) syncAcknowledged() { p.SyncBelow(p.flusher.acknowledgedEnd.Load()) }
+
+// SyncBelow syncs the records below end, so that they become readable. It never waits for followers or for a slot. It
+// waits for a running sync, and performs another if that one doesn't cover the records.
+func (p *Partition) SyncBelow(end int64) {
+	l := p.opened.Load()
+	if l == nil || !p.needsSyncBelow(end) {
 		return
 	}
 
-	if err := l.Sync(); err != nil {
+	if err := l.SyncBelow(end); err != nil {
 		p.onSyncFailure(l, err)
 		return
 	}

@@ -154,3 +154,29 @@ func TestDiskWaitMillis_counts_a_hanging_sync_but_not_the_wait_for_a_slot(t *tes
 		expect.Equal(t, "wait of the hanging partition", d.partitions[0].DiskWaitMillis(now), 2500)
 	})
 }
+
+func TestSyncBelow_does_not_wait_for_a_slot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newSlowDisk(t)
+		d.produce("hanging", diskjobs.SlotsPerDisk)
+		d.produce("orders", 1)
+		p, began := d.partitions[diskjobs.SlotsPerDisk], time.Now()
+
+		end, _ := p.BeginSync()
+		p.SyncBelow(end)
+		expect.Equal(t, "wait", time.Since(began), time.Second)
+		expect.Equal(t, "high watermark", p.HighWatermark(), 1)
+	})
+}
+
+func TestSyncBelow_does_not_sync_later_records_if_another_sync_has_covered_its_own(t *testing.T) {
+	n := newNode(t)
+	n.host.Fsync = true
+	n.create(1, 1).append(1, 1)
+	end, _ := n.p.BeginSync()
+	testkit.Check(t, n.p.OpenedLog().Sync())
+	n.append(1, 1)
+
+	n.p.SyncBelow(end)
+	n.wantOffsets(0, 1, 2)
+}
