@@ -56,7 +56,12 @@ type cleanerSettings struct {
 	bytesPerSecond float64
 }
 
-func cleanerSettingsOf(l config.Layers) cleanerSettings {
+// dedupeMemoryDivisor limits the default log.cleaner.dedupe.buffer.size to a quarter of the memory limit.
+const dedupeMemoryDivisor = 4
+
+// cleanerSettings returns the current settings, for the cleaner and for compactions on demand.
+func (n *Node) cleanerSettings() cleanerSettings {
+	l := n.layers(n.latest.Load(), "")
 	s := cleanerSettings{
 		threads:        min(l.Int(config.Broker, "log.cleaner.threads"), maxCleanerThreads),
 		backoff:        replica.SaturatedMillis(l.Long(config.Broker, "log.cleaner.backoff.ms")),
@@ -67,6 +72,9 @@ func cleanerSettingsOf(l config.Layers) cleanerSettings {
 	}
 	if !l.Bool(config.Broker, "log.cleaner.enable") {
 		s.threads = 0
+	}
+	if n.cfg.MemoryLimit > 0 && !l.IsSet(config.Broker, "log.cleaner.dedupe.buffer.size") {
+		s.dedupeBytes = min(s.dedupeBytes, n.cfg.MemoryLimit/dedupeMemoryDivisor)
 	}
 	return s
 }
@@ -101,7 +109,7 @@ func (c *cleaner) stats() CleanerStats {
 // newCleaner returns the cleaner of a node.
 func newCleaner(n *Node) *cleaner {
 	c := &cleaner{log: n.log, clock: n.cfg.Clock, changed: make(chan struct{})}
-	c.settings = func() cleanerSettings { return cleanerSettingsOf(n.layers(n.latest.Load(), "")) }
+	c.settings = n.cleanerSettings
 	c.logs = func(fn func(*storage.Log)) {
 		if !n.mayLead() {
 			return

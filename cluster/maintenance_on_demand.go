@@ -64,7 +64,7 @@ func (n *Node) RetainTopic(topic string) (removed RemovedRecords, err error) {
 // CompactTopic compacts the topic's logs on this node as far as min.compaction.lag.ms allows, regardless of the dirty
 // ratio. It first rolls the active segments, which can't be compacted.
 func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedRecords, err error) {
-	s := cleanerSettingsOf(n.layers(n.latest.Load(), ""))
+	s := n.cleanerSettings()
 	now := n.WallMillis()
 	waiting, cancel := context.WithTimeout(ctx, cleanableTimeout)
 	defer cancel()

@@ -60,6 +60,8 @@ type Config struct {
 	// DiskBudget limits the total size of all logs in bytes; 0 means unlimited. Above DiskSoftBytes, the oldest records
 	// are deleted before their retention expires.
 	DiskBudget, DiskSoftBytes int64
+	// MemoryLimit is how much memory the process may use, in bytes, or 0 if that is unknown.
+	MemoryLimit int64
 	// ScrubRate limits the background verification of segments, in bytes per second; 0 disables it.
 	ScrubRate int64
 	// TieredStore is the object store of tiered topics; nil if there is none.

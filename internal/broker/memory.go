@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"math"
+	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -32,6 +33,15 @@ func memoryBudget(cfg *config.Config) int64 {
 		return cfg.MemoryBudget
 	}
 	return unknownMachineBudget
+}
+
+// memoryLimit returns the memory of the container or machine, or the Go runtime's limit if that is lower.
+func memoryLimit() int64 {
+	limit := debug.SetMemoryLimit(-1) // a negative value only reads it
+	if machine, _ := config.MachineMemory(); machine > 0 {
+		return min(limit, machine)
+	}
+	return limit
 }
 
 // memoryMonitor enforces the memory budget of an in-memory broker. When a write exceeds the budget, the monitor logs
