@@ -77,7 +77,7 @@ func openNew(added []*replica.Partition) {
 func (n *Node) openAll(ctx context.Context) {
 	next := make(chan *replica.Partition)
 	var workers sync.WaitGroup
-	wanted := max(n.cfg.Static.Int("num.recovery.threads.per.data.dir"), hosting.MaxConcurrentOpens/2)
+	wanted := max(n.cfg.Static.Int("num.recovery.threads.per.data.dir"), hosting.MaxConcurrentOpens)
 	for range min(wanted, n.latest.Load().NumPartitions()+1) {
 		workers.Go(func() {
 			for p := range next {

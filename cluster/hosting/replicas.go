@@ -14,7 +14,7 @@ import (
 
 // MaxConcurrentOpens is the number of logs that are opened concurrently. It may exceed the number of processors, since
 // much of the time is spent waiting for the disk.
-const MaxConcurrentOpens = 8
+const MaxConcurrentOpens = 16
 
 // Config configures Replicas.
 type Config struct {

@@ -21,7 +21,8 @@ var brokerLogKeys = []Key{
 		Doc: "How long the log cleaner sleeps when there is nothing to compact."},
 	{Scope: Broker, Name: "log.cleaner.dedupe.buffer.size", Type: TypeLong, Default: "134217728", HasDefault: true,
 		UpdateMode: ClusterWide, Effect: true,
-		Doc: "Total memory for deduplication across all cleaner threads, in bytes."},
+		Doc: "Total memory for deduplication across all cleaner threads, in bytes. " +
+			"Unless it is set, kbroker uses at most a quarter of its memory limit."},
 	{Scope: Broker, Name: "log.cleaner.delete.retention.ms", Type: TypeLong, Default: "86400000", HasDefault: true,
 		Valid: "[0,...]", UpdateMode: ClusterWide, Effect: true,
 		Doc: "How long compaction retains tombstones (default for topics)."},
@@ -130,8 +131,7 @@ var brokerLogKeys = []Key{
 		Doc: "Maximum size of a record batch (default for topics)."},
 	{Scope: Broker, Name: "num.recovery.threads.per.data.dir", Type: TypeInt, Default: "2", HasDefault: true,
 		Valid: "[1,...]", UpdateMode: ClusterWide, Effect: true, AtStart: true,
-		Doc: "Number of logs that are opened, recovered and closed concurrently. kbroker always allows at least 4 at " +
-			"startup and 16 at shutdown."},
+		Doc: "Number of logs that are opened, recovered and closed concurrently. kbroker always allows at least 16."},
 	{Scope: Broker, Name: "producer.id.expiration.ms", Type: TypeInt, Default: "86400000", HasDefault: true,
 		Valid: "[1,...]", UpdateMode: ClusterWide, Effect: true,
 		Doc: "How long a producer's state is kept after its last batch."},
