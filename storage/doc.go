@@ -62,9 +62,8 @@
 // without aborted transactions.
 //
 // A Log has no goroutine, no clock and no randomness: callers pass the time in. The mutex mu serializes appends and all
-// other changes to the log. The mutex syncMu, which is taken before mu, serializes syncs and truncations. A Sync holds
-// only syncMu during its fsync, so appends continue. A truncation holds both mutexes, because it must be durable before
-// anything is appended. Readers take no lock: they use an immutable snapshot of the segment list and the offsets,
+// other changes to the log. A Sync releases it during its fsync, so appends continue. docs/contributing/locks.md has
+// all locks and their order. Readers take no lock: they use an immutable snapshot of the segment list and the offsets,
 // called a view. A reader waits only if the data that it reads is being truncated.
 //
 // Open files are reference-counted: if a segment is deleted while it is being read, its last reader closes the files.
@@ -107,7 +106,7 @@
 //
 // Leader epochs below the log start offset are removed, except in a tiered log. There, this package knows only the
 // local log start offset, and the lower epochs are still needed for the remote records (tiering.go). The mutex startMu
-// serializes all changes of the log start offset, and is taken before syncMu and mu.
+// serializes all changes of the log start offset.
 //
 // # Startup
 //
@@ -158,9 +157,8 @@
 // # Moving
 //
 // A Copy copies a log into another directory while appends and reads continue, then switches the log to that directory
-// while holding all of the log's locks. Callers keep using the same Log object. The locks are taken in this order:
-// cleanMu, unlinkMu, startMu, syncMu, mu, then those of the Checkpointer. An empty file named move-complete marks a
-// directory as a complete copy.
+// while holding all of the log's locks. Callers keep using the same Log object. An empty file named move-complete marks
+// a directory as a complete copy.
 //
 // # Compacting
 //

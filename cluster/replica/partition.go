@@ -16,16 +16,7 @@ import (
 // The log isn't necessarily open: a broker may start with thousands of idle partitions, so a log can stay closed until
 // it is first used.
 //
-// Locks are acquired in this order:
-//
-//   - leadership is held for reading by every append and for writing by every change of state, so nothing is appended
-//     under an old leader epoch or to a deleted log.
-//   - opener.mu is held while the log is being opened, which may take minutes after a crash.
-//   - activateMu is held while the latest metadata and configs are applied to the log.
-//   - mu guards the leader state machine, the commit waiters and the watchers.
-//
-// No lock is held while a watcher or waiter is called. Applying metadata takes opener.mu only to stop the partition.
-// That doesn't block for long, because stopping the partition aborts an open that is in progress.
+// docs/contributing/locks.md has the order of its locks, and of its log's.
 type Partition struct {
 	tp    storage.TopicPartition
 	key   replicaKey

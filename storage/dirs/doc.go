@@ -19,9 +19,7 @@
 //
 // # Locks
 //
-// A log calls its Manager to save an offset or to report a failure, and may hold the log's locks during the call. The
-// lock order is therefore: the log's locks, then checkpointMu, then mu. While it holds one of its own locks, the
-// Manager calls only lock-free methods of a log.
+// docs/contributing/locks.md has the order of a log's locks and the Manager's.
 //
 // # Several directories
 //
