@@ -1,0 +1,102 @@
+#!/usr/bin/env bash
+# Measures how long clients wait for a slow disk (kperf waits), with --durability fsync. A wait is counted in syncs: its duration
+# divided by the delay that each sync gets, which is 50 ms unless a case has its own. Each round has new brokers. Prints a line of
+# JSON per measurement to bench/slow_disk.jsonl, and the medians at the end. It needs Linux and jq.
+#
+#   bench/slow_disk.sh              the built broker
+#   KPERF_BASELINE=path             and another build
+#   KPERF_KAFKA=1                   and Apache Kafka with flush.messages=1, in replay (Java and Maven are needed)
+#   KPERF_ROUNDS=5                  rounds of each measurement (3)
+#   KPERF_ONLY="offsets commit"     some of these:
+#
+#   threads      one broker's threads, after one record to each of 3,000 partitions
+#   offsets      ListOffsets and a fetch that doesn't wait, for 100 partitions, beside a producer with acks=1
+#   recovery     from the start after kill -9 until 300 partitions have their offsets
+#   saturated    an offset commit beside a producer to 300 partitions, on a disk that completes one sync every 5 ms
+#   commit       an offset commit beside a burst over 1,000 partitions, on three brokers
+#   failover     from the kill of one of three brokers until each of 1,000 partitions has acknowledged a record
+#   directories  a write whose follower is in a healthy directory, while syncs take 1 s in that broker's other directory
+#   election     a preferred election at 500 records a second, with an active segment of 1 GB that isn't cached
+#   replay       the same without a recent producer snapshot
+#
+# The last two read at the speed of the disk under TMPDIR. To imitate a slower one, run the script in a cgroup that limits reads.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+out=${KPERF_OUT:-bench/slow_disk.jsonl}
+only=${KPERF_ONLY:-threads offsets recovery saturated commit failover directories election replay}
+# shellcheck source=bench/brokers.sh
+source bench/brokers.sh
+
+# fresh NODES DELAY [FLAGS...] starts new brokers. Their syncs are quick until kperf has prepared its case.
+fresh() {
+  stop KILL
+  delay=(-delay "$2" -while "$work/data/slow")
+  sync_flags=("${delay[@]}" "${@:3}")
+  use "$1" fsync slow
+}
+
+waits() { kperf waits "${delay[@]}" -case "$@"; }
+
+recovery() {
+  fresh 1 50ms
+  waits burst -partitions 300 >/dev/null
+  stop KILL
+  local began
+  began=$(date +%s%3N)
+  start_kbroker fsync
+  waits recovery -since "$began"
+}
+
+directories() {
+  local kbroker_dirs=([3]="$work/data/3,$work/data/second")
+  fresh 3 1s -under "$work/data/second"
+  waits directories -partitions 300 -under "$work/data/second"
+}
+
+# election INTERVAL BEFORE AFTER takes the seconds between kbroker's checkpoints, which write the producer snapshots, and how long
+# to wait for a checkpoint before and after the segment is filled. The first one comes within 30 s, whatever the interval.
+election() {
+  local kbroker_flags=(--set=log.flush.{,start.}offset.checkpoint.interval.ms="${1}000") result
+  ORACLE_LOG=INFO fresh 3 50ms
+  [ "$broker" = kafka ] || sleep "$2"
+  kperf produce -topic kperf-waits -partitions 1 -replicas 3 -size 1000 -batch 7 -records 1000000 -inflight 50 >/dev/null
+  sleep "$3"
+  for _ in $(seq 8); do # the old leader truncates only if it has a record that the new one lacks
+    sync
+    find "$work/data" -path '*/kperf-waits-0/*' -type f -exec dd if={} iflag=nocache count=0 status=none ';'
+    result=$(waits election)
+    if grep -rqE --exclude-dir='*-[0-9]*' 'truncating follower log|Truncating to offset' "$work"/*.log "$work/data"; then
+      jq --argjson stalls "$(cat "$work"/*.log | grep -c 'disk is stalled;')" '. + {$stalls}' <<<"$result"
+      return
+    fi
+  done
+  echo "no election has caused a truncation" >&2
+  exit 1
+}
+
+measure() {
+  case $1 in
+    threads) fresh 1 50ms; waits burst -partitions 3000 ;;
+    offsets) fresh 1 50ms; waits offsets -partitions 100 ;;
+    saturated) fresh 1 5ms -serial; waits saturated -partitions 300 ;;
+    commit | failover) fresh 3 50ms; waits "$1" -partitions 1000 ;;
+    recovery) recovery ;;
+    directories) directories ;;
+    election) election 10 0 11 ;;
+    replay) election 3600 31 0 ;;
+    *) echo "unknown case $1" >&2; exit 2 ;;
+  esac
+}
+
+for what in $only; do
+  for _ in $(rounds); do
+    for broker in kbroker ${KPERF_BASELINE:+baseline} ${KPERF_KAFKA:+kafka}; do
+      [ "$broker" != kafka ] || [ "$what" = replay ] || continue
+      rm -f "$work"/*.log
+      measure "$what" >"$work/result" # a pipe's subshell would lose the brokers' process IDs
+      record "$what" <"$work/result"
+    done
+  done
+done
+echo
+jq -rs -f bench/medians.jq "$out"
