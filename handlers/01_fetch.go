@@ -248,6 +248,10 @@ func (f *fetchCall) findPartition(fp *fetchPartition) (part Partition, code int1
 
 // read reads every partition within the limits of the request (FETCH-01, FETCH-02).
 func (f *fetchCall) read() {
+	if f.finalRead {
+		f.syncAcknowledged()
+	}
+
 	f.downloading, f.awaitsMemory = false, false
 	selectsReplica := f.selectsReplica()
 	var img *metadata.Image
@@ -288,6 +292,17 @@ func (f *fetchCall) read() {
 	}
 }
 
+// syncAcknowledged lets the next read see all records that have been acknowledged so far.
+func (f *fetchCall) syncAcknowledged() {
+	var targets syncTargets
+	for i := range f.rows {
+		if part := f.rows[i].part; part != nil {
+			targets.add(part)
+		}
+	}
+	targets.sync()
+}
+
 // readRow reads up to maxBytes from a partition into its entry. If atLeastOne is set, the first batch may be larger.
 func (f *fetchCall) readRow(row *fetchRow, maxBytes int64, atLeastOne bool) {
 	req := replica.ReadRequest{
@@ -299,7 +314,6 @@ func (f *fetchCall) readRow(row *fetchRow, maxBytes int64, atLeastOne bool) {
 		LastFetchedEpoch:   row.request.lastFetchedEpoch,
 		ToLogEnd:           f.replicaID == debugReplica && f.isolation == replica.ReadUncommitted,
 		FromFollower:       f.replicaID == consumerReplica && f.r.Version >= followerFetchSince, // FETCH-28
-		Acknowledged:       f.finalRead,
 	}
 
 	var err error

@@ -188,6 +188,10 @@ func (f *shareFetchCall) poll(last bool) bool {
 	if !last && f.minBytes > 1 && !f.hasMinBytes() {
 		return false
 	}
+	if last {
+		f.syncProduced()
+	}
+
 	left, records, failed := f.maxBytes, f.maxRecords, 0
 	each := max(1, f.maxBytes/int64(len(f.readable)))
 	for _, i := range f.readable {
@@ -201,8 +205,7 @@ func (f *shareFetchCall) poll(last bool) bool {
 		}
 		var err error
 		row.fetched, err = row.sharePart.Fetch(share.FetchRequest{Member: f.member, MaxBytes: min(each, left),
-			AtLeastOne: left == f.maxBytes, MaxRecords: records, Exact: f.exact, BatchSize: f.batchSize, Acknowledged: last,
-			Memory: &f.memory})
+			AtLeastOne: left == f.maxBytes, MaxRecords: records, Exact: f.exact, BatchSize: f.batchSize, Memory: &f.memory})
 		if err != nil {
 			row.code = f.h.code(err)
 			failed++
@@ -212,6 +215,17 @@ func (f *shareFetchCall) poll(last bool) bool {
 		records -= row.fetched.Count
 	}
 	return last || left < f.maxBytes || failed == len(f.readable)
+}
+
+// syncProduced lets the next read see all records that have been acknowledged to their producers.
+func (f *shareFetchCall) syncProduced() {
+	var targets syncTargets
+	for _, i := range f.readable {
+		if row := &f.rows[i]; row.code == 0 {
+			targets.add(row.part)
+		}
+	}
+	targets.sync()
 }
 
 // hasMinBytes reports whether at least min_bytes are available to the member across the partitions.

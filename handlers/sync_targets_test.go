@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,17 +16,22 @@ import (
 	"github.com/kbroker/kbroker/storage/batch/batchtest"
 )
 
-// busyPartition calls produce before each wait for a sync.
+// busyPartition calls produce before each wait for a sync, once the background syncs of all partitions have ended.
 type busyPartition struct {
 	Partition
+	synced  *sync.WaitGroup
 	produce func()
 }
 
 func (p busyPartition) SyncBelow(end int64) {
-	time.Sleep(time.Millisecond) // the background syncs end
+	p.synced.Wait()
 	p.produce()
 	p.Partition.SyncBelow(end)
 }
+
+type wakeFunc struct{ f func() }
+
+func (w *wakeFunc) Wake(int64, bool) { w.f() }
 
 func TestSyncTargets_a_request_syncs_the_records_acknowledged_before_it_and_no_later_ones(t *testing.T) {
 	list := func(timestamp int64) func(*client) {
@@ -34,11 +40,18 @@ func TestSyncTargets_a_request_syncs_the_records_acknowledged_before_it_and_no_l
 				offsetQuery{"t", 0, -1, timestamp}, offsetQuery{"t", 1, -1, timestamp}, offsetQuery{"t", 2, -1, timestamp}))
 		}
 	}
+	fetch := func(maxWaitMillis int32) func(*client) {
+		return func(c *client) {
+			do[*kmsg.FetchResponse](c, 12, fetchOf(maxWaitMillis, fetchTopicOf("t", 0, 0, 1, 0, 2, 0)))
+		}
+	}
 	for name, request := range map[string]func(*client){
-		"latest":            list(offsetspec.Latest),
-		"earliest":          list(offsetspec.Earliest),
-		"largest timestamp": list(offsetspec.MaxTimestamp),
-		"by time":           list(1),
+		"latest":               list(offsetspec.Latest),
+		"earliest":             list(offsetspec.Earliest),
+		"largest timestamp":    list(offsetspec.MaxTimestamp),
+		"by time":              list(1),
+		"fetch without a wait": fetch(0),
+		"fetch that times out": fetch(100),
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -50,13 +63,18 @@ func TestSyncTargets_a_request_syncs_the_records_acknowledged_before_it_and_no_l
 						testkit.Must(p.Append(replica.AppendRequest{Acks: 1, Lazy: true, Batch: batchtest.Parse(values(nil))}))
 					}
 				}
+				var synced sync.WaitGroup
 				for i := range int32(3) {
 					partitions = append(partitions, testkit.Must(b.node.Partition("t", i)))
-					b.faults.wrap("t", i, func(p Partition) (Partition, error) { return busyPartition{p, produce}, nil })
+					synced.Add(1)
+					partitions[i].Watch(&wakeFunc{sync.OnceFunc(synced.Done)})
+					b.faults.wrap("t", i, func(p Partition) (Partition, error) { return busyPartition{p, &synced, produce}, nil })
 				}
 				produce()
 
+				began := time.Now()
 				request(b.client)
+				expect.Equal(t, "waited for the lazy flush", time.Since(began).Milliseconds() >= replica.LazySyncMillis, false)
 				for _, p := range partitions {
 					expect.Equal(t, "log end offset", p.LogEndOffset(), 4)
 					expect.Equal(t, "high watermark", p.HighWatermark(), 1)

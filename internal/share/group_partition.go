@@ -204,9 +204,6 @@ type FetchRequest struct {
 	MaxRecords int64
 	Exact      bool
 	BatchSize  int64
-	// Acknowledged makes the read include all records that were acknowledged to producers (see replica.ReadRequest). It is
-	// unrelated to the acknowledgements of share consumers.
-	Acknowledged bool
 	// Memory, if set, admits the read. A fetch that has to wait for memory acquires nothing.
 	Memory replica.ReadMemory
 }
@@ -245,7 +242,7 @@ func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 			return Fetched{}, nil
 		}
 		r, err := p.log.Read(replica.ReadRequest{Offset: offset, MaxBytes: f.MaxBytes, AtLeastOne: f.AtLeastOne,
-			Isolation: g.Isolation, CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1, Acknowledged: f.Acknowledged,
+			Isolation: g.Isolation, CurrentLeaderEpoch: p.epoch, LastFetchedEpoch: -1,
 			Enough: upTo, Memory: f.Memory})
 		if errors.Is(err, replica.ErrRemotePending) || errors.Is(err, replica.ErrMemoryPending) {
 			return Fetched{}, nil // the fetch is woken once the records are downloaded, or once it is its turn
