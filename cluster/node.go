@@ -214,7 +214,6 @@ func New(cfg Config) *Node {
 		disk:           newDiskBudget(cfg),
 		producerIDs:    newProducerIDs(),
 		flushes:        flushQueue{changed: make(chan struct{}, 1)},
-		dirFailures:    make(chan dirFailure, len(cfg.Manager.Dirs())),
 	}
 	n.committed = n.enqueueChange
 	n.image.Store(&metadata.Image{})
