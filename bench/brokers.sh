@@ -66,7 +66,7 @@ PROPERTIES
 }
 
 configure_kafka() { # NAME=VALUE
-  compat-tests/kafka.sh tool kafka-configs --bootstrap-server "$seed" --alter --entity-type brokers --entity-default \
+  ORACLE_LOG=WARN compat-tests/kafka.sh tool kafka-configs --bootstrap-server "$seed" --alter --entity-type brokers --entity-default \
     --add-config "$1" >/dev/null
 }
 

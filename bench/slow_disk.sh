@@ -32,7 +32,7 @@ fresh() {
   stop KILL
   delay=(-delay "$2" -while "$work/data/slow")
   sync_flags=("${delay[@]}" "${@:3}")
-  use "$1" fsync slow
+  use "$1" "${durability:-fsync}" slow
 }
 
 waits() { kperf waits "${delay[@]}" -case "$@"; }
@@ -56,10 +56,16 @@ directories() {
 # election INTERVAL BEFORE AFTER takes the seconds between kbroker's checkpoints, which write the producer snapshots, and how long
 # to wait for a checkpoint before and after the segment is filled. The first one comes within 30 s, whatever the interval.
 election() {
-  local kbroker_flags=(--set=log.flush.{,start.}offset.checkpoint.interval.ms="${1}000") result
-  ORACLE_LOG=INFO fresh 3 50ms
-  [ "$broker" = kafka ] || sleep "$2"
-  kperf produce -topic kperf-waits -partitions 1 -replicas 3 -size 1000 -batch 7 -records 1000000 -inflight 50 >/dev/null
+  local kbroker_flags=(--set=log.flush.{,start.}offset.checkpoint.interval.ms="${1}000") acks=-1 result
+  if [ "$broker" = kafka ]; then # filling the segment would take minutes if each batch waited for a sync or the followers
+    acks=1
+    durability=os ORACLE_LOG=INFO fresh 3 50ms
+  else
+    fresh 3 50ms
+    sleep "$2"
+  fi
+  kperf produce -topic kperf-waits -partitions 1 -replicas 3 -size 1000 -batch 7 -records 1000000 -inflight 50 -acks "$acks" >/dev/null
+  [ "$broker" != kafka ] || use 3 fsync slow
   sleep "$3"
   for _ in $(seq 8); do # the old leader truncates only if it has a record that the new one lacks
     sync

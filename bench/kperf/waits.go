@@ -21,7 +21,7 @@ const (
 	// waitsBackoff is the time between two attempts of a client.
 	waitsBackoff = 20 * time.Millisecond
 	// waitsSamples is how often a short wait is measured.
-	waitsSamples = 5
+	waitsSamples = 3
 )
 
 // waitsRun is one case of waits.
@@ -86,6 +86,7 @@ func waits(args []string) (any, error) {
 func (r *waitsRun) newClient(more ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append(more, kgo.SeedBrokers(r.seeds...), kgo.DefaultProduceTopic(waitsTopic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(waitsBackoff),
+		kgo.RequestTimeoutOverhead(time.Minute),
 		kgo.RetryBackoffFn(func(int) time.Duration { return waitsBackoff }))...)
 }
 
