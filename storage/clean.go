@@ -483,10 +483,21 @@ func (l *Log) lastBatches() map[int64]lastBatch {
 	if len(l.producers.producers) == 0 {
 		return nil
 	}
+	highWatermark := l.HighWatermark()
 	m := make(map[int64]lastBatch, len(l.producers.producers))
 	for id, p := range l.producers.producers {
 		sent, _ := p.last()
-		m[id] = lastBatch{offset: sent.lastOffset, epoch: p.epoch}
+		m[id] = lastBatch{offset: sent.lastOffset, epoch: p.epoch, retriedFrom: p.firstSequenceFrom(highWatermark)}
 	}
 	return m
+}
+
+// firstSequenceFrom returns the base sequence of the oldest cached batch that reaches an offset, or batch.NoSequence.
+func (p *producer) firstSequenceFrom(offset int64) int32 {
+	for _, b := range p.batches {
+		if b.lastOffset >= offset {
+			return b.firstSequence()
+		}
+	}
+	return batch.NoSequence
 }

@@ -42,6 +42,9 @@ type recordFilter struct {
 type lastBatch struct {
 	offset int64
 	epoch  int16
+	// retriedFrom is the base sequence of the producer's oldest uncommitted batch, or batch.NoSequence. The batch in front
+	// of it is retained too, because a truncation would make that one the last.
+	retriedFrom int32
 }
 
 type keptRecord struct {
@@ -102,6 +105,9 @@ func (f *recordFilter) isLast(h *batch.Header) bool {
 	l, ok := f.lastBatches[h.ProducerID]
 	if !ok {
 		return false
+	}
+	if h.ProducerEpoch == l.epoch && h.BaseSequence >= 0 && isNextSequence(h.LastSequence(), l.retriedFrom) {
+		return true
 	}
 	if l.offset >= 0 {
 		return h.LastOffset() == l.offset
