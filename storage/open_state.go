@@ -77,7 +77,9 @@ func (op *opener) loadEpochs(from int64) error {
 		// truncated, and epochs that never had any records.
 		base := max(h.BaseOffset, v.start)
 		disagree := l.epochs.epochAt(base) != h.LeaderEpoch || l.epochs.epochAt(h.LastOffset()) != h.LeaderEpoch
-		if disagree && h.LastOffset() >= base && h.LeaderEpoch >= 0 {
+		// If all records are deleted, the last one's epoch still shows where this log stands among its replicas.
+		counts := h.LastOffset() >= base || (h.NextOffset() == v.leo && h.LeaderEpoch > l.epochs.latest())
+		if disagree && counts && h.LeaderEpoch >= 0 {
 			l.epochs.assign(h.LeaderEpoch, base)
 		}
 		return nil
