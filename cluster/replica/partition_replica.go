@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sort"
 
 	"github.com/kbroker/kbroker/storage"
@@ -211,8 +212,21 @@ func (p *Partition) followerDivergence(l *storage.Log, s *partitionState, v view
 		return diverging, p.guard.mayAnnounceDivergence(s, l, *diverging)
 	case p.guard.mayStartInAbandonedHistory(s, v, r):
 		return &storage.EpochEnd{Epoch: -1, EndOffset: v.start}, nil
+	case p.mayDivergeInDeleted(l, s, v, r):
+		return &storage.EpochEnd{Epoch: r.LastFetchedEpoch, EndOffset: r.Offset - r.Unconfirmed}, nil
 	}
 	return nil, nil //nolint:nilnil // the logs have not diverged
+}
+
+// mayDivergeInDeleted reports whether a follower ends at the log start offset, with unconfirmed records whose epoch
+// this log has forgotten. If they have diverged, the follower would keep their producers and transactions, and might
+// end within this log's first batch. Without them, it is out of range, and restarts at the log start offset.
+func (p *Partition) mayDivergeInDeleted(l *storage.Log, s *partitionState, v view, r ReplicaRead) bool {
+	if r.Unconfirmed <= 0 || r.Offset != v.start || l.EpochOf(v.start) == r.LastFetchedEpoch {
+		return false
+	}
+	hasAllCommitted := slices.Contains(slices.Concat(s.info.ISR, s.info.ELR, s.info.LastKnownELR), r.ReplicaID)
+	return !hasAllCommitted && !p.hasFetched(r.ReplicaID)
 }
 
 // recordFollowerPosition passes a valid fetch to the leader state machine, and collects in w what that makes due. mu is

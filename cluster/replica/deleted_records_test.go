@@ -1,0 +1,43 @@
+package replica_test
+
+import (
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+)
+
+func TestReadAsReplica_a_follower_truncates_unconfirmed_records_whose_epoch_the_leader_has_deleted(t *testing.T) {
+	for name, c := range map[string]struct {
+		unconfirmed                 int64
+		epoch                       int32
+		inISR, eligible, hasFetched bool
+		want                        *storage.EpochEnd
+	}{
+		"its tail may have diverged":        {unconfirmed: 3, want: &storage.EpochEnd{EndOffset: 2}},
+		"all its records are committed":     {},
+		"its epoch continues on the leader": {unconfirmed: 3, epoch: 1},
+		"it is in sync":                     {unconfirmed: 3, inISR: true},
+		"it is eligible":                    {unconfirmed: 3, eligible: true},
+		"the leader has accepted its log":   {unconfirmed: 3, hasFetched: true},
+	} {
+		n := newNode(t).create(2, 1, 2, 3)
+		n.elect(2)
+		testkit.Check(t, n.p.Replicated(1, stored(0, 0, 0, 1, 1, 1, 1, 1), 7, 5))
+		if c.eligible {
+			n.info.ELR = []int32{3}
+		}
+		if !c.inISR {
+			n.setISR(1, 2)
+		}
+		n.elect(1)
+		if c.hasFetched {
+			n.fetch(3, 5)
+		}
+
+		r := n.replicaRead(3, 5)
+		r.LastFetchedEpoch, r.Unconfirmed = c.epoch, c.unconfirmed
+		expect.Equal(t, "the diverging epoch if "+name, testkit.Must(released(n.p.ReadAsReplica(r))).Diverging, c.want)
+	}
+}
