@@ -138,6 +138,7 @@ func (f *Fetcher) reconcileRange(now int64, p *followedPartition, work []Work) [
 	switch {
 	case p.leaderStart > p.at.offset:
 		w.kind, w.startAt = fetchedStartAt, p.leaderStart
+		w.logStart = p.leaderStart
 	case p.leaderEnd < p.at.logStart:
 		w.kind, w.startAt = fetchedStartAt, p.leaderEnd
 	case p.leaderEnd < p.at.offset:

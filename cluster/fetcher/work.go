@@ -112,6 +112,9 @@ func (w *Work) Apply(p *replica.Partition) error {
 	case fetchedDiverging:
 		return p.Diverged(w.leaderEpoch, w.diverging)
 	case fetchedStartAt:
+		if w.startAt == w.logStart {
+			return p.SkipDeleted(w.leaderEpoch, w.logStart)
+		}
 		return p.StartAt(w.leaderEpoch, w.startAt)
 	case fetchedCorruptEpoch:
 		return p.TruncateCorruptEpochs(w.leaderEpoch)

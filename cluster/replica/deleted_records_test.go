@@ -41,3 +41,27 @@ func TestReadAsReplica_a_follower_truncates_unconfirmed_records_whose_epoch_the_
 		expect.Equal(t, "the diverging epoch if "+name, testkit.Must(released(n.p.ReadAsReplica(r))).Diverging, c.want)
 	}
 }
+
+func TestSkipDeleted_is_no_damage_if_the_next_leader_starts_earlier(t *testing.T) {
+	n := newNode(t).create(2, 1, 2, 3)
+	testkit.Check(t, n.p.SkipDeleted(0, 5))
+	n.elect(3)
+	testkit.Check(t, n.p.Replicated(1, stored(5, 0), 6, 2))
+	expect.Equal(t, "whether the log needs a repair", n.p.OpenedLog().Integrity().NeedsRepair(), false)
+	n.wantOffsets(5, 6, 6)
+}
+
+func TestSkipDeleted_within_a_batch_is_no_damage_either(t *testing.T) {
+	n := newNode(t).create(2, 1, 2, 3)
+	testkit.Check(t, n.p.SkipDeleted(0, 5))
+	n.elect(3)
+	testkit.Check(t, n.p.Replicated(1, storedBatch(records(1, 1), 4, 0), 6, 2))
+	expect.Equal(t, "whether the log needs a repair", n.p.OpenedLog().Integrity().NeedsRepair(), false)
+	n.wantOffsets(4, 6, 6)
+}
+
+func TestSkipDeleted_does_not_trust_the_local_start_of_a_tiered_leader(t *testing.T) {
+	n := newTieredNode(t, 2)
+	testkit.Check(t, n.p.SkipDeleted(n.info.LeaderEpoch, 5))
+	expect.Equal(t, "doubtful offsets", n.p.DoubtfulOffsets(), storage.OffsetRange{End: 5})
+}

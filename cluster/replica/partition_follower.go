@@ -133,7 +133,7 @@ func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 	}
 
 	if p.markers.missesMarker(p.OpenedLog(), leaderEpoch, f) {
-		return p.resetAsFollower(leaderEpoch, f.LogStart) // copy the log again
+		return p.resetAsFollower(leaderEpoch, f.LogStart, leadersStart) // copy the log again
 	}
 	return nil
 }
@@ -183,6 +183,9 @@ func (p *Partition) resetToBatchStart(l *storage.Log, records []byte, leaderStar
 	}
 
 	p.lowerHighWatermark(l, first.BaseOffset, w)
+	if l.StartVerified() && first.BaseOffset <= l.LogStartOffset() && !p.mayBeTiered(l) {
+		return l.Reset(first.BaseOffset)
+	}
 	return l.ResetAsFollower(first.BaseOffset)
 }
 

@@ -66,5 +66,5 @@ func (p *Partition) DiscardOutdated(leaderEpoch int32, leaderStart int64) error 
 	if !unfinishedCopy && len(p.state.Load().info.ISR) < 2 && p.host.KeepOutdated != nil {
 		p.host.KeepOutdated(l)
 	}
-	return p.resetAsFollower(leaderEpoch, leaderStart)
+	return p.resetAsFollower(leaderEpoch, leaderStart, leadersStart)
 }

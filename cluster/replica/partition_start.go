@@ -27,6 +27,11 @@ func (s *partitionState) compareStartWithLeader(l *storage.Log, other int64) err
 	return l.CompareStart(other)
 }
 
+// mayBeTiered reports whether a leader's local log may start behind records that weren't deleted.
+func (p *Partition) mayBeTiered(l *storage.Log) bool {
+	return p.RemoteLog() != nil || l.Config().Tiering.Enabled
+}
+
 // DoubtfulOffsets returns the offsets in front of a tiered partition's local log that the replica may have lost, and
 // that aren't in tiered storage.
 func (p *Partition) DoubtfulOffsets() storage.OffsetRange {

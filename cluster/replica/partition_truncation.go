@@ -118,20 +118,43 @@ func (p *Partition) hasFetched(follower int32) bool {
 	return m != nil && m.end >= 0
 }
 
-// StartAt drops the whole log and restarts it at offset, the start or end of the leader's log. Errors are those of
-// Diverged.
+// StartAt drops the whole log and restarts it at offset, although the leader may have earlier records. Errors are
+// those of Diverged.
 func (p *Partition) StartAt(leaderEpoch int32, offset int64) error {
 	if err := p.PrepareTruncation(leaderEpoch, offset); err != nil {
 		return err
 	}
-	return p.resetAsFollower(leaderEpoch, offset)
+	return p.resetAsFollower(leaderEpoch, offset, unexplainedStart)
 }
 
-func (p *Partition) resetAsFollower(leaderEpoch int32, offset int64) error {
+// SkipDeleted is StartAt for the leader's log start offset.
+func (p *Partition) SkipDeleted(leaderEpoch int32, leaderStart int64) error {
+	if err := p.PrepareTruncation(leaderEpoch, leaderStart); err != nil {
+		return err
+	}
+	return p.resetAsFollower(leaderEpoch, leaderStart, leadersStart)
+}
+
+// startKind says why a follower's log restarts at an offset.
+type startKind int8
+
+const (
+	// unexplainedStart stays unverified until it is compared with another replica's.
+	unexplainedStart startKind = iota
+	// leadersStart is a leader's log start offset. It counts as a deletion, as it does in followLogStart, even if the next
+	// leader hasn't learned of it.
+	leadersStart
+)
+
+func (p *Partition) resetAsFollower(leaderEpoch int32, offset int64, kind startKind) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
 		p.lowerHighWatermark(l, min(offset, l.LogStartOffset()), &w)
-		if err := l.ResetAsFollower(offset); err != nil {
+		reset := l.ResetAsFollower
+		if kind == leadersStart && !p.mayBeTiered(l) {
+			reset = l.Reset
+		}
+		if err := reset(offset); err != nil {
 			return err
 		}
 		p.setFollowerHighWatermark(l, offset, &w)
