@@ -65,3 +65,17 @@ func TestSkipDeleted_does_not_trust_the_local_start_of_a_tiered_leader(t *testin
 	testkit.Check(t, n.p.SkipDeleted(n.info.LeaderEpoch, 5))
 	expect.Equal(t, "doubtful offsets", n.p.DoubtfulOffsets(), storage.OffsetRange{End: 5})
 }
+
+func TestDiverged_keeps_no_copy_of_a_crashed_tail_that_a_deletion_has_reached(t *testing.T) {
+	for leaderEnd, want := range map[int64]bool{3: false, 2: true} {
+		n, kept := newFollower(t), false
+		testkit.Check(t, n.p.OpenedLog().AdvanceLogStart(3))
+		n.host.KeepTruncated = func(*storage.Log, int64) { kept = true }
+		n.host.Recover(1)
+		n.create(2, 1, 2).elect(2)
+		testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: -1, EndOffset: leaderEnd}))
+		if kept != want {
+			t.Errorf("a copy is kept if the logs diverge at %d and the log starts at 3: got %v, want %v", leaderEnd, kept, want)
+		}
+	}
+}

@@ -39,6 +39,7 @@ func (f *foundLog) mayServe() bool { return f.end == 0 || f.highWatermarkReached
 func (f *foundLog) cutsUnexplained(l *storage.Log, end int64) bool {
 	start := l.LogStartOffset()
 	asCheckpointed := f.end == f.checkpointedEnd
-	tailOfCrash := f.afterCrash && end > start
+	sharesPrefix := end > 0 && end >= start // even if it has been deleted
+	tailOfCrash := f.afterCrash && sharesPrefix
 	return max(end, start) < min(f.end, l.LogEndOffset()) && !asCheckpointed && !tailOfCrash
 }
