@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/expect"
@@ -77,5 +78,19 @@ func TestDiverged_keeps_no_copy_of_a_crashed_tail_that_a_deletion_has_reached(t 
 		if kept != want {
 			t.Errorf("a copy is kept if the logs diverge at %d and the log starts at 3: got %v, want %v", leaderEnd, kept, want)
 		}
+	}
+}
+
+func TestReadAsReplica_an_eligible_follower_keeps_its_end_although_it_has_deleted_more_than_its_leader(t *testing.T) {
+	n := newNode(t).create(1, 1, 2, 3)
+	n.view.Unclean = new(int32(0))
+	n.info.ELR = []int32{2}
+	n.setISR(1)
+	n.append(1, 5)
+	for follower, want := range map[int32]*storage.EpochEnd{2: nil, 3: {Epoch: -1}} {
+		r := n.replicaRead(follower, 5)
+		r.LogStart = 5
+		result := testkit.Must(released(n.p.ReadAsReplica(r)))
+		expect.Equal(t, fmt.Sprint("the diverging epoch for broker ", follower), result.Diverging, want)
 	}
 }

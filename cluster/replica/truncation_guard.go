@@ -122,6 +122,10 @@ func (g *truncationGuard) mayAnnounceDivergence(s *partitionState, l *storage.Lo
 // mayStartInAbandonedHistory reports whether a follower may have deleted offsets that an unclean election has since
 // given to other records. If its log is empty, no leader epoch shows that.
 func (g *truncationGuard) mayStartInAbandonedHistory(s *partitionState, v view, r ReplicaRead) bool {
-	return r.Offset == r.LogStart && r.LogStart > v.start && !slices.Contains(s.info.ISR, r.ReplicaID) &&
-		s.remote() == nil && g.host.Metadata.UncleanEpoch(g.key.topic, g.key.partition) >= 0
+	if r.Offset != r.LogStart || r.LogStart <= v.start || s.remote() != nil {
+		return false
+	}
+	// Such a replica has been in sync since the election. It can lead at any time, so it must keep its log end offset.
+	eligible := slices.Contains(s.info.ISR, r.ReplicaID) || slices.Contains(s.info.ELR, r.ReplicaID)
+	return !eligible && g.host.Metadata.UncleanEpoch(g.key.topic, g.key.partition) >= 0
 }
