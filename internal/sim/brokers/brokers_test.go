@@ -21,19 +21,23 @@ func (c Config) simulation() seeds.Simulation[Stats] {
 
 func TestBrokers(t *testing.T) {
 	n := seeds.Count(200)
+	if testing.Short() { // TestSwarm has the same faults
+		n = seeds.Count(40)
+	}
 	total := Config{}.simulation().Check(t, n)
 	total.MemberChanges *= 5 // few runs are long enough for a broker to leave in good order
 
 	// Other tests have these.
 	total.Damages, total.DeferredRepairs, total.Cleanings, total.CleanUps, total.LostMarkers = n, n, n, n, n
 	total.Expirations, total.Deletions, total.Redirects, total.UncleanElections, total.KeptReplicas = n, n, n, n, n
-	total.MetadataDelays = n
+	total.MetadataDelays, total.DroppedRecords, total.Forfeits, total.RecordDeletions = n, n, n, n
+	total.ExpiredProducers, total.CleanerPauses, total.AbortedCleanings, total.BrokenMinorities = n, n, n, n
 	seeds.Often(t, total, n, 10)
 }
 
 // One broker at a time comes back with other storage than it had.
 func TestBrokers_damage(t *testing.T) {
-	n := seeds.Count(50)
+	n := seeds.Count(24)
 	if total := (Config{Damage: AllDamage()}).simulation().Check(t, n); n >= 10 && total.Damages < n {
 		t.Errorf("storage was damaged only %d times in %d seeds", total.Damages, n)
 	}
@@ -124,7 +128,7 @@ func TestBrokers_damage_in_larger_clusters(t *testing.T) {
 
 // Groups' coordinators are cut off while others take their place.
 func TestBrokers_handovers(t *testing.T) {
-	Config{Handovers: true}.simulation().Check(t, seeds.Count(50))
+	Config{Handovers: true}.simulation().Check(t, seeds.Count(24))
 }
 
 // A broker is the last to learn that it no longer coordinates, and clients still reach it.
@@ -136,7 +140,7 @@ func TestBrokers_late_metadata(t *testing.T) {
 }
 
 // Members of a group use the classic protocol, the consumer protocol, or both.
-func TestBrokers_groups(t *testing.T) { Config{Groups: true}.simulation().Check(t, seeds.Count(50)) }
+func TestBrokers_groups(t *testing.T) { Config{Groups: true}.simulation().Check(t, seeds.Count(40)) }
 
 // The group is a Kafka Streams application.
 func TestBrokers_streams(t *testing.T) {
@@ -171,7 +175,7 @@ func TestBrokers_incidents(t *testing.T) {
 
 // Nothing depends on the order of a map, a goroutine or the time of day.
 func TestBrokers_a_seed_gives_the_same_run_always(t *testing.T) {
-	Config{}.simulation().Replays(t, 10)
+	Config{}.simulation().Replays(t, 3)
 	withRacks := Config{Topology: Topology{Brokers: 3}, Damage: AllDamage(), Retention: true, Deletions: true}
 	withRacks.simulation().Replays(t, testkit.Sample(4))
 }

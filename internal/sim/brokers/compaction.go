@@ -39,7 +39,7 @@ func (w *world) interruptCopy(l *life) {
 // changeCleanupPolicy switches the cluster's default between compaction and deletion.
 func (w *world) changeCleanupPolicy(l *life) {
 	const key = "log.cleanup.policy"
-	policy := "compact"
+	policy := w.compactPolicy()
 	if l.img.Layers(w.static, l.n.id, "").Effective(config.Broker, key) == policy {
 		policy = "delete"
 	}
@@ -52,35 +52,18 @@ func (w *world) changeCleanupPolicy(l *life) {
 // compactionSettings returns the broker settings of Config.Compaction.
 func (w *world) compactionSettings() []config.Setting {
 	return []config.Setting{
-		{Name: "log.cleanup.policy", Value: "compact"},
+		{Name: "log.cleanup.policy", Value: w.compactPolicy()},
 		{Name: "log.cleaner.min.cleanable.ratio", Value: "0"},
 		{Name: "log.cleaner.delete.retention.ms", Value: fmt.Sprint(w.Rand.Int64N(3000))},
 	}
 }
 
-// clean stands in for the node's cleaner.
-func (l *life) clean(r *hostedReplica) {
-	w := l.w
-	if !w.cfg.Compaction || !w.Chance(0.2) || !l.leased || l.img.Index < w.latestImage().Index {
-		return
+// compactPolicy returns the cleanup.policy of compacted topics.
+func (w *world) compactPolicy() string {
+	if w.cfg.trims() {
+		return "compact,delete"
 	}
-	log := r.p.Cleanable()
-	if log == nil {
-		return
-	}
-	cfg := log.Config()
-	if state, err := log.CleanState(l.n.wall()); err != nil || !state.Due(&cfg) || !l.confirm(r) {
-		return
-	}
-	result, err := log.Clean(storage.CleanRequest{NowMillis: l.n.wall(), Keys: storage.NewOffsetMap(1<<16, 0.9),
-		KeepDeletions: r.p.KeepsDeletions()})
-	w.Note("node %d compacts %v up to %d, deletions below %d: %v", l.n.id, r.tp, result.CleanedTo,
-		log.DeletionsRemovedBelow(), err)
-	if err != nil {
-		l.alarm("can't compact %v: %v", r.tp, err)
-	} else if result.RecordsKept < result.RecordsRead {
-		w.stats.Cleanings++
-	}
+	return "compact"
 }
 
 // confirm compares the records that a replica had at startup with the others', and reports whether it may be compacted.
@@ -101,8 +84,10 @@ func (l *life) confirm(r *hostedReplica) bool {
 }
 
 // trackCopy is called when a leader sends records to a follower.
-func (w *world) trackCopy(leader *replica.Partition, read replica.ReplicaRead) {
-	r := w.replicaOn(read.ReplicaID, leader.Name())
+func (l *life) trackCopy(leader *replica.Partition, read replica.ReplicaRead) {
+	tp, follower := leader.Name(), l.w.nodes[read.ReplicaID-1]
+	follower.supersededUpTo[tp] = max(follower.supersededUpTo[tp], l.n.supersededUpTo[tp])
+	r := l.w.replicaOn(read.ReplicaID, tp)
 	if r == nil {
 		return
 	}
@@ -140,4 +125,11 @@ func (l *life) forgetGapBelowHighWatermark(tp storage.TopicPartition) {
 		}
 		r.highWatermark--
 	}
+}
+
+// mayLackEpochAt reports whether compaction may have hidden the leader epoch of an offset from the leader. As in Kafka,
+// a follower then truncates that epoch's records, even if they are committed, and fetches what is left of them.
+func (k *link) mayLackEpochAt(r *hostedReplica, offset int64) bool {
+	leader := k.l.w.counterpart(k.leader, r)
+	return k.l.w.cfg.Compaction && (leader == nil || leader.log() == nil || leader.log().KnownCompactedBelow() > offset)
 }

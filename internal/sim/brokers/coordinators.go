@@ -51,7 +51,10 @@ func (l *life) coordinate(logger *slog.Logger) {
 		t.groups.SetReadBarrier(l.awaitLatestMetadata)
 	}
 	t.local = &txncoord.LocalMarkers{
-		Partition:    func(tp storage.TopicPartition) (txncoord.MarkerPartition, error) { return l.hosted(tp) },
+		Partition: func(tp storage.TopicPartition) (txncoord.MarkerPartition, error) {
+			p, err := l.hosted(tp)
+			return markedPartition{p, l.w}, err
+		},
 		OffsetsTopic: groupcoord.OffsetsTopic, EndTransaction: t.groups.EndTransaction, WallMillis: l.n.wall,
 	}
 	t.Service = txncoord.New(txncoord.DefaultConfig(), logger, txncoord.Deps{

@@ -61,10 +61,26 @@ func (l *life) copyDisk() {
 	n.copies = append(n.copies, diskCopy{fs: n.fs.Clone(), brokerEpoch: l.ownEpoch})
 }
 
+func (w *world) mayDamage(l *life) bool {
+	anotherDamaged := w.damaged != nil && w.damaged != l.n
+	return !l.n.controllerOnly && l.ownEpoch != 0 && !anotherDamaged && w.Now >= 4*events.Second
+}
+
+// loseUnsynced takes a broker's power. Without fsync durability, that counts as damage.
+func (w *world) loseUnsynced(l *life) {
+	if !w.mayDamage(l) {
+		return
+	}
+	if !w.fsync {
+		w.damaged, l.n.unclean = l.n, true
+		w.stats.Damages++
+	}
+	l.Die(true)
+}
+
 // damage stops or kills some nodes, and has the disk of l's node damaged before it starts again.
 func (w *world) damage(l *life, down []*node) {
-	anotherDamaged := w.damaged != nil && w.damaged != l.n
-	if l.n.controllerOnly || l.ownEpoch == 0 || anotherDamaged || w.Now < 4*events.Second {
+	if !w.mayDamage(l) {
 		return
 	}
 	w.damaged, l.n.damageDue = l.n, true
@@ -110,8 +126,14 @@ func (n *node) applyDamage() (rejoin bool) {
 	w := n.w
 	n.damageDue = false
 	d := diskDamage{w: w, n: n}
-	for range 1 + w.Rand.IntN(2) {
-		d.applyOne()
+	if tp := n.losesLog; tp != nil {
+		w.Note("-- node %d comes back without the segments of %v", n.id, tp)
+		d.removeSegments(d.segments(path.Join(dataDir, tp.String())), w.Chance(0.5))
+		n.losesLog = nil
+	} else {
+		for range 1 + w.Rand.IntN(2) {
+			d.applyOne()
+		}
 	}
 	n.fs = settledCopy(n.fs)
 	w.stats.Damages++

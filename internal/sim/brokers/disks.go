@@ -36,6 +36,9 @@ func (w *world) slowDisk(n *node, fsyncTime, duration int64) {
 }
 
 func (w *world) hangDisk(n *node, duration int64) {
+	if n.broken == hanging {
+		return
+	}
 	w.stats.HangingDisks++
 	if n.disk.hangsUntil <= w.Now {
 		n.disk.hangsFrom = w.Now

@@ -53,13 +53,38 @@
 // or that no running broker is fenced or leaves an ISR. Slow truncations and long outages of the quorum occur only as
 // incidents.
 //
+// # Swarm
+//
+// With Config.Swarm, the seed switches the faults and most of the features above on or off, and draws their weights and
+// the sizes. All clients work until the faults end. These occur only there:
+//   - DeleteRecords, writes with acks=1, and offsets in transactions with the consumer protocol
+//   - producers that keep five batches in flight across leader changes, fall quiet, expire, return and restart
+//   - unclean elections of the log and the table, but not of the coordinators' topics (see permittedLoss)
+//   - power failures without fsync durability, which count as damage to one broker
+//   - a minority that stays broken after the other faults have ended
+//   - kills and damage right after a deletion or a truncation, and ISR changes that arrive late or twice
+//   - appends, reads and truncations within a compaction; those within a sync are tested in package storage
+//
 // # Invariants
 //
 // Only the simulation can see these:
 //   - Only one leader appends in an epoch, and only one node is the controller in a term.
 //   - A high watermark never decreases within one process, unless a follower has missed deletions and copies its log
-//     again, or a truncation removes a gap below it.
+//     again, or a truncation removes offsets that were compacted or deleted.
 //   - What was once below a high watermark never changes. When it is committed, every member of the ISR has it.
+//   - With fsync durability, the leader and its in-sync followers have synced what it commits.
+//   - The undamaged members of the ISR and the ELR reach the committed end, if their current process is registered. An
+//     unclean election resets that end.
+//   - Undamaged replicas that end there agree on the open transactions, and on each producer's epoch and last sequence,
+//     unless its last batch has expired or was deleted.
+//   - Compaction removes no key's latest record, no marker whose records remain, and no marker or latest tombstone
+//     before its horizon on that broker's clock.
+//   - A batch is out of sequence only if its predecessor has expired, or was deleted or dropped by an unclean election,
+//     if it is the retry of a committed batch in a compacted log, or on a replaced leader (with Config.Swarm).
+//   - A leader that replaces a lost marker commits no aborted transaction (with Config.Swarm).
+//   - A damaged replica accepts the batches of the intact in-sync ones.
+//   - While a minority stays broken, a partition progresses if it has an electable leader and min.insync.replicas
+//     healthy replicas.
 //   - Clients get no UNKNOWN_SERVER_ERROR from the controller.
 //   - A client that nobody has replaced and that misses no timeout gets no fatal error (with Config.LateMetadata).
 //   - After the last fault, the cluster recovers completely: each partition accepts records, consumers reach its end,

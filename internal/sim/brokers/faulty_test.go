@@ -33,7 +33,7 @@ func TestBrokers_finds_what_is_broken_on_purpose(t *testing.T) {
 			Faulty{IgnoreOlderSnapshots: true}, 11, []string{"Progress"}},
 		{"a group's last coordinator doesn't ask whether there is another one", Faulty{OldOffsets: true}, 7,
 			[]string{"Commit register", "EOS copy"}},
-		{"followers tell of what they haven't synced", Faulty{AckBeforeFollowerSync: true}, 725,
+		{"followers tell of what they haven't synced", Faulty{AckBeforeFollowerSync: true}, 5,
 			[]string{"Lost write", "One value", "In sync", "Durable"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -57,9 +57,9 @@ func TestBrokers_finds_the_losses_that_damaged_storage_causes(t *testing.T) {
 	}{
 		{"a leader that has lost its tail serves followers before it registers", LostTails,
 			Faulty{ServeUnregistered: true, TruncateCommitted: true}, 40, lost},
-		{"a replica whose directory is missing is believed", MissingPartitions, believed, 1, lost},
-		{"an older copy is believed", OlderDisk, believed, 14, lost},
-		{"a missing segment isn't noticed", MissingSegments, Faulty{NoManifests: true}, 5, append(lost, "In sync")},
+		{"a replica whose directory is missing is believed", MissingPartitions, believed, 2, lost},
+		{"an older copy is believed", OlderDisk, believed, 1, lost},
+		{"a missing segment isn't noticed", MissingSegments, Faulty{NoManifests: true}, 2, append(lost, "In sync")},
 		{"a replica with a hole stays the leader", MissingSegments, Faulty{HideHoles: true}, 2, []string{"Progress"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -89,7 +89,7 @@ func TestBrokers_finds_the_cause_of_each_incident(t *testing.T) {
 		{"heartbeats wait for the metadata log", Config{Topology: three, Incident: BriefStall},
 			Faulty{BlockingMetadataIO: true}, 1, "Stable"},
 		{"elections wait for a slow metadata log", Config{Topology: three, Incident: SlowElection},
-			Faulty{BlockingMetadataIO: true}, 39, "Available"},
+			Faulty{BlockingMetadataIO: true}, 62, "Available"},
 		{"a follower that is busy receiving counts as unreachable", Config{Topology: three, Incident: NarrowLinks},
 			Faulty{NoProbes: true}, 1, "Stable"},
 		{"the session does not back off", Config{Topology: seven, Incident: Starvation},
@@ -106,7 +106,7 @@ func TestBrokers_finds_the_cause_of_each_incident(t *testing.T) {
 		{"a follower applies retention by its own clock", Config{Retention: true}, Faulty{FollowersExpire: true}, 1,
 			"Evidence"},
 		{"a deleted topic's logs stay", Config{Deletions: true}, Faulty{IgnoreDeletions: true}, 1, "Removed"},
-		{"a moved replica is always deleted", Config{UncleanElections: true}, Faulty{DeleteMovedReplicas: true}, 2,
+		{"a moved replica is always deleted", Config{UncleanElections: true}, Faulty{DeleteMovedReplicas: true}, 1,
 			"Evidence"},
 		{"consumers are sent to a follower's gap", Config{Topology: three, Damage: []DamageKind{RemovedLogs}},
 			Faulty{IgnoreFollowerGaps: true}, 1, "Progress"},

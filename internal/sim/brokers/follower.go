@@ -1,6 +1,7 @@
 package brokers
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -41,8 +42,8 @@ func (l *life) follow(p *replica.Partition) {
 	if at, ok := p.Following(); ok && at.Leader >= 0 && at.Leader != l.n.id && l.fetchers[at.Leader] == nil {
 		k := &link{l: l, leader: at.Leader, partitions: map[fetcher.Key]*replica.Partition{}, syncing: map[fetcher.Key]bool{}}
 		k.f = fetcher.New(fetcher.Config{
-			Self: l.n.id, Leader: at.Leader, MaxWaitMillis: fetchWaitMillis, MinBytes: 1, MaxBytes: 4096, ResponseMaxBytes: 8192,
-			BackoffMillis: 100, BrokerEpoch: l.brokerEpoch,
+			Self: l.n.id, Leader: at.Leader, MaxWaitMillis: fetchWaitMillis, MinBytes: 1, ResponseMaxBytes: 8192,
+			MaxBytes: int32(cmp.Or(l.w.cfg.swarm.fetchBytes, 4096)), BackoffMillis: 100, BrokerEpoch: l.brokerEpoch,
 		})
 		l.fetchers[at.Leader] = k
 		l.Later(l.w.Delay(), "connect", k.connect)
@@ -226,6 +227,9 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 	}
 	err := w.Apply(p)
 	k.l.w.trackRestart(p, end)
+	if r := k.l.replicas[p.Name()]; r != nil && r.p == p {
+		k.trackWork(r, w, end, err)
+	}
 	if w.Outdated() {
 		k.checkRestartedCopy(p.Name())
 	}
@@ -238,6 +242,31 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 		k.report(&done, p, err)
 		k.pump()
 	})
+}
+
+// trackWork records what applied work has done to a replica that ended at the given offset.
+func (k *link) trackWork(r *hostedReplica, w *fetcher.Work, endBefore int64, err error) {
+	l, end := k.l, r.p.LogEndOffset()
+	r.inherited = r.p.HighWatermark()
+	missesMarker := !w.Truncates() && end < endBefore && l.w.deletionsRemovedBelow[r.key] > 0
+	if missesMarker {
+		r.highWatermark, r.copiedCleaned = 0, 0
+	}
+	if _, diverges := w.Diverging(); diverges && k.mayLackEpochAt(r, end) {
+		r.highWatermark = min(r.highWatermark, end)
+	}
+	if w.Truncates() || end < endBefore {
+		l.w.Note("node %d truncates %v from %d to %d: %v", l.n.id, r.tp, endBefore, end, err)
+		r.truncations++
+		if r.log() != nil && r.log().LogStartOffset() == end {
+			delete(l.n.supersededUpTo, r.tp)
+		}
+		l.w.failSoon(l)
+		r.producersChecked = 0
+		l.w.checkEligibleReplicas(r.tp)
+	} else if err == nil {
+		l.n.agreed[r.tp] = r.epoch
+	}
 }
 
 func (k *link) report(w *fetcher.Work, p *replica.Partition, err error) {

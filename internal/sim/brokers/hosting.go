@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 )
@@ -25,6 +26,11 @@ type hostedReplica struct {
 	// epoch is the leader epoch that was last applied to the replica.
 	epoch         int32
 	highWatermark int64
+	// polled is the high watermark after the last event. inherited is the one after the last fetch or metadata change.
+	polled, inherited int64
+	// producersChecked is the log end offset at which its producers were last compared.
+	producersChecked int64
+	truncations      int
 	// verified is set once the scrubber has read the whole log.
 	verified bool
 	// copiedCleaned is how far all logs were compacted from which this process has copied the replica from its start.
@@ -34,8 +40,11 @@ type hostedReplica struct {
 // log returns the replica's log, or nil while it isn't open.
 func (r *hostedReplica) log() *storage.Log { return r.p.OpenedLog() }
 
-func (l *life) sorted() []*hostedReplica {
-	return slices.SortedFunc(maps.Values(l.replicas), func(a, b *hostedReplica) int { return a.tp.Compare(b.tp) })
+// sorted returns the replicas in a fixed order. The caller must not change the slice.
+func (l *life) sorted() []*hostedReplica { return l.inOrder }
+
+func (l *life) sortReplicas() {
+	l.inOrder = slices.SortedFunc(maps.Values(l.replicas), func(a, b *hostedReplica) int { return a.tp.Compare(b.tp) })
 }
 
 // replicaOn returns a running broker's replica, or nil.
@@ -80,7 +89,7 @@ func (l *life) host(logger *slog.Logger) {
 	keepTruncated := host.KeepTruncated
 	host.KeepTruncated = func(log *storage.Log, from int64) {
 		// After a crash, a log without any committed record looks like a directory that was put back.
-		looksPutBack := l.crashed && from <= log.LogStartOffset()
+		looksPutBack := l.crashed && from == 0
 		// If the only in-sync replica has restarted and was elected alone, nobody knows whether its disk was rolled back.
 		uncompared := l.img.UncomparedEpochs(log.TopicID(), log.Partition().Partition).Contains(log.EpochOf(from))
 		l.expectAlarmIf(looksPutBack || uncompared, func() { keepTruncated(log, from) })
@@ -107,6 +116,10 @@ func (l *life) openLogs(partitions []*replica.Partition) {
 // openAll opens the logs that no request has needed yet, once the broker has registered.
 func (l *life) openAll() {
 	l.openLogs(slices.Collect(l.eachPartition))
+	l.followAll()
+}
+
+func (l *life) followAll() {
 	for _, r := range l.sorted() {
 		l.follow(r.p)
 	}
@@ -120,6 +133,7 @@ func (l *life) replayDeletion(topic metadata.TopicID) {
 
 // loadImage applies the first image of the process.
 func (l *life) loadImage(d metadata.Delta, img *metadata.Image) {
+	l.w.observe(img)
 	l.img = img
 	l.reporter = replica.NewReporter(l.n.id, replica.ReadShutdownRecord(l.n.fs, dataDir), l.brokerEpoch())
 	// A replica may have moved, or a snapshot may hide its deletion. If in doubt, the broker warns of a stray directory.
@@ -135,6 +149,14 @@ func (l *life) loadImage(d metadata.Delta, img *metadata.Image) {
 // applyChange applies a later change of the metadata.
 func (l *life) applyChange(d metadata.Delta, img *metadata.Image) {
 	l.w.checkStability(d, l.img, img)
+	l.w.observe(img)
+	for _, r := range l.sorted() {
+		r.inherited = r.p.HighWatermark()
+		t := img.TopicByID(r.p.TopicID())
+		if t == nil || !slices.Contains(t.Partitions[r.tp.Partition].Replicas, l.n.id) {
+			l.awaitCleaning(r)
+		}
+	}
 	l.img = img
 	if l.w.cfg.Faulty.TruncateToHighWatermark {
 		l.truncateToHighWatermarks(d)
@@ -205,6 +227,10 @@ func (l *life) trackReplicas(d metadata.Delta) {
 		}
 		r.epoch = c.New.LeaderEpoch
 	}
+	l.sortReplicas()
+	for _, r := range l.sorted() {
+		l.measureLoss(r)
+	}
 }
 
 // notify tells the other parts of the broker about a change that the partitions reflect. notifyServer is the handlers'
@@ -227,8 +253,10 @@ func (l *life) notify(d metadata.Delta, notifyServer func()) {
 
 	l.coordinators.follow(d)
 	notifyServer()
-	for _, r := range l.sorted() {
-		l.follow(r.p)
+	if l.w.cfg.swarm.lateFetchers {
+		l.Later(l.w.Between(0, 300*events.Millisecond), "follow", l.followAll)
+	} else {
+		l.followAll()
 	}
 
 	waiting := l.waiting

@@ -94,8 +94,8 @@ func (w *world) await(what string, condition func() bool, then func()) {
 }
 
 // startProducer starts a producer that writes two batches to a partition.
-func (w *world) startProducer(tp storage.TopicPartition) {
-	w.Spawn(fmt.Sprintf("producer-%d", len(w.Tasks)), func(t *clients.Task) {
+func (w *world) startProducer(tp storage.TopicPartition) *clients.Task {
+	return w.Spawn(fmt.Sprintf("producer-%d", len(w.Tasks)), func(t *clients.Task) {
 		clients.IdempotentProducer(t, []storage.TopicPartition{tp}, 2)
 	})
 }

@@ -20,7 +20,11 @@ import (
 // leader's high watermark are the same on all in-sync replicas, and never change.
 func (l *life) checkReplica(r *hostedReplica) {
 	w := l.w
-	if l.Dead || r.p.Stopped() || r.log() == nil || r.log().Err() != nil || l.n == w.damaged {
+	if l.Dead || r.p.Stopped() || r.log() == nil || r.log().Err() != nil {
+		return
+	}
+	l.measureLoss(r)
+	if l.n == w.damaged || !l.inCurrentHistory(r) {
 		return
 	}
 	damaged := r.log().Integrity().Damaged()
@@ -33,7 +37,8 @@ func (l *life) checkReplica(r *hostedReplica) {
 	}
 	l.checkLogStart(r)
 	_, highWatermark, _ := r.p.Offsets()
-	if highWatermark < r.highWatermark {
+	// An empty log that starts within a batch goes back to that batch's base offset.
+	if highWatermark < r.highWatermark && r.highWatermark > w.Expired[r.tp] {
 		w.Broken("High watermark", "%v on node %d: it fell from %d to %d", r.tp, l.n.id, r.highWatermark, highWatermark)
 	}
 	if highWatermark == r.highWatermark {
@@ -86,6 +91,12 @@ func parseRecords(batches []byte) (records []record, next int64, err error) {
 	return records, next, err
 }
 
+// commits reports whether a marker is a commit marker.
+func (r record) commits() bool {
+	kind, err := batch.ParseControl([]byte(r.key))
+	return err == nil && kind == batch.ControlCommit
+}
+
 func (r record) String() string { return fmt.Sprintf("%q at %d", r.value, r.offset) }
 
 // checkOnAllISR checks that a record that was just committed is on every replica in the leader's ISR. For a node that
@@ -102,7 +113,7 @@ func (w *world) checkOnAllISR(l *life, r *hostedReplica, committed record) {
 			continue
 		}
 		other := w.counterpart(id, r)
-		if other == nil || other.log() == nil {
+		if other == nil || other.log() == nil || !o.inCurrentHistory(other) || offset < other.log().LogStartOffset() {
 			continue
 		}
 		// The leader may not know yet that the replica was removed and has been re-created since.
@@ -124,8 +135,9 @@ func (w *world) checkOnAllISR(l *life, r *hostedReplica, committed record) {
 // contents reads a replica's log, committed or not. Only a compacted log may have gaps.
 func (w *world) contents(l *life, r *hostedReplica, from, to int64) (values []record) {
 	wanted := storage.OffsetRange{Start: from, End: to}
+	const bytesPerOffset = 128 // a guess, so that little is read beyond the wanted records
 	for from < to {
-		result, err := r.p.Read(replica.ReadRequest{Offset: from, MaxBytes: 1 << 20, AtLeastOne: true,
+		result, err := r.p.Read(replica.ReadRequest{Offset: from, MaxBytes: (to - from) * bytesPerOffset, AtLeastOne: true,
 			CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, ToLogEnd: true})
 		if err != nil {
 			if !l.Dead && !errors.Is(err, replica.ErrShuttingDown) {

@@ -33,7 +33,8 @@ func (l *life) sendISR() {
 		return
 	}
 	l.isrBusy = true
-	l.Decide(op, func(result any, err error) {
+	l.w.failSoon(l)
+	l.alterPartitions(op, func(result any, err error) {
 		l.isrBusy = false
 		rows, _ := result.([]metadata.AlteredPartition)
 		for i, p := range of {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/kbroker/kbroker/cluster/quorum"
-	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/internal/sim/clients"
 	"github.com/kbroker/kbroker/internal/sim/events"
@@ -51,14 +50,11 @@ func (l *life) receiveRaft(from int32, message []byte) {
 	l.turn()
 }
 
-// spawnHealthyClients starts the clients that must never get a fatal error, and a consumer of their records.
-func (w *world) spawnHealthyClients() {
-	for i := range 6 {
+// spawnHealthyClients starts n producers and n members of groups that must never get a fatal error.
+func (w *world) spawnHealthyClients(n int) {
+	for i := range n {
 		w.Spawn(fmt.Sprintf("healthy-producer-%d", i),
 			func(t *clients.Task) { clients.HealthyProducer(t, i%2 == 0, w.partitions(topicName)) })
 		w.Spawn(fmt.Sprintf("healthy-member-%d", i), func(t *clients.Task) { clients.HealthyMember(t, topicName) })
 	}
-	w.Spawn("committed", func(t *clients.Task) {
-		clients.Consumer(t, w.partitions(topicName), replica.ReadCommitted, 0.3)
-	})
 }

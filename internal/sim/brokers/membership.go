@@ -7,6 +7,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/sim/events"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -21,12 +22,14 @@ func (w *world) newNode(id int32, voters []int32) *node {
 func (n *node) install() {
 	n.w.machines++
 	n.copies, n.unfenced = nil, map[int32]int64{}
+	n.agreed = map[storage.TopicPartition]int32{}
+	n.supersededUpTo = map[storage.TopicPartition]int64{}
 	n.directory = metadata.DirectoryID{13: byte(n.w.machines), 14: 1, 15: byte(n.id)}
 	n.fs = vfs.NewMem(vfs.MemOptions{TrackSync: true, Now: func() time.Time { return time.UnixMilli(n.wall()) }})
 }
 
 // minBrokers returns the number of brokers that a cluster without a Topology begins with, and keeps.
-func (w *world) minBrokers() int { return max(minVoters, w.replication.Replicas) }
+func (w *world) minBrokers() int { return max(minVoters, w.replication.Replicas, w.cfg.swarm.brokers) }
 
 // maxBrokers returns how far that cluster grows. The voters can reach their maximum, and a broker can leave.
 func (w *world) maxBrokers() int { return max(maxVoters, w.minBrokers()+1) }
@@ -132,7 +135,7 @@ func (w *world) progress() {
 		expected := !n.gone && n.voters != nil
 		down := n.life == nil || n.life.Paused()
 		diskImpaired := max(n.disk.hangsUntil, n.disk.slowUntil) > w.Now
-		if (expected && down) || diskImpaired {
+		if (expected && down) || diskImpaired || n.broken != notBroken {
 			whole = false
 		}
 	}

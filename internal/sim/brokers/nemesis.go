@@ -44,7 +44,9 @@ func (w *world) nemesis() {
 		}},
 		{4, "restart", (*life).terminate},
 		{3, "clock", func(l *life) {
+			w.trackClocks()
 			l.n.jump += w.Rand.Int64N(20_000) - 10_000
+			w.trackClocks()
 			w.stats.Jumps++
 		}},
 		{3, "false alarm", func(l *life) {
@@ -74,7 +76,7 @@ func (w *world) nemesis() {
 	}
 	if w.cfg.Topology.fixed() {
 		faults = append(faults, fault{4, "rack loss", func(l *life) { w.killRack(l.n.rack, 0) }})
-	} else if len(w.cfg.Damage) == 0 && !w.cfg.UncleanElections && w.Chance(0.5) {
+	} else if w.cfg.allowsMemberChanges() && w.Chance(0.5) {
 		// Change the membership. The operator waits until the cluster is healthy.
 		w.calm = max(w.calm, 3*events.Second)
 		faults = append(faults, []fault{{15, "add", w.add}, {20, "replace", w.replace}, {15, "unregister", w.unregister},
@@ -105,6 +107,10 @@ func (w *world) nemesis() {
 	}
 	if w.cfg.LateMetadata {
 		faults = append(faults, fault{80, "late metadata", w.delayMetadata})
+	}
+	if w.cfg.Swarm {
+		w.drawWeights(faults)
+		faults = append(faults, w.swarmFaults()...)
 	}
 	if w.cfg.Faulty.ElectOutsideISR {
 		faults = append(faults, fault{8, "elect anyone",
@@ -140,6 +146,11 @@ func (w *world) nemesis() {
 		w.After(w.Between(0, w.calm), "nemesis", next)
 	}
 	w.After(w.Between(0, w.calm), "nemesis", next)
+}
+
+// allowsMemberChanges reports whether no other fault can take a second copy of records while a disk is replaced.
+func (c Config) allowsMemberChanges() bool {
+	return !c.damagesStorage() && !c.UncleanElections && !c.swarm.uncleanElections && !c.swarm.brokenMinority
 }
 
 // isolate cuts a node off from all others until the given time.

@@ -156,8 +156,8 @@ func (l *life) dial(to int32, loss float64) *clients.Conn {
 		name += fmt.Sprintf("-%d", len(l.conns))
 	}
 	cn := w.NewConn(name, clients.Route{Loss: loss, Do: l.Do,
-		ThereUntil: func() int64 { return w.cut[[2]int32{from, to}] },
-		BackUntil:  func() int64 { return w.cut[[2]int32{to, from}] }})
+		ThereUntil: func() int64 { return w.cutUntil(from, to) },
+		BackUntil:  func() int64 { return w.cutUntil(to, from) }})
 	if l.Dead || !w.nodes[to-1].accept(cn, true) {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package brokers
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,6 +35,13 @@ type node struct {
 	boots int // how often it has lost power
 	// lostPower is set if a power failure ended the last process.
 	lostPower bool
+	// unclean is set from a power failure without fsync durability until the next process starts.
+	unclean bool
+	broken  breakage
+	// agreed has the latest leader epoch in which each of its logs was a prefix of the leader's.
+	agreed map[storage.TopicPartition]int32
+	// supersededUpTo bounds the records for which compaction has removed others from its logs, here or on a leader.
+	supersededUpTo map[storage.TopicPartition]int64
 	// rate is the speed of the node's clock. jump is the offset of its wall clock, in ms.
 	rate float64
 	jump int64
@@ -61,6 +69,8 @@ type node struct {
 	// copies are older copies of its disk. damageDue is set if the disk is damaged before its next start.
 	copies    []diskCopy
 	damageDue bool
+	// losesLog, if set, limits that damage to the removal of this partition's segments.
+	losesLog *storage.TopicPartition
 	// nearlyFull is set while the broker defers the repair of its followers.
 	nearlyFull bool
 	// toRemove are the files that a clean-up script removes before its next start.
@@ -79,12 +89,16 @@ type life struct {
 	number int
 	// crashed is set if the previous process didn't close its logs.
 	crashed bool
+	// unclean is set if the previous process may have lost acknowledged records.
+	unclean bool
 
 	manager  *dirs.Manager
 	member   *member
 	img      *metadata.Image
 	hosting  *hosting.Replicas
 	replicas map[storage.TopicPartition]*hostedReplica
+	inOrder  []*hostedReplica
+	cleaning *cleaning // nil while no compaction is in progress
 	fetchers map[int32]*link
 	leased   bool
 	wake     *events.Event
@@ -140,7 +154,7 @@ func (l *life) brokerEpoch() int64 {
 // start starts a process from the current disk contents.
 func (n *node) start() {
 	w := n.w
-	if n.gone || n.voters == nil || n.life != nil {
+	if n.gone || n.voters == nil || n.life != nil || n.broken == down {
 		return
 	}
 	if n.damageDue && n.applyDamage() {
@@ -153,8 +167,9 @@ func (n *node) start() {
 	l := &life{
 		Process: process.Start(w.Queue, n.rate), w: w, n: n, number: n.lives, img: &metadata.Image{},
 		replicas: map[storage.TopicPartition]*hostedReplica{}, fetchers: map[int32]*link{},
-		peers: map[int32]*life{},
+		peers: map[int32]*life{}, unclean: n.unclean,
 	}
+	n.unclean = false
 	if !w.cfg.Faulty.NoProbes {
 		l.contacts.Send = l.probe
 	}
@@ -187,7 +202,7 @@ func (l *life) open() (err error) {
 	logger := w.WatchAlarms(l.Logger(slog.LevelInfo).With("node", n.id), l.mayAlarm)
 	l.manager, err = dirs.OpenManager(context.Background(), dirs.ManagerConfig{
 		FS: n.fs, Dirs: []string{dataDir}, ClusterID: "sim", NodeID: n.id, NowMillis: n.wall, Logger: logger,
-		ProducerExpiryMillis: producerExpiryMillis, BootID: "boot " + strconv.Itoa(n.boots),
+		ProducerExpiryMillis: cmp.Or(w.cfg.swarm.expiryMillis, producerExpiryMillis), BootID: "boot " + strconv.Itoa(n.boots),
 		Replicated: !w.cfg.Faulty.NoManifests,
 	})
 	if err != nil {
@@ -265,14 +280,15 @@ func (l *life) live() {
 	l.leased = leased
 }
 
-// register registers the broker, never as unclean: after a kill, acknowledged records are still in the page cache, and
-// power losses only happen with fsync durability. A real broker distinguishes the two cases by the boot ID.
+// register registers the broker. After a kill, acknowledged records are still in the page cache, so only a power
+// failure can make it unclean. A real broker distinguishes the two cases by the boot ID.
 func (l *life) register() {
 	op := metadata.RegisterBroker{Broker: metadata.BrokerInfo{
 		ID: l.n.id, Endpoints: []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "localhost", Port: 9092 + l.n.id}},
 		Internal:  "localhost:1",
 		Directory: l.n.directory, Incarnation: quorum.IncarnationOf(l.instance()),
 	}}
+	op.Unclean = l.ownEpoch == 0 && l.unclean
 	op.Reports = l.ownEpoch == 0 && !l.w.cfg.Faulty.TrustRestarted
 	if rack := l.n.registeredRack(); rack != "" {
 		op.Broker.Rack = &rack
@@ -331,6 +347,8 @@ func (l *life) tickPartitions() {
 	for _, r := range l.sorted() {
 		r.p.Tick(l.now())
 		l.checkReplica(r)
+		l.checkProducers(r)
+		l.expireProducers(r)
 		l.clean(r)
 	}
 	l.retain()
@@ -404,6 +422,7 @@ func (l *life) stop(deadline int64) {
 	}
 	for _, r := range l.sorted() {
 		if r.log() != nil {
+			l.awaitCleaning(r)
 			_ = r.log().Close(l.n.wall())
 		}
 	}

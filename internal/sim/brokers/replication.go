@@ -40,7 +40,7 @@ func (c Config) allows(r Replication) bool {
 	switch {
 	case c.Topology.fixed() && r.Replicas > c.Topology.Brokers:
 		return false
-	case len(c.Damage) > 0:
+	case c.damagesStorage():
 		return r.survivesDiskLoss()
 	case c.Incident != "":
 		return r.survivesRackLoss()

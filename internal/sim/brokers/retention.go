@@ -2,6 +2,7 @@ package brokers
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -16,7 +17,7 @@ func (w *world) retentionConfig() metadata.ConfigValue {
 
 // retain stands in for the node's retention task.
 func (l *life) retain() {
-	if !l.w.cfg.Retention || l.w.Healing || !l.leased || !l.w.Chance(0.2) {
+	if !l.w.cfg.trims() || l.w.Healing || !l.leased || !l.w.Chance(0.2) {
 		return
 	}
 	l.awaitLatestMetadata(func(err error) {
@@ -60,8 +61,11 @@ func (l *life) applyRetention(r *hostedReplica) {
 
 // expirable returns the offset below which a replica's records are committed, and older than their retention.
 func (l *life) expirable(r *hostedReplica, nowMillis int64) (offset int64) {
-	if r.tp.Topic != topicName {
+	if r.tp.Topic != topicName || !l.w.cfg.Retention {
 		return 0
+	}
+	if l.w.cfg.Compaction || !l.inCurrentHistory(r) {
+		return l.expirableAsStored(r, nowMillis)
 	}
 	holes := r.log().Integrity().UnresolvedHoles()
 	for offset = r.log().LogStartOffset(); offset < r.p.HighWatermark(); offset++ {
@@ -77,6 +81,37 @@ func (l *life) expirable(r *hostedReplica, nowMillis int64) (offset int64) {
 	return offset
 }
 
+// expirableAsStored is like expirable, for a log that needn't have all committed records.
+func (l *life) expirableAsStored(r *hostedReplica, nowMillis int64) int64 {
+	records, _ := l.storedRecords(r, r.p.HighWatermark())
+	for _, stored := range records {
+		if stored.offset >= r.log().LogStartOffset() && nowMillis-stored.millis < l.w.retentionMillis {
+			return stored.offset
+		}
+	}
+	return r.p.HighWatermark()
+}
+
+// DeleteRecords records how far a leader may delete.
+func (p checkedPartition) DeleteRecords(before int64) (replica.DeletedRecords, error) {
+	w, tp := p.l.w, p.Name()
+	allowed := w.Expired[tp]
+	w.Expired[tp] = math.MaxInt64 // the call may commit and check records, before it is known how far it deletes
+	deleted, err := p.Partition.DeleteRecords(before)
+	if before < 0 {
+		before = p.HighWatermark()
+	}
+	if err == nil || p.l.Dead {
+		w.Note("node %d deletes %v below %d", p.l.n.id, tp, before)
+		w.stats.RecordDeletions++
+		w.failSoon(p.l)
+		w.damageSoon(tp)
+		allowed = max(allowed, min(before, p.HighWatermark()))
+	}
+	w.Expired[tp] = allowed
+	return deleted, err
+}
+
 // trackSkew updates maxSkewMillis.
 func (w *world) trackSkew() {
 	for _, a := range w.nodes {
@@ -86,20 +121,29 @@ func (w *world) trackSkew() {
 	}
 }
 
-// trackRestart updates History.Forgotten if a follower that ended at the given offset has skipped expired records.
+// trackRestart updates History.Forgotten if a follower that ended at the given offset has skipped deleted records,
+// or has truncated all others. Kafka loses their producers in both cases.
 func (w *world) trackRestart(follower *replica.Partition, endBefore int64) {
 	log, name := follower.OpenedLog(), follower.Name().String()
-	if w.cfg.Retention && log != nil && log.LogStartOffset() > endBefore {
+	if !w.cfg.trims() || log == nil {
+		return
+	}
+	emptied := log.LogStartOffset() == log.LogEndOffset() && log.LogEndOffset() != endBefore
+	if emptied || log.LogStartOffset() > endBefore {
 		w.History.Forgotten[name] = max(w.History.Forgotten[name], log.LogStartOffset())
 	}
 }
 
-// checkLogStart checks that a replica has deleted only what a leader's retention has.
+// forgetDeleted updates History.Forgotten for a damaged replica. It can't learn the producers of deleted records again.
+func (w *world) forgetDeleted(tp storage.TopicPartition) {
+	if w.cfg.Swarm {
+		w.History.Forgotten[tp.String()] = max(w.History.Forgotten[tp.String()], w.Expired[tp])
+	}
+}
+
+// checkLogStart checks that a replica has deleted only what a leader's retention or DeleteRecords has.
 func (l *life) checkLogStart(r *hostedReplica) {
 	w := l.w
-	if w.cfg.Compaction {
-		return // it may remove the oldest records
-	}
 	if start, allowed := r.log().LogStartOffset(), w.firstKept(r.tp); start > allowed {
 		w.Broken("Evidence", "%v starts at %d on node %d, but no leader has deleted more than the offsets below %d",
 			r.tp, start, l.n.id, allowed)

@@ -1,9 +1,11 @@
 package brokers
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -31,15 +33,22 @@ const recoveryTimeout = 150 * events.Second
 // Run runs one seed. Raft draws its election timeouts from crypto/rand's Reader, which Run replaces with the run's own
 // generator, so a process can execute only one run at a time.
 func Run(cfg Config) Result {
+	if cfg.Swarm {
+		cfg = cfg.drawFeatures()
+	}
 	w := &world{
 		World: clients.World{Queue: events.New(cfg.Seed, 0xb0b, cfg.Trace), Timeout: 3 * events.Second, OneAtFirst: true},
 		cfg:   cfg, replication: cfg.replication(), cut: map[[2]int32]int64{},
 		leaders: map[leadership]int32{}, latestEpoch: map[storage.TopicPartition]int32{},
 		committed: map[storage.TopicPartition]map[int64]record{}, controllers: map[int32]int32{},
-		unreplicated: map[storage.TopicPartition]storage.OffsetSet{},
+		unreplicated: map[storage.TopicPartition]storage.OffsetSet{}, newest: &metadata.Image{},
+		committedEnd: map[storage.TopicPartition]int64{}, losses: map[storage.TopicPartition]*permittedLoss{},
+		deletionsRemovedBelow: map[storage.TopicPartition]int64{},
 	}
 	w.Cluster, w.Recreated, w.Expired = w, temporaryName, map[storage.TopicPartition]int64{}
 	w.WithLoss = map[storage.TopicPartition]bool{}
+	w.History = history.History{Forgotten: map[string]int64{}, Truncated: map[string]bool{},
+		MarkerLost: map[history.Place]bool{}}
 	defer w.Stop()
 	old := rand.Reader
 	rand.Reader = seeded{w.Rand}
@@ -58,7 +67,7 @@ func Run(cfg Config) Result {
 		w.awaitIncident()
 	}
 	w.progress()
-	for w.Step(w.length) {
+	for w.step(w.length) { // an incident changes the length
 	}
 	w.Now = w.length
 	if cfg.Incident != "" && !w.incidentStarted {
@@ -66,9 +75,12 @@ func Run(cfg Config) Result {
 	}
 	w.heal()
 	if w.copying {
-		w.History.Copies = []history.Copy{{From: names(w.partitions(topicName)), To: names(w.partitions(copyName)),
-			Value: clients.Original}}
+		w.expectCopies()
 	}
+	if cfg.swarm.acksOne {
+		w.checkLeaderAcks()
+	}
+	w.excuseAppends()
 	w.excuseMissedTransactions()
 	violations := append(w.Violations, history.Check(&w.History)...)
 	w.Sum()
@@ -87,13 +99,11 @@ func (w *world) choose() {
 	w.Loss = []float64{0, 0.002, 0.01}[w.Rand.IntN(3)]
 	w.calm = []int64{800 * events.Millisecond, 3 * events.Second, 8 * events.Second}[w.Rand.IntN(3)]
 
-	w.topics = []clients.Topic{{Name: topicName, Partitions: 3}, {Name: txncoord.StateTopic, Partitions: 2}}
-	if w.reads() || w.cfg.LateMetadata {
-		w.topics = append(w.topics, clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
-	} else if w.copiesByChance() || w.cfg.Handovers {
-		w.copying = true
-		w.topics = append(w.topics, clients.Topic{Name: copyName, Partitions: 2},
-			clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
+	if w.cfg.Swarm {
+		w.Note("%+v", w.cfg)
+		w.drawTopics()
+	} else {
+		w.chooseTopics()
 	}
 	if w.cfg.Streams {
 		for _, name := range internalTopics {
@@ -111,13 +121,12 @@ func (w *world) choose() {
 	}
 
 	if w.cfg.Retention {
-		w.History.Forgotten = map[string]int64{}
 		w.retentionMillis = 2000 + w.Rand.Int64N(8000)
 	}
 	if w.cfg.Compaction {
 		w.History.Compacted = map[string]bool{}
 		for _, name := range names(w.partitions()) {
-			w.History.Compacted[name] = true
+			w.History.Compacted[name] = !strings.HasPrefix(name, copyName)
 		}
 	}
 
@@ -153,7 +162,10 @@ func (w *world) choose() {
 	if w.cfg.Compaction {
 		settings = append(settings, w.compactionSettings()...)
 	}
-	if w.cfg.LateMetadata {
+	if expiry := w.cfg.swarm.expiryMillis; expiry > 0 {
+		settings = append(settings, config.Setting{Name: "producer.id.expiration.ms", Value: fmt.Sprint(expiry)})
+	}
+	if w.cfg.LateMetadata || w.cfg.swarm.healthyClients {
 		settings = append(settings, config.Setting{Name: "group.consumer.session.timeout.ms", Value: "60000"})
 	}
 	// A growing session timeout makes fencings rare, so half of the runs with random faults use a fixed one.
@@ -165,6 +177,18 @@ func (w *world) choose() {
 	w.Note("seed %d: fsync %v, length %d ms, delays up to %d µs, syncs up to %d µs, loss %v, a fault each %d ms at most",
 		w.cfg.Seed, w.fsync, w.length/events.Millisecond, w.Slow, w.syncTime, w.Loss, w.calm/events.Millisecond)
 	w.Note("%d replicas, min.insync.replicas=%d", w.replication.Replicas, w.replication.MinISR)
+}
+
+// chooseTopics chooses the topics that the clients of a fixed configuration need.
+func (w *world) chooseTopics() {
+	w.topics = []clients.Topic{{Name: topicName, Partitions: 3}, {Name: txncoord.StateTopic, Partitions: 2}}
+	if w.reads() || w.cfg.LateMetadata {
+		w.topics = append(w.topics, clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
+	} else if w.copiesByChance() || w.cfg.Handovers {
+		w.copying = true
+		w.topics = append(w.topics, clients.Topic{Name: copyName, Partitions: 2},
+			clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
+	}
 }
 
 func (w *world) copiesByChance() bool {
@@ -202,9 +226,15 @@ func (w *world) createTopics() {
 
 // newTopic returns the request that creates a topic. Its segments are small, so that a run has many.
 func (w *world) newTopic(t clients.Topic) metadata.NewTopic {
+	segmentBytes := fmt.Sprint(cmp.Or(w.cfg.swarm.segmentBytes, 2000))
 	topic := metadata.NewTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: int16(w.replication.Replicas),
-		Configs: []metadata.ConfigValue{{Key: "internal.segment.bytes", Value: new("2000")}}}
+		Configs: []metadata.ConfigValue{{Key: "internal.segment.bytes", Value: &segmentBytes}}}
+	if w.cfg.swarm.automaticElections && w.allowsUncleanElections(t.Name) {
+		topic.Configs = append(topic.Configs, metadata.ConfigValue{Key: "unclean.leader.election.enable", Value: new("true")})
+	}
 	switch {
+	case t.Name == copyName && w.cfg.Compaction: // compaction would hide a second copy of a record
+		topic.Configs = append(topic.Configs, metadata.ConfigValue{Key: "cleanup.policy", Value: new("delete")})
 	case t.Name == topicName && w.cfg.Retention:
 		topic.Configs = append(topic.Configs, w.retentionConfig())
 	case t.Name == lossy.Topic:
@@ -215,6 +245,10 @@ func (w *world) newTopic(t clients.Topic) metadata.NewTopic {
 }
 
 func (w *world) clients() {
+	if w.cfg.Swarm {
+		w.spawnSwarmClients()
+		return
+	}
 	log := w.partitions(topicName)
 	for i := range 3 {
 		w.Spawn(fmt.Sprintf("producer-%d", i),
@@ -231,7 +265,8 @@ func (w *world) clients() {
 		w.Spawn("uncommitted", func(t *clients.Task) { clients.Consumer(t, log, replica.ReadUncommitted, 0.3) })
 		return
 	case w.cfg.LateMetadata:
-		w.spawnHealthyClients()
+		w.spawnHealthyClients(6)
+		w.Spawn("committed", func(t *clients.Task) { clients.Consumer(t, log, replica.ReadCommitted, 0.3) })
 		return
 	case w.cfg.Groups:
 		clients.Readers(&w.World, readGroup, w.topics[0])
@@ -255,6 +290,12 @@ func (w *world) clients() {
 			})
 		}
 	}
+	w.spawnObservers()
+}
+
+// spawnObservers starts the clients that read records and committed offsets.
+func (w *world) spawnObservers() {
+	log := w.partitions(topicName)
 	if w.copying {
 		w.Spawn("copy watcher", func(t *clients.Task) { clients.Committer(t, copyGroup, log[0], false) })
 	}
@@ -289,15 +330,21 @@ func (w *world) heal() {
 	w.Loss, w.Slow = 0, min(w.Slow, 5*events.Millisecond)
 	clear(w.cut)
 	for _, n := range w.nodes {
-		n.disk, n.narrowUntil, n.metadataHeldUntil = disk{}, 0, 0
+		n.narrowUntil, n.metadataHeldUntil = 0, 0
+		if n.broken != hanging {
+			n.disk = disk{}
+		}
 		if n.life != nil {
 			n.life.Resume()
 			n.fs.SetFault(nil)
 		}
 	}
+	if w.cfg.swarm.brokenMinority {
+		w.outlastMinority()
+	}
 	// These consumers meet the gaps that the others had passed before they arose.
 	w.spawnRackConsumers("late")
-	if w.cfg.CleanUp {
+	if w.cfg.CleanUp || w.cfg.Swarm {
 		w.Spawn("late", func(t *clients.Task) { clients.Consumer(t, w.partitions(topicName), replica.ReadCommitted, 0.3) })
 	}
 	if !w.settle() || !w.writeEverywhere() {
@@ -305,16 +352,18 @@ func (w *world) heal() {
 	}
 	w.Over = true
 	for limit := w.Now + 5*events.Second; slices.ContainsFunc(w.Tasks, func(t *clients.Task) bool { return !t.Done }) &&
-		w.Step(limit); {
+		w.step(limit); {
 	}
 	if !w.settle() { // preferred leader elections happen in the meantime
 		return
 	}
 	w.oneImage()
 	for _, tp := range append(w.read(), w.partitions(copyName, temporaryName)...) {
-		w.final(tp)
+		if !w.isForfeited(tp) {
+			w.final(tp)
+		}
 	}
-	if w.hasTable() {
+	if w.hasTable() && !w.isForfeited(table) {
 		w.finalTable()
 	}
 	if w.removed.End > 0 {
@@ -345,10 +394,7 @@ func names(of []storage.TopicPartition) (names []string) {
 // settle waits until the cluster has recovered.
 func (w *world) settle() bool {
 	for deadline := w.Now + recoveryTimeout; w.settled() != "" && w.Now < deadline; {
-		limit := w.Now + 500*events.Millisecond
-		for w.Step(limit) {
-		}
-		w.Now = limit
+		w.runUntil(w.Now + 500*events.Millisecond)
 	}
 	left := w.settled()
 	if left != "" {

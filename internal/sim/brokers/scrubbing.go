@@ -83,6 +83,7 @@ func (l *life) scrubDamaged() {
 			whole = false
 			continue
 		}
+		w.forgetDeleted(r.tp)
 		if !r.verified && w.Chance(0.1) {
 			r.verified = l.verifyAll(r)
 		} else if r.log().Verify(storage.VerifyRequest{NowMillis: l.n.wall()}) != nil {
@@ -207,6 +208,7 @@ func (l *life) sources(r *hostedReplica) (sources []scrub.Source) {
 
 // repair fills a log's holes from the other replicas. A leader records the loss of what none of them has.
 func (l *life) repair(r *hostedReplica) {
+	l.awaitCleaning(r)
 	w, asked := l.w, r.log().Integrity().Damaged()
 	attempt := scrub.Attempt{Log: r.log(), Sources: l.sources(r), NowMillis: l.n.wall(),
 		Deferred: l.n.nearlyFull && r.p.Serving() != nil}
@@ -216,6 +218,7 @@ func (l *life) repair(r *hostedReplica) {
 	err := attempt.Run(context.Background())
 	r.p.DamageChanged()
 	w.Note("node %d repairs %v of %v: %v; %v is left", l.n.id, asked, r.tp, err, r.log().Integrity().Damaged())
+	l.checkRepair(r, err)
 	if !errors.Is(err, scrub.ErrNoCopy) || r.p.Serving() != nil || w.cfg.Faulty.StopOnLoss {
 		return
 	}
@@ -229,7 +232,7 @@ func (l *life) repair(r *hostedReplica) {
 	}
 	removedByScript := w.cleanedUp(r.tp) && len(lost.Minus(storage.OffsetSetOf(w.removed.OffsetRange))) == 0
 	switch {
-	case removedByScript:
+	case removedByScript, w.isForfeited(r.tp):
 	case l.hadOnlyCopy(r, lost[0].Start):
 		all := w.unreplicated[r.key]
 		for _, offsets := range lost {
@@ -245,6 +248,16 @@ func (l *life) repair(r *hostedReplica) {
 		op.Add = append(op.Add, metadata.Loss{Loss: loss})
 	}
 	l.Decide(op, func(any, error) {}) // the next attempt repeats it
+}
+
+// checkRepair checks that the damaged broker accepts the batches of intact replicas. A later deletion of the damaged
+// offsets would hide that it doesn't.
+func (l *life) checkRepair(r *hostedReplica, err error) {
+	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
+	allInSync := len(info.ISR) == len(info.Replicas) && l.inCurrentHistory(r)
+	if errors.Is(err, storage.ErrBadRepairSource) && allInSync && l.n == l.w.damaged {
+		l.w.Broken("Repair", "node %d can't repair %v: %v", l.n.id, r.tp, err)
+	}
 }
 
 // hadOnlyCopy reports whether a leader's records from an offset on are uncommitted, and no follower has fetched them.

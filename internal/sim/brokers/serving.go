@@ -63,7 +63,8 @@ func (l *life) fetched(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPa
 		if marks.LogStartOffset < firstKept {
 			marks.LogStartOffset = -1
 		}
-		if marks.LastStableOffset < firstKept {
+		// A transaction that began in deleted records holds it at the log start, but only on the replicas that know of it.
+		if firstKept > 0 && marks.LastStableOffset <= firstKept {
 			marks.LastStableOffset = -1
 		}
 		if holes := p.OpenedLog().Integrity().UnresolvedHoles(); len(holes) > 0 {
@@ -91,9 +92,20 @@ type checkedPartition struct {
 
 func (p checkedPartition) AppendBatches(rs []replica.AppendRequest, done []storage.Appended) {
 	w, id := p.l.w, p.l.n.id
+	end := int64(0)
+	if log := p.OpenedLog(); log != nil {
+		end = log.LogEndOffset()
+	}
 	p.Partition.AppendBatches(rs, done)
+	if p.l.Dead {
+		p.trackInterrupted(rs, end)
+	}
 	w.stats.Coalesced += len(rs) - 1
-	for _, d := range done {
+	for i, d := range done {
+		if errors.Is(d.Err, storage.ErrOutOfOrderSequence) && p.LeaderEpoch() < w.latestEpoch[p.Name()] {
+			records, _, _ := parseRecords(rs[i].Batch.Bytes()) // the log has validated them
+			w.rejectedByDeposed = append(w.rejectedByDeposed, records[0].value)
+		}
 		if d.Err != nil || d.Info.Duplicate {
 			continue
 		}
@@ -102,6 +114,7 @@ func (p checkedPartition) AppendBatches(rs []replica.AppendRequest, done []stora
 			w.Broken("One leader", "%v: nodes %d and %d both append in epoch %d", key.tp, other, id, key.epoch)
 		}
 		w.leaders[key] = id
+		w.trackAppend(p.Name(), rs[i], d.Info)
 	}
 }
 
@@ -137,7 +150,7 @@ func (p checkedPartition) ReadAsReplica(r replica.ReplicaRead) (replica.ReadResu
 	}
 	result, err := p.Partition.ReadAsReplica(r)
 	if result.Records.Bytes > 0 {
-		p.l.w.trackCopy(p.Partition, r)
+		p.l.trackCopy(p.Partition, r)
 	}
 	if p.l.w.cfg.Faulty.HideCompaction {
 		result.Compaction.CleanedBelow = 0

@@ -37,15 +37,17 @@ func (w *world) strandLeader(l *life) {
 		case info == nil || len(info.ISR) != 1:
 			w.After(200*events.Millisecond, "await the ISR", await)
 		default:
-			w.After(until-w.Now, "take the leader away", func() { w.takeAway(w.nodes[info.ISR[0]-1]) })
+			w.After(until-w.Now, "take the leader away", func() {
+				w.takeAway(w.nodes[info.ISR[0]-1], 8*events.Second+w.Between(0, 4*events.Second))
+			})
 		}
 	}
 	await()
 }
 
-// takeAway kills or isolates a node for so long that the operator gives it up.
-func (w *world) takeAway(n *node) {
-	l, away := n.life, 8*events.Second+w.Between(0, 4*events.Second)
+// takeAway kills or isolates a node for so many µs.
+func (w *world) takeAway(n *node, away int64) {
+	l := n.life
 	if l == nil || w.Healing {
 		return
 	}

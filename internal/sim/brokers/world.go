@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/sim/clients"
 	"github.com/kbroker/kbroker/internal/sim/history"
@@ -17,6 +18,9 @@ import (
 type Config struct {
 	Seed   uint64
 	Faulty Faulty
+	// Swarm lets the seed choose the features and faults. Only Faulty, Replication and Trace may be set with it.
+	Swarm bool
+	swarm swarm
 	// Handovers repeatedly moves the group coordinator while the previous one is isolated. Clients commit and read offsets
 	// meanwhile.
 	Handovers bool
@@ -38,7 +42,7 @@ type Config struct {
 	CleanUp bool
 	// CleanUpActive extends CleanUp to the active segments.
 	CleanUpActive bool
-	// Retention makes the records of the log expire within seconds. It excludes Compaction and CleanUp.
+	// Retention makes the records of the log expire within seconds. It excludes CleanUp.
 	Retention bool
 	// Deletions adds a topic that is deleted and created again, while transactions write to it and consumers read it.
 	Deletions bool
@@ -144,15 +148,21 @@ type Stats struct {
 	Damages int
 	// Cleanings counts the compactions that removed records, and CleanUps the scripts that removed segments.
 	Cleanings, CleanUps int
-	// LostMarkers counts the transaction markers that those scripts took. DeferredRepairs counts the attempts on a nearly
-	// full disk.
+	// LostMarkers counts the transaction markers that those scripts took, or that leaders replaced.
+	// DeferredRepairs counts the attempts on a nearly full disk.
 	LostMarkers, DeferredRepairs int
 	// Expirations counts the runs of retention that deleted records, and Deletions the deleted topics.
 	Expirations, Deletions int
 	// Redirects counts how often a consumer was sent to another replica.
 	Redirects int
-	// UncleanElections counts the operator's requests. KeptReplicas counts the moved replicas that became strays.
+	// UncleanElections counts those elections, or the requests for them. KeptReplicas counts the moved replicas that
+	// became strays.
 	UncleanElections, KeptReplicas int
+	// DroppedRecords counts the committed records that unclean elections took, and Forfeits the partitions whose records
+	// couldn't be checked afterwards.
+	DroppedRecords, Forfeits int
+	// Only Config.Swarm has these.
+	RecordDeletions, ExpiredProducers, CleanerPauses, AbortedCleanings, BrokenMinorities int
 }
 
 // world is one run.
@@ -183,6 +193,19 @@ type world struct {
 	latestEpoch map[storage.TopicPartition]int32            // the latest leader epoch of each partition
 	committed   map[storage.TopicPartition]map[int64]record // the committed records, by offset
 	controllers map[int32]int32                             // the controller of each term
+
+	// newest is the newest image that any node has ever had.
+	newest *metadata.Image
+	// committedEnd has each partition's highest high watermark since its last permitted loss.
+	committedEnd map[storage.TopicPartition]int64
+	losses       map[storage.TopicPartition]*permittedLoss
+	appended     []appendedBatch
+	// rejectedByDeposed has the first values of the batches that a replaced leader has found out of sequence.
+	rejectedByDeposed []string
+	// deletionsRemovedBelow has the offset below which some replica has removed a tombstone or a marker.
+	deletionsRemovedBelow map[storage.TopicPartition]int64
+	// These bound how far any broker's clock has been ahead of the clients', and behind it.
+	maxAheadMillis, maxBehindMillis int64
 
 	// unreplicated has the uncommitted records that were lost with the only disk that had them.
 	unreplicated map[storage.TopicPartition]storage.OffsetSet
@@ -225,7 +248,15 @@ const (
 )
 
 // reachable reports whether messages currently pass from one node to another.
-func (w *world) reachable(from, to int32) bool { return w.cut[[2]int32{from, to}] <= w.Now }
+func (w *world) reachable(from, to int32) bool { return w.cutUntil(from, to) <= w.Now }
+
+// cutUntil returns the time until which no message passes from one node to another.
+func (w *world) cutUntil(from, to int32) int64 {
+	if w.nodes[from-1].broken == isolated || w.nodes[to-1].broken == isolated {
+		return forever
+	}
+	return w.cut[[2]int32{from, to}]
+}
 
 func (w *world) quorumDown() bool { return w.Now < w.quorumDownUntil }
 

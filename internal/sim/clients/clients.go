@@ -4,6 +4,7 @@
 package clients
 
 import (
+	"cmp"
 	"fmt"
 	"hash/fnv"
 	"io"
@@ -36,10 +37,18 @@ type World struct {
 	// accepts any sequence number from an unknown producer, so if the first batch went to another leader, the second could
 	// otherwise overtake it.
 	OneAtFirst bool
+	// Pipelining makes a producer remember leaders, and send to a new one while batches are in flight to the old one.
+	Pipelining bool
+	// MayRejectSequence, if set, reports whether a log may rightly find a batch out of sequence.
+	MayRejectSequence func(RejectedBatch) bool
+	// LeaderAcks are the acknowledgements with acks=1.
+	LeaderAcks []LeaderAck
+	// Keys is the number of different keys, or 0 for the usual number.
+	Keys int
 	// Recreated is a topic that is deleted and created again, so that its offsets and producer states start over.
 	Recreated string
-	// Expired has the highest log start offset that a leader's retention has chosen for each partition. The next leader
-	// may not have learned of it.
+	// Expired has the highest log start offset that retention or DeleteRecords has chosen for each partition. The next
+	// leader may not have learned of it.
 	Expired map[storage.TopicPartition]int64
 	// WithLoss has the partitions for which a leader has recorded a loss. A batch that was in it fails.
 	WithLoss map[storage.TopicPartition]bool
@@ -50,6 +59,8 @@ type World struct {
 	cleanups  []func()
 	consumers []*consumer
 	nextValue int
+	// hasMemberEpochs is set if the copiers may form a consumer group, whose members have no common generation.
+	hasMemberEpochs bool
 	// readers has the members of modern groups, by ID.
 	readers map[string]*reader
 }
@@ -105,7 +116,7 @@ func (w *World) Delay() int64 { return w.Between(50, w.Slow) }
 func (w *World) values(who string, n int) (keys, values []string) {
 	for range n {
 		w.nextValue++
-		keys = append(keys, fmt.Sprintf("k%d", w.Rand.IntN(12)))
+		keys = append(keys, fmt.Sprintf("k%d", w.Rand.IntN(cmp.Or(w.Keys, 12))))
 		values = append(values, fmt.Sprintf("%s:%d", who, w.nextValue))
 	}
 	return keys, values

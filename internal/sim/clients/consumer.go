@@ -159,18 +159,11 @@ func (c *consumer) handle(k *cursor, req *kmsg.FetchRequest, row *kmsg.FetchResp
 // reset moves the consumer to the log start offset after OFFSET_OUT_OF_RANGE. fromLeader is set if only a leader can
 // have responded so.
 func (c *consumer) reset(k *cursor, fromLeader bool) {
-	req, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
-	req.Version, p.Partition, p.Timestamp = 7, k.tp.Partition, -2
-	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: k.tp.Topic,
-		Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-	resp, err := call[*kmsg.ListOffsetsResponse](c.Client, To{Partition: k.tp}, req)
-	if err != nil || resp.Topics[0].Partitions[0].ErrorCode != 0 {
-		return
-	}
-	switch start := resp.Topics[0].Partitions[0].Offset; {
+	switch start, ok := c.listOffset(k.tp, earliest); {
+	case !ok:
 	case k.tp.Topic == c.w.Recreated:
 		k.start, k.next = start, start
-	case start < k.next && fromLeader && k.next >= c.w.Expired[k.tp]:
+	case start < k.next && fromLeader && k.next >= c.w.Expired[k.tp] && !c.w.History.Truncated[k.tp.String()]:
 		c.w.Broken("Durable", "%s is at offset %d of %v, which is out of range, and the log starts at %d", c.Name, k.next,
 			k.tp, start)
 	case start > k.next:

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/kbroker/kbroker/internal/sim/history"
@@ -29,18 +30,27 @@ type copier struct {
 	// suspended is set while its process is paused.
 	suspended bool
 	positions map[storage.TopicPartition]int64
+	// consumerProtocol is set unless it uses the classic protocol. owned is its assignment as its heartbeats report it.
+	consumerProtocol bool
+	owned            []kmsg.ConsumerGroupHeartbeatRequestTopic
 }
 
 // Copier copies records to the partitions to. It reads the partitions of one topic that its group assigns to it.
 func Copier(t *Task, group string, from Topic, to []storage.TopicPartition, v2 bool, timeoutMillis int64) {
-	w := t.w
-	c := newClient(t, w.Timeout)
-	x := &copier{
+	newCopier(t, group, from, to, v2, timeoutMillis).live()
+}
+
+func newCopier(t *Task, group string, from Topic, to []storage.TopicPartition, v2 bool, timeoutMillis int64) *copier {
+	c := newClient(t, t.w.Timeout)
+	return &copier{
 		member: member{Client: c, group: group, topic: from}, to: to, positions: map[storage.TopicPartition]int64{},
 		producer: newTransactional(c, t.Name, v2, int32(timeoutMillis)),
 	}
+}
+
+func (x *copier) live() {
 	for x.run() {
-		x.sleep(w.Between(0, 100*millisecond))
+		x.sleep(x.w.Between(0, 100*millisecond))
 	}
 }
 
@@ -50,7 +60,9 @@ func (x *copier) run() bool {
 	if !x.enter() {
 		return false
 	}
-	defer x.beat()()
+	if !x.consumerProtocol {
+		defer x.beat()()
+	}
 	for !x.producer.ready {
 		if w.Over {
 			return false
@@ -67,14 +79,14 @@ func (x *copier) run() bool {
 				x.positions[tp] = max(offset, 0)
 				break
 			}
-			if code, _ := x.heartbeat(); code != 0 {
+			if !x.keepsAssignment() {
 				return true
 			}
 			x.sleep(w.Between(20*millisecond, 200*millisecond))
 		}
 	}
 	for !w.Over {
-		if code, _ := x.heartbeat(); code != 0 {
+		if !x.keepsAssignment() {
 			return true
 		}
 		idle := true
@@ -96,9 +108,24 @@ func (x *copier) run() bool {
 	return false
 }
 
+// keepsAssignment sends a heartbeat, and reports whether the instance may continue from its positions.
+func (x *copier) keepsAssignment() bool {
+	if x.consumerProtocol {
+		return x.reconcile()
+	}
+	code, _ := x.heartbeat()
+	return code == 0
+}
+
 // enter joins the group, repeatedly until the instance has an assignment. It returns false if the run is over.
 func (x *copier) enter() bool {
 	w := x.w
+	if x.consumerProtocol {
+		for !w.Over && !x.reconcile() {
+			x.sleep(w.Between(10*millisecond, 200*millisecond))
+		}
+		return !w.Over
+	}
 	for !w.Over {
 		partitions, _, code := x.rejoin(nil)
 		if code != 0 {
@@ -112,8 +139,10 @@ func (x *copier) enter() bool {
 		for _, p := range partitions {
 			x.assigned = append(x.assigned, storage.TopicPartition{Topic: x.topic.Name, Partition: p})
 		}
-		w.History.Generations = append(w.History.Generations,
-			history.Generation{Group: x.group, Member: x.id, Generation: x.epoch, At: w.Now})
+		if !w.hasMemberEpochs {
+			w.History.Generations = append(w.History.Generations,
+				history.Generation{Group: x.group, Member: x.id, Generation: x.epoch, At: w.Now})
+		}
 		w.Note("%s is in generation %d with %v", x.Name, x.epoch, x.assigned)
 		w.Count.Rebalances++
 		return true
@@ -151,9 +180,12 @@ func (x *copier) copy(tp storage.TopicPartition, reads []history.Read, next int6
 	w, p := x.w, x.producer
 	t := p.begin()
 	ok := true
-	for _, r := range reads {
-		if ok = p.write(t, x.to[w.Rand.IntN(len(x.to))], []string{r.Key},
-			[]string{copyOf(r.Value, fmt.Sprintf("%s/%d", x.Name, p.number))}); !ok {
+	for i, r := range reads {
+		attempt := fmt.Sprintf("%s/%d", x.Name, p.number)
+		if slices.ContainsFunc(reads[:i], func(earlier history.Read) bool { return earlier.Value == r.Value }) {
+			attempt += fmt.Sprint("/", i) // an expired producer has written it twice
+		}
+		if ok = p.write(t, x.to[w.Rand.IntN(len(x.to))], []string{r.Key}, []string{copyOf(r.Value, attempt)}); !ok {
 			break
 		}
 	}
@@ -228,7 +260,7 @@ func (x *copier) commitOffset(t *history.Transaction, tp storage.TopicPartition,
 			}
 			switch code {
 			case kerr.IllegalGeneration.Code, kerr.UnknownMemberID.Code, kerr.RebalanceInProgress.Code,
-				kerr.FencedInstanceID.Code:
+				kerr.FencedInstanceID.Code, kerr.StaleMemberEpoch.Code:
 				if code != kerr.RebalanceInProgress.Code {
 					x.id = ""
 				}

@@ -1,6 +1,8 @@
 package clients
 
 import (
+	"errors"
+
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/kbroker/kbroker/storage"
@@ -34,6 +36,10 @@ func poll(c *Client, tp storage.TopicPartition, offset int64) (reads []history.R
 	resp, err := call[*kmsg.FetchResponse](c, To{Partition: tp}, req)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	}
+	if errors.Is(err, kerr.OffsetOutOfRange) && offset < c.w.Expired[tp] {
+		start, _ := c.listOffset(tp, earliest)
+		return nil, max(offset, start), nil
 	}
 	if err != nil {
 		return nil, offset, err
@@ -71,4 +77,19 @@ func (c *Client) values(tp storage.TopicPartition, row *kmsg.FetchResponseTopicP
 func (w *World) Marks(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPartition) {
 	w.History.Marks = append(w.History.Marks, history.Marks{Partition: tp.String(), LogStart: row.LogStartOffset,
 		LastStable: row.LastStableOffset, HighWatermark: row.HighWatermark, Begin: w.Now, At: w.Now})
+}
+
+// The timestamps with which ListOffsets returns the log start offset and the high watermark.
+const earliest, latest = -2, -1
+
+// listOffset sends a ListOffsets to a partition's leader.
+func (c *Client) listOffset(tp storage.TopicPartition, timestamp int64) (offset int64, ok bool) {
+	req, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
+	req.Version, p.Partition, p.Timestamp = 7, tp.Partition, timestamp
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+	resp, err := call[*kmsg.ListOffsetsResponse](c, To{Partition: tp}, req)
+	if err != nil || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+		return -1, false
+	}
+	return resp.Topics[0].Partitions[0].Offset, true
 }

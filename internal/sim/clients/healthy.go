@@ -28,7 +28,13 @@ func HealthyProducer(t *Task, v2 bool, to []storage.TopicPartition) {
 			continue
 		}
 		for !w.Healing {
-			if err := p.commitPatiently(to); err != nil {
+			err := p.commitPatiently(to)
+			if err != nil && p.excused {
+				for !p.initialize(noProducer) { // this aborts the transaction
+				}
+				break
+			}
+			if err != nil {
 				w.Broken("No fatal error", "%s, producer %d epoch %d: %v", t.Name, p.producer.ID, p.producer.Epoch, err)
 				return
 			}

@@ -1,7 +1,9 @@
 package clients
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/kbroker/kbroker/internal/txncoord"
@@ -24,20 +26,40 @@ type outgoing struct {
 	inFlight bool
 	via      *Conn // the connection on which it was last sent
 	notUntil int64
+	// previous is the first write of the batch before it, or its own if it is the first of its epoch.
+	previous *history.Write
+	// pipelined is set if it was last sent before the earlier batches were acknowledged.
+	pipelined bool
+}
+
+// RejectedBatch is a batch that a log has found out of sequence, although all before it were acknowledged.
+type RejectedBatch struct {
+	Partition storage.TopicPartition
+	Header    batch.Header
+	// Value is the batch's first value.
+	Value string
+	// Previous is the first write of the batch before it, or its own if it is the first of its epoch.
+	Previous *history.Write
+	// AfterFailedResend is set if the producer has repeated the batch before it, and has given up after an error.
+	AfterFailedResend bool
 }
 
 // sender sends a producer's batches. The batches of a partition are sent in order, with several in flight at a time,
 // and are retried until they are acknowledged or fail.
 type sender struct {
-	c        *Client
-	txnID    string
-	v2       bool
-	producer txncoord.Producer
-	sequence map[storage.TopicPartition]int32
-	written  map[storage.TopicPartition]int // the number of history writes per partition
-	queue    []*outgoing                    // unacknowledged batches, in order
-	batches  map[storage.TopicPartition]int
-	known    map[storage.TopicPartition]bool // partitions that have acknowledged a batch of this producer
+	c         *Client
+	name      string // history.Write.Producer
+	txnID     string
+	v2        bool
+	producer  txncoord.Producer
+	sequence  map[storage.TopicPartition]int32
+	written   map[storage.TopicPartition]int // the number of history writes per partition
+	queue     []*outgoing                    // unacknowledged batches, in order
+	batches   map[storage.TopicPartition]int
+	known     map[storage.TopicPartition]bool           // partitions that have acknowledged a batch of this producer
+	newest    map[storage.TopicPartition]*history.Write // the first write of the producer's latest batch
+	leaders   map[storage.TopicPartition]int32          // with World.Pipelining
+	abandoned map[*history.Write]bool                   // the batches whose resend has failed, by their first write
 	// last is the most recently acknowledged batch, as long as the partition has no batch with a later sequence number.
 	last   *outgoing
 	failed error // why nothing more can be sent
@@ -46,9 +68,10 @@ type sender struct {
 }
 
 func newSender(c *Client, txnID string, v2 bool) *sender {
-	return &sender{c: c, txnID: txnID, v2: v2, sequence: map[storage.TopicPartition]int32{},
+	return &sender{c: c, name: c.Name, txnID: txnID, v2: v2, sequence: map[storage.TopicPartition]int32{},
 		written: map[storage.TopicPartition]int{}, known: map[storage.TopicPartition]bool{},
-		batches: map[storage.TopicPartition]int{}}
+		batches: map[storage.TopicPartition]int{}, newest: map[storage.TopicPartition]*history.Write{},
+		leaders: map[storage.TopicPartition]int32{}, abandoned: map[*history.Write]bool{}}
 }
 
 // setProducer sets a new producer ID and epoch. Sequences start at 0 again.
@@ -56,6 +79,8 @@ func (s *sender) setProducer(p txncoord.Producer) {
 	s.producer, s.failed, s.queue, s.last = p, nil, nil, nil
 	clear(s.sequence)
 	clear(s.known)
+	clear(s.newest)
+	s.excused = false
 }
 
 // add queues values for a partition, as one batch.
@@ -72,7 +97,7 @@ func (s *sender) add(tp storage.TopicPartition, t *history.Transaction, keys, va
 		b.Append(w.Cluster.WallMillis(), []byte(keys[i]), []byte(v))
 		s.written[tp]++
 		x := &history.Write{
-			Partition: tp.String(), Key: keys[i], Value: v, Producer: s.c.Name, Seq: s.written[tp], Transaction: t,
+			Partition: tp.String(), Key: keys[i], Value: v, Producer: s.name, Seq: s.written[tp], Transaction: t,
 			Begin: w.Now, End: history.Never, Offset: -1,
 		}
 		if w.Cluster.Recorded(tp.Topic) {
@@ -85,6 +110,8 @@ func (s *sender) add(tp storage.TopicPartition, t *history.Transaction, keys, va
 	}
 	w.Count.Writes += len(values)
 	o.records = b.Build()
+	o.previous = cmp.Or(s.newest[tp], o.writes[0])
+	s.newest[tp] = o.writes[0]
 	s.queue = append(s.queue, o)
 	s.pump()
 }
@@ -114,27 +141,46 @@ func (s *sender) pump() {
 
 // limit returns how many batches may be in flight to a partition.
 func (s *sender) limit(tp storage.TopicPartition) int {
-	if s.c.w.OneAtFirst && !s.known[tp] {
+	logChecksFirst := s.v2 && s.c.w.Pipelining // IDEM-07
+	if s.c.w.OneAtFirst && !s.known[tp] && !logChecksFirst {
 		return 1
 	}
 	return maxInFlight
 }
 
+// connect returns a connection to the broker that the producer takes for a partition's leader, or nil.
+func (s *sender) connect(tp storage.TopicPartition) *Conn {
+	w := s.c.w
+	if !w.Pipelining {
+		return s.c.connection(To{Partition: tp})
+	}
+	if s.leaders[tp] == 0 || w.Chance(0.3) {
+		id, ok := w.Cluster.Find(s.c, To{Partition: tp})
+		if !ok {
+			return nil
+		}
+		s.leaders[tp] = id
+	}
+	return s.c.connection(To{broker: s.leaders[tp]})
+}
+
 func (s *sender) send(o *outgoing) {
 	o.attempts++
-	cn := s.c.connection(To{Partition: o.tp})
+	cn := s.connect(o.tp)
 	if cn == nil {
 		s.later(o)
 		return
 	}
 	for _, x := range s.queue {
 		// Don't overtake batches that are still in flight to the previous leader.
-		if x.inFlight && x.tp == o.tp && x.via != cn {
+		if x.inFlight && x.tp == o.tp && x.via != cn && !s.c.w.Pipelining {
 			s.later(o)
 			return
 		}
 	}
 	o.inFlight, o.via = true, cn
+	o.pipelined = s.c.w.Pipelining &&
+		slices.ContainsFunc(s.queue, func(x *outgoing) bool { return x.tp == o.tp && x.number < o.number })
 	producer := s.producer
 	cn.Request(s.request(o), s.c.Timeout, func(resp kmsg.Response, err error) {
 		o.inFlight = false
@@ -176,7 +222,7 @@ func (s *sender) acked(o *outgoing, offset int64) {
 // onResponse handles a response.
 func (s *sender) onResponse(o *outgoing, offset int64, err error) {
 	at := -1
-	head := true
+	head := !o.pipelined
 	for i, x := range s.queue {
 		if x == o {
 			at = i
@@ -193,8 +239,9 @@ func (s *sender) onResponse(o *outgoing, offset int64, err error) {
 			s.last = o
 		}
 	case at < 0: // a deliberate duplicate from resend
+		s.abandoned[o.writes[0]] = true
 		mustKnowBatch := s.c.w.remembersProducers(o.tp) && s.last == o && s.failed == nil
-		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && mustKnowBatch {
+		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && mustKnowBatch && !s.isExcused(o) {
 			s.c.w.Broken("Dedup survives", "%s sends its last batch to %v again, and is told: %v", s.c.Name, o.tp, err)
 		}
 		return
@@ -204,12 +251,10 @@ func (s *sender) onResponse(o *outgoing, offset int64, err error) {
 		s.c.w.Note("%s: its batch for %v is lost", s.c.Name, o.tp)
 		s.failed, s.excused = err, true
 	default:
-		// Compaction removes all but a producer's last batch, so after a crash the log can no longer deduplicate the earlier
-		// ones.
-		mustKnowBatch := s.c.w.remembersProducers(o.tp) && !s.c.w.Cluster.Compacted(o.tp.Topic)
+		mustKnowBatch := s.mustAccept(o)
 		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && mustKnowBatch {
-			s.c.w.Broken("Dedup survives", "%s sends its oldest batch without an answer to %v, producer %v, and is told: %v",
-				s.c.Name, o.tp, s.producer, err)
+			s.c.w.Broken("Dedup survives", "%s sends %q, its oldest batch without an answer, to %v as %v, and is told: %v",
+				s.c.Name, o.writes[0].Value, o.tp, s.producer, err)
 		}
 		if o.attempts == 1 {
 			for _, x := range o.writes {
@@ -221,6 +266,25 @@ func (s *sender) onResponse(o *outgoing, offset int64, err error) {
 		s.excused = errors.Is(err, kerr.OutOfOrderSequenceNumber) && !mustKnowBatch
 	}
 	s.pump()
+}
+
+// mustAccept reports whether a log must know the sequence number of a producer's oldest unacknowledged batch.
+func (s *sender) mustAccept(o *outgoing) bool {
+	w := s.c.w
+	if w.MayRejectSequence != nil {
+		return !s.isExcused(o)
+	}
+	// Compaction removes all but a producer's last batch, so after a crash the log can no longer deduplicate the earlier
+	// ones.
+	return w.remembersProducers(o.tp) && !w.Cluster.Compacted(o.tp.Topic)
+}
+
+func (s *sender) isExcused(o *outgoing) bool {
+	mayReject := s.c.w.MayRejectSequence
+	header, _ := batch.ParseHeader(o.records) // add has built it
+	return mayReject != nil &&
+		mayReject(RejectedBatch{Partition: o.tp, Header: header, Value: o.writes[0].Value, Previous: o.previous,
+			AfterFailedResend: s.abandoned[o.previous]})
 }
 
 // lostBatchError returns the error for a batch that was appended, and then lost on all replicas.
@@ -240,6 +304,7 @@ func (w *World) remembersProducers(tp storage.TopicPartition) bool {
 func (s *sender) later(o *outgoing) {
 	w := s.c.w
 	o.inFlight = false
+	delete(s.leaders, o.tp)
 	o.notUntil = w.Now + w.Between(10*millisecond, 200*millisecond)
 	w.At(o.notUntil, "again", s.pump)
 }
@@ -263,19 +328,24 @@ func fenced(err error) bool {
 		errors.Is(err, kerr.InvalidProducerIDMapping)
 }
 
-// IdempotentProducer writes batches to partitions, and waits for all of them.
-func IdempotentProducer(t *Task, to []storage.TopicPartition, batches int) {
-	w := t.w
-	c := newClient(t, w.Timeout)
+// newIdempotentSender creates a sender, and waits for its producer ID.
+func newIdempotentSender(c *Client) *sender {
 	s := newSender(c, "", false)
 	for {
 		r, err := call[*kmsg.InitProducerIDResponse](c, To{}, initRequest(noProducer))
 		if err == nil && r.ErrorCode == 0 {
 			s.setProducer(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
-			break
+			return s
 		}
 		c.sleep(50 * millisecond)
 	}
+}
+
+// IdempotentProducer writes batches to partitions, and waits for all of them.
+func IdempotentProducer(t *Task, to []storage.TopicPartition, batches int) {
+	w := t.w
+	c := newClient(t, w.Timeout)
+	s := newIdempotentSender(c)
 	for range batches {
 		keys, values := w.values(t.Name, 1+w.Rand.IntN(3))
 		s.add(to[w.Rand.IntN(len(to))], nil, keys, values)
@@ -290,13 +360,19 @@ func IdempotentProducer(t *Task, to []storage.TopicPartition, batches int) {
 			break
 		}
 	}
+	s.drain()
+}
+
+// drain waits for all batches of an idempotent producer, and reports whether they were accepted.
+func (s *sender) drain() bool {
 	for !s.flush(second) {
-		if s.failed != nil {
-			if s.excused {
-				return
-			}
-			w.Broken("Progress", "%s, an idempotent producer, can't go on: %v", t.Name, s.failed)
-			return
+		if s.failed == nil {
+			continue
 		}
+		if !s.excused {
+			s.c.w.Broken("Progress", "%s, an idempotent producer, can't go on: %v", s.c.Name, s.failed)
+		}
+		return false
 	}
+	return true
 }

@@ -82,3 +82,11 @@ func (t *Task) until(d int64, cond func() bool) bool {
 func (t *Task) sleep(d int64) {
 	t.until(max(d, 1), func() bool { return false })
 }
+
+// rest is like sleep, but returns within a second once the faults have ended.
+func (t *Task) rest(d int64) {
+	t.sleep(min(d, second))
+	for d -= second; d > 0 && !t.w.Healing; d -= second {
+		t.sleep(min(d, second))
+	}
+}

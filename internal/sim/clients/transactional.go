@@ -214,6 +214,25 @@ func (p *transactional) abortNothing() {
 // TransactionalProducer writes transactions, and commits most of them. Sometimes it is suspended in the middle of one
 // while another instance with the same ID continues.
 func TransactionalProducer(t *Task, id string, v2 bool, timeoutMillis int64, to []storage.TopicPartition) {
+	Habits{MaxBatches: 4, Commit: 0.75, MaxPause: 300 * millisecond}.TransactionalProducer(t, id, v2, timeoutMillis, to)
+}
+
+// Habits describe a transactional producer.
+type Habits struct {
+	// MaxBatches limits the size of a transaction.
+	MaxBatches int
+	// Commit is the probability that it wants to commit a transaction, and Restart that it restarts afterwards.
+	Commit, Restart float64
+	// MaxPause limits the time between two transactions, in µs.
+	MaxPause int64
+	// Linger limits how long a transaction stays open after its last batch, in µs.
+	Linger int64
+	// CommitsOnce makes it stop after its first commit.
+	CommitsOnce bool
+}
+
+// TransactionalProducer runs a TransactionalProducer with these habits.
+func (h Habits) TransactionalProducer(t *Task, id string, v2 bool, timeoutMillis int64, to []storage.TopicPartition) {
 	w := t.w
 	p := newTransactional(newClient(t, w.Timeout), id, v2, int32(timeoutMillis))
 	for !w.Healing {
@@ -225,7 +244,7 @@ func TransactionalProducer(t *Task, id string, v2 bool, timeoutMillis int64, to 
 		}
 		x := p.begin()
 		ok := true
-		for range 1 + w.Rand.IntN(4) {
+		for range 1 + w.Rand.IntN(h.MaxBatches) {
 			keys, values := w.values(t.Name, 1+w.Rand.IntN(2))
 			if ok = p.write(x, to[w.Rand.IntN(len(to))], keys, values); !ok {
 				break
@@ -245,6 +264,9 @@ func TransactionalProducer(t *Task, id string, v2 bool, timeoutMillis int64, to 
 			continue
 		}
 		ok = ok && p.flush(10*second)
+		if h.Linger > 0 {
+			p.sleep(w.Rand.Int64N(h.Linger))
+		}
 		if ok && w.Chance(0.1) {
 			p.resend()
 		}
@@ -255,9 +277,15 @@ func TransactionalProducer(t *Task, id string, v2 bool, timeoutMillis int64, to 
 			p.ready = false
 			continue
 		}
-		p.end(x, ok && w.Chance(0.75))
+		p.end(x, ok && w.Chance(h.Commit))
+		if h.CommitsOnce && x.Outcome == history.Done {
+			return
+		}
 		if w.Chance(0.3) {
-			p.sleep(w.Between(0, 300*millisecond))
+			p.rest(w.Between(0, h.MaxPause))
+		}
+		if h.Restart > 0 && w.Chance(h.Restart) {
+			p.ready = false
 		}
 	}
 }

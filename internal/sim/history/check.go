@@ -14,13 +14,13 @@ type checker struct {
 
 	writes map[string]*Write // by value
 	finals map[string]*Final
-	values map[Place]string  // the value that any client saw at each offset
-	places map[string]Place  // the offset of each value
-	final  map[Place]string  // what a final read_uncommitted reader sees
-	stable map[Place]string  // what a final read_committed reader sees
-	latest map[string]string // by partition and key: the value with the largest offset in finals
+	values map[Place]string // the value that any client saw at each offset
+	places map[string]Place // the offset of each value
+	final  map[Place]string // what a final read_uncommitted reader sees
+	stable map[Place]string // what a final read_committed reader sees
+	latest map[string]int64 // by partition and key: the largest offset in finals
 	seen   map[*Transaction]int64
-	// repeatable has the values that were at an offset below History.Forgotten.
+	// repeatable has the values that were at an offset below History.Forgotten, and those that are dropped or expired.
 	repeatable map[string]bool
 }
 
@@ -44,7 +44,7 @@ func Check(h *History) []Violation {
 	c := &checker{
 		h: h, writes: map[string]*Write{}, finals: map[string]*Final{}, values: map[Place]string{},
 		places: map[string]Place{},
-		final:  map[Place]string{}, stable: map[Place]string{}, latest: map[string]string{}, seen: map[*Transaction]int64{},
+		final:  map[Place]string{}, stable: map[Place]string{}, latest: map[string]int64{}, seen: map[*Transaction]int64{},
 		repeatable: map[string]bool{},
 	}
 	for _, w := range h.Writes {
@@ -55,7 +55,7 @@ func Check(h *History) []Violation {
 		c.finals[f.Partition] = f
 		for _, r := range f.Uncommitted {
 			c.final[Place{f.Partition, r.Offset}] = r.Value
-			c.latest[f.Partition+"\x00"+r.Key] = r.Value
+			c.latest[f.Partition+"\x00"+r.Key] = r.Offset
 		}
 		for _, r := range f.Committed {
 			c.stable[Place{f.Partition, r.Offset}] = r.Value
@@ -102,7 +102,8 @@ func (c *checker) everyRead(fn func(r *Read)) {
 
 func (c *checker) findRepeatable() {
 	for _, w := range c.h.Writes {
-		if slices.ContainsFunc(w.Offsets, func(o int64) bool { return o < c.h.Forgotten[w.Partition] }) {
+		forgotten := slices.ContainsFunc(w.Offsets, func(o int64) bool { return o < c.h.Forgotten[w.Partition] })
+		if forgotten || w.Dropped || w.Expired {
 			c.repeatable[w.Value] = true
 		}
 	}
@@ -117,6 +118,9 @@ func (c *checker) findRepeatable() {
 func (c *checker) oneValue() {
 	c.findRepeatable()
 	put := func(p Place, value, who string) {
+		if w := c.writes[value]; w != nil && w.Dropped {
+			return
+		}
 		if old, ok := c.values[p]; ok && old != value {
 			c.fail("One value", "%s@%d was %q, and %q for %s", p.Partition, p.Offset, old, value, who)
 		}
@@ -153,21 +157,17 @@ func (c *checker) mayBeGone(w *Write, f *Final) bool {
 	if w.Offset >= 0 && w.Offset < f.LogStart {
 		return true
 	}
-	if c.lostAfterAck(w) {
+	if w.Dropped || c.lostAfterAck(w) {
 		return true
 	}
 	if !c.h.Compacted[w.Partition] {
 		return false
 	}
-	if w.Transaction != nil && w.Transaction.Outcome != Done {
+	if w.Transaction != nil && (w.Transaction.Outcome != Done || c.markerLost(w)) {
 		return true
 	}
-	newer := c.writes[c.latest[w.Partition+"\x00"+w.Key]]
-	if newer == nil {
-		return false
-	}
-	at, ok := c.places[newer.Value]
-	return ok && at.Offset > w.Offset
+	newer, ok := c.latest[w.Partition+"\x00"+w.Key]
+	return ok && newer > w.Offset
 }
 
 // lostAfterAck reports whether a storage fault has taken a record that wasn't acknowledged afterwards.
@@ -176,7 +176,7 @@ func (c *checker) lostAfterAck(w *Write) bool {
 }
 
 // markerLost reports whether a partition no longer shows how the transaction of a record has ended.
-func (c *checker) markerLost(w *Write) bool { return c.h.MarkerLost[c.places[w.Value]] }
+func (c *checker) markerLost(w *Write) bool { return w.Dropped || c.h.MarkerLost[c.places[w.Value]] }
 
 // durable checks that an acknowledged record is at the offset in its acknowledgement.
 func (c *checker) durable() {
@@ -196,14 +196,14 @@ func (c *checker) durable() {
 func (c *checker) endOffset() {
 	acked := map[string][]*Write{}
 	for _, w := range c.h.Writes {
-		if w.Outcome == Done && w.Offset >= 0 {
+		if w.Outcome == Done && w.Offset >= 0 && !w.Dropped {
 			acked[w.Partition] = append(acked[w.Partition], w)
 		}
 	}
 	marks := map[string][]*Marks{}
 	for i := range c.h.Marks {
 		m := &c.h.Marks[i]
-		if m.HighWatermark >= 0 {
+		if m.HighWatermark >= 0 && !c.h.Truncated[m.Partition] {
 			marks[m.Partition] = append(marks[m.Partition], m)
 		}
 	}
@@ -294,7 +294,7 @@ func (c *checker) lostWrite() {
 			f := c.finals[w.Partition]
 			readPast := p.From <= w.Offset && w.Offset < p.Next
 			deleted := f != nil && w.Offset < f.LogStart
-			if !readPast || deleted || c.h.Compacted[w.Partition] {
+			if !readPast || deleted || c.h.Compacted[w.Partition] || c.h.Truncated[w.Partition] {
 				continue
 			}
 			if p.Committed && w.Transaction != nil && w.Transaction.Outcome != Done {
@@ -340,7 +340,7 @@ func (c *checker) abortedUnseen() {
 		if first, ok := c.seen[t]; !ok || r.At < first {
 			c.seen[t] = r.At
 		}
-		if !t.canBeSeen(r.At) {
+		if !t.CanBeSeen(r.At) {
 			c.fail("Aborted unseen", "%s read %q at %s@%d at time %d, which is part of %s: commit %v, asked for at %s",
 				r.Consumer, r.Value, r.Partition, r.Offset, r.At, t.Name, t.Outcome, instant(t.CommitRequestedAt))
 		}
@@ -391,9 +391,11 @@ func (c *checker) beginning() {
 		for _, w := range t.Writes {
 			f := c.finals[w.Partition]
 			switch before := missing[w.Partition]; {
-			case f == nil || f.LogStart > 0 || c.h.Compacted[w.Partition] || hasGap[w.Partition]:
+			case f == nil || f.LogStart > 0 || c.h.Compacted[w.Partition] || hasGap[w.Partition] || w.Dropped:
 			case !there[w.Partition+"\x00"+w.Value]:
 				missing[w.Partition] = w
+			case w.Expired: // the log accepts any sequence number
+				delete(missing, w.Partition)
 			case before != nil:
 				c.fail("Beginning", "%s (commit %v): %s has its %q, and not %q, which comes before it", t.Name, t.Outcome,
 					w.Partition, w.Value, before.Value)
@@ -426,7 +428,7 @@ func (c *checker) lastStable() {
 	last := map[string]Marks{}
 	for _, m := range c.h.Marks {
 		before, ok := last[m.Partition]
-		if !ok {
+		if !ok || c.h.Truncated[m.Partition] {
 			before = Marks{LogStart: -1, LastStable: -1, HighWatermark: -1}
 		}
 		if m.HighWatermark >= 0 && m.LastStable > m.HighWatermark {
@@ -459,6 +461,10 @@ func (c *checker) lastStable() {
 // copies checks that consume-transform-produce neither loses nor duplicates records.
 func (c *checker) copies() {
 	for _, k := range c.h.Copies {
+		if k.Required != nil {
+			c.partialCopy(k)
+			continue
+		}
 		count := map[string]int{}
 		for _, p := range k.From {
 			for _, r := range c.committedIn(p) {
@@ -477,6 +483,28 @@ func (c *checker) copies() {
 				c.fail("EOS copy", "%q was copied %d times too often", v, n)
 			} else if n < 0 {
 				c.fail("EOS copy", "%q wasn't copied", v)
+			}
+		}
+	}
+}
+
+// partialCopy is like copies, for a source that doesn't keep all its records.
+func (c *checker) partialCopy(k Copy) {
+	copied := map[string]bool{}
+	for _, p := range k.To {
+		for _, r := range c.committedIn(p) {
+			v := k.Value(r.Value)
+			if copied[v] && !c.repeatable[v] {
+				c.fail("EOS copy", "%q was copied more than once", v)
+			}
+			copied[v] = true
+		}
+	}
+	for _, p := range k.From {
+		for _, r := range c.committedIn(p) {
+			superseded := c.h.Compacted[p] && c.latest[p+"\x00"+r.Key] > r.Offset
+			if k.Required(r) && !superseded && !copied[r.Value] {
+				c.fail("EOS copy", "%q wasn't copied", r.Value)
 			}
 		}
 	}

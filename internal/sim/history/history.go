@@ -70,6 +70,11 @@ type Write struct {
 	Offsets []int64
 	// LastAckAt is the time of the latest acknowledgement.
 	LastAckAt int64
+	// Dropped is set if an unclean election may have removed the record. Its offset may then have another value too.
+	Dropped bool
+	// Expired is set if the log may have expired the producer when the record arrived. The record may then be stored
+	// twice, or overtake earlier ones.
+	Expired bool
 }
 
 // Acked records an acknowledgement.
@@ -102,8 +107,8 @@ type Transaction struct {
 	Commits []*Commit
 }
 
-// canBeSeen reports whether a read_committed reader may see the transaction's writes at a time.
-func (t *Transaction) canBeSeen(at int64) bool {
+// CanBeSeen reports whether a read_committed reader may see the transaction's writes at a time.
+func (t *Transaction) CanBeSeen(at int64) bool {
 	return t.Outcome != Rejected && t.CommitRequestedAt <= at
 }
 
@@ -189,6 +194,9 @@ type Copy struct {
 	// Committed has the group's committed offsets, if it may not have finished: exactly the values below them are copied.
 	// If it is nil, all values are.
 	Committed map[string]int64
+	// Required is set if records may leave the source before or after they are copied. It reports whether a record that
+	// is left must have been copied. The others may have one copy or none.
+	Required func(Read) bool
 }
 
 // Place is one offset of a partition.
@@ -219,6 +227,9 @@ type History struct {
 	// Forgotten has the offset at which a replica of a partition has started over, because its leader's retention had
 	// deleted the records before. As in Kafka, that replica can't deduplicate them.
 	Forgotten map[string]int64
+	// Truncated holds the partitions that have had an unclean election. Their offsets may fall, and a consumer may have
+	// passed the offset of a later record. Write.Dropped and MarkerLost say which records that affects.
+	Truncated map[string]bool
 	// Sequential holds the read_committed consumers that read each partition once from its start, and never seek. They
 	// need no Positions, and must not read partitions that lose records to retention or compaction.
 	Sequential map[string]bool

@@ -1,0 +1,93 @@
+package brokers
+
+import (
+	"errors"
+	"iter"
+
+	"github.com/kbroker/kbroker/internal/sim/events"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// cleaning is a compaction in progress. It runs as a coroutine, which can pause before each read and write.
+type cleaning struct {
+	of     *hostedReplica
+	resume func() (struct{}, bool)
+	// finish runs the rest without a pause.
+	finish func()
+}
+
+// clean stands in for the node's cleaner, which has one thread.
+func (l *life) clean(r *hostedReplica) {
+	w := l.w
+	if !w.cfg.Compaction || !w.Chance(0.2) || !l.leased || l.img.Index < w.latestImage().Index {
+		return
+	}
+	log := r.p.Cleanable()
+	if log == nil || l.cleaning != nil {
+		return
+	}
+	cfg := log.Config()
+	if state, err := log.CleanState(l.n.wall()); err != nil || !state.Due(&cfg) || !l.confirm(r) {
+		return
+	}
+	if !w.cfg.swarm.slowCleaner {
+		l.compact(r, func() {})
+		return
+	}
+
+	c := &cleaning{of: r}
+	c.resume, c.finish = iter.Pull(func(yield func(struct{}) bool) {
+		mayPause := true
+		l.compact(r, func() {
+			if mayPause && !w.Healing && w.Chance(0.2) {
+				w.stats.CleanerPauses++
+				l.Later(w.Between(0, 600*events.Millisecond), "cleaner", func() { c.resume() })
+				mayPause = yield(struct{}{})
+			}
+		})
+		l.cleaning = nil
+	})
+	l.cleaning = c
+	w.Cleanup(c.finish)
+	c.resume()
+}
+
+// compact compacts a replica, and calls beforeIO before each read and write.
+func (l *life) compact(r *hostedReplica, beforeIO func()) {
+	w, log, now := l.w, r.log(), l.n.wall()
+	trackDeletions := func() {
+		w.deletionsRemovedBelow[r.key] = max(w.deletionsRemovedBelow[r.key], log.DeletionsRemovedBelow())
+		l.n.supersededUpTo[r.tp] = max(l.n.supersededUpTo[r.tp], log.CompactionReach())
+	}
+	request := storage.CleanRequest{NowMillis: now, Keys: storage.NewOffsetMap(1<<14, 0.9), BufferBytes: 1 << 13,
+		KeepDeletions: r.p.KeepsDeletions(),
+		Throttle: func(int) (more bool, err error) {
+			trackDeletions()
+			beforeIO()
+			return false, nil
+		}}
+
+	check := l.watchCompaction(r, now)
+	result, err := log.Clean(request)
+	w.Note("node %d compacts %v up to %d, deletions below %d: %v", l.n.id, r.tp, result.CleanedTo,
+		log.DeletionsRemovedBelow(), err)
+	trackDeletions()
+	check()
+
+	switch {
+	case errors.Is(err, storage.ErrCleaningAborted):
+		w.stats.AbortedCleanings++
+	case err != nil:
+		l.alarm("can't compact %v: %v", r.tp, err)
+	case result.RecordsKept < result.RecordsRead:
+		w.stats.Cleanings++
+	}
+}
+
+// awaitCleaning completes a replica's compaction. It must precede the calls that would wait for that: those that close
+// or repair the log.
+func (l *life) awaitCleaning(r *hostedReplica) {
+	if l.cleaning != nil && l.cleaning.of == r {
+		l.cleaning.finish()
+	}
+}
