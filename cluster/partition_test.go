@@ -85,7 +85,7 @@ func TestAppend_PROD_assigns_offsets_and_checks_the_leader_and_the_ISR(t *testin
 		expect.ErrorIs(t, "read from a follower", err, replica.ErrNotLeader)
 
 		debug := fetch(0)
-		debug.ToLogEnd = true
+		debug.Reader = replica.ReaderDebug
 		if r := read(t, p, debug); r.Records.Bytes == 0 {
 			t.Error("FETCH_31 debugging consumer's read from a follower: got 0 bytes, want records")
 		}

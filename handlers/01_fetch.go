@@ -312,8 +312,10 @@ func (f *fetchCall) readRow(row *fetchRow, maxBytes int64, atLeastOne bool) {
 		Isolation:          f.isolation,
 		CurrentLeaderEpoch: row.request.currentLeaderEpoch,
 		LastFetchedEpoch:   row.request.lastFetchedEpoch,
-		ToLogEnd:           f.replicaID == debugReplica && f.isolation == replica.ReadUncommitted,
 		FromFollower:       f.replicaID == consumerReplica && f.r.Version >= followerFetchSince, // FETCH-28
+	}
+	if f.replicaID == debugReplica && f.isolation == replica.ReadUncommitted {
+		req.Reader = replica.ReaderDebug
 	}
 
 	var err error

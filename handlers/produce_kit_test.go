@@ -57,7 +57,7 @@ func (b *dataBroker) stored(topic string, partition int32) []byte {
 	testkit.Check(b.t, err)
 	start, _, _ := p.Offsets()
 	r, err := p.Read(replica.ReadRequest{Offset: start, MaxBytes: 1 << 30, AtLeastOne: true, CurrentLeaderEpoch: -1,
-		LastFetchedEpoch: -1, ToLogEnd: true})
+		LastFetchedEpoch: -1, Reader: replica.ReaderDebug})
 	testkit.Check(b.t, err)
 	defer r.Records.Release()
 	var out []byte

@@ -56,6 +56,19 @@ type AppendRequest struct {
 	SinglePartition bool
 }
 
+// Reader says who reads from a partition.
+type Reader int8
+
+const (
+	// ReaderConsumer reads committed records.
+	ReaderConsumer Reader = iota
+	// ReaderDebug is a debugging consumer (replica ID -2). It reads up to the log end offset, from any replica.
+	ReaderDebug
+	// ReaderCoordinator loads a coordinator's state. It reads like ReaderDebug, but also waits for the log's recovery,
+	// skips lost oldest segments, and has its batches verified if another replica could repair them.
+	ReaderCoordinator
+)
+
 // ReadRequest is a request to read from a partition.
 type ReadRequest struct {
 	Offset   int64
@@ -65,8 +78,7 @@ type ReadRequest struct {
 	Isolation          Isolation
 	CurrentLeaderEpoch int32 // not checked if negative
 	LastFetchedEpoch   int32 // not checked if negative
-	// ToLogEnd allows reading up to the log end offset, from any replica (replica ID -2, a debugging consumer).
-	ToLogEnd bool
+	Reader             Reader
 	// FromFollower allows a follower to serve the read, up to its own high watermark (KIP-392).
 	FromFollower bool
 	// Acknowledged makes the read include all records that were acknowledged to producers. With fsync durability, acks=1

@@ -43,7 +43,7 @@ func TestARecordIsCommittedWhenTheWholeISRHasIt(t *testing.T) {
 	expect.Equal(t, "readable bytes reported to the consumer", consumer.bytes, batchBytes)
 	expect.Equal(t, "next offset after a consumer's read", testkit.Must(n.read(consumerRead(0))).Records.Next, 1)
 	toEnd := consumerRead(0)
-	toEnd.ToLogEnd = true
+	toEnd.Reader = replica.ReaderDebug
 	expect.Equal(t, "next offset after a read to the log end", testkit.Must(n.read(toEnd)).Records.Next, 3)
 
 	n.p.Unwatch(&consumer)

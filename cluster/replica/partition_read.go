@@ -14,8 +14,7 @@ import (
 // two, the offsets in the result are valid.
 func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	open := p.logForClient
-	// ToLogEnd reads wait until the log is recovered. They usually come from a coordinator that is loading its state.
-	if r.ToLogEnd {
+	if r.Reader == ReaderCoordinator {
 		open = p.Log
 	}
 	l, err := open()
@@ -34,7 +33,7 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	mayRedirect := r.FromFollower && s.followsOther(p.host.NodeID)
 	for {
 		v := p.view(l)
-		if !r.ToLogEnd { // a coordinator loads whatever is left
+		if r.Reader != ReaderCoordinator { // a coordinator loads whatever is left
 			v = v.withoutLostStart(l)
 		}
 		result, err := p.read(l, v, &r)
@@ -66,14 +65,14 @@ func (p *Partition) checkRead(s *partitionState, r *ReadRequest) error {
 	switch {
 	case s.err != nil:
 		return s.err
-	case !asLeader && !asFollower && !r.ToLogEnd:
+	case !asLeader && !asFollower && r.Reader == ReaderConsumer:
 		return ErrNotLeader
 	}
 
 	if err := p.CheckEpoch(r.CurrentLeaderEpoch); err != nil {
 		return err
 	}
-	if r.ToLogEnd {
+	if r.Reader != ReaderConsumer {
 		return nil
 	}
 	return p.StartKnown()
@@ -115,7 +114,7 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (ReadResult, er
 	}
 
 	upTo := v.readable(r.Isolation)
-	if r.ToLogEnd {
+	if r.Reader != ReaderConsumer {
 		upTo = v.end
 	}
 	result.EndSegment = l.SegmentBaseOf(upTo)
@@ -180,7 +179,7 @@ func (p *Partition) readRecords(l *storage.Log, v view, r *ReadRequest, upTo int
 	result.Records = records
 
 	// A coordinator that loaded its state from corrupt bytes would act on it, although another replica is intact.
-	if r.ToLogEnd && len(p.state.Load().info.Replicas) > 1 {
+	if r.Reader == ReaderCoordinator && len(p.state.Load().info.Replicas) > 1 {
 		if err := l.VerifyRead(offset, records); err != nil {
 			records.Release()
 			return ReadResult{}, err

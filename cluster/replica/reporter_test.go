@@ -304,7 +304,7 @@ func TestALeaderDelaysTheProducersWhoseLatestBatchesMayBeInItsHole(t *testing.T)
 func TestACoordinatorDoesNotLoadCorruptBatches(t *testing.T) {
 	n := newFollower(t)
 	load := consumerRead(0)
-	load.ToLogEnd = true
+	load.Reader = replica.ReaderCoordinator
 	testkit.Must(n.read(load))
 	segment := testkit.Must(n.fs.Open("/d/orders-0/"+storage.SegmentFileName(0, storage.FileLog), os.O_RDWR))
 	testkit.Must(segment.WriteAt([]byte("bad"), 2*batchBytes-4))

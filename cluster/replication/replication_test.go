@@ -292,7 +292,7 @@ func (pair *fetchPair) wants(when string, p int) {
 func allBytes(t *testing.T, p *replica.Partition) []byte {
 	t.Helper()
 	r, err := p.Read(replica.ReadRequest{MaxBytes: 1 << 30, AtLeastOne: true, CurrentLeaderEpoch: -1,
-		LastFetchedEpoch: -1, ToLogEnd: true})
+		LastFetchedEpoch: -1, Reader: replica.ReaderDebug})
 	expect.RequireNoError(t, "read of the whole log", err)
 	defer r.Records.Release()
 	var out []byte

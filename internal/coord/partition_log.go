@@ -109,7 +109,7 @@ func (l *partitionLog) AwaitCommitted(offset int64, done func(error)) (bool, fun
 func (l *partitionLog) Read(offset int64, maxBytes int) ([]byte, error) {
 	r, err := l.p.Read(replica.ReadRequest{
 		Offset: offset, MaxBytes: int64(maxBytes), AtLeastOne: true,
-		CurrentLeaderEpoch: l.leaderEpoch, LastFetchedEpoch: -1, ToLogEnd: true,
+		CurrentLeaderEpoch: l.leaderEpoch, LastFetchedEpoch: -1, Reader: replica.ReaderCoordinator,
 	})
 	if err != nil {
 		return nil, err

@@ -322,7 +322,7 @@ func (b *broker) checkRecovered() {
 		next := start
 		for next < end {
 			r, err := p.Read(replica.ReadRequest{Offset: next, MaxBytes: 1 << 20, AtLeastOne: true, CurrentLeaderEpoch: -1,
-				LastFetchedEpoch: -1, ToLogEnd: true})
+				LastFetchedEpoch: -1, Reader: replica.ReaderCoordinator})
 			if err != nil {
 				w.Broken("Prefix", "%v can't be read at %d after a start: %v", tp, next, err)
 				break

@@ -138,7 +138,7 @@ func (w *world) contents(l *life, r *hostedReplica, from, to int64) (values []re
 	const bytesPerOffset = 128 // a guess, so that little is read beyond the wanted records
 	for from < to {
 		result, err := r.p.Read(replica.ReadRequest{Offset: from, MaxBytes: (to - from) * bytesPerOffset, AtLeastOne: true,
-			CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, ToLogEnd: true})
+			CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Reader: replica.ReaderCoordinator})
 		if err != nil {
 			if !l.Dead && !errors.Is(err, replica.ErrShuttingDown) {
 				w.Broken("Durable", "%v can't be read at %d on node %d: %v", r.tp, from, l.n.id, err)
