@@ -94,3 +94,12 @@ func TestReadAsReplica_an_eligible_follower_keeps_its_end_although_it_has_delete
 		expect.Equal(t, fmt.Sprint("the diverging epoch for broker ", follower), result.Diverging, want)
 	}
 }
+
+func TestSkipDeleted_does_not_take_a_loss_for_a_deletion(t *testing.T) {
+	n := newNode(t).create(2, 1, 2, 3)
+	l := testkit.Must(n.p.Log())
+	l.Integrity().SetLosses([]storage.Loss{{OffsetRange: storage.OffsetRange{Start: 2, End: 5}}})
+	testkit.Check(t, n.p.SkipDeleted(0, 5))
+	testkit.Check(t, n.p.Replicated(0, stored(5, 0), 6, 2))
+	expect.Equal(t, "log start offset", l.LogStartOffset(), 2)
+}

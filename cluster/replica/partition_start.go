@@ -32,6 +32,12 @@ func (p *Partition) mayBeTiered(l *storage.Log) bool {
 	return p.RemoteLog() != nil || l.Config().Tiering.Enabled
 }
 
+// followsLoss reports whether the record before an offset is lost. A leader then lists that offset as its earliest,
+// although nothing has deleted the records, and their files may come back.
+func followsLoss(l *storage.Log, offset int64) bool {
+	return l.Integrity().Lost().Contains(storage.OffsetRange{Start: offset - 1, End: offset})
+}
+
 // DoubtfulOffsets returns the offsets in front of a tiered partition's local log that the replica may have lost, and
 // that aren't in tiered storage.
 func (p *Partition) DoubtfulOffsets() storage.OffsetRange {

@@ -151,7 +151,7 @@ func (p *Partition) resetAsFollower(leaderEpoch int32, offset int64, kind startK
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
 		p.lowerHighWatermark(l, min(offset, l.LogStartOffset()), &w)
 		reset := l.ResetAsFollower
-		if kind == leadersStart && !p.mayBeTiered(l) {
+		if kind == leadersStart && !p.mayBeTiered(l) && !followsLoss(l, offset) {
 			reset = l.Reset
 		}
 		if err := reset(offset); err != nil {
