@@ -87,8 +87,9 @@ func allowHTTPFallback(cfg *config.Config, log *slog.Logger, options *broker.Opt
 	options.FallbackHTTP = cfg.FallbackHTTP
 	options.HTTPBound = func(address net.Addr) {
 		if address.String() != cfg.HTTP {
-			log.Warn("the default HTTP port is in use, so a free port is used; pass it to kbroker status and kbroker "+
-				"healthcheck with --http, or they query the other program", "default", cfg.HTTP, "http", address.String())
+			log.Warn("the default HTTP port is in use, so a free port is used; pass it to kbroker status, healthcheck, "+
+				"backup and other commands with --http, or they query the other program",
+				"default", cfg.HTTP, "http", address.String())
 		}
 	}
 }
