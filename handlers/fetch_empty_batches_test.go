@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -190,6 +191,7 @@ func TestTieredStorage_readers_ignore_an_emptied_batch(t *testing.T) {
 	withColdBroker(t, func(t *testing.T, b *coldBroker) {
 		b.delete("t")
 		b.create("t", 1, "remote.storage.enable", "true", "local.retention.bytes", "1")
+		synctest.Wait() // a round of uploads that is due now must not copy the segments before they are compacted
 		future := now() + 1000
 		b.append("t", 0, storage.OriginClient, batch.NewBuilder().Append(future, nil, nil).Build())
 		b.compactInto(t, " a mram/am")
