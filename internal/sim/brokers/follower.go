@@ -22,6 +22,8 @@ type link struct {
 	wake       *events.Event
 	// busyUntil is when the responses received so far will have arrived completely.
 	busyUntil int64
+	// arriving handles those responses, the oldest first.
+	arriving []func()
 }
 
 const (
@@ -115,11 +117,19 @@ func (k *link) receive(body []byte, f func()) {
 	if w.Now < l.n.narrowUntil && hasRecords(body) {
 		k.busyUntil = max(k.busyUntil, w.Now+w.Rand.Int64N(maxTransferTime))
 	}
+	k.arriving = append(k.arriving, f)
 	if k.busyUntil < w.Now {
-		l.onDisk(f)
+		k.deliverOldest()
 		return
 	}
-	l.Later(k.busyUntil-w.Now, "transferred", func() { l.onDisk(f) })
+	l.Later(k.busyUntil-w.Now, "transferred", k.deliverOldest)
+}
+
+// deliverOldest keeps the responses in order, even if a pause has delayed the end of an earlier transfer.
+func (k *link) deliverOldest() {
+	f := k.arriving[0]
+	k.arriving = k.arriving[1:]
+	k.l.onDisk(f)
 }
 
 func hasRecords(body []byte) bool {
