@@ -11,6 +11,8 @@ BUILDFLAGS := -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEML
 FUZZTIME ?= 20s
 SIMSEEDS ?= 1000
 SIMSEED ?= 1
+# With SIMSEED=today, each day has 100,000 seeds of its own.
+FIRST_SEED := $(if $(filter today,$(SIMSEED)),$(shell date -u +%Y%m%d)00000,$(SIMSEED))
 CHAOSTIME ?= 20m
 MUTANTS ?= 60
 MUTATESEED ?= 1
@@ -32,7 +34,7 @@ COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed
 # Tests with real processes mostly wait, so more of them run at a time than there are processors.
 COMPAT_TEST = $(WITH_BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
 # The parts of the nightly run, and the suites that they divide among themselves. Each part has a job of its own on GitHub.
-NIGHTLY := $(addprefix nightly-,unit simulations race race-storage race-simulations api analyses first-run kdiff kafka-tests java \
+NIGHTLY := $(addprefix nightly-,unit simulations swarm race race-storage race-simulations api analyses first-run kdiff kafka-tests java \
 	clusters operations packages deployments old-logs client-suites clients installs background upgrade compare fuzz images)
 CLUSTER_SUITES := $(addprefix ./compat-tests/,chaos cluster crash scrub)
 OPERATION_SUITES := $(addprefix ./compat-tests/,backup follow monitoring routine)
@@ -133,6 +135,9 @@ nightly-unit:
 	$(GO) test -p 3 -timeout 30m $(filter-out $(SIMULATIONS),$(UNIT))
 nightly-simulations:
 	$(GO) test -p 3 -timeout 30m $(SIMULATIONS)
+nightly-swarm:
+	@echo "The first seed is $(FIRST_SEED)."
+	$(GO) test -count=1 -timeout 50m ./internal/sim/brokers -run 'TestSwarm$$' -seed $(FIRST_SEED) -seeds $(SIMSEEDS)
 nightly-race:
 	$(MAKE) race RACED='$(filter-out $(SIMULATIONS) $(STORAGE),$(UNIT))'
 nightly-race-storage:
@@ -227,13 +232,14 @@ ecosystem: build ## Kafka Connect, Debezium, MirrorMaker 2, Flink and Spark agai
 # Every simulation takes its seeds from internal/sim/seeds. Those in internal/sim take longest, and most of them run one seed at a time, so
 # two processes share their seeds. -short skips the searches for injected bugs.
 SEEDED = $(shell $(GO) list -f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}} ' ./... | grep '/internal/sim/seeds ' | cut -d ' ' -f 1)
-sim: ## 1,000 seeds (SIMSEEDS) of every simulation, from SIMSEED on
+sim: ## 1,000 seeds (SIMSEEDS) of every simulation, from SIMSEED on; SIMSEED=today derives it from the date
+	@echo "The first seed is $(FIRST_SEED)."
 	@run() { [ $$2 = 0 ] || $(GO) test -short -count=1 -p 1 -timeout 0 $$3 -seed $$1 -seeds $$2; }; \
 	inside='$(filter $(SIMULATIONS),$(SEEDED))'; half=$$(( $(SIMSEEDS) / 2 )); failed=0; \
-	run $(SIMSEED) $$half "-v $$inside" & first=$$!; \
-	run $$(( $(SIMSEED) + half )) $$(( $(SIMSEEDS) - half )) "-v $$inside" || failed=1; \
+	run $(FIRST_SEED) $$half "-v $$inside" & first=$$!; \
+	run $$(( $(FIRST_SEED) + half )) $$(( $(SIMSEEDS) - half )) "-v $$inside" || failed=1; \
 	wait $$first || failed=1; \
-	run $(SIMSEED) $(SIMSEEDS) '$(filter-out $(SIMULATIONS),$(SEEDED))' && exit $$failed
+	run $(FIRST_SEED) $(SIMSEEDS) '$(filter-out $(SIMULATIONS),$(SEEDED))' && exit $$failed
 
 chaos: build ## CHAOSTIME (20m) each of kill -9 under load, of that with transactions and killed clients, of a cluster whose nodes are killed, paused and cut off, of one with tiered storage, and of all background work during rolling restarts
 	$(WITH_BIN) KBROKER_CHAOS=$(CHAOSTIME) $(GO) test -count=1 -p 1 -timeout 0 -v ./compat-tests/crash ./compat-tests/chaos

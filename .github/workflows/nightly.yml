@@ -3,6 +3,7 @@ on:
   schedule: [{cron: "17 2 * * *"}]
   workflow_dispatch:
 permissions: {contents: read}
+env: {SIMSEED: today}
 jobs:
   parts:
     runs-on: ubuntu-latest

@@ -3,6 +3,7 @@ on:
   schedule: [{cron: "17 4 * * 0"}]
   workflow_dispatch:
 permissions: {contents: read}
+env: {SIMSEED: today}
 jobs:
   test:
     strategy:
