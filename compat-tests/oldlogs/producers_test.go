@@ -1,6 +1,7 @@
 package oldlogs
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -22,35 +23,40 @@ func forEachProducer(t *testing.T, s *site, clients []*client, h history) {
 	}
 }
 
-// The new replica sees the producer's first batch, but not its last.
+// The new replica sees the producer's first batch, but not its last. It never checks for expired producers, so it can't
+// pass the test by evicting this one too.
 func TestIdleProducer_continues_on_a_replica_that_missed_its_last_batch(t *testing.T) {
 	nightly(t)
-	clients, s := startClients(t), startSite(t, 3)
+	skipOnKafka(t)
+	clients, s := startClients(t), newSite()
+	s.startCluster(t, [][]string{nil, {"producer.id.expiration.check.interval.ms=86400000"}, nil})
 	run := func(l *topicLog, _ *writer) {
+		l.setProducerExpiry("86400000")
 		l.produceWithClients("a")
 		l.produceWithClients("b")
 		l.plain.commit(batch("b"))
-		l.expireProducers()
+
+		l.setProducerExpiry("1")
+		l.awaitProducers(0)
 		l.compact(l.roll("active"))
 		l.moveTo(1)
+		l.awaitProducers(1)
 	}
 	forEachProducer(t, s, clients, history{name: "idle-producer", configs: compacting, mode: idempotent, run: run})
 }
 
-// expireProducers lowers producer.id.expiration.ms until the leader has evicted all producers. With the default back,
-// another replica can't pass a test by evicting them too. That is stricter than a constant setting, and fails on Kafka.
-func (l *topicLog) expireProducers() {
-	set := func(millis string) {
-		change := []kadm.AlterConfig{{Name: "producer.id.expiration.ms", Value: &millis}}
-		testkit.Check(l.t, testkit.Must(l.admin.AlterBrokerConfigs(l.t.Context(), change))[0].Err)
-	}
-	set("1")
-	testkit.Await(l.t, timeout, "the expiry of the producers", func() bool {
+func (l *topicLog) setProducerExpiry(millis string) {
+	change := []kadm.AlterConfig{{Name: "producer.id.expiration.ms", Value: &millis}}
+	testkit.Check(l.t, testkit.Must(l.admin.AlterBrokerConfigs(l.t.Context(), change))[0].Err)
+}
+
+// awaitProducers waits until the leader has the state of exactly n producers.
+func (l *topicLog) awaitProducers(n int) {
+	testkit.Await(l.t, timeout, fmt.Sprint(n, " producers on the leader"), func() bool {
 		described := testkit.Must(l.admin.DescribeProducers(l.t.Context(), kadm.TopicsSet{l.topic: {0: {}}}))
 		partition := described[l.topic].Partitions[0]
-		return partition.Err == nil && len(partition.ActiveProducers) == 0
+		return partition.Err == nil && len(partition.ActiveProducers) == n
 	})
-	set("86400000")
 }
 
 func TestTransactionalProducer_continues_on_a_replica_that_has_only_its_marker(t *testing.T) {

@@ -46,14 +46,19 @@ func startSite(t *testing.T, brokers int, properties ...string) *site {
 	case brokers == 1:
 		s.add(t, proc.New(t), properties...).Restart(t)
 	default:
-		cluster := proc.NewCluster(t, proc.ClusterConfig{Nodes: brokers, Key: "sixteen characters"})
-		for _, b := range cluster.Nodes {
-			s.add(t, b, properties...)
-		}
-		proc.StartTogether(t, cluster.Nodes...)
-		testkit.Check(t, cluster.AwaitWell(t.Context(), timeout))
+		s.startCluster(t, slices.Repeat([][]string{properties}, brokers))
 	}
 	return s
+}
+
+// startCluster starts one kbroker for each list of properties.
+func (s *site) startCluster(t *testing.T, properties [][]string) {
+	cluster := proc.NewCluster(t, proc.ClusterConfig{Nodes: len(properties), Key: "sixteen characters"})
+	for i, b := range cluster.Nodes {
+		s.add(t, b, properties[i]...)
+	}
+	proc.StartTogether(t, cluster.Nodes...)
+	testkit.Check(t, cluster.AwaitWell(t.Context(), timeout))
 }
 
 // add adds a broker that hasn't started yet, and returns it.
