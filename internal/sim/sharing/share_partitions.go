@@ -151,6 +151,9 @@ type hostedLog struct {
 // CountSent implements handlers.Partition.
 func (*hostedLog) CountSent(int64) {}
 
+// BeginSync implements handlers.Partition. A dataLog has no unsynced records.
+func (l *hostedLog) BeginSync() (end int64, needed bool) { return l.end, false }
+
 // LeaderEpoch implements share.Log.
 func (l *hostedLog) LeaderEpoch() int32 { return l.b.data[l.partition].epoch }
 
