@@ -26,7 +26,7 @@ if ! command -v shellcheck >/dev/null && [ "$(id -u)" = 0 ] && command -v apt-ge
   { apt-get update && apt-get install -y shellcheck; } >/dev/null 2>&1 || true
 fi
 if command -v shellcheck >/dev/null; then
-  git grep -lzE '^#!.*\b(ba)?sh$' | xargs -0 shellcheck -S warning
+  git grep -lzE '^#!.*\b(ba)?sh$|^# shellcheck shell=' | xargs -0 shellcheck -S warning
 else
   missing shellcheck "shell scripts"
 fi
