@@ -12,8 +12,8 @@ import (
 // read its requests. Such a connection lingers: its acks=0 requests are still handled, at the pace of its quota and for
 // at most Limits.IdleTimeout. Its other requests are skipped without a wait, because their client has given them up.
 
-var errLingeredTooLong = errors.New("discarding the remaining acks=0 requests of a throttled client that disconnected " +
-	"more than connections.max.idle.ms ago")
+var errLingeredTooLong = errors.New("discarding the remaining acks=0 requests of a throttled client that " +
+	"disconnected more than connections.max.idle.ms ago")
 
 func (c *Conn) lingers() bool { return c.lingersSince.Load() != 0 }
 
