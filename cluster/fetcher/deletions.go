@@ -23,6 +23,12 @@ func compactionOf(row *kmsg.FetchResponseTopicPartition) (c replica.Compaction) 
 }
 
 // missesDeletions reports whether the log may have records whose tombstone or marker the leader has removed.
-func (at position) missesDeletions(removedBelow int64) bool {
-	return at.offset > at.logStart && removedBelow > max(at.offset, at.cleanedBelow)
+func (at position) missesDeletions(leader replica.Compaction) bool {
+	if at.offset <= at.logStart || leader.DeletionsRemovedBelow <= max(at.offset, at.cleanedBelow) {
+		return false
+	}
+	// The records come from this leader, and it hasn't compacted its log since.
+	unchanged := leader.DeletionsRemovedBelow <= at.copiedFrom.DeletionsRemovedBelow &&
+		leader.CleanedBelow <= at.copiedFrom.CleanedBelow
+	return !unchanged
 }

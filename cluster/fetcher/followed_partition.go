@@ -47,6 +47,7 @@ type position struct {
 	leaderEpoch      int32
 	offset, logStart int64
 	cleanedBelow     int64
+	copiedFrom       replica.Compaction
 	servesFrom       int64
 	unconfirmed      int64
 	lastFetchedEpoch int32 // -1 if the log is empty
@@ -59,6 +60,7 @@ func positionOf(at replica.FollowerPosition) position {
 		offset:           at.Offset,
 		logStart:         at.LogStart,
 		cleanedBelow:     at.CleanedBelow,
+		copiedFrom:       at.CopiedFrom,
 		servesFrom:       at.ServesFrom,
 		unconfirmed:      at.Unconfirmed,
 		lastFetchedEpoch: at.LastFetchedEpoch,

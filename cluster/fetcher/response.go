@@ -141,7 +141,7 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 	case p.at.skipsRemote:
 		w.kind = fetchedSkipRemote
 		w.startAt = p.at.offset
-	case p.at.missesDeletions(compactionOf(row).DeletionsRemovedBelow):
+	case p.at.missesDeletions(compactionOf(row)):
 		w.kind = fetchedOutdated
 	default:
 		w.kind = fetchedRecords

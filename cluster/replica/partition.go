@@ -60,7 +60,9 @@ type Partition struct {
 	flusher  flusher
 	io       diskIO
 	markers  markerCheck
-	tier     tierState
+	// copyStart is nil unless this process has appended a follower's first records.
+	copyStart atomic.Pointer[copyStart]
+	tier      tierState
 }
 
 func NewPartition(h *Host, tp storage.TopicPartition, id metadata.TopicID, info *metadata.PartitionInfo,

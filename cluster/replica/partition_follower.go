@@ -20,6 +20,8 @@ type FollowerPosition struct {
 	LastFetchedEpoch int32
 	// CleanedBelow is storage.Log.CleanedBelow.
 	CleanedBelow int64
+	// CopiedFrom is the leader's compaction when this log got its first records, if that was in the current leader epoch.
+	CopiedFrom Compaction
 	// ServesFrom and Unconfirmed are as in ReplicaRead.
 	ServesFrom, Unconfirmed int64
 	// InSync is set if this replica is in the ISR.
@@ -54,6 +56,7 @@ func (p *Partition) Following() (f FollowerPosition, ok bool) {
 		InSync:           slices.Contains(s.info.ISR, p.host.NodeID),
 		Unsynced:         p.unsynced(),
 		CleanedBelow:     l.CleanedBelow(),
+		CopiedFrom:       p.copyStart.Load().in(s.info.LeaderEpoch),
 		ServesFrom:       servesFrom(l),
 		SkipsRemote:      p.tier.skipsRemote(p.host, l, s),
 		LastFetchedEpoch: l.LatestEpoch(),
@@ -157,7 +160,10 @@ func (p *Partition) appendFetched(l *storage.Log, f Fetched, w *wakeups) error {
 		return err
 	}
 
-	l.InheritCleaned(max(f.CleanedBelow, f.DeletionsRemovedBelow)) // older leaders send only the second
+	if l.LogStartOffset() == l.LogEndOffset() {
+		p.copyStart.Store(&copyStart{leaderEpoch: p.state.Load().info.LeaderEpoch, leader: f.Compaction})
+	}
+	l.InheritCleaned(f.CleanedBelow)
 	if _, err := l.AppendAsFollower(p.host.wallMillis(), records); err != nil {
 		return err
 	}

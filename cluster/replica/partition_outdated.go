@@ -23,6 +23,22 @@ type Compaction struct {
 	DeletionsRemovedBelow, CleanedBelow int64
 }
 
+// copyStart describes the fetch that gave an empty log its first records. A leader's DeletionsRemovedBelow can exceed
+// its CleanedBelow: it may have adopted another replica's, a repair may have restarted its compaction, and older
+// leaders send no CleanedBelow. A copy of such a log is complete only if that leader removes nothing meanwhile.
+type copyStart struct {
+	leaderEpoch int32
+	leader      Compaction
+}
+
+// in returns the leader's compaction if the copy started in the given epoch, and otherwise the zero value. c may be nil.
+func (c *copyStart) in(leaderEpoch int32) Compaction {
+	if c == nil || c.leaderEpoch != leaderEpoch {
+		return Compaction{}
+	}
+	return c.leader
+}
+
 // markerCheck finds the one deletion that a resumed copy can miss: the marker of a committed transaction whose records
 // the leader has compacted since they were copied. The transaction would stay open forever.
 type markerCheck struct {

@@ -23,6 +23,22 @@ func TestACopyIsAsCompactedAsTheLeastCompactedOfItsLeaders(t *testing.T) {
 	}
 }
 
+func TestApplyFetched_removed_deletions_excuse_a_copy_only_with_its_first_leader(t *testing.T) {
+	n := newNode(t).create(2, 1, 2)
+	first := replica.Compaction{DeletionsRemovedBelow: 40, CleanedBelow: 20}
+	for offset, leader := range []replica.Compaction{first, {DeletionsRemovedBelow: 40, CleanedBelow: 50}} {
+		testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: stored(int64(offset), 0), HighWatermark: 99,
+			Compaction: leader}))
+		at, _ := n.p.Following()
+		expect.Equal(t, "CleanedBelow", at.CleanedBelow, 20)
+		expect.Equal(t, "CopiedFrom in the first epoch", at.CopiedFrom, first)
+	}
+
+	n.elect(2)
+	at, _ := n.p.Following()
+	expect.Equal(t, "CopiedFrom in the next epoch", at.CopiedFrom, replica.Compaction{})
+}
+
 func TestACopyThatHasMissedAMarkerStartsAgainOnce(t *testing.T) {
 	n := newNode(t).create(2, 1, 2)
 	copyLog := func(lastStable int64) {
