@@ -202,13 +202,21 @@ func (r IntactRecords) Fingerprints() Fingerprints {
 }
 
 // FirstCompacted returns the start of the first gap or batch below end from which compaction may have removed a record
-// in favor of one at or after end. If there is none, it returns end. Unreadable offsets count as a gap.
+// in favor of one at or after end. If there is none, it returns end. Unreadable offsets count as a gap, unless they are
+// lost.
 func (l *Log) FirstCompacted(end int64) int64 {
-	if l.compactedBelow() <= end {
+	// A crash or an interrupted compaction leaves gaps that compactedBelow doesn't cover.
+	v := l.view.Load()
+	if l.compactedBelow() <= end && !v.segments[v.floor(v.start)].mayHaveGaps() {
 		return end
 	}
-	for next := l.LogStartOffset(); next < end; {
-		found, err := l.Fingerprints(OffsetRange{Start: next, End: end})
+	for next := v.start; next < end; {
+		wanted := l.integrity.Lost().FirstOutside(OffsetRange{Start: next, End: end})
+		if wanted.Empty() {
+			break
+		}
+		next = wanted.Start
+		found, err := l.Fingerprints(wanted)
 		if err != nil || len(found.Batches) == 0 {
 			return next
 		}
