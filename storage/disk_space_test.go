@@ -181,3 +181,24 @@ func TestSyncLogs_SkipsALogThatItCannotWrite(t *testing.T) {
 	SyncLogs([]*Log{l}, func([]string) bool { return true })
 	expect.Equal(t, "durable end offset", l.DurableEndOffset(), 0)
 }
+
+func TestTruncateTo_removes_aborted_transactions_without_disk_space(t *testing.T) {
+	l := openClean(t, cleanConfig())
+	for _, producer := range []int64{7, 8} {
+		l.send(send{records: []kv{{"a", "aborted"}}, pid: producer, txn: true})
+		l.end(producer, batch.ControlAbort)
+	}
+	testkit.Check(t, l.Sync())
+	mem := l.fs.(*vfs.Mem)
+	mem.SetFault(vfs.FailWhere(func(op vfs.Op) bool {
+		return op.Kind == vfs.OpWrite && strings.Contains(op.Name, suffixTxns)
+	}, syscall.ENOSPC))
+	testkit.Check(t, l.TruncateTo(3))
+
+	// The transaction that the lost marker had aborted is committed now.
+	mem.SetFault(nil)
+	l.end(8, batch.ControlCommit)
+	l.reopen(true)
+	expect.Equal(t, "aborted transactions", testkit.Must(l.AbortedTxns(0, 4)),
+		[]AbortedTxn{{ProducerID: 7, FirstOffset: 0, LastOffset: 1, LastStableOffset: 2}})
+}

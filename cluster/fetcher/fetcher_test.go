@@ -18,7 +18,7 @@ import (
 // TestScenarios runs the scripts in testdata on a fetcher that is connected. They play the leader and the logs. After
 // each line they show the work that it gives and the requests that are sent; ";" puts several commands before that.
 //
-//	follow PARTITION@OFFSET ... [epoch=1] [start=0] [throttled=yes]           unfollow PARTITION
+//	follow PARTITION@OFFSET ... [epoch=1] [last=0] [start=0] [throttled=yes]           unfollow PARTITION
 //	answer [session=5] [error=CODE] [, PARTITION [records=BYTES] [hw=] [error=CODE] [diverges=EPOCH/END]] ...
 //	offset PARTITION@OFFSET [epoch=] [error=CODE]      answers a ListOffsets
 //	done PARTITION@OFFSET [start=0] [fails=full|broken|fenced]      its last work is done, and its log ends there
@@ -93,7 +93,7 @@ func (d *driver) command(c scenario.Command, rows []string) {
 		for _, w := range c.Words {
 			tp, key, offset := d.place(w)
 			d.f.follow(tp, key.topic, position{leaderEpoch: int32(c.Int("epoch", 1)), offset: offset,
-				logStart: c.Int("start", 0)}, c.Text("throttled", "") != "")
+				logStart: c.Int("start", 0), lastFetchedEpoch: int32(c.Int("last", 0))}, c.Text("throttled", "") != "")
 		}
 	case "unfollow":
 		_, key, _ := d.place(c.Words[0])
@@ -163,6 +163,8 @@ func (d *driver) answered(work []Work, err error) {
 			d.events.Add("%s: cut to %d/%d", name, end.Epoch, end.EndOffset)
 		} else if offset, ok := w.StartAt(); ok {
 			d.events.Add("%s: start again at %d", name, offset)
+		} else if w.CorruptEpoch() {
+			d.events.Add("%s: truncate corrupt epochs", name)
 		} else if w.Moves() {
 			d.events.Add("%s: append %d bytes, high watermark %d", name, len(w.records), w.highWatermark)
 		} else {

@@ -48,3 +48,16 @@ func TestARecordInAHoleIsNotAcknowledgedWhenTheISRShrinks(t *testing.T) {
 	n.setISR(1)
 	expect.ErrorIs(t, "the commit of the record in the hole", *damaged, storage.ErrDamaged)
 }
+
+func TestReadAsReplica_waits_for_an_unreadable_last_shared_batch_only_until_it_is_lost(t *testing.T) {
+	n := newNode(t).create(1, 1, 2, 3)
+	n.append(1, 2)
+	n.setISR(1, 3)
+	n.damageFirstSegment()
+	fetch := n.replicaRead(2, 2)
+	fetch.LastFetchedEpoch = 0
+	expect.ErrorIs(t, "the first fetch behind a hole", errOf(released(n.p.ReadAsReplica(fetch))), storage.ErrDamaged)
+
+	n.p.OpenedLog().Integrity().SetLosses([]storage.Loss{{OffsetRange: storage.OffsetRange{Start: 1, End: 2}}})
+	expect.ErrorIs(t, "the first fetch behind a loss", errOf(released(n.p.ReadAsReplica(fetch))), nil)
+}
