@@ -110,10 +110,12 @@ type markedPartition struct {
 // Append checks the markers with which a leader replaces lost ones. It may abort a committed transaction whose outcome
 // is unknown, but must never commit an aborted one.
 func (p markedPartition) Append(r replica.AppendRequest) (storage.AppendInfo, error) {
+	rules := p.w.producerRulesOf(p.Partition)
 	info, err := p.Partition.Append(r)
 	if err != nil || !p.w.cfg.Swarm {
 		return info, err
 	}
+	p.w.checkAccepted(p.Name(), rules, r)
 	markers, _, _ := parseRecords(r.Batch.Bytes()) // the log has validated it
 	marker, replacesLost := markers[0], r.Verified != nil
 	p.w.Note("%v has a marker at %d in epoch %d: producer %d epoch %d, commit %v", p.Name(), info.LastOffset,

@@ -50,10 +50,14 @@ func (l *life) isSound(r *hostedReplica) bool {
 func (l *life) onHighWatermark(r *hostedReplica) {
 	w, end := l.w, r.p.HighWatermark()
 	r.polled = end
-	if !l.leads(r) {
+	// A restarted broker that leads only in its old metadata commits records too.
+	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
+	if info == nil || info.Leader != l.n.id || r.log() == nil {
 		return
 	}
-	l.checkReplica(r)
+	if l.leads(r) {
+		l.checkReplica(r)
+	}
 	if !l.isSound(r) || end <= w.committedEnd[r.key] {
 		return
 	}

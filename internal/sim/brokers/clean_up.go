@@ -162,11 +162,15 @@ func (w *world) recordsBeforeScript() (records []record) {
 // coordinator for the outcome, so the transaction stays open on the follower, which serves no consumers meanwhile.
 func (w *world) hasSkippedMarker(r *hostedReplica) bool {
 	at, follows := r.p.Following()
-	if !w.cleanedUp(r.tp) || !follows || at.ServesFrom < math.MaxInt64 {
+	if !follows || at.ServesFrom < math.MaxInt64 {
 		return false
 	}
-	_, _, lastStable := r.p.Offsets()
-	return slices.Contains(w.undecidedOffsets(r.log().Integrity().Lost()), lastStable)
+	start, _, lastStable := r.p.Offsets()
+	// If the marker was in a hole that is deleted now, the leader's next response ends the transaction.
+	if awaitsNextRecord := !w.Over && w.stats.Damages > 0 && lastStable == start; awaitsNextRecord {
+		return true
+	}
+	return w.cleanedUp(r.tp) && slices.Contains(w.undecidedOffsets(r.log().Integrity().Lost()), lastStable)
 }
 
 // cleanedUp reports whether the script has affected a partition.

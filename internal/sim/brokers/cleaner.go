@@ -19,7 +19,11 @@ type cleaning struct {
 // clean stands in for the node's cleaner, which has one thread.
 func (l *life) clean(r *hostedReplica) {
 	w := l.w
-	if !w.cfg.Compaction || !w.Chance(0.2) || !l.leased || l.img.Index < w.latestImage().Index {
+	chance := 0.2
+	if w.cfg.swarm.smallOffsetMap && r.tp == table {
+		chance = 0.04
+	}
+	if !w.cfg.Compaction || !w.Chance(chance) || !l.leased || l.img.Index < w.latestImage().Index {
 		return
 	}
 	log := r.p.Cleanable()
@@ -59,7 +63,11 @@ func (l *life) compact(r *hostedReplica, beforeIO func()) {
 		w.deletionsRemovedBelow[r.key] = max(w.deletionsRemovedBelow[r.key], log.DeletionsRemovedBelow())
 		l.n.supersededUpTo[r.tp] = max(l.n.supersededUpTo[r.tp], log.CompactionReach())
 	}
-	request := storage.CleanRequest{NowMillis: now, Keys: storage.NewOffsetMap(1<<14, 0.9), BufferBytes: 1 << 13,
+	loadFactor := 0.9
+	if w.cfg.swarm.smallOffsetMap {
+		loadFactor = 0.1 // about 100 keys
+	}
+	request := storage.CleanRequest{NowMillis: now, Keys: storage.NewOffsetMap(1<<14, loadFactor), BufferBytes: 1 << 13,
 		KeepDeletions: r.p.KeepsDeletions(),
 		Throttle: func(int) (more bool, err error) {
 			trackDeletions()

@@ -87,6 +87,12 @@ func (l *life) confirm(r *hostedReplica) bool {
 func (l *life) trackCopy(leader *replica.Partition, read replica.ReplicaRead) {
 	tp, follower := leader.Name(), l.w.nodes[read.ReplicaID-1]
 	follower.supersededUpTo[tp] = max(follower.supersededUpTo[tp], l.n.supersededUpTo[tp])
+	if read.Offset < l.n.supersededUpTo[tp] {
+		follower.copyReach[tp] = max(follower.copyReach[tp], l.n.supersededUpTo[tp])
+	} else if read.Offset >= follower.copyReach[tp] {
+		delete(follower.copyReach, tp)
+	}
+
 	r := l.w.replicaOn(read.ReplicaID, tp)
 	if r == nil {
 		return

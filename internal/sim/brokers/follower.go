@@ -274,6 +274,7 @@ func (k *link) trackWork(r *hostedReplica, w *fetcher.Work, endBefore int64, err
 		l.w.failSoon(l)
 		r.producersChecked = 0
 		l.w.checkEligibleReplicas(r.tp)
+		l.checkEpochs(r)
 	} else if err == nil {
 		l.n.agreed[r.tp] = r.epoch
 	}

@@ -63,6 +63,21 @@ func (l *life) checkReplica(r *hostedReplica) {
 	}
 }
 
+// checkEpochs checks that a replica's leader epochs describe its last batch. Only a leader has a later one.
+func (l *life) checkEpochs(r *hostedReplica) {
+	if !l.isSound(r) || l.w.stats.Damages > 0 || r.log().LogStartOffset() == r.log().LogEndOffset() {
+		return
+	}
+	log, last := r.log(), r.log().LogEndOffset()-1
+	stored := log.BatchEpoch(last)
+	_, follows := r.p.Following()
+	hasLaterEpoch := follows && r.truncations > 0 && log.LatestEpoch() != stored
+	if stored >= 0 && (log.EpochOf(last) != stored || hasLaterEpoch) {
+		l.w.Broken("Leader epochs", "%v on node %d ends with epoch %d, but its epochs have %d there, and end with %d", r.tp,
+			l.n.id, stored, log.EpochOf(last), log.LatestEpoch())
+	}
+}
+
 // record is a record in a log. A tombstone's value is empty.
 type record struct {
 	offset     int64

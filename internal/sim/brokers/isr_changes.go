@@ -26,6 +26,7 @@ func (l *life) sendISR() {
 	var of []*replica.Partition
 	for _, p := range changed {
 		if a, ok := p.ISRChange(); ok {
+			l.checkProposal(p, a)
 			op.Partitions, of = append(op.Partitions, a), append(of, p)
 		}
 	}

@@ -24,6 +24,7 @@ func (n *node) install() {
 	n.copies, n.unfenced = nil, map[int32]int64{}
 	n.agreed = map[storage.TopicPartition]int32{}
 	n.supersededUpTo = map[storage.TopicPartition]int64{}
+	n.copyReach = map[storage.TopicPartition]int64{}
 	n.directory = metadata.DirectoryID{13: byte(n.w.machines), 14: 1, 15: byte(n.id)}
 	n.fs = vfs.NewMem(vfs.MemOptions{TrackSync: true, Now: func() time.Time { return time.UnixMilli(n.wall()) }})
 }

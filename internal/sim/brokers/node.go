@@ -42,6 +42,8 @@ type node struct {
 	agreed map[storage.TopicPartition]int32
 	// supersededUpTo bounds the records for which compaction has removed others from its logs, here or on a leader.
 	supersededUpTo map[storage.TopicPartition]int64
+	// copyReach is supersededUpTo of the leader whose compacted records each of its logs is copying, or 0.
+	copyReach map[storage.TopicPartition]int64
 	// rate is the speed of the node's clock. jump is the offset of its wall clock, in ms.
 	rate float64
 	jump int64
@@ -348,6 +350,7 @@ func (l *life) tickPartitions() {
 		r.p.Tick(l.now())
 		l.checkReplica(r)
 		l.checkProducers(r)
+		l.checkEpochs(r)
 		l.expireProducers(r)
 		l.clean(r)
 	}

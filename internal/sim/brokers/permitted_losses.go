@@ -24,6 +24,8 @@ type permittedLoss struct {
 	// forfeited is set if the winner's log may have lacked more than an end. The partition must still recover, but its
 	// records are no longer checked.
 	forfeited bool
+	// copyReach is the highest node.copyReach at the election.
+	copyReach int64
 	// cuts has the results of all measurements.
 	cuts []cut
 }
@@ -44,8 +46,10 @@ func (w *world) observe(img *metadata.Image) {
 	if img.Index <= w.newest.Index {
 		return
 	}
+	before := w.newest
 	w.newest = img
 	for _, tp := range w.partitions() {
+		w.checkJoins(tp, before, img)
 		if t := img.Topic(tp.Topic); t != nil && w.allowsUncleanElections(tp.Topic) {
 			w.permitLoss(tp, img.UncleanEpoch(t.ID, tp.Partition))
 		}
@@ -72,6 +76,12 @@ func (w *world) permitLoss(tp storage.TopicPartition, epoch int32) {
 	isAbandoned := len(loss.cuts) > 0 && (winner < 0 || w.nodes[winner-1].agreed[tp] < loss.cuts[len(loss.cuts)-1].epoch)
 	if isAbandoned && (w.cfg.Compaction || w.cfg.trims()) {
 		w.forfeit(tp, loss, "is from an abandoned history")
+	}
+	if loss.measured {
+		loss.copyReach = 0
+	}
+	for _, n := range w.nodes {
+		loss.copyReach = max(loss.copyReach, n.copyReach[tp])
 	}
 	loss.epoch, loss.measured = epoch, false
 	w.losses[tp], w.History.Truncated[tp.String()] = loss, true
@@ -123,6 +133,11 @@ func (l *life) measureLoss(r *hostedReplica) {
 	}
 	if l.n.supersededUpTo[r.tp] > end {
 		w.forfeit(r.tp, loss, "was compacted for records that it lacks")
+		return
+	}
+	// As in Kafka, such a copy resumes, because it hasn't diverged.
+	if loss.copyReach > end {
+		w.forfeit(r.tp, loss, "lacks records for which an unfinished copy was compacted")
 		return
 	}
 

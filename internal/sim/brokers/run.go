@@ -43,13 +43,12 @@ func Run(cfg Config) Result {
 		committed: map[storage.TopicPartition]map[int64]record{}, controllers: map[int32]int32{},
 		unreplicated: map[storage.TopicPartition]storage.OffsetSet{}, newest: &metadata.Image{},
 		committedEnd: map[storage.TopicPartition]int64{}, losses: map[storage.TopicPartition]*permittedLoss{},
-		deletionsRemovedBelow: map[storage.TopicPartition]int64{},
+		deletionsRemovedBelow: map[storage.TopicPartition]int64{}, fetches: map[followership]seenFetches{},
 	}
 	w.Cluster, w.Recreated, w.Expired = w, temporaryName, map[storage.TopicPartition]int64{}
 	w.WithLoss = map[storage.TopicPartition]bool{}
 	w.History = history.History{Forgotten: map[string]int64{}, Truncated: map[string]bool{},
 		MarkerLost: map[history.Place]bool{}}
-	defer w.Stop()
 	old := rand.Reader
 	rand.Reader = seeded{w.Rand}
 	defer func() { rand.Reader = old }()
@@ -87,7 +86,9 @@ func Run(cfg Config) Result {
 	for _, v := range violations {
 		w.Note("VIOLATION %v", v)
 	}
-	return Result{Hash: w.Hash, Violations: violations, Stats: w.totalStats()}
+	result := Result{Hash: w.Hash, Violations: violations, Stats: w.totalStats()}
+	w.Stop() // not deferred: after a panic, it may wait forever for a lock
+	return result
 }
 
 // choose randomly chooses the parameters of the run.

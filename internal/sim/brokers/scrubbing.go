@@ -89,11 +89,11 @@ func (l *life) scrubDamaged() {
 		} else if r.log().Verify(storage.VerifyRequest{NowMillis: l.n.wall()}) != nil {
 			r.verified = false
 		}
-		replaceable := info.Leader == l.n.id && len(info.ISR) > 1 && len(r.log().Integrity().Damaged()) > 0
+		replaceable := info.Leader == l.n.id && len(info.ISR) > 1 && len(r.log().Integrity().Unresolved()) > 0
 		if r.log().Integrity().NeedsRepair() && !replaceable && w.Chance(0.2) {
 			l.repair(r)
 		}
-		whole = whole && r.verified && !r.log().Integrity().NeedsRepair() && r.log().StartVerified() &&
+		whole = whole && r.verified && !awaitsRepair(r.log()) && r.log().StartVerified() &&
 			slices.Contains(info.ISR, l.n.id) && len(info.ISR) >= info.EffectiveMinISR(w.replication.MinISR)
 	}
 	if whole && !slices.ContainsFunc(l.sorted(), l.mayDiffer) && !l.Dead {
@@ -110,7 +110,13 @@ func (l *life) mayDiffer(r *hostedReplica) bool {
 		info := l.img.Partition(r.tp.Topic, r.tp.Partition)
 		return len(info.ISR) < len(info.Replicas) // another replica may still decide
 	}
-	return err != nil || r.log().Integrity().NeedsRepair()
+	return err != nil || awaitsRepair(r.log())
+}
+
+// awaitsRepair reports whether a log needs a repair, other than that of a loss which no operator acknowledges.
+func awaitsRepair(log *storage.Log) bool {
+	onlyLost := len(log.Integrity().Damaged()) > 0 && len(log.Integrity().Unresolved()) == 0
+	return log.Integrity().NeedsRepair() && !onlyLost
 }
 
 // consumersAreDone reports whether the faults have ended, and the consumers have read this broker's partitions. A
@@ -226,6 +232,9 @@ func (l *life) repair(r *hostedReplica) {
 	lost, undecided := attempt.Lost(context.Background(), asked)
 	if undecided != nil {
 		w.Note("node %d can't tell yet what is lost of %v: %v", l.n.id, r.tp, undecided)
+	}
+	if w.Healing && w.isForfeited(r.tp) { // an operator accepts the loss of corrupt batches too
+		lost = r.log().Integrity().UnresolvedHoles()
 	}
 	if len(lost) == 0 {
 		return

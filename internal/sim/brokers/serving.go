@@ -96,6 +96,7 @@ func (p checkedPartition) AppendBatches(rs []replica.AppendRequest, done []stora
 	if log := p.OpenedLog(); log != nil {
 		end = log.LogEndOffset()
 	}
+	rules := w.producerRulesOf(p.Partition)
 	p.Partition.AppendBatches(rs, done)
 	if p.l.Dead {
 		p.trackInterrupted(rs, end)
@@ -114,6 +115,7 @@ func (p checkedPartition) AppendBatches(rs []replica.AppendRequest, done []stora
 			w.Broken("One leader", "%v: nodes %d and %d both append in epoch %d", key.tp, other, id, key.epoch)
 		}
 		w.leaders[key] = id
+		w.checkAccepted(p.Name(), rules, rs[i])
 		w.trackAppend(p.Name(), rs[i], d.Info)
 	}
 }
@@ -148,6 +150,7 @@ func (p checkedPartition) ReadAsReplica(r replica.ReplicaRead) (replica.ReadResu
 	if p.l.w.cfg.Faulty.IgnoreFollowerGaps {
 		r.ServesFrom = 0
 	}
+	p.l.w.trackFetch(p.Partition, r)
 	result, err := p.Partition.ReadAsReplica(r)
 	if result.Records.Bytes > 0 {
 		p.l.trackCopy(p.Partition, r)

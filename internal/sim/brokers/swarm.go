@@ -41,6 +41,9 @@ type swarm struct {
 	// slowCleaner lets other events run within a compaction. lateFetchers delays the fetchers' reaction to new metadata.
 	slowCleaner, lateFetchers bool
 
+	// smallOffsetMap makes a compaction end before the last dirty key. It then runs rarely, on a table with more keys.
+	smallOffsetMap bool
+
 	brokers, segmentBytes, fetchBytes int
 }
 
@@ -104,6 +107,7 @@ func (c Config) drawFeatures() Config {
 	if s.deleteRecords && c.damagesStorage() && !c.Compaction && on(0.6) {
 		s.segmentBytes = oneSegmentBytes // see damageSoon
 	}
+	s.smallOffsetMap = on(0.25)
 	return c
 }
 

@@ -171,7 +171,7 @@ func (w *world) damageSoon(tp storage.TopicPartition) {
 }
 
 // alterPartitions sends a leader's ISR changes. In some runs, the request arrives late or a second time, while one of
-// the followers that it lists falls behind.
+// the followers that it lists falls behind or restarts.
 func (l *life) alterPartitions(op metadata.AlterPartitions, then func(result any, err error)) {
 	w := l.w
 	if !w.cfg.swarm.lateISRChanges || w.Healing || !w.Chance(0.4) {
@@ -183,6 +183,12 @@ func (l *life) alterPartitions(op metadata.AlterPartitions, then func(result any
 		l.Decide(op, then)
 		then = func(any, error) {}
 	}
-	w.stall(oneOf(w.Rand, op.Partitions[0].ISR...).BrokerID, l.n.id, delay+w.Delay())
+	follower := oneOf(w.Rand, op.Partitions[0].ISR...).BrokerID
+	w.stall(follower, l.n.id, delay+w.Delay())
+	if other := w.nodes[follower-1].life; other != nil && other != l && w.Chance(0.3) {
+		other.n.away = 1 + w.Rand.Int64N(delay/2+1)
+		other.Later(0, "aimed kill", func() { other.Die(false) })
+		w.cut[[2]int32{follower, l.n.id}] = w.Now + delay
+	}
 	l.Later(delay, "late ISR change", func() { l.Decide(op, then) })
 }

@@ -15,7 +15,13 @@ import (
 // Config.Compaction and Config.CleanUp.
 var table = storage.TopicPartition{Topic: "table"}
 
-const tableKeys = 100
+// tableKeys returns the number of keys in the table.
+func (w *world) tableKeys() int {
+	if w.cfg.swarm.smallOffsetMap {
+		return 250
+	}
+	return 100
+}
 
 func (w *world) hasTable() bool { return w.cfg.Compaction || w.cfg.CleanUp }
 
@@ -40,7 +46,7 @@ func (w *world) appendKeys(tp storage.TopicPartition) {
 			if w.Chance(0.8) {
 				value = fmt.Appendf(nil, "%40d", w.Now)
 			}
-			b.Append(n.wall(), fmt.Append(nil, w.Rand.IntN(tableKeys)), value)
+			b.Append(n.wall(), fmt.Append(nil, w.Rand.IntN(w.tableKeys())), value)
 		}
 		parsed, err := batch.Parse(b.Build())
 		if err != nil {
@@ -66,7 +72,7 @@ func (w *world) finalTable() {
 			continue
 		}
 		got := latestValues(w.contents(n.life, r, w.firstKept(table), r.p.HighWatermark()))
-		for i := range tableKeys {
+		for i := range w.tableKeys() {
 			if key := fmt.Sprint(i); got[key] != want[key] {
 				w.Broken("Table", "node %d has %v for key %s, and %v was committed", n.id, got[key], key, want[key])
 				break

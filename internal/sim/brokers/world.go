@@ -200,6 +200,7 @@ type world struct {
 	committedEnd map[storage.TopicPartition]int64
 	losses       map[storage.TopicPartition]*permittedLoss
 	appended     []appendedBatch
+	fetches      map[followership]seenFetches
 	// rejectedByDeposed has the first values of the batches that a replaced leader has found out of sequence.
 	rejectedByDeposed []string
 	// deletionsRemovedBelow has the offset below which some replica has removed a tombstone or a marker.

@@ -27,11 +27,14 @@ func BurstProducer(t *Task, to []storage.TopicPartition, maxPause int64) {
 			}
 		}
 
-		if !s.drain() {
-			if !s.excused {
-				return
-			}
-			// Like Java's producer, it continues with the next epoch (KIP-360).
+		// After a delivery timeout or an error, it continues with the next epoch, like Java's producer (KIP-360).
+		timesOut := !last && w.Chance(0.05)
+		if timesOut {
+			c.disconnect()
+		} else if !s.drain() && !s.excused {
+			return
+		}
+		if timesOut || s.failed != nil {
 			s.setProducer(txncoord.Producer{ID: s.producer.ID, Epoch: s.producer.Epoch + 1})
 			s.name = fmt.Sprintf("%s in epoch %d", t.Name, s.producer.Epoch)
 		}

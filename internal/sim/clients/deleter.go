@@ -5,7 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Deleter sends DeleteRecords until the faults end: for all records, or for an offset that may lie within a batch.
+// Deleter sends DeleteRecords until the faults end: for all records, or for an offset that may lie within a batch or
+// above the high watermark.
 func Deleter(t *Task, of []storage.TopicPartition, maxPause int64) {
 	w := t.w
 	c := newClient(t, w.Timeout)
@@ -17,8 +18,11 @@ func Deleter(t *Task, of []storage.TopicPartition, maxPause int64) {
 			continue
 		}
 		before := start + 1 + w.Rand.Int64N(end-start)
-		if w.Chance(0.2) {
+		switch {
+		case w.Chance(0.2):
 			before = latest
+		case w.Chance(0.2):
+			before = end + w.Rand.Int64N(10) // the leader may have these records, and not have committed them
 		}
 		req := &kmsg.DeleteRecordsRequest{Version: 2, TimeoutMillis: 1000, Topics: []kmsg.DeleteRecordsRequestTopic{{
 			Topic:      tp.Topic,

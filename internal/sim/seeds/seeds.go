@@ -7,6 +7,7 @@ package seeds
 import (
 	"cmp"
 	"flag"
+	"fmt"
 	"io"
 	"os"
 	"reflect"
@@ -177,7 +178,7 @@ func (s Simulation[Stats]) each(n int, trace io.Writer, see func(seed uint64, r 
 		all.Go(func() {
 			for i := started.Add(1); i <= int64(n); i = started.Add(1) {
 				seed := *first + uint64(i) - 1
-				r := s.Run(seed, trace)
+				r := s.runNamingPanic(seed, trace)
 				mu.Lock()
 				if !see(seed, r) {
 					started.Store(int64(n))
@@ -187,4 +188,17 @@ func (s Simulation[Stats]) each(n int, trace io.Writer, see func(seed uint64, r 
 		})
 	}
 	all.Wait()
+}
+
+// runNamingPanic is like Run, and prints the seed if that panics.
+func (s Simulation[Stats]) runNamingPanic(seed uint64, trace io.Writer) history.Result[Stats] {
+	returned := false
+	defer func() {
+		if !returned {
+			fmt.Printf("seed %d panics; again: -seeds 1 -seed %d -v\n", seed, seed)
+		}
+	}()
+	r := s.Run(seed, trace)
+	returned = true
+	return r
 }
