@@ -56,6 +56,10 @@ type progress struct {
 	// StalledMillis is how long the group has been stalled in this partition: it has members and lag, but makes no
 	// progress. It is 0 for stalls shorter than stalledAfter.
 	StalledMillis int64 `json:"stillMillis,omitempty"`
+	// Waiting is set instead of StalledMillis while the owner reduces a backlog in another partition.
+	Waiting bool `json:"waiting,omitempty"`
+	// ownerID is the member ID of the owner, or "". Members may share a client ID.
+	ownerID string
 }
 
 // groupsOf lists the groups that a broker coordinates, without members and offsets.
@@ -348,6 +352,7 @@ func (g *group) showModel() {
 			Lag: p.ShareLag}
 		if p.Owner != nil {
 			row.Owner = &p.Owner.ClientID
+			row.ownerID = p.Owner.ID
 		}
 		g.Progress = append(g.Progress, row)
 	}

@@ -16,9 +16,6 @@ const (
 	sampleInterval = 5 * time.Second
 	watchTimeout   = 5 * time.Minute
 	maxSamples     = 120
-	// stalledAfter is how long a group must stay at one offset to count as stalled. It is more than twice the clients'
-	// default auto-commit interval of 5 seconds.
-	stalledAfter = 12 * time.Second
 	// A lag of up to maxMarkers offsets may consist only of transaction markers, in which case the group has nothing to
 	// read. To find out, the sampler fetches those offsets, in at most maxPeeks partitions per snapshot.
 	maxMarkers = 8
@@ -33,6 +30,7 @@ type groupSnapshot struct {
 	problems  []string
 	samples   map[string][]sample // by group, oldest first
 	stalls    map[groupPartition]stall
+	backlogs  map[groupPartition]backlog
 }
 
 // sample is a time in milliseconds and a group's lag at that time.
@@ -42,17 +40,6 @@ type sample [2]int64
 type groupPartition struct {
 	group string
 	partitionID
-}
-
-// stall is a period during which a group has unread records and does not advance.
-type stall struct {
-	next, end int64
-	// firstEnd is the partition's end offset when the stall started.
-	firstEnd int64
-	since    time.Time
-	// peeked is set once the unread offsets, from next to end, have been fetched. noVisibleRecords is set if none of those
-	// offsets has a record that is visible to consumers.
-	peeked, noVisibleRecords bool
 }
 
 // groupSampler takes snapshots of all groups: on demand for lists, and periodically for the lag history.
@@ -157,7 +144,8 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 	}
 
 	snapshot := &groupSnapshot{startedAt: now, groups: groups, readers: map[string][]*group{},
-		samples: make(map[string][]sample, len(groups)), stalls: map[groupPartition]stall{}}
+		samples: make(map[string][]sample, len(groups)), stalls: map[groupPartition]stall{},
+		backlogs: map[groupPartition]backlog{}}
 	peeks := 0
 	for _, g := range groups {
 		for i, p := range g.Progress {
@@ -188,6 +176,7 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 			}
 			snapshot.stalls[at] = w
 		}
+		snapshot.followBacklogs(g, s.backlogs)
 		snapshot.markStalled(g, now)
 
 		// Snapshots can share the array behind this slice, because only the sampler appends to it, and only for the latest
@@ -202,20 +191,55 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 	return snapshot
 }
 
-// markStalled marks the stalled partitions of a group, and clears lag that consists only of transaction markers or
-// aborted records.
+// followBacklogs observes the backlogs of a group's members, and notes the result in the stalls of their partitions.
+func (s *groupSnapshot) followBacklogs(g *group, previous map[groupPartition]backlog) {
+	changes := map[string]lagChange{} // by member ID
+	for _, p := range g.Progress {
+		if p.ownerID == "" || p.Lag == unknown {
+			continue
+		}
+		at := groupPartition{g.Name, p.partitionID}
+		p.Lag = s.visibleLag(g, p)
+		b, change := newBacklog(p, s.startedAt), lagNotReduced
+		if earlier, known := previous[at]; known {
+			b, change = earlier.observe(p, s.startedAt)
+		}
+		changes[p.ownerID] = max(changes[p.ownerID], change)
+		if p.Lag > 0 {
+			s.backlogs[at] = b
+		}
+	}
+
+	for _, p := range g.Progress {
+		at := groupPartition{g.Name, p.partitionID}
+		if w, known := s.stalls[at]; known {
+			w.noteOwner(changes[p.ownerID], s.startedAt)
+			s.stalls[at] = w
+		}
+	}
+}
+
+// stallAt returns the stall of a partition, if the group is still at its offset.
+func (s *groupSnapshot) stallAt(g *group, p progress) (w stall, ok bool) {
+	w, known := s.stalls[groupPartition{g.Name, p.partitionID}]
+	return w, known && w.next == p.Next && p.Lag > 0
+}
+
+// visibleLag returns a partition's lag, or 0 if that consists only of transaction markers or aborted records.
+func (s *groupSnapshot) visibleLag(g *group, p progress) int64 {
+	if w, ok := s.stallAt(g, p); ok && w.noVisibleRecords && w.end == p.End {
+		return 0
+	}
+	return p.Lag
+}
+
+// markStalled marks the stalled and the waiting partitions of a group, and leaves only the visible lag.
 func (s *groupSnapshot) markStalled(g *group, now time.Time) {
 	for i := range g.Progress {
 		p := &g.Progress[i]
-		w, known := s.stalls[groupPartition{g.Name, p.partitionID}]
-		switch {
-		case !known || w.next != p.Next || p.Lag <= 0:
-		case w.noVisibleRecords:
-			if w.end == p.End {
-				p.Lag = 0
-			}
-		case len(g.Members) > 0 && now.Sub(w.since) >= stalledAfter:
-			p.StalledMillis = now.Sub(w.since).Milliseconds()
+		if w, ok := s.stallAt(g, *p); ok && !w.noVisibleRecords && len(g.Members) > 0 {
+			w.mark(p, now)
 		}
+		p.Lag = s.visibleLag(g, *p)
 	}
 }

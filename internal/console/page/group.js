@@ -18,7 +18,7 @@ import { brief } from "./records.js";
  */
 /**
  * @typedef {{topic: string, partition: number, committed: number, next: number, end: number, lag: number, owner?:
- *   string, stillMillis?: number}} Progress
+ *   string, stillMillis?: number, waiting?: boolean}} Progress
  */
 /** @typedef {import("./groups.js").Group & {members: Member[], list: import("./api.js").List<Progress>}} Group */
 
@@ -142,6 +142,7 @@ const partitionTable = (page, g) =>
             `${p.topic} `,
             h("span", "partition", `P${p.partition}`),
             p.stillMillis ? badge("Stalled", "bad") : null,
+            p.waiting && badge("Waiting"),
           ],
         },
         { head: "Member", look: "minor", cell: (p) => p.owner ?? muted("none") },

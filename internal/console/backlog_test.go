@@ -1,0 +1,142 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+)
+
+// workload is a partition's committed offset and end offset, as functions of the second.
+type workload struct {
+	owner          string
+	committed, end func(second int64) int64
+}
+
+func constant(offset int64) func(int64) int64 { return func(int64) int64 { return offset } }
+
+func growing(from, perSecond int64) func(int64) int64 {
+	return func(second int64) int64 { return from + perSecond*second }
+}
+
+// autoCommitted returns the committed offset of a consumer that commits its position every 5 seconds.
+func autoCommitted(position func(int64) int64) func(int64) int64 {
+	return func(second int64) int64 { return position(second - second%5) }
+}
+
+// verdicts takes a snapshot at each interval, and asks the latest one every second, as the group's page does. It
+// returns each partition's changes of verdict, such as "12s waiting". Offsets from markersFrom on have no records.
+func verdicts(seconds, interval int64, markersFrom func(second int64) int64, partitions ...workload) [][]string {
+	s, start := &groupSnapshot{}, time.Unix(1e9, 0)
+	changes, last := make([][]string, len(partitions)), slices.Repeat([]string{"fine"}, len(partitions))
+	for second := range seconds {
+		describe := func() *group {
+			g := &group{Name: "g", Members: []*member{{}}}
+			for i, w := range partitions {
+				committed, end := w.committed(second), w.end(second)
+				g.Progress = append(g.Progress, progress{partitionID: partitionID{"t", int32(i)}, ownerID: w.owner,
+					Committed: committed, Next: committed, End: end, Lag: end - committed})
+			}
+			return g
+		}
+		now := start.Add(time.Duration(second) * time.Second)
+		if second%interval == 0 {
+			s = s.next(now, []*group{describe()}, func(_ partitionID, unread span) bool {
+				return markersFrom != nil && unread.start >= markersFrom(second)
+			})
+		}
+
+		g := describe()
+		s.markStalled(g, now)
+		for i, p := range g.Progress {
+			verdict := "fine"
+			if p.Waiting {
+				verdict = "waiting"
+			}
+			if p.StalledMillis > 0 {
+				verdict = "stalled"
+			}
+			if verdict != last[i] {
+				changes[i], last[i] = append(changes[i], fmt.Sprintf("%ds %s", second, verdict)), verdict
+			}
+		}
+	}
+	return changes
+}
+
+func TestBacklog_only_its_reduction_excuses_a_partition_that_does_not_advance(t *testing.T) {
+	stuck := workload{"a", constant(0), constant(100)}
+	until := func(end int64, position func(int64) int64) func(int64) int64 {
+		return func(second int64) int64 { return min(end, position(second)) }
+	}
+	sparse := func(second int64) int64 { return (second + 19) / 20 * 3 } // three records at 1 s, 21 s and so on
+	late := func(by int64, position func(int64) int64) func(int64) int64 {
+		return func(second int64) int64 { return position(max(0, second-by)) }
+	}
+	// Each transaction has one record and a marker, and the consumer commits the marker's offset.
+	transactions := func(second int64) int64 { return 1002 + second/30*2 }
+	lastMarker := func(second int64) int64 { return transactions(second) - 1 }
+
+	for _, c := range []struct {
+		name        string
+		other       workload
+		markersFrom func(int64) int64
+		want        []string
+	}{
+		{name: "a backlog that ends at 60 s", want: []string{"15s waiting", "72s stalled"},
+			other: workload{"a", autoCommitted(until(6000, growing(0, 100))), constant(6000)}},
+		{name: "a backlog in a live partition", want: []string{"15s waiting", "72s stalled"},
+			other: workload{"a", autoCommitted(func(second int64) int64 { return min(110*second, 6000+10*second) }),
+				growing(6000, 10)}},
+		{name: "a backlog that grows first", want: []string{"12s stalled", "50s waiting", "132s stalled"},
+			other: workload{"a", autoCommitted(until(12000, growing(0, 100))), until(12000, growing(0, 400))}},
+		{name: "the backlog of another member", want: []string{"12s stalled"},
+			other: workload{"b", autoCommitted(growing(0, 10)), constant(6000)}},
+		{name: "a backlog that is stuck too", want: []string{"12s stalled"}, other: stuck},
+		{name: "keeping up with steady traffic", want: []string{"12s stalled"},
+			other: workload{"a", late(1, autoCommitted(growing(0, 100))), growing(0, 100)}},
+		{name: "keeping up with occasional records", want: []string{"22s stalled"},
+			other: workload{"a", late(1, autoCommitted(sparse)), sparse}},
+		{name: "keeping up with occasional transactions", want: []string{"12s stalled"}, markersFrom: lastMarker,
+			other: workload{"a", late(1, lastMarker), transactions}},
+		{name: "staying a minute behind", want: []string{"12s stalled"},
+			other: workload{"a", func(second int64) int64 { return 100 * (second - second%7) }, growing(6000, 100)}},
+		{name: "falling behind", want: []string{"12s stalled"},
+			other: workload{"a", autoCommitted(growing(0, 50)), growing(6000, 100)}},
+	} {
+		got := verdicts(300, 5, c.markersFrom, stuck, c.other)[0]
+		expect.Equal(t, "verdicts next to "+c.name, got, c.want)
+	}
+}
+
+func TestBacklog_a_consumer_that_reads_twelve_partitions_in_turn_is_never_stalled(t *testing.T) {
+	const partitions, perSecond = 12, 100
+	for _, turn := range []int64{2, 4, 5, 9, 13, 40} { // the seconds that one partition takes
+		for _, interval := range []int64{2, 5} {
+			for _, arriving := range []int64{0, 2} {
+				var all []workload
+				for n := range int64(partitions) {
+					position := func(second int64) int64 { return perSecond * min(turn, max(0, second-n*turn)) }
+					all = append(all, workload{"a", autoCommitted(position), growing(perSecond*turn, arriving)})
+				}
+
+				for n, got := range verdicts(partitions*turn, interval, nil, all...) {
+					if slices.ContainsFunc(got, func(change string) bool { return strings.HasSuffix(change, "stalled") }) {
+						t.Errorf("turns of %d s, snapshots every %d s, %d new records a second: partition %d got %v, "+
+							"want it never stalled", turn, interval, arriving, n, got)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestBacklog_is_not_reduced_by_retention(t *testing.T) {
+	start := time.Unix(1e9, 0)
+	b := newBacklog(progress{Committed: 5, Next: 5, End: 1000, Lag: 995}, start)
+	_, change := b.observe(progress{Committed: 5, Next: 500, End: 1000, Lag: 500}, start.Add(time.Minute))
+	expect.Equal(t, "change after the log start offset has advanced", change, lagNotReduced)
+}
