@@ -16,8 +16,11 @@ func (b *builder) metadataDir() (string, error) {
 	return cmp.Or(c.MetadataDir, c.DataDirs[0]), nil
 }
 
-// checkDataLocation rejects a URL in place of a directory, and warns about data directory settings that have no effect.
-// It must run before dataDir, which overwrites log.dirs.
+// sqliteMemory is SQLite's spelling of MemoryDataDir. It stays a valid path, because a broker may have its data there.
+const sqliteMemory = ":memory:"
+
+// checkDataLocation rejects a URL in place of a directory, and warns about data directory settings that don't have the
+// intended effect. It must run before dataDir, which overwrites log.dirs.
 func (b *builder) checkDataLocation() error {
 	const notLocal = "%q is a URL, but logs are stored only in local directories. Specify a path. To copy records to " +
 		"S3, use --tiered-storage or kbroker backup"
@@ -25,6 +28,10 @@ func (b *builder) checkDataLocation() error {
 	dirs := SplitList(dataDir.joined())
 	if i := slices.IndexFunc(dirs, isURL); i >= 0 {
 		return dataDir.problem(ownDataDir, notLocal, dirs[i])
+	}
+	if slices.Contains(dirs, sqliteMemory) {
+		b.warn(dataDir.origin, "%s is the name of a directory, so data is written to disk. To keep it in memory, use %s",
+			sqliteMemory, MemoryDataDir)
 	}
 	inMemory := dataDir.joined() == MemoryDataDir
 	for _, name := range pathProperties {
