@@ -58,6 +58,16 @@ func (s *Server) registry() http.Handler {
 	})
 }
 
+// subjectsHint responds to a registry client whose URL lacks RegistryPath. Such clients show the message of an error
+// only if it has the registry's format.
+func (s *Server) subjectsHint(w http.ResponseWriter, _ *http.Request) {
+	hint := "The schema registry is served below " + RegistryPath + " on this port: add that path to the registry's URL"
+	if r := s.deps.Registry; r == nil || r.Handler == nil {
+		hint += ", and start the broker with --registry=on"
+	}
+	httpjson.WriteBare(w, http.StatusNotFound, []byte(`{"error_code":404,"message":"`+hint+`"}`))
+}
+
 // withRegistry routes the registry's paths to the registry, and all others to rest. Registry requests must bypass
 // http.ServeMux, whose path cleaning would alter subject names.
 func (s *Server) withRegistry(rest http.Handler) http.Handler {

@@ -109,6 +109,8 @@ func New(deps Deps) *Server {
 	mux.Handle("/v1/", s.control())
 	mux.Handle("/ui", s.console())
 	mux.Handle("/ui/", s.console())
+	mux.HandleFunc("/subjects", s.subjectsHint)
+	mux.HandleFunc("/subjects/", s.subjectsHint)
 	if deps.Backup != nil {
 		mux.Handle("/backup/", deps.Backup)
 	}
