@@ -51,6 +51,9 @@ func main() {
 // runBroker runs a broker that has this process to itself, until ctx ends.
 func runBroker(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
 	defer runtime.KeepAlive(newBallast())
+	if !cfg.Pprof {
+		runtime.MemProfileRate = 0 // a program that links runtime/pprof samples its allocations by default
+	}
 	if cfg.Cluster != nil || cfg.ZooKeeper != nil {
 		defer notifySystemdAfter(log, clusterStartTimeout)()
 		// Heartbeats allocate memory even without clients, so an idle broker periodically returns memory to the OS.

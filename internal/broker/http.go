@@ -52,6 +52,8 @@ func (b *Broker) newHTTPServer() {
 		Ready:   b.serving,
 		Cluster: b.view,
 		Self:    b.view.Self(),
+		Pprof:   b.cfg.Pprof,
+		NoUsers: b.cfg.NoHTTPUsers,
 		Guard:   guard,
 		Logger:  b.loggers.Logger("httpapi"),
 

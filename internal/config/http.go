@@ -8,6 +8,7 @@ import (
 const (
 	ownHTTPHost = "http-host"
 	ownBackups  = "backups"
+	ownPprof    = "pprof"
 )
 
 // maxHostName is the maximum length of a DNS name.
@@ -20,6 +21,9 @@ var httpSettings = []ownSetting{
 	{name: ownBackups, argument: "on|off",
 		doc: "Allow 'kbroker backup' to read all records and metadata over HTTP. On by default if --control is on or " +
 			"--user is set."},
+	{name: ownPprof, argument: "on|off",
+		doc: "Serve CPU, heap and goroutine profiles for 'go tool pprof' below /debug/pprof, to those who may read " +
+			"/config. Off by default."},
 }
 
 // httpPaths decides which HTTP APIs are enabled besides health checks and metrics. HTTP clients have to authenticate
@@ -42,6 +46,9 @@ func (b *builder) httpPaths(c *Config) (err error) {
 		return err
 	}
 	if c.Backups, err = b.onOrOff(ownBackups, c.Control || len(c.Users()) > 0); err != nil {
+		return err
+	}
+	if c.Pprof, err = b.onOrOff(ownPprof, false); err != nil {
 		return err
 	}
 	if c.Follow, err = b.clusterLink(c); err != nil {

@@ -100,6 +100,8 @@ type Config struct {
 	Follow Follow
 	// Backups enables the HTTP API through which the "kbroker backup" command reads all data.
 	Backups bool
+	// Pprof enables the runtime profiles below /debug/pprof.
+	Pprof bool
 	// UI is the access level of the console.
 	UI UI
 	// Registry is the schema registry's configuration.

@@ -22,6 +22,7 @@ var pages = []page{
 	{"/registry", "the schema registry, with Confluent's REST API below this path"},
 	{"/follow", "the cluster links and their progress, as JSON; used by kbroker follow"},
 	{"/backup", "the calls below this path are used by kbroker backup"},
+	{"/debug/pprof", "runtime profiles for go tool pprof, if --pprof is on"},
 	{"/v1/openapi.json", "the control API for tests: reset, wait, inject faults, advance time"},
 	{"/advertised", "the advertised addresses; PUT changes them in the dev profile"},
 }

@@ -13,15 +13,11 @@ import (
 // maxScrapes is how many requests for /metrics are served concurrently. Further ones are rejected.
 const maxScrapes = 4
 
+// scrape returns the handler of the paths with metrics.
+func (s *Server) scrape() http.Handler { return limitConcurrency(s.scrapes, "metrics", s.metrics) }
+
 // metrics serves all metrics, in Prometheus' text format.
 func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
-	select {
-	case s.scrapes <- struct{}{}:
-		defer func() { <-s.scrapes }()
-	default:
-		writeText(w, http.StatusServiceUnavailable, "too many concurrent requests for metrics; try again later")
-		return
-	}
 	page := &prom.Page{}
 	page.Gauge(prom.New("kbroker_build_info", "Always 1. The label holds the version of the broker.", "version"), 1,
 		s.deps.Version)

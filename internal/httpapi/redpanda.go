@@ -32,7 +32,7 @@ func (s *Server) handleRedpanda(mux *http.ServeMux) {
 	}
 	mux.HandleFunc("GET "+redpanda.StatusPath, admin.Status)
 	mux.HandleFunc("GET "+redpanda.HealthPath, admin.Health)
-	mux.HandleFunc("GET /public_metrics", s.metrics)
+	mux.Handle("GET /public_metrics", s.scrape())
 	mux.Handle("GET "+redpanda.ConfigPath, protected(admin.GetConfig))
 	mux.Handle("PUT "+redpanda.ConfigPath, protected(admin.PutConfig))
 }

@@ -17,8 +17,8 @@ type Self interface {
 	// Certificates returns the certificates that the broker presents.
 	Certificates() []Certificate
 	// Settings returns the effective settings, without secrets. If defaults is set, it includes Kafka properties that have
-	// their default value. ok is false if the settings must not be served over HTTP.
-	Settings(defaults bool) (s Settings, ok bool)
+	// their default value.
+	Settings(defaults bool) Settings
 }
 
 // BrokerStatus is the response to GET /status. Like the metrics, it needs no authentication.
@@ -80,11 +80,19 @@ type Settings struct {
 func (s *Server) handleSelf(mux *http.ServeMux) {
 	status, settings := off(noSelf), off(noSelf)
 	if s.deps.Self != nil {
-		status, settings = http.HandlerFunc(s.status), s.deps.Guard.RequireAdmin(http.HandlerFunc(s.settings), writeText)
+		status, settings = http.HandlerFunc(s.status), s.confidential("the configuration", s.settings)
 	}
 	mux.Handle("GET /status", status)
 	mux.HandleFunc("GET /caught-up", s.caughtUp)
 	mux.Handle("GET /config", settings)
+}
+
+// confidential guards a path that shows the broker's internals. Only administrators get what it names.
+func (s *Server) confidential(what string, handler http.HandlerFunc) http.Handler {
+	if s.deps.NoUsers {
+		return off(what + " is not available over HTTP: authentication or ACLs are enabled, but no --user is defined")
+	}
+	return s.deps.Guard.RequireAdmin(handler, writeText)
 }
 
 const noSelf = "broker information is not available"
@@ -104,11 +112,7 @@ func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (s *Server) settings(w http.ResponseWriter, r *http.Request) {
-	settings, ok := s.deps.Self.Settings(r.URL.Query().Get("all") == "true")
-	if !ok {
-		writeText(w, http.StatusForbidden, "the configuration is not available over HTTP: authentication or ACLs are enabled, but no --user is defined")
-		return
-	}
+	settings := s.deps.Self.Settings(r.URL.Query().Get("all") == "true")
 	document, err := json.MarshalIndent(settings, "", "  ")
 	writeJSON(w, document, err)
 }

@@ -70,6 +70,11 @@ type Deps struct {
 	Tier http.Handler
 	// Scrub serves POST /scrub.
 	Scrub Scrub
+	// Pprof enables the runtime profiles below /debug/pprof.
+	Pprof bool
+	// NoUsers is set if Kafka clients are authenticated or authorized, but HTTP clients can't be. The settings and the
+	// profiles are then served to nobody.
+	NoUsers bool
 	// Guard authorizes requests. If it is nil, all requests except cross-site ones are allowed.
 	Guard  *httpauth.Guard
 	Logger *slog.Logger
@@ -80,12 +85,13 @@ type Server struct {
 	deps     Deps
 	requests requestStats
 	scrapes  chan struct{} // semaphore for concurrent /metrics requests
+	profiles chan struct{} // semaphore for concurrent requests for profiles
 	handler  http.Handler
 }
 
 // New creates a Server without starting it.
 func New(deps Deps) *Server {
-	s := &Server{deps: deps, scrapes: make(chan struct{}, maxScrapes)}
+	s := &Server{deps: deps, scrapes: make(chan struct{}, maxScrapes), profiles: make(chan struct{}, maxProfiles)}
 	if s.deps.Ready == nil {
 		s.deps.Ready = func() bool { return true }
 	}
@@ -99,10 +105,11 @@ func New(deps Deps) *Server {
 	mux.HandleFunc("GET /{$}", s.index)
 	mux.HandleFunc("GET /live", s.live)
 	mux.HandleFunc("GET /ready", s.ready)
-	mux.HandleFunc("GET /metrics", s.metrics)
+	mux.Handle("GET /metrics", s.scrape())
 	mux.HandleFunc("GET /cluster", s.cluster)
 	s.handleSelf(mux)
 	s.handleScrub(mux)
+	s.handlePprof(mux)
 	s.handleRedpanda(mux)
 	mux.HandleFunc("GET /advertised", s.getAdvertised)
 	mux.Handle("PUT /advertised", s.advertise())
@@ -192,6 +199,19 @@ func (s *Server) waiting() string {
 		}
 	}
 	return ""
+}
+
+// limitConcurrency rejects a request while the semaphore running is full. what names the requests in the response.
+func limitConcurrency(running chan struct{}, what string, next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case running <- struct{}{}:
+			defer func() { <-running }()
+			next(w, r)
+		default:
+			writeText(w, http.StatusServiceUnavailable, "too many concurrent requests for "+what+"; try again later")
+		}
+	}
 }
 
 // writeText writes a line of text. It escapes control characters, because the line may contain untrusted names.

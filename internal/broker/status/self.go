@@ -58,11 +58,8 @@ func (s self) Certificates() []httpapi.Certificate {
 	return all
 }
 
-func (s self) Settings(defaults bool) (httpapi.Settings, bool) {
+func (s self) Settings(defaults bool) httpapi.Settings {
 	cfg := s.view.cfg.Load()
-	if cfg.NoHTTPUsers {
-		return httpapi.Settings{}, false
-	}
 	settings := httpapi.Settings{Settings: cfg.Effective(defaults), Warnings: []string{}}
 	if live := s.view.source.Live(); live != nil {
 		settings.Settings = config.WithChanges(settings.Settings,
@@ -71,5 +68,5 @@ func (s self) Settings(defaults bool) (httpapi.Settings, bool) {
 	for _, w := range cfg.Warnings {
 		settings.Warnings = append(settings.Warnings, w.String())
 	}
-	return settings, true
+	return settings
 }
