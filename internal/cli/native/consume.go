@@ -38,7 +38,7 @@ const (
 func (s *Session) consumeCommand() *cobra.Command {
 	var from, isolation string
 	var asBytes bool
-	r := &consumeRun{Session: s}
+	r := &consumeRun{Session: s, withheldAt: map[int32]int64{}}
 	cmd := &cobra.Command{Use: "consume TOPIC", Short: "Print the records of a topic", Args: cobra.ExactArgs(1),
 		Long: "Print the records that a topic contains when the command starts, then exit. If the command cannot read " +
 			"all of them, the exit code is 1. With --follow, the command keeps waiting for new records.\n\nKeys and " +
@@ -102,6 +102,8 @@ type consumeRun struct {
 	count    int64 // number of printed records
 	lastErr  error // the last retriable error
 	waits    waits
+	// withheldAt holds, by partition, the position at the last notice about an open transaction.
+	withheldAt map[int32]int64
 
 	// mu guards the following fields, because the group's callbacks run concurrently with the poll loop.
 	mu sync.Mutex
@@ -119,8 +121,12 @@ func (r *consumeRun) run(ctx context.Context) (err error) {
 	}
 	defer r.client.Close()
 	opts, err := r.prepare(ctx)
-	if err != nil || r.complete() {
+	if err != nil {
 		return err
+	}
+	if r.complete() {
+		r.announceWithheld(ctx)
+		return nil
 	}
 	if r.consumer, err = r.dial(ctx, opts...); err != nil {
 		return err
@@ -130,10 +136,17 @@ func (r *consumeRun) run(ctx context.Context) (err error) {
 		// Ignore SIGPIPE, which would end the process without a LeaveGroup request and so delay the group's next rebalance.
 		signal.Ignore(syscall.SIGPIPE)
 	}
-	if err = r.read(ctx); errno.Is(err, syscall.EPIPE) {
-		err = nil // standard output was closed, for example by head
+	stopWatching := r.watchWithheld(ctx)
+	err = r.read(ctx)
+	stopWatching()
+	if errno.Is(err, syscall.EPIPE) { // standard output was closed, for example by head
+		return r.commit()
 	}
-	return errors.Join(err, r.commit())
+	err = errors.Join(err, r.commit())
+	if err == nil && !r.countReached() {
+		r.announceWithheld(ctx)
+	}
+	return err
 }
 
 // prepare looks up the partitions' offsets and returns the consumer's options.
@@ -179,9 +192,12 @@ func (r *consumeRun) remaining() ([]int32, map[int32]span) {
 	return slices.Sorted(maps.Keys(open)), open
 }
 
+// countReached reports whether as many records have been printed as --count allows.
+func (r *consumeRun) countReached() bool { return r.maxRecords > 0 && r.count == r.maxRecords }
+
 // complete reports whether all requested records have been printed.
 func (r *consumeRun) complete() bool {
-	if r.maxRecords > 0 && r.count == r.maxRecords {
+	if r.countReached() {
 		return true
 	}
 	left, _ := r.remaining()
@@ -223,7 +239,7 @@ func (r *consumeRun) print(ctx context.Context, out *bufio.Writer, fetches kgo.F
 	_, open := r.remaining()
 	reached := map[int32]int64{}
 	for one := range fetches.RecordsAll() {
-		if r.maxRecords > 0 && r.count == r.maxRecords {
+		if r.countReached() {
 			break
 		}
 		if s, wanted := open[one.Partition]; !r.follow && (!wanted || one.Offset >= s.end) {

@@ -37,6 +37,7 @@ type progress struct {
 	Client    string `json:"client,omitempty"`
 	Host      string `json:"host,omitempty"`
 	member    string // the member ID, or "" if the partition isn't assigned
+	next      int64  // the offset at which the group resumes, if End is known
 }
 
 func (s *Session) groupCommand() *cobra.Command {
@@ -187,7 +188,7 @@ func (s *Session) addProgress(ctx context.Context, g *group, found groups.Group)
 			row.member = p.Owner.ID
 		}
 		if r, err := lookup.OffsetRange(starts, ends, p.Topic, p.Partition); err == nil {
-			row.End = r.End
+			row.End, row.next = r.End, r.Clamp(row.Committed)
 			if found.Type != groups.Share {
 				row.Lag = r.Lag(row.Committed)
 			}
@@ -223,7 +224,11 @@ func (s *Session) showGroup(ctx context.Context, args []string) error {
 		rows = append(rows, []string{r.Topic, strconv.Itoa(int(r.Partition)), committed, formatCount(r.End),
 			formatCount(r.Lag), r.Client, r.Host})
 	}
-	return s.show(g, rows)
+	if err := s.show(g, rows); err != nil {
+		return err
+	}
+	s.announceTransactions(ctx, g.positions())
+	return nil
 }
 
 func (s *Session) resetOffsets(ctx context.Context, name string, topics []string, at offsets.Position,

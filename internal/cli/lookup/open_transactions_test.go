@@ -1,0 +1,114 @@
+package lookup_test
+
+import (
+	"fmt"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
+	"github.com/kbroker/kbroker/internal/cli/lookup"
+	"github.com/kbroker/kbroker/internal/control/faults"
+	"github.com/kbroker/kbroker/internal/localcluster"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// shop is a broker in virtual time. The topic orders has a committed record at offset 0, its marker, and a record of
+// the open transaction checkout at offset 2. The user admin may do everything, reader may read orders, and monitor may
+// describe it.
+type shop struct {
+	t        *testing.T
+	brokers  *localcluster.Cluster
+	producer *kgo.Client
+}
+
+// withShop runs a test. The records' timestamps are recordAge old when they are produced, and the producer is
+// idle between its transactions.
+func withShop(t *testing.T, recordAge, idle time.Duration, test func(shop)) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers, err := localcluster.Start(t.Context(), localcluster.Spec{InProcess: true,
+			Logger: slog.New(slog.DiscardHandler),
+			Flags:  map[string][]string{"topic": {"orders:1"}, "user": {"admin:secret", "reader:secret", "monitor:secret"}},
+			Settings: map[string]string{"super.users": "User:admin",
+				"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}})
+		testkit.Check(t, err)
+		t.Cleanup(func() { testkit.Check(t, brokers.Close()) })
+
+		s := shop{t: t, brokers: brokers}
+		s.producer = s.client("admin", kgo.TransactionalID("checkout"), kgo.TransactionTimeout(10*time.Minute))
+		for user, operation := range map[string]kadm.ACLOperation{"reader": kadm.OpRead, "monitor": kadm.OpDescribe} {
+			testkit.Must(kadm.NewClient(s.producer).CreateACLs(t.Context(), kadm.NewACLs().Allow("User:"+user).
+				AllowHosts("*").Topics("orders").Operations(operation).ResourcePatternType(kadm.ACLPatternLiteral)))
+		}
+		record := func() *kgo.Record { return &kgo.Record{Topic: "orders", Timestamp: time.Now().Add(-recordAge)} }
+		testkit.Transact(t, s.producer, kgo.TryCommit, record())
+		time.Sleep(idle)
+		testkit.Check(t, s.producer.BeginTransaction())
+		testkit.Produce(t, s.producer, record())
+		test(s)
+	})
+}
+
+func (s shop) client(user string, opts ...kgo.Opt) *kgo.Client {
+	return testkit.Client(s.t, append(opts, kgo.SeedBrokers(s.brokers.Addrs()...), kgo.Dialer(s.brokers.Dial),
+		kgo.SASL(plain.Auth{User: user, Pass: "secret"}.AsMechanism()))...)
+}
+
+// search returns the IDs of the transactions that block a user at an offset, and how long the search took.
+func (s shop) search(user string, next int64) (ids []string, took time.Duration) {
+	client, start := s.client(user), time.Now()
+	at := []lookup.Position{{Topic: "orders", Next: next, End: 3}}
+	for _, b := range lookup.BlockingTransactions(s.t.Context(), client, at) {
+		expect.Equal(s.t, "offset of the transaction", b.Offset, 2)
+		ids = append(ids, b.ID)
+	}
+	return ids, time.Since(start)
+}
+
+func TestBlockingTransactions_reports_a_long_one_to_all_and_names_it_to_some(t *testing.T) {
+	withShop(t, 0, 0, func(s shop) {
+		time.Sleep(time.Minute)
+		for user, id := range map[string]string{"admin": "checkout", "reader": "", "monitor": ""} {
+			for next, want := range [][]string{0: nil, 1: {id}, 2: {id}, 3: nil} {
+				got, _ := s.search(user, int64(next))
+				expect.Equal(s.t, fmt.Sprintf("transactions that block %s at offset %d", user, next), got, want)
+			}
+		}
+
+		testkit.Check(s.t, s.producer.EndTransaction(s.t.Context(), kgo.TryCommit))
+		got, _ := s.search("reader", 2)
+		expect.Equal(s.t, "transactions after the commit", got, nil)
+	})
+}
+
+func TestBlockingTransactions_ignores_a_short_one(t *testing.T) {
+	for _, c := range []struct {
+		name, user      string
+		recordAge, idle time.Duration
+	}{
+		{"with current timestamps", "reader", 0, time.Minute},
+		{"with old timestamps, from a busy producer", "reader", time.Hour, 0},
+		{"with old timestamps, from a producer that was idle", "admin", time.Hour, time.Minute},
+	} {
+		withShop(t, c.recordAge, c.idle, func(s shop) {
+			time.Sleep(4 * time.Second)
+			got, _ := s.search(c.user, 2)
+			expect.Equal(s.t, "a transaction "+c.name, got, nil)
+		})
+	}
+}
+
+func TestBlockingTransactions_gives_up_on_an_unresponsive_broker(t *testing.T) {
+	withShop(t, 0, 0, func(s shop) {
+		time.Sleep(time.Minute)
+		testkit.Must(s.brokers.Control().Fail(s.t.Context(), faults.Rule{API: "ListOffsets", NoAnswer: true}))
+		got, took := s.search("admin", 2)
+		expect.Equal(s.t, "transactions", got, nil)
+		expect.Equal(s.t, "time waited", took, 2*time.Second)
+	})
+}
