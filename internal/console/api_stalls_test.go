@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -40,5 +41,64 @@ func TestGroup_a_partition_waits_only_for_the_backlog_of_its_own_member(t *testi
 		time.Sleep(settleTime)
 		f.expect("GET groups", `{"still": 1}`)
 		f.expect("GET group?group=g", `{"list": {"rows": [{"partition": 1, "waiting": null}, {}, {}]}}`)
+	})
+}
+
+// begin opens a transaction with one record in orders.
+func (f *fixture) begin(id, value string) *kgo.Client {
+	producer := f.newClient(kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute))
+	testkit.Check(f.t, producer.BeginTransaction())
+	testkit.Produce(f.t, producer, &kgo.Record{Topic: "orders", Value: []byte(value)})
+	return producer
+}
+
+func TestGroup_names_the_open_transaction_that_blocks_it(t *testing.T) {
+	withCluster(t, localcluster.Spec{Brokers: 3}, "orders:1", func(f *fixture) {
+		testkit.Check(f.t, f.begin("earlier", "committed").EndTransaction(f.t.Context(), kgo.TryCommit))
+		time.Sleep(time.Second)        // for the marker at offset 1
+		open := f.begin("shop", "one") // offset 2
+		f.begin("later", "two")
+		f.produce("orders", 0, "three")
+		for group, offset := range map[string]int64{"poisoned": 0, "marker": 1, "at": 2, "beyond": 4} {
+			f.commit(group, "orders", 0, offset)
+			f.join(group, eager(), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+		}
+		f.expect("GET about", `{}`) // starts the sampling
+		time.Sleep(settleTime)
+
+		blockedBy := func(group, want string) {
+			f.t.Helper()
+			f.expect("GET group?group="+group, `{"list": {"rows": [{"blockedBy": `+want+`}]}}`)
+		}
+		f.expect("GET groups", `{"still": 4}`)
+		blockedBy("poisoned", `null`)
+		for _, group := range []string{"marker", "at", "beyond"} {
+			blockedBy(group, `{"offset": 2, "id": "shop"}`)
+		}
+
+		// The group gets the usual time to consume the records that a commit has released.
+		testkit.Check(f.t, open.EndTransaction(f.t.Context(), kgo.TryCommit))
+		time.Sleep(2 * time.Second)
+		f.expectColumn("GET groups?q=stalled", "name", "poisoned")
+		time.Sleep(settleTime)
+		f.expect("GET groups", `{"still": 4}`)
+		blockedBy("at", `null`)
+		blockedBy("beyond", `{"offset": 3, "id": "later"}`)
+	})
+}
+
+func TestGroup_names_a_transaction_only_to_those_who_may_describe_it(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.begin("shop", "one")
+		f.commit("g", "orders", 0, 0)
+		f.join("g", eager())
+		described := []string{"DESCRIBE GROUP g", "DESCRIBE TOPIC orders", "DESCRIBE TRANSACTIONAL_ID shop"}
+		f.allowOnly(described...)
+		f.expect("GET about", `{}`)
+		time.Sleep(settleTime)
+		f.expect("GET group?group=g", `{"list": {"rows": [{"blockedBy": {"offset": 0, "id": "shop"}}]}}`)
+
+		described[2] = "DESCRIBE TRANSACTIONAL_ID other" // for the same console and snapshot
+		f.expect("GET group?group=g", `{"list": {"rows": [{"blockedBy": {"offset": 0, "id": null}}]}}`)
 	})
 }

@@ -58,6 +58,10 @@ type progress struct {
 	StalledMillis int64 `json:"stillMillis,omitempty"`
 	// Waiting is set instead of StalledMillis while the owner reduces a backlog in another partition.
 	Waiting bool `json:"waiting,omitempty"`
+	// BlockedBy is set with StalledMillis if an open transaction withholds the next record from read_committed consumers.
+	BlockedBy *openTransaction `json:"blockedBy,omitempty"`
+	// oldestOpen is the partition's oldest open transaction, wherever it starts. Only the sampler sets it.
+	oldestOpen *openTransaction
 	// ownerID is the member ID of the owner, or "". Members may share a client ID.
 	ownerID string
 }

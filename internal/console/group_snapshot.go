@@ -70,7 +70,9 @@ func (s *groupSampler) run(ctx context.Context) {
 		}
 		began := time.Now()
 		groups, problems := s.kafka.allGroups(ctx)
-		snapshot := s.latest().next(began, groups, func(id partitionID, unread span) bool {
+		previous := s.latest()
+		s.kafka.addOpenTransactions(ctx, groups, previous)
+		snapshot := previous.next(began, groups, func(id partitionID, unread span) bool {
 			r, err := s.kafka.first(ctx, id, unread, func(r *record) bool { return r.transaction != aborted })
 			return r == nil && err == nil
 		})
@@ -147,6 +149,10 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 		samples: make(map[string][]sample, len(groups)), stalls: map[groupPartition]stall{},
 		backlogs: map[groupPartition]backlog{}}
 	peeks := 0
+	peek := func(id partitionID, unread span) (empty bool) {
+		peeks++
+		return nothingIn(id, unread)
+	}
 	for _, g := range groups {
 		for i, p := range g.Progress {
 			if i == 0 || g.Progress[i-1].Topic != p.Topic {
@@ -171,9 +177,9 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 			}
 			w.end = p.End
 			if !w.peeked && p.Lag <= maxMarkers && peeks < maxPeeks {
-				w.peeked, w.noVisibleRecords = true, nothingIn(p.partitionID, span{p.Next, p.End})
-				peeks++
+				w.peeked, w.noVisibleRecords = true, peek(p.partitionID, span{p.Next, p.End})
 			}
+			w.noteTransaction(p.oldestOpen, now, func(gap span) bool { return peeks < maxPeeks && peek(p.partitionID, gap) })
 			snapshot.stalls[at] = w
 		}
 		snapshot.followBacklogs(g, s.backlogs)

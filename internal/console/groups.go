@@ -137,11 +137,13 @@ func (c *call) showGroup() (any, error) {
 			others = append(others, p)
 		}
 	}
+	page := pageOf(c, append(stalled, others...))
+	c.nameTransactions(page.Rows)
 	return struct {
 		groupRow
 		Members []*member      `json:"members"`
 		List    list[progress] `json:"list"`
-	}{row, members, pageOf(c, append(stalled, others...))}, nil
+	}{row, members, page}, nil
 }
 
 func (c *call) deleteGroup() (any, error) {

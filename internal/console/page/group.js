@@ -16,9 +16,10 @@ import { brief } from "./records.js";
  * @typedef {{id: string, instanceId?: string, clientId: string, host: string, partitions: Record<string, number[]>}}
  *   Member
  */
+/** @typedef {{offset: number, id?: string}} OpenTransaction */
 /**
  * @typedef {{topic: string, partition: number, committed: number, next: number, end: number, lag: number, owner?:
- *   string, stillMillis?: number, waiting?: boolean}} Progress
+ *   string, stillMillis?: number, waiting?: boolean, blockedBy?: OpenTransaction}} Progress
  */
 /** @typedef {import("./groups.js").Group & {members: Member[], list: import("./api.js").List<Progress>}} Group */
 
@@ -108,22 +109,33 @@ function stallNotice(g, p, r) {
     "section",
     { "data-key": "stalled", class: "notice bad stall" },
     h("h2", {}, `No progress for ${duration(p.stillMillis ?? 0)} in partition ${p.partition} of ${p.topic}`),
+    p.blockedBy && transactionNote(p.blockedBy),
     h(
       "p",
       {},
-      r?.transaction === "pending"
-        ? "An open transaction blocks read_committed consumers at this record:"
-        : `${count(p.lag, "record")} behind, and the committed offset is not advancing. The next record is at offset ${next}${r ? ":" : "."}`,
+      `${count(p.lag, "record")} behind, and the committed offset is not advancing. `,
+      `The next record is at offset ${next}${r ? ":" : "."}`,
     ),
     r && h("p", "mono line", brief(r.value)),
     h(
       "div",
       "actions",
       h("a", { class: "button small", href: nextRecord({ ...p, next }) }, "Open this record"),
-      about.writes && button("Skip this record", () => skipRecord(g, p, next), "small"),
+      // Skipping doesn't get a group past an open transaction, and loses the record if the transaction commits.
+      about.writes && !p.blockedBy && button("Skip this record", () => skipRecord(g, p, next), "small"),
     ),
   );
 }
+
+/** @param {OpenTransaction} open */
+const transactionNote = ({ offset, id }) =>
+  h(
+    "p",
+    {},
+    `An open transaction blocks read_committed consumers at offset ${offset}. `,
+    id && ["Its transactional ID is ", h("b", {}, id), ". "],
+    "They continue when its producer commits or aborts it, or when it times out.",
+  );
 
 /** @param {Page} page @param {Group} g */
 const partitionTable = (page, g) =>

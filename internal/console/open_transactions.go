@@ -1,0 +1,114 @@
+package console
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// openTransaction is the oldest open transaction in a partition. read_committed consumers stop at its first offset.
+type openTransaction struct {
+	Offset int64 `json:"offset"`
+	// ID is the transactional ID. It is "" if the caller may not describe it, or no coordinator knows the producer.
+	ID         string `json:"id,omitempty"`
+	producerID int64
+}
+
+// addOpenTransactions fills in the oldest open transaction of the partitions in which a group with members hasn't
+// advanced since the previous snapshot.
+func (k *kafka) addOpenTransactions(ctx context.Context, groups []*group, previous *groupSnapshot) {
+	unmoved := map[partitionID][]*progress{}
+	for _, g := range groups {
+		for i, p := range g.Progress {
+			if _, ok := previous.stallAt(g, p); ok && len(g.Members) > 0 && previous.visibleLag(g, p) > 0 {
+				unmoved[p.partitionID] = append(unmoved[p.partitionID], &g.Progress[i])
+			}
+		}
+	}
+	for id, open := range k.openTransactions(ctx, slices.Collect(maps.Keys(unmoved))) {
+		for _, p := range unmoved[id] {
+			p.oldestOpen = &open
+		}
+	}
+}
+
+// openTransactions returns the oldest open transaction of each partition that has one, and whose leader responds.
+func (k *kafka) openTransactions(ctx context.Context, ids []partitionID) map[partitionID]openTransaction {
+	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	found := map[partitionID]openTransaction{}
+	onEach(k.byLeader(ids), func(node int32, topics map[string][]int32) error {
+		req := kmsg.NewPtrDescribeProducersRequest()
+		for topic, partitions := range topics {
+			req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{Topic: topic, Partitions: partitions})
+		}
+		resp, err := sendRequest[*kmsg.DescribeProducersResponse](ctx, k, node, 0, req)
+		if err != nil {
+			return err
+		}
+
+		mu.Lock()
+		defer mu.Unlock()
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				if open, ok := oldestOpen(p.ActiveProducers); ok {
+					found[partitionID{t.Topic, p.Partition}] = open
+				}
+			}
+		}
+		return nil
+	})
+	return found
+}
+
+func oldestOpen(producers []kmsg.DescribeProducersResponseTopicPartitionActiveProducer) (o openTransaction, ok bool) {
+	for _, p := range producers {
+		if p.CurrentTxnStartOffset < 0 {
+			continue
+		}
+		if !ok || p.CurrentTxnStartOffset < o.Offset {
+			o, ok = openTransaction{Offset: p.CurrentTxnStartOffset, producerID: p.ProducerID}, true
+		}
+	}
+	return o, ok
+}
+
+// nameTransactions adds the transactional IDs that the caller may describe to the transactions that block these rows.
+func (c *call) nameTransactions(rows []progress) {
+	blocking := map[int64][]*openTransaction{} // by producer ID
+	for _, p := range rows {
+		if p.BlockedBy != nil {
+			blocking[p.BlockedBy.producerID] = append(blocking[p.BlockedBy.producerID], p.BlockedBy)
+		}
+	}
+	if len(blocking) == 0 {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(c.ctx, statsTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	onEach(c.activeBrokers(), func(node int32, _ struct{}) error {
+		req := &kmsg.ListTransactionsRequest{ProducerIDFilters: slices.Collect(maps.Keys(blocking))}
+		resp, err := sendRequest[*kmsg.ListTransactionsResponse](ctx, c.kafka, node, 0, req)
+		if err != nil {
+			return err
+		}
+
+		mu.Lock()
+		defer mu.Unlock()
+		for _, t := range resp.TransactionStates {
+			if !c.canDescribe(kmsg.ACLResourceTypeTransactionalId, t.TransactionalID) {
+				continue
+			}
+			for _, open := range blocking[t.ProducerID] {
+				open.ID = t.TransactionalID
+			}
+		}
+		return nil
+	})
+}
