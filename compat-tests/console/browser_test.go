@@ -50,6 +50,7 @@ func TestBrowser(t *testing.T) {
 	small := proc.Start(t, "--topic", "notes:1")
 	source, follower := proc.Start(t, "--topic", "parcels:1"), proc.Start(t)
 	readOnly := guarded(t, "--ui", "read")
+	held := withHeldGroups(t)
 	damaged := withDamagedLog(t)
 	full := withFullDisk(t)
 	cluster := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: []string{"--topic", "copied:3"}})
@@ -115,7 +116,8 @@ func TestBrowser(t *testing.T) {
 	walks.Env = append(os.Environ(), "KBROKER_CHROMIUM="+browser, "KBROKER_PICTURES="+pictures, "STAGE="+stage.URL,
 		"SHOP=http://"+shop.HTTP, "SMALL=http://"+small.HTTP, "READ_ONLY=http://"+readOnly.HTTP, "MARKUP="+markup,
 		"CLUSTER=http://"+cluster.Nodes[0].HTTP, "SOURCE=http://"+source.HTTP, "SOURCE_ADDRESS="+source.Addr,
-		"COPY=http://"+follower.HTTP, "DAMAGED=http://"+damaged.HTTP, "FULL=http://"+full.HTTP)
+		"COPY=http://"+follower.HTTP, "DAMAGED=http://"+damaged.HTTP, "FULL=http://"+full.HTTP,
+		"HELD=http://"+held.HTTP)
 	out, err := walks.CombinedOutput()
 	t.Logf("\n%s", out)
 	check(t, err)
