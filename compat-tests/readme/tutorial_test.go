@@ -52,7 +52,7 @@ func hasLines(out []byte, shown string) error {
 	for want := range strings.Lines(shown) {
 		pattern := strings.NewReplacer(`\.\.\.`, ".*", " ", `\s+`).Replace(
 			regexp.QuoteMeta(strings.Join(strings.Fields(want), " ")))
-		if !regexp.MustCompile(`(?m)^ *` + pattern + ` *$`).Match(out) {
+		if !regexp.MustCompile(`(?m)^ *` + pattern + `[ \t]*$`).Match(out) {
 			return fmt.Errorf("the output lacks %q:\n%s", want, out)
 		}
 	}
