@@ -3,6 +3,8 @@
 // A logger without its own level inherits the level of the root logger. Level changes last until the process exits. All
 // loggers of a Set write to the same handler, which must accept all levels, because each logger does its own filtering.
 // A Set is safe for concurrent use, and logging takes no lock.
+//
+// Limiter and Untrusted keep clients from flooding the log or forging its lines.
 package logger
 
 import (
