@@ -263,19 +263,20 @@ func TestDeleteRecords_DREC_advances_the_log_start_offset_up_to_the_high_waterma
 	for _, c := range []struct {
 		name         string
 		before, want int64
+		advanced     bool
 		err          error
 	}{
-		{"02 below -1", -2, -1, storage.ErrOffsetOutOfRange},
-		{"02 above the high watermark", 6, -1, storage.ErrOffsetOutOfRange},
-		{"04 in the middle of a batch", 3, 3, nil},
-		{"02 at the log start", 3, 3, nil},
-		{"02 below the log start", 1, 3, nil},
+		{"02 below -1", -2, -1, false, storage.ErrOffsetOutOfRange},
+		{"02 above the high watermark", 6, -1, false, storage.ErrOffsetOutOfRange},
+		{"04 in the middle of a batch", 3, 3, true, nil},
+		{"02 at the log start", 3, 3, false, nil},
+		{"02 below the log start", 1, 3, false, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			got, err := p.DeleteRecords(c.before)
 			expect.RequireErrorIs(t, "DeleteRecords", err, c.err)
 			if err == nil {
-				expect.Equal(t, "result", got, replica.DeletedRecords{Before: c.before, LowWatermark: c.want})
+				expect.Equal(t, "result", got, replica.DeletedRecords{Before: c.before, LowWatermark: c.want, Advanced: c.advanced})
 			}
 		})
 	}
@@ -294,7 +295,7 @@ func TestDeleteRecords_DREC_advances_the_log_start_offset_up_to_the_high_waterma
 	t.Run("01 up to the high watermark", func(t *testing.T) {
 		got, err := p.DeleteRecords(-1)
 		expect.RequireNoError(t, "DeleteRecords", err)
-		expect.Equal(t, "result", got, replica.DeletedRecords{Before: 5, LowWatermark: 5})
+		expect.Equal(t, "result", got, replica.DeletedRecords{Before: 5, LowWatermark: 5, Advanced: true})
 		start, highWatermark, lastStable := p.Offsets()
 		expect.Equal(t, "log start offset", start, 5)
 		expect.Equal(t, "high watermark", highWatermark, 5)

@@ -88,7 +88,7 @@ func (h *Handlers) metadataStatus() quorum.LeaseStatus {
 // clusterOperations returns the client's authorized operations on the cluster. It returns 0 if the client isn't
 // authorized to describe the cluster.
 func (h *Handlers) clusterOperations(r *wire.Request) int32 {
-	if !h.mayCluster(r, kmsg.ACLOperationDescribe) {
+	if !h.hasClusterPermission(r, kmsg.ACLOperationDescribe) {
 		return 0
 	}
 	return h.operations(r, kmsg.ACLResourceTypeCluster, clusterResource, clusterOperations)
@@ -166,7 +166,7 @@ func (v *metadataView) addBrokers() {
 // addAllTopics describes all topics, except those that the client isn't authorized to describe (META-19).
 func (v *metadataView) addAllTopics() {
 	for _, name := range v.img.TopicNames() {
-		if v.h.mayTopic(v.r, kmsg.ACLOperationDescribe, name) {
+		if v.h.seesTopic(v.r, name) {
 			v.addTopic(v.img.Topic(name))
 		}
 	}
@@ -237,7 +237,7 @@ func (v *metadataView) rejectUnauthorized(names []string, create bool) (allowed 
 
 // mayCreate reports whether the client may create a topic (ACL-08).
 func (h *Handlers) mayCreate(r *wire.Request, topic string) bool {
-	return h.mayCluster(r, kmsg.ACLOperationCreate) || h.mayTopic(r, kmsg.ACLOperationCreate, topic)
+	return h.hasClusterPermission(r, kmsg.ACLOperationCreate) || h.mayTopic(r, kmsg.ACLOperationCreate, topic)
 }
 
 func (v *metadataView) addUnauthorized(name string, internal bool) {

@@ -68,7 +68,7 @@ func (h *Handlers) visibleGroupOffsets(r *wire.Request, req *kmsg.OffsetFetchReq
 	return func(resp *kmsg.OffsetFetchResponse) {
 		if allowed == nil {
 			resp.Topics = slices.DeleteFunc(resp.Topics, func(t kmsg.OffsetFetchResponseTopic) bool {
-				return !h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
+				return !h.seesTopic(r, t.Topic)
 			})
 		} else if resp.ErrorCode == 0 {
 			resp.Topics = append(resp.Topics, offsetFetchErrors(rejected, kerr.TopicAuthorizationFailed.Code)...)
@@ -95,7 +95,7 @@ func (h *Handlers) visibleOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest)
 			g := &resp.Groups[i]
 			if groups[i].Topics == nil {
 				g.Topics = slices.DeleteFunc(g.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool {
-					return !h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
+					return !h.seesTopic(r, t.Topic)
 				})
 			} else if g.ErrorCode == 0 {
 				g.Topics = append(g.Topics, groupOffsetsError(rejected[i])...)

@@ -14,9 +14,9 @@ import (
 func (h *Handlers) listGroups(r *wire.Request) {
 	h.Groups.ListGroups(groupCaller(r), r.Body.(*kmsg.ListGroupsRequest),
 		func(resp *kmsg.ListGroupsResponse) {
-			if !h.mayCluster(r, kmsg.ACLOperationDescribe) {
+			if !h.hasClusterPermission(r, kmsg.ACLOperationDescribe) {
 				resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool {
-					return !h.mayGroup(r, kmsg.ACLOperationDescribe, g.Group)
+					return !h.hasPermission(r, kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeGroup, g.Group)
 				})
 			}
 			r.Reply(resp)

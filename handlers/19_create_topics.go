@@ -68,7 +68,7 @@ func (h *Handlers) createTopics(r *wire.Request) {
 		}
 		switch {
 		case row.ErrorCode != 0:
-		case r.Version >= 5 && !h.mayTopic(r, kmsg.ACLOperationDescribeConfigs, t.Name):
+		case r.Version >= 5 && !h.hasPermission(r, kmsg.ACLOperationDescribeConfigs, kmsg.ACLResourceTypeTopic, t.Name):
 			row.TopicID, row.ConfigErrorCode = t.ID, kerr.TopicAuthorizationFailed.Code
 		default:
 			row.TopicID, row.NumPartitions, row.ReplicationFactor = t.ID, t.Partitions, t.Replicas
@@ -91,7 +91,7 @@ func (h *Handlers) createTopics(r *wire.Request) {
 
 // unauthorizedToCreate returns the names of the topics that the client isn't authorized to create.
 func (h *Handlers) unauthorizedToCreate(r *wire.Request, topics []kmsg.CreateTopicsRequestTopic) map[string]bool {
-	if h.Authorizer == nil || h.mayCluster(r, kmsg.ACLOperationCreate) {
+	if h.Authorizer == nil || h.hasClusterPermission(r, kmsg.ACLOperationCreate) {
 		return nil
 	}
 	names := make([]string, 0, len(topics))

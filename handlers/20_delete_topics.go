@@ -53,7 +53,6 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 		row.ErrorCode, row.ErrorMessage = codeAndMessage(t.Err)
 		if t.Err == nil {
 			row.ErrorCode = changedTopicCode(req.TimeoutMillis)
-			h.Log.Info("topic deleted", "topic", *t.Name)
 		}
 		resp.Topics = append(resp.Topics, row)
 	}
@@ -65,7 +64,7 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 // ACL-08 in kafka-rules.md).
 func (h *Handlers) deletable(r *wire.Request, requested []metadata.TopicRef, timeoutMillis int32) (
 	allowed []metadata.TopicRef, rejected []metadata.DeletedTopic, err error) {
-	if h.Authorizer == nil || h.mayCluster(r, kmsg.ACLOperationDelete) {
+	if h.Authorizer == nil || h.hasClusterPermission(r, kmsg.ACLOperationDelete) {
 		return requested, nil, nil
 	}
 	img := h.Metadata.Image()
@@ -75,7 +74,7 @@ func (h *Handlers) deletable(r *wire.Request, requested []metadata.TopicRef, tim
 	}) {
 		// The topic may not be in this broker's metadata yet. Submitting an empty operation makes this broker catch up with
 		// the controller.
-		if _, err := h.submit(timeoutMillis, metadata.DeleteTopics{}); err != nil {
+		if _, err := h.submit(r, timeoutMillis, metadata.DeleteTopics{}); err != nil {
 			return nil, nil, err
 		}
 		img = h.Metadata.Image()
@@ -120,7 +119,7 @@ func (h *Handlers) checkDeleteTopic(r *wire.Request, img *metadata.Image, t meta
 	switch {
 	case h.mayTopic(r, kmsg.ACLOperationDelete, *row.Name):
 		return metadata.DeletedTopic{}
-	case !h.mayTopic(r, kmsg.ACLOperationDescribe, *row.Name):
+	case !h.seesTopic(r, *row.Name):
 		row.Name = t.Name
 	case topic == nil:
 		row.Err = metadata.NewAPIError(kerr.UnknownTopicOrPartition, "This server does not host this topic-partition.")

@@ -59,10 +59,14 @@ func (h *Handlers) deleteRecords(r *wire.Request) {
 			resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, row)
 		}
 	}
+	changes := h.changesBy(r)
 	h.concurrently(len(deletions), replica.MaxConcurrentDeletions, func(i int) {
 		d := &deletions[i]
 		row := &resp.Topics[d.topic].Partitions[d.row]
 		part, deleted, err := h.deleteRecordsOf(img, resp.Topics[d.topic].Topic, row.Partition, d.before)
+		if deleted.Advanced {
+			changes.RecordsDeleted(resp.Topics[d.topic].Topic, row.Partition, deleted.Before)
+		}
 		row.ErrorCode = h.code(err)
 		if err != nil {
 			return

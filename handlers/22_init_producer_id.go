@@ -62,8 +62,9 @@ func (h *Handlers) authorizeInitProducerID(r *wire.Request, req *kmsg.InitProduc
 		}
 		return nil
 	}
-	if !h.mayCluster(r, kmsg.ACLOperationIdempotentWrite) &&
+	if !h.hasClusterPermission(r, kmsg.ACLOperationIdempotentWrite) &&
 		!h.Authorizer.AllowedOnAny(r.Conn.Session(), kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic) {
+		h.logDenial(r, kmsg.ACLOperationIdempotentWrite, kmsg.ACLResourceTypeCluster, clusterResource)
 		return kerr.ClusterAuthorizationFailed
 	}
 	return nil

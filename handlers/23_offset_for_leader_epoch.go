@@ -11,7 +11,7 @@ import (
 func (h *Handlers) offsetForLeaderEpoch(r *wire.Request) {
 	req := r.Body.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
-	all := h.mayCluster(r, kmsg.ACLOperationClusterAction)
+	all := h.hasClusterPermission(r, kmsg.ACLOperationClusterAction)
 	for _, t := range req.Topics {
 		allowed := all || h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
 		rt := kmsg.NewOffsetForLeaderEpochResponseTopic()

@@ -22,7 +22,7 @@ import (
 func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 	req := r.Body.(*kmsg.WriteTxnMarkersRequest)
 	resp := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
-	rejected := !h.mayCluster(r, kmsg.ACLOperationAlter) && !h.mayCluster(r, kmsg.ACLOperationClusterAction)
+	rejected := !h.hasClusterPermission(r, kmsg.ACLOperationAlter) && !h.mayCluster(r, kmsg.ACLOperationClusterAction)
 	code := kerr.RequestTimedOut.Code // this code is sent unless the marker's result arrives in time
 	if rejected {
 		code = kerr.ClusterAuthorizationFailed.Code

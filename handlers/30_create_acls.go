@@ -46,7 +46,7 @@ func (h *Handlers) createACLs(r *wire.Request) {
 	err := h.authorizeAlterACLs(r)
 	if err == nil && len(op.ACLs) > 0 {
 		var result any
-		if result, err = h.submitWithin(maxAdminWait, op); err == nil {
+		if result, err = h.submitChange(r, maxAdminWait, op); err == nil {
 			results = result.([]*metadata.APIError)
 		}
 	}

@@ -24,7 +24,7 @@ func (h *Handlers) deleteACLs(r *wire.Request) {
 	err := h.authorizeAlterACLs(r)
 	if err == nil && len(op.Filters) > 0 {
 		var result any
-		if result, err = h.submitWithin(maxAdminWait, op); err == nil {
+		if result, err = h.submitChange(r, maxAdminWait, op); err == nil {
 			results = result.([]metadata.DeletedACLs)
 		}
 	}

@@ -1,8 +1,6 @@
 package handlers
 
 import (
-	"maps"
-
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -40,8 +38,7 @@ type outcome struct {
 // alter changes configs, and returns one outcome for each resource.
 func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 	outcomes := make([]outcome, len(op.Resources))
-	before := h.Metadata.Image()
-	op = op.ValidatedLocally(before, h.Static)
+	op = op.ValidatedLocally(h.Metadata.Image(), h.Static)
 	if h.Authorizer != nil {
 		op = op.Authorized(func(res metadata.ConfigResource) *metadata.APIError {
 			if res.Type == metadata.ResourceBrokerLogger {
@@ -50,7 +47,7 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 			return h.authorizeAlterConfigs(r, res.Type, res.Name)
 		})
 	}
-	result, err := h.submitWithin(maxAdminWait, op)
+	result, err := h.submitChange(r, maxAdminWait, op)
 	if err != nil {
 		code, message := h.topLevelError(err)
 		for i := range outcomes {
@@ -58,13 +55,8 @@ func (h *Handlers) alter(r *wire.Request, op metadata.AlterConfigs) []outcome {
 		}
 		return outcomes
 	}
-	after := h.Metadata.Image()
 	for i, rejected := range result.([]*metadata.APIError) {
 		outcomes[i].code, outcomes[i].message = codeAndMessage(rejected)
-		if res := op.Resources[i].Resource; !maps.Equal(before.Configs(res), after.Configs(res)) {
-			h.Log.Info("configs altered", "type", resourceTypeName(res.Type), "name", res.Name, "configs",
-				len(op.Resources[i].Changes))
-		}
 	}
 	return outcomes
 }
@@ -76,20 +68,4 @@ func (h *Handlers) authorizeAlterConfigs(r *wire.Request, resourceType int8, nam
 		rejected.Message = "" // Kafka sends no message for these resource types
 	}
 	return rejected
-}
-
-// resourceTypeName returns the name of a resource type, for use in log messages.
-func resourceTypeName(t int8) string {
-	switch t {
-	case metadata.ResourceTopic:
-		return "topic"
-	case metadata.ResourceBroker:
-		return "broker"
-	case metadata.ResourceGroup:
-		return "group"
-	case metadata.ResourceClientMetrics:
-		return "client metrics"
-	default:
-		return nodeName(int32(t))
-	}
 }

@@ -18,7 +18,13 @@ func (h *Handlers) deleteGroups(r *wire.Request) {
 	req.Groups = allowed
 	slices.Sort(rejected)
 	rejected = slices.Compact(rejected) // a group that is listed twice gets one entry
+	changes := h.changesBy(r)
 	h.Groups.DeleteGroups(groupCaller(r), req, func(resp *kmsg.DeleteGroupsResponse) {
+		for _, g := range resp.Groups {
+			if g.ErrorCode == 0 {
+				changes.GroupDeleted(g.Group)
+			}
+		}
 		for _, id := range rejected {
 			g := kmsg.NewDeleteGroupsResponseGroup()
 			g.Group, g.ErrorCode = id, kerr.GroupAuthorizationFailed.Code

@@ -30,7 +30,7 @@ func (h *Handlers) electLeaders(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
-	result, err := h.submit(req.TimeoutMillis, op)
+	result, err := h.submit(r, req.TimeoutMillis, op)
 	if err != nil {
 		code, message := h.topLevelError(err)
 		rejectElections(r, code, message)

@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"log/slog"
 	"strconv"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -88,6 +89,7 @@ func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfig
 	if validateOnly {
 		return nil
 	}
+	wasLogging := h.Log.Enabled(h.Context, slog.LevelWarn)
 	for _, c := range res.Configs {
 		was, _ := h.Loggers.Level(c.Name)
 		if metadata.ConfigOp(c.Op) == metadata.ConfigDelete {
@@ -95,12 +97,22 @@ func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfig
 		} else if level, ok := logger.ParseLevel(*c.Value); ok {
 			h.Loggers.SetLevel(c.Name, level)
 		}
-		if level, _ := h.Loggers.Level(c.Name); level != was {
-			// Log the new level, so that operators can see why the log volume has changed.
-			h.Log.Warn("log level changed by an admin request", "name", c.Name, "to", logger.LevelName(level))
+		level, _ := h.Loggers.Level(c.Name)
+		isLogging := wasLogging || h.Log.Enabled(h.Context, slog.LevelWarn)
+		if level != was && isLogging {
+			h.logNewLevel(r, c.Name, level)
 		}
 	}
 	return nil
+}
+
+// logNewLevel shows operators why the log volume has changed. It bypasses the logger's level, because the change may
+// have raised that.
+func (h *Handlers) logNewLevel(r *wire.Request, name string, level slog.Level) {
+	line := slog.NewRecord(h.Now(), slog.LevelWarn, "log level changed by an admin request", 0)
+	line.Add("name", name, "to", logger.LevelName(level))
+	line.AddAttrs(actorOf(r).Attrs()...)
+	_ = h.Log.Handler().Handle(h.Context, line) // slog.Logger ignores this error too
 }
 
 // checkLogger returns an error if a logger's level can't be changed as requested.

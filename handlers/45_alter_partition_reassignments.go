@@ -31,7 +31,7 @@ func (h *Handlers) alterPartitionReassignments(r *wire.Request) {
 		}
 		op.Topics = append(op.Topics, topic)
 	}
-	result, err := h.submit(req.TimeoutMillis, op)
+	result, err := h.submit(r, req.TimeoutMillis, op)
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = h.topLevelError(err)
 		rejectReassignments(r, resp)

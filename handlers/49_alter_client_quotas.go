@@ -21,7 +21,7 @@ func (h *Handlers) alterClientQuotas(r *wire.Request) {
 	var err error
 	if h.mayCluster(r, kmsg.ACLOperationAlterConfigs) {
 		var result any
-		if result, err = h.submitWithin(maxAdminWait, quotaAlterations(req)); err == nil {
+		if result, err = h.submitChange(r, maxAdminWait, quotaAlterations(req)); err == nil {
 			rejected = result.([]*metadata.APIError)
 		}
 	} else {

@@ -20,7 +20,7 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 	if h.mayCluster(r, kmsg.ACLOperationAlter) {
 		others, rejected := h.withoutStaticUsers(op)
 		var result any
-		if result, err = h.submitWithin(maxAdminWait, others); err == nil {
+		if result, err = h.submitChange(r, maxAdminWait, others); err == nil {
 			results = append(result.([]metadata.ScramResult), rejected...)
 		}
 	} else {

@@ -58,6 +58,6 @@ func (h *Handlers) fillTransactionState(r *wire.Request, row *kmsg.DescribeTrans
 		t.Partitions = append(t.Partitions, p.Partition)
 	}
 	row.Topics = slices.DeleteFunc(row.Topics, func(t kmsg.DescribeTransactionsResponseTransactionStateTopic) bool {
-		return !h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
+		return !h.seesTopic(r, t.Topic)
 	})
 }

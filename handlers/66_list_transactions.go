@@ -59,7 +59,7 @@ func (h *Handlers) listTransactions(r *wire.Request) {
 			continue
 		case pattern != nil && !pattern.MatchString(d.ID):
 			continue
-		case !h.mayTransaction(r, kmsg.ACLOperationDescribe, d.ID):
+		case !h.hasPermission(r, kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTransactionalId, d.ID):
 			continue
 		}
 		row := kmsg.NewListTransactionsResponseTransactionState()

@@ -31,7 +31,7 @@ func (h *Handlers) consumerGroupHeartbeat(r *wire.Request) {
 	}
 	caller := groupCaller(r)
 	if h.Authorizer != nil {
-		caller.CanDescribe = func(topic string) bool { return h.mayTopic(r, kmsg.ACLOperationDescribe, topic) }
+		caller.CanDescribe = func(topic string) bool { return h.seesTopic(r, topic) }
 	}
 	isMember := req.MemberEpoch > 0
 	h.ConsumerGroups.ConsumerGroupHeartbeat(caller, req, func(resp *kmsg.ConsumerGroupHeartbeatResponse) {

@@ -54,15 +54,14 @@ func (h *Handlers) describeTopicPartitions(r *wire.Request) {
 			first = cursor.Partition
 		}
 		switch {
-		case !h.mayTopic(r, kmsg.ACLOperationDescribe, name):
+		case all && !h.seesTopic(r, name): // omitted from the list
+		case !all && !h.mayTopic(r, kmsg.ACLOperationDescribe, name):
 			rejected = append(rejected, name)
 		case !full:
 			full = !v.topic(name, first, all)
 		}
 	}
-	if !all {
-		v.rejectTopics(rejected)
-	}
+	v.rejectTopics(rejected)
 	r.Reply(resp)
 }
 

@@ -49,7 +49,7 @@ func (h *Handlers) visibleShareOffsets(r *wire.Request, req *kmsg.DescribeShareG
 			g := &resp.Groups[i]
 			if groups[i].Topics == nil {
 				g.Topics = slices.DeleteFunc(g.Topics, func(t kmsg.DescribeShareGroupOffsetsResponseGroupTopic) bool {
-					return !h.mayTopic(r, kmsg.ACLOperationDescribe, t.Topic)
+					return !h.seesTopic(r, t.Topic)
 				})
 			} else if g.ErrorCode == 0 {
 				g.Topics = append(g.Topics, shareOffsetErrors(rejected[i])...)

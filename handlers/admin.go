@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -55,18 +56,22 @@ func changedTopicCode(timeoutMillis int32) int16 {
 
 // submit submits an operation to the controller, and waits for up to adminWait. If that is zero, it returns a timeout
 // error and changes nothing.
-func (h *Handlers) submit(timeoutMillis int32, op metadata.Operation) (any, error) {
+func (h *Handlers) submit(r *wire.Request, timeoutMillis int32, op metadata.Operation) (any, error) {
 	wait := h.adminWait(timeoutMillis)
 	if wait == 0 {
 		return nil, kerr.RequestTimedOut
 	}
-	return h.submitWithin(wait, op)
+	return h.submitChange(r, wait, op)
 }
 
 func (h *Handlers) submitWithin(timeout time.Duration, op metadata.Operation) (any, error) {
-	ctx, cancel := context.WithTimeout(h.Context, min(timeout, maxAdminWait))
+	ctx, cancel := h.adminContext(timeout)
 	defer cancel()
 	return h.Metadata.Do(ctx, op)
+}
+
+func (h *Handlers) adminContext(timeout time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(h.Context, min(timeout, maxAdminWait))
 }
 
 // codeAndMessage converts an API error, which may be nil, to the error code and message of a response entry.

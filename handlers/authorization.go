@@ -20,10 +20,34 @@ type Authorizer interface {
 // clusterResource is the ACL resource name of the cluster.
 const clusterResource = "kafka-cluster"
 
-// may reports whether the client that sent r is authorized to perform op on a resource. It always returns true if there
-// is no authorizer, and for inter-broker requests.
+// may reports whether the client that sent r is authorized to perform op on a resource. If not, it logs a denial, so
+// the caller must reject the request or that part of it.
 func (h *Handlers) may(r *wire.Request, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
+	if h.hasPermission(r, op, kind, name) {
+		return true
+	}
+	h.logDenial(r, op, kind, name)
+	return false
+}
+
+func (h *Handlers) logDenial(r *wire.Request, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) {
+	h.Denials.Log(r.Conn.Session(), kmsg.NameForKey(r.Key), op, kind, name)
+}
+
+// hasPermission is like may, for a check that denies nothing: it filters a list, computes authorized operations, or has
+// another check as its fallback. It always returns true if there is no authorizer, and for inter-broker requests.
+func (h *Handlers) hasPermission(r *wire.Request, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 	return h.Authorizer == nil || r.Internal() || h.Authorizer.Allowed(r.Conn.Session(), op, kind, name)
+}
+
+// hasClusterPermission is like hasPermission, for the cluster.
+func (h *Handlers) hasClusterPermission(r *wire.Request, op kmsg.ACLOperation) bool {
+	return h.hasPermission(r, op, kmsg.ACLResourceTypeCluster, clusterResource)
+}
+
+// seesTopic is like hasPermission, for describing a topic.
+func (h *Handlers) seesTopic(r *wire.Request, topic string) bool {
+	return h.hasPermission(r, kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
 }
 
 // mayTopic is like may, for a topic.

@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -25,7 +26,8 @@ var authorizationErrors = []int16{kerr.TopicAuthorizationFailed.Code, kerr.Group
 	kerr.DelegationTokenRequestNotAllowed.Code}
 
 // Without any permissions, every version of every API returns authorization errors or an empty list. The broker has no
-// coordinators, so the test fails if a handler calls one before it has checked the ACLs.
+// coordinators, so the test fails if a handler calls one before it has checked the ACLs. A denial is logged if,
+// and only if, the response has an authorization error.
 func TestAPIs_ACL_06_nothing_is_done_without_a_permission(t *testing.T) {
 	t.Parallel()
 	b := startAdmin(t)
@@ -55,7 +57,10 @@ func TestAPIs_ACL_06_nothing_is_done_without_a_permission(t *testing.T) {
 		for version := a.Min; version <= a.Max; version++ {
 			req := kmsg.RequestForKey(int16(a.Key))
 			fill(reflect.ValueOf(req).Elem(), id)
+			lines := b.logDenials()
 			resp := ask[kmsg.Response](b, version, req)
+			expect.Equal(t, fmt.Sprintf("whether %s v%d logs a denial", a.Key.Name(), version),
+				len(lines.Take("request denied")) > 0, deniesByACL(resp))
 			select {
 			case p := <-panics:
 				t.Errorf("%s v%d without permissions: got the panic %q, want a rejection before any work", a.Key.Name(), version, p)
@@ -174,6 +179,18 @@ func fill(v reflect.Value, id metadata.TopicID) {
 			field.Set(reflect.Append(field, row.Elem()))
 		}
 	}
+}
+
+// deniesByACL reports whether a response has an authorization error that an ACL could prevent.
+func deniesByACL(resp kmsg.Response) bool {
+	if dirs, ok := resp.(*kmsg.DescribeLogDirsResponse); ok && dirs.Version < 3 {
+		return len(dirs.Dirs) == 0 // these versions have no error code
+	}
+	v := reflect.ValueOf(resp).Elem()
+	rejected, _, _ := rejectedRow(v)
+	code := v.FieldByName("ErrorCode")
+	needsAuthentication := code.IsValid() && code.Int() == int64(kerr.DelegationTokenRequestNotAllowed.Code)
+	return rejected && !needsAuthentication
 }
 
 // rejectedResponse reports whether a response rejects the whole request or each of its entries, or has an empty list.

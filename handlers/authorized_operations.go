@@ -15,7 +15,7 @@ func (h *Handlers) operations(r *wire.Request, kind kmsg.ACLResourceType, name s
 	}
 	allowed := int32(0)
 	for left := all; left != 0; left &= left - 1 {
-		if op := bits.TrailingZeros32(uint32(left)); h.may(r, kmsg.ACLOperation(op), kind, name) {
+		if op := bits.TrailingZeros32(uint32(left)); h.hasPermission(r, kmsg.ACLOperation(op), kind, name) {
 			allowed |= 1 << op
 		}
 	}

@@ -21,7 +21,7 @@
 //	transactions    transactions.go
 //	topics          auto_create.go, internal_topics.go, coordinator_topics.go
 //	administration  admin.go, raft_voters.go, links.go
-//	security        authoriz*.go, tokens.go, quotas.go, mutation_quota.go
+//	security        authoriz*.go, changes.go, tokens.go, quotas.go, mutation_quota.go
 package handlers
 
 import (
@@ -33,6 +33,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/auth/audit"
 	"github.com/kbroker/kbroker/internal/auth/quota"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/ingest"
@@ -71,6 +72,8 @@ type Handlers struct {
 	Ingest ingest.Gate
 	// Authorizer authorizes client requests. If it is nil, everything is allowed.
 	Authorizer Authorizer
+	// Denials logs the requests that the Authorizer denies. It may be nil.
+	Denials *audit.Denials
 	// StaticUsers are the users defined by --user. Changing their passwords requires a restart.
 	StaticUsers map[string]config.Secret
 	// Links is nil if the broker doesn't support cluster links.

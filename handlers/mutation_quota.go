@@ -20,7 +20,7 @@ var strictQuotaSince = map[kmsg.Key]int16{kmsg.CreateTopics: 6, kmsg.CreateParti
 // operations that create or delete partitions. Topics that exceed the quota are rejected, and the others proceed.
 func (h *Handlers) submitWithQuota(r *wire.Request, timeoutMillis int32, op metadata.Operation) (any, error) {
 	if !h.quotas.Limits(quota.Mutations) || r.Internal() || h.adminWait(timeoutMillis) == 0 {
-		return h.submit(timeoutMillis, op)
+		return h.submit(r, timeoutMillis, op)
 	}
 	m := mutationQuota{client: quotaClient(r), quotas: h.quotas, img: h.Metadata.Image(),
 		strict: r.Version >= strictQuotaSince[kmsg.Key(r.Key)]}
@@ -33,13 +33,13 @@ func (h *Handlers) submitWithQuota(r *wire.Request, timeoutMillis int32, op meta
 	}()
 	switch op := op.(type) {
 	case metadata.CreateTopics:
-		return m.create(op, func(op metadata.CreateTopics) (any, error) { return h.submit(timeoutMillis, op) })
+		return m.create(op, func(op metadata.CreateTopics) (any, error) { return h.submit(r, timeoutMillis, op) })
 	case metadata.CreatePartitions:
-		return m.grow(op, func(op metadata.CreatePartitions) (any, error) { return h.submit(timeoutMillis, op) })
+		return m.grow(op, func(op metadata.CreatePartitions) (any, error) { return h.submit(r, timeoutMillis, op) })
 	case metadata.DeleteTopics:
-		return m.remove(op, func(op metadata.DeleteTopics) (any, error) { return h.submit(timeoutMillis, op) })
+		return m.remove(op, func(op metadata.DeleteTopics) (any, error) { return h.submit(r, timeoutMillis, op) })
 	}
-	return h.submit(timeoutMillis, op)
+	return h.submit(r, timeoutMillis, op)
 }
 
 // mutationQuota charges the partitions of one request to the controller mutation quota. Invalid topics must not be

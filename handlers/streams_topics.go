@@ -46,7 +46,7 @@ type streamsFailure struct {
 // unauthorized topics, and no topic is created.
 func (h *Handlers) mayCreateForStreams(r *wire.Request, resp *kmsg.StreamsGroupHeartbeatResponse,
 	missing []metadata.NewTopic) bool {
-	if h.mayCluster(r, kmsg.ACLOperationCreate) {
+	if h.hasClusterPermission(r, kmsg.ACLOperationCreate) {
 		return true
 	}
 	var rejected []string

@@ -68,8 +68,8 @@ func splitPrincipal(s string) (kind, name string) {
 // mayDescribeToken reports whether ACLs allow the client to describe a token. The token's owner and renewers don't need
 // this permission.
 func (h *Handlers) mayDescribeToken(r *wire.Request, t *metadata.Token) bool {
-	return h.may(r, kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeDelegationToken, t.ID) ||
-		h.may(r, kmsg.ACLOperationDescribeTokens, kmsg.ACLResourceTypeUser, t.Owner)
+	return h.hasPermission(r, kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeDelegationToken, t.ID) ||
+		h.hasPermission(r, kmsg.ACLOperationDescribeTokens, kmsg.ACLResourceTypeUser, t.Owner)
 }
 
 // principalOrClient returns the principal with the given type and name, or the client's own principal if either is

@@ -126,6 +126,12 @@ func ACLPatternOf(r ConfigResource) (p ACLPattern, ok bool) {
 // NumACLs returns the number of ACLs.
 func (i *Image) NumACLs() int { return i.acls }
 
+// HasACL reports whether an ACL exists.
+func (i *Image) HasACL(a ACL) bool {
+	_, exists := i.Configs(a.resource())[a.key()]
+	return exists
+}
+
 // ACLEntries ranges over the entries for a pattern in no particular order.
 func (i *Image) ACLEntries(p ACLPattern) iter.Seq[ACLEntry] {
 	return func(yield func(ACLEntry) bool) {

@@ -37,7 +37,7 @@ func (op CreateACLs) Decide(img *Image, env Env) (Decision, error) {
 		if results[i] = a.check(img, env.Static.KafkaVersion()); results[i] != nil {
 			continue
 		}
-		if _, exists := img.Configs(a.resource())[a.key()]; exists || added[a] {
+		if img.HasACL(a) || added[a] {
 			continue
 		}
 		if img.NumACLs()+len(added) >= MaxACLs {

@@ -207,6 +207,12 @@ func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 // maxQuotaName is the maximum length in bytes of a user name or client ID in a quota entity.
 const maxQuotaName = 32767
 
+// QuotaEntity returns the entity whose quotas are altered. valid is false if its parts don't form one.
+func (a QuotaAlteration) QuotaEntity() (e QuotaEntity, valid bool) {
+	e, rejected := quotaEntity(a.Entity)
+	return e, rejected == nil
+}
+
 func quotaEntity(parts []QuotaEntityPart) (e QuotaEntity, _ *APIError) {
 	if len(parts) == 0 {
 		return e, NewAPIError(kerr.InvalidRequest, "Invalid empty client quota entity")

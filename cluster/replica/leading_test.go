@@ -287,7 +287,7 @@ func TestDeleteRecordsReportsTheLowWatermarkOfLiveReplicas(t *testing.T) {
 	expect.Equal(t, "DeleteRecords before 0", testkit.Must(n.p.DeleteRecords(0)), replica.DeletedRecords{})
 	expect.Equal(t, "the consumer is woken without a change", consumer.woken(), false)
 	expect.Equal(t, "DeleteRecords before the high watermark", testkit.Must(n.p.DeleteRecords(-1)),
-		replica.DeletedRecords{Before: 3})
+		replica.DeletedRecords{Before: 3, Advanced: true})
 	expect.Equal(t, "the consumer is woken by the deletion", consumer.woken(), true)
 	n.wantOffsets(3, 3, 4)
 

@@ -9,6 +9,8 @@ type DeletedRecords struct {
 	// LowWatermark is the smallest log start offset of the live replicas (KIP-107), or -1 if one of them hasn't reported
 	// it yet. Use Partition.LowWatermark to see when the followers have caught up.
 	LowWatermark int64
+	// Advanced is set if the call has deleted records. A tiered partition may do that and still return an error.
+	Advanced bool
 }
 
 // MaxConcurrentDeletions is for how many partitions a request calls DeleteRecords at a time. These share their fsyncs.
@@ -29,7 +31,7 @@ func (p *Partition) DeleteRecords(before int64) (DeletedRecords, error) {
 		d, err = p.deleteRemoteRecords(l, tiered.info.LeaderEpoch, d.Before)
 	}
 	if err != nil {
-		return DeletedRecords{}, p.Reason(l, err)
+		return d, p.Reason(l, err)
 	}
 	if moved {
 		p.WakeAll()
@@ -67,7 +69,7 @@ func (p *Partition) advanceLogStart(l *storage.Log, before int64) (d DeletedReco
 		}
 		moved = true
 	}
-	return DeletedRecords{Before: before, LowWatermark: p.lowWatermark(l)}, nil, moved, nil
+	return DeletedRecords{Before: before, LowWatermark: p.lowWatermark(l), Advanced: moved}, nil, moved, nil
 }
 
 // LowWatermark returns the smallest log start offset of the live replicas, as known to this leader. It returns the same

@@ -236,15 +236,17 @@ func (p *Partition) deleteRemoteRecords(l *storage.Log, leaderEpoch int32, befor
 	if err := p.host.Tier.AdvanceLogStart(p, leaderEpoch, before); err != nil {
 		return DeletedRecords{}, err
 	}
+
+	deleted := DeletedRecords{Before: before, Advanced: true}
 	remote := p.RemoteLog()
 	if remote == nil {
-		return DeletedRecords{}, ErrNotLeader // tiering was disabled meanwhile; the client retries
+		return deleted, ErrNotLeader // tiering was disabled meanwhile; the client retries
 	}
-	if err := p.followRemoteStart(l, remote); err != nil {
-		return DeletedRecords{}, err
+	err := p.followRemoteStart(l, remote)
+	if err == nil {
+		deleted.LowWatermark, err = p.LowWatermark()
 	}
-	low, err := p.LowWatermark()
-	return DeletedRecords{Before: before, LowWatermark: low}, err
+	return deleted, err
 }
 
 // LeaderView is the state on which the leader of a tiered partition bases its tiering decisions.

@@ -156,7 +156,7 @@ func TestTheControllerMovesTheStartOfATieredLog(t *testing.T) {
 		for _, offset := range []int64{1, 3} {
 			call := fmt.Sprint("DeleteRecords before ", offset)
 			expect.Equal(t, call, testkit.Must(n.p.DeleteRecords(offset)),
-				replica.DeletedRecords{Before: offset, LowWatermark: offset})
+				replica.DeletedRecords{Before: offset, LowWatermark: offset, Advanced: true})
 			expect.Equal(t, "local log start offset after "+call, n.p.OpenedLog().LogStartOffset(), max(offset, 2))
 			expect.ErrorIs(t, "a follower's fetch of a deleted offset after "+call,
 				errOf(n.p.ReadAsReplica(n.replicaRead(2, offset-1))), storage.ErrOffsetOutOfRange)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/gossip"
+	"github.com/kbroker/kbroker/internal/auth/audit"
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/base/logger"
@@ -44,6 +45,7 @@ type Broker struct {
 	options       Options
 	loggers       *logger.Set
 	log           *slog.Logger
+	denials       *audit.Denials
 	endpoints     *listen.Endpoints
 	server        *wire.Server
 	http          *httpapi.Server

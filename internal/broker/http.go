@@ -43,7 +43,7 @@ func (b *Broker) newHTTPServer() {
 	if b.cfg.Control {
 		controlAPI = b.options.wrapAPI(b.Control().Handler())
 	}
-	guard := security.NewHTTPGuard(b.cfg, b.authorizer)
+	guard := security.NewHTTPGuard(b.cfg, b.authorizer, b.denials)
 	b.newRegistry(guard)
 
 	metrics := b.view.Metrics()
@@ -105,11 +105,12 @@ func (b *Broker) memoryBudgets() []httpapi.Budget {
 
 // redpandaAdmin returns the handlers of Redpanda's Admin API.
 func (b *Broker) redpandaAdmin() *admin.API {
-	return &admin.API{Static: b.cfg.Static, Ready: func() (node admin.Node, id, controller int32) {
+	ready := func() (node admin.Node, id, controller int32) {
 		s := b.live()
 		if s == nil || !b.serving() {
 			return nil, -1, -1
 		}
 		return s.node, s.broker.cfg.NodeID, s.node.Quorum().LeaderID
-	}}
+	}
+	return &admin.API{Static: b.cfg.Static, Ready: ready, Log: b.loggers.Logger("httpapi")}
 }

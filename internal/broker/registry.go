@@ -70,7 +70,11 @@ func (s controlledState) Ingest() ingest.Gate { return s.broker.ingest() }
 
 func topicsToWrite(r *http.Request) registry.Permissions {
 	caller := httpauth.CallerOf(r.Context())
-	return func(topic string) bool { return caller.May(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic, topic) }
+	const write, onTopic = kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic
+	return registry.Permissions{
+		May:       func(topic string) bool { return caller.May(write, onTopic, topic) },
+		Authorize: func(topic string) bool { return caller.Authorize(write, onTopic, topic) },
+	}
 }
 
 // serveRegistry serves the registry's dedicated ports, if it has any, until the broker stops serving.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth/audit"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/broker/listen"
@@ -56,6 +57,7 @@ func newBroker(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 		options:   options,
 		loggers:   loggers,
 		log:       loggers.Logger("broker"),
+		denials:   audit.NewDenials(loggers.Logger("handlers")),
 		stateLock: make(chan struct{}, 1),
 		stopWire:  func() {},
 		stopHTTP:  func() {},

@@ -211,9 +211,9 @@ const (
 	onGroup = kmsg.ACLResourceTypeGroup
 )
 
-// authorize returns an error unless the caller may perform op on a resource.
+// authorize returns an error, and logs a denial, unless the caller may perform op on a resource.
 func (c *call) authorize(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) error {
-	if c.caller.May(op, kind, name) {
+	if c.caller.Authorize(op, kind, name) {
 		return nil
 	}
 	return statusErrorf(http.StatusForbidden, "%s does not have the %s permission on %s %s", c.caller.Session.Principal,
@@ -221,7 +221,7 @@ func (c *call) authorize(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name s
 }
 
 func (c *call) authorizeCluster(op kmsg.ACLOperation) error {
-	if c.caller.MayOnCluster(op) {
+	if c.caller.AuthorizeOnCluster(op) {
 		return nil
 	}
 	return statusErrorf(http.StatusForbidden, "%s does not have the %s permission on the cluster",

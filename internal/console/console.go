@@ -191,10 +191,10 @@ func (c *call) features() any {
 		Follows   bool     `json:"follows"`
 		Links     bool     `json:"links"`
 	}{Version: c.cfg.Version, Node: c.cfg.NodeID, Session: c.id, Writes: c.cfg.Writes,
-		Tests:     c.authorizeRequestLog() == nil,
 		Addresses: append([]string{}, c.cfg.Addresses()...), Schemas: c.cfg.Registry != nil,
 		Security: len(c.cfg.Users) > 0 || c.cfg.Authorizer || img.NumACLs() > 0}
-	about.Admin = !c.caller.LoggedIn || c.authorizeCluster(kmsg.ACLOperationAlter) == nil
+	about.Admin = !c.caller.LoggedIn || c.caller.MayOnCluster(kmsg.ACLOperationAlter)
+	about.Tests = c.cfg.Journal != nil && about.Admin
 	about.Follows = c.cfg.Follows && about.Admin
 	about.Links = about.Follows && len(img.Links()) > 0
 	for range img.ScramUsers() {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth/audit"
 	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/control/message"
@@ -54,6 +55,8 @@ func sendRequest[R kmsg.Response](ctx context.Context, k *kafka, node int32, ver
 	}
 	var none R
 	req.SetVersion(version)
+	actor := audit.ActorIn(ctx)
+	interbroker.SetActingUser(req, actor.User, actor.Host)
 	results := make(chan result, 1)
 	k.client.Request(node, req, func(resp kmsg.Response, err error) { results <- result{resp, err} })
 	select {

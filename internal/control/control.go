@@ -18,6 +18,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/groupcoord"
+	"github.com/kbroker/kbroker/internal/auth/audit"
 	"github.com/kbroker/kbroker/internal/control/faults"
 	"github.com/kbroker/kbroker/internal/control/journal"
 	"github.com/kbroker/kbroker/internal/control/rest"
@@ -97,6 +98,11 @@ func New(cfg Config) *Control {
 	c.warnings = warnings.New(clusterAccess{c})
 	cfg.Faults.BeforeError = c.applyImpliedState
 	return c
+}
+
+// changesBy returns the log for the changes that the caller of ctx makes.
+func (c *Control) changesBy(ctx context.Context) audit.Changes {
+	return audit.Changes{Log: c.cfg.Logger, By: audit.ActorIn(ctx)}
 }
 
 // description is the OpenAPI document; package openapi writes it.

@@ -113,6 +113,8 @@ func (c *Control) DeleteGroup(ctx context.Context, n GroupName) (rest.Nothing, e
 		respCh := make(chan *kmsg.DeleteGroupsResponse, 1)
 		s.DeleteGroups(groupcoord.Caller{}, req, func(r *kmsg.DeleteGroupsResponse) { respCh <- r })
 		switch err := kerr.ErrorForCode((<-respCh).Groups[0].ErrorCode); {
+		case err == nil:
+			c.changesBy(ctx).GroupDeleted(n.Group)
 		case errors.Is(err, kerr.NonEmptyGroup):
 			return groupNotEmpty(&g)
 		case !errors.Is(err, kerr.GroupIDNotFound):

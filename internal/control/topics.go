@@ -205,7 +205,7 @@ func (c *Control) DeleteTopic(ctx context.Context, n TopicName) (rest.Nothing, e
 	if err != nil {
 		return rest.Nothing{}, err
 	}
-	result, err := b.Node().Do(ctx, metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: &n.Topic}}})
+	result, err := c.changesBy(ctx).Do(ctx, b.Node(), metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: &n.Topic}}})
 	if err != nil {
 		return rest.Nothing{}, problemFor("topic "+n.Topic+" can't be deleted", err)
 	}
@@ -229,7 +229,10 @@ func (c *Control) EmptyTopic(ctx context.Context, n TopicName) (Topic, error) {
 	for _, info := range t.Partitions {
 		deletions.Go(func() error {
 			return c.onLeader(ctx, n.Topic, info.Partition, func(p *replica.Partition) error {
-				_, err := p.DeleteRecords(-1)
+				deleted, err := p.DeleteRecords(-1)
+				if deleted.Advanced {
+					c.changesBy(ctx).RecordsDeleted(n.Topic, info.Partition, deleted.Before)
+				}
 				return problemFor("topic "+n.Topic+" can't be emptied", err)
 			})
 		})

@@ -24,29 +24,33 @@ var (
 	errConcurrentWriter = errors.New("another registry is writing to the schemas topic concurrently")
 )
 
-// Permissions reports whether a caller has the Write permission on a topic. Write on _schemas allows every change.
-// Write on another topic allows registering schemas under the subjects TOPIC, TOPIC-key and TOPIC-value.
-type Permissions func(topic string) bool
+// Permissions checks whether a caller has the Write permission on a topic. Write on _schemas allows every change. Write
+// on another topic allows registering schemas under the subjects TOPIC, TOPIC-key and TOPIC-value.
+type Permissions struct {
+	// May is for a check that has a fallback. Authorize is for one whose failure denies the request.
+	May, Authorize func(topic string) bool
+}
 
 // Unrestricted grants all permissions. It is used for the broker's own changes.
-func Unrestricted(string) bool { return true }
+var Unrestricted = Permissions{May: func(string) bool { return true }, Authorize: func(string) bool { return true }}
 
-func (may Permissions) check(change catalog.Change, subject, schemas string) error {
+func (p Permissions) check(change catalog.Change, subject, schemas string) error {
+	if change.Kind != catalog.Register || change.Force || strings.HasPrefix(subject, ":.") {
+		if p.Authorize(schemas) {
+			return nil
+		}
+		return catalog.Errorf(catalog.Forbidden, "This operation requires the Write permission on topic %s", schemas)
+	}
+
 	topic, isKey := strings.CutSuffix(subject, "-key")
 	if !isKey {
 		topic = strings.TrimSuffix(subject, "-value")
 	}
-	switch {
-	case may(schemas):
+	if p.May(schemas) || p.Authorize(topic) {
 		return nil
-	case change.Kind != catalog.Register || change.Force || strings.HasPrefix(subject, ":."):
-		return catalog.Errorf(catalog.Forbidden, "This operation requires the Write permission on topic %s", schemas)
-	case !may(topic):
-		return catalog.Errorf(catalog.Forbidden, "Registering a schema under subject %s requires the Write permission on "+
-			"topic %s or %s",
-			subject, topic, schemas)
 	}
-	return nil
+	return catalog.Errorf(catalog.Forbidden,
+		"Registering a schema under subject %s requires the Write permission on topic %s or %s", subject, topic, schemas)
 }
 
 // plan is a Decision together with the catalog and position from which it was computed.

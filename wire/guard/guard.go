@@ -93,15 +93,18 @@ type request struct {
 
 // walker is the state of one Check.
 type walker struct {
-	src       []byte
-	at        int
-	version   int16
-	flexible  bool
-	keepsTags bool
-	nested    int // number of enclosing tagged fields; nothing may be dropped inside one
-	cost      int // bytes of memory that the decoded body takes, so far
-	elements  int
-	limit     int // maximum cost
+	src      []byte
+	at       int
+	version  int16
+	flexible bool
+	nested   int // number of enclosing tagged fields; nothing may be dropped inside one
+	cost     int // bytes of memory that the decoded body takes, so far
+	elements int
+	limit    int // maximum cost
+
+	// Unknown tagged fields are kept everywhere, or in one object.
+	keepsAllTags bool
+	keepsTagsOf  *object
 
 	out    []byte // src[:copied] without unknown tagged fields
 	copied int
@@ -113,11 +116,23 @@ type Size struct {
 	Elements int // total number of array elements
 }
 
-// KeepsTags reports whether a handler reads the unknown tagged fields of an API's requests. Only WriteTxnMarkers has
-// one, which brokers send each other.
+// The keys of the APIs to whose requests brokers add tagged fields (package interbroker).
+const (
+	deleteTopics            = 20
+	deleteRecords           = 21
+	writeTxnMarkers         = 27
+	deleteGroups            = 42
+	incrementalAlterConfigs = 44
+)
+
+// KeepsTags reports whether a handler reads the unknown tagged fields at the top level of an API's requests. Only
+// WriteTxnMarkers also keeps those of its entries.
 func KeepsTags(key int16) bool {
-	const writeTxnMarkers = 27
-	return key == writeTxnMarkers
+	switch key {
+	case deleteTopics, deleteRecords, writeTxnMarkers, deleteGroups, incrementalAlterConfigs:
+		return true
+	}
+	return false
 }
 
 // Check validates the body of a request, and returns the body to decode: either body itself, or a copy without unknown
@@ -128,8 +143,11 @@ func Check(key, version int16, body []byte) ([]byte, Size, error) {
 	}
 	r := requests[key]
 	w := walker{
-		src: body, version: version, flexible: version >= r.flexibleFrom, keepsTags: KeepsTags(key),
+		src: body, version: version, flexible: version >= r.flexibleFrom, keepsAllTags: key == writeTxnMarkers,
 		cost: int(r.body.size), limit: FreeBytes + Factor*len(body),
+	}
+	if KeepsTags(key) {
+		w.keepsTagsOf = &r.body
 	}
 	if err := w.object(&r.body); err != nil {
 		return nil, Size{}, fmt.Errorf("%w (at byte %d of %d)", err, w.at, len(body))
@@ -275,7 +293,7 @@ func (w *walker) tags(o *object) error {
 	if count > maxTags {
 		return errTooMany
 	}
-	unknown, drop := 0, w.nested == 0 && !w.keepsTags
+	unknown, drop := 0, w.nested == 0 && !w.keepsAllTags && o != w.keepsTagsOf
 	var known [16][2]int
 	kept := known[:0]
 	for range count {

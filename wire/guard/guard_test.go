@@ -167,6 +167,18 @@ func TestCheck_CONN_11_removes_unknown_tags(t *testing.T) {
 	}
 }
 
+func TestCheck_drops_the_unknown_tags_of_entries_where_it_keeps_those_of_the_request(t *testing.T) {
+	req := &kmsg.DeleteRecordsRequest{Version: 2, Topics: make([]kmsg.DeleteRecordsRequestTopic, 10_000)}
+	tagEverything(reflect.ValueOf(req).Elem(), true)
+	body, _, err := Check(req.Key(), req.Version, req.AppendTo(nil))
+	expect.RequireNoError(t, "Check", err)
+
+	got := &kmsg.DeleteRecordsRequest{Version: 2}
+	expect.RequireNoError(t, "decoding", got.ReadFrom(body))
+	expect.Equal(t, "tags of the request", got.UnknownTags.Len(), 2)
+	expect.Equal(t, "tags of a topic", got.Topics[0].UnknownTags.Len(), 0)
+}
+
 // tagEverything gives every struct below v two unknown tags, or none.
 func tagEverything(v reflect.Value, on bool) {
 	switch v.Kind() {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kbroker/kbroker/handlers"
 	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/auth/audit"
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
@@ -17,8 +18,8 @@ import (
 
 // NewHTTPGuard creates the authentication and authorization for all HTTP routes. authorizer returns nil while the ACLs
 // are unknown, and nothing is allowed then.
-func NewHTTPGuard(cfg *config.Config, authorizer func() handlers.Authorizer) *httpauth.Guard {
-	guard := httpauth.Config{Names: browserNames(cfg), Password: httpUsers(cfg)}
+func NewHTTPGuard(cfg *config.Config, authorizer func() handlers.Authorizer, denials *audit.Denials) *httpauth.Guard {
+	guard := httpauth.Config{Names: browserNames(cfg), Password: httpUsers(cfg), Denials: denials}
 	if cfg.Static.Authorizer() != nil {
 		guard.Allowed = func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 			a := authorizer()

@@ -2,8 +2,8 @@
 // authorization. docs/running/security.md describes the rules for users.
 //
 // RejectCrossSite wraps every path and rejects cross-site browser requests. Authenticate wraps the paths that show
-// records or make changes. In their handlers, CallerOf returns the authenticated caller, and Caller.May checks the
-// cluster's ACLs.
+// records or make changes. In their handlers, CallerOf returns the authenticated caller, and Caller.Authorize checks
+// the cluster's ACLs.
 package httpauth
 
 import (
@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/auth/audit"
 )
 
 // Config configures a Guard. The zero value has no users, no ACLs and no host names.
@@ -24,6 +25,8 @@ type Config struct {
 	Password func(user, password string) bool
 	// Allowed reports whether a client may perform op on a resource. If it is nil, everything is allowed.
 	Allowed func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool
+	// Denials logs the requests that Allowed denies. It may be nil.
+	Denials *audit.Denials
 }
 
 // Guard provides the access control middleware. It is safe for concurrent use.
@@ -50,7 +53,8 @@ func (g *Guard) RejectCrossSite(next http.Handler, reject RejectFunc) http.Handl
 // attaches a Caller to each request.
 func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c := Caller{Session: auth.Session{Principal: auth.Anonymous, TLS: r.TLS != nil}, guard: g}
+		c := Caller{Session: auth.Session{Principal: auth.Anonymous, TLS: r.TLS != nil}, guard: g,
+			request: r.Method + " " + r.URL.Path}
 		if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 			c.Session.Host = from.Addr().Unmap()
 		}
@@ -64,7 +68,8 @@ func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler 
 			}
 			c.Session.Principal, c.Session.Mechanism, c.LoggedIn = auth.User(user), "PLAIN", true
 		}
-		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, c)))
+		ctx := audit.WithActor(r.Context(), audit.ActorOf(&c.Session))
+		next.ServeHTTP(w, r.WithContext(context.WithValue(ctx, callerKey{}, c)))
 	})
 }
 
@@ -73,7 +78,7 @@ func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler 
 func (g *Guard) RequireAdmin(next http.Handler, reject RejectFunc) http.Handler {
 	return g.Authenticate(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := CallerOf(r.Context())
-		if c.LoggedIn && !c.MayOnCluster(kmsg.ACLOperationAlter) {
+		if c.LoggedIn && !c.AuthorizeOnCluster(kmsg.ACLOperationAlter) {
 			reject(w, http.StatusForbidden, c.Session.Principal.String()+" is not authorized: this operation requires Alter on the cluster")
 			return
 		}
@@ -88,6 +93,7 @@ type Caller struct {
 	// LoggedIn is false for the anonymous callers of a broker without users.
 	LoggedIn bool
 	guard    *Guard
+	request  string // the method and path
 }
 
 type callerKey struct{}
@@ -99,12 +105,30 @@ func CallerOf(ctx context.Context) Caller {
 	return c
 }
 
-// May reports whether the caller may perform op on a resource.
+// clusterResource is the ACL resource name of the cluster.
+const clusterResource = "kafka-cluster"
+
+// Authorize reports whether the caller may perform op on a resource. If not, it logs a denial, so the request must be
+// rejected.
+func (c Caller) Authorize(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
+	allowed := c.May(op, kind, name)
+	if !allowed && c.guard != nil {
+		c.guard.cfg.Denials.Log(&c.Session, c.request, op, kind, name)
+	}
+	return allowed
+}
+
+// AuthorizeOnCluster is like Authorize, for the cluster resource.
+func (c Caller) AuthorizeOnCluster(op kmsg.ACLOperation) bool {
+	return c.Authorize(op, kmsg.ACLResourceTypeCluster, clusterResource)
+}
+
+// May is like Authorize, for a check that denies nothing: it decides what to show, or has another check as its fallback.
 func (c Caller) May(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 	return c.guard != nil && (c.guard.cfg.Allowed == nil || c.guard.cfg.Allowed(&c.Session, op, kind, name))
 }
 
 // MayOnCluster is like May, for the cluster resource.
 func (c Caller) MayOnCluster(op kmsg.ACLOperation) bool {
-	return c.May(op, kmsg.ACLResourceTypeCluster, "kafka-cluster")
+	return c.May(op, kmsg.ACLResourceTypeCluster, clusterResource)
 }

@@ -5,12 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/http"
 	"slices"
 	"strconv"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth/audit"
 	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
@@ -35,6 +37,8 @@ type API struct {
 	Static *config.Static
 	// Ready returns the node, its ID and the controller's ID. node is nil unless the broker is ready.
 	Ready func() (node Node, id, controller int32)
+	// Log gets a line for each change.
+	Log *slog.Logger
 }
 
 func respond(w http.ResponseWriter, status int, body any) {
@@ -153,7 +157,8 @@ func (a *API) PutConfig(w http.ResponseWriter, r *http.Request) {
 	}
 	op := metadata.AlterConfigs{Incremental: true, NodeID: id, Resources: []metadata.ConfigAlteration{
 		{Resource: metadata.ConfigResource{Type: metadata.ResourceBroker}, Changes: changes}}}
-	result, err := node.Do(r.Context(), op.ValidatedLocally(node.Image(), a.Static))
+	audited := audit.Changes{Log: a.Log, By: audit.ActorIn(r.Context())}
+	result, err := audited.Do(r.Context(), node, op.ValidatedLocally(node.Image(), a.Static))
 	if err != nil {
 		fail(w, http.StatusServiceUnavailable, "%v", err)
 		return

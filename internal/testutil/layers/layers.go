@@ -84,10 +84,11 @@ var rules = []rule{
 	{"internal/reassign/...", []string{"cluster/interbroker"}},
 	{"internal/reassign/balance", nil},
 	{"internal/redpanda", []string{"internal/config"}},
-	{"internal/redpanda/admin", []string{metadata, "internal/redpanda internal/httpapi/..."}},
+	{"internal/redpanda/admin", []string{metadata, "internal/redpanda internal/httpapi/... internal/auth/audit"}},
 	{"internal/httpapi/...", []string{node, "internal/auth/... wire internal/redpanda"}},
 	{"internal/control/...", []string{coordinators, "internal/auth/... internal/ingest wire internal/registry/..."}},
-	{"internal/console/...", []string{coordinators, "internal/control/... internal/httpapi/... internal/registry/..."}},
+	{"internal/console/...", []string{coordinators, "internal/control/... internal/httpapi/... internal/registry/...",
+		"internal/auth/audit"}},
 
 	{"internal/reset/...", []string{protocol, "internal/control/... internal/registry/..."}},
 	{"internal/broker/...", []string{services, "internal/testutil/memnet"}},
