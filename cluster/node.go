@@ -252,6 +252,7 @@ func (n *Node) setUpPartitions() {
 		WallMillis: cfg.Clock.NowMillis,
 		Clock:      cfg.Clock,
 		Background: func(job func()) { n.diskJobs.Go(&n.background, job) },
+		Syncs:      replica.NewSyncStats(),
 		FlushLater: n.flushes.add,
 		LagMillis:  cfg.Static.Long("replica.lag.time.max.ms"),
 		OnOpen:     n.onLogOpened,
@@ -268,6 +269,9 @@ func (n *Node) setUpPartitions() {
 	n.host.OnISRChange = n.isr.Add
 	n.host.OnRoleChange = n.isr.Track
 }
+
+// SyncStats returns the statistics of the syncs of this node's partitions.
+func (n *Node) SyncStats() *replica.SyncStats { return n.host.Syncs }
 
 // nowMillis returns a Unix time in milliseconds that advances with the monotonic clock, so that a jump of the system
 // clock does not look like replication lag.

@@ -56,8 +56,8 @@ func (r *Request) HandlerTime() time.Duration {
 	return time.Duration(-n)
 }
 
-// applyThrottle mutes the connection if the client is throttled, and sets the throttle time in resp or in the encoded
-// body. resp and the body are both nil if there is no response. c.mu must be held.
+// applyThrottle mutes the connection if the client is throttled, and sets the throttle time in the request's state, and
+// in resp or the encoded body. resp and the body are both nil if there is no response. c.mu must be held.
 func (r *Request) applyThrottle(resp kmsg.Response, b *Body) {
 	held.Check(&r.Conn.mu)
 	wait := r.state.throttle
@@ -76,6 +76,7 @@ func (r *Request) applyThrottle(resp kmsg.Response, b *Body) {
 	}
 
 	millis := min(int64((wait+time.Millisecond-1)/time.Millisecond), math.MaxInt32) // rounded up
+	r.state.throttle = time.Duration(millis) * time.Millisecond
 	if t, ok := resp.(kmsg.SetThrottleResponse); ok {
 		t.SetThrottle(int32(millis))
 	}

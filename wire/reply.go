@@ -286,7 +286,7 @@ func (r *Request) observe(bytesOut int) {
 	}
 	s.observe(Observation{
 		Key: r.Key, Version: r.Version, Result: r.state.result, Duration: s.clock().Sub(r.Received),
-		BytesIn: int64(r.Bytes), BytesOut: int64(bytesOut),
+		BytesIn: int64(r.Bytes), BytesOut: int64(bytesOut), Throttle: r.state.throttle,
 	})
 }
 

@@ -105,4 +105,6 @@ type Observation struct {
 	// BytesIn and BytesOut are the sizes of the request's and the response's frame, without the size prefix. BytesOut
 	// is 0 if nothing was sent.
 	BytesIn, BytesOut int64
+	// Throttle is the throttle time that the client got, or 0.
+	Throttle time.Duration
 }

@@ -43,6 +43,8 @@ type Host struct {
 	Open func(p *Partition) (*storage.Log, error)
 	// Background runs f asynchronously. It is used to sync and open logs, and to delete segments.
 	Background func(f func())
+	// Syncs, if set, measures the syncs of logs.
+	Syncs *SyncStats
 	// FlushLater schedules a call of Partition.Flush after a delay.
 	FlushLater func(p *Partition, afterMillis int64)
 	// Remote reads tiered storage; nil if the node has none.

@@ -301,7 +301,7 @@ func (p *Partition) SyncFollower() error {
 	if err != nil || !p.unsynced() {
 		return err
 	}
-	if err := p.io.sync(l, p.host.NowMillis); err != nil {
+	if err := p.io.sync(l, p.host); err != nil {
 		p.onSyncFailure(l, err)
 		return err
 	}

@@ -27,7 +27,7 @@ const LazySyncMillis = 1000
 // sync syncs the log until nothing is left to sync. All appends that arrive during one sync share the next one.
 func (p *Partition) sync(l *storage.Log) {
 	for more := true; more; {
-		if err := p.io.sync(l, p.host.NowMillis); err != nil {
+		if err := p.io.sync(l, p.host); err != nil {
 			p.mu.Lock()
 			p.syncing = false
 			p.mu.Unlock()
@@ -144,7 +144,7 @@ func (p *Partition) Flush() {
 	if l.DurableEndOffset() >= l.LogEndOffset() {
 		return
 	}
-	if err := l.Sync(); err != nil {
+	if err := p.host.Syncs.sync(l); err != nil {
 		p.onSyncFailure(l, err)
 	}
 }

@@ -53,16 +53,16 @@ func (io *diskIO) recordProgress(now int64) {
 //
 // The sync is tracked from when it has its slot, because a long queue that advances is no stall. The coordinators'
 // topics take no slot: their partitions are few, and a commit shouldn't wait for a burst of records.
-func (io *diskIO) sync(l *storage.Log, nowMillis func() int64) (err error) {
+func (io *diskIO) sync(l *storage.Log, host *Host) (err error) {
 	tracked := func() {
-		io.syncs.Begin(nowMillis)
-		defer io.syncs.End(nowMillis)
-		err = l.Sync()
+		io.syncs.Begin(host.NowMillis)
+		defer io.syncs.End(host.NowMillis)
+		err = host.Syncs.sync(l)
 	}
 	if metadata.IsInternalTopic(l.Partition().Topic) {
 		tracked()
 	} else {
-		l.SyncSlots().Do(tracked)
+		host.Syncs.inSlot(l, tracked)
 	}
 	return err
 }

@@ -42,6 +42,7 @@ func newSlowDisk(t *testing.T) *slowDisk {
 	d.host = &replica.Host{NodeID: 1, Fsync: true, LagMillis: lagMillis, Metadata: &metadatatest.View{},
 		NowMillis:  func() int64 { return time.Now().UnixMilli() },
 		Background: background.Go,
+		Syncs:      replica.NewSyncStats(),
 		Open: func(p *replica.Partition) (*storage.Log, error) {
 			return m.Open(p.Name(), p.TopicID(), storage.DefaultLogConfig())
 		}}
@@ -179,4 +180,21 @@ func TestSyncBelow_does_not_sync_later_records_if_another_sync_has_covered_its_o
 
 	n.p.SyncBelow(end)
 	n.wantOffsets(0, 1, 2)
+}
+
+func TestSyncStats_separate_the_queue_from_the_duration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newSlowDisk(t)
+		stats := d.host.Syncs
+		d.produce("orders", diskjobs.SlotsPerDisk+2)
+		d.replicate("orders", 1)
+		expect.Equal(t, "queued syncs", stats.Queued.Load(), 3)
+
+		d.durableAfter(2 * time.Second)
+		count, sum := stats.Duration.Read(func(time.Duration, uint64) {})
+		expect.Equal(t, "queued syncs in the end", stats.Queued.Load(), 0)
+		expect.Equal(t, "time in the queue", time.Duration(stats.QueueNanos.Load()), 3*time.Second)
+		expect.Equal(t, "syncs", count, diskjobs.SlotsPerDisk+3)
+		expect.Equal(t, "time of the syncs", sum, (diskjobs.SlotsPerDisk+3)*time.Second)
+	})
 }

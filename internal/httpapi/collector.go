@@ -2,11 +2,14 @@ package httpapi
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/diskjobs"
 	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
@@ -86,6 +89,20 @@ func (s DiskStats) collect(m metricWriter) {
 		"Data directories that have failed; their partitions are offline until the next restart.", float64(s.OfflineDirs))
 	m.gauge("kbroker_disk_full", "1 while produce requests are rejected because the disk or its budget is full.",
 		boolValue(s.Full))
+	if s.Syncs != nil {
+		collectSyncs(m, s.Syncs)
+	}
+}
+
+func collectSyncs(m metricWriter, s *replica.SyncStats) {
+	addHistogram(m.page, prom.New("kbroker_disk_sync_duration_seconds",
+		"Duration of the syncs of partitions that --durability fsync or flush.ms cause, without the time in the queue."),
+		s.Duration)
+	m.gauge("kbroker_disk_queued_syncs", fmt.Sprintf(
+		"Syncs that wait because %d others are running in their data directory.", diskjobs.SlotsPerDisk),
+		float64(s.Queued.Load()))
+	m.counter("kbroker_disk_sync_queue_seconds_total", "Sum of the times that syncs have waited for others in their data directory.",
+		time.Duration(s.QueueNanos.Load()).Seconds())
 }
 
 func (s CleanerStats) collect(m metricWriter) {

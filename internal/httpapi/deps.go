@@ -124,6 +124,8 @@ type DiskStats struct {
 	Full bool
 	// InMemory is true if the logs are stored in memory, so that the memory budget is what limits their size.
 	InMemory bool
+	// Syncs is nil during startup, and on a dedicated controller.
+	Syncs *replica.SyncStats
 }
 
 // Cleaner returns the metrics of log compaction.

@@ -5,7 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/histogram"
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
+	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -18,7 +20,7 @@ const maxAPIKey = 127
 const maxErrorCode = 254
 
 // durationBounds are the upper bounds of the latency histogram's buckets.
-var durationBounds = [...]time.Duration{
+var durationBounds = []time.Duration{
 	50 * time.Microsecond, 100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
 	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond,
 	50 * time.Millisecond,
@@ -35,34 +37,36 @@ type requestStats struct {
 // apiStats counts the requests of one API.
 type apiStats struct {
 	results  [maxErrorCode + 2]atomic.Uint64 // indexed by error code + 1
-	buckets  [len(durationBounds) + 1]atomic.Uint64
-	nanos    atomic.Int64
+	duration *histogram.Durations
 	bytesIn  atomic.Int64
 	bytesOut atomic.Int64
+
+	throttled     atomic.Uint64
+	throttleNanos atomic.Int64
 }
 
 // observe counts one request. It may be called from any goroutine.
-func (s *requestStats) observe(key, result int16, took time.Duration, in, out int64) {
+func (s *requestStats) observe(o wire.Observation) {
+	key, result := o.Key, o.Result
 	if key < 0 || key > maxAPIKey {
 		return
 	}
 	a := s.apis[key].Load()
 	if a == nil {
-		s.apis[key].CompareAndSwap(nil, &apiStats{})
+		s.apis[key].CompareAndSwap(nil, &apiStats{duration: histogram.New(durationBounds)})
 		a = s.apis[key].Load()
 	}
 	if result < -1 || result > maxErrorCode {
 		result = -1
 	}
 	a.results[result+1].Add(1)
-	i := 0
-	for i < len(durationBounds) && took > durationBounds[i] {
-		i++
+	a.duration.Observe(o.Duration)
+	a.bytesIn.Add(o.BytesIn)
+	a.bytesOut.Add(o.BytesOut)
+	if o.Throttle > 0 {
+		a.throttled.Add(1)
+		a.throttleNanos.Add(int64(o.Throttle))
 	}
-	a.buckets[i].Add(1)
-	a.nanos.Add(int64(took))
-	a.bytesIn.Add(in)
-	a.bytesOut.Add(out)
 }
 
 func (s *requestStats) collect(page *prom.Page) {
@@ -71,6 +75,9 @@ func (s *requestStats) collect(page *prom.Page) {
 		"Time from a request's last byte until its response is ready, by API.", "api")
 	bytesIn := prom.New("kbroker_request_bytes_total", "Bytes of requests, by API.", "api")
 	bytesOut := prom.New("kbroker_response_bytes_total", "Bytes of responses, by API.", "api")
+	throttled := prom.New("kbroker_throttled_requests_total",
+		"Requests whose client was throttled because it exceeded a quota, by API.", "api")
+	throttleTime := prom.New("kbroker_throttle_seconds_total", "Sum of the throttle times of requests, by API.", "api")
 	for key := range s.apis {
 		a := s.apis[key].Load()
 		if a == nil {
@@ -85,15 +92,11 @@ func (s *requestStats) collect(page *prom.Page) {
 				page.Counter(requests, float64(n), api, resultName(int16(i-1)))
 			}
 		}
-		buckets, count := make([]prom.Bucket, len(durationBounds)), uint64(0)
-		for i, bound := range durationBounds {
-			count += a.buckets[i].Load()
-			buckets[i] = prom.Bucket{Bound: bound.Seconds(), Value: float64(count)}
-		}
-		count += a.buckets[len(durationBounds)].Load()
-		page.Histogram(duration, buckets, time.Duration(a.nanos.Load()).Seconds(), count, api)
+		addHistogram(page, duration, a.duration, api)
 		page.Counter(bytesIn, float64(a.bytesIn.Load()), api)
 		page.Counter(bytesOut, float64(a.bytesOut.Load()), api)
+		page.Counter(throttled, float64(a.throttled.Load()), api)
+		page.Counter(throttleTime, time.Duration(a.throttleNanos.Load()).Seconds(), api)
 	}
 }
 

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"hash/fnv"
 	"strings"
+	"time"
 
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 
+	"github.com/kbroker/kbroker/internal/base/histogram"
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
@@ -29,6 +31,15 @@ func (s metricWriter) gauges(name, help string, labels ...string) sample {
 // counters is like gauges, for a counter.
 func (s metricWriter) counters(name, help string, labels ...string) sample {
 	return samples(s.page.Counter, prom.New(name, help, labels...))
+}
+
+// addHistogram adds the samples of a histogram, in seconds.
+func addHistogram(page *prom.Page, m *prom.Metric, h *histogram.Durations, labels ...string) {
+	var buckets []prom.Bucket
+	count, sum := h.Read(func(bound time.Duration, count uint64) {
+		buckets = append(buckets, prom.Bucket{Bound: bound.Seconds(), Value: float64(count)})
+	})
+	page.Histogram(m, buckets, sum.Seconds(), count, labels...)
 }
 
 // sample adds a metric's value for the given label values.

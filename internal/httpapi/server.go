@@ -133,9 +133,7 @@ func New(deps Deps) *Server {
 }
 
 // Observe counts a Kafka request. It is cheap and safe for concurrent use.
-func (s *Server) Observe(o wire.Observation) {
-	s.requests.observe(o.Key, o.Result, o.Duration, o.BytesIn, o.BytesOut)
-}
+func (s *Server) Observe(o wire.Observation) { s.requests.observe(o) }
 
 // Handler returns the handler of all paths.
 func (s *Server) Handler() http.Handler { return s.handler }

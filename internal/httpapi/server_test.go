@@ -207,7 +207,8 @@ func (cluster) Cleaner() CleanerStats {
 }
 
 func (cluster) Disk() DiskStats {
-	return DiskStats{UsedBytes: 4000, BudgetBytes: 9000, EarlyDroppedBytes: 70, RejectedWrites: 5, OfflineDirs: 1,
+	return DiskStats{Syncs: replica.NewSyncStats(),
+		UsedBytes: 4000, BudgetBytes: 9000, EarlyDroppedBytes: 70, RejectedWrites: 5, OfflineDirs: 1,
 		Full: true}
 }
 

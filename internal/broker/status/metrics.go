@@ -94,6 +94,7 @@ func (m Metrics) Disk() httpapi.DiskStats {
 		UsedBytes: s.UsedBytes, BudgetBytes: s.BudgetBytes, EarlyDroppedBytes: s.EarlyDroppedBytes,
 		RejectedWrites: s.RefusedWrites, OfflineDirs: s.OfflineDirs,
 		Full: s.Full || m.view.source.MemoryExhausted(), InMemory: m.view.cfg.Load().InMemory(),
+		Syncs: live.Node.SyncStats(),
 	}
 }
 
