@@ -35,4 +35,7 @@ func TestKafkaTestResults_agree_with_the_expected_failures_and_the_README(t *tes
 	if claim := fmt.Sprintf("%d of %d", passing, total); !strings.Contains(readme, claim) {
 		t.Errorf("the README doesn't say that %s tests pass", claim)
 	}
+	if release := regexp.MustCompile(`Kafka [\d.]+\d`).FindString(kafkaTestResults); !strings.Contains(readme, release) {
+		t.Errorf("the README doesn't say that the tests are those of %s", release)
+	}
 }

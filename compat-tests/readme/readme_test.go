@@ -18,6 +18,8 @@ import (
 // minutes of CPU time.
 const limit = 15 * time.Minute
 
+var pythonBlock = regexp.MustCompile("(?s)```python\n(.*?)```")
+
 // snippet returns the clients page's code block in a language, with the broker's address instead of localhost:9092.
 func snippet(t *testing.T, b *proc.Broker, language string) string {
 	t.Helper()
@@ -108,7 +110,22 @@ func TestPython(t *testing.T) {
 	b := proc.Start(t)
 	dir := t.TempDir()
 	run(t, dir, "python3", "-m", "venv", "v")
-	run(t, dir, "v/bin/pip", "install", "-q", "confluent-kafka")
+	run(t, dir, "v/bin/pip", "install", "-q", "confluent-kafka", "pytest")
 	testkit.WriteFile(t, filepath.Join(dir, "greetings.py"), snippet(t, b, "python"))
 	prints(t, run(t, dir, "v/bin/python", "greetings.py"), "hello from Python")
+
+	// The README's test, with the service that it links to.
+	example := pythonBlock.FindStringSubmatch(testkit.ReadFile(t, "../../README.md"))[1]
+	testkit.WriteFile(t, filepath.Join(dir, "test_readme.py"), example)
+	sdk := testkit.Must(filepath.Abs("../../sdk/python"))
+	prints(t, run(t, dir, "env", "PYTHONPATH="+sdk+"/src:"+sdk+"/examples", "PYTHONDONTWRITEBYTECODE=1",
+		"KBROKER_BIN="+proc.Binary(t), "v/bin/pytest", "-p", "kbroker.plugin", "test_readme.py"), "1 passed")
+}
+
+func TestClients_lists_the_versions_whose_own_suites_run(t *testing.T) {
+	page := testkit.ReadFile(t, "../../docs/running/clients.md")
+	for client, file := range map[string]string{"Sarama": "sarama_linux_test.go", "kafka-go": "kafkago_linux_test.go"} {
+		version := submatch(`Module += "\S+@v(\S+)"`, testkit.ReadFile(t, "../clientsuites/"+file))
+		prints(t, submatch(`^\| `+client+` \| `+version+` \|(.*)`, page), client+"'s own")
+	}
 }
