@@ -2,6 +2,7 @@ package groupcoord
 
 import (
 	"github.com/kbroker/kbroker/groupcoord/assign"
+	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/groupcoord/share"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,7 +20,7 @@ func (s *Service) Rebalance(group, reason string) error {
 		case g == nil:
 			kafkaErr = kerr.GroupIDNotFound
 		case g.in(stable, completingRebalance):
-			m.prepareRebalance(out, g, reason)
+			m.prepareRebalance(out, g, modern.Cause{Reason: reason})
 		}
 	})
 	if err != nil {

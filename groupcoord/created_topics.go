@@ -3,6 +3,7 @@ package groupcoord
 import (
 	"slices"
 
+	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/coord"
 )
@@ -23,7 +24,7 @@ func (s *Shard) rebalanceForCreatedTopics(out *coord.Output, topics []string) {
 	}
 	for _, id := range s.groupIDs() {
 		if g := s.groups[id]; g.in(stable) && slices.ContainsFunc(topics, g.awaitsTopic) {
-			s.prepareRebalance(out, g, "a subscribed topic was created")
+			s.prepareRebalance(out, g, modern.Cause{Reason: "a subscribed topic was created"})
 		}
 	}
 }

@@ -3,6 +3,7 @@ package groupcoord
 import (
 	"slices"
 
+	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -76,6 +77,9 @@ type group struct {
 	joinTimer *coord.Timer
 	// syncTimer removes the members that send no SyncGroup within the rebalance timeout.
 	syncTimer *coord.Timer
+
+	// rebalance describes the running rebalance, or is nil.
+	rebalance *modern.Rebalance
 
 	// inLog is set if the group has been persisted in __consumer_offsets.
 	inLog bool

@@ -3,6 +3,7 @@ package groupcoord
 import (
 	"math"
 
+	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -133,7 +134,7 @@ func (s *Shard) withinLimits(g *group, j *joinContext) bool {
 // phase would otherwise wait for.
 func (s *Shard) rejectFromFullGroup(out *coord.Output, g *group, j *joinContext) {
 	if m := g.byID[j.memberID]; m != nil {
-		s.removeMember(out, g, m)
+		s.removeMember(out, g, m, "member was removed from a full group")
 	} else {
 		s.removePending(g, j.memberID)
 	}
@@ -231,7 +232,7 @@ func (s *Shard) joinKnown(out *coord.Output, g *group, j *joinContext) {
 func (s *Shard) rejoin(out *coord.Output, g *group, m *member, j *joinContext, reason string) {
 	g.update(m, j.protocols, j.rebalanceTimeoutMillis, j.sessionTimeoutMillis)
 	g.delayJoin(out, m, j.response)
-	s.rebalance(out, g, reason, "member", m.id, "client_reason", j.reason)
+	s.rebalance(out, g, modern.Cause{Reason: reason, Member: m.id, ClientReason: j.reason})
 }
 
 // addMember is like rejoin, for a client that isn't a member yet.
@@ -257,7 +258,7 @@ func (s *Shard) addMember(out *coord.Output, g *group, memberID string, j *joinC
 	// that, newMemberJoinTimeoutMillis removes the member (CGRP-24).
 	s.setSessionTimer(out, g, m, newMemberJoinTimeoutMillis)
 
-	s.rebalance(out, g, "new member joined", "member", memberID, "client_reason", j.reason)
+	s.rebalance(out, g, modern.Cause{Reason: modern.MemberJoined, Member: memberID, ClientReason: j.reason})
 	s.extendShortDelay(out, g)
 }
 

@@ -1,6 +1,7 @@
 package groupcoord
 
 import (
+	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -42,17 +43,20 @@ func (s *Shard) leaveClassicGroup(out *coord.Output, groupID string,
 	leaving []kmsg.LeaveGroupRequestMember) []kmsg.LeaveGroupResponseMember {
 	g := s.groups[groupID]
 	results := make([]kmsg.LeaveGroupResponseMember, 0, len(leaving))
-	anyLeft := false
+	anyLeft, cause := false, modern.Cause{Reason: modern.MembersLeft}
 	for _, l := range leaving {
 		result := kmsg.NewLeaveGroupResponseMember()
 		result.MemberID, result.InstanceID = l.MemberID, l.InstanceID
 		result.ErrorCode = errorCode(s.leave(out, g, l))
 		results = append(results, result)
-		anyLeft = anyLeft || result.ErrorCode == 0
+		if result.ErrorCode == 0 {
+			anyLeft = true
+			cause.Member, cause.ClientReason = l.MemberID, orEmpty(l.Reason)
+		}
 	}
 
 	if anyLeft && g.state != empty { // an empty group has lost only pending member IDs
-		s.rebalance(out, g, "members left")
+		s.rebalance(out, g, cause)
 	}
 	return results
 }
@@ -88,10 +92,10 @@ func (g *group) leavingMember(l kmsg.LeaveGroupRequestMember) (*member, *kerr.Er
 }
 
 // removeMember removes a member, and makes the others rebalance.
-func (s *Shard) removeMember(out *coord.Output, g *group, m *member) {
+func (s *Shard) removeMember(out *coord.Output, g *group, m *member, reason string) {
 	s.detachMember(out, g, m)
 	if g.in(stable, completingRebalance) {
-		s.prepareRebalance(out, g, "member was removed", "member", m.id)
+		s.prepareRebalance(out, g, modern.Cause{Reason: reason, Member: m.id})
 		return
 	}
 	s.maybeCompleteJoinAfterRemoval(out, g) // the join phase may have been waiting only for this member

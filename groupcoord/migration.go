@@ -76,6 +76,7 @@ func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartb
 		Records: append([]coord.Record{groupTombstone(g.id)}, records...),
 		Appended: func(out *coord.Output) {
 			appended = true
+			s.endRebalance(out, g, modern.RebalanceInterrupted)
 			s.log.Info("upgraded a classic group to a consumer group", "group", g.id, "members", len(g.members))
 			for _, m := range g.members { // force the members to rejoin
 				g.failDelayed(out, m, m.id, kerr.RebalanceInProgress)
@@ -117,6 +118,7 @@ func (s *Shard) downgrade(out *coord.Output, from *consumer.Group, id string, c 
 		protocolType: protocolTypeConsumer, protocol: &selected, generation: c.Generation, leader: members[0].id,
 		stateSinceWall: out.Wall, members: members, assignment: func(m *member) []byte { return m.assignment },
 	})
+	from.InterruptRebalance(out)
 	out.Write(coord.Write{
 		Records: append(from.Tombstones(), record),
 		Appended: func(out *coord.Output) {
@@ -129,7 +131,7 @@ func (s *Shard) downgrade(out *coord.Output, from *consumer.Group, id string, c 
 				s.renewSession(out, g, n)
 			}
 			if !c.Reconciled {
-				s.prepareRebalance(out, g, "the group was downgraded from a consumer group")
+				s.prepareRebalance(out, g, modern.Cause{Reason: "the group was downgraded from a consumer group"})
 			}
 		},
 		Done: func(out *coord.Output, err error) {

@@ -3,6 +3,8 @@ package groupcoord
 import (
 	"slices"
 
+	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -31,16 +33,16 @@ import (
 
 // rebalance starts a rebalance. If the group is already in the join phase, it instead checks whether that phase can
 // end.
-func (s *Shard) rebalance(out *coord.Output, g *group, reason string, attrs ...any) {
+func (s *Shard) rebalance(out *coord.Output, g *group, cause modern.Cause) {
 	if g.state == preparingRebalance {
 		s.maybeCompleteJoin(out, g)
 		return
 	}
-	s.prepareRebalance(out, g, reason, attrs...)
+	s.prepareRebalance(out, g, cause)
 }
 
-// prepareRebalance starts the join phase, in which all members must rejoin. reason and attrs are only logged.
-func (s *Shard) prepareRebalance(out *coord.Output, g *group, reason string, attrs ...any) {
+// prepareRebalance starts the join phase, in which all members must rejoin.
+func (s *Shard) prepareRebalance(out *coord.Output, g *group, cause modern.Cause) {
 	// Abandon the previous generation's sync phase. Its timeout may still be running in a stable group.
 	if g.state == completingRebalance {
 		s.resetAssignments(out, g, kerr.RebalanceInProgress.Code)
@@ -48,8 +50,10 @@ func (s *Shard) prepareRebalance(out *coord.Output, g *group, reason string, att
 	s.stopAwaitingSync(g)
 
 	g.transition(preparingRebalance, out.Wall)
-	s.log.Debug("preparing to rebalance group",
-		append([]any{"group", g.id, "generation", g.generation, "reason", reason}, attrs...)...)
+	s.endRebalance(out, g, modern.RebalanceInterrupted)
+	g.rebalance = modern.StartRebalance(out, g.id, groups.Classic, cause)
+	s.log.Debug("preparing to rebalance group", "group", g.id, "generation", g.generation, "reason", cause.Reason,
+		"member", cause.Member, "client_reason", g.rebalance.ClientReason)
 
 	switch {
 	case g.inInitialDelay():
@@ -58,6 +62,14 @@ func (s *Shard) prepareRebalance(out *coord.Output, g *group, reason string, att
 		s.completeJoin(out, g)
 	default:
 		s.completeJoinAt(g, out.Now+g.rebalanceTimeoutMillis())
+	}
+}
+
+// endRebalance reports the group's running rebalance, if it has one.
+func (s *Shard) endRebalance(out *coord.Output, g *group, result modern.RebalanceResult) {
+	if g.rebalance != nil {
+		g.rebalance.End(out, &s.host, result, g.generation, len(g.members))
+		g.rebalance = nil
 	}
 }
 
@@ -126,6 +138,7 @@ func (s *Shard) becomeEmpty(out *coord.Output, g *group) {
 	g.protocol = nil
 	s.updateSubscribedTopics(g)
 	g.transition(empty, out.Wall)
+	s.endRebalance(out, g, modern.RebalanceEmpty)
 	s.log.Debug("group is empty", "group", g.id, "generation", g.generation)
 
 	s.writeGroup(out, g, groupRecord(g.id, g.metadata()), nil, func(_ *coord.Output, err error) {

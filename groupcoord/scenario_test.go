@@ -37,6 +37,7 @@ import (
 //	tick MILLIS       hold (holds commits back)     release       fail KIND (the next append)
 //	timeout (fails the held commits)                restart (a new coordinator loads the log)
 //	unload            log (shows what was written since the last log command)
+//	rebalances (shows those that have ended since the last such command)
 //
 // Groups of KIP-848 (consumer_scenario_test.go):
 //
@@ -53,10 +54,11 @@ func TestScenarios(t *testing.T) {
 // driver runs a shard deterministically.
 type driver struct {
 	coordtest.Driver[*Shard]
-	t     *testing.T
-	cfg   Config
-	ids   int
-	shown int
+	t          *testing.T
+	cfg        Config
+	ids        int
+	shown      int
+	rebalances moderntest.Rebalances
 	// topics and settings are what modern groups see.
 	topics   *moderntest.Topics
 	settings config.Layers
@@ -77,6 +79,7 @@ func newDriver(t *testing.T) *driver {
 		s := newShard(d.cfg, slog.New(slog.DiscardHandler), func() string { d.ids++; return strconv.Itoa(d.ids) },
 			func(name string) ([16]byte, bool) { return d.topicID(name), true })
 		s.host.Topics, s.host.Settings = d.topics, func(string) config.Layers { return d.settings }
+		s.host.Rebalanced = d.rebalances.Add
 		return s
 	}
 	d.Machine = d.NewMachine()
@@ -191,6 +194,8 @@ func (d *driver) run(command string) {
 			d.t.Fatalf("unknown failure %q", a.Words[0])
 		}
 		d.FailNext(err)
+	case "rebalances":
+		d.rebalances.Show(d.Event)
 	case "log":
 		d.showLog()
 	default:

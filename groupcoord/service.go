@@ -37,6 +37,7 @@ type Service struct {
 	topics      Topics
 	runtime     *coord.Runtime[*Shard]
 	readBarrier func(done func(error))
+	rebalanced  func(modern.Rebalance)
 	share       ShareDeps
 }
 
@@ -56,6 +57,7 @@ func NewHosted(host coord.Host, newID func() string, cfg Config, log *slog.Logge
 		shard.expected = topics.Expected
 		shard.host.Topics = topics
 		shard.host.Settings = topics.GroupSettings
+		shard.host.Rebalanced = s.rebalanced
 		return shard
 	})
 	return s
@@ -67,6 +69,10 @@ func NewHosted(host coord.Host, newID func() string, cfg Config, log *slog.Logge
 //
 // SetReadBarrier must be called before the first request. A standalone broker does not need a barrier.
 func (s *Service) SetReadBarrier(barrier func(done func(error))) { s.readBarrier = barrier }
+
+// OnRebalance sets a function that is called with each rebalance that has ended, with no lock held. OnRebalance must be
+// called before the first shard is loaded.
+func (s *Service) OnRebalance(report func(modern.Rebalance)) { s.rebalanced = report }
 
 func (s *Service) topicID(name string) (id [16]byte, ok bool) {
 	id, _, ok = s.topics.TopicByName(name)

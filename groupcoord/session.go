@@ -1,6 +1,7 @@
 package groupcoord
 
 import (
+	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -58,7 +59,7 @@ func (s *Shard) onSessionTimeout(out *coord.Output, g *group, m *member) {
 	s.log.Info("removing group member because its session timeout expired",
 		"group", g.id, "member", m.id, "generation", g.generation)
 	joinPhaseWasOver := g.in(stable, completingRebalance)
-	s.removeMember(out, g, m)
+	s.removeMember(out, g, m, modern.SessionExpired)
 
 	out.Due.MembersExpired++
 	if joinPhaseWasOver && g.state == preparingRebalance {

@@ -230,7 +230,7 @@ func (s *Shard) Loaded(out *coord.Output) {
 			s.renewSession(out, g, m)
 		}
 		if len(g.members) > s.maxSize() {
-			s.prepareRebalance(out, g, "loaded group is larger than group.max.size")
+			s.prepareRebalance(out, g, modern.Cause{Reason: "loaded group is larger than group.max.size"})
 		}
 	}
 }
@@ -239,6 +239,12 @@ func (s *Shard) Loaded(out *coord.Output) {
 // coordinator (CGRP-41).
 func (s *Shard) Unloaded(out *coord.Output) {
 	s.failDelayedRequests(out)
+	for _, id := range s.groupIDs() {
+		s.endRebalance(out, s.groups[id], modern.RebalanceInterrupted)
+	}
+	for _, id := range s.modernIDs() {
+		s.modern[id].InterruptRebalance(out)
+	}
 	s.groups, s.modern, s.shareIDs = nil, nil, nil
 }
 

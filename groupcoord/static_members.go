@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/groupcoord/consumer"
+	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,7 +31,8 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, newID st
 	case completingRebalance:
 		// The leader may already be assigning partitions to the old member ID, so start a new rebalance (CGRP-30).
 		s.replaceMember(out, g, old, m, j.response)
-		s.prepareRebalance(out, g, "static member rejoined while the group was awaiting its assignment")
+		s.prepareRebalance(out, g, modern.Cause{Reason: "static member rejoined while the group was awaiting its assignment",
+			Member: m.id, ClientReason: j.reason})
 	default: // in the join phase, the request counts as the member's rejoin
 		s.replaceMember(out, g, old, m, j.response)
 		s.maybeCompleteJoin(out, g)
@@ -56,7 +58,7 @@ func (s *Shard) replaceInStableGroup(out *coord.Output, g *group, old, m *member
 	}
 	if reason != "" {
 		s.replaceMember(out, g, old, m, j.response)
-		s.prepareRebalance(out, g, reason, "member", m.id, "client_reason", j.reason)
+		s.prepareRebalance(out, g, modern.Cause{Reason: reason, Member: m.id, ClientReason: j.reason})
 		return
 	}
 

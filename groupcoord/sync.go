@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -99,7 +100,7 @@ func (s *Shard) writeAssignment(out *coord.Output, g *group, r *kmsg.SyncGroupRe
 			s.log.Warn("failed to write the group assignment to __consumer_offsets; the group will rebalance",
 				"group", g.id, "generation", generation, "error", err)
 			s.resetAssignments(out, g, responseCode(err))
-			s.prepareRebalance(out, g, "failed to write the assignment")
+			s.prepareRebalance(out, g, modern.Cause{Reason: "failed to write the assignment"})
 			return
 		}
 		s.completeSync(out, g, assignments)
@@ -111,6 +112,7 @@ func (s *Shard) writeAssignment(out *coord.Output, g *group, r *kmsg.SyncGroupRe
 // it.
 func (s *Shard) completeSync(out *coord.Output, g *group, assignments map[string][]byte) {
 	g.transition(stable, out.Wall)
+	s.endRebalance(out, g, modern.RebalanceStable)
 	for _, m := range g.members {
 		g.setAssignment(m, assignments[m.id]) // empty if the leader has omitted the member (CGRP-19)
 		if waiting := m.takeDelayedSync(); waiting != nil {
@@ -144,14 +146,16 @@ func (s *Shard) onSyncTimeout(out *coord.Output, g *group) {
 	if !g.in(completingRebalance, stable) || g.numSyncPending == 0 {
 		return
 	}
+	cause := modern.Cause{Reason: "members did not send SyncGroup in time"}
 	for _, m := range slices.Clone(g.members) {
 		if m.syncPending {
+			cause.Member = m.id
 			s.detachMember(out, g, m)
 			out.Due.MembersExpired++
 		}
 	}
 	out.Due.Rebalances++
-	s.prepareRebalance(out, g, "members did not send SyncGroup in time")
+	s.prepareRebalance(out, g, cause)
 }
 
 // markSynced records that a member has sent SyncGroup. The last member to do so stops awaitSync's timer.

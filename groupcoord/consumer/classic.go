@@ -154,19 +154,21 @@ func (h *heartbeat) findClassic(isNew bool) *kerr.Error {
 
 func (h *heartbeat) writeClassic(j *ClassicJoin, done func(*coord.Output, ClassicJoinResult, int16)) {
 	g, result := h.g, ClassicJoinResult{h.after.ID, h.after.Epoch, j.Protocols[0].Name}
-	g.WriteHeartbeat(h.out, result.MemberID, h.records, h.hasNewAssignment, func(out *coord.Output, m *member) {
+	onAppended := func(out *coord.Output, m *member) {
 		g.topicsVersion = h.topicsVersion
 		g.awaitClassic(out, m, "SyncGroup was not received within the rebalance timeout")
 		if h.replaced != nil && h.replaced.classic == nil {
 			g.downgrade(out, nil, nil)
 		}
-	}, func(out *coord.Output, err error) {
+	}
+	onDone := func(out *coord.Output, err error) {
 		if err != nil {
 			done(out, ClassicJoinResult{}, coord.ResponseCode(err))
 			return
 		}
 		done(out, result, 0)
-	})
+	}
+	g.WriteHeartbeat(h.out, result.MemberID, h.records, h.hasNewAssignment, h.bumpReason, onAppended, onDone)
 }
 
 // awaitClassic sets a deadline that removes a classic member unless it sends its JoinGroup or SyncGroup request within
@@ -306,7 +308,8 @@ func (g *Group) LeaveClassic(out *coord.Output, leaving []kmsg.LeaveGroupRequest
 		done(out, results, 0)
 		return
 	}
-	g.remove(out, members, func(out *coord.Output, err error) { done(out, results, coord.ResponseCode(err)) })
+	cause := modern.Cause{Reason: modern.MembersLeft, Member: members[0].ID}
+	g.remove(out, members, cause, func(out *coord.Output, err error) { done(out, results, coord.ResponseCode(err)) })
 }
 
 // policy returns which online migrations are allowed: "bidirectional", "upgrade", "downgrade" or "disabled" (MIGR-01).

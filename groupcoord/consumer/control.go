@@ -4,8 +4,11 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/groupcoord/assign"
+	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord"
 )
+
+const controlReason = "caused through the control API"
 
 // Revoke starts a new epoch whose target assignment is the current one, without some partitions of a member. To the
 // member, it looks as if another member had joined. The partitions have no owner until the assignor next runs.
@@ -25,10 +28,11 @@ func (g *Group) Revoke(out *coord.Output, memberID string, revoked assign.Partit
 		g.metadataRecord(epoch, g.topicsHash),
 		g.targetRecord(memberID, target),
 		g.NewAssignmentRecord(out, epoch, out.Wall),
-	}})
+	}, Appended: g.Rebalancing(modern.Cause{Reason: controlReason, Member: memberID})})
 }
 
 // BumpEpoch starts a new group epoch, so that the assignor runs again.
 func (g *Group) BumpEpoch(out *coord.Output) {
-	out.Write(coord.Write{Records: []coord.Record{g.metadataRecord(g.epoch+1, g.topicsHash)}})
+	out.Write(coord.Write{Records: []coord.Record{g.metadataRecord(g.epoch+1, g.topicsHash)},
+		Appended: g.Rebalancing(modern.Cause{Reason: controlReason})})
 }

@@ -32,6 +32,8 @@ type heartbeat struct {
 	// hasNewAssignment is set if the records contain a new target assignment. Only in that case may the records be split
 	// across several batches.
 	hasNewAssignment bool
+	// bumpReason says why the records bump the group epoch. It is empty if they don't.
+	bumpReason string
 }
 
 // Heartbeat handles a ConsumerGroupHeartbeat request. If it returns regular expressions, it has not processed the
@@ -188,8 +190,19 @@ func (h *heartbeat) updateGroupEpoch() (epoch int32) {
 	hash, version := g.topicsHashAfter(change)
 	h.topicsVersion = version
 
+	switch resubscribed := h.resubscribed(); {
+	case resubscribed && h.isNew:
+		h.bumpReason = modern.MemberJoined
+	case resubscribed:
+		h.bumpReason = modern.SubscriptionChanged
+	case h.changesAssignor():
+		h.bumpReason = "the group's assignor changed"
+	case matchesChanged || hash != g.topicsHash:
+		h.bumpReason = modern.TopicsChanged
+	}
+
 	epoch = g.epoch
-	if h.resubscribed() || h.changesAssignor() || matchesChanged || hash != g.topicsHash {
+	if h.bumpReason != "" {
 		epoch++
 		h.records = append(h.records, g.metadataRecord(epoch, hash))
 	}
@@ -293,7 +306,7 @@ func (h *heartbeat) write(done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 		}
 	}
 	onDone := func(out *coord.Output, err error) { respond(out, resp, err, done) }
-	g.WriteHeartbeat(h.out, after.ID, h.records, h.hasNewAssignment, onAppended, onDone)
+	g.WriteHeartbeat(h.out, after.ID, h.records, h.hasNewAssignment, h.bumpReason, onAppended, onDone)
 }
 
 // isFullRequest reports whether a heartbeat has the fields that a client may omit while they are unchanged.

@@ -24,7 +24,7 @@ func (g *Group) leave(out *coord.Output, r *kmsg.ConsumerGroupHeartbeatRequest,
 		out.Write(coord.Write{Records: []coord.Record{g.assignmentRecord(&left)}, Done: written})
 		return
 	}
-	g.remove(out, []*member{m}, written)
+	g.remove(out, []*member{m}, modern.Cause{Reason: modern.MembersLeft, Member: m.ID}, written)
 }
 
 // removalRecords returns the records that remove members and bump the group epoch.

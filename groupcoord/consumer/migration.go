@@ -124,9 +124,10 @@ func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error
 
 // remove removes members from the group. If all remaining members use the classic protocol, it instead downgrades the
 // group to a classic group that contains only those remaining members.
-func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Output, error)) {
+func (g *Group) remove(out *coord.Output, members []*member, cause modern.Cause, done func(*coord.Output, error)) {
 	removeOnly := func(out *coord.Output) {
-		out.Write(coord.Write{Records: g.removalRecords(members...), AllowSplit: len(members) > 1, Done: done})
+		out.Write(coord.Write{Records: g.removalRecords(members...), AllowSplit: len(members) > 1,
+			Appended: g.Rebalancing(cause), Done: done})
 	}
 	downgraded := g.downgrade(out, members, func(out *coord.Output, err error) {
 		if errors.Is(err, coord.ErrTooLarge) {

@@ -61,7 +61,10 @@ type Hooks[M Member] struct {
 	// AddMember creates an empty member and includes it in the group's statistics, such as its memory usage.
 	AddMember func(id string) M
 	// Remove writes the records that remove members, and calls done once the write is committed or has failed.
-	Remove func(out *coord.Output, members []M, done func(*coord.Output, error))
+	Remove func(out *coord.Output, members []M, cause Cause, done func(*coord.Output, error))
+	// Epoch returns the group epoch. IsReconciled reports whether every member has its assignment for that epoch.
+	Epoch        func() int32
+	IsReconciled func() bool
 	// WatchRevocation sets the deadline of a member that must revoke partitions or tasks. It is nil for share groups.
 	WatchRevocation func(*coord.Output, M)
 	// AssignmentEpoch returns the epoch at which a partition was assigned to a member; has is false if the member may not
@@ -86,8 +89,12 @@ type BaseGroup[M Member] struct {
 	// lastAssignedAt is 1 plus the time at which this coordinator last computed an assignment, on the system clock
 	// (Output.Real). It is 0 if this coordinator hasn't computed any.
 	lastAssignedAt int64
-	// expired are the IDs of members that are about to be removed.
-	expired []string
+	// expired are the IDs of members that are about to be removed. expiryCause is that of the first one.
+	expired     []string
+	expiryCause Cause
+	// rebalance is the running rebalance, or nil. rebalanceEpoch is the group epoch that has started it.
+	rebalance      *Rebalance
+	rebalanceEpoch int32
 }
 
 // NewBaseGroup returns the state of an empty group.
@@ -237,7 +244,7 @@ func (r *BaseGroup[M]) cancelTimers(m M) {
 func (r *BaseGroup[M]) StartSession(out *coord.Output, m M) {
 	s := m.base()
 	if s.session == nil {
-		s.session = coord.NewTimer(func(out *coord.Output) { r.expire(out, s.ID, "session timeout expired") })
+		s.session = coord.NewTimer(func(out *coord.Output) { r.expire(out, s.ID, SessionExpired) })
 	}
 	if millis, isClassic := m.ClassicSession(); isClassic {
 		r.Host.Timers.Set(s.session, out.Now+int64(millis))
@@ -277,6 +284,7 @@ func (r *BaseGroup[M]) expire(out *coord.Output, id, reason string) {
 	r.Host.Log.Info("removing group member", "group", r.ID, "type", r.hooks.Type, "member", id, "reason", reason)
 	r.expired = append(r.expired, id)
 	if len(r.expired) == 1 {
+		r.expiryCause = Cause{Reason: reason, Member: id}
 		out.Write(coord.Write{Appended: r.removeExpired})
 	}
 }
@@ -297,7 +305,7 @@ func (r *BaseGroup[M]) removeExpired(out *coord.Output) {
 	if len(members) < len(r.Members) {
 		out.Due.Rebalances++
 	}
-	r.hooks.Remove(out, members, func(out *coord.Output, err error) {
+	r.hooks.Remove(out, members, r.expiryCause, func(out *coord.Output, err error) {
 		for _, m := range members {
 			if s := m.base(); err != nil && r.Members[s.ID] == m && !s.session.Pending() {
 				r.Host.Timers.Set(s.session, out.Now+expireRetryMillis)

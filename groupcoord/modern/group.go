@@ -41,6 +41,8 @@ type Group interface {
 	IsDeleted() bool
 	// Loaded is called once a new coordinator has replayed the log. It starts the timers.
 	Loaded(out *coord.Output)
+	// InterruptRebalance reports a running rebalance as interrupted.
+	InterruptRebalance(out *coord.Output)
 	// Close cancels the group's timers.
 	Close()
 	// Tombstones returns the records that delete the group. The shard deletes its committed offsets separately.
@@ -93,6 +95,8 @@ type Host struct {
 	NewID func() string
 	// Settings returns a group's config layers: its own configs (config.Group) and the broker's.
 	Settings func(group string) config.Layers
+	// Rebalanced, if set, is called with each rebalance that has ended. No lock is held.
+	Rebalanced func(Rebalance)
 	// MaxMembers limits the size of every group, even if its configs allow more.
 	MaxMembers int
 	// MaxBytes limits the memory that a group uses for its members' metadata.

@@ -55,9 +55,10 @@ func (r *BaseGroup[M]) Find(memberID string, instanceID *string,
 }
 
 // WriteHeartbeat writes the records of a heartbeat and renews the member's session. allowSplit and done correspond to
-// the fields of coord.Write. appended is called with the member once the records are replayed.
+// the fields of coord.Write. bumpReason says why the records bump the group epoch, and is empty if they don't. appended
+// is called with the member once the records are replayed.
 func (r *BaseGroup[M]) WriteHeartbeat(out *coord.Output, memberID string, records []coord.Record, allowSplit bool,
-	appended func(*coord.Output, M), done func(*coord.Output, error)) {
+	bumpReason string, appended func(*coord.Output, M), done func(*coord.Output, error)) {
 	inLog := false
 	out.Write(coord.Write{
 		Records: records, AllowSplit: allowSplit,
@@ -65,6 +66,11 @@ func (r *BaseGroup[M]) WriteHeartbeat(out *coord.Output, memberID string, record
 			inLog = true
 			m := r.Members[memberID]
 			r.StartSession(out, m)
+			if bumpReason != "" {
+				r.Rebalancing(Cause{Reason: bumpReason, Member: memberID})(out)
+			} else if len(records) > 0 {
+				r.endRebalanceIfComplete(out)
+			}
 			appended(out, m)
 		},
 		Done: func(out *coord.Output, err error) {

@@ -43,7 +43,7 @@ func New(id string, host modern.Host) *Group {
 	g := &Group{epoch: 1, subscribers: map[string]int{}, targets: map[string]assign.Partitions{},
 		pending: assign.Partitions{}}
 	g.BaseGroup = modern.NewBaseGroup(id, host, modern.Hooks[*member]{Type: modern.Share, AddMember: g.addMember,
-		Remove: g.remove})
+		Remove: g.remove, Epoch: func() int32 { return g.epoch }, IsReconciled: g.isReconciled})
 	return g
 }
 
@@ -55,6 +55,16 @@ func (g *Group) State() string {
 		return "Empty"
 	}
 	return "Stable"
+}
+
+// isReconciled implements modern.Hooks.IsReconciled. State doesn't show it: a member needs to revoke nothing first.
+func (g *Group) isReconciled() bool {
+	for _, m := range g.Members {
+		if m.Epoch != g.epoch {
+			return false
+		}
+	}
+	return true
 }
 
 // Subscribes implements modern.Group.

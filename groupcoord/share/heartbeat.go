@@ -32,12 +32,13 @@ type heartbeat struct {
 	isNew bool
 	// subscribers is the value of Group.subscribers after the heartbeat.
 	subscribers map[string]int
-	// epoch is the group epoch after the heartbeat. bumped is set if the heartbeat changed it.
-	epoch  int32
-	bumped bool
+	// epoch is the group epoch after the heartbeat.
+	epoch int32
 	// hasNewAssignment is set if the records contain a new target assignment. Only in that case may the records be split
 	// across several batches.
 	hasNewAssignment bool
+	// bumpReason says why the records bump the group epoch. It is empty if they don't.
+	bumpReason string
 }
 
 // Heartbeat handles a ShareGroupHeartbeat request.
@@ -74,7 +75,7 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroup
 	foundWork := false
 	if mustSearch {
 		initialize = h.initialize()
-		foundWork = h.bumped || initialize != nil || len(g.pending) > 0
+		foundWork = h.bumped() || initialize != nil || len(g.pending) > 0
 	}
 
 	upToDate := !foundWork && targetEpoch == h.epoch
@@ -119,23 +120,30 @@ func (h *heartbeat) update(c modern.Caller) {
 		h.subscribers = maps.Clone(h.g.subscribers)
 		modern.AddCounts(h.subscribers, -1, h.before.topics...)
 		modern.AddCounts(h.subscribers, 1, m.topics...)
-		h.bumped = true
 	}
 }
 
 // bumpEpoch bumps the group epoch if partitions may have to move.
 func (h *heartbeat) bumpEpoch() {
 	g := h.g
-	if g.Target.Epoch >= g.epoch && g.hasUnassigned() {
-		h.bumped = true
-	}
 	hash := modern.MetadataHash(g.Host.Topics, slices.Sorted(maps.Keys(h.subscribers)))
-	h.bumped = h.bumped || hash != g.topicsHash
-	if h.bumped {
+	switch resubscribed := !slices.Equal(h.before.topics, h.after.topics); {
+	case resubscribed && h.isNew:
+		h.bumpReason = modern.MemberJoined
+	case resubscribed:
+		h.bumpReason = modern.SubscriptionChanged
+	case hash != g.topicsHash:
+		h.bumpReason = modern.TopicsChanged
+	case g.Target.Epoch >= g.epoch && g.hasUnassigned():
+		h.bumpReason = "partitions were initialized"
+	}
+	if h.bumped() {
 		h.epoch++
 		h.records = append(h.records, g.Record(modern.ShareMetadata, "", &groupValue{h.epoch, hash}))
 	}
 }
+
+func (h *heartbeat) bumped() bool { return h.bumpReason != "" }
 
 // hasUnassigned reports whether a subscribed partition has initialized state in the share coordinator, but isn't
 // assigned to any member.
@@ -223,7 +231,7 @@ func (h *heartbeat) assign() assign.Partitions {
 // reconcile gives the member its target assignment, except for topics that it no longer subscribes to.
 func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) {
 	m := h.after
-	if targetEpoch == m.Epoch && !h.bumped {
+	if targetEpoch == m.Epoch && !h.bumped() {
 		return
 	}
 	assigned := assign.Partitions{}
@@ -293,7 +301,7 @@ func (h *heartbeat) write(done HeartbeatCallback, initialize *kmsg.InitializeSha
 	if r.MemberEpoch == modern.JoinEpoch || r.SubscribedTopicNames != nil || !h.before.assigned.Equal(after.assigned) {
 		resp.Assignment = toResponse(after.assigned)
 	}
-	g.WriteHeartbeat(h.out, after.ID, h.records, h.hasNewAssignment, func(*coord.Output, *member) {
+	g.WriteHeartbeat(h.out, after.ID, h.records, h.hasNewAssignment, h.bumpReason, func(*coord.Output, *member) {
 		if initialize != nil {
 			g.markPending(initialize)
 		}

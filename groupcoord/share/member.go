@@ -49,9 +49,13 @@ func (m *member) sameMetadata(n *member) bool {
 func (g *Group) leave(out *coord.Output, r *kmsg.ShareGroupHeartbeatRequest, done HeartbeatCallback) {
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 	resp.Version, resp.MemberID, resp.MemberEpoch = r.Version, &r.MemberID, r.MemberEpoch
-	out.Write(coord.Write{Records: g.removalRecords(g.Members[r.MemberID]), Done: func(out *coord.Output, err error) {
-		respond(out, resp, err, func(resp *kmsg.ShareGroupHeartbeatResponse) { done(resp, nil, false) })
-	}})
+	out.Write(coord.Write{
+		Records:  g.removalRecords(g.Members[r.MemberID]),
+		Appended: g.Rebalancing(modern.Cause{Reason: modern.MembersLeft, Member: r.MemberID}),
+		Done: func(out *coord.Output, err error) {
+			respond(out, resp, err, func(resp *kmsg.ShareGroupHeartbeatResponse) { done(resp, nil, false) })
+		},
+	})
 }
 
 // removalRecords returns the records that remove members and bump the group epoch.
@@ -65,6 +69,7 @@ func (g *Group) removalRecords(members ...*member) []coord.Record {
 }
 
 // remove implements modern.Hooks.Remove.
-func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Output, error)) {
-	out.Write(coord.Write{Records: g.removalRecords(members...), AllowSplit: true, Done: done})
+func (g *Group) remove(out *coord.Output, members []*member, cause modern.Cause, done func(*coord.Output, error)) {
+	out.Write(coord.Write{Records: g.removalRecords(members...), AllowSplit: true, Appended: g.Rebalancing(cause),
+		Done: done})
 }

@@ -32,6 +32,7 @@ import (
 //	describe                              delete (the group)
 //	tick MILLIS       hold (holds commits back)     release       fail (the next append)
 //	restart (a new coordinator loads the log)       log (shows what was written since the last log command)
+//	rebalances (shows those that have ended since the last such command)
 func TestScenarios(t *testing.T) {
 	scenario.Run(t, "testdata", func(t *testing.T) scenario.Driver {
 		d := &driver{Driver: moderntest.NewDriver(t, share.New, 1000)}
@@ -101,6 +102,8 @@ func (d *driver) run(command string) {
 	case "restart":
 		d.asked = nil
 		d.Restart()
+	case "rebalances":
+		d.Rebalances.Show(d.Event)
 	case "log":
 		d.ShowLog(kinds)
 	default:

@@ -61,7 +61,8 @@ func New(id string, host modern.Host) *Group {
 		withEndpoint: map[string]*member{}, targets: map[string]tasksByRole{}, activeOwners: map[task]int{},
 		processOwners: map[processTask]int{}}
 	g.BaseGroup = modern.NewBaseGroup(id, host, modern.Hooks[*member]{Type: modern.Streams, AddMember: g.addMember,
-		Remove: g.remove, WatchRevocation: g.watchRevocation, AssignmentEpoch: g.assignmentEpoch})
+		Remove: g.remove, WatchRevocation: g.watchRevocation, AssignmentEpoch: g.assignmentEpoch,
+		Epoch: func() int32 { return g.epoch }, IsReconciled: func() bool { return g.State() == "Stable" }})
 	return g
 }
 

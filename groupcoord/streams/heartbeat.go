@@ -41,6 +41,8 @@ type heartbeat struct {
 	// hasNewAssignment is set if the records contain a new target assignment. Only in that case may the records be split
 	// across several batches.
 	hasNewAssignment bool
+	// bumpReason says why the records bump the group epoch. It is empty if they don't.
+	bumpReason string
 }
 
 // Heartbeat handles a StreamsGroupHeartbeat request, which must have passed Check.
@@ -262,8 +264,18 @@ func (h *heartbeat) bumpEpoch() (epoch int32) {
 		now.readyTopology = h.topology.epoch
 	}
 	now.settings = g.assignmentSettings()
-	if bump || now.topicsHash != g.topicsHash || now.readyTopology != g.readyTopology ||
-		!slices.Equal(now.settings, g.groupValue.settings) {
+
+	switch {
+	case h.isNew:
+		h.bumpReason = modern.MemberJoined
+	case bump:
+		h.bumpReason = "member metadata changed"
+	case now.topicsHash != g.topicsHash || now.readyTopology != g.readyTopology:
+		h.bumpReason = modern.TopicsChanged
+	case !slices.Equal(now.settings, g.groupValue.settings):
+		h.bumpReason = "the group's assignment configs changed"
+	}
+	if h.bumpReason != "" {
 		now.epoch++
 		h.records = append(h.records, g.Record(modern.StreamsMetadata, "", &now))
 	}
@@ -377,7 +389,7 @@ func (h *heartbeat) write(done HeartbeatCallback) {
 	resp.Status = h.statuses
 
 	revokes := !before.sameAssignment(after)
-	g.WriteHeartbeat(h.out, after.ID, h.records, h.hasNewAssignment, func(out *coord.Output, m *member) {
+	g.WriteHeartbeat(h.out, after.ID, h.records, h.hasNewAssignment, h.bumpReason, func(out *coord.Output, m *member) {
 		if !isFirst {
 			g.plan, g.planVersion, g.endpointsEpoch, g.shutdownMember = h.plan, h.planVersion, endpointsEpoch, shutdownMember
 			g.bytes += after.offsets.size() - m.offsets.size()

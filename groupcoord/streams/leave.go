@@ -16,7 +16,10 @@ func (g *Group) leave(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, d
 	resp := response(r)
 	resp.MemberID, resp.MemberEpoch = m.ID, r.MemberEpoch
 	w := coord.Write{
-		Appended: func(*coord.Output) {
+		Appended: func(out *coord.Output) {
+			if r.MemberEpoch != modern.StaticLeaveEpoch {
+				g.Rebalancing(modern.Cause{Reason: modern.MembersLeft, Member: m.ID})(out)
+			}
 			if g.shutdownMember == "" && r.ShutdownApplication && len(g.Members) > 0 {
 				g.shutdownMember = r.MemberID
 			}
@@ -41,6 +44,7 @@ func (g *Group) removalRecords(members ...*member) []coord.Record {
 }
 
 // remove implements modern.Hooks.Remove.
-func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Output, error)) {
-	out.Write(coord.Write{Records: g.removalRecords(members...), AllowSplit: true, Done: done})
+func (g *Group) remove(out *coord.Output, members []*member, cause modern.Cause, done func(*coord.Output, error)) {
+	out.Write(coord.Write{Records: g.removalRecords(members...), AllowSplit: true, Appended: g.Rebalancing(cause),
+		Done: done})
 }

@@ -29,6 +29,7 @@ import (
 //	commit NAME epoch= TOPIC:PARTITION               checks whether the member may commit
 //	describe     log (shows what was written since the last log command)
 //	tick MILLIS  hold (holds commits back)  release  fail (the next append)  restart (a new coordinator loads the log)
+//	rebalances (shows those that have ended since the last such command)
 func TestScenarios(t *testing.T) {
 	scenario.Run(t, "testdata", func(t *testing.T) scenario.Driver {
 		d := newDriver(t)
@@ -68,6 +69,8 @@ func (d *driver) run(command string) {
 		d.Event("%s", errorName(refused))
 	case "describe":
 		d.describe()
+	case "rebalances":
+		d.Rebalances.Show(d.Event)
 	case "log":
 		d.ShowLog(kindNames)
 	case "fail":

@@ -45,7 +45,6 @@ type Broker struct {
 	options       Options
 	loggers       *logger.Set
 	log           *slog.Logger
-	denials       *audit.Denials
 	endpoints     *listen.Endpoints
 	server        *wire.Server
 	http          *httpapi.Server
@@ -71,6 +70,10 @@ type Broker struct {
 	settingUp atomic.Bool // set until the setup file has been applied at startup
 	// fewDescriptorsAt is when a new connection has last found few file descriptors free, or nil.
 	fewDescriptorsAt atomic.Pointer[time.Time]
+
+	// These limit the log lines that clients can cause. Neither uses up the other's limit.
+	denials        *audit.Denials
+	rebalanceLines *logger.Limiter
 
 	startErr   error           // why Start failed
 	components *errgroup.Group // all running components

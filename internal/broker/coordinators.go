@@ -48,6 +48,7 @@ func (s *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	c.groups = groupcoord.New(host, groupConfig(s.broker.cfg.Static), s.broker.loggers.Logger("groupcoord"),
 		groupcoord.ImageTopics(s.node.Image, s.broker.cfg.Static, s.broker.cfg.NodeID))
 	c.groups.SetReadBarrier(s.node.AwaitLatestMetadata)
+	c.groups.OnRebalance(s.broker.reportRebalance)
 
 	c.local = &txncoord.LocalMarkers{
 		Partition: func(tp storage.TopicPartition) (txncoord.MarkerPartition, error) {

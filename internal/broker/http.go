@@ -58,7 +58,8 @@ func (b *Broker) newHTTPServer() {
 		Logger:  b.loggers.Logger("httpapi"),
 
 		Topics: metrics, Groups: metrics, Connections: metrics, Disk: metrics, Cleaner: metrics, Transactions: metrics,
-		Budgets: b.memoryBudgets(),
+		Budgets:         b.memoryBudgets(),
+		SuppressedLines: map[string]func() uint64{"denial": b.denials.Suppressed, "rebalance": b.rebalanceLines.Suppressed},
 		EndsElsewhere: func(p []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
 			return b.current.Load().remoteEndOffsets(p)
 		},

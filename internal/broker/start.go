@@ -57,10 +57,12 @@ func newBroker(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 		options:   options,
 		loggers:   loggers,
 		log:       loggers.Logger("broker"),
-		denials:   audit.NewDenials(loggers.Logger("handlers")),
 		stateLock: make(chan struct{}, 1),
 		stopWire:  func() {},
 		stopHTTP:  func() {},
+
+		denials:        audit.NewDenials(loggers.Logger("handlers")),
+		rebalanceLines: logger.NewLimiter(loggers.Logger("groupcoord"), maxRebalanceLines, maxRebalanceLinesPerGroup),
 	}
 	// ctx applies only to startup. The components keep running until Stop.
 	b.components, b.failed = errgroup.WithContext(context.WithoutCancel(ctx))

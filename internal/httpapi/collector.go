@@ -56,6 +56,11 @@ func (c *stateCollector) collect(page *prom.Page) {
 		c.deps.Transactions.Transactions().collect(m)
 	}
 	collectBudgets(m, c.deps.Budgets)
+	suppressed := m.counters("kbroker_suppressed_log_lines_total",
+		"Log lines that were dropped because of their rate limit, by kind: denial or rebalance.", "kind")
+	for kind, count := range c.deps.SuppressedLines {
+		suppressed(float64(count()), kind)
+	}
 	m.gauge("kbroker_metrics_left_out",
 		"Partitions, groups and offsets that were omitted from this response because of its size limit.", float64(left))
 }

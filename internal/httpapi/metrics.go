@@ -24,6 +24,7 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
 	page.AddGo()
 	page.AddProcess()
 	s.requests.collect(page)
+	s.rebalances.collect(page)
 	newStateCollector(s.deps).collect(page)
 	if s.deps.Links != nil {
 		s.deps.Links.collect(page)

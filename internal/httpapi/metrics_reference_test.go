@@ -37,7 +37,8 @@ var referenceSections = []struct {
 }{
 	{"Requests, connections and memory", []string{"kbroker_"}},
 	{"Topics and partitions", []string{"kafka_topic_", "kbroker_topic_", "kbroker_log_"}},
-	{"Groups and transactions", []string{"kafka_consumergroup_", "kbroker_consumergroups", "kbroker_transaction"}},
+	{"Groups and transactions", []string{"kafka_consumergroup_", "kbroker_consumergroups", "kbroker_group_",
+		"kbroker_transaction"}},
 	{"Cluster and replication", []string{"kafka_broker", "kbroker_active_", "kbroker_controller_", "kbroker_fenced_",
 		"kbroker_follower_", "kbroker_isr_", "kbroker_leader_", "kbroker_offline_", "kbroker_partition_", "kbroker_raft_",
 		"kbroker_un"}},
@@ -62,7 +63,8 @@ func (fullSelf) Certificates() []Certificate { return []Certificate{{Listener: "
 func allMetrics(t *testing.T) string {
 	s := newServer(t, Deps{Topics: cluster{}, Groups: cluster{}, Connections: cluster{}, Disk: cluster{},
 		Cleaner: cluster{}, Transactions: cluster{}, Self: fullSelf{}, Scrub: &fakeScrub{},
-		Budgets: []Budget{{"requests", func() (int64, int64) { return 1, 2 }}},
+		Budgets:         []Budget{{"requests", func() (int64, int64) { return 1, 2 }}},
+		SuppressedLines: map[string]func() uint64{"denial": func() uint64 { return 1 }},
 		Cluster: &fakeCluster{status: &ClusterStatus{}, stats: ClusterStats{Lag: map[int32]FollowerLag{2: {}},
 			VoterLag: map[int32]int64{2: 0}, MajorityRack: "a", LastBackup: time.Unix(1, 0)}},
 		Links: &Links{Handler: http.NotFoundHandler(), Topics: func() []FollowedTopic {
@@ -74,6 +76,7 @@ func allMetrics(t *testing.T) string {
 		}},
 	})
 	s.Observe(wire.Observation{})
+	s.ObserveRebalance("classic", "stable", time.Second)
 	_, body := ask(t, s, http.MethodGet, "/metrics", "")
 	return body
 }
@@ -140,5 +143,13 @@ func TestMetricsReference_has_every_metric_in_the_source(t *testing.T) {
 				t.Errorf("%s: allMetrics has no sample of %s", file, m[1])
 			}
 		}
+	}
+}
+
+// Anyone who reaches the port can read the metrics, and clients choose these names.
+func TestMetrics_have_no_label_for_a_user_client_or_host(t *testing.T) {
+	labels := regexp.MustCompile(`[{,]\w*(user|principal|client|host|member)\w*="`).FindAllString(allMetrics(t), -1)
+	if len(labels) > 0 {
+		t.Errorf("labels: got %q, want none of these", labels)
 	}
 }

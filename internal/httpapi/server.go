@@ -16,6 +16,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/histogram"
 	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
@@ -50,6 +51,8 @@ type Deps struct {
 	Cluster       Cluster
 	Budgets       []Budget
 	Advertised    Advertised
+	// SuppressedLines has a counter for each kind of log line that has a rate limit.
+	SuppressedLines map[string]func() uint64
 	// AdvertisedAtRunTime allows PUT /advertised.
 	AdvertisedAtRunTime bool
 	// Control serves everything below /v1/. It is nil if the control API is disabled.
@@ -82,16 +85,18 @@ type Deps struct {
 
 // Server serves HTTP requests and counts Kafka requests.
 type Server struct {
-	deps     Deps
-	requests requestStats
-	scrapes  chan struct{} // semaphore for concurrent /metrics requests
-	profiles chan struct{} // semaphore for concurrent requests for profiles
-	handler  http.Handler
+	deps       Deps
+	requests   requestStats
+	rebalances rebalanceStats
+	scrapes    chan struct{} // semaphore for concurrent /metrics requests
+	profiles   chan struct{} // semaphore for concurrent requests for profiles
+	handler    http.Handler
 }
 
 // New creates a Server without starting it.
 func New(deps Deps) *Server {
 	s := &Server{deps: deps, scrapes: make(chan struct{}, maxScrapes), profiles: make(chan struct{}, maxProfiles)}
+	s.rebalances.byKind = map[rebalanceKind]*histogram.Durations{}
 	if s.deps.Ready == nil {
 		s.deps.Ready = func() bool { return true }
 	}

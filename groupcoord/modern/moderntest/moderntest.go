@@ -93,10 +93,11 @@ func (s *Shard[G]) Tick(out *coord.Output)      { s.timers.Tick(out) }
 // Driver runs a single group with the ID "g" under the test's control.
 type Driver[G modern.Group] struct {
 	coordtest.Driver[*Shard[G]]
-	T        *testing.T
-	Topics   Topics
-	Settings config.Layers
-	shown    int
+	T          *testing.T
+	Topics     Topics
+	Settings   config.Layers
+	Rebalances Rebalances
+	shown      int
 }
 
 // NewDriver returns a driver for the group that newGroup creates. maxBytes limits the member data that the group
@@ -112,7 +113,8 @@ func NewDriver[G modern.Group](t *testing.T, newGroup func(string, modern.Host) 
 	d.NewMachine = func() *Shard[G] {
 		s := &Shard[G]{}
 		s.Group = newGroup("g", modern.Host{Log: slog.New(slog.DiscardHandler), Timers: &s.timers, Topics: &d.Topics,
-			MaxMembers: 100, MaxBytes: maxBytes, Settings: func(string) config.Layers { return d.Settings }})
+			MaxMembers: 100, MaxBytes: maxBytes, Settings: func(string) config.Layers { return d.Settings },
+			Rebalanced: d.Rebalances.Add})
 		return s
 	}
 	d.Machine = d.NewMachine()
