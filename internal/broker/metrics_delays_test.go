@@ -37,14 +37,15 @@ func TestMetrics_of_throttling(t *testing.T) {
 
 // TestSyncStats_separate_the_queue_from_the_duration in package replica fills the queue.
 func TestMetrics_of_syncs(t *testing.T) {
-	c, cl := startCluster(t, localcluster.Spec{Brokers: 1,
-		Flags: map[string][]string{"data-dir": {t.TempDir()}, "durability": {"fsync"}}})
-	expectChanges(t, c.Broker(1), changes{
-		"kbroker_disk_sync_duration_seconds_count": rises,
-		"kbroker_disk_sync_duration_seconds_sum":   rises,
-		"kbroker_disk_queued_syncs":                stays(0),
-		"kbroker_disk_sync_queue_seconds_total":    rises,
-	}, func() { produceBytes(t, cl, 1, 1) })
+	synctest.Test(t, func(t *testing.T) {
+		c, cl := startCluster(t, localcluster.Spec{Brokers: 1,
+			Flags: map[string][]string{"data-dir": {t.TempDir()}, "durability": {"fsync"}}})
+		expectChanges(t, c.Broker(1), changes{
+			"kbroker_disk_sync_duration_seconds_count": rises,
+			"kbroker_disk_queued_syncs":                stays(0),
+			"kbroker_disk_sync_queue_seconds_total":    stays(0),
+		}, func() { produceBytes(t, cl, 1, 1) })
+	})
 }
 
 func TestMetrics_of_rebalances(t *testing.T) {
@@ -121,5 +122,18 @@ func TestMetrics_of_suppressed_denials_and_rebalances(t *testing.T) {
 
 		testkit.Must(admin.DeleteTopic(t.Context(), "orders"))
 		expect.Equal(t, "lines about the change", len(lines.Take("topic deleted")), 1)
+	})
+}
+
+// kafka_exporter reports no lag here, as docs/running/monitoring.md explains.
+func TestMetrics_lag_counts_all_records_if_nothing_is_committed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, cl := startCluster(t, localcluster.Spec{Brokers: 1})
+		produceBytes(t, cl, 4, 1)
+		expectChanges(t, c.Broker(1), changes{
+			"kafka_consumergroup_current_offset": becomes(-1),
+			"kafka_consumergroup_lag":            becomes(5),
+			"kafka_consumergroup_lag_sum":        becomes(5),
+		}, func() { consumeOrders(t, c, kgo.ConsumerGroup("billing"), kgo.DisableAutoCommit()) })
 	})
 }

@@ -212,6 +212,25 @@ func (cluster) Disk() DiskStats {
 		Full: true}
 }
 
+type slowDisk struct{}
+
+func (slowDisk) Disk() DiskStats {
+	syncs := replica.NewSyncStats()
+	syncs.Duration.Observe(20 * time.Millisecond)
+	syncs.Queued.Add(3)
+	syncs.QueueNanos.Add(int64(1500 * time.Millisecond))
+	return DiskStats{Syncs: syncs}
+}
+
+func TestMetrics_of_syncs_are_in_seconds(t *testing.T) {
+	wantMetrics(t, newServer(t, Deps{Disk: slowDisk{}}),
+		`kbroker_disk_sync_duration_seconds_bucket{le="0.01"} 0`,
+		`kbroker_disk_sync_duration_seconds_bucket{le="0.025"} 1`,
+		`kbroker_disk_sync_duration_seconds_sum 0.02`,
+		`kbroker_disk_queued_syncs 3`,
+		`kbroker_disk_sync_queue_seconds_total 1.5`)
+}
+
 // emptied has a group whose committed offset is below the log start offset.
 type emptied struct{}
 
