@@ -22,7 +22,8 @@ func TestMetrics_of_throttling(t *testing.T) {
 
 		testkit.Must(kadm.NewClient(cl).AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{
 			Entity: kadm.ClientQuotaEntity{{Type: "client-id"}},
-			Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1000}, {Key: "consumer_byte_rate", Value: 1000}},
+			Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1000},
+				{Key: "consumer_byte_rate", Value: 1000}},
 		}}))
 		expectChanges(t, c.Broker(1), changes{
 			`kbroker_throttled_requests_total api="Produce"`: becomes(1),

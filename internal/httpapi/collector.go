@@ -106,7 +106,8 @@ func collectSyncs(m metricWriter, s *replica.SyncStats) {
 	m.gauge("kbroker_disk_queued_syncs", fmt.Sprintf(
 		"Syncs that wait because %d others are running in their data directory.", diskjobs.SlotsPerDisk),
 		float64(s.Queued.Load()))
-	m.counter("kbroker_disk_sync_queue_seconds_total", "Sum of the times that syncs have waited for others in their data directory.",
+	m.counter("kbroker_disk_sync_queue_seconds_total",
+		"Sum of the times that syncs have waited for others in their data directory.",
 		time.Duration(s.QueueNanos.Load()).Seconds())
 }
 

@@ -21,7 +21,8 @@ const (
 
 const (
 	pprofOff   = "profiles are disabled; enable them with --pprof=on"
-	pprofPaths = "the profiles are /debug/pprof/profile?seconds=N for the CPU, /debug/pprof/heap and /debug/pprof/goroutine"
+	pprofPaths = "the profiles are /debug/pprof/profile?seconds=N for the CPU, /debug/pprof/heap and " +
+		"/debug/pprof/goroutine"
 )
 
 // handlePprof serves runtime profiles at the paths that Go programs usually have. It doesn't use net/http/pprof, which

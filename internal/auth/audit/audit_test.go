@@ -68,8 +68,8 @@ func TestChanges_log_what_the_images_cannot_rule_out(t *testing.T) {
 		return metadata.ConfigAlteration{Resource: metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic},
 			Changes: []metadata.ConfigChange{{Key: "retention.ms", Op: metadata.ConfigDelete}}}
 	}
-	op := metadata.AlterConfigs{Incremental: true, Resources: []metadata.ConfigAlteration{reset("orders"), reset("secret")},
-		LocalErrors: []*metadata.APIError{nil, denied}}
+	op := metadata.AlterConfigs{Incremental: true, LocalErrors: []*metadata.APIError{nil, denied},
+		Resources: []metadata.ConfigAlteration{reset("orders"), reset("secret")}}
 
 	for name, c := range map[string]struct {
 		node                 scripted
@@ -80,7 +80,8 @@ func TestChanges_log_what_the_images_cannot_rule_out(t *testing.T) {
 			altered: []string{line + ` user=internal host=""`}},
 		"the controller rejects it": {node: scripted{err: denied}},
 		"the wait times out": {node: scripted{err: context.DeadlineExceeded},
-			unconfirmed: []string{`change="configs altered" ` + line + ` error="context deadline exceeded" user=internal host=""`}},
+			unconfirmed: []string{`change="configs altered" ` + line +
+				` error="context deadline exceeded" user=internal host=""`}},
 	} {
 		var lines testkit.Lines
 		_, err := Changes{Log: lines.Logger(), By: Internal}.Do(t.Context(), &c.node, op)

@@ -24,8 +24,8 @@ type Limiter struct {
 	suppressed  uint64         // dropped in total
 }
 
-// NewLimiter returns a Limiter that logs at most maxLines a minute. At most maxPerSubject of them have the same subject,
-// so that a client that repeats itself doesn't hide the others.
+// NewLimiter returns a Limiter that logs at most maxLines a minute. At most maxPerSubject of them have the same
+// subject, so that a client that repeats itself doesn't hide the others.
 func NewLimiter(log *slog.Logger, maxLines, maxPerSubject int) *Limiter {
 	return &Limiter{log: log, maxLines: maxLines, maxPerSubject: maxPerSubject}
 }

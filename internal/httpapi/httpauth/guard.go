@@ -123,7 +123,8 @@ func (c Caller) AuthorizeOnCluster(op kmsg.ACLOperation) bool {
 	return c.Authorize(op, kmsg.ACLResourceTypeCluster, clusterResource)
 }
 
-// May is like Authorize, for a check that denies nothing: it decides what to show, or has another check as its fallback.
+// May is like Authorize, for a check that denies nothing: it decides what to show, or has another check as its
+// fallback.
 func (c Caller) May(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 	return c.guard != nil && (c.guard.cfg.Allowed == nil || c.guard.cfg.Allowed(&c.Session, op, kind, name))
 }
