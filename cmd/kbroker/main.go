@@ -34,6 +34,7 @@ func programVersion() string {
 }
 
 func main() {
+	runtime.MemProfileRate = 0 // linking runtime/pprof turns the sampling of allocations on; only --pprof needs it
 	ctx := signalContext()
 	useBoundHTTP()
 	if tool, args := kafkaTool(os.Args); tool != "" {
@@ -51,9 +52,6 @@ func main() {
 // runBroker runs a broker that has this process to itself, until ctx ends.
 func runBroker(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
 	defer runtime.KeepAlive(newBallast())
-	if !cfg.Pprof {
-		runtime.MemProfileRate = 0 // a program that links runtime/pprof samples its allocations by default
-	}
 	if cfg.Cluster != nil || cfg.ZooKeeper != nil {
 		defer notifySystemdAfter(log, clusterStartTimeout)()
 		// Heartbeats allocate memory even without clients, so an idle broker periodically returns memory to the OS.

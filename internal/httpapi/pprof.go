@@ -17,6 +17,8 @@ const (
 	maxCPUProfileSeconds     = 120
 	// maxProfiles is how many profiles are recorded or sent concurrently. Further requests are rejected.
 	maxProfiles = 4
+	// heapSampleBytes is Go's default for runtime.MemProfileRate.
+	heapSampleBytes = 512 << 10
 )
 
 const (
@@ -29,6 +31,10 @@ const (
 // also serves the command line with its passwords, and adds its routes to http.DefaultServeMux in every program that
 // embeds the broker.
 func (s *Server) handlePprof(mux *http.ServeMux) {
+	if s.deps.Pprof && runtime.MemProfileRate == 0 { // the program has turned the sampling off
+		runtime.MemProfileRate = heapSampleBytes
+	}
+
 	handle := func(pattern string, serve http.HandlerFunc) {
 		if !s.deps.Pprof {
 			mux.Handle(pattern, off(pprofOff))
