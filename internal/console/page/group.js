@@ -104,6 +104,8 @@ export function show(page) {
  * @param {import("./records.js").Row} [r] The record that the group would read next.
  */
 function stallNotice(g, p, r) {
+  // Skipping doesn't get a group past an open transaction, and loses the record if the transaction commits.
+  const inTransaction = p.blockedBy || r?.transaction === "pending";
   const next = r?.offset ?? p.next;
   return h(
     "section",
@@ -121,8 +123,7 @@ function stallNotice(g, p, r) {
       "div",
       "actions",
       h("a", { class: "button small", href: nextRecord({ ...p, next }) }, "Open this record"),
-      // Skipping doesn't get a group past an open transaction, and loses the record if the transaction commits.
-      about.writes && !p.blockedBy && button("Skip this record", () => skipRecord(g, p, next), "small"),
+      about.writes && !inTransaction && button("Skip this record", () => skipRecord(g, p, next), "small"),
     ),
   );
 }
