@@ -2,8 +2,10 @@ package brokers
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -129,7 +131,22 @@ func (p markedPartition) Append(r replica.AppendRequest) (storage.AppendInfo, er
 	if marker.commits() && t != nil && !t.CanBeSeen(p.w.Now) {
 		p.w.Broken("Aborted unseen", "the leader of %v commits %s, which its producer hasn't", p.Name(), t.Name)
 	}
+	if !marker.commits() && t != nil && p.w.mustAwaitProducer(p.Name(), t) {
+		p.w.Broken("Atomic", "the leader of %v aborts the committed %s without waiting for its timeout", p.Name(), t.Name)
+	}
 	return info, nil
+}
+
+// mustAwaitProducer reports whether it is too early to abort a transaction whose marker an unclean election has
+// dropped. The coordinator can't know of a later abort if the transaction is the commit that ends a job.
+func (w *world) mustAwaitProducer(tp storage.TopicPartition, t *history.Transaction) bool {
+	loss := w.losses[tp]
+	endsJob := t.Outcome == history.Done && strings.Contains(t.Name, jobPrefix)
+	if loss == nil || loss.elections > 1 || !endsJob || w.stats.Damages > 0 {
+		return false
+	}
+	const fastestClock = 1.05
+	return float64(w.Now-loss.electedAt)*fastestClock < float64(w.txnTimeoutMillis*events.Millisecond)
 }
 
 // lastTransactionOf returns the transaction of a producer's last batch in the log, or nil.

@@ -20,17 +20,21 @@ func (w *world) compactionFaults() []fault {
 	}
 }
 
-// interruptCopy removes a replica of the table, or adds one and restarts the leader while that copies the log.
+// interruptCopy removes a replica, or adds one and restarts the leader while that copies the log.
 func (w *world) interruptCopy(l *life) {
-	info, replicas := l.img.Partition(table.Topic, table.Partition), w.someReplicas()
+	tp := table
+	if w.cfg.Swarm {
+		tp, _ = w.target()
+	}
+	info, replicas := l.img.Partition(tp.Topic, tp.Partition), w.someReplicas()
 	if info == nil || info.Leader < 0 || len(replicas) < w.replication.Replicas {
 		return
 	}
 	if reduced := w.replication.reduced(); len(info.Replicas) > reduced {
-		w.reassignTo(l, table, replicas[:reduced])
+		w.reassignTo(l, tp, replicas[:reduced])
 		return
 	}
-	w.reassignTo(l, table, replicas)
+	w.reassignTo(l, tp, replicas)
 	if leader := w.nodes[info.Leader-1].life; leader != nil {
 		leader.Later(w.Rand.Int64N(5*w.Slow), "restart the leader", leader.terminate)
 	}

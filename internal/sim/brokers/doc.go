@@ -86,7 +86,8 @@
 //     before its horizon on that broker's clock.
 //   - A batch is out of sequence only if its predecessor has expired, or was deleted or dropped by an unclean election,
 //     if it is the retry of a committed batch in a compacted log, or on a replaced leader (with Config.Swarm).
-//   - A leader that replaces a lost marker commits no aborted transaction (with Config.Swarm).
+//   - A leader that replaces a lost marker commits no aborted transaction, and after an unclean election aborts no
+//     committed one before its timeout (with Config.Swarm).
 //   - A damaged replica accepts the batches of the intact in-sync ones.
 //   - While a minority stays broken, a partition progresses if it has an electable leader and min.insync.replicas
 //     healthy replicas.

@@ -18,7 +18,10 @@ import (
 // permittedLoss describes a partition's latest unclean election.
 type permittedLoss struct {
 	// epoch is the leader epoch that the election began.
-	epoch int32
+	epoch     int32
+	electedAt int64
+	// elections counts this one and the earlier ones.
+	elections int
 	// measured is set once a leader has committed the log that the winner had. Until then, nothing counts as committed.
 	measured bool
 	// forfeited is set if the winner's log may have lacked more than an end. The partition must still recover, but its
@@ -70,6 +73,7 @@ func (w *world) permitLoss(tp storage.TopicPartition, epoch int32) {
 	}
 	w.Note("-- %v has had an unclean election in epoch %d", tp, epoch)
 	w.stats.UncleanElections++
+	loss.elections++
 
 	// A log from an abandoned history may have been compacted or trimmed for records that the current one never had.
 	winner := w.newestInfo(tp).Leader
@@ -83,7 +87,7 @@ func (w *world) permitLoss(tp storage.TopicPartition, epoch int32) {
 	for _, n := range w.nodes {
 		loss.copyReach = max(loss.copyReach, n.copyReach[tp])
 	}
-	loss.epoch, loss.measured = epoch, false
+	loss.epoch, loss.electedAt, loss.measured = epoch, w.Now, false
 	w.losses[tp], w.History.Truncated[tp.String()] = loss, true
 	delete(w.committedEnd, tp)
 }

@@ -41,8 +41,10 @@ type swarm struct {
 	// slowCleaner lets other events run within a compaction. lateFetchers delays the fetchers' reaction to new metadata.
 	slowCleaner, lateFetchers bool
 
-	// smallOffsetMap makes a compaction end before the last dirty key. It then runs rarely, on a table with more keys.
+	// smallOffsetMap makes a compaction of the table end before the last dirty key. It then runs rarely.
 	smallOffsetMap bool
+	// coldKeys stops writing each key of the table after a while, so that no later value hides a wrong one.
+	coldKeys bool
 
 	brokers, segmentBytes, fetchBytes int
 }
@@ -80,7 +82,7 @@ func (c Config) drawFeatures() Config {
 	if on(0.25) {
 		s.expiryMillis = 3000 + random.Int64N(9000)
 	}
-	if on(0.3) {
+	if on(0.3) || (s.deleteRecords && on(0.3)) {
 		c.Damage = AllDamage()
 		random.Shuffle(len(c.Damage), reflect.Swapper(c.Damage))
 		c.Damage = c.Damage[:oneOf(random, 1, 2, 4, len(c.Damage))]
@@ -104,10 +106,11 @@ func (c Config) drawFeatures() Config {
 	if s.uncleanElections && c.Replication.MinISR > 1 {
 		s.brokers = maxVoters // the quorum outlasts two in-sync replicas
 	}
-	if s.deleteRecords && c.damagesStorage() && !c.Compaction && on(0.6) {
+	if s.deleteRecords && c.damagesStorage() && !c.Compaction && on(0.8) {
 		s.segmentBytes = oneSegmentBytes // see damageSoon
 	}
 	s.smallOffsetMap = on(0.25)
+	s.coldKeys = s.smallOffsetMap || on(0.7)
 	return c
 }
 

@@ -12,7 +12,7 @@ import (
 // spawnSwarmClients starts the clients of Config.Swarm. All of them work until the faults end.
 func (w *world) spawnSwarmClients() {
 	s, log := w.cfg.swarm, w.partitions(topicName)
-	w.Keys = oneOf(w.Rand, 2, 12, 50)
+	w.Keys = oneOf(w.Rand, 2, 12, 50, 300)
 	w.Pipelining = true
 	w.MayRejectSequence = w.mayRejectSequence
 
@@ -27,7 +27,7 @@ func (w *world) spawnSwarmClients() {
 		w.Spawn("producer with acks=1", func(t *clients.Task) { clients.LeaderAckProducer(t, log) })
 	}
 	if s.deleteRecords {
-		maxPause := oneOf[int64](w.Rand, 2, 8, 20) * events.Second
+		maxPause := oneOf[int64](w.Rand, 2, 4, 8, 20) * events.Second
 		w.Spawn("deleter", func(t *clients.Task) { clients.Deleter(t, log, maxPause) })
 	}
 	if w.hasTable() {
@@ -66,13 +66,15 @@ func (w *world) spawnTransactionalProducers() {
 	}
 }
 
+const jobPrefix = "txn-job-"
+
 // spawnJobs keeps starting producers that stop after their first commit. No later request of theirs ends a
 // transaction that a partition still has open, or refreshes their state.
 func (w *world) spawnJobs() {
 	if w.Healing {
 		return
 	}
-	id, v2 := fmt.Sprintf("txn-job-%d", len(w.Tasks)), w.Chance(0.4)
+	id, v2 := fmt.Sprint(jobPrefix, len(w.Tasks)), w.Chance(0.4)
 	habits := clients.Habits{MaxBatches: oneOf(w.Rand, 1, 1, 3), Commit: 0.6, Restart: 0.7, CommitsOnce: true,
 		Linger: 500 * events.Millisecond}
 	w.Spawn(id, func(t *clients.Task) {

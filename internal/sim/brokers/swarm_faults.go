@@ -155,7 +155,7 @@ func (w *world) failSoon(l *life) {
 // damageSoon is called after a deletion of records, which may have left a log that starts within a batch of its only
 // segment. In some runs, a replica then stops, and comes back without that log's segments.
 func (w *world) damageSoon(tp storage.TopicPartition) {
-	if !w.cfg.damagesStorage() || !w.Chance(0.5) {
+	if !w.cfg.damagesStorage() || !w.Chance(0.8) {
 		return
 	}
 	l := w.nodes[oneOf(w.Rand, w.newestInfo(tp).Replicas...)-1].life

@@ -15,12 +15,14 @@ import (
 // Config.Compaction and Config.CleanUp.
 var table = storage.TopicPartition{Topic: "table"}
 
-// tableKeys returns the number of keys in the table.
-func (w *world) tableKeys() int {
-	if w.cfg.swarm.smallOffsetMap {
-		return 250
+const tableKeys = 100
+
+// firstKey returns the lowest of the tableKeys keys that are currently written.
+func (w *world) firstKey() int {
+	if w.cfg.swarm.coldKeys {
+		return int(w.Now / (50 * events.Millisecond))
 	}
-	return 100
+	return 0
 }
 
 func (w *world) hasTable() bool { return w.cfg.Compaction || w.cfg.CleanUp }
@@ -46,7 +48,7 @@ func (w *world) appendKeys(tp storage.TopicPartition) {
 			if w.Chance(0.8) {
 				value = fmt.Appendf(nil, "%40d", w.Now)
 			}
-			b.Append(n.wall(), fmt.Append(nil, w.Rand.IntN(w.tableKeys())), value)
+			b.Append(n.wall(), fmt.Append(nil, w.firstKey()+w.Rand.IntN(tableKeys)), value)
 		}
 		parsed, err := batch.Parse(b.Build())
 		if err != nil {
@@ -72,7 +74,7 @@ func (w *world) finalTable() {
 			continue
 		}
 		got := latestValues(w.contents(n.life, r, w.firstKept(table), r.p.HighWatermark()))
-		for i := range w.tableKeys() {
+		for i := range w.firstKey() + tableKeys {
 			if key := fmt.Sprint(i); got[key] != want[key] {
 				w.Broken("Table", "node %d has %v for key %s, and %v was committed", n.id, got[key], key, want[key])
 				break
