@@ -66,7 +66,7 @@ type LeaderAppend struct {
 	Origin      Origin
 	// Verified is the value that Log.TxnPoint returned before the coordinator verified the transaction, like Kafka's
 	// VerificationGuard. A batch that would open a transaction is rejected if a marker has been written for the producer
-	// since that call. If Verified is nil, this check is skipped. For a marker, it is nil or IdleTxn.Unchanged.
+	// since that call. If Verified is nil, this check is skipped. For a marker, it is nil or OngoingTxn.Unchanged.
 	Verified *TxnPoint
 	// BumpedEpoch is only used for transaction markers. If it is set, the marker's producer epoch must be higher than that
 	// of the transaction's records, as with transaction.version 2.

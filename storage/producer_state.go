@@ -36,7 +36,7 @@ func (b batchMetadata) firstSequence() int32 {
 type TxnPoint struct {
 	epoch  int16
 	marker int64 // offset after the producer's last marker, or 0 if none since startup
-	// lastOffset is that of the producer's last batch. It is set only in IdleTxn.Unchanged.
+	// lastOffset is that of the producer's last batch. It is set only in OngoingTxn.Unchanged.
 	lastOffset int64
 	// FromZero is true if the producer's epoch is bumped for each transaction (KIP-890). If the log has no state for such
 	// a producer, its next batch must have sequence 0. Any other sequence means that records were lost.

@@ -4,8 +4,8 @@ import "github.com/kbroker/kbroker/storage"
 
 // TxnInDoubt is an open transaction whose marker may be lost.
 type TxnInDoubt struct {
-	storage.IdleTxn
-	// AfterUncleanElection is set if there has been an unclean election since the transaction's last record.
+	storage.OngoingTxn
+	// AfterUncleanElection is set if there has been an unclean election since the transaction's first record.
 	AfterUncleanElection bool
 }
 
@@ -23,7 +23,8 @@ type TxnWait struct {
 
 // TxnsInDoubt returns a leader's open transactions whose markers may be lost, and its leader epoch. A marker may have
 // been in a recorded loss, at an end of the log that was lost without a trace before this process opened it, or among
-// the records that an unclean election has dropped.
+// the records that an unclean election has dropped. A later record proves nothing: the log accepts it without asking
+// the coordinator, even from a producer that the lost marker had fenced.
 func (p *Partition) TxnsInDoubt() (txns []TxnInDoubt, leaderEpoch int32) {
 	l, s := p.opened.Load(), p.state.Load()
 	if l == nil || !s.isLeader() || s.mirrorState.IsMirror() { // a mirror's coordinators are in another cluster
@@ -33,13 +34,13 @@ func (p *Partition) TxnsInDoubt() (txns []TxnInDoubt, leaderEpoch int32) {
 		return nil, -1
 	}
 	electedAt := p.uncleanElectionOffset(l)
-	idle := l.TxnsIdleSince(max(p.found.end, l.Integrity().CompleteFrom(), electedAt))
-	if len(idle) == 0 || p.Serving() != nil {
+	ongoing := l.TxnsBegunBefore(max(p.found.end, l.Integrity().CompleteFrom(), electedAt))
+	if len(ongoing) == 0 || p.Serving() != nil {
 		return nil, -1
 	}
 
-	for _, txn := range idle {
-		txns = append(txns, TxnInDoubt{IdleTxn: txn, AfterUncleanElection: txn.LastOffset() < electedAt})
+	for _, txn := range ongoing {
+		txns = append(txns, TxnInDoubt{OngoingTxn: txn, AfterUncleanElection: txn.FirstOffset < electedAt})
 	}
 	return txns, s.info.LeaderEpoch
 }

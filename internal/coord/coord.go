@@ -137,7 +137,7 @@ type Marker struct {
 	Lazy bool
 	// LeaderEpoch, if set, is the partition's leader epoch for which another broker has sent the marker.
 	LeaderEpoch *int32
-	// Verified, if set, is the storage.IdleTxn.Unchanged of the only transaction that the marker may end.
+	// Verified, if set, is the storage.OngoingTxn.Unchanged of the only transaction that the marker may end.
 	Verified *storage.TxnPoint
 }
 

@@ -48,10 +48,12 @@ func TestLostMarkers(t *testing.T) {
 		d.Version = version
 		return d
 	}
+	timedOut := latest(CompleteAbort, epoch+1)
 	abort, commit := []string{"abort"}, []string{"commit"}
 	for name, c := range map[string]struct {
 		known                         *Description
 		incomplete, noLoss, continues bool
+		writesAfterLoss               bool
 		want                          []string
 		waits                         []replica.TxnWait
 	}{
@@ -66,23 +68,30 @@ func TestLostMarkers(t *testing.T) {
 		"aborts if the next one is elsewhere":        {known: latest(Ongoing, epoch+1, t1), want: abort},
 		"aborts if its transactional ID has expired": {want: abort},
 		"aborts if a restarted producer committed":   {known: committedWith(0), want: abort},
+		"aborts although a fenced producer writes":   {known: timedOut, writesAfterLoss: true, want: abort},
+		"leaves an ongoing one that continues":       {known: latest(Ongoing, epoch, t0), writesAfterLoss: true},
 		"waits if an older broker shows a commit": {known: committedWith(interbroker.UnknownTxnVersion),
 			waits: []replica.TxnWait{{Topic: t0.Topic, Partition: t0.Partition, AwaitsUpgrade: true}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withStandalone(t, func(t *testing.T, s *standalone) {
 				p := s.partitions[t0]
-				produce := func(sequence int32) {
+				sequence := int32(0)
+				produce := func() {
 					b := batch.NewBuilder().SetProducer(producerID, epoch, sequence).SetTransactional()
 					testkit.Must(p.Append(replica.AppendRequest{Batch: batchtest.Parse(b.Append(1, nil, nil).Build())}))
+					sequence++
 				}
-				produce(0)
+				produce()
 				if !c.noLoss {
 					p.OpenedLog().Integrity().SetLosses([]storage.Loss{{OffsetRange: storage.OffsetRange{End: 1}}})
 				}
+				if c.writesAfterLoss {
+					produce()
+				}
 				find := func(context.Context, []int64) (map[int64]Description, bool) {
 					if c.continues {
-						produce(1)
+						produce()
 					}
 					if c.known == nil {
 						return nil, !c.incomplete

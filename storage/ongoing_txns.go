@@ -2,8 +2,8 @@ package storage
 
 import "slices"
 
-// IdleTxn is an open transaction whose producer has written nothing since some offset.
-type IdleTxn struct {
+// OngoingTxn is a transaction that has no marker in the log.
+type OngoingTxn struct {
 	ProducerID       int64
 	ProducerEpoch    int16
 	CoordinatorEpoch int32
@@ -13,12 +13,9 @@ type IdleTxn struct {
 	Unchanged TxnPoint
 }
 
-// LastOffset returns the offset of the transaction's last record.
-func (t IdleTxn) LastOffset() int64 { return t.Unchanged.lastOffset }
-
-// TxnsIdleSince returns the open transactions that have no batch at or after the offset. It omits those whose marker a
+// TxnsBegunBefore returns the open transactions whose first record is below the offset. It omits those whose marker a
 // repair may still find.
-func (l *Log) TxnsIdleSince(offset int64) (idle []IdleTxn) {
+func (l *Log) TxnsBegunBefore(offset int64) (txns []OngoingTxn) {
 	if first := l.producers.firstUnstable.Load(); first < 0 || first >= offset {
 		return nil
 	}
@@ -30,15 +27,15 @@ func (l *Log) TxnsIdleSince(offset int64) (idle []IdleTxn) {
 	repairableEnd := l.integrity.UnresolvedHoles().End()
 
 	for _, txn := range l.producers.open {
-		p := l.producers.producers[txn.producerID]
-		last, _ := p.last()
-		if last.lastOffset >= offset || txn.first < repairableEnd {
+		if txn.first >= offset || txn.first < repairableEnd {
 			continue
 		}
-		idle = append(idle, IdleTxn{ProducerID: p.id, ProducerEpoch: p.epoch, CoordinatorEpoch: p.coordinatorEpoch,
+		p := l.producers.producers[txn.producerID]
+		last, _ := p.last()
+		txns = append(txns, OngoingTxn{ProducerID: p.id, ProducerEpoch: p.epoch, CoordinatorEpoch: p.coordinatorEpoch,
 			FirstOffset: txn.first, Unchanged: TxnPoint{lastOffset: last.lastOffset}})
 	}
-	return idle
+	return txns
 }
 
 // ForgetDeletedTxns ends the open transactions whose batches all lie below the log start offset. No record depends on
@@ -63,7 +60,7 @@ func (l *Log) ForgetDeletedTxns() {
 	s.publish()
 }
 
-// isIdleAt reports whether the producer is still in the transaction for which TxnsIdleSince has returned the point. p
+// isIdleAt reports whether the producer is still in the transaction for which TxnsBegunBefore has returned the point. p
 // may be nil.
 func (p *producer) isIdleAt(point *TxnPoint) bool {
 	if p == nil || p.txnFirstOffset < 0 {
