@@ -62,7 +62,8 @@
 //   - compactions whose offset map fills up
 //   - unclean elections of the log and the table, but not of the coordinators' topics (see permittedLoss)
 //   - power failures without fsync durability, which count as damage to one broker
-//   - a minority that stays broken after the other faults have ended
+//   - a minority that stays broken after the other faults have ended, and a replica that returns after its tombstones
+//     and markers were removed
 //   - kills and damage right after a deletion or a truncation, and ISR changes that arrive late or twice
 //   - appends, reads and truncations within a compaction; those within a sync are tested in package storage
 //

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/internal/sim/clients"
+	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
 
@@ -32,6 +33,8 @@ type swarm struct {
 	// unsyncedPowerLoss takes the power from one broker at a time, even without fsync durability.
 	unsyncedPowerLoss bool
 	brokenMinority    bool
+	// longAbsence keeps a broker away until compaction no longer keeps tombstones and markers for it.
+	longAbsence bool
 	// moves hands partitions to new replicas.
 	moves bool
 	// aimedKills kills brokers right after a deletion of records, a truncation or a request to change an ISR.
@@ -111,6 +114,7 @@ func (c Config) drawFeatures() Config {
 	}
 	s.smallOffsetMap = on(0.25)
 	s.coldKeys = s.smallOffsetMap || on(0.7)
+	s.longAbsence = c.Compaction && on(0.15)
 	return c
 }
 
@@ -166,6 +170,9 @@ func (w *world) swarmFaults() []fault {
 	}
 	if s.uncleanElections && !s.automaticElections {
 		w.electUncleanly()
+	}
+	if s.longAbsence {
+		w.After(3*events.Second+w.Rand.Int64N(w.length/4), "long absence", w.stayAwayLong)
 	}
 	if s.brokenMinority {
 		w.After(w.length-1-w.Between(0, w.length/2), "break a minority", w.breakMinority)

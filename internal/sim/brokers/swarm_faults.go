@@ -141,6 +141,20 @@ func (w *world) electUncleanly() {
 	}
 }
 
+// stayAwayLong takes a node away. Once it is fenced, the clocks jump over the wait for its return.
+func (w *world) stayAwayLong() {
+	absent := oneOf(w.Rand, w.nodes...)
+	w.Note("-- long absence: node %d", absent.id)
+	w.takeAway(absent, 8*events.Second+w.Rand.Int64N(4*events.Second))
+	w.After(3*events.Second, "clocks jump", func() {
+		w.trackClocks()
+		for _, n := range w.nodes {
+			n.jump += 10 * w.lagMillis
+		}
+		w.trackClocks()
+	})
+}
+
 // failSoon is called after a step that other brokers have yet to learn of. In some runs, the process may die first.
 func (w *world) failSoon(l *life) {
 	if !w.cfg.swarm.aimedKills || w.Healing || !w.Chance(0.25) {
