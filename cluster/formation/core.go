@@ -85,6 +85,8 @@ type coreConfig struct {
 	clusterID string // configured cluster ID, or empty for any
 	internal  string
 	expect    int
+	// awaitsFirstPod is Config.AwaitsFirstPod.
+	awaitsFirstPod bool
 	// withData is set if the node has data from an existing cluster. The node then resumes with the identity in
 	// state.Formed, unless another running process has that identity.
 	withData bool

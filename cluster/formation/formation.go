@@ -57,6 +57,8 @@ type Config struct {
 	ClusterID string
 	// Expect is the number of new nodes that bootstrap a cluster. If it is 0, this node only joins an existing cluster.
 	Expect int
+	// AwaitsFirstPod says why Expect is 0: another pod of this node's StatefulSet bootstraps the cluster alone.
+	AwaitsFirstPod bool
 	// Controller is true for a dedicated controller. Such a node may have lost its data while the brokers still have
 	// theirs, so empty directories don't prove that the cluster is new.
 	Controller bool

@@ -18,6 +18,9 @@ func (c *core) joinOrPropose(now int64) {
 	case c.cfg.lostLog:
 		c.logWaiting(now, "this node has run before, but has no metadata log, so it waits to rejoin its cluster. "+
 			"Restore its data directories or start the other nodes; to form a new cluster, use empty directories")
+	case c.cfg.awaitsFirstPod:
+		c.logWaiting(now, "waiting to join the cluster of pod 0, because --bootstrap-expect is 1. Start pod 0; if it has "+
+			"never formed a cluster, set replicas with helm upgrade, and delete this pod")
 	case c.cfg.expect == 0:
 		c.logWaiting(now, "waiting to join an existing cluster")
 	case unjoinable >= 0:

@@ -17,12 +17,13 @@ import (
 // loadCoreConfig builds the state machine's configuration from Config and the data on disk.
 func (f *Formation) loadCoreConfig() (coreConfig, error) {
 	c := coreConfig{
-		nodeID:       f.cfg.NodeID,
-		clusterID:    f.cfg.ClusterID,
-		internal:     f.cfg.Internal,
-		expect:       f.cfg.Expect,
-		listens:      f.cfg.Expect == 1 || f.cfg.Controller,
-		newClusterID: NewClusterID,
+		nodeID:         f.cfg.NodeID,
+		clusterID:      f.cfg.ClusterID,
+		internal:       f.cfg.Internal,
+		expect:         f.cfg.Expect,
+		awaitsFirstPod: f.cfg.AwaitsFirstPod,
+		listens:        f.cfg.Expect == 1 || f.cfg.Controller,
+		newClusterID:   NewClusterID,
 	}
 
 	identity, err := f.identity()

@@ -178,6 +178,21 @@ func TestBrokers_one_becomes_three_by_an_upgrade(t *testing.T) {
 	all[1].exec("consume orders --from-beginning --max-messages 1 --timeout-ms 5000 --broker "+all[1].Addr, "first")
 }
 
+// kubectl scale changes the number of pods, and nothing that they are started with.
+func TestBrokers_pods_added_by_kubectl_scale_wait_for_the_first(t *testing.T) {
+	one, all := render(t), pods(t)
+	all[1].begin(one, 1)
+	testkit.Eventually(t, patience, func() error {
+		if out, _ := all[1].Command(t, "status"); !strings.Contains(out, "waiting to join the cluster of pod 0") {
+			return fmt.Errorf("status of pod 1 without pod 0: got %q, want that it waits for pod 0", out)
+		}
+		return nil
+	})
+	all[0].begin(one, 0)
+	all[2].begin(one, 2)
+	all[1].exec("cluster status", " 0 active", " 1 active", " 2 active")
+}
+
 func TestBrokers_three_with_TLS_users_and_the_registry(t *testing.T) {
 	const password = `it's "$(odd)": #1`
 	values := t.TempDir() + "/values.yaml"

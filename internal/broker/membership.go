@@ -122,14 +122,15 @@ func (s *state) startMembership(ctx context.Context) error {
 func (s *state) formationConfig() formation.Config {
 	m, cfg := s.membership, s.broker.cfg
 	return formation.Config{
-		FS:          s.metadataFS,
-		MetadataDir: s.metadataDir,
-		DataDirs:    s.dirs,
-		NodeID:      cfg.NodeID,
-		ClusterID:   cfg.ClusterID,
-		Expect:      m.cfg.BootstrapExpect,
-		Controller:  cfg.Static.ControllerOnly(),
-		Logger:      m.log,
+		FS:             s.metadataFS,
+		MetadataDir:    s.metadataDir,
+		DataDirs:       s.dirs,
+		NodeID:         cfg.NodeID,
+		ClusterID:      cfg.ClusterID,
+		Expect:         m.cfg.BootstrapExpect,
+		AwaitsFirstPod: m.cfg.AwaitsFirstPod,
+		Controller:     cfg.Static.ControllerOnly(),
+		Logger:         m.log,
 		// m.peers doesn't exist yet: it needs the directory ID, which formation reads.
 		Call: func(ctx context.Context, address string, request []byte) ([]byte, error) {
 			return m.peers.CallAddress(ctx, address, request)

@@ -21,6 +21,7 @@ const (
 	ownClusterKey       = "cluster-key"
 	ownClusterKeyFile   = "cluster-key-file"
 	ownBootstrapExpect  = "bootstrap-expect"
+	ownPodIndex         = "pod-index"
 	ownInternalCert     = "internal-cert"
 	ownInternalCertKey  = "internal-cert-key"
 	ownInternalCA       = "internal-ca"
@@ -49,6 +50,9 @@ var clusterSettings = []ownSetting{
 	{name: ownBootstrapExpect, argument: "N",
 		doc: "Number of brokers that must discover each other to bootstrap a new cluster. Without this flag, a broker with " +
 			"no data waits until it can join an existing cluster."},
+	{name: ownPodIndex, argument: "N",
+		doc: "Index of this broker's pod in its StatefulSet, which the Helm chart sets. With --bootstrap-expect 1, only " +
+			"pod 0 bootstraps a cluster, and the other pods wait until they can join it."},
 	{name: ownInternalCert, argument: "FILE",
 		doc: "PEM certificate for the --internal listener. By default, a certificate is derived from the cluster key."},
 	{name: ownInternalCertKey, argument: "FILE", doc: "PEM private key of --internal-cert."},
@@ -125,6 +129,8 @@ type Cluster struct {
 	BrokerNames []string
 	// BootstrapExpect is the number of new nodes that bootstrap a cluster together, or 0 if this node only joins one.
 	BootstrapExpect int
+	// AwaitsFirstPod is true if BootstrapExpect is 0 only because this node isn't the first pod of its StatefulSet.
+	AwaitsFirstPod bool
 	// AssignNodeID is true if no node ID is configured, so the cluster assigns one.
 	AssignNodeID bool
 	// AutoRebalance enables a partition rebalance whenever a broker joins. The rebalance is throttled to
@@ -178,18 +184,38 @@ func (b *builder) clusterOf() (*Cluster, error) {
 	if c.Join, err = b.own[ownJoin].joinNames(); err != nil {
 		return nil, err
 	}
-	if v, given := b.own[ownBootstrapExpect]; given {
-		n, err := strconv.Atoi(strings.TrimSpace(v.joined()))
-		if err != nil || n < 1 || n > MaxBootstrapExpect {
-			return nil, v.problem(ownBootstrapExpect, "%q must be a number of brokers from 1 to %d", v.joined(),
-				MaxBootstrapExpect)
-		}
-		c.BootstrapExpect = n
+	if err := b.bootstrapExpect(c); err != nil {
+		return nil, err
 	}
 	if err := b.commonClusterSettings(c); err != nil {
 		return nil, err
 	}
 	return c, b.checkKeyless(c)
+}
+
+// bootstrapExpect reads --bootstrap-expect and --pod-index.
+func (b *builder) bootstrapExpect(c *Cluster) error {
+	if v, given := b.own[ownBootstrapExpect]; given {
+		n, err := strconv.Atoi(strings.TrimSpace(v.joined()))
+		if err != nil || n < 1 || n > MaxBootstrapExpect {
+			return v.problem(ownBootstrapExpect, "%q must be a number of brokers from 1 to %d", v.joined(), MaxBootstrapExpect)
+		}
+		c.BootstrapExpect = n
+	}
+
+	v := b.own[ownPodIndex]
+	if v.joined() == "" {
+		return nil
+	}
+	index, err := strconv.Atoi(strings.TrimSpace(v.joined()))
+	if err != nil || index < 0 {
+		return v.problem(ownPodIndex, "%q must be a number from 0", v.joined())
+	}
+	// kubectl scale gives new pods the settings of the only broker. While it is down, each could form its own cluster.
+	if index > 0 && c.BootstrapExpect == 1 {
+		c.BootstrapExpect, c.AwaitsFirstPod = 0, true
+	}
+	return nil
 }
 
 // commonClusterSettings reads the settings that don't depend on how the node finds the others.

@@ -67,6 +67,20 @@ func TestCluster_settings_are_read_from_flags_variables_and_files(t *testing.T) 
 	}
 }
 
+func TestCluster_only_the_first_pod_bootstraps_a_cluster_of_one(t *testing.T) {
+	for _, tc := range []struct {
+		podIndex, bootstrapExpect string
+		want                      int
+	}{{"", "1", 1}, {"0", "1", 1}, {"1", "1", 0}, {"2", "1", 0}, {"0", "3", 3}, {"2", "3", 3}} {
+		// The node ID differs from the index, as it does if a release overrides it.
+		c := mustLoad(t, given{env: map[string]string{"KBROKER_CLUSTER_KEY": clusterKey, "KBROKER_NODE_ID": "7",
+			"KBROKER_POD_INDEX": tc.podIndex, "KBROKER_BOOTSTRAP_EXPECT": tc.bootstrapExpect}}).Cluster
+		what := fmt.Sprintf(" of pod %q with --bootstrap-expect %s", tc.podIndex, tc.bootstrapExpect)
+		expect.Equal(t, "BootstrapExpect"+what, c.BootstrapExpect, tc.want)
+		expect.Equal(t, "AwaitsFirstPod"+what, c.AwaitsFirstPod, tc.want == 0)
+	}
+}
+
 func TestCluster_rejects_invalid_settings(t *testing.T) {
 	short := filepath.Join(t.TempDir(), "short")
 	testkit.Check(t, os.WriteFile(short, []byte("too-short\n"), 0o600))
@@ -93,6 +107,8 @@ func TestCluster_rejects_invalid_settings(t *testing.T) {
 			[]string{"--bootstrap-expect", "1 to 9"}},
 		{"too many to expect", []string{"--bootstrap-expect=10", "--cluster-key=" + clusterKey},
 			[]string{"--bootstrap-expect"}},
+		{"a pod's name as its index", []string{"--join=a", "--pod-index=kbroker-1"}, []string{"--pod-index", "kbroker-1"}},
+		{"a negative pod index", []string{"--join=a", "--pod-index=-1"}, []string{"--pod-index", "from 0"}},
 		{"one port for both", []string{"--gossip=127.0.0.1:1", "--internal=127.0.0.1:1"},
 			[]string{"--internal", "another port"}},
 		{"a name without a host", []string{"--join=:7946", "--cluster-key=" + clusterKey}, []string{"--join", "HOST:PORT"}},

@@ -66,6 +66,8 @@ spec:
             - {name: KBROKER_JOIN, value: "{{ include "kbroker.host" . }}:7946"}
             - name: KBROKER_BOOTSTRAP_EXPECT # not in the pod template, so that scaling restarts no pod
               valueFrom: {configMapKeyRef: {name: {{ $name }}, key: bootstrap-expect}}
+            - name: KBROKER_POD_INDEX # after kubectl scale from one broker, the new pods only join
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
             - {name: KBROKER_PROFILE, value: production} # dev would let other pods reset the broker over HTTP
             {{- if $domain }}
             {{- $protocol := print (ternary "SASL_" "" (ne $users "")) (ternary "SSL" "PLAINTEXT" .Values.tls.enabled) }}
