@@ -283,7 +283,10 @@ func (n *Node) newLifecycle() *brokerLifecycle {
 		register: func(ctx context.Context, reregister bool) (int64, error) {
 			return n.register(ctx, incarnation, reregister)
 		},
-		heartbeat:       n.heartbeat,
+		heartbeat: func(ctx context.Context, h quorum.Heartbeat) (quorum.HeartbeatResponse, error) {
+			h.DelaysLeadership = n.LeadershipDelay() > 0
+			return n.heartbeat(ctx, h)
+		},
 		controllerMoves: n.leaderChanged.Wait,
 		leaseChanged:    n.leaseChanged,
 	}

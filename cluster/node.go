@@ -85,6 +85,8 @@ type Config struct {
 	JoinedExisting bool
 	// VotePolicy says whether votes move so that the quorum survives a controlled shutdown.
 	VotePolicy quorum.VotePolicy
+	// LeadershipDelay is the length of quorum.LeadershipDelay; 0 disables it.
+	LeadershipDelay time.Duration
 	// Discovered, if set, returns the other nodes of the cluster that gossip knows.
 	Discovered func() []int32
 	// Internal is the address at which other nodes reach this one, HOST:PORT.
@@ -137,6 +139,8 @@ type Node struct {
 	// registered is closed when this broker is registered. Logs that are missing from the disk are re-created only after
 	// that.
 	registered chan struct{}
+	// storedIndex is the last index that the metadata log had when it was opened.
+	storedIndex atomic.Int64
 	// controllerOnly is set for a dedicated controller.
 	controllerOnly bool
 

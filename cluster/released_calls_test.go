@@ -224,6 +224,7 @@ func releasedRequests() []releasedCall {
 		{"heartbeat-reports", callHeartbeat, quorum.Heartbeat{BrokerID: 2, ReportsLogs: true}, quorum.HeartbeatResponse{}},
 		{"heartbeat-votes", callHeartbeat, quorum.Heartbeat{BrokerID: 2, VotePolicy: quorum.VotesToAnyBroker},
 			quorum.HeartbeatResponse{}},
+		{"heartbeat-delay", callHeartbeat, quorum.Heartbeat{BrokerID: 2, DelaysLeadership: true}, quorum.HeartbeatResponse{}},
 		{"heartbeat-stale", callHeartbeat, quorum.Heartbeat{BrokerID: 2, BrokerEpoch: 30, HeardMillis: -1},
 			quorum.HeartbeatResponse{Status: quorum.HeartbeatStaleEpoch}},
 		{"join", callJoin, JoinRequest{NodeID: 4, Directory: someID(6), Internal: "broker-4:7946", New: true},

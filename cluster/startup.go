@@ -84,6 +84,7 @@ func (n *Node) startStandalone(ctx context.Context, m *quorum.Member, fatal chan
 // startInCluster starts a node's part in the quorum. The rest of the startup continues in the background, because the
 // node can catch up and register only while the loop runs.
 func (n *Node) startInCluster(ctx context.Context, m *quorum.Member, fatal chan<- error) error {
+	n.storedIndex.Store(m.Quorum().LogEndOffset)
 	if err := m.StartInCluster(ctx); err != nil {
 		return err
 	}

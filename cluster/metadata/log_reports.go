@@ -54,6 +54,8 @@ type Observations struct {
 	Absent []int32
 	// Older are the brokers that run a version which doesn't report its logs.
 	Older []int32
+	// Delayed are the restarted brokers to which BalanceLeaders doesn't return leadership yet.
+	Delayed []int32
 
 	reports map[int32]*brokerReports
 }
@@ -94,6 +96,10 @@ func (o *Observations) Record(img *Image, op ReportLogs) {
 
 func (o *Observations) absent(broker int32) bool {
 	return o != nil && slices.Contains(o.Absent, broker)
+}
+
+func (o *Observations) delayed(broker int32) bool {
+	return o != nil && slices.Contains(o.Delayed, broker)
 }
 
 // older reports whether a broker sends no reports, so that an election must not wait for one.

@@ -117,7 +117,8 @@ func (e *elections) electLeader(t *TopicInfo, partition int32, kind ElectionType
 const maxElectionsAtATime = 1000
 
 // BalanceLeaders moves leadership back to the preferred replicas if those are in sync, and elects leaders for
-// partitions without one, where possible (auto.leader.rebalance.enable). Its result is a leaderBalance.
+// partitions without one, where possible (auto.leader.rebalance.enable). It takes no partition from its leader for a
+// broker in Observations.Delayed. Its result is a leaderBalance.
 type BalanceLeaders struct{}
 
 // leaderBalance is the result of BalanceLeaders.
@@ -143,6 +144,8 @@ func (op BalanceLeaders) Decide(img *Image, env Env) (Decision, error) {
 		how := electPreferred
 		if leaderless(p) {
 			how = electAny // which may be an unclean election, if the topic allows that
+		} else if env.Observed.delayed(p.Replicas[0]) {
+			continue
 		}
 		next, changed := e.resolve(t, n, *p, how, noRestarts())
 		if changed && next.Leader != p.Leader && next.Leader != noBroker {

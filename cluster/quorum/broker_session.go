@@ -23,9 +23,10 @@ type brokerSession struct {
 	ready   bool
 	// heard is set once the broker has sent a heartbeat to this controller in this epoch.
 	heard bool
-	// reportsLogs and votePolicy are those of its last heartbeat.
-	reportsLogs bool
-	votePolicy  VotePolicy
+	// reportsLogs, votePolicy and delaysLeadership are those of its last heartbeat.
+	reportsLogs      bool
+	votePolicy       VotePolicy
+	delaysLeadership bool
 
 	lost   bool // set if the broker's process is reported to have exited
 	lostAt int64
@@ -68,6 +69,7 @@ func (b *brokerSession) recordHeartbeat(at int64, h Heartbeat) {
 	b.wantDrain = h.WantDrain
 	b.reportsLogs = h.ReportsLogs
 	b.votePolicy = h.VotePolicy
+	b.delaysLeadership = h.DelaysLeadership
 
 	if h.Stalled {
 		if !b.stalled {

@@ -22,6 +22,8 @@ type Heartbeat struct {
 	ReportsLogs bool `json:"ReportsLogs,omitempty"`
 	// VotePolicy says whether votes may move when brokers stop. Older brokers omit it, and older controllers ignore it.
 	VotePolicy VotePolicy `json:"VotePolicy,omitempty"`
+	// DelaysLeadership is set while the broker's LeadershipDelay applies. Older controllers ignore it.
+	DelaysLeadership bool `json:"DelaysLeadership,omitempty"`
 }
 
 // HeartbeatStatus is the outcome of a heartbeat.

@@ -58,7 +58,7 @@ func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 		return false
 	}
 
-	ready, waiting := misplacedLeaders(img)
+	ready, waiting := misplacedLeaders(img, s.observed.Delayed)
 	if ready == 0 && waiting == 0 {
 		l.pending = false
 		return false
@@ -92,12 +92,13 @@ func exponentialBackoff(millis int64, times int, most int64) int64 {
 }
 
 // misplacedLeaders counts the partitions that aren't led by their preferred replica although its broker is active.
-// ready counts those where that replica is in sync, and waiting counts the others.
-func misplacedLeaders(img *metadata.Image) (ready, waiting int) {
+// ready counts those where that replica is in sync, and waiting counts the others. Neither includes the partitions that
+// prefer one of the delayed brokers.
+func misplacedLeaders(img *metadata.Image, delayed []int32) (ready, waiting int) {
 	for t := range img.Topics() {
 		for _, p := range t.Partitions {
 			preferred := p.Replicas[0]
-			if p.Leader < 0 || p.Leader == preferred {
+			if p.Leader < 0 || p.Leader == preferred || slices.Contains(delayed, preferred) {
 				continue
 			}
 			b := img.Broker(preferred)

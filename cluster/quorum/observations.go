@@ -11,7 +11,7 @@ import (
 // A broker is absent if it is about to be fenced. After the whole cluster was down, a broker is also absent until its
 // first heartbeat: the metadata then still shows the processes from before.
 func (s *supervisor) observe(img *metadata.Image) {
-	var absent, older []int32
+	var absent, older, delayed []int32
 	for _, info := range img.Brokers() {
 		b := s.brokers[info.ID]
 		mayBeFromBeforeOutage := s.cfg.Cold && !b.heard
@@ -21,12 +21,16 @@ func (s *supervisor) observe(img *metadata.Image) {
 		if b.heard && !b.reportsLogs {
 			older = append(older, info.ID)
 		}
+		if b.delaysLeadership {
+			delayed = append(delayed, info.ID)
+		}
 	}
 
 	if !slices.Equal(absent, s.observed.Absent) || !slices.Equal(older, s.observed.Older) {
 		s.electionsDue = true
 	}
 	s.observed.Absent, s.observed.Older = absent, older
+	s.observed.Delayed = delayed
 }
 
 // needsElections reports whether a change of the brokers may allow a partition without a leader to get one.

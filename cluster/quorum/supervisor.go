@@ -315,6 +315,9 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 		response.LeaseMillis = max(s.cfg.SessionMillis-s.quorumAge(now), 0)
 	}
 
+	if b.delaysLeadership && !h.DelaysLeadership {
+		s.balance.onBrokerReturned(s.at)
+	}
 	b.recordHeartbeat(s.at, h)
 	response.MayStop = h.WantDrain && s.mayStop(img, info, b)
 	b.mayStop = b.mayStop || response.MayStop

@@ -50,6 +50,7 @@ type supervisedBroker struct {
 	beatAt      int64
 	drain, full bool
 	stalled     bool
+	delays      bool
 	mayStop     bool
 	heardAt     int64 // 0: never
 	status      HeartbeatStatus
@@ -80,7 +81,11 @@ func (s *supervised) apply(records []metadata.Record) {
 }
 
 func (s *supervised) do(op metadata.Operation) {
-	d, err := op.Decide(s.img, s.env)
+	env := s.env
+	if s.sup != nil && len(s.sup.observed.Delayed) > 0 {
+		env.Observed = &metadata.Observations{Delayed: s.sup.observed.Delayed}
+	}
+	d, err := op.Decide(s.img, env)
 	if _, grow := op.(metadata.GrowInternalTopics); !grow || len(d.Records) > 0 { // nothing to print
 		s.say("%s", describeOperation(op))
 	}
@@ -107,6 +112,8 @@ func describeOperation(op metadata.Operation) string {
 		return fmt.Sprintf("register %d", op.Broker.ID)
 	case metadata.BalanceLeaders:
 		return "balance leaders"
+	case metadata.ElectLeaders:
+		return "requested election"
 	case metadata.GrowInternalTopics:
 		return "grow internal topics"
 	default:
@@ -185,7 +192,7 @@ func (s *supervised) beat(b *supervisedBroker) {
 		return
 	}
 	h := Heartbeat{BrokerID: b.id, BrokerEpoch: info.Epoch, Applied: s.img.Index, Ready: true, WantDrain: b.drain,
-		Full: b.full, Stalled: b.stalled, HeardMillis: -1}
+		Full: b.full, Stalled: b.stalled, DelaysLeadership: b.delays, HeardMillis: -1}
 	if applied, lags := s.lags[b.id]; lags {
 		h.Applied = applied
 	}
@@ -348,6 +355,12 @@ func (s *supervised) command(line string) []string {
 		each(func(_ int32, b *supervisedBroker) { b.stalled = true })
 	case "recovers":
 		each(func(_ int32, b *supervisedBroker) { b.stalled = false })
+	case "delays": // these brokers report their leadership delay
+		each(func(_ int32, b *supervisedBroker) { b.delays = true })
+	case "delay-ends":
+		each(func(_ int32, b *supervisedBroker) { b.delays = false })
+	case "elect": // an operator requests a preferred leader election
+		s.do(metadata.ElectLeaders{Type: metadata.PreferredElection})
 	case "beats": // these brokers send a heartbeat now
 		each(func(_ int32, b *supervisedBroker) { s.beat(b) })
 	case "room":

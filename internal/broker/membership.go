@@ -257,6 +257,7 @@ func (m *membership) configure(s *state, c *cluster.Config) {
 	c.Voters = m.formed.Voters
 	c.JoinedExisting = m.formed.JoinedExisting()
 	c.VotePolicy = s.broker.options.meeting.votePolicy()
+	c.LeadershipDelay = m.cfg.LeadershipDelay
 	c.Discovered = m.discovered
 	c.Endpoints = listen.RegisteredEndpoints(s.broker.cfg.Listeners, m.host, s.broker.boundPort)
 	if !c.Static.ControllerOnly() {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/kbroker/kbroker/internal/base/text"
 )
@@ -28,6 +29,7 @@ const (
 	ownInternalNames    = "internal-names"
 	ownInsecureCluster  = "insecure-cluster"
 	ownAutoRebalance    = "auto-rebalance"
+	ownLeadershipDelay  = "leadership-delay"
 )
 
 // clusterSettings lists the settings for clusters, in the order of the usage text.
@@ -68,6 +70,10 @@ var clusterSettings = []ownSetting{
 	{name: ownAutoRebalance, argument: "off|on|SIZE", fallback: "off",
 		doc: "Rebalance partitions whenever a broker joins the cluster. With on, replication is throttled to 50MiB per " +
 			"second per broker. To use another throttle, pass a SIZE instead of on. Set this flag on all brokers."},
+	{name: ownLeadershipDelay, argument: "DURATION", fallback: "0s",
+		doc: "For this long after a restart, leave this broker's partitions to their current leaders, and fail /caught-up. " +
+			"Use it if a restart changes the broker's IP address, which Java clients cache for 30s. It applies only while " +
+			"brokers that kept running lead those partitions. It doesn't delay /ready, a failover or a requested election."},
 }
 
 const (
@@ -87,6 +93,8 @@ const (
 	maxAdvertisedHost = 128
 	// maxCertificateName is the maximum length of a host name.
 	maxCertificateName = 253
+	// maxLeadershipDelay bounds --leadership-delay, for which a rolling restart waits at each broker.
+	maxLeadershipDelay = time.Hour
 )
 
 // Secret is a string that is never displayed. If it is printed, logged or marshalled, a placeholder appears instead.
@@ -137,6 +145,8 @@ type Cluster struct {
 	// AutoRebalanceThrottle bytes per second per broker.
 	AutoRebalance         bool
 	AutoRebalanceThrottle int64
+	// LeadershipDelay is how long after a restart other brokers keep leading this one's partitions; 0 for no delay.
+	LeadershipDelay time.Duration
 }
 
 // clusterOf reads the settings for clusters. It returns nil if none of them makes the node part of a cluster.
@@ -232,7 +242,21 @@ func (b *builder) commonClusterSettings(c *Cluster) (err error) {
 	if err := b.autoRebalance(c); err != nil {
 		return err
 	}
+	if c.LeadershipDelay, err = b.own[ownLeadershipDelay].leadershipDelay(); err != nil {
+		return err
+	}
 	return b.certificates(c)
+}
+
+func (v ownValue) leadershipDelay() (time.Duration, error) {
+	delay, err := text.ParseDuration(v.joined())
+	if err != nil {
+		return 0, v.problem(ownLeadershipDelay, "%v", err)
+	}
+	if delay < 0 || delay > maxLeadershipDelay {
+		return 0, v.problem(ownLeadershipDelay, "%q must be from 0s to %s", v.joined(), maxLeadershipDelay)
+	}
+	return delay, nil
 }
 
 // autoRebalance reads --auto-rebalance.

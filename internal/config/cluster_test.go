@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -48,6 +49,8 @@ func TestCluster_settings_are_read_from_flags_variables_and_files(t *testing.T) 
 			-1},
 		{"insecure as a flag without a value", given{args: []string{"--gossip=0.0.0.0:1", "--insecure-cluster"}},
 			Cluster{Gossip: "0.0.0.0:1", Internal: ":9093", AssignNodeID: true}, -1},
+		{"a leadership delay", given{args: []string{"--gossip=0.0.0.0:1", "--insecure-cluster", "--leadership-delay=1h"}},
+			Cluster{Gossip: "0.0.0.0:1", Internal: ":9093", AssignNodeID: true, LeadershipDelay: time.Hour}, -1},
 		{"certificates", given{args: []string{"--gossip=127.0.0.1:1", "--internal-cert=c", "--internal-cert-key=k",
 			"--internal-ca=a"}},
 			Cluster{Gossip: "127.0.0.1:1", Internal: ":9093", CertFile: "c", KeyFile: "k", CAFile: "a", AssignNodeID: true}, -1},
@@ -109,6 +112,9 @@ func TestCluster_rejects_invalid_settings(t *testing.T) {
 			[]string{"--bootstrap-expect"}},
 		{"a pod's name as its index", []string{"--join=a", "--pod-index=kbroker-1"}, []string{"--pod-index", "kbroker-1"}},
 		{"a negative pod index", []string{"--join=a", "--pod-index=-1"}, []string{"--pod-index", "from 0"}},
+		{"a delay without a unit", []string{"--join=a", "--leadership-delay=35"}, []string{"--leadership-delay", "a unit"}},
+		{"a negative delay", []string{"--join=a", "--leadership-delay=-1s"}, []string{"--leadership-delay", "from 0s"}},
+		{"too long a delay", []string{"--join=a", "--leadership-delay=61m"}, []string{"--leadership-delay", "to 1h"}},
 		{"one port for both", []string{"--gossip=127.0.0.1:1", "--internal=127.0.0.1:1"},
 			[]string{"--internal", "another port"}},
 		{"a name without a host", []string{"--join=:7946", "--cluster-key=" + clusterKey}, []string{"--join", "HOST:PORT"}},

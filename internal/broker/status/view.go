@@ -2,6 +2,7 @@ package status
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -114,6 +115,11 @@ func (v *View) Behind() string {
 	reason := statusBuilder{img: n.Image(), quorum: n.Quorum(), self: n.NodeID()}.behind()
 	if damaged := n.Scrubber().Repairing(); reason == "" && damaged > 0 {
 		return "repairing " + text.Counted(damaged, "partition")
+	}
+	if delay := n.LeadershipDelay(); reason == "" && delay > 0 {
+		seconds := int(math.Ceil(delay.Seconds()))
+		return "clients may still have this broker's previous address; --leadership-delay ends in " +
+			text.Counted(seconds, "second")
 	}
 	return reason
 }

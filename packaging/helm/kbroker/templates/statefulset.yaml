@@ -11,7 +11,8 @@ spec:
   serviceName: {{ $name }}
   replicas: {{ if (.Values.restore).enabled }}0{{ else }}{{ .Values.replicas }}{{ end }}
   podManagementPolicy: Parallel # no pod is ready until all have started
-  minReadySeconds: 5 # clients reconnect to a broker before the next one stops
+  # Java clients cache a pod's previous address for 30 s. They must reach that broker before the next one stops.
+  minReadySeconds: {{ ternary 35 5 (gt (int .Values.replicas) 1) }}
   selector:
     matchLabels: {{- include "kbroker.selector" . | nindent 6 }}
   template:
@@ -68,6 +69,12 @@ spec:
               valueFrom: {configMapKeyRef: {name: {{ $name }}, key: bootstrap-expect}}
             - name: KBROKER_POD_INDEX # after kubectl scale from one broker, the new pods only join
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            {{- /* Server-side apply rejects a variable that is listed twice. */}}
+            {{- $ownDelay := false }}
+            {{- range .Values.env }}{{ $ownDelay = or $ownDelay (eq .name "KBROKER_LEADERSHIP_DELAY") }}{{ end }}
+            {{- if not $ownDelay }}
+            - {name: KBROKER_LEADERSHIP_DELAY, value: 35s} # as minReadySeconds, but also for evictions
+            {{- end }}
             - {name: KBROKER_PROFILE, value: production} # dev would let other pods reset the broker over HTTP
             {{- if $domain }}
             {{- $protocol := print (ternary "SASL_" "" (ne $users "")) (ternary "SSL" "PLAINTEXT" .Values.tls.enabled) }}
