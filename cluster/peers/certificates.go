@@ -134,6 +134,7 @@ func (p *Peers) watchCertificates() {
 		}
 		files = changed
 		next, err := newCredentials(p.cfg)
+		p.reloadError.Store(&err)
 		if err != nil {
 			p.log.Warn("cannot load the changed inter-broker certificates; keeping the old ones", "error", err)
 			continue
@@ -142,6 +143,14 @@ func (p *Peers) watchCertificates() {
 		warned = time.Time{}
 		p.log.Info("reloaded inter-broker certificates", "expires", p.creds.Load().own.NotAfter.UTC())
 	}
+}
+
+// ReloadError returns why the changed certificate files were rejected, or nil if the latest files are in use.
+func (p *Peers) ReloadError() error {
+	if err := p.reloadError.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 func certificateFiles(cfg Config) map[string]os.FileInfo {

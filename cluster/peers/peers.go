@@ -99,21 +99,22 @@ var (
 
 // Peers connects this node to the other nodes of the cluster.
 type Peers struct {
-	cfg        Config
-	log        *slog.Logger
-	creds      atomic.Pointer[credentials] // replaced when the certificate files change
-	instance   uint64
-	start      time.Time
-	ctx        context.Context
-	stop       context.CancelFunc
-	handler    atomic.Pointer[Handler]
-	kafka      *kafkaListener
-	rejections rejectionLog
-	writers    sync.Pool // pool of *bufio.Writer
-	readers    sync.Pool // pool of *bufio.Reader
-	work       sync.WaitGroup
-	sweepOnce  sync.Once
-	connCount  atomic.Uint64 // number of connections created so far
+	cfg         Config
+	log         *slog.Logger
+	creds       atomic.Pointer[credentials] // replaced when the certificate files change
+	reloadError atomic.Pointer[error]       // the outcome of the latest reload of those files; nil before the first
+	instance    uint64
+	start       time.Time
+	ctx         context.Context
+	stop        context.CancelFunc
+	handler     atomic.Pointer[Handler]
+	kafka       *kafkaListener
+	rejections  rejectionLog
+	writers     sync.Pool // pool of *bufio.Writer
+	readers     sync.Pool // pool of *bufio.Reader
+	work        sync.WaitGroup
+	sweepOnce   sync.Once
+	connCount   atomic.Uint64 // number of connections created so far
 
 	mu         sync.Mutex
 	closed     bool

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -92,6 +93,7 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 	var self httpapi.BrokerStatus
 	known := code == http.StatusOK && json.Unmarshal(body, &self) == nil && !self.Started.IsZero()
 	self.InferKinds()
+	r.addRejectedCertificates(self.RejectedCertificates)
 	if known && !self.Ready {
 		r.addBroker(self, "broker")
 		if self.Waiting == "" {
@@ -169,7 +171,7 @@ func (r *report) addCluster(s httpapi.ClusterStatus) {
 	}
 	r.fact("partitions", "%d, under-replicated %d, offline %d%s", s.Partitions.Total, s.Partitions.UnderReplicated,
 		s.Partitions.Offline, reassigning)
-	r.warnings = s.Warnings
+	r.warnings = append(r.warnings, s.Warnings...)
 	for _, problem := range httpapi.ExplainProblems(s.ProblemDetails) {
 		r.problem(problem.Cause, problem.Remedy)
 	}
@@ -215,6 +217,18 @@ func (r *report) addCertificates(s httpapi.BrokerStatus) {
 	}
 	first := slices.MinFunc(s.Certificates, func(a, b httpapi.Certificate) int { return a.Ends.Compare(b.Ends) })
 	r.fact("certificates", "valid until %s (%s)", first.Ends.UTC().Format(time.DateOnly), first.Listener)
+}
+
+// addRejectedCertificates adds one warning for each reason, because listeners often share their files.
+func (r *report) addRejectedCertificates(rejected []httpapi.RejectedCertificate) {
+	listeners := map[string][]string{} // by reason
+	for _, c := range rejected {
+		listeners[c.Reason] = append(listeners[c.Reason], c.Listener)
+	}
+	for _, reason := range slices.Sorted(maps.Keys(listeners)) {
+		r.warnings = append(r.warnings, fmt.Sprintf("the new certificate of listener %s was rejected, and the previous one "+
+			"is still in use: %s", strings.Join(listeners[reason], ", "), reason))
+	}
 }
 
 // print prints the report, and returns an error if there are problems. The report and the error's message together take

@@ -39,6 +39,12 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 			b.Certificates[0].Ends = now.AddDate(0, 0, 3)
 		},
 		"! the certificate of listener SSL has expired": func(b *broker, _ *cluster) { b.Certificates[0].Ends = now },
+		"warning      the new certificate of listener SSL, http was rejected, and the previous one is still in use: " +
+			"wrong key\n": func(b *broker, c *cluster) {
+			b.RejectedCertificates = []httpapi.RejectedCertificate{{Listener: "SSL", Reason: "wrong key"},
+				{Listener: "http", Reason: "wrong key"}}
+			c.Warnings = make([]string, 20)
+		},
 		"! the broker is not ready, there is no controller: start": func(b *broker, _ *cluster) {
 			b.Ready, b.Waiting = false, "there is no controller"
 		},

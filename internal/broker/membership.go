@@ -195,6 +195,7 @@ func (s *state) newPeers() error {
 	if err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
+	s.broker.view.SetPeers(m.peers)
 
 	// Each handler takes its own requests, and passes the others on: backups, the schema registry, the membership.
 	m.peers.SetHandler(backupCalls{registryCalls{m, s.broker.registry.service}, s.broker})

@@ -28,12 +28,21 @@ func (s statusSource) Live() *status.Live {
 		SASLServers: s.b.saslServers, Capacities: live.capacities, RemoteLogStarts: live.remoteLogStarts}
 }
 
+// hasKeys reports whether the TLS keys may be read. Until the broker is ready, startup may still replace them.
+func (s statusSource) hasKeys() bool { return s.b.ready.Load() && s.b.encryption != nil }
+
 func (s statusSource) Certificates() map[string]*x509.Certificate {
-	// Don't read the keys before the broker is ready, because startup may still replace them.
-	if !s.b.ready.Load() || s.b.encryption == nil {
+	if !s.hasKeys() {
 		return nil
 	}
 	return s.b.encryption.Certificates()
+}
+
+func (s statusSource) RejectedCertificates() map[string]string {
+	if !s.hasKeys() {
+		return nil
+	}
+	return s.b.encryption.RejectedCertificates()
 }
 
 // capacities returns the usage of the data directories and the disk budget, or of the memory budget.

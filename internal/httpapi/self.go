@@ -38,6 +38,8 @@ type BrokerStatus struct {
 	// Capacities lists the disks and budgets that limit how much data the broker can store.
 	Capacities   []Capacity    `json:"rooms"`
 	Certificates []Certificate `json:"certificates"`
+	// RejectedCertificates lists the listeners that still present their previous certificate. Older brokers omit it.
+	RejectedCertificates []RejectedCertificate `json:"rejectedCertificates,omitempty"`
 	// Warnings counts the warnings about settings.
 	Warnings int `json:"settingsWarnings"`
 	// Tier is nil without tiered storage.
@@ -68,6 +70,14 @@ type Certificate struct {
 	// Listener is a listener's name, "http", or "internal" for the inter-broker port.
 	Listener string    `json:"listener"`
 	Ends     time.Time `json:"ends"`
+}
+
+// RejectedCertificate says why a listener has rejected a renewed certificate.
+type RejectedCertificate struct {
+	// Listener is as in Certificate.
+	Listener string `json:"listener"`
+	// Reason has no path, because GET /status needs no authentication.
+	Reason string `json:"reason"`
 }
 
 // Settings is the response to GET /config.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,10 +26,19 @@ const (
 // connections are unaffected. An invalid configuration is rejected, and the current one stays in use.
 type Reloader struct {
 	current atomic.Pointer[tls.Config]
+	// rejection is nil unless the latest reload has failed. It is read without mu, which is held while files are read.
+	rejection atomic.Pointer[rejection]
 
 	mu       sync.Mutex
 	settings Settings
 	files    map[string]os.FileInfo // state of the key files just before they were last read
+}
+
+// rejection is why a reload has failed.
+type rejection struct {
+	reason string // without paths
+	// ofFiles is set if only the files had changed, and not the settings.
+	ofFiles bool
 }
 
 // NewReloader loads the keys that the settings specify. If there are none, all handshakes fail until Replace provides a
@@ -62,6 +72,14 @@ func (k *Reloader) Certificate() *x509.Certificate {
 	return nil
 }
 
+// Rejection returns why the latest reload has failed, without the paths of files. It returns "" if it hasn't failed.
+func (k *Reloader) Rejection() string {
+	if r := k.rejection.Load(); r != nil {
+		return r.reason
+	}
+	return ""
+}
+
 // Check returns the error that Replace would return for these settings, without applying them.
 func (k *Reloader) Check(s Settings) error {
 	_, err := k.next(s)
@@ -72,7 +90,11 @@ func (k *Reloader) Check(s Settings) error {
 func (k *Reloader) Replace(s Settings) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.replace(s, stat(s))
+	err := k.replace(s, stat(s))
+	if err != nil {
+		k.rejection.Store(&rejection{reason: WithoutPaths(err, paths(s)...)})
+	}
+	return err
 }
 
 // Refresh reloads the files if any of them has changed, and reports whether it found a change. After an error, the old
@@ -82,9 +104,16 @@ func (k *Reloader) Refresh() (changed bool, err error) {
 	defer k.mu.Unlock()
 	files := stat(k.settings)
 	if maps.EqualFunc(files, k.files, sameFile) {
+		if r := k.rejection.Load(); r != nil && r.ofFiles { // the files that are in use were put back
+			k.rejection.Store(nil)
+		}
 		return false, nil
 	}
-	return true, k.replace(k.settings, files)
+
+	if err = k.replace(k.settings, files); err != nil {
+		k.rejection.Store(&rejection{reason: WithoutPaths(err, paths(k.settings)...), ofFiles: true})
+	}
+	return true, err
 }
 
 func (k *Reloader) replace(s Settings, files map[string]os.FileInfo) error {
@@ -94,6 +123,7 @@ func (k *Reloader) replace(s Settings, files map[string]os.FileInfo) error {
 	}
 	k.settings, k.files = s, files
 	k.current.Store(cfg)
+	k.rejection.Store(nil)
 	return nil
 }
 
@@ -156,10 +186,22 @@ func altNames(c *x509.Certificate) (names []string) {
 	return names
 }
 
+// fileSettings are the settings that specify files.
+var fileSettings = []string{KeystoreLocation, TruststoreLocation, CertificateFile, KeyFile}
+
+// paths returns the paths of the files that the settings specify.
+func paths(s Settings) (all []string) {
+	for _, name := range fileSettings {
+		path, _, _ := strings.Cut(s(name), separator) // see Preloaded
+		all = append(all, path)
+	}
+	return all
+}
+
 // stat returns the file info of the files that the settings specify. Missing files have no entry.
 func stat(s Settings) map[string]os.FileInfo {
 	files := map[string]os.FileInfo{}
-	for _, name := range []string{KeystoreLocation, TruststoreLocation, CertificateFile, KeyFile} {
+	for _, name := range fileSettings {
 		if path := s(name); path != "" {
 			if info, err := os.Stat(path); err == nil {
 				files[path] = info

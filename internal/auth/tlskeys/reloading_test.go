@@ -1,12 +1,14 @@
 package tlskeys
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -66,6 +68,41 @@ func TestReloader_TLS_01_rejects_a_certificate_with_a_different_identity(t *test
 	if err := k.Replace(all); err != nil || k.Certificate().Subject.CommonName != "broker" {
 		t.Errorf("with both allowed: %v", err)
 	}
+}
+
+func TestReloader_Rejection_has_no_path_and_ends_when_the_previous_file_is_back(t *testing.T) {
+	settings, s := generateKeys(t, "localhost")
+	k, err := NewReloader(s)
+	testkit.Check(t, err)
+	key := settings[KeyFile]
+
+	testkit.Check(t, os.Rename(key, key+".old"))
+	_, _ = k.Refresh()
+	if got, want := k.Rejection(), "tls-key: [file] can't be read: "; !strings.HasPrefix(got, want) {
+		t.Errorf("Rejection without the key: got %q, want it to start with %q", got, want)
+	}
+
+	testkit.Check(t, os.Rename(key+".old", key))
+	_, _ = k.Refresh()
+	expect.Equal(t, "Rejection with the previous key", k.Rejection(), "")
+}
+
+func TestReloader_Rejection_of_new_settings_lasts_until_keys_are_loaded(t *testing.T) {
+	_, s := generateKeys(t, "localhost")
+	k, err := NewReloader(s)
+	testkit.Check(t, err)
+
+	_ = k.Replace(given(KeystoreLocation, "testdata/keytool.p12", KeystorePassword, "wrong"))
+	_, _ = k.Refresh()
+	expect.Equal(t, "Rejection", k.Rejection(), "ssl.keystore.password: wrong password for [file]")
+
+	testkit.Check(t, k.Replace(s))
+	expect.Equal(t, "Rejection after valid settings", k.Rejection(), "")
+}
+
+func TestWithoutPaths_hides_whole_paths_and_keeps_words(t *testing.T) {
+	got := WithoutPaths(errors.New("/tls/a.key has no key for /tls/a"), "/tls/a", "", "key", "/tls/a.key")
+	expect.Equal(t, "message", got, "[file] has no key for [file]")
 }
 
 func TestGenerate_keeps_its_certificate_until_it_expires_soon(t *testing.T) {

@@ -88,15 +88,31 @@ func FinishEncryption(
 	return e, e.checkAnyListenerUsable()
 }
 
-// Certificates returns the current certificate of each TLS listener that has one. The name "http" can't collide with
-// that of a listener, because those are upper case.
-func (e *Encryption) Certificates() map[string]*x509.Certificate {
+// reloadersWithHTTP returns the reloaders of the TLS listeners and of HTTP. The name "http" can't collide with that of a
+// listener, because those are upper case.
+func (e *Encryption) reloadersWithHTTP() map[string]*tlskeys.Reloader {
 	reloaders := maps.Clone(e.reloaders)
 	if e.http != nil {
 		reloaders["http"] = e.http
 	}
+	return reloaders
+}
+
+// RejectedCertificates returns why the latest reload has failed, for each listener where it has. No reason has a path.
+func (e *Encryption) RejectedCertificates() map[string]string {
+	reasons := map[string]string{}
+	for name, reloader := range e.reloadersWithHTTP() {
+		if reason := reloader.Rejection(); reason != "" {
+			reasons[name] = reason
+		}
+	}
+	return reasons
+}
+
+// Certificates returns the current certificate of each TLS listener that has one.
+func (e *Encryption) Certificates() map[string]*x509.Certificate {
 	all := map[string]*x509.Certificate{}
-	for name, reloader := range reloaders {
+	for name, reloader := range e.reloadersWithHTTP() {
 		if c := reloader.Certificate(); c != nil {
 			all[name] = c
 		}

@@ -12,6 +12,9 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
+// internalListener is the name under which the inter-broker port's certificate is reported.
+const internalListener = "internal"
+
 // self provides the broker's information for GET /status and GET /config.
 type self struct {
 	view    *View
@@ -24,7 +27,8 @@ func (v *View) Self() httpapi.Self { return self{view: v, started: time.Now()} }
 func (s self) Status() httpapi.BrokerStatus {
 	cfg := s.view.cfg.Load()
 	status := httpapi.BrokerStatus{Profile: string(cfg.Profile), Started: s.started, Now: time.Now(),
-		Listeners: []string{}, Capacities: []httpapi.Capacity{}, Warnings: len(cfg.Warnings)}
+		Listeners: []string{}, Capacities: []httpapi.Capacity{}, Warnings: len(cfg.Warnings),
+		RejectedCertificates: s.rejectedCertificates()}
 	for _, l := range cfg.Listeners {
 		for i, address := range l.Addresses {
 			if host, anyPort := strings.CutSuffix(address, ":0"); anyPort && i == 0 && s.view.source.Started() {
@@ -48,12 +52,27 @@ func (s self) Certificates() []httpapi.Certificate {
 	if c := s.view.cfg.Load().Cluster; c != nil && c.CertFile != "" {
 		// The error is ignored here, because the inter-broker listener logs a warning about an unreadable certificate.
 		if chain, err := tlskeys.Certificates("", c.CertFile); err == nil {
-			all = append(all, httpapi.Certificate{Listener: "internal", Ends: chain[0].NotAfter})
+			all = append(all, httpapi.Certificate{Listener: internalListener, Ends: chain[0].NotAfter})
 		}
 	}
 	certificates := s.view.source.Certificates()
 	for _, name := range slices.Sorted(maps.Keys(certificates)) {
 		all = append(all, httpapi.Certificate{Listener: name, Ends: certificates[name].NotAfter})
+	}
+	return all
+}
+
+func (s self) rejectedCertificates() (all []httpapi.RejectedCertificate) {
+	if p := s.view.peers.Load(); p != nil {
+		if err := p.ReloadError(); err != nil {
+			c := s.view.cfg.Load().Cluster
+			reason := tlskeys.WithoutPaths(err, c.CertFile, c.KeyFile, c.CAFile)
+			all = append(all, httpapi.RejectedCertificate{Listener: internalListener, Reason: reason})
+		}
+	}
+	reasons := s.view.source.RejectedCertificates()
+	for _, name := range slices.Sorted(maps.Keys(reasons)) {
+		all = append(all, httpapi.RejectedCertificate{Listener: name, Reason: reasons[name]})
 	}
 	return all
 }

@@ -30,6 +30,8 @@ type Source interface {
 	Advertised(listener string) string
 	// Certificates returns the certificates of the client and HTTP listeners by name, once the broker is ready.
 	Certificates() map[string]*x509.Certificate
+	// RejectedCertificates returns why those listeners have rejected a renewed certificate, by name and without paths.
+	RejectedCertificates() map[string]string
 }
 
 // Live holds the components of a broker that serves clients.

@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/formation"
 	"github.com/kbroker/kbroker/cluster/gossip"
+	"github.com/kbroker/kbroker/cluster/peers"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/text"
@@ -30,6 +31,8 @@ type View struct {
 	members atomic.Pointer[func() []gossip.Member]
 	// formation is nil for a standalone broker, and before the cluster bootstrap has started.
 	formation atomic.Pointer[formation.Formation]
+	// peers is nil for a standalone broker, and before the internal port has its keys.
+	peers atomic.Pointer[peers.Peers]
 	// separateClusters is nil unless the broker looks for others in ZooKeeper.
 	separateClusters func() string
 }
@@ -52,6 +55,9 @@ func (v *View) SetMembers(members func() []gossip.Member) { v.members.Store(&mem
 
 // SetFormation sets the cluster bootstrap, which determines this broker's cluster and node ID.
 func (v *View) SetFormation(f *formation.Formation) { v.formation.Store(f) }
+
+// SetPeers sets the connections to the other nodes.
+func (v *View) SetPeers(p *peers.Peers) { v.peers.Store(p) }
 
 // Waiting returns the cluster condition that keeps this broker from becoming ready, or the zero value.
 func (v *View) Waiting() httpapi.Problem {
