@@ -14,6 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -78,6 +79,8 @@ type release struct {
 	name     string
 	pod      podSpec
 	replicas int
+	// minReadySeconds is that of the StatefulSet.
+	minReadySeconds int
 	// backup and restores are the pods of the CronJob and of the Jobs.
 	backup   podSpec
 	restores []podSpec
@@ -99,9 +102,10 @@ func render(t *testing.T, args ...string) release {
 			Metadata struct{ Name string }
 			Data     map[string]string
 			Spec     struct {
-				Replicas int
-				Template struct{ Spec podSpec }
-				Job      struct {
+				Replicas        int
+				MinReadySeconds int `yaml:"minReadySeconds"`
+				Template        struct{ Spec podSpec }
+				Job             struct {
 					Spec struct{ Template struct{ Spec podSpec } }
 				} `yaml:"jobTemplate"`
 			}
@@ -114,6 +118,7 @@ func render(t *testing.T, args ...string) release {
 		switch d.Kind {
 		case "StatefulSet":
 			r.name, r.pod, r.replicas = d.Metadata.Name, d.Spec.Template.Spec, d.Spec.Replicas
+			r.minReadySeconds = d.Spec.MinReadySeconds
 		case "CronJob":
 			r.backup = d.Spec.Job.Spec.Template.Spec
 		case "Job":
@@ -180,6 +185,23 @@ func TestChart_renders_without_the_values_of_later_versions(t *testing.T) {
 	if path := r.pod.Containers[0].Readiness.Get.Path; path != "/caught-up" || r.replicas != 3 {
 		t.Errorf("%d replicas, readiness probe at %q", r.replicas, path)
 	}
+}
+
+func TestChart_waits_until_Java_clients_resolve_a_replaced_pod_again(t *testing.T) {
+	delays := func(r release) (values []string) {
+		for _, variable := range r.pod.Containers[0].Env {
+			if variable.Name == "KBROKER_LEADERSHIP_DELAY" {
+				values = append(values, variable.Value)
+			}
+		}
+		return values
+	}
+	three := render(t, "--set", "replicas=3")
+	expect.Equal(t, "minReadySeconds of a cluster", three.minReadySeconds, 35)
+	expect.Equal(t, "the chart's leadership delay", delays(three), []string{"35s"})
+
+	own := render(t, "--set", "env[0].name=KBROKER_LEADERSHIP_DELAY,env[0].value=65s")
+	expect.Equal(t, "leadership delays with one in env", delays(own), []string{"65s"})
 }
 
 func TestChart_has_the_alerts_that_are_tested(t *testing.T) {
