@@ -88,8 +88,8 @@ func FinishEncryption(
 	return e, e.checkAnyListenerUsable()
 }
 
-// reloadersWithHTTP returns the reloaders of the TLS listeners and of HTTP. The name "http" can't collide with that of a
-// listener, because those are upper case.
+// reloadersWithHTTP returns the reloaders of the TLS listeners and of HTTP. The name "http" can't collide with that of
+// a listener, because those are upper case.
 func (e *Encryption) reloadersWithHTTP() map[string]*tlskeys.Reloader {
 	reloaders := maps.Clone(e.reloaders)
 	if e.http != nil {
