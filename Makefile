@@ -60,7 +60,7 @@ test test-more: export RAPID_SEED ?= 1
 
 .DEFAULT_GOAL := help
 .PHONY: help run cluster cluster-down build test test-all test-more test-nightly test-portable test-first-run test-windows test-arm64 api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-tests kafka-versions ecosystem upgrade compare compose image-test chaos docs docker dist sdk clean
-.PHONY: $(NIGHTLY) api-older nightly-parts kcat packaging-test vulnerabilities release-check
+.PHONY: $(NIGHTLY) api-older nightly-parts kcat packaging-test kubernetes-test vulnerabilities release-check
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^##@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -279,6 +279,13 @@ packaging-test: ## the Helm chart and the manual's manifests against Kubernetes'
 	@packaging/helm/helm.sh version >/dev/null || [ -z "$$REQUIRE_PREREQUISITES" ]
 	$(GO) -C packaging/kubernetes test -count=1 ./...
 	$(GO) -C packaging/monitoring/generate test -count=1 ./...
+
+# Empty, so that the environment can't name a cluster: only make's command line can.
+KUBE_CONTEXT :=
+kubernetes-test: ## the procedures of docs/running/kubernetes.md under Java clients, in new namespaces of KUBE_CONTEXT, with IMAGE, RELEASED_IMAGE and JAVA_IMAGE; needs kubectl, Helm, Java and Maven
+	$(foreach name,KUBE_CONTEXT IMAGE RELEASED_IMAGE JAVA_IMAGE,$(if $($(name)),,$(error $(name) is not set; see go doc ./compat-tests/kubernetes)))
+	REQUIRE_PREREQUISITES=software $(GO) test -C compat-tests/kubernetes -v -parallel 4 -timeout 2h -run '$(value ONLY)' -context '$(KUBE_CONTEXT)' \
+	-image '$(IMAGE)' -released-image '$(RELEASED_IMAGE)' -released-commit $(LAST_RELEASE) -java-image '$(JAVA_IMAGE)'
 
 image-test: ## build both images, and start kbroker:kafka as Testcontainers, compose files and people start Kafka's images; needs a Docker engine
 	compat-tests/image.sh
