@@ -164,19 +164,27 @@ func (e *elections) superseded(log comparedLog, logs []comparedLog) bool {
 // contradictsLastEpoch reports whether l has records of an earlier epoch where the other log has those of its last one,
 // of which none is known to be committed.
 func (l comparedLog) contradictsLastEpoch(other comparedLog) bool {
-	epochStart := other.End - other.LastEpochLength
-	uncommitted := other.LastEpochLength > 0 && other.HighWatermark <= epochStart
+	uncommitted := other.HighWatermark <= other.End-other.LastEpochLength
+	return uncommitted && l.overlapsLastEpoch(other)
+}
+
+// overlapsLastEpoch is like contradictsLastEpoch, even if the other log's records were committed.
+func (l comparedLog) overlapsLastEpoch(other comparedLog) bool {
 	earlierEpoch := l.LastEpoch >= 0 && l.LastEpoch < other.LastEpoch
-	return uncommitted && earlierEpoch && l.End > epochStart
+	return other.LastEpochLength > 0 && earlierEpoch && l.End > other.End-other.LastEpochLength
 }
 
 // endsInAbandonedEpoch reports whether a log's last epoch must not count. Unlike in Raft, a leader commits the records
 // of earlier epochs without writing any. They can therefore be committed after a leader in between has written others
 // in their place, and has failed. That is assumed if the logs with the earlier records are more credible.
-func (*elections) endsInAbandonedEpoch(log comparedLog, logs []comparedLog) bool {
+func (e *elections) endsInAbandonedEpoch(log comparedLog, logs []comparedLog) bool {
+	// A later unclean election may have dropped even committed records of a replica that is out of sync.
+	mayBeDropped := !log.candidate && log.LastEpoch < e.img.UncleanEpoch(e.partition.id, e.partition.partition)
+
 	objections := 0
 	for _, l := range logs {
-		if !l.candidate || l.Conflict || !l.contradictsLastEpoch(log) {
+		contradicts := l.contradictsLastEpoch(log) || (mayBeDropped && l.overlapsLastEpoch(log))
+		if !l.candidate || l.Conflict || !contradicts {
 			continue
 		}
 		outranks := !log.candidate && !l.Damaged

@@ -79,6 +79,16 @@ func TestComparison_aReplicaThatWasOutOfSyncDoesNotWinByAnAbandonedEpoch(t *test
 	}
 }
 
+func TestComparison_does_not_undo_an_unclean_election(t *testing.T) {
+	for uncleanEpoch, leader := range map[string]int32{"4": 1, "3": 2} { // in epoch 3, broker 1 is an older copy
+		s := newReportingStage(t, "1,2 isr 1 leader 1 e4")
+		s.img, _ = mustApply(t, s.img, ConfigRecord{uncleanEpochsOf(testID(1)), "0", &uncleanEpoch})
+		s.restart(1, 2)
+		s.apply(s.reports(1, logOf(2, 9)), s.reports(2, logOf(3, 12).with(epochFrom(8)).with(committed)))
+		s.requireLeader("an unclean election in epoch "+uncleanEpoch, leader)
+	}
+}
+
 func TestComparison_anOlderCopyDoesNotWinByAnEpochThatALeaderHasAbandoned(t *testing.T) {
 	for name, c := range map[string]struct {
 		first, second LogReport
