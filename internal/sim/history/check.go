@@ -176,7 +176,13 @@ func (c *checker) lostAfterAck(w *Write) bool {
 }
 
 // markerLost reports whether a partition no longer shows how the transaction of a record has ended.
-func (c *checker) markerLost(w *Write) bool { return w.Dropped || c.h.MarkerLost[c.places[w.Value]] }
+// That includes the records that its producer has added after the loss.
+func (c *checker) markerLost(w *Write) bool {
+	isLost := func(other *Write) bool {
+		return other.Partition == w.Partition && c.h.MarkerLost[c.places[other.Value]]
+	}
+	return w.Dropped || isLost(w) || (w.Transaction != nil && slices.ContainsFunc(w.Transaction.Writes, isLost))
+}
 
 // durable checks that an acknowledged record is at the offset in its acknowledgement.
 func (c *checker) durable() {
