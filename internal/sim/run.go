@@ -348,7 +348,8 @@ func (w *world) settled() string {
 		left = w.Unsettled(b.groups, readGroup)
 	}
 	for _, tp := range w.read() {
-		left = cmp.Or(left, clients.Undone(b.groups, w.group(), b.parts[tp]))
+		_, highWatermark, _ := b.parts[tp].Offsets()
+		left = cmp.Or(left, clients.Undone(b.groups, w.group(), tp, highWatermark))
 	}
 	return left
 }

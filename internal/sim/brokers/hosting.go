@@ -172,11 +172,12 @@ func (l *life) applyChange(d metadata.Delta, img *metadata.Image) {
 // movesUncomparedReplica reports whether a change removes the broker's out-of-sync replica, after the only in-sync one
 // has restarted and was elected alone. Nobody knows whether its disk was rolled back, so the broker may keep a stray.
 func (l *life) movesUncomparedReplica(c metadata.PartitionChange) bool {
-	if c.Old == nil || slices.Contains(c.Old.ISR, l.n.id) {
+	uncompared := l.img.UncomparedEpochs(c.Topic.ID, c.Partition)
+	if c.Old == nil || uncompared == (metadata.UncomparedEpochs{}) {
 		return false
 	}
-	moved := slices.Contains(c.Old.Replicas, l.n.id) && !slices.Contains(c.New.Replicas, l.n.id)
-	return moved && l.img.UncomparedEpochs(c.Topic.ID, c.Partition) != metadata.UncomparedEpochs{}
+	inSyncSince := c.Old.LeaderEpoch >= uncompared.Before && slices.Contains(c.Old.ISR, l.n.id)
+	return !inSyncSince && slices.Contains(c.Old.Replicas, l.n.id) && !slices.Contains(c.New.Replicas, l.n.id)
 }
 
 // leavingLogs returns the stored logs that the current image doesn't assign to the broker.

@@ -211,7 +211,7 @@ func (w *world) settled() string {
 				}
 				_, highWatermark, lastStable := r.p.Offsets()
 				ends = append(ends, r.p.LogEndOffset(), highWatermark)
-				if !w.hasSkippedMarker(r) {
+				if !w.hasSkippedMarker(r) && !w.mayKeepCompactedTransaction(r) {
 					ends = append(ends, lastStable)
 				}
 			}
@@ -260,7 +260,10 @@ func (w *world) done() (left string) {
 		left = w.Unsettled(groups, readGroup)
 	}
 	for _, tp := range w.read() {
-		left = cmp.Or(left, clients.Undone(groups, group, w.serving(tp).replicas[tp].p))
+		if !w.Over { // afterwards the group has stopped, and timeouts can still add markers
+			_, w.groupGoal[tp], _ = w.serving(tp).replicas[tp].p.Offsets()
+		}
+		left = cmp.Or(left, clients.Undone(groups, group, tp, w.groupGoal[tp]))
 	}
 	return left
 }

@@ -105,6 +105,34 @@ func (w *world) isForfeited(tp storage.TopicPartition) bool {
 	return w.losses[tp] != nil && w.losses[tp].forfeited
 }
 
+// mayKeepCompactedTransaction reports whether a follower may have records of a transaction that the winner's log lacks
+// through compaction, while the election has dropped its marker. As in Kafka, it stays open on that follower.
+func (w *world) mayKeepCompactedTransaction(r *hostedReplica) bool {
+	_, follows := r.p.Following()
+	if !follows || !w.cfg.Compaction || !w.isForfeited(r.tp) {
+		return false
+	}
+	_, _, lastStable := r.p.Offsets()
+	return r.log().EpochOf(lastStable) < w.losses[r.tp].epoch
+}
+
+// excuseMisdirectedMarker excuses a producer's records in the new history, if its marker has gone to a leader that
+// doesn't know of the unclean election yet.
+func (w *world) excuseMisdirectedMarker(tp storage.TopicPartition, leaderEpoch int32, producer int64) {
+	loss := w.losses[tp]
+	if loss == nil || leaderEpoch >= loss.epoch {
+		return
+	}
+	for _, a := range w.appended {
+		if a.tp != tp || a.header.ProducerID != producer || a.leaderEpoch < loss.epoch {
+			continue
+		}
+		for _, r := range a.records {
+			w.History.MarkerLost[history.Place{Partition: tp.String(), Offset: r.offset}] = true
+		}
+	}
+}
+
 // inCurrentHistory reports whether a replica must agree with world.committed.
 func (l *life) inCurrentHistory(r *hostedReplica) bool {
 	loss := l.w.losses[r.tp]

@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/scrub"
+	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -96,7 +97,8 @@ func (l *life) scrubDamaged() {
 		whole = whole && r.verified && !awaitsRepair(r.log()) && r.log().StartVerified() &&
 			slices.Contains(info.ISR, l.n.id) && len(info.ISR) >= info.EffectiveMinISR(w.replication.MinISR)
 	}
-	if whole && !slices.ContainsFunc(l.sorted(), l.mayDiffer) && !l.Dead {
+	// The sync keeps a power failure from bringing back a damaged log that was removed instead of repaired.
+	if whole && !slices.ContainsFunc(l.sorted(), l.mayDiffer) && l.n.fs.SyncDir(dataDir) == nil && !l.Dead {
 		w.Note("-- node %d is repaired", l.n.id)
 		w.damaged, l.n.nearlyFull = nil, false
 	}
@@ -225,7 +227,8 @@ func (l *life) repair(r *hostedReplica) {
 	r.p.DamageChanged()
 	w.Note("node %d repairs %v of %v: %v; %v is left", l.n.id, asked, r.tp, err, r.log().Integrity().Damaged())
 	l.checkRepair(r, err)
-	if !errors.Is(err, scrub.ErrNoCopy) || r.p.Serving() != nil || w.cfg.Faulty.StopOnLoss {
+	operatorAccepts := l.operatorAcceptsLoss(r, err)
+	if (!errors.Is(err, scrub.ErrNoCopy) && !operatorAccepts) || r.p.Serving() != nil || w.cfg.Faulty.StopOnLoss {
 		return
 	}
 
@@ -233,15 +236,16 @@ func (l *life) repair(r *hostedReplica) {
 	if undecided != nil {
 		w.Note("node %d can't tell yet what is lost of %v: %v", l.n.id, r.tp, undecided)
 	}
-	if w.Healing && w.isForfeited(r.tp) { // an operator accepts the loss of corrupt batches too
+	if operatorAccepts {
 		lost = r.log().Integrity().UnresolvedHoles()
 	}
 	if len(lost) == 0 {
 		return
 	}
 	removedByScript := w.cleanedUp(r.tp) && len(lost.Minus(storage.OffsetSetOf(w.removed.OffsetRange))) == 0
+	deletedByEarlierLeader := lost.End() <= w.Expired[r.tp]
 	switch {
-	case removedByScript, w.isForfeited(r.tp):
+	case removedByScript, deletedByEarlierLeader, w.isForfeited(r.tp):
 	case l.hadOnlyCopy(r, lost[0].Start):
 		all := w.unreplicated[r.key]
 		for _, offsets := range lost {
@@ -257,6 +261,16 @@ func (l *life) repair(r *hostedReplica) {
 		op.Add = append(op.Add, metadata.Loss{Loss: loss})
 	}
 	l.Decide(op, func(any, error) {}) // the next attempt repeats it
+}
+
+// operatorAcceptsLoss reports whether an operator gives up the holes of an unclean election's damaged winner, after a
+// repair has failed. No leader gives up corrupt batches by itself, or records that a diverged follower of a compacted
+// log has above its high watermark: that follower doesn't offer them, and would discard them if it truncated.
+func (l *life) operatorAcceptsLoss(r *hostedReplica, repairErr error) bool {
+	const patience = 30 * events.Second
+	w := l.w
+	withheld := errors.Is(repairErr, replica.ErrNotCommittedYet) && r.log().Config().Compact && w.Now > w.length+patience
+	return w.Healing && w.isForfeited(r.tp) && (withheld || errors.Is(repairErr, scrub.ErrNoCopy))
 }
 
 // checkRepair checks that the damaged broker accepts the batches of intact replicas. A later deletion of the damaged

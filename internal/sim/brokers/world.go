@@ -199,8 +199,10 @@ type world struct {
 	// committedEnd has each partition's highest high watermark since its last permitted loss.
 	committedEnd map[storage.TopicPartition]int64
 	losses       map[storage.TopicPartition]*permittedLoss
-	appended     []appendedBatch
-	fetches      map[followership]seenFetches
+	// groupGoal has the offsets that the group must have committed in the end.
+	groupGoal map[storage.TopicPartition]int64
+	appended  []appendedBatch
+	fetches   map[followership]seenFetches
 	// rejectedByDeposed has the first values of the batches that a replaced leader has found out of sequence.
 	rejectedByDeposed []string
 	// deletionsRemovedBelow has the offset below which some replica has removed a tombstone or a marker.

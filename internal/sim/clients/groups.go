@@ -3,7 +3,6 @@ package clients
 import (
 	"fmt"
 
-	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/kbroker/kbroker/storage"
@@ -88,12 +87,11 @@ func offsetIn(resp *kmsg.OffsetFetchResponse) (offset int64, code int16) {
 	return g.Topics[0].Partitions[0].Offset, g.Topics[0].Partitions[0].ErrorCode
 }
 
-// Undone describes how far a group is behind a partition's high watermark, or returns "" if the group has caught up.
-func Undone(groups *groupcoord.Service, group string, p *replica.Partition) (left string) {
-	_, highWatermark, _ := p.Offsets()
-	groups.OffsetFetch(groupcoord.Caller{}, offsetRequest(group, p.Name(), true), func(resp *kmsg.OffsetFetchResponse) {
-		if offset, code := offsetIn(resp); code != 0 || max(offset, 0) < highWatermark {
-			left = fmt.Sprintf("%s have done %v up to %d of %d, code %d", group, p.Name(), offset, highWatermark, code)
+// Undone describes how far a group is behind an offset, or returns "" if the group has caught up.
+func Undone(groups *groupcoord.Service, group string, tp storage.TopicPartition, goal int64) (left string) {
+	groups.OffsetFetch(groupcoord.Caller{}, offsetRequest(group, tp, true), func(resp *kmsg.OffsetFetchResponse) {
+		if offset, code := offsetIn(resp); code != 0 || max(offset, 0) < goal {
+			left = fmt.Sprintf("%s have done %v up to %d of %d, code %d", group, tp, offset, goal, code)
 		}
 	})
 	return left

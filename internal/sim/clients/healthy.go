@@ -24,6 +24,7 @@ func HealthyProducer(t *Task, v2 bool, to []storage.TopicPartition) {
 		// An InitProducerId that has timed out may still fence the producer, so it then starts over with another ID.
 		p := newTransactional(c, fmt.Sprintf("%s-%d", t.Name, n), v2, healthyTimeoutMillis)
 		p.number = n * 1_000_000 // transactions have unique names
+		p.sender.name = p.id     // its records are numbered from the start again
 		if !p.initialize(noProducer) || p.doubted {
 			continue
 		}
