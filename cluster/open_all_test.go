@@ -9,13 +9,13 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-func TestOpenAll_recovers_sixteen_logs_at_a_time(t *testing.T) {
+func TestOpenAll_recovers_twenty_logs_at_a_time(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsyncing := func(c *Config) { c.Durability = DurabilityFsync }
 		fs := newMem()
 		n := runNode(t, fs, fsyncing)
-		n.create("a", 20)
-		for i := range int32(20) {
+		n.create("a", 24)
+		for i := range int32(24) {
 			mustAppend(t, n.partition("a", i), "x")
 		}
 		synctest.Wait()
@@ -31,7 +31,7 @@ func TestOpenAll_recovers_sixteen_logs_at_a_time(t *testing.T) {
 			}
 		}}, fsyncing)
 		synctest.Wait()
-		expect.Equal(t, "logs that are being recovered", syncs.Load(), 16)
+		expect.Equal(t, "logs that are being recovered", syncs.Load(), 20)
 		close(release)
 		n.stop()
 	})

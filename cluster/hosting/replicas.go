@@ -13,8 +13,8 @@ import (
 )
 
 // MaxConcurrentOpens is the number of logs that are opened concurrently. It may exceed the number of processors, since
-// much of the time is spent waiting for the disk.
-const MaxConcurrentOpens = 16
+// much of the time is spent waiting for the disk: the recovery of a log takes four syncs.
+const MaxConcurrentOpens = 20
 
 // Config configures Replicas.
 type Config struct {
