@@ -31,7 +31,8 @@ type copyStart struct {
 	leader      Compaction
 }
 
-// in returns the leader's compaction if the copy started in the given epoch, and otherwise the zero value. c may be nil.
+// in returns the leader's compaction if the copy started in the given epoch, and otherwise the zero value.
+// c may be nil.
 func (c *copyStart) in(leaderEpoch int32) Compaction {
 	if c == nil || c.leaderEpoch != leaderEpoch {
 		return Compaction{}

@@ -58,7 +58,8 @@
 // With Config.Swarm, the seed switches the faults and most of the features above on or off, and draws their weights and
 // the sizes. All clients work until the faults end. These occur only there:
 //   - DeleteRecords, writes with acks=1, and offsets in transactions with the consumer protocol
-//   - producers that keep five batches in flight across leader changes, fall quiet, expire, return, time out and restart
+//   - producers that keep five batches in flight across leader changes, fall quiet, expire, return, time out and
+//     restart
 //   - compactions whose offset map fills up
 //   - unclean elections of the log and the table, but not of the coordinators' topics (see permittedLoss)
 //   - power failures without fsync durability, which count as damage to one broker
@@ -77,10 +78,11 @@
 //   - With fsync durability, the leader and its in-sync followers have synced what it commits.
 //   - The undamaged members of the ISR and the ELR reach the committed end, if their current process is registered. An
 //     unclean election resets that end.
-//   - A leader proposes only a follower that has fetched up to that end, and it joins only with the process that fetched.
+//   - A leader proposes only a follower that has fetched up to that end, and it joins only with the process that
+//     fetched.
 //   - An undamaged replica's leader epochs describe its last batch.
-//   - A leader accepts no batch or marker from a fenced producer or coordinator. If its log is complete, it accepts only
-//     the next sequence number (with Config.Swarm).
+//   - A leader accepts no batch or marker from a fenced producer or coordinator. If its log is complete, it accepts
+//     only the next sequence number (with Config.Swarm).
 //   - Undamaged replicas at the committed end agree on the open transactions, and on each producer's epoch and last
 //     sequence, unless its last batch has expired or was deleted.
 //   - Compaction removes no key's latest record, no marker whose records remain, and no marker or latest tombstone
