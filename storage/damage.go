@@ -55,10 +55,7 @@ func (s *segment) setDamage(extents []badExtent) {
 	}
 	// Retention and lookups by time must still count the missing records.
 	written := s.writtenMillis.Load()
-	latest := timeEntry{timestamp: written}
-	if e := s.listing.Entry(); e != nil {
-		latest.timestamp = e.MaxTimestamp
-	}
+	latest := s.maxTimeWithoutBatches()
 	if known := s.maxTime.Load(); known != nil && known.timestamp >= 0 {
 		// A timestamp that was read from an earlier process's bytes may be the corrupt part.
 		if s.integrity().unverifiedBytes == 0 || known.timestamp > latest.timestamp {
@@ -72,6 +69,14 @@ func (s *segment) setDamage(extents []badExtent) {
 	}
 	s.maxTime.Store(&latest)
 	s.markDamaged(extents)
+}
+
+// maxTimeWithoutBatches returns what stands in for the largest timestamp of batches that can't be read.
+func (s *segment) maxTimeWithoutBatches() timeEntry {
+	if e := s.listing.Entry(); e != nil {
+		return timeEntry{timestamp: e.MaxTimestamp}
+	}
+	return timeEntry{timestamp: s.writtenMillis.Load()}
 }
 
 // reportDamage is setDamage for damage that was just found.
@@ -93,6 +98,7 @@ func (s *segment) reportDamage(extents []badExtent) {
 func (s *segment) reportMissingEnd(missing OffsetRange) {
 	size := s.size.Load()
 	s.reportDamage(append(slices.Clone(s.badExtents()), badExtent{OffsetRange: missing, pos: size, end: size}))
+	s.setMaxTime(s.maxTimeWithoutBatches()) // recovery has seen only the remaining batches, which are the oldest
 }
 
 // setMaxTime stores the largest timestamp of the segment's valid batches, unless a missing batch may have a larger one.

@@ -105,3 +105,31 @@ func TestOnlyCopy_ignores_a_log_start_offset_that_only_the_checkpoint_has(t *tes
 	defer l.Discard()
 	expect.Equal(t, "log start offset", l.LogStartOffset(), 0)
 }
+
+// If such a replica leads, the intact ones adopt its deletions.
+func TestLostEnd_does_not_expire_with_the_records_in_front_of_it(t *testing.T) {
+	const retention, margin = 1000, 3_600_000
+	cfg := DefaultLogConfig()
+	cfg.RetentionMillis = retention
+	for _, clean := range []bool{true, false} {
+		o := newObservedLog(t, cfg)
+		for _, timestamp := range []int64{testNow - retention, testNow} {
+			testkit.Must(appendAsLeader(o.Log, testNow, 0, OriginClient, produce{n: 1, size: 90, ts: timestamp}.batch()))
+		}
+		testkit.Check(t, o.Close(testNow))
+		path := o.fileName(0, suffixLog)
+		content := slurp(t, o.mem, path)
+		spit(t, o.mem, path, content[:len(content)-10])
+		written := testkit.Must(o.mem.Stat(path)).ModTime().UnixMilli()
+
+		for start := range 2 {
+			o.open(cfg, replicaOptions(clean, 2))
+			verifyAll(t, o.Log)
+			wantDamaged(t, o.Log, OffsetRange{Start: 1, End: 2})
+			when := fmt.Sprintf("start %d, clean %v: ", start, clean)
+			expect.Equal(t, when+"first retained offset", o.RetainedStart(testNow), 0)
+			expect.Equal(t, when+"first retained offset later", o.RetainedStart(written+margin), 2)
+			testkit.Check(t, o.Close(testNow))
+		}
+	}
+}
