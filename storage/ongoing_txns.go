@@ -21,7 +21,8 @@ func (l *Log) TxnsBegunBefore(offset int64) (txns []OngoingTxn) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if slices.ContainsFunc(l.view.Load().segments, hasStaleState) {
+	v := l.view.Load()
+	if slices.ContainsFunc(v.segments[v.floor(v.start):], hasStaleState) { // nothing repairs the deleted ones
 		return nil
 	}
 	repairableEnd := l.integrity.UnresolvedHoles().End()
