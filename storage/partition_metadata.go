@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -18,7 +17,7 @@ func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 	if has && known != (TopicID{}) && (id == known || id == (TopicID{})) {
 		return nil
 	}
-	contents := fmt.Appendf(nil, "version: 0\ntopic_id: %s", FormatID(id))
+	contents := partitionMetadataOf(id)
 	if has {
 		stored, err := ReadTopicID(l.fs, l.dir)
 		if err == nil && (id == TopicID{} || stored == id) {
@@ -33,7 +32,7 @@ func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 			return err
 		}
 		found, readErr := vfs.ReadFile(l.fs, l.dir+"/"+partitionMetadataFile, int64(len(contents)))
-		if readErr != nil || !bytes.HasPrefix(contents, found) { // a crash may leave a prefix
+		if readErr != nil || !isPartialMetadata(found) {
 			l.logger.Warn("partition.metadata is corrupt; rewriting it", "partition", l.name, "cause", err)
 		}
 	}
@@ -51,6 +50,20 @@ func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 		err = cerr
 	}
 	return err
+}
+
+// partitionMetadataOf returns the contents of a topic's partition.metadata.
+func partitionMetadataOf(id TopicID) []byte {
+	return fmt.Appendf(nil, "version: 0\ntopic_id: %s", FormatID(id))
+}
+
+// isPartialMetadata reports whether b is the start of a partition.metadata, as a crash may leave it. Any ID counts,
+// because the topic may have been created again since then.
+func isPartialMetadata(b []byte) bool {
+	completed := partitionMetadataOf(TopicID{})
+	copy(completed, b)
+	_, err := ParsePartitionMetadata(completed)
+	return err == nil
 }
 
 // ReadTopicID reads the partition.metadata in a partition's directory.

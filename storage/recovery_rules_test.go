@@ -149,6 +149,19 @@ func TestOpenLog_ChecksTheTopicID(t *testing.T) {
 	expect.ErrorIs(t, "OpenLog without space for partition.metadata", err, ErrNoSpace)
 }
 
+func TestOpenLog_WarnsOfACorruptTopicIDButNotOfAPartialOne(t *testing.T) {
+	earlierTopic := string(partitionMetadataOf(TopicID{9, 9, 9}))
+	for file, warnings := range map[string]int{"": 0, "vers": 0, earlierTopic[:30]: 0, earlierTopic[:30] + "?": 1} {
+		o := newObservedLog(t, DefaultLogConfig())
+		o.Discard()
+		spit(t, o.mem, o.Dir()+"/"+partitionMetadataFile, []byte(file))
+		var lines testkit.Lines
+		testkit.Must(OpenLog(o.mem, o.Dir(), testTP, testID, o.Config(), OpenOptions{Logger: lines.Logger()})).Discard()
+		got := lines.Take("partition.metadata is corrupt; rewriting it")
+		expect.Equal(t, fmt.Sprintf("warnings for %q", file), len(got), warnings)
+	}
+}
+
 // fullCheckpointer has no space for a log start the first few times.
 type fullCheckpointer struct {
 	noCheckpoints
