@@ -138,6 +138,7 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 	case diverges:
 		w.kind = fetchedDiverging
 		w.diverging = storage.EpochEnd{Epoch: row.DivergingEpoch.Epoch, EndOffset: row.DivergingEpoch.EndOffset}
+		w.compaction = compactionOf(row)
 	case p.at.skipsRemote:
 		w.kind = fetchedSkipRemote
 		w.startAt = p.at.offset

@@ -110,7 +110,7 @@ func (w *Work) Apply(p *replica.Partition) error {
 		p.FetchRemoteRecords(w.leaderEpoch)
 		return nil
 	case fetchedDiverging:
-		return p.Diverged(w.leaderEpoch, w.diverging)
+		return p.ApplyDiverging(w.leaderEpoch, w.diverging, w.compaction)
 	case fetchedStartAt:
 		if w.startAt == w.logStart {
 			return p.SkipDeleted(w.leaderEpoch, w.logStart)

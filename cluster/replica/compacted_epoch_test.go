@@ -97,3 +97,32 @@ func TestAFollowerKeepsItsRecordsInAGapInFrontOfTheCurrentEpoch(t *testing.T) {
 	r.Unconfirmed = 2
 	expect.Equal(t, "the diverging epoch", testkit.Must(released(n.p.ReadAsReplica(r))).Diverging, nil)
 }
+
+func TestAnEpochThatALeadersGapHidesIsNoConflictAfterCompactionIsDisabled(t *testing.T) {
+	for name, c := range map[string]struct {
+		firstEpoch []byte // the leader's records in front of offset 3
+		want       error
+		end        int64
+	}{
+		"a gap":         {stored(0, 0), nil, 1},
+		"other records": {stored(0, 0, 0, 0), replica.ErrConflict, 3},
+	} {
+		leader := newNode(t).create(2, 1, 2, 3)
+		leader.elect(2)
+		leader.elect(2)
+		testkit.Check(t, leader.p.Replicated(2, slices.Concat(c.firstEpoch, stored(3, 2)), 4, 0))
+		leader.setISR(1, 2)
+		leader.elect(1)
+		r := leader.replicaRead(3, 3)
+		r.LastFetchedEpoch = 1
+		response := testkit.Must(released(leader.p.ReadAsReplica(r)))
+
+		follower := newNode(t).create(2, 1, 2)
+		follower.elect(2)
+		testkit.Check(t, follower.p.Replicated(1, stored(0, 0, 1, 1), 3, 0))
+		follower.elect(2)
+		err := follower.p.ApplyDiverging(2, *response.Diverging, response.Compaction)
+		expect.ErrorIs(t, "a truncation for a leader with "+name, err, c.want)
+		expect.Equal(t, "log end offset for a leader with "+name, follower.p.LogEndOffset(), c.end)
+	}
+}

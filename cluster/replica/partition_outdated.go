@@ -19,6 +19,9 @@ const (
 
 // Compaction tells a follower how far the leader's log is compacted: see the methods of storage.Log with these names.
 // An offset is 0 if the follower has passed it.
+//
+// Beside a diverging epoch, CleanedBelow is that epoch's end offset if a gap in front of it may hide the follower's
+// last epoch, and otherwise 0. Brokers before format version 15 neither send nor read it there.
 type Compaction struct {
 	DeletionsRemovedBelow, CleanedBelow int64
 }

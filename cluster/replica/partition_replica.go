@@ -142,6 +142,9 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	if err := p.checkCommonPrefix(l, s, r, result.Diverging); err != nil {
 		return ReadResult{}, err
 	}
+	if result.Diverging != nil && mayHideEpoch(l, *result.Diverging, r.LastFetchedEpoch) {
+		result.Compaction.CleanedBelow = result.Diverging.EndOffset
+	}
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -296,6 +299,15 @@ func divergenceInGap(l *storage.Log, leaderEpoch int32, r ReplicaRead) (*storage
 	first := r.Offset - r.Unconfirmed
 	kept := sort.Search(int(r.Unconfirmed-1), func(i int) bool { return isGapFrom(first + int64(i)) })
 	return &storage.EpochEnd{Epoch: r.LastFetchedEpoch, EndOffset: first + int64(kept)}, readErr
+}
+
+// mayHideEpoch reports whether a diverging epoch ends in a gap, in which the follower's last epoch may have been.
+func mayHideEpoch(l *storage.Log, diverging storage.EpochEnd, lastFetchedEpoch int32) bool {
+	if diverging.Epoch >= lastFetchedEpoch {
+		return false
+	}
+	isGap, err := l.IsGap(storage.OffsetRange{Start: diverging.EndOffset - 1, End: diverging.EndOffset})
+	return isGap && err == nil
 }
 
 // hasEpochAt reports whether the batch with the given offset is in the local log, and has that leader epoch.

@@ -8,11 +8,16 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Diverged truncates the log to the prefix that it shares with the leader's log. The parameter end is the diverging
-// epoch from the fetch response, with its end offset (KIP-595). If the leader's log ends below this log's start offset,
-// this log restarts at the leader's end offset, as in Kafka (UnifiedLog.truncateTo). Diverged returns ErrConflict, or
-// the same errors as Replicated.
+// Diverged is ApplyDiverging for a leader that reports no compaction.
 func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
+	return p.ApplyDiverging(leaderEpoch, end, Compaction{})
+}
+
+// ApplyDiverging truncates the log to the prefix that it shares with the leader's log. The parameter end is the
+// diverging epoch from the fetch response, with its end offset (KIP-595). If the leader's log ends below this log's
+// start offset, this log restarts at the leader's end offset, as in Kafka (UnifiedLog.truncateTo). It returns
+// ErrConflict, or the same errors as Replicated.
+func (p *Partition) ApplyDiverging(leaderEpoch int32, end storage.EpochEnd, leader Compaction) error {
 	l, err := p.Log()
 	if err != nil {
 		return err
@@ -26,8 +31,8 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 	}
 
 	// If compaction removed all records of an epoch before the leader fetched them, the leader doesn't know that epoch. It
-	// then seems to diverge early, although it has all committed offsets.
-	epochMayBeCompacted := l.Config().Compact && end.EndOffset >= p.highWatermark.Load()
+	// then seems to diverge early, although it has all committed offsets. The gap outlasts a change of cleanup.policy.
+	epochMayBeCompacted := (l.Config().Compact || leader.CleanedBelow > 0) && end.EndOffset >= p.highWatermark.Load()
 	if epochMayBeCompacted {
 		if p.guard.mayCutCommitted(s, l, to) && p.host.KeepTruncated != nil {
 			p.host.KeepTruncated(l, to)
