@@ -40,11 +40,17 @@ func (l *life) checkProposal(p *replica.Partition, change metadata.AlterPartitio
 	if r == nil || r.p != p || info == nil || info.PartitionEpoch != change.PartitionEpoch || !l.isSound(r) {
 		return
 	}
+	if w.newest.TopicByID(p.TopicID()) == nil { // info belongs to a later topic of that name
+		return
+	}
+
+	// The leader can't know how many records of earlier epochs are committed.
+	required := max(w.committedEnd[r.key], r.log().EndOffsetForEpoch(change.LeaderEpoch-1).EndOffset)
 	for _, m := range change.ISR {
 		fetched := w.fetches[followership{leadership{r.key, change.LeaderEpoch}, m.BrokerID}]
-		if !slices.Contains(info.ISR, m.BrokerID) && fetched.end < w.committedEnd[r.key] {
-			w.Broken("In sync", "%v is committed up to %d, and node %d proposes node %d, which has fetched up to %d", r.tp,
-				w.committedEnd[r.key], l.n.id, m.BrokerID, fetched.end)
+		if !slices.Contains(info.ISR, m.BrokerID) && fetched.end < required {
+			w.Broken("In sync", "%v may be committed up to %d, and node %d proposes node %d, which has fetched up to %d",
+				r.tp, required, l.n.id, m.BrokerID, fetched.end)
 		}
 	}
 }

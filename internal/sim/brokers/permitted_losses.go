@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -14,6 +16,9 @@ import (
 // An unclean election starts a new history of a partition. This file finds the offset at which that history leaves the
 // old one. Only the records from there on are excused, and the transactions that were open there. Everything before,
 // and everything that the new leaders commit, is checked as usual.
+
+// operatorDelay is how long after the last fault an operator resolves what an unclean election has left waiting.
+const operatorDelay = 30 * events.Second
 
 // permittedLoss describes a partition's latest unclean election.
 type permittedLoss struct {
@@ -129,6 +134,24 @@ func (w *world) excuseMisdirectedMarker(tp storage.TopicPartition, leaderEpoch i
 		}
 		for _, r := range a.records {
 			w.History.MarkerLost[history.Place{Partition: tp.String(), Offset: r.offset}] = true
+		}
+	}
+	w.After(max(w.length-w.Now, 0)+operatorDelay, "abort a hanging transaction", func() { w.abortHanging(tp, producer) })
+}
+
+// abortHanging is an operator's kafka-transactions abort, for a transaction that began after the unclean election. The
+// leader must end the earlier ones itself.
+func (w *world) abortHanging(tp storage.TopicPartition, producer int64) {
+	leader := w.serving(tp)
+	if leader == nil {
+		return
+	}
+	log := leader.replicas[tp].log()
+	for _, txn := range log.TxnsBegunBefore(log.LogEndOffset()) {
+		if txn.ProducerID == producer && log.EpochOf(txn.FirstOffset) >= w.losses[tp].epoch {
+			abort := coord.Marker{ProducerID: producer, Epoch: txn.ProducerEpoch,
+				CoordinatorEpoch: max(txn.CoordinatorEpoch, 0)}
+			leader.Later(0, "abort", func() { leader.coordinators.local.WriteMarker(tp, abort, func(error) {}) })
 		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/scrub"
-	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -267,9 +266,9 @@ func (l *life) repair(r *hostedReplica) {
 // repair has failed. No leader gives up corrupt batches by itself, or records that a diverged follower of a compacted
 // log has above its high watermark: that follower doesn't offer them, and would discard them if it truncated.
 func (l *life) operatorAcceptsLoss(r *hostedReplica, repairErr error) bool {
-	const patience = 30 * events.Second
 	w := l.w
-	withheld := errors.Is(repairErr, replica.ErrNotCommittedYet) && r.log().Config().Compact && w.Now > w.length+patience
+	overdue := w.Now > w.length+operatorDelay
+	withheld := errors.Is(repairErr, replica.ErrNotCommittedYet) && r.log().Config().Compact && overdue
 	return w.Healing && w.isForfeited(r.tp) && (withheld || errors.Is(repairErr, scrub.ErrNoCopy))
 }
 
