@@ -72,6 +72,7 @@
 //
 // Only the simulation can see these:
 //   - Only one leader appends in an epoch, and only one node is the controller in a term.
+//   - Once a follower knows its next leader, no response of an earlier leader changes its log end offset.
 //   - A high watermark never decreases within one process, unless a follower has missed deletions and copies its log
 //     again, or a truncation removes offsets that were compacted or deleted.
 //   - What was once below a high watermark never changes. When it is committed, every member of the ISR has it.

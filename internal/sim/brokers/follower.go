@@ -235,7 +235,12 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 	if _, diverges := w.Diverging(); diverges {
 		k.l.forgetGapBelowHighWatermark(p.Name())
 	}
+	at, follows := p.Following()
 	err := w.Apply(p)
+	if follows && at.Leader != k.leader && p.LogEndOffset() != end {
+		k.l.w.Broken("Fencing", "%v: node %d follows node %d, but a response of node %d moves its end from %d to %d",
+			p.Name(), k.l.n.id, at.Leader, k.leader, end, p.LogEndOffset())
+	}
 	k.l.w.trackRestart(p, end)
 	if r := k.l.replicas[p.Name()]; r != nil && r.p == p {
 		k.trackWork(r, w, end, err)
