@@ -104,7 +104,8 @@
 //     and copies of the records that a leader lacks if it was elected without a comparison (metadata.UncomparedEpochs).
 //   - A replica deletes only records that have expired on a leader. A broker keeps no log of a deleted topic or a moved
 //     replica, except in a stray directory, and never deletes the last copy of a committed record.
-//   - No replica of a compacted partition keeps a deleted key.
+//   - No replica of a compacted partition keeps a deleted key. With Config.Swarm, a copy of the table is checked once
+//     it has caught up.
 //
 // Faulty injects bugs. For each bug, the tests list a seed that detects it with three replicas. A bug in the node's
 // goroutines or I/O, such as Faulty.BlockingTruncation, is injected into this package's replacement for them. That

@@ -282,6 +282,7 @@ func (k *link) trackWork(r *hostedReplica, w *fetcher.Work, endBefore int64, err
 		l.checkEpochs(r)
 	} else if err == nil {
 		l.n.agreed[r.tp] = r.epoch
+		l.checkCaughtUp(r)
 	}
 }
 

@@ -35,6 +35,8 @@ type hostedReplica struct {
 	verified bool
 	// copiedCleaned is how far all logs were compacted from which this process has copied the replica from its start.
 	copiedCleaned int64
+	// catchingUp is set if checkCaughtUp has yet to check the replica.
+	catchingUp bool
 }
 
 // log returns the replica's log, or nil while it isn't open.

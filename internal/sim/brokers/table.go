@@ -3,6 +3,7 @@ package brokers
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -50,35 +51,59 @@ func (w *world) appendKeys(tp storage.TopicPartition) {
 			}
 			b.Append(n.wall(), fmt.Append(nil, w.firstKey()+w.Rand.IntN(tableKeys)), value)
 		}
-		parsed, err := batch.Parse(b.Build())
-		if err != nil {
-			panic(err)
-		}
-		// Only what becomes committed counts.
-		l.Do(func() { _, _ = l.replicas[tp].p.Append(replica.AppendRequest{Batch: parsed, Acks: -1}) })
+		l.tryAppend(tp, b)
 	}
+}
+
+// tryAppend appends a batch if the broker takes itself for the leader. Only what becomes committed counts.
+func (l *life) tryAppend(tp storage.TopicPartition, b *batch.Builder) {
+	parsed, err := batch.Parse(b.Build())
+	if err != nil {
+		panic(err)
+	}
+	p := l.replicas[tp].p
+	l.Do(func() { _, _ = p.Append(replica.AppendRequest{Batch: parsed, Acks: -1}) })
 }
 
 // finalTable checks that a consumer of any replica ends up with the keys and values that were committed.
 func (w *world) finalTable() {
+	for _, n := range w.present() {
+		if r := n.life.replicas[table]; r != nil {
+			n.life.checkTable(r, math.MaxInt64)
+		}
+	}
+}
+
+// checkCaughtUp checks a follower of the table once it has caught up after a fetch from a compacted section. By the end
+// of the run, later values or another copy may have hidden a deletion that it has missed.
+func (l *life) checkCaughtUp(r *hostedReplica) {
+	if !l.w.cfg.Swarm || r.tp != table {
+		return
+	}
+	if highWatermark := r.p.HighWatermark(); highWatermark < l.n.supersededUpTo[table] {
+		r.catchingUp = true
+	} else if r.catchingUp && l.isSound(r) {
+		r.catchingUp = false
+		l.checkReplica(r) // records what is committed
+		l.checkTable(r, highWatermark)
+	}
+}
+
+// checkTable checks that a consumer of a replica gets the keys and values that were committed below an offset.
+func (l *life) checkTable(r *hostedReplica, end int64) {
+	w := l.w
 	var committed []record
 	for _, offset := range slices.Sorted(maps.Keys(w.committed[table])) {
-		if offset >= w.firstKept(table) {
+		if offset >= w.firstKept(table) && offset < end {
 			committed = append(committed, w.committed[table][offset])
 		}
 	}
 	want := latestValues(committed)
-	for _, n := range w.present() {
-		r := n.life.replicas[table]
-		if r == nil {
-			continue
-		}
-		got := latestValues(w.contents(n.life, r, w.firstKept(table), r.p.HighWatermark()))
-		for i := range w.firstKey() + tableKeys {
-			if key := fmt.Sprint(i); got[key] != want[key] {
-				w.Broken("Table", "node %d has %v for key %s, and %v was committed", n.id, got[key], key, want[key])
-				break
-			}
+	got := latestValues(w.contents(l, r, w.firstKept(table), r.p.HighWatermark()))
+	for i := range w.firstKey() + tableKeys {
+		if key := fmt.Sprint(i); got[key] != want[key] {
+			w.Broken("Table", "node %d has %v for key %s, and %v was committed", l.n.id, got[key], key, want[key])
+			break
 		}
 	}
 }
