@@ -23,6 +23,9 @@ func (l *life) clean(r *hostedReplica) {
 	if w.cfg.swarm.smallOffsetMap && r.tp == table {
 		chance = 0.04
 	}
+	if w.Now < w.absence.until && r.tp == table {
+		chance = 0.5 // it takes three compactions to remove a marker
+	}
 	if !w.cfg.Compaction || !w.Chance(chance) || !l.leased || l.img.Index < w.latestImage().Index {
 		return
 	}

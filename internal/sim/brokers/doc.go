@@ -65,6 +65,8 @@
 //   - power failures without fsync durability, which count as damage to one broker
 //   - a minority that stays broken after the other faults have ended, and a replica that returns after its tombstones
 //     and markers were removed
+//   - a copy of the table that is interrupted until its leader has removed a tombstone or marker for its records
+//   - a former leader of the table that returns once compaction hides where its log has diverged
 //   - kills and damage right after a deletion or a truncation, and ISR changes that arrive late or twice
 //   - appends, reads and truncations within a compaction; those within a sync are tested in package storage
 //

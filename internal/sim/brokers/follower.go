@@ -283,6 +283,7 @@ func (k *link) trackWork(r *hostedReplica, w *fetcher.Work, endBefore int64, err
 	} else if err == nil {
 		l.n.agreed[r.tp] = r.epoch
 		l.checkCaughtUp(r)
+		l.outdateCopy(r)
 	}
 }
 

@@ -130,7 +130,7 @@ func (w *world) nemesis() {
 		}
 		l := w.nodes[w.Rand.IntN(len(w.nodes))].life
 		n := w.Rand.IntN(total)
-		if l != nil && !l.Dead && !l.Paused() && w.Now > 2*events.Second {
+		if l != nil && !l.Dead && !l.Paused() && w.Now > max(2*events.Second, w.absence.until) {
 			for _, f := range faults {
 				n -= f.weight
 				if n < 0 {

@@ -35,6 +35,10 @@ type swarm struct {
 	brokenMinority    bool
 	// longAbsence keeps a broker away until compaction no longer keeps tombstones and markers for it.
 	longAbsence bool
+	// outdatedCopies does the same to a broker that is partway through copying the table.
+	outdatedCopies bool
+	// hiddenDivergence keeps a former leader of the table away until compaction hides where its log has diverged.
+	hiddenDivergence bool
 	// moves hands partitions to new replicas.
 	moves bool
 	// aimedKills kills brokers right after a deletion of records, a truncation or a request to change an ISR.
@@ -48,6 +52,9 @@ type swarm struct {
 	smallOffsetMap bool
 	// coldKeys stops writing each key of the table after a while, so that no later value hides a wrong one.
 	coldKeys bool
+	// tableTransaction gives the table one early transaction instead of tombstones. The removal of a later tombstone or
+	// marker would restart a copy before it can miss that transaction's marker.
+	tableTransaction bool
 
 	brokers, segmentBytes, fetchBytes int
 }
@@ -115,6 +122,18 @@ func (c Config) drawFeatures() Config {
 	s.smallOffsetMap = on(0.25)
 	s.coldKeys = s.smallOffsetMap || on(0.7)
 	s.longAbsence = c.Compaction && on(0.15)
+	if c.Compaction && on(0.25) {
+		s.outdatedCopies = true
+		s.tableTransaction = on(0.5)
+		s.fetchBytes = 300 // a copy takes many fetches
+	}
+	if s.tableTransaction {
+		s.expiryMillis = cmp.Or(s.expiryMillis, 12_000) // compaction keeps the last marker of a live producer
+	}
+	if c.Compaction && !s.outdatedCopies && on(0.15) {
+		s.hiddenDivergence = true
+		s.brokers = max(s.brokers, 4) // one for the new replica
+	}
 	return c
 }
 
@@ -173,6 +192,12 @@ func (w *world) swarmFaults() []fault {
 	}
 	if s.longAbsence {
 		w.After(3*events.Second+w.Rand.Int64N(w.length/4), "long absence", w.stayAwayLong)
+	}
+	if s.outdatedCopies {
+		w.copyTable()
+	}
+	if s.hiddenDivergence {
+		w.After(3*events.Second, "diverge", w.divergeTable)
 	}
 	if s.brokenMinority {
 		w.After(w.length-1-w.Between(0, w.length/2), "break a minority", w.breakMinority)

@@ -33,6 +33,9 @@ func (w *world) spawnSwarmClients() {
 	if w.hasTable() {
 		w.writeKeys(table)
 	}
+	if s.tableTransaction {
+		w.spawnTableJob()
+	}
 	if s.transactions {
 		w.spawnTransactionalProducers()
 	}
@@ -81,6 +84,15 @@ func (w *world) spawnJobs() {
 		habits.TransactionalProducer(t, id, v2, w.txnTimeoutMillis, w.partitions(topicName, temporaryName))
 	})
 	w.After(w.Rand.Int64N(events.Second), "job", w.spawnJobs)
+}
+
+// spawnTableJob commits one transaction to the table. It lingers, so that a fetch response can end within it.
+func (w *world) spawnTableJob() {
+	id, v2 := jobPrefix+table.Topic, w.Chance(0.5)
+	habits := clients.Habits{MaxBatches: 3, Commit: 1, CommitsOnce: true, Linger: events.Second}
+	w.Spawn(id, func(t *clients.Task) {
+		habits.TransactionalProducer(t, id, v2, w.txnTimeoutMillis, w.partitions(table.Topic))
+	})
 }
 
 // spawnCopiers starts a group that copies the log. Each member draws its group protocol and transaction version.

@@ -11,8 +11,11 @@ import (
 // This file has the faults that aim at one partition, or at one step of a protocol.
 
 // when calls then as soon as the condition holds. It gives up after a few seconds, or when the faults end.
-func (w *world) when(condition func() bool, then func()) {
-	deadline := w.Now + 6*events.Second
+func (w *world) when(condition func() bool, then func()) { w.within(6*events.Second, condition, then) }
+
+// within is like when, but gives up after so many µs.
+func (w *world) within(limit int64, condition func() bool, then func()) {
+	deadline := w.Now + limit
 	var poll func()
 	poll = func() {
 		switch {
@@ -57,14 +60,19 @@ func (w *world) stallFollower(l *life) {
 }
 
 // moveToNewReplica hands a partition to a broker that first has to copy the log, as compaction and trimming have left
-// it. If all brokers have a replica, one is removed first.
+// it.
 func (w *world) moveToNewReplica(l *life) {
 	tp, info := w.target()
 	replicas := w.someReplicas()
 	if info == nil || len(replicas) < w.replication.Replicas {
 		return
 	}
-	next := replicas[0]
+	w.moveTo(l, tp, replicas)
+}
+
+// moveTo reassigns a partition, and elects the first of the replicas. If that replica exists, it is removed first.
+func (w *world) moveTo(l *life, tp storage.TopicPartition, replicas []int32) {
+	info, next := w.newestInfo(tp), replicas[0]
 	if slices.Contains(info.Replicas, next) {
 		if w.replication.reduced() == len(replicas) {
 			return
@@ -146,13 +154,16 @@ func (w *world) stayAwayLong() {
 	absent := oneOf(w.Rand, w.nodes...)
 	w.Note("-- long absence: node %d", absent.id)
 	w.takeAway(absent, 8*events.Second+w.Rand.Int64N(4*events.Second))
-	w.After(3*events.Second, "clocks jump", func() {
-		w.trackClocks()
-		for _, n := range w.nodes {
-			n.jump += 10 * w.lagMillis
-		}
-		w.trackClocks()
-	})
+	w.After(3*events.Second, "clocks jump", w.skipAbsence)
+}
+
+// skipAbsence advances all clocks by the time for which compaction waits for a fenced broker.
+func (w *world) skipAbsence() {
+	w.trackClocks()
+	for _, n := range w.nodes {
+		n.jump += 10 * w.lagMillis
+	}
+	w.trackClocks()
 }
 
 // failSoon is called after a step that other brokers have yet to learn of. In some runs, the process may die first.

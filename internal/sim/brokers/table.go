@@ -46,7 +46,7 @@ func (w *world) appendKeys(tp storage.TopicPartition) {
 		b := batch.NewBuilder()
 		for range 3 {
 			var value []byte
-			if w.Chance(0.8) {
+			if w.Chance(0.8) || w.cfg.swarm.tableTransaction {
 				value = fmt.Appendf(nil, "%40d", w.Now)
 			}
 			b.Append(n.wall(), fmt.Append(nil, w.firstKey()+w.Rand.IntN(tableKeys)), value)

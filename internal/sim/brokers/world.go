@@ -222,6 +222,7 @@ type world struct {
 	removed removal
 	// strandedUntil is the time until which a leader of the lossy partition is cut off or away.
 	strandedUntil int64
+	absence       absence
 	// lossyRecords are all records that were ever committed in the lossy partition, with repetitions.
 	lossyRecords []record
 
