@@ -13,11 +13,13 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// withHeldGroups starts a guarded broker with two groups that don't advance, although their next records are valid.
+// withHeldGroups starts a guarded broker with groups that don't advance, although their next records are valid.
 // billing waits for an open transaction. worker reduces a backlog in the first partition of jobs before the second.
+// mailer is stalled in both partitions of mails, and only the second has an invalid record.
 func withHeldGroups(t *testing.T) *proc.Broker {
 	const backlog = 10_000
-	b := guarded(t, "--ui", "write", "--topic", "jobs:2", "--set", "group.initial.rebalance.delay.ms=0")
+	b := guarded(t, "--ui", "write", "--topic", "jobs:2", "--topic", "mails:2",
+		"--set", "group.initial.rebalance.delay.ms=0")
 	asAdmin := func(opts ...kgo.Opt) *kgo.Client {
 		return client(t, b.Addr, append(opts, kgo.SASL(plain.Auth{User: "admin", Pass: "secret"}.AsMechanism()))...)
 	}
@@ -49,6 +51,14 @@ func withHeldGroups(t *testing.T) *proc.Broker {
 			<-pace
 		}
 	})
+
+	produce(t, producer, &kgo.Record{Topic: "mails", Value: []byte("valid mail")},
+		&kgo.Record{Topic: "mails", Partition: 1, Value: []byte("broken mail")})
+	unread := kadm.Offsets{}
+	unread.AddOffset("mails", 0, 0, -1)
+	unread.AddOffset("mails", 1, 0, -1)
+	check(t, kadm.NewClient(producer).CommitAllOffsets(t.Context(), "mailer", unread))
+	testkit.Poll(t, asAdmin(kgo.ConsumerGroup("mailer"), kgo.ConsumeTopics("mails"), kgo.DisableAutoCommit()), 2)
 
 	callerOf(t, b).as("admin").must("GET about", nil) // starts the sampling, so that the walks needn't wait
 	return b

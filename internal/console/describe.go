@@ -60,10 +60,15 @@ type progress struct {
 	Waiting bool `json:"waiting,omitempty"`
 	// BlockedBy is set with StalledMillis if an open transaction withholds the next record from read_committed consumers.
 	BlockedBy *openTransaction `json:"blockedBy,omitempty"`
+	// CauseUnknown is set with StalledMillis if the next record of another partition may just as well be the cause. Only
+	// showGroup sets it.
+	CauseUnknown bool `json:"causeUnknown,omitempty"`
 	// oldestOpen is the partition's oldest open transaction, wherever it starts. Only the sampler sets it.
 	oldestOpen *openTransaction
 	// ownerID is the member ID of the owner, or "". Members may share a client ID.
 	ownerID string
+	// ownerLost is set with StalledMillis if the partition has lost an owner during the stall.
+	ownerLost bool
 }
 
 // groupsOf lists the groups that a broker coordinates, without members and offsets.

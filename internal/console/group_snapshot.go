@@ -176,6 +176,7 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 				w.since = now
 			}
 			w.end = p.End
+			w.noteAssignment(p.ownerID)
 			if !w.peeked && p.Lag <= maxMarkers && peeks < maxPeeks {
 				w.peeked, w.noVisibleRecords = true, peek(p.partitionID, span{p.Next, p.End})
 			}

@@ -119,6 +119,7 @@ func (c *call) showGroup() (any, error) {
 	}
 	s := c.groups.latest()
 	s.markStalled(g, time.Now())
+	markUnknownCauses(g.Progress) // before filtering and paging, which may hide the real cause
 	row := g.row(c.canDescribeTopic)
 	if row.allTopics {
 		row.Samples = s.samples[g.Name]

@@ -22,6 +22,17 @@ type stall struct {
 	// earlyProgressAt is when the owner last reduced any other lag within stalledAfter of the start. A backlog that has
 	// arrived together with this partition's records can't be overdue by then, so the verdict is postponed.
 	earlyProgressAt time.Time
+	// ownerID is the member ID of the latest owner, or "". ownerLost is set once the partition has lost an owner.
+	ownerID   string
+	ownerLost bool
+}
+
+// noteAssignment records which member the partition is assigned to, or "" for none.
+func (w *stall) noteAssignment(ownerID string) {
+	if w.ownerID != "" && w.ownerID != ownerID {
+		w.ownerLost = true
+	}
+	w.ownerID = ownerID
 }
 
 // noteTransaction records whether the partition's oldest open transaction blocks the group. open is nil if there is
@@ -63,8 +74,33 @@ func (w *stall) mark(p *progress, now time.Time) {
 	case now.Sub(w.earlyProgressAt) < stalledAfter:
 	default:
 		p.StalledMillis = now.Sub(w.since).Milliseconds()
+		p.ownerLost = w.ownerLost
 		if w.blockedBy != nil {
 			p.BlockedBy = new(*w.blockedBy) // a copy, to which each caller adds the ID that it may see
+		}
+	}
+}
+
+// markUnknownCauses sets CauseUnknown in a group's partitions. A consumer that hangs on one record stalls in all of its
+// partitions, and their offsets don't show which record that is.
+func markUnknownCauses(all []progress) {
+	inGroup, byOwner := 0, map[string]int{}
+	for _, p := range all {
+		if p.StalledMillis > 0 {
+			inGroup++
+			byOwner[p.ownerID]++
+		} else if p.Committed == unknown && p.Lag > 0 {
+			inGroup++ // a group that keeps rebalancing may never get to its first commit
+		}
+	}
+
+	for i, p := range all {
+		switch {
+		case p.StalledMillis == 0 || p.BlockedBy != nil:
+		case p.ownerID == "" || p.ownerLost: // it may have had the same owner as any other partition
+			all[i].CauseUnknown = inGroup > 1
+		default:
+			all[i].CauseUnknown = byOwner[p.ownerID] > 1
 		}
 	}
 }

@@ -19,7 +19,7 @@ import { brief } from "./records.js";
 /** @typedef {{offset: number, id?: string}} OpenTransaction */
 /**
  * @typedef {{topic: string, partition: number, committed: number, next: number, end: number, lag: number, owner?:
- *   string, stillMillis?: number, waiting?: boolean, blockedBy?: OpenTransaction}} Progress
+ *   string, stillMillis?: number, waiting?: boolean, blockedBy?: OpenTransaction, causeUnknown?: boolean}} Progress
  */
 /** @typedef {import("./groups.js").Group & {members: Member[], list: import("./api.js").List<Progress>}} Group */
 
@@ -31,6 +31,9 @@ const nextRecord = (p) =>
     record: p.lag > 0 ? `${p.partition}:${p.next}` : "",
   });
 
+/** The URL parameter "stall". It has the offset, so that a choice ends with its record. @param {Progress} p */
+const stallId = (p) => `${p.topic}:${p.partition}:${p.next}`;
+
 /** @param {Page} page */
 export function show(page) {
   const group = page.name ?? "";
@@ -40,10 +43,15 @@ export function show(page) {
   page.show({ title: group || "(no name)", parent: "Groups", beside: summary, actions }, body);
   /** @type {{at: string, record?: import("./records.js").Row}} */
   let blocking = { at: "" };
-  page.load(["skip"], async (signal) => {
+  page.load(["skip", "stall"], async (signal) => {
     /** @type {Group} */
     const g = await get("group", { group, skip: page.get("skip") }, signal);
-    const stalled = g.list.rows.find((p) => p.stillMillis);
+    const stalls = g.list.rows.filter((p) => p.stillMillis);
+    const explained = stalls.find((p) => !p.causeUnknown);
+    // The old offsets of a topic that no member reads shouldn't distract from a known cause.
+    const candidates = stalls.filter((p) => p.causeUnknown && (p.owner !== undefined || !explained));
+    // Skipping a guessed record would lose a valid one, so only the user chooses among the candidates.
+    const stalled = stalls.find((p) => stallId(p) === page.get("stall")) ?? explained;
     if (stalled && blocking.at !== nextRecord(stalled)) {
       const found = await post(
         "records/search",
@@ -80,6 +88,7 @@ export function show(page) {
     );
     patch(
       body,
+      candidates.length > 0 && unknownCauseNotice(page, candidates),
       stalled && stallNotice(g, stalled, blocking.record),
       h("section", { "data-key": "lag", class: "card padded" }, h("h2", {}, "Lag"), lagChart(g.samples, g.lag)),
       h("section", { "data-key": "partitions" }, h("h2", {}, "Partitions"), h("div", "card", partitionTable(page, g))),
@@ -97,6 +106,29 @@ export function show(page) {
     );
   });
 }
+
+/** @param {Page} page @param {Progress[]} candidates */
+const unknownCauseNotice = (page, candidates) =>
+  h(
+    "section",
+    { "data-key": "candidates", class: "notice bad stall" },
+    h("h2", {}, "No progress in several partitions"),
+    h(
+      "p",
+      {},
+      "The broker can't tell which record is the cause, if any. A consumer that is stuck on one record, ",
+      "or keeps rebalancing, stalls in all of its partitions. Check the consumer's log.",
+    ),
+    h(
+      "p",
+      {},
+      "Show the next record of: ",
+      candidates.map((p, i) => [
+        i > 0 && ", ",
+        h("a", { href: page.with({ stall: stallId(p) }) }, `${p.topic}-${p.partition}`),
+      ]),
+    ),
+  );
 
 /**
  * @param {Group} g
@@ -119,6 +151,7 @@ function stallNotice(g, p, r) {
       `The next record is at offset ${next}${r ? ":" : "."}`,
     ),
     r && h("p", "mono line", brief(r.value)),
+    p.causeUnknown && h("p", {}, "This record may be valid. Skip it only if the consumer fails on it."),
     h(
       "div",
       "actions",
