@@ -94,6 +94,7 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 	known := code == http.StatusOK && json.Unmarshal(body, &self) == nil && !self.Started.IsZero()
 	self.InferKinds()
 	r.addRejectedCertificates(self.RejectedCertificates)
+	r.addUnusableCertificates(self.Certificates)
 	if known && !self.Ready {
 		r.addBroker(self, "broker")
 		if self.Waiting == "" {
@@ -228,6 +229,20 @@ func (r *report) addRejectedCertificates(rejected []httpapi.RejectedCertificate)
 	for _, reason := range slices.Sorted(maps.Keys(listeners)) {
 		r.warnings = append(r.warnings, fmt.Sprintf("the new certificate of listener %s was rejected, and the previous one "+
 			"is still in use: %s", strings.Join(listeners[reason], ", "), reason))
+	}
+}
+
+// addUnusableCertificates adds one warning for each reason, like addRejectedCertificates.
+func (r *report) addUnusableCertificates(presented []httpapi.Certificate) {
+	listeners := map[string][]string{} // by reason
+	for _, c := range presented {
+		if c.Unusable != "" {
+			listeners[c.Unusable] = append(listeners[c.Unusable], c.Listener)
+		}
+	}
+	for _, reason := range slices.Sorted(maps.Keys(listeners)) {
+		r.warnings = append(r.warnings, fmt.Sprintf("clients that verify the certificate of listener %s can't connect: %s",
+			strings.Join(listeners[reason], ", "), reason))
 	}
 }
 

@@ -45,6 +45,10 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 				{Listener: "http", Reason: "wrong key"}}
 			c.Warnings = make([]string, 20)
 		},
+		"warning      clients that verify the certificate of listener SSL can't connect: why\n": func(b *broker, c *cluster) {
+			b.Certificates[0].Unusable = "why"
+			c.Warnings = make([]string, 20)
+		},
 		"! the broker is not ready, there is no controller: start": func(b *broker, _ *cluster) {
 			b.Ready, b.Waiting = false, "there is no controller"
 		},

@@ -70,6 +70,8 @@ type Certificate struct {
 	// Listener is a listener's name, "http", or "internal" for the inter-broker port.
 	Listener string    `json:"listener"`
 	Ends     time.Time `json:"ends"`
+	// Unusable is why clients reject the certificate, apart from its expiry. Older brokers omit it.
+	Unusable string `json:"unusable,omitempty"`
 }
 
 // RejectedCertificate says why a listener has rejected a renewed certificate.

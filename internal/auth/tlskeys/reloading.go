@@ -228,5 +228,22 @@ func Warning(c *x509.Certificate, now time.Time) string {
 	return ""
 }
 
+// Unusable returns why clients reject a server certificate, apart from its expiry, or "". Like Kafka, a listener
+// presents such a certificate anyway.
+func Unusable(c *x509.Certificate, now time.Time) string {
+	if !forServers(c) {
+		return "its extended key usage excludes server authentication"
+	}
+	return NotYetValid(c, now)
+}
+
+// NotYetValid is like Unusable, but ignores the extended key usage.
+func NotYetValid(c *x509.Certificate, now time.Time) string {
+	if now.Before(c.NotBefore) {
+		return "it is not valid before " + c.NotBefore.UTC().Format(time.RFC3339)
+	}
+	return ""
+}
+
 // expiryWarningPeriod is how long before a certificate's expiration Warning starts to report it.
 const expiryWarningPeriod = 14 * 24 * time.Hour

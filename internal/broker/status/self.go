@@ -52,12 +52,15 @@ func (s self) Certificates() []httpapi.Certificate {
 	if c := s.view.cfg.Load().Cluster; c != nil && c.CertFile != "" {
 		// The error is ignored here, because the inter-broker listener logs a warning about an unreadable certificate.
 		if chain, err := tlskeys.Certificates("", c.CertFile); err == nil {
-			all = append(all, httpapi.Certificate{Listener: internalListener, Ends: chain[0].NotAfter})
+			// Brokers can use certificates that are only for client authentication.
+			all = append(all, httpapi.Certificate{Listener: internalListener, Ends: chain[0].NotAfter,
+				Unusable: tlskeys.NotYetValid(chain[0], time.Now())})
 		}
 	}
 	certificates := s.view.source.Certificates()
 	for _, name := range slices.Sorted(maps.Keys(certificates)) {
-		all = append(all, httpapi.Certificate{Listener: name, Ends: certificates[name].NotAfter})
+		c := certificates[name]
+		all = append(all, httpapi.Certificate{Listener: name, Ends: c.NotAfter, Unusable: tlskeys.Unusable(c, time.Now())})
 	}
 	return all
 }
