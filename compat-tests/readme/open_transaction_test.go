@@ -1,6 +1,8 @@
 package readme
 
 import (
+	"bytes"
+	"errors"
 	"testing"
 	"time"
 
@@ -21,8 +23,21 @@ func TestProcedure_ending_an_open_transaction_discards_all_of_it_and_nothing_els
 	testkit.Produce(t, producer, &kgo.Record{Topic: "payments", Value: []byte("open")},
 		&kgo.Record{Topic: "receipts", Value: []byte("open")})
 	o.run("kbroker produce payments other")
+	o.run("kbroker kafka-consumer-groups --bootstrap-server localhost:9092 --group ledger --topic payments " +
+		"--reset-offsets --to-offset 2 --execute")
+	mentionsTransaction := func() bool {
+		out := testkit.Must(o.command(b, "kbroker group describe ledger").CombinedOutput())
+		return bytes.Contains(out, []byte("open transaction"))
+	}
+	testkit.Eventually(t, time.Minute, func() error {
+		if !mentionsTransaction() {
+			return errors.New("group describe doesn't mention the open transaction")
+		}
+		return nil
+	})
 
 	o.follow(b, procedure(t, "groups-and-transactions.md", "Ending an open transaction")...)
+	expect.Equal(t, "group describe mentions the aborted transaction", mentionsTransaction(), false)
 	if err := producer.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
 		t.Error("the producer's commit succeeded, want it to be fenced")
 	}
