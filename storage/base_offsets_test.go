@@ -155,3 +155,18 @@ func TestBaseOffset_ACorruptOneAmongGapsIsFoundAndRepaired(t *testing.T) {
 		}
 	}
 }
+
+func TestBaseOffset_ARecoveryPointThatCompactionHasPassedProvesNothing(t *testing.T) {
+	// The checkpoint is from when the log ended at 2. A truncation has made the compacted segment the active one again.
+	for firstDirty, wantEnd := range map[int64]int64{3: 3, 0: 1} { // without a compaction, the base offset is wrong
+		o := gappedLog(t, []int64{0, 2, 3})
+		testkit.Check(t, o.TruncateTo(3))
+		testkit.Check(t, o.Sync())
+		o.Discard()
+
+		options := replicaOptions(false, 2)
+		options.FirstDirty = firstDirty
+		o.open(cleanConfig(), options)
+		expect.Equal(t, fmt.Sprint("log end offset with the first dirty offset ", firstDirty), o.LogEndOffset(), wantEnd)
+	}
+}

@@ -52,7 +52,7 @@ func (r *recovery) recoverSegment(i int, recoveryPoint int64) (next, first int64
 			bad = fmt.Errorf("%w: offset %d belongs to the next segment", ErrInvalidBatch, w.header.LastOffset())
 		case w.header.LastOffset()-s.base > MaxRelativeOffset:
 			bad = fmt.Errorf("%w: offset %d is too far from the segment's base offset", ErrInvalidBatch, w.header.LastOffset())
-		case last && !w.skipped:
+		case last && !w.skipped && r.intactEnd >= l.firstDirty.Load(): // a lower recovery point may lie in a gap
 			bad = w.checkBaseOffsetAtStartup(next, r.intactEnd)
 		default:
 			bad = w.checkBaseOffset(next)
