@@ -5,7 +5,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Placeholder returns a batch without records, as compaction would leave one, in place of a lost offset.
+// Placeholder returns a batch without records, as compaction would leave one, in place of a lost or removed offset.
 func (l *Log) Placeholder(offset int64) Records {
 	b := batch.Header{BaseOffset: offset, Length: batch.HeaderSize - batch.Overhead, Magic: batch.Magic,
 		LeaderEpoch: l.epochs.epochAt(offset), BaseTimestamp: noTimestamp, MaxTimestamp: noTimestamp,

@@ -125,7 +125,9 @@ func (q readRequest) fromView(l *Log, v *view) (Records, error) {
 	}
 
 	endsInLoss := q.who != copier && l.integrity.IsLost(OffsetRange{Start: q.upTo - 1, End: q.upTo})
-	if endsInLoss {
+	// A repair from a compacted copy can leave a gap at the log end. A follower must reach that end to join the ISR.
+	endsInGap := q.who == follower && q.upTo == v.leo && v.segments[v.floor(v.leo-1)].mayHaveGaps()
+	if endsInLoss || endsInGap {
 		return l.Placeholder(q.upTo - 1), nil
 	}
 	return q.nothing(), nil

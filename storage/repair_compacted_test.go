@@ -123,3 +123,21 @@ func TestRepair_AGapFromACompactedCopyIsNotReportedAsMissing(t *testing.T) {
 		IsMissing: aThirdCopyHasRecords}))
 	wantDamaged(t, l.Log)
 }
+
+func TestRepair_AFollowerReachesALogEndThatHasBecomeAGap(t *testing.T) {
+	l, other := openClean(t, cleanConfig()), openClean(t, cleanConfig())
+	for _, each := range []*cleanLog{l, other} {
+		each.put(kv{"a", "1"})
+		each.put(kv{"b", "1"})
+	}
+	other.put(kv{"b", "2"})
+	l.newSegment()
+	other.newSegment()
+	other.compact()
+	l.replaceFirstSegmentFrom(other)
+
+	rest := testkit.Must(l.ReadAsFollower(1, l.LogEndOffset(), 1<<20, true))
+	defer rest.Release()
+	expect.Equal(t, "offset that a follower reaches", rest.Next, 2)
+	expect.Equal(t, "it gets a placeholder", rest.IsPlaceholder, true)
+}
