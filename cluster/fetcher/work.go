@@ -110,7 +110,7 @@ func (w *Work) Apply(p *replica.Partition) error {
 		p.FetchRemoteRecords(w.leaderEpoch)
 		return nil
 	case fetchedDiverging:
-		return p.ApplyDiverging(w.leaderEpoch, w.diverging, w.compaction)
+		return p.ApplyDiverging(w.leaderEpoch, w.diverging, replica.Fetched{LogStart: w.logStart, Compaction: w.compaction})
 	case fetchedStartAt:
 		if w.startAt == w.logStart {
 			return p.SkipDeleted(w.leaderEpoch, w.logStart)

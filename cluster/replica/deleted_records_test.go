@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
@@ -50,6 +51,19 @@ func TestSkipDeleted_is_no_damage_if_the_next_leader_starts_earlier(t *testing.T
 	testkit.Check(t, n.p.Replicated(1, stored(5, 0), 6, 2))
 	expect.Equal(t, "whether the log needs a repair", n.p.OpenedLog().Integrity().NeedsRepair(), false)
 	n.wantOffsets(5, 6, 6)
+}
+
+func TestApplyDiverging_below_the_log_start_counts_as_a_deletion_only_at_the_leaders_start(t *testing.T) {
+	for leaderStart, wantRepair := range map[int64]bool{5: false, 2: true} {
+		n := newNode(t).create(2, 1, 2, 3)
+		testkit.Check(t, n.p.SkipDeleted(0, 9))
+		end := storage.EpochEnd{Epoch: -1, EndOffset: 5}
+		testkit.Check(t, n.p.ApplyDiverging(0, end, replica.Fetched{LogStart: leaderStart}))
+		n.elect(3)
+		testkit.Check(t, n.p.Replicated(1, stored(5, 0), 6, 2))
+		expect.Equal(t, fmt.Sprint("whether the log needs a repair if its leader started at ", leaderStart),
+			n.p.OpenedLog().Integrity().NeedsRepair(), wantRepair)
+	}
 }
 
 func TestSkipDeleted_within_a_batch_is_no_damage_either(t *testing.T) {

@@ -8,16 +8,16 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Diverged is ApplyDiverging for a leader that reports no compaction.
+// Diverged is ApplyDiverging for a leader that reports neither its log start offset nor a compaction.
 func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
-	return p.ApplyDiverging(leaderEpoch, end, Compaction{})
+	return p.ApplyDiverging(leaderEpoch, end, Fetched{LogStart: -1})
 }
 
 // ApplyDiverging truncates the log to the prefix that it shares with the leader's log. The parameter end is the
 // diverging epoch from the fetch response, with its end offset (KIP-595). If the leader's log ends below this log's
 // start offset, this log restarts at the leader's end offset, as in Kafka (UnifiedLog.truncateTo). It returns
 // ErrConflict, or the same errors as Replicated.
-func (p *Partition) ApplyDiverging(leaderEpoch int32, end storage.EpochEnd, leader Compaction) error {
+func (p *Partition) ApplyDiverging(leaderEpoch int32, end storage.EpochEnd, leader Fetched) error {
 	l, err := p.Log()
 	if err != nil {
 		return err
@@ -39,6 +39,10 @@ func (p *Partition) ApplyDiverging(leaderEpoch int32, end storage.EpochEnd, lead
 		}
 	} else if err := p.PrepareTruncation(leaderEpoch, to); err != nil {
 		return err
+	}
+
+	if to == leader.LogStart && to < l.LogStartOffset() && !p.mayBeTiered(l) {
+		return p.resetAsFollower(leaderEpoch, to, leadersStart)
 	}
 
 	var w wakeups
