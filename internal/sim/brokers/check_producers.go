@@ -88,7 +88,7 @@ func (l *life) checkProducers(r *hostedReplica) {
 	own, leaders := r.log().Producers(), leader.log().Producers()
 	for _, p := range slices.Concat(own, leaders) {
 		a, b := stateOf(own, p.ProducerID), stateOf(leaders, p.ProducerID)
-		if a == b {
+		if a == b || w.endsInLostBatch(r, p.ProducerID) || w.endsInLostBatch(leader, p.ProducerID) {
 			continue
 		}
 		sameTransaction := a.transactionStart == b.transactionStart || w.beganInDeleted(r, a) || w.beganInDeleted(r, b)
@@ -99,6 +99,13 @@ func (l *life) checkProducers(r *hostedReplica) {
 			return
 		}
 	}
+}
+
+// endsInLostBatch reports whether a producer's last batch was lost with its only copy. That replica still knows it, so
+// that its retry fails.
+func (w *world) endsInLostBatch(r *hostedReplica, id int64) bool {
+	last := r.log().LastOffsetOf(id)
+	return w.unreplicated[r.key].Skip(last) > last
 }
 
 // producerState is what replicas must agree on. All fields are -1 for an unknown producer.
