@@ -264,11 +264,12 @@ func (l *life) repair(r *hostedReplica) {
 
 // operatorAcceptsLoss reports whether an operator gives up the holes of an unclean election's damaged winner, after a
 // repair has failed. No leader gives up corrupt batches by itself, or records that a diverged follower of a compacted
-// log has above its high watermark: that follower doesn't offer them, and would discard them if it truncated.
+// log has. That follower's copy may be unfit for a repair, and it would discard the records if it truncated.
 func (l *life) operatorAcceptsLoss(r *hostedReplica, repairErr error) bool {
 	w := l.w
 	overdue := w.Now > w.length+operatorDelay
-	withheld := errors.Is(repairErr, replica.ErrNotCommittedYet) && r.log().Config().Compact && overdue
+	diverged := errors.Is(repairErr, replica.ErrNotCommittedYet) || errors.Is(repairErr, storage.ErrBadRepairSource)
+	withheld := diverged && r.log().Config().Compact && overdue
 	return w.Healing && w.isForfeited(r.tp) && (withheld || errors.Is(repairErr, scrub.ErrNoCopy))
 }
 
