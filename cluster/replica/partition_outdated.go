@@ -67,8 +67,9 @@ func (c *markerCheck) missesMarker(l *storage.Log, leaderEpoch int32, f Fetched)
 	if len(f.Records) == 0 || leaderEpoch < c.notBefore.Load() {
 		return false
 	}
+	// A crash can lose an inherited DeletionsRemovedBelow, but a copy resumes only below its CleanedBelow.
 	first, open := l.FirstUnstableOffset()
-	if !open || first >= min(f.LastStable, l.DeletionsRemovedBelow()) {
+	if !open || first >= min(f.LastStable, l.KnownCompactedBelow()) {
 		return false
 	}
 	c.notBefore.Store(leaderEpoch + 1)

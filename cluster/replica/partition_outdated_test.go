@@ -101,11 +101,25 @@ func TestAnOutdatedLogIsKeptIfOnlyTheLeaderIsInSync(t *testing.T) {
 }
 
 func TestACopyThatHasMissedAMarkerStartsAgainAfterARestart(t *testing.T) {
-	n := newNode(t).create(2, 1, 2)
+	tests := map[string]struct {
+		remembered      replica.Compaction
+		lastStable, end int64
+	}{
+		"the removal is stored":                   {replica.Compaction{DeletionsRemovedBelow: 3}, 6, 0},
+		"a crash has left only the compaction":    {replica.Compaction{CleanedBelow: 5}, 6, 0},
+		"the leader has the transaction open too": {replica.Compaction{CleanedBelow: 5}, 0, 6},
+		"the log isn't compacted":                 {replica.Compaction{}, 6, 6},
+	}
 	open := batch.NewBuilder().SetProducer(7, 0, 0).SetTransactional().Append(1, []byte("k"), nil).Build()
-	testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: append(storedBatch(open, 0, 0), stored(4, 0)...),
-		HighWatermark: 6, LastStable: 6, Compaction: replica.Compaction{DeletionsRemovedBelow: 3}}))
-	n.create(2, 1, 2)
-	testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: stored(5, 0), HighWatermark: 6, LastStable: 6}))
-	n.wantOffsets(0, 0, 0)
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t).create(2, 1, 2)
+			testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: append(storedBatch(open, 0, 0), stored(4, 0)...),
+				HighWatermark: 6, LastStable: tt.lastStable, Compaction: tt.remembered}))
+			n.create(2, 1, 2)
+			testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: stored(5, 0), HighWatermark: 6,
+				LastStable: tt.lastStable}))
+			n.wantOffsets(0, tt.end, tt.end)
+		})
+	}
 }
