@@ -149,8 +149,8 @@ func (m *Mem) before(op Op) error {
 type byteRange struct{ start, end int64 }
 
 // SetUnreadable simulates bad sectors: a read fails with EIO if it includes any of the n existing bytes at position
-// off. That lasts through renames and crashes, until the file is replaced, the bytes are truncated, or the next call
-// for the file.
+// off. That lasts through renames and crashes, until the file is replaced, the bytes are truncated, the first of them
+// is written again, or the next call for the file.
 func (m *Mem) SetUnreadable(name string, off, n int64) error {
 	f, err := m.Open(name, os.O_RDONLY)
 	if err != nil {

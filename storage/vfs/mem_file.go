@@ -106,6 +106,9 @@ func (f *memFile) put(p []byte, off int64) error {
 	if err := n.content.writeAt(p, off, &f.fs.budget); err != nil {
 		return err
 	}
+	if bad := n.unreadable.Load(); bad != nil && off <= bad.start && bad.start < off+int64(len(p)) {
+		n.unreadable.Store(nil) // a disk replaces a bad sector when it is written
+	}
 	if n.durable != nil {
 		n.pending = append(n.pending, memWrite{off: off, data: append([]byte(nil), p...)})
 	}
