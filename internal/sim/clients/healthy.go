@@ -13,8 +13,9 @@ import (
 // The clients in this file give no reason for a fatal error: nobody else uses their IDs, they are never suspended, and
 // their timeouts are longer than a run. So any such error is a violation.
 
-// healthyTimeoutMillis is the transaction timeout of a healthy producer.
-const healthyTimeoutMillis = 600_000
+// healthyTimeoutMillis is the transaction timeout of a healthy producer. It must outlast the jumps of the brokers'
+// clocks, which can add up to an hour.
+const healthyTimeoutMillis = 24 * 3600 * 1000
 
 // HealthyProducer commits transactions with records and offsets, and retries each request until it has a result.
 func HealthyProducer(t *Task, v2 bool, to []storage.TopicPartition) {

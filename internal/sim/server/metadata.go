@@ -6,7 +6,7 @@ import (
 )
 
 // Settings returns the configuration of simulated brokers: group session timeouts as short as those of the classic
-// members, and the given settings, which take precedence.
+// members, transaction timeouts of up to a day, and the given settings, which take precedence.
 func Settings(more ...config.Setting) *config.Static {
 	return must(config.NewStatic(append([]config.Setting{
 		{Name: "group.consumer.min.session.timeout.ms", Value: "1500"},
@@ -17,6 +17,7 @@ func Settings(more ...config.Setting) *config.Static {
 		{Name: "group.streams.assignment.interval.ms", Value: "200"},
 		{Name: "group.streams.initial.rebalance.delay.ms", Value: "100"},
 		{Name: "group.streams.num.standby.replicas", Value: "1"},
+		{Name: "transaction.max.timeout.ms", Value: "86400000"},
 	}, more...)...))
 }
 
