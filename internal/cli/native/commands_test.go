@@ -168,6 +168,17 @@ func TestACL_creates_and_deletes_ACLs(t *testing.T) {
 	s.rejected("acl remove alice read topic:orders-*", "no matching ACL")
 }
 
+func TestTopic_mentions_authorization_if_an_ACL_hides_the_topic(t *testing.T) {
+	s := shell{t, kbrokertest.Start(t, kbrokertest.Set("allow.everyone.if.no.acl.found", "true"),
+		kbrokertest.Set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")).Addr()}
+	s.want("", "topic create secret")
+	s.want("", "acl allow alice read topic:secret")
+	for _, command := range []string{"consume", "topic describe", "topic delete"} {
+		s.rejected(command+" secret", "you aren't authorized to describe it")
+		s.rejected(command+" nothing", "topic nothing doesn't exist. Run 'kbroker topic'")
+	}
+}
+
 func TestTopicCreate_says_if_the_topic_has_fewer_replicas(t *testing.T) {
 	s := shell{t, kbrokertest.Start(t).Addr()}
 	for line, want := range map[string]string{

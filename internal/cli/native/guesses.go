@@ -2,9 +2,11 @@ package native
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -30,12 +32,26 @@ func (s *Session) noticeNumber(created, first string) {
 	}
 }
 
-// creationNotice returns what to say once producing has created a topic, or "" if the topic may exist already.
-func (s *Session) creationNotice(ctx context.Context, topic string) string {
+// metadataFailsWith reports whether the broker returns that error for a topic. It doesn't create the topic.
+func (s *Session) metadataFailsWith(ctx context.Context, topic string, want *kerr.Error) bool {
 	request := kmsg.NewPtrMetadataRequest()
 	request.Topics, request.AllowAutoTopicCreation = []kmsg.MetadataRequestTopic{{Topic: &topic}}, false
 	response, err := request.RequestWith(ctx, s.client)
-	if err != nil || len(response.Topics) != 1 || response.Topics[0].ErrorCode != kerr.UnknownTopicOrPartition.Code {
+	return err == nil && len(response.Topics) == 1 && response.Topics[0].ErrorCode == want.Code
+}
+
+// unlistedTopic returns the error for a topic that a list lacks. The broker omits those that the user may not describe.
+func (s *Session) unlistedTopic(ctx context.Context, topic string, listed kadm.TopicDetails) error {
+	if s.metadataFailsWith(ctx, topic, kerr.TopicAuthorizationFailed) {
+		return fmt.Errorf("topic %s doesn't exist, or you aren't authorized to describe it. Run 'kbroker topic' to list "+
+			"the topics that you may describe", topic)
+	}
+	return missing("topic", topic, listed.Names(), "topic")
+}
+
+// creationNotice returns what to say once producing has created a topic, or "" if the topic may exist already.
+func (s *Session) creationNotice(ctx context.Context, topic string) string {
+	if !s.metadataFailsWith(ctx, topic, kerr.UnknownTopicOrPartition) {
 		return ""
 	}
 	notice := "Created topic " + topic + ", which didn't exist."

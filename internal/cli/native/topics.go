@@ -149,7 +149,7 @@ func (s *Session) lookupTopic(ctx context.Context, name string) (kadm.TopicDetai
 	if t, ok := found[name]; ok {
 		return t, nil
 	}
-	return kadm.TopicDetail{}, missing("topic", name, found.Names(), "topic")
+	return kadm.TopicDetail{}, s.unlistedTopic(ctx, name, found)
 }
 
 func (s *Session) describeTopic(ctx context.Context, args []string) error {
@@ -260,7 +260,7 @@ func (s *Session) deleteTopics(ctx context.Context, names []string, ifExists boo
 		}
 		for _, name := range names {
 			if !found.Has(name) {
-				return missing("topic", name, found.Names(), "topic")
+				return s.unlistedTopic(ctx, name, found)
 			}
 		}
 	}
