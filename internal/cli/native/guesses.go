@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The notices in this file follow commands that succeeded, but may not have done what was meant.
+// This file explains results that the user may not have meant: a surprising success, or a topic that isn't listed.
 
 // noticeCluster says where a command has deleted something.
 func (s *Session) noticeCluster() {
