@@ -62,6 +62,8 @@ type Conn struct {
 
 	mutedUntil   atomic.Int64 // end of the throttle time
 	lingersSince atomic.Int64 // when the throttled peer was found to have disconnected (linger.go)
+	// noLingeringBefore is the end of the throttle time that DiscardLingering last found.
+	noLingeringBefore atomic.Int64
 
 	// outputLarge is set while the responses that are ready to send exceed flushBytes.
 	outputLarge atomic.Bool

@@ -22,7 +22,7 @@ func (c *Conn) lingerOrClose(now int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.awaitsUnmute:
+	case c.awaitsUnmute && now >= c.noLingeringBefore.Load():
 		c.lingersSince.Store(now)
 		c.changed.Broadcast()
 	case c.readerBlocked.Load(): // otherwise it has just resumed
@@ -35,11 +35,15 @@ func (c *Conn) hasLingeredTooLong(now int64, limits *Limits) bool {
 }
 
 // DiscardLingering closes the throttled connections whose peers have disconnected, without handling their requests.
+// The end of a peer's input may still be in transit, so this also applies to a disconnection that is noticed during
+// the rest of the current throttle time.
 func (s *Server) DiscardLingering() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
-		wasThrottled := c.lingers() || c.mutedUntil.Load() != 0
+		mutedUntil := c.mutedUntil.Load()
+		c.noLingeringBefore.Store(mutedUntil)
+		wasThrottled := c.lingers() || mutedUntil != 0
 		if wasThrottled && c.peerDisconnected() {
 			c.kill(errPeerDisconnected)
 		}

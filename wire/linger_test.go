@@ -8,14 +8,23 @@ import (
 )
 
 // throttledProducer has a server that throttles for an hour after the first request, and a client that has sent
-// these requests and disconnected: 1, 2, 5 and 6 with acks=0, 3 for metadata, and 4 and 7 with acks=1.
+// these requests: 1, 2, 5 and 6 with acks=0, 3 for metadata, and 4 and 7 with acks=1.
 type throttledProducer struct {
 	*running
+	client  *client
 	conn    *Conn
 	handled chan int32
 }
 
+// newThrottledProducer returns a producer that has disconnected.
 func newThrottledProducer(t *testing.T) *throttledProducer {
+	p := newConnectedThrottledProducer(t)
+	p.disconnect(t)
+	eventually(t, "the end of the client's input", p.conn.peerDisconnected)
+	return p
+}
+
+func newConnectedThrottledProducer(t *testing.T) *throttledProducer {
 	if !directIO {
 		t.Skip("on this system, only a read shows that the peer has disconnected")
 	}
@@ -40,9 +49,12 @@ func newThrottledProducer(t *testing.T) *throttledProducer {
 	c.send(9, produceOf(10))
 	c.send(3, produceOf(10))
 	c.send(9, acknowledged)
-	_ = c.nc.Close()
-	eventually(t, "the end of the client's input", p.conn.peerDisconnected)
+	p.client = c
 	return p
+}
+
+func (p *throttledProducer) disconnect(t *testing.T) {
+	expect.RequireNoError(t, "closing the connection", p.client.nc.Close())
 }
 
 func (p *throttledProducer) awaitLingering(t *testing.T) {
@@ -70,6 +82,23 @@ func TestLinger_keeps_the_quota_and_ends_after_the_idle_timeout(t *testing.T) {
 	p.awaitLingering(t)
 	p.conn.lingersSince.Add(-int64(DefaultLimits().IdleTimeout))
 	expect.Equal(t, "handled requests", p.laterRequests(), nil)
+}
+
+func TestDiscardLingering_covers_a_disconnection_that_arrives_later_in_the_throttle_time(t *testing.T) {
+	p := newConnectedThrottledProducer(t)
+	p.DiscardLingering()
+	p.disconnect(t)
+	expect.Equal(t, "handled requests", p.laterRequests(), nil)
+}
+
+func TestDiscardLingering_does_not_cover_a_later_throttle_time(t *testing.T) {
+	p := newConnectedThrottledProducer(t)
+	p.DiscardLingering()
+	p.conn.noLingeringBefore.Add(-int64(time.Hour + time.Millisecond))
+	p.disconnect(t)
+	p.awaitLingering(t)
+	p.conn.unmute()
+	expect.Equal(t, "handled requests", p.laterRequests(), []int32{2, 5, 6})
 }
 
 func TestDiscardLingering_spares_the_clients_that_are_connected(t *testing.T) {
