@@ -301,6 +301,7 @@ func (m *cleanModel) compare(t *rapid.T, want []string, before []stored, got [][
 		}
 	}
 
+	survivors := m.lastAfterTruncation()
 	there := map[int64]bool{}
 	for _, segment := range got {
 		for i, s := range segment {
@@ -315,7 +316,7 @@ func (m *cleanModel) compare(t *rapid.T, want []string, before []stored, got [][
 			l, active := lasts[s.ProducerID]
 			emptied := s.NumRecords == 0 && w.NumRecords > 0
 			endsSegment := i == len(segment)-1
-			keepsProducer := active && (l.offset < 0 || l.offset == s.LastOffset())
+			keepsProducer := active && (l.offset < 0 || l.offset == s.LastOffset()) || survivors[s.LastOffset()]
 			if emptied && !endsSegment && !keepsProducer {
 				t.Fatalf("got the emptied batch %v, want it removed: neither its segment nor its producer needs it", s)
 			}
@@ -329,6 +330,22 @@ func (m *cleanModel) compare(t *rapid.T, want []string, before []stored, got [][
 			t.Fatalf("the last batch of producer %d, at offset %d, is gone, want it kept", pid, l.offset)
 		}
 	}
+}
+
+// lastAfterTruncation returns the last offsets of the batches that a truncation to the high watermark would make their
+// producers' last ones.
+func (m *cleanModel) lastAfterTruncation() map[int64]bool {
+	committed, offsets := map[int64]int64{}, map[int64]bool{}
+	for _, w := range m.history {
+		switch last, ok := committed[w.pid]; {
+		case w.pid < 0 || w.control:
+		case w.last < m.l.HighWatermark():
+			committed[w.pid] = w.last
+		case ok:
+			offsets[last] = true
+		}
+	}
+	return offsets
 }
 
 func (m *cleanModel) deleteRecords(t *rapid.T) {
