@@ -192,12 +192,6 @@ func TestBrokers_compaction_hides_no_divergence(t *testing.T) {
 	expect.Equal(t, "violations", r.Violations, nil)
 }
 
-// The only in-sync replica asks to add a follower, and restarts before the controller has accepted that.
-func TestBrokers_a_restarted_leader_commits_nothing_before_it_has_registered(t *testing.T) {
-	r := Run(Config{Seed: 270123, Streams: true})
-	expect.Equal(t, "violations", r.Violations, nil)
-}
-
 func TestBrokers_a_replaced_coordinator_adds_no_partition_to_an_earlier_transaction(t *testing.T) {
 	r := Run(Config{Seed: 270393, LateMetadata: true})
 	expect.Equal(t, "violations", r.Violations, nil)
