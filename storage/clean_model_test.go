@@ -301,7 +301,7 @@ func (m *cleanModel) compare(t *rapid.T, want []string, before []stored, got [][
 		}
 	}
 
-	survivors := m.lastAfterTruncation()
+	lastCommitted := m.lastAfterTruncation()
 	there := map[int64]bool{}
 	for _, segment := range got {
 		for i, s := range segment {
@@ -316,8 +316,9 @@ func (m *cleanModel) compare(t *rapid.T, want []string, before []stored, got [][
 			l, active := lasts[s.ProducerID]
 			emptied := s.NumRecords == 0 && w.NumRecords > 0
 			endsSegment := i == len(segment)-1
-			keepsProducer := active && (l.offset < 0 || l.offset == s.LastOffset()) || survivors[s.LastOffset()]
-			if emptied && !endsSegment && !keepsProducer {
+			keepsProducer := active && (l.offset < 0 || l.offset == s.LastOffset())
+			_, mayBecomeLast := lastCommitted[s.LastOffset()]
+			if emptied && !endsSegment && !keepsProducer && !mayBecomeLast {
 				t.Fatalf("got the emptied batch %v, want it removed: neither its segment nor its producer needs it", s)
 			}
 		}
@@ -330,19 +331,26 @@ func (m *cleanModel) compare(t *rapid.T, want []string, before []stored, got [][
 			t.Fatalf("the last batch of producer %d, at offset %d, is gone, want it kept", pid, l.offset)
 		}
 	}
+	for offset, uncommitted := range lastCommitted {
+		// The log remembers only a producer's last dedupWindow batches.
+		if uncommitted <= dedupWindow && wasThere[offset] && !there[offset] {
+			t.Fatalf("a producer's last committed batch, at offset %d, is gone, want it kept while %d later ones "+
+				"can be truncated", offset, uncommitted)
+		}
+	}
 }
 
 // lastAfterTruncation returns the last offsets of the batches that a truncation to the high watermark would make their
-// producers' last ones.
-func (m *cleanModel) lastAfterTruncation() map[int64]bool {
-	committed, offsets := map[int64]int64{}, map[int64]bool{}
+// producers' last ones, each with the number of batches that its producer would lose.
+func (m *cleanModel) lastAfterTruncation() map[int64]int {
+	committed, offsets := map[int64]int64{}, map[int64]int{}
 	for _, w := range m.history {
 		switch last, ok := committed[w.pid]; {
 		case w.pid < 0 || w.control:
 		case w.last < m.l.HighWatermark():
 			committed[w.pid] = w.last
 		case ok:
-			offsets[last] = true
+			offsets[last]++
 		}
 	}
 	return offsets
