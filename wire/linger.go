@@ -21,8 +21,9 @@ func (c *Conn) lingers() bool { return c.lingersSince.Load() != 0 }
 func (c *Conn) lingerOrClose(now int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	mayLinger := now >= c.noLingeringBefore.Load()
 	switch {
-	case c.awaitsUnmute && now >= c.noLingeringBefore.Load():
+	case c.awaitsUnmute && mayLinger:
 		c.lingersSince.Store(now)
 		c.changed.Broadcast()
 	case c.readerBlocked.Load(): // otherwise it has just resumed

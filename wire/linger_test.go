@@ -94,7 +94,7 @@ func TestDiscardLingering_covers_a_disconnection_that_arrives_later_in_the_throt
 func TestDiscardLingering_does_not_cover_a_later_throttle_time(t *testing.T) {
 	p := newConnectedThrottledProducer(t)
 	p.DiscardLingering()
-	p.conn.noLingeringBefore.Add(-int64(time.Hour + time.Millisecond))
+	p.conn.noLingeringBefore.Add(-int64(time.Hour + time.Millisecond)) // as if that throttle time had ended
 	p.disconnect(t)
 	p.awaitLingering(t)
 	p.conn.unmute()
