@@ -23,6 +23,9 @@ type written struct {
 	control    bool
 	abort      bool
 	records    []storedRecord
+	// goneAtCut is set if the batch had already been removed when the log was cut. The loss of its marker then opens no
+	// transaction at its offset.
+	goneAtCut bool
 }
 
 // cleanModel runs random operations on a log and computes, after each cleaning, which records have to be left. It
@@ -146,7 +149,7 @@ func (m *cleanModel) aborted() (aborted map[int64]bool, open int64) {
 				aborted[base] = w.abort
 			}
 			delete(of, w.pid)
-		case w.txn:
+		case w.txn && !w.goneAtCut:
 			of[w.pid] = append(of[w.pid], w.base)
 		}
 	}
@@ -385,11 +388,17 @@ func (m *cleanModel) forgetAll() {
 	}
 }
 
-// cutHistory removes the batches after the log's end from the history.
+// cutHistory removes the batches after the log's end from the history, and marks those that are gone.
 func (m *cleanModel) cutHistory() {
 	end := m.l.LogEndOffset()
 	for n := len(m.history); n > 0 && m.history[n-1].base >= end; n-- {
 		m.history = m.history[:n-1]
+	}
+
+	segments, _ := m.raw()
+	left := flat(segments)
+	for i, w := range m.history {
+		m.history[i].goneAtCut = !slices.ContainsFunc(left, func(s stored) bool { return s.BaseOffset == w.base })
 	}
 }
 
