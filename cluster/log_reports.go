@@ -43,6 +43,7 @@ func (n *Node) setUpLogReports(incarnation metadata.IncarnationID) {
 	r.incarnation, r.due = incarnation, make(chan struct{}, 1)
 	n.host.Registered = func() bool { return r.epoch.Load() != 0 }
 	n.host.OnConflict = func() { wake.Signal(r.due) }
+	n.host.OnResignation = n.host.OnConflict
 	n.host.OnAbandonedEpochs = n.host.OnConflict
 	n.Subscribe(n.trackReports)
 }
@@ -93,21 +94,30 @@ func (n *Node) sendReports(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	var rejection *metadata.APIError
-	switch _, err := n.Do(ctx, op); {
+	result, err := n.Do(ctx, op)
+	switch {
 	case errors.As(err, &rejection):
 		// The broker is about to register again, or the controller runs an older version.
 		if errors.Is(rejection.Kafka, kerr.UnsupportedVersion) {
-			n.reports.reporter.Sent(op)
+			n.recordReported(op, metadata.ReportedLogs{})
 		}
 		return reportInterval
 	case err != nil:
 		return reportRetry
 	}
-	n.reports.reporter.Sent(op)
+	n.recordReported(op, result.(metadata.ReportedLogs))
 	if opening {
 		return reportRetry
 	}
 	return 0
+}
+
+// recordReported passes the controller's response to the reporter.
+func (n *Node) recordReported(op metadata.ReportLogs, response metadata.ReportedLogs) {
+	if ignored := n.reports.reporter.Sent(op, response); ignored > 0 {
+		n.log.Warn("the active controller runs an older version, so followers stay electable while they remove "+
+			"committed records; they keep a copy", "partitions", ignored)
+	}
 }
 
 // retryOpens opens the logs that a comparison waits for, until ctx is done. Without a leader, no fetch would do so.

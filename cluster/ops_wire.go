@@ -42,7 +42,7 @@ func operations() []operationKind {
 		{"AlterPartitions", metadata.AlterPartitions{}, []metadata.AlteredPartition(nil)},
 		{"ChangeLosses", metadata.ChangeLosses{}, nil},
 		{"ExplainOffline", metadata.ExplainOffline{}, []metadata.OfflineCause(nil)},
-		{"ReportLogs", metadata.ReportLogs{}, nil},
+		{"ReportLogs", metadata.ReportLogs{}, metadata.ReportedLogs{}},
 		{"CreateACLs", metadata.CreateACLs{}, []*metadata.APIError(nil)},
 		{"DeleteACLs", metadata.DeleteACLs{}, []metadata.DeletedACLs(nil)},
 		{"AlterClientQuotas", metadata.AlterClientQuotas{}, []*metadata.APIError(nil)},

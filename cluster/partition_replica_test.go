@@ -197,8 +197,10 @@ func TestLeaderChange_REPL_03_15_PROD_26_keeps_committed_records_and_fails_the_o
 			}
 			testkit.Check(t, err)
 
-			one.Update(led(info, 2, 2), 1)
-			two.Update(led(info, 2, 2), 1) // an unclean election: broker 2's log ends at 5
+			unclean := led(info, 2, 2) // broker 2's log ends at 5
+			unclean.ISR = []int32{2}
+			one.Update(unclean, 1)
+			two.Update(unclean, 1)
 			for range 6 {
 				two.put(testBatch("new"))
 			}

@@ -279,7 +279,11 @@ func TestReleased_operations_are_sent_and_understood_as_by_other_versions(t *tes
 		released.Same(t, c.form, read, c.request)
 		result, err := decodeResult(op, answer.Result)
 		expect.ErrorIs(t, "decoding the result of "+c.form, err, nil)
-		released.Same(t, c.form, result, c.result)
+		want := c.result
+		if want == nil && result != nil { // the form is that of a controller without this result
+			want = reflect.Zero(reflect.TypeOf(result)).Interface()
+		}
+		released.Same(t, c.form, result, want)
 
 		kind := reflect.TypeOf(op)
 		sent[kind] = append(sent[kind], op)

@@ -22,5 +22,8 @@ func releasedReportCalls() []releasedCall {
 			{TopicID: someID(1), LeaderEpoch: 7, EpochAge: 80}}}, nil},
 		{"ReportLogs-postponed", callOperation, metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{
 			{TopicID: someID(1), LeaderEpoch: 7, Unreadable: true, Postponed: true}}}, nil},
+		{"ReportLogs-resigns", callOperation, metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{
+			{TopicID: someID(1), LeaderEpoch: 7, Resigns: true, PartitionEpoch: 9}}},
+			metadata.ReportedLogs{Resignations: true}},
 	}
 }

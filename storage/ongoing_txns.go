@@ -13,6 +13,16 @@ type OngoingTxn struct {
 	Unchanged TxnPoint
 }
 
+// FirstOpenTxnOffset is like FirstUnstableOffset, but ignores transactions whose marker is in the log.
+func (l *Log) FirstOpenTxnOffset() (int64, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.producers.open) == 0 {
+		return 0, false
+	}
+	return max(l.producers.open[0].first, l.LogStartOffset()), true
+}
+
 // TxnsBegunBefore returns the open transactions whose first record is below the offset. It omits those whose marker a
 // repair may still find.
 func (l *Log) TxnsBegunBefore(offset int64) (txns []OngoingTxn) {

@@ -47,6 +47,8 @@ const (
 	fetchedCorruptEpoch
 	// fetchedOutdated discards a log that has missed tombstones or markers, and restarts it at the leader's start.
 	fetchedOutdated
+	// fetchedMissedMarker is like fetchedOutdated, for a copy in which that shows only once it has caught up.
+	fetchedMissedMarker
 )
 
 // Key identifies the partition.
@@ -66,6 +68,9 @@ func (w *Work) CorruptEpoch() bool { return w.kind == fetchedCorruptEpoch }
 
 // Outdated reports whether the work drops the log because it has missed tombstones or transaction markers.
 func (w *Work) Outdated() bool { return w.kind == fetchedOutdated }
+
+// MissedMarker reports whether the work drops the log because one of its transactions would stay open forever.
+func (w *Work) MissedMarker() bool { return w.kind == fetchedMissedMarker }
 
 // Done returns a copy of the work for Report, without the records, so that the response's buffer can be reused.
 func (w *Work) Done() Work {
@@ -118,7 +123,7 @@ func (w *Work) Apply(p *replica.Partition) error {
 		return p.StartAt(w.leaderEpoch, w.startAt)
 	case fetchedCorruptEpoch:
 		return p.TruncateCorruptEpochs(w.leaderEpoch)
-	case fetchedOutdated:
+	case fetchedOutdated, fetchedMissedMarker:
 		return p.DiscardOutdated(w.leaderEpoch, w.logStart)
 	case fetchedRecords:
 	}
@@ -129,6 +134,16 @@ func (w *Work) Apply(p *replica.Partition) error {
 		LogStart:      w.logStart,
 		Compaction:    w.compaction,
 	})
+}
+
+// FollowUp returns the work that must replace w, given the error of Apply. Only its result is passed to Report.
+func (w *Work) FollowUp(err error) (next Work, ok bool) {
+	if !errors.Is(err, replica.ErrMissedMarker) {
+		return Work{}, false
+	}
+	next = w.Done()
+	next.kind = fetchedMissedMarker
+	return next, true
 }
 
 // Truncates reports whether the work removes records. Removing records requires fsyncs, so the caller should run such

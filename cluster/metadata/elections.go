@@ -113,6 +113,11 @@ func (p *PartitionInfo) EffectiveMinISR(minInSyncReplicas int) int {
 	return max(1, min(minInSyncReplicas, len(p.Replicas)-len(p.Adding)))
 }
 
+// Electable reports whether elections trust a replica to have all committed records.
+func (p *PartitionInfo) Electable(id int32) bool {
+	return slices.Contains(p.ISR, id) || slices.Contains(p.ELR, id) || slices.Contains(p.LastKnownELR, id)
+}
+
 // hasMinISR reports whether a partition of the selected topic has enough in-sync replicas for its high watermark to
 // advance. While it has too few, a replica that leaves the ISR misses no committed record.
 func (e *elections) hasMinISR(p *PartitionInfo) bool {
@@ -124,7 +129,7 @@ type restartedBrokers struct {
 	// unclean is a broker that crashed and may have lost its latest records.
 	unclean int32
 	// wiped is a broker that may have lost all records: it restarted with another metadata directory, or without the
-	// replica's data directory.
+	// replica's data directory. A follower that resigns is treated the same way.
 	wiped int32
 	// restarted is a broker whose storage may have come back as anything, and which reports what its logs hold.
 	restarted int32

@@ -42,6 +42,10 @@ type LogReport struct {
 	Postponed bool `json:"Postponed,omitempty"`
 	// Conflict is set if following the leader would have required the replica to truncate committed records.
 	Conflict bool `json:"Conflict,omitempty"`
+	// Resigns is set by a follower that is about to remove committed records, and must not be elected afterwards. It is
+	// valid only in PartitionEpoch, which is set with it. Controllers before format version 16 ignore both.
+	Resigns        bool  `json:"Resigns,omitempty"`
+	PartitionEpoch int32 `json:"PartitionEpoch,omitempty"`
 	// Abandoned is set by a leader whose follower has truncated records of these epochs.
 	Abandoned AbandonedEpochs `json:"Abandoned,omitzero"`
 }
@@ -126,16 +130,22 @@ func (i *Image) partitionByID(key changedPartition) *PartitionInfo {
 	return t.Partitions[key.partition]
 }
 
-// ReportLogs tells the controller about a broker's replicas that have no leader, are damaged, or conflict with their
-// leader. The controller passes it to Observations.Record before it calls Decide. It has no result, and fails with
-// STALE_BROKER_EPOCH if the broker has restarted.
+// ReportLogs tells the controller about a broker's replicas that have no leader, are damaged, conflict with their
+// leader, or resign. The controller passes it to Observations.Record before it calls Decide. Its result is a
+// ReportedLogs, and it fails with STALE_BROKER_EPOCH if the broker has restarted.
 type ReportLogs struct {
 	BrokerID    int32       `json:"BrokerID"`
 	BrokerEpoch int64       `json:"BrokerEpoch"`
 	Logs        []LogReport `json:"Logs"`
 }
 
-// Decide returns the records of the elections that the reports make possible or necessary.
+// ReportedLogs is the result of ReportLogs. That of an older controller is the zero value.
+type ReportedLogs struct {
+	// Resignations is set if the controller acts on LogReport.Resigns.
+	Resignations bool `json:"Resignations,omitempty"`
+}
+
+// Decide returns the records of the resignations, and of the elections that the reports make possible or necessary.
 func (op ReportLogs) Decide(img *Image, env Env) (Decision, error) {
 	if _, stale := registered(img, op.BrokerID, op.BrokerEpoch); stale != nil {
 		return Decision{}, stale
@@ -153,14 +163,26 @@ func (op ReportLogs) Decide(img *Image, env Env) (Decision, error) {
 		seen[key] = true
 
 		records = append(records, img.abandonedRecords(r)...)
-		if e.disputesLeader(p, op.BrokerID, r) {
+		switch {
+		case e.disputesLeader(p, op.BrokerID, r):
 			disputed := p.inDispute(op.BrokerID)
 			records = append(records, PartitionRecord{TopicID: r.TopicID, Partition: r.Partition, PartitionInfo: disputed})
-		} else {
+		case r.Resigns && r.PartitionEpoch == p.PartitionEpoch && !leaderless(p) && p.Leader != op.BrokerID:
+			records = e.resign(records, img.TopicByID(r.TopicID), r.Partition, op.BrokerID)
+		default:
 			records = e.reconsider(records, img.TopicByID(r.TopicID), r.Partition)
 		}
 	}
-	return Decision{Records: records}, nil
+	return Decision{Records: records, Result: ReportedLogs{Resignations: true}}, nil
+}
+
+// resign appends the record that removes a follower from the ISR, the ELR and LastKnownELR.
+func (e *elections) resign(records []Record, t *TopicInfo, partition, follower int32) []Record {
+	emptied := noRestarts()
+	emptied.wiped = follower
+	return e.change(records, t, partition, electAny, emptied, func(next *PartitionInfo) {
+		next.ISR = withoutID(next.ISR, follower)
+	})
 }
 
 // disputesLeader reports whether a broker's report casts doubt on the log of the partition's current leader.

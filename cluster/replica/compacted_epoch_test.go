@@ -121,6 +121,7 @@ func TestAnEpochThatALeadersGapHidesIsNoConflictAfterCompactionIsDisabled(t *tes
 		follower.elect(2)
 		testkit.Check(t, follower.p.Replicated(1, stored(0, 0, 1, 1), 3, 0))
 		follower.elect(2)
+		follower.setISR(2)
 		err := follower.p.ApplyDiverging(2, *response.Diverging, replica.Fetched{Compaction: response.Compaction})
 		expect.ErrorIs(t, "a truncation for a leader with "+name, err, c.want)
 		expect.Equal(t, "log end offset for a leader with "+name, follower.p.LogEndOffset(), c.end)

@@ -23,6 +23,7 @@ func TestTruncateCorruptEpochs_removes_only_the_records_of_epochs_that_have_not_
 			n.host.KeepTruncated = func(_ *storage.Log, from int64) { copiesFrom = append(copiesFrom, from) }
 			n.elect(2)
 			testkit.Check(t, n.p.Replicated(1, stored(0, 0, 1, 7, 7), c.highWatermark, 0))
+			n.setISR(2)
 
 			testkit.Check(t, n.p.TruncateCorruptEpochs(1))
 			n.wantOffsets(0, 2, 2)

@@ -57,6 +57,7 @@ func TestApplyDiverging_below_the_log_start_counts_as_a_deletion_only_at_the_lea
 	for leaderStart, wantRepair := range map[int64]bool{5: false, 2: true} {
 		n := newNode(t).create(2, 1, 2, 3)
 		testkit.Check(t, n.p.SkipDeleted(0, 9))
+		n.setISR(2, 3)
 		end := storage.EpochEnd{Epoch: -1, EndOffset: 5}
 		testkit.Check(t, n.p.ApplyDiverging(0, end, replica.Fetched{LogStart: leaderStart}))
 		n.elect(3)
@@ -88,6 +89,7 @@ func TestDiverged_keeps_no_copy_of_a_crashed_tail_that_a_deletion_has_reached(t 
 		n.host.KeepTruncated = func(*storage.Log, int64) { kept = true }
 		n.host.Recover(1)
 		n.create(2, 1, 2).elect(2)
+		n.setISR(2)
 		testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: -1, EndOffset: leaderEnd}))
 		if kept != want {
 			t.Errorf("a copy is kept if the logs diverge at %d and the log starts at 3: got %v, want %v", leaderEnd, kept, want)

@@ -5,7 +5,7 @@
 //	Host        the dependencies that all partitions of a node share
 //	leader      leader state machine: which replicas are in sync, the high watermark, which ISR change to request
 //	follower    follower logic: where to truncate a log that has diverged from the leader's
-//	Reporter    what the controller must know about logs that have no leader, are damaged or are in conflict
+//	Reporter    what the controller must know about logs that have no leader, are damaged, are in conflict or resign
 //	ISRChanges  sends the ISR changes of many partitions to the controller in one request
 //
 // A Partition keeps the locks and the order of steps. Its parts own the state for one question each: opener (why the
@@ -23,7 +23,7 @@
 //	the leader      leader.go, partition_replica.go, follower_lag.go, replication_quota.go
 //	the ISR         partition_isr.go, isr_*.go, follower_health.go, contacts.go
 //	the follower    follower.go, partition_follower.go, partition_truncation.go, truncation_guard.go,
-//	                abandoned_epochs.go
+//	                abandoned_epochs.go, resignation.go
 //	deleting        partition_delete.go, partition_start.go, partition_maintenance.go, partition_roll.go,
 //	                deletion_queue.go
 //	compaction      absences.go, partition_outdated.go
@@ -65,7 +65,8 @@
 // the follower truncates there, not at its high watermark. Only if compaction has hidden where that epoch ended does
 // the high watermark limit the truncation (see divergenceInGap).
 //
-// If the logs have no records in common, the follower restarts from the leader's log start offset.
+// If the logs have no records in common, the follower restarts from the leader's log start offset. A follower that
+// could be elected resigns before it removes committed offsets (see resignation.go).
 //
 // # Damaged storage
 //

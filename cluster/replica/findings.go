@@ -14,6 +14,8 @@ type findings struct {
 	abandoned atomic.Pointer[metadata.AbandonedEpochs]
 	// scrubbed is the partition epoch in which the log was last verified for a reassignment.
 	scrubbed atomic.Pointer[int32]
+	// resignation is this follower's latest one.
+	resignation atomic.Pointer[resignation]
 }
 
 // abandon records that the epochs between a leader's last inherited record and its own are abandoned. It reports
@@ -43,7 +45,16 @@ func (f *findings) scrubbedIn(partitionEpoch int32) bool {
 	return epoch != nil && *epoch == partitionEpoch
 }
 
+// resignationIn returns the follower's resignation if it is valid in the partition epoch, and otherwise nil.
+func (f *findings) resignationIn(partitionEpoch int32) *resignation {
+	if r := f.resignation.Load(); r != nil && r.partitionEpoch == partitionEpoch {
+		return r
+	}
+	return nil
+}
+
 // current reports whether any finding is valid in the partition's present state.
 func (f *findings) current(info *metadata.PartitionInfo) bool {
-	return f.scrubbedIn(info.PartitionEpoch) || f.abandonedIn(info.LeaderEpoch) != metadata.AbandonedEpochs{}
+	return f.scrubbedIn(info.PartitionEpoch) || f.resignationIn(info.PartitionEpoch) != nil ||
+		f.abandonedIn(info.LeaderEpoch) != metadata.AbandonedEpochs{}
 }

@@ -83,6 +83,7 @@ func TestAFollowerTruncatesAndRestartsItsLog(t *testing.T) {
 	n.wantOffsets(0, 2, 3)
 
 	n.view.Unclean = new(int32(1)) // only this permits the truncation of a committed record
+	n.setISR(2)
 	testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: 0, EndOffset: 1}))
 	n.wantOffsets(0, 1, 1)
 

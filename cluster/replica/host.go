@@ -86,6 +86,8 @@ type Host struct {
 	Registered func() bool
 	// OnConflict, if set, is called when a follower has refused to truncate committed records. No lock is held.
 	OnConflict func()
+	// OnResignation, if set, is called when a follower has a resignation to report. No lock is held.
+	OnResignation func()
 	// OnAbandonedEpochs, if set, is called when a leader has metadata.AbandonedEpochs to report. No lock is held.
 	OnAbandonedEpochs func()
 	// KeepTruncated, if set, is called before a follower truncates committed records from the given offset on. No lock is

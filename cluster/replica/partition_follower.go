@@ -63,9 +63,7 @@ func (p *Partition) Following() (f FollowerPosition, ok bool) {
 	}
 	if f.Offset > f.LogStart {
 		f.LastFetchedEpoch = l.EpochOf(f.Offset - 1)
-		// Only committed records are compacted, and a crash can leave the high watermark below them.
-		committed := max(p.highWatermark.Load(), l.KnownCompactedBelow())
-		f.Unconfirmed = f.Offset - p.guard.confirmedEnd(s, f, committed)
+		f.Unconfirmed = f.Offset - p.guard.confirmedEnd(s, f, p.committedEnd(l))
 	}
 	return f, true
 }
@@ -107,17 +105,24 @@ type Fetched struct {
 	Compaction
 }
 
+// committedEnd returns the offset below which the response shows the leader's records to be committed. After a crash,
+// the high watermark can lie below what compaction has reached.
+func (f Fetched) committedEnd() int64 {
+	return max(f.HighWatermark, f.DeletionsRemovedBelow, f.CleanedBelow)
+}
+
 // Replicated is ApplyFetched for a log that isn't compacted.
 func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark, logStart int64) error {
 	return p.ApplyFetched(leaderEpoch, Fetched{Records: records, HighWatermark: highWatermark, LogStart: logStart})
 }
 
 // ApplyFetched appends the records of a fetch response, and adopts the leader's high watermark and log start offset.
-// ErrFencedLeaderEpoch means that this node is not a follower in leaderEpoch, and nothing was changed. Other errors are
-// those of an append.
+// ErrFencedLeaderEpoch means that this node is not a follower in leaderEpoch, and nothing was changed. After
+// ErrMissedMarker, the caller must call DiscardOutdated before it fetches again. Other errors are those of an append.
 func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
+		fetchOffset := l.LogEndOffset()
 		if err := p.appendFetched(l, f, &w); err != nil {
 			return err
 		}
@@ -128,17 +133,10 @@ func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 			return err
 		}
 		followLastStable(l, f)
-		return nil
+		return p.checkMarkers(l, fetchOffset, f)
 	})
 	p.wake(&w)
-	if err != nil {
-		return err
-	}
-
-	if p.markers.missesMarker(p.OpenedLog(), leaderEpoch, f) {
-		return p.resetAsFollower(leaderEpoch, f.LogStart, leadersStart) // copy the log again
-	}
-	return nil
+	return err
 }
 
 // appendFetched appends the batches of a fetch response that the log doesn't have yet. The leadership lock is held for

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"sync/atomic"
 
 	"github.com/kbroker/kbroker/storage"
@@ -53,38 +54,51 @@ type markerCheck struct {
 	notBefore atomic.Int32
 }
 
-// missesMarker is called after each fetch response has been applied. It reports whether the log has caught up, and
-// has an open transaction that has ended on the leader. The follower's next fetch would make it join the ISR.
-func (c *markerCheck) missesMarker(l *storage.Log, leaderEpoch int32, f Fetched) bool {
+// ErrMissedMarker means that a follower's copy has caught up, but has an open transaction that has ended on the leader.
+// Its next fetch would make it join the ISR.
+var ErrMissedMarker = errors.New("compaction has removed a transaction's marker before it was copied")
+
+// checkMarkers is called after the response to a fetch from fetchOffset has been applied, and may return
+// ErrMissedMarker. The leadership lock is held for reading.
+func (p *Partition) checkMarkers(l *storage.Log, fetchOffset int64, f Fetched) error {
+	c, info := &p.markers, p.state.Load().info
 	if f.DeletionsRemovedBelow > 0 {
 		c.done.Store(false)
 	}
-	caughtUp := l.LogEndOffset() >= f.HighWatermark
+	caughtUp := l.LogEndOffset() >= f.committedEnd()
 	if !caughtUp || c.done.Swap(true) {
-		return false
+		return nil
 	}
-	// A follower that had nothing to fetch may be in the ISR already, where it must keep its records.
-	if len(f.Records) == 0 || leaderEpoch < c.notBefore.Load() {
-		return false
+
+	// A follower that had all committed records may be about to join the ISR, where it must keep them.
+	wasBehind := fetchOffset < f.committedEnd()
+	if !wasBehind || info.Electable(p.host.NodeID) || info.LeaderEpoch < c.notBefore.Load() {
+		return nil
 	}
 	// A crash can lose an inherited DeletionsRemovedBelow, but a copy resumes only below its CleanedBelow.
-	first, open := l.FirstUnstableOffset()
+	first, open := l.FirstOpenTxnOffset()
 	if !open || first >= min(f.LastStable, l.KnownCompactedBelow()) {
-		return false
+		return nil
 	}
-	c.notBefore.Store(leaderEpoch + 1)
-	return true
+	c.notBefore.Store(info.LeaderEpoch + 1)
+	return ErrMissedMarker
 }
 
-// DiscardOutdated drops a log that ends below the leader's DeletionsRemovedBelow, and restarts it at the leader's log
-// start offset. A copy is kept if no second replica is in sync. Errors are those of Replicated.
+// DiscardOutdated drops a log that has missed tombstones or markers, and restarts it at the leader's log start offset.
+// A copy is kept if no second replica is in sync. It returns ErrResigning, or the same errors as Replicated.
 func (p *Partition) DiscardOutdated(leaderEpoch int32, leaderStart int64) error {
 	l, err := p.Log()
 	if err != nil {
 		return err
 	}
+	stillElectable, err := p.resign(leaderEpoch)
+	if err != nil {
+		return err
+	}
+
 	unfinishedCopy := l.DeletionsRemovedBelow() == l.LogEndOffset()
-	if !unfinishedCopy && len(p.state.Load().info.ISR) < 2 && p.host.KeepOutdated != nil {
+	mayBeSecondCopy := !unfinishedCopy && len(p.state.Load().info.ISR) < 2
+	if (stillElectable || mayBeSecondCopy) && p.host.KeepOutdated != nil {
 		p.host.KeepOutdated(l)
 	}
 	return p.resetAsFollower(leaderEpoch, leaderStart, leadersStart)

@@ -39,23 +39,27 @@ func TestApplyFetched_removed_deletions_excuse_a_copy_only_with_its_first_leader
 	expect.Equal(t, "CopiedFrom in the next epoch", at.CopiedFrom, replica.Compaction{})
 }
 
+// openTxn returns the first batch of a transaction, at offset 0.
+func openTxn() []byte {
+	return storedBatch(batch.NewBuilder().SetProducer(7, 0, 0).SetTransactional().Append(1, []byte("k"), nil).Build(), 0, 0)
+}
+
 func TestACopyThatHasMissedAMarkerStartsAgainOnce(t *testing.T) {
-	n := newNode(t).create(2, 1, 2)
-	copyLog := func(lastStable int64) {
-		b := batch.NewBuilder().SetProducer(7, 0, 0).SetTransactional()
-		for _, records := range [][]byte{storedBatch(b.Append(1, []byte("k"), nil).Build(), 0, 0), stored(5, 0)} {
-			testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: records, HighWatermark: 6, LastStable: lastStable,
-				Compaction: replica.Compaction{DeletionsRemovedBelow: 3}}))
-		}
+	n := newNode(t).create(2, 1, 2, 3)
+	n.setISR(2, 3)
+	copyLog := func(lastStable int64) error {
+		f := replica.Fetched{Records: openTxn(), HighWatermark: 6, LastStable: lastStable,
+			Compaction: replica.Compaction{DeletionsRemovedBelow: 3}}
+		testkit.Check(t, n.p.ApplyFetched(0, f))
+		f.Records = stored(5, 0)
+		return n.p.ApplyFetched(0, f)
 	}
-	copyLog(0) // the transaction is open on the leader too
+	expect.ErrorIs(t, "a copy whose transaction is open on the leader too", copyLog(0), nil)
 	n.wantOffsets(0, 6, 6)
-	n.view.Unclean = new(int32(1)) // only this permits the test to empty the log
-	testkit.Check(t, n.p.StartAt(0, 0))
-	n.view.Unclean = nil
-	copyLog(6)
-	n.wantOffsets(0, 0, 0)
-	copyLog(6)
+	testkit.Check(t, n.p.DiscardOutdated(0, 0))
+	expect.ErrorIs(t, "a copy whose transaction has ended on the leader", copyLog(6), replica.ErrMissedMarker)
+	testkit.Check(t, n.p.DiscardOutdated(0, 0))
+	expect.ErrorIs(t, "another such copy in the same leader epoch", copyLog(6), nil)
 	n.wantOffsets(0, 6, 6)
 }
 
@@ -100,26 +104,56 @@ func TestAnOutdatedLogIsKeptIfOnlyTheLeaderIsInSync(t *testing.T) {
 	}
 }
 
-func TestACopyThatHasMissedAMarkerStartsAgainAfterARestart(t *testing.T) {
-	tests := map[string]struct {
-		remembered      replica.Compaction
-		lastStable, end int64
-	}{
-		"the removal is stored":                   {replica.Compaction{DeletionsRemovedBelow: 3}, 6, 0},
-		"a crash has left only the compaction":    {replica.Compaction{CleanedBelow: 5}, 6, 0},
-		"the leader has the transaction open too": {replica.Compaction{CleanedBelow: 5}, 0, 6},
-		"the log isn't compacted":                 {replica.Compaction{}, 6, 6},
+func TestApplyFetched_after_a_restart_only_a_copy_that_was_behind_can_miss_a_marker(t *testing.T) {
+	// The follower has offsets 0 to 4 from before its restart, and then fetches offset 5.
+	type state struct {
+		log        []byte
+		remembered replica.Compaction
+		info       metadata.PartitionInfo
+		response   replica.Fetched
 	}
-	open := batch.NewBuilder().SetProducer(7, 0, 0).SetTransactional().Append(1, []byte("k"), nil).Build()
+	missed := replica.ErrMissedMarker
+	commit := storedBatch(batch.EndTxnMarker(1, 7, 0, batch.ControlCommit, 0), 4, 0)
+	tests := map[string]struct {
+		change func(*state)
+		want   error
+	}{
+		"a crash has left only the compaction": {func(*state) {}, missed},
+		"the removal is stored": {func(s *state) {
+			s.remembered = replica.Compaction{DeletionsRemovedBelow: 3}
+		}, missed},
+		"only the leader's compaction shows that it was behind": {func(s *state) {
+			s.response.HighWatermark, s.response.LastStable, s.response.CleanedBelow = 2, 2, 6
+		}, missed},
+		"only the leader's removed deletions show that it was behind": {func(s *state) {
+			s.response.HighWatermark, s.response.LastStable, s.response.DeletionsRemovedBelow = 2, 2, 6
+		}, missed},
+		"the leader has the transaction open too": {func(s *state) { s.response.LastStable = 0 }, nil},
+		"the log isn't compacted":                 {func(s *state) { s.remembered = replica.Compaction{} }, nil},
+		"the marker lies above a stale high watermark": {func(s *state) {
+			s.log = append(openTxn(), commit...)
+			s.response.HighWatermark, s.response.LastStable, s.response.CleanedBelow = 2, 2, 6
+		}, nil},
+		"it had all committed records": {func(s *state) { s.response.HighWatermark, s.response.LastStable = 5, 5 }, nil},
+		"it is in the ISR":             {func(s *state) { s.info.ISR = []int32{1, 2} }, nil},
+		"it is in the ELR":             {func(s *state) { s.info.ELR = []int32{1} }, nil},
+		"it is in the last known ELR":  {func(s *state) { s.info.LastKnownELR = []int32{1} }, nil},
+	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
+			s := state{
+				log:        append(openTxn(), stored(4, 0)...),
+				remembered: replica.Compaction{CleanedBelow: 5},
+				info:       metadata.PartitionInfo{Leader: 2, Replicas: []int32{1, 2}, ISR: []int32{2}},
+				response:   replica.Fetched{Records: stored(5, 0), HighWatermark: 6, LastStable: 6},
+			}
+			tt.change(&s)
 			n := newNode(t).create(2, 1, 2)
-			testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: append(storedBatch(open, 0, 0), stored(4, 0)...),
-				HighWatermark: 6, LastStable: tt.lastStable, Compaction: tt.remembered}))
-			n.create(2, 1, 2)
-			testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: stored(5, 0), HighWatermark: 6,
-				LastStable: tt.lastStable}))
-			n.wantOffsets(0, tt.end, tt.end)
+			testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: s.log, Compaction: s.remembered}))
+
+			n.create(2, 1, 2).p.Update(&s.info, 1)
+			expect.ErrorIs(t, "ApplyFetched", n.p.ApplyFetched(0, s.response), tt.want)
+			expect.Equal(t, "log end offset", n.p.LogEndOffset(), 6)
 		})
 	}
 }

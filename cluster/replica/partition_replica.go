@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 	"sort"
 
 	"github.com/kbroker/kbroker/storage"
@@ -228,8 +227,7 @@ func (p *Partition) mayDivergeInDeleted(l *storage.Log, s *partitionState, v vie
 	if r.Unconfirmed <= 0 || r.Offset != v.start || l.EpochOf(v.start) == r.LastFetchedEpoch {
 		return false
 	}
-	hasAllCommitted := slices.Contains(slices.Concat(s.info.ISR, s.info.ELR, s.info.LastKnownELR), r.ReplicaID)
-	return !hasAllCommitted && !p.hasFetched(r.ReplicaID)
+	return !s.info.Electable(r.ReplicaID) && !p.hasFetched(r.ReplicaID)
 }
 
 // recordFollowerPosition passes a valid fetch to the leader state machine, and collects in w what that makes due. mu is

@@ -16,7 +16,7 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 // ApplyDiverging truncates the log to the prefix that it shares with the leader's log. The parameter end is the
 // diverging epoch from the fetch response, with its end offset (KIP-595). If the leader's log ends below this log's
 // start offset, this log restarts at the leader's end offset, as in Kafka (UnifiedLog.truncateTo). It returns
-// ErrConflict, or the same errors as Replicated.
+// ErrConflict, ErrResigning, or the same errors as Replicated.
 func (p *Partition) ApplyDiverging(leaderEpoch int32, end storage.EpochEnd, leader Fetched) error {
 	l, err := p.Log()
 	if err != nil {
@@ -34,10 +34,11 @@ func (p *Partition) ApplyDiverging(leaderEpoch int32, end storage.EpochEnd, lead
 	// then seems to diverge early, although it has all committed offsets. The gap outlasts a change of cleanup.policy.
 	epochMayBeCompacted := (l.Config().Compact || leader.CleanedBelow > 0) && end.EndOffset >= p.highWatermark.Load()
 	if epochMayBeCompacted {
-		if p.guard.mayCutCommitted(s, l, to) && p.host.KeepTruncated != nil {
-			p.host.KeepTruncated(l, to)
-		}
-	} else if err := p.PrepareTruncation(leaderEpoch, to); err != nil {
+		err = p.resignAndKeep(l, leaderEpoch, to, p.guard.mayCutCommitted(s, l, to))
+	} else {
+		err = p.PrepareTruncation(leaderEpoch, to)
+	}
+	if err != nil {
 		return err
 	}
 
@@ -175,7 +176,7 @@ func (p *Partition) resetAsFollower(leaderEpoch int32, offset int64, kind startK
 
 // TruncateCorruptEpochs removes the records whose leader epoch is above the current one. No checksum covers an epoch,
 // and the leader rejects every fetch that names such a one. The caller must have seen that the leader's log is at least
-// as long as this one. Errors are those of Replicated.
+// as long as this one. It returns ErrResigning, or the same errors as Replicated.
 func (p *Partition) TruncateCorruptEpochs(leaderEpoch int32) error {
 	l, err := p.Log()
 	if err != nil {
@@ -193,9 +194,10 @@ func (p *Partition) TruncateCorruptEpochs(leaderEpoch int32) error {
 			to = damaged.Start
 		}
 	}
-	if to < p.highWatermark.Load() && p.host.KeepTruncated != nil {
-		p.host.KeepTruncated(l, to)
+	if err := p.resignAndKeep(l, leaderEpoch, to, to < p.highWatermark.Load()); err != nil {
+		return err
 	}
+
 	var w wakeups
 	err = p.asFollower(leaderEpoch, func(l *storage.Log) error {
 		return p.truncateTo(l, to, &w)
@@ -205,7 +207,8 @@ func (p *Partition) TruncateCorruptEpochs(leaderEpoch int32) error {
 }
 
 // PrepareTruncation must succeed before a follower makes its log end at the given offset. If that would remove
-// committed records, it returns ErrConflict, or, after an unclean election, has a copy of the records kept.
+// committed records, it returns ErrConflict, or, after an unclean election, has a copy of the records kept. It
+// can also return ErrResigning.
 func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
 	var log *storage.Log
 	var keepCopy bool
@@ -221,9 +224,27 @@ func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
 		return err
 	}
 
-	if keepCopy && p.host.KeepTruncated != nil {
-		p.host.KeepTruncated(log, end) // this may take long, so no lock is held
+	if err := p.resignAndKeep(log, leaderEpoch, end, keepCopy); err != nil {
+		return err
 	}
 	p.guard.endConflict()
+	return nil
+}
+
+// resignAndKeep is the last step before a follower makes its log end at the given offset. The follower resigns if that
+// removes committed offsets. Then a copy of the records is kept, if the caller or the resignation requires one.
+func (p *Partition) resignAndKeep(l *storage.Log, leaderEpoch int32, end int64, keepCopy bool) error {
+	if end < min(p.committedEnd(l), l.LogEndOffset()) {
+		stillElectable, err := p.resign(leaderEpoch)
+		if err != nil {
+			return err
+		}
+		hasRecords := l.LogStartOffset() < l.LogEndOffset()
+		keepCopy = keepCopy || stillElectable && hasRecords
+	}
+
+	if keepCopy && p.host.KeepTruncated != nil {
+		p.host.KeepTruncated(l, end) // this may take long, so no lock is held
+	}
 	return nil
 }

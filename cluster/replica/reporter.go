@@ -31,6 +31,8 @@ type Reporter struct {
 	// sent holds the reports that the controller has received during session.
 	sent    map[replicaKey]metadata.LogReport
 	session ReportSession
+	// resignations are those in the latest result of Next.
+	resignations []*resignation
 }
 
 // ReportSession identifies the registration and the controller that reports are valid for.
@@ -58,6 +60,7 @@ func (r *Reporter) Next(session ReportSession, partitions iter.Seq[*Partition]) 
 		clear(r.sent)
 	}
 	op = metadata.ReportLogs{BrokerID: r.nodeID, BrokerEpoch: session.BrokerEpoch}
+	r.resignations = nil
 	kept := r.toWithdraw()
 	for p := range partitions {
 		sent, known := r.sent[p.key]
@@ -72,6 +75,9 @@ func (r *Reporter) Next(session ReportSession, partitions iter.Seq[*Partition]) 
 		}
 		if ok && wanted && (!known || report != sent) && len(op.Logs) < maxReportedLogs {
 			op.Logs = append(op.Logs, report)
+			if resigned := p.findings.resignationIn(report.PartitionEpoch); report.Resigns && resigned != nil {
+				r.resignations = append(r.resignations, resigned)
+			}
 		}
 	}
 	r.sent = kept
@@ -95,11 +101,20 @@ func (r *Reporter) toWithdraw() map[replicaKey]metadata.LogReport {
 	return reports
 }
 
-// Sent records that the controller has received the result of the latest call of Next.
-func (r *Reporter) Sent(op metadata.ReportLogs) {
+// Sent records the controller's response to the result of the latest call of Next. It returns the number of
+// resignations that the controller has ignored.
+func (r *Reporter) Sent(op metadata.ReportLogs, response metadata.ReportedLogs) (ignored int) {
 	for _, report := range op.Logs {
 		r.sent[replicaKey{report.TopicID, report.Partition}] = report
 	}
+
+	for _, resigned := range r.resignations {
+		resigned.ignored.Store(!response.Resignations)
+	}
+	if response.Resignations {
+		return 0
+	}
+	return len(r.resignations)
 }
 
 // needsReport reports whether the controller needs to know about this replica's log.
@@ -133,6 +148,9 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 	report.Scrubbed = p.findings.scrubbedIn(s.info.PartitionEpoch) && !StartInDoubt(l, s.remote())
 	report.Damaged = len(l.Integrity().Unresolved()) > 0
 	report.Abandoned = p.findings.abandonedIn(s.info.LeaderEpoch)
+	if p.findings.resignationIn(s.info.PartitionEpoch) != nil {
+		report.Resigns, report.PartitionEpoch = true, s.info.PartitionEpoch
+	}
 	if report.Damaged && len(s.info.ISR) < s.minISR { // the high watermark can't advance
 		report.HighWatermark = p.highWatermark.Load()
 	}

@@ -22,7 +22,7 @@ func (n *node) partitions(yield func(*replica.Partition) bool) { yield(n.p) }
 // send returns the reports that are due, and delivers them.
 func (n *node) send(r *replica.Reporter, controllerEpoch int32) []metadata.LogReport {
 	op, _ := r.Next(replica.ReportSession{BrokerEpoch: 11, ControllerEpoch: controllerEpoch}, n.partitions)
-	r.Sent(op)
+	r.Sent(op, metadata.ReportedLogs{Resignations: true})
 	return op.Logs
 }
 
@@ -81,6 +81,7 @@ func TestAFollowerTruncatesCommittedRecordsOnlyAfterAnUncleanElection(t *testing
 	expect.Equal(t, "Conflict in the report", n.send(reporter, 1)[0].Conflict, true)
 
 	n.elect(2)
+	n.setISR(2)
 	unclean = 2
 	testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 0, EndOffset: 1}))
 	n.wantOffsets(0, 1, 1)
@@ -167,6 +168,7 @@ func TestAFollowerRefetchesWhatTheRecordsOfAnUncleanElectionMayHaveSuperseded(t 
 		testkit.Check(t, n.p.Replicated(1, append(stored(0, 0), stored(c.second, 0, 0, 0)...), 3, 0))
 		n.view.Unclean = &c.unclean
 		n.elect(2)
+		n.setISR(2)
 		testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 0, EndOffset: c.leader}))
 		expect.Equal(t, name+": log end offset", n.p.OpenedLog().LogEndOffset(), c.end)
 	}
@@ -178,6 +180,7 @@ func TestAFollowerWithAnImpossibleEpochYieldsToAnUncleanElection(t *testing.T) {
 	testkit.Check(t, n.p.Replicated(1, nil, 5, 0))
 	n.view.Unclean = new(int32(2))
 	n.elect(2)
+	n.setISR(2)
 	testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 0, EndOffset: 1}))
 }
 

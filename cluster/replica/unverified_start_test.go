@@ -124,6 +124,7 @@ func TestAnEmptyFollowerThatStartsLaterRefetchesAfterAnUncleanElection(t *testin
 			testkit.Must(released(n.p.ReadAsReplica(r))).Diverging, end)
 	}
 	follower, _ := withUnverifiedStart(t)
+	follower.setISR(follower.info.Leader)
 	testkit.Check(t, follower.p.Diverged(follower.info.LeaderEpoch, storage.EpochEnd{Epoch: -1}))
 	follower.wantOffsets(0, 0, 0)
 }

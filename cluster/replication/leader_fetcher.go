@@ -205,6 +205,10 @@ func (f *leaderFetcher) apply(ctx context.Context, w *fetcher.Work) {
 	}
 
 	err := w.Apply(p)
+	if discard, ok := w.FollowUp(err); ok {
+		f.truncateInBackground(ctx, discard, p)
+		return
+	}
 	needsSync := err == nil && w.Moves() && f.r.cfg.Fsync
 	if !needsSync {
 		f.report(w, p, err)
@@ -226,7 +230,12 @@ func (f *leaderFetcher) report(w *fetcher.Work, p *replica.Partition, err error)
 	f.mu.Lock()
 	err = f.core.Report(f.r.cfg.Now(), w, at, following, err)
 	f.mu.Unlock()
-	if err != nil && !errors.Is(err, replica.ErrShuttingDown) {
+	switch {
+	case err == nil || errors.Is(err, replica.ErrShuttingDown):
+	case errors.Is(err, replica.ErrResigning):
+		f.r.cfg.Log.Info("waiting for the controller to remove this follower from the ISR and the ELR before it removes "+
+			"committed records", "partition", p.Name().String(), "leader", f.leader)
+	default:
 		f.r.cfg.Log.Warn("follower cannot apply the leader's fetch response to its log",
 			"partition", p.Name().String(), "leader", f.leader, "error", err)
 	}

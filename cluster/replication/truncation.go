@@ -2,6 +2,7 @@ package replication
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/kbroker/kbroker/cluster/fetcher"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -27,7 +28,18 @@ func (f *leaderFetcher) truncateInBackground(ctx context.Context, w fetcher.Work
 
 func (f *leaderFetcher) truncate(w *fetcher.Work, p *replica.Partition) error {
 	r := f.r
-	log := r.cfg.Log.With("partition", p.Name().String(), "leader", f.leader)
+	if !p.Resigning() { // otherwise this is a retry
+		logTruncation(r.cfg.Log.With("partition", p.Name().String(), "leader", f.leader), w)
+	}
+	r.truncations <- struct{}{}
+	defer func() { <-r.truncations }()
+	if err := w.Apply(p); err != nil || !r.cfg.Fsync {
+		return err
+	}
+	return p.SyncFollower()
+}
+
+func logTruncation(log *slog.Logger, w *fetcher.Work) {
 	if end, ok := w.Diverging(); ok {
 		log.Info("truncating follower log to match the leader", "epoch", end.Epoch, "end", end.EndOffset)
 	}
@@ -37,6 +49,9 @@ func (f *leaderFetcher) truncate(w *fetcher.Work, p *replica.Partition) error {
 	if w.Outdated() {
 		log.Info("the log ends before tombstones or transaction markers that compaction has removed; copying it again")
 	}
+	if w.MissedMarker() {
+		log.Info("the log has an open transaction whose marker compaction has removed; copying it again")
+	}
 	if offset, ok := w.RemoteEnd(); ok {
 		log.Info("discarding the follower's local log and resuming replication from the remote log end offset",
 			"offset", offset)
@@ -44,12 +59,6 @@ func (f *leaderFetcher) truncate(w *fetcher.Work, p *replica.Partition) error {
 		log.Info("follower's fetch offset is out of range on the leader; discarding the local log and resuming from "+
 			"a new offset", "offset", offset)
 	}
-	r.truncations <- struct{}{}
-	defer func() { <-r.truncations }()
-	if err := w.Apply(p); err != nil || !r.cfg.Fsync {
-		return err
-	}
-	return p.SyncFollower()
 }
 
 // awaitsTruncation reports whether a partition's log is being truncated, and if so arranges for it to be queued again

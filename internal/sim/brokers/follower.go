@@ -237,6 +237,10 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 	}
 	at, follows := p.Following()
 	err := w.Apply(p)
+	if discard, ok := w.FollowUp(err); ok {
+		k.do(&discard)
+		return
+	}
 	if follows && at.Leader != k.leader && p.LogEndOffset() != end {
 		k.l.w.Broken("Fencing", "%v: node %d follows node %d, but a response of node %d moves its end from %d to %d",
 			p.Name(), k.l.n.id, at.Leader, k.leader, end, p.LogEndOffset())
@@ -245,7 +249,7 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 	if r := k.l.replicas[p.Name()]; r != nil && r.p == p {
 		k.trackWork(r, w, end, err)
 	}
-	if w.Outdated() {
+	if w.Outdated() && err == nil {
 		k.checkRestartedCopy(p.Name())
 	}
 	if err != nil || !w.Moves() || !k.l.syncsFollowers() {
@@ -263,8 +267,7 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 func (k *link) trackWork(r *hostedReplica, w *fetcher.Work, endBefore int64, err error) {
 	l, end := k.l, r.p.LogEndOffset()
 	r.inherited = r.p.HighWatermark()
-	missesMarker := !w.Truncates() && end < endBefore && l.w.deletionsRemovedBelow[r.key] > 0
-	if missesMarker {
+	if w.MissedMarker() && err == nil {
 		r.highWatermark, r.copiedCleaned = 0, 0
 	}
 	if _, diverges := w.Diverging(); diverges && k.mayLackEpochAt(r, end) {

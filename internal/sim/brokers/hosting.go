@@ -80,6 +80,7 @@ func (l *life) host(logger *slog.Logger) {
 		OnOpen:            l.followLater,
 		OnLocalDeletion:   l.followLater,
 		OnConflict:        l.onConflict,
+		OnResignation:     func() { l.Later(0, "resignation", l.report) },
 		OnAbandonedEpochs: func() { l.Later(0, "abandoned epochs", l.report) },
 	}
 	l.hosting = hosting.New(hosting.Config{

@@ -1,6 +1,7 @@
 package brokers
 
 import (
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
 )
@@ -40,10 +41,10 @@ func (l *life) report() {
 		}
 	}
 	l.reporting = true
-	l.Decide(sent, func(_ any, err error) {
+	l.Decide(sent, func(result any, err error) {
 		l.reporting = false
 		if err == nil {
-			l.reporter.Sent(op)
+			l.reporter.Sent(op, result.(metadata.ReportedLogs))
 			l.report()
 		}
 	})
