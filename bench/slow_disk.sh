@@ -18,12 +18,14 @@
 #   directories  a write whose follower is in a healthy directory, while syncs take 1 s in that broker's other directory
 #   election     a preferred election at 500 records a second, with an active segment of 1 GB that isn't cached
 #   replay       the same without a recent producer snapshot
+#   busy         the same election, on a partition that has had unsynced records at every checkpoint
+#   restart      the start of one broker with such a partition, after kill -9
 #
-# The last two read at the speed of the disk under TMPDIR. To imitate a slower one, run the script in a cgroup that limits reads.
+# The last four read at the speed of the disk under TMPDIR. To imitate a slower one, run the script in a cgroup that limits reads.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 out=${KPERF_OUT:-bench/slow_disk.jsonl}
-only=${KPERF_ONLY:-threads offsets recovery saturated commit failover directories election replay}
+only=${KPERF_ONLY:-threads offsets recovery saturated commit failover directories election replay busy restart}
 # shellcheck source=bench/brokers.sh
 source bench/brokers.sh
 
@@ -53,24 +55,20 @@ directories() {
   waits directories -partitions 300 -under "$work/data/second"
 }
 
-# election INTERVAL BEFORE AFTER takes the seconds between kbroker's checkpoints, which write the producer snapshots, and how long
-# to wait for a checkpoint before and after the segment is filled. The first one comes within 30 s, whatever the interval.
-election() {
-  local kbroker_flags=(--set=log.flush.{,start.}offset.checkpoint.interval.ms="${1}000") acks=-1 result
-  if [ "$broker" = kafka ]; then # filling the segment would take minutes if each batch waited for a sync or the followers
-    acks=1
-    durability=os ORACLE_LOG=INFO fresh 3 50ms
-  else
-    fresh 3 50ms
-    sleep "$2"
-  fi
-  kperf produce -topic kperf-waits -partitions 1 -replicas 3 -size 1000 -batch 7 -records 1000000 -inflight 50 -acks "$acks" >/dev/null
-  [ "$broker" != kafka ] || use 3 fsync slow
-  sleep "$3"
-  for _ in $(seq 8); do # the old leader truncates only if it has a record that the new one lacks
+uncache() { find "$work/data" -path '*/kperf-waits-0/*' -type f -exec dd if={} iflag=nocache count=0 status=none ';' 2>/dev/null || true; }
+
+# fill REPLICAS ACKS writes 1 GB in small batches.
+fill() {
+  kperf produce -topic kperf-waits -partitions 1 -replicas "$1" -size 1000 -batch 7 -records 1000000 -inflight 50 -acks "$2" >/dev/null
+}
+
+# elect [FLAGS...] repeats the election until it causes a truncation. The old leader must have a record that the new one lacks.
+elect() {
+  local result
+  for _ in $(seq 8); do
     sync
-    find "$work/data" -path '*/kperf-waits-0/*' -type f -exec dd if={} iflag=nocache count=0 status=none ';'
-    result=$(waits election)
+    uncache
+    result=$(waits election "$@")
     if grep -rqE --exclude-dir='*-[0-9]*' 'truncating follower log|Truncating to offset' "$work"/*.log "$work/data"; then
       jq --argjson stalls "$(cat "$work"/*.log | grep -c 'disk is stalled;')" '. + {$stalls}' <<<"$result"
       return
@@ -78,6 +76,54 @@ election() {
   done
   echo "no election has caused a truncation" >&2
   exit 1
+}
+
+# election INTERVAL BEFORE AFTER takes the seconds between kbroker's checkpoints, which write the producer snapshots, and how long
+# to wait for a checkpoint before and after the segment is filled. The first one comes within 30 s, whatever the interval.
+election() {
+  local kbroker_flags=(--set=log.flush.{,start.}offset.checkpoint.interval.ms="${1}000") acks=-1
+  if [ "$broker" = kafka ]; then # filling the segment would take minutes if each batch waited for a sync or the followers
+    acks=1
+    durability=os ORACLE_LOG=INFO fresh 3 50ms
+  else
+    fresh 3 50ms
+    sleep "$2"
+  fi
+  fill 3 "$acks"
+  [ "$broker" != kafka ] || use 3 fsync slow
+  sleep "$3"
+  elect
+}
+
+# The load of the busy cases writes 5 MB between two checkpoints, and runs for more than two of them.
+busy_load=(-lead 25s -size 1000)
+
+# fill_busy NODES fills the segment while syncs are slow, so that no checkpoint finds the log without unsynced records.
+fill_busy() {
+  fresh "$1" 50ms
+  touch "$work/data/slow"
+  fill "$1" 1
+}
+
+busy_election() {
+  local kbroker_flags=(--set=log.flush.{,start.}offset.checkpoint.interval.ms=10000) script=$$
+  fill_busy 3
+  (while sleep 1 && kill -0 "$script" && [ -e "$work/data/slow" ]; do uncache; done) 2>/dev/null &
+  elect "${busy_load[@]}"
+  rm "$work/data/slow"
+  wait $!
+}
+
+busy_restart() {
+  local kbroker_flags=(--set=log.flush.{,start.}offset.checkpoint.interval.ms=10000) began
+  fill_busy 1
+  waits crash "${busy_load[@]}" >/dev/null
+  stop KILL
+  sync
+  uncache
+  began=$(date +%s%3N)
+  start_kbroker fsync
+  waits recovery -since "$began"
 }
 
 measure() {
@@ -90,6 +136,8 @@ measure() {
     directories) directories ;;
     election) election 10 0 11 ;;
     replay) election 3600 31 0 ;;
+    busy) busy_election ;;
+    restart) busy_restart ;;
     *) echo "unknown case $1" >&2; exit 2 ;;
   esac
 }

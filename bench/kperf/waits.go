@@ -37,6 +37,10 @@ type waitsRun struct {
 	slowDir    string
 	since      time.Time
 	result     map[string]any
+
+	// These describe the load of election and crashUnderLoad.
+	lead        time.Duration
+	recordBytes int
 }
 
 // waits measures how long clients wait for brokers that run under slow-syncs, as a multiple of the delay.
@@ -50,15 +54,19 @@ func waits(args []string) (any, error) {
 		"failover":    (*waitsRun).failover,
 		"directories": (*waitsRun).directories,
 		"election":    (*waitsRun).election,
+		"crash":       (*waitsRun).crashUnderLoad,
 	}
 	r := &waitsRun{result: map[string]any{"cmd": "waits"}}
 	fs, brokers, pid := measurementFlags("waits")
-	name := fs.String("case", "burst", "burst, commit, saturated, offsets, recovery, failover, directories or election")
+	name := fs.String("case", "burst",
+		"burst, commit, saturated, offsets, recovery, failover, directories, election or crash")
 	partitions := fs.Int("partitions", 0, "number of partitions; 0 if the topic "+waitsTopic+" exists")
 	since := fs.Int64("since", 0, "for recovery: when the broker was started, in Unix milliseconds")
 	fs.DurationVar(&r.delay, "delay", 50*time.Millisecond, "the -delay of slow-syncs")
 	fs.StringVar(&r.switchFile, "while", "", "the -while of slow-syncs, which is created once the case is prepared")
 	fs.StringVar(&r.slowDir, "under", "", "for directories: the -under of slow-syncs")
+	fs.DurationVar(&r.lead, "lead", 2*time.Second, "for election and crash: how long the load runs before that event")
+	fs.IntVar(&r.recordBytes, "size", 1, "for election and crash: the size of a record's value in bytes")
 	fs.Parse(args)
 	if cases[*name] == nil || len(*pid) == 0 || r.switchFile == "" {
 		return nil, fmt.Errorf("case %q: a known -case, -pid and -while are required", *name)

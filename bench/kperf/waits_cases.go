@@ -113,6 +113,7 @@ func (r *waitsRun) fetchWithoutWait() error {
 // recovery reports when a restarted broker first had the offsets of all partitions, which ensureTopic has waited for.
 func (r *waitsRun) recovery() error {
 	r.report("recovery", time.Since(r.since))
+	r.result["read_mb"] = r.pids.diskReadBytes() / 1e6
 	return nil
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -15,9 +16,8 @@ const (
 	// The producers send 500 records a second together, so the leader usually has some that its successor lacks.
 	electionProducers = 10
 	electionInterval  = 20 * time.Millisecond
-	// The load starts electionLead before the election, and lasts for electionLoad.
-	electionLead = 2 * time.Second
-	electionLoad = 8 * time.Second
+	// electionLoad is how long the load continues after the election.
+	electionLoad = 6 * time.Second
 )
 
 // election moves the leadership of partition 0 under load, which makes the old leader truncate its log. It reports the
@@ -38,7 +38,7 @@ func (r *waitsRun) election() error {
 			return err
 		})
 	}
-	time.Sleep(electionLead)
+	time.Sleep(r.lead)
 	before := r.pids.diskReadBytes()
 	elected, err := r.admin.ElectLeaders(r.ctx, kadm.ElectPreferredReplica, kadm.TopicsSet{waitsTopic: {0: {}}})
 	err = errors.Join(err, elected[waitsTopic][0].Err, producers.Wait())
@@ -46,6 +46,27 @@ func (r *waitsRun) election() error {
 	r.report("longest", slices.Max(longest))
 	r.result["read_mb"] = (r.pids.diskReadBytes() - before) / 1e6
 	return err
+}
+
+// crashUnderLoad kills the first broker during the load of election. The producers end with this process.
+func (r *waitsRun) crashUnderLoad() error {
+	if err := r.slowDown(); err != nil {
+		return err
+	}
+	failed := make(chan error, electionProducers)
+	for range electionProducers {
+		go func() {
+			_, err := r.longestAcknowledgement()
+			failed <- err
+		}()
+	}
+
+	select {
+	case err := <-failed:
+		return err
+	case <-time.After(r.lead):
+		return sendSignal(r.pids[0], syscall.SIGKILL)
+	}
 }
 
 // preferNextReplica reorders the replicas of partition 0, so that a follower is the preferred leader.
@@ -67,7 +88,7 @@ func (r *waitsRun) preferNextReplica() error {
 
 // longestAcknowledgement runs one producer of the load.
 func (r *waitsRun) longestAcknowledgement() (time.Duration, error) {
-	client, err := r.newClient(kgo.ProducerLinger(0))
+	client, err := r.newClient(kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if err != nil {
 		return 0, err
 	}
@@ -75,10 +96,10 @@ func (r *waitsRun) longestAcknowledgement() (time.Duration, error) {
 
 	var longest time.Duration
 	var failed error
-	for began := time.Now(); time.Since(began) < electionLoad; time.Sleep(electionInterval) {
+	for began := time.Now(); time.Since(began) < r.lead+electionLoad; time.Sleep(electionInterval) {
 		sent := time.Now()
-		client.Produce(r.ctx, &kgo.Record{Value: []byte("x")}, func(_ *kgo.Record, err error) {
-			if time.Since(began) > electionLead {
+		client.Produce(r.ctx, &kgo.Record{Value: make([]byte, r.recordBytes)}, func(_ *kgo.Record, err error) {
+			if time.Since(began) > r.lead {
 				longest = max(longest, time.Since(sent))
 			}
 			if err != nil {
