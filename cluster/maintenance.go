@@ -54,9 +54,7 @@ func (n *Node) maintain(ctx context.Context, started func()) {
 		case <-ctx.Done():
 			return
 		case <-checkpoint.timer.C:
-			if err := n.cfg.Manager.Checkpoint(); err != nil {
-				n.log.Error("cannot write recovery points; recovery after a crash will take longer", "error", err)
-			}
+			n.checkpoint()
 			checkpoint.reschedule()
 		case <-producers.C:
 			now, expired := n.cfg.Clock.NowMillis(), 0

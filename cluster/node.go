@@ -46,6 +46,8 @@ type Config struct {
 	// Manager manages the partitions' logs. The caller must close it after Run has returned. Closing it marks the
 	// directories as cleanly shut down.
 	Manager *dirs.Manager
+	// InMemory is set if the Manager's file system is in memory.
+	InMemory bool
 	// FS is the file system of the metadata log. It may differ from the Manager's, so that metadata writes on an in-memory
 	// broker still succeed when records have used up the memory budget.
 	FS vfs.FS

@@ -337,7 +337,7 @@ var busyOps = []struct {
 		_, err := b.l.AbortedTxns(b.l.LogStartOffset(), b.l.LogEndOffset())
 		return ignoreRange(err)
 	}},
-	{"snapshot", func(b *busyLog) error { return b.l.Snapshot() }},
+	{"snapshot", func(b *busyLog) error { return errors.Join(b.l.Snapshot(), b.l.SnapshotUnsynced(1)) }},
 	{"move", func(b *busyLog) error { return errors.Join(b.startMove(), b.workOnMoves(20, 1<<20)) }},
 	{"move a little", func(b *busyLog) error { return errors.Join(b.startMove(), b.workOnMoves(1, 900)) }},
 	{"delete", func(b *busyLog) error {

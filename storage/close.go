@@ -59,7 +59,7 @@ func (l *Log) closeClean(now int64) error {
 			err = l.saveSnapshot()
 		}
 		if err == nil {
-			err = l.checksumActiveTxns()
+			err = l.checksumActiveTxns(v.leo)
 		}
 		if err != nil {
 			err = l.fail("closing", err)

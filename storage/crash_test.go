@@ -91,8 +91,9 @@ func crashScript(fsys vfs.FS, h *history, deletes bool) error {
 	if err := l.AssignEpoch(h.epoch); err != nil {
 		return err
 	}
+	checkpoint := func() error { return errors.Join(m.Checkpoint(), m.SnapshotBusyLogs(1)) }
 	steps := []func() error{
-		func() error { return some(9) }, sync, func() error { return some(5) }, m.Checkpoint, func() error { return some(6) },
+		func() error { return some(9) }, sync, func() error { return some(5) }, checkpoint, func() error { return some(6) },
 		func() error {
 			h.epoch++
 			return l.AssignEpoch(h.epoch)

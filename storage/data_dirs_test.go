@@ -18,6 +18,7 @@ type DataDirs interface {
 	Move(tp TopicPartition, dir string) error
 	Moves() []Stepper
 	Checkpoint() error
+	SnapshotBusyLogs(minBytes int64) error
 	CheckpointedHighWatermark(tp TopicPartition) (int64, bool)
 	CleanStart() bool
 	OnDirFailure(fn func(path string, cause error))

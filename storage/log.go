@@ -92,6 +92,7 @@ type Log struct {
 	// nowMillis is the latest time that a caller passed in.
 	nowMillis   int64
 	producers   producerState
+	snapshotted snapshotProgress
 	txnSegments *txnSegments // nil until a search needs it
 	// dirUnsynced is true if files were created or removed since the directory was last synced.
 	dirUnsynced bool

@@ -7,28 +7,65 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// Snapshot writes a producer snapshot, so that recovery after a crash has less to read. It does nothing if the log has
-// unsynced records.
-func (l *Log) Snapshot() error {
-	if err := l.snapshotIfDurable(); err != nil || !l.replica || !l.manifest.Pending() {
-		return err
-	}
-	return l.SyncClosed() // stores the checksum, without which a restart wouldn't use the snapshot
+// snapshotProgress is how far the periodic snapshots and checksums have got. Log.mu guards it.
+type snapshotProgress struct {
+	// offset is that of the latest snapshot that this process has written, and position the active segment's size then.
+	offset, position int64
+	// checksummedEnd is the durable end at the latest checksum of the active segment's transactions.
+	checksummedEnd int64
 }
 
-func (l *Log) snapshotIfDurable() error {
+// Snapshot writes a producer snapshot, so that recovery after a crash has less to read, unless the log has unsynced
+// records. A replica also extends its checksum to the durable transactions, without which a restart would use no
+// snapshot above them.
+func (l *Log) Snapshot() error {
+	wasDurable, err := l.snapshotIfDurable()
+	// Otherwise the checksum is stored by the sync that the records wait for, beside those of other logs.
+	if err == nil && wasDurable && l.replica && l.manifest.Pending() {
+		return l.SyncClosed()
+	}
+	return err
+}
+
+func (l *Log) snapshotIfDurable() (wasDurable bool, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.writable(); err != nil {
+		return false, err
+	}
+
+	durable := l.durable.Load()
+	wasDurable = durable >= l.view.Load().leo
+	isNew := wasDurable && !slices.Contains(l.producers.snapshots, l.producers.end)
+	if isNew {
+		err = l.saveSnapshot()
+	}
+	if err == nil && l.replica && (isNew || durable != l.snapshotted.checksummedEnd) {
+		err = l.checksumActiveTxns(durable)
+	}
+	if err != nil {
+		return false, l.fail("writing a producer snapshot", err)
+	}
+	return wasDurable, nil
+}
+
+// SnapshotUnsynced writes a producer snapshot even if the log has unsynced records, once the log has grown by minBytes
+// and by the last snapshot's size. It syncs nothing. A truncation can use the snapshot immediately, and recovery once
+// the checkpointed recovery point has reached it.
+func (l *Log) SnapshotUnsynced(minBytes int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.writable(); err != nil {
 		return err
 	}
-	if l.durable.Load() < l.view.Load().leo {
+
+	// In a copy of the directory, a snapshot vouches for the leader epochs and the transaction index below it.
+	if l.epochs.needsSync() || l.bytesSinceSnapshot() < max(minBytes, l.producers.snapshotBytes) {
 		return nil
 	}
-	isNew := !slices.Contains(l.producers.snapshots, l.producers.end)
-	err := l.saveSnapshot()
-	if err == nil && isNew && l.replica {
-		err = l.checksumActiveTxns()
+	err := l.view.Load().active().flushTxns()
+	if err == nil {
+		err = l.saveSnapshot()
 	}
 	if err != nil {
 		return l.fail("writing a producer snapshot", err)
@@ -36,13 +73,28 @@ func (l *Log) snapshotIfDurable() error {
 	return nil
 }
 
+// bytesSinceSnapshot returns how much has been appended since the latest snapshot. If this process hasn't written that
+// one, the whole active segment counts. The caller holds mu.
+func (l *Log) bytesSinceSnapshot() int64 {
+	v, last := l.view.Load(), l.snapshotted
+	if last.offset > v.active().base && slices.Contains(l.producers.snapshots, last.offset) {
+		return v.size - last.position
+	}
+	return v.size
+}
+
 // saveSnapshot writes a producer snapshot at the log end offset. The caller holds mu.
 func (l *Log) saveSnapshot() error {
 	held.Check(&l.mu)
-	segments := l.view.Load().segments
-	return l.producers.save(l.fs, l.dir, func(offset int64) bool {
-		_, ok := slices.BinarySearchFunc(segments, offset,
+	v := l.view.Load()
+	err := l.producers.save(l.fs, l.dir, l.durable.Load(), func(offset int64) bool {
+		_, ok := slices.BinarySearchFunc(v.segments, offset,
 			func(s *segment, offset int64) int { return cmp.Compare(s.base, offset) })
 		return ok
 	})
+	if err == nil {
+		l.snapshotted.offset = l.producers.end
+		l.snapshotted.position = v.size
+	}
+	return err
 }

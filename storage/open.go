@@ -160,6 +160,7 @@ func (op *opener) load() error {
 		return op.restartAtLogStart()
 	}
 	l.durable.Store(min(max(op.durableEnd, v.segments[0].base), v.leo))
+	l.snapshotted.checksummedEnd = l.durable.Load()
 	op.loadBounds()
 	if l.manifest.KnowsBounds() {
 		if err := op.findGapsBehindUnlisted(); err != nil {

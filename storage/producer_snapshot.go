@@ -19,8 +19,7 @@ const (
 	snapshotEntrySize  = 8 + 2 + 4 + 8 + 4 + 8 + 4 + 8
 	// maxSnapshotFile is the maximum size of a snapshot file in bytes.
 	maxSnapshotFile = 1 << 30
-	// keptSnapshots is the number of recent snapshots that are always kept. Older snapshots are kept only if they are at a
-	// segment's base offset.
+	// keptSnapshots is the number of recent snapshots that are always kept. See save for the older ones.
 	keptSnapshots = 2
 )
 
@@ -157,20 +156,24 @@ func (e ProducerSnapshotEntry) doubt() doubt {
 }
 
 // save writes a snapshot at the current end offset, unless one exists. It then removes old snapshots. It keeps the most
-// recent ones (see keptSnapshots), and those at a segment's base offset (isBase), because truncation and recovery need
-// them.
-func (s *producerState) save(fsys vfs.FS, dir string, isBase func(offset int64) bool) error {
+// recent ones (see keptSnapshots), those at a segment's base offset (isBase), and the latest one at or below the
+// durable end, because truncation and recovery need them.
+func (s *producerState) save(fsys vfs.FS, dir string, durableEnd int64, isBase func(offset int64) bool) error {
 	neverWritten := s.end == 0 && len(s.producers) == 0
 	if neverWritten || slices.Contains(s.snapshots, s.end) {
 		return nil
 	}
-	if err := vfs.WriteFile(fsys, dir+"/"+offsetFile(s.end, suffixSnapshot), s.encode(), false); err != nil {
+	encoded := s.encode()
+	if err := vfs.WriteFile(fsys, dir+"/"+offsetFile(s.end, suffixSnapshot), encoded, false); err != nil {
 		return err
 	}
+	s.snapshotBytes = int64(len(encoded))
 	s.snapshots = append(s.snapshots, s.end)
 	slices.Sort(s.snapshots)
+
+	firstUnsynced, _ := slices.BinarySearch(s.snapshots, durableEnd+1)
 	for i := len(s.snapshots) - 1 - keptSnapshots; i >= 0; i-- {
-		if offset := s.snapshots[i]; !isBase(offset) {
+		if offset := s.snapshots[i]; !isBase(offset) && i != firstUnsynced-1 {
 			if err := ignoreMissing(fsys.Remove(dir + "/" + offsetFile(offset, suffixSnapshot))); err != nil {
 				return ignoreUnavailable(err)
 			}

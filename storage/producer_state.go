@@ -156,6 +156,8 @@ type producerState struct {
 	rebuilding bool
 	// snapshots are the offsets of the existing snapshot files, ascending.
 	snapshots []int64
+	// snapshotBytes is the size of the latest snapshot that this process has written.
+	snapshotBytes int64
 }
 
 func (s *producerState) reset(end int64) {

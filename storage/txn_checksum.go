@@ -3,16 +3,17 @@ package storage
 import (
 	"errors"
 	"hash/crc32"
+	"math"
 	"slices"
 
 	"github.com/kbroker/kbroker/storage/manifest"
 )
 
 // Kafka's format of the transaction index has no checksum, and a wrong entry hides committed records from consumers.
-// The manifest therefore has a checksum for each closed segment's index, and for the active segment's as Close or, on a
-// replica, Snapshot left it. Later entries are compared with the batches that recovery replays. A mismatch only makes
-// the log rebuild its indexes (stale_state.go), so an outdated checksum does no harm. While the log is open, each
-// read is compared with txnIndex.known.
+// The manifest therefore has a checksum for each closed segment's index, and for the active segment's as Close left it. On a
+// replica, Snapshot also covers the durable entries. Later entries are compared with the batches that recovery replays.
+// A mismatch only makes the log rebuild its indexes (stale_state.go), so an outdated checksum does no harm. While the
+// log is open, each read is compared with txnIndex.known.
 
 func checksumOf(txns []AbortedTxn) manifest.TxnChecksum {
 	return extendChecksum(manifest.TxnChecksum{}, txns)
@@ -41,6 +42,11 @@ func (s *segment) hasOtherClosedTxns(c manifest.TxnChecksum) (bool, error) {
 
 // checksumTxns returns the checksum of the segment's index file. That of an invalid file matches no file.
 func (s *segment) checksumTxns() (manifest.TxnChecksum, error) {
+	return s.checksumTxnsBelow(math.MaxInt64)
+}
+
+// checksumTxnsBelow is like checksumTxns, for the transactions that end below an offset.
+func (s *segment) checksumTxnsBelow(end int64) (manifest.TxnChecksum, error) {
 	if !s.log.hasAborted.Load() {
 		return manifest.TxnChecksum{}, nil
 	}
@@ -48,7 +54,7 @@ func (s *segment) checksumTxns() (manifest.TxnChecksum, error) {
 	if errors.Is(err, errTxnIndexCorrupt) {
 		return manifest.TxnChecksum{Entries: maxTxnFile}, nil
 	}
-	return checksumOf(txns), err
+	return checksumOf(slices.DeleteFunc(txns, func(t AbortedTxn) bool { return t.LastOffset >= end })), err
 }
 
 // hasOtherTxns reports whether the segment's index file has lost or changed any of the entries that c describes.
@@ -63,20 +69,27 @@ func (s *segment) hasOtherTxns(c manifest.TxnChecksum) (bool, error) {
 	return !describesPrefix(c, txns), nil
 }
 
-// checksumActiveTxns makes the next sync store the checksum for the active segment. The caller holds mu.
-func (l *Log) checksumActiveTxns() error {
+// checksumActiveTxns makes the next sync store the checksum for the active segment's transactions that end below an
+// offset. They must be durable by then, or a power loss would look like corruption. The caller holds mu.
+func (l *Log) checksumActiveTxns(end int64) error {
 	s := l.view.Load().active()
-	if err := s.flushTxns(); err != nil {
-		return err
+	if len(s.txns.tail) > 0 && s.txns.tail[0].LastOffset < end {
+		if err := s.flushTxns(); err != nil {
+			return err
+		}
 	}
-	c, err := s.checksumTxns()
+	c, err := s.checksumTxnsBelow(end)
 	if err != nil {
 		return err
 	}
+
+	// A sync may store the manifest at any moment, so the bound never exceeds what the checksum covers.
+	l.manifest.Lower(manifest.TxnsCheckedBelow, end)
 	l.manifest.SetActiveTxns(manifest.ActiveTxns{Base: s.base, TxnChecksum: c})
 	if l.replica && l.hasTransactions() {
-		l.manifest.Raise(manifest.TxnsCheckedBelow, l.view.Load().leo)
+		l.manifest.Raise(manifest.TxnsCheckedBelow, end)
 	}
+	l.snapshotted.checksummedEnd = end
 	return nil
 }
 

@@ -246,6 +246,7 @@ func (s *state) nodeConfig() cluster.Config {
 		NodeID:        cfg.NodeID,
 		ClusterID:     s.clusterID(),
 		Manager:       s.manager,
+		InMemory:      cfg.InMemory(),
 		FS:            s.metadataFS,
 		MetadataDir:   s.metadataDir,
 		Static:        cfg.Static,

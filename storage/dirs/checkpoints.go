@@ -36,6 +36,21 @@ func (m *Manager) Checkpoint() error {
 	return joinFirstErrors(append(errs, m.eachDir(m.writeDirCheckpoints), m.emptyJournals(1))...)
 }
 
+// SnapshotBusyLogs calls storage.Log.SnapshotUnsynced for the logs that Checkpoint can't catch without unsynced
+// records. Call it after Checkpoint: it removes older snapshots, which the previous recovery points may need.
+func (m *Manager) SnapshotBusyLogs(minBytes int64) error {
+	var errs []error
+	for _, l := range m.Logs() {
+		if l.Err() != nil {
+			continue
+		}
+		if err := l.SnapshotUnsynced(minBytes); err != nil && !errors.Is(err, storage.ErrClosed) {
+			errs = append(errs, err)
+		}
+	}
+	return joinFirstErrors(errs...)
+}
+
 // writeDirCheckpoints writes a directory's checkpoint files that have changed. The caller holds checkpointMu.
 func (m *Manager) writeDirCheckpoints(d *dataDir) error {
 	return m.writeInOrder(d, m.currentCheckpoints(d), recoveryPoints, logStarts, highWatermarks, firstDirty)
