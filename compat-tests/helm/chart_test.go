@@ -197,7 +197,8 @@ func TestChart_waits_until_Java_clients_resolve_a_replaced_pod_again(t *testing.
 		return values
 	}
 	three := render(t, "--set", "replicas=3")
-	expect.Equal(t, "minReadySeconds of a cluster", three.minReadySeconds, 35)
+	// It adds to the delay, and Helm and Flux allow five minutes for the update of all pods.
+	expect.Equal(t, "minReadySeconds of a cluster", three.minReadySeconds, 5)
 	expect.Equal(t, "the chart's leadership delay", delays(three), []string{"35s"})
 
 	own := render(t, "--set", "env[0].name=KBROKER_LEADERSHIP_DELAY,env[0].value=65s")

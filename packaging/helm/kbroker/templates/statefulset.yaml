@@ -11,8 +11,8 @@ spec:
   serviceName: {{ $name }}
   replicas: {{ if (.Values.restore).enabled }}0{{ else }}{{ .Values.replicas }}{{ end }}
   podManagementPolicy: Parallel # no pod is ready until all have started
-  # Java clients cache a pod's previous address for 30 s. They must reach that broker before the next one stops.
-  minReadySeconds: {{ ternary 35 5 (gt (int .Values.replicas) 1) }}
+  # Clients reconnect to a broker before the next one stops. This adds to the leadership delay, for each pod.
+  minReadySeconds: 5
   selector:
     matchLabels: {{- include "kbroker.selector" . | nindent 6 }}
   template:
@@ -73,7 +73,7 @@ spec:
             {{- $ownDelay := false }}
             {{- range .Values.env }}{{ $ownDelay = or $ownDelay (eq .name "KBROKER_LEADERSHIP_DELAY") }}{{ end }}
             {{- if not $ownDelay }}
-            - {name: KBROKER_LEADERSHIP_DELAY, value: 35s} # as minReadySeconds, but also for evictions
+            - {name: KBROKER_LEADERSHIP_DELAY, value: 35s} # Java clients cache a pod's previous address for 30 s
             {{- end }}
             - {name: KBROKER_PROFILE, value: production} # dev would let other pods reset the broker over HTTP
             {{- if $domain }}
