@@ -226,7 +226,7 @@ func printList(out io.Writer, heading string, lines []string) {
 
 // newBackupClient returns a client for the broker at --http. It authenticates as the first user given with --user.
 func newBackupClient(ctx context.Context, cfg *config.Config, wait time.Duration) (*backup.Client, error) {
-	address, err := brokerURL(ctx, cfg, nil)
+	address, err := clusterURL(ctx, cfg, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -42,11 +42,21 @@ func brokerURL(ctx context.Context, cfg *config.Config, args []string) (string, 
 		configured = append(configured, l.Addresses...)
 	}
 	if running := runningListeners(ctx, cfg, url); haveDifferentPorts(configured, running) {
-		return "", fmt.Errorf("the broker at %s is not the one in this configuration: it listens at %s, not at %s. "+
-			"Pass your broker's HTTP address with --http HOST:PORT; it logs that address at startup",
-			url, text.Printable(strings.Join(running, ", ")), strings.Join(configured, ", "))
+		return "", otherBrokerError{url: url, configured: configured, running: running}
 	}
 	return url, nil
+}
+
+// otherBrokerError says that the broker at a URL has other Kafka listeners than the configured ones.
+type otherBrokerError struct {
+	url                 string
+	configured, running []string
+}
+
+func (e otherBrokerError) Error() string {
+	return fmt.Sprintf("the broker at %s is not the one in this configuration: it listens at %s, not at %s. "+
+		"Pass your broker's HTTP address with --http HOST:PORT; it logs that address at startup",
+		e.url, text.Printable(strings.Join(e.running, ", ")), strings.Join(e.configured, ", "))
 }
 
 // runningListeners returns the Kafka listeners of the broker at a URL, or nil if they are unknown.
@@ -64,13 +74,14 @@ func runningListeners(ctx context.Context, cfg *config.Config, url string) []str
 // haveDifferentPorts reports whether a running broker's listeners are known to have none of the configured ports. One
 // common port is enough, because the broker's command line may have changed the others.
 func haveDifferentPorts(configured, running []string) bool {
-	portOf := func(address string) string { return address[strings.LastIndex(address, ":")+1:] }
 	mayBeRunning := func(address string) bool {
 		port := portOf(address)
 		return port == "0" || slices.ContainsFunc(running, func(other string) bool { return portOf(other) == port })
 	}
 	return len(configured) > 0 && len(running) > 0 && !slices.ContainsFunc(configured, mayBeRunning)
 }
+
+func portOf(address string) string { return address[strings.LastIndex(address, ":")+1:] }
 
 // configuredURL returns the URL of a broker's HTTP listener, from the command's argument or else from --http.
 func configuredURL(cfg *config.Config, args []string) (string, error) {

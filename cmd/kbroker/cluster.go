@@ -64,7 +64,7 @@ func (p program) clusterStatusCommand() *cobra.Command {
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			address, err := brokerURL(ctx, cfg, args)
+			address, err := clusterURL(ctx, cfg, args)
 			if err != nil {
 				return err
 			}

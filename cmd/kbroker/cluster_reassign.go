@@ -161,7 +161,7 @@ func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, l
 	if len(args) > 0 && isDefault(cfg, "listen") {
 		in.listenersUnknown = true
 	}
-	address, err := brokerURL(cmd.Context(), cfg, args)
+	address, err := clusterURL(cmd.Context(), cfg, args)
 	if err != nil {
 		return err
 	}

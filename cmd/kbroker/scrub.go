@@ -112,7 +112,7 @@ func (p program) newScrubRun(cmd *cobra.Command, args []string, f scrubFlags) (s
 	if s.client.cfg, err = queriedConfig(cmd, args); err != nil {
 		return s, err
 	}
-	if s.client.url, err = brokerURL(cmd.Context(), s.client.cfg, args); err != nil {
+	if s.client.url, err = clusterURL(cmd.Context(), s.client.cfg, args); err != nil {
 		return s, err
 	}
 	if f.rate != "" {

@@ -36,6 +36,9 @@ func isSameServer(a, b string) bool {
 	return portA == portB && (hostA == hostB || bothLoopback)
 }
 
+// IsThisMachine reports whether a host is a loopback host, or resolves to an address of this machine.
+func IsThisMachine(host string) bool { return IsLoopback(host) || resolvesToThisMachine(host) }
+
 // AdvertisesOtherContainer reports whether the settings are those of a broker elsewhere: they advertise a container's
 // name, and no advertised name leads here. Other addresses prove nothing, because they may be those of published ports.
 func (c *Config) AdvertisesOtherContainer() bool {
