@@ -11,10 +11,14 @@ type backlog struct {
 	mark     int64
 	markedAt time.Time
 	peakLag  int64
-	// overdue is set if the marked records have stayed unread for stalledAfter, and wasOverdue if those of the previous
-	// mark have. A consumer that keeps up commits each record sooner.
-	overdue, wasOverdue bool
+	// unreadFor is how long the marked records are known to have stayed unread, and previousUnreadFor is the same for the
+	// previous mark.
+	unreadFor, previousUnreadFor time.Duration
 }
+
+// age returns how long recent records have stayed unread. From stalledAfter on, the backlog is overdue: a consumer that
+// keeps up commits each record sooner.
+func (b backlog) age() time.Duration { return max(b.unreadFor, b.previousUnreadFor) }
 
 // lagChange is what a member has done about its lag since the previous snapshot. A higher value is more.
 type lagChange int
@@ -33,21 +37,21 @@ func newBacklog(p progress, now time.Time) backlog {
 // observe returns the state that follows b, given the partition's progress at a later time.
 func (b backlog) observe(p progress, now time.Time) (backlog, lagChange) {
 	markReached := p.Next >= b.mark
-	if !markReached && now.Sub(b.markedAt) >= stalledAfter {
-		b.overdue = true
+	if !markReached {
+		b.unreadFor = now.Sub(b.markedAt)
 	}
 
 	change := lagNotReduced
 	if p.Committed > b.committed && b.peakLag-p.Lag > b.fluctuation(p, now) {
 		change = recentLagReduced
-		if b.overdue || b.wasOverdue {
+		if b.age() >= stalledAfter {
 			change = backlogReduced
 		}
 	}
 
 	if markReached {
 		next := newBacklog(p, now)
-		next.wasOverdue = b.overdue
+		next.previousUnreadFor = b.unreadFor
 		return next, change
 	}
 	b.committed = p.Committed

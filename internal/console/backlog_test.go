@@ -27,11 +27,11 @@ func autoCommitted(position func(int64) int64) func(int64) int64 {
 	return func(second int64) int64 { return position(second - second%5) }
 }
 
-// verdicts takes a snapshot at each interval, and asks the latest one every second, as the group's page does. It
-// returns each partition's changes of verdict, such as "12s waiting". Offsets from markersFrom on have no records.
-func verdicts(seconds, interval int64, markersFrom func(second int64) int64, partitions ...workload) [][]string {
+// watch takes a snapshot at each interval, and asks the latest one every second, as the group's page does. Offsets from
+// markersFrom on have no records.
+func watch(seconds, interval int64, markersFrom func(second int64) int64, partitions []workload,
+	show func(second int64, all []progress)) {
 	s, start := &groupSnapshot{}, time.Unix(1e9, 0)
-	changes, last := make([][]string, len(partitions)), slices.Repeat([]string{"fine"}, len(partitions))
 	for second := range seconds {
 		describe := func() *group {
 			g := &group{Name: "g", Members: []*member{{}}}
@@ -51,7 +51,16 @@ func verdicts(seconds, interval int64, markersFrom func(second int64) int64, par
 
 		g := describe()
 		s.markStalled(g, now)
-		for i, p := range g.Progress {
+		markUnknownCauses(g.Progress)
+		show(second, g.Progress)
+	}
+}
+
+// verdicts returns each partition's changes of verdict, such as "12s waiting".
+func verdicts(seconds, interval int64, markersFrom func(second int64) int64, partitions ...workload) [][]string {
+	changes, last := make([][]string, len(partitions)), slices.Repeat([]string{"fine"}, len(partitions))
+	watch(seconds, interval, markersFrom, partitions, func(second int64, all []progress) {
+		for i, p := range all {
 			verdict := "fine"
 			if p.Waiting {
 				verdict = "waiting"
@@ -63,7 +72,7 @@ func verdicts(seconds, interval int64, markersFrom func(second int64) int64, par
 				changes[i], last[i] = append(changes[i], fmt.Sprintf("%ds %s", second, verdict)), verdict
 			}
 		}
-	}
+	})
 	return changes
 }
 

@@ -60,8 +60,7 @@ type progress struct {
 	Waiting bool `json:"waiting,omitempty"`
 	// BlockedBy is set with StalledMillis if an open transaction withholds the next record from read_committed consumers.
 	BlockedBy *openTransaction `json:"blockedBy,omitempty"`
-	// CauseUnknown is set with StalledMillis if the next record of another partition may just as well be the cause. Only
-	// showGroup sets it.
+	// CauseUnknown is set with StalledMillis if another partition may just as well be the cause. Only showGroup sets it.
 	CauseUnknown bool `json:"causeUnknown,omitempty"`
 	// oldestOpen is the partition's oldest open transaction, wherever it starts. Only the sampler sets it.
 	oldestOpen *openTransaction
@@ -69,6 +68,8 @@ type progress struct {
 	ownerID string
 	// ownerLost is set with StalledMillis if the partition has lost an owner during the stall.
 	ownerLost bool
+	// mayOccupyOwner is set if the owner may be busy or stuck in this partition, even if it isn't stalled.
+	mayOccupyOwner bool
 }
 
 // groupsOf lists the groups that a broker coordinates, without members and offsets.

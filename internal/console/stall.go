@@ -6,6 +6,10 @@ import "time"
 // default auto-commit interval of 5 seconds.
 const stalledAfter = 12 * time.Second
 
+// suspectAfter is how long a group must leave records unread before that may explain a stall in another partition. A
+// consumer that keeps up commits them within one auto-commit interval.
+const suspectAfter = stalledAfter / 2
+
 // stall is a period during which a group has unread records and does not advance. It has no clock and does no I/O.
 type stall struct {
 	next, end int64
@@ -82,11 +86,12 @@ func (w *stall) mark(p *progress, now time.Time) {
 }
 
 // markUnknownCauses sets CauseUnknown in a group's partitions. A consumer that hangs on one record stalls in all of its
-// partitions, and their offsets don't show which record that is.
+// partitions, and their offsets don't show which record that is. One that is slower than its producers reads its
+// partitions in turn, so the others stall although all records are valid.
 func markUnknownCauses(all []progress) {
 	inGroup, byOwner := 0, map[string]int{}
 	for _, p := range all {
-		if p.StalledMillis > 0 {
+		if p.StalledMillis > 0 || p.mayOccupyOwner {
 			inGroup++
 			byOwner[p.ownerID]++
 		} else if p.Committed == unknown && p.Lag > 0 {

@@ -112,12 +112,13 @@ const unknownCauseNotice = (page, candidates) =>
   h(
     "section",
     { "data-key": "candidates", class: "notice bad stall" },
-    h("h2", {}, "No progress in several partitions"),
+    h("h2", {}, `No progress in ${candidates.length > 1 ? "several partitions" : "a partition"}`),
     h(
       "p",
       {},
       "The broker can't tell which record is the cause, if any. A consumer that is stuck on one record, ",
-      "or keeps rebalancing, stalls in all of its partitions. Check the consumer's log.",
+      "or keeps rebalancing, stalls in all of its partitions. One that is slower than its producers reads its ",
+      "partitions in turn. Check the consumer's log.",
     ),
     h(
       "p",
