@@ -29,6 +29,8 @@ type Member struct {
 	// DeletedEarlyBytes counts the bytes that the process has deleted before their retention expired, to stay within its
 	// disk budget.
 	DeletedEarlyBytes int64
+	// DiskTooSlow is true while the broker's syncs have a lasting backlog. Brokers before format version 16 ignore it.
+	DiskTooSlow bool
 	// Formation tells clusters with the same ID apart (metadata.Image.FormationDigest). It is 0 while it is unknown.
 	Formation uint64
 	// Gossip is the broker's gossip address. It isn't part of the encoded metadata.
@@ -46,7 +48,9 @@ func (m Member) inDifferentCluster(other Member) bool {
 // truncated to keep the total below memberlist's limit of 512 bytes.
 const (
 	memberFormat = 1
-	flagFormed   = 1
+
+	flagFormed      = 1
+	flagDiskTooSlow = 2
 
 	maxClusterBytes  = 64
 	maxInternalBytes = 144
@@ -64,6 +68,9 @@ func (m Member) encode() []byte {
 	flags := uint64(0)
 	if m.Formed {
 		flags |= flagFormed
+	}
+	if m.DiskTooSlow {
+		flags |= flagDiskTooSlow
 	}
 	b = binary.AppendUvarint(b, flags)
 	b = binary.AppendUvarint(b, uint64(m.Load))
@@ -104,6 +111,7 @@ func decodeMember(b []byte) (m Member, err error) {
 		return Member{}, errBadMember
 	}
 	m.NodeID, m.Expect, m.Formed, m.Load = int32(node), int(expect), flags&flagFormed != 0, uint32(load)
+	m.DiskTooSlow = flags&flagDiskTooSlow != 0
 	return m, nil
 }
 

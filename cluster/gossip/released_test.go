@@ -27,6 +27,10 @@ func TestReleased_members_are_encoded_and_understood_as_by_other_versions(t *tes
 	form = released.Form(t, "member-formation.bin", want.encode())
 	released.Same(t, "member-formation.bin", testkit.Must(decodeMember(form)), want)
 
+	want.DiskTooSlow = true
+	form = released.Form(t, "member-slow-disk.bin", want.encode())
+	released.Same(t, "member-slow-disk.bin", testkit.Must(decodeMember(form)), want)
+
 	want.Gossip = "where it comes from, which isn't sent"
 	released.Filled(t, want)
 	got, err = decodeMember(append(form, "what a later version adds"...))

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -24,10 +25,23 @@ type SyncStats struct {
 	Duration *histogram.Durations
 	// Queued is the number of syncs that wait for a slot of their data directory. QueueNanos is the sum of the waits.
 	Queued, QueueNanos atomic.Int64
+
+	mu      sync.Mutex
+	backlog syncBacklog
 }
 
 // NewSyncStats returns empty statistics.
 func NewSyncStats() *SyncStats { return &SyncStats{Duration: histogram.New(syncBounds)} }
+
+// Backlog returns for how long syncs have continuously waited more than LateSyncWait for a slot, or 0 if they don't.
+func (s *SyncStats) Backlog() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.backlog.length(time.Now())
+}
+
+// DiskTooSlow reports whether the backlog has lasted for LastingSyncBacklog.
+func (s *SyncStats) DiskTooSlow() bool { return s.Backlog() >= LastingSyncBacklog }
 
 // sync syncs a log.
 func (s *SyncStats) sync(l *storage.Log) error {
@@ -49,8 +63,15 @@ func (s *SyncStats) inSlot(l *storage.Log, job func()) {
 	queuedAt := time.Now()
 	s.Queued.Add(1)
 	l.SyncSlots().Do(func() {
+		waited := time.Since(queuedAt)
 		s.Queued.Add(-1)
-		s.QueueNanos.Add(int64(time.Since(queuedAt)))
+		s.QueueNanos.Add(int64(waited))
 		job()
+
+		if waited > LateSyncWait {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.backlog.addLate(queuedAt, time.Now())
+		}
 	})
 }

@@ -180,9 +180,11 @@ func (d *gossipDiscovery) publishLoad(n *cluster.Node) {
 	}
 
 	deletedEarly := n.DiskStats().EarlyDroppedBytes
+	diskTooSlow := n.SyncStats().DiskTooSlow()
 	d.gossip.Update(func(self *gossip.Member) {
 		self.Load = leaderships
 		self.DeletedEarlyBytes = deletedEarly
+		self.DiskTooSlow = diskTooSlow
 		self.ClusterID = cmp.Or(self.ClusterID, img.ClusterID)
 		self.Formation = img.FormationDigest()
 	})

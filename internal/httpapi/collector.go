@@ -109,6 +109,9 @@ func collectSyncs(m metricWriter, s *replica.SyncStats) {
 	m.counter("kbroker_disk_sync_queue_seconds_total",
 		"Sum of the times that syncs have waited for others in their data directory.",
 		time.Duration(s.QueueNanos.Load()).Seconds())
+	m.gauge("kbroker_disk_sync_backlog_seconds", fmt.Sprintf(
+		"For how long syncs have continuously waited more than %s for others; 0 if they don't.", replica.LateSyncWait),
+		s.Backlog().Seconds())
 }
 
 func (s CleanerStats) collect(m metricWriter) {

@@ -228,6 +228,7 @@ func TestMetrics_of_syncs_are_in_seconds(t *testing.T) {
 		`kbroker_disk_sync_duration_seconds_bucket{le="0.025"} 1`,
 		`kbroker_disk_sync_duration_seconds_sum 0.02`,
 		`kbroker_disk_queued_syncs 3`,
+		`kbroker_disk_sync_backlog_seconds 0`,
 		`kbroker_disk_sync_queue_seconds_total 1.5`)
 }
 

@@ -148,6 +148,17 @@ tests:
           - {labels: '{alertname="KbrokerDiskStalled"}', value: 1}
           - {labels: '{alertname="KbrokerRackHoldsMajority"}', value: 1}
 
+  - name: syncs queue in bursts on one broker, and all the time on another
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kbroker"}', values: 1x10}
+      - {series: 'kbroker_disk_sync_backlog_seconds{job="kbroker", instance="bursts"}', values: 0 4 29 0 12x6}
+      - {series: 'kbroker_disk_sync_backlog_seconds{job="kbroker", instance="slow"}', values: 0 0 30+60x8}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{alertname="KbrokerDiskTooSlow", instance="slow"}', value: 1}]
+
   - name: a nightly backup is missed
     interval: 1m
     input_series:

@@ -38,6 +38,8 @@ type statusBuilder struct {
 	versions  map[int32]string // versions of the other running nodes; nil if unknown
 	// deletedEarly holds, by broker, the bytes that were deleted before their retention expired.
 	deletedEarly map[int32]int64
+	// slowDisks lists the brokers whose syncs have a lasting backlog.
+	slowDisks []int32
 	// splitOff lists the running nodes of other clusters with the same ID.
 	splitOff []int32
 }
@@ -54,6 +56,9 @@ func (m *statusBuilder) setMembers(members []gossip.Member) {
 		default:
 			m.versions[other.NodeID] = other.Version
 			m.deletedEarly[other.NodeID] = other.DeletedEarlyBytes
+			if other.DiskTooSlow {
+				m.slowDisks = append(m.slowDisks, other.NodeID)
+			}
 		}
 	}
 	slices.Sort(m.splitOff)
@@ -174,6 +179,7 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 		n.Rack = c.Rack
 		s.Nodes = append(s.Nodes, n)
 	}
+	m.addSlowDisks(&s)
 	m.addEarlyDeletions(&s)
 	m.addCordons(&s)
 	m.addReassignments(&s)

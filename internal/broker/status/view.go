@@ -180,6 +180,9 @@ func (v *View) Status(ctx context.Context, most int) (httpapi.ClusterStatus, boo
 	s.full = disk.Full
 	s.memoryExhausted = v.source.MemoryExhausted()
 	s.deletedEarly[s.self] = disk.EarlyDroppedBytes
+	if n.SyncStats().DiskTooSlow() {
+		s.slowDisks = append(s.slowDisks, s.self)
+	}
 	// Report a stall of this broker's own disk even if the quorum state doesn't list it, as on a standalone broker.
 	if v.diskStall() > 0 && !slices.Contains(s.quorum.StalledDisks, s.self) {
 		s.quorum.StalledDisks = append(slices.Clone(s.quorum.StalledDisks), s.self)

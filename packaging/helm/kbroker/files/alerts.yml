@@ -123,6 +123,12 @@ groups:
         annotations:
           summary: "A disk of {{ $labels.instance }} has not responded for {{ humanizeDuration $value }}."
           action: Check the disk and the kernel log. The broker recovers without a restart when the disk responds.
+      - alert: KbrokerDiskTooSlow
+        expr: kbroker_disk_sync_backlog_seconds{job=~"kbroker.*"} >= 30
+        labels: {severity: warning}
+        annotations:
+          summary: "Syncs at {{ $labels.instance }} have waited over a second for their turn for {{ humanizeDuration $value }}."
+          action: Use a disk with more IOPS, write to fewer partitions, or raise the producers' linger.ms.
       - alert: KbrokerReplicaDamaged
         expr: kbroker_log_damaged_replicas{job=~"kbroker.*"} > 0
         for: 5m
