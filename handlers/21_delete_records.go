@@ -60,6 +60,7 @@ func (h *Handlers) deleteRecords(r *wire.Request) {
 		}
 	}
 	changes := h.changesBy(r)
+	changes.RecordsLevel = h.DeleteRecordsLevel
 	h.concurrently(len(deletions), replica.MaxConcurrentDeletions, func(i int) {
 		d := &deletions[i]
 		row := &resp.Topics[d.topic].Partitions[d.row]

@@ -74,6 +74,8 @@ type Handlers struct {
 	Authorizer Authorizer
 	// Denials logs the requests that the Authorizer denies. It may be nil.
 	Denials *audit.Denials
+	// DeleteRecordsLevel is the level at which DeleteRecords logs its deletions.
+	DeleteRecordsLevel slog.Level
 	// StaticUsers are the users defined by --user. Changing their passwords requires a restart.
 	StaticUsers map[string]config.Secret
 	// Links is nil if the broker doesn't support cluster links.

@@ -42,7 +42,8 @@ func withAudited(t *testing.T, brokers int, test func(*audited)) {
 		a := &audited{t: t}
 		a.Cluster = testkit.Must(localcluster.Start(t.Context(), localcluster.Spec{
 			Brokers: brokers, InProcess: true, Logger: a.lines.Logger(),
-			Flags: map[string][]string{"user": {"root:secret", "alice:secret"}},
+			Flags: map[string][]string{"user": {"root:secret", "alice:secret"}, "profile": {"production"},
+				"control": {"on"}, "ui": {"write"}, "registry": {"on"}},
 			Settings: map[string]string{"super.users": "User:root",
 				"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"},
 		}))
@@ -181,6 +182,18 @@ func TestAudit_names_who_deleted_records_groups_and_topics(t *testing.T) {
 		testkit.Must(forged.RequestWith(ctx, a.root))
 		a.logged("topic deleted", "topic=orders"+byRoot)
 	})
+}
+
+func TestAudit_logs_DeleteRecords_at_the_default_level_only_in_production(t *testing.T) {
+	for profile, want := range map[string]int{"dev": 0, "production": 1} {
+		synctest.Test(t, func(t *testing.T) {
+			var lines testkit.Lines
+			_, cl := startCluster(t, localcluster.Spec{Brokers: 1, Logger: lines.Logger(),
+				Flags: map[string][]string{"profile": {profile}}})
+			testkit.Check(t, testkit.Must(kadm.NewClient(cl).DeleteRecords(t.Context(), ordersAt(1))).Error())
+			expect.Equal(t, "lines in "+profile, len(lines.Take("records deleted")), want)
+		})
+	}
 }
 
 func TestAudit_names_who_requested_a_deletion_that_timed_out(t *testing.T) {

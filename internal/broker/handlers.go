@@ -58,6 +58,7 @@ func (s *state) newHandlers() {
 	}
 	h.Ingest = b.ingest()
 	h.DiskLimit = s.node.DiskLimit()
+	h.DeleteRecordsLevel = b.routineLevel() // Kafka Streams purges each repartition topic twice a minute
 
 	if s.membership != nil {
 		h.CatchUp = s.node.CatchUp

@@ -15,15 +15,20 @@ const (
 	maxRebalanceLinesPerGroup = 100
 )
 
+// routineLevel returns the log level of events that operators need, but that would clutter a developer's terminal.
+func (b *Broker) routineLevel() slog.Level {
+	if b.cfg.Profile == config.ProfileProduction {
+		return slog.LevelInfo
+	}
+	return slog.LevelDebug
+}
+
 // reportRebalance counts and logs a rebalance that has ended.
 func (b *Broker) reportRebalance(r modern.Rebalance) {
 	took := time.Duration(r.DurationMillis) * time.Millisecond
 	b.http.ObserveRebalance(r.Type, string(r.Result), took)
 
-	level := slog.LevelDebug // applications restart all the time in development
-	if b.cfg.Profile == config.ProfileProduction {
-		level = slog.LevelInfo
-	}
+	level := b.routineLevel() // applications restart all the time in development
 	group := logger.Untrusted(r.Group)
 	attrs := []slog.Attr{
 		slog.String("group", group), slog.String("type", r.Type), slog.String("reason", r.Reason),

@@ -12,6 +12,8 @@ import (
 type Changes struct {
 	Log *slog.Logger
 	By  Actor
+	// RecordsLevel is the level of RecordsDeleted. The zero value is INFO, the level of the other changes.
+	RecordsLevel slog.Level
 }
 
 // Metadata reads and changes the cluster's metadata (*cluster.Node).
@@ -55,7 +57,7 @@ func (c Changes) Do(ctx context.Context, m Metadata, op metadata.Operation) (any
 
 // RecordsDeleted logs that a partition's log start offset was advanced to an offset.
 func (c Changes) RecordsDeleted(topic string, partition int32, before int64) {
-	c.log(slog.LevelInfo, change{"records deleted",
+	c.log(c.RecordsLevel, change{"records deleted",
 		[]slog.Attr{name("topic", topic), slog.Int("partition", int(partition)), slog.Int64("before_offset", before)}})
 }
 
