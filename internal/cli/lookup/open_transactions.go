@@ -49,8 +49,8 @@ func BlockingTransactions(ctx context.Context, client *kgo.Client, positions []P
 		}
 	}
 
-	// The cheapest steps come first. The first two need only the permission to describe the topics.
-	for _, step := range []func(){s.keepOpen, s.keepOldRecords, s.keepReached, s.describe} {
+	// The cheapest steps come first. The first three need only the permission to describe the topics.
+	for _, step := range []func(){s.keepOpen, s.keepOldRecords, s.lookUpTopics, s.keepReached, s.describe} {
 		if len(s.found) == 0 {
 			return nil
 		}
@@ -66,6 +66,7 @@ type transactionSearch struct {
 	client *kgo.Client
 	admin  *kadm.Client
 	found  []BlockingTransaction
+	topics kadm.TopicDetails // set by lookUpTopics
 }
 
 func (s *transactionSearch) partitions() kadm.TopicsSet {
@@ -108,25 +109,40 @@ func (s *transactionSearch) keepOldRecords() {
 	})
 }
 
+// lookUpTopics fetches the leaders of the partitions, and what the client may do with their topics.
+func (s *transactionSearch) lookUpTopics() {
+	s.topics, _ = s.admin.ListTopicsWithInternal(kadm.WithAuthorizedOps(s.ctx), s.partitions().Topics()...)
+}
+
+func (s *transactionSearch) mayRead(topic string) bool {
+	t, found := s.topics[topic]
+	return found && !isDenied(t, kadm.OpRead)
+}
+
 // keepReached keeps the transactions before which the consumer has no record left to read.
 func (s *transactionSearch) keepReached() {
-	topics, _ := s.admin.ListTopicsWithInternal(s.ctx, s.partitions().Topics()...)
 	s.keep(func(b *BlockingTransaction) bool {
 		if b.Next >= b.Offset {
 			return true
 		}
-		next, err := NextRecord(s.ctx, s.client, topics[b.Topic], b.Partition, b.Next, true)
-		if err != nil {
-			// The client may not read the topic. One offset is usually the marker of the previous transaction.
-			return b.Next+1 == b.Offset
+		if s.mayRead(b.Topic) {
+			if next, err := NextRecord(s.ctx, s.client, s.topics[b.Topic], b.Partition, b.Next, true); err == nil {
+				return next >= b.Offset
+			}
 		}
-		return next >= b.Offset
+		return b.Next+1 == b.Offset // one offset is usually the marker of the previous transaction
 	})
 }
 
 // describe adds the IDs and ages that the client may see, and drops the transactions that turn out to be short.
 func (s *transactionSearch) describe() {
-	producers, _ := s.admin.DescribeProducers(s.ctx, s.partitions())
+	readable := s.partitions()
+	maps.DeleteFunc(readable, func(topic string, _ map[int32]struct{}) bool { return !s.mayRead(topic) })
+	if len(readable) == 0 {
+		return // an empty set would stand for all topics
+	}
+
+	producers, _ := s.admin.DescribeProducers(s.ctx, readable)
 	producerOf := map[Position]int64{}
 	for _, b := range s.found {
 		for _, p := range producers[b.Topic].Partitions[b.Partition].ActiveProducers {

@@ -2,7 +2,6 @@ package lookup_test
 
 import (
 	"fmt"
-	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,21 +24,23 @@ type shop struct {
 	t        *testing.T
 	brokers  *localcluster.Cluster
 	producer *kgo.Client
+	log      *testkit.Lines
 }
 
 // withShop runs a test. The records' timestamps are recordAge old when they are produced, and the producer is
 // idle between its transactions.
 func withShop(t *testing.T, recordAge, idle time.Duration, test func(shop)) {
 	synctest.Test(t, func(t *testing.T) {
+		var log testkit.Lines
 		brokers, err := localcluster.Start(t.Context(), localcluster.Spec{InProcess: true,
-			Logger: slog.New(slog.DiscardHandler),
+			Logger: log.Logger(),
 			Flags:  map[string][]string{"topic": {"orders:1"}, "user": {"admin:secret", "reader:secret", "monitor:secret"}},
 			Settings: map[string]string{"super.users": "User:admin",
 				"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}})
 		testkit.Check(t, err)
 		t.Cleanup(func() { testkit.Check(t, brokers.Close()) })
 
-		s := shop{t: t, brokers: brokers}
+		s := shop{t: t, brokers: brokers, log: &log}
 		s.producer = s.client("admin", kgo.TransactionalID("checkout"), kgo.TransactionTimeout(10*time.Minute))
 		for user, operation := range map[string]kadm.ACLOperation{"reader": kadm.OpRead, "monitor": kadm.OpDescribe} {
 			testkit.Must(kadm.NewClient(s.producer).CreateACLs(t.Context(), kadm.NewACLs().Allow("User:"+user).
@@ -83,6 +84,20 @@ func TestBlockingTransactions_reports_a_long_one_to_all_and_names_it_to_some(t *
 		testkit.Check(s.t, s.producer.EndTransaction(s.t.Context(), kgo.TryCommit))
 		got, _ := s.search("reader", 2)
 		expect.Equal(s.t, "transactions after the commit", got, nil)
+	})
+}
+
+func TestBlockingTransactions_causes_no_logged_denial(t *testing.T) {
+	withShop(t, 0, 0, func(s shop) {
+		time.Sleep(time.Minute)
+		for _, user := range []string{"monitor", "reader"} {
+			got, _ := s.search(user, 1)
+			expect.Equal(s.t, "transactions that block "+user, got, []string{""})
+			expect.Equal(s.t, "denials of "+user, s.log.Take("request denied"), nil)
+		}
+
+		_, _ = kadm.NewClient(s.client("monitor")).DescribeProducers(s.t.Context(), kadm.TopicsSet{"orders": {0: {}}})
+		expect.Equal(s.t, "denials of a request that needs READ", len(s.log.Take("request denied")), 1)
 	})
 }
 
