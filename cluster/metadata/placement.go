@@ -10,21 +10,33 @@ import (
 // placement assigns the replicas of new partitions to brokers (KIP-36). Leaders are assigned round-robin among the
 // active brokers. The replicas of a partition go to as many racks as possible, including racks whose brokers are all
 // down. If such racks were skipped, a topic created during an outage would never have a replica in that rack. The
-// followers of each leader are spread evenly over the other brokers.
+// followers of each leader are spread evenly over the other brokers, and so are its second replicas, which lead if it
+// fails.
 //
 // A placement tracks its own assignments, so it must be used for only one topic. Its results depend only on its inputs.
 type placement struct {
+	img    *Image
 	ring   []*BrokerInfo // brokers that may lead; neighbors are in different racks where possible
 	others []*BrokerInfo // brokers that are fenced or shutting down
 	// follows counts the follower replicas of each broker. pairs counts them for each pair of leader and follower.
 	follows map[int32]int
 	pairs   map[[2]int32]int
+	// seconds counts the second replicas for each pair of leader and follower, and rackSeconds for each leader's rack.
+	seconds     map[[2]int32]int
+	rackSeconds map[rackFollower]int
+}
+
+// rackFollower is a broker that follows a leader in the given rack.
+type rackFollower struct {
+	leaderRack string
+	follower   int32
 }
 
 // newPlacement returns a placement for the given replication factor, or an error if there are too few brokers. Cordoned
 // brokers get no replicas (KIP-1066).
 func newPlacement(img *Image, replicas int, cordoned func(brokerID int32) bool) (*placement, *APIError) {
-	p := &placement{follows: map[int32]int{}, pairs: map[[2]int32]int{}}
+	p := &placement{img: img, follows: map[int32]int{}, pairs: map[[2]int32]int{}, seconds: map[[2]int32]int{},
+		rackSeconds: map[rackFollower]int{}}
 	byRack := map[string][]*BrokerInfo{}
 	var racks []string
 	for _, b := range img.Brokers() {
@@ -81,6 +93,7 @@ func (p *placement) place(n, replicas int) []int32 {
 		next, _ := p.nextFollower(n, placed)
 		placed = p.addFollower(placed, next)
 	}
+	p.orderFollowers(placed)
 	return placed
 }
 
@@ -104,7 +117,32 @@ func (p *placement) grown(n int, has []int32, replicas int) []int32 {
 	if slices.Contains(grown, leader.ID) {
 		grown = append([]int32{leader.ID}, withoutID(grown, leader.ID)...)
 	}
+	p.orderFollowers(grown)
 	return grown
+}
+
+// orderFollowers sorts the followers in a replica list, so that the partitions of a failed broker or rack get different
+// new leaders. Those that were second least often come first, and inactive brokers last.
+func (p *placement) orderFollowers(replicas []int32) {
+	if len(replicas) < 2 {
+		return
+	}
+	leader, followers := replicas[0], replicas[1:]
+	var rack string
+	if b := p.img.Broker(leader); b != nil {
+		rack = rackOf(b)
+	}
+	rank := func(id int32) []int {
+		inactive := 1
+		if b := p.img.Broker(id); b != nil && b.Active() {
+			inactive = 0
+		}
+		return []int{inactive, p.seconds[[2]int32{leader, id}], p.rackSeconds[rackFollower{rack, id}]}
+	}
+	slices.SortStableFunc(followers, func(a, b int32) int { return slices.Compare(rank(a), rank(b)) })
+
+	p.seconds[[2]int32{leader, followers[0]}]++
+	p.rackSeconds[rackFollower{rack, followers[0]}]++
 }
 
 func (p *placement) addFollower(placed []int32, b *BrokerInfo) []int32 {

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -67,5 +68,68 @@ func TestPlacement_is_even_within_each_rack(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// successors counts the partitions that each broker would take over if the given brokers failed.
+func successors(partitions [][]int32, failed ...int32) map[int32]int {
+	counts := map[int32]int{}
+	for _, replicas := range partitions {
+		if slices.Contains(failed, replicas[0]) {
+			counts[replicas[1]]++
+		}
+	}
+	return counts
+}
+
+func TestPlacement_spreads_the_leadership_of_a_failed_broker(t *testing.T) {
+	placed := func(p *placement, n int) []int32 { return p.place(n, 3) }
+	grown := func(p *placement, n int) []int32 { return p.grown(n, []int32{0}, 3) }
+	for name, c := range map[string]struct {
+		racks      string
+		replicas   func(p *placement, n int) []int32
+		successors int
+	}{
+		"three brokers":              {"aaa", placed, 2},
+		"three racks":                {"abc", placed, 2},
+		"four brokers":               {"aaaa", placed, 3},
+		"three racks of two brokers": {"aabbcc", placed, 4},
+		"grown from one broker":      {"aaa", grown, 2},
+	} {
+		p, _ := newPlacement(imageOfRacks(c.racks), 3, noneCordoned)
+		var partitions [][]int32
+		for n := range 300 {
+			partitions = append(partitions, c.replicas(p, n))
+		}
+
+		for failed := range int32(len(c.racks)) {
+			counts := slices.Sorted(maps.Values(successors(partitions, failed)))
+			if len(counts) != c.successors || slices.Max(counts)-slices.Min(counts) > 1 {
+				t.Errorf("%s: partitions that others take over from broker %d: got %v, want %d equal shares", name, failed,
+					counts, c.successors)
+			}
+		}
+	}
+}
+
+// In a small topic, each broker leads only one partition, so only the counts of its rack can tell the followers apart.
+func TestPlacement_spreads_the_leadership_of_a_failed_rack(t *testing.T) {
+	for start := range 100 {
+		p, _ := newPlacement(imageOfRacks("aabbcc"), 3, noneCordoned)
+		var partitions [][]int32
+		for n := range 6 {
+			partitions = append(partitions, p.place(start+n, 3))
+		}
+		for first := int32(0); first < 6; first += 2 {
+			got := successors(partitions, first, first+1)
+			expect.RequireEqual(t, fmt.Sprintf("successors of brokers %d and %d in %v", first, first+1, partitions), len(got), 2)
+		}
+	}
+}
+
+func TestPlacement_puts_an_inactive_follower_last_even_if_it_adds_a_rack(t *testing.T) {
+	p, _ := newPlacement(imageOfRacks("aaB"), 3, noneCordoned)
+	for n := range 4 {
+		expect.Equal(t, fmt.Sprint("last replica of partition ", n), p.place(n, 3)[2], 2)
 	}
 }
