@@ -44,7 +44,7 @@ func (w *world) nemesis() {
 			}
 		}},
 		{10, "clean", w.clean},
-		{5, "checkpoint", func(b *broker) { _ = b.manager.Checkpoint() }},
+		{5, "checkpoint", func(b *broker) { _, _ = b.manager.Checkpoint(), b.manager.SnapshotBusyLogs(1) }},
 		{3, "expire producers", func(b *broker) {
 			for _, tp := range b.names {
 				b.logs[tp].ExpireProducers(w.WallMillis())
