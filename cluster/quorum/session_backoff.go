@@ -20,12 +20,21 @@ const (
 //
 // A fencing counts as premature if the same process was unfenced again soon afterwards. If other brokers were fenced at
 // about the same time, it counts no matter how late the process was unfenced. Within recentWindowMillis, the second
-// premature fencing and each further one doubles the timeout. Every node derives the timeout from the metadata log, so
-// a new controller continues with the same timeout. A timeout that the operator has configured is never extended.
+// premature fencing and each further one doubles the timeout, but each fencingWave does so at most once. Every node
+// derives the timeout from the metadata log, so a new controller continues with the same timeout. A timeout that the
+// operator has configured is never extended.
 type sessionBackoff struct {
 	baseMillis, maxMillis int64
 	brokers               map[int32]fencingState
 	premature             recentTimes
+	latestWave            *fencingWave // nil until a broker is suspended
+}
+
+// fencingWave stands for the brokers that were fenced together, as when their host or switch has paused.
+type fencingWave struct {
+	startedAt int64
+	// hasDoubled is set once one of its fencings has doubled the timeout.
+	hasDoubled bool
 }
 
 // fencingState is the fencing history of one broker registration, derived from the metadata log.
@@ -36,6 +45,7 @@ type fencingState struct {
 	// that fencing. overlaps is set if another broker had been fenced in that way shortly before.
 	suspended, overlaps bool
 	fencedAt            int64
+	wave                *fencingWave // set with suspended
 }
 
 func newSessionBackoff(static *config.Static) *sessionBackoff {
@@ -63,14 +73,27 @@ func (b *sessionBackoff) observe(now int64, img *metadata.Image) {
 		case !known || old.epoch != info.Epoch:
 		case old.fenced == info.Fenced:
 			continue
-		case info.Fenced:
-			state.suspended, state.fencedAt = !info.Draining, now
-			state.overlaps = state.suspended && b.anySuspendedSince(now-quick)
+		case info.Fenced && !info.Draining:
+			state.suspended, state.fencedAt = true, now
+			state.overlaps = b.anySuspendedSince(now - quick)
+			// A wave has a limited length, so that a cascade keeps extending the timeout.
+			if !state.overlaps || now-b.latestWave.startedAt > quick {
+				b.latestWave = &fencingWave{startedAt: now}
+			}
+			state.wave = b.latestWave
 		case old.suspended && (old.overlaps || now-old.fencedAt <= quick):
-			b.premature.add(now)
+			b.countPremature(now, old.wave)
 		}
 		b.brokers[info.ID] = state
 	}
+}
+
+func (b *sessionBackoff) countPremature(now int64, wave *fencingWave) {
+	if wave.hasDoubled {
+		return
+	}
+	b.premature.add(now)
+	wave.hasDoubled = b.premature.recent(now) > 1
 }
 
 func (b *sessionBackoff) anySuspendedSince(at int64) bool {

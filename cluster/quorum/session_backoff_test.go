@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -22,6 +23,19 @@ func TestSessionBackoff_lengthens_the_session_after_premature_fencings(t *testin
 		}
 		return changes
 	}
+	// freeze fences four brokers within 300 ms, and unfences them a second later.
+	freeze := func(at int64) (changes []change) {
+		for i := range int64(8) {
+			changes = append(changes, change{at + 1000*(i/4) + 100*(i%4), int32(1 + i%4), i < 4, 1})
+		}
+		return changes
+	}
+	// In a cascade, a broker is fenced every 3 s, and the previous one returns just afterwards.
+	cascade := []change{{0, 1, true, 1}}
+	for i := range int32(12) {
+		at := 3000 * int64(i+1)
+		cascade = append(cascade, change{at, 1 + (i+1)%4, true, 1}, change{at + 100, 1 + i%4, false, 1})
+	}
 	for _, c := range []struct {
 		name     string
 		settings []string
@@ -39,9 +53,13 @@ func TestSessionBackoff_lengthens_the_session_after_premature_fencings(t *testin
 		{"brokers that are fenced together count however long they are away", nil,
 			[]change{{0, 1, true, 1}, {100, 2, true, 1}, {200, 3, true, 1}, {9000, 2, false, 1}, {9100, 3, false, 1}},
 			10_000, 4000},
+		{"brokers that are fenced together double it once", nil, freeze(0), 60_000, 4000},
+		{"also after an earlier fencing", nil, append(flaps(1, 500), freeze(30_000)...), 60_000, 4000},
+		{"each freeze doubles it again", nil, slices.Concat(freeze(0), freeze(30_000)), 60_000, 8000},
+		{"a cascade reaches the limit", nil, cascade, 60_000, maxSessionMillis},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			b, img := newSessionBackoff(metadatatest.Static(t, c.settings...)), metadatatest.Image(t, 3)
+			b, img := newSessionBackoff(metadatatest.Static(t, c.settings...)), metadatatest.Image(t, 4)
 			b.observe(0, img)
 			for _, change := range c.changes {
 				var err error
