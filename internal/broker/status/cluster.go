@@ -199,13 +199,7 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 		}
 	}
 	s.LastBackup = m.lastBackup()
-	if rack, avoidable := quorum.MajorityRack(m.img, m.quorum.Voters); rack != "" && m.hasSeveralRacks() {
-		remedy := "add nodes so that the voters span three racks"
-		if avoidable {
-			remedy = "the controller will replace voters once the nodes in the other racks are up"
-		}
-		s.Warnings = append(s.Warnings, fmt.Sprintf("losing rack %s would stop the metadata quorum; %s", rack, remedy))
-	}
+	m.addRackWarnings(&s)
 	return s
 }
 
@@ -403,18 +397,6 @@ func (m statusBuilder) stats() httpapi.ClusterStats {
 		}
 	}
 	return s
-}
-
-// hasSeveralRacks reports whether the brokers are in more than one rack. If they are not, no choice of voters can
-// survive the loss of a rack.
-func (m statusBuilder) hasSeveralRacks() bool {
-	racks := map[string]bool{}
-	for _, b := range m.img.Brokers() {
-		if b.Rack != nil {
-			racks[*b.Rack] = true
-		}
-	}
-	return len(racks) > 1
 }
 
 func countIf(b bool) int {
