@@ -111,7 +111,9 @@ func TestManifests_name_settings_that_exist(t *testing.T) {
 	config.AddFlags(flags)
 	known := map[string]bool{}
 	flags.VisitAll(func(f *pflag.Flag) { known[config.Environment(f.Name)] = true })
-	used := regexp.MustCompile(`name: (KBROKER_\w+)`).FindAllStringSubmatch(read(t, "../docs/running/kubernetes.md"), -1)
+	examples := read(t, "../docs/running/kubernetes.md") + read(t, "kubernetes/one-broker.yaml") +
+		read(t, "kubernetes/three-brokers.yaml")
+	used := regexp.MustCompile(`name: (KBROKER_\w+)`).FindAllStringSubmatch(examples, -1)
 	for _, name := range used {
 		if !known[name[1]] {
 			t.Errorf("there is no %s", name[1])

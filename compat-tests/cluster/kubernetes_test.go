@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -10,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// manifest has the fields of a resource in docs/running/kubernetes.md that the test needs.
+// manifest has the fields of a resource in packaging/kubernetes that the test needs.
 type manifest struct {
 	Kind     string
 	Metadata struct{ Name string }
@@ -38,20 +37,14 @@ type manifest struct {
 	}
 }
 
-var yamlBlock = regexp.MustCompile("(?s)```yaml\n(.*?)```")
-
 // TestKubernetes checks the manifests: the program accepts the settings, and has what it needs to form a cluster.
 func TestKubernetes(t *testing.T) {
 	t.Parallel()
-	page, image := testkit.ReadFile(t, "../../docs/running/kubernetes.md"), testkit.ReadFile(t, "../../Dockerfile")
+	image := testkit.ReadFile(t, "../../Dockerfile")
 	bin := proc.Binary(t)
-	blocks := yamlBlock.FindAllStringSubmatch(page, -1)
-	if len(blocks) != 2 {
-		t.Fatalf("there are %d manifests", len(blocks))
-	}
-	for i, brokers := range []int{1, 3} {
+	for brokers, file := range map[int]string{1: "one-broker.yaml", 3: "three-brokers.yaml"} {
 		found := map[string]manifest{}
-		for _, document := range strings.Split(blocks[i][1], "\n---\n") {
+		for _, document := range strings.Split(testkit.ReadFile(t, "../../packaging/kubernetes/"+file), "\n---\n") {
 			var m manifest
 			readYAML(t, document, &m)
 			found[m.Kind] = m

@@ -1,5 +1,6 @@
-// Package kubernetes runs the commands and manifests of docs/running/kubernetes.md on a real cluster, while a Java
-// producer and consumer with default timeouts work. It needs kubectl, Helm, Java, Maven and the git history:
+// Package kubernetes runs the commands of docs/running/kubernetes.md, with the chart and the manifests, on a real
+// cluster, while a Java producer and consumer with default timeouts work. It needs kubectl, Helm, Java, Maven and the
+// git history:
 //
 //	make kubernetes-test KUBE_CONTEXT=kind-kind IMAGE=kbroker:test RELEASED_IMAGE=kbroker:released \
 //	    JAVA_IMAGE=eclipse-temurin:17-jre

@@ -12,7 +12,6 @@ var (
 	heading = regexp.MustCompile(`(?m)^#+ `)
 	// commandBlock matches an indented block that starts with a command.
 	commandBlock = regexp.MustCompile(`(?m)^    (?:helm|kubectl) .*\n(?:    .*\n)*`)
-	yamlBlock    = regexp.MustCompile("(?s)```yaml\n(.*?)```")
 )
 
 // section returns the page's text between a heading and the next one.
@@ -50,14 +49,10 @@ func firstWith(t *testing.T, candidates []string, text string) string {
 	return ""
 }
 
-// manifest returns the manifest of a section, with the image of this build.
-func manifest(t *testing.T, title string) string {
+// manifest returns a manifest of packaging/kubernetes, with the image of this build.
+func manifest(t *testing.T, name string) string {
 	t.Helper()
-	match := yamlBlock.FindStringSubmatch(section(t, title))
-	if match == nil {
-		t.Fatalf("the section %q has no manifest", title)
-	}
-	return fill(t, match[1], "kbroker:latest", *image)
+	return fill(t, testkit.ReadFile(t, "../../packaging/kubernetes/"+name), "kbroker:latest", *image)
 }
 
 // fill replaces a placeholder of the page. It must be there, so that no command runs with an example's address.

@@ -57,8 +57,8 @@ func (s *serviceNames) LookupIPAddr(_ context.Context, host string) (found []net
 	return found, nil
 }
 
-// Pods start like the StatefulSet in docs/running/kubernetes.md. Their names appear late and one after the other, and
-// each pod has a new address after every restart.
+// Pods start like those of packaging/kubernetes/three-brokers.yaml. Their names appear late and one after the other,
+// and each pod has a new address after every restart.
 func TestKubernetes_pods_form_a_cluster_and_find_one_another_at_new_addresses(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("loopback has one address here")

@@ -6,6 +6,11 @@ tls: {enabled: true}
 users:
   - {name: admin, password: put a password here}
 registry: {enabled: true}
+# This spreads the pods over zones, but sets no rack. With more brokers than replicas, several replicas of a partition can
+# then be in one zone. On Kubernetes 1.35 or later, make each pod's zone its rack:
+# env:
+#   - name: KAFKA_BROKER_RACK
+#     valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
 topologySpreadConstraints:
   - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway}
 settings:

@@ -2,7 +2,10 @@ package kubernetes
 
 import (
 	"errors"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -193,5 +196,26 @@ func (r release) checkSelectors(t *testing.T) {
 				t.Errorf("%s looks beyond %s", query, job)
 			}
 		}
+	}
+}
+
+func TestChart_takes_the_rack_from_the_zone_with_the_values_of_the_manual(t *testing.T) {
+	example := regexp.MustCompile("(?s)### Zones\n.*?```yaml\n(.*?)```").FindStringSubmatch(
+		read(t, "../../docs/running/kubernetes.md"))
+	if example == nil {
+		t.Fatal("the page has no values for zones")
+	}
+	values := filepath.Join(t.TempDir(), "zones.yaml")
+	if err := os.WriteFile(values, []byte(example[1]), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	env := render(t, "kbroker", "-f", values).set.Spec.Template.Spec.Containers[0].Env
+	isZone := func(e corev1.EnvVar) bool {
+		return e.Name == "KAFKA_BROKER_RACK" &&
+			e.ValueFrom.FieldRef.FieldPath == "metadata.labels['"+corev1.LabelTopologyZone+"']"
+	}
+	if !slices.ContainsFunc(env, isZone) {
+		t.Errorf("the variables: got %+v, want KAFKA_BROKER_RACK from the pod's zone label", env)
 	}
 }

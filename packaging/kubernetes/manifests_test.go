@@ -1,10 +1,9 @@
-// Package kubernetes checks the manifests of docs/running/kubernetes.md and the Helm chart against Kubernetes' own
-// types. It is a separate module, so that kbroker doesn't depend on those types.
+// Package kubernetes checks the manifests in this directory and the Helm chart against Kubernetes' own types.
+// It is a separate module, so that kbroker doesn't depend on those types.
 package kubernetes
 
 import (
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -15,17 +14,13 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// manifests returns the documents of each YAML block of the page.
-func manifests(t *testing.T) (blocks [][]string) {
+func read(t *testing.T, path string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/running/kubernetes.md")
+	content, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, block := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
-		blocks = append(blocks, strings.Split(block[1], "\n---\n"))
-	}
-	return blocks
+	return string(content)
 }
 
 // decode rejects fields that Kubernetes doesn't have.
@@ -37,14 +32,10 @@ func decode(t *testing.T, document string, into any) {
 }
 
 func TestManifests_are_valid_for_Kubernetes(t *testing.T) {
-	blocks := manifests(t)
-	if len(blocks) != 2 {
-		t.Fatalf("the page has %d manifests, want one for one broker and one for three", len(blocks))
-	}
-	for _, documents := range blocks {
+	for _, file := range []string{"one-broker.yaml", "three-brokers.yaml"} {
 		var service corev1.Service
 		var set appsv1.StatefulSet
-		for _, document := range documents {
+		for document := range strings.SplitSeq(read(t, file), "\n---\n") {
 			var kind metav1.TypeMeta
 			if err := yaml.Unmarshal([]byte(document), &kind); err != nil {
 				t.Fatal(err)
