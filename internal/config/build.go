@@ -144,8 +144,10 @@ func (b *builder) build() (*Config, error) {
 	if err := b.checkUsers(c); err != nil {
 		return nil, err
 	}
+	c.java = brokerJavaOptions(b.environ)
+	b.warnOfRevocationChecks(c.java)
 	if slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Protocol.SASL() }) {
-		c.jaas = jaasFile(b.environ)
+		c.jaas = jaasFile(c.java)
 		if c.imageUsers, err = bitnamiUsers(b.environ); err != nil {
 			return nil, err
 		}

@@ -42,22 +42,25 @@ func (c *Config) JAAS() JAASFile { return c.jaas }
 type JavaOptions struct {
 	// Properties holds the Java system properties.
 	Properties map[string]Secret
+	// Origins holds the variable that defines each of these properties.
+	Origins map[string]Origin
 	// JAASPath is the JAAS file, or "". JAASPlace names it with its variable, for error messages.
 	JAASPath, JAASPlace string
 }
 
+// JavaOptions returns what the broker's JVM options define. The maps must not be changed.
+func (c *Config) JavaOptions() JavaOptions { return c.java }
+
 // ParseJavaOptions reads the JVM options in some variables. Later variables take precedence.
 func ParseJavaOptions(getenv func(string) string, variables ...string) JavaOptions {
-	o, jaasVariable := JavaOptions{Properties: map[string]Secret{}}, ""
+	o := JavaOptions{Properties: map[string]Secret{}, Origins: map[string]Origin{}}
 	for _, variable := range variables {
 		// Split at all spaces, even those between quotes, as Kafka's scripts do.
 		for _, option := range strings.Fields(unquote(getenv(variable))) {
 			if definition, ok := strings.CutPrefix(unquote(option), "-D"); ok {
 				name, value, _ := strings.Cut(definition, "=")
 				o.Properties[name] = Secret(unquote(value))
-				if name == jaasProperty {
-					jaasVariable = variable
-				}
+				o.Origins[name] = Origin{Kind: FromEnvironment, Name: variable}
 			}
 		}
 	}
@@ -66,7 +69,7 @@ func ParseJavaOptions(getenv func(string) string, variables ...string) JavaOptio
 	if o.JAASPath = strings.TrimPrefix(string(o.Properties[jaasProperty]), "="); o.JAASPath == "" {
 		return o
 	}
-	o.JAASPlace = "environment " + jaasVariable + ": " + o.JAASPath
+	o.JAASPlace = o.Origins[jaasProperty].String() + ": " + o.JAASPath
 	if u, err := url.Parse(o.JAASPath); err == nil && u.Scheme == "file" {
 		o.JAASPath = text.FileURLPath(u)
 	}
@@ -80,9 +83,27 @@ func JavaOptionsOfTools(getenv func(string) string) JavaOptions {
 	return ParseJavaOptions(getenv, append([]string{"SCHEMA_REGISTRY_OPTS"}, variables...)...)
 }
 
+// brokerJavaOptions reads the JVM options that apply to Kafka's broker.
+func brokerJavaOptions(environ map[string]string) JavaOptions {
+	return ParseJavaOptions(func(name string) string { return environ[name] }, javaOptions...)
+}
+
+// revocationProperties are the Java system properties that ask for revocation checks of certificates.
+var revocationProperties = []string{"com.sun.net.ssl.checkRevocation", "com.sun.security.enableCRLDP", "ocsp.enable"}
+
+// warnOfRevocationChecks warns once if the JVM options ask for revocation checks.
+func (b *builder) warnOfRevocationChecks(o JavaOptions) {
+	for _, name := range revocationProperties {
+		if strings.EqualFold(string(o.Properties[name]), "true") {
+			b.warn(o.Origins[name], "-D%s has no effect: kbroker checks neither CRLs nor OCSP, so it accepts revoked "+
+				"certificates. Deny their principals with ACLs", name)
+			return
+		}
+	}
+}
+
 // jaasFile reads the JAAS file that the JVM options specify.
-func jaasFile(environ map[string]string) JAASFile {
-	o := ParseJavaOptions(func(name string) string { return environ[name] }, javaOptions...)
+func jaasFile(o JavaOptions) JAASFile {
 	f := JAASFile{Place: o.JAASPlace, Properties: o.Properties}
 	if o.JAASPlace == "" {
 		return f

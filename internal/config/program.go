@@ -135,6 +135,7 @@ type Config struct {
 
 	own   map[string]ownValue
 	users users // the users from --user and --user-file
+	java  JavaOptions
 	jaas  JAASFile
 	// imageUsers holds the users from Bitnami's variables.
 	imageUsers map[string]Secret

@@ -2,6 +2,7 @@ package tlskeys
 
 import (
 	"bytes"
+	"crypto/cipher"
 	"crypto/des" //nolint:gosec // what older tools encrypt keys with
 	"crypto/sha1"
 	"crypto/x509"
@@ -19,6 +20,12 @@ var errPassword = errors.New("wrong password")
 
 // oidTripleDES is pbeWithSHAAnd3-KeyTripleDES-CBC, the only key encryption that Kafka supports on Java 17.
 var oidTripleDES = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 1, 3}
+
+// oidRC2 is pbeWithSHAAnd40BitRC2-CBC, with which older Java releases and OpenSSL 1 encrypt a store's certificates.
+var oidRC2 = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 12, 1, 6}
+
+// The key sizes of these algorithms, in bytes.
+const tripleDESKeySize, rc2KeySize = 24, 5
 
 type encryptedKey struct {
 	Algorithm pkix.AlgorithmIdentifier
@@ -53,14 +60,19 @@ func decryptKey(der []byte, password string) (any, error) {
 func (e encryptedKey) decrypt(password string) ([]byte, error) {
 	switch {
 	case e.Algorithm.Algorithm.Equal(oidTripleDES):
-		return e.tripleDES(password)
+		return e.pkcs12PBE(password, tripleDESKeySize, des.NewTripleDESCipher)
+	case e.Algorithm.Algorithm.Equal(oidRC2):
+		return e.pkcs12PBE(password, rc2KeySize, func(key []byte) (cipher.Block, error) { return newRC2(key), nil })
 	case e.Algorithm.Algorithm.String() == oidPBES2:
 		return e.pbes2(password)
 	}
 	return nil, errOldEncryption
 }
 
-func (e encryptedKey) tripleDES(password string) ([]byte, error) {
+// pkcs12PBE decrypts data whose key and initialization vector are derived by pkcs12Key.
+func (e encryptedKey) pkcs12PBE(
+	password string, keySize int, newCipher func(key []byte) (cipher.Block, error),
+) ([]byte, error) {
 	var params struct {
 		Salt       []byte
 		Iterations int
@@ -69,12 +81,11 @@ func (e encryptedKey) tripleDES(password string) ([]byte, error) {
 		params.Iterations < 1 || params.Iterations > maxIterations {
 		return nil, errors.New("the key is not a valid encrypted PKCS#8 key")
 	}
-	const tripleDESKey = 24
-	block, err := des.NewTripleDESCipher(pkcs12Key(password, params.Salt, params.Iterations, 1, tripleDESKey))
+	block, err := newCipher(pkcs12Key(password, params.Salt, params.Iterations, 1, keySize))
 	if err != nil {
 		return nil, err
 	}
-	return decryptBlocks(block, pkcs12Key(password, params.Salt, params.Iterations, 2, des.BlockSize), e.Data)
+	return decryptBlocks(block, pkcs12Key(password, params.Salt, params.Iterations, 2, block.BlockSize()), e.Data)
 }
 
 // maxIterations limits the key derivation work that a key file can require.

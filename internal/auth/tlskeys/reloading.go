@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -18,8 +19,8 @@ import (
 
 // The settings that control what may change when a certificate is replaced.
 const (
-	allowNameChanges    = "ssl.allow.dn.changes"
-	allowAltNameChanges = "ssl.allow.san.changes"
+	AllowNameChanges    = "ssl.allow.dn.changes"
+	AllowAltNameChanges = "ssl.allow.san.changes"
 )
 
 // Reloader holds the TLS configuration of one listener, and reloads it when configs or files change. Existing
@@ -70,6 +71,16 @@ func (k *Reloader) Certificate() *x509.Certificate {
 		return all[0].Leaf
 	}
 	return nil
+}
+
+// Covers reports whether a client that connects to this host gets a certificate for it. A client selects one of several
+// certificates by name (SNI), and sends no name for an IP address.
+func (k *Reloader) Covers(host string) bool {
+	candidates := k.Config().Certificates
+	if net.ParseIP(host) != nil {
+		candidates = candidates[:min(len(candidates), 1)]
+	}
+	return slices.ContainsFunc(candidates, func(c tls.Certificate) bool { return isFor(c.Leaf, host) })
 }
 
 // Rejection returns why the latest reload has failed, without the paths of files. It returns "" if it hasn't failed.
@@ -139,7 +150,7 @@ func (k *Reloader) next(s Settings) (*tls.Config, error) {
 	if before == nil {
 		return cfg, nil
 	}
-	if s(allowNameChanges) != "true" {
+	if s(AllowNameChanges) != "true" {
 		was, err := subject.Name(before.RawSubject)
 		if err != nil {
 			return nil, err
@@ -147,17 +158,17 @@ func (k *Reloader) next(s Settings) (*tls.Config, error) {
 		if is, err := subject.Name(after.RawSubject); err != nil || is != was {
 			return nil, settingErrorf(firstSet(s, KeystoreLocation, KeystoreChain, CertificateFile),
 				"the new certificate is for %q, but the current one is for %q; use the same subject, or set %s=true", is, was,
-				allowNameChanges)
+				AllowNameChanges)
 		}
 	}
-	if s(allowAltNameChanges) != "true" {
+	if s(AllowAltNameChanges) != "true" {
 		names := altNames(after)
 		for _, name := range altNames(before) {
 			if !slices.Contains(names, name) {
 				return nil, settingErrorf(firstSet(s, KeystoreLocation, KeystoreChain, CertificateFile),
 					"the new certificate doesn't cover %s; include all subject alternative names of the current certificate, "+
 						"or set %s=true", name,
-					allowAltNameChanges)
+					AllowAltNameChanges)
 			}
 		}
 	}

@@ -54,14 +54,14 @@ func TestReloader_TLS_01_rejects_a_certificate_with_a_different_identity(t *test
 		!strings.Contains(err.Error(), `"CN=broker", but the current one is for "CN=kbroker"`) {
 		t.Errorf("another subject: %v", err)
 	}
-	if err := k.Replace(given(append(other, allowNameChanges, "true")...)); err == nil || !strings.Contains(err.Error(),
+	if err := k.Replace(given(append(other, AllowNameChanges, "true")...)); err == nil || !strings.Contains(err.Error(),
 		"doesn't cover localhost") {
 		t.Errorf("fewer names: %v", err)
 	}
 	if k.Certificate().Subject.CommonName != "kbroker" {
 		t.Error("the refused certificate is in use")
 	}
-	all := given(append(other, allowNameChanges, "true", allowAltNameChanges, "true")...)
+	all := given(append(other, AllowNameChanges, "true", AllowAltNameChanges, "true")...)
 	if err := k.Check(all); err != nil || k.Certificate().Subject.CommonName != "kbroker" {
 		t.Errorf("checking: %v", err)
 	}

@@ -68,7 +68,8 @@ func settingErrorf(setting, format string, args ...any) error {
 // errNoKey means that no private key is configured.
 var errNoKey = errors.New("not set, but a TLS listener requires a private key; set it to a PEM, PKCS12 or JKS file")
 
-// Server returns the TLS configuration of a listener.
+// Server returns the TLS configuration of a listener. It reads the truststore only if clients are asked for
+// certificates.
 func Server(s Settings) (*tls.Config, error) {
 	if class := s(EngineFactory); class != "" && class != defaultEngineFactory {
 		return nil, settingErrorf(EngineFactory, "custom SSL engine factories are not supported, because kbroker "+
@@ -87,10 +88,6 @@ func Server(s Settings) (*tls.Config, error) {
 	if err := protocols(cfg, s); err != nil {
 		return nil, err
 	}
-	trusted, err := trustStore(s) // load it even without client authentication, to report errors at startup
-	if err != nil {
-		return nil, err
-	}
 	switch auth := s(ClientAuth); strings.ToLower(auth) {
 	case "", "none":
 		return cfg, nil
@@ -101,8 +98,18 @@ func Server(s Settings) (*tls.Config, error) {
 	default:
 		return nil, settingErrorf(ClientAuth, "unknown value %q; it %s", auth, allowedClientAuthText)
 	}
+	trusted, err := trustStore(s)
+	if err != nil {
+		return nil, err
+	}
 	cfg.ClientCAs = caPool(trusted)
 	return cfg, nil
+}
+
+// CheckTruststore returns an error if a truststore is configured but can't be used.
+func CheckTruststore(s Settings) error {
+	_, err := trustStore(s)
+	return err
 }
 
 // caPool returns the pool of trusted certificates. If there are none, it returns nil, and the system's CAs are used,
@@ -125,7 +132,7 @@ func caPool(trusted []*x509.Certificate) *x509.CertPool {
 // ExpiredCAs returns the subjects of the expired certificates in the truststore. Java clients accept the certificates
 // that these CAs have issued, but other clients reject them.
 func ExpiredCAs(s Settings, now time.Time) (subjects []string) {
-	trusted, _ := trustStore(s) // the Server function reports any error
+	trusted, _ := trustStore(s) // Server or CheckTruststore reports any error
 	for _, c := range trusted {
 		if now.After(c.NotAfter) {
 			subjects = append(subjects, c.Subject.String())

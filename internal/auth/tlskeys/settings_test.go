@@ -108,6 +108,7 @@ func TestCAPool_checks_the_extended_key_usage_of_a_client_but_not_of_its_CA(t *t
 func TestServer_errors_name_the_invalid_setting(t *testing.T) {
 	p12 := []string{KeystoreLocation, "testdata/keytool.p12", KeystorePassword, "store-secret"}
 	pem := []string{KeystoreType, "PEM", KeystoreKey, file(t, "key.pem"), KeystoreChain, file(t, "certificate.pem")}
+	mutual := []string{KeystoreLocation, "testdata/keytool.p12", KeystorePassword, "store-secret", ClientAuth, "requested"}
 	for name, c := range map[string]struct {
 		settings      []string
 		setting, says string
@@ -147,10 +148,13 @@ func TestServer_errors_name_the_invalid_setting(t *testing.T) {
 		"suites, version": {append(p12, CipherSuites, "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", EnabledProtocols, "TLSv1.3"),
 			CipherSuites, "TLSv1.3"},
 		"engine":          {append(p12, EngineFactory, "org.example.Engine"), EngineFactory, "Java"},
-		"trust, missing":  {append(p12, TruststoreLocation, "testdata/none"), TruststoreLocation, testkit.NoSuchFile()},
-		"trust, password": {append(p12, TruststoreLocation, "testdata/trust.p12"), TruststorePassword, "wrong password"},
-		"trust, empty": {append(p12, TruststoreLocation, "testdata/key.pem", TruststoreType, "PEM"), TruststoreLocation,
+		"trust, missing":  {append(mutual, TruststoreLocation, "testdata/none"), TruststoreLocation, testkit.NoSuchFile()},
+		"trust, password": {append(mutual, TruststoreLocation, "testdata/trust.p12"), TruststorePassword, "wrong password"},
+		"trust, empty": {append(mutual, TruststoreLocation, "testdata/key.pem", TruststoreType, "PEM"), TruststoreLocation,
 			"no certificate"},
+		"trust, unmarked": {append(mutual, TruststoreLocation, "testdata/nokeys.p12", TruststorePassword, "store-secret"),
+			TruststoreLocation, "no trusted certificate; create the truststore with keytool -importcert"},
+		"trust, no store": {append(mutual, TruststoreLocation, "testdata/ca.pem"), TruststoreLocation, "keytool -importcert"},
 	} {
 		_, err := Server(given(c.settings...))
 		var at *SettingError

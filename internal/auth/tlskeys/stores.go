@@ -140,6 +140,10 @@ func mixedStore(content []byte, password string, rejection error) (contents, err
 	return all, err
 }
 
+// importRemedy is the remedy for a truststore that Java couldn't use either. A common cause is openssl pkcs12 -export
+// -nokeys, which doesn't mark its certificates as trusted.
+const importRemedy = "create the truststore with keytool -importcert -file CA.pem -keystore FILE"
+
 // storeCertificates reads the trusted certificates of a JKS or PKCS#12 file. As in Java, an entry with a private key
 // makes its leaf certificate trusted, but not the rest of the chain.
 func storeCertificates(content []byte, path, password string) (certs []*x509.Certificate, err error) {
@@ -173,7 +177,7 @@ func storeCertificates(content []byte, path, password string) (certs []*x509.Cer
 		}
 	}
 	if len(certs) == 0 {
-		return nil, settingErrorf(TruststoreLocation, "%s has no trusted certificate", path)
+		return nil, settingErrorf(TruststoreLocation, "%s has no trusted certificate; %s", path, importRemedy)
 	}
 	return certs, nil
 }
@@ -208,6 +212,9 @@ func latin1(password string) []byte {
 func storeError(location, passwordSetting, path string, err error) error {
 	if errors.Is(err, pkcs12.ErrIncorrectPassword) {
 		return settingErrorf(passwordSetting, "wrong password for %s", path)
+	}
+	if location == TruststoreLocation {
+		return settingErrorf(location, "%s can't be read as PKCS12 or JKS: %w; %s", path, oneLine{err}, importRemedy)
 	}
 	return settingErrorf(location, "%s can't be read as PKCS12 or JKS: %w", path, oneLine{err})
 }

@@ -71,7 +71,7 @@ func sharedWithClients(cfg *config.Config, chain []*x509.Certificate) bool {
 			continue
 		}
 		// Ignore the error: an unreadable truststore accepts no clients, and is reported when the listener's keys are loaded.
-		if trusted, _ := tlskeys.Trusts(func(name string) string { return layers.OfListener(l.Name, name) }, chain); trusted {
+		if trusted, _ := tlskeys.Trusts(listenerSettings(cfg, layers, l), chain); trusted {
 			return true
 		}
 	}

@@ -120,6 +120,12 @@ func (e *Encryption) Certificates() map[string]*x509.Certificate {
 	return all
 }
 
+// Covers reports whether a client that connects to a TLS listener at this host gets a certificate for that host.
+func (e *Encryption) Covers(listener, host string) bool {
+	reloader := e.reloaders[listener]
+	return reloader != nil && reloader.Covers(host)
+}
+
 // checkAnyListenerUsable returns an error if no client can connect because no listener has a key. As in Kafka, it is
 // not an error if only some listeners have no key; TLS handshakes on those listeners fail.
 func (e *Encryption) checkAnyListenerUsable() error {
@@ -158,24 +164,18 @@ func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (
 		if e.reloaders[l.Name], err = tlskeys.NewReloader(e.settings(l.Name, e.layers)); err != nil {
 			return nil, e.problem(l.Name, err)
 		}
-		if ended := tlskeys.ExpiredCAs(e.settings(l.Name, e.layers), time.Now()); len(ended) > 0 {
-			log.Warn("truststore has expired CA certificates; as in Kafka, certificates that they signed are still accepted",
-				"listener", l.Name, "count", len(ended), "first", ended[0])
-		}
+		e.warnOfTruststore(l.Name)
 	}
 	return e, e.encryptHTTP()
 }
 
 // settings returns the TLS settings of one listener.
 func (e *Encryption) settings(listener string, layers config.Layers) tlskeys.Settings {
+	kafkaSettings := listenerSettings(e.cfg, layers, e.listener(listener))
 	return func(name string) string {
 		switch {
-		case e.cfg.ReadStore != nil && (name == tlskeys.KeystoreLocation || name == tlskeys.TruststoreLocation):
-			return tlskeys.Preloaded(layers.OfListener(listener, name), e.cfg.ReadStore)
-		case name == tlskeys.ClientAuth:
-			return layers.ClientAuth(e.listener(listener))
 		case name != tlskeys.CertificateFile && name != tlskeys.KeyFile:
-			return layers.OfListener(listener, name)
+			return kafkaSettings(name)
 		case !e.tlsFlags.On:
 			// Without --tls, a certificate that is generated or configured is for the HTTP listener only.
 			return ""
@@ -193,10 +193,15 @@ func (e *Encryption) listener(name string) config.Listener {
 
 // problem adds the source of the offending setting to an error.
 func (e *Encryption) problem(listener string, err error) error {
-	if at := (*tlskeys.SettingError)(nil); errors.As(err, &at) {
-		return e.cfg.Static.ListenerProblem(listener, at.Setting, at.Err)
+	at, ok := errors.AsType[*tlskeys.SettingError](err)
+	if !ok {
+		return fmt.Errorf("listener %s: %w", listener, err)
 	}
-	return fmt.Errorf("listener %s: %w", listener, err)
+	_, ofTruststore := javaTruststore[at.Setting]
+	if ofTruststore && usesJavaTruststore(e.cfg, e.layers, e.listener(listener)) {
+		return javaTruststoreProblem(e.cfg, listener, at)
+	}
+	return e.cfg.Static.ListenerProblem(listener, at.Setting, at.Err)
 }
 
 // Encrypt wraps the listener in TLS if its protocol requires that.

@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // encryptHTTP chooses the keys for HTTP: those of --tls-cert or --tls, or else those of the first listener that has
@@ -21,6 +22,8 @@ func (e *Encryption) encryptHTTP() (err error) {
 				return e.tlsFlags.CertFile
 			case tlskeys.KeyFile:
 				return e.tlsFlags.KeyFile
+			case tlskeys.AllowNameChanges, tlskeys.AllowAltNameChanges:
+				return config.Layers{Static: e.cfg.Static}.Effective(config.Broker, name)
 			}
 			return ""
 		})

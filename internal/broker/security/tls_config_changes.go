@@ -63,9 +63,17 @@ func (n tlsValidatingNode) Do(ctx context.Context, op metadata.Operation) (any, 
 	return result, err
 }
 
-// check returns an error if a listener can't switch to the keys of these configs.
+// check returns an error if a listener can't switch to the keys of these configs. As in Kafka, a new truststore must be
+// readable even if the listener doesn't use it.
 func (e *Encryption) check(listener string, layers config.Layers) error {
-	return e.reloaders[listener].Check(e.settings(listener, layers))
+	settings := e.settings(listener, layers)
+	if err := e.reloaders[listener].Check(settings); err != nil {
+		return err
+	}
+	if e.changesTruststore(listener, layers) {
+		return tlskeys.CheckTruststore(settings)
+	}
+	return nil
 }
 
 // changedSettings returns a broker's configs after a change. APPEND and SUBTRACT operations are ignored.
