@@ -16,6 +16,10 @@ var mechanismKeys = []string{
 	"connections.max.reauth.ms",
 }
 
+// oauthPrefix is the prefix of OAUTHBEARER's own settings. Kafka reads each of them with the mechanism's name first, as
+// listener.name.LISTENER.oauthbearer.SETTING.
+const oauthPrefix = "sasl.oauthbearer."
+
 // effectiveListenerKeys lists the settings that have an effect per listener, in addition to the supported TLS and SASL
 // settings.
 var effectiveListenerKeys = []string{
@@ -31,6 +35,9 @@ func SplitListenerName(name string) (listener, base string) {
 	listener, base, ok = strings.Cut(rest, ".")
 	if !ok || listener == "" || base == "" {
 		return "", name
+	}
+	if setting := strings.TrimPrefix(base, "oauthbearer."); strings.HasPrefix(setting, oauthPrefix) {
+		return listener, setting
 	}
 	for _, k := range mechanismKeys {
 		if strings.HasSuffix(base, "."+k) {

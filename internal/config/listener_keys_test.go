@@ -14,6 +14,8 @@ func TestLookupBroker_CFGAPI_02_finds_settings_with_a_listener_prefix(t *testing
 		"listener.name.in.scram-sha-256.sasl.jaas.config":            "in sasl.jaas.config PASSWORD",
 		"listener.name.in.sasl.jaas.config":                          "in sasl.jaas.config PASSWORD",
 		"listener.name.in.plain.connections.max.reauth.ms":           "in connections.max.reauth.ms LONG",
+		"listener.name.in.oauthbearer.sasl.oauthbearer.scope":        "in sasl.oauthbearer.scope STRING",
+		"listener.name.in.plain.sasl.oauthbearer.scope":              "",
 		"listener.name.in.ssl.keystore.password":                     "in ssl.keystore.password PASSWORD",
 		"max.connections":                                            " max.connections INT",
 		"listener.name.in.no.such":                                   "",
@@ -44,7 +46,8 @@ func TestLookupBroker_CFGAPI_02_finds_settings_with_a_listener_prefix(t *testing
 	for name, want := range map[string]bool{
 		"sasl.oauthbearer.jwks.endpoint.url": true, "oauthbearer.sasl.server.callback.handler.class": true,
 		"plain.sasl.jaas.config": true, "sasl.enabled.mechanisms": true, "ssl.keystore.location": true,
-		"sasl.kerberos.kinit.cmd": false, "socket.send.buffer.bytes": false,
+		"oauthbearer.sasl.oauthbearer.expected.audience": true,
+		"sasl.kerberos.kinit.cmd":                        false, "socket.send.buffer.bytes": false,
 	} {
 		if k, _ := LookupBroker("listener.name.in." + name); k.Effect != want {
 			t.Errorf("whether a listener's %s has an effect: got %t, want %t", name, k.Effect, want)

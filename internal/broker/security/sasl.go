@@ -152,6 +152,14 @@ func (l saslSettings) ownName(mechanism, setting string) string {
 	return config.ListenerName(l.listener.Name, strings.ToLower(mechanism)+"."+setting)
 }
 
+// inherited returns a setting's value for a mechanism: its own, or else the listener's, or else the broker's.
+func (l saslSettings) inherited(mechanism, setting string) string {
+	if _, set := l.own(mechanism, setting); set {
+		setting = strings.ToLower(mechanism) + "." + setting
+	}
+	return config.Layers{Static: l.cfg.Static}.OfListener(l.listener.Name, setting)
+}
+
 func (l saslSettings) mechanism(name string) (sasl.Mechanism, error) {
 	switch name {
 	case sasl.PLAIN:
@@ -174,12 +182,7 @@ func (l saslSettings) problem(setting, format string, args ...any) error {
 
 // maxSession returns how long a session of a mechanism is valid; 0 means no limit.
 func (l saslSettings) maxSession(mechanism string) time.Duration {
-	layers := config.Layers{Static: l.cfg.Static}
-	name := maxReauthSetting
-	if _, set := l.own(mechanism, maxReauthSetting); set {
-		name = strings.ToLower(mechanism) + "." + maxReauthSetting
-	}
-	return milliseconds(layers.OfListener(l.listener.Name, name))
+	return milliseconds(l.inherited(mechanism, maxReauthSetting))
 }
 
 // plain creates the PLAIN mechanism with the users from the listener's JAAS entry, the container's environment

@@ -38,9 +38,8 @@ func (l saslSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 	if err != nil {
 		return nil, err
 	}
-	layers := config.Layers{Static: l.cfg.Static}
 	handler, _ := l.own(oauth.Name, callbackSetting)
-	signed := layers.OfListener(l.listener.Name, jwksSetting) != ""
+	signed := l.inherited(oauth.Name, jwksSetting) != ""
 	switch {
 	case handler == "" || handler == unsignedHandler:
 	case handler == signedHandlers[0] || handler == signedHandlers[1]:
@@ -51,7 +50,7 @@ func (l saslSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 			signedHandlers[0])
 	}
 	if signed {
-		return l.signedTokens(layers, entry, log)
+		return l.signedTokens(entry, log)
 	}
 	log.Warn("OAUTHBEARER accepts unsigned tokens: anyone can authenticate as any user", "listener", l.listener.Name,
 		"instead", "set "+jwksSetting)
@@ -60,35 +59,36 @@ func (l saslSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 
 // signedTokens accepts tokens that the OAuth provider has signed. As in Kafka, the expected audience and issuer must be
 // configured, unless the configuration explicitly disables these checks.
-func (l saslSettings) signedTokens(layers config.Layers, entry sasl.JAAS, log *slog.Logger) (sasl.Mechanism, error) {
-	name := l.listener.Name
+func (l saslSettings) signedTokens(entry sasl.JAAS, log *slog.Logger) (sasl.Mechanism, error) {
+	value := func(setting string) string { return l.inherited(oauth.Name, setting) }
 	s := &oauth.Signed{
-		Audiences: config.SplitList(layers.OfListener(name, audienceSetting)), Issuer: layers.OfListener(name, issuerSetting),
-		Skew:       milliseconds(layers.OfListener(name, "sasl.oauthbearer.clock.skew.seconds")) * 1000,
-		UserClaim:  layers.OfListener(name, "sasl.oauthbearer.sub.claim.name"),
-		ScopeClaim: layers.OfListener(name, "sasl.oauthbearer.scope.claim.name"),
+		Audiences:  config.SplitList(value(audienceSetting)),
+		Issuer:     value(issuerSetting),
+		Skew:       milliseconds(value("sasl.oauthbearer.clock.skew.seconds")) * 1000,
+		UserClaim:  value("sasl.oauthbearer.sub.claim.name"),
+		ScopeClaim: value("sasl.oauthbearer.scope.claim.name"),
 	}
 	for _, check := range []struct {
 		missing          bool
 		setting, without string
 	}{{len(s.Audiences) == 0, audienceSetting, "sasl.oauthbearer.allow.unverified.audience"},
 		{s.Issuer == "", issuerSetting, "sasl.oauthbearer.allow.unverified.issuer"}} {
-		if check.missing && layers.OfListener(name, check.without) != "true" {
+		if check.missing && value(check.without) != "true" {
 			return nil, fmt.Errorf("%s is not set, so tokens meant for other services would be accepted; set it, or set "+
 				"%s=true",
 				check.setting, check.without)
 		}
 	}
-	trust, err := l.providerTLS(layers.OfListener(name, jwksSetting), entry)
+	trust, err := l.providerTLS(value(jwksSetting), entry)
 	if err != nil {
-		return nil, fmt.Errorf("invalid TLS options in the %s JAAS entry of listener %s: %w", oauth.Name, name, err)
+		return nil, fmt.Errorf("invalid TLS options in the %s JAAS entry of listener %s: %w", oauth.Name, l.listener.Name, err)
 	}
 	s.Keys, err = oauth.NewKeys(oauth.KeysConfig{
 		TLS:      trust,
-		URL:      layers.OfListener(name, jwksSetting),
-		Refresh:  milliseconds(layers.OfListener(name, "sasl.oauthbearer.jwks.endpoint.refresh.ms")),
-		Retry:    milliseconds(layers.OfListener(name, "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms")),
-		MaxRetry: milliseconds(layers.OfListener(name, "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms")),
+		URL:      value(jwksSetting),
+		Refresh:  milliseconds(value("sasl.oauthbearer.jwks.endpoint.refresh.ms")),
+		Retry:    milliseconds(value("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms")),
+		MaxRetry: milliseconds(value("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms")),
 		Logger:   log,
 	})
 	if err != nil {
@@ -96,10 +96,6 @@ func (l saslSettings) signedTokens(layers config.Layers, entry sasl.JAAS, log *s
 	}
 	return oauth.New(s), nil
 }
-
-// javaTrustStore maps trust store settings to Java's system properties for the default trust store.
-var javaTrustStore = map[string]string{tlskeys.TruststoreLocation: "javax.net.ssl.trustStore",
-	tlskeys.TruststorePassword: "javax.net.ssl.trustStorePassword"}
 
 // providerTLS returns the TLS configuration for fetching the provider's keys. As in Kafka, it comes from the JAAS
 // entry's ssl.* options, not from the listener's settings.
@@ -113,8 +109,8 @@ func (l saslSettings) providerTLS(url string, entry sasl.JAAS) (*tls.Config, err
 		if name == tlskeys.EndpointIdentification {
 			return "https"
 		}
-		if property, ok := javaTrustStore[name]; ok && !ownStore {
-			return string(l.cfg.JAAS().Properties[property])
+		if property, ok := javaTruststore[name]; ok && !ownStore {
+			return string(l.cfg.JavaOptions().Properties[property])
 		}
 		return strings.TrimSpace(entry.Options[name])
 	})
