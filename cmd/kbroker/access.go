@@ -135,6 +135,13 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 		}
 		all = []endpoint{e}
 	}
+	// A cluster with TLS and without SASL may have users for HTTP only. Their passwords don't apply to its listeners.
+	hasTLS := slices.ContainsFunc(all, func(e endpoint) bool { return e.protocol.TLS() })
+	hasSASL := slices.ContainsFunc(all, func(e endpoint) bool { return e.protocol.SASL() })
+	if a.protocol == nil && hasTLS && !hasSASL {
+		return all, nil
+	}
+
 	var usable []endpoint
 	for _, e := range all {
 		if a.canUse(e.protocol) {

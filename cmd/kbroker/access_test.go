@@ -107,3 +107,24 @@ func TestAccess_selects_listeners_that_match_its_security_settings(t *testing.T)
 		})
 	}
 }
+
+func TestAccess_uses_the_password_only_for_HTTP_if_the_cluster_has_TLS_but_no_SASL(t *testing.T) {
+	a, err := newAccess(execute(t, nil, "--user=a:b").ran, "")
+	testkit.Check(t, err)
+	endpointsOf := func(registered ...string) ([]endpoint, error) {
+		return a.endpoints(httpapi.ClusterStatus{Nodes: []httpapi.NodeStatus{{ID: 1, Endpoints: registered}}})
+	}
+	for _, c := range []struct {
+		registered []string
+		want       endpoint
+	}{
+		{[]string{"SSL://a:1"}, endpoint{"a:1", config.SSL}},
+		{[]string{"SSL://a:1", "SASL_SSL://a:2"}, endpoint{"a:2", config.SASLSSL}},
+	} {
+		if got, err := endpointsOf(c.registered...); err != nil || len(got) != 1 || got[0] != c.want {
+			t.Errorf("the endpoints among %v: got %v, %v, want only %v", c.registered, got, err, c.want)
+		}
+	}
+	_, err = endpointsOf("PLAINTEXT://a:1")
+	expect.ErrorContains(t, "the endpoints of a plaintext cluster", err, "Omit --user")
+}

@@ -48,6 +48,7 @@ func (b *builder) httpPaths(c *Config) (err error) {
 	if c.Backups, err = b.onOrOff(ownBackups, c.Control || len(c.Users()) > 0); err != nil {
 		return err
 	}
+	b.warnOfOpenBackups(c)
 	if c.Pprof, err = b.onOrOff(ownPprof, false); err != nil {
 		return err
 	}
@@ -56,6 +57,20 @@ func (b *builder) httpPaths(c *Config) (err error) {
 	}
 	c.UI, err = b.console(c)
 	return err
+}
+
+// warnOfOpenBackups warns if backups bypass the protection of the Kafka listeners. A test broker doesn't warn, because
+// it always has the control API, which includes backups.
+func (b *builder) warnOfOpenBackups(c *Config) {
+	if !c.Backups || !c.NoHTTPUsers || c.HTTP == "" || b.forTests {
+		return
+	}
+	enabledBy, given := b.own[ownBackups]
+	if !given {
+		enabledBy = b.own[ownControl]
+	}
+	b.warn(enabledBy.origin, "Kafka clients are restricted, but backups of all records need no password on the HTTP "+
+		"port. Pass --%s or --%s, or --%s off", ownUser, ownUserFile, ownBackups)
 }
 
 // fallbackHTTP returns a free loopback port for a single node that starts from Kafka's properties in the dev profile,

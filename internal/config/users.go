@@ -101,8 +101,8 @@ func userLines(path string) ([]string, error) {
 	return slices.DeleteFunc(lines, func(s string) bool { return strings.HasPrefix(s, "#") }), nil
 }
 
-// checkUsers returns an error if users are defined but no listener uses SASL, because clients would not have to
-// authenticate.
+// checkUsers returns an error if users are defined but no listener uses SASL or requires a certificate, because clients
+// would not have to authenticate. With certificates alone, the users serve only to protect HTTP.
 func (b *builder) checkUsers(c *Config) error {
 	if len(b.users.passwords) == 0 {
 		return b.checkEmptyUserFile(c)
@@ -111,16 +111,28 @@ func (b *builder) checkUsers(c *Config) error {
 	if len(v.values) == 0 {
 		v, name = b.own[ownUserFile], ownUserFile
 	}
-	switch open := listenersWithout(c.Listeners, Protocol.SASL); len(open) {
+	var open []string
+	for _, l := range c.Listeners {
+		if !l.Protocol.SASL() && !b.requiresCertificate(l) {
+			open = append(open, l.Name)
+		}
+	}
+	switch len(open) {
 	case len(c.Listeners):
-		return v.problem(name, "users are defined, but no listener requires authentication. Add a %s or %s listener, or "+
-			"pass --%s as HOST:PORT without NAME://",
-			SASLPlaintext, SASLSSL, ownListen)
+		return v.problem(name, "users are defined, but no listener requires authentication. Add a %s or %s listener, "+
+			"set %s=required for an %s listener, or pass --%s as HOST:PORT without NAME://",
+			SASLPlaintext, SASLSSL, clientAuth, SSL, ownListen)
 	case 0:
 	default:
 		b.warn(v.origin, "these listeners still accept clients without a password: %s", strings.Join(open, ", "))
 	}
 	return nil
+}
+
+// requiresCertificate reports whether a listener accepts only clients with a certificate.
+func (b *builder) requiresCertificate(l Listener) bool {
+	layers := Layers{Static: &Static{settings: b.kafka}} // checkProperties has validated the values
+	return l.Protocol.TLS() && strings.EqualFold(layers.ClientAuth(l), "required")
 }
 
 // checkEmptyUserFile prevents an empty file, such as an unpopulated secret, from disabling authentication.

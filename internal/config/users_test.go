@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -73,5 +74,60 @@ func TestUsers_empty_file_is_allowed_if_authentication_is_required_anyway(t *tes
 		"--set", "sasl.enabled.mechanisms=SCRAM-SHA-256"}})
 	if said := fmt.Sprint(c.Warnings); !strings.Contains(said, "contains no users") {
 		t.Errorf("the warnings: got %s, want that the file contains no users", said)
+	}
+}
+
+func TestUsers_are_allowed_without_SASL_if_a_listener_requires_certificates(t *testing.T) {
+	const rejected = "no listener requires authentication"
+	for _, c := range []struct {
+		name, listeners, setting string
+		wantError, wantOpen      string
+	}{
+		{"required for all", "SSL://:9093", "ssl.client.auth=required", "", ""},
+		{"required for the listener", "SSL://:9093", "listener.name.ssl.ssl.client.auth=required", "", ""},
+		{"beside an open listener", "SSL://:9093,PLAINTEXT://:9092", "ssl.client.auth=required", "", "PLAINTEXT"},
+		{"beside SASL", "SSL://:9093,SASL_SSL://:9092", "listener.name.ssl.ssl.client.auth=required", "", ""},
+		{"only requested", "SSL://:9093", "ssl.client.auth=requested", rejected, ""},
+		{"without TLS", "PLAINTEXT://:9092", "ssl.client.auth=required", rejected, ""},
+		{"turned off for the listener", "SSL://:9093", "ssl.client.auth=required listener.name.ssl.ssl.client.auth=none",
+			rejected, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			args := []string{"--user=alice:secret", "--set=listeners=" + c.listeners}
+			for setting := range strings.FieldsSeq(c.setting) {
+				args = append(args, "--set="+setting)
+			}
+			cfg, err := load(t, given{args: args})
+			if c.wantError != "" {
+				expect.ErrorContains(t, "loading", err, c.wantError)
+				return
+			}
+			testkit.Check(t, err)
+			expect.Equal(t, "the first listener's protocol", cfg.Listeners[0].Protocol, SSL)
+			expect.Equal(t, "whether backups are on, with users", cfg.Backups && !cfg.NoHTTPUsers, true)
+			_, open, _ := strings.Cut(strings.TrimSuffix(fmt.Sprint(cfg.Warnings), "]"), "without a password: ")
+			expect.Equal(t, "the listeners in the warning", open, c.wantOpen)
+		})
+	}
+}
+
+func TestBackups_without_users_cause_a_warning_if_clients_are_restricted(t *testing.T) {
+	const restricted = "--set=listeners=SSL://:9093 --set=ssl.client.auth=required "
+	for args, want := range map[string]string{
+		restricted + "--backups=on":               "flag --backups",
+		restricted + "--control=on":               "flag --control",
+		restricted + "--backups=on --user=a:b":    "",
+		restricted + "--control=on --backups=off": "",
+		restricted + "--backups=on --http=off":    "",
+		restricted:                                "",
+		"--backups=on":                            "",
+	} {
+		got := ""
+		for _, w := range mustLoad(t, given{args: strings.Fields(args)}).Warnings {
+			if strings.Contains(w.Text, "backups") {
+				got = w.Place
+			}
+		}
+		expect.Equal(t, "the place of the warning for "+args, got, want)
 	}
 }
