@@ -69,6 +69,18 @@ type secureConn struct {
 	// session is nil until the handshake is complete. Only the reader sets it.
 	session atomic.Pointer[tlsconn.Conn]
 	conn    *Conn
+	// serverName is the client's SNI. It is set before session.
+	serverName string
+}
+
+// ServerName returns the host name that the client has sent in its TLS handshake (SNI), or "". encrypted reports
+// whether the connection came through a listener of Encrypted.
+func (c *Conn) ServerName() (name string, encrypted bool) {
+	s, encrypted := c.nc.(*secureConn)
+	if !encrypted || s.session.Load() == nil {
+		return "", encrypted
+	}
+	return s.serverName, true
 }
 
 var (
@@ -123,7 +135,9 @@ func (s *secureConn) handshake() (*tlsconn.Conn, error) {
 	}
 	identity := *s.conn.Session()
 	identity.TLS = true
-	if certificates := session.ConnectionState().PeerCertificates; len(certificates) > 0 {
+	state := session.ConnectionState()
+	s.serverName = state.ServerName
+	if certificates := state.PeerCertificates; len(certificates) > 0 {
 		identity.Certificate = true
 		if s.tls.Principal != nil {
 			if identity.Principal, err = s.tls.Principal(certificates[0]); err != nil {

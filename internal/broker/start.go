@@ -304,6 +304,7 @@ func (b *Broker) startServingClients(ctx context.Context, s *state) (err error) 
 	if err := b.finishEncryption(); err != nil {
 		return err
 	}
+	b.endpoints.UseCertificates(b.encryption.Covers, b.options.Resolver, b.log)
 	s.newHandlers()
 	// This can fail if a configured file has been removed since the configuration was validated.
 	if b.saslServers, err = security.NewSASLServers(b.cfg, b.storedCredentials, b.log); err != nil {
@@ -314,6 +315,7 @@ func (b *Broker) startServingClients(ctx context.Context, s *state) (err error) 
 	if err := s.serve(ctx); err != nil {
 		return err
 	}
+	b.endpoints.CheckCertificates(b.cfg, s.node.Image().Broker(b.cfg.NodeID))
 
 	// The broker works from here on. Prepare what its first client must find, and only then open the ports.
 	if err := s.removeRestoredMembers(ctx); err != nil {

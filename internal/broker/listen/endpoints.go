@@ -27,7 +27,7 @@ type hostPort struct {
 // and otherwise the automatic address ("auto"). The automatic address is the one that the client connected to. If the
 // client came through a container's published port, or through ::1 to a port that is open at 127.0.0.1 too, it is
 // localhost with the listener's port. A listener's PublishedHost replaces it for clients outside the container's
-// network.
+// network. On a TLS listener, a host name may replace an IP address that the certificate lacks (certifiedHost).
 //
 // If the cluster has several brokers, this broker's registered address is used instead of the automatic one. Otherwise
 // different brokers would give a client different addresses for this broker, and KafkaJS would conclude that the broker
@@ -39,8 +39,11 @@ type Endpoints struct {
 	container func() containerNetwork
 	hasPeers  func() bool
 	listeners []string
+	specs     []listenerSpec
 	bound     map[string][]string // each listener's addresses, as HOST:PORT
 	published map[string]hostPort // each listener's address on the container's host, as far as it is known
+	// certificates is nil until UseCertificates is called.
+	certificates *certificates
 
 	mu         sync.RWMutex
 	configured map[string]hostPort // by listener; absent means auto
@@ -51,7 +54,7 @@ type Endpoints struct {
 // nil.
 func NewEndpoints(cfg *config.Config, hasPeers func() bool) *Endpoints {
 	e := &Endpoints{nodeID: cfg.NodeID, container: sync.OnceValue(findContainerNetwork), hasPeers: hasPeers,
-		bound: map[string][]string{}, published: map[string]hostPort{},
+		specs: listenerSpecs(cfg), bound: map[string][]string{}, published: map[string]hostPort{},
 		configured: map[string]hostPort{}, override: map[string]hostPort{}}
 	for _, l := range cfg.Listeners {
 		e.listeners = append(e.listeners, l.Name)
@@ -92,12 +95,21 @@ func (e *Endpoints) Endpoint(c *wire.Conn, b *metadata.BrokerInfo) (host string,
 	if found {
 		return hp.host, hp.port, true
 	}
+
+	serverName, encrypted := c.ServerName()
 	if e.hasPeers != nil && e.hasPeers() {
 		if host, port, ok := registeredEndpoint(b, c.Listener()); ok {
+			if encrypted {
+				e.certificates.warnUnlessCovered(c.Listener(), host)
+			}
 			return host, port, true
 		}
 	}
-	return e.auto(c.Listener(), c.LocalAddr(), c.RemoteAddr())
+	host, port, ok = e.auto(c.Listener(), c.LocalAddr(), c.RemoteAddr())
+	if encrypted {
+		host = e.certifiedHost(c.Listener(), host, serverName, c.LocalAddr())
+	}
+	return host, port, ok
 }
 
 func registeredEndpoint(b *metadata.BrokerInfo, listener string) (host string, port int32, ok bool) {
