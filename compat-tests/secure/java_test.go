@@ -47,7 +47,7 @@ func startJVM(t *testing.T, dir string, flags ...string) *jvm {
 	classes := t.TempDir()
 	classpath := strings.TrimSpace(string(output(t, nil, "../kafka.sh", "classpath")))
 	output(t, nil, "javac", "-proc:none", "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-d", classes,
-		"-cp", classpath, "../java/Steps.java", "Client.java")
+		"-cp", classpath, "../java/Steps.java", "Client.java", "Counter.java")
 	log := filepath.Join(classes, "log4j2.yaml")
 	testkit.WriteFile(t, log, "Configuration:\n  Loggers:\n    Root: {level: \"OFF\"}\n")
 	j := &jvm{}
