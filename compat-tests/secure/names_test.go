@@ -20,6 +20,7 @@ const uncovered = "doesn't cover the advertised address"
 func TestCertificateWithOnlyDNSNames(t *testing.T) {
 	testkit.NeedPrograms(t, "node", "npm")
 	p := newPage(t)
+	p.addr = testkit.FreeAddr(t)
 	certificate, key := testkit.Certify(p.authority, "dns-only", x509.Certificate{DNSNames: []string{"localhost"},
 		KeyUsage: x509.KeyUsageDigitalSignature}).Save(t, p.dir)
 	testkit.WriteFile(t, p.file("users"), "alice:secret\n")
@@ -37,7 +38,6 @@ func TestCertificateWithOnlyDNSNames(t *testing.T) {
 	}
 
 	t.Run("the page's single broker", func(t *testing.T) {
-		p.addr = testkit.FreeAddr(t)
 		b := proc.StartConfigured(t, p.addr, append(flags(t, "--tls-cert", "--listen"), "--listen",
 			strings.TrimPrefix(p.addr, "127.0.0.1"), "--http", "off", "--data-dir", "memory:")...)
 		p.verifyWithAllClients(t, byName(p.addr), alice)

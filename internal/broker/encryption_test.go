@@ -166,9 +166,10 @@ func TestEncryption_startup_without_usable_keys_names_the_wrong_setting(t *testi
 	for want, settings := range map[string]map[string]string{
 		"--set: ssl.keystore.location: /none.p12 can't be read": {"kafka:ssl.keystore.location": "/none.p12",
 			"kafka:ssl.keystore.password": "x"},
-		"--set: listener.name.ssl.ssl.truststore.location": {"kafka:listener.name.ssl.ssl.truststore.location": "/none.jks"},
-		"--set: ssl.principal.mapping.rules":               {"kafka:ssl.principal.mapping.rules": "RULE:x"},
-		"--set: principal.builder.class":                   {"kafka:principal.builder.class": "org.example.Builder"},
+		"--set: listener.name.ssl.ssl.truststore.location": {"kafka:listener.name.ssl.ssl.truststore.location": "/none.jks",
+			"kafka:ssl.client.auth": "required"},
+		"--set: ssl.principal.mapping.rules": {"kafka:ssl.principal.mapping.rules": "RULE:x"},
+		"--set: principal.builder.class":     {"kafka:principal.builder.class": "org.example.Builder"},
 	} {
 		all := map[string]string{"kafka:listeners": "SSL://127.0.0.1:0", "kafka:ssl.keystore.location": store}
 		if settings["kafka:ssl.keystore.location"] == "" {
