@@ -81,7 +81,8 @@ func (l saslSettings) signedTokens(entry sasl.JAAS, log *slog.Logger) (sasl.Mech
 	}
 	trust, err := l.providerTLS(value(jwksSetting), entry)
 	if err != nil {
-		return nil, fmt.Errorf("invalid TLS options in the %s JAAS entry of listener %s: %w", oauth.Name, l.listener.Name, err)
+		return nil, fmt.Errorf("invalid TLS options in the %s JAAS entry of listener %s: %w", oauth.Name, l.listener.Name,
+			err)
 	}
 	s.Keys, err = oauth.NewKeys(oauth.KeysConfig{
 		TLS:      trust,

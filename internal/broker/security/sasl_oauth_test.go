@@ -22,8 +22,8 @@ func TestOAuth_SASL_10_a_setting_of_the_mechanism_overrides_the_listener_and_the
 	keys := testkit.Must(json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: key.Public(), KeyID: "k"}}}))
 	path := "/" + strings.TrimPrefix(filepath.ToSlash(testkit.TempFile(t, "keys.json", keys)), "/")
 	jwks := jwksSetting + "=" + (&url.URL{Scheme: "file", Path: path}).String()
-	signer := testkit.Must(jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: key, KeyID: "k"}},
-		nil))
+	signingKey := jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: key, KeyID: "k"}}
+	signer := testkit.Must(jose.NewSigner(signingKey, nil))
 
 	for _, c := range []struct {
 		name     string

@@ -42,7 +42,8 @@ func truststoreOf(t *testing.T, ca *testkit.Certificate) string {
 
 func TestTruststore_TLS_02_the_JVM_options_name_the_default(t *testing.T) {
 	java, own := testkit.NewCA("java"), testkit.NewCA("own")
-	t.Setenv("KAFKA_OPTS", "-Djavax.net.ssl.trustStore="+truststoreOf(t, java)+" -Djavax.net.ssl.trustStorePassword=secret")
+	t.Setenv("KAFKA_OPTS", "-Djavax.net.ssl.trustStore="+truststoreOf(t, java)+
+		" -Djavax.net.ssl.trustStorePassword=secret")
 	for _, c := range []struct {
 		name    string
 		args    []string
@@ -68,9 +69,10 @@ func TestTruststore_TLS_02_the_JVM_options_name_the_default(t *testing.T) {
 }
 
 func TestTruststore_of_the_JVM_options_must_be_usable_only_if_a_listener_asks_for_certificates(t *testing.T) {
+	store := truststoreOf(t, testkit.NewCA("java"))
 	for options, want := range map[string]string{
-		"-Djavax.net.ssl.trustStore=/nowhere":                                  "-Djavax.net.ssl.trustStore, which listener SSL",
-		"-Djavax.net.ssl.trustStore=" + truststoreOf(t, testkit.NewCA("java")): "-Djavax.net.ssl.trustStorePassword, which",
+		"-Djavax.net.ssl.trustStore=/nowhere": "-Djavax.net.ssl.trustStore, which listener SSL",
+		"-Djavax.net.ssl.trustStore=" + store: "-Djavax.net.ssl.trustStorePassword, which",
 	} {
 		t.Setenv("KAFKA_OPTS", options)
 		_, _, err := encryptionWith(t, "--set=ssl.client.auth=requested")
@@ -104,8 +106,8 @@ func TestTruststore_that_is_unused_and_unusable_blocks_only_changes_to_another_u
 			Broker: map[string]string{config.ListenerName("SSL", name): value}})
 	}
 	expect.ErrorIs(t, "changing another setting", change(tlskeys.EnabledProtocols, "TLSv1.3"), nil)
-	expect.ErrorIs(t, "switching to a usable store", change(tlskeys.TruststoreLocation, truststoreOf(t, testkit.NewCA("a"))),
-		nil)
+	usable := truststoreOf(t, testkit.NewCA("a"))
+	expect.ErrorIs(t, "switching to a usable store", change(tlskeys.TruststoreLocation, usable), nil)
 	expect.ErrorContains(t, "switching to a missing store", change(tlskeys.TruststoreLocation, "/elsewhere"), "/elsewhere")
 }
 
