@@ -30,7 +30,7 @@ func newAdminClient(cmd *cobra.Command) (adminClient, error) {
 	if err != nil {
 		return adminClient{}, err
 	}
-	url, err := brokerURL(cmd.Context(), cfg, nil)
+	url, err := clusterURL(cmd.Context(), cfg, nil)
 	return adminClient{cfg: cfg, url: url}, err
 }
 
