@@ -77,6 +77,23 @@ func TestRebalance_dry_run_changes_nothing(t *testing.T) {
 	}
 }
 
+func TestRebalance_reports_reordered_followers_apart_from_leader_changes(t *testing.T) {
+	for want, lists := range map[string][][]int32{
+		"Plan: reorder the followers of 1 partition.\n":  {{1, 2, 3}, {1, 2, 3}, {2, 3, 1}, {3, 1, 2}},
+		"Plan: change only the leader of 1 partition.\n": {{1, 2, 3}, {1, 3, 2}, {2, 3, 1}},
+		"Plan: no partition needs to move.\n":            {{1, 2, 3}, {1, 3, 2}, {2, 3, 1}, {3, 1, 2}},
+	} {
+		f := newFakeCluster(3, 0)
+		for _, replicas := range lists {
+			f.partitions = append(f.partitions, &fakePartition{replicas: replicas, leader: replicas[0]})
+		}
+		testkit.Check(t, f.run().rebalance(t.Context()))
+		if !strings.Contains(f.out.String(), want) {
+			t.Errorf("the output for %v: want %q in:\n%s", lists, want, &f.out)
+		}
+	}
+}
+
 func TestRebalance_plans_again_if_a_move_is_cancelled(t *testing.T) {
 	f := newFakeCluster(4, 8)
 	f.before = func(kmsg.Request) error {

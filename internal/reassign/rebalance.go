@@ -153,10 +153,14 @@ func (r *run) summary(moves []balance.Move) string {
 	if len(moves) == 0 {
 		return "Plan: no partition needs to move."
 	}
-	copies, reordered := 0, 0
+	var copies, newLeaders, reordered int
 	for _, m := range moves {
-		copies += len(m.Added())
-		if len(m.Added()) == 0 {
+		switch added := len(m.Added()); {
+		case added > 0:
+			copies += added
+		case m.ChangesLeader():
+			newLeaders++
+		default:
 			reordered++
 		}
 	}
@@ -169,8 +173,11 @@ func (r *run) summary(moves []balance.Move) string {
 		steps = append(steps, fmt.Sprintf("move %s (%s, %s)", text.Counted(copies, "replica"),
 			progress.Bytes(bytesToCopy(moves)), rate))
 	}
+	if newLeaders > 0 {
+		steps = append(steps, "change only the leader of "+text.Counted(newLeaders, "partition"))
+	}
 	if reordered > 0 {
-		steps = append(steps, "change only the leader of "+text.Counted(reordered, "partition"))
+		steps = append(steps, "reorder the followers of "+text.Counted(reordered, "partition"))
 	}
 	return "Plan: " + strings.Join(steps, ", and ") + "."
 }

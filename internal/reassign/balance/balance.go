@@ -64,6 +64,9 @@ func (m Move) Added() []int32 {
 	return slices.DeleteFunc(slices.Clone(m.To), func(id int32) bool { return slices.Contains(m.Replicas, id) })
 }
 
+// ChangesLeader reports whether the partition gets another preferred leader.
+func (m Move) ChangesLeader() bool { return m.To[0] != m.Replicas[0] }
+
 // BytesToCopy returns how much data the move copies.
 func (m Move) BytesToCopy() int64 { return int64(len(m.Added())) * m.NewReplicaBytes() }
 
@@ -101,39 +104,67 @@ func Loads(partitions []Partition, moves []Move) map[int32]Load {
 // node is the planner's working state for a broker.
 type node struct {
 	Broker
-	hosted []*plannedPartition // in no particular order
-	bytes  int64
-	// incoming is the size of the replicas that the plan copies to the broker.
+	hosted  replicaSet
+	byTopic map[topicIndex]*replicaSet
+	bytes   int64
+	// copies are the replicas that the plan copies to the broker, and incoming is their size.
+	copies   replicaSet
 	incoming int64
-	byTopic  map[string]int
-	cursor   int // index in hosted at which the next search starts
 }
+
+// replicaSet holds replicas of one broker, in no particular order.
+type replicaSet struct {
+	all    []*plannedPartition
+	cursor int // index at which the next search starts
+}
+
+func (s *replicaSet) add(p *plannedPartition) { s.all = append(s.all, p) }
+
+func (s *replicaSet) remove(p *plannedPartition) {
+	last := len(s.all) - 1
+	s.all[slices.Index(s.all, p)] = s.all[last]
+	s.all = s.all[:last]
+}
+
+// topicIndex identifies a topic within a layout.
+type topicIndex int
 
 // plannedPartition is the planner's working state for a partition.
 type plannedPartition struct {
 	*Partition
-	now []int32
+	topic topicIndex
+	now   []int32
 }
+
+func (p *plannedPartition) changed() bool { return !slices.Equal(p.now, p.Replicas) }
 
 // layout is the planner's working state for the cluster.
 type layout struct {
 	nodes      map[int32]*node
 	available  []*node // by ID
 	partitions []*plannedPartition
+	// skewed caches the topics that are uneven between two brokers, during one call of balancePairs.
+	skewed map[[2]*node]*skewedTopics
 }
 
 func newLayout(brokers []Broker, partitions []Partition) *layout {
 	l := &layout{nodes: map[int32]*node{}}
 	for _, b := range brokers {
-		n := &node{Broker: b, byTopic: map[string]int{}}
+		n := &node{Broker: b, byTopic: map[topicIndex]*replicaSet{}}
 		l.nodes[b.ID] = n
 		if !b.Unavailable {
 			l.available = append(l.available, n)
 		}
 	}
 	slices.SortFunc(l.available, func(a, b *node) int { return cmp.Compare(a.ID, b.ID) })
+	topics := map[string]topicIndex{}
 	for i := range partitions {
-		p := &plannedPartition{&partitions[i], slices.Clone(partitions[i].Replicas)}
+		topic, known := topics[partitions[i].Topic]
+		if !known {
+			topic = topicIndex(len(topics))
+			topics[partitions[i].Topic] = topic
+		}
+		p := &plannedPartition{&partitions[i], topic, slices.Clone(partitions[i].Replicas)}
 		l.partitions = append(l.partitions, p)
 		for _, id := range p.now {
 			if n := l.nodes[id]; n != nil { // nil if the broker is no longer registered
@@ -145,23 +176,35 @@ func newLayout(brokers []Broker, partitions []Partition) *layout {
 }
 
 func (n *node) add(p *plannedPartition) {
-	n.hosted = append(n.hosted, p)
+	if n.byTopic[p.topic] == nil {
+		n.byTopic[p.topic] = &replicaSet{}
+	}
+	n.hosted.add(p)
+	n.byTopic[p.topic].add(p)
 	n.bytes += p.Bytes
-	n.byTopic[p.Topic]++
 	if !slices.Contains(p.Replicas, n.ID) {
+		n.copies.add(p)
 		n.incoming += p.NewReplicaBytes()
 	}
 }
 
 func (n *node) remove(p *plannedPartition) {
-	last := len(n.hosted) - 1
-	n.hosted[slices.Index(n.hosted, p)] = n.hosted[last]
-	n.hosted = n.hosted[:last]
+	n.hosted.remove(p)
+	n.byTopic[p.topic].remove(p)
 	n.bytes -= p.Bytes
-	n.byTopic[p.Topic]--
 	if !slices.Contains(p.Replicas, n.ID) {
+		n.copies.remove(p)
 		n.incoming -= p.NewReplicaBytes()
 	}
+}
+
+func (n *node) replicas() int { return len(n.hosted.all) }
+
+func (n *node) replicasOf(topic topicIndex) int {
+	if s := n.byTopic[topic]; s != nil {
+		return len(s.all)
+	}
+	return 0
 }
 
 // hasCapacityFor reports whether the broker can store a replica of p in addition to those that the plan gives it.
@@ -205,26 +248,30 @@ func (l *layout) keepsFaultTolerance(p *plannedPartition, from int32, to *node) 
 
 func (l *layout) moves() (moves []Move) {
 	for _, p := range l.partitions {
-		if !slices.Equal(p.now, p.Replicas) {
+		if p.changed() {
 			moves = append(moves, Move{*p.Partition, p.now})
 		}
 	}
 	return moves
 }
 
+func compareReplicas(a, b *node) int { return cmp.Compare(a.replicas(), b.replicas()) }
+
+// compareTopic orders brokers by their number of replicas of the topic of p.
+func compareTopic(p *plannedPartition, a, b *node) int { return cmp.Compare(skew(p.topic, a, b), 0) }
+
 // compareLoad orders brokers by their number of replicas, then by disk usage.
 func compareLoad(a, b *node) int {
-	return cmp.Or(cmp.Compare(len(a.hosted), len(b.hosted)), cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.ID, b.ID))
+	return cmp.Or(compareReplicas(a, b), cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.ID, b.ID))
 }
 
 func abs(n int64) int64 { return max(n, -n) }
 
-func compareBools(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case b:
-		return -1
+func oneIf(condition bool) int64 {
+	if condition {
+		return 1
 	}
-	return 1
+	return 0
 }
+
+func compareBools(a, b bool) int { return cmp.Compare(oneIf(a), oneIf(b)) }

@@ -62,12 +62,16 @@ func Evacuate(brokers []Broker, partitions []Partition, leaving []int32) ([]Move
 			l.move(p, id, to)
 		}
 	}
-	l.balanceLeaders(affected)
+	// Choosing targets by topic can leave the replica counts uneven. Giving a copy another target costs nothing.
+	l.balancePairs(compareLoad, func(from, to *node) bool {
+		return hasReplicaSurplus(from, to) && l.moveBest(l.movable(&from.copies, from, to), from, to)
+	})
+	l.orderReplicas((*plannedPartition).changed)
 	return l.moves(), nil
 }
 
 // targetFor chooses the target broker for a replica. It prefers a rack that has no replica of the partition, then the
-// least loaded broker.
+// broker with the fewest replicas of the topic, then the least loaded broker.
 func (l *layout) targetFor(p *plannedPartition, from int32) (*node, error) {
 	free := slices.DeleteFunc(slices.Clone(l.available), func(n *node) bool { return slices.Contains(p.now, n.ID) })
 	allowed := slices.DeleteFunc(slices.Clone(free), func(n *node) bool { return !l.keepsFaultTolerance(p, from, n) })
@@ -92,6 +96,6 @@ func (l *layout) targetFor(p *plannedPartition, from int32) (*node, error) {
 		return others > 0
 	}
 	return slices.MinFunc(allowed, func(a, b *node) int {
-		return cmp.Or(compareBools(sharesRack(a), sharesRack(b)), compareLoad(a, b))
+		return cmp.Or(compareBools(sharesRack(a), sharesRack(b)), compareTopic(p, a, b), compareLoad(a, b))
 	}), nil
 }
