@@ -19,6 +19,7 @@ import (
 // fakeCluster has one topic, "t". Its reassignments complete when the run sleeps.
 type fakeCluster struct {
 	brokers    map[int32]bool // whether each is running
+	racks      map[int32]*string
 	voters     []int32
 	partitions []*fakePartition
 	// configs has the settings by "TYPE NAME KEY".
@@ -119,7 +120,8 @@ func (f *fakeCluster) read(broker int32, request kmsg.Request, response kmsg.Res
 	switch resp := response.(type) {
 	case *kmsg.DescribeClusterResponse:
 		for id, up := range f.brokers {
-			resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: id, IsFenced: !up})
+			resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: id, IsFenced: !up,
+				Rack: f.racks[id]})
 		}
 	case *kmsg.ListPartitionReassignmentsResponse:
 		t := kmsg.ListPartitionReassignmentsResponseTopic{Topic: "t"}

@@ -94,6 +94,22 @@ func TestRebalance_reports_reordered_followers_apart_from_leader_changes(t *test
 	}
 }
 
+func TestRebalance_says_why_a_broker_without_a_rack_stays_empty(t *testing.T) {
+	for loads, racks := range map[string]map[int32]*string{
+		"1:12/4 2:12/4 3:12/4":      {1: new("a"), 2: new("b"), 3: new("c")},
+		"1:6/3 2:12/3 3:12/3 4:6/3": {1: new("a"), 2: new("b"), 3: new("c"), 4: new("a")},
+		"1:9/3 2:9/3 3:9/3 4:9/3":   nil,
+	} {
+		f := newFakeCluster(4, 12)
+		f.racks = racks
+		testkit.Check(t, f.run().rebalance(t.Context()))
+		f.want(t, loads)
+		if got, want := strings.Contains(f.out.String(), "have no rack"), len(racks) == 3; got != want {
+			t.Errorf("with %d racks set, the output mentions a missing rack: got %v, want %v\n%s", len(racks), got, want, &f.out)
+		}
+	}
+}
+
 func TestRebalance_plans_again_if_a_move_is_cancelled(t *testing.T) {
 	f := newFakeCluster(4, 8)
 	f.before = func(kmsg.Request) error {

@@ -40,6 +40,10 @@ func (r *run) rebalance(ctx context.Context) error {
 	if err := r.printPlan(st, moves); err != nil {
 		return err
 	}
+	if ids := st.brokersMissingRack(); len(ids) > 0 {
+		r.printf("Brokers %v have no rack, so they get no replica that is a partition's only one in its rack. Set "+
+			"broker.rack on them.\n", ids)
+	}
 	if r.DryRun {
 		if full := st.limitingBrokers(); len(full) > 0 {
 			r.printf("The plan is limited by the capacity of brokers %v.\n", full)
@@ -79,6 +83,19 @@ func (r *run) rebalance(ctx context.Context) error {
 // limitingBrokers returns the brokers that can't store the replicas that a balanced cluster would give them.
 func (st *state) limitingBrokers() []int32 {
 	return st.tooSmallFor(balance.Rebalance(balance.Unlimited(st.brokers), st.partitions))
+}
+
+// brokersMissingRack returns the brokers that have no rack, if others have one.
+func (st *state) brokersMissingRack() (ids []int32) {
+	for _, b := range st.brokers {
+		if b.Rack == "" {
+			ids = append(ids, b.ID)
+		}
+	}
+	if len(ids) == len(st.brokers) {
+		return nil
+	}
+	return ids
 }
 
 // checkHealthy returns an error if a broker other than the leaving ones is down, or if a partition that may have to

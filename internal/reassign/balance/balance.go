@@ -13,7 +13,9 @@ import (
 
 // Broker is a registered broker.
 type Broker struct {
-	ID   int32
+	ID int32
+	// Rack is empty if the broker has none. Such brokers count as one more rack, but Rebalance gives up no named rack for
+	// it, and copies nothing to gain it: they may be in any of the named racks.
 	Rack string
 	// Unavailable is set if the broker is fenced or cordoned. Such a broker keeps its replicas but gets no new ones.
 	Unavailable bool
@@ -143,6 +145,8 @@ type layout struct {
 	nodes      map[int32]*node
 	available  []*node // by ID
 	partitions []*plannedPartition
+	// keepsNamedRacks forbids moving a partition's only replica in a named rack to a broker without a rack.
+	keepsNamedRacks bool
 	// skewed caches the topics that are uneven between two brokers, during one call of balancePairs.
 	skewed map[[2]*node]*skewedTopics
 }
@@ -243,7 +247,14 @@ func (l *layout) keepsFaultTolerance(p *plannedPartition, from int32, to *node) 
 		return false
 	}
 	source := l.nodes[from]
-	return source == nil || source.Rack == to.Rack || l.inRack(p, to.Rack) < l.inRack(p, source.Rack)
+	if source == nil || source.Rack == to.Rack {
+		return true
+	}
+	inSourceRack := l.inRack(p, source.Rack)
+	if l.keepsNamedRacks && to.Rack == "" && inSourceRack == 1 {
+		return false
+	}
+	return l.inRack(p, to.Rack) < inSourceRack
 }
 
 func (l *layout) moves() (moves []Move) {

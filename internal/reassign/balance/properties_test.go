@@ -71,6 +71,9 @@ func TestRebalance_of_a_grown_cluster_keeps_racks_evens_out_leaders_and_is_final
 		c := grownCluster(r)
 		after := c.apply(t, Rebalance(c.brokers, c.partitions))
 		for n, p := range after.partitions {
+			if had := c.partitions[n].Replicas; c.namedRacks(p.Replicas) < c.namedRacks(had) {
+				t.Fatalf("the move from %v to %v loses a named rack of %+v", had, p.Replicas, c.brokers)
+			}
 			if n == 0 || p.Topic != after.partitions[n-1].Topic {
 				wantEvenLeaders(t, after, p.Topic)
 			}

@@ -21,6 +21,7 @@ const maxCandidates = 128
 // Among the copies that serve a goal, those that spread a topic's replicas evenly are preferred.
 func Rebalance(brokers []Broker, partitions []Partition) []Move {
 	l := newLayout(brokers, partitions)
+	l.keepsNamedRacks = true
 	l.spreadOverRacks()
 	// The loop terminates because every move lowers the variance of the brokers' replica counts, or keeps that variance
 	// and lowers the variance of their disk usage.
@@ -32,8 +33,8 @@ func Rebalance(brokers []Broker, partitions []Partition) []Move {
 	return l.moves()
 }
 
-// spreadOverRacks finds partitions that have several replicas in one rack, and moves the extra replicas to racks that
-// have none.
+// spreadOverRacks finds partitions that have several replicas in one rack, and moves the extra replicas to named racks
+// that have none.
 func (l *layout) spreadOverRacks() {
 	for _, p := range l.partitions {
 		compare := func(a, b *node) int { return cmp.Or(compareReplicas(a, b), compareTopic(p, a, b), compareLoad(a, b)) }
@@ -45,8 +46,12 @@ func (l *layout) spreadOverRacks() {
 					from = n
 				}
 			}
+			if from == nil {
+				break
+			}
 			for _, n := range l.available {
-				if from != nil && l.inRack(p, n.Rack) == 0 && n.hasCapacityFor(p) && (to == nil || compare(n, to) < 0) {
+				addsRack := n.Rack != "" && l.inRack(p, n.Rack) == 0
+				if addsRack && n.hasCapacityFor(p) && (to == nil || compare(n, to) < 0) {
 					to = n
 				}
 			}
