@@ -106,9 +106,10 @@ func Loads(partitions []Partition, moves []Move) map[int32]Load {
 // node is the planner's working state for a broker.
 type node struct {
 	Broker
-	hosted  replicaSet
+	hosted replicaSet
+	bytes  int64
+	// byTopic divides hosted by topic. It is nil until topics builds it, because many plans move no replica.
 	byTopic map[topicIndex]*replicaSet
-	bytes   int64
 	// copies are the replicas that the plan copies to the broker, and incoming is their size.
 	copies   replicaSet
 	incoming int64
@@ -154,7 +155,7 @@ type layout struct {
 func newLayout(brokers []Broker, partitions []Partition) *layout {
 	l := &layout{nodes: map[int32]*node{}}
 	for _, b := range brokers {
-		n := &node{Broker: b, byTopic: map[topicIndex]*replicaSet{}}
+		n := &node{Broker: b}
 		l.nodes[b.ID] = n
 		if !b.Unavailable {
 			l.available = append(l.available, n)
@@ -180,11 +181,10 @@ func newLayout(brokers []Broker, partitions []Partition) *layout {
 }
 
 func (n *node) add(p *plannedPartition) {
-	if n.byTopic[p.topic] == nil {
-		n.byTopic[p.topic] = &replicaSet{}
-	}
 	n.hosted.add(p)
-	n.byTopic[p.topic].add(p)
+	if n.byTopic != nil {
+		n.addToTopic(p)
+	}
 	n.bytes += p.Bytes
 	if !slices.Contains(p.Replicas, n.ID) {
 		n.copies.add(p)
@@ -193,8 +193,8 @@ func (n *node) add(p *plannedPartition) {
 }
 
 func (n *node) remove(p *plannedPartition) {
+	n.topics()[p.topic].remove(p)
 	n.hosted.remove(p)
-	n.byTopic[p.topic].remove(p)
 	n.bytes -= p.Bytes
 	if !slices.Contains(p.Replicas, n.ID) {
 		n.copies.remove(p)
@@ -202,10 +202,28 @@ func (n *node) remove(p *plannedPartition) {
 	}
 }
 
+// topics returns the broker's replicas by topic.
+func (n *node) topics() map[topicIndex]*replicaSet {
+	if n.byTopic == nil {
+		n.byTopic = map[topicIndex]*replicaSet{}
+		for _, p := range n.hosted.all {
+			n.addToTopic(p)
+		}
+	}
+	return n.byTopic
+}
+
+func (n *node) addToTopic(p *plannedPartition) {
+	if n.byTopic[p.topic] == nil {
+		n.byTopic[p.topic] = &replicaSet{}
+	}
+	n.byTopic[p.topic].add(p)
+}
+
 func (n *node) replicas() int { return len(n.hosted.all) }
 
 func (n *node) replicasOf(topic topicIndex) int {
-	if s := n.byTopic[topic]; s != nil {
+	if s := n.topics()[topic]; s != nil {
 		return len(s.all)
 	}
 	return 0

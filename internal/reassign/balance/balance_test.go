@@ -262,22 +262,28 @@ func TestEvacuate_replaces_the_replicas_of_an_unregistered_broker(t *testing.T) 
 // BenchmarkRebalance plans for 100,000 partitions that are spread evenly over the brokers that are not new.
 func BenchmarkRebalance(b *testing.B) {
 	for _, c := range []struct {
-		name                 string
-		racks                string
-		old, topicPartitions int
+		name            string
+		racks           string
+		old             int32
+		topicPartitions int
+		sameSeconds     bool
 	}{
-		{"three_new_brokers", "abcabcabcabc", 9, 12},
-		{"topics_of_one_partition", "aaaaaaaaaaaaa", 12, 1},
-		{"one_topic", "aaaaaaaaaaaaa", 12, 100_000},
-		{"no_new_broker", "abcabcabcabcabcabcabcabc", 24, 12},
+		{"three_new_brokers", "abcabcabcabc", 9, 12, true},
+		{"topics_of_one_partition", "aaaaaaaaaaaaa", 12, 1, true},
+		{"one_topic", "aaaaaaaaaaaaa", 12, 100_000, true},
+		{"only_second_replicas", "aaaaaaaaaaaaaaaaaaaa", 20, 12, true},
+		{"nothing_to_do", "aaaaaaaaaaaaaaaaaaaa", 20, 12, false},
 	} {
-		cluster := grid(c.racks, 100_000, func(n int) int64 { return int64(n*n%97) << 24 })
-		for n := range cluster.partitions {
-			p := &cluster.partitions[n]
-			p.Topic = fmt.Sprint("t", n/c.topicPartitions)
-			p.Replicas = []int32{int32(n % c.old), int32((n + 1) % c.old), int32((n + 2) % c.old)}
-		}
 		b.Run(c.name, func(b *testing.B) {
+			cluster := grid(c.racks, 100_000, func(n int) int64 { return int64(n*n%97) << 24 })
+			for n := range cluster.partitions {
+				p := &cluster.partitions[n]
+				p.Topic = fmt.Sprint("t", n/c.topicPartitions)
+				p.Replicas = ring(c.old)(int32(n))
+				if n/int(c.old)%2 == 1 && !c.sameSeconds {
+					slices.Reverse(p.Replicas[1:])
+				}
+			}
 			for b.Loop() {
 				Rebalance(cluster.brokers, cluster.partitions)
 			}

@@ -30,13 +30,7 @@ func (l *layout) orderReplicas(reorderable func(*plannedPartition) bool) {
 // unavailable broker neither gains nor loses the position.
 func (l *layout) evenOutPosition(position int, partitions []*plannedPartition,
 	reorderable func(*plannedPartition) bool) {
-	var totals transferGraph
-	for _, n := range l.available {
-		v := &vertex{broker: n.ID}
-		v.total = v
-		totals = append(totals, v)
-	}
-
+	totals := l.candidatesFor(position, partitions)
 	var topics []*topicOrder
 	byTopic := map[topicIndex]*topicOrder{}
 	for _, p := range partitions {
@@ -51,12 +45,15 @@ func (l *layout) evenOutPosition(position int, partitions []*plannedPartition,
 		}
 		t.vertexOf(p.now[position]).add(1)
 		if reorderable(p) {
-			(&handover{t, p}).offer()
+			t.unconnected = append(t.unconnected, handover{t, p})
 		}
 	}
 
 	for _, t := range topics {
-		t.graph.evenOut()
+		if !t.isEven() {
+			t.connect()
+			t.graph.evenOut()
+		}
 	}
 
 	// A transfer changes which others its topic allows, so the edges are collected again until they offer no improvement.
@@ -71,6 +68,19 @@ func (l *layout) evenOutPosition(position int, partitions []*plannedPartition,
 	}
 }
 
+// candidatesFor returns a graph without counts or edges, of the available brokers that could have the position.
+func (l *layout) candidatesFor(position int, partitions []*plannedPartition) (totals transferGraph) {
+	for _, n := range l.available {
+		isCandidate := func(p *plannedPartition) bool { return slices.Index(p.now, n.ID) >= position }
+		if slices.ContainsFunc(partitions, isCandidate) {
+			v := &vertex{broker: n.ID}
+			v.total = v
+			totals = append(totals, v)
+		}
+	}
+	return totals
+}
+
 // add changes the count of a topic's vertex, and with it the broker's total.
 func (v *vertex) add(n int) {
 	v.count += n
@@ -83,6 +93,24 @@ func (v *vertex) add(n int) {
 type topicOrder struct {
 	position      int
 	graph, totals transferGraph
+	// unconnected holds the reorderable partitions until the graph needs edges. That of an even topic often needs none.
+	unconnected []handover
+}
+
+// isEven reports whether the counts of all candidates differ by at most one.
+func (t *topicOrder) isEven() bool {
+	if len(t.graph) < len(t.totals) { // a broker without a vertex has the count 0
+		return slices.MaxFunc(t.graph, compareCounts).count <= 1
+	}
+	return !slices.ContainsFunc(t.graph, t.graph.hasSurplus)
+}
+
+// connect builds the edges of the topic's graph, unless it has them.
+func (t *topicOrder) connect() {
+	for i := range t.unconnected {
+		t.unconnected[i].offer()
+	}
+	t.unconnected = nil
 }
 
 // vertexOf returns the topic's vertex for a broker, and adds it if necessary. It is nil if the broker is unavailable.
@@ -101,6 +129,7 @@ func (t *topicOrder) vertexOf(broker int32) *vertex {
 
 // offer adds the topic to the edges between totals that it can serve.
 func (t *topicOrder) offer() {
+	t.connect()
 	for _, from := range t.graph {
 		hasOneLess := func(v *vertex) bool { return v.count == from.count-1 }
 		if !slices.ContainsFunc(t.graph, hasOneLess) {

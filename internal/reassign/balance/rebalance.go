@@ -36,31 +36,47 @@ func Rebalance(brokers []Broker, partitions []Partition) []Move {
 // spreadOverRacks finds partitions that have several replicas in one rack, and moves the extra replicas to named racks
 // that have none.
 func (l *layout) spreadOverRacks() {
-	for _, p := range l.partitions {
-		compare := func(a, b *node) int { return cmp.Or(compareReplicas(a, b), compareTopic(p, a, b), compareLoad(a, b)) }
-		for range p.now {
-			var from, to *node
-			for _, id := range p.now {
-				n := l.nodes[id]
-				if n != nil && !n.Unavailable && l.inRack(p, n.Rack) > 1 && (from == nil || compare(n, from) > 0) {
-					from = n
-				}
-			}
-			if from == nil {
-				break
-			}
-			for _, n := range l.available {
-				addsRack := n.Rack != "" && l.inRack(p, n.Rack) == 0
-				if addsRack && n.hasCapacityFor(p) && (to == nil || compare(n, to) < 0) {
-					to = n
-				}
-			}
-			if to == nil {
-				break
-			}
-			l.move(p, from.ID, to)
+	var racks []string
+	for _, n := range l.available {
+		if n.Rack != "" && !slices.Contains(racks, n.Rack) {
+			racks = append(racks, n.Rack)
 		}
 	}
+	for _, p := range l.partitions {
+		isUnused := func(rack string) bool { return l.inRack(p, rack) == 0 }
+		for moved := true; moved; {
+			moved = slices.ContainsFunc(racks, isUnused) && l.moveToUnusedRack(p)
+		}
+	}
+}
+
+// moveToUnusedRack moves a replica that shares its rack with another to a named rack that has none. It reports whether
+// that was possible.
+func (l *layout) moveToUnusedRack(p *plannedPartition) bool {
+	compare := func(a, b *node) int { return cmp.Or(compareReplicas(a, b), compareTopic(p, a, b), compareLoad(a, b)) }
+	var from, to *node
+	for _, id := range p.now {
+		n := l.nodes[id]
+		sharesRack := n != nil && !n.Unavailable && l.inRack(p, n.Rack) > 1
+		if sharesRack && (from == nil || compare(n, from) > 0) {
+			from = n
+		}
+	}
+	if from == nil {
+		return false
+	}
+
+	for _, n := range l.available {
+		addsRack := n.Rack != "" && l.inRack(p, n.Rack) == 0
+		if addsRack && n.hasCapacityFor(p) && (to == nil || compare(n, to) < 0) {
+			to = n
+		}
+	}
+	if to == nil {
+		return false
+	}
+	l.move(p, from.ID, to)
+	return true
 }
 
 // balancePairs calls step for pairs of brokers, starting with the largest imbalance, until step has failed for every

@@ -35,7 +35,7 @@ func (h *skewedTopics) Pop() any {
 
 func newSkewedTopics(from, to *node) *skewedTopics {
 	var h skewedTopics
-	for topic := range from.byTopic {
+	for topic := range from.topics() {
 		if s := skew(topic, from, to); s >= 2 {
 			h = append(h, topicSkew{topic, s})
 		}
@@ -64,7 +64,7 @@ func (l *layout) movableOfMostSkewed(from, to *node) []*plannedPartition {
 			heap.Fix(h, 0)
 			continue
 		}
-		if found := l.movable(from.byTopic[top.topic], from, to); len(found) > 0 {
+		if found := l.movable(from.topics()[top.topic], from, to); len(found) > 0 {
 			return found
 		}
 		heap.Pop(h)

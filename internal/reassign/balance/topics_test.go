@@ -98,13 +98,12 @@ func TestRebalance_spreads_a_topic_among_many_more_replicas_than_it_samples(t *t
 
 func TestRebalance_prefers_a_swap_that_keeps_topics_even(t *testing.T) {
 	alternating := func(n int32) []int32 { return []int32{n % 2} }
-	c := grid("aa", 0, nil).withTopic("empty", 4, 0, alternating).withTopic("skewed", 4, 1<<20, alternating)
-	c.partitions[4].Bytes = 1 << 30
-	c.partitions[6].Bytes = 1 << 30
+	c := grid("aa", 0, nil).withTopic("empty", 4, 0, alternating)
+	c = c.withTopic("skewed", 4, 1<<30, always(0)).withTopic("skewed", 4, 10<<20, always(1))
 	moves := Rebalance(c.brokers, c.partitions)
-	wantEven(t, c, moves, 0)
+	wantEven(t, c, moves, byteTolerancePercent)
 	replicas, _ := c.apply(t, moves).loadsOf("skewed")
-	expect.Equal(t, "replicas of the topic with the large partitions", replicas, []int{2, 2})
+	expect.Equal(t, "replicas of the topic with the large partitions", replicas, []int{4, 4})
 }
 
 func TestRebalance_evens_out_the_second_replicas_of_each_topic(t *testing.T) {
