@@ -1,11 +1,13 @@
 package reassign
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,7 +19,8 @@ import (
 
 // A broker above the soft limit of its disk budget deletes unexpired records, and one with a full disk rejects
 // producers. Capacity is therefore checked for each plan, before each batch and while a batch is copied, because
-// producers keep writing.
+// producers keep writing. A broker chooses the data directory of a new replica itself, and by partition count, so the
+// capacity of a directory can be checked only while a batch is copied.
 
 const (
 	// A file system keeps min(size/diskReserveDivisor, maxDiskReserve) bytes free.
@@ -33,6 +36,14 @@ var ErrNoCapacity = errors.New("add a broker, enlarge the disks or --disk-budget
 
 func noCapacity(cause error) error { return fmt.Errorf("%w; %w", cause, ErrNoCapacity) }
 
+// spareInDir returns how many more bytes a data directory's file system can store, if that is known.
+func spareInDir(dir kmsg.DescribeLogDirsResponseDir) (spare int64, known bool) {
+	if dir.ErrorCode != 0 || dir.TotalBytes <= 0 || dir.UsableBytes < 0 {
+		return 0, false
+	}
+	return dir.UsableBytes - min(dir.TotalBytes/diskReserveDivisor, maxDiskReserve), true
+}
+
 // spareBytes returns how many more bytes a broker can store, or nil if it reports no limit. The response must list all
 // of the broker's partitions.
 func spareBytes(resp *kmsg.DescribeLogDirsResponse) *int64 {
@@ -46,11 +57,12 @@ func spareBytes(resp *kmsg.DescribeLogDirsResponse) *int64 {
 			}
 		}
 		fileSystem := [2]int64{dir.TotalBytes, dir.UsableBytes}
-		if dir.ErrorCode != 0 || dir.IsCordoned || dir.TotalBytes <= 0 || dir.UsableBytes < 0 || fileSystems[fileSystem] {
+		spare, known := spareInDir(dir)
+		if !known || dir.IsCordoned || fileSystems[fileSystem] {
 			continue
 		}
 		fileSystems[fileSystem] = true
-		free += dir.UsableBytes - min(dir.TotalBytes/diskReserveDivisor, maxDiskReserve)
+		free += spare
 	}
 	var limits []int64
 	if len(fileSystems) > 0 {
@@ -87,11 +99,14 @@ func (r *run) spareAfter(broker int32, logs brokerLogs, moves []balance.Move) *i
 // setSpareCapacity sets the capacity that a plan may use on each broker.
 func (r *run) setSpareCapacity(st *state) {
 	r.tiered = map[int32]int64{}
+	r.tieredInDir = map[logDir]int64{}
 	for _, p := range st.partitions {
 		for _, id := range p.Replicas {
 			// A replica's size may be less than the partition's, and only what exceeds the part that isn't tiered is certain
 			// to be tiered.
-			r.tiered[id] += max(st.logs[id].sizes[idOf(p)]-p.NewReplicaBytes(), 0)
+			tiered := max(st.logs[id].sizes[idOf(p)]-p.NewReplicaBytes(), 0)
+			r.tiered[id] += tiered
+			r.tieredInDir[logDir{id, st.logs[id].dirs[idOf(p)]}] += tiered
 		}
 	}
 	ongoing := slices.Collect(maps.Values(st.moving))
@@ -126,14 +141,82 @@ func (r *run) overfilled(logs map[int32]brokerLogs, moves []balance.Move) (ids [
 	return ids
 }
 
-// cancelMovesTo cancels the moves that add replicas to the full brokers, and returns the error that ends the run. The
-// partitions return to their original replicas, which still have all records.
+// logDir is a data directory of a broker.
+type logDir struct {
+	broker int32
+	path   string
+}
+
+func (d logDir) String() string {
+	return fmt.Sprintf("%s of broker %d", text.Printable(d.path), d.broker)
+}
+
+// overfilledDirs returns the data directories that cannot store the rest of the new replicas in them, and the moves
+// that add those replicas.
+func (r *run) overfilledDirs(logs map[int32]brokerLogs, moves []balance.Move) (full []logDir, affected []balance.Move) {
+	dirsOf := func(m balance.Move) (dirs []logDir) {
+		for _, id := range m.Added() {
+			if path, created := logs[id].dirs[idOf(m.Partition)]; created {
+				dirs = append(dirs, logDir{id, path})
+			}
+		}
+		return dirs
+	}
+	missing := map[logDir]int64{}
+	for _, m := range moves {
+		for _, dir := range dirsOf(m) {
+			missing[dir] += logs[dir.broker].bytesMissing(m)
+		}
+	}
+	for dir, bytes := range missing {
+		if spare, known := logs[dir.broker].dirSpare[dir.path]; known && bytes > spare+r.tieredInDir[dir] {
+			full = append(full, dir)
+		}
+	}
+	slices.SortFunc(full, func(a, b logDir) int {
+		return cmp.Or(cmp.Compare(a.broker, b.broker), cmp.Compare(a.path, b.path))
+	})
+
+	for _, m := range moves {
+		if slices.ContainsFunc(dirsOf(m), func(dir logDir) bool { return slices.Contains(full, dir) }) {
+			affected = append(affected, m)
+		}
+	}
+	return full, affected
+}
+
+// cancelMovesTo cancels the moves that add replicas to the full brokers, and returns the error that ends the run.
 func (r *run) cancelMovesTo(ctx context.Context, full []int32, moves []balance.Move) error {
+	moves = slices.DeleteFunc(slices.Clone(moves), func(m balance.Move) bool {
+		return !slices.ContainsFunc(m.Added(), func(id int32) bool { return slices.Contains(full, id) })
+	})
+	reason := fmt.Sprintf("brokers %v have run out of capacity", full)
+	if err := r.cancel(ctx, moves, reason); err != nil {
+		return err
+	}
+	return noCapacity(fmt.Errorf("canceled %s because %s", text.Counted(len(moves), "reassignment"), reason))
+}
+
+// cancelMovesToDirs cancels moves that add replicas to the full directories, and returns the error that ends the run.
+func (r *run) cancelMovesToDirs(ctx context.Context, full []logDir, moves []balance.Move) error {
+	var names []string
+	for _, dir := range full {
+		names = append(names, dir.String())
+	}
+	reason := "there is too little free space in data directory " + strings.Join(names, " and in ")
+	if err := r.cancel(ctx, moves, reason); err != nil {
+		return err
+	}
+	return fmt.Errorf("canceled %s because %s. Add the directory to the broker's cordoned.log.dirs and run the command "+
+		"again, or %w", text.Counted(len(moves), "reassignment"), reason, ErrNoCapacity)
+}
+
+// cancel cancels moves and removes their throttles. The partitions return to their original replicas, which still have
+// all records.
+func (r *run) cancel(ctx context.Context, moves []balance.Move, reason string) error {
 	var cancellations []balance.Move
 	for _, m := range moves {
-		if slices.ContainsFunc(m.Added(), func(id int32) bool { return slices.Contains(full, id) }) {
-			cancellations = append(cancellations, balance.Move{Partition: m.Partition}) // without a target
-		}
+		cancellations = append(cancellations, balance.Move{Partition: m.Partition}) // without a target
 	}
 	rejected, err := r.reassign(ctx, cancellations)
 	for id, rejection := range rejected {
@@ -142,12 +225,7 @@ func (r *run) cancelMovesTo(ctx context.Context, full []int32, moves []balance.M
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("brokers %v have run out of capacity, and the reassignments to them cannot be canceled: %w", full,
-			err)
+		return fmt.Errorf("%s, and the reassignments cannot be canceled: %w", reason, err)
 	}
-	if err := r.removeThrottles(ctx); err != nil {
-		return err
-	}
-	return noCapacity(fmt.Errorf("canceled %s because brokers %v have run out of capacity",
-		text.Counted(len(cancellations), "reassignment"), full))
+	return r.removeThrottles(ctx)
 }

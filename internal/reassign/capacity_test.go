@@ -3,6 +3,7 @@ package reassign
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/interbroker"
+	"github.com/kbroker/kbroker/internal/reassign/balance"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -111,6 +113,66 @@ func TestRebalance_cancels_the_moves_to_a_broker_that_fills_up(t *testing.T) {
 	f.before = once[*kmsg.AlterPartitionAssignmentsRequest](func() { f.other[4] = 1000 })
 	wantNoCapacity(t, f.run().rebalance(t.Context()), "canceled 1 reassignment because brokers [4]")
 	f.want(t, "1:2/1 2:2/1 3:2/0")
+}
+
+// giveTwoDisks gives broker 4 the data directories /large and /small. Its first replicas are placed in /small.
+func (f *fakeCluster) giveTwoDisks(smallBytes int64, replicasInSmall int) {
+	f.editDirs = func(broker int32, resp *kmsg.DescribeLogDirsResponse) {
+		if broker != 4 {
+			return
+		}
+		var rows []kmsg.DescribeLogDirsResponseDirTopicPartition
+		for n, p := range f.partitions {
+			if slices.Contains(p.all(), broker) {
+				rows = append(rows, kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: int32(n)})
+			}
+		}
+		type topics = []kmsg.DescribeLogDirsResponseDirTopic
+		split := min(replicasInSmall, len(rows))
+		resp.Dirs = []kmsg.DescribeLogDirsResponseDir{
+			{Dir: "/large", TotalBytes: 20_000, UsableBytes: 20_000, Topics: topics{{Topic: "t", Partitions: rows[split:]}}},
+			{Dir: "/small", TotalBytes: 4000, UsableBytes: smallBytes, Topics: topics{{Topic: "t", Partitions: rows[:split]}}},
+		}
+	}
+}
+
+func TestRebalance_cancels_the_moves_to_a_directory_that_is_too_small(t *testing.T) {
+	f := filledCluster()
+	f.giveTwoDisks(2199, 2) // 200 bytes are reserved
+	wantNoCapacity(t, f.run().rebalance(t.Context()),
+		"canceled 2 reassignments because there is too little free space in data directory /small of broker 4.")
+	f.advance()
+	if loads := f.loads(); !strings.Contains(loads, " 4:4/") {
+		t.Errorf("loads after the moves to /large: got %s, want %q among them", loads, " 4:4/")
+	}
+}
+
+func TestRebalance_accepts_a_small_directory_that_can_store_its_replicas(t *testing.T) {
+	for name, c := range map[string]struct {
+		free     int64
+		replicas int
+	}{"they just fit": {2200, 2}, "it is full, and gets none": {0, 0}, "its free space is unknown": {-1, 2}} {
+		t.Run(name, func(t *testing.T) {
+			f := filledCluster()
+			f.giveTwoDisks(c.free, c.replicas)
+			testkit.Check(t, f.run().rebalance(t.Context()))
+			f.want(t, "1:6/2 2:6/2 3:6/2 4:6/2")
+		})
+	}
+}
+
+func TestOverfilledDirs_counts_on_the_tiered_segments_in_the_same_directory(t *testing.T) {
+	tiered := balance.Partition{Topic: "tiered", Replicas: []int32{4}, Bytes: 900, TieredBytes: 900}
+	move := balance.Move{Partition: balance.Partition{Topic: "t", Replicas: []int32{1}, Bytes: 1000}, To: []int32{4}}
+	for dir, want := range map[string]int{"/small": 0, "/large": 1} {
+		logs := map[int32]brokerLogs{4: {sizes: map[partitionID]int64{idOf(tiered): 900},
+			dirs:     map[partitionID]string{idOf(tiered): dir, idOf(move.Partition): "/small"},
+			dirSpare: map[string]int64{"/small": 100}}}
+		r := newRun(Options{})
+		r.setSpareCapacity(&state{partitions: []balance.Partition{tiered}, logs: logs})
+		full, _ := r.overfilledDirs(logs, []balance.Move{move})
+		expect.Equal(t, "full directories with the tiered segments in "+dir, len(full), want)
+	}
 }
 
 func TestRebalance_gives_up_on_a_broker_that_copies_nothing(t *testing.T) {

@@ -238,6 +238,9 @@ func (r *run) await(ctx context.Context, batch []balance.Move) error {
 		if full := r.overfilled(logs, left); len(full) > 0 {
 			return r.cancelMovesTo(ctx, full, left)
 		}
+		if full, moves := r.overfilledDirs(logs, left); len(full) > 0 {
+			return r.cancelMovesToDirs(ctx, full, moves)
+		}
 		stored, missing := copyProgress(logs, left)
 		unchangedFor += pollInterval
 		if stored != lastStored {

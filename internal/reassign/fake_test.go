@@ -28,6 +28,8 @@ type fakeCluster struct {
 	before func(kmsg.Request) error
 	// budgets holds the brokers' disk limits. other is the size of their logs outside the topic.
 	budgets, other map[int32]int64
+	// editDirs may change the data directories that a broker reports.
+	editDirs func(broker int32, resp *kmsg.DescribeLogDirsResponse)
 	// hidden is a topic that Metadata responses omit. It has one partition, whose only replica is on broker hiddenOn.
 	hidden   string
 	hiddenOn int32
@@ -143,6 +145,9 @@ func (f *fakeCluster) read(broker int32, request kmsg.Request, response kmsg.Res
 	case *kmsg.DescribeLogDirsResponse:
 		resp.Dirs = []kmsg.DescribeLogDirsResponseDir{{IsCordoned: f.configs[cordonOf(broker)] != "", Topics: f.logs(broker)}}
 		interbroker.SetDiskLimit(resp, f.budgets[broker])
+		if f.editDirs != nil {
+			f.editDirs(broker, resp)
+		}
 	case *kmsg.DescribeConfigsResponse:
 		for _, r := range request.(*kmsg.DescribeConfigsRequest).Resources {
 			row := kmsg.DescribeConfigsResponseResource{ResourceName: r.ResourceName}

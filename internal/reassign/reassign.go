@@ -8,7 +8,8 @@
 //     sync.
 //   - It skips a move whose partition has changed since the plan was made, and plans again at the end.
 //   - It plans only if the user's ACLs hide none of the topics concerned (visibility.go).
-//   - It never fills a broker beyond its disk or its disk budget (capacity.go).
+//   - It never fills a broker beyond its disks or its disk budget, and cancels the moves to a data directory that
+//     is too small (capacity.go).
 //   - It succeeds only after it has seen the result in the cluster's metadata.
 package reassign
 
@@ -74,6 +75,8 @@ type run struct {
 	// tiered holds, by broker, the size of the local segments that are also in tiered storage, as of the latest snapshot.
 	// A broker deletes those segments when it needs the space.
 	tiered map[int32]int64
+	// tieredInDir holds the same by data directory.
+	tieredInDir map[logDir]int64
 	// copied is the number of bytes that the finished batches have copied. total is the number of bytes that the whole run
 	// has to copy.
 	copied, total int64

@@ -177,6 +177,9 @@ type brokerLogs struct {
 	cordoned bool
 	// spare is the result of spareBytes.
 	spare *int64
+	// dirs has the directory of each replica, and dirSpare the spare bytes of each directory whose size is known.
+	dirs     map[partitionID]string
+	dirSpare map[string]int64
 }
 
 // describeLogDirs describes a broker's log directories.
@@ -190,13 +193,18 @@ func (r *run) describeLogDirs(ctx context.Context, broker int32) (brokerLogs, er
 	if err != nil {
 		return brokerLogs{}, fmt.Errorf("cannot describe the log directories of broker %d: %w", broker, err)
 	}
-	logs := brokerLogs{sizes: map[partitionID]int64{}, cordoned: true, spare: spareBytes(resp)}
+	logs := brokerLogs{sizes: map[partitionID]int64{}, cordoned: true, spare: spareBytes(resp),
+		dirs: map[partitionID]string{}, dirSpare: map[string]int64{}}
 	for _, dir := range resp.Dirs {
 		logs.cordoned = logs.cordoned && (dir.IsCordoned || dir.ErrorCode != 0)
+		if spare, known := spareInDir(dir); known {
+			logs.dirSpare[dir.Dir] = spare
+		}
 		for _, t := range dir.Topics {
 			for _, p := range t.Partitions {
 				if !p.IsFuture {
 					logs.sizes[partitionID{t.Topic, p.Partition}] = p.Size
+					logs.dirs[partitionID{t.Topic, p.Partition}] = dir.Dir
 				}
 			}
 		}
