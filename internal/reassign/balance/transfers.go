@@ -57,7 +57,8 @@ func (e *edge) usableCarrier() carrier {
 }
 
 func compareCounts(a, b *vertex) int {
-	return cmp.Or(cmp.Compare(a.count, b.count), cmp.Compare(a.total.count, b.total.count), cmp.Compare(a.broker, b.broker))
+	return cmp.Or(cmp.Compare(a.count, b.count), cmp.Compare(a.total.count, b.total.count),
+		cmp.Compare(a.broker, b.broker))
 }
 
 // find returns the vertex of a broker, or nil if it has none.
