@@ -7,6 +7,8 @@
 //	             (__cluster_metadata-0), if one of the directories has it. Otherwise they come from
 //	             partition.metadata, the checkpoint files and Options.TopicSettings. A topic whose configs are unknown
 //	             gets unlimited retention.
+//	defaults     Kafka's cluster-wide dynamic configs are imported into a new cluster. So are the source brokers' own
+//	             retention time, retention size and cleanup policy (broker_configs.go).
 //	producer IDs New IDs start far above the largest ID in the directories, because Kafka may have assigned IDs that
 //	             appear in no file.
 //	offsets      __consumer_offsets is imported like any other topic, so groups resume at their committed offsets. It

@@ -108,6 +108,7 @@ func (r *run) makePlan() (err error) {
 			return err
 		}
 	}
+	r.chooseBrokerConfigs()
 	if err := r.preserveRetention(); err != nil || !r.recovery {
 		return err
 	}

@@ -35,7 +35,7 @@ func (r *run) preserveRetention() error {
 			}
 		}
 	}
-	layers := r.image.Layers(r.o.Static, r.o.NodeID, "")
+	layers := r.targetLayers()
 	retention := layers.Long(config.Topic, "retention.ms")
 	if retention < 0 {
 		return nil

@@ -81,6 +81,8 @@ type run struct {
 	metadata    *kafkaMetadata // nil if no directory has a metadata log
 	metadataDir string
 	topics      []*topic
+	// defaults are the cluster-wide broker configs to import.
+	defaults map[string]string
 	// maxProducerID is the largest producer ID in Kafka's directories; -1 if there is none.
 	maxProducerID int64
 	// expected holds the topics whose committed offsets or share group state this run imports, without importing the
@@ -324,16 +326,19 @@ func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
 	return nil
 }
 
-// adoptClusterConfigs imports Kafka's dynamic cluster-wide broker configs and group configs. It is only called for a
-// new cluster, which has no such configs yet.
+// adoptClusterConfigs imports the cluster-wide broker configs and the group configs. It is only called for a new
+// cluster, which has no such configs yet.
 func (r *run) adoptClusterConfigs(ctx context.Context, node *cluster.Node) error {
 	if r.metadata == nil {
 		return nil
 	}
+	imported := map[metadata.ConfigResource]map[string]string{clusterDefaults: r.defaults}
 	for resource, settings := range r.metadata.configs {
-		if resource.Type != metadata.ResourceGroup && (resource.Type != metadata.ResourceBroker || resource.Name != "") {
-			continue
+		if resource.Type == metadata.ResourceGroup {
+			imported[resource] = settings
 		}
+	}
+	for resource, settings := range imported {
 		for key, value := range settings {
 			op := metadata.AlterConfigs{
 				Resources: []metadata.ConfigAlteration{{Resource: resource,
