@@ -28,7 +28,7 @@ const (
 // stops.
 func (n *Node) keepRegistered(ctx context.Context, fatal chan<- error) {
 	self := metadata.ControllerInfo{ID: n.cfg.NodeID, Internal: n.cfg.Internal, Directory: n.cfg.Directory,
-		Incarnation: n.newIncarnation()}
+		Incarnation: n.newIncarnation(), ForbidsTopicDeletion: !n.cfg.Static.Bool("delete.topic.enable")}
 	if n.cfg.Rack != nil {
 		self.Rack = *n.cfg.Rack
 	}

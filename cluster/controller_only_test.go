@@ -271,3 +271,16 @@ func TestControllerOnly_a_broker_of_an_earlier_cluster_with_the_same_ID_exits(t 
 		}
 	})
 }
+
+func TestControllerOnly_registers_whether_topics_may_be_deleted(t *testing.T) {
+	for enable, want := range map[string]bool{"true": false, "false": true} {
+		withNet(t, func(t *testing.T, net *testNet) {
+			static := metadatatest.Static(t, "process.roles", "controller", "delete.topic.enable", enable)
+			net.config = func(c *Config) { c.Static = static }
+			controller := net.start(t, 1, newMem(), 1)
+			registered(t, controller)
+			expect.Equal(t, "deletion is forbidden with delete.topic.enable="+enable,
+				controller.Image().Controller(1).ForbidsTopicDeletion, want)
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -26,8 +27,9 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 	var rejected []metadata.DeletedTopic
 	var result any = rejected
 	var err error
+	allowed, message := h.allowsTopicDeletion()
 	switch {
-	case h.settings.deleteTopics:
+	case allowed:
 		op.Topics, rejected, err = h.deletable(r, requested, req.TimeoutMillis)
 		if err == nil && (len(op.Topics) > 0 || len(rejected) == 0 || h.adminWait(req.TimeoutMillis) == 0) {
 			result, err = h.submitWithQuota(r, req.TimeoutMillis, op)
@@ -42,6 +44,7 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 		for _, t := range requested {
 			row := kmsg.NewDeleteTopicsResponseTopic()
 			row.Topic, row.TopicID, row.ErrorCode = t.Name, t.ID, code
+			row.ErrorMessage = message
 			resp.Topics = append(resp.Topics, row)
 		}
 		r.Reply(resp)
@@ -57,6 +60,21 @@ func (h *Handlers) deleteTopics(r *wire.Request) {
 		resp.Topics = append(resp.Topics, row)
 	}
 	r.Reply(resp)
+}
+
+// allowsTopicDeletion reports whether delete.topic.enable is true on this broker and on all dedicated controllers. In
+// Kafka, the active controller's value applies. Here a broker may be the active controller, and would bypass it.
+func (h *Handlers) allowsTopicDeletion() (allowed bool, message *string) {
+	if !h.settings.deleteTopics {
+		return false, nil
+	}
+	for _, c := range h.Metadata.Image().Controllers() {
+		if c.ForbidsTopicDeletion {
+			return false, new(fmt.Sprintf("Topic deletion is disabled, because controller %d has delete.topic.enable=false. "+
+				"Restart it with true, or unregister it if it is gone.", c.ID))
+		}
+	}
+	return true, nil
 }
 
 // deletable returns the topics that the client may delete, and error entries for the others. A client that isn't

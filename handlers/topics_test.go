@@ -452,3 +452,25 @@ func TestAdmin_ADM_05_SASL_13_requests_for_unknown_or_disabled_things_have_their
 	moved = ask[*kmsg.AlterReplicaLogDirsResponse](b, 2, move).Topics[0].Partitions
 	expect.ErrorCode(t, "move to an unknown directory", moved[0].ErrorCode, kerr.LogDirNotFound)
 }
+
+func TestDeleteTopics_META_33_a_dedicated_controller_can_forbid_it(t *testing.T) {
+	b := startAdmin(t)
+	b.create(1, "t")
+	register := func(incarnation byte, forbids bool) {
+		_, err := b.node.Do(t.Context(), metadata.RegisterController{Controller: metadata.ControllerInfo{ID: 9,
+			Internal: "c:9093", Incarnation: metadata.IncarnationID{incarnation}, ForbidsTopicDeletion: forbids}})
+		expect.RequireNoError(t, "registering the controller", err)
+	}
+	req := kmsg.NewPtrDeleteTopicsRequest()
+	req.TimeoutMillis, req.TopicNames = 5000, []string{"t"}
+
+	register(1, true)
+	for v, code := range map[int16]*kerr.Error{2: kerr.InvalidRequest, 5: kerr.TopicDeletionDisabled} {
+		row := ask[*kmsg.DeleteTopicsResponse](b, v, req).Topics[0]
+		expect.ErrorCode(t, fmt.Sprintf("DeleteTopics v%d while the controller forbids it", v), row.ErrorCode, code)
+	}
+
+	register(2, false)
+	row := ask[*kmsg.DeleteTopicsResponse](b, 5, req).Topics[0]
+	expect.ErrorCode(t, "DeleteTopics after the controller's restart", row.ErrorCode, nil)
+}

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"maps"
@@ -26,13 +27,21 @@ type ControllerInfo struct {
 	Incarnation IncarnationID
 	// Rack is the controller's broker.rack, or empty if that isn't set.
 	Rack string `json:",omitempty"`
+	// ForbidsTopicDeletion is set if the controller has delete.topic.enable=false.
+	ForbidsTopicDeletion bool `json:",omitempty"`
 }
 
 // Controller registrations are stored as configs of a private resource type, so that older brokers preserve them. The
 // resource name is the node ID. The resource has a single config, whose value is "EPOCH DIRECTORY INCARNATION
 // INTERNAL", with both IDs in hexadecimal. If the controller has a rack, the URL-encoded rack follows as a fifth field,
-// which older brokers ignore.
+// which older brokers ignore. They also ignore the sixth field, which is forbidsDeletionField or absent.
 const controllerKey = "controller"
+
+const (
+	forbidsDeletionField = "delete.topic.enable=false"
+	// noRackField holds the place of the rack. It isn't valid URL encoding, so every version reads it as no rack.
+	noRackField = "%"
+)
 
 // maxControllers is the maximum number of dedicated controllers in a cluster.
 const maxControllers = 64
@@ -47,7 +56,11 @@ func (i *Image) Controllers() []*ControllerInfo {
 
 func (c *ControllerInfo) record() Record {
 	value := fmt.Sprintf("%d %x %x %s", c.Epoch, c.Directory, c.Incarnation, c.Internal)
-	if c.Rack != "" && c.Internal != "" {
+	switch {
+	case c.Internal == "": // another field would be read as the address
+	case c.ForbidsTopicDeletion:
+		value += " " + cmp.Or(url.QueryEscape(c.Rack), noRackField) + " " + forbidsDeletionField
+	case c.Rack != "":
 		value += " " + url.QueryEscape(c.Rack)
 	}
 	return ConfigRecord{Resource: controllerResource(c.ID), Key: controllerKey, Value: &value}
@@ -89,6 +102,7 @@ func parseController(name, value string) *ControllerInfo {
 	if len(fields) > 4 {
 		c.Rack, _ = url.QueryUnescape(fields[4]) // a malformed rack counts as none
 	}
+	c.ForbidsTopicDeletion = len(fields) > 5 && fields[5] == forbidsDeletionField
 	return c
 }
 

@@ -69,3 +69,14 @@ func TestRegisterController_gives_a_node_ID_to_one_data_directory(t *testing.T) 
 	expect.Equal(t, "controller 7 after UnregisterBroker", without.Controller(7), nil)
 	expect.Equal(t, "controller 7 in the earlier image", *img.Controller(7), first)
 }
+
+func TestRegisterController_stores_that_topic_deletion_is_forbidden(t *testing.T) {
+	for _, rack := range []string{"", "a b"} {
+		c := ControllerInfo{ID: 7, Internal: "controller-7:9093", Rack: rack, ForbidsTopicDeletion: true}
+		img, _ := mustApply(t, adminImage(t, 1), c.record())
+		expect.Equal(t, "registered controller", img.Controller(7), &c)
+		if rack == "" {
+			released.Form(t, "controller-keeps-topics.txt", []byte(img.Configs(controllerResource(7))[controllerKey]+"\n"))
+		}
+	}
+}
