@@ -6,10 +6,14 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 )
 
-// releasedRackOperations returns the operations that carry the rack of a dedicated controller.
+// releasedRackOperations returns the operations that carry the rack and the settings of a dedicated controller.
 func releasedRackOperations() []releasedCall {
-	return []releasedCall{{"RegisterController-rack", callOperation,
-		metadata.RegisterController{Controller: metadata.ControllerInfo{ID: 11, Rack: "eu-west-1a"}}, nil}}
+	return []releasedCall{
+		{"RegisterController-rack", callOperation,
+			metadata.RegisterController{Controller: metadata.ControllerInfo{ID: 11, Rack: "eu-west-1a"}}, nil},
+		{"RegisterController-keeps-topics", callOperation,
+			metadata.RegisterController{Controller: metadata.ControllerInfo{ID: 11, ForbidsTopicDeletion: true}}, nil},
+	}
 }
 
 // releasedFailureRequests returns the requests that detect and report failures.

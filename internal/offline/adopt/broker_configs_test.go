@@ -58,8 +58,8 @@ func twoKafkaBrokers(t *testing.T, configs string) vfs.FS {
 func cleanupOf(t *testing.T, fsys vfs.FS, static *config.Static, topic string) string {
 	t.Helper()
 	l := ourImage(t, fsys).Layers(static, 1, topic)
-	return fmt.Sprintf("[%s] %s %s", l.Effective(config.Topic, "cleanup.policy"), l.Effective(config.Topic, "retention.ms"),
-		l.Effective(config.Topic, "retention.bytes"))
+	return fmt.Sprintf("[%s] %s %s", l.Effective(config.Topic, "cleanup.policy"),
+		l.Effective(config.Topic, "retention.ms"), l.Effective(config.Topic, "retention.bytes"))
 }
 
 func TestRun_topics_keep_what_any_source_broker_kept(t *testing.T) {
@@ -90,7 +90,8 @@ func TestRun_topics_keep_what_any_source_broker_kept(t *testing.T) {
 		"different policies, and a topic's own": {"1:log.cleanup.policy=compact a:cleanup.policy=delete", 2, fromFile,
 			"retention.bytes: b\n"},
 		"a limit that one broker ignored": {"1:log.cleanup.policy=compact a:retention.ms=7", 2, "[] 7 -1", "own"},
-		"a limit that both applied":       {"1:log.cleanup.policy=compact,delete a:retention.ms=7", 2, "[delete] 7 -1", "own"},
+		"a limit that both applied": {"1:log.cleanup.policy=compact,delete a:retention.ms=7", 2,
+			"[delete] 7 -1", "own"},
 		"the same policy in another order": {"1:log.cleanup.policy=compact,delete 2:log.cleanup.policy=delete,compact", 2,
 			"[compact,delete] 3600000 500", "is imported"},
 		"other configs": {"1:log.roll.ms=5 1:listener.name.a.ssl.key.password=hidden", 1, fromFile,
