@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 )
@@ -32,6 +33,7 @@ func (b *builder) warn(at Origin, format string, args ...any) {
 
 // warnOfIneffective warns about valid settings that users rely on but that have no effect in kbroker.
 func (b *builder) warnOfIneffective(c *Config) {
+	b.warnOfUnreachable(c.Listeners)
 	for _, name := range sortedKeys(b.kafka) {
 		s := b.kafka[name]
 		listener, base := SplitListenerName(name)
@@ -41,6 +43,22 @@ func (b *builder) warnOfIneffective(c *Config) {
 		} else if class := trim(s.Value); slices.Contains(pluginSettings, base) && class != "" &&
 			!strings.HasPrefix(class, "org.apache.kafka.") {
 			b.warn(s.Origin, "Java classes can't be loaded, so %s has no effect", name)
+		}
+	}
+}
+
+// warnOfUnreachable warns if advertised.listeners names another host, but the broker has its default listener. Kafka's
+// default listens on all interfaces, and kbroker's only on loopback.
+func (b *builder) warnOfUnreachable(listeners []Listener) {
+	advertised, set := b.get("advertised.listeners")
+	if !set || advertised.Origin != b.advertiseFrom || b.listenFrom.Kind != FromDefault {
+		return
+	}
+	for _, l := range listeners {
+		if l.AdvertisedHost != "" && !IsLoopback(l.AdvertisedHost) {
+			_, port, _ := net.SplitHostPort(l.Addresses[0])
+			b.warn(advertised.Origin, "%s is advertised, but the broker listens only on localhost, because listeners is not "+
+				"set. To accept remote clients, set listeners=%s://:%s", l.advertised(), l.Name, port)
 		}
 	}
 }

@@ -185,3 +185,24 @@ func TestLoad_accepts_unusable_values_that_another_setting_overrides(t *testing.
 		t.Error("an effective retention of 0 minutes: got no error, want one")
 	}
 }
+
+func TestWarnings_another_host_is_advertised_for_the_default_listener(t *testing.T) {
+	const remote = "advertised.listeners=PLAINTEXT://other-host:9092"
+	for name, c := range map[string]struct {
+		given
+		warns bool
+	}{
+		"only that property":   {serverProperties(remote), true},
+		"with listeners":       {serverProperties(remote, "listeners=PLAINTEXT://localhost:9092"), false},
+		"localhost":            {serverProperties("advertised.listeners=PLAINTEXT://localhost:9092"), false},
+		"a container variable": {variables("KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://other-host:9092"), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			got := mustLoad(t, c.given).Warnings
+			names := len(got) == 1 && strings.Contains(got[0].Text, "set listeners=PLAINTEXT://:9092")
+			if names != c.warns || !c.warns && len(got) > 0 {
+				t.Errorf("got the warnings %v; want one that names listeners: %t", got, c.warns)
+			}
+		})
+	}
+}
