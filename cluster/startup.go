@@ -1,9 +1,9 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"strconv"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
@@ -187,20 +187,14 @@ func (n *Node) loadImage(img *metadata.Image) error {
 
 // standaloneRegistration returns the operation that a standalone node submits at startup.
 func (n *Node) standaloneRegistration(img *metadata.Image) (metadata.Operation, error) {
-	clusterID := n.cfg.ClusterID
-	if clusterID == "" {
-		clusterID = n.cfg.Manager.ClusterID()
-	}
+	clusterID := cmp.Or(n.cfg.ClusterID, n.cfg.Manager.ClusterID(), img.ClusterID, n.cfg.Static.NewCluster().ID)
 	found, err := n.replicas.CompareDirs(img)
 	if err != nil {
 		return nil, err
 	}
 
 	op := metadata.StartNode{
-		Format: metadata.FormatCluster{
-			ClusterID:         clusterID,
-			MinInSyncReplicas: strconv.Itoa(n.cfg.Static.Int(metadata.MinInsyncReplicas)),
-		},
+		Format:   quorum.NewFormat(n.log, img, n.cfg.Static, clusterID, 1),
 		Broker:   metadata.BrokerInfo{ID: n.cfg.NodeID, Rack: n.cfg.Rack, Endpoints: n.cfg.Endpoints, LogDirs: dirIDs(found)},
 		Unclean:  !n.cfg.Manager.CleanStart(),
 		Lost:     found.Unreadable,

@@ -55,6 +55,9 @@ type Config struct {
 	// NodeID is the configured node ID, or -1 for any. ClusterID is the configured cluster ID, or empty for any.
 	NodeID    int32
 	ClusterID string
+	// NewClusterID is the ID of a cluster that this node bootstraps without a configured ID. If it is empty, the ID is
+	// random.
+	NewClusterID string
 	// Expect is the number of new nodes that bootstrap a cluster. If it is 0, this node only joins an existing cluster.
 	Expect int
 	// AwaitsFirstPod says why Expect is 0: another pod of this node's StatefulSet bootstraps the cluster alone.

@@ -195,6 +195,20 @@ func TestFormation_configured_initial_voters_form_without_requests(t *testing.T)
 	expect.ErrorIs(t, "opening node 2's data as node 1", err, ErrRejected)
 }
 
+func TestFormation_the_ID_for_a_new_cluster_does_not_apply_to_an_existing_one(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := vfs.NewMem(vfs.MemOptions{})
+		for _, id := range []string{"first", "second"} {
+			s, err := open(t, &network{at: map[string]*Formation{}}, fs, "a:1",
+				func(c *Config) { c.Expect, c.NewClusterID = 1, id })
+			testkit.Check(t, err)
+			formed, err := s.Run(t.Context(), s.members)
+			testkit.Check(t, err)
+			expect.Equal(t, "cluster ID after a start with "+id, formed.ClusterID, "first")
+		}
+	})
+}
+
 func TestFormation_logs_what_it_is_waiting_for(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &network{at: map[string]*Formation{}}

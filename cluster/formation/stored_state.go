@@ -23,7 +23,7 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 		expect:         f.cfg.Expect,
 		awaitsFirstPod: f.cfg.AwaitsFirstPod,
 		listens:        f.cfg.Expect == 1 || f.cfg.Controller,
-		newClusterID:   NewClusterID,
+		newClusterID:   func() string { return cmp.Or(f.cfg.NewClusterID, NewClusterID()) },
 	}
 
 	identity, err := f.identity()

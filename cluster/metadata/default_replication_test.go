@@ -161,3 +161,13 @@ func TestCreateTopics_validate_only_reports_the_min_isr_that_the_cluster_is_abou
 	expect.Equal(t, "reported min.insync.replicas", got[0].Configs[MinInsyncReplicas], "2")
 	expect.Equal(t, "min.insync.replicas of the cluster", next.Configs(clusterDefaults)[MinInsyncReplicas], "1")
 }
+
+func TestFormatCluster_a_chosen_min_ISR_is_not_raised(t *testing.T) {
+	for chosen, want := range map[bool]int{false: 2, true: 1} {
+		d, err := FormatCluster{ClusterID: "a", MinInSyncReplicas: "1", MinISRChosen: chosen}.Decide(&Image{}, adminEnv())
+		expect.RequireNoError(t, "FormatCluster", err)
+		img := adminImage(t, 3, d.Records[1:]...) // without the cluster ID
+		_, next := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, 3)}})
+		expect.Equal(t, "min.insync.replicas if chosen is "+strconv.FormatBool(chosen), minISROf(next, nil, "t"), want)
+	}
+}

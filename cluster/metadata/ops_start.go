@@ -24,6 +24,8 @@ type FormatCluster struct {
 	// MinInSyncReplicas is the initial value of the cluster-wide dynamic min.insync.replicas, which Kafka also sets when
 	// it formats a cluster. It is the static config if that is set, and otherwise the default for the number of brokers.
 	MinInSyncReplicas string
+	// MinISRChosen records MinInSyncReplicas like an operator's choice, so that it isn't raised as brokers join.
+	MinISRChosen bool `json:",omitempty"`
 	// Formation is an ID that distinguishes this cluster from others with the same cluster ID (see Image.Formation).
 	Formation string
 }
@@ -53,6 +55,10 @@ func (op FormatCluster) Decide(img *Image, env Env) (Decision, error) {
 	}
 	d.Records = append(d.Records, ConfigRecord{Resource: ConfigResource{Type: ResourceBroker}, Key: MinInsyncReplicas,
 		Value: &op.MinInSyncReplicas})
+	if op.MinISRChosen {
+		d.Records = append(d.Records, ConfigRecord{Resource: clusterChoices, Key: MinInsyncReplicas,
+			Value: &op.MinInSyncReplicas})
+	}
 	if op.Formation != "" {
 		d.Records = append(d.Records, ConfigRecord{Resource: resourceFormation.single(), Key: formationKey,
 			Value: &op.Formation})

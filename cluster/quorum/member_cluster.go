@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -237,9 +236,9 @@ func (m *Member) startSupervisor() {
 	if m.cfg.Static.ControllerOnly() {
 		brokers = 0
 	}
-	cfg.Format = metadata.FormatCluster{ClusterID: m.cfg.ClusterID,
-		MinInSyncReplicas: strconv.Itoa(metadata.InitialMinISR(brokers, m.cfg.Static)),
-		Formation:         fmt.Sprintf("%x %d", m.cfg.Directory, m.cfg.WallMillis())}
+	format := NewFormat(m.cfg.Logger, m.core.Image(), m.cfg.Static, m.cfg.ClusterID, brokers)
+	format.Formation = fmt.Sprintf("%x %d", m.cfg.Directory, m.cfg.WallMillis())
+	cfg.Format = format
 
 	cfg.Overdue, cfg.Lost = m.peers.takeover(now, m.core.Image())
 	cfg.Cold = !m.knewController

@@ -160,6 +160,7 @@ func (b *Broker) admit(address netip.Addr) time.Duration {
 // watchNode applies the node's dynamic config changes from now on, and starts the control API's request log.
 func (b *Broker) watchNode(node *cluster.Node) {
 	node.Settings().OnChange(b.applySettings)
+	node.Subscribe((&minISRWarnings{log: b.log, static: b.cfg.Static, nodeID: b.cfg.NodeID}).update)
 	b.recordRequests(node)
 }
 

@@ -67,7 +67,7 @@ func (w controllerWatch) run(ctx context.Context) error {
 		mayStillStart := false
 		for i, c := range w.controllers {
 			switch {
-			case w.accepts(ctx, c.Gossip):
+			case w.accepts(ctx, c.Gossip), c.OtherGossip != "" && w.accepts(ctx, c.OtherGossip):
 				withoutGossip[i] = 0
 				continue
 			case withoutGossip[i] >= probesToConfirm: // that node may have exited since, for the same reason
@@ -90,10 +90,21 @@ func (w controllerWatch) run(ctx context.Context) error {
 			return fmt.Errorf("cluster: the controller %s accepts connections, but its gossip port %s doesn't. Nodes must "+
 				"reach each other directly on their gossip and internal ports, so list names such as those of the "+
 				"containers, not published ports. If that node is a broker and the only voter, it runs standalone: set "+
-				"%s=1 there, and the same %s on all nodes", unjoinable.Address, unjoinable.Gossip,
-				config.Environment("bootstrap-expect"), config.Environment("cluster-key"))
+				"%s there, and the same %s of at least 16 characters on all nodes", unjoinable.Address, unjoinable.Gossip,
+				onlyVoterSettings(*unjoinable), config.Environment("cluster-key"))
 		}
 	}
+}
+
+// onlyVoterSettings returns the variables with which a standalone voter lets other nodes join. On one machine, they
+// include its addresses, because another node may have the default ports.
+func onlyVoterSettings(c config.ListedController) string {
+	settings := config.Environment("bootstrap-expect") + "=1"
+	if host, _, _ := net.SplitHostPort(c.Address); config.IsLoopback(host) {
+		settings += fmt.Sprintf(" %s=%s %s=%s", config.Environment("internal"), c.Address, config.Environment("gossip"),
+			c.Gossip)
+	}
+	return settings
 }
 
 func acceptsConnections(ctx context.Context, address string) bool {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestControllerWatch_stops_only_if_waiting_is_pointless(t *testing.T) {
@@ -39,6 +40,7 @@ func TestControllerWatch_stops_only_if_waiting_is_pointless(t *testing.T) {
 		"one hasn't started":   {open: always("a:19093")},
 		"gossip opens late":    {open: change(5*time.Second, listedPorts, []string{"a:7946", "b:7946"})},
 		"they exit again":      {open: change(5*time.Second, listedPorts, nil)},
+		"other gossip ports":   {open: always("a:19093", "a:7946", "b:29093", "b:7000")},
 		"another node is seen": {open: always(listedPorts...), foundOthers: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -48,7 +50,7 @@ func TestControllerWatch_stops_only_if_waiting_is_pointless(t *testing.T) {
 				started := time.Now()
 				err := controllerWatch{
 					controllers: []config.ListedController{
-						{Address: "a:19093", Gossip: "a:7946"}, {Address: "b:29093", Gossip: "b:7946"}},
+						{Address: "a:19093", Gossip: "a:7946"}, {Address: "b:29093", Gossip: "b:7946", OtherGossip: "b:7000"}},
 					log: slog.New(slog.DiscardHandler),
 					accepts: func(_ context.Context, address string) bool {
 						return slices.Contains(c.open(time.Since(started)), address)
@@ -61,4 +63,12 @@ func TestControllerWatch_stops_only_if_waiting_is_pointless(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOnlyVoterSettings_include_the_addresses_on_one_machine(t *testing.T) {
+	expect.Equal(t, "settings of a voter on another machine",
+		onlyVoterSettings(config.ListedController{Address: "a:19093", Gossip: "a:7946"}), "KBROKER_BOOTSTRAP_EXPECT=1")
+	expect.Equal(t, "settings of a voter on loopback",
+		onlyVoterSettings(config.ListedController{Address: "127.0.0.1:19093", Gossip: "127.0.0.1:17946"}),
+		"KBROKER_BOOTSTRAP_EXPECT=1 KBROKER_INTERNAL=127.0.0.1:19093 KBROKER_GOSSIP=127.0.0.1:17946")
 }

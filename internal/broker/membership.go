@@ -127,6 +127,7 @@ func (s *state) formationConfig() formation.Config {
 		DataDirs:       s.dirs,
 		NodeID:         cfg.NodeID,
 		ClusterID:      cfg.ClusterID,
+		NewClusterID:   cfg.Static.NewCluster().ID,
 		Expect:         m.cfg.BootstrapExpect,
 		AwaitsFirstPod: m.cfg.AwaitsFirstPod,
 		Controller:     cfg.Static.ControllerOnly(),

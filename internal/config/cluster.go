@@ -153,6 +153,9 @@ type Cluster struct {
 func (b *builder) clusterOf() (*Cluster, error) {
 	given := func(name string) bool { return b.own[name].joined() != "" }
 	wanted := given(ownJoin) || given(ownBootstrapExpect)
+	if wanted && b.usesKafkaQuorum() {
+		b.avoidClientPort()
+	}
 	if !wanted {
 		ofVoters, err := b.clusterOfVoters()
 		if err != nil {
@@ -237,7 +240,7 @@ func (b *builder) commonClusterSettings(c *Cluster) (err error) {
 		return err
 	}
 	if strings.HasPrefix(string(c.Key), derivedKeyPrefix) {
-		c.KeyNote = derivedKeyWarning
+		c.KeyNote = derivedKeyWarning(c)
 	}
 	if err := b.autoRebalance(c); err != nil {
 		return err
@@ -464,6 +467,9 @@ func (c *Config) sizeDefault(name string) (text string, ok bool) {
 	case "default.replication.factor":
 		return "the number of brokers, up to 3", true
 	case "min.insync.replicas":
+		if reason := c.Static.NewCluster().KafkaMinISR; reason != "" {
+			return "1 in a new cluster, because " + reason, true
+		}
 		return "2 with three or more brokers, otherwise 1", true
 	}
 	return "", false

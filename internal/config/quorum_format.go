@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,6 +25,9 @@ const (
 // not say which nodes bootstrap a dynamic quorum. At most one of the last three fields is set.
 type QuorumFormat struct {
 	ClusterID string `json:"clusterId,omitempty"`
+	// NewClusterID is stored in place of all other fields for a node that runs standalone. Unlike ClusterID, it needn't
+	// match existing data, and no cluster key is derived from it.
+	NewClusterID string `json:"newClusterId,omitempty"`
 	// Standalone makes this node bootstrap the cluster as its only voter.
 	Standalone bool `json:"standalone,omitempty"`
 	// InitialControllers lists the nodes that bootstrap the cluster, as ID@HOST:PORT:DIRECTORY-ID,...
@@ -38,8 +42,12 @@ type loadedFormat struct {
 	origin Origin
 }
 
+// ErrClusterIDNotSaved means that a standalone node will generate its own cluster ID. The node can start nevertheless.
+var ErrClusterIDNotSaved = errors.New("the cluster ID is not saved, so the broker will generate one unless CLUSTER_ID " +
+	"is set")
+
 // SaveQuorumFormat stores f in the metadata directory of the node that is configured by flags and the environment. It
-// stores nothing if the node has run before, or if it would run standalone anyway.
+// stores nothing if the node has run before, and only the cluster ID if it would run standalone anyway.
 func SaveQuorumFormat(v Merger, flags *pflag.FlagSet, f QuorumFormat) error {
 	b, err := readSources(v, flags, os.Environ())
 	if err != nil {
@@ -53,9 +61,30 @@ func SaveQuorumFormat(v Merger, flags *pflag.FlagSet, f QuorumFormat) error {
 		return nil
 	}
 	q, err := b.quorumOf(loadedFormat{f, Origin{Kind: FromFlag, Name: "kafka-storage format"}})
-	if q == nil || err != nil {
+	switch {
+	case err != nil:
+		return err
+	case q != nil:
+		return f.write(dir)
+	}
+	if err := saveNewClusterID(dir, f.ClusterID); err != nil {
+		return fmt.Errorf("%w: %w", ErrClusterIDNotSaved, err)
+	}
+	return nil
+}
+
+func saveNewClusterID(dir, id string) error {
+	if id = strings.TrimSpace(unquote(id)); id == "" {
+		return nil
+	}
+	if err := checkClusterID(id); err != nil {
 		return err
 	}
+	return QuorumFormat{NewClusterID: id}.write(dir)
+}
+
+// write replaces the file in dir.
+func (f QuorumFormat) write(dir string) error {
 	content, err := json.Marshal(f)
 	if err != nil {
 		return err
@@ -64,7 +93,13 @@ func SaveQuorumFormat(v Merger, flags *pflag.FlagSet, f QuorumFormat) error {
 		return err
 	}
 	name := filepath.Join(dir, quorumFormatFile)
-	if err := os.WriteFile(name+".new", append(content, '\n'), 0o644); err != nil {
+	// Sync it, because a file that a power loss has truncated would stop the next startup.
+	file, err := os.OpenFile(name+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(append(content, '\n'))
+	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
 		return err
 	}
 	return os.Rename(name+".new", name)
@@ -110,6 +145,17 @@ func (b *builder) useClusterID(f loadedFormat) {
 		b.warn(b.clusterID.origin, "this value overrides the cluster ID %s that was passed to kafka-storage format",
 			f.ClusterID)
 	}
+}
+
+// formattedClusterID returns the ID for a new cluster that was passed to kafka-storage format, or "". A node with
+// --join or --bootstrap-expect needs nothing else from the file, so it starts even if the file is unreadable.
+func (b *builder) formattedClusterID() string {
+	f, err := b.readFormat()
+	id := cmp.Or(f.NewClusterID, f.ClusterID)
+	if err != nil || checkClusterID(id) != nil {
+		return ""
+	}
+	return id
 }
 
 // initialControllers parses ID@HOST:PORT:DIRECTORY-ID,... Directory IDs are dropped: each node generates its own.

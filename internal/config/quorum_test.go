@@ -2,8 +2,6 @@ package config
 
 import (
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -85,8 +83,8 @@ func TestDynamicQuorum_initial_controllers_bootstrap_and_other_nodes_join(t *tes
 			got, err := loadFormatted(t, c.roles, c.servers, c.format, c.env)
 			testkit.Check(t, err)
 			if c.expect == singleNode {
-				if _, err := os.Stat(filepath.Join(got.DataDirs[0], quorumFormatFile)); got.Cluster != nil || err == nil {
-					t.Fatalf("got the cluster %+v and the format file's error %v, want no cluster and no file", got.Cluster, err)
+				if got.Cluster != nil || got.ClusterID != "" {
+					t.Fatalf("got the cluster %+v and the required ID %q, want neither", got.Cluster, got.ClusterID)
 				}
 				return
 			}

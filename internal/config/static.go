@@ -69,6 +69,7 @@ type Static struct {
 	settings     map[string]Setting
 	kafkaVersion KafkaVersion // 0 means LatestKafka
 	growsTopics  bool         // see GrowsTopics
+	newCluster   NewCluster
 	// advertisable has the names of the listeners if advertised.listeners is dynamic.
 	advertisable []string
 }
@@ -99,6 +100,7 @@ func (s *Static) With(settings ...Setting) (*Static, error) {
 	next, err := NewStaticOf(s.KafkaVersion(), append(s.Settings(), settings...)...)
 	if err == nil && s != nil {
 		next.growsTopics, next.advertisable = s.growsTopics, s.advertisable
+		next.newCluster = s.newCluster
 	}
 	return next, err
 }

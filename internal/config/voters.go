@@ -42,6 +42,8 @@ type ListedController struct {
 	Address string
 	// Gossip is the HOST:PORT at which that node is expected to listen for gossip.
 	Gossip string
+	// OtherGossip is a second HOST:PORT at which it may listen instead, or empty.
+	OtherGossip string
 }
 
 // clusterOfVoters makes the node part of the cluster that Kafka's settings describe, and reports whether the settings
@@ -85,11 +87,36 @@ func (b *builder) clusterOfVoters() (bool, error) {
 		b.controllers = append(b.controllers, ListedController{
 			Address: net.JoinHostPort(v.host, strconv.Itoa(v.port)), Gossip: b.own[ownJoin].values[i]})
 	}
+	if joins := b.own[ownJoin].values; len(joins) > len(b.controllers) { // see joinOnOneMachine
+		b.controllers[0].OtherGossip = joins[1]
+	}
 	if q.bootstrapNodes > 0 {
 		b.own[ownBootstrapExpect] = ownValue{values: []string{strconv.Itoa(q.bootstrapNodes)}, origin: s.Origin}
 	}
 	b.votersFrom = s.Name
 	return true, nil
+}
+
+// usesKafkaQuorum reports whether Kafka's settings list the controllers, and no --join replaces them. That includes a
+// broker that is the only voter, which others can join once it has --bootstrap-expect.
+func (b *builder) usesKafkaQuorum() bool {
+	if b.votersFrom != "" {
+		return true
+	}
+	_, static := b.get(quorumVoters)
+	_, dynamic := b.get(bootstrapServers)
+	return (static || dynamic) && b.own[ownJoin].joined() == ""
+}
+
+// hasOneLocalVoter reports whether Kafka's settings list a single controller, on loopback. If that node is also a
+// broker, it keeps the default HTTP port, which deriveHTTPPort may give to another node.
+func (b *builder) hasOneLocalVoter() bool {
+	s, static := b.get(quorumVoters)
+	if !static {
+		s, _ = b.get(bootstrapServers)
+	}
+	voters, _ := votersOf(SplitList(s.Value))
+	return b.usesKafkaQuorum() && len(voters) == 1 && IsLoopback(voters[0].host)
 }
 
 // checkSecuredControllers returns an error if the controller listener uses TLS or SASL, but no cluster key or
@@ -156,6 +183,12 @@ func (b *builder) joinOnOneMachine(s Setting, voters []voter) error {
 		if b.hasNodeID(v.id) || matchesByPort {
 			self = v
 		}
+	}
+	// A broker that is the only voter uses the default gossip port when it gets --bootstrap-expect, which needs a key.
+	joinsOnlyVoter := len(voters) == 1 && voters[0] != self
+	standard := net.JoinHostPort(voters[0].host, gossipPort)
+	if joinsOnlyVoter && b.hasKey() && standard != voters[0].gossip() {
+		join.values = append(join.values, standard)
 	}
 	b.own[ownJoin], b.oneMachine = join, true
 	for name, address := range map[string]string{ownGossip: self.gossip(),
@@ -272,9 +305,20 @@ func (b *builder) deriveClusterKey(s Setting) error {
 // derivedKeyPrefix is the prefix of keys that are derived from a cluster ID.
 const derivedKeyPrefix = quorumVoters + " "
 
-// derivedKeyWarning is the warning that is logged if the key is derived from the cluster ID.
-const derivedKeyWarning = "the cluster key is derived from CLUSTER_ID, so anyone who knows that ID and can reach the " +
-	"cluster ports can join the cluster; set a secret key with --cluster-key"
+// derivedKeyWarning returns the warning that is logged if the key is derived from the cluster ID. It names the
+// addresses, because they don't follow the host of Kafka's controller listener.
+func derivedKeyWarning(c *Cluster) string {
+	describe := func(address string) string {
+		host, _, _ := net.SplitHostPort(address)
+		if host == "" || net.ParseIP(host).IsUnspecified() {
+			return address + " (all interfaces)"
+		}
+		return address
+	}
+	return fmt.Sprintf("the cluster key is derived from CLUSTER_ID, so anyone who knows that ID and can reach the internal "+
+		"address %s and the gossip address %s can join the cluster; set a secret key with --%s, or narrow the addresses "+
+		"with --%s and --%s", describe(c.Internal), describe(c.Gossip), ownClusterKey, ownInternal, ownGossip)
+}
 
 // deriveHTTPPort gives a node its own HTTP port if the whole cluster runs on one machine. The HTTP port is the port of
 // the node's first listener plus httpPortOffset, so the default listener port 9092 gives the default HTTP port 9644.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -162,5 +163,81 @@ func TestControllerListeners_omit_the_ports_that_kbroker_uses(t *testing.T) {
 			t.Errorf("controller listeners for voters %s and listener %s: got %q, want %q",
 				c.voters, c.listener, got.ControllerListeners, c.want)
 		}
+	}
+}
+
+// kraftNode returns the variables of a node with Kafka's quorum settings.
+func kraftNode(id, roles, voters, listeners string, more ...string) given {
+	return variables(append(more, "KAFKA_NODE_ID="+id, "KAFKA_PROCESS_ROLES="+roles, "KAFKA_LISTENERS="+listeners,
+		"KAFKA_CONTROLLER_QUORUM_VOTERS="+voters, "KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER")...)
+}
+
+func TestOnlyVoter_moves_its_internal_port_only_for_a_client_listener(t *testing.T) {
+	for _, c := range []struct{ listeners, internal, want string }{
+		{"PLAINTEXT://:9092,CONTROLLER://:9093", "", ":9093"},
+		{"PLAINTEXT://:9092,CONTROLLER://:19093", "", ":9093"},
+		{"PLAINTEXT://:9093,CONTROLLER://:19093", "", ":9193"},
+		{"PLAINTEXT://:9093,CONTROLLER://:19093", ":7000", ":7000"},
+	} {
+		got := mustLoad(t, kraftNode("1", "broker,controller", "1@localhost:19093", c.listeners, "CLUSTER_ID=x",
+			"KBROKER_BOOTSTRAP_EXPECT=1", "KBROKER_CLUSTER_KEY="+clusterKey, "KBROKER_INTERNAL="+c.internal))
+		expect.Equal(t, "internal address, gossip address and key with "+c.listeners,
+			[]string{got.Cluster.Internal, got.Cluster.Gossip, string(got.Cluster.Key)}, []string{c.want, ":7946", clusterKey})
+	}
+}
+
+func TestOnlyVoter_on_loopback_is_also_looked_for_at_the_default_gossip_port(t *testing.T) {
+	const key, one, client = "KBROKER_CLUSTER_KEY=" + clusterKey, "1@localhost:19093", "PLAINTEXT://:9094"
+	const derived, standard = "127.0.0.1:17946", "127.0.0.1:7946"
+	for name, c := range map[string]struct {
+		given
+		join  []string
+		other string
+	}{
+		"a broker with a key": {kraftNode("2", "broker", one, client, key), []string{derived, standard}, standard},
+		"without a key":       {kraftNode("2", "broker", one, client), []string{derived}, ""},
+		"the usual port":      {kraftNode("2", "broker", "1@localhost:9093", client, key), []string{standard}, ""},
+		"the voter itself":    {kraftNode("1", "controller", one, "CONTROLLER://:19093", key), []string{derived}, ""},
+		"one of two voters": {kraftNode("3", "broker", one+",2@localhost:19095", client, key),
+			[]string{derived, "127.0.0.1:17948"}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			got := mustLoad(t, c.given).Cluster
+			expect.Equal(t, "addresses to join", got.Join, c.join)
+			expect.Equal(t, "the controller's other gossip address", got.Controllers[0].OtherGossip, c.other)
+		})
+	}
+}
+
+// The voter has port 9644 whatever its listener is, and a broker with port 9092 derives the same.
+func TestOnlyVoter_on_loopback_and_its_brokers_may_take_a_free_HTTP_port(t *testing.T) {
+	const key, client = "KBROKER_CLUSTER_KEY=" + clusterKey, "PLAINTEXT://:9092"
+	for name, c := range map[string]struct {
+		given
+		want string
+	}{
+		"the voter": {kraftNode("1", "broker,controller", "1@localhost:9093", client, key, "KBROKER_BOOTSTRAP_EXPECT=1"),
+			"127.0.0.1:0"},
+		"a broker":           {kraftNode("2", "broker", "1@localhost:9093", client), "127.0.0.1:0"},
+		"in production":      {kraftNode("2", "broker", "1@localhost:9093", client, "KBROKER_PROFILE=production"), ""},
+		"on another machine": {kraftNode("2", "broker", "1@192.0.2.1:9093", client, key), ""},
+	} {
+		t.Run(name, func(t *testing.T) { expect.Equal(t, "fallback address", mustLoad(t, c.given).FallbackHTTP, c.want) })
+	}
+}
+
+func TestDerivedKey_the_warning_names_the_addresses_and_their_flags(t *testing.T) {
+	for want, more := range map[string][]string{
+		"internal address :9093 (all interfaces) and the gossip address :7946 (all interfaces) can": nil,
+		"internal address 192.0.2.1:9093 and the gossip address 0.0.0.0:7946 (all interfaces) can": {
+			"KBROKER_INTERNAL=192.0.2.1:9093", "KBROKER_GOSSIP=0.0.0.0:7946"},
+	} {
+		t.Run(want, func(t *testing.T) {
+			note := mustLoad(t, kraftNode("1", "controller", "1@192.0.2.1:9093", "CONTROLLER://192.0.2.1:9093",
+				append(more, "CLUSTER_ID=x")...)).Cluster.KeyNote
+			if !strings.Contains(note, want) || !strings.Contains(note, "--internal and --gossip") {
+				t.Errorf("got the warning %q, want %q and both flags", note, want)
+			}
+		})
 	}
 }

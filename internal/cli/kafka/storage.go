@@ -18,16 +18,16 @@ import (
 )
 
 // storageTool returns kafka-storage, which generates cluster IDs and prepares a node's first startup. kbroker formats
-// its directories itself, so the format command stores only what the broker configuration doesn't contain: the initial
-// SCRAM users and the initial quorum options.
+// its directories itself, so the format command stores only what the broker configuration doesn't contain: the cluster
+// ID, the initial SCRAM users and the initial quorum options.
 func storageTool() tool {
 	const same = "Short form of the previous option."
 	return tool{"The Kafka storage tool.", []option{{"random-uuid", "", "Print a new cluster ID."},
-		{"format", "", "Save the initial users and quorum options. The node applies them at its first startup."},
+		{"format", "", "Save the cluster ID, initial users and quorum options for the node's first startup."},
 		{"info", "", "Has no effect."},
 		{"config", "<FILE>", "The node's configuration file."}, {"c", "<FILE>", same},
 		{"add-scram", "<USER>", "A user to create, as SCRAM-SHA-512=[name=alice,password=secret]."}, {"S", "<USER>", same},
-		{"cluster-id", "<ID>", "The ID of the cluster. A standalone broker ignores it."}, {"t", "<ID>", same},
+		{"cluster-id", "<ID>", "The ID of a new cluster. Existing data keeps its ID."}, {"t", "<ID>", same},
 		{"standalone", "", "This node bootstraps the cluster as its only voter."}, {"s", "", same},
 		{"initial-controllers", "<LIST>", "The nodes that bootstrap the cluster, as ID@HOST:PORT:DIRECTORY-ID,..."},
 		{"I", "<LIST>", same},
@@ -84,7 +84,12 @@ func (c *call) format() error {
 			return err
 		}
 	}
-	if err := config.SaveQuorumFormat(sources.NewMerger(), flags, f); err != nil || len(users) == 0 {
+	err := config.SaveQuorumFormat(sources.NewMerger(), flags, f)
+	if errors.Is(err, config.ErrClusterIDNotSaved) {
+		fmt.Fprintf(c.Err, "warning: %v\n", err)
+		err = nil
+	}
+	if err != nil || len(users) == 0 {
 		return err
 	}
 	return c.addUsers(flags, users)
