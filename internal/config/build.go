@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 )
 
 // Given is a configuration that is specified in code, such as by a test, rather than read from flags and the
@@ -397,10 +395,8 @@ func (b *builder) parseClusterID() (string, error) {
 		return "", nil
 	}
 	id := b.clusterID.joined()
-	unprintable := func(r rune) bool { return r == utf8.RuneError || !unicode.IsPrint(r) }
-	if len(id) > maxClusterID || strings.ContainsFunc(id, unprintable) {
-		return "", b.clusterID.problem("", "%q is not a cluster ID. It must be a line of text of 1 to %d bytes", id,
-			maxClusterID)
+	if err := checkClusterID(id); err != nil {
+		return "", b.clusterID.problem("", "%v", err)
 	}
 	return id, nil
 }
@@ -469,6 +465,7 @@ func (b *builder) static(c *Config) error {
 		return err
 	}
 	c.Static.growsTopics = c.ZooKeeper != nil
+	c.Static.newCluster = b.newCluster(c)
 	if b.forTests {
 		if c.Static, err = c.Static.withTestDefaults(); err != nil {
 			return err

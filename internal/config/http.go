@@ -73,14 +73,15 @@ func (b *builder) warnOfOpenBackups(c *Config) {
 		"port. Pass --%s or --%s, or --%s off", ownUser, ownUserFile, ownBackups)
 }
 
-// fallbackHTTP returns a free loopback port for a single node that starts from Kafka's properties in the dev profile,
-// and otherwise "". Such properties give each broker of a machine its own ports, but know nothing of the HTTP port.
+// fallbackHTTP returns a free loopback port for a node that starts from Kafka's properties in the dev profile, if it is
+// standalone or its only voter is on this machine, and otherwise "". Such properties give each broker of a machine its
+// own ports, but know nothing of the HTTP port.
 func (b *builder) fallbackHTTP(c *Config) string {
 	_, hasListeners := b.get("listeners")
 	_, hasRoles := b.get("process.roles")
 	isFromKafka := hasListeners || hasRoles
 	isDefault := b.own[ownHTTP].origin.Kind == FromDefault
-	if isFromKafka && isDefault && c.Cluster == nil && c.Profile == ProfileDev {
+	if isFromKafka && isDefault && (c.Cluster == nil || b.hasOneLocalVoter()) && c.Profile == ProfileDev {
 		return "127.0.0.1:0"
 	}
 	return ""
