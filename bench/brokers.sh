@@ -61,6 +61,8 @@ advertised.listeners=PLAINTEXT://127.0.0.1:$ports@NODE@,PEERS://127.0.0.2:$((por
 listener.security.protocol.map=PLAINTEXT:PLAINTEXT,PEERS:PLAINTEXT,CONTROLLER:PLAINTEXT
 inter.broker.listener.name=PEERS
 PROPERTIES
+  # A compiler thread that exits would leave its CPU time in the process's total, where it counts as the broker's work.
+  local -x JDK_JAVA_OPTIONS="${JDK_JAVA_OPTIONS:-} -XX:-UseDynamicNumberOfCompilerThreads"
   (launch compat-tests/kafka.sh start "$work/data" "$nodes" $((base + 1))) >"$work/kafka.log" 2>&1
   mapfile -t pids < <(cat "$work"/data/node*.pid)
 }

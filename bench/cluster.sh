@@ -95,7 +95,7 @@ both() {
   without_kafka "$what" "$cmd" -brokers "$ours" -pid "$(pids)" "$@"
   [ -n "${kafka:-}" ] || return 0
   sleep 5
-  bench/warm_up.sh "$kafka_pids" "$work/kperf" "$cmd" -brokers "$kafka" "$@"
+  bench/warm_up.sh "$kafka_pids" "$work/kperf" "$cmd" -brokers "$kafka" "$@" >/dev/null
   settle
   measure kafka "$what" "$cmd" -brokers "$kafka" -pid "$kafka_pids" "$@"
 }

@@ -11,6 +11,8 @@
 #   keyed      one broker; 50 producers send 2,000 keyed records of 1 KB a second to 300 partitions, and a group of 10 follows
 #   slow       the same, with syncs that block for 2 ms more, as on a cloud disk
 #   backlog    the same at twice the rate, which shows whether syncs stall requests. Kafka is already behind in slow
+#   disk       the syncs and disk writes a second that the keyed load causes with fsync, on the disk under TMPDIR
+#   saturated  the keyed load's latency on a disk that completes one sync every millisecond
 #   kcat       two consumers without fetch sessions follow 100 records a second in 1,000 partitions
 #   deletion   one producer sends 500 records a second to a partition whose 1 GiB segment expires
 #   cluster    the keyed load at half the rate, on three brokers with a cluster key. Kafka doesn't encrypt
@@ -22,18 +24,20 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 out=${KPERF_OUT:-bench/production.jsonl}
-only=" ${KPERF_ONLY:-keyed slow backlog kcat deletion cluster large cloud distance reread failover} "
+only=" ${KPERF_ONLY:-keyed slow backlog disk saturated kcat deletion cluster large cloud distance reread failover} "
 # shellcheck source=bench/brokers.sh
 source bench/brokers.sh
 wanted() { [[ $only == *" $1 "* ]]; }
 
-# steady WHAT FLAGS... measures a load. Warming up also creates its topic and the partitions' files.
+# steady WHAT FLAGS... measures a load. The first run creates its topic and the partitions' files, and isn't recorded. A JVM can
+# resume compiling after a quiet run, so each round is repeated until the brokers were warm during that round.
 steady() {
-  local flags=(-replicas "$nodes" -seconds "${KPERF_SECONDS:-10}" "${@:2}")
-  bench/warm_up.sh "$(pid_list)" "$work/kperf" steady -brokers "$seed" "${flags[@]}"
+  local warm_run=(bench/warm_up.sh "$(pid_list)" "$work/kperf" steady -brokers "$seed" -pid "$(pid_list)"
+    -replicas "$nodes" -seconds "${KPERF_SECONDS:-10}" "${@:2}")
+  "${warm_run[@]}" >/dev/null
   for _ in $(rounds); do
     sync
-    kperf steady "${flags[@]}" | record "$1"
+    "${warm_run[@]}" | record "$1"
   done
 }
 
@@ -67,6 +71,20 @@ one_broker() {
   if wanted backlog && [ "$broker" != kafka ]; then
     use 1 fsync slow
     steady "slow syncs, fsync, twice the rate" -rate 4000
+  fi
+}
+
+# disk_operations needs kbroker's count of its syncs.
+disk_operations() {
+  if wanted disk; then
+    use 1 fsync
+    steady "disk operations, fsync" -metrics "http://127.0.0.1:$((base + 31))/metrics" \
+      -disk-stat "/sys/dev/block/$(findmnt -nro MAJ:MIN -T "$work")/stat"
+  fi
+  if wanted saturated; then
+    local sync_flags=(-serial -delay 1ms)
+    use 1 fsync slow
+    steady "saturated disk, fsync" -metrics "http://127.0.0.1:$((base + 31))/metrics"
   fi
 }
 
@@ -123,6 +141,7 @@ failover() {
 
 for broker in kbroker ${KPERF_BASELINE:+baseline} ${KPERF_KAFKA:+kafka}; do
   one_broker
+  [ "$broker" = kafka ] || disk_operations
   three_brokers
   if wanted reread && [ "$broker" != kafka ]; then reread; fi
   if wanted failover; then failover; fi

@@ -67,7 +67,8 @@ real() { # WHAT CMD ARGS...: the same load on every broker, one after the other
   for p in "${ours[@]}" "${peers[@]}"; do
     IFS='=' read -r name addr pid <<< "$p"
     if [ -n "$warming_up" ]; then
-      bench/warm_up.sh "$pid" "$work/kperf" "$cmd" -brokers "$addr" "$@" || echo "$name isn't warm for $what; don't use that result" >&2
+      bench/warm_up.sh "$pid" "$work/kperf" "$cmd" -brokers "$addr" "$@" >/dev/null ||
+        echo "$name isn't warm for $what; don't use that result" >&2
       continue
     fi
     alone "$pid"

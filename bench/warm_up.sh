@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
 # Repeats a load until the brokers are warm. A JVM compiles the code that runs often, and that work would be charged to the first
 # measurements. It counts as warm when its compiler threads take less than 5% of its CPU time during the load. Other brokers have no
-# such threads, and get the load once.
+# such threads, and get the load once. It prints the output of the last repetition, which is a measurement of warm brokers.
 #
 #   warm_up.sh PID,PID,... COMMAND...
 #   KPERF_WARM_UP_SECONDS=300           after this time, it fails
+#   KPERF_WARM_UP_PERCENT=100           accepts a cold JVM, to try a script quickly
 set -euo pipefail
 pids=${1//,/ }
 shift
 limit_seconds=${KPERF_WARM_UP_SECONDS:-300}
+limit_percent=${KPERF_WARM_UP_PERCENT:-5}
 
 # ticks prints the CPU time of the processes, and that of their compiler threads.
 ticks() {
@@ -20,10 +22,13 @@ ticks() {
 
 while true; do
   read -r process_before compiler_before < <(ticks)
-  "$@" >/dev/null
+  output=$("$@")
   read -r process compiler < <(ticks)
   percent=$((100 * (compiler - compiler_before) / (process - process_before + 1)))
-  [ "$percent" -ge 5 ] || exit 0
+  if [ "$percent" -lt "$limit_percent" ]; then
+    echo "$output"
+    exit 0
+  fi
   if [ "$SECONDS" -ge "$limit_seconds" ]; then
     echo "not warm after $SECONDS s: the compiler still takes $percent% of the CPU time of: ${*:2}" >&2
     echo "Raise KPERF_WARM_UP_SECONDS, or use a less busy machine." >&2

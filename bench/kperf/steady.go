@@ -27,6 +27,7 @@ type steadyLoad struct {
 	// readers is how often each record is consumed.
 	readers int
 	fail    context.CancelCauseFunc
+	disk    diskCounters
 
 	acknowledged, consumed latencies
 }
@@ -85,6 +86,9 @@ func steady(args []string) (any, error) {
 	acks := fs.Int("acks", -1, "acks: 1 or -1")
 	seconds := fs.Int("seconds", 10, "duration in seconds, after two that aren't measured")
 	expire := fs.Bool("expire", false, "let the topic's closed segments expire during the measurement")
+	var disk diskCounters
+	fs.StringVar(&disk.metricsURL, "metrics", "", "URL of a kbroker's metrics, to report its syncs per second")
+	fs.StringVar(&disk.statFile, "disk-stat", "", "a block device's stat file in /sys, to report its writes per second")
 	fs.Parse(args)
 
 	ctx, fail := context.WithCancelCause(context.Background())
@@ -92,7 +96,7 @@ func steady(args []string) (any, error) {
 	defer consumers.Wait()
 	defer fail(nil)
 	s := &steadyLoad{seeds: strings.Split(*brokers, ","), topic: *name, rate: *rate, value: make([]byte, *size),
-		readers: min(*members, 1) + *kcats, fail: fail}
+		readers: min(*members, 1) + *kcats, fail: fail, disk: disk}
 	if _, err := ensureTopic(s.seeds, s.topic, *partitions, *replicas); err != nil {
 		return nil, err
 	}
@@ -131,7 +135,8 @@ func (s *steadyLoad) startProducers(n, acks int) error {
 	return nil
 }
 
-// offer sends the records of some seconds, and returns the figures once all have arrived.
+// offer sends the records of some seconds, and returns the figures once all have arrived. The brokers' CPU time
+// excludes a JVM's JIT compiler, which a broker that has run for days hardly needs.
 func (s *steadyLoad) offer(ctx context.Context, seconds int, brokers pids) (map[string]any, error) {
 	onResponse := func(r *kgo.Record, err error) {
 		if err != nil {
@@ -141,7 +146,11 @@ func (s *steadyLoad) offer(ctx context.Context, seconds int, brokers pids) (map[
 		s.acknowledged.add(r.Key)
 	}
 	total := s.rate * seconds
-	before, start := brokers.usage(), time.Now()
+	diskBefore, err := s.disk.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	before, compilerBefore, start := brokers.usage(), brokers.compilerSeconds(), time.Now()
 	for i := range total {
 		due := start.Add(time.Duration(i) * time.Second / time.Duration(s.rate))
 		time.Sleep(time.Until(due))
@@ -154,9 +163,21 @@ func (s *steadyLoad) offer(ctx context.Context, seconds int, brokers pids) (map[
 	if err := errors.Join(ackErr, consumeErr); err != nil {
 		return nil, err
 	}
+	elapsed := time.Since(start)
+	cpuSeconds := brokers.usage().cpuSeconds - before.cpuSeconds
+	compilerSeconds := brokers.compilerSeconds() - compilerBefore
+	diskAfter, err := s.disk.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	result := map[string]any{
 		"cmd": "steady", "rate": s.rate, "broker_peak_mb": brokers.peakMB(),
-		"broker_cpu_us_per_record": (brokers.usage().cpuSeconds - before.cpuSeconds) / float64(total) * 1e6,
+		"broker_cpu_us_per_record":   (cpuSeconds - compilerSeconds) / float64(total) * 1e6,
+		"compiler_cpu_us_per_record": compilerSeconds / float64(total) * 1e6,
+	}
+	for name, count := range diskAfter {
+		result[name+"_per_s"] = (count - diskBefore[name]) / elapsed.Seconds()
 	}
 	quantiles(result, "ack", acknowledged)
 	if s.readers > 0 {
