@@ -196,14 +196,14 @@ func (c *call) report(s statuses, columns ...any) error {
 	return nil
 }
 
-// pairs parses NAME=VALUE or NAME:VALUE, keeping the order.
+// pairs parses NAME=VALUE or NAME:VALUE, keeping the order. Whitespace around a name or value is dropped.
 func pairs(given []string) (all [][2]string, err error) {
 	for _, pair := range given {
 		i := strings.IndexAny(pair, "=:")
 		if i < 1 {
 			return nil, fmt.Errorf("%q must have the form NAME=VALUE", pair)
 		}
-		all = append(all, [2]string{strings.TrimSpace(pair[:i]), pair[i+1:]})
+		all = append(all, [2]string{strings.TrimSpace(pair[:i]), strings.TrimSpace(pair[i+1:])})
 	}
 	return all, nil
 }

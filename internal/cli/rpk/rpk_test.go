@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/cli/rpk"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
 
@@ -92,4 +93,39 @@ func TestCredentials_are_accepted_in_the_syntax_of_every_rpk_version(t *testing.
 			"--tls-truststore " + dir + "/tls-authority.pem", want: none},
 		step{line: "topic list --brokers=" + b.Addr() + " --tls-enabled", want: "rpk: ~certificate~", code: 1},
 		step{line: "topic list -X broker=" + b.Addr(), want: "rpk: -X: unknown setting broker~", code: 1})
+}
+
+func TestTopics_the_registry_is_changed_only_on_purpose(t *testing.T) {
+	play(t, kbrokertest.Start(t, kbrokertest.Topic("orders", 1), kbrokertest.Topic("_other", 1),
+		kbrokertest.Schema("orders-value", `"string"`)).Addr(),
+		step{line: "topic add-partitions orders _schemas -n 1", want: "rpk: ~_schemas~--force~", code: 1},
+		step{line: "topic add-partitions __consumer_offsets -n 1", want: "rpk: ~--force~", code: 1},
+		step{line: "topic list -r .*",
+			want: "NAME      PARTITIONS  REPLICAS\n_other    1           1\n_schemas  1           1\norders    1           1\n"},
+		step{line: "topic delete -r .*", want: "TOPIC   STATUS\n_other  OK\norders  OK\n"},
+		step{line: "topic delete -r _schemas", want: "TOPIC  STATUS\n"},
+		step{line: "topic add-partitions _schemas -n 1 --force", want: "~_schemas  OK\n"},
+		step{line: "topic delete _schemas", want: "~_schemas  OK\n"})
+}
+
+func TestTopics_each_expression_stands_alone(t *testing.T) {
+	play(t, kbrokertest.Start(t, kbrokertest.Topic("A", 1), kbrokertest.Topic("B", 1), kbrokertest.Topic("cd", 1),
+		kbrokertest.Topic("cde", 1)).Addr(),
+		step{line: "topic delete -r x)|(?:", want: "rpk: error parsing regexp~", code: 1},
+		step{line: "topic delete -r (?i)a b", want: "TOPIC  STATUS\nA      OK\n"},
+		step{line: "topic delete -r c|cd", want: "TOPIC  STATUS\ncd     OK\n"},
+		step{line: "topic delete -r ^B$ ^c.*?", want: "TOPIC  STATUS\nB      OK\ncde    OK\n"})
+}
+
+func TestPairs_are_read_as_in_rpk(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
+	play(t, b.Addr(),
+		step{line: "topic alter-config orders --set retention.bytes=8 --set retention.bytes=9", want: "~orders  OK\n"},
+		step{line: "topic describe orders -c", want: "~\nretention.bytes ~ 9 ~"})
+
+	var out bytes.Buffer
+	code := rpk.Call(t.Context(), []string{"topic", "produce", "orders", "-H", "a: 1", "-H", "a:2", "-H", "b:"},
+		strings.NewReader("value\n"), &out, &out)
+	expect.RequireEqual(t, "exit code after "+out.String(), code, 0)
+	play(t, b.Addr(), step{line: "topic consume orders -n 1 -f %h{%k=%v,}", want: "a=1,a=2,b=,"})
 }

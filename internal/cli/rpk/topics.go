@@ -14,6 +14,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
+// schemasTopic holds the schema registry's data. Brokers don't mark it as internal.
+const schemasTopic = "_schemas"
+
+// fixedPartitionTopics are the topics whose data can't be found after their partition count has changed.
+var fixedPartitionTopics = []string{schemasTopic, "__consumer_offsets", "__transaction_state"}
+
+// configValues parses configs. If a name is repeated, its last value wins.
+func configValues(given []string) (map[string]*string, error) {
+	all, err := pairs(given)
+	values := map[string]*string{}
+	for _, pair := range all {
+		values[pair[0]] = &pair[1]
+	}
+	return values, err
+}
+
 func (c *call) createCommand() *cobra.Command {
 	var partitions int32
 	var replicas int16
@@ -21,13 +37,9 @@ func (c *call) createCommand() *cobra.Command {
 	var dry, ifNotExists bool
 	cmd := &cobra.Command{Use: "create TOPIC...", Short: "Create topics", Args: cobra.MinimumNArgs(1),
 		RunE: c.connected(func(names []string) error {
-			given, err := pairs(settings)
+			values, err := configValues(settings)
 			if err != nil {
 				return err
-			}
-			values := map[string]*string{}
-			for _, pair := range given {
-				values[pair[0]] = &pair[1]
 			}
 			create := c.admin.CreateTopics
 			if dry {
@@ -65,12 +77,20 @@ func (c *call) matchingTopics(args []string, expressions bool) ([]kadm.TopicDeta
 		found, err := c.admin.ListTopicsWithInternal(c.ctx, args...)
 		return found.Sorted(), err
 	}
-	wanted, err := regexp.Compile("^(?:" + strings.Join(args, "|") + ")$")
-	if err != nil {
-		return nil, err
+	var patterns []*regexp.Regexp
+	for _, arg := range args {
+		// Each expression is compiled alone, so that its flags and parentheses can't widen the selection.
+		e, err := regexp.Compile(arg)
+		if err != nil {
+			return nil, err
+		}
+		e.Longest()
+		patterns = append(patterns, e)
 	}
 	found, err := c.admin.ListTopics(c.ctx)
-	return slices.DeleteFunc(found.Sorted(), func(t kadm.TopicDetail) bool { return !wanted.MatchString(t.Topic) }), err
+	return slices.DeleteFunc(found.Sorted(), func(t kadm.TopicDetail) bool {
+		return !slices.ContainsFunc(patterns, func(e *regexp.Regexp) bool { return e.FindString(t.Topic) == t.Topic })
+	}), err
 }
 
 // topicRows returns the table of those topics that exist.
@@ -110,7 +130,9 @@ func (c *call) deleteCommand() *cobra.Command {
 				}
 				names = nil
 				for _, t := range topics {
-					names = append(names, t.Topic)
+					if t.Topic != schemasTopic {
+						names = append(names, t.Topic)
+					}
 				}
 			}
 			responses, err := c.admin.DeleteTopics(c.ctx, names...)
@@ -128,7 +150,8 @@ func (c *call) deleteCommand() *cobra.Command {
 			}
 			return c.report(s, "TOPIC", "STATUS")
 		})}
-	cmd.Flags().BoolVarP(&expressions, "regex", "r", false, "Treat the arguments as regular expressions.")
+	cmd.Flags().BoolVarP(&expressions, "regex", "r", false,
+		"Treat the arguments as regular expressions, which never select internal topics or _schemas.")
 	return cmd
 }
 
@@ -217,12 +240,12 @@ func (c *call) alterCommand() *cobra.Command {
 			var changes []kadm.AlterConfig
 			for op, given := range map[kadm.IncrementalOp][]string{kadm.SetConfig: set, kadm.AppendConfig: add,
 				kadm.SubtractConfig: subtract} {
-				values, err := pairs(given)
+				values, err := configValues(given)
 				if err != nil {
 					return err
 				}
-				for _, pair := range values {
-					changes = append(changes, kadm.AlterConfig{Op: op, Name: pair[0], Value: &pair[1]})
+				for name, value := range values {
+					changes = append(changes, kadm.AlterConfig{Op: op, Name: name, Value: value})
 				}
 			}
 			for _, name := range remove {
@@ -258,10 +281,16 @@ func (c *call) alterCommand() *cobra.Command {
 
 func (c *call) addPartitionsCommand() *cobra.Command {
 	var more int
+	var force bool
 	cmd := &cobra.Command{Use: "add-partitions TOPIC...", Short: "Add partitions", Args: cobra.MinimumNArgs(1),
 		RunE: c.connected(func(names []string) error {
 			if more < 1 {
 				return errors.New("--num, the number of partitions to add, must be at least 1")
+			}
+			for _, name := range names {
+				if slices.Contains(fixedPartitionTopics, name) && !force {
+					return fmt.Errorf("more partitions can make the data in %s unreadable. Pass --force to add them anyway", name)
+				}
 			}
 			responses, err := c.admin.CreatePartitions(c.ctx, more, names...)
 			if err != nil {
@@ -275,5 +304,7 @@ func (c *call) addPartitionsCommand() *cobra.Command {
 			return c.report(s, "TOPIC", "ERROR")
 		})}
 	cmd.Flags().IntVarP(&more, "num", "n", 0, "Number of partitions to add.")
+	cmd.Flags().BoolVarP(&force, "force", "f", false,
+		"Also add partitions to _schemas, __consumer_offsets or __transaction_state.")
 	return cmd
 }
