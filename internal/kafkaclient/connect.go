@@ -185,6 +185,7 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	host, _, _ := net.SplitHostPort(address)
 	cfg := systemroots.Apply(d.tls(host)).Clone()
 	cfg.ServerName = host
+	acceptCommonName(cfg)
 	encrypted := tls.Client(conn, cfg)
 	if err := encrypted.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
