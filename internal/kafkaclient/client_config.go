@@ -59,6 +59,11 @@ var javaSecurityNames = []string{
 	tlskeys.EnabledProtocols, tlskeys.CipherSuites, tlskeys.EndpointIdentification,
 }
 
+// IsBuiltInClass reports whether a Java class belongs to Kafka or Amazon MSK, whose login classes kbroker replaces.
+func IsBuiltInClass(class string) bool {
+	return strings.HasPrefix(class, "org.apache.kafka.") || strings.HasPrefix(class, iamPackage)
+}
+
 // isUnsupported reports whether a property is a security setting that is ignored.
 func isUnsupported(name, value string) bool {
 	isSecurity := slices.ContainsFunc(securityPrefixes, func(prefix string) bool {
@@ -68,8 +73,7 @@ func isUnsupported(name, value string) bool {
 		return false
 	}
 	if strings.HasSuffix(name, ".callback.handler.class") {
-		// kbroker does what the handlers of Kafka and of Amazon MSK do.
-		return !strings.HasPrefix(value, "org.apache.kafka.") && !strings.HasPrefix(value, iamPackage)
+		return !IsBuiltInClass(value)
 	}
 	return !slices.Contains(javaSecurityNames, name) && !isLibrdkafkaName(name)
 }

@@ -63,6 +63,9 @@ func (c *call) consume() error {
 	if err != nil {
 		return err
 	}
+	if limit < -1 { // only -1 means no limit
+		limit = 0
+	}
 	idle, err := c.number("timeout-ms", -1)
 	if err != nil {
 		return err
@@ -70,7 +73,8 @@ func (c *call) consume() error {
 	if c.has("partition") && c.has("group") {
 		return usageErrorf("Options group and partition cannot be specified together.")
 	}
-	if level := c.text("isolation-level"); level != "" && level != "read_committed" && level != "read_uncommitted" {
+	level := strings.TrimSpace(c.text("isolation-level"))
+	if level != "" && level != "read_committed" && level != "read_uncommitted" {
 		return usageErrorf("Invalid value %s for configuration isolation.level: must be read_committed or read_uncommitted", level)
 	}
 	format, err := c.formatter()
@@ -85,14 +89,23 @@ func (c *call) consume() error {
 	if err := c.checkGroupIDs(); err != nil {
 		return err
 	}
-	opts, group, err := c.consumerOptions(props)
-	if err != nil {
-		return err
+	if level != "" {
+		props["isolation.level"] = level
+	}
+	if c.has("group") {
+		props["group.id"] = c.text("group")
+	}
+	if c.has("from-beginning") {
+		if reset := strings.TrimSpace(props["auto.offset.reset"]); reset != "" && reset != "earliest" {
+			return fmt.Errorf("Can't simultaneously specify --from-beginning and 'auto.offset.reset=%s', please "+
+				"remove one option", reset)
+		}
+		props["auto.offset.reset"] = "earliest"
 	}
 	if idle > 0 {
 		c.connectTimeout = min(time.Duration(idle)*time.Millisecond, kafkaclient.DefaultConnectTimeout)
 	}
-	if err := c.connect(props, opts...); err != nil {
+	if err := c.connectConsumer("console-consumer", props, limit); err != nil {
 		return err
 	}
 	count, unwritten := int64(0), error(nil)
@@ -118,10 +131,8 @@ func (c *call) consume() error {
 		n, unwritten = c.writeRecords(format, fetches, limit-count)
 		count += n
 	}
-	if group {
-		if err := c.commit(); err != nil {
-			return err
-		}
+	if err := c.commit(); err != nil {
+		return err
 	}
 	fmt.Fprintf(c.Err, "Processed a total of %d messages\n", count)
 	if errno.Is(unwritten, syscall.EPIPE) {
@@ -153,6 +164,9 @@ func (c *call) fetchError(fetches kgo.Fetches) error {
 		if known := (*kerr.Error)(nil); errors.As(e.Err, &known) && !known.Retriable {
 			return fmt.Errorf("%s: %w", cmp.Or(e.Topic, c.text("group")), e.Err)
 		}
+		if isNoOffset(e.Err) {
+			return noOffsetError(fmt.Sprintf("%s: %v", topicPartition{e.Topic, e.Partition}, e.Err))
+		}
 		if e.Topic == "" {
 			fmt.Fprintln(c.Err, formatException(e.Err))
 			continue
@@ -162,7 +176,7 @@ func (c *call) fetchError(fetches kgo.Fetches) error {
 	return nil
 }
 
-// commit commits the consumed offsets, even after Ctrl-C.
+// commit commits the consumed offsets, even after Ctrl-C. Without a group or enable.auto.commit, it does nothing.
 func (c *call) commit() error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), adminTimeout)
 	defer cancel()
@@ -211,63 +225,91 @@ func (c *call) writeRecords(write formatter, fetches kgo.Fetches, limit int64) (
 	return count, err
 }
 
-// consumerOptions converts command-line options and Java consumer properties to client options. The result group is
-// true if offsets are committed for a consumer group.
-func (c *call) consumerOptions(props map[string]string) (opts []kgo.Opt, group bool, err error) {
-	if id := props["client.id"]; id != "" {
-		opts = append(opts, kgo.ClientID(id))
-	} else {
-		opts = append(opts, kgo.ClientID("console-consumer"))
+// connectConsumer connects a client that reads what the command line selects. limit is the number of records wanted.
+func (c *call) connectConsumer(clientID string, props map[string]string, limit int64) error {
+	kind := topicConsumer
+	if c.has("include") {
+		kind = patternConsumer
 	}
-	if reset := props["auto.offset.reset"]; c.has("from-beginning") && reset != "" && reset != "earliest" {
-		return nil, false, fmt.Errorf("Can't simultaneously specify --from-beginning and 'auto.offset.reset=%s', please "+
-			"remove one option", reset)
+	cfg, err := c.readClientConfig(kind, clientID, props)
+	if err != nil {
+		return err
 	}
 	if c.has("from-beginning") && c.has("offset") {
-		return nil, false, usageErrorf("Options from-beginning and offset cannot be specified together.")
+		return usageErrorf("Options from-beginning and offset cannot be specified together.")
+	}
+
+	selection := c.subscription
+	if c.has("partition") {
+		selection = c.assignment
+	}
+	opts, err := selection(cfg)
+	if err != nil {
+		return err
+	}
+	if limit == 0 {
+		opts = nil // kgo joins its group even if it is never polled, and would commit the initial positions
+	}
+	return c.connect(props, append(opts, cfg.opts...)...)
+}
+
+// assignment returns the client options for reading --partition, which uses no group.
+func (c *call) assignment(cfg *clientConfig) ([]kgo.Opt, error) {
+	if !c.has("topic") {
+		return nil, usageErrorf("The topic is required when partition is specified.")
+	}
+	partition, err := c.int32("partition", 0)
+	if err != nil {
+		return nil, err
 	}
 	begin := kgo.NewOffset().AtEnd()
-	if c.has("from-beginning") || props["auto.offset.reset"] == "earliest" {
+	if cfg.reset.strategy == resetToEarliest {
 		begin = kgo.NewOffset().AtStart()
 	}
-	if cmp.Or(c.text("isolation-level"), props["isolation.level"]) == "read_committed" {
-		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	if begin, err = parseStartOffset(c.text("offset"), begin); err != nil {
+		return nil, err
 	}
-	if c.has("partition") {
-		if !c.has("topic") {
-			return nil, false, usageErrorf("The topic is required when partition is specified.")
-		}
-		n, err := c.number("partition", 0)
-		if err != nil {
-			return nil, false, err
-		}
-		// If --offset is out of range, fall back to the position that applies without --offset.
-		opts = append(opts, kgo.ConsumeResetOffset(begin))
-		if begin, err = parseStartOffset(c.text("offset"), begin); err != nil {
-			return nil, false, err
-		}
-		return append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{c.text("topic"): {int32(n): begin}})),
-			false, nil
-	} else if c.has("offset") {
-		return nil, false, usageErrorf("The partition is required when offset is specified.")
+
+	outOfRange := cfg.reset.offset()
+	if cfg.reset.strategy == noReset {
+		outOfRange = kgo.NoResetOffset()
 	}
+	return []kgo.Opt{kgo.ConsumeResetOffset(outOfRange),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{c.text("topic"): {partition: begin}})}, nil
+}
+
+// subscription returns the client options for reading --topic or --include.
+func (c *call) subscription(cfg *clientConfig) ([]kgo.Opt, error) {
+	if c.has("offset") {
+		return nil, usageErrorf("The partition is required when offset is specified.")
+	}
+	opts := []kgo.Opt{kgo.ConsumeResetOffset(cfg.reset.offset())}
 	if c.has("include") {
+		if c.text("include") == "" {
+			return nil, illegalArgumentf("--include is empty. To read all topics, pass '.*'")
+		}
 		e, err := pattern(c.text("include"))
 		if err != nil {
-			return nil, false, err
+			return nil, err
 		}
 		opts = append(opts, kgo.ConsumeRegex(), kgo.ConsumeTopics(e.String()))
 	} else {
-		opts = append(opts, kgo.ConsumeTopics(c.text("topic")), kgo.AllowAutoTopicCreation())
+		if strings.TrimSpace(c.text("topic")) == "" {
+			return nil, illegalArgumentf("--topic is empty. Pass the name of a topic")
+		}
+		opts = append(opts, kgo.ConsumeTopics(c.text("topic")))
+		if cfg.autoCreate {
+			opts = append(opts, kgo.AllowAutoTopicCreation())
+		}
 	}
-	name := props["group.id"]
-	if c.has("group") {
-		name = c.text("group")
+
+	if cfg.group != "" {
+		return append(opts, c.membership(cfg)...), nil
 	}
-	if name != "" {
-		opts = append(opts, c.membership(name, props, begin == kgo.NewOffset().AtStart())...)
+	if cfg.reset.strategy == noReset {
+		return nil, noOffsetError("auto.offset.reset=none needs committed offsets. Pass --group")
 	}
-	return append(opts, kgo.ConsumeResetOffset(begin)), name != "", nil
+	return opts, nil
 }
 
 // parseStartOffset parses --offset.

@@ -70,11 +70,9 @@ func (c *call) measureConsumer() error {
 	if c.has("from-latest") {
 		props["auto.offset.reset"] = "latest"
 	}
-	opts, group, err := c.consumerOptions(props)
-	if err != nil {
-		return err
-	}
-	if err := c.connect(props, opts...); err != nil {
+	// Like Kafka's tool, ignore the group of a config file, which is often that of an application.
+	props["group.id"] = c.text("group")
+	if err := c.connectConsumer("perf-consumer-client", props, max(limit, 0)); err != nil {
 		return err
 	}
 	detailed := c.has("show-detailed-stats")
@@ -103,7 +101,7 @@ func (c *call) measureConsumer() error {
 			}
 			break
 		}
-		if group && all.records == 0 {
+		if props["group.id"] != "" && all.records == 0 {
 			all.joining = time.Since(all.start)
 			window.joining = all.joining
 		}
@@ -120,10 +118,7 @@ func (c *call) measureConsumer() error {
 		c.printf("%s, %s, %s\n", dateTime(all.start), dateTime(now), all.since(consumerStats{start: all.start,
 			joining: all.joining}, now))
 	}
-	if group {
-		return c.commit()
-	}
-	return nil
+	return c.commit()
 }
 
 // since formats the totals, together with the rates for the period since an earlier sample.

@@ -31,6 +31,9 @@ const (
 // and a trust store. The client's own properties take precedence.
 func connectLikeJava(ctx context.Context, m machine.Machine, s kafkaclient.Settings, opts ...kgo.Opt) (
 	*kgo.Client, error) {
+	if id := s.Property("client.id"); id != "" {
+		opts = append([]kgo.Opt{kgo.ClientID(id)}, opts...)
+	}
 	java := config.JavaOptionsOfTools(m.Getenv)
 	protocol := strings.ToUpper(s.Property("security.protocol"))
 

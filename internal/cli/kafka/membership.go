@@ -3,65 +3,61 @@ package kafka
 import (
 	"context"
 	"fmt"
-	"strconv"
-	"time"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// membership returns the client options for joining a consumer group.
-func (c *call) membership(group string, props map[string]string, fromStart bool) []kgo.Opt {
-	return append(memberSettings(props), kgo.ConsumerGroup(group), kgo.AutoCommitMarks(),
+// membership returns the client options for joining the consumer group.
+func (c *call) membership(cfg *clientConfig) []kgo.Opt {
+	if !cfg.autoCommit {
+		return append(cfg.memberOptions(), kgo.DisableAutoCommit())
+	}
+	return append(cfg.memberOptions(), kgo.AutoCommitMarks(),
 		kgo.OnPartitionsAssigned(func(ctx context.Context, client *kgo.Client, added map[string][]int32) {
-			c.initPositions(ctx, client, group, added, fromStart)
+			c.initPositions(ctx, client, cfg, added)
 		}))
 }
 
-// memberSettings converts the Java consumer's group properties, such as session.timeout.ms, to client options.
-func memberSettings(props map[string]string) []kgo.Opt {
-	opts := []kgo.Opt{kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer())} // Java's defaults
-	if props["group.protocol"] == "consumer" {
-		opts = append(opts, kgo.ServerSideBalancer())
-		if props["group.remote.assignor"] != "range" {
-			opts = append(opts, kgo.Balancers(kgo.StickyBalancer()))
-		}
+// memberOptions returns the client options for the group and its protocol.
+func (cfg *clientConfig) memberOptions() []kgo.Opt {
+	opts := append(slices.Clone(cfg.groupOpts), kgo.ConsumerGroup(cfg.group))
+	if cfg.consumerProtocol {
+		return append(opts, kgo.ServerSideBalancer(), kgo.Balancers(cfg.remoteAssignor))
 	}
-	if id := props["group.instance.id"]; id != "" {
-		opts = append(opts, kgo.InstanceID(id))
-	}
-	for _, setting := range []struct {
-		name string
-		opt  func(time.Duration) kgo.GroupOpt
-	}{{"auto.commit.interval.ms", kgo.AutoCommitInterval}, {"session.timeout.ms", kgo.SessionTimeout},
-		{"heartbeat.interval.ms", kgo.HeartbeatInterval}} {
-		if ms, err := strconv.Atoi(props[setting.name]); err == nil && ms > 0 {
-			opts = append(opts, setting.opt(time.Duration(ms)*time.Millisecond))
-		}
-	}
-	return opts
+	return append(opts, kgo.Balancers(cfg.balancers...))
 }
 
 // initPositions sets the position of partitions that have no committed offset, so that the next commit includes them
 // even if they deliver no records. The group's lag is then visible for all partitions, as with the Java consumer.
-func (c *call) initPositions(ctx context.Context, client *kgo.Client, group string, added map[string][]int32,
-	fromStart bool) {
+func (c *call) initPositions(ctx context.Context, client *kgo.Client, cfg *clientConfig, added map[string][]int32) {
 	admin, topics := kadm.NewClient(client), []string{}
 	for topic := range added {
 		topics = append(topics, topic)
 	}
-	if len(topics) == 0 {
+	if len(topics) == 0 || cfg.reset.strategy == noReset {
 		return
 	}
-	committed, err := admin.FetchOffsets(ctx, group)
+	committed, err := admin.FetchOffsets(ctx, cfg.group)
 	if err != nil {
 		// Give up silently. The offsets of partitions that deliver records are committed anyway.
 		return
 	}
 	list := admin.ListEndOffsets
 	switch {
-	case fromStart:
+	case cfg.reset.strategy == resetToEarliest:
 		list = admin.ListStartOffsets
+	case cfg.reset.strategy == resetByDuration:
+		list = func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
+			listed, err := admin.ListOffsetsAfterMilli(ctx, cfg.reset.sinceMillis, topics...)
+			// The Java consumer has no position in a partition until that has a record of the period.
+			for _, partitions := range listed {
+				maps.DeleteFunc(partitions, func(_ int32, o kadm.ListedOffset) bool { return o.Timestamp < 0 })
+			}
+			return listed, err
+		}
 	case client.OptValue(kgo.FetchIsolationLevel) == int8(1): // read_committed starts at the last stable offset
 		list = admin.ListCommittedOffsets
 	}

@@ -6,7 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
+	"regexp"
 	"strings"
 	"sync/atomic"
 
@@ -56,25 +56,26 @@ func (c *call) produce() error {
 	if err != nil {
 		return err
 	}
+	// As in Kafka, the reader chooses the topic, and only a property on the command line overrides --topic.
+	ofLine, _ := c.clientProperties(nil, []string{"property", "reader-property"}) // lineReader has validated them
+	if topic, isSet := ofLine["topic"]; isSet {
+		c.arguments["topic"] = []string{topic}
+	}
 	props, err := c.clientProperties([]string{"producer.config", "command-config"},
 		[]string{"producer-property", "command-property"})
 	if err != nil {
 		return err
 	}
-	opts, err := c.producerOptions(props)
+	cfg, err := c.consoleProducerConfig(props)
 	if err != nil {
 		return err
 	}
 
-	limit := &lookup.BatchLimit{}
-	if err := c.connect(props, append(opts, limit.Option())...); err != nil {
+	out, err := c.connectSender(cfg, props, cmp.Or(cfg.maxRequestBytes, lookup.DefaultBatchBytes))
+	if err != nil {
 		return err
 	}
-	maximum, err := strconv.ParseInt(props["max.request.size"], 10, 64)
-	if err != nil {
-		maximum = lookup.DefaultBatchBytes
-	}
-	limit.SetFromTopic(c.ctx, c.admin, c.text("topic"), maximum)
+	defer out.close()
 	encode, err := c.schemaReader(reader.props)
 	if err != nil {
 		return err
@@ -107,22 +108,25 @@ func (c *call) produce() error {
 			}
 		}
 		if problem != nil {
-			_ = kafkaclient.Flush(ctx, c.client, c.Err)
+			_ = out.flush(ctx)
 			return problem
 		}
 
-		r.Topic = c.text("topic")
-		if c.has("sync") {
-			done(r, c.client.ProduceSync(ctx, r).FirstErr())
-		} else {
-			c.client.Produce(ctx, r, done)
+		if err := out.send(ctx, r, done); err != nil {
+			return err
 		}
-		if err != nil {
+		if c.has("sync") {
+			if err := out.flush(ctx); err != nil {
+				return err
+			}
+		}
+		stopsAtFailure := c.has("sync") && failed.Load() > 0
+		if err != nil || stopsAtFailure {
 			break
 		}
 	}
 
-	if err := kafkaclient.Flush(ctx, c.client, c.Err); err != nil {
+	if err := out.flush(ctx); err != nil {
 		return err
 	}
 	if n := failed.Load(); n > 0 {
@@ -134,29 +138,35 @@ func (c *call) produce() error {
 // lineBuffer is the size of the input buffer in bytes. Lines may be longer.
 const lineBuffer = 64 << 10
 
-// producerOptions converts command-line options and Java producer properties to client options.
-func (c *call) producerOptions(props map[string]string) ([]kgo.Opt, error) {
-	codec, acks := props["compression.type"], cmp.Or(c.text("request-required-acks"), props["acks"])
+// consoleProducerConfig reads the console producer's properties, which its options override.
+func (c *call) consoleProducerConfig(props map[string]string) (*clientConfig, error) {
+	props["acks"] = cmp.Or(c.text("request-required-acks"), props["acks"])
 	if c.has("compression-codec") {
-		codec = cmp.Or(c.text("compression-codec"), "gzip")
+		props["compression.type"] = cmp.Or(c.text("compression-codec"), "gzip")
+	} else if _, err := kafkaclient.ProducerOptions(strings.TrimSpace(props["compression.type"]), ""); err != nil {
+		delete(props, "compression.type") // Kafka's tool overrides this property, so no value of it is an error
 	}
-	opts, err := kafkaclient.ProducerOptions(codec, acks)
-	if err != nil {
-		return nil, usageErrorf("%v", err)
-	}
-	return append(opts, kgo.AllowAutoTopicCreation()), nil
+	return c.readClientConfig(plainProducer, "console-producer", props)
 }
 
 // lineReader parses input lines into records, like Kafka's LineMessageReader.
 type lineReader struct {
 	keys, headers, lenient                             bool
 	keySeparator, headersEnd, headerSeparator, nameEnd string
+	headerPattern                                      *regexp.Regexp // nil if headerSeparator is literal
 	null                                               *string
 	props                                              map[string]string // all properties
 }
 
 func (c *call) lineReader() (lineReader, error) {
 	r := lineReader{keySeparator: "\t", headersEnd: "\t", headerSeparator: ",", nameEnd: ":"}
+	class := className(c.text("line-reader"))
+	_, hasSchema := schemaTypes[strings.TrimSuffix(class, "MessageReader")]
+	if class != "" && class != "LineMessageReader" && !hasSchema {
+		return r, fmt.Errorf("unsupported line reader %s: %w. Use one of the readers that --help lists",
+			c.text("line-reader"), errJavaClass)
+	}
+
 	props, err := c.componentProperties("reader-config", "property", "reader-property")
 	if err != nil {
 		return r, err
@@ -182,7 +192,10 @@ func (c *call) lineReader() (lineReader, error) {
 			r.null = &value
 		}
 	}
-	return r, nil
+	if r.headers {
+		r.headerPattern, err = separatorPattern("headers.separator", r.headerSeparator)
+	}
+	return r, err
 }
 
 // componentProperties returns the properties of a formatter or line reader: those in a file, overridden by those on the
@@ -242,7 +255,7 @@ func (l lineReader) bytes(s string) []byte {
 }
 
 func (l lineReader) parseHeaders(s string, number int, line string) (all []kgo.RecordHeader, err error) {
-	for part := range strings.SplitSeq(s, l.headerSeparator) {
+	for _, part := range splitLikeJava(s, l.headerSeparator, l.headerPattern) {
 		name, value, found := strings.Cut(part, l.nameEnd)
 		switch {
 		case found:

@@ -1,10 +1,13 @@
 package kafka
 
 import (
-	"bytes"
+	"cmp"
+	"context"
+	cryptorand "crypto/rand"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -23,13 +26,15 @@ func producerPerformanceTool() tool {
 		{"num-records", "<N>", "Number of records to produce."},
 		{"record-size", "<BYTES>", "Size of each record in bytes."},
 		{"payload-file", "<FILE>", "File of payloads to choose from, one per line."},
-		{"payload-delimiter", "<TEXT>", "Delimiter of the payloads in --payload-file; \\n by default."},
+		{"payload-delimiter", "<PATTERN>", "Regular expression between the payloads of --payload-file; \\n by default."},
 		{"payload-monotonic", "", "Use increasing integers as payloads."},
 		{"throughput", "<N>", "Maximum records per second; -1 for no limit."},
 		{"command-property", "<NAME=VALUE>...", "Producer properties."},
 		{"producer-props", "<NAME=VALUE>...", "Deprecated; use --command-property and --bootstrap-server."},
 		{"producer.config", "<FILE>", "Deprecated; use --command-config."},
 		{"reporting-interval", "<MS>", "Interval between statistics; 5000 by default."},
+		{"transactional-id", "<ID>", "Produce in transactions, with this transactional.id."},
+		{"transaction-duration-ms", "<MS>", "Produce in transactions, and commit each after this long; 3000 by default."},
 		{"print-metrics", "", ignored},
 	}, (*call).measureProducer}
 }
@@ -50,9 +55,9 @@ func (c *call) measureProducer() error {
 	if err != nil {
 		return err
 	}
-	rate, err := c.number("throughput", -1)
+	rate, err := strconv.ParseFloat(strings.TrimSpace(cmp.Or(c.text("throughput"), "-1")), 64)
 	if err != nil {
-		return err
+		return usageErrorf("Cannot parse argument '%s' of option throughput", c.text("throughput"))
 	}
 	interval, err := c.number("reporting-interval", 5000)
 	if err != nil {
@@ -62,90 +67,231 @@ func (c *call) measureProducer() error {
 	if err != nil {
 		return err
 	}
-	opts, err := c.producerOptions(props)
+	transactionDuration, err := c.transactionDuration(props)
 	if err != nil {
 		return err
 	}
-	limit := &lookup.BatchLimit{}
-	if err := c.connect(props, append(opts, limit.Option())...); err != nil {
+	kind := plainProducer
+	if transactionDuration > 0 {
+		kind = transactionalProducer
+	}
+	cfg, err := c.readClientConfig(kind, "perf-producer-client", props)
+	if err != nil {
 		return err
 	}
-	limit.SetFromTopic(c.ctx, c.admin, c.text("topic"), lookup.DefaultBatchBytes)
-	ctx, cancel := kafkaclient.WithGracePeriod(c.ctx)
-	defer cancel()
+
+	out, err := c.connectSender(cfg, props, lookup.DefaultBatchBytes)
+	if err != nil {
+		return err
+	}
+	defer out.close()
+	// Larger batches than the smallest record needs could exceed the topic's limit, but a transaction has only one client.
+	reserved := payload.smallest
+	if transactionDuration > 0 {
+		reserved = payload.largest
+	}
+	if err := out.reserve(serializedSize(&kgo.Record{Value: reserved})); err != nil {
+		return err
+	}
+
 	began := time.Now()
-	all, window := &latencies{start: began}, &latencies{start: began}
-	var failed int64
-	var mutex sync.Mutex // guards the variables above
-	for n := int64(0); n < count && c.ctx.Err() == nil; n++ {
-		if rate > 0 {
-			wake.Sleep(c.ctx, time.Until(began.Add(time.Duration(float64(n)/float64(rate)*float64(time.Second)))))
-		}
-		sent := time.Now()
-		c.client.Produce(ctx, &kgo.Record{Topic: c.text("topic"), Value: payload(n)}, func(r *kgo.Record, err error) {
-			mutex.Lock()
-			defer mutex.Unlock()
-			if err != nil {
-				failed++
-				if failed == 1 {
-					fmt.Fprintf(c.Err, "failed to produce a record: %s\n", formatException(err))
-				}
-				return
-			}
-			took := time.Since(sent)
-			all.add(took, len(r.Value))
-			window.add(took, len(r.Value))
-			if time.Since(window.start) >= time.Duration(interval)*time.Millisecond {
-				c.printf("%s.\n", window.summary(1, 1))
-				*window = latencies{start: time.Now()}
-			}
-		})
+	m := &producerMeasurement{
+		c:                   c,
+		out:                 out,
+		payload:             payload.next,
+		rate:                rate,
+		reportingInterval:   time.Duration(interval) * time.Millisecond,
+		transactionDuration: transactionDuration,
+		all:                 latencies{start: began},
+		window:              latencies{start: began},
 	}
-	if err := kafkaclient.Flush(ctx, c.client, c.Err); err != nil {
+	return m.run(count)
+}
+
+// defaultTransactionMillis is the default of --transaction-duration-ms.
+const defaultTransactionMillis = 3000
+
+// transactionDuration returns how long each transaction lasts, or 0 if there are none. With transactions, it sets
+// transactional.id in props.
+func (c *call) transactionDuration(props map[string]string) (time.Duration, error) {
+	id := strings.TrimSpace(props["transactional.id"])
+	if c.has("transactional-id") {
+		if id = strings.TrimSpace(c.text("transactional-id")); id == "" {
+			return 0, usageErrorf("--transactional-id must not be empty")
+		}
+	}
+	if id == "" && !c.has("transaction-duration-ms") {
+		return 0, nil
+	}
+
+	ms, err := c.int32("transaction-duration-ms", defaultTransactionMillis)
+	if err != nil {
+		return 0, err
+	}
+	if ms <= 0 {
+		return 0, usageErrorf("--transaction-duration-ms should be greater than zero")
+	}
+	props["transactional.id"] = cmp.Or(id, "performance-producer-"+cryptorand.Text())
+	return time.Duration(ms) * time.Millisecond, nil
+}
+
+// producerMeasurement is one run of kafka-producer-perf-test.
+type producerMeasurement struct {
+	c                   *call
+	out                 *sender
+	payload             func(n int64) []byte
+	rate                float64 // records per second; no limit unless it is positive
+	reportingInterval   time.Duration
+	transactionDuration time.Duration // 0 without transactions
+
+	mu          sync.Mutex // guards the fields below
+	all, window latencies
+	failed      int64
+}
+
+func (m *producerMeasurement) run(count int64) error {
+	ctx, cancel := kafkaclient.WithGracePeriod(m.c.ctx)
+	defer cancel()
+	var err error
+	if m.transactionDuration > 0 {
+		err = m.sendInTransactions(ctx, count)
+	} else {
+		_, err = m.sendRecords(ctx, 0, count, func() bool { return false })
+	}
+	if err != nil {
 		return err
 	}
-	mutex.Lock()
-	defer mutex.Unlock()
-	c.printf("%s, %d ms 50th, %d ms 95th, %d ms 99th, %d ms 99.9th.\n", all.summary(6, 2), all.percentile(50),
-		all.percentile(95), all.percentile(99), all.percentile(99.9))
-	if failed > 0 {
-		return fmt.Errorf("failed to produce %d records", failed)
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.c.printf("%s, %d ms 50th, %d ms 95th, %d ms 99th, %d ms 99.9th.\n", m.all.summary(6, 2), m.all.percentile(50),
+		m.all.percentile(95), m.all.percentile(99), m.all.percentile(99.9))
+	if m.failed > 0 {
+		return fmt.Errorf("failed to produce %d records", m.failed)
 	}
 	return nil
 }
 
-// payload returns a function that generates the value of the nth record.
-func (c *call) payload() (func(int64) []byte, error) {
+// sendRecords sends the records from number n on, until count is reached, the tool is interrupted or isDue reports
+// true. It waits for their outcomes, and returns the number of the next record.
+func (m *producerMeasurement) sendRecords(ctx context.Context, n, count int64, isDue func() bool) (int64, error) {
+	for due := false; !due && n < count && m.c.ctx.Err() == nil; n++ {
+		if m.rate > 0 {
+			wake.Sleep(m.c.ctx, time.Until(m.all.start.Add(time.Duration(float64(n)/m.rate*float64(time.Second)))))
+		}
+		sent := time.Now()
+		done := func(r *kgo.Record, err error) { m.recordOutcome(time.Since(sent), len(r.Value), err) }
+		if err := m.out.send(ctx, &kgo.Record{Value: m.payload(n)}, done); err != nil {
+			return n, err
+		}
+		due = isDue()
+	}
+	return n, m.out.flush(ctx)
+}
+
+// sendInTransactions aborts the current transaction and stops if one of its records fails, or if it is interrupted.
+func (m *producerMeasurement) sendInTransactions(ctx context.Context, count int64) (err error) {
+	for n := int64(0); n < count && m.c.ctx.Err() == nil; {
+		if err := m.c.client.BeginTransaction(); err != nil {
+			return err
+		}
+		deadline := time.Now().Add(m.transactionDuration)
+		if n, err = m.sendRecords(ctx, n, count, func() bool { return !time.Now().Before(deadline) }); err != nil {
+			return err // the coordinator aborts the transaction after its timeout
+		}
+
+		m.mu.Lock()
+		isComplete := m.failed == 0 && m.c.ctx.Err() == nil
+		m.mu.Unlock()
+		if !isComplete {
+			fmt.Fprintln(m.c.Err, "aborting the last transaction")
+			return m.c.client.EndTransaction(ctx, kgo.TryAbort)
+		}
+		if err := m.c.client.EndTransaction(ctx, kgo.TryCommit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (m *producerMeasurement) recordOutcome(took time.Duration, size int, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err != nil {
+		m.failed++
+		if m.failed == 1 {
+			fmt.Fprintf(m.c.Err, "failed to produce a record: %s\n", formatException(err))
+		}
+		return
+	}
+
+	m.all.add(took, size)
+	m.window.add(took, size)
+	if time.Since(m.window.start) >= m.reportingInterval {
+		m.c.printf("%s.\n", m.window.summary(1, 1))
+		m.window = latencies{start: time.Now()}
+	}
+}
+
+// payloads are the values of the records.
+type payloads struct {
+	next func(n int64) []byte // returns the value of the nth record
+	// smallest and largest have the extreme sizes of the values. They are nil if all values are tiny.
+	smallest, largest []byte
+}
+
+func (c *call) payload() (payloads, error) {
 	size, err := c.number("record-size", 0)
 	if err != nil {
-		return nil, err
+		return payloads{}, err
 	}
 	switch {
 	case c.has("payload-monotonic"):
-		return func(n int64) []byte { return fmt.Append(nil, n) }, nil
+		return payloads{next: func(n int64) []byte { return fmt.Append(nil, n) }}, nil
 	case c.has("payload-file"):
-		content, err := c.machine.ReadFile(c.text("payload-file"))
-		if err != nil {
-			return nil, err
-		}
-		delimiter := "\n"
-		if c.has("payload-delimiter") {
-			delimiter = strings.ReplaceAll(c.text("payload-delimiter"), `\n`, "\n")
-		}
-		lines := slices.DeleteFunc(bytes.Split(content, []byte(delimiter)), func(b []byte) bool { return len(b) == 0 })
-		if len(lines) == 0 {
-			return nil, fmt.Errorf("File path %s is empty", c.text("payload-file"))
-		}
-		return func(int64) []byte { return lines[rand.IntN(len(lines))] }, nil
+		return c.payloadsOfFile()
 	case size <= 0 || size > maxRecordSize:
-		return nil, usageErrorf("one of the arguments --record-size --payload-file --payload-monotonic is required")
+		return payloads{}, usageErrorf("one of the arguments --record-size --payload-file --payload-monotonic is required")
 	}
-	return func(int64) []byte {
+	random := func(int64) []byte {
 		value := make([]byte, size)
 		for i := range value {
 			value[i] = 'A' + byte(rand.UintN(26))
 		}
 		return value
+	}
+	sample := make([]byte, size)
+	return payloads{next: random, smallest: sample, largest: sample}, nil
+}
+
+func (c *call) payloadsOfFile() (payloads, error) {
+	content, err := c.machine.ReadFile(c.text("payload-file"))
+	if err != nil {
+		return payloads{}, err
+	}
+	delimiter := "\n"
+	if c.has("payload-delimiter") {
+		delimiter = c.text("payload-delimiter")
+	}
+	expression, err := separatorPattern("--payload-delimiter", delimiter)
+	if err != nil {
+		return payloads{}, err
+	}
+
+	var values [][]byte
+	for _, value := range splitLikeJava(string(content), delimiter, expression) {
+		if value != "" {
+			values = append(values, []byte(value))
+		}
+	}
+	if len(values) == 0 {
+		return payloads{}, fmt.Errorf("File path %s is empty", c.text("payload-file"))
+	}
+	bySize := func(a, b []byte) int { return len(a) - len(b) }
+	return payloads{
+		next:     func(int64) []byte { return values[rand.IntN(len(values))] },
+		smallest: slices.MinFunc(values, bySize),
+		largest:  slices.MaxFunc(values, bySize),
 	}, nil
 }
 

@@ -82,7 +82,11 @@ func (c *call) produceVerifiably() error {
 		return err
 	}
 	props["acks"] = cmp.Or(props["acks"], fmt.Sprint(numbers["acks"]))
-	opts, err := c.producerOptions(props)
+	cfg, err := c.readClientConfig(plainProducer, "", props)
+	if err != nil {
+		return err
+	}
+	opts, err := cfg.producerOptions()
 	if err != nil {
 		return err
 	}
@@ -104,7 +108,7 @@ func (c *call) produceVerifiably() error {
 			return
 		}
 		acked++
-		if props["acks"] == "0" {
+		if cfg.acks == "0" {
 			r.Offset = -1
 		}
 		e.print("producer_send_success", "key", textOrNull(r.Key), "value", textOrNull(r.Value), "offset", r.Offset,
@@ -156,26 +160,40 @@ func verifiableConsumerTool() tool {
 		{"assignment-strategy", "<CLASS>", "Assignor for the classic protocol; RangeAssignor by default."},
 		{"session-timeout", "<MS>", "Session timeout."},
 		{"max-messages", "<N>", "Number of records; -1, the default, for no limit."},
-		{"reset-policy", "<earliest|latest|none>", "Offset reset policy for partitions without a committed offset."},
+		{"reset-policy", "<POLICY>", "The auto.offset.reset: earliest, the default, latest, none or by_duration:DURATION."},
 		{"enable-autocommit", "", "Commit periodically instead of after each poll."},
 		{"verbose", "", "Print each record."},
 		{"consumer.config", "<FILE>", "Deprecated; use --command-config."},
 	}), (*call).consumeVerifiably}
 }
 
-// verifiableMember returns the options of the verifiable consumer's client.
-func (c *call) verifiableMember(props map[string]string, e *events) ([]kgo.Opt, error) {
+// verifiableConfig reads the verifiable consumer's properties, which its options override.
+func (c *call) verifiableConfig(props map[string]string) (*clientConfig, error) {
 	for option, property := range map[string]string{"group-instance-id": "group.instance.id",
 		"group-protocol": "group.protocol", "group-remote-assignor": "group.remote.assignor",
 		"session-timeout": "session.timeout.ms"} {
 		props[property] = cmp.Or(c.text(option), props[property])
 	}
-	props["group.protocol"] = strings.ToLower(props["group.protocol"])
-	begin, known := map[string]kgo.Offset{"earliest": kgo.NewOffset().AtStart(), "latest": kgo.NewOffset().AtEnd(),
-		"none": kgo.NewOffset().AtCommitted()}[cmp.Or(c.text("reset-policy"), "earliest")]
-	if !known {
-		return nil, usageErrorf("Invalid value %s for reset-policy: must be earliest, latest or none", c.text("reset-policy"))
+	props["group.id"] = c.text("group-id")
+	props["enable.auto.commit"] = strconv.FormatBool(c.has("enable-autocommit"))
+	props["auto.offset.reset"] = cmp.Or(c.text("reset-policy"), "earliest")
+
+	strategy := cmp.Or(c.text("assignment-strategy"), "RangeAssignor")
+	var names []string
+	for _, class := range classList(strategy) {
+		names = append(names, className(class))
 	}
+	isUnknown := slices.ContainsFunc(names, func(name string) bool { return assignors[name] == nil })
+	if isUnknown && !strings.EqualFold(props["group.protocol"], "consumer") {
+		return nil, fmt.Errorf("unsupported --assignment-strategy %s: use RangeAssignor, RoundRobinAssignor, "+
+			"StickyAssignor or CooperativeStickyAssignor", strategy)
+	}
+	props["partition.assignment.strategy"] = strings.Join(names, ",")
+	return c.readClientConfig(topicConsumer, "", props)
+}
+
+// verifiableMember returns the options of the verifiable consumer's client.
+func (c *call) verifiableMember(cfg *clientConfig, e *events) []kgo.Opt {
 	onRebalance := func(name string) func(context.Context, *kgo.Client, map[string][]int32) {
 		return func(ctx context.Context, client *kgo.Client, changed map[string][]int32) {
 			partitions := []any{}
@@ -185,32 +203,25 @@ func (c *call) verifiableMember(props map[string]string, e *events) ([]kgo.Opt, 
 			if name == "partitions_revoked" && len(partitions) == 0 {
 				return
 			}
-			if name == "partitions_revoked" && c.has("enable-autocommit") {
+			if name == "partitions_revoked" && cfg.autoCommit {
 				// Commit before giving up the partitions. Otherwise their next owner would get duplicates.
 				_ = client.CommitMarkedOffsets(ctx)
 			}
 			e.print(name, "partitions", partitions)
 		}
 	}
-	opts := append(memberSettings(props), kgo.ConsumerGroup(c.text("group-id")),
-		kgo.AllowAutoTopicCreation(), kgo.ConsumeResetOffset(begin), kgo.BlockRebalanceOnPoll(),
+	opts := append(slices.Concat(cfg.opts, cfg.memberOptions()),
+		kgo.ConsumeResetOffset(cfg.reset.offset()), kgo.BlockRebalanceOnPoll(),
 		kgo.OnPartitionsAssigned(onRebalance("partitions_assigned")),
 		kgo.OnPartitionsRevoked(onRebalance("partitions_revoked")),
 		kgo.OnPartitionsLost(onRebalance("partitions_revoked")))
-	if props["group.protocol"] != "consumer" {
-		balancer := map[string]kgo.GroupBalancer{"": kgo.RangeBalancer(), "RangeAssignor": kgo.RangeBalancer(),
-			"RoundRobinAssignor": kgo.RoundRobinBalancer(), "StickyAssignor": kgo.StickyBalancer(),
-			"CooperativeStickyAssignor": kgo.CooperativeStickyBalancer()}[className(c.text("assignment-strategy"))]
-		if balancer == nil {
-			return nil, fmt.Errorf("unsupported --assignment-strategy %s: use RangeAssignor, RoundRobinAssignor, "+
-				"StickyAssignor or CooperativeStickyAssignor", c.text("assignment-strategy"))
-		}
-		opts = append(opts, kgo.Balancers(balancer))
+	if cfg.autoCreate {
+		opts = append(opts, kgo.AllowAutoTopicCreation())
 	}
-	if c.has("enable-autocommit") {
-		return append(opts, kgo.AutoCommitMarks()), nil
+	if cfg.autoCommit {
+		return append(opts, kgo.AutoCommitMarks())
 	}
-	return append(opts, kgo.DisableAutoCommit()), nil
+	return append(opts, kgo.DisableAutoCommit())
 }
 
 // pollRecords is the Java consumer's default max.poll.records.
@@ -225,18 +236,18 @@ func (c *call) consumeVerifiably() error {
 	if err != nil {
 		return err
 	}
-	e := &events{c: c}
-	opts, err := c.verifiableMember(props, e)
+	cfg, err := c.verifiableConfig(props)
 	if err != nil {
 		return err
 	}
+	e := &events{c: c}
 	e.print("startup_complete")
-	if err := c.connect(props, opts...); err != nil {
+	if err := c.connect(props, c.verifiableMember(cfg, e)...); err != nil {
 		return err
 	}
 	if left != 0 {
 		onJoined := func() { e.print("partitions_assigned", "partitions", []any{}) }
-		c.awaitTopicAsMember(c.text("topic"), props["group.protocol"], onJoined)
+		c.awaitTopicAsMember(c.text("topic"), cfg.consumerProtocol, onJoined)
 		c.client.AddConsumeTopics(c.text("topic"))
 	}
 	for left != 0 && err == nil && c.ctx.Err() == nil {
@@ -244,10 +255,6 @@ func (c *call) consumeVerifiably() error {
 		err = c.fetchError(fetches)
 		if fetches.NumRecords() > 0 {
 			left -= c.reportAndCommit(e, fetches, left)
-		}
-		if c.text("reset-policy") == "none" && c.ctx.Err() == nil {
-			// Without a reset policy, a partition that has no valid offset would never be read, so fail on fetch errors.
-			err = cmp.Or(err, fetches.Err())
 		}
 		c.client.AllowRebalance()
 	}

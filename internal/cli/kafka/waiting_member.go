@@ -56,10 +56,10 @@ func waitingConfigOf(client *kgo.Client, topic string) waitingConfig {
 
 // awaitTopicAsMember keeps a waitingMember in the client's group while the topic is missing, and calls onJoined
 // whenever it has joined. The client must not consume any topic yet.
-func (c *call) awaitTopicAsMember(topic, protocol string, onJoined func()) {
+func (c *call) awaitTopicAsMember(topic string, consumerProtocol bool, onJoined func()) {
 	cfg := waitingConfigOf(c.client, topic)
 	var member waitingMember = &classicWaitingMember{waitingConfig: cfg}
-	if protocol == "consumer" {
+	if consumerProtocol {
 		member = newConsumerWaitingMember(cfg)
 	}
 	interval := min(topicCheckInterval, c.client.OptValue(kgo.HeartbeatInterval).(time.Duration))
@@ -92,11 +92,11 @@ func (c *call) awaitTopicAsMember(topic, protocol string, onJoined func()) {
 	}
 }
 
-// topicIsMissing lets the broker create the topic, as a consumer does. It leaves a topic's other errors to kgo.
+// topicIsMissing lets the broker create the topic, if the consumer would. It leaves other errors to kgo.
 func (c *call) topicIsMissing(topic string) (bool, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-	req.AllowAutoTopicCreation = true
+	req.AllowAutoTopicCreation = c.client.OptValue(kgo.AllowAutoTopicCreation).(bool)
 	resp, err := req.RequestWith(c.ctx, c.client)
 	if err != nil {
 		return false, err
