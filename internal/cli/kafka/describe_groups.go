@@ -147,7 +147,7 @@ func (c *call) printOffsets(g lookup.Group) error {
 	if err != nil || len(owners) == 0 {
 		return err
 	}
-	ends, err := c.admin.ListEndOffsets(c.ctx, sortedKeys(owners)...)
+	ends, err := lookup.ErrorsByPartition(c.admin.ListEndOffsets(c.ctx, sortedKeys(owners)...))
 	if err != nil {
 		return err
 	}

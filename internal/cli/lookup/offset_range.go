@@ -1,13 +1,40 @@
 package lookup
 
 import (
+	"context"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/base/offsets"
 )
+
+// ErrorsByPartition takes the results of a ListOffsets request. If the request has failed for some partitions, as for
+// one without a leader, it moves that error to those partitions, so that the offsets of the others can be used.
+func ErrorsByPartition(listed kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
+	failed, ok := errors.AsType[*kadm.ShardErrors](err)
+	if !ok {
+		return listed, err
+	}
+	for _, shard := range failed.Errs {
+		request, ok := shard.Req.(*kmsg.ListOffsetsRequest)
+		if !ok || errors.Is(shard.Err, context.Canceled) {
+			return listed, err
+		}
+		for _, t := range request.Topics {
+			if listed[t.Topic] == nil {
+				listed[t.Topic] = map[int32]kadm.ListedOffset{}
+			}
+			for _, p := range t.Partitions {
+				listed[t.Topic][p.Partition] = kadm.ListedOffset{Topic: t.Topic, Partition: p.Partition, Err: shard.Err}
+			}
+		}
+	}
+	return listed, nil
+}
 
 // OffsetRange returns a partition's range from the results of two ListOffsets requests. It fails if either result has
 // no offset for the partition.

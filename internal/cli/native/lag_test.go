@@ -1,8 +1,10 @@
 package native_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -30,6 +32,32 @@ func TestCommands_do_not_count_an_unavailable_partition_as_empty(t *testing.T) {
 	s.want("", "topic --json", `"records":-1`)
 	s.want("", "topic show orders", "unknown")
 	s.rejected("group move billing orders --to end", "cannot list the offsets of partition 1")
+}
+
+func TestCommands_show_the_rest_if_a_partition_has_no_leader(t *testing.T) {
+	t.Parallel()
+	c := kbrokertest.StartCluster(t, 3)
+	s := shell{t, c.Addr(1)}
+	c.CreateTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 3, Replicas: 1},
+		kbrokertest.NewTopic{Name: "users", Partitions: 1, Replicas: 3})
+	c.ProduceText(t, "users", "one")
+	c.SetOffsets(t, "billing", kbrokertest.NewOffset{Topic: "orders", Offset: "0"},
+		kbrokertest.NewOffset{Topic: "users", Offset: "0"})
+	c.Stop(3)
+	testkit.Eventually(t, 20*time.Second, func() error {
+		if out, err := s.run("", "topic", "describe", "orders", "--json"); !strings.Contains(out, `"leader":-1`) {
+			return fmt.Errorf("topic describe: got %q and the error %q, want no leader", out, fmt.Sprint(err))
+		}
+		return nil
+	})
+
+	s.want("", "topic --json", `"replicas":1,"records":-1`, `"replicas":3,"records":1`)
+	s.want("", "topic describe orders --json", `"endOffset":-1`, `"endOffset":0`)
+	s.want("", "group", "billing", "unknown")
+	s.want("", "group describe billing --json", `"endOffset":-1,"lag":-1`, `"endOffset":1,"lag":1`)
+	s.rejected("group reset-offsets billing users orders --to end", "it has no leader")
+	s.want("", "group describe billing --json", `"endOffset":1,"lag":1`)
+	s.want("", "group reset-offsets billing users --to end --json", `"endOffset":1,"lag":0`)
 }
 
 func TestConsume_accepts_days(t *testing.T) {

@@ -123,9 +123,10 @@ func (s *Session) listTopics(ctx context.Context, internal bool) error {
 	return s.show(all, rows)
 }
 
+// offsets lists the start and end offsets of the topics. An unavailable partition has an error in the results.
 func (s *Session) offsets(ctx context.Context, topics ...string) (starts, ends kadm.ListedOffsets, err error) {
-	if starts, err = s.admin.ListStartOffsets(ctx, topics...); err == nil {
-		ends, err = s.admin.ListEndOffsets(ctx, topics...)
+	if starts, err = lookup.ErrorsByPartition(s.admin.ListStartOffsets(ctx, topics...)); err == nil {
+		ends, err = lookup.ErrorsByPartition(s.admin.ListEndOffsets(ctx, topics...))
 	}
 	return starts, ends, err
 }
