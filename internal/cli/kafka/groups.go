@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -50,7 +51,7 @@ func groupsTool() tool {
 		if action != "list" && action != "validate-regex" && !c.has("group") && !c.has("all-groups") {
 			return usageErrorf("Option [%s] takes one of these options: [all-groups], [group]", action)
 		}
-		if err := c.validateGroupOptions(); err != nil {
+		if err := c.validateGroupOptions(action); err != nil {
 			return err
 		}
 		if action == "validate-regex" {
@@ -81,7 +82,14 @@ func groupsTool() tool {
 }
 
 // validateGroupOptions rejects mutually exclusive options, and unknown group states and types.
-func (c *call) validateGroupOptions() error {
+func (c *call) validateGroupOptions(action string) error {
+	changes := action == "delete" || action == "delete-offsets" || action == "reset-offsets"
+	for _, filter := range []string{"state", "type"} {
+		if changes && c.has(filter) {
+			return usageErrorf("Option \"[%s]\" can't be used with option \"[%s]\": it selects groups only for --list",
+				filter, action)
+		}
+	}
 	for _, pair := range [][2]string{{"group", "all-groups"}, {"members", "state"}, {"offsets", "state"},
 		{"offsets", "members"}, {"execute", "dry-run"}} {
 		if c.has(pair[0]) && c.has(pair[1]) {
@@ -89,7 +97,7 @@ func (c *call) validateGroupOptions() error {
 		}
 	}
 	if c.has("delete-offsets") {
-		if err := c.needOne("group"); err != nil {
+		if err := cmp.Or(c.need("group"), c.needOne("group")); err != nil {
 			return err
 		}
 	}
@@ -135,7 +143,10 @@ func (c *call) consumerGroups(states, types []string) ([]kadm.ListedGroup, map[s
 			return nil, nil, err
 		}
 		for _, g := range listed.Sorted() {
-			if g.ProtocolType == "consumer" || g.ProtocolType == "" {
+			// Before Kafka 3.8, brokers ignore the type and list all groups each time. All of those are classic.
+			isOfKind := strings.EqualFold(cmp.Or(g.GroupType, "classic"), kind)
+			isConsumerGroup := g.ProtocolType == "consumer" || g.ProtocolType == ""
+			if isOfKind && isConsumerGroup {
 				found, kinds[g.Group] = append(found, g), kind
 			}
 		}
@@ -198,10 +209,10 @@ func stateName(s string) string {
 	return s
 }
 
-// selectedGroups returns the groups selected by --group or --all-groups.
+// selectedGroups returns the groups selected by --group or --all-groups, each once.
 func (c *call) selectedGroups() ([]string, error) {
 	if !c.has("all-groups") {
-		return c.arguments["group"], nil
+		return distinct(c.arguments["group"]), nil
 	}
 	found, _, err := c.consumerGroups(nil, nil)
 	var names []string
@@ -246,7 +257,7 @@ func (c *call) deleteOffsets() error {
 		return err
 	}
 	group := c.text("group")
-	wanted, err := c.topicPartitions(group)
+	wanted, err := c.namedPartitions()
 	if err != nil {
 		return err
 	}

@@ -1,10 +1,10 @@
 package kafka
 
 import (
+	"context"
 	"encoding/csv"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -19,19 +19,25 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// topicPartitions returns the partitions selected by --topic or, with --all-topics, those for which the group has
+// partitionsToReset returns the partitions selected by --topic or, with --all-topics, those for which the group has
 // committed offsets.
-func (c *call) topicPartitions(group string) (kadm.TopicsSet, error) {
-	wanted := kadm.TopicsSet{}
-	if c.has("all-topics") {
-		committed, err := c.admin.FetchOffsets(c.ctx, group)
-		committed.Each(func(o kadm.OffsetResponse) {
-			if o.At >= 0 {
-				wanted.Add(o.Topic, o.Partition)
-			}
-		})
-		return wanted, err
+func (c *call) partitionsToReset(group string) (kadm.TopicsSet, error) {
+	if !c.has("all-topics") {
+		return c.namedPartitions()
 	}
+	wanted := kadm.TopicsSet{}
+	committed, err := c.admin.FetchOffsets(c.ctx, group)
+	committed.Each(func(o kadm.OffsetResponse) {
+		if o.At >= 0 {
+			wanted.Add(o.Topic, o.Partition)
+		}
+	})
+	return wanted, err
+}
+
+// namedPartitions returns the partitions selected by --topic.
+func (c *call) namedPartitions() (kadm.TopicsSet, error) {
+	wanted := kadm.TopicsSet{}
 	for _, given := range c.arguments["topic"] {
 		name, numbers, some := strings.Cut(given, ":")
 		if some {
@@ -62,29 +68,37 @@ func (c *call) resetOffsets() error {
 	if !c.has("from-file") && !c.has("all-topics") && !c.has("topic") {
 		return usageErrorf("One of the reset scopes should be defined: --all-topics, --topic.")
 	}
-	how, err := c.resetScenario()
+	names, err := c.selectedGroups()
+	if err != nil {
+		return err
+	}
+	how, err := c.resetScenario(len(names))
 	if err != nil {
 		return err
 	}
 	if !c.has("execute") && !c.has("dry-run") {
 		fmt.Fprintln(c.Err, "WARN: No action will be performed as the --execute option is missing.")
 	}
-	names, err := c.selectedGroups()
-	if err != nil {
-		return err
-	}
+
+	// All groups are planned before the first commit, so that a command that is rejected for one changes none.
 	planned := map[string]kadm.Offsets{}
 	for _, name := range names {
-		if g, err := c.group(name); err == nil && g.State != "Empty" {
+		g, err := c.group(name)
+		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+			return err
+		}
+		if err == nil && g.State != "Empty" {
 			c.printf("\nError: Assignments can only be reset if the group '%s' is inactive, but the current state is %s.\n",
-				name,
-				g.State)
+				name, g.State)
 			continue
 		}
 		if planned[name], err = how(name); err != nil {
 			return err
 		}
-		if c.has("execute") {
+	}
+
+	for _, name := range names {
+		if c.has("execute") && len(planned[name]) > 0 {
 			if err := c.admin.CommitAllOffsets(c.ctx, name, planned[name]); err != nil {
 				return err
 			}
@@ -109,7 +123,7 @@ func (c *call) printPlan(groups []string, planned map[string]kadm.Offsets) {
 			switch {
 			case !c.has("export"):
 				c.printf("%-*s %-*s %-10d %d\n", groupWidth, g, topicWidth, o.Topic, o.Partition, o.At)
-			case len(groups) > 1:
+			case len(c.arguments["group"]) != 1:
 				c.printf("%s,%s,%d,%d\n", g, o.Topic, o.Partition, o.At)
 			default:
 				c.printf("%s,%d,%d\n", o.Topic, o.Partition, o.At)
@@ -122,7 +136,7 @@ func (c *call) printPlan(groups []string, planned map[string]kadm.Offsets) {
 }
 
 // resetScenario returns a function that computes a group's new offsets for the selected reset scenario.
-func (c *call) resetScenario() (func(group string) (kadm.Offsets, error), error) {
+func (c *call) resetScenario(selectedGroups int) (func(group string) (kadm.Offsets, error), error) {
 	scenarios := []string{"to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "shift-by", "from-file",
 		"to-current"}
 	given := slices.DeleteFunc(slices.Clone(scenarios), func(s string) bool { return !c.has(s) })
@@ -132,21 +146,15 @@ func (c *call) resetScenario() (func(group string) (kadm.Offsets, error), error)
 	}
 	switch given[0] {
 	case "from-file":
-		return c.offsetsOfFile()
+		return c.offsetsOfFile(selectedGroups)
 	case "to-earliest":
-		return c.resetToListed(func(topics []string) (kadm.ListedOffsets,
-			error) {
-			return c.admin.ListStartOffsets(c.ctx, topics...)
-		}), nil
+		return c.resetToListed(c.admin.ListStartOffsets), nil
 	case "to-latest":
-		return c.resetToListed(func(topics []string) (kadm.ListedOffsets,
-			error) {
-			return c.admin.ListEndOffsets(c.ctx, topics...)
-		}), nil
+		return c.resetToListed(c.admin.ListEndOffsets), nil
 	case "to-datetime", "by-duration":
 		since, err := c.resetTime()
-		return c.resetToListed(func(topics []string) (kadm.ListedOffsets, error) {
-			return c.admin.ListOffsetsAfterMilli(c.ctx, since.UnixMilli(), topics...)
+		return c.resetToListed(func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
+			return c.admin.ListOffsetsAfterMilli(ctx, since.UnixMilli(), topics...)
 		}), err
 	}
 	to, err := c.relativeTarget()
@@ -168,12 +176,13 @@ func (c *call) relativeTarget() (func(at int64) int64, error) {
 }
 
 // currentOffset returns a group's committed offset in a partition or, if it has none, the partition's end offset.
-func currentOffset(committed kadm.OffsetResponses, ends kadm.ListedOffsets, topic string, partition int32) int64 {
+func currentOffset(committed kadm.OffsetResponses, ends kadm.ListedOffsets, topic string, partition int32) (at int64,
+	isCommitted bool) {
 	if o, ok := committed.Lookup(topic, partition); ok && o.At >= 0 {
-		return o.At
+		return o.At, true
 	}
 	end, _ := ends.Lookup(topic, partition)
-	return end.Offset
+	return end.Offset, false
 }
 
 // anyOffset is the range of all valid offsets.
@@ -182,15 +191,19 @@ var anyOffset = offsets.Range{End: math.MaxInt64}
 // resetTime returns the time specified by --to-datetime or --by-duration.
 func (c *call) resetTime() (time.Time, error) {
 	if c.has("by-duration") {
-		d, ok := config.ISODuration(c.text("by-duration"))
+		given, isNegative := strings.CutPrefix(c.text("by-duration"), "-")
+		d, ok := config.ISODuration(given)
 		if !ok {
 			return time.Time{}, errors.New("Text cannot be parsed to a Duration")
 		}
+		if isNegative {
+			d = -d
+		}
 		return time.Now().Add(-d), nil
 	}
-	given := c.text("to-datetime")
+	given := strings.TrimSpace(c.text("to-datetime"))
 	for _, layout := range []string{"2006-01-02T15:04:05.999999999Z07:00", "2006-01-02T15:04:05.999999999-0700",
-		"2006-01-02T15:04:05.999999999", "2006-01-02T15:04"} {
+		"2006-01-02T15:04:05.999999999-07", "2006-01-02T15:04:05.999999999", "2006-01-02T15:04"} {
 		if t, err := time.Parse(layout, given); err == nil { // without a zone it is UTC, as in Kafka
 			return t, nil
 		}
@@ -203,74 +216,116 @@ func (c *call) resetTime() (time.Time, error) {
 }
 
 // resetToListed returns a reset scenario that uses the result of a ListOffsets request.
-func (c *call) resetToListed(list func([]string) (kadm.ListedOffsets, error)) func(string) (kadm.Offsets, error) {
+func (c *call) resetToListed(list offsetLister) func(string) (kadm.Offsets, error) {
 	return func(group string) (kadm.Offsets, error) {
-		wanted, err := c.topicPartitions(group)
-		if err != nil || len(wanted) == 0 {
-			return nil, err
-		}
-		found, err := list(slices.Collect(maps.Keys(wanted)))
+		wanted, err := c.partitionsToReset(group)
 		if err != nil {
 			return nil, err
 		}
-		offsets, missing := kadm.Offsets{}, []string{}
+		found, err := c.listOffsets(list, wanted)
+		if err != nil {
+			return nil, err
+		}
+		offsets := kadm.Offsets{}
 		for _, t := range wanted.Sorted() {
 			for _, p := range t.Partitions {
-				if o, ok := found.Lookup(t.Topic, p); ok && o.Err == nil {
-					if (c.has("by-duration") || c.has("to-datetime")) && o.Timestamp < 0 {
-						c.printf("\nWarn: Partition %d from topic %s is empty. Falling back to latest known offset.\n", p, t.Topic)
-					}
-					offsets.AddOffset(t.Topic, p, o.Offset, -1)
-				} else {
-					missing = append(missing, fmt.Sprintf("%s-%d", t.Topic, p))
+				o := found[t.Topic][p]
+				if (c.has("by-duration") || c.has("to-datetime")) && o.Timestamp < 0 {
+					c.printf("\nWarn: Partition %d from topic %s is empty. Falling back to latest known offset.\n", p, t.Topic)
 				}
+				offsets.AddOffset(t.Topic, p, o.Offset, -1)
 			}
-		}
-		if len(missing) > 0 {
-			return nil, errNoPartitions(missing)
 		}
 		return offsets, nil
 	}
 }
 
-func errNoPartitions(names []string) error {
-	return fmt.Errorf("The partitions \"%s\" do not exist", strings.Join(names, ","))
+// offsetLister lists one offset for each partition of the topics.
+type offsetLister func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error)
+
+// listOffsets fails unless it gets an offset for each wanted partition. The other partitions may be unavailable.
+func (c *call) listOffsets(list offsetLister, wanted kadm.TopicsSet) (kadm.ListedOffsets, error) {
+	if len(wanted) == 0 {
+		return nil, nil // without topics, the request would cover all
+	}
+	found, err := lookup.ErrorsByPartition(list(c.ctx, wanted.Topics()...))
+	if err != nil {
+		return nil, err
+	}
+	var missing []string
+	for _, t := range wanted.Sorted() {
+		for _, p := range t.Partitions {
+			switch _, err := lookup.ListedOffset(found, t.Topic, p); {
+			case errors.Is(err, kerr.UnknownTopicOrPartition):
+				missing = append(missing, topicPartition{t.Topic, p}.String())
+			case err != nil:
+				return nil, err
+			}
+		}
+	}
+	if len(missing) > 0 {
+		return nil, fmt.Errorf("The partitions \"%s\" do not exist", strings.Join(missing, ","))
+	}
+	return found, nil
 }
 
-// resetRelative returns a reset scenario that applies a function to the committed offsets and clamps the results to the
-// valid range.
+// resetRelative returns a reset scenario that applies a function to the committed offsets. Except with --to-current, it
+// clamps the results to the valid range.
 func (c *call) resetRelative(to func(at int64) int64) func(string) (kadm.Offsets, error) {
 	return func(group string) (kadm.Offsets, error) {
-		wanted, err := c.topicPartitions(group)
+		wanted, err := c.partitionsToReset(group)
 		if err != nil || len(wanted) == 0 {
 			return nil, err
 		}
-		topics := slices.Collect(maps.Keys(wanted))
 		committed, err := c.admin.FetchOffsets(c.ctx, group)
 		if err != nil {
 			return nil, err
 		}
-		ends, err := c.admin.ListEndOffsets(c.ctx, topics...)
+		ends, err := c.listOffsets(c.admin.ListEndOffsets, wanted)
 		if err != nil {
 			return nil, err
 		}
+
 		offsets := kadm.Offsets{}
-		for topic, partitions := range wanted {
-			for p := range partitions {
-				offsets.AddOffset(topic, p, to(currentOffset(committed, ends, topic, p)), -1)
+		for _, t := range wanted.Sorted() {
+			for _, p := range t.Partitions {
+				at, isCommitted := currentOffset(committed, ends, t.Topic, p)
+				if !isCommitted && c.has("shift-by") {
+					return nil, usageErrorf("Cannot shift offset for partition %s since there is no current committed offset "+
+						"in group %s", topicPartition{t.Topic, p}, group)
+				}
+				offsets.AddOffset(t.Topic, p, to(at), -1)
 			}
+		}
+		if c.has("to-current") {
+			return offsets, nil
 		}
 		return c.clampOffsets(offsets)
 	}
 }
 
-// offsetsOfFile returns a reset scenario that looks up a group's offsets in --from-file.
-func (c *call) offsetsOfFile() (func(string) (kadm.Offsets, error), error) {
+// offsetsOfFile returns a reset scenario that looks up a group's offsets in --from-file. Rows that name no group are
+// one group's export, so they apply only if one group is selected.
+func (c *call) offsetsOfFile(selectedGroups int) (func(string) (kadm.Offsets, error), error) {
 	rows, err := c.offsetRows()
+	namesNoGroup := func(row []string) bool { return len(row) == 3 }
+	if selectedGroups > 1 && slices.ContainsFunc(rows, namesNoGroup) {
+		fmt.Fprintln(c.Err, "The rows of --from-file that name no group are ignored, because several groups are selected. "+
+			"Select one with --group, or use rows of GROUP,TOPIC,PARTITION,OFFSET.")
+		rows = slices.DeleteFunc(rows, namesNoGroup)
+	}
 	return func(group string) (kadm.Offsets, error) {
 		offsets, err := offsetsOfRows(rows, group)
 		if err != nil {
 			return nil, err
+		}
+		for _, o := range offsets.Sorted() {
+			if o.At < 0 { // elsewhere, -1 stands for no offset or for the latest
+				return nil, usageErrorf("Invalid negative offset for %s in --from-file", topicPartition{o.Topic, o.Partition})
+			}
+		}
+		if len(offsets) == 0 {
+			c.printf("\nError: No reset plan for group %s found.\n", group)
 		}
 		return c.clampOffsets(offsets)
 	}, err
@@ -317,31 +372,21 @@ func offsetsOfRows(rows [][]string, group string) (kadm.Offsets, error) {
 
 // clampOffsets clamps out-of-range offsets to the partition's start or end offset.
 func (c *call) clampOffsets(offsets kadm.Offsets) (kadm.Offsets, error) {
-	topics := slices.Collect(maps.Keys(offsets))
-	if len(topics) == 0 {
-		return offsets, nil
-	}
-	starts, err := c.admin.ListStartOffsets(c.ctx, topics...)
+	starts, err := c.listOffsets(c.admin.ListStartOffsets, offsets.TopicsSet())
 	if err != nil {
 		return nil, err
 	}
-	ends, err := c.admin.ListEndOffsets(c.ctx, topics...)
+	ends, err := c.listOffsets(c.admin.ListEndOffsets, offsets.TopicsSet())
 	if err != nil {
 		return nil, err
 	}
-	moved, missing := kadm.Offsets{}, []string{}
+	moved := kadm.Offsets{}
 	for _, o := range offsets.Sorted() {
 		r, err := lookup.OffsetRange(starts, ends, o.Topic, o.Partition)
-		switch {
-		case errors.Is(err, kerr.UnknownTopicOrPartition):
-			missing = append(missing, fmt.Sprintf("%s-%d", o.Topic, o.Partition))
-		case err != nil:
+		if err != nil {
 			return nil, err
 		}
 		moved.AddOffset(o.Topic, o.Partition, r.Clamp(o.At), -1)
-	}
-	if len(missing) > 0 {
-		return nil, errNoPartitions(missing)
 	}
 	return moved, nil
 }

@@ -38,6 +38,9 @@ func (c *call) resetApplication() error {
 	if err := c.need("application-id"); err != nil {
 		return err
 	}
+	if id := c.text("application-id"); id == "" || id != strings.TrimSpace(id) {
+		return usageErrorf("Invalid --application-id %q: it must not be empty, or start or end with a space", id)
+	}
 	ways := slices.DeleteFunc([]string{"to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "from-file",
 		"shift-by"}, func(way string) bool { return !c.has(way) })
 	if len(ways) > 1 {
@@ -137,10 +140,19 @@ func (c *call) checkInactive(name string) error {
 	return err
 }
 
+// topicList returns the topics of an option. An empty or blank value names a topic that doesn't exist, so that it isn't
+// mistaken for an absent option.
+func (c *call) topicList(option string) []string {
+	if topics := c.list(option); len(topics) > 0 || !c.has(option) {
+		return topics
+	}
+	return []string{""}
+}
+
 // resetInput resets the group's offsets for the input and intermediate topics. The result complete is true if all of
 // these topics exist.
 func (c *call) resetInput(topics kadm.TopicDetails) (complete bool, err error) {
-	input, between := c.list("input-topics"), c.list("intermediate-topics")
+	input, between := c.topicList("input-topics"), c.topicList("intermediate-topics")
 	if len(between) > 0 {
 		c.printf("WARN: `--intermediate-topics` is deprecated and will be removed in a future release\n")
 	}
@@ -282,7 +294,8 @@ func (c *call) targetInputOffsets(topics []string, starts, ends kadm.ListedOffse
 		}
 		wanted = kadm.Offsets{}
 		ends.Each(func(o kadm.ListedOffset) {
-			wanted.AddOffset(o.Topic, o.Partition, to(currentOffset(committed, ends, o.Topic, o.Partition)), -1)
+			at, _ := currentOffset(committed, ends, o.Topic, o.Partition)
+			wanted.AddOffset(o.Topic, o.Partition, to(at), -1)
 		})
 		return wanted, false, err
 	}
@@ -298,21 +311,22 @@ func (c *call) internalTopics(all []string) ([]string, error) {
 		return !strings.HasPrefix(name, c.text("application-id")+"-") || !form.MatchString(name) ||
 			slices.Contains(users, name)
 	})
-	named := c.list("internal-topics")
+	if !c.has("internal-topics") {
+		return inferred, nil
+	}
+
+	named := c.topicList("internal-topics")
 	if slices.ContainsFunc(named, func(name string) bool { return !slices.Contains(inferred, name) }) {
 		return nil, errors.New("Invalid topic specified in the --internal-topics option. Ensure that the topics specified " +
 			"are all internal topics. Do a dry run without the --internal-topics option to see the list of all internal " +
 			"topics that can be deleted.")
 	}
-	if len(named) > 0 {
-		return named, nil
-	}
-	return inferred, nil
+	return distinct(named), nil
 }
 
 func (c *call) deleteInternal(topics []string) error {
 	how := "inferred"
-	if len(c.list("internal-topics")) > 0 {
+	if c.has("internal-topics") {
 		how = "specified"
 	}
 	c.printf("Deleting %s internal topics %s\n", how, javaList(topics))

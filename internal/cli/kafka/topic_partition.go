@@ -69,6 +69,18 @@ func duplicates[T comparable](things []T) (repeated []T) {
 	return repeated
 }
 
+// distinct returns the first occurrence of each value, in order.
+func distinct[T comparable](things []T) (first []T) {
+	seen := map[T]bool{}
+	for _, t := range things {
+		if !seen[t] {
+			seen[t] = true
+			first = append(first, t)
+		}
+	}
+	return first
+}
+
 // maxInputFileBytes is the maximum size of a JSON input file.
 const maxInputFileBytes = 16 << 20
 
