@@ -147,12 +147,12 @@ func (c *call) unregister() error {
 	if err := c.need("id"); err != nil {
 		return err
 	}
-	id, err := c.number("id", 0)
+	id, err := c.int32("id", 0)
 	if err != nil {
 		return err
 	}
 	request := kmsg.NewPtrUnregisterBrokerRequest()
-	request.BrokerID = int32(id)
+	request.BrokerID = id
 	response, err := request.RequestWith(c.ctx, c.client)
 	if err == nil {
 		err = exception(response.ErrorCode, response.ErrorMessage)

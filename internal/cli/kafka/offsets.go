@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -122,7 +123,7 @@ func (c *call) rangeFilter() (func(topic string, partition int32) bool, error) {
 		}
 		return ranges(c.text("topic-partitions"))
 	}
-	topics, err := pattern(c.text("topic"))
+	topics, err := c.topicPattern()
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +145,7 @@ func ranges(list string) (func(string, int32) bool, error) {
 	var rules []func(string, int32) bool
 	for rule := range strings.SplitSeq(list, ",") {
 		name, limits, _ := strings.Cut(strings.TrimSpace(rule), ":")
-		topics, err := pattern(name)
+		topics, err := pattern(cmp.Or(name, ".*"))
 		if err != nil {
 			return nil, err
 		}

@@ -98,7 +98,7 @@ func (c *call) createTopic() error {
 	request.TimeoutMillis = int32(adminTimeout.Milliseconds())
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic = name
-	partitions, err := c.number("partitions", -1)
+	partitions, err := c.int32("partitions", -1)
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (c *call) createTopic() error {
 	case c.has("replication-factor") && (replicas < 1 || replicas > math.MaxInt16):
 		return illegalArgumentf("The replication factor must be between 1 and 32767 inclusive")
 	}
-	t.NumPartitions, t.ReplicationFactor = int32(partitions), int16(replicas)
+	t.NumPartitions, t.ReplicationFactor = partitions, int16(replicas)
 	if c.has("replica-assignment") {
 		if c.has("partitions") || c.has("replication-factor") {
 			return usageErrorf("Option \"[replica-assignment]\" can't be used with option \"[partitions]\"")
@@ -183,23 +183,26 @@ func assignment(s string) (all []kmsg.CreateTopicsRequestTopicReplicaAssignment,
 	return all, nil
 }
 
-// matchingTopics returns the topics that match --topic, sorted by name.
+// matchingTopics returns the topics that match --topic and --topic-id, sorted by name.
 func (c *call) matchingTopics() ([]kadm.TopicDetail, error) {
 	all, err := c.admin.ListTopicsWithInternal(c.ctx)
 	if err != nil {
 		return nil, err
 	}
-	wanted, err := pattern(c.text("topic"))
+	wanted, err := c.topicPattern()
 	if err != nil {
 		return nil, err
 	}
 	if id := c.text("topic-id"); id != "" {
-		wanted = regexp.MustCompile("")
+		if c.has("describe") || c.has("list") {
+			wanted = anyTopic() // the ID takes precedence, except for a change
+		}
 		if decoded, _ := base64.RawURLEncoding.DecodeString(id); len(decoded) != len(kadm.TopicID{}) {
 			return nil, fmt.Errorf("Input string `%s` decoded as %d bytes, which is not equal to the expected 16 bytes of a "+
 				"base64-encoded UUID", id, len(decoded))
 		}
 	}
+
 	var found []kadm.TopicDetail
 	for _, t := range all.Sorted() {
 		if wanted.MatchString(t.Topic) && (!c.has("exclude-internal") || !t.IsInternal) &&
@@ -207,22 +210,33 @@ func (c *call) matchingTopics() ([]kadm.TopicDetail, error) {
 			found = append(found, t)
 		}
 	}
-	if len(found) == 0 && c.has("topic-id") && !c.has("if-exists") {
+	switch {
+	case len(found) > 0 || c.has("if-exists"):
+	case c.has("topic-id"):
 		return nil, illegalArgumentf("TopicId '%s' does not exist as expected", c.text("topic-id"))
-	}
-	if len(found) == 0 && c.has("topic") && !c.has("if-exists") && !c.has("list") {
+	case !c.has("topic") || c.has("list"):
+	case c.text("topic") == "":
+		fmt.Fprintln(c.Err, "--topic is empty, so it selects no topic") // Kafka's tool exits with 0 too
+	default:
 		return nil, illegalArgumentf("Topic '%s' does not exist as expected", c.text("topic"))
 	}
 	return found, nil
 }
 
-// pattern compiles a list of topic names or regular expressions. Each expression must match the whole topic name.
-// Surrounding quotes are ignored.
-func pattern(s string) (*regexp.Regexp, error) {
-	s = strings.Trim(strings.ReplaceAll(strings.ReplaceAll(s, ",", "|"), " ", ""), `"'`)
-	if s == "" {
-		s = ".*"
+// topicPattern compiles --topic. Without the option, it matches all topics.
+func (c *call) topicPattern() (*regexp.Regexp, error) {
+	if !c.has("topic") {
+		return anyTopic(), nil
 	}
+	return pattern(c.text("topic"))
+}
+
+func anyTopic() *regexp.Regexp { return regexp.MustCompile("") }
+
+// pattern compiles a list of topic names or regular expressions. Each expression must match the whole topic name, so
+// an empty one, as from an unset shell variable, matches no topic. Spaces and surrounding quotes are ignored.
+func pattern(s string) (*regexp.Regexp, error) {
+	s = strings.Trim(strings.NewReplacer(",", "|", " ", "").Replace(strings.TrimSpace(s)), `"'`)
 	e, err := regexp.Compile("^(?:" + s + ")$")
 	if err != nil {
 		return nil, usageErrorf("%s is an invalid regex.", s)
@@ -260,7 +274,7 @@ func (c *call) addPartitions() error {
 	if err := c.need("partitions"); err != nil {
 		return err
 	}
-	wanted, err := c.number("partitions", 0)
+	wanted, err := c.int32("partitions", 0)
 	if err != nil {
 		return err
 	}
@@ -272,7 +286,7 @@ func (c *call) addPartitions() error {
 	request.TimeoutMillis = int32(adminTimeout.Milliseconds())
 	for _, t := range found {
 		one := kmsg.NewCreatePartitionsRequestTopic()
-		one.Topic, one.Count = t.Topic, int32(wanted)
+		one.Topic, one.Count = t.Topic, wanted
 		if c.has("replica-assignment") {
 			brokers, err := assignment(c.text("replica-assignment"))
 			if err != nil {
