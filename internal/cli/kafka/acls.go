@@ -38,6 +38,9 @@ func aclsTool() tool {
 		if err != nil {
 			return err
 		}
+		if err := c.validateACLOptions(action); err != nil {
+			return err
+		}
 		acls, err := c.aclsFromOptions(action)
 		if err != nil {
 			return err
@@ -58,6 +61,29 @@ func aclsTool() tool {
 		return errReported
 	}}
 }
+
+// validateACLOptions rejects options with which a command would change other ACLs than they suggest.
+func (c *call) validateACLOptions(action string) error {
+	if action == "remove" && c.has("principal") {
+		return usageErrorf("The --principal option is only available if --list is set. To remove the ACLs of a principal, " +
+			"use --allow-principal or --deny-principal.")
+	}
+	if action != "list" && c.has("idempotent") && !c.hasShorthand() {
+		return usageErrorf("The --idempotent option is only available if --producer is set")
+	}
+
+	// Without a principal, --remove deletes all ACLs of the resources, whatever a shorthand suggests. So that is limited
+	// to the lines with which Kafka's tool does it too.
+	removesAll := action == "remove" && !c.has("allow-principal") && !c.has("deny-principal")
+	lacksResource := !c.has("topic") || (c.has("consumer") && !c.has("group"))
+	if removesAll && c.hasShorthand() && (lacksResource || c.has("operation")) {
+		return usageErrorf("With --producer or --consumer, you must specify a --topic, with --consumer also a --group, and " +
+			"no --operation. Otherwise, name the principal with --allow-principal or --deny-principal.")
+	}
+	return nil
+}
+
+func (c *call) hasShorthand() bool { return c.has("producer") || c.has("consumer") }
 
 // resource is the resource pattern of an ACL.
 type resource struct {
@@ -105,11 +131,25 @@ func (c *call) resources(action string) ([]resource, error) {
 		{"transactional-id", kmsg.ACLResourceTypeTransactionalId},
 		{"delegation-token", kmsg.ACLResourceTypeDelegationToken}, {"user-principal", kmsg.ACLResourceTypeUser}} {
 		for _, name := range c.arguments[o.option] {
-			all = append(all, resource{o.kind, strings.TrimSpace(name), pattern})
+			if o.kind != kmsg.ACLResourceTypeTransactionalId { // Kafka's tool trims all other names
+				name = strings.TrimSpace(name)
+			}
+			if name == "" && action == "add" { // the broker would reject only this resource, and add the other ACLs
+				return nil, usageErrorf("The name of --%s must not be empty", o.option)
+			}
+			all = append(all, resource{o.kind, name, pattern})
 		}
 	}
-	if c.has("cluster") || c.has("idempotent") {
-		all = append(all, resource{kmsg.ACLResourceTypeCluster, clusterName, kmsg.ACLResourcePatternTypeLiteral})
+
+	cluster := resource{kmsg.ACLResourceTypeCluster, clusterName, kmsg.ACLResourcePatternTypeLiteral}
+	switch {
+	case c.has("producer") && c.has("idempotent"):
+		all = append(all, cluster)
+	case !c.has("cluster"):
+	case pattern != kmsg.ACLResourcePatternTypeLiteral && len(all) > 0: // as in Kafka's tool
+		fmt.Fprintf(c.Err, "--cluster is ignored with the pattern type %s: use a separate command for it\n", pattern)
+	default:
+		all = append(all, cluster)
 	}
 	if len(all) == 0 && action != "list" {
 		return nil, usageErrorf("You must specify at least one resource: --topic <topic> or --cluster or --group <group> or " +
@@ -137,12 +177,21 @@ func (c *call) aclsFromOptions(action string) (map[resource][]aclEntry, error) {
 		if err != nil {
 			return nil, err
 		}
+		if len(operations) == 0 && action != "list" {
+			// The resource must not stay without entries: to --remove, that means all of its ACLs.
+			fmt.Fprintf(c.Err, "%s is ignored: the given --producer or --consumer has no ACLs for it\n", r)
+			continue
+		}
 		all[r] = slices.Concat(
 			c.aclEntriesFor("allow-principal", "allow-host", operations, kmsg.ACLPermissionTypeAllow),
 			c.aclEntriesFor("deny-principal", "deny-host", operations, kmsg.ACLPermissionTypeDeny))
-		if action == "add" && len(all[r]) == 0 && len(operations) > 0 {
+		if action == "add" && len(all[r]) == 0 {
 			return nil, usageErrorf("You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.")
 		}
+	}
+	if len(all) == 0 && action != "list" {
+		return nil, usageErrorf("With --producer you must specify a --topic or a --transactional-id, and with --consumer " +
+			"a --topic or a --group.")
 	}
 	return all, nil
 }
@@ -164,7 +213,8 @@ func (c *call) aclEntriesFor(who, where string, operations []kmsg.ACLOperation,
 	return all
 }
 
-// operationsOn returns the operations that the options select for a resource type.
+// operationsOn returns the operations that the options select for a resource type. There are none for a type that is
+// unrelated to --producer and --consumer.
 func (c *call) operationsOn(kind kmsg.ACLResourceType) ([]kmsg.ACLOperation, error) {
 	all := map[kmsg.ACLOperation]bool{}
 	if c.has("producer") {
@@ -174,7 +224,9 @@ func (c *call) operationsOn(kind kmsg.ACLResourceType) ([]kmsg.ACLOperation, err
 		case kmsg.ACLResourceTypeTransactionalId:
 			all[kmsg.ACLOperationWrite], all[kmsg.ACLOperationDescribe] = true, true
 		case kmsg.ACLResourceTypeCluster:
-			all[kmsg.ACLOperationIdempotentWrite] = c.has("idempotent")
+			if c.has("idempotent") {
+				all[kmsg.ACLOperationIdempotentWrite] = true
+			}
 		}
 	}
 	if c.has("consumer") {
@@ -192,7 +244,7 @@ func (c *call) operationsOn(kind kmsg.ACLResourceType) ([]kmsg.ACLOperation, err
 		}
 		all[o] = true
 	}
-	if len(all) == 0 {
+	if len(all) == 0 && !c.hasShorthand() {
 		all[kmsg.ACLOperationAll] = true
 	}
 	return slices.Sorted(maps.Keys(all)), nil
@@ -240,10 +292,14 @@ func sortedResources[V any](m map[resource]V) []resource {
 
 func (c *call) removeACLs(acls map[resource][]aclEntry) error {
 	request := kmsg.NewPtrDeleteACLsRequest()
-	input := bufio.NewReader(kafkaclient.Input(c.ctx, c.In))
+	// Unless there is a question to ask, the input belongs to the caller, such as a shell's "while read" loop.
+	var replies *bufio.Reader
+	if kafkaclient.IsTerminal(c.In) && !c.has("force") {
+		replies = bufio.NewReader(kafkaclient.Input(c.ctx, c.In))
+	}
 	for _, r := range sortedResources(acls) {
 		one := acls[r]
-		if kafkaclient.IsTerminal(c.In) && !c.has("force") && !c.confirmRemoval(input, r, one) {
+		if replies != nil && !c.confirmRemoval(replies, r, one) {
 			continue
 		}
 		if len(one) == 0 {
@@ -310,7 +366,7 @@ func (c *call) currentACLs(of map[resource][]aclEntry) (map[resource][]aclEntry,
 		request := kmsg.NewPtrDescribeACLsRequest()
 		request.ResourceType, request.ResourcePatternType = f.kind, f.pattern
 		request.Operation, request.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
-		if f.name != "" {
+		if f.kind != kmsg.ACLResourceTypeAny {
 			request.ResourceName = &f.name
 		}
 		response, err := request.RequestWith(c.ctx, c.client)

@@ -1,0 +1,118 @@
+package kafka_test
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/cli/kafka"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/kbrokertest"
+)
+
+func startWithAuthorizer(t *testing.T) *kbrokertest.Broker {
+	t.Helper()
+	return kbrokertest.Start(t, kbrokertest.Set("super.users", "User:ANONYMOUS"),
+		kbrokertest.Set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"))
+}
+
+// aclsOf returns all ACLs as RESOURCE:OPERATION, sorted.
+func aclsOf(t *testing.T, b *kbrokertest.Broker) string {
+	t.Helper()
+	request := kmsg.DescribeACLsRequest{ResourceType: kmsg.ACLResourceTypeAny, Operation: kmsg.ACLOperationAny,
+		ResourcePatternType: kmsg.ACLResourcePatternTypeAny, PermissionType: kmsg.ACLPermissionTypeAny}
+	var all []string
+	for _, r := range testkit.Must(request.RequestWith(t.Context(), testkit.ClientOf(t, b.Addr()))).Resources {
+		for _, a := range r.ACLs {
+			all = append(all, fmt.Sprint(r.ResourceName, ":", a.Operation))
+		}
+	}
+	slices.Sort(all)
+	return strings.Join(all, " ")
+}
+
+const (
+	addForAlice              = "kafka-acls --add --allow-principal User:alice "
+	ofProducer, ofConsumer   = "t:CREATE t:DESCRIBE t:WRITE", "t:DESCRIBE t:READ"
+	noResourceOfTheShorthand = "you must specify a --topic"
+)
+
+func TestACLs_grant_nothing_on_a_resource_that_Kafkas_tool_ignores(t *testing.T) {
+	b := startWithAuthorizer(t)
+	for options, want := range map[string]string{
+		"--producer --topic t --group *":                                        ofProducer,
+		"--producer --topic t --cluster --user-principal User:bob":              ofProducer,
+		"--consumer --topic t --group g --cluster --transactional-id x":         "g:READ " + ofConsumer,
+		"--consumer --topic t --idempotent":                                     ofConsumer,
+		"--producer --topic t --cluster --operation Describe":                   "kafka-cluster:DESCRIBE " + ofProducer,
+		"--topic t --cluster --operation Read --resource-pattern-type prefixed": "t:READ",
+	} {
+		b.Reset(t)
+		runClient(t, b, "", addForAlice+options).succeeds(t)
+		expect.Equal(t, "ACLs of "+options, aclsOf(t, b), want)
+	}
+
+	b.Reset(t)
+	runClient(t, b, "", addForAlice+"--producer --group g").failsWith(t, noResourceOfTheShorthand)
+	runClient(t, b, "", addForAlice+"--consumer --cluster").failsWith(t, noResourceOfTheShorthand)
+	runClient(t, b, "", addForAlice+"--idempotent --topic t").failsWith(t, "only available if --producer")
+	runClient(t, b, "", addForAlice+"--consumer --topic t --group", "").failsWith(t, "must not be empty")
+	expect.Equal(t, "ACLs of rejected commands", aclsOf(t, b), "")
+}
+
+func TestACLs_grant_what_a_line_plainly_says(t *testing.T) {
+	b := startWithAuthorizer(t)
+	for options, want := range map[string]string{
+		"--producer --topic t --idempotent":                             "kafka-cluster:IDEMPOTENT_WRITE " + ofProducer,
+		"--producer --transactional-id x":                               "x:DESCRIBE x:WRITE",
+		"--consumer --topic t":                                          ofConsumer,
+		"--consumer --group g":                                          "g:READ",
+		"--producer --consumer --topic t --group g":                     "g:READ t:CREATE t:DESCRIBE t:READ t:WRITE",
+		"--producer --topic t --group g --operation Describe":           "g:DESCRIBE " + ofProducer,
+		"--topic t --cluster":                                           "kafka-cluster:ALL t:ALL",
+		"--cluster --operation Create --resource-pattern-type prefixed": "kafka-cluster:CREATE",
+	} {
+		b.Reset(t)
+		runClient(t, b, "", addForAlice+options).succeeds(t)
+		expect.Equal(t, "ACLs of "+options, aclsOf(t, b), want)
+	}
+}
+
+func TestACLs_remove_only_what_Kafkas_tool_removes(t *testing.T) {
+	b := startWithAuthorizer(t)
+	runClient(t, b, "", addForAlice+"--topic t --group g --cluster --transactional-id x").succeeds(t)
+	const remove, others = "kafka-acls --remove --force ", "g:ALL kafka-cluster:ALL "
+
+	runClient(t, b, "", remove+"--topic t --principal User:bob").failsWith(t, "only available if --list")
+	for _, options := range []string{"--producer --group g", "--allow-principal User:alice --producer --group g",
+		"--consumer --topic t", "--producer --topic t --group g --operation Read"} {
+		runClient(t, b, "", remove+options).failsWith(t, noResourceOfTheShorthand)
+	}
+	runClient(t, b, "", remove+"--topic other --idempotent").failsWith(t, "only available if --producer")
+	runClient(t, b, "", remove+"--allow-principal User:alice --producer --topic t --group g").succeeds(t)
+	runClient(t, b, "", remove+"--transactional-id", " x").succeeds(t)
+	expect.Equal(t, "ACLs", aclsOf(t, b), others+"t:ALL x:ALL")
+	expect.Equal(t, "list of an empty topic", runClient(t, b, "", "kafka-acls --list --topic", "").succeeds(t), "")
+
+	runClient(t, b, "", remove+"--producer --topic t --group g --cluster").succeeds(t)
+	expect.Equal(t, "ACLs after a shorthand without a principal", aclsOf(t, b), others+"x:ALL")
+}
+
+func TestACLs_leave_the_input_of_a_script_unread(t *testing.T) {
+	b := startWithAuthorizer(t)
+	for _, force := range [][]string{{"--force"}, nil} {
+		runClient(t, b, "", addForAlice+"--topic t").succeeds(t)
+		input := iotest.OneByteReader(strings.NewReader("the next topic\n")) // without WriteTo, like a pipe
+		args := append(force, "--remove", "--topic", "t", "--bootstrap-server", b.Addr())
+		code := kafka.Call(t.Context(), "kafka-acls", args, kafka.IO{In: input, Out: io.Discard, Err: io.Discard})
+		expect.Equal(t, fmt.Sprint("exit code with ", force), code, 0)
+		expect.Equal(t, fmt.Sprint("ACLs with ", force), aclsOf(t, b), "")
+		expect.Equal(t, fmt.Sprint("unread input with ", force), string(testkit.Must(io.ReadAll(input))), "the next topic\n")
+	}
+}
