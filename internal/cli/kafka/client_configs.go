@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // quotaTypes maps the values of --entity-type to the quota entity types of the protocol.
@@ -16,8 +17,12 @@ var quotaTypes = map[string]string{"users": "user", "clients": "client-id", "ips
 var scramMechanisms = map[string]kadm.ScramMechanism{"SCRAM-SHA-256": kadm.ScramSha256,
 	"SCRAM-SHA-512": kadm.ScramSha512}
 
-// defaultIterations is the SCRAM iteration count if iterations= is omitted.
-const defaultIterations = 4096
+const (
+	// defaultIterations is the SCRAM iteration count if iterations= is omitted.
+	defaultIterations = 4096
+	// Brokers reject an iteration count outside this range.
+	minIterations, maxIterations = 4096, 16384
+)
 
 // alterClients alters client quotas or SCRAM credentials.
 func (c *call) alterClients(entities []entity, added map[string]string, removed []string) error {
@@ -67,6 +72,9 @@ func (c *call) alterClients(entities []entity, added map[string]string, removed 
 		}
 		entry.Entity = append(entry.Entity, part)
 	}
+	if err := c.requireQuotas(entities, removed); err != nil {
+		return err
+	}
 	results, err := c.admin.AlterClientQuotas(c.ctx, []kadm.AlterClientQuotaEntry{entry})
 	if err != nil {
 		return err
@@ -79,8 +87,41 @@ func (c *call) alterClients(entities []entity, added map[string]string, removed 
 	return nil
 }
 
-// alterCredentials sends one request per credential, because a request can alter only one mechanism per user.
+// requireQuotas returns an error if a quota that is to be deleted isn't set. Brokers would accept that, so a misspelled
+// name would seem to have worked.
+func (c *call) requireQuotas(entities []entity, removed []string) error {
+	if len(removed) == 0 {
+		return nil
+	}
+	quotas, err := c.quotasOf(entities)
+	if err != nil {
+		return err
+	}
+	missing := slices.Clone(removed)
+	for _, q := range quotas {
+		for _, v := range q.Values {
+			missing = slices.DeleteFunc(missing, func(key string) bool { return key == v.Key })
+		}
+	}
+	if len(missing) > 0 {
+		return exception(kerr.InvalidConfig.Code, new("Invalid config(s): "+strings.Join(missing, ",")))
+	}
+	return nil
+}
+
+// alterCredentials sends one request per credential, because a request can alter only one mechanism per user. So that a
+// rejected change leaves the user's credentials as they are, it checks the deletions first, and sends them last.
 func (c *call) alterCredentials(gone []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {
+	gone = slices.DeleteFunc(distinct(gone), func(d kadm.DeleteSCRAM) bool {
+		isReplaced := slices.ContainsFunc(set, func(u kadm.UpsertSCRAM) bool { return u.Mechanism == d.Mechanism })
+		return isReplaced
+	})
+	if len(gone)+len(set) > 1 {
+		if err := c.requireCredentials(gone); err != nil {
+			return err
+		}
+	}
+
 	one := func(gone []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {
 		results, err := c.admin.AlterUserSCRAMs(c.ctx, gone, set)
 		if err != nil {
@@ -93,14 +134,30 @@ func (c *call) alterCredentials(gone []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM)
 		}
 		return nil
 	}
+	for _, u := range set {
+		if err := one(nil, []kadm.UpsertSCRAM{u}); err != nil {
+			return err
+		}
+	}
 	for _, d := range gone {
 		if err := one([]kadm.DeleteSCRAM{d}, nil); err != nil {
 			return err
 		}
 	}
-	for _, u := range set {
-		if err := one(nil, []kadm.UpsertSCRAM{u}); err != nil {
+	return nil
+}
+
+// requireCredentials returns an error if a credential that is to be deleted doesn't exist.
+func (c *call) requireCredentials(gone []kadm.DeleteSCRAM) error {
+	for _, d := range gone {
+		users, err := c.admin.DescribeUserSCRAMs(c.ctx, d.User)
+		if err != nil {
 			return err
+		}
+		isDeleted := func(i kadm.CredInfo) bool { return i.Mechanism == d.Mechanism }
+		if !slices.ContainsFunc(users[d.User].CredInfos, isDeleted) {
+			return exception(kerr.ResourceNotFound.Code, new(fmt.Sprintf("User %s has no %s credential to delete.", d.User,
+				d.Mechanism)))
 		}
 	}
 	return nil
@@ -120,6 +177,10 @@ func parseScramCredential(name string, mechanism kadm.ScramMechanism, value stri
 		if n != -1 {
 			u.Iterations = int32(n)
 		}
+		if u.Iterations < minIterations || u.Iterations > maxIterations {
+			return u, fmt.Errorf("invalid SCRAM credential: iterations must be between %d and %d, not %d", minIterations,
+				maxIterations, n)
+		}
 	}
 	var given bool
 	if u.Password, given = strings.CutPrefix(value, "password="); !given {
@@ -131,8 +192,8 @@ func parseScramCredential(name string, mechanism kadm.ScramMechanism, value stri
 	return u, nil
 }
 
-// describeClients prints client quotas and, for users, their SCRAM credentials.
-func (c *call) describeClients(entities []entity) error {
+// quotasOf returns the quotas of the entities.
+func (c *call) quotasOf(entities []entity) (kadm.DescribedClientQuotas, error) {
 	var filter []kadm.DescribeClientQuotaComponent
 	for _, e := range entities {
 		part := kadm.DescribeClientQuotaComponent{Type: quotaTypes[e.kind], MatchType: kadm.QuotasMatchType(2)}
@@ -143,7 +204,12 @@ func (c *call) describeClients(entities []entity) error {
 		}
 		filter = append(filter, part)
 	}
-	quotas, err := c.admin.DescribeClientQuotas(c.ctx, true, filter)
+	return c.admin.DescribeClientQuotas(c.ctx, true, filter)
+}
+
+// describeClients prints client quotas and, for users, their SCRAM credentials.
+func (c *call) describeClients(entities []entity) error {
+	quotas, err := c.quotasOf(entities)
 	if err != nil {
 		return err
 	}
