@@ -17,6 +17,7 @@ func deleteRecordsTool() tool {
 
 // deletions is the content of --offset-json-file. Records before the given offsets are deleted.
 type deletions struct {
+	Version    int `json:"version"`
 	Partitions []struct {
 		Topic     *string `json:"topic"`
 		Partition *int32  `json:"partition"`
@@ -29,10 +30,17 @@ func (c *call) deleteRecords() error {
 		return err
 	}
 	name := c.text("offset-json-file")
-	var given deletions
+	given := deletions{Version: 1}
 	if err := c.readPlan("offset-json-file", &given); err != nil {
 		return err
 	}
+	if given.Version != 1 {
+		return fmt.Errorf("%s: Not supported version field value %d", name, given.Version)
+	}
+	if given.Partitions == nil {
+		return fmt.Errorf("%s: Missing partitions field", name)
+	}
+
 	offsets := kadm.Offsets{}
 	for _, p := range given.Partitions {
 		if p.Topic == nil || p.Partition == nil || p.Offset == nil {
