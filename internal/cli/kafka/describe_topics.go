@@ -2,9 +2,12 @@ package kafka
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,8 +15,13 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// maxPartitionsPerRequest is the maximum number of partitions per DescribeTopicPartitions request.
-const maxPartitionsPerRequest = 2000
+const (
+	// maxPartitionsPerRequest is the maximum number of partitions per DescribeTopicPartitions request.
+	maxPartitionsPerRequest = 2000
+	// movesTimeout limits the wait for the list of reassignments. It comes from the controller, and topics must be
+	// described without one too.
+	movesTimeout = 2 * time.Second
+)
 
 func (c *call) describeTopics() error {
 	found, err := c.matchingTopics()
@@ -29,6 +37,7 @@ func (c *call) describeTopics() error {
 		return err
 	}
 	eligible := c.eligibleLeaders(names)
+	moves := c.movesOf(found)
 	const unknown = "\tElr: N/A\tLastKnownElr: N/A"
 	filtered := c.has("under-replicated-partitions") || c.has("unavailable-partitions") ||
 		c.has("under-min-isr-partitions") || c.has("at-min-isr-partitions")
@@ -37,25 +46,52 @@ func (c *call) describeTopics() error {
 		rows := t.Partitions.Sorted()
 		if !filtered && (!c.has("topics-with-overrides") || own != "") && len(rows) > 0 {
 			c.printf("Topic: %s\tTopicId: %s\tPartitionCount: %d\tReplicationFactor: %d\tConfigs: %s\n", t.Topic, topicID(t.ID),
-				len(rows), len(rows[0].Replicas), own)
+				len(rows), replicationFactor(rows[0], moves), own)
 		}
 		if c.has("topics-with-overrides") {
 			continue
 		}
 		for _, p := range rows {
-			if filtered && !c.matchesHealthFilter(p, minimum) {
+			if filtered && !c.matchesHealthFilter(p, replicationFactor(p, moves), minimum) {
 				continue
 			}
 			leader := "none"
 			if p.Leader >= 0 {
 				leader = strconv.Itoa(int(p.Leader))
 			}
-			c.printf("\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s%s\n", t.Topic, p.Partition, leader,
-				kafkaclient.IDs(p.Replicas), kafkaclient.IDs(p.ISR),
-				cmp.Or(eligible[topicPartition{t.Topic, p.Partition}], unknown))
+			at, moving := topicPartition{t.Topic, p.Partition}, ""
+			if m, ok := moves[at]; ok {
+				moving = "\tAdding Replicas: " + joined(m.adding, ",") + "\tRemoving Replicas: " + joined(m.removing, ",")
+			}
+			c.printf("\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s%s%s\n", t.Topic, p.Partition, leader,
+				kafkaclient.IDs(p.Replicas), kafkaclient.IDs(p.ISR), moving, cmp.Or(eligible[at], unknown))
 		}
 	}
 	return nil
+}
+
+// movesOf returns the running reassignments, or none if they can't be listed. A reassignment completes when all replicas
+// are in sync, so it asks only if one isn't.
+func (c *call) movesOf(topics []kadm.TopicDetail) map[topicPartition]move {
+	isOutOfSync := func(p kadm.PartitionDetail) bool { return len(p.ISR) < len(p.Replicas) }
+	hasOutOfSync := func(t kadm.TopicDetail) bool { return slices.ContainsFunc(t.Partitions.Sorted(), isOutOfSync) }
+	if !slices.ContainsFunc(topics, hasOutOfSync) {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(c.ctx, movesTimeout)
+	defer cancel()
+	moves, err := c.moves(ctx)
+	if err != nil {
+		return nil
+	}
+	return moves
+}
+
+// replicationFactor returns the number of a partition's replicas, without those that a reassignment is adding.
+func replicationFactor(p kadm.PartitionDetail, moves map[topicPartition]move) int {
+	adding := moves[topicPartition{p.Topic, p.Partition}].adding
+	return len(slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(adding, id) }))
 }
 
 // overrides returns a topic's non-default configs, and its min.insync.replicas.
@@ -77,8 +113,8 @@ func overrides(all kadm.ResourceConfigs, topic string) (own string, minimum int)
 }
 
 // matchesHealthFilter reports whether a partition matches the options that select unhealthy partitions.
-func (c *call) matchesHealthFilter(p kadm.PartitionDetail, minimum int) bool {
-	return (c.has("under-replicated-partitions") && len(p.ISR) < len(p.Replicas)) ||
+func (c *call) matchesHealthFilter(p kadm.PartitionDetail, replicas, minimum int) bool {
+	return (c.has("under-replicated-partitions") && len(p.ISR) < replicas) ||
 		(c.has("unavailable-partitions") && p.Leader < 0) ||
 		(c.has("under-min-isr-partitions") && len(p.ISR) < minimum) ||
 		(c.has("at-min-isr-partitions") && len(p.ISR) == minimum)

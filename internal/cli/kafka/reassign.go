@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -64,9 +65,9 @@ func reassignTool() tool {
 // move is an ongoing reassignment. replicas includes the adding and removing replicas.
 type move struct{ replicas, adding, removing []int32 }
 
-func (c *call) moves() (map[topicPartition]move, error) {
+func (c *call) moves(ctx context.Context) (map[topicPartition]move, error) {
 	request := kmsg.NewPtrListPartitionReassignmentsRequest()
-	response, err := request.RequestWith(c.ctx, c.client)
+	response, err := request.RequestWith(ctx, c.client)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +81,7 @@ func (c *call) moves() (map[topicPartition]move, error) {
 }
 
 func (c *call) listMoves() error {
-	moves, err := c.moves()
+	moves, err := c.moves(c.ctx)
 	if err != nil {
 		return err
 	}
@@ -171,7 +172,7 @@ func (c *call) executeMoves() error {
 	if err != nil {
 		return err
 	}
-	moves, err := c.moves()
+	moves, err := c.moves(c.ctx)
 	if err != nil {
 		return err
 	}
@@ -246,7 +247,7 @@ func (c *call) verifyMoves() error {
 	if err != nil {
 		return err
 	}
-	moves, err := c.moves()
+	moves, err := c.moves(c.ctx)
 	if err != nil {
 		return err
 	}
@@ -278,7 +279,7 @@ func (c *call) cancelMoves() error {
 	if err != nil {
 		return err
 	}
-	moves, err := c.moves()
+	moves, err := c.moves(c.ctx)
 	if err != nil {
 		return err
 	}
