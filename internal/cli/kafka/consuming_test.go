@@ -162,7 +162,7 @@ func TestConsoleConsumer_creates_a_topic_only_if_allowed(t *testing.T) {
 
 	testkit.Await(t, time.Minute, "the consumer creates its topic", func() bool {
 		runClient(t, b, "", line+"allowed")
-		return len(b.Topics(t)) == 1
+		return endOffsetsOf(t, b, "allowed") != nil
 	})
 }
 
