@@ -199,10 +199,13 @@ func (a arguments) oneAction(actions ...string) (string, error) {
 	return given[0], nil
 }
 
-// properties parses values of the form name=value.
+// properties parses values of the form name=value. A blank one, as from an unset shell variable, sets nothing.
 func properties(values []string) (map[string]string, error) {
 	all := map[string]string{}
 	for _, v := range values {
+		if strings.TrimSpace(v) == "" {
+			continue
+		}
 		name, value, ok := strings.Cut(v, "=")
 		if !ok {
 			return nil, usageErrorf("Invalid command line properties: %s", v)
