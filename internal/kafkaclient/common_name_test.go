@@ -49,7 +49,13 @@ func TestDialer_accepts_a_common_name_like_Java(t *testing.T) {
 
 	type template = x509.Certificate
 	loopback := template{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
-	const wrongHost, untrusted, invalid = "x509.HostnameError", "x509.UnknownAuthorityError", "x509.CertificateInvalidError"
+	withDNSName := template{DNSNames: []string{"localhost"}}
+	expired := template{NotAfter: time.Now().Add(-time.Hour)}
+	const (
+		wrongHost = "x509.HostnameError"
+		untrusted = "x509.UnknownAuthorityError"
+		invalid   = "x509.CertificateInvalidError"
+	)
 	for name, test := range map[string]struct {
 		host string
 		leaf *testkit.Certificate
@@ -59,7 +65,7 @@ func TestDialer_accepts_a_common_name_like_Java(t *testing.T) {
 		"self-signed":               {"localhost", selfSigned, ""},
 		"through an intermediate":   {"localhost", testkit.Certify(intermediate, "localhost", template{}), ""},
 		"a CN beside an IP address": {"localhost", testkit.Certify(ca, "localhost", loopback), ""},
-		"a DNS name":                {"localhost", testkit.Certify(constrained, "x", template{DNSNames: []string{"localhost"}}), ""},
+		"a DNS name":                {"localhost", testkit.Certify(constrained, "x", withDNSName), ""},
 		"an IP address":             {"127.0.0.1", testkit.Certify(ca, "x", loopback), ""},
 
 		"another CN":         {"localhost", testkit.Certify(ca, "other", template{}), wrongHost},
@@ -70,7 +76,7 @@ func TestDialer_accepts_a_common_name_like_Java(t *testing.T) {
 		"a constrained CA":   {"localhost", testkit.Certify(constrained, "localhost", template{}), wrongHost},
 		"a constrained root": {"localhost", testkit.Certify(constrainedRoot, "localhost", template{}), wrongHost},
 		"an unknown CA":      {"localhost", testkit.Certify(testkit.NewCA("x"), "localhost", template{}), untrusted},
-		"expired":            {"localhost", testkit.Certify(ca, "localhost", template{NotAfter: time.Now().Add(-time.Hour)}), invalid},
+		"expired":            {"localhost", testkit.Certify(ca, "localhost", expired), invalid},
 		"only for clients": {"localhost",
 			testkit.Certify(ca, "localhost", template{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}), invalid},
 	} {

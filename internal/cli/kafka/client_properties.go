@@ -233,7 +233,7 @@ func positiveNumber(value string) (int64, error) {
 	return n, nil
 }
 
-// groupInterval applies a group's interval or timeout in milliseconds. These only tune, so an unusable value is skipped.
+// groupInterval applies a group's interval or timeout in milliseconds. These only tune, so a bad value is skipped.
 func groupInterval(option func(time.Duration) kgo.GroupOpt) func(*clientConfig, string) error {
 	return func(cfg *clientConfig, value string) error {
 		if ms, err := positiveNumber(value); err == nil {
