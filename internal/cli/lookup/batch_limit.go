@@ -3,7 +3,6 @@ package lookup
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -29,14 +28,9 @@ func (l *BatchLimit) Option() kgo.Opt {
 // SetFromTopic sets the maximum batch size to a topic's max.message.bytes, or to limit if that is lower. It must be
 // called before producing. If the config cannot be read, the batch size is unchanged.
 func (l *BatchLimit) SetFromTopic(ctx context.Context, admin *kadm.Client, topic string, limit int64) {
-	// A producer needs only WRITE, and a denied request would be a false alarm in the broker's log.
+	// A producer needs only WRITE.
 	described, err := admin.Metadata(kadm.WithAuthorizedOps(ctx), topic)
-	if err != nil {
-		return
-	}
-	operations := described.Topics[topic].AuthorizedOperations
-	reported := len(operations) > 0 // since Kafka 2.3
-	if reported && !slices.Contains(operations, kadm.OpDescribeConfigs) {
+	if err != nil || isDenied(described.Topics[topic], kadm.OpDescribeConfigs) {
 		return
 	}
 
