@@ -70,8 +70,8 @@ func (c *call) describeTopics() error {
 	return nil
 }
 
-// movesOf returns the running reassignments, or none if they can't be listed. A reassignment completes when all replicas
-// are in sync, so it asks only if one isn't.
+// movesOf returns the running reassignments, or none if they can't be listed. A reassignment completes when all
+// replicas are in sync, so it asks only if one isn't.
 func (c *call) movesOf(topics []kadm.TopicDetail) map[topicPartition]move {
 	isOutOfSync := func(p kadm.PartitionDetail) bool { return len(p.ISR) < len(p.Replicas) }
 	hasOutOfSync := func(t kadm.TopicDetail) bool { return slices.ContainsFunc(t.Partitions.Sorted(), isOutOfSync) }

@@ -119,8 +119,8 @@ func TestResetOffsets_reads_each_form_of_a_time(t *testing.T) {
 	b := startWithGroups(t)
 	for given, want := range map[string]string{"12:30:00.000+02": "1", "08:30:00.000-03": "2", "12:30:00.000+02:00": "1",
 		"16:20:00.000+0530": "1", "12:30:00.000Z": "3", "12:30:00.000": "3", "11:30:00": "2", "11:30": "2"} {
-		out := runClient(t, b, "", resetOffsets+"--export --group b --topic orders --to-datetime 2026-03-01T"+given).succeeds(t)
-		expect.Equal(t, "offset at "+given, out, "orders,0,"+want+"\n\n")
+		reset := runClient(t, b, "", resetOffsets+"--export --group b --topic orders --to-datetime 2026-03-01T"+given)
+		expect.Equal(t, "offset at "+given, reset.succeeds(t), "orders,0,"+want+"\n\n")
 	}
 
 	runClient(t, b, "", resetOffsets+"--group b --topic orders --to-datetime", " 2026-03-01T09:00:00.000 ").succeeds(t)

@@ -33,7 +33,8 @@ func TestTools_with_a_stopped_broker(t *testing.T) {
 	runClient(t, b, "", create+"orders --replica-assignment 1,3").succeeds(t)
 	runClient(t, b, "", create+"moving --replica-assignment 1").succeeds(t)
 	runClient(t, b, "", create+"degraded --replica-assignment 1:3").succeeds(t)
-	c.Produce(t, "orders", kbrokertest.NewRecord{Partition: new(int32(0))}, kbrokertest.NewRecord{Partition: new(int32(1))})
+	c.Produce(t, "orders", kbrokertest.NewRecord{Partition: new(int32(0))},
+		kbrokertest.NewRecord{Partition: new(int32(1))})
 	c.SetOffsets(t, "billing", kbrokertest.NewOffset{Topic: "orders", Offset: "start"})
 	c.Stop(3)
 	awaitOutput(t, b, "kafka-topics --describe --topic orders --unavailable-partitions", "Partition: 1\tLeader: none")
