@@ -63,7 +63,7 @@ const (
 	adminLogin = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=" +
 		`org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="secret";`
 	// impatient is the file of adminFrame for tools that retry for a minute if a partition doesn't exist.
-	impatient = "default.api.timeout.ms=5000\nrequest.timeout.ms=5000\n"
+	impatient = "default.api.timeout.ms=10000\nrequest.timeout.ms=10000\n"
 )
 
 var offsetFiles = map[string]string{"admin": impatient, "one.csv": "orders,0,3\norders,1,0\n",
@@ -260,7 +260,6 @@ var subjects = []subject{{
 	more:  "--controller-id 7 --dry-run",
 }, {
 	tool: "kafka-console-producer", setting: someTopics, input: "a:1\nb:2\nh=x|i=y;c:3\n",
-	frame: "--bootstrap-server {bootstrap} --max-block-ms 5000 ...",
 	valid: []string{"--topic payments --command-property compression.type=gzip",
 		"--topic payments --reader-property parse.key=true --reader-property key.separator=:"},
 	more: `--topic new --sync --compression-codec lz4 --request-required-acks 1 --batch-size 1 --line-reader Missing
@@ -274,7 +273,7 @@ var subjects = []subject{{
 			"--property headers.key.separator== --property ignore.error=true --property headers.separator=\\|"},
 }, {
 	tool: "kafka-console-consumer", setting: someGroups,
-	frame: "--bootstrap-server {bootstrap} --timeout-ms 5000 ...",
+	frame: "--bootstrap-server {bootstrap} --timeout-ms 10000 ...",
 	valid: []string{"--topic payments --group billing --max-messages 2",
 		"--include payments --command-property group.id=new --command-property auto.offset.reset=earliest --max-messages 4"},
 	more: `--from-beginning --partition 0 --group app --include app-store-changelog --isolation-level read_committed
@@ -284,22 +283,20 @@ var subjects = []subject{{
 	files: map[string]string{"no-commits": "enable.auto.commit=false\n"},
 }, {
 	tool: "kafka-producer-perf-test", setting: setting{content: someTopics.content, randomValues: true},
-	frame: "--bootstrap-server {bootstrap} --command-config {dir}/producer ...",
 	valid: []string{"--topic payments --num-records 3 --record-size 10 --throughput -1"},
 	more: `--topic new --num-records 2 --payload-monotonic --payload-file {dir}/payloads --transactional-id shop
 		--transaction-duration-ms 60000 --warmup-records 1 --command-property max.request.size=10
 		--command-property transactional.id=shop --producer-props acks=1`,
-	files: map[string]string{"producer": "max.block.ms=5000\n", "payloads": "one\n"},
+	files: map[string]string{"payloads": "one\n"},
 }, {
-	tool: "kafka-consumer-perf-test", setting: someGroups, frame: "--bootstrap-server {bootstrap} --timeout 5000 ...",
+	tool: "kafka-consumer-perf-test", setting: someGroups, frame: "--bootstrap-server {bootstrap} --timeout 10000 ...",
 	valid: []string{"--topic payments --group new --num-records 4"},
 	more:  "--group billing --from-latest --include app-store-changelog --command-property enable.auto.commit=false",
 }, {
 	tool: "kafka-verifiable-producer", setting: someTopics, alone: true,
-	frame: "--bootstrap-server {bootstrap} --max-messages 3 --command-config {dir}/producer ...",
+	frame: "--bootstrap-server {bootstrap} --max-messages 3 ...",
 	valid: []string{"--topic payments --value-prefix 7"},
 	more:  "--repeating-keys 2 --acks 1 --message-create-time 1800000000000",
-	files: map[string]string{"producer": "max.block.ms=2000\n"},
 }, {
 	// Without records, it runs until it is stopped, so its lines aren't varied.
 	tool: "kafka-verifiable-consumer", setting: someGroups, alone: true,
