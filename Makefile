@@ -35,7 +35,7 @@ COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed
 COMPAT_TEST = $(WITH_BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
 # The parts of the nightly run, and the suites that they divide among themselves. Each part has a job of its own on GitHub.
 NIGHTLY := $(addprefix nightly-,unit simulations swarm race race-storage race-simulations api analyses first-run kdiff kafka-tests java \
-	clusters operations packages deployments old-logs client-suites clients installs background upgrade compare fuzz images)
+	tools clusters operations packages deployments old-logs client-suites clients installs background upgrade compare fuzz images)
 CLUSTER_SUITES := $(addprefix ./compat-tests/,chaos cluster crash scrub)
 OPERATION_SUITES := $(addprefix ./compat-tests/,backup follow monitoring routine)
 PACKAGE_SUITES := $(addprefix ./compat-tests/,sdk testcontainers)
@@ -150,7 +150,9 @@ nightly-first-run: test-first-run
 nightly-kdiff: kdiff
 nightly-kafka-tests: kafka-tests
 nightly-java: build kcat
-	$(COMPAT_TEST) ./compat-tests/java
+	$(COMPAT_TEST) -skip '^TestChanges_' ./compat-tests/java
+nightly-tools: build
+	$(COMPAT_TEST) -run '^TestChanges_' ./compat-tests/java
 nightly-clusters: build kcat
 	$(COMPAT_TEST) $(CLUSTER_SUITES)
 nightly-operations: build kcat
@@ -202,7 +204,7 @@ compare: build ## run the same workloads (all, or those that match ONLY) on this
 ##@ Real clients and Apache Kafka
 
 compat: build kcat ## real clients against the built binary: franz-go, kcat, Java and Python where there are any, and kill -9
-	$(COMPAT_TEST) ./compat-tests/java $(COMPAT) # java takes longest, so it starts first
+	$(COMPAT_TEST) -skip '^TestChanges_' ./compat-tests/java $(COMPAT) # java takes longest, so it starts first
 
 kdiff: build ## the same requests to Apache Kafka and to us, and every difference (needs Java and Maven)
 	compat-tests/kdiff.sh
