@@ -87,10 +87,15 @@ func (l *life) confirm(r *hostedReplica) bool {
 	return errors.Is(err, scrub.ErrNotInSync) && r.p.Serving() == nil
 }
 
+// inheritSuperseded is called when a node's log gets records or gaps from another node's.
+func (n *node) inheritSuperseded(from *node, tp storage.TopicPartition) {
+	n.supersededUpTo[tp] = max(n.supersededUpTo[tp], from.supersededUpTo[tp])
+}
+
 // trackCopy is called when a leader sends records to a follower.
 func (l *life) trackCopy(leader *replica.Partition, read replica.ReplicaRead) {
 	tp, follower := leader.Name(), l.w.nodes[read.ReplicaID-1]
-	follower.supersededUpTo[tp] = max(follower.supersededUpTo[tp], l.n.supersededUpTo[tp])
+	follower.inheritSuperseded(l.n, tp)
 	if read.Offset < l.n.supersededUpTo[tp] {
 		follower.copyReach[tp] = max(follower.copyReach[tp], l.n.supersededUpTo[tp])
 	} else if read.Offset >= follower.copyReach[tp] {

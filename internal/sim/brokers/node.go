@@ -40,7 +40,8 @@ type node struct {
 	broken  breakage
 	// agreed has the latest leader epoch in which each of its logs was a prefix of the leader's.
 	agreed map[storage.TopicPartition]int32
-	// supersededUpTo bounds the records for which compaction has removed others from its logs, here or on a leader.
+	// supersededUpTo bounds the records for which compaction has removed others from its logs, here or in the
+	// logs from which they were copied or repaired.
 	supersededUpTo map[storage.TopicPartition]int64
 	// copyReach is supersededUpTo of the leader whose compacted records each of its logs is copying, or 0.
 	copyReach map[storage.TopicPartition]int64

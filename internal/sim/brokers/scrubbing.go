@@ -199,14 +199,19 @@ func (l *life) compare(r *hostedReplica) error {
 // sources returns the other replicas, those in sync first.
 func (l *life) sources(r *hostedReplica) (sources []scrub.Source) {
 	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
-	read := func(p *replica.Partition, wanted storage.OffsetRange) (storage.IntactRecords, error) {
-		return p.ReadIntact(info.LeaderEpoch, wanted, 1<<20)
+	readFrom := func(id int32) func(*replica.Partition, storage.OffsetRange) (storage.IntactRecords, error) {
+		return func(p *replica.Partition, wanted storage.OffsetRange) (storage.IntactRecords, error) {
+			if r.log().Integrity().NeedsRepair() { // even a response without records can make a hole a gap
+				l.n.inheritSuperseded(l.w.nodes[id-1], r.tp)
+			}
+			return p.ReadIntact(info.LeaderEpoch, wanted, 1<<20)
+		}
 	}
 	for _, inSync := range []bool{true, false} {
 		for _, id := range info.Replicas {
 			if id != l.n.id && slices.Contains(info.ISR, id) == inSync {
 				sources = append(sources, scrub.Source{Name: fmt.Sprint("node ", id), InSync: inSync,
-					Read: remotely(l, id, r, read)})
+					Read: remotely(l, id, r, readFrom(id))})
 			}
 		}
 	}
