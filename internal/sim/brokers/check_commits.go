@@ -23,6 +23,7 @@ func (w *world) step(upTo int64) bool {
 			if r.p.HighWatermark() != r.polled {
 				n.life.onHighWatermark(r)
 			}
+			n.life.checkWinner(r)
 		}
 	}
 	return true
@@ -41,15 +42,23 @@ func (l *life) leads(r *hostedReplica) bool {
 	return l.ownEpoch != 0 && info != nil && info.Leader == l.n.id && r.log() != nil
 }
 
+// isUndamaged reports whether a replica has an open log that no storage fault excuses.
+func (l *life) isUndamaged(r *hostedReplica) bool {
+	usable := !l.Dead && !r.p.Stopped() && r.log() != nil && r.log().Err() == nil
+	return usable && l.n != l.w.damaged && !l.w.cleanedUp(r.tp)
+}
+
 // isSound reports whether a replica has an open log that no fault excuses.
 func (l *life) isSound(r *hostedReplica) bool {
-	usable := !l.Dead && !r.p.Stopped() && r.log() != nil && r.log().Err() == nil
-	return usable && l.n != l.w.damaged && r.tp != lossy && !l.w.cleanedUp(r.tp) && l.inCurrentHistory(r)
+	return l.isUndamaged(r) && r.tp != lossy && l.inCurrentHistory(r)
 }
 
 func (l *life) onHighWatermark(r *hostedReplica) {
 	w, end := l.w, r.p.HighWatermark()
 	r.polled = end
+	if l.inCurrentHistory(r) {
+		w.highestCommit[r.key] = max(w.highestCommit[r.key], end)
+	}
 	// A restarted broker that leads only in its old metadata commits records too.
 	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
 	if info == nil || info.Leader != l.n.id || r.log() == nil {
@@ -81,16 +90,16 @@ func (l *life) checkSynced(r *hostedReplica, end int64) {
 	}
 }
 
-// checkEligibleReplicas checks that the members of the ISR and the ELR reach the committed end.
+// checkEligibleReplicas checks that the members of the ISR, the ELR and the last known ELR reach the committed end.
 func (w *world) checkEligibleReplicas(tp storage.TopicPartition) {
 	info := w.newestInfo(tp)
 	if info == nil {
 		return
 	}
-	for _, id := range slices.Concat(info.ISR, info.ELR) {
+	for _, id := range slices.Concat(info.ISR, info.ELR, info.LastKnownELR) {
 		if r := w.registeredReplica(w.newest, id, tp); r != nil && r.p.LogEndOffset() < w.committedEnd[r.key] {
-			w.Broken("In sync", "%v is committed up to %d, and ends at %d on node %d of the ISR %v or the ELR %v", tp,
-				w.committedEnd[r.key], r.p.LogEndOffset(), id, info.ISR, info.ELR)
+			w.Broken("In sync", "%v is committed up to %d, and ends at %d on node %d (ISR %v, ELR %v, last known ELR %v)", tp,
+				w.committedEnd[r.key], r.p.LogEndOffset(), id, info.ISR, info.ELR, info.LastKnownELR)
 		}
 	}
 }

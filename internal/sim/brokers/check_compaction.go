@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/sim/clients"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -23,10 +24,17 @@ func (l *life) storedRecords(r *hostedReplica, end int64) (all []storedRecord, o
 	if !l.isSound(r) {
 		return nil, false
 	}
-	for next := r.log().LogStartOffset(); next < end; {
-		read, err := r.log().Read(next, end, 1<<20, true)
+	all, next := readStored(r.log(), r.log().LogStartOffset(), end)
+	return all, next >= end
+}
+
+// readStored reads the batches that have the offsets from next up to end. It returns the offset at which it has
+// stopped, which is below end after an error.
+func readStored(log *storage.Log, next, end int64) (all []storedRecord, stoppedAt int64) {
+	for next < end {
+		read, err := log.Read(next, end, 1<<20, true)
 		if err != nil {
-			return nil, false
+			break
 		}
 		err = clients.EachBatch(clients.BytesOf(read), func(raw []byte, h batch.Header) error {
 			horizon, hasHorizon := h.DeleteHorizonMillis()
@@ -40,11 +48,11 @@ func (l *life) storedRecords(r *hostedReplica, end int64) (all []storedRecord, o
 			return err
 		})
 		if err != nil || read.Next <= next {
-			return nil, false
+			break
 		}
 		next = read.Next
 	}
-	return all, true
+	return all, next
 }
 
 // compaction has the records of a log before and after it was compacted.

@@ -26,15 +26,7 @@ func (l *life) clean(r *hostedReplica) {
 	if w.Now < w.absence.until && r.tp == table {
 		chance = 0.5 // it takes three compactions to remove a marker
 	}
-	if !w.cfg.Compaction || !w.Chance(chance) || !l.leased || l.img.Index < w.latestImage().Index {
-		return
-	}
-	log := r.p.Cleanable()
-	if log == nil || l.cleaning != nil {
-		return
-	}
-	cfg := log.Config()
-	if state, err := log.CleanState(l.n.wall()); err != nil || !state.Due(&cfg) || !l.confirm(r) {
+	if !w.cfg.Compaction || !w.Chance(chance) || !l.mayCompact(r) {
 		return
 	}
 	if !w.cfg.swarm.slowCleaner {
@@ -57,6 +49,20 @@ func (l *life) clean(r *hostedReplica) {
 	l.cleaning = c
 	w.Cleanup(c.finish)
 	c.resume()
+}
+
+// mayCompact reports whether a replica's compaction is due, and may start.
+func (l *life) mayCompact(r *hostedReplica) bool {
+	if !l.leased || l.img.Index < l.w.latestImage().Index {
+		return false
+	}
+	log := r.p.Cleanable()
+	if log == nil || l.cleaning != nil {
+		return false
+	}
+	cfg := log.Config()
+	state, err := log.CleanState(l.n.wall())
+	return err == nil && state.Due(&cfg) && l.confirm(r)
 }
 
 // compact compacts a replica, and calls beforeIO before each read and write.

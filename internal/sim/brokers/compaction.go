@@ -123,7 +123,7 @@ func (k *link) checkRestartedCopy(tp storage.TopicPartition) {
 		w.Broken("Progress", "node %d copies %v again, although its records were compacted up to %d", k.l.n.id, tp,
 			r.copiedCleaned)
 	}
-	r.highWatermark, r.copiedCleaned = 0, 0
+	r.highWatermark, r.wonWith, r.copiedCleaned = 0, 0, 0
 }
 
 // forgetGapBelowHighWatermark is called before a truncation. A log ends with a batch, so its high watermark may fall

@@ -236,7 +236,14 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 		k.l.forgetGapBelowHighWatermark(p.Name())
 	}
 	at, follows := p.Following()
+	r := k.l.replicas[p.Name()]
+	isHosted := r != nil && r.p == p
+	checkCommitted := func() {}
+	if isHosted {
+		checkCommitted = k.l.watchCommitted(r)
+	}
 	err := w.Apply(p)
+	checkCommitted()
 	if discard, ok := w.FollowUp(err); ok {
 		k.do(&discard)
 		return
@@ -246,7 +253,7 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 			p.Name(), k.l.n.id, at.Leader, k.leader, end, p.LogEndOffset())
 	}
 	k.l.w.trackRestart(p, end)
-	if r := k.l.replicas[p.Name()]; r != nil && r.p == p {
+	if isHosted {
 		k.trackWork(r, w, end, err)
 	}
 	if w.Outdated() && err == nil {
@@ -267,11 +274,14 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 func (k *link) trackWork(r *hostedReplica, w *fetcher.Work, endBefore int64, err error) {
 	l, end := k.l, r.p.LogEndOffset()
 	r.inherited = r.p.HighWatermark()
-	if w.MissedMarker() && err == nil {
-		r.highWatermark, r.copiedCleaned = 0, 0
+	if w.MissedMarker() && err == nil && l.w.deletionsRemovedBelow[r.key] > 0 {
+		r.highWatermark, r.wonWith, r.copiedCleaned = 0, 0, 0
 	}
 	if _, diverges := w.Diverging(); diverges && k.mayLackEpochAt(r, end) {
-		r.highWatermark = min(r.highWatermark, end)
+		r.highWatermark, r.wonWith = min(r.highWatermark, end), min(r.wonWith, end)
+	}
+	if r.wonWith <= l.w.Expired[r.tp] {
+		r.wonWith = 0 // those records are deleted
 	}
 	if w.Truncates() || end < endBefore {
 		l.w.Note("node %d truncates %v from %d to %d: %v", l.n.id, r.tp, endBefore, end, err)

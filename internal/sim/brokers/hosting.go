@@ -28,6 +28,8 @@ type hostedReplica struct {
 	highWatermark int64
 	// polled is the high watermark after the last event. inherited is the one after the last fetch or metadata change.
 	polled, inherited int64
+	// wonWith is the high watermark with which it has won the latest unclean election, or 0.
+	wonWith int64
 	// producersChecked is the log end offset at which its producers were last compared.
 	producersChecked int64
 	truncations      int
@@ -159,6 +161,7 @@ func (l *life) applyChange(d metadata.Delta, img *metadata.Image) {
 		if t == nil || !slices.Contains(t.Partitions[r.tp.Partition].Replicas, l.n.id) {
 			l.awaitCleaning(r)
 		}
+		l.trackWinner(r, img)
 	}
 	l.img = img
 	if l.w.cfg.Faulty.TruncateToHighWatermark {

@@ -358,7 +358,7 @@ func (l *life) tickPartitions() {
 	l.retain()
 	l.scrub()
 	l.report()
-	if l.w.Chance(0.1) {
+	if l.w.Chance(0.1) && !l.w.holdsTable() {
 		_ = l.manager.Checkpoint() // a failed checkpoint is repeated at a later tick
 		_ = l.manager.SnapshotBusyLogs(1)
 	}

@@ -95,6 +95,7 @@ func (w *world) permitLoss(tp storage.TopicPartition, epoch int32) {
 	loss.epoch, loss.electedAt, loss.measured = epoch, w.Now, false
 	w.losses[tp], w.History.Truncated[tp.String()] = loss, true
 	delete(w.committedEnd, tp)
+	delete(w.highestCommit, tp)
 }
 
 func (w *world) forfeit(tp storage.TopicPartition, loss *permittedLoss, why string) {

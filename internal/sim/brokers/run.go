@@ -44,7 +44,7 @@ func Run(cfg Config) Result {
 		unreplicated: map[storage.TopicPartition]storage.OffsetSet{}, newest: &metadata.Image{},
 		committedEnd: map[storage.TopicPartition]int64{}, losses: map[storage.TopicPartition]*permittedLoss{},
 		deletionsRemovedBelow: map[storage.TopicPartition]int64{}, fetches: map[followership]seenFetches{},
-		groupGoal: map[storage.TopicPartition]int64{},
+		groupGoal: map[storage.TopicPartition]int64{}, highestCommit: map[storage.TopicPartition]int64{},
 	}
 	w.Cluster, w.Recreated, w.Expired = w, temporaryName, map[storage.TopicPartition]int64{}
 	w.WithLoss = map[storage.TopicPartition]bool{}

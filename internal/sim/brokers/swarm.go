@@ -39,6 +39,9 @@ type swarm struct {
 	outdatedCopies bool
 	// hiddenDivergence keeps a former leader of the table away until compaction hides where its log has diverged.
 	hiddenDivergence bool
+	// staleCheckpoints kills all brokers while the table's checkpointed high watermarks lie within a compacted
+	// transaction.
+	staleCheckpoints bool
 	// moves hands partitions to new replicas.
 	moves bool
 	// aimedKills kills brokers right after a deletion of records, a truncation or a request to change an ISR.
@@ -134,6 +137,9 @@ func (c Config) drawFeatures() Config {
 		s.hiddenDivergence = true
 		s.brokers = max(s.brokers, 4) // one for the new replica
 	}
+	aimsAtTable := s.outdatedCopies || s.hiddenDivergence
+	// With one required replica, a leader's high watermark doesn't stay stale.
+	s.staleCheckpoints = c.Compaction && !aimsAtTable && c.replication().MinISR > 1 && on(0.5)
 	return c
 }
 
@@ -198,6 +204,10 @@ func (w *world) swarmFaults() []fault {
 	}
 	if s.hiddenDivergence {
 		w.After(3*events.Second, "diverge", w.divergeTable)
+	}
+	if s.staleCheckpoints {
+		// Once other faults have begun, the table is rarely healthy for long enough.
+		w.After(events.Second+oneOf(w.Rand, 0, 0, w.Rand.Int64N(w.length/2)), "stale checkpoints", (&staleCheckpoints{w: w}).begin)
 	}
 	if s.brokenMinority {
 		w.After(w.length-1-w.Between(0, w.length/2), "break a minority", w.breakMinority)

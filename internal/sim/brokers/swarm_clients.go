@@ -34,7 +34,7 @@ func (w *world) spawnSwarmClients() {
 		w.writeKeys(table)
 	}
 	if s.tableTransaction {
-		w.spawnTableJob()
+		w.spawnTableJob(0)
 	}
 	if s.transactions {
 		w.spawnTransactionalProducers()
@@ -87,10 +87,10 @@ func (w *world) spawnJobs() {
 }
 
 // spawnTableJob commits one transaction to the table. It lingers, so that a fetch response can end within it.
-func (w *world) spawnTableJob() {
-	id, v2 := jobPrefix+table.Topic, w.Chance(0.5)
+func (w *world) spawnTableJob(number int) *clients.Task {
+	id, v2 := fmt.Sprint(jobPrefix, table.Topic, number), w.Chance(0.5)
 	habits := clients.Habits{MaxBatches: 3, Commit: 1, CommitsOnce: true, Linger: events.Second}
-	w.Spawn(id, func(t *clients.Task) {
+	return w.Spawn(id, func(t *clients.Task) {
 		habits.TransactionalProducer(t, id, v2, w.txnTimeoutMillis, w.partitions(table.Topic))
 	})
 }

@@ -21,6 +21,8 @@ type absence struct {
 	until int64
 	// completed is set once a broker has been away for long enough. Another copy could replace its log unchecked.
 	completed bool
+	// holdsTable is set while staleCheckpoints must keep the logs of the table as they are.
+	holdsTable bool
 }
 
 // tableLeader returns the process that leads the table, or nil.

@@ -13,11 +13,12 @@ func TestSwarm(t *testing.T) {
 	total := Config{Swarm: true}.simulation().Check(t, n)
 	seeds.Often(t, struct {
 		Cleanings, CleanerPauses, Expirations, RecordDeletions, ExpiredProducers, Commits, Aborts, Copied int
-		UncleanElections, DroppedRecords, Damages, PowerCuts, BrokenMinorities                            int
+		UncleanElections, DroppedRecords, Damages, PowerCuts, BrokenMinorities, StaleCheckpoints          int
 	}{
 		total.Cleanings, total.CleanerPauses, total.Expirations, total.RecordDeletions, total.ExpiredProducers,
 		total.Commits, total.Aborts, total.Copied,
 		total.UncleanElections, total.DroppedRecords, total.Damages, total.PowerCuts, total.BrokenMinorities,
+		2 * total.StaleCheckpoints, // at most once in a run
 	}, n, 10)
 }
 
@@ -50,4 +51,9 @@ func TestSwarm_any_two_features_meet(t *testing.T) {
 func TestSwarm_finds_an_unsynced_commit_without_a_power_failure(t *testing.T) {
 	broken := Config{Swarm: true, Faulty: Faulty{AckBeforeFollowerSync: true}}
 	broken.simulation().Finds(t, Config{Swarm: true}.simulation(), 3, "Synced")
+}
+
+func TestSwarm_finds_an_unclean_winner_that_erases_its_log(t *testing.T) {
+	broken := Config{Swarm: true, Faulty: Faulty{WinnerErasesLog: true}}
+	broken.simulation().Finds(t, Config{Swarm: true}.simulation(), 1, "Kept")
 }

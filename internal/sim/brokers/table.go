@@ -31,7 +31,9 @@ func (w *world) hasTable() bool { return w.cfg.Compaction || w.cfg.CleanUp }
 // writeKeys keeps setting and deleting keys in a partition until the faults end.
 func (w *world) writeKeys(tp storage.TopicPartition) {
 	if !w.Healing {
-		w.appendKeys(tp)
+		if !w.holdsTable() {
+			w.appendKeys(tp)
+		}
 		w.After(w.Rand.Int64N(150*events.Millisecond), "table", func() { w.writeKeys(tp) })
 	}
 }

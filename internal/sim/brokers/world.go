@@ -123,6 +123,8 @@ type Faulty struct {
 	IgnoreDeletions bool
 	// DeleteMovedReplicas makes every replica that has moved count as deleted, even if its broker has kept it.
 	DeleteMovedReplicas bool
+	// WinnerErasesLog makes the winner of an unclean election discard its log.
+	WinnerErasesLog bool
 	// IgnoreFollowerGaps makes leaders send consumers to followers that lack their offsets.
 	IgnoreFollowerGaps bool
 }
@@ -162,7 +164,7 @@ type Stats struct {
 	// couldn't be checked afterwards.
 	DroppedRecords, Forfeits int
 	// Only Config.Swarm has these.
-	RecordDeletions, ExpiredProducers, CleanerPauses, AbortedCleanings, BrokenMinorities int
+	RecordDeletions, ExpiredProducers, CleanerPauses, AbortedCleanings, BrokenMinorities, StaleCheckpoints int
 }
 
 // world is one run.
@@ -198,7 +200,9 @@ type world struct {
 	newest *metadata.Image
 	// committedEnd has each partition's highest high watermark since its last permitted loss.
 	committedEnd map[storage.TopicPartition]int64
-	losses       map[storage.TopicPartition]*permittedLoss
+	// highestCommit is like committedEnd, but includes the high watermarks of damaged replicas.
+	highestCommit map[storage.TopicPartition]int64
+	losses        map[storage.TopicPartition]*permittedLoss
 	// groupGoal has the offsets that the group must have committed in the end.
 	groupGoal map[storage.TopicPartition]int64
 	appended  []appendedBatch

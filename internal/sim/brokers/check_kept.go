@@ -1,0 +1,84 @@
+package brokers
+
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// This file checks that a replica keeps what it may be the last to have. Losing it takes further faults, which few runs
+// would add in time.
+
+// hasAllCommitted reports whether a sound replica has all committed records, of which some are not deleted yet.
+func (l *life) hasAllCommitted(r *hostedReplica) bool {
+	w := l.w
+	// A leader that isn't sound commits records too.
+	end := w.committedEnd[r.key]
+	if !l.isSound(r) || end <= w.Expired[r.tp] || r.p.LogEndOffset() < max(end, w.highestCommit[r.key]) {
+		return false
+	}
+	missesMarker := func(txn storage.OngoingTxn) bool { return w.hasMarkerAfter(r.key, txn.ProducerID, txn.FirstOffset) }
+	if slices.ContainsFunc(r.log().TxnsBegunBefore(end), missesMarker) {
+		return false
+	}
+
+	// Logs that have one record in common agree on all before it.
+	last, known := w.committed[r.key][end-1]
+	stored, _ := readStored(r.log(), end-1, end)
+	return known && slices.ContainsFunc(stored, func(s storedRecord) bool { return s.record == last })
+}
+
+// hasMarkerAfter reports whether a marker of a producer is committed after an offset.
+func (w *world) hasMarkerAfter(key storage.TopicPartition, producer, offset int64) bool {
+	for ; offset < w.committedEnd[key]; offset++ {
+		if r := w.committed[key][offset]; r.marker && r.producer == producer {
+			return true
+		}
+	}
+	return false
+}
+
+// watchCommitted is called before a follower applies a response. The returned function checks that a replica with all
+// committed records still has them, whether or not it is electable.
+func (l *life) watchCommitted(r *hostedReplica) (check func()) {
+	w, end := l.w, l.w.committedEnd[r.key]
+	hadAll := l.hasAllCommitted(r)
+	return func() {
+		if hadAll && l.isSound(r) && r.p.LogEndOffset() < end {
+			w.Broken("Kept", "node %d had all of %v up to the committed end %d, and now ends at %d", l.n.id, r.tp, end,
+				r.p.LogEndOffset())
+		}
+	}
+}
+
+// trackWinner is called before a replica learns of an image. If that has a new unclean election, and the replica has won
+// it, it records the replica's high watermark. Afterwards, only the product would say what the election has kept.
+func (l *life) trackWinner(r *hostedReplica, img *metadata.Image) {
+	t := img.TopicByID(r.p.TopicID())
+	if t == nil || img.UncleanEpoch(t.ID, r.tp.Partition) <= r.epoch {
+		return
+	}
+	r.wonWith = 0
+	if t.Partitions[r.tp.Partition].Leader != l.n.id || !l.isUndamaged(r) {
+		return
+	}
+	r.wonWith = r.p.HighWatermark()
+	if l.w.cfg.Faulty.WinnerErasesLog {
+		_ = r.p.DiscardOutdated(r.epoch, r.log().LogStartOffset())
+	}
+}
+
+// checkWinner checks that the winner of an unclean election keeps what it knew to be committed.
+func (l *life) checkWinner(r *hostedReplica) {
+	if r.wonWith == 0 {
+		return
+	}
+	if !l.isUndamaged(r) {
+		r.wonWith = 0
+	} else if end := r.p.LogEndOffset(); end < r.wonWith {
+		l.w.Broken("Kept", "node %d has won an unclean election of %v with the high watermark %d, and now ends at %d",
+			l.n.id, r.tp, r.wonWith, end)
+		r.wonWith = 0
+	}
+}
