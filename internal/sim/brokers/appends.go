@@ -76,8 +76,16 @@ func (w *world) excuseAppends() {
 			late[r.value] = late[r.value] || a.late
 		}
 	}
+	superseded := map[string]bool{}
+	for tp, loss := range w.losses {
+		for _, c := range loss.cuts {
+			for _, value := range w.supersededByDropped(tp, c) {
+				superseded[value] = true
+			}
+		}
+	}
 	for _, x := range w.History.Writes {
-		x.Dropped, x.Expired = dropped[x.Value], late[x.Value]
+		x.Dropped, x.SupersededByDropped, x.Expired = dropped[x.Value], superseded[x.Value], late[x.Value]
 	}
 }
 
@@ -106,13 +114,14 @@ func (w *world) checkLeaderAcks() {
 // markedPartition wraps a partition for the writer of transaction markers.
 type markedPartition struct {
 	*replica.Partition
+	l *life
 	w *world
 }
 
 // Append checks the markers with which a leader replaces lost ones. It may abort a committed transaction whose outcome
 // is unknown, but must never commit an aborted one.
 func (p markedPartition) Append(r replica.AppendRequest) (storage.AppendInfo, error) {
-	rules := p.w.producerRulesOf(p.Partition)
+	rules := p.l.producerRulesOf(p.Partition)
 	info, err := p.Partition.Append(r)
 	if err != nil || !p.w.cfg.Swarm {
 		return info, err

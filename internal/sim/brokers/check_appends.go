@@ -13,21 +13,39 @@ import (
 
 // producerRules has a log's producers as they were before an append.
 type producerRules struct {
-	producers map[int64]storage.ProducerInfo
-	// mayMissBatches is set if the log may lack a producer's latest batches, so that its sequence numbers may jump.
-	mayMissBatches bool
+	producers map[int64]knownProducer
+}
+
+// knownProducer is what a log knows of a producer, and what it may have missed.
+type knownProducer struct {
+	storage.ProducerInfo
+	// trimmed is set if the log may have deleted the producer's batches, and knows it only from a marker.
+	trimmed bool
+	// compacted is set if the producer has expired, so that compaction may have removed its latest batches.
+	compacted bool
+}
+
+// mayJumpTo reports whether a batch that the log has missed can explain a sequence number.
+func (p knownProducer) mayJumpTo(h batch.Header) bool {
+	if h.ProducerEpoch != p.ProducerEpoch {
+		return p.compacted
+	}
+	return p.trimmed || (p.compacted && h.BaseSequence > p.LastSequence)
 }
 
 // producerRulesOf returns nil if the partition's appends aren't checked.
-func (w *world) producerRulesOf(p *replica.Partition) *producerRules {
-	log := p.OpenedLog()
+func (l *life) producerRulesOf(p *replica.Partition) *producerRules {
+	w, log := l.w, p.OpenedLog()
 	if log == nil || !w.cfg.Swarm {
 		return nil
 	}
-	rules := &producerRules{producers: map[int64]storage.ProducerInfo{},
-		mayMissBatches: w.cfg.Compaction || w.cfg.trims() || w.cfg.damagesStorage()}
+	rules := &producerRules{producers: map[int64]knownProducer{}}
 	for _, known := range log.Producers() {
-		rules.producers[known.ProducerID] = known
+		last := log.LastOffsetOf(known.ProducerID)
+		hasGapBehind := last < 0 || last < l.n.supersededUpTo[p.Name()] || w.WithLoss[p.Name()]
+		rules.producers[known.ProducerID] = knownProducer{ProducerInfo: known,
+			trimmed:   last < 0 && log.LogStartOffset() > 0,
+			compacted: w.cfg.Compaction && hasGapBehind && w.mayHaveExpired(known.LastTimestampMillis)}
 	}
 	return rules
 }
@@ -42,7 +60,8 @@ func (w *world) checkAccepted(tp storage.TopicPartition, rules *producerRules, r
 		w.Broken("Producer fence", "%v accepts epoch %d and sequence %d of producer %d, %s", tp, h.ProducerEpoch,
 			h.BaseSequence, h.ProducerID, mistake)
 	}
-	rules.producers[h.ProducerID] = storage.ProducerInfo{ProducerEpoch: h.ProducerEpoch, LastSequence: h.LastSequence()}
+	rules.producers[h.ProducerID] = knownProducer{
+		ProducerInfo: storage.ProducerInfo{ProducerEpoch: h.ProducerEpoch, LastSequence: h.LastSequence()}}
 }
 
 // mistake says why the log should have rejected a batch, or returns "".
@@ -62,7 +81,7 @@ func (rules *producerRules) mistake(r replica.AppendRequest) string {
 		return fmt.Sprintf("which has reached epoch %d", known.ProducerEpoch)
 	case h.IsControl() && coordinatorEpochOf(r.Batch) < known.CoordinatorEpoch:
 		return fmt.Sprintf("whose coordinator has reached epoch %d", known.CoordinatorEpoch)
-	case h.IsControl() || rules.mayMissBatches:
+	case h.IsControl() || known.mayJumpTo(h):
 		return ""
 	case h.ProducerEpoch > known.ProducerEpoch && h.BaseSequence != 0:
 		return "as the first batch of that epoch"

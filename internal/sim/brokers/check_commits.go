@@ -56,9 +56,7 @@ func (l *life) isSound(r *hostedReplica) bool {
 func (l *life) onHighWatermark(r *hostedReplica) {
 	w, end := l.w, r.p.HighWatermark()
 	r.polled = end
-	if l.inCurrentHistory(r) {
-		w.highestCommit[r.key] = max(w.highestCommit[r.key], end)
-	}
+	l.trackHighWatermark(r, end)
 	// A restarted broker that leads only in its old metadata commits records too.
 	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
 	if info == nil || info.Leader != l.n.id || r.log() == nil {

@@ -15,7 +15,7 @@ func (l *life) hasAllCommitted(r *hostedReplica) bool {
 	w := l.w
 	// A leader that isn't sound commits records too.
 	end := w.committedEnd[r.key]
-	if !l.isSound(r) || end <= w.Expired[r.tp] || r.p.LogEndOffset() < max(end, w.highestCommit[r.key]) {
+	if !l.isSound(r) || end <= w.firstKept(r.tp) || r.p.LogEndOffset() < max(end, w.highestCommit[r.key]) {
 		return false
 	}
 	missesMarker := func(txn storage.OngoingTxn) bool { return w.hasMarkerAfter(r.key, txn.ProducerID, txn.FirstOffset) }

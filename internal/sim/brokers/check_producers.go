@@ -39,7 +39,7 @@ func (w *world) mayHaveExpired(millis int64) bool {
 func (w *world) mayRejectSequence(b clients.RejectedBatch) bool {
 	forgotten := w.History.Forgotten[b.Partition.String()]
 	switch {
-	case !w.Recorded(b.Partition.Topic) || w.isForfeited(b.Partition):
+	case !w.Recorded(b.Partition.Topic):
 		return true
 	case w.expiryExplains(b):
 		return true
@@ -47,7 +47,7 @@ func (w *world) mayRejectSequence(b clients.RejectedBatch) bool {
 		return true
 	case forgotten > 0 && b.Previous.Offset < forgotten:
 		return true
-	case slices.ContainsFunc(w.appendsOf(b.Previous.Value), w.mayHaveDropped):
+	case slices.ContainsFunc(w.appendsOf(b.Previous.Value), w.mayLack):
 		return true
 	}
 	// Compaction keeps only a producer's last batch. As in Kafka, a copy of the log can't recognize the earlier ones.
@@ -125,13 +125,13 @@ func stateOf(producers []storage.ProducerInfo, id int64) producerState {
 }
 
 func (w *world) beganInDeleted(r *hostedReplica, p producerState) bool {
-	return p.transactionStart >= 0 && p.transactionStart < w.Expired[r.tp]
+	return p.transactionStart >= 0 && p.transactionStart < w.firstKept(r.tp)
 }
 
 // mayHaveForgotten reports whether a producer's last batch below an offset, or a marker behind that batch, has expired
 // or was deleted.
 func (w *world) mayHaveForgotten(key storage.TopicPartition, end, id int64) bool {
-	for offset := end - 1; offset >= w.Expired[key]; offset-- {
+	for offset := end - 1; offset >= w.firstKept(key); offset-- {
 		switch last := w.committed[key][offset]; {
 		case last.producer != id:
 		case !last.marker:
@@ -142,5 +142,5 @@ func (w *world) mayHaveForgotten(key storage.TopicPartition, end, id int64) bool
 			return true
 		}
 	}
-	return w.Expired[key] > 0
+	return w.firstKept(key) > 0
 }

@@ -170,7 +170,7 @@ func (w *world) hasSkippedMarker(r *hostedReplica) bool {
 	if awaitsNextRecord := !w.Over && w.stats.Damages > 0 && lastStable == start; awaitsNextRecord {
 		return true
 	}
-	if w.isForfeited(r.tp) && w.WithLoss[r.tp] { // the simulation doesn't know which markers the loss had
+	if w.uncheckedBelow(r.tp) > 0 && w.WithLoss[r.tp] { // the simulation doesn't know which markers the loss had
 		return lastStable <= r.log().Integrity().Lost().End()
 	}
 	return w.cleanedUp(r.tp) && slices.Contains(w.undecidedOffsets(r.log().Integrity().Lost()), lastStable)

@@ -44,7 +44,7 @@ func (l *life) checkReplica(r *hostedReplica) {
 	if highWatermark == r.highWatermark {
 		return
 	}
-	from := max(r.highWatermark, r.log().LogStartOffset())
+	from := max(r.highWatermark, r.log().LogStartOffset(), w.uncheckedBelow(r.tp))
 	r.highWatermark = highWatermark
 	if w.cleanedUp(r.tp) {
 		from = max(from, w.removed.End)
@@ -215,6 +215,9 @@ func (w *world) settled() string {
 					ends = append(ends, lastStable)
 				}
 			}
+		}
+		if loss := w.losses[tp]; loss != nil && !loss.measured {
+			return tp.String() + " hasn't committed the log of an unclean election's winner"
 		}
 		slices.Sort(ends)
 		if len(slices.Compact(ends)) > 1 {

@@ -107,7 +107,7 @@ func (w *world) mustProgress(tp storage.TopicPartition) bool {
 		}
 	}
 	info := w.newestInfo(tp)
-	if info == nil || w.isForfeited(tp) {
+	if info == nil || w.awaitsOperator(tp) {
 		return false
 	}
 

@@ -15,7 +15,8 @@ import (
 
 // An unclean election starts a new history of a partition. This file finds the offset at which that history leaves the
 // old one. Only the records from there on are excused, and the transactions that were open there. Everything before,
-// and everything that the new leaders commit, is checked as usual.
+// and everything that the new leaders commit, is checked as usual. If the winner's log may lack more than an end, its
+// earlier records are excused too, but never the later ones.
 
 // operatorDelay is how long after the last fault an operator resolves what an unclean election has left waiting.
 const operatorDelay = 30 * events.Second
@@ -29,20 +30,28 @@ type permittedLoss struct {
 	elections int
 	// measured is set once a leader has committed the log that the winner had. Until then, nothing counts as committed.
 	measured bool
-	// forfeited is set if the winner's log may have lacked more than an end. The partition must still recover, but its
-	// records are no longer checked.
+	// forfeited is set until the measurement if nothing is known about the winner's records.
 	forfeited bool
+	// uncheckedBelow is the offset below which replicas may lack committed records, and may differ from each other.
+	uncheckedBelow int64
 	// copyReach is the highest node.copyReach at the election.
 	copyReach int64
+	// pending gets its offsets from the measurement. Until then, To is the highest high watermark so far.
+	pending *history.Truncation
 	// cuts has the results of all measurements.
 	cuts []cut
 }
 
 // cut means that the records from an offset on may be gone, if they were appended before a leader epoch.
 type cut struct {
-	offset int64
-	epoch  int32
+	*history.Truncation
+	epoch int32
+	// compacted is set if compaction may have removed earlier records in favor of those.
+	compacted bool
 }
+
+// drops reports whether a batch may be gone.
+func (c cut) drops(a appendedBatch) bool { return a.lastOffset >= c.From && a.leaderEpoch < c.epoch }
 
 // allowsUncleanElections reports whether a topic's partitions can have a permittedLoss.
 func (w *world) allowsUncleanElections(topic string) bool {
@@ -83,43 +92,66 @@ func (w *world) permitLoss(tp storage.TopicPartition, epoch int32) {
 	// A log from an abandoned history may have been compacted or trimmed for records that the current one never had.
 	winner := w.newestInfo(tp).Leader
 	isAbandoned := len(loss.cuts) > 0 && (winner < 0 || w.nodes[winner-1].agreed[tp] < loss.cuts[len(loss.cuts)-1].epoch)
-	if isAbandoned && (w.cfg.Compaction || w.cfg.trims()) {
+	if isAbandoned && (w.cfg.Compaction || w.cfg.trims() || loss.uncheckedBelow > 0) {
 		w.forfeit(tp, loss, "is from an abandoned history")
 	}
-	if loss.measured {
+	if loss.pending == nil {
 		loss.copyReach = 0
+		loss.pending = &history.Truncation{Begin: w.Now, End: history.Never, To: w.highestCommit[tp]}
+		w.History.Truncations[tp.String()] = append(w.History.Truncations[tp.String()], loss.pending)
 	}
 	for _, n := range w.nodes {
 		loss.copyReach = max(loss.copyReach, n.copyReach[tp])
 	}
 	loss.epoch, loss.electedAt, loss.measured = epoch, w.Now, false
-	w.losses[tp], w.History.Truncated[tp.String()] = loss, true
+	w.losses[tp] = loss
 	delete(w.committedEnd, tp)
 	delete(w.highestCommit, tp)
 }
 
-func (w *world) forfeit(tp storage.TopicPartition, loss *permittedLoss, why string) {
-	if !loss.forfeited {
-		w.Note("-- the records of %v are no longer checked: the winner's log %s", tp, why)
-		w.stats.Forfeits++
-		loss.forfeited = true
-		loss.cuts = append(loss.cuts, cut{epoch: math.MaxInt32})
+// trackHighWatermark records how far a replica lets consumers read, in the history that it belongs to.
+func (l *life) trackHighWatermark(r *hostedReplica, end int64) {
+	w, loss := l.w, l.w.losses[r.tp]
+	if l.inCurrentHistory(r) {
+		w.highestCommit[r.key] = max(w.highestCommit[r.key], end)
+		return
+	}
+	if loss.pending != nil {
+		loss.pending.To = max(loss.pending.To, end)
+	}
+	for _, c := range loss.cuts {
+		if l.n.agreed[r.tp] < c.epoch {
+			c.To = max(c.To, end)
+		}
 	}
 }
 
-func (w *world) isForfeited(tp storage.TopicPartition) bool {
-	return w.losses[tp] != nil && w.losses[tp].forfeited
+// forfeit makes the next measurement excuse all records that the partition has by then.
+func (w *world) forfeit(tp storage.TopicPartition, loss *permittedLoss, why string) {
+	if !loss.forfeited {
+		w.Note("-- the records of %v so far are not checked: the winner's log %s", tp, why)
+		loss.forfeited = true
+	}
+}
+
+// uncheckedBelow returns the offset below which an unclean election may have left replicas without committed records.
+func (w *world) uncheckedBelow(tp storage.TopicPartition) int64 {
+	switch loss := w.losses[tp]; {
+	case loss == nil:
+		return 0
+	case loss.forfeited:
+		return math.MaxInt64
+	default:
+		return loss.uncheckedBelow
+	}
 }
 
 // mayKeepCompactedTransaction reports whether a follower may have records of a transaction that the winner's log lacks
 // through compaction, while the election has dropped its marker. As in Kafka, it stays open on that follower.
 func (w *world) mayKeepCompactedTransaction(r *hostedReplica) bool {
 	_, follows := r.p.Following()
-	if !follows || !w.cfg.Compaction || !w.isForfeited(r.tp) {
-		return false
-	}
 	_, _, lastStable := r.p.Offsets()
-	return r.log().EpochOf(lastStable) < w.losses[r.tp].epoch
+	return follows && w.cfg.Compaction && lastStable < w.uncheckedBelow(r.tp)
 }
 
 // excuseMisdirectedMarker excuses a producer's records in the new history, if its marker has gone to a leader that
@@ -160,47 +192,59 @@ func (w *world) abortHanging(tp storage.TopicPartition, producer int64) {
 // inCurrentHistory reports whether a replica must agree with world.committed.
 func (l *life) inCurrentHistory(r *hostedReplica) bool {
 	loss := l.w.losses[r.tp]
-	return loss == nil || (loss.measured && !loss.forfeited && l.n.agreed[r.tp] >= loss.epoch)
+	return loss == nil || (loss.measured && l.n.agreed[r.tp] >= loss.epoch)
 }
 
 // measureLoss compares the log of a leader with what was committed before an unclean election, as soon as that log
 // can't get shorter any more.
 func (l *life) measureLoss(r *hostedReplica) {
 	w, loss := l.w, l.w.losses[r.tp]
-	if loss == nil || loss.measured || loss.forfeited || !l.leads(r) || r.epoch < loss.epoch {
+	if loss == nil || loss.measured || !l.leads(r) || r.epoch < loss.epoch {
 		return
 	}
 	if l.n == w.damaged {
 		w.forfeit(r.tp, loss, "is damaged")
-		return
 	}
-	log := r.log()
-	unsynced := w.fsync && log.DurableEndOffset() < r.p.HighWatermark()
+	unsynced := w.fsync && r.log().DurableEndOffset() < r.p.HighWatermark()
 	if unsynced || r.p.OffsetsKnown() != nil || !w.hasMinISR(l.img.Partition(r.tp.Topic, r.tp.Partition)) {
 		return
 	}
 
-	end := r.p.HighWatermark()
-	for _, found := range w.contents(l, r, log.LogStartOffset(), end) {
-		if w.committed[r.tp][found.offset] != found {
-			end = found.offset
-			break
+	c := cut{Truncation: loss.pending, epoch: r.epoch}
+	c.End = w.Now
+	if loss.forfeited {
+		loss.uncheckedBelow = r.p.HighWatermark()
+	} else {
+		c.From = l.commonEnd(r)
+		// The winner, or an unfinished copy, was compacted for records that are dropped. As in Kafka, such a copy resumes,
+		// because it hasn't diverged.
+		c.compacted = max(l.n.supersededUpTo[r.tp], loss.copyReach) > c.From
+		loss.uncheckedBelow = min(loss.uncheckedBelow, c.From)
+		if c.compacted {
+			loss.uncheckedBelow = c.From
 		}
 	}
-	if l.n.supersededUpTo[r.tp] > end {
-		w.forfeit(r.tp, loss, "was compacted for records that it lacks")
-		return
-	}
-	// As in Kafka, such a copy resumes, because it hasn't diverged.
-	if loss.copyReach > end {
-		w.forfeit(r.tp, loss, "lacks records for which an unfinished copy was compacted")
-		return
+	if loss.forfeited || c.compacted {
+		w.stats.Forfeits++
 	}
 
-	w.Note("-- %v continues at offset %d", r.tp, end)
-	loss.measured, loss.cuts = true, append(loss.cuts, cut{offset: end, epoch: r.epoch})
+	w.Note("-- %v continues at offset %d, and is checked from offset %d", r.tp, c.From, loss.uncheckedBelow)
+	loss.measured, loss.forfeited, loss.pending = true, false, nil
+	loss.cuts = append(loss.cuts, c)
 	l.n.agreed[r.tp] = r.epoch
-	w.abandonFrom(r.tp, end)
+	l.trackHighWatermark(r, r.p.HighWatermark())
+	w.abandonFrom(r.tp, c.From)
+}
+
+// commonEnd returns the offset up to which a leader has committed the same records as the leaders before it.
+func (l *life) commonEnd(r *hostedReplica) int64 {
+	w, end := l.w, r.p.HighWatermark()
+	for _, found := range w.contents(l, r, max(r.log().LogStartOffset(), w.uncheckedBelow(r.tp)), end) {
+		if w.committed[r.tp][found.offset] != found {
+			return found.offset
+		}
+	}
+	return end
 }
 
 // abandonFrom forgets the committed records from an offset on, and excuses the transactions that are open there.
@@ -225,7 +269,35 @@ func (w *world) abandonFrom(tp storage.TopicPartition, end int64) {
 
 // mayHaveDropped reports whether an unclean election may have dropped a batch.
 func (w *world) mayHaveDropped(a appendedBatch) bool {
-	drops := func(c cut) bool { return a.lastOffset >= c.offset && a.leaderEpoch < c.epoch }
 	loss := w.losses[a.tp]
-	return loss != nil && (!loss.measured || slices.ContainsFunc(loss.cuts, drops))
+	return loss != nil && (!loss.measured || slices.ContainsFunc(loss.cuts, func(c cut) bool { return c.drops(a) }))
+}
+
+// supersededByDropped returns the values that compaction may have removed in favor of records that were then dropped.
+func (w *world) supersededByDropped(tp storage.TopicPartition, c cut) (values []string) {
+	droppedKeys := map[string]bool{}
+	for _, a := range slices.Backward(w.appended) {
+		if !c.compacted || a.tp != tp || a.leaderEpoch >= c.epoch {
+			continue
+		}
+		for _, r := range a.records {
+			if c.drops(a) {
+				droppedKeys[r.key] = true
+			} else if droppedKeys[r.key] {
+				values = append(values, r.value)
+			}
+		}
+	}
+	return values
+}
+
+// mayLack reports whether a leader may be without a batch because of an unclean election.
+func (w *world) mayLack(a appendedBatch) bool {
+	return w.mayHaveDropped(a) || a.lastOffset < w.uncheckedBelow(a.tp)
+}
+
+// awaitsOperator reports whether the winner of an unclean election may have holes that only an operator can give up.
+func (w *world) awaitsOperator(tp storage.TopicPartition) bool {
+	loss := w.losses[tp]
+	return loss != nil && w.damaged != nil && (!loss.measured || loss.uncheckedBelow > 0)
 }

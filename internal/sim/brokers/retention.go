@@ -64,11 +64,13 @@ func (l *life) expirable(r *hostedReplica, nowMillis int64) (offset int64) {
 	if r.tp.Topic != topicName || !l.w.cfg.Retention {
 		return 0
 	}
-	if l.w.cfg.Compaction || !l.inCurrentHistory(r) {
+	isDamaged := l.n == l.w.damaged
+	if !l.inCurrentHistory(r) || (l.w.cfg.Compaction && !isDamaged) {
 		return l.expirableAsStored(r, nowMillis)
 	}
+	// A read would reveal the damage to the broker. It has the committed records that no compaction has reached.
 	holes := r.log().Integrity().UnresolvedHoles()
-	for offset = r.log().LogStartOffset(); offset < r.p.HighWatermark(); offset++ {
+	for offset = max(r.log().LogStartOffset(), l.n.supersededUpTo[r.tp]); offset < r.p.HighWatermark(); offset++ {
 		age := nowMillis - l.w.committed[r.key][offset].millis
 		if holes.Skip(offset) > offset {
 			// The replica can't read this timestamp. It counts from when it wrote the file, by its own clock.
@@ -78,18 +80,23 @@ func (l *life) expirable(r *hostedReplica, nowMillis int64) (offset int64) {
 			break
 		}
 	}
-	return offset
+	return min(offset, r.p.HighWatermark())
 }
 
-// expirableAsStored is like expirable, for a log that needn't have all committed records.
+// expirableAsStored is like expirable, for a log that needn't have all committed records. Only offsets that can't be read
+// have no age.
 func (l *life) expirableAsStored(r *hostedReplica, nowMillis int64) int64 {
-	records, _ := l.storedRecords(r, r.p.HighWatermark())
-	for _, stored := range records {
-		if stored.offset >= r.log().LogStartOffset() && nowMillis-stored.millis < l.w.retentionMillis {
-			return stored.offset
+	start, end := r.log().LogStartOffset(), r.p.HighWatermark()
+	for next := start; next < end; next++ {
+		var records []storedRecord
+		records, next = readStored(r.log(), next, end)
+		for _, stored := range records {
+			if stored.offset >= start && nowMillis-stored.millis < l.w.retentionMillis {
+				return stored.offset
+			}
 		}
 	}
-	return r.p.HighWatermark()
+	return end
 }
 
 // DeleteRecords records how far a leader may delete.
@@ -155,5 +162,5 @@ func (w *world) firstKept(tp storage.TopicPartition) int64 {
 	if w.cleanedUp(tp) {
 		return max(w.Expired[tp], w.removed.End)
 	}
-	return w.Expired[tp]
+	return max(w.Expired[tp], w.uncheckedBelow(tp))
 }

@@ -48,7 +48,7 @@ func Run(cfg Config) Result {
 	}
 	w.Cluster, w.Recreated, w.Expired = w, temporaryName, map[storage.TopicPartition]int64{}
 	w.WithLoss = map[storage.TopicPartition]bool{}
-	w.History = history.History{Forgotten: map[string]int64{}, Truncated: map[string]bool{},
+	w.History = history.History{Forgotten: map[string]int64{}, Truncations: map[string][]*history.Truncation{},
 		MarkerLost: map[history.Place]bool{}}
 	old := rand.Reader
 	rand.Reader = seeded{w.Rand}
@@ -361,11 +361,9 @@ func (w *world) heal() {
 	}
 	w.oneImage()
 	for _, tp := range append(w.read(), w.partitions(copyName, temporaryName)...) {
-		if !w.isForfeited(tp) {
-			w.final(tp)
-		}
+		w.final(tp)
 	}
-	if w.hasTable() && !w.isForfeited(table) {
+	if w.hasTable() {
 		w.finalTable()
 	}
 	if w.removed.End > 0 {

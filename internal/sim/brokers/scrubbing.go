@@ -249,7 +249,7 @@ func (l *life) repair(r *hostedReplica) {
 	removedByScript := w.cleanedUp(r.tp) && len(lost.Minus(storage.OffsetSetOf(w.removed.OffsetRange))) == 0
 	deletedByEarlierLeader := lost.End() <= w.Expired[r.tp]
 	switch {
-	case removedByScript, deletedByEarlierLeader, w.isForfeited(r.tp):
+	case removedByScript, deletedByEarlierLeader, lost.End() <= w.uncheckedBelow(r.tp):
 	case l.hadOnlyCopy(r, lost[0].Start):
 		all := w.unreplicated[r.key]
 		for _, offsets := range lost {
@@ -275,7 +275,8 @@ func (l *life) operatorAcceptsLoss(r *hostedReplica, repairErr error) bool {
 	overdue := w.Now > w.length+operatorDelay
 	diverged := errors.Is(repairErr, replica.ErrNotCommittedYet) || errors.Is(repairErr, storage.ErrBadRepairSource)
 	withheld := diverged && r.log().Config().Compact && overdue
-	return w.Healing && w.isForfeited(r.tp) && (withheld || errors.Is(repairErr, scrub.ErrNoCopy))
+	isExcused := w.uncheckedBelow(r.tp) >= max(r.log().Integrity().UnresolvedHoles().End(), 1)
+	return w.Healing && isExcused && (withheld || errors.Is(repairErr, scrub.ErrNoCopy))
 }
 
 // checkRepair checks that the damaged broker accepts the batches of intact replicas. A later deletion of the damaged

@@ -96,7 +96,7 @@ func (p checkedPartition) AppendBatches(rs []replica.AppendRequest, done []stora
 	if log := p.OpenedLog(); log != nil {
 		end = log.LogEndOffset()
 	}
-	rules := w.producerRulesOf(p.Partition)
+	rules := p.l.producerRulesOf(p.Partition)
 	p.Partition.AppendBatches(rs, done)
 	if p.l.Dead {
 		p.trackInterrupted(rs, end)

@@ -112,7 +112,7 @@ func (w *world) expectCopies() {
 	if w.cfg.Compaction || w.cfg.trims() || len(w.losses) > 0 {
 		copied.Required = func(r history.Read) bool {
 			tp := log[slices.Index(copied.From, r.Partition)]
-			return r.Offset >= w.Expired[tp] && w.losses[tp] == nil
+			return r.Offset >= w.Expired[tp]
 		}
 	}
 	w.History.Copies = []history.Copy{copied}

@@ -160,8 +160,8 @@ type Stats struct {
 	// UncleanElections counts those elections, or the requests for them. KeptReplicas counts the moved replicas that
 	// became strays.
 	UncleanElections, KeptReplicas int
-	// DroppedRecords counts the committed records that unclean elections took, and Forfeits the partitions whose records
-	// couldn't be checked afterwards.
+	// DroppedRecords counts the committed records that unclean elections took, and Forfeits the elections whose winners
+	// may have lacked more than an end.
 	DroppedRecords, Forfeits int
 	// Only Config.Swarm has these.
 	RecordDeletions, ExpiredProducers, CleanerPauses, AbortedCleanings, BrokenMinorities, StaleCheckpoints int

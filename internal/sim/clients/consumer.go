@@ -159,11 +159,12 @@ func (c *consumer) handle(k *cursor, req *kmsg.FetchRequest, row *kmsg.FetchResp
 // reset moves the consumer to the log start offset after OFFSET_OUT_OF_RANGE. fromLeader is set if only a leader can
 // have responded so.
 func (c *consumer) reset(k *cursor, fromLeader bool) {
+	lastRead := history.Place{Partition: k.tp.String(), Offset: k.next - 1}
 	switch start, ok := c.listOffset(k.tp, earliest); {
 	case !ok:
 	case k.tp.Topic == c.w.Recreated:
 		k.start, k.next = start, start
-	case start < k.next && fromLeader && k.next >= c.w.Expired[k.tp] && !c.w.History.Truncated[k.tp.String()]:
+	case start < k.next && fromLeader && k.next >= c.w.Expired[k.tp] && !c.w.History.MayHavePassed(lastRead):
 		c.w.Broken("Durable", "%s is at offset %d of %v, which is out of range, and the log starts at %d", c.Name, k.next,
 			k.tp, start)
 	case start > k.next:

@@ -157,7 +157,7 @@ func (c *checker) mayBeGone(w *Write, f *Final) bool {
 	if w.Offset >= 0 && w.Offset < f.LogStart {
 		return true
 	}
-	if w.Dropped || c.lostAfterAck(w) {
+	if w.Dropped || w.SupersededByDropped || c.lostAfterAck(w) {
 		return true
 	}
 	if !c.h.Compacted[w.Partition] {
@@ -209,7 +209,7 @@ func (c *checker) endOffset() {
 	marks := map[string][]*Marks{}
 	for i := range c.h.Marks {
 		m := &c.h.Marks[i]
-		if m.HighWatermark >= 0 && !c.h.Truncated[m.Partition] {
+		if m.HighWatermark >= 0 && !c.h.isTruncating(m) {
 			marks[m.Partition] = append(marks[m.Partition], m)
 		}
 	}
@@ -300,7 +300,10 @@ func (c *checker) lostWrite() {
 			f := c.finals[w.Partition]
 			readPast := p.From <= w.Offset && w.Offset < p.Next
 			deleted := f != nil && w.Offset < f.LogStart
-			if !readPast || deleted || c.h.Compacted[w.Partition] || c.h.Truncated[w.Partition] {
+			if !readPast || deleted || c.h.Compacted[w.Partition] {
+				continue
+			}
+			if w.Dropped || c.h.MayHavePassed(Place{w.Partition, w.Offset}) {
 				continue
 			}
 			if p.Committed && w.Transaction != nil && w.Transaction.Outcome != Done {
@@ -434,13 +437,17 @@ func (c *checker) lastStable() {
 	last := map[string]Marks{}
 	for _, m := range c.h.Marks {
 		before, ok := last[m.Partition]
-		if !ok || c.h.Truncated[m.Partition] {
+		if !ok {
 			before = Marks{LogStart: -1, LastStable: -1, HighWatermark: -1}
 		}
 		if m.HighWatermark >= 0 && m.LastStable > m.HighWatermark {
 			c.fail("LSO", "%s: last stable offset %d above the high watermark %d at time %d", m.Partition, m.LastStable,
 				m.HighWatermark, m.At)
 		}
+		if c.h.isTruncating(&m) {
+			continue
+		}
+		before = c.afterTruncations(before, m)
 		if m.LastStable >= 0 && m.LastStable < before.LastStable {
 			c.fail("LSO", "%s: the last stable offset fell from %d to %d by time %d", m.Partition, before.LastStable,
 				m.LastStable, m.At)
@@ -462,6 +469,18 @@ func (c *checker) lastStable() {
 			c.fail("LSO", "%s: the last stable offset stays at %d of %d", f.Partition, f.LastStable, f.End)
 		}
 	}
+}
+
+// afterTruncations returns how far the unclean elections between two responses may have lowered the first one's offsets.
+func (c *checker) afterTruncations(before, next Marks) Marks {
+	for _, t := range c.h.Truncations[next.Partition] {
+		if before.At <= t.Begin && t.Begin <= next.At {
+			before.LogStart, before.HighWatermark = min(before.LogStart, t.From), min(before.HighWatermark, t.From)
+			before.LastStable = -1 // a transaction whose marker was dropped is open again
+		}
+	}
+	before.At = next.At
+	return before
 }
 
 // copies checks that consume-transform-produce neither loses nor duplicates records.
@@ -509,11 +528,21 @@ func (c *checker) partialCopy(k Copy) {
 	for _, p := range k.From {
 		for _, r := range c.committedIn(p) {
 			superseded := c.h.Compacted[p] && c.latest[p+"\x00"+r.Key] > r.Offset
-			if k.Required(r) && !superseded && !copied[r.Value] {
+			if k.Required(r) && !superseded && !c.mayHaveSkipped(r) && !copied[r.Value] {
 				c.fail("EOS copy", "%q wasn't copied", r.Value)
 			}
 		}
 	}
+}
+
+// mayHaveSkipped reports whether a read_committed consumer may have missed a record because of an unclean election.
+func (c *checker) mayHaveSkipped(r Read) bool {
+	if w := c.writes[r.Value]; w != nil && len(c.h.Truncations[r.Partition]) > 0 {
+		if w.SupersededByDropped || (w.Transaction != nil && c.markerLost(w)) {
+			return true
+		}
+	}
+	return c.h.MayHavePassed(Place{r.Partition, r.Offset})
 }
 
 func (c *checker) committedIn(partition string) []Read {

@@ -17,7 +17,7 @@ func TestCheck_an_unclean_election_excuses_only_the_dropped_records(t *testing.T
 	for _, dropped := range []bool{false, true} {
 		w := &Write{Partition: "p", Value: "v", Dropped: dropped}
 		w.Acked(1, 0)
-		h := &History{Writes: []*Write{w}, Finals: []Final{{Partition: "p"}}, Truncated: map[string]bool{"p": true}}
+		h := &History{Writes: []*Write{w}, Finals: []Final{{Partition: "p"}}}
 		expect.Equal(t, fmt.Sprint("whether a missing record counts if Dropped is ", dropped), breaks(h, "Durable"), !dropped)
 	}
 }
@@ -34,5 +34,54 @@ func TestCheck_a_source_that_loses_records_is_still_copied_exactly_once(t *testi
 				Required: func(Read) bool { return true }}},
 		}
 		expect.Equal(t, "whether these copies are wrong: "+copies, breaks(h, "EOS copy"), broken)
+	}
+}
+
+// oneTruncation returns an unclean election from time 20 to 30, which gives the offsets from 2 up to 4 to other records.
+func oneTruncation() map[string][]*Truncation {
+	return map[string][]*Truncation{"p": {{Begin: 20, End: 30, From: 2, To: 4}}}
+}
+
+func TestCheck_a_consumer_may_miss_only_the_offsets_that_an_unclean_election_has_reused(t *testing.T) {
+	for offset, broken := range map[int64]bool{1: true, 2: false, 3: false, 4: true} {
+		w := &Write{Partition: "p", Value: "v"}
+		w.Acked(40, offset)
+		read := []Read{{Partition: "p", Offset: offset, Value: "v"}}
+		h := &History{Writes: []*Write{w}, Truncations: oneTruncation(),
+			Positions: []Position{{Partition: "p", Next: 5}},
+			Finals:    []Final{{Partition: "p", Uncommitted: read, Committed: read}},
+			Copies:    []Copy{{From: []string{"p"}, Required: func(Read) bool { return true }}},
+		}
+		expect.Equal(t, fmt.Sprint("whether a consumer must read offset ", offset), breaks(h, "Lost write"), broken)
+		expect.Equal(t, fmt.Sprint("whether a group must copy offset ", offset), breaks(h, "EOS copy"), broken)
+	}
+}
+
+func TestCheck_offsets_may_fall_only_at_an_unclean_election(t *testing.T) {
+	for name, c := range map[string]struct {
+		firstAt, secondAt, highWatermark int64
+		broken                           bool
+	}{
+		"before the election":           {firstAt: 10, secondAt: 19, highWatermark: 2, broken: true},
+		"during the election":           {firstAt: 10, secondAt: 25, highWatermark: 0},
+		"to where the election has cut": {firstAt: 10, secondAt: 31, highWatermark: 2},
+		"below that":                    {firstAt: 10, secondAt: 31, highWatermark: 1, broken: true},
+		"after the election":            {firstAt: 31, secondAt: 32, highWatermark: 2, broken: true},
+	} {
+		h := &History{Truncations: oneTruncation(), Marks: []Marks{
+			{Partition: "p", LastStable: 4, HighWatermark: 4, Begin: c.firstAt, At: c.firstAt},
+			{Partition: "p", LastStable: 0, HighWatermark: c.highWatermark, Begin: c.secondAt, At: c.secondAt},
+		}}
+		expect.Equal(t, "whether the high watermark must not fall "+name, breaks(h, "One leader"), c.broken)
+	}
+}
+
+func TestCheck_the_end_offset_covers_what_is_acknowledged_after_an_unclean_election(t *testing.T) {
+	for highWatermark, broken := range map[int64]bool{2: true, 3: false} {
+		w := &Write{Partition: "p", Value: "v"}
+		w.Acked(40, 2)
+		h := &History{Writes: []*Write{w}, Truncations: oneTruncation(),
+			Marks: []Marks{{Partition: "p", HighWatermark: highWatermark, Begin: 50, At: 50}}}
+		expect.Equal(t, fmt.Sprint("whether this high watermark is too low: ", highWatermark), breaks(h, "End offset"), broken)
 	}
 }

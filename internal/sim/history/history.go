@@ -35,7 +35,10 @@
 // A History is not safe for concurrent use.
 package history
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // Never is the End of an operation that never got a response.
 const Never = int64(math.MaxInt64)
@@ -72,6 +75,8 @@ type Write struct {
 	LastAckAt int64
 	// Dropped is set if an unclean election may have removed the record. Its offset may then have another value too.
 	Dropped bool
+	// SupersededByDropped is set if compaction may have removed the record in favor of one that was then dropped.
+	SupersededByDropped bool
 	// Expired is set if the log may have expired the producer when the record arrived. The record may then be stored
 	// twice, or overtake earlier ones.
 	Expired bool
@@ -205,6 +210,17 @@ type Place struct {
 	Offset    int64
 }
 
+// Truncation is what an unclean election has done to a partition's offsets. Write.Dropped and History.MarkerLost say
+// which records it affects.
+type Truncation struct {
+	// Begin is the time of the election. End is when the new log could no longer get shorter, or Never. The offsets in
+	// responses may fall in between.
+	Begin, End int64
+	// The offsets from From on were given to other records. Those below To were readable before, so a consumer may have
+	// passed them.
+	From, To int64
+}
+
 // History is what the clients of a run saw.
 type History struct {
 	Writes      []*Write
@@ -227,9 +243,8 @@ type History struct {
 	// Forgotten has the offset at which a replica of a partition has started over, because its leader's retention had
 	// deleted the records before. As in Kafka, that replica can't deduplicate them.
 	Forgotten map[string]int64
-	// Truncated holds the partitions that have had an unclean election. Their offsets may fall, and a consumer may have
-	// passed the offset of a later record. Write.Dropped and MarkerLost say which records that affects.
-	Truncated map[string]bool
+	// Truncations has each partition's unclean elections, the oldest first.
+	Truncations map[string][]*Truncation
 	// Sequential holds the read_committed consumers that read each partition once from its start, and never seek. They
 	// need no Positions, and must not read partitions that lose records to retention or compaction.
 	Sequential map[string]bool
@@ -238,6 +253,21 @@ type History struct {
 	// Lossy means that partitions may lose any suffix of their acknowledged records. Only the invariant Beginning holds
 	// then.
 	Lossy bool
+}
+
+// MayHavePassed reports whether a consumer may have read past an offset before an unclean election gave it to another
+// record.
+func (h *History) MayHavePassed(p Place) bool {
+	return slices.ContainsFunc(h.Truncations[p.Partition], func(t *Truncation) bool {
+		return t.End == Never || (t.From <= p.Offset && p.Offset < t.To)
+	})
+}
+
+// isTruncating reports whether a response may be from a log that an unclean election has yet to shorten.
+func (h *History) isTruncating(m *Marks) bool {
+	return slices.ContainsFunc(h.Truncations[m.Partition], func(t *Truncation) bool {
+		return t.Begin <= m.At && m.Begin <= t.End
+	})
 }
 
 // Violation is an invariant that doesn't hold.
