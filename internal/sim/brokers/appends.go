@@ -115,34 +115,33 @@ func (w *world) checkLeaderAcks() {
 type markedPartition struct {
 	*replica.Partition
 	l *life
-	w *world
 }
 
 // Append checks the markers with which a leader replaces lost ones. It may abort a committed transaction whose outcome
 // is unknown, but must never commit an aborted one.
 func (p markedPartition) Append(r replica.AppendRequest) (storage.AppendInfo, error) {
-	rules := p.l.producerRulesOf(p.Partition)
+	w, rules := p.l.w, p.l.producerRulesOf(p.Partition)
 	info, err := p.Partition.Append(r)
-	if err != nil || !p.w.cfg.Swarm {
+	if err != nil || !w.cfg.Swarm {
 		return info, err
 	}
-	p.w.checkAccepted(p.Name(), rules, r)
+	w.checkAccepted(p.Name(), rules, r)
 	markers, _, _ := parseRecords(r.Batch.Bytes()) // the log has validated it
 	marker, replacesLost := markers[0], r.Verified != nil
-	p.w.Note("%v has a marker at %d in epoch %d: producer %d epoch %d, commit %v", p.Name(), info.LastOffset,
+	w.Note("%v has a marker at %d in epoch %d: producer %d epoch %d, commit %v", p.Name(), info.LastOffset,
 		info.LeaderEpoch, marker.producer, r.Batch.Header.ProducerEpoch, marker.commits())
-	p.w.excuseMisdirectedMarker(p.Name(), info.LeaderEpoch, marker.producer)
+	w.excuseMisdirectedMarker(p.Name(), info.LeaderEpoch, marker.producer)
 	if !replacesLost {
 		return info, nil
 	}
 
-	p.w.stats.LostMarkers++
+	w.stats.LostMarkers++
 	t := p.lastTransactionOf(marker.producer)
-	if marker.commits() && t != nil && !t.CanBeSeen(p.w.Now) {
-		p.w.Broken("Aborted unseen", "the leader of %v commits %s, which its producer hasn't", p.Name(), t.Name)
+	if marker.commits() && t != nil && !t.CanBeSeen(w.Now) {
+		w.Broken("Aborted unseen", "the leader of %v commits %s, which its producer hasn't", p.Name(), t.Name)
 	}
-	if !marker.commits() && t != nil && p.w.mustAwaitProducer(p.Name(), t) {
-		p.w.Broken("Atomic", "the leader of %v aborts the committed %s without waiting for its timeout", p.Name(), t.Name)
+	if !marker.commits() && t != nil && w.mustAwaitProducer(p.Name(), t) {
+		w.Broken("Atomic", "the leader of %v aborts the committed %s without waiting for its timeout", p.Name(), t.Name)
 	}
 	return info, nil
 }
@@ -161,7 +160,7 @@ func (w *world) mustAwaitProducer(tp storage.TopicPartition, t *history.Transact
 
 // lastTransactionOf returns the transaction of a producer's last batch in the log, or nil.
 func (p markedPartition) lastTransactionOf(producer int64) *history.Transaction {
-	w, offset := p.w, p.OpenedLog().LastOffsetOf(producer)
+	w, offset := p.l.w, p.OpenedLog().LastOffsetOf(producer)
 	for _, a := range w.appended {
 		if a.tp == p.Name() && a.lastOffset == offset && a.leaderEpoch == p.OpenedLog().EpochOf(offset) {
 			isFirst := func(x *history.Write) bool { return x.Value == a.records[0].value }

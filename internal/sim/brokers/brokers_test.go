@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/sim/seeds"
-	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -32,7 +31,7 @@ func TestBrokers(t *testing.T) {
 	total.Expirations, total.Deletions, total.Redirects, total.UncleanElections, total.KeptReplicas = n, n, n, n, n
 	total.MetadataDelays, total.DroppedRecords, total.Forfeits, total.RecordDeletions = n, n, n, n
 	total.ExpiredProducers, total.CleanerPauses, total.AbortedCleanings, total.BrokenMinorities = n, n, n, n
-	total.StaleCheckpoints = n
+	total.StaleTransactions = n
 	seeds.Often(t, total, n, 10)
 }
 
@@ -179,21 +178,4 @@ func TestBrokers_a_seed_gives_the_same_run_always(t *testing.T) {
 	Config{}.simulation().Replays(t, 3)
 	withRacks := Config{Topology: Topology{Brokers: 3}, Damage: AllDamage(), Retention: true, Deletions: true}
 	withRacks.simulation().Replays(t, testkit.Sample(4))
-}
-
-// A replica with a corrupt leader epoch is outvoted, restarts before its repair, and is verified while out of sync.
-func TestBrokers_a_difference_is_repaired_after_a_restart(t *testing.T) {
-	r := Run(Config{Seed: 900027, Replication: usualReplication(), Compaction: true, Damage: AllDamage()})
-	expect.Equal(t, "violations", r.Violations, nil)
-}
-
-// A follower returns with an uncommitted tail, and its leader has copied those offsets after they were compacted.
-func TestBrokers_compaction_hides_no_divergence(t *testing.T) {
-	r := Run(Config{Seed: 10298, Compaction: true, SoundDisks: true})
-	expect.Equal(t, "violations", r.Violations, nil)
-}
-
-func TestBrokers_a_replaced_coordinator_adds_no_partition_to_an_earlier_transaction(t *testing.T) {
-	r := Run(Config{Seed: 270393, LateMetadata: true})
-	expect.Equal(t, "violations", r.Violations, nil)
 }

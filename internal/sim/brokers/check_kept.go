@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -13,12 +14,14 @@ import (
 // hasAllCommitted reports whether a sound replica has all committed records, of which some are not deleted yet.
 func (l *life) hasAllCommitted(r *hostedReplica) bool {
 	w := l.w
-	// A leader that isn't sound commits records too.
 	end := w.committedEnd[r.key]
-	if !l.isSound(r) || end <= w.firstKept(r.tp) || r.p.LogEndOffset() < max(end, w.highestCommit[r.key]) {
+	isBehind := r.p.LogEndOffset() < max(end, w.highestCommit[r.key])
+	if !l.isSound(r) || isBehind || end <= w.firstKept(r.tp) {
 		return false
 	}
-	missesMarker := func(txn storage.OngoingTxn) bool { return w.hasMarkerAfter(r.key, txn.ProducerID, txn.FirstOffset) }
+	missesMarker := func(txn storage.OngoingTxn) bool {
+		return txn.FirstOffset < w.uncheckedBelow(r.tp) || w.hasMarkerAfter(r.key, txn.ProducerID, txn.FirstOffset)
+	}
 	if slices.ContainsFunc(r.log().TxnsBegunBefore(end), missesMarker) {
 		return false
 	}
@@ -41,11 +44,14 @@ func (w *world) hasMarkerAfter(key storage.TopicPartition, producer, offset int6
 
 // watchCommitted is called before a follower applies a response. The returned function checks that a replica with all
 // committed records still has them, whether or not it is electable.
-func (l *life) watchCommitted(r *hostedReplica) (check func()) {
-	w, end := l.w, l.w.committedEnd[r.key]
-	hadAll := l.hasAllCommitted(r)
+func (l *life) watchCommitted(p *replica.Partition) (check func()) {
+	w, r := l.w, l.replicas[p.Name()]
+	if r == nil || r.p != p || !l.hasAllCommitted(r) {
+		return func() {}
+	}
+	end := w.committedEnd[r.key]
 	return func() {
-		if hadAll && l.isSound(r) && r.p.LogEndOffset() < end {
+		if l.isSound(r) && r.p.LogEndOffset() < end {
 			w.Broken("Kept", "node %d had all of %v up to the committed end %d, and now ends at %d", l.n.id, r.tp, end,
 				r.p.LogEndOffset())
 		}
@@ -65,7 +71,7 @@ func (l *life) trackWinner(r *hostedReplica, img *metadata.Image) {
 	}
 	r.wonWith = r.p.HighWatermark()
 	if l.w.cfg.Faulty.WinnerErasesLog {
-		_ = r.p.DiscardOutdated(r.epoch, r.log().LogStartOffset())
+		_ = r.log().TruncateTo(r.log().LogStartOffset()) // if it fails, nothing is injected
 	}
 }
 

@@ -53,7 +53,7 @@ func (l *life) coordinate(logger *slog.Logger) {
 	t.local = &txncoord.LocalMarkers{
 		Partition: func(tp storage.TopicPartition) (txncoord.MarkerPartition, error) {
 			p, err := l.hosted(tp)
-			return markedPartition{p, l, l.w}, err
+			return markedPartition{p, l}, err
 		},
 		OffsetsTopic: groupcoord.OffsetsTopic, EndTransaction: t.groups.EndTransaction, WallMillis: l.n.wall,
 	}

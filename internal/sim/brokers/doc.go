@@ -67,6 +67,7 @@
 //     and markers were removed
 //   - a copy of the table that is interrupted until its leader has removed a tombstone or marker for its records
 //   - a former leader of the table that returns once compaction hides where its log has diverged
+//   - a crash of all brokers whose checkpointed high watermarks lie within a compacted transaction of the table
 //   - kills and damage right after a deletion or a truncation, and ISR changes that arrive late or twice
 //   - appends, reads and truncations within a compaction; those within a sync are tested in package storage
 //
@@ -79,13 +80,15 @@
 //     again, or a truncation removes offsets that were compacted or deleted.
 //   - What was once below a high watermark never changes. When it is committed, every member of the ISR has it.
 //   - With fsync durability, the leader and its in-sync followers have synced what it commits.
-//   - The undamaged members of the ISR and the ELR reach the committed end, if their current process is registered. An
-//     unclean election resets that end.
+//   - The undamaged members of the ISR, the ELR and the last known ELR reach the committed end, if their current process
+//     is registered. An unclean election resets that end.
+//   - An undamaged replica that has all committed records keeps them. The undamaged winner of an unclean election keeps
+//     what was below its high watermark.
 //   - A leader proposes only a follower that has fetched up to that end, and it joins only with the process that
 //     fetched.
 //   - An undamaged replica's leader epochs describe its last batch.
-//   - A leader accepts no batch or marker from a fenced producer or coordinator. If its log is complete, it accepts
-//     only the next sequence number (with Config.Swarm).
+//   - A leader accepts no batch or marker from a fenced producer or coordinator. It accepts only the next sequence
+//     number, unless compaction or trimming may have hidden that producer's batches from it (with Config.Swarm).
 //   - Undamaged replicas at the committed end agree on the open transactions, and on each producer's epoch and last
 //     sequence, unless its last batch has expired or was deleted.
 //   - Compaction removes no key's latest record, no marker whose records remain, and no marker or latest tombstone

@@ -236,12 +236,7 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 		k.l.forgetGapBelowHighWatermark(p.Name())
 	}
 	at, follows := p.Following()
-	r := k.l.replicas[p.Name()]
-	isHosted := r != nil && r.p == p
-	checkCommitted := func() {}
-	if isHosted {
-		checkCommitted = k.l.watchCommitted(r)
-	}
+	checkCommitted := k.l.watchCommitted(p)
 	err := w.Apply(p)
 	checkCommitted()
 	if discard, ok := w.FollowUp(err); ok {
@@ -253,7 +248,7 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 			p.Name(), k.l.n.id, at.Leader, k.leader, end, p.LogEndOffset())
 	}
 	k.l.w.trackRestart(p, end)
-	if isHosted {
+	if r := k.l.replicas[p.Name()]; r != nil && r.p == p {
 		k.trackWork(r, w, end, err)
 	}
 	if w.Outdated() && err == nil {
@@ -297,6 +292,7 @@ func (k *link) trackWork(r *hostedReplica, w *fetcher.Work, endBefore int64, err
 		l.n.agreed[r.tp] = r.epoch
 		l.checkCaughtUp(r)
 		l.outdateCopy(r)
+		l.w.countStaleTransaction(r, endBefore)
 	}
 }
 

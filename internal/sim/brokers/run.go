@@ -33,34 +33,10 @@ const recoveryTimeout = 150 * events.Second
 // Run runs one seed. Raft draws its election timeouts from crypto/rand's Reader, which Run replaces with the run's own
 // generator, so a process can execute only one run at a time.
 func Run(cfg Config) Result {
-	if cfg.Swarm {
-		cfg = cfg.drawFeatures()
-	}
-	w := &world{
-		World: clients.World{Queue: events.New(cfg.Seed, 0xb0b, cfg.Trace), Timeout: 3 * events.Second, OneAtFirst: true},
-		cfg:   cfg, replication: cfg.replication(), cut: map[[2]int32]int64{},
-		leaders: map[leadership]int32{}, latestEpoch: map[storage.TopicPartition]int32{},
-		committed: map[storage.TopicPartition]map[int64]record{}, controllers: map[int32]int32{},
-		unreplicated: map[storage.TopicPartition]storage.OffsetSet{}, newest: &metadata.Image{},
-		committedEnd: map[storage.TopicPartition]int64{}, losses: map[storage.TopicPartition]*permittedLoss{},
-		deletionsRemovedBelow: map[storage.TopicPartition]int64{}, fetches: map[followership]seenFetches{},
-		groupGoal: map[storage.TopicPartition]int64{}, highestCommit: map[storage.TopicPartition]int64{},
-	}
-	w.Cluster, w.Recreated, w.Expired = w, temporaryName, map[storage.TopicPartition]int64{}
-	w.WithLoss = map[storage.TopicPartition]bool{}
-	w.History = history.History{Forgotten: map[string]int64{}, Truncations: map[string][]*history.Truncation{},
-		MarkerLost: map[history.Place]bool{}}
 	old := rand.Reader
-	rand.Reader = seeded{w.Rand}
 	defer func() { rand.Reader = old }()
-	w.choose()
-	if cfg.Topology.fixed() {
-		w.beginFixed()
-	} else {
-		w.begin()
-	}
-	w.After(events.Second, "topics", w.createTopics)
-	w.clients()
+	w := newWorld(cfg)
+	cfg = w.cfg
 	if cfg.Incident == "" {
 		w.nemesis()
 	} else {
@@ -90,6 +66,37 @@ func Run(cfg Config) Result {
 	result := Result{Hash: w.Hash, Violations: violations, Stats: w.totalStats()}
 	w.Stop() // not deferred: after a panic, it may wait forever for a lock
 	return result
+}
+
+// newWorld returns a world whose nodes and clients are about to start, without any fault. It replaces rand.Reader.
+func newWorld(cfg Config) *world {
+	if cfg.Swarm {
+		cfg = cfg.drawFeatures()
+	}
+	w := &world{
+		World: clients.World{Queue: events.New(cfg.Seed, 0xb0b, cfg.Trace), Timeout: 3 * events.Second, OneAtFirst: true},
+		cfg:   cfg, replication: cfg.replication(), cut: map[[2]int32]int64{},
+		leaders: map[leadership]int32{}, latestEpoch: map[storage.TopicPartition]int32{},
+		committed: map[storage.TopicPartition]map[int64]record{}, controllers: map[int32]int32{},
+		unreplicated: map[storage.TopicPartition]storage.OffsetSet{}, newest: &metadata.Image{},
+		committedEnd: map[storage.TopicPartition]int64{}, losses: map[storage.TopicPartition]*permittedLoss{},
+		deletionsRemovedBelow: map[storage.TopicPartition]int64{}, fetches: map[followership]seenFetches{},
+		groupGoal: map[storage.TopicPartition]int64{}, highestCommit: map[storage.TopicPartition]int64{},
+	}
+	w.Cluster, w.Recreated, w.Expired = w, temporaryName, map[storage.TopicPartition]int64{}
+	w.WithLoss = map[storage.TopicPartition]bool{}
+	w.History = history.History{Forgotten: map[string]int64{}, Truncations: map[string][]*history.Truncation{},
+		MarkerLost: map[history.Place]bool{}}
+	rand.Reader = seeded{w.Rand}
+	w.choose()
+	if cfg.Topology.fixed() {
+		w.beginFixed()
+	} else {
+		w.begin()
+	}
+	w.After(events.Second, "topics", w.createTopics)
+	w.clients()
+	return w
 }
 
 // choose randomly chooses the parameters of the run.

@@ -150,6 +150,9 @@ func (p checkedPartition) ReadAsReplica(r replica.ReplicaRead) (replica.ReadResu
 	if p.l.w.cfg.Faulty.IgnoreFollowerGaps {
 		r.ServesFrom = 0
 	}
+	if p.l.w.cfg.Faulty.IgnoreUnconfirmed {
+		r.Unconfirmed = 0
+	}
 	p.l.w.trackFetch(p.Partition, r)
 	result, err := p.Partition.ReadAsReplica(r)
 	if result.Records.Bytes > 0 {

@@ -101,7 +101,6 @@ func (s *staleCheckpoints) compact() {
 func (s *staleCheckpoints) crash() {
 	w, leader := s.w, s.w.tableLeader()
 	w.Note("-- all nodes are killed with stale checkpoints")
-	w.stats.StaleCheckpoints++
 	w.absence = absence{until: w.Now + stepLimit, completed: true}
 
 	w.isolate(leader.n, w.Now+1) // before the append completes a fetch
@@ -127,5 +126,18 @@ func (s *staleCheckpoints) eachInSync(f func(*life)) {
 		if l := s.w.nodes[id-1].life; l != nil {
 			l.Do(func() { f(l) })
 		}
+	}
+}
+
+// countStaleTransaction is called after a follower has applied a response. It counts the appends to a log in that state.
+func (w *world) countStaleTransaction(r *hostedReplica, endBefore int64) {
+	log := r.log()
+	if !w.cfg.swarm.staleCheckpoints || log == nil || log.LogEndOffset() == endBefore {
+		return
+	}
+	first, unstable := log.FirstUnstableOffset()
+	hasMarker := len(log.TxnsBegunBefore(first+1)) == 0
+	if unstable && hasMarker && first < log.CleanedBelow() && endBefore >= w.committedEnd[r.key] {
+		w.stats.StaleTransactions++
 	}
 }

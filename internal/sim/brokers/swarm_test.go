@@ -13,12 +13,12 @@ func TestSwarm(t *testing.T) {
 	total := Config{Swarm: true}.simulation().Check(t, n)
 	seeds.Often(t, struct {
 		Cleanings, CleanerPauses, Expirations, RecordDeletions, ExpiredProducers, Commits, Aborts, Copied int
-		UncleanElections, DroppedRecords, Damages, PowerCuts, BrokenMinorities, StaleCheckpoints          int
+		UncleanElections, DroppedRecords, Damages, PowerCuts, BrokenMinorities, StaleTransactions         int
 	}{
 		total.Cleanings, total.CleanerPauses, total.Expirations, total.RecordDeletions, total.ExpiredProducers,
 		total.Commits, total.Aborts, total.Copied,
 		total.UncleanElections, total.DroppedRecords, total.Damages, total.PowerCuts, total.BrokenMinorities,
-		2 * total.StaleCheckpoints, // at most once in a run
+		2 * total.StaleTransactions, // few runs aim at it
 	}, n, 10)
 }
 
@@ -55,5 +55,11 @@ func TestSwarm_finds_an_unsynced_commit_without_a_power_failure(t *testing.T) {
 
 func TestSwarm_finds_an_unclean_winner_that_erases_its_log(t *testing.T) {
 	broken := Config{Swarm: true, Faulty: Faulty{WinnerErasesLog: true}}
-	broken.simulation().Finds(t, Config{Swarm: true}.simulation(), 1, "Kept")
+	broken.simulation().Finds(t, Config{Swarm: true}.simulation(), 2, "Kept")
+}
+
+// A follower returns with an uncommitted tail, and its leader has copied those offsets after they were compacted.
+func TestSwarm_finds_a_divergence_that_compaction_has_hidden(t *testing.T) {
+	broken := Config{Swarm: true, Faulty: Faulty{IgnoreUnconfirmed: true}}
+	broken.simulation().Finds(t, Config{Swarm: true}.simulation(), 106, "One value")
 }

@@ -115,6 +115,8 @@ type Faulty struct {
 	NoManifests bool
 	// HideCompaction stops leaders from telling their followers how far their logs are compacted.
 	HideCompaction bool
+	// IgnoreUnconfirmed hides from leaders which of a follower's records they may never have had.
+	IgnoreUnconfirmed bool
 	// StopOnLoss stops leaders from recording losses.
 	StopOnLoss bool
 	// FollowersExpire makes followers apply retention by their own clocks.
@@ -164,7 +166,9 @@ type Stats struct {
 	// may have lacked more than an end.
 	DroppedRecords, Forfeits int
 	// Only Config.Swarm has these.
-	RecordDeletions, ExpiredProducers, CleanerPauses, AbortedCleanings, BrokenMinorities, StaleCheckpoints int
+	RecordDeletions, ExpiredProducers, CleanerPauses, AbortedCleanings, BrokenMinorities int
+	// StaleTransactions counts how often a follower has appended in the state that staleCheckpoints aims at.
+	StaleTransactions int
 }
 
 // world is one run.
