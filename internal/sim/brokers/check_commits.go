@@ -69,7 +69,10 @@ func (l *life) onHighWatermark(r *hostedReplica) {
 		return
 	}
 
-	w.committedEnd[r.key] = end
+	w.committedEnd[r.key], w.committedEpoch[r.key] = end, r.log().EpochOf(end-1)
+	if r.log().KnownCompactedBelow() > end {
+		w.committedEpoch[r.key] = -1 // a copied gap may hide an epoch
+	}
 	w.checkEligibleReplicas(r.tp)
 	if w.fsync && end > r.inherited {
 		l.checkSynced(r, end)

@@ -19,17 +19,14 @@ func (l *life) hasAllCommitted(r *hostedReplica) bool {
 	if !l.isSound(r) || isBehind || end <= w.firstKept(r.tp) {
 		return false
 	}
+	// Equal records prove nothing, because a producer's retry may get the same offset from the next leader.
+	if epoch := w.committedEpoch[r.key]; epoch < 0 || r.log().EpochOf(end-1) != epoch {
+		return false
+	}
 	missesMarker := func(txn storage.OngoingTxn) bool {
 		return txn.FirstOffset < w.uncheckedBelow(r.tp) || w.hasMarkerAfter(r.key, txn.ProducerID, txn.FirstOffset)
 	}
-	if slices.ContainsFunc(r.log().TxnsBegunBefore(end), missesMarker) {
-		return false
-	}
-
-	// Logs that have one record in common agree on all before it.
-	last, known := w.committed[r.key][end-1]
-	stored, _ := readStored(r.log(), end-1, end)
-	return known && slices.ContainsFunc(stored, func(s storedRecord) bool { return s.record == last })
+	return !slices.ContainsFunc(r.log().TxnsBegunBefore(end), missesMarker)
 }
 
 // hasMarkerAfter reports whether a marker of a producer is committed after an offset.

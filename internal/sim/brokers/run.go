@@ -82,6 +82,7 @@ func newWorld(cfg Config) *world {
 		committedEnd: map[storage.TopicPartition]int64{}, losses: map[storage.TopicPartition]*permittedLoss{},
 		deletionsRemovedBelow: map[storage.TopicPartition]int64{}, fetches: map[followership]seenFetches{},
 		groupGoal: map[storage.TopicPartition]int64{}, highestCommit: map[storage.TopicPartition]int64{},
+		committedEpoch: map[storage.TopicPartition]int32{},
 	}
 	w.Cluster, w.Recreated, w.Expired = w, temporaryName, map[storage.TopicPartition]int64{}
 	w.WithLoss = map[storage.TopicPartition]bool{}

@@ -204,6 +204,8 @@ type world struct {
 	newest *metadata.Image
 	// committedEnd has each partition's highest high watermark since its last permitted loss.
 	committedEnd map[storage.TopicPartition]int64
+	// committedEpoch has the leader epoch of the batch in front of committedEnd, or -1 if that is unknown.
+	committedEpoch map[storage.TopicPartition]int32
 	// highestCommit is like committedEnd, but includes the high watermarks of damaged replicas.
 	highestCommit map[storage.TopicPartition]int64
 	losses        map[storage.TopicPartition]*permittedLoss
