@@ -21,16 +21,16 @@ type knownProducer struct {
 	storage.ProducerInfo
 	// trimmed is set if the log may have deleted the producer's batches, and knows it only from a marker.
 	trimmed bool
-	// compacted is set if the producer has expired, so that compaction may have removed its latest batches.
-	compacted bool
+	// expired is set if a gap may hide the producer's latest batches, and Kafka may have expired it by the one before.
+	expired bool
 }
 
 // mayJumpTo reports whether a batch that the log has missed can explain a sequence number.
 func (p knownProducer) mayJumpTo(h batch.Header) bool {
 	if h.ProducerEpoch != p.ProducerEpoch {
-		return p.compacted
+		return p.expired
 	}
-	return p.trimmed || (p.compacted && h.BaseSequence > p.LastSequence)
+	return p.trimmed || (p.expired && h.BaseSequence > p.LastSequence)
 }
 
 // producerRulesOf returns nil if the partition's appends aren't checked.
@@ -40,12 +40,19 @@ func (l *life) producerRulesOf(p *replica.Partition) *producerRules {
 		return nil
 	}
 	rules := &producerRules{producers: map[int64]knownProducer{}}
+	// The gaps from compaction lie below this offset, and so do holes that were deleted before their repair.
+	gapsBelow := int64(-1)
+	switch {
+	case w.WithLoss[p.Name()]:
+		gapsBelow = log.LogEndOffset()
+	case w.cfg.Compaction || w.stats.Damages > 0:
+		gapsBelow = max(l.n.supersededUpTo[p.Name()], log.LogStartOffset())
+	}
 	for _, known := range log.Producers() {
 		last := log.LastOffsetOf(known.ProducerID)
-		hasGapBehind := last < 0 || last < l.n.supersededUpTo[p.Name()] || w.WithLoss[p.Name()]
 		rules.producers[known.ProducerID] = knownProducer{ProducerInfo: known,
-			trimmed:   last < 0 && log.LogStartOffset() > 0,
-			compacted: w.cfg.Compaction && hasGapBehind && w.mayHaveExpired(known.LastTimestampMillis)}
+			trimmed: last < 0 && log.LogStartOffset() > 0,
+			expired: last < gapsBelow && w.mayHaveExpired(known.LastTimestampMillis)}
 	}
 	return rules
 }

@@ -19,9 +19,9 @@ func TestProducerRules_only_missed_batches_excuse_a_sequence_number(t *testing.T
 		"the next batch":                   {sequence: 5, allowed: true},
 		"a jump":                           {sequence: 7},
 		"a new epoch after sequence 0":     {epoch: 1, sequence: 7},
-		"a jump after compaction":          {known: knownProducer{compacted: true}, sequence: 7, allowed: true},
-		"a step back after compaction":     {known: knownProducer{compacted: true}, sequence: 2},
-		"a later epoch after compaction":   {known: knownProducer{compacted: true}, epoch: 1, sequence: 7, allowed: true},
+		"a jump over a gap":                {known: knownProducer{expired: true}, sequence: 7, allowed: true},
+		"a step back over a gap":           {known: knownProducer{expired: true}, sequence: 2},
+		"a later epoch over a gap":         {known: knownProducer{expired: true}, epoch: 1, sequence: 7, allowed: true},
 		"a jump after trimming":            {known: knownProducer{trimmed: true}, sequence: 7, allowed: true},
 		"a jump in a new epoch after that": {known: knownProducer{trimmed: true}, epoch: 1, sequence: 7},
 	} {

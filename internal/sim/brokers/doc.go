@@ -88,7 +88,7 @@
 //     fetched.
 //   - An undamaged replica's leader epochs describe its last batch.
 //   - A leader accepts no batch or marker from a fenced producer or coordinator. It accepts only the next sequence
-//     number, unless compaction or trimming may have hidden that producer's batches from it (with Config.Swarm).
+//     number, unless a gap or a deletion may have hidden that producer's batches from it (with Config.Swarm).
 //   - Undamaged replicas at the committed end agree on the open transactions, and on each producer's epoch and last
 //     sequence, unless its last batch has expired or was deleted.
 //   - Compaction removes no key's latest record, no marker whose records remain, and no marker or latest tombstone

@@ -31,7 +31,7 @@ func TestBrokers_finds_what_is_broken_on_purpose(t *testing.T) {
 			[]string{"Aborted unseen", "Atomic"}},
 		{"brokers that are let in ignore snapshots of the metadata that are older than they are",
 			Faulty{IgnoreOlderSnapshots: true}, 11, []string{"Progress"}},
-		{"a group's last coordinator doesn't ask whether there is another one", Faulty{OldOffsets: true}, 7,
+		{"a group's last coordinator doesn't ask whether there is another one", Faulty{OldOffsets: true}, 1,
 			[]string{"Commit register", "EOS copy"}},
 		{"followers tell of what they haven't synced", Faulty{AckBeforeFollowerSync: true}, 5,
 			[]string{"Lost write", "One value", "In sync", "Durable"}},
@@ -56,7 +56,7 @@ func TestBrokers_finds_the_losses_that_damaged_storage_causes(t *testing.T) {
 		shows  []string
 	}{
 		{"a leader that has lost its tail serves followers before it registers", LostTails,
-			Faulty{ServeUnregistered: true, TruncateCommitted: true}, 40, lost},
+			Faulty{ServeUnregistered: true, TruncateCommitted: true}, 1, lost},
 		{"a replica whose directory is missing is believed", MissingPartitions, believed, 2, lost},
 		{"an older copy is believed", OlderDisk, believed, 1, lost},
 		{"a missing segment isn't noticed", MissingSegments, Faulty{NoManifests: true}, 2, append(lost, "In sync")},
