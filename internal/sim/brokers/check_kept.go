@@ -55,8 +55,8 @@ func (l *life) watchCommitted(p *replica.Partition) (check func()) {
 	}
 }
 
-// trackWinner is called before a replica learns of an image. If that has a new unclean election, and the replica has won
-// it, it records the replica's high watermark. Afterwards, only the product would say what the election has kept.
+// trackWinner is called before a replica learns of an image. If that has a new unclean election, which the replica has
+// won, it records the replica's high watermark. Afterwards, only the product would say what the election has kept.
 func (l *life) trackWinner(r *hostedReplica, img *metadata.Image) {
 	t := img.TopicByID(r.p.TopicID())
 	if t == nil || img.UncleanEpoch(t.ID, r.tp.Partition) <= r.epoch {

@@ -80,8 +80,8 @@
 //     again, or a truncation removes offsets that were compacted or deleted.
 //   - What was once below a high watermark never changes. When it is committed, every member of the ISR has it.
 //   - With fsync durability, the leader and its in-sync followers have synced what it commits.
-//   - The undamaged members of the ISR, the ELR and the last known ELR reach the committed end, if their current process
-//     is registered. An unclean election resets that end.
+//   - The undamaged members of the ISR, the ELR and the last known ELR reach the committed end, if their current
+//     process is registered. An unclean election resets that end.
 //   - An undamaged replica that has all committed records keeps them. The undamaged winner of an unclean election keeps
 //     what was below its high watermark.
 //   - A leader proposes only a follower that has fetched up to that end, and it joins only with the process that

@@ -83,8 +83,8 @@ func (l *life) expirable(r *hostedReplica, nowMillis int64) (offset int64) {
 	return min(offset, r.p.HighWatermark())
 }
 
-// expirableAsStored is like expirable, for a log that needn't have all committed records. Only offsets that can't be read
-// have no age.
+// expirableAsStored is like expirable, for a log that needn't have all committed records. Only offsets that can't be
+// read have no age.
 func (l *life) expirableAsStored(r *hostedReplica, nowMillis int64) int64 {
 	start, end := r.log().LogStartOffset(), r.p.HighWatermark()
 	for next := start; next < end; next++ {

@@ -129,7 +129,7 @@ func (s *staleCheckpoints) eachInSync(f func(*life)) {
 	}
 }
 
-// countStaleTransaction is called after a follower has applied a response. It counts the appends to a log in that state.
+// countStaleTransaction is called after a follower has applied a response. It counts appends in that state.
 func (w *world) countStaleTransaction(r *hostedReplica, endBefore int64) {
 	log := r.log()
 	if !w.cfg.swarm.staleCheckpoints || log == nil || log.LogEndOffset() == endBefore {

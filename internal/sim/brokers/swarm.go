@@ -207,7 +207,8 @@ func (w *world) swarmFaults() []fault {
 	}
 	if s.staleCheckpoints {
 		// Once other faults have begun, the table is rarely healthy for long enough.
-		w.After(events.Second+oneOf(w.Rand, 0, 0, w.Rand.Int64N(w.length/2)), "stale checkpoints", (&staleCheckpoints{w: w}).begin)
+		delay := oneOf(w.Rand, 0, 0, w.Rand.Int64N(w.length/2))
+		w.After(events.Second+delay, "stale checkpoints", (&staleCheckpoints{w: w}).begin)
 	}
 	if s.brokenMinority {
 		w.After(w.length-1-w.Between(0, w.length/2), "break a minority", w.breakMinority)
