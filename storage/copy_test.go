@@ -62,7 +62,7 @@ func TestMove_ADM_01_carries_everything_over(t *testing.T) {
 		{"behind deleted segments", 97, true, 700, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+			fsys := newMem(t, vfs.MemOptions{TrackSync: true})
 			m := openTwoDirs(t, fsys)
 			l := openIn(t, m, testConfig())
 			workload(t, l)
@@ -119,7 +119,7 @@ func TestMove_ADM_01_carries_everything_over(t *testing.T) {
 
 // The log's state is the same before and after a move, and after moving back.
 func TestMove_state_is_the_same_before_and_after(t *testing.T) {
-	fsys := vfs.NewMem(vfs.MemOptions{})
+	fsys := newMem(t, vfs.MemOptions{})
 	m := openTwoDirs(t, fsys)
 	l := openIn(t, m, testConfig())
 	workload(t, l)
@@ -173,7 +173,7 @@ func TestMove_follows_deletion_and_truncation(t *testing.T) {
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+			fsys := newMem(t, vfs.MemOptions{TrackSync: true})
 			m := openTwoDirs(t, fsys)
 			l := openIn(t, m, testConfig())
 			workload(t, l)
@@ -208,7 +208,7 @@ func TestMove_follows_deletion_and_truncation(t *testing.T) {
 // A transaction began in a segment that was deleted, and was aborted in the remaining part of the log. Only the
 // transaction index has its first offset.
 func TestMove_FETCH_16_keeps_an_aborted_transaction_that_began_below_the_log_start(t *testing.T) {
-	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+	fsys := newMem(t, vfs.MemOptions{TrackSync: true})
 	m := openTwoDirs(t, fsys)
 	cfg := testConfig()
 	cfg.SegmentBytes = 400
@@ -252,7 +252,7 @@ func TestMove_LOG_16_loses_nothing_if_a_directory_fails_during_the_move(t *testi
 	broken := errors.New("disk gone")
 	for _, dir := range []string{"/a/", "/b/"} {
 		for n := 0; ; n++ {
-			fsys := vfs.NewMem(vfs.MemOptions{})
+			fsys := newMem(t, vfs.MemOptions{})
 			m := openTwoDirs(t, fsys)
 			l := openIn(t, m, testConfig())
 			workload(t, l)

@@ -19,7 +19,7 @@ func lateManager(t *testing.T, fsys vfs.FS) (DataDirs, *Log) {
 }
 
 func TestFirstWrite_a_partition_without_records_has_no_directory(t *testing.T) {
-	fsys := vfs.NewMem(vfs.MemOptions{})
+	fsys := newMem(t, vfs.MemOptions{})
 	m, l := lateManager(t, fsys)
 	for range 3 {
 		before := fsys.Ops()
@@ -48,7 +48,7 @@ func TestFirstWrite_a_partition_without_records_has_no_directory(t *testing.T) {
 
 func TestFirstWrite_fails_without_space_and_can_be_retried(t *testing.T) {
 	for _, kind := range []vfs.OpKind{vfs.OpMkdir, vfs.OpCreate, vfs.OpWrite} {
-		fsys := vfs.NewMem(vfs.MemOptions{})
+		fsys := newMem(t, vfs.MemOptions{})
 		_, l := lateManager(t, fsys)
 		fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == kind }, syscall.ENOSPC))
 		_, err := appendAsLeader(l, testNow, 0, OriginClient, produce{}.batch())
@@ -59,7 +59,7 @@ func TestFirstWrite_fails_without_space_and_can_be_retried(t *testing.T) {
 }
 
 func TestFirstWrite_starts_an_empty_log_after_the_name_was_used_before(t *testing.T) {
-	fsys := vfs.NewMem(vfs.MemOptions{})
+	fsys := newMem(t, vfs.MemOptions{})
 	m, l := lateManager(t, fsys)
 	for range 2 {
 		expect.RequireEqual(t, "log end offset of a new log", l.LogEndOffset(), 0)

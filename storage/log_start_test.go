@@ -26,7 +26,7 @@ func (a afterLogStart) SaveLogStart(offset int64) error {
 
 // A checkpoint that is written while a new log start is being made durable must contain the new one.
 func TestLogStart_DREC_05_survives_a_checkpoint_while_it_is_made_durable(t *testing.T) {
-	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+	fsys := newMem(t, vfs.MemOptions{TrackSync: true})
 	m, l := openCrashLog(t, fsys, testConfig())
 	for range 5 {
 		mustAppend(t, l, produce{})

@@ -3,11 +3,14 @@ package storage
 import (
 	"bytes"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/cryptotest"
+	"time"
 
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -33,9 +36,23 @@ func testConfig() LogConfig {
 
 func testDirFS(t testing.TB) vfs.FS {
 	t.Helper()
-	m := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+	m := newMem(t, vfs.MemOptions{TrackSync: true})
 	testkit.Check(t, m.MkdirAll("/data"))
 	return m
+}
+
+var printDigests = flag.Bool("file-digests", false, "print the digest of each scripted test's file operations")
+
+// newMem is vfs.NewMem for a test whose file operations can be compared between two builds.
+func newMem(t testing.TB, o vfs.MemOptions) *vfs.Mem {
+	if test, isTest := t.(*testing.T); isTest && *printDigests {
+		cryptotest.SetGlobalRandom(test, 1) // for the IDs of data directories
+		var ticks atomic.Int64              // the manifest stores modification times
+		o.Now = func() time.Time { return time.UnixMilli(testNow + ticks.Add(1)) }
+		o.Digest = new(vfs.Digest)
+		t.Cleanup(func() { fmt.Printf("digest %s %016x\n", t.Name(), o.Digest.Sum()) })
+	}
+	return vfs.NewMem(o)
 }
 
 func openTest(t testing.TB, fsys vfs.FS, cfg LogConfig, o OpenOptions) *Log {

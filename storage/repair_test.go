@@ -207,7 +207,7 @@ func TestRepair_NeverBringsBackADeletedKey(t *testing.T) {
 func TestRepair_ACrashAtAnyOperationLeavesTheDamageKnownOrRepaired(t *testing.T) {
 	good := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
 	workload(t, good)
-	built := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+	built := newMem(t, vfs.MemOptions{TrackSync: true})
 	testkit.Check(t, vfs.MakeDurableDir(built, "/data"))
 	l := openTest(t, built, testConfig(), OpenOptions{})
 	workload(t, l)
@@ -232,7 +232,7 @@ func TestRepair_ACrashAtAnyOperationLeavesTheDamageKnownOrRepaired(t *testing.T)
 }
 
 func TestSync_MakesTheTimeIndexOfAClosedSegmentDurable(t *testing.T) {
-	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+	fsys := newMem(t, vfs.MemOptions{TrackSync: true})
 	testkit.Check(t, vfs.MakeDurableDir(fsys, "/data"))
 	l := openTest(t, fsys, testConfig(), OpenOptions{})
 	workload(t, l)

@@ -36,6 +36,8 @@ type MemOptions struct {
 	SharedFlush bool
 	// Fault is a fault injection hook that is called before each operation; see SetFault.
 	Fault Fault
+	// Digest, if set, records the modifying operations, also those of the results of Crash and Clone.
+	Digest *Digest
 	// Now is the clock for modification times; nil means time.Now.
 	Now func() time.Time
 }

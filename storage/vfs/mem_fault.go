@@ -140,8 +140,10 @@ func (m *Mem) SetFault(f Fault) {
 // Ops returns the number of modifying operations that were attempted.
 func (m *Mem) Ops() int64 { return m.ops.Load() }
 
-func (m *Mem) before(op Op) error {
+// before is called before each modifying operation, with the bytes of a write.
+func (m *Mem) before(op Op, written ...byte) error {
 	op.N = m.ops.Add(1)
+	m.opts.Digest.add(op, written)
 	return m.checkFault(op)
 }
 
@@ -236,7 +238,7 @@ func (m *Mem) Crash(opts CrashOptions) *Mem {
 	m.meta = nil
 
 	out := NewMem(MemOptions{Budget: m.opts.Budget, TrackSync: true, Now: m.opts.Now, FoldCase: m.opts.FoldCase,
-		SharedFlush: m.opts.SharedFlush})
+		SharedFlush: m.opts.SharedFlush, Digest: m.opts.Digest})
 	for name, child := range m.root.durableEntries() {
 		c := out.recover(child, opts, rng)
 		out.root.children[name], out.root.durableChildren[name] = c, c

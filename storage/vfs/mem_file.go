@@ -80,7 +80,7 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	n := f.node
 	n.write.Lock()
 	defer n.write.Unlock()
-	if err := f.fs.before(Op{Kind: OpWrite, Name: f.name, Off: off, Len: int64(len(p))}); err != nil {
+	if err := f.fs.before(Op{Kind: OpWrite, Name: f.name, Off: off, Len: int64(len(p))}, p...); err != nil {
 		done := 0
 		if short := (*PartialWrite)(nil); errors.As(err, &short) {
 			done = min(max(short.N, 0), len(p))

@@ -26,7 +26,8 @@ func (n *node) install() {
 	n.supersededUpTo = map[storage.TopicPartition]int64{}
 	n.copyReach = map[storage.TopicPartition]int64{}
 	n.directory = metadata.DirectoryID{13: byte(n.w.machines), 14: 1, 15: byte(n.id)}
-	n.fs = vfs.NewMem(vfs.MemOptions{TrackSync: true, Now: func() time.Time { return time.UnixMilli(n.wall()) }})
+	n.fs = vfs.NewMem(vfs.MemOptions{TrackSync: true, Digest: &n.w.digest,
+		Now: func() time.Time { return time.UnixMilli(n.wall()) }})
 }
 
 // minBrokers returns the number of brokers that a cluster without a Topology begins with, and keeps.

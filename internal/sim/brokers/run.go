@@ -63,7 +63,7 @@ func Run(cfg Config) Result {
 	for _, v := range violations {
 		w.Note("VIOLATION %v", v)
 	}
-	result := Result{Hash: w.Hash, Violations: violations, Stats: w.totalStats()}
+	result := Result{Hash: w.Hash, Digest: w.digest.Sum(), Violations: violations, Stats: w.totalStats()}
 	w.Stop() // not deferred: after a panic, it may wait forever for a lock
 	return result
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/kbroker/kbroker/internal/sim/server"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // Config configures one run.
@@ -177,6 +178,7 @@ type world struct {
 	cfg         Config
 	stats       Stats
 	replication Replication
+	digest      vfs.Digest
 
 	fsync                    bool
 	length, syncTime, calm   int64

@@ -280,7 +280,9 @@ func (v Violation) String() string { return v.Invariant + ": " + v.Detail }
 // Result is the outcome of a run.
 type Result[Stats any] struct {
 	// Hash covers all events and the history. It is the same for all runs of a seed.
-	Hash       uint64
+	Hash uint64
+	// Digest is the vfs.Digest of all disks, or 0 if the simulation has none.
+	Digest     uint64
 	Violations []Violation
 	// Stats is a struct of ints. It counts events, so that a run that does nothing is noticed.
 	Stats Stats

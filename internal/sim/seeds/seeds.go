@@ -1,5 +1,6 @@
 // Package seeds runs a simulation for its tests. -seeds N and -seed FIRST select the seeds; -seeds 1 -v shows what
-// happens in one. -find N lists which of N seeds detect each injected bug.
+// happens in one. -find N lists which of N seeds detect each injected bug. -digests prints what each seed
+// has done, for a comparison of two builds.
 //
 // make sim runs the tests of every package that uses this one, so a new simulation needs no entry in the Makefile.
 package seeds
@@ -27,6 +28,8 @@ var (
 	count = flag.Int("seeds", 0, "how many seeds each simulation runs; 0 for its usual number")
 	first = flag.Uint64("seed", 1, "the first of them")
 	find  = flag.Int("find", 0, "list which of so many seeds find the mistakes on purpose")
+
+	digests = flag.Bool("digests", false, "print each seed's hash and the digest of its file operations")
 )
 
 const (
@@ -96,6 +99,9 @@ func (s Simulation[Stats]) Check(t *testing.T, n int) (total Stats) {
 		sum, more := reflect.ValueOf(&total).Elem(), reflect.ValueOf(r.Stats)
 		for i := range sum.NumField() {
 			sum.Field(i).SetInt(sum.Field(i).Int() + more.Field(i).Int())
+		}
+		if *digests {
+			fmt.Printf("digest %s/%d %016x %016x\n", t.Name(), seed, r.Hash, r.Digest)
 		}
 		if len(r.Violations) > 0 {
 			failed++
