@@ -26,7 +26,7 @@ func (l *Log) AbortedTxns(from, upTo int64) ([]AbortedTxn, error) {
 	if err == nil {
 		txns, err = l.addSurvivingTxns(txns, OffsetRange{Start: from, End: upTo})
 	}
-	if err == nil && from < l.view.Load().segments[0].base {
+	if err == nil && from < l.segments.current().segments[0].base {
 		return nil, fmt.Errorf("%w: offset %d is below the first segment of %s", ErrOffsetOutOfRange, from, l.name)
 	}
 	return txns, err
@@ -54,7 +54,7 @@ func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool
 	}
 
 	l.mu.Lock()
-	v := l.view.Load()
+	v := l.segments.current()
 	if l.txnSegments == nil {
 		l.txnSegments = &txnSegments{}
 	}

@@ -56,7 +56,7 @@ func TestAbortedTxns_ReadsOnlyThePagesThatItNeeds(t *testing.T) {
 	}
 
 	for _, when := range []string{"before a restart", "after a restart"} {
-		s := o.view.Load().active()
+		s := o.segments.current().active()
 		all := append(testkit.Must(s.readTxns()), s.txns.tail...)
 		expect.Equal(t, "entries of the transaction index "+when, len(all), n+1)
 		for from := o.LogEndOffset() - 3; from >= 0; from -= 7 {

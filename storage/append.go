@@ -94,7 +94,7 @@ func (l *Log) prepareAppend(cfg *LogConfig, now, maxTimestamp, firstOffset, last
 	if err := l.repairBeforeAppend(); err != nil {
 		return err
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	s := v.active()
 	index, err := s.currentIndex()
 	if err != nil {
@@ -127,7 +127,7 @@ func (l *Log) prepareAppend(cfg *LogConfig, now, maxTimestamp, firstOffset, last
 // write appends parts to the active segment. If the write fails, the partially written bytes are truncated. If the
 // truncation also fails, it is retried before the next append, or, if the log is offline, at the next startup.
 func (l *Log) write(parts [][]byte) error {
-	v := l.view.Load()
+	v := l.segments.current()
 	s := v.active()
 	h, err := s.acquire()
 	if err != nil {
@@ -160,7 +160,7 @@ func (l *Log) write(parts [][]byte) error {
 // applyBatch updates the indexes, the leader epochs and the producer state for a batch that was written at position pos
 // of the active segment. m is the batch's transaction marker, or nil. It can't fail.
 func (l *Log) applyBatch(now int64, h *batch.Header, m *marker, pos int64, indexIntervalBytes int) {
-	s := l.view.Load().active()
+	s := l.segments.current().active()
 	s.indexBatch(h.LastOffset(), IndexedTime(h), pos, h.Size(), indexIntervalBytes)
 	s.addToSums(h.BaseOffset, pos)
 	s.writtenMillis.Store(now)
@@ -181,15 +181,13 @@ func (l *Log) applyBatch(now int64, h *batch.Header, m *marker, pos int64, index
 	}
 }
 
-// publish makes newly written batches visible to readers. v is the view from before the write, leo is the new log end
-// offset, and written is the size of the batches in bytes.
-func (l *Log) publish(v *view, leo int64, written int) {
-	size := v.size + int64(written)
-	next := l.views.take()
-	*next = view{segments: v.segments, start: v.start, leo: leo, size: size, closed: v.closed}
-	l.view.Store(next)
+// publish makes newly written batches visible to readers. leo is the new log end offset, and written is the size of
+// the batches in bytes.
+func (l *Log) publish(leo int64, written int) {
+	l.segments.extend(leo, int64(written))
 
-	v.active().size.Store(size)
+	v := l.segments.current()
+	v.active().size.Store(v.size)
 	l.dataDir.Load().bytes.Add(int64(written))
 }
 

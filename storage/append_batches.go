@@ -82,7 +82,7 @@ func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []validatedBatc
 		done[0] = Appended{Info: info, Err: err}
 		return 1
 	}
-	v := l.view.Load() // after any roll
+	v := l.segments.current() // after any roll
 	run := batches[:l.runLength(v, cfg, r.NowMillis, batches, done)]
 
 	// Assign the offsets and the leader epoch in place. The checksum covers neither, so it stays valid (PROD-14).
@@ -120,7 +120,7 @@ func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []validatedBatc
 		l.applyBatch(r.NowMillis, &b.Header, b.marker, pos, cfg.IndexIntervalBytes)
 		pos += int64(len(b.bytes))
 	}
-	l.publish(l.view.Load(), nextOffset, size)
+	l.publish(nextOffset, size)
 	return len(run)
 }
 
@@ -130,7 +130,7 @@ func (l *Log) prepareLeaderAppend(r *LeaderAppend, cfg *LogConfig, b *validatedB
 	if err := l.writable(); err != nil {
 		return AppendInfo{}, err
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 
 	if b.HasProducerID() {
 		// A retry would fail the sequence check, so look for the original first (IDEM-03).

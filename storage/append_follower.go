@@ -105,7 +105,7 @@ func (l *Log) appendReplicated(now int64, cfg *LogConfig, headers []batch.Header
 	}
 
 	// A follower checks no sequence numbers, but keeps the producer state that it needs as a leader (IDEM-14).
-	v := l.view.Load()
+	v := l.segments.current()
 	pos := int64(0)
 	for i := range headers {
 		h := &headers[i]
@@ -119,7 +119,7 @@ func (l *Log) appendReplicated(now int64, cfg *LogConfig, headers []batch.Header
 		l.applyBatch(now, h, m, v.size+pos, cfg.IndexIntervalBytes)
 		pos = end
 	}
-	l.publish(v, lastOffset+1, len(records))
+	l.publish(lastOffset+1, len(records))
 
 	return AppendInfo{FirstOffset: firstOffset, LastOffset: lastOffset, LogAppendTimeMillis: -1, LogStartOffset: v.start,
 		Bytes: len(records)}, nil

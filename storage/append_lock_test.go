@@ -103,10 +103,10 @@ func TestLog_syncs_under_the_append_lock_only_for_a_listed_reason(t *testing.T) 
 	overwrite := func(name, text string) { testkit.Check(t, vfs.WriteFile(disk, name, []byte(text), false)) }
 	overwrite(l.dir+"/"+partitionMetadataFile, "version: 0\ntopic_id: testtesttesttesttesttQ\n")
 	verifyAll()
-	testkit.Check(t, disk.Remove(l.view.Load().active().path(suffixLog)))
+	testkit.Check(t, disk.Remove(l.segments.current().active().path(suffixLog)))
 	verifyAll()
 	testkit.Check(t, l.RebuildAbortedTxns(l.now))
-	overwrite(l.view.Load().active().path(suffixTxns), "corrupt")
+	overwrite(l.segments.current().active().path(suffixTxns), "corrupt")
 	testkit.Must(l.AbortedTxns(l.LogStartOffset(), l.LogEndOffset()))
 
 	// A move.
@@ -120,7 +120,7 @@ func TestLog_syncs_under_the_append_lock_only_for_a_listed_reason(t *testing.T) 
 	}))
 
 	// A repair of the compacted section, for which the other copy has nothing.
-	first := l.view.Load().segments[0]
+	first := l.segments.current().segments[0]
 	first.release()
 	overwrite(first.path(suffixLog), "corrupt")
 	verifyAll()

@@ -175,7 +175,7 @@ func TestSyncedOften_NeedsEnoughSyncsInARecentWindow(t *testing.T) {
 
 func TestZeroPadding_IsWrittenOnceAndStaysWithinTheSegment(t *testing.T) {
 	o := newObservedLog(t, configWith(func(c *LogConfig) { c.SegmentBytes = 2 * paddingStep }))
-	s := o.view.Load().active()
+	s := o.segments.current().active()
 	s.padding.sinceMillis = testNow
 	s.padding.syncs.Store(frequentSyncCount)
 	for _, step := range []struct{ size, appended, from, to int64 }{
@@ -208,7 +208,7 @@ func TestZeroPadding_IsRemovedLaterIfItsRollbackFails(t *testing.T) {
 				}
 				return nil
 			}
-			for !o.view.Load().active().padding.noSpace && o.LogEndOffset() < 3*frequentSyncCount {
+			for !o.segments.current().active().padding.noSpace && o.LogEndOffset() < 3*frequentSyncCount {
 				testkit.Check(t, syncEach(o.Log, 1, func(batch.Header) {}))
 			}
 			o.failing = nil

@@ -48,7 +48,7 @@ func (l *Log) OffsetsToSave() Offsets {
 	// Load startCeiling before the view. A writer updates the view first and then clears startCeiling, so with this order
 	// at least one of the two loads sees a log start offset that is being lowered.
 	ceiling := l.startCeiling.Load()
-	start := max(l.view.Load().start, l.startFloor.Load())
+	start := max(l.segments.current().start, l.startFloor.Load())
 	if ceiling != noCeiling {
 		start = min(start, ceiling)
 	}

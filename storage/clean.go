@@ -101,21 +101,21 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 // record, the newer record that superseded it is below this offset. The bound is raised before any record is removed,
 // so it also covers a compaction that is still running or was interrupted.
 func (l *Log) CompactionReach() int64 {
-	return min(l.compactionReach.Load(), l.lastStable(l.view.Load()))
+	return min(l.compactionReach.Load(), l.lastStable(l.segments.current()))
 }
 
 // cleaning is one run of Clean.
 type cleaning struct {
-	log           *Log
-	cfg           *LogConfig
-	now           int64
-	throttle      func(bytes int) (more bool, err error)
-	truncationSeq int64
-	reader        batchReader
-	out           []byte
-	filter        recordFilter
-	result        CleanResult
-	reading       *segment // the segment that was acquired last
+	log        *Log
+	cfg        *LogConfig
+	now        int64
+	throttle   func(bytes int) (more bool, err error)
+	generation generation
+	reader     batchReader
+	out        []byte
+	filter     recordFilter
+	result     CleanResult
+	reading    *segment // the segment that was acquired last
 }
 
 // beforeIO is called before each read and write. It applies the throttle, and returns an error if the compaction must
@@ -126,7 +126,7 @@ func (c *cleaning) beforeIO(bytes int) error {
 		if l.shutDown.Load() {
 			return ErrCleaningAborted
 		}
-		if l.truncationSeq.Load() != c.truncationSeq || l.Moving() {
+		if l.segments.changedSince(c.generation) || l.Moving() {
 			return errSegmentsGone
 		}
 		if c.throttle == nil {
@@ -158,8 +158,8 @@ func (c *cleaning) run() error {
 		l.mu.Unlock()
 		return err
 	}
-	c.truncationSeq = l.truncationSeq.Load()
-	v := l.view.Load()
+	c.generation = l.segments.generation()
+	v := l.segments.current()
 	l.mu.Unlock()
 	state, err := l.cleanState(v, c.now)
 	if err != nil {
@@ -228,7 +228,7 @@ func (c *cleaning) run() error {
 func (c *cleaning) setCleanedOffset(offset int64) error {
 	l := c.log
 	l.mu.Lock()
-	if l.truncationSeq.Load() != c.truncationSeq {
+	if l.segments.changedSince(c.generation) {
 		l.mu.Unlock()
 		return errSegmentsGone
 	}
@@ -369,7 +369,7 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 			w.discard(cleaned)
 		}
 		if errors.Is(err, errSegmentsGone) && old[len(old)-1].deleted.Load() &&
-			l.truncationSeq.Load() == c.truncationSeq && !l.Moving() {
+			!l.segments.changedSince(c.generation) && !l.Moving() {
 			// Retention has deleted the whole group, including its transactions, so skip the group. A group that was only partly
 			// deleted can't be skipped, because its remaining segments would stay dirty.
 			c.filter.txns = cleanedTxns{}

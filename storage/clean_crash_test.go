@@ -161,7 +161,7 @@ func cleanScript(fsys vfs.FS, h *cleanHistory) error {
 // offsetsOf returns the offsets of the records in a log.
 func offsetsOf(l *Log) map[int64]bool {
 	there := map[int64]bool{}
-	v := l.view.Load()
+	v := l.segments.current()
 	_ = v.walk(v.segments[0].base, func(w *walker) error {
 		b, err := w.batch()
 		if err != nil {

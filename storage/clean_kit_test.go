@@ -244,7 +244,7 @@ func (l *cleanLog) newSegment() {
 func rollNow(l *Log, now int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.roll(now, l.view.Load().leo)
+	return l.roll(now, l.segments.current().leo)
 }
 
 func (l *cleanLog) compact() CleanResult {

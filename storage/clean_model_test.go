@@ -58,7 +58,7 @@ func (m *cleanModel) open() {
 
 // raw reads all batches of all segments.
 func (m *cleanModel) raw() (segments [][]stored, bases []int64) {
-	v := m.l.view.Load()
+	v := m.l.segments.current()
 	for i, s := range v.segments {
 		var b []byte
 		if err := v.walkSegment(i, s.base, func(w *walker) error {
@@ -174,7 +174,7 @@ func (m *cleanModel) clean(t *rapid.T) {
 	state, err := m.l.CleanState(m.now)
 	testkit.Check(t, err)
 	aborted, open := m.aborted()
-	m.stableEnd = m.l.lastStable(m.l.view.Load())
+	m.stableEnd = m.l.lastStable(m.l.segments.current())
 	active := bases[len(bases)-1]
 	if limit := max(state.FirstDirty, min(open, m.l.HighWatermark(), active)); state.FirstUncleanable > limit {
 		t.Fatalf("first uncleanable offset: got %d, want at most %d (first dirty %d, open transaction %d, "+

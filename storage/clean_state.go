@@ -122,7 +122,7 @@ func (l *Log) exceedsCompactionLag(now int64) bool {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := l.view.Load()
+	v := l.segments.current()
 	s := v.active()
 	return v.size > 0 && now-max(s.oldestMillis(now), s.createdMillis) > cfg.MaxCompactionLagMillis
 }

@@ -454,11 +454,11 @@ func TestClean_a_segment_in_which_nothing_changes_is_untouched(t *testing.T) {
 	l := openClean(t, cleanConfig())
 	l.put(kv{"a", "1"})
 	l.newSegment()
-	s := l.view.Load().segments[0]
+	s := l.segments.current().segments[0]
 	r := l.compact()
 	expect.Equal(t, "bytes written", r.BytesWritten, 0)
 	expect.Equal(t, "end of the compaction", r.CleanedTo, 1)
-	expect.Equal(t, "the segment was replaced", l.view.Load().segments[0] != s, false)
+	expect.Equal(t, "the segment was replaced", l.segments.current().segments[0] != s, false)
 }
 
 func TestClean_takes_several_passes_if_the_keys_do_not_fit_into_the_map(t *testing.T) {

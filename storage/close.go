@@ -46,7 +46,7 @@ func (l *Log) closeClean(now int64) error {
 	}
 	err := l.Err()
 	if err == nil {
-		v := l.view.Load()
+		v := l.segments.current()
 		active := v.active()
 		l.needsTruncation = l.needsTruncation || active.padding.end > 0
 		if err = l.truncateFailedAppend(); err == nil {
@@ -77,7 +77,7 @@ func (l *Log) closeFiles() {
 	held.Check(&l.mu)
 	l.closed = true
 	l.shutDown.Store(true)
-	for _, s := range l.view.Load().segments {
+	for _, s := range l.segments.current().segments {
 		s.release()
 	}
 }

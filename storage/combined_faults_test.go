@@ -15,7 +15,7 @@ import (
 func TestFullDisk_known_damage_is_no_dropped_write(t *testing.T) {
 	l, _, hole := openDamaged(t, corruptRecords, 1)
 	wantDamaged(t, l, hole)
-	s := l.view.Load().segments[1]
+	s := l.segments.current().segments[1]
 	s.durability.unconfirmedRange = byteRange{end: s.size.Load()}
 	s.durability.syncDroppedData = true
 	h := testkit.Must(s.acquire())

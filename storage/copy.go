@@ -95,7 +95,7 @@ func (c *Copy) Open(dir string, o OpenOptions) error {
 	cfg.FlushMessages = math.MaxInt64
 	o.RecoveryPoint, o.LogStart = -1, 0
 	o.future = true
-	if v := l.view.Load(); !c.resumed {
+	if v := l.segments.current(); !c.resumed {
 		o.LogStart = v.segments[v.floor(v.start)].base
 	}
 	f, err := OpenLog(l.fs, dir, l.tp, l.id, cfg, o)
@@ -147,7 +147,7 @@ func (c *Copy) Advance(now, maxBytes int64) (copied int64, near bool, err error)
 // may have been appended.
 func (c *Copy) matchingEndOffset(f *Log) (end int64, err error) {
 	l := c.source
-	v, fv := l.view.Load(), f.view.Load()
+	v, fv := l.segments.current(), f.segments.current()
 	first := v.segments[v.floor(v.start)].base
 	if first < fv.segments[0].base { // the future log lacks the source's first records, so it can't be reused
 		return 0, nil
@@ -241,7 +241,7 @@ func (c *Copy) copyBatches(now, limit int64) (int64, error) {
 		}
 		for i := first; i < len(v.segments) && n == 0; i++ {
 			s, size := v.segments[i], v.sizeOf(i)
-			fv := f.view.Load()
+			fv := f.segments.current()
 			next := max(fv.leo, fv.active().base)
 			if next >= v.endOf(i) && i < len(v.segments)-1 {
 				continue
@@ -262,7 +262,7 @@ func (c *Copy) copyBatches(now, limit int64) (int64, error) {
 			if _, futureErr = f.AppendAsFollower(now, b); futureErr != nil {
 				return nil
 			}
-			f.view.Load().active().writtenMillis.Store(s.writtenMillis.Load())
+			f.segments.current().active().writtenMillis.Store(s.writtenMillis.Load())
 			f.SetHighWatermark(f.LogEndOffset())
 			n = int64(len(b))
 		}
@@ -275,7 +275,7 @@ func (c *Copy) copyBatches(now, limit int64) (int64, error) {
 // source's log start offset.
 func (c *Copy) matchLogStart(now, base int64) error {
 	f := c.future.Load()
-	switch fv := f.view.Load(); {
+	switch fv := f.segments.current(); {
 	case fv.active().base < base && fv.leo < base:
 		return f.Reset(base) // the source has deleted the records that were to be copied next
 	case fv.segments[0].base < base:
@@ -325,6 +325,6 @@ func (c *Copy) rollAt(s *segment, now int64) error {
 	if err := l.roll(now, s.base); err != nil {
 		return err
 	}
-	l.view.Load().active().inheritTimes(s)
+	l.segments.current().active().inheritTimes(s)
 	return nil
 }

@@ -53,7 +53,7 @@ func (s Swap) SwitchTo(name string, rename func(Offsets) error) error {
 		return err
 	}
 	l, f := c.source, c.future.Load()
-	v, fv := l.view.Load(), f.view.Load()
+	v, fv := l.segments.current(), f.segments.current()
 	o := Offsets{RecoveryPoint: v.leo, HighWatermark: l.HighWatermark(), FirstDirty: l.FirstDirtyOffset()}
 	if v.start > fv.segments[0].base {
 		o.LogStart = v.start
@@ -81,15 +81,15 @@ func (s Swap) Unmark() {
 // The caller holds all locks of the source.
 func (c *Copy) complete(now int64) error {
 	l, f, fsys := c.source, c.future.Load(), c.source.fs
-	v := l.view.Load()
-	if s := v.active(); f.view.Load().active().base < s.base {
+	v := l.segments.current()
+	if s := v.active(); f.segments.current().active().base < s.base {
 		if err := c.rollAt(s, now); err != nil {
 			return err
 		}
 	}
 	txns, err := c.sourceTxns()
 	if err == nil {
-		err = c.setTxns(txns, f.view.Load().segments)
+		err = c.setTxns(txns, f.segments.current().segments)
 	}
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func (c *Copy) complete(now int64) error {
 func (c *Copy) switchDir(name string) {
 	l, f := c.source, c.future.Load()
 	dataDir := f.dataDir.Load()
-	v, fv := l.view.Load(), f.view.Load()
+	v, fv := l.segments.current(), f.segments.current()
 	dataDir.files.mu.Lock()
 	for _, s := range fv.segments {
 		s.log, s.dir = l, name
@@ -135,8 +135,7 @@ func (c *Copy) switchDir(name string) {
 	l.dir = name
 	l.publishedDir.Store(&name)
 	l.dataDir.Store(dataDir)
-	next := &view{segments: fv.segments, start: v.start, leo: v.leo, size: fv.size, closed: fv.closed}
-	l.view.Store(next)
+	l.segments.adopt(fv)
 	for _, s := range v.segments {
 		s.deleted.Store(true)
 		s.release()

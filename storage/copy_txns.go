@@ -25,7 +25,7 @@ func (c *Copy) copyClosedTxns() error {
 		return err
 	}
 
-	segments := c.future.Load().view.Load().segments
+	segments := c.future.Load().segments.current().segments
 	err = c.setTxns(txns, segments[:len(segments)-1])
 	c.closedTxnsCopied = err == nil
 	return err
@@ -42,7 +42,7 @@ func (c *Copy) sourceTxns() (txnsBySegment, error) {
 		return nil, nil
 	}
 
-	v, fv := l.view.Load(), f.view.Load()
+	v, fv := l.segments.current(), f.segments.current()
 	found := txnsBySegment{}
 	for _, s := range v.segments[v.floor(v.start):] {
 		if err := s.flushTxns(); err != nil {

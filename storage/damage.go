@@ -125,21 +125,18 @@ func (l *Log) damagedError(r OffsetRange) error {
 // addMissingSegment adds an empty, closed segment for offsets that the log should hold. They lie either in front of the
 // first segment, or at the damaged end of another. The caller holds startMu, syncMu and mu.
 func (l *Log) addMissingSegment(missing OffsetRange, start manifest.Start) error {
-	l.truncationSeq.Add(1) // ends a running compaction or repair
-	defer l.truncationSeq.Add(1)
+	l.segments.beginRewrite() // ends a running compaction or repair
+	defer l.segments.endRewrite()
 	s := newSegment(l, missing.Start)
 	s.setCreated(l.nowMillis)
 	s.setDamage([]badExtent{{OffsetRange: missing}})
 	s.markStaleState()
-	next := *l.view.Load()
 	at := 0
-	if missing.Start > next.segments[0].base {
-		at = next.floor(missing.Start) + 1
-		next.segments[at-1].endAt(missing.Start)
+	if v := l.segments.current(); missing.Start > v.segments[0].base {
+		at = v.floor(missing.Start) + 1
+		v.segments[at-1].endAt(missing.Start)
 	}
-	next.segments = slices.Insert(slices.Clone(next.segments), at, s)
-	next.start = start.Offset
-	l.view.Store(&next)
+	l.segments.insertMissing(at, s, start.Offset)
 	l.manifest.Add(&s.listing, manifest.Entry{Start: missing.Start, End: missing.End, MaxTimestamp: l.nowMillis})
 	// The manifest comes first, because an empty file alone would look like an ordinary gap after a crash.
 	err := l.withdraw(nil, start)

@@ -311,7 +311,7 @@ func TestDamage_InUnsyncedSegmentsCountsUntilTheMachineRestarts(t *testing.T) {
 
 	l = killed()
 	_, _, err := l.DropOldest(testNow, l.LogEndOffset(), 1)
-	testkit.Check(t, errors.Join(err, l.TruncateTo(l.view.Load().active().base-3)))
+	testkit.Check(t, errors.Join(err, l.TruncateTo(l.segments.current().active().base-3)))
 	l.Discard()
 	again := openTest(t, l.fs, testConfig(), OpenOptions{BootID: "first"})
 	wantDamaged(t, again)
@@ -338,7 +338,7 @@ func TestVerifyReads_FindCorruptionFromBeforeTheStart(t *testing.T) {
 
 func TestTruncation_SurvivesCorruptionThatIsNotKnownYet(t *testing.T) {
 	_, good, hole := damagedLog(t, overwriteSecondBatch("", 16, 9), 2)
-	v := good.view.Load()
+	v := good.segments.current()
 	for offset := hole.Start - 2; offset <= v.endOf(2)+2; offset++ {
 		if testkit.Must(v.batchBase(offset)) != offset { // a leader names only the ends of batches
 			continue

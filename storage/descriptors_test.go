@@ -54,7 +54,7 @@ func TestLog_stays_online_without_file_descriptors(t *testing.T) {
 
 		fsys.left = descriptors
 		for i, step := range []func() error{appendRecord, l.Sync, appendRecord, roll, appendRecord, l.Sync} {
-			l.view.Load().active().release() // as the file cache may
+			l.segments.current().active().release() // as the file cache may
 			err := step()
 			if err == nil {
 				continue

@@ -4,7 +4,7 @@ import "os"
 
 // DiskBytes returns the total size of the log's files, including indexes and deleted segments that are still on disk.
 func (l *Log) DiskBytes() int64 {
-	v := l.view.Load()
+	v := l.segments.current()
 	n := v.closed + v.size + l.deletions.bytes.Load()
 	for i, s := range v.segments {
 		n += s.indexBytes(i < len(v.segments)-1)

@@ -5,8 +5,8 @@
 //
 // # Source files
 //
-//	the log         api.go, log.go, config.go, view.go, close.go, failure.go, data_dir.go, checkpointer.go,
-//	                disk_bytes.go
+//	the log         api.go, log.go, config.go, segment_list.go, view.go, close.go, failure.go, data_dir.go,
+//	                checkpointer.go, disk_bytes.go
 //	segments        segment.go, index.go, walker.go, batch_reader.go, segment_search.go, timestamps.go, names.go,
 //	                files.go, formats.go, slab.go
 //	open files      file_cache.go, loan.go, in_use.go
@@ -14,7 +14,7 @@
 //	syncing         sync*.go, segment_sync.go
 //	reading         read.go, placeholder.go, empty_batches.go, verified_ranges.go
 //	producers       producer_*.go, log_snapshot.go, start_snapshot.go
-//	transactions    txn_*.go, aborted_txns.go, idle_txns.go
+//	transactions    txn_*.go, aborted_*.go, ongoing_txns.go
 //	deleting        retention.go, early_deletion.go, deletion_queue.go, log_start.go, truncation.go, tiering.go,
 //	                unlink.go, refused_deletions.go
 //	startup         open*.go, lazy_dir.go, partition_*.go, manifest_*.go, outdated_files.go
@@ -64,7 +64,7 @@
 // A Log has no goroutine, no clock and no randomness: callers pass the time in. The mutex mu serializes appends and all
 // other changes to the log. A Sync releases it during its fsync, so appends continue. docs/contributing/locks.md has
 // all locks and their order. Readers take no lock: they use an immutable snapshot of the segment list and the offsets,
-// called a view. A reader waits only if the data that it reads is being truncated.
+// called a view. Only segmentList creates views. A reader waits only if the data that it reads is being truncated.
 //
 // Open files are reference-counted: if a segment is deleted while it is being read, its last reader closes the files.
 // Files are opened on demand, and one limit on open files applies to all logs together, so an idle partition costs a

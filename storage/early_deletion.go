@@ -3,7 +3,7 @@ package storage
 // ClosedSegment returns the largest timestamp of segment i and its size in bytes, including indexes. Segment 0 is the
 // oldest. ok is false if the segment doesn't exist, is the active segment, or isn't entirely below the high watermark.
 func (l *Log) ClosedSegment(i int, highWatermark int64) (newestMillis, bytes int64, ok bool, err error) {
-	v := l.view.Load()
+	v := l.segments.current()
 	if i >= len(v.segments)-1 || v.endOf(i) > highWatermark {
 		return 0, 0, false, nil
 	}
@@ -25,7 +25,7 @@ func (l *Log) DropOldest(now, highWatermark int64, n int) (segments int, bytes i
 	if err := l.writable(); err != nil {
 		return 0, 0, err
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	n = min(n, len(v.segments)-1)
 	for n > 0 && v.endOf(n-1) > highWatermark {
 		n--
@@ -44,7 +44,7 @@ func (l *Log) RollActive(now, minBytes int64) (bool, error) {
 	if err := l.writable(); err != nil {
 		return false, err
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	if v.size == 0 || v.size < minBytes {
 		return false, nil
 	}
@@ -55,4 +55,4 @@ func (l *Log) RollActive(now, minBytes int64) (bool, error) {
 }
 
 // ActiveBytes returns the size of the active segment.
-func (l *Log) ActiveBytes() int64 { return l.view.Load().size }
+func (l *Log) ActiveBytes() int64 { return l.segments.current().size }

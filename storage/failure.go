@@ -99,7 +99,7 @@ func (l *Log) repairBeforeAppend() error {
 	if err := l.createDir(); err != nil {
 		return err
 	}
-	syncAgainMillis := l.view.Load().active().durability.syncAgainMillis.Load()
+	syncAgainMillis := l.segments.current().active().durability.syncAgainMillis.Load()
 	if syncAgainMillis == 0 && !l.needsTruncation {
 		return nil
 	}
@@ -122,7 +122,7 @@ func (l *Log) truncateFailedAppend() error {
 	if !l.needsTruncation {
 		return nil
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	h, err := v.active().acquire()
 	if err != nil {
 		return l.fail("opening the active segment", err)

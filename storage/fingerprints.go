@@ -151,16 +151,16 @@ func (s *segment) addFingerprints(to *Fingerprints, size int64, list func(*Finge
 // rest of its segment. Repair then replaces these batches, and sets them aside. Consumers read them until then.
 // Reject fails if the log doesn't have that batch any more.
 func (l *Log) Reject(wrong Fingerprint, now int64) error {
-	truncationSeq := l.truncationSeq.Load()
-	v := l.view.Load()
+	since := l.segments.generation()
+	v := l.segments.current()
 	i := v.floor(max(wrong.Offsets.Start, v.start))
 	s := v.segments[i]
 	place, err := s.placeOf(wrong, v.sizeOf(i))
 	if err != nil {
 		return err
 	}
-	return l.changeClosed(s, now, truncationSeq, func() {
-		v := l.view.Load()
+	return l.changeClosed(s, now, since, func() {
+		v := l.segments.current()
 		place.End = v.endOf(v.floor(s.base))
 		place.end = s.size.Load()
 		earlier := slices.DeleteFunc(slices.Clone(s.badExtents()), func(e badExtent) bool { return e.pos >= place.pos })
@@ -206,7 +206,7 @@ func (r IntactRecords) Fingerprints() Fingerprints {
 // lost.
 func (l *Log) FirstCompacted(end int64) int64 {
 	// A crash or an interrupted compaction leaves gaps that compactedBelow doesn't cover.
-	v := l.view.Load()
+	v := l.segments.current()
 	if l.compactedBelow() <= end && !v.segments[v.floor(v.start)].mayHaveGaps() {
 		return end
 	}

@@ -25,9 +25,9 @@ func supersededHistory(t *testing.T) *cleanLog {
 
 func TestFirstCompacted_finds_the_gap_of_an_interrupted_compaction_after_the_policy_has_changed(t *testing.T) {
 	l, interrupted := supersededHistory(t), errors.New("interrupted")
-	first := l.view.Load().segments[0]
+	first := l.segments.current().segments[0]
 	_, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9), Throttle: func(int) (bool, error) {
-		if l.view.Load().segments[0] != first {
+		if l.segments.current().segments[0] != first {
 			return false, interrupted
 		}
 		return false, nil

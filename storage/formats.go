@@ -370,7 +370,7 @@ func TryOpen(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 		return Opened{}, err
 	}
 	defer l.Discard()
-	v := l.view.Load()
+	v := l.segments.current()
 	return Opened{LogStartOffset: v.start, LogEndOffset: v.leo, Segments: len(v.segments),
 		Damaged: l.integrity.Damaged()}, nil
 }

@@ -29,7 +29,7 @@ func TestImmutableSegment_that_is_closed_can_be_read_and_synced(t *testing.T) {
 	mustAppend(t, l, produce{n: 1, ts: testNow})
 	testkit.Must(l.RollActive(testNow, 1))
 
-	first := l.view.Load().segments[0]
+	first := l.segments.current().segments[0]
 	fsys.name = first.path(suffixLog)
 	first.release() // as after a refused deletion
 
@@ -43,7 +43,7 @@ func TestImmutableSegment_that_is_active_takes_the_log_offline(t *testing.T) {
 	l := openTest(t, fsys, DefaultLogConfig(), OpenOptions{})
 	mustAppend(t, l, produce{n: 1, ts: testNow})
 
-	active := l.view.Load().active()
+	active := l.segments.current().active()
 	fsys.name = active.path(suffixLog)
 	active.release()
 

@@ -54,7 +54,7 @@ func (l *Log) reserve(names []string) (release func(), err error) {
 func (l *Log) reserveOldest(n int) (reserved int, release func()) {
 	held.Check(&l.mu)
 	var releases []func()
-	segments := l.view.Load().segments
+	segments := l.segments.current().segments
 	for i := range n {
 		r, err := l.reserve(pathsOf(segments[i:i+1], "", suffixDeleted))
 		if err != nil {
@@ -90,7 +90,7 @@ func (l *Log) reserveFrom(offset int64) (release func(), err error) {
 	if l.dirMissing.Load() {
 		return func() {}, nil
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	names := append(pathsOf(v.segments[v.floor(offset-1):], ""), l.epochs.path())
 	for _, at := range l.producers.snapshots {
 		if at >= offset {

@@ -86,7 +86,7 @@ func TestIndexFiles_DependOnlyOnTheBatches(t *testing.T) {
 					}
 					offsets, _ := wantedIndexes(100, readAll(t, o.Log, 1<<20), 2*int(recordBytes))
 					expect.Equal(t, "offset index", slurp(t, o.mem, o.fileName(100, suffixIndex)), offsets)
-					_, _, err := o.view.Load().segments[0].readIndexes(o.Size())
+					_, _, err := o.segments.current().segments[0].readIndexes(o.Size())
 					expect.ErrorIs(t, "reading the indexes", err, nil)
 					expect.Equal(t, "warnings", o.takeWarnings(), 0)
 				})
@@ -140,7 +140,7 @@ func TestIndexFiles_AreRebuiltOnlyIfTheirLastEntryIsImpossible(t *testing.T) {
 			o.rollSegment()
 			o.reopen(true)
 			spit(t, o.mem, o.fileName(100, c.suffix), c.content)
-			s := o.view.Load().segments[0]
+			s := o.segments.current().segments[0]
 			_, _, err := s.readIndexes(int64(size))
 			testkit.Must(s.currentIndex())
 			expect.Equal(t, "there is one warning about a rebuilt index", o.takeWarnings() == 1, c.rebuilt)
@@ -154,7 +154,7 @@ func TestIndexFiles_AreRebuiltOnlyIfTheirLastEntryIsImpossible(t *testing.T) {
 
 func TestIndexFiles_AClosedSegmentHasBothEvenWithoutEntries(t *testing.T) {
 	o := indexedLog(t, -1)
-	testkit.Check(t, o.view.Load().active().flushIndexes(false))
+	testkit.Check(t, o.segments.current().active().flushIndexes(false))
 	expect.Equal(t, "index files of the active segment", files(t, o.mem, "index"), nil)
 	o.rollSegment()
 	o.wantIndexesOf(100)
@@ -212,7 +212,7 @@ func TestSearchFile_FindsTheLastMatchInAFewReads(t *testing.T) {
 
 func TestIndexLookups_ReturnTheNearestEntryInFileOrMemory(t *testing.T) {
 	o := indexedLog(t, 1, 2, 3, 4, 5, 6, 7)
-	s := o.view.Load().active()
+	s := o.segments.current().active()
 	testkit.Check(t, s.flushIndexes(false))
 	o.replicateEach(8, 9, 10, 11, 12, 13)
 	h := testkit.Must(s.acquire())
@@ -273,7 +273,7 @@ func TestTxnIndex_AcceptsOnlyEntriesThatFitTheSegment(t *testing.T) {
 	} {
 		o := indexedLog(t)
 		spit(t, o.mem, o.fileName(100, suffixTxns), appendTxnEntries(nil, c.txns))
-		got, err := o.view.Load().active().readTxns()
+		got, err := o.segments.current().active().readTxns()
 		what := fmt.Sprintf("reading an index with %v", c.txns)
 		if c.valid {
 			expect.ErrorIs(t, what, err, nil)
@@ -289,7 +289,8 @@ func TestTxnIndex_AcceptsOnlyEntriesThatFitTheSegment(t *testing.T) {
 		many = append(many, AbortedTxn{i, 100 + i, 100 + i, 0})
 	}
 	spit(t, o.mem, o.fileName(100, suffixTxns), appendTxnEntries(nil, many))
-	expect.Equal(t, "entries of an index of more than a block", testkit.Must(o.view.Load().active().readTxns()), many)
+	expect.Equal(t, "entries of an index of more than a block",
+		testkit.Must(o.segments.current().active().readTxns()), many)
 }
 
 func TestIndexFiles_AreTheSameIfBatchesAreWrittenTogether(t *testing.T) {

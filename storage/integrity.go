@@ -58,7 +58,7 @@ func (in *Integrity) offsetsOf(extents func(*segment) []badExtent) (offsets Offs
 	if !in.everDamaged.Load() {
 		return nil
 	}
-	v := in.log.view.Load()
+	v := in.log.segments.current()
 	for _, s := range v.segments {
 		for _, e := range extents(s) {
 			offsets.Add(e.Intersect(OffsetRange{Start: v.start, End: v.leo}))
@@ -70,7 +70,7 @@ func (in *Integrity) offsetsOf(extents func(*segment) []badExtent) (offsets Offs
 // Absent returns the unresolved holes whose bytes are gone, because a file was removed or shortened. Kafka would skip
 // these offsets, unlike those of a corrupt batch. bytes estimates how much their repair would add to the log.
 func (in *Integrity) Absent() (offsets OffsetSet, bytes int64) {
-	v := in.log.view.Load()
+	v := in.log.segments.current()
 	var unlisted int64 // offsets in files whose size is unknown
 	for _, s := range v.segments[v.floor(v.start):] {
 		absent, shortBy := s.absentOffsets()
@@ -119,7 +119,7 @@ func (in *Integrity) NeedsRepair() bool {
 	if !in.everDamaged.Load() {
 		return false
 	}
-	v := in.log.view.Load()
+	v := in.log.segments.current()
 	return slices.ContainsFunc(v.segments[v.floor(v.start):], func(s *segment) bool {
 		return s.badExtents() != nil || s.integrity().staleState
 	})
@@ -135,7 +135,7 @@ func (in *Integrity) CompleteFrom() int64 {
 	if !in.NeedsRepair() {
 		return offset
 	}
-	v := in.log.view.Load()
+	v := in.log.segments.current()
 	if hasStaleState(v.active()) {
 		return math.MaxInt64
 	}
@@ -176,7 +176,7 @@ func (in *Integrity) TakeUnrecognized() (offsets []int64) {
 	if !in.hasUnrecognized.Swap(false) {
 		return nil
 	}
-	v := in.log.view.Load()
+	v := in.log.segments.current()
 	for i := v.floor(v.start); i < len(v.segments); i++ {
 		s := v.segments[i]
 		if !s.takeUnrecognized() {

@@ -26,7 +26,7 @@ func (l *Log) createDir() error {
 		err = l.checkTopicID(l.id, TopicID{}, false)
 	}
 	if err == nil {
-		_, err = l.view.Load().active().open(os.O_RDWR | os.O_CREATE | os.O_EXCL)
+		_, err = l.segments.current().active().open(os.O_RDWR | os.O_CREATE | os.O_EXCL)
 	}
 	if err != nil {
 		return l.fail("creating the partition directory", err)

@@ -293,7 +293,7 @@ func (c *leaderEpochs) endOffset(epoch int32, leo int64) EpochEnd {
 // EpochAge adds up, over all offsets, how far their leader epoch is below that of the last record. Copies of one log
 // have the same sum.
 func (l *Log) EpochAge() (sum int64) {
-	v := l.view.Load()
+	v := l.segments.current()
 	entries := l.epochs.before(v.leo)
 	for i := 1; i < len(entries); i++ {
 		below := max(entries[i].StartOffset-v.start, 0)

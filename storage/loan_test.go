@@ -42,7 +42,7 @@ func TestLoan_waiting_results_hold_neither_memory_nor_descriptors(t *testing.T) 
 	results := readEach(l, segments)
 
 	open := 0
-	for _, s := range l.view.Load().segments {
+	for _, s := range l.segments.current().segments {
 		if s.handle.Load().open() {
 			open++
 		}
@@ -95,7 +95,7 @@ func TestLoan_a_result_never_reads_the_file_that_replaced_its_own(t *testing.T) 
 func TestLoan_a_result_that_is_handed_out_during_a_deletion_survives_an_eviction(t *testing.T) {
 	files := NewFileCache(1, keptShare)
 	l := lendingLog(t, files, 2)
-	s := l.view.Load().segments[0]
+	s := l.segments.current().segments[0]
 
 	s.endLoanEarly()
 	late := readEach(l, 1)[0]

@@ -26,9 +26,9 @@ type Log struct {
 	startJournal StartJournal
 
 	// cfg is the log's current config. SetConfig replaces it as a whole; it is never modified in place.
-	cfg    atomic.Pointer[LogConfig]
-	view   atomic.Pointer[view]
-	epochs leaderEpochs
+	cfg      atomic.Pointer[LogConfig]
+	segments segmentList
+	epochs   leaderEpochs
 	// durable is the recovery point: everything below this offset is durable.
 	durable atomic.Int64
 	// failure is the I/O error that took the log offline, or nil.
@@ -60,9 +60,6 @@ type Log struct {
 	firstDirty atomic.Int64
 	// compactionReach is an upper bound on the offsets that compaction has processed (see CompactionReach).
 	compactionReach atomic.Int64
-	// truncationSeq is incremented when a truncation starts and again when it ends. While it is odd, the view may
-	// reference files that are being removed.
-	truncationSeq atomic.Int64
 
 	// unlinkMu is held while the files of the deletion queue are closed or unlinked, and by whatever must not overlap with
 	// that. It is taken before startMu.
@@ -101,9 +98,8 @@ type Log struct {
 	// dirCreatedChange is the sequence number that DataDir.changed returned when the log's directory was created. The next
 	// sync passes it to DataDir.sync. It is 0 once the directory's creation is durable.
 	dirCreatedChange int64
-	// Each append publishes a new view, largest timestamp and index to readers. These slabs allocate several such values
-	// at a time.
-	views    slab[view]
+	// Each append publishes a new largest timestamp and index to readers. These slabs allocate several such values at a
+	// time.
 	maxTimes slab[timeEntry]
 	indexes  slab[segmentIndex]
 
@@ -151,6 +147,9 @@ type OpenOptions struct {
 	// BootID identifies the operating system's current boot, or is empty if that is unknown. With it, damage is also
 	// detected in closed segments that haven't been synced.
 	BootID string
+	// CheckViews makes the log panic if a change leaves its segments or offsets inconsistent, as race builds always do.
+	// Each append then takes time for each segment.
+	CheckViews bool
 	// LazyDir defers creating the log's directory until the first write. It may only be set for a new log.
 	LazyDir bool
 
@@ -204,23 +203,23 @@ func (l *Log) Config() LogConfig { return *l.cfg.Load() }
 func (l *Log) SetConfig(cfg LogConfig) { l.cfg.Store(&cfg) }
 
 // LogStartOffset returns the first offset that may be read.
-func (l *Log) LogStartOffset() int64 { return l.view.Load().start }
+func (l *Log) LogStartOffset() int64 { return l.segments.current().start }
 
 // LogEndOffset returns the offset of the next record to be appended.
-func (l *Log) LogEndOffset() int64 { return l.view.Load().leo }
+func (l *Log) LogEndOffset() int64 { return l.segments.current().leo }
 
 // DurableEndOffset returns the recovery point: everything below this offset is durable.
 func (l *Log) DurableEndOffset() int64 { return l.durable.Load() }
 
 // Size returns the total size of the log's batches in bytes.
 func (l *Log) Size() int64 {
-	v := l.view.Load()
+	v := l.segments.current()
 	return v.closed + v.size
 }
 
 // SegmentBaseOf returns the base offset of the segment that holds offset (for rule FETCH-10 in kafka-rules.md).
 func (l *Log) SegmentBaseOf(offset int64) int64 {
-	v := l.view.Load()
+	v := l.segments.current()
 	return v.segments[v.floor(offset)].base
 }
 
@@ -267,7 +266,7 @@ func (l *Log) AssignEpoch(epoch int32) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
-	l.epochs.assignIdle(epoch, l.view.Load().leo)
+	l.epochs.assignIdle(epoch, l.segments.current().leo)
 	return nil
 }
 

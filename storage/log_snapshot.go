@@ -35,7 +35,7 @@ func (l *Log) snapshotIfDurable() (wasDurable bool, err error) {
 	}
 
 	durable := l.durable.Load()
-	wasDurable = durable >= l.view.Load().leo
+	wasDurable = durable >= l.segments.current().leo
 	isNew := wasDurable && !slices.Contains(l.producers.snapshots, l.producers.end)
 	if isNew {
 		err = l.saveSnapshot()
@@ -63,7 +63,7 @@ func (l *Log) SnapshotUnsynced(minBytes int64) error {
 	if l.epochs.needsSync() || l.bytesSinceSnapshot() < max(minBytes, l.producers.snapshotBytes) {
 		return nil
 	}
-	err := l.view.Load().active().flushTxns()
+	err := l.segments.current().active().flushTxns()
 	if err == nil {
 		err = l.saveSnapshot()
 	}
@@ -76,7 +76,7 @@ func (l *Log) SnapshotUnsynced(minBytes int64) error {
 // bytesSinceSnapshot returns how much has been appended since the latest snapshot. If this process hasn't written that
 // one, the whole active segment counts. The caller holds mu.
 func (l *Log) bytesSinceSnapshot() int64 {
-	v, last := l.view.Load(), l.snapshotted
+	v, last := l.segments.current(), l.snapshotted
 	if last.offset > v.active().base && slices.Contains(l.producers.snapshots, last.offset) {
 		return v.size - last.position
 	}
@@ -86,7 +86,7 @@ func (l *Log) bytesSinceSnapshot() int64 {
 // saveSnapshot writes a producer snapshot at the log end offset. The caller holds mu.
 func (l *Log) saveSnapshot() error {
 	held.Check(&l.mu)
-	v := l.view.Load()
+	v := l.segments.current()
 	err := l.producers.save(l.fs, l.dir, l.durable.Load(), func(offset int64) bool {
 		_, ok := slices.BinarySearchFunc(v.segments, offset,
 			func(s *segment, offset int64) int { return cmp.Compare(s.base, offset) })

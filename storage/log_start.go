@@ -72,7 +72,7 @@ func (l *Log) saveTrimmedEpochs() error {
 // secureEpochsBefore makes the leader epochs durable if deleting the records below an offset leaves none. Recovery then
 // has no batch from which to learn the last epoch. A full disk must not prevent the deletion. The caller holds mu.
 func (l *Log) secureEpochsBefore(offset int64) error {
-	if offset < l.view.Load().leo || !l.epochs.needsSync() {
+	if offset < l.segments.current().leo || !l.epochs.needsSync() {
 		return nil
 	}
 	err := l.epochs.sync(l.fs)
@@ -98,7 +98,7 @@ func (l *Log) CompareStart(other int64) error {
 	if err := l.writable(); err != nil || l.StartVerified() {
 		return err
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	if other >= v.start {
 		l.manifest.SetStart(manifest.Start{Offset: v.start})
 		return nil
@@ -111,9 +111,7 @@ func (l *Log) CompareStart(other int64) error {
 		missing := OffsetRange{Start: max(other-maxStraddledOffsets, 0), End: first}
 		return l.addMissingSegment(missing, manifest.Start{Offset: other})
 	}
-	lowered := *v
-	lowered.start = other
-	l.view.Store(&lowered)
+	l.segments.lowerStart(other)
 	l.manifest.SetStart(manifest.Start{Offset: other})
 	return nil
 }

@@ -88,7 +88,7 @@ func TestLogStart_LOG_10_reads_continue_while_segments_are_deleted(t *testing.T)
 
 	reads := 0
 	fsys.set(func(string) {
-		for _, s := range l.view.Load().segments { // so that reads have to open the files again
+		for _, s := range l.segments.current().segments { // so that reads have to open the files again
 			if h := s.handle.Swap(nil); h != nil {
 				l.dataDir.Load().files.remove(s)
 				h.unref()
@@ -185,10 +185,10 @@ func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_the_log_start_only_rises(t *test
 				}
 				for _, b := range batches[lastsOf():] {
 					if c.RetentionMillis >= 0 && b.LastOffset() < high &&
-						l.SegmentBaseOf(b.BaseOffset) == l.view.Load().segments[0].base {
+						l.SegmentBaseOf(b.BaseOffset) == l.segments.current().segments[0].base {
 						// The oldest segment is still there, so a record in it must be young enough or above the high
 						// watermark.
-						v := l.view.Load()
+						v := l.segments.current()
 						latest, _ := v.maxTimestampMillis(0)
 						deletable := v.endOf(0) <= high && v.sizeOf(0) > 0
 						if deletable && now-latest > c.RetentionMillis {

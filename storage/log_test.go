@@ -60,6 +60,7 @@ func openTest(t testing.TB, fsys vfs.FS, cfg LogConfig, o OpenOptions) *Log {
 	if o.NowMillis == 0 {
 		o.NowMillis = testNow
 	}
+	o.CheckViews = true
 	l, err := OpenLog(fsys, "/data/t-0", testTP, testID, cfg, o)
 	testkit.Check(t, err)
 	return l
@@ -300,7 +301,7 @@ func TestLog_LOG_01_offsets_are_dense_across_rolls_and_restarts(t *testing.T) {
 				l = reopen.fn(t, l)
 				expect.RequireEqual(t, fmt.Sprintf("log end offset after the restart of round %d", round), l.LogEndOffset(), next)
 			}
-			if n := len(l.view.Load().segments); n < 4 {
+			if n := len(l.segments.current().segments); n < 4 {
 				t.Fatalf("segments: got %d, want at least 4", n)
 			}
 

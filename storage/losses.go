@@ -79,7 +79,7 @@ func (in *Integrity) onlyLost(s *segment) bool {
 
 // Unrestored returns the part of a loss whose records aren't back: it is still damaged, or lies in empty segments.
 func (in *Integrity) Unrestored(lost OffsetRange) (unrestored OffsetSet) {
-	v := in.log.view.Load()
+	v := in.log.segments.current()
 	lost.Start = max(lost.Start, v.start)
 	for i, s := range v.segments {
 		if v.staysEmpty(i) {
@@ -111,7 +111,7 @@ type survivingStart struct {
 // FirstSurvivingOffset returns the log start offset for consumers, which lies after the oldest records if those are
 // lost. Only then does it read from the disk, once.
 func (in *Integrity) FirstSurvivingOffset() int64 {
-	v := in.log.view.Load()
+	v := in.log.segments.current()
 	if !in.IsLost(OffsetRange{Start: v.start, End: v.start + 1}) {
 		return v.start
 	}

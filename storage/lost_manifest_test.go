@@ -31,7 +31,7 @@ func wantRepairedFrom(t *testing.T, l, good *Log) {
 	wantDamaged(t, l)
 	expect.Equal(t, "offset that a reader reaches after the repair", testkit.Must(readUntilError(t, l, 0)),
 		good.LogEndOffset())
-	for _, s := range l.view.Load().segments {
+	for _, s := range l.segments.current().segments {
 		if size := s.size.Load(); size > 2*int64(l.Config().SegmentBytes) {
 			t.Errorf("size of segment %d after the repair: got %d, want at most twice segment.bytes, %d", s.base, size,
 				2*l.Config().SegmentBytes)
@@ -117,7 +117,7 @@ func TestLostManifest_ALostStartIsRepairedWhereverItLies(t *testing.T) {
 }
 
 func abortedIn(t *testing.T, l *Log) (all []AbortedTxn) {
-	for _, s := range l.view.Load().segments {
+	for _, s := range l.segments.current().segments {
 		all = append(append(all, testkit.Must(s.readTxns())...), s.txns.tail...)
 	}
 	return all

@@ -30,7 +30,7 @@ func (l *Log) KnownCompactedBelow() int64 {
 
 // InheritCleaned must be called before batches are appended from a log with the given CleanedBelow.
 func (l *Log) InheritCleaned(below int64) {
-	v := l.view.Load()
+	v := l.segments.current()
 	if v.start == v.leo {
 		l.manifest.Raise(manifest.CleanedBelow, below)
 	}
@@ -46,7 +46,7 @@ func (s *segment) mustBeGapless() bool { return s.log.manifest.KnowsBounds() && 
 // IsGap reports whether compaction has removed all batches of these offsets, here or in the log that this one was
 // copied from. Offsets that are damaged, lost or outside the log are no gap.
 func (l *Log) IsGap(offsets OffsetRange) (bool, error) {
-	v := l.view.Load()
+	v := l.segments.current()
 	if offsets.Empty() || offsets.Start < v.start || offsets.End > v.leo {
 		return false, nil
 	}
@@ -71,7 +71,7 @@ func (l *Log) IsGap(offsets OffsetRange) (bool, error) {
 // recordGaps must succeed before batches are appended that may leave a gap in the active segment. The caller holds mu.
 func (l *Log) recordGaps(headers []batch.Header) error {
 	held.Check(&l.mu)
-	m, v := l.manifest, l.view.Load()
+	m, v := l.manifest, l.segments.current()
 	if m.Disabled() || v.active().mayHaveGaps() || consecutive(headers, v.leo) {
 		return nil
 	}

@@ -16,7 +16,7 @@ func (l *Log) updateManifest(durableEnd int64) error {
 		return nil
 	}
 	m.SetPending(false)
-	v := l.view.Load()
+	v := l.segments.current()
 	var err error
 	for i := 0; i < len(v.segments)-1 && err == nil; i++ {
 		switch s := v.segments[i]; {
@@ -105,7 +105,7 @@ func listingsOf(segments []*segment) (listings []*manifest.Listing) {
 // withdraw durably removes segments from the manifest before they are deleted or truncated, and stores a log start
 // offset. It needs no disk space. The caller holds startMu.
 func (l *Log) withdraw(segments []*segment, start manifest.Start) error {
-	if len(l.view.Load().segments) == 1 && start == l.manifest.Start() {
+	if len(l.segments.current().segments) == 1 && start == l.manifest.Start() {
 		return nil // the active segment is never listed
 	}
 	return l.manifest.Withdraw(listingsOf(segments), start)

@@ -89,7 +89,8 @@ func TestDamage_IsRememberedThroughRetentionOnAFullDisk(t *testing.T) {
 				mem = mem.Crash(vfs.CrashOptions{})
 				l = openTest(t, mem, testConfig(), OpenOptions{RecoveryPoint: end, OnlyCopy: true})
 				wantDamaged(t, l, want...)
-				expect.Equal(t, fmt.Sprintf("log start offset after deletion %d", i), l.LogStartOffset(), good.view.Load().endOf(i))
+				expect.Equal(t, fmt.Sprintf("log start offset after deletion %d", i), l.LogStartOffset(),
+					good.segments.current().endOf(i))
 			}
 			testkit.Check(t, l.Sync())
 			expect.Equal(t, "manifests once there is space", files(t, mem, suffixTemp), []string{l.Dir() + "/" + manifest.File})

@@ -137,7 +137,7 @@ func (o *observedLog) rollSegment() {
 // wantNoReaders fails if a read has kept a file open.
 func (o *observedLog) wantNoReaders() {
 	o.t.Helper()
-	for _, s := range o.view.Load().segments {
+	for _, s := range o.segments.current().segments {
 		if h := s.handle.Load(); h != nil && h.refs.Load() != 1 {
 			o.t.Errorf("references to the files of segment %d: got %d, want only the segment's own", s.base, h.refs.Load())
 		}

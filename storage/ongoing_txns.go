@@ -31,7 +31,7 @@ func (l *Log) TxnsBegunBefore(offset int64) (txns []OngoingTxn) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := l.view.Load()
+	v := l.segments.current()
 	if slices.ContainsFunc(v.segments[v.floor(v.start):], hasStaleState) { // nothing repairs the deleted ones
 		return nil
 	}

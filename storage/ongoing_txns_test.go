@@ -18,7 +18,7 @@ func TestTxnsBegunBefore_waits_only_for_a_repair_that_will_happen(t *testing.T) 
 	end := o.LogEndOffset()
 	o.SetHighWatermark(end)
 
-	o.view.Load().segments[0].markStaleState()
+	o.segments.current().segments[0].markStaleState()
 	expect.Equal(t, "transactions behind a stale segment", len(o.TxnsBegunBefore(end)), 0)
 
 	testkit.Check(t, o.AdvanceLogStart(second))

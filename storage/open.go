@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"path"
 
+	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -35,6 +36,8 @@ func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	l := &Log{fs: fsys, dir: dir, tp: tp, id: id, name: tp.String(), logger: o.Logger, checkpointer: o.Checkpointer,
 		startJournal: o.StartJournal}
 	l.publishedDir.Store(&dir)
+	l.segments.writers = &l.mu
+	l.segments.checked = o.CheckViews || held.Checked
 	if l.logger == nil {
 		l.logger = slog.New(slog.DiscardHandler)
 	}
@@ -195,7 +198,7 @@ func (op *opener) startWithoutDir() {
 	s.setEmpty()
 	l.producers.reset(0)
 	l.dirMissing.Store(true)
-	l.view.Store(&view{segments: []*segment{s}})
+	l.segments.restart(s)
 }
 
 // createFirstSegment creates the first segment in an empty directory.
@@ -210,7 +213,7 @@ func (op *opener) createFirstSegment() error {
 		return err
 	}
 	l.producers.reset(base)
-	l.view.Store(&view{segments: []*segment{s}, start: base, leo: base})
+	l.segments.restart(s)
 	l.durable.Store(base)
 	l.dirCreatedChange = l.dataDir.Load().changed()
 	if op.listing.has(roleEpochs) {

@@ -213,16 +213,13 @@ func (op *opener) markLostEnd() {
 // publishView completes the view, and makes it the log's.
 func (op *opener) publishView() {
 	l, v := op.log, op.view
-	for _, s := range v.segments[:len(v.segments)-1] {
-		v.closed += s.size.Load()
-	}
 	if op.options.VerifyReads && !l.manifest.Disabled() {
 		for _, s := range v.segments {
 			s.markUnverified()
 		}
 	}
 	v.start, v.size = op.plan.start.Offset, v.active().size.Load()
-	l.view.Store(v)
+	l.segments.open(v)
 }
 
 // findGapsBehindUnlisted finds the segments that were lost together with the manifest. It may only be used for a log

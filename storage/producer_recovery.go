@@ -185,7 +185,7 @@ func (s *segment) writeTxnFile(txns []AbortedTxn) error {
 func (l *Log) rebuildTxnIndexes(cause error) error {
 	held.Check(&l.mu)
 	l.logger.Warn("rebuilding the transaction indexes from the log", "partition", l.name, "cause", cause)
-	v := l.view.Load()
+	v := l.segments.current()
 	p := &producerState{tp: l.tp, maxProducers: MaxRelativeOffset}
 	p.reset(v.segments[0].base)
 	markReplayOverDamage(v, p.end)

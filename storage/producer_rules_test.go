@@ -77,7 +77,7 @@ func TestFirstUnstableOffset_FollowsMarkersAndTheHighWatermark(t *testing.T) {
 
 	l = reopenClean(t, l)
 	l.SetHighWatermark(3)
-	expect.Equal(t, "last stable offset", l.lastStable(l.view.Load()), 0)
+	expect.Equal(t, "last stable offset", l.lastStable(l.segments.current()), 0)
 	_, err := appendAsLeader(l, testNow, 0, OriginClient, idem(0, 0, 1, 1).batch())
 	expect.ErrorIs(t, "a batch outside the open transaction", err, ErrInvalidTxnState)
 	expect.ErrorIs(t, "a marker without a new epoch", l.producers.check(&LeaderAppend{BumpedEpoch: true},

@@ -77,15 +77,14 @@ func (q readRequest) from(l *Log) (r Records, err error) {
 // retries with the new view. The caller may hold mu.
 func (l *Log) withView(fn func(v *view) error) error {
 	for {
-		truncationSeq := l.truncationSeq.Load()
-		v := l.view.Load()
+		since := l.segments.generation()
+		v := l.segments.current()
 		err := fn(v)
 		if err == nil {
 			return nil
 		}
 
-		truncationRan := truncationSeq%2 != 0 || truncationSeq != l.truncationSeq.Load()
-		if truncationRan {
+		if l.segments.changedSince(since) {
 			// The error is then irrelevant. Wait for the truncation, which holds mu until it has completed or taken the log
 			// offline.
 			l.mu.Lock()
@@ -93,7 +92,7 @@ func (l *Log) withView(fn func(v *view) error) error {
 			continue
 		}
 		fileGone := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrClosed)
-		if fileGone && v != l.view.Load() {
+		if fileGone && v != l.segments.current() {
 			continue
 		}
 

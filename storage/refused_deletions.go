@@ -30,14 +30,16 @@ func (r *refusedDeletion) causeIn(v *view) error {
 }
 
 // RetentionRefusal returns why the last attempt to delete the oldest segments has left one, or nil.
-func (l *Log) RetentionRefusal() error { return l.refusedRetention.Load().causeIn(l.view.Load()) }
+func (l *Log) RetentionRefusal() error {
+	return l.refusedRetention.Load().causeIn(l.segments.current())
+}
 
 // DeletionRefusal returns why the log keeps a file that retention or compaction has tried to get rid of, or nil.
 func (l *Log) DeletionRefusal() error {
 	if cause := l.RetentionRefusal(); cause != nil {
 		return cause
 	}
-	if cause := l.refusedSwap.Load().causeIn(l.view.Load()); cause != nil && l.cfg.Load().Compact {
+	if cause := l.refusedSwap.Load().causeIn(l.segments.current()); cause != nil && l.cfg.Load().Compact {
 		return cause
 	}
 

@@ -50,7 +50,7 @@ func (l *Log) ReadIntact(wanted OffsetRange, maxBytes int64) (IntactRecords, err
 		err = verifyBatchesAt(covers.Start, b)
 	}
 	if err != nil {
-		v := l.view.Load()
+		v := l.segments.current()
 		v.segments[v.floor(max(covers.Start, records.Next-1))].markSuspect()
 		return IntactRecords{}, fmt.Errorf("%w: %s at offset %d: %w", ErrDamaged, l.name, covers.Start, err)
 	}
@@ -194,7 +194,7 @@ func (l *Log) withRepair(r RepairRequest, repair func(*logRepair) error) error {
 		rp.throttle = func(bytes int) (bool, error) { return false, r.Throttle(bytes) }
 	}
 	l.mu.Lock()
-	rp.truncationSeq, rp.view = l.truncationSeq.Load(), l.view.Load()
+	rp.generation, rp.view = l.segments.generation(), l.segments.current()
 	l.mu.Unlock()
 	if err := repair(rp); err != nil {
 		return fmt.Errorf("repairing %v: %w", l.tp, err)
@@ -236,7 +236,7 @@ func (rp *logRepair) inheritCompaction() {
 	extentKnown := rp.CompactedBelow < math.MaxInt64
 	adopted := OffsetRange{End: min(rp.adoptBelow, rp.CompactedBelow)}
 	complete := len(l.integrity.Damaged().Within(adopted)) == 0
-	if extentKnown && complete && l.truncationSeq.Load() == rp.truncationSeq {
+	if extentKnown && complete && !l.segments.changedSince(rp.generation) {
 		l.manifest.Raise(manifest.CleanedBelow, adopted.End)
 	}
 }
@@ -299,11 +299,11 @@ func (rp *logRepair) repairDamagedSegments() error {
 // segment is read.
 func (rp *logRepair) rebuildState() error {
 	l := rp.log
-	if !slices.ContainsFunc(l.view.Load().segments, hasStaleState) || len(l.integrity.Unresolved()) > 0 {
+	if !slices.ContainsFunc(l.segments.current().segments, hasStaleState) || len(l.integrity.Unresolved()) > 0 {
 		return nil
 	}
 	l.mu.Lock()
-	rebuild, v := l.newStateRebuild(rp.NowMillis), l.view.Load()
+	rebuild, v := l.newStateRebuild(rp.NowMillis), l.segments.current()
 	l.mu.Unlock()
 	if err := rebuild.replayClosed(v); err != nil {
 		return fmt.Errorf("rebuilding the producer state of %v: %w", l.tp, err)
@@ -313,7 +313,7 @@ func (rp *logRepair) rebuildState() error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
 	l.mu.Lock()
-	err := l.unchanged(v.active(), rp.truncationSeq)
+	err := l.unchanged(v.active(), rp.generation)
 	if err == nil && len(l.integrity.Unresolved()) == 0 {
 		err = rebuild.install()
 	}

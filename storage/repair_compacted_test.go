@@ -21,7 +21,7 @@ func (l *cleanLog) setCompacted(compacted bool) {
 func followerOf(leader *cleanLog) *cleanLog {
 	l := openClean(leader.t, cleanConfig())
 	l.setCompacted(false)
-	v := leader.view.Load()
+	v := leader.segments.current()
 	for i, s := range v.segments[:len(v.segments)-1] {
 		found := testkit.Must(leader.ReadIntact(OffsetRange{Start: s.base, End: v.endOf(i)}, 1<<20))
 		testkit.Must(l.AppendAsFollower(l.now, found.Records))

@@ -65,13 +65,6 @@ func (rp *logRepair) repairSegment(i int) error {
 	return err
 }
 
-// replacedBy returns the segments whose place s takes as the repair of segment i. If s starts earlier (see extendTo),
-// a crash in a previous repair may have left a segment there, below the log start offset.
-func (v *view) replacedBy(s *segment, i int) []*segment {
-	first := slices.IndexFunc(v.segments, func(other *segment) bool { return other.base >= s.base })
-	return v.segments[first : i+1]
-}
-
 // split moves the offsets that didn't fit into the new segment to a segment of their own, and returns errSegmentSplit.
 func (r *segmentRepair) split() error {
 	l := r.log
@@ -81,7 +74,7 @@ func (r *segmentRepair) split() error {
 	defer l.syncMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.unchanged(r.old, r.truncationSeq); err != nil {
+	if err := l.unchanged(r.old, r.generation); err != nil {
 		return err
 	}
 	if err := l.addMissingSegment(OffsetRange{Start: r.next, End: r.offsets.End}, l.manifest.Start()); err != nil {
@@ -325,7 +318,7 @@ func (r *segmentRepair) restoreEpochs(batches []verifiedBatch) {
 	l := r.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.truncationSeq.Load() != r.truncationSeq {
+	if l.segments.changedSince(r.generation) {
 		return
 	}
 	for _, b := range batches {

@@ -37,7 +37,7 @@ func (l *Log) ApplyRetention(now, highWatermark int64) (deletedSegments int, err
 		l.refusedRetention.Store(nil)
 		return 0, nil
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	cfg := l.cfg.Load()
 	if n == len(v.segments) {
 		// If the disk has no space for a new segment, delete only the closed ones; that frees space.
@@ -66,7 +66,7 @@ func (l *Log) RetentionDue(now, highWatermark int64) bool {
 func (l *Log) RetainedStart(now int64) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := l.view.Load()
+	v := l.segments.current()
 	n, err := l.deletableSegments(now, v.leo)
 	if n == 0 || err != nil {
 		return v.start
@@ -81,7 +81,7 @@ func (l *Log) deletableSegments(now, highWatermark int64) (int, error) {
 		return l.segmentsBeyond(now, highWatermark, -1, -1)
 	}
 	maxBytes := cfg.RetentionBytes
-	if v := l.view.Load(); maxBytes >= 0 && l.Size() > maxBytes && highWatermark >= v.endOf(0) {
+	if v := l.segments.current(); maxBytes >= 0 && l.Size() > maxBytes && highWatermark >= v.endOf(0) {
 		maxBytes += v.bytesFrom(highWatermark) // records that may still be truncated must not displace committed ones
 	}
 	return l.segmentsBeyond(now, highWatermark, cfg.RetentionMillis, maxBytes)
@@ -90,7 +90,7 @@ func (l *Log) deletableSegments(now, highWatermark int64) (int, error) {
 // segmentsBeyond returns how many of the oldest segments exceed an age or size limit, or lie below the log start
 // offset. A negative limit is disabled.
 func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int, error) {
-	v := l.view.Load()
+	v := l.segments.current()
 	n := 0
 	next := func(due func(i int) (bool, error)) error {
 		for ; n < len(v.segments); n++ {
@@ -178,7 +178,7 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	if n == 0 {
 		return 0, 0, nil
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	first := v.segments[n].base
 	if err := l.secureSnapshotAt(v, n); err != nil {
 		return 0, 0, l.fail("deleting a segment", err)
@@ -239,28 +239,21 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 // segment to keep; all earlier segments are removed from the log. The caller holds mu.
 func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes int64, err error) {
 	held.Check(&l.mu)
-	v := l.view.Load()
-	n := 0
-	closed := v.closed
-	for n < len(v.segments)-1 && v.segments[n+1].base <= kept {
-		closed -= v.segments[n].size.Load()
-		n++
-	}
-	start = max(v.start, start)
-	l.view.Store(&view{segments: v.segments[n:], start: start, leo: v.leo, size: v.size, closed: closed})
-	l.trimEpochs(start)
-	l.producers.replicatedTo(start)
-	for _, s := range v.segments[:n] {
+	dropped := l.segments.dropBefore(start, kept)
+	v := l.segments.current()
+	l.trimEpochs(v.start)
+	l.producers.replicatedTo(v.start)
+	for _, s := range dropped {
 		segments++
 		bytes += l.deletions.addSegment(s, dueMillis)
 	}
-	if n == 0 && l.startJournal != nil {
+	if len(dropped) == 0 && l.startJournal != nil {
 		return 0, 0, nil // SyncStart updates the files
 	}
 	if err := l.saveTrimmedEpochs(); err != nil {
 		return segments, bytes, err
 	}
-	return segments, bytes, ignoreUnavailable(l.producers.dropSnapshotsBelow(l.fs, l.dir, v.segments[n].base))
+	return segments, bytes, ignoreUnavailable(l.producers.dropSnapshotsBelow(l.fs, l.dir, v.segments[0].base))
 }
 
 // AdvanceLogStart advances the log start offset to offset (rules DREC-02, DREC-04 and DREC-05). Readers see the new
@@ -275,7 +268,7 @@ func (l *Log) AdvanceLogStart(offset int64) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	if offset > v.leo {
 		return fmt.Errorf("%w: offset %d is beyond the log end offset %d of %s", ErrOffsetOutOfRange, offset, v.leo, l.name)
 	}
@@ -305,7 +298,7 @@ func (l *Log) saveLogStart(offset int64) error {
 				return err
 			}
 		}
-		v := l.view.Load()
+		v := l.segments.current()
 		if n := v.floor(offset); n > 0 {
 			_, _, dropErr := l.dropOldest(n, 0)
 			unrefAll(l.deletions.takeUnclosed())
@@ -315,7 +308,7 @@ func (l *Log) saveLogStart(offset int64) error {
 			if err := l.removeForSpace(); err != nil {
 				return err
 			}
-			if v = l.view.Load(); v.start >= offset {
+			if v = l.segments.current(); v.start >= offset {
 				return l.writable()
 			}
 			l.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 // segmentsOf lists the base offsets of a log's segments.
 func segmentsOf(l *Log) []int64 {
 	var bases []int64
-	for _, s := range l.view.Load().segments {
+	for _, s := range l.segments.current().segments {
 		bases = append(bases, s.base)
 	}
 	return bases

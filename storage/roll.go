@@ -78,7 +78,7 @@ func (s *segment) readFirstMillis() {
 // log is unchanged. The caller holds mu.
 func (l *Log) roll(now, base int64) error {
 	held.Check(&l.mu)
-	v := l.view.Load()
+	v := l.segments.current()
 	old := v.active()
 	if v.size == 0 && old.base == base {
 		return nil
@@ -109,7 +109,7 @@ func (l *Log) roll(now, base int64) error {
 // index entries or the producer snapshot, they stay in memory: a new, empty segment needs no block. A crash before the
 // next snapshot then forgets the producers of the deleted records. The caller holds mu.
 func (l *Log) rollForDeletion(now int64) error {
-	end := l.view.Load().leo
+	end := l.segments.current().leo
 	if err := l.roll(now, end); !errors.Is(err, ErrNoSpace) {
 		return err
 	}
@@ -121,8 +121,7 @@ func (l *Log) rollForDeletion(now int64) error {
 
 // startSegment is the last step of a roll: it makes a new segment at base the active one. The caller holds mu.
 func (l *Log) startSegment(now, base int64) error {
-	v := l.view.Load()
-	old := v.active()
+	old := l.segments.current().active()
 	if err := l.truncateZeroPadding(old); err != nil {
 		return err
 	}
@@ -131,12 +130,7 @@ func (l *Log) startSegment(now, base int64) error {
 		return l.fail("creating a segment", err)
 	}
 
-	// Readers share the old list, so it is copied.
-	segments := make([]*segment, len(v.segments)+1)
-	copy(segments, v.segments)
-	segments[len(v.segments)] = s
-	l.view.Store(&view{segments: segments, start: v.start, leo: v.leo, size: 0, closed: v.closed + v.size})
-
+	l.segments.roll(s)
 	old.durability.timesUnsynced.Store(true)
 	old.listAsUnsynced(base)
 	return nil

@@ -185,7 +185,7 @@ func (s *segment) open(flag int) (*handle, error) {
 
 // isClosed reports whether the log is open, and appends to a later segment.
 func (s *segment) isClosed() bool {
-	v := s.log.view.Load()
+	v := s.log.segments.current()
 	return v != nil && s.base < v.active().base
 }
 

@@ -187,7 +187,7 @@ func TestFileCache_ClosesSyncedFilesFirstAndNoneInUse(t *testing.T) {
 	var logs []*Log
 	open := func() (partitions []int32) {
 		for _, l := range logs {
-			if l.view.Load().active().handle.Load() != nil {
+			if l.segments.current().active().handle.Load() != nil {
 				partitions = append(partitions, l.tp.Partition)
 			}
 		}

@@ -139,7 +139,7 @@ func (s *segment) reindex(h *handle, x *segmentIndex, cause error) (*segmentInde
 	if current := s.index.Load(); current != x {
 		return current, nil // another reader has rebuilt it, or an append has extended it
 	}
-	if s == s.log.view.Load().active() {
+	if s == s.log.segments.current().active() {
 		return nil, errIndexCorrupt
 	}
 

@@ -33,7 +33,7 @@ var errSegmentsGone = fmt.Errorf("%w: segments were deleted or truncated during 
 var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}
 
 // swapIn replaces the old segments with the cleaned segment s, whose files are open and have the suffix .cleaned. If
-// the log was truncated since the compaction started (see Log.truncationSeq), it does nothing and returns
+// the log was truncated since the compaction started (see generation), it does nothing and returns
 // errSegmentsGone. Any other error leaves the log unchanged if it occurs before step 2 is complete, or if an old file
 // is in use. Otherwise it takes the log offline.
 func (c *cleaning) swapIn(s *segment, old []*segment, txns []AbortedTxn) error {
@@ -48,9 +48,9 @@ func (c *cleaning) swapIn(s *segment, old []*segment, txns []AbortedTxn) error {
 	err := l.writable()
 	at := -1
 	if err == nil {
-		at = indexOfSegments(l.view.Load(), old)
+		at = l.segments.current().indexOfSegments(old)
 	}
-	gone := at < 0 || l.Moving() || l.truncationSeq.Load() != c.truncationSeq
+	gone := at < 0 || l.Moving() || l.segments.changedSince(c.generation)
 	if err == nil && gone {
 		err = errSegmentsGone
 	}
@@ -98,21 +98,6 @@ func (c *cleaning) swapIn(s *segment, old []*segment, txns []AbortedTxn) error {
 	}
 	l.manifest.MarkChanged()
 	return l.updateManifest(l.durable.Load())
-}
-
-// indexOfSegments returns the index of old[0] in the view's segments. It returns -1 unless all the old segments are
-// still in the view, consecutive and closed.
-func indexOfSegments(v *view, old []*segment) int {
-	at := v.floor(old[0].base)
-	if at+len(old) >= len(v.segments) {
-		return -1
-	}
-	for i, s := range old {
-		if v.segments[at+i] != s {
-			return -1
-		}
-	}
-	return at
 }
 
 // renameOld renames the old segments' files for step 3. If one is in use, it goes back to step 1.
@@ -176,17 +161,10 @@ func (c *cleaning) finishSwap(s *segment, old []*segment, txns []AbortedTxn, at 
 	if s.base < old[0].base {
 		l.durableFirstBase.Store(-1) // the file names no longer imply the log start offset
 	}
-	v := l.view.Load()
-	segments := make([]*segment, 0, len(v.segments)-len(old)+1)
-	segments = append(segments, v.segments[:at]...)
-	segments = append(segments, s)
-	segments = append(segments, v.segments[at+len(old):]...)
-	closed := v.closed + s.size.Load()
 	for _, o := range old {
-		closed -= o.size.Load()
 		l.manifest.Unlist(&o.listing)
 	}
-	l.view.Store(&view{segments: segments, start: v.start, leo: v.leo, size: v.size, closed: closed})
+	l.segments.replace(at, len(old), s)
 	due := max(l.nowMillis, c.now) + l.cfg.Load().FileDeleteDelayMillis
 	for _, o := range old {
 		l.deletions.addSegment(o, due)

@@ -24,7 +24,7 @@ func TestStaleReader_FindsItsBatchWithoutWritingAnIndexOrWarning(t *testing.T) {
 			var logged testkit.Output
 			b.l.logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
 
-			v := b.l.view.Load()
+			v := b.l.segments.current()
 			s, size, lastOffset := v.segments[0], v.sizeOf(0), v.endOf(0)-1
 			h := testkit.Must(s.acquire())
 			defer h.unref()

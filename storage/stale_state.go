@@ -32,7 +32,7 @@ func (l *Log) MayMissBatchesOf(h *batch.Header) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := l.view.Load()
+	v := l.segments.current()
 	from := v.start
 	p := l.producers.producers[h.ProducerID]
 	if l.checkOriginal(v, p, h) != nil {
@@ -80,7 +80,7 @@ func (l *Log) confirmDuplicate(v *view, h *batch.Header, lastOffset int64) error
 func (l *Log) newStateRebuild(now int64) *stateRebuild {
 	held.Check(&l.mu)
 	p := &producerState{tp: l.tp, maxProducers: l.producers.maxProducers, expiryMillis: l.producers.expiryMillis}
-	base := l.view.Load().segments[0].base
+	base := l.segments.current().segments[0].base
 	if !l.readSnapshotInto(p, base, now) {
 		p.reset(base)
 	}
@@ -136,7 +136,7 @@ func (r *stateRebuild) replayClosed(v *view) error {
 func (r *stateRebuild) install() error {
 	l := r.log
 	held.Check(&l.mu)
-	v := l.view.Load()
+	v := l.segments.current()
 	first := slices.IndexFunc(v.segments, hasStaleState)
 	if first < 0 {
 		return nil
@@ -188,7 +188,7 @@ func (r *stateRebuild) install() error {
 func (l *Log) RebuildAbortedTxns(now int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	active := l.view.Load().active()
+	active := l.segments.current().active()
 	active.setStaleState(true)
 	defer active.setStaleState(false)
 	if err := l.newStateRebuild(now).install(); !isInvalidBatch(err) {

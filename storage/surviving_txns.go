@@ -43,14 +43,14 @@ func (l *Log) partlyLost(v *view, from int64) (segments []*segment) {
 // AbortedTxnsPending reports whether AbortedTxns would have to wait for the replay of a segment. A caller that must not
 // block can leave that to ReplaySurvivingTxns.
 func (l *Log) AbortedTxnsPending(from int64) bool {
-	return slices.ContainsFunc(l.partlyLost(l.view.Load(), from), func(s *segment) bool {
+	return slices.ContainsFunc(l.partlyLost(l.segments.current(), from), func(s *segment) bool {
 		return s.replayedTxns() == nil
 	})
 }
 
 // ReplayDue reports whether ReplaySurvivingTxns has work to do.
 func (l *Log) ReplayDue() bool {
-	return slices.ContainsFunc(l.partlyLost(l.view.Load(), 0), isReplayDue)
+	return slices.ContainsFunc(l.partlyLost(l.segments.current(), 0), isReplayDue)
 }
 
 func isReplayDue(s *segment) bool {
@@ -63,7 +63,7 @@ func isReplayDue(s *segment) bool {
 func (l *Log) ReplaySurvivingTxns(canceled func() bool) {
 	l.integrity.replayMu.Lock()
 	defer l.integrity.replayMu.Unlock()
-	for _, s := range l.partlyLost(l.view.Load(), 0) {
+	for _, s := range l.partlyLost(l.segments.current(), 0) {
 		if isReplayDue(s) {
 			l.replaySurviving(s, canceled)
 		}

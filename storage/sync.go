@@ -53,7 +53,7 @@ func (l *Log) sync(scope syncScope) error {
 		l.mu.Unlock()
 		return err
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	segments, end := v.segments, v.leo
 	if scope == closedSegments {
 		segments, end = segments[:len(segments)-1], v.active().base
@@ -246,13 +246,13 @@ func (l *Log) syncError(rest []*segment, err error) error {
 	if !noSpace {
 		return l.unavailable("syncing", err)
 	}
-	l.view.Load().active().durability.syncAgainMillis.Store(l.nowMillis + unsyncedRetryMillis)
+	l.segments.current().active().durability.syncAgainMillis.Store(l.nowMillis + unsyncedRetryMillis)
 	return fmt.Errorf("%w: %v: syncing: %w", ErrNoSpace, l.tp, err)
 }
 
 // retrySync retries a sync that ran out of space, before anything is appended. The caller holds syncMu and mu.
 func (l *Log) retrySync() error {
-	v := l.view.Load()
+	v := l.segments.current()
 	if rest, err := syncSegments(takeDirty(v.segments)); err != nil {
 		return l.syncError(rest, err)
 	}

@@ -50,7 +50,7 @@ func beginSync(l *Log) *pendingSync {
 	l.syncMu.Lock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	p := &pendingSync{log: l, view: l.view.Load()}
+	p := &pendingSync{log: l, view: l.segments.current()}
 	if l.writable() != nil || l.needsTruncation || l.durable.Load() >= p.view.leo || !p.write() {
 		l.syncMu.Unlock()
 		return nil

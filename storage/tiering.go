@@ -89,11 +89,11 @@ func (l *Log) RetainLocal(now, highWatermark, copied int64) (deletedSegments int
 	}
 	if roll {
 		// If the disk has no space for a new segment, deleting the closed ones frees some.
-		if err := l.roll(now, l.view.Load().leo); err != nil && l.Err() != nil {
+		if err := l.roll(now, l.segments.current().leo); err != nil && l.Err() != nil {
 			return 0, err
 		}
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	n = min(n, len(v.segments)-1)
 	if n == 0 {
 		if copied >= v.endOf(0) { // otherwise the caller hasn't checked whether the first segment may go
@@ -119,7 +119,7 @@ func (l *Log) OutlivedLocal(now, highWatermark, copied int64) bool {
 // deletableLocalSegments returns how many of the oldest segments RetainLocal deletes, and whether it rolls the active
 // segment.
 func (l *Log) deletableLocalSegments(now, highWatermark, copied int64) (n int, roll bool, err error) {
-	v, cfg := l.view.Load(), l.cfg.Load().Tiering
+	v, cfg := l.segments.current(), l.cfg.Load().Tiering
 	if !cfg.Enabled { // the log hasn't received the topic's tiered storage config yet
 		return 0, false, nil
 	}
@@ -211,7 +211,7 @@ func (l *Log) ForgetEpochsBefore(start int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.writable() == nil {
-		l.epochs.truncateStart(min(start, l.view.Load().start))
+		l.epochs.truncateStart(min(start, l.segments.current().start))
 	}
 }
 
@@ -311,7 +311,7 @@ func (l *Log) producersAt(v *view, offset int64) ([]byte, error) {
 		return nil, fmt.Errorf("%w: no closed segment of %s ends at offset %d", ErrOffsetOutOfRange, l.name, offset)
 	}
 	l.mu.Lock()
-	truncationSeq, dir, now := l.truncationSeq.Load(), l.dir, l.nowMillis
+	since, dir, now := l.segments.generation(), l.dir, l.nowMillis
 	snapshots := slices.Clone(l.producers.snapshots)
 	p := &producerState{tp: l.tp, maxProducers: l.producers.maxProducers, expiryMillis: l.producers.expiryMillis}
 	l.mu.Unlock()
@@ -334,16 +334,16 @@ func (l *Log) producersAt(v *view, offset int64) ([]byte, error) {
 		return nil, v.segments[last].readError(err)
 	}
 	b := p.encode()
-	l.keepSnapshot(offset, b, truncationSeq)
+	l.keepSnapshot(offset, b, since)
 	return b, nil
 }
 
 // keepSnapshot stores a rebuilt producer snapshot, so that rebuilding the next snapshot requires reading only one more
-// segment. It does nothing if the log was truncated since truncationSeq was loaded.
-func (l *Log) keepSnapshot(offset int64, snapshot []byte, truncationSeq int64) {
+// segment. It does nothing if the log has been rewritten since the given generation.
+func (l *Log) keepSnapshot(offset int64, snapshot []byte, since generation) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.writable() != nil || l.truncationSeq.Load() != truncationSeq || offset < l.view.Load().segments[0].base {
+	if l.writable() != nil || l.segments.changedSince(since) || offset < l.segments.current().segments[0].base {
 		return
 	}
 	err := vfs.WriteFile(l.fs, l.dir+"/"+offsetFile(offset, suffixSnapshot), snapshot, false)
@@ -372,7 +372,7 @@ func (l *Log) ResetTo(offset int64, state ResumeState) error {
 // epochs and producer state at that offset, so that it doesn't have to fetch them from the object store. Such a restart
 // happens, for example, when a follower of an idle topic truncates its log to its first local offset.
 func (l *Log) restartKeepingState(offset int64) error {
-	if !l.cfg.Load().Tiering.Enabled || offset != l.view.Load().segments[0].base {
+	if !l.cfg.Load().Tiering.Enabled || offset != l.segments.current().segments[0].base {
 		return l.restartAndCheckpoint(l.startAfterTruncation(offset))
 	}
 	snapshot, err := readSnapshotFile(l.fs, l.dir+"/"+offsetFile(offset, suffixSnapshot))

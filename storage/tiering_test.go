@@ -147,7 +147,7 @@ func TestTruncateTo_the_start_of_a_tiered_log_keeps_the_state_there(t *testing.T
 
 func TestRetainLocal_keeps_a_segment_until_the_producer_state_is_rebuilt(t *testing.T) {
 	l := tieredLog(t, TieringConfig{LocalRetentionMillis: 1000, LocalRetentionBytes: -1})
-	l.view.Load().segments[0].markStaleState()
+	l.segments.current().segments[0].markStaleState()
 	expect.Equal(t, "segments deleted while the producer state is stale", testkit.Must(l.RetainLocal(testNow+1000, 8, 3)),
 		0)
 	testkit.Check(t, l.Repair(RepairRequest{NowMillis: testNow}))

@@ -32,7 +32,7 @@ func (l *Log) TruncateWithProgress(offset int64, progress func()) error {
 	l.truncationProgress = progress
 	defer func() { l.truncationProgress = nil }()
 
-	v := l.view.Load()
+	v := l.segments.current()
 	if offset >= v.leo {
 		l.removeIdleEpochs()
 		return nil
@@ -61,7 +61,7 @@ func (l *Log) TruncateWithProgress(offset int64, progress func()) error {
 	}
 	l.needsTruncation = false
 	// If there was an offset gap before the first removed batch, the log may now end below its log start offset.
-	if l.view.Load().leo < v.start {
+	if l.segments.current().leo < v.start {
 		return l.restartAndCheckpoint(l.startAfterTruncation(v.start))
 	}
 	return nil
@@ -82,7 +82,7 @@ func (l *Log) RemoveIdleEpochs() {
 	l.removeIdleEpochs()
 }
 
-func (l *Log) removeIdleEpochs() { l.epochs.truncateIdle(l.view.Load().leo) }
+func (l *Log) removeIdleEpochs() { l.epochs.truncateIdle(l.segments.current().leo) }
 
 // truncationPoint is batchBase for a truncation. It records the corruption that would keep the truncation from finding
 // that offset, or the end of the batch before it.
@@ -215,7 +215,7 @@ const noCeiling = -1
 // saveResetOffset durably records the new log start offset before the log is emptied. It sets startCeiling or
 // startFloor, so that a checkpoint that is written concurrently contains the same offset.
 func (l *Log) saveResetOffset(offset int64) error {
-	start := l.view.Load().start
+	start := l.segments.current().start
 	if offset == 0 && start == 0 {
 		return nil
 	}
@@ -276,8 +276,8 @@ func (l *Log) removeAfter(segments []*segment, offset int64) error {
 // batch, and that batch must not be the first of the log. The caller holds mu.
 func (l *Log) truncate(v *view, offset int64) error {
 	held.Check(&l.mu)
-	l.truncationSeq.Add(1)
-	defer l.truncationSeq.Add(1)
+	l.segments.beginRewrite()
+	defer l.segments.endRewrite()
 	i := v.floor(offset)
 	if v.segments[i].base == offset {
 		i-- // segment i is removed entirely, so the previous one becomes the active segment
@@ -356,12 +356,8 @@ func (l *Log) truncate(v *view, offset int64) error {
 		}
 	}
 
-	next := &view{segments: append(append([]*segment(nil), v.segments[:i]...), s), start: min(v.start, leo), leo: leo,
-		size: pos}
-	for _, c := range next.segments[:i] {
-		next.closed += c.size.Load()
-	}
-	l.view.Store(next)
+	l.segments.truncate(i, s, leo)
+	next := l.segments.current()
 	// Notify a running move to another directory only after the new view is published. Otherwise the Copy could read the
 	// truncated records from the old view again.
 	l.copy.Load().truncatedTo(offset)
@@ -472,7 +468,7 @@ func (l *Log) restartAndCheckpoint(start manifest.Start) error {
 	if err := l.saveResetOffset(offset); err != nil {
 		return l.fail("writing the log start offset", err)
 	}
-	if err := l.lowerRecoveryPoint(min(offset, l.view.Load().segments[0].base)); err != nil {
+	if err := l.lowerRecoveryPoint(min(offset, l.segments.current().segments[0].base)); err != nil {
 		return l.fail("writing the recovery point", err)
 	}
 	if err := l.lowerFirstDirty(0); err != nil {
@@ -494,12 +490,12 @@ func (l *Log) restartAt(start manifest.Start, now int64) error {
 	if err := l.createDir(); err != nil {
 		return err
 	}
-	l.truncationSeq.Add(1)
-	defer l.truncationSeq.Add(1)
-	if err := l.withdraw(l.view.Load().segments, start); err != nil {
+	l.segments.beginRewrite()
+	defer l.segments.endRewrite()
+	if err := l.withdraw(l.segments.current().segments, start); err != nil {
 		return err
 	}
-	if err := removeSegments(l.view.Load().segments); err != nil {
+	if err := removeSegments(l.segments.current().segments); err != nil {
 		return err
 	}
 	if err := l.producers.dropSnapshotsAbove(l.fs, l.dir, -1); err != nil {
@@ -513,7 +509,7 @@ func (l *Log) restartAt(start manifest.Start, now int64) error {
 		return err
 	}
 	l.durableFirstBase.Store(-1)
-	l.view.Store(&view{segments: []*segment{s}, start: offset, leo: offset})
+	l.segments.restart(s)
 	l.copy.Load().truncatedTo(0) // as in truncate, this must follow the publication of the new view
 	l.producers.reset(offset)
 	l.durable.Store(min(l.durable.Load(), offset))

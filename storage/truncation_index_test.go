@@ -46,7 +46,7 @@ func (l *cleanLog) sendRandom(random *rand.Rand, timed bool) {
 // wantStateOfFullScan compares the active segment's indexes and the producers with what all batches imply. A restart
 // adds the largest timestamp to the time index, so the entries in sealed may be there too.
 func (l *cleanLog) wantStateOfFullScan(sealed []timeEntry) {
-	v := l.view.Load()
+	v := l.segments.current()
 	s := v.active()
 	h := testkit.Must(s.acquire())
 	defer h.unref()
@@ -86,7 +86,7 @@ func TestTruncateTo_leaves_the_state_of_a_full_scan(t *testing.T) {
 				case 1:
 					l.snapshotNow()
 				case 2, 3:
-					sealed = append(sealed, *l.view.Load().active().maxTime.Load())
+					sealed = append(sealed, *l.segments.current().active().maxTime.Load())
 					l.snapshotNow()
 					l.reopen(event == 2)
 				}
@@ -128,7 +128,7 @@ func TestTruncateTo_reads_a_whole_segment_only_if_it_must_and_reports_its_progre
 				}
 				l.send(send{pid: 1, seq: i, ts: c.timestamp, records: []kv{{"k", strings.Repeat("v", 2000)}}})
 			}
-			c.change(l.view.Load().active())
+			c.change(l.segments.current().active())
 			var read, unreported, mostUnreported int64
 			l.fs.(*vfs.Mem).SetFault(func(op vfs.Op) error {
 				if op.Kind == vfs.OpRead {

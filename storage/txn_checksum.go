@@ -72,7 +72,7 @@ func (s *segment) hasOtherTxns(c manifest.TxnChecksum) (bool, error) {
 // checksumActiveTxns makes the next sync store the checksum for the active segment's transactions that end below an
 // offset. They must be durable by then, or a power loss would look like corruption. The caller holds mu.
 func (l *Log) checksumActiveTxns(end int64) error {
-	s := l.view.Load().active()
+	s := l.segments.current().active()
 	if len(s.txns.tail) > 0 && s.txns.tail[0].LastOffset < end {
 		if err := s.flushTxns(); err != nil {
 			return err

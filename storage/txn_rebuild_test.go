@@ -40,8 +40,8 @@ func TestTxnIndex_TXN_22_rebuilding_survives_a_crash_at_every_step(t *testing.T)
 	testkit.Check(t, l.Sync())
 	testkit.Check(t, m.Checkpoint())
 
-	active, tried := l.view.Load().active(), 0
-	for _, s := range l.view.Load().segments {
+	active, tried := l.segments.current().active(), 0
+	for _, s := range l.segments.current().segments {
 		name := s.path(suffixTxns)
 		if _, err := mem.Stat(name); err != nil {
 			continue

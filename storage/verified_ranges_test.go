@@ -47,7 +47,7 @@ func TestRead_verifies_old_bytes_once_unless_the_segment_is_suspect(t *testing.T
 	written.newSegment()
 	testkit.Check(t, written.Close(testNow))
 	l := openTest(t, written.fs, testConfig(), OpenOptions{CleanShutdown: true, RecoveryPoint: 3, VerifyReads: true})
-	s := l.view.Load().segments[0]
+	s := l.segments.current().segments[0]
 	findsDamage := func(from, upTo int64) bool {
 		r, err := l.Read(from, upTo, 1<<20, true)
 		if err == nil {

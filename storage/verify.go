@@ -51,7 +51,7 @@ func (l *Log) CheckFiles() {
 	if !l.HasDir() || l.shutDown.Load() || l.Err() != nil {
 		return
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	for i := v.floor(v.start); i < len(v.segments); i++ {
 		s := v.segments[i]
 		if v.sizeOf(i) == 0 || s.badExtents() != nil {
@@ -82,15 +82,15 @@ func (l *Log) Verify(r VerifyRequest) error {
 			return err
 		}
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	last := v.active().base // segments that are created from here on are new enough
 	if !r.Within.Empty() {
 		last = v.segments[v.floor(max(r.Within.End-1, v.start))].base
 	}
 	var failure error
 	for offset := max(v.start, r.Within.Start); ; {
-		check := verification{log: l, request: &r, truncationSeq: l.truncationSeq.Load()}
-		v = l.view.Load()
+		check := verification{log: l, request: &r, generation: l.segments.generation()}
+		v = l.segments.current()
 		i := v.floor(max(offset, v.start))
 		check.segment = v.segments[i]
 		var err error
@@ -123,8 +123,8 @@ type verification struct {
 	log     *Log
 	request *VerifyRequest
 	segment *segment
-	// truncationSeq is Log.truncationSeq from before the segment was selected.
-	truncationSeq int64
+	// generation is that of the log from before the segment was selected.
+	generation generation
 	// throttleErr is the error of VerifyRequest.Throttle.
 	throttleErr error
 	// foundRestored is true if a gap has become a hole. The producer state was derived without its batches.
@@ -147,7 +147,7 @@ func (c *verification) segmentChanged() bool {
 	l := c.log
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
-	return c.segment.deleted.Load() || l.truncationSeq.Load() != c.truncationSeq
+	return c.segment.deleted.Load() || l.segments.changedSince(c.generation)
 }
 
 // run verifies the segment, which is segment i of v.
@@ -204,7 +204,7 @@ func (c *verification) run(v *view, i int) error {
 // and appends would go on working, and the records would be gone after a restart.
 func (s *segment) fileWasReplaced() bool {
 	h := s.handle.Load()
-	if s != s.log.view.Load().active() || h == nil || !h.ref() {
+	if s != s.log.segments.current().active() || h == nil || !h.ref() {
 		return false
 	}
 	defer h.unref()
@@ -236,7 +236,7 @@ func (c *verification) recreateFile() (fs.FileInfo, error) {
 	defer l.syncMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.unchanged(s, c.truncationSeq); err != nil {
+	if err := l.unchanged(s, c.generation); err != nil {
 		return nil, err
 	}
 	name := s.path(suffixLog)
@@ -259,11 +259,11 @@ func (c *verification) recreateFile() (fs.FileInfo, error) {
 }
 
 // unchanged returns an error unless the log is writable, and s is still part of it. The caller holds startMu and mu.
-func (l *Log) unchanged(s *segment, truncationSeq int64) error {
+func (l *Log) unchanged(s *segment, since generation) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
-	if s.deleted.Load() || l.truncationSeq.Load() != truncationSeq {
+	if s.deleted.Load() || l.segments.changedSince(since) {
 		return errSegmentsGone
 	}
 	return nil
@@ -285,7 +285,7 @@ func (c *verification) record(extents []badExtent, file fs.FileInfo) error {
 	if !lostTxns && !newDamage && !readableAgain {
 		return nil
 	}
-	return c.log.changeClosed(s, c.request.NowMillis, c.truncationSeq, func() {
+	return c.log.changeClosed(s, c.request.NowMillis, c.generation, func() {
 		if readableAgain {
 			s.clearDamage()
 		}
@@ -298,14 +298,14 @@ func (c *verification) record(extents []badExtent, file fs.FileInfo) error {
 }
 
 // changeClosed rolls s if it is active, calls change while it holds the log's locks, and makes the result durable.
-func (l *Log) changeClosed(s *segment, now, truncationSeq int64, change func()) error {
+func (l *Log) changeClosed(s *segment, now int64, since generation, change func()) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
 	l.mu.Lock()
-	err := l.unchanged(s, truncationSeq)
-	if v := l.view.Load(); err == nil && s == v.active() {
+	err := l.unchanged(s, since)
+	if v := l.segments.current(); err == nil && s == v.active() {
 		err = l.roll(now, v.leo)
 	}
 	if err == nil {
@@ -328,7 +328,7 @@ func (l *Log) VerifyRead(offset int64, records Records) error {
 	if err == nil {
 		return nil
 	}
-	v := l.view.Load()
+	v := l.segments.current()
 	v.segments[v.floor(max(offset, v.start, records.Next-1))].markSuspect()
 	return fmt.Errorf("%w: %s at offset %d: %w", ErrDamaged, l.name, offset, err)
 }

@@ -1,14 +1,51 @@
 package storage
 
-import "sort"
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+)
 
-// view is an immutable snapshot of the log for readers. Every change publishes a new one.
+// view is an immutable snapshot of the log for readers. Each change in segmentList publishes a new one.
 type view struct {
 	segments []*segment // sorted by base offset and never empty; the last one is the active segment
 	start    int64      // log start offset
 	leo      int64      // log end offset
 	size     int64      // size of the active segment in bytes
 	closed   int64      // total size of all other segments in bytes
+}
+
+// closedBytes returns the total size of all segments but the last.
+func closedBytes(segments []*segment) (bytes int64) {
+	for _, s := range segments[:len(segments)-1] {
+		bytes += s.size.Load()
+	}
+	return bytes
+}
+
+// check returns an error if the view is inconsistent. It must have a segment. isFirst is set for the view with which a
+// log is opened, where a crash may have lost records below the log start offset.
+func (v *view) check(isFirst bool) error {
+	for i, s := range v.segments[1:] {
+		if previous := v.segments[i].base; s.base <= previous {
+			return fmt.Errorf("segment %d follows segment %d", s.base, previous)
+		}
+	}
+
+	// A follower or a move rolls to the next batch's offset if that is too far ahead for the active segment's indexes.
+	rolledAcrossGap := v.size == 0 && len(v.segments) > 1
+	switch first, last := v.segments[0].base, v.active().base; {
+	case v.closed != closedBytes(v.segments):
+		return errors.New("a closed segment has changed its size")
+	case v.start < first:
+		return fmt.Errorf("the log starts at %d, below its first segment %d", v.start, first)
+	case v.leo < last && !rolledAcrossGap:
+		return fmt.Errorf("the log ends at %d, below its last segment %d", v.leo, last)
+	case v.start > v.leo && !isFirst:
+		return fmt.Errorf("the log starts at %d, above its end %d", v.start, v.leo)
+	}
+	return nil
 }
 
 func (v *view) active() *segment { return v.segments[len(v.segments)-1] }
@@ -83,4 +120,26 @@ func (v *view) walkSegment(i int, from int64, fn func(w *walker) error) error {
 		}
 	}
 	return w.err
+}
+
+// indexOfSegments returns the index of old[0] in the view's segments. It returns -1 unless all the old segments are
+// still in the view, consecutive and closed.
+func (v *view) indexOfSegments(old []*segment) int {
+	at := v.floor(old[0].base)
+	if at+len(old) >= len(v.segments) {
+		return -1
+	}
+	for i, s := range old {
+		if v.segments[at+i] != s {
+			return -1
+		}
+	}
+	return at
+}
+
+// replacedBy returns the segments whose place s takes as the repair of segment i. If s starts earlier (see extendTo),
+// a crash in a previous repair may have left a segment there, below the log start offset.
+func (v *view) replacedBy(s *segment, i int) []*segment {
+	first := slices.IndexFunc(v.segments, func(other *segment) bool { return other.base >= s.base })
+	return v.segments[first : i+1]
 }

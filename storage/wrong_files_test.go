@@ -186,7 +186,7 @@ func TestSizeRetention_waits_for_the_verification_of_a_suspect_segment(t *testin
 	cfg.RetentionBytes = 1
 	l := testkit.Must(OpenLog(closedReplica(t, TopicID{1}, 0), "/data/t-0", testTP, TopicID{1}, cfg,
 		replicaOptions(true, 4)))
-	l.view.Load().active().markSuspect()
+	l.segments.current().active().markSuspect()
 	expect.Equal(t, "segments deleted while one is suspect", mustRetain(t, l, testNow, 4), 0)
 	testkit.Check(t, l.Verify(VerifyRequest{}))
 	expect.Equal(t, "segments deleted after the verification", mustRetain(t, l, testNow, 4), 3)

@@ -41,7 +41,7 @@ func syncEach(l *Log, n int, synced func(h batch.Header)) error {
 // paddingBytes returns by how many bytes the active segment's file is longer than its batches.
 func paddingBytes(t *testing.T, l *Log) int64 {
 	t.Helper()
-	s := l.view.Load().active()
+	s := l.segments.current().active()
 	info, err := l.fs.Stat(s.path(suffixLog))
 	testkit.Check(t, err)
 	return info.Size() - s.size.Load()
@@ -50,7 +50,7 @@ func paddingBytes(t *testing.T, l *Log) int64 {
 // wantNoPaddingInFirstSegment ends the test if the file of the first segment is longer than its batches.
 func wantNoPaddingInFirstSegment(t *testing.T, l *Log) {
 	t.Helper()
-	first := l.view.Load().segments[0]
+	first := l.segments.current().segments[0]
 	info, err := l.fs.Stat(first.path(suffixLog))
 	testkit.Check(t, err)
 	expect.RequireEqual(t, "size of the closed segment's file", info.Size(), first.size.Load())
@@ -138,7 +138,7 @@ func TestZeroPadding_an_external_reader_finds_concurrently_appended_batches(t *t
 		testkit.Check(t, syncEach(l, n, func(batch.Header) {}))
 	}
 	write(frequentSyncCount + 6)
-	f, err := l.fs.Open(l.view.Load().active().path(suffixLog), os.O_RDONLY)
+	f, err := l.fs.Open(l.segments.current().active().path(suffixLog), os.O_RDONLY)
 	testkit.Check(t, err)
 	defer f.Close()
 	size, err := f.Size()

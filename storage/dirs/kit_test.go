@@ -36,7 +36,8 @@ func managerConfig(fsys vfs.FS, dirs ...string) ManagerConfig {
 	if len(dirs) == 0 {
 		dirs = []string{"/data"}
 	}
-	return ManagerConfig{FS: fsys, Dirs: dirs, ClusterID: "abc", NodeID: 3, NowMillis: func() int64 { return testNow }}
+	return ManagerConfig{FS: fsys, Dirs: dirs, ClusterID: "abc", NodeID: 3, CheckViews: true,
+		NowMillis: func() int64 { return testNow }}
 }
 
 func openTestManager(t testing.TB, cfg ManagerConfig) *Manager {

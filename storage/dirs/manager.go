@@ -69,6 +69,8 @@ type ManagerConfig struct {
 	DeleteDelayMillis *int64
 	// BootID is passed to the logs; see storage.OpenOptions.
 	BootID string
+	// CheckViews is passed to the logs too.
+	CheckViews bool
 	// MaxProducers limits the number of producer IDs in one log; 0 selects the default.
 	MaxProducers int
 }

@@ -225,5 +225,6 @@ func (m *Manager) openOptions(d *dataDir) storage.OpenOptions {
 		DataDir:              d.shared,
 		BootID:               m.cfg.BootID,
 		Replica:              m.cfg.Replicated,
+		CheckViews:           m.cfg.CheckViews,
 	}
 }

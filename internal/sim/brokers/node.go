@@ -206,7 +206,7 @@ func (l *life) open() (err error) {
 	l.manager, err = dirs.OpenManager(context.Background(), dirs.ManagerConfig{
 		FS: n.fs, Dirs: []string{dataDir}, ClusterID: "sim", NodeID: n.id, NowMillis: n.wall, Logger: logger,
 		ProducerExpiryMillis: cmp.Or(w.cfg.swarm.expiryMillis, producerExpiryMillis), BootID: "boot " + strconv.Itoa(n.boots),
-		Replicated: !w.cfg.Faulty.NoManifests,
+		Replicated: !w.cfg.Faulty.NoManifests, CheckViews: true,
 	})
 	if err != nil {
 		return err

@@ -87,7 +87,7 @@ func (w *world) start(l dirs.Layout) (_ *broker, err error) {
 		return nil, err
 	}
 	if cfg.Manager, err = dirs.OpenManager(context.Background(), dirs.ManagerConfig{FS: w.fs, Dirs: l.Data,
-		ClusterID: clusterID, NodeID: nodeID, Logger: log, LazyDirs: l.Single()}); err != nil {
+		ClusterID: clusterID, NodeID: nodeID, Logger: log, LazyDirs: l.Single(), CheckViews: true}); err != nil {
 		return nil, err
 	}
 	b.node, b.manager = cluster.New(cfg), cfg.Manager

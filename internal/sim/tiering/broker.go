@@ -76,7 +76,7 @@ func (b *broker) start() {
 	p.manager = tier.New(tier.Config{Node: p, Store: p.connect(), Static: c.static, Clock: clock.New(),
 		Log: log, Standalone: !inCluster, Random: s.Rand.Uint64, ParallelRequests: 1})
 	logs := must(dirs.OpenManager(s.ctx, dirs.ManagerConfig{FS: b.disk, Dirs: []string{dataDir}, ClusterID: "sim",
-		NodeID: b.id, Logger: log, NowMillis: nowMillis, Replicated: inCluster}))
+		NodeID: b.id, Logger: log, NowMillis: nowMillis, Replicated: inCluster, CheckViews: true}))
 	host := &replica.Host{NodeID: b.id, NowMillis: nowMillis, Tier: p.manager, LagMillis: time.Hour.Milliseconds(),
 		Background: func(f func()) { f() }, FlushLater: func(*replica.Partition, int64) {}}
 	p.replicas = hosting.New(hosting.Config{Host: host, Manager: logs, MetadataDir: dataDir, Static: c.static,
