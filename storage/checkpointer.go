@@ -44,16 +44,6 @@ func (noCheckpoints) LowerHighWatermark(int64) error { return nil }
 // OffsetsToSave returns the offsets to write to the checkpoint files. While the log start offset is being changed, the
 // result has the new offset, although readers don't see it yet. OffsetsToSave takes no lock.
 func (l *Log) OffsetsToSave() Offsets {
-	o := Offsets{RecoveryPoint: l.DurableEndOffset(), HighWatermark: l.HighWatermark(), FirstDirty: l.FirstDirtyOffset()}
-	// Load startCeiling before the view. A writer updates the view first and then clears startCeiling, so with this order
-	// at least one of the two loads sees a log start offset that is being lowered.
-	ceiling := l.startCeiling.Load()
-	start := max(l.segments.current().start, l.startFloor.Load())
-	if ceiling != noCeiling {
-		start = min(start, ceiling)
-	}
-	if start > l.durableFirstBase.Load() {
-		o.LogStart = start
-	}
-	return o
+	return Offsets{RecoveryPoint: l.DurableEndOffset(), HighWatermark: l.HighWatermark(), FirstDirty: l.FirstDirtyOffset(),
+		LogStart: l.savedStart.toSave(&l.segments)}
 }

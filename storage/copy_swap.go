@@ -149,7 +149,7 @@ func (c *Copy) switchDir(name string) {
 	l.manifest.SwitchTo(name, f.manifest)
 	l.epochs.moved(name)
 	l.durable.Store(v.leo)
-	l.durableFirstBase.Store(fv.segments[0].base)
+	l.savedStart.namesSynced(fv.segments[0].base)
 	l.deletions.replaceWith(&f.deletions)
 	l.dirUnsynced, l.dirCreatedChange, l.needsTruncation = false, 0, false
 	c.Cancel()

@@ -66,17 +66,8 @@ type Log struct {
 	unlinkMu sync.Mutex
 	// startMu serializes changes of the log start offset and segment deletions. It is taken before syncMu and mu, and is
 	// held until the change is durable.
-	startMu sync.Mutex
-	// startFloor holds the new log start offset while an increase of that offset is being persisted and isn't visible to
-	// readers yet. At other times it is 0.
-	startFloor atomic.Int64
-	// startCeiling holds the new log start offset while a decrease of that offset is being persisted and isn't visible to
-	// readers yet. At other times it is noCeiling.
-	startCeiling atomic.Int64
-	// durableFirstBase is the base offset of the first segment as of the last directory sync, or -1 if unknown. A log
-	// start offset above that base offset can't be derived from the file names, and must be stored in
-	// log-start-offset-checkpoint.
-	durableFirstBase atomic.Int64
+	startMu    sync.Mutex
+	savedStart savedStart
 	// syncMu serializes syncs and truncations. It is taken before mu, and is held during the fsync.
 	syncMu sync.Mutex
 	// mu serializes appends and guards the fields below.

@@ -61,8 +61,8 @@ func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	l.integrity.log = l
 	l.producers.firstUnstable.Store(-1)
 	l.firstDirty.Store(max(o.FirstDirty, 0))
-	l.durableFirstBase.Store(-1)
-	l.startCeiling.Store(noCeiling)
+	l.savedStart.namesUnknown()
+	l.savedStart.settled()
 	l.manifest = manifest.New(fsys, dir, manifest.Options{Owner: manifest.Owner{TopicID: id, Partition: tp.Partition},
 		BootID: o.BootID, Disabled: !hasManifest(tp, &o), KnowsBounds: o.ExpectManifest})
 	l.replica = o.Replica && !l.manifest.Disabled()

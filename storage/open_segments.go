@@ -118,7 +118,7 @@ func (op *opener) loadEnd() (err error) {
 	if o.CleanShutdown && !o.verifyAll {
 		if err = op.findEnd(o.RecoveryPoint); err == nil {
 			op.clean, op.durableEnd = true, v.leo
-			l.durableFirstBase.Store(v.segments[0].base)
+			l.savedStart.namesSynced(v.segments[0].base)
 			if v.leo == 0 { // the directory of an empty log is never synced (see Log.sync)
 				l.dirUnsynced, l.dirCreatedChange = true, l.dataDir.Load().changed()
 			}
@@ -137,7 +137,7 @@ func (op *opener) loadEnd() (err error) {
 	if err := l.dataDir.Load().sync(l.dirCreatedChange); err != nil {
 		return err
 	}
-	l.durableFirstBase.Store(v.segments[0].base)
+	l.savedStart.namesSynced(v.segments[0].base)
 	return l.fs.SyncDir(l.dir)
 }
 

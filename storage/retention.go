@@ -2,11 +2,9 @@ package storage
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"slices"
 
-	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -224,7 +222,7 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	if err != nil {
 		return 0, 0, l.failStop("deleting a segment", err)
 	}
-	l.durableFirstBase.Store(kept)
+	l.savedStart.namesSynced(kept)
 	if l.closed {
 		return 0, 0, ErrClosed
 	}
@@ -233,91 +231,4 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 		return segments, bytes, l.fail("deleting a segment", err)
 	}
 	return segments, bytes, nil
-}
-
-// publishStart makes a durable log start offset visible to readers. The parameter kept is the base offset of the first
-// segment to keep; all earlier segments are removed from the log. The caller holds mu.
-func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes int64, err error) {
-	held.Check(&l.mu)
-	dropped := l.segments.dropBefore(start, kept)
-	v := l.segments.current()
-	l.trimEpochs(v.start)
-	l.producers.replicatedTo(v.start)
-	for _, s := range dropped {
-		segments++
-		bytes += l.deletions.addSegment(s, dueMillis)
-	}
-	if len(dropped) == 0 && l.startJournal != nil {
-		return 0, 0, nil // SyncStart updates the files
-	}
-	if err := l.saveTrimmedEpochs(); err != nil {
-		return segments, bytes, err
-	}
-	return segments, bytes, ignoreUnavailable(l.producers.dropSnapshotsBelow(l.fs, l.dir, v.segments[0].base))
-}
-
-// AdvanceLogStart advances the log start offset to offset (rules DREC-02, DREC-04 and DREC-05). Readers see the new
-// value once it is durable. A lower offset changes nothing; an offset beyond the log end offset fails with
-// ErrOffsetOutOfRange. Segments below the new log start offset are deleted by the next retention run, or immediately if
-// the disk is too full to write the checkpoint.
-func (l *Log) AdvanceLogStart(offset int64) error {
-	l.startMu.Lock()
-	defer l.startMu.Unlock()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err := l.writable(); err != nil {
-		return err
-	}
-	v := l.segments.current()
-	if offset > v.leo {
-		return fmt.Errorf("%w: offset %d is beyond the log end offset %d of %s", ErrOffsetOutOfRange, offset, v.leo, l.name)
-	}
-	if offset <= v.start {
-		return nil
-	}
-	before := l.manifest.Start()
-	if err := l.saveLogStart(offset); err != nil {
-		l.manifest.SetStart(manifest.Start{Offset: l.LogStartOffset(), Unverified: before.Unverified})
-		return err
-	}
-	if _, _, err := l.publishStart(offset, v.segments[0].base, 0); err != nil {
-		return l.fail("writing the log start offset", err)
-	}
-	return nil
-}
-
-// saveLogStart makes a log start offset durable before readers see it. The caller holds startMu and mu; mu is released
-// during the write.
-func (l *Log) saveLogStart(offset int64) error {
-	l.startFloor.Store(offset)
-	defer l.startFloor.Store(0)
-	err := l.storeStart(offset)
-	if vfs.OutOfSpace(err) {
-		if offset == l.LogEndOffset() && l.writable() == nil {
-			if err := l.rollForDeletion(l.nowMillis); err != nil && l.Err() != nil {
-				return err
-			}
-		}
-		v := l.segments.current()
-		if n := v.floor(offset); n > 0 {
-			_, _, dropErr := l.dropOldest(n, 0)
-			unrefAll(l.deletions.takeUnclosed())
-			if dropErr != nil {
-				return dropErr
-			}
-			if err := l.removeForSpace(); err != nil {
-				return err
-			}
-			if v = l.segments.current(); v.start >= offset {
-				return l.writable()
-			}
-			l.mu.Unlock()
-			err = l.checkpointer.SaveLogStart(offset)
-			l.mu.Lock()
-		}
-	}
-	if err != nil {
-		return l.fail("writing the log start offset", err)
-	}
-	return l.writable()
 }

@@ -159,7 +159,7 @@ func (c *cleaning) finishSwap(s *segment, old []*segment, txns []AbortedTxn, at 
 	s.inheritTimes(old[len(old)-1])
 	s.markWritten(c.now)
 	if s.base < old[0].base {
-		l.durableFirstBase.Store(-1) // the file names no longer imply the log start offset
+		l.savedStart.namesUnknown() // the file names no longer imply the log start offset
 	}
 	for _, o := range old {
 		l.manifest.Unlist(&o.listing)

@@ -103,7 +103,7 @@ func (l *Log) sync(scope syncScope) error {
 	if err := l.updateManifest(end); err != nil {
 		return err
 	}
-	l.durableFirstBase.Store(v.segments[0].base)
+	l.savedStart.namesSynced(v.segments[0].base)
 	l.durable.Store(max(l.durable.Load(), end))
 	return nil
 }

@@ -119,7 +119,7 @@ func (p *pendingSync) end(done bool) {
 		for _, s := range p.view.segments[:len(p.view.segments)-1] {
 			s.durability.timesUnsynced.Store(false)
 		}
-		l.durableFirstBase.Store(p.view.segments[0].base)
+		l.savedStart.namesSynced(p.view.segments[0].base)
 		l.durable.Store(max(l.durable.Load(), p.view.leo))
 		return
 	}

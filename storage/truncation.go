@@ -209,25 +209,6 @@ func (l *Log) lowerHighWatermark(offset int64) error {
 	return l.checkpointer.LowerHighWatermark(offset)
 }
 
-// noCeiling is the value of Log.startCeiling while it isn't set.
-const noCeiling = -1
-
-// saveResetOffset durably records the new log start offset before the log is emptied. It sets startCeiling or
-// startFloor, so that a checkpoint that is written concurrently contains the same offset.
-func (l *Log) saveResetOffset(offset int64) error {
-	start := l.segments.current().start
-	if offset == 0 && start == 0 {
-		return nil
-	}
-	l.durableFirstBase.Store(-1) // the segments that imply the log start offset are about to be removed
-	if offset < start {
-		l.startCeiling.Store(offset)
-	} else {
-		l.startFloor.Store(offset)
-	}
-	return l.checkpointer.SaveLogStart(offset)
-}
-
 // lowerFirstDirty durably lowers the first dirty offset, because the records that will be appended from offset on
 // haven't been compacted.
 func (l *Log) lowerFirstDirty(offset int64) error {
@@ -463,8 +444,7 @@ func (l *Log) restartAndCheckpoint(start manifest.Start) error {
 	if err := l.lowerHighWatermark(offset); err != nil {
 		return l.fail("writing the high watermark", err)
 	}
-	defer l.startCeiling.Store(noCeiling)
-	defer l.startFloor.Store(0)
+	defer l.savedStart.settled()
 	if err := l.saveResetOffset(offset); err != nil {
 		return l.fail("writing the log start offset", err)
 	}
@@ -508,7 +488,7 @@ func (l *Log) restartAt(start manifest.Start, now int64) error {
 	if err != nil {
 		return err
 	}
-	l.durableFirstBase.Store(-1)
+	l.savedStart.namesUnknown()
 	l.segments.restart(s)
 	l.copy.Load().truncatedTo(0) // as in truncate, this must follow the publication of the new view
 	l.producers.reset(offset)
