@@ -18,6 +18,8 @@ import (
 type interceptedFS struct {
 	vfs.FS
 	next atomic.Pointer[interception]
+	// beforeSyncDir, if set, is called before each sync of a directory.
+	beforeSyncDir func()
 }
 
 type interception struct {
@@ -37,6 +39,13 @@ func (f *interceptedFS) run(op, name string, proceed func() error) error {
 
 func (f *interceptedFS) Remove(name string) error {
 	return f.run("unlink", name, func() error { return f.FS.Remove(name) })
+}
+
+func (f *interceptedFS) SyncDir(name string) error {
+	if f.beforeSyncDir != nil {
+		f.beforeSyncDir()
+	}
+	return f.FS.SyncDir(name)
 }
 
 func (f *interceptedFS) Open(name string, flag int) (vfs.File, error) {
