@@ -250,16 +250,6 @@ func (n *Node) awaitClosed(ctx context.Context, event <-chan struct{}) error {
 // requires a lease.
 func (n *Node) mayLead() bool { return n.lifecycle == nil || n.lifecycle.mayLead() }
 
-// brokerState returns this broker's lifecycle state. A standalone node is always unfenced.
-func (n *Node) brokerState() quorum.BrokerState {
-	if n.lifecycle == nil {
-		return quorum.BrokerUnfenced
-	}
-	n.lifecycle.mu.Lock()
-	defer n.lifecycle.mu.Unlock()
-	return n.lifecycle.core.State()
-}
-
 // newIncarnation returns the incarnation ID with which this process registers.
 func (n *Node) newIncarnation() metadata.IncarnationID {
 	if id := n.cfg.Succession.Incarnation; id != (metadata.IncarnationID{}) {

@@ -137,3 +137,13 @@ func (n *testNode) assign(name string, replicas ...[]int32) {
 		n.t.Fatalf("creating topic %s: %v", name, made[0].Err)
 	}
 }
+
+// brokerState returns this broker's lifecycle state. A standalone node is always unfenced.
+func (n *Node) brokerState() quorum.BrokerState {
+	if n.lifecycle == nil {
+		return quorum.BrokerUnfenced
+	}
+	n.lifecycle.mu.Lock()
+	defer n.lifecycle.mu.Unlock()
+	return n.lifecycle.core.State()
+}

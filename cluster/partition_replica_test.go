@@ -84,7 +84,8 @@ func (r *pairedReplica) fetchOnce(leader *pairedReplica) {
 		CurrentLeaderEpoch: f.LeaderEpoch, LastFetchedEpoch: f.LastFetchedEpoch})
 	expect.RequireNoError(r.t, "follower's fetch", err)
 	if got.Diverging != nil {
-		err = r.Diverged(f.LeaderEpoch, *got.Diverging)
+		err = r.ApplyDiverging(f.LeaderEpoch, *got.Diverging, replica.Fetched{LogStart: got.LogStartOffset,
+			Compaction: got.Compaction})
 	} else {
 		var b []byte
 		if b, err = metadata.AppendRecords(nil, got.Records); err != nil {
@@ -219,10 +220,10 @@ func TestLeaderChange_REPL_03_15_PROD_26_keeps_committed_records_and_fails_the_o
 		one.put(testBatch("a"))
 		two.Update(led(info, 1, 2), 1)
 		for what, err := range map[string]error{
-			"Replicated in an older epoch": two.Replicated(1, nil, 1, 0),
-			"Diverged in an older epoch":   two.Diverged(1, storage.EpochEnd{}),
-			"StartAt in a later epoch":     two.StartAt(3, 5),
-			"Replicated on the leader":     one.Replicated(1, nil, 1, 0),
+			"Replicated in an older epoch":     two.Replicated(1, nil, 1, 0),
+			"ApplyDiverging in an older epoch": two.ApplyDiverging(1, storage.EpochEnd{}, replica.Fetched{LogStart: -1}),
+			"StartAt in a later epoch":         two.StartAt(3, 5),
+			"Replicated on the leader":         one.Replicated(1, nil, 1, 0),
 		} {
 			expect.ErrorIs(t, what, err, replica.ErrFencedLeaderEpoch)
 		}

@@ -75,7 +75,7 @@ func TestATruncationIntoAGapLeavesNoHighWatermarkAboveTheLogEnd(t *testing.T) {
 	n := newNode(t).create(2, 1, 2)
 	testkit.Check(t, n.p.Replicated(0, slices.Concat(stored(0, 0), stored(5, 0)), 3, 0))
 	n.elect(2)
-	testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{EndOffset: 3}))
+	testkit.Check(t, n.p.ApplyDiverging(1, storage.EpochEnd{EndOffset: 3}, unknownStart))
 	n.wantOffsets(0, 1, 1)
 }
 

@@ -90,7 +90,7 @@ func TestDiverged_keeps_no_copy_of_a_crashed_tail_that_a_deletion_has_reached(t 
 		n.host.Recover(1)
 		n.create(2, 1, 2).elect(2)
 		n.setISR(2)
-		testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: -1, EndOffset: leaderEnd}))
+		testkit.Check(t, n.p.ApplyDiverging(1, storage.EpochEnd{Epoch: -1, EndOffset: leaderEnd}, unknownStart))
 		if kept != want {
 			t.Errorf("a copy is kept if the logs diverge at %d and the log starts at 3: got %v, want %v", leaderEnd, kept, want)
 		}

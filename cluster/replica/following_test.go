@@ -60,7 +60,8 @@ func TestAFollowerIgnoresResponsesOfOtherLeaders(t *testing.T) {
 		of := fmt.Sprintf(" of epoch %d%s", c.epoch, when)
 		expect.ErrorIs(t, "Replicated"+of, n.p.Replicated(c.epoch, stored(1, 0), 2, 0), replica.ErrFencedLeaderEpoch)
 		expect.ErrorIs(t, "StartAt"+of, n.p.StartAt(c.epoch, 9), replica.ErrFencedLeaderEpoch)
-		expect.ErrorIs(t, "Diverged"+of, n.p.Diverged(c.epoch, storage.EpochEnd{}), replica.ErrFencedLeaderEpoch)
+		expect.ErrorIs(t, "ApplyDiverging"+of, n.p.ApplyDiverging(c.epoch, storage.EpochEnd{}, unknownStart),
+			replica.ErrFencedLeaderEpoch)
 		_, follows := n.p.Following()
 		expect.Equal(t, "the replica follows"+when, follows, c.leader == 2)
 	}
@@ -79,12 +80,12 @@ func TestAFollowerTruncatesAndRestartsItsLog(t *testing.T) {
 	n := newNode(t).create(2, 1, 2)
 	n.elect(2)
 	testkit.Check(t, n.p.Replicated(1, stored(0, 0, 0, 1, 1), 2, 0))
-	testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: 1, EndOffset: 3}))
+	testkit.Check(t, n.p.ApplyDiverging(1, storage.EpochEnd{Epoch: 1, EndOffset: 3}, unknownStart))
 	n.wantOffsets(0, 2, 3)
 
 	n.view.Unclean = new(int32(1)) // only this permits the truncation of a committed record
 	n.setISR(2)
-	testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: 0, EndOffset: 1}))
+	testkit.Check(t, n.p.ApplyDiverging(1, storage.EpochEnd{Epoch: 0, EndOffset: 1}, unknownStart))
 	n.wantOffsets(0, 1, 1)
 
 	testkit.Check(t, n.p.StartAt(1, 11))

@@ -58,7 +58,7 @@ func TestATruncationAboveTheHighWatermarkWakesConsumers(t *testing.T) {
 	var consumer watcher
 	n.p.Watch(&consumer)
 
-	testkit.Check(t, n.p.Diverged(0, storage.EpochEnd{EndOffset: 2}))
+	testkit.Check(t, n.p.ApplyDiverging(0, storage.EpochEnd{EndOffset: 2}, unknownStart))
 	n.wantOffsets(0, 1, 2)
 	expect.Equal(t, "the consumer is woken", consumer.woken(), true)
 }

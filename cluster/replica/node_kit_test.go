@@ -104,6 +104,9 @@ func records(timestamps ...int64) []byte {
 
 var batchBytes = int64(len(records(1)))
 
+// unknownStart accompanies the diverging epoch of a leader that reports neither its log start offset nor a compaction.
+var unknownStart = replica.Fetched{LogStart: -1}
+
 // stored returns one batch with one record for each epoch, as a leader has them from offset on.
 func stored(offset int64, epochs ...int32) (all []byte) {
 	for i, epoch := range epochs {

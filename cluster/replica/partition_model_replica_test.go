@@ -146,7 +146,7 @@ func (m *replicaModel) fetch(n *modelReplica) {
 			end := leader.p.LogEndOffset()
 			m.later(toFollower(func() {
 				if f.Offset > end {
-					m.took(n.p.Diverged(f.LeaderEpoch, storage.EpochEnd{Epoch: -1, EndOffset: end}))
+					m.took(n.p.ApplyDiverging(f.LeaderEpoch, storage.EpochEnd{Epoch: -1, EndOffset: end}, Fetched{LogStart: -1}))
 				} else {
 					m.took(n.p.StartAt(f.LeaderEpoch, start))
 				}
@@ -163,7 +163,8 @@ func (m *replicaModel) fetch(n *modelReplica) {
 		m.later(toFollower(func() {
 			if r.Diverging != nil {
 				m.stats.truncations++
-				m.took(n.p.Diverged(f.LeaderEpoch, *r.Diverging))
+				m.took(n.p.ApplyDiverging(f.LeaderEpoch, *r.Diverging, Fetched{LogStart: r.LogStartOffset,
+					Compaction: r.Compaction}))
 				return
 			}
 			m.took(n.p.Replicated(f.LeaderEpoch, records, r.HighWatermark, r.LogStartOffset))

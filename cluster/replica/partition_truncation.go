@@ -8,11 +8,6 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Diverged is ApplyDiverging for a leader that reports neither its log start offset nor a compaction.
-func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
-	return p.ApplyDiverging(leaderEpoch, end, Fetched{LogStart: -1})
-}
-
 // ApplyDiverging truncates the log to the prefix that it shares with the leader's log. The parameter end is the
 // diverging epoch from the fetch response, with its end offset (KIP-595). If the leader's log ends below this log's
 // start offset, this log restarts at the leader's end offset, as in Kafka (UnifiedLog.truncateTo). It returns
@@ -129,7 +124,7 @@ func (p *Partition) hasFetched(follower int32) bool {
 }
 
 // StartAt drops the whole log and restarts it at offset, although the leader may have earlier records. Errors are
-// those of Diverged.
+// those of ApplyDiverging.
 func (p *Partition) StartAt(leaderEpoch int32, offset int64) error {
 	if err := p.PrepareTruncation(leaderEpoch, offset); err != nil {
 		return err

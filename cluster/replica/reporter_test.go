@@ -70,11 +70,11 @@ func TestAFollowerTruncatesCommittedRecordsOnlyAfterAnUncleanElection(t *testing
 	n.host.OnConflict = func() { conflicts++ }
 	n.host.KeepTruncated = func(l *storage.Log, from int64) { kept = append(kept, from, l.LogEndOffset()) }
 	reporter := replica.NewReporter(1, replica.ShutdownRecord{}, 10)
-	testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: 1, EndOffset: 3}))
+	testkit.Check(t, n.p.ApplyDiverging(1, storage.EpochEnd{Epoch: 1, EndOffset: 3}, unknownStart))
 	expect.Equal(t, "reports after an ordinary truncation", len(n.send(reporter, 1)), 0)
 
-	expect.ErrorIs(t, "Diverged below the high watermark", n.p.Diverged(1, storage.EpochEnd{Epoch: 0, EndOffset: 1}),
-		replica.ErrConflict)
+	expect.ErrorIs(t, "ApplyDiverging below the high watermark",
+		n.p.ApplyDiverging(1, storage.EpochEnd{Epoch: 0, EndOffset: 1}, unknownStart), replica.ErrConflict)
 	expect.ErrorIs(t, "StartAt below the high watermark", n.p.StartAt(1, 0), replica.ErrConflict)
 	n.wantOffsets(0, 3, 3)
 	expect.Equal(t, "calls of OnConflict", conflicts, 2)
@@ -83,7 +83,7 @@ func TestAFollowerTruncatesCommittedRecordsOnlyAfterAnUncleanElection(t *testing
 	n.elect(2)
 	n.setISR(2)
 	unclean = 2
-	testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 0, EndOffset: 1}))
+	testkit.Check(t, n.p.ApplyDiverging(2, storage.EpochEnd{Epoch: 0, EndOffset: 1}, unknownStart))
 	n.wantOffsets(0, 1, 1)
 	expect.Equal(t, "the offsets that were kept", kept, []int64{1, 3})
 	expect.Equal(t, "Conflict in the report after the unclean election", n.send(reporter, 1)[0].Conflict, false)
@@ -112,7 +112,7 @@ func TestAFollowerKeepsWhatAnUncleanElectionCutsAboveItsHighWatermark(t *testing
 	n.view.Unclean = new(int32(2))
 	n.host.KeepTruncated = func(l *storage.Log, from int64) { kept = append(kept, from, l.LogEndOffset()) }
 	n.elect(2)
-	testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 1, EndOffset: 3}))
+	testkit.Check(t, n.p.ApplyDiverging(2, storage.EpochEnd{Epoch: 1, EndOffset: 3}, unknownStart))
 	expect.Equal(t, "the offsets that were kept", kept, []int64{3, 4})
 }
 
@@ -123,7 +123,7 @@ func TestAFollowerKeepsWhatAnUncomparedLeaderMayHaveLost(t *testing.T) {
 		n.host.KeepTruncated = func(*storage.Log, int64) { kept = true }
 		n.elect(2)
 		n.elect(2)
-		testkit.Check(t, n.p.Diverged(3, storage.EpochEnd{Epoch: 1, EndOffset: 3}))
+		testkit.Check(t, n.p.ApplyDiverging(3, storage.EpochEnd{Epoch: 1, EndOffset: 3}, unknownStart))
 		expect.Equal(t, fmt.Sprint("a copy is kept if the uncompared epochs start at ", leadersLastEpoch), kept, keeps)
 	}
 }
@@ -147,7 +147,7 @@ func TestAFollowerKeepsWhatItFoundAtStartupUnlessAShutdownOrCrashExplainsIt(t *t
 			n.host.Recover(1)
 		}
 		n.create(2, 1, 2).elect(2)
-		testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: 0, EndOffset: c.end}))
+		testkit.Check(t, n.p.ApplyDiverging(1, storage.EpochEnd{Epoch: 0, EndOffset: c.end}, unknownStart))
 		expect.Equal(t, name+": a copy is kept", kept, c.kept)
 	}
 }
@@ -169,7 +169,7 @@ func TestAFollowerRefetchesWhatTheRecordsOfAnUncleanElectionMayHaveSuperseded(t 
 		n.view.Unclean = &c.unclean
 		n.elect(2)
 		n.setISR(2)
-		testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 0, EndOffset: c.leader}))
+		testkit.Check(t, n.p.ApplyDiverging(2, storage.EpochEnd{Epoch: 0, EndOffset: c.leader}, unknownStart))
 		expect.Equal(t, name+": log end offset", n.p.OpenedLog().LogEndOffset(), c.end)
 	}
 }
@@ -181,7 +181,7 @@ func TestAFollowerWithAnImpossibleEpochYieldsToAnUncleanElection(t *testing.T) {
 	n.view.Unclean = new(int32(2))
 	n.elect(2)
 	n.setISR(2)
-	testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 0, EndOffset: 1}))
+	testkit.Check(t, n.p.ApplyDiverging(2, storage.EpochEnd{Epoch: 0, EndOffset: 1}, unknownStart))
 }
 
 func TestALogWithoutALeaderIsReportedOnceToEachController(t *testing.T) {

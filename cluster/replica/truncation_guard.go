@@ -108,8 +108,8 @@ func (g *truncationGuard) uncleanElectionSince(s *partitionState, epoch int32) b
 	return unclean >= 0 && unclean > epoch
 }
 
-// mayAnnounceDivergence returns an error while a leader needs a follower's records for a repair, and Diverged may
-// remove those too.
+// mayAnnounceDivergence returns an error while a leader needs a follower's records for a repair, and the follower
+// may truncate those too.
 func (g *truncationGuard) mayAnnounceDivergence(s *partitionState, l *storage.Log, end storage.EpochEnd) error {
 	unresolved := l.Integrity().Unresolved()
 	needsRecords := len(unresolved) > 0 && unresolved[0].Start < end.EndOffset

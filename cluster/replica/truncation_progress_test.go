@@ -28,7 +28,7 @@ func TestDiskWaitMillis_counts_a_hanging_read_of_a_truncation_but_not_many_slow_
 			return nil
 		})
 
-		testkit.Check(t, n.p.Diverged(0, storage.EpochEnd{EndOffset: batches - 1}))
+		testkit.Check(t, n.p.ApplyDiverging(0, storage.EpochEnd{EndOffset: batches - 1}, unknownStart))
 		if reads*readMillis < stallMillis {
 			t.Fatalf("reads of the truncation: got %d, want enough for %d ms", reads, stallMillis)
 		}

@@ -125,7 +125,7 @@ func TestAnEmptyFollowerThatStartsLaterRefetchesAfterAnUncleanElection(t *testin
 	}
 	follower, _ := withUnverifiedStart(t)
 	follower.setISR(follower.info.Leader)
-	testkit.Check(t, follower.p.Diverged(follower.info.LeaderEpoch, storage.EpochEnd{Epoch: -1}))
+	testkit.Check(t, follower.p.ApplyDiverging(follower.info.LeaderEpoch, storage.EpochEnd{Epoch: -1}, unknownStart))
 	follower.wantOffsets(0, 0, 0)
 }
 

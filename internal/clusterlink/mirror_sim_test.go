@@ -219,12 +219,13 @@ func (w *simMirror) replicate() {
 	start, end, _ := leader.LogRange()
 	switch outOfRange := errors.Is(err, storage.ErrOffsetOutOfRange); {
 	case outOfRange && end < at.Offset:
-		err = follower.Diverged(epoch, storage.EpochEnd{Epoch: -1, EndOffset: end})
+		err = follower.ApplyDiverging(epoch, storage.EpochEnd{Epoch: -1, EndOffset: end}, replica.Fetched{LogStart: -1})
 	case outOfRange && at.Offset < start:
 		err = follower.StartAt(epoch, start)
 	case err != nil:
 	case got.Diverging != nil:
-		err = follower.Diverged(epoch, *got.Diverging)
+		err = follower.ApplyDiverging(epoch, *got.Diverging, replica.Fetched{LogStart: got.LogStartOffset,
+			Compaction: got.Compaction})
 	default:
 		err = follower.Replicated(epoch, bytesOf(got.Records), got.HighWatermark, got.LogStartOffset)
 	}

@@ -258,7 +258,8 @@ func replicateOne(id int32, p, leader *replica.Partition, f replica.FollowerPosi
 		case err != nil:
 			return err
 		case got.Diverging != nil:
-			err = p.Diverged(f.LeaderEpoch, *got.Diverging)
+			err = p.ApplyDiverging(f.LeaderEpoch, *got.Diverging, replica.Fetched{LogStart: got.LogStartOffset,
+				Compaction: got.Compaction})
 		default:
 			records, e := metadata.AppendRecords(nil, got.Records)
 			if e != nil {
