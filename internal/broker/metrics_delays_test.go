@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/diskjobs"
 	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -36,7 +39,6 @@ func TestMetrics_of_throttling(t *testing.T) {
 	})
 }
 
-// TestSyncStats_separate_the_queue_from_the_duration in package replica fills the queue.
 func TestMetrics_of_syncs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, cl := startCluster(t, localcluster.Spec{Brokers: 1,
@@ -45,7 +47,20 @@ func TestMetrics_of_syncs(t *testing.T) {
 			"kbroker_disk_sync_duration_seconds_count": rises,
 			"kbroker_disk_queued_syncs":                stays(0),
 			"kbroker_disk_sync_queue_seconds_total":    stays(0),
+			"kbroker_disk_sync_backlog_seconds":        stays(0),
 		}, func() { produceBytes(t, cl, 1, 1) })
+
+		log := testkit.Must(nodeOf(c.Broker(1)).Partition("orders", 0)).OpenedLog()
+		expectChanges(t, c.Broker(1), changes{
+			"kbroker_disk_sync_queue_seconds_total": rises,
+			"kbroker_disk_sync_backlog_seconds":     rises,
+		}, func() {
+			for range diskjobs.SlotsPerDisk {
+				go log.SyncSlots().Do(func() { time.Sleep(2 * replica.LateSyncWait) })
+			}
+			synctest.Wait()
+			produceBytes(t, cl, 1, 1)
+		})
 	})
 }
 
