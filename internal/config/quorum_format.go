@@ -11,12 +11,16 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/kbroker/kbroker/internal/base/text"
 )
 
 const (
 	// quorumFormatFile is the file in the metadata directory that stores a QuorumFormat.
 	quorumFormatFile = "quorum-format.json"
 	maxQuorumFormat  = 1 << 16
+	// metaFile is in every directory that a node has used.
+	metaFile = "meta.properties"
 	// initialControllersVariable is how Bitnami's image passes --initial-controllers to kafka-storage.
 	initialControllersVariable = "KAFKA_INITIAL_CONTROLLERS"
 )
@@ -42,9 +46,8 @@ type loadedFormat struct {
 	origin Origin
 }
 
-// ErrClusterIDNotSaved means that a standalone node will generate its own cluster ID. The node can start nevertheless.
-var ErrClusterIDNotSaved = errors.New("the cluster ID is not saved, so the broker will generate one unless CLUSTER_ID " +
-	"is set")
+// ErrClusterIDNotSaved means that a node will have another cluster ID than the given one. It can start nevertheless.
+var ErrClusterIDNotSaved = errors.New("the cluster ID is not saved")
 
 // SaveQuorumFormat stores f in the metadata directory of the node that is configured by flags and the environment. It
 // stores nothing if the node has run before, and only the cluster ID if it would run standalone anyway.
@@ -57,8 +60,8 @@ func SaveQuorumFormat(v Merger, flags *pflag.FlagSet, f QuorumFormat) error {
 	if dir == "" || err != nil {
 		return err
 	}
-	if _, err := os.Stat(filepath.Join(dir, "meta.properties")); err == nil {
-		return nil
+	if _, err := os.Stat(filepath.Join(dir, metaFile)); err == nil {
+		return compareWithStoredID(dir, f.ClusterID)
 	}
 	q, err := b.quorumOf(loadedFormat{f, Origin{Kind: FromFlag, Name: "kafka-storage format"}})
 	switch {
@@ -68,7 +71,22 @@ func SaveQuorumFormat(v Merger, flags *pflag.FlagSet, f QuorumFormat) error {
 		return f.write(dir)
 	}
 	if err := saveNewClusterID(dir, f.ClusterID); err != nil {
-		return fmt.Errorf("%w: %w", ErrClusterIDNotSaved, err)
+		return fmt.Errorf("%w, so the broker will generate one unless CLUSTER_ID is set: %w", ErrClusterIDNotSaved, err)
+	}
+	return nil
+}
+
+// compareWithStoredID returns an error if a directory that a node has used belongs to another cluster. If the file is
+// unreadable, the node's startup says so.
+func compareWithStoredID(dir, id string) error {
+	content, _ := os.ReadFile(filepath.Join(dir, metaFile))
+	stored, _ := text.ParseProperties(string(content))
+	id = strings.TrimSpace(unquote(id))
+	for _, p := range stored {
+		if p.Key == "cluster.id" && id != "" && p.Value != id {
+			return fmt.Errorf("%w, because %s has data of the cluster %s, and keeps that ID", ErrClusterIDNotSaved, dir,
+				p.Value)
+		}
 	}
 	return nil
 }

@@ -151,8 +151,8 @@ func run(ctx context.Context, m machine.Machine, name string, args []string, io 
 	return 1
 }
 
-// lastValueWins are the tools that use the last value of a repeated option. The other tools reject an option that is
-// repeated with different values.
+// lastValueWins are the tools that use the last value of a repeated option, and take no option as another's value. The
+// other tools reject an option that is repeated with different values.
 var lastValueWins = []string{"kafka-cluster", "kafka-storage", "kafka-metadata-quorum", "kafka-producer-perf-test",
 	"kafka-transactions", "kafka-features", "kafka-verifiable-producer", "kafka-verifiable-consumer"}
 
@@ -170,6 +170,11 @@ func (t tool) start(c *call, args []string) (err error) {
 	}
 	if c.arguments, err = c.parseWithZooKeeper(known, args); err != nil {
 		return err
+	}
+	if slices.Contains(lastValueWins, c.name) {
+		if err := c.checkMissingValues(known); err != nil {
+			return err
+		}
 	}
 	for _, word := range c.arguments[stray] {
 		if i := indexOf(known, word); i >= 0 && !known[i].takesValue() && slices.Contains(lastValueWins, c.name) {

@@ -97,6 +97,18 @@ func parse(known []option, args []string) (arguments, error) {
 	return found, nil
 }
 
+// checkMissingValues rejects an option whose value is another option, which an unset shell variable causes.
+func (a arguments) checkMissingValues(known []option) error {
+	for _, o := range known {
+		for _, value := range a[o.name] {
+			if strings.HasPrefix(value, "-") && indexOf(known, strings.TrimLeft(value, "-")) >= 0 {
+				return usageErrorf("Option %s requires an argument, but is followed by %s", o.name, value)
+			}
+		}
+	}
+	return nil
+}
+
 // indexOf returns the index of an option, or -1 if there is none with this name.
 func indexOf(known []option, name string) int {
 	return slices.IndexFunc(known, func(o option) bool { return o.name == name })

@@ -77,12 +77,14 @@ func (c *call) format() error {
 
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(flags)
-	// Ignore a missing config file unless there are users to add. Scripts written for Kafka's container images pass the
-	// path of a file that only those images generate.
+	// A missing config file is an error only if there are users to add. Scripts written for Kafka's container images pass
+	// the path of a file that only those images generate.
 	if _, err := os.Stat(file); err == nil || len(users) > 0 {
 		if err := flags.Set("config", file); err != nil {
 			return err
 		}
+	} else if file != "" {
+		fmt.Fprintf(c.Err, "warning: %v. The data directory is taken from the environment, or is the default one\n", err)
 	}
 	err := config.SaveQuorumFormat(sources.NewMerger(), flags, f)
 	if errors.Is(err, config.ErrClusterIDNotSaved) {
