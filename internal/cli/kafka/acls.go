@@ -72,10 +72,18 @@ func (c *call) validateACLOptions(action string) error {
 		return usageErrorf("The --idempotent option is only available if --producer is set")
 	}
 
+	// Kafka's tool rejects a shorthand that lacks a resource. That stays if a word is left over, because an option
+	// without its value has probably taken the next option for it.
+	lacksResource := !c.has("topic") || (c.has("consumer") && !c.has("group"))
+	hasLeftover := strings.Join(c.arguments[stray], "") != ""
+	if hasLeftover && action != "list" && c.hasShorthand() && lacksResource {
+		return usageErrorf("With --producer you must specify a --topic, and with --consumer a --topic and a --group. " +
+			"Does an option lack its value?")
+	}
+
 	// Without a principal, --remove deletes all ACLs of the resources, whatever a shorthand suggests. So that is limited
 	// to the lines with which Kafka's tool does it too.
 	removesAll := action == "remove" && !c.has("allow-principal") && !c.has("deny-principal")
-	lacksResource := !c.has("topic") || (c.has("consumer") && !c.has("group"))
 	if removesAll && c.hasShorthand() && (lacksResource || c.has("operation")) {
 		return usageErrorf("With --producer or --consumer, you must specify a --topic, with --consumer also a --group, and " +
 			"no --operation. Otherwise, name the principal with --allow-principal or --deny-principal.")

@@ -116,3 +116,11 @@ func TestACLs_leave_the_input_of_a_script_unread(t *testing.T) {
 		expect.Equal(t, fmt.Sprint("unread input with ", force), string(testkit.Must(io.ReadAll(input))), "the next topic\n")
 	}
 }
+
+func TestACLs_an_unset_variable_grants_nothing_with_a_shorthand(t *testing.T) {
+	b := startWithAuthorizer(t)
+	for _, options := range []string{"--consumer --topic --group g", "--consumer --group --topic t"} {
+		runClient(t, b, "", addForAlice+options).failsWith(t, "Does an option lack its value?")
+	}
+	expect.Equal(t, "ACLs", aclsOf(t, b), "")
+}

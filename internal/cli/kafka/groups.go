@@ -257,12 +257,12 @@ func (c *call) deleteOffsets() error {
 		return err
 	}
 	group := c.text("group")
-	wanted, err := c.namedPartitions()
+	wanted, unknown, err := c.namedPartitions()
 	if err != nil {
 		return err
 	}
 	results, rejection := c.admin.DeleteOffsets(c.ctx, group, wanted)
-	status, failed := map[topicPartition]string{}, false
+	status, failed := map[topicPartition]string{}, len(unknown) > 0
 	for _, t := range wanted.Sorted() {
 		for _, p := range t.Partitions {
 			status[topicPartition{t.Topic, p}] = "Successful"
@@ -283,7 +283,7 @@ func (c *call) deleteOffsets() error {
 		c.printf("Request succeeded for deleting offsets from group %s.\n", group)
 	}
 	width := columnWidth
-	for topic := range wanted {
+	for _, topic := range append(wanted.Topics(), sortedKeys(unknown)...) {
 		width = max(width, len(topic))
 	}
 	c.printf("\n%-*s %-10s %-15s\n", width, "TOPIC", "PARTITION", "STATUS")
@@ -291,6 +291,9 @@ func (c *call) deleteOffsets() error {
 		for _, p := range t.Partitions {
 			c.printf("%-*s %-10d %-15s\n", width, t.Topic, p, status[topicPartition{t.Topic, p}])
 		}
+	}
+	for _, topic := range sortedKeys(unknown) {
+		c.printf("%-*s %-10s %-15s\n", width, topic, "Not Provided", "Error: "+formatException(unknown[topic]))
 	}
 	return nil
 }

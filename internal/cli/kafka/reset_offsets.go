@@ -23,7 +23,11 @@ import (
 // committed offsets.
 func (c *call) partitionsToReset(group string) (kadm.TopicsSet, error) {
 	if !c.has("all-topics") {
-		return c.namedPartitions()
+		wanted, unknown, err := c.namedPartitions()
+		if names := sortedKeys(unknown); len(names) > 0 {
+			return nil, errors.New(unknown[names[0]].Description)
+		}
+		return wanted, err
 	}
 	wanted := kadm.TopicsSet{}
 	committed, err := c.admin.FetchOffsets(c.ctx, group)
@@ -35,33 +39,37 @@ func (c *call) partitionsToReset(group string) (kadm.TopicsSet, error) {
 	return wanted, err
 }
 
-// namedPartitions returns the partitions selected by --topic.
-func (c *call) namedPartitions() (kadm.TopicsSet, error) {
-	wanted := kadm.TopicsSet{}
+// namedPartitions returns the partitions selected by --topic, and the topics whose partitions can't be listed.
+func (c *call) namedPartitions() (wanted kadm.TopicsSet, unknown map[string]*kerr.Error, err error) {
+	wanted, unknown = kadm.TopicsSet{}, map[string]*kerr.Error{}
 	for _, given := range c.arguments["topic"] {
 		name, numbers, some := strings.Cut(given, ":")
 		if some {
 			for n := range strings.SplitSeq(numbers, ",") {
 				p, err := strconv.ParseInt(strings.TrimSpace(n), 10, 32)
 				if err != nil {
-					return nil, usageErrorf("%q is not a partition", n)
+					return nil, nil, usageErrorf("%q is not a partition", n)
 				}
 				wanted.Add(name, int32(p))
 			}
 			continue
 		}
+		if name == "" { // a Metadata request can't name it
+			unknown[name] = kerr.InvalidTopicException
+			continue
+		}
 		found, err := c.admin.ListTopics(c.ctx, name)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		if err := (*kerr.Error)(nil); errors.As(found[name].Err, &err) {
-			return nil, errors.New(err.Description)
+		if err, ok := errors.AsType[*kerr.Error](found[name].Err); ok {
+			unknown[name] = err
 		}
 		for p := range found[name].Partitions {
 			wanted.Add(name, p)
 		}
 	}
-	return wanted, nil
+	return wanted, unknown, nil
 }
 
 func (c *call) resetOffsets() error {

@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -161,4 +162,13 @@ func TestGroups_delete_offsets_only_of_the_named_topics(t *testing.T) {
 	runClient(t, b, "", deleteOffsets+"--all-groups").failsWith(t, `Missing required argument "[group]"`)
 	runClient(t, b, "", deleteOffsets+"--group a --all-topics").succeeds(t)
 	expectCommitted(t, b, "--delete-offsets", []int64{1}, []int64{1})
+}
+
+func TestGroups_delete_offsets_beside_a_topic_that_is_gone(t *testing.T) {
+	b := startWithGroups(t)
+	out := runClient(t, b, "", "kafka-consumer-groups --delete-offsets --group a --topic gone --topic users").succeeds(t)
+	expectCommitted(t, b, "--delete-offsets", []int64{1}, []int64{1})
+	if !regexp.MustCompile(`(?m)^gone +Not Provided Error: .*UnknownTopicOrPartition`).MatchString(out) {
+		t.Errorf("the output has no error for the topic:\n%s", out)
+	}
 }
