@@ -41,8 +41,8 @@ func (r *run) rebalance(ctx context.Context) error {
 		return err
 	}
 	if ids := st.brokersMissingRack(); len(ids) > 0 {
-		r.printf("Brokers %v have no rack, so they get no replica that is a partition's only one in its rack. Set "+
-			"broker.rack on them.\n", ids)
+		r.printf("Brokers %v have no rack. Partitions are spread over the named racks first, so the other brokers may "+
+			"get more replicas. Set broker.rack on all brokers.\n", ids)
 	}
 	if r.DryRun {
 		if full := st.limitingBrokers(); len(full) > 0 {
