@@ -471,7 +471,7 @@ func (c *checker) lastStable() {
 	}
 }
 
-// afterTruncations returns how far the unclean elections between two responses may have lowered the first one's offsets.
+// afterTruncations lowers a response's offsets as far as the unclean elections before the next response may have.
 func (c *checker) afterTruncations(before, next Marks) Marks {
 	for _, t := range c.h.Truncations[next.Partition] {
 		if before.At <= t.Begin && t.Begin <= next.At {

@@ -37,7 +37,7 @@ func TestCheck_a_source_that_loses_records_is_still_copied_exactly_once(t *testi
 	}
 }
 
-// oneTruncation returns an unclean election from time 20 to 30, which gives the offsets from 2 up to 4 to other records.
+// oneTruncation returns an unclean election from time 20 to 30, which gives the offsets 2 and 3 to other records.
 func oneTruncation() map[string][]*Truncation {
 	return map[string][]*Truncation{"p": {{Begin: 20, End: 30, From: 2, To: 4}}}
 }
@@ -82,6 +82,6 @@ func TestCheck_the_end_offset_covers_what_is_acknowledged_after_an_unclean_elect
 		w.Acked(40, 2)
 		h := &History{Writes: []*Write{w}, Truncations: oneTruncation(),
 			Marks: []Marks{{Partition: "p", HighWatermark: highWatermark, Begin: 50, At: 50}}}
-		expect.Equal(t, fmt.Sprint("whether this high watermark is too low: ", highWatermark), breaks(h, "End offset"), broken)
+		expect.Equal(t, fmt.Sprint("whether this is too low: ", highWatermark), breaks(h, "End offset"), broken)
 	}
 }
