@@ -218,7 +218,7 @@ func (l *life) measureLoss(r *hostedReplica) {
 		c.From = l.commonEnd(r)
 		// The winner, or an unfinished copy, was compacted for records that are dropped. As in Kafka, such a copy resumes,
 		// because it hasn't diverged.
-		c.compacted = max(l.n.supersededUpTo[r.tp], loss.copyReach) > c.From
+		c.compacted = w.compactedFor(r.tp, max(l.n.supersededUpTo[r.tp], loss.copyReach), c.From)
 		loss.uncheckedBelow = min(loss.uncheckedBelow, c.From)
 		if c.compacted {
 			loss.uncheckedBelow = c.From
@@ -234,6 +234,13 @@ func (l *life) measureLoss(r *hostedReplica) {
 	l.n.agreed[r.tp] = r.epoch
 	l.trackHighWatermark(r, r.p.HighWatermark())
 	w.abandonFrom(r.tp, c.From)
+}
+
+// compactedFor reports whether a compaction up to reach may have removed records because of those from an offset on.
+// The marker that has aborted them may lie beyond its reach.
+func (w *world) compactedFor(tp storage.TopicPartition, reach, offset int64) bool {
+	endsLater := func(t transaction) bool { return t.first < reach && t.marker >= offset }
+	return reach > offset || slices.ContainsFunc(transactionsIn(w.knownRecords(tp)), endsLater)
 }
 
 // commonEnd returns the offset up to which a leader has committed the same records as the leaders before it.
