@@ -10,10 +10,10 @@ import (
 )
 
 // Kafka's format of the transaction index has no checksum, and a wrong entry hides committed records from consumers.
-// The manifest therefore has a checksum for each closed segment's index, and for the active segment's as Close left it. On a
-// replica, Snapshot also covers the durable entries. Later entries are compared with the batches that recovery replays.
-// A mismatch only makes the log rebuild its indexes (stale_state.go), so an outdated checksum does no harm. While the
-// log is open, each read is compared with txnIndex.known.
+// The manifest therefore has a checksum for each closed segment's index, and for the active segment's as Close left it.
+// On a replica, Snapshot also covers the durable entries. Later entries are compared with the batches that recovery
+// replays. A mismatch only makes the log rebuild its indexes (stale_state.go), so an outdated checksum does no harm.
+// While the log is open, each read is compared with txnIndex.known.
 
 func checksumOf(txns []AbortedTxn) manifest.TxnChecksum {
 	return extendChecksum(manifest.TxnChecksum{}, txns)

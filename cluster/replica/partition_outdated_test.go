@@ -41,7 +41,8 @@ func TestApplyFetched_removed_deletions_excuse_a_copy_only_with_its_first_leader
 
 // openTxn returns the first batch of a transaction, at offset 0.
 func openTxn() []byte {
-	return storedBatch(batch.NewBuilder().SetProducer(7, 0, 0).SetTransactional().Append(1, []byte("k"), nil).Build(), 0, 0)
+	b := batch.NewBuilder().SetProducer(7, 0, 0).SetTransactional()
+	return storedBatch(b.Append(1, []byte("k"), nil).Build(), 0, 0)
 }
 
 func TestACopyThatHasMissedAMarkerStartsAgainOnce(t *testing.T) {
