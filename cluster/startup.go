@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
@@ -193,8 +194,9 @@ func (n *Node) standaloneRegistration(img *metadata.Image) (metadata.Operation, 
 		return nil, err
 	}
 
+	// With one broker, min.insync.replicas is 1 in any case, so its choice isn't logged.
 	op := metadata.StartNode{
-		Format:   quorum.NewFormat(n.log, img, n.cfg.Static, clusterID, 1),
+		Format:   quorum.NewFormat(slog.New(slog.DiscardHandler), img, n.cfg.Static, clusterID, 1),
 		Broker:   metadata.BrokerInfo{ID: n.cfg.NodeID, Rack: n.cfg.Rack, Endpoints: n.cfg.Endpoints, LogDirs: dirIDs(found)},
 		Unclean:  !n.cfg.Manager.CleanStart(),
 		Lost:     found.Unreadable,

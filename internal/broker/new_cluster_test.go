@@ -40,14 +40,6 @@ func TestStart_new_data_gets_the_cluster_ID_of_kafka_storage_format(t *testing.T
 	expect.Equal(t, "the ID with CLUSTER_ID", clusterID(t, t.TempDir(), "first", "CLUSTER_ID=given"), "given")
 }
 
-func TestStart_logs_that_a_new_cluster_has_Kafkas_min_ISR(t *testing.T) {
-	for factor, want := range map[string]int{"2": 1, "3": 0} {
-		_, lines := started(t, map[string]string{"kafka:default.replication.factor": factor})
-		expect.Equal(t, "log lines with default.replication.factor="+factor,
-			strings.Count(lines.String(), "Kafka's default min.insync.replicas=1"), want)
-	}
-}
-
 func TestMinISRWarnings_are_logged_once_when_their_condition_starts_to_hold(t *testing.T) {
 	const (
 		ignored   = `to_change="kbroker config set broker min.insync.replicas=1"`
