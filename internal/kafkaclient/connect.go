@@ -211,6 +211,7 @@ func (d *dialer) await(parent context.Context, client *kgo.Client, s Settings) e
 	ctx, cancel := context.WithTimeout(parent, max(timeout, s.HandshakeTimeout))
 	defer cancel()
 	start, notified := time.Now(), s.Waiting == nil
+	var unreachable *ConnectError
 	for {
 		request := kmsg.NewPtrMetadataRequest()
 		request.Topics = []kmsg.MetadataRequestTopic{}
@@ -219,15 +220,19 @@ func (d *dialer) await(parent context.Context, client *kgo.Client, s Settings) e
 			d.single.Store(len(response.Brokers) == 1 && !s.MultiBroker)
 			return nil
 		}
+		if unreachable != nil && ctx.Err() != nil && d.reached.Load() == nil {
+			return unreachable // the timeout has interrupted this attempt, and the previous one knows the cause
+		}
 		if failed := (*net.OpError)(nil); !errors.As(err, &failed) || failed.Op != "dial" {
 			return fmt.Errorf("%s: %w", strings.Join(d.bootstrap, ","), d.explain(parent, err))
 		}
+		unreachable = &ConnectError{Brokers: strings.Join(d.bootstrap, ","), Last: err}
 		if !notified && time.Since(start) >= noticeDelay {
 			s.Waiting(err)
 			notified = true
 		}
 		if time.Since(start) >= timeout || !wake.Sleep(ctx, dialBackoff) {
-			return &ConnectError{Brokers: strings.Join(d.bootstrap, ","), Last: err}
+			return unreachable
 		}
 	}
 }
