@@ -13,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// BenchmarkBusyCheckpoint measures a checkpoint of 1,000 replicas on disk that have unsynced transactions, and the syncs
-// after it, which store the checksums. The syncs before it are the baseline.
+// BenchmarkBusyCheckpoint measures a checkpoint of 1,000 replicas on disk that have unsynced transactions, and the
+// syncs after it, which store the checksums. The syncs before it are the baseline.
 func BenchmarkBusyCheckpoint(b *testing.B) {
 	const partitions, producers, concurrentSyncs = 1000, 10, 64
 	cfg := managerConfig(vfs.OS(), b.TempDir())

@@ -270,6 +270,9 @@ func replicateOne(id int32, p, leader *replica.Partition, f replica.FollowerPosi
 		if errors.Is(err, replica.ErrFencedLeaderEpoch) || errors.Is(err, replica.ErrShuttingDown) {
 			return nil
 		}
+		if errors.Is(err, replica.ErrResigning) {
+			return nil // the test has elected a leader without all committed records, and decides about the ISR
+		}
 		if err != nil {
 			return err
 		}
