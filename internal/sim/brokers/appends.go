@@ -70,11 +70,20 @@ func (w *world) isCommitted(a appendedBatch) bool {
 // excuseAppends marks the writes that an unclean election may have dropped, or an expired producer may have repeated.
 func (w *world) excuseAppends() {
 	dropped, late := map[string]bool{}, map[string]bool{}
+	type producerIn struct {
+		tp storage.TopicPartition
+		id int64
+	}
+	// As in Kafka, a log that has lost all of a producer's batches accepts any sequence number from it.
+	allDropped := map[producerIn]bool{}
 	for _, a := range w.appended {
+		producer := producerIn{a.tp, a.header.ProducerID}
+		isUnknown, hasEarlier := allDropped[producer]
 		for _, r := range a.records {
 			dropped[r.value] = dropped[r.value] || w.mayHaveDropped(a)
-			late[r.value] = late[r.value] || a.late
+			late[r.value] = late[r.value] || a.late || (isUnknown && a.header.BaseSequence > 0)
 		}
+		allDropped[producer] = (isUnknown || !hasEarlier) && w.mayHaveDropped(a)
 	}
 	superseded := map[string]bool{}
 	for tp, loss := range w.losses {

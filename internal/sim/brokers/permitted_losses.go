@@ -280,7 +280,8 @@ func (w *world) mayHaveDropped(a appendedBatch) bool {
 	return loss != nil && (!loss.measured || slices.ContainsFunc(loss.cuts, func(c cut) bool { return c.drops(a) }))
 }
 
-// supersededByDropped returns the values that compaction may have removed in favor of records that were then dropped.
+// supersededByDropped returns the values that compaction may have removed in favor of records that were then dropped,
+// or whose commit marker was.
 func (w *world) supersededByDropped(tp storage.TopicPartition, c cut) (values []string) {
 	droppedKeys := map[string]bool{}
 	for _, a := range slices.Backward(w.appended) {
@@ -288,7 +289,7 @@ func (w *world) supersededByDropped(tp storage.TopicPartition, c cut) (values []
 			continue
 		}
 		for _, r := range a.records {
-			if c.drops(a) {
+			if c.drops(a) || w.History.MarkerLost[history.Place{Partition: tp.String(), Offset: r.offset}] {
 				droppedKeys[r.key] = true
 			} else if droppedKeys[r.key] {
 				values = append(values, r.value)

@@ -1,10 +1,13 @@
 package brokers
 
 import (
+	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
 )
 
 func TestCompactedFor_counts_a_marker_beyond_the_reach(t *testing.T) {
@@ -22,5 +25,37 @@ func TestCompactedFor_counts_a_marker_beyond_the_reach(t *testing.T) {
 		"it ends before that transaction":     {reach: 1, dropped: 5},
 	} {
 		expect.Equal(t, "whether a compaction counts if "+name, w.compactedFor(table, c.reach, c.dropped), c.want)
+	}
+}
+
+// afterElection returns a world in which an unclean election in epoch 1 has dropped the table's offsets from 5 on.
+func afterElection(appended ...appendedBatch) *world {
+	dropped := cut{Truncation: &history.Truncation{From: 5}, epoch: 1, compacted: true}
+	return &world{appended: appended,
+		losses: map[storage.TopicPartition]*permittedLoss{table: {measured: true, cuts: []cut{dropped}}}}
+}
+
+func appendedAt(offset int64, leaderEpoch, sequence int32) appendedBatch {
+	return appendedBatch{tp: table, leaderEpoch: leaderEpoch, lastOffset: offset,
+		header:  batch.Header{ProducerID: 7, BaseSequence: sequence},
+		records: []record{{offset: offset, key: "k", value: fmt.Sprint("v", sequence)}}}
+}
+
+func TestSupersededByDropped_counts_a_record_whose_marker_is_dropped(t *testing.T) {
+	w := afterElection(appendedAt(1, 0, 0), appendedAt(2, 0, 1))
+	dropped := w.losses[table].cuts[0]
+	expect.Equal(t, "the values with both records kept", w.supersededByDropped(table, dropped), nil)
+
+	w.History.MarkerLost = map[history.Place]bool{{Partition: table.String(), Offset: 2}: true}
+	expect.Equal(t, "the values without the marker", w.supersededByDropped(table, dropped), []string{"v0"})
+}
+
+func TestExcuseAppends_a_producer_may_jump_only_if_all_its_batches_are_dropped(t *testing.T) {
+	for firstOffset, want := range map[int64]bool{4: false, 5: true} {
+		w := afterElection(appendedAt(firstOffset, 0, 0), appendedAt(6, 0, 1), appendedAt(5, 1, 3), appendedAt(6, 1, 5))
+		w.History.Writes = []*history.Write{{Value: "v3"}, {Value: "v5"}}
+		w.excuseAppends()
+		expect.Equal(t, fmt.Sprint("the excused jumps if the first batch is at ", firstOffset),
+			[]bool{w.History.Writes[0].Expired, w.History.Writes[1].Expired}, []bool{want, false})
 	}
 }

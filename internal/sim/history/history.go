@@ -77,8 +77,8 @@ type Write struct {
 	Dropped bool
 	// SupersededByDropped is set if compaction may have removed the record in favor of one that was then dropped.
 	SupersededByDropped bool
-	// Expired is set if the log may have expired the producer when the record arrived. The record may then be stored
-	// twice, or overtake earlier ones.
+	// Expired is set if the log may have expired or lost the producer when the record arrived. The record may then be
+	// stored twice, or overtake earlier ones.
 	Expired bool
 }
 
