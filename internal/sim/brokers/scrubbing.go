@@ -268,13 +268,13 @@ func (l *life) repair(r *hostedReplica) {
 }
 
 // operatorAcceptsLoss reports whether an operator gives up the holes of an unclean election's damaged winner, after a
-// repair has failed. No leader gives up corrupt batches by itself, or records that a diverged follower of a compacted
-// log has. That follower's copy may be unfit for a repair, and it would discard the records if it truncated.
+// repair has failed. No leader gives up corrupt batches by itself, or records that a diverged follower has. That
+// follower's copy may be unfit for a repair, and in a compacted log, it would discard the records if it truncated.
 func (l *life) operatorAcceptsLoss(r *hostedReplica, repairErr error) bool {
 	w := l.w
 	overdue := w.Now > w.length+operatorDelay
-	diverged := errors.Is(repairErr, replica.ErrNotCommittedYet) || errors.Is(repairErr, storage.ErrBadRepairSource)
-	withheld := diverged && r.log().Config().Compact && overdue
+	diverged := errors.Is(repairErr, replica.ErrNotCommittedYet) && r.log().Config().Compact
+	withheld := (diverged || errors.Is(repairErr, storage.ErrBadRepairSource)) && overdue
 	isExcused := w.uncheckedBelow(r.tp) >= max(r.log().Integrity().UnresolvedHoles().End(), 1)
 	return w.Healing && isExcused && (withheld || errors.Is(repairErr, scrub.ErrNoCopy))
 }

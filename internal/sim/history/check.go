@@ -528,7 +528,7 @@ func (c *checker) partialCopy(k Copy) {
 	for _, p := range k.From {
 		for _, r := range c.committedIn(p) {
 			superseded := c.h.Compacted[p] && c.latest[p+"\x00"+r.Key] > r.Offset
-			if k.Required(r) && !superseded && !c.mayHaveSkipped(r) && !copied[r.Value] {
+			if k.Required(r) && !superseded && !copied[r.Value] && !c.mayHaveSkipped(r) {
 				c.fail("EOS copy", "%q wasn't copied", r.Value)
 			}
 		}
@@ -539,6 +539,13 @@ func (c *checker) partialCopy(k Copy) {
 func (c *checker) mayHaveSkipped(r Read) bool {
 	if w := c.writes[r.Value]; w != nil && len(c.h.Truncations[r.Partition]) > 0 {
 		if w.SupersededByDropped || (w.Transaction != nil && c.markerLost(w)) {
+			return true
+		}
+		// The old leader may have compacted it for a dropped record, even if the winner hasn't.
+		supersedes := func(other *Write) bool {
+			return other.Dropped && other.Partition == r.Partition && other.Key == r.Key
+		}
+		if c.h.Compacted[r.Partition] && slices.ContainsFunc(c.h.Writes, supersedes) {
 			return true
 		}
 	}

@@ -85,3 +85,17 @@ func TestCheck_the_end_offset_covers_what_is_acknowledged_after_an_unclean_elect
 		expect.Equal(t, fmt.Sprint("whether this is too low: ", highWatermark), breaks(h, "End offset"), broken)
 	}
 }
+
+func TestCheck_a_group_may_miss_a_record_that_was_compacted_for_a_dropped_one(t *testing.T) {
+	for droppedKey, broken := range map[string]bool{"k": false, "other": true} {
+		w := &Write{Partition: "p", Key: "k", Value: "v"}
+		w.Acked(10, 1)
+		read := []Read{{Partition: "p", Offset: 1, Key: "k", Value: "v"}}
+		h := &History{Writes: []*Write{w, {Partition: "p", Key: droppedKey, Value: "dropped", Dropped: true}},
+			Truncations: oneTruncation(), Compacted: map[string]bool{"p": true},
+			Finals: []Final{{Partition: "p", Uncommitted: read, Committed: read}},
+			Copies: []Copy{{From: []string{"p"}, Required: func(Read) bool { return true }}},
+		}
+		expect.Equal(t, "whether it must be copied if the dropped key is "+droppedKey, breaks(h, "EOS copy"), broken)
+	}
+}
