@@ -269,9 +269,7 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 func (k *link) trackWork(r *hostedReplica, w *fetcher.Work, endBefore int64, err error) {
 	l, end := k.l, r.p.LogEndOffset()
 	r.inherited = r.p.HighWatermark()
-	// After an unclean election, a leader's high watermark can lie below the marker of a compacted transaction. A copy
-	// that reaches it starts again, although that marker isn't removed.
-	mayMissMarker := l.w.deletionsRemovedBelow[r.key] > 0 || l.w.losses[r.tp] != nil
+	mayMissMarker := l.w.deletionsRemovedBelow[r.key] > 0 || l.w.mayEndBeforeWinnersMarker(r.tp, endBefore)
 	if w.MissedMarker() && err == nil && mayMissMarker {
 		r.highWatermark, r.wonWith, r.copiedCleaned = 0, 0, 0
 	}

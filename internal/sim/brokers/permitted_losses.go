@@ -280,6 +280,14 @@ func (w *world) mayHaveDropped(a appendedBatch) bool {
 	return loss != nil && (!loss.measured || slices.ContainsFunc(loss.cuts, func(c cut) bool { return c.drops(a) }))
 }
 
+// mayEndBeforeWinnersMarker reports whether a copy with this end may lack a marker that an unclean election's winner
+// has inherited. The winner's high watermark can lie below that marker, although the transaction is compacted. A copy
+// that reaches the high watermark then seems to have missed the marker, and starts again.
+func (w *world) mayEndBeforeWinnersMarker(tp storage.TopicPartition, end int64) bool {
+	loss := w.losses[tp]
+	return loss != nil && (!loss.measured || slices.ContainsFunc(loss.cuts, func(c cut) bool { return end < c.From }))
+}
+
 // supersededByDropped returns the values that compaction may have removed in favor of records that were then dropped,
 // or whose commit marker was.
 func (w *world) supersededByDropped(tp storage.TopicPartition, c cut) (values []string) {

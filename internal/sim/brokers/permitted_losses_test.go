@@ -59,3 +59,10 @@ func TestExcuseAppends_a_producer_may_jump_only_if_all_its_batches_are_dropped(t
 			[]bool{w.History.Writes[0].Expired, w.History.Writes[1].Expired}, []bool{want, false})
 	}
 }
+
+func TestMayEndBeforeWinnersMarker_only_within_the_inherited_log(t *testing.T) {
+	w := afterElection()
+	expect.Equal(t, "an end within the winner's log", w.mayEndBeforeWinnersMarker(table, 4), true)
+	expect.Equal(t, "an end with all of the winner's log", w.mayEndBeforeWinnersMarker(table, 5), false)
+	expect.Equal(t, "an end without an election", (&world{}).mayEndBeforeWinnersMarker(table, 4), false)
+}
