@@ -44,7 +44,6 @@ func TestHelm_pods_that_are_replaced_without_minReadySeconds_stall_no_client(t *
 	})
 }
 
-// An active controller of the last release ignores the leadership delay, so only the last step has a delivery goal.
 func TestHelm_upgrades_from_the_last_release_with_its_values(t *testing.T) {
 	n := newNamespace(t)
 	n.run(fmt.Sprintf(`dir=%s
@@ -59,14 +58,14 @@ func TestHelm_upgrades_from_the_last_release_with_its_values(t *testing.T) {
 		traffic := n.startTraffic("chart")
 		n.run(upgrade)
 		n.awaitRollout()
-		traffic.checkComplete()
+		traffic.checkTimely()
 	})
 	t.Run("the image", func(t *testing.T) {
 		n := n.in(t)
 		traffic := n.startTraffic("image")
 		n.run(upgrade + " --set " + imageValues(*image))
 		n.awaitRollout()
-		traffic.checkComplete()
+		traffic.checkTimely()
 	})
 	t.Run("three evictions afterwards", func(t *testing.T) {
 		n := n.in(t)
