@@ -74,6 +74,8 @@ func forEach(t *testing.T, histories []history, test func(*testing.T, history)) 
 
 // writeTwentyKeys is an ordinary compacted topic: 3,500 records of 1 KB, of which 460 remain.
 func writeTwentyKeys(l *topicLog, w *writer) {
+	// A broker may stop only after the producers have connected, because aiokafka doesn't retry its bootstrap.
+	l.produceWithClients("k0")
 	for range 3500 / 20 {
 		var records []*kgo.Record
 		for key := range 20 {
