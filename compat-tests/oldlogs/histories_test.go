@@ -74,8 +74,7 @@ func forEach(t *testing.T, histories []history, test func(*testing.T, history)) 
 
 // writeTwentyKeys is an ordinary compacted topic: 3,500 records of 1 KB, of which 460 remain.
 func writeTwentyKeys(l *topicLog, w *writer) {
-	// A broker may stop only after the producers have connected, because aiokafka doesn't retry its bootstrap.
-	l.produceWithClients("k0")
+	startWithClients(l)
 	for range 3500 / 20 {
 		var records []*kgo.Record
 		for key := range 20 {
@@ -88,7 +87,8 @@ func writeTwentyKeys(l *topicLog, w *writer) {
 }
 
 // startWithClients lets each client write a record that the history later overwrites or deletes. The segments after
-// them are the same with any set of clients.
+// them are the same with any set of clients. A test may stop the broker only after this, because aiokafka doesn't
+// retry its bootstrap.
 func startWithClients(l *topicLog) {
 	l.produceWithClients("k0")
 	l.roll("k0")
