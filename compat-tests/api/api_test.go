@@ -24,9 +24,12 @@ const root = "../.."
 var public = map[string][]string{
 	"kbrokertest": {
 		"a7f620c", "d140190", "7bf09ef", "90b9386", "76e52d8", "18ea133", "1872593d", "a821d65e", "d6a680ce", "d4a4e88e",
-		"b6d55f89",
+		"b6d55f89", "a3d8145f",
 	},
-	"sdk/go": {"7bf09ef", "90b9386", "76e52d8", "18ea133", "1872593d", "a821d65e", "d6a680ce", "d4a4e88e", "b6d55f89"},
+	"sdk/go": {
+		"7bf09ef", "90b9386", "76e52d8", "18ea133", "1872593d", "a821d65e", "d6a680ce", "d4a4e88e", "b6d55f89",
+		"a3d8145f",
+	},
 }
 
 // load type-checks a package from source, which is much faster than compiling it and its dependencies.
