@@ -147,6 +147,7 @@ func releasedOperations() []releasedCall {
 			SinceMillis: 1800000000000, BytesPerSecond: 1 << 20, IntervalMillis: 30000, Groups: true, Rights: true,
 			Writable: true, Forward: true, Paused: true, Ending: true}}, nil),
 		call("RegisterBroker-links", metadata.RegisterBroker{KnowsLinks: true}, metadata.BrokerRegistration{Epoch: 7}),
+		call("RegisterBroker-min-isr", metadata.RegisterBroker{MinISR: 2}, metadata.BrokerRegistration{Epoch: 7}),
 		call("RemoveLink", metadata.RemoveLink{Name: "prod"}, nil),
 		call("SetLinkNotes", metadata.SetLinkNotes{Link: "prod", Notes: map[string]string{"part/groups": "ok"}}, nil),
 		call("FollowTopics", metadata.FollowTopics{Link: "prod", Topics: []metadata.SourceTopic{{Name: "orders",

@@ -249,6 +249,7 @@ func (n *Node) register(ctx context.Context, incarnation metadata.IncarnationID,
 		KnowsLinks: true,
 		Tiering:    n.tier != nil,
 		DataDirs:   metadata.DataDirsOf(n.cfg.Static),
+		MinISR:     metadata.ExplicitMinISR(n.cfg.Static),
 	})
 	if err != nil {
 		return 0, err

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 
@@ -54,10 +55,28 @@ func pendingClusterMinISR(img *Image, static *config.Static) (want string, ok bo
 
 // InitialMinISR returns the min.insync.replicas for a new cluster with the given number of brokers.
 func InitialMinISR(brokers int, static *config.Static) int {
-	if static.IsSet(MinInsyncReplicas) {
-		return static.Int(MinInsyncReplicas)
+	return cmp.Or(ExplicitMinISR(static), defaultMinISR(brokers))
+}
+
+// firstBrokersMinISR lets the explicit value of a cluster's first broker replace the 1 that the forming node has assumed
+// (FormatCluster.MinISRChosen). A dedicated controller rarely has the brokers' settings, and until a broker registers,
+// no client can have relied on the 1.
+func firstBrokersMinISR(img *Image, explicit int) []Record {
+	_, chosen := img.Configs(clusterChoices)[MinInsyncReplicas]
+	isAssumed := chosen && img.Configs(clusterDefaults)[MinInsyncReplicas] == "1"
+	isUnused := len(img.brokers) == 0 && img.NumTopics() == 0
+	if explicit <= 1 || !isAssumed || !isUnused {
+		return nil
 	}
-	return defaultMinISR(brokers)
+	return []Record{ConfigRecord{Resource: clusterDefaults, Key: MinInsyncReplicas, Value: new(strconv.Itoa(explicit))}}
+}
+
+// ExplicitMinISR returns the min.insync.replicas that a node's static configs set, or 0 if they set none.
+func ExplicitMinISR(static *config.Static) int {
+	if !static.IsSet(MinInsyncReplicas) {
+		return 0
+	}
+	return static.Int(MinInsyncReplicas)
 }
 
 // recordMinISRChoice records that an operator dynamically set the cluster's min.insync.replicas to 1.

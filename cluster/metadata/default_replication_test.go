@@ -70,6 +70,26 @@ func TestCreateTopics_a_cordon_does_not_lower_the_replication_factor(t *testing.
 	checkAPIError(t, "topic with two replicas", got[2].Err, nil, "")
 }
 
+func TestRegisterBroker_only_the_first_broker_replaces_an_assumed_min_ISR(t *testing.T) {
+	assumed := ConfigRecord{Resource: clusterChoices, Key: MinInsyncReplicas, Value: new("1")}
+	for name, c := range map[string]struct {
+		img      *Image
+		explicit int
+		want     string
+	}{
+		"the first broker sets 2":    {formatted(t, 0, "1", assumed), 2, "2"},
+		"the first broker sets none": {formatted(t, 0, "1", assumed), 0, "1"},
+		"a broker has registered":    {formatted(t, 1, "1", assumed), 2, "1"},
+		"a topic exists":             {formatted(t, 0, "1", assumed, TopicRecord{Name: "t", ID: TopicID{1}}), 2, "1"},
+		"the controller has set 1":   {formatted(t, 0, "1"), 2, "1"},
+		"it was replaced before":     {formatted(t, 0, "2", assumed), 3, "2"},
+	} {
+		_, next := decide[BrokerRegistration](t, c.img,
+			RegisterBroker{Broker: BrokerInfo{ID: 9, Directory: DirectoryID{9}}, MinISR: c.explicit})
+		expect.Equal(t, "the cluster's value if "+name, next.Configs(clusterDefaults)[MinInsyncReplicas], c.want)
+	}
+}
+
 func TestMinISR_grows_with_the_cluster(t *testing.T) {
 	own := func(topic, value string) Record {
 		return ConfigRecord{Resource: ConfigResource{ResourceTopic, topic}, Key: MinInsyncReplicas, Value: &value}

@@ -42,6 +42,8 @@ type RegisterBroker struct {
 	Reports bool `json:"Reports,omitempty"`
 	// DataDirs lets the controller tell whether all of the broker's directories are cordoned. Older brokers omit it.
 	DataDirs DataDirs `json:"DataDirs,omitzero"`
+	// MinISR is the broker's explicit min.insync.replicas, or 0. Brokers before format version 17 omit it.
+	MinISR int `json:"MinISR,omitempty"`
 }
 
 // BrokerRegistration is the result of RegisterBroker.
@@ -92,6 +94,7 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 		records = append(records, removeController(b.ID)) // the dedicated controller becomes a combined node
 	}
 
+	records = append(records, firstBrokersMinISR(img, op.MinISR)...)
 	records = append(records, op.partitionsAfterRestart(img, env, b.LogDirs)...)
 	return Decision{Records: records, Result: BrokerRegistration{b.Epoch}}, nil
 }

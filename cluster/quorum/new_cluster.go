@@ -18,8 +18,8 @@ func NewFormat(log *slog.Logger, img *metadata.Image, static *config.Static, clu
 			MinInSyncReplicas: strconv.Itoa(metadata.InitialMinISR(brokers, static))}
 	}
 	if img.ClusterID == "" {
-		log.Info("the new cluster has Kafka's default min.insync.replicas=1, whatever its number of brokers",
-			"reason", reason)
+		log.Info("the new cluster has Kafka's default min.insync.replicas=1, whatever its number of brokers, "+
+			"unless its first broker sets another value", "reason", reason)
 	}
 	return metadata.FormatCluster{ClusterID: clusterID, MinInSyncReplicas: "1", MinISRChosen: true}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/freeport"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -21,8 +22,8 @@ type apart struct {
 }
 
 // startApart starts the cluster with Kafka's settings alone, as the server.properties of nodes on one machine have
-// them. Nodes 1 and up are controllers, nodes 11 and up are brokers.
-func startApart(t *testing.T, controllers, brokers int) apart {
+// them. Nodes 1 and up are controllers, nodes 11 and up are brokers, which also get brokerSettings.
+func startApart(t *testing.T, controllers, brokers int, brokerSettings ...string) apart {
 	t.Helper()
 	bin := proc.Binary(t)
 	var voters []string
@@ -43,7 +44,7 @@ func startApart(t *testing.T, controllers, brokers int) apart {
 		c.controllers.Nodes = append(c.controllers.Nodes, b)
 	}
 	for i := range brokers {
-		c.brokers.Nodes = append(c.brokers.Nodes, proc.New(t, "--config", properties(i+11, "broker")))
+		c.brokers.Nodes = append(c.brokers.Nodes, proc.New(t, "--config", properties(i+11, "broker", brokerSettings...)))
 	}
 	c.all.Nodes = slices.Concat(c.controllers.Nodes, c.brokers.Nodes)
 	proc.StartTogether(t, c.brokers.Nodes...)
@@ -103,6 +104,20 @@ func TestControllers_the_only_one_ends(t *testing.T) {
 	c.controllers.Nodes[0].Restart(t)
 	awaitWell(t, c.all)
 	l.check(t, c.brokers)
+}
+
+func TestControllers_a_new_cluster_takes_the_min_ISR_of_its_first_broker(t *testing.T) {
+	t.Parallel()
+	c := startApart(t, 1, 3, "min.insync.replicas=2")
+	cl := client(t, c.brokers)
+	testkit.CreateTopic(t, cl, "t", 1, 3)
+	configs, err := kadm.NewClient(cl).DescribeTopicConfigs(t.Context(), "t")
+	testkit.Check(t, err)
+	i := slices.IndexFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == "min.insync.replicas" })
+	expect.Equal(t, "the topic's min.insync.replicas", configs[0].Configs[i].MaybeValue(), "2")
+	for _, b := range c.brokers.Nodes {
+		expect.Equal(t, "whether a broker warns of its value", strings.Contains(b.Output(), "has no effect"), false)
+	}
 }
 
 // votersOf returns the voters of the metadata quorum as kafka-metadata-quorum shows them, sorted.

@@ -20,7 +20,8 @@ func TestStart_logs_that_a_new_cluster_has_Kafkas_min_ISR(t *testing.T) {
 			var lines testkit.Lines
 			startCluster(t, localcluster.Spec{Brokers: c.brokers, Logger: lines.Logger(),
 				Settings: map[string]string{"default.replication.factor": c.factor}})
-			found := lines.Take("the new cluster has Kafka's default min.insync.replicas=1, whatever its number of brokers")
+			found := lines.Take("the new cluster has Kafka's default min.insync.replicas=1, whatever its number of brokers, " +
+				"unless its first broker sets another value")
 			expect.Equal(t, fmt.Sprintf("whether it is logged with %d brokers and factor %s", c.brokers, c.factor),
 				len(found) > 0, c.logged)
 		})
