@@ -149,15 +149,10 @@ func (c *call) resources(action string) ([]resource, error) {
 		}
 	}
 
-	cluster := resource{kmsg.ACLResourceTypeCluster, clusterName, kmsg.ACLResourcePatternTypeLiteral}
-	switch {
-	case c.has("producer") && c.has("idempotent"):
-		all = append(all, cluster)
-	case !c.has("cluster"):
-	case pattern != kmsg.ACLResourcePatternTypeLiteral && len(all) > 0: // as in Kafka's tool
-		fmt.Fprintf(c.Err, "--cluster is ignored with the pattern type %s: use a separate command for it\n", pattern)
-	default:
-		all = append(all, cluster)
+	// Kafka's tool ignores --cluster unless the pattern type is literal, so its --remove leaves the cluster's ACLs.
+	needsIdempotentWrite := c.has("producer") && c.has("idempotent")
+	if c.has("cluster") || needsIdempotentWrite {
+		all = append(all, resource{kmsg.ACLResourceTypeCluster, clusterName, kmsg.ACLResourcePatternTypeLiteral})
 	}
 	if len(all) == 0 && action != "list" {
 		return nil, usageErrorf("You must specify at least one resource: --topic <topic> or --cluster or --group <group> or " +

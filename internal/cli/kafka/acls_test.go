@@ -46,12 +46,12 @@ const (
 func TestACLs_grant_nothing_on_a_resource_that_Kafkas_tool_ignores(t *testing.T) {
 	b := startWithAuthorizer(t)
 	for options, want := range map[string]string{
-		"--producer --topic t --group *":                                        ofProducer,
-		"--producer --topic t --cluster --user-principal User:bob":              ofProducer,
-		"--consumer --topic t --group g --cluster --transactional-id x":         "g:READ " + ofConsumer,
-		"--consumer --topic t --idempotent":                                     ofConsumer,
-		"--producer --topic t --cluster --operation Describe":                   "kafka-cluster:DESCRIBE " + ofProducer,
-		"--topic t --cluster --operation Read --resource-pattern-type prefixed": "t:READ",
+		"--producer --topic t --group *":                                  ofProducer,
+		"--producer --topic t --cluster --user-principal User:bob":        ofProducer,
+		"--consumer --topic t --group g --cluster --transactional-id x":   "g:READ " + ofConsumer,
+		"--consumer --topic t --idempotent":                               ofConsumer,
+		"--producer --topic t --cluster --operation Describe":             "kafka-cluster:DESCRIBE " + ofProducer,
+		"--producer --topic t --cluster --resource-pattern-type prefixed": ofProducer,
 	} {
 		b.Reset(t)
 		runClient(t, b, "", addForAlice+options).succeeds(t)
@@ -81,6 +81,25 @@ func TestACLs_grant_what_a_line_plainly_says(t *testing.T) {
 		b.Reset(t)
 		runClient(t, b, "", addForAlice+options).succeeds(t)
 		expect.Equal(t, "ACLs of "+options, aclsOf(t, b), want)
+	}
+}
+
+func TestACLs_an_explicit_cluster_counts_beside_every_pattern_type(t *testing.T) {
+	b := startWithAuthorizer(t)
+	for added, filters := range map[string][]string{"literal": {"literal", "any", "match"}, "prefixed": {"prefixed"}} {
+		for _, filter := range filters {
+			const resources = "--topic t --cluster --resource-pattern-type "
+			runClient(t, b, "", addForAlice+resources+added).succeeds(t)
+			expect.Equal(t, "ACLs after --add with "+added, aclsOf(t, b), "kafka-cluster:ALL t:ALL")
+
+			listed := runClient(t, b, "", "kafka-acls --list "+resources+filter).succeeds(t)
+			expect.Equal(t, "whether --list with "+filter+" has the cluster", strings.Contains(listed, "kafka-cluster"), true)
+
+			runClient(t, b, "", "kafka-acls --remove --force --topic t --resource-pattern-type "+filter).succeeds(t)
+			expect.Equal(t, "ACLs after --remove without --cluster", aclsOf(t, b), "kafka-cluster:ALL")
+			runClient(t, b, "", "kafka-acls --remove --force "+resources+filter).succeeds(t)
+			expect.Equal(t, "ACLs after --remove with "+filter, aclsOf(t, b), "")
+		}
 	}
 }
 
