@@ -1,6 +1,7 @@
 package security
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -39,7 +40,7 @@ func (l saslSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 		return nil, err
 	}
 	handler, _ := l.own(oauth.Name, callbackSetting)
-	signed := l.inherited(oauth.Name, jwksSetting) != ""
+	signed := l.jwksURL() != ""
 	switch {
 	case handler == "" || handler == unsignedHandler:
 	case handler == signedHandlers[0] || handler == signedHandlers[1]:
@@ -55,6 +56,14 @@ func (l saslSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 	log.Warn("OAUTHBEARER accepts unsigned tokens: anyone can authenticate as any user", "listener", l.listener.Name,
 		"instead", "set "+jwksSetting)
 	return unsignedTokens(entry.Options)
+}
+
+// jwksURL returns the URL of the provider's keys. Unlike with other settings, an empty value doesn't override the
+// listener's or the broker's: a template's unset variable would otherwise let unsigned tokens in.
+func (l saslSettings) jwksURL() string {
+	layers := config.Layers{Static: l.cfg.Static}
+	return cmp.Or(l.inherited(oauth.Name, jwksSetting), layers.OfListener(l.listener.Name, jwksSetting),
+		layers.Effective(config.Broker, jwksSetting))
 }
 
 // signedTokens accepts tokens that the OAuth provider has signed. As in Kafka, the expected audience and issuer must be
@@ -79,14 +88,14 @@ func (l saslSettings) signedTokens(entry sasl.JAAS, log *slog.Logger) (sasl.Mech
 				check.setting, check.without)
 		}
 	}
-	trust, err := l.providerTLS(value(jwksSetting), entry)
+	trust, err := l.providerTLS(l.jwksURL(), entry)
 	if err != nil {
 		return nil, fmt.Errorf("invalid TLS options in the %s JAAS entry of listener %s: %w", oauth.Name, l.listener.Name,
 			err)
 	}
 	s.Keys, err = oauth.NewKeys(oauth.KeysConfig{
 		TLS:      trust,
-		URL:      value(jwksSetting),
+		URL:      l.jwksURL(),
 		Refresh:  milliseconds(value("sasl.oauthbearer.jwks.endpoint.refresh.ms")),
 		Retry:    milliseconds(value("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms")),
 		MaxRetry: milliseconds(value("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms")),

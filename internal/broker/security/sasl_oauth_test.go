@@ -1,6 +1,7 @@
 package security
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"net/url"
 	"path/filepath"
@@ -35,6 +36,12 @@ func TestOAuth_SASL_10_a_setting_of_the_mechanism_overrides_the_listener_and_the
 		{"the mechanism's", []string{jwks, ofListener + audienceSetting + "=listener",
 			ofMechanism + audienceSetting + "=mechanism"}, []string{"mechanism"}},
 		{"the mechanism's keys", []string{ofMechanism + jwks}, []string{"broker"}},
+		{"an empty URL of the mechanism", []string{jwks, ofMechanism + jwksSetting + "="}, []string{"broker"}},
+		{"an empty URL of the listener", []string{jwks, ofListener + jwksSetting + "= "}, []string{"broker"}},
+		{"an empty URL over the listener's", []string{ofListener + jwks, ofMechanism + jwksSetting + "="},
+			[]string{"broker"}},
+		{"only empty URLs", []string{ofListener + jwksSetting + "=", ofMechanism + jwksSetting + "="},
+			[]string{"unsigned"}},
 		{"another listener's", []string{jwks, "listener.name.b.oauthbearer." + audienceSetting + "=mechanism"},
 			[]string{"broker"}},
 	} {
@@ -45,9 +52,13 @@ func TestOAuth_SASL_10_a_setting_of_the_mechanism_overrides_the_listener_and_the
 
 			var accepted []string
 			now := time.Now()
-			for _, audience := range []string{"broker", "listener", "mechanism"} {
+			for _, audience := range []string{"broker", "listener", "mechanism", "unsigned"} {
 				token := testkit.Must(jwt.Signed(signer).Claims(map[string]any{"sub": "alice", "iss": "provider",
 					"aud": audience, "iat": now.Unix(), "exp": now.Unix() + 600}).Serialize())
+				if audience == "unsigned" {
+					header := base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none"}`))
+					token = header + "." + strings.Split(token, ".")[1] + "."
+				}
 				_, login, err := s.Mechanism(oauth.Name).Begin().Next([]byte("n,,\x01auth=Bearer "+token+"\x01\x01"), now)
 				if err == nil && login != nil {
 					accepted = append(accepted, audience)
