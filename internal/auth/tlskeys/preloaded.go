@@ -2,12 +2,22 @@ package tlskeys
 
 import (
 	"errors"
+	"io/fs"
 	"strings"
 )
 
 // separator separates the parts of a preloaded location: the path, an error and the content. No path has this byte, and
 // Go makes no system call with it.
 const separator = "\x00"
+
+// missingContent follows an error which says that the file doesn't exist.
+const missingContent = "missing"
+
+// missingFileError is the text of an error that was fs.ErrNotExist.
+type missingFileError string
+
+func (e missingFileError) Error() string { return string(e) }
+func (missingFileError) Unwrap() error   { return fs.ErrNotExist }
 
 // Preloaded returns a value for KeystoreLocation or TruststoreLocation that has the result of read, so that the host's
 // file system isn't asked for the path. An empty path stays empty.
@@ -20,6 +30,9 @@ func Preloaded(path string, read func(path string) ([]byte, error)) string {
 	if err != nil {
 		problem = err.Error()
 	}
+	if errors.Is(err, fs.ErrNotExist) {
+		content = []byte(missingContent)
+	}
 	return strings.Join([]string{strings.ReplaceAll(path, separator, ""), problem, string(content)}, separator)
 }
 
@@ -31,6 +44,9 @@ func loadStore(setting, location string) (content []byte, path string, err error
 		return content, path, err
 	}
 	problem, text, _ := strings.Cut(result, separator)
+	if problem != "" && text == missingContent {
+		return nil, path, fileError(setting, path, missingFileError(problem))
+	}
 	if problem != "" {
 		return nil, path, fileError(setting, path, errors.New(problem))
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"net"
 	"os"
@@ -149,6 +150,9 @@ func (k *Reloader) next(s Settings) (*tls.Config, error) {
 	before, after := k.Certificate(), cfg.Certificates[0].Leaf
 	if before == nil {
 		return cfg, nil
+	}
+	if TrustsNoClient(cfg) && !TrustsNoClient(k.Config()) { // the file may be in the middle of its replacement
+		return nil, &SettingError{TruststoreLocation, fs.ErrNotExist}
 	}
 	if s(AllowNameChanges) != "true" {
 		was, err := subject.Name(before.RawSubject)

@@ -14,6 +14,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 	"time"
 )
@@ -41,6 +42,8 @@ const (
 	// no Kafka keystore.
 	CertificateFile = "tls-cert"
 	KeyFile         = "tls-key"
+	// DefaultTruststore is "true" if the truststore settings are those of the JVM, and not the listener's own.
+	DefaultTruststore = "default-truststore"
 
 	defaultEngineFactory  = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"
 	typePEM               = "PEM"
@@ -99,12 +102,21 @@ func Server(s Settings) (*tls.Config, error) {
 		return nil, settingErrorf(ClientAuth, "unknown value %q; it %s", auth, allowedClientAuthText)
 	}
 	trusted, err := trustStore(s)
-	if err != nil {
+	mayBeMissing := cfg.ClientAuth == tls.VerifyClientCertIfGiven && s(DefaultTruststore) == "true"
+	switch {
+	case err == nil:
+		cfg.ClientCAs = caPool(trusted)
+	case mayBeMissing && errors.Is(err, fs.ErrNotExist):
+		// Kafka starts too. It trusts the JDK's CAs then, although the operator has named others.
+		cfg.ClientCAs = x509.NewCertPool()
+	default:
 		return nil, err
 	}
-	cfg.ClientCAs = caPool(trusted)
 	return cfg, nil
 }
+
+// TrustsNoClient reports whether a listener rejects every client certificate, because its truststore is missing.
+func TrustsNoClient(cfg *tls.Config) bool { return cfg.ClientCAs.Equal(x509.NewCertPool()) }
 
 // CheckTruststore returns an error if a truststore is configured but can't be used.
 func CheckTruststore(s Settings) error {

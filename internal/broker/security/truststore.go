@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -28,6 +29,9 @@ func listenerSettings(cfg *config.Config, layers config.Layers, l config.Listene
 	return func(name string) string {
 		if name == tlskeys.ClientAuth {
 			return layers.ClientAuth(l)
+		}
+		if name == tlskeys.DefaultTruststore {
+			return strconv.FormatBool(usesJava)
 		}
 		value := layers.OfListener(l.Name, name)
 		if property, ok := javaTruststore[name]; ok && usesJava {
@@ -64,7 +68,12 @@ func javaTruststoreProblem(cfg *config.Config, listener string, at *tlskeys.Sett
 // have been loaded, which fails if it needs a truststore that can't be read.
 func (e *Encryption) warnOfTruststore(listener string) {
 	settings := e.settings(listener, e.layers)
-	if err := tlskeys.CheckTruststore(settings); err != nil {
+	switch err := tlskeys.CheckTruststore(settings); {
+	case err == nil:
+	case tlskeys.TrustsNoClient(e.reloaders[listener].Config()):
+		e.log.Warn("the truststore is missing, so the listener rejects every client that presents a certificate",
+			"listener", listener, "reason", e.problem(listener, err))
+	default:
 		e.log.Warn("ignoring an unusable truststore, because the listener doesn't ask for client certificates",
 			"listener", listener, "reason", e.problem(listener, err))
 	}

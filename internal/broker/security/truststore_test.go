@@ -1,9 +1,11 @@
 package security
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -75,13 +77,49 @@ func TestTruststore_of_the_JVM_options_must_be_usable_only_if_a_listener_asks_fo
 		"-Djavax.net.ssl.trustStore=" + store: "-Djavax.net.ssl.trustStorePassword, which",
 	} {
 		t.Setenv("KAFKA_OPTS", options)
-		_, _, err := encryptionWith(t, "--set=ssl.client.auth=requested")
+		_, _, err := encryptionWith(t, "--set=ssl.client.auth=required")
 		expect.ErrorContains(t, "starting with "+options, err, "environment KAFKA_OPTS: "+want)
 
 		if _, log, err := encryptionWith(t); err != nil || log != "" {
 			t.Errorf("starting with %s and no client certificates: got %v and the log %q, want neither", options, err, log)
 		}
 	}
+}
+
+func TestTruststore_of_the_JVM_options_may_be_missing_if_certificates_are_only_requested(t *testing.T) {
+	const requested = "--set=ssl.client.auth=requested"
+	ca, path := testkit.NewCA("java"), filepath.Join(t.TempDir(), "trust.p12")
+	t.Setenv("KAFKA_OPTS", "-Djavax.net.ssl.trustStore="+path+" -Djavax.net.ssl.trustStorePassword=secret")
+	e, log, err := encryptionWith(t, requested)
+	testkit.Check(t, err)
+	expect.Equal(t, "whether the log warns", strings.Contains(log, "rejects every client that presents"), true)
+
+	checkTrust := func(when string, want bool) {
+		t.Helper()
+		cfg := e.reloaders["SSL"].Config()
+		expect.Equal(t, "client authentication "+when, cfg.ClientAuth, tls.VerifyClientCertIfGiven)
+		expect.Equal(t, "whether the machine's CAs are used "+when, cfg.ClientCAs == nil, false)
+		client := testkit.Certify(ca, "client", x509.Certificate{}).Certificate
+		_, err := client.Verify(x509.VerifyOptions{Roots: cfg.ClientCAs})
+		expect.Equal(t, "whether a client's certificate is accepted "+when, err == nil, want)
+	}
+	checkTrust("without the file", false)
+	testkit.Check(t, os.Rename(truststoreOf(t, ca), path))
+	e.refresh(time.Now())
+	checkTrust("once the file exists", true)
+	testkit.Check(t, os.Remove(path))
+	e.refresh(time.Now())
+	checkTrust("while the file is being replaced", true)
+
+	e.cfg.ReadStore = os.ReadFile
+	_, err = StartEncryption(e.cfg, true, slog.New(slog.DiscardHandler))
+	expect.ErrorIs(t, "starting in a container that lacks the file", err, nil)
+
+	_, _, err = encryptionWith(t, requested, "--set=ssl.truststore.location="+path)
+	expect.ErrorContains(t, "starting without the listener's own truststore", err, path)
+	t.Setenv("KAFKA_OPTS", "-Djavax.net.ssl.trustStore="+truststoreOf(t, ca))
+	_, _, err = encryptionWith(t, requested)
+	expect.ErrorContains(t, "starting without the password", err, "trustStorePassword")
 }
 
 func TestTruststore_that_no_listener_uses_causes_only_a_warning(t *testing.T) {
