@@ -69,6 +69,8 @@ type Config struct {
 	Key string
 	// Join lists the seed addresses (--join), as HOST:PORT.
 	Join []string
+	// MoreSeeds returns further seed addresses for a round in which no member is at an address of Join. It may be nil.
+	MoreSeeds func(ctx context.Context) []string
 	// Peers returns the nodes that are also contacted whenever they aren't members. It may be nil.
 	Peers    func() []Peer
 	Resolver Resolver

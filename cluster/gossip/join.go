@@ -133,10 +133,20 @@ func (j *joiner) round(ctx context.Context) (anyFailed bool) {
 	return anyFailed
 }
 
-// resolveSeeds returns the set of addresses that the --join list resolves to.
+// resolveSeeds returns the set of addresses that the --join list and Config.MoreSeeds resolve to.
 func (j *joiner) resolveSeeds(ctx context.Context) (seeds map[string]bool, anyFailed bool) {
 	seeds = map[string]bool{}
-	for _, name := range j.g.cfg.Join {
+	anyFailed = j.resolveInto(ctx, seeds, j.g.cfg.Join)
+	isAtSeed := func(m Member) bool { return seeds[m.Gossip] }
+	if more := j.g.cfg.MoreSeeds; more != nil && !slices.ContainsFunc(j.g.All(), isAtSeed) {
+		anyFailed = j.resolveInto(ctx, seeds, more(ctx)) || anyFailed
+	}
+	return seeds, anyFailed
+}
+
+// resolveInto adds the addresses that names resolve to, and reports whether any lookup failed.
+func (j *joiner) resolveInto(ctx context.Context, seeds map[string]bool, names []string) (anyFailed bool) {
+	for _, name := range names {
 		addresses, err := j.g.resolve(ctx, name)
 		if err != nil {
 			anyFailed = true
@@ -148,7 +158,7 @@ func (j *joiner) resolveSeeds(ctx context.Context) (seeds map[string]bool, anyFa
 			seeds[address] = true
 		}
 	}
-	return seeds, anyFailed
+	return anyFailed
 }
 
 // targets returns the addresses to try: the seeds and the addresses of departed members, excluding this member and the

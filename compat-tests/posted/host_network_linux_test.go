@@ -106,3 +106,49 @@ func TestSecondSingleNodeOfAMachine(t *testing.T) {
 		second.stop(t, syscall.SIGTERM)
 	}
 }
+
+// Port 7946 is where the only voter gossips if it is also a broker, but any other cluster of the machine may have it.
+func TestOnlyVoterOnLoopback(t *testing.T) {
+	e := sharedEngine(t)
+	// start runs a node in the network of the first one, without the image's defaults and scripts.
+	start := func(t *testing.T, first *container, properties, flags string) *container {
+		c := e.createWith(t)
+		if first != nil {
+			c.jobs = first.jobs
+		}
+		c.env = nil
+		testkit.WriteFile(t, c.root+"/server.properties", "log.dirs=/tmp/data\n"+properties)
+		c.start(t, strings.Fields("kbroker --config /server.properties --cluster-key the-key-of-this-test "+flags))
+		return c
+	}
+	awaitReady := func(t *testing.T, c *container) {
+		if last := c.await(t); last != "" {
+			t.Fatalf("the broker isn't ready: %s", last)
+		}
+	}
+	const quorum = "controller.quorum.voters=1@localhost:19093\ncontroller.listener.names=CONTROLLER\n"
+	const broker = quorum + "node.id=2\nprocess.roles=broker\nlisteners=PLAINTEXT://localhost:29092"
+
+	t.Run("a broker waits for its controller, and leaves another cluster alone", func(t *testing.T) {
+		t.Parallel()
+		other := start(t, nil, "node.id=7", "--bootstrap-expect 1")
+		awaitReady(t, other)
+		second := start(t, other, broker, "--log-level debug")
+		testkit.Await(t, patience, "several attempts to join", func() bool {
+			return strings.Count(second.output.String(), "cannot contact a broker to join the cluster") >= 2
+		})
+		start(t, other, quorum+"node.id=1\nprocess.roles=controller\nlisteners=CONTROLLER://localhost:19093", "")
+		awaitReady(t, second)
+		if strings.Contains(other.output.String(), "gossip member joined") {
+			t.Errorf("the broker has contacted the other cluster, whose log is:\n%s", other.output.String())
+		}
+	})
+
+	t.Run("a broker finds a voter that has the default ports", func(t *testing.T) {
+		t.Parallel()
+		second := start(t, nil, broker, "")
+		start(t, second, quorum+"node.id=1\nprocess.roles=broker,controller\n"+
+			"listeners=PLAINTEXT://localhost:19092,CONTROLLER://localhost:19093", "--bootstrap-expect 1")
+		awaitReady(t, second)
+	})
+}

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/formation"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -18,6 +20,8 @@ const (
 	// probesToConfirm is how many probes in a row must find only a controller's listed port open. A starting controller
 	// opens its two ports at almost the same time.
 	probesToConfirm = 10
+	// portsSettleTime is the time between the two probes of otherSeeds.
+	portsSettleTime = 500 * time.Millisecond
 )
 
 // runFormation joins or bootstraps the cluster. It fails if the listed controllers run, but can't be joined.
@@ -39,13 +43,38 @@ func (d *gossipDiscovery) runFormation(ctx context.Context, f *formation.Formati
 	return formed, err
 }
 
+// fixedSeeds returns the --join addresses without those that only otherSeeds may return.
+func fixedSeeds(cfg *config.Cluster) []string {
+	return slices.DeleteFunc(slices.Clone(cfg.Join), func(seed string) bool {
+		return slices.ContainsFunc(cfg.Controllers, func(c config.ListedController) bool { return c.OtherGossip == seed })
+	})
+}
+
+// otherSeeds returns the second gossip address of each controller that runs, but doesn't listen on its first one. At
+// any other time, the second address can only belong to another cluster.
+func otherSeeds(ctx context.Context, controllers []config.ListedController, accepts portProbe) (seeds []string) {
+	for _, c := range controllers {
+		if c.OtherGossip == "" {
+			continue
+		}
+		// A starting or stopping controller has only one of its ports open for a moment, so look twice.
+		onlyListedPort := func() bool { return accepts(ctx, c.Address) && !accepts(ctx, c.Gossip) }
+		if onlyListedPort() && wake.Sleep(ctx, portsSettleTime) && onlyListedPort() {
+			seeds = append(seeds, c.OtherGossip)
+		}
+	}
+	return seeds
+}
+
+// portProbe reports whether a TCP connection to the address succeeds.
+type portProbe func(ctx context.Context, address string) bool
+
 // controllerWatch detects controllers that run, but whose gossip port can't be reached. Kafka needs only the listed
 // port, so files written for Kafka publish no other. Without this check, the node would wait forever.
 type controllerWatch struct {
 	controllers []config.ListedController
 	log         *slog.Logger
-	// accepts reports whether a TCP connection to the address succeeds.
-	accepts     func(ctx context.Context, address string) bool
+	accepts     portProbe
 	foundOthers func() bool
 }
 

@@ -65,6 +65,32 @@ func TestControllerWatch_stops_only_if_waiting_is_pointless(t *testing.T) {
 	}
 }
 
+func TestOtherSeeds_are_tried_only_while_the_controller_runs_without_its_gossip_port(t *testing.T) {
+	const listed, derived, standard = "127.0.0.1:19093", "127.0.0.1:17946", "127.0.0.1:7946"
+	cfg := &config.Cluster{Join: []string{derived, standard},
+		Controllers: []config.ListedController{{Address: listed, Gossip: derived, OtherGossip: standard}}}
+	expect.Equal(t, "the fixed seeds", fixedSeeds(cfg), []string{derived})
+
+	for name, c := range map[string]struct{ first, then, want []string }{
+		"the controller hasn't started":  {},
+		"it listens on the derived port": {first: []string{listed, derived}, then: []string{listed, derived}},
+		"it is starting":                 {first: []string{listed}, then: []string{listed, derived}},
+		"it is stopping":                 {first: []string{listed}},
+		"it listens on the default port": {first: []string{listed}, then: []string{listed}, want: []string{standard}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			started := time.Now()
+			got := otherSeeds(t.Context(), cfg.Controllers, func(_ context.Context, address string) bool {
+				if time.Since(started) == 0 {
+					return slices.Contains(c.first, address)
+				}
+				return slices.Contains(c.then, address)
+			})
+			expect.Equal(t, "the other seeds if "+name, got, c.want)
+		})
+	}
+}
+
 func TestOnlyVoterSettings_include_the_addresses_on_one_machine(t *testing.T) {
 	expect.Equal(t, "settings of a voter on another machine",
 		onlyVoterSettings(config.ListedController{Address: "a:19093", Gossip: "a:7946"}), "KBROKER_BOOTSTRAP_EXPECT=1")
