@@ -22,8 +22,23 @@ func (i *Image) FormationDigest() uint64 {
 	if i.ClusterID == "" {
 		return 0
 	}
+	return formationDigest(i.Formation())
+}
+
+// FormationDigestOf returns the FormationDigest of a cluster that starts with these records, or 0 if they don't start
+// a cluster.
+func FormationDigestOf(records []Record) uint64 {
+	for _, r := range records {
+		if _, ok := r.(ClusterRecord); ok {
+			return formationDigest(FormationOf(records))
+		}
+	}
+	return 0
+}
+
+func formationDigest(formation string) uint64 {
 	digest := fnv.New64a()
-	_, _ = digest.Write([]byte(i.Formation()))
+	_, _ = digest.Write([]byte(formation))
 	return digest.Sum64() | 1<<63
 }
 

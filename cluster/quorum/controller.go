@@ -198,9 +198,9 @@ func (c *controller) campaign() error {
 // Image returns the latest metadata, with everything that this node knows to be committed.
 func (c *controller) Image() *metadata.Image { return c.image }
 
-// firstRecords returns the records in the log's first entries, committed or not. They identify the cluster, unless a
-// snapshot has replaced them.
-func (c *controller) firstRecords() (all []metadata.Record) {
+// firstEntries returns the log's first entries, committed or not. They identify the cluster, unless a snapshot has
+// replaced them.
+func (c *controller) firstEntries() []*raftpb.Entry {
 	first, err := c.storage.FirstIndex()
 	last, e := c.storage.LastIndex()
 	if err != nil || e != nil || last < first {
@@ -210,18 +210,30 @@ func (c *controller) firstRecords() (all []metadata.Record) {
 	if err != nil {
 		return nil
 	}
-	for _, entry := range entries {
-		if entry.GetType() != raftpb.EntryNormal || len(entry.GetData()) == 0 {
-			continue
-		}
-		if records, err := metadata.DecodeRecords(entry.GetData()); err == nil {
-			all = append(all, records...)
-		}
+	return entries
+}
+
+// firstRecords returns the records of firstEntries.
+func (c *controller) firstRecords() (all []metadata.Record) {
+	for _, entry := range c.firstEntries() {
+		all = append(all, recordsOf(entry)...)
 	}
 	return all
 }
 
-// formationEntries is how many entries firstRecords searches. A small number is enough, because the formation ID is
+// recordsOf returns the metadata records of an entry, or nil if it has none that can be decoded.
+func recordsOf(entry *raftpb.Entry) []metadata.Record {
+	if entry.GetType() != raftpb.EntryNormal || len(entry.GetData()) == 0 {
+		return nil
+	}
+	records, err := metadata.DecodeRecords(entry.GetData())
+	if err != nil {
+		return nil
+	}
+	return records
+}
+
+// formationEntries is how many entries firstEntries returns. A small number is enough, because the formation ID is
 // written by metadata.FormatCluster, which is a cluster's first operation.
 const formationEntries = 16
 

@@ -3,16 +3,12 @@ package quorum
 import (
 	"fmt"
 
-	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
 // A restored cluster has the original's ID, node IDs and Raft indexes, but another history. Raft would mix the two if a
-// node came back with its directory from before the restore. Each message therefore names its sender's lineage, in a
-// field that older nodes ignore.
+// node came back with its directory from before the restore. Each message therefore names its sender's lineage.
 
 // lineage identifies the restore or recovery that a metadata log stems from.
 type lineage uint64
@@ -22,12 +18,6 @@ const (
 	unknownLineage lineage = iota
 	// originalLineage is that of a log that starts with a bootstrap.
 	originalLineage
-)
-
-const (
-	lineageField protowire.Number = 1000
-	// lineageWarningMillis is the minimum time between two warnings about other lineages.
-	lineageWarningMillis = 10_000
 )
 
 func (c *controller) lineage() lineage {
@@ -41,32 +31,14 @@ func (c *controller) lineage() lineage {
 	return unknownLineage
 }
 
-// appendTo adds the lineage to an encoded message.
-func (l lineage) appendTo(b []byte) []byte {
-	return protowire.AppendVarint(protowire.AppendTag(b, lineageField, protowire.VarintType), uint64(l))
-}
-
-// takeLineage removes the sender's lineage from a message, and returns it.
-func takeLineage(m *raftpb.Message) lineage {
-	b := m.ProtoReflect().GetUnknown()
-	m.ProtoReflect().SetUnknown(nil)
-	field, kind, n := protowire.ConsumeTag(b)
-	if n < 0 || field != lineageField || kind != protowire.VarintType {
-		return unknownLineage
-	}
-	value, _ := protowire.ConsumeVarint(b[n:])
-	return lineage(value)
-}
-
 // fromAnotherLineage reports whether a message must be dropped. The side without a controller then asks to join, and
 // is rejected.
-func (m *Member) fromAnotherLineage(from int32, message *raftpb.Message) bool {
-	theirs, own := takeLineage(message), m.core.lineage()
+func (m *Member) fromAnotherLineage(from int32, theirs lineage) bool {
+	own := m.core.lineage()
 	if theirs == unknownLineage || own == unknownLineage || theirs == own {
 		return false
 	}
-	if now := m.cfg.NowMillis(); now >= m.warnOfLineageAt {
-		m.warnOfLineageAt = now + lineageWarningMillis
+	if m.mayWarnOfOrigin() {
 		m.cfg.Logger.Warn("ignoring a node, because its data directory or this node's is from before a restore or "+
 			"recovery; start the outdated one with an empty directory", "node", from)
 	}

@@ -148,8 +148,8 @@ type clusterState struct {
 	stallMillis int64
 	// resignAgainAt is the earliest time for the next attempt to transfer leadership because of a stalled disk.
 	resignAgainAt int64
-	// warnOfLineageAt is the earliest time of the next warning about a node of another lineage.
-	warnOfLineageAt int64
+	// warnOfOriginAt is the earliest time of the next warning about a node of another lineage or formation.
+	warnOfOriginAt int64
 	// assignedIDs holds the node IDs assigned to joining nodes, by metadata directory. If an ID was assigned twice, only
 	// the latest assignment is kept.
 	assignedIDs map[metadata.DirectoryID]assignedID
@@ -299,7 +299,7 @@ func (m *Member) Receive(from int32, b []byte) {
 		return
 	}
 
-	if m.fromAnotherCluster(from, message) || m.fromAnotherLineage(from, message) ||
+	if m.fromAnotherCluster(from, message) || m.fromAnotherOrigin(from, message) ||
 		m.ledByOutdatedMajority(from, message) || m.fromForkedHistory(from, message) {
 		return
 	}
@@ -488,7 +488,7 @@ func (m *Member) send(messages []*raftpb.Message) {
 		if message.GetType() == raftpb.MsgSnap {
 			m.snapshotsTo[message.GetTo()] = m.cfg.NowMillis()
 		}
-		m.cfg.Send(nodeOfRaftID(message.GetTo()), m.core.lineage().appendTo(b))
+		m.cfg.Send(nodeOfRaftID(message.GetTo()), m.core.origin().appendTo(b))
 	}
 }
 

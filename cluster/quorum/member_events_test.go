@@ -266,7 +266,7 @@ func TestRaft_IgnoresRemindersAndLineages(t *testing.T) {
 		sent := &raftpb.Message{Type: msgReminder.Enum(), From: new(raftID(2)), To: new(raftID(m.cfg.NodeID))}
 		m.core.addEvidence(sent)
 		received := &raftpb.Message{}
-		testkit.Check(t, proto.Unmarshal(originalLineage.appendTo(testkit.Must(proto.Marshal(sent))), received))
+		testkit.Check(t, proto.Unmarshal(m.core.origin().appendTo(testkit.Must(proto.Marshal(sent))), received))
 		term, leader := m.core.currentTerm(), m.core.Leader()
 		testkit.Check(t, m.core.raft.Step(received))
 		expect.Equal(t, fmt.Sprint("HasReady on node ", m.cfg.NodeID), m.core.raft.HasReady(), false)
