@@ -75,7 +75,7 @@ func (k *KnownPeers) Update(members []gossip.Member, registered func(nodeID int3
 	}
 	for _, m := range members {
 		if m.Formed && m.NodeID >= 0 {
-			add(gossip.Peer{NodeID: m.NodeID, Address: stableAddress(m)})
+			add(stablePeer(m))
 		}
 	}
 	for _, peer := range k.List() {
@@ -99,13 +99,13 @@ func (k *KnownPeers) Update(members []gossip.Member, registered func(nodeID int3
 	return nil
 }
 
-// stableAddress returns a member's gossip address, with its host name if it advertises one. A name stays valid when the
-// member gets another IP address.
-func stableAddress(m gossip.Member) string {
+// stablePeer returns what to remember of a member: its host name if it advertises one, because a name stays valid when
+// the member gets another IP address.
+func stablePeer(m gossip.Member) gossip.Peer {
 	host, _, hostErr := net.SplitHostPort(m.Internal)
 	_, port, portErr := net.SplitHostPort(m.Gossip)
 	if hostErr != nil || portErr != nil || net.ParseIP(host) != nil {
-		return m.Gossip
+		return m.PeerAtIP()
 	}
-	return net.JoinHostPort(host, port)
+	return gossip.Peer{NodeID: m.NodeID, Address: net.JoinHostPort(host, port)}
 }

@@ -13,6 +13,10 @@
 // other members: it periodically resolves the --join addresses, and keeps retrying unreachable members with exponential
 // backoff. This lets a cluster recover from a network partition. Another one does the same for the addresses that the
 // broker remembers from before its restart.
+//
+// A remembered IP address may since have gone to a broker of another cluster with the same key. Contacting it would
+// merge the two pools permanently, so the process there is identified first (known_peers.go). If pools merge anyway,
+// the other cluster's members are hidden (strangers.go).
 package gossip
 
 import (
@@ -72,7 +76,9 @@ type Config struct {
 	// MoreSeeds returns further seed addresses for a round in which no member is at an address of Join. It may be nil.
 	MoreSeeds func(ctx context.Context) []string
 	// Peers returns the nodes that are also contacted whenever they aren't members. It may be nil.
-	Peers    func() []Peer
+	Peers func() []Peer
+	// Identify returns the directory ID of the process at an internal address. It may be nil.
+	Identify func(ctx context.Context, address string) ([16]byte, error)
 	Resolver Resolver
 	// Self is the initial metadata of this member.
 	Self   Member
@@ -94,8 +100,15 @@ type Gossip struct {
 	mu       sync.Mutex
 	self     Member
 	members  map[string]Member    // keyed by memberlist node name
-	departed map[string]time.Time // addresses of departed members, with the time of departure
-	foreign  map[string]bool      // IDs of other clusters that were already logged
+	departed map[string]departure // keyed by gossip address
+	seeds    map[string]bool      // the seed addresses of the latest round; replaced, and never modified
+	logged   map[string]bool      // the cluster IDs and addresses of other clusters that were already logged
+}
+
+// departure is a member that has left or become unresponsive.
+type departure struct {
+	peer Peer
+	at   time.Time
 }
 
 // New creates a Gossip without starting it.
@@ -116,8 +129,8 @@ func New(cfg Config) *Gossip {
 		updated:    make(chan struct{}, 1),
 		self:       cfg.Self,
 		members:    map[string]Member{},
-		departed:   map[string]time.Time{},
-		foreign:    map[string]bool{},
+		departed:   map[string]departure{},
+		logged:     map[string]bool{},
 	}
 }
 
@@ -190,12 +203,16 @@ func (g *Gossip) Members() []Member {
 	return slices.DeleteFunc(g.All(), self.inDifferentCluster)
 }
 
-// All is like Members, but includes the members of other clusters.
+// All is like Members, but includes the members with another cluster ID. Like Members, it omits strangers.
 func (g *Gossip) All() []Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	isStranger := strangers(g.self, g.seeds, g.members)
 	latest := map[[16]byte]Member{}
 	for _, m := range g.members {
+		if isStranger(m) {
+			continue
+		}
 		if before, ok := latest[m.Directory]; !ok || m.StartedMillis > before.StartedMillis {
 			latest[m.Directory] = m
 		}
@@ -241,19 +258,6 @@ func (g *Gossip) Update(change func(*Member)) {
 	}
 	wake.Signal(g.changed)
 	wake.Signal(g.updated)
-}
-
-// logForeignCluster logs, once per cluster ID, that the members of another cluster are ignored. mu is held.
-func (g *Gossip) logForeignCluster(m Member) {
-	if !g.self.inDifferentCluster(m) {
-		return
-	}
-	if g.foreign[m.ClusterID] || len(g.foreign) >= maxMembers {
-		return
-	}
-	g.foreign[m.ClusterID] = true
-	g.log.Warn("ignoring a member of another cluster",
-		"address", m.Gossip, "member_cluster", m.ClusterID, "cluster", g.self.ClusterID)
 }
 
 // delegate receives memberlist's callbacks. They run with memberlist's lock held, so they must not call memberlist.
@@ -332,7 +336,8 @@ func (d delegate) NotifyLeave(n *memberlist.Node) {
 }
 
 // removeMember removes a member, and reports whether its broker has departed. That isn't so if a newer process of the
-// same broker has already joined. The address of a departed broker is remembered, so that joinOthers retries it.
+// same broker has already joined. The address of a departed broker is remembered, so that joinOthers retries it,
+// unless it belongs to another cluster.
 func (g *Gossip) removeMember(name string) (m Member, departed bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -347,8 +352,9 @@ func (g *Gossip) removeMember(name string) (m Member, departed bool) {
 			return m, false
 		}
 	}
-	if len(g.departed) < maxMembers {
-		g.departed[m.Gossip] = time.Now()
+	isForeign := g.self.inDifferentCluster(m) || g.self.isTwin(m)
+	if len(g.departed) < maxMembers && !isForeign {
+		g.departed[m.Gossip] = departure{peer: m.PeerAtIP(), at: time.Now()}
 	}
 	return m, true
 }

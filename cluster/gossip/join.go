@@ -113,19 +113,25 @@ func (j *joiner) round(ctx context.Context) (anyFailed bool) {
 	var attempts sync.WaitGroup
 	var mu sync.Mutex // guards anyFailed and j.loggedAt
 	slots := make(chan struct{}, maxConcurrentJoins)
-	for _, address := range j.targets(seeds) {
+	for _, target := range j.targets(seeds) {
 		slots <- struct{}{}
 		attempts.Go(func() {
 			defer func() { <-slots }()
 			if ctx.Err() != nil {
 				return
 			}
-			// Join exchanges the member lists, so one reachable address is enough to find all members.
-			if _, err := j.list.Join([]string{address}); err != nil {
-				mu.Lock()
-				anyFailed = true
-				j.logJoinFailure(address, err)
-				mu.Unlock()
+			var err error
+			contacted := j.g.mayContact(ctx, target)
+			if contacted {
+				// Join exchanges the member lists, so one reachable address is enough to find all members.
+				_, err = j.list.Join([]string{target.Address})
+			}
+
+			mu.Lock()
+			defer mu.Unlock()
+			anyFailed = anyFailed || !contacted || err != nil
+			if err != nil {
+				j.logJoinFailure(target.Address, err)
 			}
 		})
 	}
@@ -161,33 +167,47 @@ func (j *joiner) resolveInto(ctx context.Context, seeds map[string]bool, names [
 	return anyFailed
 }
 
-// targets returns the addresses to try: the seeds and the addresses of departed members, excluding this member and the
-// current ones. It also updates j.seedsUnreachable.
-func (j *joiner) targets(seeds map[string]bool) []string {
+// targets returns the peers to try: the seeds and the departed members, excluding this member and the current ones. It
+// also updates g.seeds and j.seedsUnreachable.
+func (j *joiner) targets(seeds map[string]bool) []Peer {
 	g := j.g
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	targets := maps.Clone(seeds)
-	for address, since := range g.departed {
-		if time.Since(since) > departedRetention {
+	if !maps.Equal(seeds, g.seeds) {
+		g.seeds = seeds
+		wake.Signal(g.changed) // the seeds determine who is a stranger
+	}
+	j.seedsUnreachable = len(g.cfg.Join) > 0 && !g.hasSeed()
+
+	targets := map[string]Peer{}
+	for address, d := range g.departed {
+		if time.Since(d.at) > departedRetention {
 			delete(g.departed, address)
 			continue
 		}
-		targets[address] = true
+		targets[address] = d.peer
 	}
-
-	own := g.cfg.Advertise.String()
-	delete(targets, own)
-	seedIsMember := seeds[own]
+	for address := range seeds {
+		targets[address] = Peer{NodeID: -1, Address: address}
+	}
+	delete(targets, g.cfg.Advertise.String())
 	for _, m := range g.members {
 		delete(targets, m.Gossip)
-		seedIsMember = seedIsMember || seeds[m.Gossip]
 	}
-	j.seedsUnreachable = len(g.cfg.Join) > 0 && !seedIsMember
 
-	sorted := slices.Sorted(maps.Keys(targets))
+	sorted := slices.SortedFunc(maps.Values(targets), func(a, b Peer) int { return cmp.Compare(a.Address, b.Address) })
 	return sorted[:min(len(sorted), maxTargets)]
+}
+
+// hasSeed reports whether this member or another one is at a seed address. mu is held.
+func (g *Gossip) hasSeed() bool {
+	for _, m := range g.members {
+		if g.seeds[m.Gossip] {
+			return true
+		}
+	}
+	return g.seeds[g.cfg.Advertise.String()]
 }
 
 // resolve returns all addresses of a HOST:PORT.

@@ -2,6 +2,8 @@ package gossip
 
 import (
 	"context"
+	"encoding/hex"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -17,6 +19,54 @@ type Peer struct {
 	NodeID int32 `json:"nodeId"`
 	// Address is HOST:PORT. The host may be a name.
 	Address string `json:"address"`
+	// Directory, in hexadecimal, and Internal, as IP:PORT, identify the node if Address has an IP address. Both are empty
+	// otherwise, and in the files of format versions before 17.
+	Directory string `json:"directory,omitempty"`
+	Internal  string `json:"internal,omitempty"`
+}
+
+// PeerAtIP returns what to remember of a member in order to contact it again at its IP address.
+func (m Member) PeerAtIP() Peer {
+	peer := Peer{NodeID: m.NodeID, Address: m.Gossip}
+	host, port, err := net.SplitHostPort(m.Internal)
+	if err != nil || m.Directory == [16]byte{} {
+		return peer
+	}
+	if net.ParseIP(host) == nil { // the name may follow the member to another IP address
+		host, _, _ = net.SplitHostPort(m.Gossip)
+	}
+	peer.Directory, peer.Internal = hex.EncodeToString(m.Directory[:]), net.JoinHostPort(host, port)
+	return peer
+}
+
+// mayContact reports whether to join at a remembered address. Neither side can reject an exchange of members, so the
+// remembered directory must respond there first. That is waived while no seed is known to run, because a node with a
+// new disk then has no other way back to its cluster.
+func (g *Gossip) mayContact(ctx context.Context, peer Peer) bool {
+	g.mu.Lock()
+	mustIdentify := g.cfg.Identify != nil && peer.Directory != "" && !g.seeds[peer.Address] && g.hasSeed()
+	g.mu.Unlock()
+	if !mustIdentify {
+		return true
+	}
+
+	directory, err := g.cfg.Identify(ctx, peer.Internal)
+	if err != nil { // any process may have the address by the time of the join
+		g.log.Debug("cannot identify a node at its last known address; retrying", "node", peer.NodeID,
+			"address", peer.Internal, "error", err)
+		return false
+	}
+	if hex.EncodeToString(directory[:]) == peer.Directory {
+		return true
+	}
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.firstLog(peer.Address) {
+		g.log.Info("not contacting the last known address of a node, because a process with other data has it",
+			"node", peer.NodeID, "address", peer.Address)
+	}
+	return false
 }
 
 // joinKnownPeers keeps contacting the nodes in Config.Peers that aren't members, until ctx is done. This reunites a
@@ -44,6 +94,9 @@ func (g *Gossip) joinKnownPeers(ctx context.Context, list *memberlist.Memberlist
 }
 
 func (g *Gossip) joinPeer(ctx context.Context, list *memberlist.Memberlist, peer Peer) {
+	if !g.mayContact(ctx, peer) {
+		return
+	}
 	addresses, err := g.resolve(ctx, peer.Address)
 	if err == nil {
 		_, err = list.Join(addresses[:min(len(addresses), maxConcurrentJoins)])

@@ -30,6 +30,9 @@ func errReplacedNode(id int32) error {
 	return fmt.Errorf("another broker has taken over node ID %d", id)
 }
 
+var errUnexpectedProcess = errors.New("the process at this address has other data than the node, and hasn't joined " +
+	"this cluster's gossip; it may belong to another cluster with the same cluster ID")
+
 func isEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
 
 // conn is a connection that carries frames. One goroutine reads, another one writes.
@@ -326,6 +329,10 @@ func (c *conn) sweep(now int64) {
 	}
 	if c.node >= 0 && c.p.cfg.Replaced(c.node, c.directory) {
 		c.close(errReplacedNode(c.node), true)
+		return
+	}
+	if c.dialed && c.node >= 0 && c.p.cfg.Unexpected(c.node, c.directory) {
+		c.close(errUnexpectedProcess, false)
 		return
 	}
 	if c.needsAddress && c.p.cfg.Address(c.node) == "" {

@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,21 +89,10 @@ func (p *Peers) tryConnect(ctx context.Context, address string, service service,
 	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout))
 	interrupt := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
 	defer interrupt()
-	nc, err := p.secureClient(ctx, raw)
+	a, nc, err := p.greet(ctx, raw, hello{Service: service, From: p.cfg.NodeID(), To: to, Instance: p.instance,
+		Directory: p.cfg.Directory, ClusterID: p.cfg.ClusterID()})
 	if err != nil {
-		return nil, explainHandshakeError(err)
-	}
-	h := hello{Service: service, From: p.cfg.NodeID(), To: to, Instance: p.instance, Directory: p.cfg.Directory,
-		ClusterID: p.cfg.ClusterID()}
-	if _, err := nc.Write(h.append()); err != nil {
-		return nil, explainHandshakeError(err)
-	}
-	a, err := readHelloResponse(nc)
-	if err != nil {
-		if ctx.Err() != nil {
-			return nil, ctx.Err()
-		}
-		return nil, explainHandshakeError(err)
+		return nil, err
 	}
 	if a.Status != accepted {
 		if to >= 0 {
@@ -119,6 +109,12 @@ func (p *Peers) tryConnect(ctx context.Context, address string, service service,
 		}
 		a.Node = -1
 	}
+	if a.Node >= 0 && p.cfg.Unexpected(a.Node, a.Directory) {
+		if to >= 0 {
+			return nil, errUnexpectedProcess
+		}
+		a.Node = -1
+	}
 	if !interrupt() {
 		return nil, ctx.Err()
 	}
@@ -129,6 +125,36 @@ func (p *Peers) tryConnect(ctx context.Context, address string, service service,
 	}
 	return &establishedConn{raw: raw, nc: nc, node: a.Node, instance: a.Instance, directory: a.Directory,
 		address: address}, nil
+}
+
+// Identify returns the directory ID of the process at an address. Its hello is anonymous: it names no node and no
+// cluster, so neither side takes the other for one of its nodes.
+func (p *Peers) Identify(ctx context.Context, address string) (directory [16]byte, err error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	raw, err := p.cfg.Dial(ctx, "tcp", address)
+	if err != nil {
+		return directory, err
+	}
+	defer func() { _ = raw.Close() }()
+	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
+
+	response, _, err := p.greet(ctx, raw, hello{Service: probe, From: -1, To: -1, Instance: p.instance})
+	return response.Directory, err
+}
+
+// greet secures a new connection, sends a hello and reads the response. The caller limits how long that may take.
+func (p *Peers) greet(ctx context.Context, raw net.Conn, h hello) (response helloResponse, nc net.Conn, err error) {
+	if nc, err = p.secureClient(ctx, raw); err != nil {
+		return response, nil, explainHandshakeError(err)
+	}
+	if _, err := nc.Write(h.append()); err != nil {
+		return response, nil, explainHandshakeError(err)
+	}
+	if response, err = readHelloResponse(nc); err != nil {
+		return response, nil, cmp.Or(ctx.Err(), explainHandshakeError(err))
+	}
+	return response, nc, nil
 }
 
 // explainHandshakeError adds the likely cause to a handshake error.

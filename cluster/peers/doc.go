@@ -49,7 +49,8 @@
 //
 // If a process is suspended for a long time, another broker may take over its node ID. Config.Replaced tells the two
 // apart by their directory IDs. The old process's Raft and Kafka connections are then rejected and closed. It can still
-// use Control, like a node without an ID, to find out why it is rejected.
+// use Control, like a node without an ID, to find out why it is rejected. Likewise, the address of a stopped node may
+// go to a node of another cluster with the same IDs. Config.Unexpected keeps this node from connecting to that one.
 //
 // # Frames
 //

@@ -32,6 +32,9 @@ type Config struct {
 	Instance uint64
 	// Replaced reports whether a node ID now belongs to a broker with a different directory ID. It may be nil.
 	Replaced func(node int32, directory [16]byte) bool
+	// Unexpected reports whether the process at a node's address isn't that node, although it has the node's ID. No
+	// outgoing connection to it is kept, so that the node is found once it runs elsewhere. It may be nil.
+	Unexpected func(node int32, directory [16]byte) bool
 	// Key is the cluster key: at least minKeyBytes random bytes. Without a key or certificates, connections are plain,
 	// unauthenticated TCP.
 	Key []byte
@@ -134,6 +137,9 @@ func New(cfg Config) (*Peers, error) {
 	}
 	if cfg.Replaced == nil {
 		cfg.Replaced = func(int32, [16]byte) bool { return false }
+	}
+	if cfg.Unexpected == nil {
+		cfg.Unexpected = func(int32, [16]byte) bool { return false }
 	}
 	if cfg.Dial == nil {
 		cfg.Dial = new(net.Dialer).DialContext

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -33,6 +34,8 @@ type Broker struct {
 	Dir  string
 	// Tee, if set, gets all output of the processes that are started afterwards.
 	Tee io.Writer
+	// Env has further variables, as NAME=VALUE, for the processes that are started afterwards.
+	Env []string
 
 	listen string // Kafka's port itself: Addr, or what a front at Addr leads to
 	bin    string
@@ -200,7 +203,7 @@ func (b *Broker) Begin() error {
 	b.ready = &readyWatcher{}
 	output := io.MultiWriter(b.log, cmp.Or(b.Tee, io.Discard), b.ready)
 	b.cmd.Stderr, b.cmd.Stdout = output, output
-	b.cmd.Env = append(os.Environ(), "KBROKER_READY_TEXT="+readyText+"(for the test)")
+	b.cmd.Env = slices.Concat(os.Environ(), b.Env, []string{"KBROKER_READY_TEXT=" + readyText + "(for the test)"})
 	done := make(chan struct{})
 	start := b.cmd.Start
 	if b.disk != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/formation"
 	"github.com/kbroker/kbroker/cluster/gossip"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/config"
 )
@@ -32,6 +33,9 @@ type discovery interface {
 	form(ctx context.Context, s *state) (*formation.Formed, error)
 	// members returns what the other live brokers report about themselves.
 	members() []gossip.Member
+	// vouchesFor reports whether the process with this directory ID may be of this cluster. A node with a new disk is
+	// discovered before it joins, but a node of another deployment isn't.
+	vouchesFor(directory [16]byte) bool
 	// reportLoad periodically publishes this broker's load, and remembers the other nodes' addresses, until ctx is done.
 	reportLoad(ctx context.Context, n *cluster.Node) error
 	// skipLeaveBroadcast makes this broker leave without notifying the others.
@@ -58,6 +62,7 @@ func (staticDiscovery) form(ctx context.Context, s *state) (*formation.Formed, e
 
 func (staticDiscovery) start(context.Context, *state)                   {}
 func (staticDiscovery) members() []gossip.Member                        { return nil }
+func (staticDiscovery) vouchesFor([16]byte) bool                        { return true }
 func (staticDiscovery) reportLoad(context.Context, *cluster.Node) error { return nil }
 func (staticDiscovery) skipLeaveBroadcast()                             {}
 func (staticDiscovery) close()                                          {}
@@ -120,6 +125,10 @@ func (d *gossipDiscovery) start(ctx context.Context, s *state) {
 		StartedMillis: time.Now().UnixMilli(),
 	}
 
+	if self.Formed {
+		self.Formation = quorum.ReadStoredFormation(s.metadataFS, s.metadataDir)
+	}
+
 	d.gossip = gossip.New(gossip.Config{
 		Sockets:   d.sockets,
 		Advertise: d.gossipAddress,
@@ -127,6 +136,7 @@ func (d *gossipDiscovery) start(ctx context.Context, s *state) {
 		Join:      fixedSeeds(d.cfg),
 		MoreSeeds: func(ctx context.Context) []string { return otherSeeds(ctx, d.cfg.Controllers, acceptsConnections) },
 		Peers:     func() []gossip.Peer { return slices.Concat(d.known.List(), s.broker.options.meeting.peers()) },
+		Identify:  s.membership.peers.Identify,
 		Resolver:  d.resolver,
 		Self:      self,
 		Logger:    d.log,
@@ -187,7 +197,7 @@ func (d *gossipDiscovery) publishLoad(n *cluster.Node) {
 		self.DeletedEarlyBytes = deletedEarly
 		self.DiskTooSlow = diskTooSlow
 		self.ClusterID = cmp.Or(self.ClusterID, img.ClusterID)
-		self.Formation = img.FormationDigest()
+		self.Formation = cmp.Or(img.FormationDigest(), self.Formation)
 	})
 }
 
@@ -200,6 +210,10 @@ func (d *gossipDiscovery) rememberPeers(img *metadata.Image) {
 		d.log.Warn("cannot store the addresses of the other nodes; retrying", "error", err)
 	}
 	d.rememberFailed = err != nil
+}
+
+func (d *gossipDiscovery) vouchesFor(directory [16]byte) bool {
+	return slices.ContainsFunc(d.members(), func(m gossip.Member) bool { return m.Directory == directory })
 }
 
 func (d *gossipDiscovery) members() []gossip.Member { return d.gossip.Members() }

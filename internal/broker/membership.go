@@ -179,19 +179,20 @@ func (s *state) newPeers() error {
 	}
 
 	m.peers, err = peers.New(peers.Config{
-		NodeID:    func() int32 { id, _ := f.Identity(); return id },
-		ClusterID: func() string { _, id := f.Identity(); return id },
-		Directory: f.Directory(),
-		Instance:  quorum.InstanceOf(s.incarnation),
-		Replaced:  m.replaced,
-		Key:       []byte(m.cfg.Key),
-		CertFile:  m.cfg.CertFile,
-		KeyFile:   m.cfg.KeyFile,
-		CAFile:    m.cfg.CAFile,
-		IsBroker:  isBroker,
-		Address:   m.addressOf,
-		Dial:      m.dial,
-		Logger:    s.broker.loggers.Logger("peers"),
+		NodeID:     func() int32 { id, _ := f.Identity(); return id },
+		ClusterID:  func() string { _, id := f.Identity(); return id },
+		Directory:  f.Directory(),
+		Instance:   quorum.InstanceOf(s.incarnation),
+		Replaced:   m.replaced,
+		Unexpected: m.unexpected,
+		Key:        []byte(m.cfg.Key),
+		CertFile:   m.cfg.CertFile,
+		KeyFile:    m.cfg.KeyFile,
+		CAFile:     m.cfg.CAFile,
+		IsBroker:   isBroker,
+		Address:    m.addressOf,
+		Dial:       m.dial,
+		Logger:     s.broker.loggers.Logger("peers"),
 	})
 	if err != nil {
 		return fmt.Errorf("cluster: %w", err)
@@ -415,6 +416,20 @@ func (m *membership) replaced(node int32, directory [16]byte) bool {
 		return controller.Directory != directory
 	}
 	return info != nil && !info.Fenced && info.Directory != (metadata.DirectoryID{}) && info.Directory != directory
+}
+
+// unexpected implements peers.Config.Unexpected.
+func (m *membership) unexpected(node int32, directory [16]byte) bool {
+	info, _ := m.registered(node)
+	if info != nil && info.Directory == directory {
+		return false
+	}
+	// A restore registers its brokers without directories.
+	hasOther := info != nil && info.Directory != (metadata.DirectoryID{})
+	if !hasOther {
+		hasOther = memberOf(m.discovery.members(), node, info).Internal != ""
+	}
+	return hasOther && !m.discovery.vouchesFor(directory)
 }
 
 // memberOf returns the gossip member with the given node ID. Two members can have the same node ID if a replaced
