@@ -45,7 +45,7 @@ func main() {
 		os.Exit(rpk.Call(ctx, os.Args[2:], os.Stdin, os.Stdout, os.Stderr))
 	}
 
-	p := program{out: os.Stdout, errOut: os.Stderr, version: programVersion(), runBroker: runBroker}
+	p := program{out: os.Stdout, errOut: os.Stderr, version: programVersion(), runBroker: outliveTerminal(runBroker)}
 	os.Exit(p.main(ctx, os.Args[1:]))
 }
 

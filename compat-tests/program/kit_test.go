@@ -37,6 +37,8 @@ type invocation struct {
 	dir  string   // the working directory; a folder of the test's where empty
 	// files is how many descriptors the process may have; 0 means as many as the test.
 	files int
+	// change, unless nil, changes the command just before launch starts it.
+	change func(*exec.Cmd)
 }
 
 func (i invocation) command(t *testing.T) *exec.Cmd {
@@ -87,6 +89,9 @@ func (i invocation) launch(t *testing.T) *process {
 	ended := make(chan struct{})
 	p := &process{cmd: i.command(t), log: &lines{ended: ended}, ended: ended}
 	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
+	if i.change != nil {
+		i.change(p.cmd)
+	}
 	testkit.Check(t, p.cmd.Start())
 	go func() {
 		defer close(p.ended)
