@@ -57,7 +57,7 @@ func (b *Broker) newHTTPServer() {
 		Guard:   guard,
 		Logger:  b.loggers.Logger("httpapi"),
 
-		Topics: metrics, Groups: metrics, Connections: metrics, Disk: metrics, Cleaner: metrics, Transactions: metrics,
+		Topics: metrics, Coordinators: metrics, Connections: metrics, Disk: metrics, Cleaner: metrics,
 		Budgets:         b.memoryBudgets(),
 		SuppressedLines: map[string]func() uint64{"denial": b.denials.Suppressed, "rebalance": b.rebalanceLines.Suppressed},
 		EndsElsewhere: func(p []httpapi.PartitionID) map[httpapi.PartitionID]int64 {

@@ -35,13 +35,8 @@ func (c *stateCollector) collect(page *prom.Page) {
 		collectTopics(m, c.deps.Topics)
 		left += c.collectPartitions(m, ends)
 	}
-	if c.deps.Groups != nil {
-		var groups []Group
-		c.deps.Groups.EachGroup(func(g Group) { groups = append(groups, g) })
-		// Sorting the groups is much cheaper than leaving it to the page to sort their samples.
-		slices.SortFunc(groups, func(a, b Group) int { return cmp.Compare(a.ID, b.ID) })
-		c.addRemoteEnds(groups, ends)
-		left += c.collectGroups(m, groups, ends)
+	if c.deps.Coordinators != nil {
+		left += c.collectCoordinators(m, ends)
 	}
 	if c.deps.Connections != nil {
 		c.deps.Connections.Connections().collect(m)
@@ -52,9 +47,6 @@ func (c *stateCollector) collect(page *prom.Page) {
 	if c.deps.Cleaner != nil {
 		c.deps.Cleaner.Cleaner().collect(m)
 	}
-	if c.deps.Transactions != nil {
-		c.deps.Transactions.Transactions().collect(m)
-	}
 	collectBudgets(m, c.deps.Budgets)
 	suppressed := m.counters("kbroker_suppressed_log_lines_total",
 		"Log lines that were dropped because of their rate limit, by kind: denial or rebalance.", "kind")
@@ -62,7 +54,22 @@ func (c *stateCollector) collect(page *prom.Page) {
 		suppressed(float64(count()), kind)
 	}
 	m.gauge("kbroker_metrics_left_out",
-		"Partitions, groups and offsets that were omitted from this response because of its size limit.", float64(left))
+		"Partitions, groups and offsets that were omitted from this response because of its size limit, plus 1 if it lacks "+
+			"the metrics of groups and transactions because a coordinator is blocked.", float64(left))
+}
+
+// collectCoordinators exports groups and transactions, and returns what to add to kbroker_metrics_left_out.
+func (c *stateCollector) collectCoordinators(m metricWriter, ends map[PartitionID]int64) (left int) {
+	stats, inTime := c.deps.Coordinators.Coordinators()
+	if !inTime {
+		return 1
+	}
+	stats.Transactions.collect(m)
+
+	// Sorting the groups is much cheaper than leaving it to the page to sort their samples.
+	slices.SortFunc(stats.Groups, func(a, b Group) int { return cmp.Compare(a.ID, b.ID) })
+	c.addRemoteEnds(stats.Groups, ends)
+	return c.collectGroups(m, stats.Groups, ends)
 }
 
 func (s ConnectionStats) collect(m metricWriter) {

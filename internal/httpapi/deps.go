@@ -49,9 +49,16 @@ type Broker struct {
 	Address string // HOST:PORT, or auto
 }
 
-// Groups lists the groups that this broker coordinates, for the metrics.
-type Groups interface {
-	EachGroup(fn func(Group))
+// Coordinators returns the metrics of this broker's coordinators.
+type Coordinators interface {
+	// Coordinators returns false if a coordinator's lock wasn't free in time. The caller may reorder the groups.
+	Coordinators() (CoordinatorStats, bool)
+}
+
+// CoordinatorStats are the metrics of the groups and transactional IDs that this broker coordinates.
+type CoordinatorStats struct {
+	Groups       []Group
+	Transactions TransactionStats
 }
 
 // Group holds the metrics of a group.
@@ -66,9 +73,6 @@ type PartitionID struct {
 	Topic     string
 	Partition int32
 }
-
-// Transactions returns the metrics of the transactional IDs that this broker coordinates.
-type Transactions interface{ Transactions() TransactionStats }
 
 // TransactionStats are the metrics of the transactional IDs that this broker coordinates.
 type TransactionStats struct {

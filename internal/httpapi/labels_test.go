@@ -30,7 +30,7 @@ func TestMetrics_colliding_labels_do_not_hide_each_other(t *testing.T) {
 			200),
 		`caf\xe9`, // the same text as the escaped form of another name
 	}}
-	s := newServer(t, Deps{Topics: f, Groups: f, Connections: f})
+	s := newServer(t, Deps{Topics: f, Coordinators: coordinators{f}, Connections: f})
 	wantMetrics(t, s,
 		`kafka_broker_info{address="caf\\xe9:9092",id="1"} 1`,
 		`kafka_consumergroup_members{consumergroup="plain"} 1`,

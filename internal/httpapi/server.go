@@ -38,16 +38,15 @@ const (
 type Deps struct {
 	Version string
 	// Ready reports whether the broker serves clients.
-	Ready  func() bool
-	Topics Topics
-	Groups Groups
+	Ready        func() bool
+	Topics       Topics
+	Coordinators Coordinators
 	// EndsElsewhere returns the high watermarks of partitions that this broker doesn't host, omitting those that it cannot
 	// look up. The argument contains no duplicates.
 	EndsElsewhere func([]PartitionID) map[PartitionID]int64
 	Connections   Connections
 	Disk          Disk
 	Cleaner       Cleaner
-	Transactions  Transactions
 	Cluster       Cluster
 	Budgets       []Budget
 	Advertised    Advertised

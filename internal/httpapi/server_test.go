@@ -242,7 +242,7 @@ func (emptied) EachGroup(fn func(Group)) {
 }
 
 func TestMetrics_lag_does_not_count_deleted_records(t *testing.T) {
-	wantMetrics(t, newServer(t, Deps{Topics: cluster{}, Groups: emptied{}}),
+	wantMetrics(t, newServer(t, Deps{Topics: cluster{}, Coordinators: coordinators{emptied{}}}),
 		`kafka_consumergroup_lag{consumergroup="g",partition="0",topic="orders"} 0`)
 }
 
@@ -262,7 +262,7 @@ func (cluster) Transactions() TransactionStats {
 }
 
 func TestMetrics_of_transactions(t *testing.T) {
-	wantMetrics(t, newServer(t, Deps{Transactions: cluster{}}),
+	wantMetrics(t, newServer(t, Deps{Coordinators: coordinators{cluster{}}}),
 		`kbroker_transactional_ids{state="Ongoing"} 2`,
 		`kbroker_transactional_ids{state="Empty"} 5`,
 		`kbroker_transactions_open 2`,
@@ -283,7 +283,7 @@ func TestMetrics_of_log_compaction(t *testing.T) {
 
 func TestMetrics_topics_groups_connections_and_memory(t *testing.T) {
 	c := cluster{}
-	s := newServer(t, Deps{Topics: c, Groups: c, Connections: c,
+	s := newServer(t, Deps{Topics: c, Coordinators: coordinators{c}, Connections: c,
 		Budgets: []Budget{{"requests", func() (int64, int64) { return 5, 100 }}}})
 	wantMetrics(t, s,
 		`kafka_brokers 1`,
@@ -338,7 +338,7 @@ func TestMetrics_topics_groups_connections_and_memory(t *testing.T) {
 func TestMetrics_lag_of_partitions_that_other_brokers_have(t *testing.T) {
 	c := cluster{}
 	var asked []PartitionID
-	s := newServer(t, Deps{Topics: c, Groups: c, EndsElsewhere: func(ids []PartitionID) map[PartitionID]int64 {
+	s := newServer(t, Deps{Topics: c, Coordinators: coordinators{c}, EndsElsewhere: func(ids []PartitionID) map[PartitionID]int64 {
 		asked = ids
 		return map[PartitionID]int64{{"orders", 1}: 25} // the end of the other partition is unknown
 	}})
@@ -354,7 +354,7 @@ func TestMetrics_lag_of_partitions_that_other_brokers_have(t *testing.T) {
 }
 
 func TestMetrics_are_bounded(t *testing.T) {
-	collector := newStateCollector(Deps{Topics: cluster{partitions: 20}, Groups: cluster{}})
+	collector := newStateCollector(Deps{Topics: cluster{partitions: 20}, Coordinators: coordinators{cluster{}}})
 	collector.limit = 4
 	var page prom.Page
 	var body strings.Builder
@@ -531,4 +531,15 @@ func TestServe_stops_when_its_context_is_canceled(t *testing.T) {
 		response.Body.Close()
 		t.Error("it is served after its end")
 	}
+}
+
+// coordinators has the groups of a fake, and the transactions of cluster.
+type coordinators struct {
+	groups interface{ EachGroup(func(Group)) }
+}
+
+func (c coordinators) Coordinators() (stats CoordinatorStats, inTime bool) {
+	c.groups.EachGroup(func(g Group) { stats.Groups = append(stats.Groups, g) })
+	stats.Transactions = cluster{}.Transactions()
+	return stats, true
 }

@@ -98,25 +98,6 @@ func (m Metrics) Disk() httpapi.DiskStats {
 	}
 }
 
-func (m Metrics) Transactions() httpapi.TransactionStats {
-	live := m.view.source.Live()
-	if live == nil {
-		return httpapi.TransactionStats{}
-	}
-	now := live.Node.Clock().NowMillis()
-	stats := httpapi.TransactionStats{IDs: map[string]int{}}
-	for _, s := range live.Transactions.Stats() {
-		stats.Open += s.Open
-		if s.Open > 0 {
-			stats.OldestOpenSeconds = max(stats.OldestOpenSeconds, float64(now-s.OldestStartMillis)/1000)
-		}
-		for state, n := range s.IDs {
-			stats.IDs[state.String()] += n
-		}
-	}
-	return stats
-}
-
 func (m Metrics) Cleaner() httpapi.CleanerStats {
 	live := m.view.source.Live()
 	if live == nil {

@@ -35,6 +35,8 @@ type View struct {
 	peers atomic.Pointer[peers.Peers]
 	// separateClusters is nil unless the broker looks for others in ZooKeeper.
 	separateClusters func() string
+	// coordinators is the metrics' read of the coordinators.
+	coordinators sharedRead[coordinatorState]
 }
 
 // NewView returns the view of a broker that is about to start. The Set methods add its parts as they start.

@@ -20,33 +20,74 @@ const maxUnreadRows = 100_000
 // shareOffsetsTimeout is how long the metrics wait for the share coordinators. After that, share groups have no lag.
 const shareOffsetsTimeout = 2 * time.Second
 
-func (m Metrics) EachGroup(fn func(httpapi.Group)) {
+// coordinatorsTimeout is how long the metrics wait for the coordinators' locks. A write holds its shard's lock while
+// the disk hangs, and the scrape that reports that disk must not time out.
+const coordinatorsTimeout = 3 * time.Second
+
+// coordinatorState is what the metrics read under the coordinators' locks. Concurrent scrapes share it.
+type coordinatorState struct {
+	groups       []groups.Group
+	transactions httpapi.TransactionStats
+}
+
+func (m Metrics) Coordinators() (stats httpapi.CoordinatorStats, inTime bool) {
 	live := m.view.source.Live()
 	if live == nil {
-		return
+		return stats, true
 	}
-	count := live.Node.Image().PartitionCount
-	var shards [][]groups.Group
-	for _, partition := range live.Groups.Runtime().Partitions() {
-		// Shards that are loading or being unloaded have no metrics.
-		_ = live.Groups.Runtime().Do(partition, func(s *groupcoord.Shard, _ *coord.Output) {
-			shards = append(shards, s.Groups(count))
-		})
+	state, inTime := m.view.coordinators.get(coordinatorsTimeout, func() coordinatorState {
+		return coordinatorState{groups: live.groups(), transactions: live.transactionStats()}
+	})
+	if !inTime {
+		return stats, false
 	}
-	all := slices.Concat(shards...)
-	addShareOffsets(live.Groups, all)
+
 	consumed := map[httpapi.PartitionID]bool{}
-	remaining := maxUnreadRows
-	for i := range all {
-		remaining -= all[i].Complete(count, remaining)
-		for _, p := range all[i].Partitions {
+	for _, g := range state.groups {
+		for _, p := range g.Partitions {
 			consumed[httpapi.PartitionID{Topic: p.Topic, Partition: p.Partition}] = true
 		}
 	}
 	starts := live.logStarts(consumed)
-	for _, g := range all {
-		fn(httpapi.Group{Group: g, LogStarts: starts})
+	for _, g := range state.groups {
+		stats.Groups = append(stats.Groups, httpapi.Group{Group: g, LogStarts: starts})
 	}
+	stats.Transactions = state.transactions
+	return stats, true
+}
+
+// groups returns the groups that this broker coordinates, with their offsets.
+func (l *Live) groups() []groups.Group {
+	count := l.Node.Image().PartitionCount
+	var shards [][]groups.Group
+	for _, partition := range l.Groups.Runtime().Partitions() {
+		// Shards that are loading or being unloaded have no metrics.
+		_ = l.Groups.Runtime().Do(partition, func(s *groupcoord.Shard, _ *coord.Output) {
+			shards = append(shards, s.Groups(count))
+		})
+	}
+	all := slices.Concat(shards...)
+	addShareOffsets(l.Groups, all)
+	remaining := maxUnreadRows
+	for i := range all {
+		remaining -= all[i].Complete(count, remaining)
+	}
+	return all
+}
+
+func (l *Live) transactionStats() httpapi.TransactionStats {
+	now := l.Node.Clock().NowMillis()
+	stats := httpapi.TransactionStats{IDs: map[string]int{}}
+	for _, s := range l.Transactions.Stats() {
+		stats.Open += s.Open
+		if s.Open > 0 {
+			stats.OldestOpenSeconds = max(stats.OldestOpenSeconds, float64(now-s.OldestStartMillis)/1000)
+		}
+		for state, n := range s.IDs {
+			stats.IDs[state.String()] += n
+		}
+	}
+	return stats
 }
 
 // addShareOffsets gets the offsets and lags of the share groups among all.
