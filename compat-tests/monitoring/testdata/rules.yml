@@ -47,6 +47,19 @@ tests:
           - {labels: '{alertname="KbrokerDataDirOffline"}', value: 1}
           - {labels: '{alertname="KbrokerUncleanElection"}', value: 1}
 
+  - name: a replica that was behind is elected before the first scrape of a new process
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kbroker"}', values: 1x20}
+      - {series: 'process_start_time_seconds{job="kbroker", instance="elects"}', values: _x10 590x10}
+      - {series: 'kbroker_unclean_leader_elections_total{job="kbroker", instance="elects"}', values: _x10 1x10}
+      - {series: 'process_start_time_seconds{job="kbroker", instance="healthy"}', values: 0x20}
+      - {series: 'kbroker_unclean_leader_elections_total{job="kbroker", instance="healthy"}', values: 0x20}
+    promql_expr_test:
+      - {expr: 'count(ALERTS)', eval_time: 2m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertstate="firing", alertname="KbrokerUncleanElection"})', eval_time: 11m, exp_samples: [{value: 1}]}
+      - {expr: 'count(ALERTS)', eval_time: 16m, exp_samples: []}
+
   - name: one broker repairs a replica, and another one can't
     interval: 1m
     input_series:

@@ -85,7 +85,12 @@ groups:
           summary: "{{ $value }} partitions of {{ $labels.job }} are under-replicated."
           action: kbroker cluster status shows whether a broker is down or has a full disk. Do not stop another broker until it recovers.
       - alert: KbrokerUncleanElection
-        expr: max by (job) (increase(kbroker_unclean_leader_elections_total{job=~"kbroker.*"}[5m])) > 0
+        # After an election right at a start, the counter's first sample is already 1, so it shows no increase.
+        expr: |
+          max by (job) (
+            increase(kbroker_unclean_leader_elections_total{job=~"kbroker.*"}[5m]) > 0
+            or (kbroker_unclean_leader_elections_total{job=~"kbroker.*"} > 0
+              and on (job, instance) time() - process_start_time_seconds < 300))
         labels: {severity: critical}
         annotations:
           summary: "An out-of-sync replica of {{ $labels.job }} became a leader. Records may have been lost."
