@@ -132,6 +132,9 @@ func readYAML(content string, origin Origin) (s fileSettings, err error) {
 		switch {
 		case i >= 0 && isMap && !ownSettings[i].repeatable:
 			return s, fmt.Errorf("%s: %s must be a value, not a map", at.place(), name)
+		case name == ownUser && isMap:
+			s.own[name] = usersInOrder(nested, root, written)
+			s.lines[name] = at.Line
 		case i >= 0:
 			s.own[name] = value
 			s.lines[name] = at.Line
@@ -141,7 +144,7 @@ func readYAML(content string, origin Origin) (s fileSettings, err error) {
 			return s, fmt.Errorf("%s: %s must be a map of Kafka properties. Put indented lines of PROPERTY: VALUE below it",
 				at.place(), name)
 		case isKnownProperty(name) && !isMap:
-			s.kafka = append(s.kafka, Setting{Name: name, Value: scalar(value), Origin: at})
+			s.kafka = append(s.kafka, yamlSetting(name, value, at))
 		default:
 			return s, unknownOwn(at, name)
 		}
@@ -227,10 +230,38 @@ func flatten(list []Setting, place, prefix string, settings map[string]any, orig
 			list = flatten(list, place, prefix+name+".", nested, origin, lines)
 			continue
 		}
-		list = append(list, Setting{Name: strings.ToLower(prefix + name), Value: scalar(settings[name]),
-			Origin: origin.at(lines[place+prefix+name])})
+		list = append(list, yamlSetting(strings.ToLower(prefix+name), settings[name], origin.at(lines[place+prefix+name])))
 	}
 	return list
+}
+
+// yamlSetting returns a Kafka property with a YAML value.
+func yamlSetting(name string, value any, origin Origin) Setting {
+	if name == superUsers { // Kafka separates principals with semicolons, because a certificate's subject has commas
+		return Setting{Name: name, Value: strings.Join(texts(value), ";"), Origin: origin}
+	}
+	return Setting{Name: name, Value: scalar(value), Origin: origin}
+}
+
+// usersInOrder returns NAME:PASSWORD for each entry of the map at a key of root. It keeps the order of the file,
+// because commands authenticate as the first user.
+func usersInOrder(passwords map[string]any, root *yaml.Node, key string) (users []any) {
+	var written []string
+	for i := 0; i+1 < len(root.Content); i += 2 {
+		if root.Content[i].Value != key {
+			continue
+		}
+		for entry := range slices.Chunk(root.Content[i+1].Content, 2) {
+			written = append(written, entry[0].Value)
+		}
+	}
+
+	names := sortedKeys(passwords)
+	slices.SortStableFunc(names, func(a, b string) int { return slices.Index(written, a) - slices.Index(written, b) })
+	for _, name := range names {
+		users = append(users, name+":"+scalar(passwords[name]))
+	}
+	return users
 }
 
 // scalar returns a YAML value as it would be written in a properties file. YAML parses "NAME: PARTITIONS", with a
