@@ -230,7 +230,8 @@ func (d *gossipDiscovery) findAddresses(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cluster-advertise: can't resolve this broker's host name: %w; use a host name that resolves", err)
 	}
-	if !ip.IsValid() {
+	onAllAddresses := listen.ReachableHost(gossipHost) == ""
+	if !ip.IsValid() || onAllAddresses && listen.MisleadsOtherMachines(ctx, d.resolver, d.cfg.Advertise, ip, d.cfg.Join) {
 		ip = listen.OwnAddress(ctx, d.cfg.Join)
 	}
 	host := cmp.Or(d.cfg.Advertise, listen.ReachableHost(internalHost), ip.String())

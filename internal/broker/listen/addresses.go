@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/gossip"
@@ -69,6 +70,30 @@ func HostIP(ctx context.Context, resolver gossip.Resolver, host string, log *slo
 		case <-time.After(nameLookupBackoff):
 		}
 	}
+}
+
+// MisleadsOtherMachines reports whether ip, the address of this broker's advertised host, would make other machines
+// contact themselves. Debian maps a machine's own name to 127.0.1.1. A loopback address is right if it was asked for, or
+// if the whole cluster is on this machine, as its seeds show.
+func MisleadsOtherMachines(ctx context.Context, resolver gossip.Resolver, host string, ip netip.Addr,
+	join []string) bool {
+	if !ip.IsLoopback() || config.IsLoopback(strings.ToLower(host)) {
+		return false
+	}
+	if resolver == nil {
+		resolver = net.DefaultResolver
+	}
+	ctx, cancel := context.WithTimeout(ctx, routeLookupTimeout)
+	defer cancel()
+	isElsewhere := func(seed string) bool {
+		seedHost, _, _ := net.SplitHostPort(seed)
+		if config.IsLoopback(seedHost) {
+			return false
+		}
+		found, _ := resolver.LookupIPAddr(ctx, seedHost) // a name that doesn't resolve yet isn't this machine's
+		return len(found) == 0 || slices.ContainsFunc(found, func(a net.IPAddr) bool { return !a.IP.IsLoopback() })
+	}
+	return len(join) == 0 || slices.ContainsFunc(join, isElsewhere)
 }
 
 // shortIP returns the 4-byte form of an IPv4 address. Other addresses are returned unchanged.
