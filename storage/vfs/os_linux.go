@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -32,5 +33,12 @@ func usage(name string) (total, free int64) {
 	if err := unix.Statfs(name, &st); err != nil {
 		return -1, -1
 	}
-	return int64(st.Blocks) * st.Bsize, int64(st.Bavail) * st.Bsize
+	return usageOf(&st)
+}
+
+// usageOf counts blocks of f_frsize. f_bsize is the preferred size of a transfer, which is 256 times as large on Docker
+// Desktop's mounts.
+func usageOf(st *unix.Statfs_t) (total, free int64) {
+	blockBytes := cmp.Or(st.Frsize, st.Bsize)
+	return int64(st.Blocks) * blockBytes, int64(st.Bavail) * blockBytes
 }
