@@ -121,7 +121,10 @@ func TestPairs_are_read_as_in_rpk(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	play(t, b.Addr(),
 		step{line: "topic alter-config orders --set retention.bytes=8 --set retention.bytes=9", want: "~orders  OK\n"},
-		step{line: "topic describe orders -c", want: "~\nretention.bytes ~ 9 ~"})
+		step{line: "topic alter-config orders --set cleanup.policy= --set retention.bytes=1", want: "~is empty~", code: 1},
+		step{line: "topic create other -c cleanup.policy=", want: "~cleanup.policy is empty~", code: 1},
+		step{line: "topic describe other", want: "~UNKNOWN_TOPIC_OR_PARTITION~", code: 1},
+		step{line: "topic describe orders -c", want: "~\ncleanup.policy ~ delete ~\nretention.bytes ~ 9 ~"})
 
 	var out bytes.Buffer
 	code := rpk.Call(t.Context(), []string{"topic", "produce", "orders", "-H", "a: 1", "-H", "a:2", "-H", "b:"},

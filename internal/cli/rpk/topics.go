@@ -20,11 +20,15 @@ const schemasTopic = "_schemas"
 // fixedPartitionTopics are the topics whose data can't be found after their partition count has changed.
 var fixedPartitionTopics = []string{schemasTopic, "__consumer_offsets", "__transaction_state"}
 
-// configValues parses configs. If a name is repeated, its last value wins.
+// configValues parses configs. If a name is repeated, its last value wins. Like the original, it rejects an empty
+// value: that is usually an unset variable, and an empty cleanup.policy turns retention off.
 func configValues(given []string) (map[string]*string, error) {
 	all, err := pairs(given)
 	values := map[string]*string{}
 	for _, pair := range all {
+		if pair[1] == "" {
+			return nil, fmt.Errorf("the value of %s is empty. To reset it, pass --delete to rpk topic alter-config", pair[0])
+		}
 		values[pair[0]] = &pair[1]
 	}
 	return values, err
