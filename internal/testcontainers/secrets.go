@@ -1,8 +1,8 @@
 package testcontainers
 
 import (
-	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -15,7 +15,13 @@ import (
 // They read no other file there.
 const secretsDirectory = "/etc/kafka/secrets/"
 
-var errNoFile = errors.New("the container has no such file")
+// errNoFile is fs.ErrNotExist, with a text that says where the file is missing.
+var errNoFile error = noFileError{}
+
+type noFileError struct{}
+
+func (noFileError) Error() string { return "the container has no such file" }
+func (noFileError) Unwrap() error { return fs.ErrNotExist }
 
 // secrets are the variables of a container that name its JAAS file, its key stores and their password files. The broker
 // reads those from the container's files.
