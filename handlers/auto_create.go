@@ -46,10 +46,11 @@ func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image,
 
 	var op metadata.CreateTopics
 	for _, name := range names {
-		if img.Topic(name) != nil {
-			continue
-		}
-		if name != metadata.ClusterMetadataTopic && metadata.CheckTopicName(name) == nil {
+		switch {
+		case img.Topic(name) != nil, name == metadata.ClusterMetadataTopic, metadata.CheckTopicName(name) != nil:
+		case name == h.SchemasTopic.Name: // with the broker's defaults, a restored copy would lose schemas
+			op.Topics = append(op.Topics, h.SchemasTopic)
+		default:
 			op.Topics = append(op.Topics, h.newTopic(name, img))
 		}
 	}

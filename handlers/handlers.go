@@ -95,6 +95,8 @@ type Handlers struct {
 	Host Host
 	// ClampReplicas caps the replication factor of new topics at the number of brokers. The dev profile sets it.
 	ClampReplicas bool
+	// SchemasTopic is what auto-creation makes of the schema registry's topic. It is zero if the registry is off.
+	SchemasTopic metadata.NewTopic
 	// LogDirs returns the log directories, for DescribeLogDirs.
 	LogDirs func() []LogDir
 	// DiskLimit is the total log size that the disk budget allows, or 0 if there is no budget.

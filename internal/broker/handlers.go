@@ -8,6 +8,7 @@ import (
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/handlers"
 	"github.com/kbroker/kbroker/internal/broker/security"
+	"github.com/kbroker/kbroker/internal/registry"
 )
 
 // newHandlers creates the coordinators and the request handlers. The coordinators load their shards later, in serve.
@@ -60,6 +61,9 @@ func (s *state) newHandlers() {
 	h.DiskLimit = s.node.DiskLimit()
 	h.DeleteRecordsLevel = b.routineLevel() // Kafka Streams purges each repartition topic twice a minute
 
+	if b.cfg.Registry.On {
+		h.SchemasTopic = registry.NewTopic(b.cfg.Registry.Topic)
+	}
 	if s.membership != nil {
 		h.CatchUp = s.node.CatchUp
 	}

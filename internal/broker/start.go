@@ -355,6 +355,7 @@ func (s *state) serve(ctx context.Context) error {
 
 	s.startLostMarkers()
 	s.startAutoRebalance()
+	s.startSchemasTopicWarnings()
 	if err := s.startLinks(ctx); err != nil {
 		return err
 	}

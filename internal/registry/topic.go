@@ -16,6 +16,7 @@ import (
 const (
 	// replicas is the replication factor of the schemas topic, if there are enough brokers.
 	replicas      = 3
+	cleanupPolicy = "compact"
 	topicResource = int8(kmsg.ConfigResourceTypeTopic)
 	// canonicalFormHeader is the record header that marks a schema as being in kbroker's canonical form
 	// (catalog.Record.OurForm). If the canonical form ever changes, the header's name must change too.
@@ -23,6 +24,13 @@ const (
 )
 
 var errNoLeader = errors.New("the schemas topic has no leader")
+
+// NewTopic returns the definition of a schemas topic. It applies whether the registry or a client's first use creates
+// the topic.
+func NewTopic(name string) metadata.NewTopic {
+	return metadata.NewTopic{Name: name, Partitions: 1, ReplicationFactor: replicas, ClampReplicas: true,
+		Configs: []metadata.ConfigValue{{Key: "cleanup.policy", Value: new(cleanupPolicy)}}}
+}
 
 // topic returns the schemas topic, or nil if it does not exist.
 func (b Broker) topic(ctx context.Context) (*metadata.TopicInfo, error) {
@@ -42,11 +50,9 @@ func (b Broker) leads(t *metadata.TopicInfo) bool {
 // writableTopic returns the topic, after creating it or making it compacted if needed. An existing topic may not be
 // compacted if a user copied schemas into a topic with default configs. Retention would then delete the schemas.
 func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.TopicInfo, error) {
-	img, policy := b.Node.Image(), "compact"
+	img, policy := b.Node.Image(), cleanupPolicy
 	if img.Topic(b.Topic) == nil {
-		result, err := b.Node.Do(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: b.Topic, Partitions: 1,
-			ReplicationFactor: replicas, ClampReplicas: true,
-			Configs: []metadata.ConfigValue{{Key: "cleanup.policy", Value: &policy}}}}})
+		result, err := b.Node.Do(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{NewTopic(b.Topic)}})
 		if err != nil {
 			return nil, err
 		}

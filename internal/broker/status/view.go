@@ -194,6 +194,7 @@ func (v *View) Status(ctx context.Context, most int) (httpapi.ClusterStatus, boo
 	v.explainOffline(ctx, n, &status)
 	addLogProblems(ctx, n, s.availability(), &status)
 	v.addSeparateClusters(&status)
+	v.addSchemasTopicWarnings(ctx, &status)
 	for i := range status.Nodes {
 		if status.Nodes[i].ID == n.NodeID() {
 			status.Nodes[i].Version = v.cfg.Load().Version
