@@ -108,6 +108,9 @@ func (c *Catalog) context(name string) *context {
 
 // Apply applies the topic's next record without retaining its bytes. An error explains why the record was skipped.
 func (c *Catalog) Apply(r Record) error {
+	if r.IsTombstone() {
+		r.Value = nil
+	}
 	k, ours, err := decodeKey(r.Key)
 	if err != nil {
 		return fmt.Errorf("cannot parse the record's key: %w", err)

@@ -19,7 +19,8 @@
 // Keys and values are the JSON that Confluent's registry writes (records.go). Keys are compared after parsing, not byte
 // by byte. A record that replaces or removes another reuses the exact bytes of the earlier record's key, so that log
 // compaction treats both as the same key. A replacement also keeps the fields of the earlier value that kbroker doesn't
-// know. Unreadable records and records of unknown types are skipped.
+// know. Unreadable records and records of unknown types are skipped. The value null counts as a tombstone, because that
+// is what the console tools make of one.
 //
 // One record is specific to kbroker. When the version with a context's highest ID is permanently deleted, compaction
 // would remove every trace of that ID. kbroker therefore writes a DELETE_SUBJECT record for the reserved subject

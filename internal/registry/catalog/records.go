@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// Record is a record of the schemas topic. A nil Value is a tombstone.
+// Record is a record of the schemas topic. A tombstone is written with a nil Value; see also IsTombstone.
 type Record struct {
 	Key   []byte `json:"key"`
 	Value []byte `json:"value"`
@@ -18,6 +18,12 @@ type Record struct {
 	// OurForm means that the schema is in kbroker's canonical form, so it can be compared without parsing.
 	OurForm bool `json:"ourForm,omitempty"`
 }
+
+// printedTombstone is how the console consumer prints a tombstone. The console producer restores it as this text.
+const printedTombstone = "null"
+
+// IsTombstone reports whether the record deletes its key.
+func (r Record) IsTombstone() bool { return r.Value == nil || string(r.Value) == printedTombstone }
 
 // keyType is the kind of a record.
 type keyType string

@@ -20,7 +20,7 @@ func FromRecords(records []Record) *Catalog {
 // storedVersion parses a SCHEMA record. ok is false for a tombstone, and for any other record.
 func storedVersion(r Record) (value schemaValue, ok bool) {
 	k, _, err := decodeKey(r.Key)
-	if err != nil || k.Type != schemaKey || r.Value == nil {
+	if err != nil || k.Type != schemaKey || r.IsTombstone() {
 		return value, false
 	}
 	value, _, err = decodeSchema(r.Value)

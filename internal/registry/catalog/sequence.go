@@ -22,7 +22,7 @@ func sequenceOf(key []byte) (offset int64, ok bool) {
 }
 
 func (r Record) checkSequence() error {
-	if seq, ok := sequenceOf(r.Key); ok && r.Value != nil && seq != r.Offset {
+	if seq, ok := sequenceOf(r.Key); ok && !r.IsTombstone() && seq != r.Offset {
 		return fmt.Errorf("the seq field of the record's key (%d) differs from the record's offset: either Redpanda "+
 			"discarded the record after a concurrent write, or the topic was copied without preserving offsets", seq)
 	}
