@@ -97,6 +97,44 @@ func TestAvro_ReferencesStayNamesUnlessResolved(t *testing.T) {
 	expect.ErrorContains(t, "Parse with conflicting references", err, "m.Unit has two conflicting definitions")
 }
 
+func TestAvro_two_definitions_may_differ_in_docs_and_the_first_counts(t *testing.T) {
+	money := func(doc string) string {
+		return strings.ReplaceAll("{'type':'record','name':'Money',DOC'fields':[{'name':'unit','type':{'type':'enum',"+
+			"'name':'Unit',DOC'symbols':['EUR']},DOC'default':'EUR'},{'name':'id','type':{'type':'fixed','name':'Id',"+
+			"DOC'size':1}}]}", "DOC", doc)
+	}
+	first, second := money("'doc':'first',"), money("'doc':'second',")
+	pair := func(a, b string) string { return record("{'name':'a','type':" + a + "},{'name':'b','type':" + b + "}") }
+	for _, parseText := range []func(schema.Type, string, []schema.Reference) (*schema.Schema, error){schema.Parse,
+		schema.ParseStored} {
+		for _, other := range []string{second, money("")} {
+			s, err := parseText(schema.Avro, js(pair(first, other)), nil)
+			testkit.Check(t, err)
+			wantText(t, s.Canonical(), pair(first, "'Money'"))
+		}
+		for _, other := range []string{strings.Replace(second, "'size':1", "'size':2", 1),
+			strings.Replace(second, "'size':1", "'size':1,'own':{'doc':'x'}", 1)} {
+			_, err := parseText(schema.Avro, js(pair(first, other)), nil)
+			expect.ErrorContains(t, "definitions that differ in more than docs", err, "Id has two conflicting definitions")
+		}
+	}
+
+	referenced := ref("Money", parse(t, schema.Avro, first))
+	resolved, _ := parse(t, schema.Avro, pair(second, "'Money'"), referenced).Format("resolved")
+	wantText(t, resolved, pair(first, "'Money'"))
+
+	price := func(money string) string {
+		return "{'type':'record','name':'Price','fields':[{'name':'m','type':" + money + "}]}"
+	}
+	resolved, _ = parse(t, schema.Avro, pair("'Money'", "'Price'"), referenced,
+		ref("Price", parse(t, schema.Avro, price(second)))).Format("resolved")
+	wantText(t, resolved, pair(first, price("'Money'")))
+
+	if parse(t, schema.Avro, first).Identity() == parse(t, schema.Avro, second).Identity() {
+		t.Error("schemas with different docs have the same identity")
+	}
+}
+
 func TestAvro_Compatibility(t *testing.T) {
 	const missing, mismatch, branch = "READER_FIELD_MISSING_DEFAULT_VALUE", "TYPE_MISMATCH", "MISSING_UNION_BRANCH"
 	checkChanges(t, schema.Avro, schema.Strict, func(s string) string { return s }, []change{

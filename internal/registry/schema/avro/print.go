@@ -35,6 +35,8 @@ func (s *Schema) Identity() string {
 type printer struct {
 	// If resolve is set, referenced types are inlined. If sorted is set, custom attributes and aliases are sorted.
 	resolve, sorted bool
+	// noDocs omits the docs of types and fields.
+	noDocs bool
 	// pending holds the types whose definitions still have to be printed; it is unused if all types are inlined. done
 	// holds the types whose definitions have been printed.
 	pending, done map[name]bool
@@ -51,9 +53,10 @@ func (s *Schema) print(p printer) (string, error) {
 	return string(p.out), p.err
 }
 
-// definition prints one named type, referring to all others by name.
+// definition prints what two definitions of a named type must agree in, which excludes their docs. It refers to all
+// other types by name.
 func definition(n *node) string {
-	p := printer{sorted: true, pending: map[name]bool{n.name: true}, done: map[name]bool{}}
+	p := printer{sorted: true, noDocs: true, pending: map[name]bool{n.name: true}, done: map[name]bool{}}
 	p.node(n, "", 0)
 	return string(p.out)
 }
@@ -95,7 +98,7 @@ func (p *printer) object(n *node, space string, depth int) {
 		if n.name.space != space {
 			p.string("namespace", n.name.space)
 		}
-		p.copyString(n.source, "doc")
+		p.doc(n.source)
 	}
 	switch n.kind {
 	case kindRecord:
@@ -138,7 +141,7 @@ func (p *printer) field(f *field, space string, depth int) {
 	p.string("name", f.name)
 	p.out = append(p.out, `,"type":`...)
 	p.node(f.typ, space, depth)
-	p.copyString(f.source, "doc")
+	p.doc(f.source)
 	if f.defaultValue != nil {
 		form := jsontree.Form{Sorted: p.sorted, Number: javaNumber}
 		if p.sorted && (f.typ.kind == kindFloat || f.typ.kind == kindDouble) {
@@ -218,6 +221,12 @@ func (p *printer) string(key, s string) {
 func (p *printer) copyString(source *jsontree.Value, key string) {
 	if s, ok := source.GetString(key); ok {
 		p.string(key, s)
+	}
+}
+
+func (p *printer) doc(source *jsontree.Value) {
+	if !p.noDocs {
+		p.copyString(source, "doc")
 	}
 }
 
