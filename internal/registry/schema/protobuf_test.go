@@ -209,6 +209,30 @@ func TestProtobuf_RejectsInvalidSchemas(t *testing.T) {
 	})
 }
 
+func TestProtobuf_names_the_converter_setting_for_a_package_with_a_hyphen(t *testing.T) {
+	const hint = "scrub.invalid.names=true"
+	for text, name := range map[string]string{
+		"syntax = 'proto3';\npackage my-db.public.orders;\n\nmessage Value {}":     "my-db.public.orders",
+		"syntax = 'proto3'; /* é */\r\npackage db.eu-1a ; message Value {}":        "db.eu-1a",
+		"syntax = 'proto3'; package db-1; message Value {}":                        "db-1",
+		descriptor(t, `package: "my-db.orders" message_type { name: "Value" }`):    "my-db.orders",
+		"syntax = 'proto3';\n/*\npackage my-db;\n*/\nmessage M { int32 a-b = 1; }": "",
+		"syntax = 'proto3'; package db\nmessage M { int32 a = -1; }":               "",
+	} {
+		for _, parse := range []func(schema.Type, string, []schema.Reference) (*schema.Schema, error){schema.Parse,
+			schema.ParseStored} {
+			_, err := parse(schema.Protobuf, js(text), nil)
+			if name != "" {
+				expect.ErrorContains(t, text, err, fmt.Sprintf("the package name %q has a hyphen", name))
+			}
+			if err == nil || strings.Contains(err.Error(), hint) != (name != "") {
+				t.Errorf("%s: got the error %v; want one that names %s only for a hyphen in the package", text, err, hint)
+			}
+		}
+	}
+	parse(t, schema.Protobuf, "syntax = 'proto3'; package my_db.orders; // not my-db\nmessage Value {}")
+}
+
 func TestProtobuf_KnowsTheBuiltInImports(t *testing.T) {
 	for folder, names := range map[string]string{
 		"google/protobuf": "any api cpp_features descriptor duration empty field_mask go_features java_features source_context struct timestamp type wrappers",
@@ -273,6 +297,13 @@ func TestProtobuf_Compatibility(t *testing.T) {
 		{"a field joins an old oneof", "oneof o { A a = 1; } B b = 2;", "oneof o { A a = 1; B b = 2; }",
 			"FIELD_MOVED_TO_EXISTING_ONEOF", ""},
 		{"a oneof is renamed and loses a field", "oneof o { A a = 1; B b = 2; }", "oneof p { A a = 1; }", left, ""},
+		{"a whole oneof goes", "bool k = 1; oneof o { A a = 2; B b = 3; }", "bool k = 1;", "", ""},
+		{"a whole oneof is replaced", "oneof o { A a = 1; }", "oneof p { A a = 2; B b = 3; }", "", ""},
+		{"a oneof keeps only its name", "oneof o { A a = 1; }", "oneof o { B b = 2; }", left, left},
+		{"a oneof keeps only a field", "oneof o { A a = 1; B b = 2; }", "B b = 2;", left, ""},
+		{"one oneof goes and one shrinks", "oneof o { A a = 1; } oneof p { A b = 2; B c = 3; }", "oneof p { A b = 2; }",
+			left, ""},
+		{"an optional field is no oneof", "oneof _b { A a = 1; }", "optional bool b = 2;", "", ""},
 		{"a oneof is renamed", "oneof o { A a = 1; B b = 2; }", "oneof p { A a = 1; B b = 2; }", "", ""},
 	})
 	checkChanges(t, schema.Protobuf, schema.Strict, func(s string) string { return s }, []change{

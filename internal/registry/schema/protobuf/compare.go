@@ -85,10 +85,11 @@ func (c *comparison) message(r, w protoreflect.MessageDescriptor) {
 	if !c.report.Spend(1 + r.Fields().Len() + w.Fields().Len()) {
 		return
 	}
+	kept := keptOneofs(r, w)
 	for i := range w.Fields().Len() {
 		written := w.Fields().Get(i)
 		read := r.Fields().ByNumber(written.Number())
-		if read == nil && realOneof(written) != nil {
+		if read == nil && kept[realOneof(written)] {
 			c.fail("ONEOF_FIELD_REMOVED", written,
 				"The %[2]s schema is missing a oneof field at path '%[1]s' in the %[3]s schema", string(written.Name()))
 		}
@@ -117,6 +118,25 @@ func realOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
 		return oneof
 	}
 	return nil
+}
+
+// keptOneofs returns the writer's oneofs of which the reader has the name or a field number. The reader would take such
+// a oneof for unset if it holds a field that the reader lacks. Any other oneof is skipped like an unknown field.
+func keptOneofs(r, w protoreflect.MessageDescriptor) map[protoreflect.OneofDescriptor]bool {
+	kept := map[protoreflect.OneofDescriptor]bool{}
+	for i := range w.Fields().Len() {
+		written := w.Fields().Get(i)
+		oneof := realOneof(written)
+		if oneof == nil {
+			continue
+		}
+		namesake := r.Oneofs().ByName(oneof.Name())
+		hasName := namesake != nil && !namesake.IsSynthetic()
+		if hasName || r.Fields().ByNumber(written.Number()) != nil {
+			kept[oneof] = true
+		}
+	}
+	return kept
 }
 
 // oneof reports an incompatibility if the writer could set two of the oneof's fields at the same time, since the reader

@@ -52,6 +52,9 @@ func resolveNames(file *descriptorpb.FileDescriptorProto,
 		n.markVisible(imported)
 	}
 	scope := fullName(file.GetPackage())
+	if err := checkNoHyphen(file.GetPackage()); err != nil {
+		n.fail("%v", err)
+	}
 	if scope != "" && !scope.IsValid() {
 		n.fail("%q is not a valid package name", scope)
 	}

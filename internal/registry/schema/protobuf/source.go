@@ -1,6 +1,7 @@
 package protobuf
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -42,7 +43,7 @@ func parseSource(text string, strict bool) (*source, error) {
 	handler := reporter.NewHandler(nil)
 	tree, err := parser.Parse(ownPath, strings.NewReader(text), handler)
 	if err != nil {
-		return nil, withPosition(err)
+		return nil, cmp.Or(checkPackageAt(err, text), withPosition(err))
 	}
 	if err := checkTree(tree, text, strict); err != nil {
 		return nil, err
