@@ -30,7 +30,7 @@ func (c *Catalog) Incompatibilities(name string, number int32, d Draft, normaliz
 		return nil, err
 	}
 	if n.strictErr != nil {
-		if v, _ := c.findExisting(n, Live); v == nil { // cannot fail: the candidate is already parsed
+		if v, _ := c.findRegistered(n, c.EffectiveMode(name)); v == nil { // cannot fail: the candidate is already parsed
 			return nil, n.strictErr
 		}
 	}

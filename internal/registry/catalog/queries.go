@@ -74,6 +74,23 @@ func (c *Catalog) Version(name string, number int32, f Filter) (Version, error) 
 	return Version{}, err
 }
 
+// VersionInAnyContext is Version for a request that names no context. If the default context has no version of the
+// subject, not even a deleted one, it seeks a numbered version in the other contexts, in the order of their names.
+// Deserializers ask like this for the references of a schema that ByID has found in another context. It never seeks
+// Latest, because a producer would write the other context's ID into its records.
+func (c *Catalog) VersionInAnyContext(name string, number int32, f Filter) (Version, error) {
+	own, err := c.Version(name, number, f)
+	if err == nil || number == Latest || c.subjects[name] != nil || contextOf(name) != DefaultContext {
+		return own, err
+	}
+	for _, context := range slices.Sorted(maps.Keys(c.contexts)) {
+		if v := c.versionAt(versionKey(join(context, name), number)); v != nil && f.matches(v) {
+			return v.public(), nil
+		}
+	}
+	return Version{}, err
+}
+
 // Referrers returns the sorted IDs of the schemas that refer to a version.
 func (c *Catalog) Referrers(name string, number int32, f Filter) (ids []int32, err error) {
 	v, err := c.find(name, number, All)

@@ -226,3 +226,25 @@ func TestParseRequestBody(t *testing.T) {
 		f.want([]any{ok, string(compact(content))}, "["+want+"]")
 	}
 }
+
+func TestVersionInAnyContext_seeks_numbered_versions_of_subjects_that_the_default_context_lacks(t *testing.T) {
+	f := newFixture(t)
+	seek := func(subject string, number int32, among Filter) any {
+		return one(f.VersionInAnyContext(subject, number, among))
+	}
+	f.add(":.y:a", v1)
+	f.add(":.y:a", v2)
+	f.add(":.x:a", v3)
+	f.want([]any{seek("a", 1, Live), seek("a", 2, Live)}, "[:.x:a/1#1 :.y:a/2#2]")
+	f.want([]any{seek("a", 3, Live), seek("a", Latest, Live), seek(":.z:a", 1, Live), one(f.Version("a", 1, Live)),
+		one(f.LookUp("a", draftOf(v3), false, Live))}, "[40401 40401 40401 40401 40401]")
+	f.drop(":.x:a", 1, false)
+	f.want([]any{seek("a", 1, Live), seek("a", 1, All)}, "[:.y:a/1#1 :.x:a/1#1]")
+
+	f.add("a", v1)
+	f.want([]any{seek("a", 1, Live), seek("a", 2, Live)}, []any{"a/1#1", VersionNotFound})
+	f.drop("a", 0, false)
+	f.want([]any{seek("a", 1, Live), seek("a", 2, All)}, []Code{SubjectNotFound, VersionNotFound})
+	f.drop("a", 0, true)
+	f.want(seek("a", 2, Live), ":.y:a/2#2")
+}

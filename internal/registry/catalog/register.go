@@ -20,6 +20,8 @@ type candidate struct {
 	normalize bool
 	// ownMetadata and ownRules are set if the request has metadata or rules, even empty ones.
 	ownMetadata, ownRules bool
+	// only, if not nil, selects the versions that can count as this schema.
+	only func(*version) bool
 	// parsed is nil until Catalog.parse has parsed the schema and put Text into canonical form. identity is the digest
 	// that determines whether two schemas in a subject are the same.
 	parsed   *schema.Schema
@@ -59,12 +61,17 @@ func (c *Catalog) newCandidate(name string, d Draft, normalize bool) (*candidate
 		}
 	}
 	if n.normalize {
-		slices.SortFunc(n.References, func(a, b Reference) int {
-			return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version))
-		})
-		n.References = slices.Compact(n.References)
+		n.References = normalizedReferences(n.References)
 	}
 	return n, nil
+}
+
+// normalizedReferences returns a copy of the references, sorted by name and without duplicates. The order is a part of
+// the GUID, so it must not change.
+func normalizedReferences(references []Reference) []Reference {
+	return slices.Compact(slices.SortedFunc(slices.Values(references), func(a, b Reference) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version))
+	}))
 }
 
 // parse parses a candidate's schema, unless it is already parsed. The schema may reference only versions that match the
@@ -134,25 +141,47 @@ func (c *Catalog) findExisting(n *candidate, among Filter) (*version, error) {
 	if err := c.parse(n, among); err != nil {
 		return nil, err
 	}
-	return c.findMatching(n, among, func(v *version) bool {
+	found := c.findMatching(n, among, func(v *version) bool {
 		if slices.Equal(v.References, n.References) {
-			if v.Text == n.Text || c.formsOf(v.entry).identity == n.identity {
-				return true
-			}
-			return n.normalize && c.formsOf(v.entry).normalized == n.identity
+			return c.hasTextOf(v, n)
 		}
 		// An Avro request without references can match a stored schema with references, if the request defines the referenced
 		// types inline.
 		return n.Type == schema.Avro && len(n.References) == 0 && c.formsOf(v.entry).identity == n.identity
-	}), nil
+	})
+	if found == nil && n.normalize && len(n.References) > 0 {
+		// Confluent's registry normalizes references to another order. A version in kbroker's order takes precedence.
+		found = c.findMatching(n, among, func(v *version) bool {
+			return slices.Equal(normalizedReferences(v.References), n.References) && c.hasTextOf(v, n)
+		})
+	}
+	return found, nil
 }
 
-// findMatching returns the latest version that satisfies sameSchema and has the requested type, metadata, rules and, if
-// one is given, version number.
+// hasTextOf reports whether a version's text is the same schema as that of a parsed candidate.
+func (c *Catalog) hasTextOf(v *version, n *candidate) bool {
+	if v.Text == n.Text || c.formsOf(v.entry).identity == n.identity {
+		return true
+	}
+	return n.normalize && c.formsOf(v.entry).normalized == n.identity
+}
+
+// findInheriting is findExisting, but if nothing matches, it lets the candidate inherit and looks again. Registrations
+// and lookups share it, so that a lookup finds whatever a registration has accepted.
+func (c *Catalog) findInheriting(n *candidate, among Filter) (*version, error) {
+	if v, err := c.findExisting(n, among); v != nil || err != nil {
+		return v, err
+	}
+	c.inherit(n)
+	return c.findExisting(n, among)
+}
+
+// findMatching returns the latest version that satisfies sameSchema and n.only, and has the requested type, metadata
+// and rules.
 func (c *Catalog) findMatching(n *candidate, among Filter, sameSchema func(*version) bool) *version {
 	for _, v := range slices.Backward(c.subjects[n.subject].all()) {
-		otherNumber := n.Version > 0 && v.number != int32(n.Version)
-		if !among.matches(v) || v.Type != n.Type || otherNumber || !sameSchema(v) {
+		excluded := n.only != nil && !n.only(v)
+		if !among.matches(v) || v.Type != n.Type || excluded || !sameSchema(v) {
 			continue
 		}
 		metadata := v.Metadata
@@ -181,6 +210,23 @@ func (c *Catalog) inherit(n *candidate) {
 	n.RuleSet = mergeRules(n.settings.DefaultRuleSet, n.RuleSet, n.settings.OverrideRuleSet)
 }
 
+// findRegistered returns the version that makes a registration unnecessary, or nil.
+func (c *Catalog) findRegistered(n *candidate, mode Mode) (*version, error) {
+	switch {
+	case n.Version > 0:
+		n.only = func(v *version) bool { return v.number == int32(n.Version) }
+	case mode == Import && n.ID > 0: // the source may have one text under several IDs
+		n.only = func(v *version) bool { return v.id == int32(n.ID) }
+	case mode != Import && n.Version == Latest: // an earlier schema becomes the latest again
+		latest := c.subjects[n.subject].latest(Live)
+		n.only = func(v *version) bool { return v == latest }
+	}
+	if mode == Import { // an import is stored as it is sent
+		return c.findExisting(n, Live)
+	}
+	return c.findInheriting(n, Live)
+}
+
 func (c *Catalog) register(name string, change Change) (Decision, error) {
 	if err := checkSubject(name); err != nil {
 		return Decision{}, err
@@ -193,11 +239,7 @@ func (c *Catalog) register(name string, change Change) (Decision, error) {
 		n.settings.Level = None
 	}
 	mode, sent := c.EffectiveMode(name), n.Text
-	v, invalid := c.findExisting(n, Live)
-	if v == nil && invalid == nil && mode != Import {
-		c.inherit(n)
-		v, invalid = c.findExisting(n, Live)
-	}
+	v, invalid := c.findRegistered(n, mode)
 	switch {
 	case v != nil && (n.ID <= 0 || int32(n.ID) == v.id):
 		existing := v.public()
@@ -330,17 +372,16 @@ func (c *Catalog) declareContext(name string) []Record {
 	return []Record{c.keyEncodings.put(keyOfContext(name), map[string]string{"tenant": tenant, "context": name})}
 }
 
-// LookUp returns the version under which a schema is registered in a subject.
+// LookUp returns the version under which a schema is registered in a subject. It ignores the draft's ID and version.
 func (c *Catalog) LookUp(name string, d Draft, normalize bool, among Filter) (Version, error) {
 	if c.subjects[name].latest(among) == nil {
 		return Version{}, subjectNotFound(name)
 	}
-	d.Version = 0
 	n, err := c.newCandidate(name, d, normalize)
 	if err != nil {
 		return Version{}, err
 	}
-	v, err := c.findExisting(n, among)
+	v, err := c.findInheriting(n, among)
 	if v == nil {
 		return Version{}, cmp.Or(err, Errorf(SchemaNotFound, "Schema not found"))
 	}

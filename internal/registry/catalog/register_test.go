@@ -230,13 +230,79 @@ func TestImport(t *testing.T) {
 	f.want(f.add("a", v1), NotPermitted)
 	f.want(f.add("a", v1, `"id":7`, `"version":3`), "a/3#7")
 	f.want(f.add("a", strict, `"id":5`), "a/4#5")
-	f.want([]any{f.add("a", v1), f.add("a", v1, `"id":7`), f.add("a", v1, `"id":8`)}, []any{"a/3#7", "a/3#7", IDMismatch})
+	f.want([]any{f.add("a", v1), f.add("a", v1, `"id":7`), f.add("a", v1, `"id":8`, `"version":3`)},
+		[]any{"a/3#7", "a/3#7", IDMismatch})
 	f.want([]any{f.add("a", v2, `"id":7`), f.add("a", v2, `"id":8`, `"version":3`)}, []Code{NotPermitted, NotPermitted})
 	f.want(f.mode("a", Import, false), Import)
 	f.want(f.mode("", Import, true), Import)
 	f.store("spaced", 1, 9, " "+v2, "")
 	f.want([]any{f.add("b", v1, `"id":7`), f.add("c", v2, `"id":9`), f.latest("c").Text},
 		[]any{"b/1#7", "c/1#9", " " + v2})
+}
+
+func TestImport_accepts_a_second_ID_for_a_text_and_can_be_repeated(t *testing.T) {
+	f := newFixture(t)
+	f.mode("a", Import, false)
+	for _, version := range []string{`"version":0`, `"version":0`, `"version":-1`} {
+		f.want([]any{f.add("a", v1, `"id":7`, version), f.add("a", v2, `"id":8`, version),
+			f.add("a", " "+v1, `"id":9`, version)}, "[a/1#7 a/2#8 a/3#9]")
+		f.want(len(f.log), 4)
+	}
+	f.want(f.add("a", v1, `"id":8`), NotPermitted)
+	f.want(f.add("a", v2, `"version":-1`), "a/2#8")
+	f.mode("a", ReadWrite, false)
+	f.want([]any{f.add("a", v1), f.add("a", v1, `"id":9`), f.add("a", v1, `"id":10`)},
+		[]any{"a/3#9", "a/3#9", NotPermitted})
+}
+
+func TestRegister_with_version_minus_one_makes_an_earlier_schema_the_latest(t *testing.T) {
+	const again = `"version":-1`
+	f := newFixture(t)
+	f.add("a", v1)
+	f.add("a", v2)
+	f.want([]any{f.add("a", v2, again), f.add("a", v1), len(f.log)}, "[a/2#2 a/1#1 2]")
+	f.want([]any{f.add("a", v1, again), f.add("a", " "+v1, again), f.add("a", v1), len(f.log)}, "[a/3#3 a/3#3 a/3#3 3]")
+	f.want(f.latest("a").Metadata.Properties, "map[confluent:version:3]")
+	f.want(one(f.LookUp("a", draftOf(v2, again), false, Live)), "a/2#2")
+	f.drop("a", 3, false)
+	f.want(f.add("a", v2, again), "a/2#2")
+	f.mode("a", ReadOnly, false)
+	f.want([]any{f.add("a", v2, again), f.add("a", v1, again)}, []any{"a/2#2", NotPermitted})
+
+	f.add("b", strict)
+	f.add("b", v1)
+	f.want(f.add("b", strict, again), Incompatible)
+
+	f.configure("c", `{"defaultMetadata":{"properties":{"team":"pay"}}}`)
+	f.add("c", v1)
+	f.add("c", v2)
+	f.want([]any{f.add("c", v2, again), f.add("c", v1, again), f.add("c", v1, again)}, "[c/2#6 c/3#7 c/3#7]")
+}
+
+func TestRegister_compares_normalized_references_as_sets(t *testing.T) {
+	const text = `["R","F"]`
+	const r, fixed = `{"name":"R","subject":"a","version":1}`, `{"name":"F","subject":"b","version":1}`
+	const bySubject, byName = `"references":[` + r + "," + fixed + "]", `"references":[` + fixed + "," + r + "]"
+	f := newFixture(t)
+	lookUp := func(subject, references string, normalize bool) any {
+		return one(f.LookUp(subject, draftOf(" "+text, references), normalize, Live))
+	}
+	f.add("a", v1)
+	f.add("a", v2)
+	f.add("b", `{"type":"fixed","name":"F","size":1}`)
+	f.store("o", 1, 10, text, ","+bySubject)
+	stored := f.latest("o")
+
+	f.want([]any{lookUp("o", bySubject, true), lookUp("o", byName, true)}, "[o/1#10 o/1#10]")
+	f.want(f.registerWith(Change{Subject: "o", Draft: draftOf(text, byName), Normalize: true}), "o/1#10")
+	f.want([]any{f.latest("o").References, f.latest("o").GUID}, []any{"[{R a 1} {F b 1}]", stored.GUID})
+	f.want([]any{lookUp("o", byName, false), lookUp("o", strings.Replace(byName, `"a","version":1`, `"a","version":2`, 1),
+		true)}, []Code{SchemaNotFound, SchemaNotFound})
+
+	// A producer keeps its ID if the subject has both orders.
+	f.store("both", 1, 11, text, ","+byName)
+	f.store("both", 2, 10, text, ","+bySubject)
+	f.want(lookUp("both", bySubject, true), "both/1#11")
 }
 
 func TestLegacySchemas_are_found_and_imported_but_not_registered(t *testing.T) {
@@ -250,6 +316,10 @@ func TestLegacySchemas_are_found_and_imported_but_not_registered(t *testing.T) {
 		one(f.LookUp("a", draftOf("{"), false, Live))}, []Code{SchemaNotFound, SubjectNotFound, InvalidSchema})
 	f.want([]any{f.add("a", next), or(f.Incompatibilities("a", ByLevel, draftOf(next), false))},
 		[]Code{InvalidSchema, InvalidSchema})
+	f.want(or(f.Incompatibilities("a", ByLevel, draftOf(indented, `"version":2`), false)), InvalidSchema)
+	f.store("owned", 1, 0, legacy, `,"metadata":{"properties":{"owner":"me"}}`)
+	f.want([]any{f.add("owned", indented), or(f.Incompatibilities("owned", ByLevel, draftOf(indented), false))},
+		"[owned/1#0 []]")
 	f.configure("", `{"validateNewSchemas":false}`)
 	f.want([]any{f.add("a", next), f.add("a", "{")}, []any{"a/2#2", InvalidSchema})
 	f.configure("b", `{"validateNewSchemas":true}`)

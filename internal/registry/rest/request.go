@@ -33,6 +33,9 @@ func (q *request) subject() string {
 	return catalog.Qualify(q.context, q.arguments[0])
 }
 
+// hasContextPath reports whether the path starts with a context, which may be the default one.
+func (q *request) hasContextPath() bool { return strings.HasPrefix(q.http.URL.Path, "/contexts/") }
+
 // number returns the version that follows the subject in the path.
 func (q *request) number() (int32, error) {
 	given := strings.TrimSpace(q.arguments[1])
@@ -72,7 +75,7 @@ func (q *request) prefix() string {
 	switch {
 	case q.context != catalog.DefaultContext:
 		return catalog.Qualify(q.context, strings.TrimPrefix(given, catalog.AllContexts))
-	case q.query.Has("subjectPrefix") || strings.HasPrefix(q.http.URL.Path, "/contexts/"):
+	case q.query.Has("subjectPrefix") || q.hasContextPath():
 		return given
 	}
 	return catalog.AllContexts

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 	"github.com/kbroker/kbroker/internal/registry/schema"
@@ -39,7 +40,11 @@ func (q *request) namedVersion() (catalog.Version, error) {
 		return catalog.Version{}, err
 	}
 	return queryCatalog(q, func(c *catalog.Catalog) (catalog.Version, error) {
-		v, err := c.Version(c.Unalias(q.subject()), number, q.filter())
+		find := c.VersionInAnyContext
+		if q.hasContextPath() || strings.HasPrefix(q.arguments[0], ":.") {
+			find = c.Version
+		}
+		v, err := find(c.Unalias(q.subject()), number, q.filter())
 		return q.formatted(c, v, err)
 	})
 }
