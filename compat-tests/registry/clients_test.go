@@ -16,7 +16,8 @@ func TestPython(t *testing.T) {
 	home := installed(t, nil, []string{"python3", "-m", "venv", "--clear", "venv"},
 		[]string{"venv/bin/python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile",
 			"--only-binary=:all:", "confluent-kafka[avro,json,protobuf]==2.16.1"})
-	run(t, proc.Start(t), nil, filepath.Join(home, "venv", "bin", "python"), "serializers.py")
+	run(t, proc.Start(t, "--set", "num.partitions=3"), []string{"KBROKER=" + proc.Binary(t)},
+		filepath.Join(home, "venv", "bin", "python"), "serializers.py")
 }
 
 func TestNode(t *testing.T) {

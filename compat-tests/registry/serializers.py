@@ -2,10 +2,13 @@
 
 import json
 import os
+import subprocess
+import urllib.request
 from collections.abc import Callable
 from typing import Any
 
 from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 from confluent_kafka.schema_registry import (
     Metadata,
     MetadataProperties,
@@ -58,6 +61,19 @@ def refused(code: int, call: Callable[[], Any]) -> None:
         assert e.error_code == code, e
     else:
         raise AssertionError(f"no error {code}")
+
+
+def request(method: str, path: str, body: dict[str, Any]) -> Any:
+    """Sends what the client has no method for."""
+    headers = {"Content-Type": "application/json"}
+    call = urllib.request.Request(os.environ["REGISTRY"] + path, json.dumps(body).encode(), headers, method=method)
+    with urllib.request.urlopen(call) as response:
+        return json.load(response)
+
+
+def id_of(serialize: Coder, topic: str, value: Any) -> int:
+    """Returns the schema ID that a serializer writes."""
+    return int.from_bytes(serialize(value, SerializationContext(topic, MessageField.VALUE))[1:5], "big")
 
 
 def record(name: str, *fields: dict[str, Any]) -> str:
@@ -143,9 +159,157 @@ def administration() -> None:
     refused(40401, lambda: c.get_versions("numbers"))
 
 
+NUMBER = {"name": "id", "type": "long"}
+NOTE = {"name": "note", "type": "string", "default": "none"}
+LOOKS_UP = {"auto.register.schemas": False}
+
+
+def message_class(name: str, descriptor: str) -> Any:
+    """Returns the class of a message. It has its own pool, so that several versions can have one name."""
+    pool = descriptor_pool.DescriptorPool()
+    pool.AddSerializedFile(text_format.Parse(descriptor, descriptor_pb2.FileDescriptorProto()).SerializeToString())
+    return message_factory.GetMessageClass(pool.FindMessageTypeByName(name))
+
+
+def payment(more: str = "") -> str:
+    return f"""name: "payment.proto" package: "shop" syntax: "proto3" message_type {{ name: "Payment"
+        field {{ name: "id" number: 1 label: LABEL_OPTIONAL type: TYPE_INT64 }} {more} }}"""
+
+
+def look_ups_under_contracts() -> None:
+    """A producer that may not register finds its schema, although it knows nothing of the contract."""
+    text, json_text = record("Order", NUMBER), json.dumps({"title": "Order", "type": "object"})
+    message = message_class("shop.Payment", payment())
+    formats: dict[str, tuple[Callable[[dict[str, bool]], Coder], Any]] = {
+        "avro": (lambda conf: AvroSerializer(client(), text, conf=conf), {"id": 1}),
+        "json": (lambda conf: JSONSerializer(json_text, client(), conf=conf), {"id": 1}),
+        "proto": (lambda conf: ProtobufSerializer(message, client(), conf), message(id=1)),
+    }
+    rules = {"domainRules": [{"name": "positive", "type": "CEL", "mode": "WRITE", "expr": "message.id > 0"}]}
+    for name, (serializer, value) in formats.items():
+        for setting, contract in {
+            "defaultMetadata": {"properties": {"owner": "shop"}},
+            "overrideMetadata": {"tags": {"Order.id": ["PII"]}},
+            "defaultRuleSet": rules,
+        }.items():
+            topic = f"{name}-{setting}"
+            request("PUT", f"/config/{topic}-value", {setting: contract})
+            assert id_of(serializer({}), topic, value) == id_of(serializer(LOOKS_UP), topic, value), topic
+
+    owned = Schema(text, "AVRO", metadata=Metadata(None, MetadataProperties({"owner": "shop"}), None))
+    registered = client().register_schema("owned-value", owned)
+    assert id_of(AvroSerializer(client(), text, conf=LOOKS_UP), "owned", {"id": 1}) == registered
+
+
+def whole_oneofs() -> None:
+    plain = message_class("shop.Payment", payment())
+    oneof = """oneof_decl { name: "method" }
+        field { name: "card" number: 2 label: LABEL_OPTIONAL type: TYPE_STRING oneof_index: 0 }
+        field { name: "cash" number: 3 label: LABEL_OPTIONAL type: TYPE_BOOL oneof_index: 0 }"""
+    with_oneof = message_class("shop.Payment", payment(oneof))
+    changes = {"FULL": (plain, with_oneof), "FORWARD": (plain, with_oneof), "BACKWARD": (with_oneof, plain)}
+    for level, (first, second) in changes.items():
+        topic = f"oneof-{level}"
+        client().set_compatibility(f"{topic}-value", level)
+        id_of(ProtobufSerializer(first, client()), topic, first(id=1))
+        reader = ProtobufDeserializer(first, None, client())
+        assert round_trip(topic, second(id=2), ProtobufSerializer(second, client()), reader) == first(id=2)
+
+
+def earlier_schema_as_the_latest() -> None:
+    v1 = record("Order", NUMBER)
+    for text in v1, record("Order", NUMBER, NOTE):
+        client().register_schema("back-value", Schema(text, "AVRO"))
+    request("POST", "/subjects/back-value/versions", {"schema": v1, "version": -1})
+    latest = AvroSerializer(client(), conf={**LOOKS_UP, "use.latest.version": True})
+    got = round_trip("back", {"id": 1}, latest, AvroDeserializer(client()))
+    assert got == {"id": 1}, got
+
+
+def definitions_with_other_docs() -> None:
+    def unit(doc: str) -> dict[str, Any]:
+        return {"type": "enum", "name": "Unit", "namespace": "shop", "doc": doc, "symbols": ["KG"]}
+
+    client().register_schema("unit", Schema(json.dumps(unit("shared")), "AVRO"))
+    text = record("Weight", {"name": "unit", "type": unit("copied")})
+    serializer = AvroSerializer(client(), Schema(text, "AVRO", [SchemaReference("shop.Unit", "unit", 1)]))
+    assert round_trip("docs", {"unit": "KG"}, serializer, AvroDeserializer(client())) == {"unit": "KG"}
+
+
+def imports() -> None:
+    text = record("Imported", NUMBER)
+    client().update_mode("imported-value", "IMPORT")
+    for schema_id in 900, 901, 900, 901:
+        imported = request("POST", "/subjects/imported-value/versions", {"schema": text, "id": schema_id})
+        assert imported["id"] == schema_id, imported
+    assert client().get_versions("imported-value") == [1, 2]
+    context = SerializationContext("imported", MessageField.VALUE)
+    assert AvroDeserializer(client())(b"\0" + (901).to_bytes(4, "big") + b"\x0e", context) == {"id": 7}
+
+
+def references_in_another_order() -> None:
+    """Confluent's registry has stored the references sorted by subject."""
+    references = [SchemaReference("shop.Zebra", "animal-1", 1), SchemaReference("shop.Ant", "animal-2", 1)]
+    client().register_schema("animal-1", Schema(record("Zebra"), "AVRO"))
+    client().register_schema("animal-2", Schema(record("Ant"), "AVRO"))
+    fields = {"name": "z", "type": "shop.Zebra"}, {"name": "a", "type": "shop.Ant"}
+    zoo = Schema(record("Zoo", *fields), "AVRO", references)
+    stored = client().register_schema("zoo-value", zoo)
+    for conf in LOOKS_UP, {}:
+        serializer = AvroSerializer(client(), zoo, conf={**conf, "normalize.schemas": True})
+        assert id_of(serializer, "zoo", {"z": {}, "a": {}}) == stored
+
+
+def references_in_a_context() -> None:
+    """The reader names no context, as for a schema that a link has copied."""
+    writer = SchemaRegistryClient({"url": os.environ["REGISTRY"] + "/contexts/.linked"})
+    writer.register_schema("item", Schema(record("Item", NUMBER), "AVRO"))
+    references = [SchemaReference("shop.Item", "item", 1)]
+    box = Schema(record("Box", {"name": "item", "type": "shop.Item"}), "AVRO", references)
+    value = {"item": {"id": 4}}
+    assert round_trip("linked", value, AvroSerializer(writer, box), AvroDeserializer(client())) == value
+    refused(40401, lambda: id_of(AvroSerializer(client(), box, conf=LOOKS_UP), "linked", value))
+
+
+def console_tool(name: str, *args: str, stdin: bytes = b"") -> bytes:
+    command = [os.environ["KBROKER"], name, "--bootstrap-server", os.environ["BOOTSTRAP"], "--topic", "_schemas", *args]
+    return subprocess.run(command, input=stdin, stdout=subprocess.PIPE, check=True).stdout
+
+
+def save_and_restore() -> None:
+    """The console producer creates the topic again, and writes each tombstone as the text null."""
+    context = SerializationContext("restored", MessageField.VALUE)
+    old = AvroSerializer(client(), record("Restored", NUMBER))({"id": 7}, context)
+    purged = client().register_schema("purged", Schema(record("Purged"), "AVRO"))
+    client().delete_subject("purged")
+    client().delete_subject("purged", permanent=True)
+    subjects = client().get_subjects(deleted=True)
+
+    _, end = consumer.get_watermark_offsets(TopicPartition("_schemas", 0))
+    saved = console_tool(
+        "kafka-console-consumer", "--from-beginning", "--max-messages", str(end), "--property", "print.key=true"
+    )
+    admin = AdminClient({"bootstrap.servers": os.environ["BOOTSTRAP"]})
+    admin.delete_topics(["_schemas"])["_schemas"].result()
+    assert client().get_subjects() == []
+    console_tool("kafka-console-producer", "--property", "parse.key=true", stdin=saved)
+
+    assert client().get_subjects(deleted=True) == subjects
+    assert client().register_schema("after", Schema(record("After"), "AVRO")) > purged
+    assert AvroDeserializer(client())(old, context) == {"id": 7}
+
+
 if __name__ == "__main__":
     avro()
     json_schema()
     protobuf()
     administration()
+    look_ups_under_contracts()
+    whole_oneofs()
+    earlier_schema_as_the_latest()
+    definitions_with_other_docs()
+    imports()
+    references_in_another_order()
+    references_in_a_context()
+    save_and_restore()
     consumer.close()
