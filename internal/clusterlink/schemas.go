@@ -186,7 +186,7 @@ func planImport(c *catalog.Catalog, records []catalog.Record, link string) ([]ca
 		switch exists := missing == nil; {
 		case key.Type != "SCHEMA", exists && local.ID == value.ID && local.Text == value.Schema:
 			planned = append(planned, r)
-		case r.Value == nil:
+		case r.IsTombstone():
 			if !exists || local.ID < firstLocalSchemaID {
 				planned = append(planned, r)
 			}

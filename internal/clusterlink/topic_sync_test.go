@@ -192,6 +192,8 @@ func TestPlanImport_NeverReplacesOrDeletesALocalSchema(t *testing.T) {
 		"another text":    {schemaRecord("copied", 1, 1, "string"), 0, 1},
 		"a taken version": {schemaRecord("local", 1, 2, "long"), 1, 1}, "a copy's tombstone": {tombstone("copied"), 1, 0},
 		"a local schema's tombstone": {tombstone("local"), 0, 0}, "an unknown tombstone": {tombstone("new"), 1, 0},
+		"a tombstone that the console tools have restored": {
+			catalog.Record{Key: tombstone("copied").Key, Value: []byte("null")}, 1, 0},
 		"a mode":  {catalog.Record{Key: []byte(`{"keytype":"MODE"}`)}, 0, 0},
 		"a no-op": {catalog.Record{Key: []byte(`{"keytype":"NOOP"}`)}, 0, 0},
 		"no JSON": {catalog.Record{Key: []byte("{")}, 0, 0},
