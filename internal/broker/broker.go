@@ -52,7 +52,7 @@ type Broker struct {
 	listeners     []wire.Listener
 	saslServers   map[string]*sasl.Server // by listener name; only for SASL listeners
 	encryption    *security.Encryption
-	httpAddr      net.Addr // nil if HTTP is off
+	httpPorts     listen.HTTPPorts
 	registry      schemaRegistry
 	appliedLimits []string
 	view          *status.View
@@ -182,10 +182,13 @@ func (b *Broker) Addrs() []string {
 }
 
 // HTTPAddr returns the address of the HTTP server, or nil if HTTP is disabled.
-func (b *Broker) HTTPAddr() net.Addr { return b.httpAddr }
+func (b *Broker) HTTPAddr() net.Addr { return b.httpPorts.Addr() }
 
 // AcceptedConnections returns how many connections the Kafka listeners have accepted.
 func (b *Broker) AcceptedConnections() uint64 { return b.server.Stats().ConnectionsTotal }
 
 // Failed returns a channel that is closed when a component fails at run time. Stop then returns the reason.
 func (b *Broker) Failed() <-chan struct{} { return b.failed.Done() }
+
+// Failure returns the error of the component that has failed first, once Failed is closed.
+func (b *Broker) Failure() error { return context.Cause(b.failed) }

@@ -35,6 +35,9 @@ type Deps struct {
 	Clusters control.Clusters
 	// WrapAPI, if set, is a middleware for the control API and the schema registry.
 	WrapAPI func(http.Handler) http.Handler
+	// SharedHTTPPorts is set if the configured HTTP ports belong to the whole cluster. The broker then doesn't open them,
+	// and gets their requests through HTTPServer.
+	SharedHTTPPorts bool
 	// DelayFailedFetches delays Fetch responses that have errors, which otherwise happens only after a reset. Set it if
 	// the broker may run in a testing/synctest bubble; see reset.DelayFailedFetches.
 	DelayFailedFetches bool

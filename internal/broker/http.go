@@ -12,29 +12,32 @@ import (
 
 // startHTTP opens the HTTP port and the schema registry's port, unless they are disabled. Request metrics are collected
 // in either case.
-func (b *Broker) startHTTP(ctx context.Context) error {
+func (b *Broker) startHTTP(ctx context.Context) (err error) {
 	b.newHTTPServer()
+	if b.options.SharedHTTPPorts {
+		return nil
+	}
+
+	if b.httpPorts, err = listen.OpenHTTP(ctx, b.cfg, b.options.FallbackHTTP, b.log); err != nil {
+		return err
+	}
+	if address := b.HTTPAddr(); address != nil && b.options.HTTPBound != nil {
+		b.options.HTTPBound(address)
+	}
 
 	httpCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stopHTTP = stop
-	if b.cfg.HTTP != "" {
-		listeners, err := listen.All(ctx, b.cfg.HTTP)
-		if err != nil && b.options.FallbackHTTP != "" {
-			listeners, err = listen.All(ctx, b.options.FallbackHTTP)
-		}
-		if err != nil {
-			return listen.Error("http", b.cfg.HTTP, err, "choose another address, or pass --http off")
-		}
-		b.httpAddr = listeners[0].Addr()
-		if b.options.HTTPBound != nil {
-			b.options.HTTPBound(b.httpAddr)
-		}
-		for _, l := range listeners {
-			b.components.Go(func() error { return b.http.Serve(httpCtx, b.encryption.EncryptedHTTP(l)) })
-		}
+	for _, l := range b.httpPorts.HTTP {
+		b.components.Go(func() error { return b.http.Serve(httpCtx, b.encryption.EncryptedHTTP(l)) })
 	}
-	return b.serveRegistry(ctx, httpCtx)
+	for _, l := range b.httpPorts.Registry {
+		b.components.Go(func() error { return b.http.ServeRegistry(httpCtx, b.encryption.EncryptedHTTP(l)) })
+	}
+	return nil
 }
+
+// HTTPServer returns the handlers of the HTTP ports, for Deps.SharedHTTPPorts.
+func (b *Broker) HTTPServer() *httpapi.Server { return b.http }
 
 // newHTTPServer creates the schema registry and the HTTP server. Both exist before the node does, and outlive a reset,
 // so they look up the current state for each request.

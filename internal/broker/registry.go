@@ -2,14 +2,11 @@ package broker
 
 import (
 	"context"
-	"net"
 	"net/http"
-	"net/netip"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/ingest"
@@ -28,7 +25,6 @@ type schemaRegistry struct {
 	cors    httpapi.CORS
 	routes  *rest.Handler // nil if disabled
 	handler http.Handler  // routes with authentication; nil if disabled
-	addr    net.Addr      // address of its first dedicated port, or nil
 }
 
 // newRegistry creates the schema registry without reading or starting anything.
@@ -75,33 +71,6 @@ func topicsToWrite(r *http.Request) registry.Permissions {
 		May:       func(topic string) bool { return caller.May(write, onTopic, topic) },
 		Authorize: func(topic string) bool { return caller.Authorize(write, onTopic, topic) },
 	}
-}
-
-// serveRegistry serves the registry's dedicated ports, if it has any, until the broker stops serving.
-func (b *Broker) serveRegistry(start, serving context.Context) error {
-	serve := func(address string) error {
-		listeners, err := listen.All(start, address)
-		if err != nil {
-			return listen.Error("registry", address, err, "choose another address, or set --registry to on or off")
-		}
-		if b.registry.addr == nil {
-			b.registry.addr = listeners[0].Addr()
-		}
-		for _, l := range listeners {
-			b.components.Go(func() error { return b.http.ServeRegistry(serving, b.encryption.EncryptedHTTP(l)) })
-		}
-		return nil
-	}
-	if address := b.cfg.Registry.Address; address != "" {
-		return serve(address)
-	}
-	for _, address := range b.cfg.Registry.IfFree {
-		if err := serve(address); err != nil {
-			b.log.Warn("failed to open a --registry-listen address; the schema registry won't be available there",
-				"reason", err)
-		}
-	}
-	return nil
 }
 
 // forHTTP adapts the registry to package httpapi.
@@ -153,28 +122,14 @@ func (b *Broker) RegistryHandler() http.Handler { return b.registry.handler }
 
 // RegistryURL returns the registry's URL for local clients, or "" if it is disabled or has no port.
 func (b *Broker) RegistryURL() string {
+	location := b.httpPorts.RegistryLocation(b.cfg, httpapi.RegistryPath)
 	switch {
-	case b.registry.addr != nil:
-		return b.urlOf(b.registry.addr, b.cfg.Registry.Address)
-	case b.registry.routes != nil && b.httpAddr != nil:
-		return b.urlOf(b.httpAddr, b.cfg.HTTP) + httpapi.RegistryPath
+	case location == "":
+		return ""
+	case b.encryption.HasHTTP():
+		return "https://" + location
 	}
-	return ""
-}
-
-// urlOf returns the URL of one of the broker's HTTP ports. It uses the configured host name instead of the IP address,
-// because the TLS certificate was issued for that name.
-func (b *Broker) urlOf(bound net.Addr, set string) string {
-	host, port, _ := net.SplitHostPort(bound.String())
-	if a, err := netip.ParseAddr(host); err == nil && a.IsUnspecified() {
-		host = "localhost"
-	} else if name, _, _ := net.SplitHostPort(set); name != "" {
-		host = name
-	}
-	if b.encryption.HasHTTP() {
-		return "https://" + net.JoinHostPort(host, port)
-	}
-	return "http://" + net.JoinHostPort(host, port)
+	return "http://" + location
 }
 
 // registryCalls routes other brokers' schema registry requests to the registry, and all other requests to the

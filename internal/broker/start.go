@@ -148,8 +148,8 @@ func (b *Broker) bindPorts(ctx context.Context, s *state) (err error) {
 
 func (b *Broker) logReady(s *state, took time.Duration) {
 	attrs := []any{"listen", strings.Join(b.Addrs(), ",")}
-	if b.httpAddr != nil {
-		attrs = append(attrs, "http", b.httpAddr.String())
+	if address := b.HTTPAddr(); address != nil {
+		attrs = append(attrs, "http", address.String())
 	}
 	if url := b.RegistryURL(); url != "" {
 		attrs = append(attrs, "registry", url)
