@@ -22,8 +22,8 @@ func TestLimits_an_override_for_an_unresolvable_host_fails_startup(t *testing.T)
 }
 
 func TestLimits_the_memory_budget_has_a_fallback(t *testing.T) {
-	if n := memoryBudget(&config.Config{}); n != unknownMachineBudget {
-		t.Errorf("the memory budget: got %d bytes, want %d", n, unknownMachineBudget)
+	if n := memoryBudget(&config.Config{}); n != config.UnknownMachineBudget {
+		t.Errorf("the memory budget: got %d bytes, want %d", n, config.UnknownMachineBudget)
 	}
 }
 

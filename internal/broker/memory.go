@@ -16,8 +16,6 @@ import (
 )
 
 const (
-	// unknownMachineBudget is the default memory budget, in bytes, if the system doesn't report its memory size.
-	unknownMachineBudget = 1 << 30
 	// freeMemoryInterval is the minimum interval between two attempts to free memory.
 	freeMemoryInterval = 50 * time.Millisecond
 	// memoryRecoveryTime and recoveryThresholdPercent define when an exhausted budget counts as available again. First, no
@@ -32,7 +30,7 @@ func memoryBudget(cfg *config.Config) int64 {
 	if cfg.MemoryBudget > 0 {
 		return cfg.MemoryBudget
 	}
-	return unknownMachineBudget
+	return config.UnknownMachineBudget
 }
 
 // memoryLimit returns the memory of the container or machine, or the Go runtime's limit if that is lower.

@@ -5,10 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/kbroker/kbroker/cluster/formation"
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -39,6 +43,12 @@ type Cluster struct {
 	schemas       []Schema
 	registry      registryPort
 	security      *Security
+	log           *slog.Logger
+	// lastStopped is the broker that was stopped or killed last, or nil.
+	lastStopped atomic.Pointer[broker.Broker]
+	// failed is canceled by fail, with the first failure as its cause.
+	failed context.Context
+	fail   context.CancelCauseFunc
 }
 
 // member is one of the brokers, running or not.
@@ -73,13 +83,15 @@ func Start(ctx context.Context, spec Spec) (*Cluster, error) { return StartWithS
 
 // StartWithStore is like Start, but uses store for tiered storage. If store is nil, the tiered-storage flag applies.
 func StartWithStore(ctx context.Context, spec Spec, store objectstore.Store) (*Cluster, error) {
-	n := max(spec.Brokers, 1)
+	n := max(spec.Brokers, len(spec.Configs), 1)
 	if spec.Brokers < 0 || n > MaxBrokers {
 		return nil, fmt.Errorf("invalid number of brokers %d: it must be 1 to %d", spec.Brokers, MaxBrokers)
 	}
-	c := &Cluster{id: formation.NewClusterID(), clock: clock.New(), initialTopics: spec.Filled, schemas: spec.Schemas}
+	c := &Cluster{id: formation.NewClusterID(), clock: clock.New(), initialTopics: spec.Filled, schemas: spec.Schemas,
+		log: spec.clusterLogger()}
+	c.failed, c.fail = context.WithCancelCause(context.Background())
 	c.control = control.New(control.Config{Brokers: c.controlledBrokers, States: c, Operator: c,
-		Logger: spec.logger(0, 1)})
+		Clusters: spec.Clusters, Logger: c.log})
 	var err error
 	if c.security, err = spec.secure(n); err != nil {
 		return nil, err
@@ -130,7 +142,13 @@ func (c *Cluster) startAll(ctx context.Context) error {
 	if err := c.each(c.members, (*member).listen); err != nil {
 		return err
 	}
-	return c.each(c.members, func(m *member) error { return m.start(ctx) })
+
+	// If one broker can't start, the others would wait for it, so they are canceled.
+	all, ctx := errgroup.WithContext(ctx)
+	for _, m := range c.members {
+		all.Go(func() error { return m.named(m.start(ctx)) })
+	}
+	return all.Wait()
 }
 
 // each calls do for the members concurrently.
@@ -138,14 +156,18 @@ func (c *Cluster) each(members []*member, do func(*member) error) error {
 	errs := make([]error, len(members))
 	var all sync.WaitGroup
 	for i, m := range members {
-		all.Go(func() {
-			if errs[i] = do(m); errs[i] != nil && len(c.members) > 1 {
-				errs[i] = fmt.Errorf("broker %d: %w", m.id, errs[i])
-			}
-		})
+		all.Go(func() { errs[i] = m.named(do(m)) })
 	}
 	all.Wait()
 	return errors.Join(errs...)
+}
+
+// named adds the broker's ID to an error, if the cluster has several brokers.
+func (m *member) named(err error) error {
+	if err == nil || len(m.cluster.members) == 1 {
+		return err
+	}
+	return fmt.Errorf("broker %d: %w", m.id, err)
 }
 
 // Close stops all brokers immediately, like Kill, and discards their in-memory data. It returns an error if a component
@@ -243,6 +265,14 @@ func (c *Cluster) Addrs() []string {
 	return addrs
 }
 
+// AcceptedConnections returns how many client connections the brokers have had, including those that are stopped.
+func (c *Cluster) AcceptedConnections() (n uint64) {
+	for _, m := range c.members {
+		n += m.listeners.accepted.Load()
+	}
+	return n
+}
+
 // Dial connects to a broker's address in memory, even if no TCP port is bound to that address. Pass it to a client as
 // its dial function, for example with kgo.Dialer.
 func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, error) {
@@ -295,7 +325,8 @@ func (m *member) listen() error {
 func (m *member) start(ctx context.Context) error {
 	options := broker.Options{Clock: m.cluster.clock, Deps: broker.Deps{
 		Listen: m.listeners.listen, Memory: &m.memory, History: &m.cluster.history, Control: m.cluster.control,
-		TieredStore: m.cluster.tier, DelayFailedFetches: m.spec.InProcess}}
+		TieredStore: m.cluster.tier, DelayFailedFetches: m.spec.InProcess, WrapAPI: m.spec.WrapAPI,
+		SharedHTTPPorts: len(m.spec.Configs) > 0}}
 	if len(m.cluster.members) > 1 {
 		options.Cluster = &m.links
 	}
@@ -310,6 +341,7 @@ func (m *member) start(ctx context.Context) error {
 	m.mu.Lock()
 	m.running, m.address = b, b.Addrs()[0]
 	m.mu.Unlock()
+	go m.watch(b)
 	m.applyGateState()
 	m.cluster.control.BrokersChanged()
 	return nil
@@ -399,6 +431,9 @@ func (m *member) kill() error {
 func (m *member) markStopping() *broker.Broker {
 	m.mu.Lock()
 	b := m.running
+	if b != nil && len(m.spec.Configs) > 0 { // only the HTTP ports need it, and it holds the broker's memory
+		m.cluster.lastStopped.Store(b)
+	}
 	m.quorum = m.knownQuorum()
 	m.running, m.stopping = nil, b
 	m.mu.Unlock()

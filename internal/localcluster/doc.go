@@ -6,5 +6,6 @@
 // specifies a directory. The data is kept when a broker is stopped or killed, until the cluster is closed.
 //
 // Each broker's connections go through a gate (gate.go), which can suspend or close them. Clients connect to a TCP
-// port, or within the process through Cluster.Dial (listeners.go).
+// port, or within the process through Cluster.Dial (listeners.go). The brokers can share their HTTP ports
+// (http_ports.go).
 package localcluster

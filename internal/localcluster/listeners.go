@@ -3,7 +3,9 @@ package localcluster
 import (
 	"context"
 	"net"
+	"net/netip"
 	"sync"
+	"sync/atomic"
 
 	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/testutil/memnet"
@@ -16,9 +18,11 @@ type clientListeners struct {
 	network *memnet.Network
 	private bool
 	gate    *gate // if nil, connections reach the broker directly
+	// accepted counts the connections of all starts, unless private is set.
+	accepted atomic.Uint64
 
 	mu             sync.Mutex
-	boundAddresses map[listenerKey]string // the address that each listener got at the first start
+	boundAddresses map[listenerKey]string // each listener's host, with the port that it got at the first start
 }
 
 // listenerKey is a listener's name and configured address.
@@ -39,7 +43,9 @@ func (d *clientListeners) listen(name, address string) (net.Listener, error) {
 	if d.boundAddresses == nil {
 		d.boundAddresses = map[listenerKey]string{}
 	}
-	d.boundAddresses[key] = l.Addr().String()
+	host, _, _ := net.SplitHostPort(address)
+	_, port, _ := net.SplitHostPort(l.Addr().String())
+	d.boundAddresses[key] = net.JoinHostPort(host, port)
 	if d.gate != nil {
 		l = gatedListener{l, d.gate}
 	}
@@ -50,22 +56,42 @@ func (d *clientListeners) open(address string) (net.Listener, error) {
 	if d.private {
 		return d.network.Listen(address)
 	}
-	port, err := listen.TCP(context.Background(), address)
+	ports, err := listenTCP(address)
 	if err != nil {
 		return nil, err
 	}
-	inside, err := d.network.Listen(port.Addr().String())
+	inside, err := d.network.Listen(ports[0].Addr().String())
 	if err != nil {
-		_ = port.Close()
+		closeAll(ports)
 		return nil, err
 	}
-	return newTwoListeners(port, inside), nil
+	return mergeListeners(append(ports, inside), &d.accepted), nil
 }
 
-// twoListeners merges the connections of two listeners. Its Addr method returns the address of the first listener.
-type twoListeners struct {
+// listenTCP listens on an IP address, or on all addresses of a host name, such as 127.0.0.1 and ::1 for localhost.
+func listenTCP(address string) ([]net.Listener, error) {
+	host, _, _ := net.SplitHostPort(address)
+	if _, err := netip.ParseAddr(host); err != nil && host != "" {
+		return listen.All(context.Background(), address)
+	}
+	l, err := listen.TCP(context.Background(), address)
+	if err != nil {
+		return nil, err
+	}
+	return []net.Listener{l}, nil
+}
+
+func closeAll(listeners []net.Listener) {
+	for _, l := range listeners {
+		_ = l.Close()
+	}
+}
+
+// mergedListeners merges the connections of several listeners. Its Addr method returns the address of the first.
+type mergedListeners struct {
 	net.Listener
-	other   net.Listener
+	others  []net.Listener
+	count   *atomic.Uint64
 	results chan accepted
 	closed  chan struct{}
 	once    sync.Once
@@ -77,16 +103,22 @@ type accepted struct {
 	err error
 }
 
-func newTwoListeners(a, b net.Listener) *twoListeners {
-	l := &twoListeners{Listener: a, other: b, results: make(chan accepted), closed: make(chan struct{})}
-	go l.accept(a)
-	go l.accept(b)
+// mergeListeners merges listeners, and adds each connection to count.
+func mergeListeners(all []net.Listener, count *atomic.Uint64) *mergedListeners {
+	l := &mergedListeners{Listener: all[0], others: all[1:], count: count, results: make(chan accepted),
+		closed: make(chan struct{})}
+	for _, from := range all {
+		go l.accept(from)
+	}
 	return l
 }
 
-func (l *twoListeners) accept(from net.Listener) {
+func (l *mergedListeners) accept(from net.Listener) {
 	for {
 		nc, err := from.Accept()
+		if err == nil {
+			l.count.Add(1)
+		}
 		select {
 		case l.results <- accepted{nc, err}:
 		case <-l.closed:
@@ -98,7 +130,7 @@ func (l *twoListeners) accept(from net.Listener) {
 	}
 }
 
-func (l *twoListeners) Accept() (net.Conn, error) {
+func (l *mergedListeners) Accept() (net.Conn, error) {
 	select {
 	case a := <-l.results:
 		return a.nc, a.err
@@ -107,9 +139,9 @@ func (l *twoListeners) Accept() (net.Conn, error) {
 	}
 }
 
-func (l *twoListeners) Close() error {
+func (l *mergedListeners) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	err := l.Listener.Close()
-	_ = l.other.Close()
+	closeAll(l.others)
 	return err
 }

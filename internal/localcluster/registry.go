@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/kbroker/kbroker/internal/base/httpjson"
-	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
@@ -30,24 +29,10 @@ type registryPort struct {
 	stop func() // nil while the port isn't open
 }
 
-// registryBroker returns a running broker, preferably one that is neither paused nor cut off. It returns nil if no
-// broker is running.
-func (c *Cluster) registryBroker() (found *broker.Broker) {
-	for _, m := range c.members {
-		if b := c.Broker(m.id); b != nil {
-			found = b
-			if !m.forBrokers.paused.Load() && !m.forBrokers.isCut() {
-				break
-			}
-		}
-	}
-	return found
-}
-
 // fillSchemas registers the cluster's initial schemas.
 func (c *Cluster) fillSchemas(ctx context.Context, schemas []Schema) error {
 	for _, s := range schemas {
-		b := c.registryBroker()
+		b := c.servingBroker()
 		if b == nil || b.Registry() == nil {
 			return errRegistryOff
 		}
@@ -62,7 +47,7 @@ func (c *Cluster) fillSchemas(ctx context.Context, schemas []Schema) error {
 
 // serveRegistry passes a registry request to one of the running brokers. The caller must reject cross-site requests.
 func (c *Cluster) serveRegistry(w http.ResponseWriter, r *http.Request) {
-	switch b := c.registryBroker(); {
+	switch b := c.servingBroker(); {
 	case b == nil:
 		rejectRegistryRequest(w, http.StatusServiceUnavailable, "no broker is running")
 	case b.RegistryHandler() == nil:
@@ -85,7 +70,7 @@ func (c *Cluster) RegistryURL() (string, error) {
 	if p.url != "" {
 		return p.url, nil
 	}
-	if b := c.registryBroker(); b == nil {
+	if b := c.servingBroker(); b == nil {
 		return "", errors.New("no broker is running")
 	} else if b.Registry() == nil {
 		return "", errRegistryOff

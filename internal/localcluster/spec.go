@@ -5,10 +5,12 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"net/http"
 	"path/filepath"
 	"slices"
 	"strconv"
 
+	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
 )
@@ -51,6 +53,13 @@ type Spec struct {
 	Plain bool
 	// Logger, if not nil, receives the log output of all brokers. With several brokers, each line has the node ID.
 	Logger *slog.Logger
+	// Configs, if not empty, has the whole configuration of each broker, with node IDs from 1. The fields that describe
+	// the brokers' number, settings and ports must then be unset. ServeHTTPPorts opens their HTTP ports.
+	Configs []*config.Config
+	// Clusters, if not nil, lets the control API start further clusters.
+	Clusters control.Clusters
+	// WrapAPI, if set, is a middleware for each broker's control API and schema registry.
+	WrapAPI func(http.Handler) http.Handler
 }
 
 // firstID returns the node ID of the first broker.
@@ -63,6 +72,9 @@ func (s *Spec) firstID() int {
 
 // config returns the settings of one of n brokers.
 func (s *Spec) config(id, n int) (*config.Config, error) {
+	if len(s.Configs) > 0 {
+		return s.Configs[id-s.firstID()], nil
+	}
 	own := map[string][]string{
 		"listen":        {"127.0.0.1:0"},
 		"http":          {"off"},
@@ -75,13 +87,8 @@ func (s *Spec) config(id, n int) (*config.Config, error) {
 	}
 	settings := map[string]string{}
 	if n > 1 {
-		// Use a fixed session timeout. The default is adaptive, and would grow if a test paused brokers repeatedly.
-		settings["broker.session.timeout.ms"] = "2000"
-		own["node-id"], own["bootstrap-expect"] = []string{strconv.Itoa(id)}, []string{strconv.Itoa(n)}
-		// These ports aren't needed, because the brokers are connected in memory.
-		for _, unused := range []string{"gossip", "internal"} {
-			own[unused] = []string{"127.0.0.1:0"}
-		}
+		settings = config.TestClusterProperties()
+		maps.Copy(own, config.TestClusterFlags(id, n))
 	}
 	maps.Copy(own, s.Flags)
 	maps.Copy(settings, s.Settings)
@@ -136,6 +143,15 @@ func (s *Spec) secure(n int) (*Security, error) {
 	maps.Copy(settings, s.Settings)
 	s.Flags, s.Settings = flags, settings
 	return security, nil
+}
+
+// clusterLogger returns the logger for what belongs to no broker.
+func (s *Spec) clusterLogger() *slog.Logger {
+	log := s.logger(0, 1)
+	if len(s.Configs) > 0 { // the brokers apply their log level, so Logger has none
+		return logger.New(log.Handler(), s.Configs[0].LogLevel).Logger(logger.Root)
+	}
+	return log
 }
 
 // logger returns the logger of one of n brokers.
