@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/kbroker/kbroker/cmd/kbroker/child"
+	"github.com/kbroker/kbroker/cmd/kbroker/execrun"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/control"
@@ -42,6 +43,21 @@ type execOptions struct {
 	scenario       scenarios.Scenario
 	failOnWarnings bool
 	testcontainers bool
+	brokers        int
+}
+
+// execBrokers is the broker or the cluster of a run.
+type execBrokers interface {
+	Control() *control.Control
+	// Failed returns a channel that is closed when a broker fails.
+	Failed() <-chan struct{}
+	AcceptedConnections() uint64
+	addresses() execAddresses
+	apiUsage() *apiUsage
+	// forPackages returns the broker that test packages may borrow, or nil.
+	forPackages() execrun.Broker
+	// close prepares for the exit of the process. If a broker has failed, it returns the reason.
+	close() error
 }
 
 func (p program) execCommand() *cobra.Command {
@@ -57,6 +73,7 @@ func (p program) execCommand() *cobra.Command {
 			"memory, --http uses a free port if 9644 is taken, --control is on, and --log-level is warn. KAFKA_ and " +
 			"KBROKER_ environment variables other than KBROKER_KAFKA_VERSION don't configure the broker.",
 		Example: "  kbroker exec --topic orders:3 -- mvn test\n" +
+			"  kbroker exec --brokers 3 -- mvn test\n" +
 			"  kbroker exec --testcontainers -- mvn verify\n" +
 			"  kbroker exec --listen localhost:0 --env APP_BROKERS -- go test -count=1 ./...\n" +
 			"  kbroker exec --setup kafka.yaml --scenario redelivery --scenario-group billing -- pytest",
@@ -64,6 +81,9 @@ func (p program) execCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.scenario.Name == "" && o.scenario.Group != "" {
 				return usageError{errors.New("--scenario-group needs --scenario")}
+			}
+			if err := o.checkBrokers(); err != nil {
+				return usageError{err}
 			}
 			return dieIfInterrupted(cmd.Context(), func(ctx context.Context) error {
 				if o.testcontainers {
@@ -79,6 +99,7 @@ func (p program) execCommand() *cobra.Command {
 
 func (o *execOptions) addFlags(flags *pflag.FlagSet) {
 	flags.SetInterspersed(false) // flags after the command's name are the command's, even without "--"
+	flags.IntVar(&o.brokers, brokersFlag, 1, brokersUsage)
 	flags.Var(&o.variables, "env", "Also set this variable for the command. The default VALUE is the broker's address. "+
 		"VALUE may contain "+strings.Join(addressPlaceholders, ", ")+". Repeatable.")
 	flags.Var(&o.unset, "unset", "Leave this variable unset, so that the tests' own configuration applies. NAME is one "+
@@ -116,9 +137,18 @@ func dieIfInterrupted(ctx context.Context, run func(context.Context) error) erro
 	return err
 }
 
-// runWithBroker starts the broker, runs the command, and returns the result of the run.
+// startBrokers starts the n brokers of a run, and returns when they are ready.
+func (p program) startBrokers(ctx context.Context, flags *pflag.FlagSet, n int) (execBrokers, error) {
+	at := testAddresses{registryPort: true}
+	if n > 1 {
+		return p.startTestCluster(ctx, flags, at, n)
+	}
+	return p.startTestBroker(ctx, flags, at)
+}
+
+// runWithBroker starts the brokers, runs the command, and returns the result of the run.
 func (p program) runWithBroker(ctx context.Context, flags *pflag.FlagSet, o execOptions, args []string) (err error) {
-	b, err := p.startTestBroker(ctx, flags, testAddresses{registryPort: true})
+	b, err := p.startBrokers(ctx, flags, o.brokers)
 	if inUse, ok := errors.AsType[*listen.InUseError](err); ok && strings.Contains(inUse.Setting, "listen") {
 		return fmt.Errorf("the command was not run, because another program listens on %s. Stop that program, "+
 			"or pass --listen localhost:0 to use a free port", inUse.Address)
@@ -140,7 +170,7 @@ func (p program) runWithBroker(ctx context.Context, flags *pflag.FlagSet, o exec
 	}
 	defer packages.Close()
 
-	at := addressesOf(b)
+	at := b.addresses()
 	environment := o.environment(append(os.Environ(), forPackages...), at.variables(), at)
 	exit, err := p.runChild(ctx, args, environment, b.Failed())
 	if err != nil {
@@ -153,13 +183,17 @@ func (p program) runWithBroker(ctx context.Context, flags *pflag.FlagSet, o exec
 		p.notef("%s", warning)
 	}
 	outcome.warnings += len(ofPackages.Warnings)
-	outcome.used = b.wasUsed() || packages.HadMembers()
+	outcome.used = wasUsed(b) || packages.HadMembers()
 	if o.scenarioOfPackages() != "" {
-		outcome.scenarioTookEffect = b.usage.scenarioTookEffect.Load() || ofPackages.ScenarioTookEffect
+		outcome.scenarioTookEffect = b.apiUsage().scenarioTookEffect.Load() || ofPackages.ScenarioTookEffect
 	}
 
 	if b.AcceptedConnections() == 0 && !packages.HadMembers() && !exit.Interrupted {
 		p.notef("no Kafka client connected to %s. %s", at.bootstrap, whyUnused(args, addressAdvice))
+	}
+	if b.forPackages() == nil && packages.HadMembers() {
+		p.notef("the test packages started their own brokers, because they can't use those of --brokers. A service that " +
+			"reads its address from the run's variables doesn't see their records")
 	}
 	p.summarize(o, outcome)
 	return o.verdict(exit, outcome)

@@ -10,13 +10,17 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// controlURLVariable gets the URL of the HTTP listener.
-const controlURLVariable = "KBROKER_URL"
+const (
+	// controlURLVariable gets the URL of the HTTP listener.
+	controlURLVariable = "KBROKER_URL"
+	// firstBrokerVariable is the one of the bootstrapVariables that applications read as a single address.
+	firstBrokerVariable = "KAFKA_BROKER"
+)
 
 var (
-	// bootstrapVariables get the broker's address. Spring Boot accepts two spellings, and an inherited one must not win.
-	bootstrapVariables = []string{"KAFKA_BOOTSTRAP_SERVERS", "KAFKA_BOOTSTRAP_SERVER", "KAFKA_BROKERS", "KAFKA_BROKER",
-		"BOOTSTRAP_SERVERS", "SPRING_KAFKA_BOOTSTRAP_SERVERS", "SPRING_KAFKA_BOOTSTRAPSERVERS",
+	// bootstrapVariables get the brokers' addresses. Spring Boot accepts two spellings, and an inherited one must not win.
+	bootstrapVariables = []string{"KAFKA_BOOTSTRAP_SERVERS", "KAFKA_BOOTSTRAP_SERVER", "KAFKA_BROKERS",
+		firstBrokerVariable, "BOOTSTRAP_SERVERS", "SPRING_KAFKA_BOOTSTRAP_SERVERS", "SPRING_KAFKA_BOOTSTRAPSERVERS",
 		"SPRING_CLOUD_STREAM_KAFKA_BINDER_BROKERS", "RPK_BROKERS", "KBROKER_BOOTSTRAP", "KBROKER_BROKER"}
 	// registryVariables get the URL of the schema registry.
 	registryVariables = []string{"SCHEMA_REGISTRY_URL", "KAFKA_SCHEMA_REGISTRY_URL",
@@ -100,27 +104,48 @@ func (o execOptions) environment(inherited, addresses []string, at execAddresses
 	return entries
 }
 
-// execAddresses describes how the command of exec reaches the broker. registry and caFile may be empty.
+// execAddresses describes how the command of exec reaches its brokers. bootstrap lists all of them, separated by
+// commas. registry and caFile may be empty.
 type execAddresses struct{ bootstrap, registry, url, caFile string }
 
-func addressesOf(b *testBroker) execAddresses {
-	info := b.info()
-	at := execAddresses{bootstrap: info.Bootstrap, registry: b.RegistryURL(), url: info.URL}
-	if hostOf(b.cfg) == "localhost" {
-		_, port, _ := net.SplitHostPort(at.bootstrap)
-		at.bootstrap = net.JoinHostPort("localhost", port)
+// execAddresses returns the addresses for the command, given those that the brokers listen on.
+func (s *testSetup) execAddresses(kafka []string, http net.Addr, registryURL string) execAddresses {
+	var brokers []string
+	for _, address := range kafka {
+		if hostOf(s.cfg) == "localhost" {
+			address = net.JoinHostPort("localhost", portOf(address))
+		}
+		brokers = append(brokers, dialable(address))
 	}
-	if info.Security != nil {
-		at.caFile = info.Security.CAFile
+
+	at := execAddresses{bootstrap: strings.Join(brokers, ","), registry: registryURL,
+		url: newTestBrokerInfo(s.cfg, kafka[0], http.String()).URL}
+	if security := s.security.ForClients(s.cfg); security != nil {
+		at.caFile = security.CAFile
 	}
 	return at
+}
+
+// addresses implements execBrokers.
+func (b *testBroker) addresses() execAddresses {
+	return b.execAddresses(b.Addrs()[:1], b.HTTPAddr(), b.RegistryURL())
+}
+
+// firstBroker returns the HOST:PORT of the first broker.
+func (at execAddresses) firstBroker() string {
+	first, _, _ := strings.Cut(at.bootstrap, ",")
+	return first
 }
 
 // variables returns the variables that lead to the broker, as NAME=VALUE.
 func (at execAddresses) variables() []string {
 	entries := []string{controlURLVariable + "=" + at.url, execURLVariable + "=" + at.url}
 	for _, name := range bootstrapVariables {
-		entries = append(entries, name+"="+at.bootstrap)
+		value := at.bootstrap
+		if name == firstBrokerVariable {
+			value = at.firstBroker()
+		}
+		entries = append(entries, name+"="+value)
 	}
 	entries = append(entries, springBootstrapVariables(at.bootstrap)...)
 
@@ -135,7 +160,7 @@ func (at execAddresses) variables() []string {
 
 // expand replaces the placeholders in an entry of --env.
 func (at execAddresses) expand(template string) string {
-	host, port, _ := net.SplitHostPort(at.bootstrap)
+	host, port, _ := net.SplitHostPort(at.firstBroker())
 	return strings.NewReplacer("{bootstrap}", at.bootstrap, "{host}", host, "{port}", port, "{registry}", at.registry,
 		"{url}", at.url, "{ca}", at.caFile).Replace(template)
 }

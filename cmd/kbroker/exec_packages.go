@@ -32,9 +32,9 @@ const (
 )
 
 // servePackages lets the test packages below exec join its run. It returns the variables that they need for that.
-func servePackages(ctx context.Context, b *testBroker, flags *pflag.FlagSet) (*execrun.Run, []string, error) {
+func servePackages(ctx context.Context, b execBrokers, flags *pflag.FlagSet) (*execrun.Run, []string, error) {
 	given := givenFlags(flags)
-	run, err := execrun.Listen(ctx, given, b)
+	run, err := execrun.Listen(ctx, given, b.forPackages())
 	if err != nil {
 		return nil, nil, fmt.Errorf("failed to listen for test packages: %w", err)
 	}
@@ -50,6 +50,9 @@ func servePackages(ctx context.Context, b *testBroker, flags *pflag.FlagSet) (*e
 	return run, variables, nil
 }
 
+// forPackages implements execBrokers.
+func (b *testBroker) forPackages() execrun.Broker { return b }
+
 // Findings implements execrun.Broker.
 func (b *testBroker) Findings(ctx context.Context) execrun.Findings {
 	findings := execrun.Findings{ScenarioTookEffect: b.usage.scenarioTookEffect.Load()}
@@ -63,8 +66,8 @@ func (b *testBroker) Findings(ctx context.Context) execrun.Findings {
 // Lend implements execrun.Broker.
 func (b *testBroker) Lend(ctx context.Context, topics []string, wasLent bool) (json.RawMessage, error) {
 	info := b.info()
-	info.Bootstrap = addressesOf(b).bootstrap
-	info.Used = !wasLent && b.wasUsed()
+	info.Bootstrap = b.addresses().bootstrap
+	info.Used = !wasLent && wasUsed(b)
 
 	// The first borrower may rely on what the command has prepared. No borrower expects the data of the previous one.
 	if wasLent {

@@ -11,14 +11,17 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// configForTests calls testConfig as for-tests does.
+// configForTests calls testConfigs as for-tests does.
 func configForTests(t *testing.T, args ...string) (*config.Config, error) {
 	t.Helper()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(flags)
 	testkit.Check(t, flags.Parse(args))
-	cfg, _, err := testConfig(flags, testAddresses{kafka: freeAddress, http: freeAddress})
-	return cfg, err
+	configs, _, err := testConfigs(flags, testAddresses{kafka: freeAddress, http: freeAddress}, 1)
+	if err != nil {
+		return nil, err
+	}
+	return configs[0], nil
 }
 
 func TestForTests_ignores_the_variables_of_other_brokers_and_of_the_service(t *testing.T) {

@@ -139,8 +139,6 @@ func flagHint(cmd *cobra.Command, name string) string {
 	})
 	tool := kafkaTools[strings.Fields(cmd.CommandPath())[1]]
 	switch near := config.Nearest(name, own); {
-	case cmd.Name() == "exec" && name == "brokers":
-		return "exec starts one broker. For several, use kbrokertest.StartCluster, or POST $KBROKER_URL/v1/clusters"
 	case slices.Contains(own, "http") && slices.Contains([]string{"b", "broker", "brokers", "bootstrap-server"}, name):
 		return "this command connects to the broker's HTTP port, 9644 by default, so use --http HOST:PORT"
 	case cmd.Root().Flags().Lookup(name) != nil:

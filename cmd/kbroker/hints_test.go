@@ -44,7 +44,7 @@ func TestHints_suggest_a_correction_for_an_invalid_command_line(t *testing.T) {
 		"-L":                                  "-L is a kcat flag",
 		"-f x":                                "--config FILE",
 		"log dump --offset 5 x":               "unknown flag: --offset (see 'kbroker log dump --help')",
-		"exec --brokers 3 true":               "exec starts one broker. For several, use kbrokertest.StartCluster",
+		"exec --brokers 10 true":              "--brokers must be from 1 to 9",
 		"log dump --record x":                 "did you mean --records?",
 		"cluster status --jsn":                "did you mean --json?",
 		"healthcheck localhost:1 localhost:2": `unknown command "localhost:2"`,

@@ -20,6 +20,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/control/setup"
 	"github.com/kbroker/kbroker/internal/localcluster"
+	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
 const (
@@ -32,13 +33,25 @@ func addSecurityFlag(flags *pflag.FlagSet) {
 		"the TLS certificate and the SASL user that the protocol needs.")
 }
 
+// testSetup is what a test broker, or the brokers of a test cluster, start with.
+type testSetup struct {
+	// configs has the configuration of each broker. cfg is the first, which also has the settings that they share.
+	configs  []*config.Config
+	cfg      *config.Config
+	security *localcluster.Security
+	log      *slog.Logger
+	// fallbackHTTP replaces the address of --http if that is in use. It is empty if the user has chosen the address.
+	fallbackHTTP string
+	// bucket is nil unless --tiered-storage names a bucket.
+	bucket   objectstore.Store
+	clusters *localcluster.Host
+	usage    apiUsage
+}
+
 // testBroker is the temporary broker of the commands exec and for-tests.
 type testBroker struct {
 	*broker.Broker
-	cfg      *config.Config
-	security *localcluster.Security
-	clusters *localcluster.Host
-	usage    apiUsage
+	*testSetup
 }
 
 // testAddresses holds a test broker's defaults for --listen and --http. An empty address means the usual default.
@@ -48,34 +61,53 @@ type testAddresses struct {
 	registryPort bool
 }
 
-// startTestBroker starts a test broker, and returns when it is ready.
-func (p program) startTestBroker(ctx context.Context, flags *pflag.FlagSet, at testAddresses) (*testBroker, error) {
-	cfg, security, err := testConfig(flags, at)
+// newTestSetup prepares the start of n brokers. If they don't start, the caller must close the setup's security.
+func (p program) newTestSetup(ctx context.Context, flags *pflag.FlagSet, at testAddresses, n int) (*testSetup, error) {
+	configs, security, err := testConfigs(flags, at, n)
 	if err != nil {
 		return nil, err
 	}
-	cfg.Version = p.version
-	if at.registryPort {
-		addRegistryPort(cfg)
+	for _, cfg := range configs {
+		cfg.Version = p.version
+		if at.registryPort {
+			addRegistryPort(cfg)
+		}
 	}
 	limitMemory()
-	log := newLogger(cfg, p.errOut)
+
+	cfg := configs[0]
+	s := &testSetup{configs: configs, cfg: cfg, security: security, log: newLogger(cfg, p.errOut)}
 	if !flags.Changed("log-level") {
-		log = slog.New(quietHandler{log.Handler()})
+		s.log = slog.New(quietHandler{s.log.Handler()})
 	}
-	b := &testBroker{cfg: cfg, security: security, clusters: &localcluster.Host{Address: hostOf(cfg),
-		Logger: logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root), Setup: cfg.Setup}}
-	options := broker.Options{Deps: broker.Deps{Clusters: b.clusters, WrapAPI: b.usage.observe}}
 	if !flags.Changed("http") {
-		options.FallbackHTTP = freeAddress
+		s.fallbackHTTP = freeAddress
 	}
-	if options.TieredStore, err = openTieredBucket(ctx, cfg); err != nil {
+	s.clusters = &localcluster.Host{Address: hostOf(cfg), Setup: cfg.Setup,
+		Logger: logger.New(s.log.Handler(), cfg.LogLevel).Logger(logger.Root)}
+	if s.bucket, err = openTieredBucket(ctx, cfg); err != nil {
 		return nil, errors.Join(err, security.Close())
 	}
-	if b.Broker, err = broker.StartWith(ctx, cfg, log, options); err != nil {
-		return nil, errors.Join(err, security.Close())
+	return s, nil
+}
+
+// removeFiles removes the temporary files, including those of the clusters that tests have started.
+func (s *testSetup) removeFiles() { _, _ = s.clusters.CloseAll(), s.security.Close() }
+
+// startTestBroker starts a test broker, and returns when it is ready.
+func (p program) startTestBroker(ctx context.Context, flags *pflag.FlagSet, at testAddresses) (*testBroker, error) {
+	s, err := p.newTestSetup(ctx, flags, at, 1)
+	if err != nil {
+		return nil, err
 	}
-	if err := security.ServeRegistry(hostOf(cfg), b.RegistryHandler()); err != nil {
+
+	b := &testBroker{testSetup: s}
+	options := broker.Options{FallbackHTTP: s.fallbackHTTP,
+		Deps: broker.Deps{Clusters: s.clusters, WrapAPI: s.usage.observe, TieredStore: s.bucket}}
+	if b.Broker, err = broker.StartWith(ctx, s.cfg, s.log, options); err != nil {
+		return nil, errors.Join(err, s.security.Close())
+	}
+	if err := s.security.ServeRegistry(hostOf(s.cfg), b.RegistryHandler()); err != nil {
 		return nil, errors.Join(err, b.close())
 	}
 	return b, nil
@@ -104,8 +136,7 @@ func (b *testBroker) info() testBrokerInfo {
 
 // close prepares for the exit of the process. If the broker has failed, it returns the reason.
 func (b *testBroker) close() error {
-	// These calls are only needed to remove temporary files.
-	_, _ = b.clusters.CloseAll(), b.security.Close()
+	b.removeFiles()
 	select {
 	case <-b.Failed():
 	default:
@@ -116,31 +147,43 @@ func (b *testBroker) close() error {
 	return b.Stop()
 }
 
-// testConfig returns the configuration of a test broker, with the certificate and the user that --security-protocol or
-// --tls need. Its defaults are passed as environment variables, so that flags override them.
-func testConfig(flags *pflag.FlagSet, at testAddresses) (*config.Config, *localcluster.Security, error) {
+// testConfigs returns the configurations of n test brokers, with the certificate and the user that --security-protocol
+// or --tls need. The defaults are passed as environment variables, so that flags override them.
+func testConfigs(flags *pflag.FlagSet, at testAddresses, n int) ([]*config.Config, *localcluster.Security, error) {
 	variables := slices.Concat(slices.DeleteFunc(os.Environ(), isForOtherProgram), testDefaults(at))
-	cfg, err := sources.LoadForTests(flags, variables)
-	switch {
-	case err != nil:
+	configs, err := loadTestConfigs(flags, variables, n)
+	if err != nil {
 		return nil, nil, err
+	}
+	cfg := configs[0]
+	joinsCluster := n == 1 && cfg.Cluster != nil
+	switch {
 	case cfg.HTTP == "" || !cfg.Control || cfg.TLS().HTTP:
 		return nil, nil, errors.New("a test broker needs the control API over plain HTTP. Remove --http off, " +
 			"--control off or --http-tls")
-	case cfg.Cluster != nil || len(cfg.Listeners) == 0:
-		return nil, nil, errors.New("a test broker can't join a cluster. To get a test cluster, start a test broker and " +
-			"send it POST /v1/clusters")
+	case joinsCluster || len(cfg.Listeners) == 0:
+		return nil, nil, errors.New("a test broker can't join a cluster. To get a test cluster, use kbroker exec " +
+			"--brokers, or start a test broker and send it POST /v1/clusters")
 	}
+
 	protocol, _ := flags.GetString(securityFlag)
 	security, err := localcluster.NewSecurity(protocol, cfg)
 	if err != nil || len(security.Flags) == 0 {
-		return cfg, security, err
+		return configs, security, err
 	}
 	variables = append(variables, asVariables(security.Flags, security.Settings)...)
-	if cfg, err = sources.LoadForTests(flags, variables); err != nil {
+	if configs, err = loadTestConfigs(flags, variables, n); err != nil {
 		return nil, nil, errors.Join(err, security.Close())
 	}
-	return cfg, security, nil
+	return configs, security, nil
+}
+
+func loadTestConfigs(flags *pflag.FlagSet, variables []string, n int) ([]*config.Config, error) {
+	if n > 1 {
+		return config.LoadTestCluster(sources.NewMerger(), flags, variables, n)
+	}
+	cfg, err := sources.LoadForTests(flags, variables)
+	return []*config.Config{cfg}, err
 }
 
 // isForOtherProgram reports whether an entry of the environment looks like a setting. Such an entry is usually meant

@@ -51,5 +51,8 @@ func (c *copiedResponse) Write(p []byte) (int, error) {
 // Unwrap lets http.ResponseController reach the connection.
 func (c *copiedResponse) Unwrap() http.ResponseWriter { return c.ResponseWriter }
 
+// apiUsage implements execBrokers.
+func (s *testSetup) apiUsage() *apiUsage { return &s.usage }
+
 // wasUsed reports whether a client has connected, or has called the control API or the schema registry.
-func (b *testBroker) wasUsed() bool { return b.AcceptedConnections() > 0 || b.usage.requested.Load() }
+func wasUsed(b execBrokers) bool { return b.AcceptedConnections() > 0 || b.apiUsage().requested.Load() }

@@ -89,7 +89,8 @@ func checkContainerFlags(flags *pflag.FlagSet) (err error) {
 			"tests use instead")
 	}
 	flags.Visit(func(f *pflag.Flag) {
-		if f.Name != testcontainersFlag && !slices.Contains(flagsForContainers, f.Name) {
+		choosesBrokers := f.Name == testcontainersFlag || f.Name == brokersFlag // checkBrokers allows only one broker
+		if !choosesBrokers && !slices.Contains(flagsForContainers, f.Name) {
 			err = fmt.Errorf("--%s doesn't apply to containers. With --testcontainers, the flags are --%s", f.Name,
 				strings.Join(flagsForContainers, ", --"))
 		}

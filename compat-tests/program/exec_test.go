@@ -130,9 +130,9 @@ func TestExec_uses_a_free_HTTP_port_if_the_usual_one_is_taken(t *testing.T) {
 }
 
 // signalExec sends a signal to exec while its command runs. It returns what the command's handler prints.
-func signalExec(t *testing.T, s syscall.Signal, handler string) (out string, code int) {
-	cmd := execCommand(t, "--topic=orders", "sh", "-c",
-		"trap '"+handler+"' INT TERM USR1; echo ready; for i in $(seq 1200); do sleep 0.1; done")
+func signalExec(t *testing.T, s syscall.Signal, handler string, flags ...string) (out string, code int) {
+	cmd := execCommand(t, append(flags, "--topic=orders", "sh", "-c",
+		"trap '"+handler+"' INT TERM USR1; echo ready; for i in $(seq 1200); do sleep 0.1; done")...)
 	lines := bufio.NewReader(testkit.Must(cmd.StdoutPipe()))
 	testkit.Check(t, cmd.Start())
 	testkit.Must(lines.ReadString('\n'))

@@ -77,7 +77,8 @@ type Run struct {
 	findings Findings
 }
 
-// Listen accepts members until Close is called. flags are those of the run's broker.
+// Listen accepts members until Close is called. flags are those of the run's broker. If broker is nil, the
+// run lends nothing.
 func Listen(ctx context.Context, flags Flags, broker Broker) (*Run, error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -147,7 +148,8 @@ func (r *Run) serve(ctx context.Context, conn net.Conn) {
 	r.joined.Store(true)
 
 	grant := Grant{Inherited: r.flags.inheritedBy(req.Flags)}
-	if req.Borrow && r.flags.satisfies(req.Flags) && r.loan.TryLock() {
+	mayBorrow := req.Borrow && r.broker != nil && r.flags.satisfies(req.Flags)
+	if mayBorrow && r.loan.TryLock() {
 		defer r.loan.Unlock()
 		if r.wasLent {
 			r.record(r.broker.Findings(ctx)) // the next loan discards them
