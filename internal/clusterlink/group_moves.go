@@ -55,8 +55,8 @@ func (m *groupMoves) setLocal(group string, mayJoin bool) {
 func (l *link) copiesGroups() bool { return l.Groups && !l.Ending }
 
 // HoldsJoin reports whether a new member's join must be delayed. A group's first member in this cluster waits until the
-// group has no members at the source and its final offsets have been copied, so that no record is processed in both
-// clusters.
+// group has no members at the source and its final offsets and changelogs have been copied, so that no record is
+// processed in both clusters.
 func (s *Service) HoldsJoin(group string) (holds bool) {
 	for _, spec := range s.Node.Image().Links() {
 		if spec.Groups && !spec.Ending {
@@ -100,8 +100,9 @@ func (l *link) isKnown(group string) bool { return l.note(groupStateNote+group) 
 // moveGroup returns once members may join the group in this cluster, or once they have stopped trying to join.
 func (l *link) moveGroup(ctx context.Context, group string) {
 	m, waiting := &l.moves, l.ownNote(waitingNote)+group
+	changelogs := changelogEnds{}
 	for {
-		reason := l.tryMove(ctx, group)
+		reason := l.tryMove(ctx, group, changelogs)
 		m.mu.Lock()
 		abandoned := time.Since(m.joining[group]) > abandonedAfter
 		m.mu.Unlock()
@@ -125,8 +126,8 @@ func (l *link) moveGroup(ctx context.Context, group string) {
 
 // tryMove copies a group's offsets once more. It then either records the move, or returns the reason why the group has
 // to wait. It checks for members at the source before it reads the offsets, because the offsets are final only after
-// the last member has left.
-func (l *link) tryMove(ctx context.Context, group string) (waitsFor string) {
+// the last member has left. The caller keeps changelogs between attempts.
+func (l *link) tryMove(ctx context.Context, group string, changelogs changelogEnds) (waitsFor string) {
 	g, active := &copiedGroup{err: errUnreachable}, false
 	if !l.knownUnreachable() {
 		active, g.err = l.activeAtSource(ctx, group)
@@ -139,6 +140,11 @@ func (l *link) tryMove(ctx context.Context, group string) (waitsFor string) {
 	}
 	v := l.moveViewOf(group, g)
 	v.active = active && (len(g.source) > 0 || !g.readsOthers)
+	if v.err != nil || v.active {
+		clear(changelogs) // the group may be writing to them
+	} else {
+		v.changelog = l.checkChangelogs(ctx, group, changelogs)
+	}
 	if reason := v.waitsFor(); reason != "" {
 		return reason
 	}

@@ -63,7 +63,7 @@ func TestTryMove_RecordsOnlyGroupsThatTheSourceHas(t *testing.T) {
 			"both":     {true, false, ""},
 			"unstable": {true, false, ""}, "starting": {true, false, ""}, "expired": {false, false, "{}"}} {
 			for range 2 { // another broker may have recorded the move
-				waits := l.tryMove(t.Context(), group) != ""
+				waits := l.tryMove(t.Context(), group, changelogEnds{}) != ""
 				_, mayJoin := l.moves.isLocal(group)
 				expect.Equal(t, group, []any{waits, mayJoin, l.note(joinedNote + group), l.awaitsOffsets(group)},
 					[]any{want.waits, want.local, want.note, want.waits})
@@ -75,7 +75,7 @@ func TestTryMove_RecordsOnlyGroupsThatTheSourceHas(t *testing.T) {
 		l.setNote(groupStateNote+"new", groupSynced)
 		expect.Equal(t, "a local group that has appeared at the source", l.awaitsOffsets("new"), true)
 		l.toController = func(metadata.Operation) error { return errRefused }
-		expect.Equal(t, "waits for the controller", l.tryMove(t.Context(), "new") != "", true)
+		expect.Equal(t, "waits for the controller", l.tryMove(t.Context(), "new", changelogEnds{}) != "", true)
 		l.Ending = true
 		expect.Equal(t, "offsets of a link that is ending", l.awaitsOffsets("new"), false)
 	})

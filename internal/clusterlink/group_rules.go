@@ -209,6 +209,8 @@ type moveView struct {
 	known, finished bool
 	// active is set if the group has members at the source that may read the link's topics.
 	active, behind bool
+	// changelog is the reason why the group has to wait for one of its changelogs, if any.
+	changelog string
 }
 
 // waitsFor returns the reason why the consumer has to wait, or "" if it may start. There is no timeout, because
@@ -224,5 +226,5 @@ func (v moveView) waitsFor() string {
 	case v.behind:
 		return "the mirror has not caught up to the group's committed offsets yet"
 	}
-	return ""
+	return v.changelog
 }
