@@ -34,7 +34,11 @@ func (h *Handlers) offsetCommit(r *wire.Request) {
 		r.Reply(resp)
 	}
 
-	h.Groups.OffsetCommit(groupCaller(r), req, h.linkedCommit(r, req, reply))
+	if h.hasLinks() && !isFromLink(r) {
+		h.linkedCommit(r, req, reply)
+		return
+	}
+	h.Groups.OffsetCommit(groupCaller(r), req, reply)
 }
 
 // commitErrors returns response entries with an error for the topics of an OffsetCommit.

@@ -37,9 +37,8 @@ func (h *Handlers) txnOffsetCommit(r *wire.Request) {
 		}
 	}
 	if h.hasLinks() {
-		for _, t := range req.Topics {
-			h.notifyLinksOfCommit(req.Group, t.Topic, t.TopicID)
-		}
+		h.linkedTxnCommit(r, req, reply)
+		return
 	}
 	h.commitTxnOffsets(r, req, reply)
 }

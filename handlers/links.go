@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/wire"
 )
@@ -35,8 +36,10 @@ type Links interface {
 	// RefreshOffsets copies the groups' current offsets from the source clusters, and reports whether the local offsets
 	// are now up to date.
 	RefreshOffsets(ctx context.Context, groups []string) (current bool)
-	// OffsetsCommitted records that a client is committing a group's offsets for a topic, so that the topic's link
-	// stops copying that group's offsets. It does not block.
+	// BeforeCommit records that a client which isn't a member is about to commit a group's offsets for a topic, so that
+	// the topic's link stops copying that group's offsets. It may block. After an error, the commit must be rejected.
+	BeforeCommit(ctx context.Context, group, topic string) error
+	// OffsetsCommitted records the same for a member, once its commit has succeeded. It does not block.
 	OffsetsCommitted(group, topic string)
 	// Promoting reports whether a promotion is in progress.
 	Promoting() bool
@@ -94,36 +97,71 @@ func (h *Handlers) retriableDuringPromotion(code int16) int16 {
 	return code
 }
 
-// notifyLinksOfCommit calls Links.OffsetsCommitted for a topic that a request gives by name or by ID.
-func (h *Handlers) notifyLinksOfCommit(group, topic string, id [16]byte) {
+// isFromLink reports whether a cluster link has sent a request. The console uses internal connections too.
+func isFromLink(r *wire.Request) bool { return r.Internal() && r.ClientID == groups.LinkClientID }
+
+// committedTopicName returns the name of a topic that a commit gives by name or by ID.
+func (h *Handlers) committedTopicName(topic string, id [16]byte) string {
 	if info := h.Metadata.Image().TopicByID(id); topic == "" && info != nil {
-		topic = info.Name
+		return info.Name
 	}
-	h.Links.OffsetsCommitted(group, topic)
+	return topic
 }
 
-// linkedCommit notifies the cluster links of a client's offset commit, and returns the callback that sends the
-// response.
+// linksAdmitCommit notifies the cluster links of a commit by a client that isn't a member, and reports whether the
+// commit may proceed. A member's commit counts only once it has succeeded, because a member that has just switched over
+// from the source cluster sends one that is rejected, and still needs the source's final offsets.
+func (h *Handlers) linksAdmitCommit(r *wire.Request, group, topic string, id [16]byte) bool {
+	r.FlushResponses()
+	return h.Links.BeforeCommit(h.Context, group, h.committedTopicName(topic, id)) == nil
+}
+
+// linkedCommit passes a client's offset commit to the coordinator, and notifies the cluster links of it.
 func (h *Handlers) linkedCommit(r *wire.Request, req *kmsg.OffsetCommitRequest,
-	reply func(*kmsg.OffsetCommitResponse)) func(*kmsg.OffsetCommitResponse) {
-	if !h.hasLinks() || r.Internal() {
-		return reply
-	}
+	reply func(*kmsg.OffsetCommitResponse)) {
 	isMember := req.Generation >= 0
-	// For group members, the links were already notified by HoldsJoin when the member joined.
-	if !isMember {
-		for _, t := range req.Topics {
-			h.notifyLinksOfCommit(req.Group, t.Topic, t.TopicID)
+	for _, t := range req.Topics {
+		if !isMember && !h.linksAdmitCommit(r, req.Group, t.Topic, t.TopicID) {
+			resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
+			resp.Topics = commitErrors(req.Topics, kerr.CoordinatorLoadInProgress)
+			reply(resp)
+			return
 		}
 	}
-	return func(resp *kmsg.OffsetCommitResponse) {
+	h.Groups.OffsetCommit(groupCaller(r), req, func(resp *kmsg.OffsetCommitResponse) {
 		for _, t := range resp.Topics {
-			for i := range t.Partitions {
-				t.Partitions[i].ErrorCode = h.rejoinIfMoved(isMember, t.Partitions[i].ErrorCode)
+			succeeded := false
+			for i, p := range t.Partitions {
+				succeeded = succeeded || p.ErrorCode == 0
+				t.Partitions[i].ErrorCode = h.rejoinIfMoved(isMember, p.ErrorCode)
+			}
+			if isMember && succeeded {
+				h.Links.OffsetsCommitted(req.Group, h.committedTopicName(t.Topic, t.TopicID))
 			}
 		}
 		reply(resp)
+	})
+}
+
+// linkedTxnCommit is linkedCommit for a transaction's offsets.
+func (h *Handlers) linkedTxnCommit(r *wire.Request, req *kmsg.TxnOffsetCommitRequest,
+	reply func(*kmsg.TxnOffsetCommitResponse)) {
+	isMember := req.Generation >= 0
+	for _, t := range req.Topics {
+		if !isMember && !h.linksAdmitCommit(r, req.Group, t.Topic, t.TopicID) {
+			rejectTxnOffsets(r, req, kerr.CoordinatorLoadInProgress.Code, reply)
+			return
+		}
 	}
+	succeeded := func(p kmsg.TxnOffsetCommitResponseTopicPartition) bool { return p.ErrorCode == 0 }
+	h.commitTxnOffsets(r, req, func(resp *kmsg.TxnOffsetCommitResponse) {
+		for _, t := range resp.Topics {
+			if isMember && slices.ContainsFunc(t.Partitions, succeeded) {
+				h.Links.OffsetsCommitted(req.Group, h.committedTopicName(t.Topic, t.TopicID))
+			}
+		}
+		reply(resp)
+	})
 }
 
 // refreshOffsets copies the requested groups' offsets from the source cluster. This is needed for consumers that use

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"encoding/json"
+	"fmt"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -45,8 +46,29 @@ type Link struct {
 	Writable bool `json:"writable,omitempty"`
 	Forward  bool `json:"forward,omitempty"`
 	Paused   bool `json:"paused,omitempty"`
+	// Restored is set, together with Paused, from a restore until the link is resumed. It is new in format version 17.
+	// Older brokers see only Paused.
+	Restored bool `json:"restored,omitempty"`
 	// Ending is set if the link will be removed once all of its topics are promoted.
 	Ending bool `json:"ending,omitempty"`
+}
+
+// RestoredNotice tells the operator that the link is Restored, and how to continue.
+func (l Link) RestoredNotice() string {
+	return fmt.Sprintf("link %[1]s was restored from a backup, so it is paused and doesn't contact its source. Run "+
+		"'kbroker follow resume %[1]s' to continue mirroring, or 'kbroker follow stop %[1]s' to make its topics writable "+
+		"without the source", l.Name)
+}
+
+// RestoredLinkRecords returns the records that pause the links when the image is restored from a backup. A running link
+// would make the restored data match the source again, and could write to the source.
+func (i *Image) RestoredLinkRecords() (records []Record) {
+	for _, l := range i.Links() {
+		l.Paused, l.Restored = true, true
+		value, _ := json.Marshal(l) // marshaling this type can't fail
+		records = append(records, ConfigRecord{allLinks, l.Name, new(string(value))})
+	}
+	return records
 }
 
 // MirrorState is the stage that a mirror topic has reached on its way to promotion, which makes it an ordinary,

@@ -261,6 +261,14 @@ func printStopped(out io.Writer, link string, response []byte) error {
 	for _, late := range stopped.Late {
 		message += "Not recovered: " + text.Printable(late) + "\n"
 	}
+	if stopped.OffsetsProblem != "" {
+		message += "The groups' last offsets could not be copied, so consumers may repeat records: " +
+			text.Printable(stopped.OffsetsProblem) + "\n"
+	}
+	if len(stopped.ActiveGroups) > 0 {
+		message += "These groups still have members at the source, whose further progress is not copied: " +
+			text.Printable(strings.Join(stopped.ActiveGroups, ", ")) + "\n"
+	}
 	_, err := io.WriteString(out, message)
 	return err
 }
@@ -289,8 +297,14 @@ func printLink(out io.Writer, s clusterlink.Status) error {
 		if part == "users" && s.UsersWithoutPassword != "" {
 			line(part, "need a password on this cluster: "+s.UsersWithoutPassword)
 		} else if result, ok := s.Parts[part]; ok {
+			if part == "acls" && s.ACLWarning != "" {
+				result += "; " + s.ACLWarning
+			}
 			line(part, result)
 		}
+	}
+	for _, note := range s.Notes {
+		line("note", note)
 	}
 	line()
 	if len(s.Topics)+len(s.NotCopied) == 0 {
@@ -300,8 +314,11 @@ func printLink(out io.Writer, s clusterlink.Status) error {
 	}
 	for _, t := range s.Topics {
 		records, seconds := "-", "-"
-		if t.RecordsBehind != nil && t.SecondsBehind != nil {
-			records, seconds = strconv.FormatInt(*t.RecordsBehind, 10), strconv.FormatFloat(*t.SecondsBehind, 'f', -1, 64)
+		if t.RecordsBehind != nil {
+			records = strconv.FormatInt(*t.RecordsBehind, 10)
+		}
+		if t.SecondsBehind != nil {
+			seconds = strconv.FormatFloat(*t.SecondsBehind, 'f', -1, 64)
 		}
 		line(t.Name, t.State, strconv.Itoa(t.Partitions), records, seconds, cmp.Or(t.Problem, t.Note, "-"))
 	}

@@ -38,6 +38,7 @@ func (pl *planner) restoredImage() (*metadata.Image, error) {
 			records = append(records, record)
 		}
 	}
+	records = append(records, pl.pauseLinks()...)
 	records = append(records, metadata.LastBackupRecord(pl.backup.Time.UnixMilli())) // lets KbrokerBackupTooOld fire
 	if pl.Expired == KeepExpired {
 		records = append(records, pl.disableRetention()...)
@@ -50,6 +51,16 @@ func (pl *planner) restoredImage() (*metadata.Image, error) {
 		return nil, fmt.Errorf("the backup's metadata is %w: %w", errCorrupt, err)
 	}
 	return img, nil
+}
+
+// pauseLinks returns the records that keep the restored cluster links away from their sources, and notes each link.
+func (pl *planner) pauseLinks() []metadata.Record {
+	for _, l := range pl.source.Links() {
+		if !l.Ending {
+			pl.note("Cluster %s.", l.RestoredNotice())
+		}
+	}
+	return pl.source.RestoredLinkRecords()
 }
 
 func restoredBrokers(brokers []int32, index uint64) (records []metadata.Record) {

@@ -15,6 +15,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/handlers"
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/clusterlink"
@@ -46,7 +47,7 @@ const (
 // newLinks creates the cluster link service. The service opens no connections until a link exists.
 func (s *state) newLinks(ctx context.Context) {
 	own := sync.OnceValues(func() (*memnet.Network, error) { return s.serveOwnLinks(ctx) })
-	brokers := interbroker.New(interbroker.Config{ClientID: "follow", Timeout: linkRequestTimeout,
+	brokers := interbroker.New(interbroker.Config{ClientID: groups.LinkClientID, Timeout: linkRequestTimeout,
 		Connections: linkConnections,
 		Dial: func(ctx context.Context, node int32) (net.Conn, error) {
 			if node != s.broker.cfg.NodeID && s.dial != nil {

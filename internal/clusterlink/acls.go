@@ -16,9 +16,6 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 )
 
-// maxUsersListed is the maximum number of user names that syncUsers records.
-const maxUsersListed = 50
-
 var (
 	// errUnsupported means that the source does not support the API for listing ACLs or quotas.
 	errUnsupported = errors.New("the source cluster does not support the API for listing ACLs or quotas")
@@ -49,6 +46,11 @@ func describeAllACLs() *kmsg.DescribeACLsRequest {
 	r.ResourceType, r.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
 	r.Operation, r.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
 	return r
+}
+
+// copiesRights reports whether a link copies ACLs and quotas.
+func copiesRights(img *metadata.Image, l metadata.Link) bool {
+	return l.Rights && runs(img, l, syncRights)
 }
 
 // syncACLs creates the source's ACLs in this cluster, and deletes copied ACLs that the source no longer has.
@@ -224,5 +226,5 @@ func (l *link) syncUsers(ctx context.Context) error {
 		}
 	}
 	slices.Sort(missing)
-	return l.writeNotes(ctx, map[string]string{usersNote: strings.Join(firstOf(missing, maxUsersListed), ", ")})
+	return l.writeNotes(ctx, map[string]string{usersNote: nameList(missing)})
 }

@@ -19,8 +19,15 @@ import (
 const maxModifyAttempts = 5
 
 // checkSource returns nil if a link's source is reachable, is neither this cluster nor a mirror of it, and is the
-// cluster that the link's existing mirror topics came from.
+// cluster that the link's existing mirror topics came from. If the link may not contact its source, only new addresses
+// are checked.
 func (s *Service) checkSource(ctx context.Context, l metadata.Link) error {
+	old, _ := s.Node.Image().Link(l.Name)
+	sameAddresses := slices.Equal(old.From, l.From)
+	if sameAddresses && !runs(s.Node.Image(), l, contactSource) {
+		return nil
+	}
+	l.Restored = false // on this copy only, so that it may connect
 	source := s.newSource(l)
 	defer source.close()
 	m, err := source.metadata(ctx, nil, false)
@@ -32,7 +39,7 @@ func (s *Service) checkSource(ctx context.Context, l metadata.Link) error {
 		return errSelf
 	}
 	mirrors := topicsIn(img, l.Name, metadata.Following)
-	if old, _ := img.Link(l.Name); len(mirrors) == 0 || slices.Equal(old.From, l.From) ||
+	if len(mirrors) == 0 || sameAddresses ||
 		slices.ContainsFunc(mirrors, func(name string) bool {
 			f, _ := img.MirrorTopic(name)
 			t, listed := m.topics[name]
@@ -71,7 +78,8 @@ func (s *Service) Start(ctx context.Context, name string, a Start) error {
 		return err
 	}
 	if old, exists := s.Node.Image().Link(name); exists {
-		l.SinceMillis, l.Paused = old.SinceMillis, old.Paused
+		l.SinceMillis = old.SinceMillis
+		l.Paused, l.Restored = old.Paused, old.Restored
 		if reflect.DeepEqual(old, l) {
 			return nil
 		}
@@ -86,12 +94,12 @@ func (s *Service) Start(ctx context.Context, name string, a Start) error {
 	if _, err := s.do(ctx, metadata.SetLink{Link: l, New: true}); err != nil {
 		return err
 	}
-	s.awaitFirstSync(ctx, name, requiredParts(l))
+	s.awaitFirstSync(ctx, name, requiredParts(s.Node.Image(), l))
 	return nil
 }
 
 // Keep creates or updates the link that the broker's --follow flags describe. An unreachable source does not prevent
-// the broker from starting, but invalid settings do.
+// the broker from starting, but invalid settings do. A restored link stays paused.
 func (s *Service) Keep(ctx context.Context, name string, a Start) error {
 	l, err := a.link(name, time.Now())
 	if err != nil {
@@ -101,6 +109,7 @@ func (s *Service) Keep(ctx context.Context, name string, a Start) error {
 	if exists && (old.SinceMillis > 0) == (l.SinceMillis > 0) {
 		l.SinceMillis = old.SinceMillis
 	}
+	l.Paused, l.Restored = old.Restored, old.Restored
 	if exists && (old.Ending || reflect.DeepEqual(old, l)) {
 		return nil
 	}
@@ -117,7 +126,9 @@ func (s *Service) Keep(ctx context.Context, name string, a Start) error {
 			return err
 		}
 	}
-	s.awaitFirstSync(ctx, name, []string{partTopics})
+	if !l.Paused {
+		s.awaitFirstSync(ctx, name, []string{partTopics})
+	}
 	return nil
 }
 
@@ -183,7 +194,8 @@ func (s *Service) Update(ctx context.Context, name string, u Update) error {
 				return l, unusableSource(err)
 			}
 		}
-		if u.Registry != nil || u.Properties != nil {
+		mayChangeRegistry := u.Registry != nil || u.Properties != nil
+		if mayChangeRegistry && runs(s.Node.Image(), l, contactSource) {
 			if err := checkRegistry(ctx, l); err != nil {
 				return l, err
 			}
@@ -194,7 +206,7 @@ func (s *Service) Update(ctx context.Context, name string, u Update) error {
 		return l, err
 	})
 	if err == nil && !l.Paused {
-		s.awaitFirstSync(ctx, name, requiredParts(l))
+		s.awaitFirstSync(ctx, name, requiredParts(s.Node.Image(), l))
 	}
 	return err
 }
@@ -205,6 +217,7 @@ func (s *Service) Pause(ctx context.Context, name string) error { return s.setPa
 func (s *Service) setPaused(ctx context.Context, name string, paused bool) error {
 	_, err := s.modify(ctx, name, func(l metadata.Link) (metadata.Link, error) {
 		l.Paused = paused
+		l.Restored = l.Restored && paused
 		return l, nil
 	})
 	return err
@@ -245,6 +258,10 @@ type Stopped struct {
 	NotCompared []string `json:"notCompared,omitempty"`
 	// Late describes the late records that were not recovered.
 	Late []string `json:"late,omitempty"`
+	// ActiveGroups are the groups of the link's topics that still have members at the source.
+	ActiveGroups []string `json:"activeGroups,omitempty"`
+	// OffsetsProblem is the reason why the groups' last offsets could not be copied.
+	OffsetsProblem string `json:"offsetsProblem,omitempty"`
 }
 
 // unrecovered describes a link's late records that have not been recovered, with one line per topic.
@@ -265,7 +282,7 @@ func (s *Service) unrecovered(ctx context.Context, spec metadata.Link) (lines []
 // Stop removes a link. Its topics keep their records and become writable. Unless AcceptLoss is set, Stop fails if the
 // source has late records, because they can be recovered only through the link. A forwarding link first catches up with
 // the source, because writes that this cluster has acknowledged may not be mirrored yet. For other links, the source
-// does not have to be reachable.
+// does not have to be reachable. If it is, the groups' offsets are copied once more.
 func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error) {
 	l, err := s.linkNamed(ctx, name)
 	if err != nil {
@@ -276,8 +293,9 @@ func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error
 		return Stopped{}, metadata.NewAPIError(kerr.PolicyViolation, "link %s was not removed: %s. Copy these records with "+
 			"'kbroker follow recover', or pass --accept-loss", name, summary(late, "; "))
 	}
-	if active := topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting); l.Forward && !l.Ending &&
-		len(active) > 0 {
+	active := topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting)
+	catchesUp := l.Forward && !l.Ending && runs(s.Node.Image(), l, contactSource)
+	if catchesUp && len(active) > 0 {
 		err := s.promote(ctx, name, Promote{Topics: active, Quiet: "0s", Wait: requestTimeout.String(), AcceptLoss: true})
 		if err != nil {
 			return Stopped{}, metadata.NewAPIError(kerr.PolicyViolation,
@@ -286,7 +304,9 @@ func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error
 				strings.TrimPrefix(reasonOf(err), errNotPromoted.Error()+": "))
 		}
 	}
-	result := Stopped{topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting, metadata.Stopped), late}
+	result := Stopped{Late: late}
+	result.ActiveGroups, result.OffsetsProblem = s.syncLastOffsets(ctx, l)
+	result.NotCompared = topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting, metadata.Stopped)
 	_, err = s.modify(ctx, name, func(l metadata.Link) (metadata.Link, error) {
 		l.Ending = true
 		return l, nil
@@ -339,10 +359,14 @@ func (s *Service) promote(ctx context.Context, name string, a Promote) error {
 	if err := l.awaitPromoted(ctx, a, p); err != nil {
 		return err
 	}
-	if len(l.Node.Image().MirrorTopics(name)) == 0 && len(differences) == 0 {
+	img := l.Node.Image()
+	if len(img.MirrorTopics(name)) == 0 && len(differences) == 0 && !isWaveComplete(img, spec) {
 		return fmt.Errorf("%w: link %s has no topics", errNotPromoted, name)
 	}
-	return l.promoteStopped(ctx, a, p, differences)
+	if err := l.promoteStopped(ctx, a, p, differences); err != nil {
+		return err
+	}
+	return l.recordPromotion(ctx, p.All)
 }
 
 // requestedTopics returns the requested topics that are in one of the given states, sorted by name.

@@ -31,12 +31,12 @@ const (
 )
 
 // requiredParts returns the parts that must be ok for a link to be healthy.
-func requiredParts(l metadata.Link) []string {
+func requiredParts(img *metadata.Image, l metadata.Link) []string {
 	parts := []string{partTopics, partSettings}
 	if l.Groups {
 		parts = append(parts, partGroups)
 	}
-	if l.Rights {
+	if copiesRights(img, l) {
 		parts = append(parts, partACLs, partQuotas)
 	}
 	if l.Properties[registryURLProperty] != "" {
@@ -52,12 +52,13 @@ func (l *link) coordinate(ctx context.Context) {
 	var backoff time.Duration
 	for {
 		changed := l.changed.Wait()
-		if l.isCoordinator(l.Node.Image()) && !l.Ending && !time.Now().Before(due) {
+		if l.isCoordinator(l.Node.Image()) && l.runs(runSyncs) && !time.Now().Before(due) {
 			renew := time.Since(renewedAt) > offsetRenewalInterval
 			if l.syncAll(ctx, renew) {
 				backoff, due = 0, time.Now().Add(l.interval())
 				if renew {
 					renewedAt = time.Now()
+					l.expireCommitNotes(ctx)
 				}
 			} else {
 				backoff = nextBackoff(backoff)
@@ -82,10 +83,11 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 		complete = complete && !kerr.IsRetriable(err)
 		l.recordPart(ctx, part, differences, err)
 	}
+	before := l.Node.Image()
 	topics, err := l.syncTopics(ctx)
 	if err != nil {
 		notes := map[string]string{}
-		for _, part := range requiredParts(l.Link)[1:] {
+		for _, part := range requiredParts(l.Node.Image(), l.Link)[1:] {
 			notes[partNote+part] = notChecked + ": the topics could not be synced"
 		}
 		// UNSUPPORTED_VERSION doesn't mean that the source is unreachable. This cluster's controller returns it until all
@@ -97,6 +99,7 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 		record(partTopics, nil, err)
 		return false
 	}
+	_ = l.updateWave(ctx, before) // if the write fails, the next sync repeats it
 	record(partSettings, topics.settingsOf(sortedKeys(topics.settings)), nil)
 	record(partTopics, topics.unmatchedPatterns(), nil)
 	if l.Groups {
@@ -104,7 +107,7 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 		err = cmp.Or(err, l.recordGroupStates(ctx, groups.states, err == nil))
 		record(partGroups, groups.problems(), err)
 	}
-	if l.Rights {
+	if copiesRights(l.Node.Image(), l.Link) {
 		record(partACLs, nil, l.syncACLs(ctx))
 		record(partQuotas, nil, l.syncQuotas(ctx))
 	}
@@ -112,7 +115,7 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 		conflicts, err := l.syncSchemas(ctx, false)
 		record(partSchemas, conflicts, err)
 	} else if _, owner := l.Node.Image().MirrorState(l.SchemasTopic); owner == l.Name &&
-		slices.Contains(requiredParts(l.Link), partSchemas) {
+		slices.Contains(requiredParts(l.Node.Image(), l.Link), partSchemas) {
 		// There is nothing to import, because the link was mirroring the schemas topic before it got a registry URL, and
 		// still does.
 		record(partSchemas, nil, nil)

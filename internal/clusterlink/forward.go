@@ -53,7 +53,7 @@ func (s *Service) rejectShadowingTopic(topic string) error {
 			continue
 		}
 		reason := l.note(rejectedNote + topic)
-		if reason != "" && reason != reasonSameTopic && !isFullyPromoted(s.Node.Image(), l.Name) {
+		if reason != "" && reason != reasonSameTopic && l.runs(dependOnSource) {
 			return metadata.NewAPIError(kerr.PolicyViolation,
 				"Link %s cannot forward writes to topic %s, because a local topic "+
 					"has that name. Delete the local topic, or exclude it with 'kbroker follow update %s --exclude %s'.", l.Name,

@@ -16,12 +16,12 @@ const reasonOnlyLocal = "the topic exists only in this cluster, so its writes ar
 
 // forwards reports whether producers expect a link to forward their writes to a topic.
 func (l *link) forwards(topic string) bool {
-	return l.Link.Forward && !l.Ending && topic != schemasTopic && l.selection.has(topic)
+	return l.Link.Forward && topic != schemasTopic && l.selection.has(topic)
 }
 
 // onlyLocalTopics returns the topics whose writes stay in this cluster although the link forwards topics of that name.
 func (l *link) onlyLocalTopics(img *metadata.Image) (names []string) {
-	if !l.Link.Forward || isFullyPromoted(img, l.Name) {
+	if !l.Link.Forward || !runs(img, l.Link, dependOnSource) {
 		return nil
 	}
 	for t := range img.Topics() {
@@ -42,7 +42,7 @@ func (s *Service) CreateAtSources(
 	img := s.Node.Image()
 	local = slices.Clone(topics)
 	for _, spec := range img.Links() {
-		if !spec.Forward || isFullyPromoted(img, spec.Name) {
+		if !spec.Forward || !runs(img, spec, dependOnSource) {
 			continue
 		}
 		l := s.newLink(ctx, spec)

@@ -31,35 +31,35 @@ type groupMoves struct {
 	joining map[string]time.Time
 	// committing holds the groups whose first offset commit in this cluster is being recorded in the link's notes.
 	committing map[string]bool
-	// local caches the groups that don't exist at the source, so that their move doesn't have to be recorded in the link's
-	// notes. The value is true once members may join the group.
+	// local caches the groups that don't exist at the source, so that their joins don't have to be recorded in the link's
+	// notes.
 	local map[string]bool
 }
 
-func (m *groupMoves) isLocal(group string) (local, mayJoin bool) {
+func (m *groupMoves) isLocal(group string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	mayJoin, local = m.local[group]
-	return local, mayJoin
+	return m.local[group]
 }
 
-func (m *groupMoves) setLocal(group string, mayJoin bool) {
+func (m *groupMoves) setLocal(group string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.local == nil || len(m.local) == maxLocalGroups {
 		m.local = map[string]bool{}
 	}
-	m.local[group] = m.local[group] || mayJoin
+	m.local[group] = true
 }
 
-func (l *link) copiesGroups() bool { return l.Groups && !l.Ending }
+func (l *link) copiesGroups() bool { return l.Groups && l.runs(copyOffsets) }
 
 // HoldsJoin reports whether a new member's join must be delayed. A group's first member in this cluster waits until the
 // group has no members at the source and its final offsets and changelogs have been copied, so that no record is
 // processed in both clusters.
 func (s *Service) HoldsJoin(group string) (holds bool) {
-	for _, spec := range s.Node.Image().Links() {
-		if spec.Groups && !spec.Ending {
+	img := s.Node.Image()
+	for _, spec := range img.Links() {
+		if spec.Groups && runs(img, spec, copyOffsets) {
 			l := s.runningLinks()[spec.Name]
 			holds = l == nil || l.holdsJoin(group) || holds
 		}
@@ -69,11 +69,10 @@ func (s *Service) HoldsJoin(group string) (holds bool) {
 
 func (l *link) holdsJoin(group string) bool {
 	m := &l.moves
-	_, mayJoin := m.isLocal(group)
 	if l.note(joinedNote+group) != "" { // the group has already moved
 		return false
 	}
-	if mayJoin && !l.isKnown(group) {
+	if m.isLocal(group) && !l.isKnown(group) {
 		return false
 	}
 
@@ -149,7 +148,7 @@ func (l *link) tryMove(ctx context.Context, group string, changelogs changelogEn
 		return reason
 	}
 	if len(g.source) == 0 && !v.known {
-		l.moves.setLocal(group, true)
+		l.moves.setLocal(group)
 		return ""
 	}
 	text := "moved"
@@ -170,7 +169,7 @@ func (l *link) moveViewOf(group string, g *copiedGroup) moveView {
 	return moveView{
 		err:      g.err,
 		known:    l.isKnown(group) || len(g.source) > 0 || mayExist,
-		finished: g.err != nil && isFullyPromoted(l.Node.Image(), l.Name),
+		finished: g.err != nil && !l.runs(dependOnSource),
 		behind:   g.behind(),
 	}
 }
@@ -190,16 +189,20 @@ func (l *link) activeAtSource(ctx context.Context, group string) (bool, error) {
 	}
 	listed, err := l.listSourceGroups(ctx) // DescribeGroups covers only classic groups
 	return slices.ContainsFunc(listed, func(g kmsg.ListGroupsResponseGroup) bool {
-		return g.Group == group && !slices.Contains([]string{"", "Empty", "Dead"}, g.GroupState)
+		return g.Group == group && isActiveState(g.GroupState)
 	}), err
 }
+
+// isActiveState reports whether a group's state in a ListGroups response means that it has members.
+func isActiveState(state string) bool { return state != "" && state != "Empty" && state != "Dead" }
 
 // awaitsOffsets reports whether a group's offsets are still copied from the source, which is the case until the group
 // is first used in this cluster.
 func (l *link) awaitsOffsets(group string) bool {
-	local, _ := l.moves.isLocal(group)
-	return l.copiesGroups() && l.note(joinedNote+group) == "" && l.note(committedNote+group) == "" &&
-		(!local || l.isKnown(group))
+	if !l.copiesGroups() || l.hasMoved(group) {
+		return false
+	}
+	return !l.moves.isLocal(group) || l.isKnown(group)
 }
 
 // RefreshOffsets copies the groups' current offsets from the sources, and reports whether they are up to date. It is
@@ -233,55 +236,4 @@ func (l *link) copyUnlessUnreachable(ctx context.Context, groups []string) map[s
 		all[name] = &copiedGroup{err: errUnreachable}
 	}
 	return all
-}
-
-// OffsetsCommitted records, in the background, that a client has committed a group's offsets for a topic in this
-// cluster. From then on, the topic's link doesn't copy the group's offsets, and reports any further progress of the
-// group at the source as a conflict.
-func (s *Service) OffsetsCommitted(group, topic string) {
-	_, owner := s.Node.Image().MirrorState(topic)
-	if l := s.runningLinks()[owner]; l != nil && l.awaitsOffsets(group) {
-		l.startRecordingCommit(strings.Clone(group))
-	}
-}
-
-func (l *link) startRecordingCommit(group string) {
-	m := &l.moves
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.committing[group] || len(m.committing) == maxMoves {
-		return // the group's next offset commit causes another attempt
-	}
-	if m.committing == nil {
-		m.committing = map[string]bool{}
-	}
-	m.committing[group] = true
-	l.spawn(func(ctx context.Context) {
-		if l.recordCommit(ctx, group) != nil {
-			sleep(ctx, maxBackoff, nil)
-		}
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		delete(m.committing, group)
-	})
-}
-
-func (l *link) recordCommit(ctx context.Context, group string) error {
-	all := l.sourceOffsets(ctx, []string{group}, l.Node.Image().MirrorTopics(l.Name), false)
-	g := all[group]
-	if g.err != nil {
-		return g.err
-	}
-	if len(g.source) == 0 {
-		l.moves.setLocal(group, false)
-		return nil
-	}
-	var failures map[partition]error
-	g.ranges, failures = l.mirroredRanges(ctx, all)
-	for _, err := range failures {
-		if err != nil {
-			return err
-		}
-	}
-	return l.swapNote(ctx, committedNote+group, "", asJSON(g.currentBaseline()))
 }

@@ -64,7 +64,7 @@ func TestTryMove_RecordsOnlyGroupsThatTheSourceHas(t *testing.T) {
 			"unstable": {true, false, ""}, "starting": {true, false, ""}, "expired": {false, false, "{}"}} {
 			for range 2 { // another broker may have recorded the move
 				waits := l.tryMove(t.Context(), group, changelogEnds{}) != ""
-				_, mayJoin := l.moves.isLocal(group)
+				mayJoin := l.moves.isLocal(group)
 				expect.Equal(t, group, []any{waits, mayJoin, l.note(joinedNote + group), l.awaitsOffsets(group)},
 					[]any{want.waits, want.local, want.note, want.waits})
 			}
@@ -121,18 +121,17 @@ func TestOffsetsCommitted_RecordsABaselineOnce(t *testing.T) {
 			synctest.Wait()
 			return l.w.source.count(kmsg.OffsetFetch) - before
 		}
-		l.fromCluster = failingRequests(kmsg.ListOffsets, errRefused)
+		l.toController = func(metadata.Operation) error { return errRefused }
 		expect.Equal(t, "requests after a failure, and during its backoff",
 			[]int{commit("g", time.Second), commit("g", maxBackoff)}, []int{1, 0})
-		l.fromCluster = nil
+		l.toController = nil
 		expect.Equal(t, "requests", []int{commit("g", time.Second), commit("g", time.Second), commit("new", time.Second),
 			commit("new", time.Second)},
 			[]int{1, 0, 1, 0})
-		local, mayJoin := l.moves.isLocal("new")
-		expect.Equal(t, "notes, local", []any{l.note(committedNote + "g"), l.note(committedNote + "new"), local, mayJoin},
-			[]any{`{"orders":1}`, "", true, false})
-		l.moves.setLocal("new", true)
-		l.moves.setLocal("new", false)
+		expect.Equal(t, "notes", []string{l.note(committedNote + "g"), l.note(committedNote + "new")},
+			[]string{`{"orders":1}`, "{}"})
+		expect.Equal(t, "a commit doesn't let members join", l.moves.isLocal("new"), false)
+		l.moves.setLocal("new")
 		expect.Equal(t, "a commit doesn't hold members again", l.HoldsJoin("new"), false)
 	})
 }

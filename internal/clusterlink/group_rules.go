@@ -19,7 +19,7 @@ const (
 
 	// groupUnread: the group still has to consume records that were not mirrored, because they are older than --since.
 	groupUnread = "unread"
-	// groupAhead: the group has higher offsets in this cluster than at the source, although it has not been used here.
+	// groupAhead: the group has not been used here, and was rewound at the source in a topic that is already promoted.
 	groupAhead = "ahead"
 	// groupConflict: the group has made progress at the source since its consumers moved to this cluster.
 	groupConflict = "conflict"
@@ -87,8 +87,8 @@ func (v groupView) currentBaseline() baseline {
 }
 
 // offsetsToCommit returns the offsets to commit in this cluster. Each of the source's committed offsets is capped at
-// the mirror's end offset, and is included only if it is then higher than the local committed offset. If renew is set,
-// unchanged offsets are included too, so that they don't expire.
+// the mirror's end offset, and is included if it is then higher than the local committed offset, or if the group was
+// rewound. If renew is set, unchanged offsets are included too, so that they don't expire.
 func (v groupView) offsetsToCommit(renew bool) groupOffsets {
 	next := groupOffsets{}
 	for tp, o := range v.source {
@@ -100,11 +100,30 @@ func (v groupView) offsetsToCommit(renew bool) groupOffsets {
 		local, exists := v.local[tp]
 		advances := !exists || o.offset > local.offset
 		renews := renew && o.offset == local.offset
-		if advances || renews {
+		if advances || renews || v.isRewound(tp) {
 			next[tp] = o
 		}
 	}
 	return next
+}
+
+// isRewound reports whether a group's local offset in a partition has to follow the source's downward. An offset that
+// is only beyond the mirror's end doesn't, because the mirror will reach it again.
+func (v groupView) isRewound(tp partition) bool {
+	r, mirrored := v.ranges[tp]
+	source, atSource := v.source[tp]
+	return !v.moved && mirrored && !r.sealed && atSource && source.offset < v.local[tp].offset
+}
+
+// rewoundTopics returns the sorted topics of the partitions for which isRewound is true.
+func (v groupView) rewoundTopics() []string {
+	topics := map[string]bool{}
+	for tp := range v.source {
+		if v.isRewound(tp) {
+			topics[tp.Topic] = true
+		}
+	}
+	return sortedKeys(topics)
 }
 
 // lateTopics returns the topics in which a moved group has offsets at the source, but had none when it moved.
@@ -162,7 +181,7 @@ func (v groupView) status() GroupStatus {
 			return GroupStatus{State: groupUnread, Detail: fmt.Sprintf("the group has not read offsets %d to %d of %v, which "+
 				"are older than --since and were not mirrored", next, r.start-1, tp)}
 		}
-		if local := v.local[tp].offset; local > offset && ahead.State == "" {
+		if local := v.local[tp].offset; r.sealed && local > offset && ahead.State == "" {
 			ahead = GroupStatus{State: groupAhead, Detail: fmt.Sprintf("the committed offset for %v is %d here and %d at the "+
 				"source. If the group was rewound at the source, reset its offsets in this cluster too", tp, local, offset)}
 		}
@@ -204,8 +223,8 @@ func (b baseline) compare(sums baseline) GroupStatus {
 type moveView struct {
 	// err is the reason why the source's offsets could not be copied.
 	err error
-	// known is set if an earlier sync found the group at the source. finished is set if the link's topics are all
-	// promoted.
+	// known is set if an earlier sync found the group at the source. finished is set if the source may have been
+	// shut down.
 	known, finished bool
 	// active is set if the group has members at the source that may read the link's topics.
 	active, behind bool

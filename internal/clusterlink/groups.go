@@ -173,12 +173,13 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 	if g.moved {
 		return l.copyLateTopics(ctx, coordinator, name, g)
 	}
-	if g.status().State == groupAhead { // another broker may have copied newer offsets since they were read
-		again := l.sourceOffsets(ctx, []string{name}, topics, o.stable)[name]
-		if again.err != nil {
-			return again.err
+	if len(g.rewoundTopics()) > 0 {
+		if err := l.confirmRewind(ctx, name, g, topics, o); err != nil {
+			return err
 		}
-		maps.Copy(g.source, again.source)
+	}
+	if g.moved, g.baseline = l.baselineOf(name); g.moved { // a client has just committed
+		return nil
 	}
 	err = commit(ctx, coordinator, name, g.offsetsToCommit(o.renew))
 	if !hasSubscribers(err) {
@@ -191,6 +192,42 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 		return err
 	}
 	return l.copyLateTopics(ctx, coordinator, name, g)
+}
+
+// confirmRewind updates g, and this broker's metadata, to rule out the other causes of an offset that is higher here
+// than at the source.
+func (l *link) confirmRewind(ctx context.Context, name string, g *copiedGroup, topics []string,
+	o groupSyncOptions) error {
+	// Another broker may have copied newer offsets since the source's were read.
+	again := l.sourceOffsets(ctx, []string{name}, topics, o.stable)[name]
+	if again.err != nil {
+		return again.err
+	}
+	maps.Copy(g.source, again.source)
+	rewound := g.rewoundTopics()
+	if len(rewound) == 0 {
+		return nil
+	}
+
+	// The offsets may belong to a re-created topic whose mirror has not been stopped yet.
+	atSource, err := l.source.topics(ctx, rewound)
+	if err != nil {
+		return err
+	}
+	for _, topic := range rewound {
+		t := atSource[topic]
+		if kerr.IsRetriable(t.err) && !errors.Is(t.err, kerr.UnknownTopicOrPartition) {
+			return t.err
+		}
+		if f, _ := l.Node.Image().MirrorTopic(topic); t.err != nil || wasRecreated(f, t) {
+			maps.DeleteFunc(g.source, func(tp partition, _ committed) bool { return tp.Topic == topic })
+		}
+	}
+
+	// A client may have committed the local offsets. Its move was then recorded before they were read.
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return l.Node.CatchUp(ctx)
 }
 
 // hasSubscribers reports whether a commit was rejected because the group's members read one of its topics.

@@ -100,10 +100,10 @@ func TestConsumer_without_membership_gets_the_current_offset(t *testing.T) {
 		w.want(w.offsets("manual"), "map[orders-0:4]")
 
 		w.locked(func() { w.group("manual").offsets[partition{Topic: "orders"}] = 0 }) // it rewinds here
-		w.service().OffsetsCommitted("manual", "orders")
-		w.service().OffsetsCommitted("local", "orders")
+		testkit.Check(t, w.service().BeforeCommit(t.Context(), "manual", "orders"))
+		testkit.Check(t, w.service().BeforeCommit(t.Context(), "local", "orders"))
 		w.settle()
-		w.want(w.Image().LinkNotes("prod", committedNote), `map[manual:{"orders":4}]`)
+		w.want(w.Image().LinkNotes("prod", committedNote), `map[local:{} manual:{"orders":4}]`)
 		w.source.change(func() { w.source.brokers = nil })
 		w.want(refresh(), "true")
 		w.source.change(func() { w.source.brokers, g.members = []string{"s1:9092"}, 1 })

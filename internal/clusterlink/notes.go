@@ -27,6 +27,12 @@ const (
 	brokersNote = "brokers"
 	// rejectedNote + TOPIC is the reason why a selected topic has no mirror.
 	rejectedNote = "refused/"
+	// waveNote is the result of completedWave once all topics are promoted, or waveStarted (see stages.go).
+	waveNote = "wave"
+	// absentNote lists the selected topics that get no mirror, because the wave is complete.
+	absentNote = "absent"
+	// skippedNote lists the source's topics that aren't selected only because their names start with an underscore.
+	skippedNote = "skipped"
 	// problemNote + BROKER/TOPIC is the reason why that broker makes no progress with the topic.
 	problemNote = "trouble/"
 	// eventNote + TOPIC is the latest event that the operator should know about.
@@ -50,7 +56,7 @@ const (
 	// joinedNote + GROUP is the group's baseline (the per-topic sums of its offsets) at the time when its first member
 	// joined in this cluster, or "moved" if the baseline is unknown.
 	joinedNote = "group/"
-	// committedNote + GROUP is the group's baseline at the time when a non-member first committed offsets in this cluster.
+	// committedNote + GROUP is the group's baseline at the time when a client first committed offsets in this cluster.
 	committedNote = "committed/"
 	// waitingNote + BROKER/GROUP is the reason why that broker is delaying the join of the group's first member.
 	waitingNote = "waiting/"
@@ -77,6 +83,8 @@ const (
 	maxNotesPerWrite = 1000
 	// maxListed is the maximum number of items that are listed in a message.
 	maxListed = 8
+	// maxNamesListed is the maximum number of users or topics in a note that lists names.
+	maxNamesListed = 50
 )
 
 // writeNotes writes the notes that differ from the stored ones. An empty text removes a note.
@@ -159,5 +167,8 @@ func firstOf(items []string, limit int) []string {
 func summary(items []string, separator string) string {
 	return strings.Join(firstOf(items, maxListed), separator)
 }
+
+// nameList joins at most maxNamesListed names for a note.
+func nameList(names []string) string { return strings.Join(firstOf(names, maxNamesListed), ", ") }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -210,6 +210,8 @@ func (a Promote) promotion(l metadata.Link, now time.Time) (p metadata.Promotion
 	case !a.Force && wait <= quiet:
 		return p, invalid("wait (%v) must be longer than quiet (%v), or the promotion would time out before the quiet "+
 			"period ends", wait, quiet)
+	case !a.Force && l.Restored:
+		return p, invalid("%s", l.RestoredNotice())
 	case !a.Force && l.Paused:
 		return p, invalid("the link is paused, so its mirror topics cannot catch up. Resume it first")
 	}

@@ -122,6 +122,8 @@ func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
 		move.Topics, accepted, err = l.prepareForced(ctx, a, topics)
 	case l.Ending:
 		return giveUp("the link is being stopped")
+	case !l.runs(contactSource):
+		return giveUp("the link was restored from a backup")
 	case len(topics) < a.Topics:
 		return giveUp("one of the topics was stopped or promoted separately. Check the link's status")
 	case time.Now().After(deadline):
@@ -268,7 +270,7 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 		}
 		add("", groups.problems()...)
 	}
-	if l.Rights {
+	if copiesRights(l.Node.Image(), l.Link) {
 		for i, sync := range []func(context.Context) error{l.syncACLs, l.syncQuotas} {
 			part, err := []string{"ACLs", "quotas"}[i], sync(ctx)
 			if isPermanent(err) {
@@ -343,9 +345,12 @@ func (l *link) prepareForced(ctx context.Context, a *attempt,
 // any committed offsets that are beyond the end offset, because consumers would otherwise skip new records.
 func (l *link) makeWritable(ctx context.Context, img *metadata.Image, topics []string) error {
 	partitions, forced, recent := map[partition]int32{}, false, false
+	requested, all := false, false
 	for _, name := range topics {
 		f, _ := img.MirrorTopic(name)
 		forced = forced || f.Promotion.Force
+		requested = requested || f.Promotion.Why == ""
+		all = all || f.Promotion.All
 		recent = recent || time.Since(l.firstSeen.at(f.SealedMillis)) < txnImportTimeout
 		for n, p := range img.Topic(name).Partitions {
 			partitions[partition{Topic: name, Partition: int32(n)}] = p.LeaderEpoch
@@ -367,6 +372,9 @@ func (l *link) makeWritable(ctx context.Context, img *metadata.Image, topics []s
 	}
 	if recent && len(img.LinkNotes(l.Name, transactionNote)) > 0 {
 		return errors.New("the source's transactional IDs are still being imported")
+	}
+	if requested { // before the topics can be deleted
+		_ = l.recordPromotion(ctx, all) // if the write fails, the command or the next sync repeats it
 	}
 	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""),
 		From: []metadata.MirrorState{metadata.Sealed}, To: metadata.Promoted})

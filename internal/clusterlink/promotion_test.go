@@ -73,9 +73,6 @@ func TestPromote_names_differences_and_needs_accept_loss(t *testing.T) {
 		"topic audit is stopped: the topic was deleted and re-created": func(_ *world, s *fakeSource) {
 			s.createLocked("audit", 1)
 		},
-		"the committed offset for orders-0 is 2 here and 1 at the source": func(_ *world, s *fakeSource) {
-			s.groups["billing"].offsets[partition{Topic: "orders"}] = 1
-		},
 		"group queue: share group offsets": func(_ *world, s *fakeSource) {
 			s.groups["queue"] = &fakeGroup{share: true, offsets: s.groups["billing"].offsets}
 		},
@@ -391,6 +388,6 @@ func TestStop_needs_accept_loss_while_there_are_late_records(t *testing.T) {
 		w.start(Start{})
 		testkit.Check(t, w.promote(Promote{}))
 		w.source.change(func() { w.source.brokers = nil })
-		w.want(testkit.Must(w.service().Stop(t.Context(), "prod", Stop{})), "{[] []}")
+		w.want(testkit.Must(w.service().Stop(t.Context(), "prod", Stop{})), "{[] [] [] }")
 	})
 }

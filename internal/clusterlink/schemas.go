@@ -42,8 +42,8 @@ type Registry interface {
 
 // copiesSchemas reports whether the link still copies the source's schemas to this cluster.
 func (l *link) copiesSchemas(img *metadata.Image) bool {
-	return (l.Properties[registryURLProperty] != "" || l.selection.has(l.SchemasTopic)) && !l.Ending &&
-		!isFullyPromoted(img, l.Name)
+	hasSchemas := l.Properties[registryURLProperty] != "" || l.selection.has(l.SchemasTopic)
+	return hasSchemas && runs(img, l.Link, shareSchemas)
 }
 
 // importsSchemas reports whether the link imports the source's schemas, rather than mirroring the schemas topic.

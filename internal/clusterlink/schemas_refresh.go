@@ -27,7 +27,7 @@ func (s *Service) RefreshSchemas(ctx context.Context) (refreshed bool) {
 	ctx, cancel := context.WithTimeout(ctx, schemaRefreshTimeout)
 	defer cancel()
 	for _, l := range s.runningLinks() {
-		if !l.Paused && !l.knownUnreachable() && l.importsSchemas(s.Node.Image()) {
+		if l.runs(runSyncs) && !l.knownUnreachable() && l.importsSchemas(s.Node.Image()) {
 			l.refreshSchemas(ctx)
 			refreshed = true
 		}

@@ -42,16 +42,28 @@ func compileAnchored(patterns []string) (all []*regexp.Regexp, err error) {
 // has reports whether a topic is selected. If there are no include patterns, topics are selected by default unless
 // their name starts with an underscore.
 func (s selection) has(topic string) bool {
-	matches := func(p *regexp.Regexp) bool { return p.MatchString(topic) }
 	switch {
-	case metadata.IsInternalTopic(topic) || slices.ContainsFunc(s.exclude, matches):
+	case s.excludes(topic):
 		return false
 	case topic == schemasTopic:
 		return true
 	case len(s.include) == 0:
 		return !strings.HasPrefix(topic, "_")
 	}
-	return slices.ContainsFunc(s.include, matches)
+	return matchesAny(s.include, topic)
+}
+
+// skips reports whether a topic isn't selected only because its name starts with an underscore.
+func (s selection) skips(topic string) bool {
+	return len(s.include) == 0 && !s.has(topic) && !s.excludes(topic)
+}
+
+func (s selection) excludes(topic string) bool {
+	return metadata.IsInternalTopic(topic) || matchesAny(s.exclude, topic)
+}
+
+func matchesAny(patterns []*regexp.Regexp, topic string) bool {
+	return slices.ContainsFunc(patterns, func(p *regexp.Regexp) bool { return p.MatchString(topic) })
 }
 
 // unmatched returns the patterns that match none of the topics.

@@ -156,9 +156,13 @@ func (l *link) start() {
 	l.spawn(l.runPromotions)
 	l.spawn(l.reportDrained)
 	l.spawn(l.importTransactionalIDs)
-	if !l.Paused {
+	if l.Restored && !l.Ending {
+		l.log.Warn("cluster link is paused, because it was restored from a backup. Run 'kbroker follow resume' or " +
+			"'kbroker follow stop'")
+	}
+	l.spawn(l.coordinate)
+	if l.runs(mirrorRecords) { // this changes only with the link's fields, which restarts the link
 		l.spawn(l.mirrors.run)
-		l.spawn(l.coordinate)
 	}
 }
 
@@ -216,21 +220,6 @@ func topicsIn(img *metadata.Image, link string, states ...metadata.MirrorState) 
 		state, _ := img.MirrorState(name)
 		return !slices.Contains(states, state)
 	})
-}
-
-// isFullyPromoted reports whether the operator has promoted all of a link's topics. The source may then be shut down,
-// so nothing in this cluster waits for the source any more.
-func isFullyPromoted(img *metadata.Image, link string) (requested bool) {
-	for _, name := range img.MirrorTopics(link) {
-		if state, _ := img.MirrorState(name); state != metadata.Promoted {
-			return false
-		}
-		if !requested {
-			f, _ := img.MirrorTopic(name)
-			requested = f.Promotion.Why == ""
-		}
-	}
-	return requested
 }
 
 func (l *link) interval() time.Duration { return millis(l.IntervalMillis) }

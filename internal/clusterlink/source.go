@@ -90,6 +90,8 @@ type source struct {
 	network  network
 	settings kafkaclient.Settings
 	clientID string
+	// forbidden is set if the link's stage allows no connections.
+	forbidden bool
 	// stored returns the broker addresses that were saved in the link's brokersNote, as JSON.
 	stored func() string
 	// connecting is a lock that is held while a connection is being established.
@@ -106,6 +108,7 @@ func (s *Service) newSource(l metadata.Link) *source {
 	return &source{network: s.network, clientID: "kbroker-follow-" + l.Name, connecting: make(chan struct{}, 1),
 		settings: kafkaclient.Settings{Brokers: l.From, Properties: l.Properties, ConnectTimeout: connectRetryTime,
 			HandshakeTimeout: requestTimeout, Cache: &s.credentials},
+		forbidden: !runs(s.Node.Image(), l, contactSource),
 		stored: func() string {
 			text, _ := s.Node.Image().LinkNote(l.Name, brokersNote)
 			return text
@@ -124,7 +127,13 @@ func (s *source) knownBrokers() *knownBrokers {
 	return &stored
 }
 
+var errRestored = errors.New("the link was restored from a backup, and doesn't contact its source until you run " +
+	"'kbroker follow resume'")
+
 func (s *source) connected(ctx context.Context) (clusterClient, error) {
+	if s.forbidden {
+		return nil, errRestored
+	}
 	if c := s.client.Load(); c != nil {
 		return *c, nil
 	}
@@ -172,18 +181,22 @@ func (s *source) disconnect() {
 
 // dial opens a connection to one broker.
 func (s *source) dial(ctx context.Context, address string) (brokerConn, error) {
+	if s.forbidden {
+		return nil, errRestored
+	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return s.network.dial(ctx, s.settings, address, s.clientID)
 }
 
-// Request routes a request to the right brokers and waits for at most requestTimeout.
+// Request routes a request to the right brokers and waits for at most requestTimeout. After an error, the response is
+// empty, but never nil.
 func (s *source) Request(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	c, err := s.connected(ctx)
 	if err != nil {
-		return nil, err
+		return r.ResponseKind(), err
 	}
 	resp, err := c.Request(ctx, r)
 	if err != nil { // kgo may return a partial response

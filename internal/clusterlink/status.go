@@ -21,13 +21,16 @@ const statusTimeout = 8 * time.Second
 
 // The topic states that a status shows in addition to those in the metadata.
 const (
-	// stateCopying means that the topic lags by more than copyingAge.
+	// stateCopying means that the topic lags by more than copyingAge, or for an unknown time.
 	stateCopying = "copying"
 	statePaused  = "paused"
 	// stateUnverified means that the topic may hold keys that were deleted at the source.
 	stateUnverified = "unverified"
 
 	copyingAge = 5 * time.Second
+	// undatedLagWait is how long a status request waits for a lagging partition whose timestamps don't show the lag's age.
+	// undatedLagInterval is how often it reads that partition's end offset.
+	undatedLagWait, undatedLagInterval = 2 * time.Second, 50 * time.Millisecond
 )
 
 // Status describes a link. It omits the link's properties, which may hold passwords.
@@ -53,6 +56,10 @@ type Status struct {
 	UsersWithoutPassword string `json:"usersWithoutPassword,omitempty"`
 	// Accepted lists the differences from the source that were accepted when topics were promoted.
 	Accepted []string `json:"accepted,omitempty"`
+	// Notes describe what the link omits, and why. ACLWarning is set if the copied ACLs have no effect. Neither affects
+	// Healthy.
+	Notes      []string `json:"notes,omitempty"`
+	ACLWarning string   `json:"aclWarning,omitempty"`
 }
 
 // Settings are the settings of a link that an Update can change and that are not secret.
@@ -72,7 +79,8 @@ type TopicStatus struct {
 	State      string `json:"state"`
 	Partitions int    `json:"partitions"`
 	// RecordsBehind is the number of offsets by which the topic is behind the source. If it is behind, SecondsBehind is
-	// the age of the latest local record. Both are omitted if either cluster does not respond.
+	// the age of the latest local record. Both are omitted if either cluster does not respond. SecondsBehind is also
+	// omitted if that record's timestamp is missing or in the future.
 	RecordsBehind *int64   `json:"recordsBehind,omitempty"`
 	SecondsBehind *float64 `json:"secondsBehind,omitempty"`
 	// Problem is the reason why mirroring of the topic makes no progress. After a promotion, it describes any records that
@@ -114,7 +122,7 @@ func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
 		Parts: img.LinkNotes(spec.Name, partNote), NotCopied: img.LinkNotes(spec.Name, rejectedNote),
 		Settings: Settings{spec.Topics, spec.Exclude, spec.BytesPerSecond, millis(spec.IntervalMillis).String(),
 			!spec.Groups, !spec.Rights},
-		Topics: l.topicStatuses(ctx, img, spec.Paused)}
+		Topics: l.topicStatuses(ctx, img, spec.Paused), Notes: l.statusNotes(img), ACLWarning: l.aclWarning(img)}
 	if spec.Ending {
 		st.State = "ending"
 	} else if spec.Paused {
@@ -129,21 +137,25 @@ func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
 	for _, name := range l.onlyLocalTopics(img) {
 		st.NotCopied[name] = cmp.Or(st.NotCopied[name], reasonOnlyLocal)
 	}
-	for _, part := range requiredParts(spec) {
+	for _, part := range requiredParts(img, spec) {
 		st.Parts[part] = cmp.Or(st.Parts[part], notChecked+" yet")
+	}
+	complete := isWaveComplete(img, spec)
+	if complete && spec.Rights {
+		st.Parts[partACLs], st.Parts[partQuotas] = notSynced, notSynced
 	}
 	accepted := img.LinkNotes(spec.Name, acceptedNote)
 	for _, begun := range sortedKeys(accepted) {
 		st.Accepted = append(st.Accepted, strings.Split(accepted[begun], "\n")...)
 	}
-	st.Healthy = st.isHealthy()
+	st.Healthy = st.isHealthy(complete)
 	return st
 }
 
 // isHealthy computes Status.Healthy. It ignores the parts once all topics are promoted, because the source may have
 // been shut down.
-func (st Status) isHealthy() bool {
-	promoted := len(st.Topics) > 0
+func (st Status) isHealthy(waveComplete bool) bool {
+	promoted := waveComplete || len(st.Topics) > 0
 	for _, t := range st.Topics {
 		if t.Problem != "" {
 			return false
@@ -200,7 +212,11 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 		local: l.listLocal(ctx, partitions, offsetspec.Latest)}
 	maps.DeleteFunc(partitions, func(tp partition, _ int32) bool { return lag.source[tp].offset <= lag.local[tp].offset })
 	lag.latest = l.listLocal(ctx, partitions, offsetspec.MaxTimestamp)
+	lag.now = time.Now()
 	late := l.lateRecords(limited)
+	if !paused {
+		l.awaitUndated(ctx, lag)
+	}
 	problems, missed := liveBrokerNotes(img, l.Name, problemNote), missedTombstones(img, l.Name)
 	all := []TopicStatus{}
 	for _, name := range img.MirrorTopics(l.Name) {
@@ -228,14 +244,15 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 				t.Note = cmp.Or(event, reason)
 			}
 		default:
-			t.Problem = cmp.Or(problems[name], lag.measure(time.Now(), &t), missed[name])
+			t.Problem = cmp.Or(problems[name], lag.measure(&t), missed[name])
 			switch {
 			case f.State != metadata.Following:
 			case missed[name] != "":
 				t.State = stateUnverified
 			case paused:
 				t.State, t.Problem = statePaused, ""
-			case t.SecondsBehind != nil && *t.SecondsBehind > copyingAge.Seconds():
+			case t.RecordsBehind == nil:
+			case t.SecondsBehind == nil || *t.SecondsBehind > copyingAge.Seconds():
 				t.State = stateCopying
 			}
 		}
@@ -247,11 +264,45 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 // lagView holds the end offsets in both clusters, and the latest local record of each partition that lags.
 type lagView struct {
 	source, local, latest map[partition]listed
+	// now is when they were read.
+	now time.Time
+}
+
+// isUndated reports whether a partition lags, and its highest timestamp doesn't show for how long.
+func (v lagView) isUndated(tp partition) bool {
+	last, lagged := v.latest[tp]
+	if !lagged || v.local[tp].err != nil || v.local[tp].offset >= v.source[tp].offset {
+		return false
+	}
+	return last.err != nil || last.timestampMillis <= 0 || last.timestampMillis > v.now.UnixMilli()
+}
+
+// awaitUndated gives the undated partitions time to reach the source's end offsets, and updates v.local. One that
+// follows the source closely does so almost immediately.
+func (l *link) awaitUndated(ctx context.Context, v lagView) {
+	ctx, cancel := context.WithTimeout(ctx, undatedLagWait)
+	defer cancel()
+	for {
+		undated := map[partition]int32{}
+		for tp := range v.latest {
+			if v.isUndated(tp) {
+				undated[tp] = -1
+			}
+		}
+		if len(undated) == 0 || !sleep(ctx, undatedLagInterval, nil) {
+			return
+		}
+		for tp, end := range l.listLocal(ctx, undated, offsetspec.Latest) {
+			if end.err == nil {
+				v.local[tp] = end
+			}
+		}
+	}
 }
 
 // measure sets the lag fields of t. If the lag can't be determined, it returns the reason.
-func (v lagView) measure(now time.Time, t *TopicStatus) (problem string) {
-	records, age := int64(0), time.Duration(0)
+func (v lagView) measure(t *TopicStatus) (problem string) {
+	records, age, undated := int64(0), time.Duration(0), false
 	for n := range int32(t.Partitions) {
 		tp := partition{Topic: t.Name, Partition: n}
 		if err := v.source[tp].err; err != nil {
@@ -261,11 +312,15 @@ func (v lagView) measure(now time.Time, t *TopicStatus) (problem string) {
 			return "partition " + strconv.Itoa(int(n)) + " in this cluster: " + err.Error()
 		}
 		records += max(v.source[tp].offset-v.local[tp].offset, 0)
+		undated = undated || v.isUndated(tp)
 		if last, lags := v.latest[tp]; lags && last.err == nil && last.timestampMillis > 0 {
-			age = max(age, now.Sub(time.UnixMilli(last.timestampMillis)))
+			age = max(age, v.now.Sub(time.UnixMilli(last.timestampMillis)))
 		}
 	}
-	t.RecordsBehind, t.SecondsBehind = &records, new(age.Round(100*time.Millisecond).Seconds())
+	t.RecordsBehind = &records
+	if !undated {
+		t.SecondsBehind = new(age.Round(100 * time.Millisecond).Seconds())
+	}
 	return ""
 }
 

@@ -117,15 +117,19 @@ func TestLagView_SumsOffsetsAndTakesTheOldestRecord(t *testing.T) {
 		}
 		return all
 	}
-	v := lagView{source: view(listed{offset: 9}, listed{offset: 5}, listed{offset: 1}, listed{offset: 1}),
+	v := lagView{now: now, source: view(listed{offset: 9}, listed{offset: 5}, listed{offset: 1}, listed{offset: 1}),
 		local:  view(listed{offset: 2}, listed{offset: 4}, listed{offset: 3}, listed{}),
 		latest: view(listed{timestampMillis: 97_500}, listed{timestampMillis: 1, err: errOmitted}, listed{})}
 	status := TopicStatus{Name: "t", Partitions: 4}
-	if problem := v.measure(now, &status); problem != "" || *status.RecordsBehind != 9 || *status.SecondsBehind != 2.5 {
+	if problem := v.measure(&status); problem != "" || *status.RecordsBehind != 9 || status.SecondsBehind != nil {
+		t.Errorf("with an unknown timestamp, the status is %s, with the problem %q", asJSON(status), problem)
+	}
+	v.latest[partition{Topic: "t", Partition: 1}] = listed{timestampMillis: 99_000}
+	if problem := v.measure(&status); problem != "" || *status.RecordsBehind != 9 || *status.SecondsBehind != 2.5 {
 		t.Errorf("the status is %s, with the problem %q", asJSON(status), problem)
 	}
 	for _, v := range []lagView{{source: view(listed{err: errOmitted})}, {local: view(listed{err: errOmitted})}} {
-		if status := (TopicStatus{Name: "t", Partitions: 1}); v.measure(now, &status) == "" || status.RecordsBehind != nil {
+		if status := (TopicStatus{Name: "t", Partitions: 1}); v.measure(&status) == "" || status.RecordsBehind != nil {
 			t.Errorf("an unknown lag is reported as %s", asJSON(status))
 		}
 	}

@@ -140,8 +140,8 @@ func TestMeasures_ReportEachStateOnce(t *testing.T) {
 		}
 	})
 	failed := map[string]string{partTopics: "failed"}
-	expect.Equal(t, "healthy without topics, and once they are promoted", []bool{Status{Parts: failed}.isHealthy(),
-		Status{Parts: failed, Topics: []TopicStatus{{State: "promoted"}}}.isHealthy()}, []bool{false, true})
+	expect.Equal(t, "healthy without topics, and once they are promoted", []bool{Status{Parts: failed}.isHealthy(false),
+		Status{Parts: failed, Topics: []TopicStatus{{State: "promoted"}}}.isHealthy(false)}, []bool{false, true})
 }
 
 func TestSchemas_AreImportedOnlyWithoutAnActiveMirror(t *testing.T) {

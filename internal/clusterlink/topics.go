@@ -39,6 +39,8 @@ type topicSync struct {
 	unmatched []string
 	// hidden describes the selected topics that ACLs hide from the link's user.
 	hidden []string
+	// absent are the selected topics that aren't here, and get no mirror in the link's stage.
+	absent []string
 }
 
 func (s topicSync) settingsOf(topics []string) (differences []string) {
@@ -96,6 +98,10 @@ func (l *link) syncTopics(ctx context.Context) (topicSync, error) {
 	}
 	notes := replaceNotes(img, l.Name, rejectedNote, result.rejected)
 	notes[unreachableNote] = ""
+	notes[absentNote] = nameList(result.absent)
+	notes[skippedNote] = nameList(slices.DeleteFunc(sortedKeys(m.topics), func(name string) bool {
+		return m.topics[name].internal || !l.selection.skips(name)
+	}))
 	if known := l.source.knownBrokers(); known != nil {
 		notes[brokersNote] = asJSON(known)
 	}
@@ -167,7 +173,8 @@ func (l *link) moveTopic(ctx context.Context, topic string, from, to metadata.Mi
 // mirrorTopics creates or updates the mirrors for those of the topics that the link selects.
 func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) (topicSync, error) {
 	img, rejected := l.Node.Image(), map[string]string{}
-	var names []string
+	creates := runs(img, l.Link, createMirrors)
+	var names, absent []string
 	for _, name := range sortedKeys(topics) {
 		switch _, link := img.MirrorState(name); {
 		case topics[name].internal || !l.selection.has(name):
@@ -176,6 +183,13 @@ func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) 
 				names = append(names, name)
 			}
 		case name == schemasTopic && l.importsSchemas(img):
+		case !creates && img.Topic(name) == nil:
+			absent = append(absent, name)
+		case !creates:
+			// A conflict from before the promotion remains. A local topic that was created later is none.
+			if reason := l.note(rejectedNote + name); reason != "" {
+				rejected[name] = reason
+			}
 		case topics[name].err != nil:
 			rejected[name] = describe(topics[name].err)
 		case isOwnTopic(img, l.Name, name, topics[name]):
@@ -202,7 +216,7 @@ func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) 
 	}
 	failed, err := l.applyTopics(ctx, changed)
 	maps.Copy(rejected, failed)
-	return topicSync{rejected: rejected, settings: differences}, err
+	return topicSync{rejected: rejected, settings: differences, absent: absent}, err
 }
 
 // differs reports whether the local topic has to be created or updated to match the source's.
@@ -261,7 +275,7 @@ func (s *Service) ClaimTopics(ctx context.Context, names []string, autoCreate bo
 		claimed := slices.DeleteFunc(slices.Clone(free), func(name string) bool {
 			return !selected.has(name) || metadata.CheckTopicName(name) != nil
 		})
-		if len(claimed) == 0 || spec.Ending || isFullyPromoted(img, spec.Name) {
+		if len(claimed) == 0 || !runs(img, spec, dependOnSource) {
 			continue
 		}
 		if l := s.runningLinks()[spec.Name]; l != nil && !l.knownUnreachable() {

@@ -349,7 +349,7 @@ func (w *world) wantStatus(healthy bool, texts ...string) {
 	for _, difference := range st.Accepted {
 		lines = append(lines, "accepted "+difference)
 	}
-	all := strings.Join(lines, "\n") + "\n"
+	all := strings.Join(append(lines, st.Notes...), "\n") + "\n"
 	if st.Healthy != healthy ||
 		slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(all, text) }) {
 		w.t.Fatalf("want healthy=%t and %q, got healthy=%t:\n%s", healthy, texts, st.Healthy, all)

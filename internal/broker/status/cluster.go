@@ -199,6 +199,11 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 		}
 	}
 	s.LastBackup = m.lastBackup()
+	for _, l := range m.img.Links() {
+		if l.Restored && !l.Ending {
+			s.Warnings = append(s.Warnings, l.RestoredNotice())
+		}
+	}
 	m.addRackWarnings(&s)
 	return s
 }

@@ -1,0 +1,141 @@
+package clusterlink
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+// A client's offset commit in one of a link's topics moves its group. From then on, the link doesn't replace the
+// group's offsets, and reports any further progress of the group at the source as a conflict.
+
+const (
+	// baselineTimeout is how long the recording of a commit waits for the group's offsets at the source.
+	baselineTimeout = 2 * time.Second
+	// commitHoldTimeout is how long a client's commit waits until it has been recorded.
+	commitHoldTimeout = 5 * time.Second
+)
+
+// BeforeCommit is called before a client that isn't a member commits a group's offsets for a topic. If the link is
+// copying that group's offsets, BeforeCommit waits until the move is recorded, so that no sync can overwrite the
+// commit. After an error, the commit must be rejected.
+func (s *Service) BeforeCommit(ctx context.Context, group, topic string) error {
+	_, owner := s.Node.Image().MirrorState(topic)
+	l := s.runningLinks()[owner]
+	switch {
+	case owner == "":
+		return nil
+	case l == nil:
+		return errors.New("the link has not started on this broker yet")
+	case l.Ending || l.hasMoved(group):
+		return nil
+	case l.Groups && l.isKnown(group):
+		ctx, cancel := context.WithTimeout(ctx, commitHoldTimeout)
+		defer cancel()
+		return l.recordCommit(ctx, strings.Clone(group))
+	}
+	l.startRecordingCommit(strings.Clone(group))
+	return nil
+}
+
+// OffsetsCommitted records, in the background, that a member has committed a group's offsets for a topic. Usually the
+// member's join has already moved the group.
+func (s *Service) OffsetsCommitted(group, topic string) {
+	_, owner := s.Node.Image().MirrorState(topic)
+	if l := s.runningLinks()[owner]; l != nil && !l.Ending && !l.hasMoved(group) {
+		l.startRecordingCommit(strings.Clone(group))
+	}
+}
+
+// hasMoved reports whether the link has recorded that the group was used in this cluster.
+func (l *link) hasMoved(group string) bool {
+	return l.note(joinedNote+group) != "" || l.note(committedNote+group) != ""
+}
+
+func (l *link) startRecordingCommit(group string) {
+	m := &l.moves
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.committing[group] || len(m.committing) == maxMoves {
+		return // the group's next offset commit causes another attempt
+	}
+	if m.committing == nil {
+		m.committing = map[string]bool{}
+	}
+	m.committing[group] = true
+	l.spawn(func(ctx context.Context) {
+		if l.recordCommit(ctx, group) != nil {
+			sleep(ctx, maxBackoff, nil)
+		}
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.committing, group)
+	})
+}
+
+// recordCommit writes the group's committedNote. Without the source, the baseline is what the group has here.
+func (l *link) recordCommit(ctx context.Context, group string) error {
+	b, err := baseline{}, errUnreachable
+	if l.copiesGroups() && !l.knownUnreachable() {
+		b, err = l.sourceBaseline(ctx, group)
+	}
+	if err != nil {
+		b, err = l.localBaseline(ctx, group)
+	}
+	if err != nil {
+		return err
+	}
+	err = l.swapNote(ctx, committedNote+group, "", asJSON(b))
+	if errors.Is(err, kerr.InvalidUpdateVersion) { // a concurrent commit has written it
+		return nil
+	}
+	return err
+}
+
+func (l *link) sourceBaseline(ctx context.Context, group string) (baseline, error) {
+	ctx, cancel := context.WithTimeout(ctx, baselineTimeout)
+	defer cancel()
+	all := l.sourceOffsets(ctx, []string{group}, l.Node.Image().MirrorTopics(l.Name), false)
+	g := all[group]
+	ranges, failures := l.mirroredRanges(ctx, all)
+	for _, err := range failures {
+		g.err = cmp.Or(g.err, err)
+	}
+	g.ranges = ranges
+	return g.currentBaseline(), g.err
+}
+
+func (l *link) localBaseline(ctx context.Context, group string) (baseline, error) {
+	_, offsets, err := l.localOffsets(ctx, group)
+	img, sums := l.Node.Image(), baseline{}
+	for tp, o := range offsets {
+		if _, owner := img.MirrorState(tp.Topic); owner == l.Name {
+			sums[tp.Topic] += o.offset
+		}
+	}
+	return sums, err
+}
+
+// expireCommitNotes removes the committedNote of each group that has offsets in neither cluster, so that short-lived
+// groups don't fill the metadata. A note that it fails to remove is left for the next call.
+func (l *link) expireCommitNotes(ctx context.Context) {
+	img, expired := l.Node.Image(), map[string]string{}
+	if img.Topic(metadata.ConsumerOffsetsTopic) == nil {
+		return
+	}
+	for group := range img.LinkNotes(l.Name, committedNote) {
+		if l.isKnown(group) {
+			continue
+		}
+		if sums, err := l.localBaseline(ctx, group); err == nil && len(sums) == 0 {
+			expired[committedNote+group] = ""
+		}
+	}
+	_ = l.writeNotes(ctx, expired)
+}

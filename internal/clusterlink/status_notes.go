@@ -1,0 +1,41 @@
+package clusterlink
+
+import (
+	"fmt"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+// notSynced is shown for the parts that a link doesn't sync once its wave is complete.
+const notSynced = "not synced, because all topics are promoted"
+
+// statusNotes returns Status.Notes.
+func (l *link) statusNotes(img *metadata.Image) (notes []string) {
+	if l.Restored && !l.Ending {
+		notes = append(notes, l.RestoredNotice())
+	}
+	if isWaveComplete(img, l.Link) {
+		notes = append(notes, "all topics are promoted, so the link creates no mirrors and syncs no ACLs or quotas. To "+
+			"migrate more topics, change the selection with 'kbroker follow update'")
+		if absent := l.note(absentNote); absent != "" {
+			notes = append(notes, "these selected topics exist only at the source: "+absent)
+		}
+	}
+	if skipped := l.note(skippedNote); skipped != "" && len(l.Topics) == 0 {
+		notes = append(notes, fmt.Sprintf("these topics are not mirrored, because their names start with an underscore: "+
+			"%s. To select them too, run \"kbroker follow update %s --topic '.*'\"", skipped, l.Name))
+	}
+	return notes
+}
+
+// aclWarning returns Status.ACLWarning.
+func (l *link) aclWarning(img *metadata.Image) string {
+	if !l.Rights || l.Static.Authorizer() != nil {
+		return ""
+	}
+	warning := "ACLs are copied but not enforced, because this cluster has no authorizer"
+	if l.Link.Forward && !isWaveComplete(img, l.Link) {
+		warning += ". Anyone who can connect here can write to the source through this link"
+	}
+	return warning
+}
