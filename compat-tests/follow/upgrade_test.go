@@ -1,0 +1,76 @@
+package follow
+
+import (
+	"os"
+	"testing"
+
+	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// releasedBinary returns $KBROKER_RELEASED_BIN, which is an earlier release (`make upgrade`).
+func releasedBinary(t *testing.T) string {
+	released := os.Getenv("KBROKER_RELEASED_BIN")
+	if released == "" {
+		t.Skip("no $KBROKER_RELEASED_BIN")
+	}
+	return released
+}
+
+// The link's coordinator, the broker with the lowest ID, is upgraded second, so both versions run beside each other.
+func TestUpgrade_keeps_links_working(t *testing.T) {
+	t.Parallel()
+	c := proc.NewCluster(t, proc.ClusterConfig{Nodes: 3})
+	for _, b := range c.Nodes {
+		b.Use(releasedBinary(t))
+	}
+	proc.StartTogether(t, c.Nodes...)
+	testkit.Check(t, c.AwaitWell(t.Context(), patience))
+	source, from := withOrders(t)
+	from.create("done", 1)
+	b, here := steered{t, c.Nodes[2]}, atKilled(t, c)
+	b.follow("start", "first", "--from", source.Addr, "--topic", "done", "--exclude", "_schemas", "--interval", "200ms")
+	b.follow("promote", "first", "--quiet", "100ms")
+	b.follow("start", "prod", "--from", source.Addr, "--topic", "orders", "--interval", "200ms", "--forward")
+
+	for step, n := range []int{2, 0, 1} {
+		c.Nodes[n].Stop()
+		c.Nodes[n].Use(proc.Binary(t))
+		c.Nodes[n].Restart(t)
+		testkit.Check(t, c.AwaitWell(t.Context(), patience))
+		b.follow("pause", "prod")
+		steered{t, c.Nodes[1]}.follow("resume", "prod")
+		here.write("orders", 0, 1)
+		awaitSame(from, here, "orders")
+		offset := int64(6 + step)
+		from.commitOrders("billing", offset)
+		testkit.Await(t, patience, "the copied offset", func() bool { return here.ordersOffset("billing") == offset })
+	}
+
+	b.awaitStatus("first", "all topics are promoted")
+	from.commitOrders("billing", 1)
+	b.follow("promote", "prod", "--quiet", "100ms")
+	expect.Equal(t, "offset after the promotion", here.ordersOffset("billing"), 1)
+}
+
+func TestUpgrade_restores_the_link_in_a_backup_of_the_last_release(t *testing.T) {
+	t.Parallel()
+	released, original := releasedBinary(t), steered{t, proc.New(t)}
+	original.Use(released)
+	original.Restart(t)
+	source, from := withOrders(t)
+	original.follow("start", "prod", "--from", source.Addr)
+	awaitSame(from, at(t, original.Addr), "orders")
+	backups := t.TempDir()
+	proc.Run(t, released, "backup", backups, "--http", original.HTTP)
+	original.Stop()
+	from.write("orders", 0, 1)
+
+	b := steered{t, proc.New(t)}
+	proc.Run(t, proc.Binary(t), "restore", backups, "--data-dir", b.Dir)
+	b.Restart(t)
+	b.awaitStatus("prod", "restored from a backup")
+	b.follow("resume", "prod")
+	awaitSame(from, at(t, b.Addr), "orders")
+}
