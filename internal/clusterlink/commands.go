@@ -109,7 +109,9 @@ func (s *Service) Keep(ctx context.Context, name string, a Start) error {
 	if exists && (old.SinceMillis > 0) == (l.SinceMillis > 0) {
 		l.SinceMillis = old.SinceMillis
 	}
-	l.Paused, l.Restored = old.Restored, old.Restored
+	if old.Restored {
+		l.Paused, l.Restored = true, true
+	}
 	if exists && (old.Ending || reflect.DeepEqual(old, l)) {
 		return nil
 	}

@@ -18,8 +18,8 @@ import (
 const (
 	// baselineTimeout is how long the recording of a commit waits for the group's offsets at the source.
 	baselineTimeout = 2 * time.Second
-	// commitHoldTimeout is how long a client's commit waits until it has been recorded.
-	commitHoldTimeout = 5 * time.Second
+	// recordingTimeout limits the whole recording, for which a client's commit may be waiting.
+	recordingTimeout = 5 * time.Second
 )
 
 // BeforeCommit is called before a client that isn't a member commits a group's offsets for a topic. If the link is
@@ -36,8 +36,6 @@ func (s *Service) BeforeCommit(ctx context.Context, group, topic string) error {
 	case l.Ending || l.hasMoved(group):
 		return nil
 	case l.Groups && l.isKnown(group):
-		ctx, cancel := context.WithTimeout(ctx, commitHoldTimeout)
-		defer cancel()
 		return l.recordCommit(ctx, strings.Clone(group))
 	}
 	l.startRecordingCommit(strings.Clone(group))
@@ -70,7 +68,8 @@ func (l *link) startRecordingCommit(group string) {
 	}
 	m.committing[group] = true
 	l.spawn(func(ctx context.Context) {
-		if l.recordCommit(ctx, group) != nil {
+		// Finish even if the link is being changed, because the changed link may start to copy offsets.
+		if l.recordCommit(context.WithoutCancel(ctx), group) != nil {
 			sleep(ctx, maxBackoff, nil)
 		}
 		m.mu.Lock()
@@ -81,6 +80,8 @@ func (l *link) startRecordingCommit(group string) {
 
 // recordCommit writes the group's committedNote. Without the source, the baseline is what the group has here.
 func (l *link) recordCommit(ctx context.Context, group string) error {
+	ctx, cancel := context.WithTimeout(ctx, recordingTimeout)
+	defer cancel()
 	b, err := baseline{}, errUnreachable
 	if l.copiesGroups() && !l.knownUnreachable() {
 		b, err = l.sourceBaseline(ctx, group)

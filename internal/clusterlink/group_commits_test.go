@@ -87,7 +87,6 @@ func TestBeforeCommit_moves_a_group_whatever_the_link_knows_of_it(t *testing.T) 
 			testkit.Check(w.t, w.update(Update{NoGroups: new(true)}))
 			w.locked(func() { w.group("g").offsets[ordersZero] = 3 })
 			w.service().OffsetsCommitted("g", "orders")
-			w.settle()
 			testkit.Check(w.t, w.update(Update{NoGroups: new(false)}))
 		},
 	} {
