@@ -48,6 +48,7 @@ func TestBrowser(t *testing.T) {
 	browser := chromium(t)
 	shop := openShop(t)
 	small := proc.Start(t, "--topic", "notes:1")
+	events := proc.Start(t, "--data-dir", "memory:")
 	source, follower := proc.Start(t, "--topic", "parcels:1"), proc.Start(t)
 	readOnly := guarded(t, "--ui", "read")
 	held := withHeldGroups(t)
@@ -117,7 +118,7 @@ func TestBrowser(t *testing.T) {
 		"SHOP=http://"+shop.HTTP, "SMALL=http://"+small.HTTP, "READ_ONLY=http://"+readOnly.HTTP, "MARKUP="+markup,
 		"CLUSTER=http://"+cluster.Nodes[0].HTTP, "SOURCE=http://"+source.HTTP, "SOURCE_ADDRESS="+source.Addr,
 		"COPY=http://"+follower.HTTP, "DAMAGED=http://"+damaged.HTTP, "FULL=http://"+full.HTTP,
-		"HELD=http://"+held.HTTP)
+		"HELD=http://"+held.HTTP, "EVENTS=http://"+events.HTTP)
 	out, err := walks.CombinedOutput()
 	t.Logf("\n%s", out)
 	check(t, err)

@@ -33,7 +33,6 @@ export async function inTheLight(open) {
   await page.goto(`${shop}/#/topics/orders?from=43&record=0:44`);
   await sees(page, "trace-id");
   await sees(page, "invalid JSON");
-  await picture(page, "records");
 }
 
 /** @type {Walk} */

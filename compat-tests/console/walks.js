@@ -2,6 +2,7 @@
 
 import { env, launch, run, shop } from "./browser.js";
 import * as day from "./day.js";
+import * as finding from "./finding.js";
 import * as held from "./held.js";
 import * as links from "./links.js";
 import * as looks from "./looks.js";
@@ -13,7 +14,7 @@ await fetch(`${shop}/ui/api/about`); // from now on the console follows the lag,
 const browser = await launch();
 try {
   // The day comes last: it ends the standstill that the others show.
-  const walks = { ...scale, ...work, ...links, ...strangers, ...looks, ...held, ...day };
+  const walks = { ...scale, ...work, ...finding, ...links, ...strangers, ...looks, ...held, ...day };
   for (const [name, walk] of Object.entries(walks)) {
     if (!new RegExp(env("KBROKER_WALK")).test(name)) continue;
     const began = Date.now();

@@ -131,6 +131,7 @@ func (c *Console) routes() http.Handler {
 	shows("GET /ui/api/clients", (*call).listClients)
 	shows("GET /ui/api/words", (*call).formChoices)
 	shows("GET /ui/api/subjects", (*call).listSubjects)
+	shows("GET /ui/api/skeleton", (*call).showSkeleton)
 	shows("GET /ui/api/disks", (*call).listDisks)
 	shows("GET /ui/api/users", (*call).listUsers)
 	shows("GET /ui/api/rights", (*call).listACLs)

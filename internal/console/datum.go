@@ -15,22 +15,32 @@ const (
 	asHex    = "hex"
 	asBase64 = "base64"
 	asSchema = "schema"
+	// The formats of Java's IntegerSerializer, LongSerializer and DoubleSerializer.
+	asInteger = "integer"
+	asLong    = "long"
+	asDouble  = "double"
 	// asBefore means that the original bytes are reused when the user produces an existing record again.
 	asBefore = "before"
 )
 
 // datum is a key, value or header value, prepared for display.
 type datum struct {
-	// Form is the format of Text: "null", "text", "json", "hex", or "schema" for data that was decoded to JSON with a
-	// schema.
+	// Form is the format of Text: "null", "text", "json", "hex", "integer", "long", "double", or "schema" for data that
+	// was decoded to JSON with a schema.
 	Form string `json:"form"`
 	Text string `json:"text"`
-	// Cut is set if Text is truncated.
-	Cut   bool `json:"cut,omitempty"`
-	Bytes int  `json:"bytes"`
-	// Hex holds the first bytes in hex, for a record's detail view.
-	Hex    string     `json:"hex,omitempty"`
-	Schema *schemaRef `json:"schema,omitempty"`
+	// Skipped is set if Text lacks the beginning of the data, and Cut if it lacks the end.
+	Skipped bool `json:"skipped,omitempty"`
+	Cut     bool `json:"cut,omitempty"`
+	// Marks are the matches of the search in Text.
+	Marks []mark `json:"marks,omitempty"`
+	Bytes int    `json:"bytes"`
+	// For a record's detail view, Hex holds the first bytes in hex, with the matches in HexMarks. Excerpt holds the text
+	// around the first match if that lies beyond what the view shows.
+	Hex      string     `json:"hex,omitempty"`
+	HexMarks []mark     `json:"hexMarks,omitempty"`
+	Excerpt  *datum     `json:"excerpt,omitempty"`
+	Schema   *schemaRef `json:"schema,omitempty"`
 	// Problem explains why data that looks like JSON or has a schema ID cannot be decoded.
 	Problem string `json:"problem,omitempty"`
 	// Note is set if the bytes appear to start with an unknown schema ID. This is not an error, because a binary number
@@ -55,6 +65,9 @@ type content struct {
 	partial       []byte
 	schema        *schemaRef
 	problem, note string
+	// number is set if the user has chosen a number format for data of this length. It takes precedence in the display and
+	// in searches, but not in a download.
+	number *javaNumber
 }
 
 // readable returns the fully or partly decoded data, or nil if nothing could be decoded.
@@ -65,33 +78,88 @@ func (c content) readable() []byte {
 	return c.partial
 }
 
-// show converts the content to a datum with at most limit bytes of text.
-func (c content) show(limit int) datum {
-	d := datum{Bytes: len(c.raw), Schema: c.schema, Problem: c.problem, Note: c.note}
-	text := c.raw
+// rendition is content in the format in which it is displayed.
+type rendition struct {
+	// datum has no text yet.
+	datum datum
+	// data is the whole text, or the bytes to show in hex.
+	data []byte
+}
+
+// render chooses the format.
+func (c content) render() rendition {
+	if c.number != nil {
+		return rendition{datum{Form: c.number.form, Bytes: len(c.raw)}, c.number.text}
+	}
+	r := rendition{datum{Bytes: len(c.raw), Schema: c.schema, Problem: c.problem, Note: c.note}, c.raw}
 	switch {
 	case c.raw == nil:
-		d.Form = asNull
+		r.datum.Form = asNull
 	case c.readable() != nil:
-		d.Form, text = asSchema, c.readable()
+		r.datum.Form, r.data = asSchema, c.readable()
 	case !isText(c.raw):
-		d.Form, d.Text, d.Cut = asHex, hex.EncodeToString(c.raw[:min(len(c.raw), limit/2)]), len(c.raw) > limit/2
-		return d
+		r.datum.Form = asHex
 	case !looksLikeJSON(c.raw):
-		d.Form = asText
+		r.datum.Form = asText
 	case json.Valid(c.raw):
-		d.Form = asJSON
+		r.datum.Form = asJSON
 	default:
-		d.Form, d.Problem = asText, "Not valid JSON: "+jsonSyntaxError(c.raw)
+		r.datum.Form, r.datum.Problem = asText, "Not valid JSON: "+jsonSyntaxError(c.raw)
 	}
-	d.Cut = len(text) > limit
-	if d.Cut {
-		for !utf8.RuneStart(text[limit]) && limit > 0 {
-			limit--
+	return r
+}
+
+// show returns a datum with the first limit bytes of the text, in which the matches of term are marked.
+func (r rendition) show(limit int, term *searchTerm) datum {
+	return r.slice(0, limit, term.find(r.data))
+}
+
+// excerpt is like show, but starts shortly before the first match.
+func (r rendition) excerpt(limit int, term *searchTerm) datum {
+	matches, from := term.find(r.data), 0
+	switch {
+	case len(matches) == 0:
+	case r.datum.Form == asHex:
+		from = max(0, matches[0].start-contextBytes/2)
+	default:
+		from = characterStart(r.data, matches[0].start-contextBytes)
+	}
+	return r.slice(from, limit, matches)
+}
+
+// slice returns a datum with at most limit bytes of text, which starts at an offset in the data.
+func (r rendition) slice(from, limit int, matches []match) datum {
+	d := r.datum
+	var to int
+	if d.Form == asHex {
+		to = min(len(r.data), from+limit/2)
+		d.Text = hex.EncodeToString(r.data[from:to])
+		d.Marks = hexMarks(clip(matches, from, to))
+	} else {
+		to = runeStart(r.data, min(len(r.data), from+limit))
+		d.Text = string(r.data[from:to])
+		d.Marks = textMarks(r.data[from:to], clip(matches, from, to))
+	}
+	d.Skipped, d.Cut = from > 0, to < len(r.data)
+	return d
+}
+
+// showOpened converts the content to a datum for a record's detail view.
+func (c content) showOpened(term *searchTerm) datum {
+	r := c.render()
+	d := r.show(openedBytes, term)
+	dump := rendition{datum{Form: asHex}, c.raw}.show(2*hexBytes, term)
+	d.Hex, d.HexMarks = dump.Text, dump.Marks
+
+	shown := d
+	if d.Form == asHex {
+		shown = dump
+	}
+	if shown.Cut && len(shown.Marks) == 0 {
+		if excerpt := r.excerpt(rowBytes, term); len(excerpt.Marks) > 0 {
+			d.Excerpt = &excerpt
 		}
-		text = text[:limit]
 	}
-	d.Text = string(text)
 	return d
 }
 

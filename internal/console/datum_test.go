@@ -22,7 +22,7 @@ func TestShow_detects_the_format_of_bytes(t *testing.T) {
 		{"M\xfcller", asHex, "4dfc6c6c65", ""},
 		{"123456789ü", asText, "123456789", ""},
 	} {
-		d := content{raw: []byte(c.raw)}.show(10)
+		d := content{raw: []byte(c.raw)}.render().show(10, nil)
 		if d.Form != c.form || d.Text != c.text || !strings.Contains(d.Problem, c.problem) ||
 			c.problem == "" && d.Problem != "" {
 			t.Errorf("showing %q: got %+v, want the form %v, the text %q and the problem %q", c.raw, d, c.form, c.text,

@@ -61,6 +61,10 @@ func (c *call) downloadRecords() (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	filter, err := c.recordFilter()
+	if err != nil {
+		return nil, err
+	}
 	for _, id := range s.ids {
 		if _, ok := s.spans[id]; !ok {
 			return nil, unreachable(id)
@@ -68,7 +72,7 @@ func (c *call) downloadRecords() (any, error) {
 	}
 	c.ctx = c.r.Context() // downloads have no overall timeout
 	c.attach("application/jsonl", s.ids[0].Topic+".jsonl")
-	out, filter := bufio.NewWriterSize(deadlineWriter{c.w}, downloadChunk), c.recordFilter()
+	out := bufio.NewWriterSize(deadlineWriter{c.w}, downloadChunk)
 	var line []byte
 	for _, id := range s.ids {
 		err := c.scan(c.ctx, id, s.spans[id], func(r *record) (err error) {

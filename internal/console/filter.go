@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/hex"
 	"slices"
 	"strings"
@@ -42,7 +43,7 @@ func (n *searchTerm) in(b []byte) bool {
 	if n == nil {
 		return true
 	}
-	if n.binary != nil && bytes.Contains(b, n.binary) {
+	if n.inBytes(b) {
 		return true
 	}
 	plain := jsontext.Unescape(b)
@@ -50,12 +51,18 @@ func (n *searchTerm) in(b []byte) bool {
 	return n.inText(plain) || (hasEscapes && n.inText(b))
 }
 
+func (n *searchTerm) inBytes(b []byte) bool { return n.binary != nil && bytes.Contains(b, n.binary) }
+
 func (n *searchTerm) inText(b []byte) bool {
 	b = bytes.ToLower(b)
 	return slices.ContainsFunc(n.forms, func(form []byte) bool { return bytes.Contains(b, form) })
 }
 
 func (n *searchTerm) inContent(c content) bool {
+	if c.number != nil {
+		// The bytes aren't searched as text, because a search for 5 would find the number 53, whose last byte is "5".
+		return n.in(c.number.text) || n.inBytes(c.raw)
+	}
 	return n.in(c.raw) || (c.readable() != nil && n.in(c.readable()))
 }
 
@@ -66,17 +73,39 @@ type recordFilter struct {
 	// name, and header matches only its value.
 	header     *searchTerm
 	headerName *string
+	fields     []fieldFilter
+	// keyAs and valueAs are the number formats in which keys and values are searched and shown, or "".
+	keyAs, valueAs string
 }
 
-func (c *call) recordFilter() recordFilter {
-	f := recordFilter{key: newSearchTerm(c.query.Get("key")), value: newSearchTerm(c.query.Get("q"))}
+func (c *call) recordFilter() (f recordFilter, err error) {
+	f = recordFilter{key: newSearchTerm(c.query.Get("key")), value: newSearchTerm(c.query.Get("q")),
+		keyAs: c.query.Get("keyAs"), valueAs: c.query.Get("valueAs")}
+	if err := cmp.Or(checkNumberFormat(f.keyAs), checkNumberFormat(f.valueAs)); err != nil {
+		return f, err
+	}
+	if f.fields, err = parseEach("filters", c.query["filter"], parseFieldFilter); err != nil {
+		return f, err
+	}
+
 	header := c.query.Get("header")
 	if name, value, ok := strings.Cut(header, "="); ok {
 		name = strings.TrimSpace(name)
 		f.headerName, header = &name, value
 	}
 	f.header = newSearchTerm(header)
-	return f
+	return f, nil
+}
+
+// headerTerms returns the terms that are searched for in the name and in the value of a header.
+func (f *recordFilter) headerTerms(name []byte) (inName, inValue *searchTerm) {
+	switch {
+	case f.headerName == nil:
+		return f.header, f.header
+	case strings.EqualFold(string(name), *f.headerName):
+		return nil, f.header
+	}
+	return nil, nil
 }
 
 func (f *recordFilter) wantsHeaders(r *record) bool {
@@ -102,9 +131,10 @@ func (c *call) matchRecord(f *recordFilter, r *record) (key, value content, ok b
 	if !f.wantsHeaders(r) {
 		return key, value, false
 	}
-	if key = c.decodeKey(r); !f.key.inContent(key) {
+	key = c.decodeKey(r).withNumber(f.keyAs)
+	if !f.key.inContent(key) {
 		return key, value, false
 	}
-	value = c.decodeValue(r)
-	return key, value, f.value.inContent(value)
+	value = c.decodeValue(r).withNumber(f.valueAs)
+	return key, value, f.value.inContent(value) && matchFields(f.fields, key, value)
 }

@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"encoding/hex"
 	"fmt"
 	"maps"
 	"net/http"
@@ -23,6 +22,8 @@ const (
 	rowBytes    = 240
 	openedBytes = 128 << 10
 	hexBytes    = 4 << 10
+	// contextBytes is how much of the text before a match is shown in a list.
+	contextBytes = 48
 	// The detail view shows up to maxHeaders headers, with up to headerBytes of each.
 	maxHeaders  = 200
 	headerBytes = 4 << 10
@@ -36,10 +37,13 @@ type recordRow struct {
 	Value       datum  `json:"value"`
 	HeaderCount int    `json:"headerCount"`
 	Transaction string `json:"transaction,omitempty"`
+	// Cells has an element for each "column" parameter, which is nil if the record lacks that field.
+	Cells []*datum `json:"cells,omitempty"`
 }
 
-func rowOf(r *record, key, value content, limit int) *recordRow {
-	return &recordRow{r.Partition, r.offset, r.millis, key.show(limit), value.show(limit), r.headers.Len(), r.transaction}
+func rowOf(r *record, key, value datum) *recordRow {
+	return &recordRow{Partition: r.Partition, Offset: r.offset, Millis: r.millis, Key: key, Value: value,
+		HeaderCount: r.headers.Len(), Transaction: r.transaction}
 }
 
 // parsePosition parses a position in a partition, such as "start", "end", an offset or a time. A time without a zone is
@@ -111,6 +115,34 @@ type foundRecords struct {
 	Problems []string     `json:"problems,omitempty"`
 }
 
+// rowPicker returns a function that converts a record to its row, or to nil if it doesn't match the call's filter.
+func (c *call) rowPicker() (func(*record) *recordRow, error) {
+	filter, err := c.recordFilter()
+	if err != nil {
+		return nil, err
+	}
+	columns, err := parseEach("columns", c.query["column"], parseFieldPath)
+	if err != nil {
+		return nil, err
+	}
+	return func(r *record) *recordRow {
+		key, value, ok := c.matchRecord(&filter, r)
+		if !ok {
+			return nil
+		}
+		k, v := key.render(), value.render()
+		row := rowOf(r, k.excerpt(rowBytes, filter.key), v.excerpt(rowBytes, filter.value))
+		for _, path := range columns {
+			if path.inKey {
+				row.Cells = append(row.Cells, cellOf(path.in(k), filter.key))
+			} else {
+				row.Cells = append(row.Cells, cellOf(path.in(v), filter.value))
+			}
+		}
+		return row
+	}, nil
+}
+
 // searchRecords returns a page of records: latest first, or oldest first if the "from" parameter is set.
 func (c *call) searchRecords() (any, error) {
 	var in struct {
@@ -125,13 +157,11 @@ func (c *call) searchRecords() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	filter := c.recordFilter()
-	m := merge{scan: c.scan, backward: c.query.Get("from") == "", limit: pageRows, pick: func(r *record) *recordRow {
-		if key, value, ok := c.matchRecord(&filter, r); ok {
-			return rowOf(r, key, value, rowBytes)
-		}
-		return nil
-	}}
+	pick, err := c.rowPicker()
+	if err != nil {
+		return nil, err
+	}
+	m := merge{scan: c.scan, backward: c.query.Get("from") == "", limit: pageRows, pick: pick}
 	found := foundRecords{Rest: offsetRanges{}, Ranges: offsetRanges{}, Epoch: s.epoch}
 	var missing []partitionID
 	for _, id := range s.ids {
@@ -206,11 +236,18 @@ func (c *call) namedRecord() (*record, error) {
 	return c.recordAt(partitionID{c.query.Get("topic"), int32(partition)}, offset)
 }
 
+// showRecord returns a record's details, with the matches of the call's filter marked.
 func (c *call) showRecord() (any, error) {
 	r, err := c.namedRecord()
 	if err != nil {
 		return nil, err
 	}
+	filter, err := c.recordFilter()
+	if err != nil {
+		return nil, err
+	}
+	key := c.decodeKey(r).withNumber(filter.keyAs).showOpened(filter.key)
+	value := c.decodeValue(r).withNumber(filter.valueAs).showOpened(filter.value)
 	type header struct {
 		Name  datum `json:"name"`
 		Value datum `json:"value"`
@@ -222,11 +259,9 @@ func (c *call) showRecord() (any, error) {
 		Compression string   `json:"compression"`
 		LeaderEpoch int32    `json:"leaderEpoch"`
 		Producer    string   `json:"producer,omitempty"`
-	}{recordRow: rowOf(r, c.decodeKey(r), c.decodeValue(r), openedBytes), Headers: []header{},
+	}{recordRow: rowOf(r, key, value), Headers: []header{},
 		AppendTime: r.batch.TimestampType() == batch.LogAppendTime, Compression: r.batch.Codec().String(),
 		LeaderEpoch: r.batch.LeaderEpoch}
-	opened.Key.Hex = hex.EncodeToString(r.key[:min(len(r.key), hexBytes)])
-	opened.Value.Hex = hex.EncodeToString(r.value[:min(len(r.value), hexBytes)])
 	if b := r.batch; b.HasProducerID() {
 		opened.Producer = fmt.Sprintf("%d, epoch %d, sequence %d", b.ProducerID, b.ProducerEpoch,
 			batch.AddSequence(b.BaseSequence, int32(r.offset-b.BaseOffset)))
@@ -235,8 +270,9 @@ func (c *call) showRecord() (any, error) {
 		if len(opened.Headers) == maxHeaders {
 			break
 		}
-		opened.Headers = append(opened.Headers,
-			header{content{raw: name}.show(headerBytes), content{raw: value}.show(headerBytes)})
+		inName, inValue := filter.headerTerms(name)
+		opened.Headers = append(opened.Headers, header{content{raw: name}.render().show(headerBytes, inName),
+			content{raw: value}.render().show(headerBytes, inValue)})
 	}
 	return opened, nil
 }

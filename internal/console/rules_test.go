@@ -28,7 +28,7 @@ func TestShow_TruncatesOnlyBeyondTheLimitAndBetweenCharacters(t *testing.T) {
 		"abcd": "text abcd false", "abcde": "text abcd true", "abcé": "text abc true", "\x00\x01": "hex 0001 false",
 		"\x00\x01\x02": "hex 0001 true", "a b\t": "text a b\t false", "\x7f": "hex 7f false", "[]": "json [] false",
 	} {
-		d := content{raw: []byte(raw)}.show(4)
+		d := content{raw: []byte(raw)}.render().show(4, nil)
 		if got := fmt.Sprint(d.Form, " ", d.Text, " ", d.Cut); got != want {
 			t.Errorf("%q is shown as %q, want %q", raw, got, want)
 		}

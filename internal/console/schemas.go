@@ -73,6 +73,27 @@ func (c *call) encode(e typedInput, before []byte) ([]byte, error) {
 	return b, nil
 }
 
+// showSkeleton returns a skeleton of the latest schema of the "subject" parameter, for the "schema" format. As in the
+// registry's own API, reading a schema needs no permission.
+func (c *call) showSkeleton() (any, error) {
+	if c.cfg.Registry == nil {
+		return nil, statusErrorf(http.StatusNotFound, "%v", errNoRegistry)
+	}
+	subject := c.query.Get("subject")
+	latest, err := c.cfg.Registry.LatestSchema(c.ctx, subject)
+	if errors.Is(err, serde.ErrNotFound) {
+		return nil, statusErrorf(http.StatusNotFound, "there is no subject %q", subject)
+	}
+	if err != nil {
+		return nil, err
+	}
+	skeleton, err := latest.Schema.Skeleton(c.query.Get("message"))
+	if err != nil {
+		return nil, invalid("%v", err)
+	}
+	return map[string]string{"text": string(skeleton)}, nil
+}
+
 type subjectRow struct {
 	Subject string      `json:"subject"`
 	Version int32       `json:"version"`

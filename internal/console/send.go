@@ -35,6 +35,10 @@ func (e typedInput) bytes(before []byte) ([]byte, error) {
 		return []byte(e.Text), nil
 	case asText:
 		return []byte(e.Text), nil
+	case asInteger, asLong:
+		return encodeInteger(e.Text, numberBytes(e.Form))
+	case asDouble:
+		return encodeDouble(e.Text)
 	case asHex:
 		b, err := hex.DecodeString(strings.TrimPrefix(strings.Join(strings.Fields(e.Text), ""), "0x"))
 		if err != nil {
@@ -48,7 +52,8 @@ func (e typedInput) bytes(before []byte) ([]byte, error) {
 		}
 		return b, nil
 	}
-	return nil, fmt.Errorf("has the unknown format %q: it must be text, json, hex, base64, schema or null", e.Form)
+	return nil, fmt.Errorf("has the unknown format %q: it must be text, json, hex, base64, integer, long, double, "+
+		"schema or null", e.Form)
 }
 
 // newRecord is a record that the page sends.

@@ -26,19 +26,25 @@ func Unescape(text []byte) []byte {
 			return append(out, text...)
 		}
 		out, text = append(out, text[:at]...), text[at:]
-		r, length := codeUnit(text), escapeLength
-		switch {
-		case text[1] == '/':
-			r, length = '/', 2
-		case utf16.IsSurrogate(r):
-			r, length = utf16.DecodeRune(r, codeUnit(text[escapeLength:])), 2*escapeLength
-		}
-		if r < ' ' || r == '"' || r == '\\' || r == unicode.ReplacementChar {
-			out, text = append(out, text[:2]...), text[2:]
-		} else {
+		if r, length, ok := UnnecessaryEscape(text); ok {
 			out, text = utf8.AppendRune(out, r), text[length:]
+		} else {
+			out, text = append(out, text[:2]...), text[2:]
 		}
 	}
+}
+
+// UnnecessaryEscape reports whether text starts with an escape that Unescape replaces, and returns the escape's
+// character and length.
+func UnnecessaryEscape(text []byte) (r rune, length int, ok bool) {
+	r, length = codeUnit(text), escapeLength
+	switch {
+	case bytes.HasPrefix(text, []byte(`\/`)):
+		r, length = '/', 2
+	case utf16.IsSurrogate(r):
+		r, length = utf16.DecodeRune(r, codeUnit(text[escapeLength:])), 2*escapeLength
+	}
+	return r, length, r >= ' ' && r != '"' && r != '\\' && r != unicode.ReplacementChar
 }
 
 // codeUnit returns the value of the \u escape that text starts with, or -1.

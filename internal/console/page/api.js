@@ -1,6 +1,6 @@
 // HTTP calls to the broker.
 
-/** @typedef {Record<string, string | number | null | undefined>} Query */
+/** @typedef {Record<string, string | string[] | number | null | undefined>} Query */
 /** @template T @typedef {{rows: T[], total: number, skip: number, problems?: string[]}} List */
 
 /** The timeout of a call. The broker's own timeout is 30 seconds. */
@@ -24,10 +24,15 @@ export function reason(problem) {
 /** @param {unknown} problem */
 export const isUnavailable = (problem) => problem instanceof Failure && problem.status === 0;
 
-/** Appends the parameters that have a value. @param {string} path @param {Query} query */
+/**
+ * Appends the parameters that have a value. An array becomes a repeated parameter.
+ * @param {string} path @param {Query} query
+ */
 export function withQuery(path, query) {
-  const given = Object.entries(query).filter(([, value]) => value || value === 0);
-  return given.length ? `${path}?${new URLSearchParams(given.map(([name, value]) => [name, String(value)]))}` : path;
+  const given = Object.entries(query).flatMap(([name, values]) =>
+    [values].flat().flatMap((value) => (value || value === 0 ? [[name, String(value)]] : [])),
+  );
+  return given.length ? `${path}?${new URLSearchParams(given)}` : path;
 }
 
 /** The absolute URL of a path on the broker, without any credentials from the page's URL. @param {string} path */

@@ -66,7 +66,7 @@ async function route() {
   if (before && !find(".panel")) (tab || find("h1"))?.focus({ preventScroll: true });
   await current.settled();
   if (current !== page) return;
-  scrollTo(0, scrolled);
+  if (scrolled || !find(".panel pre .match")) scrollTo(0, scrolled); // a panel scrolls to its match
   if (row && document.activeElement?.matches("h1, body"))
     find(`tbody .open[href="${CSS.escape(row)}"]`)?.focus({ preventScroll: true });
 }

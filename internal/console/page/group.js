@@ -2,14 +2,15 @@
 
 import { get, post, remove } from "./api.js";
 import { lagChart } from "./chart.js";
+import { brief } from "./datum.js";
 import { badge, button, facts, h, muted, patch } from "./dom.js";
+import { numberFormats } from "./fields.js";
 import { count, duration, number } from "./format.js";
 import { dialog } from "./forms.js";
 import { stateBadge } from "./groups.js";
 import { pagedTable, table } from "./lists.js";
 import { moveOffsets, skipRecord } from "./offsets.js";
 import { about, href, link } from "./page.js";
-import { brief } from "./records.js";
 
 /** @typedef {import("./page.js").Page} Page */
 /**
@@ -55,7 +56,7 @@ export function show(page) {
     if (stalled && blocking.at !== nextRecord(stalled)) {
       const found = await post(
         "records/search",
-        { topic: stalled.topic, partition: stalled.partition, from: stalled.next },
+        { topic: stalled.topic, partition: stalled.partition, from: stalled.next, ...numberFormats(stalled.topic) },
         { rest: { [stalled.partition]: [stalled.next, stalled.next + 8] } },
         signal,
       ).catch(() => null); // the caller may lack permission to read the topic

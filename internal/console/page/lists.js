@@ -1,7 +1,7 @@
 // Tables and their controls: filters, tabs, pages, and the panel of an opened row.
 
 import { isUnavailable, reason } from "./api.js";
-import { badge, button, find, h, icon, notice, patch } from "./dom.js";
+import { badge, button, find, h, icon, notice, patch, printable } from "./dom.js";
 import { number } from "./format.js";
 import { href, loadNotice } from "./page.js";
 
@@ -175,6 +175,13 @@ export function filterBox(page, param, label) {
   return h("label", "check", box, label);
 }
 
+/**
+ * A choice that a click removes.
+ * @param {string} noun For screen readers. @param {string} text @param {() => unknown} remove
+ */
+export const chip = (noun, text, remove) =>
+  button([h("span", { title: printable(text) }, text), icon("close")], remove, "chip", `Remove the ${noun} ${text}`);
+
 /** @param {Page} page @param {[tab: string, label: string][]} all The first tab's ID is "". */
 export const tabs = (page, all) =>
   h(
@@ -189,12 +196,16 @@ export const tabs = (page, all) =>
  * Shows a list next to a detail panel for the row that a URL parameter identifies.
  * @param {Page} page @param {string} param @param {HTMLElement} list @param {(id: string) => string} title
  * @param {(id: string) => Promise<Child>} load
+ * @param {string[]} related The URL parameters whose change reloads the panel, without moving the focus.
  */
-export function withPanel(page, param, list, title, load) {
+export function withPanel(page, param, list, title, load, related = []) {
   const both = h("div", "split", list);
+  /** @type {(() => unknown) | undefined} */
+  let reload;
   const open = async () => {
     const id = page.get(param);
     find(".panel", both)?.remove();
+    reload = undefined;
     if (!id) return;
     const close = () => {
       const row = find("tr[aria-current] .open", list);
@@ -210,17 +221,35 @@ export function withPanel(page, param, list, title, load) {
     );
     both.append(panel);
     queueMicrotask(() => panel.focus({ preventScroll: true }));
+    let loads = 0;
     const fill = async () => {
-      try {
-        patch(body, await load(id));
-      } catch (problem) {
-        patch(body, notice(reason(problem)));
+      const current = ++loads;
+      const content = await load(id).catch((problem) => {
         if (isUnavailable(problem))
           addEventListener("refresh", () => panel.isConnected && fill(), { once: true, signal: page.signal });
-      }
+        return notice(reason(problem));
+      });
+      if (current !== loads) return;
+      if (body.contains(document.activeElement)) panel.focus({ preventScroll: true });
+      body.replaceChildren(); // the new elements' handlers refer to each other, so the old elements can't be reused
+      patch(body, content);
+      const match = scrollBlockToMatch(panel);
+      if (current === 1) match?.scrollIntoView({ block: "nearest" }); // not while the user types in a field above
     };
+    reload = fill;
     await fill();
   };
+  page.watch(related, () => reload?.());
   page.watch([param], open);
   return both;
+}
+
+/** Scrolls the last block that has a match to its first match, and returns that. @param {Element} panel */
+function scrollBlockToMatch(panel) {
+  const block = [...panel.querySelectorAll("pre:has(.match)")].at(-1);
+  const match = block && find(".match", block);
+  if (!match) return null;
+  const below = match.getBoundingClientRect().bottom - block.getBoundingClientRect().bottom;
+  if (below > 0) block.scrollTop += below + block.clientHeight / 2;
+  return match;
 }

@@ -91,14 +91,19 @@ export class Page {
     return this.params.get(name) ?? "";
   }
 
+  /** The values of a repeated parameter. @param {string} name */
+  all(name) {
+    return this.params.getAll(name).filter(Boolean);
+  }
+
   /** @param {string[]} names @returns {Query} */
   pick(...names) {
-    return Object.fromEntries(names.map((name) => [name, this.get(name)]));
+    return Object.fromEntries(names.map((name) => [name, this.all(name)]));
   }
 
   /** Returns this page's URL with changed parameters. @param {Query} changes */
   with(changes) {
-    return href(this.view, this.name, { ...Object.fromEntries(this.params), ...changes });
+    return href(this.view, this.name, { ...this.pick(...this.params.keys()), ...changes });
   }
 
   /** Changes parameters, without adding a browser history entry. @param {Query} changes */

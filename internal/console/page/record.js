@@ -1,14 +1,17 @@
 // The detail panel of a record.
 
 import { address, get, withQuery } from "./api.js";
-import { hexBlock, jsonBlock, textBlock } from "./code.js";
+import { hexBlock, jsonBlock, marked, textBlock } from "./code.js";
+import { brief, numberForms } from "./datum.js";
 import { badge, button, facts, h, muted, notice, patch } from "./dom.js";
+import { fieldMenu, numberFormats, setLayout } from "./fields.js";
 import { bytes, moment, number } from "./format.js";
 import { copy, toast } from "./forms.js";
 import { about, href } from "./page.js";
 import { sendRecord } from "./send.js";
 
-/** @typedef {import("./records.js").Datum} Datum */
+/** @typedef {import("./datum.js").Datum} Datum */
+/** @typedef {import("./page.js").Page} Page */
 /**
  * @typedef {import("./records.js").Row & {headers: {name: Datum, value: Datum}[], appendTime: boolean, compression:
  *   string, leaderEpoch: number, producer?: string}} Opened
@@ -21,29 +24,35 @@ const transactions = {
   pending: "Not visible to read_committed consumers yet: a transaction is open at or before this offset",
 };
 
-/** @param {string} topic @param {string} id PARTITION:OFFSET */
-export async function recordPanel(topic, id) {
+/** The URL parameters that change how a record is shown. */
+export const panelParams = ["q", "key", "header", "keyAs", "valueAs"];
+
+/** @param {Page} page @param {string} id PARTITION:OFFSET */
+export async function recordPanel(page, id) {
+  const topic = page.name ?? "";
   const [partition, offset] = id.split(":");
   const query = { topic, partition, offset };
+  const formats = numberFormats(topic, page);
   /** @type {Opened} */
-  const r = await get("record", query);
+  const r = await get("record", { ...query, ...page.pick(...panelParams) });
   /** @param {Datum} d */
   const short = (d) =>
-    d.form === "null" ? muted("null") : `${d.form === "hex" ? "0x" : ""}${d.text}${d.cut ? "…" : ""}`;
+    d.form === "null" ? muted("null") : [d.form === "hex" && "0x", marked(d.text, d.marks), d.cut && "…"];
+  const link = address(location.pathname + href("topics", topic, { record: id, ...formats }));
   return [
     h(
       "div",
       "actions",
-      about.writes && button("Resend", () => sendRecord(topic, r), "small"),
-      button("Copy link", () => copy(address(location.pathname + href("topics", topic, { record: id }))), "small"),
+      about.writes && button("Resend", () => sendRecord(topic, formats, r), "small"),
+      button("Copy link", () => copy(link), "small"),
       h(
         "a",
         { class: "button small", download: true, href: withQuery("ui/api/records/download", query) },
         "Download as JSON",
       ),
     ),
-    part("Key", r.key, withQuery("ui/api/record/bytes", { ...query, part: "key" })),
-    part("Value", r.value, withQuery("ui/api/record/bytes", query)),
+    part(page, "Key", r.key, withQuery("ui/api/record/bytes", { ...query, part: "key" })),
+    part(page, "Value", r.value, withQuery("ui/api/record/bytes", query)),
     r.headerCount > 0 &&
       h(
         "div",
@@ -75,27 +84,59 @@ export async function recordPanel(topic, id) {
   ];
 }
 
+/** Offers the number formats of this size for the topic. @param {Page} page @param {string} name @param {Datum} d */
+function numberChoice(page, name, d) {
+  const forms = Object.entries(numberForms).filter(([, { size }]) => size === d.bytes);
+  return (
+    forms.length > 0 &&
+    h(
+      "div",
+      "actions",
+      h("small", {}, `Show this topic's ${d.bytes}-byte ${name}s as Java's`),
+      forms.map(([form, { label }]) =>
+        button(label, () => setLayout(page, `${name}As`, [form]), "small", `Show ${name}s as ${label}`),
+      ),
+    )
+  );
+}
+
+/** Enter and Space click a field of a JSON block. @param {KeyboardEvent} event */
+function pressField(event) {
+  const target = /** @type {HTMLElement} */ (event.target);
+  if (target.role !== "button" || !["Enter", " "].includes(event.key)) return;
+  event.preventDefault();
+  target.click();
+}
+
 /**
  * A key or value, in its available formats.
- * @param {string} label
+ * @param {Page} page
+ * @param {"Key" | "Value"} label
  * @param {Datum} d
  * @param {string} file The URL of its raw bytes.
  */
-function part(label, d, file) {
-  const box = h("div");
+function part(page, label, d, file) {
   if (d.bytes === 0) return h("div", {}, h("h3", {}, `${label} `, muted(d.form === "null" ? "null" : "empty")));
-  const forms = {
-    schema: ["JSON", "Hex"],
-    json: ["JSON", "Text", "Hex"],
-    text: ["Text", "Hex"],
-    hex: ["Hex"],
-    null: [],
-  }[d.form];
+  const box = h("div");
+  box.onkeydown = pressField;
+  const name = label.toLowerCase();
+  const forms = { schema: ["JSON", "Hex"], json: ["JSON", "Text", "Hex"], text: ["Text", "Hex"], hex: ["Hex"] }[
+    /** @type {string} */ (d.form)
+  ] ?? [numberForms[d.form].label, "Hex"];
   const hex = d.hex ?? "";
   /** @param {string} form */
   const copyAs = async (form) => {
     if (!(form === "Hex" ? hex.length / 2 < d.bytes : d.cut)) return copy(form === "Hex" ? hex : d.text);
     toast("This is too large to copy. Use Save instead.");
+  };
+  /** @param {string} form */
+  const content = (form) => {
+    if (form === "Hex") return [hexBlock(label, hex, d.hexMarks), numberChoice(page, name, d)];
+    if (form !== "JSON") return textBlock(label, d.text, d.marks);
+    return [
+      h("small", {}, "Click a field to add it as a column, or to filter by its value."),
+      jsonBlock(label, d.text, d.marks, (field, element) => fieldMenu(page, name, field, element)),
+    ];
   };
   /** @param {string} form @returns {void} */
   const paint = (form) =>
@@ -116,12 +157,8 @@ function part(label, d, file) {
                 h("button", { type: "button", "aria-pressed": String(f === form), onclick: () => paint(f) }, f),
               ),
             ),
-          button("Copy", () => copyAs(form), "small plain", `Copy ${label.toLowerCase()}`),
-          h(
-            "a",
-            { class: "button small plain", download: true, href: file, "aria-label": `Save ${label.toLowerCase()}` },
-            "Save",
-          ),
+          button("Copy", () => copyAs(form), "small plain", `Copy ${name}`),
+          h("a", { class: "button small plain", download: true, href: file, "aria-label": `Save ${name}` }, "Save"),
         ),
       ),
       d.problem && notice(d.problem),
@@ -136,11 +173,12 @@ function part(label, d, file) {
             `${d.schema.name ? `${d.schema.name}, s` : "S"}chema ${d.schema.id}`,
           ),
         ),
-      form === "Hex" ? hexBlock(label, hex) : form === "JSON" ? jsonBlock(label, d.text) : textBlock(label, d.text),
+      content(form),
       d.note && h("small", {}, d.note),
       (form === "Hex" ? hex.length / 2 < d.bytes : d.cut) &&
         h("small", {}, `Only the beginning is shown. Save downloads all ${bytes(d.bytes)}.`),
+      d.excerpt && [h("small", {}, "The first match comes later:"), h("pre", "line", brief(d.excerpt))],
     );
-  paint(forms[0]);
+  paint(d.hexMarks && !d.marks && !d.excerpt ? "Hex" : forms[0]); // the search may match only the bytes
   return box;
 }

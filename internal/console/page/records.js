@@ -1,28 +1,27 @@
 // The records of a topic.
 
 import { post, withQuery } from "./api.js";
-import { unescaped, visible } from "./code.js";
+import { brief } from "./datum.js";
 import { badge, h, muted, patch } from "./dom.js";
 import { feed, liveButton } from "./feed.js";
+import { chips, fieldColumns, layoutParams, restoreLayout } from "./fields.js";
 import { bytes, count, moment, number, time } from "./format.js";
 import { input, select } from "./forms.js";
 import { filterField, searchField, withPanel } from "./lists.js";
 import { loadNotice } from "./page.js";
-import { recordPanel } from "./record.js";
+import { panelParams, recordPanel } from "./record.js";
 
 /** @typedef {import("./page.js").Page} Page */
-/**
- * @typedef {{form: "null" | "text" | "json" | "hex" | "schema", text: string, cut?: boolean, bytes: number, hex?:
- *   string, schema?: {id: number, type: string, name?: string}, problem?: string, note?: string}} Datum
- */
+/** @typedef {import("./datum.js").Datum} Datum */
 /**
  * @typedef {{partition: number, offset: number, millis: number, key: Datum, value: Datum, headerCount: number,
- *   transaction?: string}} Row
+ *   transaction?: string, cells?: (Datum | null)[]}} Row
  */
 /** @typedef {Record<string, [start: number, end: number]>} Ranges */
 /** @typedef {{rows: Row[], rest: Ranges, left: number, ranges: Ranges, epoch: string, problems?: string[]}} Found */
 
-const filters = ["from", "partition", "q", "key", "header"];
+const searches = ["q", "key", "header", "filter"];
+const filters = ["from", "partition", ...searches, ...layoutParams];
 
 /** The maximum number of partitions in the menu. The others can be opened from the partition list. */
 const offeredPartitions = 2000;
@@ -30,17 +29,36 @@ const offeredPartitions = 2000;
 /** @param {Row} r */
 const place = (r) => `${r.partition}:${r.offset}`;
 
-/** A key or value in one line. @param {Datum} d */
-export function brief(d) {
-  if (d.form === "null" || d.bytes === 0) return h("i", "muted", d.form === "null" ? "null" : "empty");
+/**
+ * In a narrow list, the user's columns replace the key and the value, unless those show a match.
+ * @param {Page} page @returns {import("./lists.js").Column<Row>[]}
+ */
+function columns(page) {
+  const chosen = fieldColumns(page);
+  /** @param {string} search */
+  const minor = (search) => (chosen.length > 0 && !page.get(search) ? "minor" : "");
+  /** @type {import("./lists.js").Column<Row>[]} */
+  const [first, ...others] = [...chosen, { head: "Value", look: `mono ${minor("q")}`, cell: (r) => brief(r.value) }];
   return [
-    d.problem && badge(d.form === "schema" ? "schema mismatch" : d.schema ? "undecodable" : "invalid JSON", "bad"),
-    d.form === "hex" ? [muted("0x"), d.text] : visible(d.form === "json" ? unescaped(d.text) : d.text),
-  ].flat();
+    {
+      head: "Offset",
+      look: "s place",
+      cell: (r) => [h("span", { class: "partition", title: "Partition" }, `P${r.partition} `), r.offset],
+    },
+    { head: "Time", look: "time minor", cell: (r) => time(r.millis) },
+    { head: "Key", look: `key mono ${minor("key")}`, cell: (r) => brief(r.key) },
+    { ...first, cell: (r) => [transactionBadge(r), first.cell(r)].flat(2) },
+    ...others,
+    { head: "Size", look: "num s minor", cell: (r) => muted(bytes(r.key.bytes + r.value.bytes)) },
+  ];
 }
+
+/** @param {Row} r */
+const transactionBadge = (r) => r.transaction && r.transaction !== "committed" && badge(r.transaction, "warn");
 
 /** @param {Page} page @param {string} topic */
 export function recordList(page, topic) {
+  restoreLayout(page);
   const partition = select([["", "All partitions"]], "", "Partition");
   partition.onchange = () => page.set({ partition: partition.value });
   let offered = "";
@@ -81,28 +99,12 @@ export function recordList(page, topic) {
       key: place,
       open: (r) => page.with({ record: place(r) }),
       current: (r) => place(r) === page.get("record"),
-      empty:
-        page.get("q") || page.get("key") || page.get("header")
-          ? "No record matches."
-          : page.get("from")
-            ? "There are no records at or after this position."
-            : "There are no records yet. New ones appear here as they are written.",
-      columns: [
-        {
-          head: "Offset",
-          look: "s place",
-          cell: (r) => [h("span", { class: "partition", title: "Partition" }, `P${r.partition} `), r.offset],
-        },
-        { head: "Time", look: "time minor", cell: (r) => time(r.millis) },
-        { head: "Key", look: "key mono", cell: (r) => brief(r.key) },
-        {
-          head: "Value",
-          look: "mono",
-          cell: (r) =>
-            [r.transaction && r.transaction !== "committed" && badge(r.transaction, "warn"), brief(r.value)].flat(),
-        },
-        { head: "Size", look: "num s minor", cell: (r) => muted(bytes(r.key.bytes + r.value.bytes)) },
-      ],
+      empty: searches.some((name) => page.get(name))
+        ? "No record matches."
+        : page.get("from")
+          ? "There are no records at or after this position."
+          : "There are no records yet. New ones appear here as they are written.",
+      columns: columns(page),
     }),
     () => source(page, topic, problems),
     "record",
@@ -119,13 +121,15 @@ export function recordList(page, topic) {
       liveButton(page),
       download,
     ),
+    chips(page),
     problems,
     withPanel(
       page,
       "record",
       list,
       (id) => `Partition ${id.split(":")[0]}, offset ${id.split(":")[1] ?? ""}`,
-      (id) => recordPanel(topic, id),
+      (id) => recordPanel(page, id),
+      panelParams,
     ),
   ];
 }

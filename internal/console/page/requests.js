@@ -2,12 +2,12 @@
 
 import { call, get, withQuery } from "./api.js";
 import { jsonBlock } from "./code.js";
-import { badge, button, facts, h, icon, muted, notice, patch } from "./dom.js";
+import { badge, button, facts, h, muted, notice, patch } from "./dom.js";
 import { addFault, vocabulary } from "./faults.js";
 import { feed, liveButton } from "./feed.js";
 import { count, duration, moment, time } from "./format.js";
 import { copy, select } from "./forms.js";
-import { filterBox, pagedTable, searchField, tabs, withPanel } from "./lists.js";
+import { chip, filterBox, pagedTable, searchField, tabs, withPanel } from "./lists.js";
 import { about, href, link } from "./page.js";
 
 /** @typedef {import("./page.js").Page} Page */
@@ -68,14 +68,7 @@ function requestList(page) {
       chips,
       named
         .filter((name) => page.get(name))
-        .map((name) =>
-          button(
-            [h("span", {}, `${name}: ${page.get(name)}`), icon("close")],
-            () => page.set({ [name]: "" }),
-            "chip",
-            `Remove the filter ${name}: ${page.get(name)}`,
-          ),
-        ),
+        .map((name) => chip("filter", `${name}: ${page.get(name)}`, () => page.set({ [name]: "" }))),
     ),
   );
   const unrecorded = notice("", "");

@@ -1,31 +1,37 @@
 // The dialog that produces a new record, or a copy of an existing one.
 
-import { get, post } from "./api.js";
+import { get, post, reason } from "./api.js";
 import { indented } from "./code.js";
-import { button, h, icon } from "./dom.js";
+import { numberForms } from "./datum.js";
+import { button, h, icon, notice, patch } from "./dom.js";
 import { bytes } from "./format.js";
 import { dialog, field, input, select, suggest } from "./forms.js";
 import { about, link } from "./page.js";
 
-/** @typedef {import("./records.js").Datum} Datum */
+/** @typedef {import("./datum.js").Datum} Datum */
 /** @typedef {import("./record.js").Opened} Opened */
+
+/** The height to which a text area grows for a skeleton. */
+const maxRows = 14;
 
 /**
  * The fields of a key or value. When a record is resent, unedited parts keep their bytes.
- * @param {"Key" | "Value"} label @param {string} topic @param {Datum} [was]
+ * @param {"Key" | "Value"} label @param {string} topic
+ * @param {string} numberForm The topic's number format, or "". @param {Datum} [was]
  */
-function partFields(label, topic, was) {
+function partFields(label, topic, numberForm, was) {
   /** @type {[string, string][]} */
   const forms = [
     ["text", "Text"],
     ["json", "JSON"],
     ["hex", "Hex"],
     ["base64", "Base64"],
-    ["null", "Null"],
   ];
+  for (const [form, { label }] of Object.entries(numberForms)) forms.push([form, label]);
+  forms.push(["null", "Null"]);
   if (about.schemas) forms.splice(2, 0, ["schema", "JSON with schema"]);
   if (was?.cut) forms.unshift(["before", "Unchanged"]);
-  const form = select(forms, was?.cut ? "before" : (was?.form ?? "text"), `${label} as`);
+  const form = select(forms, was?.cut ? "before" : (was?.form ?? (numberForm || "text")), `${label} as`);
   const text = h("textarea", {
     rows: label === "Key" ? 1 : 8,
     spellcheck: "false",
@@ -34,9 +40,31 @@ function partFields(label, topic, was) {
   });
   text.value = !was || was.cut ? "" : was.form === "schema" ? indented(was.text) : was.text;
   const subject = input(`${topic}-${label.toLowerCase()}`);
-  const message = input(was?.schema?.type === "PROTOBUF" ? was.schema.name : "", { placeholder: "First in the schema" });
+  const message = input(was?.schema?.type === "PROTOBUF" ? was.schema.name : "", {
+    placeholder: "First in the schema",
+  });
   const messageField = field("Protobuf message", message);
-  const schema = h("div", "row", field(`${label} subject`, subject), messageField);
+  const problem = h("div", { role: "alert" });
+  async function fillSkeleton() {
+    patch(problem);
+    try {
+      const skeleton = await get("skeleton", { subject: subject.value.trim(), message: message.value.trim() });
+      text.value = indented(skeleton.text);
+      text.rows = Math.min(Math.max(text.rows, text.value.split("\n").length), maxRows);
+      text.setSelectionRange(0, 0);
+      text.focus();
+    } catch (why) {
+      patch(problem, notice(reason(why)));
+    }
+  }
+  const skeleton = button("Fill in a skeleton", fillSkeleton);
+  skeleton.title = `Replaces the ${label.toLowerCase()} with the fields of the subject's latest schema`;
+  const schema = h(
+    "div",
+    {},
+    h("div", "row ends", field(`${label} subject`, subject), messageField, skeleton),
+    problem,
+  );
   /** @type {import("./schemas.js").Subject[]} */
   let subjects = [];
   const state = () => JSON.stringify([form.value, text.value, subject.value, message.value]);
@@ -56,7 +84,7 @@ function partFields(label, topic, was) {
     schema.append(suggest(subject, named));
     named.then(
       (names) => {
-        if (!chosen && names.includes(subject.value)) form.value = "schema";
+        if (!chosen && !numberForm && names.includes(subject.value)) form.value = "schema";
         changed();
       },
       () => {
@@ -141,20 +169,18 @@ function headerFields(had) {
   };
 }
 
-/** @param {string} topic @param {Opened} [was] The record to resend. */
-export function sendRecord(topic, was) {
+/**
+ * @param {string} topic @param {{keyAs: string, valueAs: string}} formats The topic's number formats.
+ * @param {Opened} [was] The record to resend.
+ */
+export function sendRecord(topic, formats, was) {
   const to = input(topic, { required: true });
-  const partition = input(was?.partition ?? "", {
-    type: "number",
-    min: 0,
-    max: 2 ** 31 - 1,
-    placeholder: "By key",
-  });
+  const partition = input(was?.partition ?? "", { type: "number", min: 0, max: 2 ** 31 - 1, placeholder: "By key" });
   to.oninput = () => {
     partition.value = "";
   };
-  const key = partFields("Key", topic, was?.key);
-  const value = partFields("Value", topic, was?.value);
+  const key = partFields("Key", topic, formats.keyAs, was?.key);
+  const value = partFields("Value", topic, formats.valueAs, was?.value);
   const headers = headerFields(was?.headers ?? []);
   value.text.autofocus = true;
   dialog({

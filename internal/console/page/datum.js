@@ -1,0 +1,33 @@
+// A key, value or field, as the broker prepares it for display.
+
+import { marked, visible, visibleJSON } from "./code.js";
+import { badge, h, muted } from "./dom.js";
+
+/** @typedef {import("./code.js").Marks} Marks */
+/**
+ * @typedef {{form: "null" | "text" | "json" | "hex" | "schema" | "integer" | "long" | "double", text: string, skipped?:
+ *   boolean, cut?: boolean, marks?: Marks, bytes: number, hex?: string, hexMarks?: Marks, excerpt?: Datum, schema?:
+ *   {id: number, type: string, name?: string}, problem?: string, note?: string}} Datum
+ */
+
+/** The formats of Java's serializers for numbers. @type {Record<string, {label: string, size: number}>} */
+export const numberForms = {
+  integer: { label: "Integer", size: 4 },
+  long: { label: "Long", size: 8 },
+  double: { label: "Double", size: 8 },
+};
+
+/** A datum in one line. @param {Datum} d */
+export function brief(d) {
+  if (d.form === "null" || d.bytes === 0) return h("i", "muted", d.form === "null" ? "null" : "empty");
+  const show = d.form === "json" ? visibleJSON : visible;
+  const first = d.marks?.[0][0] ?? 0;
+  const before = (d.skipped ? "…" : "") + d.text.slice(0, first).replaceAll(/[ \t\r\n]+/g, " ");
+  return [
+    d.problem && badge(d.form === "schema" ? "schema mismatch" : d.schema ? "undecodable" : "invalid JSON", "bad"),
+    d.form === "hex" && muted("0x"),
+    before && h("span", "before", h("bdi", { dir: "ltr" }, show(before))),
+    before.endsWith(" ") && " ", // the browser drops it from the end of the clipped text
+    marked(d.text.slice(first), d.marks, first, show),
+  ].flat();
+}
