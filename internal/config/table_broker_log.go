@@ -125,7 +125,7 @@ var brokerLogKeys = []Key{
 		Doc: "Delay before a deleted segment's files are removed (default for topics)."},
 	{Scope: Broker, Name: "max.decompressed.message.bytes", Type: TypeInt, Default: "2147483639", HasDefault: true,
 		Valid: "[1,...,2147483639]", UpdateMode: ClusterWide, Effect: true,
-		Doc: "Maximum size of a decompressed record batch (default for topics)."},
+		Doc: "Maximum decompressed size of each record in a compressed batch (default for topics)."},
 	{Scope: Broker, Name: "message.max.bytes", Type: TypeInt, Default: "1048588", HasDefault: true, Valid: "[0,...]",
 		UpdateMode: ClusterWide, Effect: true,
 		Doc: "Maximum size of a record batch (default for topics)."},

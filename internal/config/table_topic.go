@@ -55,7 +55,7 @@ var topicKeys = append([]Key{
 		Doc: "Maximum time that a record remains uncompacted."},
 	{Name: "max.decompressed.message.bytes", Type: TypeInt, Default: "2147483639", HasDefault: true,
 		Valid: "[1,...,2147483639]", Synonyms: []string{"max.decompressed.message.bytes"}, Effect: true,
-		Doc: "Maximum size of a decompressed record batch."},
+		Doc: "Maximum decompressed size of each record in a compressed batch."},
 	{Name: "max.message.bytes", Type: TypeInt, Default: "1048588", HasDefault: true, Valid: "[0,...]",
 		Synonyms: []string{"message.max.bytes"}, Effect: true,
 		Doc: "Maximum size of a record batch."},
