@@ -102,14 +102,14 @@ export async function failedOrdersAmongCloudEvents(open) {
   await shows(page, "th", ["Offset", "Time", "Key", "customer.name", "Value", "Size"]);
   await page.setViewportSize({ width: 1280, height: 860 });
   await page.evaluate(() => scrollTo(0, 0));
-  await press(page, '"time"');
+  await press(page, '"type"');
   await inspect(page, "field-menu");
   await picture(page, "records");
 
   // Escape closes only the menu, and the keyboard goes on from that field.
   await page.keyboard.press("Escape");
   await page.locator(".menu").waitFor({ state: "detached" });
-  for (let field = 0; field < 6; field++) await page.keyboard.press("Tab");
+  for (let field = 0; field < 9; field++) await page.keyboard.press("Tab");
   assert.equal(await page.evaluate(() => document.activeElement?.textContent), '"country"');
   for (const key of ["Enter", "ArrowDown", "Enter"]) await page.keyboard.press(key);
   const german = failed.filter((order) => order.customer.country === "DE");
