@@ -192,7 +192,7 @@ test-first-run: ## make test as a new user runs it: without root, from an archiv
 
 upgrade: build kcat ## replace the brokers of an older commit (FROM) by this one, one after the other, while clients work
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; git archive $(FROM) | tar -x -C "$$dir" && (cd "$$dir" && $(GO) build -o released ./cmd/kbroker) && \
-	$(WITH_BIN) KBROKER_RELEASED_BIN="$$dir/released" $(GO) test -count=1 -timeout 30m -v ./compat-tests/cluster ./compat-tests/oldlogs ./compat-tests/backup ./compat-tests/routine ./compat-tests/posted -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
+	$(WITH_BIN) KBROKER_RELEASED_BIN="$$dir/released" $(GO) test -count=1 -timeout 30m -v ./compat-tests/cluster ./compat-tests/oldlogs ./compat-tests/backup ./compat-tests/routine ./compat-tests/posted ./compat-tests/follow -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
 
 compare: BASELINE = $(if $(filter file,$(origin FROM)),$(LAST_RELEASE),$(FROM))
 compare: build ## run the same workloads (all, or those that match ONLY) on this build and on the last release (or FROM), and fail if this one is clearly worse; needs Linux

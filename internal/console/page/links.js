@@ -14,7 +14,8 @@ import { about, href } from "./page.js";
 /**
  * @typedef {{name: string, from: string[], state: string, forward?: boolean, writable?: boolean, healthy: boolean,
  *   parts: Record<string, string> | null, topics: Mirror[], notCopied?: Record<string, string>,
- *   usersWithoutPassword?: string, groups?: Group[], accepted?: string[], settings: Settings}} Link
+ *   usersWithoutPassword?: string, groups?: Group[], accepted?: string[], notes?: string[], aclWarning?: string,
+ *   settings: Settings}} Link
  */
 /** @typedef {{name: string, state: string, detail?: string}} Group */
 /**
@@ -72,6 +73,8 @@ function section(page, link) {
   const problems = Object.entries(link.parts ?? {})
     .filter(([, text]) => text !== "ok")
     .map(([part, text]) => `${words(part)}: ${text}`);
+  if (link.aclWarning) problems.push(link.aclWarning);
+  for (const note of link.notes ?? []) problems.push(`Note: ${note}`);
   if (link.usersWithoutPassword) problems.push(`These users need a password on this cluster: ${link.usersWithoutPassword}`);
   for (const difference of link.accepted ?? []) problems.push(`Promoted despite this difference from the source: ${difference}`);
   return h(
