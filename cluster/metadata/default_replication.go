@@ -58,9 +58,9 @@ func InitialMinISR(brokers int, static *config.Static) int {
 	return cmp.Or(ExplicitMinISR(static), defaultMinISR(brokers))
 }
 
-// firstBrokersMinISR lets the explicit value of a cluster's first broker replace the 1 that the forming node has assumed
-// (FormatCluster.MinISRChosen). A dedicated controller rarely has the brokers' settings, and until a broker registers,
-// no client can have relied on the 1.
+// firstBrokersMinISR lets the explicit value of a cluster's first broker replace the 1 that the forming node has
+// assumed (FormatCluster.MinISRChosen). A dedicated controller rarely has the brokers' settings, and until a broker
+// registers, no client can have relied on the 1.
 func firstBrokersMinISR(img *Image, explicit int) []Record {
 	_, chosen := img.Configs(clusterChoices)[MinInsyncReplicas]
 	isAssumed := chosen && img.Configs(clusterDefaults)[MinInsyncReplicas] == "1"

@@ -73,8 +73,8 @@ func HostIP(ctx context.Context, resolver gossip.Resolver, host string, log *slo
 }
 
 // MisleadsOtherMachines reports whether ip, the address of this broker's advertised host, would make other machines
-// contact themselves. Debian maps a machine's own name to 127.0.1.1. A loopback address is right if it was asked for, or
-// if the whole cluster is on this machine, as its seeds show.
+// contact themselves. Debian maps a machine's own name to 127.0.1.1. A loopback address is right if it was asked for,
+// or if the whole cluster is on this machine, as its seeds show.
 func MisleadsOtherMachines(ctx context.Context, resolver gossip.Resolver, host string, ip netip.Addr,
 	join []string) bool {
 	if !ip.IsLoopback() || config.IsLoopback(strings.ToLower(host)) {
