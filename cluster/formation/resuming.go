@@ -78,6 +78,8 @@ func (c *core) onIdentifyResponse(sent pendingRequest, resp response, failed boo
 			stored.NodeID, sent.to.Internal)
 		return
 	}
-	c.reject("node %d of cluster %s is already running at %s with different data. Use an empty data directory, and "+
-		"either choose another --node-id or omit the flag", stored.NodeID, stored.ClusterID, sent.to.Internal)
+	c.reject("node %d of cluster %s is already running at %s with different data. If it belongs to another "+
+		"deployment with this cluster ID, keep the data, and remove that deployment's addresses from --join. Otherwise "+
+		"use an empty data directory, and either choose another --node-id or omit the flag",
+		stored.NodeID, stored.ClusterID, sent.to.Internal)
 }

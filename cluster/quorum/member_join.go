@@ -19,8 +19,9 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, response JoinResp
 	}
 	if f := img.Formation(); f != "" && r.Formation != "" && f != r.Formation {
 		return nil, response, fmt.Errorf(
-			"%w: the data of node %d belongs to an earlier cluster with ID %s, from before a restore or before its "+
-				"controllers lost their data. Restore those controllers' data, or start this node with an empty data directory",
+			"%w: the data of node %d belongs to another cluster with ID %s. If --join names an address of another "+
+				"deployment, keep the data, and remove that address. If the data is from before a restore or before its "+
+				"controllers lost their data, restore those controllers' data, or start this node with an empty data directory",
 			ErrNodeIDTaken, r.NodeID, img.ClusterID)
 	}
 	if img.Decommissioned(r.NodeID, r.Directory) {

@@ -186,7 +186,8 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 	s.AddProblems(m.problems(&s)...)
 	for _, id := range m.splitOff {
 		s.AddProblems(httpapi.Problemf(httpapi.ProblemSeparateClusters, "node %d belongs to another cluster with the same "+
-			"ID and has separate data; stop the nodes of the cluster that is empty, or from before a restore", id))
+			"ID and has separate data; stop the nodes of the cluster that is empty, or from before a restore. If it is "+
+			"another deployment, remove its addresses from --join instead, and restart these nodes one at a time", id))
 	}
 	for _, id := range m.nonMembers() {
 		// If this cluster has only one node, a non-member is reported as a problem instead of a warning. It and this node
