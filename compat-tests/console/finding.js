@@ -99,6 +99,9 @@ export async function failedOrdersAmongCloudEvents(open) {
   await choose(page, '"name"', "Add as a column");
   const names = failed.map((order) => order.customer.name).reverse();
   await shows(page, "tbody td:nth-child(4)", names);
+  const firstName = page.locator("tbody td:nth-child(4) span").first();
+  await firstName.hover(); // a narrow column clips its text
+  assert.equal(await firstName.getAttribute("title"), names[0]);
   await shows(page, "th", ["Offset", "Time", "Key", "customer.name", "Value", "Size"]);
   await page.setViewportSize({ width: 1280, height: 860 });
   await page.evaluate(() => scrollTo(0, 0));

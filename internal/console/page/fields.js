@@ -89,7 +89,7 @@ export function fieldColumns(page) {
   return all.map((names, i) => ({
     head: headOf(names, all),
     look: "mono",
-    cell: (r) => (r.cells?.[i] ? brief(r.cells[i]) : muted("–")),
+    cell: (r) => (r.cells?.[i] ? h("span", { title: r.cells[i].text }, brief(r.cells[i])) : muted("–")),
   }));
 }
 
