@@ -56,6 +56,7 @@ func operations() []operationKind {
 		{"FollowTopics", metadata.FollowTopics{}, []*metadata.APIError(nil)},
 		{"MoveFollowed", metadata.MoveFollowed{}, nil},
 		{"ShareAuthority", metadata.ShareAuthority{}, nil},
+		{"RaiseCoordinatorEpoch", metadata.RaiseCoordinatorEpoch{}, nil},
 		{"RecordBackup", metadata.RecordBackup{}, nil},
 		{"PinVoter", metadata.PinVoter{}, nil},
 		{"MarkRebalanced", metadata.MarkRebalanced{}, nil},

@@ -161,6 +161,7 @@ func releasedOperations() []releasedCall {
 			Promotion: metadata.Promotion{BegunMillis: 1799999900000, DeadlineMillis: 1800000000000}}, nil),
 		call("ShareAuthority", metadata.ShareAuthority{Certificate: "-----BEGIN CERTIFICATE-----", SealedKey: "c2VhbGVk"},
 			nil),
+		call("RaiseCoordinatorEpoch", metadata.RaiseCoordinatorEpoch{Partition: 7, From: 1, To: 12}, nil),
 		call("RecordBackup", metadata.RecordBackup{Millis: 1772334004120}, nil),
 		call("ChangeLosses", metadata.ChangeLosses{TopicID: metadata.TopicID{1}, Partition: 2, Remove: losses, Add: losses},
 			nil),

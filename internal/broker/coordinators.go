@@ -73,15 +73,18 @@ func (s *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	if standalone && (s.broker.cfg.InMemory() || s.broker.cfg.Durability == config.DurabilityFsync) {
 		own = c.local
 	}
+	c.queries = s.newPeerClient(interbroker.Config{})
+	epochs := &txncoord.ClusterEpochs{NodeID: s.broker.cfg.NodeID, Leader: s.leadershipOf, Producers: s.producersOf,
+		Peers: c.queries, Do: s.node.Do}
 	c.transactions = txncoord.New(txnConfig(s.broker.cfg.Static), s.broker.loggers.Logger("txncoord"), txncoord.Deps{
 		Partitions:  func() int32 { return s.numPartitions(txncoord.StateTopic) },
 		ProducerIDs: s.node,
 		Markers:     c.markers,
 		Own:         own,
+		Epochs:      epochs,
 		Host:        host,
 	})
 
-	c.queries = s.newPeerClient(interbroker.Config{})
 	var coordinator txncoord.Coordinator = c.transactions
 	if s.carryover != nil {
 		s.clientHandler = reset.NewClientHandler(s.carryover, s.node, c.transactions, s.broker.log)
@@ -120,6 +123,15 @@ func (s *state) leadershipOf(tp storage.TopicPartition) (node, epoch int32, ok b
 		return -1, -1, !errors.Is(err, replica.ErrUnknownTopicOrPartition)
 	}
 	return p.Leader, p.LeaderEpoch, true
+}
+
+// producersOf returns the producers of a partition that this broker hosts.
+func (s *state) producersOf(tp storage.TopicPartition) ([]storage.ProducerInfo, error) {
+	p, err := s.node.Partition(tp.Topic, tp.Partition)
+	if err != nil {
+		return nil, err
+	}
+	return p.Producers(), nil
 }
 
 // numPartitions returns how many partitions a topic has; 0 if it doesn't exist.

@@ -30,6 +30,9 @@
 // If a partition loses a marker with a segment, no coordinator writes it again. On the partition's leader, LostMarkers
 // asks the coordinators through a Finder whether the transaction is still open, and ends it otherwise.
 //
+// A partition that was mirrored or imported may remember a higher coordinator epoch than this cluster has reached. The
+// coordinator then has its own epoch raised; see coordinator_epoch.go.
+//
 // # Delayed requests
 //
 // A request may arrive while the transaction's markers are still being written. Kafka returns CONCURRENT_TRANSACTIONS

@@ -77,7 +77,7 @@ func (f *Finder) searchRemote(ctx context.Context, node int32, ids []string,
 
 	request := kmsg.NewPtrListTransactionsRequest()
 	request.ProducerIDFilters = producerIDs
-	response, err := f.request(ctx, node, request)
+	response, err := awaitResponse(ctx, f.Peers, node, request)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ func anyIDsOf(partitions []int32, total int32) (ids []string) {
 func (f *Finder) describe(ctx context.Context, node int32, ids []string) (list []Description, err error) {
 	request := kmsg.NewPtrDescribeTransactionsRequest()
 	request.TransactionalIDs = ids
-	response, err := f.request(ctx, node, request)
+	response, err := awaitResponse(ctx, f.Peers, node, request)
 	if err != nil {
 		return nil, err
 	}
@@ -132,13 +132,15 @@ func (f *Finder) describe(ctx context.Context, node int32, ids []string) (list [
 	return list, nil
 }
 
-func (f *Finder) request(ctx context.Context, node int32, r kmsg.Request) (kmsg.Response, error) {
+// awaitResponse sends a request to another broker, and waits for the response.
+func awaitResponse(ctx context.Context, peers interbroker.Requester, node int32,
+	r kmsg.Request) (kmsg.Response, error) {
 	type result struct {
 		response kmsg.Response
 		err      error
 	}
 	done := make(chan result, 1)
-	f.Peers.Request(node, r, func(response kmsg.Response, err error) { done <- result{response, err} })
+	peers.Request(node, r, func(response kmsg.Response, err error) { done <- result{response, err} })
 	select {
 	case r := <-done:
 		return r.response, r.err

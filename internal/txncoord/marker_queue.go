@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/clock"
@@ -31,6 +32,8 @@ const (
 	// offsetsMarkerSyncDelay is used instead of lazyMarkerSyncDelay for __consumer_offsets, where no consumer is waiting
 	// to read the transaction's records (see OwnMarkers.HasReaders).
 	offsetsMarkerSyncDelay = 10 * time.Millisecond
+	// markerWarningDelay is how long the markers of a decision may keep failing before that is logged as a warning.
+	markerWarningDelay = 30 * time.Second
 )
 
 // markerQueue writes transaction markers, retries until the writes succeed, and reports the results to the shards. It
@@ -40,18 +43,34 @@ type markerQueue struct {
 	retries coord.Alarms
 }
 
+// markerFailures tracks the failed attempts to write the markers of one decision.
+type markerFailures struct {
+	// sinceMillis is when the first attempt failed, on the clock of Host.RealMillis.
+	sinceMillis int64
+	warned      bool
+	// raiseErr is the reason why the coordinator epoch could not be raised, or nil.
+	raiseErr atomic.Pointer[error]
+}
+
+// failedMarker is a marker that could not be written.
+type failedMarker struct {
+	tp  TopicPartition
+	err error
+}
+
 // write writes the markers of a decision. Partitions that succeed in the same attempt are reported together.
-func (q *markerQueue) write(m Markers) { q.attempt(m, markerRetryMin, q.s.deps.Host.Hold()) }
+func (q *markerQueue) write(m Markers) { q.attempt(m, markerRetryMin, q.s.deps.Host.Hold(), nil) }
 
 // attempt makes one attempt to write markers. The parameter wait is the backoff before the next attempt, and the
-// parameter hold makes Clock.Advance wait for the result.
-func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
+// parameter hold makes Clock.Advance wait for the result. The parameter earlier is nil for the first attempt.
+func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold, earlier *markerFailures) {
 	marker := coord.Marker{
 		ProducerID: m.ProducerID, Epoch: m.Epoch, Commit: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch,
 		RaisedEpoch: m.TransactionVersion >= ProtocolV2, Lazy: m.Lazy,
 	}
 	var mu sync.Mutex
-	var done, started, failed []TopicPartition
+	var done, started []TopicPartition
+	var failed []failedMarker
 	left := len(m.Partitions)
 	q.s.deps.Markers.WriteMarkers(m.Partitions, marker, func(tp TopicPartition, err error) {
 		mu.Lock()
@@ -63,14 +82,14 @@ func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
 		default:
 			q.s.log.Debug("failed to write transaction marker; retrying", "transactional_id", m.ID, "partition", tp.String(),
 				"error", err)
-			failed = append(failed, tp)
+			failed = append(failed, failedMarker{tp, err})
 		}
 		left--
 		last := left == 0
 		mu.Unlock()
 		if last {
 			q.report(m, done, started)
-			q.retryFailed(m, failed, wait, hold)
+			q.retryFailed(m, failed, wait, hold, earlier)
 		}
 	})
 }
@@ -163,7 +182,8 @@ func (q *markerQueue) await(m Markers) {
 }
 
 // retryFailed retries the markers that could not be written.
-func (q *markerQueue) retryFailed(m Markers, failed []TopicPartition, wait time.Duration, hold clock.Hold) {
+func (q *markerQueue) retryFailed(m Markers, failed []failedMarker, wait time.Duration, hold clock.Hold,
+	failures *markerFailures) {
 	if len(failed) == 0 || wait == markerRetryMax { // don't block the test clock while a partition stays offline
 		hold.Release()
 		hold = clock.Hold{}
@@ -171,7 +191,19 @@ func (q *markerQueue) retryFailed(m Markers, failed []TopicPartition, wait time.
 	if len(failed) == 0 {
 		return
 	}
-	m.Partitions = failed
+
+	if failures == nil {
+		failures = &markerFailures{sinceMillis: q.s.deps.Host.RealMillis()}
+	}
+	m.Partitions = make([]TopicPartition, len(failed))
+	for i, f := range failed {
+		m.Partitions[i] = f.tp
+		if errors.Is(f.err, storage.ErrCoordinatorFenced) {
+			q.s.raiseEpoch(f.tp, m, func(err error) { failures.raiseErr.Store(&err) })
+		}
+	}
+	q.warnIfStuck(m, failed[0], failures)
+
 	q.retries.After(q.s.deps.Host, wait, func(closed bool) {
 		if closed {
 			hold.Release()
@@ -180,9 +212,24 @@ func (q *markerQueue) retryFailed(m Markers, failed []TopicPartition, wait time.
 		waiting := false
 		_ = q.s.runtime.DoLoaded(m.Shard, func(s *Shard, _ *coord.Output) { waiting = s.awaitsMarkers(m.ID, m.Decision) })
 		if waiting {
-			q.attempt(m, min(2*wait, markerRetryMax), hold)
+			q.attempt(m, min(2*wait, markerRetryMax), hold, failures)
 		} else {
 			hold.Release()
 		}
 	})
+}
+
+// warnIfStuck logs one warning for a decision whose markers have failed for markerWarningDelay. m has the partitions
+// that still lack their markers, and first is one of them.
+func (q *markerQueue) warnIfStuck(m Markers, first failedMarker, failures *markerFailures) {
+	if failures.warned || q.s.deps.Host.RealMillis()-failures.sinceMillis < markerWarningDelay.Milliseconds() {
+		return
+	}
+	failures.warned = true
+	err := first.err
+	if raiseErr := failures.raiseErr.Load(); raiseErr != nil && errors.Is(err, storage.ErrCoordinatorFenced) {
+		err = fmt.Errorf("%w; %w", err, *raiseErr)
+	}
+	q.s.log.Warn("a transaction marker cannot be written, which blocks read_committed consumers; still retrying",
+		"transactional_id", m.ID, "partition", first.tp.String(), "partitions", len(m.Partitions), "error", err)
 }

@@ -50,6 +50,8 @@ type Deps struct {
 	// Own reports whether the markers in this broker's partitions are committed. It is set on a standalone broker, and nil
 	// in a cluster. If it is set, the coordinator omits some records and fsyncs (see unwritten.go).
 	Own OwnMarkers
+	// Epochs may be nil if no partition can come from another cluster (see coordinator_epoch.go).
+	Epochs CoordinatorEpochs
 	// Host defaults to the system clock and real goroutines.
 	Host coord.Host
 }
@@ -67,12 +69,14 @@ type Service struct {
 	// ctx is canceled when Close is called.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// background tracks the goroutines that fetch producer IDs. None starts after closed is set.
+	// background tracks the goroutines that fetch producer IDs or raise epochs. None starts after closed is set.
 	background sync.WaitGroup
 	mu         sync.Mutex
 	closed     bool
 	markers    markerQueue
 	hold       endTxnHold
+	// raising holds the shards whose epoch is being raised.
+	raising sync.Map
 }
 
 // New returns a coordinator that has no shards yet.
@@ -122,24 +126,30 @@ func (s *Service) do(id string, op func(m *Shard, out *coord.Output)) error {
 	return s.runtime.Do(s.PartitionFor(id), op)
 }
 
-// producerIDTimeout is how long to wait for the controller when a new block of producer IDs is needed.
-const producerIDTimeout = 3 * time.Second
-
-// withNewProducerID allocates a producer ID and passes it to the first callback. If the allocation fails, it calls the
-// second callback with the error code for the client.
-func (s *Service) withNewProducerID(then func(id int64), fail func(code int16)) {
+// inBackground runs f in a goroutine that Close waits for. It returns false instead if the service is closed.
+func (s *Service) inBackground(f func()) bool {
 	s.mu.Lock()
 	closed := s.closed
 	if !closed {
 		s.background.Add(1)
 	}
 	s.mu.Unlock()
-	if closed {
-		fail(kerr.NotCoordinator.Code)
-		return
+	if !closed {
+		s.deps.Host.Go(&s.background, func() {
+			defer s.background.Done()
+			f()
+		})
 	}
-	s.deps.Host.Go(&s.background, func() {
-		defer s.background.Done()
+	return !closed
+}
+
+// producerIDTimeout is how long to wait for the controller when a new block of producer IDs is needed.
+const producerIDTimeout = 3 * time.Second
+
+// withNewProducerID allocates a producer ID and passes it to the first callback. If the allocation fails, it calls the
+// second callback with the error code for the client.
+func (s *Service) withNewProducerID(then func(id int64), fail func(code int16)) {
+	started := s.inBackground(func() {
 		ctx, cancel := context.WithTimeout(s.ctx, producerIDTimeout)
 		id, err := s.deps.ProducerIDs.NextProducerID(ctx)
 		cancel()
@@ -153,6 +163,9 @@ func (s *Service) withNewProducerID(then func(id int64), fail func(code int16)) 
 			fail(kerr.CoordinatorLoadInProgress.Code)
 		}
 	})
+	if !started {
+		fail(kerr.NotCoordinator.Code)
+	}
 }
 
 // InitProducerID assigns a producer ID and epoch to a transactional ID. The caller sets only ID, TimeoutMillis,
