@@ -15,7 +15,8 @@
 //	             keeps its partition count, because that determines which partition a group belongs to. A later run
 //	             that imports more topics adds their latest committed offsets.
 //	transactions __transaction_state is imported in the same way. Open transactions stay open until they are completed
-//	             or time out.
+//	             or time out. A later run fences the producers that have continued in Kafka, and ends their open
+//	             transactions (later_transactions.go).
 //	share groups __share_group_state is imported together with the offsets, and also keeps its partition count. A later
 //	             run that imports more topics adds their latest share group state.
 //

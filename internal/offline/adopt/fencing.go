@@ -21,29 +21,38 @@ func (r *run) recoversCluster() bool {
 // fenceProducers fences all producers of a partition of __transaction_state. One that kept running could otherwise
 // commit a transaction that has lost records, or one that it had aborted.
 func (r *run) fenceProducers(l *storage.Log, now int64) error {
-	latest := map[string][]byte{}
-	err := eachBatchIn(r.o.FS, l.Dir(), func(_ batch.Header, b []byte) error {
-		return batch.EachRecord(b, maxRecordBytes, func(_ int, record batch.Record) error {
-			latest[string(record.Key)] = bytes.Clone(record.Value)
-			return nil
-		})
-	})
-	if err != nil {
+	latest := latestValues{}
+	if err := eachBatchIn(r.o.FS, l.Dir(), latest.add); err != nil {
 		return err
 	}
 	for _, key := range slices.Sorted(maps.Keys(latest)) {
 		value, err := fencedValue([]byte(key), latest[key])
 		if value != nil {
-			b := batch.NewBuilder().Append(now, []byte(key), value).Build()
-			batch.SetBaseOffset(b, l.LogEndOffset())
-			batch.SetLeaderEpoch(b, max(l.LatestEpoch(), 0))
-			_, err = l.AppendAsFollower(now, b)
+			err = appendBatch(l, now, batch.NewBuilder().Append(now, []byte(key), value).Build())
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// latestValues holds the latest value of each key in a log. That of a tombstone is nil.
+type latestValues map[string][]byte
+
+func (latest latestValues) add(_ batch.Header, b []byte) error {
+	return batch.EachRecord(b, maxRecordBytes, func(_ int, record batch.Record) error {
+		latest[string(record.Key)] = bytes.Clone(record.Value)
+		return nil
+	})
+}
+
+// appendBatch appends a batch to a staged log, in the log's latest leader epoch.
+func appendBatch(l *storage.Log, now int64, b []byte) error {
+	batch.SetBaseOffset(b, l.LogEndOffset())
+	batch.SetLeaderEpoch(b, max(l.LatestEpoch(), 0))
+	_, err := l.AppendAsFollower(now, b)
+	return err
 }
 
 // fencedValue returns the value that must follow a transactional ID's last record, or nil. It aborts an ongoing

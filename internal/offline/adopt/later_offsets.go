@@ -32,6 +32,8 @@ type offsetReplay struct {
 	wanted    func(topic string) bool
 	committed map[string]committedOffset
 	pending   map[int64]map[string]committedOffset
+	// epochs holds the epoch of each producer's last transactional commit.
+	epochs map[int64]int16
 }
 
 func (r *offsetReplay) batch(h batch.Header, b []byte) error {
@@ -41,6 +43,7 @@ func (r *offsetReplay) batch(h batch.Header, b []byte) error {
 			r.pending[h.ProducerID] = map[string]committedOffset{}
 		}
 		to = r.pending[h.ProducerID]
+		r.epochs[h.ProducerID] = h.ProducerEpoch
 	}
 	return batch.EachRecord(b, maxRecordBytes, func(_ int, record batch.Record) error {
 		if h.IsControl() {
@@ -87,9 +90,12 @@ func (r *run) adoptLaterOffsets(ctx context.Context, node *cluster.Node) error {
 	groups := map[string]bool{}
 	err := r.eachAdoptedPartition(metadata.ConsumerOffsetsTopic, func(p *partition) error {
 		replay := offsetReplay{wanted: func(t string) bool { return fresh[t] }, committed: map[string]committedOffset{},
-			pending: map[int64]map[string]committedOffset{}}
+			pending: map[int64]map[string]committedOffset{}, epochs: map[int64]int16{}}
 		if err := r.eachSourceBatch(p, replay.batch); err != nil {
 			return err
+		}
+		for producerID := range replay.pending { // Kafka may have stopped between a commit and its markers
+			replay.end(producerID, r.txns.theirs[producerID].commits(p.tp, replay.epochs[producerID]))
 		}
 		var records []keyValue
 		for _, key := range slices.Sorted(maps.Keys(replay.committed)) {

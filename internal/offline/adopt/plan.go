@@ -51,8 +51,14 @@ type partition struct {
 // logState is the state of a partition's log after it was opened.
 type logState struct {
 	start, end int64
-	epoch      int32
-	openTxns   []openTxn
+	// copiedEnd is the end offset before the run appended anything.
+	copiedEnd int64
+	epoch     int32
+	openTxns  []openTxn
+	// abortedTxns were open in the source, and this run has aborted them (see later_transactions.go).
+	abortedTxns []openTxn
+	// knownProducers are the log's producers that have a transactional ID in the target.
+	knownProducers []storage.ProducerInfo
 }
 
 // openTxn is an open transaction.

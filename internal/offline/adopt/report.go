@@ -78,6 +78,18 @@ func (r *run) printSummary() {
 			r.printf("note: %v has an open transaction of producer ID %d starting at offset %d: %s\n", p.tp, txn.producerID,
 				txn.firstOffset, ends)
 		}
+		for _, txn := range p.log.abortedTxns {
+			r.printf("note: %v had an open transaction of producer ID %d starting at offset %d: it is aborted, because it "+
+				"was not imported with the transactional IDs\n", p.tp, txn.producerID, txn.firstOffset)
+		}
+	}
+	var outdated []string
+	for _, t := range r.txns.outdated {
+		outdated = append(outdated, t.id)
+	}
+	if len(outdated) > 0 {
+		r.printf("note: these transactional IDs have continued in the source since they were imported: %s. "+
+			"Restart their producers, which then get new producer IDs.\n", joinNames(outdated))
 	}
 	if len(r.expected) > 0 && !r.recovery {
 		r.printf("note: groups have offsets in %d topics that are not imported: %s. "+

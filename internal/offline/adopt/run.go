@@ -88,6 +88,7 @@ type run struct {
 	// expected holds the topics whose committed offsets or share group state this run imports, without importing the
 	// topics themselves.
 	expected map[string]metadata.ExpectedTopic
+	txns     laterTxns
 	// recovery is true if the run recovers a kbroker cluster (see recovery.go). losses then describes the partitions in
 	// which acknowledged records may be missing.
 	recovery bool
@@ -225,7 +226,13 @@ func (r *run) applyPlan(ctx context.Context) (err error) {
 	if err := r.findProducerIDs(ctx); err != nil {
 		return err
 	}
+	if err := r.readLaterTxns(); err != nil {
+		return fmt.Errorf("reading the transactional IDs: %w", err)
+	}
 	if err := r.stageAll(ctx); err != nil {
+		return err
+	}
+	if err := r.findOutdatedProducers(); err != nil {
 		return err
 	}
 	if err := r.manager.Import(r.partitionsToMove()); err != nil {
@@ -309,6 +316,9 @@ func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
 	}
 	if err := errors.Join(r.adoptLaterShareStates(ctx, node), r.adoptLaterShareGroups(ctx, node)); err != nil {
 		return fmt.Errorf("importing share group state: %w", err)
+	}
+	if err := r.fenceOutdatedProducers(ctx, node); err != nil {
+		return fmt.Errorf("fencing producers that have continued in the source: %w", err)
 	}
 	if _, err := node.Do(ctx, r.operation(r.topics)); err != nil {
 		return fmt.Errorf("registering the topics: %w", err)

@@ -311,15 +311,15 @@ func (r *run) recoverCopy(p *partition, dir string) error {
 	if err := r.openLog(p, dir, o); err != nil {
 		return err
 	}
-	if p.log.end < p.survivor.end {
+	if p.log.copiedEnd < p.survivor.end {
 		return fmt.Errorf("%w: the copy ends at offset %d, but the log in %s reaches %d", storage.ErrCorruptMessage,
-			p.log.end, p.from.dir, p.survivor.end)
+			p.log.copiedEnd, p.from.dir, p.survivor.end)
 	}
-	if point := p.from.recoveryPoint(p.tp); p.log.end < point && !r.o.AcceptLoss {
+	if point := p.from.recoveryPoint(p.tp); p.log.copiedEnd < point && !r.o.AcceptLoss {
 		return fmt.Errorf(
 			"%w: the source had flushed the log up to offset %d, but its valid records end at %d. Run 'kbroker log verify' for "+
 				"details. Pass --accept-loss to import the valid part, or select only other topics with --topic",
-			storage.ErrCorruptMessage, point, p.log.end)
+			storage.ErrCorruptMessage, point, p.log.copiedEnd)
 	}
 	return nil
 }
@@ -335,20 +335,29 @@ func (r *run) openLog(p *partition, dir string, o storage.OpenOptions) error {
 	if err != nil {
 		return err
 	}
+	copiedEnd := l.LogEndOffset()
 	if r.recovery {
 		err = l.RebuildAbortedTxns(o.NowMillis)
 	}
 	if err == nil && r.recoversCluster() && p.tp.Topic == metadata.TransactionStateTopic {
 		err = r.fenceProducers(l, o.NowMillis)
 	}
+	var aborted []openTxn
+	if err == nil {
+		aborted, err = r.txns.endOrphans(l, p.tp, o.NowMillis)
+	}
 	if err != nil {
 		l.Discard()
 		return err
 	}
-	p.log = logState{start: l.LogStartOffset(), end: l.LogEndOffset(), epoch: l.LatestEpoch()}
+	p.log = logState{start: l.LogStartOffset(), end: l.LogEndOffset(), copiedEnd: copiedEnd, epoch: l.LatestEpoch(),
+		abortedTxns: aborted}
 	for _, producer := range l.Producers() {
 		if producer.CurrentTxnStartOffset >= 0 {
 			p.log.openTxns = append(p.log.openTxns, openTxn{producer.ProducerID, producer.CurrentTxnStartOffset})
+		}
+		if _, known := r.txns.ours[producer.ProducerID]; known {
+			p.log.knownProducers = append(p.log.knownProducers, producer)
 		}
 	}
 	return l.Close(o.NowMillis)
