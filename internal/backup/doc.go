@@ -28,6 +28,7 @@
 //
 // Before it commits, a backup compares itself with the previous one. Its manifest lists the records that it lacks
 // without a sign of deletion, and the earlier losses that remain. Pruners spare the backups that have those records.
+// A topic that is gone counts as deleted, unless all topics are gone, including the internal ones.
 //
 // # Concurrent commands
 //

@@ -2,9 +2,11 @@ package backup
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"sort"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/backup/service"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -22,6 +24,51 @@ type loss struct {
 	// LogStart is the log start offset when the loss was found. It may result from the loss, so only a higher one is a
 	// sign of deletion.
 	LogStart int64 `json:"log_start"`
+	// ExpiresMillis is when retention would have deleted all records of a partition that is gone. It is 0 if the records
+	// don't expire, and for a loss that was found in an existing partition. Older versions ignore it.
+	ExpiresMillis int64 `json:"expires_millis,omitempty"`
+}
+
+// expiredAt reports whether the records of a partition that is gone would have expired.
+func (l loss) expiredAt(millis int64) bool { return l.ExpiresMillis > 0 && millis > l.ExpiresMillis }
+
+// sharesTopicWith reports whether two backups have a topic ID in common. Internal topics can't be deleted, so a cluster
+// that has none of its earlier IDs has probably started with empty directories.
+func (m *Manifest) sharesTopicWith(other *Manifest) bool {
+	ids := map[string]bool{}
+	for _, p := range m.Partitions {
+		ids[p.TopicID] = true
+	}
+	return slices.ContainsFunc(other.Partitions, func(p *partition) bool { return ids[p.TopicID] })
+}
+
+// allAsLost returns a loss for each of a backup's partitions whose records wouldn't all have expired at a time. It
+// omits the internal topics, whose records never expire and are of no use without the other topics.
+func (m *Manifest) allAsLost(millis int64) (losses []loss) {
+	for _, p := range m.Partitions {
+		if metadata.IsInternalTopic(p.Topic) || p.nextOffset() == p.Start {
+			continue
+		}
+		l := loss{Backup: m.Name, PartitionID: p.PartitionID, LogStart: p.Start, ExpiresMillis: m.expiryOf(p)}
+		l.Offsets.Add(storage.OffsetRange{Start: p.Start, End: p.nextOffset()})
+		if !l.expiredAt(millis) {
+			losses = append(losses, l)
+		}
+	}
+	return losses
+}
+
+// expiryOf returns when the last of a partition's records expires, or 0 if that is never or unknown.
+func (m *Manifest) expiryOf(p *partition) int64 {
+	var latest int64
+	for _, c := range p.Chunks {
+		latest = max(latest, c.MaxMillis)
+	}
+	latest = cmp.Or(latest, m.Time.UnixMilli()) // records without timestamps are no younger than the backup
+	if retention := p.RetentionMillis; retention != nil && *retention >= 0 && *retention < math.MaxInt64-latest {
+		return latest + *retention
+	}
+	return 0
 }
 
 // spares reports whether an earlier backup must be kept, because it has records that the cluster had lost by m's time.

@@ -23,7 +23,29 @@ func (t *taker) findLosses(ctx context.Context, m *Manifest, names []string) err
 			}
 		}
 	}
+	if !t.latest.sharesTopicWith(m) {
+		return t.findLostCluster(ctx, m, names)
+	}
 	return t.findNewLosses(ctx, m, names)
+}
+
+// findLostCluster counts all records of the previous backup as lost, because m has none of its topics. If that backup
+// is incomplete, it continues with the ones before.
+func (t *taker) findLostCluster(ctx context.Context, m *Manifest, names []string) (err error) {
+	for earlier := t.latest; earlier.Name != "" && !earlier.sharesTopicWith(m); {
+		if losses := earlier.allAsLost(m.Time.UnixMilli()); len(losses) > 0 {
+			m.Losses = append(m.Losses, losses...)
+			t.warn("The cluster has none of the topics of backup %[1]s, so it may have started with an empty data directory. "+
+				"To get them back, restore with --backup %[1]s.", earlier.Name)
+		}
+		if len(earlier.Missing()) == 0 {
+			break
+		}
+		if earlier, err = t.latestReadable(ctx, names[:slices.Index(names, earlier.Name)]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // recheckLosses adds what remains of one backup's known losses to m.
@@ -42,7 +64,7 @@ func (t *taker) recheckLosses(ctx context.Context, m *Manifest, losses []loss) e
 	for _, l := range losses {
 		if e, p := earlier[l.PartitionID], later[l.PartitionID]; e != nil && p != nil {
 			checks = append(checks, l.recheck(e, p))
-		} else { // a topic may have been deleted in order to recover it from that backup
+		} else if !l.expiredAt(m.Time.UnixMilli()) { // a topic may have been deleted in order to recover it from that backup
 			m.Losses = append(m.Losses, l)
 		}
 	}

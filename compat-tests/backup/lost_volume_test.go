@@ -1,0 +1,40 @@
+package backup
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func TestKeep_spares_the_last_backup_of_a_broker_that_has_lost_its_volume(t *testing.T) {
+	t.Setenv("CLUSTER_ID", "fixed")
+	b, location := proc.Start(t, "--topic", "orders:1"), t.TempDir()
+	run := func(args ...string) string { return proc.Run(t, append([]string{proc.Binary(t)}, args...)...) }
+	workAndBackUp := func(value string) string {
+		run("produce", "orders", value, "-b", b.Addr)
+		run("consume", "orders", "--group", "billing", "--count", "1", "-b", b.Addr)
+		return run("backup", location, "--keep", "1", "--http", b.HTTP)
+	}
+	loseVolume := func() {
+		b.Kill()
+		testkit.Check(t, os.RemoveAll(b.Dir))
+	}
+	good := strings.TrimSuffix(strings.Fields(workAndBackUp("before"))[1], ":")
+
+	loseVolume()
+	b.Restart(t)
+	for range 2 {
+		if out := workAndBackUp("after"); !strings.Contains(out, "Backup "+good+" is exempt from --keep") {
+			t.Errorf("the backup doesn't report that it spares %s:\n%s", good, out)
+		}
+	}
+
+	loseVolume()
+	run("restore", location, "--backup", good, "--data-dir", b.Dir)
+	b.Restart(t)
+	expect.Equal(t, "the restored records", run("consume", "orders", "-b", b.Addr), "before\n")
+}
