@@ -35,12 +35,12 @@ COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed
 COMPAT_TEST = $(WITH_BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
 # The parts of the nightly run, and the suites that they divide among themselves. Each part has a job of its own on GitHub.
 NIGHTLY := $(addprefix nightly-,unit simulations swarm race race-storage race-simulations api analyses first-run kdiff kafka-tests java \
-	tools clusters operations packages deployments old-logs client-suites clients installs background upgrade compare fuzz images)
+	tools clusters operations packages deployments old-logs migration client-suites clients installs background upgrade compare fuzz images)
 CLUSTER_SUITES := $(addprefix ./compat-tests/,chaos cluster crash scrub)
 OPERATION_SUITES := $(addprefix ./compat-tests/,backup follow monitoring routine)
 PACKAGE_SUITES := $(addprefix ./compat-tests/,sdk testcontainers)
 DEPLOYMENT_SUITES := $(addprefix ./compat-tests/,helm posted readme release)
-SUITES_WITH_OWN_PART := $(addprefix ./compat-tests/,java oldlogs clientsuites)
+SUITES_WITH_OWN_PART := $(addprefix ./compat-tests/,java oldlogs migration clientsuites)
 LAST_RELEASE := a3d8145f
 # The commit whose brokers `make upgrade` replaces, and with which `make compare` compares.
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
@@ -163,6 +163,8 @@ nightly-deployments: build kcat packaging-test
 	$(COMPAT_TEST) $(DEPLOYMENT_SUITES)
 nightly-old-logs: build kcat
 	$(COMPAT_TEST) ./compat-tests/oldlogs
+nightly-migration: build
+	$(COMPAT_TEST) ./compat-tests/migration
 nightly-client-suites: build
 	$(COMPAT_TEST) -timeout 50m ./compat-tests/clientsuites
 # This part has all other suites, so a new one can't be forgotten.
