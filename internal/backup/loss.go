@@ -32,26 +32,58 @@ type loss struct {
 // expiredAt reports whether the records of a partition that is gone would have expired.
 func (l loss) expiredAt(millis int64) bool { return l.ExpiresMillis > 0 && millis > l.ExpiresMillis }
 
-// sharesTopicWith reports whether two backups have a topic ID in common. Internal topics can't be deleted, so a cluster
-// that has none of its earlier IDs has probably started with empty directories.
-func (m *Manifest) sharesTopicWith(other *Manifest) bool {
+// continuesIn reports whether a later backup has a topic ID that shows that the cluster has kept its data. Internal
+// topics can't be deleted, so a cluster that has none of its earlier IDs has probably started with empty directories.
+func (m *Manifest) continuesIn(later *Manifest) bool {
+	ids, mirroredAgain := m.topicIDs(), mayBeMirroredAgain(m, later)
+	return slices.ContainsFunc(later.Partitions, func(p *partition) bool {
+		return ids[p.TopicID] && !mirroredAgain[p.Topic]
+	})
+}
+
+func (m *Manifest) topicIDs() map[string]bool {
 	ids := map[string]bool{}
 	for _, p := range m.Partitions {
 		ids[p.TopicID] = true
 	}
-	return slices.ContainsFunc(other.Partitions, func(p *partition) bool { return ids[p.TopicID] })
+	return ids
 }
 
-// allAsLost returns a loss for each of a backup's partitions whose records wouldn't all have expired at a time. It
-// omits the internal topics, whose records never expire and are of no use without the other topics.
-func (m *Manifest) allAsLost(millis int64) (losses []loss) {
+// mayBeMirroredAgain returns the later backup's topics that belong to a link, if none of its brokers has a data
+// directory that it had before. A link gives a mirror the source's topic ID, also in a cluster that has started empty.
+func mayBeMirroredAgain(earlier, later *Manifest) map[string]bool {
+	before, errBefore := metadata.DecodeSnapshot(earlier.Metadata)
+	after, errAfter := metadata.DecodeSnapshot(later.Metadata)
+	if errBefore != nil || errAfter != nil {
+		return nil
+	}
+	for _, b := range after.Brokers() {
+		old := before.Broker(b.ID)
+		if old != nil && slices.ContainsFunc(b.LogDirs, func(id metadata.DirectoryID) bool {
+			return slices.Contains(old.LogDirs, id)
+		}) {
+			return nil
+		}
+	}
+
+	linked := map[string]bool{}
+	for topic := range after.Topics() {
+		_, linked[topic.Name] = after.MirrorTopic(topic.Name)
+	}
+	return linked
+}
+
+// goneIn returns a loss for each partition whose topic a later backup lacks, unless all its records would have expired
+// by then. It omits the internal topics, whose records never expire and are of no use without the other topics.
+func (m *Manifest) goneIn(later *Manifest) (losses []loss) {
+	left := later.topicIDs()
 	for _, p := range m.Partitions {
-		if metadata.IsInternalTopic(p.Topic) || p.nextOffset() == p.Start {
+		if left[p.TopicID] || metadata.IsInternalTopic(p.Topic) || p.nextOffset() == p.Start {
 			continue
 		}
 		l := loss{Backup: m.Name, PartitionID: p.PartitionID, LogStart: p.Start, ExpiresMillis: m.expiryOf(p)}
 		l.Offsets.Add(storage.OffsetRange{Start: p.Start, End: p.nextOffset()})
-		if !l.expiredAt(millis) {
+		if !l.expiredAt(later.Time.UnixMilli()) {
 			losses = append(losses, l)
 		}
 	}

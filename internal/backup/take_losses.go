@@ -23,20 +23,20 @@ func (t *taker) findLosses(ctx context.Context, m *Manifest, names []string) err
 			}
 		}
 	}
-	if !t.latest.sharesTopicWith(m) {
-		return t.findLostCluster(ctx, m, names)
+	if err := t.findLostCluster(ctx, m, names); err != nil {
+		return err
 	}
 	return t.findNewLosses(ctx, m, names)
 }
 
-// findLostCluster counts all records of the previous backup as lost, because m has none of its topics. If that backup
-// is incomplete, it continues with the ones before.
+// findLostCluster counts the records of the previous backup as lost if m has none of its topics. If that backup is
+// incomplete, it continues with the ones before.
 func (t *taker) findLostCluster(ctx context.Context, m *Manifest, names []string) (err error) {
-	for earlier := t.latest; earlier.Name != "" && !earlier.sharesTopicWith(m); {
-		if losses := earlier.allAsLost(m.Time.UnixMilli()); len(losses) > 0 {
+	for earlier := t.latest; earlier.Name != "" && !earlier.continuesIn(m); {
+		if losses := earlier.goneIn(m); len(losses) > 0 {
 			m.Losses = append(m.Losses, losses...)
-			t.warn("The cluster has none of the topics of backup %[1]s, so it may have started with an empty data directory. "+
-				"To get them back, restore with --backup %[1]s.", earlier.Name)
+			t.warn("The cluster has kept none of the topics of backup %[1]s. Unless you have restored another backup, it may "+
+				"have started with an empty data directory: to get them back, restore with --backup %[1]s.", earlier.Name)
 		}
 		if len(earlier.Missing()) == 0 {
 			break
