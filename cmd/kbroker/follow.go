@@ -261,6 +261,10 @@ func printStopped(out io.Writer, link string, response []byte) error {
 	for _, late := range stopped.Late {
 		message += "Not recovered: " + text.Printable(late) + "\n"
 	}
+	if stopped.LateProblem != "" {
+		message += "The source could not be checked, so any records that it got after the promotion are missing here: " +
+			text.Printable(stopped.LateProblem) + "\n"
+	}
 	if stopped.OffsetsProblem != "" {
 		message += "The groups' last offsets could not be copied, so consumers may repeat records: " +
 			text.Printable(stopped.OffsetsProblem) + "\n"

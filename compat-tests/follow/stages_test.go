@@ -195,6 +195,21 @@ func TestStop_copies_the_last_offsets(t *testing.T) {
 	expect.Equal(t, "offset", here.ordersOffset("billing"), 9)
 }
 
+func TestStop_says_that_it_could_not_check_for_late_records(t *testing.T) {
+	t.Parallel()
+	for _, sourceIsGone := range []bool{false, true} {
+		source, from := withOrders(t)
+		b, here := linked(t, source.Addr, "orders")
+		awaitSame(from, here, "orders")
+		b.follow("promote", "prod", "--quiet", "0s")
+		if sourceIsGone {
+			source.Stop()
+		}
+		expect.Equal(t, fmt.Sprintf("the note, if the source is gone (%v)", sourceIsGone),
+			strings.Contains(b.follow("stop", "prod"), "The source could not be checked"), sourceIsGone)
+	}
+}
+
 // The rate keeps the changelog's mirror far behind. Its first record is dated in the future.
 func TestLaggingChangelog_is_copying_and_delays_its_group(t *testing.T) {
 	t.Parallel()

@@ -260,25 +260,31 @@ type Stopped struct {
 	NotCompared []string `json:"notCompared,omitempty"`
 	// Late describes the late records that were not recovered.
 	Late []string `json:"late,omitempty"`
+	// LateProblem is the reason why the source could not be checked for late records.
+	LateProblem string `json:"lateProblem,omitempty"`
 	// ActiveGroups are the groups of the link's topics that still have members at the source.
 	ActiveGroups []string `json:"activeGroups,omitempty"`
 	// OffsetsProblem is the reason why the groups' last offsets could not be copied.
 	OffsetsProblem string `json:"offsetsProblem,omitempty"`
 }
 
-// unrecovered describes a link's late records that have not been recovered, with one line per topic.
-func (s *Service) unrecovered(ctx context.Context, spec metadata.Link) (lines []string) {
+// unrecovered describes a link's late records that have not been recovered, with one line per topic. problem is the
+// reason why the source could not be checked for further ones.
+func (s *Service) unrecovered(ctx context.Context, spec metadata.Link) (lines []string, problem string) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	l := s.newLink(ctx, spec)
 	defer l.stop()
-	topics := l.lateRecords(ctx)
+	topics, err := l.lateRecords(ctx)
+	if err != nil {
+		problem = reasonOf(err)
+	}
 	for _, name := range sortedKeys(topics) {
 		if late := topics[name].late; late != "" {
 			lines = append(lines, "topic "+name+": "+late)
 		}
 	}
-	return lines
+	return lines, problem
 }
 
 // Stop removes a link. Its topics keep their records and become writable. Unless AcceptLoss is set, Stop fails if the
@@ -290,7 +296,7 @@ func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error
 	if err != nil {
 		return Stopped{}, err
 	}
-	late := s.unrecovered(ctx, l)
+	late, lateProblem := s.unrecovered(ctx, l)
 	if len(late) > 0 && !a.AcceptLoss && !l.Ending {
 		return Stopped{}, metadata.NewAPIError(kerr.PolicyViolation, "link %s was not removed: %s. Copy these records with "+
 			"'kbroker follow recover', or pass --accept-loss", name, summary(late, "; "))
@@ -306,7 +312,7 @@ func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error
 				strings.TrimPrefix(reasonOf(err), errNotPromoted.Error()+": "))
 		}
 	}
-	result := Stopped{Late: late}
+	result := Stopped{Late: late, LateProblem: lateProblem}
 	result.ActiveGroups, result.OffsetsProblem = s.syncLastOffsets(ctx, l)
 	result.NotCompared = topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting, metadata.Stopped)
 	_, err = s.modify(ctx, name, func(l metadata.Link) (metadata.Link, error) {

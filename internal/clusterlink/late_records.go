@@ -66,13 +66,7 @@ type lateTopic struct {
 
 // findLateRecords checks the source for late records in the topics that the operator promoted after sinceMillis.
 func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[string]*lateTopic, error) {
-	img, followed := l.Node.Image(), map[string]metadata.MirrorTopic{}
-	for _, name := range topicsIn(img, l.Name, metadata.Promoted) {
-		f, _ := img.MirrorTopic(name)
-		if f.Promotion.Why == "" && f.SealedMillis >= sinceMillis && (name != l.SchemasTopic || !l.importsSchemas(img)) {
-			followed[name] = f
-		}
-	}
+	followed := l.mayGetLateRecords(sinceMillis)
 	if len(followed) == 0 {
 		return nil, nil
 	}
@@ -100,6 +94,18 @@ func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[stri
 	return found, cmp.Or(err, firstError(ends, "at the source"))
 }
 
+// mayGetLateRecords returns the topics that the operator has promoted since the given time.
+func (l *link) mayGetLateRecords(sinceMillis int64) map[string]metadata.MirrorTopic {
+	img, followed := l.Node.Image(), map[string]metadata.MirrorTopic{}
+	for _, name := range topicsIn(img, l.Name, metadata.Promoted) {
+		f, _ := img.MirrorTopic(name)
+		if f.Promotion.Why == "" && f.SealedMillis >= sinceMillis && (name != l.SchemasTopic || !l.importsSchemas(img)) {
+			followed[name] = f
+		}
+	}
+	return followed
+}
+
 // watchLateRecords detects and records late records, which show that producers are still writing to the source.
 func (l *link) watchLateRecords(ctx context.Context) {
 	topics, err := l.findLateRecords(ctx, l.Node.WallMillis()-lateWatchTime.Milliseconds())
@@ -107,14 +113,14 @@ func (l *link) watchLateRecords(ctx context.Context) {
 }
 
 // lateRecords returns the late records of each promoted topic. It queries the source, and falls back to the last
-// recorded result if the source doesn't respond.
-func (l *link) lateRecords(ctx context.Context) map[string]lateTopic {
+// recorded result if the source doesn't respond. The error then says why there may be further ones.
+func (l *link) lateRecords(ctx context.Context) (map[string]lateTopic, error) {
 	all := map[string]lateTopic{}
 	for name, late := range l.Node.Image().LinkNotes(l.Name, lateNote) {
 		all[name] = lateTopic{late: late}
 	}
-	if l.knownUnreachable() {
-		return all
+	if l.knownUnreachable() && len(l.mayGetLateRecords(0)) > 0 {
+		return all, errUnreachable
 	}
 	topics, err := l.findLateRecords(ctx, 0)
 	for name, t := range topics {
@@ -124,7 +130,7 @@ func (l *link) lateRecords(ctx context.Context) map[string]lateTopic {
 			all[name] = *t
 		}
 	}
-	return all
+	return all, err
 }
 
 // recordLateRecords stores the result of findLateRecords in each topic's lateNote. An existing note is cleared only if

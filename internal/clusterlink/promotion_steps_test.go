@@ -277,7 +277,8 @@ func TestLateRecords_AreClearedOnlyByACompleteCheck(t *testing.T) {
 				len(testkit.Must(l.findLateRecords(t.Context(), f.SealedMillis+1)))}, []int{1, 0})
 		watch := func(what string, late bool, warnings int) {
 			t.Helper()
-			current := l.lateRecords(t.Context())["orders"].late
+			found, _ := l.lateRecords(t.Context())
+			current := found["orders"].late
 			l.watchLateRecords(t.Context())
 			expect.Equal(t, what, []any{current != "", l.note(lateNote+"orders") != "", l.takeWarnings()},
 				[]any{late, late, warnings})

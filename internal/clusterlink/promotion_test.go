@@ -388,6 +388,6 @@ func TestStop_needs_accept_loss_while_there_are_late_records(t *testing.T) {
 		w.start(Start{})
 		testkit.Check(t, w.promote(Promote{}))
 		w.source.change(func() { w.source.brokers = nil })
-		w.want(testkit.Must(w.service().Stop(t.Context(), "prod", Stop{})), "{[] [] [] }")
+		w.want(testkit.Must(w.service().Stop(t.Context(), "prod", Stop{})), "{[] [] dial tcp: connection refused [] }")
 	})
 }

@@ -213,7 +213,7 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 	maps.DeleteFunc(partitions, func(tp partition, _ int32) bool { return lag.source[tp].offset <= lag.local[tp].offset })
 	lag.latest = l.listLocal(ctx, partitions, offsetspec.MaxTimestamp)
 	lag.now = time.Now()
-	late := l.lateRecords(limited)
+	late, _ := l.lateRecords(limited) // the summary shows a source that fails
 	if !paused {
 		l.awaitUndated(ctx, lag)
 	}
