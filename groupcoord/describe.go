@@ -94,6 +94,7 @@ func matchesFilter(filter []string, value string) bool {
 func (s *Shard) delete(out *coord.Output, ids []string, done func([]kmsg.DeleteGroupsResponseGroup)) {
 	results := make([]kmsg.DeleteGroupsResponseGroup, 0, len(ids))
 	var records []coord.Record
+	var deleted []string
 	for _, id := range ids {
 		a := kmsg.NewDeleteGroupsResponseGroup()
 		a.Group = id
@@ -104,17 +105,20 @@ func (s *Shard) delete(out *coord.Output, ids []string, done func([]kmsg.DeleteG
 			a.ErrorCode = kerr.NonEmptyGroup.Code
 		default:
 			records = append(records, s.tombstones(id)...)
+			deleted = append(deleted, id)
 		}
 		results = append(results, a)
 	}
-	out.Write(coord.Write{Records: records, AllowSplit: true, Done: func(out *coord.Output, err error) {
+	onAppended := func(*coord.Output) { s.reportDeletions(deleted) }
+	onDone := func(out *coord.Output, err error) {
 		if err != nil {
 			for i := range results {
 				results[i].ErrorCode = responseCode(err)
 			}
 		}
 		out.Reply(func() { done(results) })
-	}})
+	}
+	out.Write(coord.Write{Records: records, AllowSplit: true, Appended: onAppended, Done: onDone})
 }
 
 // tombstones returns the records that delete a group and its offsets.

@@ -38,6 +38,7 @@ type Service struct {
 	runtime     *coord.Runtime[*Shard]
 	readBarrier func(done func(error))
 	rebalanced  func(modern.Rebalance)
+	subscribed  func(string, modern.SubscriptionEvent, modern.Subscription)
 	share       ShareDeps
 }
 
@@ -58,6 +59,7 @@ func NewHosted(host coord.Host, newID func() string, cfg Config, log *slog.Logge
 		shard.host.Topics = topics
 		shard.host.Settings = topics.GroupSettings
 		shard.host.Rebalanced = s.rebalanced
+		shard.host.Subscribed = s.subscribed
 		return shard
 	})
 	return s
@@ -73,6 +75,12 @@ func (s *Service) SetReadBarrier(barrier func(done func(error))) { s.readBarrier
 // OnRebalance sets a function that is called with each rebalance that has ended, with no lock held. OnRebalance must be
 // called before the first shard is loaded.
 func (s *Service) OnRebalance(report func(modern.Rebalance)) { s.rebalanced = report }
+
+// OnSubscription sets modern.Host.Subscribed. The function must return quickly, and must not call the Service.
+// OnSubscription must be called before the first shard is loaded.
+func (s *Service) OnSubscription(report func(group string, event modern.SubscriptionEvent, s modern.Subscription)) {
+	s.subscribed = report
+}
 
 func (s *Service) topicID(name string) (id [16]byte, ok bool) {
 	id, _, ok = s.topics.TopicByName(name)

@@ -226,6 +226,7 @@ func (s *Shard) Loaded(out *coord.Output) {
 	}
 	for _, id := range s.groupIDs() {
 		g := s.groups[id]
+		s.reportSubscription(g, modern.SubscriptionSeen)
 		for _, m := range g.members {
 			s.renewSession(out, g, m)
 		}

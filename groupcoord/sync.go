@@ -113,6 +113,7 @@ func (s *Shard) writeAssignment(out *coord.Output, g *group, r *kmsg.SyncGroupRe
 func (s *Shard) completeSync(out *coord.Output, g *group, assignments map[string][]byte) {
 	g.transition(stable, out.Wall)
 	s.endRebalance(out, g, modern.RebalanceStable)
+	s.reportSubscription(g, modern.SubscriptionSettled)
 	for _, m := range g.members {
 		g.setAssignment(m, assignments[m.id]) // empty if the leader has omitted the member (CGRP-19)
 		if waiting := m.takeDelayedSync(); waiting != nil {

@@ -51,7 +51,8 @@ func New(id string, host modern.Host) *Group {
 		owners: map[[16]byte]map[int32]string{}, targets: map[string]assign.Partitions{}}
 	g.BaseGroup = modern.NewBaseGroup(id, host, modern.Hooks[*member]{Type: modern.Consumer, AddMember: g.addMember,
 		Remove: g.remove, WatchRevocation: g.watchRevocation, AssignmentEpoch: (*member).assignmentEpoch,
-		Epoch: func() int32 { return g.epoch }, IsReconciled: func() bool { return g.State() == "Stable" }})
+		Epoch: func() int32 { return g.epoch }, IsReconciled: func() bool { return g.State() == "Stable" },
+		Subscription: g.subs.combined})
 	return g
 }
 

@@ -301,6 +301,7 @@ func (h *heartbeat) write(done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	assignmentChanged := !before.sameAssignment(after)
 	onAppended := func(out *coord.Output, m *member) {
 		g.topicsVersion = h.topicsVersion
+		g.noteDenied(h.matched)
 		if assignmentChanged {
 			g.watchRevocation(out, m)
 		}

@@ -27,6 +27,8 @@ type Matches struct {
 	Version int64
 	// Wall is the time of the search, in Unix milliseconds.
 	Wall int64
+	// denied lists the topics that were omitted because the client may not describe them. It isn't persisted.
+	denied []string
 }
 
 // Match resolves RE2 regular expressions to the topics whose entire name matches (rule NGRP-19 in kafka-rules.md). As
@@ -53,13 +55,43 @@ func Match(patterns []string, requested *string, topics modern.Topics, canDescri
 			continue
 		}
 		for _, name := range names {
-			if at := re.FindStringIndex(name); at != nil && at[0] == 0 && at[1] == len(name) &&
-				(canDescribe == nil || canDescribe(name)) {
+			switch {
+			case !matchesWhole(re, name):
+			case canDescribe == nil || canDescribe(name):
 				m.Topics = append(m.Topics, name)
+			default:
+				m.denied = append(m.denied, name)
 			}
 		}
 	}
 	return matches, nil
+}
+
+// Matching returns the names that a regular expression matches. An invalid expression matches none.
+func Matching(pattern string, names []string) []string {
+	re, err := compile(pattern)
+	if err != nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !matchesWhole(re, name) })
+}
+
+func matchesWhole(re *regexp.Regexp, name string) bool {
+	at := re.FindStringIndex(name)
+	return at != nil && at[0] == 0 && at[1] == len(name)
+}
+
+// noteDenied adds what the records of newly resolved expressions omit, once those records are replayed.
+func (g *Group) noteDenied(matched map[string]*Matches) {
+	if len(matched) == 0 {
+		return
+	}
+	for pattern, m := range matched {
+		if stored := g.subs.matches[pattern]; stored != nil {
+			stored.denied = m.denied
+		}
+	}
+	g.ReportSubscription(modern.SubscriptionSeen)
 }
 
 func compile(pattern string) (*regexp.Regexp, error) {

@@ -105,6 +105,17 @@ func (s *subscriptions) includes(sub *subscription, topic string) bool {
 	return ok
 }
 
+// combined implements modern.Hooks.Subscription.
+func (s *subscriptions) combined() modern.Subscription {
+	var denied []string
+	for _, m := range s.matches {
+		denied = append(denied, m.denied...)
+	}
+	slices.Sort(denied)
+	return modern.Subscription{Topics: slices.Sorted(maps.Keys(s.topics)), Patterns: slices.Sorted(maps.Keys(s.patterns)),
+		Denied: slices.Compact(denied)}
+}
+
 // subscriptionChange describes how a request changes a group's subscriptions.
 type subscriptionChange struct {
 	// leaving counts the members that drop each subscription.

@@ -65,6 +65,8 @@ type Hooks[M Member] struct {
 	// Epoch returns the group epoch. IsReconciled reports whether every member has its assignment for that epoch.
 	Epoch        func() int32
 	IsReconciled func() bool
+	// Subscription returns what the members subscribe to. It is nil for share groups.
+	Subscription func() Subscription
 	// WatchRevocation sets the deadline of a member that must revoke partitions or tasks. It is nil for share groups.
 	WatchRevocation func(*coord.Output, M)
 	// AssignmentEpoch returns the epoch at which a partition was assigned to a member; has is false if the member may not
@@ -212,6 +214,7 @@ func (r *BaseGroup[M]) Drop(m M) {
 
 // Loaded implements Group. All members get a full session timeout to find their new coordinator.
 func (r *BaseGroup[M]) Loaded(out *coord.Output) {
+	r.ReportSubscription(SubscriptionSeen)
 	for _, id := range r.MemberIDs() {
 		r.StartSession(out, r.Members[id])
 		if r.hooks.WatchRevocation != nil {

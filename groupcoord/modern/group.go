@@ -25,6 +25,8 @@ type Group interface {
 	// Subscribes reports whether any member subscribes to the topic. Committed offsets of such topics don't expire, and
 	// can't be deleted.
 	Subscribes(topic string) bool
+	// Subscription returns what the members subscribe to. It is empty for a share group.
+	Subscription() Subscription
 	// CheckCommit validates an offset commit. If the request is valid, it returns a function that the caller must call to
 	// validate each partition, or nil if all partitions are allowed. If any partition is invalid, the caller rejects the
 	// whole request.
@@ -97,6 +99,8 @@ type Host struct {
 	Settings func(group string) config.Layers
 	// Rebalanced, if set, is called with each rebalance that has ended. No lock is held.
 	Rebalanced func(Rebalance)
+	// Subscribed, if set, is called with a group's subscription whenever that may have changed. The shard's lock is held.
+	Subscribed func(group string, event SubscriptionEvent, s Subscription)
 	// MaxMembers limits the size of every group, even if its configs allow more.
 	MaxMembers int
 	// MaxBytes limits the memory that a group uses for its members' metadata.

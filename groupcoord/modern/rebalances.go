@@ -75,6 +75,7 @@ func (r *BaseGroup[M]) Rebalancing(cause Cause) func(*coord.Output) {
 		r.InterruptRebalance(out)
 		r.rebalance = StartRebalance(out, r.ID, r.hooks.Type, cause)
 		r.rebalanceEpoch = r.hooks.Epoch()
+		r.ReportSubscription(SubscriptionSeen)
 		r.endRebalanceIfComplete(out)
 	}
 }
@@ -93,6 +94,7 @@ func (r *BaseGroup[M]) endRebalanceIfComplete(out *coord.Output) {
 		r.endRebalance(out, RebalanceEmpty)
 	case r.hooks.IsReconciled():
 		r.endRebalance(out, RebalanceStable)
+		r.ReportSubscription(SubscriptionSettled)
 	}
 }
 

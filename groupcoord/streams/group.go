@@ -1,6 +1,8 @@
 package streams
 
 import (
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -62,7 +64,8 @@ func New(id string, host modern.Host) *Group {
 		processOwners: map[processTask]int{}}
 	g.BaseGroup = modern.NewBaseGroup(id, host, modern.Hooks[*member]{Type: modern.Streams, AddMember: g.addMember,
 		Remove: g.remove, WatchRevocation: g.watchRevocation, AssignmentEpoch: g.assignmentEpoch,
-		Epoch: func() int32 { return g.epoch }, IsReconciled: func() bool { return g.State() == "Stable" }})
+		Epoch: func() int32 { return g.epoch }, IsReconciled: func() bool { return g.State() == "Stable" },
+		Subscription: g.sourceTopics})
 	return g
 }
 
@@ -89,6 +92,14 @@ func (g *Group) State() string {
 // Subscribes implements modern.Group.
 func (g *Group) Subscribes(topic string) bool {
 	return len(g.Members) > 0 && g.topology != nil && g.topology.bySource[topic] != ""
+}
+
+// sourceTopics implements modern.Hooks.Subscription.
+func (g *Group) sourceTopics() modern.Subscription {
+	if g.topology == nil {
+		return modern.Subscription{}
+	}
+	return modern.Subscription{Topics: slices.Sorted(maps.Keys(g.topology.bySource))}
 }
 
 // Tombstones implements modern.Group.
