@@ -42,7 +42,8 @@ type Condition struct {
 // methods, such as CaughtUp.
 func Group(id string) Condition { return Condition{of: control.Condition{Group: id}} }
 
-// CaughtUp expects that the group has no lag: its committed offsets cover all records of the topics that it reads.
+// CaughtUp expects that the group has no lag: its committed offsets cover all records of the topics that it reads or
+// subscribes to. While the group isn't Stable, its last subscription counts too. In selects one topic.
 func (c Condition) CaughtUp() Condition { return c.Lag(0) }
 
 // Lag expects that the group has at most this many records left to read.

@@ -49,6 +49,9 @@ func (s *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 		groupcoord.ImageTopics(s.node.Image, s.broker.cfg.Static, s.broker.cfg.NodeID))
 	c.groups.SetReadBarrier(s.node.AwaitLatestMetadata)
 	c.groups.OnRebalance(s.broker.reportRebalance)
+	if s.broker.isControlled() {
+		c.groups.OnSubscription(s.broker.control.NoteSubscription)
+	}
 
 	c.local = &txncoord.LocalMarkers{
 		Partition: func(tp storage.TopicPartition) (txncoord.MarkerPartition, error) {

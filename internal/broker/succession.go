@@ -85,11 +85,14 @@ func (s *state) requestHandler() func(*wire.Request) {
 	} else if s.broker.options.DelayFailedFetches {
 		handle = reset.DelayFailedFetches(handle)
 	}
-	if s.broker.cfg.Control || s.broker.options.Control != nil { // without the control API, there are no resets
+	if s.broker.isControlled() { // without the control API, there are no resets
 		handle = s.broker.options.History.Track(handle)
 	}
 	return handle
 }
+
+// isControlled reports whether tests can use the control API, over HTTP or in this process.
+func (b *Broker) isControlled() bool { return b.cfg.Control || b.options.Control != nil }
 
 func (s *state) watchShards() { s.broker.options.History.Watch(s.node, s.groups, s.transactions) }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/kbroker/kbroker/internal/control/journal"
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/control/scenarios"
+	"github.com/kbroker/kbroker/internal/control/subscriptions"
 	"github.com/kbroker/kbroker/internal/control/warnings"
 	"github.com/kbroker/kbroker/internal/ingest"
 	"github.com/kbroker/kbroker/internal/registry"
@@ -76,6 +77,8 @@ type Control struct {
 	intercepting atomic.Bool
 	// snapshots holds the named snapshots.
 	snapshots snapshots
+	// subscriptions holds what each group last subscribed to.
+	subscriptions subscriptions.Memory
 	// keyless counts the produced records that have no key, in order to distribute them round-robin across partitions.
 	keyless atomic.Uint32
 	// disconnected is set if a broker's connections have been closed since the last reset.

@@ -55,6 +55,11 @@ func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 	}
 	topics, _ := c.ListTopics(ctx, TopicFilter{}) // neither call can fail
 	groups, _ := c.ListGroups(ctx, rest.Nothing{})
+	brokers := c.cfg.Brokers()
+	for i := range groups {
+		_, _, coordinator := describeGroup(brokers, groups[i].ID)
+		c.addSubscribedTopics(ctx, &groups[i], brokers, coordinator, countedLag, nil)
+	}
 	section("topics", topicLines(topics))
 	section("groups", groupLines(groups))
 	section("connections closed by the broker", closureLines(c.cfg.States.Closures()))

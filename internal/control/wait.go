@@ -41,7 +41,7 @@ type Condition struct {
 	State     string `json:"state,omitempty" jsonschema:"Kafka's group state; Dead means that the group doesn't exist"`
 	Members   *int   `json:"members,omitempty" jsonschema:"the group has exactly this many members"`
 	Assigned  *int   `json:"assigned,omitempty" jsonschema:"exactly this many partitions are assigned, of the topic if one is given"`
-	Lag       *int64 `json:"lag,omitempty" jsonschema:"the group's lag is at most this, in the topic if one is given; 0 means caught up"`
+	Lag       *int64 `json:"lag,omitempty" jsonschema:"the group's lag is at most this, in the topic if one is given, and otherwise in all topics that it reads or subscribes to; 0 means caught up"`
 	Committed *int64 `json:"committed,omitempty" jsonschema:"the sum of the group's committed offsets is at least this, in the topic or partition if one is given"`
 
 	Fault  *int   `json:"fault,omitempty" jsonschema:"the ID of a fault"`
@@ -169,7 +169,7 @@ func (c *Control) evaluate(ctx context.Context, m *Condition, brokers []Broker, 
 		}
 	}
 	if m.Group != "" {
-		m.evaluateGroup(ctx, brokers, w, now)
+		c.evaluateGroup(ctx, m, brokers, w, now)
 	}
 	if m.Fault != nil {
 		c.evaluateFault(m, w, now)
@@ -234,7 +234,7 @@ func isTransientPartitionError(err error) bool {
 		errors.Is(err, replica.ErrShuttingDown) || errors.Is(err, replica.ErrOffsetNotAvailable)
 }
 
-func (m *Condition) evaluateGroup(ctx context.Context, brokers []Broker, w *waiter, now *Reached) {
+func (c *Control) evaluateGroup(ctx context.Context, m *Condition, brokers []Broker, w *waiter, now *Reached) {
 	g, model, b := describeGroup(brokers, m.Group)
 	if g.State == unknown {
 		now.Groups = append(now.Groups, g)
@@ -248,6 +248,11 @@ func (m *Condition) evaluateGroup(ctx context.Context, brokers []Broker, w *wait
 	if g.State != dead {
 		g.addPartitions(ctx, brokers, b, model, m.Topic, enough, w)
 	}
+	// A group without an offset or an assignment is never caught up, so subscribed topics must not give it partitions.
+	var behind []string
+	if m.Lag != nil && m.Topic == "" && len(g.Partitions) > 0 {
+		behind = c.addSubscribedTopics(ctx, &g, brokers, b, enough, w)
+	}
 	if m.State != "" && !strings.EqualFold(m.State, g.State) {
 		now.addUnmet("group %s is %s, not %s", g.ID, g.State, m.State)
 	}
@@ -258,7 +263,7 @@ func (m *Condition) evaluateGroup(ctx context.Context, brokers []Broker, w *wait
 		now.addUnmet("the members of group %s are assigned %s, not %d", g.ID, text.Counted(n, "partition"), *m.Assigned)
 	}
 	if m.Lag != nil || m.Committed != nil {
-		m.compareOffsets(&g, now)
+		m.compareOffsets(&g, behind, now)
 		if b != nil && g.Type != modern.Share {
 			w.offsetsRead = append(w.offsetsRead, coordinatedGroup{group: g.ID, coordinator: b})
 		}
@@ -271,7 +276,9 @@ func (m *Condition) covers(p GroupPartition) bool {
 	return (m.Topic == "" || m.Topic == p.Topic) && (m.Partition == nil || *m.Partition == p.Partition)
 }
 
-func (m *Condition) compareOffsets(g *Group, now *Reached) {
+// compareOffsets evaluates the conditions on lag and committed offsets. behind lists the topics that have lag only
+// because the group subscribes to them.
+func (m *Condition) compareOffsets(g *Group, behind []string, now *Reached) {
 	var lag, committed int64
 	any, unknown := false, ""
 	for _, p := range g.Partitions {
@@ -295,8 +302,24 @@ func (m *Condition) compareOffsets(g *Group, now *Reached) {
 	case unknown != "":
 		now.addUnmet("the lag of group %s in %s isn't known", g.ID, unknown)
 	case lag > *m.Lag:
-		now.addUnmet("group %s has a lag of %d, not %d", g.ID, lag, *m.Lag)
+		now.addUnmet("group %s has a lag of %d, not %d%s", g.ID, lag, *m.Lag, subscriptionHint(behind))
 	}
+}
+
+// maxHintTopics is the maximum number of topics that a subscriptionHint names.
+const maxHintTopics = 5
+
+// subscriptionHint names the subscribed topics in which a group has lag, but neither an offset nor an assignment.
+func subscriptionHint(behind []string) string {
+	if len(behind) == 0 {
+		return ""
+	}
+	names := strings.Join(behind[:min(len(behind), maxHintTopics)], ", ")
+	if more := len(behind) - maxHintTopics; more > 0 {
+		names += fmt.Sprintf(" and %d more", more)
+	}
+	return fmt.Sprintf(" (its subscription includes %s, where it has committed nothing; pass topic to wait for only one "+
+		"topic)", names)
 }
 
 // awaitCoordinatorCommit waits until all writes of a group's coordinator are committed.

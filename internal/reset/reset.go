@@ -74,6 +74,7 @@ func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, en
 			return err
 		}
 	}
+	c.shared().Control.ForgetRemovedGroups()
 	continued := map[string]int32{}
 	for _, g := range ended.Groups {
 		if slices.Contains(kept, g.ID) {
