@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -170,9 +171,24 @@ func (g *Group) total(lag func(GroupPartition) int64) (sum int64) {
 
 // addShareOffsets gets a share group's offsets and lag from the share coordinator.
 func addShareOffsets(b Broker, g *groups.Group) {
+	// Name the partitions. A request for all of them is an operation on the group's shard, which would wake the wait that
+	// has made it, in an endless loop.
+	req, img := groups.ShareOffsetsRequest(g.ID), b.Node().Image()
+	topics := &req.Groups[0].Topics
+	err := b.Groups().Runtime().Inspect(b.Groups().PartitionFor(g.ID), func(s *groupcoord.Shard) {
+		s.SharePartitions(g.ID, func(id [16]byte, partitions []int32) {
+			if t := img.TopicByID(id); t != nil {
+				*topics = append(*topics,
+					kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: t.Name, Partitions: slices.Clone(partitions)})
+			}
+		})
+	})
+	if err != nil || len(*topics) == 0 {
+		return
+	}
+
 	respCh := make(chan *kmsg.DescribeShareGroupOffsetsResponse, 1)
-	b.Groups().DescribeShareGroupOffsets(groups.ShareOffsetsRequest(g.ID),
-		func(r *kmsg.DescribeShareGroupOffsetsResponse) { respCh <- r })
+	b.Groups().DescribeShareGroupOffsets(req, func(r *kmsg.DescribeShareGroupOffsetsResponse) { respCh <- r })
 	g.SetShareOffsets(&(<-respCh).Groups[0])
 }
 

@@ -51,6 +51,7 @@ func (s *shard[M]) activate(m M, lastOffset int64) {
 	out := s.runtime.output()
 	m.Loaded(out)
 	s.finishAndUnlock(out)
+	s.runtime.watchers.notify(true)
 }
 
 // awaitLoad starts the load if it hasn't started, and waits for it until loadWaitTimeout has elapsed.

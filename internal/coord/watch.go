@@ -36,8 +36,9 @@ func (w *watchers) replace(next func(all []*func(bool)) []*func(bool)) {
 }
 
 // Watch registers a callback that is called after every operation on a shard, once the operation's responses are
-// delivered. Its argument is true if the operation wrote records. The callback runs with no lock held, must return
-// quickly, and must tolerate spurious calls. Calling the returned function unregisters it.
+// delivered. Its argument is true if the operation wrote records, or loaded or unloaded the shard. The callback runs
+// with no lock held, must return quickly, and must tolerate spurious calls. Calling the returned function unregisters
+// it.
 func (r *Runtime[M]) Watch(changed func(wrote bool)) (stop func()) {
 	r.watchers.replace(func(all []*func(bool)) []*func(bool) { return append(all, &changed) })
 	return func() {
