@@ -16,6 +16,10 @@ const (
 	// records continue at the old end offsets, and members of classic groups need not rejoin. Reset always applies this
 	// option; with ResetWith you must pass it.
 	KeepConsumers = control.KeepConsumers
+	// KeepOffsets is for readers without a group that keep running across several tests. Each partition that is empty
+	// after the reset continues at its old end offset, so their positions stay valid. Their topics must be declared, for
+	// example with the option Topic. The topics of groups that the reset waits for still start at 0.
+	KeepOffsets = control.KeepOffsets
 )
 
 // Reset returns the broker or cluster to its initial state, or to the current Baseline, within milliseconds. This
@@ -61,7 +65,7 @@ func (c *Control) ResetWith(t testing.TB, r ResetRequest) {
 }
 
 // Baseline takes a snapshot of the current data, and makes every reset return to that snapshot until t ends. Call it
-// after the setup that subtests share.
+// after the setup that subtests share, once the running services have caught up.
 func (c *Control) Baseline(t testing.TB) {
 	t.Helper()
 	snapshot := c.Snapshot(t)

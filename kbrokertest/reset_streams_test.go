@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -60,5 +61,24 @@ func TestReset_a_streams_member_is_fenced_by_its_heartbeat_only(t *testing.T) {
 		if o, ok := offsets.Lookup("words", 0); ok {
 			t.Errorf("an offset from before the reset was stored: %d", o.At)
 		}
+	})
+}
+
+// A member of a streams group can repeat its request for minutes, instead of asking for the new leader epoch.
+func TestReset_ListOffsets_accepts_an_old_leader_epoch_from_an_old_client(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := kbrokertest.Start(t, kbrokertest.NoPort(), kbrokertest.Topic("words", 1))
+		connect := func() *kgo.Broker { return testkit.ClientOf(t, b.Addr(), kgo.Dialer(b.Dial)).SeedBrokers()[0] }
+		list := func(broker *kgo.Broker) int16 {
+			req := kmsg.NewPtrListOffsetsRequest()
+			req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "words",
+				Partitions: []kmsg.ListOffsetsRequestTopicPartition{{CurrentLeaderEpoch: 0, Timestamp: -2}}}}
+			return testkit.Must(req.RequestWith(t.Context(), broker)).Topics[0].Partitions[0].ErrorCode
+		}
+		old := connect()
+		expect.Equal(t, "the error code before the reset", list(old), 0)
+		b.Reset(t)
+		expect.Equal(t, "the error code for the old client", list(old), 0)
+		expect.ErrorCode(t, "ListOffsets of a new client", list(connect()), kerr.FencedLeaderEpoch)
 	})
 }

@@ -29,6 +29,7 @@ type controlledState struct{ *state }
 
 func (s controlledState) Addrs() []string                  { return s.broker.Addrs() }
 func (s controlledState) Registry() *registry.Registry     { return s.broker.Registry() }
+func (s controlledState) SchemasTopic() string             { return s.broker.cfg.Registry.Topic }
 func (s controlledState) Node() *cluster.Node              { return s.node }
 func (s controlledState) Groups() *groupcoord.Service      { return s.groups }
 func (s controlledState) ShareStates() *sharecoord.Service { return s.shareStates.coordinator }

@@ -46,9 +46,17 @@ func (b Comeback) check() error {
 	return nil
 }
 
-// BrokerDisconnected records that a broker's connections were closed. The next reset then expects all group members to
+// BrokerDisconnected is called before a broker closes its connections. The next reset then expects all group members to
 // rejoin, including those that aren't connected, because their clients may still be running.
-func (c *Control) BrokerDisconnected() { c.disconnected.Store(true) }
+func (c *Control) BrokerDisconnected() {
+	c.disconnected.Store(true)
+	if notify := c.onDisconnected.Load(); notify != nil {
+		(*notify)()
+	}
+}
+
+// OnBrokerDisconnected sets a function that BrokerDisconnected calls. It replaces any previous one.
+func (c *Control) OnBrokerDisconnected(notify func()) { c.onDisconnected.Store(&notify) }
 
 // expectedMembers returns how many members are expected to rejoin each group after a reset. The first map has the
 // groups that b selects, and the second has all other share groups. Members whose clients are no longer connected are

@@ -87,7 +87,11 @@ func (c *Control) MoveClock(ctx context.Context, m ClockMove) (ClockState, error
 		}
 		ctx, cancel := context.WithTimeout(ctx, m.Timeout)
 		defer cancel()
+		producers := c.liveProducers()
 		due, err := k.Advance(ctx, *m.Advance)
+		if due.IDsExpired > 0 {
+			c.expired.note(producers, c.liveProducers())
+		}
 		became = &ClockDue{due.String(), due}
 		switch {
 		case errors.Is(err, clock.ErrMove):

@@ -45,6 +45,8 @@ type Broker interface {
 	// decoding records. Both are nil if the registry is disabled.
 	Registry() *registry.Registry
 	Schemas() serde.Source
+	// SchemasTopic returns the name of the topic in which the registry stores its schemas.
+	SchemasTopic() string
 	// Ingest returns the component that validates and appends client records.
 	Ingest() ingest.Gate
 	// Addrs returns the addresses of the client listeners.
@@ -82,7 +84,9 @@ type Control struct {
 	// keyless counts the produced records that have no key, in order to distribute them round-robin across partitions.
 	keyless atomic.Uint32
 	// disconnected is set if a broker's connections have been closed since the last reset.
-	disconnected atomic.Bool
+	disconnected   atomic.Bool
+	onDisconnected atomic.Pointer[func()]
+	expired        expiredProducers
 }
 
 // New creates a Control. It starts no goroutines.

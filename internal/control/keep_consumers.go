@@ -109,12 +109,7 @@ func (c *Control) keepGroup(ctx context.Context, ended EndedState, g *EndedGroup
 	})
 	for _, tp := range empty {
 		end := ended.EndOffsets[tp]
-		if err := c.onLeader(ctx, tp.Topic, tp.Partition, func(p *replica.Partition) error {
-			if _, current, _ := p.Offsets(); current == end {
-				return nil
-			}
-			return p.SkipTo(end)
-		}); err != nil {
+		if _, err := c.continueAt(ctx, tp, end); err != nil {
 			return false, err
 		}
 		if slices.ContainsFunc(g.Members, func(m Member) bool { return len(m.Partitions[tp.Topic]) > 0 }) {

@@ -39,9 +39,18 @@ type Replacement struct {
 	KeepClock, KeepLogLevels bool
 	// Awaited specifies the groups that the caller will wait for.
 	Awaited Comeback
-	// Finish, if not nil, runs after the data is replaced and before clients are served again. It returns the groups whose
-	// members need not rejoin.
-	Finish func(context.Context, EndedState) (kept []string, err error)
+	// Prepare, if not nil, runs before the brokers are stopped. At least one broker is running then.
+	Prepare func()
+	// Finish, if not nil, runs after the data is replaced and before clients are served again.
+	Finish func(context.Context, EndedState) (Kept, error)
+}
+
+// Kept describes what clients need not notice of a reset.
+type Kept struct {
+	// Groups lists the groups whose members need not rejoin. Their positions are still valid.
+	Groups []string
+	// Topics lists further topics in which all positions are still valid.
+	Topics []string
 }
 
 func (c *Control) resetRoutes() []rest.Route {
@@ -57,14 +66,15 @@ const (
 	KeepConsumers = "consumers"
 	KeepData      = "data"
 	KeepFaults    = "faults"
+	KeepOffsets   = "offsets"
 	KeepSchemas   = "schemas"
 )
 
-var keepable = []string{KeepClock, KeepConsumers, KeepData, KeepFaults, KeepSchemas}
+var keepable = []string{KeepClock, KeepConsumers, KeepData, KeepFaults, KeepOffsets, KeepSchemas}
 
 // ResetRequest describes what a reset keeps, and which groups it waits for.
 type ResetRequest struct {
-	Keep []string `json:"keep,omitempty" jsonschema:"what to keep: any of clock, faults, schemas, consumers and data. With consumers, consumers that were already connected at the previous reset or snapshot keep their topics and needn't rejoin. With data, only the clock, faults and request log are reset"`
+	Keep []string `json:"keep,omitempty" jsonschema:"what to keep: any of clock, faults, schemas, consumers, offsets and data. With consumers, consumers that were already connected at the previous reset or snapshot keep their topics and needn't rejoin. With offsets, partitions that are empty after the reset continue at their old end offsets, for readers without a group. With data, only the clock, faults and request log are reset"`
 	Comeback
 	Snapshot string     `json:"snapshot,omitempty" jsonschema:"the snapshot to return to, instead of the initial state"`
 	Topics   []NewTopic `json:"topics,omitempty" jsonschema:"topics to create before clients are served again; a topic that exists gets the missing partitions and configs"`
@@ -134,17 +144,22 @@ func (r *ResetRequest) keeps(what string) bool { return slices.Contains(r.Keep, 
 
 func (c *Control) resetData(ctx context.Context, snapshot []byte, r *ResetRequest) (result ResetResult, err error) {
 	result = ResetResult{Topics: c.countTopics(), Groups: c.countGroups()}
-	finish := func(ctx context.Context, ended EndedState) (_ []string, err error) {
-		if err := c.declareTopics(ctx, r.Topics); err != nil || !r.keeps(KeepConsumers) {
-			return nil, err
+	finish := func(ctx context.Context, ended EndedState) (kept Kept, err error) {
+		err = c.declareTopics(ctx, r.Topics)
+		if err == nil && r.keeps(KeepConsumers) {
+			kept.Groups, err = c.keepConsumers(ctx, ended, r.Groups)
 		}
-		result.Kept, err = c.keepConsumers(ctx, ended, r.Groups)
-		return result.Kept, err
+		if err == nil && r.keeps(KeepOffsets) { // last, because the other steps create topics
+			kept.Topics, err = c.keepOffsets(ctx, ended, r.Comeback)
+		}
+		result.Kept = kept.Groups
+		return kept, err
 	}
-	reset := func() error {
-		return c.cfg.States.Reset(ctx, Replacement{Snapshot: snapshot, KeepClock: r.keeps(KeepClock), Awaited: r.Comeback,
-			Finish: finish})
+	replacement := Replacement{Snapshot: snapshot, KeepClock: r.keeps(KeepClock), Awaited: r.Comeback, Finish: finish}
+	if r.keeps(KeepOffsets) {
+		replacement.Prepare = c.openLogs
 	}
+	reset := func() error { return c.cfg.States.Reset(ctx, replacement) }
 	result.Awaited, err = c.replaceAndAwait(ctx, r.Comeback, r.keeps(KeepConsumers), "the reset is done", func() error {
 		if r.keeps(KeepSchemas) {
 			return c.keepSchemas(ctx, reset)

@@ -29,6 +29,11 @@ func (c *Control) ForgetRemovedGroups() {
 	}
 }
 
+// LastSubscribedTopics lists the topics of img that a group's last subscription includes.
+func (c *Control) LastSubscribedTopics(group string, img *metadata.Image) []string {
+	return groupcoord.SubscribedTopics(c.subscriptions.Of(group).Subscription, img.TopicNames())
+}
+
 // subscribedTopics lists the existing topics that a group's members subscribe to. Unless the group is Stable, it
 // includes those of its last subscription.
 func (c *Control) subscribedTopics(coordinator Broker, img *metadata.Image, id string) []string {

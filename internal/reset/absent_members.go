@@ -1,6 +1,7 @@
 package reset
 
 import (
+	"strings"
 	"sync"
 	"time"
 
@@ -24,6 +25,8 @@ type absentMembers struct {
 	// ID moves to oldIDs, which is keyed by connection, and stays there until the member rejoins.
 	unseenOldIDs map[string]bool
 	oldIDs       map[groupConnection]string
+	// failingBroker holds, by client ID, the broker that fails the fetches of its absent members.
+	failingBroker map[string]int32
 }
 
 // groupConnection is a connection on which a client sends requests for a group.
@@ -34,26 +37,45 @@ type groupConnection struct {
 
 func newAbsentMembers(groups []control.EndedGroup) *absentMembers {
 	a := &absentMembers{until: time.Now().Add(rejoinTimeout), absent: map[string]map[string]int{},
-		newIDs: map[string]bool{}, unseenOldIDs: map[string]bool{}, oldIDs: map[groupConnection]string{}}
+		newIDs: map[string]bool{}, unseenOldIDs: map[string]bool{}, oldIDs: map[groupConnection]string{},
+		failingBroker: map[string]int32{}}
 	for _, g := range groups {
 		if g.Type != "classic" {
 			continue
 		}
 		for _, m := range g.Members {
-			if a.absent[m.ClientID] == nil {
-				a.absent[m.ClientID] = map[string]int{}
-			}
-			a.absent[m.ClientID][g.ID]++
-			a.unseenOldIDs[m.ID] = true
+			a.add(memberKey{g.ID, m.ID}, m.ClientID)
 		}
 	}
 	return a
+}
+
+func (a *absentMembers) add(m memberKey, client string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.absent[client] == nil {
+		a.absent[client] = map[string]int{}
+	}
+	a.absent[client][m.group]++
+	a.unseenOldIDs[m.id] = true
 }
 
 func (a *absentMembers) has(client string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.absent[client]) > 0 && time.Now().Before(a.until)
+}
+
+// claimErrors reports whether a broker may fail the fetches of a client that has absent members. The first broker that
+// asks may.
+func (a *absentMembers) claimErrors(client string, broker int32) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	first, claimed := a.failingBroker[client]
+	if !claimed {
+		a.failingBroker[strings.Clone(client)] = broker
+	}
+	return !claimed || first == broker
 }
 
 func (a *absentMembers) rejoined(client, group, member string) {

@@ -72,6 +72,8 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
 		rt.adjustFetch(r, req)
+	case *kmsg.ListOffsetsRequest:
+		rt.adjustListOffsets(r, req)
 	case *kmsg.OffsetFetchRequest:
 		rt.keepCoordinator(r)
 		rt.adjustOffsetFetch(r, req)
@@ -135,7 +137,32 @@ func acknowledgeOldCommit(a *wire.Completion) {
 func (rt *ClientHandler) memberRequest(r *wire.Request, from memberKey) {
 	rt.keepCoordinator(r)
 	c := rt.history.conns.entryOf(r.Conn)
-	rt.history.removed.contacted(c, rt.history.conns.isOld(c), from, r.ClientID, time.Now())
+	notified := rt.history.removed.contacted(c, rt.history.conns.isOld(c), from, r.ClientID, time.Now())
+	if len(notified) == 0 {
+		return
+	}
+	r.OnCompletion(func(a *wire.Completion) {
+		if resp, _ := a.Response(); missedCoordinator(resp) {
+			rt.history.removed.redirect(notified, time.Now())
+		}
+	})
+}
+
+// missedCoordinator reports whether a response to a heartbeat or join request says nothing about the member.
+func missedCoordinator(resp kmsg.Response) bool {
+	var code int16
+	switch resp := resp.(type) {
+	case *kmsg.JoinGroupResponse:
+		code = resp.ErrorCode
+	case *kmsg.HeartbeatResponse:
+		code = resp.ErrorCode
+	case *kmsg.ConsumerGroupHeartbeatResponse:
+		code = resp.ErrorCode
+	case *kmsg.StreamsGroupHeartbeatResponse:
+		code = resp.ErrorCode
+	}
+	return code == kerr.NotCoordinator.Code || code == kerr.CoordinatorNotAvailable.Code ||
+		code == kerr.CoordinatorLoadInProgress.Code
 }
 
 func (rt *ClientHandler) noteRejoined(r *wire.Request, group, member string) {

@@ -148,7 +148,7 @@ func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all 
 	previous := history.Latest()
 	next := previous
 	if where == NoData {
-		next = history.next(all.latestImage())
+		next = history.next(all.latestImage(), c.shared().Control.ExpiredProducers())
 	}
 	all.do(func(s Swap) { s.Close(where, c.Crash) })
 	err := prepare(all, next)

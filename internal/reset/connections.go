@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/wire"
 )
 
@@ -17,8 +19,9 @@ const maxGroupsPerConnection = 1000
 // connections tracks the open client connections of a cluster: how old they are, and which group members use them.
 type connections struct {
 	// era is a counter that is incremented by each reset, restore and snapshot.
-	era  atomic.Int64
-	open sync.Map // *wire.Conn to *connection
+	era    atomic.Int64
+	open   sync.Map // *wire.Conn to *connection
+	roster roster
 }
 
 // connection holds the tracked state of one client connection.
@@ -47,18 +50,76 @@ func (cs *connections) observe(r *wire.Request) {
 	case *kmsg.ApiVersionsRequest, *kmsg.MetadataRequest, *kmsg.FetchRequest:
 		cs.entryOf(r.Conn)
 	case *kmsg.JoinGroupRequest:
-		cs.entryOf(r.Conn).noteMember(req.Group, req.MemberID)
+		cs.noteMember(cs.entryOf(r.Conn), memberKey{req.Group, req.MemberID})
 	case *kmsg.SyncGroupRequest:
-		cs.entryOf(r.Conn).noteMember(req.Group, req.MemberID)
+		cs.noteActive(r, memberKey{req.Group, req.MemberID}, groups.Classic)
 	case *kmsg.HeartbeatRequest:
-		cs.entryOf(r.Conn).noteMember(req.Group, req.MemberID)
+		cs.noteActive(r, memberKey{req.Group, req.MemberID}, groups.Classic)
+	case *kmsg.LeaveGroupRequest:
+		cs.roster.leaves(memberKey{req.Group, req.MemberID}, r.ClientID)
+		for _, m := range req.Members {
+			cs.roster.leaves(memberKey{req.Group, m.MemberID}, r.ClientID)
+		}
 	case *kmsg.ConsumerGroupHeartbeatRequest:
-		cs.entryOf(r.Conn).noteMember(req.Group, req.MemberID)
-	case *kmsg.ShareGroupHeartbeatRequest:
-		cs.entryOf(r.Conn).noteMember(req.GroupID, req.MemberID)
+		cs.noteHeartbeat(r, memberKey{req.Group, req.MemberID}, req.MemberEpoch, groups.Consumer)
 	case *kmsg.StreamsGroupHeartbeatRequest:
-		cs.entryOf(r.Conn).noteMember(req.Group, req.MemberID)
+		cs.noteHeartbeat(r, memberKey{req.Group, req.MemberID}, req.MemberEpoch, groups.Streams)
+	case *kmsg.ShareGroupHeartbeatRequest:
+		// The roster omits share groups, because their members have no positions.
+		cs.noteMember(cs.entryOf(r.Conn), memberKey{req.GroupID, req.MemberID})
 	}
+}
+
+// noteHeartbeat records a heartbeat of a consumer or streams group.
+func (cs *connections) noteHeartbeat(r *wire.Request, from memberKey, epoch int32, groupType string) {
+	if epoch > modern.JoinEpoch {
+		cs.noteActive(r, from, groupType)
+		return
+	}
+	cs.noteMember(cs.entryOf(r.Conn), from)
+	if epoch == modern.JoinEpoch {
+		cs.roster.joins(from)
+	} else {
+		cs.roster.leaves(from, r.ClientID)
+	}
+}
+
+// noteActive records a request that a client sends only after it has joined its group.
+func (cs *connections) noteActive(r *wire.Request, from memberKey, groupType string) {
+	c := cs.entryOf(r.Conn)
+	if !cs.noteMember(c, from) {
+		return
+	}
+	cs.roster.active(c, from, r.ClientID, groupType)
+	if c.closed.Load() { // it may have closed too early to find this member
+		cs.roster.closed(c, from)
+	}
+}
+
+// noteMember records the member ID that a connection uses in a group. It returns false if the connection has too many
+// groups.
+func (cs *connections) noteMember(c *connection, from memberKey) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	previous, known := c.members[from.group]
+	switch {
+	case known && previous == from.id:
+		return true
+	case known:
+		cs.roster.replaced(c, memberKey{from.group, previous})
+	case len(c.members) >= maxGroupsPerConnection:
+		return false
+	case c.members == nil:
+		c.members = map[string]string{}
+	}
+	c.members[strings.Clone(from.group)] = strings.Clone(from.id)
+	return true
+}
+
+// beginEra is called at each reset, restore and snapshot.
+func (cs *connections) beginEra() {
+	cs.era.Add(1)
+	cs.roster.beginEra()
 }
 
 // entryOf returns the entry for a connection, and adds one if necessary. Only the connection's reader goroutine may
@@ -73,6 +134,11 @@ func (cs *connections) entryOf(conn *wire.Conn) *connection {
 	conn.OnClose(func() {
 		c.closed.Store(true)
 		cs.open.Delete(conn)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		for group, id := range c.members {
+			cs.roster.closed(c, memberKey{group, id})
+		}
 	})
 	return c
 }
@@ -94,18 +160,4 @@ func (cs *connections) byMember() map[memberKey]*connection {
 		c.mu.Unlock()
 	}
 	return all
-}
-
-func (c *connection) noteMember(group, id string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	known, ok := c.members[group]
-	exceedsLimit := !ok && len(c.members) >= maxGroupsPerConnection
-	if known == id || exceedsLimit {
-		return
-	}
-	if c.members == nil {
-		c.members = map[string]string{}
-	}
-	c.members[strings.Clone(group)] = strings.Clone(id)
 }

@@ -12,6 +12,8 @@ import (
 // formerProducer is the producer that used a transactional ID before a reset.
 type formerProducer struct {
 	txncoord.Owner
+	// expired is set if an advance of the clock had expired the transactional ID.
+	expired bool
 	// adopting is set while the coordinator re-creates the transactional ID. waiting holds the requests that arrived in
 	// the meantime. Each is resumed with the error code of the re-creation, which is 0 on success.
 	adopting bool

@@ -1,6 +1,7 @@
 package reset
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -13,12 +14,8 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-const (
-	// maxFormerTopics is the maximum number of topics from before a reset that are remembered.
-	maxFormerTopics = 10_000
-	// maxFormerProducers is the maximum number of transactional IDs from before a reset that are remembered.
-	maxFormerProducers = 10_000
-)
+// maxFormerTopics is the maximum number of topics from before a reset that are remembered.
+const maxFormerTopics = 10_000
 
 // History holds what clients may have cached from before a reset or restore. All brokers of a cluster share it, and it
 // outlives them. The zero value is ready to use.
@@ -61,6 +58,12 @@ func (h *History) Track(next func(*wire.Request)) func(*wire.Request) {
 	}
 }
 
+// BrokerDisconnected is called before a broker closes its client connections, because it stops or is cut off.
+func (h *History) BrokerDisconnected() {
+	h.conns.roster.sever(h.conns.isOld)
+	h.removed.sever()
+}
+
 // Watch records the members and producers of a coordinator shard whenever the shard is unloaded.
 func (h *History) Watch(node *cluster.Node, groups *groupcoord.Service, transactions *txncoord.Service) {
 	groups.Runtime().OnUnload(func(partition, leaderEpoch int32, s *groupcoord.Shard) {
@@ -87,14 +90,19 @@ func assignSubscriptions(g control.Group, s *groupcoord.Shard, img *metadata.Ima
 		if !s.Subscribes(g.ID, t.Name) {
 			continue
 		}
-		partitions := make([]int32, len(t.Partitions))
-		for i := range partitions {
-			partitions[i] = int32(i)
-		}
+		partitions := allPartitions(t)
 		for _, m := range g.Members {
 			m.Partitions[t.Name] = partitions
 		}
 	}
+}
+
+func allPartitions(t *metadata.TopicInfo) []int32 {
+	partitions := make([]int32, len(t.Partitions))
+	for i := range partitions {
+		partitions[i] = int32(i)
+	}
+	return partitions
 }
 
 func (h *History) clearShards() {
@@ -129,8 +137,9 @@ type Carryover struct {
 }
 
 // next builds the Carryover after the brokers have been stopped for a reset or restore. img is their final metadata
-// image. Their coordinator shards must have been unloaded.
-func (h *History) next(img *metadata.Image) *Carryover {
+// image. Their coordinator shards must have been unloaded. expired lists the producers whose transactional IDs an
+// advance of the clock has expired.
+func (h *History) next(img *metadata.Image, expired []txncoord.Owner) *Carryover {
 	p := &Carryover{history: h, clusterID: img.ClusterID, nextProducerID: img.NextProducerID, groups: h.groups.all(),
 		topics: map[string]metadata.FormerTopic{}, producers: map[string]*formerProducer{}}
 	for t := range img.Topics() {
@@ -143,7 +152,10 @@ func (h *History) next(img *metadata.Image) *Carryover {
 		p.addProducer(o)
 	}
 	if before := h.Latest(); before != nil {
-		p.inherit(before)
+		expired = slices.Concat(p.inherit(before), expired)
+	}
+	for _, o := range expired {
+		p.addExpiredProducer(o)
 	}
 	_, p.hadGroups = p.topics[groupcoord.OffsetsTopic]
 	return p
@@ -169,8 +181,8 @@ func (p *Carryover) ClusterID() string {
 }
 
 // inherit copies from the previous Carryover the topics and producers that haven't been re-created since the previous
-// reset or restore.
-func (p *Carryover) inherit(before *Carryover) {
+// reset or restore. It returns the expired producers instead of copying them, because live ones take precedence.
+func (p *Carryover) inherit(before *Carryover) (expired []txncoord.Owner) {
 	before.mu.Lock()
 	defer before.mu.Unlock()
 	p.nextProducerID = max(p.nextProducerID, before.nextProducerID)
@@ -181,15 +193,27 @@ func (p *Carryover) inherit(before *Carryover) {
 	}
 	// Carry these producers over too. The coordinator either doesn't know them, or has only outdated entries from a
 	// snapshot.
-	for _, producer := range before.producers {
-		p.addProducer(producer.Owner)
+	for id, producer := range before.producers {
+		if producer.expired && p.producers[id] == nil {
+			expired = append(expired, producer.Owner)
+		} else {
+			p.addProducer(producer.Owner)
+		}
 	}
+	return expired
 }
 
 // addProducer adds a transactional ID, or replaces its producer.
 func (p *Carryover) addProducer(o txncoord.Owner) {
-	if p.producers[o.TransactionalID] != nil || len(p.producers) < maxFormerProducers {
+	if p.producers[o.TransactionalID] != nil || len(p.producers) < control.MaxFormerProducers {
 		p.producers[o.TransactionalID] = &formerProducer{Owner: o}
+	}
+}
+
+// addExpiredProducer adds a transactional ID that has expired, unless a newer producer has it.
+func (p *Carryover) addExpiredProducer(o txncoord.Owner) {
+	if p.producers[o.TransactionalID] == nil && len(p.producers) < control.MaxFormerProducers {
+		p.producers[o.TransactionalID] = &formerProducer{Owner: o, expired: true}
 	}
 }
 

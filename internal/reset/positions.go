@@ -20,9 +20,15 @@ type logStarts struct {
 	// empty after the reset, the entry is its log start offset, and is omitted if that is 0. For a partition that has
 	// records after the reset, the entry is -1.
 	offsets map[storage.TopicPartition]int64
-	// continued lists the topics in which consumer positions from before the reset are still valid. The value is the
-	// topic's first leader epoch.
-	continued map[string]int32
+	// firstEpochs holds the first leader epoch of each topic that existed before the reset.
+	firstEpochs map[string]int32
+	// continued holds the topics in which consumer positions from before the reset are still valid.
+	continued map[string]bool
+}
+
+// predates reports whether a leader epoch is from before the reset. s may be nil.
+func (s *logStarts) predates(topic string, leaderEpoch int32) bool {
+	return s != nil && leaderEpoch < s.firstEpochs[topic]
 }
 
 // offset returns a partition's entry in s.offsets. It returns -1 if s is nil, which is the case while the reset is in
@@ -49,8 +55,9 @@ func (rt *ClientHandler) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
 	r.OnCompletion(delayFailedFetch)
 	oldConn := rt.history.conns.isOld(rt.history.conns.entryOf(r.Conn))
 	if rt.carryover.absent.has(r.ClientID) {
-		stale, everywhere := rt.history.removed.stalePositions(r.ClientID, oldConn, len(rt.node.Image().Brokers()))
-		r.OnCompletion(func(a *wire.Completion) { rt.keepPosition(a, stale, everywhere) })
+		client := r.ClientID
+		stale, everywhere := rt.history.removed.stalePositions(client, oldConn, len(rt.node.Image().Brokers()))
+		r.OnCompletion(func(a *wire.Completion) { rt.keepPosition(a, client, stale, everywhere) })
 	}
 	// Decide whether to withhold records when the request arrives. The fetch carries the old position even if the member
 	// rejoins before the response is sent.
@@ -77,8 +84,25 @@ func (rt *ClientHandler) adjustPositions(req *kmsg.FetchRequest) {
 			}
 			// Accept the consumer's outdated leader epoch. Returning FENCED_LEADER_EPOCH would only cause a needless backoff and
 			// metadata refresh.
-			if starts != nil && p.CurrentLeaderEpoch < starts.continued[name] {
+			if starts.predates(name, p.CurrentLeaderEpoch) && starts.continued[name] {
 				p.CurrentLeaderEpoch = -1
+			}
+		}
+	}
+}
+
+// adjustListOffsets accepts the outdated leader epochs of a client from before the reset. The response doesn't depend
+// on what the client has read. After FENCED_LEADER_EPOCH, a member of a streams group can repeat its request for minutes.
+func (rt *ClientHandler) adjustListOffsets(r *wire.Request, req *kmsg.ListOffsetsRequest) {
+	oldConn := rt.history.conns.isOld(rt.history.conns.entryOf(r.Conn))
+	if !oldConn && !rt.history.removed.has(r.ClientID, time.Now()) {
+		return
+	}
+	starts := rt.carryover.starts.Load()
+	for _, t := range req.Topics {
+		for i, p := range t.Partitions {
+			if starts.predates(t.Topic, p.CurrentLeaderEpoch) {
+				t.Partitions[i].CurrentLeaderEpoch = -1
 			}
 		}
 	}
@@ -103,12 +127,21 @@ func (rt *ClientHandler) isAssigned(all []map[string][]int32, t *kmsg.FetchRespo
 // keepPosition makes a member retry a fetch whose position is beyond the log end offset. It replaces
 // OFFSET_OUT_OF_RANGE, which would make the member read the partition from the start, with NOT_LEADER_OR_FOLLOWER. The
 // member then retries until it has rejoined, and continues at the group's committed offset.
-func (rt *ClientHandler) keepPosition(a *wire.Completion, stale []map[string][]int32, everywhere bool) {
+//
+// Only one broker gives a client that error, and the others return no records. KafkaJS joins its group once for each
+// such response. Two joins at a time create a second member, which blocks the group until its session has expired.
+func (rt *ClientHandler) keepPosition(a *wire.Completion, client string, stale []map[string][]int32, everywhere bool) {
 	outOfRange := func(t *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
 		isStale := everywhere || rt.isAssigned(stale, t, p.Partition)
 		return isStale && p.ErrorCode == kerr.OffsetOutOfRange.Code
 	}
-	changeFetch(a, outOfRange, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = kerr.NotLeaderForPartition.Code })
+	changeFetch(a, outOfRange, func(p *kmsg.FetchResponseTopicPartition) {
+		if rt.carryover.absent.claimErrors(client, rt.node.NodeID()) {
+			p.ErrorCode = kerr.NotLeaderForPartition.Code
+			return
+		}
+		p.ErrorCode, p.RecordBatches = 0, []byte{}
+	})
 }
 
 type partitionFilter func(*kmsg.FetchResponseTopic, *kmsg.FetchResponseTopicPartition) bool

@@ -18,10 +18,11 @@ const (
 	rejoinTimeout = 15 * time.Second
 )
 
-// removedMembers tracks the members that a reset has removed from their groups and that haven't rejoined yet. Such a
-// member keeps fetching until its next heartbeat. Its commits would fail, so every record that it fetched during that
-// time would be delivered again. The broker therefore withholds records from the member until it has rejoined. The
-// methods take the current time as an argument.
+// removedMembers tracks the members that are out of their groups after a reset and that haven't rejoined yet. The reset
+// has removed them, or the broker had expired or evicted them before. Such a member keeps fetching until its next
+// heartbeat. Its commits would fail, so every record that it fetched during that time would be delivered again. The
+// broker therefore withholds records from the member until it has rejoined. The methods take the current time as an
+// argument.
 type removedMembers struct {
 	mu  sync.Mutex
 	all []*removedMember
@@ -37,6 +38,8 @@ type removedMember struct {
 	opaque bool
 	// disconnected is set if it had no connection at the time of the reset.
 	disconnected bool
+	// severed is set if a broker has closed its connections, so that it is expected to open new ones.
+	severed bool
 	// rejoining is set while it is between two assignments: it was in a rebalance or has been notified, and hasn't fetched
 	// its offsets since.
 	rejoining bool
@@ -44,6 +47,8 @@ type removedMember struct {
 	awaited bool
 	// notified is set once the member has learned that it was removed.
 	notified bool
+	// redirected is set if the response that should have notified it has only sent it to another coordinator.
+	redirected bool
 	// sharesClientID is set once a member that connected after the reset uses the same client ID. From then on, only
 	// connections from before the reset are attributed to the removed member.
 	sharesClientID         bool
@@ -64,9 +69,30 @@ func (rm *removedMembers) prune(now time.Time) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
 	rm.all = slices.DeleteFunc(rm.all, func(m *removedMember) bool {
-		stillRejoining := m.rejoining && !m.conn.closed.Load()
-		finished := m.notified && !stillRejoining
+		stillRejoining := m.rejoining && m.isRunning()
+		finished := m.notified && !m.redirected && !stillRejoining
 		return finished || now.After(m.expires)
+	})
+}
+
+// sever is called before a broker closes its connections.
+func (rm *removedMembers) sever() {
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	for _, m := range rm.all {
+		m.severed = m.isRunning()
+	}
+}
+
+// isRunning reports whether the member's client is taken to be running.
+func (m *removedMember) isRunning() bool { return m.severed || !m.conn.closed.Load() }
+
+// has reports whether a tracked member has this client ID.
+func (rm *removedMembers) has(clientID string, now time.Time) bool {
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	return slices.ContainsFunc(rm.all, func(m *removedMember) bool {
+		return m.clientID == clientID && now.Before(m.expires)
 	})
 }
 
@@ -78,7 +104,7 @@ func (rm *removedMembers) stalePositions(clientID string, oldConn bool, brokers 
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
 	for _, m := range rm.all {
-		mayReconnect := m.disconnected || brokers > 1 || m.opaque
+		mayReconnect := m.disconnected || m.severed || brokers > 1 || m.opaque
 		ownsNewConn := mayReconnect && !m.sharesClientID
 		ownsConn := oldConn || ownsNewConn
 		if m.clientID == clientID && ownsConn {
@@ -94,7 +120,7 @@ func (rm *removedMembers) withholding(clientID string, oldConn bool, now time.Ti
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
 	for _, m := range rm.all {
-		if m.clientID == clientID && now.Before(m.withholdUntil) && !m.conn.closed.Load() && (oldConn || !m.sharesClientID) {
+		if m.clientID == clientID && now.Before(m.withholdUntil) && m.isRunning() && (oldConn || !m.sharesClientID) {
 			partitions = append(partitions, m.partitions)
 		}
 	}
@@ -111,8 +137,10 @@ func (rm *removedMembers) hasOnlyOldOffsets(group, memberID string, now time.Tim
 	})
 }
 
-// contacted records a heartbeat or join request. The response to that request makes a removed member rejoin.
-func (rm *removedMembers) contacted(c *connection, oldConn bool, from memberKey, clientID string, now time.Time) {
+// contacted records a heartbeat or join request. The response to that request makes a removed member rejoin. It returns
+// the members that this response notifies.
+func (rm *removedMembers) contacted(c *connection, oldConn bool, from memberKey, clientID string,
+	now time.Time) (notified []*removedMember) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
 	var namesakes []*removedMember
@@ -126,13 +154,27 @@ func (rm *removedMembers) contacted(c *connection, oldConn bool, from memberKey,
 		switch {
 		case m.conn == own && m.group == from.group:
 			c.era.Store(min(c.era.Load(), own.era.Load()))
-			m.conn = c
-			if !m.notified {
-				m.notified, m.rejoining = true, true
+			m.conn, m.severed = c, false
+			if !m.notified || m.redirected {
+				m.notified, m.rejoining, m.redirected = true, true, false
 				m.withholdUntil, m.expires = now.Add(notifiedWithholdTime), now.Add(rejoinTimeout)
+				notified = append(notified, m)
 			}
 		case own == nil && !oldConn:
 			m.sharesClientID = true
+		}
+	}
+	return notified
+}
+
+// redirect records that members have reached a broker that isn't their coordinator. Most clients keep fetching while
+// they look for the coordinator, so the wait for their heartbeat starts again.
+func (rm *removedMembers) redirect(members []*removedMember, now time.Time) {
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	for _, m := range members {
+		if m.rejoining {
+			m.redirected, m.withholdUntil = true, now.Add(maxWithholdTime)
 		}
 	}
 }
@@ -162,7 +204,7 @@ func (rm *removedMembers) fetchesOffsets(group, clientID string, now time.Time) 
 	defer rm.mu.Unlock()
 	for _, m := range rm.all {
 		if m.notified && m.group == group && m.clientID == clientID && now.Before(m.expires) {
-			m.withholdUntil, m.rejoining = now, false
+			m.withholdUntil, m.rejoining, m.redirected = now, false, false
 			unawaited = unawaited || !m.awaited
 		}
 	}

@@ -26,6 +26,21 @@ func TestRemovedMembers(t *testing.T) {
 		"not long after its heartbeat": {func(rm *removedMembers, own *connection) {
 			rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1))
 		}, 2.5, false, false},
+		"long after a heartbeat to another broker": {func(rm *removedMembers, own *connection) {
+			rm.redirect(rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1)), at(1))
+		}, 4, true, true},
+		"not long after it has then found its coordinator": {func(rm *removedMembers, own *connection) {
+			rm.redirect(rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1)), at(1))
+			rm.contacted(own, true, memberKey{group: "billing"}, "app", at(2))
+		}, 4, false, false},
+		"while a killed broker has disconnected it": {func(rm *removedMembers, own *connection) {
+			rm.sever()
+			own.closed.Store(true)
+		}, 2, true, true},
+		"not if it was gone before a broker was killed": {func(rm *removedMembers, own *connection) {
+			own.closed.Store(true)
+			rm.sever()
+		}, 2, false, false},
 		"not after it has fetched its offsets": {func(rm *removedMembers, own *connection) {
 			rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1))
 			rm.fetchesOffsets("billing", "app", at(1))

@@ -137,7 +137,7 @@ func (s snapshot) contents(brokers []metadata.BrokerInfo, p *Carryover) (map[int
 func (c *Cluster) Snapshot(ctx context.Context) (file []byte, err error) {
 	failed := c.replace(ctx, SameData, func(all swaps, _ *Carryover) error {
 		file, err = c.encodeSnapshot(all)
-		c.shared().History.conns.era.Add(1)
+		c.shared().History.conns.beginEra()
 		// Return nil even if the snapshot failed, so that the brokers are restarted. err is reported below.
 		return nil
 	}, nil)

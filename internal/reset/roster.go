@@ -1,0 +1,134 @@
+package reset
+
+import (
+	"slices"
+	"strings"
+	"sync"
+)
+
+// maxRosterMembers is the maximum number of members in a roster. A reset knows further members only while they are in
+// their groups.
+const maxRosterMembers = 100_000
+
+// roster follows group members through their requests, and so knows the members that still believe to be in their
+// group. A reset needs it for those that the coordinators can't report: members that the broker has expired or evicted,
+// and members that have lost their connections together with a broker. The zero value is empty.
+type roster struct {
+	mu      sync.Mutex
+	members map[memberKey]*rosterMember
+}
+
+type rosterMember struct {
+	clientID, groupType string
+	// conns lists the open connections whose last request for the group had this member ID, the first one first.
+	conns []*connection
+	// ended is set once the client has given up this member ID: it has left the group, or is joining under another ID.
+	ended bool
+	// longLived is set if it was connected at the previous reset or snapshot.
+	longLived bool
+	// severed is set if it is long-lived, and a broker has closed its connections since it last opened one.
+	severed bool
+}
+
+// active records a request that only a member of a group sends.
+func (r *roster) active(c *connection, key memberKey, clientID, groupType string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	m := r.members[key]
+	if m == nil {
+		if len(r.members) >= maxRosterMembers {
+			return
+		}
+		if r.members == nil {
+			r.members = map[memberKey]*rosterMember{}
+		}
+		m = &rosterMember{clientID: strings.Clone(clientID), groupType: groupType}
+		r.members[memberKey{strings.Clone(key.group), strings.Clone(key.id)}] = m
+	}
+	if !slices.Contains(m.conns, c) {
+		m.conns = append(m.conns, c)
+		m.severed = false
+	}
+}
+
+// joins records that a member joins again under the same ID, as it does unless its group is a classic one.
+func (r *roster) joins(key memberKey) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if m := r.members[key]; m != nil {
+		m.ended = false
+	}
+}
+
+// leaves records a request that removes a member. If another client has sent it, the member doesn't know.
+func (r *roster) leaves(key memberKey, clientID string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if m := r.members[key]; m != nil && m.clientID == clientID {
+		m.ended = true
+	}
+}
+
+// replaced records that a connection has switched to another member ID.
+func (r *roster) replaced(c *connection, key memberKey) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if m := r.members[key]; m != nil {
+		m.ended = true
+		r.detach(c, key, m)
+	}
+}
+
+// closed records that one of a member's connections has closed.
+func (r *roster) closed(c *connection, key memberKey) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if m := r.members[key]; m != nil {
+		r.detach(c, key, m)
+	}
+}
+
+func (r *roster) detach(c *connection, key memberKey, m *rosterMember) {
+	m.conns = slices.DeleteFunc(m.conns, func(other *connection) bool { return other == c })
+	mayReconnect := m.severed && !m.ended
+	if len(m.conns) == 0 && !mayReconnect {
+		delete(r.members, key)
+	}
+}
+
+// beginEra marks all members as long-lived. It is called at each reset and snapshot.
+func (r *roster) beginEra() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, m := range r.members {
+		m.longLived = true
+	}
+}
+
+// sever is called before a broker closes its connections. Only long-lived members are expected to come back: any other
+// may be a consumer that its test closes while the broker is down, which can't leave its group.
+func (r *roster) sever(isOld func(*connection) bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, m := range r.members {
+		m.longLived = m.longLived || slices.ContainsFunc(m.conns, isOld)
+		m.severed = m.longLived
+	}
+}
+
+// handOver removes all members except those that a reset has kept, and returns the removed ones that haven't ended.
+func (r *roster) handOver(kept map[memberKey]bool) map[memberKey]*rosterMember {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	unaware := map[memberKey]*rosterMember{}
+	for key, m := range r.members {
+		if kept[key] {
+			continue
+		}
+		delete(r.members, key)
+		if !m.ended {
+			unaware[key] = m
+		}
+	}
+	return unaware
+}

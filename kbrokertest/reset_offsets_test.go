@@ -1,0 +1,84 @@
+package kbrokertest_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/kbrokertest"
+)
+
+// offsetRanges returns the start and end offsets of each partition, by topic.
+func offsetRanges(t *testing.T, c *kbrokertest.Cluster) map[string]string {
+	ranges := map[string]string{}
+	for _, topic := range c.Topics(t) {
+		for _, p := range topic.Partitions {
+			ranges[topic.Name] += fmt.Sprintf("[%d %d]", p.StartOffset, p.EndOffset)
+		}
+	}
+	return ranges
+}
+
+func TestReset_KeepOffsets_lets_a_reader_without_a_group_continue(t *testing.T) {
+	for _, brokers := range []int{1, 3} {
+		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := kbrokertest.StartCluster(t, brokers, kbrokertest.NoPort(), kbrokertest.Topic("rates", 1))
+				reader := testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial), kgo.ConsumeTopics("rates"),
+					kgo.ConsumeResetOffset(kgo.NoResetOffset().AtStart()))
+				for test := range int64(4) {
+					c.ProduceText(t, "rates", fmt.Sprint(test))
+					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+					fetches := reader.PollFetches(ctx)
+					cancel()
+					testkit.Check(t, fetches.Err())
+					expect.Equal(t, "the number of records", fetches.NumRecords(), 1)
+					expect.Equal(t, "the offset", fetches.Records()[0].Offset, test)
+					if test == 2 {
+						c.Kill(1)
+					}
+					c.Reset(t, kbrokertest.KeepOffsets)
+				}
+			})
+		})
+	}
+}
+
+func TestReset_KeepOffsets_changes_only_empty_partitions_that_no_awaited_group_reads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kbrokertest.StartCluster(t, 1, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1),
+			kbrokertest.Topic("rates", 2), kbrokertest.Schema("names-value", `"string"`))
+		c.Produce(t, "rates", kbrokertest.NewRecord{Partition: new(int32(0))})
+		service := startLongLived(t, c)
+		c.Baseline(t)
+		runTest := func(r kbrokertest.ResetRequest) map[string]string {
+			service.expectOnce(t, c, "a book")
+			c.Produce(t, "rates", kbrokertest.NewRecord{Partition: new(int32(0))}, kbrokertest.NewRecord{Partition: new(int32(1))})
+			c.ProduceText(t, "undeclared", "x")
+			r.Keep = append(r.Keep, kbrokertest.KeepConsumers)
+			c.ResetWith(t, r)
+			ranges := offsetRanges(t, c)
+			delete(ranges, "_schemas")
+			return ranges
+		}
+		keep, billing := []string{kbrokertest.KeepOffsets}, kbrokertest.Comeback{Groups: []string{"billing"}}
+
+		expect.Equal(t, "the offsets", runTest(kbrokertest.ResetRequest{Keep: keep}),
+			map[string]string{"orders": "[1 1]", "rates": "[0 1][1 1]"})
+		expect.Equal(t, "the offsets if billing is awaited", runTest(kbrokertest.ResetRequest{Keep: keep, Comeback: billing}),
+			map[string]string{"orders": "[0 0]", "rates": "[0 1][2 2]"})
+		expect.Equal(t, "the offsets by default", runTest(kbrokertest.ResetRequest{Comeback: billing}),
+			map[string]string{"orders": "[0 0]", "rates": "[0 1][0 0]"})
+
+		service.expectOnce(t, c, "a book")
+		c.Evict(t, "billing", "")
+		c.ResetWith(t, kbrokertest.ResetRequest{Keep: keep, Comeback: billing})
+		expect.Equal(t, "the offsets if billing is awaited after an eviction", offsetRanges(t, c)["orders"], "[0 0]")
+	})
+}

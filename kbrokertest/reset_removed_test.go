@@ -1,0 +1,160 @@
+package kbrokertest_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/kbrokertest"
+)
+
+// endings are the ways in which a test can leave a running member outside its group.
+var endings = map[string]func(*testing.T, *kbrokertest.Cluster){
+	"advance": func(t *testing.T, c *kbrokertest.Cluster) { c.Clock().Advance(t, time.Hour) },
+	"evict":   func(t *testing.T, c *kbrokertest.Cluster) { c.Evict(t, "billing", "") },
+	"evict and delete": func(t *testing.T, c *kbrokertest.Cluster) {
+		c.Evict(t, "billing", "")
+		c.DeleteGroup(t, "billing")
+	},
+	"kill": func(_ *testing.T, c *kbrokertest.Cluster) { c.Kill(1) },
+	"advance and kill": func(t *testing.T, c *kbrokertest.Cluster) {
+		c.Clock().Advance(t, time.Hour)
+		c.Kill(1)
+	},
+}
+
+func TestReset_a_member_that_was_out_of_its_group_gets_each_record_once(t *testing.T) {
+	latest := kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd())
+	for kind, opts := range map[string][]kgo.Opt{"classic": nil, "classic, latest": {latest},
+		"consumer protocol": {kgo.ServerSideBalancer()}} {
+		for name, end := range endings {
+			t.Run(kind+", "+name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := kbrokertest.StartCluster(t, 1, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))
+					service := startLongLived(t, c, append(opts, kgo.MetadataMinAge(10*time.Millisecond))...)
+					c.Snapshot(t) // the service was connected before it, so it is long-lived
+					for i := range 3 {
+						service.expectOnce(t, c, fmt.Sprint("order ", i))
+						end(t, c)
+						c.Reset(t)
+					}
+					service.expectOnce(t, c, "the last order")
+				})
+			})
+		}
+	}
+}
+
+// The bubble's clock moves only while everything waits, so the reader's time doesn't depend on the machine.
+func TestReset_withholds_nothing_for_a_member_that_is_gone(t *testing.T) {
+	for name, end := range map[string]func(*testing.T, *kbrokertest.Cluster, *kgo.Client){
+		"it has left, and stays connected": func(_ *testing.T, _ *kbrokertest.Cluster, cl *kgo.Client) { cl.LeaveGroup() },
+		"it was evicted, has rejoined and has left": func(t *testing.T, c *kbrokertest.Cluster, cl *kgo.Client) {
+			c.Evict(t, "billing", "")
+			c.Wait(t, kbrokertest.Group("billing").Stable().Assigned(1))
+			cl.LeaveGroup()
+		},
+		"it was evicted, and has closed": func(t *testing.T, c *kbrokertest.Cluster, cl *kgo.Client) {
+			c.Evict(t, "billing", "")
+			cl.Close()
+		},
+		"it has left before a kill": func(t *testing.T, c *kbrokertest.Cluster, cl *kgo.Client) {
+			c.Snapshot(t)
+			cl.LeaveGroup()
+			c.Kill(1)
+		},
+		"it belonged to the test, and has closed after a kill": func(_ *testing.T, c *kbrokertest.Cluster, cl *kgo.Client) {
+			c.Kill(1)
+			cl.Close()
+		},
+	} {
+		for kind, opts := range consumerKinds() {
+			t.Run(kind+", "+name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := kbrokertest.StartCluster(t, 1, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))
+					c.Reset(t)
+					member := testkit.ClientOf(t, c.Addr(1), append(opts, kgo.Dialer(c.Dial))...)
+					c.Wait(t, kbrokertest.Group("billing").Stable().Assigned(1))
+					time.Sleep(4 * time.Second) // it sends a heartbeat
+					end(t, c, member)
+					synctest.Wait()
+					c.Reset(t)
+
+					c.ProduceText(t, "orders", "a book")
+					reader := testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial), kgo.ConsumeTopics("orders"))
+					ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+					defer cancel()
+					expect.Equal(t, "the records of a reader with its client ID", reader.PollFetches(ctx).NumRecords(), 1)
+				})
+			})
+		}
+	}
+}
+
+func TestReset_continues_a_transactional_ID_that_an_advance_has_expired(t *testing.T) {
+	for _, brokers := range []int{1, 3} {
+		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := kbrokertest.StartCluster(t, brokers, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))
+				producer := func(id string) *kgo.Client {
+					return testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial), kgo.TransactionalID(id),
+						kgo.DefaultProduceTopic("orders"))
+				}
+				commit := func(cl *kgo.Client) {
+					t.Helper()
+					testkit.Check(t, cl.BeginTransaction())
+					testkit.Check(t, cl.ProduceSync(testContext(t), kgo.StringRecord("a book")).FirstErr())
+					testkit.Check(t, cl.EndTransaction(testContext(t), kgo.TryCommit))
+				}
+				service, idle, replaced := producer("service"), producer("idle"), producer("replaced")
+				for _, cl := range []*kgo.Client{service, idle, replaced} {
+					commit(cl)
+				}
+
+				expect.Equal(t, "the expired IDs", c.Clock().Advance(t, 8*24*time.Hour).IDsExpired, 3)
+				describe := kmsg.NewPtrDescribeTransactionsRequest()
+				describe.TransactionalIDs = []string{"service"}
+				state := testkit.Must(describe.RequestWith(t.Context(), service)).TransactionStates[0]
+				expect.ErrorCode(t, "DescribeTransactions before the reset", state.ErrorCode, kerr.TransactionalIDNotFound)
+				newer := producer("replaced")
+				commit(newer)
+
+				c.Reset(t)
+				commit(service)
+				commit(newer)
+				c.Reset(t)
+				commit(idle)
+				expect.Equal(t, "the committed records", len(c.Records(t, "orders", 1)), 1)
+			})
+		})
+	}
+}
+
+// KafkaJS joins its group once for each broker that returns the error, and two joins at a time block the group.
+func TestReset_only_one_broker_fails_the_fetches_of_a_removed_member(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kbrokertest.StartCluster(t, 3, kbrokertest.NoPort(), kbrokertest.Topic("orders", 3))
+		startLongLived(t, c)
+		c.Reset(t)
+		cl := testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial))
+		orders := testkit.Must(kadm.NewClient(cl).ListTopics(t.Context()))["orders"]
+		codes := map[int16]int{}
+		for _, p := range orders.Partitions {
+			row := kmsg.NewFetchRequestTopicPartition()
+			row.Partition, row.FetchOffset, row.PartitionMaxBytes = p.Partition, 5, 1000
+			req := kmsg.NewPtrFetchRequest()
+			req.Topics = []kmsg.FetchRequestTopic{{TopicID: orders.ID, Partitions: []kmsg.FetchRequestTopicPartition{row}}}
+			codes[testkit.Must(req.RequestWith(t.Context(), cl.Broker(int(p.Leader)))).Topics[0].Partitions[0].ErrorCode]++
+		}
+		expect.Equal(t, "the responses by error code", codes, map[int16]int{0: 2, kerr.NotLeaderForPartition.Code: 1})
+	})
+}
