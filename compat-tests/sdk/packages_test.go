@@ -57,7 +57,7 @@ func TestNode(t *testing.T) {
 		return
 	}
 
-	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/lifecycle.test.js"), "# pass 9")
+	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/lifecycle.test.js"), "# pass 10")
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/scenarios.test.js"), "# pass 7")
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/mocks.test.js"), "# pass 1")
 	for script, count := range map[string]string{"test:package": "1 of 4", "test:jest": "4 of 4",
@@ -92,7 +92,7 @@ for (const options of [withFlags, { topics: ["a:2"] }, { topics: ["b"] }]) {
 console.log(process.env.KBROKER_URL);
 process.stdin.resume();`)
 	contains(sh.t, sh.run(proc.Binary(sh.t), execArgs("node", "--test", "--test-reporter=tap",
-		"build/billing.test.js", "build/lifecycle.test.js")...), "# pass 23")
+		"build/billing.test.js", "build/lifecycle.test.js")...), "# pass 24")
 }
 
 // checkInterruptOfNpx checks that the command kbroker outlives Ctrl-C, and passes it on except on Windows, where that

@@ -29,7 +29,7 @@ type Kafka struct {
 	topics    []NewTopic    // to create again after each reset
 	timeout   time.Duration // timeout of waits; 0 for the broker's default
 	stop      func()
-	options   options // the start options; Cluster reuses the security protocol and Kafka version
+	options   options // the start options; Cluster reuses some of them
 	security  Security
 	baselines *baselines
 }
@@ -41,6 +41,7 @@ type options struct {
 	topics, flags          []string
 	security, kafkaVersion string
 	setup                  string
+	keepOffsets            bool
 	// hostSetup makes a cluster start with the setup file of the broker at KBROKER_URL, which it stands in for.
 	hostSetup bool
 }
@@ -63,6 +64,10 @@ func SecurityProtocol(protocol string) Option { return func(o *options) { o.secu
 
 // KafkaVersion makes the broker behave as a Kafka release, such as "3.6".
 func KafkaVersion(version string) Option { return func(o *options) { o.kafkaVersion = version } }
+
+// KeepOffsets makes each partition that Clean empties continue at its old end offset instead of 0. Readers without a
+// group need that if they keep running from test to test. Declare their topics with Topics or in a Baseline.
+func KeepOffsets() Option { return func(o *options) { o.keepOffsets = true } }
 
 // Start gives a test an empty broker, which stops when the test ends.
 func Start(t testing.TB, with ...Option) *Kafka {
@@ -165,7 +170,7 @@ func connect(address string, o options) (*Kafka, error) {
 		return s.startCluster(1, specs, o)
 	}
 	k := &Kafka{server: s, root: "/v1", bootstrap: cmp.Or(os.Getenv("KBROKER_BOOTSTRAP"), listening), topics: specs,
-		baselines: new(baselines), stop: sync.OnceFunc(func() { urlBrokerInUse.Store(false) })}
+		options: o, baselines: new(baselines), stop: sync.OnceFunc(func() { urlBrokerInUse.Store(false) })}
 	if len(specs) > 0 {
 		if err := s.call("POST", "/v1/topics", specs, nil); err != nil {
 			k.Close()
@@ -243,13 +248,14 @@ func (k *Kafka) Within(timeout time.Duration) *Kafka {
 	return &view
 }
 
-// Cluster starts a separate cluster with k's security protocol and Kafka version. It stops when the test ends.
+// Cluster starts a separate cluster with k's security protocol, Kafka version and KeepOffsets. It stops when the test
+// ends.
 func (k *Kafka) Cluster(t testing.TB, brokers int, topics ...string) *Kafka {
 	t.Helper()
 	specs, err := newTopics(topics)
 	check(t, err)
 	cluster, err := k.server.startCluster(brokers, specs,
-		options{security: k.options.security, kafkaVersion: k.options.kafkaVersion})
+		options{security: k.options.security, kafkaVersion: k.options.kafkaVersion, keepOffsets: k.options.keepOffsets})
 	check(t, err)
 	t.Cleanup(cluster.Close)
 	cluster.reportOnFailure(t)

@@ -107,3 +107,23 @@ func TestCleanReturnsToTheSetupFile(t *testing.T) {
 		}
 	}
 }
+
+func TestKeepOffsets_continues_the_offsets_after_Clean(t *testing.T) {
+	keeping := Start(t, Topics("rates"), KeepOffsets())
+	for _, c := range []struct {
+		what  string
+		kafka *Kafka
+		want  int64
+	}{
+		{"by default", Start(t, Topics("rates")), 0},
+		{"with KeepOffsets", keeping, 2},
+		{"in its cluster", keeping.Cluster(t, 1, "rates"), 2},
+	} {
+		c.kafka.ProduceText(t, "rates", "a", "b")
+		c.kafka.Clean(t)
+		c.kafka.ProduceText(t, "rates", "c")
+		if got := c.kafka.Records(t, "rates", 1)[0].Offset; got != c.want {
+			t.Errorf("the first offset %s: got %d, want %d", c.what, got, c.want)
+		}
+	}
+}

@@ -21,7 +21,11 @@ func (b *baselines) name() string { return fmt.Sprint("baseline-", b.depth) }
 func (k *Kafka) Clean(t testing.TB, groups ...string) {
 	t.Helper()
 	k.reportOnFailure(t)
-	request := object{"keep": []string{"consumers"}}
+	keep := []string{"consumers"}
+	if k.options.keepOffsets {
+		keep = append(keep, "offsets")
+	}
+	request := object{"keep": keep}
 	if len(groups) > 0 {
 		request["groups"] = groups
 	}

@@ -68,3 +68,18 @@ test("TLS, SASL and the Kafka version, also for a cluster", async () => {
   await assert.rejects(async () => await startKbroker({ kafkaVersion: "1.0" }), /kafka-version/);
   await assert.rejects(secure.cluster({ kafkaVersion: "1.0" }), /kafka-version/);
 });
+
+test("keepOffsets continues the offsets, also in a cluster", async () => {
+  await using keeping = await startKbroker({ topics: ["rates"], keepOffsets: true });
+  await using cluster = await keeping.cluster({ topics: ["rates"] });
+  await using usual = await keeping.cluster({ topics: ["rates"], keepOffsets: false });
+  const offsets = [];
+  for (const each of [keeping, cluster, usual]) {
+    await each.reset();
+    await each.produce("rates", "a", "b");
+    await each.reset();
+    await each.produce("rates", "c");
+    offsets.push((await each.records("rates"))[0]?.offset);
+  }
+  assert.deepEqual(offsets, [2, 2, 0]);
+});

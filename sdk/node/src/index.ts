@@ -32,8 +32,9 @@ async function stop(endpoint: Endpoint): Promise<void> {
   printSummary();
 }
 
-async function start({ topics = [], flags = [], security, kafkaVersion, setup }: StartOptions): Promise<Endpoint> {
-  const options = { security, kafkaVersion };
+async function start(given: StartOptions): Promise<Endpoint> {
+  const { topics = [], flags = [], security, kafkaVersion, setup, keepOffsets } = given;
+  const options = { security, kafkaVersion, keepOffsets };
   const named = process.env.KBROKER_URL;
   if (!named || named === process.env.KBROKER_EXEC_URL) {
     const own = topics.map((topic) => `--topic=${topic}`);

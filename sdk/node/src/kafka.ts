@@ -38,9 +38,10 @@ export async function bootstrapOf(server: Server, root: string): Promise<string>
 
 /** @internal */
 export async function startCluster(server: Server, given: t.ClusterOptions): Promise<Endpoint> {
-  const { brokers, topics = [], config, setup } = given;
-  const options = { security: given.security, kafkaVersion: given.kafkaVersion ?? process.env.KBROKER_KAFKA_VERSION };
-  const request = { brokers, config, setup, topics: topics.map(topicJson), ...options };
+  const { brokers, topics = [], config, setup, keepOffsets } = given;
+  const sent = { security: given.security, kafkaVersion: given.kafkaVersion ?? process.env.KBROKER_KAFKA_VERSION };
+  const options = { ...sent, keepOffsets };
+  const request = { brokers, config, setup, topics: topics.map(topicJson), ...sent };
   const created = await server.call<{ control: string; security?: t.Security }>("POST", "/v1/clusters", request);
   const { control: root, security } = created;
   await server.hold(`${root}/hold`); // the cluster stops when this connection closes
@@ -183,12 +184,13 @@ export class Kafka implements AsyncDisposable {
     await this.#reset("consumers", groups, timeout);
   }
 
-  async #reset(keep: "consumers" | "data", groups: string[], timeout?: t.Duration): Promise<void> {
+  async #reset(what: "consumers" | "data", groups: string[], timeout?: t.Duration): Promise<void> {
     const endpoint = await this.#ready;
     endpoint.pristine = false;
     this.#reports.length = 0;
     const snapshot = this.#baselines.at(-1)?.name;
-    await this.call("POST", "/reset", fields({ keep: [keep], snapshot, topics: endpoint.topics, groups, timeout }));
+    const keep = endpoint.options.keepOffsets ? [what, "offsets"] : [what];
+    await this.call("POST", "/reset", fields({ keep, snapshot, topics: endpoint.topics, groups, timeout }));
     await this.clearRequests();
   }
 

@@ -19,6 +19,8 @@ export interface BrokerOptions {
   security?: SecurityProtocol;
   /** The Kafka release to behave as, such as "3.6". */
   kafkaVersion?: string;
+  /** Makes the partitions that a reset empties continue at their old end offsets, for readers without a group. */
+  keepOffsets?: boolean;
 }
 
 export interface StartOptions extends BrokerOptions {

@@ -244,3 +244,24 @@ def test_each_test_starts_with_the_setup_file(pytester: pytest.Pytester, monkeyp
     """)
     monkeypatch.chdir(pytester.mkdir("elsewhere"))
     pytester.runpytest_subprocess(tests).assert_outcomes(passed=2)
+
+
+@pytest.mark.parametrize(("setting", "step"), [("", 0), ("kbroker_keep_offsets = true", 1)])
+def test_keep_offsets_continues_the_offsets(pytester: pytest.Pytester, setting: str, step: int) -> None:
+    pytester.makeini(f"[pytest]\nkbroker_topics = rates\n{setting}")
+    source = f"""
+        import pytest
+
+        @pytest.mark.parametrize("n", range(3))
+        def test_offset(kafka, n):
+            kafka.produce("rates", "a")
+            assert [record.offset for record in kafka.records("rates", 1)] == [n * {step}]
+
+        def test_cluster(kafka):
+            with kafka.cluster(1, "rates") as cluster:
+                cluster.produce("rates", "a")
+                cluster.clean()
+                cluster.produce("rates", "b")
+                assert cluster.records("rates", 1)[0].offset == {step}
+    """
+    passes(pytester, 4, test_offsets=source)

@@ -52,18 +52,21 @@ def start(
     security: SecurityProtocol | None = None,
     kafka_version: str | None = None,
     setup: str | os.PathLike[str] | None = None,
+    keep_offsets: bool = False,
 ) -> Kafka:
     """Starts an in-memory broker on free ports, or connects to the one that KBROKER_URL names.
 
     `topics`, such as "orders" or "orders:3", exist at the start and after each `clean`. `flags` are passed to kbroker.
     `security` enables TLS, SASL or both; see `Kafka.client_config`. `kafka_version`, such as "3.6", makes the broker
-    behave as that release. `setup` is a file that declares topics, records, schemas and ACLs.
+    behave as that release. `setup` is a file that declares topics, records, schemas and ACLs. With `keep_offsets`,
+    the partitions that `clean` empties continue at their old end offsets, for readers without a group.
 
     The broker stops with `close`, or when this process exits.
     """
     if url := named_url():
         server = Server(url)
         kafka = Kafka(server, "/v1", os.environ.get("KBROKER_BOOTSTRAP") or _bootstrap(server, "/v1"), lambda: None)
+        kafka._keep_offsets = keep_offsets
         if setup:
             print(f"kbroker: KBROKER_URL is set, so start that broker with --setup {setup}", file=sys.stderr)
         if security or kafka_version:  # a running broker can't change these
@@ -77,6 +80,7 @@ def start(
     program = Program([*(f"--{flag}={value}" for flag, value in named if value), *flags])
     kafka = Kafka(Server(program.url), "/v1", program.bootstrap, program.stop)
     kafka._topics = program.topics
+    kafka._keep_offsets = keep_offsets
     kafka._configure(program.security, security, kafka_version)
     return kafka
 
@@ -108,6 +112,7 @@ class Kafka:
     def __init__(self, server: Server, root: str, bootstrap: str, close: Callable[[], object]) -> None:
         self._server, self._root, self._close = server, root, close
         self._topics: list[dict[str, Any]] = []  # to create again after each reset
+        self._keep_offsets = False
         self._host = self  # the broker whose process runs further clusters
         self._reports: list[str] = []  # of clusters that ended with an exception
         self._baselines: list[Baseline] = []
@@ -187,7 +192,7 @@ class Kafka:
         self._reports.clear()
         running = [g for g in groups if self._has_members(g)]
         request = {
-            "keep": ["data" if keep_data else "consumers"],
+            "keep": ["data" if keep_data else "consumers", *(["offsets"] if self._keep_offsets else [])],
             "snapshot": self._baselines[-1]._name if self._baselines else None,
             "topics": self._topics,
             "groups": running,
@@ -348,6 +353,7 @@ class Kafka:
 
         cluster = Kafka(self._server, root, _bootstrap(self._server, root), close)
         cluster._host = self
+        cluster._keep_offsets = self._keep_offsets
         cluster._configure(created.get("security"), security, kafka_version)
         return cluster
 

@@ -76,6 +76,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addini("kbroker_flags", "flags for kbroker, such as --set num.partitions=3", type="args")
     parser.addini("kbroker_security", "kbroker's security protocol: SSL, SASL_PLAINTEXT or SASL_SSL")
     parser.addini("kbroker_kafka_version", "the Kafka release that kbroker behaves as, such as 3.6")
+    parser.addini("kbroker_keep_offsets", "offsets continue after a reset, for readers without a group", type="bool")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -101,11 +102,12 @@ def kbroker(pytestconfig: pytest.Config) -> Iterator[Kafka]:
     options = {name: pytestconfig.getini(f"kbroker_{name}") or None for name in ("security", "kafka_version")}
     directory = pytestconfig.inipath.parent if pytestconfig.inipath else pytestconfig.rootpath
     setup = directory / name if (name := pytestconfig.getini("kbroker_setup")) else None
+    flags, keep = pytestconfig.getini("kbroker_flags"), bool(pytestconfig.getini("kbroker_keep_offsets"))
     if named_url() and hasattr(pytestconfig, "workerinput"):
-        with start(setup=setup) as shared, shared.cluster(1, *topics, setup=True, **options) as own:
+        with start(setup=setup, keep_offsets=keep) as shared, shared.cluster(1, *topics, setup=True, **options) as own:
             yield own
     else:
-        with start(*topics, flags=pytestconfig.getini("kbroker_flags"), setup=setup, **options) as own:
+        with start(*topics, flags=flags, setup=setup, keep_offsets=keep, **options) as own:
             yield own
 
 

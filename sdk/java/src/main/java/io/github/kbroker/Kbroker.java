@@ -149,7 +149,9 @@ public class Kbroker implements AutoCloseable {
   final List<String> reset(List<String> groups, String snapshot, boolean keepData) {
     endpoint.reports.clear();
     List<String> running = groups.stream().filter(this::hasMembers).toList();
-    call("POST", "/reset", timed("keep", List.of(keepData ? "data" : "consumers"), "snapshot", snapshot,
+    String what = keepData ? "data" : "consumers";
+    List<String> keep = endpoint.options.keepOffsets() ? List.of(what, "offsets") : List.of(what);
+    call("POST", "/reset", timed("keep", keep, "snapshot", snapshot,
         "topics", List.copyOf(endpoint.topics.values()), "groups", running));
     clearRequests();
     return groups.stream().filter(group -> !running.contains(group)).toList();
@@ -269,7 +271,7 @@ public class Kbroker implements AutoCloseable {
     return Json.integer(endpoint.server.call("POST", path, Map.of("schema", schema, "schemaType", type.name())), "id");
   }
 
-  /** Starts a separate cluster with this one's security protocol and Kafka version. */
+  /** Starts a separate cluster with this one's security protocol, Kafka version and {@code keepOffsets}. */
   public final Kbroker cluster(int brokers, String... topics) {
     return cluster(brokers, List.of(topics), Map.of());
   }
@@ -277,7 +279,7 @@ public class Kbroker implements AutoCloseable {
   /** As above, with Kafka broker properties. */
   public final Kbroker cluster(int brokers, List<String> topics, Map<String, String> config) {
     KbrokerOptions own = new KbrokerOptions(topics, List.of(), endpoint.options.security(),
-        endpoint.options.kafkaVersion());
+        endpoint.options.kafkaVersion(), "", endpoint.options.keepOffsets());
     return new Kbroker(endpoint.cluster(brokers, own, Json.object("config", config)), timeout);
   }
 

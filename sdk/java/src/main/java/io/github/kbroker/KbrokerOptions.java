@@ -11,13 +11,20 @@ import java.util.List;
  * @param security SSL, SASL_PLAINTEXT or SASL_SSL, with a generated certificate and user; empty for PLAINTEXT
  * @param kafkaVersion the Kafka release to behave as, such as {@code "3.6"}; empty for the latest
  * @param setup a file that declares topics, records, schemas and ACLs; empty for none
+ * @param keepOffsets whether the partitions that a reset empties continue at their old end offsets, for readers
+ *     without a group
  */
 public record KbrokerOptions(List<String> topics, List<String> flags, String security, String kafkaVersion,
-    String setup) {
+    String setup, boolean keepOffsets) {
   /** The order of the topics doesn't matter. */
   public KbrokerOptions {
     topics = topics.stream().sorted().toList();
     flags = List.copyOf(flags);
+  }
+
+  /** Options whose resets start the offsets at 0. */
+  public KbrokerOptions(List<String> topics, List<String> flags, String security, String kafkaVersion, String setup) {
+    this(topics, flags, security, kafkaVersion, setup, false);
   }
 
   /** Options without a setup file. */
@@ -33,23 +40,27 @@ public record KbrokerOptions(List<String> topics, List<String> flags, String sec
   /** The broker that an annotation describes. */
   public static KbrokerOptions of(KbrokerTest test) {
     return new KbrokerOptions(List.of(test.topics()), List.of(test.flags()), test.security(), test.kafkaVersion(),
-        test.setup());
+        test.setup(), test.keepOffsets());
   }
 
   public KbrokerOptions withFlags(String... all) {
-    return new KbrokerOptions(topics, List.of(all), security, kafkaVersion, setup);
+    return new KbrokerOptions(topics, List.of(all), security, kafkaVersion, setup, keepOffsets);
   }
 
   public KbrokerOptions withSecurity(String protocol) {
-    return new KbrokerOptions(topics, flags, protocol, kafkaVersion, setup);
+    return new KbrokerOptions(topics, flags, protocol, kafkaVersion, setup, keepOffsets);
   }
 
   public KbrokerOptions withKafkaVersion(String version) {
-    return new KbrokerOptions(topics, flags, security, version, setup);
+    return new KbrokerOptions(topics, flags, security, version, setup, keepOffsets);
   }
 
   public KbrokerOptions withSetup(String file) {
-    return new KbrokerOptions(topics, flags, security, kafkaVersion, file);
+    return new KbrokerOptions(topics, flags, security, kafkaVersion, file, keepOffsets);
+  }
+
+  public KbrokerOptions withKeepOffsets(boolean keep) {
+    return new KbrokerOptions(topics, flags, security, kafkaVersion, setup, keep);
   }
 
   List<String> commandLine() {

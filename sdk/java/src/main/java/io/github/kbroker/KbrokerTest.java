@@ -33,4 +33,7 @@ public @interface KbrokerTest {
 
   /** The Kafka release to behave as, such as {@code "3.6"}. */
   String kafkaVersion() default "";
+
+  /** Makes the partitions that a reset empties continue at their old end offsets, for readers without a group. */
+  boolean keepOffsets() default false;
 }

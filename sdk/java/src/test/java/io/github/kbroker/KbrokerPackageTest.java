@@ -111,6 +111,24 @@ class KbrokerPackageTest {
     }
   }
 
+  @KbrokerTest(topics = "rates", keepOffsets = true)
+  private interface KeepingOffsets {}
+
+  @Test
+  void keepOffsetsContinuesTheOffsets() {
+    KbrokerOptions options = KbrokerOptions.of(KeepingOffsets.class.getAnnotation(KbrokerTest.class));
+    try (Kbroker keeping = Kbroker.start(options.withFlags());
+        Kbroker cluster = keeping.cluster(1, "rates");
+        Kbroker usual = Kbroker.start(options.withKeepOffsets(false))) {
+      Map.of(keeping, 2L, cluster, 2L, usual, 0L).forEach((kafka, offset) -> {
+        kafka.produce("rates", "a", "b");
+        kafka.clean();
+        kafka.produce("rates", "c");
+        assertEquals(offset, kafka.records("rates", 1).get(0).offset());
+      });
+    }
+  }
+
   @Test
   void aMockedUrlHandlerSeesNoCalls() {
     Kbroker kafka = Kbroker.shared();
