@@ -7,7 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -59,7 +62,8 @@ func TestReset_KeepOffsets_changes_only_empty_partitions_that_no_awaited_group_r
 		c.Baseline(t)
 		runTest := func(r kbrokertest.ResetRequest) map[string]string {
 			service.expectOnce(t, c, "a book")
-			c.Produce(t, "rates", kbrokertest.NewRecord{Partition: new(int32(0))}, kbrokertest.NewRecord{Partition: new(int32(1))})
+			c.Produce(t, "rates", kbrokertest.NewRecord{Partition: new(int32(0))},
+				kbrokertest.NewRecord{Partition: new(int32(1))})
 			c.ProduceText(t, "undeclared", "x")
 			r.Keep = append(r.Keep, kbrokertest.KeepConsumers)
 			c.ResetWith(t, r)
@@ -81,4 +85,28 @@ func TestReset_KeepOffsets_changes_only_empty_partitions_that_no_awaited_group_r
 		c.ResetWith(t, kbrokertest.ResetRequest{Keep: keep, Comeback: billing})
 		expect.Equal(t, "the offsets if billing is awaited after an eviction", offsetRanges(t, c)["orders"], "[0 0]")
 	})
+}
+
+// A follower's log moves to the kept offset only after the reset, so the follower can't judge a position.
+func TestReset_KeepOffsets_leaves_it_to_the_leader_to_reject_a_position(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kbrokertest.StartCluster(t, 3, kbrokertest.NoPort(), kbrokertest.Topic("rates", 1))
+		c.ProduceText(t, "rates", "a")
+		c.Reset(t, kbrokertest.KeepOffsets)
+		cl := testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial))
+		rates := testkit.Must(kadm.NewClient(cl).ListTopics(t.Context()))["rates"]
+		leader := rates.Partitions[0].Leader
+		expect.ErrorCode(t, "Fetch from the leader", fetchCode(t, cl, leader, rates, 0, 5), kerr.OffsetOutOfRange)
+		expect.ErrorCode(t, "Fetch from a follower", fetchCode(t, cl, leader%3+1, rates, 0, 5), kerr.NotLeaderForPartition)
+	})
+}
+
+// fetchCode returns the error code of a fetch from one broker.
+func fetchCode(t *testing.T, cl *kgo.Client, broker int32, topic kadm.TopicDetail, partition int32,
+	offset int64) int16 {
+	row := kmsg.NewFetchRequestTopicPartition()
+	row.Partition, row.FetchOffset, row.PartitionMaxBytes = partition, offset, 1000
+	req := kmsg.NewPtrFetchRequest()
+	req.Topics = []kmsg.FetchRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{row}}}
+	return testkit.Must(req.RequestWith(t.Context(), cl.Broker(int(broker)))).Topics[0].Partitions[0].ErrorCode
 }

@@ -139,22 +139,17 @@ func TestReset_continues_a_transactional_ID_that_an_advance_has_expired(t *testi
 	}
 }
 
-// KafkaJS joins its group once for each broker that returns the error, and two joins at a time block the group.
-func TestReset_only_one_broker_fails_the_fetches_of_a_removed_member(t *testing.T) {
+// KafkaJS joins its group for each broker that returns an error, and two joins at a time block the group.
+func TestReset_a_cluster_returns_no_error_for_the_old_position_of_a_removed_member(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := kbrokertest.StartCluster(t, 3, kbrokertest.NoPort(), kbrokertest.Topic("orders", 3))
 		startLongLived(t, c)
 		c.Reset(t)
 		cl := testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial))
 		orders := testkit.Must(kadm.NewClient(cl).ListTopics(t.Context()))["orders"]
-		codes := map[int16]int{}
 		for _, p := range orders.Partitions {
-			row := kmsg.NewFetchRequestTopicPartition()
-			row.Partition, row.FetchOffset, row.PartitionMaxBytes = p.Partition, 5, 1000
-			req := kmsg.NewPtrFetchRequest()
-			req.Topics = []kmsg.FetchRequestTopic{{TopicID: orders.ID, Partitions: []kmsg.FetchRequestTopicPartition{row}}}
-			codes[testkit.Must(req.RequestWith(t.Context(), cl.Broker(int(p.Leader)))).Topics[0].Partitions[0].ErrorCode]++
+			code := fetchCode(t, cl, p.Leader, orders, p.Partition, 5)
+			expect.Equal(t, fmt.Sprint("the error code of broker ", p.Leader), code, 0)
 		}
-		expect.Equal(t, "the responses by error code", codes, map[int16]int{0: 2, kerr.NotLeaderForPartition.Code: 1})
 	})
 }

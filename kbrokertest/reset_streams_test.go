@@ -82,3 +82,21 @@ func TestReset_ListOffsets_accepts_an_old_leader_epoch_from_an_old_client(t *tes
 		expect.ErrorCode(t, "ListOffsets of a new client", list(connect()), kerr.FencedLeaderEpoch)
 	})
 }
+
+// Kafka Streams stops if a reset comes between its assignment and its request for the offsets, and that request fails.
+func TestReset_a_removed_streams_member_can_fetch_offsets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startWithPrices(t, 1)
+		streamsSubscriber(t, c)
+		coordinator := billingCoordinator(t, c)
+		fetch := func(member string) int16 {
+			req := kmsg.NewPtrOffsetFetchRequest()
+			req.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "billing", MemberID: &member, MemberEpoch: 2}}
+			return testkit.Must(req.RequestWith(t.Context(), coordinator)).Groups[0].ErrorCode
+		}
+		c.Baseline(t)
+		c.Reset(t)
+		expect.Equal(t, "the error code for the member", fetch("member"), 0)
+		expect.ErrorCode(t, "OffsetFetch of a stranger", fetch("stranger"), kerr.UnknownMemberID)
+	})
+}

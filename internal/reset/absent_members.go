@@ -1,7 +1,6 @@
 package reset
 
 import (
-	"strings"
 	"sync"
 	"time"
 
@@ -25,8 +24,6 @@ type absentMembers struct {
 	// ID moves to oldIDs, which is keyed by connection, and stays there until the member rejoins.
 	unseenOldIDs map[string]bool
 	oldIDs       map[groupConnection]string
-	// failingBroker holds, by client ID, the broker that fails the fetches of its absent members.
-	failingBroker map[string]int32
 }
 
 // groupConnection is a connection on which a client sends requests for a group.
@@ -37,8 +34,7 @@ type groupConnection struct {
 
 func newAbsentMembers(groups []control.EndedGroup) *absentMembers {
 	a := &absentMembers{until: time.Now().Add(rejoinTimeout), absent: map[string]map[string]int{},
-		newIDs: map[string]bool{}, unseenOldIDs: map[string]bool{}, oldIDs: map[groupConnection]string{},
-		failingBroker: map[string]int32{}}
+		newIDs: map[string]bool{}, unseenOldIDs: map[string]bool{}, oldIDs: map[groupConnection]string{}}
 	for _, g := range groups {
 		if g.Type != "classic" {
 			continue
@@ -64,18 +60,6 @@ func (a *absentMembers) has(client string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.absent[client]) > 0 && time.Now().Before(a.until)
-}
-
-// claimErrors reports whether a broker may fail the fetches of a client that has absent members. The first broker that
-// asks may.
-func (a *absentMembers) claimErrors(client string, broker int32) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	first, claimed := a.failingBroker[client]
-	if !claimed {
-		a.failingBroker[strings.Clone(client)] = broker
-	}
-	return !claimed || first == broker
 }
 
 func (a *absentMembers) rejoined(client, group, member string) {

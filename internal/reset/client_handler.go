@@ -76,6 +76,7 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 		rt.adjustListOffsets(r, req)
 	case *kmsg.OffsetFetchRequest:
 		rt.keepCoordinator(r)
+		rt.omitRemovedMember(req)
 		rt.adjustOffsetFetch(r, req)
 	case *kmsg.JoinGroupRequest:
 		rt.memberRequest(r, memberKey{req.Group, req.MemberID})
@@ -106,7 +107,12 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 		// acknowledgeOldCommit. Transactional applications remain exposed to that race, because their old commits can't be
 		// acknowledged and must fail.
 		rt.memberRequest(r, memberKey{req.Group, req.MemberID})
-	case *kmsg.LeaveGroupRequest, *kmsg.TxnOffsetCommitRequest, *kmsg.AddOffsetsToTxnRequest,
+	case *kmsg.LeaveGroupRequest:
+		rt.keepCoordinator(r)
+		for _, m := range leavingMembers(req) {
+			rt.history.removed.leaves(m, r.ClientID, time.Now())
+		}
+	case *kmsg.TxnOffsetCommitRequest, *kmsg.AddOffsetsToTxnRequest,
 		*kmsg.DescribeGroupsRequest, *kmsg.ConsumerGroupDescribeRequest, *kmsg.DeleteGroupsRequest:
 		rt.keepCoordinator(r)
 	}
@@ -128,6 +134,17 @@ func acknowledgeOldCommit(a *wire.Completion) {
 			if p.ErrorCode == kerr.UnknownMemberID.Code {
 				t.Partitions[i].ErrorCode = 0
 			}
+		}
+	}
+}
+
+// omitRemovedMember lets a removed member fetch offsets like a client without a group, so that only its heartbeat tells
+// it that it was removed. Java's consumer throws the UNKNOWN_MEMBER_ID of this request, which stops Kafka Streams.
+func (rt *ClientHandler) omitRemovedMember(req *kmsg.OffsetFetchRequest) {
+	for i := range req.Groups {
+		g := &req.Groups[i]
+		if g.MemberID != nil && rt.history.removed.isAway(memberKey{g.Group, *g.MemberID}, time.Now()) {
+			g.MemberID, g.MemberEpoch = nil, -1
 		}
 	}
 }

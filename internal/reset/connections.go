@@ -56,9 +56,8 @@ func (cs *connections) observe(r *wire.Request) {
 	case *kmsg.HeartbeatRequest:
 		cs.noteActive(r, memberKey{req.Group, req.MemberID}, groups.Classic)
 	case *kmsg.LeaveGroupRequest:
-		cs.roster.leaves(memberKey{req.Group, req.MemberID}, r.ClientID)
-		for _, m := range req.Members {
-			cs.roster.leaves(memberKey{req.Group, m.MemberID}, r.ClientID)
+		for _, m := range leavingMembers(req) {
+			cs.roster.leaves(m, r.ClientID)
 		}
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		cs.noteHeartbeat(r, memberKey{req.Group, req.MemberID}, req.MemberEpoch, groups.Consumer)
@@ -68,6 +67,17 @@ func (cs *connections) observe(r *wire.Request) {
 		// The roster omits share groups, because their members have no positions.
 		cs.noteMember(cs.entryOf(r.Conn), memberKey{req.GroupID, req.MemberID})
 	}
+}
+
+// leavingMembers lists the members that a request of any version names.
+func leavingMembers(req *kmsg.LeaveGroupRequest) (all []memberKey) {
+	if req.MemberID != "" {
+		all = append(all, memberKey{req.Group, req.MemberID})
+	}
+	for _, m := range req.Members {
+		all = append(all, memberKey{req.Group, m.MemberID})
+	}
+	return all
 }
 
 // noteHeartbeat records a heartbeat of a consumer or streams group.
@@ -94,6 +104,14 @@ func (cs *connections) noteActive(r *wire.Request, from memberKey, groupType str
 	if c.closed.Load() { // it may have closed too early to find this member
 		cs.roster.closed(c, from)
 	}
+	if cs.era.Load() == 0 { // no member is long-lived yet
+		return
+	}
+	r.OnCompletion(func(a *wire.Completion) {
+		if resp, _ := a.Response(); missedCoordinator(resp) {
+			cs.roster.redirected(from, cs.isOld(c))
+		}
+	})
 }
 
 // noteMember records the member ID that a connection uses in a group. It returns false if the connection has too many

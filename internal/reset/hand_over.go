@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/storage"
@@ -53,28 +52,34 @@ func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, en
 	for _, g := range removed {
 		for _, m := range g.Members {
 			key := memberKey{g.ID, m.ID}
-			conn, severed := conns[key], unaware[key] != nil && unaware[key].severed
+			conn := conns[key]
+			severed := unaware[key] != nil && unaware[key].mayReconnect()
 			delete(unaware, key)
 			h.removed.add(removedMember{group: g.ID, id: m.ID, clientID: m.ClientID, partitions: m.Partitions,
 				conn: cmp.Or(conn, lostConnection()), disconnected: conn == nil, severed: severed,
-				awaited: r.Awaited.Includes(g.ID), streams: g.Type == modern.Streams,
+				awaited: r.Awaited.Includes(g.ID), streams: g.Type == groups.Streams,
 				rejoining: conn != nil && isRebalancing(g.Group),
 				opaque:    g.Type == groups.Classic && !isRebalancing(g.Group) && g.Membership == nil}, time.Now())
 		}
 	}
-	c.trackExpelled(unaware, ended.Image, r.Awaited)
-	ctl.ForgetRemovedGroups()
+	c.trackExpelled(unaware, ended.Image, r.Awaited) // the remaining members were in no group
+	ctl.ForgetRemovedGroups()                        // after trackExpelled, which needs their subscriptions
 
 	topics, err := ctl.ListTopics(ctx, control.TopicFilter{})
-	starts := &logStarts{offsets: startOffsetsOf(topics), firstEpochs: map[string]int32{}, continued: map[string]bool{}}
-	for t := range ended.Image.Topics() {
-		starts.firstEpochs[t.Name] = nextLeaderEpoch(t)
-	}
-	for _, topic := range kept.Topics {
-		starts.continued[topic] = true
-	}
-	carryover.starts.Store(starts)
+	carryover.starts.Store(newLogStarts(ended.Image, topics, kept.Topics))
 	return err
+}
+
+// newLogStarts describes the topics after a reset. before is the metadata from before it.
+func newLogStarts(before *metadata.Image, topics []control.Topic, continued []string) *logStarts {
+	s := &logStarts{offsets: startOffsetsOf(topics), firstEpochs: map[string]int32{}, continued: map[string]bool{}}
+	for t := range before.Topics() {
+		s.firstEpochs[t.Name] = nextLeaderEpoch(t)
+	}
+	for _, topic := range continued {
+		s.continued[topic] = true
+	}
+	return s
 }
 
 // trackExpelled tracks the members that the broker had expired or evicted before the reset, and that haven't rejoined.
@@ -100,8 +105,8 @@ func (c *Cluster) trackExpelled(expelled map[memberKey]*rosterMember, img *metad
 			conn = m.conns[0]
 		}
 		h.removed.add(removedMember{group: key.group, id: key.id, clientID: m.clientID, partitions: partitions, conn: conn,
-			disconnected: len(m.conns) == 0, severed: m.severed, awaited: slices.Contains(awaited.Groups, key.group),
-			streams: m.groupType == groups.Streams}, time.Now())
+			disconnected: len(m.conns) == 0, severed: m.mayReconnect(),
+			awaited: slices.Contains(awaited.Groups, key.group), streams: m.groupType == groups.Streams}, time.Now())
 		if m.groupType == groups.Classic {
 			h.Latest().absent.add(key, m.clientID)
 		}

@@ -55,14 +55,16 @@ func (rt *ClientHandler) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
 	r.OnCompletion(delayFailedFetch)
 	oldConn := rt.history.conns.isOld(rt.history.conns.entryOf(r.Conn))
 	if rt.carryover.absent.has(r.ClientID) {
-		client := r.ClientID
-		stale, everywhere := rt.history.removed.stalePositions(client, oldConn, len(rt.node.Image().Brokers()))
-		r.OnCompletion(func(a *wire.Completion) { rt.keepPosition(a, client, stale, everywhere) })
+		stale, everywhere := rt.history.removed.stalePositions(r.ClientID, oldConn, len(rt.node.Image().Brokers()))
+		r.OnCompletion(func(a *wire.Completion) { rt.keepPosition(a, stale, everywhere) })
 	}
 	// Decide whether to withhold records when the request arrives. The fetch carries the old position even if the member
 	// rejoins before the response is sent.
 	if withheld := rt.history.removed.withholding(r.ClientID, oldConn, time.Now()); len(withheld) > 0 {
 		r.OnCompletion(func(a *wire.Completion) { rt.withholdRecords(a, withheld) })
+	}
+	if starts := rt.carryover.starts.Load(); starts != nil && len(starts.continued) > 0 {
+		r.OnCompletion(func(a *wire.Completion) { rt.referToLeader(a, starts) })
 	}
 	if oldConn {
 		rt.adjustPositions(req)
@@ -92,7 +94,7 @@ func (rt *ClientHandler) adjustPositions(req *kmsg.FetchRequest) {
 }
 
 // adjustListOffsets accepts the outdated leader epochs of a client from before the reset. The response doesn't depend
-// on what the client has read. After FENCED_LEADER_EPOCH, a member of a streams group can repeat its request for minutes.
+// on what the client has read. After FENCED_LEADER_EPOCH, Kafka Streams can repeat the request for minutes.
 func (rt *ClientHandler) adjustListOffsets(r *wire.Request, req *kmsg.ListOffsetsRequest) {
 	oldConn := rt.history.conns.isOld(rt.history.conns.entryOf(r.Conn))
 	if !oldConn && !rt.history.removed.has(r.ClientID, time.Now()) {
@@ -128,19 +130,35 @@ func (rt *ClientHandler) isAssigned(all []map[string][]int32, t *kmsg.FetchRespo
 // OFFSET_OUT_OF_RANGE, which would make the member read the partition from the start, with NOT_LEADER_OR_FOLLOWER. The
 // member then retries until it has rejoined, and continues at the group's committed offset.
 //
-// Only one broker gives a client that error, and the others return no records. KafkaJS joins its group once for each
-// such response. Two joins at a time create a second member, which blocks the group until its session has expired.
-func (rt *ClientHandler) keepPosition(a *wire.Completion, client string, stale []map[string][]int32, everywhere bool) {
+// With several brokers, the response has neither an error nor records. KafkaJS fetches from them concurrently, and
+// joins its group for each error. That creates a second member, which blocks the group until its session has expired.
+func (rt *ClientHandler) keepPosition(a *wire.Completion, stale []map[string][]int32, everywhere bool) {
 	outOfRange := func(t *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
 		isStale := everywhere || rt.isAssigned(stale, t, p.Partition)
 		return isStale && p.ErrorCode == kerr.OffsetOutOfRange.Code
 	}
 	changeFetch(a, outOfRange, func(p *kmsg.FetchResponseTopicPartition) {
-		if rt.carryover.absent.claimErrors(client, rt.node.NodeID()) {
-			p.ErrorCode = kerr.NotLeaderForPartition.Code
+		if len(rt.node.Image().Brokers()) > 1 {
+			p.ErrorCode, p.RecordBatches = 0, []byte{}
 			return
 		}
-		p.ErrorCode, p.RecordBatches = 0, []byte{}
+		p.ErrorCode = kerr.NotLeaderForPartition.Code
+	})
+}
+
+// referToLeader keeps a follower from rejecting a position that the reset has kept valid. The reset moves only the
+// leader's log forward, and a client with outdated metadata can reach a follower before that has done the same.
+func (rt *ClientHandler) referToLeader(a *wire.Completion, starts *logStarts) {
+	rejectedByFollower := func(t *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
+		if p.ErrorCode != kerr.OffsetOutOfRange.Code {
+			return false
+		}
+		name := rt.topicName(t.Topic, t.TopicID)
+		info := rt.node.Image().Partition(name, p.Partition)
+		return starts.continued[name] && info != nil && info.Leader != rt.node.NodeID()
+	}
+	changeFetch(a, rejectedByFollower, func(p *kmsg.FetchResponseTopicPartition) {
+		p.ErrorCode = kerr.NotLeaderForPartition.Code
 	})
 }
 

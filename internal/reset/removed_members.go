@@ -38,7 +38,7 @@ type removedMember struct {
 	opaque bool
 	// disconnected is set if it had no connection at the time of the reset.
 	disconnected bool
-	// severed is set if a broker has closed its connections, so that it is expected to open new ones.
+	// severed is set if it is expected to open a new connection: a broker has closed its connections, or redirected it.
 	severed bool
 	// rejoining is set while it is between two assignments: it was in a rebalance or has been notified, and hasn't fetched
 	// its offsets since.
@@ -70,7 +70,7 @@ func (rm *removedMembers) prune(now time.Time) {
 	defer rm.mu.Unlock()
 	rm.all = slices.DeleteFunc(rm.all, func(m *removedMember) bool {
 		stillRejoining := m.rejoining && m.isRunning()
-		finished := m.notified && !m.redirected && !stillRejoining
+		finished := m.notified && !stillRejoining
 		return finished || now.After(m.expires)
 	})
 }
@@ -84,6 +84,17 @@ func (rm *removedMembers) sever() {
 	}
 }
 
+// leaves records that a member has left its group by itself, and so has stopped fetching.
+func (rm *removedMembers) leaves(key memberKey, clientID string, now time.Time) {
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	for _, m := range rm.all {
+		if m.group == key.group && m.id == key.id && m.clientID == clientID {
+			m.withholdUntil, m.severed = now, false
+		}
+	}
+}
+
 // isRunning reports whether the member's client is taken to be running.
 func (m *removedMember) isRunning() bool { return m.severed || !m.conn.closed.Load() }
 
@@ -93,6 +104,16 @@ func (rm *removedMembers) has(clientID string, now time.Time) bool {
 	defer rm.mu.Unlock()
 	return slices.ContainsFunc(rm.all, func(m *removedMember) bool {
 		return m.clientID == clientID && now.Before(m.expires)
+	})
+}
+
+// isAway reports whether a member is tracked, and hasn't fetched its offsets since it was notified.
+func (rm *removedMembers) isAway(key memberKey, now time.Time) bool {
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	return slices.ContainsFunc(rm.all, func(m *removedMember) bool {
+		isBack := m.notified && !m.rejoining
+		return m.group == key.group && m.id == key.id && !isBack && now.Before(m.expires)
 	})
 }
 
@@ -168,13 +189,13 @@ func (rm *removedMembers) contacted(c *connection, oldConn bool, from memberKey,
 }
 
 // redirect records that members have reached a broker that isn't their coordinator. Most clients keep fetching while
-// they look for the coordinator, so the wait for their heartbeat starts again.
+// they look for the coordinator, so the wait for their heartbeat starts again. Some close their connection meanwhile.
 func (rm *removedMembers) redirect(members []*removedMember, now time.Time) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
 	for _, m := range members {
 		if m.rejoining {
-			m.redirected, m.withholdUntil = true, now.Add(maxWithholdTime)
+			m.redirected, m.severed, m.withholdUntil = true, true, now.Add(maxWithholdTime)
 		}
 	}
 }

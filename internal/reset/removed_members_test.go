@@ -28,6 +28,7 @@ func TestRemovedMembers(t *testing.T) {
 		}, 2.5, false, false},
 		"long after a heartbeat to another broker": {func(rm *removedMembers, own *connection) {
 			rm.redirect(rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1)), at(1))
+			own.closed.Store(true)
 		}, 4, true, true},
 		"not long after it has then found its coordinator": {func(rm *removedMembers, own *connection) {
 			rm.redirect(rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1)), at(1))
@@ -40,6 +41,10 @@ func TestRemovedMembers(t *testing.T) {
 		"not if it was gone before a broker was killed": {func(rm *removedMembers, own *connection) {
 			own.closed.Store(true)
 			rm.sever()
+		}, 2, false, false},
+		"not after it has left": {func(rm *removedMembers, _ *connection) {
+			rm.sever()
+			rm.leaves(memberKey{group: "billing"}, "app", at(1))
 		}, 2, false, false},
 		"not after it has fetched its offsets": {func(rm *removedMembers, own *connection) {
 			rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1))

@@ -28,7 +28,12 @@ type rosterMember struct {
 	longLived bool
 	// severed is set if it is long-lived, and a broker has closed its connections since it last opened one.
 	severed bool
+	// moving is set if it is long-lived, and its last request has reached a broker that isn't its coordinator.
+	moving bool
 }
+
+// mayReconnect reports whether a member is expected to come back if it has no connection.
+func (m *rosterMember) mayReconnect() bool { return !m.ended && (m.severed || m.moving) }
 
 // active records a request that only a member of a group sends.
 func (r *roster) active(c *connection, key memberKey, clientID, groupType string) {
@@ -45,9 +50,21 @@ func (r *roster) active(c *connection, key memberKey, clientID, groupType string
 		m = &rosterMember{clientID: strings.Clone(clientID), groupType: groupType}
 		r.members[memberKey{strings.Clone(key.group), strings.Clone(key.id)}] = m
 	}
+	m.moving = false
 	if !slices.Contains(m.conns, c) {
 		m.conns = append(m.conns, c)
 		m.severed = false
+	}
+}
+
+// redirected records that a member was sent to another coordinator. Some clients then close their connection, and take
+// seconds to open the next one. oldConn is set if the connection was open at the previous reset or snapshot.
+func (r *roster) redirected(key memberKey, oldConn bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if m := r.members[key]; m != nil {
+		m.longLived = m.longLived || oldConn
+		m.moving = m.longLived
 	}
 }
 
@@ -90,8 +107,7 @@ func (r *roster) closed(c *connection, key memberKey) {
 
 func (r *roster) detach(c *connection, key memberKey, m *rosterMember) {
 	m.conns = slices.DeleteFunc(m.conns, func(other *connection) bool { return other == c })
-	mayReconnect := m.severed && !m.ended
-	if len(m.conns) == 0 && !mayReconnect {
+	if len(m.conns) == 0 && !m.mayReconnect() {
 		delete(r.members, key)
 	}
 }

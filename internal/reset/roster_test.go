@@ -41,13 +41,22 @@ func TestRoster_hands_over_the_members_that_may_still_be_fetching(t *testing.T) 
 			kill(r, c)
 			r.closed(reconnect(r), key)
 		}, "gone"},
+		"it closes its connection to a former coordinator": {func(r *roster, c *connection) {
+			r.redirected(key, true)
+			r.closed(c, key)
+		}, "severed"},
+		"it finds its coordinator, and closes": {func(r *roster, c *connection) {
+			r.redirected(key, true)
+			r.active(c, key, "app", groups.Classic)
+			r.closed(c, key)
+		}, "gone"},
 		"a reset keeps it":   {func(r *roster, _ *connection) { r.handOver(map[memberKey]bool{key: true}) }, "connected"},
 		"a reset removes it": {func(r *roster, _ *connection) { r.handOver(nil) }, "gone"},
 	} {
 		var r roster
 		c.then(&r, reconnect(&r))
 		got := "gone"
-		if m := r.handOver(nil)[key]; m != nil && m.severed {
+		if m := r.handOver(nil)[key]; m != nil && m.mayReconnect() {
 			got = "severed"
 		} else if m != nil {
 			got = "connected"
