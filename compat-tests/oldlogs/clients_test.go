@@ -1,8 +1,6 @@
 package oldlogs
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -81,17 +79,7 @@ func kcatDriver(t *testing.T) []string {
 	return []string{"./kcat.sh"}
 }
 
-func javaDriver(t *testing.T) []string {
-	classpath, source := proc.Classpath(t, "../kafka.sh"), testkit.Must(filepath.Abs("Driver.java"))
-	name := fmt.Sprintf("oldlogs-java-%.6x", sha256.Sum256([]byte(classpath+testkit.ReadFile(t, source))))
-	classes := proc.Installed(t, name, func(home string) [][]string {
-		// This is no installation command, whose failure would only skip the test.
-		proc.Run(t, "javac", "-Xlint:all,-path", "-Werror", "-proc:none", "-cp", classpath, "-d", home, source)
-		return nil
-	})
-	return []string{"java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", classes + ":" + classpath,
-		"Driver"}
-}
+func javaDriver(t *testing.T) []string { return proc.JavaProgram(t, "../kafka.sh", "Driver.java") }
 
 func nodeDriver(t *testing.T) []string {
 	path := proc.NodePath(t, proc.KafkaJS, "kafkajs-snappy@1.1.0", "lz4js@0.2.0", "fzstd@0.1.1")

@@ -1,0 +1,126 @@
+"""The services of librdkafka; see suites_test.go."""
+
+import os
+import queue
+import sys
+import threading
+from collections.abc import Callable
+from typing import Any
+
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    Consumer,
+    KafkaException,
+    Producer,
+    ShareConsumer,
+    TopicPartition,
+)
+
+POLL_SECONDS = 0.2
+
+Step = Callable[[], None]
+
+
+class Service:
+    """Each of the public methods sets up one kind of service, and returns the step that it repeats."""
+
+    def __init__(self, servers: str, own_client_id: bool, kind: str) -> None:
+        self.kind = kind
+        self.topics = [f"{kind}-a", f"{kind}-b"]
+        self.handled: queue.SimpleQueue[str] = queue.SimpleQueue()
+        self.common = {"bootstrap.servers": servers, **({"client.id": kind} if own_client_id else {})}
+        threading.Thread(target=self._run, daemon=True).start()
+
+    def _run(self) -> None:
+        step = getattr(self, self.kind)()
+        while True:
+            try:
+                step()
+            except KafkaException as error:  # after a failed commit, the records arrive again
+                print(self.kind, error, file=sys.stderr)
+
+    def _consumer(self, settings: dict[str, Any]) -> Consumer:
+        fixed = {"group.id": self.kind, "auto.offset.reset": "earliest", "enable.auto.commit": False}
+        return Consumer({**self.common, **fixed, **settings})
+
+    def _poll(self, consumer: Consumer) -> Any:
+        message = consumer.poll(POLL_SECONDS)
+        if message is not None and message.error():
+            raise KafkaException(message.error())
+        return message
+
+    def _member(self, settings: dict[str, Any]) -> Step:
+        consumer = self._consumer(settings)
+        consumer.subscribe(self.topics)
+
+        def step() -> None:
+            if (message := self._poll(consumer)) is not None:
+                self.handled.put(message.value().decode())
+                consumer.commit(message=message, asynchronous=False)
+
+        return step
+
+    def classic(self) -> Step:
+        return self._member({"heartbeat.interval.ms": 1000})
+
+    def consumer(self) -> Step:
+        return self._member({"group.protocol": "consumer"})
+
+    def share(self) -> Step:
+        consumer = ShareConsumer({**self.common, "group.id": self.kind})
+        consumer.subscribe(self.topics[:1])
+
+        def step() -> None:
+            messages = [message for message in consumer.poll(POLL_SECONDS) if not message.error()]
+            for message in messages:
+                self.handled.put(message.value().decode())
+            if messages:
+                consumer.commit_sync()
+
+        return step
+
+    def reader(self) -> Step:
+        consumer = self._consumer({})  # the client needs a group ID, but doesn't join
+        consumer.assign([TopicPartition(topic, n, OFFSET_BEGINNING) for topic in self.topics for n in (0, 1)])
+
+        def step() -> None:
+            if (message := self._poll(consumer)) is not None:
+                self.handled.put(message.value().decode())
+
+        return step
+
+    def copier(self) -> Step:
+        # By default, the client replaces its brokers once all are down, but goes on waiting for the old coordinator.
+        producer = Producer({**self.common, "transactional.id": self.kind, "metadata.recovery.strategy": "none"})
+        producer.init_transactions()
+        consumer = self._consumer({"heartbeat.interval.ms": 1000})
+        consumer.subscribe(self.topics)
+
+        def step() -> None:
+            if (message := self._poll(consumer)) is None:
+                return
+            producer.begin_transaction()
+            try:
+                producer.produce("copies", message.value())
+                done = [TopicPartition(message.topic(), message.partition(), message.offset() + 1)]
+                producer.send_offsets_to_transaction(done, consumer.consumer_group_metadata())
+                producer.commit_transaction()
+            except KafkaException as error:
+                print(self.kind, error, file=sys.stderr)
+                producer.abort_transaction()
+                for committed in consumer.committed(consumer.assignment()):
+                    offset = committed.offset if committed.offset >= 0 else OFFSET_BEGINNING
+                    consumer.seek(TopicPartition(committed.topic, committed.partition, offset))
+
+        return step
+
+
+def main() -> None:
+    services = {kind: Service(sys.argv[1], sys.argv[2] == "own", kind) for kind in sys.argv[3:]}
+    for line in sys.stdin:
+        handled = services[line.strip()].handled
+        print("handled", *(handled.get() for _ in range(handled.qsize())), flush=True)
+    os._exit(0)
+
+
+main()

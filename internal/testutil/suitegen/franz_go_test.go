@@ -1,0 +1,147 @@
+package suitegen
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/localcluster"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+var seeds = flag.Int("seeds", 0, "the number of suites for each number of brokers")
+
+// The suites run in virtual time, so the clients keep their default heartbeats and backoffs.
+func TestSuites_of_franz_go_pass_whatever_ran_before(t *testing.T) {
+	// A suite with three brokers takes four times as long.
+	for brokers, count := range map[int]int{1: max(2, testkit.Sample(12)), 3: testkit.Sample(4)} {
+		for seed := range uint64(cmp.Or(*seeds, count)) {
+			t.Run(fmt.Sprintf("%d_brokers/seed_%d", brokers, seed), func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) {
+					runWithFranzGo(t, Generate(seed, brokers, Classic, Consumer, Share, Reader, Copier))
+				})
+			})
+		}
+	}
+}
+
+// fewPartitions makes each restore of a baseline cheaper.
+var fewPartitions = map[string]string{"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3",
+	"share.coordinator.state.topic.num.partitions": "3"}
+
+func runWithFranzGo(t *testing.T, p Plan) {
+	c, err := localcluster.Start(t.Context(), localcluster.Spec{Brokers: p.Brokers, InProcess: true,
+		Settings: fewPartitions})
+	testkit.Check(t, err)
+	t.Cleanup(func() { testkit.Check(t, c.Close()) })
+	handler := c.Control().Handler()
+	api := func(method, path, body string) (int, string) {
+		request, response := httptest.NewRequest(method, path, strings.NewReader(body)), httptest.NewRecorder()
+		request.Header.Set("Content-Type", "application/json")
+		handler.ServeHTTP(response, request)
+		return response.Code, response.Body.String()
+	}
+
+	p.Run(t, api, func() Handled {
+		s := &services{t: t, values: map[Kind][]string{}}
+		for _, k := range p.Services {
+			opts := []kgo.Opt{kgo.SeedBrokers(c.Addrs()...), kgo.Dialer(c.Dial), kgo.ConsumeTopics(k.Topics()...)}
+			if p.OwnClientIDs {
+				opts = append(opts, kgo.ClientID(string(k)))
+			}
+			s.start(k, opts)
+		}
+		return s.handled
+	})
+}
+
+type services struct {
+	t      *testing.T
+	mu     sync.Mutex
+	values map[Kind][]string
+}
+
+func (s *services) handled(k Kind) []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	values := s.values[k]
+	delete(s.values, k)
+	return values
+}
+
+// poll handles the next records.
+func (s *services) poll(k Kind, cl *kgo.Client) []*kgo.Record {
+	records := cl.PollFetches(s.t.Context()).Records()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range records {
+		s.values[k] = append(s.values[k], string(r.Value))
+	}
+	return records
+}
+
+// start runs a service until the test ends. It ignores a failed commit, after which the records arrive again.
+func (s *services) start(k Kind, opts []kgo.Opt) {
+	ctx, group := s.t.Context(), kgo.ConsumerGroup(string(k))
+	var cl *kgo.Client
+	var step func()
+	switch k {
+	case Classic, Consumer:
+		if k == Consumer {
+			opts = append(opts, kgo.ServerSideBalancer())
+		}
+		cl = testkit.Must(kgo.NewClient(append(opts, group, kgo.DisableAutoCommit())...))
+		step = func() { _ = cl.CommitRecords(ctx, s.poll(k, cl)...) }
+	case Share:
+		cl = testkit.Must(kgo.NewClient(append(opts, kgo.ShareGroup(string(k)))...))
+		step = func() {
+			cl.MarkAcks(kgo.AckAccept, s.poll(k, cl)...)
+			_ = cl.FlushAcks(ctx)
+		}
+	case Reader:
+		cl = testkit.Must(kgo.NewClient(opts...))
+		step = func() { s.poll(k, cl) }
+	case Copier:
+		session := testkit.Must(kgo.NewGroupTransactSession(append(opts, group, kgo.TransactionalID(string(k)),
+			kgo.DefaultProduceTopic(Output))...))
+		cl = session.Client()
+		step = func() { s.copy(session) }
+	}
+
+	var running sync.WaitGroup
+	running.Go(func() {
+		for ctx.Err() == nil {
+			step()
+		}
+	})
+	s.t.Cleanup(func() { running.Wait(); cl.Close() })
+}
+
+// copy copies the next records in one transaction.
+func (s *services) copy(session *kgo.GroupTransactSession) {
+	ctx := s.t.Context()
+	var copies []*kgo.Record
+	for _, r := range session.PollFetches(ctx).Records() {
+		copies = append(copies, kgo.SliceRecord(r.Value))
+	}
+	if len(copies) == 0 {
+		return
+	}
+
+	err := session.Begin()
+	if err == nil {
+		written := session.ProduceSync(ctx, copies...).FirstErr() == nil
+		_, err = session.End(ctx, kgo.TransactionEndTry(written))
+	}
+	if err != nil && ctx.Err() == nil {
+		s.t.Logf("the copier's transaction has failed: %v", err)
+	}
+}
