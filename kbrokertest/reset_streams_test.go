@@ -97,6 +97,11 @@ func TestReset_a_removed_streams_member_can_fetch_offsets(t *testing.T) {
 		c.Baseline(t)
 		c.Reset(t)
 		expect.Equal(t, "the error code for the member", fetch("member"), 0)
+		heartbeat := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+		heartbeat.Group, heartbeat.MemberID, heartbeat.MemberEpoch = "billing", "member", 2
+		fenced := testkit.Must(heartbeat.RequestWith(t.Context(), coordinator))
+		expect.ErrorCode(t, "its heartbeat", fenced.ErrorCode, kerr.UnknownMemberID)
+		expect.Equal(t, "the error codes of two late requests", []int16{fetch("member"), fetch("member")}, []int16{0, 0})
 		expect.ErrorCode(t, "OffsetFetch of a stranger", fetch("stranger"), kerr.UnknownMemberID)
 	})
 }

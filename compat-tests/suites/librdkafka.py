@@ -28,7 +28,10 @@ class Service:
         self.kind = kind
         self.topics = [f"{kind}-a", f"{kind}-b"]
         self.handled: queue.SimpleQueue[str] = queue.SimpleQueue()
-        self.common = {"bootstrap.servers": servers, **({"client.id": kind} if own_client_id else {})}
+        # After several kills, the default backoff is longer than a reset withholds records.
+        self.common = {"bootstrap.servers": servers, "reconnect.backoff.max.ms": 1000}
+        if own_client_id:
+            self.common["client.id"] = kind
         threading.Thread(target=self._run, daemon=True).start()
 
     def _run(self) -> None:

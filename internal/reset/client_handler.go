@@ -143,7 +143,7 @@ func acknowledgeOldCommit(a *wire.Completion) {
 func (rt *ClientHandler) omitRemovedMember(req *kmsg.OffsetFetchRequest) {
 	for i := range req.Groups {
 		g := &req.Groups[i]
-		if g.MemberID != nil && rt.history.removed.isAway(memberKey{g.Group, *g.MemberID}, time.Now()) {
+		if g.MemberID != nil && rt.history.removed.tracks(memberKey{g.Group, *g.MemberID}, time.Now()) {
 			g.MemberID, g.MemberEpoch = nil, -1
 		}
 	}

@@ -97,7 +97,7 @@ func (rt *ClientHandler) adjustPositions(req *kmsg.FetchRequest) {
 // on what the client has read. After FENCED_LEADER_EPOCH, Kafka Streams can repeat the request for minutes.
 func (rt *ClientHandler) adjustListOffsets(r *wire.Request, req *kmsg.ListOffsetsRequest) {
 	oldConn := rt.history.conns.isOld(rt.history.conns.entryOf(r.Conn))
-	if !oldConn && !rt.history.removed.has(r.ClientID, time.Now()) {
+	if !oldConn && !rt.history.removed.tracksClient(r.ClientID, time.Now()) {
 		return
 	}
 	starts := rt.carryover.starts.Load()

@@ -98,8 +98,8 @@ func (rm *removedMembers) leaves(key memberKey, clientID string, now time.Time) 
 // isRunning reports whether the member's client is taken to be running.
 func (m *removedMember) isRunning() bool { return m.severed || !m.conn.closed.Load() }
 
-// has reports whether a tracked member has this client ID.
-func (rm *removedMembers) has(clientID string, now time.Time) bool {
+// tracksClient reports whether a tracked member has this client ID.
+func (rm *removedMembers) tracksClient(clientID string, now time.Time) bool {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
 	return slices.ContainsFunc(rm.all, func(m *removedMember) bool {
@@ -107,13 +107,12 @@ func (rm *removedMembers) has(clientID string, now time.Time) bool {
 	})
 }
 
-// isAway reports whether a member is tracked, and hasn't fetched its offsets since it was notified.
-func (rm *removedMembers) isAway(key memberKey, now time.Time) bool {
+// tracks reports whether a member is tracked. It may have rejoined under the same ID.
+func (rm *removedMembers) tracks(key memberKey, now time.Time) bool {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
 	return slices.ContainsFunc(rm.all, func(m *removedMember) bool {
-		isBack := m.notified && !m.rejoining
-		return m.group == key.group && m.id == key.id && !isBack && now.Before(m.expires)
+		return m.group == key.group && m.id == key.id && now.Before(m.expires)
 	})
 }
 

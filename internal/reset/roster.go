@@ -16,6 +16,8 @@ const maxRosterMembers = 100_000
 type roster struct {
 	mu      sync.Mutex
 	members map[memberKey]*rosterMember
+	// away holds the members that have no connection, and are expected to open one.
+	away map[memberKey]*rosterMember
 }
 
 type rosterMember struct {
@@ -45,8 +47,9 @@ func (r *roster) active(c *connection, key memberKey, clientID, groupType string
 			return
 		}
 		if r.members == nil {
-			r.members = map[memberKey]*rosterMember{}
+			r.members, r.away = map[memberKey]*rosterMember{}, map[memberKey]*rosterMember{}
 		}
+		r.dropPredecessor(key.group, clientID)
 		m = &rosterMember{clientID: strings.Clone(clientID), groupType: groupType}
 		r.members[memberKey{strings.Clone(key.group), strings.Clone(key.id)}] = m
 	}
@@ -54,7 +57,23 @@ func (r *roster) active(c *connection, key memberKey, clientID, groupType string
 	if !slices.Contains(m.conns, c) {
 		m.conns = append(m.conns, c)
 		m.severed = false
+		delete(r.away, key)
 	}
+}
+
+// dropPredecessor forgets one member without a connection, because its client has come back under a new member ID.
+func (r *roster) dropPredecessor(group, clientID string) {
+	for key, m := range r.away {
+		if key.group == group && m.clientID == clientID {
+			r.drop(key)
+			return
+		}
+	}
+}
+
+func (r *roster) drop(key memberKey) {
+	delete(r.members, key)
+	delete(r.away, key)
 }
 
 // redirected records that a member was sent to another coordinator. Some clients then close their connection, and take
@@ -107,8 +126,12 @@ func (r *roster) closed(c *connection, key memberKey) {
 
 func (r *roster) detach(c *connection, key memberKey, m *rosterMember) {
 	m.conns = slices.DeleteFunc(m.conns, func(other *connection) bool { return other == c })
-	if len(m.conns) == 0 && !m.mayReconnect() {
-		delete(r.members, key)
+	switch {
+	case len(m.conns) > 0:
+	case m.mayReconnect():
+		r.away[memberKey{strings.Clone(key.group), strings.Clone(key.id)}] = m
+	default:
+		r.drop(key)
 	}
 }
 
@@ -141,7 +164,7 @@ func (r *roster) handOver(kept map[memberKey]bool) map[memberKey]*rosterMember {
 		if kept[key] {
 			continue
 		}
-		delete(r.members, key)
+		r.drop(key)
 		if !m.ended {
 			unaware[key] = m
 		}

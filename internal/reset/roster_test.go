@@ -50,6 +50,11 @@ func TestRoster_hands_over_the_members_that_may_still_be_fetching(t *testing.T) 
 			r.active(c, key, "app", groups.Classic)
 			r.closed(c, key)
 		}, "gone"},
+		"it comes back from a kill under a new ID": {func(r *roster, c *connection) {
+			r.beginEra()
+			kill(r, c)
+			r.active(new(connection), memberKey{group: "billing", id: "next"}, "app", groups.Classic)
+		}, "gone"},
 		"a reset keeps it":   {func(r *roster, _ *connection) { r.handOver(map[memberKey]bool{key: true}) }, "connected"},
 		"a reset removes it": {func(r *roster, _ *connection) { r.handOver(nil) }, "gone"},
 	} {
