@@ -134,6 +134,8 @@ public final class Services {
     properties.putAll(settings("application.id", kind, "group.protocol", "streams", "commit.interval.ms", 100,
         "default.key.serde", Serdes.StringSerde.class, "default.value.serde", Serdes.StringSerde.class,
         "state.dir", System.getenv("TMPDIR")));
+    // It doesn't look for the new leader after a failed ListOffsets request.
+    properties.put("metadata.max.age.ms", 5000);
     new KafkaStreams(builder.build(), properties).start();
   }
 

@@ -20,6 +20,7 @@ settings = {
     "auto_offset_reset": "earliest",
     "enable_auto_commit": False,
     "heartbeat_interval_ms": 1000,
+    "metadata_max_age_ms": 5000,  # aiokafka doesn't look for the new leader after a failed ListOffsets request
     **({"client_id": "classic"} if client_ids == "own" else {}),
 }
 
