@@ -15,7 +15,7 @@ missing() {
 
 # A few test files import Testcontainers, Kubernetes and other clients, which take minutes to analyse. With LINT_SHORT=1,
 # they get the linters that need no types.
-heavy=" compat-tests/image/go compat-tests/oldlogs/godrivers compat-tests/scenarios/goservices packaging/kubernetes packaging/monitoring/generate sdk/go/examples "
+heavy=" compat-tests/image/go compat-tests/oldlogs/godrivers compat-tests/scenarios/goservices compat-tests/suites/goservices packaging/kubernetes packaging/monitoring/generate sdk/go/examples "
 git ls-files '*/go.mod' | while read -r mod; do
   dir=$(dirname "$mod") fast=false
   if [ -n "${LINT_SHORT:-}" ] && [[ $heavy == *" $dir "* ]]; then fast=true; fi
