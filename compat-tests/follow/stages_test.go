@@ -143,17 +143,22 @@ func TestGroup_follows_a_rewind_unless_a_client_has_committed_here(t *testing.T)
 	expect.Equal(t, "offsets", []int64{here.ordersOffset("billing"), here.ordersOffset("moved")}, []int64{2, 7})
 }
 
-func TestGroup_moves_with_a_reset_in_the_console(t *testing.T) {
+func TestGroup_moves_with_a_reset_in_the_console_or_the_control_API(t *testing.T) {
 	t.Parallel()
-	source, _ := withOrders(t)
-	b, here := linked(t, source.Addr, "orders")
-	b.awaitStatus("prod", "billing synced")
-	resp := testkit.Must(http.Post("http://"+b.HTTP+"/ui/api/group/offsets?group=billing", "application/json",
-		strings.NewReader(`{"moves": [{"topic": "orders", "partition": 0, "from": 5, "to": 7}]}`)))
-	defer resp.Body.Close()
-	expect.Equal(t, "status of the reset", resp.StatusCode, http.StatusOK)
-	wantTexts(t, b.follow("promote", "prod", "--quiet", "100ms"), "billing moved")
-	expect.Equal(t, "offset", here.ordersOffset("billing"), 7)
+	for path, body := range map[string]string{
+		"/ui/api/group/offsets?group=billing": `{"moves": [{"topic": "orders", "partition": 0, "from": 5, "to": 7}]}`,
+		"/v1/groups/billing/offsets":          `{"topic": "orders", "offset": "7"}`,
+	} {
+		source, _ := withOrders(t)
+		b, here := linked(t, source.Addr, "orders")
+		b.awaitStatus("prod", "billing synced")
+		resp, err := http.Post("http://"+b.HTTP+path, "application/json", strings.NewReader(body))
+		testkit.Check(t, err)
+		resp.Body.Close()
+		expect.Equal(t, "status of "+path, resp.StatusCode, http.StatusOK)
+		wantTexts(t, b.follow("promote", "prod", "--quiet", "100ms"), "billing moved")
+		expect.Equal(t, "offset", here.ordersOffset("billing"), 7)
+	}
 }
 
 // With --no-groups, as after a restore, the link doesn't see the members join.

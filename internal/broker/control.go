@@ -40,6 +40,10 @@ func (s controlledState) MakeOffsetsTopic(ctx context.Context) error {
 	return s.handlers.EnsureInternalTopic(ctx, groupcoord.OffsetsTopic)
 }
 
+func (s controlledState) BeforeCommit(ctx context.Context, group, topic string) error {
+	return s.links.BeforeCommit(ctx, group, topic)
+}
+
 // recordRequests passes client requests to the control API's request log, warnings and scenarios, if the API is
 // enabled. It is called at startup and again after each reset or restore.
 func (b *Broker) recordRequests(node *cluster.Node) {

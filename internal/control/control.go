@@ -47,6 +47,9 @@ type Broker interface {
 	Schemas() serde.Source
 	// SchemasTopic returns the name of the topic in which the registry stores its schemas.
 	SchemasTopic() string
+	// BeforeCommit tells the cluster links that a group's offsets for a topic are about to be set, so that they don't
+	// overwrite them. After an error, the offsets must not be set.
+	BeforeCommit(ctx context.Context, group, topic string) error
 	// Ingest returns the component that validates and appends client records.
 	Ingest() ingest.Gate
 	// Addrs returns the addresses of the client listeners.

@@ -300,6 +300,8 @@ func (c *Control) SetOffsets(ctx context.Context, n NewOffsets) (Group, error) {
 	set := commitOffsets
 	if g.Type == modern.Share {
 		set = alterShareOffsets
+	} else if err := c.announceCommit(ctx, n.Group, to); err != nil {
+		return Group{}, problemFor("the offsets of group "+n.Group+" can't be set", err)
 	}
 	if err := c.onCoordinator(ctx, n.Group, func(s *groupcoord.Service) error {
 		return problemFor("the offsets of group "+n.Group+" can't be set", set(s, n.Group, to))
@@ -307,6 +309,15 @@ func (c *Control) SetOffsets(ctx context.Context, n NewOffsets) (Group, error) {
 		return Group{}, err
 	}
 	return c.ShowGroup(ctx, GroupName{n.Group})
+}
+
+// announceCommit calls Broker.BeforeCommit for each topic, as the handler of OffsetCommit does.
+func (c *Control) announceCommit(ctx context.Context, group string, to []groupcoord.CommittedOffset) error {
+	b, err := c.latestBroker()
+	for i := 0; i < len(to) && err == nil; i++ {
+		err = b.BeforeCommit(ctx, group, to[i].Topic)
+	}
+	return err
 }
 
 func commitOffsets(s *groupcoord.Service, group string, to []groupcoord.CommittedOffset) error {
