@@ -175,7 +175,8 @@ func TestExecBrokers_guard_the_control_API_even_with_all_brokers_down(t *testing
 		if origin != "" {
 			r.Header.Set("Origin", origin)
 		}
-		response := testkit.Must(http.DefaultClient.Do(r))
+		response, err := http.DefaultClient.Do(r)
+		testkit.Check(t, err)
 		response.Body.Close()
 		return response.StatusCode
 	}

@@ -22,7 +22,8 @@ func checkCleanShutdown(t *testing.T, dir string) {
 func startWith(t *testing.T, dir string, change func(*exec.Cmd)) *process {
 	t.Helper()
 	address := "127.0.0.1:" + freePort(t)
-	p := invocation{args: []string{"--listen", "127.0.0.1:0", "--http", address, "--data-dir", dir}, change: change}.launch(t)
+	args := []string{"--listen", "127.0.0.1:0", "--http", address, "--data-dir", dir}
+	p := invocation{args: args, change: change}.launch(t)
 	code, _, stderr := invocation{args: []string{"healthcheck", "--http", address, "--wait", patience.String()}}.finish(t)
 	expect.RequireEqual(t, "the exit code of healthcheck, after "+stderr, code, 0)
 	p.http = address

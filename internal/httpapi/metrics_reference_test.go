@@ -61,8 +61,8 @@ func (fullSelf) Certificates() []Certificate { return []Certificate{{Listener: "
 
 // allMetrics returns the response of a server that has a sample of every metric.
 func allMetrics(t *testing.T) string {
-	s := newServer(t, Deps{Topics: cluster{}, Coordinators: coordinators{cluster{}}, Connections: cluster{}, Disk: cluster{},
-		Cleaner: cluster{}, Self: fullSelf{}, Scrub: &fakeScrub{},
+	s := newServer(t, Deps{Topics: cluster{}, Coordinators: coordinators{cluster{}}, Connections: cluster{},
+		Disk: cluster{}, Cleaner: cluster{}, Self: fullSelf{}, Scrub: &fakeScrub{},
 		Budgets:         []Budget{{"requests", func() (int64, int64) { return 1, 2 }}},
 		SuppressedLines: map[string]func() uint64{"denial": func() uint64 { return 1 }},
 		Cluster: &fakeCluster{status: &ClusterStatus{}, stats: ClusterStats{Lag: map[int32]FollowerLag{2: {}},

@@ -338,10 +338,11 @@ func TestMetrics_topics_groups_connections_and_memory(t *testing.T) {
 func TestMetrics_lag_of_partitions_that_other_brokers_have(t *testing.T) {
 	c := cluster{}
 	var asked []PartitionID
-	s := newServer(t, Deps{Topics: c, Coordinators: coordinators{c}, EndsElsewhere: func(ids []PartitionID) map[PartitionID]int64 {
+	ends := func(ids []PartitionID) map[PartitionID]int64 {
 		asked = ids
 		return map[PartitionID]int64{{"orders", 1}: 25} // the end of the other partition is unknown
-	}})
+	}
+	s := newServer(t, Deps{Topics: c, Coordinators: coordinators{c}, EndsElsewhere: ends})
 	wantMetrics(t, s,
 		`kafka_consumergroup_lag{consumergroup="billing",partition="0",topic="orders"} 5`,
 		`kafka_consumergroup_lag{consumergroup="billing",partition="1",topic="orders"} 20`,
