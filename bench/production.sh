@@ -11,7 +11,8 @@
 #   keyed      one broker; 50 producers send 2,000 keyed records of 1 KB a second to 300 partitions, and a group of 10 follows
 #   slow       the same, with syncs that block for 2 ms more, as on a cloud disk
 #   backlog    the same at twice the rate, which shows whether syncs stall requests. Kafka is already behind in slow
-#   disk       the syncs and disk writes a second that the keyed load causes with fsync, on the disk under TMPDIR
+#   disk       the syncs, disk writes and latency of the keyed load with fsync, on the disk under TMPDIR: at 300 and 2,000 records a
+#              second, and with records of 10 KB
 #   saturated  the keyed load's latency on a disk that completes one sync every millisecond
 #   kcat       two consumers without fetch sessions follow 100 records a second in 1,000 partitions
 #   deletion   one producer sends 500 records a second to a partition whose 1 GiB segment expires
@@ -77,9 +78,12 @@ one_broker() {
 # disk_operations needs kbroker's count of its syncs.
 disk_operations() {
   if wanted disk; then
+    local counters=(-metrics "http://127.0.0.1:$((base + 31))/metrics" -disk-stat "/sys/dev/block/$(findmnt -nro MAJ:MIN -T "$work")/stat")
     use 1 fsync
-    steady "disk operations, fsync" -metrics "http://127.0.0.1:$((base + 31))/metrics" \
-      -disk-stat "/sys/dev/block/$(findmnt -nro MAJ:MIN -T "$work")/stat"
+    kperf steady -rate 300 -seconds 45 >/dev/null # a partition is padded after 32 syncs within a minute
+    steady "disk operations, 300 a second" "${counters[@]}" -rate 300
+    steady "disk operations, fsync" "${counters[@]}"
+    steady "disk operations, 10 KB" "${counters[@]}" -size 10000
   fi
   if wanted saturated; then
     local sync_flags=(-serial -delay 1ms)

@@ -16,6 +16,8 @@
 #   commit       an offset commit beside a burst over 1,000 partitions, on three brokers
 #   failover     from the kill of one of three brokers until each of 1,000 partitions has acknowledged a record
 #   directories  a write whose follower is in a healthy directory, while syncs take 1 s in that broker's other directory
+#   roll         one producer, when its 300 partitions reach segment.ms together, with syncs of 10 ms
+#   rolls        the same on three brokers, whose followers roll too
 #   election     a preferred election at 500 records a second, with an active segment of 1 GB that isn't cached
 #   replay       the same without a recent producer snapshot
 #   busy         the same election, on a partition that has had unsynced records at every checkpoint
@@ -25,7 +27,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 out=${KPERF_OUT:-bench/slow_disk.jsonl}
-only=${KPERF_ONLY:-threads offsets recovery saturated commit failover directories election replay busy restart}
+only=${KPERF_ONLY:-threads offsets recovery saturated commit failover directories roll rolls election replay busy restart}
 # shellcheck source=bench/brokers.sh
 source bench/brokers.sh
 
@@ -134,6 +136,8 @@ measure() {
     commit | failover) fresh 3 50ms; waits "$1" -partitions 1000 ;;
     recovery) recovery ;;
     directories) directories ;;
+    roll) fresh 1 10ms; waits roll -partitions 300 ;;
+    rolls) fresh 3 10ms; waits roll -partitions 300 ;;
     election) election 10 0 11 ;;
     replay) election 3600 31 0 ;;
     busy) busy_election ;;

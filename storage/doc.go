@@ -91,7 +91,8 @@
 // that is synced after each small append therefore pads its active segment with zeros, about 64 KiB at a time, so that
 // the next few hundred syncs write only records (see zeroPadding). The padding is durably truncated when the segment is
 // rolled or the log is closed. At startup, only the last segment can have padding, and only after a crash; recovery
-// truncates it without a warning.
+// truncates it without a warning. Shortly before segment.ms, and when the log becomes idle, the padding is truncated
+// ahead of the roll. Once a sync has followed, the roll needs none.
 //
 // # The log start offset
 //

@@ -24,6 +24,7 @@ type Log struct {
 	dataDir      atomic.Pointer[DataDir]
 	checkpointer Checkpointer
 	startJournal StartJournal
+	padding      paddingRule
 
 	// cfg is the log's current config. SetConfig replaces it as a whole; it is never modified in place.
 	cfg      atomic.Pointer[LogConfig]
@@ -141,6 +142,9 @@ type OpenOptions struct {
 	// CheckViews makes the log panic if a change leaves its segments or offsets inconsistent, as race builds always do.
 	// Each append then takes time for each segment.
 	CheckViews bool
+	// PaddingStep is 0 in production. Otherwise the log pads in steps of this many bytes from its first sync, so that the
+	// small segments of a simulation are padded too.
+	PaddingStep int64
 	// LazyDir defers creating the log's directory until the first write. It may only be set for a new log.
 	LazyDir bool
 

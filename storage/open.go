@@ -34,7 +34,7 @@ func hasManifest(tp TopicPartition, o *OpenOptions) bool { return tp.Topic != Me
 
 func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConfig, o OpenOptions) (*Log, error) {
 	l := &Log{fs: fsys, dir: dir, tp: tp, id: id, name: tp.String(), logger: o.Logger, checkpointer: o.Checkpointer,
-		startJournal: o.StartJournal}
+		startJournal: o.StartJournal, padding: paddingRuleOf(o.PaddingStep)}
 	l.publishedDir.Store(&dir)
 	l.segments.writers = &l.mu
 	l.segments.checked = o.CheckViews || held.Checked

@@ -88,7 +88,7 @@ func (r *recovery) recoverSegment(i int, recoveryPoint int64) (next, first int64
 	if w.err != nil {
 		isPadding := false
 		if last && errors.Is(w.err, ErrZeroedBatch) {
-			if isPadding, err = EndsWithZeroPadding(h.log, w.pos, size); err != nil && !s.isDamage(err) {
+			if isPadding, err = l.padding.endsWithPadding(h.log, w.pos, size); err != nil && !s.isDamage(err) {
 				return 0, 0, false, err
 			}
 		}

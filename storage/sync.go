@@ -58,7 +58,8 @@ func (l *Log) sync(scope syncScope) error {
 	if scope == closedSegments {
 		segments, end = segments[:len(segments)-1], v.active().base
 	}
-	if l.isDurableUpTo(end) {
+	syncsDrop := scope == allSegments && v.active().padding.hasUnsyncedDrop()
+	if l.isDurableUpTo(end) && !syncsDrop {
 		l.mu.Unlock()
 		return l.updateManifest(end)
 	}

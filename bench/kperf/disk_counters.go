@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -57,16 +58,19 @@ func completedSyncs(ctx context.Context, metricsURL string) (syncs float64, err 
 	return syncs, err
 }
 
-// completedWrites returns the write requests that a block device has completed, after the kernel has merged them.
+// completedWrites returns the write requests that a block device has completed, after the kernel has merged them. The
+// kernel counts each request to flush the disk's cache as a write too, so those are subtracted.
 func completedWrites(statFile string) (float64, error) {
-	const writesField = 4
+	const writesField, flushesField = 4, 15
 	stat, err := os.ReadFile(statFile)
 	if err != nil {
 		return 0, err
 	}
 	fields := strings.Fields(string(stat))
-	if len(fields) <= writesField {
+	if len(fields) <= flushesField {
 		return 0, fmt.Errorf("%s isn't the stat file of a block device", statFile)
 	}
-	return strconv.ParseFloat(fields[writesField], 64)
+	writes, writesErr := strconv.ParseFloat(fields[writesField], 64)
+	flushes, flushesErr := strconv.ParseFloat(fields[flushesField], 64)
+	return writes - flushes, errors.Join(writesErr, flushesErr)
 }

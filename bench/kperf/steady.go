@@ -179,6 +179,9 @@ func (s *steadyLoad) offer(ctx context.Context, seconds int, brokers pids) (map[
 	for name, count := range diskAfter {
 		result[name+"_per_s"] = (count - diskBefore[name]) / elapsed.Seconds()
 	}
+	if writes, syncs := diskAfter["disk_writes"], diskAfter["syncs"]; writes > 0 && syncs > 0 {
+		result["disk_writes_per_sync"] = (writes - diskBefore["disk_writes"]) / (syncs - diskBefore["syncs"])
+	}
 	quantiles(result, "ack", acknowledged)
 	if s.readers > 0 {
 		quantiles(result, "e2e", consumed)

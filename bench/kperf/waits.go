@@ -54,12 +54,13 @@ func waits(args []string) (any, error) {
 		"failover":    (*waitsRun).failover,
 		"directories": (*waitsRun).directories,
 		"election":    (*waitsRun).election,
+		"roll":        (*waitsRun).roll,
 		"crash":       (*waitsRun).crashUnderLoad,
 	}
 	r := &waitsRun{result: map[string]any{"cmd": "waits"}}
 	fs, brokers, pid := measurementFlags("waits")
 	name := fs.String("case", "burst",
-		"burst, commit, saturated, offsets, recovery, failover, directories, election or crash")
+		"burst, commit, saturated, offsets, recovery, failover, directories, election, roll or crash")
 	partitions := fs.Int("partitions", 0, "number of partitions; 0 if the topic "+waitsTopic+" exists")
 	since := fs.Int64("since", 0, "for recovery: when the broker was started, in Unix milliseconds")
 	fs.DurationVar(&r.delay, "delay", 50*time.Millisecond, "the -delay of slow-syncs")

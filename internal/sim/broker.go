@@ -80,6 +80,7 @@ func (w *world) start() {
 	m, err := dirs.OpenManager(context.Background(), dirs.ManagerConfig{
 		FS: b.fs, Dirs: []string{dataDir}, ClusterID: "sim", NodeID: nodeID, NowMillis: w.WallMillis, Logger: logger,
 		ProducerExpiryMillis: producerExpiryMillis, LazyDirs: true, CheckViews: true,
+		PaddingStep: process.PaddingStep(w.cfg.Seed),
 	})
 	if err == nil {
 		b.manager = m

@@ -39,12 +39,22 @@ func (m *Manager) Checkpoint() error {
 // SnapshotBusyLogs calls storage.Log.SnapshotUnsynced for the logs that Checkpoint can't catch without unsynced
 // records. Call it after Checkpoint: it removes older snapshots, which the previous recovery points may need.
 func (m *Manager) SnapshotBusyLogs(minBytes int64) error {
+	return m.eachOnlineLog(func(l *storage.Log) error { return l.SnapshotUnsynced(minBytes) })
+}
+
+// DropIdlePadding calls storage.Log.DropIdlePadding for each log. Call it about once a minute.
+func (m *Manager) DropIdlePadding() error {
+	return m.eachOnlineLog(func(l *storage.Log) error { return l.DropIdlePadding(m.cfg.NowMillis()) })
+}
+
+// eachOnlineLog calls f for each log that hasn't failed, and continues after errors.
+func (m *Manager) eachOnlineLog(f func(*storage.Log) error) error {
 	var errs []error
 	for _, l := range m.Logs() {
 		if l.Err() != nil {
 			continue
 		}
-		if err := l.SnapshotUnsynced(minBytes); err != nil && !errors.Is(err, storage.ErrClosed) {
+		if err := f(l); err != nil && !errors.Is(err, storage.ErrClosed) {
 			errs = append(errs, err)
 		}
 	}

@@ -69,8 +69,9 @@ type ManagerConfig struct {
 	DeleteDelayMillis *int64
 	// BootID is passed to the logs; see storage.OpenOptions.
 	BootID string
-	// CheckViews is passed to the logs too.
-	CheckViews bool
+	// CheckViews and PaddingStep are passed to the logs too.
+	CheckViews  bool
+	PaddingStep int64
 	// MaxProducers limits the number of producer IDs in one log; 0 selects the default.
 	MaxProducers int
 }

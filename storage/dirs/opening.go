@@ -226,5 +226,6 @@ func (m *Manager) openOptions(d *dataDir) storage.OpenOptions {
 		BootID:               m.cfg.BootID,
 		Replica:              m.cfg.Replicated,
 		CheckViews:           m.cfg.CheckViews,
+		PaddingStep:          m.cfg.PaddingStep,
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path"
+	"slices"
 	"strconv"
 
 	"github.com/kbroker/kbroker/cluster/hosting"
@@ -206,7 +207,7 @@ func (l *life) open() (err error) {
 	l.manager, err = dirs.OpenManager(context.Background(), dirs.ManagerConfig{
 		FS: n.fs, Dirs: []string{dataDir}, ClusterID: "sim", NodeID: n.id, NowMillis: n.wall, Logger: logger,
 		ProducerExpiryMillis: cmp.Or(w.cfg.swarm.expiryMillis, producerExpiryMillis), BootID: "boot " + strconv.Itoa(n.boots),
-		Replicated: !w.cfg.Faulty.NoManifests, CheckViews: true,
+		Replicated: !w.cfg.Faulty.NoManifests, CheckViews: true, PaddingStep: process.PaddingStep(w.cfg.Seed),
 	})
 	if err != nil {
 		return err
@@ -360,6 +361,7 @@ func (l *life) tickPartitions() {
 	l.report()
 	if l.w.Chance(0.1) && !l.w.holdsTable() {
 		_ = l.manager.Checkpoint() // a failed checkpoint is repeated at a later tick
+		_ = l.manager.DropIdlePadding()
 		_ = l.manager.SnapshotBusyLogs(1)
 	}
 	l.Later(l.Virtual(200), "partitions", l.tickPartitions)
@@ -381,6 +383,9 @@ func (l *life) onExit() {
 	n.lostPower = l.LostPower
 	if l.LostPower {
 		w.stats.PowerCuts++
+		if l.manager != nil && slices.ContainsFunc(l.manager.Logs(), (*storage.Log).Padded) {
+			w.stats.PaddedPowerCuts = 1
+		}
 		n.boots++
 	} else {
 		w.stats.Kills++

@@ -14,11 +14,13 @@ func TestSwarm(t *testing.T) {
 	seeds.Often(t, struct {
 		Cleanings, CleanerPauses, Expirations, RecordDeletions, ExpiredProducers, Commits, Aborts, Copied int
 		UncleanElections, DroppedRecords, Damages, PowerCuts, BrokenMinorities, StaleTransactions         int
+		PaddedPowerCuts                                                                                   int
 	}{
 		total.Cleanings, total.CleanerPauses, total.Expirations, total.RecordDeletions, total.ExpiredProducers,
 		total.Commits, total.Aborts, total.Copied,
 		total.UncleanElections, total.DroppedRecords, total.Damages, total.PowerCuts, total.BrokenMinorities,
 		2 * total.StaleTransactions, // few runs aim at it
+		total.PaddedPowerCuts,
 	}, n, 10)
 }
 

@@ -143,6 +143,8 @@ type Stats struct {
 	Copied, Rebalances, OffsetReads, FullDisks                                             int
 	Joins, Replacements, Unregistrations, SnapshotsSent                                    int
 	SlowDisks, HangingDisks, NarrowLinks                                                   int
+	// PaddedPowerCuts is 1 if a broker has lost power while one of its partitions had zero padding.
+	PaddedPowerCuts int
 	// MetadataDelays counts the faults of Config.LateMetadata.
 	MetadataDelays int
 	// Fencings counts how often a running broker was fenced.

@@ -43,3 +43,12 @@ func (p *Process) DiskAfterCrash(disk *vfs.Mem) *vfs.Mem {
 	disk.SetFault(func(vfs.Op) error { return vfs.ErrCrashed })
 	return left
 }
+
+// PaddingStep returns storage.OpenOptions.PaddingStep for a seed. Most segments of a simulation are too small for the
+// product's zero padding, so half the seeds pad in small steps.
+func PaddingStep(seed uint64) int64 {
+	if seed%2 == 0 {
+		return 0
+	}
+	return 256
+}
