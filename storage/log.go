@@ -240,6 +240,10 @@ func (l *Log) SetHighWatermark(offset int64) {
 	l.mu.Unlock()
 }
 
+// Checked reports whether the log panics on an inconsistent change (see OpenOptions.CheckViews). Its owner then checks
+// its own changes too.
+func (l *Log) Checked() bool { return l.segments.checked }
+
 // HighWatermark returns the high watermark.
 func (l *Log) HighWatermark() int64 { return l.highWatermark.Load() }
 

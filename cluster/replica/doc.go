@@ -9,13 +9,14 @@
 //	ISRChanges  sends the ISR changes of many partitions to the controller in one request
 //
 // A Partition keeps the locks and the order of steps. Its parts own the state for one question each: opener (why the
-// log isn't open), foundLog (what is confirmed since startup), truncationGuard (what may be truncated), flusher (when
-// to sync), findings (what to report), watchers (whom to wake), tierState and tieredReader.
+// log isn't open), foundLog (what is confirmed since startup), highWatermark (what is committed), truncationGuard (what
+// may be truncated), flusher (when to sync), findings (what to report), watchers (whom to wake), tierState and
+// tieredReader.
 //
 // # Source files
 //
 //	the partition   api.go, host.go, partition.go, partition_state.go, partition_role.go, partition_lease.go, view.go,
-//	                topic_stats.go
+//	                high_watermark.go, topic_stats.go
 //	its log         opener.go, partition_open.go, found_log.go, shutdown_record.go, partition_sync.go, flusher.go,
 //	                pending_io.go
 //	producing       partition_append.go, partition_commit.go, commit_waiters.go
@@ -62,18 +63,15 @@
 // A fetch from an offset acknowledges everything before it. So a follower fetches a partition again only once it has
 // appended the previous records (and synced them, with fsync durability). Until then, the leader sends no more records
 // for that partition. If the logs have diverged, the leader returns the end offset of the follower's last epoch, and
-// the follower truncates there, not at its high watermark. Only if compaction has hidden where that epoch ended does
-// the high watermark limit the truncation (see divergenceInGap).
-//
-// If the logs have no records in common, the follower restarts from the leader's log start offset. A follower that
-// could be elected resigns before it removes committed offsets (see resignation.go).
+// the follower truncates there. If they have no records in common, it restarts from the leader's log start offset.
+// Partition.ApplyDiverging says what a follower may remove.
 //
 // # Damaged storage
 //
 // A broker's storage may have lost records during a restart, so the broker serves nobody until it has registered,
 // which takes it out of all ISRs. If a partition then has no leader, the Reporter tells the controller where the log
-// ends, and whether that matches the ShutdownRecord. As a second safeguard, a follower truncates committed records only
-// after an unclean election. Otherwise it reports a conflict (see Partition.PrepareTruncation).
+// ends, and whether that matches the ShutdownRecord. As a second safeguard, a follower reports a conflict if its
+// leader lacks committed records (see Partition.ApplyDiverging).
 //
 // These safeguards have limits:
 //

@@ -8,9 +8,6 @@ import "github.com/kbroker/kbroker/storage"
 // KIP-279, KIP-595; Kafka's AbstractFetcherThread.getOffsetTruncationState). The parameter end is the follower's log
 // end offset. leaderEnd is the largest epoch in the leader's log that isn't above the follower's last epoch, with its
 // end offset. The function local performs the same lookup in the follower's log.
-//
-// The follower's high watermark isn't used: it may be lower than what was acknowledged to producers, and truncating
-// there would lose those records.
 func truncationOffset(leaderEnd storage.EpochEnd, end int64, local func(epoch int32) storage.EpochEnd) int64 {
 	if leaderEnd.Epoch < 0 {
 		return min(leaderEnd.EndOffset, end)
@@ -29,8 +26,7 @@ func truncationOffset(leaderEnd storage.EpochEnd, end int64, local func(epoch in
 }
 
 // followerHighWatermark returns a follower's new high watermark, given the leader's high watermark from a fetch
-// response. The result never exceeds the follower's log end offset, and decreases only if the log was truncated below
-// the old value.
+// response. The result never exceeds the follower's log end offset.
 func followerHighWatermark(own, leaders, end int64) int64 { return min(max(own, leaders), end) }
 
 // followerLogStart returns a follower's new log start offset, given the leader's log start offset from a fetch

@@ -167,6 +167,41 @@ func TestAMirrorKeepsTheOffsetsAndEpochsOfItsSource(t *testing.T) {
 		storage.ErrNoSpace)
 }
 
+func TestAMirrorsHighWatermarkStaysWithinItsRewoundLog(t *testing.T) {
+	truncate := func(end int64) func(*node) error {
+		return func(n *node) error { return n.p.TruncateMirror(n.mirrorPosition(), storage.EpochEnd{EndOffset: end}) }
+	}
+	restart := func(offset int64) func(*node) error {
+		return func(n *node) error { return n.p.RestartMirror(n.mirrorPosition(), offset) }
+	}
+	for name, c := range map[string]struct {
+		rewind                    func(*node) error
+		start, highWatermark, end int64
+	}{
+		"truncation above it": {truncate(13), 10, 12, 13},
+		"truncation below it": {truncate(11), 10, 11, 11},
+		"restart above it":    {restart(50), 50, 50, 50},
+		"restart below it":    {restart(4), 4, 4, 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newMirror(t, 1, 2)
+			testkit.Check(t, restart(10)(n))
+			testkit.Check(t, n.p.AppendMirrored(n.mirrorPosition(), stored(10, 0, 0, 0, 0)))
+			n.fetch(2, 12)
+			n.wantOffsets(10, 12, 14)
+
+			testkit.Check(t, c.rewind(n))
+			n.wantOffsets(c.start, c.highWatermark, c.end)
+			expect.Equal(t, "the log's high watermark", n.p.OpenedLog().HighWatermark(), c.highWatermark)
+
+			testkit.Check(t, n.p.AppendMirrored(n.mirrorPosition(), stored(c.end, 0)))
+			n.wantOffsets(c.start, c.highWatermark, c.end+1)
+			n.fetch(2, c.end+1)
+			n.wantOffsets(c.start, c.end+1, c.end+1)
+		})
+	}
+}
+
 func TestAMirrorAcceptsLocalWritesOnlyAfterItsPromotion(t *testing.T) {
 	readOnly := metadata.ReadOnlyMirrorError("orders", "link")
 	for state, c := range map[metadata.MirrorState]struct{ client, marker, mirroring error }{

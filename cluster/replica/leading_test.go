@@ -391,6 +391,9 @@ func TestSkipToMovesAnEmptyLog(t *testing.T) {
 	n.fetch(2, 0)
 	testkit.Check(t, n.p.SkipTo(100))
 	expect.Equal(t, "the follower's lag after SkipTo", n.p.FollowerLags()[0].Records, -1)
+	expect.Equal(t, "the log's high watermark", n.p.OpenedLog().HighWatermark(), 100)
 	n.append(1, 1)
 	n.wantOffsets(100, 100, 101)
+	n.fetch(2, 101)
+	n.wantOffsets(100, 101, 101)
 }

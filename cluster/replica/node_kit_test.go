@@ -46,7 +46,7 @@ func newNode(t *testing.T) *node {
 		brokers: map[int32]*metadata.BrokerInfo{1: {ID: 1, Epoch: 10}, 2: {ID: 2, Epoch: 20}, 3: {ID: 3, Epoch: 30}}}
 	n.view = metadatatest.View{Brokers: n.brokers, Link: "link"}
 	m := testkit.Must(dirs.OpenManager(t.Context(),
-		dirs.ManagerConfig{FS: n.fs, Dirs: []string{"/d"}, ClusterID: "c", NodeID: 1}))
+		dirs.ManagerConfig{FS: n.fs, Dirs: []string{"/d"}, CheckViews: true, ClusterID: "c", NodeID: 1}))
 	t.Cleanup(func() { _ = m.Close() })
 	n.host = &replica.Host{NodeID: 1, LagMillis: lagMillis, Disk: n, NowMillis: func() int64 { return n.now },
 		Background: func(f func()) { n.background = append(n.background, f) },

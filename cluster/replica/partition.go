@@ -36,9 +36,7 @@ type Partition struct {
 	// IsNew is set if the partition was created after this process started, so no data directory has a log for it.
 	IsNew bool
 
-	// highWatermark is the leader's high watermark, or the last one that this follower received. It is written with mu
-	// held.
-	highWatermark atomic.Int64
+	highWatermark highWatermark
 	// replaying is set while a background replay is running (see startReplay).
 	replaying atomic.Bool
 
@@ -68,6 +66,7 @@ type Partition struct {
 func NewPartition(h *Host, tp storage.TopicPartition, id metadata.TopicID, info *metadata.PartitionInfo,
 	minInSyncReplicas int, stats *TopicStats) *Partition {
 	p := &Partition{tp: tp, key: replicaKey{id, tp.Partition}, host: h, stats: stats}
+	p.highWatermark.writers = &p.mu
 	p.guard = truncationGuard{host: h, key: p.key, found: &p.found}
 	p.state.Store(p.nextState(nil, info, minInSyncReplicas))
 	p.leader = leader{self: h.NodeID, fsync: h.Fsync, lagMillis: h.LagMillis, unreachableMillis: h.UnreachableMillis,

@@ -77,21 +77,12 @@ func (p *Partition) checkMayCommit(l *storage.Log, logErr error, leaderEpoch int
 // whose records are now committed, and all watchers. mu is held.
 func (p *Partition) publishHighWatermark(l *storage.Log, w *wakeups) {
 	held.Check(&p.mu)
-	highWatermark := p.leader.highWatermark
-	p.setHighWatermark(l, highWatermark)
+	p.highWatermark.advance(l, p.leader.highWatermark)
 
 	if p.waiters.first != nil {
-		w.waiters = p.waiters.take(w.waiters, highWatermark)
+		w.waiters = p.waiters.take(w.waiters, p.leader.highWatermark)
 	}
 	p.watchers.collect(w)
-}
-
-// setHighWatermark sets the high watermark of the log, which advances the last stable offset, and only then that of the
-// partition. So whoever finds a marker committed can also read its transaction with read_committed. mu is held.
-func (p *Partition) setHighWatermark(l *storage.Log, highWatermark int64) {
-	held.Check(&p.mu)
-	l.SetHighWatermark(highWatermark)
-	p.highWatermark.Store(highWatermark)
 }
 
 // failWaiters fails all commit waiters with err, and wakes all watchers.

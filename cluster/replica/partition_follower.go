@@ -235,7 +235,7 @@ func (p *Partition) updateFromLeader(l *storage.Log, leaderHighWatermark, leader
 		p.found.highWatermarkReached.Store(true)
 	}
 	if next := followerHighWatermark(own, leaderHighWatermark, l.LogEndOffset()); next != own {
-		p.setFollowerHighWatermark(l, next, w)
+		p.advanceHighWatermark(l, next, w)
 	}
 
 	if err := p.state.Load().compareStartWithLeader(l, leaderStart); err != nil {
@@ -270,19 +270,21 @@ func (p *Partition) followLogStart(l *storage.Log, leaderStart int64, w *wakeups
 	return nil
 }
 
-// setFollowerHighWatermark sets a follower's high watermark.
-func (p *Partition) setFollowerHighWatermark(l *storage.Log, highWatermark int64, w *wakeups) {
+// advanceHighWatermark advances a follower's high watermark, and adds its watchers to w.
+func (p *Partition) advanceHighWatermark(l *storage.Log, offset int64, w *wakeups) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.setHighWatermark(l, highWatermark)
+	p.highWatermark.advance(l, offset)
 	p.watchers.collect(w)
 }
 
-// lowerHighWatermark lowers the high watermark before the log is truncated below it, so that readers don't see the
-// offsets of removed records. A log is truncated below its high watermark only if PrepareTruncation allows it.
+// lowerHighWatermark keeps a follower's high watermark at or below the offset where its log is going to end. If that
+// changes it, the watchers are added to w.
 func (p *Partition) lowerHighWatermark(l *storage.Log, end int64, w *wakeups) {
-	if p.highWatermark.Load() > end {
-		p.setFollowerHighWatermark(l, end, w)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.highWatermark.lowerTo(l, end) {
+		p.watchers.collect(w)
 	}
 }
 

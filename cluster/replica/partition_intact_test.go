@@ -46,7 +46,7 @@ func TestAFollowerThatHasMissedAnElectionRepairsNobodyWithDivergedRecords(t *tes
 	cfg.SegmentBytes = int(batchBytes)
 	open := func() (*dirs.Manager, *storage.Log) {
 		m := testkit.Must(dirs.OpenManager(t.Context(),
-			dirs.ManagerConfig{FS: fs, Dirs: []string{"/d"}, ClusterID: "c", NodeID: 3, Replicated: true}))
+			dirs.ManagerConfig{FS: fs, Dirs: []string{"/d"}, CheckViews: true, ClusterID: "c", NodeID: 3, Replicated: true}))
 		return m, testkit.Must(m.Open(follower.p.Name(), follower.p.TopicID(), cfg))
 	}
 	m, leader := open()

@@ -198,7 +198,7 @@ func (p *Partition) resetMirrorLeader(l *storage.Log, w *wakeups) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	w.err, w.waiters = ErrNotLeader, p.waiters.takeAll(w.waiters)
-	p.highWatermark.Store(max(min(p.highWatermark.Load(), l.LogEndOffset()), l.LogStartOffset()))
+	p.highWatermark.rewind(l)
 	p.leads = false
 	p.applyRole(l, p.state.Load(), w)
 	p.publishHighWatermark(l, w)

@@ -43,7 +43,7 @@ func (n *modelReplica) alive(f func()) func() {
 func (m *replicaModel) open(n *modelReplica) {
 	var err error
 	n.manager, err = dirs.OpenManager(context.Background(),
-		dirs.ManagerConfig{FS: n.fs, Dirs: []string{"/d"}, ClusterID: "m", NodeID: n.id,
+		dirs.ManagerConfig{FS: n.fs, Dirs: []string{"/d"}, CheckViews: true, ClusterID: "m", NodeID: n.id,
 			NowMillis: func() int64 { return m.now }})
 	if err != nil {
 		m.fail("opening the directory of broker %d: %v", n.id, err)

@@ -231,7 +231,7 @@ func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 		}
 	}
 	p.mu.Lock()
-	p.setHighWatermark(l, highWatermark)
+	p.highWatermark.advance(l, highWatermark)
 	p.applyRole(l, s, w)
 	p.mu.Unlock()
 	p.found.end, p.found.afterCrash = l.LogEndOffset(), p.needsRecovery()

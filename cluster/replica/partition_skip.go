@@ -16,7 +16,7 @@ func (p *Partition) SkipTo(offset int64) error {
 		err = errors.Join(l.Reset(offset), l.AssignEpoch(s.info.LeaderEpoch))
 		p.mu.Lock()
 		w.waiters = p.waiters.takeAll(nil)
-		p.highWatermark.Store(l.LogStartOffset())
+		p.highWatermark.advance(l, l.LogStartOffset())
 		p.leads = false // the positions that the followers have reported are no longer valid
 		p.applyRole(l, s, &w)
 		p.publishHighWatermark(l, &w)

@@ -485,7 +485,7 @@ func (p *Partition) resetTo(l *storage.Log, end *RemoteEnd, w *wakeups) error {
 	if err := l.ResetTo(end.Offset, end.State); err != nil {
 		return err
 	}
-	p.setFollowerHighWatermark(l, end.Offset, w)
+	p.advanceHighWatermark(l, end.Offset, w)
 	return nil
 }
 

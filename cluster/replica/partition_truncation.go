@@ -12,6 +12,23 @@ import (
 // diverging epoch from the fetch response, with its end offset (KIP-595). If the leader's log ends below this log's
 // start offset, this log restarts at the leader's end offset, as in Kafka (UnifiedLog.truncateTo). It returns
 // ErrConflict, ErrResigning, or the same errors as Replicated.
+//
+// What a follower may truncate, here and wherever else it shortens its log:
+//
+//  1. Where the logs diverge follows from leader epochs (truncationOffset), not from the high watermark. A follower's
+//     lags behind the leader's, so acknowledged records may lie above it. Only if compaction has hidden where an epoch
+//     ended does it limit the truncation (divergenceInGap).
+//  2. A cleanly elected leader has every committed record, so what it lacks was never committed, and may go.
+//  3. If it lacks records below this replica's high watermark, either an unclean election has given them up, or its
+//     storage has lost them. Only the election permits the truncation, and a copy of the records is kept. Otherwise this
+//     log may be the last one that has them: it stays as it is, and the controller compares the replicas (ErrConflict).
+//  4. Records above the high watermark may have been committed too, if they precede an unclean election or a leader's
+//     unexplained loss. They are truncated, and a copy is kept (truncationGuard.mayCutCommitted).
+//  5. Elections trust every replica in the ISR, the ELR and the last known ELR to have all committed offsets. If such a
+//     follower removed some and the leader then failed, its shorter log could win. So it resigns first (ErrResigning),
+//     and truncates only if the leader still says so once the metadata shows that it can't be elected.
+//
+// A mirror is exempt from the conflict and the resignation, because it removes committed records when its source does.
 func (p *Partition) ApplyDiverging(leaderEpoch int32, end storage.EpochEnd, leader Fetched) error {
 	l, err := p.Log()
 	if err != nil {
@@ -162,7 +179,7 @@ func (p *Partition) resetAsFollower(leaderEpoch int32, offset int64, kind startK
 		if err := reset(offset); err != nil {
 			return err
 		}
-		p.setFollowerHighWatermark(l, offset, &w)
+		p.advanceHighWatermark(l, offset, &w)
 		return nil
 	})
 	p.wake(&w)

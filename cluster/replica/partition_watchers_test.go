@@ -34,7 +34,8 @@ func (w *wakeCounter) Wake(more int64, mayServe bool) {
 func singleReplicaLeader(t *testing.T) (*Partition, *storage.Log) {
 	t.Helper()
 	m, err := dirs.OpenManager(context.Background(),
-		dirs.ManagerConfig{FS: vfs.NewMem(vfs.MemOptions{}), Dirs: []string{"/d"}, ClusterID: "c", NodeID: 1})
+		dirs.ManagerConfig{FS: vfs.NewMem(vfs.MemOptions{}), Dirs: []string{"/d"}, ClusterID: "c", NodeID: 1,
+			CheckViews: true})
 	testkit.Check(t, err)
 	t.Cleanup(func() { _ = m.Close() })
 	host := &Host{NodeID: 1, LagMillis: 1000, NowMillis: func() int64 { return 1 },

@@ -7,15 +7,11 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Elections trust every replica in the ISR, the ELR and the last known ELR to have all committed records. If such a
-// follower removed some of them and the leader then failed, its shorter log could win. So it resigns first: the
-// Reporter asks the controller to remove it from all three, and the follower fetches again. It truncates only if the
-// leader still says so once the metadata shows that removal.
-
 // ErrResigning means that a follower has not truncated its log yet, because it could still be elected.
 var ErrResigning = errors.New("the replica must not be electable when it removes committed records")
 
-// resignation is a follower's request to leave the ISR, the ELR and the last known ELR.
+// resignation is a follower's request to leave the ISR, the ELR and the last known ELR, which the Reporter sends to the
+// controller. Partition.ApplyDiverging says why.
 type resignation struct {
 	// partitionEpoch is the only one in which the request is valid. It therefore ends with the removal, and can't remove
 	// a replica that has rejoined.

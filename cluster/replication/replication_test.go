@@ -63,7 +63,7 @@ func newFetchPair(t *testing.T, partitions int, fsync bool) *fetchPair {
 	for id := int32(1); id <= 2; id++ {
 		pair.disk = vfs.NewMem(vfs.MemOptions{})
 		m, err := dirs.OpenManager(t.Context(),
-			dirs.ManagerConfig{FS: pair.disk, Dirs: []string{"/d"}, NodeID: id,
+			dirs.ManagerConfig{FS: pair.disk, Dirs: []string{"/d"}, CheckViews: true, NodeID: id,
 				Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
