@@ -20,7 +20,7 @@ func TestSwarm(t *testing.T) {
 		total.Commits, total.Aborts, total.Copied,
 		total.UncleanElections, total.DroppedRecords, total.Damages, total.PowerCuts, total.BrokenMinorities,
 		2 * total.StaleTransactions, // few runs aim at it
-		total.PaddedPowerCuts,
+		4 * total.PaddedPowerCuts,   // only half of the runs pad, and each counts once
 	}, n, 10)
 }
 
