@@ -1,6 +1,8 @@
 package coord
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"time"
 )
@@ -9,7 +11,14 @@ import (
 type Alarms struct {
 	mu     sync.Mutex
 	closed bool
-	calls  map[*Alarm]func(closed bool)
+	// calls holds the callbacks that have not fired yet, numbered in the order of their scheduling.
+	calls map[uint64]scheduledCall
+	next  uint64
+}
+
+type scheduledCall struct {
+	alarm Alarm
+	f     func(closed bool)
 }
 
 // After calls f exactly once, with no lock held: after d has elapsed on the system clock, or on Close if that comes
@@ -23,30 +32,31 @@ func (a *Alarms) After(h Host, d time.Duration, f func(closed bool)) {
 	}
 	defer a.mu.Unlock()
 	if a.calls == nil {
-		a.calls = map[*Alarm]func(closed bool){}
+		a.calls = map[uint64]scheduledCall{}
 	}
-	alarm := new(Alarm)
-	*alarm = h.AfterReal(d, func() {
+	n := a.next
+	a.next++
+	alarm := h.AfterReal(d, func() {
 		a.mu.Lock()
-		_, left := a.calls[alarm]
-		delete(a.calls, alarm)
+		_, left := a.calls[n]
+		delete(a.calls, n)
 		a.mu.Unlock()
 		if left {
 			f(false)
 		}
 	})
-	a.calls[alarm] = f
+	a.calls[n] = scheduledCall{alarm, f}
 }
 
-// Close runs all callbacks that have not fired yet.
+// Close runs all callbacks that have not fired yet. It keeps their order, so that a simulation's seed can be replayed.
 func (a *Alarms) Close() {
 	a.mu.Lock()
 	a.closed = true
 	calls := a.calls
 	a.calls = nil
 	a.mu.Unlock()
-	for alarm, f := range calls {
-		(*alarm).Stop()
-		f(true)
+	for _, n := range slices.Sorted(maps.Keys(calls)) {
+		calls[n].alarm.Stop()
+		calls[n].f(true)
 	}
 }

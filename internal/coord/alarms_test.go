@@ -37,3 +37,16 @@ func TestAlarms_call_each_function_once(t *testing.T) {
 		}
 	})
 }
+
+func TestAlarms_close_in_the_order_of_scheduling(t *testing.T) {
+	var a Alarms
+	var got, want []int
+	for i := range 20 {
+		a.After(Host{}.OrDefault(), time.Hour, func(bool) { got = append(got, i) })
+		want = append(want, i)
+	}
+	a.Close()
+	if !slices.Equal(got, want) {
+		t.Errorf("the callbacks ran in the order %v", got)
+	}
+}
