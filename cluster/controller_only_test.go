@@ -260,7 +260,7 @@ func TestControllerOnly_a_broker_of_an_earlier_cluster_with_the_same_ID_exits(t 
 		err := <-old.done
 		old.stopped = true
 		expect.ErrorIs(t, "exit of the old broker", err, ErrNodeIDTaken)
-		expect.ErrorContains(t, "exit of the old broker", err, "earlier cluster")
+		expect.ErrorContains(t, "exit of the old broker", err, "belongs to another cluster with ID")
 		expect.ErrorIs(t, "closing its data directories", old.manager.Close(), nil)
 
 		net.lose(11)
