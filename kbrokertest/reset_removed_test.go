@@ -54,6 +54,24 @@ func TestReset_a_member_that_was_out_of_its_group_gets_each_record_once(t *testi
 	}
 }
 
+// librdkafka's and Java's consumers stop for good after GROUP_ID_NOT_FOUND.
+func TestAdvance_asks_the_member_of_an_expired_group_to_rejoin_before_any_reset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kbrokertest.StartCluster(t, 1, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))
+		startLongLived(t, c, kgo.ServerSideBalancer()).expectOnce(t, c, "an order")
+		cl := testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial))
+		heartbeat := func(group string) error {
+			r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+			r.Group, r.MemberID, r.MemberEpoch = group, "a member", 1
+			return kerr.ErrorForCode(testkit.Must(r.RequestWith(testContext(t), cl)).ErrorCode)
+		}
+		expect.ErrorIs(t, "an unknown group, without an advance", heartbeat("unknown"), kerr.GroupIDNotFound)
+
+		c.Clock().Advance(t, 8*24*time.Hour)
+		expect.ErrorIs(t, "the expired group", heartbeat("billing"), kerr.UnknownMemberID)
+	})
+}
+
 // The bubble's clock moves only while everything waits, so the reader's time doesn't depend on the machine.
 func TestReset_withholds_nothing_for_a_member_that_is_gone(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *kbrokertest.Cluster, *kgo.Client){

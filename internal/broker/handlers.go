@@ -72,9 +72,7 @@ func (s *state) newHandlers() {
 		h.Tokens = tokens.Index
 		s.running.Go(func() error { return tokens.RemoveExpired(requestCtx) })
 	}
-	if s.carryover != nil {
-		s.resumeClients(h)
-	}
+	s.resumeClients(h)
 
 	h.Init()
 	s.handlers = h

@@ -67,9 +67,14 @@ func (s *state) nodeSuccession() cluster.Succession {
 // any ID is accepted.
 func (s *state) clusterID() string { return cmp.Or(s.carryover.ClusterID(), s.broker.cfg.ClusterID) }
 
-// resumeClients sets up h to handle clients that were connected before the reset.
+// resumeClients sets up h to handle clients that were connected before a reset, or before an advance of the clock.
 func (s *state) resumeClients(h *handlers.Handlers) {
-	s.clientHandler.Install(h, s.groups, s.admission)
+	switch {
+	case s.carryover != nil:
+		s.clientHandler.Install(h, s.groups, s.admission)
+	case s.broker.isControlled():
+		reset.AskFormerMembersToRejoin(h, s.groups, func() bool { return s.broker.options.Clock.State().Ahead > 0 })
+	}
 }
 
 // requestHandler returns the handler for client requests. It is called once, after the coordinators have started.

@@ -55,8 +55,7 @@ func (rt *ClientHandler) Transactions() txncoord.Coordinator { return rt.produce
 func (rt *ClientHandler) Install(h *handlers.Handlers, groups *groupcoord.Service, admission *txncoord.Admission) {
 	rt.handlers = h
 	rt.node.Subscribe(rt.carryover.dropRecreated)
-	members := formerMembers{groups}
-	h.Groups, h.ConsumerGroups, h.ShareGroups, h.StreamsGroups = members, members, members, members
+	AskFormerMembersToRejoin(h, groups, func() bool { return true })
 	h.Transactions, h.Admission = rt.producers, formerAdmission{rt.producers, admission}
 }
 

@@ -7,17 +7,28 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/groupcoord/streams"
+	"github.com/kbroker/kbroker/handlers"
 )
 
-// formerMembers responds to members of groups that a reset has removed. Kafka responds to a heartbeat for an unknown
-// group with GROUP_ID_NOT_FOUND, which is fatal for clients. formerMembers returns UNKNOWN_MEMBER_ID instead, which
-// makes them rejoin.
-type formerMembers struct{ *groupcoord.Service }
+// formerMembers responds to members of groups that a reset has removed, or that an advance of the clock has expired.
+// Kafka responds to a heartbeat for an unknown group with GROUP_ID_NOT_FOUND, which is fatal for clients. formerMembers
+// returns UNKNOWN_MEMBER_ID instead, which makes them rejoin.
+type formerMembers struct {
+	*groupcoord.Service
+	applies func() bool
+}
+
+// AskFormerMembersToRejoin replaces the group coordinator in h with a formerMembers. While applies returns false, the
+// responses stay those of Kafka.
+func AskFormerMembersToRejoin(h *handlers.Handlers, groups *groupcoord.Service, applies func() bool) {
+	members := formerMembers{groups, applies}
+	h.Groups, h.ConsumerGroups, h.ShareGroups, h.StreamsGroups = members, members, members, members
+}
 
 // askToRejoin replaces GROUP_ID_NOT_FOUND with UNKNOWN_MEMBER_ID if member is set, which means that the sender had
 // already joined the group. In a heartbeat, only a joining member has epoch 0.
-func askToRejoin(code *int16, member bool) {
-	if member && *code == kerr.GroupIDNotFound.Code {
+func (f formerMembers) askToRejoin(code *int16, member bool) {
+	if member && *code == kerr.GroupIDNotFound.Code && f.applies() {
 		*code = kerr.UnknownMemberID.Code
 	}
 }
@@ -27,7 +38,7 @@ func (f formerMembers) ConsumerGroupHeartbeat(c groupcoord.Caller, r *kmsg.Consu
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	member := r.MemberEpoch != 0
 	f.Service.ConsumerGroupHeartbeat(c, r, func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
-		askToRejoin(&resp.ErrorCode, member)
+		f.askToRejoin(&resp.ErrorCode, member)
 		done(resp)
 	})
 }
@@ -37,7 +48,7 @@ func (f formerMembers) ShareGroupHeartbeat(c groupcoord.Caller, r *kmsg.ShareGro
 	done func(*kmsg.ShareGroupHeartbeatResponse)) {
 	member := r.MemberEpoch != 0
 	f.Service.ShareGroupHeartbeat(c, r, func(resp *kmsg.ShareGroupHeartbeatResponse) {
-		askToRejoin(&resp.ErrorCode, member)
+		f.askToRejoin(&resp.ErrorCode, member)
 		done(resp)
 	})
 }
@@ -49,7 +60,7 @@ func (f formerMembers) OffsetCommit(c groupcoord.Caller, r *kmsg.OffsetCommitReq
 	f.Service.OffsetCommit(c, r, func(resp *kmsg.OffsetCommitResponse) {
 		for i := range resp.Topics {
 			for j := range resp.Topics[i].Partitions {
-				askToRejoin(&resp.Topics[i].Partitions[j].ErrorCode, member)
+				f.askToRejoin(&resp.Topics[i].Partitions[j].ErrorCode, member)
 			}
 		}
 		done(resp)
@@ -62,7 +73,7 @@ func (f formerMembers) StreamsGroupHeartbeat(c groupcoord.Caller, r *kmsg.Stream
 	member := r.MemberEpoch != 0
 	f.Service.StreamsGroupHeartbeat(c, r,
 		func(resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic) {
-			askToRejoin(&resp.ErrorCode, member)
+			f.askToRejoin(&resp.ErrorCode, member)
 			done(resp, missing)
 		})
 }
