@@ -20,8 +20,8 @@ import (
 //     ended does it limit the truncation (divergenceInGap).
 //  2. A cleanly elected leader has every committed record, so what it lacks was never committed, and may go.
 //  3. If it lacks records below this replica's high watermark, either an unclean election has given them up, or its
-//     storage has lost them. Only the election permits the truncation, and a copy of the records is kept. Otherwise this
-//     log may be the last one that has them: it stays as it is, and the controller compares the replicas (ErrConflict).
+//     storage has lost them. Only the election permits the truncation, and a copy of the records is kept. Otherwise
+//     this log may be the last that has them: it stays as it is, and the controller compares the logs (ErrConflict).
 //  4. Records above the high watermark may have been committed too, if they precede an unclean election or a leader's
 //     unexplained loss. They are truncated, and a copy is kept (truncationGuard.mayCutCommitted).
 //  5. Elections trust every replica in the ISR, the ELR and the last known ELR to have all committed offsets. If such a
