@@ -52,25 +52,35 @@ func (m *Manifest) topicIDs() map[string]bool {
 // mayBeMirroredAgain returns the later backup's topics that belong to a link, if none of its brokers has a data
 // directory that it had before. A link gives a mirror the source's topic ID, also in a cluster that has started empty.
 func mayBeMirroredAgain(earlier, later *Manifest) map[string]bool {
-	before, errBefore := metadata.DecodeSnapshot(earlier.Metadata)
-	after, errAfter := metadata.DecodeSnapshot(later.Metadata)
-	if errBefore != nil || errAfter != nil {
+	before, after, ok := imagesOf(earlier, later)
+	if !ok || keepsDataDirectory(before, after) {
 		return nil
 	}
-	for _, b := range after.Brokers() {
-		old := before.Broker(b.ID)
-		if old != nil && slices.ContainsFunc(b.LogDirs, func(id metadata.DirectoryID) bool {
-			return slices.Contains(old.LogDirs, id)
-		}) {
-			return nil
-		}
-	}
-
 	linked := map[string]bool{}
 	for topic := range after.Topics() {
 		_, linked[topic.Name] = after.MirrorTopic(topic.Name)
 	}
 	return linked
+}
+
+// keepsDataDirectory reports whether any broker has a data directory that it had in the earlier image.
+func keepsDataDirectory(before, after *metadata.Image) bool {
+	for _, old := range before.Brokers() {
+		b := after.Broker(old.ID)
+		for _, id := range old.LogDirs {
+			if b != nil && slices.Contains(b.LogDirs, id) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// imagesOf decodes the metadata of two backups. ok is false if either can't be decoded.
+func imagesOf(earlier, later *Manifest) (before, after *metadata.Image, ok bool) {
+	before, errBefore := metadata.DecodeSnapshot(earlier.Metadata)
+	after, errAfter := metadata.DecodeSnapshot(later.Metadata)
+	return before, after, errBefore == nil && errAfter == nil
 }
 
 // goneIn returns a loss for each partition whose topic a later backup lacks, unless all its records would have expired

@@ -100,9 +100,8 @@ func (t *taker) findNewLosses(ctx context.Context, m *Manifest, names []string) 
 
 // rebuiltTopics returns the tiered topics if the cluster was restored between two backups.
 func rebuiltTopics(earlier, later *Manifest) map[string]bool {
-	before, errBefore := metadata.DecodeSnapshot(earlier.Metadata)
-	after, errAfter := metadata.DecodeSnapshot(later.Metadata)
-	if errBefore != nil || errAfter != nil || before.Formation() == after.Formation() {
+	before, after, ok := imagesOf(earlier, later)
+	if !ok || before.Formation() == after.Formation() {
 		return nil
 	}
 	tiered := map[string]bool{}
