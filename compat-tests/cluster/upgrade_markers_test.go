@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"os"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -18,16 +17,7 @@ import (
 // epoch, as a migration leaves it.
 func TestUpgrade_completes_a_commit_whose_marker_a_moved_partition_rejects(t *testing.T) {
 	t.Parallel()
-	released := os.Getenv("KBROKER_RELEASED_BIN")
-	if released == "" {
-		t.Skip("no $KBROKER_RELEASED_BIN")
-	}
-	c := proc.NewCluster(t, proc.ClusterConfig{Nodes: 3, Key: key})
-	for _, b := range c.Nodes {
-		b.Use(released)
-	}
-	proc.StartTogether(t, c.Nodes...)
-	awaitWell(t, c)
+	c := startReleased(t)
 	cl := client(t, c, kgo.TransactionalID("billing"))
 	testkit.CreateTopic(t, cl, "t", 1, 3)
 	awaitWell(t, c)

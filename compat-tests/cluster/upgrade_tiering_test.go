@@ -14,9 +14,9 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// Older brokers can't read the metadata of a tiered partition. $KBROKER_RELEASED_BIN is one (`make upgrade`).
-func TestUpgrade_allows_tiering_only_after_the_last_broker(t *testing.T) {
-	t.Parallel()
+// startReleased starts three brokers of $KBROKER_RELEASED_BIN, which `make upgrade` sets.
+func startReleased(t *testing.T) *proc.Cluster {
+	t.Helper()
 	released := os.Getenv("KBROKER_RELEASED_BIN")
 	if released == "" {
 		t.Skip("no $KBROKER_RELEASED_BIN")
@@ -27,6 +27,13 @@ func TestUpgrade_allows_tiering_only_after_the_last_broker(t *testing.T) {
 	}
 	proc.StartTogether(t, c.Nodes...)
 	awaitWell(t, c)
+	return c
+}
+
+// Older brokers can't read the metadata of a tiered partition.
+func TestUpgrade_allows_tiering_only_after_the_last_broker(t *testing.T) {
+	t.Parallel()
+	c := startReleased(t)
 	admin := kadm.NewClient(client(t, c))
 	testkit.CreateTopic(t, client(t, c), "t", 3, 3)
 	l := startLoad(t, c, "t")
