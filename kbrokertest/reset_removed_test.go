@@ -54,7 +54,7 @@ func TestReset_a_member_that_was_out_of_its_group_gets_each_record_once(t *testi
 	}
 }
 
-// librdkafka's and Java's consumers stop for good after GROUP_ID_NOT_FOUND.
+// librdkafka's and Java's consumers stop permanently after GROUP_ID_NOT_FOUND.
 func TestAdvance_asks_the_member_of_an_expired_group_to_rejoin_before_any_reset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := kbrokertest.StartCluster(t, 1, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))

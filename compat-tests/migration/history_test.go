@@ -135,7 +135,7 @@ func (u *usedKafka) compactTopic() {
 	})
 }
 
-// recreateTopic leaves a topic that is shorter than its predecessor, and deletes another one for good.
+// recreateTopic leaves a topic that is shorter than its predecessor, and permanently deletes another one.
 func (u *usedKafka) recreateTopic() {
 	for _, topic := range []string{"again", "gone"} {
 		u.create(topic, 2)

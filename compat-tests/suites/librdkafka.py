@@ -93,7 +93,7 @@ class Service:
         return step
 
     def copier(self) -> Step:
-        # By default, the client replaces its brokers once all are down, but goes on waiting for the old coordinator.
+        # By default, the client replaces its brokers once all are down, but keeps waiting for the old coordinator.
         producer = Producer({**self.common, "transactional.id": self.kind, "metadata.recovery.strategy": "none"})
         producer.init_transactions()
         consumer = self._consumer({"heartbeat.interval.ms": 1000})
