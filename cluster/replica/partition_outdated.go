@@ -80,6 +80,13 @@ func (p *Partition) checkMarkers(l *storage.Log, fetchOffset int64, f Fetched) e
 	if !open || first >= min(f.LastStable, l.KnownCompactedBelow()) {
 		return nil
 	}
+	// The marker may still lie ahead: after a crash, the leader's high watermark and last stable offset can be within a
+	// transaction that has ended. If this copy comes from a single leader, that leader has reported every removal.
+	start := p.copyStart.Load()
+	fromOneLeader := start != nil && start.leaderEpoch == info.LeaderEpoch
+	if fromOneLeader && max(l.DeletionsRemovedBelow(), f.DeletionsRemovedBelow) <= first {
+		return nil
+	}
 	c.notBefore.Store(info.LeaderEpoch + 1)
 	return ErrMissedMarker
 }

@@ -64,6 +64,38 @@ func TestACopyThatHasMissedAMarkerStartsAgainOnce(t *testing.T) {
 	n.wantOffsets(0, 6, 6)
 }
 
+// After a crash, a leader's high watermark and last stable offset can lie within a transaction that has ended.
+func TestApplyFetched_a_copy_from_one_leader_misses_a_marker_only_if_that_leader_has_removed_one(t *testing.T) {
+	tests := map[string]struct {
+		removedBelow int64
+		newEpoch     bool
+		want         error
+	}{
+		"the leader has removed nothing":                   {},
+		"it has removed deletions before the transaction":  {removedBelow: 2},
+		"it has removed deletions after its first record":  {removedBelow: 4, want: replica.ErrMissedMarker},
+		"the copy has resumed in a different leader epoch": {newEpoch: true, want: replica.ErrMissedMarker},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t).create(2, 1, 2)
+			n.setISR(2)
+			b := batch.NewBuilder().SetProducer(7, 0, 0).SetTransactional()
+			f := replica.Fetched{Records: storedBatch(b.Append(1, []byte("k"), nil).Build(), 2, 0),
+				HighWatermark: 3, LastStable: 3,
+				Compaction: replica.Compaction{CleanedBelow: 6, DeletionsRemovedBelow: tt.removedBelow}}
+			testkit.Check(t, n.p.ApplyFetched(0, f))
+			if tt.newEpoch {
+				n.elect(2)
+				n.setISR(2)
+			}
+
+			f.Records, f.DeletionsRemovedBelow = stored(5, 0), 0
+			expect.ErrorIs(t, "ApplyFetched", n.p.ApplyFetched(n.info.LeaderEpoch, f), tt.want)
+		})
+	}
+}
+
 func TestALeaderTellsOfRemovedDeletionsAboveItsHighWatermark(t *testing.T) {
 	n := newNode(t).create(1, 1, 2, 3)
 	n.append(1, 9)
