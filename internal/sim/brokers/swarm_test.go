@@ -57,7 +57,7 @@ func TestSwarm_finds_an_unsynced_commit_without_a_power_failure(t *testing.T) {
 
 func TestSwarm_finds_an_unclean_winner_that_erases_its_log(t *testing.T) {
 	broken := Config{Swarm: true, Faulty: Faulty{WinnerErasesLog: true}}
-	broken.simulation().Finds(t, Config{Swarm: true}.simulation(), 2, "Kept")
+	broken.simulation().Finds(t, Config{Swarm: true}.simulation(), 5, "Kept")
 }
 
 // A follower returns with an uncommitted tail, and its leader has copied those offsets after they were compacted.
