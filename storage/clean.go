@@ -486,10 +486,20 @@ func (l *Log) lastBatches() map[int64]lastBatch {
 	highWatermark := l.HighWatermark()
 	m := make(map[int64]lastBatch, len(l.producers.producers))
 	for id, p := range l.producers.producers {
-		sent, _ := p.last()
-		m[id] = lastBatch{offset: sent.lastOffset, epoch: p.epoch, retriedFrom: p.firstSequenceFrom(highWatermark)}
+		m[id] = p.lastBatch(highWatermark)
 	}
 	return m
+}
+
+func (p *producer) lastBatch(highWatermark int64) lastBatch {
+	sent, hasSent := p.last()
+	last := lastBatch{offset: sent.lastOffset, epoch: p.epoch, retriedFrom: p.firstSequenceFrom(highWatermark)}
+	firstBatchUncommitted := last.retriedFrom == 0
+	markerUncommitted := !hasSent && p.afterMarker > highWatermark
+	if firstBatchUncommitted || markerUncommitted {
+		last.supersededEnd = p.supersededEnd
+	}
+	return last
 }
 
 // firstSequenceFrom returns the base sequence of the oldest cached batch that reaches an offset, or batch.NoSequence.

@@ -45,6 +45,9 @@ type lastBatch struct {
 	// retriedFrom is the base sequence of the producer's oldest uncommitted batch, or batch.NoSequence. The batch in front
 	// of it is retained too, because a truncation would make that one the last.
 	retriedFrom int32
+	// supersededEnd is the offset after the last batch of the previous epoch, if a truncation can still return the
+	// producer to that epoch. That batch is then retained too. Otherwise it is 0.
+	supersededEnd int64
 }
 
 type keptRecord struct {
@@ -107,6 +110,9 @@ func (f *recordFilter) isLast(h *batch.Header) bool {
 		return false
 	}
 	if h.ProducerEpoch == l.epoch && h.BaseSequence >= 0 && isNextSequence(h.LastSequence(), l.retriedFrom) {
+		return true
+	}
+	if h.NextOffset() == l.supersededEnd {
 		return true
 	}
 	if l.offset >= 0 {

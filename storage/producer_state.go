@@ -66,6 +66,8 @@ type producer struct {
 	seenMillis       int64 // time of the last append or snapshot load; used for expiration
 	txnFirstOffset   int64 // -1 if there is no open transaction
 	afterMarker      int64 // the offset after the producer's last marker
+	// supersededEnd is the offset after its last batch of an earlier epoch, or 0 if that is unknown. Snapshots omit it.
+	supersededEnd int64
 	// batches are the producer's latest batches, oldest first, at most dedupWindow of them. This is a slice rather than an
 	// array to save memory, because many producers send only one batch.
 	batches      []batchMetadata
@@ -200,6 +202,9 @@ func (s *producerState) apply(now int64, h *batch.Header, m *marker) (txn comple
 	}
 	p.doubt = remaining
 	if p.epoch != h.ProducerEpoch { // sequence numbers start again in each epoch
+		if last, ok := p.last(); ok {
+			p.supersededEnd = last.lastOffset + 1
+		}
 		p.epoch = h.ProducerEpoch
 		p.batches = p.batches[:0]
 	}
