@@ -56,9 +56,6 @@ func TestSuites_pass_whatever_ran_before(t *testing.T) {
 			for n := range *seeds {
 				// Only even seeds have a reader, so each client gets a suite with one and a suite without.
 				for i, brokers := range []int{1, 3} {
-					if c.name == "kafka-python" && brokers > 1 {
-						continue // after resets in quick succession, version 3.0 can stop talking to a cluster's coordinator
-					}
 					seed := *firstSeed + n + uint64(i)
 					t.Run(fmt.Sprintf("%d_brokers/seed_%d", brokers, seed), func(t *testing.T) {
 						t.Parallel()

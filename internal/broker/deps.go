@@ -41,6 +41,8 @@ type Deps struct {
 	// DelayFailedFetches delays Fetch responses that have errors, which otherwise happens only after a reset. Set it if
 	// the broker may run in a testing/synctest bubble; see reset.DelayFailedFetches.
 	DelayFailedFetches bool
+	// ServeAfter, if not nil, makes clients wait until it is closed. The broker starts, and opens its ports, before that.
+	ServeAfter <-chan struct{}
 }
 
 func (d Deps) wrapAPI(h http.Handler) http.Handler {

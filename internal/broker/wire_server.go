@@ -59,6 +59,12 @@ func (b *Broker) startWire(ctx context.Context) error {
 	b.injectFaults(wireCtx)
 	b.components.Go(func() error { return b.encryption.Run(wireCtx) })
 	b.components.Go(func() error {
+		if turn := b.options.ServeAfter; turn != nil {
+			select {
+			case <-turn:
+			case <-wireCtx.Done():
+			}
+		}
 		err := b.server.Serve(wireCtx, listeners)
 		if errors.Is(err, wire.ErrServed) { // Stop was called before Serve
 			return nil

@@ -322,11 +322,14 @@ func (m *member) listen() error {
 	return nil
 }
 
-func (m *member) start(ctx context.Context) error {
+func (m *member) start(ctx context.Context) error { return m.startServingAfter(ctx, nil) }
+
+// startServingAfter starts the broker. If turn is not nil, its clients wait until turn is closed.
+func (m *member) startServingAfter(ctx context.Context, turn <-chan struct{}) error {
 	options := broker.Options{Clock: m.cluster.clock, Deps: broker.Deps{
 		Listen: m.listeners.listen, Memory: &m.memory, History: &m.cluster.history, Control: m.cluster.control,
 		TieredStore: m.cluster.tier, DelayFailedFetches: m.spec.InProcess, WrapAPI: m.spec.WrapAPI,
-		SharedHTTPPorts: len(m.spec.Configs) > 0}}
+		SharedHTTPPorts: len(m.spec.Configs) > 0, ServeAfter: turn}}
 	if len(m.cluster.members) > 1 {
 		options.Cluster = &m.links
 	}

@@ -57,13 +57,16 @@ func (c *Cluster) replace(ctx context.Context, do func(*reset.Cluster) error) er
 	if len(c.members) > 1 {
 		t.Disconnect = c.disconnect
 		t.Reconnect = func() error { return c.reconnect(stopped) }
+		// Like the running brokers, these must not show clients the new data before the reset has completed it.
+		finished := make(chan struct{})
+		defer close(finished)
 		former := make([]broker.Memory, len(stopped))
 		t.StartOthers = func(ctx context.Context) error {
 			for i, m := range stopped {
 				former[i] = m.memory
 				m.memory.Clear()
 			}
-			return c.each(stopped, func(m *member) error { return m.start(ctx) })
+			return c.each(stopped, func(m *member) error { return m.startServingAfter(ctx, finished) })
 		}
 		t.StopOthers = func() error {
 			err := c.each(stopped, (*member).kill)

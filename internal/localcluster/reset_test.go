@@ -1,16 +1,21 @@
 package localcluster_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/localcluster"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // After a reset, only the initial topics exist and all brokers are reachable, whatever their previous state. Clients
@@ -107,5 +112,64 @@ func BenchmarkReset(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+// A broker that served clients earlier would show them a snapshot's groups before the reset has cleared and restored
+// their members.
+func TestCluster_Reset_serves_no_client_before_it_has_finished(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, localcluster.Spec{Brokers: 3, InProcess: true})
+		testkit.Check(t, c.Kill(3))
+		pinged := make(chan error, 1)
+		finish := func(context.Context, control.EndedState) (control.Kept, error) {
+			cl := client(t, c, 3)
+			go func() { pinged <- cl.Ping(t.Context()) }()
+			time.Sleep(500 * time.Millisecond)
+			expect.Equal(t, "the responses of the restarted broker during the reset", len(pinged), 0)
+			return control.Kept{}, nil
+		}
+		testkit.Check(t, c.Reset(t.Context(), control.Replacement{Finish: finish}))
+		testkit.Check(t, <-pinged)
+	})
+}
+
+// On a busy machine, librdkafka's heartbeat can time out during a reset. It then closes only that connection.
+func TestCluster_Reset_withholds_records_from_a_member_that_timed_out_during_it(t *testing.T) {
+	for took, wantWithheld := range map[time.Duration]bool{3 * time.Second: true, 0: false} {
+		t.Run(fmt.Sprint("the reset takes ", took), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := start(t, localcluster.Spec{Brokers: 1, InProcess: true})
+				heartbeats := testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial))
+				joinByHand(t, heartbeats)
+				testkit.Must(c.Snapshot(t.Context())) // the member is long-lived
+				finish := func(context.Context, control.EndedState) (control.Kept, error) {
+					time.Sleep(took)
+					heartbeats.Close()
+					return control.Kept{}, nil
+				}
+				testkit.Check(t, c.Reset(t.Context(), control.Replacement{Finish: finish}))
+				synctest.Wait() // the broker notices the closed connection
+
+				fetches := client(t, c)
+				testkit.Produce(t, fetches, kgo.StringRecord("a book"))
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+				defer cancel()
+				expect.Equal(t, "the record is withheld", fetches.PollFetches(ctx).NumRecords() == 0, wantWithheld)
+			})
+		})
+	}
+}
+
+// joinByHand makes cl the member of a KIP-848 group that reads the topic orders.
+func joinByHand(t *testing.T, cl *kgo.Client) {
+	t.Helper()
+	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+	r.Group, r.MemberID, r.RebalanceTimeoutMillis = "billing", "a member", 60_000
+	r.SubscribedTopicNames, r.Topics = []string{"orders"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	for range 2 { // it joins, and acknowledges its epoch
+		resp := testkit.Must(r.RequestWith(t.Context(), cl))
+		testkit.Check(t, kerr.ErrorForCode(resp.ErrorCode))
+		r.MemberEpoch, r.Topics = resp.MemberEpoch, nil
 	}
 }

@@ -23,6 +23,9 @@ const (
 	responseTimeout = time.Second
 	// startTimeout is how long the brokers may take to start again.
 	startTimeout = 30 * time.Second
+	// longPause is how long requests can be suspended before a client may close its connection. librdkafka does that if a
+	// KIP-848 heartbeat is overdue by about 2 s, and keeps fetching on its other connections.
+	longPause = time.Second
 )
 
 // Broker is a running broker that can be restarted in place. Its client connections stay open, while its logs, metadata
@@ -107,8 +110,8 @@ type Cluster struct {
 	Disconnect func()
 	Reconnect  func() error
 	// StartOthers starts the brokers that are not in Running, with empty data. It runs while the brokers in Running
-	// restart. If one of the other brokers fails to start, StartOthers stops all brokers that it has started. StopOthers
-	// is called to stop those brokers if a broker in Running fails to restart.
+	// restart. They must not serve clients until the Cluster's method has returned. StopOthers is called to stop them if
+	// any broker fails to start.
 	StartOthers func(context.Context) error
 	StopOthers  func() error
 	// Fill creates any initial data that doesn't come from --topic or --restore. Reset calls it before clients are served.
@@ -143,8 +146,9 @@ func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all 
 		defer s.Resume()
 		all = append(all, s)
 	}
-	c.retire(all)
 	history := c.shared().History
+	defer time.AfterFunc(longPause, history.BrokerDisconnected).Stop()
+	c.retire(all)
 	previous := history.Latest()
 	next := previous
 	if where == NoData {

@@ -58,7 +58,8 @@ func (h *History) Track(next func(*wire.Request)) func(*wire.Request) {
 	}
 }
 
-// BrokerDisconnected is called before a broker closes its client connections, because it stops or is cut off.
+// BrokerDisconnected is called before a broker closes its client connections, because it stops or is cut off. It is
+// also called when a reset takes so long that clients may close them.
 func (h *History) BrokerDisconnected() {
 	h.conns.roster.sever(h.conns.isOld)
 	h.removed.sever()
