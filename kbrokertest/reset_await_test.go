@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -58,6 +59,40 @@ func TestResetAndWait_member_starting_at_the_end_gets_the_next_record(t *testing
 			t.Fatalf("round %d: the member got %v, want only this round's record", round, got)
 		}
 	}
+}
+
+// For "earliest", librdkafka first fetches at the log start offset that it has cached. If the test produced enough
+// records before that fetch has failed, the member would skip them.
+func TestResetAndWait_waits_while_a_member_fetches_beyond_the_end(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kbrokertest.StartCluster(t, 1, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))
+		cl := testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial))
+		returned := make(chan struct{})
+		go func() {
+			defer close(returned)
+			c.ResetAndWait(t, "billing")
+		}()
+		time.Sleep(100 * time.Millisecond)
+
+		join := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+		join.Group, join.MemberID, join.RebalanceTimeoutMillis = "billing", "a member", 60_000
+		join.SubscribedTopicNames, join.Topics = []string{"orders"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+		testkit.Check(t, kerr.ErrorForCode(testkit.Must(join.RequestWith(t.Context(), cl)).ErrorCode))
+		fetcher := testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial), kgo.MaxVersions(kversion.V2_8_0()))
+		returnsAfterFetchAt := func(offset int64) bool {
+			time.Sleep(100 * time.Millisecond)
+			ask[*kmsg.FetchResponse](t, fetcher, testkit.FetchRequest("orders", offset))
+			select {
+			case <-returned:
+				return true
+			case <-time.After(100 * time.Millisecond):
+				return false
+			}
+		}
+		expect.Equal(t, "the reset has returned after a fetch beyond the end", returnsAfterFetchAt(2), false)
+		expect.Equal(t, "the reset has returned after a fetch at the start", returnsAfterFetchAt(0), true)
+		<-returned
+	})
 }
 
 // joinByHand creates a member that sends no heartbeats.

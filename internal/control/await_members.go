@@ -13,6 +13,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/control/journal"
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/storage"
 )
 
 const (
@@ -158,11 +159,12 @@ func (c *Control) awaitMembers(ctx context.Context, expected map[string]int, tim
 // member has sent a Fetch or ListOffsets request for it since joining.
 func havePositions(groups []Group, joined map[string]time.Time, img *metadata.Image,
 	positions *journal.Positions) bool {
-	readers, open := map[journal.ClientPartition][]time.Time{}, map[journal.ClientPartition]bool{}
+	readers := map[journal.ClientPartition][]time.Time{}
+	open := map[journal.ClientPartition]int64{} // the end offsets of the partitions without a committed offset
 	for _, g := range groups {
-		committed := map[journal.ClientPartition]bool{}
+		rows := map[storage.TopicPartition]GroupPartition{}
 		for _, p := range g.Partitions {
-			committed[journal.ClientPartition{Topic: p.Topic, Partition: p.Partition}] = p.Committed >= 0
+			rows[storage.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = p
 		}
 		for _, m := range g.Members {
 			for topic, partitions := range m.Partitions {
@@ -177,18 +179,18 @@ func havePositions(groups []Group, joined map[string]time.Time, img *metadata.Im
 					if g.Type != modern.Share {
 						readers[q] = append(readers[q], joined[g.ID])
 					}
-					if !committed[journal.ClientPartition{Topic: topic, Partition: p}] {
+					if row, known := rows[storage.TopicPartition{Topic: topic, Partition: p}]; !known || row.Committed < 0 {
 						if g.Type == modern.Share {
 							return false
 						}
-						open[q] = true
+						open[q] = row.EndOffset
 					}
 				}
 			}
 		}
 	}
-	for q := range open {
-		if !positions.Shown(q, readers[q]) {
+	for q, endOffset := range open {
+		if !positions.Shown(q, readers[q], endOffset) {
 			return false
 		}
 	}

@@ -37,6 +37,7 @@ type shown struct {
 	// fetch is set if the request was a fetch. sessionless is set if that fetch used no fetch session, which means that
 	// the client's next fetch will list the partition again.
 	fetch, sessionless bool
+	offset             int64 // the fetch offset
 }
 
 // WatchPositions records positions until stop is called, and wakes the journal's watchers for each new position. It
@@ -55,7 +56,10 @@ func (j *Journal) WatchPositions() (p *Positions, stop func()) {
 // are assigned this partition and use q's client ID. joined holds the time at which each of them joined the group.
 // Members with the same client ID can be told apart only by their connections, so if there are several, each must have
 // fetched on a separate connection.
-func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
+//
+// A fetch beyond endOffset shows no position, because it fails only until the partition has grown. For "earliest",
+// librdkafka first tries the log start offset that it has cached, which may be from before the reset.
+func (p *Positions) Shown(q ClientPartition, joined []time.Time, endOffset int64) bool {
 	byName, byID := q, q
 	byName.TopicID, byID.Topic = [16]byte{}, ""
 	first, last := slices.MinFunc(joined, time.Time.Compare), slices.MaxFunc(joined, time.Time.Compare)
@@ -65,6 +69,9 @@ func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
 	for _, q := range []ClientPartition{byName, byID} {
 		for _, s := range p.known[q] {
 			if !s.fetch && len(joined) > 1 {
+				continue
+			}
+			if s.fetch && s.offset > endOffset {
 				continue
 			}
 			// A fetch session need not list the partition again, so a request from before the last join counts too.
@@ -79,11 +86,11 @@ func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
 
 // notePositions records the partitions that an incoming Fetch or ListOffsets request covers.
 func (j *Journal) notePositions(p *Positions, r *wire.Request) {
-	var requested []ClientPartition
+	requested := map[ClientPartition]shown{}
 	now := shown{time: r.Received}
 	note := func() {
 		p.mu.Lock()
-		for _, q := range requested {
+		for q, s := range requested {
 			if _, known := p.known[q][r.Conn]; !known && p.n >= maxTrackedPartitions {
 				continue
 			} else if !known {
@@ -92,7 +99,7 @@ func (j *Journal) notePositions(p *Positions, r *wire.Request) {
 			if p.known[q] == nil {
 				p.known[q] = map[*wire.Conn]shown{}
 			}
-			p.known[q][r.Conn] = now
+			p.known[q][r.Conn] = s
 		}
 		p.mu.Unlock()
 		j.mu.Lock()
@@ -104,15 +111,15 @@ func (j *Journal) notePositions(p *Positions, r *wire.Request) {
 		now.fetch, now.sessionless = true, req.Version < 7 || req.SessionEpoch < 0
 		for _, t := range req.Topics {
 			for _, row := range t.Partitions {
-				requested = append(requested, ClientPartition{r.ClientID, strings.Clone(t.Topic), t.TopicID, row.Partition})
+				now.offset = row.FetchOffset
+				requested[ClientPartition{r.ClientID, strings.Clone(t.Topic), t.TopicID, row.Partition}] = now
 			}
 		}
 		note()
 	case *kmsg.ListOffsetsRequest:
 		for _, t := range req.Topics {
 			for _, row := range t.Partitions {
-				requested = append(requested, ClientPartition{ClientID: r.ClientID, Topic: strings.Clone(t.Topic),
-					Partition: row.Partition})
+				requested[ClientPartition{ClientID: r.ClientID, Topic: strings.Clone(t.Topic), Partition: row.Partition}] = now
 			}
 		}
 		r.OnCompletion(func(*wire.Completion) { note() })
