@@ -146,14 +146,25 @@ func (p program) startBrokers(ctx context.Context, flags *pflag.FlagSet, n int) 
 	return p.startTestBroker(ctx, flags, at)
 }
 
+// explainStartFailure replaces the remedies for an address in use with those that apply to a run.
+func explainStartFailure(err error) error {
+	inUse, ok := errors.AsType[*listen.InUseError](err)
+	switch {
+	case ok && strings.Contains(inUse.Setting, "listen"):
+		return fmt.Errorf("the command was not run, because another program listens on %s. Stop that program, "+
+			"or pass --listen localhost:0 to use a free port", inUse.Address)
+	case ok && inUse.Setting == "http":
+		return fmt.Errorf("the command was not run, because %s is in use, by another program or by one of the run's "+
+			"brokers. Pass --http %s to use a free port", inUse.Address, freeAddress)
+	}
+	return err
+}
+
 // runWithBroker starts the brokers, runs the command, and returns the result of the run.
 func (p program) runWithBroker(ctx context.Context, flags *pflag.FlagSet, o execOptions, args []string) (err error) {
 	b, err := p.startBrokers(ctx, flags, o.brokers)
-	if inUse, ok := errors.AsType[*listen.InUseError](err); ok && strings.Contains(inUse.Setting, "listen") {
-		return fmt.Errorf("the command was not run, because another program listens on %s. Stop that program, "+
-			"or pass --listen localhost:0 to use a free port", inUse.Address)
-	} else if err != nil {
-		return err
+	if err != nil {
+		return explainStartFailure(err)
 	}
 	defer func() {
 		if failure := b.close(); failure != nil {

@@ -137,6 +137,11 @@ func TestExecBrokers_listen_on_consecutive_ports_unless_one_is_taken(t *testing.
 	if out, want := run(), "ran with "+first+","+second+"\n"; !strings.HasPrefix(out, want) {
 		t.Errorf("with free ports, the output is %q, want %q", out, want)
 	}
+
+	out, _ := execCommand(t, "--brokers=2", "--listen", first, "--http", second, "true").CombinedOutput()
+	if want := "by one of the run's brokers. Pass --http 127.0.0.1:0"; !strings.Contains(string(out), want) {
+		t.Errorf("with a broker's port for --http, the output is %q, want %q", out, want)
+	}
 }
 
 func TestExecBrokers_serve_HTTP_while_any_one_is_down(t *testing.T) {

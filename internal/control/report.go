@@ -60,8 +60,12 @@ func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 		_, _, coordinator := describeGroup(brokers, groups[i].ID)
 		c.addSubscribedTopics(ctx, &groups[i], brokers, coordinator, countedLag, nil)
 	}
-	section("topics", topicLines(topics))
-	section("groups", groupLines(groups))
+	if len(brokers) == 0 {
+		b.WriteString("topics and groups: unknown, because no broker is running\n")
+	} else {
+		section("topics", topicLines(topics))
+		section("groups", groupLines(groups))
+	}
 	section("connections closed by the broker", closureLines(c.cfg.States.Closures()))
 	section("faults", faultLines(c.cfg.Faults.History()))
 	section("last requests, without heartbeats and empty fetches", c.cfg.Journal.Lines(c.journalView(0), reportLines))

@@ -17,6 +17,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -272,5 +273,14 @@ func BenchmarkStart(b *testing.B) {
 			}
 			b.ReportMetric(float64(closing.Microseconds())/float64(b.N), "µs/close")
 		})
+	}
+}
+
+func TestCluster_report_does_not_deny_the_topics_while_no_broker_is_running(t *testing.T) {
+	c := start(t, localcluster.Spec{Brokers: 1, InProcess: true})
+	testkit.Check(t, c.Kill(1))
+	report := testkit.Must(c.Control().Report(t.Context(), rest.Nothing{})).Text
+	if want := "topics and groups: unknown, because no broker is running"; !strings.Contains(report, want) {
+		t.Errorf("the report lacks %q:\n%s", want, report)
 	}
 }
