@@ -10,6 +10,7 @@ from typing import Any
 from confluent_kafka import (
     OFFSET_BEGINNING,
     Consumer,
+    KafkaError,
     KafkaException,
     Producer,
     ShareConsumer,
@@ -17,6 +18,8 @@ from confluent_kafka import (
 )
 
 POLL_SECONDS = 0.2
+# A producer never finds the group coordinator again if a Metadata response has omitted the broker that it had cached.
+STUCK_SECONDS = 15
 
 Step = Callable[[], None]
 
@@ -92,25 +95,33 @@ class Service:
 
         return step
 
-    def copier(self) -> Step:
+    def _producer(self) -> Producer:
         # By default, the client replaces its brokers once all are down, but keeps waiting for the old coordinator.
         producer = Producer({**self.common, "transactional.id": self.kind, "metadata.recovery.strategy": "none"})
         producer.init_transactions()
+        return producer
+
+    def copier(self) -> Step:
+        producers = [self._producer()]  # a stuck one is kept, because closing it could block too
         consumer = self._consumer({"heartbeat.interval.ms": 1000})
         consumer.subscribe(self.topics)
 
         def step() -> None:
             if (message := self._poll(consumer)) is None:
                 return
+            producer = producers[-1]
             producer.begin_transaction()
             try:
                 producer.produce("copies", message.value())
                 done = [TopicPartition(message.topic(), message.partition(), message.offset() + 1)]
-                producer.send_offsets_to_transaction(done, consumer.consumer_group_metadata())
+                producer.send_offsets_to_transaction(done, consumer.consumer_group_metadata(), STUCK_SECONDS)
                 producer.commit_transaction()
             except KafkaException as error:
                 print(self.kind, error, file=sys.stderr)
-                producer.abort_transaction()
+                if error.args[0].code() == KafkaError._TIMED_OUT:
+                    producers.append(self._producer())
+                else:
+                    producer.abort_transaction()
                 for committed in consumer.committed(consumer.assignment()):
                     offset = committed.offset if committed.offset >= 0 else OFFSET_BEGINNING
                     consumer.seek(TopicPartition(committed.topic, committed.partition, offset))
