@@ -5,12 +5,12 @@ import queue
 import sys
 import threading
 from collections.abc import Callable
+from concurrent import futures
 from typing import Any
 
 from confluent_kafka import (
     OFFSET_BEGINNING,
     Consumer,
-    KafkaError,
     KafkaException,
     Producer,
     ShareConsumer,
@@ -19,6 +19,7 @@ from confluent_kafka import (
 
 POLL_SECONDS = 0.2
 # A producer never finds the group coordinator again if a Metadata response has omitted the broker that it had cached.
+# The call's own timeout doesn't end that wait.
 STUCK_SECONDS = 15
 
 Step = Callable[[], None]
@@ -102,29 +103,35 @@ class Service:
         return producer
 
     def copier(self) -> Step:
-        producers = [self._producer()]  # a stuck one is kept, because closing it could block too
+        producer = self._producer()
         consumer = self._consumer({"heartbeat.interval.ms": 1000})
         consumer.subscribe(self.topics)
+        threads = futures.ThreadPoolExecutor()
+
+        def rewind() -> None:
+            for committed in consumer.committed(consumer.assignment()):
+                offset = committed.offset if committed.offset >= 0 else OFFSET_BEGINNING
+                consumer.seek(TopicPartition(committed.topic, committed.partition, offset))
 
         def step() -> None:
+            nonlocal producer
             if (message := self._poll(consumer)) is None:
                 return
-            producer = producers[-1]
             producer.begin_transaction()
             try:
                 producer.produce("copies", message.value())
                 done = [TopicPartition(message.topic(), message.partition(), message.offset() + 1)]
-                producer.send_offsets_to_transaction(done, consumer.consumer_group_metadata(), STUCK_SECONDS)
+                sent = threads.submit(producer.send_offsets_to_transaction, done, consumer.consumer_group_metadata())
+                sent.result(STUCK_SECONDS)
                 producer.commit_transaction()
+            except futures.TimeoutError:
+                print(self.kind, "replaces its stuck producer", file=sys.stderr)
+                producer = self._producer()
+                rewind()
             except KafkaException as error:
                 print(self.kind, error, file=sys.stderr)
-                if error.args[0].code() == KafkaError._TIMED_OUT:
-                    producers.append(self._producer())
-                else:
-                    producer.abort_transaction()
-                for committed in consumer.committed(consumer.assignment()):
-                    offset = committed.offset if committed.offset >= 0 else OFFSET_BEGINNING
-                    consumer.seek(TopicPartition(committed.topic, committed.partition, offset))
+                producer.abort_transaction()
+                rewind()
 
         return step
 
