@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -52,6 +53,25 @@ func TestReset_a_member_that_was_out_of_its_group_gets_each_record_once(t *testi
 			})
 		}
 	}
+}
+
+// Without offsets, the client would start at the end, or at the log start offset that it has cached.
+func TestReset_a_member_that_was_between_two_joins_starts_at_the_first_record(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
+	cl := testkit.ClientOf(t, b.Addr(), kgo.MaxVersions(kversion.V2_8_0()))
+	joinByHand(t, cl, "billing")
+	b.Evict(t, "billing", "")
+	join := kmsg.NewPtrJoinGroupRequest()
+	join.Group, join.ProtocolType, join.SessionTimeoutMillis = "billing", "worker", 60_000
+	join.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
+	expect.ErrorCode(t, "the first JoinGroup", ask[*kmsg.JoinGroupResponse](t, cl, join).ErrorCode, kerr.MemberIDRequired)
+
+	b.Reset(t)
+	b.ProduceText(t, "orders", "a book")
+	joinByHand(t, cl, "billing")
+	fetch := &kmsg.OffsetFetchRequest{Group: "billing",
+		Topics: []kmsg.OffsetFetchRequestTopic{{Topic: "orders", Partitions: []int32{0}}}}
+	expect.Equal(t, "its offset", ask[*kmsg.OffsetFetchResponse](t, cl, fetch).Topics[0].Partitions[0].Offset, 0)
 }
 
 // librdkafka's and Java's consumers stop permanently after GROUP_ID_NOT_FOUND.

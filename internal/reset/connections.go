@@ -32,6 +32,15 @@ type connection struct {
 	mu sync.Mutex
 	// members holds the member ID that the connection last used in each group.
 	members map[string]string
+	// joining holds the client ID for each classic group that the connection has begun to join, until it syncs.
+	joining map[string]string
+}
+
+// joiner is a client that is joining a classic group. Until it is admitted, neither the coordinator nor the roster has
+// it, which can take seconds: librdkafka backs off after a rejected JoinGroup.
+type joiner struct {
+	group, clientID string
+	conn            *connection
 }
 
 // lostConnection stands for the connection of a member that has none.
@@ -50,12 +59,16 @@ func (cs *connections) observe(r *wire.Request) {
 	case *kmsg.ApiVersionsRequest, *kmsg.MetadataRequest, *kmsg.FetchRequest:
 		cs.entryOf(r.Conn)
 	case *kmsg.JoinGroupRequest:
-		cs.noteMember(cs.entryOf(r.Conn), memberKey{req.Group, req.MemberID})
+		if c := cs.entryOf(r.Conn); cs.noteMember(c, memberKey{req.Group, req.MemberID}) {
+			c.beginJoin(req.Group, r.ClientID)
+		}
 	case *kmsg.SyncGroupRequest:
+		cs.entryOf(r.Conn).endJoin(req.Group)
 		cs.noteActive(r, memberKey{req.Group, req.MemberID}, groups.Classic)
 	case *kmsg.HeartbeatRequest:
 		cs.noteActive(r, memberKey{req.Group, req.MemberID}, groups.Classic)
 	case *kmsg.LeaveGroupRequest:
+		cs.entryOf(r.Conn).endJoin(req.Group)
 		for _, m := range leavingMembers(req) {
 			cs.roster.leaves(m, r.ClientID)
 		}
@@ -67,6 +80,34 @@ func (cs *connections) observe(r *wire.Request) {
 		// The roster omits share groups, because their members have no positions.
 		cs.noteMember(cs.entryOf(r.Conn), memberKey{req.GroupID, req.MemberID})
 	}
+}
+
+func (c *connection) beginJoin(group, clientID string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.joining == nil {
+		c.joining = map[string]string{}
+	}
+	c.joining[strings.Clone(group)] = strings.Clone(clientID)
+}
+
+func (c *connection) endJoin(group string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.joining, group)
+}
+
+// joiners lists the clients that are joining a classic group on an open connection.
+func (cs *connections) joiners() (all []joiner) {
+	for _, value := range cs.open.Range {
+		c := value.(*connection)
+		c.mu.Lock()
+		for group, clientID := range c.joining {
+			all = append(all, joiner{group, clientID, c})
+		}
+		c.mu.Unlock()
+	}
+	return all
 }
 
 // leavingMembers lists the members that a request of any version names.

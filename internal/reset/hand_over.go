@@ -65,6 +65,12 @@ func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, en
 	c.trackExpelled(unaware, ended.Image, r.Awaited) // the remaining members were in no group
 	ctl.ForgetRemovedGroups()                        // after trackExpelled, which needs their subscriptions
 
+	// A joining client has stopped fetching, so no records are withheld. It only needs the offsets to start at.
+	for _, j := range h.conns.joiners() {
+		h.removed.add(removedMember{group: j.group, clientID: j.clientID, conn: j.conn, notified: true, rejoining: true,
+			awaited: r.Awaited.Includes(j.group)}, time.Now())
+	}
+
 	topics, err := ctl.ListTopics(ctx, control.TopicFilter{})
 	carryover.starts.Store(newLogStarts(ended.Image, topics, kept.Topics))
 	return err
