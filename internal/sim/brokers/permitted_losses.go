@@ -214,6 +214,12 @@ func (l *life) measureLoss(r *hostedReplica) {
 	c.End = w.Now
 	if loss.forfeited {
 		loss.uncheckedBelow = r.p.HighWatermark()
+		// abandonFrom forgets all records, so only the winner's log shows which transactions are open.
+		for _, p := range r.log().Producers() {
+			if first := p.CurrentTxnStartOffset; first >= 0 && first < loss.uncheckedBelow {
+				w.History.MarkerLost[history.Place{Partition: r.tp.String(), Offset: first}] = true
+			}
+		}
 	} else {
 		c.From = l.commonEnd(r)
 		// The winner, or an unfinished copy, was compacted for records that are dropped. As in Kafka, such a copy resumes,

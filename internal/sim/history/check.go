@@ -179,7 +179,11 @@ func (c *checker) lostAfterAck(w *Write) bool {
 // That includes the records that its producer has added after the loss.
 func (c *checker) markerLost(w *Write) bool {
 	isLost := func(other *Write) bool {
-		return other.Partition == w.Partition && c.h.MarkerLost[c.places[other.Value]]
+		place, known := c.places[other.Value]
+		if !known { // oneValue skips the writes that may have been dropped
+			place = Place{other.Partition, other.Offset}
+		}
+		return other.Partition == w.Partition && c.h.MarkerLost[place]
 	}
 	return w.Dropped || isLost(w) || (w.Transaction != nil && slices.ContainsFunc(w.Transaction.Writes, isLost))
 }
