@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -109,4 +110,22 @@ func TestStop_parked_fetches_are_completed(t *testing.T) {
 	}
 	cl.Close()
 	<-polled
+}
+
+// A reset that fails kills the brokers that it has started, before their turn to serve has come.
+func TestStart_a_broker_that_is_not_serving_yet_can_be_stopped(t *testing.T) {
+	for name, end := range map[string]func(*Broker) error{"Stop": (*Broker).Stop, "Kill": (*Broker).Kill} {
+		t.Run(name, func(t *testing.T) {
+			cfg := configtest.New(t, map[string]string{"data-dir": "memory:"})
+			b := testkit.Must(StartWith(t.Context(), cfg, nopLog(), Options{Deps: Deps{ServeAfter: make(chan struct{})}}))
+			address := b.Addrs()[0]
+			testkit.Check(t, end(b))
+
+			l, err := net.Listen("tcp", address)
+			if err != nil {
+				t.Fatalf("the broker still has its port: %v", err)
+			}
+			l.Close()
+		})
+	}
 }

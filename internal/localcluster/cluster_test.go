@@ -276,7 +276,7 @@ func BenchmarkStart(b *testing.B) {
 	}
 }
 
-func TestCluster_report_does_not_deny_the_topics_while_no_broker_is_running(t *testing.T) {
+func TestCluster_reports_topics_as_unknown_while_no_broker_is_running(t *testing.T) {
 	c := start(t, localcluster.Spec{Brokers: 1, InProcess: true})
 	testkit.Check(t, c.Kill(1))
 	report := testkit.Must(c.Control().Report(t.Context(), rest.Nothing{})).Text
