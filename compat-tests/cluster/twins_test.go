@@ -119,8 +119,12 @@ func TestTwins_stay_apart_in_a_merged_pool(t *testing.T) {
 	a, b := newTwin(t, "a").start(t), newTwin(t, "b").start(t)
 
 	// An older version has stored an address without its directory ID.
-	stop(t, b.Nodes[2])
 	file := filepath.Join(b.Nodes[2].Dir, "cluster-peers")
+	testkit.Await(t, patience, "the node stores its peers, which it learns from gossip", func() bool {
+		_, err := os.Stat(file)
+		return err == nil
+	})
+	stop(t, b.Nodes[2])
 	var peers map[string]any
 	testkit.Check(t, json.Unmarshal(testkit.Must(os.ReadFile(file)), &peers))
 	peers["peers"] = []any{map[string]any{"nodeId": 4, "address": a.Nodes[2].GossipAddr()}}
