@@ -120,9 +120,9 @@ func TestTwins_stay_apart_in_a_merged_pool(t *testing.T) {
 
 	// An older version has stored an address without its directory ID.
 	file := filepath.Join(b.Nodes[2].Dir, "cluster-peers")
-	testkit.Await(t, patience, "the node stores its peers, which it learns from gossip", func() bool {
+	testkit.Eventually(t, patience, func() error { // the file is written a gossip round after the cluster has formed
 		_, err := os.Stat(file)
-		return err == nil
+		return err
 	})
 	stop(t, b.Nodes[2])
 	var peers map[string]any
