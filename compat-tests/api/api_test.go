@@ -24,11 +24,11 @@ const root = "../.."
 var public = map[string][]string{
 	"kbrokertest": {
 		"a7f620c", "d140190", "7bf09ef", "90b9386", "76e52d8", "18ea133", "1872593d", "a821d65e", "d6a680ce", "d4a4e88e",
-		"b6d55f89", "a3d8145f",
+		"b6d55f89", "a3d8145f", "80579087",
 	},
 	"sdk/go": {
 		"7bf09ef", "90b9386", "76e52d8", "18ea133", "1872593d", "a821d65e", "d6a680ce", "d4a4e88e", "b6d55f89",
-		"a3d8145f",
+		"a3d8145f", "80579087",
 	},
 }
 
