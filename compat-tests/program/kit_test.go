@@ -37,6 +37,8 @@ type invocation struct {
 	dir  string   // the working directory; a folder of the test's where empty
 	// files is how many descriptors the process may have; 0 means as many as the test.
 	files int
+	// wrapper, unless nil, is a command that runs the program.
+	wrapper []string
 	// change, unless nil, changes the command just before launch starts it.
 	change func(*exec.Cmd)
 }
@@ -46,11 +48,11 @@ func (i invocation) command(t *testing.T) *exec.Cmd {
 	if i.dir == "" {
 		i.dir = t.TempDir()
 	}
-	cmd := exec.CommandContext(context.Background(), proc.Binary(t), i.args...)
+	line := slices.Concat(i.wrapper, []string{proc.Binary(t)}, i.args)
 	if i.files > 0 {
-		cmd = exec.CommandContext(context.Background(), "sh",
-			append([]string{"-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(i.files), proc.Binary(t)}, i.args...)...)
+		line = append([]string{"sh", "-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(i.files)}, line...)
 	}
+	cmd := exec.CommandContext(context.Background(), line[0], line[1:]...)
 	cmd.Dir = i.dir
 	for _, e := range os.Environ() {
 		if !strings.HasPrefix(e, "KAFKA_") && !strings.HasPrefix(e, "KBROKER_") && !strings.HasPrefix(e, "CLUSTER_ID=") {

@@ -14,7 +14,7 @@ import (
 // even if MakePrivate also returns an error. MakePrivate does nothing on an in-memory file system, or on Windows, where
 // permissions are inherited from the parent directory.
 func MakePrivate(fsys FS, dir string) (FS, error) {
-	isOS := fsys == OS() || fsys == (privateFS{})
+	system, isOS := fsys.(interface{ private() FS })
 	if !isOS || runtime.GOOS == "windows" {
 		return fsys, nil
 	}
@@ -23,8 +23,10 @@ func MakePrivate(fsys FS, dir string) (FS, error) {
 	for _, f := range files {
 		_ = restrict(path.Join(dir, f.Name())) // on failure, the directory's permissions still protect the file
 	}
-	return privateFS{}, err
+	return system.private(), err
 }
+
+func (o osFS) private() FS { return privateFS{o} }
 
 // privateFS creates private files.
 type privateFS struct{ osFS }
