@@ -49,11 +49,6 @@ public class Kbroker implements AutoCloseable {
     return start(KbrokerOptions.of(topics));
   }
 
-  /** As above, with flags for kbroker. */
-  public static Kbroker start(List<String> topics, List<String> flags) {
-    return start(new KbrokerOptions(topics, flags, "", ""));
-  }
-
   /** As above, with all options. */
   public static Kbroker start(KbrokerOptions options) {
     return new Kbroker(Endpoint.start(options));
@@ -66,7 +61,7 @@ public class Kbroker implements AutoCloseable {
 
   /** The broker that all callers with these topics and flags share. */
   public static Kbroker shared(List<String> topics, List<String> flags) {
-    return shared(new KbrokerOptions(topics, flags, "", ""));
+    return shared(new KbrokerOptions(topics, flags, "", "", "", false));
   }
 
   /** The broker that all callers with these options share. */

@@ -1,6 +1,5 @@
 package io.github.kbroker;
 
-import java.util.List;
 import org.junit.jupiter.api.extension.ExtensionContext;
 
 /**
@@ -10,12 +9,7 @@ import org.junit.jupiter.api.extension.ExtensionContext;
 public final class KbrokerExtension extends Kbroker implements TestCycle {
   /** Each test starts with these topics, such as {@code "orders"} or {@code "orders:3"}. */
   public KbrokerExtension(String... topics) {
-    this(List.of(topics), List.of());
-  }
-
-  /** As above, with flags for kbroker. */
-  public KbrokerExtension(List<String> topics, List<String> flags) {
-    this(new KbrokerOptions(topics, flags, "", ""));
+    this(KbrokerOptions.of(topics));
   }
 
   /** As above, with all options. */

@@ -22,19 +22,9 @@ public record KbrokerOptions(List<String> topics, List<String> flags, String sec
     flags = List.copyOf(flags);
   }
 
-  /** Options whose resets start the offsets at 0. */
-  public KbrokerOptions(List<String> topics, List<String> flags, String security, String kafkaVersion, String setup) {
-    this(topics, flags, security, kafkaVersion, setup, false);
-  }
-
-  /** Options without a setup file. */
-  public KbrokerOptions(List<String> topics, List<String> flags, String security, String kafkaVersion) {
-    this(topics, flags, security, kafkaVersion, "");
-  }
-
   /** A broker with these topics. */
   public static KbrokerOptions of(String... topics) {
-    return new KbrokerOptions(List.of(topics), List.of(), "", "");
+    return new KbrokerOptions(List.of(topics), List.of(), "", "", "", false);
   }
 
   /** The broker that an annotation describes. */

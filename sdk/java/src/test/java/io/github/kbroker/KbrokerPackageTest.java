@@ -69,14 +69,14 @@ class KbrokerPackageTest {
 
   @Test
   void aFailedStartReportsTheCause() {
-    String why = assertThrows(IllegalStateException.class, () -> Kbroker.start(List.of(), List.of("--tpic=a")))
-        .getMessage();
+    KbrokerOptions misspelled = KbrokerOptions.of().withFlags("--tpic=a");
+    String why = assertThrows(IllegalStateException.class, () -> Kbroker.start(misspelled)).getMessage();
     assertTrue(why.contains("did you mean --topic"), why);
   }
 
   @Test
   void theNamedBrokerIsUsedAndStays() {
-    try (Kbroker named = Kbroker.start(List.of(), List.of("--user=alice:s/cret", "--listen=0.0.0.0:0"))) {
+    try (Kbroker named = Kbroker.start(KbrokerOptions.of().withFlags("--user=alice:s/cret", "--listen=0.0.0.0:0"))) {
       System.setProperty("kbroker.url", named.url().replace("//", "//alice:s%2Fcret@") + "/v1/");
       try (Kbroker kafka = Kbroker.start("orders:3")) {
         kafka.clean();

@@ -71,7 +71,7 @@ record EmbeddedSettings(boolean kraft, List<Integer> ports, int partitions, Map<
     if (!properties.containsKey("listeners")) flags.add("--listen=localhost:" + ports.get(0));
     if (!properties.containsKey("broker.id") && !properties.containsKey("node.id")) flags.add("--node-id=0");
     properties.forEach((name, value) -> flags.add("--override=" + name + "=" + value));
-    return new KbrokerOptions(List.of(), flags, "", "");
+    return KbrokerOptions.of().withFlags(flags.toArray(String[]::new));
   }
 
   Map<String, Object> clusterFields() {
