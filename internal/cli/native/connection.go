@@ -44,6 +44,8 @@ type connectionFlags struct {
 	encrypted                 bool
 	caFile                    string // the CA file
 	registryURL               string
+	// file holds the contents of --client-config, once they have been read.
+	file kafkaclient.ClientConfig
 	// wrap, if not nil, wraps the connections to brokers.
 	wrap func(net.Conn) net.Conn
 	// warn prints a notice. It is nil during shell completion, and once it has been used.
@@ -125,18 +127,30 @@ func (a *connectionFlags) tlsConfig() (func(host string) *tls.Config, error) {
 	return func(string) *tls.Config { return cfg }, nil
 }
 
+// clientConfigFile returns the contents of --client-config, which are empty without that flag. It reads the file only
+// once, because that may be a pipe.
+func (a *connectionFlags) clientConfigFile() (kafkaclient.ClientConfig, error) {
+	if a.clientConfig == "" || a.file.Properties != nil {
+		return a.file, nil
+	}
+	file, err := kafkaclient.ReadClientConfig(a.clientConfig)
+	if err != nil {
+		return file, fmt.Errorf("--client-config: %w", err)
+	}
+	a.file = file
+	return file, nil
+}
+
 // settings returns the client settings from the flags.
 func (a *connectionFlags) settings() (s kafkaclient.Settings, err error) {
 	s.ConnectTimeout, s.Wrap = requestTimeout, a.wrap
-	if a.clientConfig != "" {
-		file, err := kafkaclient.ReadClientConfig(a.clientConfig)
-		if err != nil {
-			return s, fmt.Errorf("--client-config: %w", err)
-		}
-		s.Properties = file.Properties
-		s.SkipVerification = file.SkipVerification
-		a.reportUnsupported(file.Unsupported)
+	file, err := a.clientConfigFile()
+	if err != nil {
+		return s, err
 	}
+	s.Properties = file.Properties
+	s.SkipVerification = file.SkipVerification
+	a.reportUnsupported(file.Unsupported)
 
 	source, brokers := "--broker", cmp.Or(a.brokers, os.Getenv(brokersVariable))
 	if ofFile, set := s.Properties["bootstrap.servers"]; brokers == "" && set {

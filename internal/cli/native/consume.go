@@ -50,10 +50,10 @@ func (s *Session) consumeCommand() *cobra.Command {
 				return fmt.Errorf("--from: %w", err)
 			}
 			r.topic, r.fromGiven = args[0], cmd.Flags().Changed("from")
-			r.committed = strings.EqualFold(isolation, "read_committed")
+			if r.committed, err = s.readsCommitted(isolation, cmd.Flags().Changed("isolation-level")); err != nil {
+				return err
+			}
 			switch {
-			case !r.committed && !strings.EqualFold(isolation, "read_uncommitted"):
-				return fmt.Errorf("invalid --isolation-level %q: must be read_committed or read_uncommitted", isolation)
 			case r.group != "" && len(r.only) > 0:
 				return errors.New("--partition cannot be used with --group, because the group assigns the partitions")
 			case r.maxRecords < 0 || r.timeout < 0:
@@ -76,11 +76,30 @@ func (s *Session) consumeCommand() *cobra.Command {
 	f.Var(text.NewDurationFlag(&r.timeout, 0), "timeout",
 		"Exit if no record arrives for this long. The default is 1m, or no limit with --follow.")
 	f.StringVar(&isolation, "isolation-level", "read_uncommitted",
-		"Isolation `LEVEL`. read_committed skips the records of open and aborted transactions.")
+		"Isolation `LEVEL`. read_committed skips the records of open and aborted transactions. It overrides "+
+			"isolation.level in --client-config.")
 	f.BoolVar(&asBytes, "bytes", false, "Print keys and values as stored, without decoding them with their schemas.")
 	s.addRegistryFlag(f)
 	cmd.MarkFlagsMutuallyExclusive("bytes", "registry-url")
 	return cmd
+}
+
+// readsCommitted reports whether the isolation level is read_committed. level is the value of the flag. If that wasn't
+// given, the level in --client-config takes its place.
+func (s *Session) readsCommitted(level string, isGiven bool) (bool, error) {
+	file, err := s.clientConfigFile()
+	if err != nil {
+		return false, err
+	}
+	source := "--isolation-level"
+	if ofFile := strings.TrimSpace(file.Properties["isolation.level"]); ofFile != "" && !isGiven {
+		source, level = "isolation.level", ofFile
+	}
+	committed := strings.EqualFold(level, "read_committed")
+	if !committed && !strings.EqualFold(level, "read_uncommitted") {
+		return false, fmt.Errorf("invalid %s %q: must be read_committed or read_uncommitted", source, level)
+	}
+	return committed, nil
 }
 
 // consumeRun is one run of kbroker consume. The session's client sends the admin requests, and the consumer client

@@ -80,6 +80,25 @@ func TestConsume_ends_where_the_last_offsets_have_no_records(t *testing.T) {
 	s.want("", "group show billing --json", `"committed":3`)
 }
 
+func TestConsume_applies_the_isolation_level_of_its_client_config(t *testing.T) {
+	t.Parallel()
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
+	s := shell{t, b.Addr()}
+	b.ProduceText(t, "orders", "plain")
+	client := testkit.ClientOf(t, b.Addr(), kgo.TransactionalID("a"))
+	testkit.Check(t, client.BeginTransaction())
+	testkit.Produce(t, client, &kgo.Record{Topic: "orders", Value: []byte("aborted")})
+	testkit.Check(t, client.EndTransaction(t.Context(), kgo.TryAbort))
+
+	committed := "consume orders " + clientConfig(t, "isolation.level = READ_COMMITTED \r")
+	s.prints(committed, "plain\n")
+	s.prints(committed+" --isolation-level read_uncommitted", "plain\naborted\n")
+	s.prints("consume orders "+clientConfig(t, "group.id=billing"), "plain\naborted\n")
+	mistyped := "consume orders " + clientConfig(t, "isolation.level=committed")
+	s.rejected(mistyped, `invalid isolation.level "committed": must be read_committed or`)
+	s.prints(mistyped+" --isolation-level read_committed", "plain\n")
+}
+
 func TestConsume_a_group_resumes_from_its_offsets(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
