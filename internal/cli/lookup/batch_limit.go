@@ -28,23 +28,11 @@ func (l *BatchLimit) Option() kgo.Opt {
 // SetFromTopic sets the maximum batch size to a topic's max.message.bytes, or to limit if that is lower. It must be
 // called before producing. If the config cannot be read, the batch size is unchanged.
 func (l *BatchLimit) SetFromTopic(ctx context.Context, admin *kadm.Client, topic string, limit int64) {
-	// A producer needs only WRITE.
-	described, err := admin.Metadata(kadm.WithAuthorizedOps(ctx), topic)
-	if err != nil || isDenied(described.Topics[topic], kadm.OpDescribeConfigs) {
-		return
-	}
-
-	found, err := admin.DescribeTopicConfigs(ctx, topic)
+	configs, err := TopicConfigs(ctx, admin, topic)
 	if err != nil {
 		return
 	}
-	settings, err := found.On(topic, nil)
-	if err != nil {
-		return
-	}
-	for _, s := range settings.Configs {
-		if allowed, err := strconv.ParseInt(s.MaybeValue(), 10, 64); err == nil && s.Key == "max.message.bytes" {
-			l.bytes.Store(int32(max(min(allowed, limit, largestBatch), smallestBatch)))
-		}
+	if allowed, err := strconv.ParseInt(configs["max.message.bytes"], 10, 64); err == nil {
+		l.bytes.Store(int32(max(min(allowed, limit, largestBatch), smallestBatch)))
 	}
 }

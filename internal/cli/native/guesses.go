@@ -2,6 +2,7 @@ package native
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -34,10 +35,21 @@ func (s *Session) noticeNumber(created, first string) {
 
 // metadataFailsWith reports whether the broker returns that error for a topic. It doesn't create the topic.
 func (s *Session) metadataFailsWith(ctx context.Context, topic string, want *kerr.Error) bool {
+	return errors.Is(s.topicError(ctx, topic, false), want)
+}
+
+// topicError sends a Metadata request for a topic, and returns the request's or the topic's error.
+func (s *Session) topicError(ctx context.Context, topic string, allowCreation bool) error {
 	request := kmsg.NewPtrMetadataRequest()
-	request.Topics, request.AllowAutoTopicCreation = []kmsg.MetadataRequestTopic{{Topic: &topic}}, false
+	request.Topics, request.AllowAutoTopicCreation = []kmsg.MetadataRequestTopic{{Topic: &topic}}, allowCreation
 	response, err := request.RequestWith(ctx, s.client)
-	return err == nil && len(response.Topics) == 1 && response.Topics[0].ErrorCode == want.Code
+	if err != nil {
+		return err
+	}
+	if len(response.Topics) != 1 {
+		return fmt.Errorf("the broker described %d topics instead of topic %s", len(response.Topics), topic)
+	}
+	return kerr.ErrorForCode(response.Topics[0].ErrorCode)
 }
 
 // unlistedTopic returns the error for a topic that a list lacks. The broker omits those that the user may not describe.
@@ -47,18 +59,4 @@ func (s *Session) unlistedTopic(ctx context.Context, topic string, listed kadm.T
 			"the topics that you may describe", topic)
 	}
 	return missing("topic", topic, listed.Names(), "topic")
-}
-
-// creationNotice returns what to say once producing has created a topic, or "" if the topic may exist already.
-func (s *Session) creationNotice(ctx context.Context, topic string) string {
-	if !s.metadataFailsWith(ctx, topic, kerr.UnknownTopicOrPartition) {
-		return ""
-	}
-	notice := "Created topic " + topic + ", which didn't exist."
-	existing, _ := s.admin.ListTopics(ctx) // it is only used to suggest a similar name
-	delete(existing, topic)
-	if near := similarName(topic, existing.Names()); near != "" {
-		notice += " Did you mean " + near + "?"
-	}
-	return notice
 }
