@@ -80,7 +80,7 @@ func (p program) adopt(cmd *cobra.Command, f *adoptFlags) error {
 		FS:     vfs.OS(), NodeID: cfg.NodeID, Static: cfg.Static, ClusterID: cfg.ClusterID, NoGroups: f.noGroups,
 		NoTransactions: f.noTransactions, Link: f.link, SchemasTopic: cfg.Registry.Topic,
 		MissingEmpty: f.missingEmpty, AcceptLoss: f.acceptLoss, DryRun: f.dryRun, LockSource: adopt.LockSource,
-		Now: time.Now,
+		Now: time.Now, NoServerProperties: !cfg.HasFile(),
 	}
 	switch {
 	case cfg.InMemory():

@@ -181,6 +181,7 @@ func (m *move) linkTopicByTopic() {
 // adopt imports from all of Kafka's directories, and starts the broker.
 func (m *move) adopt(flags ...string) {
 	m.t.Helper()
+	flags = append(flags, "--set", "log.retention.hours=168") // Kafka's metadata doesn't have its default
 	for node := 1; node <= kafkaNodes; node++ {
 		flags = append(flags, "--from", m.from.dataDir(node))
 	}

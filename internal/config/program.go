@@ -173,6 +173,9 @@ func (l Listener) advertised() string {
 	return net.JoinHostPort(l.AdvertisedHost, strconv.Itoa(int(l.AdvertisedPort)))
 }
 
+// HasFile reports whether a configuration file was read.
+func (c *Config) HasFile() bool { return c.own[ownConfig].joined() != "" }
+
 // InMemory reports whether everything is kept in memory.
 func (c *Config) InMemory() bool { return len(c.DataDirs) == 1 && c.DataDirs[0] == MemoryDataDir }
 

@@ -8,7 +8,8 @@
 //	             partition.metadata, the checkpoint files and Options.TopicSettings. A topic whose configs are unknown
 //	             gets unlimited retention.
 //	defaults     Kafka's cluster-wide dynamic configs are imported into a new cluster. So are the source brokers' own
-//	             retention time, retention size and cleanup policy (broker_configs.go).
+//	             retention time, retention size and cleanup policy (broker_configs.go). If Kafka's default retention
+//	             is unknown, the topics that inherit it get unlimited retention (retention.go).
 //	producer IDs New IDs start far above the largest ID in the directories, because Kafka may have assigned IDs that
 //	             appear in no file.
 //	offsets      __consumer_offsets is imported like any other topic, so groups resume at their committed offsets. It

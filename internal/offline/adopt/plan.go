@@ -114,6 +114,7 @@ func (r *run) makePlan() (err error) {
 			return err
 		}
 	}
+	r.liftUnknownRetention()
 	r.chooseBrokerConfigs()
 	if err := r.preserveRetention(); err != nil || !r.recovery {
 		return err

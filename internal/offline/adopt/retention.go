@@ -21,6 +21,42 @@ var brokerRetention = []string{"log.retention.ms", "log.retention.minutes", "log
 // periodically.
 const retentionSlack = time.Hour
 
+// liftUnknownRetention sets unlimited retention on the topics that inherit a retention time which nothing states.
+func (r *run) liftUnknownRetention() {
+	if !r.isRetentionUnknown() {
+		return
+	}
+	var names []string
+	for _, t := range r.inheritingTopics("retention.ms") {
+		_, isInternal := metadata.InternalTopic(t.name, r.o.Static, &metadata.Image{})
+		policy, hasPolicy := t.configs["cleanup.policy"]
+		neverExpires := hasPolicy && !strings.Contains(policy, "delete")
+		if !isInternal && !neverExpires {
+			t.configs["retention.ms"] = "-1"
+			names = append(names, t.name)
+		}
+	}
+	if len(names) > 0 {
+		r.note("Kafka's default retention is unknown, so these topics are imported with retention.ms=-1 (unlimited): %s. "+
+			"To use Kafka's retention, pass its server.properties with --config, or pass --set log.retention.hours=N",
+			joinNames(names))
+	}
+}
+
+// isRetentionUnknown reports whether some source broker is a Kafka whose default retention time is stated neither by
+// its metadata nor by the user.
+func (r *run) isRetentionUnknown() bool {
+	hasRetention := func(l config.Layers) bool { return l.IsSet(config.Topic, "retention.ms") }
+	isFromKbroker := slices.ContainsFunc(r.sources, func(s *source) bool { return s.own })
+	if !r.o.NoServerProperties || isFromKbroker || hasRetention(r.targetLayers()) {
+		return false
+	}
+	if r.metadata == nil {
+		return true
+	}
+	return slices.ContainsFunc(r.sourceBrokers(), func(b sourceBroker) bool { return !hasRetention(b.layers) })
+}
+
 // preserveRetention sets unlimited retention on a topic if kbroker's default retention would delete records that Kafka
 // still had when it was stopped. Such records show that Kafka was configured with a longer retention. preserveRetention
 // does nothing if one of the brokerRetention configs is set, either for kbroker or in Kafka's metadata log.

@@ -32,6 +32,8 @@ type Options struct {
 	// ClusterID is the cluster ID for new directories. If it is empty, Kafka's cluster ID is used.
 	ClusterID string
 	Static    *config.Static
+	// NoServerProperties is set if Static doesn't include Kafka's server.properties, which may have had any retention.
+	NoServerProperties bool
 	// Topics selects the topics whose whole name matches; nil selects all.
 	Topics *regexp.Regexp
 	// SchemasTopic is the topic of the schema registry. It is empty if the source directories are known to be complete.
