@@ -33,7 +33,7 @@ services:
       KBROKER_NODE_ID: "1"
       KAFKA_LISTENERS: CLIENTS://0.0.0.0:9092,NETWORK://0.0.0.0:29092
       KAFKA_ADVERTISED_LISTENERS: CLIENTS://localhost:9092,NETWORK://broker-1:29092
-    ports: ["9092:9092", "127.0.0.1:9644:9644", "127.0.0.1:8081:8081"]
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:9644:9644", "127.0.0.1:8081:8081"]
     volumes: ["data-1:/data"]
   broker-2:
     <<: *broker
@@ -42,7 +42,7 @@ services:
       KBROKER_NODE_ID: "2"
       KAFKA_LISTENERS: CLIENTS://0.0.0.0:9192,NETWORK://0.0.0.0:29092
       KAFKA_ADVERTISED_LISTENERS: CLIENTS://localhost:9192,NETWORK://broker-2:29092
-    ports: ["9192:9192", "127.0.0.1:9744:9644", "127.0.0.1:8181:8081"]
+    ports: ["127.0.0.1:9192:9192", "127.0.0.1:9744:9644", "127.0.0.1:8181:8081"]
     volumes: ["data-2:/data"]
   broker-3:
     <<: *broker
@@ -51,7 +51,7 @@ services:
       KBROKER_NODE_ID: "3"
       KAFKA_LISTENERS: CLIENTS://0.0.0.0:9292,NETWORK://0.0.0.0:29092
       KAFKA_ADVERTISED_LISTENERS: CLIENTS://localhost:9292,NETWORK://broker-3:29092
-    ports: ["9292:9292", "127.0.0.1:9844:9644", "127.0.0.1:8281:8081"]
+    ports: ["127.0.0.1:9292:9292", "127.0.0.1:9844:9644", "127.0.0.1:8281:8081"]
     volumes: ["data-3:/data"]
 
   # A client. Run `docker compose run --rm kcat -L` to list metadata, or use -P to produce and -C to consume.

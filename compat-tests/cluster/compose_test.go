@@ -50,7 +50,7 @@ func TestCompose(t *testing.T) {
 			env = append(env, variable+"="+value)
 		}
 		port := 9092 + 100*(n-1)
-		published = append(published, fmt.Sprintf("%d:%d", port, port))
+		published = append(published, fmt.Sprintf("127.0.0.1:%d:%d", port, port))
 		wantSettings(t, bin, name, env, map[string]string{
 			"node-id": fmt.Sprint(n), "bootstrap-expect": "3", "join": "broker-1:7946,broker-2:7946,broker-3:7946",
 			"gossip": ":7946", "internal": ":9093",
