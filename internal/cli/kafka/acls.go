@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -50,11 +51,11 @@ func aclsTool() tool {
 		case action == "add":
 			err = c.addACLs(acls)
 		case action == "remove":
-			err = c.removeACLs(acls)
+			err = c.removeConfirmedACLs(acls)
 		default:
 			err = c.listACLs(acls)
 		}
-		if _, isUsage := errors.AsType[usage](err); err == nil || isUsage {
+		if _, isUsage := errors.AsType[usage](err); err == nil || isUsage || errors.Is(err, errReported) {
 			return err
 		}
 		c.printf("Error while executing ACL command: %s\n", formatException(err))
@@ -293,18 +294,37 @@ func sortedResources[V any](m map[resource]V) []resource {
 	})
 }
 
+// removeConfirmedACLs asks for each resource before it removes the ACLs, unless --force is given. A script that hasn't
+// confirmed all of them fails, because nobody sees its questions.
+func (c *call) removeConfirmedACLs(acls map[resource][]aclEntry) error {
+	if c.has("force") { // the input belongs to the caller, such as a shell's "while read" loop
+		return c.removeACLs(acls)
+	}
+
+	replies := bufio.NewReader(kafkaclient.Input(c.ctx, c.In))
+	var declined []string
+	for _, r := range sortedResources(acls) {
+		if !c.confirmRemoval(replies, r, acls[r]) {
+			declined = append(declined, "`"+r.String()+"`")
+			delete(acls, r)
+		}
+	}
+
+	if err := c.removeACLs(acls); err != nil {
+		return err
+	}
+	if len(declined) > 0 && !kafkaclient.IsTerminal(c.In) {
+		fmt.Fprintf(c.Err, "No ACLs were removed from %s, because the answer was not y. To remove ACLs without "+
+			"confirmation, pass --force.\n", text.Printable(strings.Join(declined, ", ")))
+		return errReported
+	}
+	return nil
+}
+
 func (c *call) removeACLs(acls map[resource][]aclEntry) error {
 	request := kmsg.NewPtrDeleteACLsRequest()
-	// Unless there is a question to ask, the input belongs to the caller, such as a shell's "while read" loop.
-	var replies *bufio.Reader
-	if kafkaclient.IsTerminal(c.In) && !c.has("force") {
-		replies = bufio.NewReader(kafkaclient.Input(c.ctx, c.In))
-	}
 	for _, r := range sortedResources(acls) {
 		one := acls[r]
-		if replies != nil && !c.confirmRemoval(replies, r, one) {
-			continue
-		}
 		if len(one) == 0 {
 			one = []aclEntry{{operation: kmsg.ACLOperationAny, permission: kmsg.ACLPermissionTypeAny}}
 		}

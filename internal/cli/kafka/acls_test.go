@@ -123,16 +123,30 @@ func TestACLs_remove_only_what_Kafkas_tool_removes(t *testing.T) {
 	expect.Equal(t, "ACLs after a shorthand without a principal", aclsOf(t, b), others+"x:ALL")
 }
 
-func TestACLs_leave_the_input_of_a_script_unread(t *testing.T) {
+func TestACLs_remove_with_force_leaves_the_input_of_a_script_unread(t *testing.T) {
 	b := startWithAuthorizer(t)
-	for _, force := range [][]string{{"--force"}, nil} {
-		runClient(t, b, "", addForAlice+"--topic t").succeeds(t)
-		input := iotest.OneByteReader(strings.NewReader("the next topic\n")) // without WriteTo, like a pipe
-		args := append(force, "--remove", "--topic", "t", "--bootstrap-server", b.Addr())
-		code := kafka.Call(t.Context(), "kafka-acls", args, kafka.IO{In: input, Out: io.Discard, Err: io.Discard})
-		expect.Equal(t, fmt.Sprint("exit code with ", force), code, 0)
-		expect.Equal(t, fmt.Sprint("ACLs with ", force), aclsOf(t, b), "")
-		expect.Equal(t, fmt.Sprint("unread input with ", force), string(testkit.Must(io.ReadAll(input))), "the next topic\n")
+	runClient(t, b, "", addForAlice+"--topic t").succeeds(t)
+	input := iotest.OneByteReader(strings.NewReader("the next topic\n")) // without WriteTo, like a pipe
+	args := []string{"--force", "--remove", "--topic", "t", "--bootstrap-server", b.Addr()}
+	code := kafka.Call(t.Context(), "kafka-acls", args, kafka.IO{In: input, Out: io.Discard, Err: io.Discard})
+	expect.Equal(t, "exit code", code, 0)
+	expect.Equal(t, "ACLs", aclsOf(t, b), "")
+	expect.Equal(t, "unread input", string(testkit.Must(io.ReadAll(input))), "the next topic\n")
+}
+
+func TestACLs_remove_without_force_removes_only_what_the_input_confirms(t *testing.T) {
+	b := startWithAuthorizer(t)
+	const both = "a:ALL b:ALL"
+	for input, want := range map[string]string{"n\nn\n": both, "": both, "\n\n": both, "yes\nno\n": both,
+		"y\n": "b:ALL", "n\ny\n": "a:ALL", "y\ny\n": "", "Y\r\ny": ""} {
+		runClient(t, b, "", "kafka-acls --add --deny-principal User:alice --topic a --topic b").succeeds(t)
+		run := runClient(t, b, input, "kafka-acls --remove --topic a --topic b")
+		if want == "" {
+			run.succeeds(t)
+		} else {
+			run.failsWith(t, "pass --force")
+		}
+		expect.Equal(t, fmt.Sprintf("ACLs after the input %q", input), aclsOf(t, b), want)
 	}
 }
 
