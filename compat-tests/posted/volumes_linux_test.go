@@ -15,39 +15,66 @@ func TestVolumesBelowKafka(t *testing.T) {
 	kafkaWrote := func(t *testing.T, c *container) {
 		testkit.Check(t, os.CopyFS(c.root+debezium, os.DirFS("../../internal/offline/adopt/testdata/secured")))
 	}
-	for name, want := range map[string]struct {
+	t.Run("Kafka's data is imported", func(t *testing.T) {
+		t.Parallel()
+		c := e.createWith(t)
+		c.mount(t, "/kafka/data")
+		kafkaWrote(t, c)
+		e.startBroker(t, c)
+		c.logs(t, " data="+debezium+" ")
+		c.logs(t, "imported Kafka's data")
+
+		c.stop(t, syscall.SIGTERM)
+		e.startBroker(t, c)
+		c.logs(t, " data="+debezium+" ")
+	})
+
+	for name, unusable := range map[string]struct {
 		mount, variable string
 		prepare         func(*testing.T, *container)
-		data, log       string
+		reason          string
 	}{
-		"Kafka's data is imported": {mount: "/kafka/data", prepare: kafkaWrote, data: debezium,
-			log: "imported Kafka's data"},
-		"Kafka's data stays if importing is off": {mount: "/kafka/data", variable: "KBROKER_ADOPT=false",
-			prepare: kafkaWrote, data: standard, log: "can't be imported"},
-		"Kafka's data that can't be imported causes a warning": {mount: "/kafka/data", data: standard,
-			log: "can't be imported", prepare: func(t *testing.T, c *container) {
+		"importing is off": {mount: "/kafka/data", variable: "KBROKER_ADOPT=false", prepare: kafkaWrote,
+			reason: "can't be imported"},
+		"Kafka's data can't be imported": {mount: "/kafka/data", reason: "can't be imported",
+			prepare: func(t *testing.T, c *container) {
 				kafkaWrote(t, c)
 				testkit.WriteFile(t, c.root+debezium+"/meta.properties", "version=7\n")
 			}},
-		"a read-only volume causes a warning": {mount: "/kafka/data", data: standard, log: "is not writable",
+		"the volume is read-only": {mount: "/kafka/data", reason: "is not writable",
 			prepare: func(t *testing.T, c *container) { testkit.Check(t, os.Chmod(c.root+"/kafka/data", 0o555)) }},
-		"a generated host name causes a warning": {mount: "/kafka", variable: "HOSTNAME=0123456789ab", data: standard,
-			log: "generated host name"},
+		"the host name is generated": {mount: "/kafka", variable: "HOSTNAME=0123456789ab", reason: "generated host name"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := e.createWith(t, strings.Fields(want.variable)...)
-			c.mount(t, want.mount)
-			if want.prepare != nil {
-				want.prepare(t, c)
+		create := func(t *testing.T) *container {
+			c := e.createWith(t, strings.Fields(unusable.variable)...)
+			c.mount(t, unusable.mount)
+			if unusable.prepare != nil {
+				unusable.prepare(t, c)
 			}
-			e.startBroker(t, c)
-			c.logs(t, " data="+want.data+" ")
-			c.logs(t, want.log)
+			return c
+		}
+		t.Run("the broker exits if "+name+", until it is given a directory", func(t *testing.T) {
+			t.Parallel()
+			c := create(t)
+			c.succeeds(t, "kafka-storage format -t $(kafka-storage random-uuid) -c /opt/kafka/config/server.properties", "")
+			for _, script := range []string{"/etc/kafka/docker/run", "/etc/confluent/docker/run"} {
+				c.start(t, []string{script})
+				last := c.await(t)
+				if !strings.Contains(last, unusable.reason) || !strings.Contains(last, "KAFKA_LOG_DIRS="+standard) {
+					t.Fatalf("%s: got the last line %q, want an exit with %q and the remedy", script, last, unusable.reason)
+				}
+			}
 
-			c.stop(t, syscall.SIGTERM)
+			c.env = append(c.env, "KAFKA_LOG_DIRS="+standard)
 			e.startBroker(t, c)
-			c.logs(t, " data="+want.data+" ")
+			c.logs(t, " data="+standard+" ")
+		})
+		t.Run("the broker uses a volume at the standard path if "+name, func(t *testing.T) {
+			t.Parallel()
+			c := create(t)
+			c.mount(t, standard)
+			e.startBroker(t, c)
+			c.logs(t, " data="+standard+" ")
 		})
 	}
 
