@@ -239,7 +239,7 @@ func (b *builder) commonClusterSettings(c *Cluster) (err error) {
 	if c.Key, c.KeyNote, err = b.clusterKey(); err != nil {
 		return err
 	}
-	if strings.HasPrefix(string(c.Key), derivedKeyPrefix) {
+	if strings.HasPrefix(string(c.Key), derivedKeyPrefix) && !b.isBoundToControllerHost(c) {
 		c.KeyNote = derivedKeyWarning(c)
 	}
 	if err := b.autoRebalance(c); err != nil {

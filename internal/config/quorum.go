@@ -158,7 +158,7 @@ func (b *builder) addInitialControllers(q *quorum, f loadedFormat) error {
 // and later nodes join it.
 func (b *builder) isBootstrapServer(servers []voter) bool {
 	if IsLoopback(servers[0].host) {
-		return slices.ContainsFunc(servers, func(v voter) bool { return v.port == b.controllerPort() })
+		return slices.ContainsFunc(servers, func(v voter) bool { return v.port == b.controllerListener().port })
 	}
 	return len(servers) > 1 || b.isThisMachine(servers[0].host)
 }

@@ -1,8 +1,11 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,9 +52,9 @@ type ListedController struct {
 // clusterOfVoters makes the node part of the cluster that Kafka's settings describe, and reports whether the settings
 // describe a cluster at all. An explicit --gossip or --internal is kept.
 //
-// Kafka's settings contain no shared secret. Unless a cluster key is set, the key is derived from the cluster ID, and
-// the broker logs a warning. Such a key is weak, but no worse than Kafka's PLAINTEXT controller port, which has no
-// protection at all.
+// Kafka's settings contain no shared secret. Unless a cluster key is set, the key is derived from the cluster ID. Such
+// a key is weak, but no worse than Kafka's PLAINTEXT controller port, which has no protection at all. The broker logs a
+// warning if its ports may be reachable in more places than that one.
 func (b *builder) clusterOfVoters() (bool, error) {
 	f, err := b.readFormat()
 	if err != nil {
@@ -162,14 +165,54 @@ func (b *builder) joinMachines(s Setting, voters []voter) error {
 	}
 	b.own[ownJoin] = join
 	b.avoidClientPort()
+	b.bindToControllerHost()
 	return b.deriveClusterKey(s)
+}
+
+// bindToControllerHost binds the internal and gossip ports to the IP address of the controller listener, if no key of
+// the user's protects them. Kafka's controller is reachable only there.
+func (b *builder) bindToControllerHost() {
+	ip, named := b.controllerIP()
+	advertised, err := b.own[ownClusterAdvertise].advertisedHost()
+	if !named || b.hasKey() || advertised != "" || err != nil {
+		return
+	}
+
+	listeners, _ := b.get("listeners")
+	bound := map[string]ownValue{}
+	for name, fallback := range map[string]string{ownInternal: defaultInternal, ownGossip: defaultGossip} {
+		v := b.own[name]
+		host, port, _ := net.SplitHostPort(cmp.Or(v.joined(), fallback))
+		switch {
+		case v.origin.Kind == FromDefault || v.joined() == "":
+			bound[name] = ownValue{values: []string{net.JoinHostPort(ip, port)}, origin: listeners.Origin}
+		case host != ip:
+			return // the user has chosen another network for the nodes
+		}
+	}
+	maps.Copy(b.own, bound)
+}
+
+// controllerIP returns the host of the node's controller listener, if that is one IP address.
+func (b *builder) controllerIP() (ip string, ok bool) {
+	host := b.controllerListener().host
+	address, err := netip.ParseAddr(host)
+	return host, err == nil && !address.IsUnspecified()
+}
+
+// isBoundToControllerHost reports whether the node can be reached only where Kafka's controller could.
+func (b *builder) isBoundToControllerHost(c *Cluster) bool {
+	ip, named := b.controllerIP()
+	internal, _, _ := net.SplitHostPort(c.Internal)
+	gossip, _, _ := net.SplitHostPort(c.Gossip)
+	return named && internal == ip && gossip == ip
 }
 
 // joinOnOneMachine sets --join for controllers on this machine, and gives this node its own ports.
 func (b *builder) joinOnOneMachine(s Setting, voters []voter) error {
 	self := voter{host: "127.0.0.1"}
 	if b.roles().controller {
-		self.port = b.controllerPort()
+		self.port = b.controllerListener().port
 	}
 	join := ownValue{origin: s.Origin}
 	for _, v := range voters {
@@ -205,16 +248,16 @@ func (v voter) gossip() string {
 	return net.JoinHostPort(v.host, strconv.Itoa(max(0, v.port-gossipPortOffset)))
 }
 
-// controllerPort returns the port of the node's controller listener, or 0 if it has none.
-func (b *builder) controllerPort() int {
+// controllerListener returns the node's first controller listener, or the zero value if it has none.
+func (b *builder) controllerListener() endpoint {
 	controllers := b.upper("controller.listener.names")
 	listeners, _ := b.get("listeners")
 	for _, s := range SplitList(listeners.Value) {
 		if e, err := parseEndpoint(s); err == nil && slices.Contains(controllers, e.name) {
-			return e.port
+			return e
 		}
 	}
-	return 0
+	return endpoint{}
 }
 
 // unusedControllerListeners returns the addresses of the controller listeners, except those whose port is also the port
@@ -305,8 +348,7 @@ func (b *builder) deriveClusterKey(s Setting) error {
 // derivedKeyPrefix is the prefix of keys that are derived from a cluster ID.
 const derivedKeyPrefix = quorumVoters + " "
 
-// derivedKeyWarning returns the warning that is logged if the key is derived from the cluster ID. It names the
-// addresses, because they don't follow the host of Kafka's controller listener.
+// derivedKeyWarning returns the warning that is logged if the key is derived from the cluster ID.
 func derivedKeyWarning(c *Cluster) string {
 	describe := func(address string) string {
 		host, _, _ := net.SplitHostPort(address)

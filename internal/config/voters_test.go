@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
@@ -233,11 +234,45 @@ func TestDerivedKey_the_warning_names_the_addresses_and_their_flags(t *testing.T
 			"KBROKER_INTERNAL=192.0.2.1:9093", "KBROKER_GOSSIP=0.0.0.0:7946"},
 	} {
 		t.Run(want, func(t *testing.T) {
-			note := mustLoad(t, kraftNode("1", "controller", "1@192.0.2.1:9093", "CONTROLLER://192.0.2.1:9093",
+			note := mustLoad(t, kraftNode("1", "controller", "1@192.0.2.1:9093", "CONTROLLER://:9093",
 				append(more, "CLUSTER_ID=x")...)).Cluster.KeyNote
 			if !strings.Contains(note, want) || !strings.Contains(note, "--internal and --gossip") {
 				t.Errorf("got the warning %q, want %q and both flags", note, want)
 			}
+		})
+	}
+}
+
+func TestDerivedKey_binds_the_cluster_ports_to_the_address_of_the_controller_listener(t *testing.T) {
+	const private, everywhere = "CONTROLLER://10.8.0.1:9093", ":9093 :7946"
+	for name, c := range map[string]struct {
+		roles, listeners, variable string
+		want                       string
+		warns                      bool
+	}{
+		"a controller": {listeners: private, want: "10.8.0.1:9093 10.8.0.1:7946"},
+		"IPv6":         {listeners: "CONTROLLER://[fd00::1]:19093", want: "[fd00::1]:9093 [fd00::1]:7946"},
+		"a client listener on 9093": {roles: "broker,controller", listeners: "PLAINTEXT://:9093,CONTROLLER://10.8.0.1:9094",
+			want: "10.8.0.1:9193 10.8.0.1:7946"},
+		"another port there": {listeners: private, variable: "KBROKER_INTERNAL=10.8.0.1:9000",
+			want: "10.8.0.1:9000 10.8.0.1:7946"},
+		"another network": {listeners: private, variable: "KBROKER_INTERNAL=10.9.0.1:9093", want: "10.9.0.1:9093 :7946",
+			warns: true},
+		"a key":                  {listeners: private, variable: "KBROKER_CLUSTER_KEY=sixteen-characters", want: everywhere},
+		"an advertised host":     {listeners: private, variable: "KBROKER_CLUSTER_ADVERTISE=a", want: everywhere, warns: true},
+		"a host name":            {listeners: "CONTROLLER://controller-1:9093", want: everywhere, warns: true},
+		"all addresses":          {listeners: "CONTROLLER://0.0.0.0:9093", want: everywhere, warns: true},
+		"no controller listener": {roles: "broker", listeners: "PLAINTEXT://10.8.0.1:9092", want: everywhere, warns: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			id := "1"
+			if c.roles == "broker" {
+				id = "4"
+			}
+			got := mustLoad(t, kraftNode(id, cmp.Or(c.roles, "controller"), "1@10.8.0.1:9093,2@10.8.0.2:9093,3@10.8.0.3:9093",
+				c.listeners, strings.Fields("CLUSTER_ID=x "+c.variable)...)).Cluster
+			expect.Equal(t, "the internal and gossip addresses", got.Internal+" "+got.Gossip, c.want)
+			expect.Equal(t, "whether there is a warning", got.KeyNote != "", c.warns)
 		})
 	}
 }
