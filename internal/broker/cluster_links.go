@@ -64,6 +64,7 @@ func (s *state) newLinks(ctx context.Context) {
 		Log:         s.broker.loggers.Logger("cluster"),
 		Coordinator: s.coordinatorOf, Adopt: s.adoptProducer,
 		SchemasTopic: s.broker.cfg.Registry.Topic, Schemas: linkSchemas{s.broker},
+		AllowedTokenURLs: config.SplitList(string(s.broker.cfg.JavaOptions().Properties[kafkaclient.AllowedURLsProperty])),
 		Request: func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error) {
 			type outcome struct {
 				resp kmsg.Response

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 // maxModifyAttempts limits how often a change is retried after a conflict with a concurrent change.
@@ -53,6 +54,15 @@ func (s *Service) checkSource(ctx context.Context, l metadata.Link) error {
 
 func unusableSource(err error) error { return invalid("the source cannot be used: %s", describe(err)) }
 
+// checkTokenURL returns an error if a caller may not give the link this token endpoint, or send its tokens to a new
+// address. The link of --follow needs no such check, because whoever starts the broker has chosen both.
+func (s *Service) checkTokenURL(l metadata.Link) error {
+	if err := (kafkaclient.Settings{Properties: l.Properties}).CheckTokenURL(s.AllowedTokenURLs); err != nil {
+		return invalid("%v", err)
+	}
+	return nil
+}
+
 // checkRegistry returns an error if the link has a schema registry URL and that registry cannot be read.
 func checkRegistry(ctx context.Context, l metadata.Link) error {
 	if l.Properties[registryURLProperty] == "" {
@@ -84,6 +94,9 @@ func (s *Service) Start(ctx context.Context, name string, a Start) error {
 			return nil
 		}
 		return invalid("link %s already exists with different settings. Change it with 'kbroker follow update'", name)
+	}
+	if err := s.checkTokenURL(l); err != nil {
+		return err
 	}
 	if err := s.checkSource(ctx, l); err != nil {
 		return unusableSource(err)
@@ -190,8 +203,14 @@ func (s *Service) Update(ctx context.Context, name string, u Update) error {
 			return l, invalid("link %s cannot be updated while a promotion is in progress", name)
 		}
 
+		changesSource := u.From != nil || u.Properties != nil
+		if changesSource {
+			if err := s.checkTokenURL(l); err != nil {
+				return l, err
+			}
+		}
 		startsForwarding := l.Forward && !old.Forward
-		if u.From != nil || u.Properties != nil || startsForwarding {
+		if changesSource || startsForwarding {
 			if err := s.checkSource(ctx, l); err != nil {
 				return l, unusableSource(err)
 			}

@@ -53,6 +53,8 @@ type Deps struct {
 	// Schemas is this cluster's schema registry, which stores its data in SchemasTopic.
 	Schemas      Registry
 	SchemasTopic string
+	// AllowedTokenURLs lists the OAuth token endpoints that callers of the HTTP API may give to a link.
+	AllowedTokenURLs []string
 }
 
 // Service runs all cluster links on one broker.
@@ -157,8 +159,8 @@ func (l *link) start() {
 	l.spawn(l.reportDrained)
 	l.spawn(l.importTransactionalIDs)
 	if l.Restored && !l.Ending {
-		l.log.Warn("cluster link is paused, because it was restored from a backup. Run 'kbroker follow resume' or " +
-			"'kbroker follow stop'")
+		l.log.Warn("cluster link is paused, because it was restored from a backup or snapshot. Run " +
+			"'kbroker follow resume' or 'kbroker follow stop'")
 	}
 	l.spawn(l.coordinate)
 	if l.runs(mirrorRecords) { // this changes only with the link's fields, which restarts the link

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,6 +57,25 @@ func (s Settings) oauthMechanism(options map[string]string) (franzsasl.Mechanism
 		return oauth.Auth{Token: t, Extensions: extensions}, err
 	})
 	return watchedMechanism{Mechanism: mechanism, rejected: rejected}, nil
+}
+
+// AllowedURLsProperty is the Java system property in which Kafka lists the token endpoints that may be used.
+const AllowedURLsProperty = "org.apache.kafka.sasl.oauthbearer.allowed.urls"
+
+// CheckTokenURL returns an error if the token endpoint is not among the allowed URLs. A broker needs this check for
+// properties that it gets from a caller, because it would send a token file of its own machine to the caller's address.
+// Without allowed URLs, only files are rejected, because a provider is sent nothing but the caller's own credentials.
+func (s Settings) CheckTokenURL(allowed []string) error {
+	given := s.Property(tokenURLProperty)
+	endpoint, err := url.Parse(given)
+	if err != nil || given == "" || slices.Contains(allowed, given) {
+		return nil //nolint:nilerr // oauthMechanism reports an invalid URL
+	}
+	if endpoint.Scheme != "file" && len(allowed) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s: the broker doesn't allow %s. Start each broker with that URL in KAFKA_OPTS=-D%s=URL[,URL]",
+		tokenURLProperty, endpoint.Redacted(), AllowedURLsProperty)
 }
 
 // watchedMechanism calls rejected if a broker rejects the token.
