@@ -68,14 +68,23 @@ func (c *Control) ResetWith(t testing.TB, r ResetRequest) {
 // after the setup that subtests share, once the running services have caught up.
 func (c *Control) Baseline(t testing.TB) {
 	t.Helper()
-	snapshot := c.Snapshot(t)
+	snapshot := c.liveSnapshot(t)
 	outer := c.baseline.Swap(&snapshot)
 	t.Cleanup(func() { c.baseline.Store(outer) })
 }
 
 // Snapshot returns all data of the broker or cluster. All brokers must be running. The snapshot can be restored on any
-// cluster with the same number of brokers. A snapshot of a standalone broker also works with kbroker --restore.
+// cluster with the same number of brokers. A snapshot of a standalone broker also works with kbroker --restore. Its
+// cluster links are paused, and have no client properties; those of a Baseline keep running.
 func (c *Control) Snapshot(t testing.TB) []byte {
+	t.Helper()
+	file, err := c.in.DetachLinks(c.liveSnapshot(t))
+	check(t, err)
+	return file
+}
+
+// liveSnapshot returns a snapshot that must stay in this process.
+func (c *Control) liveSnapshot(t testing.TB) []byte {
 	t.Helper()
 	file, err := c.in.Snapshot(t.Context())
 	if err != nil {
@@ -99,7 +108,11 @@ func (c *Control) RestoreAndWait(t testing.TB, snapshot []byte, groups ...string
 func (c *Control) restore(t testing.TB, snapshot []byte, back control.Comeback) {
 	t.Helper()
 	c.ReportOnFailure(t)
-	if _, err := c.c.Restore(t.Context(), snapshot, back); err != nil {
+	snapshot, err := c.in.DetachLinks(snapshot)
+	if err == nil {
+		_, err = c.c.Restore(t.Context(), snapshot, back)
+	}
+	if err != nil {
 		t.Fatalf("kbrokertest: failed to restore the snapshot: %v", err)
 	}
 	c.beginTest(t)

@@ -53,7 +53,7 @@ func (c *Control) EachScenario(t *testing.T, test func(t *testing.T), only ...Sc
 	if len(only) == 0 {
 		only = []Scenario{{Name: Redelivery}, {Name: Rebalance}, {Name: OffsetGaps}, {Name: LatePartition}}
 	}
-	snapshot := c.Snapshot(t)
+	snapshot := c.liveSnapshot(t)
 	defer c.baseline.Store(c.baseline.Swap(&snapshot))
 	for _, s := range only {
 		t.Run(s.Name, func(t *testing.T) {

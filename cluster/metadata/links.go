@@ -55,20 +55,35 @@ type Link struct {
 
 // RestoredNotice tells the operator that the link is Restored, and how to continue.
 func (l Link) RestoredNotice() string {
-	return fmt.Sprintf("link %[1]s was restored from a backup, so it is paused and doesn't contact its source. Run "+
-		"'kbroker follow resume %[1]s' to continue mirroring, or 'kbroker follow stop %[1]s' to make its topics writable "+
-		"without the source", l.Name)
+	return fmt.Sprintf("link %[1]s was restored from a backup or snapshot, so it is paused and doesn't contact its "+
+		"source. Run 'kbroker follow resume %[1]s' to continue mirroring, or 'kbroker follow stop %[1]s' to make its "+
+		"topics writable without the source", l.Name)
 }
 
 // RestoredLinkRecords returns the records that pause the links when the image is restored from a backup. A running link
 // would make the restored data match the source again, and could write to the source.
 func (i *Image) RestoredLinkRecords() (records []Record) {
 	for _, l := range i.Links() {
-		l.Paused, l.Restored = true, true
-		value, _ := json.Marshal(l) // marshaling this type can't fail
-		records = append(records, ConfigRecord{allLinks, l.Name, new(string(value))})
+		records = append(records, l.restoredRecord())
 	}
 	return records
+}
+
+func (l Link) restoredRecord() Record {
+	l.Paused, l.Restored = true, true
+	value, _ := json.Marshal(l) // marshaling this type can't fail
+	return ConfigRecord{allLinks, l.Name, new(string(value))}
+}
+
+// WithDetachedLinks returns an image whose links are paused as restored, and have no client properties.
+func (i *Image) WithDetachedLinks() (*Image, error) {
+	records := i.Records()
+	for _, l := range i.Links() {
+		l.Properties = nil
+		records = append(records, l.restoredRecord())
+	}
+	detached, _, err := (&Image{}).Apply(i.Index, records)
+	return detached, err
 }
 
 // MirrorState is the stage that a mirror topic has reached on its way to promotion, which makes it an ordinary,

@@ -87,6 +87,11 @@ func (b *Broker) CheckSnapshot(file []byte) error {
 	return SnapshotTarget(b.cfg, 1).Check(file)
 }
 
+// DetachLinks implements control.States.
+func (b *Broker) DetachLinks(file []byte) ([]byte, error) {
+	return SnapshotTarget(b.cfg, 1).DetachLinks(file)
+}
+
 // SnapshotTarget describes a cluster of brokers with this configuration, as the target for restoring a snapshot.
 func SnapshotTarget(cfg *config.Config, brokers int) reset.Target {
 	t := reset.Target{Config: cfg, Brokers: brokers}

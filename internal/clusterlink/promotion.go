@@ -123,7 +123,7 @@ func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
 	case l.Ending:
 		return giveUp("the link is being stopped")
 	case !l.runs(contactSource):
-		return giveUp("the link was restored from a backup")
+		return giveUp("the link was restored from a backup or snapshot")
 	case len(topics) < a.Topics:
 		return giveUp("one of the topics was stopped or promoted separately. Check the link's status")
 	case time.Now().After(deadline):

@@ -127,8 +127,8 @@ func (s *source) knownBrokers() *knownBrokers {
 	return &stored
 }
 
-var errRestored = errors.New("the link was restored from a backup, and doesn't contact its source until you run " +
-	"'kbroker follow resume'")
+var errRestored = errors.New("the link was restored from a backup or snapshot, and doesn't contact its source " +
+	"until you run 'kbroker follow resume'")
 
 func (s *source) connected(ctx context.Context) (clusterClient, error) {
 	if s.forbidden {

@@ -21,8 +21,10 @@ import (
 type States interface {
 	// Reset replaces all data. If the snapshot is unusable, nothing changes.
 	Reset(ctx context.Context, r Replacement) error
-	// Snapshot returns all data as one file.
+	// Snapshot returns all data as one file. Its cluster links are live, so it must stay in this process.
 	Snapshot(ctx context.Context) ([]byte, error)
+	// DetachLinks pauses the cluster links of a snapshot that leaves or enters the process, and removes their credentials.
+	DetachLinks(file []byte) ([]byte, error)
 	// CheckSnapshot returns an error if a snapshot cannot be restored on these brokers.
 	CheckSnapshot(file []byte) error
 	// FormerGroups lists the groups that had members just before the last Reset.

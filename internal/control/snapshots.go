@@ -124,6 +124,10 @@ func (c *Control) putSnapshot(ctx context.Context, in SnapshotName, file []byte)
 	if err := c.cfg.States.CheckSnapshot(file); err != nil {
 		return SnapshotInfo{}, rest.BadRequest("%v", err)
 	}
+	file, err := c.cfg.States.DetachLinks(file)
+	if err != nil {
+		return SnapshotInfo{}, err
+	}
 	return c.storeSnapshot(in.Name, file, started)
 }
 
@@ -132,8 +136,12 @@ func (c *Control) sendSnapshot(w http.ResponseWriter, _ *http.Request, in Snapsh
 	if err != nil {
 		return err
 	}
+	file, err := c.cfg.States.DetachLinks(s.file)
+	if err != nil {
+		return err
+	}
 	w.Header().Set("Content-Type", snapshotMedia)
-	_, _ = w.Write(s.file)
+	_, _ = w.Write(file)
 	return nil
 }
 

@@ -39,3 +39,8 @@ func conflict(format string, args ...any) error {
 func (c *Cluster) CheckSnapshot(file []byte) error {
 	return broker.SnapshotTarget(c.members[0].cfg, len(c.members)).Check(file)
 }
+
+// DetachLinks implements control.States.
+func (c *Cluster) DetachLinks(file []byte) ([]byte, error) {
+	return broker.SnapshotTarget(c.members[0].cfg, len(c.members)).DetachLinks(file)
+}

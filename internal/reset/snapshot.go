@@ -64,11 +64,40 @@ func (t Target) Check(file []byte) error {
 	return err
 }
 
+// DetachLinks returns a snapshot whose cluster links are paused as restored, and have no client properties. Otherwise
+// the file would contain the password of a link's source, and a broker that starts from it could write to that source.
+func (t Target) DetachLinks(file []byte) ([]byte, error) {
+	brokers, image, err := decode(file)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errSnapshot, err)
+	}
+	if len(image.Links()) == 0 {
+		return file, nil
+	}
+
+	if image, err = image.WithDetachedLinks(); err != nil {
+		return nil, err
+	}
+	encoded := image.EncodeSnapshot()
+	for i := range brokers {
+		brokers[i].Metadata = encoded
+	}
+	return statefile.Encode(brokers, t.Config.Version)
+}
+
+// decode returns the brokers' data in a snapshot file, and the metadata that they share.
+func decode(file []byte) ([]statefile.Broker, *metadata.Image, error) {
+	brokers, err := statefile.Decode(file)
+	if err != nil {
+		return nil, nil, err
+	}
+	image, err := metadata.DecodeSnapshot(brokers[0].Metadata)
+	return brokers, image, err
+}
+
 func (t Target) read(file []byte) (s snapshot, err error) {
 	s.clusterID = t.Config.ClusterID
-	if s.brokers, err = statefile.Decode(file); err == nil {
-		s.image, err = metadata.DecodeSnapshot(s.brokers[0].Metadata)
-	}
+	s.brokers, s.image, err = decode(file)
 	if err == nil {
 		_, err = s.image.Renewed(metadata.Renewal{Brokers: make([]metadata.BrokerInfo, t.Brokers),
 			LeaderEpoch: func(string) int32 { return 0 }})
@@ -102,6 +131,9 @@ func (t Target) InitialContents(brokers []metadata.BrokerInfo, p *Carryover) (ma
 	}
 	file, err := os.ReadFile(name)
 	var s snapshot
+	if err == nil {
+		file, err = t.DetachLinks(file)
+	}
 	if err == nil {
 		s, err = t.read(file)
 	}
