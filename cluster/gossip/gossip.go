@@ -16,7 +16,7 @@
 //
 // A remembered IP address may since have gone to a broker of another cluster with the same key. Contacting it would
 // merge the two pools permanently, so the process there is identified first (known_peers.go). If pools merge anyway,
-// the other cluster's members are hidden (strangers.go).
+// the other cluster's members are hidden (strangers.go), except for those at a seed address (twin_pings.go).
 package gossip
 
 import (
@@ -103,6 +103,8 @@ type Gossip struct {
 	departed map[string]departure // keyed by gossip address
 	seeds    map[string]bool      // the seed addresses of the latest round; replaced, and never modified
 	logged   map[string]bool      // the cluster IDs and addresses of other clusters that were already logged
+	// respondedAt has the seed address at which a twin has acknowledged a ping, by memberlist node name.
+	respondedAt map[string]string
 }
 
 // departure is a member that has left or become unresponsive.
@@ -120,17 +122,18 @@ func New(cfg Config) *Gossip {
 	_, _ = rand.Read(name[:]) // it never fails
 
 	return &Gossip{
-		cfg:        cfg,
-		log:        cfg.Logger,
-		name:       base64.RawURLEncoding.EncodeToString(name[:]),
-		changed:    make(chan struct{}, 1),
-		tried:      make(chan struct{}),
-		memberLeft: make(chan struct{}, 1),
-		updated:    make(chan struct{}, 1),
-		self:       cfg.Self,
-		members:    map[string]Member{},
-		departed:   map[string]departure{},
-		logged:     map[string]bool{},
+		cfg:         cfg,
+		log:         cfg.Logger,
+		name:        base64.RawURLEncoding.EncodeToString(name[:]),
+		changed:     make(chan struct{}, 1),
+		tried:       make(chan struct{}),
+		memberLeft:  make(chan struct{}, 1),
+		updated:     make(chan struct{}, 1),
+		self:        cfg.Self,
+		members:     map[string]Member{},
+		departed:    map[string]departure{},
+		logged:      map[string]bool{},
+		respondedAt: map[string]string{},
 	}
 }
 
@@ -152,6 +155,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	loops.Go(func() { g.broadcastUpdates(ctx, list) })
 	loops.Go(func() { g.joinKnownPeers(ctx, list) })
 	loops.Go(func() { g.refreshUnformed(ctx, list) })
+	loops.Go(func() { g.keepPingingTwins(ctx, list) })
 	g.joinOthers(ctx, list)
 	loops.Wait()
 
@@ -209,8 +213,8 @@ func (g *Gossip) All() []Member {
 	defer g.mu.Unlock()
 	isStranger := strangers(g.self, g.seeds, g.members)
 	latest := map[[16]byte]Member{}
-	for _, m := range g.members {
-		if isStranger(m) {
+	for name, m := range g.members {
+		if isStranger(m) && !g.hasRespondedAtSeed(name) {
 			continue
 		}
 		if before, ok := latest[m.Directory]; !ok || m.StartedMillis > before.StartedMillis {
@@ -346,6 +350,7 @@ func (g *Gossip) removeMember(name string) (m Member, departed bool) {
 		return m, false
 	}
 	delete(g.members, name)
+	delete(g.respondedAt, name)
 
 	for _, other := range g.members {
 		if other.Directory == m.Directory {

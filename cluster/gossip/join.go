@@ -52,7 +52,10 @@ type joiner struct {
 // joinOthers joins other members and retries missing ones until ctx is done. It closes g.tried after the first round.
 func (g *Gossip) joinOthers(ctx context.Context, list *memberlist.Memberlist) {
 	j := &joiner{g: g, list: list, backoff: initialBackoff, loggedAt: map[string]time.Time{}}
-	markTried := sync.OnceFunc(func() { close(g.tried) })
+	markTried := sync.OnceFunc(func() {
+		g.pingTwins(list) // a broker must know of a twin at a seed address before it serves
+		close(g.tried)
+	})
 	defer markTried()
 
 	for {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/netip"
 	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/expect"
@@ -48,6 +50,45 @@ func TestStrangers_are_the_members_of_another_formation_that_are_no_seeds(t *tes
 		slices.Sort(got)
 		expect.Equal(t, "the strangers to "+name, got, c.want)
 	}
+}
+
+// gossipWithTwins returns a member whose seeds are itself, a member of its cluster, a twin, and the given addresses.
+func gossipWithTwins(unmatchedSeeds ...string) *Gossip {
+	g := New(Config{Advertise: netip.MustParseAddrPort("10.0.0.1:7946"), Self: Member{ClusterID: "C", Formation: 1}})
+	g.members["ours"] = Member{Directory: [16]byte{2}, Gossip: "10.0.0.2:7946", ClusterID: "C", Formation: 1}
+	g.members["seed"] = Member{Directory: [16]byte{3}, Gossip: "10.0.0.3:7946", ClusterID: "C", Formation: 2}
+	g.members["twin"] = Member{Directory: [16]byte{4}, Gossip: "10.0.0.4:7946", ClusterID: "C", Formation: 2}
+	g.seeds = map[string]bool{"10.0.0.1:7946": true, "10.0.0.2:7946": true, "10.0.0.3:7946": true}
+	for _, seed := range unmatchedSeeds {
+		g.seeds[seed] = true
+	}
+	return g
+}
+
+func TestTwinPings_a_twin_is_hidden_until_it_responds_at_a_seed_address(t *testing.T) {
+	const seed = "127.0.0.1:7946"
+	g, ping := gossipWithTwins(seed), twinPing{"twin", seed}
+	expect.Equal(t, "whether only the hidden twin is pinged, at the unmatched seed",
+		slices.Equal(g.twinPings(), []twinPing{ping}), true)
+	expect.Equal(t, "members before the response", len(g.All()), 2)
+
+	g.recordResponse(ping)
+	expect.Equal(t, "members after the response", len(g.All()), 3)
+	expect.Equal(t, "pings after the response", len(g.twinPings()), 0)
+
+	delete(g.seeds, seed)
+	expect.Equal(t, "members once that address is no seed", len(g.All()), 2)
+	g.removeMember("twin")
+	g.recordResponse(ping)
+	expect.Equal(t, "responses that are remembered of a member that has left", len(g.respondedAt), 0)
+}
+
+func TestTwinPings_a_round_is_limited(t *testing.T) {
+	var seeds []string
+	for port := range maxTwinPings + 1 {
+		seeds = append(seeds, "127.0.0.1:"+strconv.Itoa(1+port))
+	}
+	expect.Equal(t, "pings", len(gossipWithTwins(seeds...).twinPings()), maxTwinPings)
 }
 
 func TestMayContact_identifies_an_IP_address_while_a_seed_runs(t *testing.T) {

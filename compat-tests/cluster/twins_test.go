@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -114,11 +116,9 @@ func TestTwins_stay_apart_if_one_gets_an_address_of_the_other(t *testing.T) {
 	expect.Equal(t, "whether the pools have merged", logged(slices.Concat(a.Nodes, b.Nodes), sawTwin), false)
 }
 
-func TestTwins_stay_apart_in_a_merged_pool(t *testing.T) {
-	t.Parallel()
-	a, b := newTwin(t, "a").start(t), newTwin(t, "b").start(t)
-
-	// An older version has stored an address without its directory ID.
+// mergePools makes a node of b contact a node of a, whose address an older version has stored without its directory ID.
+func mergePools(t *testing.T, a, b twin) {
+	t.Helper()
 	file := filepath.Join(b.Nodes[2].Dir, "cluster-peers")
 	testkit.Eventually(t, patience, func() error { // the file is written a gossip round after the cluster has formed
 		_, err := os.Stat(file)
@@ -134,6 +134,12 @@ func TestTwins_stay_apart_in_a_merged_pool(t *testing.T) {
 	testkit.Check(t, b.Nodes[2].Begin())
 	awaitLog(t, a.Nodes, sawTwin)
 	b.check(t, b.Nodes[:2]...)
+}
+
+func TestTwins_stay_apart_in_a_merged_pool(t *testing.T) {
+	t.Parallel()
+	a, b := newTwin(t, "a").start(t), newTwin(t, "b").start(t)
+	mergePools(t, a, b)
 
 	// A restarted node doesn't take its twin for a duplicate, and one with a new disk joins the cluster of its seeds.
 	stop(t, a.Nodes[1])
@@ -150,6 +156,64 @@ func TestTwins_stay_apart_in_a_merged_pool(t *testing.T) {
 	awaitLog(t, a.Nodes, sawOtherProcess)
 	a.check(t, a.Nodes[2])
 	b.check(t, stopped)
+}
+
+// joinThroughLocalhost makes the first nodes the seeds. As on a laptop, they listen on all addresses and advertise one
+// of them, while --join names them as localhost.
+func (c twin) joinThroughLocalhost(t *testing.T, seeds int) twin {
+	if runtime.GOOS != "linux" {
+		t.Skip("loopback has one address here")
+	}
+	var join []string
+	for _, b := range c.Nodes[:seeds] {
+		gossip, internal := strings.TrimPrefix(b.GossipAddr(), "127.0.0.1"), strings.TrimPrefix(b.InternalAddr(), "127.0.0.1")
+		setFlag(b, "--gossip", gossip)
+		setFlag(b, "--internal", internal)
+		b.With("--cluster-advertise", "127.0.0.2")
+		join = append(join, "localhost"+gossip)
+	}
+	for _, b := range c.Nodes {
+		setFlag(b, "--join", strings.Join(join, ","))
+	}
+	return c
+}
+
+func TestTwins_a_node_restarts_beside_a_twin_if_its_seeds_are_localhost(t *testing.T) {
+	t.Parallel()
+	a, b := newTwin(t, "a").joinThroughLocalhost(t, 2).start(t), newTwin(t, "b").start(t)
+	mergePools(t, a, b)
+	stop(t, a.Nodes[1])
+	a.check(t, a.Nodes[1])
+	b.check(t)
+}
+
+func TestTwins_a_seed_at_localhost_that_has_formed_a_second_cluster_exits(t *testing.T) {
+	t.Parallel()
+	c := newTwin(t, "a").joinThroughLocalhost(t, 1)
+	first, others := c.Nodes[0], c.Nodes[1:]
+	setFlag(first, "--bootstrap-expect", "1")
+	for _, b := range others {
+		b.Drop("--bootstrap-expect")
+	}
+	c.start(t)
+	await(t, c.Cluster, func(s httpapi.ClusterStatus) error {
+		if len(s.Quorum.Voters) < len(c.Nodes) {
+			return fmt.Errorf("the voters are %v", s.Quorum.Voters)
+		}
+		return nil
+	})
+	for _, b := range slices.Backward(c.Nodes) {
+		b.Kill()
+	}
+
+	first.Dir = t.TempDir()
+	first.Restart(t)
+	proc.StartTogether(t, others...)
+	testkit.Await(t, patience, "the exit of the second cluster's node", func() bool { return !first.Running() })
+	awaitLog(t, c.Nodes[:1], "this node is its cluster's only voter, but another node leads that cluster")
+
+	first.Dir = t.TempDir()
+	c.check(t, first)
 }
 
 func TestTwins_a_new_deployment_forms_at_an_address_of_the_other(t *testing.T) {
