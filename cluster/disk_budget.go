@@ -99,6 +99,8 @@ type DiskStats struct {
 	// UsedBytes is the size of all segments and indexes, including files that are waiting to be deleted. BudgetBytes is 0
 	// if there is no budget.
 	UsedBytes, BudgetBytes int64
+	// EarlyDeletionBytes is the size above which unexpired records are deleted, or 0 if they never are.
+	EarlyDeletionBytes int64
 	// EarlyDroppedBytes counts the bytes that were deleted before their retention time to stay within the budget.
 	// RefusedWrites counts the writes that were rejected for lack of space. Both are totals since startup.
 	EarlyDroppedBytes, RefusedWrites int64
@@ -117,6 +119,9 @@ func (n *Node) DiskStats() DiskStats {
 		RefusedWrites:     n.disk.rejectedWrites.Load(),
 		Full:              n.disk.exhausted.Load(),
 	}
+	if n.cfg.DeletesEarly {
+		s.EarlyDeletionBytes = n.disk.limits.Soft
+	}
 	for _, d := range n.cfg.Manager.Dirs() {
 		if d.Err != nil {
 			s.OfflineDirs++
@@ -125,8 +130,8 @@ func (n *Node) DiskStats() DiskStats {
 	return s
 }
 
-// DiskLimit returns the total log size above which this node deletes records early or rejects producers. It is 0 if
-// there is no budget.
+// DiskLimit returns the total log size above which this node frees space or rejects producers. It is 0 if there is no
+// budget.
 func (n *Node) DiskLimit() int64 { return min(n.disk.limits.Soft, n.disk.limits.ForClients()) }
 
 // ShortOfDiskSpace reports whether produce requests are rejected for lack of space, or may soon be.
@@ -220,9 +225,9 @@ func (n *Node) fileSystemNearlyFull() bool {
 	return false
 }
 
-// freeDiskSpace applies retention, and immediately removes all files that are pending deletion. If there is a budget,
-// it then deletes records of topics without a retention override, until usage is down to the soft limit. The bytes that
-// pending uploads to tiered storage will free are treated as already free.
+// freeDiskSpace applies retention, and immediately removes all files that are pending deletion. With a budget and
+// Config.DeletesEarly, it then deletes records of topics without a retention override, until usage is down to the soft
+// limit. The bytes that pending uploads to tiered storage will free are treated as already free.
 //
 // freeDiskSpace reports whether anything was deleted. The caller can't tell that from the total size, since more may
 // have been written meanwhile.
@@ -234,7 +239,7 @@ func (n *Node) freeDiskSpace(ctx context.Context, usedBefore, uploadingBytes int
 	limits := n.disk.limits
 	excess := used - uploadingBytes - limits.Soft
 	droppedEarly := false
-	if limits.HasBudget() && excess > 0 && n.configsAreCurrent(ctx) {
+	if limits.HasBudget() && n.cfg.DeletesEarly && excess > 0 && n.configsAreCurrent(ctx) {
 		droppedEarly = n.dropEarly(ctx, excess, limits.Soft) > 0
 		used = n.cfg.Manager.DiskBytes()
 	}

@@ -202,7 +202,7 @@ func runBudgetNode(t *testing.T, budget, soft int64, logs *bytes.Buffer, propert
 	return runNode(t, newMem(), func(c *Config) {
 		c.Static = metadatatest.Static(t,
 			append([]string{"log.segment.bytes", "2097152", "message.max.bytes", "2000000"}, properties...)...)
-		c.DiskBudget, c.DiskSoftBytes = budget, soft
+		c.DiskBudget, c.DiskSoftBytes, c.DeletesEarly = budget, soft, true
 		c.Logger = slog.New(slog.NewTextHandler(logs, nil))
 	})
 }

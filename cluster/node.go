@@ -59,9 +59,10 @@ type Config struct {
 	Endpoints  []metadata.Endpoint
 	Rack       *string
 	Durability Durability
-	// DiskBudget limits the total size of all logs in bytes; 0 means unlimited. Above DiskSoftBytes, the oldest records
-	// are deleted before their retention expires.
+	// DiskBudget limits the total size of all logs in bytes; 0 means unlimited. Above DiskSoftBytes, the node frees
+	// space. It deletes unexpired records for that only if DeletesEarly is set.
 	DiskBudget, DiskSoftBytes int64
+	DeletesEarly              bool
 	// MemoryLimit is how much memory the process may use, in bytes, or 0 if that is unknown.
 	MemoryLimit int64
 	// ScrubRate limits the background verification of segments, in bytes per second; 0 disables it.

@@ -191,6 +191,7 @@ func TestTiering_the_soft_limit_deletes_no_other_topic_in_place_of_uploaded_segm
 	}, func(c *Config) {
 		c.DiskBudget = budget
 		c.DiskSoftBytes = budget / 10 * 8
+		c.DeletesEarly = true
 	})
 }
 

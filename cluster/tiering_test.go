@@ -492,5 +492,5 @@ func TestTiering_the_disk_budget_evicts_and_loses_nothing(t *testing.T) {
 		expect.RequireNoError(n.t, "append once the store works again", fill())
 		rounds(2)
 		n.want(0, n.p().LocalLogStartOffset(), n.remote().End)
-	}, func(c *Config) { c.DiskBudget, c.DiskSoftBytes = budget, budget/10*8 })
+	}, func(c *Config) { c.DiskBudget, c.DiskSoftBytes, c.DeletesEarly = budget, budget/10*8, true })
 }

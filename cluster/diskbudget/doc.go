@@ -5,7 +5,7 @@
 // As the logs grow, they pass these Limits:
 //
 //	Evict         local copies of tiered segments are deleted
-//	Soft          retention runs, and then records of topics without a retention override are deleted early
+//	Soft          retention runs; if the user has asked for it, unexpired records are then deleted too
 //	ForClients()  produce requests are rejected; the rest of the budget is reserved for the coordinators
 //	Hard          the coordinators' writes are rejected too
 //

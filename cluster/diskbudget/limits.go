@@ -18,7 +18,7 @@ const (
 type Limits struct {
 	// Hard is the budget.
 	Hard int64
-	// Soft is the size above which records are deleted "early", that is, before their retention expires.
+	// Soft is the size above which space is freed. That may delete records "early", before their retention expires.
 	Soft int64
 	// Evict is the size above which local copies of tiered segments are deleted. Without an object store it equals Soft.
 	Evict int64
@@ -45,8 +45,8 @@ func (l Limits) HasBudget() bool { return l.Hard > 0 }
 // ForClients returns the size that a produce request must not make the logs exceed.
 func (l Limits) ForClients() int64 { return l.Hard - l.Reserve }
 
-// NearlyUsed reports whether the logs are so close to the budget that produce requests may soon be rejected. If early
-// deletion starts before that, they must also be above the soft limit, because it frees no space below that limit.
+// NearlyUsed reports whether the logs are so close to the budget that produce requests may soon be rejected. If the soft
+// limit comes before that, they must also be above it, because no space is freed below that limit.
 func (l Limits) NearlyUsed(usedBytes int64) bool {
 	if !l.HasBudget() {
 		return false

@@ -40,8 +40,8 @@ type Plan struct {
 	EvictAll bool
 	// EvictBytes, if positive, requests the deletion of about that many bytes of such segments.
 	EvictBytes int64
-	// FreeSpace requests applying retention, removing the files that are pending deletion, and then deleting records early
-	// down to the soft limit.
+	// FreeSpace requests applying retention, removing the files that are pending deletion, and then, if that is allowed,
+	// deleting records early down to the soft limit.
 	FreeSpace bool
 }
 

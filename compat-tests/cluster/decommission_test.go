@@ -66,7 +66,7 @@ func TestDecommission_does_not_push_brokers_over_their_disk_budget(t *testing.T)
 	t.Parallel()
 	// 56 records of 256 KiB fill each broker's 16 MiB to two thirds.
 	const records, recordBytes = 56, 256 << 10
-	c := startFour(t, "--disk-budget", "16MiB")
+	c := startFour(t, "--disk-budget", "16MiB", "--disk-budget-soft", "85")
 	cl := client(t, c, kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	testkit.CreateTopic(t, cl, "t", 4, 3, "segment.bytes=1048576")
 	clusterCommand(t, c.Nodes[0], true, "The cluster is balanced", "rebalance")

@@ -30,6 +30,7 @@ var faults = map[string]func(*testing.T, *monitor){
 	"majority_gone": majorityGone,
 	"disk":          diskFills,
 	"budget":        budgetIsUsed,
+	"soft_budget":   softBudgetIsExceeded,
 	"lag":           lagGrows,
 	"busy":          busyAndWell,
 	"transaction":   transactionStaysOpen,
@@ -146,18 +147,27 @@ func diskFills(t *testing.T, m *monitor) {
 func budgetIsUsed(t *testing.T, m *monitor) {
 	b := proc.Start(t, "--disk-budget", "32MiB", "--topic", "kept:1")
 	cl := connect(t, b, kgo.RecordRetries(0), kgo.DisableIdempotentWrite())
-	cl.set("kept", "retention.ms", "-1")
-	cl.write("kept", 27*4, 256<<10) // 84 %
+	cl.write("kept", 25*4, 256<<10) // 78 %
 	w := m.watch(t, b)
-	cl.write("kept", 9, 256<<10) // 91 %
+	cl.write("kept", 5, 256<<10) // 82 %
 	w.expect("KbrokerDiskBudgetNearlyUsed")
 	var producer sync.WaitGroup
-	producer.Go(func() { _ = cl.try("kept", 12, 256<<10) }) // some are refused
+	producer.Go(func() { _ = cl.try("kept", 24, 256<<10) }) // some are refused
 	w.expect("KbrokerDiskBudgetNearlyUsed", "KbrokerDiskFull")
 	cl.Close()
 	producer.Wait()
 	testkit.Must(connect(t, b).admin.DeleteTopic(t.Context(), "kept"))
 	w.expect()
+}
+
+func softBudgetIsExceeded(t *testing.T, m *monitor) {
+	b := proc.Start(t, "--disk-budget", "32MiB", "--disk-budget-soft", "85", "--topic", "kept:1")
+	cl := connect(t, b)
+	cl.set("kept", "retention.ms", "-1")
+	cl.write("kept", 27*4, 256<<10) // 84 %
+	w := m.watch(t, b)
+	cl.write("kept", 9, 256<<10) // 91 %
+	w.expect("KbrokerDiskBudgetNearlyUsed")
 }
 
 // repeat calls step five times a second, until stop is called or the test ends.

@@ -20,7 +20,7 @@ import (
 func TestMetrics_of_the_disk_budget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const budget = 16 << 20
-		flags := map[string][]string{"data-dir": {t.TempDir()}, "disk-budget": {"16MiB"}}
+		flags := map[string][]string{"data-dir": {t.TempDir()}, "disk-budget": {"16MiB"}, "disk-budget-soft": {"85"}}
 		c, cl := startCluster(t, localcluster.Spec{Brokers: 1, Flags: flags}, "segment.bytes=1048576")
 		b := c.Broker(1)
 		if page := get(t, b, "/metrics"); !(sampleSum(page, "kbroker_data_dir_free_bytes") <
@@ -30,6 +30,7 @@ func TestMetrics_of_the_disk_budget(t *testing.T) {
 
 		expectChanges(t, b, changes{
 			"kbroker_disk_budget_bytes":              stays(budget),
+			"kbroker_disk_budget_soft_bytes":         stays(budget / 100 * 85),
 			"kbroker_disk_used_bytes":                rises,
 			"kbroker_disk_early_dropped_bytes_total": rises,
 			"kbroker_disk_full":                      stays(0),

@@ -255,6 +255,7 @@ func (s *state) nodeConfig() cluster.Config {
 		Durability:    cluster.DurabilityOS,
 		DiskBudget:    s.diskBudget(),
 		DiskSoftBytes: s.diskBudget() / 100 * int64(cfg.DiskSoftPercent),
+		DeletesEarly:  cfg.DiskDeletesEarly,
 		MemoryLimit:   memoryLimit(),
 		BootID:        bootID(),
 		Clock:         b.options.Clock,

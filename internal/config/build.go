@@ -212,8 +212,12 @@ func (b *builder) ownFields(c *Config) (err error) {
 	if c.Adopt, err = strconv.ParseBool(b.own[ownAdopt].joined()); err != nil {
 		return b.own[ownAdopt].problem(ownAdopt, "must be true or false, not %q", b.own[ownAdopt].joined())
 	}
-	if c.DiskSoftPercent, err = b.own[ownDiskSoft].percent(ownDiskSoft); err != nil {
-		return err
+	c.DiskSoftPercent = defaultDiskSoftPercent
+	if v, given := b.own[ownDiskSoft]; given {
+		if c.DiskSoftPercent, err = v.percent(ownDiskSoft); err != nil {
+			return err
+		}
+		c.DiskDeletesEarly = c.DiskSoftPercent < 100
 	}
 	if v, given := b.own[ownMemoryBudget]; given {
 		c.MemoryBudget, err = v.memoryBudget()

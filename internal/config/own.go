@@ -133,10 +133,10 @@ var storageSettings = []ownSetting{
 	{name: ownDiskBudget, argument: "SIZE",
 		doc: "Maximum size of all logs on disk, such as 500GiB or 1.5TiB. When the limit is reached, produce requests fail " +
 			"with KAFKA_STORAGE_ERROR. Unlimited by default."},
-	{name: ownDiskSoft, argument: "PERCENT", fallback: "85",
+	{name: ownDiskSoft, argument: "PERCENT",
 		doc: "When disk usage exceeds this percentage of --disk-budget, delete the oldest segments of topics that have no " +
-			"topic-level retention config. These segments are deleted even if their retention time has not passed. To disable " +
-			"this, set the flag to 100."},
+			"topic-level retention config, even if they haven't expired. By default, and with 100, no unexpired records " +
+			"are deleted."},
 	scrubRateSetting,
 	{name: ownMemoryBudget, argument: "SIZE",
 		doc: "Memory limit for in-flight requests, such as 512MiB or 1.5GiB. On an in-memory broker, it also covers the " +
@@ -323,6 +323,9 @@ func (v ownValue) memoryBudget() (int64, error) {
 	}
 	return n, nil
 }
+
+// defaultDiskSoftPercent is the percentage of the disk budget above which space is freed without --disk-budget-soft.
+const defaultDiskSoftPercent = 85
 
 // minDiskBudget is the smallest allowed disk budget, in bytes. Part of the budget is reserved for internal topics, and
 // a smaller budget would leave no space for other records.

@@ -83,9 +83,10 @@ type Config struct {
 	MemoryBudget int64
 	// DiskBudget is the maximum total size of the logs on disk, in bytes; 0 means no limit.
 	DiskBudget int64
-	// DiskSoftPercent is the percentage of DiskBudget above which records are deleted early, unless their topic has its
-	// own retention config.
+	// DiskSoftPercent is the percentage of DiskBudget above which the broker frees space.
 	DiskSoftPercent int
+	// DiskDeletesEarly allows that to delete unexpired records, unless their topic has its own retention config.
+	DiskDeletesEarly bool
 	// ScrubRate is the rate at which segments are verified in the background, in bytes per second; 0 means never.
 	ScrubRate int64
 	LogLevel  slog.Level

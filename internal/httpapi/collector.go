@@ -92,6 +92,8 @@ func (s DiskStats) collect(m metricWriter) {
 	m.gauge("kbroker_disk_used_bytes",
 		"Size of this broker's logs: batches, indexes, and files that are pending deletion.", float64(s.UsedBytes))
 	m.gauge("kbroker_disk_budget_bytes", "Value of --disk-budget; 0 if it is not set.", float64(s.BudgetBytes))
+	m.gauge("kbroker_disk_budget_soft_bytes", "Size above which unexpired records are deleted; 0 if they never are.",
+		float64(s.EarlyDeletionBytes))
 	m.counter("kbroker_disk_early_dropped_bytes_total",
 		"Bytes that were deleted before their retention time had elapsed, to stay within the disk "+
 			"budget.", float64(s.EarlyDroppedBytes))

@@ -119,6 +119,8 @@ type DiskStats struct {
 	// UsedBytes is the total size of segments, indexes, and files that are pending deletion. BudgetBytes is 0 if there is
 	// no budget.
 	UsedBytes, BudgetBytes int64
+	// EarlyDeletionBytes is the size above which unexpired records are deleted, or 0 if they never are.
+	EarlyDeletionBytes int64
 	// EarlyDroppedBytes counts bytes that were deleted early, before their retention time had elapsed, to free space.
 	// RejectedWrites counts writes that were rejected for lack of space. Both counters start at 0 when the process starts.
 	EarlyDroppedBytes, RejectedWrites int64

@@ -250,6 +250,7 @@ func TestMetrics_of_the_disk(t *testing.T) {
 	wantMetrics(t, newServer(t, Deps{Disk: cluster{}}),
 		`kbroker_disk_used_bytes 4000`,
 		`kbroker_disk_budget_bytes 9000`,
+		`kbroker_disk_budget_soft_bytes 0`,
 		`kbroker_disk_early_dropped_bytes_total 70`,
 		`kbroker_disk_refused_writes_total 5`,
 		`kbroker_disk_offline_directories 1`,

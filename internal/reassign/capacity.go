@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/internal/reassign/balance"
 )
 
-// A broker above the soft limit of its disk budget deletes unexpired records, and one with a full disk rejects
+// A broker above the soft limit of its disk budget may delete unexpired records, and one with a full disk rejects
 // producers. Capacity is therefore checked for each plan, before each batch and while a batch is copied, because
 // producers keep writing. A broker chooses the data directory of a new replica itself, and by partition count, so the
 // capacity of a directory can be checked only while a batch is copied.

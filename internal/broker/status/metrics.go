@@ -92,7 +92,7 @@ func (m Metrics) Disk() httpapi.DiskStats {
 	s := live.Node.DiskStats()
 	return httpapi.DiskStats{
 		UsedBytes: s.UsedBytes, BudgetBytes: s.BudgetBytes, EarlyDroppedBytes: s.EarlyDroppedBytes,
-		RejectedWrites: s.RefusedWrites, OfflineDirs: s.OfflineDirs,
+		RejectedWrites: s.RefusedWrites, OfflineDirs: s.OfflineDirs, EarlyDeletionBytes: s.EarlyDeletionBytes,
 		Full: s.Full || m.view.source.MemoryExhausted(), InMemory: m.view.cfg.Load().InMemory(),
 		Syncs: live.Node.SyncStats(),
 	}

@@ -106,9 +106,12 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.dir }} at {{ $labels.instance }} has {{ humanizePercentage $value }} free."
           action: Enlarge the disk, lower the retention of topics, or move partitions to other brokers.
-      # The threshold is above --disk-budget-soft (85%), at which a busy broker's usage levels off, and below the hard limit (93.75% or more).
+      # Producers are rejected from 93.75% at the earliest. With --disk-budget-soft, a healthy broker's usage levels off at that limit.
       - alert: KbrokerDiskBudgetNearlyUsed
-        expr: kbroker_disk_used_bytes{job=~"kbroker.*"} / (kbroker_disk_budget_bytes{job=~"kbroker.*"} > 0) > 0.9
+        expr: >-
+          kbroker_disk_used_bytes{job=~"kbroker.*"} / (kbroker_disk_budget_bytes{job=~"kbroker.*"} > 0) > 0.8
+          unless (kbroker_disk_used_bytes{job=~"kbroker.*"} - kbroker_disk_budget_soft_bytes{job=~"kbroker.*"})
+          / kbroker_disk_budget_bytes{job=~"kbroker.*"} <= 0.05
         for: 5m
         labels: {severity: warning}
         annotations:
