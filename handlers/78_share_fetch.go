@@ -138,7 +138,7 @@ func (f *shareFetchCall) session(req *kmsg.ShareFetchRequest, requested []share.
 	if acknowledges {
 		return nil, kerr.InvalidRequest
 	}
-	if err := s.Open(f.group, f.member, requested, f.r.Conn.OnClose); err != nil {
+	if err := s.Open(f.group, f.member, requested, f.r.Conn); err != nil {
 		return nil, err
 	}
 	all := make([]share.SessionPartition, len(requested))

@@ -32,17 +32,22 @@ func (unreadLog) LeaderEpoch() int32      { return 0 }
 func (unreadLog) Watch(replica.Watcher)   {}
 func (unreadLog) Unwatch(replica.Watcher) {}
 
+// closableConn is a connection with one session.
+type closableConn struct{ close func() }
+
+func (c *closableConn) OnClose(f func()) func() {
+	c.close = f
+	return func() {}
+}
+
 // Two members acknowledge concurrently, and one write contains both acknowledgements. The group's last session closes
 // in the meantime.
 func TestService_evicts_a_group_without_sessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		settings := &Settings{Rules: Rules{LockDuration: time.Minute, DeliveryLimit: 5, MaxInFlight: 100}}
 		s := NewService(slowStates{}, nil, func(string) *Settings { return settings }, 1)
-		key, endConnection := Key{}, func() {}
-		if err := s.Open("g", "m", []Key{key}, func(end func()) func() {
-			endConnection = end
-			return func() {}
-		}); err != nil {
+		key, conn := Key{}, &closableConn{}
+		if err := s.Open("g", "m", []Key{key}, conn); err != nil {
 			t.Fatal(err)
 		}
 		p := s.Partition("g", key, unreadLog{})
@@ -50,7 +55,7 @@ func TestService_evicts_a_group_without_sessions(t *testing.T) {
 			Batches: []Batch{{First: 0, Last: 0}}})
 		p.Acknowledge("m", []Acknowledgement{{Types: []int8{Accept}}}, func(*kerr.Error) {})
 		p.save() // the other member's write, which finds nothing left to write
-		endConnection()
+		conn.close()
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
 		if s.Loaded("g", key) != nil || len(s.groups) > 0 {

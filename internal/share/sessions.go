@@ -22,10 +22,17 @@ const (
 type session struct {
 	group      *group
 	member     string
+	conn       Conn
 	epoch      int32 // the expected epoch of the next request
 	partitions []SessionPartition
 	// cancelOnClose unregisters the callback that runs when the connection closes.
 	cancelOnClose func()
+}
+
+// Conn is a member's connection (*wire.Conn).
+type Conn interface {
+	// OnClose calls f when the connection closes, unless cancel is called first.
+	OnClose(f func()) (cancel func())
 }
 
 // SessionPartition is a partition of a session.
@@ -36,8 +43,11 @@ type SessionPartition struct {
 }
 
 // Open opens a member's session, replacing its previous one. If there is no capacity for the new session, the previous
-// one is kept. Open uses onClose to register a callback that closes the session when the member's connection closes.
-func (s *Service) Open(groupID, member string, keys []Key, onClose func(func()) (cancel func())) *kerr.Error {
+// one is kept. The session closes when conn does.
+//
+// A member that replaces its session on the same connection has abandoned that session, so its records are released.
+// franz-go does so when it rejoins its group. After a reconnection, other clients still acknowledge their records.
+func (s *Service) Open(groupID, member string, keys []Key, conn Conn) *kerr.Error {
 	if len(groupID) > maxGroupID {
 		return kerr.InvalidRequest
 	}
@@ -63,7 +73,7 @@ func (s *Service) Open(groupID, member string, keys []Key, onClose func(func()) 
 		g.settings.Store(s.settingsOf(groupID))
 	}
 	s.groups[groupID] = g
-	x := &session{group: g, member: member, epoch: 1}
+	x := &session{group: g, member: member, conn: conn, epoch: 1}
 	x.change(keys, nil)
 	for i := range x.partitions {
 		x.partitions[i].Added = false // the first response includes all partitions anyway
@@ -72,9 +82,14 @@ func (s *Service) Open(groupID, member string, keys []Key, onClose func(func()) 
 	g.members.Store(int32(len(g.sessions)))
 	s.sessions++
 	s.partitions += len(x.partitions)
+	finishRelease := func() {}
+	if old != nil && old.conn == conn {
+		finishRelease = s.releaseRecords(old)
+	}
 	s.mu.Unlock()
+	finishRelease()
 
-	withdraw := onClose(func() { s.endSession(x) })
+	withdraw := conn.OnClose(func() { s.endSession(x) })
 	s.mu.Lock()
 	x.cancelOnClose = withdraw
 	ended := g.sessions[member] != x
@@ -230,6 +245,15 @@ func (s *Service) endSession(x *session) {
 		return
 	}
 	s.remove(x)
+	s.evictGroup(x.group)
+	finishRelease := s.releaseRecords(x)
+	s.mu.Unlock()
+	finishRelease()
+}
+
+// releaseRecords releases the records of a session that was just removed. The caller must hold s.mu, so that the
+// member's next session can't have acquired any, and must call the result once it holds no lock.
+func (s *Service) releaseRecords(x *session) (finish func()) {
 	held := make([]*GroupPartition, 0, len(x.partitions))
 	if len(x.group.sessions) == 0 {
 		// This was the group's last session, so release records in all of the group's partitions, including those that were
@@ -246,14 +270,13 @@ func (s *Service) endSession(x *session) {
 			}
 		}
 	}
-	s.evictGroup(x.group)
-	// Under mu, the member can't have opened another session yet, whose records would be released too.
 	var releases []func()
 	for _, p := range held {
 		releases = append(releases, p.release(x.member, func() { s.evictIfUnused(p) }))
 	}
-	s.mu.Unlock()
-	for _, finish := range releases {
-		finish()
+	return func() {
+		for _, finish := range releases {
+			finish()
+		}
 	}
 }

@@ -14,7 +14,7 @@ func TestOpen_keeps_the_old_session_if_rejected(t *testing.T) {
 		for i := range keys {
 			keys[i].Partition = int32(i)
 		}
-		return s.Open("g", "m", keys, func(func()) func() { return func() {} })
+		return s.Open("g", "m", keys, &closableConn{})
 	}
 	if err := open(maxSessionPartitions); err != nil {
 		t.Fatal(err)

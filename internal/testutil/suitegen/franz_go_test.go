@@ -33,13 +33,17 @@ func TestSuites_of_franz_go_pass_whatever_ran_before(t *testing.T) {
 	}
 }
 
-// fewPartitions makes each restore of a baseline cheaper.
-var fewPartitions = map[string]string{"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3",
-	"share.coordinator.state.topic.num.partitions": "3"}
+var settings = map[string]string{
+	// Few partitions make each restore of a baseline cheaper.
+	"offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3",
+	"share.coordinator.state.topic.num.partitions": "3",
+	// A test that has to wait for a record's lock to expire times out.
+	"group.share.record.lock.duration.ms": "600000", "group.share.max.record.lock.duration.ms": "600000",
+}
 
 func runWithFranzGo(t *testing.T, p Plan) {
 	c, err := localcluster.Start(t.Context(), localcluster.Spec{Brokers: p.Brokers, InProcess: true,
-		Settings: fewPartitions})
+		Settings: settings})
 	testkit.Check(t, err)
 	t.Cleanup(func() { testkit.Check(t, c.Close()) })
 	handler := c.Control().Handler()
