@@ -3,6 +3,7 @@ package handlers
 import (
 	"container/list"
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -182,8 +183,9 @@ func (f *shareFetchCall) find(row *shareRow, img *metadata.Image) int16 {
 	return 0
 }
 
-// poll acquires records. It reports whether the fetch can complete, which is the case if records were acquired or if
-// every partition has an error. If last is true, the wait is over, so the fetch can always complete.
+// poll acquires records. It reports whether the fetch can complete, which is the case if records were acquired, if
+// every partition has an error, or if the next fetch must reload one. If last is true, the wait is over, so the fetch
+// can always complete.
 func (f *shareFetchCall) poll(last bool) bool {
 	if !last && f.minBytes > 1 && !f.hasMinBytes() {
 		return false
@@ -193,6 +195,7 @@ func (f *shareFetchCall) poll(last bool) bool {
 	}
 
 	left, records, failed := f.maxBytes, f.maxRecords, 0
+	mustReload := false
 	each := max(1, f.maxBytes/int64(len(f.readable)))
 	for _, i := range f.readable {
 		row := &f.rows[i]
@@ -206,6 +209,10 @@ func (f *shareFetchCall) poll(last bool) bool {
 		var err error
 		row.fetched, err = row.sharePart.Fetch(share.FetchRequest{Member: f.member, MaxBytes: min(each, left),
 			AtLeastOne: left == f.maxBytes, MaxRecords: records, Exact: f.exact, BatchSize: f.batchSize, Memory: &f.memory})
+		if errors.Is(err, share.ErrReinitialized) {
+			mustReload = true
+			continue
+		}
 		if err != nil {
 			row.code = f.h.code(err)
 			failed++
@@ -214,7 +221,7 @@ func (f *shareFetchCall) poll(last bool) bool {
 		left -= row.fetched.Records.Bytes
 		records -= row.fetched.Count
 	}
-	return last || left < f.maxBytes || failed == len(f.readable)
+	return last || mustReload || left < f.maxBytes || failed == len(f.readable)
 }
 
 // syncProduced lets the next read see all records that have been acknowledged to their producers.

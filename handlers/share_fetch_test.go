@@ -351,3 +351,37 @@ func TestShareFetch_errors_affect_only_their_partition(t *testing.T) {
 		expect.Equal(t, "its node endpoints", len(ack.NodeEndpoints), 1)
 	})
 }
+
+func TestShareFetch_SHARE_10_a_session_that_is_replaced_on_its_connection_releases_its_records(t *testing.T) {
+	sharing(t, func(t *testing.T, b *shareBroker) {
+		b.fill("t", 0, 10)
+		b.fetches(2, b.asks("m", 0, 0), "0:[0] 0-0*1")
+		b.fetches(2, b.asks("m", 0, 0), "0:[0] 0-0*2")
+
+		b.client = b.dial() // a member that has reconnected may still be working on its records
+		b.fetches(2, b.asks("m", 0, 0), "0:")
+		b.acked(2, b.acknowledges("m", 1, 0, 0, share.Accept), nil)
+	})
+}
+
+// The epochs of a deleted group start again, so the share coordinator would accept the old state's writes.
+func TestShareAcknowledge_SHARE_22_isnt_written_after_the_state_was_initialized_again(t *testing.T) {
+	sharing(t, func(t *testing.T, b *shareBroker) {
+		b.fill("t", 0, 10)
+		b.fetches(2, b.asks("m", 0, 0), "0:[0] 0-0*1")
+		other := b.dial()
+		b.fill("t", 0, 10)
+		wantShared(t, send[*kmsg.ShareFetchResponse](other, 2, b.asks("n", 0, 0)), "0:[1] 1-1*1", 0)
+
+		b.states.hold = make(chan struct{})
+		inFlight := send[*kmsg.ShareAcknowledgeResponse](other, 2, b.acknowledges("n", 1, 1, 1, share.Accept))
+		time.AfterFunc(2*time.Second, func() {
+			b.h.SharePartitions.Reload("g", share.Key{Topic: b.topic})
+			close(b.states.hold)
+		})
+		time.Sleep(time.Second)
+		b.acked(2, b.acknowledges("m", 1, 0, 0, share.Accept), kerr.InvalidRecordState)
+		inFlight.get()
+		expect.Equal(t, "writes to the share coordinator", b.states.writes, 1)
+	})
+}

@@ -3,6 +3,7 @@ package share
 import (
 	"slices"
 
+	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,6 +26,16 @@ func (g *Group) Alter(out *coord.Output, topics []kmsg.AlterShareGroupOffsetsReq
 		out.Reply(func() { done(nil, nil, kerr.NonEmptyGroup) })
 		return
 	}
+
+	// The share session of a removed member may use the state of an empty group. Each change of that state therefore
+	// needs a higher epoch, which fences earlier writes.
+	var records []coord.Record
+	epoch := g.epoch
+	if len(g.states.ready) > 0 {
+		epoch++
+		records = append(records, g.Record(modern.ShareMetadata, "", &groupValue{epoch, g.topicsHash}))
+	}
+
 	next := g.states.clone()
 	r := kmsg.NewPtrInitializeShareGroupStateRequest()
 	r.GroupID = g.ID
@@ -44,7 +55,7 @@ func (g *Group) Alter(out *coord.Output, topics []kmsg.AlterShareGroupOffsetsReq
 				result.ErrorMessage = &kerr.UnknownTopicOrPartition.Description
 			} else {
 				to := kmsg.NewInitializeShareGroupStateRequestTopicPartition()
-				to.Partition, to.StateEpoch, to.StartOffset = p.Partition, g.epoch, p.StartOffset
+				to.Partition, to.StateEpoch, to.StartOffset = p.Partition, epoch, p.StartOffset
 				requested.Partitions = append(requested.Partitions, to)
 			}
 			row.Partitions = append(row.Partitions, result)
@@ -60,7 +71,7 @@ func (g *Group) Alter(out *coord.Output, topics []kmsg.AlterShareGroupOffsetsReq
 		return
 	}
 	out.Write(coord.Write{
-		Records:  []coord.Record{g.statesRecord(next)},
+		Records:  append(records, g.statesRecord(next)),
 		Appended: func(*coord.Output) { g.markPending(r) },
 		Done: func(out *coord.Output, err error) {
 			if err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/share"
 	"github.com/kbroker/kbroker/internal/share/sharecoord"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -72,6 +73,19 @@ type shareCluster struct {
 
 func (c *shareCluster) Leader(partition int32) (node int32, ok bool) {
 	return c.s.leaderOf(storage.TopicPartition{Topic: sharecoord.StateTopic, Partition: partition})
+}
+
+func (c *shareCluster) DataLeader(key sharecoord.Key) (node int32) {
+	topic := c.s.node.Image().TopicByID(key.TopicID)
+	if topic == nil {
+		return -1
+	}
+	node, _ = c.s.leaderOf(storage.TopicPartition{Topic: topic.Name, Partition: key.Partition})
+	return node
+}
+
+func (c *shareCluster) Reload(key sharecoord.Key) {
+	c.s.sharePartitions.service.Reload(key.Group, share.Key{Topic: key.TopicID, Partition: key.Partition})
 }
 
 // stateTopicTimeout is how long the controller may take to create the state topic.

@@ -123,12 +123,19 @@ func (s *Service) SettingsChanged(id string) {
 	defer s.mu.Unlock()
 	if id != "" {
 		if g := s.groups[id]; g != nil {
-			g.settings.Store(s.settingsOf(id))
+			s.reloadSettings(g)
 		}
 		return
 	}
 	for _, g := range s.groups {
-		g.settings.Store(s.settingsOf(g.id))
+		s.reloadSettings(g)
+	}
+}
+
+func (s *Service) reloadSettings(g *group) {
+	g.settings.Store(s.settingsOf(g.id))
+	for _, p := range g.partitions {
+		p.serve(false) // another isolation level, or a higher limit on locks, may make records available
 	}
 }
 
@@ -174,6 +181,17 @@ func (s *Service) Loaded(groupID string, key Key) *GroupPartition {
 	return nil
 }
 
+// ErrReinitialized is the error of a GroupPartition after Service.Reload. A fetch should complete without an error, so
+// that the member's next fetch loads the new state. An acknowledgement fails, because the member's locks are gone.
+var ErrReinitialized = new(*kerr.InvalidRecordState)
+
+// Reload discards a group's share partition, because the share coordinator has initialized its state.
+func (s *Service) Reload(groupID string, key Key) {
+	if p := s.Loaded(groupID, key); p != nil {
+		p.fail(ErrReinitialized)
+	}
+}
+
 // drop evicts a partition, so that the next fetch loads it again.
 func (s *Service) drop(p *GroupPartition) {
 	s.mu.Lock()
@@ -191,8 +209,7 @@ func (s *Service) evictGroup(g *group) {
 	}
 }
 
-// evictIfUnused drops a partition whose group has no sessions left, once all changes are persisted. Keeping the
-// partition in memory would be unsafe, because an administrator can alter the offsets of an empty group.
+// evictIfUnused drops a partition whose group has no sessions left, once all changes are persisted.
 func (s *Service) evictIfUnused(p *GroupPartition) {
 	// The group usually still has sessions. This method is called again when the last one ends.
 	if p.group.members.Load() > 0 {

@@ -60,9 +60,15 @@ func (p *GroupPartition) save() {
 		p.mu.Unlock()
 		return
 	}
-	w, ok := p.state.takeWrite()
 	done := p.nextCallbacks
 	p.nextCallbacks = nil
+	// The share coordinator can't always fence this write, because the epochs of a deleted group start again.
+	if p.failed == ErrReinitialized {
+		p.mu.Unlock()
+		completeAll(done, ErrReinitialized)
+		return
+	}
+	w, ok := p.state.takeWrite()
 	if !ok { // nothing to write: the records were deleted, or the last write included the changes
 		p.mu.Unlock()
 		completeAll(done, nil)

@@ -123,13 +123,14 @@ const (
 	writeTxnMarkers         = 27
 	deleteGroups            = 42
 	incrementalAlterConfigs = 44
+	readShareStateSummary   = 87
 )
 
 // KeepsTags reports whether a handler reads the unknown tagged fields at the top level of an API's requests. Only
 // WriteTxnMarkers also keeps those of its entries.
 func KeepsTags(key int16) bool {
 	switch key {
-	case deleteTopics, deleteRecords, writeTxnMarkers, deleteGroups, incrementalAlterConfigs:
+	case deleteTopics, deleteRecords, writeTxnMarkers, deleteGroups, incrementalAlterConfigs, readShareStateSummary:
 		return true
 	}
 	return false

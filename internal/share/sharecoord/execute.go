@@ -120,8 +120,7 @@ func (st *state) result() Result {
 
 // used reports whether a partition leader has read or written the state since it was initialized. If so, an Initialize
 // with the same state epoch is a delayed duplicate, and is ignored so that it doesn't overwrite later writes. Kafka
-// applies such a duplicate. An offset reset would have a higher state epoch: leaders use the state only while the group
-// has members, and those members must leave before a reset, which bumps the group epoch.
+// applies such a duplicate. An offset reset would have a higher state epoch, because it bumps the group epoch.
 func (st *state) used() bool {
 	return st.updates > 0 || st.leaderEpoch > 0 || len(st.batches) > 0 || st.completeCount > 0
 }

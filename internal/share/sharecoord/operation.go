@@ -18,6 +18,8 @@ const (
 	Delete
 	// Summarize returns the group's progress.
 	Summarize
+	// reload is the Router's second step of an Initialize. It goes to the leader of the topic partition.
+	reload
 )
 
 // Operation is a request for one share partition. Each Kind uses only some of the fields.
@@ -65,6 +67,8 @@ func (k Kind) failed(code int16) Result {
 		prefix = "Unable to write share group state: "
 	case Delete:
 		prefix = "Unable to delete share group state: "
+	case reload:
+		prefix = "The share group state is initialized, but the partition's leader can't be reached: "
 	case Summarize:
 		prefix = "Unable to read share group state summary: "
 	}

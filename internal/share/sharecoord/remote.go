@@ -1,6 +1,7 @@
 package sharecoord
 
 import (
+	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -86,6 +87,9 @@ func buildRequest(waiting []*routedOp) (r kmsg.Request, n int) {
 	default:
 		req := kmsg.NewPtrReadShareGroupStateSummaryRequest()
 		req.Version, req.GroupID = summaryVersion, group
+		if waiting[0].Kind == reload {
+			interbroker.SetShareReload(req)
+		}
 		for _, x := range ops {
 			req.Topics = append(req.Topics, kmsg.ReadShareGroupStateSummaryRequestTopic{TopicID: x.Key.TopicID,
 				Partitions: []kmsg.ReadShareGroupStateSummaryRequestTopicPartition{{Partition: x.Key.Partition}}})

@@ -33,6 +33,10 @@ type Cluster interface {
 	Leader(partition int32) (node int32, ok bool)
 	// CreateTopic creates the state topic. It doesn't block, and calls done when the topic exists or can't be created.
 	CreateTopic(done func())
+	// DataLeader returns the broker that leads the topic partition of a share partition, or -1 if there is none.
+	DataLeader(key Key) (node int32)
+	// Reload makes this broker discard what it has in memory about a share partition.
+	Reload(key Key)
 }
 
 // Router executes operations on any share partition, whichever broker coordinates it. The first operation creates the
@@ -41,6 +45,9 @@ type Cluster interface {
 // The Router retries during a coordinator failover. If it still has no success after routeTimeoutMillis, it returns the
 // last error. Retrying a Write is safe even if the original request also arrives, possibly later. That is not true of
 // Initialize and Delete, so they are not retried if their outcome is unknown.
+//
+// An Initialize completes once the leader of the topic partition has been told to reload the state. The leader keeps a
+// group's state in memory while it has a share session, and the session of a removed member stays open.
 type Router struct {
 	nodeID  int32
 	local   *Service
@@ -92,16 +99,19 @@ func (r *Router) finish(x *routedOp, a Result) {
 	x.done(a)
 }
 
-// sendOperations sends operations to their current coordinators.
+// sendOperations sends operations to their current destinations.
 func (r *Router) sendOperations(all []*routedOp) {
 	var local []*Operation
 	remote := map[interbroker.Lane][]*routedOp{}
 	var order []interbroker.Lane
 	for _, x := range all {
-		node, ok := r.cluster.Leader(r.local.PartitionFor(x.Key))
+		node, ok := r.destination(x)
 		switch {
 		case !ok:
 			r.cluster.CreateTopic(func() { r.unavailable(x) })
+		case x.Kind == reload && (node == r.nodeID || node < 0): // a future leader reads the new state anyway
+			r.cluster.Reload(x.Key)
+			r.finish(x, Result{})
 		case node < 0:
 			r.unavailable(x)
 		case node == r.nodeID:
@@ -122,12 +132,27 @@ func (r *Router) sendOperations(all []*routedOp) {
 	}
 }
 
+// destination returns the broker that executes an operation, or -1 if there is none. ok is false if the state topic
+// doesn't exist.
+func (r *Router) destination(x *routedOp) (node int32, ok bool) {
+	if x.Kind == reload {
+		return r.cluster.DataLeader(x.Key), true
+	}
+	return r.cluster.Leader(r.local.PartitionFor(x.Key))
+}
+
 func (r *Router) unavailable(x *routedOp) {
 	r.handleResult(x, x.Kind.failed(kerr.CoordinatorNotAvailable.Code))
 }
 
 // handleResult completes an operation, or retries it later if the error is transient.
 func (r *Router) handleResult(x *routedOp, a Result) {
+	if x.Kind == Initialize && a.Code == 0 {
+		x.Kind, x.startedAt, x.backoff = reload, r.host.RealMillis(), routeRetryMin
+		r.sendOperations([]*routedOp{x})
+		return
+	}
+
 	switch a.Code {
 	case kerr.NotCoordinator.Code, kerr.CoordinatorNotAvailable.Code, kerr.CoordinatorLoadInProgress.Code:
 	default:
@@ -151,6 +176,15 @@ func (r *Router) handleResult(x *routedOp, a Result) {
 
 // handleRemoteResponse completes the operations of a request to a remote coordinator.
 func (r *Router) handleRemoteResponse(sent []*routedOp, resp kmsg.Response, err error) {
+	// An older broker doesn't reload, whatever it responds. It notices the new state when its next write is fenced.
+	responded := err == nil || errors.Is(err, interbroker.ErrUnsupportedVersion)
+	if sent[0].Kind == reload && responded {
+		for _, x := range sent {
+			r.finish(x, Result{})
+		}
+		return
+	}
+
 	if err == nil {
 		results := resultsOf(resp)
 		for _, x := range sent {

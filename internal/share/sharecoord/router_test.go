@@ -12,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/coord/coordtest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -26,11 +27,16 @@ type pair struct {
 	requests int
 	remote   Requests
 	router   *Router
+
+	// dataLeader leads the topic partitions. reloads lists the brokers that were told to reload one.
+	dataLeader atomic.Int32
+	reloads    []int32
 }
 
 func newPair(t *testing.T) *pair {
 	p := &pair{}
 	p.leader.Store(2)
+	p.dataLeader.Store(1)
 	service := func() *Service {
 		s := New(DefaultConfig(), slog.New(slog.DiscardHandler), Deps{Partitions: func() int32 { return 1 },
 			Topics: func([16]byte) (int32, bool) { return 10, true }, Prune: func(int32, int64) {}})
@@ -50,6 +56,10 @@ func (p *pair) CreateTopic(done func()) {
 	p.missing.Store(false)
 	done()
 }
+
+func (p *pair) DataLeader(Key) int32 { return p.dataLeader.Load() }
+
+func (p *pair) Reload(Key) { p.reloads = append(p.reloads, 1) }
 
 // Request implements interbroker.Requester. It passes requests to broker 2, in their encoded form.
 func (p *pair) Request(_ int32, r kmsg.Request, done func(kmsg.Response, error)) {
@@ -83,6 +93,9 @@ func (p *pair) Request(_ int32, r kmsg.Request, done func(kmsg.Response, error))
 	case *kmsg.DeleteShareGroupStateRequest:
 		p.remote.Delete(req, func(resp *kmsg.DeleteShareGroupStateResponse) { reply(resp) })
 	case *kmsg.ReadShareGroupStateSummaryRequest:
+		if interbroker.IsShareReload(req) {
+			p.reloads = append(p.reloads, 2)
+		}
 		p.remote.Summary(req, func(resp *kmsg.ReadShareGroupStateSummaryResponse) { reply(resp) })
 	}
 }
@@ -178,6 +191,33 @@ func TestRouter_retries_only_idempotent_operations(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRouter_an_Initialize_makes_the_leader_reload(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		dataLeader int32
+		prepare    func(*pair)
+		reloads    []int32
+		err        *kerr.Error
+	}{
+		{"on this broker", 1, func(*pair) {}, []int32{1}, nil},
+		{"on another broker", 2, func(*pair) {}, []int32{2}, nil},
+		{"after a lost response", 2, func(p *pair) { p.lost = 1 }, []int32{2, 2}, nil},
+		{"unless it is too old", 2, func(p *pair) { p.old.Store(true) }, nil, nil},
+		{"or fails", 2, func(p *pair) { p.lost = 1000 }, slices.Repeat([]int32{2}, 19), kerr.CoordinatorNotAvailable},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := newPair(t)
+				p.leader.Store(1)
+				p.dataLeader.Store(c.dataLeader)
+				c.prepare(p)
+				expect.ErrorCode(t, "Initialize", p.do(&Operation{Kind: Initialize})[0].Code, c.err)
+				expect.Equal(t, "brokers that were told to reload", p.reloads, c.reloads)
+			})
+		})
+	}
 }
 
 // A request from another broker does not wait indefinitely for a commit.

@@ -117,6 +117,14 @@ func (b *broker) Leader(partition int32) (node int32, ok bool) {
 // CreateTopic implements sharecoord.Cluster. The topic exists from the beginning.
 func (b *broker) CreateTopic(func()) { panic("the state topic is there") }
 
+// DataLeader implements sharecoord.Cluster.
+func (b *broker) DataLeader(key sharecoord.Key) int32 { return int32(b.data[key.Partition].leader) }
+
+// Reload implements sharecoord.Cluster.
+func (b *broker) Reload(key sharecoord.Key) {
+	b.shares.Reload(key.Group, share.Key{Topic: key.TopicID, Partition: key.Partition})
+}
+
 // dial connects to another broker. It returns nil if that broker is down.
 func (b *broker) dial(node int32) *clients.Conn {
 	to := b.w.brokers[node]
