@@ -16,6 +16,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/testcontainers/shell"
 )
@@ -140,7 +141,7 @@ func (r *run) startBroker(ctx context.Context, cfg *config.Config) (*broker.Brok
 	cfg.AllowAdvertisedChanges()
 	ports := map[string]string{}
 	deps := broker.Deps{Memory: c.memory, History: c.history, Listen: func(_, address string) (net.Listener, error) {
-		listener, err := new(net.ListenConfig).Listen(r.ctx, "tcp", freeAddress)
+		listener, err := listen.TCP(r.ctx, freeAddress)
 		if err == nil {
 			_, port, _ := net.SplitHostPort(address)
 			ports[port] = listener.Addr().String()

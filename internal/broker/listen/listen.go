@@ -13,6 +13,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/wire"
@@ -281,7 +282,16 @@ func All(ctx context.Context, address string) (listeners []net.Listener, err err
 // TCP listens on one socket, as net.Listen does. Like the other functions here, it doesn't take over the local clients
 // of another program that has the port.
 func TCP(ctx context.Context, address string) (net.Listener, error) {
-	return listenConfig().Listen(ctx, "tcp", address)
+	return (&net.ListenConfig{Control: beforeBind}).Listen(ctx, "tcp", address)
+}
+
+// beforeBind prepares the socket of a net.ListenConfig as bind does. The address is resolved by then.
+func beforeBind(network, address string, socket syscall.RawConn) error {
+	if !kernelRejectsOverlap {
+		return checkOverlapBeforeBind(network, address, socket)
+	}
+	local, _ := netip.ParseAddrPort(address) // an empty host leaves the zero address, which isn't a loopback address
+	return socket.Control(func(fd uintptr) { chooseCongestionControl(fd, local.Addr()) })
 }
 
 // Open starts to accept connections at the reserved addresses. The reservations can't be used afterwards, even if Open

@@ -95,6 +95,7 @@ func bindSocket(a netip.Addr, port int, options socketOptions) (s boundSocket, e
 			return boundSocket{}, err
 		}
 	}
+	chooseCongestionControl(uintptr(fd), a)
 	if err := unix.Bind(fd, address); err != nil {
 		return boundSocket{}, err
 	}

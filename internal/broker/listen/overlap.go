@@ -15,13 +15,6 @@ const kernelRejectsOverlap = runtime.GOOS == "linux"
 // the packet.
 const overlapTimeout = time.Second
 
-func listenConfig() *net.ListenConfig {
-	if kernelRejectsOverlap {
-		return &net.ListenConfig{}
-	}
-	return &net.ListenConfig{Control: checkOverlapBeforeBind}
-}
-
 // checkOverlapBeforeBind is checkOverlap for a net.ListenConfig, which has resolved the address by then.
 func checkOverlapBeforeBind(network, address string, _ syscall.RawConn) error {
 	local, err := net.ResolveTCPAddr("tcp", address)

@@ -104,7 +104,7 @@ var rules = []rule{
 	{"internal/testutil/configtest", []string{"internal/config internal/testutil/testkit"}},
 	{"internal/testutil/...", nil},
 	{"bench/...", nil},
-	{"bench/kperf", []string{"compat-tests/netproxy"}},
+	{"bench/kperf", []string{"compat-tests/netproxy", "internal/broker/listen"}},
 	{"docs", nil},
 	{"packaging/...", nil},
 	{"compat-tests/...", []string{"internal/testutil/... internal/sim/history internal/objectstore/storetest", services}},

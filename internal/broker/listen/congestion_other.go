@@ -1,0 +1,7 @@
+//go:build !linux
+
+package listen
+
+import "net/netip"
+
+func chooseCongestionControl(uintptr, netip.Addr) {}
