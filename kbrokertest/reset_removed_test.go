@@ -138,6 +138,42 @@ func TestReset_withholds_nothing_for_a_member_that_is_gone(t *testing.T) {
 	}
 }
 
+// The packages take a snapshot and reset the broker after a fixture has started a service.
+func TestReset_withholds_nothing_from_the_successor_of_a_member_that_ended_in_an_outage(t *testing.T) {
+	for _, joined := range []bool{true, false} {
+		t.Run(fmt.Sprint("joined before the second reset: ", joined), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := kbrokertest.StartCluster(t, 1, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))
+				member := func() *kgo.Client {
+					return testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial), kgo.ConsumerGroup("billing"),
+						kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(), kgo.MetadataMinAge(10*time.Millisecond))
+				}
+				first := member()
+				c.Wait(t, kbrokertest.Group("billing").Stable().Assigned(1))
+				c.Snapshot(t)
+				c.Kill(1)
+				ended, cancel := context.WithCancel(t.Context())
+				cancel()
+				_ = first.LeaveGroupContext(ended) // it can't reach the broker
+				first.Close()
+				c.Reset(t)
+
+				if !joined {
+					c.Fail(t, kbrokertest.Fault{API: "JoinGroup", Error: "COORDINATOR_LOAD_IN_PROGRESS", Times: kbrokertest.Always})
+				}
+				second := member()
+				time.Sleep(100 * time.Millisecond)
+				c.Snapshot(t)
+				c.Reset(t)
+				c.ProduceText(t, "orders", "a book")
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+				defer cancel()
+				expect.Equal(t, "the records of the new member", second.PollFetches(ctx).NumRecords(), 1)
+			})
+		})
+	}
+}
+
 func TestReset_continues_a_transactional_ID_that_an_advance_has_expired(t *testing.T) {
 	for _, brokers := range []int{1, 3} {
 		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) {

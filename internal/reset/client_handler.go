@@ -152,8 +152,7 @@ func (rt *ClientHandler) omitRemovedMember(req *kmsg.OffsetFetchRequest) {
 // will make it rejoin, so memberRequest marks the member as notified.
 func (rt *ClientHandler) memberRequest(r *wire.Request, from memberKey) {
 	rt.keepCoordinator(r)
-	c := rt.history.conns.entryOf(r.Conn)
-	notified := rt.history.removed.contacted(c, rt.history.conns.isOld(c), from, r.ClientID, time.Now())
+	notified := rt.history.removed.contacted(rt.history.conns.entryOf(r.Conn), from, r.ClientID, time.Now())
 	if len(notified) == 0 {
 		return
 	}

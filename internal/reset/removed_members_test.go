@@ -8,6 +8,8 @@ import (
 func TestRemovedMembers(t *testing.T) {
 	start := time.Unix(0, 0)
 	at := func(seconds float64) time.Time { return start.Add(time.Duration(seconds * float64(time.Second))) }
+	later := new(connection)
+	later.era.Store(1)
 	for name, c := range map[string]struct {
 		then             func(rm *removedMembers, own *connection)
 		seconds          float64
@@ -18,21 +20,21 @@ func TestRemovedMembers(t *testing.T) {
 		"not if it is gone":    {func(_ *removedMembers, own *connection) { own.closed.Store(true) }, 0, false, false},
 		"across another reset": {func(rm *removedMembers, _ *connection) { rm.prune(at(1)) }, 2, true, true},
 		"not from a new member with its client ID": {func(rm *removedMembers, _ *connection) {
-			rm.contacted(new(connection), false, memberKey{group: "other"}, "app", at(1))
+			rm.contacted(later, memberKey{group: "other"}, "app", at(1))
 		}, 2, true, false},
 		"briefly after its heartbeat": {func(rm *removedMembers, own *connection) {
-			rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1))
+			rm.contacted(own, memberKey{group: "billing"}, "app", at(1))
 		}, 1.5, true, true},
 		"not long after its heartbeat": {func(rm *removedMembers, own *connection) {
-			rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1))
+			rm.contacted(own, memberKey{group: "billing"}, "app", at(1))
 		}, 2.5, false, false},
 		"long after a heartbeat to another broker": {func(rm *removedMembers, own *connection) {
-			rm.redirect(rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1)), at(1))
+			rm.redirect(rm.contacted(own, memberKey{group: "billing"}, "app", at(1)), at(1))
 			own.closed.Store(true)
 		}, 4, true, true},
 		"not long after it has then found its coordinator": {func(rm *removedMembers, own *connection) {
-			rm.redirect(rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1)), at(1))
-			rm.contacted(own, true, memberKey{group: "billing"}, "app", at(2))
+			rm.redirect(rm.contacted(own, memberKey{group: "billing"}, "app", at(1)), at(1))
+			rm.contacted(own, memberKey{group: "billing"}, "app", at(2))
 		}, 4, false, false},
 		"while a killed broker has disconnected it": {func(rm *removedMembers, own *connection) {
 			rm.sever()
@@ -47,7 +49,7 @@ func TestRemovedMembers(t *testing.T) {
 			rm.leaves(memberKey{group: "billing"}, "app", at(1))
 		}, 2, false, false},
 		"not after it has fetched its offsets": {func(rm *removedMembers, own *connection) {
-			rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1))
+			rm.contacted(own, memberKey{group: "billing"}, "app", at(1))
 			rm.fetchesOffsets("billing", "app", at(1))
 		}, 1, false, false},
 		"if offsets are fetched before its heartbeat": {func(rm *removedMembers, _ *connection) {
@@ -57,14 +59,15 @@ func TestRemovedMembers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var rm removedMembers
 			own := new(connection)
-			rm.add(removedMember{group: "billing", clientID: "app", conn: own, partitions: map[string][]int32{"t": {0}}}, start)
+			rm.add(removedMember{group: "billing", clientID: "app", conn: own, era: 1,
+				partitions: map[string][]int32{"t": {0}}}, start)
 			c.then(&rm, own)
-			for oldConn, want := range map[bool]bool{true: c.oldConn, false: c.newConn} {
-				if got := len(rm.withholding("app", oldConn, at(c.seconds))) > 0; got != want {
-					t.Errorf("old connection %t: withheld %t, want %t", oldConn, got, want)
+			for era, want := range []bool{c.oldConn, c.newConn} {
+				if got := len(rm.withholding("app", int64(era), at(c.seconds))) > 0; got != want {
+					t.Errorf("a connection of era %d: withheld %t, want %t", era, got, want)
 				}
 			}
-			if len(rm.withholding("another", true, at(c.seconds))) > 0 {
+			if len(rm.withholding("another", 0, at(c.seconds))) > 0 {
 				t.Error("records are withheld from another client")
 			}
 		})

@@ -55,6 +55,12 @@ func TestRoster_hands_over_the_members_that_may_still_be_fetching(t *testing.T) 
 			kill(r, c)
 			r.active(new(connection), memberKey{group: "billing", id: "next"}, "app", groups.Classic)
 		}, "gone"},
+		"a slow reset keeps it, and it closes": {func(r *roster, c *connection) {
+			r.beginEra()
+			r.sever(isNew)
+			r.handOver(map[memberKey]bool{key: true})
+			r.closed(c, key)
+		}, "gone"},
 		"a reset keeps it":   {func(r *roster, _ *connection) { r.handOver(map[memberKey]bool{key: true}) }, "connected"},
 		"a reset removes it": {func(r *roster, _ *connection) { r.handOver(nil) }, "gone"},
 	} {
