@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -93,6 +94,46 @@ func TestResetAndWait_waits_while_a_member_fetches_beyond_the_end(t *testing.T) 
 		expect.Equal(t, "the reset has returned after a fetch at the start", returnsAfterFetchAt(0), true)
 		<-returned
 	})
+}
+
+// The first reset gives the member its offsets, so it lists none. This member doesn't fetch, like one whose fetch
+// session already has its position.
+func TestResetAndWait_returns_once_an_evicted_member_has_the_offsets_of_an_earlier_reset(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kbrokertest.StartCluster(t, 1, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1))
+		testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"),
+			kgo.DisableAutoCommit(), kgo.HeartbeatInterval(100*time.Millisecond)).PauseFetchTopics("orders")
+		c.Wait(t, kbrokertest.Group("billing").Stable().Assigned(1))
+		c.Evict(t, "billing", "")
+		c.Reset(t)
+
+		// In a bubble, the lookup would have the same time as the join.
+		c.Fail(t, kbrokertest.Fault{API: "SyncGroup", Delay: time.Millisecond})
+		started := time.Now()
+		c.ResetWith(t, kbrokertest.ResetRequest{Keep: []string{kbrokertest.KeepFaults},
+			Comeback: kbrokertest.Comeback{Groups: []string{"billing"}}})
+		if took := time.Since(started); took >= 2*time.Second {
+			t.Errorf("the reset took %v of the bubble's time, want less than the 2s that it waits for positions", took)
+		}
+	})
+}
+
+func TestWait_positions_need_a_successful_lookup_of_the_member(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1), kbrokertest.Flag("http", "127.0.0.1:0"))
+	status := func(timeout string) int {
+		return callJSON(t, b, "GET", "/wait?group=billing&positions=true&timeout="+timeout, new(any))
+	}
+	expect.Equal(t, "the status without members", status("0"), http.StatusGatewayTimeout)
+
+	rejected := b.Fail(t, kbrokertest.Fault{API: "ListOffsets", ClientID: "billing", Error: "LEADER_NOT_AVAILABLE",
+		Times: kbrokertest.Always})
+	quickMember(t, []string{b.Addr()}, "billing", kgo.ClientID("billing"))
+	rejected.Wait(t, 1)
+	testkit.Must(kadm.NewClient(testkit.ClientOf(t, b.Addr())).ListEndOffsets(t.Context(), "orders"))
+	expect.Equal(t, "the status after its failed lookup and another client's", status("0"), http.StatusGatewayTimeout)
+
+	rejected.Remove()
+	expect.Equal(t, "the status once its lookup can succeed", status("1m"), http.StatusOK)
 }
 
 // joinByHand creates a member that sends no heartbeats.

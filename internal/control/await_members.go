@@ -156,7 +156,7 @@ func (c *Control) awaitMembers(ctx context.Context, expected map[string]int, tim
 }
 
 // havePositions reports whether every assigned partition has a known position: either it has a committed offset, or its
-// member has sent a Fetch or ListOffsets request for it since joining.
+// member has fetched from it or looked up an offset since joining.
 func havePositions(groups []Group, joined map[string]time.Time, img *metadata.Image,
 	positions *journal.Positions) bool {
 	readers := map[journal.ClientPartition][]time.Time{}
@@ -179,10 +179,18 @@ func havePositions(groups []Group, joined map[string]time.Time, img *metadata.Im
 					if g.Type != modern.Share {
 						readers[q] = append(readers[q], joined[g.ID])
 					}
-					if row, known := rows[storage.TopicPartition{Topic: topic, Partition: p}]; !known || row.Committed < 0 {
-						if g.Type == modern.Share {
-							return false
-						}
+					row, known := rows[storage.TopicPartition{Topic: topic, Partition: p}]
+					if known && row.Committed >= 0 {
+						continue
+					}
+					if g.Type == modern.Share {
+						return false
+					}
+					// A reset gives a removed member its first offset as if the group had committed it. The member then lists no
+					// offsets, and its fetch session may not mention the partition either.
+					inGroup := q
+					inGroup.Group = g.ID
+					if !positions.Shown(inGroup, []time.Time{joined[g.ID]}, row.EndOffset) {
 						open[q] = row.EndOffset
 					}
 				}

@@ -43,6 +43,7 @@ type Condition struct {
 	Assigned  *int   `json:"assigned,omitempty" jsonschema:"exactly this many partitions are assigned, of the topic if one is given"`
 	Lag       *int64 `json:"lag,omitempty" jsonschema:"the group's lag is at most this, in the topic if one is given, and otherwise in all topics that it reads or subscribes to; 0 means caught up"`
 	Committed *int64 `json:"committed,omitempty" jsonschema:"the sum of the group's committed offsets is at least this, in the topic or partition if one is given"`
+	Positions bool   `json:"positions,omitempty" jsonschema:"the members know where to start: each assigned partition has a committed offset, or its member has looked up an offset since the request log was cleared"`
 
 	Fault  *int   `json:"fault,omitempty" jsonschema:"the ID of a fault"`
 	Hits   *int   `json:"hits,omitempty" jsonschema:"the fault has hit at least this many requests; 1 by default"`
@@ -133,16 +134,18 @@ func (c *Control) Wait(ctx context.Context, a Awaited) (Reached, error) {
 // check rejects a condition that is empty or can never hold.
 func (m *Condition) check() error {
 	ofTopic := m.Records != nil || m.EndOffset != nil
-	ofGroup := m.State != "" || m.Members != nil || m.Assigned != nil || m.Lag != nil || m.Committed != nil
+	ofGroup := m.State != "" || m.Members != nil || m.Assigned != nil || m.Lag != nil || m.Committed != nil ||
+		m.Positions
 	switch {
 	case ofTopic && m.Topic == "":
 		return rest.BadRequest("invalid wait condition: records and endOffset need a topic")
 	case m.Partition != nil && (m.Topic == "" || *m.Partition < 0):
 		return rest.BadRequest("invalid wait condition: partition needs a topic and must not be negative")
 	case ofGroup && m.Group == "":
-		return rest.BadRequest("invalid wait condition: state, members, assigned, lag and committed need a group")
+		return rest.BadRequest("invalid wait condition: state, members, assigned, positions, lag and committed need a group")
 	case m.Group != "" && !ofGroup:
-		return rest.BadRequest("no condition for group %s; specify state, members, assigned, lag or committed", m.Group)
+		return rest.BadRequest("no condition for group %s; specify state, members, assigned, positions, lag or committed",
+			m.Group)
 	case m.Hits != nil && m.Fault == nil:
 		return rest.BadRequest("invalid wait condition: hits needs a fault ID in the field fault")
 	case m.State != "" && !slices.ContainsFunc(groupStates, func(s string) bool { return strings.EqualFold(s, m.State) }):
@@ -261,6 +264,9 @@ func (c *Control) evaluateGroup(ctx context.Context, m *Condition, brokers []Bro
 	}
 	if n := g.assignedOf(m.Topic, m.Partition); m.Assigned != nil && n != *m.Assigned {
 		now.addUnmet("the members of group %s are assigned %s, not %d", g.ID, text.Counted(n, "partition"), *m.Assigned)
+	}
+	if m.Positions {
+		c.evaluatePositions(&g, brokers, w, now)
 	}
 	if m.Lag != nil || m.Committed != nil {
 		m.compareOffsets(&g, behind, now)

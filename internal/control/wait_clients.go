@@ -29,3 +29,15 @@ func (c *Control) evaluateClient(m *Condition, w *waiter, now *Reached) {
 		now.addUnmet("client %s isn't connected", m.Client)
 	}
 }
+
+// evaluatePositions evaluates whether a group's members know where to start in their partitions.
+func (c *Control) evaluatePositions(g *Group, brokers []Broker, w *waiter, now *Reached) {
+	w.subscribe("clients", func() func() { return c.cfg.Journal.Watch(w.woken) })
+	if len(g.Members) == 0 {
+		now.addUnmet("group %s has no members", g.ID)
+		return
+	}
+	if !havePositions([]Group{*g}, nil, withLatestMetadata(brokers).Node().Image(), c.cfg.Journal.LoggedPositions()) {
+		now.addUnmet("a member of group %s hasn't looked up its position in one of its partitions", g.ID)
+	}
+}

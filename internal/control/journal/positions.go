@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/control/message"
 	"github.com/kbroker/kbroker/wire"
 )
 
@@ -20,9 +21,11 @@ type ClientPartition struct {
 	ClientID, Topic string
 	TopicID         [16]byte
 	Partition       int32
+	// Group is set only for an OffsetFetch request.
+	Group string
 }
 
-// Positions records when each client last fetched from a partition or listed its offsets. Either request shows that the
+// Positions records when each client last fetched from a partition, or looked up an offset in it. Either shows that the
 // client has determined its position in the partition.
 type Positions struct {
 	mu    sync.Mutex
@@ -30,8 +33,9 @@ type Positions struct {
 	n     int
 }
 
-// shown describes a connection's latest Fetch or ListOffsets request for a partition. Such a request is evidence that
-// the client has determined its position in the partition.
+func newPositions() *Positions { return &Positions{known: map[ClientPartition]map[*wire.Conn]shown{}} }
+
+// shown describes a connection's latest Fetch, ListOffsets or OffsetFetch request for a partition.
 type shown struct {
 	time time.Time
 	// fetch is set if the request was a fetch. sessionless is set if that fetch used no fetch session, which means that
@@ -46,7 +50,7 @@ func (j *Journal) WatchPositions() (p *Positions, stop func()) {
 	if !j.attached.Load() {
 		return nil, func() {}
 	}
-	p = &Positions{known: map[ClientPartition]map[*wire.Conn]shown{}}
+	p = newPositions()
 	// If an earlier reset is still waiting, its Positions are replaced and no longer updated.
 	j.positions.Store(p)
 	return p, func() { j.positions.CompareAndSwap(p, nil) }
@@ -84,45 +88,106 @@ func (p *Positions) Shown(q ClientPartition, joined []time.Time, endOffset int64
 	return n >= len(joined)
 }
 
-// notePositions records the partitions that an incoming Fetch or ListOffsets request covers.
-func (j *Journal) notePositions(p *Positions, r *wire.Request) {
-	requested := map[ClientPartition]shown{}
-	now := shown{time: r.Received}
-	note := func() {
-		p.mu.Lock()
-		for q, s := range requested {
-			if _, known := p.known[q][r.Conn]; !known && p.n >= maxTrackedPartitions {
-				continue
-			} else if !known {
-				p.n++
-			}
-			if p.known[q] == nil {
-				p.known[q] = map[*wire.Conn]shown{}
-			}
-			p.known[q][r.Conn] = s
+// LoggedPositions returns the positions that clients have looked up, as far as the log has their responses.
+func (j *Journal) LoggedPositions() *Positions {
+	p := newPositions()
+	entries, _ := j.read(new(reader))
+	for _, e := range entries {
+		if e.key == int16(kmsg.ListOffsets) || e.key == int16(kmsg.OffsetFetch) {
+			p.add(nil, lookups(e.clientID, groupOf(e.decodeRequest()), e.decodeResponse(), e.time))
 		}
-		p.mu.Unlock()
+	}
+	return p
+}
+
+// notePositions records the positions that an incoming request shows.
+func (j *Journal) notePositions(p *Positions, r *wire.Request) {
+	note := func(found map[ClientPartition]shown) {
+		p.add(r.Conn, found)
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		j.wakeWatchers()
 	}
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
-		now.fetch, now.sessionless = true, req.Version < 7 || req.SessionEpoch < 0
+		found := map[ClientPartition]shown{}
+		now := shown{time: r.Received, fetch: true, sessionless: req.Version < 7 || req.SessionEpoch < 0}
 		for _, t := range req.Topics {
+			q := ClientPartition{ClientID: r.ClientID, Topic: strings.Clone(t.Topic), TopicID: t.TopicID}
 			for _, row := range t.Partitions {
-				now.offset = row.FetchOffset
-				requested[ClientPartition{r.ClientID, strings.Clone(t.Topic), t.TopicID, row.Partition}] = now
+				q.Partition, now.offset = row.Partition, row.FetchOffset
+				found[q] = now
 			}
 		}
-		note()
-	case *kmsg.ListOffsetsRequest:
-		for _, t := range req.Topics {
-			for _, row := range t.Partitions {
-				requested[ClientPartition{ClientID: r.ClientID, Topic: strings.Clone(t.Topic), Partition: row.Partition}] = now
+		note(found)
+	case *kmsg.ListOffsetsRequest, *kmsg.OffsetFetchRequest:
+		group := groupOf(req)
+		r.OnCompletion(func(a *wire.Completion) {
+			resp, _ := a.Response()
+			note(lookups(r.ClientID, group, resp, r.Received))
+		})
+	}
+}
+
+// groupOf returns the group of an OffsetFetch request in a version whose response doesn't name it.
+func groupOf(req message.Message) string {
+	if fetch, ok := req.(*kmsg.OffsetFetchRequest); ok {
+		return strings.Clone(fetch.Group)
+	}
+	return ""
+}
+
+// lookups lists the partitions for which a ListOffsets or OffsetFetch response has an offset.
+func lookups(clientID, group string, resp message.Message, at time.Time) map[ClientPartition]shown {
+	found := map[ClientPartition]shown{}
+	add := func(group, topic string, id [16]byte, partition int32, hasOffset bool) {
+		if hasOffset {
+			found[ClientPartition{ClientID: clientID, Group: strings.Clone(group), Topic: strings.Clone(topic), TopicID: id,
+				Partition: partition}] = shown{time: at}
+		}
+	}
+	switch resp := resp.(type) {
+	case *kmsg.ListOffsetsResponse:
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				add("", t.Topic, [16]byte{}, p.Partition, p.ErrorCode == 0)
 			}
 		}
-		r.OnCompletion(func(*wire.Completion) { note() })
+	case *kmsg.OffsetFetchResponse:
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				add(group, t.Topic, [16]byte{}, p.Partition, p.Offset >= 0)
+			}
+		}
+		for _, g := range resp.Groups {
+			for _, t := range g.Topics {
+				for _, p := range t.Partitions {
+					add(g.Group, t.Topic, t.TopicID, p.Partition, p.Offset >= 0)
+				}
+			}
+		}
+	}
+	return found
+}
+
+// add records the positions that a request on a connection has shown.
+func (p *Positions) add(conn *wire.Conn, found map[ClientPartition]shown) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for q, s := range found {
+		if q.Topic != "" { // a response may have both, before it is encoded
+			q.TopicID = [16]byte{}
+		}
+		if _, known := p.known[q][conn]; !known {
+			if p.n >= maxTrackedPartitions {
+				continue
+			}
+			p.n++
+		}
+		if p.known[q] == nil {
+			p.known[q] = map[*wire.Conn]shown{}
+		}
+		p.known[q][conn] = s
 	}
 }
 

@@ -132,6 +132,8 @@ export interface Condition {
   state?: GroupState;
   members?: number;
   assigned?: number;
+  /** The members know where to start in their partitions. */
+  positions?: boolean;
   lag?: number;
   committed?: number;
   client?: string;

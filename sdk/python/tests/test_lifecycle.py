@@ -55,6 +55,37 @@ def test_a_long_lived_consumer_gets_each_record_once(pytester: pytest.Pytester, 
     passes(pytester, 5, test_service=source)
 
 
+@pytest.mark.parametrize("ending", ["kafka.evict('billing')", "kafka.advance(3600)"])
+def test_the_wait_for_a_removed_member_does_not_time_out(pytester: pytest.Pytester, ending: str) -> None:
+    pytester.makeini("[pytest]\nkbroker_topics = orders")
+    source = f"""
+        import threading
+        import pytest
+        from confluent_kafka import Consumer
+        from kbroker import _kafka
+
+        def test(kafka, monkeypatch):
+            consumer = Consumer({{**kafka.client_config, "group.id": "billing", "heartbeat.interval.ms": 500}})
+            consumer.subscribe(["orders"])
+            seen = []
+            thread = threading.Thread(target=lambda: seen.append(consumer.poll(60).value()), daemon=True)
+            thread.start()
+            kafka.clean("billing")
+
+            monkeypatch.setattr(_kafka, "POSITION_SECONDS", 3000)
+            {ending}
+            cleaning = threading.Thread(target=kafka.clean, args=["billing"], daemon=True)
+            cleaning.start()
+            cleaning.join(30)
+            assert not cleaning.is_alive()
+            kafka.produce("orders", "five")
+            thread.join()
+            consumer.close()
+            assert seen == [b"five"]
+    """
+    passes(pytester, 1, test_service=source)
+
+
 def test_a_cached_schema_id_keeps_its_meaning(pytester: pytest.Pytester) -> None:
     source = """
         import json

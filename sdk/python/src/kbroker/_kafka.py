@@ -208,15 +208,11 @@ class Kafka:
     def _await(self, groups: Sequence[str], timeout: Duration | None) -> None:
         for group in groups:
             self.wait(group=group, state="Stable", timeout=timeout)
-            self._await_positions(self.call("GET", f"/groups/{_part(group)}"))
-
-    def _await_positions(self, group: dict[str, Any]) -> None:
-        """With auto.offset.reset=latest, a new member misses records produced before its ListOffsets request."""
-        with suppress(AssertionError):  # a consumer that stores its offsets elsewhere never sends one
-            for p in group["partitions"]:
-                if p["committed"] < 0 and group["type"] != "share":
-                    which = Requests(api="ListOffsets", topic=p["topic"], partition=p["partition"])
-                    self.count_requests(at_least=1, timeout=POSITION_SECONDS, **which)
+            if self.call("GET", f"/groups/{_part(group)}")["type"] == "share":
+                continue
+            # With auto.offset.reset=latest, a new member misses the records produced before it has its positions.
+            with suppress(AssertionError):  # a consumer that stores its offsets elsewhere never looks them up
+                self.wait(group=group, positions=True, timeout=POSITION_SECONDS)
 
     def create_topic(
         self, name: str, partitions: int = 0, *, replicas: int = 0, config: Mapping[str, str | int] | None = None

@@ -27,6 +27,7 @@ class Condition(TypedDict, total=False):
     state: str
     members: int
     assigned: int
+    positions: bool
     lag: int
     committed: int
     client: str
