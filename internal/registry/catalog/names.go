@@ -11,7 +11,7 @@ const (
 	DefaultContext = "."
 	// AllContexts, at the start of a subject prefix, makes a search cover every context.
 	AllContexts = ":*:"
-	// globalContext holds the compatibility level and mode that apply if no other scope sets them.
+	// globalContext holds the compatibility level and mode for the contexts that don't set their own.
 	globalContext = ":.__GLOBAL:"
 	// highestIDSubject is the subject of the record that preserves a context's highest ID (see the package comment).
 	highestIDSubject = "__highest_id"

@@ -89,7 +89,8 @@ func scopes(name string) [4]string {
 	if name == globalContext {
 		return [4]string{name, name, name, name}
 	}
-	return [4]string{name, join(contextOf(name), ""), "", globalContext}
+	// In Confluent's registry, the default context's settings reach no other context, so they come last.
+	return [4]string{name, join(contextOf(name), ""), globalContext, ""}
 }
 
 // EffectiveSettings returns the settings that apply to a subject, a context, or the whole registry if name is "". Each
