@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,7 +21,24 @@ func (i *Image) Layers(static *config.Static, nodeID int32, topic string) config
 	if topic != "" {
 		l.Topic = i.Configs(ConfigResource{Type: ResourceTopic, Name: topic})
 	}
+	if i.ImpliesCompaction(static, topic) {
+		own := l.Topic
+		l.Topic = map[string]string{"cleanup.policy": "compact"}
+		maps.Copy(l.Topic, own)
+	}
 	return l
+}
+
+// ImpliesCompaction reports whether a topic is compacted only because it stores the schemas of the node's registry. A
+// mirror has its source's policy, and a tiered topic can't be compacted.
+func (i *Image) ImpliesCompaction(static *config.Static, topic string) bool {
+	if !static.IsSchemasTopic(topic) {
+		return false
+	}
+	own := i.Configs(ConfigResource{Type: ResourceTopic, Name: topic})
+	_, hasPolicy := own["cleanup.policy"]
+	mirror, _ := i.MirrorState(topic)
+	return !hasPolicy && !mirror.IsMirror() && !enablesTiering(own)
 }
 
 // GroupLayers returns the config layers for a group on a node.

@@ -76,10 +76,11 @@ func CheckTieredPolicy(l config.Layers) *APIError {
 }
 
 // tierByDefault enables tiered storage for a new topic if config.TieredByDefault is set, the topic doesn't set
-// remote.storage.enable itself, and the topic's other configs allow tiering. It skips topics whose names start with an
-// underscore: these are internal topics, such as _schemas, which may have to be compacted later.
+// remote.storage.enable itself, and the topic's other configs allow tiering. It skips the registry's topic, and
+// topics whose names start with an underscore: these are internal topics, which may have to be compacted later.
 func tierByDefault(img *Image, env Env, topic string, set map[string]string) {
-	if _, decided := set[RemoteStorageEnable]; decided || strings.HasPrefix(topic, "_") ||
+	_, decided := set[RemoteStorageEnable]
+	if decided || strings.HasPrefix(topic, "_") || env.Static.IsSchemasTopic(topic) ||
 		!img.Layers(env.Static, env.NodeID, "").Bool(config.Broker, config.TieredByDefault) {
 		return
 	}

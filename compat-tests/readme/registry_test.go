@@ -85,15 +85,32 @@ func TestProcedure_saving_and_restoring_schemas(t *testing.T) {
 		s.expectRestored(b)
 	})
 
-	t.Run("into a topic that was created with the defaults", func(t *testing.T) {
+	t.Run("into a topic with the wrong policy and partitions", func(t *testing.T) {
 		s.t = t
 		b := proc.Start(t, "--set", "num.partitions=3")
-		s.follow(b, step{line: "kbroker topic create _schemas"}, s.restore[0])
+		s.follow(b, step{line: "kbroker topic create _schemas --set cleanup.policy=delete"}, s.restore[0])
 		b.Stop()
 		b.Restart(t)
 		s.follow(b, procedure(t, "registry.md", "Retention can delete schemas")...)
 		s.expectStatusWithout(b, "cleanup.policy")
 		s.follow(b, procedure(t, "registry.md", "Schemas are in the wrong partitions")...)
+		s.follow(b, s.restore...)
+		s.expectRestored(b)
+	})
+
+	t.Run("after a client has registered", func(t *testing.T) {
+		s.t = t
+		b := proc.Start(t)
+		callHTTP(t, b, "POST", "/registry/subjects/customers-value/versions", `{"schema":"\"string\""}`)
+		s.follow(b, s.restore[0])
+		b.Stop()
+		b.Restart(t)
+		status, _ := testkit.HTTP(t, "GET", "http://"+b.HTTP+"/registry/schemas/ids/1", "")
+		expect.Equal(t, "status of a lookup of the shared ID", status, http.StatusUnprocessableEntity)
+		if out, err := b.Command(t, "status", b.HTTP); err == nil {
+			t.Errorf("kbroker status has succeeded:\n%s", out)
+		}
+		s.follow(b, procedure(t, "registry.md", "Two schemas share an ID")...)
 		s.follow(b, s.restore...)
 		s.expectRestored(b)
 	})

@@ -31,17 +31,40 @@ func (s statusSource) SchemasTopicWarnings(ctx context.Context) []registry.Topic
 	return live.schemasTopicWarnings(img, found || live.anyHasRecords(ctx, elsewhere))
 }
 
+// SharedSchemaIDs implements status.RegistrySource.
+func (s statusSource) SharedSchemaIDs(ctx context.Context) (_ registry.TopicWarning, found bool) {
+	live := s.b.live()
+	if live == nil || !s.b.cfg.Registry.On {
+		return registry.TopicWarning{}, false
+	}
+	img := live.node.Image()
+	if p := img.Partition(s.b.registry.topic, 0); p == nil || p.Leader < 0 { // an offline partition is a problem already
+		return registry.TopicWarning{}, false
+	}
+	shared := s.b.registry.service.SharedIDs(ctx)
+	if len(shared) == 0 {
+		return registry.TopicWarning{}, false
+	}
+	return live.schemasTopicState(img).ExplainSharedIDs(shared), true
+}
+
 func (s *state) schemasTopicWarnings(img *metadata.Image, hasStrayRecords bool) []registry.TopicWarning {
-	cfg, name := s.broker.cfg, s.broker.cfg.Registry.Topic
-	if img.Topic(name) == nil {
+	if img.Topic(s.broker.cfg.Registry.Topic) == nil {
 		return nil
 	}
-	t := registry.TopicState{Name: name, HasStrayRecords: hasStrayRecords,
+	t := s.schemasTopicState(img)
+	t.HasStrayRecords = hasStrayRecords
+	return t.Warnings()
+}
+
+func (s *state) schemasTopicState(img *metadata.Image) registry.TopicState {
+	cfg, name := s.broker.cfg, s.broker.cfg.Registry.Topic
+	t := registry.TopicState{Name: name,
 		CleanupPolicy: img.Layers(cfg.Static, cfg.NodeID, name).List(config.Topic, "cleanup.policy")}
 	if mirror, link := img.MirrorState(name); mirror.IsMirror() {
 		t.MirroredBy = link
 	}
-	return t.Warnings()
+	return t
 }
 
 // findStrayRecords reports whether this broker leads a partition of the schemas topic, other than 0, that has records.
@@ -82,8 +105,8 @@ func (s *state) anyHasRecords(ctx context.Context, partitions []httpapi.Partitio
 	}
 }
 
-// startSchemasTopicWarnings logs each warning about the schemas topic when it begins to apply. Records in the wrong
-// partition are logged by that partition's leader.
+// startSchemasTopicWarnings keeps the schemas topic's policy stored, and logs each warning about the topic when it
+// begins to apply. Records in the wrong partition are logged by that partition's leader.
 func (s *state) startSchemasTopicWarnings() {
 	if !s.broker.cfg.Registry.On {
 		return
@@ -93,6 +116,7 @@ func (s *state) startSchemasTopicWarnings() {
 		var logged []registry.TopicWarning
 		for {
 			img := s.node.Image()
+			s.storeSchemasTopicPolicy(ctx, img)
 			found, _ := s.findStrayRecords(img)
 			warnings := s.schemasTopicWarnings(img, found)
 			for _, w := range warnings {
@@ -108,6 +132,18 @@ func (s *state) startSchemasTopicWarnings() {
 			}
 		}
 	})
+}
+
+// storeSchemasTopicPolicy makes the compaction that this broker implies a config of the topic. It then also holds on
+// brokers without a registry, and in backups. A failure is retried when the metadata changes.
+func (s *state) storeSchemasTopicPolicy(ctx context.Context, img *metadata.Image) {
+	cfg := s.broker.cfg
+	if img.Topic(cfg.Registry.Topic) == nil || !img.ImpliesCompaction(cfg.Static, cfg.Registry.Topic) {
+		return
+	}
+	if err := registry.SetCleanupPolicy(ctx, s.node, cfg.Registry.Topic); err != nil {
+		s.broker.log.Debug("cannot store the cleanup policy of the schemas topic", "error", err)
+	}
 }
 
 // awaitSchemasTopicChange waits until the warnings may differ from those for an image. It returns false if the broker

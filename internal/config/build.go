@@ -470,6 +470,9 @@ func (b *builder) static(c *Config) error {
 	}
 	c.Static.growsTopics = c.ZooKeeper != nil
 	c.Static.newCluster = b.newCluster(c)
+	if c.Registry.On {
+		c.Static.schemasTopic = c.Registry.Topic
+	}
 	if b.forTests {
 		if c.Static, err = c.Static.withTestDefaults(); err != nil {
 			return err

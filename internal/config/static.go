@@ -70,6 +70,7 @@ type Static struct {
 	kafkaVersion KafkaVersion // 0 means LatestKafka
 	growsTopics  bool         // see GrowsTopics
 	newCluster   NewCluster
+	schemasTopic string // empty if the registry is off
 	// advertisable has the names of the listeners if advertised.listeners is dynamic.
 	advertisable []string
 }
@@ -100,9 +101,14 @@ func (s *Static) With(settings ...Setting) (*Static, error) {
 	next, err := NewStaticOf(s.KafkaVersion(), append(s.Settings(), settings...)...)
 	if err == nil && s != nil {
 		next.growsTopics, next.advertisable = s.growsTopics, s.advertisable
-		next.newCluster = s.newCluster
+		next.newCluster, next.schemasTopic = s.newCluster, s.schemasTopic
 	}
 	return next, err
+}
+
+// IsSchemasTopic reports whether the registry is on, and stores its schemas in this topic.
+func (s *Static) IsSchemasTopic(topic string) bool {
+	return s != nil && topic != "" && topic == s.schemasTopic
 }
 
 // Settings lists the settings that are set, sorted by name.

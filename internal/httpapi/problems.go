@@ -42,6 +42,8 @@ const (
 	ProblemDamaged         ProblemKind = "damaged"
 	ProblemLostRecords     ProblemKind = "lost-records"
 	ProblemUnchecked       ProblemKind = "unchecked"
+
+	ProblemSharedSchemaID ProblemKind = "shared-schema-id"
 )
 
 // Problemf returns a problem with a formatted cause. Older versions of kbroker status recognize it by the words in

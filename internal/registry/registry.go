@@ -227,6 +227,17 @@ func (r *Registry) Counts(ctx context.Context) (counts catalog.Counts, ok bool) 
 	return r.known.catalog.Counts(), true
 }
 
+// SharedIDs returns the IDs that name two different schemas. If the topic can't be read, it uses the cached catalog.
+func (r *Registry) SharedIDs(ctx context.Context) []catalog.SharedID {
+	_ = r.retry(ctx, requestTimeout, r.catchUp)
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if !r.known.isOf(r.cfg.Broker().Node) {
+		return nil
+	}
+	return r.known.catalog.SharedIDs()
+}
+
 // ClusterID returns the ID of the broker's cluster.
 func (r *Registry) ClusterID(ctx context.Context) (id string, err error) {
 	err = r.retry(ctx, requestTimeout, func(_ context.Context, b Broker) error {

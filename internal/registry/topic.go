@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
@@ -47,10 +48,10 @@ func (b Broker) leads(t *metadata.TopicInfo) bool {
 	return t != nil && t.Partitions[0].Leader == b.Node.NodeID()
 }
 
-// writableTopic returns the topic, after creating it or making it compacted if needed. An existing topic may not be
-// compacted if a user copied schemas into a topic with default configs. Retention would then delete the schemas.
+// writableTopic returns the topic, after creating it or making it compacted if needed. An existing topic may have
+// another policy of its own, under which retention would delete the schemas.
 func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.TopicInfo, error) {
-	img, policy := b.Node.Image(), cleanupPolicy
+	img := b.Node.Image()
 	if img.Topic(b.Topic) == nil {
 		result, err := b.Node.Do(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{NewTopic(b.Topic)}})
 		if err != nil {
@@ -69,19 +70,27 @@ func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.Topic
 		return nil, errors.New("the schemas topic was deleted while the request was in progress")
 	}
 	was := img.Layers(b.Static, b.Node.NodeID(), b.Topic).Effective(config.Topic, "cleanup.policy")
-	if was == policy {
+	if was == cleanupPolicy {
 		return t, nil
 	}
-	result, err := b.Node.Do(ctx, metadata.AlterConfigs{Incremental: true, NodeID: b.Node.NodeID(),
-		Resources: []metadata.ConfigAlteration{{Resource: metadata.ConfigResource{Type: topicResource, Name: b.Topic},
-			Changes: []metadata.ConfigChange{{Key: "cleanup.policy", Value: &policy}}}}})
-	if err != nil {
+	if err := SetCleanupPolicy(ctx, b.Node, b.Topic); err != nil {
 		return nil, err
-	}
-	if rejection := result.([]*metadata.APIError)[0]; rejection != nil {
-		return nil, fmt.Errorf("failed to set cleanup.policy=compact on the schemas topic: %w", rejection)
 	}
 	r.cfg.Logger.Warn("changed the cleanup policy of the schemas topic to compact so that retention cannot "+
 		"delete schemas", "topic", b.Topic, "was", was)
 	return t, nil
+}
+
+// SetCleanupPolicy sets cleanup.policy=compact on the schemas topic.
+func SetCleanupPolicy(ctx context.Context, node *cluster.Node, topic string) error {
+	result, err := node.Do(ctx, metadata.AlterConfigs{Incremental: true, NodeID: node.NodeID(),
+		Resources: []metadata.ConfigAlteration{{Resource: metadata.ConfigResource{Type: topicResource, Name: topic},
+			Changes: []metadata.ConfigChange{{Key: "cleanup.policy", Value: new(cleanupPolicy)}}}}})
+	if err != nil {
+		return err
+	}
+	if rejection := result.([]*metadata.APIError)[0]; rejection != nil {
+		return fmt.Errorf("failed to set cleanup.policy=compact on the schemas topic: %w", rejection)
+	}
+	return nil
 }

@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
 // TopicWarning is a property of the schemas topic through which the registry loses schemas. Its text stays the same for
@@ -43,4 +46,19 @@ func (t TopicState) Warnings() (warnings []TopicWarning) {
 			"the registry's topic %s has records outside partition 0, which the registry doesn't read", t.Name)})
 	}
 	return warnings
+}
+
+// ExplainSharedIDs describes IDs that name two schemas, of which there must be at least one, and how to separate them.
+func (t TopicState) ExplainSharedIDs(shared []catalog.SharedID) TopicWarning {
+	cause := fmt.Sprintf("schema %v, so its lookups fail", shared[0])
+	if more := len(shared) - 1; more > 0 {
+		cause += fmt.Sprintf(", as do those of %s", text.Counted(more, "other ID"))
+	}
+	remedy := fmt.Sprintf("stop the registry's clients, save the topic %s, delete it, and restore only the schemas "+
+		"that keep their IDs (see docs/running/registry.md)", t.Name)
+	if t.MirroredBy != "" {
+		remedy = fmt.Sprintf("at the source of link %s, permanently delete the version that must not keep the ID",
+			t.MirroredBy)
+	}
+	return TopicWarning{Cause: cause, Remedy: remedy}
 }

@@ -238,6 +238,8 @@ func (v *validator) resolve(p *partValidator) error {
 		found, err := c.ByID(int32(p.ref.id), v.qualify(""))
 		if all, _ := c.ByGUID(p.ref.parsedGUID()); p.ref.guid != "" && len(all) > 0 {
 			found = all[0]
+		} else if shared, ok := errors.AsType[*catalog.Error](err); ok && shared.Code == catalog.NotPermitted {
+			return reject(unregisteredSchema, "The %s cannot be validated. %v.", p.part, shared)
 		} else if err != nil || p.ref.guid != "" {
 			return reject(unregisteredSchema, "The %s uses the schema with %s, which is not in the registry.", p.part, p.ref)
 		}

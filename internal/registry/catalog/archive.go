@@ -70,13 +70,16 @@ func (a *Archive) With(c *Catalog) *Archive {
 	return next
 }
 
-// add archives an entry and all schemas that it references. It returns nil if the archive is full or a reference is
-// broken.
+// add archives an entry and all schemas that it references. It returns nil if the archive is full, a reference is
+// broken or an ID is shared.
 func (a *Archive) add(c *Catalog, e *entry, added map[*entry]*archived) *archived {
 	if known, seen := added[e]; seen {
 		return known
 	}
 	added[e] = nil // stops the recursion if the references form a cycle
+	if c.hasSharedID(e) {
+		return nil
+	}
 	s := &archived{Version: e.anyVersion().public(), index: len(a.all), digest: e.digest}
 	for _, r := range e.References {
 		target := c.versionAt(r.target(e.context.name))

@@ -42,6 +42,10 @@ type context struct {
 	highestID int32
 	// purged holds the archived IDs that were permanently deleted from this catalog.
 	purged map[int32]bool
+	// laterEntries holds the entries whose ID was taken when they came, and overwritten the former schemas of versions.
+	// Both are keyed by ID, and are empty unless another program has written to the topic (shared_ids.go).
+	laterEntries map[int32][]*entry
+	overwritten  map[int32][]overwrittenVersion
 }
 
 // entry is a schema ID with its content.
@@ -100,7 +104,7 @@ func (c *Catalog) context(name string) *context {
 	x := c.contexts[name]
 	if x == nil {
 		x = &context{name: name, ids: map[int32]*entry{}, byContent: map[digest][]*entry{},
-			purged: map[int32]bool{}}
+			purged: map[int32]bool{}, laterEntries: map[int32][]*entry{}, overwritten: map[int32][]overwrittenVersion{}}
 		c.contexts[name] = x
 	}
 	return x
@@ -134,6 +138,7 @@ func (c *Catalog) Apply(r Record) error {
 			for _, v := range c.versionsIn(k.Subject) {
 				if v.deleted {
 					c.remove(v)
+					v.context.forgetOverwritten(v.key())
 				}
 			}
 		}
@@ -151,6 +156,7 @@ func (c *Catalog) applySchema(k key, ours bool, r Record) error {
 		c.keyEncodings.observe(k, r, old != nil)
 		if old != nil {
 			c.remove(old)
+			old.context.forgetOverwritten(k)
 		}
 		return nil
 	}
@@ -160,13 +166,10 @@ func (c *Catalog) applySchema(k key, ours bool, r Record) error {
 	}
 	x := c.context(contextOf(k.Subject))
 	x.highestID = max(x.highestID, value.ID)
-	e := x.ids[value.ID]
-	switch {
-	case k.Subject == "" || k.Version < 1 || value.ID < 0 || value.Text == "":
+	if k.Subject == "" || k.Version < 1 || value.ID < 0 || value.Text == "" {
 		return errors.New("the SCHEMA record is missing its subject, version, ID or schema text")
-	case e != nil && e.Text != value.Text:
-		return fmt.Errorf("schema ID %d already belongs to another schema", value.ID)
 	}
+	e := c.entryWithText(x.name, value.ID, &value.Content)
 	if !ours || c.keyEncodings[k] != nil {
 		c.keyEncodings.observe(k, r, old != nil)
 	}
@@ -174,6 +177,7 @@ func (c *Catalog) applySchema(k key, ours bool, r Record) error {
 	if old == nil || old.entry != e {
 		if old != nil {
 			c.remove(old)
+			x.noteOverwritten(k, old.entry)
 		}
 		if e == nil {
 			e = c.addEntry(x, value)
@@ -194,7 +198,7 @@ func (c *Catalog) addEntry(x *context, value schemaValue) *entry {
 	}
 	e.normalizeEmptyFields()
 	e.digest = e.digestWith(e.Text)
-	x.ids[e.id] = e
+	x.addID(e)
 	x.byContent[e.digest] = append(x.byContent[e.digest], e)
 	c.byGUID[e.guid] = append(c.byGUID[e.guid], e)
 	return e
@@ -241,7 +245,7 @@ func (c *Catalog) remove(v *version) {
 		c.parsed.clearSchemas()
 	}
 	if e.uses = slices.DeleteFunc(e.uses, func(use *version) bool { return use == v }); len(e.uses) == 0 {
-		delete(e.context.ids, e.id)
+		e.context.removeID(e)
 		if c.archivedByID(e.context.name, e.id) != nil {
 			e.context.purged[e.id] = true
 		}

@@ -9,8 +9,8 @@
 //
 // # Invariants
 //
-//   - An ID identifies one schema text, with its references, metadata and rules, for as long as a version uses it. A
-//     record that assigns a different text to an existing ID is skipped.
+//   - An ID identifies one schema text, with its references, metadata and rules, for as long as a version uses it. If
+//     another writer gives the ID to a different schema too, the ID is not served (shared_ids.go).
 //   - A new ID is greater than every ID that its context has seen. After a recovery, it is far greater (reserved.go).
 //   - Schema texts are returned exactly as stored. They are parsed only on demand, and compared in canonical form.
 //

@@ -182,35 +182,34 @@ func (c *Catalog) entry(context string, id int32) *entry {
 // searched.
 func (c *Catalog) versionWithID(id int32, hint string) (*version, error) {
 	context, bare := Split(hint)
-	e := c.entry(context, id)
-	if v := c.versionInSubject(e, hint); v != nil {
+	if v := c.versionInSubject(c.entries(context, id), hint); v != nil {
 		return v, nil
 	}
 	if bare != "" && context == DefaultContext && len(c.contexts) > 0 {
 		for _, other := range slices.Sorted(maps.Keys(c.contexts)) {
-			if v := c.versionInSubject(c.entry(other, id), join(other, bare)); v != nil {
+			if v := c.versionInSubject(c.entries(other, id), join(other, bare)); v != nil {
 				return v, nil
 			}
 		}
 	}
+	e := c.entry(context, id)
 	if e == nil {
 		return nil, Errorf(SchemaNotFound, "Schema %d not found", id)
 	}
 	return e.anyVersion(), nil
 }
 
-// versionInSubject returns the latest version of a subject that uses an entry, or nil.
-func (c *Catalog) versionInSubject(e *entry, name string) *version {
-	if e == nil {
-		return nil
-	}
-	among := c.subjects[name].all()
-	if len(e.uses) < len(among) {
-		among = e.uses
-	}
-	for _, v := range slices.Backward(among) {
-		if v.entry == e && v.subject.name == name {
-			return v
+// versionInSubject returns the latest version of a subject that uses one of the entries, preferably the last, or nil.
+func (c *Catalog) versionInSubject(entries []*entry, name string) *version {
+	for _, e := range slices.Backward(entries) {
+		among := c.subjects[name].all()
+		if len(e.uses) < len(among) {
+			among = e.uses
+		}
+		for _, v := range slices.Backward(among) {
+			if v.entry == e && v.subject.name == name {
+				return v
+			}
 		}
 	}
 	return nil
@@ -220,11 +219,11 @@ func (c *Catalog) versionInSubject(e *entry, name string) *version {
 func (e *entry) anyVersion() *version { return e.uses[max(0, slices.IndexFunc(e.uses, Live.matches))] }
 
 // ByID returns a version that has the given ID, even if that version is soft-deleted. hint is a subject, a context, or
-// empty.
+// empty. It fails if two schemas share the ID.
 func (c *Catalog) ByID(id int32, hint string) (Version, error) {
 	v, err := c.versionWithID(id, hint)
 	if err == nil {
-		return v.public(), nil
+		return c.unshared(v)
 	}
 	if old := c.archivedByID(contextOf(hint), id); old != nil {
 		return old.forClients(), nil
@@ -239,9 +238,11 @@ func (c *Catalog) Uses(id int32, hint string, f Filter) (found []Version, err er
 	if err != nil {
 		return nil, err
 	}
-	for _, v := range one.uses {
-		if f.matches(v) {
-			found = append(found, v.public())
+	for _, e := range c.entries(one.context.name, id) {
+		for _, v := range e.uses {
+			if f.matches(v) {
+				found = append(found, v.public())
+			}
 		}
 	}
 	slices.SortFunc(found, func(a, b Version) int {
@@ -285,7 +286,7 @@ func (c *Catalog) Parsed(v Version) (s *schema.Schema, err error) {
 	if v.archived != nil {
 		s, err = v.archived.parse()
 	} else {
-		s, err = c.parser().stored(c.entry(contextOf(v.Subject), v.ID))
+		s, err = c.parser().stored(c.entryWithText(contextOf(v.Subject), v.ID, &v.Content))
 	}
 	if err != nil {
 		return nil, Errorf(InvalidSchema, "The stored schema %d cannot be parsed: %v", v.ID, err)

@@ -123,8 +123,7 @@ func TestApply_records_of_other_writers(t *testing.T) {
 		f.write(config, `{"compatibilityLevel":"SOME"}`), f.write(mode, "[]"), f.write(mode, `{"mode":"SOME"}`),
 		f.write(`{"keytype":"DELETE_SUBJECT","subject":"a"}`, "[]")}, make([]bool, 11))
 	f.want([]bool{f.write(`{"keytype":"ASSOC"}`, "{}"), f.store("zero", 1, 0, v3, ""), f.store("a", 1, 7, " "+v1, `,"md5":"x"`),
-		f.store("thief", 1, 7, v2, ""), f.write(string(versionKey("none", 1).bytes()), "null")},
-		"[true true true false true]")
+		f.write(string(versionKey("none", 1).bytes()), "null")}, "[true true true true]")
 	f.want([]any{f.add("b", v1), f.add("c", v2)}, "[b/1#7 c/1#8]")
 	f.drop("a", 1, false)
 	f.want(strings.Contains(f.last(), `"deleted":true,"id":7,"md5":"x","schema":" {`), true)

@@ -242,8 +242,8 @@ func (c *Catalog) register(name string, change Change) (Decision, error) {
 	v, invalid := c.findRegistered(n, mode)
 	switch {
 	case v != nil && (n.ID <= 0 || int32(n.ID) == v.id):
-		existing := v.public()
-		return Decision{Outcome: Outcome{Version: &existing}}, nil
+		existing, err := c.unshared(v)
+		return Decision{Outcome: Outcome{Version: &existing}}, err
 	case mode == Import && n.ID <= 0:
 		return Decision{}, Errorf(NotPermitted, "Subject %s is in import mode, so the request must have an id", name)
 	case mode == ReadWrite && n.ID > 0:
@@ -309,11 +309,11 @@ func (c *Catalog) nextVersion(n *candidate, sent string, minID int32) (Decision,
 // entryFor returns the entry that already has the candidate's content, or a new one with the next available ID.
 func (c *Catalog) entryFor(n *candidate, sent string, minID int32) (*entry, error) {
 	context := contextOf(n.subject)
-	if e := c.entryWith(context, &n.Content); e != nil {
+	if e := c.entryWith(context, &n.Content); e != nil && !c.hasSharedID(e) {
 		return e, nil
 	}
 	if x := c.contexts[context]; x != nil && !n.normalize {
-		if verbatim := x.byContent[n.digestWith(sent)]; len(verbatim) > 0 {
+		if verbatim := x.byContent[n.digestWith(sent)]; len(verbatim) > 0 && !c.hasSharedID(verbatim[0]) {
 			return verbatim[0], nil
 		}
 	}
@@ -385,5 +385,5 @@ func (c *Catalog) LookUp(name string, d Draft, normalize bool, among Filter) (Ve
 	if v == nil {
 		return Version{}, cmp.Or(err, Errorf(SchemaNotFound, "Schema not found"))
 	}
-	return v.public(), nil
+	return c.unshared(v)
 }

@@ -36,13 +36,16 @@ func (c *Catalog) CoveredBy(records []Record) bool {
 		if !ok {
 			continue
 		}
-		if e := c.entry(contextOf(value.Subject), value.ID); e != nil && e.Text == value.Text {
+		if e := c.entryWithText(contextOf(value.Subject), value.ID, &value.Content); e != nil {
 			found[e] = true
 		}
 	}
 	schemas := 0
 	for _, x := range c.contexts {
 		schemas += len(x.ids)
+		for _, later := range x.laterEntries {
+			schemas += len(later)
+		}
 	}
 	return len(found) == schemas
 }
@@ -66,8 +69,8 @@ func (c *Catalog) Missing(other *Catalog) (records []Record, reusedIDs []int32) 
 }
 
 func (c *Catalog) reusesID(value schemaValue) bool {
-	e := c.entry(contextOf(value.Subject), value.ID)
-	return e != nil && e.Text != value.Text
+	context := contextOf(value.Subject)
+	return c.entry(context, value.ID) != nil && c.entryWithText(context, value.ID, &value.Content) == nil
 }
 
 func (c *Catalog) hasReinstated(value schemaValue) bool {

@@ -11,12 +11,10 @@ func (c *Catalog) IsRegistered(subject string, id int32, guid GUID) (Version, bo
 	subject = c.Unalias(subject)
 	candidates := c.byGUID[guid]
 	if guid == (GUID{}) {
-		candidates = []*entry{c.entry(contextOf(subject), id)}
+		candidates = c.entries(contextOf(subject), id)
 	}
-	for _, e := range slices.Backward(candidates) {
-		if v := c.versionInSubject(e, subject); v != nil {
-			return v.public(), true
-		}
+	if v := c.versionInSubject(candidates, subject); v != nil {
+		return v.public(), true
 	}
 	return Version{}, false
 }

@@ -47,7 +47,6 @@ func TestAutoCreation_gives_the_schemas_topic_the_layout_of_the_registry(t *test
 			"_schemas 3x1 map[], t 1x1 map[cleanup.policy:compact]"},
 		"the registry is off":  {kbrokertest.Flag("registry", "off"), "_schemas 3x1 map[], t 3x1 map[]"},
 		"auto-creation is off": {kbrokertest.Set("auto.create.topics.enable", "false"), ""},
-		"--topic creates it":   {kbrokertest.Topic("_schemas", 2), "_schemas 2x1 map[], t 3x1 map[]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -65,6 +64,53 @@ func TestAutoCreation_gives_the_schemas_topic_the_layout_of_the_registry(t *test
 			expect.Equal(t, "topics", layouts(t, c.Broker(2)), "_schemas 1x3 map[cleanup.policy:compact]")
 			c.Reset(t)
 		}
+	})
+}
+
+// restoreOldSchema writes a schema with last month's timestamp, as a restore does.
+func restoreOldSchema(t *testing.T, b *kbrokertest.Broker) {
+	b.Produce(t, "_schemas", kbrokertest.NewRecord{Timestamp: time.Now().AddDate(0, -1, 0),
+		Key:   []byte(`{"keytype":"SCHEMA","subject":"orders","version":1,"magic":1}`),
+		Value: []byte(`{"subject":"orders","version":1,"id":1,"schema":"\"int\""}`)})
+}
+
+func awaitLayouts(t *testing.T, b *kbrokertest.Broker, want string) {
+	t.Helper()
+	testkit.Await(t, time.Minute, "the topics are "+want, func() bool { return layouts(t, b) == want })
+}
+
+func TestSchemasTopic_is_compacted_unless_it_has_its_own_policy(t *testing.T) {
+	t.Parallel()
+	expectKept := func(t *testing.T, b *kbrokertest.Broker) {
+		b.Clock().Advance(t, time.Hour)
+		send(t, "GET", urlOf(b)+"/schemas/ids/1", "").expect(t, 200, `{"schema":"\"int\""}`)
+		awaitWarnings(t, b)
+		awaitLayouts(t, b, "_schemas 1x1 map[cleanup.policy:compact]")
+	}
+	t.Run("a new topic", func(t *testing.T) {
+		b := kbrokertest.Start(t, withHTTP()...)
+		b.CreateTopics(t, kbrokertest.NewTopic{Name: "_schemas", Partitions: 1})
+		restoreOldSchema(t, b)
+		expectKept(t, b)
+		send(t, "POST", urlOf(b)+"/subjects/a/versions", draft(v1)).expect(t, 200, `{"id":2}`)
+	})
+	t.Run("a topic from before the registry was on", func(t *testing.T) {
+		dir := kbrokertest.Dir(t.TempDir())
+		b := kbrokertest.Start(t, withHTTP(dir, kbrokertest.Flag("registry", "off"), kbrokertest.Topic("_schemas", 1),
+			kbrokertest.Set("log.retention.ms", "-1"))...)
+		restoreOldSchema(t, b)
+		expect.Equal(t, "topics without a registry", layouts(t, b), "_schemas 1x1 map[]")
+		testkit.Check(t, b.Stop())
+		expectKept(t, kbrokertest.Start(t, withHTTP(dir, kbrokertest.Set("log.retention.check.interval.ms", "1"))...))
+	})
+	t.Run("a topic with its own policy", func(t *testing.T) {
+		b := kbrokertest.Start(t, withHTTP()...)
+		b.CreateTopics(t, kbrokertest.NewTopic{Name: "_schemas", Partitions: 1,
+			Config: map[string]string{"cleanup.policy": "delete"}})
+		awaitWarnings(t, b, policyWarning)
+		expect.Equal(t, "topics", layouts(t, b), "_schemas 1x1 map[cleanup.policy:delete]")
+		send(t, "POST", urlOf(b)+"/subjects/a/versions", draft(v1)).expect(t, 200, `{"id":1}`)
+		expect.Equal(t, "topics after a write", layouts(t, b), "_schemas 1x1 map[cleanup.policy:compact]")
 	})
 }
 
