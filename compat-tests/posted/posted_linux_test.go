@@ -127,6 +127,8 @@ var posted = map[string]struct {
 	"redpanda-short.yml":    {clients: []client{{address: "redpanda:9092"}}},
 	"redpanda-volume.yml":   {clients: []client{{address: "redpanda:29092"}}, data: "/var/lib/redpanda/data/kbroker"},
 	"redpanda-upgraded.yml": {clients: []client{{address: "redpanda:9092"}}, data: "/var/lib/kafka/data"},
+	"redpanda-no-user.yml":  {ends: "RP_BOOTSTRAP_USER"},
+	"redpanda-acls.yml":     {clients: []client{{address: "redpanda:9092", login: "SCRAM-SHA-256 admin admin-secret"}}},
 	"redpanda-logins.yml": {clients: []client{{address: "localhost:19092", login: "SCRAM-SHA-256 admin admin-secret"},
 		{address: "localhost:19092", login: "SCRAM-SHA-256 admin other", fails: kerr.SaslAuthenticationFailed}}},
 }

@@ -12,14 +12,15 @@ import (
 type Startup map[string]any
 
 // AddNodeConfig adds the cluster properties of redpanda.yaml. It takes only the known ones, because most of the file's
-// entries are node properties.
+// entries are node properties. Of those, it takes the ones that restrict access.
 func (s Startup) AddNodeConfig(content string) error {
 	root, err := parseYAML(content)
 	for property, node := range entries(entries(root)["redpanda"]) {
-		if _, known := Setting(property); known {
+		if _, known := Setting(property); known || slices.Contains(accessProperties, property) {
 			s[property] = valueOf(node)
 		}
 	}
+	s.addListeners("", "", root)
 	return err
 }
 
@@ -32,11 +33,18 @@ func (s Startup) AddBootstrapConfig(content string) error {
 	return err
 }
 
-// AddOption adds the PROPERTY=VALUE of a --set option, unless it belongs to another component.
+// AddOption adds the PROPERTY=VALUE of a --set option, if it is a cluster property or restricts access.
 func (s Startup) AddOption(option string) {
 	name, value, _ := strings.Cut(option, "=")
 	if property := strings.TrimPrefix(name, "redpanda."); !strings.ContainsAny(property, ".[") {
 		s[property] = ParseValue(value)
+	}
+
+	// The name is a path into redpanda.yaml, such as redpanda.kafka_api[0].authentication_method.
+	node, _ := parseYAML(value) // an invalid value has no listeners
+	path := strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune(".[]", r) })
+	if i := slices.IndexFunc(path, func(key string) bool { return slices.Contains(servedListeners, key) }); i >= 0 {
+		s.addListeners(path[i], path[len(path)-1], node)
 	}
 }
 

@@ -82,5 +82,51 @@ func TestBootstrap_properties_become_variables(t *testing.T) {
 			"KAFKA_LOG_SEGMENT_BYTES=2000000\nrpk: warning: ignoring retention_bytes: ~\n" +
 			"rpk: warning: ~ no effect: iceberg_enabled\n"})
 	testkit.WriteFile(t, filepath.Join(dir, ".bootstrap.yaml"), "a: [")
-	play(t, "", step{line: "bootstrap-variables " + dir, want: "rpk: warning: ignoring ~.bootstrap.yaml~KAFKA_AUTO~"})
+	play(t, "", step{line: "bootstrap-variables " + dir, want: "~.bootstrap.yaml can't be used~", code: 1})
+}
+
+func TestBootstrap_fails_if_the_broker_would_skip_a_check_of_clients(t *testing.T) {
+	const (
+		user, authorizer = "RP_BOOTSTRAP_USER", "KAFKA_AUTHORIZER_CLASS_NAME"
+		withSASL         = "IMAGE_REDPANDA_SASL=1\n"
+		basic            = "schema_registry: {schema_registry_api: [{authentication_method: http_basic}]}"
+	)
+	for name, c := range map[string]struct{ node, bootstrap, options, variable, want, fails string }{
+		"SASL":             {options: "redpanda.enable_sasl=true", fails: user},
+		"SASL in quotes":   {bootstrap: `enable_sasl: "true"`, fails: user},
+		"SASL of the node": {node: "redpanda: {enable_sasl: True}", fails: user},
+		"SASL of a listener": {fails: user,
+			node: "redpanda: {kafka_api: [{authentication_method: none}, {authentication_method: sasl}]}"},
+		"SASL of a listener, by an option": {options: "redpanda.kafka_api[0].authentication_method=sasl", fails: user},
+		"SASL with a user":                 {bootstrap: "enable_sasl: true", variable: user, want: withSASL},
+		"SASL that an option disables":     {bootstrap: "enable_sasl: true", options: "enable_sasl=false"},
+
+		"ACLs":                    {bootstrap: "kafka_enable_authorization: true", variable: user, fails: authorizer},
+		"ACLs with an authorizer": {bootstrap: "kafka_enable_authorization: true", variable: authorizer},
+		"client certificates": {node: "redpanda: {kafka_api_tls: [{enabled: true, require_client_auth: true}]}",
+			fails: "KAFKA_SSL_CLIENT_AUTH"},
+		"disabled TLS": {node: "redpanda: {kafka_api_tls: [{enabled: false, require_client_auth: true}]}"},
+
+		"passwords for the Admin API": {bootstrap: "admin_api_require_auth: true", fails: "admin_api_require_auth"},
+		"passwords for the registry":  {node: basic, fails: "schema_registry_api.authentication_method"},
+		"passwords for HTTP, with SASL": {node: basic, bootstrap: "enable_sasl: true\nadmin_api_require_auth: true",
+			variable: user, want: withSASL},
+		"passwords for the proxy": {node: "pandaproxy: {pandaproxy_api: [{authentication_method: http_basic}]}"},
+		"nothing": {node: "redpanda: {kafka_api: [{authentication_method: none}]}",
+			bootstrap: "kafka_enable_authorization: false"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			testkit.WriteFile(t, filepath.Join(dir, "redpanda.yaml"), c.node)
+			testkit.WriteFile(t, filepath.Join(dir, ".bootstrap.yaml"), c.bootstrap)
+			if c.variable != "" {
+				t.Setenv(c.variable, "set")
+			}
+			want := step{line: "bootstrap-variables " + dir + " " + c.options, want: c.want}
+			if c.fails != "" {
+				want.want, want.code = "~"+c.fails+"~", 1
+			}
+			play(t, "", want)
+		})
+	}
 }

@@ -17,18 +17,30 @@ import (
 const maxConfigFile = 1 << 20
 
 // bootstrapCommand returns the command that translates Redpanda's cluster properties to KAFKA_* environment variables,
-// one per line. The container image's start script calls it. A property that can't be translated causes a warning, not
-// an error.
+// one per line. The container image's start script calls it. A property that can't be translated causes a warning,
+// unless it restricts access. IMAGE_REDPANDA_SASL tells the script to enable SASL.
 func (c *call) bootstrapCommand() *cobra.Command {
 	return &cobra.Command{Use: "bootstrap-variables DIRECTORY [PROPERTY=VALUE]...", Hidden: true,
-		Args: cobra.MinimumNArgs(1), Run: func(_ *cobra.Command, args []string) {
+		Args: cobra.MinimumNArgs(1), RunE: func(_ *cobra.Command, args []string) error {
 			properties := redpanda.Startup{}
-			c.readConfig(filepath.Join(args[0], "redpanda.yaml"), properties.AddNodeConfig)
-			c.readConfig(filepath.Join(args[0], ".bootstrap.yaml"), properties.AddBootstrapConfig)
+			err := errors.Join(c.readConfig(filepath.Join(args[0], "redpanda.yaml"), properties.AddNodeConfig),
+				c.readConfig(filepath.Join(args[0], ".bootstrap.yaml"), properties.AddBootstrapConfig))
+			if err != nil {
+				return err
+			}
 			for _, option := range args[1:] {
 				properties.AddOption(option)
 			}
-			delete(properties, "enable_sasl") // the start script reads it itself
+
+			env := c.machine.Getenv
+			sasl, err := properties.TakeAccess(redpanda.Protection{User: env("RP_BOOTSTRAP_USER") != "",
+				Authorizer: env("KAFKA_AUTHORIZER_CLASS_NAME") != ""})
+			if err != nil {
+				return err
+			}
+			if sasl {
+				fmt.Fprintln(c.out, "IMAGE_REDPANDA_SASL=1")
+			}
 
 			variables, invalid, unsupported := properties.Variables()
 			for _, variable := range variables {
@@ -41,18 +53,21 @@ func (c *call) bootstrapCommand() *cobra.Command {
 			if len(unsupported) > 0 {
 				c.warn("these properties are not supported and have no effect: %s", strings.Join(unsupported, ", "))
 			}
+			return nil
 		}}
 }
 
-// readConfig passes a file's content to add, if the file exists.
-func (c *call) readConfig(path string, add func(content string) error) {
+// readConfig passes a file's content to add, if the file exists. A file that can't be used is an error, as in
+// Redpanda, because it may restrict access.
+func (c *call) readConfig(path string, add func(content string) error) error {
 	content, err := c.machine.ReadText(path, maxConfigFile)
 	if err == nil {
 		err = add(content)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		c.warn("ignoring the cluster properties in %s: %v", path, err)
+		return fmt.Errorf("%s can't be used: %w. Correct or remove the file", path, err)
 	}
+	return nil
 }
 
 func (c *call) warn(format string, args ...any) {
