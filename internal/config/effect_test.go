@@ -19,7 +19,8 @@ var namedWithoutEffect = []string{
 	"remote.log.manager.expiration.thread.pool.size", "remote.log.manager.follower.thread.pool.size",
 	"streams.assignor.name", "streams.num.warmup.replicas", "interval.ms",
 	// Java classes other than Kafka's default are rejected.
-	"principal.builder.class", "ssl.engine.factory.class",
+	"principal.builder.class", "ssl.engine.factory.class", "ssl.trustmanager.algorithm",
+	"sasl.oauthbearer.jwt.validator.class",
 	// As in Kafka, it applies only with the prefix of a listener and a mechanism.
 	"sasl.jaas.config",
 	// It is read from the properties of clients.

@@ -88,15 +88,23 @@ func brokerJavaOptions(environ map[string]string) JavaOptions {
 	return ParseJavaOptions(func(name string) string { return environ[name] }, javaOptions...)
 }
 
-// revocationProperties are the Java system properties that ask for revocation checks of certificates.
-var revocationProperties = []string{"com.sun.net.ssl.checkRevocation", "com.sun.security.enableCRLDP", "ocsp.enable"}
+// RevocationProperty is the Java system property that enables revocation checks of certificates.
+const RevocationProperty = "com.sun.net.ssl.checkRevocation"
 
-// warnOfRevocationChecks warns once if the JVM options ask for revocation checks.
+// revocationProperties also has the properties that only select how Java makes those checks.
+var revocationProperties = []string{RevocationProperty, "com.sun.security.enableCRLDP", "ocsp.enable"}
+
+// AsksForRevocationChecks reports whether Java would reject revoked certificates, and which variable says so.
+func (o JavaOptions) AsksForRevocationChecks() (Origin, bool) {
+	return o.Origins[RevocationProperty], strings.EqualFold(string(o.Properties[RevocationProperty]), "true")
+}
+
+// warnOfRevocationChecks warns once if the JVM options mention revocation checks. Where a listener would have made
+// them, the broker doesn't start.
 func (b *builder) warnOfRevocationChecks(o JavaOptions) {
 	for _, name := range revocationProperties {
 		if strings.EqualFold(string(o.Properties[name]), "true") {
-			b.warn(o.Origins[name], "-D%s has no effect: kbroker checks neither CRLs nor OCSP, so it accepts revoked "+
-				"certificates. Deny their principals with ACLs", name)
+			b.warn(o.Origins[name], "-D%s has no effect: kbroker checks neither CRLs nor OCSP", name)
 			return
 		}
 	}

@@ -40,8 +40,7 @@ func (b *builder) warnOfIneffective(c *Config) {
 		if listener != "" && len(c.Listeners) > 0 && !b.hasListener(c, listener) {
 			b.warn(s.Origin, "there is no listener %.100s, so %.200s is ignored%s", strings.ToUpper(listener), name,
 				underscoreHint(s, c.Listeners))
-		} else if class := trim(s.Value); slices.Contains(pluginSettings, base) && class != "" &&
-			!strings.HasPrefix(class, "org.apache.kafka.") {
+		} else if slices.Contains(pluginSettings, base) && IsCustomClass(s.Value) {
 			b.warn(s.Origin, "Java classes can't be loaded, so %s has no effect", name)
 		}
 	}
@@ -66,6 +65,12 @@ func (b *builder) warnOfUnreachable(listeners []Listener) {
 // pluginSettings lists the settings for Java plug-ins that determine a client's identity or quota.
 var pluginSettings = []string{"client.quota.callback.class", "principal.builder.class",
 	"sasl.oauthbearer.jwt.validator.class", "sasl.server.callback.handler.class"}
+
+// IsCustomClass reports whether a setting's value names a Java class that is not part of Kafka.
+func IsCustomClass(value string) bool {
+	class := trim(value)
+	return class != "" && !strings.HasPrefix(class, "org.apache.kafka.")
+}
 
 // hasListener reports whether a client or controller listener has this name, or listener.security.protocol.map lists
 // it.

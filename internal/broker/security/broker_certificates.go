@@ -18,6 +18,10 @@ func BrokerCertificates(cfg *config.Config, log *slog.Logger) (func(own, peer *x
 	if cfg.Cluster == nil || cfg.Cluster.CertFile == "" {
 		return nil, nil
 	}
+	if origin, asked := cfg.JavaOptions().AsksForRevocationChecks(); asked {
+		return nil, fmt.Errorf("%s: %s, so a revoked certificate of --internal-ca could join the cluster. List the brokers "+
+			"in --internal-names, and remove the option", origin, noRevocationChecks)
+	}
 	chain, err := tlskeys.Certificates("--internal-cert", cfg.Cluster.CertFile)
 	if err != nil {
 		return nil, err

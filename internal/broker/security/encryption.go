@@ -1,6 +1,7 @@
 package security
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -71,6 +72,11 @@ func FinishEncryption(
 	layers := node().Image().Layers(cfg.Static, cfg.NodeID, "")
 	if e == nil {
 		if e, err = newEncryption(cfg, log, layers); err != nil {
+			return e, err
+		}
+	}
+	for _, l := range cfg.Listeners { // a dynamic config may ask for client certificates
+		if err := checkCertificateChecks(cfg, layers, l); err != nil {
 			return e, err
 		}
 	}
@@ -148,13 +154,11 @@ func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (
 		return nil, fmt.Errorf("--tls: failed to create a certificate: %w; pass your own with --tls-cert and --tls-key", err)
 	}
 	for _, l := range cfg.Listeners {
+		if err := cmp.Or(checkPrincipalBuilder(cfg, layers, l), checkCertificateChecks(cfg, layers, l)); err != nil {
+			return nil, err
+		}
 		if !l.Protocol.TLS() {
 			continue
-		}
-		if class := e.layers.OfListener(l.Name, principalBuilder); class != "" && class != defaultPrincipalBuilder {
-			return nil, cfg.Static.ListenerProblem(l.Name, principalBuilder,
-				errors.New("custom principal builders are not supported, because Java classes can't be loaded, and clients "+
-					"would get different principals than in Kafka; remove this setting"))
 		}
 		rules, err := subject.ParseRules(e.layers.OfListener(l.Name, principalRules))
 		if err != nil {

@@ -195,6 +195,9 @@ func (l saslSettings) plain() (sasl.Mechanism, error) {
 	if !found && len(l.cfg.Users())+len(l.cfg.ImageUsers()) == 0 {
 		return nil, unusableMechanismError{l.noUsers()}
 	}
+	if err := l.checkPasswordHandler(sasl.PLAIN); err != nil {
+		return nil, err
+	}
 	users := entry.Users()
 	for _, more := range []map[string]config.Secret{l.cfg.ImageUsers(), l.cfg.Users()} {
 		for user, password := range more {
@@ -212,6 +215,9 @@ func (l saslSettings) plain() (sasl.Mechanism, error) {
 // optional.
 func (l saslSettings) scram(name string) (sasl.Mechanism, error) {
 	if _, _, err := l.jaas(name); err != nil {
+		return nil, err
+	}
+	if err := l.checkPasswordHandler(name); err != nil {
 		return nil, err
 	}
 	return sasl.NewScram(name, l.credentials), nil

@@ -39,6 +39,9 @@ func (l saslSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := l.checkTokenValidator(); err != nil {
+		return nil, err
+	}
 	handler, _ := l.own(oauth.Name, callbackSetting)
 	signed := l.jwksURL() != ""
 	switch {

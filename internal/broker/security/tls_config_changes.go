@@ -66,6 +66,9 @@ func (n tlsValidatingNode) Do(ctx context.Context, op metadata.Operation) (any, 
 // check returns an error if a listener can't switch to the keys of these configs. As in Kafka, a new truststore must be
 // readable even if the listener doesn't use it.
 func (e *Encryption) check(listener string, layers config.Layers) error {
+	if err := checkCertificateChecks(e.cfg, layers, e.listener(listener)); err != nil {
+		return err
+	}
 	settings := e.settings(listener, layers)
 	if err := e.reloaders[listener].Check(settings); err != nil {
 		return err
