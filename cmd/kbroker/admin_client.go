@@ -31,7 +31,10 @@ func newAdminClient(cmd *cobra.Command) (adminClient, error) {
 		return adminClient{}, err
 	}
 	url, err := clusterURL(cmd.Context(), cfg, nil)
-	return adminClient{cfg: cfg, url: url}, err
+	if err != nil {
+		return adminClient{}, err
+	}
+	return adminClient{cfg: cfg, url: url}, checkPassword(cfg, url)
 }
 
 // call sends argument as JSON, and reads at most limit bytes of the response. Of the error statuses, it reports only

@@ -230,6 +230,9 @@ func newBackupClient(ctx context.Context, cfg *config.Config, wait time.Duration
 	if err != nil {
 		return nil, err
 	}
+	if err := checkPassword(cfg, address); err != nil {
+		return nil, err
+	}
 	parsed, err := url.Parse(address)
 	if err != nil {
 		return nil, err

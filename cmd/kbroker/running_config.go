@@ -87,6 +87,9 @@ func fetchSettings(ctx context.Context, cfg *config.Config, all bool) (s httpapi
 	}
 	code, body, err := get(ctx, cfg, u.String(), maxStatusBytes)
 	if user, password := cfg.FirstUser(); err == nil && code == http.StatusUnauthorized && user != "" {
+		if err := checkPassword(cfg, address); err != nil {
+			return s, err
+		}
 		// The password is safe in the URL, because net/http omits it from error messages.
 		u.User = url.UserPassword(user, string(password))
 		code, body, err = get(ctx, cfg, u.String(), maxStatusBytes)

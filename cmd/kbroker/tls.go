@@ -3,6 +3,7 @@ package main
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"net"
 	"os"
 	"strings"
@@ -50,4 +51,16 @@ func schemeOf(cfg *config.Config, address string) string {
 		return encryptedHTTP
 	}
 	return plainHTTP
+}
+
+// checkPassword returns an error if a command that has --tls would send its password in clear to the broker at a URL.
+func checkPassword(cfg *config.Config, url string) error {
+	address, isPlain := strings.CutPrefix(url, plainHTTP)
+	if user, _ := cfg.FirstUser(); user == "" || !isPlain || !cfg.TLS().On || cfg.HTTPHasScheme() {
+		return nil
+	}
+	if err := config.CheckPasswordOverHTTP(address); err != nil {
+		return fmt.Errorf("%w. If the broker has --http-tls, pass that flag instead", err)
+	}
+	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/backup/restored"
 	"github.com/kbroker/kbroker/internal/backup/service"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 )
 
@@ -38,7 +39,7 @@ func (b *Broker) backupService() *service.Service {
 // backupHandler returns the HTTP API that the command "kbroker backup" calls.
 func (b *Broker) backupHandler(guard *httpauth.Guard) http.Handler {
 	routes := sync.OnceValue(func() http.Handler {
-		return guard.RequireAdmin(service.Handler(b.backupService), service.Reject)
+		return guard.For(config.APIBackups).RequireAdmin(service.Handler(b.backupService), service.Reject)
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {

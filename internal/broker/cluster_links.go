@@ -171,7 +171,7 @@ func (b *Broker) linksForHTTP(guard *httpauth.Guard) *httpapi.Links {
 		return nil
 	}
 	calls := sync.OnceValue(func() http.Handler {
-		return guard.RequireAdmin(clusterlink.Handler(service), httpjson.WriteError)
+		return guard.For(config.APILinks).RequireAdmin(clusterlink.Handler(service), httpjson.WriteError)
 	})
 	links := &httpapi.Links{Topics: func() (all []httpapi.FollowedTopic) {
 		if s := service(); s != nil {

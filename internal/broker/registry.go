@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/ingest"
@@ -36,7 +37,7 @@ func (b *Broker) newRegistry(guard *httpauth.Guard) {
 		DefaultLevel: catalog.Level(b.cfg.Registry.Level), History: &b.options.History.SchemaIDs})
 	if b.cfg.Registry.On {
 		r.routes = rest.New(rest.Config{Registry: r.service, Permissions: topicsToWrite, Version: b.cfg.Version})
-		r.handler = b.options.wrapAPI(guard.Authenticate(r.routes, r.routes.Reject))
+		r.handler = b.options.wrapAPI(guard.For(config.APIRegistry).Authenticate(r.routes, r.routes.Reject))
 	}
 }
 

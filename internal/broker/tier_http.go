@@ -7,6 +7,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/base/httpjson"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 )
 
@@ -21,7 +22,7 @@ type TierResponse struct {
 // so the same setting allows them.
 func (b *Broker) tierHandler(guard *httpauth.Guard) http.Handler {
 	route := sync.OnceValue(func() http.Handler {
-		return guard.RequireAdmin(http.HandlerFunc(b.resolveTier), httpjson.WriteError)
+		return guard.For(config.APIBackups).RequireAdmin(http.HandlerFunc(b.resolveTier), httpjson.WriteError)
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !b.cfg.Backups {

@@ -37,6 +37,7 @@ func (b *builder) httpPaths(c *Config) (err error) {
 		}
 	}
 	c.HTTPHosts = hosts.values
+	requested := b.requestedAPIs()
 	c.NoHTTPUsers = b.restrictsClients(c) && len(c.Users()) == 0
 	if v := b.own[ownControl]; c.Control && c.NoHTTPUsers && v.origin.Kind == FromProfile {
 		c.Control, b.own[ownControl] = false, ownValue{values: []string{"off"}, origin: v.origin}
@@ -48,29 +49,20 @@ func (b *builder) httpPaths(c *Config) (err error) {
 	if c.Backups, err = b.onOrOff(ownBackups, c.Control || len(c.Users()) > 0); err != nil {
 		return err
 	}
-	b.warnOfOpenBackups(c)
+	if err := b.checkOpenBackups(c); err != nil {
+		return err
+	}
 	if c.Pprof, err = b.onOrOff(ownPprof, false); err != nil {
 		return err
 	}
 	if c.Follow, err = b.clusterLink(c); err != nil {
 		return err
 	}
-	c.UI, err = b.console(c)
-	return err
-}
-
-// warnOfOpenBackups warns if backups bypass the protection of the Kafka listeners. A test broker doesn't warn, because
-// it always has the control API, which includes backups.
-func (b *builder) warnOfOpenBackups(c *Config) {
-	if !c.Backups || !c.NoHTTPUsers || c.HTTP == "" || b.forTests {
-		return
+	if c.UI, err = b.console(c); err != nil {
+		return err
 	}
-	enabledBy, given := b.own[ownBackups]
-	if !given {
-		enabledBy = b.own[ownControl]
-	}
-	b.warn(enabledBy.origin, "Kafka clients are restricted, but backups of all records need no password on the HTTP "+
-		"port. Pass --%s or --%s, or --%s off", ownUser, ownUserFile, ownBackups)
+	c.RemoteAccess = b.remoteAccess(c, requested)
+	return nil
 }
 
 // fallbackHTTP returns a free loopback port for a node that starts from Kafka's properties in the dev profile, if it is
@@ -109,7 +101,7 @@ func (b *builder) onOrOff(name string, fallback bool) (bool, error) {
 
 // restrictsClients reports whether there is an authorizer, or any listener requires SASL or a client certificate.
 func (b *builder) restrictsClients(c *Config) bool {
-	if _, set := b.get("authorizer.class.name"); set {
+	if b.hasAuthorizer() {
 		return true
 	}
 	return slices.ContainsFunc(c.Listeners, func(l Listener) bool {

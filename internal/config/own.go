@@ -164,8 +164,7 @@ var testingSettings = []ownSetting{
 	{name: ownControl, argument: "on|off",
 		doc: "Enable the HTTP control API, which tests use to reset the broker, inject faults and advance its clock. The " +
 			"default is on in the dev profile and off in production. It is also off by default if authentication or ACLs " +
-			"are configured without --user or --user-file, because HTTP clients would not have to authenticate and could " +
-			"bypass them."},
+			"are configured without --user or --user-file."},
 	{name: ownRestore, argument: "FILE",
 		doc: "If the broker has no data, load this snapshot file at startup. A snapshot is a copy of a test broker's whole " +
 			"state. Create one with PUT /v1/snapshots/NAME in the control API, and download it with a GET of the same path. " +
@@ -185,6 +184,8 @@ var loggingSettings = []ownSetting{
 type ownValue struct {
 	values []string
 	origin Origin
+	// hadScheme is set if an address was given as a URL with http://.
+	hadScheme bool
 }
 
 func (v ownValue) joined() string { return strings.Join(v.values, ",") }
@@ -217,7 +218,8 @@ func (b *builder) oneOf(name string, allowed ...string) (string, error) {
 // httpAddress parses --http. It returns "" if HTTP is off.
 func (b *builder) httpAddress() (string, error) {
 	v := b.own[ownHTTP]
-	address := strings.TrimSuffix(strings.TrimPrefix(v.joined(), "http://"), "/")
+	address := withoutScheme(v.joined())
+	v.hadScheme = strings.HasPrefix(v.joined(), "http://")
 	off := strings.EqualFold(address, "off") || strings.EqualFold(normalizeBool(address), "false")
 	if off {
 		address = "off"

@@ -68,6 +68,8 @@ type Config struct {
 	ControllerListeners []string
 	// HTTP is the HOST:PORT of the listener for health checks, metrics and the HTTP APIs. It is empty if HTTP is off.
 	HTTP string
+	// RemoteAccess says what each HTTP API asks of callers on other machines.
+	RemoteAccess map[HTTPAPI]RemoteAccess
 	// FallbackHTTP is the address to use if HTTP is in use. If it is empty, that is an error.
 	FallbackHTTP string
 	// HTTPMayHaveMoved is set if the broker may have fallen back from HTTP, and no flag or variable names that address.

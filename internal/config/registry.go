@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -19,8 +20,7 @@ var registrySettings = []ownSetting{
 	{name: ownRegistry, argument: "HOST:PORT|on|off",
 		doc: "Enable the schema registry. With on, it is served under /registry on the --http port. With an address such " +
 			"as localhost:8081, it is also served on that port. The default is on in the dev profile and off in production. " +
-			"It is also off by default if authentication or ACLs are configured without --user or --user-file, because " +
-			"HTTP clients would not have to authenticate and could bypass them."},
+			"It is also off by default if authentication or ACLs are configured without --user or --user-file."},
 	{name: ownRegistryListen, argument: "HOST:PORT|off", repeatable: true, separator: ",",
 		doc: "Additional address for the schema registry to listen on. This flag is ignored if the registry is off, or if " +
 			"--registry specifies an address. An address that is already in use is skipped with a warning. kbroker's " +
@@ -57,6 +57,11 @@ func (b *builder) registry(c *Config) (r Registry, err error) {
 	if r.On, r.Address, err = b.registryChoice(c); err != nil {
 		return r, err
 	}
+	if r.On && len(c.Users()) == 0 && !b.forTests {
+		if err := b.checkRegistryVariables(); err != nil {
+			return r, err
+		}
+	}
 	listen := b.own[ownRegistryListen]
 	encrypted, _ := tlsOf(b.own) // checkTLS reports invalid TLS flags
 	for _, given := range listen.values {
@@ -90,6 +95,23 @@ func (b *builder) registry(c *Config) (r Registry, err error) {
 	r.Level, err = b.oneOf(ownRegistryCompatibility, "NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD",
 		"FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE")
 	return r, err
+}
+
+// registryAccessVariables are the variables with which Confluent's registry restricts its clients.
+var registryAccessVariables = []string{"SCHEMA_REGISTRY_AUTHENTICATION_METHOD", "SCHEMA_REGISTRY_SSL_CLIENT_AUTH",
+	"SCHEMA_REGISTRY_SSL_CLIENT_AUTHENTICATION"}
+
+// checkRegistryVariables fails if they ask for authentication, for a registry that would have none. The container image
+// applies the other variables of Confluent's registry, so users move them all to the broker.
+func (b *builder) checkRegistryVariables() error {
+	for _, name := range registryAccessVariables {
+		value := strings.ToLower(unquote(trim(b.environ[name])))
+		if !slices.Contains([]string{"", "none", "false", "requested"}, value) {
+			return fmt.Errorf("environment %s is not supported, so anyone could use the schema registry. Pass --%s or "+
+				"--%s off, or remove the variable", name, ownUser, ownRegistry)
+		}
+	}
+	return nil
 }
 
 // registryCORS reads --registry-allow-origin and --registry-allow-methods.

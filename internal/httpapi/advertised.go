@@ -14,6 +14,7 @@ import (
 	"unicode"
 
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // advertisedChange is the body of PUT /advertised.
@@ -55,7 +56,7 @@ func (s *Server) advertise() http.Handler {
 		return off("the advertised address can be changed at run time only in the dev profile with the control API " +
 			"enabled. To set it at startup, use --advertise")
 	}
-	return s.deps.Guard.RequireAdmin(http.HandlerFunc(s.putAdvertised), writeText)
+	return s.deps.Guard.For(config.APIControl).RequireAdmin(http.HandlerFunc(s.putAdvertised), writeText)
 }
 
 // putAdvertised changes the advertised address. The body is HOST:PORT, auto, or JSON. Test harnesses need this call if

@@ -1,6 +1,10 @@
 package httpapi
 
-import "net/http"
+import (
+	"net/http"
+
+	"github.com/kbroker/kbroker/internal/config"
+)
 
 const controlOff = "the control API for tests is disabled; enable it with --control=on"
 
@@ -10,7 +14,7 @@ func (s *Server) control() http.Handler {
 	if s.deps.Control == nil {
 		return off(controlOff)
 	}
-	return s.deps.Guard.RequireAdmin(http.StripPrefix("/v1", s.deps.Control), writeText)
+	return s.deps.Guard.For(config.APIControl).RequireAdmin(http.StripPrefix("/v1", s.deps.Control), writeText)
 }
 
 // off returns the handler for a disabled feature, which rejects every request with the given reason.

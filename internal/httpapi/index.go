@@ -5,6 +5,8 @@ import (
 	"html"
 	"net/http"
 	"strings"
+
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // page is a path and a description of what it serves.
@@ -30,8 +32,8 @@ var pages = []page{
 const intro = "Kafka clients connect to another port, 9092 by default. This port serves:"
 
 // index serves GET /, which lists the available paths as text. Browsers get the console, whose footer links to the
-// main paths, or an HTML list if the console is disabled. A request without an Accept header gets status 404, because
-// testcontainers-go waits for that status when it starts Redpanda, and kbroker can stand in for Redpanda.
+// main paths, or an HTML list if the console is closed to them. A request without an Accept header gets status 404,
+// because testcontainers-go waits for that status when it starts Redpanda, and kbroker can stand in for Redpanda.
 func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Vary", "Accept")
@@ -46,7 +48,7 @@ func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 		}
 		return
 	}
-	if s.deps.Console != nil {
+	if s.deps.Console != nil && s.deps.Guard.For(config.APIConsole).Admits(r) {
 		r = r.Clone(r.Context())
 		r.URL.Path = "/ui"
 		s.console().ServeHTTP(w, r)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 const (
@@ -40,7 +41,7 @@ func (s *Server) handlePprof(mux *http.ServeMux) {
 			mux.Handle(pattern, off(pprofOff))
 			return
 		}
-		mux.Handle(pattern, s.confidential("profiling", limitConcurrency(s.profiles, "profiles", serve)))
+		mux.Handle(pattern, s.confidential(config.APIPprof, "profiling", limitConcurrency(s.profiles, "profiles", serve)))
 	}
 	handle("GET /debug/pprof", listProfiles(http.StatusOK))
 	handle("GET /debug/pprof/", listProfiles(http.StatusNotFound))

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/redpanda"
 )
 
@@ -28,7 +29,7 @@ func (s *Server) handleRedpanda(mux *http.ServeMux) {
 			return off("Redpanda's cluster properties need the control API, which is disabled. Start the broker with " +
 				"--control=on, or set them in /etc/redpanda/.bootstrap.yaml.")
 		}
-		return s.deps.Guard.RequireAdmin(handler, writeText)
+		return s.deps.Guard.For(config.APIControl).RequireAdmin(handler, writeText)
 	}
 	mux.HandleFunc("GET "+redpanda.StatusPath, admin.Status)
 	mux.HandleFunc("GET "+redpanda.HealthPath, admin.Health)

@@ -92,7 +92,7 @@ type Settings struct {
 func (s *Server) handleSelf(mux *http.ServeMux) {
 	status, settings := off(noSelf), off(noSelf)
 	if s.deps.Self != nil {
-		status, settings = http.HandlerFunc(s.status), s.confidential("the configuration", s.settings)
+		status, settings = http.HandlerFunc(s.status), s.confidential(config.APIWithoutFlag, "the configuration", s.settings)
 	}
 	mux.Handle("GET /status", status)
 	mux.HandleFunc("GET /caught-up", s.caughtUp)
@@ -100,11 +100,11 @@ func (s *Server) handleSelf(mux *http.ServeMux) {
 }
 
 // confidential guards a path that shows the broker's internals. Only administrators get what it names.
-func (s *Server) confidential(what string, handler http.HandlerFunc) http.Handler {
+func (s *Server) confidential(api config.HTTPAPI, what string, handler http.HandlerFunc) http.Handler {
 	if s.deps.NoUsers {
 		return off(what + " is not available over HTTP: authentication or ACLs are enabled, but no --user is defined")
 	}
-	return s.deps.Guard.RequireAdmin(handler, writeText)
+	return s.deps.Guard.For(api).RequireAdmin(handler, writeText)
 }
 
 const noSelf = "broker information is not available"

@@ -146,10 +146,11 @@ func (s *Server) Handler() http.Handler { return s.handler }
 func (s *Server) Serve(ctx context.Context, l net.Listener) error { return s.serve(ctx, l, s.handler) }
 
 func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler) error {
+	base := httpauth.WithListener(ctx, l)
 	server := &http.Server{
 		Handler: h, ReadHeaderTimeout: headerTimeout, ReadTimeout: requestTimeout, WriteTimeout: responseTimeout,
 		IdleTimeout:    idleTimeout,
-		BaseContext:    func(net.Listener) context.Context { return ctx }, // cancels waiting calls when the server stops
+		BaseContext:    func(net.Listener) context.Context { return base }, // cancels waiting calls when the server stops
 		MaxHeaderBytes: maxHeaderBytes, ErrorLog: slog.NewLogLogger(s.deps.Logger.Handler(), slog.LevelDebug),
 	}
 	served := make(chan error, 1)

@@ -19,7 +19,8 @@ import (
 // NewHTTPGuard creates the authentication and authorization for all HTTP routes. authorizer returns nil while the ACLs
 // are unknown, and nothing is allowed then.
 func NewHTTPGuard(cfg *config.Config, authorizer func() handlers.Authorizer, denials *audit.Denials) *httpauth.Guard {
-	guard := httpauth.Config{Names: browserNames(cfg), Password: httpUsers(cfg), Denials: denials}
+	guard := httpauth.Config{Names: browserNames(cfg), Password: httpUsers(cfg), Denials: denials,
+		Remote: cfg.RemoteAccess}
 	if cfg.Static.Authorizer() != nil {
 		guard.Allowed = func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 			a := authorizer()

@@ -33,8 +33,8 @@ const (
 )
 
 // LocalRegistryURL returns the URL of the local broker's schema registry, derived from the broker's environment
-// variables. For an https URL, it also returns the TLS configuration.
-func LocalRegistryURL() (string, *tls.Config) {
+// variables. For an https URL, it fills in the TLS configuration of the options, unless they have one.
+func LocalRegistryURL(o *client.Options) (string, error) {
 	address, path := os.Getenv(config.Environment("http")), "/registry"
 	if own := os.Getenv(config.Environment("registry")); strings.Contains(own, ":") {
 		address, path = own, ""
@@ -49,7 +49,13 @@ func LocalRegistryURL() (string, *tls.Config) {
 		host = "127.0.0.1"
 	}
 	if encrypted, _ := strconv.ParseBool(os.Getenv(config.Environment("http-tls"))); encrypted {
-		return "https://" + net.JoinHostPort(host, port) + path, &tls.Config{InsecureSkipVerify: config.IsLoopback(host)}
+		o.TLS = cmp.Or(o.TLS, &tls.Config{InsecureSkipVerify: config.IsLoopback(host)})
+		return "https://" + net.JoinHostPort(host, port) + path, nil
+	}
+	if !strings.HasPrefix(address, "http://") {
+		if err := o.AllowImpliedHTTP(net.JoinHostPort(host, port)); err != nil {
+			return "", err
+		}
 	}
 	return "http://" + net.JoinHostPort(host, port) + path, nil
 }
@@ -58,8 +64,10 @@ func LocalRegistryURL() (string, *tls.Config) {
 // the admin client is connected to. Schema IDs are not globally unique, so another cluster's registry would silently
 // return the wrong schemas.
 func LocalRegistry(ctx context.Context, admin *kadm.Client, o client.Options) (*client.Client, error) {
-	url, encryption := LocalRegistryURL()
-	o.TLS = cmp.Or(o.TLS, encryption)
+	url, err := LocalRegistryURL(&o)
+	if err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, localRegistryTimeout)
 	defer cancel()
 	cluster, err := admin.BrokerMetadata(ctx)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/internal/cli/lookup"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/client"
 	"github.com/kbroker/kbroker/internal/registry/schema"
@@ -47,6 +48,9 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 	if s.caFile != "" {
 		o.TLS = settings.TLS("")
 	}
+	if s.encrypted || s.caFile != "" {
+		o.CheckImpliedHTTP = config.CheckPasswordOverHTTP
+	}
 	if url != "" {
 		return client.New(url, o)
 	}
@@ -57,8 +61,9 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 		}
 		return local, nil
 	}
-	url, encryption := lookup.LocalRegistryURL()
-	o.TLS = cmp.Or(o.TLS, encryption)
+	if url, err = lookup.LocalRegistryURL(&o); err != nil {
+		return nil, err
+	}
 	return client.New(url, o)
 }
 

@@ -66,6 +66,8 @@ func (s *Session) schemaCommand() *cobra.Command {
 	s.connectionFlags.addAuthFlags(cmd.PersistentFlags(), "Java client properties `FILE` with the registry's settings: "+
 		"schema.registry.url, basic.auth.user.info, bearer.auth.token and schema.registry.ssl.*.")
 	s.connectionFlags.addRegistryFlag(cmd.PersistentFlags())
+	cmd.PersistentFlags().BoolVar(&s.encrypted, "tls", false, "Send no password over plain HTTP to another machine, "+
+		"unless the registry's URL says http://.")
 	return cmd
 }
 

@@ -9,12 +9,12 @@ package httpauth
 import (
 	"context"
 	"net/http"
-	"net/netip"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/auth"
 	"github.com/kbroker/kbroker/internal/auth/audit"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // Config configures a Guard. The zero value has no users, no ACLs and no host names.
@@ -27,13 +27,21 @@ type Config struct {
 	Allowed func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool
 	// Denials logs the requests that Allowed denies. It may be nil.
 	Denials *audit.Denials
+	// Remote says what each API asks of callers on other machines.
+	Remote map[config.HTTPAPI]config.RemoteAccess
 }
 
 // Guard provides the access control middleware. It is safe for concurrent use.
-type Guard struct{ cfg Config }
+type Guard struct {
+	cfg Config
+	api config.HTTPAPI
+}
 
-// New returns a Guard.
-func New(cfg Config) *Guard { return &Guard{cfg: cfg} }
+// New returns the Guard of the paths that have no flag of their own.
+func New(cfg Config) *Guard { return &Guard{cfg: cfg, api: config.APIWithoutFlag} }
+
+// For returns the Guard of an API.
+func (g *Guard) For(api config.HTTPAPI) *Guard { return &Guard{cfg: g.cfg, api: api} }
 
 // RejectFunc writes the response to a rejected request, in the error format that the request's path uses.
 type RejectFunc func(w http.ResponseWriter, status int, reason string)
@@ -49,15 +57,23 @@ func (g *Guard) RejectCrossSite(next http.Handler, reject RejectFunc) http.Handl
 	})
 }
 
+// Admits reports whether the API responds to the machine that a request comes from.
+func (g *Guard) Admits(r *http.Request) bool {
+	return g.cfg.Remote[g.api].Rejection == "" || isLocal(r)
+}
+
 // Authenticate requires HTTP basic authentication as one of the broker's users, unless the broker has no users. It
 // attaches a Caller to each request.
 func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c := Caller{Session: auth.Session{Principal: auth.Anonymous, TLS: r.TLS != nil}, guard: g,
-			request: r.Method + " " + r.URL.Path}
-		if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
-			c.Session.Host = from.Addr().Unmap()
+		// This comes first, so that a browser doesn't ask for a password that it would send in clear.
+		if !g.Admits(r) {
+			reject(w, http.StatusForbidden, g.cfg.Remote[g.api].Rejection)
+			return
 		}
+
+		c := Caller{Session: auth.Session{Principal: auth.Anonymous, TLS: r.TLS != nil, Host: ipOf(r.RemoteAddr)}, guard: g,
+			request: r.Method + " " + r.URL.Path}
 		if g.cfg.Password != nil {
 			user, password, _ := r.BasicAuth()
 			if !g.cfg.Password(user, password) {
@@ -78,7 +94,8 @@ func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler 
 func (g *Guard) RequireAdmin(next http.Handler, reject RejectFunc) http.Handler {
 	return g.Authenticate(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := CallerOf(r.Context())
-		if c.LoggedIn && !c.AuthorizeOnCluster(kmsg.ACLOperationAlter) {
+		needsACL := c.LoggedIn || (g.cfg.Remote[g.api].NeedsACL && !isLocal(r))
+		if needsACL && !c.AuthorizeOnCluster(kmsg.ACLOperationAlter) {
 			reject(w, http.StatusForbidden, c.Session.Principal.String()+" is not authorized: this operation requires Alter on the cluster")
 			return
 		}

@@ -35,8 +35,19 @@ type Options struct {
 	User, Password, Token string
 	// TLS configures https connections. If it is nil, the system's CAs are trusted.
 	TLS *tls.Config
+	// CheckImpliedHTTP, if set, can keep a password from being sent to an address that uses plain HTTP only because it
+	// has no scheme.
+	CheckImpliedHTTP func(address string) error
 	// Timeout is the time limit for each request.
 	Timeout time.Duration
+}
+
+// AllowImpliedHTTP calls CheckImpliedHTTP, if that is set and there are credentials.
+func (o Options) AllowImpliedHTTP(address string) error {
+	if o.CheckImpliedHTTP == nil || o.User+o.Token == "" {
+		return nil
+	}
+	return o.CheckImpliedHTTP(address)
 }
 
 // Client is safe for concurrent use.
@@ -55,9 +66,12 @@ func New(urls string, options Options) (*Client, error) {
 	c := &Client{options: options}
 	c.options.Timeout = cmp.Or(options.Timeout, defaultTimeout)
 	for _, one := range splitURLs(urls) {
-		if one = strings.TrimSpace(one); !strings.Contains(one, "://") && options.TLS != nil {
+		one = strings.TrimSpace(one)
+		if !strings.Contains(one, "://") && options.TLS != nil {
 			one = "https://" + one
-		} else if !strings.Contains(one, "://") {
+		}
+		impliesHTTP := !strings.Contains(one, "://")
+		if impliesHTTP {
 			one = "http://" + one
 		}
 		u, err := url.Parse(one) // don't return this error: it contains the password
@@ -72,6 +86,11 @@ func New(urls string, options Options) (*Client, error) {
 			c.options.User, u.User = u.User.Username(), nil
 			if has {
 				c.options.Password = password
+			}
+		}
+		if impliesHTTP {
+			if err := c.options.AllowImpliedHTTP(u.Host); err != nil {
+				return nil, err
 			}
 		}
 		c.urls = append(c.urls, strings.TrimRight(u.String(), "/"))
