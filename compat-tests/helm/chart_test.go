@@ -171,6 +171,33 @@ func TestChart_refuses_values_that_cannot_work(t *testing.T) {
 	}
 }
 
+func TestChart_rejects_backups_that_would_bypass_the_authentication_of_clients(t *testing.T) {
+	const (
+		certificates = `tls.enabled=true,settings.ssl\.client\.auth=required`
+		protocols    = `settings.listener\.security\.protocol\.map=`
+	)
+	for values, rejected := range map[string]bool{
+		certificates: true,
+		"tls.enabled=true,env[0].name=KAFKA_SSL_CLIENT_AUTH,env[0].value=required": true,
+		"env[0].name=KBROKER_LISTEN,env[0].value=SASL_PLAINTEXT://:9092":           true,
+		protocols + "CLIENTS:SASL_PLAINTEXT":                                       true,
+
+		"tls.enabled=true": false,
+		`tls.enabled=true,settings.ssl\.client\.auth=requested`:     false,
+		protocols + `PLAINTEXT:PLAINTEXT\,SASL_SSL:SASL_SSL`:        false,
+		certificates + ",backup.enabled=false":                      false,
+		certificates + ",existingUsersSecret=users":                 false,
+		certificates + ",env[0].name=KBROKER_USER,env[0].value=a:b": false,
+	} {
+		_, err := helm(t, "template", chart, "--set", "backup.enabled=true,backup.location=s3://b,"+values)
+		if rejected {
+			expect.ErrorContains(t, values, err, "Set users or existingUsersSecret")
+		} else if err != nil {
+			t.Errorf("%s: %v", values, err)
+		}
+	}
+}
+
 func TestChart_rejects_production_yaml_as_it_is(t *testing.T) {
 	_, err := helm(t, "template", chart, "-f", production)
 	if err == nil || !strings.Contains(err.Error(), "placeholder") {

@@ -38,6 +38,25 @@ securityContext:
 {{- end }}
 {{- end }}
 
+{{/* Not empty if settings or env make Kafka clients authenticate, while nothing of the kind applies to HTTP. */}}
+{{- define "kbroker.authenticatesOnlyKafka" -}}
+{{- $sasl := false }}{{ $certificates := false }}{{ $tls := .Values.tls.enabled }}{{ $http := include "kbroker.usersSecret" . }}
+{{- range concat (include "kbroker.settings" . | fromYamlArray) (.Values.env | default list) }}
+{{- $value := .value | default "" | toString | trim | upper }}
+{{- if or (has .name (list "KBROKER_USER" "KBROKER_USER_FILE")) (and (eq .name "KBROKER_CONTROL") (has $value (list "ON" "TRUE"))) }}
+{{- $http = true }}
+{{- else if hasSuffix "_SSL_CLIENT_AUTH" .name }}
+{{- $certificates = or $certificates (eq $value "REQUIRED") }}
+{{- else if has .name (list "KBROKER_LISTEN" "KAFKA_LISTENERS" "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP") }}
+{{- /* A map often lists each protocol under its own name, whether or not a listener uses it. */}}
+{{- $used := regexReplaceAll "(SASL_)?(SSL|PLAINTEXT):(SASL_)?(SSL|PLAINTEXT)(,|$)" $value "" }}
+{{- $sasl = or $sasl (contains "SASL_" $used) }}
+{{- $tls = or $tls (contains "SSL" $used) }}
+{{- end }}
+{{- end }}
+{{- if and (or $sasl (and $tls $certificates)) (not $http) }}true{{ end }}
+{{- end }}
+
 {{/* What kbroker commands need to connect: the brokers' CA, in addition to the image's public CAs, and credentials. */}}
 {{- define "kbroker.accessEnv" -}}
 {{- if .Values.tls.enabled }}

@@ -27,6 +27,9 @@
 {{- if and (or (.Values.backup).enabled (and (.Values.restore).enabled (or .Values.restore.backup (not .Values.restore.fromTieredStorage)))) (not (.Values.backup).location) }}
 {{- fail "backup.location is empty. Set it to s3://BUCKET/PATH, or to a path in one of backup.extraVolumeMounts" }}
 {{- end }}
+{{- if and (.Values.backup).enabled (include "kbroker.authenticatesOnlyKafka" .) }}
+{{- fail "backup.enabled would let any pod read all records over HTTP, although Kafka clients must authenticate. Set users or existingUsersSecret. For Kafka clients to need only their certificates, also add {name: KBROKER_LISTEN, value: 'SSL://0.0.0.0:9092'} to env" }}
+{{- end }}
 {{- if and (.Values.restore).fromTieredStorage (not (.Values.tieredStorage).location) }}
 {{- fail "restore.fromTieredStorage is set, but tieredStorage.location is empty. Set it to the former cluster's location" }}
 {{- end }}
