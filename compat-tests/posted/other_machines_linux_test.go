@@ -76,7 +76,8 @@ func TestHTTP_is_no_more_open_than_the_Kafka_listeners(t *testing.T) {
 			onLoopback := strings.Replace(broker.servedPaths(t, c.scheme+"localhost", options), "pprof ", "", 1)
 			expect.Equal(t, "the paths on loopback", onLoopback, all)
 
-			other.succeeds(t, "for p in live ready metrics cluster status; do curl -fsk "+url+":9644/$p || exit; done", "kbroker_")
+			other.succeeds(t, "for p in live ready metrics cluster status; do curl -fsk "+url+":9644/$p || exit; done",
+				"kbroker_")
 			other.succeeds(t, "curl -fsk "+options+" -H 'Accept: text/html' "+url+":9644/", "<html")
 			if c.remedy != "" {
 				other.succeeds(t, "curl -si "+url+":8081/subjects", c.remedy)

@@ -37,7 +37,8 @@ func TestBackups_that_other_machines_could_take_without_authentication_stop_the_
 }
 
 func TestRemoteAccess_of_a_dedicated_controller_is_not_restricted(t *testing.T) {
-	cfg := mustLoad(t, kraftNode("1", "controller", "1@localhost:9093", "CONTROLLER://localhost:9093", "KBROKER_HTTP=:9644"))
+	cfg := mustLoad(t, kraftNode("1", "controller", "1@localhost:9093", "CONTROLLER://localhost:9093",
+		"KBROKER_HTTP=:9644"))
 	expect.Equal(t, "the access to /config", cfg.RemoteAccess[APIWithoutFlag], RemoteAccess{})
 }
 
