@@ -207,7 +207,8 @@ type container struct {
 func (e *engine) create(t *testing.T) *container {
 	t.Helper()
 	n := e.made.Add(1)
-	c := &container{root: fmt.Sprintf("%s/%d", e.scratch, n), ip: fmt.Sprintf("10.77.0.%d", n), jobs: make(chan func())}
+	c := &container{root: fmt.Sprintf("%s/%d", e.scratch, n), ip: fmt.Sprintf("10.77.%d.%d", n/250, n%250+1),
+		jobs: make(chan func())}
 	testkit.Check(t, run(t, "", "cp", "-al", e.image, c.root))
 	testkit.Check(t, syscall.Mount("/proc", c.root+"/proc", "", syscall.MS_BIND|syscall.MS_REC, ""))
 	testkit.Check(t, writeFile(c.root+"/dev/null", nil))
@@ -223,7 +224,7 @@ func (e *engine) create(t *testing.T) *container {
 			return err
 		}
 		return run(t, fmt.Sprintf("link set lo up\nlink add eth0 type veth peer name port%d netns %d\n"+
-			"address add %s/24 dev eth0\nlink set eth0 up", n, os.Getpid(), c.ip), "ip", "-batch", "-")
+			"address add %s/16 dev eth0\nlink set eth0 up", n, os.Getpid(), c.ip), "ip", "-batch", "-")
 	}))
 	testkit.Check(t, run(t, fmt.Sprintf("link set port%d master bridge0 up", n), "ip", "-batch", "-"))
 	return c
