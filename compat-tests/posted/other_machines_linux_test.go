@@ -95,6 +95,15 @@ func TestHTTP_is_no_more_open_than_the_Kafka_listeners(t *testing.T) {
 		other.succeeds(t, "curl -s -u alice:secret "+broker.ip+":9644/config", "only to connections from loopback")
 	})
 
+	t.Run("a test broker on loopback serves only its registry", func(t *testing.T) {
+		t.Parallel()
+		broker, other := e.createWith(t), e.createWith(t)
+		broker.start(t, strings.Fields("/usr/bin/kbroker exec --log-level info --http :9644 --registry-listen :8081 "+
+			"-- sleep 600"))
+		expect.Equal(t, "the last line of a broker that has exited", broker.await(t), "")
+		expect.Equal(t, "the paths for another machine", other.servedPaths(t, broker.ip, ""), "registry registry-port")
+	})
+
 	t.Run("a test broker with TLS serves other machines", func(t *testing.T) {
 		t.Parallel()
 		broker, other := e.createWith(t), e.createWith(t)
@@ -139,7 +148,7 @@ func TestControllerListener_limits_the_cluster_ports_to_its_network(t *testing.T
 	voters := fmt.Sprintf("1@%s:9093,2@%s:9093", privateIP(nodes[0]), privateIP(nodes[1]))
 	for i, c := range nodes {
 		testkit.Check(t, c.within(func() error {
-			return run(t, "", "ip", "address", "add", privateIP(c)+"/24", "dev", "eth0")
+			return run(t, "", "ip", "address", "add", privateIP(c)+"/16", "dev", "eth0")
 		}))
 		c.env = append(c.env, fmt.Sprint("KAFKA_NODE_ID=", i+1), "KAFKA_CONTROLLER_QUORUM_VOTERS="+voters,
 			"KAFKA_PROCESS_ROLES=broker,controller", "KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER",

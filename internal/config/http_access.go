@@ -34,6 +34,9 @@ type RemoteAccess struct {
 // requestedAPIs returns the APIs whose own flag the user has set. It must be called before their defaults are stored.
 func (b *builder) requestedAPIs() []HTTPAPI {
 	return slices.DeleteFunc(slices.Clone(flaggedAPIs), func(api HTTPAPI) bool {
+		if b.forTests && api == APIRegistry {
+			return false // --http is how tests ask for a registry that their containers can reach
+		}
 		kind := b.own[string(api)].origin.Kind
 		isTestDefault := b.forTests && kind == FromEnvironment // a test broker gets its defaults as variables
 		return kind == FromDefault || kind == FromProfile || isTestDefault
