@@ -19,7 +19,6 @@ type lockedSync struct{ function, reason string }
 var lockedSyncs = []lockedSync{
 	{"writeSmallFiles", "appends change the leader epochs too; their file is synced only after such a change"},
 	{"secureEpochsBefore", "the same file must be durable before the last batch of its epoch is deleted"},
-	{"truncateZeroPadding", "recovery accepts padding only in the last segment, so it must be gone before a roll"},
 	{"TruncateWithProgress", "removed records must not reappear behind new ones after a crash"},
 	{"restartAndCheckpoint", "the same holds for a reset"},
 	{"resume", "the next append builds on the producer state and the epochs that a reset has restored"},

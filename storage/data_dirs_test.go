@@ -25,6 +25,7 @@ type DataDirs interface {
 	// Errors returns the error that took each directory offline.
 	Errors() []error
 	Close() error
+	Abandon()
 }
 
 // Stepper is a dirs.Move.
@@ -38,6 +39,7 @@ type DataDirsConfig struct {
 	Dirs        []string
 	LateFolders bool
 	NowMillis   func() int64
+	BootID      string
 }
 
 // OpenDataDirs is dirs.OpenManager.

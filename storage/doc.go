@@ -18,7 +18,7 @@
 //	deleting        retention.go, early_deletion.go, deletion_queue.go, log_start.go, truncation.go, tiering.go,
 //	                unlink.go, refused_deletions.go
 //	startup         open*.go, lazy_dir.go, partition_*.go, manifest_*.go, outdated_files.go
-//	crash recovery  recovery.go, recover_segment.go, set_aside.go
+//	crash recovery  recovery.go, recover_*.go, set_aside.go
 //	finding damage  verify.go, segment_scan.go, base_offsets.go, offset_sums.go, unreadable.go, fingerprints.go
 //	known damage    damage.go, integrity.go, segment_integrity.go, offset_set.go, losses.go, lost_batches.go,
 //	                surviving_txns.go
@@ -88,11 +88,11 @@
 // sync that fails for any other reason takes the log offline, and so does a truncation that fails halfway.
 //
 // Syncing a file that has grown also writes its new size, which costs a second write and often a journal commit. A log
-// that is synced after each small append therefore pads its active segment with zeros, about 64 KiB at a time, so that
-// the next few hundred syncs write only records (see zeroPadding). The padding is durably truncated when the segment is
-// rolled or the log is closed. At startup, only the last segment can have padding, and only after a crash; recovery
-// truncates it without a warning. Shortly before segment.ms, and when the log becomes idle, the padding is truncated
-// ahead of the roll. Once a sync has followed, the roll needs none.
+// that is synced after each small append therefore pads its active segment with zeros, up to 64 KiB at a time, so that
+// the next syncs write only records (see zeroPadding). Closing the log truncates the padding durably. A roll truncates
+// it too, but leaves it to the next sync to make that durable. After a crash, the last segment can therefore have
+// padding, and so can one that wasn't synced since its roll (recover_padding.go). Recovery truncates it without a
+// warning.
 //
 // # The log start offset
 //

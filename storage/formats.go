@@ -348,7 +348,7 @@ type Truncation struct {
 	Segments int
 	// Cause is the reason for the truncation of that segment. It is nil if whole segments were removed.
 	Cause error
-	// Padding is true if only the zero padding after the log end was truncated.
+	// Padding is true if only the zero padding after a segment's last batch was truncated. The log may continue there.
 	Padding bool
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // loadSegments fills the view with the segments, and compares them with the manifest.
-func (op *opener) loadSegments() error {
+func (op *opener) loadSegments() (err error) {
 	l, v := op.log, op.view
 	for _, base := range op.plan.segments {
 		v.segments = append(v.segments, newSegment(l, base))
@@ -25,6 +25,11 @@ func (op *opener) loadSegments() error {
 		s.writtenMillis.Store(modified)
 		if _, found := slices.BinarySearch(withTxns, s.base); !found {
 			s.txns.known.Store(noTxns)
+		}
+		if op.mayHaveUnsyncedRoll(i, records) {
+			if file, err = op.finishRoll(i, file); err != nil {
+				return err
+			}
 		}
 		if len(records) > 0 && records[0].Start == s.base {
 			if err := op.compareWithManifest(i, records[0], file); err != nil {

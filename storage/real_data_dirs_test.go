@@ -10,7 +10,7 @@ import (
 func init() {
 	storage.OpenDataDirs = func(c storage.DataDirsConfig) (storage.DataDirs, error) {
 		m, err := dirs.OpenManager(context.Background(), dirs.ManagerConfig{FS: c.FS, Dirs: c.Dirs, ClusterID: "c",
-			NodeID: 1, LazyDirs: c.LateFolders, NowMillis: c.NowMillis, CheckViews: true})
+			NodeID: 1, LazyDirs: c.LateFolders, NowMillis: c.NowMillis, BootID: c.BootID, CheckViews: true})
 		return manager{m}, err
 	}
 }

@@ -43,12 +43,8 @@ func (l *Log) rollDue(v *view, cfg *LogConfig, now, timestamp, lastOffset int64,
 		}
 	}
 
-	return s.age(now, timestamp) > l.maxAge(s, cfg)
-}
-
-// maxAge returns the age in milliseconds above which an append rolls a segment.
-func (l *Log) maxAge(s *segment, cfg *LogConfig) int64 {
-	return cfg.maxSegmentMillis() - l.jitter(s.base, min(cfg.SegmentJitterMillis, cfg.SegmentMillis))
+	maxAge := cfg.maxSegmentMillis() - l.jitter(s.base, min(cfg.SegmentJitterMillis, cfg.SegmentMillis))
+	return s.age(now, timestamp) > maxAge
 }
 
 // age returns a segment's age in milliseconds, for time-based rolling. The age is the new batch's timestamp minus that

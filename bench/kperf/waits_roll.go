@@ -13,8 +13,6 @@ import (
 const (
 	// rollSegmentAge is the segment.ms of the case roll. The records' timestamps make the segments reach it.
 	rollSegmentAge = time.Hour
-	// rollApproach is the last part of that age, which passes in steps of rollStep.
-	rollApproach, rollStep = 4 * time.Minute, 5 * time.Second
 	// rollWarmUps is how many records each partition gets first: enough for padding, but too few a second for a build that
 	// pads only a busy partition.
 	rollWarmUps, rollWarmUpPause = 40, 100 * time.Millisecond
@@ -52,18 +50,8 @@ func (r *waitsRun) roll() error {
 		return err
 	}
 
-	var longest time.Duration
-	for age := rollSegmentAge - rollApproach; age <= rollSegmentAge; age += rollStep {
-		began := time.Now()
-		if err := produceAt(age); err != nil {
-			return err
-		}
-		longest = max(longest, time.Since(began))
-	}
-	r.report("longest_before_roll", longest)
-
 	return r.besideOtherTopic(otherTopic, func() error {
-		return r.measure("roll", 1, func() error { return produceAt(rollSegmentAge + rollStep) })
+		return r.measure("roll", 1, func() error { return produceAt(rollSegmentAge + time.Second) })
 	})
 }
 

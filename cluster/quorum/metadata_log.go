@@ -346,9 +346,9 @@ func (m *MetadataLog) write(w *logWrite) error {
 	}
 	for len(w.entries) > 0 {
 		b := m.encode(w.entries[0])
-		// findCorruption relies on all segments but the last being synced.
+		// findCorruption relies on all segments but the last being synced, and ending with their last batch.
 		if m.log.ActiveBytes()+int64(len(b)) > metadataSegmentBytes {
-			if err := m.log.Sync(); err != nil {
+			if err := m.log.SyncWithoutPadding(); err != nil {
 				return err
 			}
 		}

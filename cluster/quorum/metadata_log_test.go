@@ -103,6 +103,32 @@ func TestMetadataLog_keeps_what_was_synced_after_a_loss_of_power(t *testing.T) {
 	}
 }
 
+func TestMetadataLog_survives_a_loss_of_power_while_it_rolls_a_padded_segment(t *testing.T) {
+	const room = 128 << 10 // for the padding
+	for n, rolled := int64(1), false; !rolled; n++ {
+		fs := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+		s := openStored(t, fs, true)
+		s.vote(1, 1)
+		s.append(make([]byte, metadataSegmentBytes-room))
+		for !s.log.Padded() {
+			s.append(registration(0))
+		}
+
+		fs.SetFault(vfs.CrashAt(fs.Ops() + n))
+		entry := &raftpb.Entry{Index: new(s.last + 1), Term: new(uint64(1)), Data: make([]byte, room)}
+		rolled = s.Write(&logWrite{entries: []*raftpb.Entry{entry}}) == nil
+		if rolled {
+			expect.Equal(t, "base offset of the new entry's segment", s.log.SegmentBaseOf(int64(s.last)), int64(s.last))
+		}
+		for _, unsynced := range []vfs.Survival{vfs.LoseUnsynced, vfs.KeepSubset} {
+			left := fs.Clone().Crash(vfs.CrashOptions{Unsynced: unsynced, Seed: uint64(n)})
+			if last := openStored(t, left, true).last; last < s.last {
+				t.Errorf("last index after a crash at operation %d: got %d, want at least %d", n, last, s.last)
+			}
+		}
+	}
+}
+
 // A node alone doesn't fsync its entries. In a cluster others count on them, so they must be fsynced first.
 func TestMetadataLog_standalone_entries_are_synced_before_any_message_is_sent(t *testing.T) {
 	fs := vfs.NewMem(vfs.MemOptions{TrackSync: true})
