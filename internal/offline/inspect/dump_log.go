@@ -3,14 +3,19 @@ package inspect
 import (
 	"errors"
 	"fmt"
+	"path"
 	"strings"
 
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
 // log dumps a .log file.
 func (d *fileDump) log() error {
 	scan := newLogScan(d.f, d.name.Base, d.size)
+	if d.name.Kind == storage.FileLog && d.name.Leftover == "" {
+		scan.allowsPadding = segmentFile{fs: d.fs, dir: path.Dir(d.path), base: d.name.Base}.allowsPadding
+	}
 	var batches, bad int64
 	err := scan.run(d.ctx, func(b *scanned) error {
 		if b.bad != nil {

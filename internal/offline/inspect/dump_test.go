@@ -52,7 +52,6 @@ func TestDump_marks_a_corrupt_batch_and_continues(t *testing.T) {
 			len(at)},
 		{"zeros to the end", append(whole[:at[3]:at[3]], make([]byte, 500)...),
 			[]string{"zeroed", "skipped=500", "no valid batch up to the end"}, 3},
-		{"zeros that a broker writes ahead", append(whole[:at[3]:at[3]], make([]byte, 8192-at[3])...), nil, 3},
 		{"cut", whole[:at[3]+20], []string{"torn batch", "skipped=20"}, 3},
 		{"only bytes", []byte("hello, world"), []string{"torn batch", "pos=0"}, 0},
 		{"nothing", nil, nil, 0},

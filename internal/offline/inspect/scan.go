@@ -21,8 +21,11 @@ type logScan struct {
 	// searchBudget is the number of bytes that may still be searched after corrupt batches. It keeps the work linear in
 	// the size of the file.
 	searchBudget int64
-	// closed is set if the segment is known to be closed. Only the active segment may end with zero padding.
-	closed bool
+	// allowsPadding reports whether the file may end with zero padding if its batches end at offset next. If it is nil,
+	// the file may.
+	allowsPadding func(next int64) (bool, error)
+	// rereadAt is the latest position that was read a second time, or -1.
+	rereadAt int64
 }
 
 // scanned is a batch, or a position that has no valid batch.
@@ -44,7 +47,8 @@ func (s *scanned) size() int64 { return int64(s.header.Size()) }
 
 // newLogScan scans the first size bytes of a file.
 func newLogScan(f vfs.File, base, size int64) *logScan {
-	return &logScan{file: f, base: base, next: max(base, 0), size: size, searchBudget: 2*size + resyncChunk}
+	return &logScan{file: f, base: base, next: max(base, 0), size: size, searchBudget: 2*size + resyncChunk,
+		rereadAt: -1}
 }
 
 // resyncChunk is how many bytes are searched at a time.
@@ -102,6 +106,9 @@ func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) 
 				s.next = h.NextOffset()
 			}
 		} else {
+			if changed, err := s.hasChangedAt(b.pos); changed || err != nil {
+				return b.pos, err
+			}
 			s.searchBudget -= b.size()
 			if err := s.findNext(ctx, b, after); err != nil {
 				return 0, err
@@ -117,10 +124,13 @@ func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) 
 		!errors.Is(err, storage.ErrInvalidBatch) {
 		return 0, err
 	}
-	if !s.closed && errors.Is(err, storage.ErrZeroedBatch) {
-		if isPadding, err := storage.EndsWithZeroPadding(s.file, walk.Position(), s.size); isPadding || err != nil {
+	if errors.Is(err, storage.ErrZeroedBatch) {
+		if isPadding, err := s.isPaddingAt(walk.Position()); isPadding || err != nil {
 			return s.size, err
 		}
+	}
+	if changed, err := s.hasChangedAt(walk.Position()); changed || err != nil {
+		return walk.Position(), err
 	}
 	b := &scanned{pos: walk.Position(), bad: err}
 	if err := s.findNext(ctx, b, -1); err != nil {

@@ -110,6 +110,9 @@ func (p *partition) reportTruncation(c storage.Truncation) error {
 	s := Corruption
 	if p.report.Running && c.Segments == 0 {
 		// A running broker may be in the middle of a write, which looks like an incomplete batch.
+		if p.hasCompletedWriteAt(name, c.Position) {
+			return nil
+		}
 		s = Note
 	}
 	if c.Segments > 0 {

@@ -309,7 +309,12 @@ func (p *partition) readSegment(i int) error {
 	}
 	defer x.close()
 	scan := newLogScan(f, base, size)
-	scan.closed = !active
+	scan.allowsPadding = func(next int64) (bool, error) {
+		if !active && !p.mayHaveUnsyncedRoll(next) {
+			return false, nil
+		}
+		return segmentFile{fs: p.fs, dir: p.dir, base: base}.allowsPadding(next)
+	}
 	err = scan.run(p.ctx, func(b *scanned) error {
 		if b.bad != nil {
 			x.stop()
