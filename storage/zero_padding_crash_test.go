@@ -46,7 +46,8 @@ func (r *rollScript) run(plan string) error {
 }
 
 func (r *rollScript) start() (err error) {
-	r.dirs, err = OpenDataDirs(DataDirsConfig{FS: r.fsys, Dirs: []string{"/a", "/b"}, NowMillis: atTestNow, BootID: r.boot})
+	r.dirs, err = OpenDataDirs(DataDirsConfig{FS: r.fsys, Dirs: []string{"/a", "/b"}, NowMillis: atTestNow,
+		BootID: r.boot})
 	if err != nil {
 		return err
 	}
