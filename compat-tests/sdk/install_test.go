@@ -104,10 +104,9 @@ func installJava(sh shell, commands string) {
 	t := sh.t
 	goCache := strings.TrimSpace(sh.run("go", "env", "GOCACHE")) // its default is below XDG_CACHE_HOME
 	sh = sh.with("XDG_CACHE_HOME="+t.TempDir(), "GOCACHE="+goCache)
-	home, _ := os.UserHomeDir()
 	t.Cleanup(func() { // the next run must not find them
 		for _, artifact := range []string{"kbroker-junit", "kbroker-embedded-kafka", "kbroker-binary"} {
-			os.RemoveAll(filepath.Join(home, ".m2/repository/io/github/kbroker", artifact, version))
+			uninstallJava(artifact, version)
 		}
 	})
 	sh.script(commands)
@@ -119,7 +118,7 @@ func installJava(sh shell, commands string) {
 	copySpringExamples(sh)
 	sh.write("pom.xml", pom(dependency, "org.springframework.boot:spring-boot-starter-kafka",
 		"org.springframework.boot:spring-boot-starter-test", "org.springframework.boot:spring-boot-testcontainers"))
-	contains(t, sh.run("mvn", "--batch-mode", "test"), "Tests run: 14, Failures: 0")
+	contains(t, sh.run("mvn", "--batch-mode", "test"), "Tests run: 18, Failures: 0")
 
 	// The oldest and the latest Spring Boot, with spring-kafka-test before and after kbroker on the classpath.
 	sh.run("rm", "-r", "src/test/java", "target")

@@ -2,7 +2,6 @@ package example.spring;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
-import io.github.kbroker.KafkaGroups;
 import io.github.kbroker.Kbroker;
 import io.github.kbroker.KbrokerTest;
 import java.util.List;
@@ -15,7 +14,6 @@ import org.springframework.boot.test.context.SpringBootTest;
 /** Replaces EmbeddedKafka. */
 @SpringBootTest
 @KbrokerTest(topics = {"parcels", "labels"})
-@KafkaGroups("shipping")
 class AnnotationTest {
   @ParameterizedTest
   @ValueSource(strings = {"a book", "a lamp"})

@@ -17,7 +17,7 @@ import org.springframework.context.annotation.Bean;
 import org.springframework.kafka.annotation.KafkaListener;
 import org.springframework.kafka.config.TopicBuilder;
 
-/** A listener with default heartbeats, topics that the application declares, and TLS. No group is named. */
+/** A listener with the default settings, topics that the application declares, and TLS. No group is named. */
 @SpringBootTest(classes = DefaultsTest.Payments.class)
 @KbrokerTest(topics = "payments", security = "SASL_SSL")
 class DefaultsTest {
@@ -35,7 +35,7 @@ class DefaultsTest {
       return TopicBuilder.name("balances").partitions(2).compact().build();
     }
 
-    @KafkaListener(topics = "payments", groupId = "booking", properties = "auto.offset.reset=earliest")
+    @KafkaListener(topics = "payments", groupId = "booking")
     void book(String payment) {
       booked.add(payment);
     }

@@ -13,6 +13,7 @@ import org.springframework.boot.test.context.TestConfiguration;
 import org.springframework.boot.testcontainers.service.connection.ServiceConnection;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
+import org.springframework.test.annotation.DirtiesContext;
 
 /** Replaces a KafkaContainer. No property is set: the application has only the service connection. */
 class ServiceConnectionTest {
@@ -28,9 +29,11 @@ class ServiceConnectionTest {
     }
   }
 
+  /** Without KbrokerTest, only closing the context keeps its listener from the records of other classes. */
   @Nested
   @SpringBootTest
   @Import(Brokers.class)
+  @DirtiesContext
   class AsBean {
     @Test
     void aParcelGetsItsLabel(@Autowired KbrokerContainer container) {

@@ -7,7 +7,6 @@ import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentLinkedQueue;
-import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Stream;
 
@@ -18,8 +17,8 @@ final class Endpoint {
 
   /** The shared brokers of this run. */
   private static final Map<KbrokerOptions, Endpoint> SHARED = new ConcurrentHashMap<>();
-  /** The lock of the broker at KBROKER_URL, which is the same broker for all topics and flags. */
-  private static final Semaphore NAMED_TURN = new Semaphore(1, true);
+  /** The turns at the broker at KBROKER_URL, which is the same broker for all topics and flags. */
+  private static final Turns NAMED_TURNS = new Turns();
   /** The snapshot names in use. They are reused, so that killed runs don't fill a broker that outlives them. */
   private static final Set<String> SNAPSHOTS = ConcurrentHashMap.newKeySet();
 
@@ -33,19 +32,16 @@ final class Endpoint {
   final int registryPort;
   /** Topics to create again after each reset, by name. */
   final Map<Object, Object> topics = new ConcurrentHashMap<>();
-  /** The broker's lock, held by the test or class that the broker was reset for. */
-  final Semaphore turn;
+  final Turns turns;
   /** Reports of the clusters that this broker started and that have stopped since the last reset. */
   final Queue<String> reports = new ConcurrentLinkedQueue<>();
-  /** The class with {@link KeepKafkaData} that the broker was last reset for, or null. */
-  volatile Object sharedBy;
 
   private final AtomicReference<Runnable> stop = new AtomicReference<>();
   /** Whether it ignores close and stops only with the JVM. */
   private volatile boolean shared;
 
   private Endpoint(Server server, String root, String bootstrap, KbrokerOptions options, Object security,
-      Semaphore turn) {
+      Turns turns) {
     this.server = server;
     this.root = root;
     this.bootstrap = bootstrap;
@@ -54,7 +50,7 @@ final class Endpoint {
     this.registryPort = security != null && Json.map(security).get("registryPort") instanceof Number port
         ? port.intValue()
         : 0;
-    this.turn = turn;
+    this.turns = turns;
   }
 
   static Endpoint shared(KbrokerOptions options) {
@@ -69,9 +65,23 @@ final class Endpoint {
   static Endpoint start(KbrokerOptions options) {
     String url = Kbroker.setting("KBROKER_URL");
     if (url == null) return launch(options);
-    // Under "kbroker exec", the program selects the broker.
-    if (url.equals(System.getenv("KBROKER_EXEC_URL"))) return launch(options, List.of("--join-exec"));
-    return named(new Server(url), options);
+    return isOfExec(url) ? launch(options, List.of("--join-exec")) : named(new Server(url), options);
+  }
+
+  /** A text that is equal for options that lead to the same shared broker. */
+  static String identityOf(KbrokerOptions options) {
+    String url = Kbroker.setting("KBROKER_URL");
+    return url == null || isOfExec(url) || needsOwnCluster(options) ? options.toString() : "KBROKER_URL";
+  }
+
+  /** Under "kbroker exec", the program selects the broker. */
+  private static boolean isOfExec(String url) {
+    return url.equals(System.getenv("KBROKER_EXEC_URL"));
+  }
+
+  /** A running broker can't change these options. */
+  private static boolean needsOwnCluster(KbrokerOptions options) {
+    return !options.security().isEmpty() || !options.kafkaVersion().isEmpty();
   }
 
   /** Starts a process, even if KBROKER_URL is set. */
@@ -82,7 +92,7 @@ final class Endpoint {
   private static Endpoint launch(KbrokerOptions options, List<String> moreFlags) {
     Program program = new Program(Stream.concat(moreFlags.stream(), options.commandLine().stream()).toList());
     Endpoint endpoint = new Endpoint(new Server(program.url), "/v1", program.bootstrap, options, program.security,
-        new Semaphore(1, true));
+        new Turns());
     program.topics.forEach(topic -> endpoint.topics.put(topic.get("name"), topic));
     endpoint.stop.set(program::stop);
     return endpoint;
@@ -94,10 +104,8 @@ final class Endpoint {
     }
     String listening = server.bootstrap("/v1");
     String given = Kbroker.setting("KBROKER_BOOTSTRAP");
-    Endpoint endpoint = new Endpoint(server, "/v1", given == null ? listening : given, options, null, NAMED_TURN);
-    if (!options.security().isEmpty() || !options.kafkaVersion().isEmpty()) { // a running broker can't change these
-      return endpoint.cluster(1, options, Map.of("setup", true));
-    }
+    Endpoint endpoint = new Endpoint(server, "/v1", given == null ? listening : given, options, null, NAMED_TURNS);
+    if (needsOwnCluster(options)) return endpoint.cluster(1, options, Map.of("setup", true));
     List<Object> topics = topicsJson(options.topics());
     topics.forEach(topic -> endpoint.topics.put(Json.map(topic).get("name"), topic));
     if (!topics.isEmpty()) server.call("POST", "/v1/topics", topics);
@@ -112,8 +120,7 @@ final class Endpoint {
     Map<?, ?> created = Json.map(server.call("POST", "/v1/clusters", request));
     String path = (String) created.get("control");
     HttpURLConnection hold = server.open("GET", path + "/hold", null); // the cluster stops when this closes
-    Endpoint cluster = new Endpoint(server, path, server.bootstrap(path), own, created.get("security"),
-        new Semaphore(1, true));
+    Endpoint cluster = new Endpoint(server, path, server.bootstrap(path), own, created.get("security"), new Turns());
     cluster.stop.set(() -> {
       // The test's outcome is known only after the cluster has stopped, so save its report now.
       reports.add("cluster at " + cluster.bootstrap + ":\n" + new Kbroker(cluster).report());
@@ -131,8 +138,21 @@ final class Endpoint {
   String takeSnapshot() {
     String name = Stream.iterate(0, n -> n + 1).map(n -> "baseline-" + n).filter(SNAPSHOTS::add).findFirst()
         .orElseThrow();
-    server.call("PUT", root + "/snapshots/" + name, null);
+    replaceSnapshot(name);
     return name;
+  }
+
+  void replaceSnapshot(String name) {
+    server.call("PUT", root + "/snapshots/" + name, null);
+  }
+
+  /** Makes resets keep the connected consumers in their groups, as they do for those of any snapshot. */
+  void markConsumersLongLived() {
+    try {
+      deleteSnapshot(takeSnapshot());
+    } catch (AssertionError e) {
+      // The data is too large, or a test has stopped a broker. The consumers then rejoin after the next reset.
+    }
   }
 
   void deleteSnapshot(String name) {

@@ -2,6 +2,7 @@ package io.github.kbroker;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.github.kbroker.Application.Listener;
 import java.io.UncheckedIOException;
 import java.net.URLEncoder;
 import java.time.Duration;
@@ -158,23 +159,10 @@ public class Kbroker implements AutoCloseable {
   }
 
   final void awaitGroups(List<String> groups) {
-    for (String group : groups) {
-      await(Condition.group(group).stable());
-      awaitPositions(Json.map(call("GET", "/groups/" + part(group), null)));
-    }
-  }
-
-  /** With auto.offset.reset=latest, a new member misses records produced before its ListOffsets request. */
-  private void awaitPositions(Map<?, ?> group) {
-    try {
-      for (Map<?, ?> p : Json.maps(group.get("partitions"))) {
-        if (Json.number(p, "committed") >= 0 || "share".equals(group.get("type"))) continue;
-        Requests which = Requests.of("ListOffsets").with("topic", p.get("topic")).with("partition", p.get("partition"));
-        within(POSITION_TIMEOUT).countRequests(which, 1);
-      }
-    } catch (AssertionError e) {
-      // A consumer that stores its offsets elsewhere never sends one.
-    }
+    if (groups.isEmpty()) return;
+    groups.forEach(group -> await(Condition.group(group).stable()));
+    List<Listener> listeners = groups.stream().map(group -> new Listener(group, 1, List.of())).toList();
+    new GroupWait(this, listeners, POSITION_TIMEOUT).forPositions();
   }
 
   /** Creates a topic, unless it exists. */

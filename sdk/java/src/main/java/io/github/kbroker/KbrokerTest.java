@@ -11,13 +11,14 @@ import org.junit.jupiter.api.extension.ExtendWith;
 /**
  * Resets a broker before each test of the class, to what its BeforeAll methods have set up. Constructors and methods
  * get it as a parameter of type {@link Kbroker}, and a Spring context as {@code spring.kafka.bootstrap-servers}.
- * Classes with the same options share one broker.
+ * Classes with the same options share one broker, and JUnit 5.12 and later run them one at a time.
  */
 @Documented
 @Inherited
 @Retention(RetentionPolicy.RUNTIME)
 @Target(ElementType.TYPE)
 @ExtendWith(AnnotationExtension.class)
+@LocksBroker
 public @interface KbrokerTest {
   /** Topics that each test starts with, such as {@code "orders"} or {@code "orders:3"}. */
   String[] topics() default {};

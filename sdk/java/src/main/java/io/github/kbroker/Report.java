@@ -7,7 +7,11 @@ final class Report extends Exception {
   private static final long serialVersionUID = 1;
 
   static void addTo(Throwable failure, Kbroker kafka) {
-    if (!(failure instanceof TestAbortedException)) failure.addSuppressed(new Report(kafka.report()));
+    if (!(failure instanceof TestAbortedException)) addTo(failure, kafka.report());
+  }
+
+  static void addTo(Throwable failure, String text) {
+    failure.addSuppressed(new Report(text));
   }
 
   private Report(String text) {

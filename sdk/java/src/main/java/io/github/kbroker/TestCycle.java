@@ -1,74 +1,94 @@
 package io.github.kbroker;
 
+import java.lang.reflect.Constructor;
+import java.lang.reflect.Method;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
-import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.BeforeAll;
-import org.junit.jupiter.api.extension.AfterAllCallback;
+import org.junit.jupiter.api.TestInstance;
 import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.BeforeTestExecutionCallback;
 import org.junit.jupiter.api.extension.ExtensionContext;
+import org.junit.jupiter.api.extension.InvocationInterceptor;
 import org.junit.jupiter.api.extension.ParameterContext;
 import org.junit.jupiter.api.extension.ParameterResolver;
+import org.junit.jupiter.api.extension.ReflectiveInvocationContext;
 import org.junit.platform.commons.support.AnnotationSupport;
 import org.junit.platform.commons.support.HierarchyTraversalMode;
 
 /** The callbacks around each class and test. Concurrent tests use a shared broker one at a time. */
 interface TestCycle extends BeforeAllCallback, BeforeEachCallback, BeforeTestExecutionCallback, AfterEachCallback,
-    AfterTestExecutionCallback, AfterAllCallback, ParameterResolver {
-  /** How long a test waits for exclusive use of the broker. */
-  int TURN_MINUTES = 30;
-
+    AfterTestExecutionCallback, InvocationInterceptor, ParameterResolver {
   /** The broker of a test or class. */
   Kbroker kbroker(ExtensionContext context);
 
+  @Override
+  default <T> T interceptTestClassConstructor(Invocation<T> invocation,
+      ReflectiveInvocationContext<Constructor<T>> constructor, ExtensionContext context) throws Throwable {
+    beforeConstructor(context);
+    return invocation.proceed();
+  }
+
   /** Removes the data of earlier classes, before this class's setup runs and its Spring context starts. */
   @Override
-  default void beforeAll(ExtensionContext context) throws InterruptedException {
-    Kbroker kafka = kbroker(context);
-    Object key = List.of(kafka.endpoint.turn, context.getUniqueId());
-    if (store(context).get(key) != null) return; // another extension has the same broker
-    store(context).put(key, true);
-    boolean hasSetup = !AnnotationSupport.findAnnotatedMethods(context.getRequiredTestClass(), BeforeAll.class,
+  default void beforeAll(ExtensionContext context) {
+    ClassRun run = runOf(context);
+    run.begin();
+    boolean hasSetupMethods = !AnnotationSupport.findAnnotatedMethods(context.getRequiredTestClass(), BeforeAll.class,
         HierarchyTraversalMode.TOP_DOWN).isEmpty();
-    boolean fresh = takeTurn(context, kafka);
-    try {
-      reset(context, kafka, List.of(), fresh);
-      if (hasSetup) store(context).put(setupKey(context, kafka), new ClassSetup(kafka));
-    } finally {
-      if (store(context).get(setupKey(context, kafka)) == null) kafka.endpoint.turn.release();
+    if (hasSetupMethods) return;
+    if (hasOneInstance(context)) {
+      run.endSetup();
+    } else {
+      run.skipSetup();
     }
   }
 
+  /** A method can use a Spring context through its instance or its parameters. */
   @Override
-  default void afterAll(ExtensionContext context) {
-    ClassSetup setup = store(context).remove(setupKey(context, kbroker(context)), ClassSetup.class);
-    if (setup != null) setup.end();
+  default void interceptBeforeAllMethod(Invocation<Void> invocation, ReflectiveInvocationContext<Method> method,
+      ExtensionContext context) throws Throwable {
+    ClassRun run = runOf(context);
+    boolean hasOtherParameters = !method.getArguments().stream().allMatch(Kbroker.class::isInstance);
+    if (hasOneInstance(context) || hasOtherParameters) run.restartListeners();
+    run.awaitListeners();
+    invocation.proceed();
   }
 
   @Override
-  default void beforeEach(ExtensionContext context) throws InterruptedException {
+  default void beforeEach(ExtensionContext context) {
     Kbroker kafka = kbroker(context);
-    if (store(context).get(kafka.endpoint.turn) != null) return; // another extension has the same broker
-    boolean fresh = takeTurn(context, kafka);
-    store(context).put(kafka.endpoint.turn, true);
+    Turns turns = kafka.endpoint.turns;
+    if (store(context).get(turns) != null) return; // another extension has the same broker
+    ClassRun run = runOf(context);
+    boolean fresh = run.takeTurn();
+    store(context).put(turns, true);
     Kbroker timed = kafka.within(groupTimeout(context));
-    List<String> pending = reset(context, timed, groups(context), fresh);
+    List<String> pending = run.beforeTest(timed, groups(context), fresh);
     store(context).put(Kbroker.class, kafka);
     store(context).put(kafka.endpoint, (Runnable) () -> timed.awaitGroups(pending));
     TestRun.of(context).begin(kafka);
   }
 
+  /** With DirtiesContext, Spring may have replaced the context since beforeEach. */
+  @Override
+  default void interceptBeforeEachMethod(Invocation<Void> invocation, ReflectiveInvocationContext<Method> method,
+      ExtensionContext context) throws Throwable {
+    runOf(context).awaitListeners();
+    invocation.proceed();
+  }
+
   /** All BeforeEach methods have run by now, so a service may also be started for each test. */
   @Override
   default void beforeTestExecution(ExtensionContext context) {
+    runOf(context).awaitListeners();
     Runnable awaitGroups = store(context).remove(kbroker(context).endpoint, Runnable.class);
     if (awaitGroups != null) awaitGroups.run();
   }
@@ -82,16 +102,21 @@ interface TestCycle extends BeforeAllCallback, BeforeEachCallback, BeforeTestExe
   @Override
   default void afterEach(ExtensionContext context) {
     Kbroker kafka = kbroker(context);
-    if (store(context).remove(kafka.endpoint.turn) == null) return;
+    if (store(context).remove(kafka.endpoint.turns) == null) return;
     try {
-      context.getExecutionException().ifPresent(failure -> Report.addTo(failure, kafka));
+      context.getExecutionException().ifPresent(failure -> {
+        Report.addTo(failure, kafka);
+        runOf(context).explainStopped().ifPresent(line -> Report.addTo(failure, line));
+      });
     } finally {
-      kafka.endpoint.turn.release();
+      kafka.endpoint.turns.release();
     }
   }
 
+  /** JUnit asks this before any extension resolves a parameter, which can start a Spring context. */
   @Override
   default boolean supportsParameter(ParameterContext parameter, ExtensionContext context) {
+    if (parameter.getDeclaringExecutable() instanceof Constructor) beforeConstructor(context);
     return parameter.getParameter().getType() == Kbroker.class;
   }
 
@@ -110,35 +135,17 @@ interface TestCycle extends BeforeAllCallback, BeforeEachCallback, BeforeTestExe
     return Stream.iterate(context, Objects::nonNull, inner -> inner.getParent().orElse(null));
   }
 
-  /** Acquires the broker's lock. Returns whether the broker has setup data that no test has used yet. */
-  private static boolean takeTurn(ExtensionContext context, Kbroker kafka) throws InterruptedException {
-    if (nearestSetup(context, kafka).map(ClassSetup::save).orElse(false)) return true;
-    if (!kafka.endpoint.turn.tryAcquire(TURN_MINUTES, TimeUnit.MINUTES)) {
-      throw new IllegalStateException("other tests have held the " + kafka + " for " + TURN_MINUTES + " minutes");
-    }
-    return false;
+  /** A single instance for all tests is created before beforeAll, and is part of the setup. */
+  private void beforeConstructor(ExtensionContext context) {
+    if (context.getTestMethod().isEmpty() && hasOneInstance(context)) runOf(context).begin();
   }
 
-  /** Resets the broker to the nearest class's setup, and returns the groups that are still to be awaited. */
-  private static List<String> reset(ExtensionContext context, Kbroker kafka, List<String> groups, boolean fresh) {
-    ExtensionContext sharing = outwards(context)
-        .filter(c -> AnnotationSupport.isAnnotated(c.getElement(), KeepKafkaData.class))
-        .reduce((inner, outer) -> outer)
-        .orElse(null);
-    if (sharing != null && sharing == kafka.endpoint.sharedBy) return groups;
-    kafka.endpoint.sharedBy = sharing;
-    String snapshot = nearestSetup(context, kafka).map(ClassSetup::snapshot).orElse(null);
-    return kafka.reset(groups, snapshot, fresh && groups.isEmpty());
+  private static boolean hasOneInstance(ExtensionContext context) {
+    return context.getTestInstanceLifecycle().orElse(null) == TestInstance.Lifecycle.PER_CLASS;
   }
 
-  private static Optional<ClassSetup> nearestSetup(ExtensionContext context, Kbroker kafka) {
-    return outwards(context).map(c -> store(c).get(setupKey(c, kafka), ClassSetup.class)).filter(Objects::nonNull)
-        .findFirst();
-  }
-
-  /** The key includes the context's ID, since a store also finds the entries of its parents. */
-  private static Object setupKey(ExtensionContext context, Kbroker kafka) {
-    return List.of(ClassSetup.class, kafka.endpoint.turn, context.getUniqueId());
+  private ClassRun runOf(ExtensionContext context) {
+    return ClassRun.of(context, kbroker(context));
   }
 
   private static ExtensionContext.Store store(ExtensionContext context) {

@@ -1,10 +1,10 @@
 package io.github.kbroker;
 
+import static io.github.kbroker.Suites.run;
 import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.junit.platform.engine.discovery.DiscoverySelectors.selectClass;
 
 import java.net.URL;
 import java.net.URLConnection;
@@ -18,14 +18,12 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringSerializer;
 import org.junit.jupiter.api.RepeatedTest;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.api.parallel.Execution;
 import org.junit.jupiter.api.parallel.ExecutionMode;
 import org.junit.jupiter.api.parallel.Isolated;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
-import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
-import org.junit.platform.launcher.core.LauncherFactory;
-import org.junit.platform.launcher.listeners.SummaryGeneratingListener;
 import org.junit.platform.launcher.listeners.TestExecutionSummary;
 
 /** Edge cases: unusual values, errors, and the extension's own behaviour. */
@@ -155,13 +153,6 @@ class KbrokerPackageTest {
     }
   }
 
-  private static TestExecutionSummary run(Class<?> tests) {
-    SummaryGeneratingListener listener = new SummaryGeneratingListener();
-    LauncherFactory.create()
-        .execute(LauncherDiscoveryRequestBuilder.request().selectors(selectClass(tests)).build(), listener);
-    return listener.getSummary();
-  }
-
   @KbrokerTest(topics = "orders")
   static class UnderScenario {
     @Test
@@ -195,11 +186,13 @@ class KbrokerPackageTest {
     }
   }
 
-  @KbrokerTest(topics = "orders")
   @Execution(ExecutionMode.CONCURRENT)
   static class Concurrent {
+    @RegisterExtension
+    static final KbrokerExtension kafka = new KbrokerExtension("orders");
+
     @RepeatedTest(20)
-    void isAlone(Kbroker kafka) {
+    void isAlone() {
       kafka.produce("orders", "mine");
       assertEquals(1, kafka.records("orders", 0).size());
     }

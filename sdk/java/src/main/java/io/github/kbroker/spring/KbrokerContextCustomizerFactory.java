@@ -93,6 +93,8 @@ final class KbrokerContextCustomizerFactory implements ContextCustomizerFactory 
         sources.addAfter("kbroker", ofClients);
       }
 
+      CachedContext.connect(kafka, context, merged);
+
       // The context declares its topics once, and is then cached across resets and classes.
       Map<String, List<Object>> before = topicsOf(kafka);
       context.addApplicationListener(event -> {

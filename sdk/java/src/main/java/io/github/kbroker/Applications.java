@@ -1,0 +1,91 @@
+package io.github.kbroker;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+
+/** The running applications of a broker. Only those of the class that has the turn may consume. */
+final class Applications {
+  /** How long listeners get to join their groups and to look up their positions. */
+  private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(10);
+  /** How much of that time they get to read the records that are already there. */
+  private static final Duration READ_TIMEOUT = Duration.ofSeconds(2);
+
+  private final List<Application> running = new ArrayList<>();
+  /** Those whose consumers have started, and haven't been awaited. */
+  private final List<Application> started = new ArrayList<>();
+
+  synchronized void add(Application application) {
+    running.add(application);
+    started.add(application);
+  }
+
+  /** Returns once no other thread is stopping or starting the application's consumers. */
+  synchronized void remove(Application application) {
+    running.remove(application);
+    started.remove(application);
+  }
+
+  /** {@code classes} has a test class and those that enclose it, nearest first. */
+  synchronized void stopOthers(List<Class<?>> classes) {
+    List<Application> own = of(classes);
+    for (Application application : running) {
+      if (own.contains(application)) continue;
+      application.stopConsumers();
+      started.remove(application);
+    }
+  }
+
+  /** Starts the stopped consumers of a class's applications, and reports whether there were any. */
+  synchronized boolean restart(List<Class<?>> classes) {
+    boolean any = false;
+    for (Application application : of(classes)) {
+      if (!application.restartConsumers()) continue;
+      started.add(application);
+      any = true;
+    }
+    return any;
+  }
+
+  /**
+   * Waits until the listeners that have just started would get a new record. Returns whether there were any, and they
+   * have also read the old records.
+   */
+  boolean awaitStarted(Kbroker kafka) {
+    List<Application.Listener> listeners = takeStarted();
+    if (listeners.isEmpty()) return false;
+    GroupWait wait = new GroupWait(kafka, listeners, JOIN_TIMEOUT);
+    for (String reason : wait.forPositions()) {
+      System.out.println("kbroker: the tests continue after " + JOIN_TIMEOUT.toSeconds() + " s, although " + reason
+          + ". To wait longer, use @KafkaGroups");
+    }
+    // Otherwise, the results of records from the application's startup could arrive after the next reset.
+    boolean caughtUp = wait.forRecords(READ_TIMEOUT);
+    kafka.endpoint.markConsumersLongLived();
+    return caughtUp;
+  }
+
+  /** A line for a failure report, if the application of an enclosing class doesn't consume. */
+  synchronized Optional<String> explainStopped(List<Class<?>> classes) {
+    List<Application> own = of(classes);
+    return classes.stream().filter(test -> !own.containsAll(serving(test))).findFirst()
+        .map(enclosing -> "The listeners of " + enclosing.getName() + " are stopped, because "
+            + classes.get(0).getName() + " has another Spring context. Inject the beans into that class.");
+  }
+
+  private synchronized List<Application.Listener> takeStarted() {
+    List<Application.Listener> all = started.stream().distinct().flatMap(each -> each.listeners().stream()).toList();
+    started.clear();
+    return all;
+  }
+
+  /** The applications of the nearest class that has any. A context hierarchy has several. */
+  private List<Application> of(List<Class<?>> classes) {
+    return classes.stream().map(this::serving).filter(found -> !found.isEmpty()).findFirst().orElse(List.of());
+  }
+
+  private List<Application> serving(Class<?> test) {
+    return running.stream().filter(application -> application.serves(test)).toList();
+  }
+}
