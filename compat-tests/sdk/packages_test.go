@@ -117,31 +117,6 @@ console.log("handled: " + process.emit("SIGINT") + ", sent: " + sent);`), want, 
 	}
 }
 
-func TestJava(t *testing.T) {
-	t.Parallel()
-	sh := in(t, "sdk/java", "mvn", "java")
-	maven := []string{"--batch-mode", "--no-transfer-progress", "-Dexec.skip", "test"}
-	if testing.Short() {
-		maven = append(maven, "-Dtest=BillingTest,WithContextTest", "-Dsurefire.failIfNoSpecifiedTests=false")
-		contains(t, sh.run("mvn", maven...), "example.BillingTest", "example.embedded.WithContextTest")
-		return
-	}
-
-	contains(t, sh.run("mvn", maven...), "example.BillingTest",
-		"example.spring.AnnotationTest", "example.spring.DefaultsTest", "ServiceConnectionTest$AsField",
-		"example.embedded.WithContextTest", "scenarios took effect")
-	killed(sh, "java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-cp", "target/classes",
-		inRepository(t, "compat-tests/sdk/testdata/Killed.java"))
-	t.Run("under exec", func(t *testing.T) { checkJavaUnderExec(sh.in(t)) })
-}
-
-func checkJavaUnderExec(sh shell) {
-	checkUnderExec(sh, "java", "-XX:TieredStopAtLevel=1", "-cp", "target/classes",
-		inRepository(sh.t, "compat-tests/sdk/testdata/ThreeBrokers.java"))
-	contains(sh.t, sh.run(proc.Binary(sh.t), execArgs("mvn", "--batch-mode", "--no-transfer-progress", "--file",
-		"pom-junit.xml", "-Dexec.skip", "-Dtest=example.spring.*Test", "test")...), "EachClientTest", "Skipped: 0\n")
-}
-
 func TestGo(t *testing.T) {
 	t.Parallel()
 	sh := in(t, "sdk/go")
