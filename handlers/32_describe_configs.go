@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -13,9 +14,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxDescribedConfigs is the maximum number of configs in one response. Without this limit, a small request could
-// produce a huge response by listing the same resource many times.
-const maxDescribedConfigs = 400_000
+const (
+	// maxRepeatedConfigs is the maximum number of configs in one response for resources that it has described already.
+	// Without this limit, a small request could produce a huge response by listing the same resource many times.
+	maxRepeatedConfigs = 400_000
+	// maxDescribedBytes keeps a response within the 2 GiB that a frame can have, with room for the remaining errors.
+	maxDescribedBytes = 1536 << 20
+)
+
+var (
+	errTooManyRepeatedConfigs = &metadata.APIError{Kafka: kerr.PolicyViolation,
+		Message: "The request repeats too many resources. List each resource once."}
+	errConfigsTooLarge = &metadata.APIError{Kafka: kerr.PolicyViolation,
+		Message: "The response would be too large. Describe fewer resources in each request."}
+)
 
 // DescribeConfigs (key 32) returns the effective configs of a resource, with their sources. A resource is a topic, this
 // broker, the cluster-wide broker defaults, a group, a client metrics subscription or this broker's loggers. If the
@@ -24,41 +36,56 @@ const maxDescribedConfigs = 400_000
 //	v1  sources and synonyms   v3  types and documentation
 func (h *Handlers) describeConfigs(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeConfigsRequest)
-	resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
 	unknown := slices.ContainsFunc(req.Resources,
 		func(res kmsg.DescribeConfigsRequestResource) bool {
 			return !describable(int8(res.ResourceType)) || !metadata.HasResourceType(h.release(r), int8(res.ResourceType))
 		})
-	d := configDescription{h: h, img: h.Metadata.Image(), release: h.release(r),
-		synonyms: r.Version >= 1 && req.IncludeSynonyms, documentation: r.Version >= 3 && req.IncludeDocumentation}
-	described := 0
+	d := configDescription{h: h, img: h.Metadata.Image(), release: h.release(r), version: r.Version,
+		synonyms: req.IncludeSynonyms, documentation: r.Version >= describeConfigsTypesSince && req.IncludeDocumentation,
+		defaults: map[config.Scope]map[string][]byte{}}
+	resp := newConfigsResponse(r.Version, len(req.Resources))
+	described, repeatedConfigs := map[metadata.ConfigResource]bool{}, 0
 	for _, res := range req.Resources {
-		row := kmsg.NewDescribeConfigsResponseResource()
-		row.ResourceType, row.ResourceName, row.ErrorMessage = res.ResourceType, res.ResourceName, text("")
+		kind := int8(res.ResourceType)
+		id := resourceID(kind, res.ResourceName)
+		var configs configList
 		var err error
-		rejected := h.authorizeConfigs(r, kmsg.ACLOperationDescribeConfigs, int8(res.ResourceType), res.ResourceName)
+		rejected := h.authorizeConfigs(r, kmsg.ACLOperationDescribeConfigs, kind, res.ResourceName)
 		switch {
 		case unknown:
 			err = &metadata.APIError{Kafka: kerr.InvalidRequest, Message: kerr.InvalidRequest.Description}
 		case rejected != nil:
 			err = rejected
-		case described > maxDescribedConfigs:
-			err = &metadata.APIError{Kafka: kerr.PolicyViolation,
-				Message: "The response would contain too many configs. Describe fewer resources in each request."}
+		case described[id] && repeatedConfigs > maxRepeatedConfigs:
+			err = errTooManyRepeatedConfigs
+		case resp.size() > maxDescribedBytes:
+			err = errConfigsTooLarge
 		default:
-			row.Configs, err = d.resource(int8(res.ResourceType), res.ResourceName, res.ConfigNames)
-			described += len(row.Configs)
+			configs, err = d.resource(kind, res.ResourceName, res.ConfigNames)
 		}
 		if err != nil {
 			code, message := h.topLevelError(err)
-			row.ErrorCode, row.Configs = code, nil
-			if message != nil {
-				row.ErrorMessage = message
-			}
+			resp.add(res, code, *cmp.Or(message, text("")), configList{})
+			continue
 		}
-		resp.Resources = append(resp.Resources, row)
+
+		if described[id] {
+			repeatedConfigs += configs.count
+		}
+		described[id] = true
+		resp.add(res, 0, "", configs)
 	}
-	r.Reply(resp)
+	r.ReplyBody(resp.finish())
+}
+
+// resourceID identifies a resource within a request. A broker describes no other broker, so all ways of writing its ID,
+// such as 1 and 01, name the same resource.
+func resourceID(kind int8, name string) metadata.ConfigResource {
+	isThisBroker := name != "" && (kind == metadata.ResourceBroker || kind == metadata.ResourceBrokerLogger)
+	if isThisBroker {
+		name = "self"
+	}
+	return metadata.ConfigResource{Type: kind, Name: name}
 }
 
 func describable(resourceType int8) bool {
@@ -75,7 +102,10 @@ type configDescription struct {
 	h                       *Handlers
 	img                     *metadata.Image
 	release                 config.KafkaVersion
+	version                 int16
 	synonyms, documentation bool
+	// defaults holds the encoded configs of a resource without overrides, by name, for the scopes described so far.
+	defaults map[config.Scope]map[string][]byte
 }
 
 type configRow = kmsg.DescribeConfigsResponseResourceConfig
@@ -84,20 +114,27 @@ func invalidRequest(message string) error {
 	return &metadata.APIError{Kafka: kerr.InvalidRequest, Message: message}
 }
 
-func (d *configDescription) resource(kind int8, name string, wanted []string) ([]configRow, error) {
+func (d *configDescription) resource(kind int8, name string, wanted []string) (configList, error) {
 	want := newKeyFilter(wanted)
 	switch kind {
 	case metadata.ResourceTopic:
 		return d.topic(name, want)
 	case metadata.ResourceBroker:
-		return d.broker(name, want)
+		return d.list(d.broker(name, want))
 	case metadata.ResourceGroup:
 		return d.group(name, want)
 	case metadata.ResourceClientMetrics:
 		return d.clientMetrics(name, want)
 	default:
-		return d.loggers(name, want)
+		return d.list(d.loggers(name, want))
 	}
+}
+
+func (d *configDescription) list(rows []configRow, err error) (configs configList, _ error) {
+	for _, row := range rows {
+		configs.add(d.version, row)
+	}
+	return configs, err
 }
 
 // keyFilter is the set of requested keys; nil means all.
@@ -116,44 +153,61 @@ func newKeyFilter(names []string) keyFilter {
 
 func (w keyFilter) has(name string) bool { return w == nil || w[name] }
 
-func (d *configDescription) topic(name string, want keyFilter) ([]configRow, error) {
+func (d *configDescription) topic(name string, want keyFilter) (configList, error) {
 	if r := metadata.CheckTopicName(name); r != nil {
-		return nil, r
+		return configList{}, r
 	}
 	if d.img.Topic(name) == nil {
-		return nil, kerr.UnknownTopicOrPartition
+		return configList{}, kerr.UnknownTopicOrPartition
 	}
 	layers := d.h.layers(d.img, name)
-	return d.rows(layers, config.Topic, layers.Topic, want), nil
+	return d.inScope(layers, config.Topic, layers.Topic, want), nil
 }
 
-func (d *configDescription) group(name string, want keyFilter) ([]configRow, error) {
+func (d *configDescription) group(name string, want keyFilter) (configList, error) {
 	if name == "" {
-		return nil, invalidRequest("Group name must not be empty")
+		return configList{}, invalidRequest("Group name must not be empty")
 	}
 	layers := d.img.GroupLayers(d.h.Static, d.h.NodeID, name)
-	return d.rows(layers, config.Group, layers.Group, want), nil
+	return d.inScope(layers, config.Group, layers.Group, want), nil
 }
 
-func (d *configDescription) clientMetrics(name string, want keyFilter) ([]configRow, error) {
+func (d *configDescription) clientMetrics(name string, want keyFilter) (configList, error) {
 	if name == "" {
-		return nil, invalidRequest("Client metrics subscription name must not be empty")
+		return configList{}, invalidRequest("Client metrics subscription name must not be empty")
 	}
 	layers := d.h.layers(d.img, "")
 	layers.Metrics = d.img.Configs(metadata.ConfigResource{Type: metadata.ResourceClientMetrics, Name: name})
-	return d.rows(layers, config.ClientMetrics, layers.Metrics, want), nil
+	return d.inScope(layers, config.ClientMetrics, layers.Metrics, want), nil
 }
 
-// rows returns the response entries for the configs of a scope (such as topic or group), sorted by name.
-func (d *configDescription) rows(layers config.Layers, scope config.Scope, set map[string]string,
-	want keyFilter) []configRow {
-	var rows []configRow
+// inScope returns the configs of a scope (such as topic or group), sorted by name. set holds the resource's overrides.
+func (d *configDescription) inScope(layers config.Layers, scope config.Scope, set map[string]string,
+	want keyFilter) (configs configList) {
+	defaults := d.defaultsOf(scope)
 	for _, k := range d.release.Shown(scope, set) {
-		if want.has(k.Name) {
-			rows = append(rows, d.row(k, layers.Resolve(k)))
+		_, isSet := set[k.Name]
+		switch {
+		case !want.has(k.Name):
+		case isSet:
+			configs.add(d.version, d.row(k, layers.Resolve(k)))
+		default:
+			configs.addShared(defaults[k.Name])
 		}
 	}
-	return rows
+	return configs
+}
+
+func (d *configDescription) defaultsOf(scope config.Scope) map[string][]byte {
+	if d.defaults[scope] == nil {
+		layers := d.h.layers(d.img, "")
+		var rows []configRow
+		for _, k := range d.release.Shown(scope, nil) {
+			rows = append(rows, d.row(k, layers.Resolve(k)))
+		}
+		d.defaults[scope] = encodeDefaults(d.version, rows)
+	}
+	return d.defaults[scope]
 }
 
 // broker describes the configs of this broker or, if name is empty, the cluster-wide defaults.

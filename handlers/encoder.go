@@ -5,6 +5,7 @@ import (
 
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/kbroker/kbroker/wire"
+	"github.com/twmb/franz-go/pkg/kbin"
 )
 
 // encoder appends Kafka's primitive types, in the flexible or the non-flexible encoding.
@@ -26,6 +27,8 @@ func (e *encoder) errorCode(code int16) {
 	e.int16(code)
 }
 
+func (e *encoder) bool(v bool)   { e.buf = kbin.AppendBool(e.buf, v) }
+func (e *encoder) int8(v int8)   { e.buf = append(e.buf, byte(v)) }
 func (e *encoder) int16(v int16) { e.buf = binary.BigEndian.AppendUint16(e.buf, uint16(v)) }
 func (e *encoder) int32(v int32) { e.buf = binary.BigEndian.AppendUint32(e.buf, uint32(v)) }
 func (e *encoder) int64(v int64) { e.buf = binary.BigEndian.AppendUint64(e.buf, uint64(v)) }

@@ -159,7 +159,8 @@ func (c *Conn) reserveRetained(s *reservation, n int64) error {
 // much. The reader must not block on the peer until it has called releaseWorkMemory.
 func (c *Conn) reserveWorkMemory(r *Request, a *servedAPI, size guard.Size) error {
 	bytes := a.workBytes(size)
-	if bytes > max(maxRequestWork, workFactor*int64(r.Bytes)) {
+	isLarge := bytes > max(maxRequestWork, workFactor*int64(r.Bytes))
+	if isLarge && (c.srv.elements == nil || size.Elements > c.srv.elements()) {
 		return fmt.Errorf("%s version %d: %w (%d elements)", a.Name, r.Version, errResponseTooLarge, size.Elements)
 	}
 

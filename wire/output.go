@@ -43,7 +43,7 @@ func (b *responseBatch) add(body Body) {
 		inMemory := chunk.Bytes != nil
 		switch {
 		case chunk.Len() == 0:
-		case inMemory && len(chunk.Bytes) <= copyBytes:
+		case inMemory && len(chunk.Bytes) <= copyBytes && !body.Repetitive:
 			b.buf = append(b.buf, chunk.Bytes...)
 		default:
 			if inMemory {

@@ -68,6 +68,8 @@ type Body struct {
 	// Bulk marks a large in-memory body whose latency matters little. It is sent in pieces, between which other
 	// connections get the processor.
 	Bulk bool
+	// Repetitive marks a large body whose chunks refer to the same bytes many times. Not even small ones are copied.
+	Repetitive bool
 	// ErrorCode is the first error code in Chunks, or 0. It becomes Observation.Result.
 	ErrorCode int16
 }

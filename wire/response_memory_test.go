@@ -2,6 +2,7 @@ package wire
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -59,6 +60,15 @@ func TestResponseMemory_closes_the_connections_that_have_waited_longest(t *testi
 			})
 		})
 	}
+}
+
+func TestResponseMemory_a_repetitive_body_is_not_copied(t *testing.T) {
+	const chunks = 10_000
+	shared := vfs.Chunk{Bytes: make([]byte, copyBytes)}
+	var output responseBatch
+	output.add(Body{Chunks: slices.Repeat([]vfs.Chunk{shared}, chunks), Repetitive: true})
+	expect.Equal(t, "copied bytes", len(output.buf), 0)
+	expect.Equal(t, "chunks", len(output.chunks), chunks)
 }
 
 func TestResponseMemory_when_it_is_full_no_other_client_waits(t *testing.T) {

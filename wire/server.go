@@ -87,6 +87,9 @@ type Config struct {
 	// Short, if set, reports whether the broker is short of something that unread responses can keep in use: memory, file
 	// descriptors or disk space (Limits.WriteTimeout).
 	Short func() bool
+	// ClusterElements, if set, returns how many array elements a request needs in order to name every topic and partition
+	// of the cluster. A request with at most that many is not rejected for its working memory.
+	ClusterElements func() int
 }
 
 // Server serves the Kafka protocol on any number of listeners.
@@ -105,6 +108,7 @@ type Server struct {
 	buffers      buffers
 	closures     closureHistory
 	hint         func(key, version int16) string
+	elements     func() int // Config.ClusterElements
 	batches      sync.Pool
 	giveWay      func() // called before each piece of a bulk response (Body.Bulk)
 	clock        func() time.Time
@@ -146,7 +150,8 @@ var ErrServed = errors.New("cannot start the server: it was already started or s
 func New(cfg Config) *Server {
 	s := &Server{
 		handler: cfg.Handle, observe: cfg.Observe, admit: cfg.Admit, hint: cfg.VersionHint, log: cfg.Logger,
-		batches: newBatchPool(), clock: cfg.Now, short: cfg.Short,
+		elements: cfg.ClusterElements,
+		batches:  newBatchPool(), clock: cfg.Now, short: cfg.Short,
 		conns: map[*Conn]struct{}{}, perIP: map[netip.Addr]int{}, perListener: map[string]int{}, stop: make(chan struct{}),
 		firstConn: make(chan struct{}, 1),
 		ctx:       context.Background(),

@@ -71,6 +71,14 @@ func TestWork_CONN_22_a_request_that_needs_too_much_memory_is_rejected(t *testin
 	c.wantClosed()
 }
 
+func TestWork_CONN_22_a_request_may_name_everything_that_the_cluster_has(t *testing.T) {
+	c := startConfig(t, Config{APIs: rowsOf(1 << 10), Limits: DefaultLimits(), Handle: respondEmpty,
+		ClusterElements: func() int { return 70_000 }}).dial()
+	c.want(c.send(1, wideMetadata(70_000)))
+	c.send(1, wideMetadata(70_001))
+	c.wantClosed()
+}
+
 // Unread responses hold memory until the write timeout, but none that frames need.
 func TestWork_CONN_22_unread_responses_make_no_frame_wait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

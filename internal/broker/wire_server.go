@@ -28,6 +28,8 @@ func (b *Broker) newWireServer(ctx context.Context) error {
 		Observe:     b.http.Observe,
 		Admit:       b.admit,
 		Short:       b.shortOfResources,
+
+		ClusterElements: b.clusterElements,
 	})
 
 	s := b.current.Load()
@@ -105,4 +107,14 @@ func (b *Broker) boundPort(l config.Listener) int {
 		}
 	}
 	return 0
+}
+
+// clusterElements implements wire.Config.ClusterElements.
+func (b *Broker) clusterElements() int {
+	s := b.live()
+	if s == nil {
+		return 0
+	}
+	img := s.node.Image()
+	return img.NumTopics() + img.NumPartitions()
 }

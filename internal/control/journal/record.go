@@ -33,7 +33,10 @@ func (j *Journal) Observer(broker int32) wire.Observer {
 		}
 		r.OnCompletion(func(a *wire.Completion) {
 			e.end, e.took = a.Outcome, time.Since(e.time)
-			if resp, err := a.Outline(outlineBytes); resp != nil && err == nil {
+			// Decoding the configs of many topics would take far more memory than their response, which shares defaults.
+			if e.key == kmsg.DescribeConfigs.Int16() && a.Size() > maxMessageBytes {
+				e.response = body{omitted: true}
+			} else if resp, err := a.Outline(outlineBytes); resp != nil && err == nil {
 				e.response = encode(resp)
 			}
 			j.add(e)
