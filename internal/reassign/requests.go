@@ -125,6 +125,9 @@ func (r *run) describeTopics(ctx context.Context, st *state) error {
 		if t.Topic == nil {
 			continue
 		}
+		if err := kafkaError(t.ErrorCode, nil); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return fmt.Errorf("cannot describe topic %s: %w", *t.Topic, err)
+		}
 		st.internal[*t.Topic] = t.IsInternal
 		for _, row := range t.Partitions {
 			p := balance.Partition{Topic: *t.Topic, Partition: row.Partition, Replicas: row.Replicas}

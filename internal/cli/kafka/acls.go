@@ -347,6 +347,9 @@ func (c *call) removeACLs(acls map[resource][]aclEntry) error {
 	}
 	for _, a := range response.Results {
 		err = cmp.Or(err, exception(a.ErrorCode, a.ErrorMessage))
+		for _, matching := range a.MatchingACLs {
+			err = cmp.Or(err, exception(matching.ErrorCode, matching.ErrorMessage))
+		}
 	}
 	return err
 }

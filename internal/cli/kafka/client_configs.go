@@ -154,6 +154,9 @@ func (c *call) requireCredentials(gone []kadm.DeleteSCRAM) error {
 		if err != nil {
 			return err
 		}
+		if u := users[d.User]; u.Err != nil && !errors.Is(u.Err, kerr.ResourceNotFound) {
+			return exceptionOf(u.Err, u.ErrMessage)
+		}
 		isDeleted := func(i kadm.CredInfo) bool { return i.Mechanism == d.Mechanism }
 		if !slices.ContainsFunc(users[d.User].CredInfos, isDeleted) {
 			return exception(kerr.ResourceNotFound.Code, new(fmt.Sprintf("User %s has no %s credential to delete.", d.User,
@@ -243,8 +246,11 @@ func (c *call) describeClients(entities []entity) error {
 		return err
 	}
 	for _, u := range users.Sorted() {
-		if u.Err != nil {
+		if errors.Is(u.Err, kerr.ResourceNotFound) {
 			continue // the user has quotas but no credentials
+		}
+		if u.Err != nil {
+			return exceptionOf(u.Err, u.ErrMessage)
 		}
 		var all []string
 		for _, i := range u.CredInfos {

@@ -23,7 +23,10 @@ func versionsTool() tool {
 		for _, b := range brokers {
 			request := kmsg.NewPtrApiVersionsRequest()
 			request.ClientSoftwareName, request.ClientSoftwareVersion = "kbroker", "tools"
-			response, err := c.client.Broker(int(b.NodeID)).Request(c.ctx, request)
+			response, err := request.RequestWith(c.ctx, c.client.Broker(int(b.NodeID)))
+			if err == nil {
+				err = exception(response.ErrorCode, nil)
+			}
 			if err != nil {
 				return err
 			}
@@ -33,7 +36,7 @@ func versionsTool() tool {
 			}
 			c.printf("%s:%d (id: %d rack: %s isFenced: false) -> (\n", b.Host, b.Port, b.NodeID, rack)
 			var lines []string
-			for _, k := range withUnsupported(response.(*kmsg.ApiVersionsResponse).ApiKeys) {
+			for _, k := range withUnsupported(response.ApiKeys) {
 				lines = append(lines, "\t"+versionLine(k))
 			}
 			c.printf("%s\n)\n", strings.Join(lines, ",\n"))

@@ -142,7 +142,7 @@ func formatAssignment(set kadm.TopicsSet) string {
 }
 
 func (c *call) printOffsets(g lookup.Group) error {
-	committed, err := c.admin.FetchOffsets(c.ctx, g.Name)
+	committed, err := lookup.CommittedOffsets(c.ctx, c.admin, g.Name)
 	owners := g.Owners(committed)
 	if err != nil || len(owners) == 0 {
 		return err

@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 )
 
 // membership returns the client options for joining the consumer group.
@@ -40,7 +42,7 @@ func (c *call) initPositions(ctx context.Context, client *kgo.Client, cfg *clien
 	if len(topics) == 0 || cfg.reset.strategy == noReset {
 		return
 	}
-	committed, err := admin.FetchOffsets(ctx, cfg.group)
+	committed, err := lookup.CommittedOffsets(ctx, admin, cfg.group)
 	if err != nil {
 		// Give up silently. The offsets of partitions that deliver records are committed anyway.
 		return

@@ -43,6 +43,9 @@ func offsetsTool() tool {
 		}
 		var rows []topicPartition
 		for _, t := range found.Sorted() {
+			if t.Err != nil { // its partitions are unknown
+				fmt.Fprintf(c.Err, "Skip getting offsets for topic %s due to error: %s\n", t.Topic, formatException(t.Err))
+			}
 			for _, p := range t.Partitions.Sorted() {
 				if (!t.IsInternal || !c.has("exclude-internal-topics")) && wanted(t.Topic, p.Partition) {
 					rows = append(rows, topicPartition{t.Topic, p.Partition})

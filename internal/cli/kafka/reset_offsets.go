@@ -30,7 +30,7 @@ func (c *call) partitionsToReset(group string) (kadm.TopicsSet, error) {
 		return wanted, err
 	}
 	wanted := kadm.TopicsSet{}
-	committed, err := c.admin.FetchOffsets(c.ctx, group)
+	committed, err := lookup.CommittedOffsets(c.ctx, c.admin, group)
 	committed.Each(func(o kadm.OffsetResponse) {
 		if o.At >= 0 {
 			wanted.Add(o.Topic, o.Partition)
@@ -285,7 +285,7 @@ func (c *call) resetRelative(to func(at int64) int64) func(string) (kadm.Offsets
 		if err != nil || len(wanted) == 0 {
 			return nil, err
 		}
-		committed, err := c.admin.FetchOffsets(c.ctx, group)
+		committed, err := lookup.CommittedOffsets(c.ctx, c.admin, group)
 		if err != nil {
 			return nil, err
 		}

@@ -290,7 +290,7 @@ func (c *call) targetInputOffsets(topics []string, starts, ends kadm.ListedOffse
 		}
 		var committed kadm.OffsetResponses
 		if c.has("shift-by") {
-			committed, err = c.admin.FetchOffsets(c.ctx, c.text("application-id"))
+			committed, err = lookup.CommittedOffsets(c.ctx, c.admin, c.text("application-id"))
 		}
 		wanted = kadm.Offsets{}
 		ends.Each(func(o kadm.ListedOffset) {

@@ -3,6 +3,8 @@ package lookup
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -41,6 +43,11 @@ func DescribeGroup(ctx context.Context, admin *kadm.Client, name string) (Group,
 		}
 		return g, nil
 	}
+	failure := newer[name].Err
+	mayBeClassic := errors.Is(failure, kerr.GroupIDNotFound) || errors.Is(failure, kerr.UnsupportedVersion)
+	if failure != nil && !mayBeClassic {
+		return Group{Name: name, Err: failure}, nil
+	}
 	older, err := admin.DescribeGroups(ctx, name)
 	d := older[name]
 	g := Group{Name: name, State: d.State, Assignor: d.Protocol, Classic: true, Coordinator: d.Coordinator, Err: d.Err}
@@ -71,7 +78,7 @@ func (g Group) Owners(committed kadm.OffsetResponses) map[string]map[int32]Membe
 		owners[topic][partition] = m
 	}
 	committed.Each(func(o kadm.OffsetResponse) {
-		if o.Err == nil && o.At >= 0 {
+		if o.At >= 0 {
 			own(o.Topic, o.Partition, Member{})
 		}
 	})
@@ -79,4 +86,19 @@ func (g Group) Owners(committed kadm.OffsetResponses) map[string]map[int32]Membe
 		m.Has.Each(func(topic string, partition int32) { own(topic, partition, m) })
 	}
 	return owners
+}
+
+// CommittedOffsets returns all offsets of a group. It fails if one can't be fetched, because that partition would look
+// as if it had none.
+func CommittedOffsets(ctx context.Context, admin *kadm.Client, group string) (kadm.OffsetResponses, error) {
+	committed, err := admin.FetchOffsets(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range committed.Sorted() {
+		if o.Err != nil {
+			return nil, fmt.Errorf("cannot fetch the committed offset of partition %d of %s: %w", o.Partition, o.Topic, o.Err)
+		}
+	}
+	return committed, nil
 }

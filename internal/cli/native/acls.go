@@ -183,6 +183,11 @@ func (s *Session) deleteACLs(ctx context.Context, args []string) error {
 		if err := aclError(r.ErrorCode, r.ErrorMessage); err != nil {
 			return err
 		}
+		for _, matching := range r.MatchingACLs {
+			if err := aclError(matching.ErrorCode, matching.ErrorMessage); err != nil {
+				return err
+			}
+		}
 		removed += len(r.MatchingACLs)
 	}
 	if removed == 0 {

@@ -43,7 +43,7 @@ type createdTopic struct {
 
 // topicToCreate returns nil if the topic may exist already.
 func (s *Session) topicToCreate(ctx context.Context, name string) *createdTopic {
-	if !s.metadataFailsWith(ctx, name, kerr.UnknownTopicOrPartition) {
+	if !errors.Is(s.topicError(ctx, name, false), kerr.UnknownTopicOrPartition) {
 		return nil
 	}
 	notice := "Created topic " + name + ", which didn't exist."

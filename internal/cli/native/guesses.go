@@ -33,11 +33,6 @@ func (s *Session) noticeNumber(created, first string) {
 	}
 }
 
-// metadataFailsWith reports whether the broker returns that error for a topic. It doesn't create the topic.
-func (s *Session) metadataFailsWith(ctx context.Context, topic string, want *kerr.Error) bool {
-	return errors.Is(s.topicError(ctx, topic, false), want)
-}
-
 // topicError sends a Metadata request for a topic, and returns the request's or the topic's error.
 func (s *Session) topicError(ctx context.Context, topic string, allowCreation bool) error {
 	request := kmsg.NewPtrMetadataRequest()
@@ -54,9 +49,12 @@ func (s *Session) topicError(ctx context.Context, topic string, allowCreation bo
 
 // unlistedTopic returns the error for a topic that a list lacks. The broker omits those that the user may not describe.
 func (s *Session) unlistedTopic(ctx context.Context, topic string, listed kadm.TopicDetails) error {
-	if s.metadataFailsWith(ctx, topic, kerr.TopicAuthorizationFailed) {
+	switch err := s.topicError(ctx, topic, false); {
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return fmt.Errorf("topic %s doesn't exist, or you aren't authorized to describe it. Run 'kbroker topic' to list "+
 			"the topics that you may describe", topic)
+	case err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) && !errors.Is(err, kerr.InvalidTopicException):
+		return fmt.Errorf("cannot describe topic %s: %w", topic, err)
 	}
 	return missing("topic", topic, listed.Names(), "topic")
 }

@@ -26,7 +26,10 @@ func (c *call) infoCommand() *cobra.Command {
 			if brokers || all {
 				sections = append(sections, section{"BROKERS", brokerRows(m)})
 			}
-			rows := topicRows(m.Topics.Sorted(), internal || all)
+			rows, err := topicRows(m.Topics.Sorted(), internal || all)
+			if err != nil && (topics || all) {
+				return err
+			}
 			hasTopics := len(rows) > 1 // the first row is the header
 			if topics || (all && hasTopics) {
 				sections = append(sections, section{"TOPICS", rows})
@@ -107,13 +110,22 @@ func (c *call) describeGroups(names []string) error {
 			{"BALANCER", g.Protocol}, {"MEMBERS", len(g.Members)}, {"TOTAL-LAG", g.Lag.Total()}})
 		rows := table{{"TOPIC", "PARTITION", "CURRENT-OFFSET", "LOG-START-OFFSET", "LOG-END-OFFSET", "LAG", "MEMBER-ID",
 			"CLIENT-ID", "HOST"}}
-		for _, l := range g.Lag.Sorted() {
+		lags := g.Lag.Sorted()
+		if slices.ContainsFunc(lags, func(l kadm.GroupMemberLag) bool { return l.Err != nil }) {
+			rows[0] = append(rows[0], "ERROR")
+		}
+		for _, l := range lags {
 			committed := any("-")
 			if l.Commit.At >= 0 {
 				committed = l.Commit.At
 			}
 			m := cmp.Or(l.Member, &kadm.DescribedGroupMember{})
-			rows.add(l.Topic, l.Partition, committed, l.Start.Offset, l.End.Offset, l.Lag, m.MemberID, m.ClientID, m.ClientHost)
+			row := []any{l.Topic, l.Partition, committed, l.Start.Offset, l.End.Offset, l.Lag, m.MemberID, m.ClientID,
+				m.ClientHost}
+			if l.Err != nil {
+				row = append(row, l.Err)
+			}
+			rows.add(row...)
 		}
 		if len(rows) > 1 {
 			fmt.Fprintln(c.out)

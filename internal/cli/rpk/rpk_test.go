@@ -132,3 +132,20 @@ func TestPairs_are_read_as_in_rpk(t *testing.T) {
 	expect.RequireEqual(t, "exit code after "+out.String(), code, 0)
 	play(t, b.Addr(), step{line: "topic consume orders -n 1 -f %h{%k=%v,}", want: "a=1,a=2,b=,"})
 }
+
+func TestCommands_show_the_error_of_a_topic_or_partition(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
+	b.ProduceText(t, "orders", "one")
+	play(t, b.Addr(), step{line: "topic consume orders -n 1 -g billing -f %v", want: "one"},
+		step{line: "group describe billing", want: "~CLIENT-ID  HOST\norders ~"},
+		step{line: "topic list orders nothing", want: "NAME    PARTITIONS  REPLICAS\norders  1           1\n"})
+
+	fault := b.Fail(t, kbrokertest.Fault{API: "ListOffsets", Topic: "orders", Error: "UNKNOWN_SERVER_ERROR", Times: 100})
+	play(t, b.Addr(), step{line: "group describe billing", want: "~HOST  ERROR\norders ~ UNKNOWN_SERVER_ERROR~"})
+	fault.Remove()
+
+	b.Fail(t, kbrokertest.Fault{API: "Metadata", Topic: "orders", Error: "UNKNOWN_SERVER_ERROR", Times: 100})
+	const failure = "rpk: cannot describe topic orders: UNKNOWN_SERVER_ERROR~"
+	play(t, b.Addr(), step{line: "topic list", want: failure, code: 1}, step{line: "cluster info", want: failure, code: 1},
+		step{line: "cluster info -b", want: "~127.0.0.1~"})
+}

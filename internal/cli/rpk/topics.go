@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 )
 
 // schemasTopic holds the schema registry's data. Brokers don't mark it as internal.
@@ -98,14 +100,20 @@ func (c *call) matchingTopics(args []string, expressions bool) ([]kadm.TopicDeta
 }
 
 // topicRows returns the table of those topics that exist.
-func topicRows(topics []kadm.TopicDetail, internal bool) table {
+func topicRows(topics []kadm.TopicDetail, internal bool) (table, error) {
 	rows := table{{"NAME", "PARTITIONS", "REPLICAS"}}
 	for _, t := range topics {
-		if t.Err == nil && (internal || !t.IsInternal) {
-			rows.add(t.Topic, len(t.Partitions), t.Partitions.NumReplicas())
+		isHidden := t.IsInternal && !internal
+		cannotExist := errors.Is(t.Err, kerr.UnknownTopicOrPartition) || errors.Is(t.Err, kerr.InvalidTopicException)
+		if isHidden || cannotExist {
+			continue
 		}
+		if err := lookup.TopicError(t); err != nil {
+			return nil, err
+		}
+		rows.add(t.Topic, len(t.Partitions), t.Partitions.NumReplicas())
 	}
-	return rows
+	return rows, nil
 }
 
 func (c *call) listCommand() *cobra.Command {
@@ -113,8 +121,12 @@ func (c *call) listCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "list [TOPIC]...", Aliases: []string{"ls"}, Short: "List topics",
 		RunE: c.connected(func(args []string) error {
 			topics, err := c.matchingTopics(args, expressions)
+			if err != nil {
+				return err
+			}
+			rows, err := topicRows(topics, internal || len(args) > 0)
 			if err == nil {
-				c.print(topicRows(topics, internal || len(args) > 0))
+				c.print(rows)
 			}
 			return err
 		})}

@@ -2,6 +2,7 @@ package lookup
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -31,4 +32,12 @@ func TopicConfigs(ctx context.Context, admin *kadm.Client, topic string) (map[st
 		values[c.Key] = c.MaybeValue()
 	}
 	return values, nil
+}
+
+// TopicError returns an error if the broker has listed a topic without describing it. It then has no partitions.
+func TopicError(t kadm.TopicDetail) error {
+	if t.Err != nil {
+		return fmt.Errorf("cannot describe topic %s: %w", t.Topic, t.Err)
+	}
+	return nil
 }
