@@ -44,6 +44,9 @@ func (b *builder) zooKeeper(c *Config) (*ZooKeeper, error) {
 	}
 	z := &ZooKeeper{Wait: time.Duration(Layers{}.Long(Broker, zooKeeperTimeout)) * time.Millisecond}
 	if reason := cmp.Or(b.whyNoZooKeeper(), z.parse(unquote(trim(s.Value)))); reason != "" {
+		if err := b.checkStandalone(reason); err != nil {
+			return nil, err
+		}
 		b.warn(s.Origin, "ZooKeeper is not contacted, because %s, so this broker runs standalone. To form a cluster, "+
 			"use %s or --%s", reason, quorumVoters, ownJoin)
 		return nil, nil
@@ -88,6 +91,20 @@ func gossipPortOf(l Listener) string {
 	return gossipPort
 }
 
+const noZooKeeperTLS = "TLS to ZooKeeper is not supported"
+
+// checkStandalone rejects settings that ask for several brokers, if only TLS keeps those from finding each other. Each
+// of them would become a healthy cluster of its own.
+func (b *builder) checkStandalone(whyNoZooKeeper string) error {
+	s, _ := b.get("offsets.topic.replication.factor")
+	replicas, _ := strconv.Atoi(unquote(trim(s.Value)))
+	if whyNoZooKeeper != noZooKeeperTLS || replicas <= 1 {
+		return nil
+	}
+	return propertyProblem(s)("%d replicas need a cluster, but this broker can't find the others, because %s. Name the "+
+		"brokers with --%s, or set this to 1 for a single broker", replicas, noZooKeeperTLS, ownJoin)
+}
+
 // whyNoZooKeeper returns why zookeeper.connect has no effect, or "".
 func (b *builder) whyNoZooKeeper() string {
 	_, kraft := b.get("process.roles")
@@ -98,7 +115,7 @@ func (b *builder) whyNoZooKeeper() string {
 	case kraft:
 		return "process.roles is set"
 	case normalizeBool(trim(tls.Value)) == "true":
-		return "TLS to ZooKeeper is not supported"
+		return noZooKeeperTLS
 	}
 	return ""
 }
