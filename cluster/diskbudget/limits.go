@@ -45,8 +45,8 @@ func (l Limits) HasBudget() bool { return l.Hard > 0 }
 // ForClients returns the size that a produce request must not make the logs exceed.
 func (l Limits) ForClients() int64 { return l.Hard - l.Reserve }
 
-// NearlyUsed reports whether the logs are so close to the budget that produce requests may soon be rejected. If the soft
-// limit comes before that, they must also be above it, because no space is freed below that limit.
+// NearlyUsed reports whether the logs are so close to the budget that produce requests may soon be rejected. If the
+// soft limit comes before that, they must also be above it, because no space is freed below that limit.
 func (l Limits) NearlyUsed(usedBytes int64) bool {
 	if !l.HasBudget() {
 		return false

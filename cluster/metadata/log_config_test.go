@@ -13,7 +13,8 @@ func TestLayers_compact_the_registrys_topic_unless_it_cannot_be(t *testing.T) {
 		return []Record{ConfigRecord{Resource: ConfigResource{Type: ResourceTopic, Name: "s"}, Key: key, Value: &value}}
 	}
 	linked := func(state MirrorState) []Record {
-		return []Record{ConfigRecord{Resource: resourceMirrorTopic.named("s"), Key: mirrorStateKey, Value: new(string(state))}}
+		value := string(state)
+		return []Record{ConfigRecord{Resource: resourceMirrorTopic.named("s"), Key: mirrorStateKey, Value: &value}}
 	}
 	for name, c := range map[string]struct {
 		registry, topic string
@@ -29,7 +30,8 @@ func TestLayers_compact_the_registrys_topic_unless_it_cannot_be(t *testing.T) {
 		"another topic":       {"on", "_schemas", nil, "delete"},
 		"the registry is off": {"off", "s", nil, "delete"},
 	} {
-		cfg := testkit.Must(config.New(config.Given{Own: map[string][]string{"registry": {c.registry}, "registry-topic": {"s"}}}))
+		flags := map[string][]string{"registry": {c.registry}, "registry-topic": {"s"}}
+		cfg := testkit.Must(config.New(config.Given{Own: flags}))
 		img := adminImage(t, 1, c.records...)
 		expect.Equal(t, "policy, given "+name, img.Layers(cfg.Static, 1, c.topic).Effective(config.Topic, "cleanup.policy"),
 			c.want)

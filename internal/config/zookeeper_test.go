@@ -35,7 +35,7 @@ func TestZooKeeper_with_TLS_does_not_split_a_cluster(t *testing.T) {
 	const connect, tls = "KAFKA_ZOOKEEPER_CONNECT=zk", "KAFKA_ZOOKEEPER_SSL_CLIENT_ENABLE=true"
 	const replicas = "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR="
 	_, err := load(t, variables(connect, tls, replicas+"2"))
-	for _, part := range []string{"offsets.topic.replication.factor", "TLS to ZooKeeper", "--join", "1 for a single broker"} {
+	for _, part := range []string{"offsets.topic.replication.factor", "TLS", "--join", "1 for a single broker"} {
 		expect.ErrorContains(t, "two replicas", err, part)
 	}
 

@@ -89,15 +89,17 @@ func TestByID_serves_an_ID_whose_texts_are_the_same_schema(t *testing.T) {
 		first, second, firstType, secondType string
 		isShared                             bool
 	}{
-		"the same text":               {first: v1, second: v1, secondType: `,"schemaType":"AVRO"`},
-		"other formatting":            {first: v1, second: `{ "name":"R", "type":"record", "fields":[{"type":{"type":"int"},"name":"a"}]}`},
+		"the same text": {first: v1, second: v1, secondType: `,"schemaType":"AVRO"`},
+		"other formatting": {first: v1,
+			second: `{ "name":"R", "type":"record", "fields":[{"type":{"type":"int"},"name":"a"}]}`},
 		"attributes in another order": {first: `{"type":"int","a":1,"b":2}`, second: `{"type":"int","b":2,"a":1}`},
 		"a comment": {`syntax = "proto3"; message A { int32 a = 1; }`, "syntax = \"proto3\";\n// c\nmessage A {int32 a=1;}",
 			protobuf, protobuf, false},
-		"the normalized text": {`{"type":"object","title":"t"}`, `{"title":"t","type":"object"}`, jsonSchema, jsonSchema, false},
-		"another field":       {first: v1, second: v2, isShared: true},
-		"another type":        {`{"type":"string"}`, `{"type":"string"}`, "", jsonSchema, true},
-		"an invalid text":     {first: v1, second: "{", isShared: true},
+		"the normalized text": {`{"type":"object","title":"t"}`, `{"title":"t","type":"object"}`, jsonSchema, jsonSchema,
+			false},
+		"another field":   {first: v1, second: v2, isShared: true},
+		"another type":    {`{"type":"string"}`, `{"type":"string"}`, "", jsonSchema, true},
+		"an invalid text": {first: v1, second: "{", isShared: true},
 	} {
 		for _, secondSubject := range []string{"a", "b"} {
 			t.Run(name+" in subject "+secondSubject, func(t *testing.T) {
