@@ -92,5 +92,6 @@ use() {
 }
 
 kperf() { "$work/kperf" "$1" -brokers "$seed" -pid "$(pid_list)" "${@:2}"; }
+warm_up() { bench/warm_up.sh "$(pid_list)" "$work/kperf" "$1" -brokers "$seed" "${@:2}"; } # LOAD FLAGS...
 record() { jq -c --arg broker "$broker" --arg what "$1" '{$broker, $what} + .' | tee -a "$out"; }
 rounds() { seq "${KPERF_ROUNDS:-3}"; }

@@ -19,6 +19,9 @@ for _ in $(seq 500); do (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null && brea
 for codec in ${KPERF_CODECS:-none}; do
   for p in "kbroker=127.0.0.1:$port=$ours" ${KPERF_PEERS:-}; do
     IFS='=' read -r name addr pid <<< "$p"
+    # shellcheck disable=SC2016 # each repetition needs a new topic
+    bench/warm_up.sh "$pid" bash -c 'exec "$@" -topic "kperf-warm-$$"' - \
+      "$work/kperf" clean -brokers "$addr" -pid "$pid" -codec "$codec" -records 1000000 -segment 1048576
     line=$("$work/kperf" clean -brokers "$addr" -pid "$pid" -codec "$codec" -topic "kperf-clean-$codec" -records "${KPERF_RECORDS:-10000000}")
     echo "{\"broker\":\"$name\",${line#\{}"
   done

@@ -95,7 +95,7 @@ both() {
   without_kafka "$what" "$cmd" -brokers "$ours" -pid "$(pids)" "$@"
   [ -n "${kafka:-}" ] || return 0
   sleep 5
-  bench/warm_up.sh "$kafka_pids" "$work/kperf" "$cmd" -brokers "$kafka" "$@" >/dev/null
+  bench/warm_up.sh "$kafka_pids" "$work/kperf" "$cmd" -brokers "$kafka" "$@"
   settle
   measure kafka "$what" "$cmd" -brokers "$kafka" -pid "$kafka_pids" "$@"
 }
@@ -118,6 +118,7 @@ for _ in $(seq "$rounds"); do
   if wanted latency; then both latency latency -replicas 3 -topic lat -rate 1000 -seconds 10; fi
 done
 if [ -n "${kafka:-}" ] && wanted failover; then
+  bench/warm_up.sh "$kafka_pids" "$work/kperf" produce -brokers "$kafka" -replicas 3 -batch 1 -inflight 1 -records 10000
   list=""; n=1; for p in ${kafka_pids//,/ }; do list=$list${list:+,}$n=$p; n=$((n + 1)); done
   measure kafka "node killed" failover -brokers "$kafka" -nodes "$list" -watch 20s
   compat-tests/kafka.sh stop "$work/kafka" KILL >/dev/null 2>&1 || true

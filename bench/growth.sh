@@ -9,7 +9,7 @@
 #   KPERF_OUT=path.jsonl                  another file, with the drawing beside it
 #   KBROKER_BIN=path                      another build
 #   KPERF_ROUNDS=3                        rounds; the drawing shows medians
-#   KPERF_KAFKA=1                         Apache Kafka 4.4.0 beside it, as long as it takes less than a minute for a point
+#   KPERF_KAFKA=1                         a warm Kafka 4.4.0 beside it, as long as it takes less than a minute for a point
 set -euo pipefail
 cd "$(dirname "$0")/.."
 out=${KPERF_OUT:-bench/growth.jsonl}
@@ -45,9 +45,9 @@ curve() { # NAME OF FLAGS POINTS...; $option is an argument for kbroker
   for broker in kbroker ${KPERF_KAFKA:+kafka}; do
     [[ $broker == kafka && -n $flags ]] && continue # such a curve needs kbroker's TLS or HTTP
     "start_$broker" "${option:-}"
-    # Java compiles what runs often, and processors wake up: a first run of the smallest point doesn't count
     # shellcheck disable=SC2086 # flags are words
-    "$work/kperf" growth -of "$of" -n "$1" $flags -brokers "127.0.0.1:$port" -pid "$pid" >/dev/null || true
+    bench/warm_up.sh "$pid" "$work/kperf" growth -of "$of" -n "$1" $flags -brokers "127.0.0.1:$port" -pid "$pid" ||
+      { echo "$broker: $name failed to warm up" >&2; stop; continue; }
     local limit=; [ "$broker" = kafka ] && limit="timeout 60"
     for n in "$@"; do
       for _ in $(seq "${KPERF_ROUNDS:-3}"); do

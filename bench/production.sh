@@ -30,15 +30,13 @@ only=" ${KPERF_ONLY:-keyed slow backlog disk saturated kcat deletion cluster lar
 source bench/brokers.sh
 wanted() { [[ $only == *" $1 "* ]]; }
 
-# steady WHAT FLAGS... measures a load. The first run creates its topic and the partitions' files, and isn't recorded. A JVM can
-# resume compiling after a quiet run, so each round is repeated until the brokers were warm during that round.
+# steady WHAT FLAGS... measures a load on warm brokers.
 steady() {
-  local warm_run=(bench/warm_up.sh "$(pid_list)" "$work/kperf" steady -brokers "$seed" -pid "$(pid_list)"
-    -replicas "$nodes" -seconds "${KPERF_SECONDS:-10}" "${@:2}")
-  "${warm_run[@]}" >/dev/null
+  local load=(steady -replicas "$nodes" -seconds "${KPERF_SECONDS:-10}" "${@:2}")
+  warm_up "${load[@]}"
   for _ in $(rounds); do
     sync
-    "${warm_run[@]}" | record "$1"
+    kperf "${load[@]}" | record "$1"
   done
 }
 
@@ -55,11 +53,13 @@ one_broker() {
     steady "kcat, os" -topic idle -partitions 1000 -producers 1 -rate 100 -members 0 -kcats 2
   fi
   if wanted deletion; then
+    local load=(steady -partitions 1 -producers 1 -rate 500 -members 0)
     use 1 os
+    warm_up "${load[@]}" -topic unexpiring
     for round in $(rounds); do
       kperf produce -topic "expiring$round" -partitions 1 -size 1000 -records 1100000 >/dev/null
       sync
-      kperf steady -topic "expiring$round" -partitions 1 -producers 1 -rate 500 -members 0 -expire | record "deletion, os"
+      kperf "${load[@]}" -topic "expiring$round" -expire | record "deletion, os"
     done
   fi
   if wanted slow; then
@@ -137,6 +137,7 @@ failover() {
     for _ in $(rounds); do
       stop KILL
       use 3 "$durability" slow
+      warm_up produce -replicas 3 -batch 1 -inflight 1 -records 10000
       "$work/kperf" failover -brokers "$seed" -nodes "1=${pids[0]},2=${pids[1]},3=${pids[2]}" -signal "$signal" -watch "$watch" |
         record "failover, $signal"
     done

@@ -58,6 +58,8 @@ measure() {
   # The writeback of an earlier load must not compete with this one.
   [ "$1" = start ] || sync
   [ "$1" != produce ] || bench/warm_memory.sh "$work" $((15 * percent))
+  # A virtual machine may drop cached pages after a minute without use, and a fetch would then measure the disk.
+  [ "$1" != fetch ] || "$work/kperf" "$@" >/dev/null || true
   line=$("$work/kperf" "$@") || { echo "$name $what failed" >&2; return 0; }
   echo "{\"broker\":\"$name\",\"what\":\"$what\",${line#\{}" >> "$out"
 }
@@ -67,7 +69,7 @@ real() { # WHAT CMD ARGS...: the same load on every broker, one after the other
   for p in "${ours[@]}" "${peers[@]}"; do
     IFS='=' read -r name addr pid <<< "$p"
     if [ -n "$warming_up" ]; then
-      bench/warm_up.sh "$pid" "$work/kperf" "$cmd" -brokers "$addr" "$@" >/dev/null ||
+      bench/warm_up.sh "$pid" "$work/kperf" "$cmd" -brokers "$addr" "$@" ||
         echo "$name isn't warm for $what; don't use that result" >&2
       continue
     fi
@@ -109,20 +111,24 @@ start_ours kbroker "$port"
 start_floor
 sleep 1
 with_pid=1 warming_up=
-# The hot fetch reads the first topic that a new broker receives, as a user's first try does.
-if wanted fetch; then out=/dev/null real "first topic" produce -topic first -batch 100 -records $((10000 * percent)); fi
+if wanted fetch; then
+  # The hot fetch reads the first topic that a new broker receives, as a user's first try does.
+  out=/dev/null real "first topic" produce -topic first -batch 100 -records $((10000 * percent))
+  # The other topics grow during the warm-up, which takes longer for some brokers.
+  out=/dev/null real "whole topic" produce -topic whole -batch 100 -records $((200000 * percent))
+fi
 round() {
   direct=(-direct)
-  if wanted produce || wanted fetch; then
+  if wanted produce; then
     each "produce 1 KB" produce -topic p1 -batch 10 -records $((10000 * percent))
     each "produce 10 KB" produce -topic p10 -batch 100 -records $((50000 * percent))
+    each "produce 100 KB" produce -topic p100 -batch 1000 -records $((100000 * percent))
   fi
-  if wanted produce; then each "produce 100 KB" produce -topic p100 -batch 1000 -records $((100000 * percent)); fi
   if wanted codecs; then for codec in "${codecs[@]}"; do json "$codec"; done; fi
   if wanted fetch; then
     direct=(-direct 4)
     each "hot fetch" fetch -topic first -requests $((10 * percent))
-    real "fetch to the end" fetch -topic p10
+    real "fetch to the end" fetch -topic whole
   fi
   if wanted latency; then real latency latency -topic lat -rate 1000 -seconds 5; fi
   if wanted admin; then real "create topic" admin -topics 50; fi

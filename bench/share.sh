@@ -25,7 +25,7 @@ if [ -z "${KPERF_KAFKA:-}" ]; then
   KPERF_KAFKA=127.0.0.1:$((port + 1))=$(cat "$work/kafka/node1.pid")
 fi
 IFS='=' read -r kafka pid <<< "$KPERF_KAFKA"
-bench/warm_up.sh "$pid" "$work/kperf" share -brokers "$kafka" "$@" >/dev/null
+bench/warm_up.sh "$pid" "$work/kperf" share -brokers "$kafka" "$@"
 for _ in $(seq "${KPERF_ROUNDS:-3}"); do
   printf 'kbroker '; "$work/kperf" share -brokers "127.0.0.1:$port" -pid "$ours" "$@"
   printf 'kafka   '; "$work/kperf" share -brokers "$kafka" -pid "$pid" "$@"

@@ -87,6 +87,7 @@ election() {
   if [ "$broker" = kafka ]; then # filling the segment would take minutes if each batch waited for a sync or the followers
     acks=1
     durability=os ORACLE_LOG=INFO fresh 3 50ms
+    warm_up produce -replicas 3 -batch 1 -inflight 1 -records 10000
   else
     fresh 3 50ms
     sleep "$2"

@@ -52,7 +52,7 @@ each() { # WHAT DIRECT COMMAND ARGS...: the same load on each, one after the oth
       kbroker) target=(-brokers "127.0.0.1:$port" -pid "$ours") ;;
       kafka) target=(-brokers "127.0.0.1:$((port + 3))" -pid "$kafka") ;;
     esac
-    [ "$name" != kafka ] || bench/warm_up.sh "$kafka" "$work/kperf" "$cmd" -tls "${target[@]}" "$@" >/dev/null
+    [ "$name" != kafka ] || bench/warm_up.sh "$kafka" "$work/kperf" "$cmd" -tls "${target[@]}" "$@"
     [ "$cmd" != produce ] || bench/warm_memory.sh "$work" 700
     measure "$name" "$what" "$cmd" -tls "${target[@]}" "$@"
   done

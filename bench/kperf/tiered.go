@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -156,10 +155,10 @@ func (r *tieredRun) awaitLocalBytes(ctx context.Context, limit int) error {
 
 // read fetches the topic from its start: to its end, or with this many requests.
 func (r *tieredRun) read(requests int) (mib float64, took time.Duration, err error) {
-	var bytes, records atomic.Int64
+	var counts fetchCounts
 	began := time.Now()
-	err = fetchAll(r.topic, r.topic.partitions[0], fetchOptions{maxBytes: 1 << 20, requests: requests}, &bytes, &records)
-	return float64(bytes.Load()) / (1 << 20), time.Since(began), err
+	err = fetchAll(r.topic, r.topic.partitions[0], fetchOptions{maxBytes: 1 << 20, requests: requests}, &counts)
+	return float64(counts.bytes.Load()) / (1 << 20), time.Since(began), err
 }
 
 // sampleRSS samples the broker's resident memory until stop is called, which returns the maximum.

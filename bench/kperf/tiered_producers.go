@@ -81,10 +81,10 @@ func (r *tieredRun) measureProducers(result map[string]any, rounds int) error {
 
 // coldRead reads the tiered topic from its start, up to coldReadMiB.
 func (r *tieredRun) coldRead() (float64, error) {
-	var bytes, records atomic.Int64
+	var counts fetchCounts
 	err := fetchAll(r.topic, r.topic.partitions[0], fetchOptions{maxBytes: 1 << 20, totalBytes: coldReadMiB << 20},
-		&bytes, &records)
-	return float64(bytes.Load()) / (1 << 20), err
+		&counts)
+	return float64(counts.bytes.Load()) / (1 << 20), err
 }
 
 // producerLatency returns the p99 of acknowledgements while a load runs, and the load's rate in MiB per second.
