@@ -1,6 +1,7 @@
 package kafkaclient
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -14,14 +15,17 @@ const deliveryTimeout = 2 * time.Minute
 
 // Flush waits until all records are acknowledged or have failed. If that takes a while, it prints a notice to errs.
 func Flush(ctx context.Context, client *kgo.Client, errs io.Writer) error {
-	notice := time.AfterFunc(noticeDelay, func() {
-		fmt.Fprintf(errs, "waiting for the broker to acknowledge %d records\n", client.BufferedProduceRecords())
-	})
+	notice := time.AfterFunc(noticeDelay, func() { announceWait(client, errs) })
 	defer notice.Stop()
 	ctx, cancel := context.WithTimeout(ctx, deliveryTimeout)
 	defer cancel()
 	if err := client.Flush(ctx); err != nil {
-		return fmt.Errorf("the broker has not acknowledged %d records: %w", client.BufferedProduceRecords(), err)
+		return fmt.Errorf("the broker has not acknowledged %d records: %w", client.BufferedProduceRecords(),
+			cmp.Or(context.Cause(ctx), err))
 	}
 	return nil
+}
+
+func announceWait(client *kgo.Client, errs io.Writer) {
+	fmt.Fprintf(errs, "waiting for the broker to acknowledge %d records\n", client.BufferedProduceRecords())
 }

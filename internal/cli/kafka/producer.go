@@ -90,7 +90,8 @@ func (c *call) produce() error {
 	ctx, cancel := kafkaclient.WithGracePeriod(c.ctx)
 	defer cancel()
 	prompt := kafkaclient.IsTerminal(c.In)
-	lines := bufio.NewReaderSize(kafkaclient.Input(c.ctx, c.In), lineBuffer)
+	input := kafkaclient.NewRecordInput(c.ctx, c.In)
+	lines := bufio.NewReaderSize(input, lineBuffer)
 	for number := 1; ; number++ {
 		if prompt {
 			c.printf(">")
@@ -101,7 +102,13 @@ func (c *call) produce() error {
 			break
 		}
 
-		r, problem := reader.record(strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r"), number)
+		line = strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")
+		// If reading has failed at the limit, the part that was read exceeds it.
+		if tooLarge := input.EndRecord(len(line)); tooLarge != nil {
+			_ = out.flush(ctx)
+			return fmt.Errorf("line %d: %w", number, tooLarge)
+		}
+		r, problem := reader.record(line, number)
 		if problem == nil {
 			if problem = encode(r); problem != nil {
 				problem = fmt.Errorf("line %d: %w", number, problem)

@@ -74,7 +74,8 @@ func (p produceRun) template(topic string) (kgo.Record, error) {
 func (c *call) produce(topic string, p produceRun) error {
 	opts, err := p.options()
 	template, err2 := p.template(topic)
-	in := kafkaclient.Input(c.ctx, c.in)
+	input := kafkaclient.NewRecordInput(c.ctx, c.in)
+	var in io.Reader = input
 	if strings.HasSuffix(p.format, `\n`) {
 		in = &wholeLines{Reader: in}
 	}
@@ -84,12 +85,14 @@ func (c *call) produce(topic string, p produceRun) error {
 		return err
 	}
 	limit := &lookup.BatchLimit{}
-	if err := c.connect(append(opts, limit.Option())...); err != nil {
+	if err := c.connect(append(opts, limit.Option(), kgo.MaxBufferedBytes(kafkaclient.MaxBufferedBytes))...); err != nil {
 		return err
 	}
 	limit.SetFromTopic(c.ctx, c.admin, topic, math.MaxInt64)
 	ctx, cancel := kafkaclient.WithGracePeriod(c.ctx)
 	defer cancel()
+	sender := kafkaclient.NewSender(ctx, c.client, c.errs)
+	defer sender.Close()
 	var failed atomic.Pointer[error]
 	// The client never calls this callback concurrently.
 	done := func(r *kgo.Record, err error) {
@@ -100,10 +103,16 @@ func (c *call) produce(topic string, p produceRun) error {
 		}
 	}
 	var unread error
-	for failed.Load() == nil {
+	for number := 1; failed.Load() == nil; number++ {
 		r := template
 		r.Key, r.Headers = slices.Clone(r.Key), slices.Clone(r.Headers)
-		if unread = records.ReadRecordInto(&r); unread != nil {
+		if unread = records.ReadRecordInto(&r); unread == nil {
+			unread = input.EndRecord(len(r.Key) + len(r.Value))
+		}
+		if errors.Is(unread, kafkaclient.ErrInputRecordTooLarge) {
+			unread = fmt.Errorf("record %d: %w", number, unread)
+		}
+		if unread != nil {
 			break
 		}
 		if r.Value == nil {
@@ -112,9 +121,9 @@ func (c *call) produce(topic string, p produceRun) error {
 		if p.tombstones && len(r.Value) == 0 {
 			r.Value = nil
 		}
-		c.client.Produce(ctx, &r, done)
+		sender.Produce(&r, done)
 	}
-	if err := kafkaclient.Flush(ctx, c.client, c.errs); err != nil {
+	if err := sender.Flush(); err != nil {
 		return err
 	}
 	if err := failed.Load(); err != nil {
