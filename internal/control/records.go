@@ -51,6 +51,8 @@ type NewRecord struct {
 	keyIsString, valueIsString bool
 	// decodedKey and decodedValue hold the JSON that an export has decoded. A schema encodes them instead of the bytes.
 	decodedKey, decodedValue Data
+	// keyOrigin and valueOrigin describe the schemas that the export has decoded with.
+	keyOrigin, valueOrigin record.Origin
 }
 
 // UnmarshalJSON implements json.Unmarshaler. It also accepts the records that kbroker exports.
@@ -64,7 +66,8 @@ func newRecordOf(in record.Input) NewRecord {
 	k, v := in.Key, in.Value
 	return NewRecord{Key: k.Data, Value: v.Data, Headers: in.Headers, Partition: in.Partition, Timestamp: in.Timestamp,
 		Schemas:     Schemas{KeySchema: k.Subject, ValueSchema: v.Subject, KeyMessage: k.Message, ValueMessage: v.Message},
-		keyIsString: k.IsString, valueIsString: v.IsString, decodedKey: k.Decoded, decodedValue: v.Decoded}
+		keyIsString: k.IsString, valueIsString: v.IsString, decodedKey: k.Decoded, decodedValue: v.Decoded,
+		keyOrigin: k.Origin, valueOrigin: v.Origin}
 }
 
 func (r *NewRecord) check() error {

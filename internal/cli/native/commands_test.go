@@ -44,8 +44,12 @@ func (s shell) notices(line string) string {
 }
 
 func (s shell) executeWith(ctx context.Context, errOut io.Writer, input string, args ...string) (string, error) {
+	return s.executeOn(ctx, errOut, strings.NewReader(input), args...)
+}
+
+func (s shell) executeOn(ctx context.Context, errOut io.Writer, in io.Reader, args ...string) (string, error) {
 	var out bytes.Buffer
-	commands, ofConfig := native.Commands(strings.NewReader(input), &out)
+	commands, ofConfig := native.Commands(in, &out)
 	root, settings := &cobra.Command{SilenceErrors: true, SilenceUsage: true}, &cobra.Command{Use: "config"}
 	settings.AddCommand(ofConfig...)
 	root.AddCommand(append(commands, settings)...)

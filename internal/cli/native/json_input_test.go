@@ -11,8 +11,7 @@ import (
 )
 
 func TestEvery_export_can_be_imported_everywhere(t *testing.T) {
-	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 2), kbrokertest.Flag("http", "127.0.0.1:0"))
-	s := shell{t, b.Addr()}
+	s, b := withRegistry(t, kbrokertest.Topic("orders", 2))
 	call := func(method, path, body string) string {
 		status, response := testkit.HTTP(t, method, "http://"+b.HTTPAddr()+path, body)
 		if status != http.StatusOK {

@@ -20,8 +20,8 @@ func lines(in io.Reader, do func(string) error) error {
 	for first := true; err == nil; first = false {
 		var read string
 		read, err = r.ReadString('\n')
-		if errors.Is(err, context.Canceled) {
-			break // Ctrl-C has interrupted an incomplete line
+		if err != nil && !errors.Is(err, io.EOF) {
+			break // the line is incomplete, for example after Ctrl-C
 		}
 		if first && errors.Is(err, io.EOF) {
 			read = strings.ReplaceAll(read, "\r", "\n")

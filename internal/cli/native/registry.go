@@ -15,7 +15,6 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/client"
-	"github.com/kbroker/kbroker/internal/registry/schema"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
@@ -67,133 +66,55 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 	return client.New(url, o)
 }
 
-// recordDecoder decodes records by their schema IDs. It connects to the registry when it sees the first schema ID.
-type recordDecoder struct {
+// lazyRegistry is a serde.Source for reading. It connects to the session's registry at the first lookup.
+type lazyRegistry struct {
 	session *Session
-	codec   *serde.Codec   // nil if records are not decoded
 	found   *client.Client // nil until it is needed
+	// unavailable is why no registry was found, or nil.
+	unavailable error
 }
 
-// errNoRegistry means that no registry was found.
-var errNoRegistry = errors.New("no schema registry is available")
-
-func (s *Session) newDecoder() *recordDecoder {
-	d := &recordDecoder{session: s}
-	d.codec = serde.New(d, schema.Readable)
-	return d
-}
-
-// source returns the registry. If no registry is available, source prints a notice once, and records are shown
-// undecoded from then on.
-func (d *recordDecoder) source(ctx context.Context) (_ *client.Client, err error) {
-	if d.found == nil {
-		if d.found, err = d.session.registry(ctx); err != nil {
-			d.session.notice("Showing records without decoding their schemas: %v", err)
-			d.codec = nil
-			return nil, errNoRegistry
-		}
+// connect returns the registry. It tries to find one only once.
+func (l *lazyRegistry) connect(ctx context.Context) (*client.Client, error) {
+	if l.found == nil && l.unavailable == nil {
+		l.found, l.unavailable = l.session.registry(ctx)
 	}
-	return d.found, nil
+	return l.found, l.unavailable
 }
 
-func (d *recordDecoder) SchemaByID(ctx context.Context, id int, subject string) (serde.Registered, error) {
-	source, err := d.source(ctx)
+func (l *lazyRegistry) SchemaByID(ctx context.Context, id int, subject string) (serde.Registered, error) {
+	source, err := l.connect(ctx)
 	if err != nil {
 		return serde.Registered{}, err
 	}
 	return source.SchemaByID(ctx, id, subject)
 }
 
-func (d *recordDecoder) SchemaByGUID(ctx context.Context, guid string) (serde.Registered, error) {
-	source, err := d.source(ctx)
+func (l *lazyRegistry) SchemaByGUID(ctx context.Context, guid string) (serde.Registered, error) {
+	source, err := l.connect(ctx)
 	if err != nil {
 		return serde.Registered{}, err
 	}
 	return source.SchemaByGUID(ctx, guid)
 }
 
-func (d *recordDecoder) LatestSchema(context.Context, string) (serde.Registered, error) {
-	// This method is only needed for encoding, which recordDecoder never does.
-	return serde.Registered{}, errors.ErrUnsupported
+func (l *lazyRegistry) LatestSchema(context.Context, string) (serde.Registered, error) {
+	return serde.Registered{}, errors.ErrUnsupported // only encoding needs it
 }
 
-func (d *recordDecoder) close() {
-	if d.found != nil {
-		d.found.Close()
+func (l *lazyRegistry) close() {
+	if l.found != nil {
+		l.found.Close()
 	}
 }
 
-// decode decodes a key or value. It returns nil if there is no schema ID.
-func (d *recordDecoder) decode(ctx context.Context, r *kgo.Record, part serde.Part, data []byte) *decoded {
-	if d.codec == nil {
-		return nil
-	}
+// headersOf converts a record's headers.
+func headersOf(r *kgo.Record) []serde.Header {
 	headers := make([]serde.Header, len(r.Headers))
 	for i, h := range r.Headers {
 		headers[i] = serde.Header(h)
 	}
-	found, err := d.codec.Decode(ctx, r.Topic, part, data, headers)
-	if errors.Is(err, serde.ErrNoSchema) || errors.Is(err, errNoRegistry) {
-		return nil
-	}
-	shown := &decoded{SchemaID: found.ID, Type: found.Type, Name: found.Name, JSON: found.JSON}
-	if err != nil {
-		shown.Error = err.Error()
-	}
-	return shown
-}
-
-// recordEncoder holds the subjects whose latest schemas encode records.
-type recordEncoder struct {
-	valueSubject, keySubject, message string
-	value, key                        *serde.Encoder // nil without a subject
-}
-
-// prepare fetches the schemas.
-func (e *recordEncoder) prepare(ctx context.Context, s *Session) error {
-	if e.valueSubject == "" && e.keySubject == "" {
-		return nil
-	}
-	registry, err := s.registry(ctx)
-	if err != nil {
-		return err
-	}
-	defer registry.Close()
-	codec := serde.New(registry, schema.Readable)
-	find := func(subject, message string) (*serde.Encoder, error) {
-		if subject == "" {
-			return nil, nil
-		}
-		encoder, err := codec.Encoder(ctx, serde.Target{Subject: subject, Message: message})
-		return encoder, explainSubject(ctx, registry, subject, err)
-	}
-	if e.value, err = find(e.valueSubject, e.message); err == nil {
-		e.key, err = find(e.keySubject, "")
-	}
-	return err
-}
-
-// encode replaces the JSON key and value of a record with their schema encodings. A null key or value stays null.
-func (e *recordEncoder) encode(r *kgo.Record) (err error) {
-	for _, p := range []struct {
-		part    serde.Part
-		subject string
-		encoder *serde.Encoder
-		data    *[]byte
-	}{{serde.Key, e.keySubject, e.key, &r.Key}, {serde.Value, e.valueSubject, e.value, &r.Value}} {
-		if p.encoder == nil || *p.data == nil {
-			continue
-		}
-		if *p.data, err = p.encoder.Encode(*p.data); err != nil {
-			return fmt.Errorf("the %s cannot be encoded for subject %s: %w", p.part, p.subject, err)
-		}
-		// Drop any schema ID header from the input, because it identifies the schema with which the record was encoded
-		// before.
-		r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool {
-			return h.Key == p.part.HeaderKey()
-		})
-	}
-	return nil
+	return headers
 }
 
 // explainSubject adds a suggestion to the error for an unknown subject.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
 // Input is a record to produce.
@@ -29,8 +30,25 @@ type Part struct {
 	IsString bool
 	// Decoded is the JSON that an export has decoded with a schema, or nil.
 	Decoded Data
+	// Origin describes the schema that the export has decoded with.
+	Origin Origin
 	// Subject and Message select the schema that the record asks for, if any.
 	Subject, Message string
+}
+
+// Origin is what an export says about the schema of a key or value. What it doesn't say is empty.
+type Origin struct {
+	Type schema.Type
+	// Name is the full name of the Avro type or Protobuf message, or the JSON Schema's title.
+	Name string
+}
+
+// Message returns the full name of the Protobuf message, or "" for another type of schema.
+func (o Origin) Message() string {
+	if o.Type != schema.Protobuf {
+		return ""
+	}
+	return o.Name
 }
 
 // inputFields has the fields of all JSON forms of a record.
@@ -69,17 +87,23 @@ type inputFields struct {
 	KcatValueSchemaID *int            `json:"value_schema_id"`
 }
 
-// decoded is the JSON of an export's decoded key or value, or nil if decoding had failed.
-type decoded []byte
+// decoded is an export's decoded key or value.
+type decoded struct {
+	json   []byte // nil if decoding had failed
+	origin Origin
+}
 
 func (d *decoded) UnmarshalJSON(b []byte) error {
 	var given struct {
-		JSON  json.RawMessage
-		Error string
+		JSON        json.RawMessage
+		Error, Name string
+		// The control API writes the first, and kbroker consume the second.
+		Type, SchemaType schema.Type
 	}
 	err := json.Unmarshal(b, &given)
+	d.origin = Origin{Type: cmp.Or(given.Type, given.SchemaType), Name: given.Name}
 	if given.Error == "" {
-		*d = decoded(given.JSON)
+		d.json = given.JSON
 	}
 	return err
 }
@@ -95,8 +119,8 @@ func Decode(document json.RawMessage) (in Input, err error) {
 		return in, err
 	}
 	in = Input{
-		Key:       Part{Decoded: either(f.DecodedKey, f.KeyDecoded), Subject: f.KeySchema, Message: f.KeyMessage},
-		Value:     Part{Decoded: either(f.DecodedValue, f.ValueDecoded), Subject: f.ValueSchema, Message: f.ValueMessage},
+		Key:       newPart(f.DecodedKey, f.KeyDecoded, f.KeySchema, f.KeyMessage),
+		Value:     newPart(f.DecodedValue, f.ValueDecoded, f.ValueSchema, f.ValueMessage),
 		Timestamp: cmp.Or(f.Timestamp, f.Time, f.KcatTimestamp),
 		Partition: f.Partition,
 	}
@@ -124,6 +148,11 @@ func Decode(document json.RawMessage) (in Input, err error) {
 	}
 	err = in.Value.read(value, f.ValueBase64, cmp.Or(f.ValueSchemaID, f.KcatValueSchemaID))
 	return in, err
+}
+
+func newPart(ofAPI, ofCommand decoded, subject, message string) Part {
+	return Part{Decoded: either(ofAPI.json, ofCommand.json), Origin: cmp.Or(ofAPI.origin, ofCommand.origin),
+		Subject: subject, Message: message}
 }
 
 // read sets the part's data. exact holds the stored bytes, if the JSON in shown doesn't reproduce them.

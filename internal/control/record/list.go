@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
+
+	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
 // List holds records in about the memory that their bytes take. A slice of Input would add more than 200 bytes to each.
@@ -45,6 +47,8 @@ func appendPart(b []byte, p Part) []byte {
 	b = kbin.AppendCompactNullableBytes(b, p.Data)
 	b = kbin.AppendBool(b, p.IsString)
 	b = kbin.AppendCompactNullableBytes(b, p.Decoded)
+	b = appendText(b, string(p.Origin.Type))
+	b = appendText(b, p.Origin.Name)
 	b = appendText(b, p.Subject)
 	return appendText(b, p.Message)
 }
@@ -85,6 +89,7 @@ func readPart(r *kbin.Reader) Part {
 		Data:     r.CompactNullableBytes(),
 		IsString: r.Bool(),
 		Decoded:  r.CompactNullableBytes(),
+		Origin:   Origin{Type: schema.Type(readText(r)), Name: readText(r)},
 		Subject:  readText(r),
 		Message:  readText(r),
 	}

@@ -79,6 +79,15 @@ func (s *Schema) Indexes(message string) ([]int, error) {
 	return nil, nil
 }
 
+// Counterpart returns the message indexes of the Protobuf message that stands for another schema's message, which is
+// given by its full name. For the other languages it returns nil.
+func (s *Schema) Counterpart(message string) ([]int, error) {
+	if parsed, ok := s.parsed.(*protobuf.Schema); ok {
+		return parsed.Counterpart(message)
+	}
+	return nil, nil
+}
+
 // Validate returns an error unless data, without the schema ID prefix, is a valid record of the schema.
 func (s *Schema) Validate(data []byte, indexes []int) error {
 	switch parsed := s.parsed.(type) {

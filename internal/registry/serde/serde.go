@@ -8,6 +8,7 @@
 package serde
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -107,21 +108,10 @@ func (c *Codec) Decode(ctx context.Context, topic string, part Part, data []byte
 	if err != nil {
 		return Decoded{}, err
 	}
-	d := Decoded{ID: f.id, GUID: f.guid}
-	key := lookup{id: f.id, guid: f.guid}
-	if topic != "" && f.guid == "" {
-		key.subject = part.Subject(topic)
-	}
-	found, err := c.find(ctx, key)
+	key := f.lookupIn(topic, part)
+	d, s, err := c.identify(ctx, key)
 	if err != nil {
 		return d, err
-	}
-	s := found.Schema
-	d.Type = s.Type()
-	if f.guid != "" {
-		d.ID = found.ID
-	} else {
-		d.GUID = found.GUID
 	}
 	indexes, payload, err := f.content(s)
 	if err == nil {
@@ -132,6 +122,42 @@ func (c *Codec) Decode(ctx context.Context, topic string, part Part, data []byte
 		return d, fmt.Errorf("the data does not match %s: %w", key, err)
 	}
 	return d, nil
+}
+
+// Identify is like Decode, but only finds out what a deserializer would take the data for. The result has no JSON, and
+// no name if the data identifies none of the schema's Protobuf messages.
+func (c *Codec) Identify(ctx context.Context, topic string, part Part, data []byte, headers []Header) (Decoded, error) {
+	f, err := readFrame(part, data, headers)
+	if err != nil {
+		return Decoded{}, err
+	}
+	d, s, err := c.identify(ctx, f.lookupIn(topic, part))
+	if err != nil {
+		return d, err
+	}
+	if indexes, _, err := f.content(s); err == nil {
+		d.Name = s.Name(indexes)
+	}
+	return d, nil
+}
+
+// lookupIn returns the query for the schema of a key or value in a topic, which may be empty.
+func (f frame) lookupIn(topic string, part Part) lookup {
+	key := lookup{id: f.id, guid: f.guid}
+	if topic != "" && f.guid == "" {
+		key.subject = part.Subject(topic)
+	}
+	return key
+}
+
+// identify returns a schema with its ID, GUID and type. After an error, Decoded has what the query has.
+func (c *Codec) identify(ctx context.Context, key lookup) (Decoded, *schema.Schema, error) {
+	found, err := c.find(ctx, key)
+	if err != nil {
+		return Decoded{ID: key.id, GUID: key.guid}, nil, err
+	}
+	d := Decoded{ID: cmp.Or(key.id, found.ID), GUID: cmp.Or(key.guid, found.GUID), Type: found.Schema.Type()}
+	return d, found.Schema, nil
 }
 
 // Target selects the schema to encode with. If ID is not 0, the schema with that ID is used; otherwise, the latest
@@ -148,6 +174,8 @@ type Encoder struct {
 	Registered
 	indexes []int
 	style   schema.Style
+	// hasMessage is set if the Target has named a Protobuf message.
+	hasMessage bool
 }
 
 // Encoder looks up the target's schema and returns an Encoder for it. A subject's latest version is requested on every
@@ -172,7 +200,20 @@ func newEncoder(r Registered, message string, style schema.Style) (*Encoder, err
 	if err != nil {
 		return nil, fmt.Errorf("schema %d: %w", r.ID, err)
 	}
-	return &Encoder{Registered: r, indexes: indexes, style: style}, nil
+	return &Encoder{Registered: r, indexes: indexes, style: style, hasMessage: message != ""}, nil
+}
+
+// ForCopyOf returns the Encoder for JSON that was decoded from the Protobuf message with this full name. That is e if
+// the name is empty, if the Target has named a message, or if the schema isn't Protobuf.
+func (e *Encoder) ForCopyOf(message string) (*Encoder, error) {
+	if message == "" || e.hasMessage || e.Schema.Type() != schema.Protobuf {
+		return e, nil
+	}
+	indexes, err := e.Schema.Counterpart(message)
+	if err != nil {
+		return nil, err
+	}
+	return &Encoder{Registered: e.Registered, indexes: indexes, style: e.style}, nil
 }
 
 // Encode converts JSON of either style to a key or value that starts with the schema's ID.

@@ -1,0 +1,141 @@
+package native
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	jsonrecord "github.com/kbroker/kbroker/internal/control/record"
+	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+)
+
+// recordEncoder turns the keys and values of the input into the bytes to produce.
+type recordEncoder struct {
+	key, value partEncoder
+	// ids checks the parts that aren't encoded.
+	ids *idCheck
+}
+
+// partEncoder encodes either keys or values.
+type partEncoder struct {
+	part serde.Part
+	// subject and message are the values of the flags.
+	subject, message string
+	encoder          *serde.Encoder // nil without a subject
+}
+
+func (s *Session) newEncoder() *recordEncoder {
+	return &recordEncoder{key: partEncoder{part: serde.Key}, value: partEncoder{part: serde.Value}, ids: s.newIDCheck()}
+}
+
+// messageFlag returns the flag that names the Protobuf message of a part.
+func messageFlag(part serde.Part) string {
+	if part == serde.Key {
+		return "--key-message"
+	}
+	return "--message"
+}
+
+func (e *recordEncoder) addFlags(f *pflag.FlagSet) {
+	f.StringVar(&e.value.subject, "schema", "",
+		"Parse values as JSON and encode them with the latest schema of this `SUBJECT`.")
+	f.StringVar(&e.key.subject, "key-schema", "",
+		"Parse keys as JSON and encode them with the latest schema of this `SUBJECT`.")
+	f.StringVar(&e.value.message, "message", "", "`NAME` of the Protobuf message type of the values. The default is "+
+		"the one that an exported record names, or else the schema's first message.")
+	f.StringVar(&e.key.message, "key-message", "", "`NAME` of the Protobuf message type of the keys.")
+}
+
+func (e *recordEncoder) hasSubject() bool { return e.value.subject != "" || e.key.subject != "" }
+
+func (e *recordEncoder) checkFlags() error {
+	switch {
+	case e.value.message != "" && e.value.subject == "":
+		return errors.New("--message requires --schema")
+	case e.key.message != "" && e.key.subject == "":
+		return errors.New("--key-message requires --key-schema")
+	}
+	return nil
+}
+
+// prepare fetches the schemas. The caller must call close, even after an error.
+func (e *recordEncoder) prepare(ctx context.Context, s *Session) error {
+	// Even where the registry is optional, a --registry-url must be valid.
+	if !e.hasSubject() && s.registryURL == "" {
+		return nil
+	}
+	registry, err := e.ids.registry.connect(ctx)
+	if err != nil {
+		return err
+	}
+	codec := serde.New(registry, schema.Readable)
+	for _, p := range []*partEncoder{&e.value, &e.key} {
+		if p.subject == "" {
+			continue
+		}
+		if p.encoder, err = codec.Encoder(ctx, serde.Target{Subject: p.subject, Message: p.message}); err != nil {
+			return explainSubject(ctx, registry, p.subject, err)
+		}
+	}
+	return nil
+}
+
+func (e *recordEncoder) close() { e.ids.registry.close() }
+
+// encode sets a record's key and value.
+func (e *recordEncoder) encode(ctx context.Context, r *kgo.Record, key, value jsonrecord.Part) (err error) {
+	if r.Key, err = e.bytesOf(ctx, r, &e.key, key); err != nil {
+		return err
+	}
+	r.Value, err = e.bytesOf(ctx, r, &e.value, value)
+	return err
+}
+
+// bytesOf returns the bytes of a record's key or value. Null stays null.
+func (e *recordEncoder) bytesOf(ctx context.Context, r *kgo.Record, p *partEncoder, given jsonrecord.Part) ([]byte,
+	error) {
+	switch {
+	case given.Subject != "" && given.Subject != p.subject, given.Message != "" && given.Message != p.message:
+		return nil, errors.New("the record selects a schema. Pass the same one with --schema and --message, or " +
+			"--key-schema and --key-message")
+	case given.Data == nil && given.Decoded == nil:
+		return nil, nil
+	case !p.encodes():
+		return given.Data, e.ids.check(ctx, r, p.part, given)
+	}
+
+	// A header with a schema ID identifies the schema with which the input was encoded.
+	r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool {
+		return h.Key == p.part.HeaderKey()
+	})
+	return p.withSubject(given)
+}
+
+// encodes reports whether the part's input is JSON to encode.
+func (p *partEncoder) encodes() bool { return p.encoder != nil }
+
+func (p *partEncoder) withSubject(given jsonrecord.Part) ([]byte, error) {
+	const failure = "the %s cannot be encoded for subject %s: %w"
+	encoder, err := p.encoder.ForCopyOf(given.Origin.Message())
+	if err != nil {
+		return nil, fmt.Errorf(failure+". Choose a message with %s", p.part, p.subject, err, messageFlag(p.part))
+	}
+	data, err := encoder.Encode(jsonOf(given))
+	if err != nil {
+		return nil, fmt.Errorf(failure, p.part, p.subject, err)
+	}
+	return data, nil
+}
+
+// jsonOf returns the JSON to encode for a key or value.
+func jsonOf(given jsonrecord.Part) []byte {
+	if given.Decoded != nil {
+		return given.Decoded
+	}
+	return given.Data
+}
