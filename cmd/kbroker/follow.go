@@ -75,7 +75,6 @@ func (a *linkFlags) register(cmd *cobra.Command, interval string) {
 	f.StringVar(&a.Interval, "interval", interval, "Synchronize topics, configs, group offsets and ACLs every `DURATION`.")
 	f.BoolVar(&a.NoGroups, "no-groups", false, "Do not copy consumer group offsets.")
 	f.BoolVar(&a.NoACLs, "no-acls", false, "Do not copy ACLs or quotas.")
-	acceptFormerName(f, "no-rights", "no-acls")
 	f.BoolVar(&a.Forward, "forward", false, "Forward produce requests for mirror topics to the source cluster until the "+
 		"topics are promoted.")
 	f.BoolVar(&a.Writable, "writable", false, "Allow writes to mirror topics. Mirroring of a topic stops when a client "+

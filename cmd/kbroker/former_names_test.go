@@ -9,8 +9,6 @@ import (
 
 func TestRenamed_flags_accept_both_names(t *testing.T) {
 	for _, c := range []struct{ command, former, current string }{
-		{"follow start", "no-rights", "no-acls"},
-		{"follow update", "no-rights", "no-acls"},
 		{"restore", "alone", "standalone"},
 	} {
 		for _, name := range []string{c.former, c.current} {

@@ -124,7 +124,7 @@ func TestSource_that_is_far_away(t *testing.T) {
 	source.admin.write("orders", 0, 5)
 	source.setPassword("link", "secret")
 	source.allow("link", kadm.NewACLs().Topics("*"), kadm.OpAll)
-	here.follow("start", "prod", "--no-groups", "--no-rights", "--from-config", source.properties("secret"), "--from",
+	here.follow("start", "prod", "--no-groups", "--no-acls", "--from-config", source.properties("secret"), "--from",
 		behindProxy(t, source.Addr, 350*time.Millisecond))
 	here.awaitStatus("prod", "settings ok", "orders following 1 0")
 	here.follow("promote", "prod", "--quiet", "0s")

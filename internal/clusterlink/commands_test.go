@@ -115,6 +115,8 @@ func TestHTTP(t *testing.T) {
 			{`PUT /follow/prod {"from": ["s1"]}`, 400, `kbroker follow update`},
 			{`GET /follow/other `, 404, `Existing links: prod`},
 			{`PATCH /follow/prod {"rate": "1KiB/s", "noGroups": true}`, 200, `1024,"interval":"30s","noGroups":true}`},
+			{`PATCH /follow/prod {"noRights": true}`, 400, `unknown field`},
+			{`PATCH /follow/prod {"noAcls": true}`, 200, `"noGroups":true,"noAcls":true}`},
 			{`POST /follow/prod/promote {"wait": "5s"}`, 400, `must be longer than quiet (10s)`},
 			{`POST /follow/prod/promote {"wait": "2ms", "quiet": "1ms"}`, 409, `nothing was promoted`},
 			{`POST /follow/prod/recover `, 400, `no promoted topic`},

@@ -50,7 +50,7 @@ type Start struct {
 	Rate     string `json:"rate,omitempty"`
 	Interval string `json:"interval,omitempty"`
 	NoGroups bool   `json:"noGroups,omitempty"`
-	NoACLs   bool   `json:"noRights,omitempty"`
+	NoACLs   bool   `json:"noAcls,omitempty"`
 	Writable bool   `json:"writable,omitempty"`
 	Forward  bool   `json:"forward,omitempty"`
 }
@@ -67,7 +67,7 @@ type Update struct {
 	Rate       *string            `json:"rate,omitempty"`
 	Interval   *string            `json:"interval,omitempty"`
 	NoGroups   *bool              `json:"noGroups,omitempty"`
-	NoACLs     *bool              `json:"noRights,omitempty"`
+	NoACLs     *bool              `json:"noAcls,omitempty"`
 	Writable   *bool              `json:"writable,omitempty"`
 	Forward    *bool              `json:"forward,omitempty"`
 }

@@ -69,7 +69,7 @@ type Settings struct {
 	BytesPerSecond int64    `json:"bytesPerSecond,omitempty"`
 	Interval       string   `json:"interval"`
 	NoGroups       bool     `json:"noGroups,omitempty"`
-	NoACLs         bool     `json:"noRights,omitempty"`
+	NoACLs         bool     `json:"noAcls,omitempty"`
 }
 
 // TopicStatus describes a topic of a link.

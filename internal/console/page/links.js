@@ -20,7 +20,7 @@ import { about, href } from "./page.js";
 /** @typedef {{name: string, state: string, detail?: string}} Group */
 /**
  * @typedef {{topics?: string[], exclude?: string[], bytesPerSecond?: number, interval: string, noGroups?: boolean,
- *   noRights?: boolean}} Settings
+ *   noAcls?: boolean}} Settings
  */
 
 const pageRows = 50;
@@ -213,7 +213,7 @@ function start() {
         topics: [topics.value.trim()].filter(Boolean),
         since: since.value.trim(),
         noGroups: shadow.checked,
-        noRights: shadow.checked,
+        noAcls: shadow.checked,
         forward: forward.checked,
       });
       return "Link created.";
@@ -245,7 +245,7 @@ function edit(link) {
   const [topics, exclude, properties] = [area(settings.topics), area(settings.exclude), area()];
   const rate = input(settings.bytesPerSecond ?? "", { placeholder: "50MiB" });
   const interval = input(settings.interval);
-  const [groups, acls] = [checkbox(!settings.noGroups), checkbox(!settings.noRights)];
+  const [groups, acls] = [checkbox(!settings.noGroups), checkbox(!settings.noAcls)];
   const forward = checkbox(link.forward);
   const read = () => ({
     from: [from.value.trim()],
@@ -255,7 +255,7 @@ function edit(link) {
     rate: rate.value.trim(),
     interval: interval.value.trim(),
     noGroups: !groups.checked,
-    noRights: !acls.checked,
+    noAcls: !acls.checked,
     forward: forward.checked,
   });
   const before = new Map(Object.entries(read()).map(([name, value]) => [name, JSON.stringify(value)]));
