@@ -38,6 +38,8 @@ type fakeSource struct {
 	// noTopicIDs and missing describe old sources.
 	noTopicIDs bool
 	missing    []kmsg.Key
+	// noAuthorizer makes DescribeAcls fail with SECURITY_DISABLED.
+	noAuthorizer bool
 	// The permissions that the link's user lacks.
 	denyCluster, denyOtherGroups, denyConfigs bool
 	autoCreate, fetchesStall                  bool
@@ -100,6 +102,13 @@ func (s *fakeSource) createLocked(name string, partitions int) *fakeTopic {
 func (s *fakeSource) create(name string, partitions int) (t *fakeTopic) {
 	s.change(func() { t = s.createLocked(name, partitions) })
 	return t
+}
+
+func (s *fakeSource) deleteTopic(name string) {
+	s.change(func() {
+		delete(s.topics, name)
+		deleteOffsets(s.groups, name)
+	})
 }
 
 func (p *fakePartition) append(b []byte) int64 {
@@ -560,6 +569,9 @@ func (s *fakeSource) admin(request kmsg.Request) kmsg.Response {
 		resp.Groups = append(resp.Groups, row)
 	case *kmsg.DescribeACLsResponse:
 		resp.ErrorCode = clusterError
+		if s.noAuthorizer {
+			resp.ErrorCode = kerr.SecurityDisabled.Code
+		}
 		for _, principal := range s.acls {
 			resp.Resources = append(resp.Resources, kmsg.DescribeACLsResponseResource{ResourceType: kmsg.ACLResourceTypeTopic,
 				ResourceName: "orders", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,

@@ -288,11 +288,11 @@ func TestLateRecords_AreClearedOnlyByACompleteCheck(t *testing.T) {
 		l.fromSource = failingRequests(kmsg.ListOffsets, errRefused)
 		watch("unknown", true, 0)
 		l.fromSource = nil
-		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{f.SealedMillis - 1, []int64{3, 2}}))
+		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{f.SealedMillis - 1, []int64{3, 2}, nil}))
 		watch("recovered after an earlier promotion", true, 0)
-		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{f.SealedMillis, []int64{3}}))
+		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{f.SealedMillis, []int64{3}, nil}))
 		expect.Equal(t, "offsets of further partitions", l.recoveredOf("orders", 3).Next, []int64{3, 0, 0})
-		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{f.SealedMillis, []int64{3, 2}}))
+		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{f.SealedMillis, []int64{3, 2}, nil}))
 		watch("recovered", false, 0)
 		l.setNote(recoveryLockNote, fmt.Sprint(time.Now().Add(time.Second).UnixMilli()))
 		expect.ErrorIs(t, "another recovery runs", l.Recover(t.Context(), "prod"), kerr.PolicyViolation)
@@ -304,15 +304,16 @@ func TestLateRecords_AreClearedOnlyByACompleteCheck(t *testing.T) {
 func TestAppendRecords_FillsOneBatch(t *testing.T) {
 	withScriptedLink(t, Start{}, func(t *testing.T, l *scriptedLink) {
 		l.promoteOrders()
+		r := recovery{link: l.link, producerID: 9, sequences: map[partition]int32{}}
 		sized := func(key, value int) *kgo.Record {
 			return &kgo.Record{Key: make([]byte, key), Value: make([]byte, value), Timestamp: time.Now()}
 		}
 		free := recoveredBatchBytes - batch.NewBuilder().Append(0, []byte{0}, []byte{0}).Size()
 		for want, records := range [][]*kgo.Record{nil, {sized(1, 1), sized(10, free-9)},
 			{sized(1, 1), sized(10, free-10), sized(1, 1)}} {
-			expect.Equal(t, "records written", testkit.Must(l.appendRecords(t.Context(), ordersZero, records)), want)
+			expect.Equal(t, "records written", testkit.Must(r.appendRecords(t.Context(), ordersZero, records)), want)
 		}
-		expect.Equal(t, "a large record", testkit.Must(l.appendRecords(t.Context(), ordersZero,
+		expect.Equal(t, "a large record", testkit.Must(r.appendRecords(t.Context(), ordersZero,
 			[]*kgo.Record{sized(1, 2*free), sized(1, 1)})), 1)
 	})
 }

@@ -52,6 +52,11 @@ type world struct {
 	schemas    *catalog.Catalog
 	// beforeApply is called with each operation that the controller accepts.
 	beforeApply func(metadata.Operation)
+	// producers counts the producer IDs that were given out, and logs the logs that were opened.
+	producers int64
+	logs      atomic.Int64
+	// backedUp holds the history with which a partition's next log starts.
+	backedUp sync.Map
 }
 
 // fakeBroker is a Node, and the Service that runs on it.
@@ -71,7 +76,8 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 		w := &world{t: t, source: newFakeSource(), env: metadatatest.Env(), applied: wake.NewBroadcaster(),
 			partitions: map[partition]*replica.Partition{}, groups: map[string]*fakeGroup{},
 			adopted: map[string]movedProducer{}, schemas: catalog.New("")}
-		w.env.Static = metadatatest.Static(t, "default.replication.factor", "1")
+		w.env.Static = metadatatest.Static(t, "default.replication.factor", "1",
+			"authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 		w.image.Store(metadatatest.Image(t, 2))
 		w.source.create("orders", 2)
 		for id := int32(1); id <= 2; id++ {
@@ -93,8 +99,14 @@ func (w *world) newBroker(id int32) *fakeBroker {
 		Metadata: metadatatest.ImageView(w.Image),
 		Open: func(p *replica.Partition) (*storage.Log, error) {
 			tp := p.Name()
-			tp.Topic += fmt.Sprintf("-%x", [16]byte(p.TopicID())) // a re-created topic needs another directory
-			return m.Open(tp, p.TopicID(), storage.DefaultLogConfig())
+			tp.Topic += fmt.Sprint("-", w.logs.Add(1)) // a re-created topic needs another directory
+			log, err := m.Open(tp, p.TopicID(), storage.DefaultLogConfig())
+			if restored, ok := w.backedUp.LoadAndDelete(p.Name()); ok && err == nil {
+				for _, b := range restored.(history) {
+					testkit.Must(log.AppendAsFollower(w.WallMillis(), b.bytes))
+				}
+			}
+			return log, err
 		}}}
 }
 
@@ -167,7 +179,20 @@ func (w *world) Do(ctx context.Context, op metadata.Operation) (any, error) {
 		w.beforeApply(op)
 	}
 	img, delta := metadatatest.Apply(w.t, w.Image(), d.Records...)
+	w.setImage(img)
+	for _, b := range w.brokers {
+		if f := b.subscriber.Load(); f != nil {
+			(*f)(delta, img)
+		}
+	}
+	w.applied.Broadcast()
+	return d.Result, nil
+}
+
+// setImage publishes an image, and makes the partitions match it. The caller holds the mutex.
+func (w *world) setImage(img *metadata.Image) {
 	w.image.Store(img)
+	maps.DeleteFunc(w.partitions, func(tp partition, _ *replica.Partition) bool { return img.Topic(tp.Topic) == nil })
 	for t := range img.Topics() {
 		for n, info := range t.Partitions {
 			tp := partition{Topic: t.Name, Partition: int32(n)}
@@ -178,13 +203,6 @@ func (w *world) Do(ctx context.Context, op metadata.Operation) (any, error) {
 			}
 		}
 	}
-	for _, b := range w.brokers {
-		if f := b.subscriber.Load(); f != nil {
-			(*f)(delta, img)
-		}
-	}
-	w.applied.Broadcast()
-	return d.Result, nil
 }
 
 func (w *world) Read(_ context.Context, read func(*catalog.Catalog) error) (err error) {
@@ -215,9 +233,18 @@ func (w *world) ask(_ context.Context, _ int32, request kmsg.Request) (kmsg.Resp
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
 				resp.Topics = append(resp.Topics, kmsg.ListOffsetsResponseTopic{Topic: t.Topic,
-					Partitions: []kmsg.ListOffsetsResponseTopicPartition{listLocally(at(t.Topic, p.Partition), p)}})
+					Partitions: []kmsg.ListOffsetsResponseTopicPartition{listLocally(at(t.Topic, p.Partition), p,
+						r.IsolationLevel)}})
 			}
 		}
+	case *kmsg.FetchRequest:
+		t := r.Topics[0]
+		row := fetchLocally(at(t.Topic, t.Partitions[0].Partition), t.Partitions[0].FetchOffset, r.IsolationLevel)
+		return &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{
+			Partitions: []kmsg.FetchResponseTopicPartition{row}}}}, nil
+	case *kmsg.InitProducerIDRequest:
+		w.producers++
+		return &kmsg.InitProducerIDResponse{ProducerID: 1000 + w.producers}, nil
 	case *kmsg.DescribeProducersRequest:
 		resp := response.(*kmsg.DescribeProducersResponse)
 		for _, t := range r.Topics {
@@ -259,14 +286,32 @@ func (w *world) ask(_ context.Context, _ int32, request kmsg.Request) (kmsg.Resp
 	return response, nil
 }
 
-func listLocally(p *replica.Partition, r kmsg.ListOffsetsRequestTopicPartition) kmsg.ListOffsetsResponseTopicPartition {
+func fetchLocally(p *replica.Partition, offset int64, isolation int8) (row kmsg.FetchResponseTopicPartition) {
+	read := testkit.Must(p.Read(replica.ReadRequest{Offset: offset, MaxBytes: 1 << 20, AtLeastOne: true,
+		Isolation: replica.Isolation(isolation), CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}))
+	row.RecordBatches = bytesOf(read.Records)
+	for _, a := range read.Aborted {
+		row.AbortedTransactions = append(row.AbortedTransactions,
+			kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: a.ProducerID, FirstOffset: a.FirstOffset})
+	}
+	return row
+}
+
+func listLocally(p *replica.Partition, r kmsg.ListOffsetsRequestTopicPartition,
+	isolation int8) kmsg.ListOffsetsResponseTopicPartition {
 	row := kmsg.ListOffsetsResponseTopicPartition{Partition: r.Partition}
+	if p == nil {
+		row.ErrorCode = kerr.UnknownTopicOrPartition.Code
+		return row
+	}
 	start, _, err := p.LogRange()
 	switch {
 	case err != nil || p.CheckEpoch(r.CurrentLeaderEpoch) != nil:
 		row.ErrorCode = kerr.NotLeaderForPartition.Code
 	case r.Timestamp == offsetspec.Earliest:
 		row.Offset = start
+	case r.Timestamp == offsetspec.Latest && isolation == 1:
+		_, _, row.Offset = p.Offsets()
 	case r.Timestamp == offsetspec.Latest:
 		row.Offset = p.HighWatermark()
 	default:
@@ -281,6 +326,13 @@ func (w *world) coordinate(request kmsg.Request) kmsg.Response {
 	case *kmsg.OffsetFetchRequest:
 		name := r.Groups[0].Group
 		return &kmsg.OffsetFetchResponse{Groups: []kmsg.OffsetFetchResponseGroup{offsetRows(name, w.group(name).offsets)}}
+	case *kmsg.DeleteGroupsRequest:
+		row := kmsg.DeleteGroupsResponseGroup{ErrorCode: kerr.NonEmptyGroup.Code}
+		if w.group(r.Groups[0]).members == 0 {
+			delete(w.groups, r.Groups[0])
+			row.ErrorCode = 0
+		}
+		return &kmsg.DeleteGroupsResponse{Groups: []kmsg.DeleteGroupsResponseGroup{row}}
 	case *kmsg.OffsetCommitRequest:
 		g := w.group(r.Group)
 		subscribes := func(t kmsg.OffsetCommitRequestTopic) bool { return t.Topic != g.ignores }
@@ -327,7 +379,14 @@ func (w *world) settle() { time.Sleep(2500 * time.Millisecond) }
 
 func (w *world) promote(a Promote) error { return w.service().promote(w.t.Context(), "prod", a) }
 func (w *world) update(u Update) error   { return w.service().Update(w.t.Context(), "prod", u) }
+func (w *world) resume() error           { return w.service().Resume(w.t.Context(), "prod") }
+func (w *world) recoverLate() error      { return w.service().Recover(w.t.Context(), "prod") }
 func (w *world) status() Status          { return testkit.Must(w.service().Status(w.t.Context(), "prod")) }
+
+func (w *world) stopLink(a Stop) error {
+	_, err := w.service().Stop(w.t.Context(), "prod", a)
+	return err
+}
 
 // wantStatus fails unless the status has the given health and its summary contains the texts.
 func (w *world) wantStatus(healthy bool, texts ...string) {
@@ -387,6 +446,11 @@ func (w *world) offsets(group string) (offsets map[partition]int64) {
 	return offsets
 }
 
+// commitAsMember does what the handler does with a member's commit.
+func (w *world) commitAsMember(group string, tp partition, offset int64) {
+	w.locked(func() { w.group(group).offsets[tp] = offset })
+}
+
 // logOf returns the batches of a local partition.
 func logOf(p *replica.Partition) (log history) {
 	start, end, _ := p.LogRange()
@@ -402,10 +466,14 @@ func logOf(p *replica.Partition) (log history) {
 }
 
 // values returns the values of a local partition, with a "|" for each transaction marker.
-func (w *world) values(topic string, n int32) (values []string) {
+func (w *world) values(topic string, n int32) []string {
 	var p *replica.Partition
 	w.locked(func() { p = w.partitions[partition{Topic: topic, Partition: n}] })
-	for _, b := range logOf(p) {
+	return w.valuesOf(logOf(p))
+}
+
+func (w *world) valuesOf(log history) (values []string) {
+	for _, b := range log {
 		var decoded kmsg.RecordBatch
 		testkit.Check(w.t, decoded.ReadFrom(b.bytes))
 		for rest := decoded.Records; len(rest) > 0; {
@@ -458,6 +526,59 @@ func (w *world) deleteLocal(topic string) {
 	_ = testkit.Must(w.Do(w.t.Context(), metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: &topic}}}))
 	if w.Image().Topic(topic) != nil {
 		w.t.Fatal(errors.New("the topic was not deleted"))
+	}
+	w.locked(func() { deleteOffsets(w.groups, topic) })
+}
+
+// deleteOffsets does what a group coordinator does when a topic is deleted.
+func deleteOffsets(groups map[string]*fakeGroup, topic string) {
+	for _, g := range groups {
+		maps.DeleteFunc(g.offsets, func(tp partition, _ int64) bool { return tp.Topic == topic })
+	}
+}
+
+// worldBackup is the stored state of a world's cluster.
+type worldBackup struct {
+	image   *metadata.Image
+	logs    map[partition]history
+	offsets map[string]map[partition]int64
+}
+
+func (w *world) backUp() (b worldBackup) {
+	w.locked(func() {
+		b = worldBackup{w.Image(), map[partition]history{}, map[string]map[partition]int64{}}
+		for tp, p := range w.partitions {
+			b.logs[tp] = logOf(p)
+		}
+		for name, g := range w.groups {
+			b.offsets[name] = maps.Clone(g.offsets)
+		}
+	})
+	return b
+}
+
+// restoreFrom replaces the cluster by a restored one.
+func (w *world) restoreFrom(backup worldBackup) {
+	for _, b := range w.brokers {
+		b.stop()
+	}
+	w.locked(func() {
+		clear(w.partitions)
+		clear(w.groups)
+		for name, offsets := range backup.offsets {
+			w.group(name).offsets = maps.Clone(offsets)
+		}
+		for tp, log := range backup.logs {
+			w.backedUp.Store(tp, log)
+		}
+		img, _ := metadatatest.Apply(w.t, backup.image, backup.image.RestoredLinkRecords()...)
+		w.setImage(img)
+		for _, p := range w.partitions {
+			testkit.Must(p.Log())
+		}
+	})
+	for _, b := range w.brokers {
+		b.start()
 	}
 }
 
