@@ -39,8 +39,6 @@ type Links interface {
 	// BeforeCommit records that a client which isn't a member is about to commit a group's offsets for a topic, so that
 	// the topic's link stops copying that group's offsets. It may block. After an error, the commit must be rejected.
 	BeforeCommit(ctx context.Context, group, topic string) error
-	// OffsetsCommitted records the same for a member, once its commit has succeeded. It does not block.
-	OffsetsCommitted(group, topic string)
 	// Promoting reports whether a promotion is in progress.
 	Promoting() bool
 }
@@ -100,20 +98,14 @@ func (h *Handlers) retriableDuringPromotion(code int16) int16 {
 // isFromLink reports whether a cluster link has sent a request. The console uses internal connections too.
 func isFromLink(r *wire.Request) bool { return r.Internal() && r.ClientID == groups.LinkClientID }
 
-// committedTopicName returns the name of a topic that a commit gives by name or by ID.
-func (h *Handlers) committedTopicName(topic string, id [16]byte) string {
-	if info := h.Metadata.Image().TopicByID(id); topic == "" && info != nil {
-		return info.Name
-	}
-	return topic
-}
-
 // linksAdmitCommit notifies the cluster links of a commit by a client that isn't a member, and reports whether the
-// commit may proceed. A member's commit counts only once it has succeeded, because a member that has just switched over
-// from the source cluster sends one that is rejected, and still needs the source's final offsets.
+// commit may proceed. The topic is given by name or by ID. The links learn of a member when it joins.
 func (h *Handlers) linksAdmitCommit(r *wire.Request, group, topic string, id [16]byte) bool {
+	if info := h.Metadata.Image().TopicByID(id); topic == "" && info != nil {
+		topic = info.Name
+	}
 	r.FlushResponses()
-	return h.Links.BeforeCommit(h.Context, group, h.committedTopicName(topic, id)) == nil
+	return h.Links.BeforeCommit(h.Context, group, topic) == nil
 }
 
 // linkedCommit passes a client's offset commit to the coordinator, and notifies the cluster links of it.
@@ -130,13 +122,8 @@ func (h *Handlers) linkedCommit(r *wire.Request, req *kmsg.OffsetCommitRequest,
 	}
 	h.Groups.OffsetCommit(groupCaller(r), req, func(resp *kmsg.OffsetCommitResponse) {
 		for _, t := range resp.Topics {
-			succeeded := false
 			for i, p := range t.Partitions {
-				succeeded = succeeded || p.ErrorCode == 0
 				t.Partitions[i].ErrorCode = h.rejoinIfMoved(isMember, p.ErrorCode)
-			}
-			if isMember && succeeded {
-				h.Links.OffsetsCommitted(req.Group, h.committedTopicName(t.Topic, t.TopicID))
 			}
 		}
 		reply(resp)
@@ -153,15 +140,7 @@ func (h *Handlers) linkedTxnCommit(r *wire.Request, req *kmsg.TxnOffsetCommitReq
 			return
 		}
 	}
-	succeeded := func(p kmsg.TxnOffsetCommitResponseTopicPartition) bool { return p.ErrorCode == 0 }
-	h.commitTxnOffsets(r, req, func(resp *kmsg.TxnOffsetCommitResponse) {
-		for _, t := range resp.Topics {
-			if isMember && slices.ContainsFunc(t.Partitions, succeeded) {
-				h.Links.OffsetsCommitted(req.Group, h.committedTopicName(t.Topic, t.TopicID))
-			}
-		}
-		reply(resp)
-	})
+	h.commitTxnOffsets(r, req, reply)
 }
 
 // refreshOffsets copies the requested groups' offsets from the source cluster. This is needed for consumers that use

@@ -53,6 +53,14 @@ func copiesRights(img *metadata.Image, l metadata.Link) bool {
 	return l.Rights && runs(img, l, syncRights)
 }
 
+// probeACLs returns a request whose response only shows whether the source has an authorizer, and whether the link's
+// user may describe the cluster.
+func probeACLs() *kmsg.DescribeACLsRequest {
+	r := describeAllACLs()
+	r.ResourceType, r.ResourceName = kmsg.ACLResourceTypeGroup, new(probeGroup)
+	return r
+}
+
 // syncACLs creates the source's ACLs in this cluster, and deletes copied ACLs that the source no longer has.
 func (l *link) syncACLs(ctx context.Context) error {
 	resp, err := describeAllACLs().RequestWith(ctx, l.source)

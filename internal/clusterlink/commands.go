@@ -179,6 +179,11 @@ func (s *Service) modify(ctx context.Context, name string,
 			return old, err
 		}
 		l, err := change(old)
+		if img := s.Node.Image(); err == nil && copiesGroups(img, l) && !copiesGroups(img, old) {
+			changed := s.newLink(ctx, l)
+			err = changed.uncheckGroups(ctx)
+			changed.stop()
+		}
 		if err != nil {
 			return l, err
 		}

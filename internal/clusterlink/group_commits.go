@@ -12,8 +12,9 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// A client's offset commit in one of a link's topics moves its group. From then on, the link doesn't replace the
-// group's offsets, and reports any further progress of the group at the source as a conflict.
+// The commit of a client that isn't a member moves its group, if the source has that group and the link copies groups.
+// From then on, the link doesn't replace the group's offsets, and reports any further progress of the group at the
+// source as a conflict. A member's commit moves nothing: its join has done that.
 
 const (
 	// baselineTimeout is how long the recording of a commit waits for the group's offsets at the source.
@@ -33,22 +34,10 @@ func (s *Service) BeforeCommit(ctx context.Context, group, topic string) error {
 		return nil
 	case l == nil:
 		return errors.New("the link has not started on this broker yet")
-	case l.Ending || l.hasMoved(group):
+	case !l.Groups || l.Ending || !l.mayMove(group):
 		return nil
-	case l.Groups && l.isKnown(group):
-		return l.recordCommit(ctx, strings.Clone(group))
 	}
-	l.startRecordingCommit(strings.Clone(group))
-	return nil
-}
-
-// OffsetsCommitted records, in the background, that a member has committed a group's offsets for a topic. Usually the
-// member's join has already moved the group.
-func (s *Service) OffsetsCommitted(group, topic string) {
-	_, owner := s.Node.Image().MirrorState(topic)
-	if l := s.runningLinks()[owner]; l != nil && !l.Ending && !l.hasMoved(group) {
-		l.startRecordingCommit(strings.Clone(group))
-	}
+	return l.recordCommit(ctx, strings.Clone(group))
 }
 
 // hasMoved reports whether the link has recorded that the group was used in this cluster.
@@ -56,35 +45,23 @@ func (l *link) hasMoved(group string) bool {
 	return l.note(joinedNote+group) != "" || l.note(committedNote+group) != ""
 }
 
-func (l *link) startRecordingCommit(group string) {
-	m := &l.moves
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.committing[group] || len(m.committing) == maxMoves {
-		return // the group's next offset commit causes another attempt
-	}
-	if m.committing == nil {
-		m.committing = map[string]bool{}
-	}
-	m.committing[group] = true
-	l.spawn(func(ctx context.Context) {
-		// Finish even if the link is being changed, because the changed link may start to copy offsets.
-		if l.recordCommit(context.WithoutCancel(ctx), group) != nil {
-			sleep(ctx, maxBackoff, nil)
-		}
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		delete(m.committing, group)
-	})
+// mayMove reports whether a group hasn't moved yet, and may exist at the source.
+func (l *link) mayMove(group string) bool {
+	return !l.hasMoved(group) && (l.moves.presenceOf(group) == notLookedUp || l.isKnown(group))
 }
 
-// recordCommit writes the group's committedNote. Without the source, the baseline is what the group has here.
+// recordCommit writes the committedNote of a group that the source has. Without the source, the baseline is what the
+// group has here.
 func (l *link) recordCommit(ctx context.Context, group string) error {
 	ctx, cancel := context.WithTimeout(ctx, recordingTimeout)
 	defer cancel()
 	b, err := baseline{}, errUnreachable
 	if l.copiesGroups() && !l.knownUnreachable() {
 		b, err = l.sourceBaseline(ctx, group)
+	}
+	if len(b) == 0 && !l.isKnown(group) {
+		l.moves.setPresence(group, noOffsetsAtSource)
+		return nil
 	}
 	if err != nil {
 		b, err = l.localBaseline(ctx, group)

@@ -27,9 +27,6 @@ func TestGroup_follows_a_rewind_at_the_source_until_its_topic_is_promoted(t *tes
 		w.want(w.offsets("billing"), "map[orders-0:3]")
 		w.wantStatus(true, "billing synced")
 
-		w.source.change(func() { clear(w.source.groups) })
-		w.settle()
-		w.want(w.offsets("billing"), "map[orders-0:3]")
 		w.source.commit("billing", "orders", 0, 2)
 		testkit.Check(t, w.promote(Promote{}))
 		w.want(w.offsets("billing"), "map[orders-0:2]")
@@ -67,7 +64,7 @@ func TestGroup_does_not_follow_the_offsets_of_a_recreated_topic_downward(t *test
 	})
 }
 
-func TestBeforeCommit_moves_a_group_whatever_the_link_knows_of_it(t *testing.T) {
+func TestBeforeCommit_moves_a_group_that_the_source_has(t *testing.T) {
 	for name, commit := range map[string]func(w *world){
 		"at the source": func(w *world) {
 			w.source.commit("g", "orders", 0, 1)
@@ -82,12 +79,9 @@ func TestBeforeCommit_moves_a_group_whatever_the_link_knows_of_it(t *testing.T) 
 			w.brokers[1].restart()
 			w.source.change(func() { w.source.brokers = []string{"s1:9092"} })
 		},
-		"before it is at the source": func(w *world) { w.commitHere("g", 3) },
-		"by a member, with --no-groups": func(w *world) {
-			testkit.Check(w.t, w.update(Update{NoGroups: new(true)}))
-			w.locked(func() { w.group("g").offsets[ordersZero] = 3 })
-			w.service().OffsetsCommitted("g", "orders")
-			testkit.Check(w.t, w.update(Update{NoGroups: new(false)}))
+		"before the link has seen it there": func(w *world) {
+			w.source.commit("g", "orders", 0, 1)
+			w.commitHere("g", 3)
 		},
 	} {
 		inWorld(t, func(t *testing.T, w *world) {
@@ -98,6 +92,7 @@ func TestBeforeCommit_moves_a_group_whatever_the_link_knows_of_it(t *testing.T) 
 			w.source.commit("g", "orders", 0, 1)
 			w.settle()
 			expect.Equal(t, "offset after a commit "+name, w.offsets("g")[ordersZero], 3)
+			w.wantStatus(true, "g moved")
 		})
 	}
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
 const (
@@ -29,29 +31,42 @@ type groupMoves struct {
 	mu sync.Mutex
 	// joining holds, for each moving group, the time of the latest join attempt.
 	joining map[string]time.Time
-	// committing holds the groups whose first offset commit in this cluster is being recorded in the link's notes.
-	committing map[string]bool
-	// local caches the groups that don't exist at the source, so that their joins don't have to be recorded in the link's
-	// notes.
-	local map[string]bool
+	// local caches the groups that were not found at the source. They get no notes.
+	local map[string]presence
 }
 
-func (m *groupMoves) isLocal(group string) bool {
+// presence is what a broker has found out about a group that no sync has seen at the source.
+type presence int
+
+const (
+	notLookedUp presence = iota
+	// noOffsetsAtSource lets clients commit here. A join must still check for members at the source.
+	noOffsetsAtSource
+	// notAtSource also lets members join.
+	notAtSource
+)
+
+func (m *groupMoves) presenceOf(group string) presence {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.local[group]
 }
 
-func (m *groupMoves) setLocal(group string) {
+func (m *groupMoves) setPresence(group string, p presence) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.local == nil || len(m.local) == maxLocalGroups {
-		m.local = map[string]bool{}
+		m.local = map[string]presence{}
 	}
-	m.local[group] = true
+	m.local[group] = max(m.local[group], p)
 }
 
-func (l *link) copiesGroups() bool { return l.Groups && l.runs(copyOffsets) }
+// copiesGroups reports whether a link copies the groups' offsets, and sees their first joins.
+func copiesGroups(img *metadata.Image, l metadata.Link) bool {
+	return l.Groups && runs(img, l, copyOffsets)
+}
+
+func (l *link) copiesGroups() bool { return copiesGroups(l.Node.Image(), l.Link) }
 
 // HoldsJoin reports whether a new member's join must be delayed. A group's first member in this cluster waits until the
 // group has no members at the source and its final offsets and changelogs have been copied, so that no record is
@@ -59,7 +74,7 @@ func (l *link) copiesGroups() bool { return l.Groups && l.runs(copyOffsets) }
 func (s *Service) HoldsJoin(group string) (holds bool) {
 	img := s.Node.Image()
 	for _, spec := range img.Links() {
-		if spec.Groups && runs(img, spec, copyOffsets) {
+		if copiesGroups(img, spec) {
 			l := s.runningLinks()[spec.Name]
 			holds = l == nil || l.holdsJoin(group) || holds
 		}
@@ -72,7 +87,7 @@ func (l *link) holdsJoin(group string) bool {
 	if l.note(joinedNote+group) != "" { // the group has already moved
 		return false
 	}
-	if m.isLocal(group) && !l.isKnown(group) {
+	if m.presenceOf(group) == notAtSource && !l.isKnown(group) {
 		return false
 	}
 
@@ -92,9 +107,6 @@ func (l *link) holdsJoin(group string) bool {
 	}
 	return true
 }
-
-// isKnown reports whether an earlier sync found the group at the source.
-func (l *link) isKnown(group string) bool { return l.note(groupStateNote+group) != "" }
 
 // moveGroup returns once members may join the group in this cluster, or once they have stopped trying to join.
 func (l *link) moveGroup(ctx context.Context, group string) {
@@ -148,7 +160,7 @@ func (l *link) tryMove(ctx context.Context, group string, changelogs changelogEn
 		return reason
 	}
 	if len(g.source) == 0 && !v.known {
-		l.moves.setLocal(group)
+		l.moves.setPresence(group, notAtSource)
 		return ""
 	}
 	text := "moved"
@@ -157,6 +169,10 @@ func (l *link) tryMove(ctx context.Context, group string, changelogs changelogEn
 	}
 	if err := l.swapNote(ctx, joinedNote+group, "", text); err != nil && !errors.Is(err, kerr.InvalidUpdateVersion) {
 		return err.Error()
+	}
+	if g.state.isProblem() {
+		l.log.Warn("a group has moved to this cluster, but doesn't continue at the source's offsets", "group", group,
+			"reason", g.state.Detail)
 	}
 	return ""
 }
@@ -198,12 +214,7 @@ func isActiveState(state string) bool { return state != "" && state != "Empty" &
 
 // awaitsOffsets reports whether a group's offsets are still copied from the source, which is the case until the group
 // is first used in this cluster.
-func (l *link) awaitsOffsets(group string) bool {
-	if !l.copiesGroups() || l.hasMoved(group) {
-		return false
-	}
-	return !l.moves.isLocal(group) || l.isKnown(group)
-}
+func (l *link) awaitsOffsets(group string) bool { return l.copiesGroups() && l.mayMove(group) }
 
 // RefreshOffsets copies the groups' current offsets from the sources, and reports whether they are up to date. It is
 // called before a client reads offsets, because a consumer that uses assign() never joins its group.

@@ -61,10 +61,10 @@ func TestTryMove_RecordsOnlyGroupsThatTheSourceHas(t *testing.T) {
 			note         string
 		}{"idle": {false, false, `{"orders":1}`}, "new": {false, true, ""}, "elsewhere": {false, true, ""},
 			"both":     {true, false, ""},
-			"unstable": {true, false, ""}, "starting": {true, false, ""}, "expired": {false, false, "{}"}} {
+			"unstable": {true, false, ""}, "starting": {true, false, ""}, "expired": {false, true, ""}} {
 			for range 2 { // another broker may have recorded the move
 				waits := l.tryMove(t.Context(), group, changelogEnds{}) != ""
-				mayJoin := l.moves.isLocal(group)
+				mayJoin := l.moves.presenceOf(group) == notAtSource
 				expect.Equal(t, group, []any{waits, mayJoin, l.note(joinedNote + group), l.awaitsOffsets(group)},
 					[]any{want.waits, want.local, want.note, want.waits})
 			}
@@ -90,6 +90,7 @@ func TestHoldsJoin_LimitsAndAbandonsMoves(t *testing.T) {
 			defer l.moves.mu.Unlock()
 			return len(l.moves.joining)
 		}
+		l.setNote(groupStateNote+"g", groupSynced)
 		var writes atomic.Int64
 		l.toController = func(metadata.Operation) error { writes.Add(1); return nil }
 		expect.Equal(t, "held", []bool{l.HoldsJoin("g"), l.HoldsJoin("g")}, []bool{true, true})
@@ -110,29 +111,23 @@ func TestHoldsJoin_LimitsAndAbandonsMoves(t *testing.T) {
 	})
 }
 
-func TestOffsetsCommitted_RecordsABaselineOnce(t *testing.T) {
+func TestBeforeCommit_asks_the_source_once_and_records_only_its_groups(t *testing.T) {
 	withScriptedLink(t, Start{}, func(t *testing.T, l *scriptedLink) {
 		l.w.source.commit("g", "orders", 0, 1)
-		commit := func(group string, wait time.Duration) (requests int) {
+		l.w.source.groups["starting"] = &fakeGroup{members: 1}
+		commit := func(group string) (requests int) {
 			before := l.w.source.count(kmsg.OffsetFetch)
-			l.OffsetsCommitted(group, "orders")
-			l.OffsetsCommitted(group, "orders")
-			time.Sleep(wait)
-			synctest.Wait()
+			testkit.Check(t, l.BeforeCommit(t.Context(), group, "orders"))
 			return l.w.source.count(kmsg.OffsetFetch) - before
 		}
-		l.toController = func(metadata.Operation) error { return errRefused }
-		expect.Equal(t, "requests after a failure, and during its backoff",
-			[]int{commit("g", time.Second), commit("g", maxBackoff)}, []int{1, 0})
-		l.toController = nil
-		expect.Equal(t, "requests", []int{commit("g", time.Second), commit("g", time.Second), commit("new", time.Second),
-			commit("new", time.Second)},
+		expect.Equal(t, "requests", []int{commit("g"), commit("g"), commit("starting"), commit("starting")},
 			[]int{1, 0, 1, 0})
-		expect.Equal(t, "notes", []string{l.note(committedNote + "g"), l.note(committedNote + "new")},
-			[]string{`{"orders":1}`, "{}"})
-		expect.Equal(t, "a commit doesn't let members join", l.moves.isLocal("new"), false)
-		l.moves.setLocal("new")
-		expect.Equal(t, "a commit doesn't hold members again", l.HoldsJoin("new"), false)
+		expect.Equal(t, "notes", l.w.Image().LinkNotes("prod", committedNote), map[string]string{"g": `{"orders":1}`})
+		expect.Equal(t, "a commit lets members join", l.w.joinsAt(l.Service, "starting", time.Second), false)
+
+		expect.Equal(t, "a local group joins", l.w.joinsAt(l.Service, "new", time.Second), true)
+		commit("new")
+		expect.Equal(t, "a commit holds members again", l.HoldsJoin("new"), false)
 	})
 }
 

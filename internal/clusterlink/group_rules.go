@@ -3,6 +3,7 @@ package clusterlink
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -16,10 +17,12 @@ const (
 	groupWaiting = "waiting"
 	// groupMoved: the group has consumers in this cluster, so its offsets are no longer copied.
 	groupMoved = "moved"
+	// groupNotChecked: the group was synced or behind, but clients may have used it here without the link's knowledge.
+	groupNotChecked = notChecked
 
 	// groupUnread: the group still has to consume records that were not mirrored, because they are older than --since.
 	groupUnread = "unread"
-	// groupAhead: the group has not been used here, and was rewound at the source in a topic that is already promoted.
+	// groupAhead: the group hasn't moved, and has a higher offset here than at the source, which the link may not lower.
 	groupAhead = "ahead"
 	// groupConflict: the group has made progress at the source since its consumers moved to this cluster.
 	groupConflict = "conflict"
@@ -30,8 +33,8 @@ const (
 // GroupStatus describes a consumer group of the source.
 type GroupStatus struct {
 	Name string `json:"name"`
-	// State is synced, behind, waiting or moved; or, for a group that needs attention, unread, ahead, conflict or
-	// "not copied".
+	// State is synced, behind, waiting, moved or "not checked"; or, for a group that needs attention, unread, ahead,
+	// conflict or "not copied".
 	State  string `json:"state"`
 	Detail string `json:"detail,omitempty"`
 }
@@ -39,6 +42,23 @@ type GroupStatus struct {
 // isProblem reports whether the group's consumers would skip or reprocess records in this cluster.
 func (g GroupStatus) isProblem() bool {
 	return g.State == groupUnread || g.State == groupAhead || g.State == groupConflict || g.State == groupNotCopied
+}
+
+// holdsCopies reports whether the group's offsets here are known to be the link's copies. Only such offsets may be
+// lowered or deleted.
+func (g GroupStatus) holdsCopies() bool { return g.State == groupSynced || g.State == groupBehind }
+
+// parseGroupStatus is the inverse of GroupStatus.String.
+func parseGroupStatus(note string) (g GroupStatus) {
+	g.State, g.Detail, _ = strings.Cut(note, ": ")
+	return g
+}
+
+// aheadStatus describes an offset here that would make the group skip records. atSource describes the source's.
+func aheadStatus(tp partition, local int64, atSource string) GroupStatus {
+	return GroupStatus{State: groupAhead, Detail: fmt.Sprintf("the committed offset for %v is %d here and %s at the "+
+		"source. Delete the group here to get the source's offsets, or reset it here to those that it should have", tp,
+		local, atSource)}
 }
 
 // String formats the status as it is stored in a groupStateNote.
@@ -72,6 +92,8 @@ type groupView struct {
 	// moved is set once the group has been used in this cluster. baseline is nil if an older version recorded the move.
 	moved    bool
 	baseline baseline
+	// foreign is set if a client may have committed the local offsets, although the group hasn't moved.
+	foreign bool
 }
 
 // currentBaseline returns the baseline that the group would have if it moved now: for each topic, the sum of the
@@ -107,19 +129,22 @@ func (v groupView) offsetsToCommit(renew bool) groupOffsets {
 	return next
 }
 
-// isRewound reports whether a group's local offset in a partition has to follow the source's downward. An offset that
-// is only beyond the mirror's end doesn't, because the mirror will reach it again.
-func (v groupView) isRewound(tp partition) bool {
+// exceedsSource reports whether a group that hasn't moved has a higher offset in an unpromoted partition than at the
+// source. An offset that is only beyond the mirror's end doesn't count, because the mirror will reach it again.
+func (v groupView) exceedsSource(tp partition) bool {
 	r, mirrored := v.ranges[tp]
 	source, atSource := v.source[tp]
 	return !v.moved && mirrored && !r.sealed && atSource && source.offset < v.local[tp].offset
 }
 
-// rewoundTopics returns the sorted topics of the partitions for which isRewound is true.
-func (v groupView) rewoundTopics() []string {
+// isRewound reports whether a group's local offset in a partition has to follow the source's downward.
+func (v groupView) isRewound(tp partition) bool { return v.exceedsSource(tp) && !v.foreign }
+
+// exceedingTopics returns the sorted topics of the partitions for which exceedsSource is true.
+func (v groupView) exceedingTopics() []string {
 	topics := map[string]bool{}
 	for tp := range v.source {
-		if v.isRewound(tp) {
+		if v.exceedsSource(tp) {
 			topics[tp.Topic] = true
 		}
 	}
@@ -181,9 +206,8 @@ func (v groupView) status() GroupStatus {
 			return GroupStatus{State: groupUnread, Detail: fmt.Sprintf("the group has not read offsets %d to %d of %v, which "+
 				"are older than --since and were not mirrored", next, r.start-1, tp)}
 		}
-		if local := v.local[tp].offset; r.sealed && local > offset && ahead.State == "" {
-			ahead = GroupStatus{State: groupAhead, Detail: fmt.Sprintf("the committed offset for %v is %d here and %d at the "+
-				"source. If the group was rewound at the source, reset its offsets in this cluster too", tp, local, offset)}
+		if local := v.local[tp].offset; local > offset && !v.isRewound(tp) && ahead.State == "" {
+			ahead = aheadStatus(tp, local, strconv.FormatInt(offset, 10))
 		}
 		if r.sealed { // offsets past a sealed end are reported as the topic's late records
 			offset = min(offset, r.end)

@@ -73,6 +73,12 @@ func (l *link) syncGroups(ctx context.Context, topics []string, o groupSyncOptio
 			result.states[g.Group] = GroupStatus{State: groupNotCopied, Detail: "share group offsets are not copied"}
 		}
 	}
+	// A failing source omits groups from its list, so only their coordinators can say that known ones are gone.
+	for name, note := range l.Node.Image().LinkNotes(l.Name, groupStateNote) {
+		if _, isShare := result.states[name]; !isShare && parseGroupStatus(note).State != groupNotCopied {
+			groups = append(groups, name)
+		}
+	}
 	slices.Sort(groups)
 	var first error
 	for some := range slices.Chunk(slices.Compact(groups), maxGroupsPerRequest) {
@@ -82,25 +88,13 @@ func (l *link) syncGroups(ctx context.Context, topics []string, o groupSyncOptio
 				result.states[name] = GroupStatus{State: groupNotCopied, Detail: describe(g.err)}
 			case g.err != nil:
 				first = cmp.Or(first, fmt.Errorf("group %s: %w", name, g.err))
-			case len(g.source) > 0:
-				result.states[name] = g.status()
+			case g.state.State != "":
+				result.states[name] = g.state
 			}
 		}
 	}
 	result.hidden, err = l.groupsAreHidden(ctx)
 	return result, cmp.Or(first, err)
-}
-
-// recordGroupStates stores the group states. If the sync was complete, it also removes the states of all other groups.
-func (l *link) recordGroupStates(ctx context.Context, states map[string]GroupStatus, complete bool) error {
-	notes := map[string]string{}
-	if complete {
-		notes = replaceNotes(l.Node.Image(), l.Name, groupStateNote, nil)
-	}
-	for name, g := range states {
-		notes[groupStateNote+name] = g.String()
-	}
-	return l.writeNotes(ctx, notes)
 }
 
 func (l *link) listSourceGroups(ctx context.Context) ([]kmsg.ListGroupsResponseGroup, error) {
@@ -112,9 +106,7 @@ func (l *link) listSourceGroups(ctx context.Context) ([]kmsg.ListGroupsResponseG
 // lists only the groups that the user may describe. DescribeAcls fails without Describe on the cluster, so it is used
 // as the test.
 func (l *link) groupsAreHidden(ctx context.Context) (bool, error) {
-	r := describeAllACLs()
-	r.ResourceType, r.ResourceName = kmsg.ACLResourceTypeGroup, new(probeGroup)
-	resp, err := r.RequestWith(ctx, l.source)
+	resp, err := probeACLs().RequestWith(ctx, l.source)
 	if err == nil && (resp.ErrorCode == 0 || resp.ErrorCode == kerr.SecurityDisabled.Code) {
 		return false, nil
 	}
@@ -140,7 +132,9 @@ type copiedGroup struct {
 	groupView
 	// readsOthers is set if the group has offsets in topics other than the requested ones.
 	readsOthers bool
-	err         error
+	// state is empty after an error, and if the group has nothing to do with the source's requested topics.
+	state GroupStatus
+	err   error
 }
 
 // copyGroups copies the groups' committed offsets for the given topics, and returns a result for each group.
@@ -153,9 +147,18 @@ func (l *link) copyGroups(ctx context.Context, groups, topics []string, o groupS
 		for tp := range g.source {
 			g.err = cmp.Or(g.err, failures[tp])
 		}
-		if g.err == nil && len(g.source) > 0 {
-			g.err = l.copyGroup(ctx, name, g, topics, o)
+		switch {
+		case g.err != nil:
+		case len(g.source) > 0:
+			if g.err = l.copyGroup(ctx, name, g, topics, o); g.err == nil {
+				g.state = g.status()
+			}
+		case !g.readsOthers:
+			g.state, g.err = l.deleteCopy(ctx, name)
 		}
+	}
+	if len(topics) == len(l.Node.Image().MirrorTopics(l.Name)) {
+		_ = l.recordCopies(ctx, all) // if this fails, the next sync stores the states
 	}
 	return all
 }
@@ -173,7 +176,7 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 	if g.moved {
 		return l.copyLateTopics(ctx, coordinator, name, g)
 	}
-	if len(g.rewoundTopics()) > 0 {
+	if len(g.exceedingTopics()) > 0 {
 		if err := l.confirmRewind(ctx, name, g, topics, o); err != nil {
 			return err
 		}
@@ -181,6 +184,7 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 	if g.moved, g.baseline = l.baselineOf(name); g.moved { // a client has just committed
 		return nil
 	}
+	g.foreign = !l.storedState(name).holdsCopies()
 	err = commit(ctx, coordinator, name, g.offsetsToCommit(o.renew))
 	if !hasSubscribers(err) {
 		return err
@@ -204,27 +208,43 @@ func (l *link) confirmRewind(ctx context.Context, name string, g *copiedGroup, t
 		return again.err
 	}
 	maps.Copy(g.source, again.source)
-	rewound := g.rewoundTopics()
+	rewound := g.exceedingTopics()
 	if len(rewound) == 0 {
 		return nil
 	}
 
 	// The offsets may belong to a re-created topic whose mirror has not been stopped yet.
-	atSource, err := l.source.topics(ctx, rewound)
+	originals, err := l.originalsOf(ctx, rewound)
 	if err != nil {
 		return err
 	}
-	for _, topic := range rewound {
-		t := atSource[topic]
+	maps.DeleteFunc(g.source, func(tp partition, _ committed) bool {
+		_, exists := originals[tp.Topic]
+		return !exists && slices.Contains(rewound, tp.Topic)
+	})
+	return l.catchUpWithMoves(ctx)
+}
+
+// originalsOf returns the source's topics of which the named topics are unpromoted mirrors. It omits a topic that the
+// source has deleted, re-created or hidden.
+func (l *link) originalsOf(ctx context.Context, names []string) (map[string]sourceTopic, error) {
+	topics, err := l.source.topics(ctx, names)
+	for name, t := range topics {
 		if kerr.IsRetriable(t.err) && !errors.Is(t.err, kerr.UnknownTopicOrPartition) {
-			return t.err
+			return nil, t.err
 		}
-		if f, _ := l.Node.Image().MirrorTopic(topic); t.err != nil || wasRecreated(f, t) {
-			maps.DeleteFunc(g.source, func(tp partition, _ committed) bool { return tp.Topic == topic })
+		f, _ := l.Node.Image().MirrorTopic(name)
+		isMirror := f.Link == l.Name && f.State.IsMirror()
+		if !isMirror || t.err != nil || wasRecreated(f, t) {
+			delete(topics, name)
 		}
 	}
+	return topics, err
+}
 
-	// A client may have committed the local offsets. Its move was then recorded before they were read.
+// catchUpWithMoves updates this broker's metadata after it has read a group's local offsets. If a client has committed
+// them, the group's move was recorded before that.
+func (l *link) catchUpWithMoves(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return l.Node.CatchUp(ctx)

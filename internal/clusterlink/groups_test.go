@@ -9,8 +9,12 @@ import (
 
 // joins reports whether a member that keeps trying gets to join within a time.
 func (w *world) joins(group string, within time.Duration) bool {
+	return w.joinsAt(w.service(), group, within)
+}
+
+func (*world) joinsAt(s *Service, group string, within time.Duration) bool {
 	for began := time.Now(); time.Since(began) < within; time.Sleep(100 * time.Millisecond) {
-		if !w.service().HoldsJoin(group) {
+		if !s.HoldsJoin(group) {
 			return true
 		}
 	}
@@ -103,7 +107,7 @@ func TestConsumer_without_membership_gets_the_current_offset(t *testing.T) {
 		testkit.Check(t, w.service().BeforeCommit(t.Context(), "manual", "orders"))
 		testkit.Check(t, w.service().BeforeCommit(t.Context(), "local", "orders"))
 		w.settle()
-		w.want(w.Image().LinkNotes("prod", committedNote), `map[local:{} manual:{"orders":4}]`)
+		w.want(w.Image().LinkNotes("prod", committedNote), `map[manual:{"orders":4}]`)
 		w.source.change(func() { w.source.brokers = nil })
 		w.want(refresh(), "true")
 		w.source.change(func() { w.source.brokers, g.members = []string{"s1:9092"}, 1 })
@@ -130,7 +134,7 @@ func TestGroup_that_commits_other_topics_here_still_gets_its_offsets(t *testing.
 		w.source.write("orders", 0, "a", "b")
 		w.source.commit("shop", "orders", 0, 1)
 		w.start(Start{})
-		w.service().OffsetsCommitted("shop", "payments")
+		testkit.Check(t, w.service().BeforeCommit(t.Context(), "shop", "payments"))
 		w.settle()
 		w.source.commit("shop", "orders", 0, 2)
 		w.settle()

@@ -56,7 +56,7 @@ const (
 	// joinedNote + GROUP is the group's baseline (the per-topic sums of its offsets) at the time when its first member
 	// joined in this cluster, or "moved" if the baseline is unknown.
 	joinedNote = "group/"
-	// committedNote + GROUP is the group's baseline at the time when a client first committed offsets in this cluster.
+	// committedNote + GROUP is the group's baseline at the time when a non-member first committed offsets in this cluster.
 	committedNote = "committed/"
 	// waitingNote + BROKER/GROUP is the reason why that broker is delaying the join of the group's first member.
 	waitingNote = "waiting/"

@@ -182,12 +182,17 @@ func groupStatuses(img *metadata.Image, link string) (all []GroupStatus) {
 			states[name] = GroupStatus{State: groupWaiting, Detail: reason}.String()
 		}
 	}
+	spec, _ := img.Link(link)
 	for _, name := range sortedKeys(states) {
-		g := GroupStatus{Name: name}
-		g.State, g.Detail, _ = strings.Cut(states[name], ": ")
-		if (g.State == groupSynced || g.State == groupBehind) && (has(joinedNote+name) || has(committedNote+name)) {
-			g.State, g.Detail = groupMoved, "" // the group has moved since the latest sync
+		g := parseGroupStatus(states[name])
+		switch {
+		case !g.holdsCopies() && g.State != groupNotChecked:
+		case has(joinedNote+name) || has(committedNote+name):
+			g = GroupStatus{State: groupMoved} // the group has moved since the latest sync
+		case spec.Restored:
+			g = GroupStatus{State: groupNotChecked} // Resume stores this state
 		}
+		g.Name = name
 		all = append(all, g)
 	}
 	return all
