@@ -34,8 +34,8 @@ func (p program) followCommand() *cobra.Command {
 	}
 	cmd.AddCommand(p.followStartCommand(), p.followUpdateCommand(), p.followStatusCommand(), p.followPromoteCommand(),
 		p.linkCommand("pause", "Pause mirroring; mirror topics remain readable", http.MethodPost, "/pause", nil),
-		p.linkCommand("resume", "Resume a paused link, and retry topics whose mirroring failed", http.MethodPost, "/resume",
-			nil),
+		p.linkCommand("resume", "Resume a paused link and retry its failed topics, or start a link without topics over",
+			http.MethodPost, "/resume", nil),
 		p.linkCommand("recover", "Copy late records (written to the source after promotion) into the promoted "+
 			"topics", http.MethodPost, "/recover",
 			nil),
@@ -48,8 +48,8 @@ func (p program) followStopCommand() *cobra.Command {
 	cmd := p.linkCommand("stop", "Remove a link; its mirror topics keep their records and become writable",
 		http.MethodDelete, "",
 		func() (any, error) { return a, nil })
-	cmd.Flags().BoolVar(&a.AcceptLoss, "accept-loss", false, "Remove the link even if the source has late records "+
-		"(written after promotion) that 'kbroker follow recover' hasn't copied.")
+	cmd.Flags().BoolVar(&a.AcceptLoss, "accept-loss", false, "Remove the link even if selected records are only at the "+
+		"source, or if the source can't be checked.")
 	return cmd
 }
 
@@ -74,7 +74,7 @@ func (a *linkFlags) register(cmd *cobra.Command, interval string) {
 	f.StringVar(&a.Rate, "rate", "", "Mirror at most `SIZE` per second, such as 50MiB; 0 for no limit.")
 	f.StringVar(&a.Interval, "interval", interval, "Synchronize topics, configs, group offsets and ACLs every `DURATION`.")
 	f.BoolVar(&a.NoGroups, "no-groups", false, "Do not copy consumer group offsets.")
-	f.BoolVar(&a.NoACLs, "no-acls", false, "Do not copy ACLs or quotas.")
+	f.BoolVar(&a.NoACLs, "no-acls", false, "Do not copy ACLs or quotas, and accept that this cluster has no authorizer.")
 	f.BoolVar(&a.Forward, "forward", false, "Forward produce requests for mirror topics to the source cluster until the "+
 		"topics are promoted.")
 	f.BoolVar(&a.Writable, "writable", false, "Allow writes to mirror topics. Mirroring of a topic stops when a client "+
@@ -256,6 +256,9 @@ func printStopped(out io.Writer, link string, response []byte) error {
 	if len(stopped.NotCompared) > 0 {
 		message += "These topics had not been promoted, and may be missing records: " +
 			text.Printable(strings.Join(stopped.NotCompared, ", ")) + "\n"
+	}
+	for _, missing := range stopped.Missing {
+		message += "Left behind: " + text.Printable(missing) + "\n"
 	}
 	for _, late := range stopped.Late {
 		message += "Not recovered: " + text.Printable(late) + "\n"

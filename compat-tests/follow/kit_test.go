@@ -226,6 +226,16 @@ func (b steered) follow(args ...string) string {
 	return out
 }
 
+// rejects runs a command that must fail, and checks that it prints all of the texts.
+func (b steered) rejects(command string, texts ...string) {
+	b.t.Helper()
+	out, err := b.try(strings.Fields(command)...)
+	if err == nil {
+		b.t.Fatalf("kbroker follow %s has succeeded:\n%s", command, out)
+	}
+	wantTexts(b.t, out, texts...)
+}
+
 // awaitStatus waits until the status that people read has all of these texts.
 func (b steered) awaitStatus(link string, texts ...string) {
 	b.t.Helper()
@@ -242,9 +252,17 @@ func (b steered) awaitStatus(link string, texts ...string) {
 
 // linked starts a broker with a link prod for some topics.
 func linked(t *testing.T, from, topics string, flags ...string) (steered, side) {
-	b := steered{t, proc.Start(t)}
+	return steered{t, proc.Start(t)}.link(from, topics, flags...)
+}
+
+// linked is for a source that may have an authorizer. A link then needs one too, to forward and to promote.
+func (s source) linked(t *testing.T, topics string, flags ...string) (steered, side) {
+	return steered{t, startWithAuthorizer(t)}.link(s.addr, topics, flags...)
+}
+
+func (b steered) link(from, topics string, flags ...string) (steered, side) {
 	b.follow(append([]string{"start", "prod", "--from", from, "--topic", topics, "--interval", "200ms"}, flags...)...)
-	return b, at(t, b.Addr)
+	return b, at(b.t, b.Addr)
 }
 
 // ledger knows what producers were told. Each record has its producer's name, a number and a checksum.

@@ -88,7 +88,7 @@ func (b steered) refusesPromotion(reason string, flags ...string) {
 func producersMove(t *testing.T, s source) {
 	from := at(t, s.addr)
 	from.create("moved", 3)
-	b, here := linked(t, s.addr, "moved")
+	b, here := s.linked(t, "moved")
 	var l ledger
 	var name address
 	stop := l.produce(t, from.client(kgo.Dialer(name.dial)), "moved", "early")
@@ -118,7 +118,7 @@ func producersMove(t *testing.T, s source) {
 func producersAreForwarded(t *testing.T, s source) {
 	from := at(t, s.addr)
 	from.create("forwarded", 3)
-	b, here := linked(t, s.addr, "forwarded", "--forward")
+	b, here := s.linked(t, "forwarded", "--forward")
 	var l ledger
 	stopOld := l.produce(t, from.client(), "forwarded", "old")
 	stopNew := l.produce(t, testkit.ClientOf(t, b.Addr), "forwarded", "new") // with the default pauses after errors
@@ -198,7 +198,7 @@ func TestForwarded_writes_are_refused_while_a_promotion_takes_long(t *testing.T)
 func transactionsMove(t *testing.T, s source) {
 	from := at(t, s.addr)
 	from.create("payments", 1)
-	b, here := linked(t, s.addr, "payments")
+	b, here := s.linked(t, "payments")
 	var name address
 	cl := from.client(kgo.TransactionalID("payments"), kgo.Dialer(name.dial))
 	transact(t, cl, "payments", "0", kgo.TryCommit)
@@ -229,7 +229,7 @@ func writerStays(t *testing.T, s source) {
 	open := from.client(kgo.TransactionalID("stays"), kgo.TransactionTimeout(10*time.Minute))
 	open.BeginTransaction()
 	testkit.Must(open.ProduceSync(t.Context(), &kgo.Record{Topic: "stays.open"}).First())
-	b, here := linked(t, s.addr, "stays.*")
+	b, here := s.linked(t, "stays.*")
 	var l ledger
 	stop := l.produce(t, from.client(), "stays", "left")
 	l.awaitMore(t, 10)
@@ -254,7 +254,7 @@ func writerStays(t *testing.T, s source) {
 func groupMoves(t *testing.T, s source) {
 	from, ctx := at(t, s.addr), t.Context()
 	from.create("billed", 2)
-	b, here := linked(t, s.addr, "billed")
+	b, here := s.linked(t, "billed")
 	var mu sync.Mutex
 	processed := map[[2]int64]int{}
 	member := func(s side) (stop func()) {

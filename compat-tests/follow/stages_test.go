@@ -45,13 +45,25 @@ func (s side) ordersOffset(group string) (offset int64) {
 }
 
 // awaitRecords ignores errors, because the client reports each delayed join as one.
-func awaitRecords(t *testing.T, member *kgo.Client) {
+func awaitRecords(t *testing.T, member *kgo.Client) []*kgo.Record {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	for member.PollFetches(ctx).NumRecords() == 0 {
+	for {
+		if records := member.PollFetches(ctx).Records(); len(records) > 0 {
+			return records
+		}
 		testkit.Check(t, ctx.Err())
 	}
+}
+
+// firstOffset lets a member join a group, and returns the offset of the first record that it gets from orders.
+func (s side) firstOffset(group string) int64 {
+	s.t.Helper()
+	member := s.client(kgo.ConsumerGroup(group), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }))
+	defer member.Close()
+	return awaitRecords(s.t, member)[0].Offset
 }
 
 func wantTexts(t *testing.T, out string, texts ...string) {
@@ -63,7 +75,7 @@ func wantTexts(t *testing.T, out string, texts ...string) {
 	}
 }
 
-func TestPromotedLink_copies_no_quotas_and_creates_no_mirrors(t *testing.T) {
+func TestPromotedLink_copies_no_quotas_and_creates_no_mirrors_until_the_next_wave(t *testing.T) {
 	t.Parallel()
 	source, from := withOrders(t)
 	b, here := linked(t, source.Addr, "orders.*")
@@ -76,11 +88,14 @@ func TestPromotedLink_copies_no_quotas_and_creates_no_mirrors(t *testing.T) {
 	b.Restart(t)
 
 	wantTexts(t, b.follow("update", "prod", "--rate", "1MiB"), "quotas not synced", "only at the source: orders")
+	b.follow("update", "prod", "--exclude", "other")
+	b.follow("update", "prod", "--topic", "orders")
 	expect.Equal(t, "quotas", len(testkit.Must(here.DescribeClientQuotas(t.Context(), false, nil))), 0)
-	b.follow("status", "prod")
+	expect.Equal(t, "topics", testkit.Must(here.ListTopics(t.Context())).Has("orders"), false)
 
-	wantTexts(t, b.follow("update", "prod", "--topic", "orders"), "quotas ok")
-	awaitSame(from, here, "orders")
+	from.create("payments", 1)
+	wantTexts(t, b.follow("update", "prod", "--topic", "orders|payments"), "quotas ok")
+	awaitSame(from, here, "orders", "payments")
 }
 
 func TestRestoredLink_leaves_both_clusters_alone(t *testing.T) {
@@ -103,7 +118,7 @@ func TestRestoredLink_leaves_both_clusters_alone(t *testing.T) {
 	b.Restart(t)
 	status, _ := b.Command(t, "status", b.HTTP) // a full disk would make it fail
 	wantTexts(t, status, ways...)
-	wantTexts(t, b.follow("status", "prod"), ways...)
+	b.rejects("status prod", append(ways, "billing not checked")...)
 
 	here := at(t, b.Addr)
 	expect.Equal(t, "restored offset", here.ordersOffset("billing"), 5)
@@ -125,7 +140,9 @@ func TestCommands_name_what_the_link_omits(t *testing.T) {
 	wantTexts(t, b.follow("start", "prod", "--from", source.Addr, "--forward"), skipped...)
 	wantTexts(t, b.follow("status"), append(skipped, "acls ok; ACLs are copied but not enforced",
 		"Anyone who can connect here can write to the source")...)
-	wantTexts(t, b.follow("promote", "prod", "--quiet", "100ms"), skipped...)
+	b.rejects("promote prod --quiet 100ms", append(skipped, "--exclude")...)
+	b.follow("update", "prod", "--exclude", "_connect-.*")
+	b.follow("promote", "prod", "--quiet", "100ms")
 }
 
 func TestGroup_follows_a_rewind_unless_a_client_has_committed_here(t *testing.T) {
@@ -161,8 +178,7 @@ func TestGroup_moves_with_a_reset_in_the_console_or_the_control_API(t *testing.T
 	}
 }
 
-// With --no-groups, as after a restore, the link doesn't see the members join.
-func TestGroup_moves_with_the_commit_of_a_member(t *testing.T) {
+func TestGroup_does_not_move_with_a_rehearsal_under_no_groups(t *testing.T) {
 	t.Parallel()
 	source, from := withOrders(t)
 	from.commitOrders("transactional", 5)
@@ -182,8 +198,15 @@ func TestGroup_moves_with_the_commit_of_a_member(t *testing.T) {
 	session.Close()
 
 	b.follow("update", "prod", "--no-groups=false")
-	b.awaitStatus("prod", "billing moved", "transactional ")
+	b.rejects("status prod", "billing ahead", "transactional ")
+	b.rejects("promote prod --quiet 100ms", "group billing: the committed offset for orders-0 is 10 here and 5 at the source")
 	expect.Equal(t, "offsets", []int64{here.ordersOffset("billing"), here.ordersOffset("transactional")}, []int64{10, 10})
+
+	testkit.Must(here.DeleteGroup(t.Context(), "billing"))
+	expect.Equal(t, "first offset of the real consumer", here.firstOffset("billing"), 5)
+	from.write("orders", 0, 5)
+	from.commitOrders("transactional", 12)
+	expect.Equal(t, "first offset of a group that the source has overtaken", here.firstOffset("transactional"), 12)
 }
 
 func TestStop_copies_the_last_offsets(t *testing.T) {
@@ -198,21 +221,6 @@ func TestStop_copies_the_last_offsets(t *testing.T) {
 
 	wantTexts(t, b.follow("stop", "prod"), "members at the source, whose further progress is not copied: busy")
 	expect.Equal(t, "offset", here.ordersOffset("billing"), 9)
-}
-
-func TestStop_says_that_it_could_not_check_for_late_records(t *testing.T) {
-	t.Parallel()
-	for _, sourceIsGone := range []bool{false, true} {
-		source, from := withOrders(t)
-		b, here := linked(t, source.Addr, "orders")
-		awaitSame(from, here, "orders")
-		b.follow("promote", "prod", "--quiet", "0s")
-		if sourceIsGone {
-			source.Stop()
-		}
-		expect.Equal(t, fmt.Sprintf("the note, if the source is gone (%v)", sourceIsGone),
-			strings.Contains(b.follow("stop", "prod"), "The source could not be checked"), sourceIsGone)
-	}
 }
 
 // The rate keeps the changelog's mirror far behind. Its first record is dated in the future.

@@ -61,6 +61,72 @@ func probeACLs() *kmsg.DescribeACLsRequest {
 	return r
 }
 
+// lacksAuthorizer reports whether the source has an authorizer and this cluster has none.
+func (l *link) lacksAuthorizer(ctx context.Context) (bool, error) {
+	if l.Static.Authorizer() != nil {
+		return false, nil
+	}
+	resp, err := probeACLs().RequestWith(ctx, l.source)
+	if err != nil {
+		return false, l.orUnsupported(ctx, kmsg.DescribeACLs, err)
+	}
+	switch err := kerr.ErrorForCode(resp.ErrorCode); {
+	case err == nil, isAuthError(err):
+		return true, nil
+	case errors.Is(err, kerr.SecurityDisabled):
+		return false, nil
+	default:
+		return false, err
+	}
+}
+
+// authorizerAdvice is the way out if lacksAuthorizer is true.
+const authorizerAdvice = "Set authorizer.class.name on this cluster, or pass --no-acls to 'kbroker follow start' or " +
+	"'update' to accept that"
+
+// checkForwarding returns an error if a change of a link would let clients write to the source that the source denies.
+// old is zero for a new link. A link that already forwards to that source is left alone, so that its password can be
+// changed.
+func (s *Service) checkForwarding(ctx context.Context, old, spec metadata.Link) error {
+	needsACLs := func(l metadata.Link) bool { return l.Forward && l.Rights && !l.Restored }
+	unchanged := needsACLs(old) && slices.Equal(old.From, spec.From)
+	if unchanged || !needsACLs(spec) {
+		return nil
+	}
+	l := s.newLink(ctx, spec)
+	defer l.stop()
+	switch lacks, err := l.lacksAuthorizer(ctx); {
+	case err != nil:
+		return invalid("this cluster has no authorizer, and whether the source has one is unknown (%s), so --forward may "+
+			"let clients write there that the source denies. %s", describe(err), authorizerAdvice)
+	case lacks:
+		return invalid("the source has an authorizer and this cluster has none, so --forward would let any client write "+
+			"to the source. %s", authorizerAdvice)
+	}
+	return nil
+}
+
+// compareRights syncs ACLs and quotas, and returns how they differ from the source's. A returned error may be
+// transient.
+func (l *link) compareRights(ctx context.Context) (differences []string, _ error) {
+	for i, sync := range []func(context.Context) error{l.syncACLs, l.syncQuotas} {
+		part, err := []string{"ACLs", "quotas"}[i], sync(ctx)
+		if isPermanent(err) {
+			differences = append(differences, part+" are not copied (--no-acls skips them): "+describe(err))
+		} else if err != nil {
+			return differences, fmt.Errorf("%s: %s", part, describe(err))
+		}
+	}
+	switch lacks, err := l.lacksAuthorizer(ctx); {
+	case lacks:
+		differences = append(differences, "the source has an authorizer and this cluster has none, so any client can "+
+			"read and write here. "+authorizerAdvice)
+	case err != nil && !isPermanent(err): // syncACLs has reported a permanent one
+		return differences, fmt.Errorf("ACLs: %s", describe(err))
+	}
+	return differences, nil
+}
+
 // syncACLs creates the source's ACLs in this cluster, and deletes copied ACLs that the source no longer has.
 func (l *link) syncACLs(ctx context.Context) error {
 	resp, err := describeAllACLs().RequestWith(ctx, l.source)

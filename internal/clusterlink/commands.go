@@ -101,6 +101,9 @@ func (s *Service) Start(ctx context.Context, name string, a Start) error {
 	if err := s.checkSource(ctx, l); err != nil {
 		return unusableSource(err)
 	}
+	if err := s.checkForwarding(ctx, metadata.Link{}, l); err != nil {
+		return err
+	}
 	if err := checkRegistry(ctx, l); err != nil {
 		return err
 	}
@@ -220,6 +223,9 @@ func (s *Service) Update(ctx context.Context, name string, u Update) error {
 				return l, unusableSource(err)
 			}
 		}
+		if err := s.checkForwarding(ctx, old, l); err != nil {
+			return l, err
+		}
 		mayChangeRegistry := u.Registry != nil || u.Properties != nil
 		if mayChangeRegistry && runs(s.Node.Image(), l, contactSource) {
 			if err := checkRegistry(ctx, l); err != nil {
@@ -232,29 +238,54 @@ func (s *Service) Update(ctx context.Context, name string, u Update) error {
 		return l, err
 	})
 	if err == nil && !l.Paused {
+		s.awaitFirstSync(ctx, name, []string{partTopics}) // a mirror that starts a wave adds required parts
 		s.awaitFirstSync(ctx, name, requiredParts(s.Node.Image(), l))
 	}
 	return err
 }
 
 // Pause stops mirroring. The link's topics can still be read.
-func (s *Service) Pause(ctx context.Context, name string) error { return s.setPaused(ctx, name, true) }
-
-func (s *Service) setPaused(ctx context.Context, name string, paused bool) error {
+func (s *Service) Pause(ctx context.Context, name string) error {
 	_, err := s.modify(ctx, name, func(l metadata.Link) (metadata.Link, error) {
-		l.Paused = paused
-		l.Restored = l.Restored && paused
+		l.Paused = true
 		return l, nil
 	})
 	return err
 }
 
-// Resume resumes a paused link and retries its stopped topics. Partitions that may be missing tombstones, because the
-// source removed them before they were mirrored, are copied again.
+// Resume resumes a paused link and retries its stopped topics. A link without topics starts over.
 func (s *Service) Resume(ctx context.Context, name string) error {
-	if err := s.setPaused(ctx, name, false); err != nil {
+	wasRestored := false
+	spec, err := s.modify(ctx, name, func(old metadata.Link) (metadata.Link, error) {
+		l := old
+		l.Paused, l.Restored = false, false
+		wasRestored = old.Restored
+		return l, s.checkForwarding(ctx, old, l)
+	})
+	if err != nil {
 		return err
 	}
+	l := s.newLink(ctx, spec)
+	defer l.stop()
+
+	startsOver := !hasTopics(s.Node.Image(), name)
+	if startsOver {
+		if err := l.startOver(ctx); err != nil {
+			return err
+		}
+	}
+	if err := s.retryTopics(ctx, name); err != nil {
+		return err
+	}
+	if startsOver || wasRestored { // the results of the latest sync don't apply
+		l.syncAll(ctx, false)
+	}
+	return nil
+}
+
+// retryTopics retries a link's stopped topics. Partitions that may be missing tombstones, because the source removed
+// them before they were mirrored, are copied again.
+func (s *Service) retryTopics(ctx context.Context, name string) error {
 	img, notes := s.Node.Image(), map[string]string{}
 	for partition := range img.LinkNotes(name, tombstonesNote) {
 		notes[tombstonesNote+partition] = recopyText
@@ -269,89 +300,6 @@ func (s *Service) Resume(ctx context.Context, name string) error {
 	_, err := s.do(ctx, metadata.MoveFollowed{Link: name, Topics: withReason(retried, ""),
 		From: []metadata.MirrorState{metadata.Stopped}, To: metadata.Following})
 	return err
-}
-
-// Stop holds the arguments of a request to remove a link.
-type Stop struct {
-	// AcceptLoss removes the link even if the source has late records: records that were written there after the
-	// promotion.
-	AcceptLoss bool `json:"acceptLoss,omitempty"`
-}
-
-// Stopped is the response to a request to remove a link.
-type Stopped struct {
-	// NotCompared are the topics that had not been promoted. They may be missing records.
-	NotCompared []string `json:"notCompared,omitempty"`
-	// Late describes the late records that were not recovered.
-	Late []string `json:"late,omitempty"`
-	// LateProblem is the reason why the source could not be checked for late records.
-	LateProblem string `json:"lateProblem,omitempty"`
-	// ActiveGroups are the groups of the link's topics that still have members at the source.
-	ActiveGroups []string `json:"activeGroups,omitempty"`
-	// OffsetsProblem is the reason why the groups' last offsets could not be copied.
-	OffsetsProblem string `json:"offsetsProblem,omitempty"`
-}
-
-// unrecovered describes a link's late records that have not been recovered, with one line per topic. problem is the
-// reason why the source could not be checked for further ones.
-func (s *Service) unrecovered(ctx context.Context, spec metadata.Link) (lines []string, problem string) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	l := s.newLink(ctx, spec)
-	defer l.stop()
-	topics, err := l.lateRecords(ctx)
-	if err != nil {
-		problem = reasonOf(err)
-	}
-	for _, name := range sortedKeys(topics) {
-		if late := topics[name].late; late != "" {
-			lines = append(lines, "topic "+name+": "+late)
-		}
-	}
-	return lines, problem
-}
-
-// Stop removes a link. Its topics keep their records and become writable. Unless AcceptLoss is set, Stop fails if the
-// source has late records, because they can be recovered only through the link. A forwarding link first catches up with
-// the source, because writes that this cluster has acknowledged may not be mirrored yet. For other links, the source
-// does not have to be reachable. If it is, the groups' offsets are copied once more.
-func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error) {
-	l, err := s.linkNamed(ctx, name)
-	if err != nil {
-		return Stopped{}, err
-	}
-	late, lateProblem := s.unrecovered(ctx, l)
-	if len(late) > 0 && !a.AcceptLoss && !l.Ending {
-		return Stopped{}, metadata.NewAPIError(kerr.PolicyViolation, "link %s was not removed: %s. Copy these records with "+
-			"'kbroker follow recover', or pass --accept-loss", name, summary(late, "; "))
-	}
-	active := topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting)
-	catchesUp := l.Forward && !l.Ending && runs(s.Node.Image(), l, contactSource)
-	if catchesUp && len(active) > 0 {
-		err := s.promote(ctx, name, Promote{Topics: active, Quiet: "0s", Wait: requestTimeout.String(), AcceptLoss: true})
-		if err != nil {
-			return Stopped{}, metadata.NewAPIError(kerr.PolicyViolation,
-				"link %s forwards writes, and some of them may not be mirrored yet (%s). Promote its topics first, with --force "+
-					"if the source is gone", name,
-				strings.TrimPrefix(reasonOf(err), errNotPromoted.Error()+": "))
-		}
-	}
-	result := Stopped{Late: late, LateProblem: lateProblem}
-	result.ActiveGroups, result.OffsetsProblem = s.syncLastOffsets(ctx, l)
-	result.NotCompared = topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting, metadata.Stopped)
-	_, err = s.modify(ctx, name, func(l metadata.Link) (metadata.Link, error) {
-		l.Ending = true
-		return l, nil
-	})
-	if err != nil {
-		return result, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, DefaultWait)
-	defer cancel()
-	return result, s.Node.AwaitImage(ctx, func(img *metadata.Image) bool {
-		_, exists := img.Link(name)
-		return !exists
-	})
 }
 
 // promote promotes either all requested topics or none, and returns once they are writable. The promotion continues
@@ -450,6 +398,9 @@ func (l *link) awaitPromoted(ctx context.Context, a Promote, p metadata.Promotio
 	return nil
 }
 
+// reasonPromotedStopped is the reason that promoteStopped records. mayGetLateRecords compares stored reasons with it.
+const reasonPromotedStopped = "mirroring had stopped, so the topic was promoted without comparing it with the source"
+
 // promoteStopped promotes the requested topics whose mirroring has stopped. They cannot be compared with the source.
 func (l *link) promoteStopped(ctx context.Context, a Promote, p metadata.Promotion, differences []string) error {
 	stopped := l.requestedTopics(a, metadata.Stopped)
@@ -472,8 +423,7 @@ func (l *link) promoteStopped(ctx context.Context, a Promote, p metadata.Promoti
 	if len(stopped) == 0 {
 		return nil
 	}
-	if err := l.detach(ctx, stopped, "mirroring had stopped, so the topic was promoted without comparing it "+
-		"with the source"); err != nil {
+	if err := l.detach(ctx, stopped, reasonPromotedStopped); err != nil {
 		return err
 	}
 	p.DeadlineMillis = time.Now().UnixMilli()

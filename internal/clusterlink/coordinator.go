@@ -99,7 +99,7 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 		record(partTopics, nil, err)
 		return false
 	}
-	_ = l.updateWave(ctx, before) // if the write fails, the next sync repeats it
+	_ = l.recordUnnoticedWave(ctx, before) // if the write fails, the next sync repeats it
 	record(partSettings, topics.settingsOf(sortedKeys(topics.settings)), nil)
 	record(partTopics, topics.unmatchedPatterns(), nil)
 	if l.Groups {

@@ -12,7 +12,8 @@
 //   - The active broker with the lowest ID is the link's coordinator. It syncs topics, topic configs, group offsets,
 //     ACLs, quotas and schemas (coordinator.go), and runs promotions (promotion.go).
 //
-// What a link does depends on its stage: paused, restored, fully promoted or ending. stages.go has the table.
+// What a link does depends on its stage: paused, restored, fully promoted or ending. stages.go has the table, and
+// waves.go decides when a migration is complete.
 //
 // Two brokers may briefly both act as the coordinator. The coordinator's actions are therefore idempotent, and a
 // topic's state is changed only if it still has the expected value.
@@ -29,8 +30,10 @@
 //   - A mirror partition's leader epoch is never lower than the epochs in its batches. A promotion raises it above
 //     every leader epoch that the partition has had at the source.
 //   - A committed offset that is copied from the source is capped at the mirror's end offset, and is stored without a
-//     leader epoch. It replaces a higher one only in an unpromoted topic, and only until the group has moved. Committed
-//     offsets are never deleted.
+//     leader epoch. Only a copy is lowered, or deleted along with the source's group: an offset in an unpromoted topic,
+//     of a group that hasn't moved and whose stored state is synced or behind.
+//   - Unless AcceptLoss is set or the link was restored, a link isn't removed while selected records are only at the
+//     source, or while that can't be checked.
 //   - Unless Force or AcceptLoss is set, a promotion succeeds only if it has compared the two clusters and found no
 //     differences. It lists any differences that it finds. Anything that could not be compared counts as a difference.
 //   - A promotion first seals its topics, which freezes their end offsets, and then makes them writable. If it fails

@@ -203,7 +203,7 @@ func TestStop_of_a_forwarding_link_keeps_acknowledged_writes(t *testing.T) {
 		_, err := w.service().Stop(t.Context(), "prod", Stop{})
 		w.wantError(err, "may not be mirrored yet", "ends at offset 0 in this cluster, but at offset 1")
 		w.source.change(func() { w.source.fetchesStall = false })
-		w.want(testkit.Must(w.service().Stop(t.Context(), "prod", Stop{})), "{[] []  [] }")
+		w.want(testkit.Must(w.service().Stop(t.Context(), "prod", Stop{})), "{[] [] []  [] }")
 		w.want(w.values("orders", 0), "[a]")
 	})
 }

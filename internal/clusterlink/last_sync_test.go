@@ -31,7 +31,7 @@ func TestStop_copies_the_last_offsets_and_names_active_groups(t *testing.T) {
 			w.source.commit("busy", "orders", 0, 1).members = 1
 			w.source.commit("unrelated", "_other", 0, 1).members = 1
 
-			stopped := testkit.Must(w.service().Stop(t.Context(), "prod", Stop{}))
+			stopped := testkit.Must(w.service().Stop(t.Context(), "prod", Stop{AcceptLoss: c.problem}))
 			expect.Equal(t, name+": offset", w.offsets("billing")[ordersZero], c.offset)
 			expect.Equal(t, name+": active groups", stopped.ActiveGroups, c.active)
 			expect.Equal(t, name+": reports a problem", stopped.OffsetsProblem != "", c.problem)

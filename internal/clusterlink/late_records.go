@@ -18,6 +18,8 @@ const (
 	// promotion the coordinator keeps checking for them. After that, they are checked for only on request, for example for
 	// the link's status.
 	lateWatchTime = time.Hour
+	// uncheckedLateRecords precedes the reason why such a check has failed.
+	uncheckedLateRecords = "the source can't be checked for late records: "
 )
 
 // recoveredOffsets records how far a promoted topic's late records have been copied.
@@ -86,7 +88,9 @@ func (l *link) mayGetLateRecords(sinceMillis int64) map[string]metadata.MirrorTo
 	img, followed := l.Node.Image(), map[string]metadata.MirrorTopic{}
 	for _, name := range topicsIn(img, l.Name, metadata.Promoted) {
 		f, _ := img.MirrorTopic(name)
-		if f.Promotion.Why == "" && f.SealedMillis >= sinceMillis && (name != l.SchemasTopic || !l.importsSchemas(img)) {
+		// A topic that had stopped because it was excluded may have been selected again.
+		requested := f.Promotion.Why == "" || f.Promotion.Why == reasonPromotedStopped && l.selection.has(name)
+		if requested && f.SealedMillis >= sinceMillis && (name != l.SchemasTopic || !l.importsSchemas(img)) {
 			followed[name] = f
 		}
 	}
@@ -100,14 +104,15 @@ func (l *link) watchLateRecords(ctx context.Context) {
 }
 
 // lateRecords returns the late records of each promoted topic. It queries the source, and falls back to the last
-// recorded result if the source doesn't respond. The error then says why there may be further ones.
-func (l *link) lateRecords(ctx context.Context) (map[string]lateTopic, error) {
+// recorded result if the source doesn't respond. The error then says why there may be further ones. If the caller
+// knows that the source fails, it passes that failure, and the source isn't queried.
+func (l *link) lateRecords(ctx context.Context, failure error) (map[string]lateTopic, error) {
 	all := map[string]lateTopic{}
 	for name, late := range l.Node.Image().LinkNotes(l.Name, lateNote) {
 		all[name] = lateTopic{late: late}
 	}
-	if l.knownUnreachable() && len(l.mayGetLateRecords(0)) > 0 {
-		return all, errUnreachable
+	if failure != nil && len(l.mayGetLateRecords(0)) > 0 {
+		return all, failure
 	}
 	topics, err := l.findLateRecords(ctx, 0)
 	for name, t := range topics {

@@ -27,8 +27,10 @@ const (
 	brokersNote = "brokers"
 	// rejectedNote + TOPIC is the reason why a selected topic has no mirror.
 	rejectedNote = "refused/"
-	// waveNote is the result of completedWave once all topics are promoted, or waveStarted (see stages.go).
+	// waveNote holds the link's patterns and exclusions, as JSON, from when its latest wave was completed (see waves.go).
 	waveNote = "wave"
+	// promotedNote + TOPIC holds a promotedTopic value as JSON, for each topic of a completed wave. It outlasts the topic.
+	promotedNote = "promoted/"
 	// absentNote lists the selected topics that get no mirror, because the wave is complete.
 	absentNote = "absent"
 	// skippedNote lists the source's topics that aren't selected only because their names start with an underscore.

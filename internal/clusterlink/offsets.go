@@ -126,6 +126,17 @@ func partitionsOf(img *metadata.Image, topics []string) map[partition]int32 {
 	return all
 }
 
+// sourcePartitions is like partitionsOf, for the partitions that topics have at the source.
+func sourcePartitions(topics map[string]sourceTopic) map[partition]int32 {
+	all := map[partition]int32{}
+	for name, t := range topics {
+		for n := range t.leaders {
+			all[partition{Topic: name, Partition: int32(n)}] = -1
+		}
+	}
+	return all
+}
+
 // firstError returns the first per-partition error in offsets. The where argument names the cluster in the error
 // message.
 func firstError(offsets map[partition]listed, where string) error {

@@ -240,6 +240,13 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 	if err != nil {
 		return nil, fmt.Errorf("topics: %s", describe(err))
 	}
+	if all {
+		late, err := l.lateTopics(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("topics: %s", describe(err))
+		}
+		maps.Copy(synced.rejected, late)
+	}
 	img := l.Node.Image()
 	for _, name := range sortedKeys(synced.rejected) {
 		if all || slices.Contains(topics, name) {
@@ -248,6 +255,9 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 	}
 	if all {
 		add("", synced.unmatchedPatterns()...)
+		if len(synced.skipped) > 0 {
+			add("", l.skippedNotice(nameList(synced.skipped)))
+		}
 		for _, name := range topicsIn(img, l.Name, metadata.Stopped) {
 			f, _ := img.MirrorTopic(name)
 			add("topic "+name+" is stopped: ", f.Reason)
@@ -271,13 +281,10 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 		add("", groups.problems()...)
 	}
 	if copiesRights(l.Node.Image(), l.Link) {
-		for i, sync := range []func(context.Context) error{l.syncACLs, l.syncQuotas} {
-			part, err := []string{"ACLs", "quotas"}[i], sync(ctx)
-			if isPermanent(err) {
-				add(part+" are not copied (--no-acls skips them): ", describe(err))
-			} else if err != nil {
-				return differences, fmt.Errorf("%s: %s", part, describe(err))
-			}
+		rights, err := l.compareRights(ctx)
+		add("", rights...)
+		if err != nil {
+			return differences, err
 		}
 	}
 	if l.importsSchemas(img) {

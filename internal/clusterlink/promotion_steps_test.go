@@ -277,7 +277,7 @@ func TestLateRecords_AreClearedOnlyByACompleteCheck(t *testing.T) {
 				len(testkit.Must(l.findLateRecords(t.Context(), f.SealedMillis+1)))}, []int{1, 0})
 		watch := func(what string, late bool, warnings int) {
 			t.Helper()
-			found, _ := l.lateRecords(t.Context())
+			found, _ := l.lateRecords(t.Context(), nil)
 			current := found["orders"].late
 			l.watchLateRecords(t.Context())
 			expect.Equal(t, what, []any{current != "", l.note(lateNote+"orders") != "", l.takeWarnings()},

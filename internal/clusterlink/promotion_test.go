@@ -262,7 +262,7 @@ func TestForce_does_not_silently_split_a_transaction(t *testing.T) {
 			w.want(w.state("orders"), "following")
 			testkit.Check(t, w.promote(Promote{Force: true, AcceptLoss: true}))
 			w.settle()
-			w.wantStatus(true, want, "orders promoted null forced; could not check whether the source has records after offsets [2",
+			w.wantStatus(false, want, "orders promoted null forced; could not check whether the source has records after offsets [2",
 				"accepted topics, topic configs and groups were not fully compared")
 		})
 	}
@@ -333,9 +333,11 @@ func TestLate_records_of_a_recreated_topic_do_not_count(t *testing.T) {
 		w.start(Start{})
 		testkit.Check(t, w.promote(Promote{}))
 		w.source.create("orders", 2)
-		w.source.write("orders", 0, "other")
 		w.settle()
 		w.wantStatus(true, "its new records are not copied")
+		w.source.write("orders", 0, "other")
+		testkit.Check(t, w.recoverLate())
+		w.want(w.values("orders", 0), "[]")
 	})
 }
 
@@ -384,10 +386,18 @@ func TestStop_needs_accept_loss_while_there_are_late_records(t *testing.T) {
 		w.wantError(err, "was not removed: topic orders: 1 offsets are only at the source", "--accept-loss")
 		w.want(len(testkit.Must(w.service().Stop(t.Context(), "prod", Stop{AcceptLoss: true})).Late), "1")
 	})
-	inWorld(t, func(t *testing.T, w *world) { // the source was shut down after the migration
-		w.start(Start{})
-		testkit.Check(t, w.promote(Promote{}))
-		w.source.change(func() { w.source.brokers = nil })
-		w.want(testkit.Must(w.service().Stop(t.Context(), "prod", Stop{})), "{[] [] dial tcp: connection refused [] }")
-	})
+}
+
+func TestPromote_names_the_topics_that_the_default_selection_skips(t *testing.T) {
+	for _, u := range []Update{{Topics: &[]string{".*"}}, {Exclude: &[]string{"_.*"}}} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.source.create("_connect-offsets", 1)
+			w.source.create("audit", 1)
+			w.start(Start{})
+			w.wantError(w.promote(Promote{}), "underscore: _connect-offsets", "--topic", "--exclude")
+			testkit.Check(t, w.promote(Promote{Topics: []string{"audit"}}))
+			testkit.Check(t, w.update(u))
+			testkit.Check(t, w.promote(Promote{}))
+		})
+	}
 }

@@ -40,7 +40,7 @@ func TestPromote_of_all_topics_ends_the_sync_of_rights_and_topics(t *testing.T) 
 		w.source.create("new", 1)
 		w.brokers[0].restart()
 		expect.Equal(t, "syncs rights after the promotion", w.syncsRights(), false)
-		w.wantStatus(true, "acls not synced", "creates no mirrors", "only at the source: audit, new, orders\n")
+		w.wantStatus(false, "acls not synced", "creates no mirrors", "only at the source: audit, new, orders\n")
 
 		testkit.Check(t, w.promote(Promote{}))
 		testkit.Check(t, w.update(Update{Rate: new("1MiB")}))
@@ -48,12 +48,8 @@ func TestPromote_of_all_topics_ends_the_sync_of_rights_and_topics(t *testing.T) 
 		w.createLocal("orders")
 		expect.Equal(t, "syncs rights after further commands", w.syncsRights(), false)
 		w.want(w.Image().MirrorTopics("prod"), "[]")
-		w.wantStatus(true, "only at the source: audit, new\n")
+		w.wantStatus(false, "only at the source: audit, new\n")
 		w.want(<-w.produce(1, "orders", 0, record("x")), "{0 <nil>}")
-
-		w.source.change(func() { w.source.brokers = nil })
-		w.settle()
-		w.wantStatus(true)
 	})
 }
 
@@ -68,7 +64,7 @@ func TestPromote_completes_the_wave_although_its_command_was_interrupted(t *test
 		w.deleteLocal("orders")
 		w.brokers[0].restart()
 		w.settle()
-		w.wantStatus(true, "only at the source: orders\n")
+		w.wantStatus(false, "only at the source: orders\n")
 	})
 }
 
@@ -83,12 +79,6 @@ func TestUpdate_of_the_selection_starts_the_next_wave(t *testing.T) {
 		w.source.create("stock", 1)
 		testkit.Check(t, w.promote(Promote{}))
 		expect.Equal(t, "syncs rights after the second wave", w.syncsRights(), false)
-
-		testkit.Check(t, w.update(Update{Exclude: &[]string{"other"}}))
-		testkit.Check(t, w.update(Update{Exclude: &[]string{}}))
-		expect.Equal(t, "syncs rights in a wave without topics", w.syncsRights(), true)
-		testkit.Check(t, w.promote(Promote{}))
-		expect.Equal(t, "syncs rights after that wave", w.syncsRights(), false)
 	})
 }
 
@@ -146,7 +136,7 @@ func TestWave_that_an_older_version_has_promoted_is_complete(t *testing.T) {
 		w.settle()
 		w.deleteLocal("orders")
 		expect.Equal(t, "syncs rights", w.syncsRights(), false)
-		w.wantStatus(true, "only at the source: orders\n")
+		w.wantStatus(false, "only at the source: orders\n")
 	})
 }
 
@@ -186,7 +176,8 @@ func TestRestoredLink_does_not_contact_its_source_until_it_is_resumed(t *testing
 		w.source.commit("billing", "orders", 0, 2)
 
 		s := w.service()
-		w.wantStatus(true, "link paused", "orders paused", "'kbroker follow resume prod'", "'kbroker follow stop prod'")
+		w.wantStatus(false, "link paused", "orders paused", "groups not checked", "billing not checked\n",
+			"'kbroker follow resume prod'", "'kbroker follow stop prod'")
 		expect.Equal(t, "holds a join", s.HoldsJoin("billing"), false)
 		expect.Equal(t, "offsets are current", s.RefreshOffsets(ctx, []string{"billing"}), true)
 		w.commitHere("drill", 2)

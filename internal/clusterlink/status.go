@@ -3,6 +3,7 @@ package clusterlink
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"reflect"
 	"slices"
@@ -42,8 +43,8 @@ type Status struct {
 	Forward  bool     `json:"forward,omitempty"`
 	Writable bool     `json:"writable,omitempty"`
 	Settings Settings `json:"settings"`
-	// Healthy reports that the entries of Parts are in sync with the source, that all topics make progress, and that no
-	// records were written to the source after a promotion.
+	// Healthy reports that the entries of Parts are in sync with the source, that all topics make progress, and that the
+	// source was found to have no records from after a promotion.
 	Healthy bool `json:"healthy"`
 	// Parts holds "ok" or a description of the problem for each part: topics, settings, groups, acls, quotas, users and
 	// schemas.
@@ -118,11 +119,12 @@ func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
 		defer l.stop()
 	}
 	img := s.Node.Image()
+	topics, lateErr := l.topicStatuses(ctx, img, spec.Paused)
 	st := Status{Name: spec.Name, From: spec.From, State: "running", Forward: spec.Forward, Writable: spec.Writable,
 		Parts: img.LinkNotes(spec.Name, partNote), NotCopied: img.LinkNotes(spec.Name, rejectedNote),
 		Settings: Settings{spec.Topics, spec.Exclude, spec.BytesPerSecond, millis(spec.IntervalMillis).String(),
 			!spec.Groups, !spec.Rights},
-		Topics: l.topicStatuses(ctx, img, spec.Paused), Notes: l.statusNotes(img), ACLWarning: l.aclWarning(img)}
+		Topics: topics, Notes: l.statusNotes(img), ACLWarning: l.aclWarning(img)}
 	if spec.Ending {
 		st.State = "ending"
 	} else if spec.Paused {
@@ -139,6 +141,9 @@ func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
 	}
 	for _, part := range requiredParts(img, spec) {
 		st.Parts[part] = cmp.Or(st.Parts[part], notChecked+" yet")
+		if spec.Restored {
+			st.Parts[part] = notChecked + " since the restore"
+		}
 	}
 	complete := isWaveComplete(img, spec)
 	if complete && spec.Rights {
@@ -148,14 +153,34 @@ func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
 	for _, begun := range sortedKeys(accepted) {
 		st.Accepted = append(st.Accepted, strings.Split(accepted[begun], "\n")...)
 	}
-	st.Healthy = st.isHealthy(complete)
+	if spec.Restored {
+		return st // it isn't healthy, because nothing was compared
+	}
+
+	if lateErr == nil && !l.knownUnreachable() {
+		limited, cancel := context.WithTimeout(ctx, statusTimeout)
+		defer cancel()
+		var late map[string]string
+		late, lateErr = l.lateTopics(limited)
+		maps.Copy(st.NotCopied, late)
+	}
+	switch {
+	case l.wasEmptied(img):
+		st.Parts[partTopics] = l.emptiedNotice()
+	case errors.Is(lateErr, errUnreachable) && st.Parts[partTopics] != partOK: // the sync has stored the cause
+		st.Parts[partTopics] = uncheckedLateRecords + st.Parts[partTopics]
+	case lateErr != nil:
+		st.Parts[partTopics] = uncheckedLateRecords + describe(lateErr)
+	default:
+		st.Healthy = st.isHealthy()
+	}
 	return st
 }
 
-// isHealthy computes Status.Healthy. It ignores the parts once all topics are promoted, because the source may have
-// been shut down.
-func (st Status) isHealthy(waveComplete bool) bool {
-	promoted := waveComplete || len(st.Topics) > 0
+// isHealthy reports whether the topics, parts and groups show no problem. It ignores the parts once all topics are
+// promoted, because they no longer have to match the source.
+func (st Status) isHealthy() bool {
+	promoted := len(st.Topics) > 0
 	for _, t := range st.Topics {
 		if t.Problem != "" {
 			return false
@@ -209,7 +234,8 @@ func missedTombstones(img *metadata.Image, link string) map[string]string {
 	return topics
 }
 
-func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bool) []TopicStatus {
+// topicStatuses describes the link's topics. The error says why promoted ones can't be checked for late records.
+func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bool) ([]TopicStatus, error) {
 	limited, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	partitions := partitionsOf(img, topicsIn(img, l.Name, metadata.Following, metadata.Promoting))
@@ -218,7 +244,11 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 	maps.DeleteFunc(partitions, func(tp partition, _ int32) bool { return lag.source[tp].offset <= lag.local[tp].offset })
 	lag.latest = l.listLocal(ctx, partitions, offsetspec.MaxTimestamp)
 	lag.now = time.Now()
-	late, _ := l.lateRecords(limited) // the summary shows a source that fails
+	var failure error
+	if l.knownUnreachable() {
+		failure = errUnreachable
+	}
+	late, lateErr := l.lateRecords(limited, failure)
 	if !paused {
 		l.awaitUndated(ctx, lag)
 	}
@@ -263,7 +293,7 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 		}
 		all = append(all, t)
 	}
-	return all
+	return all, lateErr
 }
 
 // lagView holds the end offsets in both clusters, and the latest local record of each partition that lags.

@@ -16,16 +16,27 @@ func (l *link) statusNotes(img *metadata.Image) (notes []string) {
 	}
 	if isWaveComplete(img, l.Link) {
 		notes = append(notes, "all topics are promoted, so the link creates no mirrors and syncs no ACLs or quotas. To "+
-			"migrate more topics, change the selection with 'kbroker follow update'")
+			"migrate further topics, select them with 'kbroker follow update'")
 		if absent := l.note(absentNote); absent != "" {
 			notes = append(notes, "these selected topics exist only at the source: "+absent)
 		}
 	}
 	if skipped := l.note(skippedNote); skipped != "" && len(l.Topics) == 0 {
-		notes = append(notes, fmt.Sprintf("these topics are not mirrored, because their names start with an underscore: "+
-			"%s. To select them too, run \"kbroker follow update %s --topic '.*'\"", skipped, l.Name))
+		notes = append(notes, l.skippedNotice(skipped))
 	}
 	return notes
+}
+
+// skippedNotice describes the topics that the default selection skips.
+func (l *link) skippedNotice(topics string) string {
+	return fmt.Sprintf("these topics are not mirrored, because their names start with an underscore: %s. Run \"kbroker "+
+		"follow update %s --topic '.*'\" to select them too, or pass it --exclude to leave them behind", topics, l.Name)
+}
+
+// emptiedNotice is the status of a link for which wasEmptied is true.
+func (l *link) emptiedNotice() string {
+	return fmt.Sprintf("all promoted topics were deleted here, so nothing is mirrored. Run 'kbroker follow resume %[1]s' "+
+		"to start over, or 'kbroker follow stop %[1]s' to remove the link", l.Name)
 }
 
 // aclWarning returns Status.ACLWarning.

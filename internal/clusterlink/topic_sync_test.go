@@ -135,13 +135,13 @@ func TestMeasures_ReportEachStateOnce(t *testing.T) {
 			{metadata.Sealed, metadata.Promoting}, {metadata.Promoted, metadata.Promoted}} {
 			l.moveOrders(metadata.Promotion{BegunMillis: 1}, step[0])
 			expect.Equal(t, "states",
-				[]string{l.Measures()[0].State, l.topicStatuses(t.Context(), l.w.Image(), true)[0].State},
+				[]string{l.Measures()[0].State, testkit.Must(l.topicStatuses(t.Context(), l.w.Image(), true))[0].State},
 				[]string{string(step[1]), string(step[1])})
 		}
 	})
 	failed := map[string]string{partTopics: "failed"}
-	expect.Equal(t, "healthy without topics, and once they are promoted", []bool{Status{Parts: failed}.isHealthy(false),
-		Status{Parts: failed, Topics: []TopicStatus{{State: "promoted"}}}.isHealthy(false)}, []bool{false, true})
+	expect.Equal(t, "healthy without topics, and once they are promoted", []bool{Status{Parts: failed}.isHealthy(),
+		Status{Parts: failed, Topics: []TopicStatus{{State: "promoted"}}}.isHealthy()}, []bool{false, true})
 }
 
 func TestSchemas_AreImportedOnlyWithoutAnActiveMirror(t *testing.T) {

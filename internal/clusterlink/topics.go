@@ -41,6 +41,8 @@ type topicSync struct {
 	hidden []string
 	// absent are the selected topics that aren't here, and get no mirror in the link's stage.
 	absent []string
+	// skipped are the topics that aren't selected only because their names start with an underscore.
+	skipped []string
 }
 
 func (s topicSync) settingsOf(topics []string) (differences []string) {
@@ -84,6 +86,9 @@ func (l *link) syncTopics(ctx context.Context) (topicSync, error) {
 		}
 	}
 	result, err := l.mirrorTopics(ctx, m.topics)
+	if err == nil && len(result.absent) > 0 && l.runs(createMirrors) { // a new mirror has started the next wave
+		result, err = l.mirrorTopics(ctx, m.topics)
+	}
 	if err != nil {
 		return result, err
 	}
@@ -91,6 +96,9 @@ func (l *link) syncTopics(ctx context.Context) (topicSync, error) {
 	if result.hidden, err = l.hiddenTopics(ctx, m.topics); err != nil {
 		return result, err
 	}
+	result.skipped = slices.DeleteFunc(sortedKeys(m.topics), func(name string) bool {
+		return m.topics[name].internal || !l.selection.skips(name)
+	})
 	for name, reason := range result.rejected {
 		if l.note(rejectedNote+name) != reason {
 			l.log.Warn("topic is not mirrored", "topic", name, "reason", reason)
@@ -99,9 +107,7 @@ func (l *link) syncTopics(ctx context.Context) (topicSync, error) {
 	notes := replaceNotes(img, l.Name, rejectedNote, result.rejected)
 	notes[unreachableNote] = ""
 	notes[absentNote] = nameList(result.absent)
-	notes[skippedNote] = nameList(slices.DeleteFunc(sortedKeys(m.topics), func(name string) bool {
-		return m.topics[name].internal || !l.selection.skips(name)
-	}))
+	notes[skippedNote] = nameList(result.skipped)
 	if known := l.source.knownBrokers(); known != nil {
 		notes[brokersNote] = asJSON(known)
 	}
@@ -173,9 +179,11 @@ func (l *link) moveTopic(ctx context.Context, topic string, from, to metadata.Mi
 // mirrorTopics creates or updates the mirrors for those of the topics that the link selects.
 func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) (topicSync, error) {
 	img, rejected := l.Node.Image(), map[string]string{}
-	creates := runs(img, l.Link, createMirrors)
+	createsAll, wave := runs(img, l.Link, createMirrors), l.completedWave(img)
 	var names, absent []string
 	for _, name := range sortedKeys(topics) {
+		startsNextWave := wave.selection != nil && !wave.selects(name)
+		creates := createsAll || startsNextWave
 		switch _, link := img.MirrorState(name); {
 		case topics[name].internal || !l.selection.has(name):
 		case link == l.Name:

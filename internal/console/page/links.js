@@ -25,7 +25,7 @@ import { about, href } from "./page.js";
 
 const pageRows = 50;
 /** Badge styles of the normal group states. Other states need attention. @type {Record<string, "good" | "warn">} */
-const groupLooks = { synced: "good", moved: "good", behind: "warn", waiting: "warn" };
+const groupLooks = { synced: "good", moved: "good", behind: "warn", waiting: "warn", "not checked": "warn" };
 /** A promotion must finish before the page's request times out. */
 const promotionWait = "30s";
 
@@ -181,6 +181,10 @@ function commands(link) {
       simple("Pause", "pause", "Mirroring stops, and forwarded produce requests wait.", "The link is paused."),
     (link.state === "paused" || mirrors.some((t) => t.state === "stopped" || t.state === "unverified")) &&
       simple("Resume", "resume", "Mirroring continues. Stopped and unverified topics are retried.", "Link resumed."),
+    link.state !== "paused" &&
+      !link.healthy &&
+      link.topics.every((t) => t.name === "_schemas" && t.state === "promoted") &&
+      simple("Resume", "resume", "The link starts over. It mirrors all selected topics, and copies all groups again.", "Link resumed."),
     link.topics.some((t) => t.state === "promoted" && t.trouble) &&
       simple("Recover", "recover", "Records that were produced to the source after the promotion are copied to this cluster, where they get new offsets.", "Late records recovered."),
     mirrors.length > 0 && button("Promote", () => promote(link, mirrors.length)),
@@ -322,7 +326,7 @@ function stop(link) {
         "This removes the link. Its topics keep their records and accept writes. ",
         "Topics that were not promoted may be missing records.",
       ),
-      h("label", "check", acceptLoss, "Do not recover records that the source received after the promotion"),
+      h("label", "check", acceptLoss, "Stop even if records are only at the source, or if the source can't be checked"),
     ],
     confirm: "Stop",
     danger: true,
