@@ -1,7 +1,9 @@
 package follow
 
 import (
+	"fmt"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
@@ -73,4 +75,68 @@ func TestUpgrade_restores_the_link_in_a_backup_of_the_last_release(t *testing.T)
 	b.awaitStatus("prod", "restored from a backup")
 	b.follow("resume", "prod")
 	awaitSame(from, at(t, b.Addr), "orders")
+}
+
+func TestUpgrade_continues_a_migration_that_the_last_release_has_promoted(t *testing.T) {
+	t.Parallel()
+	b := steered{t, proc.New(t)}
+	b.Use(releasedBinary(t))
+	b.Restart(t)
+	source, from := withOrders(t)
+	from.create("state", 1, "cleanup.policy=compact")
+	b.follow("start", "prod", "--from", source.Addr, "--no-acls", "--interval", "200ms")
+	b.follow("promote", "prod", "--quiet", "100ms")
+	from.set("first", "late")
+	b.follow("recover", "prod")
+
+	b.Stop()
+	b.Use(proc.Binary(t))
+	b.Restart(t)
+	here := at(t, b.Addr)
+	b.awaitStatus("prod", "all topics are promoted")
+	wantTexts(t, b.follow("status", "prod", "--json"), `"noAcls":true`)
+	testkit.Must(here.DeleteTopic(t.Context(), "orders"))
+	b.follow("update", "prod", "--exclude", "other")
+	b.awaitStatus("prod", "only at the source: orders")
+	from.set("second", "late")
+	b.follow("recover", "prod")
+	expect.Equal(t, "recovered records", len(here.read("state")), 2)
+	b.follow("stop", "prod")
+}
+
+// The upgraded broker is the link's coordinator. It reads partitions and deletes groups on the older brokers.
+func TestUpgrade_lets_one_new_broker_run_a_migration(t *testing.T) {
+	t.Parallel()
+	const partitions, groups = 6, 8
+	c := proc.NewCluster(t, proc.ClusterConfig{Nodes: 3})
+	for _, b := range c.Nodes[1:] {
+		b.Use(releasedBinary(t))
+	}
+	proc.StartTogether(t, c.Nodes...)
+	testkit.Check(t, c.AwaitWell(t.Context(), patience))
+	source, from := withOrders(t)
+	from.create("state", partitions, "cleanup.policy=compact")
+	for n := range groups {
+		from.commitOrders(fmt.Sprint("deleted-", n), 5)
+	}
+	b, here := steered{t, c.Nodes[0]}, at(t, c.Addrs())
+	b.follow("start", "prod", "--from", source.Addr, "--interval", "200ms")
+	testkit.Await(t, patience, "the groups to be synced", func() bool {
+		status, _ := b.try("status", "prod")
+		return strings.Count(status, "synced") == groups+1
+	})
+
+	for n := range groups {
+		testkit.Must(from.DeleteGroup(t.Context(), fmt.Sprint("deleted-", n)))
+	}
+	b.follow("promote", "prod", "--quiet", "100ms")
+	expect.Equal(t, "groups", testkit.Must(here.ListGroups(t.Context())).Groups(), []string{"billing"})
+
+	for n := range int32(partitions) {
+		from.write("state", n, 2)
+		here.write("state", n, 1) // the key of the first late record
+	}
+	b.rejects("recover prod", "skipped 6 late records")
+	expect.Equal(t, "records", len(here.read("state")), 2*partitions)
+	b.follow("stop", "prod")
 }
