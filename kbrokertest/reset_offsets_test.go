@@ -3,6 +3,7 @@ package kbrokertest_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -109,4 +110,60 @@ func fetchCode(t *testing.T, cl *kgo.Client, broker int32, topic kadm.TopicDetai
 	req := kmsg.NewPtrFetchRequest()
 	req.Topics = []kmsg.FetchRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{row}}}
 	return testkit.Must(req.RequestWith(t.Context(), cl.Broker(int(broker)))).Topics[0].Partitions[0].ErrorCode
+}
+
+func TestReport_names_a_reader_without_a_group_that_a_reset_has_left_at_its_old_position(t *testing.T) {
+	const line = `client "cache" continued at offset 2 of rates-0, which the last reset had rewound to 0`
+	declared, member := []kbrokertest.Option{kbrokertest.Topic("rates", 1)}, kgo.ConsumerGroup("billing")
+	for name, c := range map[string]struct {
+		broker []kbrokertest.Option
+		client []kgo.Opt
+		keep   []string
+		before int // the records of the first test
+		want   string
+	}{
+		"a declared topic":         {broker: declared, before: 2, want: line},
+		"an undeclared topic":      {before: 2, want: line},
+		"not with KeepOffsets":     {broker: declared, before: 2, keep: []string{kbrokertest.KeepOffsets}},
+		"not a member":             {broker: declared, before: 2, client: []kgo.Opt{member, kgo.DisableAutoCommit()}},
+		"not a reader at offset 0": {broker: declared},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := kbrokertest.Start(t, append(c.broker, kbrokertest.NoPort())...)
+				read := func(cl *kgo.Client, records int) {
+					for range records {
+						b.ProduceText(t, "rates", "1.1")
+					}
+					ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+					defer cancel()
+					for ctx.Err() == nil {
+						cl.PollFetches(ctx)
+					}
+				}
+				reader := testkit.ClientOf(t, b.Addr(), append(c.client, kgo.Dialer(b.Dial), kgo.ClientID("cache"),
+					kgo.ConsumeTopics("rates"))...)
+				read(reader, c.before)
+				b.Reset(t, c.keep...)
+				read(reader, 3)
+
+				report := b.Report()
+				if c.want == "" {
+					expect.Equal(t, "the report names a reader", strings.Contains(report, "readers without"), false)
+					return
+				}
+				if !strings.Contains(report, c.want) || !strings.Contains(report, "keep: offsets") {
+					t.Errorf("the report lacks %q or the remedy", c.want)
+				}
+				expect.Equal(t, "the number of warnings", len(b.Warnings(t)), 0)
+
+				reader.Close()
+				b.Reset(t)
+				expect.Equal(t, "the next test's report names it", strings.Contains(b.Report(), "an earlier reset"), true)
+				time.Sleep(6 * time.Minute)
+				b.Reset(t)
+				expect.Equal(t, "a much later report names it", strings.Contains(b.Report(), "cache"), false)
+			})
+		})
+	}
 }

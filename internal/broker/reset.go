@@ -52,6 +52,9 @@ func (b *Broker) Reset(ctx context.Context, r control.Replacement) error {
 // FormerGroups implements control.States.
 func (b *Broker) FormerGroups() []control.Group { return b.options.History.Groups() }
 
+// StaleReaders implements control.States.
+func (b *Broker) StaleReaders() []control.StaleReader { return b.options.History.StaleReaders() }
+
 // Closures implements control.States.
 func (b *Broker) Closures() []wire.Closure {
 	if b.live() == nil {

@@ -26,7 +26,7 @@ func (c *Control) reportRoutes() []rest.Route {
 
 // Report is a human-readable summary of the cluster's state, for diagnosing a failed test.
 type Report struct {
-	Text string `json:"text" jsonschema:"brokers that aren't running, scenarios, warnings, topics, consumer lag, connections that the broker closed, faults with their hits, and the last 20 requests"`
+	Text string `json:"text" jsonschema:"brokers that aren't running, scenarios, warnings, readers that have kept their positions across a reset, topics, consumer lag, connections that the broker closed, faults with their hits, and the last 20 requests"`
 }
 
 // Report describes the current state. It never waits.
@@ -52,6 +52,9 @@ func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 	}
 	if lines := warningLines(c.warnings.All()); len(lines) > 0 {
 		section("warnings", lines)
+	}
+	if lines := staleReaderLines(c.cfg.States.StaleReaders()); len(lines) > 0 {
+		section("readers without a group", lines)
 	}
 	topics, _ := c.ListTopics(ctx, TopicFilter{}) // neither call can fail
 	groups, _ := c.ListGroups(ctx, rest.Nothing{})
@@ -97,6 +100,26 @@ func warningLines(list warnings.List) (lines []string) {
 	}
 	if list.Partial {
 		lines = append(lines, "only part of the traffic was examined")
+	}
+	return lines
+}
+
+// staleReaderLines describes the readers that may have skipped records, and the remedy.
+func staleReaderLines(all []StaleReader) (lines []string) {
+	for _, r := range all {
+		reset := "the last reset"
+		if r.Earlier {
+			reset = "an earlier reset"
+		}
+		lines = append(lines, fmt.Sprintf("client %q continued at offset %d of %s-%d, which %s had rewound to %d",
+			r.ClientID, r.Position, r.Topic, r.Partition, reset, r.EndOffset))
+	}
+	if len(all) > 0 {
+		lines = append(lines, "Unless such a reader seeks, it skips records or stops. Declare its topic, and reset with "+
+			"keep: offsets, which each test package has as an option.")
+	}
+	if slices.ContainsFunc(all, func(r StaleReader) bool { return r.EndOffset > 0 }) {
+		lines = append(lines, "That doesn't apply to a partition with setup records: restart its reader for each test.")
 	}
 	return lines
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/wire"
 )
 
@@ -29,6 +30,8 @@ type States interface {
 	CheckSnapshot(file []byte) error
 	// FormerGroups lists the groups that had members just before the last Reset.
 	FormerGroups() []Group
+	// StaleReaders lists the clients without a group that have continued at their old positions after a Reset.
+	StaleReaders() []StaleReader
 	// Closures lists the connections that the running brokers have closed since ClearClosures.
 	Closures() []wire.Closure
 	ClearClosures()
@@ -45,6 +48,15 @@ type Replacement struct {
 	Prepare func()
 	// Finish, if not nil, runs after the data is replaced and before clients are served again.
 	Finish func(context.Context, EndedState) (Kept, error)
+}
+
+// StaleReader is a client whose first fetch after a reset was beyond the end that the reset had left.
+type StaleReader struct {
+	ClientID string
+	storage.TopicPartition
+	Position, EndOffset int64
+	// Earlier is set if another reset has followed.
+	Earlier bool
 }
 
 // Kept describes what clients need not notice of a reset.

@@ -135,6 +135,9 @@ func (c *Cluster) reconnect(others []*member) error {
 // FormerGroups lists the groups that had members at the last reset.
 func (c *Cluster) FormerGroups() []control.Group { return c.history.Groups() }
 
+// StaleReaders implements control.States.
+func (c *Cluster) StaleReaders() []control.StaleReader { return c.history.StaleReaders() }
+
 // Closures implements control.States.
 func (c *Cluster) Closures() (all []wire.Closure) {
 	for _, m := range c.members {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/base/groups"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/wire"
 )
 
@@ -28,6 +29,10 @@ type connections struct {
 type connection struct {
 	era    atomic.Int64 // the era in which the connection was first seen
 	closed atomic.Bool
+	// fetched holds the partitions that it has fetched since the reset that began fetchedEra. Only the connection's
+	// reader goroutine uses these two fields.
+	fetched    map[storage.TopicPartition]bool
+	fetchedEra int64
 
 	mu sync.Mutex
 	// members holds the member ID that the connection last used in each group.

@@ -4,6 +4,7 @@
 //	Cluster         pauses the brokers, restarts them with other data, and rolls back if that fails
 //	History         records what clients may have cached from before a reset; it outlives the brokers
 //	roster          follows group members through their requests, to know those that no coordinator reports
+//	staleReaders    lists the readers without a group that a reset has left at their old positions
 //	ClientHandler   handles the requests of those clients, so that they continue without a restart
 //	Stash           keeps the previous files on disk until the new data is committed
 //	statefile       defines the snapshot file format

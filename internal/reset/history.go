@@ -34,6 +34,7 @@ type History struct {
 	producers unloaded[txncoord.Owner]
 	conns     connections
 	removed   removedMembers
+	readers   staleReaders
 }
 
 // Latest returns the Carryover from the last reset or restore, or nil if there was none.
