@@ -136,6 +136,46 @@ func TestWait_positions_need_a_successful_lookup_of_the_member(t *testing.T) {
 	expect.Equal(t, "the status once its lookup can succeed", status("1m"), http.StatusOK)
 }
 
+// A share group starts at the end of a partition, and is stable before it has any partition.
+func TestReset_returns_once_a_share_group_has_its_start_offsets(t *testing.T) {
+	for _, baseline := range []bool{false, true} {
+		t.Run(fmt.Sprint("baseline: ", baseline), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := kbrokertest.StartCluster(t, 1, kbrokertest.NoPort(), kbrokertest.Topic("orders", 1),
+					kbrokertest.Set("group.share.heartbeat.interval.ms", "500"),
+					kbrokertest.Set("group.share.min.heartbeat.interval.ms", "500"))
+				member := testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial), kgo.ShareGroup("billing"),
+					kgo.ConsumeTopics("orders"), kgo.MetadataMinAge(10*time.Millisecond))
+				values := make(chan string, 10)
+				go func() {
+					for t.Context().Err() == nil {
+						member.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) { values <- string(r.Value) })
+					}
+				}()
+				c.Wait(t, kbrokertest.Group("billing").Stable().Assigned(1))
+				if baseline {
+					c.Baseline(t)
+				}
+
+				for _, order := range []string{"one", "two", "three"} {
+					started := time.Now()
+					c.Reset(t)
+					if took := time.Since(started); took >= 2*time.Second {
+						t.Errorf("the reset took %v of the bubble's time, want less than the 2s that it waits for positions", took)
+					}
+					c.ProduceText(t, "orders", order)
+					select {
+					case got := <-values:
+						expect.Equal(t, "the member's record", got, order)
+					case <-time.After(time.Minute):
+						t.Fatalf("the member has missed the record %s", order)
+					}
+				}
+			})
+		})
+	}
+}
+
 // joinByHand creates a member that sends no heartbeats.
 func joinByHand(t *testing.T, cl *kgo.Client, group string) (member string, generation int32) {
 	t.Helper()

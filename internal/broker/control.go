@@ -9,6 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/serde"
+	"github.com/kbroker/kbroker/internal/share"
 	"github.com/kbroker/kbroker/internal/share/sharecoord"
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
@@ -33,6 +34,7 @@ func (s controlledState) SchemasTopic() string             { return s.broker.cfg
 func (s controlledState) Node() *cluster.Node              { return s.node }
 func (s controlledState) Groups() *groupcoord.Service      { return s.groups }
 func (s controlledState) ShareStates() *sharecoord.Service { return s.shareStates.coordinator }
+func (s controlledState) SharePartitions() *share.Service  { return s.sharePartitions.service }
 func (s controlledState) Transactions() *txncoord.Service  { return s.transactions }
 func (s controlledState) Schemas() serde.Source            { return s.broker.schemas() }
 

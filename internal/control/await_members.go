@@ -9,10 +9,13 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/control/journal"
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/share"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -20,6 +23,8 @@ const (
 	// positionTimeout limits the wait for members that have rejoined but neither fetch nor list offsets, for example
 	// because they have paused their partitions.
 	positionTimeout = 2 * time.Second
+	// shareStartInterval is how often a wait checks whether a share group has its start offsets, which causes no event.
+	shareStartInterval = 5 * time.Millisecond
 	// shareRejoinTimeout limits the wait for the members of share groups to rejoin, if the caller didn't ask to wait for
 	// those groups. It is longer than the default heartbeat interval of share groups.
 	shareRejoinTimeout = 7 * time.Second
@@ -105,7 +110,7 @@ func (c *Control) replaceAndAwait(ctx context.Context, b Comeback, shareGroups b
 	awaited, share := c.expectedMembers(b)
 	if shareGroups {
 		// A timeout is not an error here, because the members of these groups may never rejoin.
-		_, _ = c.awaitMembers(ctx, share, shareRejoinTimeout, new(journal.Positions), done)
+		_, _ = c.awaitMembers(ctx, share, shareRejoinTimeout, nil, done)
 	}
 	return c.awaitMembers(ctx, awaited, b.Timeout, positions, done)
 }
@@ -149,15 +154,65 @@ func (c *Control) awaitMembers(ctx context.Context, expected map[string]int, tim
 		for i, id := range ids {
 			now.Groups[i] = viewGroup(ctx, brokers, id)
 		}
-		return positions == nil || havePositions(now.Groups, changing, withLatestMetadata(brokers).Node().Image(),
-			positions), nil
+		return havePositions(w, brokers, now.Groups, changing, positions), nil
 	})
 	return now.Groups, nil
 }
 
-// havePositions reports whether every assigned partition has a known position: either it has a committed offset, or its
-// member has fetched from it or looked up an offset since joining.
-func havePositions(groups []Group, joined map[string]time.Time, img *metadata.Image,
+// havePositions reports whether the groups' members know where to start in their partitions. joined holds the time at
+// which each group became complete. positions is nil if no broker records requests.
+func havePositions(w *waiter, brokers []Broker, groups []Group, joined map[string]time.Time,
+	positions *journal.Positions) bool {
+	img := withLatestMetadata(brokers).Node().Image()
+	var consumers []Group
+	for _, g := range groups {
+		if g.Type != modern.Share {
+			consumers = append(consumers, g)
+		} else if !hasShareStarts(brokers, img, &g) {
+			time.AfterFunc(shareStartInterval, func() { wake.Signal(w.woken) })
+			return false
+		}
+	}
+	return positions == nil || consumersHavePositions(consumers, joined, img, positions)
+}
+
+// hasShareStarts reports whether a share group has a start offset in each partition of its topics. Its members'
+// assignments don't list them all, because the group is stable before the share coordinator has initialized them.
+func hasShareStarts(brokers []Broker, img *metadata.Image, g *Group) bool {
+	_, _, coordinator := describeGroup(brokers, g.ID)
+	if coordinator == nil {
+		return false
+	}
+	if coordinator.SharePartitions().Settings(g.ID).Reset.Earliest {
+		return true // it can't miss a record
+	}
+	var topics []string
+	err := coordinator.Groups().Runtime().Inspect(coordinator.Groups().PartitionFor(g.ID), func(s *groupcoord.Shard) {
+		topics = slices.DeleteFunc(slices.Clone(img.TopicNames()), func(t string) bool { return !s.Subscribes(g.ID, t) })
+	})
+	if err != nil {
+		return false
+	}
+
+	stored := map[storage.TopicPartition]bool{}
+	for _, p := range g.Partitions {
+		stored[storage.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = p.Committed >= 0
+	}
+	for _, name := range topics {
+		t := img.Topic(name)
+		for i := range int32(len(t.Partitions)) {
+			loaded := func(b Broker) bool { return b.SharePartitions().HasLoaded(g.ID, share.Key{Topic: t.ID, Partition: i}) }
+			if !stored[storage.TopicPartition{Topic: name, Partition: i}] && !slices.ContainsFunc(brokers, loaded) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// consumersHavePositions reports whether every assigned partition has a known position: either it has a committed
+// offset, or its member has fetched from it or looked up an offset since joining.
+func consumersHavePositions(groups []Group, joined map[string]time.Time, img *metadata.Image,
 	positions *journal.Positions) bool {
 	readers := map[journal.ClientPartition][]time.Time{}
 	open := map[journal.ClientPartition]int64{} // the end offsets of the partitions without a committed offset
@@ -174,17 +229,10 @@ func havePositions(groups []Group, joined map[string]time.Time, img *metadata.Im
 				}
 				for _, p := range partitions {
 					q := journal.ClientPartition{ClientID: m.ClientID, Topic: topic, TopicID: t.ID, Partition: p}
-					// Members of share groups send neither Fetch nor ListOffsets. For them, the check below waits until the group has
-					// a start offset for the partition, which it gets soon after the members join.
-					if g.Type != modern.Share {
-						readers[q] = append(readers[q], joined[g.ID])
-					}
+					readers[q] = append(readers[q], joined[g.ID])
 					row, known := rows[storage.TopicPartition{Topic: topic, Partition: p}]
 					if known && row.Committed >= 0 {
 						continue
-					}
-					if g.Type == modern.Share {
-						return false
 					}
 					// A reset gives a removed member its first offset as if the group had committed it. The member then lists no
 					// offsets, and its fetch session may not mention the partition either.

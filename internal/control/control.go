@@ -28,6 +28,7 @@ import (
 	"github.com/kbroker/kbroker/internal/ingest"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/serde"
+	"github.com/kbroker/kbroker/internal/share"
 	"github.com/kbroker/kbroker/internal/share/sharecoord"
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
@@ -38,6 +39,7 @@ type Broker interface {
 	Groups() *groupcoord.Service
 	// ShareStates returns the share coordinator.
 	ShareStates() *sharecoord.Service
+	SharePartitions() *share.Service
 	Transactions() *txncoord.Service
 	// MakeOffsetsTopic creates __consumer_offsets if it doesn't exist.
 	MakeOffsetsTopic(context.Context) error

@@ -37,7 +37,7 @@ func (c *Control) evaluatePositions(g *Group, brokers []Broker, w *waiter, now *
 		now.addUnmet("group %s has no members", g.ID)
 		return
 	}
-	if !havePositions([]Group{*g}, nil, withLatestMetadata(brokers).Node().Image(), c.cfg.Journal.LoggedPositions()) {
+	if !havePositions(w, brokers, []Group{*g}, nil, c.cfg.Journal.LoggedPositions()) {
 		now.addUnmet("a member of group %s hasn't looked up its position in one of its partitions", g.ID)
 	}
 }

@@ -106,6 +106,21 @@ func (s *Service) now() time.Duration { return time.Duration(s.host.NowMillis())
 // runInBackground runs a function in the background.
 func (s *Service) runInBackground(f func()) { s.host.Go(&s.background, f) }
 
+// HasLoaded reports whether a group has its start offset in a partition. The share coordinator learns that offset only
+// with the first acknowledgement.
+func (s *Service) HasLoaded(group string, key Key) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	g := s.groups[group]
+	if g == nil || g.partitions[key] == nil {
+		return false
+	}
+	p := g.partitions[key]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.state != nil && p.failed == nil
+}
+
 // Settings returns the configs of a group.
 func (s *Service) Settings(id string) *Settings {
 	s.mu.Lock()

@@ -208,8 +208,6 @@ class Kafka:
     def _await(self, groups: Sequence[str], timeout: Duration | None) -> None:
         for group in groups:
             self.wait(group=group, state="Stable", timeout=timeout)
-            if self.call("GET", f"/groups/{_part(group)}")["type"] == "share":
-                continue
             # With auto.offset.reset=latest, a new member misses the records produced before it has its positions.
             with suppress(AssertionError):  # a consumer that stores its offsets elsewhere never looks them up
                 self.wait(group=group, positions=True, timeout=POSITION_SECONDS)
