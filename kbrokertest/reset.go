@@ -28,6 +28,9 @@ const (
 //
 // Clients stay connected. A consumer that keeps running across the reset receives each new record once; see
 // KeepConsumers.
+//
+// A test that resets or restores the broker holds it until the test ends. A reset or restore fails if another test,
+// except a parent of t, holds the broker and doesn't end within a second.
 func (c *Control) Reset(t testing.TB, keep ...string) {
 	t.Helper()
 	c.ResetWith(t, ResetRequest{Keep: append([]string{KeepConsumers}, keep...)})
@@ -53,6 +56,7 @@ type (
 // ResetWith is like Reset, but takes a ResetRequest, which offers more options.
 func (c *Control) ResetWith(t testing.TB, r ResetRequest) {
 	t.Helper()
+	c.holders.take(t)
 	c.ReportOnFailure(t)
 	var err error
 	if baseline := c.baseline.Load(); baseline != nil && r.Snapshot == "" {
@@ -107,6 +111,7 @@ func (c *Control) RestoreAndWait(t testing.TB, snapshot []byte, groups ...string
 
 func (c *Control) restore(t testing.TB, snapshot []byte, back control.Comeback) {
 	t.Helper()
+	c.holders.take(t)
 	c.ReportOnFailure(t)
 	snapshot, err := c.in.DetachLinks(snapshot)
 	if err == nil {

@@ -24,11 +24,12 @@ type Control struct {
 	// baseline is the snapshot that resets return to, or nil.
 	baseline *atomic.Pointer[[]byte]
 	runs     *testRuns
+	holders  *holders
 }
 
 func newControl(c *localcluster.Cluster) *Control {
 	return &Control{c: c.Control(), in: c, reporting: new(sync.Map), baseline: new(atomic.Pointer[[]byte]),
-		runs: new(testRuns)}
+		runs: new(testRuns), holders: new(holders)}
 }
 
 // Condition is something that Wait waits for. Its methods return a narrower condition, so that they can be chained:

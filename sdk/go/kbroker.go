@@ -32,6 +32,7 @@ type Kafka struct {
 	options   options // the start options; Cluster reuses some of them
 	security  Security
 	baselines *baselines
+	holders   *holders
 }
 
 // Option configures a broker.
@@ -144,7 +145,7 @@ func Open(with ...Option) (*Kafka, error) {
 		return nil, err
 	}
 	return &Kafka{server: s, root: "/v1", bootstrap: hello.Bootstrap, stop: stop, options: o, security: hello.Security,
-		topics: hello.Topics, baselines: new(baselines)}, nil
+		topics: hello.Topics, baselines: new(baselines), holders: new(holders)}, nil
 }
 
 func connect(address string, o options) (*Kafka, error) {
@@ -170,7 +171,8 @@ func connect(address string, o options) (*Kafka, error) {
 		return s.startCluster(1, specs, o)
 	}
 	k := &Kafka{server: s, root: "/v1", bootstrap: cmp.Or(os.Getenv("KBROKER_BOOTSTRAP"), listening), topics: specs,
-		options: o, baselines: new(baselines), stop: sync.OnceFunc(func() { urlBrokerInUse.Store(false) })}
+		options: o, baselines: new(baselines), holders: new(holders),
+		stop: sync.OnceFunc(func() { urlBrokerInUse.Store(false) })}
 	if len(specs) > 0 {
 		if err := s.call("POST", "/v1/topics", specs, nil); err != nil {
 			k.Close()

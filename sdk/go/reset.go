@@ -18,8 +18,12 @@ func (b *baselines) name() string { return fmt.Sprint("baseline-", b.depth) }
 // Clean resets the broker to its initial state, or to the latest baseline. Consumers that keep running across the reset
 // receive each new record once. If groups are given, Clean also waits until their members have rejoined. If the test
 // fails later, the broker's Report is added to its log.
+//
+// The test then holds the broker until it ends. Clean fails if another test, except a parent of t, holds the broker and
+// doesn't end within a second.
 func (k *Kafka) Clean(t testing.TB, groups ...string) {
 	t.Helper()
+	k.holders.take(t)
 	k.reportOnFailure(t)
 	keep := []string{"consumers"}
 	if k.options.keepOffsets {

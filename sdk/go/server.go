@@ -136,7 +136,8 @@ func (s *server) startCluster(brokers int, topics []NewTopic, o options) (*Kafka
 	if err != nil {
 		return nil, err
 	}
-	k := &Kafka{server: s, root: created.Control, options: o, security: created.Security, baselines: new(baselines)}
+	k := &Kafka{server: s, root: created.Control, options: o, security: created.Security, baselines: new(baselines),
+		holders: new(holders)}
 	k.stop = sync.OnceFunc(func() {
 		_ = s.call("DELETE", created.Control, nil, nil) // if this fails, closing the connection stops the cluster
 		hold.Close()
