@@ -370,7 +370,7 @@ func (i *Image) Records() []Record {
 			records = append(records, r)
 		}
 	}
-	for _, r := range i.resources() {
+	for _, r := range i.Resources() {
 		settings := i.Configs(r)
 		for _, key := range slices.Sorted(maps.Keys(settings)) {
 			value := settings[key]
@@ -391,15 +391,15 @@ func (i *Image) FullDelta() Delta {
 			d.Partitions = append(d.Partitions, PartitionChange{Topic: t, Partition: int32(n), New: p})
 		}
 	}
-	d.Configs = i.resources()
+	d.Configs = i.Resources()
 	for _, b := range i.Brokers() {
 		d.Brokers = append(d.Brokers, b.ID)
 	}
 	return d
 }
 
-// resources lists all resources with dynamic configs, in a fixed order.
-func (i *Image) resources() []ConfigResource {
+// Resources lists all resources with dynamic configs, in a fixed order.
+func (i *Image) Resources() []ConfigResource {
 	resources := make([]ConfigResource, 0, i.configs.n)
 	for r := range i.configs.All() {
 		resources = append(resources, r)

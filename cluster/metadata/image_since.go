@@ -39,7 +39,7 @@ func (i *Image) Since(old *Image) Delta {
 		}
 	}
 	resources := map[ConfigResource]bool{}
-	for _, r := range append(old.resources(), i.resources()...) {
+	for _, r := range append(old.Resources(), i.Resources()...) {
 		if !resources[r] && !maps.Equal(old.Configs(r), i.Configs(r)) && (r.Type != ResourceTopic || i.Topic(r.Name) != nil) {
 			d.Configs = append(d.Configs, r)
 		}

@@ -71,6 +71,7 @@ func (c *Control) resetRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("POST", "/reset",
 			"Returns the brokers to their initial state, or to a snapshot. Clients stay connected.", c.Reset),
+		rest.Call("GET", "/digest", "Returns values that change when the data changes.", c.digest),
 	}
 }
 
@@ -102,6 +103,7 @@ type ResetResult struct {
 	Took    time.Duration `json:"took" jsonschema:"how long it took"`
 	Awaited []Group       `json:"awaited,omitempty" jsonschema:"the groups that were waited for"`
 	Kept    []string      `json:"kept,omitempty" jsonschema:"the groups that kept their members"`
+	Digest  Digest        `json:"digest" jsonschema:"the data that the reset has left"`
 }
 
 // Reset returns the brokers to their initial state, or to a named snapshot: records, topics, groups, transactions,
@@ -150,6 +152,7 @@ func (c *Control) ResetTo(ctx context.Context, snapshot []byte, r ResetRequest) 
 	}
 	c.cfg.Journal.Clear()
 	c.warnings.ClearTraffic()
+	result.Digest, _ = c.digest(ctx, rest.Nothing{})
 	result.Took, result.Millis = since(started)
 	return result, nil
 }
