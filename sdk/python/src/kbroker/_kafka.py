@@ -116,6 +116,7 @@ class Kafka:
         self._host = self  # the broker whose process runs further clusters
         self._reports: list[str] = []  # of clusters that ended with an exception
         self._baselines: list[Baseline] = []
+        self._baseline_digest: str | None = None  # of the data that the last reset has left, or a fixture has saved
         self._protocol: SecurityProtocol | None = None
         self._kafka_version: str | None = None
         self._registry_path = ("" if root == "/v1" else root) + "/registry"
@@ -198,9 +199,12 @@ class Kafka:
             "groups": running,
             "timeout": timeout,
         }
-        self.call("POST", "/reset", fields(request))
+        self._baseline_digest = self.call("POST", "/reset", fields(request))["digest"]["data"]
         self.clear_requests()
         return [group for group in groups if group not in running]
+
+    def _digest(self) -> str:
+        return str(self.call("GET", "/digest")["data"])
 
     def _has_members(self, group: str) -> bool:
         return any(g["id"] == group and g["members"] for g in self.call("GET", "/groups"))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import inspect
 import os
+import reprlib
 from collections.abc import Callable, Generator, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, get_args
@@ -23,8 +24,6 @@ from ._types import Duration, ScenarioName
 class _Run:
     """The state of a test run, or of an xdist worker."""
 
-    resets: bool = False
-    """Whether any collected test resets the broker."""
     lifecycle: Lifecycle | None = None
     dependents: set[str] = field(default_factory=set)
     """The names of the fixtures that depend on `kbroker`."""
@@ -234,10 +233,6 @@ def _options(item: pytest.Item) -> _Options:
     return options
 
 
-def pytest_collection_finish(session: pytest.Session) -> None:
-    session.config.stash[_RUN].resets = any(map(_resets, session.items))
-
-
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
     item.config.stash[_RUN].item = item
@@ -250,6 +245,8 @@ def pytest_fixture_setup(fixturedef: Any, request: pytest.FixtureRequest) -> Gen
     lifecycle = _setup_target(run, fixturedef)
     if lifecycle and run.item:
         lifecycle.before_setup(test_resets=_resets(run.item), shared_by=_options(run.item).shared_by)
+    digest = lifecycle.kafka._digest() if lifecycle else None
+    in_test = run.item is None
     outcome = yield
     if outcome.excinfo:
         return
@@ -258,21 +255,27 @@ def pytest_fixture_setup(fixturedef: Any, request: pytest.FixtureRequest) -> Gen
         run.lifecycle = Lifecycle(broker, foreign_data=bool(os.environ.get("KBROKER_URL")))
         request.addfinalizer(lambda: setattr(run, "lifecycle", None))
         is_overridden = fixturedef.func.__module__ != __name__  # the project's own fixture may add data
-        if is_overridden and run.resets and not named_url():
-            lifecycle = run.lifecycle
+        if is_overridden and not named_url():
+            setup = run.lifecycle.after_setup("the fixture kbroker", None, in_test=False)
+            request.addfinalizer(functools.partial(run.lifecycle.after_teardown, setup))
+        if in_test:
+            run.lifecycle.test_runs()
     if lifecycle:
-        request.addfinalizer(functools.partial(lifecycle.after_teardown, lifecycle.after_setup()))
+        value = f"[{reprlib.repr(request.param)}]" if hasattr(request, "param") else ""
+        name = f"the {request.scope} fixture {fixturedef.argname}{value}"
+        setup = lifecycle.after_setup(name, digest, in_test=in_test)
+        request.addfinalizer(functools.partial(lifecycle.after_teardown, setup))
 
 
 def _setup_target(run: _Run, fixturedef: Any) -> Lifecycle | None:
     """The lifecycle of the broker that a fixture may set up for more than one test."""
-    if not run.resets or not run.item or fixturedef.scope == "function":
+    if fixturedef.scope == "function":
         return None
     if not run.dependents.isdisjoint(fixturedef.argnames):
         run.dependents.add(fixturedef.argname)
         return run.lifecycle
     # setup_module and setup_class can't name a dependency.
-    return run.lifecycle if fixturedef.scope in ("class", "module") and _resets(run.item) else None
+    return run.lifecycle if fixturedef.scope in ("class", "module") and run.item and _resets(run.item) else None
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -323,4 +326,5 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
             report.outcome, report.longrepr = "failed", "\n".join(warnings)
     used = item.stash.get(_USED, None) or (getattr(item, "funcargs", None) or {}).get("kbroker")
     if report.failed and report.when != "teardown" and isinstance(used, Kafka):
-        report.sections.append(("kbroker", used.report()))
+        lifecycle = item.config.stash[_RUN].lifecycle
+        report.sections.append(("kbroker", "\n".join([*(lifecycle.notes() if lifecycle else []), used.report()])))
