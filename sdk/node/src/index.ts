@@ -21,10 +21,11 @@ export function startKbroker(options: StartOptions = {}): Kafka & PromiseLike<Ka
   // Jest and Vitest don't run a test file's exit handlers, so stop prints the summary too.
   process.off("exit", printSummary).once("exit", printSummary);
   const ready = start(options).then((endpoint) => ({ ...endpoint, stop: () => stop(endpoint) }));
-  const started = ready.then((endpoint) => new Kafka(ready, endpoint));
+  const starting = new Kafka(ready);
+  const started = ready.then((endpoint) => new Kafka(ready, endpoint, starting));
   started.catch(() => {}); // awaiting it, or any call, reports the error
   // oxlint-disable-next-line unicorn/no-thenable
-  return Object.assign(new Kafka(ready), { then: started.then.bind(started) });
+  return Object.assign(starting, { then: started.then.bind(started) });
 }
 
 async function stop(endpoint: Endpoint): Promise<void> {

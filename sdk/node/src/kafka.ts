@@ -1,5 +1,6 @@
 // The calls of the control API.
 import { Agent } from "node:https";
+import { Holders, type Steps } from "./holders";
 import { fields, newRecordJson, recordOf, topicJson, type RecordJson } from "./json";
 import { afterTest, collectingJest, reportOnFailure, scenarioMillis } from "./runners";
 import { failsOnWarnings, printSummary, recordOutcome, scenarioOfRun, type Outcome } from "./scenarios";
@@ -20,6 +21,11 @@ export interface Endpoint {
   /** Whether it was started for these tests and has never been reset, so that all its data is their setup. */
   pristine: boolean;
   stop(): Promise<unknown>;
+}
+
+/** Changes when the broker's data changes. */
+interface Digest {
+  records: string;
 }
 
 /** How many reports of stopped clusters are kept for a failed test. */
@@ -53,15 +59,18 @@ export async function startCluster(server: Server, given: t.ClusterOptions): Pro
 /** A broker or a cluster. A rejected call or a wait that times out throws an AssertionError with its message. */
 export class Kafka implements AsyncDisposable {
   readonly #ready: Promise<Endpoint>;
-  readonly #baselines: { name: string; removed: boolean }[] = [];
+  readonly #baselines: { name: string; removed: boolean }[];
+  readonly #holders: Holders;
   /** Reports of the clusters that this broker started and that have stopped since the last reset. */
   readonly #reports: string[] = [];
   #known: Endpoint | undefined;
   #stopped: Promise<unknown> | undefined;
 
-  /** @internal */
-  constructor(ready: Promise<Endpoint>, known?: Endpoint) {
+  /** @internal `twin` is another object for the same broker. */
+  constructor(ready: Promise<Endpoint>, known?: Endpoint, twin?: Kafka) {
     this.#ready = ready;
+    this.#baselines = twin ? twin.#baselines : [];
+    this.#holders = twin ? twin.#holders : new Holders();
     this.#known = known;
     ready.then((endpoint) => (this.#known = endpoint)).catch(() => {}); // each call reports it
   }
@@ -132,6 +141,7 @@ export class Kafka implements AsyncDisposable {
 
   /** Calls any route of the control API: `kafka.call("POST", "/topics/orders/compact")`. */
   async call<T = unknown>(method: string, path: string, body?: unknown): Promise<T> {
+    this.#holders.checkCall();
     const { server, root } = await this.#ready;
     return await server.call<T>(method, root + path, body);
   }
@@ -143,21 +153,42 @@ export class Kafka implements AsyncDisposable {
   /**
    * Returns a hook for `beforeEach`. It calls `reset`, and adds the broker's report to a test that fails. What the file
    * has set up before its first test becomes the baseline.
+   *
+   * A subtest starts with its parent's records, and its own are removed when it ends. Tests that overlap share one
+   * reset, and fail if the broker's records change.
    */
   clean(...groups: string[]): () => Promise<void> {
-    return this.#beforeEach(async () => {
-      const isFirst = (await this.#ready).pristine;
-      if (isFirst && this.#baselines.length === 0) await this.baseline();
-      await this.#reset(isFirst && groups.length === 0 ? "data" : "consumers", groups);
-    });
+    this.#holders.hooks.add("clean");
+    return this.#beforeEach((context) => this.#holders.take(context, this.#steps(groups)));
+  }
+
+  #steps(groups: string[]): Steps {
+    let ofParent: t.Baseline | undefined;
+    return {
+      records: async () => (this.#stopped ? undefined : (await this.call<Digest>("GET", "/digest")).records),
+      reset: async () => {
+        const isFirst = (await this.#ready).pristine;
+        if (isFirst && this.#baselines.length === 0) await this.baseline();
+        return await this.#reset(isFirst && groups.length === 0 ? "data" : "consumers", groups);
+      },
+      beginSubtest: async () => {
+        const records = await this.#reset("data", []); // first, because a snapshot needs all brokers
+        ofParent = await this.baseline();
+        return records;
+      },
+      endSubtest: async () => {
+        if (!this.#stopped) await this.#reset("consumers", groups).finally(() => ofParent?.remove());
+      },
+    };
   }
 
   /** Like `clean`, but without the reset: the tests share their data, and still get the report and their scenario. */
   keepData(): () => Promise<void> {
+    this.#holders.hooks.add("keepData");
     return this.#beforeEach(async () => {});
   }
 
-  #beforeEach(prepare: () => Promise<void>): () => Promise<void> {
+  #beforeEach(prepare: (context: unknown) => Promise<void>): () => Promise<void> {
     const name = scenarioOfRun();
     const watched = name !== "" || failsOnWarnings();
     if (watched) {
@@ -167,7 +198,7 @@ export class Kafka implements AsyncDisposable {
     const begin = async (context: unknown): Promise<void> => {
       reportOnFailure(context, () => this.report());
       if (watched) afterTest(context, () => this.#finishScenario(context));
-      await prepare();
+      await prepare(context);
       if (name) await this.call("POST", "/scenarios", { name, deferred: true });
     };
     // The hook declares no parameter: Jest would treat one as a callback, and Vitest as a request for fixtures.
@@ -181,17 +212,21 @@ export class Kafka implements AsyncDisposable {
    * Also waits for the members of `groups` to rejoin.
    */
   async reset({ groups = [], timeout }: { groups?: string[] } & t.Timeout = {}): Promise<void> {
+    await this.#holders.checkReset();
     await this.#reset("consumers", groups, timeout);
   }
 
-  async #reset(what: "consumers" | "data", groups: string[], timeout?: t.Duration): Promise<void> {
+  /** Resolves to the digest of the records that are left. */
+  async #reset(what: "consumers" | "data", groups: string[], timeout?: t.Duration): Promise<string> {
     const endpoint = await this.#ready;
     endpoint.pristine = false;
     this.#reports.length = 0;
     const snapshot = this.#baselines.at(-1)?.name;
     const keep = endpoint.options.keepOffsets ? [what, "offsets"] : [what];
-    await this.call("POST", "/reset", fields({ keep, snapshot, topics: endpoint.topics, groups, timeout }));
+    const request = fields({ keep, snapshot, topics: endpoint.topics, groups, timeout });
+    const { digest } = await this.call<{ digest: Digest }>("POST", "/reset", request);
     await this.clearRequests();
+    return digest.records;
   }
 
   /** Makes resets return to the current data, until the result is removed or disposed of. */
@@ -353,6 +388,7 @@ export class Kafka implements AsyncDisposable {
     schema: string | object,
     schemaType: "AVRO" | "PROTOBUF" | "JSON" = "AVRO",
   ): Promise<number> {
+    this.#holders.checkCall();
     const endpoint = await this.#ready;
     const body = { schemaType, schema: typeof schema === "string" ? schema : JSON.stringify(schema) };
     const path = `${registryPath(endpoint)}/subjects/${part(subject)}/versions`;

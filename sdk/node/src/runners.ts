@@ -9,9 +9,10 @@ export const jestReports = Symbol.for("kbroker.reports");
 interface Context {
   onTestFailed?(hook: (context: Context) => Promise<void>): void;
   onTestFinished?(hook: () => Promise<void>, timeoutMillis: number): void;
-  task?: { result?: { errors?: { message: string }[] } };
+  task?: { result?: { state?: string; errors?: { message: string }[] } };
   after?(hook: (context: Context) => Promise<void>): void;
   passed?: boolean;
+  fullName?: string;
   diagnostic?(message: string): void;
 }
 
@@ -42,10 +43,43 @@ export function afterTest(given: unknown, hook: () => Promise<void>): void {
   else context?.after?.(hook);
 }
 
+/** Whether the runner reports the end of the test of this context. */
+export function hasEnd(given: unknown): boolean {
+  const context = given as Context | undefined;
+  return Boolean(context?.onTestFinished ?? context?.after);
+}
+
+/** Whether a test has skipped itself, after which older releases of Vitest don't report its end. */
+export function isSkipped(given: unknown): boolean {
+  return (given as Context).task?.result?.state === "skip";
+}
+
+/** Only node:test has subtests. Before Node.js 20.16, a context doesn't show whether it belongs to one. */
+export function isSubtest(inner: unknown, outer: unknown): boolean {
+  const [child, parent] = [inner as Context, outer as Context];
+  if (child.onTestFinished) return false;
+  return child.fullName?.startsWith(`${parent.fullName} > `) ?? true;
+}
+
+/** Whether the caller is in Jest's test.concurrent. */
+export function isConcurrentInJest(): boolean {
+  const state = process.env.JEST_WORKER_ID ? (globalThis as Partial<JestGlobals>).expect?.getState?.() : undefined;
+  if (state?.currentTestIdentity) return state.currentTestIdentity()?.concurrent ?? false;
+  // Earlier releases show only that another test has started meanwhile. Some set this name for sequential tests too.
+  const name = state?.currentConcurrentTestName?.();
+  return name !== undefined && name !== state?.currentTestName;
+}
+
+interface JestState {
+  currentTestName?: string;
+  currentTestIdentity?(): { concurrent: boolean } | undefined;
+  currentConcurrentTestName?(): string | undefined;
+}
+
 interface JestGlobals {
   afterEach(hook: () => Promise<void>, timeoutMillis: number): void;
   afterAll(hook: () => void): void;
-  expect: { getState(): { currentTestName?: string } };
+  expect: { getState(): JestState };
 }
 
 /** Jest's functions, if Jest is collecting a file's tests. It accepts hooks only then. */

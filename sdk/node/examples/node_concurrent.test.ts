@@ -1,0 +1,51 @@
+// Concurrent tests and subtests in node:test. The tests whose names start with "fails" must fail.
+import assert from "node:assert/strict";
+import { beforeEach, describe, test } from "node:test";
+import { startKbroker } from "kbroker";
+import { meeting } from "./meeting.cjs";
+
+const kafka = await startKbroker({ topics: ["orders"] });
+const orders = async (): Promise<unknown[]> => (await kafka.records("orders")).map((record) => record.text);
+await kafka.produce("orders", "setup");
+beforeEach(kafka.clean());
+
+describe("tests that write", { concurrency: true }, () => {
+  const meet = meeting(2);
+  test("fails: the writer", () => kafka.produce("orders", "a").then(meet));
+  test("fails: the other", meet);
+});
+
+describe("a reset that would hide a record", { concurrency: true }, () => {
+  const [written, hidden] = [meeting(2), meeting(2)];
+  test("fails: its writer", () => kafka.produce("orders", "a").then(written).then(hidden));
+  test("fails: its caller", () => written().then(() => kafka.reset()).finally(hidden));
+});
+
+describe("tests that only read, or have a cluster", { concurrency: true }, () => {
+  const meet = meeting(2);
+  test("passes: the reader", async () => assert.deepEqual(await meet().then(orders), ["setup"]));
+  test("passes: the owner of a cluster", async () => {
+    await using own = await kafka.cluster();
+    await own.produce("orders", "a").finally(meet);
+  });
+});
+
+test("passes: a parent", async (t) => {
+  const ofParent = ["setup"];
+  for (const order of ["a", "b"]) {
+    await kafka.produce("orders", order);
+    ofParent.push(order);
+    await t.test(`passes: subtest ${order}`, async (t) => {
+      assert.deepEqual(await orders(), ofParent);
+      await kafka.produce("orders", "of a subtest");
+      const expected = [...ofParent, "of a subtest"];
+      await t.test(`passes: below ${order}`, async () => assert.deepEqual(await orders(), expected));
+    });
+  }
+  assert.deepEqual(await orders(), ofParent);
+});
+
+describe("a second hook", () => {
+  beforeEach(kafka.clean());
+  test("passes: a later test", async () => assert.deepEqual(await orders(), ["setup"]));
+});
