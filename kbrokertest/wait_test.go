@@ -213,7 +213,7 @@ func TestWait_reports_unmet_conditions(t *testing.T) {
 		{[]kbrokertest.Condition{kbrokertest.Group("none").CaughtUp()},
 			"after 1ms: group none has no assignment or offsets yet"},
 		{[]kbrokertest.Condition{kbrokertest.Group("billing")},
-			"no condition for group billing; specify state, members, assigned, lag or committed"},
+			"no condition for group billing; specify state, members, assigned, positions, lag or committed"},
 		{[]kbrokertest.Condition{kbrokertest.Group("billing").State("Stabel")}, "unknown group state Stabel (valid " +
 			"values: Stable, Empty, Dead, PreparingRebalance, CompletingRebalance, Assigning, Reconciling, NotReady)"},
 		{[]kbrokertest.Condition{kbrokertest.Group("billing").Members(-1)}, "expected values must not be negative"},
