@@ -6,7 +6,9 @@ import { meeting } from "./meeting.cjs";
 
 const kafka = await startKbroker({ topics: ["orders"] });
 const orders = async (): Promise<unknown[]> => (await kafka.records("orders")).map((record) => record.text);
+await kafka.reset();
 await kafka.produce("orders", "setup");
+await kafka.baseline();
 beforeEach(kafka.clean());
 
 describe("tests that write", { concurrency: true }, () => {
