@@ -167,3 +167,43 @@ func TestReport_names_a_reader_without_a_group_that_a_reset_has_left_at_its_old_
 		})
 	}
 }
+
+// librdkafka learns a new leader epoch while its fetch is waiting, and then returns to the position that it validates.
+// It would deliver the records of that fetch twice.
+func TestReset_a_fetch_with_an_old_epoch_gets_no_records_once_its_client_validates_its_position(t *testing.T) {
+	for validates, wantRecords := range map[bool]bool{false: true, true: false} {
+		t.Run(fmt.Sprint("validates: ", validates), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := kbrokertest.Start(t, kbrokertest.NoPort(), kbrokertest.Topic("rates", 1))
+				conn := testkit.Must(b.Dial(t.Context(), "tcp", b.Addr()))
+				defer conn.Close()
+				b.ProduceText(t, "rates", "old")
+				fetch := testkit.FetchRequest("rates", 1)
+				fetch.Topics[0].Partitions[0].CurrentLeaderEpoch = 0
+				testkit.Must(testkit.Exchange(conn, fetch))
+				b.Reset(t, kbrokertest.KeepOffsets)
+
+				fetch.MinBytes, fetch.MaxWaitMillis = 1, 10_000
+				testkit.Must(conn.Write(testkit.Frame("test", fetch, 1)))
+				validation := kmsg.NewPtrOffsetForLeaderEpochRequest()
+				validation.Version = 4
+				if validates {
+					testkit.Must(conn.Write(testkit.Frame("test", validation, 2)))
+				}
+				synctest.Wait()
+				b.ProduceText(t, "rates", "new")
+				hasRecords := func(r kmsg.Response) bool {
+					return len(r.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches) > 0
+				}
+				response := fetch.ResponseKind()
+				testkit.Must(testkit.ReadResponse(conn, response))
+				expect.Equal(t, "the waiting fetch has records", hasRecords(response), wantRecords)
+
+				if validates {
+					testkit.Must(testkit.ReadResponse(conn, validation.ResponseKind()))
+				}
+				expect.Equal(t, "the next fetch has records", hasRecords(testkit.Must(testkit.Exchange(conn, fetch))), true)
+			})
+		})
+	}
+}

@@ -73,6 +73,8 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 		rt.adjustFetch(r, req)
 	case *kmsg.ListOffsetsRequest:
 		rt.adjustListOffsets(r, req)
+	case *kmsg.OffsetForLeaderEpochRequest:
+		rt.history.conns.entryOf(r.Conn).validations.Add(1)
 	case *kmsg.OffsetFetchRequest:
 		rt.keepCoordinator(r)
 		rt.omitRemovedMember(req)

@@ -29,6 +29,8 @@ type connections struct {
 type connection struct {
 	era    atomic.Int64 // the era in which the connection was first seen
 	closed atomic.Bool
+	// validations counts its OffsetForLeaderEpoch requests since the first reset.
+	validations atomic.Int64
 	// fetched holds the partitions that it has fetched since the reset that began fetchedEra. Only the connection's
 	// reader goroutine uses these two fields.
 	fetched    map[storage.TopicPartition]bool

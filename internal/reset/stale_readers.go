@@ -63,8 +63,8 @@ func (h *History) StaleReaders() (all []control.StaleReader) {
 	return all
 }
 
-// noteStaleReader examines the first fetch from each partition that a connection from before the reset sends. Later
-// fetches may have advanced over new records.
+// noteStaleReader examines the first fetch from each rewound partition on a connection from before the reset.
+// Later fetches may have advanced over new records.
 func (rt *ClientHandler) noteStaleReader(r *wire.Request, req *kmsg.FetchRequest, conn *connection) {
 	starts := rt.carryover.starts.Load()
 	if starts == nil || conn.era.Load() >= starts.era {
@@ -81,11 +81,13 @@ func (rt *ClientHandler) noteStaleReader(r *wire.Request, req *kmsg.FetchRequest
 		}
 		for _, p := range t.Partitions {
 			tp := storage.TopicPartition{Topic: before.Name, Partition: p.Partition}
-			if conn.fetched[tp] || uint(p.Partition) >= uint(len(before.Partitions)) {
+			oldEnd, end := starts.oldEnds[tp], starts.ends[tp]
+			if oldEnd <= end || conn.fetched[tp] {
 				continue
 			}
 			conn.fetched[tp] = true
-			if end := starts.ends[tp]; p.FetchOffset > end && !rt.history.removed.mayRead(r.ClientID, tp) {
+			isOldPosition := end < p.FetchOffset && p.FetchOffset <= oldEnd
+			if isOldPosition && !rt.history.removed.mayRead(r.ClientID, tp) {
 				rt.history.readers.add(staleReader{seen: time.Now(), StaleReader: control.StaleReader{ClientID: r.ClientID,
 					TopicPartition: tp, Position: p.FetchOffset, EndOffset: end}})
 			}
