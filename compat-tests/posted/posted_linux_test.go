@@ -129,6 +129,8 @@ var posted = map[string]struct {
 	"redpanda-upgraded.yml": {clients: []client{{address: "redpanda:9092"}}, data: "/var/lib/kafka/data"},
 	"redpanda-no-user.yml":  {ends: "RP_BOOTSTRAP_USER"},
 	"redpanda-acls.yml":     {clients: []client{{address: "redpanda:9092", login: "SCRAM-SHA-256 admin admin-secret"}}},
+	"redpanda-superusers.yml": {
+		clients: []client{{address: "redpanda:9092", login: "SCRAM-SHA-512 admin admin-secret"}}},
 	"redpanda-logins.yml": {clients: []client{{address: "localhost:19092", login: "SCRAM-SHA-256 admin admin-secret"},
 		{address: "localhost:19092", login: "SCRAM-SHA-256 admin other", fails: kerr.SaslAuthenticationFailed}}},
 }
@@ -211,23 +213,26 @@ func checkWarnings(t *testing.T, output string, want []string) {
 	}
 }
 
-func (c client) work(t *testing.T, p *project) error {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	topic := "posted-" + strings.ReplaceAll(c.address, ":", "-")
-	opts := []kgo.Opt{kgo.SeedBrokers(c.address), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic(topic),
-		kgo.MetadataMinAge(10 * time.Millisecond),
+func (c client) connect(p *project, opts ...kgo.Opt) (*kgo.Client, error) {
+	opts = append(opts, kgo.SeedBrokers(c.address), kgo.MetadataMinAge(10*time.Millisecond),
 		kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 			conn, err := p.dial(ctx, network, address)
 			if err == nil && c.tls {
 				conn = tls.Client(conn, &tls.Config{InsecureSkipVerify: true}) // the test's certificate is for no host
 			}
 			return conn, err
-		})}
+		}))
 	if c.login != "" {
 		opts = append(opts, kgo.SASL(c.mechanism()))
 	}
-	cl, err := kgo.NewClient(opts...)
+	return kgo.NewClient(opts...)
+}
+
+func (c client) work(t *testing.T, p *project) error {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	topic := "posted-" + strings.ReplaceAll(c.address, ":", "-")
+	cl, err := c.connect(p, kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic(topic))
 	if err != nil {
 		return err
 	}

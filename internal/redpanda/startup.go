@@ -16,7 +16,7 @@ type Startup map[string]any
 func (s Startup) AddNodeConfig(content string) error {
 	root, err := parseYAML(content)
 	for property, node := range entries(entries(root)["redpanda"]) {
-		if _, known := Setting(property); known || slices.Contains(accessProperties, property) {
+		if _, known := Setting(property); known || property == superUsers || slices.Contains(accessProperties, property) {
 			s[property] = valueOf(node)
 		}
 	}

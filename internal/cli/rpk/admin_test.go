@@ -89,6 +89,7 @@ func TestBootstrap_fails_if_the_broker_would_skip_a_check_of_clients(t *testing.
 	const (
 		user, authorizer = "RP_BOOTSTRAP_USER", "KAFKA_AUTHORIZER_CLASS_NAME"
 		withSASL         = "IMAGE_REDPANDA_SASL=1\n"
+		withACLs         = withSASL + authorizer + "=~.StandardAuthorizer\nKAFKA_SUPER_USERS="
 		basic            = "schema_registry: {schema_registry_api: [{authentication_method: http_basic}]}"
 	)
 	for name, c := range map[string]struct{ node, bootstrap, options, variable, want, fails string }{
@@ -98,10 +99,19 @@ func TestBootstrap_fails_if_the_broker_would_skip_a_check_of_clients(t *testing.
 		"SASL of a listener": {fails: user,
 			node: "redpanda: {kafka_api: [{authentication_method: none}, {authentication_method: sasl}]}"},
 		"SASL of a listener, by an option": {options: "redpanda.kafka_api[0].authentication_method=sasl", fails: user},
-		"SASL with a user":                 {bootstrap: "enable_sasl: true", variable: user, want: withSASL},
+		"SASL with a user":                 {bootstrap: "enable_sasl: true", variable: user, want: withACLs + "User:set\n"},
 		"SASL that an option disables":     {bootstrap: "enable_sasl: true", options: "enable_sasl=false"},
 
-		"ACLs":                    {bootstrap: "kafka_enable_authorization: true", variable: user, fails: authorizer},
+		"SASL without ACLs": {bootstrap: "enable_sasl: true\nkafka_enable_authorization: false", variable: user,
+			want: withSASL},
+		"SASL of a listener without ACLs": {node: "redpanda: {kafka_api: [{authentication_method: sasl}]}",
+			variable: user, want: withSASL},
+		"ACLs with SASL": {node: "redpanda: {kafka_api: [{authentication_method: sasl}]}", variable: user,
+			bootstrap: "superusers:\n  - a\n  - b\nkafka_enable_authorization: true", want: withACLs + "User:a;User:b\n"},
+		"superusers of the node": {node: "redpanda: {enable_sasl: true, superusers: [a]}", variable: user,
+			want: withACLs + "User:a\n"},
+
+		"ACLs without SASL":       {bootstrap: "kafka_enable_authorization: true", variable: user, fails: authorizer},
 		"ACLs with an authorizer": {bootstrap: "kafka_enable_authorization: true", variable: authorizer},
 		"client certificates": {node: "redpanda: {kafka_api_tls: [{enabled: true, require_client_auth: true}]}",
 			fails: "KAFKA_SSL_CLIENT_AUTH"},
@@ -110,7 +120,7 @@ func TestBootstrap_fails_if_the_broker_would_skip_a_check_of_clients(t *testing.
 		"passwords for the Admin API": {bootstrap: "admin_api_require_auth: true", fails: "admin_api_require_auth"},
 		"passwords for the registry":  {node: basic, fails: "schema_registry_api.authentication_method"},
 		"passwords for HTTP, with SASL": {node: basic, bootstrap: "enable_sasl: true\nadmin_api_require_auth: true",
-			variable: user, want: withSASL},
+			variable: user, want: withACLs + "User:set\n"},
 		"passwords for the proxy": {node: "pandaproxy: {pandaproxy_api: [{authentication_method: http_basic}]}"},
 		"nothing": {node: "redpanda: {kafka_api: [{authentication_method: none}]}",
 			bootstrap: "kafka_enable_authorization: false"},

@@ -18,7 +18,7 @@ const maxConfigFile = 1 << 20
 
 // bootstrapCommand returns the command that translates Redpanda's cluster properties to KAFKA_* environment variables,
 // one per line. The container image's start script calls it. A property that can't be translated causes a warning,
-// unless it restricts access. IMAGE_REDPANDA_SASL tells the script to enable SASL.
+// unless it restricts access.
 func (c *call) bootstrapCommand() *cobra.Command {
 	return &cobra.Command{Use: "bootstrap-variables DIRECTORY [PROPERTY=VALUE]...", Hidden: true,
 		Args: cobra.MinimumNArgs(1), RunE: func(_ *cobra.Command, args []string) error {
@@ -33,17 +33,15 @@ func (c *call) bootstrapCommand() *cobra.Command {
 			}
 
 			env := c.machine.Getenv
-			sasl, err := properties.TakeAccess(redpanda.Protection{User: env("RP_BOOTSTRAP_USER") != "",
+			user, _, _ := strings.Cut(env("RP_BOOTSTRAP_USER"), ":")
+			access, err := properties.TakeAccess(redpanda.Protection{User: user,
 				Authorizer: env("KAFKA_AUTHORIZER_CLASS_NAME") != ""})
 			if err != nil {
 				return err
 			}
-			if sasl {
-				fmt.Fprintln(c.out, "IMAGE_REDPANDA_SASL=1")
-			}
 
 			variables, invalid, unsupported := properties.Variables()
-			for _, variable := range variables {
+			for _, variable := range append(access, variables...) {
 				fmt.Fprintln(c.out, variable)
 			}
 			for _, property := range invalid {
