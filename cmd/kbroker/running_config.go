@@ -36,7 +36,7 @@ func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.
 		if err != nil {
 			return httpapi.Settings{}, err
 		}
-		return settingsOf(cfg, all), nil
+		return settingsOf(cfg, all), cfg.StartRefusal
 	}
 	cfg, unreadable := serviceConfig()
 	// If the service's files can't be read, query the default HTTP address, because the service probably listens there.
@@ -61,7 +61,7 @@ func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.
 	}
 	fmt.Fprintf(p.errOut, "Showing the service's configuration files in %s, because the broker is unavailable: %s\n",
 		serviceDir, text.Printable(oneLine(err)))
-	return settingsOf(cfg, all), nil
+	return settingsOf(cfg, all), cfg.StartRefusal
 }
 
 func settingsOf(cfg *config.Config, all bool) httpapi.Settings {

@@ -2,6 +2,7 @@ package program
 
 import (
 	"crypto/tls"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -106,5 +107,35 @@ func TestRevocationChecks_exclude_client_certificates_by_a_dynamic_config_too(t 
 	code, _, errOut := checking.finish(t)
 	if code != 1 || !strings.Contains(errOut, "would accept revoked certificates") {
 		t.Errorf("a start with the stored config: got exit code %d and %q, want 1 and the reason", code, errOut)
+	}
+}
+
+// The remedy may be a flag, such as --join or --user, that the commands beside the broker don't get.
+func TestSettings_that_stop_a_start_do_not_stop_the_commands_that_read_them(t *testing.T) {
+	t.Parallel()
+	running := withSettings("").start(t)
+	kafka := t.TempDir()
+	testkit.Check(t, os.CopyFS(kafka, os.DirFS("../../internal/offline/adopt/testdata/secured")))
+	for reason, variables := range map[string][]string{
+		"TLS to ZooKeeper": {"KAFKA_ZOOKEEPER_CONNECT=127.0.0.1:1", "KAFKA_ZOOKEEPER_SSL_CLIENT_ENABLE=true",
+			"KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3"},
+		"could take a backup": {"KBROKER_BACKUPS=on", "KBROKER_HTTP=:0",
+			"KBROKER_LISTEN=SASL_PLAINTEXT://127.0.0.1:0"},
+		"could use the schema registry": {"SCHEMA_REGISTRY_AUTHENTICATION_METHOD=BASIC"},
+	} {
+		for _, c := range []struct {
+			args  []string
+			fails bool
+		}{
+			{args: []string{"--data-dir=memory:"}, fails: true},
+			{args: []string{"config"}, fails: true},
+			{args: []string{"healthcheck", "--http", running.http}},
+			{args: []string{"adopt", "--dry-run", "--from", kafka}},
+		} {
+			code, _, errOut := invocation{args: c.args, env: variables}.finish(t)
+			if (code != 0) != c.fails || strings.Contains(errOut, reason) != c.fails {
+				t.Errorf("%v with %v: got exit code %d and %q, want a failure: %t", c.args, variables, code, errOut, c.fails)
+			}
+		}
 	}
 }

@@ -33,6 +33,9 @@ func Start(ctx context.Context, cfg *config.Config, log *slog.Logger) (*Broker, 
 
 // StartWith is like Start, with options.
 func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, options Options) (*Broker, error) {
+	if cfg.StartRefusal != nil {
+		return nil, cfg.StartRefusal
+	}
 	b := newBroker(ctx, cfg, log, options)
 	b.startErr = b.start(ctx)
 	if b.startErr != nil {

@@ -56,6 +56,8 @@ type builder struct {
 	// provided holds the names of the environment variables that a config provider (see providers.go) has read.
 	provided map[string]bool
 	warnings []Warning
+	// startRefusal becomes Config.StartRefusal.
+	startRefusal error
 	// votersFrom is the property that lists the cluster's other nodes, or empty if there is none.
 	votersFrom string
 	// controllers are the entries of that property.
@@ -90,6 +92,13 @@ func (b *builder) add(s Setting) {
 func (b *builder) get(name string) (Setting, bool) {
 	s, ok := b.kafka[name]
 	return s, ok && trim(s.Value) != ""
+}
+
+// refuseStart keeps a broker from starting, unless reason is nil. The first reason is reported.
+func (b *builder) refuseStart(reason error) {
+	if b.startRefusal == nil {
+		b.startRefusal = reason
+	}
 }
 
 func (b *builder) build() (*Config, error) {
@@ -166,6 +175,7 @@ func (b *builder) build() (*Config, error) {
 	}
 	c.ControllerListeners = b.unusedControllerListeners(c)
 	c.Warnings, c.SharedVariables = b.warnings, b.sharedVariables()
+	c.StartRefusal = b.startRefusal
 	return c, b.static(c)
 }
 

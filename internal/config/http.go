@@ -49,9 +49,7 @@ func (b *builder) httpPaths(c *Config) (err error) {
 	if c.Backups, err = b.onOrOff(ownBackups, c.Control || len(c.Users()) > 0); err != nil {
 		return err
 	}
-	if err := b.checkOpenBackups(c); err != nil {
-		return err
-	}
+	b.refuseStart(b.checkOpenBackups(c))
 	if c.Pprof, err = b.onOrOff(ownPprof, false); err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func TestBackups_that_other_machines_could_take_without_authentication_stop_the_
 		sasl + "--backups=off":                                     false,
 		"--listen=:9092 --http=:9644 --backups=on --set=ssl.client.auth=required": false,
 	} {
-		_, err := load(t, given{args: strings.Fields(args)})
+		err := mustLoad(t, given{args: strings.Fields(args)}).StartRefusal
 		if fails {
 			expect.ErrorContains(t, args, err, "could take a backup of all records. Pass --user")
 		} else if err != nil {

@@ -130,6 +130,9 @@ type Config struct {
 	Ignored []string
 	// Warnings lists settings that don't have the effect that a user would expect. The broker logs each warning.
 	Warnings []Warning
+	// StartRefusal, if set, is why no broker may run with these valid settings. It doesn't stop the commands that read
+	// them, because the remedy may be a flag that only the broker is given.
+	StartRefusal error
 	// SharedVariables lists the variables in effect that may have been meant for a client. The broker logs each.
 	SharedVariables []SharedVariable
 

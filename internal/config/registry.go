@@ -58,9 +58,7 @@ func (b *builder) registry(c *Config) (r Registry, err error) {
 		return r, err
 	}
 	if r.On && len(c.Users()) == 0 && !b.forTests {
-		if err := b.checkRegistryVariables(); err != nil {
-			return r, err
-		}
+		b.refuseStart(b.checkRegistryVariables())
 	}
 	listen := b.own[ownRegistryListen]
 	encrypted, _ := tlsOf(b.own) // checkTLS reports invalid TLS flags

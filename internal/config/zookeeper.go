@@ -44,9 +44,7 @@ func (b *builder) zooKeeper(c *Config) (*ZooKeeper, error) {
 	}
 	z := &ZooKeeper{Wait: time.Duration(Layers{}.Long(Broker, zooKeeperTimeout)) * time.Millisecond}
 	if reason := cmp.Or(b.whyNoZooKeeper(), z.parse(unquote(trim(s.Value)))); reason != "" {
-		if err := b.checkStandalone(reason); err != nil {
-			return nil, err
-		}
+		b.refuseStart(b.checkStandalone(reason))
 		b.warn(s.Origin, "ZooKeeper is not contacted, because %s, so this broker runs standalone. To form a cluster, "+
 			"use %s or --%s", reason, quorumVoters, ownJoin)
 		return nil, nil

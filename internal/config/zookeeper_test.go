@@ -34,16 +34,23 @@ func TestZooKeeper_reads_servers_and_chroot(t *testing.T) {
 func TestZooKeeper_with_TLS_does_not_split_a_cluster(t *testing.T) {
 	const connect, tls = "KAFKA_ZOOKEEPER_CONNECT=zk", "KAFKA_ZOOKEEPER_SSL_CLIENT_ENABLE=true"
 	const replicas = "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR="
-	_, err := load(t, variables(connect, tls, replicas+"2"))
-	for _, part := range []string{"offsets.topic.replication.factor", "TLS", "--join", "1 for a single broker"} {
+	err := mustLoad(t, variables(connect, tls, replicas+"2")).StartRefusal
+	for _, part := range []string{"offsets.topic.replication.factor", "TLS to ZooKeeper", "--join",
+		"1 for a single broker"} {
 		expect.ErrorContains(t, "two replicas", err, part)
 	}
 
-	mustLoad(t, variables(connect, tls, replicas+"1"))
-	mustLoad(t, variables(connect, tls, "KBROKER_PROFILE=production"))
-	mustLoad(t, variables(connect, replicas+"2"))
-	mustLoad(t, variables(connect, tls, replicas+"2", "KBROKER_JOIN=a", "KBROKER_CLUSTER_KEY="+clusterKey))
-	mustLoad(t, variables(connect, tls, replicas+"2", "KAFKA_PROCESS_ROLES=broker,controller"))
+	for _, healthy := range [][]string{
+		{connect, tls, replicas + "1"},
+		{connect, tls, "KBROKER_PROFILE=production"},
+		{connect, replicas + "2"},
+		{connect, tls, replicas + "2", "KBROKER_JOIN=a", "KBROKER_CLUSTER_KEY=" + clusterKey},
+		{connect, tls, replicas + "2", "KAFKA_PROCESS_ROLES=broker,controller"},
+	} {
+		if err := mustLoad(t, variables(healthy...)).StartRefusal; err != nil {
+			t.Errorf("%v: %v", healthy, err)
+		}
+	}
 }
 
 func TestZooKeeper_is_not_contacted(t *testing.T) {
