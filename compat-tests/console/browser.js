@@ -1,8 +1,9 @@
 // What all walks need: a browser, pages that fail on any script error, and checks of how a page looks.
 
 import assert from "node:assert/strict";
-import { mkdirSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import axe from "axe-core";
 import { chromium } from "playwright-core";
 
@@ -15,7 +16,7 @@ export const env = (name) => process.env[name] ?? "";
 export const [shop, small, readOnly, markup] = ["SHOP", "SMALL", "READ_ONLY", "MARKUP"].map(env);
 
 /** How long anything may take on a loaded machine. */
-const patienceMillis = 60_000;
+const patienceMillis = Number(env("KBROKER_PATIENCE_MILLIS")) || 60_000;
 
 /** The browser takes this name for this machine. */
 export const strangersName = "stranger.example.com";
@@ -92,6 +93,12 @@ export async function post(address, body) {
   assert.ok(answer.ok, await answer.text());
 }
 
+/** @param {string} name @param {object[]} records */
+export async function createTopic(name, records, broker = env("EVENTS")) {
+  await post(`${broker}/v1/topics`, { name });
+  if (records.length > 0) await post(`${broker}/v1/topics/${name}/records`, records);
+}
+
 /** @param {string} what @param {() => Promise<unknown>} holds */
 export async function until(what, holds) {
   for (const began = Date.now(); !(await holds()); await new Promise((again) => setTimeout(again, 50))) {
@@ -109,14 +116,90 @@ export async function press(page, name) {
   await within.getByRole("button", { name, exact: true }).click();
 }
 
-/** Confirms the dialog, and waits until it has done its work. @param {Page} page @param {string} name */
+/** @param {Page} page @param {Record<string, string>} fields */
+export async function fill(page, fields) {
+  for (const [label, text] of Object.entries(fields))
+    await page.getByRole("dialog").getByLabel(label, { exact: true }).fill(text);
+}
+
+/** Returns the controls of a dialog that can't be seen, and its texts that are clipped. @param {Element} dialog */
+function hiddenParts(dialog) {
+  const frame = dialog.getBoundingClientRect();
+  /** @param {DOMRect} box @param {DOMRect} outer */
+  const sticksOut = (box, outer) => box.left < outer.left - 1 || box.right > outer.right + 1;
+  /** @param {Element} e */
+  function isHidden(e) {
+    const box = e.getBoundingClientRect();
+    if (sticksOut(box, frame)) return true;
+    if (e.matches("input, select, textarea")) return box.width < 12 || box.height < 12;
+    const text = new Range();
+    text.selectNodeContents(e);
+    return [...text.getClientRects()].some((line) => sticksOut(line, box));
+  }
+  return [...dialog.querySelectorAll("input, select, textarea, button, label, legend, h2, p, small, .notice")]
+    .filter((e) => e.checkVisibility() && isHidden(e))
+    .map((e) => e.outerHTML.slice(0, 120));
+}
+
+/** Checks the open dialog on a laptop and on a phone. @param {Page} page */
+export async function inspectDialog(page) {
+  const [dialog, size] = [page.locator("dialog[open]"), page.viewportSize()];
+  const title = await dialog.getAttribute("aria-label");
+  for (const width of [1280, 360]) {
+    await page.setViewportSize({ width, height: 760 });
+    assert.deepEqual(await dialog.evaluate(hiddenParts), [], `hidden parts of ${title} at ${width} px`);
+    if (env("KBROKER_PICTURES_ALL"))
+      await picture(
+        page,
+        `${(await dialog.getAttribute("role")) ?? "dialog"}-${title?.replaceAll(/\W+/g, "-")}-${width}`,
+      );
+  }
+  if (size) await page.setViewportSize(size);
+}
+
+/**
+ * Inspects and confirms the dialog, and waits until it has done its work. Closes its warnings, and returns them.
+ * @param {Page} page @param {string} name
+ */
 export async function confirm(page, name) {
+  await inspectDialog(page);
   await page.getByRole("dialog").getByRole("button", { name, exact: true }).click();
   await page.getByRole("dialog").waitFor({ state: "detached" });
+  const report = page.getByRole("alertdialog");
+  const warnings = await report.locator(".notice").allInnerTexts();
+  if (warnings.length > 0) {
+    await inspectDialog(page);
+    await report.getByRole("button", { name: "Close" }).click();
+  }
+  return warnings.join("\n");
 }
 
 /** @param {Page} page @param {string} name */
 export const follow = (page, name) => page.getByRole("link", { name, exact: true }).first().click();
+
+/** Waits until the elements have these texts. @param {Page} page @param {string} selector @param {string[]} want */
+export async function shows(page, selector, want) {
+  const texts = () => page.locator(selector).allTextContents();
+  await until(selector, async () => isDeepStrictEqual(await texts(), want)).catch(async () =>
+    assert.deepEqual(await texts(), want, selector),
+  );
+}
+
+/** @param {Page} page @param {string} text */
+export const search = (page, text) => page.getByRole("searchbox", { name: "Search values" }).fill(text);
+
+/** @param {Page} page @param {string} token The field's name or value, as JSON. @param {string} choice */
+export async function choose(page, token, choice) {
+  await press(page, token);
+  await press(page, choice);
+}
+
+/** @param {Page} page */
+export async function download(page) {
+  const [file] = await Promise.all([page.waitForEvent("download"), follow(page, "Download")]);
+  const lines = readFileSync(await file.path(), "utf8").trimEnd();
+  return lines.split("\n").map((line) => JSON.parse(line));
+}
 
 /** @param {Page} page @param {string} name */
 export async function picture(page, name) {

@@ -12,6 +12,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -43,7 +45,31 @@ func chromium(t *testing.T) string {
 	return find()
 }
 
-// TestBrowser runs walks.js. The scripts call a server in this test to trigger events outside the browser.
+// walk runs the walks of some scripts, in their order, with further environment variables. The scripts call stage to
+// trigger events outside the browser, and get its result as JSON.
+func walk(t *testing.T, browser, scripts string, stage func(event string, query url.Values) any, env ...string) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/empty" {
+			fmt.Fprint(w, "<!doctype html><title>Empty</title><table><tr><td>Nothing</table>")
+			return
+		}
+		_ = json.NewEncoder(w).Encode(stage(r.URL.Path, r.URL.Query()))
+	}))
+	defer server.Close()
+
+	pictures := cmp.Or(keptPictures(), t.TempDir())
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
+	defer cancel()
+	walks := exec.CommandContext(ctx, "node", append([]string{"walks.js"}, strings.Fields(scripts)...)...)
+	walks.Cancel = func() error { return walks.Process.Signal(os.Interrupt) } // so that it closes the browser
+	walks.WaitDelay = 10 * time.Second
+	walks.Env = slices.Concat(os.Environ(), env, []string{"KBROKER_CHROMIUM=" + browser, "KBROKER_PICTURES=" + pictures,
+		"STAGE=" + server.URL, "MARKUP=" + markup})
+	out, err := walks.CombinedOutput()
+	t.Logf("\n%s", out)
+	check(t, err)
+}
+
 func TestBrowser(t *testing.T) {
 	browser := chromium(t)
 	shop := openShop(t)
@@ -51,7 +77,6 @@ func TestBrowser(t *testing.T) {
 	events := proc.Start(t, "--data-dir", "memory:")
 	source, follower := proc.Start(t, "--topic", "parcels:1"), proc.Start(t)
 	readOnly := guarded(t, "--ui", "read")
-	held := withHeldGroups(t)
 	damaged := withDamagedLog(t)
 	full := withFullDisk(t)
 	cluster := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: []string{"--topic", "copied:3"}})
@@ -69,16 +94,12 @@ func TestBrowser(t *testing.T) {
 		kgo.DisableIdempotentWrite())
 	var busy context.CancelFunc
 	loader := client(t, shop.Addr, kgo.ClientID("busy"))
-	stage := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var answer any
-		switch r.URL.Path {
-		case "/empty":
-			fmt.Fprint(w, "<!doctype html><title>Empty</title><table><tr><td>Nothing</table>")
-			return
+	stage := func(event string, query url.Values) (answer any) {
+		switch event {
 		case "/fix-billing":
 			shop.fixed.Store(true)
 		case "/billed":
-			answer, _ = shop.billed.Load(r.URL.Query().Get("order"))
+			answer, _ = shop.billed.Load(query.Get("order"))
 		case "/ask-oddly":
 			_, answer = oddly.Request(t.Context(), kmsg.NewPtrListGroupsRequest())
 		case "/produce-without-acks":
@@ -101,30 +122,38 @@ func TestBrowser(t *testing.T) {
 		case "/end-load":
 			busy()
 		}
-		_ = json.NewEncoder(w).Encode(answer)
-	}))
-	defer stage.Close()
-
-	pictures := cmp.Or(os.Getenv("KBROKER_PICTURES"), t.TempDir())
-	if !filepath.IsAbs(pictures) {
-		pictures = filepath.Join("..", "..", pictures)
+		return answer
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
-	defer cancel()
-	walks := exec.CommandContext(ctx, "node", "walks.js")
-	walks.Cancel = func() error { return walks.Process.Signal(os.Interrupt) } // so that it closes the browser
-	walks.WaitDelay = 10 * time.Second
-	walks.Env = append(os.Environ(), "KBROKER_CHROMIUM="+browser, "KBROKER_PICTURES="+pictures, "STAGE="+stage.URL,
-		"SHOP=http://"+shop.HTTP, "SMALL=http://"+small.HTTP, "READ_ONLY=http://"+readOnly.HTTP, "MARKUP="+markup,
+
+	callerOf(t, shop.Broker).must("GET about", nil) // starts the sampling, which sees that billing stands still
+	// The day comes last: it ends the standstill that the others show.
+	walk(t, browser, "scale work finding links strangers looks day", stage,
+		"SHOP=http://"+shop.HTTP, "SMALL=http://"+small.HTTP, "READ_ONLY=http://"+readOnly.HTTP,
 		"CLUSTER=http://"+cluster.Nodes[0].HTTP, "SOURCE=http://"+source.HTTP, "SOURCE_ADDRESS="+source.Addr,
 		"COPY=http://"+follower.HTTP, "DAMAGED=http://"+damaged.HTTP, "FULL=http://"+full.HTTP,
-		"HELD=http://"+held.HTTP, "EVENTS=http://"+events.HTTP)
-	out, err := walks.CombinedOutput()
-	t.Logf("\n%s", out)
-	check(t, err)
-	for _, name := range []string{"group", "records", "requests"} {
-		shrink(t, filepath.Join(pictures, name+".png"))
+		"EVENTS=http://"+events.HTTP)
+	if dir := keptPictures(); dir != "" {
+		for _, name := range []string{"group", "records", "requests"} {
+			shrink(t, filepath.Join(dir, name+".png"))
+		}
 	}
+}
+
+// keptPictures returns the directory in which pictures are kept, or "".
+func keptPictures() string {
+	dir := os.Getenv("KBROKER_PICTURES")
+	if dir == "" || filepath.IsAbs(dir) {
+		return dir
+	}
+	return filepath.Join("..", "..", dir)
+}
+
+func TestBrowser_dialogs(t *testing.T) {
+	browser := chromium(t)
+	b, source := proc.Start(t, "--data-dir", "memory:"), proc.Start(t, "--data-dir", "memory:")
+	follower := proc.Start(t)
+	walk(t, browser, "dialogs", nil, "EVENTS=http://"+b.HTTP, "SOURCE=http://"+source.HTTP,
+		"SOURCE_ADDRESS="+source.Addr, "COPY=http://"+follower.HTTP)
 }
 
 // withDamagedLog starts a broker that has found a corrupt record in the topic orders.

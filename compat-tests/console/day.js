@@ -33,7 +33,7 @@ export async function aConsumerStalls(open) {
   await inspect(page, "group");
   await picture(page, "group");
 
-  await reach(page, "Open this record");
+  await reach(page, "45");
   await sees(page, "Not valid JSON", ".panel");
   await reach(page, "Copy link");
   const copied = () => page.evaluate(() => navigator.clipboard.readText());
@@ -45,11 +45,11 @@ export async function aConsumerStalls(open) {
   await page.bringToFront();
   await page.goBack();
   await sees(page, "No progress");
-  await reach(page, "Skip this record");
+  await reach(page, "Resume after this record");
   await sees(page, "skips 1", "dialog");
   await sees(page, "all are evicted first", "dialog");
   await inspect(page, "skip");
-  await reach(page, "Skip record");
+  await reach(page, "Resume");
   await page.getByRole("dialog").waitFor({ state: "detached" });
   await until("billing has gone on", () => stage("billed?order=A-1045"));
   await page.getByText("No progress").waitFor({ state: "detached" });

@@ -1,44 +1,28 @@
 // Finding records whose envelopes all look alike: matches, columns, filters, number formats, and skeletons to send.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { isDeepStrictEqual } from "node:util";
-import { confirm, env, follow, inspect, markup, picture, post, press, sees, until } from "./browser.js";
+import {
+  choose,
+  confirm,
+  createTopic,
+  download,
+  env,
+  follow,
+  inspect,
+  markup,
+  picture,
+  post,
+  press,
+  search,
+  sees,
+  shows,
+  until,
+} from "./browser.js";
 
 /** @typedef {import("./browser.js").Walk} Walk */
 /** @typedef {import("./browser.js").Page} Page */
 
 const broker = env("EVENTS");
-
-/** @param {string} name @param {object[]} records */
-async function createTopic(name, records) {
-  await post(`${broker}/v1/topics`, { name });
-  if (records.length > 0) await post(`${broker}/v1/topics/${name}/records`, records);
-}
-
-/** Waits until the elements have these texts. @param {Page} page @param {string} selector @param {string[]} want */
-async function shows(page, selector, want) {
-  const texts = () => page.locator(selector).allTextContents();
-  await until(selector, async () => isDeepStrictEqual(await texts(), want)).catch(async () =>
-    assert.deepEqual(await texts(), want, selector),
-  );
-}
-
-/** @param {Page} page @param {string} text */
-const search = (page, text) => page.getByRole("searchbox", { name: "Search values" }).fill(text);
-
-/** @param {Page} page @param {string} token The field's name or value, as JSON. @param {string} choice */
-async function choose(page, token, choice) {
-  await press(page, token);
-  await press(page, choice);
-}
-
-/** @param {Page} page */
-async function download(page) {
-  const [file] = await Promise.all([page.waitForEvent("download"), follow(page, "Download")]);
-  const lines = readFileSync(await file.path(), "utf8").trimEnd();
-  return lines.split("\n").map((line) => JSON.parse(line));
-}
 
 /** Checks that no cell or block clips or hides the start of its match. @param {Page} page @param {string} selector */
 async function matchesAreInView(page, selector) {

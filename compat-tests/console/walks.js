@@ -1,21 +1,11 @@
-// Walks through the console in one browser. browser_test.go starts the brokers, and this.
+// Runs the walks of the scripts that the arguments name, in one browser. browser_test.go starts the brokers, and this.
 
-import { env, launch, run, shop } from "./browser.js";
-import * as day from "./day.js";
-import * as finding from "./finding.js";
-import * as held from "./held.js";
-import * as links from "./links.js";
-import * as looks from "./looks.js";
-import * as scale from "./scale.js";
-import * as strangers from "./strangers.js";
-import * as work from "./work.js";
+import { env, launch, run } from "./browser.js";
 
-await fetch(`${shop}/ui/api/about`); // from now on the console follows the lag, and sees that billing stands still
+const scripts = await Promise.all(process.argv.slice(2).map((name) => import(`./${name}.js`)));
 const browser = await launch();
 try {
-  // The day comes last: it ends the standstill that the others show.
-  const walks = { ...scale, ...work, ...finding, ...links, ...strangers, ...looks, ...held, ...day };
-  for (const [name, walk] of Object.entries(walks)) {
+  for (const [name, walk] of scripts.flatMap(Object.entries)) {
     if (!new RegExp(env("KBROKER_WALK")).test(name)) continue;
     const began = Date.now();
     try {

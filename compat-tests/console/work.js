@@ -2,16 +2,9 @@
 
 import assert from "node:assert/strict";
 import { execSync } from "node:child_process";
-import { confirm, env, follow, inspect, post, press, readOnly, sees, small, stage, until } from "./browser.js";
+import { confirm, env, fill, follow, inspect, post, press, readOnly, sees, small, stage, until } from "./browser.js";
 
 /** @typedef {import("./browser.js").Walk} Walk */
-/** @typedef {import("./browser.js").Page} Page */
-
-/** @param {Page} page @param {Record<string, string>} fields */
-async function fill(page, fields) {
-  for (const [label, text] of Object.entries(fields))
-    await page.getByRole("dialog").getByLabel(label, { exact: true }).fill(text);
-}
 
 /** @type {Walk} */
 export async function aTopicsLife(open) {
@@ -153,7 +146,7 @@ export async function theTestsView(open) {
   const page = await open(`${small}/#/tests`);
   await press(page, "New fault");
   const group = 'it\'s $(false) `a` \\ "group"';
-  await fill(page, { API: "OffsetCommit", Group: group, "Times": "0" });
+  await fill(page, { API: "OffsetCommit", Group: group, Times: "0" });
   assert.equal(
     await page.getByRole("group", { name: "Equivalent Go test code" }).textContent(),
     `b.Fail(t, kbrokertest.Fault{API: "OffsetCommit", Group: ${JSON.stringify(group)}, Error: "REQUEST_TIMED_OUT", Times: kbrokertest.Always})`,
@@ -253,7 +246,13 @@ export async function aMajorityIsLost(open) {
   await sees(page, "There is no controller");
   await sees(page, "could not be loaded completely");
   await sees(page, "Retrying");
-  assert.equal(await page.getByText(/^Live$|There are no records/).filter({ visible: true }).count(), 0);
+  assert.equal(
+    await page
+      .getByText(/^Live$|There are no records/)
+      .filter({ visible: true })
+      .count(),
+    0,
+  );
   await inspect(page, "majority-records");
 
   await follow(page, "Partitions");

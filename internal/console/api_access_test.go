@@ -36,6 +36,8 @@ func TestEachCallNeedsKafkasPermissions(t *testing.T) {
 			{`POST records?topic=copies {"again": {"topic": "orders"}}`, "WRITE TOPIC copies,READ TOPIC orders"},
 			{"GET group?group=g", "DESCRIBE GROUP g"},
 			{"GET group/plan?group=g&topic=orders&to=end", "DESCRIBE GROUP g,DESCRIBE TOPIC orders"},
+			{"GET group/records?topic=orders&partition=0&next=0", "READ TOPIC orders"},
+			{"GET group/plan/resume?group=g&topic=orders&partition=0&offset=0", "DESCRIBE GROUP g,READ TOPIC orders"},
 			{`POST group/offsets?group=g {"moves": [{"topic": "orders"}]}`, "READ GROUP g,READ TOPIC orders"},
 			{"DELETE group?group=g", "DELETE GROUP g"},
 			{"POST topic/empty?topic=orders", "DELETE TOPIC orders"},

@@ -1,12 +1,14 @@
 package console_test
 
 import (
+	"net/http"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/control/faults"
 	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -100,5 +102,65 @@ func TestGroup_names_a_transaction_only_to_those_who_may_describe_it(t *testing.
 
 		described[2] = "DESCRIBE TRANSACTIONAL_ID other" // for the same console and snapshot
 		f.expect("GET group?group=g", `{"list": {"rows": [{"blockedBy": {"offset": 0, "id": null}}]}}`)
+	})
+}
+
+func TestPlanResume_counts_visible_records_and_stops_at_an_open_transaction(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.produce("orders", 0, "a")
+		testkit.Check(f.t, f.begin("earlier", "aborted").EndTransaction(f.t.Context(), kgo.TryAbort))
+		time.Sleep(time.Second) // for the marker at offset 2
+		f.produce("orders", 0, "b")
+		f.begin("shop", "open") // offset 4
+		testkit.Check(f.t, f.begin("later", "undecided").EndTransaction(f.t.Context(), kgo.TryAbort))
+		time.Sleep(time.Second)
+		f.produce("orders", 0, "c") // offset 7
+
+		const plan = "GET group/plan/resume?group=g&topic=orders&partition=0&offset="
+		f.commit("g", "orders", 0, 0)
+		f.expect(plan+"3", `{"moves": [{"from": 0, "to": 4, "skipped": 2, "undecided": null, "lag": 4}]}`)
+		f.rejects(http.StatusConflict, plan+"4", plan+"7")
+		f.rejects(http.StatusNotFound, plan+"8")
+		f.commit("g", "orders", 0, 5)
+		f.rejects(http.StatusConflict, plan+"3")
+		f.expect(plan+"7", `{"moves": [{"from": 5, "to": 8, "skipped": 2, "undecided": 1}]}`)
+
+		f.fail(faults.Rule{API: "DescribeProducers", Error: "NOT_LEADER_OR_FOLLOWER"})
+		f.rejects(http.StatusBadGateway, plan+"7")
+	})
+}
+
+func TestNearbyRecords_mark_what_differs_from_its_neighbors(t *testing.T) {
+	withConsole(t, "orders:2", func(f *fixture) {
+		f.produce("orders", 0, `{"a": 1}`, "text", "42", `{"a":`, "\x00\x00\x00\x00\x07")
+		f.produce("orders", 1, "text", "more text")
+		f.expectColumn("GET group/records?topic=orders&partition=0&next=1", "oddities",
+			`null ["not JSON"] null null ["unknown schema"]`)
+		f.expectColumn("GET group/records?topic=orders&partition=1&next=1", "oddities", "null null")
+	})
+}
+
+func TestGroup_names_only_commits_that_still_fail(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.produce("orders", 0, "a", "b")
+		member := f.join("g", eager())
+		time.Sleep(settleTime)
+		commit := func() error { return member.CommitRecords(f.t.Context(), &kgo.Record{Topic: "orders"}) }
+		testkit.Must(f.brokers.Control().Fail(f.t.Context(),
+			faults.Rule{API: "OffsetCommit", Error: "OFFSET_METADATA_TOO_LARGE", Times: 1}))
+		if commit() == nil {
+			f.t.Fatal("the commit succeeded despite the fault")
+		}
+		f.expect("GET group?group=g", `{"noCommit": true, "failingCommits": [{"name": "OFFSET_METADATA_TOO_LARGE"}]}`)
+		everything := f.handler
+		f.allowOnly("DESCRIBE GROUP g", "DESCRIBE TOPIC orders")
+		f.expect("GET group?group=g", `{"noCommit": true, "failingCommits": null}`)
+
+		f.handler = everything
+		testkit.Check(f.t, commit())
+		f.expect("GET about", `{}`) // starts the sampling
+		time.Sleep(settleTime)
+		f.expect("GET groups", `{"still": 1}`)
+		f.expect("GET group?group=g", `{"noCommit": null, "failingCommits": null}`)
 	})
 }

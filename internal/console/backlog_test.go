@@ -51,7 +51,6 @@ func watch(seconds, interval int64, markersFrom func(second int64) int64, partit
 
 		g := describe()
 		s.markStalled(g, now)
-		markUnknownCauses(g.Progress)
 		show(second, g.Progress)
 	}
 }

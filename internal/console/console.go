@@ -121,7 +121,9 @@ func (c *Console) routes() http.Handler {
 
 	shows("GET /ui/api/groups", (*call).listGroups)
 	shows("GET /ui/api/group", (*call).showGroup)
+	shows("GET /ui/api/group/records", limitReaders((*call).showNearbyRecords))
 	shows("GET /ui/api/group/plan", (*call).planOffsets)
+	shows("GET /ui/api/group/plan/resume", limitReaders((*call).planResume))
 	changes("POST /ui/api/group/offsets", (*call).moveOffsets)
 	changes("POST /ui/api/group/evict", (*call).evictMembers)
 	changes("DELETE /ui/api/group", (*call).deleteGroup)
@@ -175,6 +177,11 @@ func (c *call) about() (any, error) {
 	return c.features(), nil
 }
 
+// isAdmin reports whether the caller may use the request log, the control API and cluster links.
+func (c *call) isAdmin() bool {
+	return !c.caller.LoggedIn || c.caller.MayOnCluster(kmsg.ACLOperationAlter)
+}
+
 // features describes the broker, the caller, and the features that the page may offer to this caller.
 func (c *call) features() any {
 	img := c.Image()
@@ -194,7 +201,7 @@ func (c *call) features() any {
 	}{Version: c.cfg.Version, Node: c.cfg.NodeID, Session: c.id, Writes: c.cfg.Writes,
 		Addresses: append([]string{}, c.cfg.Addresses()...), Schemas: c.cfg.Registry != nil,
 		Security: len(c.cfg.Users) > 0 || c.cfg.Authorizer || img.NumACLs() > 0}
-	about.Admin = !c.caller.LoggedIn || c.caller.MayOnCluster(kmsg.ACLOperationAlter)
+	about.Admin = c.isAdmin()
 	about.Tests = c.cfg.Journal != nil && about.Admin
 	about.Follows = c.cfg.Follows && about.Admin
 	about.Links = about.Follows && len(img.Links()) > 0

@@ -58,18 +58,13 @@ type progress struct {
 	StalledMillis int64 `json:"stillMillis,omitempty"`
 	// Waiting is set instead of StalledMillis while the owner reduces a backlog in another partition.
 	Waiting bool `json:"waiting,omitempty"`
-	// BlockedBy is set with StalledMillis if an open transaction withholds the next record from read_committed consumers.
+	// BlockedBy is an open transaction that may withhold the next record from read_committed consumers. It is set only in
+	// a stalled partition, or before the group's first commit.
 	BlockedBy *openTransaction `json:"blockedBy,omitempty"`
-	// CauseUnknown is set with StalledMillis if another partition may just as well be the cause. Only showGroup sets it.
-	CauseUnknown bool `json:"causeUnknown,omitempty"`
 	// oldestOpen is the partition's oldest open transaction, wherever it starts. Only the sampler sets it.
 	oldestOpen *openTransaction
 	// ownerID is the member ID of the owner, or "". Members may share a client ID.
 	ownerID string
-	// ownerLost is set with StalledMillis if the partition has lost an owner during the stall.
-	ownerLost bool
-	// mayOccupyOwner is set if the owner may be busy or stuck in this partition, even if it isn't stalled.
-	mayOccupyOwner bool
 }
 
 // groupsOf lists the groups that a broker coordinates, without members and offsets.

@@ -62,7 +62,8 @@ func errorMeaning(code int16) string {
 	case kerr.OutOfOrderSequenceNumber:
 		return "The batch's sequence number does not follow the producer's last one: an earlier batch is missing."
 	case kerr.PolicyViolation:
-		return "The topic's configs do not allow this operation. Records can only be deleted if cleanup.policy includes delete."
+		return "A rule or limit forbids this operation. For example, a mirror topic is read-only, and records can only be " +
+			"deleted if cleanup.policy includes delete."
 	case kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
 		kerr.TransactionalIDAuthorizationFailed:
 		return "No ACL allows this operation for this user."

@@ -176,7 +176,6 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 				w.since = now
 			}
 			w.end = p.End
-			w.noteAssignment(p.ownerID)
 			if !w.peeked && p.Lag <= maxMarkers && peeks < maxPeeks {
 				w.peeked, w.noVisibleRecords = true, peek(p.partitionID, span{p.Next, p.End})
 			}
@@ -248,23 +247,5 @@ func (s *groupSnapshot) markStalled(g *group, now time.Time) {
 			w.mark(p, now)
 		}
 		p.Lag = s.visibleLag(g, *p)
-		p.mayOccupyOwner = s.mayOccupyOwner(g, *p, now)
 	}
-}
-
-// mayOccupyOwner reports whether a partition has a stall or a backlog that has lasted for suspectAfter. p has only the
-// visible lag.
-func (s *groupSnapshot) mayOccupyOwner(g *group, p progress, now time.Time) bool {
-	if p.Lag <= 0 {
-		return false
-	}
-	if w, ok := s.stallAt(g, p); ok && now.Sub(w.since) >= suspectAfter {
-		return true
-	}
-	b, known := s.backlogs[groupPartition{g.Name, p.partitionID}]
-	if !known || p.Committed == unknown { // without a commit, the lag may not be real
-		return false
-	}
-	b, _ = b.observe(p, now)
-	return b.age() >= suspectAfter
 }

@@ -26,6 +26,8 @@ type groupRow struct {
 	Lag           int64    `json:"lag"`
 	StalledMillis int64    `json:"stillMillis,omitempty"`
 	Samples       []sample `json:"samples,omitempty"`
+	// NoCommit is set if the group has members and lag, but no committed offset in any partition.
+	NoCommit bool `json:"noCommit,omitempty"`
 	// allTopics is set if the row's lag covers all of the group's topics.
 	allTopics bool
 }
@@ -46,6 +48,8 @@ func (g *group) row(counts func(topic string) bool) groupRow {
 		}
 	}
 	row.TopicCount = len(row.Topics)
+	hasCommit := slices.ContainsFunc(g.Progress, func(p progress) bool { return p.Committed != unknown })
+	row.NoCommit = len(g.Members) > 0 && row.Lag > 0 && !hasCommit
 	return row
 }
 
@@ -111,7 +115,7 @@ func (c *call) group(op kmsg.ACLOperation) (*group, error) {
 	return c.oneGroup(c.ctx, name)
 }
 
-// showGroup returns a group's current state, with its stalled partitions first.
+// showGroup returns a group's current state, with the partitions first in which it makes no progress.
 func (c *call) showGroup() (any, error) {
 	g, err := c.group(kmsg.ACLOperationDescribe)
 	if err != nil {
@@ -119,7 +123,6 @@ func (c *call) showGroup() (any, error) {
 	}
 	s := c.groups.latest()
 	s.markStalled(g, time.Now())
-	markUnknownCauses(g.Progress) // before filtering and paging, which may hide the real cause
 	row := g.row(c.canDescribeTopic)
 	if row.allTopics {
 		row.Samples = s.samples[g.Name]
@@ -132,19 +135,22 @@ func (c *call) showGroup() (any, error) {
 	for _, p := range g.Progress {
 		switch _, seen := slices.BinarySearch(row.Topics, p.Topic); {
 		case !seen:
-		case p.StalledMillis > 0:
+		case p.StalledMillis > 0, row.NoCommit && p.Lag > 0:
 			stalled = append(stalled, p)
 		default:
 			others = append(others, p)
 		}
 	}
 	page := pageOf(c, append(stalled, others...))
+	c.addTransactionsBeforeFirstCommit(page.Rows[:max(0, min(len(page.Rows), len(stalled)-page.Skip))])
 	c.nameTransactions(page.Rows)
+	failing, err := c.failingCommits(g, stalled)
 	return struct {
 		groupRow
-		Members []*member      `json:"members"`
-		List    list[progress] `json:"list"`
-	}{row, members, page}, nil
+		Members        []*member       `json:"members"`
+		List           list[progress]  `json:"list"`
+		FailingCommits []failingCommit `json:"failingCommits,omitempty"`
+	}{row, members, page, failing}, err
 }
 
 func (c *call) deleteGroup() (any, error) {

@@ -22,8 +22,24 @@ type move struct {
 	To   int64 `json:"to"`
 	// Skipped is the number of offsets that the group skips. It is negative if the group rereads records.
 	Skipped int64 `json:"skipped"`
+	// Undecided is how many of the skipped records may turn out to be aborted. Only planResume sets it, and it also leaves
+	// transaction markers and aborted records out of Skipped.
+	Undecided int64 `json:"undecided,omitempty"`
 	// Lag is the group's lag after the change.
 	Lag int64 `json:"lag"`
+}
+
+// plan is the preview of an offset reset.
+type plan struct {
+	Moves           []move `json:"moves"`
+	Members         int    `json:"members"`
+	Cooperative     bool   `json:"cooperative"`
+	AssignorUnknown bool   `json:"assignorUnknown"`
+}
+
+func (g *group) plan(moves []move) plan {
+	return plan{Moves: moves, Members: len(g.Members), Cooperative: g.cooperative(),
+		AssignorUnknown: g.Type == groups.Classic && g.Assignor == ""}
 }
 
 func (g *group) committed() map[partitionID]int64 {
@@ -74,8 +90,7 @@ func (c *call) planOffsets() (any, error) {
 		m.Skipped, m.Lag = m.To-s.clamp(m.From), s.asRange().Lag(m.To)
 		moves = append(moves, m)
 	}
-	return map[string]any{"moves": moves, "members": len(g.Members), "cooperative": g.cooperative(),
-		"assignorUnknown": g.Type == groups.Classic && g.Assignor == ""}, nil
+	return g.plan(moves), nil
 }
 
 // plannedPartitions returns the partitions given by the parameters, or else all partitions that the group reads.

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -9,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// openTransaction is the oldest open transaction in a partition. read_committed consumers stop at its first offset.
+// openTransaction is an open transaction in a partition. read_committed consumers stop at its first offset.
 type openTransaction struct {
 	Offset int64 `json:"offset"`
 	// ID is the transactional ID. It is "" if the caller may not describe it, or no coordinator knows the producer.
@@ -30,17 +31,35 @@ func (k *kafka) addOpenTransactions(ctx context.Context, groups []*group, previo
 	}
 	for id, open := range k.openTransactions(ctx, slices.Collect(maps.Keys(unmoved))) {
 		for _, p := range unmoved[id] {
-			p.oldestOpen = &open
+			p.oldestOpen = firstFrom(open, 0)
 		}
 	}
 }
 
-// openTransactions returns the oldest open transaction of each partition that has one, and whose leader responds.
-func (k *kafka) openTransactions(ctx context.Context, ids []partitionID) map[partitionID]openTransaction {
+// addTransactionsBeforeFirstCommit sets BlockedBy in the rows without a committed offset. The consumer's position is
+// unknown there, so it may be waiting for the oldest open transaction wherever that starts.
+func (c *call) addTransactionsBeforeFirstCommit(rows []progress) {
+	var ids []partitionID
+	for _, p := range rows {
+		if p.Committed == unknown {
+			ids = append(ids, p.partitionID)
+		}
+	}
+	found := c.openTransactions(c.ctx, ids)
+	for i, p := range rows {
+		if open, ok := found[p.partitionID]; ok {
+			rows[i].BlockedBy = firstFrom(open, 0)
+		}
+	}
+}
+
+// openTransactions returns each partition's open transactions, oldest first. Partitions whose leader doesn't respond
+// are omitted.
+func (k *kafka) openTransactions(ctx context.Context, ids []partitionID) map[partitionID][]openTransaction {
 	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	found := map[partitionID]openTransaction{}
+	found := map[partitionID][]openTransaction{}
 	onEach(k.byLeader(ids), func(node int32, topics map[string][]int32) error {
 		req := kmsg.NewPtrDescribeProducersRequest()
 		for topic, partitions := range topics {
@@ -55,8 +74,8 @@ func (k *kafka) openTransactions(ctx context.Context, ids []partitionID) map[par
 		defer mu.Unlock()
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				if open, ok := oldestOpen(p.ActiveProducers); ok {
-					found[partitionID{t.Topic, p.Partition}] = open
+				if p.ErrorCode == 0 {
+					found[partitionID{t.Topic, p.Partition}] = transactionsOf(p.ActiveProducers)
 				}
 			}
 		}
@@ -65,16 +84,24 @@ func (k *kafka) openTransactions(ctx context.Context, ids []partitionID) map[par
 	return found
 }
 
-func oldestOpen(producers []kmsg.DescribeProducersResponseTopicPartitionActiveProducer) (o openTransaction, ok bool) {
+func transactionsOf(producers []kmsg.DescribeProducersResponseTopicPartitionActiveProducer) (open []openTransaction) {
 	for _, p := range producers {
-		if p.CurrentTxnStartOffset < 0 {
-			continue
-		}
-		if !ok || p.CurrentTxnStartOffset < o.Offset {
-			o, ok = openTransaction{Offset: p.CurrentTxnStartOffset, producerID: p.ProducerID}, true
+		if p.CurrentTxnStartOffset >= 0 {
+			open = append(open, openTransaction{Offset: p.CurrentTxnStartOffset, producerID: p.ProducerID})
 		}
 	}
-	return o, ok
+	slices.SortFunc(open, func(a, b openTransaction) int { return cmp.Compare(a.Offset, b.Offset) })
+	return open
+}
+
+// firstFrom returns the first of the sorted transactions that starts at or after an offset, or nil.
+func firstFrom(open []openTransaction, offset int64) *openTransaction {
+	for _, t := range open {
+		if t.Offset >= offset {
+			return &t
+		}
+	}
+	return nil
 }
 
 // nameTransactions adds the transactional IDs that the caller may describe to the transactions that block these rows.

@@ -211,8 +211,7 @@ func (c *call) recordAt(at partitionID, offset int64) (*record, error) {
 		return nil, statusErrorf(http.StatusNotFound, "offset %d was deleted: %s now starts at offset %d", offset, at,
 			s.start)
 	case offset >= s.end:
-		return nil, statusErrorf(http.StatusNotFound, "there is no offset %d yet: the end offset of %s is %d", offset, at,
-			s.end)
+		return nil, beyondEnd(at, offset, s)
 	}
 	r, err := c.first(c.ctx, at, span{offset, offset + 1}, func(*record) bool { return true })
 	if r == nil && err == nil {
@@ -221,6 +220,10 @@ func (c *call) recordAt(at partitionID, offset int64) (*record, error) {
 			offset, at)
 	}
 	return r, err
+}
+
+func beyondEnd(id partitionID, offset int64, has span) error {
+	return statusErrorf(http.StatusNotFound, "there is no offset %d yet: the end offset of %s is %d", offset, id, has.end)
 }
 
 // namedRecord returns the record given by the "topic", "partition" and "offset" parameters.
@@ -259,7 +262,8 @@ func (c *call) showRecord() (any, error) {
 		Compression string   `json:"compression"`
 		LeaderEpoch int32    `json:"leaderEpoch"`
 		Producer    string   `json:"producer,omitempty"`
-	}{recordRow: rowOf(r, key, value), Headers: []header{},
+		Digest      string   `json:"digest"`
+	}{recordRow: rowOf(r, key, value), Headers: []header{}, Digest: r.digest(),
 		AppendTime: r.batch.TimestampType() == batch.LogAppendTime, Compression: r.batch.Codec().String(),
 		LeaderEpoch: r.batch.LeaderEpoch}
 	if b := r.batch; b.HasProducerID() {

@@ -36,6 +36,12 @@ func (c *call) requests(f journal.Filter) (iter.Seq[journal.Entry], error) {
 	if err := c.authorizeRequestLog(); err != nil {
 		return nil, err
 	}
+	c.cfg.Journal.RecordAll()
+	return c.loggedRequests(f)
+}
+
+// loggedRequests is like requests, but neither checks access nor starts the recording of Produce and Fetch requests.
+func (c *call) loggedRequests(f journal.Filter) (iter.Seq[journal.Entry], error) {
 	img := c.Image()
 	return c.cfg.Journal.LatestFirst(f, journal.View{TopicNames: func(id [16]byte) string {
 		if t := img.TopicByID(id); t != nil {

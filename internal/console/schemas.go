@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/kbroker/kbroker/internal/registry/catalog"
@@ -117,6 +118,10 @@ func (c *call) listSubjects() (any, error) {
 			if words.matches(name) {
 				rows = append(rows, subjectRow{Subject: name})
 			}
+		}
+		// A subject that is searched for by its name comes first, however many others contain that name.
+		if at := slices.Index(rows, subjectRow{Subject: c.query.Get("q")}); at > 0 {
+			rows = slices.Concat(rows[at:at+1], rows[:at], rows[at+1:])
 		}
 		page = pageOf(c, rows)
 		for i, row := range page.Rows {

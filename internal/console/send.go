@@ -1,13 +1,17 @@
 package console
 
 import (
+	"cmp"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -62,9 +66,10 @@ type newRecord struct {
 	Partition  *int32
 	Key, Value typedInput
 	Headers    []struct {
-		Name  string
-		Value typedInput
-		// Before, if set, keeps a header of the record that is being resent. It is the index of that header.
+		// Name and Value are nil if they are those of the original header.
+		Name  *string
+		Value *typedInput
+		// Before is the index of the original header in the record that is being resent, or nil for a new header.
 		Before *int
 	}
 	// Again identifies the record that is being resent. The parts that the user hasn't edited are copied on the broker, so
@@ -72,7 +77,26 @@ type newRecord struct {
 	Again *struct {
 		partitionID
 		Offset int64
+		// Digest, if set, is that of the record that the user has seen. An offset may get another record when the topic is
+		// re-created or restored.
+		Digest string
 	}
+}
+
+// digest identifies the record's key, value and headers.
+func (r *record) digest() string {
+	h := sha256.New()
+	add := func(b []byte) {
+		fmt.Fprintf(h, "%d %t ", len(b), b == nil)
+		h.Write(b)
+	}
+	add(r.key)
+	add(r.value)
+	for name, value := range r.headers.All() {
+		add(name)
+		add(value)
+	}
+	return hex.EncodeToString(h.Sum(nil))
 }
 
 func (c *call) sendRecord() (any, error) {
@@ -88,6 +112,10 @@ func (c *call) sendRecord() (any, error) {
 	if in.Again != nil {
 		if before, err = c.recordAt(in.Again.partitionID, in.Again.Offset); err != nil {
 			return nil, err
+		}
+		if in.Again.Digest != "" && in.Again.Digest != before.digest() {
+			return nil, statusErrorf(http.StatusConflict, "nothing was sent: offset %d of %s holds a different record by "+
+				"now, for example because the topic was re-created. Open the record again", before.offset, before.partitionID)
 		}
 	}
 	key, err := c.encode(in.Key, before.key)
@@ -126,18 +154,20 @@ func (in *newRecord) headers(before *record) (headers []batch.RecordHeader, err 
 		had = append(had, batch.RecordHeader{Key: string(name), Value: value})
 	}
 	for _, h := range in.Headers {
+		var header batch.RecordHeader
 		if h.Before != nil {
 			if *h.Before < 0 || *h.Before >= len(had) {
 				return nil, invalid("the original record has no header number %d", *h.Before)
 			}
-			headers = append(headers, had[*h.Before])
-			continue
+			header = had[*h.Before]
 		}
-		value, err := h.Value.bytes(nil)
-		if err != nil {
-			return nil, invalid("the header %s %v", h.Name, err)
+		header.Key = *cmp.Or(h.Name, &header.Key)
+		if h.Value != nil {
+			if header.Value, err = h.Value.bytes(nil); err != nil {
+				return nil, invalid("the header %s %v", header.Key, err)
+			}
 		}
-		headers = append(headers, batch.RecordHeader{Key: h.Name, Value: value})
+		headers = append(headers, header)
 	}
 	return append(headers, had[min(len(had), maxHeaders):]...), nil // keep the headers that the page does not show
 }
@@ -152,11 +182,21 @@ func (c *call) produce(id partitionID, records []byte) (int64, error) {
 		TimeoutMillis: requestTimeoutMillis, Topics: []kmsg.ProduceRequestTopic{{Topic: id.Topic,
 			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: id.Partition, Records: records}}}}})
 	if err != nil {
-		return 0, fmt.Errorf("the record may or may not have been written: %w", err)
+		return 0, outcomeUnknown(err)
 	}
 	p := resp.Topics[0].Partitions[0]
 	if len(p.ErrorRecords) > 0 {
 		p.ErrorMessage = p.ErrorRecords[0].ErrorMessage
 	}
-	return p.BaseOffset, brokerError(p.ErrorCode, p.ErrorMessage)
+	err = brokerError(p.ErrorCode, p.ErrorMessage)
+	switch kerr.TypedErrorForCode(p.ErrorCode) {
+	case kerr.RequestTimedOut, kerr.NotEnoughReplicasAfterAppend, kerr.NotLeaderForPartition, kerr.KafkaStorageError,
+		kerr.UnknownServerError:
+		err = outcomeUnknown(err) // these can follow the append
+	}
+	return p.BaseOffset, err
+}
+
+func outcomeUnknown(err error) error {
+	return fmt.Errorf("the record may have been written, so check the topic before you send it again: %w", err)
 }

@@ -6,10 +6,6 @@ import "time"
 // default auto-commit interval of 5 seconds.
 const stalledAfter = 12 * time.Second
 
-// suspectAfter is how long a group must leave records unread before that may explain a stall in another partition. A
-// consumer that keeps up commits them within one auto-commit interval.
-const suspectAfter = stalledAfter / 2
-
 // stall is a period during which a group has unread records and does not advance. It has no clock and does no I/O.
 type stall struct {
 	next, end int64
@@ -19,24 +15,13 @@ type stall struct {
 	// peeked is set once the unread offsets, from next to end, have been fetched. noVisibleRecords is set if none of those
 	// offsets has a record that is visible to consumers.
 	peeked, noVisibleRecords bool
-	// blockedBy is the open transaction that withholds the next record from read_committed consumers, or nil.
+	// blockedBy is the open transaction that starts before the next visible record or at it, or nil.
 	blockedBy *openTransaction
 	// backlogReducedAt is when the partition's owner last reduced a backlog in another partition.
 	backlogReducedAt time.Time
 	// earlyProgressAt is when the owner last reduced any other lag within stalledAfter of the start. A backlog that has
 	// arrived together with this partition's records can't be overdue by then, so the verdict is postponed.
 	earlyProgressAt time.Time
-	// ownerID is the member ID of the latest owner, or "". ownerLost is set once the partition has lost an owner.
-	ownerID   string
-	ownerLost bool
-}
-
-// noteAssignment records which member the partition is assigned to, or "" for none.
-func (w *stall) noteAssignment(ownerID string) {
-	if w.ownerID != "" && w.ownerID != ownerID {
-		w.ownerLost = true
-	}
-	w.ownerID = ownerID
 }
 
 // noteTransaction records whether the partition's oldest open transaction blocks the group. open is nil if there is
@@ -46,7 +31,7 @@ func (w *stall) noteTransaction(open *openTransaction, now time.Time, nothingIn 
 		if open != nil && *open == *w.blockedBy {
 			return
 		}
-		// The transaction has ended. The group could only now read its records, so they aren't to blame yet.
+		// The transaction has ended. The group could only now read its records, so it gets the usual time for them.
 		w.blockedBy, w.since = nil, now
 	}
 
@@ -78,34 +63,8 @@ func (w *stall) mark(p *progress, now time.Time) {
 	case now.Sub(w.earlyProgressAt) < stalledAfter:
 	default:
 		p.StalledMillis = now.Sub(w.since).Milliseconds()
-		p.ownerLost = w.ownerLost
 		if w.blockedBy != nil {
 			p.BlockedBy = new(*w.blockedBy) // a copy, to which each caller adds the ID that it may see
-		}
-	}
-}
-
-// markUnknownCauses sets CauseUnknown in a group's partitions. A consumer that hangs on one record stalls in all of its
-// partitions, and their offsets don't show which record that is. One that is slower than its producers reads its
-// partitions in turn, so the others stall although all records are valid.
-func markUnknownCauses(all []progress) {
-	inGroup, byOwner := 0, map[string]int{}
-	for _, p := range all {
-		if p.StalledMillis > 0 || p.mayOccupyOwner {
-			inGroup++
-			byOwner[p.ownerID]++
-		} else if p.Committed == unknown && p.Lag > 0 {
-			inGroup++ // a group that keeps rebalancing may never get to its first commit
-		}
-	}
-
-	for i, p := range all {
-		switch {
-		case p.StalledMillis == 0 || p.BlockedBy != nil:
-		case p.ownerID == "" || p.ownerLost: // it may have had the same owner as any other partition
-			all[i].CauseUnknown = inGroup > 1
-		default:
-			all[i].CauseUnknown = byOwner[p.ownerID] > 1
 		}
 	}
 }

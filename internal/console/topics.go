@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -295,7 +296,8 @@ func (c *call) createTopic() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return done{}, brokerError(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	created := resp.Topics[0]
+	return map[string]int16{"replicas": created.ReplicationFactor}, brokerError(created.ErrorCode, created.ErrorMessage)
 }
 
 // nonInternalTopic is like topic, for changes that must not be applied to internal topics.
@@ -361,8 +363,8 @@ func (c *call) emptyTopic() (any, error) {
 			return err
 		}
 		for _, p := range resp.Topics[0].Partitions {
-			if err := brokerError(p.ErrorCode, nil); err != nil {
-				return err
+			if p.ErrorCode != 0 {
+				return c.deletionError(t.Name, p.ErrorCode)
 			}
 		}
 		return nil
@@ -371,6 +373,17 @@ func (c *call) emptyTopic() (any, error) {
 		return nil, statusErrorf(http.StatusConflict, "%s", strings.Join(problems, "; "))
 	}
 	return done{}, nil
+}
+
+// deletionError explains an error of DeleteRecords, whose response has no message.
+func (c *call) deletionError(topic string, code int16) error {
+	if code != kerr.PolicyViolation.Code {
+		return brokerError(code, nil)
+	}
+	if state, link := c.Image().MirrorState(topic); state != "" && state != metadata.Promoted {
+		return brokerError(code, &metadata.ReadOnlyMirrorError(topic, link).Message)
+	}
+	return brokerError(code, new("Records can only be deleted if the topic's cleanup.policy includes delete."))
 }
 
 type settingRow struct {

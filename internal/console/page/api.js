@@ -8,10 +8,11 @@ const callMillis = 40_000;
 
 /** A call that failed. Its status is 0 if the broker is unreachable or not ready. */
 export class Failure extends Error {
-  /** @param {string} message @param {number} status */
-  constructor(message, status) {
+  /** @param {string} message @param {number} status @param {boolean} lost The broker may have run the call. */
+  constructor(message, status, lost) {
     super(message);
     this.status = status;
+    this.lost = lost;
   }
 }
 
@@ -54,18 +55,19 @@ export async function call(method, path, body, { signal, parse = JSON.parse } = 
     });
     text = await response.text();
   } catch {
-    throw new Failure("the broker is not responding", 0);
+    throw new Failure("the broker is not responding", 0, method !== "GET");
   }
   if (response.ok) return text ? parse(text) : {};
-  let unavailable = response.status === 503;
+  let lost = false;
   try {
     const problem = JSON.parse(text);
     text = problem.error ?? problem.message ?? text;
   } catch {
     // A body that isn't JSON is the error message itself, except with the statuses that a proxy sends.
-    unavailable ||= response.status === 502 || response.status === 504;
+    lost = response.status === 502 || response.status === 504;
   }
-  throw new Failure(text.trim().slice(0, 2000) || response.statusText, unavailable ? 0 : response.status);
+  const status = lost || response.status === 503 ? 0 : response.status;
+  throw new Failure(text.trim().slice(0, 2000) || response.statusText, status, lost && method !== "GET");
 }
 
 /** @param {string} path Below /ui/api. @param {Query} query @param {AbortSignal} [signal] */

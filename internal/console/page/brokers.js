@@ -1,7 +1,7 @@
 // The cluster: its brokers, their disks, and unhealthy partitions.
 
 import { get, reason } from "./api.js";
-import { badge, facts, h, muted, patch } from "./dom.js";
+import { badge, facts, h, muted, notice, patch } from "./dom.js";
 import { bytes, count, number, words } from "./format.js";
 import { notLoaded, replicaBadges, table } from "./lists.js";
 import { about, href, loadNotice, problemNotice } from "./page.js";
@@ -15,7 +15,7 @@ import { about, href, loadNotice, problemNotice } from "./page.js";
  *   underMinIsr: boolean, offline: boolean}} UnhealthyPartition
  */
 /**
- * @typedef {{clusterId: string, healthy: boolean, problems: string[], controller: number, nodes: Node[],
+ * @typedef {{clusterId: string, healthy: boolean, problems: string[], warnings?: string[], nodes: Node[],
  *   troubledPartitions: UnhealthyPartition[], troubledPartitionsLeftOut: number,
  *   partitions: {total: number, underReplicated: number, offline: number}}} Status
  */
@@ -29,8 +29,7 @@ export function show(page) {
   const summary = h("div", "summary");
   const cluster = h("div", "stack");
   const disks = h("div", "card");
-  const actions =
-    about.follows && about.writes && h("a", { class: "button", href: href("links") }, "New cluster link");
+  const actions = about.follows && about.writes && h("a", { class: "button", href: href("links") }, "New cluster link");
   page.show({ title: "Brokers", beside: summary, actions }, cluster, h("section", {}, h("h2", {}, "Disks"), disks));
   page.load([], async (signal) => {
     /** @type {Status} */
@@ -51,6 +50,7 @@ export function show(page) {
     patch(
       cluster,
       problemNotice(s.problems),
+      s.warnings?.map((text) => notice(reason(text), "warn")),
       h(
         "div",
         { class: "card", "data-key": "nodes" },

@@ -31,3 +31,7 @@ export function brief(d) {
     marked(d.text.slice(first), d.marks, first, show),
   ].flat();
 }
+
+/** @param {{transaction?: string}} record */
+export const transactionBadge = ({ transaction }) =>
+  transaction && transaction !== "committed" && badge(transaction, "warn");

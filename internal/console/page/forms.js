@@ -1,6 +1,6 @@
 // Dialogs and their fields. A dialog describes an action before it runs.
 
-import { reason } from "./api.js";
+import { Failure, reason } from "./api.js";
 import { button, byId, find, h, notice, patch } from "./dom.js";
 import { refresh } from "./page.js";
 
@@ -67,12 +67,12 @@ export const select = (options, chosen = "", name) =>
 /**
  * Adds suggestions to a field, and returns the element to insert next to it.
  * @param {HTMLElement} control
- * @param {Promise<string[]>} all
+ * @param {Promise<string[]>} [all]
  */
 export function suggest(control, all) {
   const list = h("datalist", { id: `list-${++ids}` });
   control.setAttribute("list", list.id);
-  all.then(
+  all?.then(
     (values) =>
       patch(
         list,
@@ -85,17 +85,33 @@ export function suggest(control, all) {
   return list;
 }
 
+const mayHaveRun = "The action may have taken effect, so check before you try again.";
+
+/** @param {string} title @param {Child} message @param {string[]} warnings */
+function report(title, message, warnings) {
+  const notices = warnings.map((text) => notice(reason(text), "warn"));
+  const box = h("dialog", { class: "wide", role: "alertdialog", "aria-label": title });
+  const close = button("Close", () => box.close(), "primary");
+  const content = h("div", "stack", h("p", {}, message), notices);
+  box.append(h("form", {}, h("h2", {}, title), content, h("div", "actions", close)));
+  box.onclose = () => box.remove();
+  document.body.append(box);
+  box.showModal();
+}
+
 /**
  * @param {object} of
  * @param {string} of.title
  * @param {Child} of.content
  * @param {string} of.confirm The label of the confirm button.
- * @param {() => Promise<Child>} of.run Runs the action and returns a message. On error, the dialog stays open.
+ * @param {(warnings: string[]) => Promise<Child>} of.run Runs the action and returns a message. It may add warnings,
+ *   which are shown until the user closes them. On error, the dialog stays open.
+ * @param {string} [of.lost] What to say if the action's response is lost.
  * @param {() => unknown} [of.changed] Called initially, and whenever a field changes.
  * @param {boolean} [of.danger] Marks the action as irreversible.
  * @param {boolean} [of.wide]
  */
-export function dialog({ title, content, confirm, run, changed, danger, wide }) {
+export function dialog({ title, content, confirm, run, lost = mayHaveRun, changed, danger, wide }) {
   const problem = h("div", { role: "alert" });
   const submit = h("button", danger ? "danger" : "primary", confirm);
   const cancel = button("Cancel", () => box.close());
@@ -118,11 +134,15 @@ export function dialog({ title, content, confirm, run, changed, danger, wide }) 
     submit.ariaDisabled = "true";
     patch(problem);
     try {
-      toast(await run());
+      /** @type {string[]} */
+      const warnings = [];
+      const message = await run(warnings);
       box.close();
+      if (warnings.length > 0) report(title, message, warnings);
+      else toast(message);
       refresh();
     } catch (why) {
-      patch(problem, notice(reason(why)));
+      patch(problem, notice(why instanceof Failure && why.lost ? `No response has arrived. ${lost}` : reason(why)));
       problem.scrollIntoView({ block: "nearest" });
     }
     submit.ariaDisabled = null;

@@ -9,18 +9,17 @@ import { href } from "./page.js";
 
 /**
  * @typedef {{name: string, type: string, state: string, assignor?: string, coordinator: number, memberCount: number,
- *   topics: string[], topicCount: number, lag: number, stillMillis?: number, samples?: import("./chart.js").Samples}}
- *   Group
+ *   topics: string[], topicCount: number, lag: number, stillMillis?: number, noCommit?: boolean,
+ *   samples?: import("./chart.js").Samples}} Group
  */
 
 /** @param {Group} g */
-export const stateBadge = (g) =>
-  g.stillMillis
-    ? badge("Stalled", "bad")
-    : badge(
-        g.state.endsWith("Rebalance") ? "Rebalancing" : words(g.state),
-        g.state === "Stable" ? "good" : g.state === "Empty" ? "" : "warn",
-      );
+export function stateBadge(g) {
+  if (g.stillMillis) return badge("Stalled", "bad");
+  if (g.state.endsWith("Rebalance")) return badge("Rebalancing", "warn");
+  if (g.state === "Stable") return g.noCommit ? badge("No commit", "warn") : badge("Stable", "good");
+  return badge(words(g.state), g.state === "Empty" ? "" : "warn");
+}
 
 /** @param {import("./page.js").Page} page @param {import("./api.js").List<Group>} list @param {string} empty */
 export const groupTable = (page, list, empty) =>

@@ -46,7 +46,8 @@ export function show(page) {
     links &&
     patch(
       all,
-      links.length === 0 && h("div", "card empty", "There are no cluster links. A link mirrors the topics of another Kafka cluster."),
+      links.length === 0 &&
+        h("div", "card empty", "There are no cluster links. A link mirrors the topics of another Kafka cluster."),
       links.map((link) => section(page, link)),
     );
   page.load([], async (signal) => {
@@ -56,6 +57,31 @@ export function show(page) {
   // Each status request makes the broker query the source cluster, so searching and paging reuse the last response.
   addEventListener("hashchange", paint, { signal: page.signal });
   page.watch(["q"], paint);
+}
+
+/** What the status says about the link as a whole. @param {Link} link */
+const remarks = (link) => [
+  ...Object.entries(link.parts ?? {}).flatMap(([part, text]) => (text === "ok" ? [] : `${words(part)}: ${text}`)),
+  ...(link.aclWarning ? [link.aclWarning] : []),
+  ...(link.notes ?? []).map((note) => `Note: ${note}`),
+  ...(link.usersWithoutPassword ? [`These users need a password on this cluster: ${link.usersWithoutPassword}`] : []),
+  ...(link.accepted ?? []).map((difference) => `Promoted despite this difference from the source: ${difference}`),
+];
+
+/**
+ * Sends a command, and adds what the resulting status reports to the warnings.
+ * @param {string[]} warnings @param {string} method @param {string} to @param {object} [body]
+ */
+async function command(warnings, method, to, body) {
+  /** @type {Link} */
+  const link = await call(method, to, body);
+  const details = [
+    ...Object.entries(link.notCopied ?? {}).map(([name, why]) => `Topic ${name} is not copied: ${why}`),
+    ...link.topics.flatMap((t) => (t.trouble || t.note ? `Topic ${t.name}: ${t.trouble || t.note}` : [])),
+    ...(link.groups ?? []).flatMap((g) => (g.detail ? `Group ${g.name}: ${g.detail}` : [])),
+  ];
+  warnings.push(...remarks(link), ...details.slice(0, pageRows));
+  if (details.length > pageRows) warnings.push(`The link's page has ${count(details.length - pageRows, "more note")}.`);
 }
 
 /** @param {import("./page.js").Page} page @param {Link} link */
@@ -70,13 +96,6 @@ function section(page, link) {
   const groups = (link.groups ?? [])
     .filter((g) => g.name.toLowerCase().includes(wanted))
     .toSorted((a, b) => Number(a.state in groupLooks) - Number(b.state in groupLooks));
-  const problems = Object.entries(link.parts ?? {})
-    .filter(([, text]) => text !== "ok")
-    .map(([part, text]) => `${words(part)}: ${text}`);
-  if (link.aclWarning) problems.push(link.aclWarning);
-  for (const note of link.notes ?? []) problems.push(`Note: ${note}`);
-  if (link.usersWithoutPassword) problems.push(`These users need a password on this cluster: ${link.usersWithoutPassword}`);
-  for (const difference of link.accepted ?? []) problems.push(`Promoted despite this difference from the source: ${difference}`);
   return h(
     "section",
     { class: "stack", "data-key": link.name, "aria-label": `Link ${link.name}` },
@@ -102,19 +121,24 @@ function section(page, link) {
       ),
       about.writes && link.state !== "ending" && h("div", "actions", commands(link)),
     ),
-    card(page, topicTable(link), rows, `skip.${link.name}`, problems),
-    groups.length > 0 && card(page, groupTable(link), groups, `groups.${link.name}`, []),
+    h(
+      "div",
+      "stack",
+      remarks(link).map((text) => notice(text, "warn")),
+    ),
+    card(page, topicTable(link), rows, `skip.${link.name}`),
+    groups.length > 0 && card(page, groupTable(link), groups, `groups.${link.name}`),
   );
 }
 
 /**
  * @template T @param {import("./page.js").Page} page @param {import("./lists.js").Table<T>} table @param {T[]} rows
- * @param {string} param The URL parameter with the index of the first row. @param {string[]} problems
+ * @param {string} param The URL parameter with the index of the first row.
  */
-function card(page, table, rows, param, problems) {
+function card(page, table, rows, param) {
   const requested = Number(page.get(param));
   const skip = requested > 0 && requested < rows.length ? Math.floor(requested) : 0;
-  const list = { rows: rows.slice(skip, skip + pageRows), total: rows.length, skip, problems };
+  const list = { rows: rows.slice(skip, skip + pageRows), total: rows.length, skip };
   return h("div", "card", pagedTable(page, table, list, param));
 }
 
@@ -172,7 +196,7 @@ function commands(link) {
         title: `${label} ${link.name}`,
         content: h("p", {}, effect),
         confirm: label,
-        run: () => call("POST", `${path(link.name)}/${action}`).then(() => done),
+        run: (warnings) => command(warnings, "POST", `${path(link.name)}/${action}`).then(() => done),
       }),
     );
   return [
@@ -184,9 +208,19 @@ function commands(link) {
     link.state !== "paused" &&
       !link.healthy &&
       link.topics.every((t) => t.name === "_schemas" && t.state === "promoted") &&
-      simple("Resume", "resume", "The link starts over. It mirrors all selected topics, and copies all groups again.", "Link resumed."),
+      simple(
+        "Resume",
+        "resume",
+        "The link starts over. It mirrors all selected topics, and copies all groups again.",
+        "Link resumed.",
+      ),
     link.topics.some((t) => t.state === "promoted" && t.trouble) &&
-      simple("Recover", "recover", "Records that were produced to the source after the promotion are copied to this cluster, where they get new offsets.", "Late records recovered."),
+      simple(
+        "Recover",
+        "recover",
+        "Records that were produced to the source after the promotion are copied to this cluster, where they get new offsets.",
+        "Late records recovered.",
+      ),
     mirrors.length > 0 && button("Promote", () => promote(link, mirrors.length)),
     button("Stop", () => stop(link)),
   ];
@@ -211,8 +245,8 @@ function start() {
       h("label", "check", forward, "Forward writes to the source"),
     ],
     confirm: "Create link",
-    run: async () => {
-      await call("PUT", path(name.value.trim()), {
+    run: async (warnings) => {
+      await command(warnings, "PUT", path(name.value.trim()), {
         from: [from.value.trim()],
         topics: [topics.value.trim()].filter(Boolean),
         since: since.value.trim(),
@@ -244,7 +278,8 @@ function parseProperties(text) {
 function edit(link) {
   const { settings } = link;
   /** @param {string[]} items */
-  const area = (items = []) => Object.assign(h("textarea", { rows: 2, spellcheck: "false" }), { value: items.join("\n") });
+  const area = (items = []) =>
+    Object.assign(h("textarea", { rows: 2, spellcheck: "false" }), { value: items.join("\n") });
   const from = input(link.from.join(","), { required: true });
   const [topics, exclude, properties] = [area(settings.topics), area(settings.exclude), area()];
   const rate = input(settings.bytesPerSecond ?? "", { placeholder: "50MiB" });
@@ -267,7 +302,11 @@ function edit(link) {
     title: `Edit ${link.name}`,
     content: [
       field("Source", from),
-      field("Client properties", properties, "One NAME=VALUE per line. These replace all current properties. Leave empty to keep the current ones."),
+      field(
+        "Client properties",
+        properties,
+        "One NAME=VALUE per line. These replace all current properties. Leave empty to keep the current ones.",
+      ),
       field("Topics", topics, "One regular expression per line. Leave empty for all topics."),
       field("Excluded topics", exclude),
       field("Rate", rate, "Maximum bytes per second. Leave empty for no limit."),
@@ -277,10 +316,10 @@ function edit(link) {
       h("label", "check", forward, "Forward writes to the source"),
     ],
     confirm: "Save",
-    run: async () => {
+    run: async (warnings) => {
       const changed = Object.entries(read()).filter(([name, value]) => JSON.stringify(value) !== before.get(name));
       if (changed.length === 0) return "Nothing was changed.";
-      await call("PATCH", path(link.name), Object.fromEntries(changed));
+      await command(warnings, "PATCH", path(link.name), Object.fromEntries(changed));
       return "Link updated.";
     },
   });
@@ -299,20 +338,43 @@ function promote(link, topics) {
         `This makes ${count(topics, "topic")} writable, once no producer writes to the source and the mirrors have `,
         "caught up. Records written here afterwards are not copied back to the source.",
       ),
-      h("label", "check", force, "Force: promote without waiting for an unavailable source, even if records are missing"),
-      h("label", "check", acceptLoss, "Promote even if topics, configs, groups, ACLs or schemas differ from the source"),
+      h(
+        "label",
+        "check",
+        force,
+        "Force: promote without waiting for an unavailable source, even if records are missing",
+      ),
+      h(
+        "label",
+        "check",
+        acceptLoss,
+        "Promote even if topics, configs, groups, ACLs or schemas differ from the source",
+      ),
       waiting,
     ],
     confirm: "Promote",
     danger: true,
-    run: async () => {
-      patch(waiting, notice("Waiting for writes to the source to stop. Closing this dialog does not cancel the promotion.", ""));
+    run: async (warnings) => {
+      patch(
+        waiting,
+        notice("Waiting for writes to the source to stop. Closing this dialog does not cancel the promotion.", ""),
+      );
       const request = { wait: promotionWait, force: force.checked, acceptLoss: acceptLoss.checked };
-      await call("POST", `${path(link.name)}/promote`, request).finally(() => patch(waiting));
+      await command(warnings, "POST", `${path(link.name)}/promote`, request).finally(() => patch(waiting));
       return "The topics accept writes now.";
     },
   });
 }
+
+/** What each field of the response to Stop means. @type {Record<string, string>} */
+const stopFindings = {
+  notCompared: "These topics had not been promoted, and may be missing records",
+  missing: "Left behind",
+  late: "Not recovered",
+  lateProblem: "The source could not be checked, so any records that it got after the promotion are missing here",
+  offsetsProblem: "The groups' last offsets could not be copied, so consumers may repeat records",
+  activeGroups: "These groups still have members at the source, whose further progress is not copied",
+};
 
 /** @param {Link} link */
 function stop(link) {
@@ -330,6 +392,11 @@ function stop(link) {
     ],
     confirm: "Stop",
     danger: true,
-    run: () => call("DELETE", path(link.name), { acceptLoss: acceptLoss.checked }).then(() => "Link removed."),
+    run: async (warnings) => {
+      const stopped = await call("DELETE", path(link.name), { acceptLoss: acceptLoss.checked });
+      for (const [name, found] of Object.entries(stopped))
+        warnings.push(`${stopFindings[name] ?? words(name)}: ${[found].flat().join("; ")}`);
+      return "Link removed. Its topics accept writes.";
+    },
   });
 }

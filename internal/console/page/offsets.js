@@ -6,14 +6,19 @@ import { count, moment, number } from "./format.js";
 import { dialog, field, input, select } from "./forms.js";
 
 /** @typedef {import("./group.js").Group} Group */
-/** @typedef {{topic: string, partition: number, from: number, to: number, skipped: number, lag: number}} Move */
+/**
+ * @typedef {{topic: string, partition: number, from: number, to: number, skipped: number, undecided?: number,
+ *   lag: number}} Move
+ */
 /** @typedef {{moves: Move[], members: number, cooperative: boolean, assignorUnknown: boolean}} Plan */
 
 const shownMoves = 100;
 
-/** @param {number} skipped */
-const effect = (skipped) =>
-  skipped > 0 ? `skips ${number(skipped)}` : skipped < 0 ? `replays ${number(-skipped)}` : muted("unchanged");
+/** @param {Move} move */
+function effect({ from, to, skipped, undecided }) {
+  if (skipped < 0) return `replays ${number(-skipped)}`;
+  return skipped === 0 && from === to ? muted("unchanged") : `skips ${undecided ? "up to " : ""}${number(skipped)}`;
+}
 
 /** @param {Plan} plan */
 const planView = ({ moves, members, cooperative, assignorUnknown }) => [
@@ -48,7 +53,7 @@ const planView = ({ moves, members, cooperative, assignorUnknown }) => [
                   {},
                   h("td", "wrap", `${m.topic} `, h("span", "partition", `P${m.partition}`)),
                   h("td", "num wrap", muted(`${m.from < 0 ? "none" : number(m.from)} → `), h("b", {}, number(m.to))),
-                  h("td", "num wrap", effect(m.skipped)),
+                  h("td", "num wrap", effect(m)),
                   h("td", "num s minor", number(m.lag)),
                 ),
               ),
@@ -60,6 +65,7 @@ const planView = ({ moves, members, cooperative, assignorUnknown }) => [
     notice(
       `The group has ${count(members, "member")}. Offsets can only be reset in an empty group, so all are evicted first. ` +
         "Running clients rejoin and resume at the new offsets. Records they had not committed are read again. " +
+        "A client that is stuck in its own code must be restarted. " +
         (cooperative ? "The reset waits up to 10 seconds for them to rejoin." : "") +
         (assignorUnknown
           ? "The group is rebalancing, so cooperative members may keep their own positions. " +
@@ -76,7 +82,7 @@ const planView = ({ moves, members, cooperative, assignorUnknown }) => [
  * @param {import("./dom.js").Child} fields
  * @param {() => import("./api.js").Query} query
  */
-function planDialog(g, title, confirm, fields, query) {
+function planDialog(g, title, confirm, fields, query, path = "group/plan") {
   const view = h("div", { class: "stack", "aria-live": "polite" });
   /** @type {Plan | undefined} The plan that is currently displayed. */
   let plan;
@@ -87,7 +93,7 @@ function planDialog(g, title, confirm, fields, query) {
     plan = undefined;
     try {
       /** @type {Plan} */
-      const planned = await get("group/plan", { group: g.name, ...query() }, signal);
+      const planned = await get(path, { group: g.name, ...query() }, signal);
       patch(view, planView((plan = planned)));
     } catch (problem) {
       if (!signal.aborted) patch(view, notice(reason(problem), "warn"));
@@ -99,7 +105,7 @@ function planDialog(g, title, confirm, fields, query) {
     wide: true,
     content: [h("div", "stack", fields), view],
     changed: look,
-    async run() {
+    async run(warnings) {
       if (!plan) throw new Error("there are no changes to apply");
       const { moves, members } = plan;
       try {
@@ -108,11 +114,11 @@ function planDialog(g, title, confirm, fields, query) {
           { group: g.name },
           { moves, evict: members > 0, relative: Boolean(query().relative) },
         );
-        return [
-          `Reset the offsets of ${g.name} in ${count(moves.length, "partition")}.`,
-          absent > 0 &&
-            ` ${count(absent, "member")} did not rejoin. Restart those clients if they are still running, or they may overwrite the new offsets.`,
-        ];
+        if (absent > 0)
+          warnings.push(
+            `${count(absent, "member")} did not rejoin. Restart those clients if they are still running, or they may overwrite the new offsets.`,
+          );
+        return `Reset the offsets of ${g.name} in ${count(moves.length, "partition")}.`;
       } catch (problem) {
         await look();
         throw problem;
@@ -122,13 +128,19 @@ function planDialog(g, title, confirm, fields, query) {
 }
 
 /** @param {Group} g @param {import("./group.js").Progress} p @param {number} offset */
-export const skipRecord = (g, p, offset) =>
+export const resumeAfter = (g, p, offset) =>
   planDialog(
     g,
-    `Skip offset ${offset}`,
-    "Skip record",
-    h("p", {}, `The record stays in ${p.topic}, where you can resend it. Group ${g.name} resumes at the next record.`),
-    () => ({ topic: p.topic, partition: p.partition, to: offset + 1, relative: 1 }),
+    `Resume after offset ${offset}`,
+    "Resume",
+    h(
+      "p",
+      {},
+      `Group ${g.name} skips this record and all earlier ones that it hasn't committed, even if it hasn't processed them. `,
+      `They stay in ${p.topic}, where you can resend them. Transaction markers and aborted records are not counted.`,
+    ),
+    () => ({ topic: p.topic, partition: p.partition, offset, relative: 1 }),
+    "group/plan/resume",
   );
 
 /** @param {Group} g */

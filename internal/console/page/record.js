@@ -14,7 +14,7 @@ import { sendRecord } from "./send.js";
 /** @typedef {import("./page.js").Page} Page */
 /**
  * @typedef {import("./records.js").Row & {headers: {name: Datum, value: Datum}[], appendTime: boolean, compression:
- *   string, leaderEpoch: number, producer?: string}} Opened
+ *   string, leaderEpoch: number, producer?: string, digest: string}} Opened
  */
 
 /** @type {Record<string, string>} */

@@ -1,8 +1,8 @@
 // The records of a topic.
 
 import { post, withQuery } from "./api.js";
-import { brief } from "./datum.js";
-import { badge, h, muted, patch } from "./dom.js";
+import { brief, transactionBadge } from "./datum.js";
+import { h, muted, patch } from "./dom.js";
 import { feed, liveButton } from "./feed.js";
 import { chips, fieldColumns, layoutParams, restoreLayout } from "./fields.js";
 import { bytes, count, moment, number, time } from "./format.js";
@@ -52,9 +52,6 @@ function columns(page) {
     { head: "Size", look: "num s minor", cell: (r) => muted(bytes(r.key.bytes + r.value.bytes)) },
   ];
 }
-
-/** @param {Row} r */
-const transactionBadge = (r) => r.transaction && r.transaction !== "committed" && badge(r.transaction, "warn");
 
 /** @param {Page} page @param {string} topic */
 export function recordList(page, topic) {

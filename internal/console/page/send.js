@@ -5,14 +5,48 @@ import { indented } from "./code.js";
 import { numberForms } from "./datum.js";
 import { button, h, icon, notice, patch } from "./dom.js";
 import { bytes } from "./format.js";
-import { dialog, field, input, select, suggest } from "./forms.js";
+import { dialog, field, input, select } from "./forms.js";
 import { about, link } from "./page.js";
+import { subjectField } from "./subject_field.js";
 
 /** @typedef {import("./datum.js").Datum} Datum */
 /** @typedef {import("./record.js").Opened} Opened */
 
 /** The height to which a text area grows for a skeleton. */
 const maxRows = 14;
+
+/**
+ * Fills a text area, and returns a function that reads it. A text area turns each line break into LF, so the function
+ * follows the edits, and keeps the original line breaks. New ones are like the first.
+ * @param {HTMLTextAreaElement} area @param {string} original
+ */
+function keepLineBreaks(area, original) {
+  area.value = original;
+  const lineBreak = /\r\n?|\n/.exec(original)?.[0] ?? "\n";
+  /** @type {string[]} The original of each character in shown. */
+  let exact = original.match(/\r\n|[^]/g) ?? [];
+  let shown = area.value;
+  function read() {
+    const now = area.value;
+    const shorter = Math.min(now.length, shown.length);
+    let [head, tail] = [0, 0];
+    while (head < shorter && now[head] === shown[head]) head++;
+    while (head + tail < shorter && now.at(-1 - tail) === shown.at(-1 - tail)) tail++;
+    const typed = now
+      .slice(head, now.length - tail)
+      .split("")
+      .map((c) => (c === "\n" ? lineBreak : c));
+    exact = exact.slice(0, head).concat(typed, exact.slice(shown.length - tail));
+    shown = now;
+    return exact.join("");
+  }
+  if (!original.includes("\r")) return () => area.value;
+  area.addEventListener("input", read);
+  return read;
+}
+
+/** @param {number} rows @param {import("./dom.js").Attributes} more */
+const textArea = (rows, more) => h("textarea", { rows, spellcheck: "false", autocapitalize: "off", ...more });
 
 /**
  * The fields of a key or value. When a record is resent, unedited parts keep their bytes.
@@ -32,24 +66,34 @@ function partFields(label, topic, numberForm, was) {
   if (about.schemas) forms.splice(2, 0, ["schema", "JSON with schema"]);
   if (was?.cut) forms.unshift(["before", "Unchanged"]);
   const form = select(forms, was?.cut ? "before" : (was?.form ?? (numberForm || "text")), `${label} as`);
-  const text = h("textarea", {
-    rows: label === "Key" ? 1 : 8,
-    spellcheck: "false",
-    autocapitalize: "off",
-    class: "mono",
+  const text = textArea(label === "Key" ? 1 : 8, { class: "mono" });
+  const readText = keepLineBreaks(text, !was || was.cut ? "" : was.form === "schema" ? indented(was.text) : was.text);
+  /** Whether the format is decided. Until then, it follows the topic's subject. */
+  let chosen = Boolean(was || numberForm);
+  let usualSubject = `${topic}-${label.toLowerCase()}`;
+  const subjects = subjectField(usualSubject, (found) => {
+    messageField.hidden = Boolean(found) && found?.schemaType !== "PROTOBUF";
+    if (!chosen) form.value = found ? "schema" : "text";
+    changed();
   });
-  text.value = !was || was.cut ? "" : was.form === "schema" ? indented(was.text) : was.text;
-  const subject = input(`${topic}-${label.toLowerCase()}`);
+  const subject = subjects.control;
   const message = input(was?.schema?.type === "PROTOBUF" ? was.schema.name : "", {
     placeholder: "First in the schema",
   });
   const messageField = field("Protobuf message", message);
   const problem = h("div", { role: "alert" });
+  let [typed, filled] = ["", ""];
+  const undo = button("Restore my text", () => {
+    [text.value, undo.hidden] = [typed, true];
+    text.focus();
+  });
+  undo.hidden = true;
   async function fillSkeleton() {
     patch(problem);
     try {
       const skeleton = await get("skeleton", { subject: subject.value.trim(), message: message.value.trim() });
-      text.value = indented(skeleton.text);
+      if (text.value.trim() && text.value !== filled) [typed, undo.hidden] = [text.value, false];
+      text.value = filled = indented(skeleton.text);
       text.rows = Math.min(Math.max(text.rows, text.value.split("\n").length), maxRows);
       text.setSelectionRange(0, 0);
       text.focus();
@@ -62,49 +106,23 @@ function partFields(label, topic, numberForm, was) {
   const schema = h(
     "div",
     {},
-    h("div", "row ends", field(`${label} subject`, subject), messageField, skeleton),
+    h("div", "row ends", field(`${label} subject`, subject), messageField, skeleton, undo),
+    subjects.suggestions,
     problem,
   );
-  /** @type {import("./schemas.js").Subject[]} */
-  let subjects = [];
-  const state = () => JSON.stringify([form.value, text.value, subject.value, message.value]);
+  const state = () => JSON.stringify([form.value, text.value, subject.value === usualSubject, message.value]);
   const untouched = state();
-  let chosen = Boolean(was);
-  form.addEventListener("input", () => {
-    chosen = true;
-  });
+  for (const control of [form, subject]) control.addEventListener("input", () => (chosen = true));
   text.addEventListener("input", () => {
     if (form.value === "null" || form.value === "before") form.value = "text";
   });
-  if (about.schemas) {
-    const named = get("subjects", { q: topic }).then((found) => {
-      subjects = found.rows;
-      return subjects.map((s) => s.subject);
-    });
-    schema.append(suggest(subject, named));
-    named.then(
-      (names) => {
-        if (!chosen && !numberForm && names.includes(subject.value)) form.value = "schema";
-        changed();
-      },
-      () => {
-        /* the user then selects the subject manually */
-      },
-    );
-  }
+  if (about.schemas) subjects.lookUp();
   function changed() {
-    const known = subjects.find((s) => s.subject === subject.value);
-    messageField.hidden = Boolean(known) && known?.schemaType !== "PROTOBUF";
     schema.hidden = form.value !== "schema";
-    text.placeholder =
-      form.value === "before"
-        ? `The original ${bytes(was?.bytes ?? 0)}, too large to show`
-        : form.value === "null"
-          ? "null"
-          : label === "Key" && !was
-            ? "None"
-            : "";
-    if (form.value === "null" || form.value === "before") text.value = "";
+    /** @type {Record<string, string>} */
+    const placeholders = { before: `The original ${bytes(was?.bytes ?? 0)}, too large to show`, null: "null" };
+    text.placeholder = placeholders[form.value] ?? (label === "Value" ? "" : was ? "Empty" : "None");
+    if (form.value in placeholders) text.value = "";
   }
   const box = field(label, text);
   box.classList.add("with-form");
@@ -113,10 +131,24 @@ function partFields(label, topic, numberForm, was) {
     element: h("div", "stack", box, schema),
     text,
     changed,
-    entered() {
+    /** The subject follows the topic, unless the user has entered another. @param {string} name */
+    setTopic(name) {
+      const follows = subject.value === usualSubject;
+      usualSubject = `${name}-${label.toLowerCase()}`;
+      if (follows) subject.value = usualSubject;
+      if (about.schemas) subjects.lookUp();
+    },
+    async entered() {
       if (was && state() === untouched) return { form: "before" };
-      if (label === "Key" && !chosen && text.value === "") return { form: "null" };
-      return { form: form.value, text: text.value, subject: subject.value.trim(), message: message.value.trim() };
+      if (text.placeholder === "None" && text.value === "") return { form: "null" };
+      if (!chosen)
+        await subjects.settled().catch((why) => {
+          chosen = true;
+          throw new Error(
+            `nothing was sent, because it is unknown whether ${usualSubject} exists. Check the format, and send again. ${reason(why)}`,
+          );
+        });
+      return { form: form.value, text: readText(), subject: subject.value.trim(), message: message.value.trim() };
     },
   };
 }
@@ -129,11 +161,13 @@ function headerFields(had) {
   /** @param {Opened["headers"][number]} [was] @param {number} [before] */
   const add = (was, before) => {
     const name = input(was?.name.text, { "aria-label": "Header name", placeholder: "Name" });
-    const value = input(was?.value.text, {
+    const value = textArea(1, {
       "aria-label": "Header value",
-      placeholder: "Value",
+      placeholder: was?.value.form === "null" ? "null" : "Value",
       readonly: was?.value.cut,
     });
+    const readValue = keepLineBreaks(value, was?.value.text ?? "");
+    value.rows = Math.min(value.value.split("\n").length, maxRows);
     const untouched = [name.value, value.value];
     const row = h(
       "div",
@@ -150,14 +184,16 @@ function headerFields(had) {
         "Remove header",
       ),
     );
-    name.readOnly = value.readOnly;
-    readers.set(row, () =>
-      was && name.value === untouched[0] && value.value === untouched[1]
-        ? { before }
-        : name.value || value.value
-          ? { name: name.value, value: { form: was?.value.form === "hex" ? "hex" : "text", text: value.value } }
-          : null,
-    );
+    name.readOnly = Boolean(was?.name.cut);
+    readers.set(row, () => {
+      if (!was && !name.value && !value.value) return null;
+      const form = was?.value.form === "hex" ? "hex" : "text";
+      return {
+        before,
+        name: was && name.value === untouched[0] ? null : name.value,
+        value: was && value.value === untouched[1] ? null : { form, text: readValue() },
+      };
+    });
     rows.append(row);
     return name;
   };
@@ -178,6 +214,7 @@ export function sendRecord(topic, formats, was) {
   const partition = input(was?.partition ?? "", { type: "number", min: 0, max: 2 ** 31 - 1, placeholder: "By key" });
   to.oninput = () => {
     partition.value = "";
+    for (const part of [key, value]) part.setTopic(to.value.trim());
   };
   const key = partFields("Key", topic, formats.keyAs, was?.key);
   const value = partFields("Value", topic, formats.valueAs, was?.value);
@@ -186,6 +223,7 @@ export function sendRecord(topic, formats, was) {
   dialog({
     title: was ? "Resend" : "Send a record",
     confirm: "Send",
+    lost: "The record may have been written, so check the topic before you send it again.",
     wide: true,
     content: [
       was &&
@@ -211,10 +249,10 @@ export function sendRecord(topic, formats, was) {
         { topic: name },
         {
           partition: partition.value === "" ? null : Number(partition.value),
-          key: key.entered(),
-          value: value.entered(),
+          key: await key.entered(),
+          value: await value.entered(),
           headers: headers.entered(),
-          again: was && { topic, partition: was.partition, offset: was.offset },
+          again: was && { topic, partition: was.partition, offset: was.offset, digest: was.digest },
         },
       );
       return [

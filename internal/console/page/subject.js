@@ -1,6 +1,6 @@
 // One subject: its versions, their differences, and a form to add one.
 
-import { call } from "./api.js";
+import { call, Failure } from "./api.js";
 import { indented, jsonBlock, textBlock } from "./code.js";
 import { badge, button, facts, h, patch } from "./dom.js";
 import { words } from "./format.js";
@@ -17,7 +17,7 @@ const maxComparedLines = 2000;
 const shownVersions = 30;
 
 /** @param {string} subject */
-const versionsOf = (subject) => `registry/subjects/${encodeURIComponent(subject)}/versions`;
+export const versionsOf = (subject) => `registry/subjects/${encodeURIComponent(subject)}/versions`;
 
 /** @param {Version} v */
 const textOf = (v) => (v.schemaType === "PROTOBUF" ? v.schema : indented(v.schema));
@@ -147,13 +147,21 @@ export function registerSchema(last) {
     ],
     async run() {
       const name = subject.value.trim();
-      const { id } = await call("POST", versionsOf(name), {
+      /** @type {number[]} */
+      const existing = await call("GET", versionsOf(name)).catch((problem) => {
+        if (problem instanceof Failure && problem.status === 404) return [];
+        throw problem;
+      });
+      const { id, version } = await call("POST", versionsOf(name), {
         schema: text.value,
         schemaType: type.value,
         references: last?.references,
       });
-      location.hash = href("schemas", name);
-      return `Registered the schema with ID ${id}.`;
+      const isOld = existing.includes(version);
+      location.hash = href("schemas", name, isOld ? { version } : {});
+      return isOld
+        ? `Nothing was changed: this schema is already version ${version}, with ID ${id}.`
+        : `Registered the schema with ID ${id}.`;
     },
   });
 }

@@ -113,9 +113,9 @@ async function createTopic() {
       h("div", "row", field("Partitions", partitions), field("Replicas", replicas)),
       field("Cleanup policy", policy),
     ],
-    async run() {
+    async run(warnings) {
       const topic = name.value.trim();
-      await post(
+      const created = await post(
         "topics",
         {},
         {
@@ -125,6 +125,10 @@ async function createTopic() {
           settings: policy.value ? { "cleanup.policy": policy.value } : {},
         },
       );
+      if (created.replicas < Number(replicas.value))
+        warnings.push(
+          `The topic has ${count(created.replicas, "replica")} instead of ${replicas.value}, because the cluster has no more brokers.`,
+        );
       location.hash = href("topics", topic);
       return `Created topic ${topic}.`;
     },

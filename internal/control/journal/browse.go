@@ -26,7 +26,6 @@ func (j *Journal) LatestFirst(f Filter, v View) (iter.Seq[Entry], error) {
 	if err != nil {
 		return nil, err
 	}
-	j.RecordAll()
 	entries, _ := j.read(new(reader))
 	return func(yield func(Entry) bool) {
 		for _, e := range slices.Backward(entries) {
@@ -40,9 +39,12 @@ func (j *Journal) LatestFirst(f Filter, v View) (iter.Seq[Entry], error) {
 // Matches reports whether the filter selects the request.
 func (e Entry) Matches() bool { return e.filter.matches(e.e) }
 
+// Closed reports whether the broker closed the connection instead of responding.
+func (e Entry) Closed() bool { return e.e.end == wire.Closed }
+
 // Failed reports whether the response has an error, or the broker closed the connection instead of responding.
 func (e Entry) Failed() bool {
-	return e.e.end == wire.Closed || len(errorsOf(e.e.decodeResponse())) > 0
+	return e.Closed() || len(errorsOf(e.e.decodeResponse())) > 0
 }
 
 // Rows lists the topics, partitions and groups that the request and response refer to. Topic IDs are resolved to names.

@@ -1,0 +1,204 @@
+package console
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A committed offset doesn't identify the record that a consumer fails on. An automatic commit may have passed that
+// record, and a commit for each batch stays before it. The console therefore shows the records around the offset.
+
+// nearbyRows is the number of records on a page. The first page has nearbyRowsBefore of them before the offset.
+const (
+	nearbyRows       = 10
+	nearbyRowsBefore = 3
+)
+
+type nearbyRow struct {
+	*recordRow
+	// Oddities say how the record differs from the others on its page, or that its key doesn't decode.
+	Oddities []string `json:"oddities,omitempty"`
+}
+
+type nearbyRecords struct {
+	Rows []nearbyRow `json:"rows"`
+	// Earlier and Later are set if the partition has records before and after these.
+	Earlier bool `json:"earlier"`
+	Later   bool `json:"later"`
+	// Barrier is the first open transaction that the group hasn't passed. The group can't resume beyond its start.
+	Barrier *openTransaction `json:"barrier,omitempty"`
+}
+
+// showNearbyRecords returns the records around a group's offset, which is the "next" parameter. If the "before" or
+// the "from" parameter is set, it returns the records before that offset, or those from it on.
+func (c *call) showNearbyRecords() (any, error) {
+	id, has, err := c.readablePartition()
+	if err != nil {
+		return nil, err
+	}
+	next, err := c.number("next", 64)
+	if err != nil {
+		return nil, err
+	}
+	at, wantedBefore, wantedAfter := next, nearbyRowsBefore, nearbyRows-nearbyRowsBefore
+	if c.query.Has("before") {
+		wantedBefore, wantedAfter = nearbyRows, 0
+		at, err = c.number("before", 64)
+	} else if c.query.Has("from") {
+		wantedBefore, wantedAfter = 0, nearbyRows
+		at, err = c.number("from", 64)
+	}
+	if err != nil {
+		return nil, err
+	}
+	pick, err := c.rowPicker()
+	if err != nil {
+		return nil, err
+	}
+
+	// One more record is read in each direction, which shows whether there is another page.
+	read := func(s span, backward bool, wanted int) (rows []*recordRow, more bool, err error) {
+		m := merge{scan: c.scan, pick: pick, backward: backward, limit: wanted + 1, lanes: []*lane{newLane(id, s)}}
+		rows, err = m.run(c.ctx, time.Now().Add(callTimeout))
+		return rows[:min(len(rows), wanted)], len(rows) > wanted, err
+	}
+	before, earlier, err := read(span{has.start, has.clamp(at)}, true, wantedBefore)
+	if err != nil {
+		return nil, err
+	}
+	after, later, err := read(span{has.clamp(at), has.end}, false, wantedAfter)
+	if err != nil {
+		return nil, err
+	}
+	slices.Reverse(before)
+
+	barrier, err := c.barrier(id, next)
+	return nearbyRecords{withOddities(append(before, after...)), earlier, later, barrier}, err
+}
+
+// readablePartition returns the partition given by the "topic" and "partition" parameters, and its offset range.
+func (c *call) readablePartition() (id partitionID, has span, err error) {
+	t, err := c.topic(kmsg.ACLOperationRead)
+	if err != nil {
+		return id, has, err
+	}
+	n, err := c.number("partition", 32)
+	if err != nil {
+		return id, has, err
+	}
+	if id, err = partitionOf(t, int32(n)); err != nil {
+		return id, has, err
+	}
+	has, ok := c.spans(c.ctx, []partitionID{id})[id]
+	if !ok {
+		return id, has, unreachable(id)
+	}
+	return id, has, nil
+}
+
+// barrier returns the first open transaction that a group at this offset hasn't passed, or nil. Moving the group into
+// it wouldn't help a read_committed consumer, and would lose the transaction's first records if it commits.
+func (c *call) barrier(id partitionID, next int64) (*openTransaction, error) {
+	open, ok := c.openTransactions(c.ctx, []partitionID{id})[id]
+	if !ok {
+		return nil, unreachable(id)
+	}
+	return firstFrom(open, next), nil
+}
+
+func withOddities(all []*recordRow) []nearbyRow {
+	var keys, values formatsSeen
+	for _, r := range all {
+		keys.note(r.Key)
+		values.note(r.Value)
+	}
+
+	rows := make([]nearbyRow, len(all))
+	for i, r := range all {
+		rows[i].recordRow = r
+		if r.Key.Problem != "" {
+			rows[i].Oddities = append(rows[i].Oddities, "key: undecodable")
+		} else if oddity := keys.oddity(r.Key); oddity != "" {
+			rows[i].Oddities = append(rows[i].Oddities, "key: "+oddity)
+		}
+		if oddity := values.oddity(r.Value); oddity != "" {
+			rows[i].Oddities = append(rows[i].Oddities, oddity)
+		}
+	}
+	return rows
+}
+
+// formatsSeen tells whether any of some keys or values is JSON, or has a schema.
+type formatsSeen struct{ json, schema bool }
+
+func (s *formatsSeen) note(d datum) {
+	s.json = s.json || d.Form == asJSON
+	s.schema = s.schema || d.Form == asSchema
+}
+
+// oddity says how d stands out. It returns "" if d doesn't, or if its Problem says so already.
+func (s *formatsSeen) oddity(d datum) string {
+	isJSONScalar := d.Form == asText && !d.Cut && json.Valid([]byte(d.Text))
+	switch {
+	case d.Problem != "" || d.Form == asSchema:
+		return ""
+	case d.Note != "":
+		return "unknown schema"
+	case s.schema && d.Form != asNull: // deserializers with a schema accept null
+		return "no schema"
+	case s.json && d.Form != asJSON && !isJSONScalar:
+		return "not JSON"
+	}
+	return ""
+}
+
+// planResume previews the reset with which a group resumes after the record at the "offset" parameter.
+func (c *call) planResume() (any, error) {
+	g, err := c.group(kmsg.ACLOperationDescribe)
+	if err != nil {
+		return nil, err
+	}
+	id, has, err := c.readablePartition()
+	if err != nil {
+		return nil, err
+	}
+	offset, err := c.number("offset", 64)
+	if err != nil {
+		return nil, err
+	}
+	if offset >= has.end {
+		return nil, beyondEnd(id, offset, has)
+	}
+
+	m := move{partitionID: id, From: unknown, To: offset + 1, Lag: has.asRange().Lag(offset + 1)}
+	if from, ok := g.committed()[id]; ok {
+		m.From = from
+	}
+	next := has.clamp(m.From)
+	if offset < next {
+		return nil, statusErrorf(http.StatusConflict, "the group is already past this record: it resumes at offset %d", next)
+	}
+	barrier, err := c.barrier(id, next)
+	if err != nil {
+		return nil, err
+	}
+	if barrier != nil && offset >= barrier.Offset {
+		return nil, statusErrorf(http.StatusConflict,
+			"a transaction that starts at offset %d is open; wait until it ends, or abort it", barrier.Offset)
+	}
+
+	err = c.scan(c.ctx, id, span{next, m.To}, func(r *record) error {
+		if r.transaction != aborted {
+			m.Skipped++
+		}
+		if r.transaction == pending {
+			m.Undecided++
+		}
+		return nil
+	})
+	return g.plan([]move{m}), err
+}

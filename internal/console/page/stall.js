@@ -1,0 +1,155 @@
+// What is known about a group that makes no progress. Its offset doesn't identify a record, so none is blamed.
+
+import { get, reason } from "./api.js";
+import { brief, transactionBadge } from "./datum.js";
+import { badge, button, h, muted } from "./dom.js";
+import { numberFormats } from "./fields.js";
+import { count, duration } from "./format.js";
+import { table } from "./lists.js";
+import { resumeAfter } from "./offsets.js";
+import { about, href } from "./page.js";
+
+/** @typedef {import("./page.js").Page} Page */
+/** @typedef {import("./group.js").Group} Group */
+/** @typedef {import("./group.js").Progress} Progress */
+/** @typedef {import("./records.js").Row & {oddities?: string[]}} Row */
+/** @typedef {{rows: Row[], earlier?: boolean, later?: boolean, barrier?: {offset: number}, problem?: string}} Nearby */
+
+/** The URL parameters for the partition whose records are shown, and for their page. */
+export const stallParams = ["stall", "before", "from"];
+
+/** @param {Progress} p */
+const nameOf = (p) => `${p.topic}-${p.partition}`;
+
+/** Returns the function that loads a group's notice, if it needs one. @param {Page} page */
+export function stallNotices(page) {
+  /** @type {Nearby} */
+  let nearby = { rows: [] };
+  let loaded = "";
+  /** @param {Group} g @param {AbortSignal} signal */
+  return async (g, signal) => {
+    const stuck = g.list.rows.filter((p) => p.stillMillis || (g.noCommit && p.lag > 0));
+    if (stuck.length === 0) return null;
+    const chosen = g.list.rows.find((p) => nameOf(p) === page.get("stall"));
+    // The old offsets of a topic that no member reads shouldn't distract from the others.
+    const p = chosen ?? stuck.find((p) => p.owner !== undefined) ?? stuck[0];
+    const paging = chosen && page.pick("before", "from");
+    const query = { topic: p.topic, partition: p.partition, next: p.next, ...paging, ...numberFormats(p.topic) };
+
+    // A full page of records changes only while a transaction is open.
+    const settled = nearby.later && !nearby.barrier && !nearby.rows.some((r) => r.transaction === "pending");
+    if (!settled || loaded !== JSON.stringify(query)) {
+      const found = await get("group/records", query, signal).catch((why) => ({ rows: [], problem: reason(why) }));
+      signal.throwIfAborted();
+      [nearby, loaded] = [found, JSON.stringify(query)];
+    }
+    return stallNotice(page, g, stuck, p, nearby);
+  };
+}
+
+/** @param {Page} page @param {Group} g @param {Progress[]} stuck @param {Progress} p @param {Nearby} nearby */
+function stallNotice(page, g, stuck, p, nearby) {
+  const where =
+    stuck.length > 1 ? count(stuck.length, "partition") : `partition ${stuck[0].partition} of ${stuck[0].topic}`;
+  const title = g.stillMillis
+    ? `No progress for ${duration(g.stillMillis)} in ${where}`
+    : `Lag and no commit yet in ${where}`;
+  // An automatic commit may have passed the last record of another partition, which then has no lag.
+  const partitions = g.list.rows.filter((other) => other.end > 0);
+  /** @param {Progress} other */
+  const choice = (other) =>
+    h(
+      "a",
+      { href: page.with({ stall: nameOf(other), before: "", from: "" }), "aria-current": other === p && "page" },
+      nameOf(other),
+      other.stillMillis ? " (stalled)" : "",
+    );
+  return h(
+    "section",
+    { "data-key": "stalled", class: `notice stall ${g.stillMillis ? "bad" : "warn"}` },
+    h("h2", {}, title),
+    !g.stillMillis &&
+      h("p", {}, "That is normal if the consumer has just started, or has started at the latest offset."),
+    g.failingCommits?.map(({ name, meaning, request }) =>
+      h(
+        "p",
+        {},
+        "The group's commits fail with ",
+        h("a", { href: href("requests", undefined, { group: g.name, failed: 1, request }) }, name),
+        `. ${meaning}`,
+      ),
+    ),
+    (p.blockedBy ? [p] : stuck.filter((other) => other.blockedBy).slice(0, 1)).map(transactionNote),
+    h(
+      "p",
+      {},
+      "The broker can't tell which record the consumer fails on, if any. ",
+      "That record may be before or after a committed offset, or in another partition. Check the consumer's log.",
+    ),
+    partitions.length > 1 && h("nav", { class: "tabs", "aria-label": "Partition" }, partitions.map(choice)),
+    h("div", { class: "card", "data-key": "records" }, recordTable(page, g, p, nearby)),
+  );
+}
+
+/** @param {Progress} p */
+function transactionNote(p) {
+  const { offset = 0, id = "" } = p.blockedBy ?? {};
+  const isPassed = offset < p.next;
+  return h(
+    "p",
+    {},
+    isPassed || p.committed < 0
+      ? `A possible cause is the open transaction that starts at offset ${offset} of ${nameOf(p)}. `
+      : `An open transaction blocks read_committed consumers at offset ${offset} of ${nameOf(p)}. `,
+    id && ["Its transactional ID is ", h("b", {}, id), ". "],
+    isPassed && p.committed >= 0 && "The group has committed beyond that offset, so it may not wait for transactions. ",
+    "A read_committed consumer continues when the producer commits or aborts it, or when it times out.",
+  );
+}
+
+/** @param {Page} page @param {Group} g @param {Progress} p @param {Nearby} nearby */
+function recordTable(page, g, p, { rows, earlier, later, barrier, problem }) {
+  /** @param {Row} r */
+  function remedy(r) {
+    if (r.offset < p.next) return h("small", {}, "Restarting the consumer gets past it");
+    if (barrier && r.offset >= barrier.offset) return h("small", {}, "Waits for an open transaction");
+    return about.writes && button("Resume after this record", () => resumeAfter(g, p, r.offset), "small");
+  }
+  const records = table(
+    page,
+    {
+      label: `Records of ${nameOf(p)}`,
+      key: (r) => `${nameOf(p)} ${r.offset}`,
+      open: (r) =>
+        href("topics", p.topic, { partition: p.partition, from: r.offset, record: `${p.partition}:${r.offset}` }),
+      empty: problem ?? "There are no records here.",
+      columns: [
+        { head: "Offset", look: "s", cell: (r) => r.offset },
+        { head: "Key", look: "m mono minor", cell: (r) => brief(r.key) },
+        {
+          head: "Value",
+          look: "mono",
+          cell: (r) => [transactionBadge(r), r.oddities?.map((text) => badge(text, "bad")), brief(r.value)].flat(),
+        },
+        { head: "Actions", look: "xl do", cell: remedy },
+      ],
+    },
+    rows,
+  );
+  const position = p.committed < 0 ? "No committed offset" : `Committed offset ${p.committed}`;
+  const above = rows.filter((r) => r.offset < p.next).length;
+  const isOnPage = above === 0 ? !earlier || rows[0]?.offset === p.next : above < rows.length || !later;
+  const body = records.querySelector("tbody");
+  const marker = h("tr", { "aria-current": "true" }, h("td", { colspan: 3 }, h("b", {}, position)), h("td", "minor"));
+  if (isOnPage) body?.insertBefore(marker, body.rows[above] ?? null);
+
+  /** @param {string} label @param {import("./api.js").Query} to */
+  const step = (label, to) =>
+    h("a", { class: "button small", href: page.with({ stall: nameOf(p), before: "", from: "", ...to }) }, label);
+  const steps = rows.length > 0 && [
+    earlier && step("Earlier records", { before: rows[0].offset }),
+    later && step("Later records", { from: rows[rows.length - 1].offset + 1 }),
+  ];
+  const back = !isOnPage && step(position, {});
+  return [records, h("div", "foot", muted(`${count(p.lag, "record")} behind`), h("div", "actions", back, steps))];
+}
