@@ -61,6 +61,8 @@ func (s *Server) readableOffsets(
 			switch _, highWatermark, lastStable := p.Offsets(); {
 			case follows:
 				readable[tp] = readableByFollowers(p)
+			case isolation == replica.ReadCommitted && len(unresolvedHoles(p)) > 0:
+				// A hole may hold the markers of earlier transactions, so reads before it fail too.
 			case isolation == replica.ReadCommitted:
 				readable[tp] = storage.OffsetSetOf(storage.OffsetRange{End: lastStable})
 			default:
@@ -75,10 +77,15 @@ func (s *Server) readableOffsets(
 // that fetch continues after a loss.
 func readableByFollowers(p handlers.Partition) storage.OffsetSet {
 	var blocked storage.OffsetSet
-	if stored, ok := p.(interface{ OpenedLog() *storage.Log }); ok && stored.OpenedLog() != nil {
-		for _, hole := range stored.OpenedLog().Integrity().UnresolvedHoles() {
-			blocked.Add(storage.OffsetRange{Start: hole.Start, End: hole.End + 1})
-		}
+	for _, hole := range unresolvedHoles(p) {
+		blocked.Add(storage.OffsetRange{Start: hole.Start, End: hole.End + 1})
 	}
 	return storage.OffsetSetOf(storage.OffsetRange{End: p.LogEndOffset()}).Minus(blocked)
+}
+
+func unresolvedHoles(p handlers.Partition) storage.OffsetSet {
+	if stored, ok := p.(interface{ OpenedLog() *storage.Log }); ok && stored.OpenedLog() != nil {
+		return stored.OpenedLog().Integrity().UnresolvedHoles()
+	}
+	return nil
 }
