@@ -38,18 +38,20 @@ const (
 func (s *Session) consumeCommand() *cobra.Command {
 	var from, isolation string
 	var asBytes bool
-	r := &consumeRun{Session: s, withheldAt: map[int32]int64{}}
-	cmd := &cobra.Command{Use: "consume TOPIC", Short: "Print the records of a topic", Args: cobra.ExactArgs(1),
-		Long: "Print the records that a topic contains when the command starts, then exit. If the command cannot read " +
-			"all of them, the exit code is 1. With --follow, the command keeps waiting for new records.\n\nKeys and " +
-			"values that have a schema ID are decoded and printed as JSON.",
+	r := &consumeRun{Session: s, withheldAt: map[topicPartition]int64{}}
+	cmd := &cobra.Command{Use: "consume TOPIC...", Short: "Print the records of topics", Args: cobra.MinimumNArgs(1),
+		Long: "Print the records that the topics contain when the command starts, then exit. If the command cannot read " +
+			"all of them, the exit code is 1. With --follow, the command keeps waiting for new records. With several " +
+			"topics, each line of text starts with the topic and a tab.\n\nKeys and values that have a schema ID are " +
+			"decoded and printed as JSON.",
 		Example: "  kbroker consume orders\n  kbroker consume orders --from 10m --json\n" +
 			"  kbroker consume orders --group billing --follow",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if r.from, err = offsets.ParseRelativePosition(from, time.Now()); err != nil {
 				return fmt.Errorf("--from: %w", err)
 			}
-			r.topic, r.fromGiven = args[0], cmd.Flags().Changed("from")
+			r.topics, r.showsTopic = slices.Compact(slices.Sorted(slices.Values(args))), len(args) > 1
+			r.fromGiven = cmd.Flags().Changed("from")
 			if r.committed, err = s.readsCommitted(isolation, cmd.Flags().Changed("isolation-level")); err != nil {
 				return err
 			}
@@ -70,9 +72,9 @@ func (s *Session) consumeCommand() *cobra.Command {
 	f.StringVar(&from, "from", "start", "The `POSITION` to start at: "+positionUsage)
 	f.StringVarP(&r.group, "group", "g", "",
 		"Join this consumer `GROUP`, resume from its committed offsets, and commit the offsets of printed records.")
-	f.Int64VarP(&r.maxRecords, "count", "n", 0, "Exit after `N` records.")
+	f.Int64VarP(&r.maxRecords, "count", "n", 0, "Exit after `N` records in total.")
 	f.BoolVarP(&r.follow, "follow", "f", false, "Keep waiting for new records.")
-	f.Int32SliceVarP(&r.only, "partition", "p", nil, "Consume only these partitions.")
+	f.Int32SliceVarP(&r.only, "partition", "p", nil, "Consume only these partitions of each topic.")
 	f.Var(text.NewDurationFlag(&r.timeout, 0), "timeout",
 		"Exit if no record arrives for this long. The default is 1m, or no limit with --follow.")
 	f.StringVar(&isolation, "isolation-level", "read_uncommitted",
@@ -106,7 +108,8 @@ func (s *Session) readsCommitted(level string, isGiven bool) (bool, error) {
 // fetches the records.
 type consumeRun struct {
 	*Session
-	topic      string
+	topics     []string // sorted
+	showsTopic bool
 	from       offsets.Position
 	fromGiven  bool
 	group      string // "" for none
@@ -122,14 +125,14 @@ type consumeRun struct {
 	lastErr  error // the last retriable error
 	waits    waits
 	// withheldAt holds, by partition, the position at the last notice about an open transaction.
-	withheldAt map[int32]int64
+	withheldAt map[topicPartition]int64
 
 	// mu guards the following fields, because the group's callbacks run concurrently with the poll loop.
 	mu sync.Mutex
 	// spans holds each partition's offset range at the time the command started. span.at is the next offset to print.
-	spans map[int32]*span
+	spans map[topicPartition]*span
 	// assigned holds the partitions assigned to this member. Without a group, it holds all partitions.
-	assigned map[int32]bool
+	assigned map[topicPartition]bool
 	// joined is set once this member has an assignment, which may be empty.
 	joined bool
 }
@@ -176,7 +179,7 @@ func (r *consumeRun) prepare(ctx context.Context) (opts []kgo.Opt, err error) {
 	if r.committed {
 		ends, opts = r.admin.ListCommittedOffsets, append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
-	if r.spans, err = r.Session.spans(ctx, r.topic, r.only, r.from, ends); err != nil {
+	if r.spans, err = r.Session.spans(ctx, r.topics, r.only, r.from, ends); err != nil {
 		return nil, err
 	}
 	if !r.follow {
@@ -184,31 +187,31 @@ func (r *consumeRun) prepare(ctx context.Context) (opts []kgo.Opt, err error) {
 		// Disable the offset reset, so that the command fails if records are deleted before it has read them.
 		opts = append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 	}
-	r.assigned = map[int32]bool{}
+	r.assigned = map[topicPartition]bool{}
 	if r.group != "" {
 		return append(opts, r.membership()...), nil
 	}
 	r.joined = true
-	wanted := map[int32]kgo.Offset{}
+	wanted := map[topicPartition]kgo.Offset{}
 	for p, s := range r.spans {
 		if r.follow || s.at < s.end {
 			r.assigned[p], wanted[p] = true, kgo.NewOffset().At(s.at)
 		}
 	}
-	return append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: wanted})), nil
+	return append(opts, kgo.ConsumePartitions(byTopic(wanted))), nil
 }
 
 // remaining returns the partitions whose end offset hasn't been reached, sorted, and their spans.
-func (r *consumeRun) remaining() ([]int32, map[int32]span) {
+func (r *consumeRun) remaining() ([]topicPartition, map[topicPartition]span) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	open := map[int32]span{}
+	open := map[topicPartition]span{}
 	for p, s := range r.spans {
 		if s.at < s.end {
 			open[p] = *s
 		}
 	}
-	return slices.Sorted(maps.Keys(open)), open
+	return slices.SortedFunc(maps.Keys(open), topicPartition.compare), open
 }
 
 // countReached reports whether as many records have been printed as --count allows.
@@ -227,7 +230,7 @@ func (r *consumeRun) complete() bool {
 
 func (r *consumeRun) read(ctx context.Context) error {
 	out := bufio.NewWriterSize(r.Out, outputBuffer)
-	r.waits = waits{announced: map[int32]int64{}, probedAt: time.Now(), probeInterval: idleTime}
+	r.waits = waits{announced: map[topicPartition]int64{}, probedAt: time.Now(), probeInterval: idleTime}
 	for lastProgress := time.Now(); !r.complete(); {
 		wait, cancel := context.WithTimeout(ctx, idleTime)
 		fetches := r.consumer.PollFetches(wait)
@@ -256,17 +259,18 @@ func (r *consumeRun) read(ctx context.Context) error {
 // the output has been flushed.
 func (r *consumeRun) print(ctx context.Context, out *bufio.Writer, fetches kgo.Fetches) error {
 	_, open := r.remaining()
-	reached := map[int32]int64{}
+	reached := map[topicPartition]int64{}
 	for one := range fetches.RecordsAll() {
 		if r.countReached() {
 			break
 		}
-		if s, wanted := open[one.Partition]; !r.follow && (!wanted || one.Offset >= s.end) {
-			reached[one.Partition] = s.end // the record was produced after the command started
-			r.consumer.PauseFetchPartitions(map[string][]int32{r.topic: {one.Partition}})
+		p := topicPartition{one.Topic, one.Partition}
+		if s, wanted := open[p]; !r.follow && (!wanted || one.Offset >= s.end) {
+			reached[p] = s.end // the record was produced after the command started
+			r.consumer.PauseFetchPartitions(map[string][]int32{p.topic: {p.partition}})
 			continue
 		}
-		reached[one.Partition] = one.Offset + 1
+		reached[p] = one.Offset + 1
 		if one.Attrs.IsControl() {
 			continue
 		}
@@ -283,8 +287,8 @@ func (r *consumeRun) print(ctx context.Context, out *bufio.Writer, fetches kgo.F
 }
 
 // advance records the partitions' new positions and marks them for the group's next commit.
-func (r *consumeRun) advance(reached map[int32]int64) {
-	marks := map[int32]kgo.EpochOffset{}
+func (r *consumeRun) advance(reached map[topicPartition]int64) {
+	marks := map[topicPartition]kgo.EpochOffset{}
 	r.mu.Lock()
 	for p, at := range reached {
 		if s := r.spans[p]; s != nil {
@@ -295,7 +299,7 @@ func (r *consumeRun) advance(reached map[int32]int64) {
 		}
 	}
 	r.mu.Unlock()
-	r.consumer.MarkCommitOffsets(map[string]map[int32]kgo.EpochOffset{r.topic: marks})
+	r.consumer.MarkCommitOffsets(byTopic(marks))
 }
 
 // check returns the first fatal error in a poll's results. It ignores retriable errors, and errors of partitions that
@@ -303,20 +307,21 @@ func (r *consumeRun) advance(reached map[int32]int64) {
 func (r *consumeRun) check(fetches kgo.Fetches) error {
 	_, open := r.remaining()
 	for _, e := range fetches.Errors() {
-		_, wanted := open[e.Partition]
+		p := topicPartition{e.Topic, e.Partition}
+		_, wanted := open[p]
 		_, ofGroup := errors.AsType[*kgo.ErrGroupSession](e.Err)
 		kafkaErr, isKafkaErr := errors.AsType[*kerr.Error](e.Err)
 		switch {
 		case errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, context.Canceled):
 		case e.Partition >= 0 && e.Topic != "" && !wanted && !r.follow:
 		case errors.Is(e.Err, kerr.OffsetOutOfRange):
-			return r.unfinished(fmt.Errorf("records of partition %d were deleted before they were read", e.Partition))
+			return r.unfinished(fmt.Errorf("records of %s were deleted before they were read", r.nameOf(p)))
 		case ofGroup && (!isKafkaErr || kafkaErr.Retriable || errors.Is(kafkaErr, kerr.UnknownMemberID)):
 			// This error isn't fatal, because the member will rejoin its group.
 			r.lastErr = e.Err
 		case strings.Contains(e.Err.Error(), "calculated crc"): // franz-go has no type for this error
-			return fmt.Errorf("partition %d has a corrupt batch: %w. On kbroker, run 'kbroker cluster scrub' to repair it",
-				e.Partition, e.Err)
+			return fmt.Errorf("%s has a corrupt batch: %w. On kbroker, run 'kbroker cluster scrub' to repair it",
+				r.nameOf(p), e.Err)
 		case r.follow:
 			return e.Err
 		default:
@@ -335,19 +340,19 @@ func (r *consumeRun) skipGaps(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(requestTimeout, cmp.Or(r.timeout, requestTimeout)))
 	defer cancel()
-	t, err := r.lookupTopic(ctx, r.topic)
+	details, err := r.lookupTopics(ctx, topicsOf(left))
 	if err != nil {
 		r.lastErr = err
 		return false
 	}
-	reached := map[int32]int64{}
+	reached := map[topicPartition]int64{}
 	for _, p := range left {
 		if !r.isAssigned(p) {
 			continue
 		}
-		next, err := lookup.NextRecord(ctx, r.client, t, p, open[p].at, r.committed)
+		next, err := lookup.NextRecord(ctx, r.client, details[p.topic], p.partition, open[p].at, r.committed)
 		if err != nil {
-			r.lastErr = fmt.Errorf("partition %d: %w", p, err)
+			r.lastErr = fmt.Errorf("%s: %w", r.nameOf(p), err)
 			r.announceWait(p, open[p].at, err)
 		} else if next > open[p].at {
 			reached[p] = min(next, open[p].end)
@@ -355,6 +360,23 @@ func (r *consumeRun) skipGaps(ctx context.Context) bool {
 	}
 	r.advance(reached)
 	return len(reached) > 0
+}
+
+// topicsOf returns the topics of sorted partitions.
+func topicsOf(partitions []topicPartition) []string {
+	topics := make([]string, len(partitions))
+	for i, p := range partitions {
+		topics[i] = p.topic
+	}
+	return slices.Compact(topics)
+}
+
+// nameOf returns a partition's name for messages. It includes the topic if there are several.
+func (r *consumeRun) nameOf(p topicPartition) string {
+	if r.showsTopic {
+		return p.String()
+	}
+	return fmt.Sprintf("partition %d", p.partition)
 }
 
 // maxListedPartitions is the maximum number of partitions that an error lists.
@@ -369,7 +391,7 @@ func (r *consumeRun) unfinished(why error) error {
 	}
 	var where []string
 	for _, p := range left[:min(len(left), maxListedPartitions)] {
-		where = append(where, fmt.Sprintf("partition %d is at offset %d of %d", p, open[p].at, open[p].end))
+		where = append(where, fmt.Sprintf("%s is at offset %d of %d", r.nameOf(p), open[p].at, open[p].end))
 	}
 	if more := len(left) - maxListedPartitions; more > 0 {
 		where = append(where, fmt.Sprintf("%d more", more))
@@ -379,6 +401,6 @@ func (r *consumeRun) unfinished(why error) error {
 	if !r.joined {
 		where = []string{"this member has not joined the group"}
 	}
-	return fmt.Errorf("stopped before the end of %s after %s (%s): %w", r.topic, text.Counted(int(r.count), "record"),
-		strings.Join(where, ", "), why)
+	return fmt.Errorf("stopped before the end of %s after %s (%s): %w", text.Some(r.topics, maxListedPartitions),
+		text.Counted(int(r.count), "record"), strings.Join(where, ", "), why)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,15 +19,17 @@ func (r *consumeRun) membership() []kgo.Opt {
 	unassign := func(partitions map[string][]int32) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		for _, p := range partitions[r.topic] {
-			delete(r.assigned, p)
+		for topic, numbers := range partitions {
+			for _, p := range numbers {
+				delete(r.assigned, topicPartition{topic, p})
+			}
 		}
 	}
 	remarkOnce := sync.OnceFunc(func() {
 		r.notice("Group %s resumes from its committed offsets; --from applies only to partitions without a committed "+
 			"offset. To change the offsets, use kbroker group reset-offsets.", r.group)
 	})
-	return []kgo.Opt{kgo.ConsumeTopics(r.topic), kgo.ConsumerGroup(r.group), kgo.AutoCommitMarks(),
+	return []kgo.Opt{kgo.ConsumeTopics(r.topics...), kgo.ConsumerGroup(r.group), kgo.AutoCommitMarks(),
 		// Most other clients support one of these assignors, so the command can share a group with them.
 		kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, client *kgo.Client, partitions map[string][]int32) {
@@ -37,7 +40,7 @@ func (r *consumeRun) membership() []kgo.Opt {
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) { unassign(partitions) }),
 		kgo.AdjustFetchOffsetsFn(func(_ context.Context, given map[string]map[int32]kgo.Offset) (
 			map[string]map[int32]kgo.Offset, error) {
-			if r.onAssigned(given[r.topic]) && r.fromGiven {
+			if r.onAssigned(given) && r.fromGiven {
 				remarkOnce()
 			}
 			return given, nil
@@ -46,24 +49,27 @@ func (r *consumeRun) membership() []kgo.Opt {
 
 // onAssigned records the partitions assigned to this member, and starts those without a committed offset at --from.
 // It reports whether any partition had a committed offset.
-func (r *consumeRun) onAssigned(given map[int32]kgo.Offset) (committed bool) {
+func (r *consumeRun) onAssigned(given map[string]map[int32]kgo.Offset) (committed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.joined = true
-	for p, o := range given {
-		if r.spans[p] == nil { // the partition was added after the command started
-			r.spans[p] = &span{}
+	for topic, partitions := range given {
+		for number, o := range partitions {
+			p := topicPartition{topic, number}
+			if r.spans[p] == nil { // the partition was added after the command started
+				r.spans[p] = &span{}
+			}
+			s := r.spans[p]
+			if at := o.EpochOffset().Offset; at >= 0 {
+				s.at, committed = max(at, s.start), true
+			}
+			r.assigned[p], partitions[number] = true, kgo.NewOffset().At(s.at)
 		}
-		s := r.spans[p]
-		if at := o.EpochOffset().Offset; at >= 0 {
-			s.at, committed = max(at, s.start), true
-		}
-		r.assigned[p], given[p] = true, kgo.NewOffset().At(s.at)
 	}
 	return committed
 }
 
-func (r *consumeRun) isAssigned(partition int32) bool {
+func (r *consumeRun) isAssigned(partition topicPartition) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.assigned[partition]
@@ -84,10 +90,11 @@ func (r *consumeRun) restAssignedToOthers(ctx context.Context) bool {
 	_, open := r.remaining()
 	others := 0
 	for _, row := range g.Rows {
-		_, wanted := open[row.Partition]
+		p := topicPartition{row.Topic, row.Partition}
+		_, wanted := open[p]
 		switch {
-		case row.Topic != r.topic || row.member == "":
-		case row.member == me && !r.isAssigned(row.Partition):
+		case !slices.Contains(r.topics, row.Topic) || row.member == "":
+		case row.member == me && !r.isAssigned(p):
 			// The partition is assigned to this member, which is still fetching its committed offset.
 			return false
 		case row.member != me && wanted:
@@ -102,7 +109,7 @@ func (r *consumeRun) restAssignedToOthers(ctx context.Context) bool {
 
 // commit commits the positions of this member's partitions, including those that delivered no record.
 func (r *consumeRun) commit() (err error) {
-	offsets := map[int32]kgo.EpochOffset{}
+	offsets := map[topicPartition]kgo.EpochOffset{}
 	r.mu.Lock()
 	for p := range r.assigned {
 		offsets[p] = kgo.EpochOffset{Epoch: -1, Offset: r.spans[p].at}
@@ -113,7 +120,7 @@ func (r *consumeRun) commit() (err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	r.consumer.CommitOffsetsSync(ctx, map[string]map[int32]kgo.EpochOffset{r.topic: offsets},
+	r.consumer.CommitOffsetsSync(ctx, byTopic(offsets),
 		func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, response *kmsg.OffsetCommitResponse, failure error) {
 			if failure != nil {
 				err = failure

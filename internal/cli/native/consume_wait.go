@@ -18,7 +18,7 @@ const clusterStatusHint = "With kbroker, 'kbroker cluster status' shows the caus
 // they only show in the probes of skipGaps.
 type waits struct {
 	// announced holds, by partition, the offset of the last notice.
-	announced     map[int32]int64
+	announced     map[topicPartition]int64
 	probedAt      time.Time
 	probeInterval time.Duration
 }
@@ -36,21 +36,21 @@ func (r *consumeRun) probeWhileFollowing(ctx context.Context) {
 
 // announceWait prints why a probe has failed, once for each offset. The command continues to wait, because the broker
 // may repair the log, or another replica may become the leader.
-func (r *consumeRun) announceWait(partition int32, offset int64, err error) {
-	if last, ok := r.waits.announced[partition]; ok && last == offset {
+func (r *consumeRun) announceWait(p topicPartition, offset int64, err error) {
+	if last, ok := r.waits.announced[p]; ok && last == offset {
 		return
 	}
 	switch {
 	case errors.Is(err, kerr.KafkaStorageError):
 		r.notice("Waiting at offset %d of %s-%d: the broker can't read it (KAFKA_STORAGE_ERROR). The log is damaged, or "+
-			"its storage is unavailable.", offset, r.topic, partition)
+			"its storage is unavailable.", offset, p.topic, p.partition)
 		r.notice("%s. If no intact copy is left, 'kbroker cluster scrub --accept-loss %s-%d' lets consumers skip the "+
-			"damaged records.", clusterStatusHint, r.topic, partition)
+			"damaged records.", clusterStatusHint, p.topic, p.partition)
 	case errors.Is(err, kerr.LeaderNotAvailable):
-		r.notice("Waiting at offset %d of %s-%d: the partition has no leader. %s.", offset, r.topic, partition,
+		r.notice("Waiting at offset %d of %s-%d: the partition has no leader. %s.", offset, p.topic, p.partition,
 			clusterStatusHint)
 	default:
 		return
 	}
-	r.waits.announced[partition] = offset
+	r.waits.announced[p] = offset
 }

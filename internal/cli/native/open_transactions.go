@@ -74,23 +74,25 @@ func (r *consumeRun) announceWithheld(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	ends, _ := r.admin.ListEndOffsets(ctx, r.topic) // a partition with an error gets no notice
+	ends, _ := r.admin.ListEndOffsets(ctx, r.topics...) // a partition with an error gets no notice
 
 	var positions []lookup.Position
 	r.mu.Lock()
 	for p, s := range r.spans {
-		end, err := lookup.ListedOffset(ends, r.topic, p)
+		end, err := lookup.ListedOffset(ends, p.topic, p.partition)
 		last, announced := r.withheldAt[p]
 		isOwn := r.group == "" || r.assigned[p]
 		isNew := !announced || last != s.at
 		if err == nil && isOwn && isNew {
-			positions = append(positions, lookup.Position{Topic: r.topic, Partition: p, Next: s.at, End: end})
+			positions = append(positions, lookup.Position{Topic: p.topic, Partition: p.partition, Next: s.at, End: end})
 		}
 	}
 	r.mu.Unlock()
-	slices.SortFunc(positions, func(a, b lookup.Position) int { return cmp.Compare(a.Partition, b.Partition) })
+	slices.SortFunc(positions, func(a, b lookup.Position) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
 
 	for _, b := range r.announceTransactions(ctx, positions) {
-		r.withheldAt[b.Partition] = b.Next
+		r.withheldAt[topicPartition{b.Topic, b.Partition}] = b.Next
 	}
 }
