@@ -19,23 +19,29 @@ func ReadText(file string, limit int64) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	f, err := os.Open(path)
+	content, err := ReadFile(path, limit)
 	if err != nil {
 		return "", err
-	}
-	defer f.Close()
-	content, err := io.ReadAll(io.LimitReader(f, limit+1))
-	if err != nil {
-		return "", err
-	}
-	if int64(len(content)) > limit {
-		return "", fmt.Errorf("%s is larger than %d MiB", path, limit>>20)
 	}
 	decoded, err := text.Decode(content)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	return decoded, nil
+}
+
+// ReadFile reads a file of up to limit bytes.
+func ReadFile(path string, limit int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	content, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if int64(len(content)) > limit {
+		return nil, fmt.Errorf("%s is larger than %d MiB", path, limit>>20)
+	}
+	return content, err
 }
 
 // ReadProperties reads a client properties file, such as the one given by --command-config, and resolves its

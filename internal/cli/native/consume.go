@@ -37,13 +37,12 @@ const (
 
 func (s *Session) consumeCommand() *cobra.Command {
 	var from, isolation string
-	var asBytes bool
-	r := &consumeRun{Session: s, withheldAt: map[topicPartition]int64{}}
+	r := &consumeRun{Session: s, schemas: s.newDecoder(), withheldAt: map[topicPartition]int64{}}
 	cmd := &cobra.Command{Use: "consume TOPIC...", Short: "Print the records of topics", Args: cobra.MinimumNArgs(1),
 		Long: "Print the records that the topics contain when the command starts, then exit. If the command cannot read " +
 			"all of them, the exit code is 1. With --follow, the command keeps waiting for new records. With several " +
 			"topics, each line of text starts with the topic and a tab.\n\nKeys and values that have a schema ID are " +
-			"decoded and printed as JSON.",
+			"decoded and printed as JSON. For Protobuf without a schema ID, pass --proto-file and --message.",
 		Example: "  kbroker consume orders\n  kbroker consume orders --from 10m --json\n" +
 			"  kbroker consume orders --group billing --follow",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -61,9 +60,8 @@ func (s *Session) consumeCommand() *cobra.Command {
 			case r.maxRecords < 0 || r.timeout < 0:
 				return errors.New("--count and --timeout must not be negative. For the last N records, use --from -N")
 			}
-			r.schemas = s.newDecoder()
-			if asBytes {
-				r.schemas.codec = nil
+			if err := r.schemas.applyFlags(); err != nil {
+				return err
 			}
 			defer r.schemas.close()
 			return r.run(cmd.Context())
@@ -80,7 +78,7 @@ func (s *Session) consumeCommand() *cobra.Command {
 	f.StringVar(&isolation, "isolation-level", "read_uncommitted",
 		"Isolation `LEVEL`. read_committed skips the records of open and aborted transactions. It overrides "+
 			"isolation.level in --client-config.")
-	f.BoolVar(&asBytes, "bytes", false, "Print keys and values as stored, without decoding them with their schemas.")
+	r.schemas.addFlags(f)
 	s.addRegistryFlag(f)
 	cmd.MarkFlagsMutuallyExclusive("bytes", "registry-url")
 	return cmd

@@ -111,7 +111,7 @@ func TestImport_keeps_the_Protobuf_message_that_a_record_names(t *testing.T) {
 
 	s.fails(export, "produce copy --json --schema lacking", `no message "shop.Refund"`, "shop.Bill", "with --message")
 	s.fails(export, "produce copy --json --key-schema lacking", "with --key-message")
-	s.fails("", "produce copy x --key-message Refund", "--key-message requires --key-schema")
+	s.fails("", "produce copy x --key-message Refund", "--key-message requires --key-schema or --proto-file")
 	if status, response := post("valueSchema=lacking"); status != 400 || !strings.Contains(response, "valueMessage") {
 		t.Errorf("a schema without the message: got HTTP %d %s, want 400 that names valueMessage", status, response)
 	}

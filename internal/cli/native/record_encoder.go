@@ -11,12 +11,14 @@ import (
 
 	jsonrecord "github.com/kbroker/kbroker/internal/control/record"
 	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/schema/protobuf"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
 // recordEncoder turns the keys and values of the input into the bytes to produce.
 type recordEncoder struct {
 	key, value partEncoder
+	proto      protoFlags
 	// ids checks the parts that aren't encoded.
 	ids *idCheck
 }
@@ -27,6 +29,8 @@ type partEncoder struct {
 	// subject and message are the values of the flags.
 	subject, message string
 	encoder          *serde.Encoder // nil without a subject
+	// ofFile is the message of --proto-file that encodes the part, or nil.
+	ofFile *protobuf.Message
 }
 
 func (s *Session) newEncoder() *recordEncoder {
@@ -46,21 +50,32 @@ func (e *recordEncoder) addFlags(f *pflag.FlagSet) {
 		"Parse values as JSON and encode them with the latest schema of this `SUBJECT`.")
 	f.StringVar(&e.key.subject, "key-schema", "",
 		"Parse keys as JSON and encode them with the latest schema of this `SUBJECT`.")
-	f.StringVar(&e.value.message, "message", "", "`NAME` of the Protobuf message type of the values. The default is "+
-		"the one that an exported record names, or else the schema's first message.")
+	f.StringVar(&e.value.message, "message", "", "`NAME` of the Protobuf message type of the values. With "+
+		"--schema, the default is the one that an exported record names, or else the schema's first message.")
 	f.StringVar(&e.key.message, "key-message", "", "`NAME` of the Protobuf message type of the keys.")
+	e.proto.addFlags(f)
 }
 
 func (e *recordEncoder) hasSubject() bool { return e.value.subject != "" || e.key.subject != "" }
 
-func (e *recordEncoder) checkFlags() error {
+// applyFlags validates the flags, and reads the files that they name.
+func (e *recordEncoder) applyFlags() (err error) {
+	hasFiles := len(e.proto.files) > 0
 	switch {
-	case e.value.message != "" && e.value.subject == "":
-		return errors.New("--message requires --schema")
-	case e.key.message != "" && e.key.subject == "":
-		return errors.New("--key-message requires --key-schema")
+	case hasFiles && e.value.subject != "":
+		return errors.New("--proto-file cannot be used with --schema. Use --schema to write schema IDs, and --proto-file " +
+			"to write none")
+	case e.value.message != "" && e.value.subject == "" && !hasFiles:
+		return errors.New("--message requires --schema or --proto-file")
+	case e.key.message != "" && e.key.subject == "" && !hasFiles:
+		return errors.New("--key-message requires --key-schema or --proto-file")
 	}
-	return nil
+	keyInFiles := e.key.message
+	if e.key.subject != "" {
+		keyInFiles = ""
+	}
+	e.key.ofFile, e.value.ofFile, err = e.proto.messages(keyInFiles, e.value.message)
+	return err
 }
 
 // prepare fetches the schemas. The caller must call close, even after an error.
@@ -99,13 +114,14 @@ func (e *recordEncoder) encode(ctx context.Context, r *kgo.Record, key, value js
 // bytesOf returns the bytes of a record's key or value. Null stays null.
 func (e *recordEncoder) bytesOf(ctx context.Context, r *kgo.Record, p *partEncoder, given jsonrecord.Part) ([]byte,
 	error) {
+	isUndecodable := given.Decoded == nil && given.Origin != (jsonrecord.Origin{})
 	switch {
 	case given.Subject != "" && given.Subject != p.subject, given.Message != "" && given.Message != p.message:
 		return nil, errors.New("the record selects a schema. Pass the same one with --schema and --message, or " +
 			"--key-schema and --key-message")
 	case given.Data == nil && given.Decoded == nil:
 		return nil, nil
-	case !p.encodes():
+	case !p.encodes(), p.ofFile != nil && isUndecodable:
 		return given.Data, e.ids.check(ctx, r, p.part, given)
 	}
 
@@ -113,11 +129,18 @@ func (e *recordEncoder) bytesOf(ctx context.Context, r *kgo.Record, p *partEncod
 	r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool {
 		return h.Key == p.part.HeaderKey()
 	})
-	return p.withSubject(given)
+	if p.ofFile == nil {
+		return p.withSubject(given)
+	}
+	data, err := encodeMessage(p.ofFile, given)
+	if err != nil {
+		return nil, fmt.Errorf("the %s cannot be encoded as %s: %w", p.part, p.ofFile.Name(), err)
+	}
+	return data, nil
 }
 
 // encodes reports whether the part's input is JSON to encode.
-func (p *partEncoder) encodes() bool { return p.encoder != nil }
+func (p *partEncoder) encodes() bool { return p.encoder != nil || p.ofFile != nil }
 
 func (p *partEncoder) withSubject(given jsonrecord.Part) ([]byte, error) {
 	const failure = "the %s cannot be encoded for subject %s: %w"

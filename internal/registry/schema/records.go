@@ -99,3 +99,9 @@ func (s *Schema) Validate(data []byte, indexes []int) error {
 	_, err := s.ToJSON(data, indexes, Confluent)
 	return err
 }
+
+// Protobuf returns the schema in its own language, or nil if it isn't a Protobuf schema.
+func (s *Schema) Protobuf() *protobuf.Schema {
+	parsed, _ := s.parsed.(*protobuf.Schema)
+	return parsed
+}

@@ -25,7 +25,7 @@ const (
 	coordinators = node + " internal/coord/... groupcoord/... internal/txncoord/... internal/share/..."
 	protocol     = coordinators + " internal/auth/... internal/ingest wire/... handlers/..."
 	clients      = "internal/config/... internal/auth/... internal/kafkaclient/... internal/registry/client " +
-		"internal/registry/schema/... internal/registry/serde internal/registry/catalog"
+		"internal/registry/schema/... internal/registry/serde internal/registry/catalog internal/registry/protofiles"
 	services = protocol + " " + clients + " internal/registry/... internal/control/... internal/httpapi/... " +
 		"internal/console/... internal/clusterlink/... internal/offline/... internal/backup/... " +
 		"internal/reassign/... internal/redpanda/... internal/reset/..."

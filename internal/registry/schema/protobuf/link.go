@@ -1,6 +1,7 @@
 package protobuf
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -15,6 +16,9 @@ import (
 
 // maxNamesKept is the maximum number of import paths for which a schema caches its file descriptor.
 const maxNamesKept = 4
+
+// ErrMissingImport is wrapped in the error for a schema that has both an undefined name and an unknown import.
+var ErrMissingImport = errors.New("neither among the schema's references nor built in")
 
 // importer finds the files that a schema imports.
 type importer struct {
@@ -37,8 +41,7 @@ func link(file *descriptorpb.FileDescriptorProto, from importer) (*Schema, error
 	s.outside.types, err = resolveNames(file, imports, from.strict)
 	missing := slices.IndexFunc(s.imports, func(path string) bool { return s.outside.files[path] == nil })
 	if err != nil && missing >= 0 {
-		return nil, fmt.Errorf("%w; the import %.200q is neither among the schema's references nor built in",
-			err, s.imports[missing])
+		return nil, fmt.Errorf("%w; the import %.200q is %w", err, s.imports[missing], ErrMissingImport)
 	}
 	if err != nil {
 		return nil, err

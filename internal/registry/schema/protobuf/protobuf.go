@@ -110,13 +110,25 @@ func decodeBase64(text string) ([]byte, bool) {
 	return data, err == nil
 }
 
+// descriptorFormat returns the options for decoding descriptors. They leave custom options as unknown fields.
+func descriptorFormat() proto.UnmarshalOptions {
+	return proto.UnmarshalOptions{RecursionLimit: maxDepth, Resolver: new(protoregistry.Types)}
+}
+
+func unmarshalFile(descriptor []byte) (*descriptorpb.FileDescriptorProto, error) {
+	file := new(descriptorpb.FileDescriptorProto)
+	if err := descriptorFormat().Unmarshal(descriptor, file); err != nil {
+		return nil, fmt.Errorf("the schema is neither .proto text nor a FileDescriptorProto in base64: %w",
+			wrapLibraryError(err))
+	}
+	return file, nil
+}
+
 // textOf returns the .proto text of a serialized FileDescriptorProto.
 func textOf(descriptor []byte, from importer) (string, error) {
-	file := new(descriptorpb.FileDescriptorProto)
-	options := proto.UnmarshalOptions{RecursionLimit: maxDepth, Resolver: new(protoregistry.Types)}
-	if err := options.Unmarshal(descriptor, file); err != nil {
-		return "", fmt.Errorf("the schema is neither .proto text nor a FileDescriptorProto in base64: %w",
-			wrapLibraryError(err))
+	file, err := unmarshalFile(descriptor)
+	if err != nil {
+		return "", err
 	}
 	file.SourceCodeInfo = nil
 	s, err := link(file, from)

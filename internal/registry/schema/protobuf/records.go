@@ -104,15 +104,51 @@ func (s *Schema) pathTo(name string) (path []int) {
 // ToJSON converts a message to JSON according to Protobuf's JSON mapping, including fields that have their zero value.
 // It skips fields whose numbers the schema does not know, as every reader does. If only part of the message can be
 // decoded, it returns that part and an error. An Any of an unknown type is shown with its payload in base64.
-func (s *Schema) ToJSON(data []byte, indexes []int, names Names) (_ []byte, err error) {
+func (s *Schema) ToJSON(data []byte, indexes []int, names Names) ([]byte, error) {
+	m, err := s.messageAt(indexes)
+	if err != nil {
+		return nil, err
+	}
+	text, _, err := m.ToJSON(data, names)
+	return text, err
+}
+
+// Message is a message type, with the types that its extensions and Any values may have.
+type Message struct {
+	descriptor protoreflect.MessageDescriptor
+	types      *dynamicpb.Types
+}
+
+func (s *Schema) messageAt(indexes []int) (_ Message, err error) {
 	defer recoverAsError(&err)
-	in := &inspection{types: s.types(), limit: jsontree.OutputLimit(len(data))}
-	m, err := s.inspect(in, data, indexes)
+	descriptor, err := s.message(indexes)
+	return Message{descriptor, s.types()}, err
+}
+
+// Name returns the message's full name.
+func (t Message) Name() string { return string(t.descriptor.FullName()) }
+
+// UnknownField is a field of a record that its message doesn't declare. The zero value means none.
+type UnknownField struct {
+	Message string
+	Number  int
+}
+
+// ToJSON is like Schema.ToJSON, and also returns one of the fields that it has skipped.
+func (t Message) ToJSON(data []byte, names Names) ([]byte, UnknownField, error) {
+	in := &inspection{types: t.types, limit: jsontree.OutputLimit(len(data))}
+	text, err := in.toJSON(t.descriptor, data, names)
+	return text, in.unknownField, err
+}
+
+func (in *inspection) toJSON(descriptor protoreflect.MessageDescriptor, data []byte, names Names) (_ []byte, err error) {
+	defer recoverAsError(&err)
+	m, err := in.read(descriptor, data, 0)
 	if err != nil {
 		return nil, err
 	}
 	// After an error, an absent field may be one that could not be read, so it must not be shown as zero.
-	format := protojson.MarshalOptions{Resolver: anyResolver{s.types()}, UseProtoNames: names == Written,
+	format := protojson.MarshalOptions{Resolver: anyResolver{in.types}, UseProtoNames: names == Written,
 		EmitDefaultValues: in.softErr == nil, AllowPartial: true}
 	text, err := format.Marshal(m)
 	nothingDecoded := in.softErr != nil && string(text) == "{}"
@@ -129,19 +165,15 @@ func (s *Schema) ToJSON(data []byte, indexes []int, names Names) (_ []byte, err 
 // Validate returns an error unless data is a valid message. An Any may hold a type that the schema does not know.
 func (s *Schema) Validate(data []byte, indexes []int) (err error) {
 	defer recoverAsError(&err)
+	descriptor, err := s.message(indexes)
+	if err != nil {
+		return err
+	}
 	in := &inspection{types: s.types(), validateOnly: true}
-	if _, err := s.inspect(in, data, indexes); err != nil {
+	if _, err := in.read(descriptor, data, 0); err != nil {
 		return err
 	}
 	return in.softErr
-}
-
-func (s *Schema) inspect(in *inspection, data []byte, indexes []int) (proto.Message, error) {
-	descriptor, err := s.message(indexes)
-	if err != nil {
-		return nil, err
-	}
-	return in.read(descriptor, data, 0)
 }
 
 // anyResolver resolves unknown types to BytesValue. This works because an inspection has already wrapped the payloads
@@ -169,6 +201,7 @@ type inspection struct {
 	// softErr describes the first invalid part. unknownTypeErr describes the first part that is valid but has an unknown
 	// type.
 	softErr, unknownTypeErr error
+	unknownField            UnknownField
 }
 
 func (in *inspection) read(descriptor protoreflect.MessageDescriptor, data []byte, depth int) (proto.Message, error) {
@@ -230,7 +263,9 @@ func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 		if size < 0 {
 			break
 		}
-		if f := fields.ByNumber(number); f != nil && in.softErr == nil {
+		if f := fields.ByNumber(number); f == nil {
+			in.unknownField = cmp.Or(in.unknownField, UnknownField{string(m.Descriptor().FullName()), int(number)})
+		} else if in.softErr == nil {
 			in.softErr = fmt.Errorf("the data of the field %s is not of type %s", f.FullName(), typeName(f))
 		}
 		unknown = unknown[size:]
@@ -331,33 +366,38 @@ func (in *inspection) single(f protoreflect.FieldDescriptor, v protoreflect.Valu
 
 // FromJSON converts JSON to a message. Field names may be written as in the .proto file or in lowerCamelCase. If exact
 // is set, it rejects numbers that would be rounded.
-func (s *Schema) FromJSON(text []byte, indexes []int, exact bool) (_ []byte, err error) {
-	defer recoverAsError(&err)
-	descriptor, err := s.message(indexes)
+func (s *Schema) FromJSON(text []byte, indexes []int, exact bool) ([]byte, error) {
+	m, err := s.messageAt(indexes)
 	if err != nil {
 		return nil, err
 	}
+	return m.FromJSON(text, exact)
+}
+
+// FromJSON is like Schema.FromJSON. The result is not nil, even if it is empty.
+func (t Message) FromJSON(text []byte, exact bool) (_ []byte, err error) {
+	defer recoverAsError(&err)
 	if exact {
 		tree, err := jsontree.ParseExact(string(text))
 		if err != nil {
 			return nil, err
 		}
-		typed := input{types: s.types()}
-		if err := typed.message(descriptor, tree, nil); err != nil {
+		typed := input{types: t.types}
+		if err := typed.message(t.descriptor, tree, nil); err != nil {
 			return nil, err
 		}
 		if typed.changed {
 			text = jsontree.Form{}.Append(nil, tree)
 		}
 	}
-	m := dynamicpb.NewMessage(descriptor)
-	format := protojson.UnmarshalOptions{Resolver: s.types(), RecursionLimit: maxDepth, AllowPartial: true}
+	m := dynamicpb.NewMessage(t.descriptor)
+	format := protojson.UnmarshalOptions{Resolver: t.types, RecursionLimit: maxDepth, AllowPartial: true}
 	if err := format.Unmarshal(text, m); err != nil {
 		return nil, wrapLibraryError(err)
 	}
 	// Apply the same limits as when decoding. This bounds the work of Marshal, and ensures that the record can be decoded
 	// again.
-	in := inspection{types: s.types(), limit: jsontree.OutputLimit(len(text))}
+	in := inspection{types: t.types, limit: jsontree.OutputLimit(len(text))}
 	if err := in.message(m, 0); err != nil {
 		return nil, err
 	}
