@@ -61,6 +61,8 @@ func (s *Session) schemaCommand() *cobra.Command {
 			"Schema `TYPE`: avro, protobuf or json. By default, it is detected from the file's name and content.")
 		c.Flags().StringArrayVar(&file.references, "reference", nil,
 			"A schema reference, as `NAME=SUBJECT[:VERSION]`. Repeatable.")
+		c.Flags().StringArrayVar(&file.protoPath, "proto-path", nil, "Seek the imports of a .proto file in this "+
+			"`DIRECTORY`. Their subjects are their import paths. Repeatable.")
 	}
 	cmd.AddCommand(list, show, add, check)
 	s.connectionFlags.addAuthFlags(cmd.PersistentFlags(), "Java client properties `FILE` with the registry's settings: "+
@@ -177,6 +179,7 @@ func (s *Session) showSchema(ctx context.Context, registry *client.Client, args 
 type schemaFile struct {
 	kind       string
 	references []string
+	protoPath  []string
 	normalize  bool
 }
 
@@ -287,7 +290,7 @@ func reference(ctx context.Context, registry *client.Client, given string) (r cl
 }
 
 func (s *Session) addSchema(ctx context.Context, registry *client.Client, subject, path string, f schemaFile) error {
-	d, err := s.definition(ctx, registry, path, f)
+	n, err := s.readNewSchema(ctx, registry, subject, path, f)
 	if err != nil {
 		return err
 	}
@@ -295,6 +298,10 @@ func (s *Session) addSchema(ctx context.Context, registry *client.Client, subjec
 	if f.normalize {
 		register = registry.RegisterNormalized
 	}
+	if err := s.registerImports(ctx, n, register); err != nil {
+		return err
+	}
+	d, _ := n.definitionOf(n.file)
 	v, err := register(ctx, subject, d)
 	if rejection, ok := errors.AsType[*client.Error](err); ok && rejection.Incompatible() {
 		if verdict, unchecked := registry.Check(ctx, subject, d); unchecked == nil && !verdict.Compatible {
@@ -302,13 +309,17 @@ func (s *Session) addSchema(ctx context.Context, registry *client.Client, subjec
 		}
 	}
 	if err != nil {
-		return err
+		return explainImports(err, d)
 	}
 	if s.asJSON {
 		return s.printJSON(v)
 	}
-	s.printLine("Registered %s version %d (%s, ID %d).", subject, v.Version, typeName(d.Type), v.ID)
+	s.printRegistered(subject, d.Type, v)
 	return nil
+}
+
+func (s *Session) printRegistered(subject string, t schema.Type, v client.Version) {
+	s.printLine("Registered %s version %d (%s, ID %d).", subject, v.Version, typeName(t), v.ID)
 }
 
 func typeName(t schema.Type) string {
@@ -316,16 +327,12 @@ func typeName(t schema.Type) string {
 }
 
 func (s *Session) checkSchema(ctx context.Context, registry *client.Client, subject, path string, f schemaFile) error {
-	d, err := s.definition(ctx, registry, path, f)
+	n, err := s.readNewSchema(ctx, registry, subject, path, f)
 	if err != nil {
 		return err
 	}
-	verdict, err := registry.Check(ctx, subject, d)
-	if err != nil {
+	if err := s.requireCompatible(ctx, n, n.file); err != nil {
 		return err
-	}
-	if !verdict.Compatible {
-		return s.incompatible(ctx, registry, subject, verdict)
 	}
 	// Any schema is compatible with a subject that doesn't exist, so point out a possible typo.
 	if _, err := registry.Versions(ctx, subject); errors.Is(err, serde.ErrNotFound) {

@@ -51,7 +51,7 @@ func (c *Catalog) predecessors(n *candidate) (found []*version) {
 	for _, v := range slices.Backward(c.subjects[n.subject].all()) {
 		if !v.deleted && n.inGroupOf(v) {
 			found = append(found, v)
-			if !n.settings.Level.transitive() {
+			if !n.settings.Level.Transitive() {
 				break
 			}
 		}
@@ -75,12 +75,7 @@ func (c *Catalog) incompatibilities(n *candidate, earlier []*version) (reasons [
 		} else if old, err := c.parser().stored(v.entry); err != nil {
 			reasons = []string{fmt.Sprintf("The earlier schema cannot be parsed: %v", err)}
 		} else {
-			if level.backward() {
-				reasons = schema.Backward(n.parsed, old, policy)
-			}
-			if level.forward() {
-				reasons = append(reasons, schema.Forward(n.parsed, old, policy)...)
-			}
+			reasons = level.Incompatibilities(n.parsed, old, policy)
 		}
 		if len(reasons) > 0 {
 			return append(reasons, fmt.Sprintf("{oldSchemaVersion: %d}", v.number),
@@ -88,4 +83,15 @@ func (c *Catalog) incompatibilities(n *candidate, earlier []*version) (reasons [
 		}
 	}
 	return nil
+}
+
+// Incompatibilities returns the reasons why the level doesn't allow newer after older, if any.
+func (l Level) Incompatibilities(newer, older *schema.Schema, policy schema.Policy) (reasons []string) {
+	if l.backward() {
+		reasons = schema.Backward(newer, older, policy)
+	}
+	if l.forward() {
+		reasons = append(reasons, schema.Forward(newer, older, policy)...)
+	}
+	return reasons
 }

@@ -30,9 +30,11 @@ func (l Level) valid() bool {
 	return slices.Contains(all, l)
 }
 
-func (l Level) transitive() bool { return strings.HasSuffix(string(l), "_TRANSITIVE") }
-func (l Level) backward() bool   { return l != None && l != Forward && l != ForwardTransitive }
-func (l Level) forward() bool    { return l != None && l != Backward && l != BackwardTransitive }
+// Transitive reports whether a new version is checked against all versions, and not only the latest.
+func (l Level) Transitive() bool { return strings.HasSuffix(string(l), "_TRANSITIVE") }
+
+func (l Level) backward() bool { return l != None && l != Forward && l != ForwardTransitive }
+func (l Level) forward() bool  { return l != None && l != Backward && l != BackwardTransitive }
 
 // Settings is what the REST API calls a config: the configuration of a subject, a context or the whole registry. Empty
 // fields are unset.

@@ -62,6 +62,12 @@ func (c *Client) Parse(ctx context.Context, subject string, d Definition) (*sche
 	return r.parse(ctx, subject, d, schema.Parse)
 }
 
+// ParseReferences fetches and parses the references of a schema for a subject.
+func (c *Client) ParseReferences(ctx context.Context, subject string, named []Reference) ([]schema.Reference, error) {
+	r := resolution{client: c, parsed: map[subjectVersion]*schema.Schema{}}
+	return r.references(ctx, subject, named)
+}
+
 // contextOf returns the ":.context:" that a subject starts with, or "".
 func contextOf(subject string) string {
 	if name, _, ok := strings.Cut(strings.TrimPrefix(subject, ":"), ":"); ok && strings.HasPrefix(subject, ":.") {
@@ -85,9 +91,9 @@ type resolution struct {
 
 type parseFunc func(schema.Type, string, []schema.Reference) (*schema.Schema, error)
 
-func (r *resolution) parse(ctx context.Context, subject string, d Definition, parse parseFunc) (*schema.Schema, error) {
-	refs := make([]schema.Reference, len(d.References))
-	for i, ref := range d.References {
+func (r *resolution) references(ctx context.Context, subject string, named []Reference) ([]schema.Reference, error) {
+	refs := make([]schema.Reference, len(named))
+	for i, ref := range named {
 		at := subjectVersion{ref.Subject, ref.Version}
 		if contextOf(at.subject) == "" {
 			at.subject = contextOf(subject) + at.subject
@@ -97,6 +103,14 @@ func (r *resolution) parse(ctx context.Context, subject string, d Definition, pa
 			return nil, err
 		}
 		refs[i] = schema.Reference{Name: ref.Name, Schema: s}
+	}
+	return refs, nil
+}
+
+func (r *resolution) parse(ctx context.Context, subject string, d Definition, parse parseFunc) (*schema.Schema, error) {
+	refs, err := r.references(ctx, subject, d.References)
+	if err != nil {
+		return nil, err
 	}
 	s, err := parse(d.Type, d.Text, refs)
 	if err != nil {

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/kbroker/kbroker/internal/registry/catalog"
 	"github.com/kbroker/kbroker/internal/registry/schema"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
@@ -174,6 +176,41 @@ func (c *Client) Check(ctx context.Context, subject string, d Definition) (Compa
 		return CompatibilityResult{Compatible: err == nil}, err
 	}
 	return v, err
+}
+
+// CheckParsed is like Check, for a schema that the registry can't check because its references aren't registered. It
+// compares the schema with the subject's versions by the subject's compatibility level.
+func (c *Client) CheckParsed(ctx context.Context, subject string, s *schema.Schema) (CompatibilityResult, error) {
+	numbers, err := c.Versions(ctx, subject)
+	if errors.Is(err, serde.ErrNotFound) {
+		return CompatibilityResult{Compatible: true}, nil
+	}
+	if err != nil {
+		return CompatibilityResult{}, err
+	}
+	name, err := c.Level(ctx, subject)
+	if err != nil {
+		return CompatibilityResult{}, err
+	}
+
+	level := catalog.Level(name)
+	for _, number := range slices.Backward(slices.Sorted(slices.Values(numbers))) {
+		v, err := c.Version(ctx, subject, number)
+		if err != nil {
+			return CompatibilityResult{}, err
+		}
+		old, err := c.resolve(ctx, v)
+		if err != nil {
+			return CompatibilityResult{}, err
+		}
+		if reasons := level.Incompatibilities(s, old.Schema, schema.Strict); len(reasons) > 0 {
+			return CompatibilityResult{Reasons: reasons}, nil
+		}
+		if !level.Transitive() {
+			break
+		}
+	}
+	return CompatibilityResult{Compatible: true}, nil
 }
 
 func (c *Client) check(ctx context.Context, subject string, version int, d Definition) (CompatibilityResult, error) {
