@@ -36,8 +36,13 @@ func (r *Registry) SchemaByGUID(ctx context.Context, text string) (serde.Registe
 
 // LatestSchema implements serde.Source.
 func (r *Registry) LatestSchema(ctx context.Context, subject string) (serde.Registered, error) {
+	return r.SchemaByVersion(ctx, subject, catalog.Latest)
+}
+
+// SchemaByVersion returns a version of a subject. number may be catalog.Latest.
+func (r *Registry) SchemaByVersion(ctx context.Context, subject string, number int32) (serde.Registered, error) {
 	return registered(ctx, r.Query, func(c *catalog.Catalog) (catalog.Version, error) {
-		return c.Version(c.Unalias(catalog.Qualify(catalog.DefaultContext, subject)), catalog.Latest, catalog.Live)
+		return c.Version(c.Unalias(catalog.Qualify(catalog.DefaultContext, subject)), number, catalog.Live)
 	})
 }
 

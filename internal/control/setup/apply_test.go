@@ -106,7 +106,7 @@ func TestApply_encodes_records_and_takes_precedence_over_the_topic_flag(t *testi
 func TestApply_changes_nothing_at_a_restart_and_logs_differences(t *testing.T) {
 	dir, log := t.TempDir(), testkit.Must(os.Create(filepath.Join(t.TempDir(), "log")))
 	defer log.Close()
-	changed := strings.NewReplacer("partitions: 2", "partitions: 5", "compact", "delete", "long", "double",
+	changed := strings.NewReplacer("partitions: 2", "partitions: 5", "compact", "delete",
 		"{value: d}", "{}, {}").Replace(valid)
 	for _, content := range []string{valid, valid, changed} {
 		s := spec(write(t, content), dir)
@@ -114,7 +114,7 @@ func TestApply_changes_nothing_at_a_restart_and_logs_differences(t *testing.T) {
 		expect.Equal(t, "contents after the start", contentsAfterStart(t, s), validContents)
 	}
 	logged := testkit.ReadFile(t, log.Name())
-	differences := []string{"rates has 2 partitions", "rates has compact", "without this schema", "only 4 records"}
+	differences := []string{"rates has 2 partitions", "rates has compact", "only 4 records"}
 	for _, want := range differences {
 		if !strings.Contains(logged, want) || strings.Count(logged, "difference=") != len(differences) {
 			t.Fatalf("want %q as one of %d differences:\n%s", want, len(differences), logged)

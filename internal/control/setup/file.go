@@ -20,8 +20,6 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/aclsyntax"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/control/rest"
-	"github.com/kbroker/kbroker/internal/registry/catalog"
-	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
 // With these limits and maxYAMLValues, reading a setup file and writing its records takes less than 2 GiB of memory.
@@ -32,7 +30,7 @@ const (
 	maxNamedBytes = 128 << 20
 	// maxRecords limits the records of all topics together.
 	maxRecords = 10_000_000
-	// maxSchemas limits the entries of schemas.
+	// maxSchemas limits the entries of schemas, with their imports.
 	maxSchemas = 100_000
 )
 
@@ -47,12 +45,8 @@ type File struct {
 	topicIndexes map[string]int
 	// namedBytes and records are the totals that maxNamedBytes and maxRecords limit.
 	namedBytes, records int
-}
-
-type subjectVersion struct {
-	subject string
-	draft   catalog.Draft
-	source  *node
+	// importers holds the importers of the schemas that were read, by what determines their results.
+	importers map[string]*importer
 }
 
 type acl struct {
@@ -79,7 +73,7 @@ func Read(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &File{topicIndexes: map[string]int{}}
+	f := &File{topicIndexes: map[string]int{}, importers: map[string]*importer{}}
 	for document := range documents {
 		if err := f.addDocument(document); err != nil {
 			return nil, err
@@ -108,21 +102,33 @@ func readText(path string) (string, error) {
 	return content, nil
 }
 
-// readNamedFile reads the file that a string names, relative to the setup file.
+// pathOf returns the path that a string of the setup file names, relative to that file.
+func (n *node) pathOf(name string) string {
+	if filepath.IsAbs(name) {
+		return name
+	}
+	return filepath.Join(filepath.Dir(n.file), name)
+}
+
+// readNamedFile reads the file that a string names.
 func (f *File) readNamedFile(n *node) (path, content string, err error) {
-	if path, err = rest.Text(n.text); err != nil {
+	if path, err = rest.Text(n.text); err == nil {
+		path = n.pathOf(path)
+		content, err = f.readCounted(path)
+	}
+	if err != nil {
 		return "", "", n.errorf("%w", err)
-	}
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(filepath.Dir(n.file), path)
-	}
-	if content, err = readText(path); err != nil {
-		return "", "", n.errorf("%w", err)
-	}
-	if f.namedBytes += len(content); f.namedBytes > maxNamedBytes {
-		return "", "", n.errorf("the files that the setup file names have more than %d MiB together", maxNamedBytes>>20)
 	}
 	return path, content, nil
+}
+
+// readCounted reads a file that counts toward maxNamedBytes.
+func (f *File) readCounted(path string) (string, error) {
+	content, err := readText(path)
+	if f.namedBytes += len(content); f.namedBytes > maxNamedBytes {
+		return "", fmt.Errorf("the files that the setup file names have more than %d MiB together", maxNamedBytes>>20)
+	}
+	return content, err
 }
 
 func (f *File) addDocument(n *node) error {
@@ -144,47 +150,6 @@ func each(list *node, add func(*node) error) error {
 		}
 	}
 	return nil
-}
-
-func (f *File) addSchema(n *node) error {
-	if len(f.schemas) == maxSchemas {
-		return n.errorf("the file has more than %d schemas", maxSchemas)
-	}
-	given, err := decode[struct {
-		Subject    string              `json:"subject"`
-		Schema     json.RawMessage     `json:"schema"`
-		Type       string              `json:"schemaType"`
-		References []catalog.Reference `json:"references"`
-	}](n, "subject", "schema")
-	if err != nil {
-		return err
-	}
-	schemaText, err := f.schemaTextOf(n.field("schema"))
-	if err != nil {
-		return err
-	}
-	content := catalog.DetectContent(schemaText)
-	content.Type = cmp.Or(schema.Type(strings.ToUpper(given.Type)), content.Type)
-	for _, r := range given.References {
-		r.Version = cmp.Or(r.Version, catalog.Latest)
-		content.References = append(content.References, r)
-	}
-	f.schemas = append(f.schemas, subjectVersion{subject: catalog.Qualify(catalog.DefaultContext, given.Subject),
-		draft: catalog.Draft{Content: content}, source: n.field("schema")})
-	return nil
-}
-
-// schemaTextOf returns a schema that is given as a structure, as text, or as the name of a file.
-func (f *File) schemaTextOf(n *node) (string, error) {
-	if !n.isString() {
-		return string(n.json()), nil
-	}
-	// Every schema has one of these characters.
-	if inline, err := rest.Text(n.text); err == nil && strings.ContainsAny(inline, `{";`) {
-		return inline, nil
-	}
-	_, content, err := f.readNamedFile(n)
-	return content, err
 }
 
 var permissions = map[string]kmsg.ACLPermissionType{"": kmsg.ACLPermissionTypeAllow,

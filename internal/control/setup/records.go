@@ -25,7 +25,7 @@ type encodedRecords struct {
 }
 
 // encodeRecords encodes and validates the records of a planned topic.
-func (t Target) encodeRecords(ctx context.Context, planned topic, schemas *registry.Registry) (encodedRecords, error) {
+func (t Target) encodeRecords(ctx context.Context, planned topic, schemas *recordSchemas) (encodedRecords, error) {
 	encoded := encodedRecords{batches: map[int32]*ingest.Batcher{}, oldestMillis: math.MaxInt64}
 	if planned.records.Len() == 0 {
 		return encoded, nil
@@ -35,7 +35,7 @@ func (t Target) encodeRecords(ctx context.Context, planned topic, schemas *regis
 		source = schemas
 	}
 	preparer := control.NewRecordPreparer(ctx, planned.NewTopic, planned.schemas, source)
-	rules := t.rulesOf(planned, schemas)
+	rules := t.rulesOf(planned, schemas.Registry)
 
 	for i, given := range planned.records.All() {
 		r, partition, err := preparer.Prepare(given, i, rules.nowMillis)

@@ -110,11 +110,7 @@ func (t Target) topicsForOneRequest(topics []topic) int {
 }
 
 // createTopic creates a planned topic and writes its records, unless another broker has just created it.
-func (t Target) createTopic(ctx context.Context, planned topic) error {
-	records, err := t.encodeRecords(ctx, planned, t.Registry)
-	if err = cmp.Or(err, ctx.Err()); err != nil {
-		return err
-	}
+func (t Target) createTopic(ctx context.Context, planned topic, records encodedRecords) error {
 	planned = t.keepOldRecords(planned, records)
 
 	// A shutdown must not interrupt the next steps, because a topic that exists never gets its records.
