@@ -37,8 +37,8 @@ type protoFlags struct {
 func (p *protoFlags) addFlags(f *pflag.FlagSet) {
 	f.StringArrayVar(&p.files, "proto-file", nil, "A .proto `FILE` or descriptor set that has the messages of --message "+
 		"and --key-message, for records without a schema ID. Repeatable.")
-	f.StringArrayVar(&p.dirs, "proto-path", nil, "Seek the imports of --proto-file in this `DIRECTORY`, before the file's "+
-		"directory and its parents. Repeatable.")
+	f.StringArrayVar(&p.dirs, "proto-path", nil, "Seek the imports of --proto-file in this `DIRECTORY`, before the "+
+		"file's directory and its parents. Repeatable.")
 }
 
 // messages returns the messages with the given names. It returns nil for an empty name, and without --proto-file.

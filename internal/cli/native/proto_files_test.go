@@ -45,7 +45,8 @@ func TestProtoFile_encodes_and_decodes_without_a_schema_ID(t *testing.T) {
 	s, b := withRegistry(t, kbrokertest.Topic("orders", 1))
 	writeProtos(t)
 	const both = orderFlags + " --key-message Key"
-	s.want(`{"id":"k"}={"id":7,"total":{"cents":5,"currency":"USD"}}`+"\n\n{}={}\n", "produce orders --key-separator ="+both)
+	s.want(`{"id":"k"}={"id":7,"total":{"cents":5,"currency":"USD"}}`+"\n\n{}={}\n",
+		"produce orders --key-separator ="+both)
 	s.want(`{"key":{"id":"k"},"value":null}`, "produce orders --json"+both)
 	var stored [][]byte
 	for _, r := range b.Records(t, "orders", 3) {
@@ -126,7 +127,8 @@ func TestProtoFile_errors_come_before_anything_is_produced_or_committed(t *testi
 	writeProtos(t)
 	writeFiles(t, map[string]string{"a.proto": `import "b.proto";`, "b.proto": `import "a.proto";`,
 		"broken.proto": "message {", "other.proto": "package shop.v1; message Order {}", "binary": "\x00\x01\x02"})
-	const file, messages = " --proto-file protos/shop/v1/order.proto", "shop.v1.Key, shop.v1.Order, common.Money, common.Key"
+	const file = " --proto-file protos/shop/v1/order.proto"
+	const messages = "shop.v1.Key, shop.v1.Order, common.Money, common.Key"
 	for flags, want := range map[string]string{
 		file:                                     messages,
 		file + " --message Ordr":                 messages,

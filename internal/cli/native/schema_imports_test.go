@@ -37,7 +37,8 @@ func TestSchemaAdd_registers_imports_recursively_and_once(t *testing.T) {
 
 	writeFiles(t, map[string]string{"protos/common/currency.proto": strings.Replace(currencyProto, "}", "GBP = 2; }", 1)})
 	s.want("", "schema check orders-value"+orderWithImports, "is compatible")
-	expect.Equal(t, "after check", s.subjects(), []string{"common/currency.proto 1", "common/money.proto 1", "orders-value 1"})
+	expect.Equal(t, "subjects after check", s.subjects(),
+		[]string{"common/currency.proto 1", "common/money.proto 1", "orders-value 1"})
 	s.want("", "schema add orders-value"+orderWithImports, "common/currency.proto version 2", "orders-value version 2")
 
 	// The earlier files refer to the earlier versions.

@@ -184,7 +184,8 @@ func (t Target) register(ctx context.Context, in changer, p *schemaPlan, index i
 
 // registerDraft registers a schema, and returns its version.
 func registerDraft(ctx context.Context, in changer, subject string, d catalog.Draft) (int32, error) {
-	outcome, err := in.Change(ctx, catalog.Change{Kind: catalog.Register, Subject: subject, Draft: d}, registry.Unrestricted)
+	change := catalog.Change{Kind: catalog.Register, Subject: subject, Draft: d}
+	outcome, err := in.Change(ctx, change, registry.Unrestricted)
 	if rejection, ok := errors.AsType[*catalog.Error](err); ok && rejection.Code == catalog.InvalidSchema {
 		return 0, protofiles.ExplainImports(err, d.Text, namesOf(d.References), "protoPath")
 	}

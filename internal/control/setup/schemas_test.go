@@ -93,7 +93,8 @@ func (p *project) callRegistry(c *localcluster.Cluster, method, path, body strin
 
 // orders returns a setup file whose schema has more fields, and that has more topics.
 func orders(fields, topics string) string {
-	return `schemas: [{subject: orders, schema: {type: record, name: Order, fields: [{name: id, type: int}` + fields + `]}}]
+	return `schemas: [{subject: orders,
+  schema: {type: record, name: Order, fields: [{name: id, type: int}` + fields + `]}}]
 topics: [{name: old, valueSchema: orders, records: {value: {id: 1}}}` + topics + "]"
 }
 
@@ -208,7 +209,8 @@ func TestApply_registers_no_import_of_a_broken_edit(t *testing.T) {
 	p := projectWithImports(t)
 	p.has(bills, "_schemas 4, bills 1")
 	p.write("protos/common/unit.proto", strings.Replace(unitProto, "}", "USD = 1; }", 1))
-	for content, reason := range map[string]string{billProto + " {": "syntax error", billProto + " message Bill {}": "twice"} {
+	for content, reason := range map[string]string{billProto + " {": "syntax error",
+		billProto + " message Bill {}": "twice"} {
 		p.write("protos/bill.proto", content)
 		p.has(bills, "_schemas 4, bills 1")
 		p.logged(reason)

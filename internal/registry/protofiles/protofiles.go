@@ -152,7 +152,8 @@ func (f *File) Compile(given []schema.Reference, option string) (err error) {
 	if f.Schema != nil {
 		return nil
 	}
-	refs := slices.DeleteFunc(slices.Clone(given), func(r schema.Reference) bool { return !slices.Contains(f.Given, r.Name) })
+	isUnused := func(r schema.Reference) bool { return !slices.Contains(f.Given, r.Name) }
+	refs := slices.DeleteFunc(slices.Clone(given), isUnused)
 	found := slices.Clone(f.Given)
 	for _, imported := range f.Imports {
 		if err := imported.Compile(given, option); err != nil {

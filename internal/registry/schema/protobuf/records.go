@@ -141,9 +141,9 @@ func (t Message) ToJSON(data []byte, names Names) ([]byte, UnknownField, error) 
 	return text, in.unknownField, err
 }
 
-func (in *inspection) toJSON(descriptor protoreflect.MessageDescriptor, data []byte, names Names) (_ []byte, err error) {
+func (in *inspection) toJSON(of protoreflect.MessageDescriptor, data []byte, names Names) (_ []byte, err error) {
 	defer recoverAsError(&err)
-	m, err := in.read(descriptor, data, 0)
+	m, err := in.read(of, data, 0)
 	if err != nil {
 		return nil, err
 	}
