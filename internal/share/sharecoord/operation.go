@@ -67,8 +67,6 @@ func (k Kind) failed(code int16) Result {
 		prefix = "Unable to write share group state: "
 	case Delete:
 		prefix = "Unable to delete share group state: "
-	case reload:
-		prefix = "The share group state is initialized, but the partition's leader can't be reached: "
 	case Summarize:
 		prefix = "Unable to read share group state summary: "
 	}

@@ -47,7 +47,9 @@ type Cluster interface {
 // Initialize and Delete, so they are not retried if their outcome is unknown.
 //
 // An Initialize completes once the leader of the topic partition has been told to reload the state. The leader keeps a
-// group's state in memory while it has a share session, and the session of a removed member stays open.
+// group's state in memory while it has a share session, and the session of a removed member stays open. If the
+// leader doesn't respond in time, the Initialize succeeds all the same: the state is stored, and a second Initialize
+// could choose another start offset. That leader notices the new state when its next write is fenced.
 type Router struct {
 	nodeID  int32
 	local   *Service
@@ -95,6 +97,9 @@ func (r *Router) Do(ops []*Operation) {
 }
 
 func (r *Router) finish(x *routedOp, a Result) {
+	if x.Kind == reload {
+		a = Result{}
+	}
 	r.waiting.Add(-1)
 	x.done(a)
 }
@@ -176,7 +181,7 @@ func (r *Router) handleResult(x *routedOp, a Result) {
 
 // handleRemoteResponse completes the operations of a request to a remote coordinator.
 func (r *Router) handleRemoteResponse(sent []*routedOp, resp kmsg.Response, err error) {
-	// An older broker doesn't reload, whatever it responds. It notices the new state when its next write is fenced.
+	// An older broker doesn't reload, whatever it responds.
 	responded := err == nil || errors.Is(err, interbroker.ErrUnsupportedVersion)
 	if sent[0].Kind == reload && responded {
 		for _, x := range sent {

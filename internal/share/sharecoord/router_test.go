@@ -199,13 +199,13 @@ func TestRouter_an_Initialize_makes_the_leader_reload(t *testing.T) {
 		dataLeader int32
 		prepare    func(*pair)
 		reloads    []int32
-		err        *kerr.Error
 	}{
-		{"on this broker", 1, func(*pair) {}, []int32{1}, nil},
-		{"on another broker", 2, func(*pair) {}, []int32{2}, nil},
-		{"after a lost response", 2, func(p *pair) { p.lost = 1 }, []int32{2, 2}, nil},
-		{"unless it is too old", 2, func(p *pair) { p.old.Store(true) }, nil, nil},
-		{"or fails", 2, func(p *pair) { p.lost = 1000 }, slices.Repeat([]int32{2}, 19), kerr.CoordinatorNotAvailable},
+		{"on this broker", 1, func(*pair) {}, []int32{1}},
+		{"on another broker", 2, func(*pair) {}, []int32{2}},
+		{"after a lost response", 2, func(p *pair) { p.lost = 1 }, []int32{2, 2}},
+		{"unless it is too old", 2, func(p *pair) { p.old.Store(true) }, nil},
+		// After a failure, a new group would take the partition for an added one, and read it from its start.
+		{"and succeeds if it is frozen", 2, func(p *pair) { p.lost = 1000 }, slices.Repeat([]int32{2}, 19)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -213,7 +213,7 @@ func TestRouter_an_Initialize_makes_the_leader_reload(t *testing.T) {
 				p.leader.Store(1)
 				p.dataLeader.Store(c.dataLeader)
 				c.prepare(p)
-				expect.ErrorCode(t, "Initialize", p.do(&Operation{Kind: Initialize})[0].Code, c.err)
+				expect.ErrorCode(t, "Initialize", p.do(&Operation{Kind: Initialize})[0].Code, nil)
 				expect.Equal(t, "brokers that were told to reload", p.reloads, c.reloads)
 			})
 		})
