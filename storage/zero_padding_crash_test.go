@@ -30,6 +30,7 @@ var rollSteps = map[rune]func(*rollScript) error{
 	'k': (*rollScript).killAndRestart,
 	'm': (*rollScript).move,
 	'q': func(r *rollScript) error { return r.dirs.Close() },
+	'Q': (*rollScript).stopAndRestart,
 	'r': (*rollScript).roll,
 	's': (*rollScript).sync,
 	'S': func(r *rollScript) error { return r.log.SyncClosed() },
@@ -59,6 +60,13 @@ func (r *rollScript) start() (err error) {
 
 func (r *rollScript) killAndRestart() error {
 	r.dirs.Abandon()
+	return r.start()
+}
+
+func (r *rollScript) stopAndRestart() error {
+	if err := r.dirs.Close(); err != nil {
+		return err
+	}
 	return r.start()
 }
 
@@ -176,7 +184,7 @@ func (r *rollScript) check(t *testing.T, left *vfs.Mem, what string) (removedPad
 func TestCrash_around_a_padded_roll_leaves_exactly_the_synced_batches(t *testing.T) {
 	for _, plan := range []string{
 		"r", "cr", "rc", "rac", "ara", "carc", "rs", "rS", "crarc", "aara",
-		"rk", "crk", "crak", "crkc", "crkck", "arakc", "crkr",
+		"rk", "crk", "crak", "crkc", "crkck", "arakc", "crkr", "rQ", "crkQ",
 		"crC", "raC", "crkC", "crm", "aram", "crkm", "cru", "arau", "crku", "crb", "arab",
 	} {
 		t.Run(plan, func(t *testing.T) {
