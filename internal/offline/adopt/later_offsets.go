@@ -155,6 +155,10 @@ func (r *run) appendRecords(ctx context.Context, node *cluster.Node, tp storage.
 	if err != nil {
 		return err
 	}
+	if _, err := ours.Log(); err != nil { // waits for the recovery after a crash, during which Append fails
+		return err
+	}
+
 	records := batch.NewBuilder()
 	last, epoch := int64(-1), int32(0)
 	flush := func() error {

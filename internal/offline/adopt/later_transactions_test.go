@@ -122,3 +122,35 @@ func TestRun_reconciles_transactional_IDs_with_topics_that_come_later(t *testing
 		})
 	}
 }
+
+// adoptFirstWave imports the topic orders, and the transactional ID billing with epoch 4.
+func adoptFirstWave(t *testing.T) (vfs.FS, *theirs) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	k := newKafkaDir(t, fsys, "/kafka", 1)
+	k.partition("orders", 0, 1)
+	k.partition("__consumer_offsets", 0, 0)
+	k.partition("__transaction_state", 0, 0, txnState(kmsg.TransactionStateCompleteCommit, 4, 1))
+	k.stop(true)
+	_, _, err := adoptAll(t, fsys, nil)
+	testkit.Check(t, err)
+	return fsys, k
+}
+
+func epochOfBilling(t *testing.T, fsys vfs.FS) int16 {
+	states := recordsOf(t, fsys, "/ours/__transaction_state-0", string(txnKey()))
+	return testkit.Must(schema.ReadTxnMetadata([]byte(states[len(states)-1]))).ProducerEpoch
+}
+
+func TestRun_appends_to_the_internal_topics_of_a_broker_that_was_killed(t *testing.T) {
+	fsys, k := adoptFirstWave(t)
+	testkit.Check(t, fsys.Remove("/ours/.kafka_cleanshutdown"))
+	k.partition("payments", 0, 0, txnBatch(4, nil), commitMarker(5))
+	k.partition("__consumer_offsets", 0, 0, commitOf("g", "payments", 0, 1))
+	k.stop(true)
+
+	_, _, err := adoptAll(t, fsys, nil)
+	testkit.Check(t, err)
+	commits := recordsOf(t, fsys, "/ours/__consumer_offsets-0", string(offsetKeyOf("g", "payments", 0)))
+	expect.Equal(t, "the number of the group's commits", len(commits), 1)
+	expect.Equal(t, "the producer epoch", epochOfBilling(t, fsys), math.MaxInt16-1)
+}
