@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -72,17 +73,40 @@ func (all txnRecords) read(partition int32, each func(func(batch.Header, []byte)
 	return err
 }
 
-// laterTxns is what the coordinators on both sides know, in a run whose target already has __transaction_state.
+// laterTxns is what the coordinators on both sides know, if an earlier run has imported __transaction_state.
 type laterTxns struct {
 	ours txnRecords
-	// theirs is nil unless an earlier run has imported the source's __transaction_state, and this run reads it too.
+	// theirs is nil unless this run selects the source's __transaction_state.
 	theirs txnRecords
 	// outdated are those of ours whose producer has a later epoch in a newly imported partition, sorted by producer ID.
 	outdated []txnRecord
 }
 
-// readLaterTxns reads the transactional IDs on both sides, if the target already has some.
+// hasImportedTxns reports whether the target's __transaction_state was imported from this source. Otherwise equal
+// producer IDs mean nothing, because every cluster counts them from 0.
+func (r *run) hasImportedTxns() bool {
+	t := r.image.Topic(metadata.TransactionStateTopic)
+	if t == nil {
+		return false
+	}
+	if r.metadata != nil {
+		return r.metadata.topics[t.ID] != nil
+	}
+	for _, s := range r.sources {
+		for tp, id := range s.partitions {
+			if tp.Topic == t.Name && cmp.Or(id, derivedTopicID(r.clusterID, t.Name)) == t.ID {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// readLaterTxns reads the transactional IDs on both sides, if an earlier run has imported the source's.
 func (r *run) readLaterTxns() error {
+	if !r.hasImportedTxns() {
+		return nil
+	}
 	r.txns.ours = txnRecords{}
 	for n := range r.image.PartitionCount(metadata.TransactionStateTopic) {
 		tp := storage.TopicPartition{Topic: metadata.TransactionStateTopic, Partition: n}

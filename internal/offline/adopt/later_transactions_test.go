@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -153,4 +154,31 @@ func TestRun_appends_to_the_internal_topics_of_a_broker_that_was_killed(t *testi
 	commits := recordsOf(t, fsys, "/ours/__consumer_offsets-0", string(offsetKeyOf("g", "payments", 0)))
 	expect.Equal(t, "the number of the group's commits", len(commits), 1)
 	expect.Equal(t, "the producer epoch", epochOfBilling(t, fsys), math.MaxInt16-1)
+}
+
+func TestRun_fences_only_producers_of_the_cluster_that_the_transactional_IDs_came_from(t *testing.T) {
+	for name, c := range map[string]struct {
+		// txnTopicID is the ID of __transaction_state in the second source, or "" if that has no such topic.
+		txnTopicID string
+		want       int16
+	}{
+		"the same cluster":                     {storage.FormatID(topicID("__transaction_state")), math.MaxInt16 - 1},
+		"another cluster":                      {storage.FormatID(topicID("another")), 4},
+		"another cluster without transactions": {"", 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fsys, _ := adoptFirstWave(t)
+			k := newKafkaDir(t, fsys, "/second", 1)
+			k.partition("payments", 0, 0, txnBatch(8, nil), commitMarker(9))
+			if c.txnTopicID != "" {
+				k.partition("__transaction_state", 0, 0)
+				put(t, fsys, "/second/__transaction_state-0/partition.metadata", []byte("version: 0\ntopic_id: "+c.txnTopicID))
+			}
+			k.stop(true)
+
+			_, _, err := adoptAll(t, fsys, func(o *Options) { o.From, o.NoTransactions = []string{"/second"}, true })
+			testkit.Check(t, err)
+			expect.Equal(t, "the producer epoch", epochOfBilling(t, fsys), c.want)
+		})
+	}
 }
