@@ -1,6 +1,10 @@
 package metadata
 
-import "strconv"
+import (
+	"strconv"
+
+	"github.com/kbroker/kbroker/storage"
+)
 
 // ForRestore returns the records that replace a config record when a cluster is restored from a backup. It drops
 // records that describe the original cluster's nodes, backups and object store, and records of topics for which
@@ -21,6 +25,24 @@ func (r ConfigRecord) ForRestore(keepTopic func(name string) bool) []Record {
 // LastBackupRecord returns the record that sets Image.LastBackupMillis.
 func LastBackupRecord(millis int64) Record {
 	return ConfigRecord{resourceBackup.single(), lastBackupKey, new(strconv.FormatInt(millis, 10))}
+}
+
+// LoweredEndRecords returns the records that lower MirrorTopic.Ends to the given end offsets of restored partitions.
+// The offsets from there on get other records than they have at the link's source.
+func (i *Image) LoweredEndRecords(ends map[storage.TopicPartition]int64) (records []Record) {
+	for _, topic := range i.namesOf(resourceMirrorTopic) {
+		f, _ := i.MirrorTopic(topic)
+		lowered := false
+		for n, promoted := range f.Ends {
+			if end, ok := ends[storage.TopicPartition{Topic: topic, Partition: int32(n)}]; ok && end < promoted {
+				f.Ends[n], lowered = end, true
+			}
+		}
+		if lowered {
+			records = append(records, f.records(topic)...)
+		}
+	}
+	return records
 }
 
 // FormationRecord returns the record that sets Image.Formation.

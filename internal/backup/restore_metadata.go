@@ -40,6 +40,10 @@ func (pl *planner) restoredImage() (*metadata.Image, error) {
 	}
 	records = append(records, pl.pauseLinks()...)
 	records = append(records, metadata.LastBackupRecord(pl.backup.Time.UnixMilli())) // lets KbrokerBackupTooOld fire
+
+	if pl.Tiered == nil { // otherwise the partitions may reach further
+		records = append(records, pl.source.LoweredEndRecords(pl.plan.ends)...)
+	}
 	if pl.Expired == KeepExpired {
 		records = append(records, pl.disableRetention()...)
 	}

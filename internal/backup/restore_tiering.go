@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -193,6 +194,13 @@ func (t *tieredPlanner) combine(ctx context.Context, topics []*tier.RecoveredTop
 		return err
 	}
 	t.applyOutcomes(open)
+	ends := maps.Clone(t.plan.ends)
+	for _, p := range t.result.Tiered {
+		ends[p.TopicPartition] = p.End
+	}
+	if err := t.apply(t.image.LoweredEndRecords(ends)); err != nil {
+		return err
+	}
 	adoption, err := tier.RecordAdoption(t.image, t.onDisk...).Decide(t.image, metadata.Env{})
 	if err == nil {
 		err = t.apply(adoption.Records)
