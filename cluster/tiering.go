@@ -82,6 +82,10 @@ func (n *Node) checkTieredStore() error {
 	if n.tier != nil || n.controllerOnly || n.cfg.KeepStrays || img.NumTieredPartitions() == 0 {
 		return nil
 	}
+	temporary := n.cfg.Transport == nil && img.TieringState(metadata.TieringOptional) != ""
+	if temporary && img.RemoteStoreID() == "" { // all records are local
+		return nil
+	}
 	for _, name := range img.TopicNames() {
 		if img.Topic(name).Partitions[0].Remote.Active() {
 			return fmt.Errorf("topic %s has remote.storage.enable=true, but this broker has no tiered storage; start it "+

@@ -189,7 +189,11 @@ func (c *topicCreation) createMirror(link string, t SourceTopic) *APIError {
 	former := c.env.Former
 	defer func() { c.env.Former = former }()
 	known := former.topic(t.Name)
-	c.env.Former = &Former{Topic: func(string) FormerTopic { return FormerTopic{t.ID, known.LeaderEpoch} }}
+	known.ID = t.ID
+	if c.img.HasTombstone(TopicDir(t.ID)) {
+		known.ID = TopicID{} // a new ID, because tiered storage has yet to delete a former topic's objects under that one
+	}
+	c.env.Former = &Former{Topic: func(string) FormerTopic { return known }}
 	first := len(c.records)
 	if r := c.create(wanted, &CreatedTopic{}); r != nil {
 		return r

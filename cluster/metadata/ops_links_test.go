@@ -124,3 +124,13 @@ func TestLinks_are_stored_in_a_fixed_form(t *testing.T) {
 		`"promotion":{"deadlineMillis":1,"quietMillis":2,"force":true,"why":"w"},"ends":[7],"sealedMillis":9}`
 	expect.Equal(t, "stored form of a mirror topic", *records[2].(ConfigRecord).Value, want)
 }
+
+func TestFollowTopics_takes_a_new_topic_ID_if_the_sources_has_a_tombstone(t *testing.T) {
+	l, id := withLink(t, 1, 2), followOrders.Topics[0].ID
+	l.do(ChangeTombstones{Add: []string{TopicDir(id)}})
+	l.do(followOrders)
+
+	f, _ := l.img.MirrorTopic("orders")
+	expect.Equal(t, "the recorded ID of the source's topic", f.SourceID, id)
+	expect.Equal(t, "whether the mirror has that ID", l.img.Topic("orders").ID == id, false)
+}

@@ -24,6 +24,9 @@ const (
 	TieringTakenOver TieringKey = "taken-over"
 	// TieringRolledBack changes whenever an operator has decided about the traces of a rollback.
 	TieringRolledBack TieringKey = "rolled-back"
+	// TieringOptional is set by a restore for a temporary broker, which needs no object store until it has used one. It is
+	// new in format version 18.
+	TieringOptional TieringKey = "optional"
 )
 
 // TieringState returns a value of the cluster-wide state of tiered storage, or "".

@@ -27,6 +27,11 @@ func LastBackupRecord(millis int64) Record {
 	return ConfigRecord{resourceBackup.single(), lastBackupKey, new(strconv.FormatInt(millis, 10))}
 }
 
+// OptionalTieringRecord returns the record that sets TieringOptional.
+func OptionalTieringRecord() Record {
+	return ConfigRecord{remoteStoreResource, string(TieringOptional), new("true")}
+}
+
 // LoweredEndRecords returns the records that lower MirrorTopic.Ends to the given end offsets of restored partitions.
 // The offsets from there on get other records than they have at the link's source.
 func (i *Image) LoweredEndRecords(ends map[storage.TopicPartition]int64) (records []Record) {

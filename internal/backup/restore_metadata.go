@@ -44,6 +44,9 @@ func (pl *planner) restoredImage() (*metadata.Image, error) {
 	if pl.Tiered == nil { // otherwise the partitions may reach further
 		records = append(records, pl.source.LoweredEndRecords(pl.plan.ends)...)
 	}
+	if pl.needsNoStore() {
+		records = append(records, metadata.OptionalTieringRecord())
+	}
 	if pl.Expired == KeepExpired {
 		records = append(records, pl.disableRetention()...)
 	}

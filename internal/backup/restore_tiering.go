@@ -53,21 +53,38 @@ func (p *TieredPartition) addObjects(segments []metadata.RemoteSegment) {
 	}
 }
 
+func (pl *planner) isTiered(p *partition) bool {
+	info := pl.source.Partition(p.Topic, p.Partition)
+	return info != nil && info.Remote.Active()
+}
+
+// needsNoStore reports whether tiered topics are restored for a temporary broker, from which they are copied back. They
+// keep their configs, so that the copies are tiered too.
+func (pl *planner) needsNoStore() bool {
+	return len(pl.Topics) > 0 && pl.Alone && pl.Tiered == nil && slices.ContainsFunc(pl.plan.partitions, pl.isTiered)
+}
+
 // noteTiering adds notes that explain what happens to tiered topics. A backup contains all their records. The restored
 // metadata has neither the lists of remote segments nor the ID of the cluster's directory in tiered storage, so the
 // restored cluster never reads or deletes the original cluster's objects.
 func (pl *planner) noteTiering() {
 	var topics []string
 	for _, p := range pl.plan.partitions {
-		if info := pl.source.Partition(p.Topic, p.Partition); info != nil && info.Remote.Active() {
+		if pl.isTiered(p) {
 			topics = append(topics, p.Topic)
 		}
 	}
 	if len(topics) == 0 || pl.Tiered != nil {
 		return
 	}
-	pl.note("The broker needs --tiered-storage, because these topics are tiered: %s. All their records were restored to "+
-		"local disk, and the broker will upload them again.", text.Some(slices.Compact(topics), 10))
+	names := text.Some(slices.Compact(topics), 10)
+	if pl.needsNoStore() {
+		pl.note("All records of these tiered topics were restored to local disk: %s. Without --tiered-storage, the broker "+
+			"keeps them there, regardless of their retention.", names)
+	} else {
+		pl.note("The broker needs --tiered-storage, because these topics are tiered: %s. All their records were restored "+
+			"to local disk, and the broker will upload them again.", names)
+	}
 	if id := pl.source.RemoteStoreID(); id != "" {
 		pl.note("Keep the former cluster's directory %s in tiered storage: it may hold the only copy of records that are "+
 			"newer than the backup. To include them, restore again with --from-tiered-storage.", id)
