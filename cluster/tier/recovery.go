@@ -29,6 +29,8 @@ type Recovered struct {
 	WrittenMillis int64
 	// Topics are sorted by name.
 	Topics []*RecoveredTopic
+	// TopicIDs are those of all topics that have a description, including the unwanted ones. They are sorted.
+	TopicIDs []metadata.TopicID
 	// Losses describes the objects that belong to no topic, because its description is missing or corrupt.
 	Losses []string
 }
@@ -140,7 +142,7 @@ func Recover(ctx context.Context, store objectstore.Store, storeID string, only 
 	}
 	r.addListing("", objects)
 
-	result := &Recovered{}
+	result := &Recovered{TopicIDs: slices.SortedFunc(maps.Keys(names), compareIDs)}
 	isUndescribed := func(name string) bool {
 		return !slices.ContainsFunc(descriptions, func(d *description) bool {
 			return d.Name == name || metadata.TopicDir(d.id) == name

@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -150,7 +149,7 @@ func (r *restorer) prepareTiered(ctx context.Context) (err error) {
 	} else if found.ClusterID != "" && found.ClusterID != t.source.ClusterID {
 		err = fmt.Errorf("the backup is of cluster %s, but the directory %s in tiered storage is of cluster %s",
 			t.source.ClusterID, t.storeID, found.ClusterID)
-	} else {
+	} else if err = t.checkDirectory(found); err == nil {
 		pl.raiseRetention(found.Topics)
 		t.raised = pl.raised
 		err = r.finishPlan(ctx, pl)
@@ -158,7 +157,7 @@ func (r *restorer) prepareTiered(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	t.losses = found.Losses
+	t.losses = append(t.losses, found.Losses...)
 	if err := t.planSchemas(ctx, found); err != nil {
 		return err
 	}
@@ -271,54 +270,6 @@ func (t *tieredPlanner) lackingSource() string {
 
 func (t *tieredPlanner) note(format string, args ...any) {
 	t.result.Notes = append(t.result.Notes, fmt.Sprintf(format, args...))
-}
-
-// chooseCluster returns the store ID of the cluster to restore.
-func (t *tieredPlanner) chooseCluster(ctx context.Context) (string, error) {
-	if t.Tiered.StoreID != "" {
-		return t.Tiered.StoreID, nil
-	}
-	clusters, err := tier.FindClusters(ctx, t.Tiered.Store)
-	if err != nil {
-		return "", fmt.Errorf("reading tiered storage: %w", err)
-	}
-	own := t.source.RemoteStoreID()
-	if own != "" {
-		// A cluster that was restored earlier has the same cluster ID, and may have uploaded more records since.
-		clusters = slices.DeleteFunc(clusters, func(c tier.StoredCluster) bool { return c.ClusterID != t.source.ClusterID })
-		i := slices.IndexFunc(clusters, func(c tier.StoredCluster) bool { return c.StoreID != own })
-		if i < 0 {
-			return own, nil
-		}
-		return "", fmt.Errorf("the backup uses the directory %s, but an earlier restore of this cluster has continued in "+
-			"%s. Choose one with --tiered-directory: %s", own, clusters[i].StoreID, t.describeClusters(ctx, clusters))
-	}
-	switch len(clusters) {
-	case 0:
-		return "", errors.New("the location describes no tiered topics. Pass the --tiered-storage location that the " +
-			"brokers used, or --tiered-directory for a directory that was taken over or has lost its descriptions. " +
-			"Objects from before format version 9 can be restored once a later broker has run on them")
-	case 1:
-		return clusters[0].StoreID, nil
-	}
-	return "", fmt.Errorf("the location has the directories of several clusters. Choose one with --tiered-directory: %s",
-		t.describeClusters(ctx, clusters))
-}
-
-// describeClusters returns what an operator needs to choose one of the clusters.
-func (t *tieredPlanner) describeClusters(ctx context.Context, clusters []tier.StoredCluster) string {
-	var lines []string
-	for _, c := range clusters {
-		latest := "unknown"
-		if millis, err := c.NewestMillis(ctx, t.Tiered.Store); err != nil {
-			latest += ": " + err.Error()
-		} else if millis >= 0 {
-			latest = time.UnixMilli(millis).UTC().Format(time.RFC3339)
-		}
-		lines = append(lines, fmt.Sprintf("%s (cluster %s, with %s, latest record %s)", c.StoreID, c.ClusterID,
-			text.Some(c.Topics, 5), latest))
-	}
-	return strings.Join(lines, "; ")
 }
 
 // startEmpty plans a cluster without topics, for a restore without a backup.
