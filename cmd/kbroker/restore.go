@@ -70,7 +70,7 @@ func (p program) restoreCommand() *cobra.Command {
 	flags.BoolVar(&f.dropExpired, "drop-expired", false, "Restore even if some records are older than "+
 		"retention.ms. The broker deletes those records at startup.")
 	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Restore even if some of the requested records are "+
-		"missing from the backups.")
+		"missing from the backups, or are dropped because they follow a timestamp after --until.")
 	flags.StringVar(&f.tiered, fromTieredFlag, "", "Restore the tiered topics from this `LOCATION`, the former "+
 		"brokers' --tiered-storage. With a backup, add what was uploaded after it.")
 	flags.StringVar(&f.tieredDirectory, "tiered-directory", "", "If several clusters share that location, restore the "+

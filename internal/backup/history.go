@@ -26,6 +26,8 @@ type history struct {
 	earlier map[service.PartitionID]*partition
 
 	losses []string
+	// outOfOrder describes the partitions whose end drops records with timestamps from before the target time.
+	outOfOrder []string
 }
 
 // retentionMillis returns the longest retention.ms that a partition may have had at the target time, or -1. It may
@@ -60,7 +62,7 @@ func (j *join) omits(h batch.Header) bool {
 	return ok && h.BaseOffset >= first
 }
 
-// rewind changes the plan to restore the target time, and sets h.losses.
+// rewind changes the plan to restore the target time, and sets h.losses and h.outOfOrder.
 func (h *history) rewind(run scanner) bool {
 	h.backupMillis, h.decidedAtBackup = h.millis, h.decided
 	h.millis, h.decided = h.until, nil

@@ -90,6 +90,8 @@ type planner struct {
 	// losses describes the requested records that are not in any backup. expiring describes those that retention would
 	// delete.
 	losses, expiring []string
+	// outOfOrder is history.outOfOrder.
+	outOfOrder []string
 	// raised has, by topic, a longer retention.ms from tiered storage that replaces the backup's.
 	raised map[string]int64
 	notes  []string
@@ -205,6 +207,7 @@ func (pl *planner) rewind(run scanner) bool {
 			text.Some(slices.Compact(joined), 10))
 	}
 	pl.losses = append(pl.losses, h.losses...)
+	pl.outOfOrder = h.outOfOrder
 	if pl.earlier == nil {
 		pl.noteNoEarlierBackup()
 	}
@@ -264,6 +267,12 @@ func (pl *planner) finish() (*metadata.Image, error) {
 	if len(pl.losses) > 0 && !pl.AcceptLoss {
 		rejected = pl.losses
 		remedies = append(remedies, "records are missing from the backups. Pass --accept-loss to restore the rest")
+	}
+	if len(pl.outOfOrder) > 0 && !pl.AcceptLoss {
+		rejected = slices.Concat(rejected, pl.outOfOrder)
+		remedies = append(remedies, "records from before the requested time would be dropped, because they follow a later "+
+			"timestamp. That timestamp may be wrong; a replay of old records after the requested time looks the same. Pass "+
+			"--accept-loss to drop them, or choose a time after that timestamp")
 	}
 	if len(pl.expiring) > 0 && pl.Expired == RejectExpired {
 		rejected = slices.Concat(rejected, pl.expiring)

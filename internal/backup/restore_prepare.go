@@ -68,7 +68,7 @@ func (r *restorer) finishPlan(ctx context.Context, pl *planner) error {
 	}
 	r.plan, r.NodeID = pl.plan, pl.NodeID
 	r.result = Restored{Backup: pl.backup, NodeID: pl.NodeID, Brokers: pl.brokers, Notes: pl.notes,
-		Accepted: slices.Concat(pl.losses, pl.expiring)}
+		Accepted: slices.Concat(pl.losses, pl.outOfOrder, pl.expiring)}
 	return nil
 }
 

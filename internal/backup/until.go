@@ -2,7 +2,9 @@ package backup
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,6 +22,9 @@ const (
 	// gapSearchMillis is how far back to search for a time gap between two transactions, if neither producer epochs nor
 	// PrepareCommit records show where one ends and the next begins.
 	gapSearchMillis = 1000
+	// maxSkewMillis is how much older than the batch at the cut a dropped record from before the target time may be,
+	// before the restore reports it. Smaller differences are usual between the producers of a partition.
+	maxSkewMillis = 60_000
 )
 
 // commitMarker is a marker that commits a transaction.
@@ -84,6 +89,15 @@ func (h *history) truncate(run scanner) bool {
 			h.revoked[c.position] = true
 		}
 	}
+
+	h.outOfOrder = nil
+	for _, s := range results {
+		if end := h.ends[s.partition.TopicPartition()]; s.olderEnd > end {
+			h.outOfOrder = append(h.outOfOrder, fmt.Sprintf("%v: a timestamp of %s ends the partition at offset %d, but "+
+				"there are records from before the requested time among %s", s.partition,
+				time.UnixMilli(s.cutMillis).UTC().Format(time.RFC3339), end, offsets(end, s.olderEnd)))
+		}
+	}
 	return true
 }
 
@@ -98,6 +112,9 @@ type endScan struct {
 	// that was scanned.
 	found            bool
 	end, previousEnd int64
+	// cutMillis is the timestamp of the batch that has set found. olderEnd is the offset after the last batch from there
+	// on whose timestamp isOlder, or 0.
+	cutMillis, olderEnd int64
 	// epochs holds the epochs of the open transactions, and near holds the commit markers near the target time. Both are
 	// keyed by producer ID.
 	epochs map[int64]int16
@@ -118,7 +135,8 @@ func (s *endScan) skip(c chunk) bool {
 	hasEnd := !s.found && c.MaxMillis > s.until
 	hasNear := c.MarkerMillis != 0 && c.MarkerMillis <= s.until+nearMillis &&
 		(s.found || c.MaxMillis >= s.until-nearMillis)
-	if hasEnd || hasNear {
+	mayHaveOlder := s.found && s.isOlder(c.MinMillis)
+	if hasEnd || hasNear || mayHaveOlder {
 		return false
 	}
 	s.previousEnd = c.End
@@ -126,12 +144,35 @@ func (s *endScan) skip(c chunk) bool {
 	return true
 }
 
+// isOlder reports whether a timestamp is from before the target time, and much older than the batch at the cut.
+func (s *endScan) isOlder(millis int64) bool {
+	return millis <= s.until && millis < s.cutMillis-maxSkewMillis
+}
+
+// oldestTimestamp returns the smallest timestamp of a batch's records, ignoring those that have none.
+func oldestTimestamp(h batch.Header, b []byte) int64 {
+	oldest := h.MaxTimestamp
+	_ = batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error { // on failure, the header's timestamp counts
+		if millis := h.Timestamp(r); millis > 0 {
+			oldest = min(oldest, millis)
+		}
+		return nil
+	})
+	return oldest
+}
+
 func (s *endScan) visit(h batch.Header, b []byte) bool {
-	if !s.found && h.MaxTimestamp > s.until && h.NextOffset() > s.known {
+	millis := h.MaxTimestamp
+	if !s.found && millis > s.until && h.NextOffset() > s.known {
 		s.found, s.end = true, s.previousEnd // after compaction, previousEnd can be below the batch's base offset
+		s.cutMillis = millis
+		millis = oldestTimestamp(h, b) // one record's timestamp drops its whole batch
 	}
 	s.previousEnd = h.NextOffset()
 	if !h.IsControl() {
+		if s.found && millis > 0 && s.isOlder(millis) {
+			s.olderEnd = h.NextOffset()
+		}
 		if h.IsTransactional() {
 			s.epochs[h.ProducerID] = h.ProducerEpoch
 		}
