@@ -34,6 +34,7 @@ func TestKeep_spares_the_last_backup_of_a_broker_that_has_lost_its_volume(t *tes
 	}
 
 	loseVolume()
+	refused(t, "has none of the topics of backup "+good, "restore", location, "--data-dir", b.Dir)
 	run("restore", location, "--backup", good, "--data-dir", b.Dir)
 	b.Restart(t)
 	expect.Equal(t, "the restored records", run("consume", "orders", "-b", b.Addr), "before\n")

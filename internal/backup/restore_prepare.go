@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/kbroker/kbroker/storage/dirs"
 )
@@ -32,6 +33,11 @@ func (r *restorer) startPlan(ctx context.Context) (*planner, error) {
 		return nil, err
 	}
 	r.result.Backup = m
+	if r.Name == "" && r.Until.IsZero() {
+		if err := r.checkContinuesSpared(ctx, m); err != nil {
+			return nil, err
+		}
+	}
 	older := names[:slices.Index(names, m.Name)]
 	var earlier *Manifest
 	if r.rewinds(m) {
@@ -99,6 +105,30 @@ func (r *restorer) loadRequested(ctx context.Context, names []string) (*Manifest
 			return m, err
 		}
 	}
+}
+
+// checkContinuesSpared returns an error if the latest backup has none of the topics of a backup that it spares. Only
+// the operator knows which of the two is wanted.
+func (r *restorer) checkContinuesSpared(ctx context.Context, latest *Manifest) error {
+	var unrelated []string
+	for _, losses := range byBackup(latest.Losses) {
+		spared, err := Load(ctx, r.From, losses[0].Backup)
+		if isCorruptOrMissing(err) { // it can't be restored, so there is nothing to choose
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if !spared.continuesIn(latest) {
+			unrelated = append(unrelated, spared.Name)
+		}
+	}
+	if len(unrelated) == 0 {
+		return nil
+	}
+	return fmt.Errorf("nothing was restored: the latest backup, %s, has none of the topics of backup %s. The cluster "+
+		"may have started with empty data directories in between, or was restored from another backup. Choose one with "+
+		"--backup", latest.Name, strings.Join(unrelated, " or "))
 }
 
 // loadEarlier returns the latest readable backup that was taken at or before Until, or nil if there is none.
