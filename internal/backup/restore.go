@@ -67,8 +67,9 @@ type restorer struct {
 
 // Restore creates a broker's directories from a backup. The directories must be empty, or contain only the files of an
 // interrupted Restore. If requested records are missing or would expire, and the options don't accept that, Restore
-// returns a *LossError and restores nothing.
+// returns a *LossError and restores nothing. The directories that it creates are private, like a local backup.
 func Restore(ctx context.Context, o RestoreOptions) (Restored, error) {
+	o.FS = vfs.WithPrivateDirs(o.FS)
 	return (&restorer{RestoreOptions: o}).restore(ctx)
 }
 

@@ -39,6 +39,26 @@ func (p privateFS) Open(name string, flag int) (File, error) {
 	return f, err
 }
 
+// WithPrivateDirs returns a version of fsys whose MkdirAll gives a new directory the permissions of MakePrivate. It
+// leaves existing directories alone, and the parents that it has to create.
+func WithPrivateDirs(fsys FS) FS {
+	if system, isOS := fsys.(osFS); isOS && runtime.GOOS != "windows" {
+		return privateDirsFS{system}
+	}
+	return fsys
+}
+
+type privateDirsFS struct{ osFS }
+
+func (p privateDirsFS) MkdirAll(name string) error {
+	_, missing := p.Stat(name)
+	if err := p.osFS.MkdirAll(name); err != nil || missing == nil {
+		return err
+	}
+	_ = restrict(name) // for the directory's creator, this fails only on a file system without permissions
+	return nil
+}
+
 func restrict(name string) error {
 	const others, group, groupWrites = 0o007, 0o070, 0o020
 	info, err := os.Stat(name)
