@@ -60,7 +60,8 @@ func (p program) restoreCommand() *cobra.Command {
 		"backup or, with --until, the first backup taken after that time.")
 	flags.StringVar(&f.until, "until", "", "Restore the state as of this `TIME`, such as 2026-03-01T14:30:00Z. A time "+
 		"without a time zone is interpreted as local time.")
-	flags.StringSliceVar(&f.options.Topics, "only-topic", nil, "Restore only the topic with this `NAME`. Repeatable.")
+	flags.StringSliceVar(&f.options.Topics, "only-topic", nil, "Restore only the topic with this `NAME`. It keeps the "+
+		"former brokers' defaults, as its own configs. Repeatable.")
 	flags.BoolVar(&f.options.Alone, "standalone", false, "Restore a backup of a cluster as one standalone broker "+
 		"that holds all partitions.")
 	acceptFormerName(flags, "alone", "standalone")

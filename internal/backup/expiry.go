@@ -123,8 +123,11 @@ func (pl *planner) findExpiring(run scanner) {
 // isJoined reports whether a partition is restored from two backups.
 func (pl *planner) isJoined(p *partition) bool { return pl.plan.joins[p.TopicPartition()] != nil }
 
-// inheritsSizeLimit reports whether a partition may get a retention.bytes that it didn't have before.
+// inheritsSizeLimit reports whether a partition gets its retention.bytes from a broker's default.
 func (pl *planner) inheritsSizeLimit(p *partition) bool {
+	if _, pinned := pl.pinned[p.Topic]["retention.bytes"]; pinned {
+		return true
+	}
 	_, own := pl.source.Layers(pl.Static, -1, p.Topic).Topic["retention.bytes"]
 	return !own && !metadata.IsInternalTopic(p.Topic) && pl.Static.IsSet("log.retention.bytes")
 }
@@ -157,7 +160,8 @@ func (pl *planner) disableRetention() (records []metadata.Record) {
 		for _, topic := range topics {
 			resource := metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic}
 			records = append(records, metadata.ConfigRecord{Resource: resource, Key: setting, Value: new("-1")})
-			if value, ok := pl.source.Configs(resource)[setting]; ok {
+			_, inherited := pl.pinned[topic][setting]
+			if value, ok := pl.source.Configs(resource)[setting]; ok && !inherited {
 				topic += " (was " + value + ")"
 			}
 			previous = append(previous, topic)

@@ -53,6 +53,8 @@ type Manifest struct {
 	CompactionChecked bool `json:"compaction_checked,omitempty"`
 	// Losses are the lost records that earlier backups have. Older versions ignore them.
 	Losses []loss `json:"losses,omitempty"`
+	// TopicDefaults is service.Response.TopicDefaults. Older versions ignore it.
+	TopicDefaults map[string]string `json:"topic_defaults,omitempty"`
 }
 
 // partition is the backed-up data of one partition. Its first chunk may start before Start.

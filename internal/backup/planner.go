@@ -81,7 +81,7 @@ type planner struct {
 	backup *Manifest
 	// earlier is the last backup before Until, or nil.
 	earlier *Manifest
-	// source is the cluster metadata that the backup contains.
+	// source is the cluster metadata that the backup contains, with the pinned configs.
 	source *metadata.Image
 	// brokers are the node IDs of the restored cluster.
 	brokers []int32
@@ -92,6 +92,7 @@ type planner struct {
 	losses, expiring []string
 	// outOfOrder is history.outOfOrder.
 	outOfOrder []string
+	pinned     pinnedDefaults
 	// raised has, by topic, a longer retention.ms from tiered storage that replaces the backup's.
 	raised map[string]int64
 	notes  []string
@@ -116,6 +117,9 @@ func newPlanner(r RestoreRequest, backup, earlier *Manifest, now time.Time) (*pl
 		if source.Topic(topic) == nil {
 			return nil, &missingTopicError{backup.Name, topic}
 		}
+	}
+	if err := pl.pinDefaults(); err != nil {
+		return nil, err
 	}
 	pl.losses = (&Manifest{Partitions: pl.plan.partitions}).Missing()
 	return pl, nil

@@ -63,6 +63,7 @@ type restorer struct {
 	plan  *plan
 	// schemas are appended to the registry's topic.
 	schemas []tier.SchemaRecord
+	pinned  pinnedDefaults
 }
 
 // Restore creates a broker's directories from a backup. The directories must be empty, or contain only the files of an
@@ -106,6 +107,7 @@ func (r *restorer) run(ctx context.Context) error {
 			return errors.Join(err, to.fs.RemoveAll(to.spool()))
 		}
 	}
+	r.result.Notes = append(r.result.Notes, r.pinned.describe(r.image)...)
 	if err := r.writeLogs(ctx); err != nil {
 		return err
 	}

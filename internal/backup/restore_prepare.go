@@ -72,7 +72,7 @@ func (r *restorer) finishPlan(ctx context.Context, pl *planner) error {
 	if err := dirs.CheckTopicNames(r.FS, r.DataDirs, r.image.TopicNames()); err != nil {
 		return err
 	}
-	r.plan, r.NodeID = pl.plan, pl.NodeID
+	r.plan, r.NodeID, r.pinned = pl.plan, pl.NodeID, pl.pinned
 	r.result = Restored{Backup: pl.backup, NodeID: pl.NodeID, Brokers: pl.brokers, Notes: pl.notes,
 		Accepted: slices.Concat(pl.losses, pl.outOfOrder, pl.expiring)}
 	return nil

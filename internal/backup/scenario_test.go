@@ -137,6 +137,12 @@ func (s *script) changeCluster(c scenario.Command) bool {
 	case "cluster":
 		s.brokers, s.ignoresPauses = int(c.Int("brokers", 1)), c.Has("ignores-pauses")
 		s.extra = []metadata.Record{metadata.FormationRecord(c.Text("formation", "first"))}
+	case "defaults":
+		var settings []string
+		for name, value := range c.Named {
+			settings = append(settings, name, value)
+		}
+		s.static = metadatatest.Static(s.t, settings...)
 	case "wait":
 		s.millis += testkit.Must(text.ParseDuration(c.Words[0])).Milliseconds()
 	case "now":
@@ -187,7 +193,11 @@ func (s *script) changeStore(c scenario.Command) bool {
 	case "rewrite": // as an older version wrote it, or for another cluster
 		m := testkit.Must(Load(ctx, s.store, s.expand(c.Words[0])))
 		m.CompactionChecked, m.Cluster = false, c.Text("cluster", m.Cluster)
+		m.TopicDefaults = nil
 		for _, p := range m.Partitions {
+			if c.Has("format-17") {
+				continue
+			}
 			p.Compact, p.RetentionMillis = false, nil
 			for i := range p.Chunks {
 				p.Chunks[i].MinMillis = 0

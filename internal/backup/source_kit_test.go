@@ -283,7 +283,8 @@ func (s testSource) Point(_ context.Context, r service.PointRequest) (service.Re
 	if !s.before("point") {
 		return service.Response{}, errUnreachable
 	}
-	resp := service.Response{Millis: s.tick(), Metadata: s.image().EncodeSnapshot()}
+	resp := service.Response{Millis: s.tick(), Metadata: s.image().EncodeSnapshot(),
+		TopicDefaults: service.TopicDefaults(config.Layers{Static: s.static})}
 	for _, name := range slices.Backward(s.names()) {
 		topic := s.topics[name]
 		if topic.offline && !r.SkipUnavailable {

@@ -310,7 +310,7 @@ func (t *taker) point(ctx context.Context) (*Manifest, error) {
 			"--keep deletes no backups. Run kbroker tier check.")
 	}
 	m := &Manifest{Time: time.UnixMilli(resp.Millis).UTC(), Cluster: img.ClusterID, Metadata: resp.Metadata,
-		CompactionChecked: true}
+		CompactionChecked: true, TopicDefaults: resp.TopicDefaults}
 	for _, b := range img.Brokers() {
 		m.Brokers = append(m.Brokers, b.ID)
 	}

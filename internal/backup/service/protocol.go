@@ -102,6 +102,9 @@ type Response struct {
 	Extents  []Extent `json:"extents,omitempty"`
 	// Unexplained means that tiered storage has objects that the metadata can't explain. Older brokers don't set it.
 	Unexplained bool `json:"unexplained,omitempty"`
+	// TopicDefaults are the values that topics inherit on the responding broker. Brokers before format version 18 don't
+	// set it.
+	TopicDefaults map[string]string `json:"topic_defaults,omitempty"`
 
 	// The remaining fields are set only for reads. Gone means that the topic was deleted.
 	Gone bool `json:"gone,omitempty"`

@@ -14,6 +14,7 @@ import (
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -281,7 +282,19 @@ func (s *Service) point(ctx context.Context, r PointRequest) (resp Response, err
 	}
 	resp.Extents, resp.Metadata = search.result(), img.EncodeSnapshot()
 	resp.Unexplained = s.anyFoundUnexplained(ctx, img)
+	resp.TopicDefaults = TopicDefaults(img.Layers(s.Node.Settings().Static, s.Node.NodeID(), ""))
 	return resp, nil
+}
+
+// TopicDefaults returns the value of each topic config that has a default among a broker's settings.
+func TopicDefaults(broker config.Layers) map[string]string {
+	defaults := map[string]string{}
+	for _, k := range config.Keys(config.Topic) {
+		if len(k.Synonyms) > 0 {
+			defaults[k.Name] = broker.Effective(config.Topic, k.Name)
+		}
+	}
+	return defaults
 }
 
 // runSearch executes the steps of a pointSearch. It returns the time at which the successful attempt started.
