@@ -348,12 +348,8 @@ func TestTiered_discarding_spares_the_objects_of_a_restored_cluster(t *testing.T
 	says(t, run(t, "tier", "discard", "--http", rolledBack.HTTP), "scheduled the deletion of 4 objects")
 }
 
-// $KBROKER_RELEASED_BIN is an earlier release (`make upgrade`).
 func TestTiered_objects_of_the_last_release_can_be_restored_after_an_upgrade(t *testing.T) {
-	released := os.Getenv("KBROKER_RELEASED_BIN")
-	if released == "" {
-		t.Skip("no $KBROKER_RELEASED_BIN")
-	}
+	released := releasedBinary(t)
 	t.Parallel()
 	store := t.TempDir()
 	c := proc.NewCluster(t, proc.ClusterConfig{Nodes: 3, Args: tieredFlags(store)})
