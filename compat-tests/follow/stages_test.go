@@ -199,7 +199,8 @@ func TestGroup_does_not_move_with_a_rehearsal_under_no_groups(t *testing.T) {
 
 	b.follow("update", "prod", "--no-groups=false")
 	b.rejects("status prod", "billing ahead", "transactional ")
-	b.rejects("promote prod --quiet 100ms", "group billing: the committed offset for orders-0 is 10 here and 5 at the source")
+	b.rejects("promote prod --quiet 100ms",
+		"group billing: the committed offset for orders-0 is 10 here and 5 at the source")
 	expect.Equal(t, "offsets", []int64{here.ordersOffset("billing"), here.ordersOffset("transactional")}, []int64{10, 10})
 
 	testkit.Must(here.DeleteGroup(t.Context(), "billing"))

@@ -262,7 +262,8 @@ func TestForce_does_not_silently_split_a_transaction(t *testing.T) {
 			w.want(w.state("orders"), "following")
 			testkit.Check(t, w.promote(Promote{Force: true, AcceptLoss: true}))
 			w.settle()
-			w.wantStatus(false, want, "orders promoted null forced; could not check whether the source has records after offsets [2",
+			w.wantStatus(false, want,
+				"orders promoted null forced; could not check whether the source has records after offsets [2",
 				"accepted topics, topic configs and groups were not fully compared")
 		})
 	}
