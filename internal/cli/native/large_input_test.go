@@ -28,12 +28,13 @@ func nativeProducer(flags ...string) producer {
 }
 
 func consoleProducer(s shell, in io.Reader, errOut io.Writer) bool {
-	return kafka.Call(s.t.Context(), "kafka-console-producer", []string{"--topic", "orders", "--bootstrap-server", s.broker},
-		kafka.IO{In: in, Out: io.Discard, Err: errOut}) == 0
+	args := []string{"--topic", "orders", "--bootstrap-server", s.broker}
+	return kafka.Call(s.t.Context(), "kafka-console-producer", args, kafka.IO{In: in, Out: io.Discard, Err: errOut}) == 0
 }
 
 func rpkProducer(s shell, in io.Reader, errOut io.Writer) bool {
-	return rpk.Call(s.t.Context(), []string{"topic", "produce", "orders", "--brokers", s.broker}, in, io.Discard, errOut) == 0
+	args := []string{"topic", "produce", "orders", "--brokers", s.broker}
+	return rpk.Call(s.t.Context(), args, in, io.Discard, errOut) == 0
 }
 
 // repeated is an input that repeats a text until it has reached its limit.
