@@ -30,7 +30,17 @@ func (l *link) statusNotes(img *metadata.Image) (notes []string) {
 // skippedNotice describes the topics that the default selection skips.
 func (l *link) skippedNotice(topics string) string {
 	return fmt.Sprintf("these topics are not mirrored, because their names start with an underscore: %s. Run \"kbroker "+
-		"follow update %s --topic '.*'\" to select them too, or pass it --exclude to leave them behind", topics, l.Name)
+		"follow update %s --topic '.*'\" to select them too, or leave them behind with an --exclude that doesn't match %s%s",
+		topics, l.Name, schemasTopic, l.exclusionsReminder())
+}
+
+// exclusionsReminder follows the advice to exclude a topic. An update that omits the link's exclusions selects those
+// topics, which starts the next wave of a promoted link.
+func (l *link) exclusionsReminder() string {
+	if len(l.Exclude) == 0 {
+		return ""
+	}
+	return ". An update replaces the exclusions, so repeat the current ones: " + nameList(l.Exclude)
 }
 
 // emptiedNotice is the status of a link for which wasEmptied is true.

@@ -8,9 +8,11 @@ import (
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
 )
 
-// reasonLateTopic is the reason why a topic that appeared at the source after the promotion is not copied.
-const reasonLateTopic = "it has records at the source, but was not part of the promotion. Copy it with another link " +
-	"('kbroker follow start' with --topic and --no-acls), or exclude it"
+// lateTopicReason says why a topic that appeared at the source after the promotion is not copied.
+func (l *link) lateTopicReason() string {
+	return "it has records at the source, but was not part of the promotion. Copy it with another link " +
+		"('kbroker follow start' with --topic and --no-acls), or exclude it" + l.exclusionsReminder()
+}
 
 // uncopiedTopics returns the selected topics whose records are only at the source, each with the reason.
 func (l *link) uncopiedTopics(ctx context.Context) (map[string]string, error) {
@@ -35,7 +37,7 @@ func (l *link) uncopiedTopics(ctx context.Context) (map[string]string, error) {
 		switch {
 		case t.err == nil && withRecords[name] == nil:
 		case wave.selects(name):
-			reasons[name] = reasonLateTopic
+			reasons[name] = l.lateTopicReason()
 		case l.note(rejectedNote+name) != "":
 			reasons[name] = l.note(rejectedNote + name)
 		case img.Topic(name) != nil:
@@ -68,6 +70,6 @@ func (l *link) lateTopics(ctx context.Context) (map[string]string, error) {
 		return nil, nil
 	}
 	reasons, err := l.uncopiedTopics(ctx)
-	maps.DeleteFunc(reasons, func(_, reason string) bool { return reason != reasonLateTopic })
+	maps.DeleteFunc(reasons, func(_, reason string) bool { return reason != l.lateTopicReason() })
 	return reasons, err
 }

@@ -77,6 +77,21 @@ func TestTopic_that_appears_after_the_promotion_is_not_left_behind(t *testing.T)
 	}
 }
 
+func TestAdvice_to_exclude_a_topic_names_the_exclusions_to_repeat(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const reminder = "repeat the current ones: tmp.*"
+		w.source.create("_other", 1)
+		w.start(Start{Exclude: []string{"tmp.*"}})
+		w.wantError(w.promote(Promote{}), "underscore: _other", "doesn't match _schemas", reminder)
+		testkit.Check(t, w.update(Update{Exclude: &[]string{"tmp.*", "_other"}}))
+		testkit.Check(t, w.promote(Promote{}))
+
+		w.source.create("new", 1)
+		w.source.write("new", 0, "x")
+		w.wantStatus(false, "new not copied", reminder+", _other")
+	})
+}
+
 func TestTopics_that_are_not_late(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.source.create("deleted", 1)
