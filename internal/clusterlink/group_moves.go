@@ -144,7 +144,8 @@ func (l *link) tryMove(ctx context.Context, group string, changelogs changelogEn
 		active, g.err = l.activeAtSource(ctx, group)
 	}
 	if g.err == nil {
-		g = l.copyGroups(ctx, []string{group}, l.Node.Image().MirrorTopics(l.Name), groupSyncOptions{stable: true})[group]
+		o := groupSyncOptions{stable: true, joining: !active}
+		g = l.copyGroups(ctx, []string{group}, l.Node.Image().MirrorTopics(l.Name), o)[group]
 	}
 	if ctx.Err() != nil {
 		return ctx.Err().Error()

@@ -17,18 +17,21 @@ const (
 	groupWaiting = "waiting"
 	// groupMoved: the group has consumers in this cluster, so its offsets are no longer copied.
 	groupMoved = "moved"
-	// groupNotChecked: the group was synced or behind, but clients may have used it here without the link's knowledge.
+	// groupNotChecked: the group hasn't moved, but clients may have used it here without the link's knowledge.
 	groupNotChecked = notChecked
 
 	// groupUnread: the group still has to consume records that were not mirrored, because they are older than --since.
 	groupUnread = "unread"
 	// groupAhead: the group hasn't moved, and has a higher offset here than at the source, which the link may not lower.
 	groupAhead = "ahead"
-	// groupConflict: the group has made progress at the source since its consumers moved to this cluster.
+	// groupConflict: the group has made progress at the source since its consumers started to use this cluster.
 	groupConflict = "conflict"
 	// groupNotCopied: the group has offsets that cannot be copied.
 	groupNotCopied = "not copied"
 )
+
+// inUseDetail describes a group for which groupView.inUse is set.
+const inUseDetail = "its offsets aren't copied until its members here have left or timed out"
 
 // GroupStatus describes a consumer group of the source.
 type GroupStatus struct {
@@ -94,6 +97,8 @@ type groupView struct {
 	baseline baseline
 	// foreign is set if a client may have committed the local offsets, although the group hasn't moved.
 	foreign bool
+	// inUse is set if the group hasn't moved, but has members here, so that its offsets can't be committed.
+	inUse bool
 }
 
 // currentBaseline returns the baseline that the group would have if it moved now: for each topic, the sum of the
@@ -224,6 +229,10 @@ func (v groupView) status() GroupStatus {
 		return v.baseline.compare(sums)
 	case ahead.State != "":
 		return ahead
+	case v.inUse && len(v.offsetsToCommit(false)) > 0:
+		return GroupStatus{State: groupConflict, Detail: "the group has consumed further at the source, and " + inUseDetail}
+	case v.inUse:
+		return GroupStatus{State: groupNotChecked, Detail: inUseDetail}
 	case v.behind():
 		return GroupStatus{State: groupBehind, Detail: "the mirror has not caught up to the group's committed offsets yet"}
 	}

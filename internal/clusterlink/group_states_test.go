@@ -47,6 +47,33 @@ func TestRehearsal_does_not_move_a_group(t *testing.T) {
 	}
 }
 
+// A killed consumer stays a member until its session times out, as do Kafka Streams and static members after a close.
+func TestRehearsal_does_not_move_a_group_whose_member_remains(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.source.write("orders", 0, "a", "b", "c", "d")
+		w.source.commit("overtaken", "orders", 0, 3)
+		w.source.commit("level", "orders", 0, 2)
+		w.start(Start{NoGroups: true})
+		setMembers := func(n int) {
+			w.locked(func() { w.group("overtaken").members, w.group("level").members = n, n })
+		}
+		setMembers(1)
+		w.commitAsMember("overtaken", ordersZero, 2)
+		w.commitAsMember("level", ordersZero, 2)
+		testkit.Check(t, w.update(Update{NoGroups: new(false)}))
+		w.settle()
+		w.wantStatus(false, "overtaken conflict", "level not checked", "have left or timed out")
+
+		w.commitAsMember("level", ordersZero, 3)
+		setMembers(0)
+		w.settle()
+		w.wantStatus(false, "overtaken synced", "level ahead")
+		w.source.commit("overtaken", "orders", 0, 4)
+		w.want(w.joins("overtaken", time.Second), "true")
+		w.want([]any{w.offsets("overtaken"), w.offsets("level")}, "[map[orders-0:4] map[orders-0:3]]")
+	})
+}
+
 func TestCommits_write_no_metadata_unless_they_move_a_group(t *testing.T) {
 	for _, noGroups := range []bool{false, true} {
 		inWorld(t, func(t *testing.T, w *world) {

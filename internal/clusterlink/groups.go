@@ -34,6 +34,8 @@ type groupSyncOptions struct {
 	// If renew is set, unchanged offsets are committed too. If stable is set, the sync fails while a transaction at the
 	// source has pending offset commits.
 	renew, stable bool
+	// joining is set if a member is about to join here, and the group has none at the source.
+	joining bool
 }
 
 // groupSync is the result of syncing all groups.
@@ -185,12 +187,24 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 		return nil
 	}
 	g.foreign = !l.storedState(name).holdsCopies()
-	err = commit(ctx, coordinator, name, g.offsetsToCommit(o.renew))
+	// Committing unchanged offsets shows whether the group has members here, before those offsets count as copies.
+	err = commit(ctx, coordinator, name, g.offsetsToCommit(o.renew || g.foreign))
 	if !hasSubscribers(err) {
 		return err
 	}
-	// Members in this cluster read the topics. Either the group has just moved, or they joined before the link saw the
-	// group at the source.
+	if err := l.catchUpWithMoves(ctx); err != nil {
+		return err
+	}
+	if g.moved, g.baseline = l.baselineOf(name); g.moved { // a member has just joined
+		return nil
+	}
+
+	// The members joined while the link wasn't copying groups, or before the source had the group. They may be left over
+	// from a rehearsal, so only a further join moves the group, with the offsets that it has here.
+	if !o.joining {
+		g.foreign, g.inUse = true, true
+		return nil
+	}
 	g.moved, g.baseline = true, groupView{source: local, ranges: g.ranges}.currentBaseline()
 	if err := l.swapNote(ctx, joinedNote+name, "", asJSON(g.baseline)); err != nil {
 		return err

@@ -125,6 +125,10 @@ func TestGroup_with_members_on_both_sides_is_a_conflict(t *testing.T) {
 		w.locked(func() { w.group("billing").members = 1 })
 		w.source.commit("billing", "orders", 0, 2)
 		w.settle()
+		w.wantStatus(false, "billing conflict", "consumed further at the source")
+
+		w.want(w.joins("billing", time.Second), "true")
+		w.settle()
 		w.wantStatus(false, "billing conflict", "consumed 2 offsets")
 	})
 }
