@@ -152,7 +152,8 @@ func (s *endScan) isOlder(millis int64) bool {
 // oldestTimestamp returns the smallest timestamp of a batch's records, ignoring those that have none.
 func oldestTimestamp(h batch.Header, b []byte) int64 {
 	oldest := h.MaxTimestamp
-	_ = batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error { // on failure, the header's timestamp counts
+	// If the records can't be decoded, the header's timestamp counts.
+	_ = batch.EachRecord(b, maxRecordBytes, func(_ int, r batch.Record) error {
 		if millis := h.Timestamp(r); millis > 0 {
 			oldest = min(oldest, millis)
 		}
