@@ -31,6 +31,7 @@ func TestEachCallNeedsKafkasPermissions(t *testing.T) {
 			{`POST topics {"name": "a"}`, "CREATE TOPIC a"},
 			{`POST topics {"name": "b"}`, "CREATE" + cluster},
 			{"POST records/search?topic=orders {}", "READ TOPIC orders"},
+			{`POST records/outcomes?topic=orders {"0": [0]}`, "READ TOPIC orders"},
 			{"GET records/download?topic=orders", "READ TOPIC orders"},
 			{"GET record?topic=orders&partition=0&offset=0", "READ TOPIC orders"},
 			{`POST records?topic=copies {"again": {"topic": "orders"}}`, "WRITE TOPIC copies,READ TOPIC orders"},

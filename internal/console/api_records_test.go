@@ -161,7 +161,8 @@ func TestDownloadsHaveEveryMatchingRecordOrAreAborted(t *testing.T) {
 				f.t.Errorf("%s: %d bytes, %.20q", query, len(got), got)
 			}
 		}
-		f.fail(faults.Rule{API: "Fetch", Partition: new(int32(1)), Topic: "orders", Error: "KAFKA_STORAGE_ERROR"})
+		f.fail(faults.Rule{API: "Fetch", Partition: new(int32(1)), Topic: "orders", Error: "KAFKA_STORAGE_ERROR",
+			Times: 1000})
 		defer func() {
 			if recover() != http.ErrAbortHandler { //nolint:errorlint // a panic's value
 				f.t.Error("an incomplete download isn't aborted")
@@ -258,5 +259,33 @@ func TestSearchContinuesIfRecordsAreDeletedMeanwhile(t *testing.T) {
 		f.expect(search, `{"ranges": {"0": [0, 3]}, "rows": [{"offset": 2}]}`)
 		f.fail(faults.Rule{API: "Fetch", Error: "OFFSET_OUT_OF_RANGE"})
 		f.rejects(http.StatusConflict, search)
+	})
+}
+
+func TestRecords_are_complete_despite_a_leader_change(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.produce("orders", 0, "a", "b", "c")
+		for _, api := range []string{"ListOffsets", "Fetch"} {
+			f.fail(faults.Rule{API: api, Error: "NOT_LEADER_OR_FOLLOWER", Times: 4})
+			f.expectColumn(`POST records/search?topic=orders {"rest": {"0": [0, 2]}}`, "offset", "1 0")
+			f.fail(faults.Rule{API: api, Error: "NOT_LEADER_OR_FOLLOWER", Times: 4})
+			if w := f.call("GET records/download?topic=orders"); strings.Count(w.Body.String(), `"offset"`) != 3 {
+				f.t.Errorf("the download after errors of %s is %s, want 3 records", api, w.Body)
+			}
+		}
+	})
+}
+
+func TestOutcomes_tell_which_pending_records_are_decided(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		first, second := f.begin("first", "a"), f.begin("second", "b")
+		f.begin("third", "c")
+		const ask = "POST records/outcomes?topic=orders "
+		f.expect(ask+`{"0": [2, 1, 0]}`, `{"0:0": null}`)
+		testkit.Check(f.t, first.EndTransaction(f.t.Context(), kgo.TryCommit))
+		testkit.Check(f.t, second.EndTransaction(f.t.Context(), kgo.TryAbort))
+		time.Sleep(time.Second) // for the markers
+		f.expect(ask+`{"0": [2, 1, 0]}`, `{"0:0": "committed", "0:1": "aborted", "0:2": null}`)
+		f.rejects(http.StatusBadRequest, ask+`{"0": [`+strings.Repeat("0,", 1000)+`0]}`)
 	})
 }

@@ -119,7 +119,11 @@ func TestABrokersErrorIsNeverReportedAsSuccess(t *testing.T) {
 		} {
 			f.fail(faults.Rule{API: api, Error: "UNKNOWN_SERVER_ERROR"})
 			f.rejects(http.StatusConflict, call)
-			f.fail(faults.Rule{API: api, Error: "REQUEST_TIMED_OUT"})
+			timeouts := faults.Rule{API: api, Error: "REQUEST_TIMED_OUT"}
+			if api == "Fetch" { // it is retried
+				timeouts.Times = 1000
+			}
+			f.fail(timeouts)
 			f.rejects(http.StatusBadGateway, call)
 		}
 	})

@@ -114,6 +114,7 @@ func (c *Console) routes() http.Handler {
 
 	// This search uses POST, because the offsets of all partitions may not fit into a URL.
 	shows("POST /ui/api/records/search", limitReaders((*call).searchRecords))
+	shows("POST /ui/api/records/outcomes", limitReaders((*call).showOutcomes))
 	shows("GET /ui/api/records/download", limitReaders((*call).downloadRecords))
 	shows("GET /ui/api/record", limitReaders((*call).showRecord))
 	shows("GET /ui/api/record/bytes", limitReaders((*call).downloadBytes))

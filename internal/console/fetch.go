@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -21,6 +24,9 @@ const (
 	maxFetchBytes   = 1 << 20
 	// maxBatchBytes limits the decompressed size of a batch.
 	maxBatchBytes = 128 << 20
+	// A read waits up to leaderWait for a partition's new leader, and tries again after each leaderBackoff.
+	leaderWait    = 15 * time.Second
+	leaderBackoff = 100 * time.Millisecond
 )
 
 // The states of a record's transaction.
@@ -49,7 +55,7 @@ var errStopScan = errors.New("the scan was stopped early")
 // markers.
 func (k *kafka) scan(ctx context.Context, id partitionID, s span, each func(*record) error) error {
 	for size := int32(firstFetchBytes); s.start < s.end; size = min(2*size, maxFetchBytes) {
-		p, err := k.fetchAcrossTiers(ctx, id, s.start, size, readCommitted)
+		p, err := k.fetchAcrossLeaders(ctx, id, s.start, size, readCommitted)
 		if err == nil && p.ErrorCode == kerr.OffsetOutOfRange.Code { // retention deleted the records in the meantime
 			if start := k.offsetsAt(ctx, []partitionID{id}, offsetspec.Earliest)[id]; start > s.start {
 				s.start = start
@@ -58,7 +64,7 @@ func (k *kafka) scan(ctx context.Context, id partitionID, s span, each func(*rec
 		}
 		stable := err == nil && s.start < p.LastStableOffset
 		if err == nil && p.ErrorCode == 0 && !stable {
-			p, err = k.fetchAcrossTiers(ctx, id, s.start, size, readUncommitted)
+			p, err = k.fetchAcrossLeaders(ctx, id, s.start, size, readUncommitted)
 		}
 		if err == nil {
 			err = brokerError(p.ErrorCode, nil)
@@ -88,6 +94,39 @@ const (
 	readUncommitted = 0
 	readCommitted   = 1
 )
+
+// fetchAcrossLeaders is like fetchAcrossTiers, but waits if the partition is changing its leader. offset must be below
+// an end offset that a leader has reported.
+func (k *kafka) fetchAcrossLeaders(ctx context.Context, id partitionID, offset int64, size int32,
+	isolation int8) (*kmsg.FetchResponseTopicPartition, error) {
+	topic := k.Image().Topic(id.Topic)
+	var deadline time.Time
+	for {
+		p, err := k.fetchAcrossTiers(ctx, id, offset, size, isolation)
+		if now := k.Image().Topic(id.Topic); topic == nil || now == nil || now.ID != topic.ID {
+			return nil, statusErrorf(http.StatusNotFound, "topic %s was deleted", id.Topic)
+		}
+		switch {
+		case errors.Is(err, errSlowTier), err != nil && statusOf(err) != http.StatusBadGateway:
+			return nil, err
+		case err != nil:
+		case p.ErrorCode != 0 && kerr.TypedErrorForCode(p.ErrorCode).Retriable:
+			err = brokerError(p.ErrorCode, nil)
+		case p.ErrorCode == 0 && p.HighWatermark <= offset:
+			// A new leader's high watermark lags at first. Its empty response must not be taken for the end of the records.
+			err = brokerError(kerr.OffsetNotAvailable.Code, nil)
+		default:
+			return p, nil
+		}
+
+		if deadline.IsZero() {
+			deadline = time.Now().Add(leaderWait)
+		}
+		if time.Now().After(deadline) || !wake.Sleep(ctx, leaderBackoff) {
+			return nil, err
+		}
+	}
+}
 
 func (k *kafka) fetch(ctx context.Context, id partitionID, offset int64, size int32,
 	isolation int8) (*kmsg.FetchResponseTopicPartition, error) {

@@ -48,7 +48,11 @@ func (n *searchTerm) in(b []byte) bool {
 	}
 	plain := jsontext.Unescape(b)
 	hasEscapes := len(plain) != len(b)
-	return n.inText(plain) || (hasEscapes && n.inText(b))
+	if n.inText(plain) || (hasEscapes && n.inText(b)) {
+		return true
+	}
+	shown := jsontext.UnescapeAll(b) // as a column shows its strings
+	return len(shown) != len(plain) && n.inText(shown)
 }
 
 func (n *searchTerm) inBytes(b []byte) bool { return n.binary != nil && bytes.Contains(b, n.binary) }
@@ -108,10 +112,10 @@ func (f *recordFilter) headerTerms(name []byte) (inName, inValue *searchTerm) {
 	return nil, nil
 }
 
-func (f *recordFilter) wantsHeaders(r *record) bool {
-	if f.header == nil && f.headerName == nil {
-		return true
-	}
+func (f *recordFilter) searchesHeaders() bool { return f.header != nil || f.headerName != nil }
+
+// matchingHeader returns the first header of a record that matches the search.
+func (f *recordFilter) matchingHeader(r *record) (name, value []byte, ok bool) {
 	for name, value := range r.headers.All() {
 		var matches bool
 		if f.headerName == nil {
@@ -120,16 +124,18 @@ func (f *recordFilter) wantsHeaders(r *record) bool {
 			matches = strings.EqualFold(string(name), *f.headerName) && f.header.in(value)
 		}
 		if matches {
-			return true
+			return name, value, true
 		}
 	}
-	return false
+	return nil, nil, false
 }
 
 // matchRecord returns the key and value of a record, and whether it matches f.
 func (c *call) matchRecord(f *recordFilter, r *record) (key, value content, ok bool) {
-	if !f.wantsHeaders(r) {
-		return key, value, false
+	if f.searchesHeaders() {
+		if _, _, ok := f.matchingHeader(r); !ok {
+			return key, value, false
+		}
 	}
 	key = c.decodeKey(r).withNumber(f.keyAs)
 	if !f.key.inContent(key) {

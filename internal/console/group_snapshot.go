@@ -72,10 +72,12 @@ func (s *groupSampler) run(ctx context.Context) {
 		groups, problems := s.kafka.allGroups(ctx)
 		previous := s.latest()
 		s.kafka.addOpenTransactions(ctx, groups, previous)
+		peeking, endPeeking := context.WithTimeout(ctx, statsTimeout)
 		snapshot := previous.next(began, groups, func(id partitionID, unread span) bool {
-			r, err := s.kafka.first(ctx, id, unread, func(r *record) bool { return r.transaction != aborted })
+			r, err := s.kafka.first(peeking, id, unread, func(r *record) bool { return r.transaction != aborted })
 			return r == nil && err == nil
 		})
+		endPeeking()
 		snapshot.problems = problems
 		s.mu.Lock()
 		close(s.next)

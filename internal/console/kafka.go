@@ -2,7 +2,9 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -61,13 +63,16 @@ func sendRequest[R kmsg.Response](ctx context.Context, k *kafka, node int32, ver
 	k.client.Request(node, req, func(resp kmsg.Response, err error) { results <- result{resp, err} })
 	select {
 	case r := <-results:
-		if r.err != nil {
+		if r.err == nil {
+			return r.resp.(R), nil
+		}
+		// A network error quotes an internal address, which may exist only in memory.
+		if _, ofNetwork := errors.AsType[*net.OpError](r.err); !ofNetwork {
 			return none, r.err
 		}
-		return r.resp.(R), nil
 	case <-ctx.Done():
-		return none, fmt.Errorf("broker %d is not responding", node)
 	}
+	return none, fmt.Errorf("broker %d is not responding", node)
 }
 
 // brokerError returns a readable error for an error code, or nil for 0. If the broker sent an error message, that
@@ -158,6 +163,16 @@ func (k *kafka) byLeader(ids []partitionID) map[int32]map[string][]int32 {
 // offsetsAt returns the first offset at or after a timestamp in each partition, or -1 if there is none. Partitions
 // whose leader doesn't respond are omitted. ids must not contain duplicates.
 func (k *kafka) offsetsAt(ctx context.Context, ids []partitionID, millis int64) map[partitionID]int64 {
+	return k.listOffsets(ctx, ids, millis, readUncommitted)
+}
+
+// stableOffsets is like offsetsAt, for the last stable offsets.
+func (k *kafka) stableOffsets(ctx context.Context, ids []partitionID) map[partitionID]int64 {
+	return k.listOffsets(ctx, ids, offsetspec.Latest, readCommitted)
+}
+
+func (k *kafka) listOffsets(ctx context.Context, ids []partitionID, millis int64,
+	isolation int8) map[partitionID]int64 {
 	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 	defer cancel()
 	var mu sync.Mutex
@@ -168,7 +183,7 @@ func (k *kafka) offsetsAt(ctx context.Context, ids []partitionID, millis int64) 
 	}
 	onEach(k.byLeader(ids), func(node int32, topics map[string][]int32) error {
 		req := kmsg.NewPtrListOffsetsRequest()
-		req.ReplicaID = -1
+		req.ReplicaID, req.IsolationLevel = -1, isolation
 		for topic, partitions := range topics {
 			t := kmsg.ListOffsetsRequestTopic{Topic: topic}
 			for _, n := range partitions {

@@ -33,6 +33,9 @@ func (n *searchTerm) find(data []byte) []match {
 	if len(plain) != len(data) {
 		found = append(found, n.findText(plain, data, nextUnescaped)...)
 	}
+	if shown := jsontext.UnescapeAll(data); len(shown) != len(plain) {
+		found = append(found, n.findText(shown, data, nextShown)...)
+	}
 	found = append(found, n.findText(data, data, nextRune)...)
 
 	slices.SortFunc(found, func(a, b match) int { return cmp.Compare(a.start, b.start) })
@@ -102,6 +105,14 @@ func nextUnescaped(text []byte) (size, runes int) {
 		return 2, 2 // the second backslash doesn't start an escape
 	}
 	return 1, 1
+}
+
+// nextShown steps through text as jsontext.UnescapeAll reads it.
+func nextShown(text []byte) (size, runes int) {
+	if _, length, ok := jsontext.Escape(text); ok {
+		return length, 1
+	}
+	return nextRune(text)
 }
 
 // characterStart returns the first offset at or after at that is inside neither a character nor its JSON escape.

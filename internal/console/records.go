@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/base/offsets"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -39,6 +40,13 @@ type recordRow struct {
 	Transaction string `json:"transaction,omitempty"`
 	// Cells has an element for each "column" parameter, which is nil if the record lacks that field.
 	Cells []*datum `json:"cells,omitempty"`
+	// Header is the first header that matches the "header" parameter.
+	Header *header `json:"header,omitempty"`
+}
+
+type header struct {
+	Name  datum `json:"name"`
+	Value datum `json:"value"`
 }
 
 func rowOf(r *record, key, value datum) *recordRow {
@@ -81,7 +89,8 @@ type selection struct {
 	epoch string
 }
 
-func (c *call) selection() (s selection, err error) {
+// selection waits up to leaderWait for the leaders of the partitions for which isNeeded returns true.
+func (c *call) selection(isNeeded func(partition int32) bool) (s selection, err error) {
 	t, err := c.topic(kmsg.ACLOperationRead)
 	if err != nil {
 		return s, err
@@ -93,12 +102,22 @@ func (c *call) selection() (s selection, err error) {
 	if err != nil {
 		return s, err
 	}
-	all := c.spans(c.ctx, s.ids)
 	s.spans, s.epoch = map[partitionID]span{}, fmt.Sprintf("%s-%x", c.id, [16]byte(t.ID))
-	for id, start := range c.locate(from, all) {
-		s.spans[id] = span{start, all[id].end}
+
+	missing := slices.Clone(s.ids)
+	for deadline := time.Now().Add(leaderWait); ; {
+		all := c.spans(c.ctx, missing)
+		for id, start := range c.locate(from, all) {
+			s.spans[id] = span{start, all[id].end}
+		}
+		missing = slices.DeleteFunc(missing, func(id partitionID) bool {
+			_, found := s.spans[id]
+			return found || !isNeeded(id.Partition)
+		})
+		if len(missing) == 0 || time.Now().After(deadline) || !wake.Sleep(c.ctx, leaderBackoff) {
+			return s, nil
+		}
 	}
-	return s, nil
 }
 
 // offsetRanges holds a start and an end offset for each partition.
@@ -132,6 +151,12 @@ func (c *call) rowPicker() (func(*record) *recordRow, error) {
 		}
 		k, v := key.render(), value.render()
 		row := rowOf(r, k.excerpt(rowBytes, filter.key), v.excerpt(rowBytes, filter.value))
+		if filter.searchesHeaders() {
+			name, value, _ := filter.matchingHeader(r)
+			inName, inValue := filter.headerTerms(name)
+			row.Header = &header{content{raw: name}.render().excerpt(rowBytes, inName),
+				content{raw: value}.render().excerpt(rowBytes, inValue)}
+		}
 		for _, path := range columns {
 			if path.inKey {
 				row.Cells = append(row.Cells, cellOf(path.in(k), filter.key))
@@ -153,7 +178,8 @@ func (c *call) searchRecords() (any, error) {
 	if err := c.body(&in); err != nil {
 		return nil, err
 	}
-	s, err := c.selection()
+	// A search that continues without one of its partitions would leave a hole in the list.
+	s, err := c.selection(func(partition int32) bool { return in.Rest[partition][0] < in.Rest[partition][1] })
 	if err != nil {
 		return nil, err
 	}
@@ -251,10 +277,6 @@ func (c *call) showRecord() (any, error) {
 	}
 	key := c.decodeKey(r).withNumber(filter.keyAs).showOpened(filter.key)
 	value := c.decodeValue(r).withNumber(filter.valueAs).showOpened(filter.value)
-	type header struct {
-		Name  datum `json:"name"`
-		Value datum `json:"value"`
-	}
 	opened := struct {
 		*recordRow
 		Headers     []header `json:"headers"`

@@ -1,16 +1,21 @@
 package console
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 	"github.com/kbroker/kbroker/internal/registry/schema"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
+
+// registryTimeout is how long the list of subjects waits for the registry to catch up with its topic.
+const registryTimeout = 4 * time.Second
 
 var errNoRegistry = errors.New("the schema registry is off; start the broker with --registry=on")
 
@@ -111,7 +116,9 @@ func (c *call) listSubjects() (any, error) {
 		return nil, statusErrorf(http.StatusNotFound, "%v", errNoRegistry)
 	}
 	var page list[subjectRow]
-	err := c.cfg.Registry.Query(c.ctx, func(subjects *catalog.Catalog) error {
+	ctx, cancel := context.WithTimeout(c.ctx, registryTimeout)
+	defer cancel()
+	err := c.cfg.Registry.Query(ctx, func(subjects *catalog.Catalog) error {
 		var rows []subjectRow
 		words := c.search()
 		for _, name := range subjects.Subjects(allContexts, catalog.Live) {
@@ -133,6 +140,10 @@ func (c *call) listSubjects() (any, error) {
 		}
 		return nil
 	})
+	if err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("the schemas could not be loaded within %v, because the topic %s is unavailable or still being "+
+			"read. The Brokers view shows the cluster's problems", registryTimeout, c.cfg.SchemaTopic)
+	}
 	return page, err
 }
 

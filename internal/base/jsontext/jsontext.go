@@ -6,6 +6,7 @@ package jsontext
 import (
 	"bytes"
 	"strconv"
+	"strings"
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -15,7 +16,13 @@ const escapeLength = len(`\u0000`)
 
 // Unescape replaces unnecessary JSON escapes with the characters that they represent. Necessary escapes are kept, so
 // valid JSON keeps its meaning. If text has no backslash, it is returned without being copied.
-func Unescape(text []byte) []byte {
+func Unescape(text []byte) []byte { return replaceEscapes(text, UnnecessaryEscape) }
+
+// UnescapeAll is like Unescape, but also replaces the necessary escapes. The result has the content of each string, and
+// is no longer JSON.
+func UnescapeAll(text []byte) []byte { return replaceEscapes(text, Escape) }
+
+func replaceEscapes(text []byte, escape func([]byte) (r rune, length int, ok bool)) []byte {
 	if bytes.IndexByte(text, '\\') < 0 {
 		return text
 	}
@@ -26,7 +33,7 @@ func Unescape(text []byte) []byte {
 			return append(out, text...)
 		}
 		out, text = append(out, text[:at]...), text[at:]
-		if r, length, ok := UnnecessaryEscape(text); ok {
+		if r, length, ok := escape(text); ok {
 			out, text = utf8.AppendRune(out, r), text[length:]
 		} else {
 			out, text = append(out, text[:2]...), text[2:]
@@ -37,14 +44,22 @@ func Unescape(text []byte) []byte {
 // UnnecessaryEscape reports whether text starts with an escape that Unescape replaces, and returns the escape's
 // character and length.
 func UnnecessaryEscape(text []byte) (r rune, length int, ok bool) {
+	r, length, ok = Escape(text)
+	return r, length, ok && r >= ' ' && r != '"' && r != '\\'
+}
+
+// Escape is like UnnecessaryEscape, for the escapes that UnescapeAll replaces.
+func Escape(text []byte) (r rune, length int, ok bool) {
+	if len(text) >= 2 && text[0] == '\\' {
+		if i := strings.IndexByte(`"\/bfnrt`, text[1]); i >= 0 {
+			return rune("\"\\/\b\f\n\r\t"[i]), 2, true
+		}
+	}
 	r, length = codeUnit(text), escapeLength
-	switch {
-	case bytes.HasPrefix(text, []byte(`\/`)):
-		r, length = '/', 2
-	case utf16.IsSurrogate(r):
+	if utf16.IsSurrogate(r) {
 		r, length = utf16.DecodeRune(r, codeUnit(text[escapeLength:])), 2*escapeLength
 	}
-	return r, length, r >= ' ' && r != '"' && r != '\\' && r != unicode.ReplacementChar
+	return r, length, r >= 0 && r != unicode.ReplacementChar
 }
 
 // codeUnit returns the value of the \u escape that text starts with, or -1.

@@ -1,6 +1,8 @@
 package status
 
 import (
+	"context"
+	"errors"
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster"
@@ -18,6 +20,8 @@ type availability struct {
 	notServing bool
 	// versions has the other nodes that gossip reports as running. It is nil without gossip.
 	versions map[int32]string
+	// silent lists the brokers that haven't responded to a call. It stands in for gossip.
+	silent []int32
 }
 
 // availability returns what this node currently knows.
@@ -29,10 +33,23 @@ func (v *View) availability(n *cluster.Node) availability {
 // others have elected leaders that this node doesn't know of.
 func (a availability) cutOff() bool { return a.noController && a.notServing }
 
-// unreachable reports whether gossip has lost another node.
+// unreachable reports whether this node has lost contact with another node.
 func (a availability) unreachable(id int32) bool {
+	if a.versions == nil {
+		return slices.Contains(a.silent, id)
+	}
 	_, running := a.versions[id]
-	return a.versions != nil && !running && id != a.self
+	return !running && id != a.self
+}
+
+// silentBrokers calls all brokers, and returns the others that don't respond.
+func silentBrokers(ctx context.Context, n *cluster.Node) (silent []int32) {
+	for _, b := range damagedReplicas(ctx, n) {
+		if errors.Is(b.Err, cluster.ErrBrokerDown) || errors.Is(b.Err, context.DeadlineExceeded) {
+			silent = append(silent, b.Broker)
+		}
+	}
+	return silent
 }
 
 // missing reports whether a broker is unreachable, with no controller that could fence it.

@@ -36,6 +36,7 @@ type statusBuilder struct {
 	// maxListed is the maximum number of unhealthy partitions to list.
 	maxListed int
 	versions  map[int32]string // versions of the other running nodes; nil if unknown
+	silent    []int32          // see availability
 	// deletedEarly holds, by broker, the bytes that were deleted before their retention expired.
 	deletedEarly map[int32]int64
 	// slowDisks lists the brokers whose syncs have a lasting backlog.
@@ -66,7 +67,7 @@ func (m *statusBuilder) setMembers(members []gossip.Member) {
 
 func (m statusBuilder) availability() availability {
 	return availability{img: m.img, self: m.self, noController: m.quorum.LeaderID < 0, notServing: m.notServing,
-		versions: m.versions}
+		versions: m.versions, silent: m.silent}
 }
 
 // eachPartition calls fn for every partition, sorted by topic and number.

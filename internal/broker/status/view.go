@@ -177,6 +177,9 @@ func (v *View) Status(ctx context.Context, most int) (httpapi.ClusterStatus, boo
 	}
 	s := v.builder(n, describeQuorum(ctx, n))
 	s.maxListed = most
+	if s.versions == nil && s.quorum.LeaderID < 0 { // neither gossip nor a controller notices a lost broker
+		s.silent = silentBrokers(ctx, n)
+	}
 
 	disk := n.DiskStats()
 	s.full = disk.Full

@@ -15,9 +15,10 @@ import { notLoaded, table } from "./lists.js";
  * @typedef {object} Source
  * @property {boolean} newestFirst
  * @property {() => boolean} hasMore
- * @property {(signal: AbortSignal) => Promise<T[]>} more
+ * @property {(signal: AbortSignal) => Promise<T[] | null>} more Returns null if the earlier rows are outdated.
  * @property {(signal: AbortSignal) => Promise<Update<T>>} poll
  * @property {(rows: T[]) => void} dropped Receives rows dropped from the end, so that more() returns them again.
+ * @property {(rows: T[], signal: AbortSignal) => Promise<unknown>} [revise] Updates rows that may have changed.
  * @property {(row: T) => boolean} [exists]
  * @property {() => boolean} [incomplete] Whether the last response lacked rows that could not be loaded.
  * @property {(shown: number, searching: boolean) => import("./dom.js").Child} status
@@ -55,7 +56,7 @@ export function feed(page, filters, noun, shape, newSource, opened) {
   let wanted = pageRows;
   let loaded = false; // the source has responded
   let waiting = false; // there are new rows that are not shown yet
-  let headless = false; // the first rows were dropped to make room for later ones
+  let passed = 0; // how many of the first rows were dropped to make room for later ones
 
   const searching = () => !loaded || (rows.length < wanted && source.hasMore());
   const reading = () =>
@@ -70,9 +71,9 @@ export function feed(page, filters, noun, shape, newSource, opened) {
     if (!loaded) return;
     patch(
       pill,
-      (waiting || headless) &&
+      (waiting || passed > 0) &&
         button(
-          `↑ ${headless ? "Back to the first" : "Show new"} ${noun}`,
+          `↑ ${passed ? "Back to the first" : "Show new"} ${noun}`,
           () => {
             query = "";
             scrollTo(0, 0);
@@ -93,7 +94,8 @@ export function feed(page, filters, noun, shape, newSource, opened) {
         h(
           "div",
           "foot",
-          source.status(rows.length, searching()),
+          source.status(passed + rows.length, searching()),
+          passed > 0 && `, of which the last ${rows.length} are shown`,
           source.hasMore() &&
             button(
               source.newestFirst ? `Older ${noun}` : `Later ${noun}`,
@@ -129,13 +131,14 @@ export function feed(page, filters, noun, shape, newSource, opened) {
   function append(more) {
     rows.push(...more);
     if (rows.length <= maxRows) return;
-    wanted -= rows.splice(0, rows.length - maxRows).length;
-    headless = true;
+    const excess = rows.splice(0, rows.length - maxRows).length;
+    wanted -= excess;
+    passed += excess;
   }
 
   function restart() {
     source = newSource();
-    [rows, wanted, loaded, waiting, headless] = [[], pageRows, false, false, false];
+    [rows, wanted, loaded, waiting, passed] = [[], pageRows, false, false, 0];
   }
 
   page.load(
@@ -144,18 +147,23 @@ export function feed(page, filters, noun, shape, newSource, opened) {
       const now = JSON.stringify(page.pick(...filters));
       if (now !== query) restart();
       query = now;
-      const follows = source.newestFirst ? !headless && !(waiting && reading()) : !source.hasMore();
+      const follows = source.newestFirst ? !passed && !(waiting && reading()) : !source.hasMore();
       if (!searching() && follows && !page.get("paused")) await follow(signal);
       while (searching()) {
-        try {
-          append(await source.more(signal));
-        } catch (problem) {
+        const more = await source.more(signal).catch((problem) => {
           if (!loaded && !signal.aborted) patch(list); // clear the rows of the previous search
           throw problem;
+        });
+        if (!more) {
+          restart();
+          continue;
         }
+        append(more);
         loaded = true;
         paint();
       }
+      paint();
+      await source.revise?.(rows, signal);
       paint();
     },
     1000,

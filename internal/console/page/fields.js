@@ -135,6 +135,18 @@ export function chips(page) {
   return row;
 }
 
+/** Tells the user if these are too many columns or filters. @param {string[]} values */
+function fits(values) {
+  if (values.length > maxFields) toast(`The limit is ${maxFields} columns and ${maxFields} filters. Remove one first.`);
+  return values.length <= maxFields;
+}
+
+/** Replaces a field's filter. @param {Page} page @param {string} path @param {string} literal */
+export function filterBy(page, path, literal) {
+  const filter = [...page.all("filter").filter((other) => !other.startsWith(`${path}=`)), `${path}=${literal}`];
+  if (fits(filter)) page.set({ filter });
+}
+
 /**
  * Opens the menu of a field that was clicked.
  * @param {Page} page @param {string} part "key" or "value" @param {import("./code.js").Field} field
@@ -145,33 +157,29 @@ export function fieldMenu(page, part, { path, literal }, element) {
   if (selection?.isCollapsed === false && selection.containsNode(element, true)) return; // the user is selecting text
   const column = pathOf([part, ...path]);
   const columns = without(page, "column", column);
-  const filters = page.all("filter").filter((other) => !other.startsWith(`${column}=`));
-  /** @param {string} label @param {string[]} values @param {(values: string[]) => void} apply */
-  const choice = (label, values, apply) =>
+  /** @param {string} label @param {() => unknown} apply */
+  const choice = (label, apply) =>
     button(
       label,
       () => {
         menu.hidePopover();
-        if (values.length > maxFields)
-          toast(`The limit is ${maxFields} columns and ${maxFields} filters. Remove one first.`);
-        else apply(values);
+        apply();
       },
       "plain",
     );
   /** @param {string[]} values */
-  const setColumns = (values) => setLayout(page, "column", values);
+  const setColumns = (values) => fits(values) && setLayout(page, "column", values);
 
   const menu = h(
     "div",
     { popover: "auto", class: "menu card", role: "group", "aria-label": "Field" },
     h("small", "mono", labelOf([part, ...path])),
     page.all("column").includes(column)
-      ? choice("Remove this column", columns, setColumns)
-      : choice("Add as a column", [...columns, column], setColumns),
+      ? choice("Remove this column", () => setColumns(columns))
+      : choice("Add as a column", () => setColumns([...columns, column])),
     literal.length > maxLiteral
       ? h("small", {}, "This value is too long for a filter.")
-      : literal &&
-          choice("Filter by this value", [...filters, `${column}=${literal}`], (filter) => page.set({ filter })),
+      : literal && choice("Filter by this value", () => filterBy(page, column, literal)),
   );
   // The menu's own keys must not reach the page, where Escape would also close the record.
   menu.onkeydown = (event) => {

@@ -197,6 +197,7 @@ export const tabs = (page, all) =>
  * @param {Page} page @param {string} param @param {HTMLElement} list @param {(id: string) => string} title
  * @param {(id: string) => Promise<Child>} load
  * @param {string[]} related The URL parameters whose change reloads the panel, without moving the focus.
+ *   So does the event "outdated" on the page's root.
  */
 export function withPanel(page, param, list, title, load, related = []) {
   const both = h("div", "split", list);
@@ -240,6 +241,7 @@ export function withPanel(page, param, list, title, load, related = []) {
     await fill();
   };
   page.watch(related, () => reload?.());
+  page.root.addEventListener("outdated", () => reload?.(), { signal: page.signal });
   page.watch([param], open);
   return both;
 }

@@ -1,10 +1,10 @@
 // The detail panel of a record.
 
-import { address, get, withQuery } from "./api.js";
+import { address, get, post, withQuery } from "./api.js";
 import { hexBlock, jsonBlock, marked, textBlock } from "./code.js";
 import { brief, numberForms } from "./datum.js";
 import { badge, button, facts, h, muted, notice, patch } from "./dom.js";
-import { fieldMenu, numberFormats, setLayout } from "./fields.js";
+import { fieldMenu, filterBy, numberFormats, setLayout } from "./fields.js";
 import { bytes, moment, number } from "./format.js";
 import { copy, toast } from "./forms.js";
 import { about, href } from "./page.js";
@@ -23,6 +23,35 @@ const transactions = {
   aborted: "Aborted: never visible to read_committed consumers",
   pending: "Not visible to read_committed consumers yet: a transaction is open at or before this offset",
 };
+
+const pendingPollMillis = 1000;
+
+/**
+ * Updates the pending records whose transaction has ended.
+ * @param {string} topic @param {import("./records.js").Row[]} rows @param {AbortSignal} signal
+ */
+export async function updateOutcomes(topic, rows, signal) {
+  const pending = rows.filter((r) => r.transaction === "pending");
+  if (pending.length === 0) return;
+  /** @type {Record<number, number[]>} */
+  const offsets = {};
+  for (const r of pending) (offsets[r.partition] ??= []).push(r.offset);
+  const outcomes = await post("records/outcomes", { topic }, offsets, signal);
+  for (const r of pending) r.transaction = outcomes[`${r.partition}:${r.offset}`] ?? r.transaction;
+}
+
+/** The state of an open record's transaction, which is followed until it ends. @param {Page} page @param {Opened} r */
+function transactionState(page, r) {
+  const state = h("span", {}, transactions[r.transaction ?? ""]);
+  async function follow() {
+    if (!state.isConnected) return;
+    await updateOutcomes(page.name ?? "", [r], page.signal).catch(() => {}); // the list reports failures
+    patch(state, transactions[r.transaction ?? ""]);
+    if (r.transaction === "pending") setTimeout(follow, pendingPollMillis);
+  }
+  if (r.transaction === "pending") setTimeout(follow, pendingPollMillis);
+  return r.transaction && state;
+}
 
 /** The URL parameters that change how a record is shown. */
 export const panelParams = ["q", "key", "header", "keyAs", "valueAs"];
@@ -75,7 +104,7 @@ export async function recordPanel(page, id) {
       h("h3", {}, "Details"),
       facts([
         [r.appendTime ? "Appended" : "Created", [moment(r.millis), " ", muted(`(${r.millis})`)]],
-        ["Transaction", transactions[r.transaction ?? ""]],
+        ["Transaction", transactionState(page, r)],
         ["Producer", r.producer],
         ["Compression", r.compression],
         ["Leader epoch", r.leaderEpoch],
@@ -132,6 +161,11 @@ function part(page, label, d, file) {
   /** @param {string} form */
   const content = (form) => {
     if (form === "Hex") return [hexBlock(label, hex, d.hexMarks), numberChoice(page, name, d)];
+    if (d.form in numberForms) {
+      const literal = Number.isFinite(Number(d.text)) ? d.text : `"${d.text}"`;
+      const filter = button("Filter by this value", () => filterBy(page, name, literal), "small");
+      return [textBlock(label, d.text, d.marks), h("div", "actions", filter)];
+    }
     if (form !== "JSON") return textBlock(label, d.text, d.marks);
     return [
       h("small", {}, "Click a field to add it as a column, or to filter by its value."),

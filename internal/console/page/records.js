@@ -9,13 +9,13 @@ import { bytes, count, moment, number, time } from "./format.js";
 import { input, select } from "./forms.js";
 import { filterField, searchField, withPanel } from "./lists.js";
 import { loadNotice } from "./page.js";
-import { panelParams, recordPanel } from "./record.js";
+import { panelParams, recordPanel, updateOutcomes } from "./record.js";
 
 /** @typedef {import("./page.js").Page} Page */
 /** @typedef {import("./datum.js").Datum} Datum */
 /**
  * @typedef {{partition: number, offset: number, millis: number, key: Datum, value: Datum, headerCount: number,
- *   transaction?: string, cells?: (Datum | null)[]}} Row
+ *   transaction?: string, cells?: (Datum | null)[], header?: {name: Datum, value: Datum}}} Row
  */
 /** @typedef {Record<string, [start: number, end: number]>} Ranges */
 /** @typedef {{rows: Row[], rest: Ranges, left: number, ranges: Ranges, epoch: string, problems?: string[]}} Found */
@@ -28,6 +28,13 @@ const offeredPartitions = 2000;
 
 /** @param {Row} r */
 const place = (r) => `${r.partition}:${r.offset}`;
+
+/** @type {import("./lists.js").Column<Row>} */
+const headerColumn = {
+  head: "Header",
+  look: "mono",
+  cell: ({ header }) => header && [h("small", "clipped", brief(header.name)), brief(header.value)].flat(),
+};
 
 /**
  * In a narrow list, the user's columns replace the key and the value, unless those show a match.
@@ -47,6 +54,7 @@ function columns(page) {
     },
     { head: "Time", look: "time minor", cell: (r) => time(r.millis) },
     { head: "Key", look: `key mono ${minor("key")}`, cell: (r) => brief(r.key) },
+    ...(page.get("header").trim() ? [headerColumn] : []),
     { ...first, cell: (r) => [transactionBadge(r), first.cell(r)].flat(2) },
     ...others,
     { head: "Size", look: "num s minor", cell: (r) => muted(bytes(r.key.bytes + r.value.bytes)) },
@@ -197,6 +205,15 @@ function source(page, topic, problems) {
     );
     return found;
   };
+  /** Whether the offsets have other records, or a partition is back whose records the list lacks. @param {Found} found */
+  function isOutdated(found) {
+    if (found.epoch !== epoch) page.root.dispatchEvent(new Event("outdated"));
+    return found.epoch !== epoch || Object.keys(found.ranges).some((p) => !ranges[p]);
+  }
+  /** Forgets the partitions that a response has lost with records left to search. @param {Found} found */
+  function forgetLost(found) {
+    for (const p of Object.keys(rest ?? {})) if (!found.ranges[p]) delete ranges[p];
+  }
   const left = () => Object.values(rest ?? {}).reduce((sum, [start, end]) => sum + end - start, 0);
   return {
     newestFirst,
@@ -208,29 +225,32 @@ function source(page, topic, problems) {
     async more(signal) {
       const found = await search({ rest }, signal);
       if (!rest) ({ ranges, epoch } = found);
+      if (isOutdated(found)) return null;
+      forgetLost(found);
       rest = found.rest;
       return found.rows;
     },
     async poll(signal) {
       const found = await search({ after: ranges }, signal);
       const gap = newestFirst && found.left > 0;
-      const returned = Object.keys(found.ranges).some((p) => !ranges[p]); // its older records were never searched
       return {
         rows: found.rows,
         gap,
-        outdated: found.epoch !== epoch || returned,
+        outdated: isOutdated(found),
         take() {
           if (gap)
             rest = Object.fromEntries(
               Object.entries(found.ranges).map(([p, [start]]) => [p, [start, found.rest[p]?.[1] ?? ranges[p][1]]]),
             );
           if (!newestFirst) rest = found.rest;
-          ranges = { ...ranges, ...found.ranges };
+          ranges = gap ? found.ranges : { ...ranges, ...found.ranges };
         },
       };
     },
+    revise: (rows, signal) => updateOutcomes(topic, rows, signal),
     dropped(rows) {
-      for (const r of rows.toReversed()) rest = { ...rest, [r.partition]: [ranges[r.partition][0], r.offset + 1] };
+      for (const r of rows.toReversed())
+        rest = { ...rest, [r.partition]: [ranges[r.partition]?.[0] ?? 0, r.offset + 1] };
     },
   };
 }

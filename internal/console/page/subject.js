@@ -25,7 +25,7 @@ const textOf = (v) => (v.schemaType === "PROTOBUF" ? v.schema : indented(v.schem
 /** @param {import("./page.js").Page} page */
 export function show(page) {
   const subject = page.name ?? "";
-  const [summary, actions, body] = [h("div", "summary"), h("div", "actions"), h("div", "stack")];
+  const [summary, actions, body] = [h("div", "summary"), h("div", "actions"), h("div", "stack", h("div", "card"))];
   page.show({ title: subject, parent: "Schemas", beside: summary, actions }, body);
   page.load(
     ["version", "changes"],
