@@ -16,7 +16,10 @@ const register = (subject) => post(`${broker}/registry/subjects/${subject}/versi
 const recordAt = async (topic, offset) =>
   (await fetch(`${broker}/ui/api/record?topic=${topic}&partition=0&offset=${offset}`)).json();
 
-/** Creates a link that mirrors a new topic, and opens its page. @param {Parameters<Walk>[0]} open @param {string} topic */
+/**
+ * Creates a link that mirrors a new topic, and opens its page.
+ * @param {Parameters<Walk>[0]} open @param {string} topic
+ */
 async function openLink(open, topic) {
   await createTopic(topic, [{ value: "first" }], env("SOURCE"));
   const body = JSON.stringify({ from: [env("SOURCE_ADDRESS")], topics: [topic] });

@@ -23,5 +23,5 @@ func TestBrowser_lists(t *testing.T) {
 	endTransaction := func(_ string, query url.Values) any {
 		return producers[query.Get("id")].EndTransaction(t.Context(), query.Get("id") == "kept")
 	}
-	walk(t, browser, "lists", endTransaction, "EVENTS=http://"+b.HTTP, "CLUSTER="+cluster.URL)
+	walk(t, browser, "lists decoding", endTransaction, "EVENTS=http://"+b.HTTP, "CLUSTER="+cluster.URL)
 }

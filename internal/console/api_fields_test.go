@@ -74,3 +74,11 @@ func TestSkeleton_is_that_of_the_subjects_schema(t *testing.T) {
 		f.rejects(http.StatusNotFound, "GET skeleton?subject=orders-value")
 	})
 }
+
+func TestDecodeAs_rejects_a_wrong_choice(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		const search = "POST records/search?topic=orders&valueAs="
+		f.rejects(http.StatusBadRequest, search+"schema:0::a {}", search+"schema:new::a {}", search+"schema:a {}")
+		f.rejects(http.StatusNotFound, search+"schema:latest::absent {}", search+"schema:2::absent {}")
+	})
+}

@@ -2,7 +2,6 @@ package console
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/hex"
 	"slices"
 	"strings"
@@ -63,6 +62,9 @@ func (n *searchTerm) inText(b []byte) bool {
 }
 
 func (n *searchTerm) inContent(c content) bool {
+	if c.chosen != nil {
+		return n.inContent(*c.chosen)
+	}
 	if c.number != nil {
 		// The bytes aren't searched as text, because a search for 5 would find the number 53, whose last byte is "5".
 		return n.in(c.number.text) || n.inBytes(c.raw)
@@ -75,17 +77,18 @@ type recordFilter struct {
 	key, value *searchTerm
 	// header matches a substring of a header's name or value. In a NAME=VALUE search, headerName must equal the header's
 	// name, and header matches only its value.
-	header     *searchTerm
-	headerName *string
-	fields     []fieldFilter
-	// keyAs and valueAs are the number formats in which keys and values are searched and shown, or "".
-	keyAs, valueAs string
+	header         *searchTerm
+	headerName     *string
+	fields         []fieldFilter
+	keyAs, valueAs format
 }
 
 func (c *call) recordFilter() (f recordFilter, err error) {
-	f = recordFilter{key: newSearchTerm(c.query.Get("key")), value: newSearchTerm(c.query.Get("q")),
-		keyAs: c.query.Get("keyAs"), valueAs: c.query.Get("valueAs")}
-	if err := cmp.Or(checkNumberFormat(f.keyAs), checkNumberFormat(f.valueAs)); err != nil {
+	f = recordFilter{key: newSearchTerm(c.query.Get("key")), value: newSearchTerm(c.query.Get("q"))}
+	if f.keyAs, err = c.format("keyAs"); err != nil {
+		return f, err
+	}
+	if f.valueAs, err = c.format("valueAs"); err != nil {
 		return f, err
 	}
 	if f.fields, err = parseEach("filters", c.query["filter"], parseFieldFilter); err != nil {
@@ -137,10 +140,10 @@ func (c *call) matchRecord(f *recordFilter, r *record) (key, value content, ok b
 			return key, value, false
 		}
 	}
-	key = c.decodeKey(r).withNumber(f.keyAs)
+	key = c.decodeKey(r).as(f.keyAs)
 	if !f.key.inContent(key) {
 		return key, value, false
 	}
-	value = c.decodeValue(r).withNumber(f.valueAs)
+	value = c.decodeValue(r).as(f.valueAs)
 	return key, value, f.value.inContent(value) && matchFields(f.fields, key, value)
 }

@@ -275,8 +275,8 @@ func (c *call) showRecord() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	key := c.decodeKey(r).withNumber(filter.keyAs).showOpened(filter.key)
-	value := c.decodeValue(r).withNumber(filter.valueAs).showOpened(filter.value)
+	key := c.decodeKey(r).as(filter.keyAs).showOpened(filter.key)
+	value := c.decodeValue(r).as(filter.valueAs).showOpened(filter.value)
 	opened := struct {
 		*recordRow
 		Headers     []header `json:"headers"`

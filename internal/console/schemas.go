@@ -43,7 +43,6 @@ func (c *call) decode(r *record, part serde.Part, raw []byte) content {
 	d, err := c.codec.Decode(c.ctx, r.Topic, part, raw, headers)
 	switch {
 	case err == nil:
-		return content{raw: raw, decoded: d.JSON, schema: &schemaRef{d.ID, string(d.Type), d.Name}}
 	case errors.Is(err, serde.ErrNoSchema), d.ID == 0 && headers == nil:
 		// Treat schema ID 0 as data without a schema, because a small big-endian number looks like a magic byte followed by
 		// schema ID 0.
@@ -52,12 +51,19 @@ func (c *call) decode(r *record, part serde.Part, raw []byte) content {
 		return content{raw: raw, note: "The data appears to start with a schema ID, but cannot be decoded: " +
 			err.Error()}
 	}
+	return decodedContent(raw, d.JSON, schemaRef{ID: d.ID, Type: string(d.Type), Name: d.Name}, err)
+}
+
+// decodedContent returns the result of decoding raw with a schema. With an error, document has what could be read.
+func decodedContent(raw, document []byte, with schemaRef, err error) content {
+	if err == nil {
+		return content{raw: raw, decoded: document, schema: &with}
+	}
 	problem := "Cannot be decoded: "
-	if d.JSON != nil {
+	if document != nil {
 		problem = "Partially decoded: "
 	}
-	return content{raw: raw, partial: d.JSON, schema: &schemaRef{d.ID, string(d.Type), d.Name},
-		problem: problem + err.Error()}
+	return content{raw: raw, partial: document, schema: &with, problem: problem + err.Error()}
 }
 
 // encode is like typedInput.bytes, and also supports the "schema" format.

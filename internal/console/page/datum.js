@@ -7,7 +7,7 @@ import { badge, h, muted } from "./dom.js";
 /**
  * @typedef {{form: "null" | "text" | "json" | "hex" | "schema" | "integer" | "long" | "double", text: string, skipped?:
  *   boolean, cut?: boolean, marks?: Marks, bytes: number, hex?: string, hexMarks?: Marks, excerpt?: Datum, schema?:
- *   {id: number, type: string, name?: string}, problem?: string, note?: string}} Datum
+ *   {id: number, type: string, name?: string, chosen?: boolean}, problem?: string, note?: string}} Datum
  */
 
 /** The formats of Java's serializers for numbers. @type {Record<string, {label: string, size: number}>} */
@@ -16,6 +16,19 @@ export const numberForms = {
   long: { label: "Long", size: 8 },
   double: { label: "Double", size: 8 },
 };
+
+/** Splits a format of the form schema:VERSION:MESSAGE:SUBJECT. @param {string} format */
+export function schemaChoice(format) {
+  const [, version, message, subject] = /^schema:([^:]*):([^:]*):(.*)$/s.exec(format) ?? [];
+  return subject === undefined ? undefined : { version, message, subject };
+}
+
+/** @param {string} format */
+export function formatLabel(format) {
+  const { version, message, subject } = schemaChoice(format) ?? {};
+  if (!subject) return numberForms[format]?.label ?? format;
+  return `${subject}, ${version === "latest" ? "latest" : `version ${version}`}${message ? `, ${message}` : ""}`;
+}
 
 /** A datum in one line. @param {Datum} d */
 export function brief(d) {

@@ -1,7 +1,7 @@
-// The user's choices for a topic's records: fields as columns, filters on fields, and number formats.
-// All are in the URL. The columns and the number formats are the topic's layout, which the browser also remembers.
+// The user's choices for a topic's records: fields as columns, filters on fields, and formats.
+// All are in the URL. The columns and the formats are the topic's layout, which the browser also remembers.
 
-import { brief, numberForms } from "./datum.js";
+import { brief, formatLabel } from "./datum.js";
 import { button, find, h, muted, patch } from "./dom.js";
 import { toast } from "./forms.js";
 import { chip } from "./lists.js";
@@ -52,7 +52,7 @@ export function restoreLayout(page) {
 }
 
 /** @param {string} topic @param {Page} [page] The topic's page, whose URL takes precedence. */
-export function numberFormats(topic, page) {
+export function topicFormats(topic, page) {
   const [keyAs, valueAs] = ["keyAs", "valueAs"].map((param) => page?.get(param) || remembered(topic, param)[0] || "");
   return { keyAs, valueAs };
 }
@@ -96,7 +96,7 @@ export function fieldColumns(page) {
 /** @param {Page} page @param {string} param @param {string} value */
 const without = (page, param, value) => page.all(param).filter((other) => other !== value);
 
-/** Shows the filters, columns and number formats. @param {Page} page */
+/** Shows the filters, columns and formats. @param {Page} page */
 export function chips(page) {
   const row = h("div", "chips");
   /** @param {string} noun @param {string} text @param {() => unknown} remove */
@@ -118,9 +118,7 @@ export function chips(page) {
   const formatChips = (param, noun) =>
     page
       .all(param)
-      .map((form) =>
-        removable("format", `${noun} as ${numberForms[form]?.label ?? form}`, () => setLayout(page, param, [])),
-      );
+      .map((form) => removable("format", `${noun} as ${formatLabel(form)}`, () => setLayout(page, param, [])));
   /** @param {string} label @param {HTMLElement[]} members */
   const group = (label, members) => members.length > 0 && h("div", "chips", muted(label), members);
 

@@ -218,7 +218,8 @@ function commands(link) {
       simple(
         "Recover",
         "recover",
-        "Records that were produced to the source after the promotion are copied to this cluster, where they get new offsets.",
+        "Records that were produced to the source after the promotion are copied to this cluster, " +
+          "where they get new offsets.",
         "Late records recovered.",
       ),
     mirrors.length > 0 && button("Promote", () => promote(link, mirrors.length)),

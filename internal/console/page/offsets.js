@@ -116,7 +116,8 @@ function planDialog(g, title, confirm, fields, query, path = "group/plan") {
         );
         if (absent > 0)
           warnings.push(
-            `${count(absent, "member")} did not rejoin. Restart those clients if they are still running, or they may overwrite the new offsets.`,
+            `${count(absent, "member")} did not rejoin. Restart those clients if they are still running, ` +
+              "or they may overwrite the new offsets.",
           );
         return `Reset the offsets of ${g.name} in ${count(moves.length, "partition")}.`;
       } catch (problem) {
@@ -136,7 +137,8 @@ export const resumeAfter = (g, p, offset) =>
     h(
       "p",
       {},
-      `Group ${g.name} skips this record and all earlier ones that it hasn't committed, even if it hasn't processed them. `,
+      `Group ${g.name} skips this record and all earlier ones that it hasn't committed, `,
+      "even if it hasn't processed them. ",
       `They stay in ${p.topic}, where you can resend them. Transaction markers and aborted records are not counted.`,
     ),
     () => ({ topic: p.topic, partition: p.partition, offset, relative: 1 }),

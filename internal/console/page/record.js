@@ -3,8 +3,9 @@
 import { address, get, post, withQuery } from "./api.js";
 import { hexBlock, jsonBlock, marked, textBlock } from "./code.js";
 import { brief, numberForms } from "./datum.js";
+import { decodeAs } from "./decode_as.js";
 import { badge, button, facts, h, muted, notice, patch } from "./dom.js";
-import { fieldMenu, filterBy, numberFormats, setLayout } from "./fields.js";
+import { fieldMenu, filterBy, topicFormats, setLayout } from "./fields.js";
 import { bytes, moment, number } from "./format.js";
 import { copy, toast } from "./forms.js";
 import { about, href } from "./page.js";
@@ -61,9 +62,14 @@ export async function recordPanel(page, id) {
   const topic = page.name ?? "";
   const [partition, offset] = id.split(":");
   const query = { topic, partition, offset };
-  const formats = numberFormats(topic, page);
+  const formats = topicFormats(topic, page);
   /** @type {Opened} */
   const r = await get("record", { ...query, ...page.pick(...panelParams) });
+  // Resend edits the stored form, because encoding with the chosen schema would add its ID.
+  const isDecodedByChoice = r.key.schema?.chosen || r.value.schema?.chosen;
+  const numbers = Object.fromEntries(Object.entries(formats).filter(([, format]) => format in numberForms));
+  /** @type {Opened} */
+  const stored = about.writes && isDecodedByChoice ? await get("record", { ...query, ...numbers }) : r;
   /** @param {Datum} d */
   const short = (d) =>
     d.form === "null" ? muted("null") : [d.form === "hex" && "0x", marked(d.text, d.marks), d.cut && "…"];
@@ -72,7 +78,7 @@ export async function recordPanel(page, id) {
     h(
       "div",
       "actions",
-      about.writes && button("Resend", () => sendRecord(topic, formats, r), "small"),
+      about.writes && button("Resend", () => sendRecord(topic, formats, stored), "small"),
       button("Copy link", () => copy(link), "small"),
       h(
         "a",
@@ -208,6 +214,13 @@ function part(page, label, d, file) {
           ),
         ),
       content(form),
+      about.schemas &&
+        (!d.schema?.type || d.schema.chosen) &&
+        h(
+          "div",
+          "actions",
+          button("Decode as", () => decodeAs(page, name), "small", `Decode as, for ${name}s`),
+        ),
       d.note && h("small", {}, d.note),
       (form === "Hex" ? hex.length / 2 < d.bytes : d.cut) &&
         h("small", {}, `Only the beginning is shown. Save downloads all ${bytes(d.bytes)}.`),

@@ -205,7 +205,7 @@ function source(page, topic, problems) {
     );
     return found;
   };
-  /** Whether the offsets have other records, or a partition is back whose records the list lacks. @param {Found} found */
+  /** Whether the offsets have other records, or a partition that the list lacks is back. @param {Found} found */
   function isOutdated(found) {
     if (found.epoch !== epoch) page.root.dispatchEvent(new Event("outdated"));
     return found.epoch !== epoch || Object.keys(found.ranges).some((p) => !ranges[p]);

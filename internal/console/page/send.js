@@ -51,9 +51,10 @@ const textArea = (rows, more) => h("textarea", { rows, spellcheck: "false", auto
 /**
  * The fields of a key or value. When a record is resent, unedited parts keep their bytes.
  * @param {"Key" | "Value"} label @param {string} topic
- * @param {string} numberForm The topic's number format, or "". @param {Datum} [was]
+ * @param {string} format The topic's format, or "". @param {Datum} [was]
  */
-function partFields(label, topic, numberForm, was) {
+function partFields(label, topic, format, was) {
+  const numberForm = format in numberForms ? format : "";
   /** @type {[string, string][]} */
   const forms = [
     ["text", "Text"],
@@ -145,7 +146,8 @@ function partFields(label, topic, numberForm, was) {
         await subjects.settled().catch((why) => {
           chosen = true;
           throw new Error(
-            `nothing was sent, because it is unknown whether ${usualSubject} exists. Check the format, and send again. ${reason(why)}`,
+            `nothing was sent, because it is unknown whether ${usualSubject} exists. ` +
+              `Check the format, and send again. ${reason(why)}`,
           );
         });
       return { form: form.value, text: readText(), subject: subject.value.trim(), message: message.value.trim() };
@@ -206,7 +208,7 @@ function headerFields(had) {
 }
 
 /**
- * @param {string} topic @param {{keyAs: string, valueAs: string}} formats The topic's number formats.
+ * @param {string} topic @param {{keyAs: string, valueAs: string}} formats The topic's formats.
  * @param {Opened} [was] The record to resend.
  */
 export function sendRecord(topic, formats, was) {

@@ -3,7 +3,7 @@
 import { get, reason } from "./api.js";
 import { brief, transactionBadge } from "./datum.js";
 import { badge, button, h, muted } from "./dom.js";
-import { numberFormats } from "./fields.js";
+import { topicFormats } from "./fields.js";
 import { count, duration } from "./format.js";
 import { table } from "./lists.js";
 import { resumeAfter } from "./offsets.js";
@@ -34,7 +34,7 @@ export function stallNotices(page) {
     // The old offsets of a topic that no member reads shouldn't distract from the others.
     const p = chosen ?? stuck.find((p) => p.owner !== undefined) ?? stuck[0];
     const paging = chosen && page.pick("before", "from");
-    const query = { topic: p.topic, partition: p.partition, next: p.next, ...paging, ...numberFormats(p.topic) };
+    const query = { topic: p.topic, partition: p.partition, next: p.next, ...paging, ...topicFormats(p.topic) };
 
     // A full page of records changes only while a transaction is open.
     const settled = nearby.later && !nearby.barrier && !nearby.rows.some((r) => r.transaction === "pending");

@@ -6,7 +6,10 @@ import { input, suggest } from "./forms.js";
 
 /** @typedef {import("./schemas.js").Subject} Subject */
 
-/** @param {string} name @param {(found: Subject | undefined) => unknown} show Called with the latest lookup's result. */
+/**
+ * @param {string} name
+ * @param {(found: Subject | undefined, signal: AbortSignal) => unknown} show Called with the latest lookup's result.
+ */
 export function subjectField(name, show) {
   const control = input(name);
   const suggestions = suggest(control);
@@ -20,7 +23,10 @@ export function subjectField(name, show) {
     lookup = get("subjects", { q }, signal).then((/** @type {{rows: Subject[]}} */ { rows }) => {
       const options = rows.map((s) => h("option", { value: s.subject }));
       patch(suggestions, options);
-      return show(rows.find((s) => s.subject === q));
+      return show(
+        rows.find((s) => s.subject === q),
+        signal,
+      );
     });
     lookup.catch(() => {}); // settled reports it
   }

@@ -2,7 +2,7 @@
 
 import { get, post, remove } from "./api.js";
 import { badge, button, facts, h, muted, patch } from "./dom.js";
-import { numberFormats } from "./fields.js";
+import { topicFormats } from "./fields.js";
 import { bytes, count, duration, number } from "./format.js";
 import { dialog, field, input } from "./forms.js";
 import { groupTable } from "./groups.js";
@@ -72,7 +72,7 @@ export function show(page) {
             button("Delete records", () => emptyTopic(t)),
             button("Delete topic", () => deleteTopic(t)),
           ],
-          button("Send a record", () => sendRecord(topic, numberFormats(topic, page)), "primary"),
+          button("Send a record", () => sendRecord(topic, topicFormats(topic, page)), "primary"),
         ].flat(),
     );
     page.root.dispatchEvent(new CustomEvent("partitions", { detail: t.partitions }));

@@ -127,7 +127,8 @@ async function createTopic() {
       );
       if (created.replicas < Number(replicas.value))
         warnings.push(
-          `The topic has ${count(created.replicas, "replica")} instead of ${replicas.value}, because the cluster has no more brokers.`,
+          `The topic has ${count(created.replicas, "replica")} instead of ${replicas.value}, ` +
+            "because the cluster has no more brokers.",
         );
       location.hash = href("topics", topic);
       return `Created topic ${topic}.`;

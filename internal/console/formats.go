@@ -1,0 +1,92 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+)
+
+// format is the user's choice of how a topic's keys or values are shown and searched. It doesn't affect how they are
+// downloaded. It is written as a number format such as "long", or as "schema:VERSION:MESSAGE:SUBJECT", where VERSION
+// may be "latest" and MESSAGE may be empty.
+type format struct {
+	number string
+	// schema decodes data without a schema ID. indexes locate a Protobuf message in it.
+	schema  *schema.Schema
+	indexes []int
+	ref     schemaRef
+}
+
+// format returns the choice that a parameter makes.
+func (c *call) format(param string) (format, error) {
+	text := c.query.Get(param)
+	parts := strings.SplitN(text, ":", 4)
+	if len(parts) < 4 || parts[0] != asSchema {
+		return format{number: text}, checkNumberFormat(text)
+	}
+	if c.cfg.Registry == nil {
+		return format{}, statusErrorf(http.StatusNotFound, "%v", errNoRegistry)
+	}
+	versionText, message, subject := parts[1], parts[2], parts[3]
+	version := int32(catalog.Latest)
+	if versionText != "latest" {
+		n, err := strconv.ParseInt(versionText, 10, 32)
+		if err != nil || n < 1 {
+			return format{}, invalid("the version must be a positive integer or latest, not %q", versionText)
+		}
+		version = int32(n)
+	}
+
+	var f format
+	err := c.cfg.Registry.Query(c.ctx, func(known *catalog.Catalog) error {
+		v, err := known.Version(known.Unalias(catalog.Qualify(catalog.DefaultContext, subject)), version, catalog.Live)
+		if err != nil {
+			return statusErrorf(http.StatusNotFound,
+				"the subject %q (version: %s) is not in the registry; choose another schema to decode with", subject, versionText)
+		}
+		highest := max(known.HighestIDOfAll(), known.HighestID(catalog.DefaultContext))
+		c.codec = serde.New(assignedIDs{c.cfg.Registry, int(highest)}, schema.Readable)
+		f.ref = schemaRef{ID: int(v.ID), Chosen: true}
+		f.schema, err = known.Parsed(v)
+		return err
+	})
+	if err != nil {
+		return format{}, err
+	}
+
+	if f.indexes, err = f.schema.Indexes(message); err != nil {
+		return format{}, invalid("%v", err)
+	}
+	f.ref.Type, f.ref.Name = string(f.schema.Type()), f.schema.Name(f.indexes)
+	return f, nil
+}
+
+// as applies a format. Data keeps its own schema if the registry knows its ID.
+func (c content) as(f format) content {
+	hasOwnSchema := c.schema != nil && c.schema.Type != ""
+	if f.schema == nil || c.raw == nil || hasOwnSchema {
+		return c.withNumber(f.number)
+	}
+	document, err := f.schema.ToJSON(c.raw, f.indexes, schema.Readable)
+	c.chosen = new(decodedContent(c.raw, document, f.ref, err))
+	return c
+}
+
+// assignedIDs is a registry that isn't asked for IDs above its highest one. Avro data without an ID often starts with a
+// zero byte, and each such record would cost a round trip to the registry's topic.
+type assignedIDs struct {
+	serde.Source
+	highest int
+}
+
+func (a assignedIDs) SchemaByID(ctx context.Context, id int, subject string) (serde.Registered, error) {
+	if id > a.highest {
+		return serde.Registered{}, serde.ErrNotFound
+	}
+	return a.Source.SchemaByID(ctx, id, subject)
+}
