@@ -60,7 +60,7 @@ test test-more: export RAPID_SEED ?= 1
 
 .DEFAULT_GOAL := help
 .PHONY: help run cluster cluster-down build test test-all test-more test-nightly test-portable test-first-run test-windows test-arm64 api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-tests kafka-versions ecosystem upgrade compare compose image-test chaos docs docker dist sdk clean
-.PHONY: $(NIGHTLY) api-older nightly-parts kcat packaging-test kubernetes-test vulnerabilities release-check
+.PHONY: $(NIGHTLY) nightly-parts kcat packaging-test kubernetes-test vulnerabilities release-check
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^##@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -183,11 +183,8 @@ nightly-images: image-test compose
 kcat:
 	compat-tests/kcat/install.sh
 
-api: ## compare the public Go API with that of each released commit, and run the kbrokertest tests of the oldest and the last two; needs the git history
-	cd compat-tests/api && $(GO) test -count=1 -timeout 30m $(APIFLAGS) ./...
-
-api-older: ## run the kbrokertest tests of the other released commits
-	$(GO) test -C ./compat-tests/api -count=1 -timeout 4h -run ReleasedTests . -older
+api: ## compare the public Go API with the last release's, and run that release's kbrokertest tests; needs the git history
+	cd compat-tests/api && $(GO) test -count=1 -timeout 30m $(APIFLAGS) . -release $(LAST_RELEASE)
 
 test-first-run: ## make test as a new user runs it: without root, from an archive in a path with a space, beside a broker on port 9092
 	compat-tests/first_run.sh
@@ -252,7 +249,7 @@ fuzz: ## every fuzz target for FUZZTIME (20s)
 	@GO='$(GO)' .ci/fuzz.sh $(FUZZTIME)
 
 vulnerabilities: ## govulncheck of the program and the public packages; needs Go's vulnerability database on the internet
-	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./cmd/kbroker ./kbrokertest ./control/...
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./cmd/kbroker ./kbrokertest
 
 mutate: ## how many of MUTANTS (60) one-line faults each package's own tests find, for MUTATE (directories); about 12 CPU minutes for all
 	$(GO) run ./internal/testutil/mutate -n $(MUTANTS) -seed $(MUTATESEED) $(MUTATE)

@@ -16,7 +16,7 @@ import (
 func TestTransactions_commit_in_partitions_that_remember_a_higher_coordinator_epoch(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Set("transaction.state.log.num.partitions", "1"))
-	c.MakeTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 3})
+	c.CreateTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 3})
 	cl := clusterClient(t, c, kgo.TransactionalID("billing"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConsumeTopics("orders"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	for partition := range int32(3) {

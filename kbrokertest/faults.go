@@ -60,8 +60,6 @@ type (
 	Moment = faults.Moment
 	// Sender is the type of [Fault.From]: FromClients or FromBrokers.
 	Sender = faults.Sender
-	// Rule is an alias of Fault. It is the name of the embedded field in FaultState.
-	Rule = Fault
 	// FaultHit is a request that a fault has hit: its Time, Broker, API, Version, ClientID, Address and Request.
 	FaultHit = faults.Hit
 )
@@ -84,14 +82,14 @@ const (
 // FaultState is a fault and the requests that it has hit.
 type FaultState struct {
 	ID int `json:"id"`
-	Rule
+	Fault
 	Hits     int        `json:"hits"`
 	Left     int        `json:"left"`     // remaining hits; -1 is unlimited
 	Requests []FaultHit `json:"requests"` // the last 20 hits, oldest first
 }
 
 func faultState(f faults.Fault) FaultState {
-	return FaultState{ID: f.ID, Rule: Fault(f.Rule), Hits: f.Hits, Left: f.Left, Requests: f.Requests}
+	return FaultState{ID: f.ID, Fault: Fault(f.Rule), Hits: f.Hits, Left: f.Left, Requests: f.Requests}
 }
 
 // Failure is a handle to a fault that Fail has injected.

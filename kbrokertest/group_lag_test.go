@@ -63,7 +63,7 @@ func TestMetrics_report_the_lag_of_partitions_on_other_brokers(t *testing.T) {
 
 func TestLag_counts_from_the_log_start_without_a_committed_offset(t *testing.T) {
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Flag("http", "127.0.0.1:0"))
-	c.MakeTopics(t, kbrokertest.NewTopic{Name: "t", Partitions: 3, Replicas: 1}) // each broker has one partition
+	c.CreateTopics(t, kbrokertest.NewTopic{Name: "t", Partitions: 3, Replicas: 1}) // each broker has one partition
 	fill := func() {
 		for p := range int32(3) {
 			c.Produce(t, "t", kbrokertest.NewRecord{Partition: &p}, kbrokertest.NewRecord{Partition: &p})

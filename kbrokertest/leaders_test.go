@@ -14,7 +14,7 @@ import (
 func TestMoveLeader_and_MoveCoordinator_let_a_consumer_continue(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3)
-	c.MakeTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 1})
+	c.CreateTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 1})
 	cl := clusterClient(t, c, kgo.DefaultProduceTopic("orders"), kgo.ConsumeTopics("orders"), kgo.ConsumerGroup("billing"),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit())
 	readOn(t, cl)

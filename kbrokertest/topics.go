@@ -34,12 +34,6 @@ type (
 	RecordFilter = control.RecordFilter
 )
 
-// MakeTopics is the same as CreateTopics.
-func (c *Control) MakeTopics(t testing.TB, topics ...NewTopic) []TopicInfo {
-	t.Helper()
-	return c.CreateTopics(t, topics...)
-}
-
 // CreateTopics creates topics, with configs and records. Existing topics are left unchanged.
 func (c *Control) CreateTopics(t testing.TB, topics ...NewTopic) []TopicInfo {
 	t.Helper()

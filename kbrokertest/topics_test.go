@@ -28,7 +28,7 @@ func TestProduce_writes_what_clients_read(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t)
 	day := time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
-	b.MakeTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 7, Records: []kbrokertest.NewRecord{
+	b.CreateTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 7, Records: []kbrokertest.NewRecord{
 		{Key: []byte("7"), Value: []byte{0, 255}, Timestamp: day,
 			Headers: []kbrokertest.Header{{Key: "h", Value: []byte("1")}, {Key: "h"}}},
 		{Key: []byte("8")},
@@ -122,7 +122,7 @@ func TestRecords_waits_for_records_from_a_client(t *testing.T) {
 func TestTopics_are_compacted_trimmed_emptied_and_deleted_on_request(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t)
-	b.MakeTopics(t,
+	b.CreateTopics(t,
 		kbrokertest.NewTopic{Name: "compacted", Partitions: 1, Config: map[string]string{"cleanup.policy": "compact"}},
 		kbrokertest.NewTopic{Name: "short", Partitions: 1, Config: map[string]string{"retention.bytes": "1"}})
 	for _, value := range []string{"a", "b", "c"} {
@@ -139,7 +139,7 @@ func TestTopics_are_compacted_trimmed_emptied_and_deleted_on_request(t *testing.
 	expect.Equal(t, "records of an emptied topic", values(b.Records(t, "compacted", 0)), "")
 	b.DeleteTopic(t, "short")
 	b.DeleteTopic(t, "short")
-	b.MakeTopics(t, kbrokertest.NewTopic{Name: "compacted", Partitions: 9,
+	b.CreateTopics(t, kbrokertest.NewTopic{Name: "compacted", Partitions: 9,
 		Records: []kbrokertest.NewRecord{{Key: []byte("k")}}})
 	all := b.Topics(t)
 	if len(all) != 1 || len(all[0].Partitions) != 1 || all[0].Config["cleanup.policy"] != "compact" ||
@@ -158,21 +158,21 @@ func TestTopics_bad_input_changes_nothing_and_reports_the_reason(t *testing.T) {
 		want string
 	}{
 		{func(t testing.TB) {
-			b.MakeTopics(t, kbrokertest.NewTopic{Name: "new"},
+			b.CreateTopics(t, kbrokertest.NewTopic{Name: "new"},
 				kbrokertest.NewTopic{Name: "b", Config: map[string]string{"x": "1"}})
 		}, "topic b can't be created: Unknown topic config name: x"},
-		{func(t testing.TB) { b.MakeTopics(t, kbrokertest.NewTopic{Name: "a b"}) },
+		{func(t testing.TB) { b.CreateTopics(t, kbrokertest.NewTopic{Name: "a b"}) },
 			"topic a b can't be created: Topic name is " +
 				"invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"},
 		{func(t testing.TB) {
 			b.Produce(t, "orders", kbrokertest.NewRecord{}, kbrokertest.NewRecord{Partition: &nine})
 		}, "topic orders has no partition 9; its partitions are 0 to 0"},
 		{func(t testing.TB) {
-			b.MakeTopics(t, kbrokertest.NewTopic{Name: "new"}, kbrokertest.NewTopic{Name: "filled",
+			b.CreateTopics(t, kbrokertest.NewTopic{Name: "new"}, kbrokertest.NewTopic{Name: "filled",
 				Records: []kbrokertest.NewRecord{{}, {Partition: &nine}}})
 		}, "topic filled has no partition 9; its partitions are 0 to 0"},
 		{func(t testing.TB) {
-			b.MakeTopics(t, kbrokertest.NewTopic{Name: "compacted", Config: map[string]string{"cleanup.policy": "compact"},
+			b.CreateTopics(t, kbrokertest.NewTopic{Name: "compacted", Config: map[string]string{"cleanup.policy": "compact"},
 				Records: []kbrokertest.NewRecord{{Value: []byte("no key")}}})
 		}, "partition 0 of topic compacted: the records were rejected: " +
 			"Compacted topic cannot accept message without key in topic partition compacted-0"},

@@ -19,17 +19,15 @@ type Control struct {
 	c  *control.Control
 	in *localcluster.Cluster
 	// reporting holds the names of the tests that get a report if they fail.
-	// It is a pointer so that Control values stay comparable.
-	reporting *sync.Map
+	reporting sync.Map
 	// baseline is the snapshot that resets return to, or nil.
-	baseline *atomic.Pointer[[]byte]
+	baseline atomic.Pointer[[]byte]
 	runs     *testRuns
 	holders  *holders
 }
 
 func newControl(c *localcluster.Cluster) *Control {
-	return &Control{c: c.Control(), in: c, reporting: new(sync.Map), baseline: new(atomic.Pointer[[]byte]),
-		runs: new(testRuns), holders: new(holders)}
+	return &Control{c: c.Control(), in: c, runs: new(testRuns), holders: new(holders)}
 }
 
 // Condition is something that Wait waits for. Its methods return a narrower condition, so that they can be chained:

@@ -53,7 +53,7 @@ func TestWait_returns_when_a_consumer_has_caught_up(t *testing.T) {
 				reached <- b.Wait(t, kbrokertest.Group("billing").Members(1).Stable().CaughtUp().In("orders").Committed(3),
 					kbrokertest.Within(patience))
 			}()
-			b.MakeTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 2})
+			b.CreateTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 2})
 			b.ProduceText(t, "orders", "a", "b", "c")
 			readOn(t, client(t, b, opts...))
 			g := (<-reached).Groups[0]
@@ -179,7 +179,7 @@ func TestWait_returns_when_a_client_is_connected(t *testing.T) {
 func TestWait_continues_while_brokers_stop_and_start(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3)
-	c.MakeTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 3})
+	c.CreateTopics(t, kbrokertest.NewTopic{Name: "orders", Partitions: 3})
 	cl := clusterClient(t, c, kgo.DefaultProduceTopic("orders"), kgo.ConsumeTopics("orders"), kgo.ConsumerGroup("billing"),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit())
 	readOn(t, cl)

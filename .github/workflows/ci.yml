@@ -8,7 +8,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
-        with: {fetch-depth: 0} # make api reads the released commits
+        with: {fetch-depth: 0} # make api reads the last release
       - uses: ./.github/actions/prerequisites
       - run: .github/as-root.sh .ci/run
   other-systems:

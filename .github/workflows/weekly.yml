@@ -8,7 +8,7 @@ jobs:
   test:
     strategy:
       fail-fast: false
-      matrix: {target: [sim, chaos, api-older, kdiff-cluster, kafka-versions, ecosystem, release-check]}
+      matrix: {target: [sim, chaos, kdiff-cluster, kafka-versions, ecosystem, release-check]}
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:

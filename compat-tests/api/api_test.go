@@ -1,8 +1,9 @@
-// Package api compares the public Go API with that of each released commit. It is a separate module, so that users of
+// Package api compares the public Go API with that of the last release. It is a separate module, so that users of
 // kbrokertest don't depend on its tools.
 package api
 
 import (
+	"flag"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -20,17 +22,10 @@ import (
 
 const root = "../.."
 
-// public lists the directories of the public packages, and the released commits that have them.
-var public = map[string][]string{
-	"kbrokertest": {
-		"a7f620c", "d140190", "7bf09ef", "90b9386", "76e52d8", "18ea133", "1872593d", "a821d65e", "d6a680ce", "d4a4e88e",
-		"b6d55f89", "a3d8145f", "80579087",
-	},
-	"sdk/go": {
-		"7bf09ef", "90b9386", "76e52d8", "18ea133", "1872593d", "a821d65e", "d6a680ce", "d4a4e88e", "b6d55f89",
-		"a3d8145f", "80579087",
-	},
-}
+// public lists the directories of the public packages.
+var public = []string{"kbrokertest", "sdk/go"}
+
+var release = flag.String("release", "", "the last release's commit; make api passes it")
 
 // load type-checks a package from source, which is much faster than compiling it and its dependencies.
 func load(t *testing.T, dir string) *types.Package {
@@ -68,6 +63,9 @@ func parseDeclarations(fset *token.FileSet, name string, src []byte) (*ast.File,
 // checkout returns a directory with a commit's files. If the repository has moved since, they get today's module path.
 func checkout(t *testing.T, commit string) string {
 	t.Helper()
+	if commit == "" {
+		t.Fatal("-release is missing; run make api")
+	}
 	dir := t.TempDir()
 	const script = `set -o pipefail; git archive "$0" | tar -x -C "$1" && cd "$1" || exit
 		old=$(sed -n 's/^module //p' go.mod)
@@ -89,29 +87,49 @@ func incompatible(old, current *types.Package) (changes []string) {
 	return changes
 }
 
-// accepted lists incompatible changes by commit. Each needs a reason.
-var accepted = map[string][]string{
-	// Fault has had slice fields (Key, Value, Headers) since 7bf09ef, so it can't be compatible with both.
-	"d140190": {"faults_Rule: old is comparable, new is not"},
+// announced returns the names that the changelog's latest breaking changes have in code spans.
+func announced(changelog string) (names []string) {
+	_, section, _ := strings.Cut(changelog, "\n### Breaking changes")
+	section = regexp.MustCompile(`\n#{1,3} `).Split(section, 2)[0]
+	for _, span := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(section, -1) {
+		names = append(names, span[1])
+	}
+	return names
+}
+
+// changedName returns the subject of an apidiff message, such as Control.Wait for "(*Control).Wait: removed".
+func changedName(change string) string {
+	name, _, _ := strings.Cut(change, ": ")
+	name, _, _ = strings.Cut(name, ", method set of ")
+	return strings.NewReplacer("(", "", ")", "", "*", "").Replace(name)
 }
 
 func TestPublicAPI(t *testing.T) {
-	for dir, commits := range public {
+	changelog, err := os.ReadFile(filepath.Join(root, "CHANGELOG.md"))
+	check(t, err)
+	released := checkout(t, *release)
+	for _, dir := range public {
 		current := load(t, filepath.Join(root, dir))
 		t.Run(dir+" names every type that it exposes", func(t *testing.T) {
 			for _, name := range unnamed(current) {
 				t.Errorf("%s is reachable from the API, but the package has no name for it", name)
 			}
 		})
-		for _, commit := range commits {
-			t.Run(dir+" is compatible with "+commit, func(t *testing.T) {
-				for _, change := range incompatible(load(t, filepath.Join(checkout(t, commit), dir)), current) {
-					if !slices.Contains(accepted[commit], change) {
-						t.Errorf("incompatible change of the API: %s", change)
-					}
+		t.Run(dir+" is compatible with the last release", func(t *testing.T) {
+			for _, change := range incompatible(load(t, filepath.Join(released, dir)), current) {
+				if name := changedName(change); !slices.Contains(announced(string(changelog)), name) {
+					t.Errorf("incompatible change of the API: %s. If it is intended, list `%s` among the breaking changes in "+
+						"CHANGELOG.md", change, name)
 				}
-			})
-		}
+			}
+		})
+	}
+}
+
+func TestOnlyTheLatestBreakingChangesAreAnnounced(t *testing.T) {
+	got := announced("## 2\n`A`\n### Breaking changes\n#### Go\n| `B.C` and `D` |\n## 1\n### Breaking changes\n`E`\n")
+	if want := []string{"B.C", "D"}; !slices.Equal(got, want) {
+		t.Errorf("announced names are %q, want %q", got, want)
 	}
 }
 

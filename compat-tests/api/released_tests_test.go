@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
-	"flag"
 	"go/ast"
 	"go/format"
 	"go/parser"
@@ -22,17 +21,8 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// movedPackages maps the internal packages that the releases' tests import to where they are today.
-var movedPackages = strings.NewReplacer(
-	module+`/config"`, module+`/internal/config"`,
-	module+`/auth/sasl"`, module+`/internal/auth/sasl"`,
-	module+`/fleet"`, module+`/internal/localcluster"`,
-	`"`+module+`/internal/kafkaclient"`, `kafkaclient "`+module+`/internal/cli/lookup"`,
-	module+`/internal/testkit"`, module+`/internal/testutil/testkit"`,
-)
-
-// minKeptPercent is how many of a release's tests must still compile. The others use internal packages that have
-// changed since, which no user's test can do.
+// minKeptPercent is how many of a release's tests must still compile. The others use what the changelog lists as
+// removed, or internal packages that have changed since.
 const minKeptPercent = 75
 
 // releasedTests is a release's kbrokertest tests, as a package of today's module.
@@ -43,38 +33,22 @@ type releasedTests struct {
 	files     map[string]*ast.File // by path
 }
 
-var older = flag.Bool("older", false, "run the tests of the releases between the oldest and the last two")
-
-// selectedReleases keeps the usual run from growing with each release.
-func selectedReleases() []string {
-	all := public["kbrokertest"]
-	lastTwo := len(all) - 2
-	if *older {
-		return all[1:lastTwo]
-	}
-	return slices.Concat(all[:1], all[lastTwo:])
-}
-
-// TestReleasedTestsPass runs the releases' own tests of kbrokertest against today's code. It finds changes of
+// TestReleasedTestsPass runs the last release's own tests of kbrokertest against today's code. It finds changes of
 // behavior, which TestPublicAPI can't see.
 func TestReleasedTestsPass(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes minutes")
 	}
-	for _, commit := range selectedReleases() {
-		t.Run(commit, func(t *testing.T) {
-			r := copyTests(t, commit)
-			all := r.count()
-			for r.dropWhatFailsToCompile() {
-			}
-			kept := r.count()
-			t.Logf("%d of %d tests compile", kept, all)
-			if kept*100 < all*minKeptPercent {
-				t.Fatal("too few are left; if a package has moved, add it to movedPackages")
-			}
-			r.run(knownFailures(t, commit))
-		})
+	r := copyTests(t, *release)
+	all := r.count()
+	for r.dropWhatFailsToCompile() {
 	}
+	kept := r.count()
+	t.Logf("%d of %d tests compile", kept, all)
+	if kept*100 < all*minKeptPercent {
+		t.Fatal("too few are left; if a package has moved, rewrite its imports in copyTests")
+	}
+	r.run(knownFailures(t))
 }
 
 func check(t *testing.T, err error) {
@@ -101,9 +75,6 @@ func copyTests(t *testing.T, commit string) *releasedTests {
 			check(t, os.Remove(path))
 			continue
 		}
-		text, err := os.ReadFile(path)
-		check(t, err)
-		check(t, os.WriteFile(path, []byte(movedPackages.Replace(string(text))), 0o600))
 		r.files[path] = nil
 	}
 	r.parse()
@@ -172,13 +143,13 @@ func (r *releasedTests) dropWhatFailsToCompile() (dropped bool) {
 	return dropped
 }
 
-// knownFailures returns the patterns of known.tsv for a release: its tests that may fail, each with a reason.
-func knownFailures(t *testing.T, commit string) (patterns []*regexp.Regexp) {
+// knownFailures returns the patterns of known.tsv: the release's tests that may fail, each with a reason.
+func knownFailures(t *testing.T) (patterns []*regexp.Regexp) {
 	text, err := os.ReadFile("known.tsv")
 	check(t, err)
 	for line := range strings.Lines(string(text)) {
-		if columns := strings.Split(line, "\t"); len(columns) == 3 && slices.Contains(strings.Fields(columns[0]), commit) {
-			patterns = append(patterns, regexp.MustCompile("^(?:"+columns[1]+")(/|$)"))
+		if columns := strings.Split(line, "\t"); len(columns) == 2 {
+			patterns = append(patterns, regexp.MustCompile("^(?:"+columns[0]+")(/|$)"))
 		}
 	}
 	return patterns

@@ -113,7 +113,7 @@ func TestTopic_emptying_or_deleting_it_removes_the_schemas(t *testing.T) {
 	b.EmptyTopic(t, "contracts")
 	send(t, "POST", register, draft(v3)).expect(t, 200, `{"id":3,"version":1}`)
 	b.DeleteTopic(t, "contracts")
-	b.MakeTopics(t, kbrokertest.NewTopic{Name: "contracts"})
+	b.CreateTopics(t, kbrokertest.NewTopic{Name: "contracts"})
 	send(t, "GET", urlOf(b)+"/schemas/ids/1", "").expect(t, 404, `{"error_code":40403}`)
 	send(t, "POST", register, draft(v2)).expect(t, 200, `{"id":1}`)
 	b.DeleteTopic(t, "contracts")

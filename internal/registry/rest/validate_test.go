@@ -47,7 +47,7 @@ func TestValidation(t *testing.T) {
 		"both": {"confluent.value.schema.validation": "true",
 			"confluent.value.subject.name.strategy": "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy"},
 	} {
-		b.MakeTopics(t, kbrokertest.NewTopic{Name: topic, Partitions: 1, Config: config})
+		b.CreateTopics(t, kbrokertest.NewTopic{Name: topic, Partitions: 1, Config: config})
 	}
 	guidHeader := func(id int) []batch.RecordHeader {
 		var found struct{ GUID string }
@@ -117,7 +117,7 @@ func TestValidation(t *testing.T) {
 func TestControlAPI_applies_the_rules_of_Produce(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, withHTTP(kbrokertest.Schema("t-value", v1))...)
-	b.MakeTopics(t, kbrokertest.NewTopic{Name: "t", Partitions: 2,
+	b.CreateTopics(t, kbrokertest.NewTopic{Name: "t", Partitions: 2,
 		Config: map[string]string{"confluent.value.schema.validation": "true"}})
 	post := func(topic, body string) response {
 		return send(t, "POST", "http://"+b.HTTPAddr()+"/v1/topics/"+topic+"/records", body)
@@ -134,7 +134,7 @@ func TestControlAPI_applies_the_rules_of_Produce(t *testing.T) {
 func TestValidation_in_a_cluster(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3, withHTTP(kbrokertest.Schema("t-value", v1))...)
-	c.MakeTopics(t, kbrokertest.NewTopic{Name: "t", Partitions: 1, Replicas: 3,
+	c.CreateTopics(t, kbrokertest.NewTopic{Name: "t", Partitions: 1, Replicas: 3,
 		Config: map[string]string{"confluent.value.schema.validation": "true"}})
 	c.MoveLeader(t, "_schemas", 0, 1)
 	c.MoveLeader(t, "t", 0, 2)
@@ -161,7 +161,7 @@ func TestValidation_in_a_cluster(t *testing.T) {
 func TestValidation_while_the_registry_is_unavailable(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3, withHTTP()...)
-	c.MakeTopics(t, kbrokertest.NewTopic{Name: "_schemas", Partitions: 1, Replicas: 1},
+	c.CreateTopics(t, kbrokertest.NewTopic{Name: "_schemas", Partitions: 1, Replicas: 1},
 		kbrokertest.NewTopic{Name: "t", Partitions: 1, Replicas: 3,
 			Config: map[string]string{"confluent.value.schema.validation": "true"}})
 	send(t, "POST", urlOf(c.Broker(1))+"/subjects/t-value/versions", draft(v1)).expect(t, 200, `{"id":1}`)
@@ -208,7 +208,7 @@ func TestValidation_in_schema_contexts(t *testing.T) {
 			t.Fatalf("registering the schema: got %s, want ID 1", registered.body)
 		}
 		c.config["kbroker.value.schema.payload.validation"] = "true"
-		b.MakeTopics(t, kbrokertest.NewTopic{Name: c.topic, Partitions: 1, Config: c.config})
+		b.CreateTopics(t, kbrokertest.NewTopic{Name: c.topic, Partitions: 1, Config: c.config})
 		records := batch.NewBuilder()
 		records.Append(time.Now().UnixMilli(), nil, withID(1, 2))
 		if got := produceBatch(t, b.Addr(), c.topic, records); (got.ErrorCode == 0) != c.accepted {

@@ -98,7 +98,6 @@ var rules = []rule{
 	{"cmd/kbroker/...", []string{brokers, "internal/cli/... internal/objectstore/... internal/testcontainers",
 		"internal/zookeeper"}},
 	{"kbrokertest", []string{brokers}},
-	{"control/...", []string{"kbrokertest"}},
 
 	{"internal/sim/...", []string{protocol}},
 	{"internal/testutil/configtest", []string{"internal/config internal/testutil/testkit"}},
