@@ -45,8 +45,7 @@ func (s sharedFlags) with(usage map[string]string) sharedFlags {
 
 // sharedFlagsByCommand lists the commands that read a broker's configuration. They accept all broker flags, so that a
 // script can pass the same flags to the broker and to the command, but help and completion offer only the relevant
-// ones. The commands that are as old as the first release accept them too, because that release did. For the client
-// commands, see ignoreBrokerFlags. In a key, * stands for any subcommand.
+// ones. In a key, * stands for any subcommand.
 func sharedFlagsByCommand() map[string]sharedFlags {
 	overHTTP := sharedFlags{connectionFlagsTitle, map[string]string{
 		"http":     "`HOST:PORT` of the broker's HTTP listener.",
@@ -69,16 +68,7 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 		"set":      "Set a Kafka broker property that the broker will run with. Repeatable.",
 		"profile":  "The profile that the broker will run with.",
 	}}
-	ignored := sharedFlags{usage: map[string]string{}}
 	return map[string]sharedFlags{
-		"kbroker cluster":        ignored,
-		"kbroker completion":     ignored,
-		"kbroker completion *":   ignored,
-		"kbroker docs":           ignored,
-		"kbroker help":           ignored,
-		"kbroker log":            ignored,
-		"kbroker log *":          ignored,
-		"kbroker version":        ignored,
 		"kbroker config":         {},
 		"kbroker exec":           {},
 		"kbroker for-tests":      {},

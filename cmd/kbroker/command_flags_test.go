@@ -6,28 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-
-	"github.com/kbroker/kbroker/kbrokertest"
 )
-
-func TestClient_commands_accept_the_flags_of_the_broker_with_a_warning(t *testing.T) {
-	broker := kbrokertest.Start(t, kbrokertest.Topic("orders", 1)).Addr()
-	for line, want := range map[string]string{
-		"topic list --log-level error":                                 "warning: --log-level configures the broker",
-		"topic --data-dir x":                                           "no effect on kbroker topic",
-		"topic --insecure-cluster list":                                "no effect on kbroker topic list",
-		"--disk-budget 1g consume orders":                              "no effect on kbroker consume",
-		"topic list --listen localhost:1":                              "did you mean --broker?",
-		"group list --config x":                                        "did you mean --client-config?",
-		"config show topic orders --node-id 2":                         "no effect on kbroker config describe",
-		"topic create --topic new --config retention.ms=1 --tls=false": "",
-	} {
-		r := execute(t, nil, strings.Fields(line+" -b "+broker)...)
-		if r.code != 0 || !strings.Contains(r.errOut, want) || (r.errOut == "") != (want == "") {
-			t.Errorf("kbroker %s: exit code %d, %q, want %q", line, r.code, r.errOut, want)
-		}
-	}
-}
 
 func TestBackup_warns_of_a_location_that_looks_like_a_subcommand(t *testing.T) {
 	t.Chdir(t.TempDir())
@@ -56,10 +35,17 @@ func TestHealthcheck_waits_only_on_request(t *testing.T) {
 
 func TestCommands_reject_flags_that_they_would_ignore(t *testing.T) {
 	for line, want := range map[string]string{
-		"backup x -b localhost:1":             "use --http",
-		"cluster status --bootstrap-server x": "use --http",
-		"topic --list":                        "did you mean kbroker topic list?",
-		"consume orders --property a=b":       "use kbroker kafka-console-consumer",
+		"backup x -b localhost:1":              "use --http",
+		"cluster status --bootstrap-server x":  "use --http",
+		"topic --list":                         "did you mean kbroker topic list?",
+		"consume orders --property a=b":        "use kbroker kafka-console-consumer",
+		"topic list --log-level error":         "no effect on kbroker topic list",
+		"--disk-budget 1g consume orders":      "no effect on kbroker consume",
+		"config show topic orders --node-id 2": "no effect on kbroker config describe",
+		"topic list --listen localhost:1":      "did you mean --broker?",
+		"group list --config x":                "did you mean --client-config?",
+		"version --tls":                        "no effect on kbroker version",
+		"log verify --config y":                "no effect on kbroker log verify",
 	} {
 		if r := execute(t, nil, strings.Fields(line)...); r.code != 2 || !strings.Contains(r.errOut, want) {
 			t.Errorf("kbroker %s: exit code %d, %q doesn't say %q", line, r.code, r.errOut, want)
@@ -72,16 +58,6 @@ func TestCommands_that_query_a_broker_accept_its_command_line(t *testing.T) {
 		"cluster status --topic a:3 --http off", "cluster spread --memory-budget 1g --http off"} {
 		if r := execute(t, nil, strings.Fields(line)...); r.code != 1 || !strings.Contains(r.errOut, "HTTP is disabled") {
 			t.Errorf("kbroker %s: got exit code %d and %q, want 1 and that HTTP is disabled", line, r.code, r.errOut)
-		}
-	}
-}
-
-func TestCommands_of_the_first_release_accept_the_flags_of_the_broker(t *testing.T) {
-	for _, line := range []string{"version --tls", "--data-dir x version", "--tls version", "log --data-dir x -h",
-		"--profile production cluster", "completion bash --node-id 2", "--config y completion", "help --listen :1 log",
-		"--log-level warn log dump --help", "log --tls verify --config y --help"} {
-		if r := execute(t, nil, strings.Fields(line)...); r.code != 0 || r.out == "" || r.ran != nil {
-			t.Errorf("kbroker %s: got %+v, want exit code 0, some output and no broker started", line, r)
 		}
 	}
 }

@@ -113,7 +113,6 @@ func (p program) root() *cobra.Command {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	shareBrokerFlags(root, ofBroker, sharedFlagsByCommand())
-	ignoreBrokerFlags(slices.Concat(clients, ofConfig), ofBroker)
 	explainArguments(root)
 	return root
 }

@@ -141,6 +141,8 @@ func flagHint(cmd *cobra.Command, name string) string {
 	switch near := config.Nearest(name, own); {
 	case slices.Contains(own, "http") && slices.Contains([]string{"b", "broker", "brokers", "bootstrap-server"}, name):
 		return "this command connects to the broker's HTTP port, 9644 by default, so use --http HOST:PORT"
+	case slices.Contains(own, clientFlagFor[name]):
+		return fmt.Sprintf("this flag configures the broker; did you mean --%s?", clientFlagFor[name])
 	case cmd.Root().Flags().Lookup(name) != nil:
 		return "this flag configures the broker and has no effect on " + cmd.CommandPath()
 	case kafka.HasOption(tool, name):
@@ -152,3 +154,6 @@ func flagHint(cmd *cobra.Command, name string) string {
 	}
 	return ""
 }
+
+// clientFlagFor maps a broker's flag to the client commands' flag that was probably meant.
+var clientFlagFor = map[string]string{"listen": "broker", "config": "client-config", "registry": "registry-url"}

@@ -64,7 +64,6 @@ func (p program) restoreCommand() *cobra.Command {
 		"former brokers' defaults, as its own configs. Repeatable.")
 	flags.BoolVar(&f.options.Alone, "standalone", false, "Restore a backup of a cluster as one standalone broker "+
 		"that holds all partitions.")
-	acceptFormerName(flags, "alone", "standalone")
 	flags.BoolVar(&f.keepExpired, "keep-expired", false, "Keep records that are older than retention.ms, by "+
 		"setting retention.ms=-1 on the restored topics that have a time limit. Topics from tiered storage always get "+
 		"it, and retention.bytes=-1 if they have a size limit.")

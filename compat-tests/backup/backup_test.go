@@ -139,7 +139,7 @@ func TestThreeBrokersUnderLoadAndKills(t *testing.T) {
 	}
 	refused(t, "--node-id", "restore", store, "--data-dir", t.TempDir())
 	for _, backup := range all {
-		alone := restored(t, store, "--backup", backup.name, "--alone")
+		alone := restored(t, store, "--backup", backup.name, "--standalone")
 		check(t, alone.Addr, backup.want)
 		alone.Kill()
 	}

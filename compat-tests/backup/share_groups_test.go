@@ -70,7 +70,7 @@ func TestShareGroupsGoOnWhereTheyWere(t *testing.T) {
 	work(t, c.Addrs(), 9, map[int64]kgo.AckStatus{3: kgo.AckRelease, 5: kgo.AckReject, 7: kgo.AckRelease})
 	run(t, "backup", store, "--http", c.Nodes[0].HTTP)
 
-	alone := restored(t, store, "--alone")
+	alone := restored(t, store, "--standalone")
 	addJobs(t, alone.Addr, 1)
 	if got := fmt.Sprint(work(t, alone.Addr, 10, nil)); got != "[3 7 10]" {
 		t.Errorf("the restored group gets the offsets %s, want those that were released, and the new one", got)

@@ -77,7 +77,7 @@ func TestTiered_backup_has_all_records_and_its_restore_has_other_objects(t *test
 	says(t, run(t, "backup", backups, "--http", c.Nodes[1].HTTP), "of which 0 B are new")
 
 	b := proc.New(t, tieredFlags(store)...)
-	says(t, run(t, "restore", backups, "--alone", "--data-dir", b.Dir), "needs --tiered-storage",
+	says(t, run(t, "restore", backups, "--standalone", "--data-dir", b.Dir), "needs --tiered-storage",
 		"Keep the former cluster's directory")
 	refused(t, "--tiered-storage", "--data-dir", b.Dir, "--listen", "127.0.0.1:0", "--http", "off")
 	b.Restart(t)
