@@ -20,8 +20,6 @@ func TestDecode_accepts_every_supported_encoding(t *testing.T) {
 		"UTF-8 with a mark":             unicode.UTF8BOM,
 		"UTF-16 as PowerShell saves it": unicode.UTF16(unicode.LittleEndian, unicode.UseBOM),
 		"UTF-16, the other order":       unicode.UTF16(unicode.BigEndian, unicode.UseBOM),
-		"UTF-16 without a mark":         unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM),
-		"UTF-16 so in the other order":  unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM),
 	} {
 		t.Run(name, func(t *testing.T) {
 			content, err := form.NewEncoder().Bytes([]byte(want))
@@ -36,6 +34,11 @@ func TestDecode_accepts_every_supported_encoding(t *testing.T) {
 	if got, err := Decode([]byte("\ufeffa\n\ufeffb\n")); err != nil || got != "a\nb\n" {
 		t.Errorf("two joined files are %q, %v", got, err)
 	}
+	for _, mark := range []string{"", bom} {
+		if got, err := Decode([]byte(mark + "Z\xfcrich")); err != nil || got != "Z\xfcrich" {
+			t.Errorf("Latin-1 after %q is %q, %v", mark, got, err)
+		}
+	}
 	if got, err := Decode(nil); err != nil || got != "" {
 		t.Errorf("nothing is %q, %v", got, err)
 	}
@@ -47,7 +50,7 @@ func TestDecode_rejects_binary_data(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, content := range map[string][]byte{
-		"UTF-32": wide, "a program": []byte("\x7fELF\x02\x01\x01\x00\x00"), "half a character": []byte("\xff\xfea\x00b"),
+		"UTF-32": wide, "a program": []byte("\x7fELF\x02\x01\x01\x00\x00"), "UTF-16 without a mark": []byte("a\x00"),
 	} {
 		if got, err := Decode(content); err == nil {
 			t.Errorf("%s is %q", name, got)
