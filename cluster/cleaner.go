@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/byterate"
 	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -29,8 +31,9 @@ type cleaner struct {
 	find  func(context.Context, storage.TopicPartition) (l *storage.Log, keepDeletions bool, err error)
 	clock *clock.Clock
 
-	throttler cleanerThrottler
-	pauses    cleanerPauses
+	// rate limits the combined I/O of all workers to log.cleaner.io.max.bytes.per.second.
+	rate   byterate.Limiter
+	pauses cleanerPauses
 
 	mu      sync.Mutex
 	queue   cleanQueue
@@ -149,7 +152,7 @@ func (c *cleaner) run(ctx context.Context, started func()) {
 	for ctx.Err() == nil {
 		changed := c.change()
 		s := c.settings()
-		c.throttler.setRate(s.bytesPerSecond)
+		c.rate.SetRate(max(s.bytesPerSecond, 1))
 		c.mu.Lock()
 		for ; c.workers < s.threads; c.workers++ {
 			i := c.workers
@@ -315,7 +318,7 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 		KeepDeletions: keepDeletions,
 		Keys:          storage.NewOffsetMap(s.dedupeBytes/threads, s.loadFactor),
 		BufferBytes:   s.bufferBytes / int(threads) / 2,
-		Throttle:      func(n int) (bool, error) { return c.throttler.wait(ctx, n) },
+		Throttle:      func(n int) (bool, error) { return throttleCleaning(ctx, &c.rate, n) },
 	})
 	c.read.Add(r.MapBytesRead + r.BytesRead)
 	c.written.Add(r.BytesWritten)
@@ -341,64 +344,15 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 	return cleanFailed, err
 }
 
-// cleanerThrottler limits the combined I/O of all workers to log.cleaner.io.max.bytes.per.second.
-type cleanerThrottler struct {
-	mu   sync.Mutex
-	rate float64 // bytes per second
-	debt float64 // bytes that were processed in excess of the rate
-	last time.Time
-}
+// maxThrottleWait is the maximum duration of one wait, so that changes to the rate or the log are noticed promptly.
+const maxThrottleWait = 100 * time.Millisecond
 
-const (
-	// unthrottledRate is the rate at or above which throttling is disabled.
-	unthrottledRate = 1e12
-	// maxThrottleWait is the maximum duration of one wait, so that changes to the rate or the log are noticed promptly.
-	maxThrottleWait = 100 * time.Millisecond
-)
-
-func (p *cleanerThrottler) setRate(bytesPerSecond float64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.rate = max(bytesPerSecond, 1)
-}
-
-// wait blocks until the rate allows n more bytes, but for no longer than maxThrottleWait. If that wasn't long enough,
-// it returns true, and the caller must call wait again with n = 0.
-func (p *cleanerThrottler) wait(ctx context.Context, n int) (more bool, err error) {
-	if err := ctx.Err(); err != nil {
-		return false, err
-	}
-	left := p.take(float64(n))
-	if left <= 0 {
-		return false, nil
-	}
-	t := time.NewTimer(min(left, maxThrottleWait))
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
+// throttleCleaning blocks until the rate allows n more bytes, but for no longer than maxThrottleWait. If that wasn't
+// long enough, it returns true, and the caller must call it again with n = 0.
+func throttleCleaning(ctx context.Context, rate *byterate.Limiter, n int) (more bool, err error) {
+	left := rate.Take(time.Now(), int64(n))
+	if !wake.Sleep(ctx, min(left, maxThrottleWait)) {
 		return false, ctx.Err()
-	case <-t.C:
-		return p.take(0) > 0, nil
 	}
-}
-
-// take adds n bytes to the debt and returns how long to wait.
-func (p *cleanerThrottler) take(n float64) time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.reduceDebt(time.Now())
-	p.debt += n
-	if p.rate >= unthrottledRate {
-		p.debt = 0
-	}
-	return time.Duration(min(p.debt/p.rate, 1e6) * float64(time.Second))
-}
-
-// reduceDebt reduces the debt by the bytes that the rate allows for the time since the last call. Idle time doesn't
-// accumulate credit.
-func (p *cleanerThrottler) reduceDebt(now time.Time) {
-	if !p.last.IsZero() {
-		p.debt = max(p.debt-now.Sub(p.last).Seconds()*p.rate, 0)
-	}
-	p.last = now
+	return left > 0 && rate.Take(time.Now(), 0) > 0, nil
 }

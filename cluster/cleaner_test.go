@@ -12,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/byterate"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -220,13 +221,13 @@ func TestCleaner_COMPACT_14_deletion_and_shutdown_abort_a_cleaning(t *testing.T)
 
 func TestCleanerThrottler_keeps_to_its_rate_and_applies_a_new_one_immediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var p cleanerThrottler
-		p.setRate(1000)
+		var p byterate.Limiter
+		p.SetRate(1000)
 		began := time.Now()
 		wait := func(ctx context.Context, n int) (err error) {
 			for more := true; more && err == nil; n = 0 {
 				before := time.Now()
-				more, err = p.wait(ctx, n)
+				more, err = throttleCleaning(ctx, &p, n)
 				if took := time.Since(before); took > maxThrottleWait {
 					t.Fatalf("duration of one wait: got %v, want at most %v", took, maxThrottleWait)
 				}
@@ -242,13 +243,13 @@ func TestCleanerThrottler_keeps_to_its_rate_and_applies_a_new_one_immediately(t 
 
 		time.Sleep(time.Hour) // idle time must not be saved up
 		began = time.Now()
-		go func() { time.Sleep(2 * time.Second); p.setRate(1e15) }()
+		go func() { time.Sleep(2 * time.Second); p.SetRate(1e15) }()
 		expect.RequireNoError(t, "wait during which the rate is raised", wait(t.Context(), 1_000_000))
 		if took := time.Since(began); took < 2*time.Second || took > 3*time.Second {
 			t.Fatalf("duration of a wait whose rate is raised after 2s: got %v, want 2s to 3s", took)
 		}
 
-		p.setRate(1)
+		p.SetRate(1)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := wait(ctx, 1_000_000); err == nil {

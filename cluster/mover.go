@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/byterate"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage"
@@ -30,7 +31,7 @@ func (n *Node) moveReplicas(ctx context.Context) {
 	if set := n.cfg.Static.Int("num.replica.alter.log.dirs.threads"); set > 0 {
 		threads = set
 	}
-	throttle := &moveThrottle{limit: n.moveLimit, since: time.Now()}
+	var rate byterate.Limiter
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	done := make(chan *dirs.Move)
@@ -45,7 +46,7 @@ func (n *Node) moveReplicas(ctx context.Context) {
 			}
 			running[mv] = true
 			workers.Go(func() {
-				n.move(ctx, mv, throttle)
+				n.move(ctx, mv, &rate)
 				select {
 				case done <- mv:
 				case <-ctx.Done():
@@ -63,13 +64,17 @@ func (n *Node) moveReplicas(ctx context.Context) {
 }
 
 // move copies one partition.
-func (n *Node) move(ctx context.Context, mv *dirs.Move, throttle *moveThrottle) {
+func (n *Node) move(ctx context.Context, mv *dirs.Move, rate *byterate.Limiter) {
 	name, to := mv.Partition().String(), mv.To()
 	n.log.Info("moving partition to another data directory", "partition", name, "to", to)
 	warned := false
-	for throttle.wait(ctx) {
-		copied, ended, idle, err := mv.Step(throttle.step())
-		throttle.record(copied)
+	for {
+		step := n.awaitMoveStep(ctx, rate)
+		if step == 0 {
+			return
+		}
+		copied, ended, idle, err := mv.Step(step)
+		rate.Take(time.Now(), copied)
 		switch {
 		case err != nil && ended:
 			n.log.Error("cannot move partition; it stays in its current data directory",
@@ -99,42 +104,16 @@ func (n *Node) moveLimit() int64 {
 	return n.layers(n.latest.Load(), "").Long(config.Broker, "replica.alter.log.dirs.io.max.bytes.per.second")
 }
 
-// moveThrottle limits the combined rate of a node's moves. The limit may change at any time. Copied bytes add to a
-// debt, which decreases over time at the allowed rate.
-type moveThrottle struct {
-	limit func() int64
-
-	mu    sync.Mutex
-	since time.Time
-	debt  float64 // copied bytes in excess of the allowed rate
-}
-
-// record adds copied bytes to the debt.
-func (t *moveThrottle) record(bytes int64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.debt += float64(bytes)
-}
-
-// step returns how many bytes the next step may copy.
-func (t *moveThrottle) step() int64 { return max(1, min(moveStepBytes, t.limit())) }
-
-// throttled reports whether moves must wait, because there is a debt or the limit is zero.
-func (t *moveThrottle) throttled(now time.Time) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	limit := t.limit()
-	t.debt = max(0, t.debt-float64(limit)*now.Sub(t.since).Seconds())
-	t.since = now
-	return t.debt > 0 || limit <= 0
-}
-
-// wait blocks until the throttle allows the next step. It returns false if ctx is done.
-func (t *moveThrottle) wait(ctx context.Context) bool {
-	for t.throttled(time.Now()) {
-		if !wake.Sleep(ctx, moveTick) {
-			return false
+// awaitMoveStep blocks until the limit allows the next step, and returns how many bytes that may copy. It returns 0 if
+// ctx is done. The limit may change at any time, and a limit of zero pauses the moves.
+func (n *Node) awaitMoveStep(ctx context.Context, rate *byterate.Limiter) int64 {
+	for ctx.Err() == nil {
+		limit := n.moveLimit()
+		rate.SetRate(float64(max(limit, 1)))
+		if rate.Take(time.Now(), 0) == 0 && limit > 0 {
+			return min(moveStepBytes, limit)
 		}
+		wake.Sleep(ctx, moveTick)
 	}
-	return ctx.Err() == nil
+	return 0
 }

@@ -2,9 +2,9 @@ package scrub
 
 import (
 	"context"
-	"sync"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/byterate"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/base/yield"
 )
@@ -13,31 +13,21 @@ import (
 // not to delay other users of the disk.
 const maxBurst = 5 * time.Millisecond
 
-// limiter limits the combined rate of its callers. Idle time earns no credit.
+// limiter makes its callers wait for their combined rate, and give way to requests.
 type limiter struct {
-	bytesPerSecond int64
-	yielder        yield.Yielder
-
-	mu sync.Mutex
-	// paidAt is when the bytes so far will be within the rate.
-	paidAt time.Time
+	rate    byterate.Limiter
+	yielder yield.Yielder
 }
 
 func newLimiter(bytesPerSecond int64) *limiter {
-	return &limiter{bytesPerSecond: max(bytesPerSecond, 1)}
+	l := &limiter{}
+	l.rate.SetRate(float64(max(bytesPerSecond, 1)))
+	return l
 }
 
 // wait blocks until that many more bytes are allowed, or until ctx is done.
 func (l *limiter) wait(ctx context.Context, bytes int) error {
-	l.mu.Lock()
-	now := time.Now()
-	if l.paidAt.Before(now) {
-		l.paidAt = now
-	}
-	l.paidAt = l.paidAt.Add(time.Duration(float64(bytes) / float64(l.bytesPerSecond) * float64(time.Second)))
-	ahead := l.paidAt.Sub(now)
-	l.mu.Unlock()
-	if ahead > maxBurst {
+	if ahead := l.rate.Take(time.Now(), int64(bytes)); ahead > maxBurst {
 		wake.Sleep(ctx, ahead)
 	}
 	l.yielder.Yield()

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/byterate"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -41,7 +42,7 @@ type mirrorManager struct {
 	unknownSince map[string]time.Time
 	// unwrittenEvents holds the eventNote entries that haven't been stored yet, at most one per topic.
 	unwrittenEvents map[string]string
-	limiter         rateLimiter
+	limiter         byterate.Limiter // for all of the link's fetchers on this broker
 	// shared is the state that other goroutines read. To update it, store a new mirrorView; never modify the current one.
 	shared atomic.Pointer[mirrorView]
 }
@@ -137,7 +138,7 @@ func (c *mirrorManager) findMirrors(img *metadata.Image) (added bool) {
 	}
 	c.active = mirrors
 	c.problems, c.tombstones = img.LinkNotes(c.Name, c.ownNote(problemNote)), img.LinkNotes(c.Name, tombstonesNote)
-	c.limiter.set(c.BytesPerSecond / int64(max(brokers, 1)))
+	c.limiter.SetRate(float64(c.BytesPerSecond) / float64(max(brokers, 1)))
 	c.shared.Store(&mirrorView{slices.Collect(maps.Values(mirrors)), c.shared.Load().topics})
 	return added
 }
@@ -322,9 +323,9 @@ func (c *mirrorManager) fetch(ctx context.Context, address string, mirrors []*mi
 	defer conn.close()
 	f := newFetcher(conn, mirrors, c.SinceMillis, time.Now)
 	for ctx.Err() == nil {
-		f.maxBytes = c.limiter.fetchBytes()
+		f.maxBytes = fetchBytesAt(c.limiter.Rate())
 		bytes, requested := f.step(ctx)
-		if delay := c.limiter.take(time.Now(), bytes); delay > 0 {
+		if delay := c.limiter.Take(time.Now(), int64(bytes)); bytes > 0 && delay > 0 {
 			sleep(ctx, delay, nil)
 		} else if !requested {
 			sleep(ctx, minBackoff/4, nil)
@@ -332,41 +333,10 @@ func (c *mirrorManager) fetch(ctx context.Context, address string, mirrors []*mi
 	}
 }
 
-// rateLimiter limits the bytes per second of all of a link's fetchers on one broker.
-type rateLimiter struct {
-	mu sync.Mutex
-	// perSecond is 0 if the rate is unlimited.
-	perSecond int64
-	// paidUntil is the earliest time at which more data can be fetched without exceeding the rate limit.
-	paidUntil time.Time
-}
-
-func (r *rateLimiter) set(perSecond int64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.perSecond = perSecond
-}
-
-// fetchBytes returns how much a fetch should request: at most a quarter of a second's worth.
-func (r *rateLimiter) fetchBytes() int32 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.perSecond == 0 {
+// fetchBytesAt returns how much a fetch should request at a rate: at most a quarter of a second's worth.
+func fetchBytesAt(perSecond float64) int32 {
+	if perSecond == 0 {
 		return fetchBytes
 	}
-	return int32(min(max(r.perSecond/4, 1), fetchBytes))
-}
-
-// take records that the given number of bytes was fetched, and returns how long to wait before the next fetch.
-func (r *rateLimiter) take(now time.Time, bytes int) time.Duration {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.perSecond == 0 || bytes == 0 {
-		return 0
-	}
-	if r.paidUntil.Before(now) {
-		r.paidUntil = now
-	}
-	r.paidUntil = r.paidUntil.Add(time.Duration(int64(bytes) * int64(time.Second) / r.perSecond))
-	return r.paidUntil.Sub(now)
+	return int32(min(max(perSecond/4, 1), fetchBytes))
 }

@@ -139,18 +139,6 @@ func TestMirroredSettings(t *testing.T) {
 	}
 }
 
-func TestRateLimiter(t *testing.T) {
-	var r rateLimiter
-	now := time.Unix(1, 0)
-	unlimited := fmt.Sprint(r.take(now, 100), r.fetchBytes())
-	r.set(1000)
-	limited := fmt.Sprint(r.take(now, 500), r.take(now, 0), r.take(now, 1000),
-		r.take(now.Add(time.Hour), 100), r.fetchBytes())
-	if unlimited != "0s 8388608" || limited != "500ms 0s 1.5s 100ms 250" {
-		t.Errorf("unlimited: %s, limited: %s", unlimited, limited)
-	}
-}
-
 func TestSummary(t *testing.T) {
 	items := strings.Split("a b c d e f g h i j", " ")
 	expect.Equal(t, "summaries of 8 and 10 items", summary(items[:8], "")+" "+summary(items, ""),

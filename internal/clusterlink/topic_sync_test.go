@@ -83,7 +83,7 @@ func TestMirrorManager_SharesTheRateAndRefreshesUntilAllHaveLeaders(t *testing.T
 		c := l.mirrors
 		expect.Equal(t, "nothing to refresh", c.refresh(t.Context(), l.w.Image()), true)
 		expect.Equal(t, "added, rate, mirrors",
-			[]any{c.findMirrors(l.w.Image()), c.findMirrors(l.w.Image()), c.limiter.fetchBytes(), len(c.active)},
+			[]any{c.findMirrors(l.w.Image()), c.findMirrors(l.w.Image()), fetchBytesAt(c.limiter.Rate()), len(c.active)},
 			[]any{true, false, int32(1024), 1})
 		m := c.shared.Load().mirrors[0]
 		refresh := func(what string, complete bool, origins int) {
@@ -102,7 +102,7 @@ func TestMirrorManager_SharesTheRateAndRefreshesUntilAllHaveLeaders(t *testing.T
 		expect.Equal(t, "epoch", m.local.LeaderEpoch(), 7)
 		l.setFenced(2, true)
 		c.findMirrors(l.w.Image())
-		expect.Equal(t, "the rate of the only active broker", c.limiter.fetchBytes(), 2048)
+		expect.Equal(t, "the rate of the only active broker", fetchBytesAt(c.limiter.Rate()), 2048)
 
 		m.report.staleMetadata, m.report.problem = true, "x"
 		expect.Equal(t, "stale", []bool{c.readReports(t.Context()), c.readReports(t.Context())}, []bool{true, false})
