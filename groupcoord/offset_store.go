@@ -1,9 +1,10 @@
 package groupcoord
 
 import (
-	"cmp"
 	"maps"
 	"slices"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // offset is a committed offset with its metadata.
@@ -25,19 +26,9 @@ type groupOffsets map[string]map[int32]*offset
 
 func (o groupOffsets) get(topic string, partition int32) *offset { return o[topic][partition] }
 
-func (o groupOffsets) topics() []string { return sortedKeys(o) }
+func (o groupOffsets) topics() []string { return mapkeys.Sorted(o) }
 
-func (o groupOffsets) partitions(topic string) []int32 { return sortedKeys(o[topic]) }
-
-// sortedKeys allocates only once, unlike slices.Sorted.
-func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K {
-	keys := make([]K, 0, len(m))
-	for key := range m {
-		keys = append(keys, key)
-	}
-	slices.Sort(keys)
-	return keys
-}
+func (o groupOffsets) partitions(topic string) []int32 { return mapkeys.Sorted(o[topic]) }
 
 // offsetsByGroup is keyed by group ID. It contains no empty maps.
 type offsetsByGroup map[string]groupOffsets

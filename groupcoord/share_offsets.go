@@ -4,11 +4,13 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/kbroker/kbroker/groupcoord/share"
-	"github.com/kbroker/kbroker/internal/coord"
-	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/groupcoord/share"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
+	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/storage"
 )
 
 // DescribeShareGroupOffsets returns the start offsets of share groups (rule SHARE-22 in kafka-rules.md). A group that
@@ -388,7 +390,7 @@ func (s *Service) deleteRemainingGroups(partition int32, ids []string, failed ma
 // deleteShareTopics removes the share groups' state for deleted topics.
 func (s *Shard) deleteShareTopics(out *coord.Output) {
 	var records []coord.Record
-	for _, id := range sortedKeys(s.shareIDs) {
+	for _, id := range mapkeys.Sorted(s.shareIDs) {
 		if g, ok := s.modernGroup(id).(*share.Group); ok {
 			records = append(records, g.RemoveDeletedTopics(func(id [16]byte, name string) bool {
 				if _, ok := s.host.Topics.TopicByID(id); ok {

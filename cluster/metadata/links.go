@@ -6,6 +6,8 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // Cluster links, the states of their topics, and their notes (small key-value entries, see LinkNote) are stored as
@@ -171,7 +173,7 @@ func (i *Image) Link(name string) (l Link, ok bool) {
 
 // Links lists the links, sorted by name.
 func (i *Image) Links() (links []Link) {
-	for _, name := range sortedKeys(i.Configs(allLinks)) {
+	for _, name := range mapkeys.Sorted(i.Configs(allLinks)) {
 		if l, ok := i.Link(name); ok {
 			links = append(links, l)
 		}
@@ -261,7 +263,7 @@ func (f MirrorTopic) records(topic string) []Record {
 // unlinkTopicRecords returns the records that remove a topic from its link.
 func unlinkTopicRecords(img *Image, topic string) (records []Record) {
 	r := resourceMirrorTopic.named(topic)
-	for _, key := range sortedKeys(img.Configs(r)) {
+	for _, key := range mapkeys.Sorted(img.Configs(r)) {
 		records = append(records, ConfigRecord{Resource: r, Key: key})
 	}
 	return records

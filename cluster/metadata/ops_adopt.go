@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // AdoptedTopic is a topic that is imported from another broker's data directory (kbroker adopt). Its logs are already
@@ -79,7 +81,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 				"Consumer groups would have committed offsets for %d topics that are not imported; the limit is %d.",
 				n, maxExpectedTopics)
 		}
-		for _, name := range sortedKeys(op.Expected) {
+		for _, name := range mapkeys.Sorted(op.Expected) {
 			if img.Topic(name) == nil && !names[name] {
 				d.Records = append(d.Records, expectTopic(name, op.Expected[name]))
 			}
@@ -129,7 +131,7 @@ func (t AdoptedTopic) check(img *Image) (known bool, r *APIError) {
 
 func (t AdoptedTopic) records(node int32) []Record {
 	records := []Record{TopicRecord{Name: t.Name, ID: t.ID}}
-	for _, key := range sortedKeys(t.Configs) {
+	for _, key := range mapkeys.Sorted(t.Configs) {
 		value := t.Configs[key]
 		records = append(records, ConfigRecord{Resource: ConfigResource{Type: ResourceTopic, Name: t.Name}, Key: key,
 			Value: &value})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -202,12 +203,12 @@ func (a *alteration) decide(counts *resourceCounts) ([]Record, *APIError) {
 		}
 	}
 	var records []Record
-	for _, key := range sortedKeys(next) {
+	for _, key := range mapkeys.Sorted(next) {
 		if value := next[key]; !a.has(key, value) {
 			records = append(records, ConfigRecord{Resource: a.resource, Key: key, Value: &value})
 		}
 	}
-	for _, key := range sortedKeys(a.current) {
+	for _, key := range mapkeys.Sorted(a.current) {
 		if _, kept := next[key]; !kept {
 			records = append(records, ConfigRecord{Resource: a.resource, Key: key})
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -19,7 +20,7 @@ const MinInsyncReplicas = "min.insync.replicas"
 func (a *alteration) checkBroker(next map[string]string) *APIError {
 	var readOnly, unprefixed, perBroker []string
 	static := cmp.Or(a.static, a.env.Static)
-	for _, name := range sortedKeys(next) {
+	for _, name := range mapkeys.Sorted(next) {
 		key, known := config.Lookup(config.Broker, name)
 		switch listener, base := config.SplitListenerName(name); {
 		case listener != "" && !slices.Contains(clusterListenerKeys, base):
@@ -49,14 +50,14 @@ func (a *alteration) checkBroker(next map[string]string) *APIError {
 			joinTruncated(unprefixed, ", "))
 	}
 	if a.resource.Name != "" && a.static != nil {
-		for _, name := range sortedKeys(next) {
+		for _, name := range mapkeys.Sorted(next) {
 			if value := next[name]; requiresRestart(name) && !a.has(name, value) && !a.isStartupValue(name, value) {
 				return NewAPIError(kerr.InvalidRequest, "%s cannot be changed dynamically; restart the broker with the new value",
 					name)
 			}
 		}
 	}
-	for _, name := range sortedKeys(next) {
+	for _, name := range mapkeys.Sorted(next) {
 		_, base := config.SplitListenerName(name)
 		if key, known := config.Lookup(config.Broker, base); known && !a.has(name, next[name]) {
 			if err := a.release().Key(key).Check(next[name]); err != nil {
@@ -154,7 +155,7 @@ func (a *alteration) effectiveConfig(own map[string]string) (*config.Static, err
 		maps.Copy(merged, layer)
 	}
 	var settings []config.Setting
-	for _, name := range sortedKeys(merged) {
+	for _, name := range mapkeys.Sorted(merged) {
 		if key, known := config.LookupBroker(name); known && !key.DynamicOnly {
 			settings = append(settings, config.Setting{Name: name, Value: merged[name]})
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -41,7 +42,7 @@ const (
 // checkGroupConfigs validates a group's config overrides (Kafka's GroupConfig). A config of a later release than the
 // emulated one may stay if it is already set.
 func checkGroupConfigs(release config.KafkaVersion, current, set map[string]string, static *config.Static) *APIError {
-	for _, name := range sortedKeys(set) {
+	for _, name := range mapkeys.Sorted(set) {
 		if before, had := current[name]; !release.HasGroupKey(name) && (!had || before != set[name]) {
 			return NewAPIError(kerr.InvalidConfig, "Unknown group config name: %s", name)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -24,7 +25,7 @@ var clientMetricsParams = []string{"client_instance_id", "client_id", "client_so
 
 // checkClientMetrics checks a client metrics subscription (Kafka's ClientMetricsConfigs).
 func checkClientMetrics(set map[string]string) *APIError {
-	for _, name := range sortedKeys(set) {
+	for _, name := range mapkeys.Sorted(set) {
 		if _, known := config.Lookup(config.ClientMetrics, name); !known {
 			return NewAPIError(kerr.InvalidRequest, "Unknown client metrics configuration: %s", name)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -22,7 +23,7 @@ func checkTopicConfigs(set map[string]string) *APIError {
 // checkReleaseTopicConfigs checks that a topic's configs exist in a Kafka release and are valid. Configs that the topic
 // already has (the current parameter) are accepted, because they may have been set under another --kafka-version.
 func checkReleaseTopicConfigs(release config.KafkaVersion, current, set map[string]string) *APIError {
-	changed := slices.DeleteFunc(sortedKeys(set), func(name string) bool {
+	changed := slices.DeleteFunc(mapkeys.Sorted(set), func(name string) bool {
 		before, had := current[name]
 		return had && before == set[name]
 	})
@@ -46,7 +47,7 @@ func checkReleaseTopicConfigs(release config.KafkaVersion, current, set map[stri
 }
 
 func checkValues(scope config.Scope, set map[string]string) *APIError {
-	for _, name := range sortedKeys(set) {
+	for _, name := range mapkeys.Sorted(set) {
 		if key, known := config.Lookup(scope, name); known {
 			if err := key.Check(set[name]); err != nil {
 				return NewAPIError(kerr.InvalidConfig, "%s", err.Error())

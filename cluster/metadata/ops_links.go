@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 const (
@@ -72,7 +74,7 @@ func (op RemoveLink) Decide(img *Image, _ Env) (Decision, error) {
 		}
 		d.Records = append(d.Records, unlinkTopicRecords(img, topic)...)
 	}
-	for _, name := range sortedKeys(img.LinkNotes(op.Name, "")) {
+	for _, name := range mapkeys.Sorted(img.LinkNotes(op.Name, "")) {
 		d.Records = append(d.Records, ConfigRecord{Resource: noteResource(op.Name, name), Key: noteKey})
 	}
 	return d, nil
@@ -92,13 +94,13 @@ func (op SetLinkNotes) Decide(img *Image, _ Env) (d Decision, _ error) {
 	if _, ok := img.Link(op.Link); !ok {
 		return d, noLink(op.Link)
 	}
-	for _, name := range sortedKeys(op.If) {
+	for _, name := range mapkeys.Sorted(op.If) {
 		if is, _ := img.LinkNote(op.Link, name); is != op.If[name] {
 			return d, NewAPIError(kerr.InvalidUpdateVersion, "link %s was changed concurrently. Try again", op.Link)
 		}
 	}
 	added := 0
-	for _, name := range sortedKeys(op.Notes) {
+	for _, name := range mapkeys.Sorted(op.Notes) {
 		text := op.Notes[name]
 		is, exists := img.LinkNote(op.Link, name)
 		if is == text {
@@ -183,7 +185,7 @@ func (c *topicCreation) createMirror(link string, t SourceTopic) *APIError {
 		return NewAPIError(kerr.InvalidTopicException, "internal topics cannot be mirrored")
 	}
 	wanted := NewTopic{Name: t.Name, Partitions: int32(len(t.LeaderEpochs)), ReplicationFactor: -1, ClampReplicas: true}
-	for _, key := range sortedKeys(t.Configs) {
+	for _, key := range mapkeys.Sorted(t.Configs) {
 		wanted.Configs = append(wanted.Configs, ConfigValue{Key: key, Value: new(t.Configs[key])})
 	}
 	former := c.env.Former
@@ -254,7 +256,7 @@ func ChangedSettings(img *Image, topic string, wanted map[string]string) (record
 	r := ConfigResource{ResourceTopic, topic}
 	has, all := img.Configs(r), maps.Clone(wanted)
 	maps.Copy(all, has)
-	for _, key := range sortedKeys(all) {
+	for _, key := range mapkeys.Sorted(all) {
 		value, stays := wanted[key]
 		old, had := has[key]
 		unchanged := had && stays && old == value

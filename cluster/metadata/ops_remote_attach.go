@@ -3,6 +3,7 @@ package metadata
 import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -152,12 +153,12 @@ func (op AttachRemoteLogs) topicRecords(img *Image, env Env) (records []Record, 
 }
 
 func replaceConfigs(img *Image, resource ConfigResource, configs map[string]string) (records []Record) {
-	for _, key := range sortedKeys(img.Configs(resource)) {
+	for _, key := range mapkeys.Sorted(img.Configs(resource)) {
 		if _, kept := configs[key]; !kept {
 			records = append(records, ConfigRecord{resource, key, nil})
 		}
 	}
-	for _, key := range sortedKeys(configs) {
+	for _, key := range mapkeys.Sorted(configs) {
 		records = append(records, ConfigRecord{resource, key, new(configs[key])})
 	}
 	return records

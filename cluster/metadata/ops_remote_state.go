@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // TieringKey names a value of the cluster-wide state of tiered storage. Package tier defines what the values mean.
@@ -84,7 +86,7 @@ func (i *Image) HasTombstone(dir string) bool {
 func (i *Image) Tombstones() (dirs []string) {
 	for _, name := range i.ConfigResources(int8(resourceTieredStorage)) {
 		if strings.HasPrefix(name, tombstonePrefix) {
-			dirs = append(dirs, sortedKeys(i.Configs(resourceTieredStorage.named(name)))...)
+			dirs = append(dirs, mapkeys.Sorted(i.Configs(resourceTieredStorage.named(name)))...)
 		}
 	}
 	return dirs

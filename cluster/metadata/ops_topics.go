@@ -3,11 +3,11 @@ package metadata
 import (
 	"cmp"
 	"encoding/binary"
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -164,7 +164,7 @@ func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *APIError {
 	result.Partitions, result.Replicas = int32(len(partitions)), int16(len(partitions[0].Replicas))
 	c.records = append(c.records, TopicRecord{Name: t.Name, ID: id})
 	resource := ConfigResource{Type: ResourceTopic, Name: t.Name}
-	for _, key := range sortedKeys(configs) {
+	for _, key := range mapkeys.Sorted(configs) {
 		value := configs[key]
 		c.records = append(c.records, ConfigRecord{Resource: resource, Key: key, Value: &value})
 	}
@@ -212,7 +212,7 @@ func newTopicConfigs(release config.KafkaVersion, configs []ConfigValue) (map[st
 		return nil, NewAPIError(kerr.InvalidConfig, "Null value not supported for topic configs: %s", joinTruncated(nulls,
 			","))
 	}
-	for _, key := range sortedKeys(set) {
+	for _, key := range mapkeys.Sorted(set) {
 		if tooLong(set[key]) {
 			return nil, errValueTooLong
 		}
@@ -536,5 +536,3 @@ func growTopic(img *Image, t MorePartitions, before int, cordoned func(int32) bo
 	}
 	return records, nil
 }
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

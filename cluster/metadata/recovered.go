@@ -3,6 +3,8 @@ package metadata
 import (
 	"strconv"
 	"strings"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // recoveryEpochGap is added to the leader and partition epochs of a recovered cluster. The lost brokers may have
@@ -55,7 +57,7 @@ func (i *Image) Recovered(r Recovery) (*Image, error) {
 	}
 	for _, t := range r.Topics {
 		resource := ConfigResource{Type: ResourceTopic, Name: t.Name}
-		for _, key := range sortedKeys(t.Configs) {
+		for _, key := range mapkeys.Sorted(t.Configs) {
 			if value, set := i.Configs(resource)[key]; !set || value != t.Configs[key] {
 				records = append(records, ConfigRecord{Resource: resource, Key: key, Value: new(t.Configs[key])})
 			}
@@ -69,7 +71,7 @@ func (i *Image) Recovered(r Recovery) (*Image, error) {
 func (i *Image) inheritedLogConfigs(r Recovery) (records []Record) {
 	own := ConfigResource{Type: ResourceBroker, Name: strconv.Itoa(int(r.NodeID))}
 	former := i.Configs(ConfigResource{Type: ResourceBroker, Name: strconv.Itoa(int(r.Survivor))})
-	for _, key := range sortedKeys(former) {
+	for _, key := range mapkeys.Sorted(former) {
 		if isLogConfig(key) {
 			records = append(records, ConfigRecord{Resource: own, Key: key, Value: new(former[key])})
 		}

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // Delegation tokens (KIP-48) are stored as configs of a private resource type, so that older brokers preserve them. The
@@ -103,7 +105,7 @@ func (t *Token) records() []Record {
 }
 
 func removeToken(id string, settings map[string]string) (records []Record) {
-	for _, key := range sortedKeys(settings) {
+	for _, key := range mapkeys.Sorted(settings) {
 		records = append(records, ConfigRecord{Resource: tokenResource(id), Key: key})
 	}
 	return records

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/net/publicsuffix"
+
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 const (
@@ -125,7 +127,7 @@ func (p *Peers) watchCertificates() {
 					"expires", leaf.NotAfter.UTC())
 			}
 		}
-		if !p.sleep(certificateCheckInterval, nil) {
+		if !wake.Sleep(p.ctx, certificateCheckInterval) {
 			return
 		}
 		changed := certificateFiles(p.cfg)

@@ -310,7 +310,7 @@ func (c *conn) readFrames(maxBytes int, take func([]byte) error) {
 // sweep periodically checks all connections, until Close. It closes a connection if it is idle, or if its node was
 // replaced or is no longer known. It sends a keepalive on connections that haven't sent anything recently.
 func (p *Peers) sweep() {
-	for p.sleep(sweepInterval, nil) {
+	for wake.Sleep(p.ctx, sweepInterval) {
 		p.mu.Lock()
 		conns := slices.Collect(maps.Keys(p.conns))
 		p.mu.Unlock()

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // node is the known state of another node's process.
@@ -70,7 +72,7 @@ func (p *Peers) recordInstance(id int32, instance uint64) bool {
 		}
 		if left := n.connectionsOf(old); left > 0 && waited < replacedWait {
 			p.mu.Unlock()
-			if !p.sleep(time.Millisecond, nil) {
+			if !wake.Sleep(p.ctx, time.Millisecond) {
 				return true
 			}
 			continue
@@ -163,7 +165,7 @@ func (p *Peers) probe(id int32, n *node) {
 			if done {
 				break
 			}
-			if wait > 0 && !p.sleep(wait, nil) {
+			if wait > 0 && !wake.Sleep(p.ctx, wait) {
 				break
 			}
 			established, err := p.connect(p.ctx, address, probe, id)

@@ -216,20 +216,6 @@ func (p *Peers) backgroundLocked(f func()) bool {
 // nanos returns the time since the start in nanoseconds, never 0.
 func (p *Peers) nanos() int64 { return int64(time.Since(p.start)) + 1 }
 
-// sleep waits for d or for a signal on kick. It returns false once Close was called.
-func (p *Peers) sleep(d time.Duration, kick <-chan struct{}) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-kick:
-		return true
-	case <-p.ctx.Done():
-		return false
-	}
-}
-
 // Send sends a Raft message to a node without blocking. Messages arrive in order; a message is dropped if the node
 // can't be reached or too many are queued. The message must not be modified afterwards. A message to this node itself
 // is dropped.

@@ -67,7 +67,7 @@ func (l *link) run() {
 	pause := time.Duration(0)
 	unknown := time.Time{} // when the node's address became unknown
 	for {
-		if pause > 0 && !p.sleep(pause, l.kick) {
+		if pause > 0 && !wake.SleepOr(p.ctx, pause, l.kick) {
 			return
 		}
 		if p.ctx.Err() != nil {

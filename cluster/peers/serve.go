@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/errno"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // handshake is an inbound connection whose hello isn't complete yet.
@@ -58,7 +59,7 @@ func (p *Peers) accept(l net.Listener) error {
 				p.log.Warn("cannot accept connections from other brokers", "error", err)
 			}
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
-			if !p.sleep(pause, nil) {
+			if !wake.Sleep(p.ctx, pause) {
 				return err
 			}
 			continue

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/parallel"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
@@ -148,7 +149,7 @@ func findUndescribed(
 	stored map[metadata.TopicID][]string, outdated func(*description) bool,
 ) ([]string, error) {
 	names := slices.Clone(topics) // a name is cleared once its topic is known to be described
-	err := forEach(ctx, parallelism, len(names), func(i int) error {
+	err := parallel.ForEach(ctx, parallelism, len(names), func(_ context.Context, i int) error {
 		t := img.Topic(names[i])
 		if len(stored[t.ID]) == 0 {
 			return nil
@@ -319,7 +320,7 @@ func (ct *catalog) writeDescriptions(ctx context.Context) error {
 			current[d.id], outdated = d, append(outdated, d)
 		}
 	}
-	err = forEach(ctx, ct.parallelism, len(outdated), func(i int) error {
+	err = parallel.ForEach(ctx, ct.parallelism, len(outdated), func(_ context.Context, i int) error {
 		return ct.replaceDescription(ctx, dir, outdated[i], stored[outdated[i].id])
 	})
 	if err == nil && len(outdated) > 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/internal/base/parallel"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -210,7 +211,7 @@ func (ck *checker) findUnreadable(ctx context.Context, keys []metadata.RemoteKey
 	unreadable := make([]bool, len(keys))
 	var unchecked failure
 	var failures atomic.Int32
-	err := forEach(ctx, min(ck.parallelism, maxChecks), len(keys), func(i int) error {
+	err := parallel.ForEach(ctx, min(ck.parallelism, maxChecks), len(keys), func(_ context.Context, i int) error {
 		err := ck.checkObject(ctx, hosted[partitionID{topic: keys[i].Topic, partition: keys[i].Partition}], keys[i])
 		unreadable[i] = errors.Is(err, ErrUnreadable)
 		if err == nil || unreadable[i] || errors.Is(err, errSuperseded) || errors.Is(err, errDifferentRecords) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/parallel"
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
@@ -179,7 +180,7 @@ func (si *storeIdentity) isSameStore(ctx context.Context, storeID string, verifi
 func (si *storeIdentity) hasSegments(ctx context.Context, keys []metadata.RemoteKey) (bool, error) {
 	img := si.node.Image()
 	var missing atomic.Bool
-	err := forEach(ctx, si.parallelism, len(keys), func(i int) error {
+	err := parallel.ForEach(ctx, si.parallelism, len(keys), func(_ context.Context, i int) error {
 		found, err := si.hasSegment(ctx, img, keys[i])
 		if err == nil && !found && isListed(si.node.Image(), keys[i]) { // otherwise it has just expired
 			missing.Store(true)

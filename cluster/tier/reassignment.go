@@ -8,6 +8,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/parallel"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -81,7 +82,7 @@ func (rl *releaser) completeReassignments(ctx context.Context) bool {
 		}
 		return true
 	})
-	_ = forEach(ctx, min(rl.parallelism, maxChecks), len(waiting), func(i int) error {
+	_ = parallel.ForEach(ctx, min(rl.parallelism, maxChecks), len(waiting), func(_ context.Context, i int) error {
 		_ = rl.completeReassignment(ctx, waiting[i]) // it is retried, and Status reports the store's errors
 		return nil
 	})

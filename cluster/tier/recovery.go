@@ -12,6 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/internal/base/parallel"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/objectstore"
@@ -198,7 +199,7 @@ func (r *recovery) readDescriptions(
 ) (descriptions []*description, unreadable []string, err error) {
 	ids := slices.SortedFunc(maps.Keys(names), compareIDs)
 	descriptions, unreadable = make([]*description, len(ids)), make([]string, len(ids))
-	err = forEach(ctx, r.parallelism, len(ids), func(i int) (err error) {
+	err = parallel.ForEach(ctx, r.parallelism, len(ids), func(_ context.Context, i int) (err error) {
 		descriptions[i], err = readDescription(ctx, r.store, r.storeID, names[ids[i]])
 		switch {
 		case errors.Is(err, errBadDescription):
@@ -267,7 +268,7 @@ func (r *recovery) recoverLogs(ctx context.Context, topics []*RecoveredTopic) er
 			tasks = append(tasks, task{t, n})
 		}
 	}
-	return forEach(ctx, r.parallelism, len(tasks), func(i int) (err error) {
+	return parallel.ForEach(ctx, r.parallelism, len(tasks), func(_ context.Context, i int) (err error) {
 		t, n := tasks[i].topic, tasks[i].partition
 		id := partitionID{topic: t.ID, partition: int32(n)}
 		if t.Logs[n], err = r.recoverLog(ctx, id, t.state.Partitions[n]); err != nil {
@@ -432,7 +433,7 @@ func (r *recovery) readFooter(ctx context.Context, id partitionID, s metadata.Re
 
 // readFooters completes the segments of l, which have only the fields of their names. It drops the corrupt ones.
 func (r *recovery) readFooters(ctx context.Context, id partitionID, l *RecoveredLog) error {
-	err := forEach(ctx, r.parallelism, len(l.Segments), func(i int) error {
+	err := parallel.ForEach(ctx, r.parallelism, len(l.Segments), func(_ context.Context, i int) error {
 		s := &l.Segments[i]
 		footer, err := r.readFooter(ctx, id, *s)
 		if err == nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/base/parallel"
 )
 
 // evictionWait is how long Evict waits for the store.
@@ -37,7 +38,7 @@ type releaser struct {
 }
 
 func (rl *releaser) releaseAll(ctx context.Context, releases ...Release) {
-	_ = forEach(ctx, min(rl.parallelism, maxChecks), len(releases), func(i int) error {
+	_ = parallel.ForEach(ctx, min(rl.parallelism, maxChecks), len(releases), func(_ context.Context, i int) error {
 		if err := rl.identity.confirmUnlessRecent(ctx); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/internal/base/parallel"
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -179,7 +180,7 @@ func (lr *logResetter) behindTier() (behind []*replica.Partition) {
 func (lr *logResetter) resetAll(ctx context.Context) bool {
 	behind := lr.behindTier()
 	errs := make([]error, len(behind))
-	_ = forEach(ctx, lr.parallelism, len(behind), func(i int) error {
+	_ = parallel.ForEach(ctx, lr.parallelism, len(behind), func(_ context.Context, i int) error {
 		errs[i] = lr.reset(ctx, behind[i]) // one partition's failure doesn't stop the others
 		return nil
 	})

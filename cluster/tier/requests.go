@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
@@ -61,21 +59,6 @@ func list(ctx context.Context, store objectstore.Store, dir string) ([]objectsto
 		return nil, fmt.Errorf("listing %s: %w", dir, err)
 	}
 	return objects, nil
-}
-
-// forEach calls fn for the numbers below n, at most limit at a time, and stops after the first error.
-func forEach(ctx context.Context, limit, n int, fn func(i int) error) error {
-	g, running := errgroup.WithContext(ctx)
-	g.SetLimit(limit)
-	for i := 0; i < n && running.Err() == nil; i++ {
-		g.Go(func() error {
-			if running.Err() != nil {
-				return nil
-			}
-			return fn(i)
-		})
-	}
-	return errors.Join(g.Wait(), ctx.Err())
 }
 
 // lock is a mutex that may be held during requests, because a waiter can give up.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/parallel"
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
@@ -77,7 +78,7 @@ func (c StoredCluster) NewestMillis(ctx context.Context, store objectstore.Store
 		}
 	}
 	newest := slices.Repeat([]int64{-1}, len(ids))
-	err = forEach(ctx, parallelRequests, len(ids), func(i int) error {
+	err = parallel.ForEach(ctx, parallelRequests, len(ids), func(_ context.Context, i int) error {
 		last := slices.MaxFunc(r.stored[""][ids[i]], func(a, b metadata.RemoteSegment) int {
 			return cmp.Compare(a.End, b.End)
 		})

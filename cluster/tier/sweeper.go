@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/parallel"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/objectstore"
@@ -250,7 +251,7 @@ func (sw *sweeper) deleteQueued(ctx context.Context, keys []string) error {
 	if err := sw.syncMetadata(ctx); err != nil {
 		return err
 	}
-	return forEach(ctx, sw.parallelism, len(keys), func(i int) error {
+	return parallel.ForEach(ctx, sw.parallelism, len(keys), func(_ context.Context, i int) error {
 		if err := sw.deleter.deleteSegment(ctx, keys[i]); err != nil {
 			return err
 		}
@@ -280,7 +281,7 @@ func RemoveAll(ctx context.Context, store objectstore.Store, storeID string) err
 		return err
 	}
 	return errors.Join(store.Delete(ctx, clusterKey(storeID)),
-		forEach(ctx, parallelRequests, len(objects), func(i int) error {
+		parallel.ForEach(ctx, parallelRequests, len(objects), func(_ context.Context, i int) error {
 			return store.Delete(ctx, storeID+"/"+objects[i].Name)
 		}))
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
@@ -199,7 +200,7 @@ func (r *report) addDisks(capacities []httpapi.Capacity) {
 		}
 	}
 	if fullest != nil {
-		r.fact("disk", "%s: %d%% used, %s free", fullest.Name, used(fullest), formatBytes(fullest.FreeBytes))
+		r.fact("disk", "%s: %d%% used, %s free", fullest.Name, used(fullest), progress.Bytes(fullest.FreeBytes))
 	}
 }
 
@@ -286,11 +287,4 @@ func approximateDuration(d time.Duration) string {
 		}
 	}
 	return text.Counted(int(d/time.Second), "second")
-}
-
-func formatBytes(bytes int64) string {
-	if bytes >= 1<<30 {
-		return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
-	}
-	return fmt.Sprintf("%.1f MiB", float64(bytes)/(1<<20))
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
@@ -26,8 +27,8 @@ func (r *report) addTier(s *httpapi.TierStatus) {
 			failing = append(failing, t.Name+" ("+t.Error+")")
 		}
 	}
-	r.fact("tier", "%s of %s in the object store, %s to copy from this broker", formatBytes(s.Bytes),
-		text.Counted(s.Partitions, "partition"), formatBytes(lag))
+	r.fact("tier", "%s of %s in the object store, %s to copy from this broker", progress.Bytes(s.Bytes),
+		text.Counted(s.Partitions, "partition"), progress.Bytes(lag))
 	if oldest.UncopiedMillis > 0 {
 		r.fact("not uploaded", "the last %v of %s, the longest among the partitions that this broker leads",
 			(time.Duration(oldest.UncopiedMillis) * time.Millisecond).Round(time.Second), oldest.Name)

@@ -1,13 +1,12 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"time"
 
-	"golang.org/x/sync/errgroup"
+	"github.com/kbroker/kbroker/internal/base/parallel"
 )
 
 // Workers is how many partitions are copied or restored concurrently. Each worker has one chunk in memory.
@@ -51,12 +50,5 @@ func forEach[T any](ctx context.Context, e environment, workers int, items []T,
 		}
 		return nil
 	}
-	g, running := errgroup.WithContext(ctx)
-	g.SetLimit(workers)
-	for _, item := range items {
-		if running.Err() == nil {
-			g.Go(func() error { return f(running, item) })
-		}
-	}
-	return cmp.Or(g.Wait(), ctx.Err())
+	return parallel.ForEach(ctx, workers, len(items), func(ctx context.Context, i int) error { return f(ctx, items[i]) })
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // The parts of a link: the kinds of metadata that it copies from the source. Each part is synced separately, and has
@@ -69,7 +71,7 @@ func (l *link) coordinate(ctx context.Context) {
 		if wait <= 0 {
 			wait = l.interval()
 		}
-		if !sleep(ctx, wait, changed) {
+		if !wake.SleepOr(ctx, wait, changed) {
 			return
 		}
 	}
@@ -100,7 +102,7 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 		return false
 	}
 	_ = l.recordUnnoticedWave(ctx, before) // if the write fails, the next sync repeats it
-	record(partSettings, topics.settingsOf(sortedKeys(topics.settings)), nil)
+	record(partSettings, topics.settingsOf(mapkeys.Sorted(topics.settings)), nil)
 	record(partTopics, topics.unmatchedPatterns(), nil)
 	if l.Groups {
 		groups, err := l.syncGroups(ctx, l.Node.Image().MirrorTopics(l.Name), groupSyncOptions{renew: renewOffsets})

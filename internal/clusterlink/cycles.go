@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // A mirror has the topic ID of its original. So if a source's topic has the ID of a local topic that isn't a mirror,
@@ -26,7 +27,7 @@ func checkCycle(img *metadata.Image, l metadata.Link, m sourceMetadata) error {
 	selected, _ := newSelection(l) // the patterns have been validated
 	var own []string
 	others := false
-	for _, name := range sortedKeys(m.topics) {
+	for _, name := range mapkeys.Sorted(m.topics) {
 		switch t := m.topics[name]; {
 		case t.internal || !selected.has(name):
 		case isOwnTopic(img, l.Name, name, t):

@@ -16,7 +16,9 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -242,7 +244,7 @@ func (c *fakeConn) Send(r kmsg.Request) error {
 func (c *fakeConn) Receive(kmsg.Request) (kmsg.Response, error) {
 	var delay time.Duration
 	c.source.change(func() { delay = c.source.produceDelay })
-	sleep(context.Background(), delay, c.closed)
+	wake.SleepOr(context.Background(), delay, c.closed)
 	if c.isClosed() {
 		return nil, net.ErrClosed
 	}
@@ -261,13 +263,13 @@ func (c *fakeConn) Request(ctx context.Context, r kmsg.Request) (kmsg.Response, 
 	if before != nil {
 		before(r)
 	}
-	for waited := time.Duration(0); sleep(ctx, time.Millisecond, nil); waited += 100 * time.Millisecond {
+	for waited := time.Duration(0); wake.Sleep(ctx, time.Millisecond); waited += 100 * time.Millisecond {
 		resp, err := c.handle(r)
 		fetched, isFetch := resp.(*kmsg.FetchResponse)
 		if !isFetch || !isEmpty(fetched) || waited >= fetchMaxWait {
 			return resp, err
 		}
-		sleep(ctx, 99*time.Millisecond, nil)
+		wake.Sleep(ctx, 99*time.Millisecond)
 	}
 	return nil, ctx.Err()
 }
@@ -345,7 +347,7 @@ func (s *fakeSource) metadata(r *kmsg.MetadataRequest) kmsg.Response {
 		}
 	}
 	if r.Topics == nil {
-		names = slices.DeleteFunc(sortedKeys(s.topics), func(name string) bool { return s.topics[name].hidden })
+		names = slices.DeleteFunc(mapkeys.Sorted(s.topics), func(name string) bool { return s.topics[name].hidden })
 	}
 	for _, name := range names {
 		row := kmsg.MetadataResponseTopic{Topic: &name}
@@ -541,7 +543,7 @@ func (s *fakeSource) admin(request kmsg.Request) kmsg.Response {
 			resp.Topics = append(resp.Topics, row)
 		}
 	case *kmsg.ListGroupsResponse:
-		for _, name := range sortedKeys(s.groups) {
+		for _, name := range mapkeys.Sorted(s.groups) {
 			g, row := s.groups[name], kmsg.ListGroupsResponseGroup{Group: name, GroupState: "Empty"}
 			if g.members > 0 {
 				row.GroupState = "Stable"

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -172,7 +173,7 @@ func (l *link) reportDrained(ctx context.Context) {
 		}
 		// If the write fails, the next iteration repeats it.
 		_ = l.writeNotes(ctx, replaceNotes(img, l.Name, l.ownNote(drainedNote), reports))
-		if !sleep(ctx, wait, changed) {
+		if !wake.SleepOr(ctx, wait, changed) {
 			return
 		}
 	}

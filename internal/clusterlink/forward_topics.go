@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // reasonOnlyLocal is the status of a topic that a forwarding link selects, but that exists only in this cluster.
@@ -158,7 +159,7 @@ func (l *link) awaitMirrors(ctx context.Context, names []string) {
 	for backoff := minBackoff; len(names) > 0; backoff = nextBackoff(backoff) {
 		l.claim(ctx, slices.Clone(names), false)
 		names = slices.DeleteFunc(names, func(name string) bool { return l.Node.Image().Topic(name) != nil })
-		if len(names) > 0 && !sleep(ctx, backoff, nil) {
+		if len(names) > 0 && !wake.Sleep(ctx, backoff) {
 			return
 		}
 	}

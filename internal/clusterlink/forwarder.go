@@ -119,7 +119,7 @@ func (f *forwarder) send(ctx context.Context, client any, address string, batche
 	for {
 		released := f.released.Wait()
 		queued, err := f.enqueue(r)
-		if err == nil && !queued && !sleep(ctx, forwardTimeout, released) {
+		if err == nil && !queued && !wake.SleepOr(ctx, forwardTimeout, released) {
 			err = kerr.RequestTimedOut
 		}
 		if err != nil {
@@ -270,7 +270,7 @@ func (f *forwarder) next(ctx context.Context, fc *forwardConn) (r *forwardReques
 		return r, false
 	}
 	since := time.Now()
-	sleep(ctx, forwardConnIdleTimeout, fc.queued)
+	wake.SleepOr(ctx, forwardConnIdleTimeout, fc.queued)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	idle = fc.requests == 0 && time.Since(since) >= forwardConnIdleTimeout
@@ -410,7 +410,7 @@ func (f *forwarder) close(ctx context.Context) {
 		f.closed = true
 		busy := len(f.leases) > 0
 		f.mu.Unlock()
-		if !busy || !sleep(ctx, closeTimeout, released) {
+		if !busy || !wake.SleepOr(ctx, closeTimeout, released) {
 			return
 		}
 	}

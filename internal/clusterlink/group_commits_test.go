@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -129,7 +130,7 @@ func TestExpireCommitNotes_keeps_those_of_groups_with_offsets(t *testing.T) {
 		l.setNote(groupStateNote+"there", groupMoved)
 		remaining := func() []string {
 			l.expireCommitNotes(t.Context())
-			return sortedKeys(l.w.Image().LinkNotes("prod", committedNote))
+			return mapkeys.Sorted(l.w.Image().LinkNotes("prod", committedNote))
 		}
 		l.fromCluster = failingRequests(kmsg.OffsetFetch, errRefused)
 		expect.Equal(t, "notes while the offsets are unknown", remaining(), []string{"gone", "here", "there"})

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 const (
@@ -124,7 +125,7 @@ func (l *link) moveGroup(ctx context.Context, group string) {
 			l.log.Info("delaying a consumer's join until its group can be migrated from the source cluster",
 				"group", group, "reason", reason)
 		}
-		if !sleep(ctx, moveInterval, nil) {
+		if !wake.Sleep(ctx, moveInterval) {
 			return
 		}
 	}

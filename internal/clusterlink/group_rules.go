@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // The states of a source's consumer group, as shown in the link's status.
@@ -153,7 +155,7 @@ func (v groupView) exceedingTopics() []string {
 			topics[tp.Topic] = true
 		}
 	}
-	return sortedKeys(topics)
+	return mapkeys.Sorted(topics)
 }
 
 // lateTopics returns the topics in which a moved group has offsets at the source, but had none when it moved.

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // A group's stored state (groupStateNote) is shown in the status. It is also the link's evidence that the source has
@@ -74,7 +75,7 @@ func (l *link) deleteCopy(ctx context.Context, group string) (GroupStatus, error
 	}
 
 	// The source also removes the offsets of a deleted topic, and hides those of a topic that the user may not describe.
-	originals, err := l.originalsOf(ctx, sortedKeys(byTopic(local)))
+	originals, err := l.originalsOf(ctx, mapkeys.Sorted(byTopic(local)))
 	if err := cmp.Or(err, l.catchUpWithMoves(ctx)); err != nil || l.hasMoved(group) {
 		return GroupStatus{}, err
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/groups"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
 )
 
@@ -52,7 +53,7 @@ func (s groupSync) problems() (problems []string) {
 		problems = append(problems, "the link's user cannot list all groups. Grant it Describe on the cluster or on all "+
 			"groups at the source, or update the link with --no-groups")
 	}
-	for _, name := range sortedKeys(s.states) {
+	for _, name := range mapkeys.Sorted(s.states) {
 		if g := s.states[name]; g.isProblem() {
 			problems = append(problems, "group "+name+": "+g.Detail)
 		}
@@ -143,7 +144,7 @@ type copiedGroup struct {
 func (l *link) copyGroups(ctx context.Context, groups, topics []string, o groupSyncOptions) map[string]*copiedGroup {
 	all := l.sourceOffsets(ctx, groups, topics, o.stable)
 	ranges, failures := l.mirroredRanges(ctx, all)
-	for _, name := range sortedKeys(all) {
+	for _, name := range mapkeys.Sorted(all) {
 		g := all[name]
 		g.ranges = ranges
 		for tp := range g.source {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
@@ -74,7 +75,7 @@ func (l *link) storedTopics(ctx context.Context) (names []string, complete bool)
 			}
 		}
 	}
-	return sortedKeys(found), complete
+	return mapkeys.Sorted(found), complete
 }
 
 // deniedTopics returns those of the names that the link's user may not describe.

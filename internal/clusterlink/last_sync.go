@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // lastSyncTimeout is how long the removal of a link waits for the groups' last offsets.
@@ -30,7 +31,7 @@ func (s *Service) syncLastOffsets(ctx context.Context, spec metadata.Link) (acti
 	}
 
 	active, err := l.copyLastOffsets(ctx)
-	for kerr.IsRetriable(err) && sleep(ctx, moveInterval, nil) {
+	for kerr.IsRetriable(err) && wake.Sleep(ctx, moveInterval) {
 		active, err = l.copyLastOffsets(ctx)
 	}
 	if err != nil && !optional {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
 )
 
@@ -59,7 +60,7 @@ func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[stri
 	if len(followed) == 0 {
 		return nil, nil
 	}
-	topics, err := l.source.topics(ctx, sortedKeys(followed))
+	topics, err := l.source.topics(ctx, mapkeys.Sorted(followed))
 	found, partitions := map[string]*lateTopic{}, map[partition]int32{}
 	for name, t := range topics {
 		if errors.Is(t.err, kerr.UnknownTopicOrPartition) {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/byterate"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -93,7 +95,7 @@ func (c *mirrorManager) run(ctx context.Context) {
 		if len(c.active) == 0 {
 			wait = c.interval()
 		}
-		if !sleep(ctx, wait, changed) {
+		if !wake.SleepOr(ctx, wait, changed) {
 			return
 		}
 	}
@@ -202,7 +204,7 @@ func reconcileTombstones(state tombstoneState, note string) (tombstoneState, str
 // refresh reads the source's metadata and raises the local leader epochs to the source's. It returns false if the
 // refresh must be retried.
 func (c *mirrorManager) refresh(ctx context.Context, img *metadata.Image) bool {
-	names := sortedKeys(byTopic(c.active))
+	names := mapkeys.Sorted(byTopic(c.active))
 	if len(names) == 0 {
 		return true
 	}
@@ -326,9 +328,9 @@ func (c *mirrorManager) fetch(ctx context.Context, address string, mirrors []*mi
 		f.maxBytes = fetchBytesAt(c.limiter.Rate())
 		bytes, requested := f.step(ctx)
 		if delay := c.limiter.Take(time.Now(), int64(bytes)); bytes > 0 && delay > 0 {
-			sleep(ctx, delay, nil)
+			wake.Sleep(ctx, delay)
 		} else if !requested {
-			sleep(ctx, minBackoff/4, nil)
+			wake.Sleep(ctx, minBackoff/4)
 		}
 	}
 }

@@ -172,5 +172,3 @@ func summary(items []string, separator string) string {
 
 // nameList joins at most maxNamesListed names for a note.
 func nameList(names []string) string { return strings.Join(firstOf(names, maxNamesListed), ", ") }
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -13,7 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 const (
@@ -42,7 +44,7 @@ func (l *link) runPromotions(ctx context.Context) {
 		} else if l.stepPromotions(ctx, img, attempts) {
 			wait = promotionInterval
 		}
-		if !sleep(ctx, wait, changed) {
+		if !wake.SleepOr(ctx, wait, changed) {
 			return
 		}
 	}
@@ -248,7 +250,7 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 		maps.Copy(synced.rejected, late)
 	}
 	img := l.Node.Image()
-	for _, name := range sortedKeys(synced.rejected) {
+	for _, name := range mapkeys.Sorted(synced.rejected) {
 		if all || slices.Contains(topics, name) {
 			add("topic "+name+" is not mirrored: ", synced.rejected[name])
 		}
@@ -428,7 +430,7 @@ func (l *link) lowerOffsets(ctx context.Context, ends map[partition]listed) erro
 // Promoting reports whether a promotion is in progress on any link.
 func (s *Service) Promoting() bool {
 	img := s.Node.Image()
-	return slices.ContainsFunc(sortedKeys(s.runningLinks()), func(name string) bool {
+	return slices.ContainsFunc(mapkeys.Sorted(s.runningLinks()), func(name string) bool {
 		return len(topicsIn(img, name, metadata.Promoting, metadata.Sealed)) > 0
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/sim/seeds"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -118,7 +119,7 @@ func (m *migration) step() {
 
 func (m *migration) changeSource() {
 	s := m.source
-	names := sortedKeys(s.topics)
+	names := mapkeys.Sorted(s.topics)
 	tp := partition{Topic: names[m.rng.IntN(len(names))]}
 	topic := s.topics[tp.Topic]
 	tp.Partition = m.rng.Int32N(int32(len(topic.partitions)))

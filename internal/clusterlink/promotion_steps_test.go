@@ -14,6 +14,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -124,7 +125,8 @@ func TestPrepareForced_WaitsForTheFetchersAndAbortsFromOffsetZero(t *testing.T) 
 				kmsg.DescribeTransactionsResponseTransactionState{TransactionalID: "denied", ErrorCode: 1})
 		})
 		testkit.Check(t, l.recordTransactions(t.Context(), partitions))
-		expect.Equal(t, "transactional IDs", sortedKeys(l.w.Image().LinkNotes("prod", transactionNote)), []string{"txn-2"})
+		expect.Equal(t, "transactional IDs", mapkeys.Sorted(l.w.Image().LinkNotes("prod", transactionNote)),
+			[]string{"txn-2"})
 		testkit.Check(t, l.abortTransactions(t.Context(), partitions))
 		expect.Equal(t, "aborted before the seal", l.takeWarnings(), 0)
 		l.moveOrders(a.Promotion, metadata.Promoting, metadata.Sealed)

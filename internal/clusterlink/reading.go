@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // maxEmptyFetchTime is how long a recordReader keeps retrying if the broker has more records but returns empty fetch
@@ -79,7 +80,7 @@ func (rr recordReader) read(ctx context.Context, offset, end int64,
 			IsolationLevel: isolation}, row, kgo.DefaultDecompressor(), nil)
 		// A broker returns empty fetch responses while it is downloading the records from tiered storage.
 		if fetched.Err == nil && next <= offset && time.Since(progressAt) < maxEmptyFetchTime &&
-			sleep(ctx, fetchMaxWait, nil) {
+			wake.Sleep(ctx, fetchMaxWait) {
 			continue
 		}
 		if fetched.Err != nil || next <= offset {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -60,7 +61,7 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 	if err != nil {
 		return fmt.Errorf("cannot check the source cluster for records written after the promotion: %s", describe(err))
 	}
-	for _, name := range sortedKeys(topics) {
+	for _, name := range mapkeys.Sorted(topics) {
 		if err := r.recoverTopic(ctx, name, topics[name]); err != nil {
 			return r.withLosses(fmt.Errorf("recovering topic %s: %w", name, err))
 		}
@@ -69,7 +70,7 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 	if err := cmp.Or(err, r.recordLateRecords(ctx, topics, err == nil)); err != nil {
 		return r.withLosses(err)
 	}
-	for _, name := range sortedKeys(topics) {
+	for _, name := range mapkeys.Sorted(topics) {
 		if late := topics[name].late; late != "" {
 			return r.withLosses(metadata.NewAPIError(kerr.PolicyViolation, "topic %s: %s. A producer is still writing "+
 				"to the source, or has an open transaction there. Stop the producer and run 'kbroker follow recover' "+

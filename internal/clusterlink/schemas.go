@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
@@ -100,7 +101,7 @@ func (l *link) syncSchemas(ctx context.Context, allSettings bool) (conflicts []s
 		err = l.importSchemasTopic(ctx)
 	}
 	notes := l.Node.Image().LinkNotes(l.Name, schemaConflictNote)
-	for _, name := range sortedKeys(notes) {
+	for _, name := range mapkeys.Sorted(notes) {
 		conflicts = append(conflicts, notes[name])
 	}
 	return conflicts, err

@@ -3,6 +3,8 @@ package clusterlink
 import (
 	"context"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 const (
@@ -55,7 +57,7 @@ func (l *link) refreshSchemas(ctx context.Context) {
 	}
 	if !l.spawn(func(ctx context.Context) {
 		defer finish()
-		sleep(ctx, time.Until(r.allowedAt), nil)
+		wake.Sleep(ctx, time.Until(r.allowedAt))
 		r.startedAt = time.Now()
 		_, _ = l.syncSchemas(ctx, false) // the next sync reports any error or conflict
 		r.allowedAt = time.Now().Add(max(time.Since(r.startedAt), minSchemaRefreshPause))

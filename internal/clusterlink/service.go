@@ -194,7 +194,7 @@ func (l *link) stop() {
 func (l *link) confirm(ctx context.Context) {
 	notes := replaceNotes(l.Node.Image(), l.Name, l.ownNote(waitingNote), nil)
 	notes[metadata.BrokerNote(l.Node.NodeID())] = confirmedWithDrain
-	for l.writeNotes(ctx, notes) != nil && sleep(ctx, minBackoff, nil) {
+	for l.writeNotes(ctx, notes) != nil && wake.Sleep(ctx, minBackoff) {
 	}
 }
 
@@ -227,18 +227,6 @@ func topicsIn(img *metadata.Image, link string, states ...metadata.MirrorState) 
 func (l *link) interval() time.Duration { return millis(l.IntervalMillis) }
 
 func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
-
-// sleep waits for a duration or a signal. It returns false if ctx is canceled.
-func sleep(ctx context.Context, d time.Duration, signal <-chan struct{}) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	case <-signal:
-	}
-	return ctx.Err() == nil
-}
 
 func nextBackoff(backoff time.Duration) time.Duration {
 	return min(max(2*backoff, minBackoff), maxBackoff)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -82,7 +83,7 @@ func mirroredSettings(entries []kmsg.DescribeConfigsResponseResourceConfig, defa
 		}
 	}
 
-	for _, name := range sortedKeys(values) {
+	for _, name := range mapkeys.Sorted(values) {
 		value := values[name]
 		switch k, known := config.Lookup(config.Topic, name); {
 		case !own[name] && (!known || !k.Effect || value == defaults.Effective(config.Topic, name)):

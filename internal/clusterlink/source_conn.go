@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -49,7 +50,7 @@ func (c *fetchConn) Request(ctx context.Context, r kmsg.Request) (kmsg.Response,
 			c.conn.Release()
 		}
 		if fetched.ThrottleMillis > 0 {
-			sleep(ctx, min(millis(int64(fetched.ThrottleMillis)), maxThrottle), nil)
+			wake.Sleep(ctx, min(millis(int64(fetched.ThrottleMillis)), maxThrottle))
 		}
 	}
 	return resp, nil

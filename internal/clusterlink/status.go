@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // statusTimeout is how long a status request waits for the source. It is long enough to open two connections over a
@@ -150,7 +152,7 @@ func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
 		st.Parts[partACLs], st.Parts[partQuotas] = notSynced, notSynced
 	}
 	accepted := img.LinkNotes(spec.Name, acceptedNote)
-	for _, begun := range sortedKeys(accepted) {
+	for _, begun := range mapkeys.Sorted(accepted) {
 		st.Accepted = append(st.Accepted, strings.Split(accepted[begun], "\n")...)
 	}
 	if spec.Restored {
@@ -208,7 +210,7 @@ func groupStatuses(img *metadata.Image, link string) (all []GroupStatus) {
 		}
 	}
 	spec, _ := img.Link(link)
-	for _, name := range sortedKeys(states) {
+	for _, name := range mapkeys.Sorted(states) {
 		g := parseGroupStatus(states[name])
 		switch {
 		case !g.holdsCopies() && g.State != groupNotChecked:
@@ -324,7 +326,7 @@ func (l *link) awaitUndated(ctx context.Context, v lagView) {
 				undated[tp] = -1
 			}
 		}
-		if len(undated) == 0 || !sleep(ctx, undatedLagInterval, nil) {
+		if len(undated) == 0 || !wake.Sleep(ctx, undatedLagInterval) {
 			return
 		}
 		for tp, end := range l.listLocal(ctx, undated, offsetspec.Latest) {
@@ -403,7 +405,7 @@ func (s *Service) Measures() (all []Measure) {
 				}
 			}
 		}
-		for _, name := range sortedKeys(byName) {
+		for _, name := range mapkeys.Sorted(byName) {
 			all = append(all, *byName[name])
 		}
 	}

@@ -11,7 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // catchUpTime is how long the removal of a link waits for its mirrors to reach the source's end offsets.
@@ -116,7 +118,7 @@ func (s *Service) findLosses(ctx context.Context, spec metadata.Link) (losses St
 	if err != nil {
 		losses.LateProblem = describe(err)
 	}
-	for _, name := range sortedKeys(topics) {
+	for _, name := range mapkeys.Sorted(topics) {
 		if late := topics[name].late; late != "" {
 			losses.Late = append(losses.Late, "topic "+name+": "+late)
 		}
@@ -128,7 +130,7 @@ func (s *Service) findLosses(ctx context.Context, spec metadata.Link) (losses St
 // error if the source doesn't list its topics.
 func (l *link) missingRecords(ctx context.Context) (lines []string, _ error) {
 	uncopied, failure := l.uncopiedTopics(ctx)
-	for _, name := range sortedKeys(uncopied) {
+	for _, name := range mapkeys.Sorted(uncopied) {
 		lines = append(lines, "topic "+name+" is not copied: "+uncopied[name])
 	}
 
@@ -170,7 +172,7 @@ func (l *link) laggingMirrors(ctx context.Context, mirrors []string) ([]string, 
 	for {
 		lines, err := l.describeLag(ctx, topics, ends)
 		caughtUp := len(lines) == 0 && err == nil
-		if caughtUp || l.Paused || time.Now().After(deadline) || !sleep(ctx, moveInterval, nil) {
+		if caughtUp || l.Paused || time.Now().After(deadline) || !wake.Sleep(ctx, moveInterval) {
 			return lines, err
 		}
 	}
@@ -179,11 +181,11 @@ func (l *link) laggingMirrors(ctx context.Context, mirrors []string) ([]string, 
 // describeLag describes the offsets below ends that the mirrors of the source's topics don't have.
 func (l *link) describeLag(ctx context.Context, topics map[string]sourceTopic,
 	ends map[partition]listed) (lines []string, _ error) {
-	local := l.listLocal(ctx, partitionsOf(l.Node.Image(), sortedKeys(topics)), offsetspec.Latest)
+	local := l.listLocal(ctx, partitionsOf(l.Node.Image(), mapkeys.Sorted(topics)), offsetspec.Latest)
 	if err := firstError(local, "in this cluster"); err != nil {
 		return nil, err
 	}
-	for _, name := range sortedKeys(topics) {
+	for _, name := range mapkeys.Sorted(topics) {
 		reached := make([]int64, len(topics[name].leaders)) // a partition that is new at the source has reached 0
 		for n := range reached {
 			reached[n] = local[partition{Topic: name, Partition: int32(n)}].offset

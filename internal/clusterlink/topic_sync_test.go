@@ -15,6 +15,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
@@ -333,7 +334,7 @@ func TestMirroredSettings_IncludeTieringOnlyForATieredTopicInATieredCluster(t *t
 		if c.want {
 			want = []string{"local.retention.ms", "preallocate", metadata.RemoteStorageEnable}
 		}
-		expect.Equal(t, fmt.Sprint(asJSON(c.enable), c.canTier), []any{sortedKeys(settings), len(unsupported)},
+		expect.Equal(t, fmt.Sprint(asJSON(c.enable), c.canTier), []any{mapkeys.Sorted(settings), len(unsupported)},
 			[]any{want, 0})
 	}
 	for _, c := range []struct {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 const (
@@ -92,11 +93,11 @@ func (l *link) syncTopics(ctx context.Context) (topicSync, error) {
 	if err != nil {
 		return result, err
 	}
-	result.unmatched = l.selection.unmatched(append(sortedKeys(m.topics), followed...))
+	result.unmatched = l.selection.unmatched(append(mapkeys.Sorted(m.topics), followed...))
 	if result.hidden, err = l.hiddenTopics(ctx, m.topics); err != nil {
 		return result, err
 	}
-	result.skipped = slices.DeleteFunc(sortedKeys(m.topics), func(name string) bool {
+	result.skipped = slices.DeleteFunc(mapkeys.Sorted(m.topics), func(name string) bool {
 		return m.topics[name].internal || !l.selection.skips(name)
 	})
 	for name, reason := range result.rejected {
@@ -181,7 +182,7 @@ func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) 
 	img, rejected := l.Node.Image(), map[string]string{}
 	createsAll, wave := runs(img, l.Link, createMirrors), l.completedWave(img)
 	var names, absent []string
-	for _, name := range sortedKeys(topics) {
+	for _, name := range mapkeys.Sorted(topics) {
 		startsNextWave := wave.selection != nil && !wave.selects(name)
 		creates := createsAll || startsNextWave
 		switch _, link := img.MirrorState(name); {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // movedProducer is the producer ID, epoch and transaction timeout of a transactional ID at the source.
@@ -147,7 +148,7 @@ func (l *link) importTransactionalIDs(ctx context.Context) {
 			_ = l.writeNotes(ctx, done) // importing an ID again is harmless
 			wait = minBackoff
 		}
-		if !sleep(ctx, wait, changed) {
+		if !wake.SleepOr(ctx, wait, changed) {
 			return
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
@@ -157,7 +158,7 @@ func (w *world) AwaitImage(ctx context.Context, ok func(*metadata.Image) bool) e
 		if ok(w.Image()) {
 			return nil
 		}
-		if !sleep(ctx, time.Hour, applied) {
+		if !wake.SleepOr(ctx, time.Hour, applied) {
 			return ctx.Err()
 		}
 	}
@@ -165,7 +166,7 @@ func (w *world) AwaitImage(ctx context.Context, ok func(*metadata.Image) bool) e
 
 // Do is the controller.
 func (w *world) Do(ctx context.Context, op metadata.Operation) (any, error) {
-	if !sleep(ctx, time.Millisecond, nil) {
+	if !wake.Sleep(ctx, time.Millisecond) {
 		return nil, ctx.Err()
 	}
 	w.mu.Lock()
@@ -393,7 +394,7 @@ func (w *world) wantStatus(healthy bool, texts ...string) {
 	w.t.Helper()
 	st := w.status()
 	lines := []string{"link " + st.State, "users " + st.UsersWithoutPassword}
-	for _, part := range sortedKeys(st.Parts) {
+	for _, part := range mapkeys.Sorted(st.Parts) {
 		lines = append(lines, part+" "+st.Parts[part])
 	}
 	for _, t := range st.Topics {

@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // Given is a configuration that is specified in code, such as by a test, rather than read from flags and the
@@ -243,7 +244,7 @@ func (b *builder) ownFields(c *Config) (err error) {
 // checkProperties checks that all properties exist and have allowed values. A property with an empty value is treated
 // as unset if its default in Kafka is null.
 func (b *builder) checkProperties() error {
-	for _, name := range sortedKeys(b.kafka) {
+	for _, name := range mapkeys.Sorted(b.kafka) {
 		s := b.kafka[name]
 		k, ok := LookupBroker(name)
 		switch {
@@ -471,7 +472,7 @@ func (b *builder) static(c *Config) error {
 	}
 
 	var settings []Setting
-	for _, name := range sortedKeys(b.kafka) {
+	for _, name := range mapkeys.Sorted(b.kafka) {
 		settings = append(settings, b.kafka[name])
 	}
 	var err error
@@ -513,5 +514,3 @@ func profileSettings(p Profile) []Setting {
 	}
 	return []Setting{{Name: "group.initial.rebalance.delay.ms", Value: "0", Origin: origin}}
 }
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

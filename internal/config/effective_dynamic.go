@@ -1,6 +1,10 @@
 package config
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
+)
 
 // WithChanges returns the effective settings with the dynamic configuration applied. Secrets are masked.
 func WithChanges(list []EffectiveSetting, layers Layers) []EffectiveSetting {
@@ -8,7 +12,7 @@ func WithChanges(list []EffectiveSetting, layers Layers) []EffectiveSetting {
 		origin   string
 		settings map[string]string
 	}{{"kafka-configs, for all brokers", layers.Cluster}, {"kafka-configs, for this broker", layers.Broker}} {
-		for _, name := range sortedKeys(layer.settings) {
+		for _, name := range mapkeys.Sorted(layer.settings) {
 			k, known := LookupBroker(name)
 			s := EffectiveSetting{Name: name, Value: layer.settings[name], Origin: layer.origin, Kafka: true,
 				Ignored: !known || !k.Effect || k.AtStart}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
@@ -78,7 +79,7 @@ func propertyOfVariable(name string) string {
 // readEnvironment reads Kafka properties and the cluster ID from the environment. KAFKA_ variables that aren't
 // properties are not errors: Kafka ignores them, and they may be meant for other programs.
 func (b *builder) readEnvironment(environ map[string]string) error {
-	for _, name := range sortedKeys(environ) {
+	for _, name := range mapkeys.Sorted(environ) {
 		value := unquote(environ[name]) // docker run --env-file does not strip quotes
 		origin := Origin{Kind: FromEnvironment, Name: name}
 		if slices.Contains(clusterIDs, name) {

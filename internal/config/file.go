@@ -15,6 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
@@ -125,7 +126,7 @@ func readYAML(content string, origin Origin) (s fileSettings, err error) {
 	}
 	s.own, s.lines = map[string]any{}, map[string]int{}
 	linesOf(s.lines, root, "")
-	for _, written := range sortedKeys(settings) {
+	for _, written := range mapkeys.Sorted(settings) {
 		value, name, at := settings[written], strings.ToLower(written), origin.at(s.lines[written])
 		nested, isMap := value.(map[string]any)
 		i := slices.IndexFunc(ownSettings, func(o ownSetting) bool { return o.name == name && !o.hidden })
@@ -225,7 +226,7 @@ func linesOf(lines map[string]int, n *yaml.Node, prefix string) {
 // prefix under which the names' line numbers are stored (see linesOf).
 func flatten(list []Setting, place, prefix string, settings map[string]any, origin Origin,
 	lines map[string]int) []Setting {
-	for _, name := range sortedKeys(settings) {
+	for _, name := range mapkeys.Sorted(settings) {
 		if nested, ok := settings[name].(map[string]any); ok {
 			list = flatten(list, place, prefix+name+".", nested, origin, lines)
 			continue
@@ -256,7 +257,7 @@ func usersInOrder(passwords map[string]any, root *yaml.Node, key string) (users 
 		}
 	}
 
-	names := sortedKeys(passwords)
+	names := mapkeys.Sorted(passwords)
 	slices.SortStableFunc(names, func(a, b string) int { return slices.Index(written, a) - slices.Index(written, b) })
 	for _, name := range names {
 		users = append(users, name+":"+scalar(passwords[name]))
@@ -280,7 +281,7 @@ func scalar(value any) string {
 		return strings.Join(parts, ",")
 	case map[string]any:
 		var parts []string
-		for _, name := range sortedKeys(x) {
+		for _, name := range mapkeys.Sorted(x) {
 			parts = append(parts, strings.TrimSuffix(name+":"+scalar(x[name]), ":"))
 		}
 		return strings.Join(parts, ",")

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
@@ -45,7 +46,7 @@ type providers struct {
 // that the client's config.providers property lists.
 func ResolveProviders(properties map[string]string) error {
 	p := providers{property: func(name string) string { return trim(properties[name]) }, variable: os.LookupEnv}
-	for _, name := range sortedKeys(properties) {
+	for _, name := range mapkeys.Sorted(properties) {
 		value, err := p.resolve(properties[name])
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -66,7 +67,7 @@ func (b *builder) resolveProviders(environ map[string]string) error {
 			return value, set
 		},
 	}
-	for _, name := range sortedKeys(b.kafka) {
+	for _, name := range mapkeys.Sorted(b.kafka) {
 		s := b.kafka[name]
 		if _, ok := LookupBroker(name); !ok || !strings.Contains(s.Value, "${") {
 			continue

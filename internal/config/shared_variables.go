@@ -1,6 +1,10 @@
 package config
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
+)
 
 // sharedProperty is a broker property whose name clients use too. An application's variable for it reaches the broker
 // through the shell or a common env_file.
@@ -47,7 +51,7 @@ func isOnlyForClients(k *Key, s Setting) bool {
 
 // sharedVariables lists the variables with a client's name that change one of the broker's defaults.
 func (b *builder) sharedVariables() (all []SharedVariable) {
-	for _, name := range sortedKeys(sharedProperties) {
+	for _, name := range mapkeys.Sorted(sharedProperties) {
 		s, set := b.get(name)
 		shared, found := sharedWithClients(s)
 		if k, _ := Lookup(Broker, name); set && found && trim(s.Value) != k.Default {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // fileSuffix marks a variable that holds a file name instead of a setting's value.
@@ -17,7 +19,7 @@ func withFiles(environ []string) (map[string]string, error) {
 		name, value, _ := strings.Cut(entry, "=")
 		variables[name] = value
 	}
-	for _, name := range sortedKeys(variables) {
+	for _, name := range mapkeys.Sorted(variables) {
 		setting, fromFile := strings.CutSuffix(name, fileSuffix)
 		path := unquote(variables[name])
 		if !fromFile || path == "" || isVariable(name) || !isVariable(setting) {

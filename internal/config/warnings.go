@@ -5,6 +5,8 @@ import (
 	"net"
 	"slices"
 	"strings"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // Warning reports a setting that doesn't have the effect that a user would expect. The broker starts anyway, as Kafka
@@ -34,7 +36,7 @@ func (b *builder) warn(at Origin, format string, args ...any) {
 // warnOfIneffective warns about valid settings that users rely on but that have no effect in kbroker.
 func (b *builder) warnOfIneffective(c *Config) {
 	b.warnOfUnreachable(c.Listeners)
-	for _, name := range sortedKeys(b.kafka) {
+	for _, name := range mapkeys.Sorted(b.kafka) {
 		s := b.kafka[name]
 		listener, base := SplitListenerName(name)
 		if listener != "" && len(c.Listeners) > 0 && !b.hasListener(c, listener) {

@@ -41,14 +41,16 @@ func Signal(c chan struct{}) {
 }
 
 // Sleep waits for d. It returns false if ctx is cancelled first.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
+func Sleep(ctx context.Context, d time.Duration) bool { return SleepOr(ctx, d, nil) }
+
+// SleepOr is like Sleep, but a signal ends the wait early.
+func SleepOr(ctx context.Context, d time.Duration, signal <-chan struct{}) bool {
+	if d > 0 {
+		select {
+		case <-ctx.Done():
+		case <-time.After(d):
+		case <-signal:
+		}
 	}
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
+	return ctx.Err() == nil
 }

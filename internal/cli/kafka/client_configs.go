@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // quotaTypes maps the values of --entity-type to the quota entity types of the protocol.
@@ -29,7 +31,7 @@ func (c *call) alterClients(entities []entity, added map[string]string, removed 
 	var quotas []kadm.AlterClientQuotaOp
 	var set []kadm.UpsertSCRAM
 	var gone []kadm.DeleteSCRAM
-	for _, key := range sortedKeys(added) {
+	for _, key := range mapkeys.Sorted(added) {
 		if mechanism, ok := scramMechanisms[key]; ok {
 			user, err := parseScramCredential(entities[0].name, mechanism, added[key])
 			if err != nil {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 func configsTool() tool {
@@ -205,7 +207,7 @@ func (c *call) alterResource(kind kmsg.ConfigResourceType, name string, added ma
 	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	r := kmsg.NewIncrementalAlterConfigsRequestResource()
 	r.ResourceType, r.ResourceName = kind, name
-	for _, key := range sortedKeys(added) {
+	for _, key := range mapkeys.Sorted(added) {
 		setting, value := kmsg.NewIncrementalAlterConfigsRequestResourceConfig(), added[key]
 		setting.Name, setting.Value = key, &value
 		r.Configs = append(r.Configs, setting)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
@@ -147,7 +148,7 @@ func (c *call) printOffsets(g lookup.Group) error {
 	if err != nil || len(owners) == 0 {
 		return err
 	}
-	ends, err := lookup.ErrorsByPartition(c.admin.ListEndOffsets(c.ctx, sortedKeys(owners)...))
+	ends, err := lookup.ErrorsByPartition(c.admin.ListEndOffsets(c.ctx, mapkeys.Sorted(owners)...))
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 func featuresTool() tool {
@@ -251,7 +253,7 @@ func (c *call) updateFeatures(action string) error {
 	}
 	request := kmsg.NewPtrUpdateFeaturesRequest()
 	request.ValidateOnly = c.has("dry-run")
-	for _, name := range sortedKeys(levels) {
+	for _, name := range mapkeys.Sorted(levels) {
 		request.FeatureUpdates = append(request.FeatureUpdates, kmsg.UpdateFeaturesRequestFeatureUpdate{Feature: name,
 			MaxVersionLevel: levels[name], UpgradeType: way, AllowDowngrade: way != upgrade})
 	}
@@ -272,7 +274,7 @@ func (c *call) updateFeatures(action string) error {
 	if c.has("dry-run") {
 		is, not = "can be", "Can not"
 	}
-	for _, name := range sortedKeys(levels) {
+	for _, name := range mapkeys.Sorted(levels) {
 		to := fmt.Sprint(" to ", levels[name])
 		if action == "disable" {
 			to = ""

@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 func groupsTool() tool {
@@ -283,7 +285,7 @@ func (c *call) deleteOffsets() error {
 		c.printf("Request succeeded for deleting offsets from group %s.\n", group)
 	}
 	width := columnWidth
-	for _, topic := range append(wanted.Topics(), sortedKeys(unknown)...) {
+	for _, topic := range append(wanted.Topics(), mapkeys.Sorted(unknown)...) {
 		width = max(width, len(topic))
 	}
 	c.printf("\n%-*s %-10s %-15s\n", width, "TOPIC", "PARTITION", "STATUS")
@@ -292,7 +294,7 @@ func (c *call) deleteOffsets() error {
 			c.printf("%-*s %-10d %-15s\n", width, t.Topic, p, status[topicPartition{t.Topic, p}])
 		}
 	}
-	for _, topic := range sortedKeys(unknown) {
+	for _, topic := range mapkeys.Sorted(unknown) {
 		c.printf("%-*s %-10s %-15s\n", width, topic, "Not Provided", "Error: "+formatException(unknown[topic]))
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/cli/machine"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
@@ -134,7 +135,7 @@ func javaStore(m machine.Machine, java config.JavaOptions, store string) map[str
 // use for an HTTPS registry, unless the properties have TLS settings for the registry.
 func withRegistryStores(m machine.Machine, props map[string]string) map[string]string {
 	const prefix = "schema.registry."
-	hasTLS := slices.ContainsFunc(sortedKeys(props), func(name string) bool {
+	hasTLS := slices.ContainsFunc(mapkeys.Sorted(props), func(name string) bool {
 		return strings.HasPrefix(name, prefix+"ssl.")
 	})
 	if hasTLS || !strings.HasPrefix(props[prefix+"url"], "https://") {

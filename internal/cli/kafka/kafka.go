@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -280,5 +279,3 @@ func (c *call) printf(format string, args ...any) { fmt.Fprintf(c.Out, format, a
 
 // adminTimeout is the timeout of admin requests.
 const adminTimeout = 30 * time.Second
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // option describes a command-line option.
@@ -160,7 +162,7 @@ func (a arguments) int32(name string, otherwise int32) (int32, error) {
 // checkAction returns an error if an option in needs is missing, or if an option is given that the action doesn't
 // accept. An action accepts the options in needs and takes, and the connection options.
 func (a arguments) checkAction(action string, needs, takes []string) error {
-	for _, name := range sortedKeys(a) {
+	for _, name := range mapkeys.Sorted(a) {
 		if name != stray && name != action && indexOf(connection, name) < 0 && !slices.Contains(needs, name) &&
 			!slices.Contains(takes, name) {
 			return usageErrorf("Option \"[%s]\" can't be used with action \"[%s]\"", name, action)

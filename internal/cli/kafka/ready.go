@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/cli/machine"
@@ -43,7 +44,7 @@ func ready(ctx context.Context, m machine.Machine, args []string, io IO) int {
 	}
 	if len(args) == 0 || args[0] != "kafka-ready" {
 		return fail(unsupportedf("usage: cub kafka-ready -b HOST:PORT BROKERS SECONDS, cub %s HOST PORT SECONDS",
-			strings.Join(sortedKeys(services), "|")))
+			strings.Join(mapkeys.Sorted(services), "|")))
 	}
 	var s kafkaclient.Settings
 	var numbers []int

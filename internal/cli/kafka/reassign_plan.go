@@ -9,12 +9,14 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 // assignments maps partitions to their replica lists.
 type assignments map[topicPartition][]int32
 
-func (a assignments) topics() []string { return sortedKeys(byTopic(sortedPartitions(a))) }
+func (a assignments) topics() []string { return mapkeys.Sorted(byTopic(sortedPartitions(a))) }
 
 func (a assignments) brokers() []int32 {
 	all := map[int32]bool{}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/config"
@@ -24,7 +25,7 @@ import (
 func (c *call) partitionsToReset(group string) (kadm.TopicsSet, error) {
 	if !c.has("all-topics") {
 		wanted, unknown, err := c.namedPartitions()
-		if names := sortedKeys(unknown); len(names) > 0 {
+		if names := mapkeys.Sorted(unknown); len(names) > 0 {
 			return nil, errors.New(unknown[names[0]].Description)
 		}
 		return wanted, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/cli/machine"
 )
@@ -34,7 +35,7 @@ func runClass(ctx context.Context, m machine.Machine, args []string, io IO) int 
 	name := classes[className(args[0])]
 	if name == "" {
 		fmt.Fprintf(io.Err, "kafka-run-class: unsupported class %s. kbroker supports only the main classes of these "+
-			"tools: %s\n", text.Printable(args[0]), strings.Join(sortedKeys(tools()), ", "))
+			"tools: %s\n", text.Printable(args[0]), strings.Join(mapkeys.Sorted(tools()), ", "))
 		return machine.UnsupportedCode(m)
 	}
 	return run(ctx, m, name, args[1:], io)

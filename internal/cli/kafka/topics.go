@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
 func topicsTool() tool {
@@ -84,7 +86,7 @@ func (c *call) validateTopicOptions(action string) error {
 	if altersConfigs {
 		delete(belongs, "config")
 	}
-	for _, name := range sortedKeys(belongs) {
+	for _, name := range mapkeys.Sorted(belongs) {
 		if c.has(name) && !strings.Contains(belongs[name], action) {
 			return usageErrorf("Option \"[%s]\" can't be used with option \"[%s]\"", name, action)
 		}
@@ -133,7 +135,7 @@ func (c *call) createTopic() error {
 		}
 		settings[strings.TrimSpace(name)] = strings.TrimSpace(value)
 	}
-	for _, name := range sortedKeys(settings) {
+	for _, name := range mapkeys.Sorted(settings) {
 		setting := kmsg.NewCreateTopicsRequestTopicConfig()
 		value := settings[name]
 		setting.Name, setting.Value = name, &value

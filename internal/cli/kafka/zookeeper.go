@@ -15,6 +15,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/auth/firstusers"
 	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/cli/machine"
@@ -153,7 +154,7 @@ func (c *call) addFirstUser(entities []entity) (stored bool, err error) {
 	}
 
 	var users []firstusers.User
-	for _, mechanism := range sortedKeys(added) {
+	for _, mechanism := range mapkeys.Sorted(added) {
 		if _, isScram := scramMechanisms[mechanism]; !isScram {
 			return false, nil
 		}

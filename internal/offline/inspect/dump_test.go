@@ -246,8 +246,8 @@ func TestDump_limits_decompression(t *testing.T) {
 	}
 	if text := dump(t, fsys, file,
 		DumpOptions{Records: true, Limits: Limits{MaxBatchBytes: 100}}); !strings.Contains(text,
-		"exceeds the read limit of 100 bytes") {
-		t.Errorf("the dump: want the read limit of 100 bytes, got:\n%s", text)
+		"exceeds the read limit of 100 B") {
+		t.Errorf("the dump: want the read limit of 100 B, got:\n%s", text)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -149,7 +150,7 @@ func TestInspect_huge_sparse_files(t *testing.T) {
 			}
 			verify(t, vfs.OS(), dir)
 			if got := allocated() - before; got > 64<<20 {
-				t.Errorf("%s were allocated", sizeText(int64(got)))
+				t.Errorf("%s were allocated", progress.Bytes(int64(got)))
 			}
 		})
 	}

@@ -225,17 +225,3 @@ func showBytes(b []byte, limit int) (v any, suffix string) {
 	}
 	return base64.StdEncoding.EncodeToString(shown), "_base64"
 }
-
-// sizeText returns a size in readable form.
-func sizeText(n int64) string {
-	switch {
-	case n < 1<<10:
-		return fmt.Sprintf("%d bytes", n)
-	case n < 1<<20:
-		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
-	case n < 1<<30:
-		return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
-	default:
-		return fmt.Sprintf("%.1f GiB", float64(n)/(1<<30))
-	}
-}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -78,7 +79,7 @@ func decodeMetadata(value []byte) *decoded {
 	case len(value) == 0:
 		d.err = errors.New("the metadata record has an empty value")
 	case len(value) > maxMetadataValue:
-		d.err = fmt.Errorf("the metadata record is larger than the decoding limit of %s", sizeText(maxMetadataValue))
+		d.err = fmt.Errorf("the metadata record is larger than the decoding limit of %s", progress.Bytes(maxMetadataValue))
 	case value[0] != entryNormal:
 		d.value = object{{"entry_type", value[0]}, {"bytes", len(value) - 1}}
 	case len(value) == 1:

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/coord/schema"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -85,7 +86,7 @@ func decodeInternal(topic string, key, value []byte) *decoded {
 	case offsetsTopic, txnTopic:
 		if len(key) > maxTypedBytes || len(value) > maxTypedBytes {
 			return &decoded{kind: "record", err: fmt.Errorf("the record exceeds the %s size limit for decoding",
-				sizeText(maxTypedBytes))}
+				progress.Bytes(maxTypedBytes))}
 		}
 		if len(key) < 2 {
 			return &decoded{kind: "record", err: fmt.Errorf("the key has only %d bytes, too few for a record type",
@@ -109,7 +110,7 @@ func decodeControl(key, value []byte) *decoded {
 	}
 	d := &decoded{kind: fmt.Sprintf("control type %d", kind), value: object{}}
 	if len(value) > maxTypedBytes {
-		d.err = fmt.Errorf("the record exceeds the %s size limit for decoding", sizeText(maxTypedBytes))
+		d.err = fmt.Errorf("the record exceeds the %s size limit for decoding", progress.Bytes(maxTypedBytes))
 		return d
 	}
 	switch kind {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -173,7 +174,8 @@ func (s *logScan) search(ctx context.Context, pos int64) (at int64, how string, 
 			return s.size, "no valid batch: too much corruption to search further", nil
 		}
 		if from-pos > maxResyncBytes {
-			return s.size, fmt.Sprintf("no valid batch within %s; the rest of the file wasn't read", sizeText(maxResyncBytes)),
+			return s.size, fmt.Sprintf("no valid batch within %s; the rest of the file wasn't read",
+				progress.Bytes(maxResyncBytes)),
 				nil
 		}
 		b := buf[:min(int64(len(buf)), s.size-from)]
@@ -237,7 +239,8 @@ func (s *logScan) goodAt(pos int64) (bool, error) {
 // readBatch reads a whole batch, if it isn't larger than the limit.
 func readBatch(f vfs.File, b *scanned, limit int) ([]byte, error) {
 	if b.size() > int64(limit) {
-		return nil, fmt.Errorf("a batch of %s exceeds the read limit of %s", sizeText(b.size()), sizeText(int64(limit)))
+		return nil, fmt.Errorf("a batch of %s exceeds the read limit of %s", progress.Bytes(b.size()),
+			progress.Bytes(int64(limit)))
 	}
 	buf := make([]byte, b.size())
 	if n, err := f.ReadAt(buf, b.pos); n < len(buf) {

@@ -8,6 +8,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -34,7 +35,8 @@ func readSmall(fsys vfs.FS, name string, limit int64) ([]byte, error) {
 	}
 	defer f.Close()
 	if size > limit {
-		return nil, fmt.Errorf("the file's size (%s) exceeds the read limit of %s", sizeText(size), sizeText(limit))
+		return nil, fmt.Errorf("the file's size (%s) exceeds the read limit of %s", progress.Bytes(size),
+			progress.Bytes(limit))
 	}
 	b := make([]byte, size)
 	n, err := f.ReadAt(b, 0)

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -43,7 +44,7 @@ func (p *partition) simulateStartup() error {
 	if errors.Is(err, vfs.ErrBudget) {
 		return p.reportFile("", Note, "start-unknown", -1, -1,
 			"can't determine what startup would do: simulating it would take more than %s of memory",
-			sizeText(maxSimulatedBytes))
+			progress.Bytes(maxSimulatedBytes))
 	}
 	for _, c := range truncations {
 		if c.Padding {
