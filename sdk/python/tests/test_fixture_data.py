@@ -93,6 +93,49 @@ def test_a_later_session_fixture_does_not_keep_the_data_of_a_class(pytester: pyt
     run(pytester, source).assert_outcomes(passed=3)
 
 
+@pytest.mark.parametrize(
+    "declare",
+    [
+        'kbroker.create_topic("events", 3)',
+        'kbroker.register_schema("events-value", {"type": "string"})',
+        'own = AdminClient(kbroker.client_config); own.create_topics([NewTopic("events", 3)])["events"].exception()',
+    ],
+    ids=["topic", "schema", "client"],
+)
+def test_a_later_fixture_keeps_what_an_earlier_one_had_created_too(pytester: pytest.Pytester, declare: str) -> None:
+    source = f"""
+        from urllib.request import urlopen
+        import pytest
+        from confluent_kafka.admin import AdminClient, NewTopic
+
+        @pytest.fixture(scope="class")
+        def early(kbroker): {declare}
+
+        @pytest.fixture(scope="session")
+        def late(kbroker): {declare}
+
+        class TestClass:
+            def test_first(self, early, kafka): pass
+            def test_second(self, early, late, kafka): pass
+
+        def test_afterwards(late, kafka):
+            topics = [topic["name"] for topic in kafka.call("GET", "/topics")]
+            assert "events" in topics or b"events" in urlopen(kafka.registry_url + "/subjects").read()
+    """
+    run(pytester, source).assert_outcomes(passed=3)
+
+
+def test_clean_removes_all_data_in_a_run_without_the_plugins_resets(pytester: pytest.Pytester) -> None:
+    source = """
+        def test_first(kbroker): kbroker.produce("log", "test")
+
+        def test_second(kbroker, of_session):
+            kbroker.clean()
+            assert kbroker.records("log") == []
+    """
+    run(pytester, source).assert_outcomes(passed=2)
+
+
 def test_getfixturevalue_of_kafka_keeps_the_data_of_a_module(pytester: pytest.Pytester) -> None:
     source = """
         import pytest

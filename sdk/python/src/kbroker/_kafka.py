@@ -117,6 +117,7 @@ class Kafka:
         self._reports: list[str] = []  # of clusters that ended with an exception
         self._baselines: list[Baseline] = []
         self._baseline_digest: str | None = None  # of the data that the last reset has left, or a fixture has saved
+        self._declared = 0  # counts the calls of create_topic and register_schema
         self._protocol: SecurityProtocol | None = None
         self._kafka_version: str | None = None
         self._registry_path = ("" if root == "/v1" else root) + "/registry"
@@ -194,7 +195,7 @@ class Kafka:
         running = [g for g in groups if self._has_members(g)]
         request = {
             "keep": ["data" if keep_data else "consumers", *(["offsets"] if self._keep_offsets else [])],
-            "snapshot": self._baselines[-1]._name if self._baselines else None,
+            "snapshot": next((b._name for b in reversed(self._baselines) if b._applies and not b._removed), None),
             "topics": self._topics,
             "groups": running,
             "timeout": timeout,
@@ -205,6 +206,12 @@ class Kafka:
 
     def _digest(self) -> str:
         return str(self.call("GET", "/digest")["data"])
+
+    def _declarations(self) -> int:
+        """Changes when a topic or schema is asked for. The digest doesn't, if that already exists."""
+        with suppress(AssertionError):  # a running broker may not have recorded all requests
+            return self._declared + self.count_requests(api="CreateTopics")
+        return self._declared
 
     def _has_members(self, group: str) -> bool:
         return any(g["id"] == group and g["members"] for g in self.call("GET", "/groups"))
@@ -220,6 +227,7 @@ class Kafka:
         self, name: str, partitions: int = 0, *, replicas: int = 0, config: Mapping[str, str | int] | None = None
     ) -> None:
         """Creates a topic, unless it exists. 0 means the broker's default."""
+        self._declared += 1
         settings = {key: str(value) for key, value in (config or {}).items()}
         self.call("POST", "/topics", {"name": name, "partitions": partitions, "replicas": replicas, "config": settings})
 
@@ -315,6 +323,7 @@ class Kafka:
         self, subject: str, schema: str | Mapping[str, Any], type: Literal["AVRO", "PROTOBUF", "JSON"] = "AVRO"
     ) -> int:
         """Registers a schema, and returns its ID."""
+        self._declared += 1
         path = f"{self._registry_path}/subjects/{_part(subject)}/versions"
         text = schema if isinstance(schema, str) else json.dumps(schema)
         return int(self._server.call("POST", path, {"schema": text, "schemaType": type})["id"])
@@ -377,6 +386,7 @@ class Baseline:
 
     def __init__(self, kafka: Kafka, name: str) -> None:
         self._kafka, self._name, self._removed = kafka, name, False
+        self._applies = True  # a fixture's baseline doesn't, in a run whose tests only call `clean` themselves
 
     def __enter__(self) -> Baseline:
         return self

@@ -12,13 +12,21 @@ from ._types import Duration
 __tracebackhide__ = True  # hides these frames from pytest's tracebacks
 
 
+@dataclass(frozen=True)
+class Mark:
+    """Differs after a fixture that has data."""
+
+    digest: str
+    declarations: int
+
+
 @dataclass(eq=False)
 class Setup:
     """A class, module or session fixture that hasn't been torn down."""
 
     name: str
     has_data: bool
-    """Whether it has changed the broker's data."""
+    """Whether it has changed the broker's data, or has asked for a topic or schema that already existed."""
     baseline: Baseline | None = None
     """Each baseline also has the data of those before it."""
     error: AssertionError | None = None
@@ -30,8 +38,10 @@ class Setup:
 class Lifecycle:
     """The data that a class, module or session fixture creates is the baseline for the tests in its scope."""
 
-    def __init__(self, kafka: Kafka, *, foreign_data: bool) -> None:
+    def __init__(self, kafka: Kafka, *, foreign_data: bool, resets: bool) -> None:
         self.kafka = kafka
+        self._resets = resets
+        """Whether any test of the run is known to use the plugin's reset."""
         self._changed = foreign_data
         """Whether the broker may differ from its baseline."""
         self._disposable = False
@@ -50,11 +60,14 @@ class Lifecycle:
         if self._changed and (test_resets or self._disposable) and not self._continues(shared_by):
             self._reset([], None)
 
-    def after_setup(self, name: str, digest_before: str | None, *, in_test: bool) -> Setup:
+    def mark(self) -> Mark:
+        return Mark(self.kafka._digest(), self.kafka._declarations())
+
+    def after_setup(self, name: str, before: Mark | None, *, in_test: bool) -> Setup:
         """Saves a fixture's data. `in_test` is set if the test that has requested it is already using the broker."""
-        setup = Setup(name, has_data=self.kafka._digest() != digest_before)
+        setup = Setup(name, has_data=self.mark() != before)
         self._setups.append(setup)
-        had_other_data = digest_before != self.kafka._baseline_digest
+        had_other_data = before is None or before.digest != self.kafka._baseline_digest
         if in_test and (had_other_data or not setup.has_data):
             return setup  # the test's data must neither be erased nor saved
 
@@ -63,6 +76,7 @@ class Lifecycle:
         except AssertionError as error:
             setup.error = error if setup.has_data else None
             return setup
+        setup.baseline._applies = self._resets
         if self._changed and not setup.has_data:
             _remove_baseline(setup)  # it has only the data of earlier tests
             return setup
@@ -89,6 +103,9 @@ class Lifecycle:
 
     def before_test(self, groups: Sequence[str], timeout: Duration | None, shared_by: object) -> list[str]:
         """Resets the broker, and returns the groups that are still to be awaited."""
+        self._resets = True  # news only if the test has called getfixturevalue
+        for baseline in self.kafka._baselines:
+            baseline._applies = True
         pending = list(groups) if self._continues(shared_by) else self._reset(groups, timeout)
         self._changed = self._disposable = True
         self._shared_by = shared_by

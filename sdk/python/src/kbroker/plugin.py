@@ -24,6 +24,8 @@ from ._types import Duration, ScenarioName
 class _Run:
     """The state of a test run, or of an xdist worker."""
 
+    resets: bool = False
+    """Whether any collected test resets the broker."""
     lifecycle: Lifecycle | None = None
     dependents: set[str] = field(default_factory=set)
     """The names of the fixtures that depend on `kbroker`."""
@@ -135,7 +137,7 @@ def _kbroker_reset(kbroker: Kafka, request: pytest.FixtureRequest) -> Kafka:
     run.item = None
     item.stash[_USED] = kbroker
     if run.lifecycle is None or run.lifecycle.kafka is not kbroker:
-        run.lifecycle = Lifecycle(kbroker, foreign_data=True)
+        run.lifecycle = Lifecycle(kbroker, foreign_data=True, resets=True)
     if _is_async(item):  # the event loop isn't running now, so members on it can't rejoin
         run.lifecycle.before_test([], None, options.shared_by)
         item.stash[_PENDING] = options.groups
@@ -233,6 +235,10 @@ def _options(item: pytest.Item) -> _Options:
     return options
 
 
+def pytest_collection_finish(session: pytest.Session) -> None:
+    session.config.stash[_RUN].resets = any(map(_resets, session.items))
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
     item.config.stash[_RUN].item = item
@@ -245,14 +251,14 @@ def pytest_fixture_setup(fixturedef: Any, request: pytest.FixtureRequest) -> Gen
     lifecycle = _setup_target(run, fixturedef)
     if lifecycle and run.item:
         lifecycle.before_setup(test_resets=_resets(run.item), shared_by=_options(run.item).shared_by)
-    digest = lifecycle.kafka._digest() if lifecycle else None
+    before = lifecycle.mark() if lifecycle else None
     in_test = run.item is None
     outcome = yield
     if outcome.excinfo:
         return
     if fixturedef.argname == "kbroker" and not lifecycle and isinstance(broker := outcome.get_result(), Kafka):
         run.dependents.add("kbroker")
-        run.lifecycle = Lifecycle(broker, foreign_data=bool(os.environ.get("KBROKER_URL")))
+        run.lifecycle = Lifecycle(broker, foreign_data=bool(os.environ.get("KBROKER_URL")), resets=run.resets)
         request.addfinalizer(lambda: setattr(run, "lifecycle", None))
         is_overridden = fixturedef.func.__module__ != __name__  # the project's own fixture may add data
         if is_overridden and not named_url():
@@ -263,7 +269,7 @@ def pytest_fixture_setup(fixturedef: Any, request: pytest.FixtureRequest) -> Gen
     if lifecycle:
         value = f"[{reprlib.repr(request.param)}]" if hasattr(request, "param") else ""
         name = f"the {request.scope} fixture {fixturedef.argname}{value}"
-        setup = lifecycle.after_setup(name, digest, in_test=in_test)
+        setup = lifecycle.after_setup(name, before, in_test=in_test)
         request.addfinalizer(functools.partial(lifecycle.after_teardown, setup))
 
 
