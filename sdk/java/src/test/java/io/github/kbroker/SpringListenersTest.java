@@ -37,7 +37,11 @@ import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.beans.factory.annotation.Value;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.SpringBootTest;
+import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
+import org.springframework.context.annotation.Lazy;
+import org.springframework.context.event.ContextRefreshedEvent;
+import org.springframework.context.event.EventListener;
 import org.springframework.kafka.annotation.KafkaListener;
 import org.springframework.kafka.config.KafkaListenerEndpointRegistry;
 import org.springframework.kafka.core.KafkaTemplate;
@@ -465,6 +469,54 @@ class SpringListenersTest {
   @Test
   void startupRecordsStayOnlyInTheSetupThatStartsTheContext() {
     assertPassed(4, run(StartsTheGreeter.class, ReusesTheGreeter.class, StartsTheGreeterWithoutSetup.class));
+  }
+
+  static class Unused {
+    @Bean
+    @Lazy
+    org.springframework.context.Lifecycle poller() {
+      throw new IllegalStateException("no database");
+    }
+  }
+
+  @KbrokerTest(topics = {"in", "out", "beans"})
+  @Import(Unused.class)
+  static class WithLazyBean extends WithEcho {
+    @Test
+    void getsItsRecord(Kbroker kafka) {
+      assertEchoes(kafka, "echo");
+    }
+  }
+
+  @Test
+  void theSearchForListenersCreatesNoBean() {
+    assertPassed(1, run(WithLazyBean.class));
+  }
+
+  static class FailsLate {
+    @EventListener(ContextRefreshedEvent.class)
+    void refreshed() {
+      throw new IllegalStateException("on purpose");
+    }
+  }
+
+  @KbrokerTest(topics = {"in", "out", "broken"})
+  @Import(FailsLate.class)
+  static class WithBrokenContext extends WithEcho {
+    @Test
+    void neverRuns() {}
+  }
+
+  @KbrokerTest(topics = {"in", "out", "broken"})
+  static class AfterTheBrokenContext {
+    @Test
+    void runs() {}
+  }
+
+  @Test
+  void aContextThatFailsToStartFailsOnlyItsOwnClass() {
+    assertEquals(1, run(WithBrokenContext.class).getTotalFailureCount());
+    assertPassed(1, run(AfterTheBrokenContext.class));
   }
 
   @KbrokerTest(topics = {"in", "out", "here"})

@@ -97,8 +97,9 @@ final class CachedContext extends Application {
     return consumers().stream().flatMap(consumer -> consumer.listener().get().stream()).toList();
   }
 
+  /** If a context fails at the end of its start, Spring destroys its beans without stopping them. */
   private List<Consumers.Entry> consumers() {
-    return HAS_SPRING_KAFKA ? Consumers.of(context) : List.of();
+    return HAS_SPRING_KAFKA && context.isActive() ? Consumers.of(context) : List.of();
   }
 
   /** Runs code at one phase of the context's start and stop. */

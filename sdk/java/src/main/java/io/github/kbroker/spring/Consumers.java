@@ -4,6 +4,7 @@ import static org.springframework.test.util.ReflectionTestUtils.getField;
 import static org.springframework.test.util.ReflectionTestUtils.invokeMethod;
 
 import io.github.kbroker.Application.Listener;
+import java.util.Arrays;
 import java.util.Collection;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -13,7 +14,8 @@ import java.util.Optional;
 import java.util.Properties;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
-import org.springframework.context.ApplicationContext;
+import org.springframework.beans.factory.BeanFactoryUtils;
+import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.Lifecycle;
 import org.springframework.kafka.config.KafkaListenerEndpointRegistry;
 import org.springframework.kafka.listener.ConcurrentMessageListenerContainer;
@@ -40,10 +42,10 @@ final class Consumers {
 
   private Consumers() {}
 
-  static List<Entry> of(ApplicationContext context) {
+  static List<Entry> of(ConfigurableApplicationContext context) {
     Consumers consumers = new Consumers();
     inputBindings(context).forEach(binding -> consumers.add(getField(binding, "lifecycle"), (Lifecycle) binding));
-    context.getBeansOfType(Lifecycle.class, false, false).values().forEach(bean -> consumers.add(bean, bean));
+    existingBeans(context, Lifecycle.class).forEach(bean -> consumers.add(bean, bean));
     return List.copyOf(consumers.found.values());
   }
 
@@ -63,13 +65,20 @@ final class Consumers {
     }
   }
 
-  private static Stream<?> inputBindings(ApplicationContext context) {
+  private static Stream<?> inputBindings(ConfigurableApplicationContext context) {
     if (!ClassUtils.isPresent(BINDING_SERVICE, context.getClassLoader())) return Stream.empty();
     Class<?> type = ClassUtils.resolveClassName(BINDING_SERVICE, context.getClassLoader());
-    return context.getBeansOfType(type, false, false).values().stream()
+    return existingBeans(context, type)
         .flatMap(service -> ((Map<?, ?>) getField(service, "consumerBindings")).values().stream())
         .flatMap(bindings -> ((List<?>) bindings).stream())
         .filter(binding -> isA(BINDING, binding));
+  }
+
+  /** Creates no lazy bean, which may need something that the test doesn't provide. */
+  private static <T> Stream<T> existingBeans(ConfigurableApplicationContext context, Class<T> type) {
+    return Arrays.stream(context.getBeanNamesForType(type, false, false))
+        .filter(name -> context.getBeanFactory().containsSingleton(BeanFactoryUtils.transformedBeanName(name)))
+        .map(context::getBean).filter(type::isInstance).map(type::cast);
   }
 
   private static Optional<Listener> listenerOf(MessageListenerContainer container) {
