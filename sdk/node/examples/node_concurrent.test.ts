@@ -1,6 +1,6 @@
 // Concurrent tests and subtests in node:test. The tests whose names start with "fails" must fail.
 import assert from "node:assert/strict";
-import { beforeEach, describe, test } from "node:test";
+import { before, beforeEach, describe, test } from "node:test";
 import { startKbroker } from "kbroker";
 import { meeting } from "./meeting.cjs";
 
@@ -9,6 +9,12 @@ const orders = async (): Promise<unknown[]> => (await kafka.records("orders")).m
 await kafka.reset();
 await kafka.produce("orders", "setup");
 await kafka.baseline();
+before(kafka.clean()); // belongs to no test, so it overlaps with none
+
+// node:test omits a test's later hooks once one has failed.
+beforeEach((t) => {
+  if (t.name.endsWith("its cleanup") && "after" in t) t.after(() => assert.fail("on purpose"));
+});
 beforeEach(kafka.clean());
 
 describe("tests that write", { concurrency: true }, () => {
@@ -45,6 +51,11 @@ test("passes: a parent", async (t) => {
     });
   }
   assert.deepEqual(await orders(), ofParent);
+});
+
+describe("a test whose hooks don't all run", () => {
+  test("fails: in its cleanup", () => kafka.produce("orders", "a"));
+  test("passes: the next test", async () => assert.deepEqual(await orders(), ["setup"]));
 });
 
 describe("a second hook", () => {

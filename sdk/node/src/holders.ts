@@ -1,5 +1,5 @@
 // Decides when a `clean` hook may reset the broker, and fails the tests that can't have it to themselves.
-import { afterTest, hasEnd, isConcurrentInJest, isSkipped, isSubtest } from "./runners";
+import { afterTest, hasEnd, isConcurrentInJest, isOver, isSubtest } from "./runners";
 import { rejection } from "./server";
 
 /** What a `clean` hook does with its broker. The resets resolve to its `records`. */
@@ -38,7 +38,8 @@ export class Holders {
   /** Resets the broker for a test, unless that would erase the data of another. */
   async take(context: unknown, steps: Steps): Promise<void> {
     if (!hasEnd(context)) return void (await steps.reset());
-    for (const other of this.#turns.keys()) if (isSkipped(other)) this.#turns.delete(other);
+    if (isOver(context)) return;
+    for (const other of [...this.#turns.keys()].reverse()) if (isOver(other)) void this.#end(other);
 
     const others = [...this.#turns].filter(([other]) => other !== context);
     const rivals = others.filter(([other]) => !isSubtest(context, other)).map(([, turn]) => turn);
@@ -66,13 +67,18 @@ export class Holders {
     try {
       if (turn.isShared) await check(turn);
     } finally {
-      this.#turns.delete(context);
-      if (turn.isOfSubtest && ![...this.#turns.values()].includes(turn)) {
-        const ended = turn.records.then(() => turn.steps.endSubtest());
-        this.#subtestEnded = ended.catch(() => {}); // the error fails only this test
-        await ended;
-      }
+      await this.#end(context);
     }
+  }
+
+  /** Forgets a test at once. The result, if any, resolves when a subtest's records are gone. */
+  #end(context: unknown): Promise<void> | undefined {
+    const turn = this.#turns.get(context);
+    this.#turns.delete(context);
+    if (!turn?.isOfSubtest || [...this.#turns.values()].includes(turn)) return undefined;
+    const ended = this.#subtestEnded.then(() => turn.records).then(() => turn.steps.endSubtest());
+    this.#subtestEnded = ended.catch(() => {}); // the error fails only this test
+    return ended;
   }
 
   /** Fails a test's own reset if it would hide that overlapping tests have written records. */

@@ -12,7 +12,9 @@ interface Context {
   task?: { result?: { state?: string; errors?: { message: string }[] } };
   after?(hook: (context: Context) => Promise<void>): void;
   passed?: boolean;
+  name?: string;
   fullName?: string;
+  signal?: AbortSignal;
   diagnostic?(message: string): void;
 }
 
@@ -43,15 +45,19 @@ export function afterTest(given: unknown, hook: () => Promise<void>): void {
   else context?.after?.(hook);
 }
 
-/** Whether the runner reports the end of the test of this context. */
+/** Whether the runner reports the end of the test of this context. A top-level `before` hook has no test. */
 export function hasEnd(given: unknown): boolean {
   const context = given as Context | undefined;
-  return Boolean(context?.onTestFinished ?? context?.after);
+  return Boolean(context?.onTestFinished ?? context?.after) && context?.name !== "<root>";
 }
 
-/** Whether a test has skipped itself, after which older releases of Vitest don't report its end. */
-export function isSkipped(given: unknown): boolean {
-  return (given as Context).task?.result?.state === "skip";
+/**
+ * Whether a test is over, although its hooks may not have run. Older releases of Vitest omit them if a test skips
+ * itself. node:test omits those that follow a failed one, and doesn't wait for those of a cancelled subtest.
+ */
+export function isOver(given: unknown): boolean {
+  const context = given as Context;
+  return context.onTestFinished ? context.task?.result?.state === "skip" : context.signal?.aborted === true;
 }
 
 /** Only node:test has subtests. Before Node.js 20.16, a context doesn't show whether it belongs to one. */
