@@ -147,7 +147,7 @@ export async function fieldsAndMatchesStayText(open) {
     { value: { base64: Buffer.from(`${"\0".repeat(200)}\xca\xfe`, "latin1").toString("base64") } },
   ]);
   const page = await open(`${broker}/#/topics/odd?record=0:0&q=müller&header=trace%3Df2`);
-  await shows(page, ".match", ["Müller", "Müller", "f2"]);
+  await shows(page, ".match", ["f2", "Müller", "Müller", "f2"]);
   await page.goto(`${broker}/#/topics/odd?record=0:0`);
   await search(page, "<img src=x");
   await shows(page, ".panel .match", ["<img src=x", "<img src=x"]);
