@@ -21,7 +21,9 @@ func (s *Server) watchFetch(r *wire.Request, req *kmsg.FetchRequest) {
 	isolation, follows := replica.Isolation(req.IsolationLevel), r.Internal()
 	half := s.p.Later(s.p.Virtual(int64(req.MaxWaitMillis))/2, "half of a fetch's time", func() {
 		readable := s.readableOffsets(isolation, follows)
-		s.p.Later(wakingTime, "overdue", func() { overdue = readable })
+		if req.MaxWaitMillis > 0 { // other fetches are never parked, but may wait for the disk
+			s.p.Later(wakingTime, "overdue", func() { overdue = readable })
+		}
 	})
 	s.OnCompletion(r, func(resp kmsg.Response) {
 		s.w.Cancel(half)
@@ -61,8 +63,6 @@ func (s *Server) readableOffsets(
 			switch _, highWatermark, lastStable := p.Offsets(); {
 			case follows:
 				readable[tp] = readableByFollowers(p)
-			case isolation == replica.ReadCommitted && len(unresolvedHoles(p)) > 0:
-				// A hole may hold the markers of earlier transactions, so reads before it fail too.
 			case isolation == replica.ReadCommitted:
 				readable[tp] = storage.OffsetSetOf(storage.OffsetRange{End: lastStable})
 			default:
@@ -77,15 +77,10 @@ func (s *Server) readableOffsets(
 // that fetch continues after a loss.
 func readableByFollowers(p handlers.Partition) storage.OffsetSet {
 	var blocked storage.OffsetSet
-	for _, hole := range unresolvedHoles(p) {
-		blocked.Add(storage.OffsetRange{Start: hole.Start, End: hole.End + 1})
+	if stored, ok := p.(interface{ OpenedLog() *storage.Log }); ok && stored.OpenedLog() != nil {
+		for _, hole := range stored.OpenedLog().Integrity().UnresolvedHoles() {
+			blocked.Add(storage.OffsetRange{Start: hole.Start, End: hole.End + 1})
+		}
 	}
 	return storage.OffsetSetOf(storage.OffsetRange{End: p.LogEndOffset()}).Minus(blocked)
-}
-
-func unresolvedHoles(p handlers.Partition) storage.OffsetSet {
-	if stored, ok := p.(interface{ OpenedLog() *storage.Log }); ok && stored.OpenedLog() != nil {
-		return stored.OpenedLog().Integrity().UnresolvedHoles()
-	}
-	return nil
 }
