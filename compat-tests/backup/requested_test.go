@@ -79,6 +79,8 @@ func TestRestore_ends_a_promoted_partition_for_its_link_too(t *testing.T) {
 	original := proc.Start(t)
 	run(t, "follow", "start", "prod", "--from", source.Addr, "--http", original.HTTP)
 	run(t, "follow", "promote", "prod", "--quiet", "100ms", "--http", original.HTTP)
+	produce(t, c, 2, 10)
+	run(t, "follow", "recover", "prod", "--http", original.HTTP)
 	run(t, "backup", backups, "--http", original.HTTP)
 	original.Kill()
 
@@ -93,7 +95,7 @@ func TestRestore_ends_a_promoted_partition_for_its_link_too(t *testing.T) {
 		return found
 	})
 	expect.Equal(t, "the group's offset", committed.At, 4)
-	refused(t, "only at the source (partition 0: 4 to 9)", "follow", "status", "prod", "--http", b.HTTP)
+	refused(t, "only at the source (partition 0: 4 to 11)", "follow", "status", "prod", "--http", b.HTTP)
 }
 
 func TestTiered_a_restore_rejects_the_directory_of_an_empty_start(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -28,9 +29,13 @@ type recoveredOffsets struct {
 	// SealedMillis identifies the promotion, in case the topic is deleted and mirrored again.
 	SealedMillis int64   `json:"sealedMillis"`
 	Next         []int64 `json:"next"`
-	// Producers are the producer IDs with which recoveries have written to the topic. It is new in format version 18.
-	// Older brokers drop it.
+
+	// The following fields are new in format version 18. Older brokers drop them.
+
+	// Producers are the producer IDs with which recoveries have written to the topic.
 	Producers []int64 `json:"producers,omitempty"`
+	// Ends are the promotion's end offsets, after which the records were appended.
+	Ends []int64 `json:"ends,omitempty"`
 }
 
 // recoveredOf returns, for each of the source's partitions, the first offset that has not been copied to this cluster.
@@ -40,6 +45,12 @@ func (l *link) recoveredOf(topic string, partitions int) recoveredOffsets {
 	if json.Unmarshal([]byte(l.note(recoveredNote+topic)), &r) != nil || r.SealedMillis != f.SealedMillis {
 		r = recoveredOffsets{SealedMillis: f.SealedMillis, Next: f.Ends}
 	}
+	for n := range min(len(r.Ends), len(f.Ends), len(r.Next)) {
+		if f.Ends[n] < r.Ends[n] { // a restore has ended the partition before its recovered records
+			r.Next[n] = f.Ends[n]
+		}
+	}
+	r.Ends = slices.Clone(f.Ends)
 	r.Next = append(r.Next, make([]int64, max(partitions-len(r.Next), 0))...)
 	return r
 }

@@ -290,11 +290,12 @@ func TestLateRecords_AreClearedOnlyByACompleteCheck(t *testing.T) {
 		l.fromSource = failingRequests(kmsg.ListOffsets, errRefused)
 		watch("unknown", true, 0)
 		l.fromSource = nil
-		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{f.SealedMillis - 1, []int64{3, 2}, nil}))
+		l.setNote(recoveredNote+"orders",
+			asJSON(recoveredOffsets{SealedMillis: f.SealedMillis - 1, Next: []int64{3, 2}}))
 		watch("recovered after an earlier promotion", true, 0)
-		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{f.SealedMillis, []int64{3}, nil}))
+		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{SealedMillis: f.SealedMillis, Next: []int64{3}}))
 		expect.Equal(t, "offsets of further partitions", l.recoveredOf("orders", 3).Next, []int64{3, 0, 0})
-		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{f.SealedMillis, []int64{3, 2}, nil}))
+		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{SealedMillis: f.SealedMillis, Next: []int64{3, 2}}))
 		watch("recovered", false, 0)
 		l.setNote(recoveryLockNote, fmt.Sprint(time.Now().Add(time.Second).UnixMilli()))
 		expect.ErrorIs(t, "another recovery runs", l.Recover(t.Context(), "prod"), kerr.PolicyViolation)
