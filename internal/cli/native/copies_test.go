@@ -1,6 +1,7 @@
 package native_test
 
 import (
+	"encoding/binary"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -62,6 +63,25 @@ func TestProduce_stops_at_a_schema_ID_that_means_another_schema(t *testing.T) {
 		expect.RequireNoError(t, "produce"+flags, err)
 		expect.Equal(t, "notices of produce"+flags, notices, "")
 	}
+}
+
+func TestProduce_copies_numeric_keys_that_start_like_a_schema_ID(t *testing.T) {
+	staging, b := withRegistry(t, kbrokertest.Topic("orders", 1))
+	staging.want(orderAvro, "schema add orders-value -")
+	const value = "\x00\x00\x00\x00\x01\x0e"
+	key := binary.BigEndian.AppendUint64(nil, 20_000_000)
+	b.Produce(t, "orders", kbrokertest.NewRecord{Key: key, Value: []byte(value)})
+	b.ProduceText(t, "orders", value+"x")
+	export, damaged := staging.output("consume orders --json -n 1"), staging.output("consume orders --json --from -1")
+
+	s, target := withRegistry(t, kbrokertest.Topic("orders", 1))
+	s.want(strings.Replace(orderAvro, "Order", "Customer", 1), "schema add customers-value -")
+	s.want(orderAvro, "schema add orders-value -")
+	s.want(export, "produce orders --json --schema orders-value")
+	expect.Equal(t, "the key", []byte(target.Records(t, "orders", 1)[0].Key), key)
+
+	// Other data that has failed to decode is still checked.
+	s.fails(damaged, "produce orders --json", `Avro "Customer"`)
 }
 
 func TestProduce_gives_one_notice_if_schema_IDs_cannot_be_checked(t *testing.T) {

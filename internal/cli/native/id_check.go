@@ -14,6 +14,9 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
+// longBytes is the size of what Java's LongSerializer writes. The numbers from 2^24 start like data with a schema ID.
+const longBytes = 8
+
 // idCheck finds exported records whose schema IDs mean something else in the target's registry. Each registry counts
 // its IDs from 1, and a deserializer often reads data of another schema without an error.
 type idCheck struct {
@@ -35,7 +38,8 @@ func (s *Session) newIDCheck() *idCheck {
 func (c *idCheck) check(ctx context.Context, r *kgo.Record, part serde.Part, given jsonrecord.Part) error {
 	origin := given.Origin
 	wasDecoded := given.Decoded != nil || origin != (jsonrecord.Origin{})
-	if !wasDecoded || c.hasGivenUp {
+	isNumber := given.Decoded == nil && len(given.Data) == longBytes // the schema of its "ID" has failed to decode it
+	if !wasDecoded || isNumber || c.hasGivenUp {
 		return nil
 	}
 	found, err := c.codec.Identify(ctx, r.Topic, part, given.Data, headersOf(r))
