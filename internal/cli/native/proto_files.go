@@ -79,9 +79,17 @@ func (p *protoFlags) load() (*protobuf.MessageSet, error) {
 	if err != nil {
 		return nil, err
 	}
+	inputs, ofAllSets := make([]protoInput, len(p.files)), map[string]string{}
+	for i, typed := range p.files {
+		if inputs[i], err = readProtoFile(typed, dirs); err != nil {
+			return nil, fmt.Errorf("--proto-file: %w", err)
+		}
+		maps.Copy(ofAllSets, inputs[i].described)
+	}
+
 	set := new(protobuf.MessageSet)
-	for _, typed := range p.files {
-		files, err := loadProtoFile(typed, dirs)
+	for _, in := range inputs {
+		files, err := in.load(dirs, ofAllSets)
 		if err != nil {
 			return nil, fmt.Errorf("--proto-file: %w", err)
 		}
@@ -114,36 +122,52 @@ func protoDirs(typed []string) (dirs []string, err error) {
 
 func readImport(path string) (string, error) { return kafkaclient.ReadText(path, schema.MaxBytes) }
 
-// loadProtoFile returns a .proto file, or the files of a descriptor set. Like protoc, it also seeks the file in dirs.
-func loadProtoFile(typed string, dirs []string) (files []*protofiles.File, err error) {
-	path, err := config.Path(typed)
-	if err != nil {
-		return nil, err
+// protoInput is the content of a --proto-file.
+type protoInput struct {
+	path   string
+	source string
+	// described holds the files of a descriptor set by their names. It is nil for a .proto file.
+	described map[string]string
+}
+
+// readProtoFile reads a .proto file or a descriptor set. Like protoc, it also seeks the file in dirs.
+func readProtoFile(typed string, dirs []string) (in protoInput, err error) {
+	if in.path, err = config.Path(typed); err != nil {
+		return in, err
 	}
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		path = cmp.Or(protofiles.Find(dirs, path, ""), path)
+	if _, err := os.Stat(in.path); errors.Is(err, fs.ErrNotExist) {
+		in.path = cmp.Or(protofiles.Find(dirs, in.path, ""), in.path)
 	}
-	content, err := kafkaclient.ReadFile(path, maxProtoFileBytes)
+	content, err := kafkaclient.ReadFile(in.path, maxProtoFileBytes)
 	if err != nil {
-		return nil, err
-	}
-	parents, err := parentsOf(path)
-	if err != nil {
-		return nil, err
+		return in, err
 	}
 
-	described, isSet := protobuf.SplitDescriptorSet(content)
-	loader := protofiles.Loader{Dirs: slices.Concat(dirs, parents), Read: readImport, Described: described}
-	if !isSet {
-		source, err := text.Decode(content)
-		if err != nil {
-			return nil, fmt.Errorf("%s is neither a descriptor set nor .proto text in UTF-8", path)
-		}
-		f, err := loader.Load(path, source)
+	var isSet bool
+	if in.described, isSet = protobuf.SplitDescriptorSet(content); isSet {
+		return in, nil
+	}
+	if in.source, err = text.Decode(content); err != nil {
+		return in, fmt.Errorf("%s is neither a descriptor set nor .proto text in UTF-8", in.path)
+	}
+	return in, nil
+}
+
+// load returns the .proto file, or the files of the descriptor set. ofAllSets holds the files of all descriptor sets,
+// because a build may write a set for each module, without its imports.
+func (in protoInput) load(dirs []string, ofAllSets map[string]string) (files []*protofiles.File, err error) {
+	parents, err := parentsOf(in.path)
+	if err != nil {
+		return nil, err
+	}
+	loader := protofiles.Loader{Dirs: slices.Concat(dirs, parents), Read: readImport, Described: maps.Clone(ofAllSets)}
+	maps.Copy(loader.Described, in.described)
+	if in.described == nil {
+		f, err := loader.Load(in.path, in.source)
 		return []*protofiles.File{f}, err
 	}
-	for _, name := range slices.Sorted(maps.Keys(described)) {
-		f, err := loader.Import(name, path)
+	for _, name := range slices.Sorted(maps.Keys(in.described)) {
+		f, err := loader.Import(name, in.path)
 		if err != nil {
 			return nil, err
 		}

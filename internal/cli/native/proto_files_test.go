@@ -81,12 +81,20 @@ func TestProtoFile_can_be_a_descriptor_set(t *testing.T) {
 		return &descriptorpb.FileDescriptorProto{Name: &name, Syntax: new("proto3"), Dependency: imports,
 			MessageType: []*descriptorpb.DescriptorProto{{Name: &message, Field: []*descriptorpb.FieldDescriptorProto{field}}}}
 	}
-	testkit.WriteFile(t, "protos/all.binpb", testkit.Must(proto.Marshal(&descriptorpb.FileDescriptorSet{
-		File: []*descriptorpb.FileDescriptorProto{file("sum.proto", "Sum", ".common.Money", "common/money.proto"),
-			file("bill.proto", "Bill", ".Sum", "sum.proto")}})))
+	writeSet := func(path string, files ...*descriptorpb.FileDescriptorProto) {
+		testkit.WriteFile(t, path, testkit.Must(proto.Marshal(&descriptorpb.FileDescriptorSet{File: files})))
+	}
+	sumFile := file("sum.proto", "Sum", ".common.Money", "common/money.proto")
+	billFile := file("bill.proto", "Bill", ".Sum", "sum.proto")
+	writeSet("protos/all.binpb", sumFile, billFile)
 	const bill, flags = `{"of":{"of":{"cents":5,"currency":"EUR"}}}`, " --proto-file protos/all.binpb --message Bill"
 	s.want(bill, "produce bills"+flags)
 	s.prints("consume bills"+flags, bill+"\n")
+
+	// A set can import the files of another one.
+	writeSet("protos/sum.binpb", sumFile)
+	writeSet("protos/bill.binpb", billFile)
+	s.prints("consume bills --proto-file protos/bill.binpb --proto-file protos/sum.binpb --message Bill", bill+"\n")
 }
 
 func TestProtoFile_marks_other_records_and_an_export_imports_unchanged(t *testing.T) {
@@ -119,6 +127,20 @@ func TestProtoFile_marks_other_records_and_an_export_imports_unchanged(t *testin
 	if strings.Count(notices, "\n") != 1 || !strings.Contains(notices, "field 9 of shop.v1.Order") {
 		t.Errorf("notices: got %q, want one about field 9", notices)
 	}
+}
+
+func TestProtoFile_does_not_turn_an_exported_record_into_another_message(t *testing.T) {
+	s, _ := withRegistry(t, kbrokertest.Topic("copy", 1))
+	writeProtos(t)
+	s.want(`syntax = "proto3"; package old; message Order { int32 id = 1; } message Refund { int32 id = 1; }`,
+		"schema add events -")
+	s.want("", `produce orders {"id":1} --schema events`)
+	s.want("", `produce orders {"id":2} --schema events --message Refund`)
+	export := s.output("consume orders --json" + orderFlags)
+
+	s.fails(export, "produce copy --json"+orderFlags, "record 2", `"old.Refund"`, "shop.v1.Order", "omit --proto-file")
+	s.want(strings.Replace(export, `"name":"old.Refund",`, "", 1), "produce copy --json"+orderFlags)
+	s.prints("consume copy"+orderFlags, `{"id":1}`+"\n"+`{"id":1}`+"\n"+`{"id":2}`+"\n")
 }
 
 func TestProtoFile_errors_come_before_anything_is_produced_or_committed(t *testing.T) {

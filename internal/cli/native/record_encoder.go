@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	jsonrecord "github.com/kbroker/kbroker/internal/control/record"
 	"github.com/kbroker/kbroker/internal/registry/schema"
@@ -132,11 +133,7 @@ func (e *recordEncoder) bytesOf(ctx context.Context, r *kgo.Record, p *partEncod
 	if p.ofFile == nil {
 		return p.withSubject(given)
 	}
-	data, err := encodeMessage(p.ofFile, given)
-	if err != nil {
-		return nil, fmt.Errorf("the %s cannot be encoded as %s: %w", p.part, p.ofFile.Name(), err)
-	}
-	return data, nil
+	return p.withFile(given)
 }
 
 // encodes reports whether the part's input is JSON to encode.
@@ -151,6 +148,21 @@ func (p *partEncoder) withSubject(given jsonrecord.Part) ([]byte, error) {
 	data, err := encoder.Encode(jsonOf(given))
 	if err != nil {
 		return nil, fmt.Errorf(failure, p.part, p.subject, err)
+	}
+	return data, nil
+}
+
+// withFile encodes a part without a schema ID. An export can have other messages than the one that was passed to
+// consume, because a schema ID takes precedence there, and nothing would tell them apart afterwards.
+func (p *partEncoder) withFile(given jsonrecord.Part) ([]byte, error) {
+	exported, wanted := protoreflect.FullName(given.Origin.Message()), protoreflect.FullName(p.ofFile.Name())
+	if exported != "" && exported.Name() != wanted.Name() {
+		return nil, fmt.Errorf("the %s is %.200q, but %s is %s. To copy the record unchanged, omit --proto-file. To "+
+			`convert it, remove "name" from its decoded %[1]s`, p.part, exported, messageFlag(p.part), wanted)
+	}
+	data, err := encodeMessage(p.ofFile, given)
+	if err != nil {
+		return nil, fmt.Errorf("the %s cannot be encoded as %s: %w", p.part, wanted, err)
 	}
 	return data, nil
 }
