@@ -245,13 +245,20 @@ func (c *call) describeConfigs(entities []entity) error {
 			return nil
 		}
 	}
-	for _, name := range names {
-		if err := c.describeResource(first, kind, name); err != nil {
+	perRequest := maxResourcesPerRequest
+	if strings.HasPrefix(first.kind, "broker") {
+		perRequest = 1 // each broker describes only itself
+	}
+	for some := range slices.Chunk(names, perRequest) {
+		if err := c.describeResources(first, kind, some); err != nil {
 			return err
 		}
 	}
 	return nil
 }
+
+// maxResourcesPerRequest limits the size of a DescribeConfigs response with synonyms.
+const maxResourcesPerRequest = 500
 
 // hasInvalidName reports whether the name is invalid for the entity's type. For such a name, the caller sends the
 // request although the entity doesn't exist, so that the user sees the broker's error message.
@@ -295,11 +302,9 @@ func (c *call) entityNames(kind string) (names []string, err error) {
 		return nil, err
 	}
 	for _, r := range response.ConfigResources {
-		if !slices.Contains(names, r.Name) {
-			names = append(names, r.Name)
-		}
+		names = append(names, r.Name)
 	}
-	return names, kerr.ErrorForCode(response.ErrorCode)
+	return distinct(names), kerr.ErrorForCode(response.ErrorCode)
 }
 
 // configSourceNames has Kafka's name for each config source.
@@ -325,17 +330,37 @@ func dynamicSource(e entity, name string) kmsg.ConfigSource {
 	return 8
 }
 
-func (c *call) describeResource(e entity, kind kmsg.ConfigResourceType, name string) error {
+func (c *call) describeResources(e entity, kind kmsg.ConfigResourceType, names []string) error {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.IncludeSynonyms = true
-	r := kmsg.NewDescribeConfigsRequestResource()
-	r.ResourceType, r.ResourceName = kind, name
-	request.Resources = append(request.Resources, r)
+	for _, name := range names {
+		r := kmsg.NewDescribeConfigsRequestResource()
+		r.ResourceType, r.ResourceName = kind, name
+		request.Resources = append(request.Resources, r)
+	}
 	response, err := request.RequestWith(c.ctx, c.client)
 	if err != nil {
 		return err
 	}
-	result := response.Resources[0]
+
+	results := map[string]kmsg.DescribeConfigsResponseResource{}
+	for _, r := range response.Resources {
+		results[r.ResourceName] = r
+	}
+	for _, name := range names {
+		result, ok := results[name]
+		if !ok {
+			return fmt.Errorf("the broker's response lacks the configs of %s", name)
+		}
+		if err := c.printResource(e, result); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *call) printResource(e entity, result kmsg.DescribeConfigsResponseResource) error {
+	name := result.ResourceName
 	if err := exception(result.ErrorCode, result.ErrorMessage); err != nil {
 		return err
 	}

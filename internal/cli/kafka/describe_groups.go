@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -18,17 +19,26 @@ import (
 
 // group fetches the description of a group. Its errors have the same wording as in Kafka's tool.
 func (c *call) group(name string) (lookup.Group, error) {
-	if name == "" {
-		return lookup.Group{}, exception(kerr.InvalidGroupID.Code, new("The group id is invalid."))
+	found, err := c.groups([]string{name})
+	if err != nil {
+		return lookup.Group{}, err
 	}
-	g, err := lookup.DescribeGroup(c.ctx, c.admin, name)
-	switch {
-	case err != nil, g.Err == nil:
-		return g, err
-	case errors.Is(g.Err, kerr.GroupIDNotFound):
-		return g, exception(kerr.GroupIDNotFound.Code, new(c.missingGroupMessage(name)))
+	return found[name], c.groupError(found[name])
+}
+
+// groups fetches the descriptions of groups. The caller must check each with groupError.
+func (c *call) groups(names []string) (map[string]lookup.Group, error) {
+	if slices.Contains(names, "") {
+		return nil, exception(kerr.InvalidGroupID.Code, new("The group id is invalid."))
 	}
-	return g, g.Err
+	return lookup.DescribeGroups(c.ctx, c.admin, names)
+}
+
+func (c *call) groupError(g lookup.Group) error {
+	if errors.Is(g.Err, kerr.GroupIDNotFound) {
+		return exception(kerr.GroupIDNotFound.Code, new(c.missingGroupMessage(g.Name)))
+	}
+	return g.Err
 }
 
 // epochIn formats the epoch of a group or member, or "-" for the classic protocol.
@@ -55,9 +65,36 @@ func (c *call) describeGroups() error {
 	if err != nil {
 		return err
 	}
+	return c.describeInBatches(names, lookup.MaxGroupsPerRequest)
+}
+
+func (c *call) describeInBatches(names []string, size int) error {
+	for some := range slices.Chunk(names, size) {
+		if err := c.describeBatch(some); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// describeBatch describes several groups with as many requests as one.
+func (c *call) describeBatch(names []string) error {
+	found, err := c.groups(names)
+	var offsets groupOffsets
+	if err == nil && !c.has("members") && !c.has("state") {
+		offsets = c.offsetsOf(found)
+	}
+	if cmp.Or(err, offsets.endsErr) != nil && len(names) > 1 {
+		// One group or topic can fail a whole request. The groups before it are still to be printed.
+		return c.describeInBatches(names, 1)
+	}
+	if err != nil {
+		return err
+	}
+
 	for _, name := range names {
-		g, err := c.group(name)
-		if err != nil {
+		g := found[name]
+		if err := c.groupError(g); err != nil {
 			return err
 		}
 		switch g.State {
@@ -72,7 +109,7 @@ func (c *call) describeGroups() error {
 		case c.has("state"):
 			c.printState(g)
 		default:
-			if err := c.printOffsets(g); err != nil {
+			if err := c.printOffsets(g, offsets); err != nil {
 				return err
 			}
 		}
@@ -142,15 +179,35 @@ func formatAssignment(set kadm.TopicsSet) string {
 	return cmp.Or(strings.Join(all, ";"), "-")
 }
 
-func (c *call) printOffsets(g lookup.Group) error {
-	committed, err := lookup.CommittedOffsets(c.ctx, c.admin, g.Name)
+// groupOffsets holds the committed offsets of groups, and the end offsets of their topics.
+type groupOffsets struct {
+	committed lookup.Committed
+	ends      kadm.ListedOffsets
+	endsErr   error
+}
+
+func (c *call) offsetsOf(groups map[string]lookup.Group) groupOffsets {
+	names := slices.DeleteFunc(mapkeys.Sorted(groups), func(name string) bool { return groups[name].Err != nil })
+	o := groupOffsets{committed: lookup.FetchCommitted(c.ctx, c.admin, names)}
+	var topics []string
+	for _, name := range names {
+		committed, _ := o.committed.Of(name) // printOffsets returns the error
+		topics = append(topics, mapkeys.Sorted(groups[name].Owners(committed))...)
+	}
+	if len(topics) > 0 {
+		o.ends, o.endsErr = lookup.ErrorsByPartition(c.admin.ListEndOffsets(c.ctx, distinct(topics)...))
+	}
+	return o
+}
+
+func (c *call) printOffsets(g lookup.Group, offsets groupOffsets) error {
+	committed, err := offsets.committed.Of(g.Name)
 	owners := g.Owners(committed)
 	if err != nil || len(owners) == 0 {
 		return err
 	}
-	ends, err := lookup.ErrorsByPartition(c.admin.ListEndOffsets(c.ctx, mapkeys.Sorted(owners)...))
-	if err != nil {
-		return err
+	if offsets.endsErr != nil {
+		return offsets.endsErr
 	}
 	groupWidth, topicWidth, idWidth, hostWidth := max(columnWidth, len(g.Name)), columnWidth, columnWidth, columnWidth
 	rows := map[topicPartition]lookup.Member{}
@@ -179,7 +236,7 @@ func (c *call) printOffsets(g lookup.Group) error {
 				leader = strconv.Itoa(int(o.LeaderEpoch))
 			}
 		}
-		if e, ok := ends.Lookup(at.topic, at.partition); ok && e.Err == nil {
+		if e, ok := offsets.ends.Lookup(at.topic, at.partition); ok && e.Err == nil {
 			end = strconv.FormatInt(e.Offset, 10)
 			if hasOffset {
 				lag = strconv.FormatInt(e.Offset-o.At, 10)

@@ -30,26 +30,55 @@ type Member struct {
 	Has, Target      kadm.TopicsSet
 }
 
-// DescribeGroup describes a group. It tries the consumer protocol first, then the classic protocol.
+// DescribeGroup is DescribeGroups for one group.
 func DescribeGroup(ctx context.Context, admin *kadm.Client, name string) (Group, error) {
-	instance := func(id *string) string { return *cmp.Or(id, new("")) }
-	newer, err := admin.DescribeConsumerGroups(ctx, name)
-	if d, ok := newer[name]; err == nil && ok && d.Err == nil {
-		g := Group{Name: name, State: d.State, Assignor: d.AssignorName, Epoch: d.Epoch, TargetEpoch: d.AssignmentEpoch,
-			Coordinator: d.Coordinator}
-		for _, m := range d.Members {
-			g.Members = append(g.Members, Member{ID: m.MemberID, Client: m.ClientID, Host: m.ClientHost,
-				Instance: instance(m.InstanceID), Epoch: m.MemberEpoch, Has: m.Assignment, Target: m.TargetAssignment})
+	found, err := DescribeGroups(ctx, admin, []string{name})
+	return found[name], err
+}
+
+// DescribeGroups describes one or more groups. It tries the consumer protocol first, then the classic protocol. It
+// fails if the user may not describe one of them.
+func DescribeGroups(ctx context.Context, admin *kadm.Client, names []string) (map[string]Group, error) {
+	newer, err := admin.DescribeConsumerGroups(ctx, names...)
+	if _, isDenied := errors.AsType[*kadm.AuthError](err); isDenied && len(names) > 1 {
+		return nil, err // kadm has dropped the other groups, which the classic protocol would report as missing
+	}
+	found := map[string]Group{}
+	var mayBeClassic []string
+	for _, name := range names {
+		switch d, ok := newer[name]; {
+		case !ok, errors.Is(d.Err, kerr.GroupIDNotFound), errors.Is(d.Err, kerr.UnsupportedVersion):
+			mayBeClassic = append(mayBeClassic, name)
+		case d.Err != nil:
+			found[name] = Group{Name: name, Err: d.Err}
+		default:
+			found[name] = consumerGroup(d)
 		}
-		return g, nil
 	}
-	failure := newer[name].Err
-	mayBeClassic := errors.Is(failure, kerr.GroupIDNotFound) || errors.Is(failure, kerr.UnsupportedVersion)
-	if failure != nil && !mayBeClassic {
-		return Group{Name: name, Err: failure}, nil
+	if len(mayBeClassic) == 0 {
+		return found, nil
 	}
-	older, err := admin.DescribeGroups(ctx, name)
-	d := older[name]
+
+	older, err := admin.DescribeGroups(ctx, mayBeClassic...)
+	for _, name := range mayBeClassic {
+		found[name] = classicGroup(name, older[name])
+	}
+	return found, err
+}
+
+func instanceOf(id *string) string { return *cmp.Or(id, new("")) }
+
+func consumerGroup(d kadm.DescribedConsumerGroup) Group {
+	g := Group{Name: d.Group, State: d.State, Assignor: d.AssignorName, Epoch: d.Epoch, TargetEpoch: d.AssignmentEpoch,
+		Coordinator: d.Coordinator}
+	for _, m := range d.Members {
+		g.Members = append(g.Members, Member{ID: m.MemberID, Client: m.ClientID, Host: m.ClientHost,
+			Instance: instanceOf(m.InstanceID), Epoch: m.MemberEpoch, Has: m.Assignment, Target: m.TargetAssignment})
+	}
+	return g
+}
+
+func classicGroup(name string, d kadm.DescribedGroup) Group {
 	g := Group{Name: name, State: d.State, Assignor: d.Protocol, Classic: true, Coordinator: d.Coordinator, Err: d.Err}
 	if d.Err == nil && d.State == "Dead" {
 		g.Err = kerr.GroupIDNotFound
@@ -62,9 +91,9 @@ func DescribeGroup(ctx context.Context, admin *kadm.Client, name string) (Group,
 			}
 		}
 		g.Members = append(g.Members, Member{ID: m.MemberID, Client: m.ClientID, Host: m.ClientHost,
-			Instance: instance(m.InstanceID), Has: has})
+			Instance: instanceOf(m.InstanceID), Has: has})
 	}
-	return g, err
+	return g
 }
 
 // Owners returns the owner of each partition that is assigned or has a committed offset, by topic. The owner of an
@@ -88,13 +117,30 @@ func (g Group) Owners(committed kadm.OffsetResponses) map[string]map[int32]Membe
 	return owners
 }
 
-// CommittedOffsets returns all offsets of a group. It fails if one can't be fetched, because that partition would look
-// as if it had none.
+// CommittedOffsets is Committed.Of for a single group.
 func CommittedOffsets(ctx context.Context, admin *kadm.Client, group string) (kadm.OffsetResponses, error) {
-	committed, err := admin.FetchOffsets(ctx, group)
-	if err != nil {
-		return nil, err
+	return FetchCommitted(ctx, admin, []string{group}).Of(group)
+}
+
+// Committed holds the committed offsets of groups, or their errors.
+type Committed kadm.FetchOffsetsResponses
+
+// FetchCommitted fetches the offsets of groups, with one request for each coordinator.
+func FetchCommitted(ctx context.Context, admin *kadm.Client, groups []string) Committed {
+	return Committed(admin.FetchManyOffsets(ctx, groups...))
+}
+
+// Of returns all offsets of a group. It fails if one couldn't be fetched, because that partition would look as if it
+// had none.
+func (c Committed) Of(group string) (kadm.OffsetResponses, error) {
+	response, ok := c[group]
+	if !ok {
+		return nil, fmt.Errorf("the coordinator's response lacks the offsets of group %s", group)
 	}
+	if response.Err != nil {
+		return nil, response.Err
+	}
+	committed := response.Fetched
 	for _, o := range committed.Sorted() {
 		if o.Err != nil {
 			return nil, fmt.Errorf("cannot fetch the committed offset of partition %d of %s: %w", o.Partition, o.Topic, o.Err)
