@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"strings"
 
 	"golang.org/x/text/encoding/unicode"
 )
@@ -14,20 +13,24 @@ import (
 // byteOrderMark is written by some editors at the start of a file.
 const byteOrderMark = "\ufeff"
 
-// lines calls do for each line of the input. CR ends lines only in input that has no LF, so that values can contain it.
-func lines(in io.Reader, do func(string) error) error {
-	r, err := asUTF8(bufio.NewReader(in))
+// inputBuffer is the size of the buffer for standard input.
+const inputBuffer = 64 << 10
+
+// lines calls do for each line of the input, which do may keep. CR ends lines only in input that has no LF, so that
+// values can contain it.
+func lines(in io.Reader, do func([]byte) error) error {
+	r, err := asUTF8(bufio.NewReaderSize(in, inputBuffer))
 	for first := true; err == nil; first = false {
-		var read string
-		read, err = r.ReadString('\n')
+		var read []byte
+		read, err = r.ReadBytes('\n')
 		if err != nil && !errors.Is(err, io.EOF) {
 			break // the line is incomplete, for example after Ctrl-C
 		}
 		if first && errors.Is(err, io.EOF) {
-			read = strings.ReplaceAll(read, "\r", "\n")
+			read = bytes.ReplaceAll(read, []byte("\r"), []byte("\n"))
 		}
-		for line := range strings.Lines(read) {
-			if err := do(strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")); err != nil {
+		for line := range bytes.Lines(read) {
+			if err := do(bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))); err != nil {
 				return err
 			}
 		}

@@ -25,8 +25,8 @@ func TestLines(t *testing.T) {
 		"one high byte":     {"\xff", []string{"\xff"}},
 	} {
 		var got []string
-		testkit.Check(t, lines(iotest.OneByteReader(strings.NewReader(c.in)), func(line string) error {
-			got = append(got, line)
+		testkit.Check(t, lines(iotest.OneByteReader(strings.NewReader(c.in)), func(line []byte) error {
+			got = append(got, string(line))
 			return nil
 		}))
 		if !slices.Equal(got, c.want) {

@@ -45,8 +45,8 @@ func (d *Data) UnmarshalJSON(b []byte) error {
 		*d = nil
 		return nil
 	case b[0] == '"':
-		s, err := rest.Text(b)
-		*d = Data(s)
+		var err error
+		*d, err = rest.Text(b)
 		return err
 	case b[0] == '{' && bytes.Contains(b, []byte(`"base64"`)):
 		var named map[string]json.RawMessage

@@ -112,7 +112,7 @@ func (d *decoded) UnmarshalJSON(b []byte) error {
 const noTimestamp = -1
 
 // Decode decodes a record from valid JSON: as the control API takes or returns it, as kbroker consume --json or kcat -J
-// prints it, or as the console downloads it. Unknown fields are errors.
+// prints it, or as the console downloads it. Unknown fields are errors. The result doesn't point into document.
 func Decode(document json.RawMessage) (in Input, err error) {
 	f, err := rest.Unmarshal[inputFields](bytes.TrimSpace(document))
 	if err != nil {
@@ -159,7 +159,7 @@ func newPart(ofAPI, ofCommand decoded, subject, message string) Part {
 func (p *Part) read(shown json.RawMessage, exact []byte, schemaID *int) (err error) {
 	switch {
 	case schemaID != nil:
-		p.Decoded = Data(shown)
+		p.Decoded = bytes.Clone(shown)
 	case shown != nil:
 		p.IsString, err = shown[0] == '"', p.Data.UnmarshalJSON(shown)
 	}

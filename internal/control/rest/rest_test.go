@@ -276,3 +276,13 @@ func (d *deadlines) SetReadDeadline(t time.Time) error {
 	d.now = append(d.now, map[bool]string{true: "unlimited", false: "limited"}[t.IsZero()])
 	return nil
 }
+
+func TestUnmarshal_takes_only_the_last_of_repeated_fields(t *testing.T) {
+	got, err := rest.Unmarshal[dish]([]byte(`{"portion": "x", "tags": ["a", "b"], "portion": 2, "tags": "c"}`))
+	expect.RequireNoError(t, "an invalid field before a valid one", err)
+	expect.Equal(t, "portion", *got.Portion, 2)
+	expect.Equal(t, "tags", got.Tags, []string{"c"})
+
+	_, err = rest.Unmarshal[dish]([]byte(`{"portion": 2, "portion": "x", "name": "soup"}`))
+	expect.ErrorContains(t, "an invalid field after a valid one", err, `portion can't be "x"`)
+}

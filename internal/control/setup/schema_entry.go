@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -81,8 +82,8 @@ func (f *File) schemaTextOf(n *node) (string, error) {
 		return string(n.json()), nil
 	}
 	// Every schema has one of these characters.
-	if inline, err := rest.Text(n.text); err == nil && strings.ContainsAny(inline, `{";`) {
-		return inline, nil
+	if inline, err := rest.Text(n.text); err == nil && bytes.ContainsAny(inline, `{";`) {
+		return string(inline), nil
 	}
 	_, content, err := f.readNamedFile(n)
 	return content, err
