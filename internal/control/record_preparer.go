@@ -30,12 +30,13 @@ func NewRecordPreparer(ctx context.Context, t NewTopic, defaults Schemas, schema
 	return p
 }
 
-// Prepare returns the topic's next record with its partition. index is the record's position, for error messages.
-func (p *RecordPreparer) Prepare(in record.Input, index int, nowMillis int64) (ingest.Record, int32, error) {
+// Prepare returns the topic's next record with its partition. The timestamp is 0 if the input has none. index is the
+// record's position, for error messages.
+func (p *RecordPreparer) Prepare(in record.Input, index int) (ingest.Record, int32, error) {
 	r := newRecordOf(in)
 	if err := cmp.Or(r.check(), p.encoders.encodeRecord(&r, p.defaults, index)); err != nil {
 		return ingest.Record{}, 0, err
 	}
 	partition, err := p.partitioner.partitionOf(p.topic, &r)
-	return ingestRecords([]NewRecord{r}, nowMillis)[0], partition, err
+	return ingestRecords([]NewRecord{r}, 0)[0], partition, err
 }

@@ -100,11 +100,16 @@ func NextBatch(records []Record, maxBytes int) (b batch.Batch, n int, err error)
 	return b, builder.Len(), err
 }
 
-// hasSpace reports whether a batch can take another record. An empty batch always can.
-func hasSpace(builder *batch.Builder, r Record, maxBytes int) bool {
+// MaxBytes returns an upper bound for the bytes that the record takes in a batch.
+func (r Record) MaxBytes() int {
 	size := len(r.Key) + len(r.Value) + recordOverhead
 	for _, h := range r.Headers {
 		size += len(h.Key) + len(h.Value) + headerOverhead
 	}
-	return builder.Len() == 0 || builder.Size()+size <= maxBytes
+	return size
+}
+
+// hasSpace reports whether a batch can take another record. An empty batch always can.
+func hasSpace(builder *batch.Builder, r Record, maxBytes int) bool {
+	return builder.Len() == 0 || builder.Size()+r.MaxBytes() <= maxBytes
 }

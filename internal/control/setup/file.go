@@ -36,7 +36,7 @@ const (
 
 var errTooLarge = fmt.Errorf("the file is larger than %d MiB", maxFileBytes>>20)
 
-// File is a setup file, with the contents of the files that it names. It is immutable.
+// File is a setup file, with the contents of the files that it names. Only its cache changes.
 type File struct {
 	topics  []topic
 	schemas []subjectVersion
@@ -47,6 +47,7 @@ type File struct {
 	namedBytes, records int
 	// importers holds the importers of the schemas that were read, by what determines their results.
 	importers map[string]*importer
+	cache     cache
 }
 
 type acl struct {
@@ -112,8 +113,9 @@ func (n *node) pathOf(name string) string {
 
 // readNamedFile reads the file that a string names.
 func (f *File) readNamedFile(n *node) (path, content string, err error) {
-	if path, err = rest.Text(n.text); err == nil {
-		path = n.pathOf(path)
+	name, err := rest.Text(n.text)
+	if err == nil {
+		path = n.pathOf(string(name))
 		content, err = f.readCounted(path)
 	}
 	if err != nil {

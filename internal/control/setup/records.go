@@ -13,49 +13,70 @@ import (
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
 )
 
 // encodedRecords holds the records of a topic, ready to be appended.
 type encodedRecords struct {
 	// batches holds the batches of each partition that has records.
-	batches map[int32]*ingest.Batcher
+	batches       map[int32]*ingest.Batcher
+	maxBatchBytes int
 	// oldestMillis is the earliest timestamp, and oldestIndex the position of its record in the file.
 	oldestMillis int64
 	oldestIndex  int
 }
 
-// encodeRecords encodes and validates the records of a planned topic.
-func (t Target) encodeRecords(ctx context.Context, planned topic, schemas *recordSchemas) (encodedRecords, error) {
-	encoded := encodedRecords{batches: map[int32]*ingest.Batcher{}, oldestMillis: math.MaxInt64}
-	if planned.records.Len() == 0 {
-		return encoded, nil
+func newEncodedRecords(maxBatchBytes int) *encodedRecords {
+	return &encodedRecords{batches: map[int32]*ingest.Batcher{}, maxBatchBytes: maxBatchBytes, oldestMillis: math.MaxInt64}
+}
+
+func (e *encodedRecords) add(index int, r preparedRecord) {
+	if e.batches[r.partition] == nil {
+		e.batches[r.partition] = ingest.NewBatcher(e.maxBatchBytes)
 	}
+	e.batches[r.partition].Add(r.Record)
+	if r.TimestampMillis < e.oldestMillis {
+		e.oldestMillis = r.TimestampMillis
+		e.oldestIndex = index
+	}
+}
+
+// prepareRecords calls do for each record of a planned topic, which it takes from the cache or else encodes.
+func (t Target) prepareRecords(ctx context.Context, planned topic, schemas *recordSchemas, c *cache,
+	do func(int, preparedRecord) error) error {
+	if cached := c.recordsOf(ctx, planned, schemas); cached != nil {
+		for i, r := range cached.records {
+			if err := do(i, r); err != nil {
+				return planned.records.source(i).errorf("%w", err)
+			}
+		}
+		return nil
+	}
+
 	var source serde.Source
 	if t.Config.Registry.On {
 		source = schemas
 	}
 	preparer := control.NewRecordPreparer(ctx, planned.NewTopic, planned.schemas, source)
-	rules := t.rulesOf(planned, schemas.Registry)
-
+	all := &preparedRecords{partitions: planned.Partitions, schemas: schemas.used}
+	freeBytes := c.dropRecords(planned.Name)
 	for i, given := range planned.records.All() {
-		r, partition, err := preparer.Prepare(given, i, rules.nowMillis)
+		encoded, partition, err := preparer.Prepare(given, i)
+		r := preparedRecord{Record: encoded, partition: partition, hasTimestamp: !given.Timestamp.IsZero()}
 		if err == nil {
-			err = rules.check(ctx, r)
+			err = do(i, r)
 		}
 		if err != nil {
-			return encoded, planned.records.source(i).errorf("%w", err)
+			return planned.records.source(i).errorf("%w", err)
 		}
-
-		if encoded.batches[partition] == nil {
-			encoded.batches[partition] = ingest.NewBatcher(rules.maxBatchBytes)
-		}
-		encoded.batches[partition].Add(r)
-		if r.TimestampMillis < encoded.oldestMillis {
-			encoded.oldestMillis = r.TimestampMillis
-			encoded.oldestIndex = i
+		if all.bytes += r.MaxBytes() + preparedOverhead; all.bytes <= freeBytes {
+			all.records = append(all.records, r)
 		}
 	}
-	return encoded, nil
+	if all.bytes <= freeBytes {
+		c.putRecords(planned.Name, all)
+	}
+	return nil
 }
 
 // settingsOf returns the settings that a planned topic will have.
@@ -63,6 +84,11 @@ func (t Target) settingsOf(planned topic) config.Layers {
 	l := t.Node.Image().Layers(t.Config.Static, t.Node.NodeID(), "")
 	l.Topic = planned.Config
 	return l
+}
+
+func (t Target) maxBatchBytes(planned topic) int {
+	l := t.settingsOf(planned)
+	return min(l.Int(config.Topic, "max.message.bytes"), l.Int(config.Topic, "segment.bytes"))
 }
 
 // recordRules predicts which records a topic will reject, before the topic exists.
@@ -80,7 +106,7 @@ func (t Target) rulesOf(planned topic, schemas *registry.Registry) recordRules {
 	return recordRules{
 		topic: planned.Name, nowMillis: t.Node.WallMillis(),
 		schemaRules: ingest.SchemaRulesFrom(planned.Config), schemas: schemas,
-		maxBatchBytes:   min(l.Int(config.Topic, "max.message.bytes"), l.Int(config.Topic, "segment.bytes")),
+		maxBatchBytes:   t.maxBatchBytes(planned),
 		compacted:       strings.Contains(l.Effective(config.Topic, "cleanup.policy"), "compact"),
 		usesCreateTime:  l.Effective(config.Topic, "message.timestamp.type") == "CreateTime",
 		maxBeforeMillis: l.Long(config.Topic, "message.timestamp.before.max.ms"),
@@ -88,8 +114,12 @@ func (t Target) rulesOf(planned topic, schemas *registry.Registry) recordRules {
 	}
 }
 
-func (rules recordRules) check(ctx context.Context, r ingest.Record) error {
-	b, _, err := ingest.NextBatch([]ingest.Record{r}, rules.maxBatchBytes)
+func (rules *recordRules) check(ctx context.Context, r ingest.Record) (err error) {
+	// Most records need no batch of their own, which costs more than all other steps of a reset.
+	var b batch.Batch
+	if mayBeTooLarge := batch.HeaderSize+r.MaxBytes() > rules.maxBatchBytes; mayBeTooLarge || rules.schemaRules.Enabled() {
+		b, _, err = ingest.NextBatch([]ingest.Record{r}, rules.maxBatchBytes)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -102,6 +132,8 @@ func (rules recordRules) check(ctx context.Context, r ingest.Record) error {
 		return errors.New("the timestamp is earlier than message.timestamp.before.max.ms allows")
 	case rules.usesCreateTime && r.TimestampMillis-rules.nowMillis > rules.maxAfterMillis:
 		return errors.New("the timestamp is later than message.timestamp.after.max.ms allows")
+	case !rules.schemaRules.Enabled():
+		return nil
 	}
 	err = rules.schemas.Validate(ctx, rules.topic, rules.schemaRules, b)
 	if invalid, ok := errors.AsType[*storage.AppendError](err); ok && len(invalid.RecordErrors) > 0 {

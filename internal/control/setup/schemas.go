@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 	"github.com/kbroker/kbroker/internal/registry/protofiles"
+	"github.com/kbroker/kbroker/internal/registry/schema"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
@@ -24,7 +25,8 @@ const (
 
 // schemaPlan is what one call of Apply knows about the file's schemas.
 type schemaPlan struct {
-	all []subjectVersion
+	all   []subjectVersion
+	memos []*schema.Memo
 	// versions holds each schema's version in its subject, or 0 if the subject doesn't have it.
 	versions []int32
 	// missing holds the indexes of the schemas to register.
@@ -45,9 +47,10 @@ type changer interface {
 // A subject gets a new version if its latest version is the file's previous entry for it. In the production profile
 // that is all, so the file never supersedes someone else's schema. In the dev profile, where the file is edited in
 // place, a subject also gets its last entry, with that entry's imports.
-func (t Target) planSchemas(ctx context.Context, all []subjectVersion) (*schemaPlan, *registry.Registry, error) {
-	p := &schemaPlan{all: all, versions: make([]int32, len(all)), last: map[string]int{}, existed: map[string]bool{},
-		rejected: map[string]bool{}}
+func (t Target) planSchemas(ctx context.Context, all []subjectVersion, memos []*schema.Memo) (*schemaPlan,
+	*registry.Registry, error) {
+	p := &schemaPlan{all: all, memos: memos, versions: make([]int32, len(all)), last: map[string]int{},
+		existed: map[string]bool{}, rejected: map[string]bool{}}
 	if len(all) == 0 {
 		return p, t.Registry, nil
 	}
@@ -158,6 +161,7 @@ func (p *schemaPlan) versionsIn(ctx context.Context, r *registry.Registry, s sub
 func (t Target) register(ctx context.Context, in changer, p *schemaPlan, index int) error {
 	s := p.all[index]
 	draft := p.draftOf(s)
+	draft.Memo = p.memos[index]
 	err := p.importError(s)
 	if err == nil {
 		p.versions[index], err = registerDraft(ctx, in, s.subject, draft)
@@ -201,14 +205,20 @@ type recordSchemas struct {
 	plan *schemaPlan
 	// lacksSchema is set once a record has asked for a subject whose schema was rejected.
 	lacksSchema bool
+	// used has the results of LatestSchema.
+	used map[string]schemaIdentity
 }
 
 // LatestSchema returns the file's last schema for a subject if the subject has it, and otherwise its latest version.
 func (r *recordSchemas) LatestSchema(ctx context.Context, subject string) (serde.Registered, error) {
 	name := catalog.Qualify(catalog.DefaultContext, subject)
+	version := int32(catalog.Latest)
 	if i, isDeclared := r.plan.last[name]; isDeclared && r.plan.versions[i] > 0 {
-		return r.SchemaByVersion(ctx, subject, r.plan.versions[i])
+		version = r.plan.versions[i]
+	} else if r.plan.rejected[name] {
+		r.lacksSchema = true
 	}
-	r.lacksSchema = r.lacksSchema || r.plan.rejected[name]
-	return r.Registry.LatestSchema(ctx, subject)
+	found, err := r.SchemaByVersion(ctx, subject, version)
+	r.used[subject] = identityOf(found)
+	return found, err
 }

@@ -45,6 +45,8 @@ type Draft struct {
 	Content
 	ID      Number `json:"id,omitempty"`
 	Version Number `json:"version,omitempty"`
+	// Memo, if not nil, saves parsing a draft again. It stays in this process.
+	Memo *schema.Memo `json:"-"`
 }
 
 // Version is a version of a subject as returned to clients. Its slices and maps must not be modified.

@@ -112,7 +112,7 @@ func (c *Catalog) parse(n *candidate, usable Filter) error {
 // parseText parses the schema, and falls back to the lenient rules for stored schemas. A schema that an older registry
 // accepted must remain available for lookups and imports.
 func (n *candidate) parseText(refs []schema.Reference) (err error) {
-	n.parsed, err = schema.Parse(n.Type, n.Text, refs)
+	n.parsed, err = n.Memo.Parse(n.Type, n.Text, refs)
 	if err == nil || errors.Is(err, schema.ErrTooLarge) {
 		return err
 	}
