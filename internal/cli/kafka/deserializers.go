@@ -12,7 +12,7 @@ import (
 )
 
 // deserializer converts a record's key, value or header to text, like a Java deserializer followed by toString.
-type deserializer func(r *kgo.Record, b []byte) (string, error)
+type deserializer func(r *kgo.Record, b []byte) ([]byte, error)
 
 // deserializerOf returns the deserializer whose class is set in a property. The names of the deserializer's own configs
 // start with that property's name, as in key.deserializer.window.size.ms.
@@ -53,13 +53,13 @@ func long(b []byte) int64 { return int64(binary.BigEndian.Uint64(b)) }
 
 // windowed formats a windowed Kafka Streams key, whose last bytes identify the window, as [KEY@START/END].
 func windowed(inner deserializer, size int, window func([]byte) (start, end int64)) deserializer {
-	return func(r *kgo.Record, b []byte) (string, error) {
+	return func(r *kgo.Record, b []byte) ([]byte, error) {
 		if len(b) < size {
-			return "", fmt.Errorf("a key of %d bytes is too short for a windowed key", len(b))
+			return nil, fmt.Errorf("a key of %d bytes is too short for a windowed key", len(b))
 		}
 		key, err := inner(r, b[:len(b)-size])
 		start, end := window(b[len(b)-size:])
-		return fmt.Sprintf("[%s@%d/%d]", key, start, end), err
+		return fmt.Appendf(nil, "[%s@%d/%d]", key, start, end), err
 	}
 }
 
@@ -67,24 +67,24 @@ func windowed(inner deserializer, size int, window func([]byte) (start, end int6
 func plainDeserializer(class string) (deserializer, error) {
 	name := strings.TrimSuffix(strings.TrimSuffix(className(class), "Deserializer"), "Serde")
 	sized := func(size int, show func([]byte) string) (deserializer, error) {
-		return func(_ *kgo.Record, b []byte) (string, error) {
+		return func(_ *kgo.Record, b []byte) ([]byte, error) {
 			if size > 0 && len(b) != size {
-				return "", fmt.Errorf("Size of data received by %sDeserializer is not %d", name, size)
+				return nil, fmt.Errorf("Size of data received by %sDeserializer is not %d", name, size)
 			}
-			return show(b), nil
+			return []byte(show(b)), nil
 		}, nil
 	}
 	switch name {
 	case "", "String", "UUID", "ByteArray", "ByteBuffer":
-		return sized(0, func(b []byte) string { return string(b) })
+		return func(_ *kgo.Record, b []byte) ([]byte, error) { return b, nil }, nil
 	case "Bytes":
 		return sized(0, escapedBytes)
 	case "Boolean":
-		return func(_ *kgo.Record, b []byte) (string, error) {
+		return func(_ *kgo.Record, b []byte) ([]byte, error) {
 			if len(b) != 1 || b[0] > 1 {
-				return "", fmt.Errorf("Unexpected bytes received by BooleanDeserializer: %.16x", b)
+				return nil, fmt.Errorf("Unexpected bytes received by BooleanDeserializer: %.16x", b)
 			}
-			return strconv.FormatBool(b[0] == 1), nil
+			return strconv.AppendBool(nil, b[0] == 1), nil
 		}, nil
 	case "Short":
 		return sized(2, func(b []byte) string { return fmt.Sprint(int16(binary.BigEndian.Uint16(b))) })

@@ -97,30 +97,48 @@ func (f format) metadataColumns(r *kgo.Record) (columns []string) {
 }
 
 func (f format) write(out *bytes.Buffer, r *kgo.Record) (problem error) {
-	shown := func(b []byte, text deserializer) string {
-		if b == nil {
-			return f.null
+	line, columns := out.AvailableBuffer(), 0
+	startColumn := func() {
+		if columns++; columns > 1 {
+			line = append(line, f.separator...)
 		}
-		s, err := text(r, b)
-		problem = cmp.Or(problem, err)
-		return s
 	}
-	columns := f.metadataColumns(r)
-	if f.headers {
-		var headers []string
-		for _, h := range r.Headers {
-			headers = append(headers, h.Key+":"+shown(h.Value, f.headerText))
+	show := func(b []byte, text deserializer) {
+		if b == nil {
+			line = append(line, f.null...)
+			return
 		}
-		columns = append(columns, cmp.Or(strings.Join(headers, f.headerSeparator), "NO_HEADERS"))
+		shown, err := text(r, b)
+		line, problem = append(line, shown...), cmp.Or(problem, err)
+	}
+
+	for _, column := range f.metadataColumns(r) {
+		startColumn()
+		line = append(line, column...)
+	}
+	if f.headers {
+		startColumn()
+		if len(r.Headers) == 0 {
+			line = append(line, "NO_HEADERS"...)
+		}
+		for i, h := range r.Headers {
+			if i > 0 {
+				line = append(line, f.headerSeparator...)
+			}
+			line = append(line, h.Key+":"...)
+			show(h.Value, f.headerText)
+		}
 	}
 	if f.key {
-		columns = append(columns, shown(r.Key, f.keyText))
+		startColumn()
+		show(r.Key, f.keyText)
 	}
 	if f.value {
-		columns = append(columns, shown(r.Value, f.valueText))
+		startColumn()
+		show(r.Value, f.valueText)
 	}
-	if problem == nil && len(columns) > 0 {
-		out.WriteString(strings.Join(columns, f.separator) + f.end)
+	if problem == nil && columns > 0 {
+		out.Write(append(line, f.end...))
 	}
 	return problem
 }

@@ -89,10 +89,10 @@ func (c *call) schemaFormatter(props map[string]string) (formatter, error) {
 	}
 	failInvalid := isTrue(cmp.Or(props["json.fail.invalid.schema"], "true"))
 	decoder := func(part serde.Part) deserializer {
-		return func(r *kgo.Record, b []byte) (string, error) {
+		return func(r *kgo.Record, b []byte) ([]byte, error) {
 			codec, err := codec()
 			if err != nil {
-				return "", err
+				return nil, err
 			}
 			headers := make([]serde.Header, len(r.Headers))
 			for i, h := range r.Headers {
@@ -104,16 +104,16 @@ func (c *call) schemaFormatter(props map[string]string) (formatter, error) {
 			}
 			switch {
 			case errors.Is(err, serde.ErrNoSchema) && part == serde.Key:
-				return "", errors.New("Unknown magic byte! The key has no schema ID (for other keys, use --key-deserializer " +
+				return nil, errors.New("Unknown magic byte! The key has no schema ID (for other keys, use --key-deserializer " +
 					"org.apache.kafka.common.serialization.StringDeserializer)")
 			case errors.Is(err, serde.ErrNoSchema):
-				return "", errors.New("Unknown magic byte! The value has no schema ID")
+				return nil, errors.New("Unknown magic byte! The value has no schema ID")
 			case err != nil:
-				return "", fmt.Errorf("cannot decode the record's %s: %w", part, err)
+				return nil, fmt.Errorf("cannot decode the record's %s: %w", part, err)
 			case isTrue(props["print.schema.ids"]):
-				return fmt.Sprint(string(d.JSON), separator, d.ID), nil
+				return fmt.Append(nil, string(d.JSON), separator, d.ID), nil
 			}
-			return string(d.JSON), nil
+			return d.JSON, nil
 		}
 	}
 	f.valueText = decoder(serde.Value)

@@ -1,6 +1,7 @@
 package rpk
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -36,7 +37,7 @@ func (c *call) produceCommand() *cobra.Command {
 	f.StringVarP(&p.key, "key", "k", "", "Key for records that have none.")
 	f.StringArrayVarP(&p.headers, "header", "H", nil, "Record header as NAME:VALUE. Repeatable.")
 	f.Int32VarP(&p.partition, "partition", "p", -1, "Partition to produce to; -1 selects it by key.")
-	f.StringVarP(&p.format, "format", "f", `%v\n`, "Input format: %k is the key, %v the value, %t the topic.")
+	f.StringVarP(&p.format, "format", "f", linesFormat, "Input format: %k is the key, %v the value, %t the topic.")
 	f.StringVarP(&p.report, "output-format", "o", `Produced to partition %p at offset %o with timestamp %d.\n`,
 		"Format of the line printed for each produced record.")
 	f.StringVarP(&p.compression, "compression", "z", "snappy", "Compression: none, gzip, snappy, lz4 or zstd.")
@@ -75,12 +76,8 @@ func (c *call) produce(topic string, p produceRun) error {
 	opts, err := p.options()
 	template, err2 := p.template(topic)
 	input := kafkaclient.NewRecordInput(c.ctx, c.in)
-	var in io.Reader = input
-	if strings.HasSuffix(p.format, `\n`) {
-		in = &wholeLines{Reader: in}
-	}
-	records, err3 := kgo.NewRecordReader(in, p.format)
-	report, err4 := kgo.NewRecordFormatter(p.report)
+	readRecord, err3 := recordReader(input, p.format)
+	report, err4 := newReport(c.out, p.report)
 	if err := cmp.Or(err, err2, err3, err4); err != nil {
 		return err
 	}
@@ -93,20 +90,21 @@ func (c *call) produce(topic string, p produceRun) error {
 	defer cancel()
 	sender := kafkaclient.NewSender(ctx, c.client, c.errs)
 	defer sender.Close()
+	defer report.flush()
 	var failed atomic.Pointer[error]
 	// The client never calls this callback concurrently.
 	done := func(r *kgo.Record, err error) {
 		if err != nil {
 			failed.CompareAndSwap(nil, &err)
 		} else {
-			_, _ = c.out.Write(report.AppendRecord(nil, r)) // a closed pipe is not an error
+			report.add(r)
 		}
 	}
 	var unread error
 	for number := 1; failed.Load() == nil; number++ {
 		r := template
 		r.Key, r.Headers = slices.Clone(r.Key), slices.Clone(r.Headers)
-		if unread = records.ReadRecordInto(&r); unread == nil {
+		if unread = readRecord(&r); unread == nil {
 			unread = input.EndRecord(len(r.Key) + len(r.Value))
 		}
 		if errors.Is(unread, kafkaclient.ErrInputRecordTooLarge) {
@@ -133,6 +131,30 @@ func (c *call) produce(topic string, p produceRun) error {
 		return nil
 	}
 	return fmt.Errorf("record read error: %w", unread)
+}
+
+// linesFormat is the default input format, and inputBuffer the size of the buffer for it.
+const linesFormat, inputBuffer = `%v\n`, 64 << 10
+
+// recordReader returns a function that adds the next record of the input to its argument.
+func recordReader(in io.Reader, format string) (func(*kgo.Record) error, error) {
+	if strings.HasSuffix(format, `\n`) {
+		in = &wholeLines{Reader: in}
+	}
+	if format != linesFormat {
+		records, err := kgo.NewRecordReader(in, format)
+		return records.ReadRecordInto, err
+	}
+
+	// A kgo.RecordReader looks for a delimiter one byte at a time, which costs more than producing the record.
+	lines := bufio.NewReaderSize(in, inputBuffer)
+	return func(r *kgo.Record) error {
+		line, err := lines.ReadBytes('\n')
+		if err == nil {
+			r.Value = line[:len(line)-1]
+		}
+		return err
+	}, nil
 }
 
 // wholeLines is a reader that appends a newline if the input doesn't end with one.
