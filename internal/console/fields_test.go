@@ -57,3 +57,22 @@ func FuzzFieldFilter(f *testing.F) {
 		}
 	})
 }
+
+func TestFieldFilter_matches_every_spelling_and_only_valid_JSON(t *testing.T) {
+	f, err := parseFieldFilter(`value.status="FAILED"`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for value, want := range map[string]bool{
+		`{"status":"FAILED"}`:                 true,
+		`{"status":"\u0046AILED"}`:            true,
+		`{"status":"FAILED","status":"PAID"}`: false,
+		`{"status":"PAID","was":"FAILED"}`:    false,
+		`{"status":"FAILED"} x`:               false,
+		`{"status":"FAILED",`:                 false,
+	} {
+		if got := f.matches(content{raw: []byte(value)}); got != want {
+			t.Errorf("the filter's result for %s is %t", value, got)
+		}
+	}
+}

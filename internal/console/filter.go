@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/kbroker/kbroker/internal/base/jsontext"
+	"github.com/kbroker/kbroker/internal/base/text"
 )
 
 // searchTerm is a case-insensitive search text. A hexadecimal text such as "0x00ff" also matches the corresponding
@@ -57,8 +58,9 @@ func (n *searchTerm) in(b []byte) bool {
 func (n *searchTerm) inBytes(b []byte) bool { return n.binary != nil && bytes.Contains(b, n.binary) }
 
 func (n *searchTerm) inText(b []byte) bool {
-	b = bytes.ToLower(b)
-	return slices.ContainsFunc(n.forms, func(form []byte) bool { return bytes.Contains(b, form) })
+	var buffer [1 << 10]byte // for most records, this saves an allocation
+	lower := text.AppendLower(buffer[:0], b)
+	return slices.ContainsFunc(n.forms, func(form []byte) bool { return bytes.Contains(lower, form) })
 }
 
 func (n *searchTerm) inContent(c content) bool {
