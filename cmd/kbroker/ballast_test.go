@@ -10,7 +10,7 @@ import (
 func TestNewBallast_restores_GOGC_after_a_collection(t *testing.T) {
 	const configured = 150
 	defer debug.SetGCPercent(debug.SetGCPercent(configured))
-	defer runtime.KeepAlive(newBallast())
+	defer runtime.KeepAlive(newBallast(ballastBytes))
 	percent := []metrics.Sample{{Name: "/gc/gogc:percent"}}
 	for range 1000 { // cleanups run in the background
 		runtime.GC()

@@ -37,6 +37,9 @@ func main() {
 	runtime.MemProfileRate = 0 // linking runtime/pprof turns the sampling of allocations on; only --pprof needs it
 	ctx := signalContext()
 	useBoundHTTP()
+	if streamsRecords(os.Args) {
+		streamBallast = newBallast(streamBallastBytes)
+	}
 	if tool, args := kafkaTool(os.Args); tool != "" {
 		os.Exit(kafka.Call(ctx, tool, args, kafka.IO{In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
 			Version: programVersion(), DescribeController: describeController, ZooKeeper: zooKeeperBrokers{}}))
@@ -51,7 +54,7 @@ func main() {
 
 // runBroker runs a broker that has this process to itself, until ctx ends.
 func runBroker(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
-	defer runtime.KeepAlive(newBallast())
+	defer runtime.KeepAlive(newBallast(ballastBytes))
 	if cfg.Cluster != nil || cfg.ZooKeeper != nil {
 		defer notifySystemdAfter(log, clusterStartTimeout)()
 		// Heartbeats allocate memory even without clients, so an idle broker periodically returns memory to the OS.

@@ -258,17 +258,41 @@ func (r *consumeRun) read(ctx context.Context) error {
 func (r *consumeRun) print(ctx context.Context, out *bufio.Writer, fetches kgo.Fetches) error {
 	_, open := r.remaining()
 	reached := map[topicPartition]int64{}
-	for one := range fetches.RecordsAll() {
+	var err error
+	fetches.EachPartition(func(fetched kgo.FetchTopicPartition) {
+		if err == nil {
+			err = r.printPartition(ctx, out, fetched, open, reached)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if err := out.Flush(); err != nil {
+		return err
+	}
+	r.advance(reached)
+	return nil
+}
+
+// printPartition prints one partition's part of a poll, and notes its next position in reached.
+func (r *consumeRun) printPartition(ctx context.Context, out *bufio.Writer, fetched kgo.FetchTopicPartition,
+	open map[topicPartition]span, reached map[topicPartition]int64) error {
+	if len(fetched.Records) == 0 || r.countReached() {
+		return nil
+	}
+	p := topicPartition{fetched.Topic, fetched.Partition}
+	s, wanted := open[p]
+	var next int64
+	for _, one := range fetched.Records {
 		if r.countReached() {
 			break
 		}
-		p := topicPartition{one.Topic, one.Partition}
-		if s, wanted := open[p]; !r.follow && (!wanted || one.Offset >= s.end) {
-			reached[p] = s.end // the record was produced after the command started
+		if !r.follow && (!wanted || one.Offset >= s.end) {
+			next = s.end // the record was produced after the command started
 			r.consumer.PauseFetchPartitions(map[string][]int32{p.topic: {p.partition}})
-			continue
+			break
 		}
-		reached[p] = one.Offset + 1
+		next = one.Offset + 1
 		if one.Attrs.IsControl() {
 			continue
 		}
@@ -277,10 +301,7 @@ func (r *consumeRun) print(ctx context.Context, out *bufio.Writer, fetches kgo.F
 		}
 		r.count++
 	}
-	if err := out.Flush(); err != nil {
-		return err
-	}
-	r.advance(reached)
+	reached[p] = next
 	return nil
 }
 
