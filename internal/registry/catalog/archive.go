@@ -28,6 +28,9 @@ type Archive struct {
 	ids       map[contextID]*archived
 	highestID map[string]int32 // the highest ID of each context
 	bytes     int
+	// byDigest and byGUID index the keys of ids.
+	byDigest map[digest][]contextID
+	byGUID   map[GUID][]contextID
 }
 
 type contextID struct {
@@ -66,6 +69,12 @@ func (a *Archive) With(c *Catalog) *Archive {
 				delete(next.ids, contextID{name, id})
 			}
 		}
+	}
+
+	next.byDigest, next.byGUID = make(map[digest][]contextID, len(next.ids)), make(map[GUID][]contextID, len(next.ids))
+	for at, s := range next.ids {
+		next.byDigest[s.digest] = append(next.byDigest[s.digest], at)
+		next.byGUID[s.GUID] = append(next.byGUID[s.GUID], at)
 	}
 	return next
 }
@@ -135,12 +144,18 @@ func (c *Catalog) archivedByID(context string, id int32) *archived {
 	return c.archive.ids[contextID{context, id}]
 }
 
-// findArchived returns the archived schema with the lowest ID among those that match; nil if there is none.
-func (c *Catalog) findArchived(matches func(context string, s *archived) bool) (found *archived) {
+// archivedByGUID returns the archived schema with the lowest ID among those with a GUID, or nil.
+func (c *Catalog) archivedByGUID(guid GUID) *archived {
 	if c.archive == nil {
 		return nil
 	}
-	for at, s := range c.archive.ids {
+	return c.findArchived(c.archive.byGUID[guid], func(string, *archived) bool { return true })
+}
+
+// findArchived returns the archived schema with the lowest ID among those that match; nil if there is none.
+func (c *Catalog) findArchived(among []contextID, matches func(context string, s *archived) bool) (found *archived) {
+	for _, at := range among {
+		s := c.archive.ids[at]
 		if (found == nil || s.ID < found.ID) && matches(at.context, s) && c.archivedByID(at.context, at.id) != nil {
 			found = s
 		}
@@ -168,9 +183,11 @@ func (c *Catalog) archivedVersion(name string, number int32) (Version, bool) {
 // archivedID returns the ID that this schema had before a reset, or 0 if it had none. A schema counts as the same only
 // if its references also resolve to the same IDs as before.
 func (c *Catalog) archivedID(context string, content *Content) int32 {
-	wanted := content.digestWith(content.Text)
-	found := c.findArchived(func(in string, s *archived) bool {
-		same := in == context && s.digest == wanted
+	if c.archive == nil {
+		return 0
+	}
+	found := c.findArchived(c.archive.byDigest[content.digestWith(content.Text)], func(in string, s *archived) bool {
+		same := in == context
 		for i := 0; same && i < len(s.references); i++ {
 			target := c.versionAt(content.References[i].target(context))
 			same = target != nil && target.id == s.references[i].ID && target.digest == s.references[i].digest

@@ -259,7 +259,7 @@ func (c *Catalog) ByGUID(guid GUID) (found []Version, err error) {
 	if found != nil {
 		return found, nil
 	}
-	if old := c.findArchived(func(_ string, s *archived) bool { return s.GUID == guid }); old != nil {
+	if old := c.archivedByGUID(guid); old != nil {
 		return []Version{old.forClients()}, nil
 	}
 	return nil, Errorf(SchemaNotFound, "Schema %s not found", guid)
