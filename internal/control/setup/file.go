@@ -47,7 +47,7 @@ type File struct {
 	namedBytes, records int
 	// importers holds the importers of the schemas that were read, by what determines their results.
 	importers map[string]*importer
-	cache     cache
+	cache     *cache
 }
 
 type acl struct {
@@ -74,7 +74,7 @@ func Read(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &File{topicIndexes: map[string]int{}, importers: map[string]*importer{}}
+	f := &File{topicIndexes: map[string]int{}, importers: map[string]*importer{}, cache: new(cache)}
 	for document := range documents {
 		if err := f.addDocument(document); err != nil {
 			return nil, err

@@ -18,7 +18,8 @@ func TestMemo_parses_again_only_if_the_text_or_a_reference_differs(t *testing.T)
 	}
 	var m schema.Memo
 	first := testkit.Must(m.Parse(schema.Avro, order, itemWith("4")))
-	expect.Equal(t, "reused with equal references", testkit.Must(m.Parse(schema.Avro, order, itemWith("4"))) == first, true)
+	again := testkit.Must(m.Parse(schema.Avro, order, itemWith("4")))
+	expect.Equal(t, "reused with equal references", again == first, true)
 	second := testkit.Must(m.Parse(schema.Avro, order, itemWith("8")))
 	expect.Equal(t, "reused with another indirect reference", second == first, false)
 	expect.Equal(t, "reused for another text", testkit.Must(m.Parse(schema.Avro, `"int"`, itemWith("8"))) == second, false)
