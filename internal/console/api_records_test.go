@@ -276,6 +276,20 @@ func TestRecords_are_complete_despite_a_leader_change(t *testing.T) {
 	})
 }
 
+func TestRecords_of_a_damaged_partition_fail_at_once(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.produce("orders", 0, "a")
+		f.fail(faults.Rule{API: "Fetch", Error: "KAFKA_STORAGE_ERROR", Times: faults.Always})
+		began := time.Now()
+		if body := f.call("POST records/search?topic=orders {}").Body.String(); !strings.Contains(body, "STORAGE_ERROR") {
+			f.t.Errorf("the response is %s, want the storage error", body)
+		}
+		if took := time.Since(began); took > time.Second {
+			f.t.Errorf("the search waited %v, although no leader is changing", took)
+		}
+	})
+}
+
 func TestOutcomes_tell_which_pending_records_are_decided(t *testing.T) {
 	withConsole(t, "orders:1", func(f *fixture) {
 		first, second := f.begin("first", "a"), f.begin("second", "b")

@@ -110,7 +110,7 @@ func (k *kafka) fetchAcrossLeaders(ctx context.Context, id partitionID, offset i
 		case errors.Is(err, errSlowTier), err != nil && statusOf(err) != http.StatusBadGateway:
 			return nil, err
 		case err != nil:
-		case p.ErrorCode != 0 && kerr.TypedErrorForCode(p.ErrorCode).Retriable:
+		case isLeaderChange(p.ErrorCode):
 			err = brokerError(p.ErrorCode, nil)
 		case p.ErrorCode == 0 && p.HighWatermark <= offset:
 			// A new leader's high watermark lags at first. Its empty response must not be taken for the end of the records.
@@ -126,6 +126,16 @@ func (k *kafka) fetchAcrossLeaders(ctx context.Context, id partitionID, offset i
 			return nil, err
 		}
 	}
+}
+
+// isLeaderChange reports whether a fetch's error ends when a new leader is ready. Clients also retry after a storage
+// error, but a damaged log would only keep the user waiting for that error.
+func isLeaderChange(code int16) bool {
+	switch kerr.TypedErrorForCode(code) {
+	case kerr.NotLeaderForPartition, kerr.LeaderNotAvailable, kerr.OffsetNotAvailable, kerr.UnknownTopicOrPartition:
+		return true
+	}
+	return false
 }
 
 func (k *kafka) fetch(ctx context.Context, id partitionID, offset int64, size int32,
