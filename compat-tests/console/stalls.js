@@ -1,7 +1,7 @@
 // Groups that don't advance, for many reasons. No page may blame a record.
 
 import assert from "node:assert/strict";
-import { confirm, env, follow, inspect, markup, press, sees, shows, stage, until } from "./browser.js";
+import { confirm, createTopic, env, follow, inspect, markup, press, sees, shows, stage, until } from "./browser.js";
 
 /** @typedef {import("./browser.js").Walk} Walk */
 /** @typedef {import("./browser.js").Page} Page */
@@ -101,6 +101,21 @@ export async function aPassedTransactionIsOnlyAPossibleCause(open) {
   await sees(page, "A possible cause is the open transaction that starts at offset 26 of long-0.");
   await shows(page, ".stall td.do", [restart, restart, restart, resume, waits, waits]);
   await inspect(page, "stall-beyond", false);
+}
+
+/** @type {Walk} */
+export async function aRecreatedTopicShowsItsOwnRecords(open) {
+  /** @param {string} run */
+  async function runTest(run) {
+    await createTopic("again", Array(12).fill({ value: run }));
+    assert.equal(await stage("join?group=again"), null);
+  }
+  await runTest("first run");
+  const page = await open(`${broker}/#/groups/again`);
+  await sees(page, "first run", ".stall");
+  assert.ok((await fetch(`${broker}/v1/topics/again`, { method: "DELETE" })).ok);
+  await runTest("second run");
+  await sees(page, "second run", ".stall");
 }
 
 /** @param {string} username */

@@ -44,9 +44,14 @@ func TestBrowser_stalls(t *testing.T) {
 	addGroupsAmongTransactions(t, b)
 	c.must("GET about", nil) // starts the sampling
 
-	walk(t, browser, "stalls", func(_ string, query url.Values) any {
-		stops[query.Get("group")]()
-		return start(query.Get("group"))
+	walk(t, browser, "stalls", func(event string, query url.Values) any {
+		group := query.Get("group")
+		if event == "/join" { // reads the topic of the group's name, and commits nothing
+			client(t, b.Addr, kgo.ConsumerGroup(group), kgo.ConsumeTopics(group), kgo.DisableAutoCommit())
+			return nil
+		}
+		stops[group]()
+		return start(group)
 	}, "HELD=http://"+held.HTTP, "EVENTS=http://"+b.HTTP)
 }
 

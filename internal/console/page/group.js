@@ -9,7 +9,7 @@ import { stateBadge } from "./groups.js";
 import { pagedTable, table } from "./lists.js";
 import { moveOffsets } from "./offsets.js";
 import { about, href, link } from "./page.js";
-import { stallNotices, stallParams } from "./stall.js";
+import { loadStallNotice, stallParams } from "./stall.js";
 
 /** @typedef {import("./page.js").Page} Page */
 /**
@@ -41,11 +41,10 @@ export function show(page) {
   const actions = h("div", "actions");
   const body = h("div", "stack");
   page.show({ title: group || "(no name)", parent: "Groups", beside: summary, actions }, body);
-  const stallNotice = stallNotices(page);
   page.load(["skip", ...stallParams], async (signal) => {
     /** @type {Group} */
     const g = await get("group", { group, skip: page.get("skip") }, signal);
-    const stall = await stallNotice(g, signal);
+    const stall = await loadStallNotice(page, g, signal);
     patch(
       summary,
       stateBadge(g),

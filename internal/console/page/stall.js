@@ -21,30 +21,21 @@ export const stallParams = ["stall", "before", "from"];
 /** @param {Progress} p */
 const nameOf = (p) => `${p.topic}-${p.partition}`;
 
-/** Returns the function that loads a group's notice, if it needs one. @param {Page} page */
-export function stallNotices(page) {
-  /** @type {Nearby} */
-  let nearby = { rows: [] };
-  let loaded = "";
-  /** @param {Group} g @param {AbortSignal} signal */
-  return async (g, signal) => {
-    const stuck = g.list.rows.filter((p) => p.stillMillis || (g.noCommit && p.lag > 0));
-    if (stuck.length === 0) return null;
-    const chosen = g.list.rows.find((p) => nameOf(p) === page.get("stall"));
-    // The old offsets of a topic that no member reads shouldn't distract from the others.
-    const p = chosen ?? stuck.find((p) => p.owner !== undefined) ?? stuck[0];
-    const paging = chosen && page.pick("before", "from");
-    const query = { topic: p.topic, partition: p.partition, next: p.next, ...paging, ...topicFormats(p.topic) };
+/** Loads a group's notice, if it needs one. @param {Page} page @param {Group} g @param {AbortSignal} signal */
+export async function loadStallNotice(page, g, signal) {
+  const stuck = g.list.rows.filter((p) => p.stillMillis || (g.noCommit && p.lag > 0));
+  if (stuck.length === 0) return null;
+  const chosen = g.list.rows.find((p) => nameOf(p) === page.get("stall"));
+  // The old offsets of a topic that no member reads shouldn't distract from the others.
+  const p = chosen ?? stuck.find((p) => p.owner !== undefined) ?? stuck[0];
+  const paging = chosen && page.pick("before", "from");
+  const query = { topic: p.topic, partition: p.partition, next: p.next, ...paging, ...topicFormats(p.topic) };
 
-    // A full page of records changes only while a transaction is open.
-    const settled = nearby.later && !nearby.barrier && !nearby.rows.some((r) => r.transaction === "pending");
-    if (!settled || loaded !== JSON.stringify(query)) {
-      const found = await get("group/records", query, signal).catch((why) => ({ rows: [], problem: reason(why) }));
-      signal.throwIfAborted();
-      [nearby, loaded] = [found, JSON.stringify(query)];
-    }
-    return stallNotice(page, g, stuck, p, nearby);
-  };
+  // The records are loaded each time, because a reset or a re-created topic puts others at the same offsets.
+  /** @type {Nearby} */
+  const nearby = await get("group/records", query, signal).catch((why) => ({ rows: [], problem: reason(why) }));
+  signal.throwIfAborted();
+  return stallNotice(page, g, stuck, p, nearby);
 }
 
 /** @param {Page} page @param {Group} g @param {Progress[]} stuck @param {Progress} p @param {Nearby} nearby */
