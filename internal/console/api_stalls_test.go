@@ -1,12 +1,15 @@
 package console_test
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/control/faults"
 	"github.com/kbroker/kbroker/internal/localcluster"
@@ -162,5 +165,44 @@ func TestGroup_names_only_commits_that_still_fail(t *testing.T) {
 		time.Sleep(settleTime)
 		f.expect("GET groups", `{"still": 1}`)
 		f.expect("GET group?group=g", `{"noCommit": null, "failingCommits": null}`)
+	})
+}
+
+func TestGroup_ignores_commits_that_went_to_another_broker(t *testing.T) {
+	withCluster(t, localcluster.Spec{Brokers: 3}, "orders:1", func(f *fixture) {
+		f.produce("orders", 0, "a")
+		f.join("g", eager())
+		time.Sleep(settleTime)
+
+		// This is the last commit that a former coordinator sees. The client then turns to the new one.
+		other := int(f.expect("GET group?group=g", `{}`)["coordinator"].(float64))%3 + 1
+		req := kmsg.NewPtrOffsetCommitRequest()
+		req.Group, req.Topics = "g", []kmsg.OffsetCommitRequestTopic{{Topic: "orders",
+			TopicID: f.view.Image().Topic("orders").ID, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{}}}}
+		resp := testkit.Must(req.RequestWith(f.t.Context(), f.client.Broker(other)))
+		if code := resp.Topics[0].Partitions[0].ErrorCode; code != kerr.NotCoordinator.Code {
+			f.t.Fatalf("the commit's error code is %d, want NOT_COORDINATOR", code)
+		}
+		f.expect("GET group?group=g", `{"noCommit": true, "failingCommits": null}`)
+	})
+}
+
+func TestGroup_is_not_stalled_at_markers_of_a_slow_broker(t *testing.T) {
+	const partitions = 40
+	withConsole(t, fmt.Sprint("orders:", partitions), func(f *fixture) {
+		producer := f.newClient(kgo.TransactionalID("shop"))
+		testkit.Check(f.t, producer.BeginTransaction())
+		for partition := range int32(partitions) {
+			testkit.Produce(f.t, producer, &kgo.Record{Topic: "orders", Partition: partition})
+			f.commit("g", "orders", partition, 1)
+		}
+		testkit.Check(f.t, producer.EndTransaction(f.t.Context(), kgo.TryCommit))
+		f.join("g", eager())
+		time.Sleep(settleTime)
+
+		f.fail(faults.Rule{API: "Fetch", Delay: 110 * time.Millisecond, Times: faults.Always})
+		f.expect("GET about", `{}`) // starts the sampling
+		time.Sleep(settleTime)
+		f.expect("GET groups", `{"still": 0, "rows": [{"lag": 0}]}`)
 	})
 }

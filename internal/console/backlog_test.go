@@ -44,8 +44,8 @@ func watch(seconds, interval int64, markersFrom func(second int64) int64, partit
 		}
 		now := start.Add(time.Duration(second) * time.Second)
 		if second%interval == 0 {
-			s = s.next(now, []*group{describe()}, func(_ partitionID, unread span) bool {
-				return markersFrom != nil && unread.start >= markersFrom(second)
+			s = s.next(now, []*group{describe()}, func(_ partitionID, unread span) (bool, bool) {
+				return markersFrom != nil && unread.start >= markersFrom(second), true
 			})
 		}
 

@@ -29,7 +29,8 @@ func (c *call) failingCommits(g *group, in []progress) (failing []failingCommit,
 	if len(in) == 0 || c.cfg.Journal == nil || !c.isAdmin() {
 		return nil, nil
 	}
-	entries, err := c.loggedRequests(journal.Filter{Group: g.Name})
+	// A former coordinator's log ends with a failure, and lacks the commits that have succeeded elsewhere since.
+	entries, err := c.loggedRequests(journal.Filter{Group: g.Name, Broker: &g.Node})
 	if err != nil {
 		return nil, err
 	}

@@ -72,12 +72,16 @@ func (s *groupSampler) run(ctx context.Context) {
 		groups, problems := s.kafka.allGroups(ctx)
 		previous := s.latest()
 		s.kafka.addOpenTransactions(ctx, groups, previous)
-		peeking, endPeeking := context.WithTimeout(ctx, statsTimeout)
-		snapshot := previous.next(began, groups, func(id partitionID, unread span) bool {
-			r, err := s.kafka.first(peeking, id, unread, func(r *record) bool { return r.transaction != aborted })
-			return r == nil && err == nil
+		lastPeek := time.Now().Add(statsTimeout)
+		snapshot := previous.next(began, groups, func(id partitionID, unread span) (empty, peeked bool) {
+			if time.Now().After(lastPeek) {
+				return false, false
+			}
+			ctx, cancel := context.WithTimeout(ctx, statsTimeout)
+			defer cancel()
+			r, err := s.kafka.first(ctx, id, unread, func(r *record) bool { return r.transaction != aborted })
+			return r == nil && err == nil, true
 		})
-		endPeeking()
 		snapshot.problems = problems
 		s.mu.Lock()
 		close(s.next)
@@ -139,9 +143,9 @@ func (s *groupSampler) recent(ctx context.Context) *groupSnapshot {
 }
 
 // next computes the snapshot that follows s. nothingIn reports whether an offset range has no records visible to
-// consumers.
+// consumers. If it has no time left to peek, the next snapshot asks again.
 func (s *groupSnapshot) next(now time.Time, groups []*group,
-	nothingIn func(partitionID, span) bool) *groupSnapshot {
+	nothingIn func(partitionID, span) (empty, peeked bool)) *groupSnapshot {
 	// Too much time has passed since the previous snapshot to know what happened in between, so its history isn't used.
 	if now.Sub(s.startedAt) > watchTimeout {
 		s = &groupSnapshot{}
@@ -151,7 +155,10 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 		samples: make(map[string][]sample, len(groups)), stalls: map[groupPartition]stall{},
 		backlogs: map[groupPartition]backlog{}}
 	peeks := 0
-	peek := func(id partitionID, unread span) (empty bool) {
+	peek := func(id partitionID, unread span) (empty, peeked bool) {
+		if peeks == maxPeeks {
+			return false, false
+		}
 		peeks++
 		return nothingIn(id, unread)
 	}
@@ -178,10 +185,13 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 				w.since = now
 			}
 			w.end = p.End
-			if !w.peeked && p.Lag <= maxMarkers && peeks < maxPeeks {
-				w.peeked, w.noVisibleRecords = true, peek(p.partitionID, span{p.Next, p.End})
+			if !w.peeked && p.Lag <= maxMarkers {
+				w.noVisibleRecords, w.peeked = peek(p.partitionID, span{p.Next, p.End})
 			}
-			w.noteTransaction(p.oldestOpen, now, func(gap span) bool { return peeks < maxPeeks && peek(p.partitionID, gap) })
+			w.noteTransaction(p.oldestOpen, now, func(gap span) bool {
+				empty, _ := peek(p.partitionID, gap)
+				return empty
+			})
 			snapshot.stalls[at] = w
 		}
 		snapshot.followBacklogs(g, s.backlogs)

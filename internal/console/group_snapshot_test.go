@@ -31,7 +31,7 @@ func TestGroupSnapshot_DetectsStalledGroups(t *testing.T) {
 				g.Members = []*member{{}}
 			}
 			now = now.Add(sampleInterval)
-			s = s.next(now, []*group{g}, func(partitionID, span) bool { return c.markers })
+			s = s.next(now, []*group{g}, func(partitionID, span) (bool, bool) { return c.markers, true })
 		}
 		if p := s.groups[0].Progress[0]; p.StalledMillis > 0 != c.still || p.Lag != c.lag {
 			t.Errorf("%s: got the progress %+v, want stalled=%t and lag %d", c.name, p, c.still, c.lag)

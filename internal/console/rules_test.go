@@ -128,7 +128,7 @@ func TestGroupSnapshot_AtItsLimits(t *testing.T) {
 	}{{1, 0, 0}, {1, maxMarkers, 1}, {1, maxMarkers + 1, 0}, {maxPeeks + 1, 1, maxPeeks}} {
 		peeks := 0
 		s := new(groupSnapshot).next(start, lagging(c.partitions, c.lag),
-			func(partitionID, span) bool { peeks++; return false })
+			func(partitionID, span) (bool, bool) { peeks++; return false, true })
 		if peeks != c.want || len(s.readers["t"]) != 1 {
 			t.Errorf("%+v: %d partitions are inspected, and the topic has %d readers", c, peeks, len(s.readers["t"]))
 		}
