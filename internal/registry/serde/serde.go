@@ -220,6 +220,9 @@ func (e *Encoder) ForCopyOf(message string) (*Encoder, error) {
 func (e *Encoder) Encode(json []byte) ([]byte, error) {
 	data, err := e.Schema.FromJSON(json, e.indexes, e.style)
 	if err != nil {
+		if e.Schema.Type() == schema.Protobuf { // the user may have meant another message
+			err = fmt.Errorf("as the message %s: %w", e.Schema.Name(e.indexes), err)
+		}
 		return nil, fmt.Errorf("the data does not match schema %d: %w", e.ID, err)
 	}
 	out, err := new(sr.ConfluentHeader).AppendEncode(make([]byte, 0, len(data)+8), e.ID, e.indexes)

@@ -111,6 +111,13 @@ func TestDecode_ReadsTheIndexesOfOldPythonClients(t *testing.T) {
 	}
 }
 
+func TestEncode_NamesTheProtobufMessageThatDoesNotMatch(t *testing.T) {
+	e, err := New(newRegistry(t), schema.Readable).Encoder(t.Context(), Target{ID: 2})
+	expect.RequireNoError(t, "Encoder", err)
+	_, err = e.Encode([]byte(`{"unknown": 1}`))
+	expect.ErrorContains(t, "Encode", err, "as the message p.First")
+}
+
 func TestDecode_LeavesPlainRecordsAlone(t *testing.T) {
 	r := newRegistry(t)
 	for _, data := range [][]byte{nil, {}, []byte("hello"), unhex("00000001"), unhex("0000000000000007"),
