@@ -20,7 +20,7 @@ const (
 	rejectedSchemaMessage = "the registry rejected a schema of the setup file, so its subject is unchanged; " + resetAdvice
 	// postponedTopicMessage is the log message for a topic whose records can't be encoded without such a schema.
 	postponedTopicMessage = "not creating a topic of the setup file, whose records need a rejected schema; " + resetAdvice
-	resetAdvice           = "POST /v1/reset applies it, but erases all data"
+	resetAdvice           = "correct it and restart. If it is valid, POST /v1/reset applies it, but erases all data"
 )
 
 // schemaPlan is what one call of Apply knows about the file's schemas.
