@@ -175,7 +175,7 @@ func (s *logScan) search(ctx context.Context, pos int64) (at int64, how string, 
 		}
 		if from-pos > maxResyncBytes {
 			return s.size, fmt.Sprintf("no valid batch within %s; the rest of the file wasn't read",
-				progress.Bytes(maxResyncBytes)),
+					progress.Bytes(maxResyncBytes)),
 				nil
 		}
 		b := buf[:min(int64(len(buf)), s.size-from)]
