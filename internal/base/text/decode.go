@@ -17,14 +17,18 @@ import (
 // mark are left unchanged; use CheckUTF8 to detect invalid ones.
 func Decode(content []byte) (string, error) {
 	decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
-	if err != nil || bytes.IndexByte(decoded, 0) >= 0 {
+	// The decoder reports malformed UTF-16 only by inserting replacement characters.
+	malformed := bytes.Contains(decoded, []byte(replacement)) && !bytes.Contains(content, []byte(replacement))
+	if err != nil || malformed || bytes.IndexByte(decoded, 0) >= 0 {
 		return "", errNotText
 	}
 	return strings.ReplaceAll(string(decoded), "\n"+bom, "\n"), nil // concatenated files each have their own BOM
 }
 
-// bom is the UTF-8 byte-order mark.
-const bom = "\ufeff"
+const (
+	bom         = "\ufeff" // the UTF-8 byte-order mark
+	replacement = "\ufffd"
+)
 
 var errNotText = errors.New("not a text file. Save it as UTF-8")
 

@@ -39,6 +39,9 @@ func TestDecode_accepts_every_supported_encoding(t *testing.T) {
 			t.Errorf("Latin-1 after %q is %q, %v", mark, got, err)
 		}
 	}
+	if got, err := Decode([]byte(bom + replacement)); err != nil || got != replacement {
+		t.Errorf("a replacement character in UTF-8 is %q, %v", got, err)
+	}
 	if got, err := Decode(nil); err != nil || got != "" {
 		t.Errorf("nothing is %q, %v", got, err)
 	}
@@ -51,6 +54,7 @@ func TestDecode_rejects_binary_data(t *testing.T) {
 	}
 	for name, content := range map[string][]byte{
 		"UTF-32": wide, "a program": []byte("\x7fELF\x02\x01\x01\x00\x00"), "UTF-16 without a mark": []byte("a\x00"),
+		"UTF-16 to which a shell has appended a line": []byte("\xff\xfea\x00\n\x00b=10\n"),
 	} {
 		if got, err := Decode(content); err == nil {
 			t.Errorf("%s is %q", name, got)
