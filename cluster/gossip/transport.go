@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/kbroker/kbroker/internal/base/errno"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 const (
@@ -102,10 +103,7 @@ func (t *transport) accept() {
 			if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			select {
-			case <-t.ctx.Done():
-			case <-time.After(acceptBackoff):
-			}
+			wake.Sleep(t.ctx, acceptBackoff)
 			continue
 		}
 		s := newStream(conn, &t.open)

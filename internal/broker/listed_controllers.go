@@ -84,10 +84,8 @@ func (w controllerWatch) run(ctx context.Context) error {
 	// withoutGossip counts, for each controller, the probes in a row that found only its listed port open.
 	withoutGossip := make([]int, len(w.controllers))
 	for {
-		select {
-		case <-ctx.Done():
+		if !wake.Sleep(ctx, controllerProbeInterval) {
 			return nil
-		case <-time.After(controllerProbeInterval):
 		}
 		if w.foundOthers() {
 			continue

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/groups"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -136,12 +137,7 @@ func (s *tempMember) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember,
 // awaitRebalance sends heartbeats until one fails, which normally means that a rebalance has started, or until wait is
 // done.
 func (s *tempMember) awaitRebalance(wait context.Context) {
-	for {
-		select {
-		case <-wait.Done():
-			return
-		case <-time.After(tempMemberHeartbeat):
-		}
+	for wake.Sleep(wait, tempMemberHeartbeat) {
 		resp, err := sendRequest[*kmsg.HeartbeatResponse](wait, s.kafka, s.group.Node, 4,
 			&kmsg.HeartbeatRequest{Group: s.group.Name, MemberID: s.id, Generation: s.generation})
 		if err != nil || resp.ErrorCode != 0 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/gossip"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -64,10 +65,8 @@ func HostIP(ctx context.Context, resolver gossip.Resolver, host string, log *slo
 		if !warned {
 			log.Warn("this broker's host name doesn't resolve yet; retrying", "host", host, "error", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !wake.Sleep(ctx, nameLookupBackoff) {
 			return netip.Addr{}, context.Cause(ctx)
-		case <-time.After(nameLookupBackoff):
 		}
 	}
 }

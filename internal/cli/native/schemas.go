@@ -15,11 +15,11 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/kbroker/kbroker/internal/base/errno"
 	"github.com/kbroker/kbroker/internal/base/httpproxy"
 	"github.com/kbroker/kbroker/internal/base/jsontext"
+	"github.com/kbroker/kbroker/internal/base/parallel"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
@@ -110,19 +110,15 @@ func (s *Session) listSubjects(ctx context.Context, registry *client.Client, _ [
 	}
 	slices.Sort(names)
 	all := make([]subject, len(names))
-	requests, ctx := errgroup.WithContext(ctx)
-	requests.SetLimit(maxConcurrentSubjects)
-	for i, name := range names {
-		requests.Go(func() error {
-			v, err := registry.Version(ctx, name, client.Latest)
-			all[i] = (subject{name, v.Version, v.ID, v.Type})
-			if errors.Is(err, serde.ErrNotFound) {
-				return nil // the subject was deleted concurrently
-			}
-			return err
-		})
-	}
-	if err := requests.Wait(); err != nil {
+	err = parallel.ForEach(ctx, maxConcurrentSubjects, len(names), func(ctx context.Context, i int) error {
+		v, err := registry.Version(ctx, names[i], client.Latest)
+		all[i] = subject{names[i], v.Version, v.ID, v.Type}
+		if errors.Is(err, serde.ErrNotFound) {
+			return nil // the subject was deleted concurrently
+		}
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	all = slices.DeleteFunc(all, func(one subject) bool { return one.Version == 0 })

@@ -17,6 +17,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/systemroots"
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/redpanda"
 )
@@ -135,10 +136,8 @@ func (c *call) healthCommand() *cobra.Command {
 				case !watch && !untilHealthy:
 					return errReported
 				}
-				select {
-				case <-c.ctx.Done():
+				if !wake.Sleep(c.ctx, healthInterval) {
 					return c.ctx.Err()
-				case <-time.After(healthInterval):
 				}
 			}
 		}}

@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/share"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -200,10 +201,7 @@ func (p *batchWriter) flush() {
 			if !errors.Is(err, ErrTryAgain) || try == appendAttempts-1 || p.w.ctx.Err() != nil {
 				break
 			}
-			select {
-			case <-time.After(appendBackoff << try):
-			case <-p.w.ctx.Done():
-			}
+			wake.Sleep(p.w.ctx, appendBackoff<<try)
 		}
 		if err != nil {
 			p.w.log.Error("failed to write to the dead-letter topic", "topic", p.topic.Name, "partition", p.to,
