@@ -5,7 +5,7 @@
 //
 // # Source files
 //
-//	the program       main.go, commands.go, command_flags.go, ignored_flags.go, former_names.go, aws_credentials.go
+//	the program       main.go, commands.go, command_flags.go, aws_credentials.go
 //	help and docs     help.go, hints.go, manual.go, pages.go
 //	running a broker  ready.go, signals.go, ballast.go, idle_memory_*.go, controller_probes.go, image_http.go
 //	finding a broker  queried_config.go, service.go, zookeeper_tools.go
