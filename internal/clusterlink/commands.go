@@ -110,7 +110,7 @@ func (s *Service) Start(ctx context.Context, name string, a Start) error {
 	if _, err := s.do(ctx, metadata.SetLink{Link: l, New: true}); err != nil {
 		return err
 	}
-	s.awaitFirstSync(ctx, name, requiredParts(s.Node.Image(), l))
+	s.awaitFirstSync(ctx, l)
 	return nil
 }
 
@@ -145,7 +145,7 @@ func (s *Service) Keep(ctx context.Context, name string, a Start) error {
 		}
 	}
 	if !l.Paused {
-		s.awaitFirstSync(ctx, name, []string{partTopics})
+		s.awaitParts(ctx, name, func(*metadata.Image) []string { return []string{partTopics} })
 	}
 	return nil
 }
@@ -238,8 +238,7 @@ func (s *Service) Update(ctx context.Context, name string, u Update) error {
 		return l, err
 	})
 	if err == nil && !l.Paused {
-		s.awaitFirstSync(ctx, name, []string{partTopics}) // a mirror that starts a wave adds required parts
-		s.awaitFirstSync(ctx, name, requiredParts(s.Node.Image(), l))
+		s.awaitFirstSync(ctx, l)
 	}
 	return err
 }

@@ -152,8 +152,14 @@ func (l *link) knownUnreachable() bool { return !l.Paused && l.note(unreachableN
 
 var errUnreachable = errors.New("the source is unreachable")
 
-// awaitFirstSync waits, for a limited time, until each of the parts has a sync result.
-func (s *Service) awaitFirstSync(ctx context.Context, link string, parts []string) {
+// awaitFirstSync waits, for a limited time, until each required part has a sync result. A mirror that starts a wave
+// meanwhile adds required parts.
+func (s *Service) awaitFirstSync(ctx context.Context, l metadata.Link) {
+	s.awaitParts(ctx, l.Name, func(img *metadata.Image) []string { return requiredParts(img, l) })
+}
+
+// awaitParts waits, for a limited time, until each of the parts has a sync result.
+func (s *Service) awaitParts(ctx context.Context, link string, parts func(*metadata.Image) []string) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	_ = s.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // after a timeout, the status shows the unsynced parts
@@ -161,7 +167,7 @@ func (s *Service) awaitFirstSync(ctx context.Context, link string, parts []strin
 			return false // keep waiting: not all brokers have confirmed the link yet
 		}
 		_, unreachable := img.LinkNote(link, unreachableNote)
-		for _, part := range parts {
+		for _, part := range parts(img) {
 			result, _ := img.LinkNote(link, partNote+part)
 			checkExpected := strings.HasPrefix(result, notChecked) && !unreachable
 			if result == "" || checkExpected {

@@ -221,6 +221,27 @@ func TestCommands_RetryAConflictAFewTimes(t *testing.T) {
 	})
 }
 
+func TestAwaitFirstSync_WaitsForThePartsThatANewWaveAdds(t *testing.T) {
+	withScriptedLink(t, Start{}, func(t *testing.T, l *scriptedLink) {
+		l.promoteOrders()
+		l.setNote(waveNote, `[["orders"],null]`)
+		// The result for the topics remains, as if the link had stored it just before an update restarted it.
+		for _, part := range []string{partGroups, partACLs, partQuotas} {
+			l.setNote(partNote+part, "")
+		}
+		go func() {
+			time.Sleep(time.Second)
+			l.setNote(waveNote, "")
+			l.setNote(partNote+partGroups, partOK)
+			time.Sleep(time.Second)
+			l.setNote(partNote+partACLs, partOK)
+			l.setNote(partNote+partQuotas, partOK)
+		}()
+		l.awaitFirstSync(t.Context(), l.Link)
+		expect.Equal(t, "quotas after the wait", l.note(partNote+partQuotas), partOK)
+	})
+}
+
 func TestAwaitFirstSync_WaitsOnlyWhileAResultMayCome(t *testing.T) {
 	withScriptedLink(t, Start{}, func(t *testing.T, l *scriptedLink) {
 		for _, c := range []struct {
@@ -232,7 +253,7 @@ func TestAwaitFirstSync_WaitsOnlyWhileAResultMayCome(t *testing.T) {
 			testkit.Check(t, l.writeNotes(t.Context(), map[string]string{partNote + partTopics: c.topics,
 				partNote + partGroups: c.groups, unreachableNote: c.unreachable}))
 			expect.Equal(t, fmt.Sprint(c), timeOf(func() {
-				l.awaitFirstSync(t.Context(), "prod", []string{partGroups})
+				l.awaitParts(t.Context(), "prod", func(*metadata.Image) []string { return []string{partGroups} })
 			}) > 0, c.waits)
 		}
 		for _, step := range []struct {
