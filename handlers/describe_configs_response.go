@@ -69,6 +69,11 @@ func appendConfigRow(dst []byte, version int16, row configRow) []byte {
 	e.string(row.Name)
 	e.nullableString(row.Value)
 	e.bool(row.ReadOnly)
+	if version == 0 { // it has no source and no synonyms
+		e.bool(row.IsDefault)
+		e.bool(row.IsSensitive)
+		return e.buf
+	}
 	e.int8(int8(row.Source))
 	e.bool(row.IsSensitive)
 	e.arrayLen(len(row.ConfigSynonyms))

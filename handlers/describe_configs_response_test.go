@@ -41,9 +41,10 @@ func TestConfigsResponse_is_what_kmsg_encodes_and_shares_the_defaults(t *testing
 	for i := range 40 {
 		rows = append(rows, configRow{Name: fmt.Sprint("config.number.", i), Value: text("value"), ReadOnly: i%2 == 0,
 			IsSensitive: i%3 == 0, Source: 5, ConfigType: 2, Documentation: text("A sentence."),
+			IsDefault:      i%5 == 0,
 			ConfigSynonyms: []kmsg.DescribeConfigsResponseResourceConfigConfigSynonym{{Name: "synonym", Source: 4}}})
 	}
-	for version := int16(1); version <= 4; version++ {
+	for version := range int16(5) {
 		want := kmsg.DescribeConfigsResponse{Version: version}
 		defaults, response := encodeDefaults(version, rows), newConfigsResponse(version, resources)
 		for i := range resources {
