@@ -105,8 +105,7 @@ func (c *call) produce() error {
 		line = strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")
 		// If reading has failed at the limit, the part that was read exceeds it.
 		if tooLarge := input.EndRecord(len(line)); tooLarge != nil {
-			_ = out.flush(ctx)
-			return fmt.Errorf("line %d: %w", number, tooLarge)
+			return errors.Join(out.flush(ctx), fmt.Errorf("line %d: %w", number, tooLarge))
 		}
 		r, problem := reader.record(line, number)
 		if problem == nil {
@@ -115,8 +114,7 @@ func (c *call) produce() error {
 			}
 		}
 		if problem != nil {
-			_ = out.flush(ctx)
-			return problem
+			return errors.Join(out.flush(ctx), problem)
 		}
 
 		if err := out.send(ctx, r, done); err != nil {
