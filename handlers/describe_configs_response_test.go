@@ -29,7 +29,8 @@ func TestDescribeConfigs_limits_only_the_configs_of_repeated_resources(t *testin
 	n := maxRepeatedConfigs/len(b.describe(metadata.ResourceGroup, "g")) + 10
 	expect.Equal(t, "error codes of different groups",
 		b.describeMany(metadata.ResourceGroup, n, func(i int) string { return fmt.Sprint("group-", i) }), map[int16]int{0: n})
-	expect.Equal(t, "error codes of one group", b.describeMany(metadata.ResourceGroup, n, func(int) string { return "group" }),
+	expect.Equal(t, "error codes of one group",
+		b.describeMany(metadata.ResourceGroup, n, func(int) string { return "group" }),
 		map[int16]int{0: n - 8, kerr.PolicyViolation.Code: 8})
 	expect.Equal(t, "the broker with a padded ID", resourceID(metadata.ResourceBroker, "01"),
 		resourceID(metadata.ResourceBroker, "1"))
