@@ -330,6 +330,8 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 		switch {
 		case err == nil && img.Index > 0:
 			d.image = img
+		case errors.Is(err, fs.ErrPermission): // without topics' configs and remote segments, no verdict is reliable
+			return fmt.Errorf("%w. The metadata log is private, so run this command as the broker's user", err)
 		case err != nil && !d.running:
 			if err := report(metadata, Corruption, "metadata", "the metadata log is unreadable after entry %d: %v",
 				imageIndex(img), err); err != nil {
