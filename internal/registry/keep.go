@@ -47,7 +47,8 @@ func Keep(ctx context.Context, all []*Registry, reset func() error) (err error) 
 	if err != nil {
 		return err
 	}
-	if err := reset(); err != nil {
+	// The reset registers a setup file's schemas before the records are back, and must not give them the IDs of others.
+	if err := KeepIDs(ctx, all, reset); err != nil {
 		return err
 	}
 	replay := catalog.Change{Kind: catalog.Replay, Records: records}

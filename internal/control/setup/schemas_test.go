@@ -125,6 +125,20 @@ func TestApply_registers_an_edited_schema_in_the_dev_profile(t *testing.T) {
 	}
 }
 
+func TestApply_shares_no_ID_of_an_edited_schema_in_a_reset_that_keeps_schemas(t *testing.T) {
+	p := newProject(t)
+	p.has(orders("", ""), "_schemas 1, old 1")
+	p.run(orders(optionalNote, newTopic), func(c *localcluster.Cluster) {
+		for range 2 {
+			testkit.Must(c.Control().Reset(t.Context(), control.ResetRequest{Keep: []string{control.KeepSchemas}}))
+			expect.Equal(t, "the record", p.firstValue(c, "new"), `2 {"id":2,"note":"hi"}`)
+			expect.Equal(t, "the uses of the former ID", p.callRegistry(c, "GET", "/schemas/ids/1/versions", ""),
+				`[{"subject":"orders","version":1}]`)
+			p.callRegistry(c, "GET", "/schemas/ids/1", "")
+		}
+	})
+}
+
 func TestApply_registers_no_edited_schema_in_the_production_profile(t *testing.T) {
 	p := newProject(t)
 	p.profile = "production"
