@@ -201,7 +201,7 @@ func (s *Session) definition(ctx context.Context, registry *client.Client, path 
 	if err != nil {
 		return d, err
 	}
-	kind := f.kind
+	kind, notUTF8 := f.kind, text.CheckUTF8(d.Text)
 	if body, ok := catalog.ParseRequestBody(d.Text); ok {
 		// This can't fail, because body was parsed from JSON.
 		encoded, _ := json.Marshal(body)
@@ -224,6 +224,9 @@ func (s *Session) definition(ctx context.Context, registry *client.Client, path 
 		}
 	default:
 		return d, fmt.Errorf("unknown schema type %q: it must be avro, protobuf or json", kind)
+	}
+	if notUTF8 != nil && d.Type != schema.Protobuf { // protoc allows comments in any encoding, and they aren't stored
+		return d, fmt.Errorf("%s: %w", path, notUTF8)
 	}
 	for _, given := range f.references {
 		r, err := reference(ctx, registry, given)

@@ -60,6 +60,18 @@ func TestSchema_is_added_checked_listed_and_shown(t *testing.T) {
 	}
 }
 
+func TestSchema_in_Latin_1_is_rejected_unless_it_is_Protobuf(t *testing.T) {
+	s, _ := withRegistry(t)
+	for name, content := range map[string]string{
+		"name.avsc": `{"type":"fixed","name":"A","size":1,"doc":"M` + "\xfc" + `ller"}`,
+		"name.json": `{"enum":["M` + "\xfc" + `ller"]}`,
+	} {
+		s.rejected("schema add names "+testkit.TempFile(t, name, content), "isn't valid UTF-8. Save the file as UTF-8")
+	}
+	s.want("", "schema", "There are no schemas")
+	s.want(orderProto+"\n// M\xfcller\n", "schema add orders -", "Registered orders version 1")
+}
+
 func TestRecords_are_encoded_and_decoded_by_schemas(t *testing.T) {
 	s, b := withRegistry(t)
 	for topic, test := range map[string]struct{ schema, flags, payload string }{
