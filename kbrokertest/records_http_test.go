@@ -126,3 +126,20 @@ func TestReset_keeps_schemas_and_IDs_on_request(t *testing.T) {
 		}
 	}
 }
+
+func TestDigest_changes_when_two_topics_get_a_record_each(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1), kbrokertest.Topic("items", 1),
+		kbrokertest.Flag("http", "127.0.0.1:0"))
+	var before, after struct{ Records, Data string }
+	for n := range 20 {
+		callJSON(t, b, "GET", "/digest", &before)
+		for _, topic := range []string{"orders", "items"} {
+			if status, answer := post(t, b, "/v1/topics/"+topic+"/records", `{"value": "v"}`); status != http.StatusOK {
+				t.Fatalf("producing: got HTTP %d %s, want 200", status, answer)
+			}
+		}
+		if callJSON(t, b, "GET", "/digest", &after); after.Records == before.Records || after.Data == before.Data {
+			t.Errorf("offset %d: got the digest %+v, then %+v, want both values to change", n, before, after)
+		}
+	}
+}

@@ -2,8 +2,9 @@ package control
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
-	"hash/fnv"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord"
@@ -21,9 +22,9 @@ type Digest struct {
 type checksum uint64
 
 func (s *checksum) add(fact ...any) {
-	h := fnv.New64a()
-	fmt.Fprintln(h, fact...)
-	*s += checksum(h.Sum64())
+	// With a weak hash such as FNV, small changes of two offsets often cancel out in the sum.
+	h := sha256.Sum256(fmt.Appendln(nil, fact...))
+	*s += checksum(binary.BigEndian.Uint64(h[:]))
 }
 
 // digest describes the current data. It never fails.
