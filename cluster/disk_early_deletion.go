@@ -17,7 +17,7 @@ import (
 
 const (
 	// An active segment that is larger than max(softLimit/earlyRollDivisor, minEarlyRoll) is rolled, so that it can be
-	// deleted before its retention expires.
+	// deleted.
 	earlyRollDivisor = 64
 	minEarlyRoll     = 1 << 20
 )

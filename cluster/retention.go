@@ -52,9 +52,23 @@ func (n *Node) applyRetention(ctx context.Context,
 			segments += deleted
 			shortened = append(shortened, p)
 		}
+		n.rollForRetention(p, now)
 	})
 	n.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
 	return shortened
+}
+
+// rollForRetention rolls an active segment that is large relative to the disk budget. Retention deletes only whole
+// segments, so expired records could otherwise fill the budget. A roll at the soft limit would be too late, because the
+// segment's last record has yet to expire then.
+func (n *Node) rollForRetention(p *replica.Partition, now int64) {
+	l := p.OpenedLog()
+	if !n.disk.limits.HasBudget() || p.RemoteLog() != nil || l.Err() != nil {
+		return
+	}
+	if cfg := l.Config(); cfg.Delete && (cfg.RetentionMillis >= 0 || cfg.RetentionBytes >= 0) {
+		p.RollEarly(l, now, earlyRollBytes(n.disk.limits.Soft))
+	}
 }
 
 // awaitFollowerStarts waits until the in-sync followers have adopted the log start offsets of the partitions that this

@@ -72,3 +72,21 @@ func TestDiskBudget_applies_retention_early_without_a_soft_limit(t *testing.T) {
 		expect.Equal(t, "records were deleted above it", ordersStartOffset(t, cl) > 0, true)
 	})
 }
+
+// The unexpired records take a quarter of the budget, but segment.bytes is far above it.
+func TestDiskBudget_expired_records_in_an_active_segment_do_not_fill_it(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		flags := map[string][]string{"data-dir": {t.TempDir()}, "disk-budget": {"16MiB"}}
+		settings := map[string]string{"log.retention.hours": "1"}
+		_, cl := startCluster(t, localcluster.Spec{Brokers: 1, Flags: flags, Settings: settings})
+		const records, perHour = 24, 4
+		for range records {
+			produceBytes(t, cl, 1, 900_000)
+			time.Sleep(time.Hour/perHour - time.Second)
+		}
+		const firstUnexpired = 1 + records - perHour // startCluster has produced one
+		if start := ordersStartOffset(t, cl); start == 0 || start > firstUnexpired {
+			t.Errorf("log start offset: got %d, want 1 to %d", start, firstUnexpired)
+		}
+	})
+}
