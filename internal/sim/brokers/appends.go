@@ -139,6 +139,8 @@ func (p markedPartition) Append(r replica.AppendRequest) (storage.AppendInfo, er
 	marker, replacesLost := markers[0], r.Verified != nil
 	w.Note("%v has a marker at %d in epoch %d: producer %d epoch %d, commit %v", p.Name(), info.LastOffset,
 		info.LeaderEpoch, marker.producer, r.Batch.Header.ProducerEpoch, marker.commits())
+	marker.offset = info.LastOffset
+	w.markers[p.Name()] = append(w.markers[p.Name()], marker)
 	w.excuseMisdirectedMarker(p.Name(), info.LeaderEpoch, marker.producer)
 	if !replacesLost {
 		return info, nil

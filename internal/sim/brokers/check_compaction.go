@@ -58,6 +58,8 @@ func readStored(log *storage.Log, next, end int64) (all []storedRecord, stoppedA
 // compaction has the records of a log before and after it was compacted.
 type compaction struct {
 	before, after []storedRecord
+	// lostMarkers were at offsets that have been given up. Their transactions may have either outcome.
+	lostMarkers []record
 	// logStart is the log start offset afterwards, and highWatermark the high watermark before.
 	logStart, highWatermark int64
 	// nowMillis is the broker's time at the start, and retentionMillis is delete.retention.ms.
@@ -88,10 +90,14 @@ func (c compaction) mistake() string {
 		aborted := inTransaction && ended && !marker.commits()
 		left, kept := c.find(r.offset)
 		_, markerKept := c.find(marker.offset)
+		markerLost := inTransaction && slices.ContainsFunc(c.lostMarkers, func(lost record) bool {
+			return lost.producer == r.producer && lost.offset > r.offset && (!ended || lost.offset < marker.offset)
+		})
 
 		switch {
 		case kept && left.horizon != r.horizon && left.horizon < c.nowMillis+c.retentionMillis:
 			return fmt.Sprintf("gives offset %d a horizon in %d ms", r.offset, left.horizon-c.nowMillis)
+		case markerLost:
 		case kept && inTransaction && ended && !markerKept:
 			return fmt.Sprintf("removes the marker of %v", r.record)
 		case kept, aborted:
@@ -104,7 +110,7 @@ func (c compaction) mistake() string {
 			return fmt.Sprintf("removes the tombstone or marker at %d before its horizon", r.offset)
 		}
 
-		visible := !inTransaction || (ended && !aborted)
+		visible := !inTransaction || (ended && !aborted) || markerLost
 		if r.marker {
 			markers[r.producer] = r.record
 		} else if visible && r.offset < c.highWatermark {
@@ -126,6 +132,11 @@ func (l *life) watchCompaction(r *hostedReplica, nowMillis int64) (check func())
 		}
 		c := compaction{before: before, after: after, logStart: r.log().LogStartOffset(), nowMillis: nowMillis,
 			highWatermark: highWatermark, retentionMillis: r.log().Config().DeleteRetentionMillis}
+		for _, marker := range w.markers[r.tp] {
+			if w.givenUp[r.key].Skip(marker.offset) > marker.offset {
+				c.lostMarkers = append(c.lostMarkers, marker)
+			}
+		}
 		if mistake := c.mistake(); mistake != "" {
 			w.Broken("Compaction", "%v: node %d %s", r.tp, l.n.id, mistake)
 		}

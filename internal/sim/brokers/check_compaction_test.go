@@ -47,3 +47,18 @@ func TestCompaction_mistake_allows_only_what_has_expired_or_is_superseded(t *tes
 		expect.Equal(t, fmt.Sprint("whether compaction may set the horizon ", horizon), run.mistake() == "", allowed)
 	}
 }
+
+func TestCompaction_mistake_excuses_only_the_transaction_of_a_lost_marker(t *testing.T) {
+	log := []storedRecord{{record{offset: 5, key: "a", value: "v", producer: 7, transactional: true}, noHorizon}}
+	for name, c := range map[string]struct {
+		lost    record
+		allowed bool
+	}{
+		"its own":                  {record{offset: 6, producer: 7}, true},
+		"an earlier transaction's": {record{offset: 4, producer: 7}, false},
+		"another producer's":       {record{offset: 6, producer: 8}, false},
+	} {
+		run := compaction{before: log, lostMarkers: []record{c.lost}, highWatermark: 9}
+		expect.Equal(t, "whether compaction may remove a record if the lost marker is "+name, run.mistake() == "", c.allowed)
+	}
+}

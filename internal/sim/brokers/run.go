@@ -82,7 +82,8 @@ func newWorld(cfg Config) *world {
 		committedEnd: map[storage.TopicPartition]int64{}, losses: map[storage.TopicPartition]*permittedLoss{},
 		deletionsRemovedBelow: map[storage.TopicPartition]int64{}, fetches: map[followership]seenFetches{},
 		groupGoal: map[storage.TopicPartition]int64{}, highestCommit: map[storage.TopicPartition]int64{},
-		committedEpoch: map[storage.TopicPartition]int32{},
+		committedEpoch: map[storage.TopicPartition]int32{}, givenUp: map[storage.TopicPartition]storage.OffsetSet{},
+		markers: map[storage.TopicPartition][]record{},
 	}
 	w.Cluster, w.Recreated, w.Expired = w, temporaryName, map[storage.TopicPartition]int64{}
 	w.WithLoss = map[storage.TopicPartition]bool{}

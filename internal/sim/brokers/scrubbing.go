@@ -260,6 +260,11 @@ func (l *life) repair(r *hostedReplica) {
 		w.Broken("Lost write", "node %d gives up %v of %v", l.n.id, lost, r.tp)
 	}
 	w.WithLoss[r.tp] = true
+	givenUp := w.givenUp[r.key]
+	for _, offsets := range lost {
+		givenUp.Add(offsets)
+	}
+	w.givenUp[r.key] = givenUp
 	op := metadata.ChangeLosses{TopicID: r.p.TopicID(), Partition: r.tp.Partition}
 	for _, loss := range r.log().DescribeLosses(lost, false) {
 		op.Add = append(op.Add, metadata.Loss{Loss: loss})

@@ -226,6 +226,9 @@ type world struct {
 
 	// unreplicated has the uncommitted records that were lost with the only disk that had them.
 	unreplicated map[storage.TopicPartition]storage.OffsetSet
+	// givenUp has the offsets that a leader has recorded as lost, and markers has all that leaders have appended.
+	givenUp map[storage.TopicPartition]storage.OffsetSet
+	markers map[storage.TopicPartition][]record
 	// marksWithHoles lists the responses whose last stable offset may have missed a transaction.
 	marksWithHoles []marksWithHoles
 
