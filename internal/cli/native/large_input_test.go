@@ -71,6 +71,11 @@ func TestProducers_stop_at_a_line_of_more_than_256_MiB(t *testing.T) {
 		"console":        {consoleProducer, "first\n", "line 2"},
 		"rpk":            {rpkProducer, "first\n", "record 2"},
 	} {
+		// Before each read, the JSON decoder copies its buffer onto itself. That is free, except that the race detector
+		// checks every byte of it, which makes the time quadratic.
+		if testkit.RaceDetector && name == "produce --json" {
+			continue
+		}
 		s := shell{t, kbrokertest.Start(t, kbrokertest.Topic("orders", 1)).Addr()}
 		line, errOut := repeat(strings.Repeat("x", 1<<16), 300<<20), new(testkit.Output)
 		succeeded := test.produce(s, io.MultiReader(strings.NewReader(test.start), line), errOut)
