@@ -133,6 +133,7 @@ nightly-parts: ## list the parts of the nightly run, each of which is a target
 
 nightly-unit:
 	$(GO) test -p 3 -timeout 30m $(filter-out $(SIMULATIONS),$(UNIT))
+	$(GO) test -timeout 30m -tags synctests ./internal/testutil/suitegen
 nightly-simulations:
 	$(GO) test -p 3 -timeout 30m $(SIMULATIONS)
 nightly-swarm:
@@ -140,6 +141,7 @@ nightly-swarm:
 	$(GO) test -count=1 -timeout 50m ./internal/sim/brokers -run 'TestSwarm$$' -seed $(FIRST_SEED) -seeds $(SIMSEEDS)
 nightly-race:
 	$(MAKE) race RACED='$(filter-out $(SIMULATIONS) $(STORAGE),$(UNIT))'
+	$(MAKE) race RACEFLAGS='-tags synctests' RACED=./internal/testutil/suitegen
 nightly-race-storage:
 	$(MAKE) race RACED='$(STORAGE)'
 nightly-race-simulations:

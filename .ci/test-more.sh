@@ -54,6 +54,7 @@ part "linters" nice -n 19 "$make" lint LINT_SHORT=1 &
 
 part "real processes" process_tests ./compat-tests/{chaos,cluster,crash,scrub,program,testcontainers,oldlogs}
 part "slow tests" slow_tests
+part "generated suites" "$go" test -short -count=1 -tags synctests ./internal/testutil/suitegen
 part "race detector" "$make" race RACEFLAGS=-short RACED="$raced"
 wait
 

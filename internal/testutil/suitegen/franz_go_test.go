@@ -5,6 +5,8 @@ import (
 	"flag"
 	"fmt"
 	"net/http/httptest"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -20,6 +22,12 @@ var seeds = flag.Int("seeds", 0, "the number of suites for each number of broker
 
 // The suites run in virtual time, so the clients keep their default heartbeats and backoffs.
 func TestSuites_of_franz_go_pass_whatever_ran_before(t *testing.T) {
+	// franz-go holds a mutex during the backoffs of EndTxn. If a rebalance then waits for it, virtual time stops for
+	// good, unless this tag has replaced franz-go's mutexes with channels.
+	build, _ := debug.ReadBuildInfo()
+	if !slices.Contains(build.Settings, debug.BuildSetting{Key: "-tags", Value: "synctests"}) {
+		t.Skip("it needs -tags synctests, which make test-more and the nightly run pass")
+	}
 	// A suite with three brokers takes four times as long.
 	for brokers, count := range map[int]int{1: max(2, testkit.Sample(12)), 3: testkit.Sample(4)} {
 		for seed := range uint64(cmp.Or(*seeds, count)) {
