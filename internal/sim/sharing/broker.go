@@ -122,6 +122,7 @@ func (b *broker) DataLeader(key sharecoord.Key) int32 { return int32(b.data[key.
 
 // Reload implements sharecoord.Cluster.
 func (b *broker) Reload(key sharecoord.Key) {
+	b.seesReload(keyOf(key.Group, key.Partition))
 	b.shares.Reload(key.Group, share.Key{Topic: key.TopicID, Partition: key.Partition})
 }
 

@@ -3,6 +3,7 @@ package sharing
 import (
 	"time"
 
+	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/handlers"
 	"github.com/kbroker/kbroker/internal/share"
@@ -43,6 +44,23 @@ func (b *broker) sees(r *wire.Request) {
 		a := p.AcknowledgementBatches[0]
 		b.seesAcknowledgement(r, keyOf(*req.GroupID, p.Partition), *req.MemberID,
 			share.Acknowledgement{First: a.FirstOffset, Last: a.LastOffset, Types: a.AcknowledgeTypes})
+	case *kmsg.ReadShareGroupStateSummaryRequest:
+		if interbroker.IsShareReload(req) {
+			for _, topic := range req.Topics {
+				b.seesReload(keyOf(req.GroupID, topic.Partitions[0].Partition))
+			}
+		}
+	}
+}
+
+// seesReload ends the locks that this broker has granted. The network can delay a reload until members have records.
+func (b *broker) seesReload(k partitionKey) {
+	known := b.data[k.partition]
+	b.w.Note("broker %d, epoch %d: %v is reloaded", b.id, known.epoch, k)
+	for _, r := range b.w.truth[k].records {
+		if known.leader == b.id && r.epoch == known.epoch {
+			r.member = ""
+		}
 	}
 }
 

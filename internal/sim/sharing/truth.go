@@ -21,7 +21,7 @@ type truth struct {
 }
 
 // holding is a member's lock on a record. It lasts until the lock expires, the member's connection closes, or the
-// leader of epoch is replaced.
+// leader of epoch is replaced or told to reload the state.
 type holding struct {
 	member string
 	conn   *clients.Conn
