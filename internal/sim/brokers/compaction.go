@@ -126,6 +126,28 @@ func (k *link) checkRestartedCopy(tp storage.TopicPartition) {
 	r.highWatermark, r.wonWith, r.copiedCleaned = 0, 0, 0
 }
 
+// maySeemToMissMarker reports whether a copy with this end has a reason to take a transaction's marker for removed.
+func (k *link) maySeemToMissMarker(r *hostedReplica, end int64) bool {
+	w := k.l.w
+	if w.deletionsRemovedBelow[r.key] > 0 || w.mayEndBeforeWinnersMarker(r.tp, end) {
+		return true
+	}
+	// After a crash, the leader's high watermark can lie below a committed marker. A copy that reaches that high watermark
+	// seems to have caught up.
+	leader := w.counterpart(k.leader, r)
+	return leader != nil && w.hasCommittedMarkerFrom(r.key, max(end, leader.p.HighWatermark()))
+}
+
+// hasCommittedMarkerFrom reports whether a marker is committed at or after an offset.
+func (w *world) hasCommittedMarkerFrom(key storage.TopicPartition, offset int64) bool {
+	for ; offset < w.committedEnd[key]; offset++ {
+		if w.committed[key][offset].marker {
+			return true
+		}
+	}
+	return false
+}
+
 // forgetGapBelowHighWatermark is called before a truncation. A log ends with a batch, so its high watermark may fall
 // across offsets without any.
 func (l *life) forgetGapBelowHighWatermark(tp storage.TopicPartition) {

@@ -269,8 +269,7 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 func (k *link) trackWork(r *hostedReplica, w *fetcher.Work, endBefore int64, err error) {
 	l, end := k.l, r.p.LogEndOffset()
 	r.inherited = r.p.HighWatermark()
-	mayMissMarker := l.w.deletionsRemovedBelow[r.key] > 0 || l.w.mayEndBeforeWinnersMarker(r.tp, endBefore)
-	if w.MissedMarker() && err == nil && mayMissMarker {
+	if w.MissedMarker() && err == nil && k.maySeemToMissMarker(r, endBefore) {
 		r.highWatermark, r.wonWith, r.copiedCleaned = 0, 0, 0
 	}
 	if _, diverges := w.Diverging(); diverges && k.mayLackEpochAt(r, end) {
