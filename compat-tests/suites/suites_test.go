@@ -59,7 +59,7 @@ func TestSuites_pass_whatever_ran_before(t *testing.T) {
 					seed := *firstSeed + n + uint64(i)
 					t.Run(fmt.Sprintf("%d_brokers/seed_%d", brokers, seed), func(t *testing.T) {
 						t.Parallel()
-						run(t, suitegen.Generate(seed, brokers, kinds...), command)
+						repeatIfDeadlocked(t, func(a *attempt) { a.run(suitegen.Generate(seed, brokers, kinds...), command) })
 					})
 				}
 			}
@@ -74,9 +74,9 @@ var shortHeartbeats = map[string]string{
 	"group.streams.heartbeat.interval.ms": "1000", "group.streams.min.heartbeat.interval.ms": "1000",
 }
 
-func run(t *testing.T, p suitegen.Plan, command []string) {
-	servers, url := startBrokers(t, p.Brokers)
-	api := func(method, path, body string) (int, string) { return testkit.HTTP(t, method, url+path, body) }
+func (a *attempt) run(p suitegen.Plan, command []string) {
+	servers, url := startBrokers(a.T, p.Brokers)
+	api := func(method, path, body string) (int, string) { return testkit.HTTP(a.T, method, url+path, body) }
 	args := []string{servers, "default"}
 	if p.OwnClientIDs {
 		args[1] = "own"
@@ -84,7 +84,7 @@ func run(t *testing.T, p suitegen.Plan, command []string) {
 	for _, k := range p.Services {
 		args = append(args, string(k))
 	}
-	p.Run(t, api, func() suitegen.Handled { return startServices(t, command, args) })
+	p.Run(a, api, func() suitegen.Handled { return a.startServices(command, args) })
 }
 
 // startBrokers returns the bootstrap servers and the URL of the control API. One broker is a standalone broker.
@@ -111,13 +111,15 @@ func startBrokers(t *testing.T, n int) (servers, url string) {
 // shownLogBytes is how much of a program's log a failed test shows.
 const shownLogBytes = 4000
 
-func startServices(t *testing.T, command, args []string) suitegen.Handled {
+func (a *attempt) startServices(command, args []string) suitegen.Handled {
+	t := a.T
 	cmd := exec.CommandContext(t.Context(), command[0], append(command[1:len(command):len(command)], args...)...)
 	var log testkit.Output
 	cmd.Stderr = &log
 	cmd.Env = append(cmd.Environ(), "TMPDIR="+t.TempDir())
 	stdin, stdout := testkit.Must(cmd.StdinPipe()), bufio.NewScanner(testkit.Must(cmd.StdoutPipe()))
 	testkit.Check(t, cmd.Start())
+	a.pid = cmd.Process.Pid
 	t.Cleanup(func() {
 		cmd.Wait()
 		if text := log.String(); t.Failed() {
