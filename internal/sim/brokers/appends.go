@@ -113,6 +113,9 @@ func (w *world) checkLeaderAcks() {
 			continue
 		}
 		a := appends[0]
+		if ack.Offset < w.uncheckedBelow(a.tp) {
+			continue // world.committed has the records from before an unclean election there
+		}
 		other, known := w.committed[a.tp][ack.Offset]
 		if known && !w.isCommitted(a) && ack.Offset < committedTo[leadership{a.tp, a.leaderEpoch}] {
 			w.Broken("Durable", "%v has %v instead of %q, although its leader didn't fail", a.tp, other, ack.Value)
