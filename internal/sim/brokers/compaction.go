@@ -167,6 +167,14 @@ func (l *life) forgetGapBelowHighWatermark(tp storage.TopicPartition) {
 // mayLackEpochAt reports whether compaction may have hidden the leader epoch of an offset from the leader. As in Kafka,
 // a follower then truncates that epoch's records, even if they are committed, and fetches what is left of them.
 func (k *link) mayLackEpochAt(r *hostedReplica, offset int64) bool {
+	if !k.l.w.cfg.Compaction {
+		return false
+	}
 	leader := k.l.w.counterpart(k.leader, r)
-	return k.l.w.cfg.Compaction && (leader == nil || leader.log() == nil || leader.log().KnownCompactedBelow() > offset)
+	if leader == nil || leader.log() == nil || leader.log().KnownCompactedBelow() > offset {
+		return true
+	}
+	// The leader may have copied the gap from a log that was compacted further than its own earlier records.
+	isGap, err := leader.log().IsGap(storage.OffsetRange{Start: offset, End: offset + 1})
+	return err == nil && isGap
 }
