@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/expect"
-	"github.com/kbroker/kbroker/storage"
 )
 
 func TestCompaction_mistake_allows_only_what_has_expired_or_is_superseded(t *testing.T) {
@@ -61,15 +60,5 @@ func TestCompaction_mistake_excuses_only_the_transaction_of_a_lost_marker(t *tes
 	} {
 		run := compaction{before: log, lostMarkers: []record{c.lost}, highWatermark: 9}
 		expect.Equal(t, "whether compaction may remove a record if the lost marker is "+name, run.mistake() == "", c.allowed)
-	}
-}
-
-func TestHasCommittedMarkerFrom_only_up_to_the_last_committed_marker(t *testing.T) {
-	w := &world{
-		committed:    map[storage.TopicPartition]map[int64]record{table: {3: {marker: true}, 4: {}, 5: {marker: true}}},
-		committedEnd: map[storage.TopicPartition]int64{table: 5},
-	}
-	for offset, want := range map[int64]bool{0: true, 3: true, 4: false, 5: false} {
-		expect.Equal(t, fmt.Sprint("a marker from offset ", offset), w.hasCommittedMarkerFrom(table, offset), want)
 	}
 }

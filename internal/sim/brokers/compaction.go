@@ -3,6 +3,7 @@ package brokers
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -126,26 +127,24 @@ func (k *link) checkRestartedCopy(tp storage.TopicPartition) {
 	r.highWatermark, r.wonWith, r.copiedCleaned = 0, 0, 0
 }
 
-// maySeemToMissMarker reports whether a copy with this end has a reason to take a transaction's marker for removed.
+// maySeemToMissMarker reports whether a copy with this end has a reason to think that it has missed a marker.
 func (k *link) maySeemToMissMarker(r *hostedReplica, end int64) bool {
 	w := k.l.w
 	if w.deletionsRemovedBelow[r.key] > 0 || w.mayEndBeforeWinnersMarker(r.tp, end) {
 		return true
 	}
-	// After a crash, the leader's high watermark can lie below a committed marker. A copy that reaches that high watermark
-	// seems to have caught up.
 	leader := w.counterpart(k.leader, r)
-	return leader != nil && w.hasCommittedMarkerFrom(r.key, max(end, leader.p.HighWatermark()))
-}
-
-// hasCommittedMarkerFrom reports whether a marker is committed at or after an offset.
-func (w *world) hasCommittedMarkerFrom(key storage.TopicPartition, offset int64) bool {
-	for ; offset < w.committedEnd[key]; offset++ {
-		if w.committed[key][offset].marker {
-			return true
-		}
+	if leader == nil {
+		return false
 	}
-	return false
+
+	// After a crash, the leader's high watermark can lie below a committed marker. A copy that reaches that high watermark
+	// seems to have caught up, with the transaction open.
+	reached := max(end, leader.p.HighWatermark())
+	endsLater := func(t transaction) bool {
+		return t.first < end && reached <= t.marker && t.marker < w.committedEnd[r.key]
+	}
+	return slices.ContainsFunc(transactionsIn(w.knownRecords(r.tp)), endsLater)
 }
 
 // forgetGapBelowHighWatermark is called before a truncation. A log ends with a batch, so its high watermark may fall
