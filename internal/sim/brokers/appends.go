@@ -113,8 +113,8 @@ func (w *world) checkLeaderAcks() {
 			continue
 		}
 		a := appends[0]
-		if ack.Offset < w.uncheckedBelow(a.tp) {
-			continue // world.committed has the records from before an unclean election there
+		if w.replacesUnchecked(a) {
+			continue
 		}
 		other, known := w.committed[a.tp][ack.Offset]
 		if known && !w.isCommitted(a) && ack.Offset < committedTo[leadership{a.tp, a.leaderEpoch}] {

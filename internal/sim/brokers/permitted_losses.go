@@ -318,6 +318,13 @@ func (w *world) mayLack(a appendedBatch) bool {
 	return w.mayHaveDropped(a) || a.lastOffset < w.uncheckedBelow(a.tp)
 }
 
+// replacesUnchecked reports whether a batch was appended after an unclean election, at an offset where world.committed
+// still has the records from before it.
+func (w *world) replacesUnchecked(a appendedBatch) bool {
+	precedes := func(c cut) bool { return c.epoch <= a.leaderEpoch }
+	return a.lastOffset < w.uncheckedBelow(a.tp) && slices.ContainsFunc(w.losses[a.tp].cuts, precedes)
+}
+
 // awaitsOperator reports whether the winner of an unclean election may have holes that only an operator can give up.
 func (w *world) awaitsOperator(tp storage.TopicPartition) bool {
 	loss := w.losses[tp]
