@@ -17,17 +17,17 @@ import (
 // request. Its main thread and that broker's thread then take the client's lock and the partition's in opposite orders.
 // No response can end that, so a suite that it fails says nothing about the broker, and runs a second time.
 
-// longestSleep is several times the second for which librdkafka's main thread sleeps at most, whatever the brokers do.
-const longestSleep = 5 * time.Second
+// deadlockTime is how long a main thread must stand still. A healthy one wakes every second, whatever the brokers do.
+const deadlockTime = 5 * time.Second
 
-// hasDeadlocked reports whether a process has a main thread of librdkafka that no longer runs. It needs Linux's /proc,
+// hasDeadlocked reports whether a process has a main thread of librdkafka that stands still. It needs Linux's /proc,
 // and is false elsewhere.
 func hasDeadlocked(pid int) bool {
 	before := mainThreads(pid)
 	if len(before) == 0 {
 		return false
 	}
-	time.Sleep(longestSleep)
+	time.Sleep(deadlockTime)
 	for thread, usage := range mainThreads(pid) {
 		if before[thread] == usage {
 			return true
@@ -65,6 +65,7 @@ func (a *attempt) Fatalf(format string, args ...any) {
 	a.T.Fatalf(format, args...)
 }
 
+// repeatIfDeadlocked calls run, and calls it once more if that attempt was skipped.
 func repeatIfDeadlocked(t *testing.T, run func(*attempt)) {
 	var skipped bool
 	t.Run("first", func(t *testing.T) {
@@ -91,14 +92,15 @@ for line in sys.stdin:
 `
 	python, attempts := proc.Python(t), 0
 	repeatIfDeadlocked(t, func(a *attempt) {
-		if attempts++; !a.isFirst {
+		attempts++
+		if !a.isFirst {
 			return
 		}
 		nameThread := a.startServices([]string{python}, []string{"-c", program})
 		nameThread("python")
 		expect.Equal(a.T, "whether an idle consumer has deadlocked", hasDeadlocked(a.pid), false)
 		nameThread("rdk:main")
-		time.Sleep(time.Second) // until the thread waits for the next line
+		testkit.Await(a.T, time.Minute, "the thread to block", func() bool { return hasDeadlocked(a.pid) })
 		a.Fatalf("a failure")
 	})
 	expect.Equal(t, "the attempts", attempts, 2)
