@@ -117,9 +117,14 @@ func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark,
 }
 
 // ApplyFetched appends the records of a fetch response, and adopts the leader's high watermark and log start offset.
-// ErrFencedLeaderEpoch means that this node is not a follower in leaderEpoch, and nothing was changed. After
-// ErrMissedMarker, the caller must call DiscardOutdated before it fetches again. Other errors are those of an append.
+// ErrFencedLeaderEpoch means that this node is not a follower in leaderEpoch. With that error and with ErrResigning,
+// the log is unchanged. After ErrMissedMarker, the caller must call DiscardOutdated before it fetches again. Other
+// errors are those of an append.
 func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
+	if err := p.resignForMarkerCheck(leaderEpoch, f); err != nil {
+		return err
+	}
+
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
 		fetchOffset := l.LogEndOffset()

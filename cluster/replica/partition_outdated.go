@@ -58,6 +58,18 @@ type markerCheck struct {
 // Its next fetch would make it join the ISR.
 var ErrMissedMarker = errors.New("compaction has removed a transaction's marker before it was copied")
 
+// resignForMarkerCheck is called before a response is applied. Only a replica that can't be elected may fail
+// checkMarkers, and one that has caught up can't resign, because its next fetch makes it join the ISR. So a follower
+// that may fail resigns while it is still behind. It lacks committed records then, as after a rollback of its disk.
+func (p *Partition) resignForMarkerCheck(leaderEpoch int32, f Fetched) error {
+	l, err := p.Log()
+	if err != nil || !p.mayHaveMissedMarker(l, l.LogEndOffset(), f) {
+		return err
+	}
+	_, err = p.resign(leaderEpoch)
+	return err
+}
+
 // checkMarkers is called after the response to a fetch from fetchOffset has been applied, and may return
 // ErrMissedMarker. The leadership lock is held for reading.
 func (p *Partition) checkMarkers(l *storage.Log, fetchOffset int64, f Fetched) error {
@@ -66,29 +78,35 @@ func (p *Partition) checkMarkers(l *storage.Log, fetchOffset int64, f Fetched) e
 		c.done.Store(false)
 	}
 	caughtUp := l.LogEndOffset() >= f.committedEnd()
-	if !caughtUp || c.done.Swap(true) {
-		return nil
-	}
-
-	// A follower that had all committed records may be about to join the ISR, where it must keep them.
-	wasBehind := fetchOffset < f.committedEnd()
-	if !wasBehind || info.Electable(p.host.NodeID) || info.LeaderEpoch < c.notBefore.Load() {
-		return nil
-	}
-	// A crash can lose an inherited DeletionsRemovedBelow, but a copy resumes only below its CleanedBelow.
-	first, open := l.FirstOpenTxnOffset()
-	if !open || first >= min(f.LastStable, l.KnownCompactedBelow()) {
-		return nil
-	}
-	// The marker may still lie ahead: after a crash, the leader's high watermark and last stable offset can be within a
-	// transaction that has ended. If this copy comes from a single leader, that leader has reported every removal.
-	start := p.copyStart.Load()
-	fromOneLeader := start != nil && start.leaderEpoch == info.LeaderEpoch
-	if fromOneLeader && max(l.DeletionsRemovedBelow(), f.DeletionsRemovedBelow) <= first {
+	if !caughtUp || c.done.Swap(true) || info.Electable(p.host.NodeID) || !p.mayHaveMissedMarker(l, fetchOffset, f) {
 		return nil
 	}
 	c.notBefore.Store(info.LeaderEpoch + 1)
 	return ErrMissedMarker
+}
+
+// mayHaveMissedMarker reports whether the log has an open transaction whose marker the leader may have removed, given
+// the response to a fetch from fetchOffset.
+func (p *Partition) mayHaveMissedMarker(l *storage.Log, fetchOffset int64, f Fetched) bool {
+	// A follower that had all committed records may be about to join the ISR, where it must keep them.
+	wasBehind := fetchOffset < f.committedEnd()
+	if !wasBehind {
+		return false
+	}
+	leaderEpoch := p.state.Load().info.LeaderEpoch
+	if leaderEpoch < p.markers.notBefore.Load() {
+		return false
+	}
+	// A crash can lose an inherited DeletionsRemovedBelow, but a copy resumes only below its CleanedBelow.
+	first, open := l.FirstOpenTxnOffset()
+	if !open || first >= min(f.LastStable, l.KnownCompactedBelow()) {
+		return false
+	}
+	// The marker may still lie ahead: after a crash, the leader's high watermark and last stable offset can be within a
+	// transaction that has ended. If this copy comes from a single leader, that leader has reported every removal.
+	start := p.copyStart.Load()
+	fromOneLeader := start != nil && start.leaderEpoch == leaderEpoch
+	return !fromOneLeader || max(l.DeletionsRemovedBelow(), f.DeletionsRemovedBelow) > first
 }
 
 // DiscardOutdated drops a log that has missed tombstones or markers, and restarts it at the leader's log start offset.

@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -145,7 +146,7 @@ func TestApplyFetched_after_a_restart_only_a_copy_that_was_behind_can_miss_a_mar
 		info       metadata.PartitionInfo
 		response   replica.Fetched
 	}
-	missed := replica.ErrMissedMarker
+	missed, resigning := replica.ErrMissedMarker, replica.ErrResigning
 	commit := storedBatch(batch.EndTxnMarker(1, 7, 0, batch.ControlCommit, 0), 4, 0)
 	tests := map[string]struct {
 		change func(*state)
@@ -168,9 +169,16 @@ func TestApplyFetched_after_a_restart_only_a_copy_that_was_behind_can_miss_a_mar
 			s.response.HighWatermark, s.response.LastStable, s.response.CleanedBelow = 2, 2, 6
 		}, nil},
 		"it had all committed records": {func(s *state) { s.response.HighWatermark, s.response.LastStable = 5, 5 }, nil},
-		"it is in the ISR":             {func(s *state) { s.info.ISR = []int32{1, 2} }, nil},
-		"it is in the ELR":             {func(s *state) { s.info.ELR = []int32{1} }, nil},
-		"it is in the last known ELR":  {func(s *state) { s.info.LastKnownELR = []int32{1} }, nil},
+		"it is in the ISR":             {func(s *state) { s.info.ISR = []int32{1, 2} }, resigning},
+		"it is in the ELR":             {func(s *state) { s.info.ELR = []int32{1} }, resigning},
+		"it is in the last known ELR":  {func(s *state) { s.info.LastKnownELR = []int32{1} }, resigning},
+		"it is electable, and had all committed records": {func(s *state) {
+			s.info.LastKnownELR = []int32{1}
+			s.response.HighWatermark, s.response.LastStable = 5, 5
+		}, nil},
+		"it is electable, and the log isn't compacted": {func(s *state) {
+			s.info.LastKnownELR, s.remembered = []int32{1}, replica.Compaction{}
+		}, nil},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -185,8 +193,26 @@ func TestApplyFetched_after_a_restart_only_a_copy_that_was_behind_can_miss_a_mar
 			testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: s.log, Compaction: s.remembered}))
 
 			n.create(2, 1, 2).p.Update(&s.info, 1)
-			expect.ErrorIs(t, "ApplyFetched", n.p.ApplyFetched(0, s.response), tt.want)
+			err := n.p.ApplyFetched(0, s.response)
+			expect.ErrorIs(t, "ApplyFetched", err, tt.want)
+			if errors.Is(err, resigning) {
+				expect.Equal(t, "log end offset during the resignation", n.p.LogEndOffset(), 5)
+				n.p.Update(&metadata.PartitionInfo{Leader: 2, PartitionEpoch: 1, Replicas: []int32{1, 2}, ISR: []int32{2}}, 1)
+				expect.ErrorIs(t, "ApplyFetched after the resignation", n.p.ApplyFetched(0, s.response), missed)
+			}
 			expect.Equal(t, "log end offset", n.p.LogEndOffset(), 6)
 		})
 	}
+}
+
+func TestApplyFetched_a_follower_that_cannot_resign_keeps_a_copy_that_may_have_missed_a_marker(t *testing.T) {
+	f := newResigner(t, "", fetches(replica.Fetched{Records: openTxn(), Compaction: replica.Compaction{CleanedBelow: 5}}))
+	response := replica.Fetched{Records: stored(5, 0), HighWatermark: 6, LastStable: 6,
+		Compaction: replica.Compaction{CleanedBelow: 5, DeletionsRemovedBelow: 3}}
+	expect.ErrorIs(t, "the first attempt", f.p.ApplyFetched(2, response), replica.ErrResigning)
+
+	op, _ := f.reporter.Next(replica.ReportSession{BrokerEpoch: 11, ControllerEpoch: 1}, f.partitions)
+	expect.Equal(t, "ignored resignations", f.reporter.Sent(op, metadata.ReportedLogs{}), 1)
+	testkit.Check(t, f.p.ApplyFetched(2, response))
+	expect.Equal(t, "log end offset", f.p.LogEndOffset(), 6)
 }

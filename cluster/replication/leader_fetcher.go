@@ -233,8 +233,8 @@ func (f *leaderFetcher) report(w *fetcher.Work, p *replica.Partition, err error)
 	switch {
 	case err == nil || errors.Is(err, replica.ErrShuttingDown):
 	case errors.Is(err, replica.ErrResigning):
-		f.r.cfg.Log.Info("waiting for the controller to remove this follower from the ISR and the ELR before it removes "+
-			"committed records", "partition", p.Name().String(), "leader", f.leader)
+		f.r.cfg.Log.Info("waiting for the controller to remove this follower from the ISR and the ELR, because it may "+
+			"have to remove committed records", "partition", p.Name().String(), "leader", f.leader)
 	default:
 		f.r.cfg.Log.Warn("follower cannot apply the leader's fetch response to its log",
 			"partition", p.Name().String(), "leader", f.leader, "error", err)
