@@ -35,6 +35,8 @@ type hostedReplica struct {
 	truncations      int
 	// verified is set once the scrubber has read the whole log.
 	verified bool
+	// forgottenGaps are the gaps that compaction has left, and that the scrubber has taken for missing records.
+	forgottenGaps storage.OffsetSet
 	// copiedCleaned is how far all logs were compacted from which this process has copied the replica from its start.
 	copiedCleaned int64
 	// catchingUp is set if checkCaughtUp has yet to check the replica.

@@ -140,6 +140,9 @@ func (l *life) verifyAll(r *hostedReplica) bool {
 	err := r.log().Verify(storage.VerifyRequest{NowMillis: l.n.wall(), VerifiedBeforeMillis: math.MaxInt64,
 		IsMissing: func(gap storage.OffsetRange) bool {
 			missing, _ := scrub.IsMissing(context.Background(), l.sources(r), gap)
+			if missing && gap.End <= l.n.supersededUpTo[r.tp] {
+				r.forgottenGaps.Add(gap)
+			}
 			return missing
 		}})
 	if err != nil {
@@ -156,7 +159,14 @@ func (l *life) verifyAll(r *hostedReplica) bool {
 func (w *world) finalScrub() {
 	for _, n := range w.present() {
 		for _, r := range n.life.sorted() {
-			if !n.life.verifyAll(r) || len(r.log().Integrity().Unresolved()) > 0 {
+			verified := n.life.verifyAll(r)
+			// A repair of a compacted topic adopts its source's gaps, and no bound records them. If the topic then stops being
+			// compacted, the scrubber fills those from less compacted copies.
+			found := r.log().Integrity().Unresolved()
+			if w.stats.Damages > 0 && len(found) > 0 && len(found.Minus(r.forgottenGaps)) == 0 {
+				n.life.repair(r)
+			}
+			if !verified || len(r.log().Integrity().Unresolved()) > 0 {
 				w.Broken("No false alarm", "%v on node %d is damaged in the end: %v", r.tp, n.id, r.log().Integrity().Damaged())
 			}
 		}
