@@ -58,9 +58,9 @@ type markerCheck struct {
 // Its next fetch would make it join the ISR.
 var ErrMissedMarker = errors.New("compaction has removed a transaction's marker before it was copied")
 
-// resignForMarkerCheck is called before a response is applied. A follower that fails checkMarkers can't wait for a
-// resignation, because its next fetch would make it join the ISR. So one that may fail resigns while it is still
-// behind. It lacks committed records then, as after a rollback of its disk.
+// resignForMarkerCheck is called before a response is applied. Only a replica that can't be elected may fail
+// checkMarkers, and one that has caught up can't resign, because its next fetch makes it join the ISR. So a follower
+// that may fail resigns while it is still behind. It lacks committed records then, as after a rollback of its disk.
 func (p *Partition) resignForMarkerCheck(leaderEpoch int32, f Fetched) error {
 	l, err := p.Log()
 	if err != nil || !p.mayHaveMissedMarker(l, l.LogEndOffset(), f) {
@@ -73,15 +73,15 @@ func (p *Partition) resignForMarkerCheck(leaderEpoch int32, f Fetched) error {
 // checkMarkers is called after the response to a fetch from fetchOffset has been applied, and may return
 // ErrMissedMarker. The leadership lock is held for reading.
 func (p *Partition) checkMarkers(l *storage.Log, fetchOffset int64, f Fetched) error {
-	c := &p.markers
+	c, info := &p.markers, p.state.Load().info
 	if f.DeletionsRemovedBelow > 0 {
 		c.done.Store(false)
 	}
 	caughtUp := l.LogEndOffset() >= f.committedEnd()
-	if !caughtUp || c.done.Swap(true) || !p.mayHaveMissedMarker(l, fetchOffset, f) {
+	if !caughtUp || c.done.Swap(true) || info.Electable(p.host.NodeID) || !p.mayHaveMissedMarker(l, fetchOffset, f) {
 		return nil
 	}
-	c.notBefore.Store(p.state.Load().info.LeaderEpoch + 1)
+	c.notBefore.Store(info.LeaderEpoch + 1)
 	return ErrMissedMarker
 }
 

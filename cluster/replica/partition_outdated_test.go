@@ -205,20 +205,14 @@ func TestApplyFetched_after_a_restart_only_a_copy_that_was_behind_can_miss_a_mar
 	}
 }
 
-func TestApplyFetched_a_follower_that_cannot_resign_finds_a_missed_marker_too(t *testing.T) {
-	unfinishedCopy := fetches(replica.Fetched{Records: openTxn(), Compaction: replica.Compaction{CleanedBelow: 5}})
+func TestApplyFetched_a_follower_that_cannot_resign_keeps_a_copy_that_may_have_missed_a_marker(t *testing.T) {
+	f := newResigner(t, "", fetches(replica.Fetched{Records: openTxn(), Compaction: replica.Compaction{CleanedBelow: 5}}))
 	response := replica.Fetched{Records: stored(5, 0), HighWatermark: 6, LastStable: 6,
 		Compaction: replica.Compaction{CleanedBelow: 5, DeletionsRemovedBelow: 3}}
-
-	mirror := newResigner(t, metadata.Following, unfinishedCopy)
-	expect.ErrorIs(t, "ApplyFetched in a mirror", mirror.p.ApplyFetched(2, response), replica.ErrMissedMarker)
-	testkit.Check(t, mirror.p.DiscardOutdated(2, 0))
-
-	f := newResigner(t, "", unfinishedCopy)
 	expect.ErrorIs(t, "the first attempt", f.p.ApplyFetched(2, response), replica.ErrResigning)
+
 	op, _ := f.reporter.Next(replica.ReportSession{BrokerEpoch: 11, ControllerEpoch: 1}, f.partitions)
 	expect.Equal(t, "ignored resignations", f.reporter.Sent(op, metadata.ReportedLogs{}), 1)
-	expect.ErrorIs(t, "ApplyFetched with an older controller", f.p.ApplyFetched(2, response), replica.ErrMissedMarker)
-	testkit.Check(t, f.p.DiscardOutdated(2, 0))
-	expect.Equal(t, "copies with an older controller", f.copies, 1)
+	testkit.Check(t, f.p.ApplyFetched(2, response))
+	expect.Equal(t, "log end offset", f.p.LogEndOffset(), 6)
 }

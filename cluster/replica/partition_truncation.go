@@ -28,7 +28,7 @@ import (
 //     follower removed some and the leader then failed, its shorter log could win. So it resigns first (ErrResigning),
 //     and truncates only if the leader still says so once the metadata shows that it can't be elected.
 //
-// A mirror is exempt from the conflict and the resignation, because it removes committed records when its source does.
+// A mirror's truncation causes no conflict and no resignation: it removes committed records when its source does.
 func (p *Partition) ApplyDiverging(leaderEpoch int32, end storage.EpochEnd, leader Fetched) error {
 	l, err := p.Log()
 	if err != nil {
@@ -246,7 +246,8 @@ func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
 // resignAndKeep is the last step before a follower makes its log end at the given offset. The follower resigns if that
 // removes committed offsets. Then a copy of the records is kept, if the caller or the resignation requires one.
 func (p *Partition) resignAndKeep(l *storage.Log, leaderEpoch int32, end int64, keepCopy bool) error {
-	if end < min(p.committedEnd(l), l.LogEndOffset()) {
+	// A mirror's leader removes committed records too, when its source does.
+	if end < min(p.committedEnd(l), l.LogEndOffset()) && !p.state.Load().mirrorState.IsMirror() {
 		stillElectable, err := p.resign(leaderEpoch)
 		if err != nil {
 			return err

@@ -32,8 +32,7 @@ func (p *Partition) resign(leaderEpoch int32) (stillElectable bool, err error) {
 	var isNew bool
 	err = p.asFollower(leaderEpoch, func(*storage.Log) error {
 		s := p.state.Load()
-		// A mirror's leader removes committed records too, when its source does.
-		if !s.info.Electable(p.host.NodeID) || s.mirrorState.IsMirror() {
+		if !s.info.Electable(p.host.NodeID) {
 			return nil
 		}
 

@@ -143,7 +143,24 @@ func TestResignation_is_not_needed_to_truncate_a_tail(t *testing.T) {
 	}
 }
 
-func TestResignation_is_not_needed_in_a_mirror(t *testing.T) {
+// The source may be gone, or the topic promoted, before the copy is complete.
+func TestResignation_is_needed_for_an_outdated_log_in_a_mirror(t *testing.T) {
+	unfinishedCopy := fetches(replica.Fetched{Records: openTxn(), Compaction: replica.Compaction{CleanedBelow: 5}})
+	for name, step := range map[string]func(*replica.Partition) error{
+		"a missed tombstone": func(p *replica.Partition) error { return p.DiscardOutdated(2, 0) },
+		"a missed marker": func(p *replica.Partition) error {
+			return p.ApplyFetched(2, replica.Fetched{Records: stored(5, 0), HighWatermark: 6, LastStable: 6,
+				Compaction: replica.Compaction{CleanedBelow: 5, DeletionsRemovedBelow: 3}})
+		},
+	} {
+		f := newResigner(t, metadata.Following, unfinishedCopy)
+		expect.ErrorIs(t, name, step(f.p), replica.ErrResigning)
+		expect.Equal(t, "log end offset after "+name, f.p.LogEndOffset(), 1)
+		expect.Equal(t, "resignations after "+name, resignations(f.send(f.reporter, 1)), []int32{f.info.PartitionEpoch})
+	}
+}
+
+func TestResignation_is_not_needed_to_truncate_a_mirror(t *testing.T) {
 	f := newResigner(t, metadata.Following, fetches(replica.Fetched{Records: stored(0, 0, 1, 1), HighWatermark: 3}))
 	testkit.Check(t, divergesAt(0, 1, replica.Compaction{})(f.node))
 	expect.Equal(t, "log end offset", f.p.LogEndOffset(), 1)
