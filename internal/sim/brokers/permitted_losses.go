@@ -222,6 +222,7 @@ func (l *life) measureLoss(r *hostedReplica) {
 		}
 	} else {
 		c.From = l.commonEnd(r)
+		w.excuseTransactionsInTail(r, c)
 		// The winner, or an unfinished copy, was compacted for records that are dropped. As in Kafka, such a copy resumes,
 		// because it hasn't diverged.
 		c.compacted = w.compactedFor(r.tp, max(l.n.supersededUpTo[r.tp], loss.copyReach), c.From)
@@ -240,6 +241,18 @@ func (l *life) measureLoss(r *hostedReplica) {
 	l.n.agreed[r.tp] = r.epoch
 	l.trackHighWatermark(r, r.p.HighWatermark())
 	w.abandonFrom(r.tp, c.From)
+}
+
+// excuseTransactionsInTail excuses the open transactions in the winner's uncommitted tail that another leader has ended
+// in the abandoned history. Their producers can continue them, because the marker that fenced them is gone.
+func (w *world) excuseTransactionsInTail(r *hostedReplica, c cut) {
+	for _, p := range r.log().Producers() {
+		first := p.CurrentTxnStartOffset
+		isDropped := func(marker record) bool { return marker.producer == p.ProducerID && marker.offset >= c.From }
+		if first >= c.From && r.log().EpochOf(first) < c.epoch && slices.ContainsFunc(w.markers[r.tp], isDropped) {
+			w.History.MarkerLost[history.Place{Partition: r.tp.String(), Offset: first}] = true
+		}
+	}
 }
 
 // compactedFor reports whether a compaction up to reach may have removed records because of those from an offset on.
