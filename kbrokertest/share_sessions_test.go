@@ -36,10 +36,14 @@ func withShareMember(t *testing.T, brokers int, test func(*shareMember)) {
 			kbrokertest.Set("share.coordinator.state.topic.num.partitions", "1"))
 		m := &shareMember{t: t, c: c, cl: bubbleClient(t, c.Addrs(), c.Dial)}
 		m.configure("share.auto.offset.reset", "earliest")
+
+		// The coordinator can be the last to learn of the new offsets topic, and sends NOT_COORDINATOR until then.
+		// franz-go retries an OffsetFetch after that error, but not a heartbeat.
+		admin := kadm.NewClient(m.cl)
+		testkit.Must(admin.FetchOffsets(t.Context(), "workers"))
 		m.join()
 
 		// In a cluster, the partition's leader isn't the group's coordinator.
-		admin := kadm.NewClient(m.cl)
 		coordinator := admin.FindGroupCoordinators(t.Context(), "workers")["workers"].NodeID
 		leader := coordinator%int32(brokers) + 1
 		if brokers > 1 {
