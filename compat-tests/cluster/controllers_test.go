@@ -111,10 +111,16 @@ func TestControllers_a_new_cluster_takes_the_min_ISR_of_its_first_broker(t *test
 	c := startApart(t, 1, 3, "min.insync.replicas=2")
 	cl := client(t, c.brokers)
 	testkit.CreateTopic(t, cl, "t", 1, 3)
+	testkit.Check(t, c.brokers.AwaitMetadata(t.Context(), patience)) // the client may ask any broker
+
 	configs, err := kadm.NewClient(cl).DescribeTopicConfigs(t.Context(), "t")
 	testkit.Check(t, err)
-	i := slices.IndexFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == "min.insync.replicas" })
-	expect.Equal(t, "the topic's min.insync.replicas", configs[0].Configs[i].MaybeValue(), "2")
+	testkit.Check(t, configs[0].Err)
+	values := map[string]string{}
+	for _, config := range configs[0].Configs {
+		values[config.Key] = config.MaybeValue()
+	}
+	expect.Equal(t, "the topic's min.insync.replicas", values["min.insync.replicas"], "2")
 	for _, b := range c.brokers.Nodes {
 		expect.Equal(t, "whether a broker warns of its value", strings.Contains(b.Output(), "has no effect"), false)
 	}
