@@ -51,7 +51,10 @@ func TestExecBrokers(t *testing.T) {
 		{"starts nine", script(`count $KAFKA_BROKERS`, "--brokers=9"), 0, "9\n", ""},
 		{"starts a standalone broker", script(`count $KAFKA_BROKERS; $K status | grep -c cluster || :`, "--brokers=1",
 			"--node-id=7"), 0, "1\n0\n", ""},
-		{"replicates topics, with properties", script(`$K topic create b >&2; $K topic list | awk 'NR>1 {print $1,$2,$3}'`,
+		// The broker that lists the topics may learn of the new one a moment later.
+		{"replicates topics, with properties", script(`$K topic create b >&2
+			until echo "$topics" | grep -q '^b '; do topics=$($K topic list); done
+			echo "$topics" | awk 'NR>1 {print $1,$2,$3}'`,
 			"--topic=a:2", "--set=num.partitions=5"), 0, "a 2 3\nb 5 3\n", ""},
 		{"applies the setup file once, also after a reset", script(`$K consume a; $K produce a y >&2; call brokers/1/kill
 			call reset; $K consume a`, "--setup", setup), 0, "x\nx\n", ""},
