@@ -3,6 +3,7 @@ package broker_test
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,7 +22,8 @@ func roles(c *localcluster.Cluster) (controller, second, third int) {
 	return controller, controller%3 + 1, (controller+1)%3 + 1
 }
 
-// placeOrders moves the partition of orders to the given brokers, of which the first becomes its leader.
+// placeOrders moves the partition of orders to the given brokers, of which the first becomes its leader. It waits
+// until every broker knows this, because a test may read the metrics of any of them.
 func placeOrders(t *testing.T, c *localcluster.Cluster, cl *kgo.Client, brokers ...int) {
 	t.Helper()
 	var replicas []int32
@@ -34,8 +36,13 @@ func placeOrders(t *testing.T, c *localcluster.Cluster, cl *kgo.Client, brokers 
 
 	testkit.Await(t, time.Minute, "the partition is on its brokers, and the first one leads it", func() bool {
 		_, _ = kadm.NewClient(cl).ElectLeaders(t.Context(), kadm.ElectPreferredReplica, nil) // the result is checked below
-		p := nodeOf(c.Broker(brokers[0])).Image().Partition("orders", 0)
-		return p != nil && p.Leader == replicas[0] && len(p.Replicas) == len(replicas) && len(p.ISR) == len(replicas)
+		for id := 1; id <= c.Len(); id++ {
+			p := nodeOf(c.Broker(id)).Image().Partition("orders", 0)
+			if p == nil || p.Leader != replicas[0] || !slices.Equal(p.Replicas, replicas) || len(p.ISR) != len(replicas) {
+				return false
+			}
+		}
+		return true
 	})
 }
 
