@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
@@ -124,9 +126,13 @@ func TestAdopt_fences_a_transaction_that_has_lost_records(t *testing.T) {
 	wantAdopt(t, survivor, true, "it is aborted", "--data-dir", target, "--node-id", "1")
 	survivor.Dir = target
 	survivor.Restart(t)
-	if err := running.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
-		t.Error("half of a transaction was committed")
+
+	// The client may know only the lost brokers by now. With their addresses as seeds too, it can search for minutes.
+	testkit.Check(t, running.UpdateSeedBrokers(survivor.Addr))
+	if err := running.EndTransaction(testkit.Within(t, patience), kgo.TryCommit); !errors.Is(err, kerr.ProducerFenced) {
+		t.Errorf("committing half of a transaction: got %v, want PRODUCER_FENCED", err)
 	}
+
 	next := client(t, &proc.Cluster{Nodes: c.Nodes[:1]}, kgo.TransactionalID("billing"))
 	testkit.Check(t, next.BeginTransaction())
 	write(next, "again")
