@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
 	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -129,9 +129,8 @@ func TestAdopt_fences_a_transaction_that_has_lost_records(t *testing.T) {
 
 	// The client may know only the lost brokers by now. With their addresses as seeds too, it can search for minutes.
 	testkit.Check(t, running.UpdateSeedBrokers(survivor.Addr))
-	if err := running.EndTransaction(testkit.Within(t, patience), kgo.TryCommit); !errors.Is(err, kerr.ProducerFenced) {
-		t.Errorf("committing half of a transaction: got %v, want PRODUCER_FENCED", err)
-	}
+	err := running.EndTransaction(testkit.Within(t, patience), kgo.TryCommit)
+	expect.ErrorIs(t, "committing half of a transaction", err, kerr.ProducerFenced)
 
 	next := client(t, &proc.Cluster{Nodes: c.Nodes[:1]}, kgo.TransactionalID("billing"))
 	testkit.Check(t, next.BeginTransaction())
