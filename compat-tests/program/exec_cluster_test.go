@@ -53,7 +53,7 @@ func TestExecBrokers(t *testing.T) {
 			"--node-id=7"), 0, "1\n0\n", ""},
 		// The broker that lists the topics may learn of the new one a moment later.
 		{"replicates topics, with properties", script(`$K topic create b >&2
-			until echo "$topics" | grep -q '^b '; do topics=$($K topic list); done
+			for try in $(seq 600); do topics=$($K topic list); echo "$topics" | grep -q '^b ' && break; sleep 0.1; done
 			echo "$topics" | awk 'NR>1 {print $1,$2,$3}'`,
 			"--topic=a:2", "--set=num.partitions=5"), 0, "a 2 3\nb 5 3\n", ""},
 		{"applies the setup file once, also after a reset", script(`$K consume a; $K produce a y >&2; call brokers/1/kill

@@ -34,15 +34,20 @@ func placeOrders(t *testing.T, c *localcluster.Cluster, cl *kgo.Client, brokers 
 	move.Assign("orders", 0, replicas)
 	testkit.Check(t, testkit.Must(kadm.NewClient(cl).AlterPartitionAssignments(t.Context(), move)).Error())
 
-	testkit.Await(t, time.Minute, "the partition is on its brokers, and the first one leads it", func() bool {
+	testkit.Eventually(t, time.Minute, func() error {
 		_, _ = kadm.NewClient(cl).ElectLeaders(t.Context(), kadm.ElectPreferredReplica, nil) // the result is checked below
 		for id := 1; id <= c.Len(); id++ {
 			p := nodeOf(c.Broker(id)).Image().Partition("orders", 0)
-			if p == nil || p.Leader != replicas[0] || !slices.Equal(p.Replicas, replicas) || len(p.ISR) != len(replicas) {
-				return false
+			if p == nil {
+				return fmt.Errorf("broker %d doesn't know the partition", id)
+			}
+			moved := slices.Equal(p.Replicas, replicas) && len(p.ISR) == len(replicas)
+			if !moved || p.Leader != replicas[0] {
+				return fmt.Errorf("broker %d has leader %d, replicas %v and ISR %v, want %v in sync and led by the first",
+					id, p.Leader, p.Replicas, p.ISR, replicas)
 			}
 		}
-		return true
+		return nil
 	})
 }
 
