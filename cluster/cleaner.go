@@ -18,7 +18,7 @@ import (
 
 // cleaner compacts the node's logs in the order that cleanQueue decides. It has log.cleaner.threads workers, each of
 // which repeatedly takes the next log and compacts it. If no log is due, the worker waits until log.cleaner.backoff.ms
-// has elapsed or a config changes. The offset map is allocated only while a log is being compacted, and is only as
+// has elapsed or wake is called. The offset map is allocated only while a log is being compacted, and is only as
 // large as the log's keys require.
 type cleaner struct {
 	log *slog.Logger
@@ -30,6 +30,10 @@ type cleaner struct {
 	// error means that the log's compaction has to be postponed.
 	find  func(context.Context, storage.TopicPartition) (l *storage.Log, keepDeletions bool, err error)
 	clock *clock.Clock
+	// budget limits the size of all logs. ignoresRatio is set while their dirty bytes exceed its free space: waiting for
+	// min.cleanable.dirty.ratio could then exhaust it.
+	budget       *diskBudget
+	ignoresRatio atomic.Bool
 
 	// rate limits the combined I/O of all workers to log.cleaner.io.max.bytes.per.second.
 	rate   byterate.Limiter
@@ -38,7 +42,7 @@ type cleaner struct {
 	mu      sync.Mutex
 	queue   cleanQueue
 	workers int
-	changed chan struct{} // closed and replaced when the settings change
+	changed chan struct{} // closed and replaced by wake
 
 	// runs counts compactions. read and written count the bytes that compactions have read and written.
 	runs, read, written atomic.Int64
@@ -111,7 +115,7 @@ func (c *cleaner) stats() CleanerStats {
 
 // newCleaner returns the cleaner of a node.
 func newCleaner(n *Node) *cleaner {
-	c := &cleaner{log: n.log, clock: n.cfg.Clock, changed: make(chan struct{})}
+	c := &cleaner{log: n.log, clock: n.cfg.Clock, budget: n.disk, changed: make(chan struct{})}
 	c.settings = n.cleanerSettings
 	c.logs = func(fn func(*storage.Log)) {
 		if !n.mayLead() {
@@ -169,15 +173,15 @@ func (c *cleaner) run(ctx context.Context, started func()) {
 	}
 }
 
-// settingsChanged makes the cleaner read its settings again.
-func (c *cleaner) settingsChanged() {
+// wake makes the cleaner read its settings again, and look for work.
+func (c *cleaner) wake() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	close(c.changed)
 	c.changed = make(chan struct{})
 }
 
-// change returns a channel that is closed when the settings change.
+// change returns a channel that is closed by the next call of wake.
 func (c *cleaner) change() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -240,23 +244,39 @@ func (c *cleaner) next() (storage.TopicPartition, bool) {
 		return tp, true
 	}
 	now := c.clock.NowMillis()
-	var candidates []cleanCandidate
-	dirtiest := 0.0
+	states := map[*storage.Log]storage.CleanState{}
+	dirtiest, dirtyBytes := 0.0, int64(0)
 	c.logs(func(l *storage.Log) {
 		state, err := l.CleanState(now)
 		if err != nil {
 			// Skip this log without reporting the error, because the log's readers get the same error.
 			return
 		}
-		cfg := l.Config()
+		states[l] = state
 		dirtiest = max(dirtiest, state.DirtyRatio())
-		candidates = append(candidates, cleanCandidate{tp: l.Partition(), due: state.Due(&cfg), ratio: state.DirtyRatio(),
-			start: logStartOf(l)})
+		dirtyBytes += state.CleanableBytes
 	})
+	limits := c.budget.limits
+	c.ignoresRatio.Store(limits.HasBudget() && dirtyBytes > limits.Free(c.budget.estimate()))
+
+	candidates := make([]cleanCandidate, 0, len(states))
+	for l, state := range states {
+		candidates = append(candidates, cleanCandidate{tp: l.Partition(), due: c.isDue(l, state), ratio: state.DirtyRatio(),
+			start: logStartOf(l)})
+	}
 	c.maxDirtyPPM.Store(int64(dirtiest * 1e6))
 	c.queue.plan(now, candidates)
 	c.uncleanable.Store(int64(c.queue.uncleanable()))
 	return c.queue.next()
+}
+
+// isDue reports whether a log in the given state needs compaction.
+func (c *cleaner) isDue(l *storage.Log, state storage.CleanState) bool {
+	cfg := l.Config()
+	if c.ignoresRatio.Load() {
+		cfg.MinCleanableRatio = 0
+	}
+	return state.Due(&cfg)
 }
 
 // due reports whether any log needs compaction at the given wall-clock time.
@@ -271,8 +291,7 @@ func (c *cleaner) due(wallMillis int64) (due bool) {
 			return
 		}
 		state, err := l.CleanState(wallMillis)
-		cfg := l.Config()
-		due = err == nil && state.Due(&cfg)
+		due = err == nil && c.isDue(l, state)
 	})
 	return due
 }
@@ -304,11 +323,10 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 ) (cleanOutcome, error) {
 	now := c.clock.NowMillis()
 	state, err := l.CleanState(now)
-	cfg := l.Config()
 	if err != nil {
 		return cleanFailed, err
 	}
-	if !state.Due(&cfg) {
+	if !c.isDue(l, state) {
 		return cleanDone, nil
 	}
 	threads := int64(max(s.threads, 1))
@@ -318,6 +336,8 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 		KeepDeletions: keepDeletions,
 		Keys:          storage.NewOffsetMap(s.dedupeBytes/threads, s.loadFactor),
 		BufferBytes:   s.bufferBytes / int(threads) / 2,
+		MergeBytes:    c.budget.limits.MergeBytes(),
+		ShortOfSpace:  c.budget.aboveSoft,
 		Throttle:      func(n int) (bool, error) { return throttleCleaning(ctx, &c.rate, n) },
 	})
 	c.read.Add(r.MapBytesRead + r.BytesRead)

@@ -20,7 +20,7 @@ func (n *Node) PauseCompaction(holder string, lease time.Duration) {
 func (n *Node) ResumeCompaction(holder string) {
 	if n.cleaner.pauses.remove(holder) {
 		// Wake the workers now. Otherwise the next backup could pause them again before they run.
-		n.cleaner.settingsChanged()
+		n.cleaner.wake()
 	}
 }
 

@@ -286,6 +286,7 @@ func TestCleaner_COMPACT_15_many_partitions_are_cleaned_in_turn(t *testing.T) {
 
 	c.clock = clock.New()
 	c.changed = make(chan struct{})
+	c.budget = &diskBudget{estimate: func() int64 { return 0 }}
 	c.logs = func(fn func(*storage.Log)) {
 		for _, l := range logs {
 			fn(l)

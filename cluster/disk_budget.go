@@ -10,12 +10,13 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/diskbudget"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
-	"github.com/kbroker/kbroker/storage/dirs"
 )
 
 // This file is the shell around package diskbudget: it admits appends, and executes the plans of a diskbudget.Monitor.
+// It serves the memory budget of an in-memory node too.
 
 const (
 	// diskInterval is the interval of periodic disk checks, and the backoff after a check that could free no space.
@@ -30,29 +31,39 @@ var errBudgetExhausted = errors.New("the disk budget is exhausted")
 // rejected writes. It implements replica.DiskSpace, and is safe for concurrent use.
 type diskBudget struct {
 	limits diskbudget.Limits
-	usage  *dirs.Usage
-	// checkRequested wakes monitorDiskUsage. Its capacity is 1.
-	checkRequested chan struct{}
+	// estimate returns the size of the logs cheaply enough for each append, and measure returns it exactly.
+	estimate, measure func() int64
+	// checkRequested wakes monitorDiskUsage, unless that is pausing. grown wakes it in any case, because
+	// Limits.CheckBytes have been appended. The capacity of both is 1.
+	checkRequested, grown chan struct{}
+	// appendedBytes counts toward the next signal on grown.
+	appendedBytes atomic.Int64
 
 	// rejectedWrites and fileSystemFull are the next diskbudget.Measurement's fields of those names.
 	rejectedWrites atomic.Int64
 	fileSystemFull atomic.Bool
 
-	// exhausted is the latest diskbudget.State.Exhausted.
-	exhausted atomic.Bool
+	// exhausted is the latest diskbudget.State.Exhausted, which covers the first checkedRejections of the rejectedWrites.
+	exhausted         atomic.Bool
+	checkedRejections atomic.Int64
 	// earlyDroppedBytes counts the bytes that were deleted before their retention expired.
 	earlyDroppedBytes atomic.Int64
 }
 
-func newDiskBudget(cfg Config) *diskBudget {
-	return &diskBudget{
-		limits:         diskbudget.NewLimits(cfg.DiskBudget, cfg.DiskSoftBytes, cfg.TieredStore != nil),
-		usage:          cfg.Manager.Usage(),
-		checkRequested: make(chan struct{}, 1),
+func newDiskBudget(n *Node) *diskBudget {
+	d := &diskBudget{checkRequested: make(chan struct{}, 1), grown: make(chan struct{}, 1)}
+	if cfg := &n.cfg; cfg.MemoryUsed != nil {
+		d.limits = diskbudget.NewMemoryLimits(cfg.MemoryBudget)
+		d.estimate, d.measure = n.MemoryUsed, n.MemoryUsed
+	} else {
+		d.limits = diskbudget.NewLimits(cfg.DiskBudget, cfg.DiskSoftBytes, cfg.TieredStore != nil)
+		d.estimate, d.measure = cfg.Manager.Usage().Bytes, cfg.Manager.DiskBytes
 	}
+	return d
 }
 
-// Admit returns ErrNoSpace if an append would exceed the budget. Clients can't use the coordinators' reserve.
+// Admit returns ErrNoSpace, or in memory ErrMemoryBudget, if an append would exceed the budget. Clients can't use the
+// coordinators' reserve.
 func (d *diskBudget) Admit(origin storage.Origin, bytes int) error {
 	if !d.limits.HasBudget() {
 		return nil
@@ -62,19 +73,37 @@ func (d *diskBudget) Admit(origin storage.Origin, bytes int) error {
 		limit = d.limits.ForClients()
 	}
 
-	used := d.usage.Bytes() + int64(bytes)
+	used := d.estimate() + int64(bytes)
+	if used > limit {
+		return d.reject()
+	}
 	if used > d.limits.Evict {
 		d.requestCheck()
 	}
-	if used <= limit {
-		return nil
+	if d.appendedBytes.Add(int64(bytes)) > d.limits.CheckBytes() {
+		d.appendedBytes.Store(0)
+		wake.Signal(d.grown)
 	}
+	return nil
+}
 
+func (d *diskBudget) reject() error {
 	// Count the rejection before waking monitorDiskUsage, which reads this counter.
 	d.rejectedWrites.Add(1)
 	d.requestCheck()
-	return fmt.Errorf("%w: %w (%d bytes)", storage.ErrNoSpace, errBudgetExhausted, d.limits.Hard)
+	if d.limits.InMemory {
+		return fmt.Errorf("%w (%d bytes)", storage.ErrMemoryBudget, d.limits.Budget())
+	}
+	return fmt.Errorf("%w: %w (%d bytes)", storage.ErrNoSpace, errBudgetExhausted, d.limits.Budget())
 }
+
+// isExhausted reports whether a write was rejected, and no check has found space since.
+func (d *diskBudget) isExhausted() bool {
+	return d.rejectedWrites.Load() != d.checkedRejections.Load() || d.exhausted.Load()
+}
+
+// aboveSoft reports whether space has to be freed without waiting for the usual intervals and delays.
+func (d *diskBudget) aboveSoft() bool { return d.limits.AboveSoft(d.estimate()) }
 
 // RecordNoSpace records that a write failed because the file system is full.
 func (d *diskBudget) RecordNoSpace(err error) {
@@ -110,17 +139,17 @@ type DiskStats struct {
 	Full bool
 }
 
-// DiskStats returns the disk usage of this node's logs.
+// DiskStats returns the disk usage of this node's logs. It doesn't cover the memory budget.
 func (n *Node) DiskStats() DiskStats {
-	s := DiskStats{
-		UsedBytes:         n.cfg.Manager.DiskBytes(),
-		BudgetBytes:       n.disk.limits.Hard,
-		EarlyDroppedBytes: n.disk.earlyDroppedBytes.Load(),
-		RefusedWrites:     n.disk.rejectedWrites.Load(),
-		Full:              n.disk.exhausted.Load(),
-	}
-	if n.cfg.DeletesEarly {
-		s.EarlyDeletionBytes = n.disk.limits.Soft
+	s := DiskStats{UsedBytes: n.cfg.Manager.DiskBytes()}
+	if d := n.disk; !d.limits.InMemory {
+		s.BudgetBytes = d.limits.Budget()
+		s.EarlyDroppedBytes = d.earlyDroppedBytes.Load()
+		s.RefusedWrites = d.rejectedWrites.Load()
+		s.Full = d.isExhausted()
+		if n.cfg.DeletesEarly {
+			s.EarlyDeletionBytes = d.limits.Soft
+		}
 	}
 	for _, d := range n.cfg.Manager.Dirs() {
 		if d.Err != nil {
@@ -131,39 +160,54 @@ func (n *Node) DiskStats() DiskStats {
 }
 
 // DiskLimit returns the total log size above which this node frees space or rejects producers. It is 0 if there is no
-// budget.
-func (n *Node) DiskLimit() int64 { return min(n.disk.limits.Soft, n.disk.limits.ForClients()) }
-
-// ShortOfDiskSpace reports whether produce requests are rejected for lack of space, or may soon be.
-func (n *Node) ShortOfDiskSpace() bool {
-	return n.disk.exhausted.Load() || n.disk.limits.NearlyUsed(n.cfg.Manager.DiskBytes()) || n.fileSystemNearlyFull()
+// disk budget.
+func (n *Node) DiskLimit() int64 {
+	if n.disk.limits.InMemory {
+		return 0
+	}
+	return min(n.disk.limits.Soft, n.disk.limits.ForClients())
 }
 
-// monitorDiskUsage keeps the logs within the disk budget, and frees as much space as possible if a file system is full.
-// It runs until ctx is done.
+// ShortOfSpace reports whether produce requests are rejected for lack of space, or on a disk may soon be.
+func (n *Node) ShortOfSpace() bool {
+	if n.disk.limits.InMemory {
+		return n.disk.isExhausted()
+	}
+	return n.disk.isExhausted() || n.disk.limits.NearlyUsed(n.disk.measure()) || n.fileSystemNearlyFull()
+}
+
+// monitorDiskUsage keeps the logs within the budget, and frees as much space as possible if a file system is full. It
+// runs until ctx is done.
 func (n *Node) monitorDiskUsage(ctx context.Context) {
 	monitor := diskbudget.NewMonitor(n.disk.limits)
-	periodic := time.NewTimer(math.MaxInt64) // without a budget, only a rejected write triggers a check
-	defer periodic.Stop()
+	timer := time.NewTimer(math.MaxInt64) // without a budget, only a rejected write triggers a check
+	defer timer.Stop()
 
 	for {
 		if monitor.NeedsPeriodicChecks() {
-			periodic.Reset(diskInterval)
+			timer.Reset(diskInterval)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-periodic.C:
+		case <-timer.C:
 		case <-n.disk.checkRequested:
+		case <-n.disk.grown:
 		}
 
-		// Above the eviction limit, every append requests a check. The pause limits how often one runs.
+		// Above the eviction limit, every append requests a check. The pause limits how often one runs, but a fast
+		// producer must not fill the budget meanwhile.
 		pause := minFreeSpaceInterval
 		if backOff := n.checkDisk(ctx, monitor); backOff {
 			pause = diskInterval
 		}
-		if !wake.Sleep(ctx, pause) {
+		timer.Reset(pause)
+		select {
+		case <-ctx.Done():
 			return
+		case <-timer.C:
+		case <-n.disk.grown:
+			n.disk.requestCheck()
 		}
 	}
 }
@@ -173,26 +217,63 @@ func (n *Node) checkDisk(ctx context.Context, monitor *diskbudget.Monitor) (back
 	before := monitor.State()
 	found := diskbudget.Measurement{
 		FileSystemFull: n.disk.fileSystemFull.Swap(false),
-		UsedBytes:      n.cfg.Manager.DiskBytes(),
+		UsedBytes:      n.disk.measure(),
 		RejectedWrites: n.disk.rejectedWrites.Load(),
 	}
+	n.rollForBudget(ctx, found.UsedBytes)
 	outcome := n.executeDiskPlan(ctx, monitor.StartCheck(found), found.UsedBytes)
 	backOff = monitor.FinishCheck(outcome, n.fileSystemNearlyFull)
 	state := monitor.State()
 
-	if state.ReportFull != before.ReportFull && n.lifecycle != nil { // a standalone node cannot transfer leadership
+	// A standalone node cannot transfer leadership, and in memory all replicas fill up together.
+	if state.ReportFull != before.ReportFull && n.lifecycle != nil && !n.disk.limits.InMemory {
 		n.lifecycle.update(func(now int64, core *quorum.Lifecycle) { core.SetFull(now, state.ReportFull) })
 	}
 
-	n.disk.exhausted.Store(state.Exhausted)
-	switch {
-	case state.Exhausted && !before.Exhausted:
-		n.log.Warn("out of disk space; produce requests fail with KAFKA_STORAGE_ERROR until records or topics are deleted",
-			"disk_full", found.FileSystemFull, "used_bytes", outcome.UsedBytes, "budget_bytes", n.disk.limits.Hard)
-	case !state.Exhausted && before.Exhausted:
-		n.log.Info("disk space is available again", "used_bytes", outcome.UsedBytes, "budget_bytes", n.disk.limits.Hard)
+	if state.Exhausted != before.Exhausted {
+		n.logSpace(state, found, outcome.UsedBytes)
 	}
+	n.disk.exhausted.Store(state.Exhausted)
+	n.disk.checkedRejections.Store(found.RejectedWrites)
 	return backOff
+}
+
+// logSpace logs that the node has run out of space, or has space again.
+func (n *Node) logSpace(state diskbudget.State, found diskbudget.Measurement, usedBytes int64) {
+	log := n.log.With("used_bytes", usedBytes, "budget_bytes", n.disk.limits.Budget())
+	switch inMemory := n.disk.limits.InMemory; {
+	case inMemory && state.Exhausted:
+		log.Warn("the memory budget is exceeded; produce requests get KAFKA_STORAGE_ERROR until records or topics are " +
+			"deleted or --memory-budget is raised")
+	case inMemory:
+		log.Info("memory is available for records again")
+	case state.Exhausted:
+		log.Warn("out of disk space; produce requests fail with KAFKA_STORAGE_ERROR until records or topics are deleted",
+			"disk_full", found.FileSystemFull)
+	default:
+		log.Info("disk space is available again")
+	}
+}
+
+// rollForBudget rolls the active segments that are large beside the free space. It leaves tiered partitions to
+// evictTiered.
+func (n *Node) rollForBudget(ctx context.Context, usedBytes int64) {
+	if !n.disk.limits.MayNeedRolls(usedBytes) {
+		return
+	}
+	var active []diskbudget.ActiveSegment[*replica.Partition]
+	n.eachOpen(ctx, func(p *replica.Partition) {
+		if l := p.OpenedLog(); p.RemoteLog() == nil && l.Err() == nil {
+			active = append(active, diskbudget.ActiveSegment[*replica.Partition]{Log: p, Bytes: l.ActiveBytes()})
+		}
+	})
+
+	now := n.cfg.Clock.NowMillis()
+	for _, s := range diskbudget.ChooseRolls(active, n.disk.limits.Free(usedBytes)) {
+		if l := s.Log.OpenedLog(); l != nil && ctx.Err() == nil {
+			s.Log.RollEarly(l, now, diskbudget.MinRollBytes)
+		}
+	}
 }
 
 // executeDiskPlan frees space. usedBytes is the size of the logs for which the plan was made.
@@ -200,7 +281,7 @@ func (n *Node) executeDiskPlan(ctx context.Context, plan diskbudget.Plan, usedBy
 	var evicted, uploading int64
 	switch {
 	case plan.EvictAll:
-		evicted = n.EvictTiered(ctx)
+		evicted = n.evictAllTiered(ctx)
 	case plan.EvictBytes > 0:
 		evicted, uploading = n.evictTiered(ctx, plan.EvictBytes, n.disk.limits.Evict)
 	}
@@ -208,7 +289,7 @@ func (n *Node) executeDiskPlan(ctx context.Context, plan diskbudget.Plan, usedBy
 	deleted := false
 	if plan.FreeSpace {
 		deleted = n.freeDiskSpace(ctx, usedBytes, uploading)
-		usedBytes = n.cfg.Manager.DiskBytes()
+		usedBytes = n.disk.measure()
 	}
 	return diskbudget.Outcome{UsedBytes: usedBytes, Freed: deleted || evicted > 0, UploadingBytes: uploading}
 }
@@ -225,23 +306,25 @@ func (n *Node) fileSystemNearlyFull() bool {
 	return false
 }
 
-// freeDiskSpace applies retention, and immediately removes all files that are pending deletion. With a budget and
+// freeDiskSpace removes all files that are pending deletion, wakes the cleaner, and applies retention. With a budget and
 // Config.DeletesEarly, it then deletes records of topics without a retention override, until usage is down to the soft
 // limit. The bytes that pending uploads to tiered storage will free are treated as already free.
 //
 // freeDiskSpace reports whether anything was deleted. The caller can't tell that from the total size, since more may
 // have been written meanwhile.
 func (n *Node) freeDiskSpace(ctx context.Context, usedBefore, uploadingBytes int64) (freed bool) {
-	expired := len(n.applyRetention(ctx, everyPartition)) > 0
+	n.removeDeletedNow() // first, because retention waits for the controller and for syncs
+	n.cleaner.wake()
+	expired := n.applyRetentionForSpace(ctx)
 	n.removeDeletedNow()
-	used := n.cfg.Manager.DiskBytes()
+	used := n.disk.measure()
 
 	limits := n.disk.limits
 	excess := used - uploadingBytes - limits.Soft
 	droppedEarly := false
 	if limits.HasBudget() && n.cfg.DeletesEarly && excess > 0 && n.configsAreCurrent(ctx) {
-		droppedEarly = n.dropEarly(ctx, excess, limits.Soft) > 0
-		used = n.cfg.Manager.DiskBytes()
+		droppedEarly = n.dropEarly(ctx, excess) > 0
+		used = n.disk.measure()
 	}
 	return expired || droppedEarly || used < usedBefore
 }

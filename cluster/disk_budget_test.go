@@ -337,7 +337,7 @@ func TestDiskBudget_above_the_budget_only_the_records_of_clients_are_rejected(t 
 		if _, err := p.DeleteRecords(end - 2); err != nil {
 			t.Fatal(err)
 		}
-		n.ApplyRetention(context.Background())
+		n.applyRetention(context.Background(), everyPartition)
 		// Deleted files wait for file.delete.delay.ms only until somebody needs the room.
 		if err := fillTopic(t, p, 1, time.Now()); err != nil && !errors.Is(err, storage.ErrNoSpace) {
 			t.Fatalf("first append after records were deleted: got %v, want no error or %v", err, storage.ErrNoSpace)

@@ -107,6 +107,21 @@ func (h *earlyHeap) Pop() any {
 // earlyRollBytes returns the size at which an active segment is rolled early. limit is the allowed size of all logs.
 func earlyRollBytes(limit int64) int64 { return max(limit/earlyRollDivisor, minEarlyRoll) }
 
+// mayDeleteEarly reports whether a partition's records may be deleted before they expire. For a tiered partition,
+// evictTiered frees the space without losing records.
+func (n *Node) mayDeleteEarly(p *replica.Partition, l *storage.Log) bool {
+	return n.cfg.DeletesEarly && n.disk.limits.HasBudget() && l.Config().Delete && p.RemoteLog() == nil &&
+		usesDefaultRetention(n.latest.Load(), p.Name().Topic)
+}
+
+// rollForEarlyDeletion keeps the segments small that may be deleted early. A large one would take far more unexpired
+// records with it than the soft limit requires.
+func (n *Node) rollForEarlyDeletion(p *replica.Partition, now int64) {
+	if l := p.OpenedLog(); l.Err() == nil && n.mayDeleteEarly(p, l) {
+		p.RollEarly(l, now, earlyRollBytes(n.disk.limits.Soft))
+	}
+}
+
 // earlyDrops counts what was deleted early from one topic.
 type earlyDrops struct {
 	segments int
@@ -115,20 +130,10 @@ type earlyDrops struct {
 
 // dropEarly deletes about the given number of bytes of closed segments from topics that use the default retention, and
 // removes their files immediately. Across all topics, it starts with the segment whose largest timestamp is the oldest.
-// limit is the allowed total size of all logs: active segments that are large relative to it are rolled first, so that
-// they can be deleted. It logs the deletions and returns the number of bytes deleted.
-func (n *Node) dropEarly(ctx context.Context, bytes, limit int64) (dropped int64) {
-	now := n.cfg.Clock.NowMillis()
-	img := n.latest.Load()
+// It logs the deletions and returns the number of bytes deleted.
+func (n *Node) dropEarly(ctx context.Context, bytes int64) (dropped int64) {
 	topics := n.dropOldest(ctx, bytes, func(p *replica.Partition, l *storage.Log) (int64, bool) {
-		if !l.Config().Delete || !usesDefaultRetention(img, p.Name().Topic) {
-			return 0, false
-		}
-		if p.RemoteLog() != nil {
-			return 0, false // evictTiered frees its space without losing records
-		}
-		p.RollEarly(l, now, earlyRollBytes(limit))
-		return p.HighWatermark(), true
+		return p.HighWatermark(), n.mayDeleteEarly(p, l)
 	})
 
 	for _, t := range topics {

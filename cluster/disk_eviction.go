@@ -83,9 +83,9 @@ func evictionRollBytes(limit int64, partitions int) int64 {
 	return min(earlyRollBytes(limit), maxEvictionRoll, limit/int64(2*partitions))
 }
 
-// EvictTiered deletes all local segments that are already in the object store, and triggers the upload of the others.
+// evictAllTiered deletes all local segments that are already in the object store, and triggers the upload of the others.
 // It is called when the file system is full.
-func (n *Node) EvictTiered(ctx context.Context) (bytes int64) {
+func (n *Node) evictAllTiered(ctx context.Context) (bytes int64) {
 	// What the logs use now is all that fits. The cap keeps the roll size at minEarlyRoll or less.
 	bytes, _ = n.evictTiered(ctx, math.MaxInt64, min(n.cfg.Manager.DiskBytes(), earlyRollDivisor*minEarlyRoll))
 	return bytes

@@ -33,7 +33,7 @@ func (n *Node) createInitialPartitions(img *metadata.Image) {
 // applyChange reconciles this node's partitions with the new image. It must not be called concurrently.
 func (n *Node) applyChange(d metadata.Delta, img *metadata.Image) {
 	if mayCompact := n.replicas.Apply(d, img); mayCompact {
-		n.cleaner.settingsChanged()
+		n.cleaner.wake()
 	}
 	if len(d.Brokers) > 0 {
 		n.isr.BrokersChanged()

@@ -122,7 +122,7 @@ func TestNode_deletes_nothing_by_configs_that_it_cannot_confirm(t *testing.T) {
 		net.cutOff(other.NodeID(), false)
 		time.Sleep(time.Minute)
 
-		other.ApplyRetention(t.Context())
+		other.applyRetention(t.Context(), everyPartition)
 		for topic, want := range kept {
 			expect.Equal(t, "records of the topic "+topic, len(contents(t, other.partition(topic, 0))), want)
 		}

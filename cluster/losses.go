@@ -46,7 +46,7 @@ func (n *Node) spaceFor(l *storage.Log) (limits []scrub.Space) {
 		limits = append(limits, scrub.Space{Capacity: total, Free: free})
 	}
 	if limit := n.DiskLimit(); limit > 0 {
-		limits = append(limits, scrub.Space{Capacity: limit, Free: limit - n.disk.usage.Bytes()})
+		limits = append(limits, scrub.Space{Capacity: limit, Free: limit - n.disk.estimate()})
 	}
 	return limits
 }

@@ -84,6 +84,7 @@ func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedR
 		for {
 			r, err := l.Clean(storage.CleanRequest{NowMillis: now, Keys: storage.NewOffsetMap(s.dedupeBytes, s.loadFactor),
 				BufferBytes: s.bufferBytes / 2, KeepDeletions: p.KeepsDeletions(),
+				MergeBytes: n.disk.limits.MergeBytes(), ShortOfSpace: n.disk.aboveSoft,
 				Throttle: func(int) (bool, error) { return false, ctx.Err() }})
 			if err != nil {
 				return err

@@ -63,6 +63,9 @@ type Config struct {
 	// space. It deletes unexpired records for that only if DeletesEarly is set.
 	DiskBudget, DiskSoftBytes int64
 	DeletesEarly              bool
+	// MemoryUsed is set if a MemoryBudget limits the logs instead, and returns how many bytes their files take.
+	MemoryUsed   func() int64
+	MemoryBudget int64
 	// MemoryLimit is how much memory the process may use, in bytes, or 0 if that is unknown.
 	MemoryLimit int64
 	// ScrubRate limits the background verification of segments, in bytes per second; 0 disables it.
@@ -218,7 +221,6 @@ func New(cfg Config) *Node {
 		applyQueue:     newApplyQueue(),
 		imageChanged:   wake.NewBroadcaster(),
 		latestReads:    quorum.NewReadIndexQueue(),
-		disk:           newDiskBudget(cfg),
 		producerIDs:    newProducerIDs(),
 		flushes:        flushQueue{changed: make(chan struct{}, 1)},
 	}
@@ -227,6 +229,7 @@ func New(cfg Config) *Node {
 	n.latest.Store(&metadata.Image{})
 	n.quorum.Store(&quorum.Quorum{LeaderID: -1})
 
+	n.disk = newDiskBudget(n)
 	n.cleaner = newCleaner(n)
 	n.scrubber = n.newScrubber()
 	n.setUpPartitions()

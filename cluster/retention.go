@@ -2,16 +2,25 @@ package cluster
 
 import (
 	"context"
+	"math"
 	"slices"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// followerRetentionTimeout limits how long one run of retention waits for the followers.
-const followerRetentionTimeout = 2 * time.Second
+const (
+	// followerRetentionTimeout limits how long one run of retention waits for the followers.
+	followerRetentionTimeout = 2 * time.Second
+	// urgentRetentionJobs is how many logs retention shortens at a time when space is short. Each takes several syncs,
+	// so one after the other, hundreds of logs would take longer than producers need to fill the rest of the budget.
+	urgentRetentionJobs = 16
+)
 
 // runRetention has its own goroutine, because it may wait for the controller, and flush.ms must not. Between the
 // rounds, retry makes it repeat the deletions that the file system has refused.
@@ -31,9 +40,6 @@ func (n *Node) runRetention(ctx context.Context, rounds *clock.Rounds, retry <-c
 	}
 }
 
-// ApplyRetention applies retention to every log now.
-func (n *Node) ApplyRetention(ctx context.Context) { n.applyRetention(ctx, everyPartition) }
-
 func everyPartition(*replica.Partition) bool { return true }
 
 // applyRetention applies retention to the selected logs, and returns the partitions that have lost segments.
@@ -43,32 +49,49 @@ func (n *Node) applyRetention(ctx context.Context,
 	if !n.configsAreCurrent(ctx) {
 		return nil
 	}
-	segments := 0
 	n.eachOpen(ctx, func(p *replica.Partition) {
-		if !isSelected(p) {
-			return
-		}
-		if deleted := p.ApplyLeadersRetention(now); deleted > 0 {
-			segments += deleted
+		if isSelected(p) && n.retain(p, now) {
 			shortened = append(shortened, p)
 		}
-		n.rollForRetention(p, now)
 	})
-	n.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
 	return shortened
 }
 
-// rollForRetention rolls an active segment that is large relative to the disk budget. Retention deletes only whole
-// segments, so expired records could otherwise fill the budget. A roll at the soft limit would be too late, because the
-// segment's last record has yet to expire then.
-func (n *Node) rollForRetention(p *replica.Partition, now int64) {
-	l := p.OpenedLog()
-	if !n.disk.limits.HasBudget() || p.RemoteLog() != nil || l.Err() != nil {
-		return
+// applyRetentionForSpace is applyRetention for a node that is short of space. It shortens several logs at a time, and
+// removes the files of each immediately. It reports whether any has lost segments.
+func (n *Node) applyRetentionForSpace(ctx context.Context) bool {
+	now := n.cfg.Clock.NowMillis()
+	if !n.configsAreCurrent(ctx) {
+		return false
 	}
-	if cfg := l.Config(); cfg.Delete && (cfg.RetentionMillis >= 0 || cfg.RetentionBytes >= 0) {
-		p.RollEarly(l, now, earlyRollBytes(n.disk.limits.Soft))
+	var shortened atomic.Bool
+	var jobs errgroup.Group
+	jobs.SetLimit(urgentRetentionJobs)
+	n.eachOpen(ctx, func(p *replica.Partition) {
+		if !p.RetentionDue(now) {
+			n.rollForEarlyDeletion(p, now)
+			return
+		}
+		l := p.OpenedLog()
+		jobs.Go(func() error {
+			if n.retain(p, now) {
+				shortened.Store(true)
+			}
+			return l.RemoveDeleted(math.MaxInt64)
+		})
+	})
+	_ = jobs.Wait() // the next removeDeleted tries again, and reports an error
+	return shortened.Load()
+}
+
+// retain applies retention to a log, and reports whether it has lost segments.
+func (n *Node) retain(p *replica.Partition, now int64) bool {
+	segments := p.ApplyLeadersRetention(now)
+	if segments > 0 {
+		n.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
 	}
+	n.rollForEarlyDeletion(p, now)
+	return segments > 0
 }
 
 // awaitFollowerStarts waits until the in-sync followers have adopted the log start offsets of the partitions that this

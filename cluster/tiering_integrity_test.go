@@ -53,7 +53,7 @@ var localDeletions = map[string]func(*tieredNode){
 		n.set(evictAtOnce...)
 		rounds(2)
 	},
-	"a full disk": func(n *tieredNode) { n.EvictTiered(n.t.Context()) },
+	"a full disk": func(n *tieredNode) { n.evictAllTiered(n.t.Context()) },
 }
 
 func TestTiering_a_bad_object_keeps_its_local_segment_until_it_is_replaced(t *testing.T) {
@@ -122,7 +122,7 @@ func TestTiering_an_object_costs_one_request_once_its_segment_is_due(t *testing.
 
 func TestTiering_a_check_reports_a_corrupt_object_until_it_is_put_back(t *testing.T) {
 	withBothCopies(t, func(n *tieredNode, key string) {
-		n.EvictTiered(n.t.Context())
+		n.evictAllTiered(n.t.Context())
 		n.flipBit(key)
 		n.resolve(tier.Check, "t-0: the store has corrupt data in 1 object among offsets 2 to 3")
 		read := replica.ReadRequest{Offset: 2, MaxBytes: 1000, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}
@@ -146,7 +146,7 @@ func TestTiering_an_accepted_loss_hides_no_later_one_from_a_check(t *testing.T) 
 	withBothCopies(t, func(n *tieredNode, key string) {
 		n.loseObject(key)
 		n.resolve(tier.AcceptLoss)
-		n.EvictTiered(n.t.Context())
+		n.evictAllTiered(n.t.Context())
 		n.loseObject(n.store.segments(n.Image())[0])
 		n.resolve(tier.Check, "t-0: the store lacks 1 object among offsets 0 to 1")
 	})
@@ -222,7 +222,7 @@ func TestTiering_the_object_of_another_topic_keeps_the_local_segment(t *testing.
 
 func TestTiering_accepting_a_loss_gives_up_no_corrupt_object_that_was_never_reported(t *testing.T) {
 	withBothCopies(t, func(n *tieredNode, key string) {
-		n.EvictTiered(n.t.Context())
+		n.evictAllTiered(n.t.Context())
 		n.flipBit(key)
 		n.resolve(tier.AcceptLoss, "has corrupt data in 1 object")
 	})
@@ -303,7 +303,7 @@ func TestTiering_a_corrupt_object_is_remembered_across_restarts(t *testing.T) {
 				rounds(1)
 				expect.RequireEqual(n.t, "missing segments after "+finder+" and a restart", n.status().MissingSegments, want)
 			}
-			n.EvictTiered(n.t.Context())
+			n.evictAllTiered(n.t.Context())
 			n.flipBit(key)
 			find(n)
 			wantAfterRestart(1)

@@ -150,7 +150,7 @@ func (n *tieredNode) wantReadFailure(offset int64) {
 func TestTiering_reads_skip_an_accepted_loss_until_the_object_is_back(t *testing.T) {
 	for state, damage := range objectDamages {
 		withBothCopies(t, func(n *tieredNode, key string) {
-			n.EvictTiered(n.t.Context())
+			n.evictAllTiered(n.t.Context())
 			intact := testkit.Must(n.store.Get(n.t.Context(), key, 1<<20))
 			damage(n, key)
 			n.wantReadFailure(2)
@@ -179,7 +179,7 @@ func TestTiering_reads_skip_an_accepted_loss_until_the_object_is_back(t *testing
 
 func TestTiering_an_accepted_loss_covers_no_older_object_and_expires_with_its_own(t *testing.T) {
 	withBothCopies(t, func(n *tieredNode, key string) {
-		n.EvictTiered(n.t.Context())
+		n.evictAllTiered(n.t.Context())
 		n.loseObject(key)
 		n.resolve(tier.AcceptLoss)
 		n.loseObject(n.store.segments(n.Image())[0])

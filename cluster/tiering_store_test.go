@@ -236,8 +236,8 @@ func TestTiering_an_older_copy_of_the_store_stops_uploads_and_local_deletions(t 
 	for name, deleteSegments := range map[string]func(*tieredNode){
 		"a round":        func(*tieredNode) { rounds(3) },
 		"RetainTopic":    func(n *tieredNode) { testkit.Must(n.RetainTopic("t")) },
-		"ApplyRetention": func(n *tieredNode) { n.ApplyRetention(n.t.Context()) },
-		"a full disk":    func(n *tieredNode) { n.EvictTiered(n.t.Context()) },
+		"ApplyRetention": func(n *tieredNode) { n.applyRetention(n.t.Context(), everyPartition) },
+		"a full disk":    func(n *tieredNode) { n.evictAllTiered(n.t.Context()) },
 	} {
 		t.Run("lets "+name+" delete no local segment", func(t *testing.T) {
 			withOlderStore(t, func(n *tieredNode, _ *testStore) {

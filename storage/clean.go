@@ -23,6 +23,10 @@ type CleanRequest struct {
 	Keys *OffsetMap
 	// BufferBytes is the size of the read buffer and of the write buffer. If it is 0, a default size is used.
 	BufferBytes int
+	// MergeBytes, unless it is 0, limits the size of the segments that are merged into one, as segment.bytes does.
+	MergeBytes int64
+	// ShortOfSpace, if set, reports whether replaced segments must be removed without waiting for file.delete.delay.ms.
+	ShortOfSpace func() bool
 	// Throttle, if set, is called before bytes are read or written. It may block, and an error from it aborts the
 	// compaction. Instead of blocking for a long time, it should return with more set to true. Clean then checks that the
 	// log is still open, and calls Throttle again with 0 bytes.
@@ -76,8 +80,9 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	if err := l.SyncClosed(); err != nil {
 		return CleanResult{}, err
 	}
-	c := cleaning{log: l, now: r.NowMillis, throttle: r.Throttle}
+	c := cleaning{log: l, now: r.NowMillis, throttle: r.Throttle, shortOfSpace: r.ShortOfSpace}
 	c.cfg = l.cfg.Load()
+	c.mergeBytes = min(int64(c.cfg.SegmentBytes), cmp.Or(r.MergeBytes, math.MaxInt64))
 	size := cmp.Or(r.BufferBytes, defaultCleanBuffer)
 	c.reader.size = max(size, minCleanBuffer)
 	c.out = make([]byte, 0, c.reader.size)
@@ -116,6 +121,10 @@ type cleaning struct {
 	filter     recordFilter
 	result     CleanResult
 	reading    *segment // the segment that was acquired last
+
+	// mergeBytes limits the size of a group of segments, and shortOfSpace is that of the request.
+	mergeBytes   int64
+	shortOfSpace func() bool
 }
 
 // beforeIO is called before each read and write. It applies the throttle, and returns an error if the compaction must
@@ -213,6 +222,11 @@ func (c *cleaning) run() error {
 			return err
 		}
 		first += n
+		if c.shortOfSpace != nil && c.shortOfSpace() { // the next group's copy needs the space
+			if err := l.RemoveDeleted(math.MaxInt64); err != nil {
+				return err
+			}
+		}
 	}
 	if afterHoles {
 		l.integrity.cleanedTo.Store(reached)
@@ -319,7 +333,7 @@ func (c *cleaning) addAborted(txns *cleanedTxns, from, to int64) error {
 	return err
 }
 
-// groupSize returns how many segments, starting at index first, can be merged into one without exceeding segment.bytes,
+// groupSize returns how many segments, starting at index first, can be merged into one without exceeding mergeBytes,
 // segment.index.bytes or the largest relative offset that an index can hold (Kafka's groupSegmentsBySize).
 func (c *cleaning) groupSize(v *view, first, last int) (int, error) {
 	var bytes, index, times int64
@@ -339,7 +353,7 @@ func (c *cleaning) groupSize(v *view, first, last int) (int, error) {
 		index += int64(x.numOffsets()) * offsetEntrySize
 		times += int64(x.numTimes()) * timeEntrySize
 		limit := int64(c.cfg.SegmentIndexBytes)
-		if n > 0 && (bytes > int64(c.cfg.SegmentBytes) || index > limit || times > limit ||
+		if n > 0 && (bytes > c.mergeBytes || index > limit || times > limit ||
 			v.endOf(i)-1-v.segments[first].base > MaxRelativeOffset) {
 			break
 		}

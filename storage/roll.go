@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // jitter returns a deterministic per-segment delay below limit (segment.jitter.ms). It keeps logs that were created at
@@ -131,9 +132,17 @@ func (l *Log) startSegment(now, base int64) error {
 	}
 
 	l.segments.roll(s)
+	old.trimFiles()
 	old.durability.timesUnsynced.Store(true)
 	old.listAsUnsynced(base)
 	return nil
+}
+
+// trimFiles releases the memory that the files of a closed in-memory segment keep for further appends.
+func (s *segment) trimFiles() {
+	for _, suffix := range segmentFiles {
+		vfs.Trim(s.log.fs, s.path(suffix))
+	}
 }
 
 // createSegment creates an empty segment and its .log file. The caller holds mu.

@@ -173,6 +173,7 @@ func (c *cleaning) finishSwap(s *segment, old []*segment, txns []AbortedTxn, at 
 	if err := s.takeFinalNames(); err != nil {
 		return err
 	}
+	s.trimFiles()
 	s.txns.swapped.Store(nil)
 	if len(txns) == 0 {
 		if err := l.fs.Remove(s.path(suffixTxns)); err != nil && !errors.Is(err, fs.ErrNotExist) {

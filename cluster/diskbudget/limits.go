@@ -8,6 +8,8 @@ const (
 	// soft limit is lower, deletion starts there instead. The rest of the budget holds the records that arrive while
 	// segments are being uploaded.
 	evictionPercent = 60
+	// memorySoftPercent is the soft limit of an in-memory broker.
+	memorySoftPercent = 85
 	// A file system is nearly full when its free space is below min(size/freeDivisor, maxFree).
 	freeDivisor = 32
 	maxFree     = 64 << 20
@@ -16,7 +18,7 @@ const (
 // Limits are the thresholds for the total size of a broker's logs, in bytes. The zero value means that there is no
 // budget.
 type Limits struct {
-	// Hard is the budget.
+	// Hard is the size that no append may exceed.
 	Hard int64
 	// Soft is the size above which space is freed. That may delete records "early", before their retention expires.
 	Soft int64
@@ -24,6 +26,8 @@ type Limits struct {
 	Evict int64
 	// Reserve is the part of the budget that only coordinators may use.
 	Reserve int64
+	// InMemory is set if the logs are in memory. Their size is then always known, and needn't be measured.
+	InMemory bool
 }
 
 // NewLimits returns the limits for a budget, which is 0 if there is none. If the soft limit is 0 or above the budget,
@@ -38,6 +42,33 @@ func NewLimits(budget, soft int64, tiered bool) Limits {
 	}
 	return Limits{Hard: budget, Soft: soft, Evict: evict, Reserve: min(budget/reserveDivisor, maxReserve)}
 }
+
+// NewMemoryLimits returns the limits of an in-memory broker. Clients may use the whole budget, and the coordinators'
+// reserve is part of the MemoryHeadroom.
+func NewMemoryLimits(budget int64) Limits {
+	l := NewLimits(budget, budget/100*memorySoftPercent, false)
+	l.Hard += l.Reserve
+	l.InMemory = true
+	return l
+}
+
+// MemoryHeadroom returns how far the files of an in-memory broker may exceed its budget. Rolls and compaction have to
+// write files before they can free memory.
+func MemoryHeadroom(budget int64) int64 { return budget / 4 }
+
+// Budget returns the budget as the user has set it.
+func (l Limits) Budget() int64 {
+	if l.InMemory {
+		return l.ForClients()
+	}
+	return l.Hard
+}
+
+// Free returns how much of the budget is left.
+func (l Limits) Free(usedBytes int64) int64 { return max(l.Budget()-usedBytes, 0) }
+
+// AboveSoft reports whether space has to be freed without waiting for the usual intervals and delays.
+func (l Limits) AboveSoft(usedBytes int64) bool { return l.HasBudget() && usedBytes > l.Soft }
 
 // HasBudget reports whether the size of the logs is limited.
 func (l Limits) HasBudget() bool { return l.Hard > 0 }

@@ -40,8 +40,8 @@ type Plan struct {
 	EvictAll bool
 	// EvictBytes, if positive, requests the deletion of about that many bytes of such segments.
 	EvictBytes int64
-	// FreeSpace requests applying retention, removing the files that are pending deletion, and then, if that is allowed,
-	// deleting records early down to the soft limit.
+	// FreeSpace requests removing the files that are pending deletion, running retention and the cleaner, and then, if
+	// that is allowed, deleting records early down to the soft limit.
 	FreeSpace bool
 }
 
@@ -63,7 +63,9 @@ func (m *Monitor) State() State { return m.state }
 
 // NeedsPeriodicChecks reports whether checks must continue even if no write is rejected.
 func (m *Monitor) NeedsPeriodicChecks() bool {
-	return m.limits.HasBudget() || m.state.Exhausted
+	needsMeasuring := m.limits.HasBudget() && !m.limits.InMemory
+	recordsMayExpire := m.limits.InMemory && m.plan.FreeSpace
+	return needsMeasuring || recordsMayExpire || m.state.Exhausted
 }
 
 // StartCheck returns what to do about the measured usage.
@@ -79,8 +81,7 @@ func (m *Monitor) StartCheck(found Measurement) Plan {
 		m.plan.EvictBytes = found.UsedBytes - m.limits.Evict
 	}
 
-	aboveSoftLimit := m.limits.HasBudget() && found.UsedBytes > m.limits.Soft
-	m.plan.FreeSpace = aboveSoftLimit || m.newRejections || found.FileSystemFull || m.state.ReportFull
+	m.plan.FreeSpace = m.limits.AboveSoft(found.UsedBytes) || m.newRejections || found.FileSystemFull || m.state.ReportFull
 	return m.plan
 }
 

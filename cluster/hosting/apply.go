@@ -128,6 +128,7 @@ func (r *Replicas) publish(changed changedTopics) {
 	topics := metadata.EditShards(*r.topics.Load())
 	for name, t := range changed {
 		topics.Set(metadata.ShardOfString(name), name, t)
+		r.count.Add(t.count() - r.topic(name).count())
 	}
 	r.topics.Store(&topics.M)
 }

@@ -19,6 +19,7 @@ func (r *Replicas) removeTopic(name string) {
 	topics := metadata.EditShards(*r.topics.Load())
 	topics.Remove(metadata.ShardOfString(name), name)
 	r.topics.Store(&topics.M)
+	r.count.Add(-int64(len(partitions)))
 
 	for _, p := range partitions {
 		p.Stop(replica.ErrUnknownTopicOrPartition)

@@ -47,6 +47,8 @@ type Replicas struct {
 	// applying is the image that is being applied to the partitions, or was applied last.
 	applying atomic.Pointer[metadata.Image]
 	topics   atomic.Pointer[metadata.ShardMap[string, *hostedTopic]]
+	// count is the number of partitions in topics.
+	count atomic.Int64
 	// missedDeletions has an entry for each topic on this broker's disks, which is true if the topic was deleted while
 	// the broker was down. It is nil before the first call of ReplayDeletion, and after Load.
 	missedDeletions map[storage.TopicID]bool
@@ -59,6 +61,19 @@ type hostedTopic struct {
 	id         metadata.TopicID
 	partitions []*replica.Partition // indexed by partition; nil if this broker doesn't host it
 	stats      *replica.TopicStats
+}
+
+// count returns the number of hosted partitions. t may be nil.
+func (t *hostedTopic) count() (n int64) {
+	if t == nil {
+		return 0
+	}
+	for _, p := range t.partitions {
+		if p != nil {
+			n++
+		}
+	}
+	return n
 }
 
 // partition returns a partition, or nil if this broker doesn't host it. t may be nil.
@@ -117,6 +132,9 @@ func (r *Replicas) All(yield func(*replica.Partition) bool) {
 		}
 	}
 }
+
+// Count returns the number of hosted partitions.
+func (r *Replicas) Count() int64 { return r.count.Load() }
 
 // OfTopic returns the hosted partitions of a topic, in order.
 func (r *Replicas) OfTopic(name string) []*replica.Partition {

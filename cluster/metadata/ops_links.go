@@ -158,7 +158,7 @@ func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 					"if it runs an older version, upgrade it", b.ID)
 		}
 	}
-	c := topicCreation{img: img, env: env, total: img.NumPartitions()}
+	c := topicCreation{img: img, env: env, total: img.NumPartitions(), replicas: newReplicaBudget(img, env)}
 	rejections, keys := make([]*APIError, len(op.Topics)), map[string]string{}
 	for i, t := range op.Topics {
 		key, _ := collisionKey(t.Name)
@@ -232,7 +232,7 @@ func (c *topicCreation) updateMirror(link string, t SourceTopic) *APIError {
 	}
 	if len(t.LeaderEpochs) > len(topic.Partitions) {
 		more, r := growTopic(c.img, MorePartitions{Topic: t.Name, Total: int32(len(t.LeaderEpochs))},
-			c.total-c.img.NumPartitions(), cordonedBrokers(c.img, c.env))
+			c.total-c.img.NumPartitions(), cordonedBrokers(c.img, c.env), c.replicas)
 		if r != nil {
 			return r
 		}

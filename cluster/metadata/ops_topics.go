@@ -64,7 +64,8 @@ func (op CreateTopics) Decide(img *Image, env Env) (Decision, error) {
 	}
 	env.Static = img.WithOverrides(env.Static)
 	tooMany := op.partitions(env) > MaxPartitionsPerRequest
-	c := topicCreation{img: img, env: env, total: img.NumPartitions(), validating: op.ValidateOnly}
+	c := topicCreation{img: img, env: env, total: img.NumPartitions(), validating: op.ValidateOnly,
+		replicas: newReplicaBudget(img, env)}
 	results := make([]CreatedTopic, 0, len(count))
 	for _, t := range op.Topics {
 		switch count[t.Name] {
@@ -113,6 +114,8 @@ type topicCreation struct {
 	records []Record
 	total   int  // partitions in the cluster, including those of this request
 	matched bool // set if the records already raise the cluster-wide min.insync.replicas
+	// replicas counts the new partitions toward the memory budget.
+	replicas *replicaBudget
 	// validating is set for validate-only requests, which create nothing.
 	validating bool
 	// spellings maps topic names in lower case to the names. checkCase fills it on first use.
@@ -155,6 +158,9 @@ func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *APIError {
 	if len(partitions) > MaxPartitionsPerCluster-c.total {
 		return NewAPIError(kerr.InvalidPartitions, "The cluster would have %d partitions; the limit is %d.",
 			c.total+len(partitions), MaxPartitionsPerCluster)
+	}
+	if r := c.replicas.admit(t.Name, partitions); r != nil {
+		return r
 	}
 	c.total += len(partitions)
 	c.addSpelling(t.Name)
@@ -450,6 +456,7 @@ type GrownTopic struct {
 // Decide returns the records that add the partitions.
 func (op CreatePartitions) Decide(img *Image, env Env) (Decision, error) {
 	cordoned := cordonedBrokers(img, env)
+	budget := newReplicaBudget(img, env)
 	count := make(map[string]int, len(op.Topics))
 	for _, t := range op.Topics {
 		count[t.Topic]++
@@ -461,7 +468,7 @@ func (op CreatePartitions) Decide(img *Image, env Env) (Decision, error) {
 		switch count[t.Topic] {
 		case 0: // an earlier entry has already reported this topic
 		case 1:
-			records, r := growTopic(img, t, additional, cordoned)
+			records, r := growTopic(img, t, additional, cordoned, budget)
 			if r = cmp.Or(img.checkNotMirror(t.Topic), r); r == nil {
 				d.Records = append(d.Records, records...)
 				additional += len(records)
@@ -480,7 +487,8 @@ func (op CreatePartitions) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-func growTopic(img *Image, t MorePartitions, before int, cordoned func(int32) bool) ([]Record, *APIError) {
+func growTopic(img *Image, t MorePartitions, before int, cordoned func(int32) bool, budget *replicaBudget,
+) ([]Record, *APIError) {
 	topic := img.Topic(t.Topic)
 	if topic == nil {
 		return nil, &APIError{Kafka: kerr.UnknownTopicOrPartition}
@@ -517,6 +525,7 @@ func growTopic(img *Image, t MorePartitions, before int, cordoned func(int32) bo
 		}
 	}
 	records := make([]Record, 0, additional)
+	partitions := make([]PartitionInfo, 0, additional)
 	for n := range additional {
 		partition := int32(existing + n)
 		var chosen []int32
@@ -533,6 +542,10 @@ func growTopic(img *Image, t MorePartitions, before int, cordoned func(int32) bo
 			return nil, allFenced(partition)
 		}
 		records = append(records, PartitionRecord{TopicID: topic.ID, Partition: partition, PartitionInfo: p})
+		partitions = append(partitions, p)
+	}
+	if r := budget.admit(t.Topic, partitions); r != nil {
+		return nil, r
 	}
 	return records, nil
 }

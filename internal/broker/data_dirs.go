@@ -46,9 +46,9 @@ func (s *state) resolveDataDirs() error {
 	}
 	if s.broker.cfg.InMemory() {
 		if s.memory == nil {
-			s.memory = s.broker.options.Memory.monitor(memoryBudget(s.broker.cfg), s.broker.log)
+			s.memory = s.broker.options.Memory.recordsFS(memoryBudget(s.broker.cfg))
 		}
-		s.fs, s.dirs = s.memory.fs, []string{memoryDir}
+		s.fs, s.dirs = s.memory, []string{memoryDir}
 	}
 	return s.resolveMetadataDir()
 }

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"log/slog"
 	"net"
 	"net/http"
 
@@ -70,32 +69,28 @@ type Cluster struct {
 // Memory holds the data of an in-memory broker across restarts. The zero Memory is empty and ready for use. Only one
 // broker may use it at a time.
 type Memory struct {
-	records  *memoryMonitor
-	metadata *vfs.Mem
+	records, metadata *vfs.Mem
 }
 
 // Clear discards all data. No broker may be using it.
 func (m *Memory) Clear() { m.replace(nil, nil) }
 
 // replace sets the data for the next startup; nil means no data. It does nothing if m is nil.
-func (m *Memory) replace(records *memoryMonitor, metadata *vfs.Mem) {
+func (m *Memory) replace(records, metadata *vfs.Mem) {
 	if m != nil {
 		m.records, m.metadata = records, metadata
 	}
 }
 
-// monitor returns the monitor of the file system that holds the records. If m is nil, each call returns a new monitor
-// with an empty file system.
-func (m *Memory) monitor(budget int64, log *slog.Logger) *memoryMonitor {
+// recordsFS returns the file system that holds the records. If m is nil, each call returns a new, empty file system.
+func (m *Memory) recordsFS(budget int64) *vfs.Mem {
 	if m == nil {
-		return newMemoryMonitor(budget, log)
+		return newRecordsFS(budget)
 	}
 	if m.records == nil {
-		m.records = newMemoryMonitor(budget, log)
+		m.records = newRecordsFS(budget)
 	}
-	k := *m.records
-	k.log = log
-	return &k
+	return m.records
 }
 
 // metadataFS returns the file system for metadata. It is separate, so that metadata writes don't fail when records have

@@ -99,7 +99,7 @@ func (b *Broker) memoryBudgets() []httpapi.Budget {
 	if b.cfg.InMemory() {
 		budgets = append(budgets, httpapi.Budget{Name: "records", State: func() (used, limit int64) {
 			if live := b.live(); live != nil {
-				used = live.memory.fs.Used()
+				used = live.node.MemoryUsed()
 			}
 			return used, memoryBudget(b.cfg)
 		}})

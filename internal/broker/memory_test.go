@@ -41,7 +41,7 @@ func TestMemory_deleted_topics_free_their_memory_immediately(t *testing.T) {
 	if resp, err := admin.DeleteTopic(t.Context(), "a"); err != nil {
 		t.Fatalf("deleting the topic: %v, %v", resp, err)
 	}
-	if used := b.current.Load().memory.fs.Used(); used > 8<<20 {
+	if used := b.current.Load().memory.Used(); used > 8<<20 {
 		t.Errorf("%d bytes are still in use", used)
 	}
 	if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "b", Value: value}).FirstErr(); err != nil {

@@ -246,7 +246,7 @@ func (s *swap) locate(where reset.Location) error {
 		s.next.continueFrom(s.old)
 		return stash.Recover()
 	case cfg.InMemory():
-		s.next.memory, s.next.metadataFS = newMemoryMonitor(memoryBudget(cfg), s.b.log), vfs.NewMem(vfs.MemOptions{})
+		s.next.memory, s.next.metadataFS = newRecordsFS(memoryBudget(cfg)), vfs.NewMem(vfs.MemOptions{})
 		return nil
 	}
 	s.stash = s.old.newStash(cfg.Durability == config.DurabilityFsync)

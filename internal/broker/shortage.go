@@ -21,5 +21,5 @@ func (b *Broker) shortOfResources() bool {
 	if at := b.fewDescriptorsAt.Load(); at != nil && time.Since(*at) < descriptorShortageTime {
 		return true
 	}
-	return b.memoryExhausted() || live.manager.KeepsTooManyFiles() || live.node.ShortOfDiskSpace()
+	return live.manager.KeepsTooManyFiles() || live.node.ShortOfSpace()
 }

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/kbroker/kbroker/cluster"
-	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/auth/audit"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/base/logger"
@@ -266,6 +265,9 @@ func (s *state) nodeConfig() cluster.Config {
 		ScrubRate:     cfg.ScrubRate,
 		Succession:    s.nodeSuccession(),
 	}
+	if s.memory != nil {
+		c.MemoryUsed, c.MemoryBudget = s.memory.Used, memoryBudget(cfg)
+	}
 	if cfg.Durability == config.DurabilityFsync {
 		c.Durability = cluster.DurabilityFsync
 	}
@@ -288,18 +290,13 @@ func nodeStartError(runErr error) error {
 }
 
 // startMonitors starts the tasks that watch the node until ctx is done: the load reports of a cluster's node, and the
-// memory budget of an in-memory broker.
+// deletions of an in-memory broker.
 func (s *state) startMonitors(ctx context.Context) {
 	if m := s.membership; m != nil {
 		s.running.Go(func() error { return m.discovery.reportLoad(ctx, s.node) })
 	}
-	if memory := s.memory; memory != nil {
-		s.running.Go(func() error { return memory.run(ctx, s.node, s.manager) })
-		s.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
-			if len(d.DeletedTopics) > 0 {
-				memory.removeDeleted(s.manager)
-			}
-		})
+	if s.memory != nil {
+		s.node.Subscribe(s.freeDeletedTopics)
 	}
 }
 

@@ -21,7 +21,7 @@ type state struct {
 	succession
 	fs       vfs.FS
 	dirs     []string
-	memory   *memoryMonitor // nil if the data is on disk
+	memory   *vfs.Mem // the same as fs, or nil if the data is on disk
 	manager  *dirs.Manager
 	metadata io.Closer // holds the metadata directory's lock, unless it is also a data directory
 	// metadataFS and metadataDir locate the metadata log.

@@ -51,7 +51,7 @@ func (s *state) capacities() (all []httpapi.Capacity) {
 		return httpapi.Capacity{Name: name, TotalBytes: limit, FreeBytes: max(0, limit-used)}
 	}
 	if s.broker.cfg.InMemory() {
-		return []httpapi.Capacity{budget(httpapi.MemoryBudgetName, s.memory.fs.Used(), memoryBudget(s.broker.cfg))}
+		return []httpapi.Capacity{budget(httpapi.MemoryBudgetName, s.node.MemoryUsed(), memoryBudget(s.broker.cfg))}
 	}
 	for _, d := range s.logDirs() {
 		all = append(all, httpapi.Capacity{Name: d.Path, TotalBytes: d.TotalBytes, FreeBytes: d.FreeBytes,

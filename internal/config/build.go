@@ -481,6 +481,9 @@ func (b *builder) static(c *Config) error {
 	}
 	c.Static.growsTopics = c.ZooKeeper != nil
 	c.Static.newCluster = b.newCluster(c)
+	if c.InMemory() {
+		c.Static.memoryBudget = cmp.Or(c.MemoryBudget, UnknownMachineBudget)
+	}
 	if c.Registry.On {
 		c.Static.schemasTopic = c.Registry.Topic
 	}

@@ -71,6 +71,7 @@ type Static struct {
 	growsTopics  bool         // see GrowsTopics
 	newCluster   NewCluster
 	schemasTopic string // empty if the registry is off
+	memoryBudget int64  // see InMemoryBudget
 	// advertisable has the names of the listeners if advertised.listeners is dynamic.
 	advertisable []string
 }
@@ -102,8 +103,17 @@ func (s *Static) With(settings ...Setting) (*Static, error) {
 	if err == nil && s != nil {
 		next.growsTopics, next.advertisable = s.growsTopics, s.advertisable
 		next.newCluster, next.schemasTopic = s.newCluster, s.schemasTopic
+		next.memoryBudget = s.memoryBudget
 	}
 	return next, err
+}
+
+// InMemoryBudget returns the memory budget of a broker that keeps its logs in memory, and 0 for any other.
+func (s *Static) InMemoryBudget() int64 {
+	if s == nil {
+		return 0
+	}
+	return s.memoryBudget
 }
 
 // IsSchemasTopic reports whether the registry is on, and stores its schemas in this topic.

@@ -20,7 +20,8 @@ func (f *memFile) allocate(n int64) error {
 	}
 	f.node.write.Lock()
 	defer f.node.write.Unlock()
-	if err = f.fs.before(Op{Kind: OpWrite, Name: f.name, Len: n}); err == nil {
+	err = f.fs.before(Op{Kind: OpWrite, Name: f.name, Len: n})
+	if err == nil && f.fs.budget.limit > 0 { // without a budget, a hole is as good as memory
 		err = f.node.content.reserve(0, n, &f.fs.budget)
 	}
 	if err != nil {
@@ -29,4 +30,20 @@ func (f *memFile) allocate(n int64) error {
 	f.node.content.size.Store(max(n, f.node.content.size.Load()))
 	f.node.modified.Store(f.fs.opts.Now().UnixNano())
 	return nil
+}
+
+// Trim releases the memory that an in-memory file keeps for further appends, which can be half of all that it takes.
+// The file can still grow. On other file systems, and for a missing file, Trim does nothing.
+func Trim(fsys FS, name string) {
+	m, inMemory := fsys.(*Mem)
+	if !inMemory {
+		return
+	}
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if n, err := m.lookup(name); err == nil && n.content != nil {
+		n.write.Lock()
+		defer n.write.Unlock()
+		n.content.trim(&m.budget)
+	}
 }

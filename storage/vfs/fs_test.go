@@ -337,5 +337,5 @@ func TestFS_Usage_reports_total_and_free_bytes_where_they_are_known(t *testing.T
 	writeAt(t, f, "x", 0)
 	total, free = m.Usage("/")
 	expect.Equal(t, "total bytes with a budget", total, 1<<20)
-	expect.Equal(t, "free bytes with a budget", free, 1<<20-memFirstBlock-memFileCost)
+	expect.Equal(t, "free bytes with a budget", free, 1<<20-memSmallestBlock-memFileCost)
 }

@@ -25,9 +25,9 @@ var ErrBudget = errors.New("in-memory storage is full")
 type MemOptions struct {
 	// Budget limits the total size of all files in bytes; 0 means no limit. Holes in sparse files don't count.
 	Budget int64
-	// OnRejected is called when a write is rejected for exceeding the budget. The file system's locks are held during the
-	// call, so the function must return immediately and not use the file system.
-	OnRejected func()
+	// Headroom is how many bytes the files may take beyond the Budget. It is for an owner that stops adding data at the
+	// Budget itself, and has to write files in order to free memory.
+	Headroom int64
 	// TrackSync makes the file system keep a second copy of all data, in its last synced state. Mem.Crash requires it.
 	TrackSync bool
 	// FoldCase makes names that differ only in case the same name, as on the default file systems of macOS and Windows.
@@ -106,7 +106,7 @@ func NewMem(opts MemOptions) *Mem {
 		opts.Now = time.Now
 	}
 	m := &Mem{opts: opts, locks: make(map[string]bool)}
-	m.budget.limit, m.budget.onRejected = opts.Budget, opts.OnRejected
+	m.budget.limit, m.budget.headroom = opts.Budget, opts.Headroom
 	m.SetFault(opts.Fault)
 	m.root = m.newDir()
 	m.root.linked = true

@@ -8,11 +8,14 @@ import (
 )
 
 const (
-	// memFirstBlock is the size of a file's first block. Each further block doubles the file's capacity, until blocks
+	// memFirstBlock is the span of a file's first block. Each further block doubles the file's capacity, until blocks
 	// reach memBlockMax bytes. Small files therefore take little memory, and large files need few blocks.
 	memFirstBlock = 4 << 10
 	memBlockMax   = 1 << 20
 	memDoublings  = 8 // memFirstBlock << memDoublings == memBlockMax
+	// memSmallestBlock is the length with which the first block starts, since most of a partition's files are tiny. It
+	// doubles until it fills its span.
+	memSmallestBlock = 64
 
 	// memFileCost is how much of the budget a file or directory takes in addition to its blocks.
 	memFileCost = 512
@@ -21,8 +24,9 @@ const (
 // zeroes provides the bytes that are read from the holes of sparse files. It must never be modified.
 var zeroes [64 << 10]byte
 
-// memBlock is one block of a file's bytes. Its memory never moves once the block is in the file's block table. Bytes
-// below the file's published size change only if WriteAt overwrites them.
+// memBlock is one block of a file's bytes. It may be shorter than its span, whose rest is then a hole. A block that
+// changes its length is replaced with a copy, so the memory that a reader holds never moves. Bytes below the file's
+// published size change only if WriteAt overwrites them.
 type memBlock struct{ b []byte }
 
 type memTable = []atomic.Pointer[memBlock]
@@ -34,8 +38,8 @@ type memContent struct {
 	table atomic.Pointer[memTable] // nil entries are holes
 }
 
-// blockAt returns the index, start position and length of the block that contains off.
-func blockAt(off int64) (index int, start, length int64) {
+// blockAt returns the index, start position and span of the block that contains off.
+func blockAt(off int64) (index int, start, span int64) {
 	if off < memFirstBlock {
 		return 0, 0, memFirstBlock
 	}
@@ -48,21 +52,26 @@ func blockAt(off int64) (index int, start, length int64) {
 	return memDoublings + int(n), n * memBlockMax, memBlockMax
 }
 
-func (c *memContent) block(index int) *memBlock {
+// block returns the bytes of a block, or nil if it is a hole.
+func (c *memContent) block(index int) []byte {
 	t := c.table.Load()
 	if t == nil || index >= len(*t) {
 		return nil
 	}
-	return (*t)[index].Load()
+	if blk := (*t)[index].Load(); blk != nil {
+		return blk.b
+	}
+	return nil
 }
 
 // each calls fn for each part of [off, off+n) that lies in one block. In a hole b is nil.
 func (c *memContent) each(off, n int64, fn func(b []byte, n int64)) {
 	for n > 0 {
-		index, start, length := blockAt(off)
-		run := min(n, start+length-off)
-		if blk := c.block(index); blk != nil {
-			fn(blk.b[off-start:off-start+run:off-start+run], run)
+		index, start, span := blockAt(off)
+		run := min(n, start+span-off)
+		if b, at := c.block(index), off-start; at < int64(len(b)) {
+			run = min(run, int64(len(b))-at)
+			fn(b[at:at+run:at+run], run)
 		} else {
 			fn(nil, run)
 		}
@@ -72,27 +81,12 @@ func (c *memContent) each(off, n int64, fn func(b []byte, n int64)) {
 }
 
 func (c *memContent) readAt(p []byte, off int64) (int, error) {
-	size := c.size.Load()
-	if off >= size {
-		if len(p) == 0 {
-			return 0, nil
-		}
-		return 0, io.EOF
-	}
-	want := min(int64(len(p)), size-off)
 	done := 0
-	for want > int64(done) {
-		at := off + int64(done)
-		index, start, length := blockAt(at)
-		run := int(min(want-int64(done), start+length-at))
-		dst := p[done : done+run]
-		if blk := c.block(index); blk != nil {
-			copy(dst, blk.b[at-start:])
-		} else {
-			clear(dst)
-		}
-		done += run
-	}
+	c.each(off, min(int64(len(p)), c.size.Load()-off), func(b []byte, n int64) {
+		dst := p[done : done+int(n)]
+		clear(dst[copy(dst, b):])
+		done += int(n)
+	})
 	if done < len(p) {
 		return done, io.EOF
 	}
@@ -114,36 +108,55 @@ func (c *memContent) chunks(dst []Chunk, off, n int64) []Chunk {
 	return dst
 }
 
-// reserve allocates the missing blocks for [off, off+n): all of them, or none if the budget doesn't allow it.
-func (c *memContent) reserve(off, n int64, budget *memBudget) error {
-	if n == 0 {
-		return nil
-	}
-	first, _, _ := blockAt(off)
-	last, _, _ := blockAt(off + n - 1)
-	var need int64
-	for i, at := first, off; i <= last; i++ {
-		_, start, length := blockAt(at)
-		if c.block(i) == nil {
-			need += length
+// eachShortBlock calls fn for each block that is missing or too short for [off, off+n), with the length that it needs.
+func (c *memContent) eachShortBlock(off, n int64, fn func(index int, length int64)) {
+	for end := off + n; off < end; {
+		index, start, span := blockAt(off)
+		off = start + span
+		needed := min(end-start, span)
+		switch {
+		case needed <= int64(len(c.block(index))):
+		case index == 0:
+			fn(index, max(memSmallestBlock, int64(1)<<bits.Len64(uint64(needed-1))))
+		default:
+			fn(index, span)
 		}
-		at = start + length
 	}
+}
+
+// reserve allocates the memory for [off, off+n): all of it, or none if the budget doesn't allow it.
+func (c *memContent) reserve(off, n int64, budget *memBudget) error {
+	var need int64
+	c.eachShortBlock(off, n, func(index int, length int64) { need += length - int64(len(c.block(index))) })
 	if need == 0 {
 		return nil
 	}
 	if err := budget.take(need); err != nil {
 		return err
 	}
+
+	last, _, _ := blockAt(off + n - 1)
 	t := c.grow(last + 1)
-	for i, at := first, off; i <= last; i++ {
-		_, start, length := blockAt(at)
-		if t[i].Load() == nil {
-			t[i].Store(&memBlock{make([]byte, length)})
-		}
-		at = start + length
-	}
+	c.eachShortBlock(off, n, func(index int, length int64) { t[index].Store(newBlock(length, c.block(index))) })
 	return nil
+}
+
+// newBlock returns a block of the given length that starts with a copy of b.
+func newBlock(length int64, b []byte) *memBlock {
+	blk := &memBlock{make([]byte, length)}
+	copy(blk.b, b)
+	return blk
+}
+
+// trim releases the part of the last block that is beyond the end of the file.
+func (c *memContent) trim(budget *memBudget) {
+	size := c.size.Load()
+	index, start, _ := blockAt(size)
+	b := c.block(index)
+	if unused := start + int64(len(b)) - size; unused > 0 {
+		(*c.table.Load())[index].Store(newBlock(size-start, b))
+		budget.release(unused)
+	}
 }
 
 // grow returns a table with at least n entries. Readers may continue with the old table, which has the same blocks.
@@ -198,44 +211,24 @@ func (c *memContent) truncate(size int64, budget *memBudget) {
 		c.size.Store(size)
 		return
 	}
-	keep, start, length := blockAt(size)
-	var partial *memBlock
-	if keep < len(*t) && size > start {
-		if blk := (*t)[keep].Load(); blk != nil {
-			partial = &memBlock{make([]byte, length)}
-			copy(partial.b[:size-start], blk.b)
-		}
-	}
 	c.size.Store(size)
-	var freed int64
-	for i, at := keep, start; i < len(*t); i++ {
-		_, start, length := blockAt(at)
-		if (*t)[i].Load() != nil {
-			if i == keep && partial != nil {
-				(*t)[i].Store(partial)
-			} else {
-				(*t)[i].Store(nil)
-				freed += length
-			}
-		}
-		at = start + length
+	first, start, _ := blockAt(size)
+	if b := c.block(first); b != nil && size > start {
+		(*t)[first].Store(newBlock(int64(len(b)), b[:min(size-start, int64(len(b)))]))
+		first++
 	}
-	budget.release(freed)
+	for i := first; i < len(*t); i++ {
+		budget.release(int64(len(c.block(i))))
+		(*t)[i].Store(nil)
+	}
 }
 
 // allocated returns the total size of the file's blocks.
-func (c *memContent) allocated() int64 {
-	t := c.table.Load()
-	if t == nil {
-		return 0
-	}
-	var n, at int64
-	for i := range *t {
-		_, start, length := blockAt(at)
-		if (*t)[i].Load() != nil {
-			n += length
+func (c *memContent) allocated() (n int64) {
+	if t := c.table.Load(); t != nil {
+		for i := range *t {
+			n += int64(len(c.block(i)))
 		}
-		at = start + length
 	}
 	return n
 }
@@ -258,17 +251,14 @@ func (c *memContent) clone() *memContent {
 
 // memBudget counts the bytes that all files of a file system take.
 type memBudget struct {
-	limit      int64 // 0 means no limit
-	used       atomic.Int64
-	onRejected func() // called when a write is rejected for exceeding the limit; may be nil
+	limit    int64 // 0 means no limit
+	headroom int64 // how far writes may exceed the limit
+	used     atomic.Int64
 }
 
 func (b *memBudget) take(n int64) error {
-	if used := b.used.Add(n); b.limit > 0 && used > b.limit {
+	if used := b.used.Add(n); b.limit > 0 && used > b.limit+b.headroom {
 		b.used.Add(-n)
-		if b.onRejected != nil {
-			b.onRejected()
-		}
 		return ErrBudget
 	}
 	return nil
