@@ -19,7 +19,7 @@ func TestNode_concurrent_tests_fail_if_they_share_records(t *testing.T) {
 		passing, failing string // the marks of its tests
 		passed, failed   int
 	}{
-		{"node --test --test-reporter=tap build/node_concurrent.test.js", `^ *ok \d+ -`, `^ *not ok \d+ -`, 9, 5},
+		{"node --test --test-reporter=tap build/node_concurrent.test.js", `^ *ok \d+ -`, `^ *not ok \d+ -`, 16, 7},
 		{"npx vitest run --reporter=verbose --dir build vitest_concurrent", `✓.* >`, `×.* >`, 4, 2},
 		{"npx jest --verbose --rootDir build --testRegex jest_concurrent.test.cjs$ --transform {}", `✓`, `✕`, 3, 2},
 	} {

@@ -53,6 +53,47 @@ test("passes: a parent", async (t) => {
   assert.deepEqual(await orders(), ofParent);
 });
 
+test("passes: a parent of subtests with hooks", async (t) => {
+  await kafka.produce("orders", "of the parent");
+  await t.test("passes: a subtest whose hook reads and writes", async (t) => {
+    t.after(async () => assert.deepEqual(await orders(), ["setup", "of the parent", "own"]));
+    t.after(() => kafka.produce("orders", "the last flush"));
+    await kafka.produce("orders", "own");
+  });
+  await t.test("a subtest that skips itself", async (t) => {
+    await kafka.produce("orders", "own");
+    t.skip();
+  });
+  await kafka.produce("orders", "later");
+  await t.test("passes: the next subtest", async () => {
+    assert.deepEqual(await orders(), ["setup", "of the parent", "later"]);
+  });
+});
+
+test("fails: a parent of a failed subtest", async (t) => {
+  await t.test("fails: a subtest whose hook finds a dead letter", async (t) => {
+    t.after(async () => assert.deepEqual(await orders(), ["setup"]));
+    await kafka.produce("orders", "a dead letter");
+  });
+  await kafka.produce("orders", "later");
+  await t.test("passes: the subtest after it", async () => assert.deepEqual(await orders(), ["setup", "later"]));
+});
+
+test("passes: a parent of subtests that reset", async (t) => {
+  await kafka.produce("orders", "of the parent");
+  await t.test("passes: a reset to the file's baseline", async () => {
+    await kafka.reset();
+    assert.deepEqual(await orders(), ["setup"]);
+  });
+  await using _saved = await kafka.baseline();
+  await kafka.produce("orders", "later");
+  await t.test("passes: a reset to the parent's baseline", async () => {
+    await kafka.reset();
+    assert.deepEqual(await orders(), ["setup", "of the parent"]);
+  });
+  assert.deepEqual(await orders(), ["setup", "of the parent", "later"]);
+});
+
 describe("a test whose hooks don't all run", () => {
   test("fails: in its cleanup", () => kafka.produce("orders", "a"));
   test("passes: the next test", async () => assert.deepEqual(await orders(), ["setup"]));

@@ -1,8 +1,8 @@
 // Decides when a `clean` hook may reset the broker, and fails the tests that can't have it to themselves.
-import { afterTest, hasEnd, isConcurrentInJest, isOver, isSubtest } from "./runners";
+import { afterSubtestBodies, afterTest, hasEnd, isConcurrentInJest, isOver, isSubtest, whenOver } from "./runners";
 import { rejection } from "./server";
 
-/** What a `clean` hook does with its broker. The resets resolve to its `records`. */
+/** What a `clean` hook does with its broker. The resets resolve to its `records`, and must not await `beforeCall`. */
 export interface Steps {
   /** The digest of the broker's records, unless it has stopped. */
   records(): Promise<string | undefined>;
@@ -32,6 +32,8 @@ export class Holders {
   readonly hooks = new Set<"clean" | "keepData">();
   /** By the test's context, oldest first. */
   readonly #turns = new Map<unknown, Turn>();
+  /** The subtests that are released after their own hooks. */
+  readonly #releasedLast = new WeakSet<object>();
   /** Resolves once the last subtest's records are gone. */
   #subtestEnded: Promise<unknown> = Promise.resolve();
 
@@ -49,7 +51,10 @@ export class Holders {
     if (!turn) {
       turn = rivals[0] ?? this.#begin(steps, others.length > 0);
       this.#turns.set(context, turn);
-      afterTest(context, () => this.#release(context));
+      afterSubtestBodies(context, (subtest) => this.#releaseLast(subtest));
+      afterTest(context, async () => {
+        if (!this.#releasedLast.has(context as object)) await this.#release(context);
+      });
     } else if (!turn.isShared) {
       turn.records = steps.reset(); // the test has a second hook, which may name other groups
     }
@@ -59,6 +64,14 @@ export class Holders {
   #begin(steps: Steps, isOfSubtest: boolean): Turn {
     const records = this.#subtestEnded.then(() => (isOfSubtest ? steps.beginSubtest() : steps.reset()));
     return { steps, records, isOfSubtest, isShared: false };
+  }
+
+  /** A subtest's own `after` hooks may still read or write records, and node:test runs them in their order. */
+  #releaseLast(subtest: object): void {
+    if (this.#releasedLast.has(subtest)) return; // each of its ancestors has a hook
+    this.#releasedLast.add(subtest);
+    afterTest(subtest, () => this.#release(subtest));
+    whenOver(subtest, () => void this.#end(subtest)); // in case one of its own hooks fails
   }
 
   async #release(context: unknown): Promise<void> {
@@ -86,12 +99,13 @@ export class Holders {
     for (const turn of new Set(this.#turns.values())) if (turn.isShared) await check(turn);
   }
 
-  /** Fails a call of a test that expects a reset which it can't get. */
-  checkCall(): void {
+  /** Fails a call of a test that expects a reset which it can't get, and waits until a subtest's records are gone. */
+  async beforeCall(): Promise<void> {
     const expectsReset = this.hooks.has("clean") && !this.hooks.has("keepData");
     if (expectsReset && isConcurrentInJest()) {
       throw rejection(`kbroker: Jest runs no beforeEach for test.concurrent, so the broker wasn't reset. ${remedy}`);
     }
+    await this.#subtestEnded;
   }
 }
 

@@ -28,6 +28,14 @@ interface Digest {
   records: string;
 }
 
+/** A snapshot that resets return to. */
+interface Saved {
+  name: string;
+  /** A subtest saves its parent's records. */
+  by: "user" | "subtest";
+  removed: boolean;
+}
+
 /** How many reports of stopped clusters are kept for a failed test. */
 const maxReports = 5;
 
@@ -59,7 +67,7 @@ export async function startCluster(server: Server, given: t.ClusterOptions): Pro
 /** A broker or a cluster. A rejected call or a wait that times out throws an AssertionError with its message. */
 export class Kafka implements AsyncDisposable {
   readonly #ready: Promise<Endpoint>;
-  readonly #baselines: { name: string; removed: boolean }[];
+  readonly #baselines: Saved[];
   readonly #holders: Holders;
   /** Reports of the clusters that this broker started and that have stopped since the last reset. */
   readonly #reports: string[] = [];
@@ -141,7 +149,11 @@ export class Kafka implements AsyncDisposable {
 
   /** Calls any route of the control API: `kafka.call("POST", "/topics/orders/compact")`. */
   async call<T = unknown>(method: string, path: string, body?: unknown): Promise<T> {
-    this.#holders.checkCall();
+    await this.#holders.beforeCall();
+    return await this.#send<T>(method, path, body);
+  }
+
+  async #send<T>(method: string, path: string, body?: unknown): Promise<T> {
     const { server, root } = await this.#ready;
     return await server.call<T>(method, root + path, body);
   }
@@ -154,7 +166,7 @@ export class Kafka implements AsyncDisposable {
    * Returns a hook for `beforeEach`. It calls `reset`, and adds the broker's report to a test that fails. What the file
    * has set up before its first test becomes the baseline.
    *
-   * A subtest starts with its parent's records, and its own are removed when it ends. Tests that overlap share one
+   * A subtest starts with its parent's records, and its own are removed after its hooks. Tests that overlap share one
    * reset, and fail if the broker's records change.
    */
   clean(...groups: string[]): () => Promise<void> {
@@ -168,12 +180,12 @@ export class Kafka implements AsyncDisposable {
       records: async () => (this.#stopped ? undefined : (await this.call<Digest>("GET", "/digest")).records),
       reset: async () => {
         const isFirst = (await this.#ready).pristine;
-        if (isFirst && this.#baselines.length === 0) await this.baseline();
+        if (isFirst && this.#baselines.length === 0) await this.#save("user");
         return await this.#reset(isFirst && groups.length === 0 ? "data" : "consumers", groups);
       },
       beginSubtest: async () => {
         const records = await this.#reset("data", []); // first, because a snapshot needs all brokers
-        ofParent = await this.baseline();
+        ofParent = await this.#save("subtest");
         return records;
       },
       endSubtest: async () => {
@@ -208,35 +220,47 @@ export class Kafka implements AsyncDisposable {
   }
 
   /**
-   * Resets the broker to its initial state, or to the latest `baseline`. Running consumers get each new record once.
-   * Also waits for the members of `groups` to rejoin.
+   * Resets the broker to its initial state, or to the latest `baseline`. In a subtest, that removes the parent's
+   * records too. Running consumers get each new record once. Also waits for the members of `groups` to rejoin.
    */
   async reset({ groups = [], timeout }: { groups?: string[] } & t.Timeout = {}): Promise<void> {
+    await this.#holders.beforeCall();
     await this.#holders.checkReset();
-    await this.#reset("consumers", groups, timeout);
+    const ofUser = this.#baselines.filter((each) => each.by === "user" && !each.removed);
+    await this.#reset("consumers", groups, timeout, ofUser);
   }
 
-  /** Resolves to the digest of the records that are left. */
-  async #reset(what: "consumers" | "data", groups: string[], timeout?: t.Duration): Promise<string> {
+  /** Returns to the last of the baselines, and resolves to the digest of the records that are left. */
+  async #reset(
+    what: "consumers" | "data",
+    groups: string[],
+    timeout?: t.Duration,
+    baselines: Saved[] = this.#baselines,
+  ): Promise<string> {
     const endpoint = await this.#ready;
     endpoint.pristine = false;
     this.#reports.length = 0;
-    const snapshot = this.#baselines.at(-1)?.name;
+    const snapshot = baselines.at(-1)?.name;
     const keep = endpoint.options.keepOffsets ? [what, "offsets"] : [what];
     const request = fields({ keep, snapshot, topics: endpoint.topics, groups, timeout });
-    const { digest } = await this.call<{ digest: Digest }>("POST", "/reset", request);
-    await this.clearRequests();
+    const { digest } = await this.#send<{ digest: Digest }>("POST", "/reset", request);
+    await this.#send("DELETE", "/requests");
     return digest.records;
   }
 
   /** Makes resets return to the current data, until the result is removed or disposed of. */
   async baseline(): Promise<t.Baseline> {
-    const baseline = { name: `baseline-${this.#baselines.length}`, removed: false };
-    await this.call("PUT", `/snapshots/${baseline.name}`);
+    await this.#holders.beforeCall();
+    return await this.#save("user");
+  }
+
+  async #save(by: Saved["by"]): Promise<t.Baseline> {
+    const baseline = { name: `baseline-${this.#baselines.length}`, by, removed: false };
+    await this.#send("PUT", `/snapshots/${baseline.name}`);
     this.#baselines.push(baseline);
     const remove = async (): Promise<void> => {
       baseline.removed = true;
-      while (this.#baselines.at(-1)?.removed) await this.call("DELETE", `/snapshots/${this.#baselines.pop()?.name}`);
+      while (this.#baselines.at(-1)?.removed) await this.#send("DELETE", `/snapshots/${this.#baselines.pop()?.name}`);
     };
     return { remove, [Symbol.asyncDispose]: remove };
   }
@@ -388,7 +412,7 @@ export class Kafka implements AsyncDisposable {
     schema: string | object,
     schemaType: "AVRO" | "PROTOBUF" | "JSON" = "AVRO",
   ): Promise<number> {
-    this.#holders.checkCall();
+    await this.#holders.beforeCall();
     const endpoint = await this.#ready;
     const body = { schemaType, schema: typeof schema === "string" ? schema : JSON.stringify(schema) };
     const path = `${registryPath(endpoint)}/subjects/${part(subject)}/versions`;

@@ -11,6 +11,7 @@ interface Context {
   onTestFinished?(hook: () => Promise<void>, timeoutMillis: number): void;
   task?: { result?: { state?: string; errors?: { message: string }[] } };
   after?(hook: (context: Context) => Promise<void>): void;
+  afterEach?(hook: (subtest: Context) => void): void;
   passed?: boolean;
   name?: string;
   fullName?: string;
@@ -43,6 +44,16 @@ export function afterTest(given: unknown, hook: () => Promise<void>): void {
   const context = given as Context | undefined;
   if (context?.onTestFinished) context.onTestFinished(hook, scenarioMillis);
   else context?.after?.(hook);
+}
+
+/** Calls a hook between each subtest's body and its `after` hooks. node:test omits it if the subtest skips itself. */
+export function afterSubtestBodies(given: unknown, hook: (subtest: object) => void): void {
+  (given as Context).afterEach?.(hook);
+}
+
+/** Calls a listener once node:test has run or omitted all hooks of a test, unless that test has been cancelled. */
+export function whenOver(given: unknown, listener: () => void): void {
+  (given as Context).signal?.addEventListener("abort", listener);
 }
 
 /** Whether the runner reports the end of the test of this context. A top-level `before` hook has no test. */
