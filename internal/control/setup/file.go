@@ -41,6 +41,8 @@ type File struct {
 	topics  []topic
 	schemas []subjectVersion
 	acls    []acl
+	// lastSchemas holds the index of each subject's last entry or, if it has none, of its last import.
+	lastSchemas map[string]int
 	// topicIndexes holds each topic's index, by its collisionKey.
 	topicIndexes map[string]int
 	// namedBytes and records are the totals that maxNamedBytes and maxRecords limit.
@@ -74,7 +76,8 @@ func Read(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &File{topicIndexes: map[string]int{}, importers: map[string]*importer{}, cache: new(cache)}
+	f := &File{lastSchemas: map[string]int{}, topicIndexes: map[string]int{}, importers: map[string]*importer{},
+		cache: new(cache)}
 	for document := range documents {
 		if err := f.addDocument(document); err != nil {
 			return nil, err

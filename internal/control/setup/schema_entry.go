@@ -19,8 +19,11 @@ type subjectVersion struct {
 	subject string
 	// content has only the explicit references.
 	content catalog.Content
-	imports []protoImport
-	source  *node
+	// referenced maps the position of a reference without a version to the index in File.schemas of its subject's
+	// previous schema, if the file has one.
+	referenced map[int]int
+	imports    []protoImport
+	source     *node
 	// path is the file of an import, and otherwise empty.
 	path string
 	// importErr is why the imports couldn't be loaded. It counts as a rejection by the registry.
@@ -70,10 +73,27 @@ func (f *File) addSchema(n *node) error {
 			return err
 		}
 	}
-	if f.schemas = append(f.schemas, s); len(f.schemas) > maxSchemas {
+	if f.appendSchema(s); len(f.schemas) > maxSchemas {
 		return n.errorf("the file has more than %d schemas", maxSchemas)
 	}
 	return nil
+}
+
+// appendSchema adds an entry or an import to f.schemas.
+func (f *File) appendSchema(s subjectVersion) {
+	context, _ := catalog.Split(s.subject)
+	s.referenced = map[int]int{}
+	for i, r := range s.content.References {
+		previous, isKnown := f.lastSchemas[catalog.Qualify(context, r.Subject)]
+		if isKnown && r.Version == catalog.Latest {
+			s.referenced[i] = previous
+		}
+	}
+
+	if previous, isKnown := f.lastSchemas[s.subject]; !isKnown || s.isEntry() || !f.schemas[previous].isEntry() {
+		f.lastSchemas[s.subject] = len(f.schemas)
+	}
+	f.schemas = append(f.schemas, s)
 }
 
 // schemaTextOf returns a schema that is given as a structure, as text, or as the name of a file.
@@ -123,7 +143,7 @@ func (f *File) addImports(s *subjectVersion, protoPath *node, names []string) er
 		content := catalog.Content{Type: schema.Protobuf, Text: imported.Text,
 			References: slices.DeleteFunc(slices.Clone(s.content.References), isUnused)}
 		im.indexes[imported] = len(f.schemas)
-		f.schemas = append(f.schemas, subjectVersion{subject: catalog.Qualify(context, imported.Name), content: content,
+		f.appendSchema(subjectVersion{subject: catalog.Qualify(context, imported.Name), content: content,
 			imports: im.importsOf(imported), source: s.source, path: imported.Path})
 	}
 	s.imports = im.importsOf(file)

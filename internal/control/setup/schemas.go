@@ -31,7 +31,7 @@ type schemaPlan struct {
 	versions []int32
 	// missing holds the indexes of the schemas to register.
 	missing []int
-	// last holds the index of each subject's last entry or, if it has none, of its last import.
+	// last is File.lastSchemas.
 	last map[string]int
 	// existed has the subjects that the registry had before, and rejected those whose new schema it has rejected.
 	existed, rejected map[string]bool
@@ -47,9 +47,9 @@ type changer interface {
 // A subject gets a new version if its latest version is the file's previous entry for it. In the production profile
 // that is all, so the file never supersedes someone else's schema. In the dev profile, where the file is edited in
 // place, a subject also gets its last entry, with that entry's imports.
-func (t Target) planSchemas(ctx context.Context, all []subjectVersion, memos []*schema.Memo) (*schemaPlan,
-	*registry.Registry, error) {
-	p := &schemaPlan{all: all, memos: memos, versions: make([]int32, len(all)), last: map[string]int{},
+func (t Target) planSchemas(ctx context.Context, f *File) (*schemaPlan, *registry.Registry, error) {
+	all := f.schemas
+	p := &schemaPlan{all: all, memos: f.cache.memosOf(all), versions: make([]int32, len(all)), last: f.lastSchemas,
 		existed: map[string]bool{}, rejected: map[string]bool{}}
 	if len(all) == 0 {
 		return p, t.Registry, nil
@@ -60,11 +60,6 @@ func (t Target) planSchemas(ctx context.Context, all []subjectVersion, memos []*
 	preview, err := t.Registry.Preview(ctx)
 	if err != nil {
 		return nil, nil, err
-	}
-	for i, s := range all {
-		if before, isKnown := p.last[s.subject]; !isKnown || s.isEntry() || !all[before].isEntry() {
-			p.last[s.subject] = i
-		}
 	}
 	isCurrent := p.withImports(func(i int) bool { return p.last[all[i].subject] == i })
 
@@ -131,16 +126,23 @@ func (p *schemaPlan) dropUnusedImports() {
 	})
 }
 
-// draftOf returns a schema with references to its imports. If an import's subject doesn't have the file, its latest
-// version takes the file's place.
+// draftOf returns a schema with references to the versions of the file's schemas that it references or imports.
 func (p *schemaPlan) draftOf(s subjectVersion) catalog.Draft {
 	d := catalog.Draft{Content: s.content}
 	d.References = slices.Clone(d.References)
+	for i, index := range s.referenced {
+		d.References[i].Version = p.versionOrLatest(index)
+	}
 	for _, imported := range s.imports {
 		d.References = append(d.References, catalog.Reference{Name: imported.name, Subject: imported.name,
-			Version: catalog.Number(cmp.Or(p.versions[imported.index], catalog.Latest))})
+			Version: p.versionOrLatest(imported.index)})
 	}
 	return d
+}
+
+// versionOrLatest returns the version of the schema at an index, or the latest if its subject doesn't have it.
+func (p *schemaPlan) versionOrLatest(index int) catalog.Number {
+	return catalog.Number(cmp.Or(p.versions[index], catalog.Latest))
 }
 
 // versionsIn returns the schema's version in its subject, and the subject's latest version. 0 means none.

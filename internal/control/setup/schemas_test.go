@@ -80,6 +80,13 @@ func (p *project) logged(parts ...string) {
 	}
 }
 
+func (p *project) didNotLog(part string) {
+	p.t.Helper()
+	if strings.Contains(p.log.String(), part) {
+		p.t.Errorf("the log has %q:\n%s", part, p.log)
+	}
+}
+
 func (p *project) firstValue(c *localcluster.Cluster, topic string) string {
 	d := testkit.Must(c.Control().Records(p.t.Context(), control.RecordFilter{Topic: topic, Count: 1}))[0].DecodedValue
 	return fmt.Sprint(d.SchemaID, " ", string(d.JSON))
@@ -240,4 +247,73 @@ func TestApply_puts_imports_into_the_context_and_prefers_explicit_references(t *
 		expect.Equal(t, "subjects", p.callRegistry(c, http.MethodGet, "/subjects", ""),
 			`[":.shop:bills",":.shop:common/money.proto",":.shop:units"]`)
 	})
+}
+
+const (
+	money         = `{"type": "record", "name": "Money", "fields": [{"name": "sum", "type": "int"}]}`
+	moneyWithUnit = `{"type": "record", "name": "Money", "fields": [{"name": "sum", "type": "int"},
+		{"name": "unit", "type": "string", "default": ""}]}`
+	bill         = `{"type": "record", "name": "Bill", "fields": [{"name": "total", "type": "Money"}]}`
+	billWithNote = `{"type": "record", "name": "Bill", "fields": [{"name": "total", "type": "Money"},
+		{"name": "note", "type": "string", "default": ""}]}`
+	billsOfMoney = `schemas:
+  - {subject: money, schema: money.avsc}
+  - {subject: bills, schema: bill.avsc, references: {name: Money, subject: money}}`
+)
+
+func (p *project) hasVersions(c *localcluster.Cluster, subject, want string) {
+	p.t.Helper()
+	got := p.callRegistry(c, http.MethodGet, "/subjects/"+subject+"/versions", "")
+	expect.Equal(p.t, "the versions of "+subject, got, want)
+}
+
+func (p *project) hasReference(c *localcluster.Cluster, subject string, version int) {
+	p.t.Helper()
+	latest := p.callRegistry(c, http.MethodGet, "/subjects/"+subject+"/versions/latest", "")
+	if want := fmt.Sprintf(`"subject":"money","version":%d}]`, version); !strings.Contains(latest, want) {
+		p.t.Errorf("the latest version of %s lacks %s: %s", subject, want, latest)
+	}
+}
+
+func TestApply_keeps_a_services_later_versions_of_a_schema_and_its_reference(t *testing.T) {
+	for _, context := range []string{"", ":.shop:"} {
+		p := newProject(t)
+		p.write("money.avsc", money)
+		p.write("bill.avsc", bill)
+		file := strings.NewReplacer("subject: money,", `subject: "`+context+`money",`,
+			"subject: bills,", `subject: "`+context+`bills",`).Replace(billsOfMoney)
+		p.run(file, func(c *localcluster.Cluster) {
+			p.callRegistry(c, http.MethodPost, "/subjects/"+context+"money/versions",
+				fmt.Sprintf(`{"schema": %q}`, moneyWithUnit))
+			p.callRegistry(c, http.MethodPost, "/subjects/"+context+"bills/versions",
+				fmt.Sprintf(`{"schema": %q, "references": [{"name": "Money", "subject": "money", "version": 2}]}`,
+					billWithNote))
+		})
+		for _, p.profile = range []string{"dev", "production"} {
+			p.run(file, func(c *localcluster.Cluster) {
+				p.hasVersions(c, context+"bills", "[1,2]")
+				p.didNotLog("exists without this schema")
+			})
+		}
+	}
+}
+
+func TestApply_resolves_a_reference_to_the_previous_entry_unless_it_has_a_version(t *testing.T) {
+	p := newProject(t)
+	p.write("money.avsc", money)
+	p.write("unit.avsc", moneyWithUnit)
+	p.write("bill.avsc", bill)
+	const file = billsOfMoney + `
+  - {subject: money, schema: unit.avsc}
+  - {subject: refunds, schema: bill.avsc, references: {name: Money, subject: money}}
+  - {subject: pinned, schema: bill.avsc, references: {name: Money, subject: money, version: 1}}`
+	for range 2 {
+		p.run(file, func(c *localcluster.Cluster) {
+			p.hasReference(c, "bills", 1)
+			p.hasReference(c, "refunds", 2)
+			p.hasReference(c, "pinned", 1)
+		})
+	}
+	p.run("schemas: {subject: taxes, schema: bill.avsc, references: {name: Money, subject: money}}",
+		func(c *localcluster.Cluster) { p.hasReference(c, "taxes", 2) })
 }
