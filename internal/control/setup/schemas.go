@@ -21,6 +21,9 @@ const (
 	// postponedTopicMessage is the log message for a topic whose records can't be encoded without such a schema.
 	postponedTopicMessage = "not creating a topic of the setup file, whose records need a rejected schema; " + resetAdvice
 	resetAdvice           = "correct it and restart. If it is valid, POST /v1/reset applies it, but erases all data"
+	// laterVersionFormat takes a subject, its latest version, and the version of the file's last schema for it.
+	laterVersionFormat = "subject %s has version %d, which is later than the file's version %d; if you have undone " +
+		"an edit, delete the later versions with the registry's DELETE /subjects/SUBJECT/versions/VERSION"
 )
 
 // schemaPlan is what one call of Apply knows about the file's schemas.
@@ -77,6 +80,10 @@ func (t Target) planSchemas(ctx context.Context, f *File) (*schemaPlan, *registr
 		switch {
 		case own > 0 && p.importError(s) == nil:
 			p.versions[i] = own
+			// An edit that was undone looks the same as a service's own version.
+			if t.Config.Profile == config.ProfileDev && p.last[s.subject] == i && latest > own {
+				t.logDifference(s.source, laterVersionFormat, s.subject, latest, own)
+			}
 		case latest != previous[s.subject] && !isEdited:
 			t.logDifference(s.source, "subject %s exists without this schema", s.subject)
 		default:

@@ -317,3 +317,24 @@ func TestApply_resolves_a_reference_to_the_previous_entry_unless_it_has_a_versio
 	p.run("schemas: {subject: taxes, schema: bill.avsc, references: {name: Money, subject: money}}",
 		func(c *localcluster.Cluster) { p.hasReference(c, "taxes", 2) })
 }
+
+func TestApply_logs_that_an_undone_edit_is_still_the_latest_version(t *testing.T) {
+	const later = "later than the file's"
+	p := newProject(t)
+	for _, fields := range []string{"", optionalNote, optionalNote} {
+		p.run(orders(fields, ""), func(*localcluster.Cluster) { p.didNotLog(later) })
+	}
+	bothVersions := orders("", "") + "\n---\n" + strings.Replace(orders(optionalNote, ""), "name: old", "name: new", 1)
+	p.run(bothVersions, func(*localcluster.Cluster) { p.didNotLog(later) })
+	p.profile = "production"
+	p.run(orders("", ""), func(*localcluster.Cluster) { p.didNotLog(later) })
+
+	p.profile = "dev"
+	p.run(orders("", ""), func(c *localcluster.Cluster) {
+		p.logged("subject orders has version 2, which is later than the file's version 1")
+		p.hasVersions(c, "orders", "[1,2]")
+		p.callRegistry(c, http.MethodDelete, "/subjects/orders/versions/2", "")
+	})
+	p.run(orders("", ""), func(*localcluster.Cluster) { p.didNotLog(later) })
+	p.run(orders(optionalNote, ""), func(c *localcluster.Cluster) { p.hasVersions(c, "orders", "[1,3]") })
+}
