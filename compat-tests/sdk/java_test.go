@@ -66,6 +66,9 @@ func checkJavaFrameworks(sh shell) {
 	}{
 		{"Spring Boot 3", "spring", nil, 16},
 		{"Spring Boot 4", "spring", []string{"3.5.16", latestBoot, "2025.0.0", "2026.0.0"}, 16},
+		{"Cucumber on Spring Boot 3", "cucumber", nil, 1},
+		{"Cucumber on Spring Boot 4", "cucumber", []string{"3.5.16", latestBoot,
+			"kafka</groupId><artifactId>spring-kafka", "boot</groupId><artifactId>spring-boot-starter-kafka"}, 1},
 		{"Quarkus", "quarkus", nil, 3},
 		{"Micronaut", "micronaut", nil, 3},
 	} {

@@ -34,6 +34,11 @@ public abstract class Application {
     kafka.endpoint.turns.applications.add(this);
   }
 
+  /** A test of this class is about to use it. Concurrent tests all wait for its consumers. */
+  protected final synchronized void using(Class<?> test) {
+    kafka.endpoint.turns.applications.restartForOtherRunner(test, kafka);
+  }
+
   /** The framework is about to stop it. */
   protected final void stopping() {
     kafka.endpoint.turns.applications.remove(this);

@@ -4,6 +4,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.CopyOnWriteArrayList;
 
 /** The running applications of a broker. Only those of the class that has the turn may consume. */
 final class Applications {
@@ -15,6 +16,8 @@ final class Applications {
   private final List<Application> running = new ArrayList<>();
   /** Those whose consumers have started, and haven't been awaited. */
   private final List<Application> started = new ArrayList<>();
+  /** The class of each {@link ClassRun} that hasn't ended. Another runner may use the same class later. */
+  private final List<Class<?>> inJupiter = new CopyOnWriteArrayList<>();
 
   synchronized void add(Application application) {
     running.add(application);
@@ -25,6 +28,24 @@ final class Applications {
   synchronized void remove(Application application) {
     running.remove(application);
     started.remove(application);
+  }
+
+  void enterJupiter(Class<?> test) {
+    inJupiter.add(test);
+  }
+
+  void leaveJupiter(Class<?> test) {
+    inJupiter.remove(test);
+  }
+
+  /**
+   * Starts and awaits the consumers of a class that has no {@link ClassRun} to do so, as under Cucumber or JUnit 4. It
+   * stops no others, because those runners take no turns.
+   */
+  void restartForOtherRunner(Class<?> test, Kbroker kafka) {
+    if (inJupiter.contains(test)) return;
+    restart(List.of(test));
+    awaitStarted(kafka);
   }
 
   /** {@code classes} has a test class and those that enclose it, nearest first. */

@@ -39,6 +39,7 @@ final class ClassRun implements CloseableResource, AutoCloseable {
         .filter(c -> AnnotationSupport.isAnnotated(c.getElement(), KeepKafkaData.class))
         .reduce((inner, enclosing) -> enclosing)
         .orElse(null);
+    turns.applications.enterJupiter(test);
   }
 
   /** The run of a class, or of a test's class. */
@@ -116,6 +117,7 @@ final class ClassRun implements CloseableResource, AutoCloseable {
 
   @Override
   public synchronized void close() {
+    turns.applications.leaveJupiter(test);
     turns.leave(snapshot, outer == null ? null : outer.baseline());
     skipSetup();
     String own = snapshot;

@@ -9,6 +9,7 @@ import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
+import org.springframework.context.ApplicationContext;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.Lifecycle;
 import org.springframework.context.SmartLifecycle;
@@ -20,6 +21,8 @@ import org.springframework.util.ClassUtils;
 final class CachedContext extends Application {
   private static final boolean HAS_SPRING_KAFKA = ClassUtils.isPresent(
       "org.springframework.kafka.listener.MessageListenerContainer", CachedContext.class.getClassLoader());
+
+  private static final String BEAN = "kbrokerCachedContext";
 
   /** The cache keys of each test class's contexts. */
   private static final Map<Class<?>, List<MergedContextConfiguration>> KEYS = new ConcurrentHashMap<>();
@@ -41,10 +44,16 @@ final class CachedContext extends Application {
     CachedContext cached = new CachedContext(kafka, context, key);
     cached.starting();
     context.addBeanFactoryPostProcessor(beans -> {
+      beans.registerSingleton(BEAN, cached);
       beans.registerSingleton("kbrokerBeforeListeners",
           new Hook(Integer.MIN_VALUE, cached::restarting, () -> cached.paused = true));
       beans.registerSingleton("kbrokerAfterListeners", new Hook(Integer.MAX_VALUE, cached::started, cached::stopping));
     });
+  }
+
+  /** Does nothing unless the context is connected to a broker. */
+  static void beforeUse(ApplicationContext context, Class<?> test) {
+    if (context.containsBean(BEAN)) context.getBean(BEAN, CachedContext.class).using(test);
   }
 
   private void restarting() {

@@ -1,0 +1,30 @@
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <parent>
+    <groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-parent</artifactId>
+    <version>3.5.16</version>
+  </parent>
+  <artifactId>shop</artifactId>
+  <properties>
+    <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
+    <cucumber.version>7.34.3</cucumber.version>
+  </properties>
+
+  <dependencies>
+    <dependency><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka</artifactId></dependency>
+    <dependency>
+      <groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-test</artifactId>
+    </dependency>
+    <dependency><groupId>org.junit.platform</groupId><artifactId>junit-platform-launcher</artifactId></dependency>
+    <dependency>
+      <groupId>io.cucumber</groupId><artifactId>cucumber-java</artifactId><version>${cucumber.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>io.cucumber</groupId><artifactId>cucumber-spring</artifactId><version>${cucumber.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>io.github.kbroker</groupId><artifactId>kbroker-junit</artifactId><version>${kbroker.version}</version>
+      <scope>test</scope>
+    </dependency>
+  </dependencies>
+</project>
