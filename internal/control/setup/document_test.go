@@ -82,7 +82,8 @@ func TestRead_limits_all_files_together(t *testing.T) {
 }
 
 func TestRead_limits_schemas_and_ACLs(t *testing.T) {
-	f := File{schemas: make([]subjectVersion, maxSchemas), acls: make([]acl, metadata.MaxACLs)}
+	f := File{schemas: make([]subjectVersion, maxSchemas), acls: make([]acl, metadata.MaxACLs),
+		lastSchemas: map[string]int{}}
 	for document, want := range map[string]string{
 		`{"schemas": {"subject": "s", "schema": {}}}`:                          "more than 100000 schemas",
 		`{"acls": {"user": "a", "operations": "read", "resource": "topic:a"}}`: "more than the 100000 ACLs",
