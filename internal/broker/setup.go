@@ -3,11 +3,13 @@ package broker
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/control/setup"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -59,6 +61,19 @@ func (b *Broker) ApplySetup(ctx context.Context) error {
 	target := s.setupTarget(s.node.Image())
 	target.AfterReset = true
 	return b.setup.Apply(ctx, target)
+}
+
+// CheckSetup implements reset.Broker.
+func (r resettable) CheckSetup(ctx context.Context) error {
+	s := r.b.live()
+	if s == nil || r.b.setup == nil {
+		return nil
+	}
+	if err := r.b.setup.CheckReset(ctx, s.setupTarget(s.node.Image())); err != nil {
+		return &rest.Problem{Status: http.StatusConflict, Text: fmt.Sprintf("no data was erased, because the setup "+
+			"file can't be applied: %v. Correct the file, and restart the broker", err)}
+	}
+	return nil
 }
 
 func (s *state) setupTarget(before *metadata.Image) setup.Target {

@@ -18,6 +18,15 @@ func (r *Registry) Preview(ctx context.Context) (Preview, error) {
 	return p, err
 }
 
+// EmptyPreview returns a registry with the same settings, and without subjects or configs.
+func (r *Registry) EmptyPreview() Preview {
+	p := Preview{New(r.cfg)}
+	p.isPreview = true
+	p.known = &scan{catalog: catalog.New(r.cfg.DefaultLevel)}
+	p.known.catalog.UseArchive(r.cfg.History.get())
+	return p
+}
+
 // Change applies a change to the copy only.
 func (p Preview) Change(_ context.Context, change catalog.Change, _ Permissions) (catalog.Outcome, error) {
 	d, err := p.known.catalog.Decide(change)

@@ -32,6 +32,8 @@ const (
 // and coordinators (together called an instance) are stopped and new ones are started.
 type Broker interface {
 	Shared() Shared
+	// CheckSetup returns an error if the broker can tell that its setup file would fail after a reset.
+	CheckSetup(ctx context.Context) error
 	// Lock waits until no other reset, restore or restart is in progress. It fails if the broker can't be restarted now.
 	Lock(ctx context.Context) (unlock func(), err error)
 	// Pause suspends the handling of new requests until Swap.Resume.

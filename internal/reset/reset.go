@@ -10,7 +10,7 @@ import (
 
 // Reset replaces all data of the brokers: records, topics, groups, transactions, users, ACLs, quotas and dynamic
 // configs. The brokers are loaded from r.Snapshot or, without a snapshot, return to their initial data. If the snapshot
-// is unusable, nothing changes.
+// is unusable, or Broker.CheckSetup fails, nothing changes.
 func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 	shared := c.shared()
 	contents := shared.InitialContents
@@ -20,6 +20,8 @@ func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 			return err
 		}
 		contents = s.contents
+	} else if err := c.checkSetup(ctx); err != nil {
+		return err
 	}
 	if r.Prepare != nil {
 		r.Prepare()
@@ -52,6 +54,15 @@ func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 		}
 		return c.handOverClients(ctx, r, ended, connsBefore)
 	})
+}
+
+func (c *Cluster) checkSetup(ctx context.Context) error {
+	for _, b := range c.Running {
+		if err := b.CheckSetup(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // endOffsets returns the highest log end offset that each partition had on any broker before the reset.

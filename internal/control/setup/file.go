@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -36,7 +37,7 @@ const (
 
 var errTooLarge = fmt.Errorf("the file is larger than %d MiB", maxFileBytes>>20)
 
-// File is a setup file, with the contents of the files that it names. Only its cache changes.
+// File is a setup file, with the contents of the files that it names. Only its cache and hasRejected change.
 type File struct {
 	topics  []topic
 	schemas []subjectVersion
@@ -50,6 +51,8 @@ type File struct {
 	// importers holds the importers of the schemas that were read, by what determines their results.
 	importers map[string]*importer
 	cache     *cache
+	// hasRejected is set if the registry has rejected one of the schemas when the file was last applied.
+	hasRejected atomic.Bool
 }
 
 type acl struct {

@@ -81,7 +81,7 @@ func (t Target) prepareRecords(ctx context.Context, planned topic, schemas *reco
 
 // settingsOf returns the settings that a planned topic will have.
 func (t Target) settingsOf(planned topic) config.Layers {
-	l := t.Node.Image().Layers(t.Config.Static, t.Node.NodeID(), "")
+	l := t.image().Layers(t.Config.Static, t.Node.NodeID(), "")
 	l.Topic = planned.Config
 	return l
 }

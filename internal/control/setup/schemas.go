@@ -60,7 +60,7 @@ func (t Target) planSchemas(ctx context.Context, f *File) (*schemaPlan, *registr
 	if !t.Config.Registry.On {
 		return nil, nil, all[0].source.errorf("the schema registry is disabled. Enable it with --registry=on")
 	}
-	preview, err := t.Registry.Preview(ctx)
+	preview, err := t.previewRegistry(ctx)
 	if err != nil {
 		return nil, nil, err
 	}

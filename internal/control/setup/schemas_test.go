@@ -338,3 +338,38 @@ func TestApply_logs_that_an_undone_edit_is_still_the_latest_version(t *testing.T
 	p.run(orders("", ""), func(*localcluster.Cluster) { p.didNotLog(later) })
 	p.run(orders(optionalNote, ""), func(c *localcluster.Cluster) { p.hasVersions(c, "orders", "[1,3]") })
 }
+
+func TestCheckReset_keeps_the_data_if_the_file_would_fail_on_an_empty_registry(t *testing.T) {
+	for fields, reason := range map[string]string{", {name: note, type: strnig}": "strnig",
+		requiredNote: "topics[0].records"} {
+		p := newProject(t)
+		p.has(orders("", ""), "_schemas 1, old 1")
+		p.run(orders(fields, ""), func(c *localcluster.Cluster) {
+			for _, keep := range [][]string{nil, {control.KeepSchemas}, {control.KeepConsumers}} {
+				_, err := c.Control().Reset(t.Context(), control.ResetRequest{Keep: keep})
+				expect.ErrorContains(t, "reset", err, "no data was erased")
+				expect.ErrorContains(t, "reset", err, reason)
+				expect.Equal(t, "contents", contents(t, c), "_schemas 1, old 1, 0 ACLs")
+			}
+
+			// These resets don't apply the file.
+			testkit.Must(c.Control().Reset(t.Context(), control.ResetRequest{Keep: []string{control.KeepData}}))
+			testkit.Must(c.Control().ResetTo(t.Context(), testkit.Must(c.Snapshot(t.Context())), control.ResetRequest{}))
+			expect.Equal(t, "contents", contents(t, c), "_schemas 1, old 1, 0 ACLs")
+		})
+	}
+}
+
+func TestCheckReset_accepts_a_schema_that_is_only_incompatible(t *testing.T) {
+	p := newProject(t)
+	p.has(orders("", ""), "_schemas 1, old 1")
+	file := strings.Replace(orders(requiredNote, newTopic), "{id: 1}", "{id: 1, note: old}", 1)
+	p.run(file, func(c *localcluster.Cluster) {
+		p.logged("incompatible")
+		for range 2 {
+			testkit.Must(c.Control().Reset(t.Context(), control.ResetRequest{}))
+			expect.Equal(t, "the record", p.firstValue(c, "old"), `2 {"id":1,"note":"old"}`)
+			expect.Equal(t, "the postponed record", p.firstValue(c, "new"), `2 {"id":2,"note":"hi"}`)
+		}
+	})
+}
