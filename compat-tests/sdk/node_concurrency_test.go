@@ -1,12 +1,38 @@
 package sdk
 
 import (
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // These tests aren't parallel, because TestNode compiles into the same directories.
+
+// runner runs tests whose names start with "passes" or "fails".
+type runner struct {
+	command          string
+	passing, failing string // the marks of its tests
+	passed, failed   int
+}
+
+var jest = runner{"npx jest --verbose --rootDir build --testRegex jest_concurrent.test.cjs$ --transform {}",
+	`✓`, `✕`, 5, 2}
+
+func (r runner) check(sh shell) {
+	sh.t.Helper()
+	args := strings.Fields(r.command)
+	out := sh.fails(args[0], args[1:]...)
+	count := func(pattern string) int { return len(regexp.MustCompile("(?m)"+pattern).FindAllString(out, -1)) }
+	passed, failed := count(r.passing+" passes: "), count(r.failing+" fails: ")
+	if passed != r.passed || failed != r.failed {
+		sh.t.Errorf("%s: %d tests have passed and %d have failed as their names say, want %d and %d:\n%s",
+			r.command, passed, failed, r.passed, r.failed, out)
+	}
+	contains(sh.t, out, "kafka.cluster()", "kafka.keepData()")
+}
 
 func TestNode_concurrent_tests_fail_if_they_share_records(t *testing.T) {
 	if testing.Short() {
@@ -14,24 +40,33 @@ func TestNode_concurrent_tests_fail_if_they_share_records(t *testing.T) {
 	}
 	sh := in(t, "sdk/node/examples", "npm")
 	sh.run("../../setup.sh", "node")
-	for _, runner := range []struct {
-		command          string
-		passing, failing string // the marks of its tests
-		passed, failed   int
-	}{
+	for _, r := range []runner{
 		{"node --test --test-reporter=tap build/node_concurrent.test.js", `^ *ok \d+ -`, `^ *not ok \d+ -`, 16, 7},
 		{"npx vitest run --reporter=verbose --dir build vitest_concurrent", `✓.* >`, `×.* >`, 4, 2},
-		{"npx jest --verbose --rootDir build --testRegex jest_concurrent.test.cjs$ --transform {}", `✓`, `✕`, 3, 2},
+		jest,
 	} {
-		args := strings.Fields(runner.command)
-		out := sh.fails(args[0], args[1:]...)
-		count := func(pattern string) int { return len(regexp.MustCompile("(?m)"+pattern).FindAllString(out, -1)) }
-		passed, failed := count(runner.passing+" passes: "), count(runner.failing+" fails: ")
-		if passed != runner.passed || failed != runner.failed {
-			t.Errorf("%s: %d tests have passed and %d have failed as their names say, want %d and %d:\n%s",
-				runner.command, passed, failed, runner.passed, runner.failed, out)
-		}
-		contains(t, out, "kafka.cluster()", "kafka.keepData()")
+		r.check(sh)
+	}
+}
+
+// These releases don't say whether a test is concurrent, and a timer keeps the name of the test that has started it.
+func TestNode_earlier_releases_of_Jest_fail_only_concurrent_tests(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it isn't the main example")
+	}
+	sh := in(t, "sdk/node/examples", "npm")
+	sh.run("../../setup.sh", "node")
+	for _, version := range []string{"30.2.0", "30.3.0", "30.4.2"} {
+		t.Run(version, func(t *testing.T) {
+			project := sh.in(t)
+			project.dir = t.TempDir()
+			project.write("package.json", "{}")
+			project.write("build/jest_concurrent.test.cjs",
+				testkit.ReadFile(t, filepath.Join(sh.dir, "build/jest_concurrent.test.cjs")))
+			project.run("npm", "install", "--ignore-scripts", "--no-audit", "--no-fund", "jest@"+version)
+			project.run("ln", "-s", inRepository(t, "sdk/node"), "node_modules/kbroker")
+			jest.check(project)
+		})
 	}
 }
 

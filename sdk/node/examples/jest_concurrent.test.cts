@@ -17,4 +17,23 @@ describe("concurrent tests", () => {
   });
 });
 
+describe("a service that an earlier test has started", () => {
+  const orders: string[] = [];
+  let sent: Promise<void>;
+  test("passes: its start", () => {
+    sent = new Promise((resolve) => {
+      const timer = setInterval(() => {
+        if (orders.length === 0) return;
+        clearInterval(timer);
+        resolve(kafka.produce("orders", ...orders));
+      }, 1);
+    });
+  });
+  test("passes: a call from its timer", async () => {
+    orders.push("a");
+    await sent;
+    expect(await kafka.records("orders")).toHaveLength(1);
+  });
+});
+
 test("passes: a later test", async () => expect(await kafka.records("orders")).toEqual([]));

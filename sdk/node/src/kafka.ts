@@ -2,7 +2,7 @@
 import { Agent } from "node:https";
 import { Holders, type Steps } from "./holders";
 import { fields, newRecordJson, recordOf, topicJson, type RecordJson } from "./json";
-import { afterTest, collectingJest, reportOnFailure, scenarioMillis } from "./runners";
+import { afterTest, collectingJest, markSequentialInJest, reportOnFailure, scenarioMillis } from "./runners";
 import { failsOnWarnings, printSummary, recordOutcome, scenarioOfRun, type Outcome } from "./scenarios";
 import type { Server } from "./server";
 import type * as t from "./types";
@@ -208,6 +208,7 @@ export class Kafka implements AsyncDisposable {
       collectingJest()?.afterAll(printSummary);
     }
     const begin = async (context: unknown): Promise<void> => {
+      markSequentialInJest();
       reportOnFailure(context, () => this.report());
       if (watched) afterTest(context, () => this.#finishScenario(context));
       await prepare(context);

@@ -78,13 +78,26 @@ export function isSubtest(inner: unknown, outer: unknown): boolean {
   return child.fullName?.startsWith(`${parent.fullName} > `) ?? true;
 }
 
+function jestState(): JestState | undefined {
+  return process.env.JEST_WORKER_ID ? (globalThis as Partial<JestGlobals>).expect?.getState?.() : undefined;
+}
+
+/** The names of this file's tests for which Jest has run our beforeEach hooks. It runs none for a concurrent test. */
+const sequentialInJest = new Set<string | undefined>();
+
+/** Must be called in a beforeEach hook. */
+export function markSequentialInJest(): void {
+  sequentialInJest.add(jestState()?.currentConcurrentTestName?.());
+}
+
 /** Whether the caller is in Jest's test.concurrent. */
 export function isConcurrentInJest(): boolean {
-  const state = process.env.JEST_WORKER_ID ? (globalThis as Partial<JestGlobals>).expect?.getState?.() : undefined;
+  const state = jestState();
   if (state?.currentTestIdentity) return state.currentTestIdentity()?.concurrent ?? false;
-  // Earlier releases show only that another test has started meanwhile. Some set this name for sequential tests too.
+  // Earlier releases show only that another test has started meanwhile. Some set this name for sequential tests too,
+  // and keep it in their timers.
   const name = state?.currentConcurrentTestName?.();
-  return name !== undefined && name !== state?.currentTestName;
+  return name !== undefined && name !== state?.currentTestName && !sequentialInJest.has(name);
 }
 
 interface JestState {
