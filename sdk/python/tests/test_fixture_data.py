@@ -213,6 +213,42 @@ def test_the_report_names_fixtures_whose_data_is_mixed(pytester: pytest.Pytester
     result.stdout.fnmatch_lines([note])
 
 
+def run_with_a_topic_unless_it_exists(pytester: pytest.Pytester, arguments: str, tests: str) -> pytest.RunResult:
+    """The module fixture `early` has these arguments. The session fixture `late` creates the same topic."""
+    pytester.makeconftest(f"""
+        import pytest
+        from confluent_kafka.admin import AdminClient, NewTopic
+
+        def ensure_topic(kbroker):
+            admin = AdminClient(kbroker.client_config)
+            if "events" not in admin.list_topics().topics:
+                admin.create_topics([NewTopic("events", 3)])["events"].result()
+
+        @pytest.fixture(scope="module")
+        def early({arguments}): ensure_topic(kbroker)
+
+        @pytest.fixture(scope="session")
+        def late(kbroker): ensure_topic(kbroker)
+    """)
+    last = 'def test(late, kafka): assert len(kafka.call("GET", "/topics/events")["partitions"]) == 3'
+    pytester.makepyfile(test_a=tests, test_b="def test(late): pass", test_c=last)
+    return pytester.runpytest_subprocess()
+
+
+@pytest.mark.parametrize(
+    "tests",
+    ["def test_first(early, kafka): pass\ndef test_second(late, kafka): pass", "def test(early): pass"],
+    ids=["during a module", "after a module"],
+)
+def test_the_report_says_which_fixture_to_set_up_first(pytester: pytest.Pytester, tests: str) -> None:
+    result = run_with_a_topic_unless_it_exists(pytester, "kbroker", tests)
+    assert result.parseoutcomes()["failed"] == 1
+    result.stdout.fnmatch_lines(
+        ["The data of the module fixture early has ended*set up the session fixture late first*argument of*early."]
+    )
+    assert run_with_a_topic_unless_it_exists(pytester, "kbroker, late", tests).ret == pytest.ExitCode.OK
+
+
 def test_data_that_cannot_be_saved_fails_only_a_test_that_resets(pytester: pytest.Pytester) -> None:
     source = """
         import pytest

@@ -33,6 +33,8 @@ class Setup:
     """Why its data couldn't be saved. That matters only to a test that resets the broker."""
     leftovers: list[str] = field(default_factory=list)
     """The fixtures that have ended, and whose data is in its baseline."""
+    outlived: list[str] = field(default_factory=list)
+    """The fixtures that have ended, and whose data it has seen, but doesn't keep."""
 
 
 class Lifecycle:
@@ -79,6 +81,7 @@ class Lifecycle:
         setup.baseline._applies = self._resets
         if self._changed and not setup.has_data:
             _remove_baseline(setup)  # it has only the data of earlier tests
+            setup.outlived += self._ended
             return setup
 
         setup.leftovers, self._ended = self._ended, []
@@ -98,6 +101,7 @@ class Lifecycle:
                 if later.has_data:
                     later.leftovers += ended
                 else:
+                    later.outlived += ended
                     _remove_baseline(later)
         _remove_baseline(setup)
 
@@ -118,6 +122,11 @@ class Lifecycle:
         """Names the fixtures whose data doesn't last as long as they do, for the report of a failed test."""
         notes = []
         for setup in self._setups:
+            notes += [
+                f"The data of {name} has ended, although it was there when {setup.name} was set up. If that relies on "
+                f"the data, set up {setup.name} first, for example as an argument of {name}."
+                for name in dict.fromkeys(setup.outlived)
+            ]
             if setup.baseline and setup.leftovers:
                 notes += [
                     f"The broker still has the data of {name}, which has ended, because it was saved together with "
