@@ -26,6 +26,17 @@ cluster = kafka.cluster(3)
 print(kafka.url, flush=True)
 sys.stdin.read()`)
 	t.Run("under exec", func(t *testing.T) { checkPythonUnderExec(sh.in(t), python) })
+	t.Run("pytest 8", func(t *testing.T) { checkPytest8(sh.in(t), python) })
+}
+
+// checkPytest8 runs the tests that depend on the order of pytest's hooks. In that release, subtests need a plugin.
+func checkPytest8(sh shell, python string) {
+	dir := sh.t.TempDir()
+	sh.run(python, "-m", "pip", "install", "--no-deps", "--target", dir, "pytest==8.4.2", "pytest-subtests==0.14.2",
+		"attrs==25.3.0")
+	out := sh.with("PYTHONPATH="+dir+":"+inRepository(sh.t, "sdk/python/src")).run(python, "-m", "pytest", "tests",
+		"-k", "all_subtests or which_fixture_to_set_up_first")
+	contains(sh.t, out, "pytest-8.4.2", "3 passed")
 }
 
 func checkPythonUnderExec(sh shell, python string) {

@@ -110,3 +110,44 @@ def test_a_duplicate_after_the_body_fails_its_test(pytester: pytest.Pytester, mo
 def test_a_run_says_that_it_had_no_test_to_repeat(pytester: pytest.Pytester) -> None:
     pytester.makepyfile("def test_it(kbroker): pass")
     pytester.runpytest_subprocess("--kbroker-scenarios").stdout.fnmatch_lines(["kbroker: 0 of 0 *KBROKER_SCENARIO*"])
+
+
+SUBTESTS = """
+import unittest, pytest
+from confluent_kafka import Producer
+
+def send(kafka, acks):
+    assert [state["ended"] for state in kafka.scenarios()] == [False]
+    producer = Producer({**kafka.client_config, "acks": acks})
+    producer.produce("orders", acks)
+    producer.flush()
+    kafka.records("orders", 1 if acks == "all" else 2)
+
+@pytest.mark.parametrize("second", ["-1", "0"])
+def test_fixture(kafka, subtests, second):
+    for acks in "all", second:
+        with subtests.test(acks):
+            send(kafka, acks)
+
+class TestUnittest(unittest.TestCase):
+    @pytest.fixture(autouse=True)
+    def use(self, kafka):
+        self.kafka = kafka
+
+    def test_method(self):
+        for acks in "all", "0":
+            with self.subTest(acks):
+                send(self.kafka, acks)
+"""
+
+
+def test_the_scenario_and_the_check_last_for_all_subtests(
+    pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("KBROKER_SCENARIO", "redelivery")
+    monkeypatch.setenv("KBROKER_FAIL_ON_WARNINGS", "true")
+    pytester.makepyfile(SUBTESTS)
+    result = pytester.runpytest_subprocess("-rf", "-vv")
+    failed = [line.split("::")[-1] for line in result.outlines if line.startswith(("FAILED", "SUBFAIL"))]
+    assert [line.split()[0] for line in failed] == ["test_fixture[0]", "test_method"]
+    assert all("kbroker: warning" in line and "acks=0" in line for line in failed)

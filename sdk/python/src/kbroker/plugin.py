@@ -57,6 +57,9 @@ _USUAL_SCENARIOS = ["redelivery", "rebalance", "offset-gaps", "late-partition"]
 _WATCHED = pytest.StashKey[Kafka]()
 """On a test's item: the broker whose scenario and warnings are to be collected after the test's body."""
 
+_IN_BODY = pytest.StashKey[bool]()
+"""On a test's item: whether its body is running. A report that is made meanwhile is that of a subtest."""
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     group = parser.getgroup("kbroker")
@@ -303,6 +306,13 @@ def pytest_runtest_call(item: pytest.Item) -> None:
         _wrap_coroutine(item, steps)
 
 
+@pytest.hookimpl(hookwrapper=True, specname="pytest_runtest_call")
+def pytest_runtest_call_body(item: pytest.Item) -> Generator[None, Any, None]:
+    item.stash[_IN_BODY] = True
+    yield
+    item.stash[_IN_BODY] = False
+
+
 def _wrap_coroutine(item: pytest.Item, before: Sequence[Callable[[], None]]) -> None:
     """Moves the waits before and after an asynchronous test onto its event loop, where its service may be running."""
     if not (isinstance(item, pytest.Function) and inspect.iscoroutinefunction(item.obj)):
@@ -325,7 +335,8 @@ def _wrap_coroutine(item: pytest.Item, before: Sequence[Callable[[], None]]) -> 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     report = (yield).get_result()
-    if report.when == "call":  # the test's fixtures, and so its service, are still there
+    is_of_subtest = item.stash.get(_IN_BODY, False)
+    if report.when == "call" and not is_of_subtest:  # the test's fixtures, and so its service, are still there
         _finish(item)
         warnings = [f"kbroker: warning {text}" for name, text in item.user_properties if name == _scenarios.WARNING]
         if warnings and report.passed and _scenarios.fails_on_warnings():
