@@ -69,6 +69,8 @@ func checkJavaFrameworks(sh shell) {
 		{"Cucumber on Spring Boot 3", "cucumber", nil, 1},
 		{"Cucumber on Spring Boot 4", "cucumber", []string{"3.5.16", latestBoot,
 			"kafka</groupId><artifactId>spring-kafka", "boot</groupId><artifactId>spring-boot-starter-kafka"}, 1},
+		{"JUnit 5.14", "junit", nil, 18},
+		{"JUnit 6", "junit", []string{"5.14.3", "6.0.3"}, 18},
 		{"Quarkus", "quarkus", nil, 3},
 		{"Micronaut", "micronaut", nil, 3},
 	} {

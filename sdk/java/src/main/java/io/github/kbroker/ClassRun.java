@@ -18,10 +18,11 @@ final class ClassRun implements CloseableResource, AutoCloseable {
   private final Kbroker kafka;
   private final Turns turns;
   private final Class<?> test;
-  /** The run of the enclosing class on this broker, or null. */
+  /** The run on this broker of the enclosing class or of an invocation's class, or null. */
   private final ClassRun outer;
   /** The outermost class with {@link KeepKafkaData} among this one and those that enclose it, or null. */
   private final ExtensionContext sharing;
+  private final ClassInvocations invocations;
 
   private boolean begun;
   /** Whether it holds the turn for its setup. */
@@ -29,16 +30,13 @@ final class ClassRun implements CloseableResource, AutoCloseable {
   /** The snapshot that has the setup, or null. */
   private volatile String snapshot;
 
-  private ClassRun(ExtensionContext context, Kbroker kafka) {
+  private ClassRun(String id, Kbroker kafka, Class<?> test, ClassRun outer, ExtensionContext sharing) {
     this.kafka = kafka;
+    this.test = test;
+    this.outer = outer;
+    this.sharing = sharing;
     turns = kafka.endpoint.turns;
-    test = context.getRequiredTestClass();
-    outer = context.getParent().filter(parent -> parent.getTestClass().isPresent())
-        .map(parent -> of(parent, kafka)).orElse(null);
-    sharing = TestCycle.outwards(context)
-        .filter(c -> AnnotationSupport.isAnnotated(c.getElement(), KeepKafkaData.class))
-        .reduce((inner, enclosing) -> enclosing)
-        .orElse(null);
+    invocations = new ClassInvocations(id, this);
     turns.applications.enterJupiter(test);
   }
 
@@ -46,9 +44,20 @@ final class ClassRun implements CloseableResource, AutoCloseable {
   static ClassRun of(ExtensionContext context, Kbroker kafka) {
     ExtensionContext own = TestCycle.outwards(context).filter(c -> c.getTestMethod().isEmpty()).findFirst()
         .orElseThrow();
+    ClassRun outer = own.getParent().filter(parent -> parent.getTestClass().isPresent())
+        .map(parent -> of(parent, kafka)).orElse(null);
+    Optional<ClassRun> invocation = outer == null ? Optional.empty() : outer.invocations.runOf(own.getUniqueId());
+    if (invocation.isPresent()) return invocation.get();
+
     // The key includes the context's ID, since a store also finds the entries of its parents.
     return store(own).getOrComputeIfAbsent(List.of(kafka.endpoint.turns, own.getUniqueId()),
-        key -> new ClassRun(own, kafka), ClassRun.class);
+        key -> new ClassRun(own.getUniqueId(), kafka, own.getRequiredTestClass(), outer, sharingOf(own)),
+        ClassRun.class);
+  }
+
+  /** Returns a run for an invocation of this class, which the caller must close. */
+  ClassRun newInvocation(String id) {
+    return new ClassRun(id, kafka, test, this, sharing);
   }
 
   /** Takes the turn and removes the data of earlier classes, once. What follows is the class's setup. */
@@ -58,6 +67,11 @@ final class ClassRun implements CloseableResource, AutoCloseable {
     boolean fresh = takeTurn();
     settingUp = true;
     reset(kafka, List.of(), fresh);
+  }
+
+  /** Gives each invocation of a parameterized class its own setup. */
+  void followInvocations() {
+    invocations.open(test);
   }
 
   /** Gives up the turn of a class that has no setup to save. */
@@ -117,6 +131,7 @@ final class ClassRun implements CloseableResource, AutoCloseable {
 
   @Override
   public synchronized void close() {
+    invocations.close();
     turns.applications.leaveJupiter(test);
     turns.leave(snapshot, outer == null ? null : outer.baseline());
     skipSetup();
@@ -161,6 +176,13 @@ final class ClassRun implements CloseableResource, AutoCloseable {
   /** This class and those that enclose it, nearest first. */
   private List<Class<?>> classes() {
     return Stream.iterate(this, Objects::nonNull, run -> run.outer).<Class<?>>map(run -> run.test).toList();
+  }
+
+  private static ExtensionContext sharingOf(ExtensionContext context) {
+    return TestCycle.outwards(context)
+        .filter(c -> AnnotationSupport.isAnnotated(c.getElement(), KeepKafkaData.class))
+        .reduce((inner, enclosing) -> enclosing)
+        .orElse(null);
   }
 
   private static ExtensionContext.Store store(ExtensionContext context) {

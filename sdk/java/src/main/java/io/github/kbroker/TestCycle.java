@@ -41,6 +41,7 @@ interface TestCycle extends BeforeAllCallback, BeforeEachCallback, BeforeTestExe
   default void beforeAll(ExtensionContext context) {
     ClassRun run = runOf(context);
     run.begin();
+    run.followInvocations();
     boolean hasSetupMethods = !AnnotationSupport.findAnnotatedMethods(context.getRequiredTestClass(), BeforeAll.class,
         HierarchyTraversalMode.TOP_DOWN).isEmpty();
     if (hasSetupMethods) return;
