@@ -147,7 +147,7 @@ def test_the_scenario_and_the_check_last_for_all_subtests(
     monkeypatch.setenv("KBROKER_SCENARIO", "redelivery")
     monkeypatch.setenv("KBROKER_FAIL_ON_WARNINGS", "true")
     pytester.makepyfile(SUBTESTS)
-    result = pytester.runpytest_subprocess("-rf", "-vv")
+    result = pytester.runpytest_subprocess("-rf")
     failed = [line.split("::")[-1] for line in result.outlines if line.startswith(("FAILED", "SUBFAIL"))]
     assert [line.split()[0] for line in failed] == ["test_fixture[0]", "test_method"]
-    assert all("kbroker: warning" in line and "acks=0" in line for line in failed)
+    assert sum(line.startswith("kbroker: warning acks-0: ") for line in result.outlines) == 2
