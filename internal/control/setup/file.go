@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -36,11 +37,13 @@ const (
 
 var errTooLarge = fmt.Errorf("the file is larger than %d MiB", maxFileBytes>>20)
 
-// File is a setup file, with the contents of the files that it names. Only its cache changes.
+// File is a setup file, with the contents of the files that it names. Only its cache and hasRejected change.
 type File struct {
 	topics  []topic
 	schemas []subjectVersion
 	acls    []acl
+	// lastSchemas holds the index of each subject's last entry or, if it has none, of its last import.
+	lastSchemas map[string]int
 	// topicIndexes holds each topic's index, by its collisionKey.
 	topicIndexes map[string]int
 	// namedBytes and records are the totals that maxNamedBytes and maxRecords limit.
@@ -48,6 +51,8 @@ type File struct {
 	// importers holds the importers of the schemas that were read, by what determines their results.
 	importers map[string]*importer
 	cache     *cache
+	// hasRejected is set if the registry has rejected one of the schemas when the file was last applied.
+	hasRejected atomic.Bool
 }
 
 type acl struct {
@@ -74,7 +79,8 @@ func Read(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &File{topicIndexes: map[string]int{}, importers: map[string]*importer{}, cache: new(cache)}
+	f := &File{lastSchemas: map[string]int{}, topicIndexes: map[string]int{}, importers: map[string]*importer{},
+		cache: new(cache)}
 	for document := range documents {
 		if err := f.addDocument(document); err != nil {
 			return nil, err

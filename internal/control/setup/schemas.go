@@ -21,6 +21,9 @@ const (
 	// postponedTopicMessage is the log message for a topic whose records can't be encoded without such a schema.
 	postponedTopicMessage = "not creating a topic of the setup file, whose records need a rejected schema; " + resetAdvice
 	resetAdvice           = "correct it and restart. If it is valid, POST /v1/reset applies it, but erases all data"
+	// laterVersionFormat takes a subject, its latest version, and the version of the file's last schema for it.
+	laterVersionFormat = "subject %s has version %d, which is later than the file's version %d; if you have undone " +
+		"an edit, delete the later versions with the registry's DELETE /subjects/SUBJECT/versions/VERSION"
 )
 
 // schemaPlan is what one call of Apply knows about the file's schemas.
@@ -31,7 +34,7 @@ type schemaPlan struct {
 	versions []int32
 	// missing holds the indexes of the schemas to register.
 	missing []int
-	// last holds the index of each subject's last entry or, if it has none, of its last import.
+	// last is File.lastSchemas.
 	last map[string]int
 	// existed has the subjects that the registry had before, and rejected those whose new schema it has rejected.
 	existed, rejected map[string]bool
@@ -47,9 +50,9 @@ type changer interface {
 // A subject gets a new version if its latest version is the file's previous entry for it. In the production profile
 // that is all, so the file never supersedes someone else's schema. In the dev profile, where the file is edited in
 // place, a subject also gets its last entry, with that entry's imports.
-func (t Target) planSchemas(ctx context.Context, all []subjectVersion, memos []*schema.Memo) (*schemaPlan,
-	*registry.Registry, error) {
-	p := &schemaPlan{all: all, memos: memos, versions: make([]int32, len(all)), last: map[string]int{},
+func (t Target) planSchemas(ctx context.Context, f *File) (*schemaPlan, *registry.Registry, error) {
+	all := f.schemas
+	p := &schemaPlan{all: all, memos: f.cache.memosOf(all), versions: make([]int32, len(all)), last: f.lastSchemas,
 		existed: map[string]bool{}, rejected: map[string]bool{}}
 	if len(all) == 0 {
 		return p, t.Registry, nil
@@ -57,14 +60,9 @@ func (t Target) planSchemas(ctx context.Context, all []subjectVersion, memos []*
 	if !t.Config.Registry.On {
 		return nil, nil, all[0].source.errorf("the schema registry is disabled. Enable it with --registry=on")
 	}
-	preview, err := t.Registry.Preview(ctx)
+	preview, err := t.previewRegistry(ctx)
 	if err != nil {
 		return nil, nil, err
-	}
-	for i, s := range all {
-		if before, isKnown := p.last[s.subject]; !isKnown || s.isEntry() || !all[before].isEntry() {
-			p.last[s.subject] = i
-		}
 	}
 	isCurrent := p.withImports(func(i int) bool { return p.last[all[i].subject] == i })
 
@@ -82,6 +80,10 @@ func (t Target) planSchemas(ctx context.Context, all []subjectVersion, memos []*
 		switch {
 		case own > 0 && p.importError(s) == nil:
 			p.versions[i] = own
+			// An edit that was undone looks the same as a service's own version.
+			if t.Config.Profile == config.ProfileDev && p.last[s.subject] == i && latest > own {
+				t.logDifference(s.source, laterVersionFormat, s.subject, latest, own)
+			}
 		case latest != previous[s.subject] && !isEdited:
 			t.logDifference(s.source, "subject %s exists without this schema", s.subject)
 		default:
@@ -131,16 +133,23 @@ func (p *schemaPlan) dropUnusedImports() {
 	})
 }
 
-// draftOf returns a schema with references to its imports. If an import's subject doesn't have the file, its latest
-// version takes the file's place.
+// draftOf returns a schema with references to the versions of the file's schemas that it references or imports.
 func (p *schemaPlan) draftOf(s subjectVersion) catalog.Draft {
 	d := catalog.Draft{Content: s.content}
 	d.References = slices.Clone(d.References)
+	for i, index := range s.referenced {
+		d.References[i].Version = p.versionOrLatest(index)
+	}
 	for _, imported := range s.imports {
 		d.References = append(d.References, catalog.Reference{Name: imported.name, Subject: imported.name,
-			Version: catalog.Number(cmp.Or(p.versions[imported.index], catalog.Latest))})
+			Version: p.versionOrLatest(imported.index)})
 	}
 	return d
+}
+
+// versionOrLatest returns the version of the schema at an index, or the latest if its subject doesn't have it.
+func (p *schemaPlan) versionOrLatest(index int) catalog.Number {
+	return catalog.Number(cmp.Or(p.versions[index], catalog.Latest))
 }
 
 // versionsIn returns the schema's version in its subject, and the subject's latest version. 0 means none.

@@ -80,6 +80,13 @@ func (p *project) logged(parts ...string) {
 	}
 }
 
+func (p *project) didNotLog(part string) {
+	p.t.Helper()
+	if strings.Contains(p.log.String(), part) {
+		p.t.Errorf("the log has %q:\n%s", part, p.log)
+	}
+}
+
 func (p *project) firstValue(c *localcluster.Cluster, topic string) string {
 	d := testkit.Must(c.Control().Records(p.t.Context(), control.RecordFilter{Topic: topic, Count: 1}))[0].DecodedValue
 	return fmt.Sprint(d.SchemaID, " ", string(d.JSON))
@@ -239,5 +246,130 @@ func TestApply_puts_imports_into_the_context_and_prefers_explicit_references(t *
      references: {name: common/unit.proto, subject: units}}`, func(c *localcluster.Cluster) {
 		expect.Equal(t, "subjects", p.callRegistry(c, http.MethodGet, "/subjects", ""),
 			`[":.shop:bills",":.shop:common/money.proto",":.shop:units"]`)
+	})
+}
+
+const (
+	money         = `{"type": "record", "name": "Money", "fields": [{"name": "sum", "type": "int"}]}`
+	moneyWithUnit = `{"type": "record", "name": "Money", "fields": [{"name": "sum", "type": "int"},
+		{"name": "unit", "type": "string", "default": ""}]}`
+	bill         = `{"type": "record", "name": "Bill", "fields": [{"name": "total", "type": "Money"}]}`
+	billWithNote = `{"type": "record", "name": "Bill", "fields": [{"name": "total", "type": "Money"},
+		{"name": "note", "type": "string", "default": ""}]}`
+	billsOfMoney = `schemas:
+  - {subject: money, schema: money.avsc}
+  - {subject: bills, schema: bill.avsc, references: {name: Money, subject: money}}`
+)
+
+func (p *project) hasVersions(c *localcluster.Cluster, subject, want string) {
+	p.t.Helper()
+	got := p.callRegistry(c, http.MethodGet, "/subjects/"+subject+"/versions", "")
+	expect.Equal(p.t, "the versions of "+subject, got, want)
+}
+
+func (p *project) hasReference(c *localcluster.Cluster, subject string, version int) {
+	p.t.Helper()
+	latest := p.callRegistry(c, http.MethodGet, "/subjects/"+subject+"/versions/latest", "")
+	if want := fmt.Sprintf(`"subject":"money","version":%d}]`, version); !strings.Contains(latest, want) {
+		p.t.Errorf("the latest version of %s lacks %s: %s", subject, want, latest)
+	}
+}
+
+func TestApply_keeps_a_services_later_versions_of_a_schema_and_its_reference(t *testing.T) {
+	for _, context := range []string{"", ":.shop:"} {
+		p := newProject(t)
+		p.write("money.avsc", money)
+		p.write("bill.avsc", bill)
+		file := strings.NewReplacer("subject: money,", `subject: "`+context+`money",`,
+			"subject: bills,", `subject: "`+context+`bills",`).Replace(billsOfMoney)
+		p.run(file, func(c *localcluster.Cluster) {
+			p.callRegistry(c, http.MethodPost, "/subjects/"+context+"money/versions",
+				fmt.Sprintf(`{"schema": %q}`, moneyWithUnit))
+			p.callRegistry(c, http.MethodPost, "/subjects/"+context+"bills/versions",
+				fmt.Sprintf(`{"schema": %q, "references": [{"name": "Money", "subject": "money", "version": 2}]}`,
+					billWithNote))
+		})
+		for _, p.profile = range []string{"dev", "production"} {
+			p.run(file, func(c *localcluster.Cluster) {
+				p.hasVersions(c, context+"bills", "[1,2]")
+				p.didNotLog("exists without this schema")
+			})
+		}
+	}
+}
+
+func TestApply_resolves_a_reference_to_the_previous_entry_unless_it_has_a_version(t *testing.T) {
+	p := newProject(t)
+	p.write("money.avsc", money)
+	p.write("unit.avsc", moneyWithUnit)
+	p.write("bill.avsc", bill)
+	const file = billsOfMoney + `
+  - {subject: money, schema: unit.avsc}
+  - {subject: refunds, schema: bill.avsc, references: {name: Money, subject: money}}
+  - {subject: pinned, schema: bill.avsc, references: {name: Money, subject: money, version: 1}}`
+	for range 2 {
+		p.run(file, func(c *localcluster.Cluster) {
+			p.hasReference(c, "bills", 1)
+			p.hasReference(c, "refunds", 2)
+			p.hasReference(c, "pinned", 1)
+		})
+	}
+	p.run("schemas: {subject: taxes, schema: bill.avsc, references: {name: Money, subject: money}}",
+		func(c *localcluster.Cluster) { p.hasReference(c, "taxes", 2) })
+}
+
+func TestApply_logs_that_an_undone_edit_is_still_the_latest_version(t *testing.T) {
+	const later = "later than the file's"
+	p := newProject(t)
+	for _, fields := range []string{"", optionalNote, optionalNote} {
+		p.run(orders(fields, ""), func(*localcluster.Cluster) { p.didNotLog(later) })
+	}
+	bothVersions := orders("", "") + "\n---\n" + strings.Replace(orders(optionalNote, ""), "name: old", "name: new", 1)
+	p.run(bothVersions, func(*localcluster.Cluster) { p.didNotLog(later) })
+	p.profile = "production"
+	p.run(orders("", ""), func(*localcluster.Cluster) { p.didNotLog(later) })
+
+	p.profile = "dev"
+	p.run(orders("", ""), func(c *localcluster.Cluster) {
+		p.logged("subject orders has version 2, which is later than the file's version 1")
+		p.hasVersions(c, "orders", "[1,2]")
+		p.callRegistry(c, http.MethodDelete, "/subjects/orders/versions/2", "")
+	})
+	p.run(orders("", ""), func(*localcluster.Cluster) { p.didNotLog(later) })
+	p.run(orders(optionalNote, ""), func(c *localcluster.Cluster) { p.hasVersions(c, "orders", "[1,3]") })
+}
+
+func TestCheckReset_keeps_the_data_if_the_file_would_fail_on_an_empty_registry(t *testing.T) {
+	for fields, reason := range map[string]string{", {name: note, type: strnig}": "strnig",
+		requiredNote: "topics[0].records"} {
+		p := newProject(t)
+		p.has(orders("", ""), "_schemas 1, old 1")
+		p.run(orders(fields, ""), func(c *localcluster.Cluster) {
+			for _, keep := range [][]string{nil, {control.KeepSchemas}, {control.KeepConsumers}} {
+				_, err := c.Control().Reset(t.Context(), control.ResetRequest{Keep: keep})
+				expect.ErrorContains(t, "reset", err, "no data was erased")
+				expect.ErrorContains(t, "reset", err, reason)
+				expect.Equal(t, "contents", contents(t, c), "_schemas 1, old 1, 0 ACLs")
+			}
+
+			// These resets don't apply the file.
+			testkit.Must(c.Control().Reset(t.Context(), control.ResetRequest{Keep: []string{control.KeepData}}))
+			testkit.Must(c.Control().ResetTo(t.Context(), testkit.Must(c.Snapshot(t.Context())), control.ResetRequest{}))
+			expect.Equal(t, "contents", contents(t, c), "_schemas 1, old 1, 0 ACLs")
+		})
+	}
+}
+
+func TestCheckReset_accepts_a_schema_that_is_only_incompatible(t *testing.T) {
+	p := newProject(t)
+	p.has(orders("", ""), "_schemas 1, old 1")
+	file := strings.Replace(orders(requiredNote, newTopic), "{id: 1}", "{id: 1, note: old}", 1)
+	p.run(file, func(c *localcluster.Cluster) {
+		p.logged("incompatible")
+		for range 2 {
+			testkit.Must(c.Control().Reset(t.Context(), control.ResetRequest{}))
+			expect.Equal(t, "the record", p.firstValue(c, "old"), `2 {"id":1,"note":"old"}`)
+			expect.Equal(t, "the postponed record", p.firstValue(c, "new"), `2 {"id":2,"note":"hi"}`)
+		}
 	})
 }

@@ -11,6 +11,7 @@ interface Context {
   onTestFinished?(hook: () => Promise<void>, timeoutMillis: number): void;
   task?: { result?: { state?: string; errors?: { message: string }[] } };
   after?(hook: (context: Context) => Promise<void>): void;
+  afterEach?(hook: (subtest: Context) => void): void;
   passed?: boolean;
   name?: string;
   fullName?: string;
@@ -45,6 +46,16 @@ export function afterTest(given: unknown, hook: () => Promise<void>): void {
   else context?.after?.(hook);
 }
 
+/** Calls a hook between each subtest's body and its `after` hooks. node:test omits it if the subtest skips itself. */
+export function afterSubtestBodies(given: unknown, hook: (subtest: object) => void): void {
+  (given as Context).afterEach?.(hook);
+}
+
+/** Calls a listener once node:test has run or omitted all hooks of a test, unless that test has been cancelled. */
+export function whenOver(given: unknown, listener: () => void): void {
+  (given as Context).signal?.addEventListener("abort", listener);
+}
+
 /** Whether the runner reports the end of the test of this context. A top-level `before` hook has no test. */
 export function hasEnd(given: unknown): boolean {
   const context = given as Context | undefined;
@@ -67,13 +78,26 @@ export function isSubtest(inner: unknown, outer: unknown): boolean {
   return child.fullName?.startsWith(`${parent.fullName} > `) ?? true;
 }
 
+function jestState(): JestState | undefined {
+  return process.env.JEST_WORKER_ID ? (globalThis as Partial<JestGlobals>).expect?.getState?.() : undefined;
+}
+
+/** The names of this file's tests for which Jest has run our beforeEach hooks. It runs none for a concurrent test. */
+const sequentialInJest = new Set<string | undefined>();
+
+/** Must be called in a beforeEach hook. */
+export function markSequentialInJest(): void {
+  sequentialInJest.add(jestState()?.currentConcurrentTestName?.());
+}
+
 /** Whether the caller is in Jest's test.concurrent. */
 export function isConcurrentInJest(): boolean {
-  const state = process.env.JEST_WORKER_ID ? (globalThis as Partial<JestGlobals>).expect?.getState?.() : undefined;
+  const state = jestState();
   if (state?.currentTestIdentity) return state.currentTestIdentity()?.concurrent ?? false;
-  // Earlier releases show only that another test has started meanwhile. Some set this name for sequential tests too.
+  // Earlier releases show only that another test has started meanwhile. Some set this name for sequential tests too,
+  // and keep it in their timers.
   const name = state?.currentConcurrentTestName?.();
-  return name !== undefined && name !== state?.currentTestName;
+  return name !== undefined && name !== state?.currentTestName && !sequentialInJest.has(name);
 }
 
 interface JestState {
