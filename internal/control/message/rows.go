@@ -23,12 +23,15 @@ type Row struct {
 // rows. A message that names no resource has one row.
 func Rows(m Message) []Row {
 	var rows []Row
-	collect(reflect.ValueOf(m).Elem(), Row{Partition: -1}, &rows)
+	EachRow(m, func(r Row) { rows = append(rows, r) })
 	return rows
 }
 
-// collect appends the rows of the struct v, which is nested in the given row.
-func collect(v reflect.Value, in Row, rows *[]Row) {
+// EachRow is like Rows, but needs no memory for the list.
+func EachRow(m Message, f func(Row)) { collect(reflect.ValueOf(m).Elem(), Row{Partition: -1}, f) }
+
+// collect calls visit for the rows of the struct v, which is nested in the given row. There is at least one.
+func collect(v reflect.Value, in Row, visit func(Row)) {
 	fields := fieldsOf(v.Type())
 	in.ErrorCode = nil
 	for _, f := range fields {
@@ -36,25 +39,29 @@ func collect(v reflect.Value, in Row, rows *[]Row) {
 			in.read(v, f)
 		}
 	}
-	before := len(*rows)
-	if in.ErrorCode != nil {
-		*rows = append(*rows, in)
+	visited := in.ErrorCode != nil
+	if visited {
+		visit(in)
 	}
 	for _, f := range fields {
 		switch of := v.Field(f.index); {
 		case f.rows:
-			each(of, func(one reflect.Value) { collect(one, in, rows) })
+			each(of, func(one reflect.Value) {
+				collect(one, in, visit)
+				visited = true
+			})
 		case f.role != noRole && of.Kind() == reflect.Slice:
 			for i := range of.Len() {
 				one := in
 				one.ErrorCode = nil
 				one.set(f.role, of.Index(i), v)
-				*rows = append(*rows, one)
+				visit(one)
+				visited = true
 			}
 		}
 	}
-	if len(*rows) == before {
-		*rows = append(*rows, in)
+	if !visited {
+		visit(in)
 	}
 }
 
