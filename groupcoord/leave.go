@@ -75,7 +75,7 @@ func (s *Shard) leave(out *coord.Output, g *group, l kmsg.LeaveGroupRequestMembe
 		return invalid
 	}
 	s.log.Debug("member left the group", "group", g.id, "member", m.id, "client_reason", orEmpty(l.Reason))
-	s.detachMember(out, g, m)
+	s.detachMember(out, g, m, modern.Departure{ClientReason: orEmpty(l.Reason)})
 	return nil
 }
 
@@ -93,7 +93,7 @@ func (g *group) leavingMember(l kmsg.LeaveGroupRequestMember) (*member, *kerr.Er
 
 // removeMember removes a member, and makes the others rebalance.
 func (s *Shard) removeMember(out *coord.Output, g *group, m *member, reason string) {
-	s.detachMember(out, g, m)
+	s.detachMember(out, g, m, modern.Departure{RemovedFor: reason})
 	if g.in(stable, completingRebalance) {
 		s.prepareRebalance(out, g, modern.Cause{Reason: reason, Member: m.id})
 		return
@@ -101,8 +101,12 @@ func (s *Shard) removeMember(out *coord.Output, g *group, m *member, reason stri
 	s.maybeCompleteJoinAfterRemoval(out, g) // the join phase may have been waiting only for this member
 }
 
-// detachMember removes a member and fails its delayed requests. The caller starts or continues the rebalance.
-func (s *Shard) detachMember(out *coord.Output, g *group, m *member) {
+// detachMember removes a member and fails its delayed requests. The caller starts or continues the rebalance. Only
+// the reasons of the Departure need to be set.
+func (s *Shard) detachMember(out *coord.Output, g *group, m *member, d modern.Departure) {
+	d.Group, d.Member, d.ClientID = g.id, m.id, m.clientID
+	d.Report(out, &s.host)
+
 	s.timers.Cancel(m.session)
 	g.failDelayed(out, m, "", kerr.UnknownMemberID)
 	g.remove(m)

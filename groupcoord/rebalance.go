@@ -128,7 +128,7 @@ func (s *Shard) removeMembersNotJoined(out *coord.Output, g *group) {
 	for _, m := range slices.Clone(g.members) {
 		if m.join == nil && !m.static() {
 			s.log.Debug("member did not rejoin within the rebalance timeout", "group", g.id, "member", m.id)
-			s.detachMember(out, g, m)
+			s.detachMember(out, g, m, modern.Departure{RemovedFor: "did not rejoin within the rebalance timeout"})
 			out.Due.MembersExpired++
 		}
 	}

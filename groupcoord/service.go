@@ -38,6 +38,7 @@ type Service struct {
 	runtime     *coord.Runtime[*Shard]
 	readBarrier func(done func(error))
 	rebalanced  func(modern.Rebalance)
+	departed    func(modern.Departure)
 	subscribed  func(string, modern.SubscriptionEvent, modern.Subscription)
 	share       ShareDeps
 }
@@ -59,6 +60,7 @@ func NewHosted(host coord.Host, newID func() string, cfg Config, log *slog.Logge
 		shard.host.Topics = topics
 		shard.host.Settings = topics.GroupSettings
 		shard.host.Rebalanced = s.rebalanced
+		shard.host.Departed = s.departed
 		shard.host.Subscribed = s.subscribed
 		return shard
 	})
@@ -75,6 +77,9 @@ func (s *Service) SetReadBarrier(barrier func(done func(error))) { s.readBarrier
 // OnRebalance sets a function that is called with each rebalance that has ended, with no lock held. OnRebalance must be
 // called before the first shard is loaded.
 func (s *Service) OnRebalance(report func(modern.Rebalance)) { s.rebalanced = report }
+
+// OnDeparture sets modern.Host.Departed. It must be called before the first shard is loaded.
+func (s *Service) OnDeparture(report func(modern.Departure)) { s.departed = report }
 
 // OnSubscription sets modern.Host.Subscribed. The function must return quickly, and must not call the Service.
 // OnSubscription must be called before the first shard is loaded.

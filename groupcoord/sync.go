@@ -151,7 +151,7 @@ func (s *Shard) onSyncTimeout(out *coord.Output, g *group) {
 	for _, m := range slices.Clone(g.members) {
 		if m.syncPending {
 			cause.Member = m.id
-			s.detachMember(out, g, m)
+			s.detachMember(out, g, m, modern.Departure{RemovedFor: "did not send SyncGroup in time"})
 			out.Due.MembersExpired++
 		}
 	}

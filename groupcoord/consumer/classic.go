@@ -301,6 +301,7 @@ func (g *Group) LeaveClassic(out *coord.Output, leaving []kmsg.LeaveGroupRequest
 		case !named[m]:
 			named[m] = true
 			members = append(members, m)
+			g.ReportLeave(out, m, l.Reason)
 		}
 		results[i] = a
 	}

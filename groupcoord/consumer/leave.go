@@ -15,6 +15,7 @@ func (g *Group) leave(out *coord.Output, r *kmsg.ConsumerGroupHeartbeatRequest,
 		reject(out, r, kafkaErr, done)
 		return
 	}
+	g.ReportLeave(out, m, nil)
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.Version, resp.MemberID, resp.MemberEpoch = r.Version, &r.MemberID, r.MemberEpoch
 	written := func(out *coord.Output, err error) { respond(out, resp, err, done) }

@@ -78,3 +78,6 @@ func (g *Group) watchRevocation(out *coord.Output, m *member) {
 		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "partitions were not revoked within the rebalance timeout")
 	}
 }
+
+// Client implements modern.Member.
+func (m *member) Client() string { return m.clientID }

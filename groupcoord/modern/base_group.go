@@ -48,6 +48,8 @@ type Member interface {
 	comparable
 	base() *BaseMember
 	ClassicSession() (millis int32, isClassic bool)
+	// Client returns the client ID.
+	Client() string
 }
 
 func isClassic[M Member](m M) bool {
@@ -285,6 +287,9 @@ func (r *BaseGroup[M]) CancelDeadline(m M) { r.Host.Timers.Cancel(m.base().deadl
 // with one write.
 func (r *BaseGroup[M]) expire(out *coord.Output, id, reason string) {
 	r.Host.Log.Info("removing group member", "group", r.ID, "type", r.hooks.Type, "member", id, "reason", reason)
+	if m, known := r.Members[id]; known {
+		Departure{Group: r.ID, Member: id, ClientID: m.Client(), RemovedFor: reason}.Report(out, &r.Host)
+	}
 	r.expired = append(r.expired, id)
 	if len(r.expired) == 1 {
 		r.expiryCause = Cause{Reason: reason, Member: id}

@@ -99,6 +99,8 @@ type Host struct {
 	Settings func(group string) config.Layers
 	// Rebalanced, if set, is called with each rebalance that has ended. No lock is held.
 	Rebalanced func(Rebalance)
+	// Departed, if set, is called with each member that has left or has been removed. No lock is held.
+	Departed func(Departure)
 	// Subscribed, if set, is called with a group's subscription whenever that may have changed. The shard's lock is held.
 	Subscribed func(group string, event SubscriptionEvent, s Subscription)
 	// MaxMembers limits the size of every group, even if its configs allow more.

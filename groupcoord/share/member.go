@@ -47,6 +47,7 @@ func (m *member) sameMetadata(n *member) bool {
 
 // leave removes a member.
 func (g *Group) leave(out *coord.Output, r *kmsg.ShareGroupHeartbeatRequest, done HeartbeatCallback) {
+	g.ReportLeave(out, g.Members[r.MemberID], nil)
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 	resp.Version, resp.MemberID, resp.MemberEpoch = r.Version, &r.MemberID, r.MemberEpoch
 	out.Write(coord.Write{
@@ -73,3 +74,6 @@ func (g *Group) remove(out *coord.Output, members []*member, cause modern.Cause,
 	out.Write(coord.Write{Records: g.removalRecords(members...), AllowSplit: true, Appended: g.Rebalancing(cause),
 		Done: done})
 }
+
+// Client implements modern.Member.
+func (m *member) Client() string { return m.clientID }

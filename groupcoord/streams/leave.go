@@ -13,6 +13,7 @@ func (g *Group) leave(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, d
 		reject(out, r, g.memberError(kafkaErr, r, m), done)
 		return
 	}
+	g.ReportLeave(out, m, nil)
 	resp := response(r)
 	resp.MemberID, resp.MemberEpoch = m.ID, r.MemberEpoch
 	w := coord.Write{

@@ -83,3 +83,6 @@ func (g *Group) watchRevocation(out *coord.Output, m *member) {
 		g.AwaitNextEpoch(out, m, m.rebalanceTimeoutMillis, "tasks were not revoked within the rebalance timeout")
 	}
 }
+
+// Client implements modern.Member.
+func (m *member) Client() string { return m.clientID }
