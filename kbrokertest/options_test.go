@@ -57,12 +57,13 @@ func TestReport_lists_topics_and_closed_connections(t *testing.T) {
 	}
 	cl.Close()
 	for _, part := range []string{"orders: 2 partitions, offsets 0-0 0-0", " no-password: "} {
-		if _, closures, _ := strings.Cut(b.Report(), "topics:"); !strings.Contains(closures, part) {
+		_, closures, _ := strings.Cut(b.Report(), "connections closed by the broker:")
+		if !strings.Contains(closures, part) {
 			t.Errorf("%q is missing in\n%s", part, b.Report())
 		}
 	}
 	b.Reset(t)
-	if report := b.Report(); !strings.Contains(report, "connections closed by the broker: none") {
+	if report := b.Report(); strings.Contains(report, "connections closed by the broker") {
 		t.Errorf("the report after a reset: want no closed connections, got:\n%s", report)
 	}
 }

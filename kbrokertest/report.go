@@ -7,8 +7,9 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
-// Report describes the current state: scenarios, warnings, topics, consumer lag, closed connections, faults and the
-// last 20 requests.
+// Report begins with what has gone wrong since the last reset: errors that clients got, rejected schemas, closed
+// connections, auto-created topics, and members that expired or left. Scenarios, warnings, topics, consumer lag, faults
+// and the last 20 requests follow.
 func (c *Control) Report() string {
 	r, _ := c.c.Report(context.Background(), rest.Nothing{}) // Report never returns an error
 	return r.Text

@@ -30,6 +30,8 @@ const (
 type Completion struct {
 	Outcome Outcome
 	Err     error
+	// Injected is set by an interceptor that has put an error into the response, for the observer.
+	Injected *Injection
 
 	r        *Request
 	resp     kmsg.Response // nil if the response is already encoded in body, or there is none

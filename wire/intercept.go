@@ -94,15 +94,16 @@ func (p *filteredInterceptor) forKey(key int16) Interceptor {
 	return p.call
 }
 
-// interception is the interceptors' state for a response. Conn.mu guards everything except hooks.
+// interception is the interceptors' state for a response. Conn.mu guards everything except hooks and note.
 type interception struct {
-	hooks       []func(*Completion)
+	hooks []func(*Completion)
+	note  any // see Request.SetNote
+	timer *time.Timer
+	// unregister, if set, removes the callback from the context that was passed to ReleaseWhenDone.
+	unregister  func() bool
 	hooksCalled bool // the hooks have been called, or are about to be
 	held        bool // the response is ready but held back
-	timer       *time.Timer
-	// unregister, if set, removes the callback from the context that was passed to ReleaseWhenDone.
-	unregister func() bool
-	released   bool // the response must not be held back, even if interceptors request it
+	released    bool // the response must not be held back, even if interceptors request it
 }
 
 // OnCompletion calls f once, on the responding goroutine, before the response is encoded. f is also called if the
@@ -179,7 +180,7 @@ func (r *Request) intercept(a *Completion) {
 	case a.Outcome == NoReplyExpected:
 		r.noReply()
 	default:
-		r.respond(a.resp, a.body)
+		r.respond(a.resp, a.body, a.Injected)
 	}
 
 	c.mu.Lock()

@@ -54,7 +54,7 @@ func (r *Request) Reply(resp kmsg.Response) {
 		r.intercept(&Completion{r: r, resp: resp})
 		return
 	}
-	r.respond(resp, Body{})
+	r.respond(resp, Body{}, nil)
 }
 
 // ReplyBody responds with an encoded body. b.Release is called once the last byte has been written to the socket, or
@@ -64,7 +64,7 @@ func (r *Request) ReplyBody(b Body) {
 		r.intercept(&Completion{r: r, body: b})
 		return
 	}
-	r.respond(nil, b)
+	r.respond(nil, b, nil)
 }
 
 // FlushResponses sends the ready responses to earlier requests. A handler calls it on its connection's goroutine before
@@ -156,9 +156,12 @@ func (r *Request) markCompleted() bool {
 var errUnencodable = errors.New("cannot encode the response")
 
 // respond completes the request with resp or, if resp is nil, with the encoded body b.
-func (r *Request) respond(resp kmsg.Response, b Body) {
+func (r *Request) respond(resp kmsg.Response, b Body, injected *Injection) {
 	c := r.Conn
 	result := c.srv.results.of(resp, b)
+	if result != 0 {
+		r.observeError(resp, b, injected, result)
+	}
 
 	c.mu.Lock()
 	if !r.markCompleted() || c.dead {

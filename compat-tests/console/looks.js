@@ -49,7 +49,9 @@ export async function inTheDark(open) {
   await follow(page, "Requests from this client");
   await page.getByLabel("Fetches and heartbeats").uncheck();
   await page.locator("tbody").getByText("COORDINATOR_NOT_AVAILABLE").first().click();
-  await sees(page, "is not ready yet", ".panel");
+  await sees(page, "injected", "tbody");
+  await sees(page, "A fault or scenario injected this error.", ".panel");
+  assert.equal(await page.locator(".panel").getByText("is not ready yet").count(), 0);
   await picture(page, "requests");
 
   await press(page, "Toggle dark mode");

@@ -76,6 +76,20 @@ func (s *state) newHandlers() {
 
 	h.Init()
 	s.handlers = h
+	s.reportIncidents()
+}
+
+// reportIncidents passes on to the failure report what isn't visible in Kafka responses.
+func (s *state) reportIncidents() {
+	b := s.broker
+	if !b.isControlled() {
+		return
+	}
+	s.handlers.OnAutoCreate(b.control.NoteAutoCreated)
+	s.groups.OnDeparture(b.control.Incidents().NoteDeparture)
+	if b.registry.routes != nil {
+		b.registry.routes.OnRejectedSchema(b.control.Incidents().NoteRejectedSchema)
+	}
 }
 
 // partitions adapts the node to the handlers' interface.

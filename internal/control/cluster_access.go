@@ -116,6 +116,7 @@ func (a clusterAccess) Warn(d scenarios.Duplicate) {
 func (a clusterAccess) Evict(group, memberID string) {
 	g, _, b := describeGroup(a.c.cfg.Brokers(), group)
 	if i := slices.IndexFunc(g.Members, func(m Member) bool { return m.ID == memberID }); i >= 0 {
+		a.c.Incidents().ExpectEviction(memberID)
 		startEviction(b.Groups(), &g, &g.Members[i])
 	}
 }

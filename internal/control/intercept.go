@@ -20,9 +20,12 @@ func (c *Control) Intercept(server *wire.Server, node *cluster.Node) {
 
 	record := c.cfg.Journal.Observer(node.NodeID())
 	examine := c.warnings.Observer(node.NodeID(), topics)
-	server.SetObserver(func(r *wire.Request) {
-		record(r)
-		examine(r)
+	server.SetObserver(wire.Observer{
+		Request: func(r *wire.Request) {
+			record(r)
+			examine(r)
+		},
+		Error: c.cfg.Journal.ErrorObserver(func(id [16]byte) string { return topics("", id).Name }),
 	})
 	server.Intercept(wire.ClientSide, c.scenarios.Interceptor(topics), c.scenarios.Wants)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/control/incidents"
 	"github.com/kbroker/kbroker/internal/control/record"
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/control/scenarios"
@@ -120,6 +121,7 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 		if _, err := c.CreateTopics(ctx, []NewTopic{{Name: p.Topic}}); err != nil {
 			return nil, err
 		}
+		c.Incidents().NoteCreatedTopic(incidents.CreatedTopic{Topic: p.Topic, ByControlAPI: true})
 	}
 	if brokers, img, err = c.view(); err != nil {
 		return nil, err

@@ -12,7 +12,6 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/control/scenarios"
 	"github.com/kbroker/kbroker/internal/control/warnings"
-	"github.com/kbroker/kbroker/wire"
 )
 
 // reportLines is the maximum number of entries in each section of a report.
@@ -26,10 +25,10 @@ func (c *Control) reportRoutes() []rest.Route {
 
 // Report is a human-readable summary of the cluster's state, for diagnosing a failed test.
 type Report struct {
-	Text string `json:"text" jsonschema:"brokers that aren't running, scenarios, warnings, readers that have kept their positions across a reset, topics, consumer lag, connections that the broker closed, faults with their hits, and the last 20 requests"`
+	Text string `json:"text" jsonschema:"errors that clients got, rejected schemas, connections that the broker closed, auto-created topics, members that expired or left, brokers that aren't running, scenarios, warnings, readers that have kept their positions across a reset, topics, consumer lag, faults with their hits, and the last 20 requests"`
 }
 
-// Report describes the current state. It never waits.
+// Report describes what has gone wrong since the last reset, and the current state. It never waits.
 func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 	var b strings.Builder
 	section := func(title string, lines []string) {
@@ -42,23 +41,30 @@ func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 			fmt.Fprintf(&b, "  %s\n", text.Printable(line))
 		}
 	}
+	sectionIfAny := func(title string, lines []string) {
+		if len(lines) > 0 {
+			section(title, lines)
+		}
+	}
+
+	topics, _ := c.ListTopics(ctx, TopicFilter{}) // neither call can fail
+	groups, _ := c.ListGroups(ctx, rest.Nothing{})
+	brokers := c.cfg.Brokers()
+	found := c.Incidents().All(c.topicsOf(brokers))
+	sectionIfAny("errors that clients got", errorLines(found.Errors))
+	sectionIfAny("schemas that the registry rejected", rejectedSchemaLines(found.RejectedSchemas))
+	sectionIfAny("connections closed by the broker", closureLines(c.cfg.States.Closures()))
+	sectionIfAny("auto-created topics", createdTopicLines(ctx, brokers, found.CreatedTopics))
+	sectionIfAny("members that expired or left", departureLines(found.Departures))
+
 	for _, broker := range c.listBrokers() {
 		if broker.State != BrokerRunning {
 			fmt.Fprintf(&b, "broker %d: %s\n", broker.ID, broker.State)
 		}
 	}
-	if lines := scenarioLines(c.scenarios.All()); len(lines) > 0 {
-		section("scenarios", lines)
-	}
-	if lines := warningLines(c.warnings.All()); len(lines) > 0 {
-		section("warnings", lines)
-	}
-	if lines := staleReaderLines(c.cfg.States.StaleReaders()); len(lines) > 0 {
-		section("readers without a group", lines)
-	}
-	topics, _ := c.ListTopics(ctx, TopicFilter{}) // neither call can fail
-	groups, _ := c.ListGroups(ctx, rest.Nothing{})
-	brokers := c.cfg.Brokers()
+	sectionIfAny("scenarios", scenarioLines(c.scenarios.All()))
+	sectionIfAny("warnings", warningLines(c.warnings.All()))
+	sectionIfAny("readers without a group", staleReaderLines(c.cfg.States.StaleReaders()))
 	for i := range groups {
 		_, _, coordinator := describeGroup(brokers, groups[i].ID)
 		c.addSubscribedTopics(ctx, &groups[i], brokers, coordinator, countedLag, nil)
@@ -69,7 +75,6 @@ func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 		section("topics", topicLines(topics))
 		section("groups", groupLines(groups))
 	}
-	section("connections closed by the broker", closureLines(c.cfg.States.Closures()))
 	section("faults", faultLines(c.cfg.Faults.History()))
 	section("last requests, without heartbeats and empty fetches", c.cfg.Journal.Lines(c.journalView(0), reportLines))
 	return Report{b.String()}, nil
@@ -139,19 +144,6 @@ func topicLines(topics []Topic) (lines []string) {
 	}
 	if more := len(topics) - reportLines; more > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more", more))
-	}
-	return lines
-}
-
-// closureLines describes the connections that the brokers closed most recently.
-func closureLines(all []wire.Closure) (lines []string) {
-	slices.SortStableFunc(all, func(a, b wire.Closure) int { return a.Time.Compare(b.Time) })
-	for _, c := range all[max(0, len(all)-reportLines):] {
-		line := fmt.Sprintf("%s %s: %s", c.Time.Format("15:04:05.000"), cmp.Or(c.ClientID, c.Remote), c.Reason)
-		if c.Count > 1 {
-			line += fmt.Sprintf(" (%d times)", c.Count)
-		}
-		lines = append(lines, line)
 	}
 	return lines
 }

@@ -107,8 +107,8 @@ type ResetResult struct {
 }
 
 // Reset returns the brokers to their initial state, or to a named snapshot: records, topics, groups, transactions,
-// users, ACLs, quotas and dynamic configs are replaced. Faults, scenarios and warnings are removed, the clock returns
-// to the system time, and the request log is cleared. Clients stay connected.
+// users, ACLs, quotas and dynamic configs are replaced. Faults, scenarios, warnings and incidents are removed, the
+// clock returns to the system time, and the request log is cleared. Clients stay connected.
 func (c *Control) Reset(ctx context.Context, r ResetRequest) (ResetResult, error) {
 	if r.Snapshot == "" {
 		return c.ResetTo(ctx, nil, r)
@@ -140,6 +140,7 @@ func (c *Control) ResetTo(ctx context.Context, snapshot []byte, r ResetRequest) 
 	c.scenarios.Clear()
 	c.warnings.Clear()
 	c.cfg.Journal.Clear()
+	c.Incidents().Clear()
 	c.cfg.States.ClearClosures()
 	reset := c.resetData
 	if r.keeps(KeepData) {
@@ -151,6 +152,7 @@ func (c *Control) ResetTo(ctx context.Context, snapshot []byte, r ResetRequest) 
 		return ResetResult{}, err
 	}
 	c.cfg.Journal.Clear()
+	c.Incidents().ClearTraffic()
 	c.warnings.ClearTraffic()
 	result.Digest, _ = c.digest(ctx, rest.Nothing{})
 	result.Took, result.Millis = since(started)

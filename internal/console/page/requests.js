@@ -14,7 +14,7 @@ import { about, href, link } from "./page.js";
 /**
  * @typedef {{number: number, time: string, broker: number, api: string, version: number, clientId: string, software?:
  *   string, softwareVersion?: string, address: string, user?: string, took: number, unanswered?: string, errors?:
- *   string[], topics: string[], groups: string[]}} Row
+ *   string[], injected?: string, topics: string[], groups: string[]}} Row
  */
 /**
  * @typedef {Row & {request?: unknown, response?: unknown, explained: import("./faults.js").KafkaError[], about:
@@ -33,6 +33,8 @@ const unanswered = {
   closed: "The broker closed the connection without responding.",
   disconnected: "The client disconnected before the broker responded.",
 };
+
+const injected = "A fault or scenario injected this error.";
 
 /** @param {Page} page */
 export function show(page) {
@@ -93,6 +95,7 @@ function requestList(page) {
           head: "Details",
           cell: (r) => [
             (r.errors ?? []).map((name) => badge(name, "bad")),
+            r.injected && badge("injected"),
             r.unanswered === "closed" && badge("closed", "bad"),
             [...r.groups, ...r.topics].join(", "),
           ],
@@ -224,7 +227,10 @@ async function requestPanel(number) {
         ),
     ),
     ...r.explained.map((e) =>
-      notice([h("b", {}, e.name), h("p", {}, e.meaning, e.retriable && " Clients retry automatically.")]),
+      notice([
+        h("b", {}, e.name),
+        h("p", {}, e.name === r.injected ? injected : e.meaning, e.retriable && " Clients retry automatically."),
+      ]),
     ),
     r.unanswered && notice(unanswered[r.unanswered], r.unanswered === "closed" ? "bad" : ""),
     facts([

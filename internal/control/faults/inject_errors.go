@@ -100,6 +100,7 @@ func isFetch(api int16) bool { return api == int16(kmsg.Fetch) || api == int16(k
 // injectError responds with the rule's error for the selected rows, and passes the rest of the request to the handler.
 func (c *checkedRule) injectError(q *request, r *wire.Request, handle func(*wire.Request)) {
 	f := c.rejection(q)
+	MarkInjected(r, wire.Injection{Code: c.code, Topic: c.Topic, Group: c.Group})
 	change := func(do func(kmsg.Response)) { changeResponse(r, handle, do) }
 	switch c.placement(q) {
 	case nowhere:
@@ -121,6 +122,11 @@ func (c *checkedRule) injectError(q *request, r *wire.Request, handle func(*wire
 			}
 		})
 	}
+}
+
+// MarkInjected tells the request log and the report that an error in a request's response is injected.
+func MarkInjected(r *wire.Request, injected wire.Injection) {
+	r.OnCompletion(func(a *wire.Completion) { a.Injected = &injected })
 }
 
 // Reject responds with an error for some rows of a request, and passes the other rows to the handler.

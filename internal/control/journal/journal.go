@@ -11,6 +11,8 @@
 // Most APIs are always logged, so that a test can query them afterwards. APIs that carry record batches, such as
 // Produce and Fetch, are logged only once the log has been queried or RecordAll has been called, because logging slows
 // them down. A query that counts such requests fails if some of them were not logged.
+//
+// Apart from the log, a Journal counts the errors in all responses, logged or not, as incidents.
 package journal
 
 import (
@@ -20,6 +22,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/control/incidents"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -40,7 +43,8 @@ const (
 
 // Journal holds the most recent requests. It is safe for concurrent use.
 type Journal struct {
-	bulk bulk
+	bulk      bulk
+	incidents incidents.List
 	// attached is set once a broker records its requests here.
 	attached atomic.Bool
 	// positions is nil unless a reset is waiting for group members to rejoin.
@@ -66,6 +70,7 @@ type entry struct {
 	took         time.Duration
 	broker       int32
 	key, version int16
+	injected     int16 // the error that a fault or scenario has injected, or 0
 	clientID     string
 	client       *client
 	end          wire.Outcome
@@ -147,7 +152,7 @@ func (j *Journal) Watch(woken chan struct{}) (stop func()) {
 	}
 }
 
-// Clear removes all requests.
+// Clear removes all requests. It keeps the incidents.
 func (j *Journal) Clear() {
 	j.bulk.missed.Store(0)
 	j.mu.Lock()

@@ -16,7 +16,7 @@ import (
 const maxNames = 10_000
 
 // Observer returns the observer that adds a broker's requests to the journal.
-func (j *Journal) Observer(broker int32) wire.Observer {
+func (j *Journal) Observer(broker int32) func(*wire.Request) {
 	j.attached.Store(true)
 	return func(r *wire.Request) {
 		if !j.Wants(r.Key) {
@@ -33,15 +33,24 @@ func (j *Journal) Observer(broker int32) wire.Observer {
 		}
 		r.OnCompletion(func(a *wire.Completion) {
 			e.end, e.took = a.Outcome, time.Since(e.time)
-			// Decoding the configs of many topics would take far more memory than their response, which shares defaults.
-			if e.key == kmsg.DescribeConfigs.Int16() && a.Size() > maxMessageBytes {
+			if a.Injected != nil {
+				e.injected = a.Injected.Code
+			}
+			if tooLargeToDecode(e.key, a) {
 				e.response = body{omitted: true}
 			} else if resp, err := a.Outline(outlineBytes); resp != nil && err == nil {
 				e.response = encode(resp)
 			}
 			j.add(e)
 		})
+		r.SetNote(e)
 	}
+}
+
+// tooLargeToDecode reports whether a response has the configs of many topics. Decoding them would take far more memory
+// than the response, which shares defaults.
+func tooLargeToDecode(key int16, a *wire.Completion) bool {
+	return key == kmsg.DescribeConfigs.Int16() && a.Size() > maxMessageBytes
 }
 
 var buffers = sync.Pool{New: func() any { return new([]byte) }}

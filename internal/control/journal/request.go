@@ -29,6 +29,7 @@ type Request struct {
 	// Unanswered is empty if there is a response.
 	Unanswered string   `json:"unanswered,omitempty" jsonschema:"why there was no response: notWanted (acks=0), closed (by the broker) or disconnected"`
 	Errors     []string `json:"errors,omitempty" jsonschema:"the distinct error names in the response"`
+	Injected   string   `json:"injected,omitempty" jsonschema:"the one of these errors that a fault or scenario has injected"`
 
 	Request  json.RawMessage `json:"request,omitempty" jsonschema:"the request's fields by name, with sizes and offsets in place of record batches"`
 	Response json.RawMessage `json:"response,omitempty" jsonschema:"the response's fields, in the same form"`
@@ -44,6 +45,9 @@ func (e *entry) show(names TopicNames, records int) Request {
 	resp := e.decodeResponse()
 	for _, code := range errorsOf(resp) {
 		r.Errors = append(r.Errors, message.ErrorName(code))
+		if code == e.injected {
+			r.Injected = message.ErrorName(code)
+		}
 	}
 	view := message.View{TopicName: names, Records: records}
 	r.Request, r.Response = e.request.show(view, e.decodeRequest()), e.response.show(view, resp)

@@ -182,6 +182,7 @@ func (l *List) produce(active *run, r *wire.Request, req *kmsg.ProduceRequest, t
 	l.step(active, func() { changes = active.script.write(w) })
 	if i := slices.Index(changes, rejected); i >= 0 {
 		// Java splits and resends a batch after MESSAGE_TOO_LARGE. No client retries INVALID_RECORD.
+		faults.MarkInjected(r, wire.Injection{Code: kerr.InvalidRecord.Code, Topic: w.partitions[i].Topic})
 		faults.Reject(r, handle, message.Rejection{
 			Code:    kerr.InvalidRecord.Code,
 			Message: "batch rejected by the kbroker scenario " + RejectedBatch,

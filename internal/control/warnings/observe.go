@@ -26,7 +26,7 @@ func (d *Detector) wants(key int16) bool {
 }
 
 // Observer returns the observer that examines a broker's client requests.
-func (d *Detector) Observer(broker int32, topics traffic.Topics) wire.Observer {
+func (d *Detector) Observer(broker int32, topics traffic.Topics) func(*wire.Request) {
 	return func(r *wire.Request) {
 		if !d.wants(r.Key) {
 			return

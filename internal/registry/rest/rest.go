@@ -16,6 +16,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -58,6 +59,8 @@ type Handler struct {
 	cfg    Config
 	routes func() []route
 	bodies *semaphore.Weighted
+	// rejected is nil until OnRejectedSchema is called.
+	rejected atomic.Pointer[func(subject, reason string)]
 
 	mu          sync.Mutex
 	errorCounts map[catalog.Code]uint64
@@ -68,6 +71,9 @@ func New(cfg Config) *Handler {
 	return &Handler{cfg: cfg, routes: sync.OnceValue(routes), bodies: semaphore.NewWeighted(bodyBudget),
 		errorCounts: map[catalog.Code]uint64{}}
 }
+
+// OnRejectedSchema sets a function that is called with each registration that fails, before the response is sent.
+func (h *Handler) OnRejectedSchema(report func(subject, reason string)) { h.rejected.Store(&report) }
 
 // ErrorCounts counts error responses by error code.
 func (h *Handler) ErrorCounts() map[catalog.Code]uint64 {

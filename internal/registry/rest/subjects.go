@@ -99,14 +99,21 @@ type registerResponse struct {
 	catalog.Content
 }
 
-func (q *request) register() (any, error) {
+func (q *request) registerDraft() (catalog.Outcome, error) {
 	draft, err := q.draft()
 	if err != nil {
-		return nil, err
+		return catalog.Outcome{}, err
 	}
-	o, err := q.change(catalog.Change{Kind: catalog.Register, Subject: q.subject(), Draft: draft,
+	return q.change(catalog.Change{Kind: catalog.Register, Subject: q.subject(), Draft: draft,
 		Normalize: q.flag("normalize"), Force: q.flag("force")})
+}
+
+func (q *request) register() (any, error) {
+	o, err := q.registerDraft()
 	if err != nil {
+		if report := q.rejected.Load(); report != nil {
+			(*report)(q.subject(), err.Error())
+		}
 		return nil, err
 	}
 	v := *o.Version

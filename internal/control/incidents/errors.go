@@ -1,0 +1,137 @@
+package incidents
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/base/logger"
+)
+
+// Error is an error in a response.
+type Error struct {
+	ClientID  string
+	API, Code int16
+	// Injected is set if a fault or scenario has caused it.
+	Injected bool
+
+	// These say what the error is about, as far as that is known. TopicID is set only if Topic isn't.
+	Group, Topic, TransactionalID string
+	TopicID                       [16]byte
+	// Partition is -1 if there is none. A Summary has it only for a missing partition of a topic that exists.
+	Partition int32
+}
+
+// IsRoutine reports whether healthy clients get an error, whatever it is about.
+func IsRoutine(api, code int16) bool {
+	switch code {
+	case kerr.MemberIDRequired.Code, kerr.RebalanceInProgress.Code, kerr.FencedLeaderEpoch.Code,
+		kerr.TopicAlreadyExists.Code:
+		return true
+	case kerr.UnknownMemberID.Code:
+		return api != int16(kmsg.OffsetCommit) && api != int16(kmsg.TxnOffsetCommit)
+	}
+	return api == int16(kmsg.ApiVersions)
+}
+
+// isUnknownTopic reports whether the error says that a topic or partition doesn't exist, and nobody has injected it.
+func (e Error) isUnknownTopic() bool {
+	return !e.Injected && (e.Code == kerr.UnknownTopicOrPartition.Code || e.Code == kerr.UnknownTopicID.Code)
+}
+
+// Response collects the errors of one response. An error counts once for each topic, however many partitions have it.
+type Response struct {
+	// partitions has the errors, with Partition set to -1, and the highest partition of each.
+	partitions map[Error]int32
+	order      []Error
+	unlisted   int
+}
+
+// Add adds an error.
+func (r *Response) Add(e Error) {
+	partition := e.Partition
+	e.Partition = -1
+	if e.Topic != "" {
+		e.TopicID = [16]byte{}
+	}
+
+	highest, known := r.partitions[e]
+	switch {
+	case known:
+		r.partitions[e] = max(highest, partition)
+	case len(r.order) == maxEntries:
+		r.unlisted++
+	default:
+		if r.partitions == nil {
+			r.partitions = map[Error]int32{}
+		}
+		r.partitions[e] = partition
+		r.order = append(r.order, e)
+	}
+}
+
+// NoteErrors counts the errors of a response. It doesn't retain their text.
+func (l *List) NoteErrors(r Response) {
+	for i := range r.order {
+		e := &r.order[i]
+		if e.isUnknownTopic() {
+			e.Partition = r.partitions[*e]
+		}
+		for _, text := range []*string{&e.ClientID, &e.Group, &e.Topic, &e.TransactionalID} {
+			*text = logger.Untrusted(*text)
+		}
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.errors.Unlisted += r.unlisted
+	for _, e := range r.order {
+		if e.isUnknownTopic() {
+			l.unknownTopics.add(e, 1)
+		} else {
+			l.errors.add(e, 1)
+		}
+	}
+}
+
+// Topics looks up a cluster's topics.
+type Topics struct {
+	// Name returns the name of a topic that exists or was deleted, or "".
+	Name func(id [16]byte) string
+	// Partitions returns the number of a topic's partitions, or 0 if it doesn't exist.
+	Partitions func(name string) int32
+}
+
+// resolveErrors replaces topic IDs with names, merges the errors that are then equal, and omits the unknown topics that
+// exist by now. Injected errors come last, because the test knows about them.
+func resolveErrors(topics Topics, errors, unknownTopics Counts[Error]) Counts[Error] {
+	var natural, injected table[Error]
+	for _, counted := range slices.Concat(errors.Entries, unknownTopics.Entries) {
+		e := counted.Incident
+		if e.Topic == "" && e.TopicID != [16]byte{} {
+			e.Topic = topics.Name(e.TopicID)
+		}
+		if e.Topic != "" {
+			e.TopicID = [16]byte{}
+		}
+
+		if e.isUnknownTopic() {
+			partitions := topics.Partitions(e.Topic)
+			if partitions > max(e.Partition, 0) {
+				continue
+			}
+			if partitions == 0 {
+				e.Partition = -1 // the whole topic is missing
+			}
+		}
+
+		if e.Injected {
+			injected.add(e, counted.Count)
+		} else {
+			natural.add(e, counted.Count)
+		}
+	}
+	return Counts[Error]{Entries: append(natural.Entries, injected.Entries...),
+		Unlisted: errors.Unlisted + unknownTopics.Unlisted + natural.Unlisted}
+}
