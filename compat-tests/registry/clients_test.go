@@ -1,14 +1,18 @@
 package registry
 
 import (
+	"encoding/json"
 	"errors"
+	"net/http"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func TestPython(t *testing.T) {
@@ -16,8 +20,21 @@ func TestPython(t *testing.T) {
 	home := installed(t, nil, []string{"python3", "-m", "venv", "--clear", "venv"},
 		[]string{"venv/bin/python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile",
 			"--only-binary=:all:", "confluent-kafka[avro,json,protobuf]==2.16.1"})
-	run(t, proc.Start(t, "--set", "num.partitions=3"), []string{"KBROKER=" + proc.Binary(t)},
-		filepath.Join(home, "venv", "bin", "python"), "serializers.py")
+	b := proc.Start(t, "--set", "num.partitions=3")
+	run(t, b, []string{"KBROKER=" + proc.Binary(t)}, filepath.Join(home, "venv", "bin", "python"), "serializers.py")
+	expectIncompatibleInReport(t, b, "avro-value")
+}
+
+// expectIncompatibleInReport checks that the failure report names a subject for which a schema was incompatible.
+func expectIncompatibleInReport(t *testing.T, b *proc.Broker, subject string) {
+	t.Helper()
+	_, body := testkit.HTTP(t, http.MethodGet, "http://"+b.HTTP+"/v1/report", "")
+	var report struct{ Text string }
+	testkit.Check(t, json.Unmarshal([]byte(body), &report))
+	want := `(?m)^schemas that the registry rejected:\n(  .*\n)*  ` + subject + `: .*incompatible.*errorType.* \(1 time\)$`
+	if !regexp.MustCompile(want).MatchString(report.Text) {
+		t.Errorf("the report: want a match of %s, got:\n%s", want, report.Text)
+	}
 }
 
 func TestNode(t *testing.T) {
@@ -38,13 +55,15 @@ func TestJava(t *testing.T) {
 	home := installed(t, nil, []string{"mvn", "-q", "-B", "dependency:copy", "-DoutputDirectory=.",
 		"-Dartifact=org.apache.flink:flink-sql-avro-confluent-registry:2.1.0"},
 		[]string{"mvn", "-q", "-B", "dependency:copy", "-DoutputDirectory=.", "-Dartifact=org.slf4j:slf4j-api:1.7.36"})
-	run(t, proc.Start(t), nil, "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", filepath.Join(home, "*"),
-		"Client.java")
+	b := proc.Start(t)
+	run(t, b, nil, "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", filepath.Join(home, "*"), "Client.java")
+	expectIncompatibleInReport(t, b, "orders-value")
 }
 
 func TestFranzGo(t *testing.T) {
 	t.Parallel()
-	ctx, cl := t.Context(), clientOf(t, proc.Start(t))
+	b := proc.Start(t)
+	ctx, cl := t.Context(), clientOf(t, b)
 	check := func(what string, holds bool, got any) {
 		t.Helper()
 		if !holds {
@@ -86,6 +105,7 @@ func TestFranzGo(t *testing.T) {
 	check("verdict", !verdict.Is && len(verdict.Messages) > 0, verdict)
 	_, err := cl.CreateSchema(ctx, subject, text)
 	refused(err, sr.ErrIncompatibleSchema)
+	expectIncompatibleInReport(t, b, subject)
 	set := cl.SetCompatibility(ctx, sr.SetCompatibility{Level: sr.CompatNone}, subject)
 	level := cl.Compatibility(ctx, subject, sr.GlobalSubject)
 	check("levels", set[0].Err == nil && set[0].Level == sr.CompatNone && len(level) == 2 &&
