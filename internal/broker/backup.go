@@ -10,8 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/backup/restored"
 	"github.com/kbroker/kbroker/internal/backup/service"
 	"github.com/kbroker/kbroker/internal/base/wake"
-	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
+	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
 const (
@@ -36,21 +35,13 @@ func (b *Broker) backupService() *service.Service {
 	return s
 }
 
-// backupHandler returns the HTTP API that the command "kbroker backup" calls.
-func (b *Broker) backupHandler(guard *httpauth.Guard) http.Handler {
-	routes := sync.OnceValue(func() http.Handler {
-		return guard.For(config.APIBackups).RequireAdmin(service.Handler(b.backupService), service.Reject)
-	})
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case !b.cfg.Backups:
-			service.Reject(w, http.StatusForbidden, "backups are disabled. Start the broker with --backups on, or with --user")
-		case b.cfg.Static.ControllerOnly():
-			service.Reject(w, http.StatusForbidden, "this node is a dedicated controller. Pass a broker's HTTP address as --http")
-		default:
-			routes().ServeHTTP(w, r)
-		}
-	})
+// backupsForHTTP returns the HTTP API that the command "kbroker backup" calls.
+func (b *Broker) backupsForHTTP() httpapi.Backups {
+	backups := httpapi.Backups{Reject: service.Reject, OnController: b.cfg.Static.ControllerOnly()}
+	if b.cfg.Backups {
+		backups.Handler = onFirstRequest(func() http.Handler { return service.Handler(b.backupService) })
+	}
+	return backups
 }
 
 // checkRestored returns an error if a restore into the data directories was interrupted.

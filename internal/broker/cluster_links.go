@@ -16,13 +16,11 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/handlers"
 	"github.com/kbroker/kbroker/internal/base/groups"
-	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/clusterlink"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/httpapi"
-	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
@@ -162,32 +160,29 @@ func (s *state) startLinks(ctx context.Context) error {
 	return err
 }
 
-// linksForHTTP returns the HTTP API and metrics of links.
-func (b *Broker) linksForHTTP(guard *httpauth.Guard) *httpapi.Links {
-	service := func() *clusterlink.Service {
-		if live := b.live(); live != nil {
-			return live.links
-		}
+// linkService returns nil until the state exists.
+func (b *Broker) linkService() *clusterlink.Service {
+	if live := b.live(); live != nil {
+		return live.links
+	}
+	return nil
+}
+
+// linksHandler returns the HTTP API of links, or nil if it is disabled.
+func (b *Broker) linksHandler() http.Handler {
+	if !b.cfg.Follow.Control {
 		return nil
 	}
-	calls := sync.OnceValue(func() http.Handler {
-		return guard.For(config.APILinks).RequireAdmin(clusterlink.Handler(service), httpjson.WriteError)
-	})
-	links := &httpapi.Links{Topics: func() (all []httpapi.FollowedTopic) {
-		if s := service(); s != nil {
+	return onFirstRequest(func() http.Handler { return clusterlink.Handler(b.linkService) })
+}
+
+func (b *Broker) linkMetrics() *httpapi.Links {
+	return &httpapi.Links{Topics: func() (all []httpapi.FollowedTopic) {
+		if s := b.linkService(); s != nil {
 			for _, m := range s.Measures() {
 				all = append(all, httpapi.FollowedTopic(m))
 			}
 		}
 		return all
 	}}
-	links.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !b.cfg.Follow.Control {
-			httpjson.WriteError(w, http.StatusForbidden, "managing cluster links over HTTP is disabled. Start the "+
-				"broker with --follow-control on, or with --user")
-			return
-		}
-		calls().ServeHTTP(w, r)
-	})
-	return links
 }

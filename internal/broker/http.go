@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"net/http"
+	"sync"
 
 	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/broker/security"
@@ -39,6 +40,12 @@ func (b *Broker) startHTTP(ctx context.Context) (err error) {
 // HTTPServer returns the handlers of the HTTP ports, for Deps.SharedHTTPPorts.
 func (b *Broker) HTTPServer() *httpapi.Server { return b.http }
 
+// onFirstRequest returns a handler that isn't created until it is needed, which shortens the startup.
+func onFirstRequest(create func() http.Handler) http.Handler {
+	handler := sync.OnceValue(create)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler().ServeHTTP(w, r) })
+}
+
 // newHTTPServer creates the schema registry and the HTTP server. Both exist before the node does, and outlive a reset,
 // so they look up the current state for each request.
 func (b *Broker) newHTTPServer() {
@@ -46,8 +53,7 @@ func (b *Broker) newHTTPServer() {
 	if b.cfg.Control {
 		controlAPI = b.options.wrapAPI(b.Control().Handler())
 	}
-	guard := security.NewHTTPGuard(b.cfg, b.authorizer, b.denials)
-	b.newRegistry(guard)
+	b.newRegistry()
 
 	metrics := b.view.Metrics()
 	b.http = httpapi.New(httpapi.Deps{
@@ -57,7 +63,7 @@ func (b *Broker) newHTTPServer() {
 		Self:    b.view.Self(),
 		Pprof:   b.cfg.Pprof,
 		NoUsers: b.cfg.NoHTTPUsers,
-		Guard:   guard,
+		Guard:   security.NewHTTPGuard(b.cfg, b.authorizer, b.denials),
 		Logger:  b.loggers.Logger("httpapi"),
 
 		Topics: metrics, Coordinators: metrics, Connections: metrics, Disk: metrics, Cleaner: metrics,
@@ -73,10 +79,11 @@ func (b *Broker) newHTTPServer() {
 		Redpanda: b.redpandaAdmin(),
 		Control:  controlAPI,
 		Console:  b.consoleHandler(),
-		Registry: b.registry.forHTTP(),
-		Links:    b.linksForHTTP(guard),
-		Backup:   b.backupHandler(guard),
-		Tier:     b.tierHandler(guard),
+		Registry: b.registry.forHTTP(b.options.WrapAPI),
+		Links:    b.linkMetrics(),
+		Follow:   b.linksHandler(),
+		Backups:  b.backupsForHTTP(),
+		Tier:     b.tierHandler(),
 		Scrub:    scrubAPI{b},
 	})
 }

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -187,6 +188,15 @@ func TestHTTP_each_route_admits_the_callers_that_the_kind_of_broker_allows(t *te
 			checkRoutes(t, b, fromOtherMachine, strings.Fields(kind.otherMachine))
 		})
 	}
+}
+
+func TestHTTP_each_route_has_a_request_in_the_test_of_access(t *testing.T) {
+	var patterns []string
+	for _, r := range startExposed(t).http.Routes() {
+		patterns = append(patterns, r.Pattern)
+	}
+	slices.Sort(patterns)
+	expect.Equal(t, "the routes", patterns, slices.Sorted(maps.Keys(routeRequests)))
 }
 
 // checkRoutes calls each route as each caller. policies has an entry for each of routeGroups.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/ingest"
@@ -25,11 +24,10 @@ type schemaRegistry struct {
 	topic   string
 	cors    httpapi.CORS
 	routes  *rest.Handler // nil if disabled
-	handler http.Handler  // routes with authentication; nil if disabled
 }
 
 // newRegistry creates the schema registry without reading or starting anything.
-func (b *Broker) newRegistry(guard *httpauth.Guard) {
+func (b *Broker) newRegistry() {
 	r := &b.registry
 	r.topic = b.cfg.Registry.Topic
 	r.cors = httpapi.CORS{Origins: b.cfg.Registry.AllowOrigins, Methods: b.cfg.Registry.AllowMethods}
@@ -37,7 +35,6 @@ func (b *Broker) newRegistry(guard *httpauth.Guard) {
 		DefaultLevel: catalog.Level(b.cfg.Registry.Level), History: &b.options.History.SchemaIDs})
 	if b.cfg.Registry.On {
 		r.routes = rest.New(rest.Config{Registry: r.service, Permissions: topicsToWrite, Version: b.cfg.Version})
-		r.handler = b.options.wrapAPI(guard.For(config.APIRegistry).Authenticate(r.routes, r.routes.Reject))
 	}
 }
 
@@ -75,11 +72,11 @@ func topicsToWrite(r *http.Request) registry.Permissions {
 }
 
 // forHTTP adapts the registry to package httpapi.
-func (r *schemaRegistry) forHTTP() *httpapi.Registry {
+func (r *schemaRegistry) forHTTP(wrap func(http.Handler) http.Handler) *httpapi.Registry {
 	if r.routes == nil {
 		return &httpapi.Registry{Stats: r.stats}
 	}
-	return &httpapi.Registry{Handler: r.handler, Reject: r.routes.Reject, Stats: r.stats, CORS: r.cors}
+	return &httpapi.Registry{Handler: r.routes, Wrap: wrap, Reject: r.routes.Reject, Stats: r.stats, CORS: r.cors}
 }
 
 func (r *schemaRegistry) stats(ctx context.Context) httpapi.RegistryStats {
@@ -119,7 +116,7 @@ func (b *Broker) Registry() *registry.Registry {
 }
 
 // RegistryHandler returns the registry's HTTP handler for authenticated requests, or nil if the registry is disabled.
-func (b *Broker) RegistryHandler() http.Handler { return b.registry.handler }
+func (b *Broker) RegistryHandler() http.Handler { return b.http.RegistryAPI() }
 
 // RegistryURL returns the registry's URL for local clients, or "" if it is disabled or has no port.
 func (b *Broker) RegistryURL() string {

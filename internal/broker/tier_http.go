@@ -2,13 +2,10 @@ package broker
 
 import (
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/base/httpjson"
-	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 )
 
 // TierResponse is the response to POST /tier/ACTION, which the command "kbroker tier" sends. With an Error, the report
@@ -18,20 +15,13 @@ type TierResponse struct {
 	Error string `json:"error,omitempty"`
 }
 
-// tierHandler returns the handler of POST /tier/ACTION. Like backups, these requests concern the records of all topics,
-// so the same setting allows them.
-func (b *Broker) tierHandler(guard *httpauth.Guard) http.Handler {
-	route := sync.OnceValue(func() http.Handler {
-		return guard.For(config.APIBackups).RequireAdmin(http.HandlerFunc(b.resolveTier), httpjson.WriteError)
-	})
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !b.cfg.Backups {
-			httpjson.WriteError(w, http.StatusForbidden,
-				"kbroker tier is disabled. Start the broker with --backups on, or with --user")
-			return
-		}
-		route().ServeHTTP(w, r)
-	})
+// tierHandler returns the handler of POST /tier/ACTION, or nil if it is disabled. Like backups, these requests concern
+// the records of all topics, so the same setting allows them.
+func (b *Broker) tierHandler() http.Handler {
+	if !b.cfg.Backups {
+		return nil
+	}
+	return http.HandlerFunc(b.resolveTier)
 }
 
 func (b *Broker) resolveTier(w http.ResponseWriter, r *http.Request) {

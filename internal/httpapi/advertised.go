@@ -14,7 +14,6 @@ import (
 	"unicode"
 
 	"github.com/kbroker/kbroker/internal/base/text"
-	"github.com/kbroker/kbroker/internal/config"
 )
 
 // advertisedChange is the body of PUT /advertised.
@@ -47,16 +46,6 @@ func (s *Server) getAdvertised(w http.ResponseWriter, _ *http.Request) {
 	}
 	document, err := json.Marshal(advertised)
 	writeJSON(w, document, err)
-}
-
-// advertise returns the handler of PUT /advertised. Clients send their passwords to the advertised address, so changing
-// the address requires the same permission as the control API.
-func (s *Server) advertise() http.Handler {
-	if s.deps.Advertised == nil || !s.deps.AdvertisedAtRunTime {
-		return off("the advertised address can be changed at run time only in the dev profile with the control API " +
-			"enabled. To set it at startup, use --advertise")
-	}
-	return s.deps.Guard.For(config.APIControl).RequireAdmin(http.HandlerFunc(s.putAdvertised), writeText)
 }
 
 // putAdvertised changes the advertised address. The body is HOST:PORT, auto, or JSON. Test harnesses need this call if

@@ -51,7 +51,7 @@ func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 	if s.deps.Console != nil && s.deps.Guard.For(config.APIConsole).Admits(r) {
 		r = r.Clone(r.Context())
 		r.URL.Path = "/ui"
-		s.console().ServeHTTP(w, r)
+		s.mux.ServeHTTP(w, r)
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")

@@ -1,16 +1,12 @@
 package httpapi
 
 import (
-	"net/http"
-
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 )
 
-// Links holds the HTTP handler and the metrics of cluster links.
+// Links provides the metrics of cluster links.
 type Links struct {
-	// Handler serves /follow and the paths below it. It authenticates requests itself.
-	Handler http.Handler
-	Topics  func() []FollowedTopic
+	Topics func() []FollowedTopic
 }
 
 // FollowedTopic holds the metrics of a mirror topic.

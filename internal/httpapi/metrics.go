@@ -14,7 +14,7 @@ import (
 const maxScrapes = 4
 
 // scrape returns the handler of the paths with metrics.
-func (s *Server) scrape() http.Handler { return limitConcurrency(s.scrapes, "metrics", s.metrics) }
+func (s *Server) scrape() http.HandlerFunc { return limitConcurrency(s.scrapes, "metrics", s.metrics) }
 
 // metrics serves all metrics, in Prometheus' text format.
 func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {

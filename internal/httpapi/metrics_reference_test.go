@@ -67,7 +67,7 @@ func allMetrics(t *testing.T) string {
 		SuppressedLines: map[string]func() uint64{"denial": func() uint64 { return 1 }},
 		Cluster: &fakeCluster{status: &ClusterStatus{}, stats: ClusterStats{Lag: map[int32]FollowerLag{2: {}},
 			VoterLag: map[int32]int64{2: 0}, MajorityRack: "a", LastBackup: time.Unix(1, 0)}},
-		Links: &Links{Handler: http.NotFoundHandler(), Topics: func() []FollowedTopic {
+		Links: &Links{Topics: func() []FollowedTopic {
 			return []FollowedTopic{{Link: "l", Topic: "t", State: "following", Leads: true}}
 		}},
 		Registry: &Registry{Stats: func(context.Context) RegistryStats {

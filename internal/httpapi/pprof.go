@@ -10,8 +10,11 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/wake"
-	"github.com/kbroker/kbroker/internal/config"
 )
+
+// Runtime profiles are served at the paths that Go programs usually have. This file doesn't use net/http/pprof, which
+// also serves the command line with its passwords, and adds its routes to http.DefaultServeMux in every program that
+// embeds the broker.
 
 const (
 	defaultCPUProfileSeconds = 30
@@ -22,33 +25,13 @@ const (
 	heapSampleBytes = 512 << 10
 )
 
-const (
-	pprofOff   = "profiles are disabled; enable them with --pprof=on"
-	pprofPaths = "the profiles are /debug/pprof/profile?seconds=N for the CPU, /debug/pprof/heap and " +
-		"/debug/pprof/goroutine"
-)
+const pprofPaths = "the profiles are /debug/pprof/profile?seconds=N for the CPU, /debug/pprof/heap and " +
+	"/debug/pprof/goroutine"
 
-// handlePprof serves runtime profiles at the paths that Go programs usually have. It doesn't use net/http/pprof, which
-// also serves the command line with its passwords, and adds its routes to http.DefaultServeMux in every program that
-// embeds the broker.
-func (s *Server) handlePprof(mux *http.ServeMux) {
-	if s.deps.Pprof && runtime.MemProfileRate == 0 { // the program has turned the sampling off
+func enableHeapSampling() {
+	if runtime.MemProfileRate == 0 { // the program has turned the sampling off
 		runtime.MemProfileRate = heapSampleBytes
 	}
-
-	handle := func(pattern string, serve http.HandlerFunc) {
-		if !s.deps.Pprof {
-			mux.Handle(pattern, off(pprofOff))
-			return
-		}
-		mux.Handle(pattern, s.confidential(config.APIPprof, "profiling", limitConcurrency(s.profiles, "profiles", serve)))
-	}
-	handle("GET /debug/pprof", listProfiles(http.StatusOK))
-	handle("GET /debug/pprof/", listProfiles(http.StatusNotFound))
-	handle("GET /debug/pprof/{$}", listProfiles(http.StatusOK))
-	handle("GET /debug/pprof/profile", serveCPUProfile)
-	handle("GET /debug/pprof/heap", serveSnapshot("heap"))
-	handle("GET /debug/pprof/goroutine", serveSnapshot("goroutine"))
 }
 
 func listProfiles(status int) http.HandlerFunc {

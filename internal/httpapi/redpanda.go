@@ -1,11 +1,6 @@
 package httpapi
 
-import (
-	"net/http"
-
-	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/redpanda"
-)
+import "net/http"
 
 // RedpandaAdmin serves the Redpanda Admin API endpoints that Docker Compose files commonly call. *admin.API implements
 // it.
@@ -16,24 +11,7 @@ type RedpandaAdmin interface {
 	PutConfig(http.ResponseWriter, *http.Request)
 }
 
-// handleRedpanda adds Redpanda's paths. Redpanda's health checks need no authentication, like /ready and /cluster. The
-// endpoints for Redpanda's cluster properties need the same permission as the control API, because both can change the
-// same settings.
-func (s *Server) handleRedpanda(mux *http.ServeMux) {
-	admin := s.deps.Redpanda
-	if admin == nil {
-		return
-	}
-	protected := func(handler http.HandlerFunc) http.Handler {
-		if s.deps.Control == nil {
-			return off("Redpanda's cluster properties need the control API, which is disabled. Start the broker with " +
-				"--control=on, or set them in /etc/redpanda/.bootstrap.yaml.")
-		}
-		return s.deps.Guard.For(config.APIControl).RequireAdmin(handler, writeText)
-	}
-	mux.HandleFunc("GET "+redpanda.StatusPath, admin.Status)
-	mux.HandleFunc("GET "+redpanda.HealthPath, admin.Health)
-	mux.Handle("GET /public_metrics", s.scrape())
-	mux.Handle("GET "+redpanda.ConfigPath, protected(admin.GetConfig))
-	mux.Handle("PUT "+redpanda.ConfigPath, protected(admin.PutConfig))
+// redpanda returns the handler for a method of RedpandaAdmin.
+func (s *Server) redpanda(method func(RedpandaAdmin, http.ResponseWriter, *http.Request)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) { method(s.deps.Redpanda, w, r) }
 }

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net"
 	"net/http"
@@ -16,13 +17,12 @@ import (
 // RegistryPath is the path below which the schema registry is served.
 const RegistryPath = "/registry"
 
-const registryOff = `{"error_code":403,"message":"The schema registry is off: start the broker with --registry=on"}`
-
 // Registry is the schema registry.
 type Registry struct {
-	// Handler receives paths relative to RegistryPath, and authenticates requests itself. It is nil if the registry's API
-	// is disabled.
+	// Handler receives paths relative to RegistryPath. It is nil if the registry's API is disabled.
 	Handler http.Handler
+	// Wrap, if set, is a middleware that gets requests before they are authenticated.
+	Wrap func(http.Handler) http.Handler
 	// Reject writes an error in the format that registry clients expect.
 	Reject httpauth.RejectFunc
 	Stats  func(context.Context) RegistryStats
@@ -48,21 +48,43 @@ type RejectedRecords struct {
 	Count         uint64
 }
 
-// registry returns the handler of the registry's paths, with cross-site protection.
-func (s *Server) registry() http.Handler {
-	if r := s.deps.Registry; r != nil && r.Handler != nil {
-		return r.CORS.wrap(s.deps.Guard.RejectCrossSite(r.Handler, r.Reject))
-	}
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		httpjson.WriteBare(w, http.StatusForbidden, []byte(registryOff))
-	})
+func (s *Server) hasRegistry() bool { return s.deps.Registry != nil && s.deps.Registry.Handler != nil }
+
+func (s *Server) serveRegistryAPI(w http.ResponseWriter, r *http.Request) {
+	s.deps.Registry.Handler.ServeHTTP(w, r)
 }
+
+func (s *Server) rejectRegistryRequest(w http.ResponseWriter, status int, reason string) {
+	if s.hasRegistry() {
+		s.deps.Registry.Reject(w, status, reason)
+		return
+	}
+	httpjson.WriteBare(w, status, fmt.Appendf(nil, `{"error_code":%d,"message":%q}`, status, reason))
+}
+
+// mountRegistry creates the registry's handlers from the guarded handler of its route.
+func (s *Server) mountRegistry(guarded http.Handler) {
+	if !s.hasRegistry() {
+		s.registry = guarded
+		return
+	}
+	r := s.deps.Registry
+	s.registryAPI = guarded
+	if r.Wrap != nil {
+		s.registryAPI = r.Wrap(guarded)
+	}
+	s.registry = r.CORS.wrap(s.deps.Guard.RejectCrossSite(s.registryAPI, r.Reject))
+}
+
+// RegistryAPI returns the registry's handler, or nil if the registry is disabled. It authenticates requests, but the
+// caller must reject cross-site ones.
+func (s *Server) RegistryAPI() http.Handler { return s.registryAPI }
 
 // subjectsHint responds to a registry client whose URL lacks RegistryPath. Such clients show the message of an error
 // only if it has the registry's format.
 func (s *Server) subjectsHint(w http.ResponseWriter, _ *http.Request) {
 	hint := "The schema registry is served below " + RegistryPath + " on this port: add that path to the registry's URL"
-	if r := s.deps.Registry; r == nil || r.Handler == nil {
+	if !s.hasRegistry() {
 		hint += ", and start the broker with --registry=on"
 	}
 	httpjson.WriteBare(w, http.StatusNotFound, []byte(`{"error_code":404,"message":"`+hint+`"}`))
@@ -71,7 +93,7 @@ func (s *Server) subjectsHint(w http.ResponseWriter, _ *http.Request) {
 // withRegistry routes the registry's paths to the registry, and all others to rest. Registry requests must bypass
 // http.ServeMux, whose path cleaning would alter subject names.
 func (s *Server) withRegistry(rest http.Handler) http.Handler {
-	registry := http.StripPrefix(RegistryPath, s.registry())
+	registry := http.StripPrefix(RegistryPath, s.registry)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if below, ok := strings.CutPrefix(r.URL.Path, RegistryPath); ok && (below == "" || below[0] == '/') {
 			registry.ServeHTTP(w, r)
@@ -83,7 +105,7 @@ func (s *Server) withRegistry(rest http.Handler) http.Handler {
 
 // ServeRegistry is like Serve, for a dedicated port that serves only the schema registry, at the root path.
 func (s *Server) ServeRegistry(ctx context.Context, l net.Listener) error {
-	return s.serve(ctx, l, s.registry())
+	return s.serve(ctx, l, s.registry)
 }
 
 func (stats RegistryStats) collect(page *prom.Page) {

@@ -54,13 +54,6 @@ func DescribeOffsets(d scrub.Damage) string {
 	return "offsets " + text.Some(ranges, 3)
 }
 
-func (s *Server) handleScrub(mux *http.ServeMux) {
-	if s.deps.Scrub != nil {
-		mux.Handle("POST /scrub", s.deps.Guard.RequireAdmin(http.HandlerFunc(s.scrub), writeText))
-		mux.Handle("POST /scrub/offer", s.deps.Guard.RequireAdmin(http.HandlerFunc(s.offerRepair), writeText))
-	}
-}
-
 func (s *Server) scrub(w http.ResponseWriter, r *http.Request) {
 	var step scrub.Step
 	if !decodeScrubRequest(w, r, maxScrubBodyBytes, &step) {

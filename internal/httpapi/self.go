@@ -88,27 +88,6 @@ type Settings struct {
 	Warnings []string                  `json:"warnings"`
 }
 
-// handleSelf serves /status and /caught-up, and /config to administrators.
-func (s *Server) handleSelf(mux *http.ServeMux) {
-	status, settings := off(noSelf), off(noSelf)
-	if s.deps.Self != nil {
-		status, settings = http.HandlerFunc(s.status), s.confidential(config.APIWithoutFlag, "the configuration", s.settings)
-	}
-	mux.Handle("GET /status", status)
-	mux.HandleFunc("GET /caught-up", s.caughtUp)
-	mux.Handle("GET /config", settings)
-}
-
-// confidential guards a path that shows the broker's internals. Only administrators get what it names.
-func (s *Server) confidential(api config.HTTPAPI, what string, handler http.HandlerFunc) http.Handler {
-	if s.deps.NoUsers {
-		return off(what + " is not available over HTTP: authentication or ACLs are enabled, but no --user is defined")
-	}
-	return s.deps.Guard.For(api).RequireAdmin(handler, writeText)
-}
-
-const noSelf = "broker information is not available"
-
 func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
 	status := s.deps.Self.Status()
 	status.Version, status.Ready, status.Certificates = s.deps.Version, s.deps.Ready(), s.deps.Self.Certificates()

@@ -5,7 +5,8 @@
 // through the small interfaces in deps.go. Each Server has its own counters, so any number of brokers can run in one
 // process.
 //
-// Package httpauth authenticates and authorizes the requests. By default, the server listens on loopback only.
+// routes.go has the table of all routes, which says who may call each. Package httpauth enforces that. By default, the
+// server listens on loopback only.
 package httpapi
 
 import (
@@ -60,15 +61,16 @@ type Deps struct {
 	Console http.Handler
 	// Registry is the schema registry, or nil if it is disabled.
 	Registry *Registry
-	// Links is nil if cluster links are disabled.
+	// Links provides the metrics of cluster links.
 	Links *Links
+	// Follow serves /follow and the paths below it. It is nil if links can't be managed over HTTP.
+	Follow http.Handler
 	// Redpanda serves parts of Redpanda's Admin API.
 	Redpanda RedpandaAdmin
 	// Self provides the data for /status and /config.
-	Self Self
-	// Backup serves everything below /backup/. It authenticates requests itself.
-	Backup http.Handler
-	// Tier serves POST /tier/{action}. It authenticates requests itself.
+	Self    Self
+	Backups Backups
+	// Tier serves POST /tier/{action}. It is nil if backups are disabled.
 	Tier http.Handler
 	// Scrub serves POST /scrub.
 	Scrub Scrub
@@ -82,6 +84,16 @@ type Deps struct {
 	Logger *slog.Logger
 }
 
+// Backups is the API that kbroker backup calls.
+type Backups struct {
+	// Handler serves everything below /backup/. It is nil if backups are disabled.
+	Handler http.Handler
+	// Reject writes an error in the format that the command expects.
+	Reject httpauth.RejectFunc
+	// OnController is set on a dedicated controller, which has no records.
+	OnController bool
+}
+
 // Server serves HTTP requests and counts Kafka requests.
 type Server struct {
 	deps       Deps
@@ -89,7 +101,13 @@ type Server struct {
 	rebalances rebalanceStats
 	scrapes    chan struct{} // semaphore for concurrent /metrics requests
 	profiles   chan struct{} // semaphore for concurrent requests for profiles
-	handler    http.Handler
+
+	routes []Route
+	// handler serves the HTTP port. It passes requests to registry or to mux, which has all other routes.
+	handler, registry http.Handler
+	mux               *http.ServeMux
+	// registryAPI is registry without the checks of browser requests, or nil if the registry is disabled.
+	registryAPI http.Handler
 }
 
 // New creates a Server without starting it.
@@ -105,34 +123,13 @@ func New(deps Deps) *Server {
 	if s.deps.Guard == nil {
 		s.deps.Guard = httpauth.New(httpauth.Config{})
 	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", s.index)
-	mux.HandleFunc("GET /live", s.live)
-	mux.HandleFunc("GET /ready", s.ready)
-	mux.Handle("GET /metrics", s.scrape())
-	mux.HandleFunc("GET /cluster", s.cluster)
-	s.handleSelf(mux)
-	s.handleScrub(mux)
-	s.handlePprof(mux)
-	s.handleRedpanda(mux)
-	mux.HandleFunc("GET /advertised", s.getAdvertised)
-	mux.Handle("PUT /advertised", s.advertise())
-	mux.Handle("/v1/", s.control())
-	mux.Handle("/ui", s.console())
-	mux.Handle("/ui/", s.console())
-	mux.HandleFunc("/subjects", s.subjectsHint)
-	mux.HandleFunc("/subjects/", s.subjectsHint)
-	if deps.Backup != nil {
-		mux.Handle("/backup/", deps.Backup)
+	if s.deps.Backups.Reject == nil {
+		s.deps.Backups.Reject = writeText
 	}
-	if deps.Tier != nil {
-		mux.Handle("POST /tier/{action}", deps.Tier)
+	if s.deps.Pprof {
+		enableHeapSampling()
 	}
-	if deps.Links != nil {
-		mux.Handle("/follow", deps.Links.Handler)
-		mux.Handle("/follow/", deps.Links.Handler)
-	}
-	s.handler = s.withRegistry(s.deps.Guard.RejectCrossSite(mux, writeText))
+	s.mount()
 	return s
 }
 
