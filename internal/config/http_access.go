@@ -21,7 +21,10 @@ const (
 	APIWithoutFlag HTTPAPI = ""
 )
 
-var flaggedAPIs = []HTTPAPI{APIControl, APIConsole, APIRegistry, APIBackups, APILinks, APIPprof}
+var (
+	flaggedAPIs = []HTTPAPI{APIControl, APIConsole, APIRegistry, APIBackups, APILinks, APIPprof}
+	allAPIs     = append(slices.Clone(flaggedAPIs), APIWithoutFlag)
+)
 
 // RemoteAccess says what an HTTP API asks of callers on other machines. The zero value treats them like local ones.
 type RemoteAccess struct {
@@ -43,38 +46,57 @@ func (b *builder) requestedAPIs() []HTTPAPI {
 	})
 }
 
-// remoteAccess keeps the HTTP ports, which are often opened only for metrics, from being more open than the Kafka
-// listeners.
-func (b *builder) remoteAccess(c *Config, requested []HTTPAPI) map[HTTPAPI]RemoteAccess {
-	if !c.servesHTTPBeyondLoopback() {
-		return nil
-	}
-	lacksTLS := c.TLS().On && b.own[ownHTTPTLS].origin.Kind == FromDefault && !b.forTests
-	isLocal := c.servesKafkaOnlyOnLoopback() && len(c.Users()) == 0
-	bypassesACLs := b.hasAuthorizer() && c.NoHTTPUsers && !c.Control
-	if at := c.Registry.Address; at != "" && !isBeyondLoopback(at) { // the flag asks for a local registry
-		requested = slices.DeleteFunc(requested, func(api HTTPAPI) bool { return api == APIRegistry })
-	}
-
-	access := map[HTTPAPI]RemoteAccess{}
-	for _, api := range append(slices.Clone(flaggedAPIs), APIWithoutFlag) {
-		switch {
-		case lacksTLS:
-			access[api] = RemoteAccess{Rejection: unencryptedRejection}
-		case isLocal && !slices.Contains(requested, api):
-			access[api] = RemoteAccess{Rejection: localRejection(api)}
-		case api == APIBackups:
-			access[api] = RemoteAccess{NeedsACL: bypassesACLs}
-		}
-	}
-	return access
+// exposure holds the facts about a broker that remoteRules depend on.
+type exposure struct {
+	// requested lists the APIs whose own flag asks for serving other machines.
+	requested []HTTPAPI
+	hasUsers  bool
+	// control is set if the control API is on. Without users, it has opened all records on purpose.
+	control       bool
+	hasAuthorizer bool
+	// kafkaOnLoopback is set if there are Kafka listeners, and other machines reach none.
+	kafkaOnLoopback bool
+	tlsFlag         bool
+	// httpTLSDecided is set if --http-tls is given, with either value, or if this is a test broker.
+	httpTLSDecided bool
 }
 
-const unencryptedRejection = "this path responds only to connections from loopback, because the broker has --" + ownTLS +
-	", but its HTTP port is not encrypted. Start the broker with --" + ownHTTPTLS + ", or with --" + ownHTTPTLS +
-	"=false to allow passwords and records in clear"
+// remoteRule restricts callers on other machines.
+type remoteRule struct {
+	apis    []HTTPAPI
+	applies func(exposure, HTTPAPI) bool
+	access  func(HTTPAPI) RemoteAccess
+}
 
-func localRejection(api HTTPAPI) string {
+// remoteRules keep the HTTP ports, which are often opened only for metrics, from being more open than the Kafka
+// listeners. The first rule that applies to an API decides. Without one, other machines are treated like loopback.
+var remoteRules = []remoteRule{
+	{
+		apis:    allAPIs,
+		applies: func(e exposure, _ HTTPAPI) bool { return e.tlsFlag && !e.httpTLSDecided },
+		access:  rejectUnencrypted,
+	},
+	{
+		apis: allAPIs,
+		applies: func(e exposure, api HTTPAPI) bool {
+			return e.kafkaOnLoopback && !e.hasUsers && !slices.Contains(e.requested, api)
+		},
+		access: rejectLikeKafka,
+	},
+	{
+		apis:    []HTTPAPI{APIBackups},
+		applies: func(e exposure, _ HTTPAPI) bool { return e.hasAuthorizer && !e.hasUsers && !e.control },
+		access:  func(HTTPAPI) RemoteAccess { return RemoteAccess{NeedsACL: true} },
+	},
+}
+
+func rejectUnencrypted(HTTPAPI) RemoteAccess {
+	return RemoteAccess{Rejection: "this path responds only to connections from loopback, because the broker has --" +
+		ownTLS + ", but its HTTP port is not encrypted. Start the broker with --" + ownHTTPTLS + ", or with --" +
+		ownHTTPTLS + "=false to allow passwords and records in clear"}
+}
+
+func rejectLikeKafka(api HTTPAPI) RemoteAccess {
 	remedy := "--" + ownUser
 	switch {
 	case api == APIConsole:
@@ -82,8 +104,41 @@ func localRejection(api HTTPAPI) string {
 	case api != APIWithoutFlag:
 		remedy = "--" + string(api) + " on, or with " + remedy
 	}
-	return "this path responds only to connections from loopback, like the broker's Kafka listeners. To serve other " +
-		"machines, start the broker with " + remedy
+	return RemoteAccess{Rejection: "this path responds only to connections from loopback, like the broker's Kafka " +
+		"listeners. To serve other machines, start the broker with " + remedy}
+}
+
+// remoteAccess applies remoteRules to each API.
+func (b *builder) remoteAccess(c *Config, requested []HTTPAPI) map[HTTPAPI]RemoteAccess {
+	if !c.servesHTTPBeyondLoopback() {
+		return nil
+	}
+	e := b.exposure(c, requested)
+	access := map[HTTPAPI]RemoteAccess{}
+	for _, api := range allAPIs {
+		for _, rule := range remoteRules {
+			if slices.Contains(rule.apis, api) && rule.applies(e, api) {
+				access[api] = rule.access(api)
+				break
+			}
+		}
+	}
+	return access
+}
+
+func (b *builder) exposure(c *Config, requested []HTTPAPI) exposure {
+	if at := c.Registry.Address; at != "" && !isBeyondLoopback(at) { // the flag asks for a local registry
+		requested = slices.DeleteFunc(requested, func(api HTTPAPI) bool { return api == APIRegistry })
+	}
+	return exposure{
+		requested:       requested,
+		hasUsers:        len(c.Users()) > 0,
+		control:         c.Control,
+		hasAuthorizer:   b.hasAuthorizer(),
+		kafkaOnLoopback: c.servesKafkaOnlyOnLoopback(),
+		tlsFlag:         c.TLS().On,
+		httpTLSDecided:  b.own[ownHTTPTLS].origin.Kind != FromDefault || b.forTests,
+	}
 }
 
 func (c *Config) servesHTTPBeyondLoopback() bool {
