@@ -118,6 +118,7 @@ func brokerKinds(t *testing.T) []brokerKind {
 		allLocal      = "local local local local local local local local local"
 		allUsers      = "flag  flag  user  user  flag  flag  flag  flag  flag"
 		withoutLogins = "off   off   open  open  off   open  off   open  off"
+		onlyRegistry  = "off   off   local open  off   local off   open  off"
 		withBackups   = "off   off   open  open  open  open  off   open  off"
 	)
 	return []brokerKind{
@@ -142,19 +143,22 @@ func brokerKinds(t *testing.T) []brokerKind {
 			"admin admin user user admin admin admin admin admin", ""},
 
 		{"SASL", all{saslOnly, scram}, "off off off off off off off open off", ""},
-		{"SASL with flags", all{saslOnly, scram, flags}, withoutLogins, ""},
+		{"SASL with flags", all{saslOnly, scram, flags}, withoutLogins, onlyRegistry},
 		{"SASL with --control", all{saslOnly, scram, flags, control}, "open open open open open open off open off", ""},
 		{"SASL and an authorizer", all{saslOnly, scram, flags, backups, withAuthorizer}, withBackups,
-			"off off open open acl open off open off"},
+			"off off local open acl local off open off"},
 		{"SASL, an authorizer and --control", all{saslOnly, scram, flags, control, withAuthorizer},
 			"open open open open open open off open off", ""},
 		{"SASL beside plaintext", all{listen("SASL_PLAINTEXT://:9092 PLAINTEXT://:9094"), scram, flags},
 			withoutLogins, ""},
 		{"SASL beside plaintext on loopback",
-			all{listen("SASL_PLAINTEXT://:9092 PLAINTEXT://127.0.0.1:9094"), scram, flags}, withoutLogins, ""},
-		{"client certificates", all{listen("SSL://:9092"), keystore, certificates, flags}, withoutLogins, ""},
+			all{listen("SASL_PLAINTEXT://:9092 PLAINTEXT://127.0.0.1:9094"), scram, flags}, withoutLogins, onlyRegistry},
+		{"client certificates", all{listen("SSL://:9092"), keystore, certificates, flags}, withoutLogins,
+			onlyRegistry},
+		{"optional client certificates",
+			all{listen("SSL://:9092"), keystore, flags, {"kafka:ssl.client.auth": "requested"}}, allOpen, ""},
 		{"only an authorizer", all{everywhere, flags, backups, withAuthorizer}, withBackups,
-			"off off open open acl open off open off"},
+			"off off open open acl acl off open off"},
 
 		{"--tls", all{everywhere, tls, flags}, allOpen, allLocal},
 		{"--tls and users", all{everywhere, tls, users, flags}, allUsers, allLocal},
@@ -219,6 +223,40 @@ func checkRoutes(t *testing.T, b exposedBroker, from string, policies []string) 
 		check("the HTTP port", b.http.Handler(), route.request, policy)
 		if route.group == "registry" {
 			check("the registry's port", b.http.RegistryHandler(), "GET /subjects", policy)
+		}
+	}
+}
+
+func TestHTTP_links_need_the_ACL_of_backups_and_the_console_offers_them_only_then(t *testing.T) {
+	flags := brokerSettings{"listen": ":9092", "ui": "read", "follow-control": "on"}
+	denying := startExposed(t, flags, withAuthorizer)
+	allowing := startExposed(t, flags, withAuthorizer, brokerSettings{"kafka:super.users": "User:ANONYMOUS"})
+	for name, c := range map[string]struct {
+		broker exposedBroker
+		from   string
+		served bool
+	}{
+		"another machine without the ACL": {denying, fromOtherMachine, false},
+		"another machine with the ACL":    {allowing, fromOtherMachine, true},
+		"loopback without the ACL":        {denying, fromLoopback, true},
+	} {
+		links := httpCall{request: "GET /follow", from: c.from}.to(t, c.broker.http.Handler())
+		expect.Equal(t, "whether links are served to "+name, links.Code == http.StatusOK, c.served)
+
+		about := httpCall{request: "GET /ui/api/about", from: c.from}.to(t, c.broker.http.Handler())
+		expect.Equal(t, "whether the console offers links to "+name,
+			strings.Contains(about.Body.String(), `"follows":true`), c.served)
+	}
+}
+
+func TestHTTP_a_rejection_of_another_machine_names_the_flag(t *testing.T) {
+	for flag, settings := range map[string][]brokerSettings{
+		"--user": {{"listen": "SASL_PLAINTEXT://:9092", "kafka:sasl.enabled.mechanisms": sasl.ScramSHA256}},
+	} {
+		b := startExposed(t, append(settings, brokerSettings{"ui": "read", "follow-control": "on"})...)
+		for _, request := range []string{"GET /ui", "POST /follow"} {
+			body := httpCall{request: request, from: fromOtherMachine}.to(t, b.http.Handler()).Body.String()
+			expect.Equal(t, body+" names "+flag, strings.Contains(body, "with "+flag), true)
 		}
 	}
 }

@@ -56,7 +56,9 @@ type exposure struct {
 	hasAuthorizer bool
 	// kafkaOnLoopback is set if there are Kafka listeners, and other machines reach none.
 	kafkaOnLoopback bool
-	tlsFlag         bool
+	// kafkaAuthenticates is set if other machines reach a Kafka listener, and must authenticate at each that they reach.
+	kafkaAuthenticates bool
+	tlsFlag            bool
 	// httpTLSDecided is set if --http-tls is given, with either value, or if this is a test broker.
 	httpTLSDecided bool
 }
@@ -84,7 +86,12 @@ var remoteRules = []remoteRule{
 		access: rejectLikeKafka,
 	},
 	{
-		apis:    []HTTPAPI{APIBackups},
+		apis:    []HTTPAPI{APIConsole, APILinks},
+		applies: func(e exposure, _ HTTPAPI) bool { return e.kafkaAuthenticates && !e.hasUsers && !e.control },
+		access:  rejectAnonymous,
+	},
+	{
+		apis:    []HTTPAPI{APIBackups, APILinks},
 		applies: func(e exposure, _ HTTPAPI) bool { return e.hasAuthorizer && !e.hasUsers && !e.control },
 		access:  func(HTTPAPI) RemoteAccess { return RemoteAccess{NeedsACL: true} },
 	},
@@ -106,6 +113,12 @@ func rejectLikeKafka(api HTTPAPI) RemoteAccess {
 	}
 	return RemoteAccess{Rejection: "this path responds only to connections from loopback, like the broker's Kafka " +
 		"listeners. To serve other machines, start the broker with " + remedy}
+}
+
+func rejectAnonymous(HTTPAPI) RemoteAccess {
+	return RemoteAccess{Rejection: "this path responds only to connections from loopback, because Kafka clients must " +
+		"authenticate, but HTTP has no users. Start the broker with --" + ownUser + " or --" + ownUserFile +
+		", which also makes the schema registry ask for a login"}
 }
 
 // remoteAccess applies remoteRules to each API.
@@ -131,13 +144,14 @@ func (b *builder) exposure(c *Config, requested []HTTPAPI) exposure {
 		requested = slices.DeleteFunc(requested, func(api HTTPAPI) bool { return api == APIRegistry })
 	}
 	return exposure{
-		requested:       requested,
-		hasUsers:        len(c.Users()) > 0,
-		control:         c.Control,
-		hasAuthorizer:   b.hasAuthorizer(),
-		kafkaOnLoopback: c.servesKafkaOnlyOnLoopback(),
-		tlsFlag:         c.TLS().On,
-		httpTLSDecided:  b.own[ownHTTPTLS].origin.Kind != FromDefault || b.forTests,
+		requested:          requested,
+		hasUsers:           len(c.Users()) > 0,
+		control:            c.Control,
+		hasAuthorizer:      b.hasAuthorizer(),
+		kafkaOnLoopback:    c.servesKafkaOnlyOnLoopback(),
+		kafkaAuthenticates: c.allReachableListeners(b.authenticates),
+		tlsFlag:            c.TLS().On,
+		httpTLSDecided:     b.own[ownHTTPTLS].origin.Kind != FromDefault || b.forTests,
 	}
 }
 
@@ -147,9 +161,19 @@ func (c *Config) servesHTTPBeyondLoopback() bool {
 
 // servesKafkaOnlyOnLoopback is false for a dedicated controller, which has no listeners.
 func (c *Config) servesKafkaOnlyOnLoopback() bool {
-	return len(c.Listeners) > 0 && !slices.ContainsFunc(c.Listeners, func(l Listener) bool {
-		return slices.ContainsFunc(l.Addresses, isBeyondLoopback)
-	})
+	return len(c.Listeners) > 0 && !slices.ContainsFunc(c.Listeners, isReachable)
+}
+
+// allReachableListeners reports whether other machines reach a listener, and each that they reach meets a condition.
+func (c *Config) allReachableListeners(meets func(Listener) bool) bool {
+	isException := func(l Listener) bool { return isReachable(l) && !meets(l) }
+	return slices.ContainsFunc(c.Listeners, isReachable) && !slices.ContainsFunc(c.Listeners, isException)
+}
+
+func isReachable(l Listener) bool { return slices.ContainsFunc(l.Addresses, isBeyondLoopback) }
+
+func (b *builder) authenticates(l Listener) bool {
+	return l.Protocol.SASL() || b.requiresCertificate(l)
 }
 
 // isBeyondLoopback reports whether other machines may reach a HOST:PORT. An empty address stands for no listener.
@@ -175,9 +199,7 @@ func (b *builder) checkOpenBackups(c *Config) error {
 		enabledBy = b.own[ownControl]
 	}
 
-	authenticates := slices.ContainsFunc(c.Listeners, func(l Listener) bool {
-		return l.Protocol.SASL() || b.requiresCertificate(l)
-	})
+	authenticates := slices.ContainsFunc(c.Listeners, b.authenticates)
 	if authenticates && isBeyondLoopback(c.HTTP) && !b.hasAuthorizer() && !c.Control {
 		return enabledBy.problem(ownBackups, "Kafka clients must authenticate, but anyone who can reach %s could take a "+
 			"backup of all records. Pass --%s or --%s, a loopback address as --%s, or --%s off", c.HTTP, ownUser, ownUserFile,

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control/journal"
 	"github.com/kbroker/kbroker/internal/registry"
 )
@@ -178,7 +179,7 @@ func (c *call) about() (any, error) {
 	return c.features(), nil
 }
 
-// isAdmin reports whether the caller may use the request log, the control API and cluster links.
+// isAdmin reports whether the caller may use the request log and the control API.
 func (c *call) isAdmin() bool {
 	return !c.caller.LoggedIn || c.caller.MayOnCluster(kmsg.ACLOperationAlter)
 }
@@ -204,7 +205,7 @@ func (c *call) features() any {
 		Security: len(c.cfg.Users) > 0 || c.cfg.Authorizer || img.NumACLs() > 0}
 	about.Admin = c.isAdmin()
 	about.Tests = c.cfg.Journal != nil && about.Admin
-	about.Follows = c.cfg.Follows && about.Admin
+	about.Follows = c.cfg.Follows && c.caller.MayAdminister(config.APILinks)
 	about.Links = about.Follows && len(img.Links()) > 0
 	for range img.ScramUsers() {
 		about.Security = true

@@ -58,9 +58,9 @@ func (g *Guard) RejectCrossSite(next http.Handler, reject RejectFunc) http.Handl
 }
 
 // Admits reports whether the API responds to the machine that a request comes from.
-func (g *Guard) Admits(r *http.Request) bool {
-	return g.cfg.Remote[g.api].Rejection == "" || isLocal(r)
-}
+func (g *Guard) Admits(r *http.Request) bool { return g.admits(isLocal(r)) }
+
+func (g *Guard) admits(isLocal bool) bool { return isLocal || g.cfg.Remote[g.api].Rejection == "" }
 
 // Authenticate requires HTTP basic authentication as one of the broker's users, unless the broker has no users. It
 // attaches a Caller to each request.
@@ -73,7 +73,7 @@ func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler 
 		}
 
 		c := Caller{Session: auth.Session{Principal: auth.Anonymous, TLS: r.TLS != nil, Host: ipOf(r.RemoteAddr)}, guard: g,
-			request: r.Method + " " + r.URL.Path}
+			request: r.Method + " " + r.URL.Path, isLocal: isLocal(r)}
 		if g.cfg.Password != nil {
 			user, password, _ := r.BasicAuth()
 			if !g.cfg.Password(user, password) {
@@ -94,8 +94,7 @@ func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler 
 func (g *Guard) RequireAdmin(next http.Handler, reject RejectFunc) http.Handler {
 	return g.Authenticate(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := CallerOf(r.Context())
-		needsACL := c.LoggedIn || (g.cfg.Remote[g.api].NeedsACL && !isLocal(r))
-		if needsACL && !c.AuthorizeOnCluster(kmsg.ACLOperationAlter) {
+		if c.needsAdminACL(g.api) && !c.AuthorizeOnCluster(kmsg.ACLOperationAlter) {
 			reject(w, http.StatusForbidden, c.Session.Principal.String()+" is not authorized: this operation requires Alter on the cluster")
 			return
 		}
@@ -111,6 +110,20 @@ type Caller struct {
 	LoggedIn bool
 	guard    *Guard
 	request  string // the method and path
+	isLocal  bool
+}
+
+// needsAdminACL reports whether the ACLs decide if the caller is an administrator of an API.
+func (c Caller) needsAdminACL(api config.HTTPAPI) bool {
+	return c.LoggedIn || (c.guard.cfg.Remote[api].NeedsACL && !c.isLocal)
+}
+
+// MayAdminister reports whether RequireAdmin would pass the caller's requests to an API. It logs no denial.
+func (c Caller) MayAdminister(api config.HTTPAPI) bool {
+	if c.guard == nil || !c.guard.For(api).admits(c.isLocal) {
+		return false
+	}
+	return !c.needsAdminACL(api) || c.MayOnCluster(kmsg.ACLOperationAlter)
 }
 
 type callerKey struct{}
