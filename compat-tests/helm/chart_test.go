@@ -232,6 +232,24 @@ func TestChart_waits_until_Java_clients_resolve_a_replaced_pod_again(t *testing.
 	expect.Equal(t, "leadership delays with one in env", delays(own), []string{"65s"})
 }
 
+func TestChart_tells_its_brokers_whether_HTTP_is_encrypted(t *testing.T) {
+	for values, want := range map[string][]string{
+		"tls.enabled=true":  {"true"},
+		"tls.enabled=false": {"false"},
+		"env[0].name=KBROKER_LISTEN,env[0].value=SASL_SSL://:9092": {"false"},
+		"env[0].name=KBROKER_HTTP_TLS,env[0].value=on":             {"on"},
+		"env[0].name=KBROKER_TLS,env[0].value=on":                  nil, // false would open HTTP in clear
+	} {
+		var got []string
+		for _, variable := range render(t, "--set", values).pod.Containers[0].Env {
+			if variable.Name == "KBROKER_HTTP_TLS" {
+				got = append(got, variable.Value)
+			}
+		}
+		expect.Equal(t, "KBROKER_HTTP_TLS with "+values, got, want)
+	}
+}
+
 func TestChart_has_the_alerts_that_are_tested(t *testing.T) {
 	if !bytes.Equal(testkit.Must(os.ReadFile(chart+"/files/alerts.yml")),
 		testkit.Must(os.ReadFile("../../packaging/monitoring/alerts.yml"))) {

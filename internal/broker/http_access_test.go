@@ -166,14 +166,14 @@ func brokerKinds(t *testing.T) []brokerKind {
 		{"--tls and --http-tls=false", all{everywhere, tls, users, flags, {"http-tls": "false"}}, allUsers, ""},
 
 		{"a keystore", all{listen("SSL://:9092"), keystore, flags}, allOpen, ""},
-		{"a keystore and users", all{saslTLS, keystore, users, flags}, allUsers, ""},
+		{"a keystore and users", all{saslTLS, keystore, users, flags}, allUsers, allLocal},
 		{"a keystore, users and --http-tls", all{saslTLS, keystore, users, flags, {"http-tls": "true"}}, allUsers, ""},
 		{"a keystore, users and --http-tls=false", all{saslTLS, keystore, users, flags, {"http-tls": "false"}},
 			allUsers, ""},
 		{"a keystore and users beside plaintext",
 			all{listen("SASL_SSL://:9092 SASL_PLAINTEXT://:9094"), keystore, users, flags}, allUsers, ""},
 		{"a keystore and users beside plaintext on loopback",
-			all{listen("SASL_SSL://:9092 PLAINTEXT://127.0.0.1:9094"), keystore, users, flags}, allUsers, ""},
+			all{listen("SASL_SSL://:9092 PLAINTEXT://127.0.0.1:9094"), keystore, users, flags}, allUsers, allLocal},
 		{"a keystore and users on loopback", all{listen("SASL_SSL://127.0.0.1:9092"), keystore, users, flags},
 			allUsers, ""},
 	}
@@ -251,7 +251,8 @@ func TestHTTP_links_need_the_ACL_of_backups_and_the_console_offers_them_only_the
 
 func TestHTTP_a_rejection_of_another_machine_names_the_flag(t *testing.T) {
 	for flag, settings := range map[string][]brokerSettings{
-		"--user": {{"listen": "SASL_PLAINTEXT://:9092", "kafka:sasl.enabled.mechanisms": sasl.ScramSHA256}},
+		"--user":     {{"listen": "SASL_PLAINTEXT://:9092", "kafka:sasl.enabled.mechanisms": sasl.ScramSHA256}},
+		"--http-tls": {{"listen": "SASL_SSL://:9092", "user": "root:secret"}, withKeystore(t)},
 	} {
 		b := startExposed(t, append(settings, brokerSettings{"ui": "read", "follow-control": "on"})...)
 		for _, request := range []string{"GET /ui", "POST /follow"} {

@@ -58,7 +58,9 @@ type exposure struct {
 	kafkaOnLoopback bool
 	// kafkaAuthenticates is set if other machines reach a Kafka listener, and must authenticate at each that they reach.
 	kafkaAuthenticates bool
-	tlsFlag            bool
+	// kafkaEncrypts is like kafkaAuthenticates, for TLS.
+	kafkaEncrypts bool
+	tlsFlag       bool
 	// httpTLSDecided is set if --http-tls is given, with either value, or if this is a test broker.
 	httpTLSDecided bool
 }
@@ -76,6 +78,11 @@ var remoteRules = []remoteRule{
 	{
 		apis:    allAPIs,
 		applies: func(e exposure, _ HTTPAPI) bool { return e.tlsFlag && !e.httpTLSDecided },
+		access:  rejectUnencrypted,
+	},
+	{
+		apis:    allAPIs,
+		applies: func(e exposure, _ HTTPAPI) bool { return e.kafkaEncrypts && e.hasUsers && !e.httpTLSDecided },
 		access:  rejectUnencrypted,
 	},
 	{
@@ -98,8 +105,8 @@ var remoteRules = []remoteRule{
 }
 
 func rejectUnencrypted(HTTPAPI) RemoteAccess {
-	return RemoteAccess{Rejection: "this path responds only to connections from loopback, because the broker has --" +
-		ownTLS + ", but its HTTP port is not encrypted. Start the broker with --" + ownHTTPTLS + ", or with --" +
+	return RemoteAccess{Rejection: "this path responds only to connections from loopback, because the broker uses " +
+		"TLS, but its HTTP port is not encrypted. Start the broker with --" + ownHTTPTLS + ", or with --" +
 		ownHTTPTLS + "=false to allow passwords and records in clear"}
 }
 
@@ -150,6 +157,7 @@ func (b *builder) exposure(c *Config, requested []HTTPAPI) exposure {
 		hasAuthorizer:      b.hasAuthorizer(),
 		kafkaOnLoopback:    c.servesKafkaOnlyOnLoopback(),
 		kafkaAuthenticates: c.allReachableListeners(b.authenticates),
+		kafkaEncrypts:      c.allReachableListeners(func(l Listener) bool { return l.Protocol.TLS() }),
 		tlsFlag:            c.TLS().On,
 		httpTLSDecided:     b.own[ownHTTPTLS].origin.Kind != FromDefault || b.forTests,
 	}

@@ -22,8 +22,9 @@ var tlsSettings = []ownSetting{
 	{name: ownTLSCert, argument: "FILE", doc: "PEM file with the broker's certificate chain. Implies --tls."},
 	{name: ownTLSKey, argument: "FILE", doc: "PEM file with the private key of --tls-cert."},
 	{name: ownHTTPTLS, argument: "BOOL", fallback: "false", boolean: true,
-		doc: "Enable TLS on the --http listener, with the same certificate as the Kafka listeners. With --tls, set " +
-			"it to true or false, or else other machines get only health checks and metrics."},
+		doc: "Enable TLS on the --http listener, with the same certificate as the Kafka listeners. With --tls, or " +
+			"with users and only TLS listeners beyond loopback, set it to true or false, or else other machines get " +
+			"only health checks and metrics."},
 }
 
 // TLS holds kbroker's own TLS flags. A listener that has a key store in Kafka's properties uses that instead.

@@ -57,6 +57,13 @@ securityContext:
 {{- if and (or $sasl (and $tls $certificates)) (not $http) }}true{{ end }}
 {{- end }}
 
+{{/* Not empty if env sets one of kbroker's own TLS flags. Whether HTTP may be in clear is then left to env too. */}}
+{{- define "kbroker.envHasTLSFlag" -}}
+{{- range .Values.env }}
+{{- if has .name (list "KBROKER_HTTP_TLS" "KBROKER_TLS" "KBROKER_TLS_CERT") }}true{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* What kbroker commands need to connect: the brokers' CA, in addition to the image's public CAs, and credentials. */}}
 {{- define "kbroker.accessEnv" -}}
 {{- if .Values.tls.enabled }}

@@ -90,6 +90,8 @@ spec:
             - {name: KBROKER_HTTP_TLS, value: "true"}
             - {name: KBROKER_TLS_CERT, value: /etc/kbroker/tls/tls.crt}
             - {name: KBROKER_TLS_KEY, value: /etc/kbroker/tls/tls.key}
+            {{- else if not (include "kbroker.envHasTLSFlag" .) }}
+            - {name: KBROKER_HTTP_TLS, value: "false"} # other pods are served even if settings encrypt the Kafka port
             {{- end }}
             {{- include "kbroker.accessEnv" . | nindent 12 }}
             {{- if (.Values.backup).enabled }}
