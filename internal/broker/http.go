@@ -15,6 +15,7 @@ import (
 // in either case.
 func (b *Broker) startHTTP(ctx context.Context) (err error) {
 	b.newHTTPServer()
+	b.logLoopbackPaths()
 	if b.options.SharedHTTPPorts {
 		return nil
 	}
@@ -63,7 +64,7 @@ func (b *Broker) newHTTPServer() {
 		Self:    b.view.Self(),
 		Pprof:   b.cfg.Pprof,
 		NoUsers: b.cfg.NoHTTPUsers,
-		Guard:   security.NewHTTPGuard(b.cfg, b.authorizer, b.denials),
+		Guard:   security.NewHTTPGuard(b.cfg, b.authorizer, b.denials, b.loggers.Logger("httpapi")),
 		Logger:  b.loggers.Logger("httpapi"),
 
 		Topics: metrics, Coordinators: metrics, Connections: metrics, Disk: metrics, Cleaner: metrics,

@@ -30,6 +30,8 @@ var (
 type RemoteAccess struct {
 	// Rejection, if set, is why they are all rejected, with the remedy.
 	Rejection string
+	// Flag is the flag that ends the rejection, as a user would write it.
+	Flag string
 	// NeedsACL is set if an anonymous caller needs the permission that a user would need.
 	NeedsACL bool
 }
@@ -104,28 +106,33 @@ var remoteRules = []remoteRule{
 	},
 }
 
+const onlyLoopback = "this path responds only to connections from loopback, "
+
 func rejectUnencrypted(HTTPAPI) RemoteAccess {
-	return RemoteAccess{Rejection: "this path responds only to connections from loopback, because the broker uses " +
-		"TLS, but its HTTP port is not encrypted. Start the broker with --" + ownHTTPTLS + ", or with --" +
-		ownHTTPTLS + "=false to allow passwords and records in clear"}
+	const flag = "--" + ownHTTPTLS
+	return RemoteAccess{Flag: flag, Rejection: onlyLoopback + "because the broker uses TLS, but its HTTP port is not " +
+		"encrypted. Start the broker with " + flag + ", or with " + flag + "=false to allow passwords and records in clear"}
 }
 
 func rejectLikeKafka(api HTTPAPI) RemoteAccess {
-	remedy := "--" + ownUser
-	switch {
-	case api == APIConsole:
-		remedy = "--ui read or --ui write, or with " + remedy
-	case api != APIWithoutFlag:
-		remedy = "--" + string(api) + " on, or with " + remedy
+	const orUser = ", or with --" + ownUser
+	flag := "--" + string(api) + " on"
+	remedy := flag + orUser
+	switch api {
+	case APIConsole:
+		flag, remedy = "--ui read", "--ui read or --ui write"+orUser
+	case APIWithoutFlag:
+		flag, remedy = "--"+ownUser, "--"+ownUser
 	}
-	return RemoteAccess{Rejection: "this path responds only to connections from loopback, like the broker's Kafka " +
-		"listeners. To serve other machines, start the broker with " + remedy}
+	return RemoteAccess{Flag: flag, Rejection: onlyLoopback + "like the broker's Kafka listeners. To serve other " +
+		"machines, start the broker with " + remedy}
 }
 
 func rejectAnonymous(HTTPAPI) RemoteAccess {
-	return RemoteAccess{Rejection: "this path responds only to connections from loopback, because Kafka clients must " +
-		"authenticate, but HTTP has no users. Start the broker with --" + ownUser + " or --" + ownUserFile +
-		", which also makes the schema registry ask for a login"}
+	const flag = "--" + ownUser
+	return RemoteAccess{Flag: flag, Rejection: onlyLoopback + "because Kafka clients must authenticate, but HTTP has no " +
+		"users. Start the broker with " + flag + " or --" + ownUserFile + ", which also makes the schema registry ask " +
+		"for a login"}
 }
 
 // remoteAccess applies remoteRules to each API.
@@ -161,6 +168,14 @@ func (b *builder) exposure(c *Config, requested []HTTPAPI) exposure {
 		tlsFlag:            c.TLS().On,
 		httpTLSDecided:     b.own[ownHTTPTLS].origin.Kind != FromDefault || b.forTests,
 	}
+}
+
+// IsAPIReachable reports whether other machines may reach a port that has an API's paths.
+func (c *Config) IsAPIReachable(api HTTPAPI) bool {
+	if api == APIRegistry { // it may have ports of its own
+		return c.servesHTTPBeyondLoopback()
+	}
+	return isBeyondLoopback(c.HTTP)
 }
 
 func (c *Config) servesHTTPBeyondLoopback() bool {

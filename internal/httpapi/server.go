@@ -19,6 +19,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/histogram"
 	"github.com/kbroker/kbroker/internal/base/httpjson"
+	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/wire"
@@ -102,6 +103,8 @@ type Server struct {
 	scrapes    chan struct{} // semaphore for concurrent /metrics requests
 	profiles   chan struct{} // semaphore for concurrent requests for profiles
 
+	wrongProtocols *logger.Limiter
+
 	routes []Route
 	// handler serves the HTTP port. It passes requests to registry or to mux, which has all other routes.
 	handler, registry http.Handler
@@ -129,6 +132,7 @@ func New(deps Deps) *Server {
 	if s.deps.Pprof {
 		enableHeapSampling()
 	}
+	s.wrongProtocols = logger.NewLimiter(s.deps.Logger, maxWrongProtocolLines, maxWrongProtocolLinesPerHost)
 	s.mount()
 	return s
 }
@@ -151,7 +155,7 @@ func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler) erro
 		MaxHeaderBytes: maxHeaderBytes, ErrorLog: slog.NewLogLogger(s.deps.Logger.Handler(), slog.LevelDebug),
 	}
 	served := make(chan error, 1)
-	go func() { served <- server.Serve(l) }()
+	go func() { served <- server.Serve(watchedListener{l, s.deps.Logger, s.wrongProtocols}) }()
 	select {
 	case err := <-served:
 		return err

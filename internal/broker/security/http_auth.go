@@ -1,6 +1,7 @@
 package security
 
 import (
+	"log/slog"
 	"net"
 	"os"
 	"slices"
@@ -18,9 +19,10 @@ import (
 
 // NewHTTPGuard creates the authentication and authorization for all HTTP routes. authorizer returns nil while the ACLs
 // are unknown, and nothing is allowed then.
-func NewHTTPGuard(cfg *config.Config, authorizer func() handlers.Authorizer, denials *audit.Denials) *httpauth.Guard {
+func NewHTTPGuard(cfg *config.Config, authorizer func() handlers.Authorizer, denials *audit.Denials,
+	log *slog.Logger) *httpauth.Guard {
 	guard := httpauth.Config{Names: browserNames(cfg), Password: httpUsers(cfg), Denials: denials,
-		Remote: cfg.RemoteAccess}
+		Remote: cfg.RemoteAccess, Logger: log}
 	if cfg.Static.Authorizer() != nil {
 		guard.Allowed = func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 			a := authorizer()

@@ -7,13 +7,16 @@
 package httpauth
 
 import (
+	"cmp"
 	"context"
+	"log/slog"
 	"net/http"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/auth"
 	"github.com/kbroker/kbroker/internal/auth/audit"
+	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -29,19 +32,34 @@ type Config struct {
 	Denials *audit.Denials
 	// Remote says what each API asks of callers on other machines.
 	Remote map[config.HTTPAPI]config.RemoteAccess
+	// Logger logs wrong passwords. It may be nil.
+	Logger *slog.Logger
 }
+
+// These limit the lines of a minute about wrong passwords.
+const (
+	maxFailureLines        = 600
+	maxFailureLinesPerHost = 10
+)
 
 // Guard provides the access control middleware. It is safe for concurrent use.
 type Guard struct {
-	cfg Config
-	api config.HTTPAPI
+	cfg      Config
+	api      config.HTTPAPI
+	failures *logger.Limiter
 }
 
 // New returns the Guard of the paths that have no flag of their own.
-func New(cfg Config) *Guard { return &Guard{cfg: cfg, api: config.APIWithoutFlag} }
+func New(cfg Config) *Guard {
+	log := cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	return &Guard{cfg: cfg, api: config.APIWithoutFlag,
+		failures: logger.NewLimiter(log, maxFailureLines, maxFailureLinesPerHost)}
+}
 
 // For returns the Guard of an API.
-func (g *Guard) For(api config.HTTPAPI) *Guard { return &Guard{cfg: g.cfg, api: api} }
+func (g *Guard) For(api config.HTTPAPI) *Guard {
+	return &Guard{cfg: g.cfg, api: api, failures: g.failures}
+}
 
 // RejectFunc writes the response to a rejected request, in the error format that the request's path uses.
 type RejectFunc func(w http.ResponseWriter, status int, reason string)
@@ -75,8 +93,11 @@ func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler 
 		c := Caller{Session: auth.Session{Principal: auth.Anonymous, TLS: r.TLS != nil, Host: ipOf(r.RemoteAddr)}, guard: g,
 			request: r.Method + " " + r.URL.Path, isLocal: isLocal(r)}
 		if g.cfg.Password != nil {
-			user, password, _ := r.BasicAuth()
+			user, password, given := r.BasicAuth()
 			if !g.cfg.Password(user, password) {
+				if given { // browsers and many clients first try without a password
+					g.logFailure(r, c)
+				}
 				w.Header().Set("WWW-Authenticate", `Basic realm="kbroker", charset="UTF-8"`)
 				reject(w, http.StatusUnauthorized, "authentication required; log in as one of the broker's users, for example with curl --user "+
 					"NAME:PASSWORD")
@@ -87,6 +108,13 @@ func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler 
 		ctx := audit.WithActor(r.Context(), audit.ActorOf(&c.Session))
 		next.ServeHTTP(w, r.WithContext(context.WithValue(ctx, callerKey{}, c)))
 	})
+}
+
+// logFailure logs a wrong password. As for SASL, the line has no user name, because that may be a misplaced password.
+func (g *Guard) logFailure(r *http.Request, c Caller) {
+	g.failures.Log(slog.LevelWarn, c.Session.Host.String(), "HTTP authentication failed",
+		slog.String("remote", r.RemoteAddr), slog.String("request", logger.Untrusted(c.request)),
+		slog.String("reason", "invalid user name or password"))
 }
 
 // RequireAdmin is like Authenticate, for paths that bypass all ACLs, such as the control API. The user needs the Alter
