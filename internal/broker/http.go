@@ -54,6 +54,8 @@ func (b *Broker) newHTTPServer() {
 	if b.cfg.Control {
 		controlAPI = b.options.wrapAPI(b.Control().Handler())
 	}
+	guard := security.NewHTTPGuard(b.cfg, security.HTTPGuardDeps{Authorizer: b.authorizer, StoredLogins: b.storedLogins,
+		Denials: b.denials, Logger: b.loggers.Logger("httpapi")})
 	b.newRegistry()
 
 	metrics := b.view.Metrics()
@@ -64,7 +66,7 @@ func (b *Broker) newHTTPServer() {
 		Self:    b.view.Self(),
 		Pprof:   b.cfg.Pprof,
 		NoUsers: b.cfg.NoHTTPUsers,
-		Guard:   security.NewHTTPGuard(b.cfg, b.authorizer, b.denials, b.loggers.Logger("httpapi")),
+		Guard:   guard,
 		Logger:  b.loggers.Logger("httpapi"),
 
 		Topics: metrics, Coordinators: metrics, Connections: metrics, Disk: metrics, Cleaner: metrics,

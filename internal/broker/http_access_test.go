@@ -64,9 +64,9 @@ var accessPolicies = map[string]string{
 	"off":   "disabled disabled disabled disabled disabled",
 	"local": "loopback loopback loopback loopback loopback",
 	"acl":   "denied denied denied denied denied",
-	"user":  "401 401 served served 401",
-	"flag":  "401 401 served served 401",
-	"admin": "401 401 served denied 401",
+	"user":  "401 401 served served served",
+	"flag":  "401 401 served served stored",
+	"admin": "401 401 served denied stored",
 }
 
 // outcomeOf names what the guard has done with a request.
@@ -79,6 +79,8 @@ func outcomeOf(w *httptest.ResponseRecorder) string {
 		return "served"
 	case says("only to connections from loopback"):
 		return "loopback"
+	case says("not for stored SCRAM users"):
+		return "stored"
 	case says("requires Alter on the cluster"):
 		return "denied"
 	case says("disabled"), says("is off"), says("is not available over HTTP"), says("only in the dev profile"):

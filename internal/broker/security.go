@@ -39,6 +39,15 @@ func (b *Broker) storedCredentials() security.Stored {
 	return security.Stored{Image: s.node.Image(), Tokens: s.tokens}
 }
 
+// storedLogins returns nil unless the broker is ready, because its metadata may lack users until then.
+func (b *Broker) storedLogins() *security.StoredLogins {
+	live := b.live()
+	if live == nil || !b.ready.Load() {
+		return nil
+	}
+	return &security.StoredLogins{Image: live.node.Image(), Servers: b.saslServers}
+}
+
 // authorizer returns nil until the state exists.
 func (b *Broker) authorizer() handlers.Authorizer {
 	if live := b.live(); live != nil {

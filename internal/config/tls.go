@@ -104,6 +104,11 @@ func (l Layers) ClientAuth(listener Listener) string {
 	return l.OfListener(listener.Name, clientAuth)
 }
 
+// RequiresCertificate reports whether a listener accepts only clients with a certificate.
+func (l Layers) RequiresCertificate(listener Listener) bool {
+	return listener.Protocol.TLS() && strings.EqualFold(trim(l.ClientAuth(listener)), "required")
+}
+
 // listenerOfAddress returns the listener name for --listen addresses without a NAME:// prefix.
 func (b *builder) listenerOfAddress() (string, error) {
 	t, err := tlsOf(b.own)

@@ -132,7 +132,7 @@ func (b *builder) checkUsers(c *Config) error {
 // requiresCertificate reports whether a listener accepts only clients with a certificate.
 func (b *builder) requiresCertificate(l Listener) bool {
 	layers := Layers{Static: &Static{settings: b.kafka}} // checkProperties has validated the values
-	return l.Protocol.TLS() && strings.EqualFold(layers.ClientAuth(l), "required")
+	return layers.RequiresCertificate(l)
 }
 
 // checkEmptyUserFile prevents an empty file, such as an unpopulated secret, from disabling authentication.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/control/journal"
 	"github.com/kbroker/kbroker/internal/control/message"
+	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 )
 
 const (
@@ -25,6 +26,9 @@ const (
 func (c *call) authorizeRequestLog() error {
 	if c.cfg.Journal == nil {
 		return statusErrorf(http.StatusNotFound, "requests are only recorded if the control API is enabled (--control=on)")
+	}
+	if c.caller.IsStored {
+		return statusErrorf(http.StatusForbidden, httpauth.NotForStoredUsers)
 	}
 	if c.caller.LoggedIn {
 		return c.authorizeCluster(kmsg.ACLOperationAlter)

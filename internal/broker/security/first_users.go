@@ -1,8 +1,8 @@
 package security
 
 import (
-	"bytes"
 	"context"
+	"crypto/hmac"
 	"crypto/rand"
 	"log/slog"
 
@@ -81,7 +81,7 @@ func (f FirstUsers) addImageUsers(ctx context.Context) error {
 func isPassword(mechanism, password string, c metadata.ScramCredential) bool {
 	salted, err := sasl.SaltedPassword(mechanism, password, c.Salt, int(c.Iterations))
 	return err == nil &&
-		bytes.Equal(c.StoredKey, sasl.NewCredential(mechanism, salted, c.Salt, int(c.Iterations)).StoredKey)
+		hmac.Equal(c.StoredKey, sasl.NewCredential(mechanism, salted, c.Salt, int(c.Iterations)).StoredKey)
 }
 
 func (f FirstUsers) addScramUser(ctx context.Context, mechanism, user string, c sasl.Credential) error {

@@ -17,15 +17,26 @@ import (
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 )
 
-// NewHTTPGuard creates the authentication and authorization for all HTTP routes. authorizer returns nil while the ACLs
-// are unknown, and nothing is allowed then.
-func NewHTTPGuard(cfg *config.Config, authorizer func() handlers.Authorizer, denials *audit.Denials,
-	log *slog.Logger) *httpauth.Guard {
-	guard := httpauth.Config{Names: browserNames(cfg), Password: httpUsers(cfg), Denials: denials,
-		Remote: cfg.RemoteAccess, Logger: log}
+// HTTPGuardDeps is what NewHTTPGuard needs from the broker.
+type HTTPGuardDeps struct {
+	// Authorizer returns nil while the ACLs are unknown, and nothing is allowed then.
+	Authorizer func() handlers.Authorizer
+	// StoredLogins returns nil while the metadata may lack users.
+	StoredLogins func() *StoredLogins
+	Denials      *audit.Denials
+	Logger       *slog.Logger
+}
+
+// NewHTTPGuard creates the authentication and authorization for all HTTP routes.
+func NewHTTPGuard(cfg *config.Config, deps HTTPGuardDeps) *httpauth.Guard {
+	guard := httpauth.Config{Names: browserNames(cfg), Password: httpUsers(cfg), Denials: deps.Denials,
+		Remote: cfg.RemoteAccess, Logger: deps.Logger}
+	if slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Protocol.SASL() }) {
+		guard.Stored = newStoredUsers(cfg, deps.StoredLogins).check
+	}
 	if cfg.Static.Authorizer() != nil {
 		guard.Allowed = func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
-			a := authorizer()
+			a := deps.Authorizer()
 			return a != nil && a.Allowed(s, op, kind, name)
 		}
 	}
@@ -48,8 +59,7 @@ func browserNames(cfg *config.Config) []string {
 	return slices.DeleteFunc(append(names, machine), func(name string) bool { return name == "" })
 }
 
-// httpUsers returns a password check for the users of --user, the only ones that can authenticate over HTTP. It returns
-// nil if there are none.
+// httpUsers returns a password check for the users of --user, or nil if there are none.
 func httpUsers(cfg *config.Config) func(user, password string) bool {
 	if len(cfg.Users()) == 0 {
 		return nil

@@ -11,6 +11,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"net/netip"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -26,6 +27,9 @@ type Config struct {
 	Names []string
 	// Password reports whether a user has this password. If it is nil, there are no users and callers are anonymous.
 	Password func(user, password string) bool
+	// Stored is like Password, for the users in the cluster's metadata. It is used only if Password is set, and may be
+	// nil. An error says why the password can't be checked now.
+	Stored func(ctx context.Context, from netip.Addr, user, password string) (bool, error)
 	// Allowed reports whether a client may perform op on a resource. If it is nil, everything is allowed.
 	Allowed func(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool
 	// Denials logs the requests that Allowed denies. It may be nil.
@@ -93,21 +97,40 @@ func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler 
 		c := Caller{Session: auth.Session{Principal: auth.Anonymous, TLS: r.TLS != nil, Host: ipOf(r.RemoteAddr)}, guard: g,
 			request: r.Method + " " + r.URL.Path, isLocal: isLocal(r)}
 		if g.cfg.Password != nil {
-			user, password, given := r.BasicAuth()
-			if !g.cfg.Password(user, password) {
-				if given { // browsers and many clients first try without a password
-					g.logFailure(r, c)
-				}
+			if err := g.logIn(r, &c); err != nil {
+				reject(w, http.StatusServiceUnavailable, err.Error())
+				return
+			}
+			if !c.LoggedIn {
 				w.Header().Set("WWW-Authenticate", `Basic realm="kbroker", charset="UTF-8"`)
 				reject(w, http.StatusUnauthorized, "authentication required; log in as one of the broker's users, for example with curl --user "+
 					"NAME:PASSWORD")
 				return
 			}
-			c.Session.Principal, c.Session.Mechanism, c.LoggedIn = auth.User(user), "PLAIN", true
 		}
 		ctx := audit.WithActor(r.Context(), audit.ActorOf(&c.Session))
 		next.ServeHTTP(w, r.WithContext(context.WithValue(ctx, callerKey{}, c)))
 	})
+}
+
+// logIn makes c the user that a request names, if the request has that user's password.
+func (g *Guard) logIn(r *http.Request, c *Caller) (err error) {
+	user, password, given := r.BasicAuth()
+	c.LoggedIn = g.cfg.Password(user, password)
+	if given && !c.LoggedIn && g.cfg.Stored != nil {
+		if c.IsStored, err = g.cfg.Stored(r.Context(), c.Session.Host, user, password); err != nil {
+			return err
+		}
+		c.LoggedIn = c.IsStored
+	}
+
+	switch {
+	case c.LoggedIn:
+		c.Session.Principal, c.Session.Mechanism = auth.User(user), "PLAIN"
+	case given: // browsers and many clients first try without a password
+		g.logFailure(r, *c)
+	}
+	return nil
 }
 
 // logFailure logs a wrong password. As for SASL, the line has no user name, because that may be a misplaced password.
@@ -117,11 +140,18 @@ func (g *Guard) logFailure(r *http.Request, c Caller) {
 		slog.String("reason", "invalid user name or password"))
 }
 
+// NotForStoredUsers is the reason for rejecting a stored user's request that needs Alter on the cluster.
+const NotForStoredUsers = "this operation is only for the users of --user and --user-file, not for stored SCRAM users"
+
 // RequireAdmin is like Authenticate, for paths that bypass all ACLs, such as the control API. The user needs the Alter
 // permission on the cluster. That permission is enough, because a user who has it can create any ACL anyway.
 func (g *Guard) RequireAdmin(next http.Handler, reject RejectFunc) http.Handler {
 	return g.Authenticate(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := CallerOf(r.Context())
+		if c.IsStored {
+			reject(w, http.StatusForbidden, NotForStoredUsers)
+			return
+		}
 		if c.needsAdminACL(g.api) && !c.AuthorizeOnCluster(kmsg.ACLOperationAlter) {
 			reject(w, http.StatusForbidden, c.Session.Principal.String()+" is not authorized: this operation requires Alter on the cluster")
 			return
@@ -136,6 +166,9 @@ type Caller struct {
 	Session auth.Session
 	// LoggedIn is false for the anonymous callers of a broker without users.
 	LoggedIn bool
+	// IsStored is set for a user from the cluster's metadata. Over HTTP, such a user never has Alter on the cluster:
+	// without an authorizer every user would, and could then take backups or reset the broker.
+	IsStored bool
 	guard    *Guard
 	request  string // the method and path
 	isLocal  bool
@@ -184,6 +217,9 @@ func (c Caller) AuthorizeOnCluster(op kmsg.ACLOperation) bool {
 // May is like Authorize, for a check that denies nothing: it decides what to show, or has another check as its
 // fallback.
 func (c Caller) May(op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
+	if c.IsStored && op == kmsg.ACLOperationAlter && kind == kmsg.ACLResourceTypeCluster {
+		return false
+	}
 	return c.guard != nil && (c.guard.cfg.Allowed == nil || c.guard.cfg.Allowed(&c.Session, op, kind, name))
 }
 
