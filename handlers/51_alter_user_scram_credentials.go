@@ -1,6 +1,8 @@
 package handlers
 
 import (
+	"slices"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/wire"
@@ -18,10 +20,10 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 	var results []metadata.ScramResult
 	var err error
 	if h.mayCluster(r, kmsg.ACLOperationAlter) {
-		others, rejected := h.withoutStaticUsers(op)
+		others, rejected := h.withoutStaticUpsertions(op)
 		var result any
 		if result, err = h.submitChange(r, maxAdminWait, others); err == nil {
-			results = append(result.([]metadata.ScramResult), rejected...)
+			results = append(h.explainStaticDeletions(result.([]metadata.ScramResult)), rejected...)
 		}
 	} else {
 		err = metadata.NewAPIError(kerr.ClusterAuthorizationFailed, "Cluster authorization failed.")
@@ -54,33 +56,44 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// withoutStaticUsers removes the users defined by --user from an operation, and returns an error for each of them. A
-// change to such a user would be stored, but the old password would keep working.
-func (h *Handlers) withoutStaticUsers(op metadata.AlterScramCredentials) (others metadata.AlterScramCredentials,
+// withoutStaticUpsertions removes the users defined by --user from an operation if it sets their passwords, and returns
+// an error for each of them. Such a password would be stored, but the old one would keep working.
+func (h *Handlers) withoutStaticUpsertions(op metadata.AlterScramCredentials) (others metadata.AlterScramCredentials,
 	rejected []metadata.ScramResult) {
-	seen := map[string]bool{}
-	own := func(user string) bool {
-		_, is := h.StaticUsers[user]
-		if is && !seen[user] {
-			seen[user] = true
-			rejected = append(rejected, metadata.ScramResult{User: user,
-				Err: metadata.NewAPIError(kerr.UnacceptableCredential,
-					"This user is defined by the broker's --user or --user-file flag. To change the user, edit the flag or "+
-						"the file and restart the broker.")})
+	isRejected := map[string]bool{}
+	for _, u := range op.Upsertions {
+		switch _, isStatic := h.StaticUsers[u.User]; {
+		case !isStatic:
+			others.Upsertions = append(others.Upsertions, u)
+		case !isRejected[u.User]:
+			isRejected[u.User] = true
+			rejected = append(rejected, metadata.ScramResult{User: u.User, Err: staticUserError()})
 		}
-		return is
 	}
 	for _, d := range op.Deletions {
-		if !own(d.User) {
+		if !isRejected[d.User] { // a user's changes succeed or fail together
 			others.Deletions = append(others.Deletions, d)
 		}
 	}
-	for _, u := range op.Upsertions {
-		if !own(u.User) {
-			others.Upsertions = append(others.Upsertions, u)
+	return others, rejected
+}
+
+// explainStaticDeletions replaces the error for deleting a user who is defined by --user, and has no such stored
+// credential. One that is stored can be deleted, because it would apply again once the flag no longer has the user.
+func (h *Handlers) explainStaticDeletions(results []metadata.ScramResult) []metadata.ScramResult {
+	results = slices.Clone(results)
+	for i, r := range results {
+		_, isStatic := h.StaticUsers[r.User]
+		if code, _ := codeAndMessage(r.Err); isStatic && code == kerr.ResourceNotFound.Code {
+			results[i].Err = staticUserError()
 		}
 	}
-	return others, rejected
+	return results
+}
+
+func staticUserError() *metadata.APIError {
+	return metadata.NewAPIError(kerr.UnacceptableCredential, "This user is defined by the broker's --user or "+
+		"--user-file flag. To change the user, edit the flag or the file and restart the broker.")
 }
 
 func scramAlterations(req *kmsg.AlterUserSCRAMCredentialsRequest) (op metadata.AlterScramCredentials) {

@@ -5,6 +5,8 @@ import (
 	"crypto/hmac"
 	"crypto/rand"
 	"log/slog"
+	"maps"
+	"slices"
 
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -24,17 +26,37 @@ type FirstUsers struct {
 // Add creates the users that were defined by kafka-storage format, and those from a container image's
 // environment variables. Existing users are left unchanged, since another broker of the cluster may have created them.
 func (f FirstUsers) Add(ctx context.Context) error {
-	if err := f.addImageUsers(ctx); err != nil || f.Config.InMemory() {
+	if err := f.addImageUsers(ctx); err != nil {
 		return err
+	}
+	if err := f.addFormattedUsers(ctx); err != nil {
+		return err
+	}
+	f.warnOfOverriddenUsers()
+	return nil
+}
+
+// warnOfOverriddenUsers names the stored users that --user defines too. Removing one from the flag doesn't remove the
+// user, but brings the stored password back.
+func (f FirstUsers) warnOfOverriddenUsers() {
+	img := f.Node.Image()
+	for _, user := range slices.Sorted(maps.Keys(f.Config.Users())) {
+		if len(img.ScramMechanisms(user)) > 0 {
+			f.Log.Warn("a user of --user or --user-file also has a stored password, which applies if the user is "+
+				"removed from there; delete it with kbroker user delete", "user", user)
+		}
+	}
+}
+
+func (f FirstUsers) addFormattedUsers(ctx context.Context) error {
+	if f.Config.InMemory() {
+		return nil
 	}
 	users, err := firstusers.Read(f.MetadataDir)
 	if err != nil || len(users) == 0 {
 		return err
 	}
 	for _, u := range users {
-		if _, own := f.Config.Users()[u.Name]; own {
-			f.Log.Warn("user is defined by both kafka-storage format and --user; using the password from --user", "user", u.Name)
-		}
 		if _, exists := f.Node.Image().ScramCredential(u.Mechanism, u.Name); exists {
 			continue
 		}
