@@ -5,7 +5,8 @@
 // through the small interfaces in deps.go. Each Server has its own counters, so any number of brokers can run in one
 // process.
 //
-// Package httpauth authenticates and authorizes the requests. By default, the server listens on loopback only.
+// routes.go has the table of all routes, which says who may call each. Package httpauth enforces that. By default, the
+// server listens on loopback only.
 package httpapi
 
 import (
@@ -18,6 +19,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/histogram"
 	"github.com/kbroker/kbroker/internal/base/httpjson"
+	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/wire"
@@ -60,15 +62,16 @@ type Deps struct {
 	Console http.Handler
 	// Registry is the schema registry, or nil if it is disabled.
 	Registry *Registry
-	// Links is nil if cluster links are disabled.
+	// Links provides the metrics of cluster links.
 	Links *Links
+	// Follow serves /follow and the paths below it. It is nil if links can't be managed over HTTP.
+	Follow http.Handler
 	// Redpanda serves parts of Redpanda's Admin API.
 	Redpanda RedpandaAdmin
 	// Self provides the data for /status and /config.
-	Self Self
-	// Backup serves everything below /backup/. It authenticates requests itself.
-	Backup http.Handler
-	// Tier serves POST /tier/{action}. It authenticates requests itself.
+	Self    Self
+	Backups Backups
+	// Tier serves POST /tier/{action}. It is nil if backups are disabled.
 	Tier http.Handler
 	// Scrub serves POST /scrub.
 	Scrub Scrub
@@ -82,6 +85,16 @@ type Deps struct {
 	Logger *slog.Logger
 }
 
+// Backups is the API that kbroker backup calls.
+type Backups struct {
+	// Handler serves everything below /backup/. It is nil if backups are disabled.
+	Handler http.Handler
+	// Reject writes an error in the format that the command expects.
+	Reject httpauth.RejectFunc
+	// OnController is set on a dedicated controller, which has no records.
+	OnController bool
+}
+
 // Server serves HTTP requests and counts Kafka requests.
 type Server struct {
 	deps       Deps
@@ -89,7 +102,15 @@ type Server struct {
 	rebalances rebalanceStats
 	scrapes    chan struct{} // semaphore for concurrent /metrics requests
 	profiles   chan struct{} // semaphore for concurrent requests for profiles
-	handler    http.Handler
+
+	wrongProtocols *logger.Limiter
+
+	routes []Route
+	// handler serves the HTTP port. It passes requests to registry or to mux, which has all other routes.
+	handler, registry http.Handler
+	mux               *http.ServeMux
+	// registryAPI is registry without the checks of browser requests, or nil if the registry is disabled.
+	registryAPI http.Handler
 }
 
 // New creates a Server without starting it.
@@ -105,34 +126,14 @@ func New(deps Deps) *Server {
 	if s.deps.Guard == nil {
 		s.deps.Guard = httpauth.New(httpauth.Config{})
 	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", s.index)
-	mux.HandleFunc("GET /live", s.live)
-	mux.HandleFunc("GET /ready", s.ready)
-	mux.Handle("GET /metrics", s.scrape())
-	mux.HandleFunc("GET /cluster", s.cluster)
-	s.handleSelf(mux)
-	s.handleScrub(mux)
-	s.handlePprof(mux)
-	s.handleRedpanda(mux)
-	mux.HandleFunc("GET /advertised", s.getAdvertised)
-	mux.Handle("PUT /advertised", s.advertise())
-	mux.Handle("/v1/", s.control())
-	mux.Handle("/ui", s.console())
-	mux.Handle("/ui/", s.console())
-	mux.HandleFunc("/subjects", s.subjectsHint)
-	mux.HandleFunc("/subjects/", s.subjectsHint)
-	if deps.Backup != nil {
-		mux.Handle("/backup/", deps.Backup)
+	if s.deps.Backups.Reject == nil {
+		s.deps.Backups.Reject = writeText
 	}
-	if deps.Tier != nil {
-		mux.Handle("POST /tier/{action}", deps.Tier)
+	if s.deps.Pprof {
+		enableHeapSampling()
 	}
-	if deps.Links != nil {
-		mux.Handle("/follow", deps.Links.Handler)
-		mux.Handle("/follow/", deps.Links.Handler)
-	}
-	s.handler = s.withRegistry(s.deps.Guard.RejectCrossSite(mux, writeText))
+	s.wrongProtocols = logger.NewLimiter(s.deps.Logger, maxWrongProtocolLines, maxWrongProtocolLinesPerHost)
+	s.mount()
 	return s
 }
 
@@ -154,7 +155,7 @@ func (s *Server) serve(ctx context.Context, l net.Listener, h http.Handler) erro
 		MaxHeaderBytes: maxHeaderBytes, ErrorLog: slog.NewLogLogger(s.deps.Logger.Handler(), slog.LevelDebug),
 	}
 	served := make(chan error, 1)
-	go func() { served <- server.Serve(l) }()
+	go func() { served <- server.Serve(watchedListener{l, s.deps.Logger, s.wrongProtocols}) }()
 	select {
 	case err := <-served:
 		return err
