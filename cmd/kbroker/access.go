@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -14,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/auth/sasl"
-	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
@@ -34,26 +35,49 @@ type access struct {
 	// listenersUnknown is set if the user passed the broker's HTTP address but not --listen. The listeners field then
 	// holds defaults, which may not match that broker.
 	listenersUnknown bool
-	// protocol is the security.protocol of --command-config, or nil without that file.
+	// bootstrap is the first address in the client properties, or "".
+	bootstrap string
+	// file says where the client properties come from, for errors.
+	file string
+	// protocol is the security.protocol of the client properties, or nil without them.
 	protocol    *config.Protocol
 	credentials *sasl.Password // nil without SASL
-	tls         func(address string) *tls.Config
+	tls         func(host string) *tls.Config
 }
 
-// newAccess builds the connection settings from the Kafka client properties in file. If file is "", the command
-// authenticates as the first user from --user or --user-file.
-func newAccess(cfg *config.Config, file string) (access, error) {
-	a := access{listeners: cfg.Listeners, listenersUnknown: isDefault(cfg, "listen") && !isDefault(cfg, "http"),
-		tls: func(address string) *tls.Config { return clientTLS(cfg, address) }}
-	if file != "" {
-		if err := a.read(file); err != nil {
+// newAccess builds the settings for the Kafka listeners that an HTTP port reports. They come from commandConfig, if
+// that file is given, or from the client properties that name this port. Otherwise they come from the flags.
+func newAccess(t target, port connection.HTTPPort, commandConfig string) (access, error) {
+	a := access{listeners: t.cfg.Listeners, file: "--command-config", tls: port.TLS}
+	namesHTTP := !isDefault(t.cfg, "http") || !t.usesConfiguredHTTP()
+	a.listenersUnknown = namesHTTP && isDefault(t.cfg, "listen")
+	flags := t.clientFlags()
+	ofFlags, err := flags.Credentials()
+	if err != nil {
+		return a, err
+	}
+
+	s := kafkaclient.Settings{}
+	switch {
+	case commandConfig != "":
+		if s.Properties, err = kafkaclient.ReadProperties(commandConfig); err != nil {
 			return a, usageError{fmt.Errorf("--command-config: %w", err)}
 		}
-		return a, nil
-	}
-	if user, password := cfg.FirstUser(); user != "" {
-		a.credentials = &sasl.Password{Mechanisms: []string{sasl.ScramSHA256, sasl.ScramSHA512}, User: user,
-			Password: string(password)}
+		if err := a.use(s, flags.CAFile); err != nil {
+			return a, usageError{fmt.Errorf("--command-config: %s: %w", commandConfig, err)}
+		}
+	case port.IsOfFile:
+		a.file = t.file.Path
+		s = t.file.Settings()
+		s.Credentials = ofFlags
+		if brokers, err := kafkaclient.Addresses(s.Property("bootstrap.servers")); err == nil {
+			a.bootstrap = brokers[0]
+		}
+		if err := a.use(s, flags.CAFile); err != nil {
+			return a, fmt.Errorf("%s: %w", a.file, err)
+		}
+	default:
+		a.credentials = ofFlags
 	}
 	return a, nil
 }
@@ -65,36 +89,20 @@ func isDefault(cfg *config.Config, name string) bool {
 	})
 }
 
-// read loads a file of Kafka client properties. It ignores properties that are unrelated to security.
-func (a *access) read(file string) error {
-	values, err := kafkaclient.ReadProperties(file)
-	if err != nil {
-		return err
-	}
-	if err := a.use(kafkaclient.Settings{Properties: values}); err != nil {
-		return fmt.Errorf("%s: %w", file, err)
-	}
-	return nil
-}
-
-// use applies Kafka client properties.
-func (a *access) use(s kafkaclient.Settings) error {
+// use applies Kafka client properties. Their stores don't apply if caFile, the value of --tls-ca, is given.
+func (a *access) use(s kafkaclient.Settings, caFile string) error {
 	protocol, known := config.ParseProtocol(strings.ToUpper(s.Property("security.protocol")))
 	if !known {
 		return fmt.Errorf("invalid security.protocol %q: must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL",
 			s.Property("security.protocol"))
 	}
 	a.protocol = &protocol
-	if protocol.TLS() {
-		cfg, err := tlskeys.Client(s.Property)
+	if protocol.TLS() && caFile == "" {
+		cfg, err := s.TLSOfProperties()
 		if err != nil {
 			return err
 		}
-		a.tls = func(address string) *tls.Config {
-			own := cfg.Clone()
-			own.ServerName, _, _ = net.SplitHostPort(address)
-			return own
-		}
+		a.tls = func(host string) *tls.Config { return kafkaclient.TLSForHost(cfg, host) }
 	}
 	if !protocol.SASL() {
 		return nil
@@ -111,8 +119,8 @@ type endpoint struct {
 }
 
 // endpoints returns the cluster's listeners that match these settings, starting with the listeners of the broker that
-// sent status. The status of a standalone broker doesn't include its Kafka address, so the command's own --listen is
-// used instead.
+// sent status. The status of a standalone broker doesn't include its Kafka address, so the client properties or the
+// command's own --listen provide it.
 func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	var all []endpoint
 	for _, own := range []bool{true, false} {
@@ -124,12 +132,15 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 			}
 		}
 	}
+	if len(all) == 0 && a.bootstrap != "" {
+		all = []endpoint{{a.bootstrap, *a.protocol}}
+	}
 	if len(all) == 0 {
 		if a.listenersUnknown {
 			return nil, errors.New("the broker doesn't report its Kafka address. Pass that address as --listen HOST:PORT")
 		}
 		first := a.listeners[0]
-		e := endpoint{reachable(first.Addresses[0]), first.Protocol}
+		e := endpoint{connection.Reachable(first.Addresses[0]), first.Protocol}
 		if a.protocol != nil {
 			e.protocol = *a.protocol
 		}
@@ -152,9 +163,8 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	case len(usable) > 0:
 		return usable, nil
 	case a.protocol != nil:
-		return nil, fmt.Errorf("the cluster has no listener with %s as its security protocol. Set security.protocol=%s in "+
-			"--command-config",
-			a.protocol, all[0].protocol)
+		return nil, fmt.Errorf("the cluster has no listener with %s as its security protocol. Set security.protocol=%s in %s",
+			a.protocol, all[0].protocol, a.file)
 	case a.credentials != nil:
 		return nil, errors.New("no listener of the cluster uses SASL authentication. Omit --user")
 	}
@@ -223,18 +233,15 @@ func (a access) connect(ctx context.Context, e endpoint, mechanism string) (net.
 	}
 	err = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	if err == nil && e.protocol.TLS() {
-		session := tls.Client(conn, a.tls(e.address))
+		host, _, _ := net.SplitHostPort(e.address)
+		session := tls.Client(conn, a.tls(host))
 		if err = session.HandshakeContext(ctx); err != nil {
-			err = fmt.Errorf("TLS handshake with %s failed: %w", e.address, err)
-		}
-		if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
-			err = permanentError{fmt.Errorf("%w. To trust the broker's CA, set ssl.truststore.location in --command-config, or "+
-				"set the environment variable SSL_CERT_FILE", err)}
+			err = a.handshakeError(e.address, err)
 		}
 		conn = session
 	}
 	if err == nil && mechanism != "" {
-		err = authenticate(conn, *a.credentials, mechanism)
+		err = a.authenticate(conn, mechanism)
 	}
 	if err == nil {
 		err = conn.SetDeadline(time.Time{})
@@ -246,8 +253,25 @@ func (a access) connect(ctx context.Context, e endpoint, mechanism string) (net.
 	return conn, nil
 }
 
+// handshakeError explains a failed TLS handshake.
+func (a access) handshakeError(address string, cause error) error {
+	hints := connection.KafkaFlagHints
+	if a.protocol != nil {
+		hints.Disable = kafkaclient.PropertyHints.Disable + " in " + a.file
+	}
+	hints.Trust = "To trust the broker's CA, pass --tls-ca, set ssl.truststore.location in " + a.file + ", or set the " +
+		"environment variable SSL_CERT_FILE"
+	err := cmp.Or(hints.Handshake(address, cause), fmt.Errorf("TLS handshake with %s failed: %w", address, cause))
+	// Other failures are retried, because a broker that shuts down closes the connection too.
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](cause); untrusted {
+		return permanentError{err}
+	}
+	return err
+}
+
 // authenticate performs SASL authentication.
-func authenticate(conn net.Conn, p sasl.Password, mechanism string) error {
+func (a access) authenticate(conn net.Conn, mechanism string) error {
+	p := *a.credentials
 	handshake := kmsg.NewPtrSASLHandshakeRequest()
 	handshake.Version, handshake.Mechanism = 1, mechanism
 	response, err := exchange(conn, reassignClientID, handshake)
@@ -256,8 +280,7 @@ func authenticate(conn net.Conn, p sasl.Password, mechanism string) error {
 	}
 	if h := response.(*kmsg.SASLHandshakeResponse); h.ErrorCode != 0 {
 		return permanentError{fmt.Errorf("the broker at %s doesn't support the SASL mechanism %s. Set sasl.mechanism in "+
-			"--command-config to one of: %s",
-			conn.RemoteAddr(), mechanism, strings.Join(h.SupportedMechanisms, ", "))}
+			"%s to one of: %s", conn.RemoteAddr(), mechanism, a.file, strings.Join(h.SupportedMechanisms, ", "))}
 	}
 	next := p.Begin(mechanism)
 	var challenge []byte

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
@@ -90,10 +91,11 @@ func TestAccess_selects_listeners_that_match_its_security_settings(t *testing.T)
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cfg := execute(t, nil, c.args...).ran
-			a, err := newAccess(cfg, "")
+			a, err := newAccess(configuredTarget(cfg), connection.HTTPPort{}, "")
 			testkit.Check(t, err)
 			a.protocol = c.protocol
-			if e, err := a.endpoints(alone); err != nil || e[0].address != reachable(cfg.Listeners[0].Addresses[0]) ||
+			first := connection.Reachable(cfg.Listeners[0].Addresses[0])
+			if e, err := a.endpoints(alone); err != nil || e[0].address != first ||
 				c.protocol != nil && e[0].protocol != *c.protocol {
 				t.Errorf("endpoints of a standalone broker: got %v, %v, want the first listener, with the given protocol", e, err)
 			}
@@ -109,7 +111,7 @@ func TestAccess_selects_listeners_that_match_its_security_settings(t *testing.T)
 }
 
 func TestAccess_uses_the_password_only_for_HTTP_if_the_cluster_has_TLS_but_no_SASL(t *testing.T) {
-	a, err := newAccess(execute(t, nil, "--user=a:b").ran, "")
+	a, err := newAccess(configuredTarget(execute(t, nil, "--user=a:b").ran), connection.HTTPPort{}, "")
 	testkit.Check(t, err)
 	endpointsOf := func(registered ...string) ([]endpoint, error) {
 		return a.endpoints(httpapi.ClusterStatus{Nodes: []httpapi.NodeStatus{{ID: 1, Endpoints: registered}}})

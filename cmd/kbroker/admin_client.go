@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,25 +15,21 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/errno"
 	"github.com/kbroker/kbroker/internal/base/httpjson"
-	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/base/tlshint"
+	"github.com/kbroker/kbroker/internal/cli/connection"
 )
 
-// adminClient calls the administrative routes of the broker at --http, as the first user given with --user.
-type adminClient struct {
-	cfg *config.Config
-	url string
-}
+// adminClient calls the administrative routes of a broker.
+type adminClient struct{ port connection.HTTPPort }
 
-func newAdminClient(cmd *cobra.Command) (adminClient, error) {
-	cfg, err := queriedConfig(cmd, nil)
+// newAdminClient returns a client for the command's target. args has at most its HTTP address.
+func newAdminClient(cmd *cobra.Command, args []string) (adminClient, error) {
+	t, err := newTarget(cmd, args)
 	if err != nil {
 		return adminClient{}, err
 	}
-	url, err := clusterURL(cmd.Context(), cfg, nil)
-	if err != nil {
-		return adminClient{}, err
-	}
-	return adminClient{cfg: cfg, url: url}, checkPassword(cfg, url)
+	port, err := t.clusterPort(cmd.Context())
+	return adminClient{port}, err
 }
 
 // call sends argument as JSON, and reads at most limit bytes of the response. Of the error statuses, it reports only
@@ -44,17 +39,22 @@ func (c adminClient) call(ctx context.Context, method, path string, argument any
 	if err != nil {
 		return adminResponse{}, err
 	}
-	request, err := http.NewRequestWithContext(ctx, method, c.url+path, bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, method, c.port.URL+path, bytes.NewReader(body))
 	if err != nil {
 		return adminResponse{}, err
 	}
 	request.Header.Set("Content-Type", "application/json")
-	if user, password := c.cfg.FirstUser(); user != "" {
-		request.SetBasicAuth(user, string(password))
+
+	user, password, err := c.port.Login()
+	if err != nil {
+		return adminResponse{}, err
 	}
-	status, raw, err := send(c.cfg, request, limit)
+	if user != "" {
+		request.SetBasicAuth(user, password)
+	}
+	status, raw, err := send(c.port, request, limit)
 	if status == http.StatusUnauthorized {
-		err = errors.New("the broker requires authentication. Pass --user NAME:PASSWORD or --user-file")
+		err = c.port.Unauthorized()
 	}
 	return adminResponse{url: request.URL.String(), status: status, body: raw}, err
 }
@@ -77,32 +77,24 @@ func (r adminResponse) problem() error {
 	return fmt.Errorf("%s responded with HTTP %d: %.200s", r.url, r.status, strings.TrimSpace(string(r.body)))
 }
 
-// adminTransport returns the transport for a broker's HTTP port. It ignores any HTTP proxy in the environment, because
-// the broker is expected to be on this machine or in its network.
-func adminTransport(cfg *config.Config, host string) *http.Transport {
-	return &http.Transport{TLSClientConfig: clientTLS(cfg, host)}
-}
-
-// get sends a GET request and reads at most limit bytes of the response body.
-func get(ctx context.Context, cfg *config.Config, url string, limit int64) (status int, body []byte, err error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+// get sends a GET request without credentials, and reads at most limit bytes of the response body.
+func get(ctx context.Context, port connection.HTTPPort, path string, limit int64) (status int, body []byte, err error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, port.URL+path, nil)
 	if err != nil {
 		return 0, nil, err
 	}
-	return send(cfg, request, limit)
+	return send(port, request, limit)
 }
 
 // send sends an HTTP request and reads at most limit bytes of the response body.
-func send(cfg *config.Config, request *http.Request, limit int64) (status int, body []byte, err error) {
-	transport := adminTransport(cfg, request.URL.Host)
-	transport.DisableKeepAlives = true
-	response, err := (&http.Client{Transport: transport}).Do(request)
+func send(port connection.HTTPPort, request *http.Request, limit int64) (status int, body []byte, err error) {
+	response, err := port.Client(0).Do(request)
+	if hinted, ok := errors.AsType[*tlshint.Error](err); ok {
+		return 0, nil, hinted
+	}
 	if errors.Is(err, io.EOF) {
 		return 0, nil, fmt.Errorf("%s closed the connection without a response. Check that the broker is running, and that "+
 			"this address is not its Kafka port. Use the broker's HTTP port, 9644 by default", request.URL.Host)
-	}
-	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
-		return 0, nil, fmt.Errorf("%w. To trust the broker's CA, set SSL_CERT_FILE to the path of the CA certificate", err)
 	}
 	if err != nil {
 		return 0, nil, noResponse(err)
@@ -110,10 +102,6 @@ func send(cfg *config.Config, request *http.Request, limit int64) (status int, b
 	defer response.Body.Close()
 	if body, err = io.ReadAll(io.LimitReader(response.Body, limit)); err != nil {
 		return 0, nil, noResponse(err)
-	}
-	// This is how Go's HTTPS server responds to a plaintext request.
-	if response.StatusCode == http.StatusBadRequest && bytes.Contains(body, []byte("HTTPS server")) {
-		return 0, nil, fmt.Errorf("%s requires TLS. Pass --http-tls", request.URL.Host)
 	}
 	return response.StatusCode, body, nil
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -136,7 +134,7 @@ func openBackups(ctx context.Context, location string, s3 objectstore.S3Options)
 }
 
 func (p program) backup(cmd *cobra.Command, location string, f backupFlags) error {
-	cfg, err := queriedConfig(cmd, nil)
+	t, err := newTarget(cmd, nil)
 	if err != nil {
 		return err
 	}
@@ -166,7 +164,7 @@ func (p program) backup(cmd *cobra.Command, location string, f backupFlags) erro
 	default:
 		o.To, report = backup.NewStream(p.out), p.errOut
 	}
-	client, err := newBackupClient(cmd.Context(), cfg, f.wait)
+	client, err := newBackupClient(cmd.Context(), t, f.wait)
 	if err != nil {
 		return err
 	}
@@ -224,22 +222,16 @@ func printList(out io.Writer, heading string, lines []string) {
 	}
 }
 
-// newBackupClient returns a client for the broker at --http. It authenticates as the first user given with --user.
-func newBackupClient(ctx context.Context, cfg *config.Config, wait time.Duration) (*backup.Client, error) {
-	address, err := clusterURL(ctx, cfg, nil)
+// newBackupClient returns a client for the target's HTTP port.
+func newBackupClient(ctx context.Context, t target, wait time.Duration) (*backup.Client, error) {
+	port, err := t.clusterPort(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkPassword(cfg, address); err != nil {
-		return nil, err
-	}
-	parsed, err := url.Parse(address)
+	user, password, err := port.Login()
 	if err != nil {
 		return nil, err
 	}
-	user, password := cfg.FirstUser()
-	transport := adminTransport(cfg, parsed.Host)
-	transport.MaxIdleConnsPerHost = backup.Workers + 1
-	return &backup.Client{URL: address, HTTP: &http.Client{Transport: transport}, User: user, Password: string(password),
-		Wait: wait}, nil
+	return &backup.Client{URL: port.URL, HTTP: port.Client(backup.Workers + 1), User: user, Password: password,
+		Unauthorized: port.Unauthorized(), Wait: wait}, nil
 }

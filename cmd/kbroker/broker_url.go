@@ -3,11 +3,8 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net"
 	"net/http"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kbroker/kbroker/internal/base/text"
-	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
@@ -30,21 +27,21 @@ func oneAddress(cmd *cobra.Command, args []string) error {
 	return noArguments(cmd, args)
 }
 
-// brokerURL returns configuredURL, unless that is known to belong to another broker than the one that cfg describes.
-func brokerURL(ctx context.Context, cfg *config.Config, args []string) (string, error) {
-	url, err := configuredURL(cfg, args)
-	if err != nil || len(args) > 0 || !cfg.HTTPMayHaveMoved {
-		return url, err
+// brokerPort returns the target's HTTP port, unless that is known to belong to another broker than the configured one.
+func (t target) brokerPort(ctx context.Context) (connection.HTTPPort, error) {
+	port, err := t.httpPort()
+	if err != nil || !t.usesConfiguredHTTP() || !t.cfg.HTTPMayHaveMoved {
+		return port, err
 	}
 
 	var configured []string
-	for _, l := range cfg.Listeners {
+	for _, l := range t.cfg.Listeners {
 		configured = append(configured, l.Addresses...)
 	}
-	if running := runningListeners(ctx, cfg, url); haveDifferentPorts(configured, running) {
-		return "", otherBrokerError{url: url, configured: configured, running: running}
+	if running := runningListeners(ctx, port); haveDifferentPorts(configured, running) {
+		return port, otherBrokerError{url: port.URL, configured: configured, running: running}
 	}
-	return url, nil
+	return port, nil
 }
 
 // otherBrokerError says that the broker at a URL has other Kafka listeners than the configured ones.
@@ -59,11 +56,11 @@ func (e otherBrokerError) Error() string {
 		e.url, text.Printable(strings.Join(e.running, ", ")), strings.Join(e.configured, ", "))
 }
 
-// runningListeners returns the Kafka listeners of the broker at a URL, or nil if they are unknown.
-func runningListeners(ctx context.Context, cfg *config.Config, url string) []string {
+// runningListeners returns the Kafka listeners of the broker at an HTTP port, or nil if they are unknown.
+func runningListeners(ctx context.Context, port connection.HTTPPort) []string {
 	ctx, cancel := context.WithTimeout(ctx, listenersTimeout)
 	defer cancel()
-	code, body, err := get(ctx, cfg, url+"/status", maxStatusBytes)
+	code, body, err := get(ctx, port, "/status", maxStatusBytes)
 	var status httpapi.BrokerStatus
 	if err != nil || code != http.StatusOK || json.Unmarshal(body, &status) != nil {
 		return nil // the command's own request reports the failure
@@ -82,40 +79,3 @@ func haveDifferentPorts(configured, running []string) bool {
 }
 
 func portOf(address string) string { return address[strings.LastIndex(address, ":")+1:] }
-
-// configuredURL returns the URL of a broker's HTTP listener, from the command's argument or else from --http.
-func configuredURL(cfg *config.Config, args []string) (string, error) {
-	address, scheme := cfg.HTTP, schemeOf(cfg, "")
-	if len(args) > 0 {
-		scheme = schemeOf(cfg, args[0])
-		address = strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(args[0], plainHTTP), encryptedHTTP), "/")
-		if _, _, err := net.SplitHostPort(address); err != nil {
-			return "", usageError{fmt.Errorf("invalid HTTP address %q: must be HOST:PORT", args[0])}
-		}
-	}
-	if len(args) == 0 {
-		var err error
-		if address, err = boundHTTP(address); err != nil {
-			return "", err
-		}
-	}
-	if address == "" {
-		return "", errors.New("HTTP is disabled in this configuration. Use --http HOST:PORT to query a broker that has " +
-			"an HTTP listener")
-	}
-	return scheme + reachable(address), nil
-}
-
-// reachable returns the address to connect to for a broker's listen address. A wildcard host becomes the loopback
-// address.
-func reachable(address string) string {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return address
-	}
-	if a, err := netip.ParseAddr(host); host == "" || (err == nil && a.IsUnspecified()) {
-		// Use the IP address rather than "localhost", because some containers can't resolve names.
-		host = "127.0.0.1"
-	}
-	return net.JoinHostPort(host, port)
-}

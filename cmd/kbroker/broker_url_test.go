@@ -43,18 +43,18 @@ func TestBrokerURL_rejects_only_a_broker_with_other_Kafka_ports(t *testing.T) {
 			testkit.Check(t, os.WriteFile(file, []byte(c.properties), 0o600))
 			cfg := execute(t, nil, append([]string{"--config", file}, c.flags...)...).ran
 			cfg.HTTP = server.Listener.Addr().String()
-			var args []string
+			queried := configuredTarget(cfg)
 			if c.asArgument {
-				args = []string{cfg.HTTP}
+				queried.flags.HTTP = cfg.HTTP
 			}
 
-			url, err := brokerURL(t.Context(), cfg, args)
+			port, err := queried.brokerPort(t.Context())
 			if c.rejected {
-				expect.ErrorContains(t, "brokerURL", err, "--http")
+				expect.ErrorContains(t, "brokerPort", err, "--http")
 				return
 			}
 			testkit.Check(t, err)
-			expect.Equal(t, "URL", url, server.URL)
+			expect.Equal(t, "URL", port.URL, server.URL)
 		})
 	}
 }

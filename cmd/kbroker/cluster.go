@@ -17,7 +17,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/text"
-	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
@@ -58,17 +58,17 @@ func (p program) clusterStatusCommand() *cobra.Command {
 			"the problems are printed to standard error.",
 		Example: "  kbroker cluster status\n  kbroker cluster status broker-2:9644 --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := queriedConfig(cmd, args)
+			t, err := newTarget(cmd, args)
 			if err != nil {
 				return err
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			address, err := clusterURL(ctx, cfg, args)
+			port, err := t.clusterPort(ctx)
 			if err != nil {
 				return err
 			}
-			status, raw, err := fetchClusterStatus(ctx, cfg, address)
+			status, raw, err := fetchClusterStatus(ctx, port)
 			if err != nil {
 				return err
 			}
@@ -110,10 +110,10 @@ func unhealthyError(problems []httpapi.Problem) error {
 }
 
 // fetchClusterStatus requests the cluster status from a broker. It also returns the raw JSON response.
-func fetchClusterStatus(ctx context.Context, cfg *config.Config, broker string) (
+func fetchClusterStatus(ctx context.Context, port connection.HTTPPort) (
 	status httpapi.ClusterStatus, raw []byte, err error) {
-	url := broker + "/cluster"
-	code, raw, err := get(ctx, cfg, url, maxStatusBytes)
+	url := port.URL + "/cluster"
+	code, raw, err := get(ctx, port, "/cluster", maxStatusBytes)
 	if err != nil {
 		return status, nil, err
 	}

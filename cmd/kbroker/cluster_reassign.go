@@ -30,7 +30,7 @@ const (
 const reassignHelp = "\n\nThe command prints its plan first. It can be interrupted at any time; run it again to " +
 	"continue. The command connects to a broker's HTTP listener (the HOST:PORT argument or --http) and to the brokers' " +
 	"Kafka listeners. If the Kafka listeners require authentication, pass SCRAM credentials with --user or --user-file, " +
-	"or pass a client properties file with --command-config.\n\nThe exit code is 0 if the cluster has reached the " +
+	"or pass a client properties file with --client-config.\n\nThe exit code is 0 if the cluster has reached the " +
 	"requested state, and 1 otherwise."
 
 func (p program) clusterSpreadCommand() *cobra.Command {
@@ -137,7 +137,7 @@ func addReassignFlags(cmd *cobra.Command, throttle string) *reassignFlags {
 	cmd.Flags().StringVar(&f.throttle, "throttle", throttle,
 		"Replication throttle per broker, as a `SIZE` per second, such as 50MiB. 0 means no limit.")
 	cmd.Flags().StringVar(&f.commandConfig, "command-config", "",
-		"Kafka client properties `FILE`, with settings such as security.protocol and sasl.jaas.config.")
+		"Kafka client properties `FILE`. Unlike --client-config, it applies only to the Kafka listeners.")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "Print the plan and change nothing.")
 	return f
 }
@@ -146,7 +146,7 @@ func addReassignFlags(cmd *cobra.Command, throttle string) *reassignFlags {
 // sent to one of them only if no other broker can serve it.
 func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, leaving []int32,
 	run func(context.Context, reassign.Options) error) error {
-	cfg, err := queriedConfig(cmd, args)
+	t, err := newTarget(cmd, args)
 	if err != nil {
 		return err
 	}
@@ -154,21 +154,18 @@ func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, l
 	if o.Throttle, err = config.ParseSize(f.throttle); err != nil {
 		return usageError{fmt.Errorf("--throttle: %w", err)}
 	}
-	in, err := newAccess(cfg, f.commandConfig)
+	port, err := t.clusterPort(cmd.Context())
 	if err != nil {
 		return err
 	}
-	if len(args) > 0 && isDefault(cfg, "listen") {
-		in.listenersUnknown = true
-	}
-	address, err := clusterURL(cmd.Context(), cfg, args)
+	in, err := newAccess(t, port, f.commandConfig)
 	if err != nil {
 		return err
 	}
 	readStatus := func(ctx context.Context) (httpapi.ClusterStatus, error) {
 		ctx, cancel := context.WithTimeout(ctx, clusterStatusTimeout)
 		defer cancel()
-		status, _, err := fetchClusterStatus(ctx, cfg, address)
+		status, _, err := fetchClusterStatus(ctx, port)
 		return status, err
 	}
 	status, err := readStatus(cmd.Context())

@@ -7,27 +7,28 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// clusterURL is brokerURL for commands that work on a whole cluster. It also accepts another broker, if the one that
-// cfg describes is in its cluster.
-func clusterURL(ctx context.Context, cfg *config.Config, args []string) (string, error) {
-	url, err := brokerURL(ctx, cfg, args)
-	if other, ok := errors.AsType[otherBrokerError](err); ok && isInClusterAt(ctx, cfg, other.url) {
-		return other.url, nil
+// clusterPort is brokerPort for commands that work on a whole cluster. It also accepts another broker, if the
+// configured one is in its cluster.
+func (t target) clusterPort(ctx context.Context) (connection.HTTPPort, error) {
+	port, err := t.brokerPort(ctx)
+	if _, isOther := errors.AsType[otherBrokerError](err); isOther && isInClusterAt(ctx, t.cfg, port) {
+		return port, nil
 	}
-	return url, err
+	return port, err
 }
 
-// isInClusterAt reports whether the broker that cfg describes is known to run in the cluster of the broker at a URL.
-func isInClusterAt(ctx context.Context, cfg *config.Config, url string) bool {
+// isInClusterAt reports whether the broker that cfg describes is known to run in the cluster behind an HTTP port.
+func isInClusterAt(ctx context.Context, cfg *config.Config, port connection.HTTPPort) bool {
 	ctx, cancel := context.WithTimeout(ctx, listenersTimeout)
 	defer cancel()
-	status, _, err := fetchClusterStatus(ctx, cfg, url)
+	status, _, err := fetchClusterStatus(ctx, port)
 	if err != nil || storesOtherCluster(cfg, status.ClusterID) {
 		return false
 	}

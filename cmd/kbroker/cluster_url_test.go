@@ -61,16 +61,16 @@ func TestClusterURL_accepts_another_broker_of_the_configured_brokers_cluster(t *
 			cfg.HTTP = server.Listener.Addr().String()
 
 			const rejection = "is not the one in this configuration"
-			_, err := brokerURL(t.Context(), cfg, nil)
+			_, err := configuredTarget(cfg).brokerPort(t.Context())
 			expect.ErrorContains(t, "a command for one broker", err, rejection)
 
-			url, err := clusterURL(t.Context(), cfg, nil)
+			port, err := configuredTarget(cfg).clusterPort(t.Context())
 			if c.rejected {
 				expect.ErrorContains(t, "a command for the cluster", err, rejection)
 				return
 			}
 			testkit.Check(t, err)
-			expect.Equal(t, "URL", url, server.URL)
+			expect.Equal(t, "URL", port.URL, server.URL)
 		})
 	}
 }

@@ -34,20 +34,23 @@ type sharedFlags struct {
 	// usage maps each relevant flag to its description for this command. If it is nil, all broker flags are relevant and
 	// keep their descriptions.
 	usage map[string]string
+	// connects is set if the command also has a client's flags.
+	connects bool
 }
 
 // with returns a copy of s with the given flags added or replaced.
 func (s sharedFlags) with(usage map[string]string) sharedFlags {
 	all := maps.Clone(s.usage)
 	maps.Copy(all, usage)
-	return sharedFlags{s.title, all}
+	s.usage = all
+	return s
 }
 
 // sharedFlagsByCommand lists the commands that read a broker's configuration. They accept all broker flags, so that a
 // script can pass the same flags to the broker and to the command, but help and completion offer only the relevant
 // ones. In a key, * stands for any subcommand.
 func sharedFlagsByCommand() map[string]sharedFlags {
-	overHTTP := sharedFlags{connectionFlagsTitle, map[string]string{
+	overHTTP := sharedFlags{title: connectionFlagsTitle, connects: true, usage: map[string]string{
 		"http":     "`HOST:PORT` of the broker's HTTP listener.",
 		"http-tls": "Connect to --http with TLS.",
 		"config":   "The broker's configuration file, from which the connection settings are read.",
@@ -61,7 +64,7 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 		return map[string]string{"listen": "The broker's Kafka listener, used " + when + ".",
 			"tls": "Connect to --listen with TLS."}
 	}
-	offline := sharedFlags{targetFlagsTitle, map[string]string{
+	offline := sharedFlags{title: targetFlagsTitle, usage: map[string]string{
 		"data-dir": "Target data directory. Separate several directories with commas.",
 		"node-id":  "Node ID of the broker that will use the data directory.",
 		"config":   "Configuration file of the broker that will use the data directory.",
@@ -100,6 +103,9 @@ func shareBrokerFlags(cmd *cobra.Command, broker *pflag.FlagSet, byCommand map[s
 	}
 	if takesAll := shared.usage == nil; takesAll {
 		addHelpAll(cmd)
+	}
+	if shared.connects {
+		addClientFlags(cmd)
 	}
 	broker.VisitAll(func(f *pflag.Flag) {
 		if cmd.Flags().Lookup(f.Name) == nil {

@@ -213,6 +213,7 @@ func (p program) configCommand() *cobra.Command {
 			return printSettings(p.out, shown.Settings)
 		},
 	}
+	addClientFlags(cmd)
 	cmd.Flags().BoolVar(&running, "running", false, "Print the configuration of the running broker at --http.")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "Print JSON.")
 	cmd.Flags().BoolVar(&all, "all", false, "Include Kafka properties that have their default value.")
@@ -246,24 +247,27 @@ func (p program) healthCommand() *cobra.Command {
 			"listener at HOST:PORT or --http. If HTTP is disabled, it sends a Kafka request to --listen.",
 		Example: "  kbroker healthcheck\n  kbroker healthcheck localhost:9644 --wait 30s",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := queriedConfig(cmd, args)
+			t, err := newTarget(cmd, args)
 			if err != nil {
 				return err
 			}
-			if cfg.HTTP == "" && len(args) == 0 && len(cfg.Listeners) > 0 {
+			if t.usesConfiguredHTTP() && t.cfg.HTTP == "" && len(t.cfg.Listeners) > 0 {
 				// The Kafka port opens only when the broker is ready, so a response on that port proves readiness.
-				return awaitHealthy(cmd.Context(), wait, timeout,
-					func(ctx context.Context) error { return checkKafkaListener(ctx, cfg, cfg.Listeners[0]) })
-			}
-			if _, err := configuredURL(cfg, args); err != nil && !errors.Is(err, errNoHTTPPortYet) {
-				return err
-			}
-			return awaitHealthy(cmd.Context(), wait, timeout, func(ctx context.Context) error {
-				address, err := brokerURL(ctx, cfg, args)
+				listener, err := newListenerCheck(t)
 				if err != nil {
 					return err
 				}
-				return checkReady(ctx, cfg, address, p.out)
+				return awaitHealthy(cmd.Context(), wait, timeout, listener.check)
+			}
+			if _, err := t.httpPort(); err != nil && !errors.Is(err, errNoHTTPPortYet) {
+				return err
+			}
+			return awaitHealthy(cmd.Context(), wait, timeout, func(ctx context.Context) error {
+				port, err := t.brokerPort(ctx)
+				if err != nil {
+					return err
+				}
+				return checkReady(ctx, port, p.out)
 			})
 		},
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
+	"github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -249,7 +250,7 @@ func TestHealthcheck_over_Kafka_succeeds_only_after_an_ApiVersions_response(t *t
 func TestReachable_replaces_a_wildcard_host_with_loopback(t *testing.T) {
 	for listen, want := range map[string]string{":9644": "127.0.0.1:9644", "0.0.0.0:1": "127.0.0.1:1",
 		"[::]:1": "127.0.0.1:1", "127.0.0.1:1": "127.0.0.1:1", "localhost:1": "localhost:1"} {
-		if got := reachable(listen); got != want {
+		if got := connection.Reachable(listen); got != want {
 			t.Errorf("%s is reached at %s, want %s", listen, got, want)
 		}
 	}

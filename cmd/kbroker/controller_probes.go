@@ -76,7 +76,13 @@ func describeController(ctx context.Context, address string) (q kafka.Quorum, er
 	if err != nil {
 		return q, errors.New("--bootstrap-controller needs the HTTP listener, which is off. Use --bootstrap-server")
 	}
-	status, _, err := fetchClusterStatus(ctx, cfg, schemeOf(cfg, "")+net.JoinHostPort(host, port))
+	t := configuredTarget(cfg)
+	t.flags.HTTP = net.JoinHostPort(host, port)
+	httpPort, err := t.httpPort()
+	if err != nil {
+		return q, err
+	}
+	status, _, err := fetchClusterStatus(ctx, httpPort)
 	switch {
 	case err != nil:
 		return q, fmt.Errorf("%w. Set KBROKER_HTTP to the node's --http, or use --bootstrap-server", withoutAdvice(err))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -79,7 +80,8 @@ func variableName(entry string) string {
 // environment returns the command's environment, given the inherited one and the variables that lead to the broker. All
 // entries are NAME=VALUE, and a later one overrides an earlier one.
 func (o execOptions) environment(inherited, addresses []string, at execAddresses) []string {
-	removed := []string{config.Environment("http")} // it would send kbroker status to another broker
+	// These would send kbroker's commands to another broker.
+	removed := []string{config.Environment("http"), connection.ClientConfigVariable}
 
 	// The inherited value of a variable that is left unset may be the address of a real cluster, so it goes too.
 	for _, entry := range addresses {

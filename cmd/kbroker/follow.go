@@ -235,7 +235,7 @@ func (p program) followStatusCommand() *cobra.Command {
 
 // callFollow sends a cluster link request. It also returns the raw JSON response.
 func callFollow(cmd *cobra.Command, method, path string, argument, result any) ([]byte, error) {
-	client, err := newAdminClient(cmd)
+	client, err := newAdminClient(cmd, nil)
 	if err != nil {
 		return nil, err
 	}

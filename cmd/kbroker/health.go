@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -14,7 +15,8 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/base/wake"
-	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/cli/connection"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 // healthPollInterval is the backoff between the checks of healthcheck --wait.
@@ -39,9 +41,9 @@ func awaitHealthy(ctx context.Context, wait, timeout time.Duration, check func(c
 
 // checkReady returns an error if the broker isn't ready. If the broker is ready but reports a problem, checkReady
 // prints the problem and returns nil.
-func checkReady(ctx context.Context, cfg *config.Config, broker string, out io.Writer) error {
-	url := broker + "/ready"
-	status, body, err := get(ctx, cfg, url, 200)
+func checkReady(ctx context.Context, port connection.HTTPPort, out io.Writer) error {
+	url := port.URL + "/ready"
+	status, body, err := get(ctx, port, "/ready", 200)
 	if err != nil {
 		return err
 	}
@@ -54,10 +56,32 @@ func checkReady(ctx context.Context, cfg *config.Config, broker string, out io.W
 	return nil
 }
 
-// checkKafkaListener sends an ApiVersions request to a listener and waits for the response.
-func checkKafkaListener(ctx context.Context, cfg *config.Config, listener config.Listener) error {
-	address := reachable(listener.Addresses[0])
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+// listenerCheck checks the health of a broker without HTTP.
+type listenerCheck struct {
+	address string
+	tls     *tls.Config // nil for plaintext
+}
+
+// newListenerCheck returns the check of the target's first listener.
+func newListenerCheck(t target) (c listenerCheck, err error) {
+	listener := t.cfg.Listeners[0]
+	c.address = connection.Reachable(listener.Addresses[0])
+	if !listener.Protocol.TLS() && t.flags.CAFile == "" {
+		return c, nil
+	}
+	flags := t.clientFlags()
+	forHost, err := flags.Trust(t.localBroker())
+	if err != nil {
+		return c, err
+	}
+	host, _, _ := net.SplitHostPort(c.address)
+	c.tls = forHost(host)
+	return c, nil
+}
+
+// check sends an ApiVersions request and waits for the response.
+func (c listenerCheck) check(ctx context.Context) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", c.address)
 	if err != nil {
 		return fmt.Errorf("no response from the broker: %w", err)
 	}
@@ -67,11 +91,19 @@ func checkKafkaListener(ctx context.Context, cfg *config.Config, listener config
 			return err
 		}
 	}
-	if listener.Protocol.TLS() {
-		conn = tls.Client(conn, clientTLS(cfg, address))
+	if c.tls != nil {
+		session := tls.Client(conn, c.tls)
+		if err := session.HandshakeContext(ctx); err != nil {
+			return cmp.Or(connection.KafkaFlagHints.Handshake(c.address, err), noResponse(err))
+		}
+		conn = session
 	}
+
 	request := kmsg.NewPtrApiVersionsRequest()
 	response, err := exchange(conn, "kbroker-healthcheck", request)
+	if err != nil && c.tls == nil && kafkaclient.ServesTLS(ctx, c.address) {
+		return connection.KafkaFlagHints.Required(c.address, err)
+	}
 	if err != nil {
 		return err
 	}

@@ -138,8 +138,9 @@ func flagHint(cmd *cobra.Command, name string) string {
 		}
 	})
 	tool := kafkaTools[strings.Fields(cmd.CommandPath())[1]]
+	usesOnlyHTTP := slices.Contains(own, "http") && cmd.Flag("broker") == nil
 	switch near := config.Nearest(name, own); {
-	case slices.Contains(own, "http") && slices.Contains([]string{"b", "broker", "brokers", "bootstrap-server"}, name):
+	case usesOnlyHTTP && slices.Contains([]string{"b", "broker", "brokers", "bootstrap-server"}, name):
 		return "this command connects to the broker's HTTP port, 9644 by default, so use --http HOST:PORT"
 	case slices.Contains(own, clientFlagFor[name]):
 		return fmt.Sprintf("this flag configures the broker; did you mean --%s?", clientFlagFor[name])
@@ -149,7 +150,7 @@ func flagHint(cmd *cobra.Command, name string) string {
 		return fmt.Sprintf("it is a flag of %s, so use kbroker %s", tool, tool)
 	case near != "":
 		return fmt.Sprintf("did you mean --%s?", near)
-	case cmd.Flags().Lookup("data-dir") != nil && cmd.Flag("client-config") == nil: // it reads the broker's flags
+	case cmd.Flags().Lookup("data-dir") != nil && cmd.Flag("broker") == nil: // it reads the broker's flags
 		return config.FlagHint(name)
 	}
 	return ""

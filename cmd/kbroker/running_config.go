@@ -3,9 +3,9 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
@@ -24,14 +24,21 @@ const settingsTimeout = 5 * time.Second
 // or environment variables set, that is the configuration of the systemd service. Otherwise, if running is true, it is
 // the configuration of the broker at --http. If running is false, it is computed from the command line.
 func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.Settings, error) {
-	if !targetsService(cmd) {
-		if running {
-			cfg, err := queriedConfig(cmd, nil)
-			if err != nil {
-				return httpapi.Settings{}, err
-			}
-			return fetchSettings(cmd.Context(), cfg, all)
+	hasClientFlag := cmd.Flags().Changed("client-config") || cmd.Flags().Changed("tls-ca")
+	if hasClientFlag && !running {
+		return httpapi.Settings{}, usageError{errors.New("--client-config and --tls-ca require --running")}
+	}
+	t := configuredTarget(nil)
+	if running {
+		var err error
+		if t, err = newTarget(cmd, nil); err != nil {
+			return httpapi.Settings{}, err
 		}
+		if t.file.Path != "" || !targetsService(cmd) {
+			return fetchSettings(cmd.Context(), t, all)
+		}
+	}
+	if !targetsService(cmd) {
 		cfg, err := sources.Load(cmd.Flags())
 		if err != nil {
 			return httpapi.Settings{}, err
@@ -46,7 +53,8 @@ func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.
 			return httpapi.Settings{}, err
 		}
 	}
-	settings, err := fetchSettings(cmd.Context(), cfg, all)
+	t.cfg = cfg
+	settings, err := fetchSettings(cmd.Context(), t, all)
 	switch {
 	case err == nil:
 		fmt.Fprintf(p.errOut, "Showing the configuration of the broker running at %s.\n", text.Printable(cfg.HTTP))
@@ -72,33 +80,24 @@ func settingsOf(cfg *config.Config, all bool) httpapi.Settings {
 	return s
 }
 
-// fetchSettings fetches the configuration of the broker at --http. If authentication is required, it uses the first
-// --user.
-func fetchSettings(ctx context.Context, cfg *config.Config, all bool) (s httpapi.Settings, err error) {
+// fetchSettings fetches the target's configuration. It sends the password only if the broker asks for it.
+func fetchSettings(ctx context.Context, t target, all bool) (s httpapi.Settings, err error) {
 	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
 	defer cancel()
-	address, err := brokerURL(ctx, cfg, nil)
+	port, err := t.brokerPort(ctx)
 	if err != nil {
 		return s, err
 	}
-	u, err := url.Parse(fmt.Sprintf("%s/config?all=%t", address, all))
-	if err != nil {
-		return s, err
-	}
-	code, body, err := get(ctx, cfg, u.String(), maxStatusBytes)
-	if user, password := cfg.FirstUser(); err == nil && code == http.StatusUnauthorized && user != "" {
-		if err := checkPassword(cfg, address); err != nil {
-			return s, err
-		}
-		// The password is safe in the URL, because net/http omits it from error messages.
-		u.User = url.UserPassword(user, string(password))
-		code, body, err = get(ctx, cfg, u.String(), maxStatusBytes)
+	address, path := port.URL, fmt.Sprintf("/config?all=%t", all)
+	code, body, err := get(ctx, port, path, maxStatusBytes)
+	if code == http.StatusUnauthorized {
+		var response adminResponse
+		response, err = adminClient{port}.call(ctx, http.MethodGet, path, nil, maxStatusBytes)
+		code, body = response.status, response.body
 	}
 	switch {
 	case err != nil:
 		return s, err
-	case code == http.StatusUnauthorized:
-		return s, fmt.Errorf("%s requires authentication. Pass --user or --user-file", address)
 	case code != http.StatusOK:
 		return s, fmt.Errorf("%s/config returned HTTP status %d: %.200s", address, code, strings.TrimSpace(string(body)))
 	}

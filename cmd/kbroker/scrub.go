@@ -109,10 +109,7 @@ func (p program) newScrubRun(cmd *cobra.Command, args []string, f scrubFlags) (s
 	if f.asJSON {
 		s.repairsOut = p.errOut
 	}
-	if s.client.cfg, err = queriedConfig(cmd, args); err != nil {
-		return s, err
-	}
-	if s.client.url, err = clusterURL(cmd.Context(), s.client.cfg, args); err != nil {
+	if s.client, err = newAdminClient(cmd, args); err != nil {
 		return s, err
 	}
 	if f.rate != "" {
@@ -195,7 +192,8 @@ func postScrubStep(
 	defer cancel()
 	r, err := client.call(ctx, http.MethodPost, "/scrub", step, maxStatusBytes)
 	if r.status == http.StatusNotFound || r.status == http.StatusMethodNotAllowed {
-		return response, nil, fmt.Errorf("the broker at %s runs a version without a scrubber. Upgrade it", client.url)
+		return response, nil, fmt.Errorf("the broker at %s runs a version without a scrubber. Upgrade it",
+			client.port.URL)
 	}
 	if err := cmp.Or(err, r.problem()); err != nil {
 		return response, nil, err

@@ -59,7 +59,8 @@ func (s scrubRun) postOffer(ctx context.Context, offer scrub.Offer) (next scrub.
 	defer cancel()
 	r, err := s.client.call(ctx, http.MethodPost, "/scrub/offer", offer, maxStatusBytes)
 	if r.status == http.StatusNotFound || r.status == http.StatusMethodNotAllowed {
-		return next, fmt.Errorf("the broker at %s runs a version that can't repair from a backup. Upgrade it", s.client.url)
+		return next, fmt.Errorf("the broker at %s runs a version that can't repair from a backup. Upgrade it",
+			s.client.port.URL)
 	}
 	if err := cmp.Or(err, r.problem()); err != nil {
 		return next, err

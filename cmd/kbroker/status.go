@@ -17,6 +17,8 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/base/tlshint"
+	"github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
@@ -41,27 +43,27 @@ func (p program) statusCommand() *cobra.Command {
 			"installed.\n\nThe exit code is 0 if the broker is healthy, and 1 otherwise.",
 		Example: "  kbroker status\n  kbroker status broker-2:9644",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := queriedConfig(cmd, args)
+			t, err := newTarget(cmd, args)
 			if err != nil {
 				return err
 			}
 			r := report{log: "its log"}
-			if len(args) == 0 && targetsService(cmd) {
+			if len(args) == 0 && t.file.Path == "" && targetsService(cmd) {
 				r.log = "journalctl -u kbroker"
 				// If this user can't read the service's files, the default address is used.
 				if ofService, err := serviceConfig(); err == nil {
-					cfg = ofService
+					t.cfg = ofService
 				} else if !errors.Is(err, fs.ErrPermission) {
 					r.problem("the service's configuration is invalid", oneLine(err))
 				}
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			address, err := brokerURL(ctx, cfg, args)
+			port, err := t.brokerPort(ctx)
 			if err != nil {
 				return err
 			}
-			r.collect(ctx, cfg, address)
+			r.collect(ctx, port)
 			return r.print(p.out)
 		},
 	}
@@ -85,8 +87,12 @@ func (r *report) fact(name, format string, args ...any) {
 
 func (r *report) problem(what, advice string) { r.problems = append(r.problems, "! "+what+": "+advice) }
 
-func (r *report) collect(ctx context.Context, cfg *config.Config, address string) {
-	code, body, err := get(ctx, cfg, address+"/status", maxStatusBytes)
+func (r *report) collect(ctx context.Context, port connection.HTTPPort) {
+	code, body, err := get(ctx, port, "/status", maxStatusBytes)
+	if hinted, ok := errors.AsType[*tlshint.Error](err); ok {
+		r.problem("cannot connect to the broker", oneLine(hinted))
+		return
+	}
 	if err != nil {
 		r.problem(oneLine(withoutAdvice(err)), "if the broker has exited, see "+r.log+"; otherwise pass its HTTP address")
 		return
@@ -107,7 +113,7 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 			}
 			r.problem("the broker is not ready, "+self.Waiting, advice+"; see "+r.log)
 			// A broker that has lost its controller still knows which nodes are missing.
-			if cluster, _, err := fetchClusterStatus(ctx, cfg, address); err == nil {
+			if cluster, _, err := fetchClusterStatus(ctx, port); err == nil {
 				isRepeated := func(p httpapi.Problem) bool { return p.Cause == self.Waiting }
 				cluster.ProblemDetails = slices.DeleteFunc(cluster.ProblemDetails, isRepeated)
 				r.addCluster(cluster)
@@ -116,7 +122,7 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 		return
 	}
 	// Request /cluster even if /status failed, because older brokers serve only /cluster.
-	cluster, _, err := fetchClusterStatus(ctx, cfg, address)
+	cluster, _, err := fetchClusterStatus(ctx, port)
 	if known {
 		r.addBroker(self, nodeName(cluster, cluster.Node))
 	}

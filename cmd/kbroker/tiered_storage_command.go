@@ -67,7 +67,7 @@ func (p program) tierCommand() *cobra.Command {
 }
 
 func (p program) resolveTier(cmd *cobra.Command, action tier.Action) error {
-	client, err := newAdminClient(cmd)
+	client, err := newAdminClient(cmd, nil)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (p program) resolveTier(cmd *cobra.Command, action tier.Action) error {
 	failedWithoutReason := raw.status != http.StatusOK && response.Error == ""
 	if decodeErr != nil || failedWithoutReason {
 		return fmt.Errorf("%s responded with HTTP %d. It is not a kbroker HTTP endpoint, or its version is too old",
-			client.url, raw.status)
+			client.port.URL, raw.status)
 	}
 	printList(p.out, "Done:", response.Done)
 	printList(p.out, "Problems:", response.Problems)

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/backup/service"
+	"github.com/kbroker/kbroker/internal/base/tlshint"
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
@@ -36,6 +38,8 @@ type Client struct {
 	HTTP *http.Client
 	// User is empty if no authentication is needed.
 	User, Password string
+	// Unauthorized, if not nil, is the error for status 401. It can say where the credentials come from.
+	Unauthorized error
 	// Wait is how long a request is retried, for example while a broker restarts.
 	Wait time.Duration
 
@@ -135,8 +139,11 @@ func (c *Client) post(ctx context.Context, route string, request any) (resp serv
 		httpRequest.SetBasicAuth(c.User, c.Password)
 	}
 	httpResponse, err := c.HTTP.Do(httpRequest)
+	if hinted, ok := errors.AsType[*tlshint.Error](err); ok {
+		return resp, permanentError{hinted}
+	}
 	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
-		return resp, permanentError{fmt.Errorf("%w. Set SSL_CERT_FILE to the CA of the broker's certificate", err)}
+		return resp, permanentError{err}
 	}
 	if err != nil {
 		return resp, fmt.Errorf("the broker is not responding (it must be running, and --http must be its HTTP port, "+
@@ -162,13 +169,12 @@ func (c *Client) decode(status int, body []byte) (service.Response, error) {
 	case status >= http.StatusInternalServerError: // such a status comes from a proxy, not from the broker
 		return resp, fmt.Errorf("%s responded with status %d", c.URL, status)
 	case status == http.StatusUnauthorized:
-		err = errors.New("authentication failed. Pass one of the broker's users with --user NAME:PASSWORD or --user-file")
+		err = cmp.Or(c.Unauthorized, errors.New("authentication failed. Pass one of the broker's users with --user "+
+			"NAME:PASSWORD or --user-file"))
 	case status == http.StatusNotFound:
 		err = fmt.Errorf("%s is not a kbroker HTTP endpoint, or its version is too old for backups", c.URL)
 	case resp.Error != "":
 		err = errors.New(resp.Error)
-	case status == http.StatusBadRequest && bytes.Contains(body, []byte("HTTPS server")):
-		err = fmt.Errorf("%s requires TLS. Pass --http-tls", c.URL)
 	default:
 		err = fmt.Errorf("%s responded with status %d: %.200s", c.URL, status, bytes.TrimSpace(body))
 	}

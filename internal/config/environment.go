@@ -140,8 +140,9 @@ func valueOfVariable(property, value string) string {
 const maxTypos = 2
 
 // clientVariables are read by kbroker's client commands and test packages, which often share a shell with the broker.
-var clientVariables = []string{"KBROKER_BIN", "KBROKER_BOOTSTRAP", "KBROKER_BROKER", "KBROKER_EXEC_RUN",
-	"KBROKER_EXEC_URL", "KBROKER_FAIL_ON_WARNINGS", "KBROKER_REGISTRY_URL", "KBROKER_SCENARIO", "KBROKER_URL"}
+var clientVariables = []string{"KBROKER_BIN", "KBROKER_BOOTSTRAP", "KBROKER_BROKER", "KBROKER_CLIENT_CONFIG",
+	"KBROKER_EXEC_RUN", "KBROKER_EXEC_URL", "KBROKER_FAIL_ON_WARNINGS", "KBROKER_REGISTRY_URL", "KBROKER_SCENARIO",
+	"KBROKER_URL"}
 
 // unknownVariable checks a KBROKER_ variable. It returns "" if the variable is a valid setting. Otherwise it returns
 // the variable's name, followed by the setting that was probably meant, if there is one. It also returns an error if

@@ -10,6 +10,9 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
+// HTTPURLProperty names the broker's HTTP port in a client properties file.
+const HTTPURLProperty = "kbroker.http.url"
+
 // ClientConfig is the configuration file of a Java client, librdkafka or kcat.
 type ClientConfig struct {
 	// Properties has the names of the Java client.

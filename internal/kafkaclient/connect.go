@@ -22,6 +22,7 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
 	"github.com/kbroker/kbroker/internal/base/systemroots"
+	"github.com/kbroker/kbroker/internal/base/tlshint"
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
@@ -48,6 +49,8 @@ type Settings struct {
 	TLS func(host string) *tls.Config
 	// SkipVerification makes the TLS of Properties accept any certificate.
 	SkipVerification bool
+	// Hints are added to the errors about TLS. The default is PropertyHints.
+	Hints tlshint.Hints
 	// Credentials, if not nil, overrides the credentials in Properties.
 	Credentials *sasl.Password
 	// Cache, if not nil, lets connections share OAuth tokens and AWS credentials with those of other Settings.
@@ -90,7 +93,7 @@ func Addresses(list string) (addresses []string, err error) {
 
 // dialerAndMechanisms returns the dialer and the SASL mechanisms.
 func (s Settings) dialerAndMechanisms() (d *dialer, mechanisms []franzsasl.Mechanism, err error) {
-	d = &dialer{bootstrap: s.Brokers, tls: s.TLS}
+	d = &dialer{bootstrap: s.Brokers, tls: s.TLS, hints: cmp.Or(s.Hints, PropertyHints)}
 	protocol := strings.ToUpper(s.Property("security.protocol"))
 	switch protocol {
 	case "", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL":
@@ -99,13 +102,9 @@ func (s Settings) dialerAndMechanisms() (d *dialer, mechanisms []franzsasl.Mecha
 			protocol)
 	}
 	if strings.HasSuffix(protocol, "SSL") && d.tls == nil {
-		cfg, err := tlskeys.Client(s.Property)
+		cfg, err := s.TLSOfProperties()
 		if err != nil {
 			return nil, nil, err
-		}
-		if s.SkipVerification {
-			cfg.InsecureSkipVerify = true
-			cfg.VerifyConnection = nil
 		}
 		d.tls = func(string) *tls.Config { return cfg }
 	}
@@ -113,6 +112,24 @@ func (s Settings) dialerAndMechanisms() (d *dialer, mechanisms []franzsasl.Mecha
 		mechanisms, err = s.mechanisms()
 	}
 	return d, mechanisms, err
+}
+
+// TLSOfProperties returns the TLS configuration of the ssl.* properties.
+func (s Settings) TLSOfProperties() (*tls.Config, error) {
+	cfg, err := tlskeys.Client(s.Property)
+	if err == nil && s.SkipVerification {
+		cfg.InsecureSkipVerify = true
+		cfg.VerifyConnection = nil
+	}
+	return cfg, err
+}
+
+// TLSForHost returns a copy of a configuration that verifies the certificate of one broker.
+func TLSForHost(cfg *tls.Config, host string) *tls.Config {
+	cfg = systemroots.Apply(cfg).Clone()
+	cfg.ServerName = host
+	acceptCommonName(cfg)
+	return cfg
 }
 
 // New creates a client, and returns once a broker has responded.
@@ -164,6 +181,7 @@ func (s Settings) Property(name string) string {
 type dialer struct {
 	bootstrap []string
 	tls       func(host string) *tls.Config // nil for plaintext
+	hints     tlshint.Hints
 	// reached is the bootstrap address that was last connected to. While the cluster has a single broker (dialer.single),
 	// this address is used for all connections.
 	reached atomic.Pointer[string]
@@ -183,13 +201,10 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 		return conn, err
 	}
 	host, _, _ := net.SplitHostPort(address)
-	cfg := systemroots.Apply(d.tls(host)).Clone()
-	cfg.ServerName = host
-	acceptCommonName(cfg)
-	encrypted := tls.Client(conn, cfg)
+	encrypted := tls.Client(conn, TLSForHost(d.tls(host), host))
 	if err := encrypted.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
-		return nil, fmt.Errorf("%s: %w", address, err)
+		return nil, cmp.Or(d.hints.Handshake(address, err), fmt.Errorf("%s: %w", address, err))
 	}
 	return encrypted, nil
 }
@@ -224,7 +239,7 @@ func (d *dialer) await(parent context.Context, client *kgo.Client, s Settings) e
 			return unreachable // the timeout has interrupted this attempt, and the previous one knows the cause
 		}
 		if failed := (*net.OpError)(nil); !errors.As(err, &failed) || failed.Op != "dial" {
-			return fmt.Errorf("%s: %w", strings.Join(d.bootstrap, ","), d.explain(parent, err))
+			return d.explain(parent, err)
 		}
 		unreachable = &ConnectError{Brokers: strings.Join(d.bootstrap, ","), Last: err}
 		if !notified && time.Since(start) >= noticeDelay {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/kbroker/kbroker/internal/cli/lookup"
+	clientconn "github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/cli/machine"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/client"
@@ -56,7 +56,7 @@ func (c *call) registry(props map[string]string) (*client.Client, error) {
 	}
 	url := props["schema.registry.url"]
 	if url == "" && onHost {
-		if local, err := lookup.LocalRegistry(c.ctx, c.admin, o); err == nil {
+		if local, err := clientconn.LocalRegistry(c.ctx, c.client, o); err == nil {
 			return local, nil
 		}
 	}

@@ -25,7 +25,7 @@ func (s *Session) complete(cmd *cobra.Command) {
 		if f := cmd.Flags().Lookup(flag); f != nil && f.DefValue != "*" {
 			_ = cmd.RegisterFlagCompletionFunc(flag, // it fails only for an unknown flag
 				func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
-					return s.names(c.Context(), kind), cobra.ShellCompDirectiveNoFileComp
+					return s.names(c, kind), cobra.ShellCompDirectiveNoFileComp
 				})
 		}
 	}
@@ -39,7 +39,7 @@ func (s *Session) complete(cmd *cobra.Command) {
 		if kind == "FILE" {
 			return nil, cobra.ShellCompDirectiveDefault
 		}
-		names := s.names(c.Context(), kind)
+		names := s.names(c, kind)
 		return slices.DeleteFunc(names, func(name string) bool {
 			return slices.Contains(args, name) || !strings.HasPrefix(name, typed)
 		}), cobra.ShellCompDirectiveNoFileComp
@@ -67,7 +67,7 @@ const topicOrBroker = "topic"
 
 // names returns the candidates for an argument of this kind. Errors can't be shown during completion, so they result in
 // no candidates.
-func (s *Session) names(ctx context.Context, kind string) []string {
+func (s *Session) names(cmd *cobra.Command, kind string) []string {
 	switch kind {
 	case topicOrBroker:
 		return []string{"topic", "broker"}
@@ -77,8 +77,15 @@ func (s *Session) names(ctx context.Context, kind string) []string {
 	default:
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
+	if usesBrokers := cmd.Flag("broker") != nil; usesBrokers {
+		if s.connect(ctx) != nil {
+			return nil
+		}
+		defer s.client.Close()
+	}
+
 	if kind == "SUBJECT" {
 		registry, err := s.registry(ctx)
 		if err != nil {
@@ -88,10 +95,6 @@ func (s *Session) names(ctx context.Context, kind string) []string {
 		subjects, _ := registry.Subjects(ctx)
 		return subjects
 	}
-	if s.connect(ctx) != nil {
-		return nil
-	}
-	defer s.client.Close()
 	if kind == "TOPIC" {
 		found, err := s.admin.ListTopics(ctx)
 		if err != nil {

@@ -79,7 +79,7 @@ func (s *Session) consumeCommand() *cobra.Command {
 		"Isolation `LEVEL`. read_committed skips the records of open and aborted transactions. It overrides "+
 			"isolation.level in --client-config.")
 	r.schemas.addFlags(f)
-	s.addRegistryFlag(f)
+	s.addRegistryFlags(f)
 	cmd.MarkFlagsMutuallyExclusive("bytes", "registry-url")
 	return cmd
 }
@@ -87,7 +87,7 @@ func (s *Session) consumeCommand() *cobra.Command {
 // readsCommitted reports whether the isolation level is read_committed. level is the value of the flag. If that wasn't
 // given, the level in --client-config takes its place.
 func (s *Session) readsCommitted(level string, isGiven bool) (bool, error) {
-	file, err := s.clientConfigFile()
+	file, err := s.flags.File()
 	if err != nil {
 		return false, err
 	}

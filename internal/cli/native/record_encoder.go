@@ -82,7 +82,7 @@ func (e *recordEncoder) applyFlags() (err error) {
 // prepare fetches the schemas. The caller must call close, even after an error.
 func (e *recordEncoder) prepare(ctx context.Context, s *Session) error {
 	// Even where the registry is optional, a --registry-url must be valid.
-	if !e.hasSubject() && s.registryURL == "" {
+	if !e.hasSubject() && s.flags.RegistryURL == "" {
 		return nil
 	}
 	registry, err := e.ids.registry.connect(ctx)

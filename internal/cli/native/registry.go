@@ -1,69 +1,36 @@
 package native
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
+	"strconv"
 
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/kbroker/kbroker/internal/cli/lookup"
-	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/registry/client"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
-// registryVariable is the environment variable for --registry-url.
-const registryVariable = "KBROKER_REGISTRY_URL"
-
-func (a *connectionFlags) addRegistryFlag(f *pflag.FlagSet) {
-	f.StringVar(&a.registryURL, "registry-url", "", "Schema registry `URL`: http[s]://[USER:PASSWORD@]HOST:PORT[/PATH]. "+
-		"The default is $"+registryVariable+", or the registry of the local broker.")
+// addRegistryFlags adds the flags that select a schema registry.
+func (s *Session) addRegistryFlags(f *pflag.FlagSet) {
+	f.StringVar(&s.flags.RegistryURL, "registry-url", "", "Schema registry `URL`: "+
+		"http[s]://[USER:PASSWORD@]HOST:PORT[/PATH]. The default is $"+connection.RegistryVariable+", the registry in "+
+		"--client-config, or that of the local broker.")
+	f.StringVar(&s.flags.HTTP, "http", "", "Use the registry of the broker whose HTTP listener is at `HOST:PORT`.")
+	f.BoolFunc("http-tls", "Connect to the broker's HTTP listener with TLS.", func(value string) error {
+		enabled, err := strconv.ParseBool(value)
+		s.flags.HTTPTLS = &enabled
+		return err
+	})
 }
 
-// registry returns a registry client, which must be closed. Without a URL, it uses the local broker's registry. If the
-// session is connected to brokers, that registry must belong to the same cluster.
+// registry returns a registry client, which must be closed. A command that uses brokers must connect to them first.
 func (s *Session) registry(ctx context.Context) (*client.Client, error) {
-	settings, err := s.connectionFlags.settings()
-	if err != nil {
-		return nil, err
-	}
-	o, err := kafkaclient.RegistryOptions(settings.Properties)
-	if err != nil {
-		return nil, fmt.Errorf("client-config: %w", err)
-	}
-	url := cmp.Or(s.registryURL, os.Getenv(registryVariable), settings.Properties["schema.registry.url"])
-	// Use the SASL credentials for the registry only if it is the local broker's registry, or if the command talks to no
-	// broker, so that the credentials can only be meant for the registry. Any other registry must not see the password for
-	// the brokers.
-	if credentials, err := settings.Password(); err == nil && o.User == "" && (url == "" || s.admin == nil) {
-		o.User, o.Password = credentials.User, credentials.Password
-	}
-	if s.caFile != "" {
-		o.TLS = settings.TLS("")
-	}
-	if s.encrypted || s.caFile != "" {
-		o.CheckImpliedHTTP = config.CheckPasswordOverHTTP
-	}
-	if url != "" {
-		return client.New(url, o)
-	}
-	if s.admin != nil {
-		local, err := lookup.LocalRegistry(ctx, s.admin, o)
-		if err != nil {
-			return nil, fmt.Errorf("%w. Pass --registry-url to use another registry", err)
-		}
-		return local, nil
-	}
-	if url, err = lookup.LocalRegistryURL(&o); err != nil {
-		return nil, err
-	}
-	return client.New(url, o)
+	return s.flags.Registry(ctx, s.client)
 }
 
 // lazyRegistry is a serde.Source for reading. It connects to the session's registry at the first lookup.

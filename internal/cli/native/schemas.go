@@ -65,10 +65,10 @@ func (s *Session) schemaCommand() *cobra.Command {
 			"`DIRECTORY`. Their subjects are their import paths. Repeatable.")
 	}
 	cmd.AddCommand(list, show, add, check)
-	s.connectionFlags.addAuthFlags(cmd.PersistentFlags(), "Java client properties `FILE` with the registry's settings: "+
-		"schema.registry.url, basic.auth.user.info, bearer.auth.token and schema.registry.ssl.*.")
-	s.connectionFlags.addRegistryFlag(cmd.PersistentFlags())
-	cmd.PersistentFlags().BoolVar(&s.encrypted, "tls", false, "Send no password over plain HTTP to another machine, "+
+	s.addAuthFlags(cmd.PersistentFlags(), "Java client properties `FILE` with the registry's settings: "+
+		"kbroker.http.url, or schema.registry.url, basic.auth.user.info, bearer.auth.token and schema.registry.ssl.*.")
+	s.addRegistryFlags(cmd.PersistentFlags())
+	cmd.PersistentFlags().BoolVar(&s.flags.TLS, "tls", false, "Send no password over plain HTTP to another machine, "+
 		"unless the registry's URL says http://.")
 	return cmd
 }
@@ -91,7 +91,7 @@ func explainRefusal(err error) error {
 	if _, proxied := errors.AsType[*httpproxy.Error](err); proxied || !errno.Is(err, syscall.ECONNREFUSED) {
 		return err
 	}
-	return fmt.Errorf("%w. Start the broker or the registry, or name another registry with --registry-url", err)
+	return fmt.Errorf("%w. Start the broker or the registry, or name another registry with --http or --registry-url", err)
 }
 
 // maxConcurrentSubjects is the maximum number of concurrent subject requests.

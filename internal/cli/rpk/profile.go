@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/base/tlshint"
 	"github.com/kbroker/kbroker/internal/cli/machine"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
@@ -102,6 +103,7 @@ func (p *profile) settings() (s kafkaclient.Settings, err error) {
 		}
 		s.Credentials = &sasl.Password{User: v["user"], Password: v["pass"], Mechanisms: []string{mechanism}}
 	}
+	s.Hints = tlshint.Hints{Enable: "Pass -X tls.enabled=true", Disable: "Omit the -X options for TLS"}
 	cfg, err := p.tlsConfig(v)
 	if cfg != nil {
 		s.TLS = func(string) *tls.Config { return cfg }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/kbroker/kbroker/internal/base/httpproxy"
+	"github.com/kbroker/kbroker/internal/base/tlshint"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
@@ -28,6 +29,8 @@ const (
 	maxRedirects    = 5
 )
 
+var urlHints = tlshint.Hints{Enable: "Use https:// in the registry's URL", Disable: "Use http:// in the registry's URL"}
+
 // Options holds the connection settings that are not part of the URL. The zero value is valid.
 type Options struct {
 	// User and Password are for basic authentication, unless the URL contains credentials. Token is a bearer token, which
@@ -38,6 +41,10 @@ type Options struct {
 	// CheckImpliedHTTP, if set, can keep a password from being sent to an address that uses plain HTTP only because it
 	// has no scheme.
 	CheckImpliedHTTP func(address string) error
+	// Hints are added to the errors about TLS. By default, they refer to the URL's scheme.
+	Hints tlshint.Hints
+	// LoginHint, if set, is added to the error for status 401.
+	LoginHint string
 	// Timeout is the time limit for each request.
 	Timeout time.Duration
 }
@@ -97,7 +104,8 @@ func New(urls string, options Options) (*Client, error) {
 	}
 
 	c.transport = httpproxy.NewTransport(&http.Transport{TLSClientConfig: options.TLS, IdleConnTimeout: time.Minute})
-	c.http = &http.Client{CheckRedirect: checkRedirect, Transport: boundedTransport{c.transport}}
+	hinting := tlshint.Transport{Base: c.transport, Hints: cmp.Or(options.Hints, urlHints)}
+	c.http = &http.Client{CheckRedirect: checkRedirect, Transport: boundedTransport{hinting}}
 	credentials := sr.BearerToken(c.options.Token)
 	if c.options.User != "" {
 		credentials = sr.BasicAuth(c.options.User, c.options.Password)

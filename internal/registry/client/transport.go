@@ -61,6 +61,9 @@ func call[T any](ctx context.Context, c *Client, request func(context.Context, *
 		cancel()
 
 		rejection, responded := errors.AsType[*Error](err)
+		if responded && rejection.Status == http.StatusUnauthorized && c.options.LoginHint != "" {
+			rejection.Message += ". " + c.options.LoginHint
+		}
 		isClientError := responded && rejection.Status < http.StatusInternalServerError
 		if err == nil || ctx.Err() != nil || isClientError {
 			return result, err
