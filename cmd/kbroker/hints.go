@@ -33,6 +33,7 @@ var commandHints = []struct {
 	{[]string{"migrate", "import", "upgrade"}, "did you mean kbroker adopt?"},
 	{[]string{"settings", "configs", "env"}, "did you mean kbroker config?"},
 	{[]string{"schemas", "subjects", "registry"}, "did you mean kbroker schema?"},
+	{[]string{"users", "scram", "passwd", "useradd"}, "did you mean kbroker user?"},
 	{[]string{"topics", "metadata"}, "did you mean kbroker topic?"},
 	{[]string{"create", "delete", "list", "ls", "describe", "alter"},
 		"specify the resource type first: kbroker topic, group, config or acl"},
@@ -116,7 +117,7 @@ func flagError(cmd *cobra.Command, err error) error {
 // kafkaTools maps commands to the corresponding Kafka tools.
 var kafkaTools = map[string]string{"topic": "kafka-topics", "consume": "kafka-console-consumer",
 	"produce": "kafka-console-producer", "group": "kafka-consumer-groups", "config": "kafka-configs",
-	"acl": "kafka-acls"}
+	"acl": "kafka-acls", "user": "kafka-configs"}
 
 // flagHint returns a suggestion for a flag that the command doesn't have, or "" if there is none.
 func flagHint(cmd *cobra.Command, name string) string {
