@@ -126,6 +126,8 @@ func (f *Flags) complete(p HTTPPort, file File, local LocalBroker) (HTTPPort, er
 	ofLogin := file
 	p.loginHint = "Pass --user NAME:PASSWORD or --user-file"
 	switch {
+	case f.User != "" || f.UserFile != "":
+		p.loginHint = "Check --user or --user-file"
 	case p.IsOfFile:
 		p.loginHint = "Check the user in " + file.Path + ", or pass --user NAME:PASSWORD or --user-file"
 	case file.Path != "":
