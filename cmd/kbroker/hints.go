@@ -33,6 +33,7 @@ var commandHints = []struct {
 	{[]string{"migrate", "import", "upgrade"}, "did you mean kbroker adopt?"},
 	{[]string{"settings", "configs", "env"}, "did you mean kbroker config?"},
 	{[]string{"schemas", "subjects", "registry"}, "did you mean kbroker schema?"},
+	{[]string{"users", "scram", "passwd", "useradd"}, "did you mean kbroker user?"},
 	{[]string{"topics", "metadata"}, "did you mean kbroker topic?"},
 	{[]string{"create", "delete", "list", "ls", "describe", "alter"},
 		"specify the resource type first: kbroker topic, group, config or acl"},
@@ -116,7 +117,7 @@ func flagError(cmd *cobra.Command, err error) error {
 // kafkaTools maps commands to the corresponding Kafka tools.
 var kafkaTools = map[string]string{"topic": "kafka-topics", "consume": "kafka-console-consumer",
 	"produce": "kafka-console-producer", "group": "kafka-consumer-groups", "config": "kafka-configs",
-	"acl": "kafka-acls"}
+	"acl": "kafka-acls", "user": "kafka-configs"}
 
 // flagHint returns a suggestion for a flag that the command doesn't have, or "" if there is none.
 func flagHint(cmd *cobra.Command, name string) string {
@@ -138,8 +139,9 @@ func flagHint(cmd *cobra.Command, name string) string {
 		}
 	})
 	tool := kafkaTools[strings.Fields(cmd.CommandPath())[1]]
+	usesOnlyHTTP := slices.Contains(own, "http") && cmd.Flag("broker") == nil
 	switch near := config.Nearest(name, own); {
-	case slices.Contains(own, "http") && slices.Contains([]string{"b", "broker", "brokers", "bootstrap-server"}, name):
+	case usesOnlyHTTP && slices.Contains([]string{"b", "broker", "brokers", "bootstrap-server"}, name):
 		return "this command connects to the broker's HTTP port, 9644 by default, so use --http HOST:PORT"
 	case slices.Contains(own, clientFlagFor[name]):
 		return fmt.Sprintf("this flag configures the broker; did you mean --%s?", clientFlagFor[name])
@@ -149,7 +151,7 @@ func flagHint(cmd *cobra.Command, name string) string {
 		return fmt.Sprintf("it is a flag of %s, so use kbroker %s", tool, tool)
 	case near != "":
 		return fmt.Sprintf("did you mean --%s?", near)
-	case cmd.Flags().Lookup("data-dir") != nil && cmd.Flag("client-config") == nil: // it reads the broker's flags
+	case cmd.Flags().Lookup("data-dir") != nil && cmd.Flag("broker") == nil: // it reads the broker's flags
 		return config.FlagHint(name)
 	}
 	return ""
