@@ -408,6 +408,33 @@ func TestMover_ADM_01_moves_a_log_during_appends_and_keeps_to_the_throttle(t *te
 	})
 }
 
+func TestMover_ADM_01_copies_at_the_rate_of_its_throttle(t *testing.T) {
+	const megabytes = 8
+	for _, perSecond := range []int{1e6, 40e6, 1e9} {
+		synctest.Test(t, func(t *testing.T) {
+			n := runNodeIn(t, newMem(), []string{"/data", "/b"})
+			defer n.stop()
+			n.create("a", 1)
+			p, to := n.partition("a", 0), "/b"
+			if path.Dir(p.Dir()) == to {
+				to = "/data"
+			}
+			for range 10 * megabytes {
+				mustAppend(t, p, strings.Repeat("x", 100_000))
+			}
+			n.configure(metadata.ConfigResource{Type: metadata.ResourceBroker},
+				"replica.alter.log.dirs.io.max.bytes.per.second", fmt.Sprint(perSecond))
+			due := megabytes * 1e6 * time.Second / time.Duration(perSecond)
+
+			testkit.Check(t, n.MoveReplica("a", 0, to))
+			time.Sleep(due * 3 / 4) // on synctest's clock
+			expect.Equal(t, fmt.Sprintf("moves after 3/4 of %v", due), len(n.manager.Moves()), 1)
+			time.Sleep(due / 2)
+			expect.Equal(t, fmt.Sprintf("directory after 5/4 of %v", due), path.Dir(p.Dir()), to)
+		})
+	}
+}
+
 // The node stops in the middle of a move. The next startup continues it.
 func TestMover_ADM_01_continues_after_a_restart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

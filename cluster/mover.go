@@ -20,8 +20,8 @@ const (
 	// moveRetry is the backoff after a step that has failed (for example for lack of space) or has to wait for a
 	// compaction.
 	moveRetry = time.Second
-	// moveTick is how often a throttled move checks whether it may continue.
-	moveTick = 100 * time.Millisecond
+	// maxMoveWait is how long a throttled move waits before it reads the limit again.
+	maxMoveWait = 100 * time.Millisecond
 )
 
 // moveReplicas moves partitions between data directories, at most num.replica.alter.log.dirs.threads at a time. That
@@ -73,8 +73,9 @@ func (n *Node) move(ctx context.Context, mv *dirs.Move, rate *byterate.Limiter) 
 		if step == 0 {
 			return
 		}
+		started := time.Now()
 		copied, ended, idle, err := mv.Step(step)
-		rate.Take(time.Now(), copied)
+		rate.Take(started, copied) // the time that the copy took counts toward the wait
 		switch {
 		case err != nil && ended:
 			n.log.Error("cannot move partition; it stays in its current data directory",
@@ -110,10 +111,14 @@ func (n *Node) awaitMoveStep(ctx context.Context, rate *byterate.Limiter) int64 
 	for ctx.Err() == nil {
 		limit := n.moveLimit()
 		rate.SetRate(float64(max(limit, 1)))
-		if rate.Take(time.Now(), 0) == 0 && limit > 0 {
+		wait := maxMoveWait
+		if limit > 0 {
+			wait = min(wait, rate.Take(time.Now(), 0))
+		}
+		if wait == 0 {
 			return min(moveStepBytes, limit)
 		}
-		wake.Sleep(ctx, moveTick)
+		wake.Sleep(ctx, wait)
 	}
 	return 0
 }
