@@ -1,10 +1,10 @@
-# A cluster of three brokers. Run `docker compose up`, then connect to localhost:9092, localhost:9192 and localhost:9292.
+# A cluster of three brokers. Run `docker compose up`, then connect to 127.0.0.1:9092, 127.0.0.1:9192 and 127.0.0.1:9292.
 # `docker compose run --rm kcat -L` connects from inside the Docker network.
 # `docker compose exec broker-1 /kbroker cluster status` shows the state of the cluster.
-# Each broker serves the same schema registry: http://localhost:8081, :8181 and :8281, or http://broker-1:8081 for containers.
+# Each broker serves the same schema registry: http://127.0.0.1:8081, :8181 and :8281, or http://broker-1:8081 for containers.
 #
-# Each broker has two listeners: CLIENTS advertises localhost and the published port to clients on the host, and
-# NETWORK is for other containers.
+# Each broker has two listeners: CLIENTS advertises 127.0.0.1 and the published port to clients on the host, and
+# NETWORK is for other containers. The ports are published only for IPv4, and some clients resolve localhost to ::1.
 # The inter-broker ports, 9093 (replication, metadata) and 7946 (gossip), aren't published.
 x-broker: &broker
   build: .
@@ -32,7 +32,7 @@ services:
       <<: *settings
       KBROKER_NODE_ID: "1"
       KAFKA_LISTENERS: CLIENTS://0.0.0.0:9092,NETWORK://0.0.0.0:29092
-      KAFKA_ADVERTISED_LISTENERS: CLIENTS://localhost:9092,NETWORK://broker-1:29092
+      KAFKA_ADVERTISED_LISTENERS: CLIENTS://127.0.0.1:9092,NETWORK://broker-1:29092
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:9644:9644", "127.0.0.1:8081:8081"]
     volumes: ["data-1:/data"]
   broker-2:
@@ -41,7 +41,7 @@ services:
       <<: *settings
       KBROKER_NODE_ID: "2"
       KAFKA_LISTENERS: CLIENTS://0.0.0.0:9192,NETWORK://0.0.0.0:29092
-      KAFKA_ADVERTISED_LISTENERS: CLIENTS://localhost:9192,NETWORK://broker-2:29092
+      KAFKA_ADVERTISED_LISTENERS: CLIENTS://127.0.0.1:9192,NETWORK://broker-2:29092
     ports: ["127.0.0.1:9192:9192", "127.0.0.1:9744:9644", "127.0.0.1:8181:8081"]
     volumes: ["data-2:/data"]
   broker-3:
@@ -50,7 +50,7 @@ services:
       <<: *settings
       KBROKER_NODE_ID: "3"
       KAFKA_LISTENERS: CLIENTS://0.0.0.0:9292,NETWORK://0.0.0.0:29092
-      KAFKA_ADVERTISED_LISTENERS: CLIENTS://localhost:9292,NETWORK://broker-3:29092
+      KAFKA_ADVERTISED_LISTENERS: CLIENTS://127.0.0.1:9292,NETWORK://broker-3:29092
     ports: ["127.0.0.1:9292:9292", "127.0.0.1:9844:9644", "127.0.0.1:8281:8081"]
     volumes: ["data-3:/data"]
 

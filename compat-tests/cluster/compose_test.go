@@ -55,7 +55,7 @@ func TestCompose(t *testing.T) {
 			"node-id": fmt.Sprint(n), "bootstrap-expect": "3", "join": "broker-1:7946,broker-2:7946,broker-3:7946",
 			"gossip": ":7946", "internal": ":9093",
 			"listen":    fmt.Sprintf("CLIENTS://0.0.0.0:%d,NETWORK://0.0.0.0:29092", port),
-			"advertise": fmt.Sprintf("CLIENTS://localhost:%d,NETWORK://%s:29092", port, name),
+			"advertise": fmt.Sprintf("CLIENTS://127.0.0.1:%d,NETWORK://%s:29092", port, name), // the published address
 			"data-dir":  "/data", "cluster-key": "[hidden]",
 		})
 		if !slices.Contains(s.Ports, published[n-1]) {

@@ -34,7 +34,7 @@ func TestComposeUp(t *testing.T) {
 	compose("up", "--build", "--detach", "--wait")
 	c := &proc.Cluster{}
 	for n := range 3 {
-		c.Nodes = append(c.Nodes, &proc.Broker{Addr: fmt.Sprintf("localhost:%d", 9092+100*n)})
+		c.Nodes = append(c.Nodes, &proc.Broker{Addr: fmt.Sprintf("127.0.0.1:%d", 9092+100*n)})
 	}
 	testkit.CreateTopic(t, client(t, c), "t", 6, 3)
 	l := startLoad(t, c, "t")

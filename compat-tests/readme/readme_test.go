@@ -58,7 +58,12 @@ func TestKcat(t *testing.T) {
 		if !strings.Contains(line, "kcat -b ") {
 			continue
 		}
-		out := run(t, ".", "bash", "-c", strings.ReplaceAll(line, "localhost:9092", b.Addr))
+		// docker-compose.yml publishes only this address, and kcat may resolve localhost to ::1.
+		const address = "127.0.0.1:9092"
+		if !strings.Contains(line, address) {
+			t.Fatalf("the README's command %q doesn't connect to %s", line, address)
+		}
+		out := run(t, ".", "bash", "-c", strings.ReplaceAll(line, address, b.Addr))
 		if strings.Contains(line, " -C ") {
 			prints(t, out, "hello")
 			return
