@@ -28,6 +28,8 @@ func (acceptingTransactions) DescribeTransaction(id string, done func(txncoord.D
 		Partitions: []storage.TopicPartition{{Topic: "hidden"}, {Topic: "open"}, {Topic: "open", Partition: 1}}}, 0)
 }
 
+func (acceptingTransactions) NumIDs() int { return 0 }
+
 func (acceptingTransactions) List() (list []txncoord.Description, loading bool) {
 	return []txncoord.Description{{ID: "t"}, {ID: "other"}}, false
 }

@@ -147,6 +147,9 @@ type GroupCaller = groupcoord.Caller
 type Groups interface {
 	// PartitionFor returns the partition of __consumer_offsets that is responsible for a group.
 	PartitionFor(group string) int32
+	// NumGroups counts the groups on this broker, and NumOffsets the partitions in which one of them has an offset.
+	NumGroups() int
+	NumOffsets(group string) int
 	JoinGroup(c GroupCaller, r *kmsg.JoinGroupRequest, done func(*kmsg.JoinGroupResponse))
 	SyncGroup(c GroupCaller, r *kmsg.SyncGroupRequest, done func(*kmsg.SyncGroupResponse))
 	Heartbeat(c GroupCaller, r *kmsg.HeartbeatRequest, done func(*kmsg.HeartbeatResponse))

@@ -12,7 +12,7 @@
 //
 // # Source files
 //
-//	the APIs        NN_*.go, table.go, release*.go, handlers.go, deps.go, host.go, settings.go
+//	the APIs        NN_*.go, table.go, listings.go, release*.go, handlers.go, deps.go, host.go, settings.go
 //	responses       errors.go, encoder.go, leader_hint.go, parking.go, countdown.go
 //	Produce         produce_*.go
 //	Fetch           fetch_*.go, preferred_replica.go, replica_*.go

@@ -22,7 +22,7 @@ func shareGroupAPIs() []API {
 	return []API{
 		api(kmsg.ShareGroupHeartbeat, 1, 1, (*Handlers).shareGroupHeartbeat),
 		api(kmsg.ShareGroupDescribe, 1, 1, (*Handlers).shareGroupDescribe),
-		api(kmsg.DescribeShareGroupOffsets, 0, 1, (*Handlers).describeShareGroupOffsets),
+		api(kmsg.DescribeShareGroupOffsets, 0, 1, (*Handlers).describeShareGroupOffsets).listing(listsShareOffsets),
 		api(kmsg.AlterShareGroupOffsets, 0, 0, (*Handlers).alterShareGroupOffsets),
 		api(kmsg.DeleteShareGroupOffsets, 0, 0, (*Handlers).deleteShareGroupOffsets),
 	}

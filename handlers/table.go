@@ -24,6 +24,8 @@ type API struct {
 	// elementBytes is the maximum memory that the handler and its response need for each element of the request's arrays,
 	// in addition to the decoded body.
 	elementBytes int
+	// lists is set if a response can list more than its request names (listings.go).
+	lists listFunc
 
 	reusesBuffers bool // the handler keeps no reference to the request, so its buffer and struct are reused
 	blocks        bool // the handler may wait for the controller before it returns
@@ -64,9 +66,9 @@ func APIs() []API {
 		produce,
 		api(kmsg.Fetch, 4, 18, (*Handlers).fetch).withElementBytes(640),
 		api(kmsg.ListOffsets, 1, 11, (*Handlers).listOffsets),
-		blocking(kmsg.Metadata, 0, 13, (*Handlers).metadata), // may create topics
+		blocking(kmsg.Metadata, 0, 13, (*Handlers).metadata).listing(listsMetadata), // may create topics
 		api(kmsg.OffsetCommit, 2, 10, (*Handlers).offsetCommit),
-		api(kmsg.OffsetFetch, 1, 10, (*Handlers).offsetFetch),
+		api(kmsg.OffsetFetch, 1, 10, (*Handlers).offsetFetch).listing(listsOffsets),
 		// The handler may wait for an internal topic to be created.
 		blocking(kmsg.FindCoordinator, 0, 6, (*Handlers).findCoordinator).withElementBytes(1 << 10),
 		api(kmsg.JoinGroup, 0, 9, (*Handlers).joinGroup),
@@ -74,7 +76,7 @@ func APIs() []API {
 		api(kmsg.LeaveGroup, 0, 5, (*Handlers).leaveGroup),
 		api(kmsg.SyncGroup, 0, 5, (*Handlers).syncGroup),
 		api(kmsg.DescribeGroups, 0, 6, (*Handlers).describeGroups),
-		api(kmsg.ListGroups, 0, 5, (*Handlers).listGroups),
+		api(kmsg.ListGroups, 0, 5, (*Handlers).listGroups).listing(listsGroups),
 		api(kmsg.SASLHandshake, 0, 1, (*Handlers).saslHandshake),
 		api(kmsg.ApiVersions, 0, 5, (*Handlers).apiVersions),
 		blocking(kmsg.CreateTopics, 2, 7, (*Handlers).createTopics),
@@ -87,28 +89,29 @@ func APIs() []API {
 		api(kmsg.EndTxn, 0, 5, (*Handlers).endTxn),
 		api(kmsg.WriteTxnMarkers, 1, 2, (*Handlers).writeTxnMarkers),
 		api(kmsg.TxnOffsetCommit, 0, 6, (*Handlers).txnOffsetCommit),
-		api(kmsg.DescribeACLs, 1, 3, (*Handlers).describeACLs),
+		api(kmsg.DescribeACLs, 1, 3, (*Handlers).describeACLs).listing(listsACLs),
 		blocking(kmsg.CreateACLs, 1, 3, (*Handlers).createACLs),
-		blocking(kmsg.DeleteACLs, 1, 3, (*Handlers).deleteACLs),
+		blocking(kmsg.DeleteACLs, 1, 3, (*Handlers).deleteACLs).listing(listsDeletedACLs),
 		api(kmsg.DescribeConfigs, 1, 4, (*Handlers).describeConfigs).withElementBytes(2 << 10),
 		blocking(kmsg.AlterConfigs, 0, 2, (*Handlers).alterConfigs),
 		api(kmsg.AlterReplicaLogDirs, 1, 2, (*Handlers).alterReplicaLogDirs),
-		api(kmsg.DescribeLogDirs, 1, 5, (*Handlers).describeLogDirs),
+		api(kmsg.DescribeLogDirs, 1, 5, (*Handlers).describeLogDirs).listing(listsLogDirs),
 		api(kmsg.SASLAuthenticate, 0, 2, (*Handlers).saslAuthenticate),
 		blocking(kmsg.CreatePartitions, 0, 3, (*Handlers).createPartitions),
 		blocking(kmsg.CreateDelegationToken, 1, 3, (*Handlers).createDelegationToken),
 		blocking(kmsg.RenewDelegationToken, 1, 2, (*Handlers).renewDelegationToken),
 		blocking(kmsg.ExpireDelegationToken, 1, 2, (*Handlers).expireDelegationToken),
-		api(kmsg.DescribeDelegationToken, 1, 3, (*Handlers).describeDelegationToken),
+		api(kmsg.DescribeDelegationToken, 1, 3, (*Handlers).describeDelegationToken).listing(listsStoredAsConfigs),
 		api(kmsg.DeleteGroups, 0, 3, (*Handlers).deleteGroups),
-		blocking(kmsg.ElectLeaders, 0, 2, (*Handlers).electLeaders),
+		blocking(kmsg.ElectLeaders, 0, 2, (*Handlers).electLeaders).listing(listsElections),
 		blocking(kmsg.IncrementalAlterConfigs, 0, 1, (*Handlers).incrementalAlterConfigs),
 		blocking(kmsg.AlterPartitionAssignments, 0, 1, (*Handlers).alterPartitionReassignments),
-		api(kmsg.ListPartitionReassignments, 0, 0, (*Handlers).listPartitionReassignments),
+		api(kmsg.ListPartitionReassignments, 0, 0, (*Handlers).listPartitionReassignments).listing(listsReassignments),
 		api(kmsg.OffsetDelete, 0, 0, (*Handlers).offsetDelete),
-		api(kmsg.DescribeClientQuotas, 0, 1, (*Handlers).describeClientQuotas),
+		api(kmsg.DescribeClientQuotas, 0, 1, (*Handlers).describeClientQuotas).listing(listsStoredAsConfigs),
 		blocking(kmsg.AlterClientQuotas, 0, 1, (*Handlers).alterClientQuotas),
-		api(kmsg.DescribeUserSCRAMCredentials, 0, 0, (*Handlers).describeUserScramCredentials).withElementBytes(1 << 10),
+		api(kmsg.DescribeUserSCRAMCredentials, 0, 0, (*Handlers).describeUserScramCredentials).withElementBytes(1 << 10).
+			listing(listsUsers),
 		blocking(kmsg.AlterUserSCRAMCredentials, 0, 0, (*Handlers).alterUserScramCredentials).withElementBytes(1 << 10),
 		blocking(kmsg.DescribeQuorum, 0, 2, (*Handlers).describeQuorum).withElementBytes(1 << 10), // may query another broker
 		blocking(kmsg.UpdateFeatures, 0, 2, (*Handlers).updateFeatures),
@@ -116,11 +119,11 @@ func APIs() []API {
 		api(kmsg.DescribeProducers, 0, 0, (*Handlers).describeProducers),
 		blocking(kmsg.UnregisterBroker, 0, 0, (*Handlers).unregisterBroker),
 		api(kmsg.DescribeTransactions, 0, 0, (*Handlers).describeTransactions).withElementBytes(1 << 10),
-		api(kmsg.ListTransactions, 0, 2, (*Handlers).listTransactions),
+		api(kmsg.ListTransactions, 0, 2, (*Handlers).listTransactions).listing(listsTransactions),
 		getTelemetry,
 		pushTelemetry,
-		api(kmsg.ListConfigResources, 0, 1, (*Handlers).listConfigResources),
-		api(kmsg.DescribeTopicPartitions, 0, 0, (*Handlers).describeTopicPartitions),
+		api(kmsg.ListConfigResources, 0, 1, (*Handlers).listConfigResources).listing(listsConfigResources),
+		api(kmsg.DescribeTopicPartitions, 0, 0, (*Handlers).describeTopicPartitions).listing(listsTopicPage),
 		blocking(kmsg.AddRaftVoter, 0, 1, (*Handlers).addRaftVoter),
 		blocking(kmsg.RemoveRaftVoter, 0, 0, (*Handlers).removeRaftVoter),
 		blocking(kmsg.UnregisterController, 0, 0, (*Handlers).unregisterController),
@@ -140,7 +143,7 @@ func WireAPIsOf(release config.KafkaVersion) []wire.API {
 		out = append(out, wire.API{
 			Key: int16(a.Key), Name: a.Key.Name(), MinVersion: a.Min, MaxVersion: a.Max,
 			ReusesFrame: a.reusesBuffers, UnsafeStrings: a.reusesBuffers, ReusesBody: a.reusesBuffers,
-			MayBlock: a.blocks, BytesPerElement: a.elementBytes,
+			MayBlock: a.blocks, MayList: a.lists != nil, BytesPerElement: a.elementBytes,
 		})
 	}
 	return out

@@ -22,6 +22,8 @@ type Transactions interface {
 	EndTxn(r txncoord.EndTxn)
 	DescribeTransaction(id string, done func(d txncoord.Description, code int16))
 	List() (list []txncoord.Description, loading bool)
+	// NumIDs counts the transactional IDs on this broker.
+	NumIDs() int
 }
 
 // Admission adds a partition to a transaction, or verifies that it was added, before this broker appends transactional

@@ -36,7 +36,7 @@ type Conn struct {
 	in              input
 	clientID        string      // client ID of the last request, reused to avoid an allocation
 	workReservation reservation // memory reserved from workBudget while a large request is handled
-	workBudget      *budget     // Server.work or Server.blockingWork
+	workBudget      *budget     // Server.work, blockingWork or listingWork
 	readErr         error       // why readFn or onBytesRead stopped reading
 	throttlePending bool        // the next reader goroutine must wait out the throttle time before it reads
 

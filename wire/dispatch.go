@@ -46,8 +46,7 @@ func (c *Conn) handleRequest(frame []byte, now time.Time, handler func(*Request)
 	}
 
 	// Requests from other brokers never wait for working memory, so that client load can't delay them.
-	needsWorkMemory := a.workBytes(size) > freeWorkBytes && !c.internal
-	if needsWorkMemory {
+	if a.workBytes(size) > freeWorkBytes && !c.internal {
 		if err := c.reserveWorkMemory(r, a, size); err != nil {
 			c.releaseUnhandled(r)
 			return err
@@ -60,12 +59,19 @@ func (c *Conn) handleRequest(frame []byte, now time.Time, handler func(*Request)
 			return err
 		}
 	}
+	if a.MayList && !c.internal {
+		if err := c.reserveListingMemory(r, a, size); err != nil {
+			c.releaseUnhandled(r)
+			return err
+		}
+	}
+	needsWorkMemory := c.workReservation.n > 0
 	if !c.enqueue(r) {
 		c.releaseUnhandled(r)
 		return nil
 	}
 
-	// Ready responses must not wait for a handler that blocks. reserveWorkMemory has already sent them, and another flush
+	// Ready responses must not wait for a handler that blocks. awaitWorkMemory has already sent them, and another flush
 	// would release the working memory.
 	if a.MayBlock && !needsWorkMemory {
 		c.flush()
@@ -164,17 +170,44 @@ func (c *Conn) reserveWorkMemory(r *Request, a *servedAPI, size guard.Size) erro
 		return fmt.Errorf("%s version %d: %w (%d elements)", a.Name, r.Version, errResponseTooLarge, size.Elements)
 	}
 
+	if a.MayBlock {
+		return c.awaitWorkMemory(&c.srv.blockingWork, bytes)
+	}
+	return c.awaitWorkMemory(&c.srv.work, bytes)
+}
+
+// reserveListingMemory waits for the memory of a decoded request whose response lists much more than the request names.
+func (c *Conn) reserveListingMemory(r *Request, a *servedAPI, size guard.Size) error {
+	if c.srv.listing == nil {
+		return nil
+	}
+	listing := c.srv.listing(r.Body)
+	size.Elements += listing.Elements
+	bytes := a.workBytes(size)
+	if listing.Elements == 0 || bytes <= freeWorkBytes {
+		return nil
+	}
+
+	if listing.MayBlock {
+		return c.awaitWorkMemory(&c.srv.blockingWork, bytes)
+	}
+	return c.awaitWorkMemory(&c.srv.listingWork, bytes)
+}
+
+// awaitWorkMemory releases the connection's working memory, and waits for that many bytes of a budget. Because no
+// connection holds working memory while it waits for more, connections can't wait for each other in a cycle.
+func (c *Conn) awaitWorkMemory(from *budget, bytes int64) error {
 	// Both of these can block on the peer, so they come before the reservation.
 	c.flush()
 	c.mu.Lock()
 	c.awaitCapacity()
 	c.mu.Unlock()
 
-	c.workBudget = &c.srv.work
-	if a.MayBlock {
-		c.workBudget = &c.srv.blockingWork
-	}
-	return c.awaitMemory(c.workBudget, &c.workReservation, bytes)
+	// The wait flushes again, which would release c.workReservation if it had been granted by then.
+	var granted reservation
+	err := c.awaitMemory(from, &granted, bytes)
+	c.workBudget, c.workReservation = from, granted
+	return err
 }
 
 func (c *Conn) releaseWorkMemory() {

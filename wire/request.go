@@ -29,6 +29,16 @@ type API struct {
 	BytesPerElement int
 	// MayBlock indicates that the handler may block. Ready responses are therefore sent before the handler is called.
 	MayBlock bool
+	// MayList indicates that a response can list more than its request names, such as all topics (Config.Listing).
+	MayList bool
+}
+
+// Listing describes what a response lists although its request doesn't name it.
+type Listing struct {
+	// Elements is how many array elements a request would need in order to name it.
+	Elements int
+	// MayBlock is set if the handler of this request may wait for a disk, a coordinator or the controller.
+	MayBlock bool
 }
 
 // Request is a decoded request. Exactly one of Reply, ReplyBody, NoReply and Close must be called, from any goroutine,

@@ -65,6 +65,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/internal/base/yield"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Config configures a Server.
@@ -90,6 +91,9 @@ type Config struct {
 	// ClusterElements, if set, returns how many array elements a request needs in order to name every topic and partition
 	// of the cluster. A request with at most that many is not rejected for its working memory.
 	ClusterElements func() int
+	// Listing, if set, is called for a client's request of an API with MayList. The request waits for the working memory
+	// of one that names all those elements, but is never rejected for them.
+	Listing func(kmsg.Request) Listing
 }
 
 // Server serves the Kafka protocol on any number of listeners.
@@ -105,10 +109,12 @@ type Server struct {
 	responses    responseMemory
 	work         budget // memory for decoding and handling large requests
 	blockingWork budget // like work, for handlers that may block (API.MayBlock)
+	listingWork  budget // like work, for listings that don't block; produce and fetch requests don't wait behind them
 	buffers      buffers
 	closures     closureHistory
 	hint         func(key, version int16) string
 	elements     func() int // Config.ClusterElements
+	listing      func(kmsg.Request) Listing
 	batches      sync.Pool
 	giveWay      func() // called before each piece of a bulk response (Body.Bulk)
 	clock        func() time.Time
@@ -150,8 +156,8 @@ var ErrServed = errors.New("cannot start the server: it was already started or s
 func New(cfg Config) *Server {
 	s := &Server{
 		handler: cfg.Handle, observe: cfg.Observe, admit: cfg.Admit, hint: cfg.VersionHint, log: cfg.Logger,
-		elements: cfg.ClusterElements,
-		batches:  newBatchPool(), clock: cfg.Now, short: cfg.Short,
+		elements: cfg.ClusterElements, listing: cfg.Listing,
+		batches: newBatchPool(), clock: cfg.Now, short: cfg.Short,
 		conns: map[*Conn]struct{}{}, perIP: map[netip.Addr]int{}, perListener: map[string]int{}, stop: make(chan struct{}),
 		firstConn: make(chan struct{}, 1),
 		ctx:       context.Background(),
@@ -185,8 +191,14 @@ func New(cfg Config) *Server {
 	created := s.start
 	s.responses.now = func() time.Duration { return s.clock().Sub(created) }
 	s.responses.line.Limit = limits.ResponseMemory
-	s.work.max, s.blockingWork.max = limits.workMemory(), limits.workMemory()
+	s.setWorkMemory(limits.workMemory())
 	return s
+}
+
+func (s *Server) setWorkMemory(bytes int64) {
+	s.work.setMax(bytes)
+	s.blockingWork.setMax(bytes)
+	s.listingWork.setMax(bytes)
 }
 
 // SetLimits changes the limits. Open connections stay open, unless there are more of them than the new MaxConnections.
@@ -195,8 +207,7 @@ func (s *Server) SetLimits(l Limits) {
 	s.limits.Store(limits)
 	s.budget.setMax(limits.FrameMemory)
 	s.responses.setLimit(limits.ResponseMemory)
-	s.work.setMax(limits.workMemory())
-	s.blockingWork.setMax(limits.workMemory())
+	s.setWorkMemory(limits.workMemory())
 	s.mu.Lock()
 	s.changed.Broadcast()
 	s.mu.Unlock()

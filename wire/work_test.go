@@ -79,6 +79,69 @@ func TestWork_CONN_22_a_request_may_name_everything_that_the_cluster_has(t *test
 	c.wantClosed()
 }
 
+// listingServer returns a server on which a Metadata request without topics lists what l says. Their handlers count
+// themselves in working, and wait for resume.
+func listingServer(t *testing.T, l Listing, working *atomic.Int32, resume chan struct{}) *piped {
+	apis := rowsOf(1 << 10)
+	for i := range apis {
+		apis[i].MayList = apis[i].Key == 3
+	}
+	listsAll := func(r kmsg.Request) bool { return r.Key() == 3 && len(r.(*kmsg.MetadataRequest).Topics) == 0 }
+	return startPiped(t, Config{APIs: apis, Limits: DefaultLimits(),
+		Listing: func(r kmsg.Request) Listing {
+			if listsAll(r) {
+				return l
+			}
+			return Listing{}
+		},
+		Handle: func(r *Request) {
+			if listsAll(r.Body) {
+				working.Add(1)
+				<-resume
+			}
+			respondEmpty(r)
+		}})
+}
+
+func TestWork_CONN_22_a_listing_waits_for_the_memory_of_what_it_lists(t *testing.T) {
+	const clients = 10
+	for name, c := range map[string]struct {
+		listing     Listing
+		wantWorking int32
+	}{
+		"small listings don't wait":         {Listing{Elements: 100}, clients},
+		"two fit, and one overdraws":        {Listing{Elements: 6 << 10}, 3},
+		"the same for those that may block": {Listing{Elements: 6 << 10, MayBlock: true}, 3},
+		"a huge listing isn't rejected":     {Listing{Elements: 1 << 20}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var working atomic.Int32
+				resume := make(chan struct{})
+				s := listingServer(t, c.listing, &working, resume)
+				var waiting []*client
+				for range clients {
+					waiting = append(waiting, s.dial())
+					waiting[len(waiting)-1].send(1, wideMetadata(0))
+				}
+				synctest.Wait()
+				expect.Equal(t, "listings in the handler", working.Load(), c.wantWorking)
+
+				other := s.dial() // a large request that lists nothing doesn't wait behind them
+				other.want(other.send(1, wideMetadata(6<<10)))
+				close(resume)
+				for _, c := range waiting {
+					c.want(1)
+				}
+				for _, b := range []*budget{&s.listingWork, &s.blockingWork} {
+					used, _, _ := b.state()
+					expect.Equal(t, "work memory in use after all responses", used, 0)
+				}
+			})
+		})
+	}
+}
+
 // Unread responses hold memory until the write timeout, but none that frames need.
 func TestWork_CONN_22_unread_responses_make_no_frame_wait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -225,6 +225,9 @@ func (i *Image) ConfigResources(resourceType int8) []string {
 	return names
 }
 
+// NumConfigResources returns how many resources have configs. That includes quotas, SCRAM users and delegation tokens.
+func (i *Image) NumConfigResources() int { return i.configs.n }
+
 // Broker returns a registered broker, or nil if there is none with this ID.
 func (i *Image) Broker(id int32) *BrokerInfo { return i.brokers[id] }
 

@@ -1,14 +1,17 @@
 package hostile
 
 import (
+	"encoding/binary"
 	"fmt"
 	"io"
+	"net"
 	"testing"
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 )
 
 // wideRequests are requests that name many partitions that don't exist.
@@ -98,5 +101,41 @@ func TestRequestsOfManyPartitions_CONN_22(t *testing.T) {
 				t.Errorf("%d MB of requests took %d MB", sent, took)
 			}
 		})
+	}
+}
+
+// Clients such as sarama request the metadata of all topics when they start.
+func TestMetadata_CONN_22_many_clients_request_all_topics_at_once(t *testing.T) {
+	const conns, limitMB = 500, 170
+	b := proc.New(t, "--data-dir", "memory:", "--topic", "wide:10000")
+	b.Env = []string{"GOMEMLIMIT=100MiB"} // without a limit, garbage would count too
+	b.Restart(t)
+	var clients []net.Conn
+	for range conns {
+		clients = append(clients, testkit.Dial(t, b.Addr))
+	}
+
+	// All requests arrive while the broker is paused, so that it finds them together however busy the machine is.
+	testkit.Check(t, b.Pause())
+	request := testkit.Frame("starting", &kmsg.MetadataRequest{Version: 9}, 1)
+	var responses errgroup.Group
+	for _, c := range clients {
+		testkit.Must(c.Write(request))
+		responses.Go(func() error {
+			var size int32
+			if err := binary.Read(c, binary.BigEndian, &size); err != nil {
+				return err
+			}
+			_, err := io.CopyN(io.Discard, c, int64(size))
+			return err
+		})
+	}
+	testkit.Check(t, b.Resume())
+	testkit.Check(t, responses.Wait())
+
+	peak := peakMB(t, b)
+	t.Logf("the broker's peak memory is %d MB", peak)
+	if peak > limitMB {
+		t.Errorf("the broker's peak memory: got %d MB, want at most %d", peak, limitMB)
 	}
 }

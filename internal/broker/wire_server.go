@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/wire"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // newWireServer creates the server for clients, which is the last component. It has no listeners until startWire.
@@ -30,6 +31,7 @@ func (b *Broker) newWireServer(ctx context.Context) error {
 		Short:       b.shortOfResources,
 
 		ClusterElements: b.clusterElements,
+		Listing:         b.listing,
 	})
 
 	s := b.current.Load()
@@ -115,6 +117,10 @@ func (b *Broker) clusterElements() int {
 	if s == nil {
 		return 0
 	}
-	img := s.node.Image()
-	return img.NumTopics() + img.NumPartitions()
+	return s.handlers.ClusterElements()
+}
+
+// listing implements wire.Config.Listing.
+func (b *Broker) listing(req kmsg.Request) wire.Listing {
+	return b.current.Load().handlers.Listing(req)
 }

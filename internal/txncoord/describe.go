@@ -1,5 +1,7 @@
 package txncoord
 
+import "github.com/kbroker/kbroker/internal/coord"
+
 // Description is the current state of a transactional ID.
 type Description struct {
 	ID            string
@@ -31,6 +33,14 @@ func (s *Shard) List() []Description {
 		list = append(list, d)
 	}
 	return list
+}
+
+// NumIDs returns how many transactional IDs the loaded shards on this broker have.
+func (s *Service) NumIDs() (n int) {
+	for _, partition := range s.runtime.Partitions() {
+		_ = s.runtime.DoLoaded(partition, func(m *Shard, _ *coord.Output) { n += len(m.transactions) })
+	}
+	return n
 }
 
 // Stats counts the transactional IDs of a shard.
