@@ -112,7 +112,7 @@ func (s *Shard) deleteTopics(out *coord.Output, topics []string) {
 	}
 	s.tombstoneDeletedTopics(out, s.offsets.possibleReaders(deleted),
 		func(topic string, _ *offset) bool { return deleted[topic] })
-	s.deleteShareTopics(out)
+	s.deleteShareTopics(out, sortedGroups(s.shareReaders, deleted))
 }
 
 // deleteMissedTopics deletes the offsets of deleted topics that deleteTopics didn't handle. That happens if the shard
@@ -124,7 +124,8 @@ func (s *Shard) deleteMissedTopics(out *coord.Output) {
 		exists, expected bool // whether the topic exists, and whether it has yet to be imported
 	}
 	known := map[string]topicStatus{}
-	s.tombstoneDeletedTopics(out, s.allIDs(), func(topic string, o *offset) bool {
+	groups := s.allIDs()
+	s.tombstoneDeletedTopics(out, groups, func(topic string, o *offset) bool {
 		a, requested := known[topic]
 		if !requested {
 			if a.id, a.exists = s.topic(topic); !a.exists {
@@ -139,7 +140,7 @@ func (s *Shard) deleteMissedTopics(out *coord.Output) {
 		}
 		return !a.expected || s.committedTopicID(topic, o) != a.id
 	})
-	s.deleteShareTopics(out)
+	s.deleteShareTopics(out, groups)
 }
 
 // tombstoneDeletedTopics writes tombstones for the groups' offsets of deleted topics, including the pending offsets of

@@ -85,18 +85,32 @@ func (s *Shard) dropIfUnwritten(id string) {
 
 func (s *Shard) putModern(id string, g modern.Group) {
 	if s.modern == nil {
-		s.modern, s.shareIDs = map[string]modern.Group{}, map[string]struct{}{}
+		s.modern = map[string]modern.Group{}
 	}
+	s.updateShareReaders(id, s.shareReaders.remove) // g may replace a share group
 	s.modern[id] = g
-	if g.Type() == modern.Share {
-		s.shareIDs[id] = struct{}{}
-	}
 }
 
 func (s *Shard) dropModern(id string, g modern.Group) {
 	g.Close()
+	s.updateShareReaders(id, s.shareReaders.remove)
 	delete(s.modern, id)
-	delete(s.shareIDs, id)
+}
+
+// updateShareReaders calls update for each topic for which the share group with this ID, if any, has state.
+func (s *Shard) updateShareReaders(id string, update func(topic, group string)) {
+	if g, ok := s.modern[id].(*share.Group); ok {
+		g.EachTopicWithState(func(topic string) { update(topic, id) })
+	}
+}
+
+// replayInto applies a record to a modern group of the shard.
+func (s *Shard) replayInto(g modern.Group, id string, kind int16, subkey string, value []byte) error {
+	if kind == modern.ShareInitialized { // the only record that changes for which topics the group has state
+		s.updateShareReaders(id, s.shareReaders.remove)
+		defer s.updateShareReaders(id, s.shareReaders.add)
+	}
+	return g.Replay(kind, subkey, value)
 }
 
 // replayModern applies a record of a modern group. If an empty classic group has the same ID, the modern group replaces
@@ -120,7 +134,7 @@ func (s *Shard) replayModern(key, value []byte) error {
 		}
 		s.putModern(id, g)
 	}
-	if err := g.Replay(kind, subkey, value); err != nil {
+	if err := s.replayInto(g, id, kind, subkey, value); err != nil {
 		return err
 	}
 	if !g.IsDeleted() {

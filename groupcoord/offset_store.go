@@ -119,9 +119,13 @@ func (s *offsetStore) put(producerID int64, group, topic string, partition int32
 
 // possibleReaders lists the groups that may have offsets in one of the topics, sorted by ID.
 func (s *offsetStore) possibleReaders(topics map[string]bool) []string {
-	groups := slices.Collect(maps.Keys(s.open))
+	return sortedGroups(s.readers, topics, slices.Collect(maps.Keys(s.open))...)
+}
+
+// sortedGroups returns the readers of the topics and the given groups, sorted by ID and without duplicates.
+func sortedGroups(readers setsByKey[string, string], topics map[string]bool, groups ...string) []string {
 	for topic := range topics {
-		groups = slices.AppendSeq(groups, maps.Keys(s.readers[topic]))
+		groups = slices.AppendSeq(groups, maps.Keys(readers[topic]))
 	}
 	slices.Sort(groups)
 	return slices.Compact(groups)

@@ -31,8 +31,8 @@ type Shard struct {
 	subscribers map[string]int
 	// modern holds the consumer, share and streams groups. A group ID is in at most one of the two maps.
 	modern map[string]modern.Group
-	// shareIDs has the IDs of the share groups in modern.
-	shareIDs map[string]struct{}
+	// shareReaders holds, for each topic name, the share groups that have state for it.
+	shareReaders setsByKey[string, string]
 	// lastCreated is the ID of the most recently created modern group. That group may have no records in
 	// __consumer_offsets yet; all other modern groups do.
 	lastCreated string
@@ -246,7 +246,7 @@ func (s *Shard) Unloaded(out *coord.Output) {
 	for _, id := range s.modernIDs() {
 		s.modern[id].InterruptRebalance(out)
 	}
-	s.groups, s.modern, s.shareIDs = nil, nil, nil
+	s.groups, s.modern, s.shareReaders = nil, nil, nil
 }
 
 // failDelayedRequests fails all delayed requests with NOT_COORDINATOR. The groups are kept, because this broker may

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/groupcoord/share"
-	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -387,10 +386,10 @@ func (s *Service) deleteRemainingGroups(partition int32, ids []string, failed ma
 	}
 }
 
-// deleteShareTopics removes the share groups' state for deleted topics.
-func (s *Shard) deleteShareTopics(out *coord.Output) {
+// deleteShareTopics removes the state for deleted topics from those of the groups that are share groups.
+func (s *Shard) deleteShareTopics(out *coord.Output, groups []string) {
 	var records []coord.Record
-	for _, id := range mapkeys.Sorted(s.shareIDs) {
+	for _, id := range groups {
 		if g, ok := s.modernGroup(id).(*share.Group); ok {
 			records = append(records, g.RemoveDeletedTopics(func(id [16]byte, name string) bool {
 				if _, ok := s.host.Topics.TopicByID(id); ok {

@@ -159,6 +159,19 @@ func partitionNumbers(partitions []kmsg.InitializeShareGroupStateRequestTopicPar
 	return all
 }
 
+// EachTopicWithState calls f with the name of each topic that RemoveDeletedTopics would check, in any order and
+// possibly more than once.
+func (g *Group) EachTopicWithState(f func(name string)) {
+	for _, m := range []topics{g.states.ready, g.states.initializing} {
+		for _, t := range m {
+			f(t.name)
+		}
+	}
+	for _, name := range g.states.deleting {
+		f(name)
+	}
+}
+
 // RemoveDeletedTopics returns the records that remove the group's state for deleted topics. The share coordinator
 // deletes its own state for those topics independently.
 func (g *Group) RemoveDeletedTopics(removed func(id [16]byte, name string) bool) []coord.Record {

@@ -57,7 +57,7 @@ func (s *Shard) runMaintenance(out *coord.Output) {
 // broker that has just started may not know the latest topics yet.
 func (s *Shard) removeMissingTopics(out *coord.Output) {
 	deleted := map[[16]byte]bool{}
-	for id := range s.countByTopic {
+	for id := range s.keysByTopic {
 		if _, ok := s.topics(id); !ok {
 			deleted[id] = true
 		}

@@ -26,9 +26,8 @@ type Shard struct {
 	prune     func(before int64)
 
 	states map[Key]*state
-	// countByTopic counts the share partitions of each topic, so that unaffected shards can be skipped when a topic is
-	// deleted.
-	countByTopic map[[16]byte]int
+	// keysByTopic has the keys of states by topic ID, so that deleting a topic visits only its own share partitions.
+	keysByTopic map[[16]byte]map[Key]struct{}
 	// batches is the total number of state batches in the shard.
 	batches int
 	// end is the offset after the last record that was replayed.
@@ -54,7 +53,7 @@ type state struct {
 func newShard(cfg Config, log *slog.Logger, partition int32, topics Topics, expected Expected,
 	prune func(before int64)) *Shard {
 	s := &Shard{cfg: cfg, log: log, partition: partition, topics: topics, expected: expected, prune: prune,
-		states: map[Key]*state{}, countByTopic: map[[16]byte]int{}}
+		states: map[Key]*state{}, keysByTopic: map[[16]byte]map[Key]struct{}{}}
 	s.maintenance = coord.NewTimer(s.runMaintenance)
 	return s
 }
@@ -100,9 +99,9 @@ func (s *Shard) replay(offset int64, key, value []byte) error {
 		if old := s.states[k]; old != nil {
 			s.batches -= len(old.batches)
 			delete(s.states, k)
-			s.countByTopic[k.TopicID]--
-			if s.countByTopic[k.TopicID] == 0 {
-				delete(s.countByTopic, k.TopicID)
+			delete(s.keysByTopic[k.TopicID], k)
+			if len(s.keysByTopic[k.TopicID]) == 0 {
+				delete(s.keysByTopic, k.TopicID)
 			}
 		}
 		return nil
@@ -117,7 +116,7 @@ func (s *Shard) replay(offset int64, key, value []byte) error {
 			next.fencingEpoch = max(next.fencingEpoch, old.fencingEpoch)
 			s.batches -= len(old.batches)
 		} else {
-			s.countByTopic[k.TopicID]++
+			s.indexKey(k)
 		}
 		s.batches += len(next.batches)
 		s.states[k] = next
@@ -132,12 +131,19 @@ func (s *Shard) replay(offset int64, key, value []byte) error {
 	if st == nil { // its snapshot was pruned, so a newer snapshot follows in the log
 		st = &state{snapshot: snapshot{snapshotEpoch: v.snapshotEpoch, startOffset: -1}, snapshotOffset: offset}
 		s.states[k] = st
-		s.countByTopic[k.TopicID]++
+		s.indexKey(k)
 	}
 	s.batches -= len(st.batches)
 	st.apply(&v)
 	s.batches += len(st.batches)
 	return nil
+}
+
+func (s *Shard) indexKey(k Key) {
+	if s.keysByTopic[k.TopicID] == nil {
+		s.keysByTopic[k.TopicID] = map[Key]struct{}{}
+	}
+	s.keysByTopic[k.TopicID][k] = struct{}{}
 }
 
 func (st *state) apply(u *update) {
@@ -161,23 +167,20 @@ func (s *Shard) Loaded(out *coord.Output) {
 }
 
 // Unloaded implements coord.Machine.
-func (s *Shard) Unloaded(*coord.Output) { s.states, s.countByTopic, s.batches = nil, nil, 0 }
+func (s *Shard) Unloaded(*coord.Output) { s.states, s.keysByTopic, s.batches = nil, nil, 0 }
 
 // deletedTopics removes the share partitions of deleted topics.
 func (s *Shard) deletedTopics(out *coord.Output, ids map[[16]byte]bool) {
-	found := false
-	for id := range ids {
-		found = found || s.countByTopic[id] > 0
-	}
-	if !found {
-		return
-	}
 	var records []coord.Record
-	for k := range s.states {
-		if ids[k.TopicID] {
+	for id := range ids {
+		for k := range s.keysByTopic[id] {
 			records = append(records, tombstone(k))
 		}
 	}
+	if len(records) == 0 {
+		return
+	}
+
 	slices.SortFunc(records, func(a, b coord.Record) int { return bytes.Compare(a.Key, b.Key) })
 	s.scheduleMaintenance(out)
 	out.Write(coord.Write{Records: records, AllowSplit: true, Done: func(_ *coord.Output, err error) {
