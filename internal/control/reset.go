@@ -28,6 +28,8 @@ type States interface {
 	DetachLinks(file []byte) ([]byte, error)
 	// CheckSnapshot returns an error if a snapshot cannot be restored on these brokers.
 	CheckSnapshot(file []byte) error
+	// Memory returns what limits the size of a snapshot. It may be called while Snapshot runs.
+	Memory() Memory
 	// FormerGroups lists the groups that had members just before the last Reset.
 	FormerGroups() []Group
 	// StaleReaders lists the clients without a group that have continued at their old positions after a Reset.

@@ -38,7 +38,7 @@ func (c *Control) snapshotRoutes() []rest.Route {
 		rest.Call("GET", "/snapshots", "Lists the snapshots.", c.listSnapshots),
 		rest.Upload("PUT", "/snapshots/{name}",
 			"Takes a snapshot of all data. If the request has a body, the body is stored as the snapshot instead.",
-			snapshotMedia, maxSnapshotBytes, c.putSnapshot),
+			snapshotMedia, c.uploadLimit, c.putSnapshot),
 		rest.Stream("GET", "/snapshots/{name}", "Returns a snapshot as a file, for kbroker --restore.",
 			snapshotMedia, c.sendSnapshot),
 		rest.Call("DELETE", "/snapshots/{name}", "Deletes a snapshot.", c.deleteSnapshot),

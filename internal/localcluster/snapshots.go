@@ -3,9 +3,11 @@ package localcluster
 import (
 	"context"
 	"fmt"
+	"math"
 	"net/http"
 
 	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/reset"
 )
@@ -28,6 +30,18 @@ func (c *Cluster) Snapshot(ctx context.Context) (file []byte, err error) {
 		return err
 	})
 	return file, err
+}
+
+// Memory implements control.States.
+func (c *Cluster) Memory() (all control.Memory) {
+	all.LimitBytes = math.MaxInt64
+	for _, m := range c.members {
+		if b := c.Broker(m.id); b != nil {
+			one := b.Memory()
+			all = control.Memory{LimitBytes: one.LimitBytes, LogBytes: all.LogBytes + one.LogBytes}
+		}
+	}
+	return all
 }
 
 // conflict returns an error for a call that the current state doesn't allow.

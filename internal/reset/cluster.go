@@ -62,9 +62,11 @@ type Swap interface {
 	End()
 	// Close closes the old instance's logs. If crash is set, it leaves them as a killed process would.
 	Close(next Location, crash bool)
-	// Image, EndOffsets and ReadFiles return the old instance's metadata, log end offsets and files.
+	// Image, EndOffsets and ReadFiles return the old instance's metadata, log end offsets and files. FileSizes returns the
+	// sizes of those files without reading them.
 	Image() *metadata.Image
 	EndOffsets() map[storage.TopicPartition]int64
+	FileSizes() ([]int64, error)
 	ReadFiles(maxBytes int64) ([]dirs.StoredFile, error)
 	ResetLoggers()
 	// Start starts a new instance. Commit makes the new instance's data permanent. Discard stops the new instance instead,

@@ -179,6 +179,10 @@ func (c *Cluster) Snapshot(ctx context.Context) (file []byte, err error) {
 func (c *Cluster) encodeSnapshot(all swaps) ([]byte, error) {
 	latest := all.latestImage()
 	img, remaining := latest.EncodeSnapshot(), int64(statefile.MaxBytes)
+	if err := c.admitSnapshot(all, remoteObjects(latest), len(img)); err != nil {
+		return nil, err
+	}
+
 	var brokers []statefile.Broker
 	for i, s := range all {
 		files, err := s.ReadFiles(remaining)
@@ -195,6 +199,24 @@ func (c *Cluster) encodeSnapshot(all swaps) ([]byte, error) {
 	}
 	brokers[0].Objects = objects
 	return statefile.Encode(brokers, c.shared().Config.Version)
+}
+
+// admitSnapshot returns an error if the snapshot is too large. It reads none of the records.
+func (c *Cluster) admitSnapshot(all swaps, objects []remoteObject, metadataBytes int) error {
+	var bytes int64
+	for _, o := range objects {
+		bytes += statefile.EntryBytes(o.bytes)
+	}
+	for _, s := range all {
+		sizes, err := s.FileSizes()
+		if err != nil {
+			return err
+		}
+		for _, size := range append(sizes, int64(metadataBytes)) {
+			bytes += statefile.EntryBytes(size)
+		}
+	}
+	return c.shared().Control.AdmitSnapshot(bytes, statefile.MaxBytes)
 }
 
 // brokers returns the broker registrations for the new metadata image, so that the brokers can become partition leaders

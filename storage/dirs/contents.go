@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/kbroker/kbroker/storage"
@@ -32,7 +33,6 @@ func ReadContents(fsys vfs.FS, dirs []string, limit int64) ([]StoredFile, error)
 			return nil, err
 		}
 		for _, e := range entries {
-			tp, partition := storage.ParsePartitionDir(e.Name())
 			switch {
 			case !e.IsDir() && strings.HasSuffix(e.Name(), "-checkpoint"):
 				read, err := readOffsets(fsys, dir+"/"+e.Name())
@@ -43,7 +43,7 @@ func ReadContents(fsys vfs.FS, dirs []string, limit int64) ([]StoredFile, error)
 					merged[e.Name()] = offsets{}
 				}
 				maps.Copy(merged[e.Name()], read)
-			case IsDir(e) && partition && tp.Topic != metadataTopic:
+			case isCopiedPartition(e):
 				if files, err = readPartitionDir(fsys, dir, e.Name(), &limit, files); err != nil {
 					return nil, err
 				}
@@ -59,33 +59,84 @@ func ReadContents(fsys vfs.FS, dirs []string, limit int64) ([]StoredFile, error)
 }
 
 func readPartitionDir(fsys vfs.FS, dir, dirPath string, limit *int64, files []StoredFile) ([]StoredFile, error) {
-	entries, err := fsys.ReadDir(dir + "/" + dirPath)
+	entries, err := partitionContents(fsys, dir+"/"+dirPath)
 	if err != nil {
 		return nil, err
 	}
-	latest := "" // name of the latest producer snapshot; file names sort in offset order
 	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), "."+string(storage.FileSnapshot)) {
-			latest = max(latest, e.Name())
-		}
-	}
-	for _, e := range entries {
-		name, known := ParseFileName(e.Name())
-		olderSnapshot := name.Kind == storage.FileSnapshot && e.Name() != latest
-		if !known || name.Leftover != "" || olderSnapshot {
-			continue
-		}
 		b, err := vfs.ReadFile(fsys, dir+"/"+dirPath+"/"+e.Name(), *limit)
 		if err != nil {
 			return nil, err
 		}
-		if name.Kind == storage.FileSnapshot {
+		if isProducerSnapshot(e) {
 			b = storage.WithoutIdleProducers(b)
 		}
 		*limit -= int64(len(b))
 		files = append(files, StoredFile{dirPath + "/" + e.Name(), b})
 	}
 	return files, nil
+}
+
+// partitionContents lists the files of a partition directory that a copy needs.
+func partitionContents(fsys vfs.FS, dir string) ([]fs.DirEntry, error) {
+	entries, err := fsys.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	latest := "" // name of the latest producer snapshot; file names sort in offset order
+	for _, e := range entries {
+		if isProducerSnapshot(e) {
+			latest = max(latest, e.Name())
+		}
+	}
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
+		name, known := ParseFileName(e.Name())
+		olderSnapshot := isProducerSnapshot(e) && e.Name() != latest
+		return !known || name.Leftover != "" || olderSnapshot
+	}), nil
+}
+
+func isProducerSnapshot(e fs.DirEntry) bool {
+	return strings.HasSuffix(e.Name(), "."+string(storage.FileSnapshot))
+}
+
+func isCopiedPartition(e fs.DirEntry) bool {
+	tp, partition := storage.ParsePartitionDir(e.Name())
+	return IsDir(e) && partition && tp.Topic != metadataTopic
+}
+
+// ContentSizes returns the size of each partition file that ReadContents would read.
+func ContentSizes(fsys vfs.FS, dirs []string) (sizes []int64, err error) {
+	for _, dir := range dirs {
+		entries, err := fsys.ReadDir(dir)
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range entries {
+			if !isCopiedPartition(e) {
+				continue
+			}
+			if sizes, err = appendFileSizes(sizes, fsys, dir+"/"+e.Name()); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return sizes, nil
+}
+
+func appendFileSizes(sizes []int64, fsys vfs.FS, partitionDir string) ([]int64, error) {
+	entries, err := partitionContents(fsys, partitionDir)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		info, err := fsys.Stat(partitionDir + "/" + e.Name())
+		if err != nil {
+			return nil, err
+		}
+		sizes = append(sizes, info.Size())
+	}
+	return sizes, nil
 }
 
 // WriteContents writes the result of ReadContents into empty data directories, and marks the directories as cleanly

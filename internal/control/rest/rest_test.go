@@ -188,7 +188,8 @@ func TestUpload_accepts_a_file_of_any_type(t *testing.T) {
 		File string `json:"file,omitempty"`
 	}
 	h := rest.Handler(func() []rest.Route {
-		return []rest.Route{rest.Upload("PUT", "/photos/{name}", "", "image/png", 10,
+		return []rest.Route{rest.Upload("PUT", "/photos/{name}", "", "image/png",
+			func() (int64, string) { return 10, "Crop it" },
 			func(_ context.Context, in upload, file []byte) (upload, error) {
 				in.File = string(file)
 				return in, nil
@@ -200,7 +201,7 @@ func TestUpload_accepts_a_file_of_any_type(t *testing.T) {
 		{"application/x-www-form-urlencoded", "photo", `200 {"name":"soup","file":"photo"}`},
 		{"", "", `200 {"name":"soup"}`},
 		{"application/json", "{}", `200 {"name":"soup"}`},
-		{"", "a large photo", `413 {"error":"the body is larger than 10 bytes"}`},
+		{"", "a large photo", `413 {"error":"the body is larger than 10 bytes. Crop it"}`},
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPut, "/photos/soup", strings.NewReader(c.body))
 		r.Header.Set("Content-Type", c.media)

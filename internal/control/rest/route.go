@@ -66,9 +66,10 @@ func Stream[In any](method, path, summary, media string,
 		}}
 }
 
-// Upload builds a Route from a function that also takes a file of up to maxBytes. The file is the request body,
-// regardless of its content type. The file is empty if there is no body, or if the body is JSON.
-func Upload[In, Out any](method, path, summary, media string, maxBytes int64,
+// Upload builds a Route from a function that also takes a file. The file is the request body, regardless of its
+// content type. The file is empty if there is no body, or if the body is JSON. limit returns the file's current maximum
+// size, and a text that explains it.
+func Upload[In, Out any](method, path, summary, media string, limit func() (maxBytes int64, text string),
 	do func(ctx context.Context, in In, file []byte) (Out, error)) Route {
 	return Route{Method: method, Path: path, Summary: summary, In: reflect.TypeFor[In](), Out: reflect.TypeFor[Out](),
 		Upload: media,
@@ -76,7 +77,7 @@ func Upload[In, Out any](method, path, summary, media string, maxBytes int64,
 			var file []byte
 			var err error
 			if !isJSON(r) {
-				if file, err = readBody(w, r, maxBytes); err != nil {
+				if file, err = readUpload(w, r, limit); err != nil {
 					return err
 				}
 				r.Body = http.NoBody
@@ -91,6 +92,21 @@ func Upload[In, Out any](method, path, summary, media string, maxBytes int64,
 			}
 			return writeJSON(w, http.StatusOK, out)
 		}}
+}
+
+// readUpload reads a file. If the request declares a size above the limit, it reads nothing.
+func readUpload(w http.ResponseWriter, r *http.Request, limit func() (maxBytes int64, text string)) ([]byte, error) {
+	maxBytes, text := limit()
+	tooLarge := &Problem{Status: http.StatusRequestEntityTooLarge,
+		Text: fmt.Sprintf("the body is larger than %d bytes. %s", maxBytes, text)}
+	if r.ContentLength > maxBytes {
+		return nil, tooLarge
+	}
+	file, err := readBody(w, r, maxBytes)
+	if p, ok := errors.AsType[*Problem](err); ok && p.Status == tooLarge.Status {
+		return nil, tooLarge
+	}
+	return file, err
 }
 
 // Nothing is the argument type of calls without an argument, and the result type of calls without a result.

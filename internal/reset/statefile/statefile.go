@@ -83,13 +83,16 @@ type header struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// EntryBytes returns how many bytes a file of that size takes in a snapshot, at most: tar adds a header and padding.
+func EntryBytes(size int64) int64 { return size + 2*512 }
+
 // Encode returns the snapshot file. program is the version of kbroker that writes it.
 func Encode(brokers []Broker, program string) ([]byte, error) {
 	size, format := int64(bodyStart+2*headerBytes), baseVersion
 	for _, b := range brokers {
 		size += int64(len(b.Metadata)) + 3*512
 		for _, f := range b.Files {
-			size += int64(len(f.Bytes)) + 2*512
+			size += EntryBytes(int64(len(f.Bytes)))
 		}
 		for _, f := range b.Objects {
 			// The size estimate includes the extended tar header that a long file name needs.

@@ -1,0 +1,18 @@
+package broker
+
+import (
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/storage/dirs"
+)
+
+// Memory implements control.States.
+func (b *Broker) Memory() control.Memory {
+	m := control.Memory{LimitBytes: memoryLimit()}
+	if s := b.live(); s != nil && b.cfg.InMemory() {
+		total, free := s.fs.Usage("")
+		m.LogBytes = total - free
+	}
+	return m
+}
+
+func (s *swap) FileSizes() ([]int64, error) { return dirs.ContentSizes(s.old.fs, s.old.dirs) }

@@ -1,0 +1,63 @@
+package control
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/control/rest"
+)
+
+const (
+	// snapshotMemoryFifths is the part of the memory limit that snapshots and in-memory logs may take together.
+	snapshotMemoryFifths = 4
+	// snapshotCopies is how many times a snapshot is in memory while it is taken or uploaded, or restored into memory.
+	snapshotCopies = 2
+)
+
+// Memory describes the memory of the brokers' process.
+type Memory struct {
+	// LimitBytes is how much the process may use. LogBytes is how much the logs of in-memory brokers take.
+	LimitBytes, LogBytes int64
+}
+
+// snapshotLimit returns the size of the largest snapshot that fits in the memory beside the stored ones, or maxBytes
+// if that is less. The text names that limit and the remedy.
+func snapshotLimit(m Memory, storedBytes, maxBytes int64) (limit int64, text string) {
+	taken := m.LogBytes + storedBytes
+	limit = max(m.LimitBytes/5*snapshotMemoryFifths-taken, 0) / snapshotCopies
+	if limit >= maxBytes {
+		return maxBytes, fmt.Sprintf("A snapshot may have at most %s. Delete topics or records", progress.Bytes(maxBytes))
+	}
+
+	text = fmt.Sprintf("A snapshot may have at most %s, which is two fifths of the memory limit of %s",
+		progress.Bytes(limit), progress.Bytes(m.LimitBytes))
+	if taken > 0 {
+		text += fmt.Sprintf(", less half of the %s that stored snapshots and in-memory logs take", progress.Bytes(taken))
+	}
+	return limit, text + ". Delete snapshots, topics or records, or give the process more memory"
+}
+
+// AdmitSnapshot returns an error if a snapshot of that size exceeds maxBytes, or doesn't fit in the memory.
+func (c *Control) AdmitSnapshot(bytes, maxBytes int64) error {
+	limit, text := snapshotLimit(c.cfg.States.Memory(), c.snapshots.totalBytes(), maxBytes)
+	if bytes <= limit {
+		return nil
+	}
+	return &rest.Problem{Status: http.StatusInsufficientStorage,
+		Text: fmt.Sprintf("the snapshot would have %s. %s", progress.Bytes(bytes), text)}
+}
+
+// uploadLimit is the limit for an uploaded snapshot.
+func (c *Control) uploadLimit() (maxBytes int64, text string) {
+	return snapshotLimit(c.cfg.States.Memory(), c.snapshots.totalBytes(), maxSnapshotBytes)
+}
+
+func (s *snapshots) totalBytes() (bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, kept := range s.byName {
+		bytes += int64(len(kept.file))
+	}
+	return bytes
+}
