@@ -18,8 +18,9 @@ const listedCount = 100
 // startWithMuchToList returns a broker with listedCount topics, groups, transactional IDs, ACLs, quotas and SCRAM users.
 // The topic "wide" has that many partitions, and the groups "reader" and "sharer" have an offset in each.
 func startWithMuchToList(t *testing.T) *Broker {
-	b, _ := started(t, map[string]string{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-		"super.users": "User:ANONYMOUS"})
+	b, _ := started(t, map[string]string{
+		"kafka:authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"kafka:super.users":           "User:ANONYMOUS"})
 	cl := testkit.ClientOf(t, b.Addrs()[0])
 	admin, ctx := kadm.NewClient(cl), t.Context()
 	testkit.CreateTopic(t, cl, "wide", listedCount, 1)
