@@ -49,7 +49,7 @@ func (h *Handlers) createTopics(r *wire.Request) {
 		code := h.code(err)
 		for _, t := range req.Topics {
 			row := newCreatedRow(t.Topic)
-			row.ErrorCode = code
+			row.ErrorCode, row.ErrorMessage = code, noSpaceMessage(err)
 			resp.Topics = append(resp.Topics, row)
 		}
 		r.Reply(resp)

@@ -44,7 +44,7 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 		code := h.code(err)
 		for _, t := range req.Topics {
 			row := kmsg.NewCreatePartitionsResponseTopic()
-			row.Topic, row.ErrorCode = t.Topic, code
+			row.Topic, row.ErrorCode, row.ErrorMessage = t.Topic, code, noSpaceMessage(err)
 			resp.Topics = append(resp.Topics, row)
 		}
 		r.Reply(resp)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -91,7 +92,16 @@ func (h *Handlers) topLevelError(err error) (code int16, message *string) {
 	if errors.As(err, &r) {
 		return codeAndMessage(r)
 	}
-	return h.code(err), nil
+	return h.code(err), noSpaceMessage(err)
+}
+
+// noSpaceMessage returns the text of an error that is caused by a full disk, because KAFKA_STORAGE_ERROR doesn't tell
+// what is missing. It returns nil for other errors.
+func noSpaceMessage(err error) *string {
+	if !errors.Is(err, storage.ErrNoSpace) {
+		return nil
+	}
+	return text(err.Error())
 }
 
 func text(s string) *string { return &s }

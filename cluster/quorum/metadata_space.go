@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path"
+	"strconv"
 
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -15,6 +16,10 @@ const (
 	// MetadataReserveFile is a placeholder file, called the reserve. It shrinks to make space for metadata when the disk
 	// is full.
 	MetadataReserveFile = "reserve"
+	// SpareFilePrefix is followed by a number in the names of empty files, each of which reserves an inode.
+	SpareFilePrefix = "reserve."
+	// spareFiles is how many inodes are reserved, if the file system reports inodes.
+	spareFiles = 8
 	// ProbeFile is written to test for free space.
 	ProbeFile = "probe.tmp"
 	// metadataReserve is the minimum size of a complete reserve in bytes. It is for elections, and for the changes that
@@ -40,6 +45,7 @@ type metadataSpace struct {
 	dir string
 	// reserved is the size of the reserve in bytes, and wanted is its size when it is complete.
 	reserved, wanted int64
+	spares           int    // the number of spare files
 	filler           []byte // data for the fill method; random, because some file systems store zeros without using space
 }
 
@@ -47,7 +53,16 @@ type metadataSpace struct {
 func newMetadataSpace(fsys vfs.FS, dir string) *metadataSpace {
 	r := &metadataSpace{fs: fsys, dir: dir, wanted: metadataReserve}
 	r.measureReserve()
+	for ; r.spares < spareFiles; r.spares++ {
+		if _, err := fsys.Stat(r.sparePath(r.spares)); err != nil {
+			break
+		}
+	}
 	return r
+}
+
+func (r *metadataSpace) sparePath(n int) string {
+	return path.Join(r.dir, SpareFilePrefix+strconv.Itoa(n))
 }
 
 func (r *metadataSpace) reservePath() string { return path.Join(r.dir, MetadataReserveFile) }
@@ -76,6 +91,11 @@ func (r *metadataSpace) admit(bytes, newPartitions int) error {
 	if newPartitions == 0 && int64(bytes+metadataSlack) <= r.reserved {
 		return nil
 	}
+	if newPartitions == 0 && vfs.InodesOf(r.fs, r.dir).Exhausted() {
+		r.releaseSpare() // for the probe
+		defer r.ensureReserve()
+	}
+
 	probe := path.Join(r.dir, ProbeFile)
 	err := r.fill(probe, 0, int64(bytes+metadataSlack+newPartitions*partitionFiles))
 	if rerr := r.fs.Remove(probe); err == nil {
@@ -95,13 +115,31 @@ func (r *metadataSpace) admit(bytes, newPartitions int) error {
 // write hasn't used, because the partitions or another program would fill that space immediately.
 func (r *metadataSpace) withReserve(write func() error) error {
 	err := write()
-	for step := int64(reserveStep); isOutOfSpace(err) && r.releaseReserve(step); step *= 2 {
+	for step := int64(reserveStep); isOutOfSpace(err) && r.release(step); step *= 2 {
 		err = write()
 	}
 	if err == nil || isOutOfSpace(err) {
 		r.ensureReserve()
 	}
 	return err
+}
+
+// release frees what the file system is missing: an inode, or n bytes. It returns false if it has released nothing.
+func (r *metadataSpace) release(n int64) bool {
+	if vfs.InodesOf(r.fs, r.dir).Exhausted() {
+		return r.releaseSpare() || r.releaseReserve(r.reserved)
+	}
+	return r.releaseReserve(n) || r.releaseSpare() // a quota on inodes isn't reported
+}
+
+// releaseSpare deletes a spare file. It returns false if there is none.
+func (r *metadataSpace) releaseSpare() bool {
+	if r.spares == 0 {
+		return false
+	}
+	r.spares--
+	_ = r.fs.Remove(r.sparePath(r.spares)) // if that fails, so does the write, and the next one is tried
+	return true
 }
 
 // releaseReserve shrinks the reserve by n bytes, or deletes it if that is impossible. It returns false if it has
@@ -118,11 +156,17 @@ func (r *metadataSpace) releaseReserve(n int64) bool {
 	return r.fs.Remove(r.reservePath()) == nil
 }
 
-// ensureReserve completes the reserve, as far as there is space.
+// ensureReserve completes the reserve and the spare files, as far as there is space.
 func (r *metadataSpace) ensureReserve() {
 	if r.reserved < r.wanted {
 		_ = r.fill(r.reservePath(), r.reserved, r.wanted) // the next write tries again
 		r.measureReserve()
+	}
+	if r.spares == spareFiles || !vfs.InodesOf(r.fs, r.dir).Reported() {
+		return
+	}
+	for r.spares < spareFiles && r.fill(r.sparePath(r.spares), 0, 0) == nil {
+		r.spares++
 	}
 }
 

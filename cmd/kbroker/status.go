@@ -180,29 +180,41 @@ func (r *report) addCluster(s httpapi.ClusterStatus) {
 }
 
 func (r *report) addDisks(capacities []httpapi.Capacity) {
-	var fullest *httpapi.Capacity
-	used := func(capacity *httpapi.Capacity) int {
-		return int(100 - 100*float64(capacity.FreeBytes)/float64(capacity.TotalBytes))
-	}
-	for i := range capacities {
-		switch capacity := &capacities[i]; {
-		case capacity.Failed:
-			r.problem("the data directory "+capacity.Name+" has failed",
+	fact, highest := "", -1
+	for _, c := range capacities {
+		if c.Failed {
+			r.problem("the data directory "+c.Name+" has failed",
 				"see "+r.log+"; repair or replace the disk, and restart the broker")
-		case capacity.TotalBytes > 0 && capacity.FreeBytes >= 0:
-			if fullest == nil || used(capacity) > used(fullest) {
-				fullest = capacity
-			}
-			if used(capacity) >= nearlyFull {
-				r.problem(fmt.Sprintf("%s is %d%% full", capacity.Name, used(capacity)),
-					"add capacity, delete topics or lower their retention.ms")
-			}
+			continue
+		}
+		if c.TotalBytes <= 0 || c.FreeBytes < 0 {
+			continue
+		}
+
+		bytesUsed, inodesUsed := percentUsed(c.TotalBytes, c.FreeBytes), 0
+		text := fmt.Sprintf("%s: %d%% used, %s free", c.Name, bytesUsed, progress.Bytes(c.FreeBytes))
+		if c.TotalInodes > 0 {
+			inodesUsed = percentUsed(c.TotalInodes, c.FreeInodes)
+			text += fmt.Sprintf(", %d%% of inodes used", inodesUsed)
+		}
+		if used := max(bytesUsed, inodesUsed); used > highest {
+			fact, highest = text, used
+		}
+
+		if bytesUsed >= nearlyFull {
+			r.problem(fmt.Sprintf("%s is %d%% full", c.Name, bytesUsed),
+				"add capacity, delete topics or lower their retention.ms")
+		} else if inodesUsed >= nearlyFull { // some file systems derive their free inodes from their free bytes
+			r.problem(fmt.Sprintf("%s has %d of %d inodes left", c.Name, c.FreeInodes, c.TotalInodes),
+				"delete topics or other files, or enlarge the file system")
 		}
 	}
-	if fullest != nil {
-		r.fact("disk", "%s: %d%% used, %s free", fullest.Name, used(fullest), progress.Bytes(fullest.FreeBytes))
+	if fact != "" {
+		r.fact("disk", "%s", fact)
 	}
 }
+
+func percentUsed(total, free int64) int { return int(100 - 100*float64(free)/float64(total)) }
 
 func (r *report) addCertificates(s httpapi.BrokerStatus) {
 	if len(s.Certificates) == 0 {

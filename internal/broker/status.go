@@ -54,8 +54,7 @@ func (s *state) capacities() (all []httpapi.Capacity) {
 		return []httpapi.Capacity{budget(httpapi.MemoryBudgetName, s.memory.fs.Used(), memoryBudget(s.broker.cfg))}
 	}
 	for _, d := range s.logDirs() {
-		all = append(all, httpapi.Capacity{Name: d.Path, TotalBytes: d.TotalBytes, FreeBytes: d.FreeBytes,
-			Failed: d.Err != nil})
+		all = append(all, s.capacityOf(d))
 	}
 	if disk := s.node.DiskStats(); disk.BudgetBytes > 0 {
 		all = append(all, budget(httpapi.DiskBudgetName, disk.UsedBytes, disk.BudgetBytes))

@@ -55,6 +55,9 @@ type Capacity struct {
 	// TotalBytes and FreeBytes are -1 if they aren't known.
 	TotalBytes int64 `json:"totalBytes"`
 	FreeBytes  int64 `json:"freeBytes"`
+	// TotalInodes and FreeInodes are 0 if the file system doesn't report inodes.
+	TotalInodes int64 `json:"totalInodes,omitempty"`
+	FreeInodes  int64 `json:"freeInodes,omitempty"`
 	// Failed is true if the directory has been taken offline.
 	Failed bool `json:"failed,omitempty"`
 }

@@ -30,7 +30,7 @@ func (o osFS) Open(name string, flag int) (File, error) {
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, o.explainNoSpace(err, name)
 	}
 	return osFile{f}, nil
 }
@@ -53,12 +53,12 @@ func (osFS) removePlainly(name string) error       { return remove(name) }
 func (osFS) Stat(name string) (fs.FileInfo, error) { return os.Stat(systemPath(name)) }
 
 // MkdirAll first tries to create only the last path element, because the parents usually exist.
-func (osFS) MkdirAll(name string) error {
+func (o osFS) MkdirAll(name string) error {
 	name = systemPath(name)
 	if os.Mkdir(name, dirPerm) == nil {
 		return nil
 	}
-	return os.MkdirAll(name, dirPerm)
+	return o.explainNoSpace(os.MkdirAll(name, dirPerm), name)
 }
 
 func (o osFS) SyncDir(name string) error { return ignoreUnsupportedDirSync(o.trySyncDir(name)) }

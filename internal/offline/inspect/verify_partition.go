@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
@@ -121,7 +122,7 @@ func (p *partition) list(entries []fs.DirEntry) error {
 			_, checkpoint := parseMetadataCheckpoint(e.Name())
 			if p.tp.Topic == quorum.MetadataTopic &&
 				(checkpoint || e.Name() == "quorum-state" || e.Name() == quorum.MetadataReserveFile ||
-					e.Name() == quorum.SyncedEndFile) {
+					strings.HasPrefix(e.Name(), quorum.SpareFilePrefix) || e.Name() == quorum.SyncedEndFile) {
 				if checkpoint {
 					if err := p.checkMetadataCheckpoint(e.Name()); err != nil {
 						return err
