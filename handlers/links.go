@@ -39,6 +39,9 @@ type Links interface {
 	// BeforeCommit records that a client which isn't a member is about to commit a group's offsets for a topic, so that
 	// the topic's link stops copying that group's offsets. It may block. After an error, the commit must be rejected.
 	BeforeCommit(ctx context.Context, group, topic string) error
+	// OffsetsCommitted reports a client's successful commit, so that a link doesn't replace those offsets if its source
+	// gets a group of that name later. It doesn't block.
+	OffsetsCommitted(group string, topics []string)
 	// Promoting reports whether a promotion is in progress.
 	Promoting() bool
 }
@@ -98,14 +101,20 @@ func (h *Handlers) retriableDuringPromotion(code int16) int16 {
 // isFromLink reports whether a cluster link has sent a request. The console uses internal connections too.
 func isFromLink(r *wire.Request) bool { return r.Internal() && r.ClientID == groups.LinkClientID }
 
-// linksAdmitCommit notifies the cluster links of a commit by a client that isn't a member, and reports whether the
-// commit may proceed. The topic is given by name or by ID. The links learn of a member when it joins.
-func (h *Handlers) linksAdmitCommit(r *wire.Request, group, topic string, id [16]byte) bool {
+// committedTopicName returns the name of a topic that a commit gives by name or by ID.
+func (h *Handlers) committedTopicName(topic string, id [16]byte) string {
 	if info := h.Metadata.Image().TopicByID(id); topic == "" && info != nil {
-		topic = info.Name
+		return info.Name
 	}
+	return topic
+}
+
+// linksAdmitCommit notifies the cluster links of a commit by a client that isn't a member, and reports whether the
+// commit may proceed. A member's commit counts only once it has succeeded, because a member that has just switched over
+// from the source cluster sends one that is rejected, and still needs the source's final offsets.
+func (h *Handlers) linksAdmitCommit(r *wire.Request, group, topic string, id [16]byte) bool {
 	r.FlushResponses()
-	return h.Links.BeforeCommit(h.Context, group, topic) == nil
+	return h.Links.BeforeCommit(h.Context, group, h.committedTopicName(topic, id)) == nil
 }
 
 // linkedCommit passes a client's offset commit to the coordinator, and notifies the cluster links of it.
@@ -121,11 +130,18 @@ func (h *Handlers) linkedCommit(r *wire.Request, req *kmsg.OffsetCommitRequest,
 		}
 	}
 	h.Groups.OffsetCommit(groupCaller(r), req, func(resp *kmsg.OffsetCommitResponse) {
+		var committed []string
 		for _, t := range resp.Topics {
+			succeeded := false
 			for i, p := range t.Partitions {
+				succeeded = succeeded || p.ErrorCode == 0
 				t.Partitions[i].ErrorCode = h.rejoinIfMoved(isMember, p.ErrorCode)
 			}
+			if succeeded {
+				committed = append(committed, h.committedTopicName(t.Topic, t.TopicID))
+			}
 		}
+		h.Links.OffsetsCommitted(req.Group, committed)
 		reply(resp)
 	})
 }
@@ -140,7 +156,17 @@ func (h *Handlers) linkedTxnCommit(r *wire.Request, req *kmsg.TxnOffsetCommitReq
 			return
 		}
 	}
-	h.commitTxnOffsets(r, req, reply)
+	succeeded := func(p kmsg.TxnOffsetCommitResponseTopicPartition) bool { return p.ErrorCode == 0 }
+	h.commitTxnOffsets(r, req, func(resp *kmsg.TxnOffsetCommitResponse) {
+		var committed []string
+		for _, t := range resp.Topics {
+			if slices.ContainsFunc(t.Partitions, succeeded) {
+				committed = append(committed, h.committedTopicName(t.Topic, t.TopicID))
+			}
+		}
+		h.Links.OffsetsCommitted(req.Group, committed)
+		reply(resp)
+	})
 }
 
 // refreshOffsets copies the requested groups' offsets from the source cluster. This is needed for consumers that use

@@ -46,6 +46,10 @@ func (s controlledState) BeforeCommit(ctx context.Context, group, topic string) 
 	return s.links.BeforeCommit(ctx, group, topic)
 }
 
+func (s controlledState) OffsetsCommitted(group string, topics []string) {
+	s.links.OffsetsCommitted(group, topics)
+}
+
 // recordRequests passes client requests to the control API's request log, warnings and scenarios, if the API is
 // enabled. It is called at startup and again after each reset or restore.
 func (b *Broker) recordRequests(node *cluster.Node) {

@@ -14,7 +14,7 @@ import (
 
 // The commit of a client that isn't a member moves its group, if the source has that group and the link copies groups.
 // From then on, the link doesn't replace the group's offsets, and reports any further progress of the group at the
-// source as a conflict. A member's commit moves nothing: its join has done that.
+// source as a conflict. A member's join has already moved such a group. For the other groups, see own_groups.go.
 
 const (
 	// baselineTimeout is how long the recording of a commit waits for the group's offsets at the source.

@@ -15,7 +15,7 @@ import (
 // commitHere does what the handler does with a commit for orders-0 by a client that isn't a member.
 func (w *world) commitHere(group string, offset int64) {
 	testkit.Check(w.t, w.service().BeforeCommit(w.t.Context(), group, "orders"))
-	w.locked(func() { w.group(group).offsets[ordersZero] = offset })
+	w.commitAsMember(group, ordersZero, offset)
 }
 
 func TestGroup_follows_a_rewind_at_the_source_until_its_topic_is_promoted(t *testing.T) {

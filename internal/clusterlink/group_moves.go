@@ -32,7 +32,7 @@ type groupMoves struct {
 	mu sync.Mutex
 	// joining holds, for each moving group, the time of the latest join attempt.
 	joining map[string]time.Time
-	// local caches the groups that were not found at the source. They get no notes.
+	// local caches the groups that were not found at the source. Their joins get no notes.
 	local map[string]presence
 }
 

@@ -80,8 +80,10 @@ func TestCommits_write_no_metadata_unless_they_move_a_group(t *testing.T) {
 			w.source.commit("billing", "orders", 0, 0)
 			w.start(Start{NoGroups: noGroups})
 			before := w.Image().Index
-			w.commitHere("local", 0)
+			w.want(w.joins("local", time.Second), "true")
+			w.commitAsMember("local", partition{Topic: "own"}, 0)
 			if noGroups {
+				w.commitHere("local", 0)
 				w.commitHere("billing", 0)
 			}
 			w.settle()

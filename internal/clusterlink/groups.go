@@ -167,6 +167,9 @@ func (l *link) copyGroups(ctx context.Context, groups, topics []string, o groupS
 }
 
 func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topics []string, o groupSyncOptions) error {
+	if err := l.releaseDeletedGroup(ctx, name); err != nil {
+		return err
+	}
 	g.moved, g.baseline = l.baselineOf(name)
 	if g.moved && len(g.lateTopics()) == 0 {
 		return nil

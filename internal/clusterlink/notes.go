@@ -59,6 +59,7 @@ const (
 	// joined in this cluster, or "moved" if the baseline is unknown.
 	joinedNote = "group/"
 	// committedNote + GROUP is the group's baseline at the time when a non-member first committed offsets in this cluster.
+	// If any client did so before the source had the group, it has the sum 0 for each topic of that commit.
 	committedNote = "committed/"
 	// waitingNote + BROKER/GROUP is the reason why that broker is delaying the join of the group's first member.
 	waitingNote = "waiting/"

@@ -123,13 +123,14 @@ func (s *Service) runningLinks() map[string]*link { return *s.links.Load() }
 type link struct {
 	metadata.Link
 	*Service
-	log       *slog.Logger
-	selection selection
-	source    *source
-	mirrors   *mirrorManager
-	forwarder *forwarder
-	moves     groupMoves
-	firstSeen firstSeen
+	log        *slog.Logger
+	selection  selection
+	source     *source
+	mirrors    *mirrorManager
+	forwarder  *forwarder
+	moves      groupMoves
+	ownCommits ownCommits
+	firstSeen  firstSeen
 	// verifiedSchemas has the versions, as SUBJECT/VERSION, that are known to equal those in the source's registry.
 	verifiedSchemas sync.Map
 	schemaRefresh   schemaRefresh

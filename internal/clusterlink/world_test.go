@@ -450,6 +450,7 @@ func (w *world) offsets(group string) (offsets map[partition]int64) {
 // commitAsMember does what the handler does with a member's commit.
 func (w *world) commitAsMember(group string, tp partition, offset int64) {
 	w.locked(func() { w.group(group).offsets[tp] = offset })
+	w.service().OffsetsCommitted(group, []string{tp.Topic})
 }
 
 // logOf returns the batches of a local partition.

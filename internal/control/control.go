@@ -52,6 +52,8 @@ type Broker interface {
 	// BeforeCommit tells the cluster links that a group's offsets for a topic are about to be set, so that they don't
 	// overwrite them. After an error, the offsets must not be set.
 	BeforeCommit(ctx context.Context, group, topic string) error
+	// OffsetsCommitted tells the cluster links that a group's offsets for some topics have been set.
+	OffsetsCommitted(group string, topics []string)
 	// Ingest returns the component that validates and appends client records.
 	Ingest() ingest.Gate
 	// Addrs returns the addresses of the client listeners.

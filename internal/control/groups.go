@@ -297,10 +297,10 @@ func (c *Control) SetOffsets(ctx context.Context, n NewOffsets) (Group, error) {
 			to = append(to, groupcoord.CommittedOffset{Topic: t.Name, Partition: p, Offset: offset})
 		}
 	}
-	set := commitOffsets
+	set, committed := commitOffsets, func() {}
 	if g.Type == modern.Share {
 		set = alterShareOffsets
-	} else if err := c.announceCommit(ctx, n.Group, to); err != nil {
+	} else if committed, err = c.announceCommit(ctx, n.Group, to); err != nil {
 		return Group{}, problemFor("the offsets of group "+n.Group+" can't be set", err)
 	}
 	if err := c.onCoordinator(ctx, n.Group, func(s *groupcoord.Service) error {
@@ -308,16 +308,21 @@ func (c *Control) SetOffsets(ctx context.Context, n NewOffsets) (Group, error) {
 	}); err != nil {
 		return Group{}, err
 	}
+	committed()
 	return c.ShowGroup(ctx, GroupName{n.Group})
 }
 
-// announceCommit calls Broker.BeforeCommit for each topic, as the handler of OffsetCommit does.
-func (c *Control) announceCommit(ctx context.Context, group string, to []groupcoord.CommittedOffset) error {
+// announceCommit calls Broker.BeforeCommit for each topic, as the handler of OffsetCommit does. The caller calls
+// committed once the commit has succeeded.
+func (c *Control) announceCommit(ctx context.Context, group string,
+	to []groupcoord.CommittedOffset) (committed func(), err error) {
 	b, err := c.latestBroker()
+	var topics []string
 	for i := 0; i < len(to) && err == nil; i++ {
+		topics = append(topics, to[i].Topic)
 		err = b.BeforeCommit(ctx, group, to[i].Topic)
 	}
-	return err
+	return func() { b.OffsetsCommitted(group, topics) }, err
 }
 
 func commitOffsets(s *groupcoord.Service, group string, to []groupcoord.CommittedOffset) error {
