@@ -38,7 +38,9 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 		"2.0 GiB free, 25% of inodes used": func(b *broker, _ *cluster) {
 			b.Capacities[0].TotalInodes, b.Capacities[0].FreeInodes = 1000, 750
 		},
-		"! /data has 0 of 1000 inodes left: delete topics": func(b *broker, _ *cluster) { b.Capacities[0].TotalInodes = 1000 },
+		"! /data has 0 of 1000 inodes left: delete topics": func(b *broker, _ *cluster) {
+			b.Capacities[0].TotalInodes = 1000
+		},
 		"! the certificate of listener SSL expires in 3 days: replace": func(b *broker, _ *cluster) {
 			b.Certificates[0].Ends = now.AddDate(0, 0, 3)
 		},

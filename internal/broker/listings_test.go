@@ -15,7 +15,7 @@ import (
 // listedCount is how many things of each kind the broker of the listing tests has.
 const listedCount = 100
 
-// startWithMuchToList returns a broker with listedCount topics, groups, transactional IDs, ACLs, quotas and SCRAM users.
+// startWithMuchToList returns a broker with listedCount topics, groups, transactional IDs, ACLs, quotas and users.
 // The topic "wide" has that many partitions, and the groups "reader" and "sharer" have an offset in each.
 func startWithMuchToList(t *testing.T) *Broker {
 	b, _ := started(t, map[string]string{
