@@ -9,8 +9,7 @@ import (
 func (b *Broker) Memory() control.Memory {
 	m := control.Memory{LimitBytes: memoryLimit()}
 	if s := b.live(); s != nil && b.cfg.InMemory() {
-		total, free := s.fs.Usage("")
-		m.LogBytes = total - free
+		m.LogBytes = s.node.MemoryUsed()
 	}
 	return m
 }

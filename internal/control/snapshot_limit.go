@@ -9,8 +9,10 @@ import (
 )
 
 const (
-	// snapshotMemoryFifths is the part of the memory limit that snapshots and in-memory logs may take together.
-	snapshotMemoryFifths = 4
+	// snapshotMemoryFifths is the part of the memory limit that one snapshot may have.
+	snapshotMemoryFifths = 2
+	// processBytes is about what the process needs besides its logs and snapshots.
+	processBytes = 16 << 20
 	// snapshotCopies is how many times a snapshot is in memory while it is taken or uploaded, or restored into memory.
 	snapshotCopies = 2
 )
@@ -24,18 +26,22 @@ type Memory struct {
 // snapshotLimit returns the size of the largest snapshot that fits in the memory beside the stored ones, or maxBytes
 // if that is less. The text names that limit and the remedy.
 func snapshotLimit(m Memory, storedBytes, maxBytes int64) (limit int64, text string) {
+	const remedy = "Delete snapshots, topics or records, or give the process more memory"
 	taken := m.LogBytes + storedBytes
-	limit = max(m.LimitBytes/5*snapshotMemoryFifths-taken, 0) / snapshotCopies
-	if limit >= maxBytes {
-		return maxBytes, fmt.Sprintf("A snapshot may have at most %s. Delete topics or records", progress.Bytes(maxBytes))
-	}
+	share := m.LimitBytes / 5 * snapshotMemoryFifths
+	fitting := max(m.LimitBytes-processBytes-taken, 0) / snapshotCopies
 
-	text = fmt.Sprintf("A snapshot may have at most %s, which is two fifths of the memory limit of %s",
-		progress.Bytes(limit), progress.Bytes(m.LimitBytes))
-	if taken > 0 {
-		text += fmt.Sprintf(", less half of the %s that stored snapshots and in-memory logs take", progress.Bytes(taken))
+	limit = min(maxBytes, share, fitting)
+	text = "A snapshot may have at most " + progress.Bytes(limit)
+	switch limit {
+	case maxBytes:
+		return limit, text + ". Delete topics or records"
+	case share:
+		return limit, fmt.Sprintf("%s, which is two fifths of the memory limit of %s. %s", text,
+			progress.Bytes(m.LimitBytes), remedy)
 	}
-	return limit, text + ". Delete snapshots, topics or records, or give the process more memory"
+	return limit, fmt.Sprintf("%s, because it must fit twice into the memory limit of %s, of which stored snapshots and "+
+		"in-memory logs take %s. %s", text, progress.Bytes(m.LimitBytes), progress.Bytes(taken), remedy)
 }
 
 // AdmitSnapshot returns an error if a snapshot of that size exceeds maxBytes, or doesn't fit in the memory.

@@ -17,8 +17,8 @@ func TestSnapshotLimit_leaves_memory_for_two_copies(t *testing.T) {
 	}{
 		"without a memory limit":  {Memory{LimitBytes: math.MaxInt64}, 200 * mib, 256 * mib, "at most 256"},
 		"on disk":                 {Memory{LimitBytes: 250 * mib}, 0, 100 * mib, "memory limit of 250"},
-		"beside a snapshot":       {Memory{LimitBytes: 250 * mib}, 40 * mib, 80 * mib, "half of the 40"},
-		"beside logs in memory":   {Memory{LimitBytes: 250 * mib, LogBytes: 60 * mib}, 40 * mib, 50 * mib, "half of the 100"},
+		"beside a snapshot":       {Memory{LimitBytes: 250 * mib}, 40 * mib, 97 * mib, "logs take 40"},
+		"beside logs in memory":   {Memory{LimitBytes: 250 * mib, LogBytes: 60 * mib}, 40 * mib, 67 * mib, "logs take 100"},
 		"when the memory is full": {Memory{LimitBytes: 250 * mib, LogBytes: 240 * mib}, 0, 0, "Delete snapshots"},
 	} {
 		limit, text := snapshotLimit(c.memory, c.stored, 256*mib)

@@ -13,7 +13,7 @@ import (
 
 func TestSnapshots_are_limited_by_the_memory(t *testing.T) {
 	t.Parallel()
-	const tooLarge = "two fifths of the memory limit of 80"
+	const tooLarge = "the memory limit of 80"
 	for name, args := range map[string][]string{"on disk": nil, "in memory": {"--data-dir", "memory:"}} {
 		t.Run(name, func(t *testing.T) {
 			b := proc.New(t, append(args, "--topic", "orders:1")...)
