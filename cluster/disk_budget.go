@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // This file is the shell around package diskbudget: it admits appends, and executes the plans of a diskbudget.Monitor.
@@ -249,7 +252,7 @@ func (n *Node) logSpace(state diskbudget.State, found diskbudget.Measurement, us
 		log.Info("memory is available for records again")
 	case state.Exhausted:
 		log.Warn("out of disk space; produce requests fail with KAFKA_STORAGE_ERROR until records or topics are deleted",
-			"disk_full", found.FileSystemFull)
+			"disk_full", found.FileSystemFull, "out_of_inodes", n.outOfInodes())
 	default:
 		log.Info("disk space is available again")
 	}
@@ -303,7 +306,14 @@ func (n *Node) fileSystemNearlyFull() bool {
 			return true
 		}
 	}
-	return false
+	return n.outOfInodes()
+}
+
+// outOfInodes reports whether a data directory's file system can't create files, even if it has free bytes.
+func (n *Node) outOfInodes() bool {
+	return slices.ContainsFunc(n.cfg.Manager.Dirs(), func(dir dirs.DirState) bool {
+		return dir.Err == nil && vfs.InodesOf(n.cfg.FS, dir.Path).Exhausted()
+	})
 }
 
 // freeDiskSpace removes all files that are pending deletion, wakes the cleaner, and applies retention. With a budget and
