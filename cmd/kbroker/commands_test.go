@@ -140,7 +140,7 @@ func TestVersion_prints_one_line_and_starts_no_broker(t *testing.T) {
 	}
 	first := execute(t, nil, "--version").out
 	if r := execute(t, nil, "version"); strings.Count(first, "\n") != 1 ||
-		r.out != strings.TrimSpace(first)+" format version 18\n" {
+		r.out != strings.TrimSpace(first)+" format version 19\n" {
 		t.Errorf("--version prints %q, and version %q; want one line, to which version adds the format version", first, r.out)
 	}
 }

@@ -14,7 +14,7 @@ var Linked = ""
 
 // Format is the format version of stored data and of the messages between brokers. It is incremented whenever a release
 // changes either format.
-const Format = "18"
+const Format = "19"
 
 // Report returns the command's output. It is one line, because scripts pick its fields with awk and cut.
 func Report(version string) string { return describe(version) + " format version " + Format + "\n" }
