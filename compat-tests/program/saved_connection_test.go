@@ -113,6 +113,7 @@ func TestConnection_is_the_same_for_all_commands(t *testing.T) {
 		{"follow status --client-config " + wrongPassword + " --user admin:" + savedPassword, true, ""},
 		{"KBROKER_USER=local:broker follow status --client-config " + b.file(), true, ""},
 		{"follow status --client-config " + b.file() + " --http-tls --http " + b.HTTP, true, ""},
+		{"produce orders 1 -b " + b.Addr + flags, false, "requires --schema"},
 		{"config --client-config " + b.file(), false, "require --running"},
 	}...))
 }
