@@ -66,7 +66,8 @@ func (s *Session) userCommand() *cobra.Command {
 
 	remove := &cobra.Command{Use: "delete USER", Short: "Delete a user", Args: cobra.ExactArgs(1),
 		Long: "Delete a user's passwords. Open connections stay authenticated, and the user's ACLs and quotas remain. " +
-			"To cut off a running client, delete its ACLs too.",
+			"To cut off a running client, delete its ACLs too. If the broker's --user or --user-file has the same user, " +
+			"that password keeps working.",
 		Example: "  kbroker user delete billing", RunE: s.withUsers(s.deleteUser)}
 	cmd.AddCommand(list, create, passwd, remove)
 	return cmd
@@ -156,7 +157,7 @@ func (s *Session) deleteUser(ctx context.Context, users userStore, args []string
 	if err := users.await(ctx, name, 0); err != nil {
 		return err
 	}
-	s.printLine("Deleted user %s.", name)
+	s.printLine("Deleted the stored user %s.", name)
 	return s.reportDeleted(args)
 }
 

@@ -49,7 +49,7 @@ func TestUser_is_created_changed_and_deleted_for_both_mechanisms(t *testing.T) {
 	// The first of the two requests already replaces the password with which the command has logged in.
 	s.want("third", "user passwd billing --user billing:second", "Changed the password of user billing.")
 	s.logsIn("billing:third", true)
-	s.want("", "user delete billing --user billing:third", "Deleted user billing.")
+	s.want("", "user delete billing --user billing:third", "Deleted the stored user billing.")
 	s.logsIn("billing:third", false)
 	s.want("", "user --json"+asAdmin, "[]")
 }
@@ -100,4 +100,16 @@ func TestUser_that_another_tool_created_with_one_mechanism_is_changed_and_delete
 	expect.Equal(t, "the number of users", len(described), 1)
 	expect.Equal(t, "the credentials", described["kept"].CredInfos,
 		[]kadm.CredInfo{{Mechanism: kadm.ScramSha256, Iterations: 4096}, {Mechanism: kadm.ScramSha512, Iterations: 8192}})
+}
+
+func TestUser_that_the_brokers_flags_also_define_loses_only_its_stored_password(t *testing.T) {
+	t.Parallel()
+	dir := kbrokertest.Dir(t.TempDir())
+	t.Run("before a restart", func(t *testing.T) { withUsers(t, dir).want("stored", "user create alice"+asAdmin) })
+	s := shell{t, kbrokertest.Start(t, dir, kbrokertest.Flag("user", "admin:secret", "alice:of-flag")).Addr()}
+
+	s.want("", "user delete alice"+asAdmin, "Deleted the stored user alice.")
+
+	s.want("", "user"+asAdmin, "No stored users.")
+	s.logsIn("alice:of-flag", true)
 }
