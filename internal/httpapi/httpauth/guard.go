@@ -87,6 +87,19 @@ func (g *Guard) admits(isLocal bool) bool { return isLocal || g.cfg.Remote[g.api
 // Authenticate requires HTTP basic authentication as one of the broker's users, unless the broker has no users. It
 // attaches a Caller to each request.
 func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler {
+	return g.authenticate(next, reject, anyUser)
+}
+
+// audience says which users a path is for.
+type audience int
+
+const (
+	anyUser audience = iota
+	// administrators are never stored users, so it doesn't help to retry a password that can't be checked now.
+	administrators
+)
+
+func (g *Guard) authenticate(next http.Handler, reject RejectFunc, to audience) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// This comes first, so that a browser doesn't ask for a password that it would send in clear.
 		if !g.Admits(r) {
@@ -97,7 +110,7 @@ func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler 
 		c := Caller{Session: auth.Session{Principal: auth.Anonymous, TLS: r.TLS != nil, Host: ipOf(r.RemoteAddr)}, guard: g,
 			request: r.Method + " " + r.URL.Path, isLocal: isLocal(r)}
 		if g.cfg.Password != nil {
-			if err := g.logIn(r, &c); err != nil {
+			if err := g.logIn(r, &c); err != nil && to == anyUser {
 				reject(w, http.StatusServiceUnavailable, err.Error())
 				return
 			}
@@ -146,7 +159,7 @@ const NotForStoredUsers = "this operation is only for the users of --user and --
 // RequireAdmin is like Authenticate, for paths that bypass all ACLs, such as the control API. The user needs the Alter
 // permission on the cluster. That permission is enough, because a user who has it can create any ACL anyway.
 func (g *Guard) RequireAdmin(next http.Handler, reject RejectFunc) http.Handler {
-	return g.Authenticate(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return g.authenticate(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := CallerOf(r.Context())
 		if c.IsStored {
 			reject(w, http.StatusForbidden, NotForStoredUsers)
@@ -157,7 +170,7 @@ func (g *Guard) RequireAdmin(next http.Handler, reject RejectFunc) http.Handler 
 			return
 		}
 		next.ServeHTTP(w, r)
-	}), reject)
+	}), reject, administrators)
 }
 
 // Caller is the sender of a request.
