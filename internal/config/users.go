@@ -56,7 +56,7 @@ func usersOf(own map[string]ownValue) (users, error) {
 			case all.passwords[user] != "":
 				return v.problem(name, "the user %s is listed twice", user)
 			case len(all.passwords) == maxUsers:
-				return v.problem(name, "there are more than %d users. Create the rest with kafka-configs", maxUsers)
+				return v.problem(name, "there are more than %d users. Create the rest with kbroker user", maxUsers)
 			}
 			if all.first == "" {
 				all.first = user
