@@ -22,9 +22,10 @@ type TxnWait struct {
 }
 
 // TxnsInDoubt returns a leader's open transactions whose markers may be lost, and its leader epoch. A marker may have
-// been in a recorded loss, at an end of the log that was lost without a trace before this process opened it, or among
-// the records that an unclean election has dropped. A later record proves nothing: the log accepts it without asking
-// the coordinator, even from a producer that the lost marker had fenced.
+// been in a recorded loss, or at an end of the log that was lost without a trace: before this process opened the log,
+// or before an earlier leader did. That leader's doubts don't reach this one, so every inherited transaction is in
+// doubt. A later record proves nothing: the log accepts it without asking the coordinator, even from a producer that
+// the lost marker had fenced.
 func (p *Partition) TxnsInDoubt() (txns []TxnInDoubt, leaderEpoch int32) {
 	l, s := p.opened.Load(), p.state.Load()
 	if l == nil || !s.isLeader() || s.mirrorState.IsMirror() { // a mirror's coordinators are in another cluster
@@ -33,12 +34,13 @@ func (p *Partition) TxnsInDoubt() (txns []TxnInDoubt, leaderEpoch int32) {
 	if _, anyOpen := l.FirstUnstableOffset(); !anyOpen {
 		return nil, -1
 	}
-	electedAt := p.uncleanElectionOffset(l)
-	ongoing := l.TxnsBegunBefore(max(p.found.end, l.Integrity().CompleteFrom(), electedAt))
+	inheritedEnd := l.EndOffsetForEpoch(s.info.LeaderEpoch - 1).EndOffset
+	ongoing := l.TxnsBegunBefore(max(p.found.end, l.Integrity().CompleteFrom(), inheritedEnd))
 	if len(ongoing) == 0 || p.Serving() != nil {
 		return nil, -1
 	}
 
+	electedAt := p.uncleanElectionOffset(l)
 	for _, txn := range ongoing {
 		txns = append(txns, TxnInDoubt{OngoingTxn: txn, AfterUncleanElection: txn.FirstOffset < electedAt})
 	}

@@ -5,7 +5,7 @@ import "github.com/kbroker/kbroker/internal/txncoord"
 // startLostMarkers starts to end the transactions whose markers are lost.
 func (s *state) startLostMarkers() {
 	finder := &txncoord.Finder{NodeID: s.broker.cfg.NodeID, Local: s.transactions, Peers: s.queries,
-		Leaders: s.transactionCoordinators}
+		CatchUp: s.node.CatchUp, Leaders: s.transactionCoordinators}
 	lost := &txncoord.LostMarkers{Partitions: s.node.Partitions, Find: finder.Find, Markers: s.local,
 		Logger: s.broker.loggers.Logger("txncoord"), NowMillis: s.broker.options.Clock.ElapsedMillis}
 	ctx := s.handlers.Context

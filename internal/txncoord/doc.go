@@ -27,8 +27,8 @@
 // and offset commits must be verified, and what the coordinator's response means for the append. Admission sends the
 // verification requests to the coordinator, which may be on any broker.
 //
-// If a partition loses a marker with a segment, no coordinator writes it again. On the partition's leader, LostMarkers
-// asks the coordinators through a Finder whether the transaction is still open, and ends it otherwise.
+// If a partition loses a marker with a part of its log, no coordinator writes it again. On the partition's leader,
+// LostMarkers asks the coordinators through a Finder whether the transaction is still open, and ends it otherwise.
 //
 // A partition that was mirrored or imported may remember a higher coordinator epoch than this cluster has reached. The
 // coordinator then has its own epoch raised; see coordinator_epoch.go.

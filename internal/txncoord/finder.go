@@ -18,6 +18,8 @@ import (
 type Finder struct {
 	NodeID int32
 	Local  *Service
+	// CatchUp returns nil once this broker has applied all metadata that was committed before the call.
+	CatchUp func(context.Context) error
 	// Leaders returns the leader of each partition of the state topic, or -1 if it has none.
 	Leaders func() []int32
 	Peers   interbroker.Requester
@@ -26,11 +28,17 @@ type Finder struct {
 // Find returns the latest transaction of each producer that a coordinator knows. complete is true if every partition
 // of the state topic was searched, so that the other producers have no transactional ID.
 func (f *Finder) Find(ctx context.Context, producerIDs []int64) (found map[int64]Description, complete bool) {
+	// A replaced coordinator would take a transaction that began at its successor for one that has ended.
+	if f.CatchUp(ctx) != nil {
+		return nil, false
+	}
+
 	partitionsOf := map[int32][]int32{}
 	leaders := f.Leaders()
 	for partition, node := range leaders {
 		partitionsOf[node] = append(partitionsOf[node], int32(partition))
 	}
+	producerIDs = slices.Compact(slices.Sorted(slices.Values(producerIDs)))
 	found, complete = map[int64]Description{}, true
 	for _, node := range slices.Sorted(maps.Keys(partitionsOf)) { // a simulation needs a fixed order
 		partitions := partitionsOf[node]
@@ -55,6 +63,7 @@ func (f *Finder) Find(ctx context.Context, producerIDs []int64) (found map[int64
 	return found, complete
 }
 
+// searchLocal searches the partitions that this broker leads. producerIDs must be sorted.
 func (f *Finder) searchLocal(partitions []int32, producerIDs []int64) (list []Description, err error) {
 	for _, partition := range partitions {
 		if err := f.Local.runtime.Do(partition, func(m *Shard, _ *coord.Output) {
@@ -63,7 +72,10 @@ func (f *Finder) searchLocal(partitions []int32, producerIDs []int64) (list []De
 			return nil, err
 		}
 	}
-	return slices.DeleteFunc(list, func(d Description) bool { return !slices.Contains(producerIDs, d.Producer.ID) }), nil
+	return slices.DeleteFunc(list, func(d Description) bool {
+		_, wanted := slices.BinarySearch(producerIDs, d.Producer.ID)
+		return !wanted
+	}), nil
 }
 
 // searchRemote searches the partitions that another broker leads. ListTransactions silently omits a partition if the

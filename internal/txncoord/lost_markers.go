@@ -15,9 +15,10 @@ import (
 // lostMarkerInterval is how often a leader looks for transactions whose marker may be lost.
 const lostMarkerInterval = time.Second
 
-// LostMarkers ends the transactions whose markers were lost with a segment or in an unclean election. A coordinator
-// writes each marker once, so such a transaction would hold back the last stable offset forever. The log can't tell it
-// from one that is still open, but its coordinator can. A LostMarkers isn't safe for concurrent use.
+// LostMarkers ends the transactions whose markers were lost with a segment, in a power failure or in an unclean
+// election. A coordinator writes each marker once, so such a transaction would hold back the last stable offset
+// forever. The log can't tell it from one that is still open, but its coordinator can. A LostMarkers isn't safe for
+// concurrent use.
 type LostMarkers struct {
 	// Partitions iterates over the partitions that this broker hosts.
 	Partitions iter.Seq[*replica.Partition]

@@ -146,11 +146,13 @@ func TestFinder_IsCompleteOnlyIfEveryCoordinatorWasSearched(t *testing.T) {
 	for name, c := range map[string]struct {
 		leaders         []int32
 		remote          remoteCoordinator
+		catchUp         error
 		found, complete bool
 	}{
 		"no state topic":            {complete: true},
 		"a local coordinator":       {leaders: []int32{1}, found: true, complete: true},
 		"a remote coordinator":      {leaders: []int32{2}, found: true, complete: true},
+		"outdated metadata":         {leaders: []int32{1}, catchUp: errors.New("no controller")},
 		"no leader":                 {leaders: []int32{-1}},
 		"a local partition to load": {leaders: []int32{1, 1}},
 		"a broker that is down":     {leaders: []int32{2}, remote: remoteCoordinator{failure: errors.New("down")}},
@@ -160,7 +162,8 @@ func TestFinder_IsCompleteOnlyIfEveryCoordinatorWasSearched(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withStandalone(t, func(t *testing.T, s *standalone) {
 				ids := []int64{begin(t, s.Service, t0).ID, 8}
-				finder := Finder{NodeID: 1, Local: s.Service, Leaders: func() []int32 { return c.leaders }, Peers: c.remote}
+				finder := Finder{NodeID: 1, Local: s.Service, Leaders: func() []int32 { return c.leaders }, Peers: c.remote,
+					CatchUp: func(context.Context) error { return c.catchUp }}
 				found, complete := finder.Find(t.Context(), ids)
 				open := slices.ContainsFunc(ids, func(id int64) bool { return found[id].isInProgressIn(t0) })
 				if open != c.found || complete != c.complete {
@@ -173,7 +176,8 @@ func TestFinder_IsCompleteOnlyIfEveryCoordinatorWasSearched(t *testing.T) {
 }
 
 func TestFinder_does_not_guess_the_version_that_an_older_broker_omits(t *testing.T) {
-	finder := Finder{NodeID: 1, Leaders: func() []int32 { return []int32{2} }, Peers: remoteCoordinator{}}
+	finder := Finder{NodeID: 1, Leaders: func() []int32 { return []int32{2} }, Peers: remoteCoordinator{},
+		CatchUp: func(context.Context) error { return nil }}
 	found, _ := finder.Find(t.Context(), []int64{8})
 	expect.Equal(t, "transaction version", found[8].Version, interbroker.UnknownTxnVersion)
 }

@@ -63,6 +63,7 @@
 //   - compactions whose offset map fills up
 //   - unclean elections of the log and the table, but not of the coordinators' topics (see permittedLoss)
 //   - power failures without fsync durability, which count as damage to one broker
+//   - a power failure of all nodes that takes a transaction's marker, and a preferred election right after it
 //   - a minority that stays broken after the other faults have ended, and a replica that returns after its tombstones
 //     and markers were removed
 //   - a copy of the table that is interrupted until its leader has removed a tombstone or marker for its records

@@ -81,7 +81,7 @@ func (l *life) host(logger *slog.Logger) {
 		HasLease:          func() bool { return l.member.life.MayLead(l.member.now()) },
 		Registered:        func() bool { return l.ownEpoch != 0 || w.cfg.Faulty.ServeUnregistered },
 		OnISRChange:       l.isrChanged,
-		OnOpen:            l.followLater,
+		OnOpen:            l.onOpen,
 		OnLocalDeletion:   l.followLater,
 		OnConflict:        l.onConflict,
 		OnResignation:     func() { l.Later(0, "resignation", l.report) },
@@ -104,6 +104,11 @@ func (l *life) host(logger *slog.Logger) {
 	if w.cfg.Faulty.TruncateCommitted {
 		host.Metadata = alwaysUnclean{host.Metadata}
 	}
+}
+
+func (l *life) onOpen(p *replica.Partition) {
+	l.foundEnds[p.Name()] = p.LogEndOffset()
+	l.followLater(p)
 }
 
 // alwaysUnclean reports an unclean election after every leader epoch, which permits every truncation.

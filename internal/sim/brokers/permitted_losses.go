@@ -21,7 +21,7 @@ import (
 // operatorDelay is how long after the last fault an operator resolves what an unclean election has left waiting.
 const operatorDelay = 30 * events.Second
 
-// permittedLoss describes a partition's latest unclean election.
+// permittedLoss describes a partition's latest unclean election. The election after a blackout counts as one.
 type permittedLoss struct {
 	// epoch is the leader epoch that the election began.
 	epoch     int32
@@ -55,6 +55,9 @@ func (c cut) drops(a appendedBatch) bool { return a.lastOffset >= c.From && a.le
 
 // allowsUncleanElections reports whether a topic's partitions can have a permittedLoss.
 func (w *world) allowsUncleanElections(topic string) bool {
+	if w.stats.Blackouts > 0 { // a longer log may return after the election
+		return topic == topicName
+	}
 	return w.cfg.swarm.uncleanElections && (topic == topicName || topic == table.Topic)
 }
 

@@ -52,8 +52,9 @@ func (l *life) report() {
 
 // onConflict implements replica.Host.OnConflict.
 func (l *life) onConflict() {
-	// Elections must get by without this safeguard. Only a bad disk may have a wrong high watermark.
-	if l.n != l.w.damaged && !l.w.cfg.Faulty.TrustRestarted {
+	// Elections must get by without this safeguard. Only a bad disk may have a wrong high watermark. After a
+	// blackout, no comparison of only some logs is sure to include the longest.
+	if l.n != l.w.damaged && l.w.stats.Blackouts == 0 && !l.w.cfg.Faulty.TrustRestarted {
 		l.w.Broken("In sync", "a leader lacks records that are committed on node %d", l.n.id)
 	}
 	l.Later(0, "conflict", l.report)

@@ -103,8 +103,11 @@ func newWorld(cfg Config) *world {
 
 // choose randomly chooses the parameters of the run.
 func (w *world) choose() {
-	w.fsync = w.Chance(0.4)
+	w.fsync = w.Chance(0.4) && !w.cfg.swarm.blackout
 	w.length = 10*events.Second + w.Rand.Int64N(16*events.Second)
+	if w.cfg.swarm.blackout {
+		w.length += blackoutTime
+	}
 	w.Slow = []int64{2 * events.Millisecond, 20 * events.Millisecond, 100 * events.Millisecond}[w.Rand.IntN(3)]
 	w.syncTime = []int64{events.Millisecond, 20 * events.Millisecond, 100 * events.Millisecond}[w.Rand.IntN(3)]
 	w.Loss = []float64{0, 0.002, 0.01}[w.Rand.IntN(3)]

@@ -32,7 +32,9 @@ type swarm struct {
 	uncleanElections, automaticElections bool
 	// unsyncedPowerLoss takes the power from one broker at a time, even without fsync durability.
 	unsyncedPowerLoss bool
-	brokenMinority    bool
+	// blackout takes the power from all nodes, and with it a transaction's marker from all replicas.
+	blackout       bool
+	brokenMinority bool
 	// longAbsence keeps a broker away until compaction no longer keeps tombstones and markers for it.
 	longAbsence bool
 	// outdatedCopies does the same to a broker that is partway through copying the table.
@@ -140,6 +142,10 @@ func (c Config) drawFeatures() Config {
 	aimsAtTable := s.outdatedCopies || s.hiddenDivergence
 	// With one required replica, a leader's high watermark doesn't stay stale.
 	s.staleCheckpoints = c.Compaction && !aimsAtTable && c.replication().MinISR > 1 && on(0.5)
+	// If the log is trimmed or compacted, a blackout can also take the producer snapshots that replace removed batches.
+	losesOtherwise := c.damagesStorage() || s.uncleanElections || c.trims() || c.Compaction
+	mayLoseMarker := !losesOtherwise && !s.healthyClients && c.replication().Replicas > 1
+	s.blackout = mayLoseMarker && !s.brokenMinority && on(0.7)
 	return c
 }
 
@@ -209,6 +215,9 @@ func (w *world) swarmFaults() []fault {
 		// Once other faults have begun, the table is rarely healthy for long enough.
 		delay := oneOf(w.Rand, 0, 0, w.Rand.Int64N(w.length/2))
 		w.After(events.Second+delay, "stale checkpoints", (&staleCheckpoints{w: w}).begin)
+	}
+	if s.blackout {
+		w.After(w.length-blackoutTime, "blackout", (&blackout{w: w}).begin)
 	}
 	if s.brokenMinority {
 		w.After(w.length-1-w.Between(0, w.length/2), "break a minority", w.breakMinority)

@@ -14,13 +14,14 @@ func TestSwarm(t *testing.T) {
 	seeds.Often(t, struct {
 		Cleanings, CleanerPauses, Expirations, RecordDeletions, ExpiredProducers, Commits, Aborts, Copied int
 		UncleanElections, DroppedRecords, Damages, PowerCuts, BrokenMinorities, StaleTransactions         int
-		PaddedPowerCuts                                                                                   int
+		PaddedPowerCuts, Blackouts                                                                        int
 	}{
 		total.Cleanings, total.CleanerPauses, total.Expirations, total.RecordDeletions, total.ExpiredProducers,
 		total.Commits, total.Aborts, total.Copied,
 		total.UncleanElections, total.DroppedRecords, total.Damages, total.PowerCuts, total.BrokenMinorities,
 		2 * total.StaleTransactions, // few runs aim at it
 		4 * total.PaddedPowerCuts,   // only half of the runs pad, and each counts once
+		8 * total.Blackouts,         // only runs without other losses have one
 	}, n, 10)
 }
 
@@ -64,4 +65,10 @@ func TestSwarm_finds_an_unclean_winner_that_erases_its_log(t *testing.T) {
 func TestSwarm_finds_a_divergence_that_compaction_has_hidden(t *testing.T) {
 	broken := Config{Swarm: true, Faulty: Faulty{IgnoreUnconfirmed: true}}
 	broken.simulation().Finds(t, Config{Swarm: true}.simulation(), 106, "One value")
+}
+
+// All nodes lose power, and a preferred election comes before the first leader has asked about a lost marker.
+func TestSwarm_finds_a_lost_marker_that_only_the_first_leader_would_replace(t *testing.T) {
+	broken := Config{Swarm: true, Faulty: Faulty{TrustInherited: true}}
+	broken.simulation().Finds(t, Config{Swarm: true}.simulation(), 92, "Progress")
 }

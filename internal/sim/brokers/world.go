@@ -130,6 +130,8 @@ type Faulty struct {
 	WinnerErasesLog bool
 	// IgnoreFollowerGaps makes leaders send consumers to followers that lack their offsets.
 	IgnoreFollowerGaps bool
+	// TrustInherited makes a leader assume that no marker is lost for the transactions that it has fetched as a follower.
+	TrustInherited bool
 }
 
 // Result is the outcome of a run.
@@ -172,6 +174,8 @@ type Stats struct {
 	RecordDeletions, ExpiredProducers, CleanerPauses, AbortedCleanings, BrokenMinorities int
 	// StaleTransactions counts how often a follower has appended in the state that staleCheckpoints aims at.
 	StaleTransactions int
+	// Blackouts counts the power failures of all nodes.
+	Blackouts int
 }
 
 // world is one run.
