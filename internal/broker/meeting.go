@@ -94,7 +94,7 @@ func RunWithZooKeeper(ctx context.Context, cfg *config.Config, log *slog.Logger,
 		connect()
 
 		if m.self.State == meeting.Waiting {
-			next := m.awaitDecision(ctx)
+			next := m.awaitDecision(ctx, hasData)
 			if ctx.Err() != nil {
 				m.log.Info("broker stopped during startup")
 				return nil
@@ -149,7 +149,7 @@ func (m *meetingLoop) receive(view meeting.View) {
 }
 
 // awaitDecision returns how a Waiting broker starts, unless ctx is done first.
-func (m *meetingLoop) awaitDecision(ctx context.Context) meeting.Decision {
+func (m *meetingLoop) awaitDecision(ctx context.Context, hasData bool) meeting.Decision {
 	ticker := time.NewTicker(meetingPollInterval)
 	defer ticker.Stop()
 	deadline := time.Now().Add(m.cfg.ZooKeeper.Wait)
@@ -163,19 +163,27 @@ func (m *meetingLoop) awaitDecision(ctx context.Context) meeting.Decision {
 		case <-ticker.C:
 		}
 
-		next := m.decideStart(deadline)
+		next := m.decideStart(deadline, hasData)
 		if next.Action != meeting.Continue {
 			return next
 		}
 		if next.Reason != "" && next.Reason != logged {
 			logged = next.Reason
-			m.log.Info("waiting to start", "reason", next.Reason)
+			m.logWait(next.Reason)
 		}
 	}
 }
 
+func (m *meetingLoop) logWait(reason string) {
+	if reason == m.cfg.ZooKeeper.NeedsCluster { // no timeout ends this wait
+		m.log.Warn("waiting to start", "reason", reason, "error", m.view.Err)
+		return
+	}
+	m.log.Info("waiting to start", "reason", reason)
+}
+
 // decideStart adds the timeouts to the decision of a Waiting broker.
-func (m *meetingLoop) decideStart(deadline time.Time) meeting.Decision {
+func (m *meetingLoop) decideStart(deadline time.Time, hasData bool) meeting.Decision {
 	switch {
 	case m.view == nil:
 		return meeting.Decision{}
@@ -188,6 +196,8 @@ func (m *meetingLoop) decideStart(deadline time.Time) meeting.Decision {
 		return next
 	case len(m.self.Sees) > 0:
 		return meeting.Decision{Reason: "ZooKeeper is unavailable, and other brokers were registered there; start it again"}
+	case !hasData && m.cfg.ZooKeeper.NeedsCluster != "": // each such broker would become a healthy cluster of its own
+		return meeting.Decision{Reason: m.cfg.ZooKeeper.NeedsCluster}
 	case !m.view.Absent && time.Now().Before(deadline):
 		return meeting.Decision{Reason: fmt.Sprintf("ZooKeeper doesn't respond yet; after %s "+
 			"(zookeeper.connection.timeout.ms), this broker starts standalone", m.cfg.ZooKeeper.Wait)}

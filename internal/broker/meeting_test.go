@@ -177,6 +177,49 @@ func TestRunWithZooKeeper_makes_one_cluster_of_brokers_that_started_alone(t *tes
 	}
 }
 
+// inProduction returns the variables of a production broker.
+func inProduction(variables ...string) []string {
+	return append(variables, "KBROKER_PROFILE=production", "KBROKER_CLUSTER_KEY=a secret that is long enough",
+		"KAFKA_CREATE_TOPICS=orders:1:1")
+}
+
+const oneReplica, twoReplicas = "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1", "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=2"
+
+func TestRunWithZooKeeper_waits_for_ZooKeeper_if_production_brokers_expect_a_cluster(t *testing.T) {
+	t.Parallel()
+	p := newMeetingPlace()
+	p.isUp = false
+	variables := inProduction(twoReplicas)
+	brokers := []*visitor{p.launch(t, t.TempDir(), variables...), p.launch(t, t.TempDir(), variables...)}
+	for _, v := range brokers {
+		testkit.Await(t, 2*time.Minute, "a decision of "+v.address, func() bool {
+			return strings.Contains(v.output.String(), "ZooKeeper is unavailable")
+		})
+		for _, text := range []string{"waiting to start", "offsets.topic.replication.factor=2", "--join", "no such host"} {
+			if !strings.Contains(v.output.String(), text) {
+				t.Fatalf("the log of %s doesn't say %q", v.address, text)
+			}
+		}
+	}
+
+	p.change(func() { p.isUp = true })
+	for _, v := range brokers {
+		b := v.awaitReady(t)
+		expect.Equal(t, "brokers at the first start of "+v.address, len(b.current.Load().node.Image().Brokers()), 2)
+	}
+}
+
+func TestRunWithZooKeeper_starts_other_brokers_without_ZooKeeper(t *testing.T) {
+	t.Parallel()
+	p := newMeetingPlace()
+	p.isUp = false
+	used := t.TempDir()
+	p.start(t, t.TempDir(), twoReplicas).stop(t) // the dev profile
+	p.start(t, t.TempDir(), inProduction(oneReplica)...).stop(t)
+	p.start(t, used, inProduction()...).stop(t)
+	p.start(t, used, inProduction(twoReplicas)...).stop(t) // it has data
+}
+
 func TestRunWithZooKeeper_rejects_a_duplicate_without_a_restart_of_the_first_broker(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()

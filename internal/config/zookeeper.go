@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"net"
 	"slices"
@@ -13,6 +14,7 @@ import (
 const (
 	zooKeeperConnect = "zookeeper.connect"
 	zooKeeperTimeout = "zookeeper.connection.timeout.ms"
+	offsetsReplicas  = "offsets.topic.replication.factor"
 	// zooKeeperGossipOffset is the difference between the defaults of --listen and --gossip. The gossip port follows the
 	// client port, so that it is the same after a restart, and differs between the brokers of one machine.
 	zooKeeperGossipOffset = 9092 - 7946
@@ -25,6 +27,9 @@ type ZooKeeper struct {
 	Chroot  string
 	// Wait is how long a broker waits for ZooKeeper before it starts standalone.
 	Wait time.Duration
+	// NeedsCluster says why a broker without data may not start while ZooKeeper is unavailable, and what to do. It is
+	// empty if the broker may.
+	NeedsCluster string
 	// NeedsKey is set if the broker may not take a cluster key from ZooKeeper, and has none.
 	NeedsKey bool
 	// BrokerHost is the advertised host of the inter-broker listener, or empty.
@@ -54,6 +59,11 @@ func (b *builder) zooKeeper(c *Config) (*ZooKeeper, error) {
 		z.Wait = time.Duration(millis) * time.Millisecond
 	}
 	z.NeedsKey = c.Profile == ProfileProduction && !b.hasKey() && !b.insecureCluster()
+	if _, replicas := b.askedReplicas(); c.Profile == ProfileProduction && replicas > 1 {
+		z.NeedsCluster = fmt.Sprintf("%s=%d needs a cluster, but this broker can't find the others, because ZooKeeper is "+
+			"unavailable. Start ZooKeeper, or name the brokers with --%s, or set that factor to 1 for a single broker",
+			offsetsReplicas, replicas, ownJoin)
+	}
 
 	listener := c.Listeners[0]
 	interBroker := slices.Concat(b.upper("inter.broker.listener.name"), []string{defaultListener})[0]
@@ -91,11 +101,18 @@ func gossipPortOf(l Listener) string {
 
 const noZooKeeperTLS = "TLS to ZooKeeper is not supported"
 
+// askedReplicas returns the replication factor that is set for the offsets topic, or 0. A factor above 1 shows that
+// the user expects several brokers.
+func (b *builder) askedReplicas() (_ Setting, replicas int) {
+	s, _ := b.get(offsetsReplicas)
+	replicas, _ = strconv.Atoi(unquote(trim(s.Value)))
+	return s, replicas
+}
+
 // checkStandalone rejects settings that ask for several brokers, if only TLS keeps those from finding each other. Each
 // of them would become a healthy cluster of its own.
 func (b *builder) checkStandalone(whyNoZooKeeper string) error {
-	s, _ := b.get("offsets.topic.replication.factor")
-	replicas, _ := strconv.Atoi(unquote(trim(s.Value)))
+	s, replicas := b.askedReplicas()
 	if whyNoZooKeeper != noZooKeeperTLS || replicas <= 1 {
 		return nil
 	}
