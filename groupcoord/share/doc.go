@@ -15,4 +15,8 @@
 // initialized. A record of type modern.ShareInitialized lists which partitions are initializing, ready or being
 // deleted. After a crash at any point, a new coordinator repeats the request for the partitions that are still
 // initializing.
+//
+// A partition that the topic had at the group's first subscription starts where share.auto.offset.reset says. One that
+// was added later starts at offset 0. The record keeps the original number of partitions while any is initializing, so
+// that a retry has the same start as the first attempt.
 package share

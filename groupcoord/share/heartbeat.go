@@ -267,14 +267,17 @@ func (h *heartbeat) initialize() *kmsg.InitializeShareGroupStateRequest {
 		if len(missing) == 0 {
 			continue
 		}
+		if len(ready) == 0 && len(initializing) == 0 { // the group's first subscription to the topic
+			next.initializing[id] = topicPartitions{name: name, originalCount: n}
+		}
+
 		t := kmsg.NewInitializeShareGroupStateRequestTopic()
 		t.TopicID = id
 		for _, p := range missing {
 			_, isRetry := slices.BinarySearch(initializing, p)
 			row := kmsg.NewInitializeShareGroupStateRequestTopicPartition()
 			row.Partition, row.StateEpoch, row.StartOffset = p, h.epoch, -1
-			addedWhileInitializing := len(initializing) > 0 && !isRetry
-			if len(ready) > 0 || addedWhileInitializing {
+			if next.wasAdded(id, p) {
 				row.StartOffset = 0 // a partition that was added to the topic is read from its start
 			}
 			t.Partitions = append(t.Partitions, row)

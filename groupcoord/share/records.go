@@ -91,7 +91,8 @@ func partitionsFields(c *schema.Codec, p *assign.Partitions) {
 // stored returns the topics as a record holds them.
 func (t topics) stored() (list []schema.SharedTopic) {
 	for id, topic := range t.sorted() {
-		list = append(list, schema.SharedTopic{ID: id, Name: topic.name, Partitions: topic.partitions})
+		list = append(list, schema.SharedTopic{ID: id, Name: topic.name, Partitions: topic.partitions,
+			OriginalCount: topic.originalCount})
 	}
 	return list
 }
@@ -100,7 +101,7 @@ func (t topics) stored() (list []schema.SharedTopic) {
 func readTopics(list []schema.SharedTopic) topics {
 	all := make(topics, len(list))
 	for _, t := range list {
-		all[t.ID] = topicPartitions{t.Name, sortedPartitions(t.Partitions)}
+		all[t.ID] = topicPartitions{t.Name, sortedPartitions(t.Partitions), t.OriginalCount}
 	}
 	return all
 }

@@ -13,7 +13,7 @@ import (
 // The values are ones that Kafka 4.4 has written.
 func TestRecords_match_Kafka_byte_for_byte(t *testing.T) {
 	id := [16]byte{0xdb, 0x10, 0xde, 0x66, 0xf1, 0xe2, 0x42, 0xfb, 0x9c, 0xb1, 0x5c, 0xca, 0xfd, 0x88, 0x82, 0xfd}
-	both := topics{id: {"golden-t", []int32{0, 1}}}
+	both := topics{id: {name: "golden-t", partitions: []int32{0, 1}}}
 	for _, c := range []struct {
 		name, kafka string
 		into, want  schema.Record
@@ -48,4 +48,23 @@ func TestRecords_match_Kafka_byte_for_byte(t *testing.T) {
 			expect.Equal(t, "bytes written", hex.EncodeToString(schema.Value(c.want)), c.kafka)
 		})
 	}
+}
+
+func TestStatesValue_stores_the_original_partition_count_in_a_tagged_field(t *testing.T) {
+	const stored = "000002" + "01000000000000000000000000000000" + "0274" + "0200000002" + "01904e0400000003" + "010100"
+	want := &statesValue{states{ready: topics{}, deleting: map[[16]byte]string{},
+		initializing: topics{{1}: {name: "t", partitions: []int32{2}, originalCount: 3}}}}
+	expect.Equal(t, "bytes written", hex.EncodeToString(schema.Value(want)), stored)
+
+	read := new(statesValue)
+	expect.ErrorIs(t, "reading the value", schema.ReadValue(schema.Value(want), read), nil)
+	expect.Equal(t, "value read", read, want)
+}
+
+func TestWasAdded_without_the_original_count_assumes_what_an_older_broker_would(t *testing.T) {
+	id := [16]byte{1}
+	s := states{ready: topics{}, initializing: topics{id: {partitions: []int32{1}}}}
+	expect.Equal(t, "a retry and a new partition", []bool{s.wasAdded(id, 1), s.wasAdded(id, 2)}, []bool{false, true})
+	s.ready.add(id, "t", []int32{0})
+	expect.Equal(t, "a retry beside a ready partition", s.wasAdded(id, 1), true)
 }

@@ -29,19 +29,21 @@ type topicPartitions struct {
 	name string
 	// partitions are in ascending order. They are never changed in place.
 	partitions []int32
+	// originalCount is schema.SharedTopic.OriginalCount.
+	originalCount int32
 }
 
 // add adds partitions of a topic.
 func (t topics) add(id [16]byte, name string, partitions []int32) {
 	all := slices.Concat(t[id].partitions, partitions)
 	slices.Sort(all)
-	t[id] = topicPartitions{name, slices.Compact(all)}
+	t[id] = topicPartitions{name, slices.Compact(all), t[id].originalCount}
 }
 
 // remove removes partitions of a topic. It also removes the topic if no partitions are left.
 func (t topics) remove(id [16]byte, partitions []int32) {
 	if left := without(t[id].partitions, partitions); len(left) > 0 {
-		t[id] = topicPartitions{t[id].name, left}
+		t[id] = topicPartitions{t[id].name, left, t[id].originalCount}
 	} else {
 		delete(t, id)
 	}
@@ -81,6 +83,21 @@ func (s states) clone() states {
 func (s states) markInitializing(id [16]byte, name string, partitions []int32) {
 	s.initializing.add(id, name, partitions)
 	delete(s.deleting, id)
+}
+
+// wasAdded reports whether a partition that isn't ready was added to its topic after the group had first subscribed.
+// The result is the same for each attempt to initialize the partition, whatever has become of the others.
+func (s states) wasAdded(id [16]byte, partition int32) bool {
+	initializing := s.initializing[id]
+	if initializing.originalCount > 0 {
+		return partition >= initializing.originalCount
+	}
+	if len(s.ready[id].partitions) > 0 {
+		return true
+	}
+	// An offset reset or an older broker has begun the initialization.
+	_, isRetry := slices.BinarySearch(initializing.partitions, partition)
+	return !isRetry
 }
 
 // Initialized applies the share coordinator's response: the initialized partitions become ready. done is called once

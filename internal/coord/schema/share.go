@@ -31,7 +31,13 @@ type SharedTopic struct {
 	ID         [16]byte
 	Name       string
 	Partitions []int32 // empty for topics that are being deleted
+	// OriginalCount is kbroker's own: the topic's number of partitions when the group first subscribed to it. It is 0 if
+	// that is unknown, or if the topic isn't initializing.
+	OriginalCount int32
 }
+
+// tagOriginalCount is far above the tags that Kafka assigns. Kafka and older brokers skip it.
+const tagOriginalCount = 10_000
 
 // Fields implements Record.
 func (v *ShareInitialized) Fields(c *Codec) {
@@ -39,7 +45,8 @@ func (v *ShareInitialized) Fields(c *Codec) {
 		c.UUID(&t.ID)
 		c.String(&t.Name)
 		Array(c, &t.Partitions, (*Codec).Int32)
-		c.Tags()
+		c.Tags(Tag{Number: tagOriginalCount, Present: t.OriginalCount != 0,
+			Field: func(c *Codec) { c.Int32(&t.OriginalCount) }})
 	}
 	Array(c, &v.Initializing, withPartitions)
 	Array(c, &v.Initialized, withPartitions)
