@@ -180,6 +180,8 @@ func (file File) trustHint() string {
 		generatedCA
 }
 
+func (f *Flags) hasUser() bool { return f.User != "" || f.UserFile != "" }
+
 // Credentials returns the credentials from the flags, or nil if there are none. Errors never contain the password.
 func (f *Flags) Credentials() (*sasl.Password, error) {
 	flag, line := "user", f.User

@@ -126,10 +126,13 @@ func (f *Flags) complete(p HTTPPort, file File, local LocalBroker) (HTTPPort, er
 	ofLogin := file
 	p.loginHint = "Pass --user NAME:PASSWORD or --user-file"
 	switch {
-	case f.User != "" || f.UserFile != "":
+	case f.hasUser():
 		p.loginHint = "Check --user or --user-file"
 	case p.IsOfFile:
 		p.loginHint = "Check the user in " + file.Path + ", or pass --user NAME:PASSWORD or --user-file"
+		if _, err := file.Settings().Password(); err != nil && file.Properties["sasl.jaas.config"] != "" {
+			p.loginHint = fmt.Sprintf("%s has no usable password: %v", file.Path, err)
+		}
 	case file.Path != "":
 		ofLogin = File{}
 		p.loginHint += ". The password in " + file.Path + " goes only to its " + kafkaclient.HTTPURLProperty

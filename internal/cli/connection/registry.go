@@ -74,6 +74,9 @@ func (f *Flags) registryOptions(file File) (client.Options, error) {
 	if err != nil {
 		return o, fmt.Errorf("%s: %w", file.Path, err)
 	}
+	if o.User != "" {
+		o.LoginHint = "Check basic.auth.user.info in " + file.Path
+	}
 	if f.TLS || f.CAFile != "" {
 		o.CheckImpliedHTTP = config.CheckPasswordOverHTTP
 	}
@@ -83,11 +86,12 @@ func (f *Flags) registryOptions(file File) (client.Options, error) {
 	return o, err
 }
 
-// addLogin gives the options the password for the brokers, unless they have a user of their own.
+// addLogin gives the options the password for the brokers, unless they have a user of their own. A user on the command
+// line overrides that of the saved connection, which the command line doesn't show.
 func (f *Flags) addLogin(o *client.Options, file File) error {
 	login, err := f.login(file)
-	if o.User == "" {
-		o.User, o.Password = login.User, login.Password
+	if o.User == "" || (file.IsSaved && f.hasUser()) {
+		o.User, o.Password, o.LoginHint = login.User, login.Password, ""
 	}
 	return err
 }
@@ -132,11 +136,11 @@ func (f *Flags) registryAtHTTPPort(ctx context.Context, file File, kafka *kgo.Cl
 	if err != nil {
 		return nil, err
 	}
-	if o.User == "" {
-		o.User, o.Password = user, password
+	if o.User == "" || f.hasUser() {
+		o.User, o.Password, o.LoginHint = user, password, port.loginHint
 	}
 	o.TLS = cmp.Or(o.TLS, port.TLS(port.parsed().Hostname()))
-	o.Hints, o.LoginHint = port.hints, port.loginHint
+	o.Hints = port.hints
 	return registryOfCluster(ctx, port.URL+registryPath, o, kafka)
 }
 

@@ -40,3 +40,28 @@ func TestLocalRegistry_gets_a_password_only_if_the_brokers_are_on_this_machine(t
 		expect.Equal(t, "a password was sent for "+bootstrap, gotPassword.Load(), wantPassword)
 	}
 }
+
+func TestRegistry_prefers_the_user_of_a_flag_to_that_of_the_saved_connection(t *testing.T) {
+	var user atomic.Value
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		name, _, _ := r.BasicAuth()
+		user.Store(name)
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	defer server.Close()
+
+	for _, property := range []string{"kbroker.http.url", "schema.registry.url"} {
+		t.Setenv(connection.ClientConfigVariable, testkit.TempFile(t, "saved.properties",
+			property+"="+server.URL+"\nbasic.auth.credentials.source=USER_INFO\nbasic.auth.user.info=admin:a\n"))
+		for flag, want := range map[string]string{"": "admin", "billing:b": "billing"} {
+			registry := testkit.Must((&connection.Flags{User: flag}).Registry(t.Context(), nil))
+			_, err := registry.Subjects(t.Context())
+			registry.Close()
+
+			expect.Equal(t, "user at "+property+" with --user="+flag, user.Load().(string), want)
+			if flag == "" {
+				expect.ErrorContains(t, "the rejection at "+property, err, "basic.auth.user.info")
+			}
+		}
+	}
+}
