@@ -142,7 +142,8 @@ func mixedStore(content []byte, password string, rejection error) (contents, err
 
 // importRemedy is the remedy for a truststore that Java couldn't use either. A common cause is openssl pkcs12 -export
 // -nokeys, which doesn't mark its certificates as trusted.
-const importRemedy = "create the truststore with keytool -importcert -file CA.pem -keystore FILE"
+const importRemedy = "create the truststore with keytool -importcert -file CA.pem -keystore FILE, or use the PEM " +
+	"file itself with " + TruststoreType + "=PEM"
 
 // storeCertificates reads the trusted certificates of a JKS or PKCS#12 file. As in Java, an entry with a private key
 // makes its leaf certificate trusted, but not the rest of the chain.

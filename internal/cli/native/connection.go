@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/internal/base/errno"
+	"github.com/kbroker/kbroker/internal/base/tlshint"
 	"github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
@@ -53,6 +54,14 @@ func (s *Session) dial(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error
 	if failed, ok := errors.AsType[*kafkaclient.ConnectError](err); ok && errno.Is(err, syscall.ECONNREFUSED) {
 		return nil, fmt.Errorf("cannot connect to %s: nothing listens there (connection refused). Start a broker with "+
 			"'%s', or name another one with --broker HOST:PORT", failed.Brokers, startCommand(failed.Brokers))
+	}
+	usesSASL := settings.Credentials != nil || strings.Contains(strings.ToUpper(settings.Property("security.protocol")),
+		"SASL")
+	_, isClosed := errors.AsType[*kgo.ErrFirstReadEOF](err)
+	_, isExplained := errors.AsType[*tlshint.Error](err)
+	if isClosed && !isExplained && !usesSASL {
+		return nil, fmt.Errorf("%w (to log in, pass --user NAME:PASSWORD, or client properties whose "+
+			"security.protocol is SASL_SSL or SASL_PLAINTEXT)", err)
 	}
 	if errors.Is(err, kerr.UnsupportedSaslMechanism) && settings.Credentials != nil {
 		return nil, fmt.Errorf("%w. Try another --mechanism, such as PLAIN", err)

@@ -60,6 +60,7 @@ func TestUser_rejects_bad_input_and_changes_nothing(t *testing.T) {
 		kbrokertest.Set("super.users", "User:admin"))
 	s.want("first", "user create billing"+asAdmin)
 	for _, c := range []struct{ input, line, want string }{
+		{"", "user", "to log in, pass --user"},
 		{"xyzzy", "user create billing" + asAdmin, "already exists. To change the password"},
 		{"xyzzy", "user passwd nobody" + asAdmin, "user nobody doesn't exist"},
 		{"", "user delete nobody" + asAdmin, "user nobody doesn't exist"},
