@@ -35,6 +35,8 @@ type access struct {
 	// listenersUnknown is set if the user passed the broker's HTTP address but not --listen. The listeners field then
 	// holds defaults, which may not match that broker.
 	listenersUnknown bool
+	// encryptsOwnListener is set if --tls-ca or the client properties ask for TLS, which listeners doesn't reflect.
+	encryptsOwnListener bool
 	// bootstrap is the first address in the client properties, or "".
 	bootstrap string
 	// file says where the client properties come from, for errors.
@@ -58,6 +60,7 @@ func newAccess(t target, port connection.HTTPPort, commandConfig string) (access
 	}
 
 	s := kafkaclient.Settings{}
+	protocolOfFile, _ := config.ParseProtocol(strings.ToUpper(t.file.Settings().Property("security.protocol")))
 	switch {
 	case commandConfig != "":
 		if s.Properties, err = kafkaclient.ReadProperties(commandConfig); err != nil {
@@ -76,8 +79,12 @@ func newAccess(t target, port connection.HTTPPort, commandConfig string) (access
 		if err := a.use(s, flags.CAFile); err != nil {
 			return a, fmt.Errorf("%s: %w", a.file, err)
 		}
+	case ofFlags == nil && protocolOfFile.SASL():
+		return a, fmt.Errorf("the password in %s goes only to the brokers behind its %s. Set that property to %s, or "+
+			"pass the file as --command-config", t.file.Path, kafkaclient.HTTPURLProperty, port.URL)
 	default:
 		a.credentials = ofFlags
+		a.encryptsOwnListener = flags.CAFile != "" || protocolOfFile.TLS()
 	}
 	return a, nil
 }
@@ -141,8 +148,13 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 		}
 		first := a.listeners[0]
 		e := endpoint{connection.Reachable(first.Addresses[0]), first.Protocol}
-		if a.protocol != nil {
+		switch {
+		case a.protocol != nil:
 			e.protocol = *a.protocol
+		case a.encryptsOwnListener && e.protocol.SASL():
+			e.protocol = config.SASLSSL
+		case a.encryptsOwnListener:
+			e.protocol = config.SSL
 		}
 		all = []endpoint{e}
 	}
@@ -241,7 +253,9 @@ func (a access) connect(ctx context.Context, e endpoint, mechanism string) (net.
 		conn = session
 	}
 	if err == nil && mechanism != "" {
-		err = a.authenticate(conn, mechanism)
+		if err = a.authenticate(conn, mechanism); err != nil {
+			err = a.authenticationError(ctx, e, err)
+		}
 	}
 	if err == nil {
 		err = conn.SetDeadline(time.Time{})
@@ -267,6 +281,19 @@ func (a access) handshakeError(address string, cause error) error {
 		return permanentError{err}
 	}
 	return err
+}
+
+// authenticationError explains an authentication that has failed because the listener requires TLS.
+func (a access) authenticationError(ctx context.Context, e endpoint, cause error) error {
+	_, isRejected := errors.AsType[permanentError](cause)
+	if isRejected || e.protocol.TLS() || !kafkaclient.ServesTLS(ctx, e.address) {
+		return cause
+	}
+	hints := connection.KafkaFlagHints
+	if a.protocol != nil {
+		hints.Enable = kafkaclient.PropertyHints.Enable + " in " + a.file
+	}
+	return permanentError{hints.Required(e.address, cause)}
 }
 
 // authenticate performs SASL authentication.

@@ -3,6 +3,7 @@ package main
 import (
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -54,6 +55,39 @@ func TestClusterSpread_authenticates(t *testing.T) {
 			r := execute(t, nil, append([]string{"cluster", "spread", at}, c.args...)...)
 			if said := r.out + r.errOut; r.code != c.code || !strings.Contains(said, c.says) || strings.Contains(said, "xyzzy") {
 				t.Errorf("got exit code %d and %q, want %d and %q, without the password", r.code, said, c.code, c.says)
+			}
+		})
+	}
+}
+
+func TestClusterSpread_reaches_the_TLS_listener_of_a_standalone_broker_or_says_how(t *testing.T) {
+	dir := t.TempDir()
+	b := kbrokertest.Start(t, kbrokertest.Dir(dir), kbrokertest.Flag("tls", "true"),
+		kbrokertest.Flag("user", "admin:xyzzy"))
+	status := wellCluster()
+	status.Nodes = []httpapi.NodeStatus{{ID: 1}}
+	status.Partitions.Total = 0
+	command := []string{"cluster", "spread", serveCluster(t, http.StatusOK, status), "--http-tls=false",
+		"--listen=" + b.Addr()}
+
+	ca := tlskeys.CAFileIn(dir)
+	file := "--client-config=" + testkit.TempFile(t, "admin.properties", "security.protocol=SASL_SSL\n"+
+		"sasl.mechanism=PLAIN\nsasl.username=admin\nsasl.password=xyzzy\nssl.ca.location="+filepath.ToSlash(ca))
+	const user, good = "--user=admin:xyzzy", "Existing topics need no change."
+	for _, c := range []struct {
+		name, says string
+		code       int
+		args       []string
+	}{
+		{"with --tls-ca", good, 0, []string{user, "--tls-ca=" + ca}},
+		{"with a user and a file that enables TLS", good, 0, []string{user, file}},
+		{"without TLS", "requires TLS. Pass --tls", 1, []string{user}},
+		{"with the password of a file that doesn't name the HTTP port", "as --command-config", 1, []string{file}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := execute(t, nil, slices.Concat(command, c.args)...)
+			if said := r.out + r.errOut; r.code != c.code || !strings.Contains(said, c.says) {
+				t.Errorf("got exit code %d and %q, want %d and %q", r.code, said, c.code, c.says)
 			}
 		})
 	}
