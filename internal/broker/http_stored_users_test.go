@@ -84,6 +84,18 @@ func TestStoredUsers_log_in_only_if_their_password_is_enough_at_a_listener(t *te
 	}
 }
 
+func TestStoredUsers_log_in_only_on_loopback_if_other_machines_need_a_certificate(t *testing.T) {
+	b := startExposed(t, withRoot, withKeystore(t), brokerSettings{"listen": "SASL_PLAINTEXT://127.0.0.1:9092 SSL://:9094",
+		"kafka:ssl.client.auth": "required", "http-tls": "false"})
+	b.store(t, sasl.ScramSHA256, "carol", "secret")
+
+	expect.Equal(t, "status on loopback", b.loginStatus(t, "carol:secret"), http.StatusOK)
+	for login, want := range map[string]int{"carol:secret": http.StatusUnauthorized, "root:secret": http.StatusOK} {
+		w := httpCall{request: "GET /registry/subjects", login: login, from: fromOtherMachine}.to(t, b.http.Handler())
+		expect.Equal(t, "status of "+login+" from another machine", w.Code, want)
+	}
+}
+
 func TestStoredUsers_are_rejected_once_a_dynamic_config_requires_certificates(t *testing.T) {
 	b := startExposed(t, withRoot, withKeystore(t), brokerSettings{
 		"listen": "SASL_PLAINTEXT://:9092 SASL_SSL://:9094",

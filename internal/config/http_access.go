@@ -163,8 +163,8 @@ func (b *builder) exposure(c *Config, requested []HTTPAPI) exposure {
 		control:            c.Control,
 		hasAuthorizer:      b.hasAuthorizer(),
 		kafkaOnLoopback:    c.servesKafkaOnlyOnLoopback(),
-		kafkaAuthenticates: c.allReachableListeners(b.authenticates),
-		kafkaEncrypts:      c.allReachableListeners(func(l Listener) bool { return l.Protocol.TLS() }),
+		kafkaAuthenticates: c.AllReachableListeners(b.authenticates),
+		kafkaEncrypts:      c.AllReachableListeners(func(l Listener) bool { return l.Protocol.TLS() }),
 		tlsFlag:            c.TLS().On,
 		httpTLSDecided:     b.own[ownHTTPTLS].origin.Kind != FromDefault || b.forTests,
 	}
@@ -187,8 +187,8 @@ func (c *Config) servesKafkaOnlyOnLoopback() bool {
 	return len(c.Listeners) > 0 && !slices.ContainsFunc(c.Listeners, isReachable)
 }
 
-// allReachableListeners reports whether other machines reach a listener, and each that they reach meets a condition.
-func (c *Config) allReachableListeners(meets func(Listener) bool) bool {
+// AllReachableListeners reports whether other machines reach a listener, and each that they reach meets a condition.
+func (c *Config) AllReachableListeners(meets func(Listener) bool) bool {
 	isException := func(l Listener) bool { return isReachable(l) && !meets(l) }
 	return slices.ContainsFunc(c.Listeners, isReachable) && !slices.ContainsFunc(c.Listeners, isException)
 }

@@ -71,7 +71,7 @@ func newStoredUsers(cfg *config.Config, current func() *StoredLogins) *storedUse
 
 // check implements httpauth.Config.Stored.
 func (u *storedUsers) check(ctx context.Context, from netip.Addr, user, password string) (bool, error) {
-	candidates, err := u.candidates(user)
+	candidates, err := u.candidates(from, user)
 	if err != nil || len(candidates) == 0 {
 		return false, err
 	}
@@ -88,7 +88,7 @@ func (u *storedUsers) check(ctx context.Context, from netip.Addr, user, password
 	defer endTurn()
 
 	// During the wait, the user may have changed, or another request may have logged in.
-	if candidates, err = u.candidates(user); err != nil {
+	if candidates, err = u.candidates(from, user); err != nil {
 		return false, err
 	}
 	return u.remembers(candidates, password) || u.hash(candidates, password), nil
@@ -96,7 +96,7 @@ func (u *storedUsers) check(ctx context.Context, from netip.Addr, user, password
 
 // candidates returns a credential for each mechanism that HTTP accepts, the user's own first. For a missing one, it
 // returns one that matches no password, so that an unknown user takes as long as a wrong password.
-func (u *storedUsers) candidates(user string) ([]candidate, error) {
+func (u *storedUsers) candidates(from netip.Addr, user string) ([]candidate, error) {
 	logins := u.current()
 	if logins == nil {
 		return nil, errUsersUnknown
@@ -105,7 +105,7 @@ func (u *storedUsers) candidates(user string) ([]candidate, error) {
 	_, isOverridden := u.cfg.Users()[user] // as for SASL, only the password of --user counts then
 	var own, fake []candidate
 	for _, mechanism := range []string{sasl.ScramSHA256, sasl.ScramSHA512} {
-		if !u.isOffered(logins, mechanism) {
+		if !u.isOffered(logins, from, mechanism) {
 			continue
 		}
 		id := credentialID{mechanism, user}
@@ -118,9 +118,12 @@ func (u *storedUsers) candidates(user string) ([]candidate, error) {
 	return append(own, fake...), nil
 }
 
-// isOffered reports whether a Kafka client can authenticate with a mechanism and no certificate.
-func (u *storedUsers) isOffered(logins *StoredLogins, mechanism string) bool {
+// isOffered reports whether a Kafka client at an address can authenticate with a mechanism and no certificate.
+func (u *storedUsers) isOffered(logins *StoredLogins, from netip.Addr, mechanism string) bool {
 	layers := logins.Image.Layers(u.cfg.Static, u.cfg.NodeID, "")
+	if !from.IsLoopback() && u.cfg.AllReachableListeners(layers.RequiresCertificate) {
+		return false // a listener on loopback doesn't make a password enough on other machines
+	}
 	return slices.ContainsFunc(u.cfg.Listeners, func(l config.Listener) bool {
 		server := logins.Servers[l.Name]
 		return server != nil && server.Mechanism(mechanism) != nil && !layers.RequiresCertificate(l)

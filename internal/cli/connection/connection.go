@@ -5,7 +5,8 @@
 // which a command ignores if anything else names its broker. The rules for secrets are:
 //
 //   - Those of the saved connection go only to the addresses in its file.
-//   - A file's password goes to no HTTP port but the file's own, or that of brokers on this machine.
+//   - A file's password goes to no HTTP port but the file's own, that of brokers on this machine, or another machine's
+//     that KBROKER_HTTP or KBROKER_REGISTRY names.
 //   - A command that was asked for TLS sends no password to another machine in clear, unless a URL says http://.
 package connection
 
