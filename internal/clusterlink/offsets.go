@@ -3,7 +3,6 @@ package clusterlink
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/listoffsets"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -35,57 +35,42 @@ type listOffsets struct {
 
 // send returns a result for each partition.
 func (l listOffsets) send(ctx context.Context, to kmsg.Requestor) map[partition]listed {
-	found := make(map[partition]listed, len(l.partitions))
-	if len(l.partitions) == 0 {
-		return found
+	query := listoffsets.Query{Timestamp: l.timestamp, ReadCommitted: l.readCommitted,
+		LeaderEpochs: make(map[listoffsets.Partition]int32, len(l.partitions))}
+	for _, tp := range sortedPartitions(l.partitions) {
+		query.Partitions = append(query.Partitions, listoffsets.Partition(tp))
+		query.LeaderEpochs[listoffsets.Partition(tp)] = l.partitions[tp]
 	}
-	r := kmsg.NewPtrListOffsetsRequest()
-	r.Version, r.ReplicaID = 7, -1
-	if l.readCommitted {
-		r.IsolationLevel = 1
+
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if s, isCluster := to.(*source); isCluster {
+		to = listoffsets.RequestorFunc(s.requestPartially)
 	}
-	for topic, numbers := range byTopic(l.partitions) {
-		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
-		for _, n := range numbers {
-			p := kmsg.NewListOffsetsRequestTopicPartition()
-			p.Partition, p.Timestamp, p.CurrentLeaderEpoch = n, l.timestamp, l.partitions[partition{Topic: topic, Partition: n}]
-			t.Partitions = append(t.Partitions, p)
-		}
-		r.Topics = append(r.Topics, t)
-	}
-	var failure error
-	for _, shard := range requestSharded(ctx, to, r) {
-		if shard.Err != nil {
-			failure = shard.Err
-			continue
-		}
-		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
-			for _, p := range t.Partitions {
-				found[partition{Topic: t.Topic, Partition: p.Partition}] = listed{p.Offset, p.Timestamp, p.LeaderEpoch,
-					kerr.ErrorForCode(p.ErrorCode)}
-			}
-		}
-	}
-	for tp := range l.partitions {
-		if _, ok := found[tp]; !ok {
-			found[tp] = listed{err: cmp.Or(failure, errOmitted)}
-		}
+	results, _ := query.Send(ctx, to) // the results have the error
+	found := make(map[partition]listed, len(results))
+	for id, r := range results {
+		found[partition(id)] = listed{r.Offset, r.TimestampMillis, r.LeaderEpoch, r.Err}
 	}
 	return found
 }
 
-var errOmitted = errors.New("the broker's response has no result for the requested topic, partition or group")
+var errOmitted = listoffsets.ErrOmitted
 
-// requestSharded sends a request and returns its results. If the target is a whole source cluster, there is one result
-// per broker, so that one failing broker or topic does not hide the results of the others.
-func requestSharded(ctx context.Context, to kmsg.Requestor, r kmsg.Request) []kgo.ResponseShard {
+// requestPartially is like Request, but an error comes with the merged responses of the brokers that have responded.
+func (s *source) requestPartially(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
+	c, err := s.connected(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return c.Request(ctx, r)
+}
+
+// requestSharded sends a request to the source, and returns one result per broker, so that one failing broker or topic
+// does not hide the results of the others.
+func requestSharded(ctx context.Context, s *source, r kmsg.Request) []kgo.ResponseShard {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	s, isCluster := to.(*source)
-	if !isCluster {
-		resp, err := to.Request(ctx, r)
-		return []kgo.ResponseShard{{Req: r, Resp: resp, Err: err}}
-	}
 	c, err := s.connected(ctx)
 	if err != nil {
 		return []kgo.ResponseShard{{Req: r, Err: err}}

@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/auth/audit"
+	"github.com/kbroker/kbroker/internal/base/listoffsets"
 	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/control/message"
@@ -177,36 +178,25 @@ func (k *kafka) listOffsets(ctx context.Context, ids []partitionID, millis int64
 	defer cancel()
 	var mu sync.Mutex
 	found := make(map[partitionID]int64, len(ids))
-	version := int16(7)
-	if millis == offsetspec.EarliestLocal {
-		version = 8
-	}
 	onEach(k.byLeader(ids), func(node int32, topics map[string][]int32) error {
-		req := kmsg.NewPtrListOffsetsRequest()
-		req.ReplicaID, req.IsolationLevel = -1, isolation
+		query := listoffsets.Query{Timestamp: millis, ReadCommitted: isolation == readCommitted}
 		for topic, partitions := range topics {
-			t := kmsg.ListOffsetsRequestTopic{Topic: topic}
 			for _, n := range partitions {
-				p := kmsg.NewListOffsetsRequestTopicPartition()
-				p.Partition, p.Timestamp = n, millis
-				t.Partitions = append(t.Partitions, p)
+				query.Partitions = append(query.Partitions, listoffsets.Partition{Topic: topic, Partition: n})
 			}
-			req.Topics = append(req.Topics, t)
 		}
-		resp, err := sendRequest[*kmsg.ListOffsetsResponse](ctx, k, node, version, req)
-		if err != nil {
-			return err
+		leader := func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+			return sendRequest[kmsg.Response](ctx, k, node, req.GetVersion(), req)
 		}
+		results, err := query.Send(ctx, listoffsets.RequestorFunc(leader))
 		mu.Lock()
 		defer mu.Unlock()
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				if p.ErrorCode == 0 {
-					found[partitionID{t.Topic, p.Partition}] = p.Offset
-				}
+		for id, r := range results {
+			if r.Err == nil {
+				found[partitionID(id)] = r.Offset
 			}
 		}
-		return nil
+		return err
 	})
 	return found
 }

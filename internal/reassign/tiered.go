@@ -6,9 +6,11 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/base/listoffsets"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 )
 
 // describeTiers sets TieredBytes for the partitions of tiered topics. Kafka's protocol doesn't report that size, so it
@@ -63,29 +65,23 @@ func (r *run) addTieredShares(ctx context.Context, leader int32, partitions []pa
 	return nil
 }
 
-// listOffsets returns the offsets for a timestamp. Partitions with an error are omitted. partitions must be sorted.
+// listOffsets returns the offsets for a timestamp. Partitions with an error are omitted.
 func (r *run) listOffsets(ctx context.Context, leader int32, partitions []partitionID,
 	timestamp int64) (map[partitionID]int64, error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version, req.ReplicaID = 9, -1
-	for i, id := range partitions {
-		if i == 0 || partitions[i-1].topic != id.topic {
-			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: id.topic})
-		}
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions,
-			kmsg.ListOffsetsRequestTopicPartition{Partition: id.partition, CurrentLeaderEpoch: -1, Timestamp: timestamp})
+	query := listoffsets.Query{Timestamp: timestamp}
+	for _, id := range partitions {
+		query.Partitions = append(query.Partitions, listoffsets.Partition{Topic: id.topic, Partition: id.partition})
 	}
-	resp, err := send[*kmsg.ListOffsetsResponse](ctx, r, leader, req)
+	toLeader := func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) { return r.Send(ctx, leader, req) }
+	results, err := query.Send(ctx, listoffsets.RequestorFunc(toLeader))
 	if err != nil {
 		return nil, err
 	}
+
 	offsets := map[partitionID]int64{}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if p.ErrorCode == 0 {
-				offsets[partitionID{t.Topic, p.Partition}] = p.Offset
-			}
+	for id, result := range results {
+		if result.Err == nil {
+			offsets[partitionID{id.Topic, id.Partition}] = result.Offset
 		}
 	}
 	return offsets, nil

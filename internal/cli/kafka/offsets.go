@@ -8,8 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/kbroker/kbroker/internal/base/listoffsets"
 )
 
 func offsetsTool() tool {
@@ -86,33 +85,22 @@ func (c *call) time() (int64, error) {
 // offsetsAt returns each partition's first offset at or after a timestamp. Partitions without such an offset are
 // omitted.
 func (c *call) offsetsAt(timestamp int64, rows []topicPartition) (map[topicPartition]int64, error) {
-	request := kmsg.NewPtrListOffsetsRequest()
-	request.ReplicaID = -1
+	query := listoffsets.Query{Timestamp: timestamp}
 	for _, row := range rows {
-		if n := len(request.Topics); n == 0 || request.Topics[n-1].Topic != row.topic {
-			t := kmsg.NewListOffsetsRequestTopic()
-			t.Topic = row.topic
-			request.Topics = append(request.Topics, t)
-		}
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = row.partition, timestamp
-		t := &request.Topics[len(request.Topics)-1]
-		t.Partitions = append(t.Partitions, p)
+		query.Partitions = append(query.Partitions, listoffsets.Partition{Topic: row.topic, Partition: row.partition})
 	}
+	results, err := query.Send(c.ctx, c.client)
+	if err != nil {
+		return nil, err
+	}
+
 	offsets := map[topicPartition]int64{}
-	for _, shard := range c.client.RequestSharded(c.ctx, request) {
-		if shard.Err != nil {
-			return nil, shard.Err
-		}
-		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
-			for _, p := range t.Partitions {
-				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-					fmt.Fprintf(c.Err, "Skip getting offsets for topic-partition %s-%d due to error: %s\n", t.Topic, p.Partition,
-						formatException(err))
-				} else if p.Offset >= 0 {
-					offsets[topicPartition{t.Topic, p.Partition}] = p.Offset
-				}
-			}
+	for _, id := range query.Partitions {
+		if r := results[id]; r.Err != nil {
+			fmt.Fprintf(c.Err, "Skip getting offsets for topic-partition %s-%d due to error: %s\n", id.Topic, id.Partition,
+				formatException(r.Err))
+		} else if r.Offset >= 0 {
+			offsets[topicPartition{id.Topic, id.Partition}] = r.Offset
 		}
 	}
 	return offsets, nil

@@ -3,11 +3,15 @@ package lookup
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/base/listoffsets"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 )
 
 // probeBytes is the fetch size used to find a partition's next record. A larger batch is still returned in full.
@@ -65,20 +69,15 @@ func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, par
 
 // localLogStart returns the first offset on the leader's disk, or -1 if the broker is too old to have tiered storage.
 func localLogStart(ctx context.Context, leader *kgo.Broker, topic string, partition int32) (int64, error) {
-	const earliestLocal, earliestLocalSince = -4, 8
-	request, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
-	p.Partition, p.Timestamp = partition, earliestLocal
-	request.ReplicaID = -1
-	request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-	response, err := request.RequestWith(ctx, leader)
-	switch {
-	case err != nil:
-		return -1, err
-	case response.Version < earliestLocalSince:
+	id := listoffsets.Partition{Topic: topic, Partition: partition}
+	query := listoffsets.Query{Partitions: []listoffsets.Partition{id}, Timestamp: offsetspec.EarliestLocal}
+	results, err := query.Send(ctx, leader)
+	switch r := results[id]; {
+	case err != nil || errors.Is(r.Err, listoffsets.ErrOmitted):
+		return -1, r.Err
+	case r.Version < query.Version():
 		return -1, nil
-	case len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1:
-		return -1, kerr.UnknownServerError
+	default:
+		return r.Offset, r.Err
 	}
-	row := response.Topics[0].Partitions[0]
-	return row.Offset, kerr.ErrorForCode(row.ErrorCode)
 }
