@@ -125,7 +125,7 @@ func TestConnectionsShareCredentialsThroughTheCache(t *testing.T) {
 	defer func() { AWSCredentials = environmentCredentials }()
 	AWSCredentials = func(map[string]string) func(context.Context) (aws.Auth, error) {
 		requests.Add(1)
-		return func(context.Context) (aws.Auth, error) { return aws.Auth{}, nil }
+		return func(context.Context) (aws.Auth, error) { return aws.Auth{AccessKey: "id", SecretKey: "secret"}, nil }
 	}
 	cache := &CredentialCache{}
 	for mechanism, option := range map[string]string{
