@@ -194,11 +194,15 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 		address = *reached
 	}
 	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
-	if err == nil && isBootstrap {
+	if err != nil {
+		return nil, err
+	}
+	if isBootstrap {
 		d.reached.Store(&address)
 	}
-	if err != nil || d.tls == nil {
-		return conn, err
+	conn = newRenewingConn(conn) // below TLS, which can't continue a write after a timeout
+	if d.tls == nil {
+		return conn, nil
 	}
 	host, _, _ := net.SplitHostPort(address)
 	encrypted := tls.Client(conn, TLSForHost(d.tls(host), host))

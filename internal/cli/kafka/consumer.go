@@ -117,8 +117,9 @@ func (c *call) consume() error {
 		fetches := c.client.PollFetches(ctx)
 		ended := ctx.Err() != nil
 		cancel()
-		if err := c.fetchError(fetches); err != nil {
-			return err
+		failure := c.fetchError(fetches)
+		if fetches.NumRecords() == 0 && failure != nil {
+			return failure
 		}
 		if fetches.NumRecords() == 0 && ended {
 			if c.ctx.Err() == nil {
@@ -130,6 +131,9 @@ func (c *call) consume() error {
 		var n int64
 		n, unwritten = c.writeRecords(format, fetches, limit-count)
 		count += n
+		if failure != nil && count != limit { // the records in front of a corrupt batch arrive together with its error
+			return errors.Join(failure, c.commit())
+		}
 	}
 	if err := c.commit(); err != nil {
 		return err
@@ -160,6 +164,9 @@ func (c *call) fetchError(fetches kgo.Fetches) error {
 	for _, e := range fetches.Errors() {
 		if errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, context.Canceled) {
 			continue
+		}
+		if corrupt := kafkaclient.CorruptBatch(topicPartition{e.Topic, e.Partition}.String(), e.Err); corrupt != nil {
+			return corrupt
 		}
 		if known := (*kerr.Error)(nil); errors.As(e.Err, &known) && !known.Retriable {
 			return fmt.Errorf("%s: %w", cmp.Or(e.Topic, c.text("group")), e.Err)

@@ -84,11 +84,9 @@ func (c *call) produce() error {
 	var failed atomic.Int64
 	done := func(_ *kgo.Record, err error) {
 		if err != nil && failed.Add(1) == 1 {
-			fmt.Fprintf(c.Err, "failed to produce a record: %s\n", formatException(err))
+			out.reportFailure(err)
 		}
 	}
-	ctx, cancel := kafkaclient.WithGracePeriod(c.ctx)
-	defer cancel()
 	prompt := kafkaclient.IsTerminal(c.In)
 	input := kafkaclient.NewRecordInput(c.ctx, c.In)
 	lines := bufio.NewReaderSize(input, lineBuffer)
@@ -105,7 +103,7 @@ func (c *call) produce() error {
 		line = strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")
 		// If reading has failed at the limit, the part that was read exceeds it.
 		if tooLarge := input.EndRecord(len(line)); tooLarge != nil {
-			return errors.Join(out.flush(ctx), fmt.Errorf("line %d: %w", number, tooLarge))
+			return errors.Join(out.flush(), fmt.Errorf("line %d: %w", number, tooLarge))
 		}
 		r, problem := reader.record(line, number)
 		if problem == nil {
@@ -114,14 +112,14 @@ func (c *call) produce() error {
 			}
 		}
 		if problem != nil {
-			return errors.Join(out.flush(ctx), problem)
+			return errors.Join(out.flush(), problem)
 		}
 
-		if err := out.send(ctx, r, done); err != nil {
+		if err := out.send(r, done); err != nil {
 			return err
 		}
 		if c.has("sync") {
-			if err := out.flush(ctx); err != nil {
+			if err := out.flush(); err != nil {
 				return err
 			}
 		}
@@ -131,7 +129,7 @@ func (c *call) produce() error {
 		}
 	}
 
-	if err := out.flush(ctx); err != nil {
+	if err := out.flush(); err != nil {
 		return err
 	}
 	if n := failed.Load(); n > 0 {

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"cmp"
-	"context"
 	cryptorand "crypto/rand"
 	"fmt"
 	"math/rand/v2"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/cli/lookup"
-	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 func producerPerformanceTool() tool {
@@ -150,13 +148,11 @@ type producerMeasurement struct {
 }
 
 func (m *producerMeasurement) run(count int64) error {
-	ctx, cancel := kafkaclient.WithGracePeriod(m.c.ctx)
-	defer cancel()
 	var err error
 	if m.transactionDuration > 0 {
-		err = m.sendInTransactions(ctx, count)
+		err = m.sendInTransactions(count)
 	} else {
-		_, err = m.sendRecords(ctx, 0, count, func() bool { return false })
+		_, err = m.sendRecords(0, count, func() bool { return false })
 	}
 	if err != nil {
 		return err
@@ -174,29 +170,29 @@ func (m *producerMeasurement) run(count int64) error {
 
 // sendRecords sends the records from number n on, until count is reached, the tool is interrupted or isDue reports
 // true. It waits for their outcomes, and returns the number of the next record.
-func (m *producerMeasurement) sendRecords(ctx context.Context, n, count int64, isDue func() bool) (int64, error) {
+func (m *producerMeasurement) sendRecords(n, count int64, isDue func() bool) (int64, error) {
 	for due := false; !due && n < count && m.c.ctx.Err() == nil; n++ {
 		if m.rate > 0 {
 			wake.Sleep(m.c.ctx, time.Until(m.all.start.Add(time.Duration(float64(n)/m.rate*float64(time.Second)))))
 		}
 		sent := time.Now()
 		done := func(r *kgo.Record, err error) { m.recordOutcome(time.Since(sent), len(r.Value), err) }
-		if err := m.out.send(ctx, &kgo.Record{Value: m.payload(n)}, done); err != nil {
+		if err := m.out.send(&kgo.Record{Value: m.payload(n)}, done); err != nil {
 			return n, err
 		}
 		due = isDue()
 	}
-	return n, m.out.flush(ctx)
+	return n, m.out.flush()
 }
 
 // sendInTransactions aborts the current transaction and stops if one of its records fails, or if it is interrupted.
-func (m *producerMeasurement) sendInTransactions(ctx context.Context, count int64) (err error) {
+func (m *producerMeasurement) sendInTransactions(count int64) (err error) {
 	for n := int64(0); n < count && m.c.ctx.Err() == nil; {
 		if err := m.c.client.BeginTransaction(); err != nil {
 			return err
 		}
 		deadline := time.Now().Add(m.transactionDuration)
-		if n, err = m.sendRecords(ctx, n, count, func() bool { return !time.Now().Before(deadline) }); err != nil {
+		if n, err = m.sendRecords(n, count, func() bool { return !time.Now().Before(deadline) }); err != nil {
 			return err // the coordinator aborts the transaction after its timeout
 		}
 
@@ -205,9 +201,9 @@ func (m *producerMeasurement) sendInTransactions(ctx context.Context, count int6
 		m.mu.Unlock()
 		if !isComplete {
 			fmt.Fprintln(m.c.Err, "aborting the last transaction")
-			return m.c.client.EndTransaction(ctx, kgo.TryAbort)
+			return m.c.client.EndTransaction(m.out.ctx, kgo.TryAbort)
 		}
-		if err := m.c.client.EndTransaction(ctx, kgo.TryCommit); err != nil {
+		if err := m.c.client.EndTransaction(m.out.ctx, kgo.TryCommit); err != nil {
 			return err
 		}
 	}
@@ -220,7 +216,7 @@ func (m *producerMeasurement) recordOutcome(took time.Duration, size int, err er
 	if err != nil {
 		m.failed++
 		if m.failed == 1 {
-			fmt.Fprintf(m.c.Err, "failed to produce a record: %s\n", formatException(err))
+			m.out.reportFailure(err)
 		}
 		return
 	}

@@ -63,10 +63,6 @@ func verifiableProducerTool() tool {
 		}), (*call).produceVerifiably}
 }
 
-// deliveryTimeout is how long a record may remain unacknowledged before it is reported as failed. It equals the Java
-// producer's delivery.timeout.ms.
-const deliveryTimeout = 2 * time.Minute
-
 func (c *call) produceVerifiably() error {
 	numbers := map[string]int64{}
 	for _, name := range []string{"max-messages", "throughput", "acks", "message-create-time", "value-prefix",
@@ -130,7 +126,7 @@ func (c *call) produceVerifiably() error {
 		open.Add(1)
 		// Enforce the delivery timeout with a context. The client's own timeout is measured from the record's timestamp,
 		// which may be far in the past.
-		delivery, delivered := context.WithTimeout(ctx, deliveryTimeout)
+		delivery, delivered := context.WithTimeout(ctx, kafkaclient.DeliveryTimeout)
 		c.client.Produce(delivery, r, func(r *kgo.Record, err error) { delivered(); done(r, err) })
 		if rate == 0 {
 			<-c.ctx.Done()
@@ -138,7 +134,9 @@ func (c *call) produceVerifiably() error {
 			wake.Sleep(c.ctx, time.Until(start.Add(time.Duration(float64(sent+1)/float64(rate)*float64(time.Second)))))
 		}
 	}
-	if kafkaclient.Flush(ctx, c.client, c.Err) != nil {
+	rest := kafkaclient.NewSender(ctx, c.client, c.Err)
+	defer rest.Close()
+	if rest.Flush() != nil {
 		// Closing the client fails all records that are still unacknowledged.
 		c.client.Close()
 	}

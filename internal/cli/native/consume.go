@@ -22,6 +22,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/cli/lookup"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 const (
@@ -31,7 +32,7 @@ const (
 	idleTime = 250 * time.Millisecond
 	// defaultTimeout is the default of --timeout: how long the command waits for the next record while some are still
 	// unread. It exceeds the default session timeout of 45 seconds, so that the group has time to evict a killed member
-	// and reassign its partitions.
+	// and reassign its partitions. Unlike an explicit timeout, it excludes the time during which a response arrives.
 	defaultTimeout = time.Minute
 )
 
@@ -74,7 +75,8 @@ func (s *Session) consumeCommand() *cobra.Command {
 	f.BoolVarP(&r.follow, "follow", "f", false, "Keep waiting for new records.")
 	f.Int32SliceVarP(&r.only, "partition", "p", nil, "Consume only these partitions of each topic.")
 	f.Var(text.NewDurationFlag(&r.timeout, 0), "timeout",
-		"Exit if no record arrives for this long. The default is 1m, or no limit with --follow.")
+		"Exit if no record arrives for this long. The default is 1m, not counting the time during which a response "+
+			"arrives, or no limit with --follow.")
 	f.StringVar(&isolation, "isolation-level", "read_uncommitted",
 		"Isolation `LEVEL`. read_committed skips the records of open and aborted transactions. It overrides "+
 			"isolation.level in --client-config.")
@@ -113,15 +115,16 @@ type consumeRun struct {
 	group      string // "" for none
 	maxRecords int64  // 0 for all
 	follow     bool
-	only       []int32 // the selected partitions; empty for all
-	committed  bool    // only records of committed transactions
-	timeout    time.Duration
+	only       []int32       // the selected partitions; empty for all
+	committed  bool          // only records of committed transactions
+	timeout    time.Duration // 0 for the default
 
 	schemas  *recordDecoder
 	consumer *kgo.Client
 	count    int64 // number of printed records
 	lastErr  error // the last retriable error
 	waits    waits
+	idle     kafkaclient.IdleTimer // watches the consumer
 	// withheldAt holds, by partition, the position at the last notice about an open transaction.
 	withheldAt map[topicPartition]int64
 
@@ -148,6 +151,7 @@ func (r *consumeRun) run(ctx context.Context) (err error) {
 		r.announceWithheld(ctx)
 		return nil
 	}
+	r.wrap = r.idle.Watch
 	if r.consumer, err = r.dial(ctx, opts...); err != nil {
 		return err
 	}
@@ -181,7 +185,6 @@ func (r *consumeRun) prepare(ctx context.Context) (opts []kgo.Opt, err error) {
 		return nil, err
 	}
 	if !r.follow {
-		r.timeout = cmp.Or(r.timeout, defaultTimeout)
 		// Disable the offset reset, so that the command fails if records are deleted before it has read them.
 		opts = append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 	}
@@ -229,6 +232,7 @@ func (r *consumeRun) complete() bool {
 func (r *consumeRun) read(ctx context.Context) error {
 	out := bufio.NewWriterSize(r.Out, outputBuffer)
 	r.waits = waits{announced: map[topicPartition]int64{}, probedAt: time.Now(), probeInterval: idleTime}
+	r.idle.Restart()
 	for lastProgress := time.Now(); !r.complete(); {
 		wait, cancel := context.WithTimeout(ctx, idleTime)
 		fetches := r.consumer.PollFetches(wait)
@@ -240,17 +244,30 @@ func (r *consumeRun) read(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return r.unfinished(errors.New("interrupted"))
-		case fetches.NumRecords() > 0:
+		case fetches.NumRecords() > 0 || r.skipGapsWhenIdle(ctx):
 			lastProgress = time.Now()
-		case !r.follow && r.skipGaps(ctx):
-			lastProgress = time.Now()
+			r.idle.Restart()
 		case !r.follow && r.restAssignedToOthers(ctx):
 			return nil
-		case r.timeout > 0 && time.Since(lastProgress) >= r.timeout:
-			return r.unfinished(errors.Join(fmt.Errorf("no record arrived for %s", r.timeout), r.lastErr))
+		case r.hasTimedOut(lastProgress):
+			timedOut := fmt.Errorf("no record arrived for %s", cmp.Or(r.timeout, defaultTimeout))
+			return r.unfinished(errors.Join(timedOut, r.lastErr))
 		}
 	}
 	return nil
+}
+
+// skipGapsWhenIdle calls skipGaps unless a response is arriving, with which the probes would compete for the network.
+func (r *consumeRun) skipGapsWhenIdle(ctx context.Context) bool {
+	return !r.follow && !r.idle.IsReceiving() && r.skipGaps(ctx)
+}
+
+// hasTimedOut reports whether the command has waited too long for a record.
+func (r *consumeRun) hasTimedOut(lastProgress time.Time) bool {
+	if r.timeout > 0 {
+		return time.Since(lastProgress) >= r.timeout
+	}
+	return !r.follow && r.idle.Idle() >= defaultTimeout
 }
 
 // print prints the fetched records that are within the requested range. The partitions' positions advance only after
@@ -330,6 +347,7 @@ func (r *consumeRun) check(fetches kgo.Fetches) error {
 		_, wanted := open[p]
 		_, ofGroup := errors.AsType[*kgo.ErrGroupSession](e.Err)
 		kafkaErr, isKafkaErr := errors.AsType[*kerr.Error](e.Err)
+		corrupt := kafkaclient.CorruptBatch(r.nameOf(p), e.Err)
 		switch {
 		case errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, context.Canceled):
 		case e.Partition >= 0 && e.Topic != "" && !wanted && !r.follow:
@@ -338,9 +356,9 @@ func (r *consumeRun) check(fetches kgo.Fetches) error {
 		case ofGroup && (!isKafkaErr || kafkaErr.Retriable || errors.Is(kafkaErr, kerr.UnknownMemberID)):
 			// This error isn't fatal, because the member will rejoin its group.
 			r.lastErr = e.Err
-		case strings.Contains(e.Err.Error(), "calculated crc"): // franz-go has no type for this error
-			return fmt.Errorf("%s has a corrupt batch: %w. On kbroker, run 'kbroker cluster scrub' to repair it",
-				r.nameOf(p), e.Err)
+		case corrupt != nil && r.countReached():
+		case corrupt != nil:
+			return corrupt
 		case r.follow:
 			return e.Err
 		default:

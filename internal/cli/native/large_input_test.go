@@ -104,7 +104,8 @@ func (p *pausingInput) Read(b []byte) (int, error) {
 func TestProducers_stop_reading_while_the_broker_is_stalled(t *testing.T) {
 	testkit.Slow(t)
 	testkit.SlowInRace(t)
-	for name, produce := range map[string]producer{"produce": nativeProducer("produce"), "rpk": rpkProducer} {
+	for name, produce := range map[string]producer{"produce": nativeProducer("produce"), "console": consoleProducer,
+		"rpk": rpkProducer} {
 		b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 		in, errOut, succeeded := repeat(strings.Repeat("x", 500_000)+"\n", 300<<20), new(testkit.Output), make(chan bool, 1)
 		go func() { succeeded <- produce(shell{t, b.Addr()}, &pausingInput{in, func() { b.Pause(t) }}, errOut) }()

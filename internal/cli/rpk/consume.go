@@ -33,6 +33,8 @@ type consumeRun struct {
 	// left holds the partitions whose end offset hasn't been reached. It is nil if --offset has no upper bound.
 	left  map[topicPartition]*span
 	count int
+	// idle watches the consumer. It restarts with each record, and with each probe to which a broker responds.
+	idle kafkaclient.IdleTimer
 }
 
 func (c *call) consumeCommand() *cobra.Command {
@@ -97,13 +99,25 @@ func (r *consumeRun) options(topics []string) ([]kgo.Opt, error) {
 	return append(opts, kgo.ConsumePartitions(wanted)), err
 }
 
-// idleTime is how long the command waits for a record before it checks whether any records remain below the end offset.
-const idleTime = 500 * time.Millisecond
+const (
+	// idleTime is how long the command waits for a record before it checks whether any records remain below the end offset.
+	idleTime = 500 * time.Millisecond
+	// probeTimeout limits one such check.
+	probeTimeout = 15 * time.Second
+	// unresponsiveTimeout is how long a command with an end offset waits for brokers that don't respond.
+	unresponsiveTimeout = time.Minute
+)
 
 func (r *consumeRun) done() bool {
 	reachedCount := r.maxRecords > 0 && r.count == r.maxRecords
 	reachedEnds := r.left != nil && len(r.left) == 0
 	return reachedCount || reachedEnds
+}
+
+// needs reports whether more records of a partition are to be printed.
+func (r *consumeRun) needs(at topicPartition) bool {
+	partitionDone := r.left != nil && r.left[at] == nil
+	return !r.done() && !partitionDone
 }
 
 func (r *consumeRun) run(topics []string) (err error) {
@@ -116,6 +130,7 @@ func (r *consumeRun) run(topics []string) (err error) {
 	if err != nil || r.done() {
 		return err
 	}
+	r.wrap = r.idle.Watch
 	if err := r.connect(opts...); err != nil {
 		return err
 	}
@@ -123,13 +138,16 @@ func (r *consumeRun) run(topics []string) (err error) {
 	if machine.IsHost(r.machine) {
 		signal.Ignore(syscall.SIGPIPE)
 	}
+	r.idle.Restart()
 	for err == nil && !r.done() && r.ctx.Err() == nil {
 		wait, cancel := context.WithTimeout(r.ctx, idleTime)
 		fetches := r.client.PollFetches(wait)
 		cancel()
 		err = cmp.Or(r.write(fetches), r.check(fetches))
-		if fetches.NumRecords() == 0 {
-			r.skipGaps(topics)
+		if fetches.NumRecords() > 0 {
+			r.idle.Restart()
+		} else if err == nil && !r.idle.IsReceiving() { // probes would compete with the response for the network
+			err = r.skipGaps(topics)
 		}
 	}
 	if errno.Is(err, syscall.EPIPE) {
@@ -146,6 +164,13 @@ func (r *consumeRun) run(topics []string) (err error) {
 // check returns the first non-retriable error in a poll's results, and prints the retriable ones.
 func (r *consumeRun) check(fetches kgo.Fetches) error {
 	for _, e := range fetches.Errors() {
+		at := topicPartition{e.Topic, e.Partition}
+		if corrupt := kafkaclient.CorruptBatch(fmt.Sprintf("%s-%d", e.Topic, e.Partition), e.Err); corrupt != nil {
+			if r.needs(at) {
+				return corrupt
+			}
+			continue
+		}
 		if kafkaErr, ok := errors.AsType[*kerr.Error](e.Err); ok && !kafkaErr.Retriable {
 			return fmt.Errorf("%s: %w", cmp.Or(e.Topic, r.group), e.Err)
 		}
@@ -168,18 +193,28 @@ func (r *consumeRun) advance(at topicPartition, offset int64) {
 }
 
 // skipGaps advances each partition's position past offsets that have no record, such as those removed by compaction.
-// Failures are retried on the next call.
-func (r *consumeRun) skipGaps(topics []string) {
+// Failures are retried on the next call, until no broker has responded for unresponsiveTimeout.
+func (r *consumeRun) skipGaps(topics []string) error {
 	if len(r.left) == 0 {
-		return
+		return nil
 	}
-	found, _ := r.admin.ListTopicsWithInternal(r.ctx, topics...)
+	ctx, cancel := context.WithTimeout(r.ctx, probeTimeout)
+	defer cancel()
+	found, err := r.admin.ListTopicsWithInternal(ctx, topics...)
+	if err == nil {
+		r.idle.Restart()
+	} else if r.idle.Idle() >= unresponsiveTimeout {
+		return fmt.Errorf("stopped before the end offsets, because no broker has responded for %v: %w",
+			unresponsiveTimeout, err)
+	}
+
 	for at, s := range r.left {
 		if t := found[at.topic]; len(t.Partitions) > 0 {
-			next, _ := lookup.NextRecord(r.ctx, r.client, t, at.partition, s.at, r.committed)
+			next, _ := lookup.NextRecord(ctx, r.client, t, at.partition, s.at, r.committed)
 			r.advance(at, next)
 		}
 	}
+	return nil
 }
 
 // write prints the records of a poll. They count as consumed once they are printed.
@@ -190,8 +225,7 @@ func (r *consumeRun) write(fetches kgo.Fetches) error {
 		at := topicPartition{p.Topic, p.Partition}
 		for _, record := range p.Records {
 			s := r.left[at]
-			partitionDone := r.left != nil && s == nil
-			if r.done() || partitionDone {
+			if !r.needs(at) {
 				return
 			}
 			if !record.Attrs.IsControl() && (s == nil || record.Offset < s.end) {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"text/tabwriter"
 
@@ -29,6 +30,8 @@ type call struct {
 	ctx    context.Context
 	client *kgo.Client
 	admin  *kadm.Client // wraps client
+	// wrap, if not nil, wraps the connections to brokers.
+	wrap func(net.Conn) net.Conn
 }
 
 // errReported is a failure that has already been printed.
@@ -108,6 +111,7 @@ func (c *call) connect(opts ...kgo.Opt) error {
 	if err != nil {
 		return err
 	}
+	settings.Wrap = c.wrap
 	settings.Waiting = func(err error) { fmt.Fprintf(c.errs, "waiting for a broker: %v\n", err) }
 	client, err := c.machine.Connect(c.ctx, settings, opts...)
 	if err != nil {
