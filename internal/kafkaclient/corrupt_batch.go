@@ -16,6 +16,6 @@ func CorruptBatch(partitionName string, err error) error {
 	if match == nil || cause == nil {
 		return nil
 	}
-	return fmt.Errorf("%s has a corrupt batch at offset %s: %w. On kbroker, run 'kbroker cluster scrub' to repair it",
-		partitionName, match[1], cause)
+	return fmt.Errorf("%s has a corrupt batch: cannot read offset %s: %w. On kbroker, run 'kbroker cluster scrub' to "+
+		"repair it", partitionName, match[1], cause)
 }

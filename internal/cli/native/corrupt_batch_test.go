@@ -128,7 +128,7 @@ func TestConsumers_stop_at_a_corrupt_batch(t *testing.T) {
 				expect.Equal(t, what, out+failure, "first\nsecond\nthird\n")
 			case !strings.HasPrefix(out, "first\n") || strings.Contains(out, "third"):
 				t.Errorf("%s: got the records %q, want those in front of the damage", what, out)
-			case !strings.Contains(failure, "has a corrupt batch at offset") || strings.Contains(failure, "SetOffsets"):
+			case !strings.Contains(failure, "corrupt batch: cannot read offset") || strings.Contains(failure, "SetOffsets"):
 				t.Errorf("%s: got the failure %q, want one that names the corrupt batch", what, failure)
 			}
 		}
