@@ -8,7 +8,7 @@ import (
 )
 
 // An IdleTimer measures how long a consumer has waited, without the time during which responses were arriving. A
-// response that breaks off counts as waiting, so a network that never delivers a whole one can't hold the timer forever.
+// response that breaks off counts as waiting, so that a network that keeps dropping them can't hold the timer.
 //
 // Pass Watch as Settings.Wrap, and call Restart before the first wait. All methods may be called from any goroutine.
 type IdleTimer struct {

@@ -100,7 +100,7 @@ func (r *consumeRun) options(topics []string) ([]kgo.Opt, error) {
 }
 
 const (
-	// idleTime is how long the command waits for a record before it checks whether any records remain below the end offset.
+	// idleTime is how long the command waits for a record before it checks whether any remain below the end offset.
 	idleTime = 500 * time.Millisecond
 	// probeTimeout limits one such check.
 	probeTimeout = 15 * time.Second
