@@ -10,12 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// OnAutoCreate sets a function that is called with each topic that a Metadata request has created. It must be called
-// after Init, and before the first request.
-func (h *Handlers) OnAutoCreate(report func(topic, clientID string)) {
-	h.settings.onAutoCreate = report
-}
-
 // autoCreateFor auto-creates topics for a client. It skips the topics that a cluster link mirrors or may mirror (see
 // withoutLinkedTopics).
 func (h *Handlers) autoCreateFor(client quota.Client, timeout time.Duration, op metadata.CreateTopics) (any, error) {
@@ -73,8 +67,8 @@ func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image,
 	colliding = map[string]bool{}
 	for _, t := range result.([]metadata.CreatedTopic) {
 		h.logCreated(t, "on first use")
-		if t.Err == nil && h.settings.onAutoCreate != nil {
-			h.settings.onAutoCreate(t.Name, r.ClientID)
+		if t.Err == nil && h.AutoCreated != nil {
+			h.AutoCreated(t.Name, r.ClientID)
 		}
 		colliding[t.Name] = t.Err.IsCaseCollision()
 	}

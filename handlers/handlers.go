@@ -97,6 +97,8 @@ type Handlers struct {
 	ClampReplicas bool
 	// SchemasTopic is what auto-creation makes of the schema registry's topic. It is zero if the registry is off.
 	SchemasTopic metadata.NewTopic
+	// AutoCreated, if not nil, is called with each topic that a client's Metadata request has created.
+	AutoCreated func(topic, clientID string)
 	// LogDirs returns the log directories, for DescribeLogDirs.
 	LogDirs func() []LogDir
 	// DiskLimit is the total log size that the disk budget allows, or 0 if there is no budget.

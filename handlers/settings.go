@@ -12,7 +12,6 @@ import (
 // settings holds the broker configs that the handlers use. They are parsed at startup and whenever they change.
 type settings struct {
 	autoCreateTopics bool
-	onAutoCreate     func(topic, clientID string) // see OnAutoCreate; may be nil
 	deleteTopics     bool
 	// maxDescribedPartitions is the maximum number of partitions in a DescribeTopicPartitions response.
 	maxDescribedPartitions int

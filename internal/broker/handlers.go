@@ -85,7 +85,7 @@ func (s *state) reportIncidents() {
 	if !b.isControlled() {
 		return
 	}
-	s.handlers.OnAutoCreate(b.control.NoteAutoCreated)
+	s.handlers.AutoCreated = b.control.NoteAutoCreated
 	s.groups.OnDeparture(b.control.Incidents().NoteDeparture)
 	if b.registry.routes != nil {
 		b.registry.routes.OnRejectedSchema(b.control.Incidents().NoteRejectedSchema)
