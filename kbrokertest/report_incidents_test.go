@@ -62,6 +62,18 @@ auto-created topics:
 	}
 }
 
+// With an authorizer and no users, the control API is off over HTTP, but a Go test still has it.
+func TestReport_names_a_missing_ACL_without_the_HTTP_API(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1),
+		kbrokertest.Set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"))
+	cl := testkit.ClientOf(t, b.Addr())
+	testkit.Must(cl.SeedBrokers()[0].Request(t.Context(), &kmsg.HeartbeatRequest{Group: "billing"}))
+
+	expect.Equal(t, "the report", incidentsOf(b.Control), `
+errors that clients got:
+  kgo: Heartbeat, group billing: GROUP_AUTHORIZATION_FAILED (1 time)`)
+}
+
 func TestReport_marks_only_the_injected_errors_of_a_response(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 2))
 	b.Fail(t, kbrokertest.Fault{API: "Metadata", Topic: "orders", Error: "UNKNOWN_TOPIC_OR_PARTITION"})
@@ -120,13 +132,18 @@ func TestReport_lists_the_members_that_expired_or_left(t *testing.T) {
 			}
 			join("tidy").Close()
 			b.Wait(t, kbrokertest.Group("billing").Members(0))
-			join("stuck")
+			stuck := join("stuck")
 			b.Clock().Advance(t, time.Minute)
+			stuck.Close()
+			join("unlucky")
+			b.Evict(t, "billing", "unlucky")
 
-			want := "members that expired or left:\n  billing: tidy " + protocol.left + " (1 time)\n" +
-				"  billing: stuck was removed: session timeout expired (1 time)\n"
-			if report := b.Report(); !strings.Contains(report, want) {
-				t.Errorf("the report: want %q, got:\n%s", want, report)
+			_, report, _ := strings.Cut(b.Report(), "members that expired or left:")
+			for _, line := range []string{"tidy " + protocol.left, "stuck was removed: session timeout expired",
+				"unlucky was removed: evicted by the test"} {
+				if !strings.Contains(report, "\n  billing: "+line+" (1 time)\n") {
+					t.Errorf("the report: want %q, got:\n%s", line, b.Report())
+				}
 			}
 		})
 	}

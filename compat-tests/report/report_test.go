@@ -138,8 +138,7 @@ func (f fixture) awaitLine(title, pattern string) {
 }
 
 func TestReport_names_a_missing_ACL(t *testing.T) {
-	options := []kbrokertest.Option{kbrokertest.Flag("control", "on"),
-		kbrokertest.Set("allow.everyone.if.no.acl.found", "true"),
+	options := []kbrokertest.Option{kbrokertest.Set("allow.everyone.if.no.acl.found", "true"),
 		kbrokertest.Set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")}
 	eachClient(t, 1, options, func(f fixture) {
 		onlyRead := kadm.NewACLs().Topics("orders").ResourcePatternType(kadm.ACLPatternLiteral).
@@ -156,6 +155,7 @@ func TestReport_names_a_rejected_commit(t *testing.T) {
 		f.Evict(f.t, "billing", "shop")
 		testkit.Check(f.t, s.input.Close())
 		f.awaitLine(errorsTitle, `shop: OffsetCommit, group billing, topic orders: UNKNOWN_MEMBER_ID \(\d+ times?\)`)
+		f.awaitLine(membersTitle, `billing: shop was removed: evicted by the test \(1 time\)`)
 	})
 }
 
@@ -262,4 +262,16 @@ func TestRecipe_finds_a_missing_flush(t *testing.T) {
 			expect.Equal(f.t, action+": records", len(f.Records(f.t, "orders", 0)), want)
 		}
 	})
+}
+
+func TestExec_prints_what_went_wrong_on_any_of_its_brokers(t *testing.T) {
+	const script = `"$0" shop produce bootstrap.servers="$KAFKA_BOOTSTRAP_SERVERS" topic=ordres; exit 3`
+	cmd := exec.CommandContext(testkit.Within(t, hangTimeout), proc.Binary(t), "exec", "--brokers", "3", "--",
+		"sh", "-c", script, testkit.Must(os.Executable()))
+	out, _ := cmd.CombinedOutput()
+	expect.Equal(t, "the exit code", cmd.ProcessState.ExitCode(), 3)
+	const want = "The broker's state:\nauto-created topics:\n  ordres: by shop, 1 record\n"
+	if !strings.Contains(string(out), want) {
+		t.Errorf("the output: want %q, got:\n%s", want, out)
+	}
 }

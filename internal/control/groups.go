@@ -169,6 +169,7 @@ func (c *Control) Evict(ctx context.Context, e Eviction) (Group, error) {
 			continue
 		}
 		evicted = true
+		c.Incidents().ExpectEviction(m.ID)
 		if err := c.onCoordinator(ctx, e.Group, func(s *groupcoord.Service) error {
 			if err := evict(s, &g, &m); !errors.Is(err, kerr.UnknownMemberID) {
 				return problemFor("member "+m.ID+" can't be evicted", err)

@@ -29,6 +29,10 @@ func IsRoutine(api, code int16) bool {
 	case kerr.MemberIDRequired.Code, kerr.RebalanceInProgress.Code, kerr.FencedLeaderEpoch.Code,
 		kerr.TopicAlreadyExists.Code:
 		return true
+	case kerr.NotCoordinator.Code: // in a cluster, a client can reach a new coordinator before it knows of its role
+		return true
+	case kerr.FetchSessionIDNotFound.Code: // each reset ends the sessions of consumers that keep running
+		return true
 	case kerr.UnknownMemberID.Code:
 		return api != int16(kmsg.OffsetCommit) && api != int16(kmsg.TxnOffsetCommit)
 	}

@@ -39,6 +39,8 @@ func TestIsRoutine_covers_what_healthy_clients_get(t *testing.T) {
 		{kmsg.Heartbeat, kerr.RebalanceInProgress, true},
 		{kmsg.Fetch, kerr.FencedLeaderEpoch, true},
 		{kmsg.CreateTopics, kerr.TopicAlreadyExists, true},
+		{kmsg.JoinGroup, kerr.NotCoordinator, true},
+		{kmsg.Fetch, kerr.FetchSessionIDNotFound, true},
 		{kmsg.Heartbeat, kerr.UnknownMemberID, true},
 		{kmsg.OffsetCommit, kerr.UnknownMemberID, false},
 		{kmsg.TxnOffsetCommit, kerr.UnknownMemberID, false},
