@@ -46,8 +46,8 @@ func (s controlledState) BeforeCommit(ctx context.Context, group, topic string) 
 	return s.links.BeforeCommit(ctx, group, topic)
 }
 
-// recordRequests passes client requests to the control API's request log, warnings and scenarios, if a test can
-// use the API over HTTP or in Go. It is called at startup and again after each reset or restore.
+// recordRequests passes client requests to the control API's request log, warnings and scenarios, if the API is
+// enabled over HTTP or used in Go. It is called at startup and again after each reset or restore.
 func (b *Broker) recordRequests(node *cluster.Node) {
 	if !b.isControlled() {
 		return

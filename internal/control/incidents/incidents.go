@@ -1,8 +1,8 @@
 // Package incidents counts what has gone wrong since the last reset, for the failure report: errors that clients got,
 // rejected schemas, auto-created topics, and members that expired or left. These are facts, not verdicts.
 //
-// Each kind has a table of at most maxEntries entries, in the order of their first occurrence. A full table still counts
-// repetitions, but only a total of everything else. Clients' text is copied and truncated (logger.Untrusted).
+// Each kind has a table of at most maxEntries entries, in the order of their first occurrence. A full table still
+// counts repetitions, but only a total of everything else. Clients' text is copied and truncated (logger.Untrusted).
 package incidents
 
 import (
