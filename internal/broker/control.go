@@ -51,9 +51,9 @@ func (s controlledState) OffsetsCommitted(group string, topics []string) {
 }
 
 // recordRequests passes client requests to the control API's request log, warnings and scenarios, if the API is
-// enabled. It is called at startup and again after each reset or restore.
+// enabled over HTTP or used in Go. It is called at startup and again after each reset or restore.
 func (b *Broker) recordRequests(node *cluster.Node) {
-	if !b.cfg.Control {
+	if !b.isControlled() {
 		return
 	}
 	b.control.Intercept(b.server, node)
