@@ -20,9 +20,6 @@ import (
 const (
 	// creationBackoff is the time between two requests for a topic that is being created.
 	creationBackoff = 100 * time.Millisecond
-	// shortestRetention stands in for a retention that the user may not read. It is the least that log.retention.hours
-	// can express.
-	shortestRetention = time.Hour
 	// unlimitedRetention is the retention.ms of a topic whose records never expire.
 	unlimitedRetention = -1
 )
@@ -65,6 +62,10 @@ func (t *createdTopic) retain(ctx context.Context, r *kgo.Record) error {
 			return err
 		}
 		t.announce()
+		if t.retentionHidden {
+			t.notice("You aren't authorized to read the retention of topic %s. It counts from the records' own "+
+				"timestamps, so it may delete old records soon.", t.name)
+		}
 	}
 	if t.retentionMillis == unlimitedRetention || time.Since(r.Timestamp).Milliseconds() <= t.retentionMillis {
 		return nil
@@ -73,10 +74,6 @@ func (t *createdTopic) retain(ctx context.Context, r *kgo.Record) error {
 	written := r.Timestamp.UTC().Format(time.RFC3339)
 	remedy := fmt.Sprintf("To keep such records, have an administrator run 'kbroker config set topic %s retention.ms=-1'. "+
 		"Another run of this command uses the topic's retention as it is then", t.name)
-	if t.retentionHidden {
-		return fmt.Errorf("its timestamp %s may have expired, and you aren't authorized to read the retention of the new "+
-			"topic %s. %s", written, t.name, remedy)
-	}
 	if err := t.liftRetention(ctx); err != nil {
 		return fmt.Errorf("its timestamp %s has expired, and retention.ms of the new topic %s cannot be changed (%w). %s",
 			written, t.name, err, remedy)
@@ -114,7 +111,7 @@ func (t *createdTopic) describe(ctx context.Context) error {
 func (t *createdTopic) readRetention(ctx context.Context) error {
 	values, err := lookup.TopicConfigs(ctx, t.admin, t.name)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		t.retentionMillis, t.retentionHidden = shortestRetention.Milliseconds(), true
+		t.retentionMillis, t.retentionHidden = unlimitedRetention, true
 		return nil
 	}
 	if err != nil {

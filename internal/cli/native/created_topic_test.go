@@ -72,21 +72,23 @@ func TestProduce_leaves_the_retention_of_an_existing_topic(t *testing.T) {
 	s.prints("config show topic orders --json", "{}\n")
 }
 
-func TestProduce_stops_at_an_expired_record_that_it_may_not_keep(t *testing.T) {
+func TestProduce_stops_at_an_expired_record_that_it_knows_it_cannot_keep(t *testing.T) {
 	s := shell{t, kbrokertest.Start(t, kbrokertest.Set("allow.everyone.if.no.acl.found", "true"),
 		kbrokertest.Set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")).Addr()}
 	s.want("", "acl allow ANONYMOUS create,write topic:hidden-*")
 	s.want("", "acl allow ANONYMOUS create,write,describe-configs topic:visible-*")
-	for topic, reason := range map[string]string{"hidden": "you aren't authorized to read the retention",
-		"visible": "cannot be changed"} {
-		_, err := s.importRecords(topic+"-old", time.Minute, 30*day, time.Minute)
-		for _, part := range []string{"record 2: its timestamp", reason, "config set topic " + topic + "-old retention.ms=-1",
-			"(produced 1 record before the error)"} {
-			expect.ErrorContains(t, "importing into "+topic+"-old", err, part)
-		}
-		s.want("", "topic list", topic+"-old ")
-
-		_, err = s.importRecords(topic+"-recent", time.Minute)
-		expect.RequireNoError(t, "importing a recent record into "+topic+"-recent", err)
+	_, err := s.importRecords("visible-old", time.Minute, 30*day, time.Minute)
+	for _, part := range []string{"record 2: its timestamp", "cannot be changed",
+		"config set topic visible-old retention.ms=-1", "(produced 1 record before the error)"} {
+		expect.ErrorContains(t, "importing into visible-old", err, part)
 	}
+	s.want("", "topic list", "visible-old ")
+	_, err = s.importRecords("visible-recent", time.Minute)
+	expect.RequireNoError(t, "importing a recent record", err)
+
+	// A producer's usual ACLs hide the retention.
+	notices, err := s.importRecords("hidden-old", day, day, time.Minute)
+	expect.RequireNoError(t, "importing yesterday's records", err)
+	expect.Equal(t, "notices in "+notices, strings.Count(notices, "aren't authorized to read the retention"), 1)
+	s.want("", "topic list --json", `"records":3`)
 }
