@@ -47,13 +47,8 @@ type NewRecord struct {
 	Partition *int32    `json:"partition,omitempty" jsonschema:"default: chosen by the key, as in Kafka's Java client"`
 	Timestamp time.Time `json:"timestamp,omitzero" jsonschema:"default: the current time"`
 	Schemas
-	// keyIsString and valueIsString are set if the key or value was a JSON string in the request. Data alone cannot
-	// distinguish "1" from 1.
-	keyIsString, valueIsString bool
-	// decodedKey and decodedValue hold the JSON that an export has decoded. A schema encodes them instead of the bytes.
-	decodedKey, decodedValue Data
-	// keyOrigin and valueOrigin describe the schemas that the export has decoded with.
-	keyOrigin, valueOrigin record.Origin
+	// key and value have what the JSON of the record says besides the bytes.
+	key, value record.Part
 }
 
 // UnmarshalJSON implements json.Unmarshaler. It also accepts the records that kbroker exports.
@@ -66,9 +61,8 @@ func (r *NewRecord) UnmarshalJSON(b []byte) error {
 func newRecordOf(in record.Input) NewRecord {
 	k, v := in.Key, in.Value
 	return NewRecord{Key: k.Data, Value: v.Data, Headers: in.Headers, Partition: in.Partition, Timestamp: in.Timestamp,
-		Schemas:     Schemas{KeySchema: k.Subject, ValueSchema: v.Subject, KeyMessage: k.Message, ValueMessage: v.Message},
-		keyIsString: k.IsString, valueIsString: v.IsString, decodedKey: k.Decoded, decodedValue: v.Decoded,
-		keyOrigin: k.Origin, valueOrigin: v.Origin}
+		Schemas: Schemas{KeySchema: k.Subject, ValueSchema: v.Subject, KeyMessage: k.Message, ValueMessage: v.Message},
+		key:     k, value: v}
 }
 
 func (r *NewRecord) check() error {

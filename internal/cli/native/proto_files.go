@@ -1,7 +1,6 @@
 package native
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -10,12 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
-	jsonrecord "github.com/kbroker/kbroker/internal/control/record"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/protofiles"
 	"github.com/kbroker/kbroker/internal/registry/schema"
@@ -49,7 +48,7 @@ func (p *protoFlags) messages(keyName, valueName string) (key, value *protobuf.M
 		}
 		return nil, nil, nil
 	}
-	set, err := p.load()
+	set, skipped, err := p.load()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -62,7 +61,7 @@ func (p *protoFlags) messages(keyName, valueName string) (key, value *protobuf.M
 			return nil, nil
 		}
 		m, err := set.Find(name)
-		if err != nil {
+		if err := cmp.Or(skipped.check(name, m, err), err); err != nil {
 			return nil, fmt.Errorf("%s: %w", messageFlag(part), err)
 		}
 		return &m, nil
@@ -73,36 +72,50 @@ func (p *protoFlags) messages(keyName, valueName string) (key, value *protobuf.M
 	return key, value, err
 }
 
-// load compiles the files.
-func (p *protoFlags) load() (*protobuf.MessageSet, error) {
+// skippedMessages has, by full name, why messages of descriptor sets are unavailable.
+type skippedMessages map[string]error
+
+// check returns an error if a name may mean a skipped message. found and findErr are the result among the others.
+func (s skippedMessages) check(name string, found protobuf.Message, findErr error) error {
+	name = strings.TrimPrefix(name, ".")
+	if findErr == nil && found.Name() == name {
+		return nil
+	}
+	for _, full := range slices.Sorted(maps.Keys(s)) {
+		if full == name || strings.HasSuffix(full, "."+name) {
+			return fmt.Errorf("%s is unavailable: %w", full, s[full])
+		}
+	}
+	return nil
+}
+
+// load compiles the files. It skips the files of descriptor sets that need an unsupported edition.
+func (p *protoFlags) load() (*protobuf.MessageSet, skippedMessages, error) {
 	dirs, err := protoDirs(p.dirs)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	inputs, ofAllSets := make([]protoInput, len(p.files)), map[string]string{}
 	for i, typed := range p.files {
 		if inputs[i], err = readProtoFile(typed, dirs); err != nil {
-			return nil, fmt.Errorf("--proto-file: %w", err)
+			return nil, nil, fmt.Errorf("--proto-file: %w", err)
 		}
 		maps.Copy(ofAllSets, inputs[i].described)
 	}
 
-	set := new(protobuf.MessageSet)
+	set, skipped := new(protobuf.MessageSet), skippedMessages{}
 	for _, in := range inputs {
-		files, err := in.load(dirs, ofAllSets)
+		files, err := in.compile(dirs, ofAllSets, skipped)
 		if err != nil {
-			return nil, fmt.Errorf("--proto-file: %w", err)
+			return nil, nil, fmt.Errorf("--proto-file: %w", err)
 		}
 		for _, f := range files {
-			if err := f.Compile(nil, protoPathFlag); err != nil {
-				return nil, err
-			}
 			if err := set.Add(f.Path, f.Schema.Protobuf()); err != nil {
-				return nil, fmt.Errorf("%s: %w", f.Path, err)
+				return nil, nil, fmt.Errorf("%s: %w", f.Path, err)
 			}
 		}
 	}
-	return set, nil
+	return set, skipped, nil
 }
 
 // protoDirs returns the directories of --proto-path.
@@ -153,25 +166,39 @@ func readProtoFile(typed string, dirs []string) (in protoInput, err error) {
 	return in, nil
 }
 
-// load returns the .proto file, or the files of the descriptor set. ofAllSets holds the files of all descriptor sets,
-// because a build may write a set for each module, without its imports.
-func (in protoInput) load(dirs []string, ofAllSets map[string]string) (files []*protofiles.File, err error) {
+// compile returns the .proto file, or the files of the descriptor set. ofAllSets holds the files of all descriptor
+// sets, because a build may write a set for each module, without its imports.
+func (in protoInput) compile(dirs []string, ofAllSets map[string]string, skipped skippedMessages) (
+	files []*protofiles.File, err error) {
 	parents, err := parentsOf(in.path)
 	if err != nil {
 		return nil, err
 	}
-	loader := protofiles.Loader{Dirs: slices.Concat(dirs, parents), Read: readImport, Described: maps.Clone(ofAllSets)}
+	loader := protofiles.Loader{Dirs: slices.Concat(dirs, parents), Read: readImport, Described: maps.Clone(ofAllSets),
+		SkipsEditions: true}
 	maps.Copy(loader.Described, in.described)
 	if in.described == nil {
 		f, err := loader.Load(in.path, in.source)
-		return []*protofiles.File{f}, err
-	}
-	for _, name := range slices.Sorted(maps.Keys(in.described)) {
-		f, err := loader.Import(name, in.path)
 		if err != nil {
 			return nil, err
 		}
-		files = append(files, f)
+		return []*protofiles.File{f}, f.Compile(nil, protoPathFlag)
+	}
+	for _, name := range slices.Sorted(maps.Keys(in.described)) {
+		f, err := loader.Import(name, in.path)
+		if err == nil {
+			err = f.Compile(nil, protoPathFlag)
+		}
+		switch {
+		case protofiles.IsUnsupported(err):
+			for _, message := range protobuf.MessageNames(in.described[name]) {
+				skipped[message] = err
+			}
+		case err != nil:
+			return nil, err
+		default:
+			files = append(files, f)
+		}
 	}
 	return files, nil
 }
@@ -183,26 +210,4 @@ func parentsOf(file string) (dirs []string, err error) {
 		dirs = append(dirs, filepath.Dir(path))
 	}
 	return dirs, err
-}
-
-// encodeMessage encodes a key or value without a schema ID. It keeps the bytes of an export whose decoded JSON wasn't
-// edited, because they may have fields that the message doesn't declare.
-func encodeMessage(m *protobuf.Message, given jsonrecord.Part) ([]byte, error) {
-	if given.Decoded == nil {
-		return m.FromJSON(given.Data, true)
-	}
-	original, _, mismatch := m.ToJSON(given.Data, protobuf.Written)
-	if mismatch == nil && bytes.Equal(original, given.Decoded) {
-		return given.Data, nil
-	}
-
-	data, err := m.FromJSON(given.Decoded, true)
-	if err != nil || mismatch != nil {
-		return data, err
-	}
-	// The JSON may only be formatted differently.
-	if unedited, err := m.FromJSON(original, true); err == nil && bytes.Equal(unedited, data) {
-		return given.Data, nil
-	}
-	return data, nil
 }

@@ -112,8 +112,10 @@ func TestProtoFile_marks_other_records_and_an_export_imports_unchanged(t *testin
 	}
 	s.want(strings.ReplaceAll(export, `{"id":`, `{ "id": `), "produce formatted --json"+orderFlags)
 	expect.Equal(t, "records of a formatted export", stored("formatted"), stored("orders"))
-	s.want(strings.Replace(export, `{"id":1}`, `{"id":9}`, 1), "produce edited --json"+orderFlags)
-	s.prints("consume edited -n 1"+orderFlags, `{"id":9}`+"\n")
+	s.fails(strings.Replace(export, `{"id":1}`, `{"id":9}`, 1), "produce edited --json"+orderFlags,
+		"field 9 of shop.v1.Order")
+	s.want(strings.Replace(export, `{"id":0}`, `{"id":9}`, 1), "produce edited --json"+orderFlags)
+	s.want("", "consume edited"+orderFlags, `{"id":9}`+"\n")
 
 	s.want(orderAvro, "schema add avro -")
 	s.want("", `produce orders {"id":3} --schema avro`)
@@ -132,15 +134,44 @@ func TestProtoFile_marks_other_records_and_an_export_imports_unchanged(t *testin
 func TestProtoFile_does_not_turn_an_exported_record_into_another_message(t *testing.T) {
 	s, _ := withRegistry(t, kbrokertest.Topic("copy", 1))
 	writeProtos(t)
-	s.want(`syntax = "proto3"; package old; message Order { int32 id = 1; } message Refund { int32 id = 1; }`,
-		"schema add events -")
-	s.want("", `produce orders {"id":1} --schema events`)
-	s.want("", `produce orders {"id":2} --schema events --message Refund`)
-	export := s.output("consume orders --json" + orderFlags)
+	writeFiles(t, map[string]string{
+		"old.proto": `syntax = "proto3"; package old; message Order { int32 id = 1; } message Refund { int32 id = 1; }`})
+	s.want("", `produce orders {"id":1} --proto-file old.proto --message Order`)
+	s.want("", `produce refunds {"id":2} --proto-file old.proto --message Refund`)
+	export := s.output("consume orders --json --proto-file old.proto --message Order") +
+		s.output("consume refunds --json --proto-file old.proto --message Refund")
 
 	s.fails(export, "produce copy --json"+orderFlags, "record 2", `"old.Refund"`, "shop.v1.Order", "omit --proto-file")
 	s.want(strings.Replace(export, `"name":"old.Refund",`, "", 1), "produce copy --json"+orderFlags)
 	s.prints("consume copy"+orderFlags, `{"id":1}`+"\n"+`{"id":1}`+"\n"+`{"id":2}`+"\n")
+}
+
+func TestProtoFile_fails_for_an_edition_only_if_the_message_needs_it(t *testing.T) {
+	s, _ := withRegistry(t)
+	t.Chdir(t.TempDir())
+	file := func(message, fieldType string, imports ...string) *descriptorpb.FileDescriptorProto {
+		m := &descriptorpb.DescriptorProto{Name: &message}
+		if fieldType != "" {
+			m.Field = []*descriptorpb.FieldDescriptorProto{{Name: new("of"), Number: new(int32(1)), TypeName: &fieldType,
+				Type: descriptorpb.FieldDescriptorProto_TYPE_MESSAGE.Enum()}}
+		}
+		return &descriptorpb.FileDescriptorProto{Name: new(message + ".proto"), Syntax: new("proto3"), Dependency: imports,
+			MessageType: []*descriptorpb.DescriptorProto{m}}
+	}
+	modern := file("Modern", "")
+	modern.Syntax, modern.Edition = new("editions"), descriptorpb.Edition_EDITION_2024.Enum()
+	set := &descriptorpb.FileDescriptorSet{File: []*descriptorpb.FileDescriptorProto{modern, file("Plain", ""),
+		file("Imports", "", "Modern.proto"), file("Uses", ".Modern", "Modern.proto"), file("Far", ".Uses", "Uses.proto")}}
+	testkit.WriteFile(t, "all.binpb", testkit.Must(proto.Marshal(set)))
+	testkit.WriteFile(t, "modern.proto", `edition = "2024"; export message Modern {}`)
+
+	for _, message := range []string{"Plain", "Imports"} {
+		s.want("", "produce t {} --proto-file all.binpb --message "+message)
+	}
+	for _, message := range []string{"Modern", "Uses", "Far"} {
+		s.rejected("produce t {} --proto-file all.binpb --message "+message, "Modern.proto: edition 2024 isn't supported")
+	}
+	s.rejected("produce t {} --proto-file modern.proto --message Modern", "edition 2024 isn't supported")
 }
 
 func TestProtoFile_errors_come_before_anything_is_produced_or_committed(t *testing.T) {

@@ -1,41 +1,50 @@
 package native
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"google.golang.org/protobuf/reflect/protoreflect"
 
 	jsonrecord "github.com/kbroker/kbroker/internal/control/record"
-	"github.com/kbroker/kbroker/internal/registry/schema"
-	"github.com/kbroker/kbroker/internal/registry/schema/protobuf"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
-// recordEncoder turns the keys and values of the input into the bytes to produce.
+// recordEncoder applies the flags of produce to the keys and values of the input.
 type recordEncoder struct {
-	key, value partEncoder
+	key, value partFlags
 	proto      protoFlags
-	// ids checks the parts that aren't encoded.
-	ids *idCheck
+	registry   lazyRegistry
+	encoder    *jsonrecord.Encoder
+	// Each notice is printed once.
+	hasReportedID, hasReportedFile bool
 }
 
-// partEncoder encodes either keys or values.
-type partEncoder struct {
+// partFlags selects the encoding of either keys or values.
+type partFlags struct {
 	part serde.Part
 	// subject and message are the values of the flags.
 	subject, message string
-	encoder          *serde.Encoder // nil without a subject
-	// ofFile is the message of --proto-file that encodes the part, or nil.
-	ofFile *protobuf.Message
+	choice           jsonrecord.Choice
 }
 
 func (s *Session) newEncoder() *recordEncoder {
-	return &recordEncoder{key: partEncoder{part: serde.Key}, value: partEncoder{part: serde.Value}, ids: s.newIDCheck()}
+	e := &recordEncoder{key: partFlags{part: serde.Key}, value: partFlags{part: serde.Value},
+		registry: lazyRegistry{session: s}}
+	e.encoder = jsonrecord.NewEncoder(&e.registry, jsonrecord.Frontend{SchemaOption: schemaFlag,
+		MessageOption: messageFlag, Unchecked: e.reportUnchecked})
+	return e
+}
+
+// schemaFlag returns the flag that names the subject of a part.
+func schemaFlag(part serde.Part) string {
+	if part == serde.Key {
+		return "--key-schema"
+	}
+	return "--schema"
 }
 
 // messageFlag returns the flag that names the Protobuf message of a part.
@@ -75,7 +84,7 @@ func (e *recordEncoder) applyFlags() (err error) {
 	if e.key.subject != "" {
 		keyInFiles = ""
 	}
-	e.key.ofFile, e.value.ofFile, err = e.proto.messages(keyInFiles, e.value.message)
+	e.key.choice.File, e.value.choice.File, err = e.proto.messages(keyInFiles, e.value.message)
 	return err
 }
 
@@ -85,92 +94,74 @@ func (e *recordEncoder) prepare(ctx context.Context, s *Session) error {
 	if !e.hasSubject() && s.flags.RegistryURL == "" {
 		return nil
 	}
-	registry, err := e.ids.registry.connect(ctx)
+	registry, err := e.registry.connect(ctx)
 	if err != nil {
 		return err
 	}
-	codec := serde.New(registry, schema.Readable)
-	for _, p := range []*partEncoder{&e.value, &e.key} {
+	for _, p := range []*partFlags{&e.value, &e.key} {
 		if p.subject == "" {
 			continue
 		}
-		if p.encoder, err = codec.Encoder(ctx, serde.Target{Subject: p.subject, Message: p.message}); err != nil {
+		p.choice.Target = serde.Target{Subject: p.subject, Message: p.message}
+		if _, err := e.encoder.Find(ctx, p.choice.Target); err != nil {
 			return explainSubject(ctx, registry, p.subject, err)
 		}
 	}
 	return nil
 }
 
-func (e *recordEncoder) close() { e.ids.registry.close() }
+func (e *recordEncoder) close() { e.registry.close() }
 
 // encode sets a record's key and value.
 func (e *recordEncoder) encode(ctx context.Context, r *kgo.Record, key, value jsonrecord.Part) (err error) {
-	if r.Key, err = e.bytesOf(ctx, r, &e.key, key); err != nil {
+	if r.Key, err = e.bytesOf(ctx, r, &e.key, &key); err != nil {
 		return err
 	}
-	r.Value, err = e.bytesOf(ctx, r, &e.value, value)
+	r.Value, err = e.bytesOf(ctx, r, &e.value, &value)
 	return err
 }
 
-// bytesOf returns the bytes of a record's key or value. Null stays null.
-func (e *recordEncoder) bytesOf(ctx context.Context, r *kgo.Record, p *partEncoder, given jsonrecord.Part) ([]byte,
+// bytesOf returns the bytes of a record's key or value, and updates the record's headers.
+func (e *recordEncoder) bytesOf(ctx context.Context, r *kgo.Record, p *partFlags, given *jsonrecord.Part) ([]byte,
 	error) {
-	isUndecodable := given.Decoded == nil && given.Origin != (jsonrecord.Origin{})
 	switch {
 	case given.Subject != "" && given.Subject != p.subject, given.Message != "" && given.Message != p.message:
 		return nil, errors.New("the record selects a schema. Pass the same one with --schema and --message, or " +
 			"--key-schema and --key-message")
-	case given.Data == nil && given.Decoded == nil:
-		return nil, nil
-	case !p.encodes(), p.ofFile != nil && isUndecodable:
-		return given.Data, e.ids.check(ctx, r, p.part, given)
+	case !p.encodes() && !given.IsDecoded():
+		return given.Data, nil // most records need no copy of their headers
 	}
 
-	// A header with a schema ID identifies the schema with which the input was encoded.
-	r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool {
-		return h.Key == p.part.HeaderKey()
-	})
-	if p.ofFile == nil {
-		return p.withSubject(given)
+	headers := make([]jsonrecord.Header, len(r.Headers))
+	for i, h := range r.Headers {
+		headers[i] = jsonrecord.Header{Key: h.Key, Value: h.Value}
 	}
-	return p.withFile(given)
+	encoded, err := e.encoder.Encode(ctx, jsonrecord.Request{Topic: r.Topic, Part: p.part, Given: *given,
+		Headers: headers, Choice: p.choice})
+	if err != nil {
+		return nil, fmt.Errorf("the %s %w", p.part, err)
+	}
+	r.Headers = nil
+	for _, h := range encoded.Headers(headers) {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.Key, Value: h.Value})
+	}
+	return encoded.Data, nil
 }
 
 // encodes reports whether the part's input is JSON to encode.
-func (p *partEncoder) encodes() bool { return p.encoder != nil || p.ofFile != nil }
+func (p *partFlags) encodes() bool { return p.subject != "" || p.choice.File != nil }
 
-func (p *partEncoder) withSubject(given jsonrecord.Part) ([]byte, error) {
-	const failure = "the %s cannot be encoded for subject %s: %w"
-	encoder, err := p.encoder.ForCopyOf(given.Origin.Message())
-	if err != nil {
-		return nil, fmt.Errorf(failure+". Choose a message with %s", p.part, p.subject, err, messageFlag(p.part))
+// reportUnchecked tells the user that exported bytes are produced without a comparison with their JSON.
+func (e *recordEncoder) reportUnchecked(cause error) error {
+	switch lacksFile := errors.Is(cause, jsonrecord.ErrNoFile); {
+	case lacksFile && !e.hasReportedFile:
+		e.hasReportedFile = true
+		e.registry.session.notice("Producing the original bytes of records that were decoded with --proto-file. To " +
+			"apply edits of their JSON, pass --proto-file here too.")
+	case !lacksFile && !e.hasReportedID:
+		e.hasReportedID = true
+		e.registry.session.notice("Producing records with schema IDs that cannot be checked, so consumers may misread "+
+			"them, and edits of their JSON are ignored: %v", cmp.Or(e.registry.unavailable, cause))
 	}
-	data, err := encoder.Encode(jsonOf(given))
-	if err != nil {
-		return nil, fmt.Errorf(failure, p.part, p.subject, err)
-	}
-	return data, nil
-}
-
-// withFile encodes a part without a schema ID. An export can have other messages than the one that was passed to
-// consume, because a schema ID takes precedence there, and nothing would tell them apart afterwards.
-func (p *partEncoder) withFile(given jsonrecord.Part) ([]byte, error) {
-	exported, wanted := protoreflect.FullName(given.Origin.Message()), protoreflect.FullName(p.ofFile.Name())
-	if exported != "" && exported.Name() != wanted.Name() {
-		return nil, fmt.Errorf("the %s is %.200q, but %s is %s. To copy the record unchanged, omit --proto-file. To "+
-			`convert it, remove "name" from its decoded %[1]s`, p.part, exported, messageFlag(p.part), wanted)
-	}
-	data, err := encodeMessage(p.ofFile, given)
-	if err != nil {
-		return nil, fmt.Errorf("the %s cannot be encoded as %s: %w", p.part, wanted, err)
-	}
-	return data, nil
-}
-
-// jsonOf returns the JSON to encode for a key or value.
-func jsonOf(given jsonrecord.Part) []byte {
-	if given.Decoded != nil {
-		return given.Decoded
-	}
-	return given.Data
+	return nil
 }

@@ -33,7 +33,7 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 	return s.flags.Registry(ctx, s.client)
 }
 
-// lazyRegistry is a serde.Source for reading. It connects to the session's registry at the first lookup.
+// lazyRegistry is a serde.Source that connects to the session's registry at the first lookup.
 type lazyRegistry struct {
 	session *Session
 	found   *client.Client // nil until it is needed
@@ -65,8 +65,12 @@ func (l *lazyRegistry) SchemaByGUID(ctx context.Context, guid string) (serde.Reg
 	return source.SchemaByGUID(ctx, guid)
 }
 
-func (l *lazyRegistry) LatestSchema(context.Context, string) (serde.Registered, error) {
-	return serde.Registered{}, errors.ErrUnsupported // only encoding needs it
+func (l *lazyRegistry) LatestSchema(ctx context.Context, subject string) (serde.Registered, error) {
+	source, err := l.connect(ctx)
+	if err != nil {
+		return serde.Registered{}, err
+	}
+	return source.LatestSchema(ctx, subject)
 }
 
 func (l *lazyRegistry) close() {

@@ -60,7 +60,7 @@ func (s *Session) readNewSchema(ctx context.Context, registry *client.Client, su
 
 func (n *newSchema) compile(ctx context.Context, path string, protoPath []string) error {
 	if n.given.Type != schema.Protobuf {
-		return fmt.Errorf("--proto-path requires a Protobuf schema, but %s is %s", path, typeName(n.given.Type))
+		return fmt.Errorf("--proto-path requires a Protobuf schema, but %s is %s", path, n.given.Type.Language())
 	}
 	dirs, err := protoDirs(protoPath)
 	if err != nil {

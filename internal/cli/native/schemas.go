@@ -156,7 +156,7 @@ func (s *Session) showSchema(ctx context.Context, registry *client.Client, args 
 		return s.printJSON(v)
 	}
 	if bySubject {
-		s.notice("%s version %d (%s, ID %d)", args[0], v.Version, typeName(v.Type), v.ID)
+		s.notice("%s version %d (%s, ID %d)", args[0], v.Version, v.Type.Language(), v.ID)
 	}
 	for _, r := range v.References {
 		s.notice("Reference: %s=%s:%d", r.Name, r.Subject, r.Version)
@@ -318,11 +318,7 @@ func (s *Session) addSchema(ctx context.Context, registry *client.Client, subjec
 }
 
 func (s *Session) printRegistered(subject string, t schema.Type, v client.Version) {
-	s.printLine("Registered %s version %d (%s, ID %d).", subject, v.Version, typeName(t), v.ID)
-}
-
-func typeName(t schema.Type) string {
-	return map[schema.Type]string{schema.Avro: "Avro", schema.Protobuf: "Protobuf", schema.JSON: "JSON Schema"}[t]
+	s.printLine("Registered %s version %d (%s, ID %d).", subject, v.Version, t.Language(), v.ID)
 }
 
 func (s *Session) checkSchema(ctx context.Context, registry *client.Client, subject, path string, f schemaFile) error {

@@ -14,10 +14,10 @@ import (
 
 // headerFields has the fields of all JSON forms of one header.
 type headerFields struct {
-	Key         *string `json:"key"`
-	Name        *string `json:"name"`
-	Value       Data    `json:"value"`
-	ValueBase64 []byte  `json:"valueBase64"`
+	Key         *string         `json:"key"`
+	Name        *string         `json:"name"`
+	Value       json.RawMessage `json:"value"`
+	ValueBase64 []byte          `json:"valueBase64"`
 }
 
 // decodeHeaders decodes a list of headers, one header, or a map from names to values.
@@ -80,7 +80,9 @@ func decodeHeader(given json.RawMessage) (Header, error) {
 	if f.Name != nil && *f.Name != *name {
 		return Header{}, errors.New("the header has both a key and a name. Remove one, or give the headers as a list")
 	}
-	return Header{Key: *name, Value: either(f.ValueBase64, f.Value)}, nil
+	var value Part
+	err = value.read("value", f.Value, f.ValueBase64, nil)
+	return Header{Key: *name, Value: value.Data}, err
 }
 
 func decodeHeaderMap(object json.RawMessage) (headers []Header, err error) {

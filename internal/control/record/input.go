@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/kbroker/kbroker/internal/control/rest"
@@ -30,11 +31,25 @@ type Part struct {
 	IsString bool
 	// Decoded is the JSON that an export has decoded with a schema, or nil.
 	Decoded Data
+	// Partial is set instead if decoding has failed, and has the JSON of what could be read, if any.
+	Partial Data
 	// Origin describes the schema that the export has decoded with.
 	Origin Origin
 	// Subject and Message select the schema that the record asks for, if any.
 	Subject, Message string
 }
+
+// IsDecoded reports whether an export has tried to decode the part with a schema.
+func (p Part) IsDecoded() bool { return p.shown() != nil || p.Origin != Origin{} }
+
+// shown returns the JSON that an export shows, or nil.
+func (p Part) shown() Data { return either(p.Decoded, p.Partial) }
+
+// isPartial reports whether the JSON lacks some of the data. Data that violates its JSON Schema is shown whole.
+func (p Part) isPartial() bool { return p.Partial != nil && p.Origin.Type != schema.JSON }
+
+// hasOriginal reports whether Data has other bytes than the JSON that was decoded from them.
+func (p Part) hasOriginal() bool { return !bytes.Equal(p.Data, p.shown()) }
 
 // Origin is what an export says about the schema of a key or value. What it doesn't say is empty.
 type Origin struct {
@@ -50,6 +65,28 @@ func (o Origin) Message() string {
 	}
 	return o.Name
 }
+
+// matches reports whether the export says nothing that differs from a schema.
+func (o Origin) matches(found Origin) bool {
+	return cmp.Or(o.Type, found.Type) == found.Type && cmp.Or(o.Name, found.Name) == found.Name
+}
+
+// String returns a text such as `Avro "shop.Order"`.
+func (o Origin) String() string {
+	language := cmp.Or(o.Type.Language(), "a schema")
+	if o.Name == "" {
+		return language + " without a name"
+	}
+	return fmt.Sprintf("%s %.200q", language, o.Name)
+}
+
+// ConflictError is the error for a well-formed record that can be imported in several ways. It names them.
+type ConflictError string
+
+func (e ConflictError) Error() string { return string(e) }
+
+const errAborted ConflictError = `the record belongs to an aborted transaction, and would become an ordinary record. ` +
+	`To drop such records, use jq -c 'select(.transaction != "aborted")'. To produce them, use jq -c 'del(.transaction)'`
 
 // inputFields has the fields of all JSON forms of a record.
 type inputFields struct {
@@ -89,14 +126,15 @@ type inputFields struct {
 
 // decoded is an export's decoded key or value.
 type decoded struct {
-	json   []byte // nil if decoding had failed
-	origin Origin
+	json    []byte // nil if decoding had failed
+	partial []byte
+	origin  Origin
 }
 
 func (d *decoded) UnmarshalJSON(b []byte) error {
 	var given struct {
-		JSON        json.RawMessage
-		Error, Name string
+		JSON, Partial json.RawMessage
+		Error, Name   string
 		// The control API writes the first, and kbroker consume the second.
 		Type, SchemaType schema.Type
 	}
@@ -104,6 +142,8 @@ func (d *decoded) UnmarshalJSON(b []byte) error {
 	d.origin = Origin{Type: cmp.Or(given.Type, given.SchemaType), Name: given.Name}
 	if given.Error == "" {
 		d.json = given.JSON
+	} else {
+		d.partial = either(given.Partial, given.JSON)
 	}
 	return err
 }
@@ -117,6 +157,9 @@ func Decode(document json.RawMessage) (in Input, err error) {
 	f, err := rest.Unmarshal[inputFields](bytes.TrimSpace(document))
 	if err != nil {
 		return in, err
+	}
+	if f.Transaction == "aborted" {
+		return in, errAborted
 	}
 	in = Input{
 		Key:       newPart(f.DecodedKey, f.KeyDecoded, f.KeySchema, f.KeyMessage),
@@ -143,30 +186,53 @@ func Decode(document json.RawMessage) (in Input, err error) {
 	if in.Headers, err = headersOf(f.Headers); err != nil {
 		return in, err
 	}
-	if err := in.Key.read(f.Key, f.KeyBase64, cmp.Or(f.KeySchemaID, f.KcatKeySchemaID)); err != nil {
+	if err := in.Key.read("key", f.Key, f.KeyBase64, cmp.Or(f.KeySchemaID, f.KcatKeySchemaID)); err != nil {
 		return in, err
 	}
-	err = in.Value.read(value, f.ValueBase64, cmp.Or(f.ValueSchemaID, f.KcatValueSchemaID))
+	err = in.Value.read("value", value, f.ValueBase64, cmp.Or(f.ValueSchemaID, f.KcatValueSchemaID))
 	return in, err
 }
 
 func newPart(ofAPI, ofCommand decoded, subject, message string) Part {
 	return Part{Decoded: either(ofAPI.json, ofCommand.json), Origin: cmp.Or(ofAPI.origin, ofCommand.origin),
-		Subject: subject, Message: message}
+		Partial: either(ofAPI.partial, ofCommand.partial), Subject: subject, Message: message}
 }
 
-// read sets the part's data. exact holds the stored bytes, if the JSON in shown doesn't reproduce them.
-func (p *Part) read(shown json.RawMessage, exact []byte, schemaID *int) (err error) {
-	switch {
-	case schemaID != nil:
+// read sets the part's data. shown is the field with this name, and exact holds the stored bytes if shown doesn't
+// reproduce them. A string takes precedence over those.
+func (p *Part) read(name string, shown json.RawMessage, exact []byte, schemaID *int) error {
+	if schemaID != nil {
 		p.Decoded = bytes.Clone(shown)
-	case shown != nil:
-		p.IsString, err = shown[0] == '"', p.Data.UnmarshalJSON(shown)
 	}
-	if !p.IsString {
-		p.Data = either(exact, p.Data, p.Decoded)
+	if shown == nil && exact == nil && p.isPartial() {
+		return ConflictError(fmt.Sprintf("the %s was only partly decoded, and its original bytes are missing. To produce "+
+			"the JSON as it is, move it to %[1]q", name))
 	}
-	return err
+	if schemaID != nil || shown == nil {
+		p.Data = either(exact, p.shown())
+		return nil
+	}
+	if err := p.Data.UnmarshalJSON(shown); err != nil {
+		return err
+	}
+
+	p.IsString = shown[0] == '"'
+	isJSON := bytes.Equal(p.Data, shown)
+	isOriginal := exact != nil && p.Data != nil && (bytes.Equal(exact, p.Data) || isUnedited(exact, shown))
+	switch {
+	case p.IsString:
+	case isOriginal:
+		p.Data = exact
+	case exact != nil:
+		return ConflictError(fmt.Sprintf("%s differs from %[1]sBase64, which holds the original bytes. To produce the "+
+			"edit, remove %[1]sBase64", name))
+	case p.Data == nil && p.shown() != nil:
+		return ConflictError(fmt.Sprintf("%s is null, but the record also has a decoded %[1]s. Remove one of them", name))
+	case isJSON && p.shown() != nil:
+		// An export has bytes here, so this JSON is the edit.
+		p.Decoded, p.Partial = p.Data, nil
+	}
+	return nil
 }
 
 // either returns the first choice that isn't null.

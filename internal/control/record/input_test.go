@@ -18,7 +18,8 @@ var inputs = map[string]Input{
 		Value: Part{Data: Data{0}, Decoded: Data(`"a"`)}},
 	`{"keyDecoded": {"json": 1}}`: {
 		Key: Part{Data: Data("1"), Decoded: Data("1")}},
-	`{"keyBase64": "AA==", "keyDecoded": {"json": 1, "error": "truncated"}}`: {Key: Part{Data: Data{0}}},
+	`{"keyBase64": "AA==", "keyDecoded": {"json": 1, "error": "truncated"}}`: {
+		Key: Part{Data: Data{0}, Partial: Data("1")}},
 }
 
 // kcatRecord was printed by kcat -J.
@@ -72,8 +73,9 @@ func TestList_returns_what_was_appended(t *testing.T) {
 	want := []Input{
 		{},
 		{Key: Part{Data: Data{}, IsString: true}, Partition: new(int32(0)), Timestamp: time.UnixMilli(0).UTC()},
-		{Value: Part{Data: Data{0}, Decoded: Data("1"), Subject: "s", Message: "m"}, Partition: new(int32(-1)),
-			Headers: []Header{{"a", nil}, {"", Data{}}}, Timestamp: time.UnixMilli(-5).UTC()},
+		{Value: Part{Data: Data{0}, Decoded: Data("1"), Subject: "s", Message: "m"}, Key: Part{Partial: Data("2")},
+			Partition: new(int32(-1)),
+			Headers:   []Header{{"a", nil}, {"", Data{}}}, Timestamp: time.UnixMilli(-5).UTC()},
 	}
 	var list List
 	for _, in := range want {

@@ -47,6 +47,7 @@ func appendPart(b []byte, p Part) []byte {
 	b = kbin.AppendCompactNullableBytes(b, p.Data)
 	b = kbin.AppendBool(b, p.IsString)
 	b = kbin.AppendCompactNullableBytes(b, p.Decoded)
+	b = kbin.AppendCompactNullableBytes(b, p.Partial)
 	b = appendText(b, string(p.Origin.Type))
 	b = appendText(b, p.Origin.Name)
 	b = appendText(b, p.Subject)
@@ -89,6 +90,7 @@ func readPart(r *kbin.Reader) Part {
 		Data:     r.CompactNullableBytes(),
 		IsString: r.Bool(),
 		Decoded:  r.CompactNullableBytes(),
+		Partial:  r.CompactNullableBytes(),
 		Origin:   Origin{Type: schema.Type(readText(r)), Name: readText(r)},
 		Subject:  readText(r),
 		Message:  readText(r),

@@ -41,7 +41,27 @@ type preparedRecords struct {
 	bytes      int
 	partitions int32
 	// schemas identifies the schema of each subject that the records use.
-	schemas map[string]schemaIdentity
+	schemas map[schemaLookup]schemaIdentity
+}
+
+// schemaLookup asks for a schema by its GUID, by its ID, or as the latest of a subject.
+type schemaLookup struct {
+	id            int
+	guid, subject string
+}
+
+// identityIn returns the zero identity if the lookup fails.
+func (l schemaLookup) identityIn(ctx context.Context, schemas serde.Source) schemaIdentity {
+	var found serde.Registered
+	switch {
+	case l.guid != "":
+		found, _ = schemas.SchemaByGUID(ctx, l.guid)
+	case l.id != 0:
+		found, _ = schemas.SchemaByID(ctx, l.id, l.subject)
+	default:
+		found, _ = schemas.LatestSchema(ctx, l.subject)
+	}
+	return identityOf(found)
 }
 
 // schemaIdentity includes the GUID, because a restored snapshot can give an ID to another schema.
@@ -60,8 +80,8 @@ func (c *cache) recordsOf(ctx context.Context, planned topic, schemas serde.Sour
 	if p == nil || p.partitions != planned.Partitions {
 		return nil
 	}
-	for subject, used := range p.schemas {
-		if current, err := schemas.LatestSchema(ctx, subject); err != nil || identityOf(current) != used {
+	for lookup, used := range p.schemas {
+		if lookup.identityIn(ctx, schemas) != used {
 			return nil
 		}
 	}

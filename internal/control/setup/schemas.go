@@ -214,8 +214,22 @@ type recordSchemas struct {
 	plan *schemaPlan
 	// lacksSchema is set once a record has asked for a subject whose schema was rejected.
 	lacksSchema bool
-	// used has the results of LatestSchema.
-	used map[string]schemaIdentity
+	// used has the results of the lookups.
+	used map[schemaLookup]schemaIdentity
+}
+
+// SchemaByID implements serde.Source.
+func (r *recordSchemas) SchemaByID(ctx context.Context, id int, subject string) (serde.Registered, error) {
+	found, err := r.Registry.SchemaByID(ctx, id, subject)
+	r.used[schemaLookup{id: id, subject: subject}] = identityOf(found)
+	return found, err
+}
+
+// SchemaByGUID implements serde.Source.
+func (r *recordSchemas) SchemaByGUID(ctx context.Context, guid string) (serde.Registered, error) {
+	found, err := r.Registry.SchemaByGUID(ctx, guid)
+	r.used[schemaLookup{guid: guid}] = identityOf(found)
+	return found, err
 }
 
 // LatestSchema returns the file's last schema for a subject if the subject has it, and otherwise its latest version.
@@ -228,6 +242,6 @@ func (r *recordSchemas) LatestSchema(ctx context.Context, subject string) (serde
 		r.lacksSchema = true
 	}
 	found, err := r.SchemaByVersion(ctx, subject, version)
-	r.used[subject] = identityOf(found)
+	r.used[schemaLookup{subject: subject}] = identityOf(found)
 	return found, err
 }

@@ -3,6 +3,7 @@
 package protofiles
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -27,6 +28,8 @@ type File struct {
 	// Imports holds the direct imports that were found, and Given the names of those that are in Loader.Given.
 	Imports []*File
 	Given   []string
+	// Unsupported is the error of a direct or indirect import that Loader.SkipsEditions has skipped, or nil.
+	Unsupported error
 	// Schema is set by Compile.
 	Schema *schema.Schema
 }
@@ -41,6 +44,8 @@ type Loader struct {
 	Given []string
 	// Described holds the files of descriptor sets by their names. They take precedence over Dirs.
 	Described map[string]string
+	// SkipsEditions treats an import with an unsupported edition like one that isn't found.
+	SkipsEditions bool
 
 	// loaded holds the imports by their names. The value is nil while a file's own imports are being loaded.
 	loaded map[string]*File
@@ -68,14 +73,25 @@ func (l *Loader) Load(path, content string) (*File, error) {
 			continue
 		}
 		imported, err := l.Import(name, path)
+		if l.SkipsEditions && IsUnsupported(err) {
+			f.Unsupported = cmp.Or(f.Unsupported, err)
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
 		if imported != nil {
 			f.Imports = append(f.Imports, imported)
+			f.Unsupported = cmp.Or(f.Unsupported, imported.Unsupported)
 		}
 	}
 	return f, nil
+}
+
+// IsUnsupported reports whether an error is due to the edition of a file.
+func IsUnsupported(err error) bool {
+	_, ok := errors.AsType[*protobuf.EditionError](err)
+	return ok
 }
 
 // Import loads a file by its name, for the file at the path importer. It returns nil if there is none.
@@ -164,7 +180,9 @@ func (f *File) Compile(given []schema.Reference, option string) (err error) {
 	}
 
 	f.Schema, err = schema.Parse(schema.Protobuf, f.Text, refs)
-	if errors.Is(err, protobuf.ErrMissingImport) {
+	if err != nil && f.Unsupported != nil {
+		err = fmt.Errorf("%w. It imports %w", err, f.Unsupported)
+	} else if errors.Is(err, protobuf.ErrMissingImport) {
 		err = ExplainImports(err, f.Text, found, option)
 	}
 	if err != nil {

@@ -29,6 +29,11 @@ const (
 	JSON     Type = "JSON"
 )
 
+// Language returns the name of the language for people, or "" for an unknown type.
+func (t Type) Language() string {
+	return map[Type]string{Avro: "Avro", Protobuf: "Protobuf", JSON: "JSON Schema"}[t]
+}
+
 const (
 	// MaxBytes bounds the text of one schema.
 	MaxBytes = 4 << 20

@@ -13,8 +13,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/twmb/franz-go/pkg/sr"
-
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
@@ -98,6 +96,8 @@ type Decoded struct {
 	Type schema.Type
 	// Name is the full name of the Avro type or Protobuf message, or the JSON Schema's title. It may be empty.
 	Name string
+	// Placement is where the schema ID was found.
+	Placement Placement
 }
 
 // Decode converts a record's key or value to JSON. topic may be empty. The error is ErrNoSchema if the data has no
@@ -110,6 +110,7 @@ func (c *Codec) Decode(ctx context.Context, topic string, part Part, data []byte
 	}
 	key := f.lookupIn(topic, part)
 	d, s, err := c.identify(ctx, key)
+	d.Placement = Envelope{f}.Placement()
 	if err != nil {
 		return d, err
 	}
@@ -120,23 +121,6 @@ func (c *Codec) Decode(ctx context.Context, topic string, part Part, data []byte
 	}
 	if err != nil {
 		return d, fmt.Errorf("the data does not match %s: %w", key, err)
-	}
-	return d, nil
-}
-
-// Identify is like Decode, but only finds out what a deserializer would take the data for. The result has no JSON, and
-// no name if the data identifies none of the schema's Protobuf messages.
-func (c *Codec) Identify(ctx context.Context, topic string, part Part, data []byte, headers []Header) (Decoded, error) {
-	f, err := readFrame(part, data, headers)
-	if err != nil {
-		return Decoded{}, err
-	}
-	d, s, err := c.identify(ctx, f.lookupIn(topic, part))
-	if err != nil {
-		return d, err
-	}
-	if indexes, _, err := f.content(s); err == nil {
-		d.Name = s.Name(indexes)
 	}
 	return d, nil
 }
@@ -218,6 +202,16 @@ func (e *Encoder) ForCopyOf(message string) (*Encoder, error) {
 
 // Encode converts JSON of either style to a key or value that starts with the schema's ID.
 func (e *Encoder) Encode(json []byte) ([]byte, error) {
+	payload, err := e.Payload(json)
+	if err != nil {
+		return nil, err
+	}
+	data, _, err := e.Frame(payload, BeforePayload)
+	return data, err
+}
+
+// Payload is like Encode, but writes no schema ID. The result is not nil, even if it is empty.
+func (e *Encoder) Payload(json []byte) ([]byte, error) {
 	data, err := e.Schema.FromJSON(json, e.indexes, e.style)
 	if err != nil {
 		if e.Schema.Type() == schema.Protobuf { // the user may have meant another message
@@ -225,6 +219,8 @@ func (e *Encoder) Encode(json []byte) ([]byte, error) {
 		}
 		return nil, fmt.Errorf("the data does not match schema %d: %w", e.ID, err)
 	}
-	out, err := new(sr.ConfluentHeader).AppendEncode(make([]byte, 0, len(data)+8), e.ID, e.indexes)
-	return append(out, data...), err
+	if data == nil {
+		data = []byte{}
+	}
+	return data, nil
 }

@@ -1,6 +1,7 @@
 package protobuf
 
 import (
+	"cmp"
 	"encoding/base64"
 	"slices"
 
@@ -23,7 +24,7 @@ func Imports(text string) (paths []string, err error) {
 		}
 		seen[path] = true
 	}
-	return paths, err
+	return paths, cmp.Or(err, checkEdition(file))
 }
 
 // unlinked returns a schema's descriptor, with its type names as they were written.

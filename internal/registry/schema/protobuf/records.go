@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -105,7 +106,7 @@ func (s *Schema) pathTo(name string) (path []int) {
 // It skips fields whose numbers the schema does not know, as every reader does. If only part of the message can be
 // decoded, it returns that part and an error. An Any of an unknown type is shown with its payload in base64.
 func (s *Schema) ToJSON(data []byte, indexes []int, names Names) ([]byte, error) {
-	m, err := s.messageAt(indexes)
+	m, err := s.Message(indexes)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +120,8 @@ type Message struct {
 	types      *dynamicpb.Types
 }
 
-func (s *Schema) messageAt(indexes []int) (_ Message, err error) {
+// Message returns the message at the indexes.
+func (s *Schema) Message(indexes []int) (_ Message, err error) {
 	defer recoverAsError(&err)
 	descriptor, err := s.message(indexes)
 	return Message{descriptor, s.types()}, err
@@ -138,7 +140,20 @@ type UnknownField struct {
 func (t Message) ToJSON(data []byte, names Names) ([]byte, UnknownField, error) {
 	in := &inspection{types: t.types, limit: jsontree.OutputLimit(len(data))}
 	text, err := in.toJSON(t.descriptor, data, names)
-	return text, in.unknownField, err
+	if len(in.unknownFields) == 0 {
+		return text, UnknownField{}, err
+	}
+	return text, in.unknownFields[0], err
+}
+
+// maxUnknownFields is how many distinct unknown fields of a record are reported.
+const maxUnknownFields = 100
+
+// UnknownFields returns the distinct fields that ToJSON skips.
+func (t Message) UnknownFields(data []byte) []UnknownField {
+	in := &inspection{types: t.types, limit: jsontree.OutputLimit(len(data))}
+	_, _ = in.toJSON(t.descriptor, data, Written) // invalid data has the fields that precede the error
+	return in.unknownFields
 }
 
 func (in *inspection) toJSON(of protoreflect.MessageDescriptor, data []byte, names Names) (_ []byte, err error) {
@@ -201,7 +216,7 @@ type inspection struct {
 	// softErr describes the first invalid part. unknownTypeErr describes the first part that is valid but has an unknown
 	// type.
 	softErr, unknownTypeErr error
-	unknownField            UnknownField
+	unknownFields           []UnknownField
 }
 
 func (in *inspection) read(descriptor protoreflect.MessageDescriptor, data []byte, depth int) (proto.Message, error) {
@@ -264,7 +279,10 @@ func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 			break
 		}
 		if f := fields.ByNumber(number); f == nil {
-			in.unknownField = cmp.Or(in.unknownField, UnknownField{string(m.Descriptor().FullName()), int(number)})
+			field := UnknownField{string(m.Descriptor().FullName()), int(number)}
+			if len(in.unknownFields) < maxUnknownFields && !slices.Contains(in.unknownFields, field) {
+				in.unknownFields = append(in.unknownFields, field)
+			}
 		} else if in.softErr == nil {
 			in.softErr = fmt.Errorf("the data of the field %s is not of type %s", f.FullName(), typeName(f))
 		}
@@ -367,7 +385,7 @@ func (in *inspection) single(f protoreflect.FieldDescriptor, v protoreflect.Valu
 // FromJSON converts JSON to a message. Field names may be written as in the .proto file or in lowerCamelCase. If exact
 // is set, it rejects numbers that would be rounded.
 func (s *Schema) FromJSON(text []byte, indexes []int, exact bool) ([]byte, error) {
-	m, err := s.messageAt(indexes)
+	m, err := s.Message(indexes)
 	if err != nil {
 		return nil, err
 	}

@@ -43,14 +43,14 @@ func parseSource(text string, strict bool) (*source, error) {
 	handler := reporter.NewHandler(nil)
 	tree, err := parser.Parse(ownPath, strings.NewReader(text), handler)
 	if err != nil {
-		return nil, cmp.Or(checkPackageAt(err, text), withPosition(err))
+		return nil, cmp.Or(checkEditionOf(text), checkPackageAt(err, text), withPosition(err))
 	}
 	if err := checkTree(tree, text, strict); err != nil {
 		return nil, err
 	}
 	result, err := parser.ResultFromAST(tree, strict, reporter.NewHandler(reporter.NewReporter(unlessTolerated, nil)))
 	if err != nil && !errors.Is(err, reporter.ErrInvalidSource) { // ErrInvalidSource means that all errors were tolerated
-		return nil, withPosition(err)
+		return nil, cmp.Or(checkEditionOf(text), withPosition(err))
 	}
 	file := result.FileDescriptorProto()
 	if err := checkSize(file); err != nil {
