@@ -70,7 +70,7 @@ export async function avroWithoutAnId(open) {
   await shows(page, "tbody td:nth-child(4)", ["FAILED"]);
   assert.deepEqual(await download(page), [exported[1]]);
   await press(page, "Resend");
-  assert.equal(await page.getByLabel("Value as").last().inputValue(), "hex");
+  assert.equal(await page.getByLabel("Value as").last().inputValue(), "schema");
   await press(page, "Cancel");
 
   const colleague = await open(page.url());
@@ -102,4 +102,85 @@ export async function protobufKeysWithoutAnId(open) {
   await page.getByRole("searchbox", { name: "Key" }).fill("42");
   await shows(page, ".panel .match", ["42"]);
   await shows(page, "tbody .open", ["P0 0"]);
+}
+
+/** @param {string} topic @param {number} offset */
+const recordAt = async (topic, offset) =>
+  (await fetch(`${broker}/ui/api/record?topic=${topic}&partition=0&offset=${offset}`)).json();
+
+/** @param {import("./browser.js").Page} page @param {string} label */
+const control = (page, label) => page.getByRole("dialog").getByLabel(label, { exact: true });
+
+/** @param {string} subject @param {string[]} names */
+const registerNote = (subject, ...names) =>
+  register(
+    subject,
+    "AVRO",
+    JSON.stringify({
+      type: "record",
+      name: "Memo",
+      fields: names.map((name) => ({ name, type: "string", default: "" })),
+    }),
+  );
+
+/** @type {Walk} */
+export async function resendKeepsTheSchemaAndThePlaceOfItsId(open) {
+  await registerNote("memos-value", "text");
+  await registerNote("memos-value", "text", "more");
+  const { id, guid } = await (await fetch(`${broker}/registry/subjects/memos-value/versions/1`)).json();
+  const header = { base64: Buffer.from(`01${guid.replaceAll("-", "")}`, "hex").toString("base64") };
+  await createTopic("memos", []);
+  await createTopic("memos-dlq", [{ key: "k", value: binary("\x02a"), headers: { __value_schema_id: header } }]);
+  const page = await open(`${broker}/#/topics/memos-dlq?record=0:0`);
+  await press(page, "Resend");
+  await control(page, "Header value in hex").waitFor();
+  await fill(page, { Value: '{"text": "b"}', Key: "other" });
+  assert.equal(await control(page, "Partition").inputValue(), "");
+  await fill(page, { Key: "k" });
+  assert.equal(await control(page, "Partition").inputValue(), "0");
+  for (const form of ["Null", "JSON with schema"]) await control(page, "Value as").selectOption(form);
+  await fill(page, { Topic: "memos" });
+  await inspect(page, "resend-own");
+  await confirm(page, "Send");
+  const { value, headerCount } = await recordAt("memos", 0);
+  assert.deepEqual([value.hex, value.schema.id, value.schema.placement, headerCount], ["0262", id, "header", 1]);
+}
+
+/** @type {Walk} */
+export async function sendAndResendFollowDecodeAs(open) {
+  await registerNote("bare.Memo", "text");
+  await registerNote("bare.Memo", "text", "more");
+  await createTopic("unframed", [{ key: binary("\x02k"), value: binary("\x02a") }]);
+  await createTopic("texts", []);
+  const format = "schema:1::bare.Memo";
+  const page = await open(`${broker}/#/topics/unframed?record=0:0&keyAs=${format}&valueAs=${format}`);
+  for (const [i, action] of ["Resend", "Send a record"].entries()) {
+    await press(page, action);
+    await fill(page, { Key: '{"text": "l"}', Value: '{"text": "b"}' });
+    await inspect(page, `decoded-as-${i}`);
+    await confirm(page, "Send");
+    const { key, value } = await recordAt("unframed", i + 1);
+    assert.deepEqual([key.hex, value.hex], ["026c", "0262"]);
+  }
+
+  await page.goto(`${broker}/#/topics/unframed?keyAs=long`);
+  await press(page, "Send a record");
+  assert.equal(await control(page, "Key as").inputValue(), "long");
+  await fill(page, { Topic: "texts" });
+  assert.equal(await control(page, "Key as").inputValue(), "text");
+}
+
+/** @type {Walk} */
+export async function manyColumnsScroll(open) {
+  const names = ["order", "customer", "country", "status", "total", "currency", "carrier"];
+  await createTopic("wide", [{ key: "k", value: Object.fromEntries(names.map((name) => [name, `${name}-1042`])) }]);
+  const page = await open(`${broker}/#/topics/wide?${names.map((name) => `column=value.${name}`).join("&")}`);
+  await page.setViewportSize({ width: 1280, height: 760 });
+  await sees(page, "order-1042", "tbody");
+  const clipped = await page
+    .locator("td.chosen")
+    .evaluateAll((cells) => cells.map((cell) => cell.scrollWidth > cell.clientWidth));
+  assert.deepEqual(clipped, Array(names.length).fill(false));
+  await inspect(page, "many-columns");
+  await page.getByRole("columnheader", { name: "Size" }).hover();
 }

@@ -240,7 +240,7 @@ export async function skeletonsAreSentAndTheirFieldsBecomeColumns(open) {
     await press(page, "Send a record");
     await page.getByLabel("Value subject").fill("absent");
     await press(page, "Fill in a skeleton");
-    await sees(page, 'There is no subject "absent"', "dialog");
+    await sees(page, '"absent" (version: latest) is not in the registry', "dialog");
     await page.getByLabel("Value subject").fill(`${topic}-value`);
     await press(page, "Fill in a skeleton");
     const value = page.getByRole("dialog").getByLabel("Value", { exact: true });

@@ -299,10 +299,62 @@ def save_and_restore() -> None:
     assert AvroDeserializer(client())(old, context) == {"id": 7}
 
 
+def console(path: str, body: object = None) -> Any:
+    url = os.environ["REGISTRY"].removesuffix("/registry") + "/ui/api/" + path
+    data = None if body is None else json.dumps(body).encode()
+    with urllib.request.urlopen(urllib.request.Request(url, data, {"Content-Type": "application/json"})) as response:
+        return json.load(response)
+
+
+def edits_in_the_console() -> None:
+    """The deserializers read a record that Resend has edited, wherever its schema ID is."""
+    file = text_format.Parse(
+        """name: "edited.proto" syntax: "proto3" message_type { name: "First" }
+        message_type { name: "Edited" field { name: "id" number: 1 type: TYPE_INT32 label: LABEL_OPTIONAL } }""",
+        descriptor_pb2.FileDescriptorProto(),
+    )
+    pool = descriptor_pool.DescriptorPool()
+    pool.Add(file)
+    edited = message_factory.GetMessageClass(pool.FindMessageTypeByName("Edited"))
+    as_avro = record("Edited", {"name": "id", "type": "long"})
+    as_json = json.dumps({"title": "Edited", "type": "object"})
+    places: dict[str, dict[str, Any]] = {"payload": {}, "header": {"schema.id.serializer": header_schema_id_serializer}}
+    for place, conf in places.items():
+        coders: dict[str, tuple[Callable[..., Any], Coder, Coder]] = {
+            "avro": (dict, AvroSerializer(client(), as_avro, conf=conf), AvroDeserializer(client())),
+            "json": (
+                dict,
+                JSONSerializer(as_json, client(), conf=conf),
+                JSONDeserializer(None, schema_registry_client=client()),
+            ),
+            "protobuf": (
+                edited,
+                ProtobufSerializer(edited, client(), conf),
+                ProtobufDeserializer(edited, schema_registry_client=client()),
+            ),
+        }
+        for language, (make, serialize, deserialize) in coders.items():
+            topic = f"edited-{language}-{place}"
+            assert round_trip(topic, make(id=7), serialize, deserialize) == make(id=7)
+            opened = console(f"record?topic={topic}&partition=0&offset=0")
+            resent = {
+                "partition": 0,
+                "value": {"form": "schema", "own": True, "text": opened["value"]["text"].replace("7", "8")},
+                "headers": [{"before": i} for i in range(opened["headerCount"])],
+                "again": {"topic": topic, "partition": 0, "offset": 0},
+            }
+            console(f"records?topic={topic}", resent)
+            copy = consumer.poll(30)
+            assert copy is not None and bool(copy.headers()) == (place == "header"), topic
+            context = SerializationContext(topic, MessageField.VALUE, copy.headers())
+            assert deserialize(copy.value(), context) == make(id=8), topic
+
+
 if __name__ == "__main__":
     avro()
     json_schema()
     protobuf()
+    edits_in_the_console()
     administration()
     look_ups_under_contracts()
     whole_oneofs()

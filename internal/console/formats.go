@@ -2,8 +2,6 @@ package console
 
 import (
 	"context"
-	"net/http"
-	"strconv"
 	"strings"
 
 	"github.com/kbroker/kbroker/internal/registry/catalog"
@@ -29,36 +27,21 @@ func (c *call) format(param string) (format, error) {
 	if len(parts) < 4 || parts[0] != asSchema {
 		return format{number: text}, checkNumberFormat(text)
 	}
-	if c.cfg.Registry == nil {
-		return format{}, statusErrorf(http.StatusNotFound, "%v", errNoRegistry)
+	version, message, subject := parts[1], parts[2], parts[3]
+	found, err := c.subjectVersion(subject, version)
+	if err != nil {
+		return format{}, err
 	}
-	versionText, message, subject := parts[1], parts[2], parts[3]
-	version := int32(catalog.Latest)
-	if versionText != "latest" {
-		n, err := strconv.ParseInt(versionText, 10, 32)
-		if err != nil || n < 1 {
-			return format{}, invalid("the version must be a positive integer or latest, not %q", versionText)
-		}
-		version = int32(n)
-	}
-
-	var f format
-	err := c.cfg.Registry.Query(c.ctx, func(known *catalog.Catalog) error {
-		v, err := known.Version(known.Unalias(catalog.Qualify(catalog.DefaultContext, subject)), version, catalog.Live)
-		if err != nil {
-			return statusErrorf(http.StatusNotFound,
-				"the subject %q (version: %s) is not in the registry; choose another schema to decode with", subject, versionText)
-		}
+	err = c.cfg.Registry.Query(c.ctx, func(known *catalog.Catalog) error {
 		highest := max(known.HighestIDOfAll(), known.HighestID(catalog.DefaultContext))
 		c.codec = serde.New(assignedIDs{c.cfg.Registry, int(highest)}, schema.Readable)
-		f.ref = schemaRef{ID: int(v.ID), Chosen: true}
-		f.schema, err = known.Parsed(v)
-		return err
+		return nil
 	})
 	if err != nil {
 		return format{}, err
 	}
 
+	f := format{schema: found.Schema, ref: schemaRef{ID: found.ID, Chosen: true, Placement: serde.Nowhere}}
 	if f.indexes, err = f.schema.Indexes(message); err != nil {
 		return format{}, invalid("%v", err)
 	}
@@ -66,13 +49,18 @@ func (c *call) format(param string) (format, error) {
 	return f, nil
 }
 
-// as applies a format. Data keeps its own schema if the registry knows its ID.
+// as applies a format. Data keeps its own schema if the registry knows its ID, unless only the chosen one decodes it.
 func (c content) as(f format) content {
 	hasOwnSchema := c.schema != nil && c.schema.Type != ""
-	if f.schema == nil || c.raw == nil || hasOwnSchema {
+	// Plain data can start like a schema ID, but a header is no coincidence.
+	isCertain := hasOwnSchema && (c.decoded != nil || c.schema.Placement == serde.InHeader)
+	if f.schema == nil || c.raw == nil || isCertain {
 		return c.withNumber(f.number)
 	}
 	document, err := f.schema.ToJSON(c.raw, f.indexes, schema.Readable)
+	if hasOwnSchema && err != nil {
+		return c
+	}
 	c.chosen = new(decodedContent(c.raw, document, f.ref, err))
 	return c
 }

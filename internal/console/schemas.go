@@ -1,11 +1,13 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -51,7 +53,8 @@ func (c *call) decode(r *record, part serde.Part, raw []byte) content {
 		return content{raw: raw, note: "The data appears to start with a schema ID, but cannot be decoded: " +
 			err.Error()}
 	}
-	return decodedContent(raw, d.JSON, schemaRef{ID: d.ID, Type: string(d.Type), Name: d.Name}, err)
+	own := schemaRef{ID: d.ID, Type: string(d.Type), Name: d.Name, Placement: d.Placement}
+	return decodedContent(raw, d.JSON, own, err)
 }
 
 // decodedContent returns the result of decoding raw with a schema. With an error, document has what could be read.
@@ -66,40 +69,34 @@ func decodedContent(raw, document []byte, with schemaRef, err error) content {
 	return content{raw: raw, partial: document, schema: &with, problem: problem + err.Error()}
 }
 
-// encode is like typedInput.bytes, and also supports the "schema" format.
-func (c *call) encode(e typedInput, before []byte) ([]byte, error) {
-	if e.Form != asSchema {
-		return e.bytes(before)
+// subjectVersion returns the schema of a version, which is a number, or "latest" or empty for the latest.
+func (c *call) subjectVersion(subject, version string) (serde.Registered, error) {
+	if c.cfg.Registry == nil {
+		return serde.Registered{}, statusErrorf(http.StatusNotFound, "%v", errNoRegistry)
 	}
-	if c.codec == nil {
-		return nil, fmt.Errorf("cannot be encoded with a schema: %w", errNoRegistry)
+	number := int64(catalog.Latest)
+	if version = cmp.Or(version, "latest"); version != "latest" {
+		var err error
+		if number, err = strconv.ParseInt(version, 10, 32); err != nil || number < 1 {
+			return serde.Registered{}, invalid("the version must be a positive integer or latest, not %q", version)
+		}
 	}
-	encoder, err := c.codec.Encoder(c.ctx, serde.Target{Subject: e.Subject, Message: e.Message})
-	if err != nil {
-		return nil, fmt.Errorf("has no schema to encode it with: %w", err)
+	found, err := c.cfg.Registry.SchemaByVersion(c.ctx, subject, int32(number))
+	if errors.Is(err, serde.ErrNotFound) {
+		err = statusErrorf(http.StatusNotFound, "the subject %q (version: %s) is not in the registry; choose another schema",
+			subject, version)
 	}
-	b, err := encoder.Encode([]byte(e.Text))
-	if err != nil {
-		return nil, fmt.Errorf("cannot be encoded with the selected schema: %w", err)
-	}
-	return b, nil
+	return found, err
 }
 
-// showSkeleton returns a skeleton of the latest schema of the "subject" parameter, for the "schema" format. As in the
-// registry's own API, reading a schema needs no permission.
+// showSkeleton returns a skeleton of the schema of the "subject" and "version" parameters, for the "schema" format. As
+// in the registry's own API, reading a schema needs no permission.
 func (c *call) showSkeleton() (any, error) {
-	if c.cfg.Registry == nil {
-		return nil, statusErrorf(http.StatusNotFound, "%v", errNoRegistry)
-	}
-	subject := c.query.Get("subject")
-	latest, err := c.cfg.Registry.LatestSchema(c.ctx, subject)
-	if errors.Is(err, serde.ErrNotFound) {
-		return nil, statusErrorf(http.StatusNotFound, "there is no subject %q", subject)
-	}
+	found, err := c.subjectVersion(c.query.Get("subject"), c.query.Get("version"))
 	if err != nil {
 		return nil, err
 	}
-	skeleton, err := latest.Schema.Skeleton(c.query.Get("message"))
+	skeleton, err := found.Schema.Skeleton(c.query.Get("message"))
 	if err != nil {
 		return nil, invalid("%v", err)
 	}

@@ -15,14 +15,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	jsonrecord "github.com/kbroker/kbroker/internal/control/record"
+	"github.com/kbroker/kbroker/internal/registry/serde"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
 // typedInput is a key, value or header value as entered by the user.
 type typedInput struct {
 	Form, Text string
-	// Subject selects the schema for the "schema" format. Message selects a Protobuf message, and defaults to the first.
-	Subject, Message string
+	// The other fields are for the "schema" format. Own selects the schema and message of the record that is being resent.
+	// Otherwise, Version defaults to the subject's latest, and Message to the resent record's or the first.
+	Own                       bool
+	Subject, Version, Message string
+	Placement                 serde.Placement
 }
 
 // bytes returns the bytes to produce. before holds the original bytes if a record is being resent.
@@ -118,15 +123,7 @@ func (c *call) sendRecord() (any, error) {
 				"now, for example because the topic was re-created. Open the record again", before.offset, before.partitionID)
 		}
 	}
-	key, err := c.encode(in.Key, before.key)
-	if err != nil {
-		return nil, invalid("the key %v", err)
-	}
-	value, err := c.encode(in.Value, before.value)
-	if err != nil {
-		return nil, invalid("the value %v", err)
-	}
-	headers, err := in.headers(before)
+	key, value, headers, err := c.encodeRecord(&in, before)
 	if err != nil {
 		return nil, err
 	}
@@ -148,13 +145,40 @@ func (c *call) sendRecord() (any, error) {
 	return map[string]int64{"partition": int64(n), "offset": offset}, err
 }
 
-func (in *newRecord) headers(before *record) (headers []batch.RecordHeader, err error) {
-	var had []batch.RecordHeader
+// encodeRecord returns the bytes of a record. before is the record that is being resent, or else empty. The parameters
+// "keyAs" and "valueAs" have the formats in which the user has seen it.
+func (c *call) encodeRecord(in *newRecord, before *record) (key, value []byte, _ []batch.RecordHeader, err error) {
+	keyAs, keyErr := c.format("keyAs")
+	valueAs, valueErr := c.format("valueAs")
+	var had []jsonrecord.Header
 	for name, value := range before.headers.All() {
-		had = append(had, batch.RecordHeader{Key: string(name), Value: value})
+		had = append(had, jsonrecord.Header{Key: string(name), Value: value})
 	}
+	headers, err := in.headers(had)
+	if err := cmp.Or(keyErr, valueErr, err); err != nil {
+		return nil, nil, nil, err
+	}
+
+	newKey, err := c.encode(serde.Key, in.Key, resent{c.decodeKey(before).as(keyAs), before.Topic, had})
+	if err != nil {
+		return nil, nil, nil, invalid("the key %v", err)
+	}
+	newValue, err := c.encode(serde.Value, in.Value, resent{c.decodeValue(before).as(valueAs), before.Topic, had})
+	if err != nil {
+		return nil, nil, nil, invalid("the value %v", err)
+	}
+
+	var all []batch.RecordHeader
+	for _, h := range newValue.Headers(newKey.Headers(headers)) {
+		all = append(all, batch.RecordHeader{Key: h.Key, Value: h.Value})
+	}
+	return newKey.Data, newValue.Data, all, nil
+}
+
+// headers returns the headers of the form. had holds those of the record that is being resent.
+func (in *newRecord) headers(had []jsonrecord.Header) (headers []jsonrecord.Header, err error) {
 	for _, h := range in.Headers {
-		var header batch.RecordHeader
+		var header jsonrecord.Header
 		if h.Before != nil {
 			if *h.Before < 0 || *h.Before >= len(had) {
 				return nil, invalid("the original record has no header number %d", *h.Before)

@@ -7,7 +7,8 @@ import { badge, h, muted } from "./dom.js";
 /**
  * @typedef {{form: "null" | "text" | "json" | "hex" | "schema" | "integer" | "long" | "double", text: string, skipped?:
  *   boolean, cut?: boolean, marks?: Marks, bytes: number, hex?: string, hexMarks?: Marks, excerpt?: Datum, schema?:
- *   {id: number, type: string, name?: string, chosen?: boolean}, problem?: string, note?: string}} Datum
+ *   {id: number, type: string, name?: string, chosen?: boolean, placement: string}, problem?: string, note?: string}}
+ *   Datum
  */
 
 /** The formats of Java's serializers for numbers. @type {Record<string, {label: string, size: number}>} */

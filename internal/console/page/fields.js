@@ -88,7 +88,7 @@ export function fieldColumns(page) {
   const all = page.all("column").map((column) => parse(column).names);
   return all.map((names, i) => ({
     head: headOf(names, all),
-    look: "mono",
+    look: "mono chosen",
     cell: (r) => (r.cells?.[i] ? h("span", { title: r.cells[i].text }, brief(r.cells[i])) : muted("–")),
   }));
 }

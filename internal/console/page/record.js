@@ -65,11 +65,6 @@ export async function recordPanel(page, id) {
   const formats = topicFormats(topic, page);
   /** @type {Opened} */
   const r = await get("record", { ...query, ...page.pick(...panelParams) });
-  // Resend edits the stored form, because encoding with the chosen schema would add its ID.
-  const isDecodedByChoice = r.key.schema?.chosen || r.value.schema?.chosen;
-  const numbers = Object.fromEntries(Object.entries(formats).filter(([, format]) => format in numberForms));
-  /** @type {Opened} */
-  const stored = about.writes && isDecodedByChoice ? await get("record", { ...query, ...numbers }) : r;
   /** @param {Datum} d */
   const short = (d) =>
     d.form === "null" ? muted("null") : [d.form === "hex" && "0x", marked(d.text, d.marks), d.cut && "…"];
@@ -78,7 +73,7 @@ export async function recordPanel(page, id) {
     h(
       "div",
       "actions",
-      about.writes && button("Resend", () => sendRecord(topic, formats, stored), "small"),
+      about.writes && button("Resend", () => sendRecord(topic, formats, r), "small"),
       button("Copy link", () => copy(link), "small"),
       h(
         "a",

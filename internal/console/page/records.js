@@ -32,7 +32,7 @@ const place = (r) => `${r.partition}:${r.offset}`;
 /** @type {import("./lists.js").Column<Row>} */
 const headerColumn = {
   head: "Header",
-  look: "mono",
+  look: "value mono",
   cell: ({ header }) => header && [h("small", "clipped", brief(header.name)), brief(header.value)].flat(),
 };
 
@@ -45,7 +45,10 @@ function columns(page) {
   /** @param {string} search */
   const minor = (search) => (chosen.length > 0 && !page.get(search) ? "minor" : "");
   /** @type {import("./lists.js").Column<Row>[]} */
-  const [first, ...others] = [...chosen, { head: "Value", look: `mono ${minor("q")}`, cell: (r) => brief(r.value) }];
+  const [first, ...others] = [
+    ...chosen,
+    { head: "Value", look: `value mono ${minor("q")}`, cell: (r) => brief(r.value) },
+  ];
   return [
     {
       head: "Offset",

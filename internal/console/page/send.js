@@ -1,18 +1,19 @@
 // The dialog that produces a new record, or a copy of an existing one.
 
-import { get, post, reason } from "./api.js";
+import { post, reason } from "./api.js";
 import { indented } from "./code.js";
-import { numberForms } from "./datum.js";
-import { button, h, icon, notice, patch } from "./dom.js";
+import { numberForms, schemaChoice } from "./datum.js";
+import { button, h, icon, muted } from "./dom.js";
+import { topicFormats } from "./fields.js";
 import { bytes } from "./format.js";
 import { dialog, field, input, select } from "./forms.js";
 import { about, link } from "./page.js";
-import { subjectField } from "./subject_field.js";
+import { schemaFields } from "./schema_fields.js";
 
 /** @typedef {import("./datum.js").Datum} Datum */
 /** @typedef {import("./record.js").Opened} Opened */
 
-/** The height to which a text area grows for a skeleton. */
+/** The height to which the text area of a header grows. */
 const maxRows = 14;
 
 /**
@@ -48,13 +49,15 @@ function keepLineBreaks(area, original) {
 /** @param {number} rows @param {import("./dom.js").Attributes} more */
 const textArea = (rows, more) => h("textarea", { rows, spellcheck: "false", autocapitalize: "off", ...more });
 
+/** Returns the form that a topic's format asks for, if any. @param {string} format */
+const formOf = (format) => (format in numberForms ? format : schemaChoice(format) && "schema");
+
 /**
  * The fields of a key or value. When a record is resent, unedited parts keep their bytes.
  * @param {"Key" | "Value"} label @param {string} topic
  * @param {string} format The topic's format, or "". @param {Datum} [was]
  */
 function partFields(label, topic, format, was) {
-  const numberForm = format in numberForms ? format : "";
   /** @type {[string, string][]} */
   const forms = [
     ["text", "Text"],
@@ -66,91 +69,59 @@ function partFields(label, topic, format, was) {
   forms.push(["null", "Null"]);
   if (about.schemas) forms.splice(2, 0, ["schema", "JSON with schema"]);
   if (was?.cut) forms.unshift(["before", "Unchanged"]);
-  const form = select(forms, was?.cut ? "before" : (was?.form ?? (numberForm || "text")), `${label} as`);
+  const form = select(forms, was?.cut ? "before" : (was?.form ?? formOf(format) ?? "text"), `${label} as`);
   const text = textArea(label === "Key" ? 1 : 8, { class: "mono" });
   const readText = keepLineBreaks(text, !was || was.cut ? "" : was.form === "schema" ? indented(was.text) : was.text);
-  /** Whether the format is decided. Until then, it follows the topic's subject. */
-  let chosen = Boolean(was || numberForm);
-  let usualSubject = `${topic}-${label.toLowerCase()}`;
-  const subjects = subjectField(usualSubject, (found) => {
-    messageField.hidden = Boolean(found) && found?.schemaType !== "PROTOBUF";
-    if (!chosen) form.value = found ? "schema" : "text";
+  /** Whether the form is decided. Until then, it follows the topic's format, or else its subject. */
+  let chosen = Boolean(was);
+  const schema = schemaFields(label, text, was, (hasSubject) => {
+    if (!chosen) form.value = formOf(format) ?? (hasSubject ? "schema" : "text");
     changed();
   });
-  const subject = subjects.control;
-  const message = input(was?.schema?.type === "PROTOBUF" ? was.schema.name : "", {
-    placeholder: "First in the schema",
-  });
-  const messageField = field("Protobuf message", message);
-  const problem = h("div", { role: "alert" });
-  let [typed, filled] = ["", ""];
-  const undo = button("Restore my text", () => {
-    [text.value, undo.hidden] = [typed, true];
-    text.focus();
-  });
-  undo.hidden = true;
-  async function fillSkeleton() {
-    patch(problem);
-    try {
-      const skeleton = await get("skeleton", { subject: subject.value.trim(), message: message.value.trim() });
-      if (text.value.trim() && text.value !== filled) [typed, undo.hidden] = [text.value, false];
-      text.value = filled = indented(skeleton.text);
-      text.rows = Math.min(Math.max(text.rows, text.value.split("\n").length), maxRows);
-      text.setSelectionRange(0, 0);
-      text.focus();
-    } catch (why) {
-      patch(problem, notice(reason(why)));
-    }
-  }
-  const skeleton = button("Fill in a skeleton", fillSkeleton);
-  skeleton.title = `Replaces the ${label.toLowerCase()} with the fields of the subject's latest schema`;
-  const schema = h(
-    "div",
-    {},
-    h("div", "row ends", field(`${label} subject`, subject), messageField, skeleton, undo),
-    subjects.suggestions,
-    problem,
-  );
-  const state = () => JSON.stringify([form.value, text.value, subject.value === usualSubject, message.value]);
+  schema.setTopic(topic, format);
+  const state = () => JSON.stringify([form.value, text.value, schema.state()]);
   const untouched = state();
-  for (const control of [form, subject]) control.addEventListener("input", () => (chosen = true));
+  const isEdited = () => state() !== untouched;
+  for (const control of [form, schema.element]) control.addEventListener("input", () => (chosen = true));
+  /** The text that a form without text has hidden. */
+  let hiddenText = "";
   text.addEventListener("input", () => {
-    if (form.value === "null" || form.value === "before") form.value = "text";
+    if (form.value === "null" || form.value === "before") [form.value, hiddenText] = ["text", ""];
   });
-  if (about.schemas) subjects.lookUp();
   function changed() {
-    schema.hidden = form.value !== "schema";
+    schema.element.hidden = form.value !== "schema";
     /** @type {Record<string, string>} */
     const placeholders = { before: `The original ${bytes(was?.bytes ?? 0)}, too large to show`, null: "null" };
     text.placeholder = placeholders[form.value] ?? (label === "Value" ? "" : was ? "Empty" : "None");
-    if (form.value in placeholders) text.value = "";
+    if (form.value in placeholders) [hiddenText, text.value] = [text.value || hiddenText, ""];
+    else if (hiddenText) [text.value, hiddenText] = [hiddenText, ""];
   }
   const box = field(label, text);
   box.classList.add("with-form");
   box.insertBefore(form, text);
   return {
-    element: h("div", "stack", box, schema),
+    element: h("div", "stack", box, schema.element),
     text,
     changed,
-    /** The subject follows the topic, unless the user has entered another. @param {string} name */
-    setTopic(name) {
-      const follows = subject.value === usualSubject;
-      usualSubject = `${name}-${label.toLowerCase()}`;
-      if (follows) subject.value = usualSubject;
-      if (about.schemas) subjects.lookUp();
+    isEdited,
+    /** What the user hasn't chosen follows the topic. @param {string} name @param {string} itsFormat */
+    setTopic(name, itsFormat) {
+      format = itsFormat;
+      if (!chosen) form.value = formOf(format) ?? (form.value === "schema" ? "schema" : "text");
+      schema.setTopic(name, format);
     },
     async entered() {
-      if (was && state() === untouched) return { form: "before" };
+      if (was && !isEdited()) return { form: "before" };
       if (text.placeholder === "None" && text.value === "") return { form: "null" };
-      if (!chosen)
-        await subjects.settled().catch((why) => {
+      if (!chosen && !formOf(format))
+        await schema.settled().catch((why) => {
           chosen = true;
           throw new Error(
-            `nothing was sent, because it is unknown whether ${usualSubject} exists. ` +
+            `nothing was sent, because it is unknown whether ${schema.entered().subject} exists. ` +
               `Check the format, and send again. ${reason(why)}`,
           );
         });
-      return { form: form.value, text: readText(), subject: subject.value.trim(), message: message.value.trim() };
+      return { form: form.value, text: readText(), ...schema.entered() };
     },
   };
 }
@@ -163,8 +134,9 @@ function headerFields(had) {
   /** @param {Opened["headers"][number]} [was] @param {number} [before] */
   const add = (was, before) => {
     const name = input(was?.name.text, { "aria-label": "Header name", placeholder: "Name" });
+    const isHex = was?.value.form === "hex";
     const value = textArea(1, {
-      "aria-label": "Header value",
+      "aria-label": isHex ? "Header value in hex" : "Header value",
       placeholder: was?.value.form === "null" ? "null" : "Value",
       readonly: was?.value.cut,
     });
@@ -176,6 +148,7 @@ function headerFields(had) {
       "row",
       name,
       value,
+      isHex && muted("Hex"),
       button(
         icon("close"),
         () => {
@@ -189,11 +162,10 @@ function headerFields(had) {
     name.readOnly = Boolean(was?.name.cut);
     readers.set(row, () => {
       if (!was && !name.value && !value.value) return null;
-      const form = was?.value.form === "hex" ? "hex" : "text";
       return {
         before,
         name: was && name.value === untouched[0] ? null : name.value,
-        value: was && value.value === untouched[1] ? null : { form, text: readValue() },
+        value: was && value.value === untouched[1] ? null : { form: isHex ? "hex" : "text", text: readValue() },
       };
     });
     rows.append(row);
@@ -214,9 +186,15 @@ function headerFields(had) {
 export function sendRecord(topic, formats, was) {
   const to = input(topic, { required: true });
   const partition = input(was?.partition ?? "", { type: "number", min: 0, max: 2 ** 31 - 1, placeholder: "By key" });
+  /** Whether the partition is still the resent record's, which suits only its key. */
+  let isPrefilled = Boolean(was);
+  partition.oninput = () => (isPrefilled = false);
   to.oninput = () => {
-    partition.value = "";
-    for (const part of [key, value]) part.setTopic(to.value.trim());
+    [partition.value, isPrefilled] = ["", false];
+    const name = to.value.trim();
+    const { keyAs, valueAs } = name === topic ? formats : topicFormats(name);
+    key.setTopic(name, keyAs);
+    value.setTopic(name, valueAs);
   };
   const key = partFields("Key", topic, formats.keyAs, was?.key);
   const value = partFields("Value", topic, formats.valueAs, was?.value);
@@ -242,13 +220,14 @@ export function sendRecord(topic, formats, was) {
     changed() {
       key.changed();
       value.changed();
+      if (isPrefilled) partition.value = key.isEdited() ? "" : String(was?.partition);
     },
     async run() {
       const name = to.value.trim();
       /** @type {{partition: number, offset: number}} */
       const at = await post(
         "records",
-        { topic: name },
+        { topic: name, ...(was && formats) },
         {
           partition: partition.value === "" ? null : Number(partition.value),
           key: await key.entered(),

@@ -1,0 +1,80 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+
+	jsonrecord "github.com/kbroker/kbroker/internal/control/record"
+	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+)
+
+// resent is the key or value of the record that is being resent, as the user has seen it. It is zero for a new record.
+type resent struct {
+	content
+	topic   string
+	headers []jsonrecord.Header
+}
+
+// encode is like typedInput.bytes, and also supports the "schema" format.
+func (c *call) encode(part serde.Part, in typedInput, before resent) (jsonrecord.Encoded, error) {
+	if in.Form != asSchema {
+		data, err := in.bytes(before.raw)
+		return jsonrecord.Encoded{Data: data}, err
+	}
+	if c.cfg.Registry == nil {
+		return jsonrecord.Encoded{}, fmt.Errorf("cannot be encoded with a schema: %w", errNoRegistry)
+	}
+	choice, err := c.choiceOf(in)
+	if err != nil {
+		return jsonrecord.Encoded{}, err
+	}
+
+	encoder := jsonrecord.NewEncoder(c.cfg.Registry, jsonrecord.Frontend{IsForm: true,
+		MessageOption: func(serde.Part) string { return "the field Protobuf message" }})
+	return encoder.Encode(c.ctx, jsonrecord.Request{Topic: before.topic, Part: part, Given: before.editedTo(in.Text),
+		Headers: before.headers, HasNoID: before.chosen != nil, Choice: choice})
+}
+
+// choiceOf returns the schema that a form selects, which is never the zero Choice.
+func (c *call) choiceOf(in typedInput) (jsonrecord.Choice, error) {
+	choice := jsonrecord.Choice{Own: in.Own, Placement: in.Placement}
+	switch in.Placement {
+	case "", serde.BeforePayload, serde.InHeader, serde.Nowhere:
+	default:
+		return choice, fmt.Errorf("has the unknown placement %q of its schema ID: it must be payload, header or none",
+			in.Placement)
+	}
+	if in.Own {
+		return choice, nil
+	}
+	if in.Subject == "" {
+		return choice, errors.New("has no schema to encode it with: enter a subject")
+	}
+
+	found, err := c.subjectVersion(in.Subject, in.Version)
+	if err != nil {
+		return choice, fmt.Errorf("has no schema to encode it with: %w", err)
+	}
+	choice.Target = serde.Target{Subject: in.Subject, ID: found.ID, Message: in.Message}
+	return choice, nil
+}
+
+// editedTo returns the key or value with the JSON that the user has entered.
+func (r resent) editedTo(text string) jsonrecord.Part {
+	shown := r.content
+	if r.chosen != nil {
+		shown = *r.chosen
+	}
+	document := append(jsonrecord.Data{}, text...) // even an empty text isn't null
+	if shown.readable() == nil {
+		return jsonrecord.Part{Data: document}
+	}
+
+	edited := jsonrecord.Part{Data: r.raw, Decoded: document,
+		Origin: jsonrecord.Origin{Type: schema.Type(shown.schema.Type), Name: shown.schema.Name}}
+	if shown.decoded == nil {
+		edited.Decoded, edited.Partial = nil, document
+	}
+	return edited
+}
