@@ -310,7 +310,7 @@ def edits_in_the_console() -> None:
     """The deserializers read a record that Resend has edited, wherever its schema ID is."""
     file = text_format.Parse(
         """name: "edited.proto" syntax: "proto3" message_type { name: "First" }
-        message_type { name: "Edited" field { name: "id" number: 1 type: TYPE_INT32 label: LABEL_OPTIONAL } }""",
+        message_type { name: "Edited" field { name: "id" number: 1 type: TYPE_INT64 label: LABEL_OPTIONAL } }""",
         descriptor_pb2.FileDescriptorProto(),
     )
     pool = descriptor_pool.DescriptorPool()
@@ -335,7 +335,8 @@ def edits_in_the_console() -> None:
         }
         for language, (make, serialize, deserialize) in coders.items():
             topic = f"edited-{language}-{place}"
-            assert round_trip(topic, make(id=7), serialize, deserialize) == make(id=7)
+            original = make(id=7 * 10**12)  # the Avro deserializer rejects a payload of under six bytes
+            assert round_trip(topic, original, serialize, deserialize) == original
             opened = console(f"record?topic={topic}&partition=0&offset=0")
             resent = {
                 "partition": 0,
@@ -347,7 +348,7 @@ def edits_in_the_console() -> None:
             copy = consumer.poll(30)
             assert copy is not None and bool(copy.headers()) == (place == "header"), topic
             context = SerializationContext(topic, MessageField.VALUE, copy.headers())
-            assert deserialize(copy.value(), context) == make(id=8), topic
+            assert deserialize(copy.value(), context) == make(id=8 * 10**12), topic
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@ import { schemaFields } from "./schema_fields.js";
 /** @typedef {import("./datum.js").Datum} Datum */
 /** @typedef {import("./record.js").Opened} Opened */
 
-/** The height to which the text area of a header grows. */
+/** The height to which a text area grows for the text of a resent record. */
 const maxRows = 14;
 
 /**
@@ -72,6 +72,7 @@ function partFields(label, topic, format, was) {
   const form = select(forms, was?.cut ? "before" : (was?.form ?? formOf(format) ?? "text"), `${label} as`);
   const text = textArea(label === "Key" ? 1 : 8, { class: "mono" });
   const readText = keepLineBreaks(text, !was || was.cut ? "" : was.form === "schema" ? indented(was.text) : was.text);
+  if (was?.form === "schema") text.rows = Math.min(Math.max(text.rows, text.value.split("\n").length), maxRows);
   /** Whether the form is decided. Until then, it follows the topic's format, or else its subject. */
   let chosen = Boolean(was);
   const schema = schemaFields(label, text, was, (hasSubject) => {

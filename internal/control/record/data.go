@@ -1,6 +1,6 @@
 // Package record defines the parts of a record as the control API reads and writes them, and decodes every JSON form of
-// a record that kbroker exports. Its Encoder turns them into bytes for kbroker produce, the control API, setup files and
-// the console.
+// a record that kbroker exports. Its Encoder turns them into bytes for kbroker produce, the control API, setup files
+// and the console.
 package record
 
 import (

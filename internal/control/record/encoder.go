@@ -233,7 +233,9 @@ func (e *Encoder) checkCopy(ctx context.Context, r Request, o original) error {
 	case given.shown() == nil, read.shows(given.shown()), read.isQuotedIn(given):
 		return nil
 	case given.isPartial():
-		return fmt.Errorf("%w. %s", e.partlyDecoded(r), unchecked)
+		return fmt.Errorf("was only partly decoded, and the target reads its original bytes as %s. Either the JSON was "+
+			"edited, or the schema ID %s means another version of the schema in the target's registry. To keep an edit, "+
+			"%s. %s", read, name, e.replacement(r.Part), unchecked)
 	default:
 		return fmt.Errorf("differs from its original bytes, which the target reads as %s. Either the JSON was edited, "+
 			"or the schema ID %s means another version of the schema in the target's registry. To encode the JSON, name "+
