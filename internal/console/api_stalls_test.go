@@ -11,8 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/base/unread"
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/control/faults"
 	"github.com/kbroker/kbroker/internal/localcluster"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -201,6 +204,77 @@ func TestGroup_is_not_stalled_at_markers_of_a_slow_broker(t *testing.T) {
 		time.Sleep(settleTime)
 
 		f.fail(faults.Rule{API: "Fetch", Delay: 110 * time.Millisecond, Times: faults.Always})
+		f.expect("GET about", `{}`) // starts the sampling
+		time.Sleep(settleTime)
+		f.expect("GET groups", `{"still": 0, "rows": [{"lag": 0}]}`)
+	})
+}
+
+// abort writes an aborted transaction to orders.
+func (f *fixture) abort(records, bytesEach int) {
+	var all []*kgo.Record
+	for range records {
+		all = append(all, &kgo.Record{Topic: "orders", Value: make([]byte, bytesEach)})
+	}
+	testkit.Transact(f.t, f.newClient(kgo.TransactionalID("aborting")), kgo.TryAbort, all...)
+	time.Sleep(time.Second) // for the marker
+}
+
+// namedByCommand returns the IDs of the transactions that kbroker group describe names for a group at offset 0.
+func (f *fixture) namedByCommand(end int64) (ids []string) {
+	for _, b := range lookup.BlockingTransactions(f.t.Context(), f.client, []lookup.Position{{Topic: "orders", End: end}}) {
+		ids = append(ids, b.ID)
+	}
+	return ids
+}
+
+func TestGroup_looks_past_aborted_records_as_the_command_does(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.commit("g", "orders", 0, 0)
+		f.join("g", eager())
+		f.abort(20, 100_000)
+		f.expect("GET about", `{}`) // starts the sampling
+		time.Sleep(settleTime)
+		f.expect("GET groups", `{"still": 0, "rows": [{"lag": 0}]}`)
+
+		open := f.begin("shop", "one")
+		time.Sleep(settleTime)
+		f.expect("GET group?group=g", `{"list": {"rows": [{"blockedBy": {"offset": 21, "id": "shop"}}]}}`)
+		expect.Equal(f.t, "transactions that the command names", f.namedByCommand(22), []string{"shop"})
+
+		testkit.Check(f.t, open.EndTransaction(f.t.Context(), kgo.TryAbort))
+		time.Sleep(settleTime)
+		f.expect("GET groups", `{"still": 0, "rows": [{"lag": 0}]}`)
+
+		f.produce("orders", 0, "unread")
+		f.begin("shop", "two")
+		time.Sleep(settleTime)
+		f.expect("GET groups", `{"still": 1}`)
+		f.expect("GET group?group=g", `{"list": {"rows": [{"blockedBy": null, "causeUnknown": null}]}}`)
+		expect.Equal(f.t, "transactions that the command names behind a record", f.namedByCommand(25), nil)
+	})
+}
+
+func TestGroup_has_an_unknown_cause_beyond_the_limit_of_the_search(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		const records = unread.MaxBytes/500_000 + 5
+		f.commit("g", "orders", 0, 0)
+		f.abort(records, 500_000)
+		f.begin("shop", "one")
+		f.join("g", eager()).PauseFetchTopics("orders")
+		f.expect("GET about", `{}`) // starts the sampling
+		time.Sleep(settleTime)
+		f.expect("GET group?group=g", `{"list": {"rows": [{"blockedBy": null, "causeUnknown": true}]}}`)
+		expect.Equal(f.t, "transactions that the command names", f.namedByCommand(records+2), nil)
+	})
+}
+
+func TestGroup_that_has_passed_an_open_transaction_is_not_stalled_at_a_marker(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.begin("shop", "one")
+		f.abort(1, 1)
+		f.commit("g", "orders", 0, 2)
+		f.join("g", eager())
 		f.expect("GET about", `{}`) // starts the sampling
 		time.Sleep(settleTime)
 		f.expect("GET groups", `{"still": 0, "rows": [{"lag": 0}]}`)

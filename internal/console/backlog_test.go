@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/unread"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
@@ -44,8 +45,11 @@ func watch(seconds, interval int64, markersFrom func(second int64) int64, partit
 		}
 		now := start.Add(time.Duration(second) * time.Second)
 		if second%interval == 0 {
-			s = s.next(now, []*group{describe()}, func(_ partitionID, unread span) (bool, bool) {
-				return markersFrom != nil && unread.start >= markersFrom(second), true
+			s = s.next(now, []*group{describe()}, func(id partitionID, f unread.Fetch) (unread.Fetched, error) {
+				if markersFrom != nil && f.Offset >= markersFrom(second) {
+					return unread.Fetched{Next: partitions[id.Partition].end(second)}, nil
+				}
+				return findRecord(id, f)
 			})
 		}
 

@@ -61,6 +61,8 @@ type progress struct {
 	// BlockedBy is an open transaction that may withhold the next record from read_committed consumers. It is set only in
 	// a stalled partition, or before the group's first commit.
 	BlockedBy *openTransaction `json:"blockedBy,omitempty"`
+	// CauseUnknown is set in a stalled partition if neither a record nor an open transaction has been found ahead.
+	CauseUnknown bool `json:"causeUnknown,omitempty"`
 	// oldestOpen is the partition's oldest open transaction, wherever it starts. Only the sampler sets it.
 	oldestOpen *openTransaction
 	// ownerID is the member ID of the owner, or "". Members may share a client ID.

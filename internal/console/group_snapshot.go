@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/unread"
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
@@ -17,7 +18,8 @@ const (
 	watchTimeout   = 5 * time.Minute
 	maxSamples     = 120
 	// A lag of up to maxMarkers offsets may consist only of transaction markers, in which case the group has nothing to
-	// read. To find out, the sampler fetches those offsets, in at most maxPeeks partitions per snapshot.
+	// read. To find out, the sampler fetches those offsets, in at most maxPeeks partitions per snapshot. Where a group
+	// with members hasn't moved, unread.MaxBytes is the limit instead.
 	maxMarkers = 8
 	maxPeeks   = 50
 )
@@ -72,16 +74,7 @@ func (s *groupSampler) run(ctx context.Context) {
 		groups, problems := s.kafka.allGroups(ctx)
 		previous := s.latest()
 		s.kafka.addOpenTransactions(ctx, groups, previous)
-		lastPeek := time.Now().Add(statsTimeout)
-		snapshot := previous.next(began, groups, func(id partitionID, unread span) (empty, peeked bool) {
-			if time.Now().After(lastPeek) {
-				return false, false
-			}
-			ctx, cancel := context.WithTimeout(ctx, statsTimeout)
-			defer cancel()
-			r, err := s.kafka.first(ctx, id, unread, func(r *record) bool { return r.transaction != aborted })
-			return r == nil && err == nil, true
-		})
+		snapshot := previous.next(began, groups, s.kafka.prober(ctx))
 		snapshot.problems = problems
 		s.mu.Lock()
 		close(s.next)
@@ -142,10 +135,8 @@ func (s *groupSampler) recent(ctx context.Context) *groupSnapshot {
 	}
 }
 
-// next computes the snapshot that follows s. nothingIn reports whether an offset range has no records visible to
-// consumers. If it has no time left to peek, the next snapshot asks again.
-func (s *groupSnapshot) next(now time.Time, groups []*group,
-	nothingIn func(partitionID, span) (empty, peeked bool)) *groupSnapshot {
+// next computes the snapshot that follows s.
+func (s *groupSnapshot) next(now time.Time, groups []*group, probe prober) *groupSnapshot {
 	// Too much time has passed since the previous snapshot to know what happened in between, so its history isn't used.
 	if now.Sub(s.startedAt) > watchTimeout {
 		s = &groupSnapshot{}
@@ -155,13 +146,6 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 		samples: make(map[string][]sample, len(groups)), stalls: map[groupPartition]stall{},
 		backlogs: map[groupPartition]backlog{}}
 	peeks := 0
-	peek := func(id partitionID, unread span) (empty, peeked bool) {
-		if peeks == maxPeeks {
-			return false, false
-		}
-		peeks++
-		return nothingIn(id, unread)
-	}
 	for _, g := range groups {
 		for i, p := range g.Progress {
 			if i == 0 || g.Progress[i-1].Topic != p.Topic {
@@ -171,12 +155,12 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 				continue
 			}
 
-			at := groupPartition{g.Name, p.partitionID}
-			w, known := s.stalls[at]
-			moved := w.next != p.Next
-			mayHaveVisibleRecords := w.noVisibleRecords && w.end != p.End // the log has grown since it was peeked
-			if !known || moved || mayHaveVisibleRecords {
-				w = stall{next: p.Next, firstEnd: p.End, since: now}
+			w, unmoved := s.stallAt(g, p)
+			unmoved = unmoved && p.End >= w.end // or else the log was truncated
+			if unmoved {
+				w = w.follow(p, now)
+			} else {
+				w = stall{next: p.Next, end: p.End, firstEnd: p.End, since: now, search: unread.From(p.Next)}
 			}
 			// A consumer that has never committed may have started at the log end offset, so its lag may not be real. It counts
 			// as stalled only if new records arrive and it still doesn't commit.
@@ -184,15 +168,19 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 			if len(g.Members) == 0 || lagUncertain {
 				w.since = now
 			}
-			w.end = p.End
-			if !w.peeked && p.Lag <= maxMarkers {
-				w.noVisibleRecords, w.peeked = peek(p.partitionID, span{p.Next, p.End})
+
+			mayFetch := unmoved && len(g.Members) > 0
+			needsPeek := !mayFetch && p.Lag <= maxMarkers && !w.searched
+			if needsPeek && peeks < maxPeeks {
+				mayFetch = true
+				peeks++
 			}
-			w.noteTransaction(p.oldestOpen, now, func(gap span) bool {
-				empty, _ := peek(p.partitionID, gap)
-				return empty
-			})
-			snapshot.stalls[at] = w
+			var fetch func(unread.Fetch) (unread.Fetched, error)
+			if mayFetch {
+				fetch = func(f unread.Fetch) (unread.Fetched, error) { return probe(p.partitionID, f) }
+			}
+			w.diagnose(p.oldestOpen, now, fetch)
+			snapshot.stalls[groupPartition{g.Name, p.partitionID}] = w
 		}
 		snapshot.followBacklogs(g, s.backlogs)
 		snapshot.markStalled(g, now)
@@ -245,7 +233,7 @@ func (s *groupSnapshot) stallAt(g *group, p progress) (w stall, ok bool) {
 
 // visibleLag returns a partition's lag, or 0 if that consists only of transaction markers or aborted records.
 func (s *groupSnapshot) visibleLag(g *group, p progress) int64 {
-	if w, ok := s.stallAt(g, p); ok && w.noVisibleRecords && w.end == p.End {
+	if w, ok := s.stallAt(g, p); ok && w.cause == unread.NoRecords && w.end == p.End {
 		return 0
 	}
 	return p.Lag
@@ -255,7 +243,7 @@ func (s *groupSnapshot) visibleLag(g *group, p progress) int64 {
 func (s *groupSnapshot) markStalled(g *group, now time.Time) {
 	for i := range g.Progress {
 		p := &g.Progress[i]
-		if w, ok := s.stallAt(g, *p); ok && !w.noVisibleRecords && len(g.Members) > 0 {
+		if w, ok := s.stallAt(g, *p); ok && w.cause != unread.NoRecords && len(g.Members) > 0 {
 			w.mark(p, now)
 		}
 		p.Lag = s.visibleLag(g, *p)

@@ -3,7 +3,14 @@ package console
 import (
 	"testing"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/base/unread"
 )
+
+// findRecord is the prober of a log that has a record at each offset.
+func findRecord(_ partitionID, f unread.Fetch) (unread.Fetched, error) {
+	return unread.Fetched{Next: f.Offset, HasRecord: true}, nil
+}
 
 func TestGroupSnapshot_DetectsStalledGroups(t *testing.T) {
 	// at gives the committed offset and the end of a partition at each snapshot. They are 5 seconds apart.
@@ -31,7 +38,12 @@ func TestGroupSnapshot_DetectsStalledGroups(t *testing.T) {
 				g.Members = []*member{{}}
 			}
 			now = now.Add(sampleInterval)
-			s = s.next(now, []*group{g}, func(partitionID, span) (bool, bool) { return c.markers, true })
+			s = s.next(now, []*group{g}, func(id partitionID, f unread.Fetch) (unread.Fetched, error) {
+				if c.markers {
+					return unread.Fetched{Next: end}, nil
+				}
+				return findRecord(id, f)
+			})
 		}
 		if p := s.groups[0].Progress[0]; p.StalledMillis > 0 != c.still || p.Lag != c.lag {
 			t.Errorf("%s: got the progress %+v, want stalled=%t and lag %d", c.name, p, c.still, c.lag)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/base/unread"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -128,7 +129,7 @@ func TestGroupSnapshot_AtItsLimits(t *testing.T) {
 	}{{1, 0, 0}, {1, maxMarkers, 1}, {1, maxMarkers + 1, 0}, {maxPeeks + 1, 1, maxPeeks}} {
 		peeks := 0
 		s := new(groupSnapshot).next(start, lagging(c.partitions, c.lag),
-			func(partitionID, span) (bool, bool) { peeks++; return false, true })
+			func(id partitionID, f unread.Fetch) (unread.Fetched, error) { peeks++; return findRecord(id, f) })
 		if peeks != c.want || len(s.readers["t"]) != 1 {
 			t.Errorf("%+v: %d partitions are inspected, and the topic has %d readers", c, peeks, len(s.readers["t"]))
 		}
@@ -136,7 +137,8 @@ func TestGroupSnapshot_AtItsLimits(t *testing.T) {
 	first := new(groupSnapshot).next(start, lagging(1, 99), nil)
 	for after, stalled := range map[time.Duration]bool{stalledAfter - 1: false, stalledAfter: true, watchTimeout: true,
 		watchTimeout + 1: false} {
-		if p := first.next(start.Add(after), lagging(1, 99), nil).groups[0].Progress[0]; p.StalledMillis > 0 != stalled {
+		p := first.next(start.Add(after), lagging(1, 99), findRecord).groups[0].Progress[0]
+		if p.StalledMillis > 0 != stalled {
 			t.Errorf("after %v, the partition is %+v", after, p)
 		}
 	}

@@ -1,10 +1,18 @@
 package console
 
-import "time"
+import (
+	"errors"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/unread"
+)
 
 // stalledAfter is how long a group must stay at one offset to count as stalled. It is more than twice the clients'
 // default auto-commit interval of 5 seconds.
 const stalledAfter = 12 * time.Second
+
+// searchBackoff is how long a search for a group's next record rests after a fetch has failed.
+const searchBackoff = 30 * time.Second
 
 // stall is a period during which a group has unread records and does not advance. It has no clock and does no I/O.
 type stall struct {
@@ -12,9 +20,12 @@ type stall struct {
 	// firstEnd is the partition's end offset when the stall started.
 	firstEnd int64
 	since    time.Time
-	// peeked is set once the unread offsets, from next to end, have been fetched. noVisibleRecords is set if none of those
-	// offsets has a record that is visible to consumers.
-	peeked, noVisibleRecords bool
+	// search looks for the group's next record, and cause is its result. After a failure, it rests until retryAt.
+	search  unread.Search
+	cause   unread.Cause
+	retryAt time.Time
+	// searched is set once the search has had its turn.
+	searched bool
 	// blockedBy is the open transaction that starts before the next visible record or at it, or nil.
 	blockedBy *openTransaction
 	// backlogReducedAt is when the partition's owner last reduced a backlog in another partition.
@@ -24,24 +35,40 @@ type stall struct {
 	earlyProgressAt time.Time
 }
 
-// noteTransaction records whether the partition's oldest open transaction blocks the group. open is nil if there is
-// none. nothingIn reports whether a range is known to have no visible records.
-func (w *stall) noteTransaction(open *openTransaction, now time.Time, nothingIn func(span) bool) {
-	if w.blockedBy != nil {
-		if open != nil && *open == *w.blockedBy {
-			return
-		}
-		// The transaction has ended. The group could only now read its records, so it gets the usual time for them.
-		w.blockedBy, w.since = nil, now
+// follow returns the stall that continues w, given the partition's progress at a later time.
+func (w stall) follow(p progress, now time.Time) stall {
+	if w.cause == unread.NoRecords && w.end != p.End { // the group had nothing to read until now
+		return stall{next: p.Next, end: p.End, firstEnd: p.End, since: now, search: w.search}
 	}
+	w.end = p.End
+	return w
+}
 
-	switch {
-	case open == nil:
-	case open.Offset <= w.next:
-		w.blockedBy = open
-	case open.Offset-w.next <= maxMarkers && nothingIn(span{w.next, open.Offset}):
-		w.blockedBy = open
+// diagnose determines the cause. open is the partition's oldest open transaction, or nil. fetch is nil if the search
+// must not continue now.
+func (w *stall) diagnose(open *openTransaction, now time.Time, fetch func(unread.Fetch) (unread.Fetched, error)) {
+	log := unread.Log{LastStable: w.end, End: w.end}
+	if open != nil {
+		log.LastStable = min(open.Offset, w.end)
 	}
+	if fetch != nil && !now.Before(w.retryAt) {
+		err := w.search.Continue(log, fetch)
+		w.searched = !errors.Is(err, errNoTimeLeft)
+		if err != nil && w.searched {
+			w.retryAt = now.Add(searchBackoff)
+		}
+	}
+	w.cause = w.search.Cause(log)
+
+	if w.cause != unread.OpenTransaction {
+		open = nil
+	}
+	isSame := open != nil && w.blockedBy != nil && open.Offset == w.blockedBy.Offset
+	if w.blockedBy != nil && !isSame {
+		// The transaction has ended. The group could only now read its records, so it gets the usual time for them.
+		w.since = now
+	}
+	w.blockedBy = open
 }
 
 // noteOwner records what the partition's owner has done in its other partitions.
@@ -63,6 +90,7 @@ func (w *stall) mark(p *progress, now time.Time) {
 	case now.Sub(w.earlyProgressAt) < stalledAfter:
 	default:
 		p.StalledMillis = now.Sub(w.since).Milliseconds()
+		p.CauseUnknown = w.cause == unread.Unknown
 		if w.blockedBy != nil {
 			p.BlockedBy = new(*w.blockedBy) // a copy, to which each caller adds the ID that it may see
 		}

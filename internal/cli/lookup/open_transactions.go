@@ -7,7 +7,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/base/unread"
 )
 
 const (
@@ -122,15 +125,17 @@ func (s *transactionSearch) mayRead(topic string) bool {
 // keepReached keeps the transactions before which the consumer has no record left to read.
 func (s *transactionSearch) keepReached() {
 	s.keep(func(b *BlockingTransaction) bool {
-		if b.Next >= b.Offset {
-			return true
-		}
-		if s.mayRead(b.Topic) {
-			if next, err := NextRecord(s.ctx, s.client, s.topics[b.Topic], b.Partition, b.Next, true); err == nil {
-				return next >= b.Offset
+		search, log := unread.From(b.Next), unread.Log{LastStable: b.Offset, End: b.End}
+		err := search.Continue(log, func(f unread.Fetch) (unread.Fetched, error) {
+			if !s.mayRead(b.Topic) {
+				return unread.Fetched{}, kerr.TopicAuthorizationFailed
 			}
+			return probe(s.ctx, s.client, s.topics[b.Topic], b.Partition, f)
+		})
+		if err != nil && b.Next+1 == b.Offset {
+			return true // one offset is usually the marker of the previous transaction
 		}
-		return b.Next+1 == b.Offset // one offset is usually the marker of the previous transaction
+		return search.Cause(log) == unread.OpenTransaction
 	})
 }
 
@@ -145,8 +150,10 @@ func (s *transactionSearch) describe() {
 	producers, _ := s.admin.DescribeProducers(s.ctx, readable)
 	producerOf := map[Position]int64{}
 	for _, b := range s.found {
+		oldest := b.Offset // a transaction starts before the last stable offset if its first records are deleted
 		for _, p := range producers[b.Topic].Partitions[b.Partition].ActiveProducers {
-			if p.CurrentTxnStartOffset == b.Offset {
+			if p.CurrentTxnStartOffset >= 0 && p.CurrentTxnStartOffset <= oldest {
+				oldest = p.CurrentTxnStartOffset
 				producerOf[b.Position] = p.ProducerID
 			}
 		}

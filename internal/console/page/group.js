@@ -19,7 +19,7 @@ import { loadStallNotice, stallParams } from "./stall.js";
 /** @typedef {{offset: number, id?: string}} OpenTransaction */
 /**
  * @typedef {{topic: string, partition: number, committed: number, next: number, end: number, lag: number, owner?:
- *   string, stillMillis?: number, waiting?: boolean, blockedBy?: OpenTransaction}} Progress
+ *   string, stillMillis?: number, waiting?: boolean, blockedBy?: OpenTransaction, causeUnknown?: boolean}} Progress
  */
 /**
  * @typedef {import("./groups.js").Group & {members: Member[], list: import("./api.js").List<Progress>,

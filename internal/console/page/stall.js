@@ -71,6 +71,13 @@ function stallNotice(page, g, stuck, p, nearby) {
       ),
     ),
     (p.blockedBy ? [p] : stuck.filter((other) => other.blockedBy).slice(0, 1)).map(transactionNote),
+    p.causeUnknown &&
+      h(
+        "p",
+        {},
+        `The cause is unknown: the search for the next record in ${nameOf(p)} has found only aborted records and `,
+        "transaction markers, or has failed. The group may have read everything, or wait for a transaction.",
+      ),
     h(
       "p",
       {},
