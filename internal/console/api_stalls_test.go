@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -278,5 +279,47 @@ func TestGroup_that_has_passed_an_open_transaction_is_not_stalled_at_a_marker(t 
 		f.expect("GET about", `{}`) // starts the sampling
 		time.Sleep(settleTime)
 		f.expect("GET groups", `{"still": 0, "rows": [{"lag": 0}]}`)
+	})
+}
+
+func TestNearbyRecords_count_what_a_restart_skips_and_the_group_can_resume_before_it(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.produce("orders", 0, slices.Repeat([]string{"a"}, 12)...)
+		f.abort(2, 1)
+		f.produce("orders", 0, "b", "unread") // offsets 15 and 16
+		f.commit("g", "orders", 0, 16)
+
+		const records = "GET group/records?topic=orders&partition=0&next=16&from="
+		f.expectColumn(records+"0", "lostByRestart.records", "12 11 10 9 8 7 6 5 4 3")
+		f.expectColumn(records+"11", "lostByRestart", `{"records":1} {"records":1} {"records":1} {"records":0} null`)
+		const plan = "GET group/plan/resume?group=g&topic=orders&partition=0&back=1&offset="
+		f.expect(plan+"2", `{"moves": [{"from": 16, "to": 3, "skipped": -10, "undecided": null}]}`)
+
+		f.produce("orders", 0, slices.Repeat([]string{strings.Repeat("c", 900_000)}, 12)...)
+		f.commit("g", "orders", 0, 29)
+		f.expect(plan+"16", `{"moves": [{"to": 17, "skipped": -12, "undecided": 2}]}`)
+		f.expect("POST topic/empty?topic=orders {}", `{}`)
+		f.rejects(http.StatusConflict, plan+"2")
+	})
+}
+
+func TestGroup_without_members_is_unattended_unless_its_offsets_advance(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.produce("orders", 0, slices.Repeat([]string{"a"}, 20)...)
+		f.commit("stopped", "orders", 0, 1)
+		f.commit("done", "orders", 0, 20)
+		f.commit("joined", "orders", 0, 1)
+		f.join("joined", eager())
+		f.expect("GET about", `{}`) // starts the sampling
+		for offset := range int64(5) {
+			f.commit("assigning", "orders", 0, offset)
+			time.Sleep(5 * time.Second)
+		}
+		f.expect("GET group?group=stopped", `{"unattended": true}`)
+		for _, group := range []string{"done", "joined", "assigning"} {
+			f.expect("GET group?group="+group, `{"unattended": null}`)
+		}
+		time.Sleep(settleTime)
+		f.expect("GET group?group=assigning", `{"unattended": true}`)
 	})
 }

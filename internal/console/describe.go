@@ -63,6 +63,8 @@ type progress struct {
 	BlockedBy *openTransaction `json:"blockedBy,omitempty"`
 	// CauseUnknown is set in a stalled partition if neither a record nor an open transaction has been found ahead.
 	CauseUnknown bool `json:"causeUnknown,omitempty"`
+	// advancing is set if the committed offset has risen within stalledAfter.
+	advancing bool
 	// oldestOpen is the partition's oldest open transaction, wherever it starts. Only the sampler sets it.
 	oldestOpen *openTransaction
 	// ownerID is the member ID of the owner, or "". Members may share a client ID.
@@ -129,14 +131,22 @@ func (k *kafka) offlineCoordinators(ctx context.Context) (problems []string) {
 		len(t.Partitions)-len(served), len(t.Partitions), t.Name)}
 }
 
+// shardOf returns the partition of __consumer_offsets that stores a group. ok is false if that topic doesn't exist.
+func (k *kafka) shardOf(group string) (shard partitionID, ok bool) {
+	t := k.Image().Topic(groupcoord.OffsetsTopic)
+	if t == nil {
+		return shard, false
+	}
+	return partitionID{t.Name, coord.PartitionFor(group, int32(len(t.Partitions)))}, true
+}
+
 // oneGroup describes a group.
 func (k *kafka) oneGroup(ctx context.Context, name string) (*group, error) {
 	missing := statusErrorf(http.StatusNotFound, "group %s does not exist", name)
-	t := k.Image().Topic(groupcoord.OffsetsTopic)
-	if t == nil {
+	shard, ok := k.shardOf(name)
+	if !ok {
 		return nil, missing
 	}
-	shard := partitionID{t.Name, coord.PartitionFor(name, int32(len(t.Partitions)))}
 	node, err := k.leader(shard)
 	if err != nil {
 		return nil, statusErrorf(http.StatusBadGateway, "group %s has no coordinator: %v", name, err)

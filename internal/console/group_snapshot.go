@@ -33,6 +33,13 @@ type groupSnapshot struct {
 	samples   map[string][]sample // by group, oldest first
 	stalls    map[groupPartition]stall
 	backlogs  map[groupPartition]backlog
+	commits   map[groupPartition]lastCommit
+}
+
+// lastCommit is a committed offset, and when it was last seen to rise.
+type lastCommit struct {
+	offset     int64
+	advancedAt time.Time
 }
 
 // sample is a time in milliseconds and a group's lag at that time.
@@ -144,13 +151,14 @@ func (s *groupSnapshot) next(now time.Time, groups []*group, probe prober) *grou
 
 	snapshot := &groupSnapshot{startedAt: now, groups: groups, readers: map[string][]*group{},
 		samples: make(map[string][]sample, len(groups)), stalls: map[groupPartition]stall{},
-		backlogs: map[groupPartition]backlog{}}
+		backlogs: map[groupPartition]backlog{}, commits: make(map[groupPartition]lastCommit, len(s.commits))}
 	peeks := 0
 	for _, g := range groups {
 		for i, p := range g.Progress {
 			if i == 0 || g.Progress[i-1].Topic != p.Topic {
 				snapshot.readers[p.Topic] = append(snapshot.readers[p.Topic], g)
 			}
+			snapshot.commits[groupPartition{g.Name, p.partitionID}] = s.lastCommit(g, p, now)
 			if p.Lag <= 0 {
 				continue
 			}
@@ -225,6 +233,16 @@ func (s *groupSnapshot) followBacklogs(g *group, previous map[groupPartition]bac
 	}
 }
 
+// lastCommit compares a partition's committed offset at a later time with the one in s.
+func (s *groupSnapshot) lastCommit(g *group, p progress, now time.Time) lastCommit {
+	c, known := s.commits[groupPartition{g.Name, p.partitionID}]
+	if known && p.Committed > c.offset {
+		c.advancedAt = now
+	}
+	c.offset = p.Committed
+	return c
+}
+
 // stallAt returns the stall of a partition, if the group is still at its offset.
 func (s *groupSnapshot) stallAt(g *group, p progress) (w stall, ok bool) {
 	w, known := s.stalls[groupPartition{g.Name, p.partitionID}]
@@ -239,7 +257,7 @@ func (s *groupSnapshot) visibleLag(g *group, p progress) int64 {
 	return p.Lag
 }
 
-// markStalled marks the stalled and the waiting partitions of a group, and leaves only the visible lag.
+// markStalled marks the stalled, waiting and advancing partitions of a group, and leaves only the visible lag.
 func (s *groupSnapshot) markStalled(g *group, now time.Time) {
 	for i := range g.Progress {
 		p := &g.Progress[i]
@@ -247,5 +265,6 @@ func (s *groupSnapshot) markStalled(g *group, now time.Time) {
 			w.mark(p, now)
 		}
 		p.Lag = s.visibleLag(g, *p)
+		p.advancing = now.Sub(s.lastCommit(g, *p, now).advancedAt) < stalledAfter
 	}
 }

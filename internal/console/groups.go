@@ -141,16 +141,25 @@ func (c *call) showGroup() (any, error) {
 			others = append(others, p)
 		}
 	}
-	page := pageOf(c, append(stalled, others...))
+	visible := slices.Concat(stalled, others)
+	page := pageOf(c, visible)
 	c.addTransactionsBeforeFirstCommit(page.Rows[:max(0, min(len(page.Rows), len(stalled)-page.Skip))])
 	c.nameTransactions(page.Rows)
+	held, err := c.heldOffsets(g, visible)
+	if err != nil {
+		return nil, err
+	}
+	isAdvancing := slices.ContainsFunc(visible, func(p progress) bool { return p.advancing })
 	failing, err := c.failingCommits(g, stalled)
 	return struct {
 		groupRow
 		Members        []*member       `json:"members"`
 		List           list[progress]  `json:"list"`
 		FailingCommits []failingCommit `json:"failingCommits,omitempty"`
-	}{row, members, page, failing}, err
+		HeldOffsets    *heldOffsets    `json:"heldOffsets,omitempty"`
+		// Unattended is set if the group has lag, but no members and no offset that advances.
+		Unattended bool `json:"unattended,omitempty"`
+	}{row, members, page, failing, held, len(g.Members) == 0 && row.Lag > 0 && !isAdvancing}, err
 }
 
 func (c *call) deleteGroup() (any, error) {

@@ -18,10 +18,49 @@ const (
 	nearbyRowsBefore = 3
 )
 
+// A count of records stops after maxCountedBytes, of which each record takes its key, its value and countedOverhead.
+const (
+	maxCountedBytes = 8 << 20
+	countedOverhead = 16
+)
+
+// recordCount is the number of records in an offset range, without transaction markers and aborted records. Undecided
+// is how many of them may turn out to be either, because their transaction is open or the count has stopped.
+type recordCount struct {
+	Records   int64 `json:"records"`
+	Undecided int64 `json:"undecided,omitempty"`
+}
+
+func (n *recordCount) add(transaction string) {
+	if transaction != aborted {
+		n.Records++
+	}
+	if transaction == pending {
+		n.Undecided++
+	}
+}
+
+func (c *call) countRecords(id partitionID, s span) (n recordCount, err error) {
+	bytes := 0
+	err = c.scan(c.ctx, id, s, func(r *record) error {
+		n.add(r.transaction)
+		if bytes += len(r.key) + len(r.value) + countedOverhead; bytes < maxCountedBytes {
+			return nil
+		}
+		rest := s.end - r.offset - 1
+		n.Records += rest
+		n.Undecided += rest
+		return errStopScan
+	})
+	return n, err
+}
+
 type nearbyRow struct {
 	*recordRow
 	// Oddities say how the record differs from the others on its page, or that its key doesn't decode.
 	Oddities []string `json:"oddities,omitempty"`
+	// LostByRestart is set before the group's offset. It counts the later records that a restart would skip too.
+	LostByRestart *recordCount `json:"lostByRestart,omitempty"`
 }
 
 type nearbyRecords struct {
@@ -76,8 +115,30 @@ func (c *call) showNearbyRecords() (any, error) {
 	}
 	slices.Reverse(before)
 
+	rows := withOddities(append(before, after...))
+	if err := c.addLostByRestart(id, rows, has.clamp(next)); err != nil {
+		return nil, err
+	}
+
 	barrier, err := c.barrier(id, next)
-	return nearbyRecords{withOddities(append(before, after...)), earlier, later, barrier}, err
+	return nearbyRecords{rows, earlier, later, barrier}, err
+}
+
+// addLostByRestart counts the records between each row and the group's offset. The rows are consecutive.
+func (c *call) addLostByRestart(id partitionID, rows []nearbyRow, next int64) error {
+	if i := slices.IndexFunc(rows, func(r nearbyRow) bool { return r.Offset >= next }); i >= 0 {
+		rows = rows[:i]
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+
+	n, err := c.countRecords(id, span{rows[len(rows)-1].Offset + 1, next})
+	for i, r := range slices.Backward(rows) {
+		rows[i].LostByRestart = new(n)
+		n.add(r.Transaction)
+	}
+	return err
 }
 
 // readablePartition returns the partition given by the "topic" and "partition" parameters, and its offset range.
@@ -156,7 +217,8 @@ func (s *formatsSeen) oddity(d datum) string {
 	return ""
 }
 
-// planResume previews the reset with which a group resumes after the record at the "offset" parameter.
+// planResume previews the reset with which a group resumes after the record at the "offset" parameter. It moves
+// the group back only if the "back" parameter is set, because the group may have advanced since the user chose.
 func (c *call) planResume() (any, error) {
 	g, err := c.group(kmsg.ACLOperationDescribe)
 	if err != nil {
@@ -179,9 +241,18 @@ func (c *call) planResume() (any, error) {
 		m.From = from
 	}
 	next := has.clamp(m.From)
-	if offset < next {
+	if offset < has.start {
+		return nil, statusErrorf(http.StatusConflict, "this record was deleted: %s starts at offset %d", id, has.start)
+	}
+	if offset < next && c.query.Get("back") == "" {
 		return nil, statusErrorf(http.StatusConflict, "the group is already past this record: it resumes at offset %d", next)
 	}
+	if offset < next {
+		replayed, err := c.countRecords(id, span{m.To, next})
+		m.Skipped, m.Undecided = -replayed.Records, replayed.Undecided
+		return g.plan([]move{m}), err
+	}
+
 	barrier, err := c.barrier(id, next)
 	if err != nil {
 		return nil, err
@@ -191,14 +262,7 @@ func (c *call) planResume() (any, error) {
 			"a transaction that starts at offset %d is open; wait until it ends, or abort it", barrier.Offset)
 	}
 
-	err = c.scan(c.ctx, id, span{next, m.To}, func(r *record) error {
-		if r.transaction != aborted {
-			m.Skipped++
-		}
-		if r.transaction == pending {
-			m.Undecided++
-		}
-		return nil
-	})
+	skipped, err := c.countRecords(id, span{next, m.To})
+	m.Skipped, m.Undecided = skipped.Records, skipped.Undecided
 	return g.plan([]move{m}), err
 }

@@ -22,7 +22,7 @@ type move struct {
 	To   int64 `json:"to"`
 	// Skipped is the number of offsets that the group skips. It is negative if the group rereads records.
 	Skipped int64 `json:"skipped"`
-	// Undecided is how many of the skipped records may turn out to be aborted. Only planResume sets it, and it also leaves
+	// Undecided is how many of those may turn out not to be visible records. Only planResume sets it, and it also leaves
 	// transaction markers and aborted records out of Skipped.
 	Undecided int64 `json:"undecided,omitempty"`
 	// Lag is the group's lag after the change.
@@ -130,7 +130,6 @@ func (c *call) moveOffsets() (any, error) {
 	if len(in.Moves) == 0 {
 		return nil, invalid("the offset reset lists no partitions")
 	}
-	committed := g.committed()
 	for _, m := range in.Moves {
 		t, err := c.topicNamed(kmsg.ACLOperationRead, m.Topic)
 		if err != nil {
@@ -142,6 +141,14 @@ func (c *call) moveOffsets() (any, error) {
 		if m.To < 0 {
 			return nil, invalid("invalid offset %d: must not be negative", m.To)
 		}
+	}
+	if len(g.Members) > 0 && in.Evict {
+		if g, err = c.awaitStableOffsets(g); err != nil {
+			return nil, err
+		}
+	}
+	committed := g.committed()
+	for _, m := range in.Moves {
 		if now, ok := committed[m.partitionID]; ok && in.Relative && now != m.From {
 			return nil, statusErrorf(http.StatusConflict,
 				"nothing was changed: since the preview, the group has advanced to offset %d in %s. Check the new "+
@@ -240,6 +247,9 @@ func (c *call) evictMembers() (any, error) {
 	i := slices.IndexFunc(g.Members, func(m *member) bool { return m.ID == in.Member })
 	if i < 0 {
 		return nil, statusErrorf(http.StatusNotFound, "group %s no longer has the member %s", g.Name, in.Member)
+	}
+	if _, err := c.awaitStableOffsets(g); err != nil {
+		return nil, err
 	}
 	return done{}, c.evict(g, g.Members[i:i+1])
 }

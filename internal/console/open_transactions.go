@@ -14,7 +14,9 @@ import (
 type openTransaction struct {
 	Offset int64 `json:"offset"`
 	// ID is the transactional ID. It is "" if the caller may not describe it, or no coordinator knows the producer.
-	ID         string `json:"id,omitempty"`
+	ID string `json:"id,omitempty"`
+	// AgeMillis is how long it has been open, or else how long ago it last wrote to the partition.
+	AgeMillis  int64 `json:"ageMillis"`
 	producerID int64
 }
 
@@ -75,7 +77,7 @@ func (k *kafka) openTransactions(ctx context.Context, ids []partitionID) map[par
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				if p.ErrorCode == 0 {
-					found[partitionID{t.Topic, p.Partition}] = transactionsOf(p.ActiveProducers)
+					found[partitionID{t.Topic, p.Partition}] = transactionsOf(p.ActiveProducers, k.NowMillis())
 				}
 			}
 		}
@@ -84,10 +86,12 @@ func (k *kafka) openTransactions(ctx context.Context, ids []partitionID) map[par
 	return found
 }
 
-func transactionsOf(producers []kmsg.DescribeProducersResponseTopicPartitionActiveProducer) (open []openTransaction) {
+func transactionsOf(producers []kmsg.DescribeProducersResponseTopicPartitionActiveProducer,
+	nowMillis int64) (open []openTransaction) {
 	for _, p := range producers {
 		if p.CurrentTxnStartOffset >= 0 {
-			open = append(open, openTransaction{Offset: p.CurrentTxnStartOffset, producerID: p.ProducerID})
+			open = append(open, openTransaction{Offset: p.CurrentTxnStartOffset, producerID: p.ProducerID,
+				AgeMillis: nowMillis - p.LastTimestamp})
 		}
 	}
 	slices.SortFunc(open, func(a, b openTransaction) int { return cmp.Compare(a.Offset, b.Offset) })
@@ -104,15 +108,25 @@ func firstFrom(open []openTransaction, offset int64) *openTransaction {
 	return nil
 }
 
-// nameTransactions adds the transactional IDs that the caller may describe to the transactions that block these rows.
+// nameTransactions describes the transactions that block these rows.
 func (c *call) nameTransactions(rows []progress) {
-	blocking := map[int64][]*openTransaction{} // by producer ID
+	var blocking []*openTransaction
 	for _, p := range rows {
 		if p.BlockedBy != nil {
-			blocking[p.BlockedBy.producerID] = append(blocking[p.BlockedBy.producerID], p.BlockedBy)
+			blocking = append(blocking, p.BlockedBy)
 		}
 	}
-	if len(blocking) == 0 {
+	c.describeTransactions(blocking)
+}
+
+// describeTransactions adds the ages that the coordinators know, and the transactional IDs that the caller may
+// describe.
+func (c *call) describeTransactions(all []*openTransaction) {
+	byProducer := map[int64][]*openTransaction{}
+	for _, open := range all {
+		byProducer[open.producerID] = append(byProducer[open.producerID], open)
+	}
+	if len(byProducer) == 0 {
 		return
 	}
 
@@ -120,20 +134,33 @@ func (c *call) nameTransactions(rows []progress) {
 	defer cancel()
 	var mu sync.Mutex
 	onEach(c.activeBrokers(), func(node int32, _ struct{}) error {
-		req := &kmsg.ListTransactionsRequest{ProducerIDFilters: slices.Collect(maps.Keys(blocking))}
-		resp, err := sendRequest[*kmsg.ListTransactionsResponse](ctx, c.kafka, node, 0, req)
+		listed, err := sendRequest[*kmsg.ListTransactionsResponse](ctx, c.kafka, node, 0,
+			&kmsg.ListTransactionsRequest{ProducerIDFilters: slices.Collect(maps.Keys(byProducer))})
+		if err != nil || len(listed.TransactionStates) == 0 {
+			return err
+		}
+		req := kmsg.NewPtrDescribeTransactionsRequest()
+		for _, t := range listed.TransactionStates {
+			req.TransactionalIDs = append(req.TransactionalIDs, t.TransactionalID)
+		}
+		described, err := sendRequest[*kmsg.DescribeTransactionsResponse](ctx, c.kafka, node, 0, req)
 		if err != nil {
 			return err
 		}
 
 		mu.Lock()
 		defer mu.Unlock()
-		for _, t := range resp.TransactionStates {
-			if !c.canDescribe(kmsg.ACLResourceTypeTransactionalId, t.TransactionalID) {
+		for _, t := range described.TransactionStates {
+			if t.ErrorCode != 0 {
 				continue
 			}
-			for _, open := range blocking[t.ProducerID] {
-				open.ID = t.TransactionalID
+			for _, open := range byProducer[t.ProducerID] {
+				if t.State == "Ongoing" {
+					open.AgeMillis = c.NowMillis() - t.StartTimestamp
+				}
+				if c.canDescribe(kmsg.ACLResourceTypeTransactionalId, t.TransactionalID) {
+					open.ID = t.TransactionalID
+				}
 			}
 		}
 		return nil

@@ -3,6 +3,12 @@
 // same transaction. The package has no clock and does no I/O: callers fetch, and pass in what they have found.
 package unread
 
+import "time"
+
+// LongTransaction is the age from which an open transaction is worth reporting. A busy producer nearly always has a
+// younger one.
+const LongTransaction = 5 * time.Second
+
 const (
 	// MaxBytes is how many bytes of batches without a visible record a Search looks past.
 	MaxBytes = 16 << 20

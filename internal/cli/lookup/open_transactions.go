@@ -13,13 +13,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/unread"
 )
 
-const (
-	// longTransaction is the age from which an open transaction is worth reporting. A busy producer nearly always has a
-	// younger one.
-	longTransaction = 5 * time.Second
-	// searchTimeout limits BlockingTransactions.
-	searchTimeout = 2 * time.Second
-)
+// searchTimeout limits BlockingTransactions.
+const searchTimeout = 2 * time.Second
 
 // Position is where a consumer is in a partition. Next is the offset that it reads next, and End the high watermark.
 type Position struct {
@@ -104,7 +99,7 @@ func (s *transactionSearch) keepOpen() {
 // keepOldRecords keeps the transactions whose first record, and everything before it, has an old timestamp. Stream
 // processors copy old timestamps from their input, but the marker of their previous transaction has the broker's time.
 func (s *transactionSearch) keepOldRecords() {
-	since := time.Now().Add(-longTransaction).UnixMilli()
+	since := time.Now().Add(-unread.LongTransaction).UnixMilli()
 	recent, _ := s.admin.ListOffsetsAfterMilli(s.ctx, since, s.partitions().Topics()...)
 	s.keep(func(b *BlockingTransaction) bool {
 		firstRecent, err := ListedOffset(recent, b.Topic, b.Partition)
@@ -167,7 +162,7 @@ func (s *transactionSearch) describe() {
 			return true
 		}
 		b.ID, b.Age = t.TxnID, time.Since(time.UnixMilli(t.StartTimestamp))
-		return b.Age >= longTransaction
+		return b.Age >= unread.LongTransaction
 	})
 }
 

@@ -9,21 +9,24 @@ import { stateBadge } from "./groups.js";
 import { pagedTable, table } from "./lists.js";
 import { moveOffsets } from "./offsets.js";
 import { about, href, link } from "./page.js";
-import { loadStallNotice, stallParams } from "./stall.js";
+import { heldNotice, loadStallNotice, stallParams, unattendedNotice } from "./stall.js";
 
 /** @typedef {import("./page.js").Page} Page */
 /**
  * @typedef {{id: string, instanceId?: string, clientId: string, host: string, partitions: Record<string, number[]>}}
  *   Member
  */
-/** @typedef {{offset: number, id?: string}} OpenTransaction */
+/** @typedef {{offset: number, id?: string, ageMillis: number}} OpenTransaction */
+/** @typedef {{topic: string, partition: number}} PartitionID */
+/** @typedef {{partitions: number, first: PartitionID, shard: PartitionID, transactions: OpenTransaction[]}} Held */
 /**
  * @typedef {{topic: string, partition: number, committed: number, next: number, end: number, lag: number, owner?:
  *   string, stillMillis?: number, waiting?: boolean, blockedBy?: OpenTransaction, causeUnknown?: boolean}} Progress
  */
 /**
  * @typedef {import("./groups.js").Group & {members: Member[], list: import("./api.js").List<Progress>,
- *   failingCommits?: {name: string, meaning: string, request: number}[]}} Group
+ *   failingCommits?: {name: string, meaning: string, request: number}[], heldOffsets?: Held,
+ *   unattended?: boolean}} Group
  */
 
 /** @param {Progress} p */
@@ -68,6 +71,8 @@ export function show(page) {
     );
     patch(
       body,
+      g.heldOffsets && heldNotice(g.heldOffsets),
+      g.unattended && unattendedNotice(g),
       stall,
       h("section", { "data-key": "lag", class: "card padded" }, h("h2", {}, "Lag"), lagChart(g.samples, g.lag)),
       h("section", { "data-key": "partitions" }, h("h2", {}, "Partitions"), h("div", "card", partitionTable(page, g))),

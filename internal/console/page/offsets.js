@@ -16,7 +16,7 @@ const shownMoves = 100;
 
 /** @param {Move} move */
 function effect({ from, to, skipped, undecided }) {
-  if (skipped < 0) return `replays ${number(-skipped)}`;
+  if (skipped < 0) return `replays ${undecided ? "up to " : ""}${number(-skipped)}`;
   return skipped === 0 && from === to ? muted("unchanged") : `skips ${undecided ? "up to " : ""}${number(skipped)}`;
 }
 
@@ -137,11 +137,14 @@ export const resumeAfter = (g, p, offset) =>
     h(
       "p",
       {},
-      `Group ${g.name} skips this record and all earlier ones that it hasn't committed, `,
-      "even if it hasn't processed them. ",
-      `They stay in ${p.topic}, where you can resend them. Transaction markers and aborted records are not counted.`,
+      offset < p.next
+        ? `Group ${g.name} has committed beyond this record. It skips the record, and reads all later ones again. ` +
+            "If the consumer is stuck, restart it after this reset. "
+        : `Group ${g.name} skips this record and all earlier ones that it hasn't committed, ` +
+            `even if it hasn't processed them. They stay in ${p.topic}, where you can resend them. `,
+      "Transaction markers and aborted records are not counted.",
     ),
-    () => ({ topic: p.topic, partition: p.partition, offset, relative: 1 }),
+    () => ({ topic: p.topic, partition: p.partition, offset, relative: 1, back: offset < p.next ? 1 : "" }),
     "group/plan/resume",
   );
 

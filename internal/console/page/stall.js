@@ -5,6 +5,7 @@ import { brief, transactionBadge } from "./datum.js";
 import { badge, button, h, muted } from "./dom.js";
 import { topicFormats } from "./fields.js";
 import { count, duration } from "./format.js";
+import { input } from "./forms.js";
 import { table } from "./lists.js";
 import { resumeAfter } from "./offsets.js";
 import { about, href } from "./page.js";
@@ -12,14 +13,53 @@ import { about, href } from "./page.js";
 /** @typedef {import("./page.js").Page} Page */
 /** @typedef {import("./group.js").Group} Group */
 /** @typedef {import("./group.js").Progress} Progress */
-/** @typedef {import("./records.js").Row & {oddities?: string[]}} Row */
+/** @typedef {{records: number, undecided?: number}} Count */
+/** @typedef {import("./records.js").Row & {oddities?: string[], lostByRestart?: Count}} Row */
 /** @typedef {{rows: Row[], earlier?: boolean, later?: boolean, barrier?: {offset: number}, problem?: string}} Nearby */
 
 /** The URL parameters for the partition whose records are shown, and for their page. */
 export const stallParams = ["stall", "before", "from"];
 
-/** @param {Progress} p */
+/** @param {import("./group.js").PartitionID} p */
 const nameOf = (p) => `${p.topic}-${p.partition}`;
+
+/** @param {import("./group.js").Held} held */
+export const heldNotice = ({ partitions, first, shard, transactions }) =>
+  h(
+    "section",
+    { "data-key": "held", class: "notice held warn" },
+    h(
+      "h2",
+      {},
+      "An open transaction holds the group's offsets in ",
+      partitions > 1 ? count(partitions, "partition") : nameOf(first),
+    ),
+    h(
+      "p",
+      {},
+      "A consumer that is assigned such a partition waits until the transaction is committed, is aborted or times out. ",
+      "Skipping records doesn't help, and the console evicts no member until then.",
+    ),
+    transactions.length > 0 && [
+      h("p", {}, `These transactions are open in ${nameOf(shard)}, which may also store other groups:`),
+      h(
+        "ul",
+        {},
+        transactions.map(({ id, ageMillis }) =>
+          h("li", {}, id ? h("b", {}, id) : "A transaction whose ID isn't available", `, open for ${duration(ageMillis)}`),
+        ),
+      ),
+    ],
+  );
+
+/** @param {Group} g */
+export const unattendedNotice = (g) =>
+  h(
+    "section",
+    { "data-key": "unattended", class: "notice unattended warn" },
+    h("h2", {}, `The group has no members, and is ${count(g.lag, "record")} behind`),
+    h("p", {}, "Its offsets aren't advancing. Check that its consumers are running and can connect."),
+  );
 
 /** Loads a group's notice, if it needs one. @param {Page} page @param {Group} g @param {AbortSignal} signal */
 export async function loadStallNotice(page, g, signal) {
@@ -109,9 +149,12 @@ function transactionNote(p) {
 function recordTable(page, g, p, { rows, earlier, later, barrier, problem }) {
   /** @param {Row} r */
   function remedy(r) {
-    if (r.offset < p.next) return h("small", {}, "Restarting the consumer gets past it");
-    if (barrier && r.offset >= barrier.offset) return h("small", {}, "Waits for an open transaction");
-    return about.writes && button("Resume after this record", () => resumeAfter(g, p, r.offset), "small");
+    const waits = g.heldOffsets || (barrier && r.offset >= barrier.offset);
+    if (waits) return h("small", {}, "Waits for an open transaction");
+    return [
+      about.writes && button("Resume after this record", () => resumeAfter(g, p, r.offset), "small"),
+      r.lostByRestart && h("small", {}, restartEffect(r.lostByRestart)),
+    ];
   }
   const records = table(
     page,
@@ -149,5 +192,23 @@ function recordTable(page, g, p, { rows, earlier, later, barrier, problem }) {
     later && step("Later records", { from: rows[rows.length - 1].offset + 1 }),
   ];
   const back = !isOnPage && step(position, {});
-  return [records, h("div", "foot", muted(`${count(p.lag, "record")} behind`), h("div", "actions", back, steps))];
+  const behind = muted(`${count(p.lag, "record")} behind`);
+  return [records, h("div", "foot", behind, h("div", "actions", back, steps, jumpForm(page, p)))];
+}
+
+/** @param {Count} lost */
+function restartEffect({ records, undecided }) {
+  if (records === 0) return "A restart skips only this record";
+  return `A restart also skips ${undecided ? "up to " : ""}${count(records, "later record")}`;
+}
+
+/** Shows the records from an offset on. A refresh keeps what is typed. @param {Page} page @param {Progress} p */
+function jumpForm(page, p) {
+  const offset = input("", { type: "number", min: 0, required: true, placeholder: "Offset", "aria-label": "Offset" });
+  /** @param {Event} event */
+  function onsubmit(event) {
+    event.preventDefault();
+    location.hash = page.with({ stall: nameOf(p), before: "", from: offset.value });
+  }
+  return h("form", { "data-key": `jump ${nameOf(p)}`, class: "jump", onsubmit }, offset, h("button", "small", "Go"));
 }

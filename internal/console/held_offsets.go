@@ -1,0 +1,145 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/base/groups"
+	"github.com/kbroker/kbroker/internal/base/unread"
+	"github.com/kbroker/kbroker/internal/base/wake"
+)
+
+// A transaction holds the offsets that were sent in it until it ends. A consumer that is assigned such a partition
+// waits for a stable offset, and librdkafka loses its position if it is evicted during that wait.
+
+const (
+	// stableTimeout is how long an eviction waits for held offsets, and stableBackoff how often it checks them.
+	stableTimeout = 5 * time.Second
+	stableBackoff = 20 * time.Millisecond
+	// maxHolders is how many transactions a group's page lists.
+	maxHolders = 10
+)
+
+// heldOffsets says that a transaction holds some of a group's offsets.
+type heldOffsets struct {
+	// Partitions counts the partitions whose offsets are held, and First is one of them.
+	Partitions int         `json:"partitions"`
+	First      partitionID `json:"first"`
+	// Shard is the group's partition of __consumer_offsets, and Transactions are its oldest long transactions. Some may
+	// belong to other groups.
+	Shard        partitionID        `json:"shard"`
+	Transactions []*openTransaction `json:"transactions"`
+}
+
+// fetchOffsets returns a group's committed offsets in some partitions. With requireStable, it omits the held ones.
+func (k *kafka) fetchOffsets(ctx context.Context, g *group, ids []partitionID,
+	requireStable bool) (map[partitionID]int64, error) {
+	byTopic := map[string][]int32{}
+	for _, id := range ids {
+		byTopic[id.Topic] = append(byTopic[id.Topic], id.Partition)
+	}
+	wanted := kmsg.NewOffsetFetchRequestGroup()
+	wanted.Group = g.Name
+	for topic, partitions := range byTopic {
+		wanted.Topics = append(wanted.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: topic, Partitions: partitions})
+	}
+	resp, err := sendRequest[*kmsg.OffsetFetchResponse](ctx, k, g.Node, 8,
+		&kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{wanted}, RequireStable: requireStable})
+	if err != nil {
+		return nil, err
+	}
+
+	found := make(map[partitionID]int64, len(ids))
+	for _, t := range resp.Groups[0].Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode != kerr.UnstableOffsetCommit.Code {
+				found[partitionID{t.Topic, p.Partition}] = p.Offset
+			}
+		}
+	}
+	return found, brokerError(resp.Groups[0].ErrorCode, nil)
+}
+
+// held returns those of the partitions in which a transaction holds the group's offset.
+func (k *kafka) held(ctx context.Context, g *group, ids []partitionID) ([]partitionID, error) {
+	if len(ids) == 0 || g.Type == groups.Share {
+		return nil, nil
+	}
+	stable, err := k.fetchOffsets(ctx, g, ids, true)
+	return slices.DeleteFunc(slices.Clone(ids), func(id partitionID) bool {
+		_, isStable := stable[id]
+		return isStable
+	}), err
+}
+
+// awaitStableOffsets waits until it is safe to evict a group's members, and returns the group as it is then.
+//
+// A healthy exactly-once application may have no moment without a held offset. Each partition therefore counts on its
+// own, and also if its offset changes, which shows that the transaction has ended and the next one holds it.
+func (c *call) awaitStableOffsets(g *group) (*group, error) {
+	before := g.committed()
+	waiting, err := c.held(c.ctx, g, slices.Collect(maps.Keys(before)))
+	if err != nil || len(waiting) == 0 {
+		return g, err
+	}
+
+	for deadline := time.Now().Add(stableTimeout); len(waiting) > 0; {
+		if time.Now().After(deadline) || !wake.Sleep(c.ctx, stableBackoff) {
+			return nil, statusErrorf(http.StatusConflict, "nothing was changed: an open transaction has held the group's "+
+				"offsets for %v, and a consumer that waits for them may lose its position if it is evicted. Wait until "+
+				"the transaction ends, or abort it, and try again", stableTimeout)
+		}
+		now, err := c.fetchOffsets(c.ctx, g, waiting, false)
+		if err != nil {
+			return nil, err
+		}
+		waiting = slices.DeleteFunc(waiting, func(id partitionID) bool { return now[id] != before[id] })
+		if waiting, err = c.held(c.ctx, g, waiting); err != nil {
+			return nil, err
+		}
+	}
+	return c.oneGroup(c.ctx, g.Name)
+}
+
+// heldOffsets describes the transactions that hold a group's offsets in these partitions. It returns nil if there are
+// none, or if they look like the short transactions of a healthy application.
+func (c *call) heldOffsets(g *group, rows []progress) (*heldOffsets, error) {
+	var resting []partitionID
+	stalled := map[partitionID]bool{}
+	for _, p := range rows {
+		if !p.advancing {
+			resting = append(resting, p.partitionID)
+			stalled[p.partitionID] = p.StalledMillis > 0
+		}
+	}
+	held, err := c.held(c.ctx, g, resting)
+	if err != nil || len(held) == 0 {
+		return nil, err
+	}
+
+	shard, _ := c.shardOf(g.Name)
+	found := &heldOffsets{Partitions: len(held), First: held[0], Shard: shard, Transactions: []*openTransaction{}}
+	for _, open := range c.openTransactions(c.ctx, []partitionID{shard})[shard] {
+		found.Transactions = append(found.Transactions, &open)
+	}
+	c.describeTransactions(found.Transactions)
+	found.Transactions = slices.DeleteFunc(found.Transactions, func(t *openTransaction) bool {
+		return t.AgeMillis <= unread.LongTransaction.Milliseconds()
+	})
+	slices.SortStableFunc(found.Transactions, func(a, b *openTransaction) int {
+		return cmp.Compare(b.AgeMillis, a.AgeMillis)
+	})
+	found.Transactions = found.Transactions[:min(len(found.Transactions), maxHolders)]
+
+	if len(found.Transactions) == 0 && !slices.ContainsFunc(held, func(id partitionID) bool { return stalled[id] }) {
+		return nil, nil
+	}
+	return found, nil
+}
