@@ -94,7 +94,8 @@ func TestTiered_commands_show_both_tiers_and_report_damage(t *testing.T) {
 	store := t.TempDir()
 	b := proc.Start(t, tieredFlags(store)...)
 	fillTier(t, b.Addr, 1)
-	says(t, run(t, "topic", "describe", "orders", "--broker", b.Addr), "START END LOCAL START REMOTE END 0 1 1 1 0 5 4 4")
+	says(t, run(t, "topic", "describe", "orders", "--broker", b.Addr),
+		"START END LOCAL START REMOTE END SIZE 0 1 1 1 0 5 4 4")
 	status, _ := b.Command(t, "status", b.HTTP) // the machine's disk may be nearly full
 	says(t, status, "tier 2.3 MiB of 1 partition in the object store, 0 B to copy")
 	says(t, callHTTP(t, b, http.MethodGet, "/ui/api/topic?topic=orders", ""), `"records":5,`, `"remote":{"records":4,`,

@@ -32,7 +32,7 @@ func TestHelm_enables_tiered_storage_and_backups_and_restores_a_backup(t *testin
 	n.awaitRollout()
 	traffic.checkTimely()
 
-	const records = "kubectl exec kbroker-0 -- /kbroker topic list"
+	const records = "kubectl exec kbroker-0 -- /kbroker topic list | awk '{print $1, $2, $3, $4}'"
 	before := n.run(records)
 	name := backupName.FindString(n.run(`kubectl create job backup --from=cronjob/kbroker-backup
 		kubectl wait job backup --for=condition=complete --timeout=5m

@@ -156,7 +156,8 @@ func TestProcedure_lost_majority(t *testing.T) {
 		testkit.Check(t, b.Begin())
 	}
 	o.follow(nodes[0], together...)
-	o.follow(nodes[0], step{"kbroker topic list", "orders 1 3 4001"}, step{"kbroker status", "backup ... ago ..."})
+	o.follow(nodes[0], step{"kbroker topic list", "orders 1 3 4001 ..."},
+		step{"kbroker status", "backup ... ago ..."})
 	o.expectRecords(topicRecords + 1)
 	if got := o.metric(nodes[0], "kbroker_backup_last_success_timestamp_seconds"); got != backupTime {
 		t.Errorf("the time of the latest backup = %s, want %s as before the recovery", got, backupTime)
@@ -236,7 +237,7 @@ func TestProcedure_deleted_topic(t *testing.T) {
 			o.expectAgreement(nodes[0], topicDeleted)
 			o.follow(nodes[0], restore...)
 			o.follow(nodes[0], copyBack...)
-			o.follow(nodes[0], step{"kbroker topic list", "orders 1 3 4000"})
+			o.follow(nodes[0], step{"kbroker topic list", "orders 1 3 4000 ..."})
 			o.expectRecords(topicRecords)
 		})
 	}

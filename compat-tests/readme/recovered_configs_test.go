@@ -62,7 +62,7 @@ func TestProcedure_deleted_tiered_topic(t *testing.T) {
 	o.run("kbroker consume orders --group billing --count 1500 > /dev/null")
 	awaitTiered := func() {
 		testkit.Eventually(t, limit, func() error {
-			return o.try(b, step{"kbroker topic describe orders", "0 1 1 1 0 4000 3000 3000"})
+			return o.try(b, step{"kbroker topic describe orders", "0 1 1 1 0 4000 3000 3000 ..."})
 		})
 	}
 	awaitTiered()
@@ -91,5 +91,5 @@ func TestProcedure_copy_with_a_client_keeps_the_partitions(t *testing.T) {
 	restore, _ := cutBefore(t, procedure(t, "backup.md", "Recovering a topic"), "topic describe")
 	_, copyBack := cutBefore(t, procedure(t, "backup.md", "Copying records with a client"), "kbroker consume")
 	o.follow(b, append(restore, copyBack[0])...)
-	o.follow(b, step{"kbroker topic describe orders", "0 1 1 1 0 5\n1 1 1 1 0 5\n2 1 1 1 0 5"})
+	o.follow(b, step{"kbroker topic describe orders", "0 1 1 1 0 5 ...\n1 1 1 1 0 5 ...\n2 1 1 1 0 5 ..."})
 }
