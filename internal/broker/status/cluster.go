@@ -207,6 +207,7 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 		}
 	}
 	m.addRackWarnings(&s)
+	m.addSpreadWarning(&s)
 	return s
 }
 
