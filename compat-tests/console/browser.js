@@ -177,6 +177,13 @@ export async function confirm(page, name) {
 /** @param {Page} page @param {string} name */
 export const follow = (page, name) => page.getByRole("link", { name, exact: true }).first().click();
 
+/** Opens the dialog for a record of a stalled group. @param {Page} page @param {number} offset */
+export const resumeAfter = (page, offset) =>
+  page
+    .locator(".stall tr", { has: page.getByRole("link", { name: String(offset), exact: true }) })
+    .getByText("Resume after this record")
+    .click();
+
 /** Waits until the elements have these texts. @param {Page} page @param {string} selector @param {string[]} want */
 export async function shows(page, selector, want) {
   const texts = () => page.locator(selector).allTextContents();

@@ -153,7 +153,8 @@ func TestBrowser_dialogs(t *testing.T) {
 	b, source := proc.Start(t, "--data-dir", "memory:"), proc.Start(t, "--data-dir", "memory:")
 	follower := proc.Start(t)
 	walk(t, browser, "dialogs", nil, "EVENTS=http://"+b.HTTP, "SOURCE=http://"+source.HTTP,
-		"SOURCE_ADDRESS="+source.Addr, "COPY=http://"+follower.HTTP)
+		"SOURCE_ADDRESS="+source.Addr, "COPY=http://"+follower.HTTP,
+		"READ_ONLY=http://"+guarded(t, "--ui", "read").HTTP)
 }
 
 // withDamagedLog starts a broker that has found a corrupt record in the topic orders.

@@ -1,7 +1,7 @@
 // Dialogs show all their controls, send what they show, and report what has happened.
 
 import assert from "node:assert/strict";
-import { confirm, createTopic, env, fill, inspectDialog, post, press, sees, until } from "./browser.js";
+import { confirm, createTopic, env, fill, inspect, inspectDialog, post, press, sees, until } from "./browser.js";
 
 /** @typedef {import("./browser.js").Walk} Walk */
 /** @typedef {import("./browser.js").Page} Page */
@@ -211,4 +211,88 @@ export async function fewerReplicasAreReported(open) {
   await fill(page, { Name: "thin", Replicas: "3" });
   assert.match(await confirm(page, "Create topic"), /The topic has 1 replica instead of 3/);
   await sees(page, "There are no records yet");
+}
+
+/** @type {Walk} */
+export async function theSaveBarHidesNothingOfALink(open) {
+  const { page, command } = await openLink(open, "edited");
+  await page.setViewportSize({ width: 1280, height: 800 });
+  await command("Edit");
+  const last = await page.locator("dialog .check").last().boundingBox();
+  const bar = await page.locator("dialog form > .actions").boundingBox();
+  await inspect(page, "edit-link", false);
+  assert.ok(last && bar && last.y + last.height <= bar.y + 1, JSON.stringify({ last, bar }));
+}
+
+/** @type {Walk} */
+export async function aNegativeOffsetIsNoShiftAndDoesNotBlockTheReset(open) {
+  await createTopic("rewound", [{ value: "a" }, { value: "b" }]);
+  await post(`${broker}/v1/groups/rewinder/offsets`, { topic: "rewound", offset: "end" });
+  const page = await open(`${broker}/#/groups/rewinder`);
+  await press(page, "Reset offsets");
+  await page.getByLabel("Reset to").selectOption("offset");
+  await fill(page, { Offset: "-1" });
+  await sees(page, "An offset can't be negative.", "dialog");
+  await page.getByLabel("Reset to").selectOption("start");
+  await sees(page, "replays 2", "dialog");
+  await confirm(page, "Reset offsets");
+  await sees(page, "The group has no members, and is 2 records behind");
+  await inspect(page, "no-members");
+}
+
+/** @type {Walk} */
+export async function aRejectedSchemaHasAShortReason(open) {
+  const page = await open(`${broker}/#/schemas`);
+  await press(page, "New schema");
+  await fill(page, { Subject: " ", Schema: note });
+  await press(page, "Register");
+  await sees(page, "Enter a subject", "dialog");
+
+  for (const doc of ["marker", "marker ".repeat(500)]) {
+    const subject = `noted-${doc.length}`;
+    await post(`${broker}/registry/subjects/${subject}/versions`, {
+      schema: JSON.stringify({ ...JSON.parse(note), doc }),
+    });
+    await fill(page, { Subject: subject, Schema: '"int"' });
+    await press(page, "Register");
+    await sees(page, `incompatible with an earlier schema for subject "${subject}"`, "dialog");
+    const reason = await page.getByRole("dialog").getByRole("alert").innerText();
+    assert.match(reason, /TYPE_MISMATCH.*oldSchemaVersion: 1/);
+    assert.doesNotMatch(reason, /marker/);
+  }
+  await inspect(page, "incompatible-schema", false);
+}
+
+/** @type {Walk} */
+export async function theConfigsOfInternalTopicsAreNotChanged(open) {
+  await register("stored");
+  await createTopic("configured", []);
+  for (const topic of ["_schemas", "configured"]) {
+    const page = await open(`${broker}/#/topics/${topic}?tab=settings`);
+    await sees(page, "cleanup.policy", "table");
+    const buttons = await page.getByRole("button", { name: "Change cleanup.policy" }).count();
+    assert.equal(buttons, topic === "configured" ? 1 : 0, topic);
+  }
+}
+
+/** @type {Walk} */
+export async function anEmptyListIsNotAnEmptyCluster(open) {
+  const page = await open(`${env("READ_ONLY")}/#/topics`, { httpCredentials: { username: "bob", password: "secret" } });
+  await sees(page, "There are no topics that bob may see.");
+}
+
+/** @type {Walk} */
+export async function anUnknownNumberOfRecordsIsDeleted(open) {
+  await createTopic("offline", [{ value: "a" }]);
+  const page = await open(`${broker}/#/topics`);
+  await page.route("**/ui/api/topic?*", async (route) =>
+    route.fulfill({ json: { ...(await (await route.fetch()).json()), records: -1 } }),
+  );
+  await page.goto(`${broker}/#/topics/offline?tab=settings`);
+  for (const name of ["Delete records", "Delete topic"]) {
+    await press(page, name);
+    await sees(page, "all of its records", "dialog");
+    await press(page, "Cancel");
+  }
+  await page.unrouteAll({ behavior: "ignoreErrors" });
 }

@@ -1,25 +1,31 @@
 // Groups that don't advance, for many reasons. No page may blame a record.
 
 import assert from "node:assert/strict";
-import { confirm, createTopic, env, follow, inspect, markup, press, sees, shows, stage, until } from "./browser.js";
+import {
+  confirm,
+  createTopic,
+  env,
+  follow,
+  inspect,
+  markup,
+  press,
+  resumeAfter,
+  sees,
+  shows,
+  stage,
+  until,
+} from "./browser.js";
 
 /** @typedef {import("./browser.js").Walk} Walk */
 /** @typedef {import("./browser.js").Page} Page */
 
 const broker = env("EVENTS");
-const [restart, resume, waits] = [
-  "Restarting the consumer gets past it",
-  "Resume after this record",
-  "Waits for an open transaction",
-];
+const [resume, waits] = ["Resume after this record", "Waits for an open transaction"];
+/** The actions of the three records before the committed offset. */
+const passed = ["also skips 2 later records", "also skips 1 later record", "skips only this record"].map(
+  (effect) => `${resume}A restart ${effect}`,
+);
 const offsets = ".stall tbody td:first-child";
-
-/** @param {Page} page @param {number} offset */
-const resumeAfter = (page, offset) =>
-  page
-    .locator(".stall tr", { has: page.getByRole("link", { name: String(offset), exact: true }) })
-    .getByText(resume)
-    .click();
 
 /** @param {Page} page @param {string} group */
 async function catchesUpAfterARestart(page, group) {
@@ -36,7 +42,7 @@ export async function anAutomaticCommitHasPassedTheBadRecord(open) {
   const page = await open(`${broker}/#/groups/auto`);
   await sees(page, "No progress");
   await shows(page, offsets, ["0", "1", "2", "Committed offset 3", "3", "4"]);
-  await shows(page, ".stall td.do", [restart, restart, restart, resume, resume]);
+  await shows(page, ".stall td.do", [...passed, resume, resume]);
   await shows(page, ".stall td:has(.badge)", ["not JSONorder 2"]);
   await inspect(page, "stall-auto");
   await page.setViewportSize({ width: 360, height: 900 });
@@ -81,7 +87,7 @@ export async function lagWithoutACommitIsNotGreen(open) {
 export async function onlyVisibleRecordsAreCounted(open) {
   const page = await open(`${broker}/#/groups/before`);
   await shows(page, offsets, "16 17 18,Committed offset 19,19 20 22 24 25 26 27".split(/(?<=\d) |,/));
-  await shows(page, ".stall td.do", [...Array(3).fill(restart), ...Array(5).fill(resume), waits, waits]);
+  await shows(page, ".stall td.do", [...passed, ...Array(5).fill(resume), waits, waits]);
   await inspect(page, "stall-transactions", false);
   await follow(page, "Earlier records");
   await shows(page, offsets, "6 7 8 9 10 11 12 13 14 15".split(" "));
@@ -99,7 +105,14 @@ export async function onlyVisibleRecordsAreCounted(open) {
 export async function aPassedTransactionIsOnlyAPossibleCause(open) {
   const page = await open(`${broker}/#/groups/beyond`);
   await sees(page, "A possible cause is the open transaction that starts at offset 26 of long-0.");
-  await shows(page, ".stall td.do", [restart, restart, restart, resume, waits, waits]);
+  await shows(page, ".stall td.do", [
+    `${resume}A restart also skips up to 2 later records`,
+    `${resume}A restart also skips up to 1 later record`,
+    passed[2],
+    resume,
+    waits,
+    waits,
+  ]);
   await inspect(page, "stall-beyond", false);
 }
 

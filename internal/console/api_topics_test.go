@@ -169,3 +169,13 @@ func TestDisksHaveTheSumOfTheirPartitions(t *testing.T) {
 			`{"total": 1, "rows": [{"broker": 1, "partitions": 2, "bytes": %d, "problem": null}]}`, 2*batchBytes))
 	})
 }
+
+func TestSettings_of_internal_topics_cannot_be_changed(t *testing.T) {
+	withConsole(t, "orders:1 _schemas:1", func(f *fixture) {
+		f.commit("g", "orders", 0, 0)
+		const change = ` {"name": "cleanup.policy", "value": "delete"}`
+		f.rejects(http.StatusForbidden, "POST topic/settings?topic=__consumer_offsets"+change,
+			"POST topic/settings?topic=_schemas"+change)
+		f.expect("POST topic/settings?topic=orders"+change, `{}`)
+	})
+}

@@ -200,10 +200,13 @@ func (c *call) features() any {
 		Admin     bool     `json:"admin"`
 		Follows   bool     `json:"follows"`
 		Links     bool     `json:"links"`
+		// Restricted is set if ACLs may hide topics and groups from the caller.
+		Restricted bool `json:"restricted"`
 	}{Version: c.cfg.Version, Node: c.cfg.NodeID, Session: c.id, Writes: c.cfg.Writes,
 		Addresses: append([]string{}, c.cfg.Addresses()...), Schemas: c.cfg.Registry != nil,
 		Security: len(c.cfg.Users) > 0 || c.cfg.Authorizer || img.NumACLs() > 0}
 	about.Admin = c.isAdmin()
+	about.Restricted = c.cfg.Authorizer && c.caller.LoggedIn
 	about.Tests = c.cfg.Journal != nil && about.Admin
 	about.Follows = c.cfg.Follows && c.caller.MayAdminister(config.APILinks)
 	about.Links = about.Follows && len(img.Links()) > 0

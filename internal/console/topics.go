@@ -392,6 +392,8 @@ type settingRow struct {
 	// Own is set if the topic overrides the default.
 	Own bool   `json:"own"`
 	Doc string `json:"doc"`
+	// Fixed is set for an internal topic, whose configs the console doesn't change.
+	Fixed bool `json:"fixed,omitempty"`
 }
 
 // rank returns the sort key of a config. A topic's overrides come first, then the most commonly used configs.
@@ -420,7 +422,7 @@ func (c *call) showSettings() (any, error) {
 	rows, words := []settingRow{}, c.search()
 	for _, s := range resp.Resources[0].Configs {
 		row := settingRow{Name: s.Name, Value: orEmpty(s.Value), Doc: orEmpty(s.Documentation),
-			Own: s.Source == kmsg.ConfigSourceDynamicTopicConfig}
+			Own: s.Source == kmsg.ConfigSourceDynamicTopicConfig, Fixed: c.internal(t.Name)}
 		if words.matches(row.Name, row.Doc) {
 			rows = append(rows, row)
 		}
@@ -439,7 +441,7 @@ func orEmpty(s *string) string {
 // changeSetting sets a topic config. If the request has no value, it deletes the override, so that the default applies
 // again.
 func (c *call) changeSetting() (any, error) {
-	t, err := c.topic(kmsg.ACLOperationAlterConfigs)
+	t, err := c.nonInternalTopic(kmsg.ACLOperationAlterConfigs)
 	if err != nil {
 		return nil, err
 	}

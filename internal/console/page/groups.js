@@ -5,7 +5,7 @@ import { trend } from "./chart.js";
 import { badge, h, muted, patch } from "./dom.js";
 import { count, number, words } from "./format.js";
 import { listTotal, pagedTable, searchField } from "./lists.js";
-import { href } from "./page.js";
+import { href, noneYet } from "./page.js";
 
 /**
  * @typedef {{name: string, type: string, state: string, assignor?: string, coordinator: number, memberCount: number,
@@ -79,7 +79,7 @@ export function show(page) {
       groupTable(
         page,
         found,
-        page.get("q") ? "No group matches." : "There are no groups yet. They appear here as consumers join.",
+        page.get("q") ? "No group matches." : `${noneYet("groups")} They appear here as consumers join.`,
       ),
     );
   });

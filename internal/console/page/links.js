@@ -301,6 +301,7 @@ function edit(link) {
   const before = new Map(Object.entries(read()).map(([name, value]) => [name, JSON.stringify(value)]));
   dialog({
     title: `Edit ${link.name}`,
+    wide: true,
     content: [
       field("Source", from),
       field(
@@ -310,8 +311,7 @@ function edit(link) {
       ),
       field("Topics", topics, "One regular expression per line. Leave empty for all topics."),
       field("Excluded topics", exclude),
-      field("Rate", rate, "Maximum bytes per second. Leave empty for no limit."),
-      field("Sync interval", interval),
+      h("div", "row", field("Rate", rate, "Bytes per second. Empty means no limit."), field("Sync interval", interval)),
       h("label", "check", groups, "Copy group offsets"),
       h("label", "check", acls, "Copy ACLs and quotas"),
       h("label", "check", forward, "Forward writes to the source"),

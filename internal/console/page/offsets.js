@@ -189,7 +189,11 @@ export function moveOffsets(g) {
     ],
     () => {
       for (const [kind, element] of Object.entries(details)) element.hidden = kind !== to.value;
+      // An invalid field blocks the form even if it is hidden.
+      for (const [kind, control] of Object.entries({ time: at, offset, shift })) control.disabled = kind !== to.value;
       partition.disabled = !named.value;
+      if (!offset.disabled && offset.validity.rangeUnderflow)
+        throw new Error('an offset can\'t be negative. To move back, choose "Shift by"');
       const place =
         {
           time: at.value && new Date(at.value).toISOString(),

@@ -30,8 +30,13 @@ export const about = {
   admin: false,
   follows: false,
   links: false,
+  restricted: false,
 };
 Object.assign(about, initialResponses.about);
+
+/** Says that a list is empty, without telling whether ACLs hide anything. @param {string} things */
+export const noneYet = (things) =>
+  about.restricted ? `There are no ${things} that ${about.user} may see.` : `There are no ${things} yet.`;
 
 /** The cluster's problems and its damaged topics, as of the last poll. */
 export const health = { known: false, problems: /** @type {string[]} */ ([]), damaged: /** @type {string[]} */ ([]) };

@@ -34,19 +34,14 @@ export const heldNotice = ({ partitions, first, shard, transactions }) =>
       "An open transaction holds the group's offsets in ",
       partitions > 1 ? count(partitions, "partition") : nameOf(first),
     ),
-    h(
-      "p",
-      {},
-      "A consumer that is assigned such a partition waits until the transaction is committed, is aborted or times out. ",
-      "Skipping records doesn't help, and the console evicts no member until then.",
-    ),
+    h("p", {}, "A consumer that is assigned such a partition waits until the transaction ends. Skipping doesn't help."),
     transactions.length > 0 && [
       h("p", {}, `These transactions are open in ${nameOf(shard)}, which may also store other groups:`),
       h(
         "ul",
         {},
         transactions.map(({ id, ageMillis }) =>
-          h("li", {}, id ? h("b", {}, id) : "A transaction whose ID isn't available", `, open for ${duration(ageMillis)}`),
+          h("li", {}, id ? h("b", {}, id) : "Unknown ID", `, open for ${duration(ageMillis)}`),
         ),
       ),
     ],
@@ -112,12 +107,7 @@ function stallNotice(page, g, stuck, p, nearby) {
     ),
     (p.blockedBy ? [p] : stuck.filter((other) => other.blockedBy).slice(0, 1)).map(transactionNote),
     p.causeUnknown &&
-      h(
-        "p",
-        {},
-        `The cause is unknown: the search for the next record in ${nameOf(p)} has found only aborted records and `,
-        "transaction markers, or has failed. The group may have read everything, or wait for a transaction.",
-      ),
+      h("p", {}, "The cause is unknown: the search for the next record has failed, or found only aborted ones."),
     h(
       "p",
       {},

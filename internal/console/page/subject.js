@@ -125,6 +125,13 @@ function changes(before, after) {
   return h("pre", { tabindex: 0, role: "group", "aria-label": "Changes" }, lines);
 }
 
+/** A long message is cut off within the old schema. @param {unknown} problem @returns {never} */
+function withoutOldSchema(problem) {
+  if (problem instanceof Failure)
+    problem.message = problem.message.replace(/, \{oldSchema: '.*?('\}(?=, \{compatibility: '\w+'\}\]$)|$)/s, "");
+  throw problem;
+}
+
 /** @param {Version} [last] The version that prefills the form. */
 export function registerSchema(last) {
   const subject = input(last?.subject, { required: true, placeholder: "orders-value" });
@@ -147,6 +154,7 @@ export function registerSchema(last) {
     ],
     async run() {
       const name = subject.value.trim();
+      if (!name) throw new Error("enter a subject, such as orders-value");
       /** @type {number[]} */
       const existing = await call("GET", versionsOf(name)).catch((problem) => {
         if (problem instanceof Failure && problem.status === 404) return [];
@@ -156,7 +164,7 @@ export function registerSchema(last) {
         schema: text.value,
         schemaType: type.value,
         references: last?.references,
-      });
+      }).catch(withoutOldSchema);
       const isOld = existing.includes(version);
       location.hash = href("schemas", name, isOld ? { version } : {});
       return isOld

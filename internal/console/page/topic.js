@@ -18,7 +18,7 @@ import { topicBadges } from "./topics.js";
  *   number, remote?: import("./topics.js").Remote, localStart?: number}} Partition
  */
 /** @typedef {import("./topics.js").Topic & {list: import("./api.js").List<Partition>}} Topic */
-/** @typedef {{name: string, value: string, own: boolean, doc: string}} Setting */
+/** @typedef {{name: string, value: string, own: boolean, doc: string, fixed?: boolean}} Setting */
 
 /** @param {Page} page */
 export function show(page) {
@@ -182,7 +182,9 @@ function settings(page, topic) {
                 head: "Actions",
                 look: "s do",
                 cell: (s) =>
-                  about.writes && button("Change", () => changeSetting(topic, s), "small", `Change ${s.name}`),
+                  about.writes &&
+                  !s.fixed &&
+                  button("Change", () => changeSetting(topic, s), "small", `Change ${s.name}`),
               },
             ],
           },
@@ -237,13 +239,16 @@ function addPartitions(t) {
   });
 }
 
+/** The number is unknown while a partition is offline. @param {Topic} t */
+const allRecords = (t) => (t.records < 0 ? "all of its records" : `its ${count(t.records, "record")}`);
+
 /** @param {Topic} t */
 const emptyTopic = (t) =>
   dialog({
     title: `Delete the records of ${t.name}?`,
     confirm: "Delete records",
     danger: true,
-    content: h("p", {}, `This permanently deletes ${count(t.records, "record")}. The topic and its settings remain.`),
+    content: h("p", {}, `This keeps the topic and its settings, and permanently deletes ${allRecords(t)}.`),
     run: () => post("topic/empty", { topic: t.name }, {}).then(() => `Deleted the records of ${t.name}.`),
   });
 
@@ -253,11 +258,7 @@ const deleteTopic = (t) =>
     title: `Delete ${t.name}?`,
     confirm: "Delete topic",
     danger: true,
-    content: h(
-      "p",
-      {},
-      `This permanently deletes the topic, its ${count(t.records, "record")} and the committed offsets for it.`,
-    ),
+    content: h("p", {}, `This permanently deletes the topic, ${allRecords(t)} and the committed offsets for it.`),
     async run() {
       await remove("topic", { topic: t.name });
       location.hash = href("topics");

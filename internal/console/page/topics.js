@@ -4,7 +4,7 @@ import { get, post } from "./api.js";
 import { badge, button, h, muted, patch } from "./dom.js";
 import { bytes, count, number } from "./format.js";
 import { filterBox, listTotal, pagedTable, searchField } from "./lists.js";
-import { about, health, initialResponses, href, painted } from "./page.js";
+import { about, health, initialResponses, href, noneYet, painted } from "./page.js";
 
 /** @typedef {{records: number, bytes: number}} Remote The data in tiered storage. */
 /**
@@ -52,7 +52,7 @@ export function show(page) {
           open: (t) => href("topics", t.name),
           empty: page.get("q")
             ? "No topic matches."
-            : `There are no topics yet. The broker is listening on ${about.addresses.join(", ")}.`,
+            : `${noneYet("topics")} The broker is listening on ${about.addresses.join(", ")}.`,
           columns: [
             { head: "Name", sort: "", look: "wrap", cell: (t) => [t.name, ...topicBadges(t)] },
             { head: "Partitions", sort: "partitions", look: "num s minor", cell: (t) => number(t.partitions) },
