@@ -142,7 +142,7 @@ export async function anOpenTransactionIsNotSkipped(open) {
     const notice = await page.locator(".stall").innerText();
     assert.equal(notice.includes(`Its transactional ID is ${markup}.`), user === "admin", notice);
     assert.equal(await page.getByRole("button", { name: "Reset offsets" }).count(), 1);
-    assert.equal(await page.getByRole("button", { name: resume }).count(), 0);
+    await shows(page, ".stall td.do", [passed[2], waits]); // resuming after offset 0 leaves the committed offset at 1
     await inspect(page, `transaction-${user}`, user === "admin");
   }
 }

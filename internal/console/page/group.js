@@ -134,7 +134,7 @@ const memberTable = (page, g) =>
           look: "wrap",
           cell: (m) => [
             about.tests && m.clientId
-              ? h("a", { href: href("requests", undefined, { client: m.clientId }) }, m.clientId)
+              ? h("a", { class: "client", href: href("requests", undefined, { client: m.clientId }) }, m.clientId)
               : m.clientId,
             m.instanceId && badge(m.instanceId),
             h("small", "minor", m.id),
