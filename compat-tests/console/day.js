@@ -45,6 +45,7 @@ export async function aConsumerStalls(open) {
   await page.bringToFront();
   await page.goBack();
   await sees(page, "No progress");
+  await page.locator(".stall tr[aria-current] + tr .open").focus(); // the records before it have the same button
   await reach(page, "Resume after this record");
   await sees(page, "skips 1", "dialog");
   await sees(page, "all are evicted first", "dialog");

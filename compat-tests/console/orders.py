@@ -3,6 +3,7 @@
 Usage: orders.py SERVERS GROUP auto|batch|exactly-once
 """
 
+import contextlib
 import sys
 import threading
 import time
@@ -19,7 +20,8 @@ def consume(consumer: Consumer, commits: str) -> None:
                 threading.Event().wait()
             print(message.offset(), flush=True)
         if messages and commits == "batch":
-            consumer.commit(asynchronous=False)
+            with contextlib.suppress(KafkaException):  # after an eviction
+                consumer.commit(asynchronous=False)
 
 
 def transact(consumer: Consumer, servers: str, group: str) -> None:
@@ -46,6 +48,7 @@ def main(servers: str, group: str, commits: str) -> None:
             "bootstrap.servers": servers,
             "group.id": group,
             "group.instance.id": group,  # so that a restart needn't wait for the session timeout
+            "heartbeat.interval.ms": 100,  # so that it notices an eviction while it still waits for offsets
             "enable.auto.commit": commits == "auto",
         }
     )

@@ -151,6 +151,24 @@ func TestRepair_evicts_no_consumer_that_waits_for_held_offsets(t *testing.T) {
 	})
 }
 
+func TestRepair_skips_only_one_record_if_the_transaction_ends_during_the_wait(t *testing.T) {
+	withEachClient(t, autoAndBatch, func(s rig, commits string) {
+		s.addGroup("held", values("held", 8))
+		abort := s.holdOffset("held")
+		consumer := s.start("held", commits)
+		s.await("GET group?group=held", nil, `"held":[0]`, `"heldOffsets"`)
+
+		resume := s.reset("group/plan/resume?group=held&topic=held&partition=0&offset=0")
+		var aborting sync.WaitGroup
+		aborting.Go(abort)
+		s.must("POST group/offsets?group=held", resume)
+		aborting.Wait()
+		s.await("GET group?group=held", nil, `"held":[0]`, `"committed":8`)
+		printed := consumer.await("7", 1)
+		expect.Equal(s.t, "last processed offsets", printed[max(0, len(printed)-7):], offsetRange(1, 7))
+	})
+}
+
 func TestRepair_resets_a_healthy_exactly_once_application(t *testing.T) {
 	withEachClient(t, []string{"exactly-once"}, func(s rig, commits string) {
 		s.addGroup("copier", values("copier", 2000))
