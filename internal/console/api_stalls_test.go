@@ -223,7 +223,8 @@ func (f *fixture) abort(records, bytesEach int) {
 
 // namedByCommand returns the IDs of the transactions that kbroker group describe names for a group at offset 0.
 func (f *fixture) namedByCommand(end int64) (ids []string) {
-	for _, b := range lookup.BlockingTransactions(f.t.Context(), f.client, []lookup.Position{{Topic: "orders", End: end}}) {
+	at := []lookup.Position{{Topic: "orders", End: end}}
+	for _, b := range lookup.BlockingTransactions(f.t.Context(), f.client, at) {
 		ids = append(ids, b.ID)
 	}
 	return ids
