@@ -43,7 +43,11 @@ public class Orders {
                 OUT.println(record.offset());
             }
             if (!records.isEmpty() && consumer.paused().isEmpty() && commits.equals("batch")) {
-                consumer.commitSync();
+                try {
+                    consumer.commitSync();
+                } catch (CommitFailedException evicted) {
+                    // The next poll rejoins.
+                }
             }
         }
     }
