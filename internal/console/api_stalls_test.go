@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,8 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/base/unread"
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/control/faults"
 	"github.com/kbroker/kbroker/internal/localcluster"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -204,5 +208,119 @@ func TestGroup_is_not_stalled_at_markers_of_a_slow_broker(t *testing.T) {
 		f.expect("GET about", `{}`) // starts the sampling
 		time.Sleep(settleTime)
 		f.expect("GET groups", `{"still": 0, "rows": [{"lag": 0}]}`)
+	})
+}
+
+// abort writes an aborted transaction to orders.
+func (f *fixture) abort(records, bytesEach int) {
+	var all []*kgo.Record
+	for range records {
+		all = append(all, &kgo.Record{Topic: "orders", Value: make([]byte, bytesEach)})
+	}
+	testkit.Transact(f.t, f.newClient(kgo.TransactionalID("aborting")), kgo.TryAbort, all...)
+	time.Sleep(time.Second) // for the marker
+}
+
+// namedByCommand returns the IDs of the transactions that kbroker group describe names for a group at offset 0.
+func (f *fixture) namedByCommand(end int64) (ids []string) {
+	at := []lookup.Position{{Topic: "orders", End: end}}
+	for _, b := range lookup.BlockingTransactions(f.t.Context(), f.client, at) {
+		ids = append(ids, b.ID)
+	}
+	return ids
+}
+
+func TestGroup_looks_past_aborted_records_as_the_command_does(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.commit("g", "orders", 0, 0)
+		f.join("g", eager())
+		f.abort(20, 100_000)
+		f.expect("GET about", `{}`) // starts the sampling
+		time.Sleep(settleTime)
+		f.expect("GET groups", `{"still": 0, "rows": [{"lag": 0}]}`)
+
+		open := f.begin("shop", "one")
+		time.Sleep(settleTime)
+		f.expect("GET group?group=g", `{"list": {"rows": [{"blockedBy": {"offset": 21, "id": "shop"}}]}}`)
+		expect.Equal(f.t, "transactions that the command names", f.namedByCommand(22), []string{"shop"})
+
+		testkit.Check(f.t, open.EndTransaction(f.t.Context(), kgo.TryAbort))
+		time.Sleep(settleTime)
+		f.expect("GET groups", `{"still": 0, "rows": [{"lag": 0}]}`)
+
+		f.produce("orders", 0, "unread")
+		f.begin("shop", "two")
+		time.Sleep(settleTime)
+		f.expect("GET groups", `{"still": 1}`)
+		f.expect("GET group?group=g", `{"list": {"rows": [{"blockedBy": null, "causeUnknown": null}]}}`)
+		expect.Equal(f.t, "transactions that the command names behind a record", f.namedByCommand(25), nil)
+	})
+}
+
+func TestGroup_has_an_unknown_cause_beyond_the_limit_of_the_search(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		const records = unread.MaxBytes/500_000 + 5
+		f.commit("g", "orders", 0, 0)
+		f.abort(records, 500_000)
+		f.begin("shop", "one")
+		f.join("g", eager()).PauseFetchTopics("orders")
+		f.expect("GET about", `{}`) // starts the sampling
+		time.Sleep(settleTime)
+		f.expect("GET group?group=g", `{"list": {"rows": [{"blockedBy": null, "causeUnknown": true}]}}`)
+		expect.Equal(f.t, "transactions that the command names", f.namedByCommand(records+2), nil)
+	})
+}
+
+func TestGroup_that_has_passed_an_open_transaction_is_not_stalled_at_a_marker(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.begin("shop", "one")
+		f.abort(1, 1)
+		f.commit("g", "orders", 0, 2)
+		f.join("g", eager())
+		f.expect("GET about", `{}`) // starts the sampling
+		time.Sleep(settleTime)
+		f.expect("GET groups", `{"still": 0, "rows": [{"lag": 0}]}`)
+	})
+}
+
+func TestNearbyRecords_count_what_a_restart_skips_and_the_group_can_resume_before_it(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.produce("orders", 0, slices.Repeat([]string{"a"}, 12)...)
+		f.abort(2, 1)
+		f.produce("orders", 0, "b", "unread") // offsets 15 and 16
+		f.commit("g", "orders", 0, 16)
+
+		const records = "GET group/records?topic=orders&partition=0&next=16&from="
+		f.expectColumn(records+"0", "lostByRestart.records", "12 11 10 9 8 7 6 5 4 3")
+		f.expectColumn(records+"11", "lostByRestart", `{"records":1} {"records":1} {"records":1} {"records":0} null`)
+		const plan = "GET group/plan/resume?group=g&topic=orders&partition=0&back=1&offset="
+		f.expect(plan+"2", `{"moves": [{"from": 16, "to": 3, "skipped": -10, "undecided": null}]}`)
+
+		f.produce("orders", 0, slices.Repeat([]string{strings.Repeat("c", 900_000)}, 12)...)
+		f.commit("g", "orders", 0, 29)
+		f.expect(plan+"16", `{"moves": [{"to": 17, "skipped": -12, "undecided": 2}]}`)
+		f.expect("POST topic/empty?topic=orders {}", `{}`)
+		f.rejects(http.StatusConflict, plan+"2")
+	})
+}
+
+func TestGroup_without_members_is_unattended_unless_its_offsets_advance(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.produce("orders", 0, slices.Repeat([]string{"a"}, 20)...)
+		f.commit("stopped", "orders", 0, 1)
+		f.commit("done", "orders", 0, 20)
+		f.commit("joined", "orders", 0, 1)
+		f.join("joined", eager())
+		f.expect("GET about", `{}`) // starts the sampling
+		for offset := range int64(5) {
+			f.commit("assigning", "orders", 0, offset)
+			time.Sleep(5 * time.Second)
+		}
+		f.expect("GET group?group=stopped", `{"unattended": true}`)
+		for _, group := range []string{"done", "joined", "assigning"} {
+			f.expect("GET group?group="+group, `{"unattended": null}`)
+		}
+		time.Sleep(settleTime)
+		f.expect("GET group?group=assigning", `{"unattended": true}`)
 	})
 }

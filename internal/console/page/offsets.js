@@ -16,7 +16,7 @@ const shownMoves = 100;
 
 /** @param {Move} move */
 function effect({ from, to, skipped, undecided }) {
-  if (skipped < 0) return `replays ${number(-skipped)}`;
+  if (skipped < 0) return `replays ${undecided ? "up to " : ""}${number(-skipped)}`;
   return skipped === 0 && from === to ? muted("unchanged") : `skips ${undecided ? "up to " : ""}${number(skipped)}`;
 }
 
@@ -137,11 +137,13 @@ export const resumeAfter = (g, p, offset) =>
     h(
       "p",
       {},
-      `Group ${g.name} skips this record and all earlier ones that it hasn't committed, `,
-      "even if it hasn't processed them. ",
-      `They stay in ${p.topic}, where you can resend them. Transaction markers and aborted records are not counted.`,
+      offset < p.next
+        ? `Group ${g.name} has committed beyond this record. It skips the record, and reads all later ones again. `
+        : `Group ${g.name} skips this record and all earlier ones that it hasn't committed, ` +
+            `even if it hasn't processed them. They stay in ${p.topic}, where you can resend them. `,
+      "Transaction markers and aborted records are not counted.",
     ),
-    () => ({ topic: p.topic, partition: p.partition, offset, relative: 1 }),
+    () => ({ topic: p.topic, partition: p.partition, offset, relative: 1, back: offset < p.next ? 1 : "" }),
     "group/plan/resume",
   );
 
@@ -186,7 +188,11 @@ export function moveOffsets(g) {
     ],
     () => {
       for (const [kind, element] of Object.entries(details)) element.hidden = kind !== to.value;
+      // An invalid field blocks the form even if it is hidden.
+      for (const [kind, control] of Object.entries({ time: at, offset, shift })) control.disabled = kind !== to.value;
       partition.disabled = !named.value;
+      if (!offset.disabled && offset.validity.rangeUnderflow)
+        throw new Error('an offset can\'t be negative. To move back, choose "Shift by"');
       const place =
         {
           time: at.value && new Date(at.value).toISOString(),
