@@ -30,8 +30,7 @@ func onSmallBudgets(t *testing.T, configs []string, test func(*testing.T, *local
 					flags["data-dir"] = []string{t.TempDir()}
 				}
 				c, _ := startCluster(t, localcluster.Spec{Brokers: 1, Flags: flags})
-				cl := testkit.Client(t, kgo.SeedBrokers(c.Addrs()...), kgo.Dialer(c.Dial), kgo.DefaultProduceTopic("orders"),
-					kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.DisableIdempotentWrite(), kgo.RecordRetries(0))
+				cl := smallBudgetClient(t, c)
 				if len(configs) > 0 {
 					configureOrders(t, cl, configs...)
 				}
@@ -39,6 +38,12 @@ func onSmallBudgets(t *testing.T, configs []string, test func(*testing.T, *local
 			})
 		})
 	}
+}
+
+// smallBudgetClient returns a client that produces to "orders", and neither compresses nor retries.
+func smallBudgetClient(t *testing.T, c *localcluster.Cluster) *kgo.Client {
+	return testkit.Client(t, kgo.SeedBrokers(c.Addrs()...), kgo.Dialer(c.Dial), kgo.DefaultProduceTopic("orders"),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.DisableIdempotentWrite(), kgo.RecordRetries(0))
 }
 
 // produceAtRate writes records of 32 KiB to "orders" at 1 MiB a second, and returns the first error.
@@ -117,6 +122,20 @@ func TestSmallBudget_keeps_records_that_never_expire_and_still_accepts_commits(t
 		time.Sleep(time.Minute)
 		expect.Equal(t, "log start offset", ordersStartOffset(t, cl), 0)
 		expect.ErrorIs(t, "commit", kadm.NewClient(cl).CommitAllOffsets(t.Context(), "billing", offsets), nil)
+	})
+}
+
+func TestMemoryBudget_deletes_no_unexpired_records_for_the_flags_of_a_disk_budget(t *testing.T) {
+	testkit.SlowInRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		budget := []string{fmt.Sprint(smallBudget)}
+		flags := map[string][]string{"memory-budget": budget, "disk-budget": budget, "disk-budget-soft": {"50"}}
+		c, _ := startCluster(t, localcluster.Spec{Brokers: 1, Flags: flags})
+		cl := smallBudgetClient(t, c)
+
+		_, err := produceAtRate(t, cl, 2*smallBudget, keysOf(1))
+		expect.ErrorIs(t, "produce beyond the budget", err, kerr.KafkaStorageError)
+		expect.Equal(t, "log start offset", ordersStartOffset(t, cl), 0)
 	})
 }
 

@@ -257,7 +257,7 @@ func (s *state) nodeConfig() cluster.Config {
 		Durability:    cluster.DurabilityOS,
 		DiskBudget:    s.diskBudget(),
 		DiskSoftBytes: s.diskBudget() / 100 * int64(cfg.DiskSoftPercent),
-		DeletesEarly:  cfg.DiskDeletesEarly,
+		DeletesEarly:  cfg.DiskDeletesEarly && !cfg.InMemory(),
 		MemoryLimit:   memoryLimit(),
 		BootID:        bootID(),
 		Clock:         b.options.Clock,
