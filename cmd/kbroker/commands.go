@@ -149,18 +149,14 @@ func (p program) serve(ctx context.Context, cmd *cobra.Command) error {
 	return p.runBroker(ctx, cfg, newLogger(cfg, p.errOut))
 }
 
-// heapTenths is the fraction of the container's memory, in tenths, that the Go runtime tries not to exceed. The rest is
-// for stacks and the page cache.
-const heapTenths = 9
-
 // limitMemory sets the Go runtime's memory limit based on the memory of the container or machine, unless GOMEMLIMIT is
 // set.
 func limitMemory() {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
-	if limit, _ := config.MachineMemory(); limit > 0 {
-		debug.SetMemoryLimit(limit / 10 * heapTenths)
+	if limit := config.DefaultHeapLimit(); limit > 0 {
+		debug.SetMemoryLimit(limit)
 	}
 }
 

@@ -16,6 +16,16 @@ func MachineMemory() (limit int64, contained bool) { return machineMemory() }
 
 var machineMemory = sync.OnceValues(systemMemory)
 
+// heapTenths is the fraction of the container's memory, in tenths, that the Go runtime tries not to exceed. The rest is
+// for stacks and the page cache.
+const heapTenths = 9
+
+// DefaultHeapLimit returns the Go runtime's memory limit for a broker without GOMEMLIMIT, or 0 if it is unknown.
+func DefaultHeapLimit() int64 {
+	limit, _ := MachineMemory()
+	return limit / 10 * heapTenths
+}
+
 // memoryUnder reads the limits from the files under a root directory.
 func memoryUnder(root string) (limit int64, contained bool) {
 	total := int64(0)

@@ -21,6 +21,9 @@ const (
 type Memory struct {
 	// LimitBytes is how much the process may use. LogBytes is how much the logs of in-memory brokers take.
 	LimitBytes, LogBytes int64
+	// MachineBytes is the limit that the process would have without GOMEMLIMIT, or 0 if that is unknown. Between a lower
+	// GOMEMLIMIT and this, the process is slower, but it isn't killed.
+	MachineBytes int64
 }
 
 // snapshotLimit returns the size of the largest snapshot that fits in the memory beside the stored ones, or maxBytes
@@ -29,19 +32,23 @@ func snapshotLimit(m Memory, storedBytes, maxBytes int64) (limit int64, text str
 	const remedy = "Delete snapshots, topics or records, or give the process more memory"
 	taken := m.LogBytes + storedBytes
 	share := m.LimitBytes / 5 * snapshotMemoryFifths
-	fitting := max(m.LimitBytes-processBytes-taken, 0) / snapshotCopies
+	available := max(m.LimitBytes, m.MachineBytes)
+	fitting := max(available-processBytes-taken, 0) / snapshotCopies
 
 	limit = min(maxBytes, share, fitting)
 	text = "A snapshot may have at most " + progress.Bytes(limit)
-	switch limit {
-	case maxBytes:
+	switch {
+	case limit == maxBytes:
 		return limit, text + ". Delete topics or records"
-	case share:
+	case limit == share && m.LimitBytes < available:
+		return limit, fmt.Sprintf("%s, which is two fifths of the memory limit of %s. Delete topics or records, or raise "+
+			"GOMEMLIMIT", text, progress.Bytes(m.LimitBytes))
+	case limit == share:
 		return limit, fmt.Sprintf("%s, which is two fifths of the memory limit of %s. %s", text,
 			progress.Bytes(m.LimitBytes), remedy)
 	}
 	return limit, fmt.Sprintf("%s, because it must fit twice into the memory limit of %s, of which stored snapshots and "+
-		"in-memory logs take %s. %s", text, progress.Bytes(m.LimitBytes), progress.Bytes(taken), remedy)
+		"in-memory logs take %s. %s", text, progress.Bytes(available), progress.Bytes(taken), remedy)
 }
 
 // AdmitSnapshot returns an error if a snapshot of that size exceeds maxBytes, or doesn't fit in the memory.

@@ -38,7 +38,8 @@ func (c *Cluster) Memory() (all control.Memory) {
 	for _, m := range c.members {
 		if b := c.Broker(m.id); b != nil {
 			one := b.Memory()
-			all = control.Memory{LimitBytes: one.LimitBytes, LogBytes: all.LogBytes + one.LogBytes}
+			one.LogBytes += all.LogBytes
+			all = one
 		}
 	}
 	return all
