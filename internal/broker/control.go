@@ -49,7 +49,9 @@ func (s controlledState) BeforeCommit(ctx context.Context, group, topic string) 
 // recordRequests passes client requests to the control API's request log, warnings and scenarios, if the API is
 // enabled over HTTP or used in Go. It is called at startup and again after each reset or restore.
 func (b *Broker) recordRequests(node *cluster.Node) {
-	if !b.isControlled() {
+	// A broker that restricts clients has the API off by default, but only so that HTTP doesn't bypass the restrictions.
+	usedOnlyInGo := b.isControlled() && b.cfg.NoHTTPUsers
+	if !b.cfg.Control && !usedOnlyInGo {
 		return
 	}
 	b.control.Intercept(b.server, node)
