@@ -9,6 +9,9 @@ import (
 	"github.com/kbroker/kbroker/internal/base/logger"
 )
 
+// maxResponseErrors limits the distinct errors that are collected from one response, and so the memory that this takes.
+const maxResponseErrors = 25
+
 // Error is an error in a response.
 type Error struct {
 	ClientID  string
@@ -64,8 +67,10 @@ func (r *Response) Add(e Error) {
 	switch {
 	case known:
 		r.partitions[e] = max(highest, partition)
-	case len(r.order) == maxEntries:
-		r.unlisted++
+	case len(r.order) == maxResponseErrors:
+		if !e.isUnknownTopic() { // such a topic may exist by the time of the report
+			r.unlisted++
+		}
 	default:
 		if r.partitions == nil {
 			r.partitions = map[Error]int32{}

@@ -92,7 +92,10 @@ func TestList_counts_repetitions_and_a_total_of_the_rest_once_it_is_full(t *test
 		l.NoteDeparture(modern.Departure{Group: name})
 		l.ExpectEviction(name)
 	}
-	respond(&l, wide...)
+	respond(&l, wide[:maxResponseErrors+1]...)
+	for _, e := range wide[maxResponseErrors+1:] {
+		respond(&l, e)
+	}
 	respond(&l, wide[0])
 
 	all := l.All(onlyOrders)

@@ -4,10 +4,16 @@ import (
 	"cmp"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/kbroker/kbroker/internal/control/incidents"
 	"github.com/kbroker/kbroker/internal/control/message"
 	"github.com/kbroker/kbroker/wire"
 )
+
+// maxExaminedBytes limits the memory for examining an error. A larger request isn't decoded to find its group, and the
+// response to a larger fetch request, of about 500 partitions, isn't decoded to find its topics.
+const maxExaminedBytes = 16 << 10
 
 // Incidents returns what has gone wrong since the last reset.
 func (j *Journal) Incidents() *incidents.List { return &j.incidents }
@@ -25,7 +31,7 @@ func (j *Journal) ErrorObserver(name TopicNames) func(*wire.Request, *wire.Compl
 
 		subject := sync.OnceValue(func() message.Row { return subjectOf(r) })
 		var found incidents.Response
-		eachError(r.Key, a, first, func(row message.Row, code int16) {
+		eachError(r, a, first, func(row message.Row, code int16) {
 			if row.Topic == "" && row.TopicID != [16]byte{} {
 				row.Topic = name(row.TopicID)
 			}
@@ -35,7 +41,10 @@ func (j *Journal) ErrorObserver(name TopicNames) func(*wire.Request, *wire.Compl
 			}
 
 			e := incidents.Error{ClientID: r.ClientID, API: r.Key, Code: code, Injected: injected,
-				Group: cmp.Or(row.Group, subject().Group), Topic: row.Topic, TopicID: row.TopicID, Partition: row.Partition}
+				Group: row.Group, Topic: row.Topic, TopicID: row.TopicID, Partition: row.Partition}
+			if e.Group == "" {
+				e.Group = subject().Group
+			}
 			if e.Group == "" && e.Topic == "" && e.TopicID == [16]byte{} {
 				e.TransactionalID = cmp.Or(row.TransactionalID, subject().TransactionalID)
 			}
@@ -47,9 +56,12 @@ func (j *Journal) ErrorObserver(name TopicNames) func(*wire.Request, *wire.Compl
 
 // eachError calls f for each row of a response that has an error. If it finds none, as in a response that is too large
 // to decode, it calls f with the first error and an empty row.
-func eachError(key int16, a *wire.Completion, first int16, f func(row message.Row, code int16)) {
+func eachError(r *wire.Request, a *wire.Completion, first int16, f func(row message.Row, code int16)) {
+	isFetch := r.Key == int16(kmsg.Fetch) || r.Key == int16(kmsg.ShareFetch)
+	isWideFetch := isFetch && r.Bytes > maxExaminedBytes
+
 	found := false
-	if !tooLargeToDecode(key, a) {
+	if !isWideFetch && !tooLargeToDecode(r.Key, a) {
 		if resp, err := a.Outline(0); resp != nil && err == nil {
 			message.EachRow(resp, func(row message.Row) {
 				if row.ErrorCode != nil && *row.ErrorCode != 0 {
@@ -74,27 +86,34 @@ func isInjected(i *wire.Injection, row message.Row, code int16) bool {
 }
 
 // subjectOf returns the group and the transactional ID that a whole request is about, which most responses don't
-// repeat. They are empty if the request names several, or isn't logged.
+// repeat. They are empty if the request names several, is too large, or isn't logged.
 func subjectOf(r *wire.Request) message.Row {
 	e, logged := r.Note().(*entry)
-	if !logged {
+	if !logged || len(e.request.bytes) > maxExaminedBytes {
 		return message.Row{}
 	}
-	rows := rowsOf(e.decodeRequest())
+	req := e.decodeRequest()
+	if req == nil {
+		return message.Row{}
+	}
 	return message.Row{
-		Group:           onlyValue(rows, func(r message.Row) string { return r.Group }),
-		TransactionalID: onlyValue(rows, func(r message.Row) string { return r.TransactionalID }),
+		Group:           onlyValue(req, func(r message.Row) string { return r.Group }),
+		TransactionalID: onlyValue(req, func(r message.Row) string { return r.TransactionalID }),
 	}
 }
 
 // onlyValue returns the value of a field if all rows that have one agree, and otherwise "".
-func onlyValue(rows []message.Row, field func(message.Row) string) (only string) {
-	for _, r := range rows {
+func onlyValue(m message.Message, field func(message.Row) string) (only string) {
+	several := false
+	message.EachRow(m, func(r message.Row) {
 		value := field(r)
-		if value != "" && only != "" && value != only {
-			return ""
-		}
 		only = cmp.Or(only, value)
+		if value != "" && value != only {
+			several = true
+		}
+	})
+	if several {
+		return ""
 	}
 	return only
 }
