@@ -338,6 +338,7 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 		BufferBytes:   s.bufferBytes / int(threads) / 2,
 		MergeBytes:    c.budget.limits.MergeBytes(),
 		ShortOfSpace:  c.budget.aboveSoft,
+		CopiedBytes:   &c.budget.cleanerBytes,
 		Throttle:      func(n int) (bool, error) { return throttleCleaning(ctx, &c.rate, n) },
 	})
 	c.read.Add(r.MapBytesRead + r.BytesRead)

@@ -41,6 +41,8 @@ type diskBudget struct {
 	checkRequested, grown chan struct{}
 	// appendedBytes counts toward the next signal on grown.
 	appendedBytes atomic.Int64
+	// cleanerBytes is the size of the cleaner's copies. In memory they are in the headroom, and don't count against appends.
+	cleanerBytes atomic.Int64
 
 	// rejectedWrites and fileSystemFull are the next diskbudget.Measurement's fields of those names.
 	rejectedWrites atomic.Int64
@@ -74,6 +76,9 @@ func (d *diskBudget) Admit(origin storage.Origin, bytes int) error {
 	limit := d.limits.Hard
 	if origin == storage.OriginClient {
 		limit = d.limits.ForClients()
+	}
+	if d.limits.InMemory {
+		limit += d.cleanerBytes.Load()
 	}
 
 	used := d.estimate() + int64(bytes)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync/atomic"
 
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/manifest"
@@ -27,6 +28,8 @@ type CleanRequest struct {
 	MergeBytes int64
 	// ShortOfSpace, if set, reports whether replaced segments must be removed without waiting for file.delete.delay.ms.
 	ShortOfSpace func() bool
+	// CopiedBytes, if set, includes the size of a new segment for as long as Clean holds it beside those that it replaces.
+	CopiedBytes *atomic.Int64
 	// Throttle, if set, is called before bytes are read or written. It may block, and an error from it aborts the
 	// compaction. Instead of blocking for a long time, it should return with more set to true. Clean then checks that the
 	// log is still open, and calls Throttle again with 0 bytes.
@@ -81,6 +84,8 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 		return CleanResult{}, err
 	}
 	c := cleaning{log: l, now: r.NowMillis, throttle: r.Throttle, shortOfSpace: r.ShortOfSpace}
+	c.allCopied = cmp.Or(r.CopiedBytes, new(atomic.Int64))
+	defer c.setCopied(0)
 	c.cfg = l.cfg.Load()
 	c.mergeBytes = min(int64(c.cfg.SegmentBytes), cmp.Or(r.MergeBytes, math.MaxInt64))
 	size := cmp.Or(r.BufferBytes, defaultCleanBuffer)
@@ -125,6 +130,14 @@ type cleaning struct {
 	// mergeBytes limits the size of a group of segments, and shortOfSpace is that of the request.
 	mergeBytes   int64
 	shortOfSpace func() bool
+	// copied is this run's part of allCopied, which is the request's CopiedBytes.
+	copied    int64
+	allCopied *atomic.Int64
+}
+
+func (c *cleaning) setCopied(bytes int64) {
+	c.allCopied.Add(bytes - c.copied)
+	c.copied = bytes
 }
 
 // beforeIO is called before each read and write. It applies the throttle, and returns an error if the compaction must
@@ -227,6 +240,7 @@ func (c *cleaning) run() error {
 				return err
 			}
 		}
+		c.setCopied(0)
 	}
 	if afterHoles {
 		l.integrity.cleanedTo.Store(reached)
@@ -366,7 +380,11 @@ func (c *cleaning) groupSize(v *view, first, last int) (int, error) {
 func (c *cleaning) cleanGroup(v *view, first, last int) error {
 	l := c.log
 	old := v.segments[first:last]
-	w := cleanedWriter{log: l, dir: old[0].dir, base: old[0].base, buf: c.out, throttle: c.beforeIO}
+	w := cleanedWriter{log: l, dir: old[0].dir, base: old[0].base, buf: c.out}
+	w.throttle = func(bytes int) error {
+		c.setCopied(w.written + int64(bytes))
+		return c.beforeIO(bytes)
+	}
 	w.index = indexBuilder{interval: c.cfg.IndexIntervalBytes, base: w.base,
 		maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}
 	c.filter.lastBatches = l.lastBatches()

@@ -125,6 +125,23 @@ func TestSmallBudget_keeps_records_that_never_expire_and_still_accepts_commits(t
 	})
 }
 
+func TestMemoryBudget_does_not_count_the_copy_of_a_compaction_against_producers(t *testing.T) {
+	testkit.SlowInRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		// The throttle makes a compaction last for many produce requests.
+		c, _ := startCluster(t, localcluster.Spec{Brokers: 1,
+			Flags:    map[string][]string{"memory-budget": {fmt.Sprint(smallBudget)}},
+			Settings: map[string]string{"log.cleaner.io.max.bytes.per.second": "16777216"}})
+		cl := smallBudgetClient(t, c)
+		configureOrders(t, cl, "cleanup.policy=compact")
+
+		// The keys take 84 percent of the budget, and some of the first segment's are replaced.
+		const keys, records = 430, 490
+		written, err := produceAtRate(t, cl, records*32<<10, func(n int) string { return fmt.Sprint(n % keys) })
+		expect.RequireNoError(t, fmt.Sprintf("produce after %d bytes", written), err)
+	})
+}
+
 func TestMemoryBudget_deletes_no_unexpired_records_for_the_flags_of_a_disk_budget(t *testing.T) {
 	testkit.SlowInRace(t)
 	synctest.Test(t, func(t *testing.T) {
