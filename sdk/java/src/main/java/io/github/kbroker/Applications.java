@@ -39,12 +39,11 @@ final class Applications {
   }
 
   /**
-   * Starts and awaits the consumers of a class that has no {@link ClassRun} to do so, as under Cucumber or JUnit 4. It
-   * stops no others, because those runners take no turns.
+   * Starts and awaits the stopped consumers of a class that has no {@link ClassRun} to do so, as under Cucumber or
+   * JUnit 4. It awaits no others: no reset has come first, so the wait would make a leaked consumer long-lived too.
    */
   void restartForOtherRunner(Class<?> test, Kbroker kafka) {
-    if (inJupiter.contains(test)) return;
-    restart(List.of(test));
+    if (inJupiter.contains(test) || !restart(List.of(test))) return;
     awaitStarted(kafka);
   }
 

@@ -15,13 +15,18 @@ import static org.springframework.test.annotation.DirtiesContext.ClassMode.BEFOR
 
 import java.io.ByteArrayOutputStream;
 import java.io.PrintStream;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CopyOnWriteArrayList;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.common.serialization.StringDeserializer;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Nested;
@@ -48,6 +53,7 @@ import org.springframework.kafka.core.KafkaTemplate;
 import org.springframework.test.annotation.DirtiesContext;
 import org.springframework.test.context.DynamicPropertyRegistry;
 import org.springframework.test.context.DynamicPropertySource;
+import org.springframework.test.context.TestContextManager;
 import org.springframework.test.context.TestPropertySource;
 
 /** Spring's listeners get their test's records, and no others. */
@@ -237,6 +243,31 @@ class SpringListenersTest {
   @Test
   void onlyTheContextOfTheRunningClassConsumes() {
     assertPassed(8, run(FirstOfA.class, FirstOfB.class, WithoutSpring.class, SecondOfA.class, SecondOfB.class));
+  }
+
+  /** Does what Cucumber and JUnit 4 do before a test. */
+  static <T> T prepareInOtherRunner(T test) throws Exception {
+    new TestContextManager(test.getClass()).prepareTestInstance(test);
+    return test;
+  }
+
+  @KbrokerTest(topics = {"in", "out", "leaked"})
+  static class AfterALeak extends WithEcho {}
+
+  @Test
+  void aNewContextOfAnotherRunnerKeepsNoLeakedConsumer() throws Exception {
+    Kbroker kafka = Kbroker.shared("in", "out", "leaked");
+    Map<String, Object> config = new HashMap<>(kafka.clientConfig());
+    config.put("group.id", "leaked");
+    try (var leaked = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
+      leaked.subscribe(List.of("leaked"));
+      while (leaked.assignment().isEmpty()) leaked.poll(Duration.ofMillis(20));
+
+      prepareInOtherRunner(new AfterALeak());
+      kafka.clean();
+      assertFalse(Json.maps(kafka.call("GET", "/groups", null)).stream().map(Group::of)
+          .anyMatch(group -> group.id().equals("leaked")), "the reset has kept the leaked consumer");
+    }
   }
 
   @KbrokerTest(topics = {"out", "created"})
