@@ -5,6 +5,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.stream.Stream;
 
 /** The running applications of a broker. Only those of the class that has the turn may consume. */
 final class Applications {
@@ -44,16 +45,24 @@ final class Applications {
    */
   void restartForOtherRunner(Class<?> test, Kbroker kafka) {
     if (inJupiter.contains(test) || !restart(List.of(test))) return;
+    stopRivals(test);
     awaitStarted(kafka);
+  }
+
+  /** Stops the applications that share a group with a class's own. The others may be in use by concurrent tests. */
+  private synchronized void stopRivals(Class<?> test) {
+    List<Application> own = serving(test);
+    List<String> groups = own.stream().flatMap(Applications::groupsOf).toList();
+    for (Application application : running) {
+      if (!own.contains(application) && groupsOf(application).anyMatch(groups::contains)) stop(application);
+    }
   }
 
   /** {@code classes} has a test class and those that enclose it, nearest first. */
   synchronized void stopOthers(List<Class<?>> classes) {
     List<Application> own = of(classes);
     for (Application application : running) {
-      if (own.contains(application)) continue;
-      application.stopConsumers();
-      started.remove(application);
+      if (!own.contains(application)) stop(application);
     }
   }
 
@@ -92,6 +101,15 @@ final class Applications {
     return classes.stream().filter(test -> !own.containsAll(serving(test))).findFirst()
         .map(enclosing -> "The listeners of " + enclosing.getName() + " are stopped, because "
             + classes.get(0).getName() + " has another Spring context. Inject the beans into that class.");
+  }
+
+  private void stop(Application application) {
+    application.stopConsumers();
+    started.remove(application);
+  }
+
+  private static Stream<String> groupsOf(Application application) {
+    return application.listeners().stream().map(Application.Listener::group);
   }
 
   private synchronized List<Application.Listener> takeStarted() {

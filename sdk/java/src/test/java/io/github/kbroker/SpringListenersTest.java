@@ -246,9 +246,8 @@ class SpringListenersTest {
   }
 
   /** Does what Cucumber and JUnit 4 do before a test. */
-  static <T> T prepareInOtherRunner(T test) throws Exception {
+  static void prepareInOtherRunner(Object test) throws Exception {
     new TestContextManager(test.getClass()).prepareTestInstance(test);
-    return test;
   }
 
   @KbrokerTest(topics = {"in", "out", "leaked"})
@@ -268,6 +267,27 @@ class SpringListenersTest {
       assertFalse(Json.maps(kafka.call("GET", "/groups", null)).stream().map(Group::of)
           .anyMatch(group -> group.id().equals("leaked")), "the reset has kept the leaked consumer");
     }
+  }
+
+  @KbrokerTest(topics = {"in", "out", "rivals"})
+  @TestPropertySource(properties = "name=a")
+  static class RivalA extends WithEcho {
+    @Test
+    void runs() {}
+  }
+
+  @TestPropertySource(properties = "name=b")
+  static class RivalB extends RivalA {}
+
+  @Test
+  void listenersThatAnotherRunnerRestartsAreAloneInTheirGroup() throws Exception {
+    assertPassed(2, run(RivalA.class, RivalB.class));
+    Kbroker kafka = Kbroker.shared("in", "out", "rivals");
+
+    prepareInOtherRunner(new RivalA());
+    assertEchoes(kafka, "a");
+    prepareInOtherRunner(new RivalB());
+    assertEchoes(kafka, "b", "a test");
   }
 
   @KbrokerTest(topics = {"out", "created"})
