@@ -41,7 +41,7 @@ type diskBudget struct {
 	checkRequested, grown chan struct{}
 	// appendedBytes counts toward the next signal on grown.
 	appendedBytes atomic.Int64
-	// cleanerBytes is the size of the cleaner's copies. In memory they are in the headroom, and don't count against appends.
+	// cleanerBytes is the size of the cleaner's copies. In memory they use the headroom, not the budget for appends.
 	cleanerBytes atomic.Int64
 
 	// rejectedWrites and fileSystemFull are the next diskbudget.Measurement's fields of those names.
@@ -321,9 +321,9 @@ func (n *Node) outOfInodes() bool {
 	})
 }
 
-// freeDiskSpace removes all files that are pending deletion, wakes the cleaner, and applies retention. With a budget and
-// Config.DeletesEarly, it then deletes records of topics without a retention override, until usage is down to the soft
-// limit. The bytes that pending uploads to tiered storage will free are treated as already free.
+// freeDiskSpace removes all files that are pending deletion, wakes the cleaner, and applies retention. With a budget
+// and Config.DeletesEarly, it then deletes records of topics without a retention override, until usage is down to the
+// soft limit. The bytes that pending uploads to tiered storage will free are treated as already free.
 //
 // freeDiskSpace reports whether anything was deleted. The caller can't tell that from the total size, since more may
 // have been written meanwhile.

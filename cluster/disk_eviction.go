@@ -83,8 +83,8 @@ func evictionRollBytes(limit int64, partitions int) int64 {
 	return min(earlyRollBytes(limit), maxEvictionRoll, limit/int64(2*partitions))
 }
 
-// evictAllTiered deletes all local segments that are already in the object store, and triggers the upload of the others.
-// It is called when the file system is full.
+// evictAllTiered deletes all local segments that are already in the object store, and triggers the upload of the
+// others. It is called when the file system is full.
 func (n *Node) evictAllTiered(ctx context.Context) (bytes int64) {
 	// What the logs use now is all that fits. The cap keeps the roll size at minEarlyRoll or less.
 	bytes, _ = n.evictTiered(ctx, math.MaxInt64, min(n.cfg.Manager.DiskBytes(), earlyRollDivisor*minEarlyRoll))

@@ -34,7 +34,7 @@ type BaseMember struct {
 // NewBaseMember returns the initial state of a new member.
 func NewBaseMember(id string) BaseMember { return BaseMember{ID: id, PreviousEpoch: -1} }
 
-func (s *BaseMember) base() *BaseMember { return s }
+func (s *BaseMember) base() *BaseMember { return s } //nolint:unused // the embedding types implement Member with it
 
 // HasDeadline reports whether the member has a pending deadline.
 func (s *BaseMember) HasDeadline() bool { return s.deadline.Pending() }

@@ -85,7 +85,8 @@ func TestHTTP_a_Kafka_client_at_the_port_is_logged(t *testing.T) {
 			t.Cleanup(func() { testkit.Check(t, b.Stop()) })
 			client := &http.Client{Transport: &http.Transport{TLSClientConfig: unverified, DisableKeepAlives: true}}
 			get := func(scheme string) string {
-				response := testkit.Must(client.Get(scheme + b.HTTPAddr().String() + "/live"))
+				response, err := client.Get(scheme + b.HTTPAddr().String() + "/live")
+				testkit.Check(t, err)
 				defer response.Body.Close()
 				return string(testkit.Must(io.ReadAll(response.Body)))
 			}

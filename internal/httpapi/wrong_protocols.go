@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -64,7 +65,7 @@ type watchedTLSConn struct {
 }
 
 func (c *watchedTLSConn) Read(p []byte) (int, error) {
-	if err := c.Handshake(); err != nil {
+	if err := c.HandshakeContext(context.Background()); err != nil { // the server's read deadline limits it
 		c.onFailure.Do(func() { c.reportHandshake(err) })
 		return 0, err
 	}

@@ -30,7 +30,8 @@ func TestTransport_adds_the_hint_that_applies(t *testing.T) {
 		conn.Close()
 	})
 
-	client := http.Client{Transport: Transport{&http.Transport{}, Hints{Enable: "Enable", Disable: "Disable", Trust: "Trust"}}}
+	hints := Hints{Enable: "Enable", Disable: "Disable", Trust: "Trust"}
+	client := http.Client{Transport: Transport{&http.Transport{}, hints}}
 	defer client.CloseIdleConnections()
 	for url, want := range map[string]string{
 		"http://" + plain:      rejection + "\n",

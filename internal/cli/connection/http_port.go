@@ -79,7 +79,7 @@ func (f *Flags) HTTPPort(local LocalBroker) (HTTPPort, error) {
 	return f.complete(p, file, local)
 }
 
-// httpURL returns the file's HTTP port. The URL has a scheme, so the file says whether its password may travel in clear.
+// httpURL returns the file's HTTP port. The URL's scheme says whether the file's password may travel in clear.
 func (file File) httpURL() (string, error) {
 	value := strings.TrimRight(file.Settings().Property(kafkaclient.HTTPURLProperty), "/")
 	if value == "" {

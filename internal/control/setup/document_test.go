@@ -70,7 +70,7 @@ func TestRead_has_limits(t *testing.T) {
 func TestRead_limits_all_files_together(t *testing.T) {
 	records := testkit.TempFile(t, "records.jsonl", "{}\n{}\n")
 	entry := &node{text: objectOf(memberOf("name", quote("t")), memberOf("records", quote(records)))}
-	for want, f := range map[string]File{
+	for want, f := range map[string]*File{
 		"MiB together":     {namedBytes: maxNamedBytes - 1},
 		"records together": {records: maxRecords - 1},
 	} {
