@@ -45,6 +45,17 @@ func TestResend_uses_the_schema_and_the_placement_that_the_form_selects(t *testi
 	})
 }
 
+func TestResend_replaces_undecodable_data_with_JSON_of_its_own_schema(t *testing.T) {
+	spec := localcluster.Spec{Schemas: []localcluster.Schema{
+		{Subject: "orders-value", Content: catalog.Content{Type: "JSON", Text: `{"type": "object"}`}}}}
+	withCluster(t, spec, "orders:1", func(f *fixture) {
+		f.produce("orders", 0, "\x00\x00\x00\x00\x01"+`{"a":`)
+		f.expect(`POST records?topic=orders {"again": {"topic": "orders", "partition": 0, "offset": 0},
+			"value": {"form": "schema", "text": "{}", "own": true, "placement": "payload"}}`, `{}`)
+		f.expect("GET record?topic=orders&partition=0&offset=1", `{"value": {"hex": "00000000017b7d"}}`)
+	})
+}
+
 func TestDecodeAs_applies_to_data_that_only_looks_like_a_known_schema_ID(t *testing.T) {
 	withCluster(t, withTwoVersions(), "orders:1", func(f *fixture) {
 		f.produce("orders", 0, "\x00\x00\x00\x00\x02", "\x00\x00\x00\x00\x01\x02a", "\x00\x00\x00\x00\x01\x7e")

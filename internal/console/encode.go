@@ -32,7 +32,7 @@ func (c *call) encode(part serde.Part, in typedInput, before resent) (jsonrecord
 
 	encoder := jsonrecord.NewEncoder(c.cfg.Registry, jsonrecord.Frontend{IsForm: true,
 		MessageOption: func(serde.Part) string { return "the field Protobuf message" }})
-	return encoder.Encode(c.ctx, jsonrecord.Request{Topic: before.topic, Part: part, Given: before.editedTo(in.Text),
+	return encoder.Encode(c.ctx, jsonrecord.Request{Topic: before.topic, Part: part, Given: before.editedTo(in),
 		Headers: before.headers, HasNoID: before.chosen != nil, Choice: choice})
 }
 
@@ -61,13 +61,16 @@ func (c *call) choiceOf(in typedInput) (jsonrecord.Choice, error) {
 }
 
 // editedTo returns the key or value with the JSON that the user has entered.
-func (r resent) editedTo(text string) jsonrecord.Part {
+func (r resent) editedTo(in typedInput) jsonrecord.Part {
 	shown := r.content
 	if r.chosen != nil {
 		shown = *r.chosen
 	}
-	document := append(jsonrecord.Data{}, text...) // even an empty text isn't null
-	if shown.readable() == nil {
+	document := append(jsonrecord.Data{}, in.Text...) // even an empty text isn't null
+	switch isUnreadable := shown.readable() == nil; {
+	case isUnreadable && in.Own: // the original bytes still have the schema ID
+		return jsonrecord.Part{Data: r.raw, Decoded: document}
+	case isUnreadable:
 		return jsonrecord.Part{Data: document}
 	}
 
