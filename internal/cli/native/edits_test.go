@@ -72,6 +72,17 @@ func TestImport_compares_a_record_with_the_targets_version_of_its_schema(t *test
 	}
 }
 
+func TestImport_drops_a_removed_field_that_the_later_version_lacks(t *testing.T) {
+	s, _ := withRegistry(t)
+	s.want(`syntax = "proto3"; message User { int32 id = 1; string email = 2; }`, "schema add users-value -")
+	s.want(`{"id":1,"email":"ann@example.com"}`, "produce users --schema users-value")
+	s.want(`syntax = "proto3"; message User { int32 id = 1; reserved 2; }`, "schema add users-value -")
+
+	edited := strings.Replace(s.output("consume users --json"), `,"email":"ann@example.com"`, "", 1)
+	s.want(edited, "produce copy --json --schema users-value")
+	expect.Equal(t, "the copy", s.lastStored("copy"), []string{"\x00\x00\x00\x00\x02\x00\x08\x01"})
+}
+
 func TestImport_rejects_an_edit_of_a_partly_decoded_record(t *testing.T) {
 	s, b := withRegistry(t, kbrokertest.Topic("plain", 1), kbrokertest.Topic("framed", 1))
 	t.Chdir(t.TempDir())

@@ -350,12 +350,18 @@ func (e *Encoder) payload(ctx context.Context, r Request, o original, f format) 
 func (e *Encoder) applyEdit(ctx context.Context, r Request, o original, f format) (_ []byte, err error) {
 	document := r.Given.shown()
 	read, isRead := readAs(f, r.Given, o)
-	if isRead && e.isSame(read, document) {
+	isSame := isRead && e.isSame(read, document)
+	if isSame && !read.hasUnknownFields {
 		return read.payload, nil
 	}
 
 	// The record's own schema knows best what the bytes hold, if the ID has kept its meaning.
-	if own, err := e.readOwn(ctx, r, o); err == nil && own.err == nil && r.Given.Origin.matches(own.origin()) {
+	own, err := e.readOwn(ctx, r, o)
+	hasOwn := err == nil && own.err == nil && r.Given.Origin.matches(own.origin())
+	if isSame && (!hasOwn || e.isSame(own, document)) { // otherwise the edit has removed a field that f doesn't declare
+		return read.payload, nil
+	}
+	if hasOwn {
 		if isRead && !e.IsForm {
 			document, _ = restoreDigits(read.json, document) // an ambiguous number stays as it is
 		}
