@@ -83,6 +83,20 @@ func TestImport_drops_a_removed_field_that_the_later_version_lacks(t *testing.T)
 	expect.Equal(t, "the copy", s.lastStored("copy"), []string{"\x00\x00\x00\x00\x02\x00\x08\x01"})
 }
 
+func TestImport_encodes_JSON_with_a_file_although_a_header_has_a_schema_ID(t *testing.T) {
+	s, _ := withRegistry(t)
+	t.Chdir(t.TempDir())
+	testkit.WriteFile(t, "user.proto", `syntax = "proto3"; message User { int32 id = 1; }`)
+	const headers = `,"headers":[{"name":"__value_schema_id","valueBase64":"AAAAAAEA"},{"name":"h","value":"v"}]}`
+	for _, value := range []string{
+		`{"value":{"id":1}`,
+		`{"valueDecoded":{"schemaType":"PROTOBUF","name":"User","json":{"id":1}}`,
+	} {
+		s.want(value+headers, "produce users --json --proto-file user.proto --message User")
+		expect.Equal(t, "the record for "+value, s.lastStored("users"), []string{"\x08\x01", "h=v"})
+	}
+}
+
 func TestImport_rejects_an_edit_of_a_partly_decoded_record(t *testing.T) {
 	s, b := withRegistry(t, kbrokertest.Topic("plain", 1), kbrokertest.Topic("framed", 1))
 	t.Chdir(t.TempDir())

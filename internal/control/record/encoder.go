@@ -130,6 +130,10 @@ func (e *Encoder) Encode(ctx context.Context, r Request) (Encoded, error) {
 	}
 
 	o := open(r)
+	var staleHeader Header
+	if r.File != nil && o.placement == serde.InHeader && r.Given.lacksPayload() {
+		o, staleHeader = original{placement: serde.Nowhere}, Header{Key: r.Part.HeaderKey()}
+	}
 	if isCopy || (r.File != nil && o.placement != serde.Nowhere) {
 		return Encoded{Data: r.Given.Data}, e.checkCopy(ctx, r, o)
 	}
@@ -143,7 +147,7 @@ func (e *Encoder) Encode(ctx context.Context, r Request) (Encoded, error) {
 	}
 	payload, err := e.payload(ctx, r, o, f)
 	if err != nil || f.registered == nil {
-		return Encoded{Data: payload}, err
+		return Encoded{Data: payload, idHeader: staleHeader}, err
 	}
 
 	at := serde.BeforePayload

@@ -51,6 +51,12 @@ func (p Part) isPartial() bool { return p.Partial != nil && p.Origin.Type != sch
 // hasOriginal reports whether Data has other bytes than the JSON that was decoded from them.
 func (p Part) hasOriginal() bool { return !bytes.Equal(p.Data, p.shown()) }
 
+// lacksPayload reports whether Data is JSON in place of a Protobuf payload. For other exports, JSON may be the payload.
+func (p Part) lacksPayload() bool {
+	isObject := bytes.HasPrefix(p.Data, []byte("{")) && json.Valid(p.Data)
+	return isObject && (!p.IsDecoded() || p.Origin.Type == schema.Protobuf)
+}
+
 // Origin is what an export says about the schema of a key or value. What it doesn't say is empty.
 type Origin struct {
 	Type schema.Type
