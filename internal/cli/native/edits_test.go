@@ -17,6 +17,7 @@ func TestImport_rejects_a_record_that_says_two_things(t *testing.T) {
 	for record, want := range map[string]string{
 		`{"value":{"a":2},` + spaced + `}`:                         "remove valueBase64",
 		`{"value":null,` + spaced + `}`:                            "remove valueBase64",
+		`{"key":null,"keyBase64":"AQ=="}`:                          "To produce the bytes, remove key.",
 		`{"key":{"base64":"AA=="},"keyBase64":"AQ=="}`:             "remove keyBase64",
 		`{"headers":[{"key":"h","value":{"a":2},` + spaced + `}]}`: "header 1: value differs",
 		`{"value":null,"valueDecoded":{"json":1}}`:                 "Remove one",

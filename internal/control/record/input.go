@@ -229,6 +229,9 @@ func (p *Part) read(name string, shown json.RawMessage, exact []byte, schemaID *
 	case p.IsString:
 	case isOriginal:
 		p.Data = exact
+	case exact != nil && p.Data == nil: // jq writes null for a field that it doesn't find
+		return ConflictError(fmt.Sprintf("%s is null, but %[1]sBase64 holds bytes. To produce the bytes, remove %[1]s. "+
+			"To produce null, remove %[1]sBase64", name))
 	case exact != nil:
 		return ConflictError(fmt.Sprintf("%s differs from %[1]sBase64, which holds the original bytes. To produce the "+
 			"edit, remove %[1]sBase64", name))
