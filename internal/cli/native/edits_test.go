@@ -17,6 +17,7 @@ func TestImport_rejects_a_record_that_says_two_things(t *testing.T) {
 	for record, want := range map[string]string{
 		`{"value":{"a":2},` + spaced + `}`:                         "remove valueBase64",
 		`{"value":null,` + spaced + `}`:                            "remove valueBase64",
+		`{"key":null,"keyBase64":"AQ=="}`:                          "To produce the bytes, remove key.",
 		`{"key":{"base64":"AA=="},"keyBase64":"AQ=="}`:             "remove keyBase64",
 		`{"headers":[{"key":"h","value":{"a":2},` + spaced + `}]}`: "header 1: value differs",
 		`{"value":null,"valueDecoded":{"json":1}}`:                 "Remove one",
@@ -69,6 +70,31 @@ func TestImport_compares_a_record_with_the_targets_version_of_its_schema(t *test
 			s.want(export, "produce right --json --schema right")
 			s.prints("consume right", strings.Replace(c.value, c.edit, "", 1)+"\n")
 		})
+	}
+}
+
+func TestImport_drops_a_removed_field_that_the_later_version_lacks(t *testing.T) {
+	s, _ := withRegistry(t)
+	s.want(`syntax = "proto3"; message User { int32 id = 1; string email = 2; }`, "schema add users-value -")
+	s.want(`{"id":1,"email":"ann@example.com"}`, "produce users --schema users-value")
+	s.want(`syntax = "proto3"; message User { int32 id = 1; reserved 2; }`, "schema add users-value -")
+
+	edited := strings.Replace(s.output("consume users --json"), `,"email":"ann@example.com"`, "", 1)
+	s.want(edited, "produce copy --json --schema users-value")
+	expect.Equal(t, "the copy", s.lastStored("copy"), []string{"\x00\x00\x00\x00\x02\x00\x08\x01"})
+}
+
+func TestImport_encodes_JSON_with_a_file_although_a_header_has_a_schema_ID(t *testing.T) {
+	s, _ := withRegistry(t)
+	t.Chdir(t.TempDir())
+	testkit.WriteFile(t, "user.proto", `syntax = "proto3"; message User { int32 id = 1; }`)
+	const headers = `,"headers":[{"name":"__value_schema_id","valueBase64":"AAAAAAEA"},{"name":"h","value":"v"}]}`
+	for _, value := range []string{
+		`{"value":{"id":1}`,
+		`{"valueDecoded":{"schemaType":"PROTOBUF","name":"User","json":{"id":1}}`,
+	} {
+		s.want(value+headers, "produce users --json --proto-file user.proto --message User")
+		expect.Equal(t, "the record for "+value, s.lastStored("users"), []string{"\x08\x01", "h=v"})
 	}
 }
 

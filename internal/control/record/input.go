@@ -51,6 +51,12 @@ func (p Part) isPartial() bool { return p.Partial != nil && p.Origin.Type != sch
 // hasOriginal reports whether Data has other bytes than the JSON that was decoded from them.
 func (p Part) hasOriginal() bool { return !bytes.Equal(p.Data, p.shown()) }
 
+// lacksPayload reports whether Data is JSON in place of a Protobuf payload. For other exports, JSON may be the payload.
+func (p Part) lacksPayload() bool {
+	isObject := bytes.HasPrefix(p.Data, []byte("{")) && json.Valid(p.Data)
+	return isObject && (!p.IsDecoded() || p.Origin.Type == schema.Protobuf)
+}
+
 // Origin is what an export says about the schema of a key or value. What it doesn't say is empty.
 type Origin struct {
 	Type schema.Type
@@ -223,6 +229,9 @@ func (p *Part) read(name string, shown json.RawMessage, exact []byte, schemaID *
 	case p.IsString:
 	case isOriginal:
 		p.Data = exact
+	case exact != nil && p.Data == nil: // jq writes null for a field that it doesn't find
+		return ConflictError(fmt.Sprintf("%s is null, but %[1]sBase64 holds bytes. To produce the bytes, remove %[1]s. "+
+			"To produce null, remove %[1]sBase64", name))
 	case exact != nil:
 		return ConflictError(fmt.Sprintf("%s differs from %[1]sBase64, which holds the original bytes. To produce the "+
 			"edit, remove %[1]sBase64", name))
