@@ -240,10 +240,12 @@ func (l saleLab) check(s sale, via string, isEdited, encodes bool) {
 		got, err = l.importInto(via, export, s, encodes)
 	}
 
+	// An import for a subject can't tell an unedited record from one whose edit has removed the unknown field.
+	namesSubject := encodes && via != "console" && s.placement != "none"
 	switch {
 	case isEdited && !encodes:
 		expect.ErrorContains(l.t, what, err, "differs from its original bytes")
-	case isEdited && s.hasUnknownField:
+	case (isEdited || namesSubject) && s.hasUnknownField:
 		expect.ErrorContains(l.t, what, err, "field 9 of Sale")
 	default:
 		expect.RequireNoError(l.t, what, err)

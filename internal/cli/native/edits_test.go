@@ -98,6 +98,17 @@ func TestImport_encodes_JSON_with_a_file_although_a_header_has_a_schema_ID(t *te
 	}
 }
 
+func TestImport_stops_if_a_field_of_the_bytes_may_have_been_removed_from_the_JSON(t *testing.T) {
+	source, _ := withRegistry(t)
+	source.want(`syntax = "proto3"; message User { int32 id = 1; string email = 2; }`, "schema add users-value -")
+	source.want(`{"id":1,"email":"ann@example.com"}`, "produce users --schema users-value")
+	edited := strings.Replace(source.output("consume users --json"), `,"email":"ann@example.com"`, "", 1)
+
+	target, _ := withRegistry(t)
+	target.want(`syntax = "proto3"; message User { int32 id = 1; }`, "schema add users-value -")
+	target.fails(edited, "produce users --json --schema users-value", "would lose field 2 of User", "To drop the field")
+}
+
 func TestImport_rejects_an_edit_of_a_partly_decoded_record(t *testing.T) {
 	s, b := withRegistry(t, kbrokertest.Topic("plain", 1), kbrokertest.Topic("framed", 1))
 	t.Chdir(t.TempDir())

@@ -362,7 +362,9 @@ func (e *Encoder) applyEdit(ctx context.Context, r Request, o original, f format
 	// The record's own schema knows best what the bytes hold, if the ID has kept its meaning.
 	own, err := e.readOwn(ctx, r, o)
 	hasOwn := err == nil && own.err == nil && r.Given.Origin.matches(own.origin())
-	if isSame && (!hasOwn || e.isSame(own, document)) { // otherwise the edit has removed a field that f doesn't declare
+	// An edit may have removed a field that f doesn't declare. An import for a subject can't rule that out, because the
+	// export may come from another registry.
+	if isSame && (e.IsForm || r.File != nil) && (!hasOwn || e.isSame(own, document)) {
 		return read.payload, nil
 	}
 	if hasOwn {
