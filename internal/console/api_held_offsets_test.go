@@ -97,3 +97,23 @@ func TestEviction_needs_no_moment_without_a_held_offset(t *testing.T) {
 		f.expect(resetWithEviction, `{}`)
 	})
 }
+
+// With librdkafka, an application usually sends the positions of all its partitions, also of those without new records.
+func TestEviction_accepts_transactions_that_keep_sending_the_same_offset(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.commit("g", "orders", 0, 0)
+		f.join("g", eager())
+		time.Sleep(settleTime)
+		first := f.holdOffset("first", 0, 0)
+		time.AfterFunc(time.Second, func() {
+			f.holdOffset("second", 0, 0)
+			first()
+		})
+		f.expect(resetWithEviction, `{}`)
+
+		// The end of another transaction doesn't release an offset that the second one still holds.
+		time.Sleep(settleTime)
+		time.AfterFunc(time.Second, f.holdOffset("third", 0, 1))
+		f.rejects(http.StatusConflict, resetWithEviction)
+	})
+}

@@ -82,7 +82,8 @@ func (k *kafka) held(ctx context.Context, g *group, ids []partitionID) ([]partit
 // awaitStableOffsets waits until it is safe to evict a group's members, and returns the group as it is then.
 //
 // A healthy exactly-once application may have no moment without a held offset. Each partition therefore counts on its
-// own, and also if its offset changes, which shows that the transaction has ended and the next one holds it.
+// own, and also if its offset changes, which shows that the transaction has ended and the next one holds it. The offset
+// of an idle partition never changes, so the wait is also over once all the transactions that were open have ended.
 func (c *call) awaitStableOffsets(g *group) (*group, error) {
 	before := g.committed()
 	waiting, err := c.held(c.ctx, g, slices.Collect(maps.Keys(before)))
@@ -90,11 +91,16 @@ func (c *call) awaitStableOffsets(g *group) (*group, error) {
 		return g, err
 	}
 
+	shard, _ := c.shardOf(g.Name)
+	holders := c.openTransactions(c.ctx, []partitionID{shard})[shard]
 	for deadline := time.Now().Add(stableTimeout); len(waiting) > 0; {
 		if time.Now().After(deadline) || !wake.Sleep(c.ctx, stableBackoff) {
 			return nil, statusErrorf(http.StatusConflict, "nothing was changed: an open transaction has held the group's "+
 				"offsets for %v, and a consumer that waits for them may lose its position if it is evicted. Wait until "+
 				"the transaction ends, or abort it, and try again", stableTimeout)
+		}
+		if len(holders) > 0 && c.haveEnded(c.ctx, shard, holders) {
+			break
 		}
 		now, err := c.fetchOffsets(c.ctx, g, waiting, false)
 		if err != nil {
@@ -106,6 +112,14 @@ func (c *call) awaitStableOffsets(g *group) (*group, error) {
 		}
 	}
 	return c.oneGroup(c.ctx, g.Name)
+}
+
+// haveEnded reports whether a partition's leader confirms that none of these transactions is still open.
+func (k *kafka) haveEnded(ctx context.Context, id partitionID, transactions []openTransaction) bool {
+	open, responded := k.openTransactions(ctx, []partitionID{id})[id]
+	return responded && !slices.ContainsFunc(transactions, func(t openTransaction) bool {
+		return slices.ContainsFunc(open, func(o openTransaction) bool { return o.Offset == t.Offset })
+	})
 }
 
 // heldOffsets describes the transactions that hold a group's offsets in these partitions. It returns nil if there are
