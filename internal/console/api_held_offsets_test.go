@@ -117,3 +117,20 @@ func TestEviction_accepts_transactions_that_keep_sending_the_same_offset(t *test
 		f.rejects(http.StatusConflict, resetWithEviction)
 	})
 }
+
+// Such an application is stalled by the record, so the page must still offer to skip it.
+func TestGroup_that_retries_a_record_in_short_transactions_is_not_held(t *testing.T) {
+	withConsole(t, "orders:1", func(f *fixture) {
+		f.produce("orders", 0, "bad")
+		f.commit("g", "orders", 0, 0)
+		f.join("g", eager())
+		f.expect("GET about", `{}`) // starts the sampling
+		time.Sleep(settleTime)
+		f.holdOffset("retrying", 0, 1)
+		f.expect("GET groups", `{"still": 1}`)
+		f.expect("GET group?group=g", `{"heldOffsets": null}`)
+
+		time.Sleep(settleTime)
+		f.expect("GET group?group=g", `{"heldOffsets": {"transactions": [{"id": "retrying"}]}}`)
+	})
+}

@@ -123,14 +123,12 @@ func (k *kafka) haveEnded(ctx context.Context, id partitionID, transactions []op
 }
 
 // heldOffsets describes the transactions that hold a group's offsets in these partitions. It returns nil if there are
-// none, or if they look like the short transactions of a healthy application.
+// none, or only short ones, which a healthy application has, and also one that keeps retrying a record.
 func (c *call) heldOffsets(g *group, rows []progress) (*heldOffsets, error) {
 	var resting []partitionID
-	stalled := map[partitionID]bool{}
 	for _, p := range rows {
 		if !p.advancing {
 			resting = append(resting, p.partitionID)
-			stalled[p.partitionID] = p.StalledMillis > 0
 		}
 	}
 	held, err := c.held(c.ctx, g, resting)
@@ -152,7 +150,7 @@ func (c *call) heldOffsets(g *group, rows []progress) (*heldOffsets, error) {
 	})
 	found.Transactions = found.Transactions[:min(len(found.Transactions), maxHolders)]
 
-	if len(found.Transactions) == 0 && !slices.ContainsFunc(held, func(id partitionID) bool { return stalled[id] }) {
+	if len(found.Transactions) == 0 {
 		return nil, nil
 	}
 	return found, nil

@@ -35,16 +35,14 @@ export const heldNotice = ({ partitions, first, shard, transactions }) =>
       partitions > 1 ? count(partitions, "partition") : nameOf(first),
     ),
     h("p", {}, "A consumer that is assigned such a partition waits until the transaction ends. Skipping doesn't help."),
-    transactions.length > 0 && [
-      h("p", {}, `These transactions are open in ${nameOf(shard)}, which may also store other groups:`),
-      h(
-        "ul",
-        {},
-        transactions.map(({ id, ageMillis }) =>
-          h("li", {}, id ? h("b", {}, id) : "Unknown ID", `, open for ${duration(ageMillis)}`),
-        ),
+    h("p", {}, `These transactions are open in ${nameOf(shard)}, which may also store other groups:`),
+    h(
+      "ul",
+      {},
+      transactions.map(({ id, ageMillis }) =>
+        h("li", {}, id ? h("b", {}, id) : "Unknown ID", `, open for ${duration(ageMillis)}`),
       ),
-    ],
+    ),
   );
 
 /** @param {Group} g */
