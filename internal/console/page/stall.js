@@ -51,7 +51,8 @@ export const unattendedNotice = (g) =>
     "section",
     { "data-key": "unattended", class: "notice unattended warn" },
     h("h2", {}, `The group has no members, and is ${count(g.lag, "record")} behind`),
-    h("p", {}, "Its offsets aren't advancing. Check that its consumers are running and can connect."),
+    h("p", {}, "The console hasn't seen its offsets advance lately. Check that its consumers run and can connect."),
+    h("p", {}, "That is normal between the commits of consumers that assign their own partitions, as Flink's do."),
   );
 
 /** Loads a group's notice, if it needs one. @param {Page} page @param {Group} g @param {AbortSignal} signal */
