@@ -19,7 +19,7 @@ const (
 	maxSamples     = 120
 	// A lag of up to maxMarkers offsets may consist only of transaction markers, in which case the group has nothing to
 	// read. To find out, the sampler fetches those offsets, in at most maxPeeks partitions per snapshot. Where a group
-	// with members hasn't moved, unread.MaxBytes is the limit instead.
+	// with members hasn't moved for searchAfter, unread.MaxBytes is the limit instead.
 	maxMarkers = 8
 	maxPeeks   = 50
 )
@@ -168,7 +168,8 @@ func (s *groupSnapshot) next(now time.Time, groups []*group, probe prober) *grou
 			if unmoved {
 				w = w.follow(p, now)
 			} else {
-				w = stall{next: p.Next, end: p.End, firstEnd: p.End, since: now, search: unread.From(p.Next)}
+				w = stall{next: p.Next, end: p.End, firstEnd: p.End, since: now, reachedAt: now,
+					search: unread.From(p.Next)}
 			}
 			// A consumer that has never committed may have started at the log end offset, so its lag may not be real. It counts
 			// as stalled only if new records arrive and it still doesn't commit.
@@ -177,7 +178,7 @@ func (s *groupSnapshot) next(now time.Time, groups []*group, probe prober) *grou
 				w.since = now
 			}
 
-			mayFetch := unmoved && len(g.Members) > 0
+			mayFetch := len(g.Members) > 0 && now.Sub(w.reachedAt) >= searchAfter
 			needsPeek := !mayFetch && p.Lag <= maxMarkers && !w.searched
 			if needsPeek && peeks < maxPeeks {
 				mayFetch = true

@@ -71,3 +71,25 @@ func TestGroupSnapshot_KeepsABoundedHistoryOfExistingGroups(t *testing.T) {
 		t.Error("a deleted group keeps its history")
 	}
 }
+
+func TestGroupSnapshot_FetchesNothingForAGroupBetweenItsAutomaticCommits(t *testing.T) {
+	s, start, fetches := &groupSnapshot{}, time.Unix(1e9, 0), 0
+	look := func(second, offset int64) {
+		g := &group{Name: "g", Members: []*member{{}},
+			Progress: []progress{{Committed: offset, Next: offset, End: 100, Lag: 100 - offset}}}
+		now := start.Add(time.Duration(second) * time.Second)
+		s = s.next(now, []*group{g}, func(id partitionID, f unread.Fetch) (unread.Fetched, error) {
+			fetches++
+			return findRecord(id, f)
+		})
+	}
+	for second := range int64(20) {
+		look(second, second/5)
+	}
+	if fetches != 0 {
+		t.Errorf("got %d fetches for a group that advances, want none", fetches)
+	}
+	if look(25, 3); fetches != 1 {
+		t.Errorf("got %d fetches after 10 seconds at one offset, want 1", fetches)
+	}
+}

@@ -11,6 +11,10 @@ import (
 // default auto-commit interval of 5 seconds.
 const stalledAfter = 12 * time.Second
 
+// searchAfter is how long a group must stay at one offset before its lag is searched. A healthy group has committed by
+// then, and a fetch for each of its partitions would load the brokers.
+const searchAfter = stalledAfter / 2
+
 // searchBackoff is how long a search for a group's next record rests after a fetch has failed.
 const searchBackoff = 30 * time.Second
 
@@ -20,6 +24,8 @@ type stall struct {
 	// firstEnd is the partition's end offset when the stall started.
 	firstEnd int64
 	since    time.Time
+	// reachedAt is when the group was first seen at next. Unlike since, it never changes.
+	reachedAt time.Time
 	// search looks for the group's next record, and cause is its result. After a failure, it rests until retryAt.
 	search  unread.Search
 	cause   unread.Cause
@@ -38,7 +44,7 @@ type stall struct {
 // follow returns the stall that continues w, given the partition's progress at a later time.
 func (w stall) follow(p progress, now time.Time) stall {
 	if w.cause == unread.NoRecords && w.end != p.End { // the group had nothing to read until now
-		return stall{next: p.Next, end: p.End, firstEnd: p.End, since: now, search: w.search}
+		return stall{next: p.Next, end: p.End, firstEnd: p.End, since: now, reachedAt: w.reachedAt, search: w.search}
 	}
 	w.end = p.End
 	return w
