@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -24,8 +25,13 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
+// installing keeps parallel tests from deleting each other's packages.
+var installing sync.Mutex
+
 // chromium installs what the browser tests need, and returns the browser's path.
 func chromium(t *testing.T) string {
+	installing.Lock()
+	defer installing.Unlock()
 	testkit.NeedPrograms(t, "npm")
 	find := func() string {
 		debian, _ := exec.LookPath("chromium")
