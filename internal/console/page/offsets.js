@@ -138,7 +138,8 @@ export const resumeAfter = (g, p, offset) =>
       "p",
       {},
       offset < p.next
-        ? `Group ${g.name} has committed beyond this record. It skips the record, and reads all later ones again. `
+        ? `Group ${g.name} has committed beyond this record. It resumes at the next one in ${p.topic}-${p.partition}. ` +
+            "Its other partitions aren't reset, although it may have committed unprocessed records there too. "
         : `Group ${g.name} skips this record and all earlier ones that it hasn't committed, ` +
             `even if it hasn't processed them. They stay in ${p.topic}, where you can resend them. `,
       "Transaction markers and aborted records are not counted.",
