@@ -1,6 +1,6 @@
 // Package diskbudget decides how a broker keeps its logs within --disk-budget, or in memory within --memory-budget, and
-// what it does when a file system is full. It is a core: it has no goroutine, clock or I/O. Package cluster measures the
-// logs, rolls and deletes segments, and informs the controller.
+// what it does when a file system is full. It is a core: it has no goroutine, clock or I/O. Package cluster measures
+// the logs, rolls and deletes segments, and informs the controller.
 //
 // As the logs grow, they pass these Limits:
 //

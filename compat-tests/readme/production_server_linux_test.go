@@ -51,7 +51,7 @@ func TestProductionServer_can_be_followed_from_the_package_to_three_brokers(t *t
 	l.follow(strings.ReplaceAll(serverPage(t, secondBroker, spreading), "broker-2", "broker-3"))
 	l.follow(serverPage(t, spreading, "\x00"))
 
-	l.succeeds(workstation, "kbroker topic", "orders 3 3 1")
+	l.succeeds(workstation, "kbroker topic", "orders 3 3 1 ...")
 	l.succeeds(workstation, "kbroker consume orders", "7")
 	l.succeeds(workstation, "kbroker cluster rebalance", "")
 	l.succeeds("broker-1", "systemctl start kbroker-backup", "Backup ...")
@@ -86,7 +86,7 @@ func TestSavedConnection_serves_all_commands_on_another_machine(t *testing.T) {
 	expect.Equal(t, "the broker's process", testkit.ReadFile(t, l.path("broker-1", "/var/lib/kbroker.pid")), started)
 
 	for _, s := range []step{
-		{"topic", "orders 3 1 2"}, {"consume orders", "7\n8"}, {"group", "billing ..."}, {"acl", "No ACLs."},
+		{"topic", "orders 3 1 2 ..."}, {"consume orders", "7\n8"}, {"group", "billing ..."}, {"acl", "No ACLs."},
 		{"user", "No stored users."}, {"schema", "orders-value 1 1 AVRO"}, {"config describe topic orders", ""},
 		{"config --running", "data-dir /var/lib/kbroker ..."}, {"status", "Healthy."}, {"cluster status", "cluster ..."},
 		{"cluster scrub", ""}, {"cluster spread", ""}, {"cluster rebalance", ""}, {"follow status", ""},

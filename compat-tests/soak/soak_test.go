@@ -28,7 +28,7 @@ const (
 	mib = 1 << 20
 	// stepTimeout is how long a step may be retried before it counts as having failed permanently.
 	stepTimeout = time.Minute
-	// smallMachine is the memory of a container whose default budget is 128 MiB, and heapLimit what the broker makes of it.
+	// smallMachine is the memory of a container whose default budget is 128 MiB, and heapLimit its Go runtime's limit.
 	smallMachine = 256 * mib
 	heapLimit    = "GOMEMLIMIT=230MiB"
 	// maxResident allows for the pages of the program's file, which a container drops before it kills the process.
