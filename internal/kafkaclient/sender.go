@@ -43,8 +43,10 @@ type Sender struct {
 	cancel context.CancelCauseFunc
 	// steps counts the starts and the ends of the calls of Produce and Flush, so it is odd during a call. A timer for
 	// each call would cost more than a small record does.
-	steps    atomic.Int64
-	watching sync.WaitGroup
+	steps atomic.Int64
+	// abandoned is how many records were buffered when the Sender gave up. The client then fails them concurrently.
+	abandoned atomic.Int64
+	watching  sync.WaitGroup
 }
 
 // NewSender returns a Sender, which must be closed. It prints its notices to errs.
@@ -73,13 +75,13 @@ func (s *Sender) Flush() error {
 	err := s.client.Flush(s.ctx)
 	s.steps.Add(1)
 
-	switch left := s.client.BufferedProduceRecords(); {
-	case err != nil && left > 0:
+	switch left := max(s.client.BufferedProduceRecords(), s.abandoned.Load()); {
+	case err == nil && !s.HasGivenUp():
+		return nil
+	case left > 0:
 		return fmt.Errorf("the broker has not acknowledged %d records: %w", left, cmp.Or(context.Cause(s.ctx), err))
-	case err != nil || s.HasGivenUp():
-		return fmt.Errorf("the broker has not acknowledged all records: %w", cmp.Or(context.Cause(s.ctx), err))
 	}
-	return nil
+	return fmt.Errorf("the broker has not acknowledged all records: %w", cmp.Or(context.Cause(s.ctx), err))
 }
 
 // Close ends the Sender. It doesn't close the client.
@@ -109,6 +111,7 @@ func (s *Sender) watch() {
 			unacknowledged = 0
 		}
 		if unacknowledged >= DeliveryTimeout {
+			s.abandoned.Store(buffered)
 			s.cancel(deliveryTimeoutError{})
 		}
 	}
