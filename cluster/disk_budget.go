@@ -190,6 +190,7 @@ func (n *Node) monitorDiskUsage(ctx context.Context) {
 	monitor := diskbudget.NewMonitor(n.disk.limits)
 	timer := time.NewTimer(math.MaxInt64) // without a budget, only a rejected write triggers a check
 	defer timer.Stop()
+	defer n.logLastRejections(monitor)
 
 	for {
 		if monitor.NeedsPeriodicChecks() {
@@ -244,6 +245,14 @@ func (n *Node) checkDisk(ctx context.Context, monitor *diskbudget.Monitor) (back
 	n.disk.exhausted.Store(state.Exhausted)
 	n.disk.checkedRejections.Store(found.RejectedWrites)
 	return backOff
+}
+
+// logLastRejections logs rejected writes that no check has seen. A test stops its broker at once if a write fails.
+func (n *Node) logLastRejections(monitor *diskbudget.Monitor) {
+	if n.disk.isExhausted() && !monitor.State().Exhausted {
+		found := diskbudget.Measurement{FileSystemFull: n.disk.fileSystemFull.Load()}
+		n.logSpace(diskbudget.State{Exhausted: true}, found, n.disk.estimate())
+	}
 }
 
 // logSpace logs that the node has run out of space, or has space again.
