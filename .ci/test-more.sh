@@ -9,15 +9,14 @@ go=${GO:-go} make=${MAKE:-make}
 failures=$(mktemp)
 trap 'rm -f "$failures"' EXIT
 
-# part NAME COMMAND... runs a command, and records its failure.
+# part NAME COMMAND... runs a command, prints its wall and CPU time, and records its failure.
 part() {
-  local name=$1 started=$SECONDS result=passed
+  local name=$1 TIMEFORMAT="== $1: %0R s, with %0U + %0S s of user and system time"
   shift
-  if ! "$@"; then
-    result=FAILED
+  if ! (time "$@"); then # the subshell keeps the time of other parts out of it
+    echo "== $name: FAILED"
     echo "$name" >>"$failures"
   fi
-  echo "== $name: $result after $((SECONDS - started)) s"
 }
 
 # Prints the packages whose own code starts goroutines.
