@@ -132,6 +132,7 @@ func TestPage(t *testing.T) {
 			}
 		}
 	})
+	t.Run("enabling ACLs", p.enablingACLs)
 	t.Run("Kafka's settings", p.settings)
 	t.Run("users in a JAAS file", func(t *testing.T) {
 		testkit.WriteFile(t, p.file("jaas.conf"), []byte(`KafkaServer {
@@ -164,11 +165,39 @@ func TestPage(t *testing.T) {
 	})
 }
 
+// enablingACLs starts the broker with the page's authorizer, and runs kbroker's commands that create ACLs.
+func (p *page) enablingACLs(t *testing.T) {
+	b := p.start(t, func() []string {
+		return append(p.commands(t, "--set super.users")[0][1:], "--data-dir", p.file("acls"))
+	})
+	as := func(user string, args ...string) (string, error) {
+		return b.Command(t, append(args, "--broker", p.addr, "--tls", "--user", user+":secret")...)
+	}
+	if out, err := as("admin", "produce", "orders", "first"); err != nil {
+		t.Fatalf("the super user can't produce: %v\n%s", err, out)
+	}
+	if out, _ := as("alice", "produce", "orders", "denied"); !strings.Contains(out, "AUTHORIZATION_FAILED") {
+		t.Errorf("producing without an ACL printed %q, want an authorization error", out)
+	}
+
+	for _, words := range p.commands(t, "kbroker acl allow") {
+		if out, err := b.Command(t, append(words[1:], "--broker", p.addr)...); err != nil {
+			t.Fatalf("%s: %v\n%s", strings.Join(words, " "), err, out)
+		}
+	}
+	if out, err := as("alice", "produce", "orders", "second"); err != nil {
+		t.Errorf("alice can't produce with the ACLs: %v\n%s", err, out)
+	}
+	if out, err := as("alice", "consume", "orders", "--group", "billing"); err != nil || out != "first\nsecond\n" {
+		t.Errorf("alice's consumer has the result %v and printed %q, want the two records", err, out)
+	}
+}
+
 // settings starts the broker with the page's server.properties, and then does all that the page has Kafka's tools do.
 func (p *page) settings(t *testing.T) {
 	p.newStore(t, "broker.p12")
 	p.start(t, func() []string {
-		testkit.WriteFile(t, p.file("server.properties"), p.block(t, "super.users")+
+		testkit.WriteFile(t, p.file("server.properties"), p.block(t, "ssl.keystore.type")+
 			"\ndelegation.token.secret.key=secret\n")
 		return []string{"--config", p.file("server.properties"), "--data-dir", p.file("data")}
 	})
