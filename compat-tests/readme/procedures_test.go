@@ -203,6 +203,8 @@ func TestProcedure_deleted_segment_with_a_backup(t *testing.T) {
 	o.backUp()
 	deleteSegment(t, b)
 	o.follow(b, procedure(t, "damaged-logs.md", "Segment files were deleted")...)
+	_, repair := cutBefore(t, procedure(t, "damaged-logs.md", "A segment is corrupt"), "--from-backup")
+	o.follow(b, repair...)
 	o.expectRecords(topicRecords + 1)
 }
 
