@@ -64,7 +64,8 @@ var referenceScopes = []struct {
 		"isn't set either, the default applies.",
 		"Broker property"},
 	{Broker, "Brokers",
-		"The last column is the update mode: cluster-wide, per-broker, or read-only if a change needs a restart.\n\n" +
+		"The last column is the update mode: cluster-wide, per-broker, or read-only if a change needs a restart. A dynamic\n" +
+			"change applies immediately, unless that column says otherwise.\n\n" +
 			"`max.connections` and `max.connection.creation.rate` can also be set for one listener, in addition to the\n" +
 			"broker-wide limit: `listener.name.LISTENER.max.connections`, with the listener's name in lower case.",
 		"Update mode"},
@@ -86,14 +87,19 @@ func keyTables(keysOf func(Scope) []*Key) string {
 		if s.text != "" {
 			b.WriteString(s.text + "\n\n")
 		}
+		if s.scope == Broker {
+			fmt.Fprintf(&b, "| Name | Description | Type | Default | Valid values | %s |\n|---|---|---|---|---|---|\n", s.last)
+			for _, k := range keys {
+				fmt.Fprintf(&b, "%s %s |\n", k.referenceRow(), k.updateModeText())
+			}
+			continue
+		}
+
 		fmt.Fprintf(&b, "| Name | Description | Type | Default | Valid values | Applies | %s |\n", s.last)
 		b.WriteString("|---|---|---|---|---|---|---|\n")
 		for _, k := range keys {
-			last := k.UpdateMode.String()
-			if s.scope != Broker {
-				last = strings.ReplaceAll(code(strings.Join(k.Synonyms, ",")), ",", "`, `")
-			}
-			fmt.Fprintf(&b, "%s %s | %s |\n", k.referenceRow(), k.applies(), last)
+			synonyms := strings.ReplaceAll(code(strings.Join(k.Synonyms, ",")), ",", "`, `")
+			fmt.Fprintf(&b, "%s %s | %s |\n", k.referenceRow(), k.applies(), synonyms)
 		}
 	}
 	return b.String()
@@ -106,7 +112,7 @@ func ignoredTables() string {
 		for i, k := range keysWithoutEffect(s.scope) {
 			if i == 0 {
 				fmt.Fprintf(&b, "\n### %s, without effect\n\n", s.title)
-				b.WriteString("| Name | Meaning in Kafka | Type | Default | Valid values |\n|---|---|---|---|---|\n")
+				b.WriteString("| Name | Type | Default | Valid values |\n|---|---|---|---|\n")
 			}
 			b.WriteString(k.referenceRow() + "\n")
 		}
@@ -114,14 +120,38 @@ func ignoredTables() string {
 	return b.String()
 }
 
-// referenceRow returns the table cells that every key has.
+// referenceRow returns the table cells that every key has. Only a key with an effect is described.
 func (k *Key) referenceRow() string {
 	defaultValue := "null"
 	if k.HasDefault {
 		defaultValue = code(k.Default)
 	}
-	return fmt.Sprintf("| %s | %s | %s | %s | %s |", code(k.Name), cell(k.Doc), strings.ToLower(k.Type.String()),
-		defaultValue, code(k.Valid))
+	cells := []string{code(k.Name)}
+	if k.Effect || k.Own {
+		cells = append(cells, k.referenceText())
+	}
+	cells = append(cells, strings.ToLower(k.Type.String()), defaultValue, code(k.Valid))
+	return "| " + strings.Join(cells, " | ") + " |"
+}
+
+// referenceText returns the key's description, or names the topic key whose description it would repeat.
+func (k *Key) referenceText() string {
+	if before, after, isDefault := strings.Cut(k.Doc, " (default for topics)"); isDefault {
+		for _, topicKey := range Keys(Topic) {
+			if slices.Contains(topicKey.Synonyms, k.Name) && topicKey.Doc == before+after {
+				return "Default of the topic config " + code(topicKey.Name) + "."
+			}
+		}
+	}
+	return cell(k.Doc)
+}
+
+// updateModeText returns a broker key's update mode, and says so if a dynamic change waits for a restart.
+func (k *Key) updateModeText() string {
+	if k.AtStart && k.UpdateMode != ReadOnly {
+		return k.UpdateMode.String() + ", at startup"
+	}
+	return k.UpdateMode.String()
 }
 
 // applies returns when a new value of the key takes effect.
