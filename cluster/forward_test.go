@@ -13,45 +13,35 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
-	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// heldBack delays what a node has to carry out.
-type heldBack struct {
-	n     *testNode
-	mu    sync.Mutex
-	items []quorum.Committed
-}
-
-func (n *testNode) holdBack() *heldBack {
+// holdBack gives a node a subscriber that blocks, so that later changes are committed but not applied until release is
+// called.
+func (n *testNode) holdBack(controller *testNode) (release func()) {
 	n.t.Helper()
-	h := &heldBack{n: n}
-	h.onLoop(func() {
-		n.committed = func(item quorum.Committed) {
-			h.mu.Lock()
-			defer h.mu.Unlock()
-			h.items = append(h.items, item)
+	blocked, released := make(chan struct{}), make(chan struct{})
+	resource := metadata.ConfigResource{Type: metadata.ResourceBroker, Name: "99"}
+	block := sync.OnceFunc(func() {
+		close(blocked)
+		<-released
+	})
+	n.Subscribe(func(_ metadata.Delta, img *metadata.Image) {
+		if len(img.Configs(resource)) > 0 {
+			block()
 		}
 	})
-	return h
-}
 
-// release lets the node carry out what was delayed, and everything after that.
-func (h *heldBack) release() {
-	h.n.t.Helper()
-	h.onLoop(func() {
-		h.n.committed = h.n.applyQueue.add
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		for _, item := range h.items {
-			h.n.committed(item)
-		}
-	})
-}
-
-func (h *heldBack) onLoop(f func()) {
-	h.n.t.Helper()
-	testkit.Check(h.n.t, h.n.inLoop(context.Background(), func(*quorum.Member) { f() }))
+	go func() {
+		_, err := controller.Do(context.Background(),
+			metadatatest.Records(metadata.ConfigRecord{Resource: resource, Key: "log.retention.ms", Value: new("1")}))
+		expect.ErrorIs(n.t, "the change that blocks the subscriber", err, nil)
+	}()
+	select {
+	case <-blocked:
+	case <-time.After(time.Minute):
+		n.t.Fatal("the node hasn't applied the change that blocks the subscriber")
+	}
+	return func() { close(released) }
 }
 
 func TestDo_a_no_op_returns_after_the_metadata_it_relied_on_is_applied(t *testing.T) {
@@ -68,8 +58,7 @@ func TestDo_a_no_op_returns_after_the_metadata_it_relied_on_is_applied(t *testin
 	}
 	check := func(t *testing.T, controller, requested *testNode) {
 		t.Helper()
-		h := requested.holdBack()
-		synctest.Wait() // earlier changes are carried out
+		release := requested.holdBack(controller)
 		before := requested.Image().Index
 
 		first, second := make(chan error, 1), make(chan error, 1)
@@ -92,7 +81,7 @@ func TestDo_a_no_op_returns_after_the_metadata_it_relied_on_is_applied(t *testin
 		default:
 		}
 
-		h.release()
+		release()
 		expect.ErrorIs(t, "config change", <-first, nil)
 		expect.ErrorIs(t, "no-op", <-second, nil)
 	}

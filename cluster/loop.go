@@ -43,7 +43,7 @@ func (n *Node) memberConfig() quorum.MemberConfig {
 		NowMillis:  n.monotonicMillis,
 		WallMillis: n.cfg.Clock.NowMillis,
 		LoadImage:  n.loadImage,
-		Apply:      func(c quorum.Committed) { n.committed(c) },
+		Apply:      n.enqueueChange,
 		Changed:    n.quorumChanged,
 		Background: n.background.Go,
 		Disk:       n.runDiskJob,

@@ -151,9 +151,6 @@ type Node struct {
 	controllerOnly bool
 
 	applyQueue *applyQueue
-	// committed is called on the loop with each committed change. It is set to enqueueChange, except in tests that delay
-	// changes.
-	committed func(quorum.Committed)
 	// imageChanged is broadcast whenever a new image is published.
 	imageChanged *wake.Broadcaster
 	latestReads  *quorum.ReadIndexQueue
@@ -224,7 +221,6 @@ func New(cfg Config) *Node {
 		producerIDs:    newProducerIDs(),
 		flushes:        flushQueue{changed: make(chan struct{}, 1)},
 	}
-	n.committed = n.enqueueChange
 	n.image.Store(&metadata.Image{})
 	n.latest.Store(&metadata.Image{})
 	n.quorum.Store(&quorum.Quorum{LeaderID: -1})
