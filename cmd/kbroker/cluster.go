@@ -123,7 +123,11 @@ func fetchClusterStatus(ctx context.Context, port connection.HTTPPort) (
 	if err := json.Unmarshal(raw, &status); err != nil {
 		return status, nil, fmt.Errorf("%s is not a kbroker HTTP listener: %w", url, err)
 	}
-	status.InferKinds()
+	if len(status.ProblemDetails) == 0 { // a broker that reports no kinds
+		for _, problem := range status.Problems {
+			status.ProblemDetails = append(status.ProblemDetails, httpapi.Problem{Cause: problem})
+		}
+	}
 	return status, raw, nil
 }
 

@@ -99,7 +99,6 @@ func (r *report) collect(ctx context.Context, port connection.HTTPPort) {
 	}
 	var self httpapi.BrokerStatus
 	known := code == http.StatusOK && json.Unmarshal(body, &self) == nil && !self.Started.IsZero()
-	self.InferKinds()
 	r.addRejectedCertificates(self.RejectedCertificates)
 	r.addUnusableCertificates(self.Certificates)
 	if known && !self.Ready {
@@ -107,11 +106,13 @@ func (r *report) collect(ctx context.Context, port connection.HTTPPort) {
 		if self.Waiting == "" {
 			r.problem("the broker is still starting", "after a crash it recovers its logs first; see "+r.log)
 		} else {
-			advice := httpapi.NoControllerRemedy
+			advice := "see " + r.log
 			if self.WaitingKind == httpapi.ProblemStalledDisk {
-				advice = "check the disk"
+				advice = "check the disk; " + advice
+			} else if self.WaitingKind != "" {
+				advice = httpapi.NoControllerRemedy + "; " + advice
 			}
-			r.problem("the broker is not ready, "+self.Waiting, advice+"; see "+r.log)
+			r.problem("the broker is not ready, "+self.Waiting, advice)
 			// A broker that has lost its controller still knows which nodes are missing.
 			if cluster, _, err := fetchClusterStatus(ctx, port); err == nil {
 				isRepeated := func(p httpapi.Problem) bool { return p.Cause == self.Waiting }
@@ -181,6 +182,10 @@ func (r *report) addCluster(s httpapi.ClusterStatus) {
 		s.Partitions.Offline, reassigning)
 	r.warnings = append(r.warnings, s.Warnings...)
 	for _, problem := range httpapi.ExplainProblems(s.ProblemDetails) {
+		if problem.Kind == "" {
+			r.problems = append(r.problems, "! "+problem.Cause)
+			continue
+		}
 		r.problem(problem.Cause, problem.Remedy)
 	}
 }

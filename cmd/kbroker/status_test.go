@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -16,6 +15,10 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	type cluster = httpapi.ClusterStatus
 	type broker = httpapi.BrokerStatus
+	noController := httpapi.Problemf(httpapi.ProblemNoController, "there is no controller")
+	missing := func(id int) httpapi.Problem {
+		return httpapi.Problemf(httpapi.ProblemMissing, "broker %d is missing", id)
+	}
 	for want, change := range map[string]func(*broker, *cluster){
 		"Healthy.":                      func(*broker, *cluster) {},
 		"/data: 50% used, 2.0 GiB free": func(*broker, *cluster) {},
@@ -27,8 +30,8 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 			c.Warnings = append([]string{"broker 2 has deleted"}, make([]string, 20)...)
 		},
 		"! broker 3 is missing": func(b *broker, c *cluster) {
-			b.Ready, b.Waiting = false, "there is no controller"
-			c.Problems = []string{"broker 3 is missing", "there is no controller"}
+			b.Ready, b.Waiting, b.WaitingKind = false, noController.Cause, noController.Kind
+			c.AddProblems(missing(3), noController)
 		},
 		"up 3 days":                             func(*broker, *cluster) {},
 		"shows 2 warnings":                      func(b *broker, _ *cluster) { b.Warnings = 2 },
@@ -56,14 +59,25 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 			c.Warnings = make([]string, 20)
 		},
 		"! the broker is not ready, there is no controller: start": func(b *broker, _ *cluster) {
-			b.Ready, b.Waiting = false, "there is no controller"
+			b.Ready, b.Waiting, b.WaitingKind = false, noController.Cause, noController.Kind
 		},
-		`! \x1b[2J: run kbroker cluster status`: func(_ *broker, c *cluster) { c.Problems = []string{"\x1b[2J"} },
+		"! the broker is not ready, slow: check the disk; see its log\n": func(b *broker, _ *cluster) {
+			b.Ready, b.Waiting, b.WaitingKind = false, "slow", httpapi.ProblemStalledDisk
+		},
+		"! the broker is not ready, stalled without a kind: see its log\n": func(b *broker, _ *cluster) {
+			b.Ready, b.Waiting = false, "stalled without a kind"
+		},
+		"! offline without a kind. To resolve this: wait\n! there is no controller\n": func(_ *broker, c *cluster) {
+			c.Problems = []string{"offline without a kind. To resolve this: wait", "there is no controller"}
+		},
+		`! \x1b[2J: run kbroker cluster status`: func(_ *broker, c *cluster) {
+			c.AddProblems(httpapi.Problemf("of-a-later-version", "\x1b[2J"))
+		},
 		"! there is no controller: start the other nodes": func(_ *broker, c *cluster) {
 			for i := range 20 {
-				c.Problems = append(c.Problems, fmt.Sprintf("broker %d is missing", i))
+				c.AddProblems(missing(i))
 			}
-			c.Problems = append(c.Problems, "there is no controller")
+			c.AddProblems(noController)
 		},
 	} {
 		t.Run(want, func(t *testing.T) {

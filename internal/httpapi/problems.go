@@ -46,20 +46,17 @@ const (
 	ProblemSharedSchemaID ProblemKind = "shared-schema-id"
 )
 
-// Problemf returns a problem with a formatted cause. Older versions of kbroker status recognize it by the words in
-// olderProblems, so those must stay.
+// Problemf returns a problem with a formatted cause.
 func Problemf(kind ProblemKind, format string, args ...any) Problem {
 	return Problem{Kind: kind, Cause: fmt.Sprintf(format, args...)}
 }
-
-const remedySeparator = ". To resolve this: "
 
 // String returns the problem as an element of ClusterStatus.Problems.
 func (p Problem) String() string {
 	if p.Remedy == "" {
 		return p.Cause
 	}
-	return p.Cause + remedySeparator + p.Remedy
+	return p.Cause + ". To resolve this: " + p.Remedy
 }
 
 // AddProblems adds problems to the status, in both of their forms, and sets Healthy.
