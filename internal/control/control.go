@@ -6,6 +6,9 @@
 // descriptions. An error that the caller can fix is a *rest.Problem. Creating something that exists, removing
 // something that doesn't, and stopping something that is stopped all succeed. Waits are event-driven and never poll.
 //
+// No method of a type that kbrokertest exposes may reach a Broker or a connection, because each build of a user's test
+// would then compile the broker's generic types again (see kbrokertest/internals.go).
+//
 // Nothing is watched until a call needs it or a broker calls Intercept, so the package costs nothing if it is unused.
 package control
 

@@ -22,7 +22,7 @@ type Entry struct {
 // LatestFirst returns all requests, latest first, for paging. The requests are not filtered; call Entry.Matches to
 // apply f.
 func (j *Journal) LatestFirst(f Filter, v View) (iter.Seq[Entry], error) {
-	checked, err := f.check(j.names(v))
+	checked, err := checkFilter(f, j.names(v))
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,8 @@ type filter struct {
 	names TopicNames
 }
 
-func (f Filter) check(names TopicNames) (*filter, error) {
+// checkFilter is no method, so that Filter, which kbrokertest exposes, doesn't reach the types of package wire.
+func checkFilter(f Filter, names TopicNames) (*filter, error) {
 	c := &filter{Filter: f, names: names}
 	if f.API != "" {
 		key, ok := message.APIKey(f.API)

@@ -38,7 +38,7 @@ type List struct {
 
 // List returns up to limit of the latest matching requests, oldest first.
 func (j *Journal) List(f Filter, v View, limit int) (List, error) {
-	checked, err := f.check(j.names(v))
+	checked, err := checkFilter(f, j.names(v))
 	if err != nil {
 		return List{}, err
 	}
@@ -72,7 +72,7 @@ type Counter struct {
 
 // Counter returns a counter of matching requests, including those that are already in the journal.
 func (j *Journal) Counter(f Filter, v View) (*Counter, error) {
-	checked, err := f.check(j.names(v))
+	checked, err := checkFilter(f, j.names(v))
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (c *Counter) Await(ctx context.Context, n int) bool {
 // case, "each" is called with a nil request and the number of evicted requests, of any API.
 func (j *Journal) Tail(ctx context.Context, f Filter, v View, begin func() error,
 	each func(r *Request, evicted uint64) error) error {
-	checked, err := f.check(j.names(v))
+	checked, err := checkFilter(f, j.names(v))
 	if err != nil {
 		return err
 	}
