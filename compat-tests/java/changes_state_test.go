@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -40,7 +42,8 @@ func (f *fixture) state(ctx context.Context) ([]string, error) {
 	return all, nil
 }
 
-// awaitMetadata waits until no partition is moving to a running broker, and all running brokers have the same metadata.
+// awaitMetadata waits until no partition is moving to a running broker, all running brokers have the same metadata, and
+// the voters have followed it.
 func (f *fixture) awaitMetadata(ctx context.Context) error {
 	if f.brokers.Len() == 1 {
 		return nil
@@ -66,8 +69,31 @@ func (f *fixture) awaitMetadata(ctx context.Context) error {
 		if len(slices.Compact(indexes)) > 1 {
 			return errors.New("the brokers have different metadata")
 		}
-		return nil
+		return f.checkVotersSettled(ctx)
 	})
+}
+
+// checkVotersSettled returns an error while the controller has yet to change the voters. After a tool has removed one
+// of three nodes, the controller drops that voter, and then another one to make their number odd.
+func (f *fixture) checkVotersSettled(ctx context.Context) error {
+	img := f.image()
+	var registered []int32
+	for _, b := range img.Brokers() {
+		registered = append(registered, b.ID)
+	}
+	voters, err := f.voters(ctx)
+	if err != nil {
+		return err
+	}
+	if wanted := quorum.WantedVotersOf(img, registered); len(voters) != wanted {
+		return fmt.Errorf("the quorum has %d voters, and is to have %d", len(voters), wanted)
+	}
+	return nil
+}
+
+// image returns the metadata of broker 1, which always runs.
+func (f *fixture) image() *metadata.Image {
+	return f.brokers.Broker(1).ControlledBrokers()[0].Node().Image()
 }
 
 func (f *fixture) topicFacts(ctx context.Context, all *facts) error {
@@ -273,10 +299,14 @@ func (f *fixture) clusterFacts(ctx context.Context, all *facts) error {
 		return err
 	}
 	for _, b := range cluster.Brokers {
-		all.add("broker %d", b.NodeID)
+		all.add("broker %d, with the voter pin %v", b.NodeID, f.image().VoterPin(b.NodeID))
 	}
 	voters, err := f.voters(ctx)
 	for _, v := range voters {
+		if len(voters) == 1 && f.brokers.Broker(int(v.ReplicaID)) != nil {
+			all.add("the only voter is a running broker") // the one that won the last election
+			continue
+		}
 		all.add("voter %d", v.ReplicaID)
 	}
 	return err
