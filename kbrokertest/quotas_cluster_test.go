@@ -20,14 +20,7 @@ func TestCluster_QUOTA_12_quotas_are_enforced_per_broker(t *testing.T) {
 	cl := clusterClient(t, c, kgo.ClientID("app"), kgo.MaxVersions(byName()))
 	admin := kadm.NewClient(cl)
 	testkit.CreateTopic(t, cl, "t", 2, 1)
-	var topics kadm.TopicDetails
-	until(t, "every broker knows the topic", func() bool {
-		ends, err := admin.ListEndOffsets(ctx, "t") // queries the leaders
-		if err == nil && ends.Error() == nil && len(ends["t"]) == 2 {
-			topics, err = admin.ListTopics(ctx, "t")
-		}
-		return err == nil && len(topics["t"].Partitions) == 2
-	})
+	topics := testkit.Must(admin.ListTopics(ctx, "t"))
 	name := "app"
 	quota := kadm.AlterClientQuotaEntry{Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &name}},
 		Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 5000}}}

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -58,7 +57,7 @@ func TestShareGroupsGoOnWhereTheyWere(t *testing.T) {
 		"--set", "share.coordinator.state.topic.num.partitions=3", "--set", "group.share.heartbeat.interval.ms=200",
 		"--set", "group.share.min.heartbeat.interval.ms=200")})
 	cl, store := client(t, c.Addrs()), t.TempDir()
-	testkit.Must(kadm.NewClient(cl).CreateTopic(t.Context(), 1, 3, nil, "jobs"))
+	testkit.CreateTopic(t, cl, "jobs", 1, 3)
 	fromStart := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	fromStart.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers",

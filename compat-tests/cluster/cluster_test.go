@@ -418,7 +418,6 @@ func TestGrow_REPL_08_a_single_broker_becomes_a_cluster(t *testing.T) {
 	})
 	c.Nodes = c.Nodes[1:]
 	testkit.CreateTopic(t, client(t, c), "one", 1, 1)
-	testkit.Check(t, c.AwaitMetadata(t.Context(), patience))
 	if out, err := alone.Command(t, "cluster", "spread", "--http", c.Nodes[0].HTTP); err == nil ||
 		!strings.Contains(out, "replication factor of 1 partition because brokers [1] are down") {
 		t.Errorf("spread without a broker: %v\n%s", err, out)

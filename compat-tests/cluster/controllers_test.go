@@ -111,7 +111,6 @@ func TestControllers_a_new_cluster_takes_the_min_ISR_of_its_first_broker(t *test
 	c := startApart(t, 1, 3, "min.insync.replicas=2")
 	cl := client(t, c.brokers)
 	testkit.CreateTopic(t, cl, "t", 1, 3)
-	testkit.Check(t, c.brokers.AwaitMetadata(t.Context(), patience)) // the client may query any broker
 
 	configs, err := kadm.NewClient(cl).DescribeTopicConfigs(t.Context(), "t")
 	testkit.Check(t, err)

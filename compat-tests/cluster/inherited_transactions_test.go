@@ -9,9 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
@@ -35,10 +33,7 @@ func TestAllAtOnce_a_later_leader_ends_a_transaction_whose_marker_is_lost(t *tes
 	replicas := slices.DeleteFunc([]int32{1, 2, 3}, func(id int32) bool { return id == coordinator })
 	preferred, other := c.Nodes[replicas[0]-1], c.Nodes[replicas[1]-1]
 
-	create := kmsg.NewPtrCreateTopicsRequest()
-	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: -1, ReplicationFactor: -1,
-		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}}}}
-	testkit.Check(t, kerr.ErrorForCode(testkit.Must(create.RequestWith(t.Context(), open)).Topics[0].ErrorCode))
+	testkit.CreateAssignedTopic(t, open, "t", [][]int32{replicas})
 	segment := func(b *proc.Broker) string { return filepath.Join(b.Dir, "t-0", fmt.Sprintf("%020d.log", 0)) }
 	record := func(value string) *kgo.Record { return &kgo.Record{Topic: "t", Value: []byte(value)} }
 	synced := map[*proc.Broker]int64{}

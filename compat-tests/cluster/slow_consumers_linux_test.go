@@ -10,14 +10,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
@@ -53,7 +52,7 @@ func (s slowConsumers) run(t *testing.T) {
 	leader := c.Nodes[0]
 	cl := client(t, c, kgo.DialTLSConfig(secure), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchMaxBytes(int32(2*s.partitionBytes)))
-	s.createTopic(t, cl)
+	testkit.CreateAssignedTopic(t, cl, "t", slices.Repeat([][]int32{{1, 2, 3}}, s.partitions))
 	testkit.Produce(t, cl, s.records()...)
 
 	before := leader.PeakMemory(t)
@@ -102,26 +101,6 @@ func (s slowConsumers) startCluster(t *testing.T) (c *proc.Cluster, secure *tls.
 	proc.StartTogether(t, c.Nodes...)
 	awaitWell(t, c)
 	return c, secure
-}
-
-// createTopic creates the topic t, whose partitions are all led by the first broker.
-func (s slowConsumers) createTopic(t *testing.T, cl *kgo.Client) {
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "t", -1, -1
-	for p := range int32(s.partitions) {
-		topic.ReplicaAssignment = append(topic.ReplicaAssignment,
-			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: []int32{1, 2, 3}})
-	}
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.Topics = append(request.Topics, topic)
-	expect.ErrorCode(t, "CreateTopics", testkit.Must(request.RequestWith(t.Context(), cl)).Topics[0].ErrorCode, nil)
-	testkit.Eventually(t, patience, func() error {
-		ends, err := kadm.NewClient(cl).ListEndOffsets(t.Context(), "t")
-		if err != nil {
-			return err
-		}
-		return ends.Error()
-	})
 }
 
 // records returns one incompressible record for each partition.

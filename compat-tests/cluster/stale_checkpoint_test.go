@@ -8,9 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -32,15 +30,8 @@ func TestAllAtOnce_followers_keep_a_compacted_log_with_a_stale_high_watermark(t 
 		}})
 	leader, followers := c.Nodes[0], c.Nodes[1:]
 	cl := client(t, c, kgo.TransactionalID("writer"), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	create := kmsg.NewPtrCreateTopicsRequest()
-	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: -1, ReplicationFactor: -1,
-		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1, 2, 3}}},
-		Configs: []kmsg.CreateTopicsRequestTopicConfig{
-			{Name: "cleanup.policy", Value: new("compact")},
-			{Name: "segment.bytes", Value: new("1048576")},
-			{Name: "min.cleanable.dirty.ratio", Value: new("0.01")},
-		}}}
-	testkit.Check(t, kerr.ErrorForCode(testkit.Must(create.RequestWith(t.Context(), cl)).Topics[0].ErrorCode))
+	testkit.CreateAssignedTopic(t, cl, "t", [][]int32{{1, 2, 3}}, "cleanup.policy=compact", "segment.bytes=1048576",
+		"min.cleanable.dirty.ratio=0.01")
 	halfSegment := func(key string) *kgo.Record {
 		return &kgo.Record{Topic: "t", Key: []byte(key), Value: make([]byte, 600_000)}
 	}

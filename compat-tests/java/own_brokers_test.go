@@ -42,12 +42,7 @@ func threeBrokers(t *testing.T) stage {
 		"--set", "auto.leader.rebalance.enable=false"}})
 	s := stage{c.Nodes[0].Addr, filepath.Dir(c.Nodes[0].Dir)}
 	client := s.client(t)
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.TimeoutMillis = defaultStepMillis
-	request.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "slow", NumPartitions: -1, ReplicationFactor: -1,
-		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1}}}}}
-	_, err := request.RequestWith(t.Context(), client)
-	testkit.Check(t, err)
+	testkit.CreateAssignedTopic(t, client, "slow", [][]int32{{1}})
 	for range 12 {
 		testkit.Check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "slow", Value: make([]byte, 500_000)}).FirstErr())
 	}

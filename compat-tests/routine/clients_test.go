@@ -36,18 +36,9 @@ func (r *run) admin(call func(context.Context, *kadm.Client) error) {
 
 // create creates the topic. The first replica leads it. configs are NAME=VALUE.
 func (r *run) create(replicas []int32, configs ...string) {
-	topic := kmsg.CreateTopicsRequestTopic{Topic: r.topic, NumPartitions: -1, ReplicationFactor: -1,
-		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}}}
-	for _, c := range alterations(configs) {
-		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: c.Name, Value: c.Value})
-	}
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.Topics = append(request.Topics, topic)
 	cl := r.client()
 	defer cl.Close()
-	response, err := request.RequestWith(testkit.Within(r.T, timeout), cl)
-	r.check(err)
-	r.check(kerr.ErrorForCode(response.Topics[0].ErrorCode))
+	testkit.CreateAssignedTopic(r.T, cl, r.topic, [][]int32{replicas}, configs...)
 	r.awaitISR(replicas...)
 }
 

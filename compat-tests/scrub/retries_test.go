@@ -157,18 +157,9 @@ func withPausedFollower(t *testing.T) unresponsive {
 
 // createTopic creates a topic that needs all brokers for a commit.
 func (u unresponsive) createTopic(t *testing.T, name string) {
-	topic := kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, -1, -1
-	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{
-		{Name: "min.insync.replicas", Value: new(fmt.Sprint(len(u.brokers)))}}
-	if len(u.brokers) > 1 {
-		topic.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1, 2, 3}}}
-	}
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.Topics = append(req.Topics, topic)
-	if created := testkit.Must(req.RequestWith(t.Context(), client(t, u.addrs))).Topics[0]; created.ErrorCode != 0 {
-		t.Fatalf("creating %s: got %+v, want no error", name, created)
-	}
+	replicas := []int32{1, 2, 3}[:len(u.brokers)]
+	testkit.CreateAssignedTopic(t, client(t, u.addrs), name, [][]int32{replicas},
+		fmt.Sprint("min.insync.replicas=", len(replicas)))
 }
 
 func firstSegment(b *proc.Broker, topic string) string {

@@ -173,7 +173,6 @@ func TestMemoryBudget_rejects_partitions_only_if_they_alone_would_exceed_it(t *t
 				if !strings.Contains(created.ErrMessage, "--memory-budget") {
 					t.Errorf("message: got %q, want it to name --memory-budget", created.ErrMessage)
 				}
-				time.Sleep(time.Second) // in virtual time, so every broker then knows the topic
 				grown := testkit.Must(admin.CreatePartitions(t.Context(), 300*brokers, "most"))
 				expect.ErrorIs(t, "adding too many partitions", grown["most"].Err, kerr.PolicyViolation)
 

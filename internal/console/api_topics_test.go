@@ -133,7 +133,6 @@ func TestFiguresOfAStoppedBrokerAreUnknown(t *testing.T) {
 	withCluster(t, localcluster.Spec{Brokers: 3}, "", func(f *fixture) {
 		testkit.CreateTopic(f.t, f.client, "replicated", 3, 3)
 		testkit.CreateTopic(f.t, f.client, "single", 3, 1)
-		time.Sleep(time.Second) // in the bubble, this lets all brokers apply the metadata
 		f.expectColumn("GET disks", "broker", "1 2 3")
 		f.expectColumn("GET topics", "troubled", "null null")
 		f.commit("billing", "single", 0, 0)

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -31,10 +30,9 @@ func TestCluster_places_nothing_on_a_broker_whose_directories_are_cordoned_by_pa
 	for id := int32(1); id <= 3; id++ {
 		name := "broker-" + strconv.Itoa(int(id))
 		alter(id, kadm.SetConfig, new(filepath.Join(dir, name)))
-		testkit.Must(admin.CreateTopic(t.Context(), 9, 1, nil, name))
+		testkit.CreateTopic(t, client, name, 9, 1)
 
 		node := c.Broker(1).ControlledBrokers()[0].Node()
-		testkit.Check(t, node.AwaitImage(t.Context(), func(img *metadata.Image) bool { return img.Topic(name) != nil }))
 		for n, partition := range node.Image().Topic(name).Partitions {
 			if slices.Contains(partition.Replicas, id) {
 				t.Errorf("partition %d is on the cordoned broker %d", n, id)

@@ -2,7 +2,6 @@ package testkit
 
 import (
 	"context"
-	"strings"
 	"testing"
 	"time"
 
@@ -10,20 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// clientTimeout is the timeout of each client operation in this file.
+// clientTimeout is the timeout of each client operation in this package.
 const clientTimeout = time.Minute
-
-// CreateTopic creates a topic. settings are topic configs as NAME=VALUE.
-func CreateTopic(t testing.TB, cl *kgo.Client, name string, partitions int32, replicas int16, settings ...string) {
-	t.Helper()
-	values := map[string]*string{}
-	for _, s := range settings {
-		key, value, _ := strings.Cut(s, "=")
-		values[key] = &value
-	}
-	_, err := kadm.NewClient(cl).CreateTopic(Within(t, clientTimeout), partitions, replicas, values, name)
-	Check(t, err)
-}
 
 // Produce writes records, and waits until all are acknowledged.
 func Produce(t testing.TB, cl *kgo.Client, records ...*kgo.Record) {
