@@ -349,7 +349,8 @@ func TestCluster_DREC_05_DREC_06_records_are_deleted_from_every_replica(t *testi
 			for p := range int32(3) {
 				req := testkit.ListOffsetsRequest("t", p, -2)
 				req.ReplicaID = -2 // lets a follower respond
-				resp, err := cl.Broker(id).Request(ctx, req)
+				// The client's connection may date from before the broker's restart.
+				resp, err := cl.Broker(id).RetriableRequest(ctx, req)
 				testkit.Check(t, err)
 				if got := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]; got.ErrorCode != 0 || got.Offset != want {
 					t.Errorf("broker %d, partition %d: error %d, begins at %d, want %d", id, p, got.ErrorCode, got.Offset, want)
