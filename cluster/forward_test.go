@@ -58,6 +58,7 @@ func TestDo_a_no_op_returns_after_the_metadata_it_relied_on_is_applied(t *testin
 	}
 	check := func(t *testing.T, controller, requested *testNode) {
 		t.Helper()
+		synctest.Wait() // earlier changes are applied, and all parts have subscribed
 		release := requested.holdBack(controller)
 		before := requested.Image().Index
 
