@@ -5,6 +5,8 @@
 #
 #   KPERF_ROUNDS=5     rounds, each with all three (3)
 #   KPERF_NO_KAFKA=1   without Kafka
+#   KPERF_ONLY=backlog only the loads whose names match: "produce", "hot fetch" (which reads what "produce 10 KB" wrote), "backlog"
+#   KPERF_OVER=kafka   the ratios to Kafka's figures, since the floor has no backlog (floor)
 #   KPERF_PORT=29592   the first of six ports
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -44,9 +46,11 @@ CONF
 fi
 
 measure() { local name=$1 what=$2 line; shift 2; line=$("$work/kperf" "$@"); echo "{\"broker\":\"$name\",\"what\":\"$what\",${line#\{}" >> "$out"; }
-each() { # WHAT DIRECT COMMAND ARGS...: the same load on each, one after the other; DIRECT is a flag for the floor
+each() { # WHAT DIRECT COMMAND ARGS...: the same load on each, one after the other; DIRECT is a flag for the floor, or empty
   local what=$1 direct=$2 cmd=$3 name target; shift 3
+  [[ $what =~ ${KPERF_ONLY:-.} ]] || return 0
   for name in "${order[@]}" ${kafka:+kafka}; do
+    [ "$name" != floor ] || [ -n "$direct" ] || continue
     case $name in
       floor) target=(-brokers "127.0.0.1:$((port + 1))" -pid "$floor" "$direct") ;;
       kbroker) target=(-brokers "127.0.0.1:$port" -pid "$ours") ;;
@@ -57,11 +61,17 @@ each() { # WHAT DIRECT COMMAND ARGS...: the same load on each, one after the oth
     measure "$name" "$what" "$cmd" -tls "${target[@]}" "$@"
   done
 }
+if [[ backlog =~ ${KPERF_ONLY:-.} ]]; then
+  for p in "$port" ${kafka:+$((port + 3))}; do
+    "$work/kperf" produce -tls -brokers "127.0.0.1:$p" -topic backlog -batch 1000 -records 5000000 >/dev/null
+  done
+fi
 order=(floor kbroker)
 for _ in $(seq "${KPERF_ROUNDS:-3}"); do
   each "produce 10 KB" -direct produce -topic p10 -batch 100 -records 2000000
   each "produce 100 KB" -direct produce -topic p100 -batch 1000 -records 5000000
   each "hot fetch" -direct=4 fetch -topic p10 -requests 500
+  each backlog "" fetch -topic backlog
   order=("${order[1]}" "${order[0]}")
 done
-go run ./bench/table "$out" floor
+go run ./bench/table "$out" "${KPERF_OVER:-floor}"

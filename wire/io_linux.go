@@ -282,6 +282,22 @@ func (c *Conn) awaitSendSpace() error {
 	})
 }
 
+// sendSpace returns how many bytes of the socket's buffer are free, or 0 if that is unknown.
+func (c *Conn) sendSpace() (n int) {
+	socket := c.socket()
+	if socket == nil {
+		return 0
+	}
+	_ = socket.Control(func(fd uintptr) {
+		size, sizeErr := unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_SNDBUF)
+		used, usedErr := unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
+		if sizeErr == nil && usedErr == nil {
+			n = size - used
+		}
+	})
+	return n
+}
+
 // peerDisconnected reports whether the peer has closed the connection, even if there are still bytes to read.
 func (c *Conn) peerDisconnected() bool {
 	socket := c.socket()

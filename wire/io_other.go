@@ -19,3 +19,6 @@ func (c *Conn) hasUnreadInput() bool { return false }
 
 // awaitSendSpace returns immediately, so the write itself waits for the peer.
 func (c *Conn) awaitSendSpace() error { return nil }
+
+// sendSpace returns 0, so all writes are small enough to show a slow peer's progress.
+func (c *Conn) sendSpace() int { return 0 }

@@ -142,6 +142,7 @@ type Server struct {
 	suspended          atomic.Bool
 	accepted, rejected atomic.Uint64
 	delayedRejections  atomic.Int32  // connections that are waiting to be closed (rejectAfter)
+	largeWrites        atomic.Int32  // connections that are in writeLarge
 	waitLoggedAt       int64         // when logWaitingReads has last logged, in nanos; 0 if never
 	stop               chan struct{} // closed when stopping is set
 	firstConn          chan struct{} // wakes the sweep goroutine when the first connection arrives; capacity 1

@@ -11,17 +11,59 @@ func (c *Conn) writeEncrypted(b *responseBatch) error {
 	defer c.writeSince.Store(0)
 	for b.sent < len(b.chunks) {
 		c.writeSince.Store(c.srv.nanos())
-		// Wait for a slow peer before taking buffers, because thousands of connections may be waiting.
-		if b.exceeds(tlsRecordBytes) {
-			if err := c.awaitSendSpace(); err != nil {
-				return err
-			}
+		write := c.writeSmall
+		if c.takeLargeWrite(b) {
+			write = c.writeLarge
 		}
-		if err := c.writeNext(b); err != nil {
+		if err := write(b); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// writeSmall sends up to tlsWriteBytes of the chunks with one system call.
+func (c *Conn) writeSmall(b *responseBatch) error {
+	// Wait for a slow peer before taking buffers, because thousands of connections may be waiting.
+	if b.exceeds(tlsRecordBytes) {
+		if err := c.awaitSendSpace(); err != nil {
+			return err
+		}
+	}
+	return c.writeNext(b)
+}
+
+const (
+	// largeWriteSpace is the room that a large write needs in the socket's buffer, which also holds the system's
+	// bookkeeping.
+	largeWriteSpace = 2 * tlsconn.BatchBytes
+	// maxLargeWrites is how many connections may hold a buffer of tlsconn.BatchBytes. A system that is short of memory for
+	// sockets, or has a low tcp_notsent_lowat, can make a write wait although the socket's buffer has room.
+	maxLargeWrites = 16
+)
+
+// takeLargeWrite reports whether writeLarge must be called. That saves system calls, and wakes the peer less often. A
+// slow peer gets small writes, so that it holds little memory while it waits.
+func (c *Conn) takeLargeWrite(b *responseBatch) bool {
+	if !b.exceeds(tlsWriteBytes) || c.sendSpace() < largeWriteSpace {
+		return false
+	}
+	if c.srv.largeWrites.Add(1) > maxLargeWrites {
+		c.srv.largeWrites.Add(-1)
+		return false
+	}
+	return true
+}
+
+// writeLarge sends up to tlsconn.BatchBytes of the chunks with one system call.
+func (c *Conn) writeLarge(b *responseBatch) error {
+	defer c.srv.largeWrites.Add(-1)
+	return c.nc.(*secureConn).session.Load().Batch(func() (err error) {
+		for n := 0; n < tlsconn.BatchBytes && b.sent < len(b.chunks) && err == nil; n += tlsWriteBytes {
+			err = c.writeNext(b)
+		}
+		return err
+	})
 }
 
 // exceeds reports whether more than n bytes of the chunks are unsent.
@@ -32,7 +74,7 @@ func (b *responseBatch) exceeds(n int64) bool {
 	return n < 0
 }
 
-// writeNext sends up to tlsWriteBytes of the chunks.
+// writeNext writes up to tlsWriteBytes of the chunks.
 func (c *Conn) writeNext(b *responseBatch) error {
 	// Data that fills whole TLS records is written directly, without being copied into a buffer.
 	if p := b.chunks[b.sent].Bytes; len(p) >= tlsRecordBytes {
@@ -66,7 +108,7 @@ func (c *Conn) writeNext(b *responseBatch) error {
 	return c.writeRecords(b, out[:used])
 }
 
-// writeRecords encrypts p, which is a part of b, and sends its TLS records with one system call.
+// writeRecords encrypts p, which is a part of b, and writes its TLS records together.
 func (c *Conn) writeRecords(b *responseBatch, p []byte) error {
 	if b.bulk {
 		c.srv.giveWay()
@@ -75,7 +117,7 @@ func (c *Conn) writeRecords(b *responseBatch, p []byte) error {
 	return err
 }
 
-// tlsWriteBytes is the number of response bytes that are encrypted and sent at a time.
+// tlsWriteBytes is the number of response bytes that are encrypted at a time.
 const tlsWriteBytes = tlsconn.WriteBytes
 
 // responseBuffers pools the buffers in which responses are assembled. An idle connection holds none.

@@ -10,19 +10,32 @@ import (
 type recordCoalescer struct {
 	net.Conn
 	mu       sync.Mutex
-	gathered *[gatheredBytes]byte // nil unless records are being coalesced
-	n        int                  // bytes in gathered
+	gathered *[]byte // nil unless records are being coalesced
+	pool     *sync.Pool
 }
 
-// gatheredBytes is the size of a buffer that can hold the TLS records for WriteBytes bytes.
-const gatheredBytes = WriteBytes + WriteBytes/RecordBytes*128
+// maxOverheadBytes is what TLS may add to the payload of a record.
+const maxOverheadBytes = 128
 
-var gatheredBuffers = sync.Pool{New: func() any { return new([gatheredBytes]byte) }}
+var (
+	writeBuffers = sync.Pool{New: func() any { return bufferFor(WriteBytes) }}
+	batchBuffers = sync.Pool{New: func() any { return bufferFor(BatchBytes) }}
+)
 
-func (r *recordCoalescer) gather() {
+// bufferFor returns an empty buffer that can hold the TLS records for a payload of this size.
+func bufferFor(bytes int) *[]byte {
+	return new(make([]byte, 0, bytes+bytes/RecordBytes*maxOverheadBytes))
+}
+
+// gather starts to coalesce records in a buffer from the pool. It returns false if they are being coalesced already.
+func (r *recordCoalescer) gather(pool *sync.Pool) bool {
 	r.mu.Lock()
-	r.gathered = gatheredBuffers.Get().(*[gatheredBytes]byte)
-	r.mu.Unlock()
+	defer r.mu.Unlock()
+	if r.gathered != nil {
+		return false
+	}
+	r.gathered, r.pool = pool.Get().(*[]byte), pool
+	return true
 }
 
 // flush writes the coalesced records.
@@ -33,17 +46,17 @@ func (r *recordCoalescer) flush() error {
 		return nil
 	}
 	err := r.send()
-	gatheredBuffers.Put(r.gathered)
+	r.pool.Put(r.gathered)
 	r.gathered = nil
 	return err
 }
 
 func (r *recordCoalescer) send() error {
-	if r.n == 0 {
+	if len(*r.gathered) == 0 {
 		return nil
 	}
-	_, err := r.Conn.Write(r.gathered[:r.n])
-	r.n = 0
+	_, err := r.Conn.Write(*r.gathered)
+	*r.gathered = (*r.gathered)[:0]
 	return err
 }
 
@@ -54,14 +67,14 @@ func (r *recordCoalescer) Write(p []byte) (int, error) {
 	if r.gathered == nil {
 		return r.Conn.Write(p)
 	}
-	if r.n+len(p) > len(r.gathered) {
+	if len(*r.gathered)+len(p) > cap(*r.gathered) {
 		if err := r.send(); err != nil {
 			return 0, err
 		}
 	}
-	if len(p) > len(r.gathered) {
+	if len(p) > cap(*r.gathered) {
 		return r.Conn.Write(p)
 	}
-	r.n += copy(r.gathered[r.n:], p)
+	*r.gathered = append(*r.gathered, p...)
 	return len(p), nil
 }
