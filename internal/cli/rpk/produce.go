@@ -1,7 +1,6 @@
 package rpk
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"io"
 	"math"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/spf13/cobra"
@@ -131,46 +129,4 @@ func (c *call) produce(topic string, p produceRun) error {
 		return nil
 	}
 	return fmt.Errorf("record read error: %w", unread)
-}
-
-// linesFormat is the default input format, and inputBuffer the size of the buffer for it.
-const linesFormat, inputBuffer = `%v\n`, 64 << 10
-
-// recordReader returns a function that adds the next record of the input to its argument.
-func recordReader(in io.Reader, format string) (func(*kgo.Record) error, error) {
-	if strings.HasSuffix(format, `\n`) {
-		in = &wholeLines{Reader: in}
-	}
-	if format != linesFormat {
-		records, err := kgo.NewRecordReader(in, format)
-		return records.ReadRecordInto, err
-	}
-
-	// A kgo.RecordReader looks for a delimiter one byte at a time, which costs more than producing the record.
-	lines := bufio.NewReaderSize(in, inputBuffer)
-	return func(r *kgo.Record) error {
-		line, err := lines.ReadBytes('\n')
-		if err == nil {
-			r.Value = line[:len(line)-1]
-		}
-		return err
-	}, nil
-}
-
-// wholeLines is a reader that appends a newline if the input doesn't end with one.
-type wholeLines struct {
-	io.Reader
-	open bool // the last line is incomplete
-}
-
-func (w *wholeLines) Read(b []byte) (int, error) {
-	n, err := w.Reader.Read(b)
-	if n > 0 {
-		w.open = b[n-1] != '\n'
-	}
-	if errors.Is(err, io.EOF) && w.open && n < len(b) {
-		b[n], w.open = '\n', false
-		return n + 1, nil
-	}
-	return n, err
 }
