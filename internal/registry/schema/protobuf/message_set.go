@@ -71,7 +71,7 @@ func (m *MessageSet) Find(name string) (Message, error) {
 		if len(found) == 1 {
 			// Name conflicts are ignored, because a file that was added may also be an import.
 			files, _ := register(slices.Concat(m.files, wellKnownFiles()))
-			return Message{found[0], dynamicpb.NewTypes(files)}, nil
+			return Message{found[0], dynamicpb.NewTypes(files), new(layouts)}, nil
 		}
 	}
 	return Message{}, fmt.Errorf("there is no message %.200q. The messages are: %s", name, m)

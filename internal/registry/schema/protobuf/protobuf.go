@@ -39,7 +39,8 @@ type Schema struct {
 	imports       []string
 	publicImports []int32
 	// types finds extensions, and the messages inside an Any.
-	types func() *dynamicpb.Types
+	types   func() *dynamicpb.Types
+	layouts layouts
 
 	mu sync.Mutex
 	// named caches the file descriptor for each path under which other schemas import it.

@@ -1,9 +1,7 @@
 package protobuf
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/kbroker/kbroker/internal/base/jsontext"
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 )
 
@@ -118,13 +117,14 @@ func (s *Schema) ToJSON(data []byte, indexes []int, names Names) ([]byte, error)
 type Message struct {
 	descriptor protoreflect.MessageDescriptor
 	types      *dynamicpb.Types
+	layouts    *layouts
 }
 
 // Message returns the message at the indexes.
 func (s *Schema) Message(indexes []int) (_ Message, err error) {
 	defer recoverAsError(&err)
 	descriptor, err := s.message(indexes)
-	return Message{descriptor, s.types()}, err
+	return Message{descriptor, s.types(), &s.layouts}, err
 }
 
 // Name returns the message's full name.
@@ -138,6 +138,9 @@ type UnknownField struct {
 
 // ToJSON is like Schema.ToJSON, and also returns one of the fields that it has skipped.
 func (t Message) ToJSON(data []byte, names Names) ([]byte, UnknownField, error) {
+	if text, ok := t.transcode(data, names); ok {
+		return text, UnknownField{}, nil
+	}
 	in := &inspection{types: t.types, limit: jsontree.OutputLimit(len(data))}
 	text, err := in.toJSON(t.descriptor, data, names)
 	if len(in.unknownFields) == 0 {
@@ -170,11 +173,11 @@ func (in *inspection) toJSON(of protoreflect.MessageDescriptor, data []byte, nam
 	if err != nil || nothingDecoded {
 		return nil, cmp.Or(in.softErr, wrapLibraryError(err))
 	}
-	var compact bytes.Buffer // protojson deliberately adds spaces at random, so remove them
-	if err := json.Compact(&compact, text); err != nil {
-		return nil, err
+	compact, isValid := jsontext.AppendCompact(nil, text) // protojson deliberately adds spaces at random
+	if !isValid {
+		return nil, errors.New("the Protobuf library has written invalid JSON")
 	}
-	return compact.Bytes(), cmp.Or(in.softErr, in.unknownTypeErr)
+	return compact, cmp.Or(in.softErr, in.unknownTypeErr)
 }
 
 // Validate returns an error unless data is a valid message. An Any may hold a type that the schema does not know.
