@@ -1,6 +1,6 @@
-// Package jsontext works on JSON as text, without decoding it: it lists the members of a value, removes comments, and
-// normalizes escapes so that JSON can be searched. Many encoders escape characters unnecessarily: Python escapes all
-// non-ASCII characters, Go escapes "<" and "&", and PHP escapes "/".
+// Package jsontext works on JSON as text, without decoding it: it lists the members of a value, compares values,
+// removes comments, and normalizes escapes so that JSON can be searched. Many encoders escape characters unnecessarily:
+// Python escapes all non-ASCII characters, Go escapes "<" and "&", and PHP escapes "/".
 package jsontext
 
 import (

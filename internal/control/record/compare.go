@@ -2,11 +2,10 @@ package record
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -21,46 +20,14 @@ func isUnedited(original, shown []byte) bool { return isEquivalent(original, sho
 func isEqual(a, b []byte) bool { return isEquivalent(a, b, hasSameValue) }
 
 func isEquivalent(original, shown []byte, sameNumber func(original, shown json.Number) bool) bool {
-	if bytes.Equal(original, shown) {
-		return true
-	}
-	compact, isJSON := jsontext.AppendCompact(nil, original)
-	if !isJSON || bytes.Equal(compact, shown) {
-		return isJSON
-	}
-	a, okA := parse(original)
-	b, okB := parse(shown)
-	return okA && okB && sameTree(a, b, sameNumber)
-}
-
-func parse(document []byte) (tree any, ok bool) {
-	d := json.NewDecoder(bytes.NewReader(document))
-	d.UseNumber()
-	err := d.Decode(&tree)
-	return tree, err == nil && len(bytes.TrimSpace(document[d.InputOffset():])) == 0
-}
-
-func sameTree(original, shown any, sameNumber func(original, shown json.Number) bool) bool {
-	sameMember := func(a, b any) bool { return sameTree(a, b, sameNumber) }
-	switch a := original.(type) {
-	case map[string]any:
-		b, ok := shown.(map[string]any)
-		return ok && maps.EqualFunc(a, b, sameMember)
-	case []any:
-		b, ok := shown.([]any)
-		return ok && slices.EqualFunc(a, b, sameMember)
-	case json.Number:
-		b, ok := shown.(json.Number)
-		return ok && sameNumber(a, b)
-	}
-	return original == shown
+	return bytes.Equal(original, shown) || jsontext.Equal(original, shown, sameNumber)
 }
 
 func hasSameValue(a, b json.Number) bool { return a == b || canonical(a) == canonical(b) }
 
 // isRoundingOf doesn't compare doubles, because that would hide an edit of the last digits of a long ID.
 func isRoundingOf(original, shown json.Number) bool {
-	return hasSameValue(original, shown) || rounded(original) == canonical(shown)
+	return original == shown || rounded(original) == canonical(shown) || hasSameValue(original, shown)
 }
 
 // rounded returns the canonical spelling of the shortest form of the double that is nearest to a number.
@@ -72,14 +39,17 @@ func rounded(n json.Number) string {
 
 // canonical returns one spelling for each value of a number.
 func canonical(n json.Number) string {
-	mantissa, power, _ := strings.Cut(strings.ToLower(string(n)), "e")
+	mantissa, power, hasExponent := strings.Cut(string(n), "e")
+	if !hasExponent {
+		mantissa, power, _ = strings.Cut(string(n), "E")
+	}
 	unsigned := strings.TrimPrefix(mantissa, "-")
 	whole, fraction, _ := strings.Cut(unsigned, ".")
 	digits := strings.TrimLeft(whole+fraction, "0")
 	if digits == "" {
 		return "0"
 	}
-	exponent, _ := strconv.Atoi(power) // it is 0 if there is none
+	exponent, _ := strconv.Atoi(cmp.Or(power, "0"))
 	sign := mantissa[:len(mantissa)-len(unsigned)]
 	return sign + strings.TrimRight(digits, "0") + "e" + strconv.Itoa(exponent+len(digits)-len(fraction))
 }
@@ -90,7 +60,11 @@ func restoreDigits(original, shown []byte) ([]byte, error) {
 	if !hasLongNumber(original) || !jsontext.Valid(shown) {
 		return shown, nil
 	}
-	tree, _ := parse(original) // a schema has written it
+	var tree any
+	d := json.NewDecoder(bytes.NewReader(original))
+	d.UseNumber()
+	_ = d.Decode(&tree) // a schema has written it
+
 	r := restorer{originals: map[roundedNumber][]json.Number{}}
 	r.collect("", tree)
 	r.write("", tree, bytes.TrimSpace(shown))
@@ -172,25 +146,26 @@ func elementsInPlace(original any, shown []byte) []any {
 	if !isArray {
 		return nil
 	}
-	tree, _ := parse(shown) // it is valid
-	after, _ := tree.([]any)
-	if len(after) != len(before) || shown[0] != '[' {
+	if shown[0] != '[' {
 		return nil
 	}
-	edited := 0
-	for i := range before {
-		if !sameTree(before[i], after[i], isRoundingOf) {
-			edited++
+	count, edited := 0, 0
+	for m := range jsontext.Members(shown) {
+		if count < len(before) {
+			if text, err := json.Marshal(before[count]); err != nil || !isUnedited(text, m.Value) {
+				edited++
+			}
 		}
+		count++
 	}
-	if edited > 1 {
+	if count != len(before) || edited > 1 {
 		return nil
 	}
 	return before
 }
 
 func (r *restorer) scalar(path string, original any, shown []byte) []byte {
-	if isNumber := shown[0] == '-' || (shown[0] >= '0' && shown[0] <= '9'); !isNumber {
+	if !jsontext.IsNumber(shown) {
 		return shown
 	}
 	number := json.Number(shown)

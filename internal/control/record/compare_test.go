@@ -1,6 +1,7 @@
 package record
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/base/jsontext"
@@ -14,6 +15,7 @@ func TestIsUnedited_accepts_only_what_jq_changes(t *testing.T) {
 	}{
 		{`{"a": 1, "b": "\u00fc"}`, `{"b":"ü","a":1}`, true},
 		{`[1.10, 1e2, -0.0]`, `[1.1, 100, 0]`, true},
+		{`[1.5E3, 1E-2]`, `[1500, 0.01]`, true},
 		{`9007199254740993`, `9007199254740992`, true},
 		{`1234567890123456789`, `1234567890123456800`, true},
 		{`1e1000`, `1.7976931348623157e+308`, true},
@@ -24,6 +26,16 @@ func TestIsUnedited_accepts_only_what_jq_changes(t *testing.T) {
 		{`{} x`, `{}`, false},
 	} {
 		expect.Equal(t, c.original+" as "+c.shown, isUnedited([]byte(c.original), []byte(c.shown)), c.want)
+	}
+}
+
+// An import compares each record, so a tree for each would take most of its time.
+func TestIsUnedited_allocates_little_for_sorted_fields(t *testing.T) {
+	original := []byte("[" + strings.Repeat(`{"sku":"a","n":1},`, 1000) + "{}]")
+	sorted := []byte("[" + strings.Repeat(`{"n":1,"sku":"a"},`, 1000) + "{}]")
+	allocations := testing.AllocsPerRun(10, func() { expect.Equal(t, "unedited", isUnedited(original, sorted), true) })
+	if allocations > 200 {
+		t.Errorf("allocations for 1,000 objects: got %v, want at most 200", allocations)
 	}
 }
 

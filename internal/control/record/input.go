@@ -6,8 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/jsontext"
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
@@ -137,19 +139,53 @@ type decoded struct {
 	origin  Origin
 }
 
+// UnmarshalJSON follows the rules of json.Unmarshal, which would take longer than all the rest of a record.
 func (d *decoded) UnmarshalJSON(b []byte) error {
-	var given struct {
-		JSON, Partial json.RawMessage
-		Error, Name   string
-		// The control API writes the first, and kbroker consume the second.
-		Type, SchemaType schema.Type
+	if b[0] != '{' {
+		return json.Unmarshal(b, &struct{}{})
 	}
-	err := json.Unmarshal(b, &given)
-	d.origin = Origin{Type: cmp.Or(given.Type, given.SchemaType), Name: given.Name}
-	if given.Error == "" {
-		d.json = given.JSON
+	var whole, partial []byte
+	var failure, typeOfAPI, typeOfCommand string
+	for m := range jsontext.Members(b) {
+		var err error
+		switch strings.ToLower(m.Name) {
+		case "json":
+			whole = bytes.Clone(m.Value)
+		case "partial":
+			partial = bytes.Clone(m.Value)
+		case "error":
+			err = readString(m, &failure)
+		case "name":
+			err = readString(m, &d.origin.Name)
+		case "type":
+			err = readString(m, &typeOfAPI)
+		case "schematype":
+			err = readString(m, &typeOfCommand)
+		}
+		if err != nil {
+			return err
+		}
+	}
+
+	d.origin.Type = schema.Type(cmp.Or(typeOfAPI, typeOfCommand))
+	if failure == "" {
+		d.json = whole
 	} else {
-		d.partial = either(given.Partial, given.JSON)
+		d.partial = either(partial, whole)
+	}
+	return nil
+}
+
+// readString reads a field that must be a string or null.
+func readString(field jsontext.Member, to *string) error {
+	if field.Value[0] == '"' {
+		content, _ := jsontext.Unquote(field.Value)
+		*to = string(content)
+		return nil
+	}
+	err := json.Unmarshal(field.Value, new(string))
+	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		mismatch.Field = field.Name
 	}
 	return err
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 var inputs = map[string]Input{
@@ -135,5 +137,20 @@ func TestList_keeps_names_that_are_longer_than_a_string_of_Kafkas_protocol(t *te
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("got %.40v, want %.40v", got, want)
 		}
+	}
+}
+
+func TestDecode_reads_a_decoded_value_by_the_rules_of_JSON_fields(t *testing.T) {
+	in, err := Decode([]byte(`{"valueBase64":"AA==","valueDecoded":{"other":[1],"JSON":1,"Json": {"a":1},"error":null,` +
+		`"name":"\u004f","schemaType":"AVRO"},"keyDecoded":null}`))
+	expect.RequireNoError(t, "decoding", err)
+	expect.Equal(t, "value", in.Value, Part{Data: Data{0}, Decoded: Data(`{"a":1}`), Origin: Origin{"AVRO", "O"}})
+
+	for document, want := range map[string]string{
+		`{"valueDecoded":{"name":1}}`: "valueDecoded.name can't be a JSON number",
+		`{"valueDecoded":"a"}`:        "valueDecoded can't be a JSON string",
+	} {
+		_, err := Decode([]byte(document))
+		expect.ErrorContains(t, document, err, want)
 	}
 }
