@@ -5,8 +5,10 @@ Each line has the median ratio of the rounds, and the median cost of both sides.
 command and the broker together, except for the listings, whose cost is wall time. Records have two shapes: "events"
 are CloudEvents of 530 bytes, and "logs" are small, nested, and have escapes and other scripts.
 
-Searches read 100,000 records, as does consume --json. Download and the other consumers read 1,000,000. The
-producers send 200,000, and a POST has 50,000.
+The suites are records, imports, resets and listings.
+
+Searches read 100,000 records, as do consume --json and the imports. Download and the other consumers read 1,000,000.
+The producers send 200,000, and a POST has 50,000. An export is the output of consume --json, whose values are strings.
 
     make build && bench/commands.py [--rounds 3] [--percent 100] [--shape events] [--only REGEX]
 
@@ -143,11 +145,15 @@ def records(directory: Path, options: argparse.Namespace) -> Iterator[Comparison
     values = [make(i, rng) for i in range(500 * options.percent)]
     lines = write_lines(directory / "values", iter(values))
     whole = write_lines(directory / "records", ({"key": f"k{i}", "value": v} for i, v in enumerate(values)))
-    for path in (lines, whole):
+    keyed = directory / "keyed"
+    keyed.write_bytes(b"".join(b"k%d\t%s" % pair for pair in enumerate(lines.read_bytes().splitlines(keepends=True))))
+    for path in (lines, whole, keyed):
         Path(f"{path}4").write_bytes(4 * path.read_bytes())
-    with running(directory / "data", *(f"--topic={name}:3" for name in ("small", "large", "out"))) as b:
+    with running(directory / "data", *(f"--topic={name}:3" for name in ("small", "large", "keyed", "out"))) as b:
         produce, consume = f"kcat -b {b.kafka} -P -t", f"kcat -b {b.kafka} -C -e -q -X fetch.wait.max.ms=10 -t"
         shell(f"cat {lines} {lines} | {produce} small; cat {f'{lines}4 ' * 5} | {produce} large")
+        export = directory / "export"
+        shell(f"{produce} keyed -K '\\t' <{keyed}4; {KBROKER} consume keyed -b {b.kafka} --json >{export}")
         console_consumer = f"{KBROKER} kafka-console-consumer --bootstrap-server {b.kafka}"
         with_jq = "jq -r '.key + \"\\t\" + (.value | tojson)'"
         pairs: list[tuple[str, Work, Work]] = [
@@ -162,6 +168,11 @@ def records(directory: Path, options: argparse.Namespace) -> Iterator[Comparison
                 "produce --json",
                 f"{KBROKER} produce out -b {b.kafka} --json <{whole}4",
                 f"{with_jq} {whole}4 | {produce} out -K '\\t' -z snappy",
+            ),
+            (
+                "produce --json of an export",
+                f"{KBROKER} produce out -b {b.kafka} --json <{export} 2>&1",
+                f"jq -r '.key + \"\\t\" + .value' {export} | {produce} out -K '\\t' -z snappy",
             ),
             (
                 "POST",
@@ -180,6 +191,11 @@ def records(directory: Path, options: argparse.Namespace) -> Iterator[Comparison
                 "rpk topic produce",
                 f"{KBROKER} rpk topic produce out --brokers {b.kafka} <{lines}4",
                 f"{produce} out -z snappy <{lines}4",
+            ),
+            (
+                "rpk topic produce with keys",
+                f"{KBROKER} rpk topic produce out --brokers {b.kafka} -f '%k\\t%v\\n' <{keyed}4",
+                f"{produce} out -K '\\t' -z snappy <{keyed}4",
             ),
         ]
         for name, work, peer in pairs:
@@ -219,6 +235,37 @@ def resets(directory: Path, options: argparse.Namespace) -> Iterator[Comparison]
             yield name, five_times("/v1/reset"), five_times("/v1/snapshots/start/restore")
 
 
+def imports(directory: Path, options: argparse.Namespace) -> Iterator[Comparison]:
+    """An import compares each record's JSON with its bytes. Its peer imports the same records without their JSON."""
+
+    def record(name: str, /, **types: Any) -> dict[str, Any]:
+        return {"type": "record", "name": name, "fields": [{"name": field, "type": t} for field, t in types.items()]}
+
+    item = record("Item", sku="string", n="int")
+    avro = record("Order", id="long", name="string", items={"type": "array", "items": item})
+    protobuf = """syntax = "proto3";
+        message Order { int64 id = 1; string name = 2; repeated Item items = 3; }
+        message Item { string sku = 1; int32 n = 2; }"""
+    rng = random.Random(1)
+    items = [{"sku": f"sku-{n}", "n": n} for n in (1, 2, 3)]
+    orders = ({"id": rng.getrandbits(62), "name": f"ann{i}", "items": items} for i in range(1000 * options.percent))
+    values = write_lines(directory / "values", orders)
+
+    with running(directory / "data", "--topic=Avro", "--topic=Protobuf", "--topic=out:3") as b:
+        where = f"-b {b.kafka} --http {b.http}"
+        for name, file, text in (("Avro", "order.avsc", json.dumps(avro)), ("Protobuf", "order.proto", protobuf)):
+            (directory / file).write_text(text)
+            export = directory / name
+            shell(f"{KBROKER} schema add {name} {directory / file} --http {b.http}")
+            shell(f"{KBROKER} produce {name} {where} --schema {name} <{values}")
+            shell(f"{KBROKER} consume {name} {where} --json >{export}; jq -cS . {export} >{export}.jq")
+            shell(f"{KBROKER} consume {name} -b {b.kafka} --json --bytes >{export}.bytes")
+            produce = f"{KBROKER} produce out {where} --json 2>&1"
+            unchecked = b.cost(f"{produce} <{export}.bytes")
+            yield f"import of {name}", b.cost(f"{produce} <{export}"), unchecked
+            yield f"import of {name} after jq", b.cost(f"{produce} <{export}.jq"), unchecked
+
+
 def listings(directory: Path, options: argparse.Namespace) -> Iterator[Comparison]:
     with running(directory / "a", "--topic=orders:3") as many, running(directory / "b", "--topic=orders:3") as one:
         for b, count in ((many, 50), (one, 1)):
@@ -247,10 +294,10 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--percent", type=int, default=100, help="the size of the inputs")
     parser.add_argument("--shape", choices=["events", "logs"], default="events")
-    parser.add_argument("--only", default="", help="a regular expression for records, resets or listings, then /NAME")
+    parser.add_argument("--only", default="", help="a regular expression for a suite, such as records, then /NAME")
     options = parser.parse_args()
     only_suite, _, only_name = options.only.partition("/")
-    for suite in (records, resets, listings):
+    for suite in (records, imports, resets, listings):
         if not re.search(only_suite, suite.__name__):
             continue
         with tempfile.TemporaryDirectory() as directory:
