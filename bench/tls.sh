@@ -5,7 +5,7 @@
 #
 #   KPERF_ROUNDS=5     rounds, each with all three (3)
 #   KPERF_NO_KAFKA=1   without Kafka
-#   KPERF_ONLY=backlog only the loads whose names match: "produce", "hot fetch" (which reads what "produce 10 KB" wrote), "backlog"
+#   KPERF_ONLY=backlog only the loads whose names match. "hot fetch" needs "produce 10 KB" too
 #   KPERF_OVER=kafka   the ratios to Kafka's figures, since the floor has no backlog (floor)
 #   KPERF_PORT=29592   the first of six ports
 set -euo pipefail
@@ -46,7 +46,7 @@ CONF
 fi
 
 measure() { local name=$1 what=$2 line; shift 2; line=$("$work/kperf" "$@"); echo "{\"broker\":\"$name\",\"what\":\"$what\",${line#\{}" >> "$out"; }
-each() { # WHAT DIRECT COMMAND ARGS...: the same load on each, one after the other; DIRECT is a flag for the floor, or empty
+each() { # WHAT DIRECT COMMAND ARGS...: the same load on each in turn; DIRECT is the floor's flag, or "" to omit it
   local what=$1 direct=$2 cmd=$3 name target; shift 3
   [[ $what =~ ${KPERF_ONLY:-.} ]] || return 0
   for name in "${order[@]}" ${kafka:+kafka}; do

@@ -43,7 +43,9 @@ message M {
 }`
 )
 
-func firstMessage(text string) Message { return testkit.Must(testkit.Must(Parse(text, nil)).Message(nil)) }
+func firstMessage(text string) Message {
+	return testkit.Must(testkit.Must(Parse(text, nil)).Message(nil))
+}
 
 type example struct {
 	schema, json string
