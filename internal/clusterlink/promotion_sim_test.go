@@ -48,6 +48,7 @@ func TestSimulation_promotion_succeeds_only_if_nothing_is_missing(t *testing.T) 
 				acknowledged: map[partition]map[int64][]byte{}, committed: map[int64][]partition{},
 				open: map[int64][]partition{}}
 			m.run()
+			w.logDigest()
 			checked, forced = checked+m.checked, forced+m.forced
 		})
 	})

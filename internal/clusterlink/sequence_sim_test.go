@@ -74,6 +74,7 @@ func TestSimulation_sequences_of_commands_keep_the_promises_of_a_link(t *testing
 				accepted: map[string]bool{}, discarded: map[metadata.TopicID]bool{}, used: map[string]bool{},
 				rehearsed: map[string]bool{}, deleted: map[string]bool{}}}
 			s.run()
+			w.logDigest()
 		})
 	})
 	t.Logf("checks: %v", checks)

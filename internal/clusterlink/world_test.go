@@ -51,6 +51,7 @@ type world struct {
 	commits    int
 	adopted    map[string]movedProducer
 	schemas    *catalog.Catalog
+	digest     recordDigest
 	// beforeApply is called with each operation that the controller accepts.
 	beforeApply func(metadata.Operation)
 	// producers counts the producer IDs that were given out, and logs the logs that were opened.
@@ -179,6 +180,7 @@ func (w *world) Do(ctx context.Context, op metadata.Operation) (any, error) {
 	if w.beforeApply != nil {
 		w.beforeApply(op)
 	}
+	w.digest.add(w.env.NowMillis, d.Records)
 	img, delta := metadatatest.Apply(w.t, w.Image(), d.Records...)
 	w.setImage(img)
 	for _, b := range w.brokers {
