@@ -2,7 +2,7 @@ package metadata
 
 import (
 	"fmt"
-	"strconv"
+	"strings"
 )
 
 // AbandonedEpochs states that the leader epochs between those of a leader's last inherited record and its own have no
@@ -17,15 +17,22 @@ type AbandonedEpochs struct {
 }
 
 // The latest AbandonedEpochs of a partition are stored beside its unclean election, as three numbers.
-const abandonedFormat = "%d %d %d"
+const abandonedSuffix, abandonedFormat = " abandoned", "%d %d %d"
 
-func abandonedKey(partition int32) string { return strconv.Itoa(int(partition)) + " abandoned" }
+var abandonedTable = &table[AbandonedEpochs]{kind: resourceUncleanEpochs,
+	holds:  func(_, key string) bool { return strings.HasSuffix(key, abandonedSuffix) },
+	encode: func(a AbandonedEpochs) string { return fmt.Sprintf(abandonedFormat, a.After, a.Before, a.End) },
+	decode: func(c storedConfig) (a AbandonedEpochs, ok bool) {
+		_, err := fmt.Sscanf(c.text, abandonedFormat, &a.After, &a.Before, &a.End)
+		return a, err == nil
+	}}
+
+func abandonedKey(partition int32) string { return numberKey(partition) + abandonedSuffix }
 
 // abandonedEpochs returns the stored epochs of a partition, unless an unclean election may have revived them.
-func (i *Image) abandonedEpochs(p changedPartition) (a AbandonedEpochs) {
-	stored := i.Configs(uncleanEpochsOf(p.id))[abandonedKey(p.partition)]
-	_, err := fmt.Sscanf(stored, abandonedFormat, &a.After, &a.Before, &a.End)
-	if err != nil || i.UncleanEpoch(p.id, p.partition) > a.Before {
+func (i *Image) abandonedEpochs(p changedPartition) AbandonedEpochs {
+	a, ok := abandonedTable.get(i, encodeID(p.id), abandonedKey(p.partition))
+	if !ok || i.UncleanEpoch(p.id, p.partition) > a.Before {
 		return AbandonedEpochs{}
 	}
 	return a
@@ -37,8 +44,7 @@ func (i *Image) abandonedRecords(r LogReport) []Record {
 	if a.Before == 0 || a.Before <= i.abandonedEpochs(changedPartition{r.TopicID, r.Partition}).Before {
 		return nil
 	}
-	return []Record{ConfigRecord{Resource: uncleanEpochsOf(r.TopicID), Key: abandonedKey(r.Partition),
-		Value: new(fmt.Sprintf(abandonedFormat, a.After, a.Before, a.End))}}
+	return []Record{abandonedTable.set(encodeID(r.TopicID), abandonedKey(r.Partition), a)}
 }
 
 // supersedes reports whether the log at current has what replaced the end of the log at old.

@@ -18,6 +18,14 @@ import (
 // Hosts are quoted as in Go; names and principals extend to the end of the string and may contain spaces. A broker
 // ignores entries with unknown keywords, since they refer to features that it doesn't support.
 
+var aclTable = &table[ACL]{kind: resourceACL,
+	encode: func(ACL) string { return "" },
+	decode: func(c storedConfig) (ACL, bool) {
+		p, knownPattern := parseACLPattern(c.name)
+		e, knownEntry := parseACLEntry(c.key)
+		return ACL{p, e}, knownPattern && knownEntry
+	}}
+
 // Kafka's codes for the ACL resource types, pattern types and permission types that this package uses.
 const (
 	aclResourceCluster int8 = 4
@@ -135,8 +143,8 @@ func (i *Image) HasACL(a ACL) bool {
 // ACLEntries ranges over the entries for a pattern in no particular order.
 func (i *Image) ACLEntries(p ACLPattern) iter.Seq[ACLEntry] {
 	return func(yield func(ACLEntry) bool) {
-		for key := range i.Configs(p.resource()) {
-			if e, ok := parseACLEntry(key); ok && !yield(e) {
+		for _, a := range aclTable.in(i, p.resource().Name) {
+			if !yield(a.ACLEntry) {
 				return
 			}
 		}
@@ -203,8 +211,8 @@ func (i *Image) ACLs(f ACLFilter) iter.Seq[ACL] {
 			}
 			return
 		}
-		for r := range i.configs.All() {
-			if p, ok := ACLPatternOf(r); ok && f.matchesPattern(p) && !i.yieldACLs(p, &f, yield) {
+		for a := range aclTable.all(i) {
+			if f.matchesPattern(a.ACLPattern) && f.matchesEntry(a.ACLEntry) && !yield(a) {
 				return
 			}
 		}

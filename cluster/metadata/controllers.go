@@ -2,9 +2,7 @@ package metadata
 
 import (
 	"cmp"
-	"encoding/hex"
 	"fmt"
-	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -37,6 +35,9 @@ type ControllerInfo struct {
 // which older brokers ignore. They also ignore the sixth field, which is forbidsDeletionField or absent.
 const controllerKey = "controller"
 
+var controllerTable = &table[*ControllerInfo]{kind: resourceController, holds: hasKey(controllerKey),
+	encode: (*ControllerInfo).encode, decode: decodeController}
+
 const (
 	forbidsDeletionField = "delete.topic.enable=false"
 	// noRackField holds the place of the rack. It isn't valid URL encoding, so every version reads it as no rack.
@@ -47,14 +48,21 @@ const (
 const maxControllers = 64
 
 // Controller returns a dedicated controller, or nil if there is none with this ID.
-func (i *Image) Controller(id int32) *ControllerInfo { return i.controllers[id] }
+func (i *Image) Controller(id int32) *ControllerInfo {
+	c, _ := controllerTable.get(i, numberKey(id), controllerKey)
+	return c
+}
 
 // Controllers returns the dedicated controllers, sorted by ID.
 func (i *Image) Controllers() []*ControllerInfo {
-	return slices.SortedFunc(maps.Values(i.controllers), func(a, b *ControllerInfo) int { return int(a.ID) - int(b.ID) })
+	return slices.SortedFunc(controllerTable.all(i), func(a, b *ControllerInfo) int { return int(a.ID) - int(b.ID) })
 }
 
 func (c *ControllerInfo) record() Record {
+	return controllerTable.set(numberKey(c.ID), controllerKey, c)
+}
+
+func (c *ControllerInfo) encode() string {
 	value := fmt.Sprintf("%d %x %x %s", c.Epoch, c.Directory, c.Incarnation, c.Internal)
 	switch {
 	case c.Internal == "": // another field would be read as the address
@@ -63,65 +71,32 @@ func (c *ControllerInfo) record() Record {
 	case c.Rack != "":
 		value += " " + url.QueryEscape(c.Rack)
 	}
-	return ConfigRecord{Resource: controllerResource(c.ID), Key: controllerKey, Value: &value}
-}
-
-func controllerResource(id int32) ConfigResource {
-	return resourceController.named(strconv.Itoa(int(id)))
+	return value
 }
 
 // removeController returns the record that unregisters a controller.
-func removeController(id int32) Record {
-	return ConfigRecord{Resource: controllerResource(id), Key: controllerKey}
-}
+func removeController(id int32) Record { return controllerTable.remove(numberKey(id), controllerKey) }
 
-// parseController is the inverse of the record method. It returns nil if the config isn't in a format that this version
-// writes.
-func parseController(name, value string) *ControllerInfo {
-	id, err := strconv.ParseInt(name, 10, 32)
-	if err != nil {
-		return nil
-	}
-	c := &ControllerInfo{ID: int32(id)}
-	// Append an empty field, so that fields[4] exists even if the value has no rack.
-	fields := append(strings.Fields(value), "")
+func decodeController(stored storedConfig) (*ControllerInfo, bool) {
+	// Append an empty field, so that fields[3] exists even if the value has no address.
+	fields := append(strings.Fields(stored.text), "")
 	if len(fields) < 4 {
-		return nil
+		return nil, false
 	}
-	if c.Epoch, err = strconv.ParseInt(fields[0], 10, 64); err != nil {
-		return nil
+	id, validID := parseInt32(stored.name)
+	epoch, err := strconv.ParseInt(fields[0], 10, 64)
+	directory, validDirectory := parseID(fields[1])
+	incarnation, validIncarnation := parseID(fields[2])
+	if !validID || err != nil || !validDirectory || !validIncarnation {
+		return nil, false
 	}
-	for i, to := range [][]byte{c.Directory[:], c.Incarnation[:]} {
-		b, err := hex.DecodeString(fields[1+i])
-		if err != nil || len(b) != len(to) {
-			return nil
-		}
-		copy(to, b)
-	}
-	c.Internal = fields[3]
+
+	c := &ControllerInfo{ID: id, Epoch: epoch, Directory: directory, Incarnation: incarnation, Internal: fields[3]}
 	if len(fields) > 4 {
 		c.Rack, _ = url.QueryUnescape(fields[4]) // a malformed rack counts as none
 	}
 	c.ForbidsTopicDeletion = len(fields) > 5 && fields[5] == forbidsDeletionField
-	return c
-}
-
-// setController applies a config record that holds a controller registration.
-func (e *imageEdit) setController(r ConfigRecord) {
-	if e.controllers == nil {
-		if e.controllers = maps.Clone(e.old.controllers); e.controllers == nil {
-			e.controllers = map[int32]*ControllerInfo{}
-		}
-	}
-	// The name always parses, because only this package writes it.
-	id, _ := strconv.ParseInt(r.Resource.Name, 10, 32)
-	delete(e.controllers, int32(id))
-	if r.Value == nil {
-		return
-	}
-	if c := parseController(r.Resource.Name, *r.Value); c != nil {
-		e.controllers[c.ID] = c
-	}
+	return c, true
 }
 
 // RegisterController registers a dedicated controller when its process starts. If a broker is registered with the same
@@ -149,10 +124,10 @@ func (op RegisterController) Decide(img *Image, _ Env) (Decision, error) {
 			"Another controller is already registered with node ID %d. Choose a different node.id.", c.ID)
 	case old != nil && old.Incarnation == c.Incarnation && old.Internal == c.Internal && old.Directory == c.Directory:
 		return Decision{}, nil
-	case old == nil && len(img.controllers) >= maxControllers:
+	case old == nil && len(img.Controllers()) >= maxControllers:
 		return Decision{}, NewAPIError(kerr.InvalidRegistration,
 			"Cannot register another controller: the cluster already has %d, and the limit is %d.",
-			len(img.controllers), maxControllers)
+			len(img.Controllers()), maxControllers)
 	}
 	d := Decision{Records: []Record{c.record()}}
 	b := img.Broker(c.ID)

@@ -34,7 +34,7 @@ func TestRegisterController_gives_a_node_ID_to_one_data_directory(t *testing.T) 
 	expect.Equal(t, "controllers in the snapshot", stored.Controllers(), []*ControllerInfo{&first})
 	expect.Equal(t, "controller 7 in the snapshot", stored.Controller(7), &first)
 	released.Form(t, "controller.txt", fmt.Appendf(nil, "%d %s %s\n", resourceController, controllerKey,
-		img.Configs(controllerResource(7))[controllerKey]))
+		img.Configs(resourceController.named("7"))[controllerKey]))
 
 	d, err := RegisterController{Controller: c}.Decide(img, adminEnv())
 	expect.ErrorIs(t, "second registration of the same process", err, nil)
@@ -76,7 +76,8 @@ func TestRegisterController_stores_that_topic_deletion_is_forbidden(t *testing.T
 		img, _ := mustApply(t, adminImage(t, 1), c.record())
 		expect.Equal(t, "registered controller", img.Controller(7), &c)
 		if rack == "" {
-			released.Form(t, "controller-keeps-topics.txt", []byte(img.Configs(controllerResource(7))[controllerKey]+"\n"))
+			stored := img.Configs(resourceController.named("7"))[controllerKey]
+			released.Form(t, "controller-keeps-topics.txt", []byte(stored+"\n"))
 		}
 	}
 }

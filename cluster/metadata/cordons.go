@@ -1,8 +1,6 @@
 package metadata
 
 import (
-	"encoding/hex"
-	"encoding/json"
 	"slices"
 	"strconv"
 
@@ -17,6 +15,9 @@ import (
 // in JSON.
 
 var brokerDataDirs = resourceDataDirs.single()
+
+var dataDirsTable = &table[storedDataDirs]{kind: resourceDataDirs, encode: encodeJSON[storedDataDirs],
+	decode: decodeJSON[storedDataDirs]}
 
 const cordonedLogDirs = "cordoned.log.dirs"
 
@@ -45,8 +46,7 @@ func DataDirsOf(static *config.Static) DataDirs {
 
 // dataDirsRecord returns the record that stores the directories of a broker's process.
 func dataDirsRecord(b *BrokerInfo, sent DataDirs) Record {
-	value, _ := json.Marshal(storedDataDirs{sent, hex.EncodeToString(b.Incarnation[:])}) // strings always marshal
-	return ConfigRecord{brokerDataDirs, strconv.Itoa(int(b.ID)), new(string(value))}
+	return dataDirsTable.set("", numberKey(b.ID), storedDataDirs{sent, encodeID(b.Incarnation)})
 }
 
 // dataDirs returns a broker's data directories. They are empty if they are unknown.
@@ -54,11 +54,8 @@ func (i *Image) dataDirs(id int32, env Env) DataDirs {
 	if id == env.NodeID {
 		return DataDirsOf(env.Static)
 	}
-	var stored storedDataDirs
-	if err := json.Unmarshal([]byte(i.Configs(brokerDataDirs)[strconv.Itoa(int(id))]), &stored); err != nil {
-		return DataDirs{}
-	}
-	if b := i.Broker(id); b == nil || stored.Incarnation != hex.EncodeToString(b.Incarnation[:]) {
+	stored, ok := dataDirsTable.get(i, "", numberKey(id))
+	if b := i.Broker(id); !ok || b == nil || stored.Incarnation != encodeID(b.Incarnation) {
 		return DataDirs{}
 	}
 	return stored.DataDirs

@@ -1,7 +1,6 @@
 package metadata
 
 import (
-	"encoding/hex"
 	"slices"
 	"strconv"
 
@@ -21,11 +20,13 @@ import (
 
 var decommissionedBrokers = resourceDecommissioned.single()
 
+var decommissionedTable = &table[[16]byte]{kind: resourceDecommissioned, encode: encodeID[[16]byte], decode: decodeID}
+
 // Decommissioned reports whether the node with this ID and metadata directory was decommissioned. It ignores the mark
 // that an older controller has set on a broker with replicas.
 func (i *Image) Decommissioned(id int32, directory DirectoryID) bool {
-	return i.Configs(decommissionedBrokers)[strconv.Itoa(int(id))] == hex.EncodeToString(directory[:]) &&
-		i.numReplicasOn(id) == 0
+	marked, ok := decommissionedTable.get(i, "", numberKey(id))
+	return ok && marked == directory && i.numReplicasOn(id) == 0
 }
 
 // numReplicasOn counts the replicas that are assigned to a broker.
@@ -69,8 +70,7 @@ func decommission(img *Image, b *BrokerInfo) []Record {
 	if !isLeaving(img, b) || img.numReplicasOn(b.ID) > 0 {
 		return nil
 	}
-	return []Record{ConfigRecord{Resource: own, Key: cordonedLogDirs},
-		ConfigRecord{decommissionedBrokers, id, new(hex.EncodeToString(b.Directory[:]))}}
+	return []Record{ConfigRecord{Resource: own, Key: cordonedLogDirs}, decommissionedTable.set("", id, b.Directory)}
 }
 
 // reuseID returns the record that clears a broker ID's decommissioned state, so that a new node can use the ID. It
@@ -79,5 +79,5 @@ func reuseID(img *Image, id int32) []Record {
 	if !img.hasDecommissioned(id) {
 		return nil
 	}
-	return []Record{ConfigRecord{Resource: decommissionedBrokers, Key: strconv.Itoa(int(id))}}
+	return []Record{decommissionedTable.remove("", numberKey(id))}
 }

@@ -13,7 +13,7 @@
 //
 // # Source files
 //
-//	the image       image*.go, shard_map.go, id_lists.go, uuid.go
+//	the image       image*.go, config_store.go, table.go, shard_map.go, id_lists.go, uuid.go
 //	records         record.go, record_codec.go, records_bytes.go
 //	operations      ops_*.go, admin.go
 //	elections       election*.go, log_reports.go, offline.go, *_epochs.go
@@ -35,7 +35,8 @@
 //
 // State that has no record kind of its own, such as ACLs, quotas and cluster links, is stored in ConfigRecords of
 // private resource types: type codes that Kafka doesn't use and that clients can't see. The reason is that a broker of
-// an older version can't decode a new kind of record, but it preserves configs that it doesn't understand.
+// an older version can't decode a new kind of record, but it preserves configs that it doesn't understand. A table
+// (table.go) gives each such kind of state a type, and decodes its values when their records are applied.
 //
 // # Elections
 //

@@ -1,9 +1,6 @@
 package metadata
 
-import (
-	"encoding/hex"
-	"fmt"
-)
+import "fmt"
 
 // ExpectedTopic is a topic that doesn't exist in this cluster yet, but for which consumer groups or share groups
 // already have offsets. The offsets were imported from another cluster, which still has the topic. The entry is kept
@@ -19,40 +16,39 @@ type ExpectedTopic struct {
 // brokers preserve them.
 const expectedTopicKey = "topic"
 
+var expectedTopicTable = &table[ExpectedTopic]{kind: resourceExpectedTopic, holds: hasKey(expectedTopicKey),
+	encode: func(e ExpectedTopic) string { return fmt.Sprintf("%s %d", encodeID(e.ID), e.TakenMillis) },
+	decode: func(c storedConfig) (e ExpectedTopic, ok bool) {
+		var id []byte
+		if _, err := fmt.Sscanf(c.text, "%x %d", &id, &e.TakenMillis); err != nil || len(id) != len(e.ID) {
+			return e, false
+		}
+		e.ID = TopicID(id)
+		return e, true
+	}}
+
 // maxExpectedTopics is the maximum number of ExpectedTopic entries in a cluster.
 const maxExpectedTopics = 100_000
 
 // ExpectedTopic returns an expected topic by name. ok is false if the topic isn't expected.
 func (i *Image) ExpectedTopic(name string) (e ExpectedTopic, ok bool) {
-	value, ok := i.Configs(resourceExpectedTopic.named(name))[expectedTopicKey]
-	if !ok {
-		return e, false
-	}
-	var id []byte
-	if _, err := fmt.Sscanf(value, "%x %d", &id, &e.TakenMillis); err != nil || len(id) != len(e.ID) {
-		return e, false
-	}
-	copy(e.ID[:], id)
-	return e, true
+	return expectedTopicTable.get(i, name, expectedTopicKey)
 }
 
 // ExpectedTopicIDs returns the IDs of all expected topics.
 func (i *Image) ExpectedTopicIDs() map[[16]byte]bool {
 	ids := map[[16]byte]bool{}
-	for _, name := range i.namesOf(resourceExpectedTopic) {
-		if e, ok := i.ExpectedTopic(name); ok {
-			ids[e.ID] = true
-		}
+	for e := range expectedTopicTable.all(i) {
+		ids[e.ID] = true
 	}
 	return ids
 }
 
 func expectTopic(name string, e ExpectedTopic) Record {
-	value := fmt.Sprintf("%s %d", hex.EncodeToString(e.ID[:]), e.TakenMillis)
-	return ConfigRecord{Resource: resourceExpectedTopic.named(name), Key: expectedTopicKey, Value: &value}
+	return expectedTopicTable.set(name, expectedTopicKey, e)
 }
 
 // removeExpectedTopic returns the record that removes a topic from the expected topics.
 func removeExpectedTopic(name string) Record {
-	return ConfigRecord{Resource: resourceExpectedTopic.named(name), Key: expectedTopicKey}
+	return expectedTopicTable.remove(name, expectedTopicKey)
 }

@@ -136,7 +136,7 @@ func (u FeatureUpdate) check(img *Image, env Env) string {
 			"Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.")
 	case u.Level > current && u.Type != Upgrade:
 		return invalid("Can't downgrade to a newer version.")
-	case u.Level > current && feature.Name == featureKRaftVersion && len(img.brokers)+len(img.controllers) < 2:
+	case u.Level > current && feature.Name == featureKRaftVersion && len(img.brokers)+len(img.Controllers()) < 2:
 		return invalid("The voters of this cluster's metadata quorum cannot be changed.")
 	case u.Level < current && feature.Name == FeatureMetadataVersion && u.Type == SafeDowngrade:
 		return "Unsupported metadata.version downgrade from " + strconv.Itoa(int(current)) + " to " +

@@ -98,15 +98,13 @@ type Image struct {
 	topicsByName ShardMap[string, *TopicInfo]
 	topicsByID   ShardMap[TopicID, *TopicInfo]
 	// colliding maps a normalized name ('.' replaced by '_') to the topic names that share it.
-	colliding ShardMap[string, []string]
-	configs   ShardMap[ConfigResource, map[string]string]
-	brokers   map[int32]*BrokerInfo
-	// controllers are the dedicated controllers.
-	controllers map[int32]*ControllerInfo
-	features    map[string]int16
-	partitions  int
-	acls        int
-	remote      remoteCounts
+	colliding  ShardMap[string, []string]
+	configs    configStore
+	brokers    map[int32]*BrokerInfo
+	features   map[string]int16
+	partitions int
+	acls       int
+	remote     remoteCounts
 
 	// NextProducerID is the first producer ID of the next block (KIP-730).
 	NextProducerID int64
@@ -205,28 +203,21 @@ func (i *Image) Partition(topic string, partition int32) *PartitionInfo {
 	return t.Partitions[partition]
 }
 
-func shardOfResource(r ConfigResource) uint8 { return ShardOfString(r.Name) }
-
 // Configs returns the dynamic configs of a resource. The map must not be changed.
-func (i *Image) Configs(r ConfigResource) map[string]string {
-	c, _ := i.configs.Get(shardOfResource(r), r)
-	return c
-}
+func (i *Image) Configs(r ConfigResource) map[string]string { return i.configs.row(r).texts }
 
 // ConfigResources lists the resources of a type that have dynamic configs, sorted by name.
 func (i *Image) ConfigResources(resourceType int8) []string {
 	var names []string
-	for r := range i.configs.All() {
-		if r.Type == resourceType {
-			names = append(names, r.Name)
-		}
+	for name := range i.configs.ofType(resourceType).All() {
+		names = append(names, name)
 	}
 	slices.Sort(names)
 	return names
 }
 
 // NumConfigResources returns how many resources have configs. That includes quotas, SCRAM users and delegation tokens.
-func (i *Image) NumConfigResources() int { return i.configs.n }
+func (i *Image) NumConfigResources() int { return i.configs.numResources() }
 
 // Broker returns a registered broker, or nil if there is none with this ID.
 func (i *Image) Broker(id int32) *BrokerInfo { return i.brokers[id] }

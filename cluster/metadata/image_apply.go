@@ -33,11 +33,9 @@ type imageEdit struct {
 	byName    shardEdit[string, *TopicInfo]
 	byID      shardEdit[TopicID, *TopicInfo]
 	colliding shardEdit[string, []string]
-	configs   shardEdit[ConfigResource, map[string]string]
+	configs   configEdit
 	brokers   map[int32]*BrokerInfo // nil if unchanged
 	features  map[string]int16      // nil if unchanged
-	// controllers is nil if unchanged.
-	controllers map[int32]*ControllerInfo
 
 	clusterID      string
 	nextProducerID int64
@@ -45,12 +43,10 @@ type imageEdit struct {
 	acls           int
 	remote         remoteCounts
 
-	fresh          map[TopicID]*TopicInfo               // topics copied by this edit, which it may change
-	freshConfigs   map[ConfigResource]map[string]string // configs copied by this edit
+	fresh          map[TopicID]*TopicInfo // topics copied by this edit, which it may change
 	changed        []changedPartition
 	created        []TopicID
 	deleted        []*TopicInfo
-	changedConfigs []ConfigResource
 	changedBrokers []int32
 }
 
@@ -64,7 +60,7 @@ type changedPartition struct {
 func (i *Image) Apply(index uint64, records []Record) (*Image, Delta, error) {
 	e := imageEdit{
 		old: i, byName: EditShards(i.topicsByName), byID: EditShards(i.topicsByID), colliding: EditShards(i.colliding),
-		configs:   EditShards(i.configs),
+		configs:   configEdit{old: i.configs},
 		clusterID: i.ClusterID, nextProducerID: i.NextProducerID, partitions: i.partitions,
 		acls: i.acls, remote: i.remote,
 	}
@@ -77,11 +73,8 @@ func (i *Image) Apply(index uint64, records []Record) (*Image, Delta, error) {
 	img := &Image{
 		Index: index, ClusterID: e.clusterID, NextProducerID: e.nextProducerID, partitions: e.partitions,
 		acls: e.acls, remote: e.remote,
-		topicsByName: e.byName.M, topicsByID: e.byID.M, colliding: e.colliding.M, configs: e.configs.M,
-		brokers: i.brokers, controllers: i.controllers, features: i.features, names: i.names,
-	}
-	if e.controllers != nil {
-		img.controllers = e.controllers
+		topicsByName: e.byName.M, topicsByID: e.byID.M, colliding: e.colliding.M, configs: e.configs.finish(),
+		brokers: i.brokers, features: i.features, names: i.names,
 	}
 	if e.brokers != nil {
 		img.brokers = e.brokers
@@ -248,12 +241,10 @@ func (e *imageEdit) removeTopic(id TopicID) error {
 	}
 	e.recordTieredDeletion(t)
 	delete(e.fresh, id)
-	e.removeResource(uncleanEpochsOf(id))
-	e.removeResource(lossesOf(id))
-	e.removeResource(wantedReplicasOf(id))
-	r := ConfigResource{Type: ResourceTopic, Name: t.Name}
-	e.configs.Remove(shardOfResource(r), r)
-	clear(e.freshConfigs[r])
+	e.configs.remove(uncleanEpochsOf(id))
+	e.configs.remove(lossesOf(id))
+	e.configs.remove(wantedReplicasOf(id))
+	e.configs.remove(ConfigResource{Type: ResourceTopic, Name: t.Name})
 	if key, ok := collisionKey(t.Name); ok {
 		names, _ := e.colliding.Get(ShardOfString(key), key)
 		names = slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == t.Name })
@@ -270,9 +261,7 @@ func (e *imageEdit) removeTopic(id TopicID) error {
 }
 
 func (e *imageEdit) setConfig(r ConfigRecord) {
-	h := shardOfResource(r.Resource)
-	settings, _ := e.configs.Get(h, r.Resource)
-	_, set := settings[r.Key]
+	_, set := e.configs.texts(r.Resource)[r.Key]
 	if !set && r.Value == nil {
 		return
 	}
@@ -283,31 +272,7 @@ func (e *imageEdit) setConfig(r ConfigRecord) {
 			e.acls++
 		}
 	}
-	if r.Resource.is(resourceController) {
-		e.setController(r)
-	}
-	if own := e.freshConfigs[r.Resource]; own != nil {
-		settings = own
-	} else {
-		if e.freshConfigs == nil {
-			e.freshConfigs = map[ConfigResource]map[string]string{}
-		}
-		if settings = maps.Clone(settings); settings == nil {
-			settings = map[string]string{}
-		}
-		e.freshConfigs[r.Resource] = settings
-		e.changedConfigs = append(e.changedConfigs, r.Resource)
-	}
-	if r.Value == nil {
-		delete(settings, r.Key)
-	} else {
-		settings[r.Key] = *r.Value
-	}
-	if len(settings) == 0 {
-		e.configs.Remove(h, r.Resource)
-		return
-	}
-	e.configs.Set(h, r.Resource, settings)
+	e.configs.set(r)
 }
 
 func (e *imageEdit) delta(img *Image) Delta {
@@ -335,7 +300,7 @@ func (e *imageEdit) delta(img *Image) Delta {
 		}
 		d.Partitions = append(d.Partitions, change)
 	}
-	for _, r := range e.changedConfigs {
+	for _, r := range e.configs.changed {
 		if r.Type == ResourceTopic && img.Topic(r.Name) == nil {
 			continue
 		}
@@ -400,19 +365,9 @@ func (i *Image) FullDelta() Delta {
 
 // Resources lists all resources with dynamic configs, in a fixed order.
 func (i *Image) Resources() []ConfigResource {
-	resources := make([]ConfigResource, 0, i.configs.n)
-	for r := range i.configs.All() {
-		resources = append(resources, r)
-	}
+	resources := slices.AppendSeq(make([]ConfigResource, 0, i.NumConfigResources()), i.configs.resources())
 	slices.SortFunc(resources, func(a, b ConfigResource) int {
 		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name))
 	})
 	return resources
-}
-
-// removeResource removes all configs of a resource.
-func (e *imageEdit) removeResource(r ConfigResource) {
-	if _, stored := e.configs.Get(shardOfResource(r), r); stored {
-		e.configs.Remove(shardOfResource(r), r)
-	}
 }

@@ -1,13 +1,13 @@
 package metadata
 
-import "strconv"
-
 // The time of the latest backup is stored as a config of a private resource type, so that older brokers keep it.
 const lastBackupKey = "last"
+
+var backupTable = &table[int64]{kind: resourceBackup, holds: hasKey(lastBackupKey), encode: encodeInt64,
+	decode: decodeInt64}
 
 // LastBackupMillis returns the point in time that the latest complete backup captures, in Unix milliseconds. ok is
 // false if no backup has been recorded.
 func (i *Image) LastBackupMillis() (millis int64, ok bool) {
-	millis, err := strconv.ParseInt(i.Configs(resourceBackup.single())[lastBackupKey], 10, 64)
-	return millis, err == nil
+	return backupTable.get(i, "", lastBackupKey)
 }

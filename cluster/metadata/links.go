@@ -1,9 +1,11 @@
 package metadata
 
 import (
-	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -22,6 +24,20 @@ const (
 )
 
 var allLinks = resourceLinks.single()
+
+var (
+	linkTable = &table[Link]{kind: resourceLinks, encode: encodeJSON[Link], decode: decodeJSON[Link]}
+
+	mirrorDetailsTable = &table[MirrorTopic]{kind: resourceMirrorTopic, holds: hasKey(mirrorDetailsKey),
+		encode: encodeJSON[MirrorTopic], decode: decodeJSON[MirrorTopic]}
+
+	mirrorStateTable = &table[MirrorState]{kind: resourceMirrorTopic, holds: hasKey(mirrorStateKey),
+		encode: func(s MirrorState) string { return string(s) },
+		decode: func(c storedConfig) (MirrorState, bool) {
+			s := MirrorState(c.text)
+			return s, s.IsMirror() || s == Sealed || s == Promoted
+		}}
+)
 
 // Link is a cluster link: it describes what this cluster mirrors from another cluster, called the source.
 type Link struct {
@@ -73,8 +89,7 @@ func (i *Image) RestoredLinkRecords() (records []Record) {
 
 func (l Link) restoredRecord() Record {
 	l.Paused, l.Restored = true, true
-	value, _ := json.Marshal(l) // marshaling this type can't fail
-	return ConfigRecord{allLinks, l.Name, new(string(value))}
+	return linkTable.set("", l.Name, l)
 }
 
 // WithDetachedLinks returns an image whose links are paused as restored, and have no client properties.
@@ -167,16 +182,20 @@ func (i *Image) HasLinks() bool { return len(i.Configs(allLinks)) > 0 }
 
 // Link returns a link by its name.
 func (i *Image) Link(name string) (l Link, ok bool) {
-	value, ok := i.Configs(allLinks)[name]
-	return l, ok && json.Unmarshal([]byte(value), &l) == nil
+	l, ok = linkTable.get(i, "", name)
+	return l.clone(), ok
+}
+
+func (l Link) clone() Link {
+	l.From, l.Topics, l.Exclude = slices.Clone(l.From), slices.Clone(l.Topics), slices.Clone(l.Exclude)
+	l.Properties = maps.Clone(l.Properties)
+	return l
 }
 
 // Links lists the links, sorted by name.
 func (i *Image) Links() (links []Link) {
-	for _, name := range mapkeys.Sorted(i.Configs(allLinks)) {
-		if l, ok := i.Link(name); ok {
-			links = append(links, l)
-		}
+	for _, l := range linkTable.in(i, "") {
+		links = append(links, l.clone())
 	}
 	return links
 }
@@ -189,18 +208,20 @@ func (i *Image) MirrorState(topic string) (state MirrorState, link string) {
 
 // MirrorTopic returns the mirroring state of a topic. ok is false if the topic doesn't belong to a link.
 func (i *Image) MirrorTopic(topic string) (f MirrorTopic, ok bool) {
-	details, ok := i.Configs(resourceMirrorTopic.named(topic))[mirrorDetailsKey]
+	f, ok = mirrorDetailsTable.get(i, topic, mirrorDetailsKey)
 	f.State, f.Link = i.MirrorState(topic)
-	return f, ok && json.Unmarshal([]byte(details), &f) == nil
+	f.Ends = slices.Clone(f.Ends)
+	return f, ok
 }
 
 // MirrorTopics lists a link's topics, sorted.
 func (i *Image) MirrorTopics(link string) (topics []string) {
-	for _, name := range i.namesOf(resourceMirrorTopic) {
-		if _, of := i.MirrorState(name); of == link {
+	for name, row := range i.rowsOf(resourceMirrorTopic) {
+		if row.texts[mirrorLinkKey] == link {
 			topics = append(topics, name)
 		}
 	}
+	slices.Sort(topics)
 	return topics
 }
 
@@ -224,9 +245,9 @@ func (i *Image) LinkNote(link, name string) (text string, ok bool) {
 // LinkNotes returns a link's notes whose names start with prefix, keyed by the name without the prefix.
 func (i *Image) LinkNotes(link, prefix string) map[string]string {
 	notes, whole := map[string]string{}, link+"/"+prefix
-	for r, c := range i.configs.All() {
-		if r.is(resourceLinkNote) && len(r.Name) >= len(whole) && r.Name[:len(whole)] == whole {
-			notes[r.Name[len(whole):]] = c[noteKey]
+	for name, row := range i.rowsOf(resourceLinkNote) {
+		if rest, found := strings.CutPrefix(name, whole); found {
+			notes[rest] = row.texts[noteKey]
 		}
 	}
 	return notes
@@ -254,10 +275,8 @@ func noteResource(link, name string) ConfigResource {
 }
 
 func (f MirrorTopic) records(topic string) []Record {
-	details, _ := json.Marshal(f) // marshaling this type can't fail
-	r := resourceMirrorTopic.named(topic)
-	return []Record{ConfigRecord{r, mirrorLinkKey, &f.Link}, ConfigRecord{r, mirrorStateKey, new(string(f.State))},
-		ConfigRecord{r, mirrorDetailsKey, new(string(details))}}
+	return []Record{ConfigRecord{resourceMirrorTopic.named(topic), mirrorLinkKey, &f.Link},
+		mirrorStateTable.set(topic, mirrorStateKey, f.State), mirrorDetailsTable.set(topic, mirrorDetailsKey, f)}
 }
 
 // unlinkTopicRecords returns the records that remove a topic from its link.

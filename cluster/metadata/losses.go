@@ -2,12 +2,8 @@ package metadata
 
 import (
 	"cmp"
-	"encoding/hex"
-	"encoding/json"
-	"maps"
 	"reflect"
 	"slices"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -16,6 +12,21 @@ import (
 
 // Losses are stored as configs of a private resource type, so they outlast a downgrade. The resource's name is the
 // topic ID in hexadecimal, the key is the partition, and the value is a JSON array of Loss.
+
+var lossTable = &table[[]Loss]{kind: resourceLosses, encode: encodeJSON[[]Loss], decode: decodeLosses}
+
+func decodeLosses(c storedConfig) ([]Loss, bool) {
+	losses, valid := decodeJSON[[]Loss](c)
+	topic, validTopic := parseID(c.name)
+	partition, validPartition := parseInt32(c.key)
+	if !valid || !validTopic || !validPartition {
+		return nil, false
+	}
+	for n := range losses {
+		losses[n].TopicID, losses[n].Partition = topic, partition
+	}
+	return losses, true
+}
 
 // MaxLosses limits the recorded losses of one partition.
 const MaxLosses = 4096
@@ -37,40 +48,37 @@ func compareLosses(a, b Loss) int {
 		cmp.Compare(a.Object, b.Object))
 }
 
-func lossesOf(topic TopicID) ConfigResource {
-	return resourceLosses.named(hex.EncodeToString(topic[:]))
-}
+func lossesOf(topic TopicID) ConfigResource { return resourceLosses.named(encodeID(topic)) }
 
 // TopicOfLosses returns the topic whose losses a resource stores, or nil.
 func (i *Image) TopicOfLosses(r ConfigResource) *TopicInfo {
 	if !r.is(resourceLosses) {
 		return nil
 	}
-	id, err := hex.DecodeString(r.Name)
-	if err != nil || len(id) != len(TopicID{}) {
-		return nil
+	if id, ok := parseID(r.Name); ok {
+		return i.TopicByID(id)
 	}
-	return i.TopicByID(TopicID(id))
+	return nil
 }
 
 // Losses returns the recorded losses of a partition, sorted by offset.
-func (i *Image) Losses(topic TopicID, partition int32) (losses []Loss) {
-	stored, ok := i.Configs(lossesOf(topic))[strconv.Itoa(int(partition))]
-	if !ok || json.Unmarshal([]byte(stored), &losses) != nil {
-		return nil
-	}
+func (i *Image) Losses(topic TopicID, partition int32) []Loss {
+	stored, _ := lossTable.get(i, encodeID(topic), numberKey(partition))
+	return cloneLosses(stored)
+}
+
+func cloneLosses(stored []Loss) []Loss {
+	losses := slices.Clone(stored)
 	for n := range losses {
-		losses[n].TopicID, losses[n].Partition = topic, partition
+		losses[n].Batches = slices.Clone(losses[n].Batches)
 	}
 	return losses
 }
 
 // TopicLosses returns the recorded losses of a topic, sorted by partition and offset.
 func (i *Image) TopicLosses(topic TopicID) (losses []Loss) {
-	for key := range maps.Keys(i.Configs(lossesOf(topic))) {
-		if partition, err := strconv.ParseInt(key, 10, 32); err == nil {
-			losses = append(losses, i.Losses(topic, int32(partition))...)
-		}
+	for _, stored := range lossTable.in(i, encodeID(topic)) {
+		losses = append(losses, cloneLosses(stored)...)
 	}
 	slices.SortFunc(losses, compareLosses)
 	return losses
@@ -123,15 +131,11 @@ func (op ChangeLosses) Decide(img *Image, _ Env) (Decision, error) {
 	if slices.EqualFunc(before, losses, func(a, b Loss) bool { return reflect.DeepEqual(a, b) }) {
 		return Decision{}, nil
 	}
-	record := ConfigRecord{Resource: lossesOf(op.TopicID), Key: strconv.Itoa(int(op.Partition))}
-	if len(losses) > 0 {
-		value, err := json.Marshal(losses)
-		if err != nil {
-			return Decision{}, err
-		}
-		record.Value = new(string(value))
+	topic, partition := encodeID(op.TopicID), numberKey(op.Partition)
+	if len(losses) == 0 {
+		return Decision{Records: []Record{lossTable.remove(topic, partition)}}, nil
 	}
-	return Decision{Records: []Record{record}}, nil
+	return Decision{Records: []Record{lossTable.set(topic, partition, losses)}}, nil
 }
 
 // limitBatches keeps the newest storage.MaxLostBatches batches of a partition's sorted losses.

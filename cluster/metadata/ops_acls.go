@@ -45,7 +45,7 @@ func (op CreateACLs) Decide(img *Image, env Env) (Decision, error) {
 			continue
 		}
 		added[a] = true
-		d.Records = append(d.Records, ConfigRecord{Resource: a.resource(), Key: a.key(), Value: new(string)})
+		d.Records = append(d.Records, aclTable.set(a.resource().Name, a.key(), a))
 	}
 	if len(added) > MaxACLsPerRequest {
 		for i := range results {
@@ -142,7 +142,7 @@ func (op DeleteACLs) Decide(img *Image, _ Env) (Decision, error) {
 	}
 	d := Decision{Result: results}
 	for _, a := range slices.SortedFunc(maps.Keys(deleted), ACL.Compare) {
-		d.Records = append(d.Records, ConfigRecord{Resource: a.resource(), Key: a.key()})
+		d.Records = append(d.Records, aclTable.remove(a.resource().Name, a.key()))
 	}
 	return d, nil
 }

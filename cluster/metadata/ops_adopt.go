@@ -76,7 +76,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 		}
 	}
 	if len(op.Expected) > 0 {
-		if n := len(img.namesOf(resourceExpectedTopic)) + len(op.Expected); n > maxExpectedTopics {
+		if n := img.numOf(resourceExpectedTopic) + len(op.Expected); n > maxExpectedTopics {
 			return Decision{}, NewAPIError(kerr.PolicyViolation,
 				"Consumer groups would have committed offsets for %d topics that are not imported; the limit is %d.",
 				n, maxExpectedTopics)

@@ -1,7 +1,5 @@
 package metadata
 
-import "strconv"
-
 // RecordBackup stores the time of a complete backup, for Image.LastBackupMillis. It has no result.
 type RecordBackup struct {
 	// Millis is the point in time that the backup captures, in Unix milliseconds.
@@ -16,6 +14,5 @@ func (op RecordBackup) Decide(img *Image, env Env) (Decision, error) {
 	if last, ok := img.LastBackupMillis(); ok && millis <= last && last <= env.NowMillis {
 		return Decision{}, nil
 	}
-	value := strconv.FormatInt(millis, 10)
-	return Decision{Records: []Record{ConfigRecord{resourceBackup.single(), lastBackupKey, &value}}}, nil
+	return Decision{Records: []Record{LastBackupRecord(millis)}}, nil
 }

@@ -1,7 +1,6 @@
 package metadata
 
 import (
-	"encoding/json"
 	"maps"
 	"reflect"
 	"slices"
@@ -37,10 +36,8 @@ func (SetLink) NeedsSync() bool { return true }
 // Decide returns the link's record.
 func (op SetLink) Decide(img *Image, _ Env) (Decision, error) {
 	is, exists := img.Link(op.Link.Name)
-	value, err := json.Marshal(op.Link)
+	record := linkTable.set("", op.Link.Name, op.Link)
 	switch {
-	case err != nil:
-		return Decision{}, err
 	case exists && is.Ending && !op.Link.Ending:
 		return Decision{}, NewAPIError(kerr.InvalidRequest, "link %s is being stopped and cannot be changed", is.Name)
 	case exists && op.New:
@@ -51,10 +48,10 @@ func (op SetLink) Decide(img *Image, _ Env) (Decision, error) {
 		return Decision{}, NewAPIError(kerr.InvalidUpdateVersion, "link %s was changed concurrently. Try again", is.Name)
 	case !exists && len(img.Configs(allLinks)) >= maxLinks:
 		return Decision{}, NewAPIError(kerr.PolicyViolation, "a cluster can have at most %d links", maxLinks)
-	case len(value) > maxLinkBytes:
+	case len(*record.Value) > maxLinkBytes:
 		return Decision{}, NewAPIError(kerr.PolicyViolation, "the link's settings are larger than %d KiB", maxLinkBytes>>10)
 	}
-	return Decision{Records: []Record{ConfigRecord{allLinks, op.Link.Name, new(string(value))}}}, nil
+	return Decision{Records: []Record{record}}, nil
 }
 
 func noLink(name string) *APIError {
@@ -115,7 +112,7 @@ func (op SetLinkNotes) Decide(img *Image, _ Env) (d Decision, _ error) {
 		}
 		d.Records = append(d.Records, r)
 	}
-	if added > 0 && img.configs.n+added > maxLinkNotes && len(img.namesOf(resourceLinkNote))+added > maxLinkNotes {
+	if added > 0 && img.numOf(resourceLinkNote)+added > maxLinkNotes {
 		return Decision{}, NewAPIError(kerr.PolicyViolation,
 			"the cluster links would exceed their limit of %d metadata entries. Mirror fewer topics, groups, ACLs or quotas",
 			maxLinkNotes)

@@ -1,9 +1,7 @@
 package metadata
 
 import (
-	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -21,6 +19,9 @@ var (
 	// tieringNodes maps a node's ID to the incarnation ID of its process that announced support for tiered storage.
 	tieringNodes = resourceTieredStorage.named("nodes")
 )
+
+var tieringNodeTable = &table[[16]byte]{kind: resourceTieredStorage, encode: encodeID[[16]byte], decode: decodeID,
+	holds: func(name, _ string) bool { return name == tieringNodes.Name }}
 
 // MaxRemoteSegments is the maximum number of remote segments in a cluster. If all segments have the full size, that is
 // about 60 TiB. Each segment takes 88 bytes of memory on every node, and about 45 bytes in a metadata snapshot.
@@ -105,11 +106,12 @@ func (op ClaimRemoteStore) Decide(img *Image, _ Env) (Decision, error) {
 
 // SupportsTiering reports whether the given incarnation of a node has announced its support for tiered storage.
 func (i *Image) SupportsTiering(node int32, incarnation IncarnationID) bool {
-	return i.Configs(tieringNodes)[strconv.Itoa(int(node))] == fmt.Sprintf("%x", incarnation[:])
+	announced, ok := tieringNodeTable.get(i, tieringNodes.Name, numberKey(node))
+	return ok && announced == incarnation
 }
 
 func tieringSupportRecord(node int32, incarnation IncarnationID) Record {
-	return ConfigRecord{tieringNodes, strconv.Itoa(int(node)), new(fmt.Sprintf("%x", incarnation[:]))}
+	return tieringNodeTable.set(tieringNodes.Name, numberKey(node), incarnation)
 }
 
 // AnnounceTiering records that a broker has an object store, or that a dedicated controller can decode RemoteLogRecord.

@@ -103,7 +103,7 @@ func (e *imageEdit) recordTieredDeletion(t *TopicInfo) {
 	}
 	dir := TopicDir(t.ID)
 	r := tombstoneResource(dir)
-	if existing, _ := e.configs.Get(shardOfResource(r), r); len(existing) < maxTombstones {
+	if len(e.configs.texts(r)) < maxTombstones {
 		e.setConfig(ConfigRecord{r, dir, new("")})
 	}
 }

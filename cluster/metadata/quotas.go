@@ -26,6 +26,13 @@ import (
 //	client-id&user                 the default client ID of the default user
 //	ip=10.1.2.3                    an address
 
+var quotaTable = &table[float64]{kind: resourceQuota,
+	encode: func(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) },
+	decode: func(c storedConfig) (float64, bool) {
+		v, err := strconv.ParseFloat(c.text, 64)
+		return v, err == nil
+	}}
+
 // maxQuotaEntities is how many entities may have quotas.
 const maxQuotaEntities = 100_000
 
@@ -107,30 +114,24 @@ func QuotaEntityOf(r ConfigResource) (e QuotaEntity, ok bool) {
 }
 
 // Quota returns an entity's quotas by name, nil if it has none.
-func (i *Image) Quota(e QuotaEntity) map[string]float64 { return quotaValues(i.Configs(e.resource())) }
+func (i *Image) Quota(e QuotaEntity) map[string]float64 { return i.quotaValues(e.resource().Name) }
 
 // quotas ranges over all entities that have quotas, in no particular order.
 func (i *Image) quotas() iter.Seq2[QuotaEntity, map[string]float64] {
 	return func(yield func(QuotaEntity, map[string]float64) bool) {
-		for r, settings := range i.configs.All() {
-			if e, ok := QuotaEntityOf(r); ok && !yield(e, quotaValues(settings)) {
+		for name := range i.rowsOf(resourceQuota) {
+			if e, ok := QuotaEntityOf(resourceQuota.named(name)); ok && !yield(e, i.quotaValues(name)) {
 				return
 			}
 		}
 	}
 }
 
-func quotaValues(settings map[string]string) map[string]float64 {
-	var values map[string]float64
-	for key, text := range settings {
-		if v, err := strconv.ParseFloat(text, 64); err == nil {
-			if values == nil {
-				values = make(map[string]float64, len(settings))
-			}
-			values[key] = v
-		}
+func (i *Image) quotaValues(entity string) map[string]float64 {
+	if values := maps.Collect(quotaTable.in(i, entity)); len(values) > 0 {
+		return values
 	}
-	return values
+	return nil
 }
 
 // AlterClientQuotas changes client quotas, atomically per entity. The result is []*APIError, one per entity in request
@@ -187,7 +188,7 @@ func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 		}
 		if len(current) == 0 && len(records) > 0 {
 			if remaining < 0 {
-				remaining = max(0, maxQuotaEntities-len(img.namesOf(resourceQuota)))
+				remaining = max(0, maxQuotaEntities-img.numOf(resourceQuota))
 			}
 			if remaining == 0 {
 				results[i] = NewAPIError(kerr.PolicyViolation, "The limit of %d entities with quotas has been reached.",
@@ -276,8 +277,8 @@ func quotaRecords(r ConfigResource, current map[string]string, ofIP bool, change
 		if rejection := checkQuota(c.Key, *c.Value, ofIP); rejection != nil {
 			return nil, rejection
 		}
-		if text := strconv.FormatFloat(*c.Value, 'g', -1, 64); text != old {
-			records = append(records, ConfigRecord{Resource: r, Key: c.Key, Value: &text})
+		if record := quotaTable.set(r.Name, c.Key, *c.Value); *record.Value != old {
+			records = append(records, record)
 		}
 	}
 	return records, nil

@@ -1,7 +1,5 @@
 package metadata
 
-import "strconv"
-
 // The brokers that an automatic rebalance has taken into account are stored as configs of a private resource type,
 // which older brokers keep and ignore. The key is the broker ID.
 
@@ -9,7 +7,7 @@ var rebalancedBrokers = resourceRebalanced.single()
 
 // Rebalanced reports whether an automatic rebalance has completed since the broker joined the cluster.
 func (i *Image) Rebalanced(id int32) bool {
-	_, ok := i.Configs(rebalancedBrokers)[strconv.Itoa(int(id))]
+	_, ok := i.Configs(rebalancedBrokers)[numberKey(id)]
 	return ok
 }
 
@@ -22,7 +20,7 @@ type MarkRebalanced struct {
 func (op MarkRebalanced) Decide(img *Image, _ Env) (d Decision, err error) {
 	for _, id := range op.Brokers {
 		if img.Broker(id) != nil && !img.Rebalanced(id) {
-			d.Records = append(d.Records, ConfigRecord{rebalancedBrokers, strconv.Itoa(int(id)), new("true")})
+			d.Records = append(d.Records, ConfigRecord{rebalancedBrokers, numberKey(id), new("true")})
 		}
 	}
 	return d, nil
@@ -33,9 +31,9 @@ func (op MarkRebalanced) Decide(img *Image, _ Env) (d Decision, err error) {
 func clearNodeMarks(img *Image, id int32) []Record {
 	records := pinRecords(img, id, VoterAutomatic)
 	if img.Rebalanced(id) {
-		records = append(records, ConfigRecord{Resource: rebalancedBrokers, Key: strconv.Itoa(int(id))})
+		records = append(records, ConfigRecord{Resource: rebalancedBrokers, Key: numberKey(id)})
 	}
-	if key := strconv.Itoa(int(id)); img.Configs(brokerDataDirs)[key] != "" {
+	if key := numberKey(id); img.Configs(brokerDataDirs)[key] != "" {
 		records = append(records, ConfigRecord{Resource: brokerDataDirs, Key: key})
 	}
 	return records
@@ -44,6 +42,6 @@ func clearNodeMarks(img *Image, id int32) []Record {
 // IsNodeMark reports whether the record stores a VoterPin or DataDirs, or marks a broker as rebalanced or
 // decommissioned. These describe the nodes of one cluster and must not be carried into a restored one.
 func (r ConfigRecord) IsNodeMark() bool {
-	return r.Resource == voterPins || r.Resource == rebalancedBrokers ||
+	return r.Resource.is(resourceVoterPins) || r.Resource == rebalancedBrokers ||
 		r.Resource == decommissionedBrokers || r.Resource == brokerDataDirs
 }

@@ -268,8 +268,7 @@ func (e *imageEdit) setRemoteLog(t *TopicInfo, partition int32, r *RemoteLog) {
 
 // tiered reports whether tiered storage is enabled by a topic-level config.
 func (e *imageEdit) tiered(topic string) bool {
-	r := ConfigResource{Type: ResourceTopic, Name: topic}
-	settings, _ := e.configs.Get(shardOfResource(r), r)
+	settings := e.configs.texts(ConfigResource{Type: ResourceTopic, Name: topic})
 	return strings.EqualFold(strings.TrimSpace(settings[RemoteStorageEnable]), "true") && !IsInternalTopic(topic)
 }
 

@@ -1,5 +1,7 @@
 package metadata
 
+import "iter"
+
 // resourceType is a private type of ConfigResource. Metadata without a record type of its own is stored as the configs
 // of such resources. Clients can neither see nor change them, and older brokers preserve and ignore them.
 type resourceType int8
@@ -31,6 +33,13 @@ const (
 	resourceWantedReplicas   resourceType = -60 // wanted_replicas.go
 )
 
+// tables lists the state that has a codec. The other configs of these types are plain text, or count by their presence.
+var tables = []anyTable{
+	expectedTopicTable, aclTable, scramTable, quotaTable, tokenTimeTable, controllerTable, voterPinTable,
+	decommissionedTable, backupTable, linkTable, mirrorStateTable, mirrorDetailsTable, tieringNodeTable,
+	uncleanEpochTable, abandonedTable, uncomparedTable, unfencedEpochTable, dataDirsTable, lossTable, wantedReplicasTable,
+}
+
 // named returns one of the type's resources.
 func (t resourceType) named(name string) ConfigResource {
 	return ConfigResource{Type: int8(t), Name: name}
@@ -41,5 +50,15 @@ func (t resourceType) single() ConfigResource { return t.named("") }
 
 func (r ConfigResource) is(t resourceType) bool { return r.Type == int8(t) }
 
+func (r ConfigResource) isPrivate() bool { return r.Type < 0 }
+
 // namesOf is ConfigResources for a private type.
 func (i *Image) namesOf(t resourceType) []string { return i.ConfigResources(int8(t)) }
+
+// numOf returns the number of a type's resources.
+func (i *Image) numOf(t resourceType) int { return i.configs.ofType(int8(t)).n }
+
+// rowsOf ranges over the names and configs of a type's resources, in no particular order.
+func (i *Image) rowsOf(t resourceType) iter.Seq2[string, *configRow] {
+	return i.configs.ofType(int8(t)).All()
+}

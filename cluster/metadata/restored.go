@@ -1,10 +1,6 @@
 package metadata
 
-import (
-	"strconv"
-
-	"github.com/kbroker/kbroker/storage"
-)
+import "github.com/kbroker/kbroker/storage"
 
 // ForRestore returns the records that replace a config record when a cluster is restored from a backup. It drops
 // records that describe the original cluster's nodes, backups and object store, and records of topics for which
@@ -23,9 +19,7 @@ func (r ConfigRecord) ForRestore(keepTopic func(name string) bool) []Record {
 }
 
 // LastBackupRecord returns the record that sets Image.LastBackupMillis.
-func LastBackupRecord(millis int64) Record {
-	return ConfigRecord{resourceBackup.single(), lastBackupKey, new(strconv.FormatInt(millis, 10))}
-}
+func LastBackupRecord(millis int64) Record { return backupTable.set("", lastBackupKey, millis) }
 
 // OptionalTieringRecord returns the record that sets TieringOptional.
 func OptionalTieringRecord() Record {

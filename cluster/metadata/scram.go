@@ -19,6 +19,8 @@ import (
 //
 //	salt=...,stored_key=...,server_key=...,iterations=4096
 
+var scramTable = &table[ScramCredential]{kind: resourceScram, encode: ScramCredential.encode, decode: decodeScram}
+
 const (
 	// maxScramUsers is how many users may have credentials.
 	maxScramUsers = 100_000
@@ -60,9 +62,9 @@ func (c ScramCredential) encode() string {
 		c.Iterations)
 }
 
-func decodeScram(text string) (c ScramCredential, ok bool) {
+func decodeScram(stored storedConfig) (c ScramCredential, ok bool) {
 	bytes := map[string]*[]byte{"salt": &c.Salt, "stored_key": &c.StoredKey, "server_key": &c.ServerKey}
-	for part := range strings.SplitSeq(text, ",") {
+	for part := range strings.SplitSeq(stored.text, ",") {
 		name, value, _ := strings.Cut(part, "=")
 		var err error
 		if to := bytes[name]; to != nil {
@@ -81,11 +83,9 @@ func decodeScram(text string) (c ScramCredential, ok bool) {
 
 // ScramCredential returns a user's credential for the mechanism with this name.
 func (i *Image) ScramCredential(mechanism, user string) (ScramCredential, bool) {
-	text, ok := i.Configs(resourceScram.named(user))[mechanism]
-	if !ok {
-		return ScramCredential{}, false
-	}
-	return decodeScram(text)
+	c, ok := scramTable.get(i, user, mechanism)
+	c.Salt, c.StoredKey, c.ServerKey = slices.Clone(c.Salt), slices.Clone(c.StoredKey), slices.Clone(c.ServerKey)
+	return c, ok
 }
 
 // ScramMechanism is a mechanism that a user can authenticate with.
@@ -155,7 +155,7 @@ func (op AlterScramCredentials) Decide(img *Image, _ Env) (Decision, error) {
 	for _, d := range op.Deletions {
 		add(d.User, func() (Record, *APIError) { return d.decide(img) })
 	}
-	remaining := max(0, maxScramUsers-len(img.namesOf(resourceScram)))
+	remaining := max(0, maxScramUsers-img.numOf(resourceScram))
 	for _, u := range op.Upsertions {
 		add(u.User, func() (Record, *APIError) { return u.decide(img, &remaining) })
 	}
@@ -210,6 +210,5 @@ func (u ScramUpsertion) decide(img *Image, remaining *int) (Record, *APIError) {
 		}
 		*remaining--
 	}
-	value := c.encode()
-	return ConfigRecord{Resource: resource, Key: scramMechanisms[u.Mechanism], Value: &value}, nil
+	return scramTable.set(u.User, scramMechanisms[u.Mechanism], c), nil
 }

@@ -5,7 +5,6 @@ import (
 	"iter"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,6 +23,9 @@ import (
 //	max        the time beyond which it can't be renewed
 //
 // The token's secret isn't stored: it is derived from the ID and the brokers' delegation.token.secret.key.
+
+var tokenTimeTable = &table[int64]{kind: resourceToken, encode: encodeInt64, decode: decodeInt64,
+	holds: func(_, key string) bool { return key == "issued" || key == "expires" || key == "max" }}
 
 const (
 	// maxTokens is how many delegation tokens a cluster may have.
@@ -63,11 +65,8 @@ func (i *Image) Token(id string) (t Token, ok bool) {
 		return t, false
 	}
 	number := func(key string) int64 {
-		n, err := strconv.ParseInt(settings[key], 10, 64)
-		if err != nil {
-			// 0 is a time in the past, so a token with a malformed expiry time counts as expired.
-			return 0
-		}
+		// 0 is a time in the past, so a token with a malformed expiry time counts as expired.
+		n, _ := tokenTimeTable.get(i, id, key)
 		return n
 	}
 	t = Token{ID: id, Owner: settings["owner"], Requester: settings["requester"], IssuedMillis: number("issued"),
@@ -81,11 +80,9 @@ func (i *Image) Token(id string) (t Token, ok bool) {
 // Tokens ranges over all delegation tokens in no particular order.
 func (i *Image) Tokens() iter.Seq[Token] {
 	return func(yield func(Token) bool) {
-		for r := range i.configs.All() {
-			if id, ok := TokenID(r); ok {
-				if t, ok := i.Token(id); ok && !yield(t) {
-					return
-				}
+		for id := range i.rowsOf(resourceToken) {
+			if t, ok := i.Token(id); ok && !yield(t) {
+				return
 			}
 		}
 	}
@@ -93,10 +90,9 @@ func (i *Image) Tokens() iter.Seq[Token] {
 
 func (t *Token) records() []Record {
 	r := tokenResource(t.ID)
-	number := func(n int64) *string { return new(strconv.FormatInt(n, 10)) }
 	records := []Record{
-		ConfigRecord{r, "expires", number(t.ExpiresMillis)}, ConfigRecord{r, "issued", number(t.IssuedMillis)},
-		ConfigRecord{r, "max", number(t.MaxMillis)}, ConfigRecord{r, "owner", &t.Owner},
+		tokenTimeTable.set(t.ID, "expires", t.ExpiresMillis), tokenTimeTable.set(t.ID, "issued", t.IssuedMillis),
+		tokenTimeTable.set(t.ID, "max", t.MaxMillis), ConfigRecord{r, "owner", &t.Owner},
 	}
 	if len(t.Renewers) > 0 {
 		records = append(records, ConfigRecord{r, "renewers", new(strings.Join(t.Renewers, "\n"))})
@@ -140,7 +136,7 @@ func (op CreateToken) Decide(img *Image, env Env) (Decision, error) {
 			maxRenewers, maxTokenPrincipals)
 	case slices.ContainsFunc(op.Renewers, func(p string) bool { return strings.Contains(p, "\n") }):
 		return Decision{}, NewAPIError(kerr.InvalidRequest, "A renewer's name must not contain a line break.")
-	case len(img.namesOf(resourceToken)) >= maxTokens:
+	case img.numOf(resourceToken) >= maxTokens:
 		return Decision{}, NewAPIError(kerr.PolicyViolation, "The limit of %d delegation tokens has been reached.",
 			maxTokens)
 	}
@@ -175,8 +171,7 @@ func (op ChangeToken) Decide(img *Image, env Env) (Decision, error) {
 		return Decision{Records: removeToken(op.ID, img.Configs(tokenResource(op.ID))), Result: env.NowMillis}, nil
 	}
 	expires := min(t.MaxMillis, later(env.NowMillis, op.Millis))
-	record := ConfigRecord{tokenResource(op.ID), "expires", new(strconv.FormatInt(expires, 10))}
-	return Decision{Records: []Record{record}, Result: expires}, nil
+	return Decision{Records: []Record{tokenTimeTable.set(op.ID, "expires", expires)}, Result: expires}, nil
 }
 
 // RemoveExpiredTokens removes the tokens that have expired. It has no result.

@@ -3,7 +3,7 @@ package metadata
 import (
 	"fmt"
 	"slices"
-	"strconv"
+	"strings"
 )
 
 // UncomparedEpochs records that a partition's only in-sync replica was elected after a restart, while other replicas
@@ -17,16 +17,23 @@ type UncomparedEpochs struct {
 func (u UncomparedEpochs) Contains(epoch int32) bool { return u.From <= epoch && epoch < u.Before }
 
 // The latest UncomparedEpochs of a partition are stored beside its unclean election, as two numbers.
-const uncomparedFormat = "%d %d"
+const uncomparedSuffix, uncomparedFormat = " uncompared", "%d %d"
 
-func uncomparedKey(partition int32) string { return strconv.Itoa(int(partition)) + " uncompared" }
+var uncomparedTable = &table[UncomparedEpochs]{kind: resourceUncleanEpochs,
+	holds:  func(_, key string) bool { return strings.HasSuffix(key, uncomparedSuffix) },
+	encode: func(u UncomparedEpochs) string { return fmt.Sprintf(uncomparedFormat, u.From, u.Before) },
+	decode: func(c storedConfig) (u UncomparedEpochs, ok bool) {
+		if _, err := fmt.Sscanf(c.text, uncomparedFormat, &u.From, &u.Before); err != nil {
+			return UncomparedEpochs{}, false
+		}
+		return u, true
+	}}
+
+func uncomparedKey(partition int32) string { return numberKey(partition) + uncomparedSuffix }
 
 // UncomparedEpochs returns the stored epochs of a partition, or the zero value.
-func (i *Image) UncomparedEpochs(topic TopicID, partition int32) (u UncomparedEpochs) {
-	stored := i.Configs(uncleanEpochsOf(topic))[uncomparedKey(partition)]
-	if _, err := fmt.Sscanf(stored, uncomparedFormat, &u.From, &u.Before); err != nil {
-		return UncomparedEpochs{}
-	}
+func (i *Image) UncomparedEpochs(topic TopicID, partition int32) UncomparedEpochs {
+	u, _ := uncomparedTable.get(i, encodeID(topic), uncomparedKey(partition))
 	return u
 }
 
@@ -36,8 +43,7 @@ func (i *Image) uncomparedRecord(p changedPartition, u UncomparedEpochs) Record 
 	if previous := i.UncomparedEpochs(p.id, p.partition); previous.Before >= u.From {
 		u.From = min(u.From, previous.From)
 	}
-	return ConfigRecord{Resource: uncleanEpochsOf(p.id), Key: uncomparedKey(p.partition),
-		Value: new(fmt.Sprintf(uncomparedFormat, u.From, u.Before))}
+	return uncomparedTable.set(encodeID(p.id), uncomparedKey(p.partition), u)
 }
 
 // expiredUncompared returns the record that removes a partition's UncomparedEpochs, if its new state shows that no
@@ -50,7 +56,7 @@ func (i *Image) expiredUncompared(p changedPartition, next *PartitionInfo) []Rec
 	if slices.ContainsFunc(i.Brokers(), func(b *BrokerInfo) bool { return !b.Active() }) {
 		return nil
 	}
-	return []Record{ConfigRecord{Resource: uncleanEpochsOf(p.id), Key: uncomparedKey(p.partition)}}
+	return []Record{uncomparedTable.remove(encodeID(p.id), uncomparedKey(p.partition))}
 }
 
 // overrules reports whether the current log has accepted records since the election, and the old one has only returned

@@ -1,7 +1,6 @@
 package metadata
 
 import (
-	"encoding/hex"
 	"strconv"
 	"strings"
 )
@@ -10,16 +9,24 @@ import (
 // much metadata it must still have. Its registration stops showing this once it is fenced again. The epoch is therefore
 // also stored as a config: the key is the broker's ID, and the value has its directory ID and the epoch.
 
-// unfencedEpochRecord returns the record that accompanies the unfencing of b.
-func unfencedEpochRecord(b *BrokerInfo) Record {
-	return ConfigRecord{
-		Resource: resourceUnfencedEpochs.single(),
-		Key:      strconv.Itoa(int(b.ID)),
-		Value:    new(unfencedEpochPrefix(b) + strconv.FormatInt(b.Epoch, 10)),
-	}
+type unfencedEpoch struct {
+	directory DirectoryID
+	epoch     int64
 }
 
-func unfencedEpochPrefix(b *BrokerInfo) string { return hex.EncodeToString(b.Directory[:]) + " " }
+var unfencedEpochTable = &table[unfencedEpoch]{kind: resourceUnfencedEpochs,
+	encode: func(u unfencedEpoch) string { return encodeID(u.directory) + " " + encodeInt64(u.epoch) },
+	decode: func(c storedConfig) (unfencedEpoch, bool) {
+		id, number, _ := strings.Cut(c.text, " ")
+		directory, ok := parseID(id)
+		epoch, err := strconv.ParseInt(number, 10, 64)
+		return unfencedEpoch{directory, epoch}, ok && err == nil
+	}}
+
+// unfencedEpochRecord returns the record that accompanies the unfencing of b.
+func unfencedEpochRecord(b *BrokerInfo) Record {
+	return unfencedEpochTable.set("", numberKey(b.ID), unfencedEpoch{b.Directory, b.Epoch})
+}
 
 // UnfencedEpoch returns the latest epoch in which a broker is known to have been unfenced with its current directory,
 // or 0.
@@ -27,10 +34,9 @@ func (i *Image) UnfencedEpoch(b *BrokerInfo) int64 {
 	if !b.Fenced {
 		return b.Epoch
 	}
-	stored := i.Configs(resourceUnfencedEpochs.single())[strconv.Itoa(int(b.ID))]
-	epoch, err := strconv.ParseInt(strings.TrimPrefix(stored, unfencedEpochPrefix(b)), 10, 64)
-	if err != nil || epoch > b.Epoch { // it is about another directory, or from a test's snapshot
+	stored, ok := unfencedEpochTable.get(i, "", numberKey(b.ID))
+	if !ok || stored.directory != b.Directory || stored.epoch > b.Epoch { // a higher one is from a test's snapshot
 		return 0
 	}
-	return epoch
+	return stored.epoch
 }

@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"slices"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
@@ -21,7 +20,12 @@ const (
 
 // Pins are stored as configs of a private resource type, which older brokers keep and ignore. The key is the node ID.
 
-var voterPins = resourceVoterPins.single()
+var voterPinTable = &table[VoterPin]{kind: resourceVoterPins,
+	encode: func(pin VoterPin) string { return string(pin) },
+	decode: func(c storedConfig) (VoterPin, bool) {
+		pin := VoterPin(c.text)
+		return pin, pin == VoterAdded || pin == VoterRemoved
+	}}
 
 // maxPinnedVoters is the maximum number of voters that an operator can configure.
 const maxPinnedVoters = 9
@@ -31,7 +35,8 @@ func (i *Image) VoterPin(id int32) VoterPin {
 	if i.Broker(id) == nil && i.Controller(id) == nil && i.hasDecommissioned(id) {
 		return VoterRemoved
 	}
-	return VoterPin(i.Configs(voterPins)[strconv.Itoa(int(id))])
+	pin, _ := voterPinTable.get(i, "", numberKey(id))
+	return pin
 }
 
 // PinVoter adds a node to the voters of the metadata quorum, or removes it from them. It also pins the other voters, so
@@ -64,7 +69,7 @@ func (op PinVoter) Decide(img *Image, _ Env) (Decision, error) {
 			"The metadata quorum already has %d voters and cannot have more. Remove one first.", len(others))
 	}
 	var d Decision
-	if len(img.controllers) > 0 {
+	if len(img.Controllers()) > 0 {
 		others = slices.DeleteFunc(slices.Clone(others), func(id int32) bool { return img.Controller(id) == nil })
 	}
 	for _, id := range others {
@@ -79,9 +84,8 @@ func pinRecords(img *Image, id int32, pin VoterPin) []Record {
 	if img.VoterPin(id) == pin {
 		return nil
 	}
-	r := ConfigRecord{Resource: voterPins, Key: strconv.Itoa(int(id))}
-	if pin != VoterAutomatic {
-		r.Value = new(string(pin))
+	if pin == VoterAutomatic {
+		return []Record{voterPinTable.remove("", numberKey(id))}
 	}
-	return []Record{r}
+	return []Record{voterPinTable.set("", numberKey(id), pin)}
 }

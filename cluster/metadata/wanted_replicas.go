@@ -1,7 +1,6 @@
 package metadata
 
 import (
-	"encoding/hex"
 	"slices"
 	"strconv"
 
@@ -12,17 +11,29 @@ import (
 // that many replicas. It is stored as a config of a private resource type, whose name is the topic ID in hexadecimal.
 const wantedReplicasKey = "replicas"
 
+type wantedReplicas struct {
+	topic    TopicID
+	replicas int
+}
+
+var wantedReplicasTable = &table[wantedReplicas]{kind: resourceWantedReplicas, holds: hasKey(wantedReplicasKey),
+	encode: func(w wantedReplicas) string { return strconv.Itoa(w.replicas) },
+	decode: func(c storedConfig) (wantedReplicas, bool) {
+		topic, ok := parseID(c.name)
+		replicas, err := strconv.Atoi(c.text)
+		return wantedReplicas{topic, replicas}, ok && err == nil
+	}}
+
 func wantedReplicasOf(topic TopicID) ConfigResource {
-	return resourceWantedReplicas.named(hex.EncodeToString(topic[:]))
+	return resourceWantedReplicas.named(encodeID(topic))
 }
 
 func wantReplicas(topic TopicID, replicas int16) Record {
-	value := strconv.Itoa(int(replicas))
-	return ConfigRecord{Resource: wantedReplicasOf(topic), Key: wantedReplicasKey, Value: &value}
+	return wantedReplicasTable.set(encodeID(topic), wantedReplicasKey, wantedReplicas{topic, int(replicas)})
 }
 
 func forgetWantedReplicas(topic TopicID) Record {
-	return ConfigRecord{Resource: wantedReplicasOf(topic), Key: wantedReplicasKey}
+	return wantedReplicasTable.remove(encodeID(topic), wantedReplicasKey)
 }
 
 // growthTarget is a topic that gains replicas as brokers join, up to a replication factor.
@@ -40,12 +51,9 @@ func growthTargets(img *Image, static *config.Static) (targets []growthTarget) {
 		}
 	}
 	for _, name := range img.namesOf(resourceWantedReplicas) {
-		var id TopicID
-		decoded, _ := hex.DecodeString(name) // an invalid name matches no topic
-		copy(id[:], decoded)
-		replicas, err := strconv.Atoi(img.Configs(wantedReplicasOf(id))[wantedReplicasKey])
-		if t := img.TopicByID(id); t != nil && err == nil {
-			targets = append(targets, growthTarget{t, replicas})
+		wanted, ok := wantedReplicasTable.get(img, name, wantedReplicasKey)
+		if t := img.TopicByID(wanted.topic); ok && t != nil {
+			targets = append(targets, growthTarget{t, wanted.replicas})
 		}
 	}
 	return targets
