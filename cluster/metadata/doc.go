@@ -6,6 +6,7 @@
 //	Operation   a change requested from the controller: a pure function of the latest image that returns
 //	            records, or an APIError with a Kafka error code
 //	elections   decides a partition's leader, ISR and ELR after any change; all operations share it
+//	LinkState   the state of a cluster link, and its transitions
 //	RemoteLog   the segments of a tiered partition that are in the object store, and its log start offset
 //
 // This package starts no goroutines, reads no clock and does no I/O. The outcome of an operation depends only on the
@@ -23,7 +24,8 @@
 //	replicas        placement.go, default_replication.go, wanted_replicas.go
 //	configs         log_config.go, node_settings.go, resource_types.go
 //	security        acl*.go, scram.go, tokens.go, quotas.go, cluster_ca.go
-//	copies of data  remote_log.go, links.go, losses.go, last_backup.go, restored.go, recovered.go, recoveries.go
+//	copies of data  remote_log.go, losses.go, last_backup.go, restored.go, recovered.go, recoveries.go
+//	cluster links   links.go, link_*.go
 //	test resets     former.go, image_renewed.go
 //
 // # Formats

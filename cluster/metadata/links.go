@@ -4,15 +4,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/internal/base/mapkeys"
 )
 
-// Cluster links, the states of their topics, and their notes (small key-value entries, see LinkNote) are stored as
+// Cluster links, the states of their topics, and their notes (small key-value entries, see link_notes.go) are stored as
 // configs of private resource types:
 //
 //   - resourceLinks has a single resource. Each config key is a link's name, and its value is the link as JSON.
@@ -216,10 +214,8 @@ func (i *Image) MirrorTopic(topic string) (f MirrorTopic, ok bool) {
 
 // MirrorTopics lists a link's topics, sorted.
 func (i *Image) MirrorTopics(link string) (topics []string) {
-	for name, row := range i.rowsOf(resourceMirrorTopic) {
-		if row.texts[mirrorLinkKey] == link {
-			topics = append(topics, name)
-		}
+	for name := range i.LinkState(link).topics() {
+		topics = append(topics, name)
 	}
 	slices.Sort(topics)
 	return topics
@@ -236,26 +232,6 @@ func IsLinkResource(r ConfigResource) bool {
 	return r.is(resourceLinks) || r.is(resourceMirrorTopic) || r.is(resourceLinkNote)
 }
 
-// LinkNote returns one of a link's notes: a small key-value entry that is shared by all brokers.
-func (i *Image) LinkNote(link, name string) (text string, ok bool) {
-	text, ok = i.Configs(noteResource(link, name))[noteKey]
-	return text, ok
-}
-
-// LinkNotes returns a link's notes whose names start with prefix, keyed by the name without the prefix.
-func (i *Image) LinkNotes(link, prefix string) map[string]string {
-	notes, whole := map[string]string{}, link+"/"+prefix
-	for name, row := range i.rowsOf(resourceLinkNote) {
-		if rest, found := strings.CutPrefix(name, whole); found {
-			notes[rest] = row.texts[noteKey]
-		}
-	}
-	return notes
-}
-
-// BrokerNote returns the name of the note with which a broker confirms that it supports links.
-func BrokerNote(broker int32) string { return "broker/" + strconv.Itoa(int(broker)) }
-
 // checkNotMirror returns the error for a change to a mirror topic, or nil for any other topic.
 func (i *Image) checkNotMirror(topic string) *APIError {
 	if state, link := i.MirrorState(topic); state.IsMirror() {
@@ -268,10 +244,6 @@ func (i *Image) checkNotMirror(topic string) *APIError {
 func ReadOnlyMirrorError(topic, link string) *APIError {
 	return NewAPIError(kerr.PolicyViolation, "Topic %s is a read-only mirror of cluster link %s. "+
 		"To make it writable, run 'kbroker follow promote %s --topic %s'.", topic, link, link, topic)
-}
-
-func noteResource(link, name string) ConfigResource {
-	return resourceLinkNote.named(link + "/" + name)
 }
 
 func (f MirrorTopic) records(topic string) []Record {

@@ -15,7 +15,7 @@ const (
 	maxLinks = 32
 	// maxLinkBytes limits the encoded size of a link, whose properties may include certificates.
 	maxLinkBytes = 256 << 10
-	// maxLinkNotes limits the total number of notes (see Image.LinkNote). A link stores a few notes for each ACL, quota,
+	// maxLinkNotes limits the total number of notes (see link_notes.go). A link stores a few notes for each ACL, quota,
 	// group and topic that it mirrors.
 	maxLinkNotes = 500_000
 )
@@ -77,7 +77,7 @@ func (op RemoveLink) Decide(img *Image, _ Env) (Decision, error) {
 	return d, nil
 }
 
-// SetLinkNotes writes notes of a link (see Image.LinkNote). An empty value removes a note. The operation has no result.
+// SetLinkNotes writes notes of a link (see LinkChange). An empty value removes a note. The operation has no result.
 type SetLinkNotes struct {
 	Link  string
 	Notes map[string]string
@@ -149,7 +149,7 @@ func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 	}
 	// Every unfenced broker must support cluster links. Fenced brokers are checked when they register again.
 	for _, b := range img.Brokers() {
-		if _, knows := img.LinkNote(op.Link, BrokerNote(b.ID)); !knows && !b.Fenced {
+		if !img.LinkState(op.Link).IsConfirmedBy(b.ID) && !b.Fenced {
 			return Decision{}, NewAPIError(kerr.UnsupportedVersion,
 				"broker %d has not confirmed that it supports cluster links; "+
 					"if it runs an older version, upgrade it", b.ID)

@@ -22,7 +22,7 @@ const (
 	resourceBackup         resourceType = -12 // last_backup.go
 	resourceLinks          resourceType = -16 // links.go
 	resourceMirrorTopic    resourceType = -17 // links.go
-	resourceLinkNote       resourceType = -18 // links.go
+	resourceLinkNote       resourceType = -18 // link_notes.go
 	resourceTieredStorage  resourceType = -19 // ops_remote.go
 	resourceUncleanEpochs  resourceType = -24 // unclean_epochs.go
 	resourceUnfencedEpochs resourceType = -30 // unfenced_epochs.go
@@ -38,6 +38,10 @@ var tables = []anyTable{
 	expectedTopicTable, aclTable, scramTable, quotaTable, tokenTimeTable, controllerTable, voterPinTable,
 	decommissionedTable, backupTable, linkTable, mirrorStateTable, mirrorDetailsTable, tieringNodeTable,
 	uncleanEpochTable, abandonedTable, uncomparedTable, unfencedEpochTable, dataDirsTable, lossTable, wantedReplicasTable,
+
+	// Notes of links.
+	sourceGroupTable, baselineTable, waveTable, promotedTopicTable, sourceBrokersTable, mirrorTombstonesTable, drainTable,
+	movedProducerTable, recoveredTable, recoveryLockTable,
 }
 
 // named returns one of the type's resources.

@@ -336,7 +336,7 @@ func printLink(out io.Writer, s clusterlink.Status) error {
 		line("GROUP", "STATE", "NOTE")
 	}
 	for _, g := range s.Groups {
-		line(g.Name, g.State, cmp.Or(g.Detail, "-"))
+		line(g.Name, string(g.State), cmp.Or(g.Detail, "-"))
 	}
 	if len(s.Accepted) > 0 {
 		line()

@@ -150,7 +150,7 @@ func (l *link) syncACLs(ctx context.Context) error {
 			})] = "copied"
 		}
 	}
-	return l.reconcile(ctx, aclNote, wanted, func(changes map[string]string) (rejected map[string]error, err error) {
+	return l.reconcile(ctx, metadata.CopiedACLs, wanted, func(changes map[string]string) (map[string]error, error) {
 		var create metadata.CreateACLs
 		var remove metadata.DeleteACLs
 		var created [][]string
@@ -199,7 +199,7 @@ func (l *link) syncQuotas(ctx context.Context) error {
 			wanted[asJSON(quota{entity, v.Key})] = asJSON(v.Value)
 		}
 	}
-	return l.reconcile(ctx, quotaNote, wanted, func(changes map[string]string) (map[string]error, error) {
+	return l.reconcile(ctx, metadata.CopiedQuotas, wanted, func(changes map[string]string) (map[string]error, error) {
 		var op metadata.AlterClientQuotas
 		var keys [][]string
 		at := map[string]int{}
@@ -244,18 +244,20 @@ func (l *link) doEach(ctx context.Context, op metadata.Operation, keys [][]strin
 	return rejected, nil
 }
 
-// reconcile compares the source's entries (wanted) with the link's notes (see notes.go), which record the entries that
-// were already copied. It passes the entries that differ to the apply callback, and then updates the notes. An entry
-// that is passed with an empty value must be deleted.
-func (l *link) reconcile(ctx context.Context, prefix string, wanted map[string]string,
+// maxEntriesPerWrite limits the number of ACLs or quotas in one metadata change.
+const maxEntriesPerWrite = 1000
+
+// reconcile compares the source's entries (wanted) with those that were already copied. It passes the entries that
+// differ to the apply callback, and then records them. An entry that is passed with an empty value must be deleted.
+func (l *link) reconcile(ctx context.Context, kind metadata.CopiedKind, wanted map[string]string,
 	apply func(changes map[string]string) (rejected map[string]error, err error)) (first error) {
-	copied := l.Node.Image().LinkNotes(l.Name, prefix)
+	copied := l.state().Copied(kind)
 	all := maps.Clone(copied)
 	maps.Copy(all, wanted)
 	changed := slices.DeleteFunc(slices.Sorted(maps.Keys(all)),
 		func(key string) bool { return copied[key] == wanted[key] })
-	for some := range slices.Chunk(changed, maxNotesPerWrite) {
-		changes, notes := map[string]string{}, map[string]string{}
+	for some := range slices.Chunk(changed, maxEntriesPerWrite) {
+		changes, applied := map[string]string{}, map[string]string{}
 		for _, key := range some {
 			changes[key] = wanted[key]
 		}
@@ -265,12 +267,12 @@ func (l *link) reconcile(ctx context.Context, prefix string, wanted map[string]s
 		}
 		for _, key := range some {
 			if rejected[key] == nil {
-				notes[prefix+key] = changes[key]
+				applied[key] = changes[key]
 			} else if first == nil {
 				first = fmt.Errorf("%s %w: %s", key, errRejected, rejected[key].Error())
 			}
 		}
-		if err := l.writeNotes(ctx, notes); err != nil {
+		if err := l.change(ctx, l.state().RecordCopied(kind, applied)); err != nil {
 			return err
 		}
 	}
@@ -300,5 +302,5 @@ func (l *link) syncUsers(ctx context.Context) error {
 		}
 	}
 	slices.Sort(missing)
-	return l.writeNotes(ctx, map[string]string{usersNote: nameList(missing)})
+	return l.change(ctx, l.state().SetReport(metadata.ReportUsers, "", nameList(missing)))
 }

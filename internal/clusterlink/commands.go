@@ -39,7 +39,7 @@ func (s *Service) checkSource(ctx context.Context, l metadata.Link) error {
 	if isSelf(img, l.Name, m) {
 		return errSelf
 	}
-	mirrors := topicsIn(img, l.Name, metadata.Following)
+	mirrors := img.LinkState(l.Name).TopicsIn(metadata.Following)
 	if len(mirrors) == 0 || sameAddresses ||
 		slices.ContainsFunc(mirrors, func(name string) bool {
 			f, _ := img.MirrorTopic(name)
@@ -183,9 +183,7 @@ func (s *Service) modify(ctx context.Context, name string,
 		}
 		l, err := change(old)
 		if img := s.Node.Image(); err == nil && copiesGroups(img, l) && !copiesGroups(img, old) {
-			changed := s.newLink(ctx, l)
-			err = changed.uncheckGroups(ctx)
-			changed.stop()
+			err = s.changeLink(ctx, name, img.LinkState(name).UncheckGroups())
 		}
 		if err != nil {
 			return l, err
@@ -207,7 +205,7 @@ func (s *Service) Update(ctx context.Context, name string, u Update) error {
 		if err != nil || reflect.DeepEqual(l, old) {
 			return l, err
 		}
-		if len(topicsIn(s.Node.Image(), name, metadata.Promoting, metadata.Sealed)) > 0 {
+		if len(s.Node.Image().LinkState(name).TopicsIn(metadata.Promoting, metadata.Sealed)) > 0 {
 			return l, invalid("link %s cannot be updated while a promotion is in progress", name)
 		}
 
@@ -234,8 +232,7 @@ func (s *Service) Update(ctx context.Context, name string, u Update) error {
 		}
 
 		// Clear the results of the latest sync, which don't apply to the new settings.
-		_, err = s.do(ctx, metadata.SetLinkNotes{Link: name, Notes: replaceNotes(s.Node.Image(), name, partNote, nil)})
-		return l, err
+		return l, s.changeLink(ctx, name, s.Node.Image().LinkState(name).ForgetSyncs())
 	})
 	if err == nil && !l.Paused {
 		s.awaitFirstSync(ctx, l)
@@ -267,10 +264,13 @@ func (s *Service) Resume(ctx context.Context, name string) error {
 	l := s.newLink(ctx, spec)
 	defer l.stop()
 
-	startsOver := !hasTopics(s.Node.Image(), name)
+	state := l.state()
+	startsOver := !hasTopics(state)
 	if startsOver {
-		if err := l.startOver(ctx); err != nil {
-			return err
+		for _, step := range state.StartOver(schemasTopic) {
+			if err := l.change(ctx, step); err != nil {
+				return err
+			}
 		}
 	}
 	if err := s.retryTopics(ctx, name); err != nil {
@@ -285,19 +285,16 @@ func (s *Service) Resume(ctx context.Context, name string) error {
 // retryTopics retries a link's stopped topics. Partitions that may be missing tombstones, because the source removed
 // them before they were mirrored, are copied again.
 func (s *Service) retryTopics(ctx context.Context, name string) error {
-	img, notes := s.Node.Image(), map[string]string{}
-	for partition := range img.LinkNotes(name, tombstonesNote) {
-		notes[tombstonesNote+partition] = recopyText
-	}
-	if _, err := s.do(ctx, metadata.SetLinkNotes{Link: name, Notes: notes}); err != nil {
+	img := s.Node.Image()
+	state := img.LinkState(name)
+	if err := s.changeLink(ctx, name, state.RequestRecopies()); err != nil {
 		return err
 	}
-	retried := slices.DeleteFunc(topicsIn(img, name, metadata.Stopped), func(topic string) bool {
+	retried := slices.DeleteFunc(state.TopicsIn(metadata.Stopped), func(topic string) bool {
 		f, _ := img.MirrorTopic(topic)
 		return f.Reason == reasonDeselected
 	})
-	_, err := s.do(ctx, metadata.MoveFollowed{Link: name, Topics: withReason(retried, ""),
-		From: []metadata.MirrorState{metadata.Stopped}, To: metadata.Following})
+	_, err := s.do(ctx, state.ResumeTopics(retried...))
 	return err
 }
 
@@ -350,21 +347,16 @@ func (s *Service) promote(ctx context.Context, name string, a Promote) error {
 
 // requestedTopics returns the requested topics that are in one of the given states, sorted by name.
 func (l *link) requestedTopics(a Promote, states ...metadata.MirrorState) []string {
-	return slices.DeleteFunc(topicsIn(l.Node.Image(), l.Name, states...), func(name string) bool {
+	return slices.DeleteFunc(l.state().TopicsIn(states...), func(name string) bool {
 		return len(a.Topics) > 0 && !slices.Contains(a.Topics, name)
 	})
 }
 
 func (l *link) startPromotion(ctx context.Context, a Promote, p metadata.Promotion) (err error) {
-	from := []metadata.MirrorState{metadata.Following}
-	if a.Force {
-		from = append(from, metadata.Stopped, metadata.Promoting)
-	}
 	for range maxModifyAttempts { // a concurrent command may have changed some topics' state
-		topics := l.requestedTopics(a, from...)
+		topics := l.requestedTopics(a, p.StartsFrom()...)
 		p.Topics = len(topics)
-		_, err = l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""), From: from,
-			To: metadata.Promoting, Promotion: p})
+		_, err = l.do(ctx, l.state().BeginPromotion(topics, p))
 		if !errors.Is(err, kerr.InvalidRequest) {
 			break
 		}
@@ -412,7 +404,7 @@ func (l *link) promoteStopped(ctx context.Context, a Promote, p metadata.Promoti
 	acceptsDifferences := p.All && !a.Force && len(differences) > 0
 	if acceptsDifferences || len(stopped) > 0 {
 		// If topics that were still being mirrored were promoted too, their promotion has already recorded the differences.
-		if l.note(acceptedNote+fmt.Sprint(p.BegunMillis)) == "" {
+		if l.state().Report(metadata.ReportAccepted, fmt.Sprint(p.BegunMillis)) == "" {
 			if err := l.recordAccepted(ctx, p.BegunMillis, differences); err != nil {
 				return err
 			}

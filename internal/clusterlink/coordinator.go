@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,11 +24,6 @@ const (
 	partQuotas   = "quotas"
 	partUsers    = "users"
 	partSchemas  = "schemas"
-
-	// partOK is the sync result of a part that is the same in both clusters.
-	partOK = "ok"
-	// notChecked is the prefix of the sync result of a part that was not compared with the source.
-	notChecked = "not checked"
 )
 
 // requiredParts returns the parts that must be ok for a link to be healthy.
@@ -60,7 +54,7 @@ func (l *link) coordinate(ctx context.Context) {
 				backoff, due = 0, time.Now().Add(l.interval())
 				if renew {
 					renewedAt = time.Now()
-					l.expireCommitNotes(ctx)
+					l.expireCommits(ctx)
 				}
 			} else {
 				backoff = nextBackoff(backoff)
@@ -85,19 +79,19 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 		complete = complete && !kerr.IsRetriable(err)
 		l.recordPart(ctx, part, differences, err)
 	}
-	before := l.Node.Image()
+	before := l.state()
 	topics, err := l.syncTopics(ctx)
 	if err != nil {
-		notes := map[string]string{}
+		var changes []metadata.LinkChange
 		for _, part := range requiredParts(l.Node.Image(), l.Link)[1:] {
-			notes[partNote+part] = notChecked + ": the topics could not be synced"
+			changes = append(changes, l.state().SkipSync(part, "the topics could not be synced"))
 		}
 		// UNSUPPORTED_VERSION doesn't mean that the source is unreachable. This cluster's controller returns it until all
 		// brokers have confirmed that they support links.
 		if !errors.Is(err, kerr.UnsupportedVersion) {
-			notes[unreachableNote] = "true"
+			changes = append(changes, l.state().LoseSource())
 		}
-		_ = l.writeNotes(ctx, notes) // if the write fails, the next sync repeats it
+		_ = l.change(ctx, changes...) // if the write fails, the next sync repeats it
 		record(partTopics, nil, err)
 		return false
 	}
@@ -131,24 +125,24 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 
 // recordPart stores the result of syncing a part. If the result is a new problem, it is also logged.
 func (l *link) recordPart(ctx context.Context, part string, differences []string, err error) {
-	result := partOK
+	result := metadata.SyncOK
 	if err != nil {
 		result = describe(err)
 	} else if len(differences) > 0 {
 		result = summary(differences, "; ")
 	}
-	if l.note(partNote+part) == result || ctx.Err() != nil {
+	if l.state().SyncResult(part) == result || ctx.Err() != nil {
 		return
 	}
-	if result != partOK && !errors.Is(err, kerr.UnsupportedVersion) {
+	if result != metadata.SyncOK && !errors.Is(err, kerr.UnsupportedVersion) {
 		l.log.Warn("cluster link could not sync some metadata from the source cluster", "part", part, "reason", result)
 	}
-	_ = l.writeNotes(ctx, map[string]string{partNote + part: result}) // if this fails, the next sync repeats it
+	_ = l.change(ctx, l.state().RecordSync(part, result)) // if this fails, the next sync repeats it
 }
 
 // knownUnreachable reports whether the latest sync failed to reach the source, in which case client requests don't wait
 // for the source.
-func (l *link) knownUnreachable() bool { return !l.Paused && l.note(unreachableNote) != "" }
+func (l *link) knownUnreachable() bool { return !l.Paused && l.state().IsSourceUnreachable() }
 
 var errUnreachable = errors.New("the source is unreachable")
 
@@ -163,17 +157,7 @@ func (s *Service) awaitParts(ctx context.Context, link string, parts func(*metad
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	_ = s.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // after a timeout, the status shows the unsynced parts
-		if result, _ := img.LinkNote(link, partNote+partTopics); strings.Contains(result, kerr.UnsupportedVersion.Message) {
-			return false // keep waiting: not all brokers have confirmed the link yet
-		}
-		_, unreachable := img.LinkNote(link, unreachableNote)
-		for _, part := range parts(img) {
-			result, _ := img.LinkNote(link, partNote+part)
-			checkExpected := strings.HasPrefix(result, notChecked) && !unreachable
-			if result == "" || checkExpected {
-				return false
-			}
-		}
-		return true
+		state := img.LinkState(link)
+		return !state.AwaitsConfirmations(partTopics) && !slices.ContainsFunc(parts(img), state.AwaitsSync)
 	})
 }

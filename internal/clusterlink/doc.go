@@ -3,8 +3,8 @@
 //
 // A link (metadata.Link) specifies a source cluster and selects topics. In this package, "here" and "local" refer to
 // the destination cluster, and a mirror is the local copy of a topic or partition. All durable state is in the cluster
-// metadata: the link, the state of each topic, and notes. Notes are small key-value pairs through which brokers share
-// the link's state (notes.go). The brokers divide the work of a link as follows:
+// metadata: the link's settings, and a metadata.LinkState, which changes only through its named transitions. The
+// brokers divide the work of a link as follows:
 //
 //   - Each broker mirrors the partitions that it leads, with one fetcher per source broker (mirror*.go, fetcher.go).
 //   - If the link has forwarding enabled, each broker also forwards produce requests for those partitions to the source
@@ -13,7 +13,7 @@
 //     ACLs, quotas and schemas (coordinator.go), and runs promotions (promotion.go).
 //
 // What a link does depends on its stage: paused, restored, fully promoted or ending. stages.go has the table, and
-// waves.go decides when a migration is complete.
+// waves.go records when a migration is complete.
 //
 // Two brokers may briefly both act as the coordinator. The coordinator's actions are therefore idempotent, and a
 // topic's state is changed only if it still has the expected value.

@@ -31,7 +31,7 @@ func (s *firstSeen) at(eventMillis int64) time.Time {
 // observe notes the link's promotions in progress, and forgets the finished ones.
 func (s *firstSeen) observe(img *metadata.Image, link string) {
 	current := map[int64]bool{}
-	for _, name := range topicsIn(img, link, metadata.Promoting, metadata.Sealed) {
+	for _, name := range img.LinkState(link).TopicsIn(metadata.Promoting, metadata.Sealed) {
 		topic, _ := img.MirrorTopic(name)
 		current[topic.Promotion.BegunMillis] = true
 		if topic.State == metadata.Sealed {

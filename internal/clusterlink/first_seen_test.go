@@ -40,9 +40,10 @@ func TestDrainReports_have_the_time_of_a_direct_write_on_the_local_clock(t *test
 		l.setFenced(2, true)
 		written := time.Now().Add(-time.Second)
 		l.setNote(brokerPrefix(drainedNote, 1)+fmt.Sprint(p.BegunMillis),
-			asJSON(drainReport{DirectWriteMillis: l.firstSeen.toRequester(p, written)}))
+			asJSON(metadata.DrainReport{DirectWriteMillis: l.firstSeen.toRequester(p, written)}))
 
-		expect.Equal(t, "reports", testkit.Must(l.drainReports(p)), []drainReport{{DirectWriteMillis: written.UnixMilli()}})
+		expect.Equal(t, "reports", testkit.Must(l.drainReports(p)),
+			[]metadata.DrainReport{{DirectWriteMillis: written.UnixMilli()}})
 	})
 }
 

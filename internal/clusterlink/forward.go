@@ -2,10 +2,8 @@ package clusterlink
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,9 +16,6 @@ import (
 )
 
 const (
-	// reasonLocalWrite is the reason that is recorded when a topic of a writable link is promoted because a client
-	// produced to it.
-	reasonLocalWrite = "a client produced to the topic in this cluster, so it is no longer mirrored"
 	// maxHold is how long a promotion may delay the writes of a forwarding link. After that, the writes are rejected, well
 	// before a producer with the default request timeout would give up and resend them.
 	maxHold = 5 * time.Second
@@ -53,7 +48,7 @@ func (s *Service) rejectShadowingTopic(topic string) error {
 		if !l.Link.Forward {
 			continue
 		}
-		reason := l.note(rejectedNote + topic)
+		reason := l.state().Rejection(topic)
 		if reason != "" && reason != reasonSameTopic && l.runs(dependOnSource) {
 			return metadata.NewAPIError(kerr.PolicyViolation,
 				"Link %s cannot forward writes to topic %s, because a local topic "+
@@ -66,7 +61,7 @@ func (s *Service) rejectShadowingTopic(topic string) error {
 
 // promoteOnWrite promotes a topic of a writable link because a client has produced to it.
 func (l *link) promoteOnWrite(ctx context.Context, topic string, state metadata.MirrorState) {
-	if !state.InPromotion() && l.detach(ctx, []string{topic}, reasonLocalWrite) == nil {
+	if !state.InPromotion() && l.detach(ctx, []string{topic}, metadata.PromotedByWrite) == nil {
 		l.log.Warn("stopped mirroring a topic because a client produced to it in this cluster", "topic", topic)
 	}
 	l.awaitWritable(ctx, topic)
@@ -159,27 +154,27 @@ func (l *link) prepareBatch(b *forwardedBatch, records []byte) (address string, 
 }
 
 // reportDrained updates the notes in which this broker tells the coordinator that it has no forwarded writes in flight
-// for a promotion's topics (see drainReport).
+// for a promotion's topics (see metadata.DrainReport).
 func (l *link) reportDrained(ctx context.Context) {
 	for {
 		changed, img := l.changed.Wait(), l.Node.Image()
-		wait, reports := l.interval(), map[string]string{}
+		wait, reports := l.interval(), map[int64]metadata.DrainReport{}
 		for p, topics := range promotionsOf(img, l.Name) {
 			wait = promotionInterval
 			// No new write to these topics can start: enqueue checks the topic's state and counts the batch under one lock.
 			if l.Link.Forward && !p.Force && l.forwarder.idle(topics) {
-				reports[strconv.FormatInt(p.BegunMillis, 10)] = asJSON(l.drainReportOf(p, topics))
+				reports[p.BegunMillis] = l.drainReportOf(p, topics)
 			}
 		}
 		// If the write fails, the next iteration repeats it.
-		_ = l.writeNotes(ctx, replaceNotes(img, l.Name, l.ownNote(drainedNote), reports))
+		_ = l.change(ctx, img.LinkState(l.Name).Drain(l.Node.NodeID(), reports))
 		if !wake.SleepOr(ctx, wait, changed) {
 			return
 		}
 	}
 }
 
-func (l *link) drainReportOf(p metadata.Promotion, topics []string) (r drainReport) {
+func (l *link) drainReportOf(p metadata.Promotion, topics []string) (r metadata.DrainReport) {
 	for _, m := range l.mirrors.shared.Load().mirrors {
 		if _, found := slices.BinarySearch(topics, m.tp.Topic); found {
 			// Read the offset before directWriteAt, so that the reported time accounts for all records below this offset.
@@ -193,14 +188,13 @@ func (l *link) drainReportOf(p metadata.Promotion, topics []string) (r drainRepo
 // drainReports returns the brokers' reports for a promotion, or an error if any broker has not reported yet. Brokers of
 // older versions write no reports. None are needed from them, because they acknowledge a forwarded batch only after it
 // has been mirrored from the source.
-func (l *link) drainReports(p metadata.Promotion) (reports []drainReport, err error) {
+func (l *link) drainReports(p metadata.Promotion) (reports []metadata.DrainReport, err error) {
 	for _, b := range l.Node.Image().Brokers() {
-		if !l.Link.Forward || b.Fenced || l.note(metadata.BrokerNote(b.ID)) != confirmedWithDrain {
+		if !l.Link.Forward || b.Fenced || !l.state().ReportsDrains(b.ID) {
 			continue
 		}
-		var r drainReport
-		text := l.note(brokerPrefix(drainedNote, b.ID) + strconv.FormatInt(p.BegunMillis, 10))
-		if json.Unmarshal([]byte(text), &r) != nil {
+		r, reported := l.state().DrainReport(b.ID, p)
+		if !reported {
 			return nil, fmt.Errorf("broker %d is still forwarding writes to the source", b.ID)
 		}
 		r.DirectWriteMillis = l.firstSeen.toLocal(p, r.DirectWriteMillis).UnixMilli()

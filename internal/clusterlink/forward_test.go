@@ -216,6 +216,6 @@ func TestWritable_link_forks_a_topic_at_the_first_write(t *testing.T) {
 		w.source.write("orders", 0, "c", "d")
 		w.settle()
 		w.wantStatus(true, "orders promoted null a client produced to")
-		w.want(isFullyPromoted(w.Image(), "prod"), "false")
+		w.want(w.Image().LinkState("prod").IsFullyPromoted(), "false")
 	})
 }

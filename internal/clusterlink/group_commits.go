@@ -40,26 +40,21 @@ func (s *Service) BeforeCommit(ctx context.Context, group, topic string) error {
 	return l.recordCommit(ctx, strings.Clone(group))
 }
 
-// hasMoved reports whether the link has recorded that the group was used in this cluster.
-func (l *link) hasMoved(group string) bool {
-	return l.note(joinedNote+group) != "" || l.note(committedNote+group) != ""
-}
-
 // mayMove reports whether a group hasn't moved yet, and may exist at the source.
 func (l *link) mayMove(group string) bool {
-	return !l.hasMoved(group) && (l.moves.presenceOf(group) == notLookedUp || l.isKnown(group))
+	return !l.state().HasMoved(group) && (l.moves.presenceOf(group) == notLookedUp || l.state().KnowsGroup(group))
 }
 
-// recordCommit writes the committedNote of a group that the source has. Without the source, the baseline is what the
-// group has here.
+// recordCommit records the move of a group that the source has. Without the source, the baseline is what the group has
+// here.
 func (l *link) recordCommit(ctx context.Context, group string) error {
 	ctx, cancel := context.WithTimeout(ctx, recordingTimeout)
 	defer cancel()
-	b, err := baseline{}, errUnreachable
+	b, err := metadata.Baseline{}, errUnreachable
 	if l.copiesGroups() && !l.knownUnreachable() {
 		b, err = l.sourceBaseline(ctx, group)
 	}
-	if len(b) == 0 && !l.isKnown(group) {
+	if len(b) == 0 && !l.state().KnowsGroup(group) {
 		l.moves.setPresence(group, noOffsetsAtSource)
 		return nil
 	}
@@ -69,14 +64,14 @@ func (l *link) recordCommit(ctx context.Context, group string) error {
 	if err != nil {
 		return err
 	}
-	err = l.swapNote(ctx, committedNote+group, "", asJSON(b))
-	if errors.Is(err, kerr.InvalidUpdateVersion) { // a concurrent commit has written it
+	err = l.change(ctx, l.state().CommitGroup(group, b))
+	if errors.Is(err, kerr.InvalidUpdateVersion) { // a concurrent commit has recorded it
 		return nil
 	}
 	return err
 }
 
-func (l *link) sourceBaseline(ctx context.Context, group string) (baseline, error) {
+func (l *link) sourceBaseline(ctx context.Context, group string) (metadata.Baseline, error) {
 	ctx, cancel := context.WithTimeout(ctx, baselineTimeout)
 	defer cancel()
 	all := l.sourceOffsets(ctx, []string{group}, l.Node.Image().MirrorTopics(l.Name), false)
@@ -89,9 +84,9 @@ func (l *link) sourceBaseline(ctx context.Context, group string) (baseline, erro
 	return g.currentBaseline(), g.err
 }
 
-func (l *link) localBaseline(ctx context.Context, group string) (baseline, error) {
+func (l *link) localBaseline(ctx context.Context, group string) (metadata.Baseline, error) {
 	_, offsets, err := l.localOffsets(ctx, group)
-	img, sums := l.Node.Image(), baseline{}
+	img, sums := l.Node.Image(), metadata.Baseline{}
 	for tp, o := range offsets {
 		if _, owner := img.MirrorState(tp.Topic); owner == l.Name {
 			sums[tp.Topic] += o.offset
@@ -100,20 +95,21 @@ func (l *link) localBaseline(ctx context.Context, group string) (baseline, error
 	return sums, err
 }
 
-// expireCommitNotes removes the committedNote of each group that has offsets in neither cluster, so that short-lived
-// groups don't fill the metadata. A note that it fails to remove is left for the next call.
-func (l *link) expireCommitNotes(ctx context.Context) {
-	img, expired := l.Node.Image(), map[string]string{}
-	if img.Topic(metadata.ConsumerOffsetsTopic) == nil {
+// expireCommits forgets the commit of each group that has offsets in neither cluster, so that short-lived groups don't
+// fill the metadata. After a failure, the next call tries again.
+func (l *link) expireCommits(ctx context.Context) {
+	if l.Node.Image().Topic(metadata.ConsumerOffsetsTopic) == nil {
 		return
 	}
-	for group := range img.LinkNotes(l.Name, committedNote) {
-		if l.isKnown(group) {
+	var expired []metadata.LinkChange
+	for _, group := range l.state().CommittedGroups() {
+		state := l.state()
+		if state.KnowsGroup(group) {
 			continue
 		}
 		if sums, err := l.localBaseline(ctx, group); err == nil && len(sums) == 0 {
-			expired[committedNote+group] = ""
+			expired = append(expired, state.ExpireCommit(group))
 		}
 	}
-	_ = l.writeNotes(ctx, expired)
+	_ = l.change(ctx, expired...)
 }

@@ -129,7 +129,7 @@ func TestExpireCommitNotes_keeps_those_of_groups_with_offsets(t *testing.T) {
 		l.w.group("here").offsets[ordersZero] = 0
 		l.setNote(groupStateNote+"there", groupMoved)
 		remaining := func() []string {
-			l.expireCommitNotes(t.Context())
+			l.expireCommits(t.Context())
 			return mapkeys.Sorted(l.w.Image().LinkNotes("prod", committedNote))
 		}
 		l.fromCluster = failingRequests(kmsg.OffsetFetch, errRefused)

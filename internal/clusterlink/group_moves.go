@@ -85,10 +85,10 @@ func (s *Service) HoldsJoin(group string) (holds bool) {
 
 func (l *link) holdsJoin(group string) bool {
 	m := &l.moves
-	if l.note(joinedNote+group) != "" { // the group has already moved
+	if l.state().HasJoined(group) {
 		return false
 	}
-	if m.presenceOf(group) == notAtSource && !l.isKnown(group) {
+	if m.presenceOf(group) == notAtSource && !l.state().KnowsGroup(group) {
 		return false
 	}
 
@@ -111,7 +111,7 @@ func (l *link) holdsJoin(group string) bool {
 
 // moveGroup returns once members may join the group in this cluster, or once they have stopped trying to join.
 func (l *link) moveGroup(ctx context.Context, group string) {
-	m, waiting := &l.moves, l.ownNote(waitingNote)+group
+	m, waiting := &l.moves, metadata.ReportWaiting.Of(l.Node.NodeID())
 	changelogs := changelogEnds{}
 	for {
 		reason := l.tryMove(ctx, group, changelogs)
@@ -121,7 +121,8 @@ func (l *link) moveGroup(ctx context.Context, group string) {
 		if reason == "" || abandoned {
 			break
 		}
-		if l.note(waiting) != reason && l.writeNotes(ctx, map[string]string{waiting: reason}) == nil {
+		state := l.state()
+		if state.Report(waiting, group) != reason && l.change(ctx, state.SetReport(waiting, group, reason)) == nil {
 			l.log.Info("delaying a consumer's join until its group can be migrated from the source cluster",
 				"group", group, "reason", reason)
 		}
@@ -129,8 +130,8 @@ func (l *link) moveGroup(ctx context.Context, group string) {
 			return
 		}
 	}
-	// A failed write is harmless, because the status ignores this note once the group has joined.
-	_ = l.writeNotes(ctx, map[string]string{waiting: ""})
+	// A failed write is harmless, because the status ignores this report once the group has joined.
+	_ = l.change(ctx, l.state().SetReport(waiting, group, ""))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.joining, group)
@@ -165,14 +166,14 @@ func (l *link) tryMove(ctx context.Context, group string, changelogs changelogEn
 		l.moves.setPresence(group, notAtSource)
 		return ""
 	}
-	text := "moved"
+	var b metadata.Baseline // unknown without the source
 	if g.err == nil {
-		text = asJSON(g.currentBaseline())
+		b = g.currentBaseline()
 	}
-	if err := l.swapNote(ctx, joinedNote+group, "", text); err != nil && !errors.Is(err, kerr.InvalidUpdateVersion) {
+	if err := l.change(ctx, l.state().JoinGroup(group, b)); err != nil && !errors.Is(err, kerr.InvalidUpdateVersion) {
 		return err.Error()
 	}
-	if g.state.isProblem() {
+	if g.state.State.IsProblem() {
 		l.log.Warn("a group has moved to this cluster, but doesn't continue at the source's offsets", "group", group,
 			"reason", g.state.Detail)
 	}
@@ -186,7 +187,7 @@ func (l *link) moveViewOf(group string, g *copiedGroup) moveView {
 	mayExist := responded && !isAuthError(g.err)
 	return moveView{
 		err:      g.err,
-		known:    l.isKnown(group) || len(g.source) > 0 || mayExist,
+		known:    l.state().KnowsGroup(group) || len(g.source) > 0 || mayExist,
 		finished: g.err != nil && !l.runs(dependOnSource),
 		behind:   g.behind(),
 	}

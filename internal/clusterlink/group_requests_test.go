@@ -162,11 +162,13 @@ func TestSyncGroups_ReportsWhatItCannotSee(t *testing.T) {
 		expect.ErrorIs(t, "the local offsets are unknown", err, errOmitted)
 
 		l.setNote(groupStateNote+"old", groupSynced)
-		expect.Equal(t, "an incomplete sync", []bool{l.syncAll(t.Context(), false), l.isKnown("old")}, []bool{true, true})
+		expect.Equal(t, "an incomplete sync", []bool{l.syncAll(t.Context(), false), l.state().KnowsGroup("old")},
+			[]bool{true, true})
 		l.fromCluster = failingRequests(kmsg.OffsetFetch, kerr.NotCoordinator)
 		expect.Equal(t, "one to repeat soon", l.syncAll(t.Context(), false), false)
 		l.fromCluster = nil
-		expect.Equal(t, "a complete one", []bool{l.syncAll(t.Context(), false), l.isKnown("old")}, []bool{true, false})
+		expect.Equal(t, "a complete one", []bool{l.syncAll(t.Context(), false), l.state().KnowsGroup("old")},
+			[]bool{true, false})
 	})
 }
 

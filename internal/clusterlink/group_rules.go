@@ -4,32 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/mapkeys"
-)
-
-// The states of a source's consumer group, as shown in the link's status.
-const (
-	// groupSynced: the group has the same offsets in both clusters.
-	groupSynced = "synced"
-	// groupBehind: the group's committed offsets at the source are beyond the mirror's end offset.
-	groupBehind = "behind"
-	// groupWaiting: a member is waiting to join the group in this cluster.
-	groupWaiting = "waiting"
-	// groupMoved: the group has consumers in this cluster, so its offsets are no longer copied.
-	groupMoved = "moved"
-	// groupNotChecked: the group hasn't moved, but clients may have used it here without the link's knowledge.
-	groupNotChecked = notChecked
-
-	// groupUnread: the group still has to consume records that were not mirrored, because they are older than --since.
-	groupUnread = "unread"
-	// groupAhead: the group hasn't moved, and has a higher offset here than at the source, which the link may not lower.
-	groupAhead = "ahead"
-	// groupConflict: the group has made progress at the source since its consumers started to use this cluster.
-	groupConflict = "conflict"
-	// groupNotCopied: the group has offsets that cannot be copied.
-	groupNotCopied = "not copied"
 )
 
 // inUseDetail describes a group for which groupView.inUse is set.
@@ -40,34 +17,16 @@ type GroupStatus struct {
 	Name string `json:"name"`
 	// State is synced, behind, waiting, moved or "not checked"; or, for a group that needs attention, unread, ahead,
 	// conflict or "not copied".
-	State  string `json:"state"`
-	Detail string `json:"detail,omitempty"`
-}
-
-// isProblem reports whether the group's consumers would skip or reprocess records in this cluster.
-func (g GroupStatus) isProblem() bool {
-	return g.State == groupUnread || g.State == groupAhead || g.State == groupConflict || g.State == groupNotCopied
-}
-
-// holdsCopies reports whether the group's offsets here are known to be the link's copies. Only such offsets may be
-// lowered or deleted.
-func (g GroupStatus) holdsCopies() bool { return g.State == groupSynced || g.State == groupBehind }
-
-// parseGroupStatus is the inverse of GroupStatus.String.
-func parseGroupStatus(note string) (g GroupStatus) {
-	g.State, g.Detail, _ = strings.Cut(note, ": ")
-	return g
+	State  metadata.GroupState `json:"state"`
+	Detail string              `json:"detail,omitempty"`
 }
 
 // aheadStatus describes an offset here that would make the group skip records. atSource describes the source's.
 func aheadStatus(tp partition, local int64, atSource string) GroupStatus {
-	return GroupStatus{State: groupAhead, Detail: fmt.Sprintf("the committed offset for %v is %d here and %s at the "+
-		"source. Delete the group here to get the source's offsets, or reset it here to those that it should have", tp,
-		local, atSource)}
+	return GroupStatus{State: metadata.GroupAhead, Detail: fmt.Sprintf("the committed offset for %v is %d here and %s "+
+		"at the source. Delete the group here to get the source's offsets, or reset it here to those that it should have",
+		tp, local, atSource)}
 }
-
-// String formats the status as it is stored in a groupStateNote.
-func (g GroupStatus) String() string { return strings.TrimSuffix(g.State+": "+g.Detail, ": ") }
 
 // committed is a group's committed offset for a partition.
 type committed struct {
@@ -85,10 +44,6 @@ type mirroredRange struct {
 	sealed bool
 }
 
-// baseline holds, for each topic, the sum of a group's offsets at the time when the group moved. A higher sum at the
-// source means that the group has consumed more records there.
-type baseline map[string]int64
-
 // groupView is a group's state in both clusters.
 type groupView struct {
 	source, local groupOffsets
@@ -96,7 +51,7 @@ type groupView struct {
 	ranges map[partition]mirroredRange
 	// moved is set once the group has been used in this cluster. baseline is nil if an older version recorded the move.
 	moved    bool
-	baseline baseline
+	baseline metadata.Baseline
 	// foreign is set if a client may have committed the local offsets, although the group hasn't moved.
 	foreign bool
 	// inUse is set if the group hasn't moved, but has members here, so that its offsets can't be committed.
@@ -105,8 +60,8 @@ type groupView struct {
 
 // currentBaseline returns the baseline that the group would have if it moved now: for each topic, the sum of the
 // source's committed offsets, each capped at the mirror's end offset.
-func (v groupView) currentBaseline() baseline {
-	sums := baseline{}
+func (v groupView) currentBaseline() metadata.Baseline {
+	sums := metadata.Baseline{}
 	for tp, o := range v.source {
 		if r, ok := v.ranges[tp]; ok {
 			sums[tp.Topic] += min(o.offset, r.end)
@@ -202,7 +157,7 @@ func (v groupView) behind() bool {
 // status returns the state that the group will have once the result of offsetsToCommit has been committed.
 func (v groupView) status() GroupStatus {
 	var ahead GroupStatus
-	sums := baseline{}
+	sums := metadata.Baseline{}
 	for _, tp := range sortedPartitions(v.source) {
 		r, ok := v.ranges[tp]
 		if !ok {
@@ -210,8 +165,8 @@ func (v groupView) status() GroupStatus {
 		}
 		offset := v.source[tp].offset
 		if next := max(offset, r.sourceStart); next < r.start {
-			return GroupStatus{State: groupUnread, Detail: fmt.Sprintf("the group has not read offsets %d to %d of %v, which "+
-				"are older than --since and were not mirrored", next, r.start-1, tp)}
+			return GroupStatus{State: metadata.GroupUnread, Detail: fmt.Sprintf("the group has not read offsets %d to %d "+
+				"of %v, which are older than --since and were not mirrored", next, r.start-1, tp)}
 		}
 		if local := v.local[tp].offset; local > offset && !v.isRewound(tp) && ahead.State == "" {
 			ahead = aheadStatus(tp, local, strconv.FormatInt(offset, 10))
@@ -228,30 +183,32 @@ func (v groupView) status() GroupStatus {
 	}
 	switch {
 	case v.moved:
-		return v.baseline.compare(sums)
+		return movedStatus(v.baseline, sums)
 	case ahead.State != "":
 		return ahead
 	case v.inUse && len(v.offsetsToCommit(false)) > 0:
-		return GroupStatus{State: groupConflict, Detail: "the group has consumed further at the source, and " + inUseDetail}
+		return GroupStatus{State: metadata.GroupConflict,
+			Detail: "the group has consumed further at the source, and " + inUseDetail}
 	case v.inUse:
-		return GroupStatus{State: groupNotChecked, Detail: inUseDetail}
+		return GroupStatus{State: metadata.GroupNotChecked, Detail: inUseDetail}
 	case v.behind():
-		return GroupStatus{State: groupBehind, Detail: "the mirror has not caught up to the group's committed offsets yet"}
+		return GroupStatus{State: metadata.GroupBehind,
+			Detail: "the mirror has not caught up to the group's committed offsets yet"}
 	}
-	return GroupStatus{State: groupSynced}
+	return GroupStatus{State: metadata.GroupSynced}
 }
 
-// compare returns the state of a moved group, given the current per-topic sums of its offsets at the source.
-func (b baseline) compare(sums baseline) GroupStatus {
+// movedStatus returns the state of a moved group, given the current per-topic sums of its offsets at the source.
+func movedStatus(b, sums metadata.Baseline) GroupStatus {
 	repeated := int64(0)
 	for topic, sum := range sums {
 		repeated += max(sum-b[topic], 0)
 	}
 	if b == nil || repeated == 0 {
-		return GroupStatus{State: groupMoved}
+		return GroupStatus{State: metadata.GroupMoved}
 	}
-	return GroupStatus{State: groupConflict, Detail: fmt.Sprintf("the group has moved to this cluster, but has since "+
-		"consumed %d offsets at the source, so records may be processed twice", repeated)}
+	return GroupStatus{State: metadata.GroupConflict, Detail: fmt.Sprintf("the group has moved to this cluster, but "+
+		"has since consumed %d offsets at the source, so records may be processed twice", repeated)}
 }
 
 // moveView holds the inputs for deciding whether a consumer may start reading in this cluster.

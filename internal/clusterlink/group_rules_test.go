@@ -2,6 +2,8 @@ package clusterlink
 
 import (
 	"testing"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
 func TestGroupView_CommitsAndStateAtEachBoundary(t *testing.T) {
@@ -11,9 +13,9 @@ func TestGroupView_CommitsAndStateAtEachBoundary(t *testing.T) {
 		r             mirroredRange
 		source, local int64
 		renew         bool
-		baseline      baseline
+		baseline      metadata.Baseline
 		commit        int64
-		state         string
+		state         metadata.GroupState
 	}{
 		"at the mirror's start":         {open, 4, none, false, nil, 4, groupSynced},
 		"before the mirror's start":     {open, 3, none, false, nil, 3, groupUnread},
@@ -26,9 +28,9 @@ func TestGroupView_CommitsAndStateAtEachBoundary(t *testing.T) {
 		"rewound at the source":         {open, 6, 7, false, nil, 6, groupSynced},
 		"rewound after the promotion":   {sealed, 6, 7, true, nil, none, groupAhead},
 		"beyond a truncated mirror":     {open, 9, 9, true, nil, none, groupBehind},
-		"moved":                         {open, 6, 7, true, baseline{"t": 6}, none, groupMoved},
-		"moved, and used at the source": {open, 7, 6, true, baseline{"t": 6}, none, groupConflict},
-		"moved, and late records read":  {sealed, 9, 8, true, baseline{"t": 8}, none, groupMoved},
+		"moved":                         {open, 6, 7, true, metadata.Baseline{"t": 6}, none, groupMoved},
+		"moved, and used at the source": {open, 7, 6, true, metadata.Baseline{"t": 6}, none, groupConflict},
+		"moved, and late records read":  {sealed, 9, 8, true, metadata.Baseline{"t": 8}, none, groupMoved},
 	} {
 		tp, stopped := partition{Topic: "t"}, partition{Topic: "stopped"}
 		v := groupView{source: groupOffsets{tp: {offset: c.source}, stopped: {offset: 99}}, local: groupOffsets{},
@@ -41,7 +43,7 @@ func TestGroupView_CommitsAndStateAtEachBoundary(t *testing.T) {
 			t.Errorf("%s: it commits %v, want %d", name, commits, c.commit)
 		}
 		problem := c.state == groupUnread || c.state == groupAhead || c.state == groupConflict
-		if got := v.status(); got.State != c.state || got.isProblem() != problem {
+		if got := v.status(); got.State != c.state || got.State.IsProblem() != problem {
 			t.Errorf("%s: the group is %s, want %s", name, got, c.state)
 		}
 		if got := v.currentBaseline(); len(got) != 1 || got["t"] != min(c.source, c.r.end) {

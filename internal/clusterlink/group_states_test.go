@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -108,8 +109,9 @@ func TestGroup_that_the_source_has_deleted_loses_its_copy_only_on_evidence(t *te
 	const deleted, kept = "map[]", "map[orders-0:2]"
 	type offsetFetch = kmsg.OffsetFetchResponse
 	for name, c := range map[string]struct {
-		prepare        func(l *scriptedLink)
-		offsets, state string
+		prepare func(l *scriptedLink)
+		offsets string
+		state   metadata.GroupState
 	}{
 		"a copy":      {func(*scriptedLink) {}, deleted, ""},
 		"behind":      {func(l *scriptedLink) { l.setNote(groupStateNote+"g", "behind: x") }, deleted, ""},
@@ -147,7 +149,7 @@ func TestGroup_that_the_source_has_deleted_loses_its_copy_only_on_evidence(t *te
 					testkit.Check(t, l.recordGroupStates(t.Context(), synced.states, err == nil))
 				}
 				l.w.want(l.w.offsets("g"), c.offsets)
-				expect.Equal(t, "state", l.storedState("g").State, c.state)
+				expect.Equal(t, "state", l.state().Group("g").State, c.state)
 			})
 		})
 	}

@@ -3,7 +3,6 @@ package clusterlink
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -54,7 +53,7 @@ func (s groupSync) problems() (problems []string) {
 			"groups at the source, or update the link with --no-groups")
 	}
 	for _, name := range mapkeys.Sorted(s.states) {
-		if g := s.states[name]; g.isProblem() {
+		if g := s.states[name]; g.State.IsProblem() {
 			problems = append(problems, "group "+name+": "+g.Detail)
 		}
 	}
@@ -73,12 +72,12 @@ func (l *link) syncGroups(ctx context.Context, topics []string, o groupSyncOptio
 		if !strings.EqualFold(g.GroupType, "share") {
 			groups = append(groups, g.Group)
 		} else if l.shareGroupReads(ctx, g.Group, topics) {
-			result.states[g.Group] = GroupStatus{State: groupNotCopied, Detail: "share group offsets are not copied"}
+			result.states[g.Group] = GroupStatus{State: metadata.GroupNotCopied, Detail: "share group offsets are not copied"}
 		}
 	}
 	// A failing source omits groups from its list, so only their coordinators can say that known ones are gone.
-	for name, note := range l.Node.Image().LinkNotes(l.Name, groupStateNote) {
-		if _, isShare := result.states[name]; !isShare && parseGroupStatus(note).State != groupNotCopied {
+	for name, g := range l.state().Groups() {
+		if _, isShare := result.states[name]; !isShare && g.State != metadata.GroupNotCopied {
 			groups = append(groups, name)
 		}
 	}
@@ -88,7 +87,7 @@ func (l *link) syncGroups(ctx context.Context, topics []string, o groupSyncOptio
 		for name, g := range l.copyGroups(ctx, some, topics, o) {
 			switch {
 			case isAuthError(g.err):
-				result.states[name] = GroupStatus{State: groupNotCopied, Detail: describe(g.err)}
+				result.states[name] = GroupStatus{State: metadata.GroupNotCopied, Detail: describe(g.err)}
 			case g.err != nil:
 				first = cmp.Or(first, fmt.Errorf("group %s: %w", name, g.err))
 			case g.state.State != "":
@@ -170,7 +169,7 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 	if err := l.releaseDeletedGroup(ctx, name); err != nil {
 		return err
 	}
-	g.moved, g.baseline = l.baselineOf(name)
+	g.baseline, g.moved = l.state().Baseline(name)
 	if g.moved && len(g.lateTopics()) == 0 {
 		return nil
 	}
@@ -187,10 +186,10 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 			return err
 		}
 	}
-	if g.moved, g.baseline = l.baselineOf(name); g.moved { // a client has just committed
+	if g.baseline, g.moved = l.state().Baseline(name); g.moved { // a client has just committed
 		return nil
 	}
-	g.foreign = !l.storedState(name).holdsCopies()
+	g.foreign = !l.state().Group(name).State.HoldsCopies()
 	// Committing unchanged offsets shows whether the group has members here, before those offsets count as copies.
 	err = commit(ctx, coordinator, name, g.offsetsToCommit(o.renew || g.foreign))
 	if !hasSubscribers(err) {
@@ -199,7 +198,7 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 	if err := l.catchUpWithMoves(ctx); err != nil {
 		return err
 	}
-	if g.moved, g.baseline = l.baselineOf(name); g.moved { // a member has just joined
+	if g.baseline, g.moved = l.state().Baseline(name); g.moved { // a member has just joined
 		return nil
 	}
 
@@ -210,7 +209,7 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 		return nil
 	}
 	g.moved, g.baseline = true, groupView{source: local, ranges: g.ranges}.currentBaseline()
-	if err := l.swapNote(ctx, joinedNote+name, "", asJSON(g.baseline)); err != nil {
+	if err := l.change(ctx, l.state().JoinGroup(name, g.baseline)); err != nil {
 		return err
 	}
 	return l.copyLateTopics(ctx, coordinator, name, g)
@@ -276,10 +275,7 @@ func hasSubscribers(err error) bool {
 // copyLateTopics copies a moved group's offsets for the partitions that it has never used in this cluster, and adds
 // them to its baseline.
 func (l *link) copyLateTopics(ctx context.Context, coordinator localBroker, name string, g *copiedGroup) error {
-	note := joinedNote + name
-	if l.note(committedNote+name) != "" {
-		note = committedNote + name
-	}
+	state := l.state()
 	for _, topic := range g.lateTopics() {
 		unused, mirrored := g.unusedOffsets(topic)
 		if len(unused) == 0 || !mirrored {
@@ -293,21 +289,13 @@ func (l *link) copyLateTopics(ctx context.Context, coordinator localBroker, name
 			return err
 		}
 
-		before := asJSON(g.baseline)
-		g.baseline[topic] = groupView{source: unused, ranges: g.ranges}.currentBaseline()[topic]
-		if err := l.swapNote(ctx, note, before, asJSON(g.baseline)); err != nil {
+		sum := groupView{source: unused, ranges: g.ranges}.currentBaseline()[topic]
+		if err := l.change(ctx, state.AddLateTopic(name, g.baseline, topic, sum)); err != nil {
 			return err
 		}
+		g.baseline[topic] = sum
 	}
 	return nil
-}
-
-// baselineOf reports whether a group has moved, that is, has been used in this cluster. It also returns the sums of the
-// group's offsets at the time of the move (see baseline).
-func (l *link) baselineOf(group string) (moved bool, b baseline) {
-	text := cmp.Or(l.note(committedNote+group), l.note(joinedNote+group))
-	_ = json.Unmarshal([]byte(text), &b) // older versions stored no baseline
-	return text != "", b
 }
 
 // sourceOffsets returns each group's committed offsets at the source for the given topics. topics must be sorted.

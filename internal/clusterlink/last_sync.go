@@ -48,7 +48,7 @@ func (l *link) copyLastOffsets(ctx context.Context) (active []string, _ error) {
 	}
 	for _, g := range listed {
 		hasMembers := isActiveState(g.GroupState)
-		if g.GroupState == "" && l.isKnown(g.Group) { // before Kafka 2.6, ListGroups has no states
+		if g.GroupState == "" && l.state().KnowsGroup(g.Group) { // before Kafka 2.6, ListGroups has no states
 			if hasMembers, err = l.activeAtSource(ctx, g.Group); err != nil {
 				return nil, err
 			}
@@ -61,7 +61,7 @@ func (l *link) copyLastOffsets(ctx context.Context) (active []string, _ error) {
 	synced, err := l.syncGroups(ctx, l.Node.Image().MirrorTopics(l.Name), groupSyncOptions{})
 	active = slices.DeleteFunc(active, func(group string) bool {
 		_, readsLinkedTopics := synced.states[group]
-		return !readsLinkedTopics && !l.isKnown(group)
+		return !readsLinkedTopics && !l.state().KnowsGroup(group)
 	})
 	slices.Sort(active)
 	return slices.Compact(active), err

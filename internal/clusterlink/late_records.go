@@ -3,9 +3,7 @@ package clusterlink
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,41 +22,10 @@ const (
 	uncheckedLateRecords = "the source can't be checked for late records: "
 )
 
-// recoveredOffsets records how far a promoted topic's late records have been copied.
-type recoveredOffsets struct {
-	// SealedMillis identifies the promotion, in case the topic is deleted and mirrored again.
-	SealedMillis int64   `json:"sealedMillis"`
-	Next         []int64 `json:"next"`
-
-	// The following fields are new in format version 18. Older brokers drop them.
-
-	// Producers are the producer IDs with which recoveries have written to the topic.
-	Producers []int64 `json:"producers,omitempty"`
-	// Ends are the promotion's end offsets, after which the records were appended.
-	Ends []int64 `json:"ends,omitempty"`
-}
-
-// recoveredOf returns, for each of the source's partitions, the first offset that has not been copied to this cluster.
-func (l *link) recoveredOf(topic string, partitions int) recoveredOffsets {
-	f, _ := l.Node.Image().MirrorTopic(topic)
-	var r recoveredOffsets
-	if json.Unmarshal([]byte(l.note(recoveredNote+topic)), &r) != nil || r.SealedMillis != f.SealedMillis {
-		r = recoveredOffsets{SealedMillis: f.SealedMillis, Next: f.Ends}
-	}
-	for n := range min(len(r.Ends), len(f.Ends), len(r.Next)) {
-		if f.Ends[n] < r.Ends[n] { // a restore has ended the partition before its recovered records
-			r.Next[n] = f.Ends[n]
-		}
-	}
-	r.Ends = slices.Clone(f.Ends)
-	r.Next = append(r.Next, make([]int64, max(partitions-len(r.Next), 0))...)
-	return r
-}
-
 // lateTopic is the current state of a promoted topic at the source.
 type lateTopic struct {
 	sourceTopic
-	recovered recoveredOffsets
+	recovered metadata.RecoveredOffsets
 	// late describes the records that are only at the source; "" if there are none.
 	late string
 	// gone is "deleted" or "re-created" if the source no longer has the promoted topic. The other fields are then empty.
@@ -83,7 +50,7 @@ func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[stri
 			continue
 		}
 		err = cmp.Or(err, t.err)
-		found[name] = &lateTopic{sourceTopic: t, recovered: l.recoveredOf(name, len(t.leaders))}
+		found[name] = &lateTopic{sourceTopic: t, recovered: l.state().Recovered(name, len(t.leaders))}
 		for n := range t.leaders {
 			partitions[partition{Topic: name, Partition: int32(n)}] = -1
 		}
@@ -98,7 +65,7 @@ func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[stri
 // mayGetLateRecords returns the topics that the operator has promoted since the given time.
 func (l *link) mayGetLateRecords(sinceMillis int64) map[string]metadata.MirrorTopic {
 	img, followed := l.Node.Image(), map[string]metadata.MirrorTopic{}
-	for _, name := range topicsIn(img, l.Name, metadata.Promoted) {
+	for _, name := range img.LinkState(l.Name).TopicsIn(metadata.Promoted) {
 		f, _ := img.MirrorTopic(name)
 		// A topic that had stopped because it was excluded may have been selected again.
 		requested := f.Promotion.Why == "" || f.Promotion.Why == reasonPromotedStopped && l.selection.has(name)
@@ -120,7 +87,7 @@ func (l *link) watchLateRecords(ctx context.Context) {
 // knows that the source fails, it passes that failure, and the source isn't queried.
 func (l *link) lateRecords(ctx context.Context, failure error) (map[string]lateTopic, error) {
 	all := map[string]lateTopic{}
-	for name, late := range l.Node.Image().LinkNotes(l.Name, lateNote) {
+	for name, late := range l.state().LateTopics() {
 		all[name] = lateTopic{late: late}
 	}
 	if failure != nil && len(l.mayGetLateRecords(0)) > 0 {
@@ -137,18 +104,20 @@ func (l *link) lateRecords(ctx context.Context, failure error) (map[string]lateT
 	return all, err
 }
 
-// recordLateRecords stores the result of findLateRecords in each topic's lateNote. An existing note is cleared only if
-// findLateRecords succeeded (complete is set). If the source no longer has the topic, only Recover clears the note.
+// recordLateRecords stores the result of findLateRecords. A topic's late records are cleared only if findLateRecords
+// succeeded (complete is set). If the source no longer has the topic, only Recover clears them.
 func (l *link) recordLateRecords(ctx context.Context, topics map[string]*lateTopic, complete bool) error {
-	notes := map[string]string{}
+	var changes []metadata.LinkChange
+	state := l.state()
 	for name, t := range topics {
-		if t.late != "" && l.note(lateNote+name) == "" {
+		if t.late != "" && state.LateRecords(name) == "" {
 			l.log.Warn("the source has records that were written after the promotion", "topic", name, "offsets", t.late)
 		}
-		mayClear := complete && t.gone == ""
-		if t.late != "" || mayClear {
-			notes[lateNote+name] = t.late
+		if t.late != "" {
+			changes = append(changes, state.SeeLateRecords(name, t.late))
+		} else if complete && t.gone == "" {
+			changes = append(changes, state.ClearLateRecords(name))
 		}
 	}
-	return l.writeNotes(ctx, notes)
+	return l.change(ctx, changes...)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,9 +25,6 @@ const (
 	// deletionGrace is how long the source must report a topic as unknown before the topic is considered deleted. The
 	// delay is needed because a source broker may have stale metadata.
 	deletionGrace = 5 * time.Second
-
-	// The possible values of a tombstonesNote: the partition may have missed tombstones, or it must be copied again.
-	tombstonesMissedText, recopyText = "missed", "recopy"
 )
 
 // mirrorManager mirrors the partitions that this broker leads, with one fetcher per source leader. All fields except
@@ -37,12 +33,12 @@ type mirrorManager struct {
 	*link
 	active   map[partition]*mirror
 	fetchers map[string]*runningFetcher
-	// problems and tombstones cache notes from the metadata (see notes.go): this broker's problemNote entries, and all
-	// tombstonesNote entries.
-	problems, tombstones map[string]string
+	// problems and tombstones cache the link's state: the problems that this broker has reported, and all Tombstones.
+	problems   map[string]string
+	tombstones map[partition]metadata.MirrorTombstones
 	// unknownSince holds, by topic, the time at which the source started to report the topic as unknown.
 	unknownSince map[string]time.Time
-	// unwrittenEvents holds the eventNote entries that haven't been stored yet, at most one per topic.
+	// unwrittenEvents holds each topic's latest event, until it is stored.
 	unwrittenEvents map[string]string
 	limiter         byterate.Limiter // for all of the link's fetchers on this broker
 	// shared is the state that other goroutines read. To update it, store a new mirrorView; never modify the current one.
@@ -139,21 +135,23 @@ func (c *mirrorManager) findMirrors(img *metadata.Image) (added bool) {
 		}
 	}
 	c.active = mirrors
-	c.problems, c.tombstones = img.LinkNotes(c.Name, c.ownNote(problemNote)), img.LinkNotes(c.Name, tombstonesNote)
+	state := img.LinkState(c.Name)
+	c.problems, c.tombstones = state.Reports(metadata.ReportProblem.Of(c.Node.NodeID())), state.Tombstones()
 	c.limiter.SetRate(float64(c.BytesPerSecond) / float64(max(brokers, 1)))
 	c.shared.Store(&mirrorView{slices.Collect(maps.Values(mirrors)), c.shared.Load().topics})
 	return added
 }
 
-// readReports stores the mirrors' reports as notes. It returns true if the source's metadata must be refreshed.
+// readReports stores the mirrors' reports. It returns true if the source's metadata must be refreshed.
 func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
-	notes, problems, stops := map[string]string{}, map[string]string{}, map[string]string{}
+	var changes []metadata.LinkChange
+	state, problems, stops := c.state(), map[string]string{}, map[string]string{}
 	for tp, m := range c.active {
 		m.updateReport(func(r *report) {
 			if r.event != "" {
 				c.log.Warn("discarded local records of a mirror partition to match the source's log", "topic", tp.Topic,
 					"change", r.event)
-				c.unwrittenEvents[eventNote+tp.Topic] = time.Now().UTC().Format(time.RFC3339) + " " + r.event
+				c.unwrittenEvents[tp.Topic] = time.Now().UTC().Format(time.RFC3339) + " " + r.event
 			}
 			if r.problem != "" {
 				problems[tp.Topic] = max(problems[tp.Topic], r.problem)
@@ -162,21 +160,22 @@ func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
 				stops[tp.Topic] = r.stopReason
 			}
 			if r.tombstones != tombstonesSeen || len(c.tombstones) > 0 {
-				name := tp.Topic + "/" + strconv.Itoa(int(tp.Partition))
-				r.tombstones, notes[tombstonesNote+name] = reconcileTombstones(r.tombstones, c.tombstones[name])
+				changes = append(changes, c.reconcileTombstones(tp, r))
 			}
 			stale, r.staleMetadata, r.event = stale || r.staleMetadata, false, ""
 		})
 	}
-	own := c.ownNote(problemNote)
+	own := metadata.ReportProblem.Of(c.Node.NodeID())
 	for topic := range c.problems {
-		notes[own+topic] = ""
+		changes = append(changes, state.SetReport(own, topic, ""))
 	}
 	for topic, problem := range problems {
-		notes[own+topic] = problem
+		changes = append(changes, state.SetReport(own, topic, problem))
 	}
-	maps.Copy(notes, c.unwrittenEvents)
-	if c.writeNotes(ctx, notes) == nil { // if the write fails, the next call repeats it
+	for topic, event := range c.unwrittenEvents {
+		changes = append(changes, state.SetReport(metadata.ReportEvent, topic, event))
+	}
+	if c.change(ctx, changes...) == nil { // if the write fails, the next call repeats it
 		clear(c.unwrittenEvents)
 	}
 	for topic, reason := range stops {
@@ -185,20 +184,20 @@ func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
 	return stale
 }
 
-// reconcileTombstones compares a mirror's in-memory tombstoneState with its stored tombstonesNote, and returns the new
-// value of each.
-func reconcileTombstones(state tombstoneState, note string) (tombstoneState, string) {
-	switch {
-	case state == recopyStarted && note == "":
-		return tombstonesSeen, ""
-	case state == recopyStarted:
-		return state, ""
-	case note == recopyText:
-		return recopyRequested, note
-	case state == tombstonesMissed:
-		return state, tombstonesMissedText
+// reconcileTombstones compares a mirror's tombstoneState with the stored one. It updates the report, or returns the
+// change of the stored state.
+func (c *mirrorManager) reconcileTombstones(tp partition, r *report) metadata.LinkChange {
+	switch stored := c.tombstones[tp]; {
+	case r.tombstones == recopyStarted && stored == "":
+		r.tombstones = tombstonesSeen
+	case r.tombstones == recopyStarted:
+		return c.state().StartRecopy(tp)
+	case stored == metadata.TombstonesRecopy:
+		r.tombstones = recopyRequested
+	case r.tombstones == tombstonesMissed:
+		return c.state().MissTombstones(tp)
 	}
-	return state, note
+	return metadata.LinkChange{}
 }
 
 // refresh reads the source's metadata and raises the local leader epochs to the source's. It returns false if the

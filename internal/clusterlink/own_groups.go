@@ -7,19 +7,20 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// A group is this cluster's own if a client commits to it while the source doesn't have it. It gets a committedNote,
+// A group is this cluster's own if a client commits to it while the source doesn't have it. The link records that,
 // so that its offsets aren't taken for copies if the source gets a group of that name later. No sync is about to
-// overwrite them, so the commit doesn't wait for the note. A join alone leaves no offsets to protect, and gets none.
+// overwrite them, so the commit doesn't wait for the record. A join alone leaves no offsets to protect, and gets none.
 
-// ownCommits holds the groups whose committedNote this broker has yet to write.
+// ownCommits holds the groups whose commits this broker has yet to record.
 type ownCommits struct {
 	mu sync.Mutex
 	// pending has at most maxLocalGroups baselines. A task is writing them unless it is empty.
-	pending map[string]baseline
+	pending map[string]metadata.Baseline
 }
 
 // OffsetsCommitted is called once a client has committed a group's offsets for some topics. It doesn't block.
@@ -29,7 +30,7 @@ func (s *Service) OffsetsCommitted(group string, topics []string) {
 		if !l.mayBeOwn(group) || !l.copiesGroups() {
 			continue
 		}
-		b := baseline{}
+		b := metadata.Baseline{}
 		for _, topic := range topics {
 			if _, owner := img.MirrorState(topic); owner == name {
 				b[strings.Clone(topic)] = 0
@@ -44,10 +45,10 @@ func (s *Service) OffsetsCommitted(group string, topics []string) {
 // mayBeOwn reports whether a group that hasn't moved may have been used here before the source had it. The members of
 // any other such group are left over from a rehearsal.
 func (l *link) mayBeOwn(group string) bool {
-	return !l.hasMoved(group) && (!l.isKnown(group) || l.moves.presenceOf(group) != notLookedUp)
+	return !l.state().HasMoved(group) && (!l.state().KnowsGroup(group) || l.moves.presenceOf(group) != notLookedUp)
 }
 
-func (l *link) queueOwnCommit(group string, b baseline) {
+func (l *link) queueOwnCommit(group string, b metadata.Baseline) {
 	c := &l.ownCommits
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -55,7 +56,7 @@ func (l *link) queueOwnCommit(group string, b baseline) {
 		return // if the group is dropped, its next commit queues it
 	}
 	if len(c.pending) == 0 {
-		c.pending = map[string]baseline{}
+		c.pending = map[string]metadata.Baseline{}
 		l.spawn(l.recordOwnCommits)
 	}
 	c.pending[group] = b
@@ -76,22 +77,25 @@ func (l *link) recordOwnCommits(ctx context.Context) {
 		}
 
 		c.mu.Lock()
-		maps.DeleteFunc(c.pending, func(group string, _ baseline) bool { return groups[group] != nil })
+		maps.DeleteFunc(c.pending, func(group string, _ metadata.Baseline) bool { return groups[group] != nil })
 		done = len(c.pending) == 0
 		c.mu.Unlock()
 	}
 }
 
-func (l *link) writeOwnCommits(ctx context.Context, groups map[string]baseline) error {
+func (l *link) writeOwnCommits(ctx context.Context, groups map[string]metadata.Baseline) error {
 	ctx, cancel := context.WithTimeout(ctx, recordingTimeout)
 	defer cancel()
-	rehearsed, notes := l.rehearsedGroups(ctx, mapkeys.Sorted(groups)), map[string]string{}
+	rehearsed := l.rehearsedGroups(ctx, mapkeys.Sorted(groups))
+
+	var changes []metadata.LinkChange
+	state := l.state()
 	for group, b := range groups {
-		if !rehearsed[group] && !l.hasMoved(group) {
-			notes[committedNote+group] = asJSON(b)
+		if !rehearsed[group] && !state.HasMoved(group) {
+			changes = append(changes, state.AddOwnGroup(group, b))
 		}
 	}
-	return l.writeNotes(ctx, notes)
+	return l.change(ctx, changes...)
 }
 
 // rehearsedGroups returns those of the groups that the source has, and whose members this broker didn't see join. They
@@ -113,16 +117,15 @@ func (l *link) rehearsedGroups(ctx context.Context, groups []string) map[string]
 	return rehearsed
 }
 
-// releaseDeletedGroup removes the committedNote of a group that was this cluster's own, if its offsets here have been
-// deleted or have expired. The source's group of that name is then copied like any other.
+// releaseDeletedGroup forgets that a group was this cluster's own, if its offsets here have been deleted or have
+// expired. The source's group of that name is then copied like any other.
 func (l *link) releaseDeletedGroup(ctx context.Context, group string) error {
-	_, b := l.baselineOf(group)
-	hasProgress := slices.ContainsFunc(slices.Collect(maps.Values(b)), func(sum int64) bool { return sum > 0 })
-	if len(b) == 0 || hasProgress || l.note(joinedNote+group) != "" {
+	state := l.state()
+	if !state.IsOwnGroup(group) {
 		return nil
 	}
 	if sums, err := l.localBaseline(ctx, group); err != nil || len(sums) > 0 {
 		return err
 	}
-	return l.writeNotes(ctx, map[string]string{committedNote + group: ""})
+	return l.change(ctx, state.ReleaseOwnGroup(group))
 }

@@ -113,21 +113,22 @@ func TestOffsetsCommitted_records_many_groups_together_once_the_controller_is_ba
 			writes.Add(1)
 			return nil
 		}
-		for i := range maxNotesPerWrite {
+		const burst = 1000 // as many as fit into one write
+		for i := range burst {
 			l.moves.setPresence(fmt.Sprint(i), notAtSource)
 			l.OffsetsCommitted(fmt.Sprint(i), []string{"orders"})
 		}
 		synctest.Wait()
 		down.Store(false)
 		time.Sleep(2 * minBackoff)
-		expect.Equal(t, "notes", len(l.w.Image().LinkNotes("prod", committedNote)), maxNotesPerWrite)
+		expect.Equal(t, "notes", len(l.w.Image().LinkNotes("prod", committedNote)), burst)
 		expect.Equal(t, "writes", writes.Load(), 1)
 	})
 }
 
 func TestOffsetsCommitted_limits_the_pending_groups(t *testing.T) {
 	withScriptedLink(t, Start{}, func(t *testing.T, l *scriptedLink) {
-		l.ownCommits.pending = map[string]baseline{}
+		l.ownCommits.pending = map[string]metadata.Baseline{}
 		for i := range maxLocalGroups {
 			l.ownCommits.pending[fmt.Sprint(i)] = nil
 		}

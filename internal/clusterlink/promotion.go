@@ -53,7 +53,7 @@ func (l *link) runPromotions(ctx context.Context) {
 // promotionsOf returns the topics that are being promoted but are not sealed yet, grouped by promotion.
 func promotionsOf(img *metadata.Image, link string) map[metadata.Promotion][]string {
 	promotions := map[metadata.Promotion][]string{}
-	for _, name := range topicsIn(img, link, metadata.Promoting) {
+	for _, name := range img.LinkState(link).TopicsIn(metadata.Promoting) {
 		f, _ := img.MirrorTopic(name)
 		promotions[f.Promotion] = append(promotions[f.Promotion], name)
 	}
@@ -62,7 +62,7 @@ func promotionsOf(img *metadata.Image, link string) map[metadata.Promotion][]str
 
 // stepPromotions advances each promotion by one step. It returns false if there is nothing to do.
 func (l *link) stepPromotions(ctx context.Context, img *metadata.Image, attempts map[metadata.Promotion]*attempt) bool {
-	promotions, sealed := promotionsOf(img, l.Name), topicsIn(img, l.Name, metadata.Sealed)
+	promotions, sealed := promotionsOf(img, l.Name), img.LinkState(l.Name).TopicsIn(metadata.Sealed)
 	maps.DeleteFunc(attempts, func(p metadata.Promotion, _ *attempt) bool { return promotions[p] == nil })
 	var failures []error
 	for p, topics := range promotions {
@@ -76,7 +76,7 @@ func (l *link) stepPromotions(ctx context.Context, img *metadata.Image, attempts
 	}
 	busy := len(promotions)+len(sealed) > 0
 	if l.Ending {
-		if mirrors := topicsIn(img, l.Name, metadata.Following, metadata.Stopped); len(mirrors) > 0 {
+		if mirrors := img.LinkState(l.Name).TopicsIn(metadata.Following, metadata.Stopped); len(mirrors) > 0 {
 			failures = append(failures, l.detach(ctx, mirrors, "the link was stopped"))
 		} else if !busy {
 			_, err := l.do(ctx, metadata.RemoveLink{Name: l.Name})
@@ -91,37 +91,25 @@ func (l *link) stepPromotions(ctx context.Context, img *metadata.Image, attempts
 
 // detach starts a forced promotion of topics, without contacting the source. why is recorded as the reason.
 func (l *link) detach(ctx context.Context, topics []string, why string) error {
-	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""), To: metadata.Promoting,
-		From:      []metadata.MirrorState{metadata.Following, metadata.Stopped},
-		Promotion: metadata.Promotion{BegunMillis: time.Now().UnixMilli(), Force: true, Why: why}})
+	_, err := l.do(ctx, l.state().DetachTopics(topics, time.Now().UnixMilli(), why))
 	return err
-}
-
-func withReason(topics []string, reason string) []metadata.MovedTopic {
-	moved := make([]metadata.MovedTopic, len(topics))
-	for i, name := range topics {
-		moved[i] = metadata.MovedTopic{Name: name, Reason: reason}
-	}
-	return moved
 }
 
 // advance runs one step of a promotion. It seals the topics, which freezes their end offsets, if that is safe or if the
 // promotion is forced. It abandons the promotion when the deadline passes, or as soon as it finds differences from the
 // source.
 func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
-	move := metadata.MoveFollowed{Link: l.Name, From: []metadata.MirrorState{metadata.Promoting}, To: metadata.Sealed,
-		Promotion: a.Promotion}
 	giveUp := func(reason string) error {
-		move.To, move.Topics = metadata.Following, withReason(topics, notPromoted+reason)
-		_, err := l.do(ctx, move)
+		_, err := l.do(ctx, l.state().AbandonPromotion(topics, a.Promotion, notPromoted+reason))
 		return err
 	}
 	deadline := l.firstSeen.toLocal(a.Promotion, a.DeadlineMillis)
+	var ends []metadata.MovedTopic
 	var accepted []string
 	var err error
 	switch {
 	case a.Force:
-		move.Topics, accepted, err = l.prepareForced(ctx, a, topics)
+		ends, accepted, err = l.prepareForced(ctx, a, topics)
 	case l.Ending:
 		return giveUp("the link is being stopped")
 	case !l.runs(contactSource):
@@ -133,7 +121,7 @@ func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
 	default:
 		limited, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
-		move.Topics, accepted, err = l.prepare(limited, a, topics)
+		ends, accepted, err = l.prepare(limited, a, topics)
 		if err != nil && (limited.Err() == nil || a.waitsFor == "") { // if the step timed out, keep the earlier reason
 			a.waitsFor = err.Error()
 		}
@@ -145,14 +133,14 @@ func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
 		err = l.recordAccepted(ctx, a.BegunMillis, accepted)
 	}
 	if err == nil {
-		_, err = l.do(ctx, move)
+		_, err = l.do(ctx, l.state().SealTopics(ends, a.Promotion))
 	}
 	return err
 }
 
 func (l *link) recordAccepted(ctx context.Context, begunMillis int64, differences []string) error {
-	return l.writeNotes(ctx, map[string]string{
-		acceptedNote + strconv.FormatInt(begunMillis, 10): strings.Join(firstOf(differences, maxDifferences), "\n")})
+	text := strings.Join(firstOf(differences, maxDifferences), "\n")
+	return l.change(ctx, l.state().SetReport(metadata.ReportAccepted, strconv.FormatInt(begunMillis, 10), text))
 }
 
 // prepare checks whether the topics can be sealed. If all of the source's records are mirrored, it returns the topics
@@ -200,12 +188,11 @@ func (l *link) prepare(ctx context.Context, a *attempt, topics []string) ([]meta
 // includeNewTopics adds newly created mirrors to a promotion that covers all topics. If there are any, it returns an
 // error, so that the promotion waits for them to catch up.
 func (l *link) includeNewTopics(ctx context.Context, a *attempt) error {
-	added := topicsIn(l.Node.Image(), l.Name, metadata.Following)
+	added := l.state().TopicsIn(metadata.Following)
 	if !a.All || len(added) == 0 {
 		return nil
 	}
-	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(added, ""), To: metadata.Promoting,
-		From: []metadata.MirrorState{metadata.Following}, Promotion: a.Promotion})
+	_, err := l.do(ctx, l.state().BeginPromotion(added, a.Promotion))
 	return errors.Join(err, fmt.Errorf("topic %s has just appeared at the source and must be mirrored before the "+
 		"promotion can finish", added[0]))
 }
@@ -219,8 +206,9 @@ func (l *link) checkQuiet(ctx context.Context, a *attempt, partitions map[partit
 // withEnds returns topics with their end offsets. The controller rejects a topic that has gained partitions in the
 // meantime.
 func withEnds(topics []string, ends map[partition]listed) []metadata.MovedTopic {
-	moved, numbers := withReason(topics, ""), byTopic(ends)
+	moved, numbers := make([]metadata.MovedTopic, len(topics)), byTopic(ends)
 	for i, name := range topics {
+		moved[i].Name = name
 		for _, n := range numbers[name] {
 			moved[i].Ends = append(moved[i].Ends, ends[partition{Topic: name, Partition: n}].offset)
 		}
@@ -260,7 +248,7 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 		if len(synced.skipped) > 0 {
 			add("", l.skippedNotice(nameList(synced.skipped)))
 		}
-		for _, name := range topicsIn(img, l.Name, metadata.Stopped) {
+		for _, name := range img.LinkState(l.Name).TopicsIn(metadata.Stopped) {
 			f, _ := img.MirrorTopic(name)
 			add("topic "+name+" is stopped: ", f.Reason)
 		}
@@ -379,14 +367,13 @@ func (l *link) makeWritable(ctx context.Context, img *metadata.Image, topics []s
 			return err
 		}
 	}
-	if recent && len(img.LinkNotes(l.Name, transactionNote)) > 0 {
+	if recent && len(img.LinkState(l.Name).PendingProducers()) > 0 {
 		return errors.New("the source's transactional IDs are still being imported")
 	}
 	if requested { // before the topics can be deleted
 		_ = l.recordPromotion(ctx, all) // if the write fails, the command or the next sync repeats it
 	}
-	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""),
-		From: []metadata.MirrorState{metadata.Sealed}, To: metadata.Promoted})
+	_, err := l.do(ctx, l.state().FinishPromotion(topics))
 	if err == nil {
 		l.log.Info("promoted topics", "topics", firstOf(topics, maxListed), "count", len(topics))
 	}
@@ -431,6 +418,6 @@ func (l *link) lowerOffsets(ctx context.Context, ends map[partition]listed) erro
 func (s *Service) Promoting() bool {
 	img := s.Node.Image()
 	return slices.ContainsFunc(mapkeys.Sorted(s.runningLinks()), func(name string) bool {
-		return len(topicsIn(img, name, metadata.Promoting, metadata.Sealed)) > 0
+		return len(img.LinkState(name).TopicsIn(metadata.Promoting, metadata.Sealed)) > 0
 	})
 }

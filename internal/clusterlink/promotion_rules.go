@@ -78,20 +78,11 @@ func (a *attempt) checkCaughtUp(local map[partition]listed) error {
 	return nil
 }
 
-// drainReport is a broker's confirmation that it has no forwarded writes in flight for a promotion's topics.
-type drainReport struct {
-	// Offsets is the sum of the log end offsets of the partitions that the broker leads. DirectWriteMillis is when the
-	// broker last mirrored a batch that was written directly to the source, rather than forwarded. In a note, it is on
-	// the clock of the broker that requested the promotion.
-	Offsets           int64 `json:"offsets"`
-	DirectWriteMillis int64 `json:"directWriteMillis"`
-}
-
 // checkNoDirectWrites returns nil if no producer has written directly to the source for DirectQuietMillis. Writes that
 // the link forwarded don't count. The drain reports contain the time at which the last direct write was mirrored, even
 // if that was before the promotion started. Forwarding therefore doesn't have to be paused for all of
 // DirectQuietMillis.
-func (a *attempt) checkNoDirectWrites(now time.Time, reports []drainReport) error {
+func (a *attempt) checkNoDirectWrites(now time.Time, reports []metadata.DrainReport) error {
 	unreported, since := int64(0), time.Time{}
 	for _, end := range a.ends {
 		unreported += end.offset

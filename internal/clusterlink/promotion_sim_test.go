@@ -69,7 +69,7 @@ func (m *migration) run() {
 	m.start(a)
 	m.locked(func() { m.beforeApply = m.checkSeal })
 	for range 25 {
-		if isFullyPromoted(m.Image(), "prod") {
+		if m.Image().LinkState("prod").IsFullyPromoted() {
 			break
 		}
 		m.step()

@@ -136,8 +136,9 @@ func TestPrepareForced_WaitsForTheFetchersAndAbortsFromOffsetZero(t *testing.T) 
 		l.fromCluster, l.fromSource = nil, func(kmsg.Response) error { return errRefused }
 		expect.ErrorIs(t, "without producers the source isn't needed",
 			l.recordTransactions(t.Context(), map[partition]int32{ordersOne: -1}), nil)
-		expect.ErrorIs(t, "another broker's ID", l.importTransactionalID(t.Context(), "txn-2", "{}"), errNotTxnCoordinator)
-		expect.ErrorIs(t, "an unreadable note", l.importTransactionalID(t.Context(), "txn-2", "{"), nil)
+		expect.ErrorIs(t, "another broker's ID", l.importTransactionalID(t.Context(), "txn-2", &metadata.MovedProducer{}),
+			errNotTxnCoordinator)
+		expect.ErrorIs(t, "an unreadable note", l.importTransactionalID(t.Context(), "txn-2", nil), nil)
 	})
 }
 
@@ -312,11 +313,12 @@ func TestLateRecords_AreClearedOnlyByACompleteCheck(t *testing.T) {
 		watch("unknown", true, 0)
 		l.fromSource = nil
 		l.setNote(recoveredNote+"orders",
-			asJSON(recoveredOffsets{SealedMillis: f.SealedMillis - 1, Next: []int64{3, 2}}))
+			asJSON(metadata.RecoveredOffsets{SealedMillis: f.SealedMillis - 1, Next: []int64{3, 2}}))
 		watch("recovered after an earlier promotion", true, 0)
-		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{SealedMillis: f.SealedMillis, Next: []int64{3}}))
-		expect.Equal(t, "offsets of further partitions", l.recoveredOf("orders", 3).Next, []int64{3, 0, 0})
-		l.setNote(recoveredNote+"orders", asJSON(recoveredOffsets{SealedMillis: f.SealedMillis, Next: []int64{3, 2}}))
+		l.setNote(recoveredNote+"orders", asJSON(metadata.RecoveredOffsets{SealedMillis: f.SealedMillis, Next: []int64{3}}))
+		expect.Equal(t, "offsets of further partitions", l.state().Recovered("orders", 3).Next, []int64{3, 0, 0})
+		l.setNote(recoveredNote+"orders",
+			asJSON(metadata.RecoveredOffsets{SealedMillis: f.SealedMillis, Next: []int64{3, 2}}))
 		watch("recovered", false, 0)
 		l.setNote(recoveryLockNote, fmt.Sprint(time.Now().Add(time.Second).UnixMilli()))
 		expect.ErrorIs(t, "another recovery runs", l.Recover(t.Context(), "prod"), kerr.PolicyViolation)
@@ -383,10 +385,11 @@ func TestPromotionRules_AtTheirBoundaries(t *testing.T) {
 	}
 	expect.Equal(t, "quiet", []bool{quiet(0), quiet(9), quiet(10)}, []bool{false, false, true})
 	for _, c := range []struct {
-		reports []drainReport
+		reports []metadata.DrainReport
 		quietAt int64
-	}{{nil, 100_050}, {[]drainReport{{3, 99_000}, {4, 99_990}}, 100_040}, {[]drainReport{{3, 99_000}}, 100_050},
-		{[]drainReport{{7, 100_020}}, 100_050}} {
+	}{{nil, 100_050}, {[]metadata.DrainReport{drained(3, 99_000), drained(4, 99_990)}, 100_040},
+		{[]metadata.DrainReport{drained(3, 99_000)}, 100_050},
+		{[]metadata.DrainReport{drained(7, 100_020)}, 100_050}} {
 		expect.Equal(t, fmt.Sprint(c), []bool{a.checkNoDirectWrites(time.UnixMilli(c.quietAt-1), c.reports) == nil,
 			a.checkNoDirectWrites(time.UnixMilli(c.quietAt), c.reports) == nil}, []bool{false, true})
 	}
@@ -396,4 +399,8 @@ func TestPromotionRules_AtTheirBoundaries(t *testing.T) {
 	}
 	open := []producerState{{ordersZero, 1, true, -1}, {ordersOne, 1, false, 0}, {ordersZero, 1, true, -1}}
 	expect.Equal(t, "split transactions", len(splitTransactions(open, ends, ends)), 1)
+}
+
+func drained(offsets, directWriteMillis int64) metadata.DrainReport {
+	return metadata.DrainReport{Offsets: offsets, DirectWriteMillis: directWriteMillis}
 }

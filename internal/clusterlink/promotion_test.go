@@ -119,7 +119,7 @@ func TestPromote_of_some_topics_ignores_the_others(t *testing.T) {
 		w.wantError(w.promote(Promote{Topics: []string{"orders", "local"}}), "does not mirror topic local")
 		testkit.Check(t, w.promote(Promote{Topics: []string{"orders"}}))
 		w.want(w.state("audit"), "following")
-		w.want(isFullyPromoted(w.Image(), "prod"), "false")
+		w.want(w.Image().LinkState("prod").IsFullyPromoted(), "false")
 	})
 }
 
@@ -138,7 +138,7 @@ func TestPromote_includes_topics_and_partitions_that_appear_meanwhile(t *testing
 		testkit.Check(t, w.promote(Promote{}))
 		w.wantStatus(true, "before promoted", "during promoted", "orders promoted")
 		w.want(append(w.values("during", 0), w.values("orders", 2)...), "[x y]")
-		w.want(isFullyPromoted(w.Image(), "prod"), "true")
+		w.want(w.Image().LinkState("prod").IsFullyPromoted(), "true")
 	})
 }
 

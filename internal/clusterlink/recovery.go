@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -27,7 +26,7 @@ const (
 	// recoveredBatchBytes is the size at which a batch of recovered records is written. It is below the max.message.bytes
 	// of most topics.
 	recoveredBatchBytes = 16 << 10
-	// maxRecoveryProducers limits recoveredOffsets.Producers. The keys that an older producer has recovered then count as
+	// maxRecoveryProducers limits the stored producers. The keys that an older producer has recovered then count as
 	// written here, so further late records of those keys are skipped and named.
 	maxRecoveryProducers = 1000
 )
@@ -41,22 +40,16 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if len(topicsIn(s.Node.Image(), name, metadata.Promoted)) == 0 {
+	if len(s.Node.Image().LinkState(name).TopicsIn(metadata.Promoted)) == 0 {
 		return invalid("link %s has no promoted topics, so there are no late records to recover", name)
 	}
 	r := recovery{link: s.newLink(ctx, spec), producerID: -1, sequences: map[partition]int32{}}
 	defer r.stop()
-	r.lock = r.note(recoveryLockNote)
-	if until, _ := strconv.ParseInt(r.lock, 10, 64); until > time.Now().UnixMilli() {
-		return metadata.NewAPIError(kerr.PolicyViolation,
-			"another recovery of link %s is running. Wait for it to finish. If it was interrupted, its lock expires "+
-				"within a minute", name)
-	}
-	if err := r.checkpoint(ctx, map[string]string{}); err != nil {
+	if err := r.acquireLock(ctx); err != nil {
 		return err
 	}
 	// If releasing fails, the lock expires.
-	defer func() { _ = r.swapNote(context.WithoutCancel(ctx), recoveryLockNote, r.lock, "") }()
+	defer func() { _ = r.change(context.WithoutCancel(ctx), r.state().UnlockRecovery(r.lock)) }()
 	topics, err := r.findLateRecords(ctx, 0)
 	if err != nil {
 		return fmt.Errorf("cannot check the source cluster for records written after the promotion: %s", describe(err))
@@ -83,8 +76,8 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 // recovery is one run of Recover.
 type recovery struct {
 	*link
-	// lock is the lock's expiration time, as this recovery last read it from or wrote it to recoveryLockNote.
-	lock string
+	// lock is the lock as this recovery last stored it.
+	lock metadata.RecoveryLock
 	// producerID is -1 until the first write. It tells the recovered records from those that clients write here.
 	producerID int64
 	// sequences has the producer's next sequence number in each partition.
@@ -138,39 +131,49 @@ func (r *recovery) withLosses(err error) error {
 		rest)
 }
 
-// checkpoint writes the notes and extends the recovery lock, unless another recovery has taken over the lock.
-func (r *recovery) checkpoint(ctx context.Context, notes map[string]string) error {
-	notes[recoveryLockNote] = strconv.FormatInt(time.Now().Add(recoveryLockTime).UnixMilli(), 10)
-	_, err := r.do(ctx, metadata.SetLinkNotes{Link: r.Name, Notes: notes, If: map[string]string{recoveryLockNote: r.lock}})
+func newRecoveryLock() metadata.RecoveryLock {
+	return metadata.RecoveryLock{UntilMillis: time.Now().Add(recoveryLockTime).UnixMilli()}
+}
+
+func (r *recovery) acquireLock(ctx context.Context) error {
+	r.lock = newRecoveryLock()
+	return r.change(ctx, r.state().LockRecovery(time.Now().UnixMilli(), r.lock))
+}
+
+// checkpoint stores the changes and extends the recovery lock, unless another recovery has taken over the lock.
+func (r *recovery) checkpoint(ctx context.Context, changes ...metadata.LinkChange) error {
+	next := newRecoveryLock()
+	err := r.change(ctx, append(changes, r.state().ExtendRecovery(r.lock, next))...)
 	if err == nil {
-		r.lock = notes[recoveryLockNote]
+		r.lock = next
 	}
 	return err
 }
 
 // keepLock extends the recovery lock once half of its time has passed.
 func (r *recovery) keepLock(ctx context.Context) error {
-	if until, _ := strconv.ParseInt(r.lock, 10, 64); time.Until(time.UnixMilli(until)) > recoveryLockTime/2 {
+	if time.Until(time.UnixMilli(r.lock.UntilMillis)) > recoveryLockTime/2 {
 		return nil
 	}
-	return r.checkpoint(ctx, map[string]string{})
+	return r.checkpoint(ctx)
 }
 
 // saveProgress stores how far a topic is recovered, and what was omitted.
 func (r *recovery) saveProgress(ctx context.Context, t *topicRecovery) error {
 	event := time.Now().UTC().Format(time.RFC3339) + " recovered " + text.Counted(t.count, "late record")
-	return r.checkpoint(ctx, map[string]string{recoveredNote + t.name: asJSON(t.recovered),
-		eventNote + t.name: strings.Join(append([]string{event}, t.omissions()...), "; ")})
+	return r.checkpoint(ctx, r.state().AdvanceRecovery(t.name, t.recovered),
+		r.state().SetReport(metadata.ReportEvent, t.name, strings.Join(append([]string{event}, t.omissions()...), "; ")))
 }
 
 func (r *recovery) recoverTopic(ctx context.Context, name string, late *lateTopic) error {
 	t := &topicRecovery{lateTopic: late, name: name}
 	r.topics = append(r.topics, t)
-	if seen := r.note(lateNote + name); t.gone != "" && seen != "" {
+	state := r.state()
+	if seen := state.LateRecords(name); t.gone != "" && seen != "" {
 		t.lost = append(t.lost, fmt.Sprintf("topic %s was %s while %s", name, t.gone, seen))
-		now := time.Now().UTC().Format(time.RFC3339)
-		return r.checkpoint(ctx, map[string]string{lateNote + name: "", recoveredNote + name: asJSON(r.recoveredOf(name, 0)),
-			eventNote + name: now + " late records were lost because the topic was deleted at the source"})
+		event := time.Now().UTC().Format(time.RFC3339) + " late records were lost because the topic was deleted at the source"
+		return r.checkpoint(ctx, state.ClearLateRecords(name), state.AdvanceRecovery(name, state.Recovered(name, 0)),
+			state.SetReport(metadata.ReportEvent, name, event))
 	}
 	local := r.Node.Image().Topic(name)
 	if t.late == "" || local == nil {
@@ -248,7 +251,7 @@ func (r *recovery) registerProducer(ctx context.Context, t *topicRecovery) error
 	}
 	t.recovered.Producers = append(t.recovered.Producers, r.producerID)
 	t.recovered.Producers = t.recovered.Producers[max(len(t.recovered.Producers)-maxRecoveryProducers, 0):]
-	return r.checkpoint(ctx, map[string]string{recoveredNote + t.name: asJSON(t.recovered)})
+	return r.checkpoint(ctx, r.state().AdvanceRecovery(t.name, t.recovered))
 }
 
 // appendRecords writes as many of the records as fit into one batch, and returns the number of records written.

@@ -127,6 +127,7 @@ func TestRecovery_limits_its_keys_and_producer_IDs(t *testing.T) {
 		w.promoteWithPolicy("compact")
 		r := &recovery{link: w.service().newLink(t.Context(), w.Image().Links()[0]), producerID: -1}
 		defer r.stop()
+		testkit.Check(t, r.acquireLock(t.Context()))
 		topic := &topicRecovery{name: "orders", lateTopic: &lateTopic{}}
 		topic.recovered.Producers = make([]int64, maxRecoveryProducers)
 		testkit.Check(t, r.registerProducer(t.Context(), topic))

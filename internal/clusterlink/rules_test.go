@@ -53,7 +53,7 @@ func (a arguments) groupView() groupView {
 			a["sealed"] != ""}
 	}
 	if v.moved = a["moved"] != ""; a["baseline"] != "" {
-		v.baseline = baseline{"t": a.number("baseline")}
+		v.baseline = metadata.Baseline{"t": a.number("baseline")}
 	}
 	return v
 }
@@ -85,9 +85,9 @@ func TestScenarios(t *testing.T) {
 			case "local":
 				return outcome(p.checkCaughtUp(a.offsets("ends")))
 			case "reports":
-				var reports []drainReport
+				var reports []metadata.DrainReport
 				for tp, l := range a.offsets("offsets") {
-					reports = append(reports, drainReport{l.offset, (1000 + a.offsets("written")[tp].offset) * 1000})
+					reports = append(reports, drained(l.offset, (1000+a.offsets("written")[tp].offset)*1000))
 				}
 				return outcome(p.checkNoDirectWrites(now, reports))
 			case "force":
@@ -105,7 +105,7 @@ func TestScenarios(t *testing.T) {
 				for _, tp := range sortedPartitions(next) {
 					commits += fmt.Sprintf(" %v=%d", tp, next[tp].offset)
 				}
-				return []string{commits, fmt.Sprintf("%v (problem: %t)", v.status(), v.status().isProblem())}
+				return []string{commits, fmt.Sprintf("%v (problem: %t)", v.status(), v.status().State.IsProblem())}
 			}
 			t.Fatal("unknown command", command)
 			return nil

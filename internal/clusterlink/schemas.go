@@ -55,7 +55,7 @@ func (l *link) importsSchemas(img *metadata.Image) bool {
 	if state, owner := img.MirrorState(l.SchemasTopic); owner == l.Name {
 		return state == metadata.Promoted
 	}
-	return l.Properties[registryURLProperty] != "" || l.note(localSchemasNote) != ""
+	return l.Properties[registryURLProperty] != "" || l.state().HasLocalSchemas()
 }
 
 // BeforeSchemaChange is called before the registry writes a client's change to a subject. It makes the schemas topic
@@ -80,7 +80,7 @@ func (s *Service) BeforeSchemaChange(ctx context.Context, subject string) (minID
 		minID = firstLocalSchemaID
 		switch state, owner := img.MirrorState(s.SchemasTopic); {
 		case img.Topic(s.SchemasTopic) == nil:
-			err = cmp.Or(err, l.writeNotes(ctx, map[string]string{localSchemasNote: "true"}))
+			err = cmp.Or(err, l.change(ctx, l.state().KeepLocalSchemas()))
 		case owner == l.Name && (state == metadata.Following || state == metadata.Stopped):
 			_ = l.detach(ctx, []string{s.SchemasTopic}, reasonLocalSchemas) // a concurrent change may have done this already
 			fallthrough
@@ -100,9 +100,9 @@ func (l *link) syncSchemas(ctx context.Context, allSettings bool) (conflicts []s
 	} else {
 		err = l.importSchemasTopic(ctx)
 	}
-	notes := l.Node.Image().LinkNotes(l.Name, schemaConflictNote)
-	for _, name := range mapkeys.Sorted(notes) {
-		conflicts = append(conflicts, notes[name])
+	reasons := l.state().SchemaConflicts()
+	for _, name := range mapkeys.Sorted(reasons) {
+		conflicts = append(conflicts, reasons[name])
 	}
 	return conflicts, err
 }
@@ -120,7 +120,7 @@ func (l *link) importSchemasTopic(ctx context.Context) error {
 	case wasRecreated(f, t):
 		return errors.New("the schemas topic was deleted and re-created at the source")
 	}
-	progress := l.recoveredOf(l.SchemasTopic, 1)
+	progress := l.state().Recovered(l.SchemasTopic, 1)
 	tp := partition{Topic: l.SchemasTopic}
 	// Deleted records are ignored, because the source's own registry would not see them either.
 	deleted := func(int64, int64) {}
@@ -133,7 +133,7 @@ func (l *link) importSchemasTopic(ctx context.Context) error {
 			return err
 		}
 		progress.Next[0] = next
-		return l.writeNotes(ctx, map[string]string{recoveredNote + l.SchemasTopic: asJSON(progress)})
+		return l.change(ctx, l.state().AdvanceRecovery(l.SchemasTopic, progress))
 	})
 }
 
@@ -147,11 +147,7 @@ func (l *link) importRecords(ctx context.Context, records []catalog.Record) erro
 	if err != nil {
 		return err
 	}
-	notes := map[string]string{}
-	for name, conflict := range conflicts {
-		notes[schemaConflictNote+name] = conflict
-	}
-	if err := l.writeNotes(ctx, notes); err != nil || len(records) == 0 {
+	if err := l.change(ctx, l.state().AddSchemaConflicts(conflicts)); err != nil || len(records) == 0 {
 		return err
 	}
 	return l.Schemas.Write(ctx, records)

@@ -121,7 +121,7 @@ func (l *link) changedVersions(ctx context.Context, client *sr.Client, subject s
 		v, exists := local[number]
 		_, verified := l.verifiedSchemas.Load(name)
 		unchanged := exists && verified && v.Deleted == deleted
-		if unchanged || l.note(schemaConflictNote+name) != "" {
+		if unchanged || l.state().HasSchemaConflict(name) {
 			continue
 		}
 

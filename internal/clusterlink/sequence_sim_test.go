@@ -238,7 +238,9 @@ func (s *sequence) join() {
 }
 
 func (s *sequence) reportsProblem(group string) bool {
-	return slices.ContainsFunc(s.status().Groups, func(g GroupStatus) bool { return g.Name == group && g.isProblem() })
+	return slices.ContainsFunc(s.status().Groups, func(g GroupStatus) bool {
+		return g.Name == group && g.State.IsProblem()
+	})
 }
 
 // checkOffsets checks promise 2.
@@ -249,7 +251,7 @@ func (s *sequence) checkOffsets(group string) {
 			maps.Copy(atSource, g.offsets)
 		}
 	})
-	for _, topic := range topicsIn(s.Image(), "prod", metadata.Following, metadata.Promoted) {
+	for _, topic := range s.Image().LinkState("prod").TopicsIn(metadata.Following, metadata.Promoted) {
 		f, _ := s.Image().MirrorTopic(topic)
 		if id, _ := s.sourceValues(topic); id != f.SourceID {
 			continue

@@ -190,12 +190,12 @@ func (l *link) stop() {
 }
 
 // confirm records in the metadata that this broker has seen the link, and therefore treats its mirror topics as
-// read-only. Mirroring starts only after all brokers have confirmed. confirm also clears any notes about delayed group
-// joins (waitingNote) that this broker left behind before a restart.
+// read-only. Mirroring starts only after all brokers have confirmed. confirm also clears any reports of delayed
+// group joins that this broker left behind before a restart.
 func (l *link) confirm(ctx context.Context) {
-	notes := replaceNotes(l.Node.Image(), l.Name, l.ownNote(waitingNote), nil)
-	notes[metadata.BrokerNote(l.Node.NodeID())] = confirmedWithDrain
-	for l.writeNotes(ctx, notes) != nil && wake.Sleep(ctx, minBackoff) {
+	state, self := l.state(), l.Node.NodeID()
+	stale := state.ClearReports(metadata.ReportWaiting.Of(self))
+	for l.change(ctx, stale, state.Confirm(self)) != nil && wake.Sleep(ctx, minBackoff) {
 	}
 }
 
@@ -215,14 +215,6 @@ func (s *Service) isCoordinator(img *metadata.Image) bool {
 		}
 	}
 	return false
-}
-
-// topicsIn returns the link's topics that are in one of the given states, sorted by name.
-func topicsIn(img *metadata.Image, link string, states ...metadata.MirrorState) []string {
-	return slices.DeleteFunc(img.MirrorTopics(link), func(name string) bool {
-		state, _ := img.MirrorState(name)
-		return !slices.Contains(states, state)
-	})
 }
 
 func (l *link) interval() time.Duration { return millis(l.IntervalMillis) }

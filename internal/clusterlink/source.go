@@ -2,7 +2,6 @@ package clusterlink
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -77,14 +76,6 @@ func (kafkaNetwork) dial(ctx context.Context, s kafkaclient.Settings, address, c
 	return kafkaclient.Dial(ctx, s, address, clientID, maxResponseBytes)
 }
 
-// knownBrokers holds the broker addresses that a source with several brokers has advertised. They are used as
-// additional bootstrap addresses. From holds the link's own bootstrap addresses at that time; if those change, the
-// stored addresses are ignored.
-type knownBrokers struct {
-	From      []string         `json:"from"`
-	Addresses map[int32]string `json:"addresses"`
-}
-
 // source is the cluster that a link mirrors. It connects on the first request.
 type source struct {
 	network  network
@@ -92,8 +83,8 @@ type source struct {
 	clientID string
 	// forbidden is set if the link's stage allows no connections.
 	forbidden bool
-	// stored returns the broker addresses that were saved in the link's brokersNote, as JSON.
-	stored func() string
+	// stored returns the broker addresses that the link's state has, or nil.
+	stored func() *metadata.SourceBrokers
 	// connecting is a lock that is held while a connection is being established.
 	connecting chan struct{}
 	client     atomic.Pointer[clusterClient]
@@ -101,7 +92,7 @@ type source struct {
 	// advertised address.
 	single atomic.Bool
 	closed atomic.Bool
-	seen   atomic.Pointer[knownBrokers]
+	seen   atomic.Pointer[metadata.SourceBrokers]
 }
 
 func (s *Service) newSource(l metadata.Link) *source {
@@ -109,22 +100,15 @@ func (s *Service) newSource(l metadata.Link) *source {
 		settings: kafkaclient.Settings{Brokers: l.From, Properties: l.Properties, ConnectTimeout: connectRetryTime,
 			HandshakeTimeout: requestTimeout, Cache: &s.credentials},
 		forbidden: !runs(s.Node.Image(), l, contactSource),
-		stored: func() string {
-			text, _ := s.Node.Image().LinkNote(l.Name, brokersNote)
-			return text
-		}}
+		stored:    func() *metadata.SourceBrokers { return s.Node.Image().LinkState(l.Name).SourceBrokers(l.From) }}
 }
 
 // knownBrokers returns the source's broker addresses, or nil if the source has only ever had one broker.
-func (s *source) knownBrokers() *knownBrokers {
+func (s *source) knownBrokers() *metadata.SourceBrokers {
 	if seen := s.seen.Load(); seen != nil {
 		return seen
 	}
-	var stored knownBrokers
-	if json.Unmarshal([]byte(s.stored()), &stored) != nil || !slices.Equal(stored.From, s.settings.Brokers) {
-		return nil
-	}
-	return &stored
+	return s.stored()
 }
 
 var errRestored = errors.New("the link was restored from a backup or snapshot, and doesn't contact its source " +
@@ -273,7 +257,7 @@ func (s *source) addressesOf(brokers []kmsg.MetadataResponseBroker) map[int32]st
 		addresses[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 	}
 	if len(brokers) > 1 {
-		s.seen.Store(&knownBrokers{From: s.settings.Brokers, Addresses: addresses})
+		s.seen.Store(&metadata.SourceBrokers{From: s.settings.Brokers, Addresses: addresses})
 	}
 	single := len(brokers) == 1 && s.knownBrokers() == nil
 	if s.single.Swap(single) && !single {

@@ -56,3 +56,13 @@ func (l *link) runs(a activity) bool { return runs(l.Node.Image(), l.Link, a) }
 func isPaused(_ *metadata.Image, l metadata.Link) bool   { return l.Paused }
 func isRestored(_ *metadata.Image, l metadata.Link) bool { return l.Restored }
 func isEnding(_ *metadata.Image, l metadata.Link) bool   { return l.Ending }
+
+// isWaveComplete reports whether the link's migration is over.
+func isWaveComplete(img *metadata.Image, l metadata.Link) bool {
+	return img.LinkState(l.Name).Wave() == metadata.WaveComplete
+}
+
+// isBetweenWaves reports whether a link has only promoted topics, although it may get further mirrors.
+func isBetweenWaves(img *metadata.Image, l metadata.Link) bool {
+	return img.LinkState(l.Name).IsFullyPromoted()
+}

@@ -121,9 +121,10 @@ func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
 		defer l.stop()
 	}
 	img := s.Node.Image()
+	state := img.LinkState(spec.Name)
 	topics, lateErr := l.topicStatuses(ctx, img, spec.Paused)
 	st := Status{Name: spec.Name, From: spec.From, State: "running", Forward: spec.Forward, Writable: spec.Writable,
-		Parts: img.LinkNotes(spec.Name, partNote), NotCopied: img.LinkNotes(spec.Name, rejectedNote),
+		Parts: state.SyncResults(), NotCopied: state.Rejections(),
 		Settings: Settings{spec.Topics, spec.Exclude, spec.BytesPerSecond, millis(spec.IntervalMillis).String(),
 			!spec.Groups, !spec.Rights},
 		Topics: topics, Notes: l.statusNotes(img), ACLWarning: l.aclWarning(img)}
@@ -136,22 +137,22 @@ func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
 		st.Groups = groupStatuses(img, spec.Name)
 	}
 	if spec.Rights {
-		st.UsersWithoutPassword = l.note(usersNote)
+		st.UsersWithoutPassword = l.state().Report(metadata.ReportUsers, "")
 	}
 	for _, name := range l.onlyLocalTopics(img) {
 		st.NotCopied[name] = cmp.Or(st.NotCopied[name], reasonOnlyLocal)
 	}
 	for _, part := range requiredParts(img, spec) {
-		st.Parts[part] = cmp.Or(st.Parts[part], notChecked+" yet")
+		st.Parts[part] = cmp.Or(st.Parts[part], metadata.SyncNotChecked+" yet")
 		if spec.Restored {
-			st.Parts[part] = notChecked + " since the restore"
+			st.Parts[part] = metadata.SyncNotChecked + " since the restore"
 		}
 	}
 	complete := isWaveComplete(img, spec)
 	if complete && spec.Rights {
 		st.Parts[partACLs], st.Parts[partQuotas] = notSynced, notSynced
 	}
-	accepted := img.LinkNotes(spec.Name, acceptedNote)
+	accepted := state.Reports(metadata.ReportAccepted)
 	for _, begun := range mapkeys.Sorted(accepted) {
 		st.Accepted = append(st.Accepted, strings.Split(accepted[begun], "\n")...)
 	}
@@ -169,7 +170,7 @@ func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
 	switch {
 	case l.wasEmptied(img):
 		st.Parts[partTopics] = l.emptiedNotice()
-	case errors.Is(lateErr, errUnreachable) && st.Parts[partTopics] != partOK: // the sync has stored the cause
+	case errors.Is(lateErr, errUnreachable) && st.Parts[partTopics] != metadata.SyncOK: // the sync has stored the cause
 		st.Parts[partTopics] = uncheckedLateRecords + st.Parts[partTopics]
 	case lateErr != nil:
 		st.Parts[partTopics] = uncheckedLateRecords + describe(lateErr)
@@ -190,37 +191,33 @@ func (st Status) isHealthy() bool {
 		promoted = promoted && t.State == string(metadata.Promoted)
 	}
 	for part, result := range st.Parts {
-		if result != partOK && part != partUsers && !promoted {
+		if result != metadata.SyncOK && part != partUsers && !promoted {
 			return false
 		}
 	}
 	return len(st.NotCopied) == 0 &&
-		!slices.ContainsFunc(st.Groups, func(g GroupStatus) bool { return g.State == groupConflict })
+		!slices.ContainsFunc(st.Groups, func(g GroupStatus) bool { return g.State == metadata.GroupConflict })
 }
 
 func groupStatuses(img *metadata.Image, link string) (all []GroupStatus) {
-	states := img.LinkNotes(link, groupStateNote)
-	has := func(note string) bool {
-		_, ok := img.LinkNote(link, note)
-		return ok
-	}
-	for name, reason := range liveBrokerNotes(img, link, waitingNote) {
-		if !has(joinedNote + name) {
-			states[name] = GroupStatus{State: groupWaiting, Detail: reason}.String()
+	state := img.LinkState(link)
+	groups := state.Groups()
+	for name, reason := range state.LiveReports(metadata.ReportWaiting) {
+		if !state.HasJoined(name) {
+			groups[name] = metadata.SourceGroup{State: metadata.GroupWaiting, Detail: reason}
 		}
 	}
 	spec, _ := img.Link(link)
-	for _, name := range mapkeys.Sorted(states) {
-		g := parseGroupStatus(states[name])
+	for _, name := range mapkeys.Sorted(groups) {
+		g := groups[name]
 		switch {
-		case !g.holdsCopies() && g.State != groupNotChecked:
-		case has(joinedNote+name) || has(committedNote+name):
-			g = GroupStatus{State: groupMoved} // the group has moved since the latest sync
+		case !g.State.HoldsCopies() && g.State != metadata.GroupNotChecked:
+		case state.HasMoved(name):
+			g = metadata.SourceGroup{State: metadata.GroupMoved} // the group has moved since the latest sync
 		case spec.Restored:
-			g = GroupStatus{State: groupNotChecked} // Resume stores this state
+			g = metadata.SourceGroup{State: metadata.GroupNotChecked} // Resume stores this state
 		}
-		g.Name = name
-		all = append(all, g)
+		all = append(all, GroupStatus{Name: name, State: g.State, Detail: g.Detail})
 	}
 	return all
 }
@@ -228,9 +225,8 @@ func groupStatuses(img *metadata.Image, link string) (all []GroupStatus) {
 // missedTombstones describes the topics that may hold keys which were deleted at the source.
 func missedTombstones(img *metadata.Image, link string) map[string]string {
 	topics := map[string]string{}
-	for name := range img.LinkNotes(link, tombstonesNote) {
-		topic, _, _ := strings.Cut(name, "/")
-		topics[topic] = "deleted keys may remain, because the copy took longer than delete.retention.ms. Increase that " +
+	for tp := range img.LinkState(link).Tombstones() {
+		topics[tp.Topic] = "deleted keys may remain, because the copy took longer than delete.retention.ms. Increase that " +
 			"config at the source or increase the link's --rate, then resume the link to copy the topic again"
 	}
 	return topics
@@ -240,7 +236,7 @@ func missedTombstones(img *metadata.Image, link string) map[string]string {
 func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bool) ([]TopicStatus, error) {
 	limited, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	partitions := partitionsOf(img, topicsIn(img, l.Name, metadata.Following, metadata.Promoting))
+	partitions := partitionsOf(img, img.LinkState(l.Name).TopicsIn(metadata.Following, metadata.Promoting))
 	lag := lagView{source: l.listSource(limited, partitions, offsetspec.Latest),
 		local: l.listLocal(ctx, partitions, offsetspec.Latest)}
 	maps.DeleteFunc(partitions, func(tp partition, _ int32) bool { return lag.source[tp].offset <= lag.local[tp].offset })
@@ -254,11 +250,11 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 	if !paused {
 		l.awaitUndated(ctx, lag)
 	}
-	problems, missed := liveBrokerNotes(img, l.Name, problemNote), missedTombstones(img, l.Name)
+	problems, missed := img.LinkState(l.Name).LiveReports(metadata.ReportProblem), missedTombstones(img, l.Name)
 	all := []TopicStatus{}
 	for _, name := range img.MirrorTopics(l.Name) {
 		f, _ := img.MirrorTopic(name)
-		event := l.note(eventNote + name)
+		event := l.state().Report(metadata.ReportEvent, name)
 		// Omit the differences that the failed promotion listed, because Status.Parts has the current ones.
 		reason, _, _ := strings.Cut(f.Reason, firstDifference)
 		t := TopicStatus{Name: name, State: string(f.State), Partitions: len(img.Topic(name).Partitions),
@@ -277,7 +273,7 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 				t.Problem = found.late + ". Run 'kbroker follow recover' to copy them"
 			case found.gone == "re-created":
 				t.Note = "the topic was re-created at the source, and its new records are not copied"
-			case l.note(recoveredNote+name) != "":
+			case l.state().WasRecovered(name):
 				t.Note = cmp.Or(event, reason)
 			}
 		default:
@@ -392,7 +388,7 @@ func (s *Service) Measures() (all []Measure) {
 				} else if state == metadata.Sealed {
 					m.State = string(metadata.Promoting)
 				}
-				_, m.Late = img.LinkNote(spec.Name, lateNote+name)
+				m.Late = img.LinkState(spec.Name).LateRecords(name) != ""
 			}
 			byName[name] = m
 		}

@@ -17,11 +17,11 @@ func (l *link) statusNotes(img *metadata.Image) (notes []string) {
 	if isWaveComplete(img, l.Link) {
 		notes = append(notes, "all topics are promoted, so the link creates no mirrors and syncs no ACLs or quotas. To "+
 			"migrate further topics, select them with 'kbroker follow update'")
-		if absent := l.note(absentNote); absent != "" {
+		if absent := l.state().Report(metadata.ReportAbsent, ""); absent != "" {
 			notes = append(notes, "these selected topics exist only at the source: "+absent)
 		}
 	}
-	if skipped := l.note(skippedNote); skipped != "" && len(l.Topics) == 0 {
+	if skipped := l.state().Report(metadata.ReportSkipped, ""); skipped != "" && len(l.Topics) == 0 {
 		notes = append(notes, l.skippedNotice(skipped))
 	}
 	return notes

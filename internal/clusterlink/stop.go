@@ -56,7 +56,7 @@ func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error
 			"pass --accept-loss", name, strings.Join(reasons, ". Also, "))
 	}
 
-	active := topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting)
+	active := s.Node.Image().LinkState(name).TopicsIn(metadata.Following, metadata.Promoting)
 	catchesUp := l.Forward && !l.Ending && runs(s.Node.Image(), l, contactSource)
 	if catchesUp && len(active) > 0 {
 		err := s.promote(ctx, name, Promote{Topics: active, Quiet: "0s", Wait: requestTimeout.String(), AcceptLoss: true})
@@ -68,7 +68,7 @@ func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error
 		}
 	}
 	result.ActiveGroups, result.OffsetsProblem = s.syncLastOffsets(ctx, l)
-	result.NotCompared = topicsIn(s.Node.Image(), name, metadata.Following, metadata.Promoting, metadata.Stopped)
+	result.NotCompared = s.Node.Image().LinkState(name).TopicsIn(metadata.Following, metadata.Promoting, metadata.Stopped)
 
 	_, err = s.modify(ctx, name, func(l metadata.Link) (metadata.Link, error) {
 		l.Ending = true
@@ -138,7 +138,7 @@ func (l *link) missingRecords(ctx context.Context) (lines []string, _ error) {
 	if !l.Link.Forward { // Stop promotes the other mirrors of a forwarding link
 		states = append(states, metadata.Following, metadata.Promoting)
 	}
-	mirrors := topicsIn(l.Node.Image(), l.Name, states...)
+	mirrors := l.state().TopicsIn(states...)
 	if len(mirrors) == 0 {
 		return lines, failure
 	}

@@ -107,7 +107,7 @@ func TestMirrorManager_SharesTheRateAndRefreshesUntilAllHaveLeaders(t *testing.T
 
 		m.report.staleMetadata, m.report.problem = true, "x"
 		expect.Equal(t, "stale", []bool{c.readReports(t.Context()), c.readReports(t.Context())}, []bool{true, false})
-		expect.Equal(t, "problems", liveBrokerNotes(l.w.Image(), "prod", problemNote), map[string]string{"orders": "x"})
+		expect.Equal(t, "problems", l.state().LiveReports(problemNote), map[string]string{"orders": "x"})
 		m.report.event, l.toController = "truncated", func(metadata.Operation) error { return errRefused }
 		c.readReports(t.Context())
 		l.toController = nil
@@ -208,7 +208,7 @@ func TestSource_UsesTheBootstrapAddressOnlyForASingleBroker(t *testing.T) {
 	one, two := []kmsg.MetadataResponseBroker{{Host: "a", Port: 1}},
 		[]kmsg.MetadataResponseBroker{{Host: "a", Port: 1}, {NodeID: 1, Host: "b", Port: 1}}
 	s := &source{settings: kafkaclient.Settings{Brokers: []string{"x:1"}},
-		stored: func() string { return `{"from":["other:1"]}` }}
+		stored: func() *metadata.SourceBrokers { return nil }}
 	for _, step := range []struct {
 		brokers   []kmsg.MetadataResponseBroker
 		address   string

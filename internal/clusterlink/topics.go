@@ -82,7 +82,7 @@ func (l *link) syncTopics(ctx context.Context) (topicSync, error) {
 		if state == f.State && reason == f.Reason {
 			continue
 		}
-		if err := l.moveTopic(ctx, name, f.State, state, reason); err != nil {
+		if err := l.moveTopic(ctx, img.LinkState(l.Name), name, state, reason); err != nil {
 			return topicSync{}, err
 		}
 	}
@@ -101,18 +101,14 @@ func (l *link) syncTopics(ctx context.Context) (topicSync, error) {
 		return m.topics[name].internal || !l.selection.skips(name)
 	})
 	for name, reason := range result.rejected {
-		if l.note(rejectedNote+name) != reason {
+		if l.state().Rejection(name) != reason {
 			l.log.Warn("topic is not mirrored", "topic", name, "reason", reason)
 		}
 	}
-	notes := replaceNotes(img, l.Name, rejectedNote, result.rejected)
-	notes[unreachableNote] = ""
-	notes[absentNote] = nameList(result.absent)
-	notes[skippedNote] = nameList(result.skipped)
-	if known := l.source.knownBrokers(); known != nil {
-		notes[brokersNote] = asJSON(known)
-	}
-	return result, l.writeNotes(ctx, notes)
+	state := img.LinkState(l.Name)
+	return result, l.change(ctx, state.ReachSource(l.source.knownBrokers()), state.RejectTopics(result.rejected),
+		state.SetReport(metadata.ReportAbsent, "", nameList(result.absent)),
+		state.SetReport(metadata.ReportSkipped, "", nameList(result.skipped)))
 }
 
 var errSelf = errors.New("the source is this cluster itself: it has the same cluster ID and the same topics")
@@ -162,16 +158,21 @@ func wasRecreated(f metadata.MirrorTopic, t sourceTopic) bool {
 
 // stopTopic stops mirroring a topic. The topic keeps its records.
 func (l *link) stopTopic(ctx context.Context, topic, reason string) {
-	img := l.Node.Image()
-	if state, _ := img.MirrorState(topic); isMirrored(img, topic) {
-		_ = l.moveTopic(ctx, topic, state, metadata.Stopped, reason) // if this fails, the next refresh repeats it
+	if img := l.Node.Image(); isMirrored(img, topic) {
+		// If this fails, the next refresh repeats it.
+		_ = l.moveTopic(ctx, img.LinkState(l.Name), topic, metadata.Stopped, reason)
 	}
 }
 
-func (l *link) moveTopic(ctx context.Context, topic string, from, to metadata.MirrorState, reason string) error {
-	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: []metadata.MovedTopic{{Name: topic, Reason: reason}},
-		From: []metadata.MirrorState{from}, To: to})
-	if err == nil && to == metadata.Stopped {
+// moveTopic stops or resumes a mirror.
+func (l *link) moveTopic(ctx context.Context, from metadata.LinkState, topic string, to metadata.MirrorState,
+	reason string) error {
+	if to == metadata.Following {
+		_, err := l.do(ctx, from.ResumeTopics(topic))
+		return err
+	}
+	_, err := l.do(ctx, from.StopTopic(topic, reason))
+	if err == nil {
 		l.log.Warn("stopped mirroring topic", "topic", topic, "reason", reason)
 	}
 	return err
@@ -196,7 +197,7 @@ func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) 
 			absent = append(absent, name)
 		case !creates:
 			// A conflict from before the promotion remains. A local topic that was created later is none.
-			if reason := l.note(rejectedNote + name); reason != "" {
+			if reason := l.state().Rejection(name); reason != "" {
 				rejected[name] = reason
 			}
 		case topics[name].err != nil:

@@ -3,7 +3,6 @@ package clusterlink
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 
@@ -13,13 +12,6 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
-
-// movedProducer is the producer ID, epoch and transaction timeout of a transactional ID at the source.
-type movedProducer struct {
-	ID            int64 `json:"id"`
-	Epoch         int16 `json:"epoch"`
-	TimeoutMillis int32 `json:"timeoutMillis"`
-}
 
 // activeProducer is a producer with state in a partition of this cluster.
 type activeProducer struct {
@@ -122,30 +114,28 @@ func (l *link) recordTransactions(ctx context.Context, partitions map[partition]
 	if err != nil {
 		return err
 	}
-	notes := map[string]string{}
+	var offers []metadata.LinkChange
 	for _, t := range described.TransactionStates {
 		if t.ErrorCode == 0 {
-			notes[transactionNote+t.TransactionalID] = asJSON(movedProducer{t.ProducerID, t.ProducerEpoch, t.TimeoutMillis})
+			p := metadata.MovedProducer{ID: t.ProducerID, Epoch: t.ProducerEpoch, TimeoutMillis: t.TimeoutMillis}
+			offers = append(offers, l.state().OfferProducer(t.TransactionalID, p))
 		}
 	}
-	return l.writeNotes(ctx, notes)
+	return l.change(ctx, offers...)
 }
 
-// importTransactionalIDs imports the recorded transactional IDs for which this broker is the coordinator. It does so
-// only after a topic has been sealed. Until then, the promotion may still fail, in which case the producers continue at
-// the source.
+// importTransactionalIDs imports the recorded transactional IDs for which this broker is the coordinator.
 func (l *link) importTransactionalIDs(ctx context.Context) {
 	for {
-		changed, img, wait := l.changed.Wait(), l.Node.Image(), l.interval()
-		notes := img.LinkNotes(l.Name, transactionNote)
-		if len(notes) > 0 && len(topicsIn(img, l.Name, metadata.Sealed, metadata.Promoted)) > 0 {
-			done := map[string]string{}
-			for id, text := range notes {
-				if err := l.importTransactionalID(ctx, id, text); err == nil {
-					done[transactionNote+id] = ""
+		changed, state, wait := l.changed.Wait(), l.state(), l.interval()
+		if pending := state.PendingProducers(); len(pending) > 0 && state.CanImportProducers() {
+			var done []string
+			for id, p := range pending {
+				if err := l.importTransactionalID(ctx, id, p); err == nil {
+					done = append(done, id)
 				}
 			}
-			_ = l.writeNotes(ctx, done) // importing an ID again is harmless
+			_ = l.change(ctx, state.ImportProducers(done)) // importing an ID again is harmless
 			wait = minBackoff
 		}
 		if !wake.SleepOr(ctx, wait, changed) {
@@ -158,10 +148,9 @@ var errNotTxnCoordinator = errors.New("another broker is the coordinator of the 
 
 // importTransactionalID imports one transactional ID. It skips an ID that this cluster already knows, because that
 // producer has already moved to this cluster.
-func (l *link) importTransactionalID(ctx context.Context, id, text string) error {
-	var p movedProducer
-	if json.Unmarshal([]byte(text), &p) != nil {
-		return nil //nolint:nilerr // an unreadable note is removed
+func (l *link) importTransactionalID(ctx context.Context, id string, p *metadata.MovedProducer) error {
+	if p == nil {
+		return nil // an unreadable note is removed
 	}
 	coordinator, err := l.Coordinator(ctx, metadata.TransactionStateTopic, id)
 	if err != nil || coordinator != l.Node.NodeID() {

@@ -38,8 +38,8 @@ func (l *link) uncopiedTopics(ctx context.Context) (map[string]string, error) {
 		case t.err == nil && withRecords[name] == nil:
 		case wave.selects(name):
 			reasons[name] = l.lateTopicReason()
-		case l.note(rejectedNote+name) != "":
-			reasons[name] = l.note(rejectedNote + name)
+		case l.state().Rejection(name) != "":
+			reasons[name] = l.state().Rejection(name)
 		case img.Topic(name) != nil:
 			reasons[name] = "it has records at the source, and the topic of that name here is a different one"
 		default:

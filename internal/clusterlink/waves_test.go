@@ -114,8 +114,10 @@ func TestTopics_that_are_not_late(t *testing.T) {
 
 // asFormatVersion17 leaves the notes of a wave as that version wrote them.
 func (w *world) asFormatVersion17(wave string) {
-	notes := replaceNotes(w.Image(), "prod", promotedNote, nil)
-	notes[waveNote] = wave
+	notes := map[string]string{waveNote: wave}
+	for topic := range w.Image().LinkNotes("prod", promotedNote) {
+		notes[promotedNote+topic] = ""
+	}
 	testkit.Must(w.Do(w.t.Context(), metadata.SetLinkNotes{Link: "prod", Notes: notes}))
 }
 

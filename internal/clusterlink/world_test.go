@@ -49,7 +49,7 @@ type world struct {
 	partitions map[partition]*replica.Partition
 	groups     map[string]*fakeGroup
 	commits    int
-	adopted    map[string]movedProducer
+	adopted    map[string]metadata.MovedProducer
 	schemas    *catalog.Catalog
 	digest     recordDigest
 	// beforeApply is called with each operation that the controller accepts.
@@ -77,7 +77,7 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{t: t, source: newFakeSource(), env: metadatatest.Env(), applied: wake.NewBroadcaster(),
 			partitions: map[partition]*replica.Partition{}, groups: map[string]*fakeGroup{},
-			adopted: map[string]movedProducer{}, schemas: catalog.New("")}
+			adopted: map[string]metadata.MovedProducer{}, schemas: catalog.New("")}
 		w.env.Static = metadatatest.Static(t, "default.replication.factor", "1",
 			"authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 		w.image.Store(metadatatest.Image(t, 2))
@@ -116,7 +116,8 @@ func (b *fakeBroker) start() {
 	s := New(Deps{Node: b, Static: b.env.Static, Log: slog.New(slog.DiscardHandler), Request: b.ask, Schemas: b.world,
 		SchemasTopic: schemasTopic, Coordinator: func(context.Context, string, string) (int32, error) { return 2, nil },
 		Adopt: func(_ context.Context, id string, producerID int64, epoch int16, timeoutMillis int32) int16 {
-			b.locked(func() { b.adopted[id] = movedProducer{producerID, epoch, timeoutMillis} })
+			p := metadata.MovedProducer{ID: producerID, Epoch: epoch, TimeoutMillis: timeoutMillis}
+			b.locked(func() { b.adopted[id] = p })
 			return 0
 		}})
 	s.network = b.source
