@@ -18,7 +18,7 @@ func (w *world) commitHere(group string, offset int64) {
 	w.commitAsMember(group, ordersZero, offset)
 }
 
-func TestGroup_follows_a_rewind_at_the_source_until_its_topic_is_promoted(t *testing.T) {
+func TestGroup_follows_a_rewind_at_the_source_before_and_after_the_promotion(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.source.write("orders", 0, "a", "b", "c", "d")
 		w.source.commit("billing", "orders", 0, 4)
@@ -34,8 +34,8 @@ func TestGroup_follows_a_rewind_at_the_source_until_its_topic_is_promoted(t *tes
 
 		w.source.commit("billing", "orders", 0, 1)
 		w.settle()
-		w.want(w.offsets("billing"), "map[orders-0:2]")
-		w.wantStatus(true, "billing ahead")
+		w.want(w.offsets("billing"), "map[orders-0:1]")
+		w.wantStatus(true, "billing synced")
 	})
 }
 

@@ -91,12 +91,12 @@ func (v groupView) offsetsToCommit(renew bool) groupOffsets {
 	return next
 }
 
-// exceedsSource reports whether a group that hasn't moved has a higher offset in an unpromoted partition than at the
-// source. An offset that is only beyond the mirror's end doesn't count, because the mirror will reach it again.
+// exceedsSource reports whether a group that hasn't moved has a higher offset in a partition than at the source. An
+// offset that is only beyond the mirror's end doesn't count, because the mirror will reach it again.
 func (v groupView) exceedsSource(tp partition) bool {
-	r, mirrored := v.ranges[tp]
+	_, mirrored := v.ranges[tp]
 	source, atSource := v.source[tp]
-	return !v.moved && mirrored && !r.sealed && atSource && source.offset < v.local[tp].offset
+	return !v.moved && mirrored && atSource && source.offset < v.local[tp].offset
 }
 
 // isRewound reports whether a group's local offset in a partition has to follow the source's downward.

@@ -26,7 +26,7 @@ func TestGroupView_CommitsAndStateAtEachBoundary(t *testing.T) {
 		"unchanged":                     {open, 6, 6, false, nil, none, groupSynced},
 		"unchanged, and renewed":        {open, 6, 6, true, nil, 6, groupSynced},
 		"rewound at the source":         {open, 6, 7, false, nil, 6, groupSynced},
-		"rewound after the promotion":   {sealed, 6, 7, true, nil, none, groupAhead},
+		"rewound after the promotion":   {sealed, 6, 7, true, nil, 6, groupSynced},
 		"beyond a truncated mirror":     {open, 9, 9, true, nil, none, groupBehind},
 		"moved":                         {open, 6, 7, true, metadata.Baseline{"t": 6}, none, groupMoved},
 		"moved, and used at the source": {open, 7, 6, true, metadata.Baseline{"t": 6}, none, groupConflict},

@@ -57,9 +57,11 @@ func (l *link) deleteCopy(ctx context.Context, group string) (GroupStatus, error
 	if err := cmp.Or(err, l.catchUpWithMoves(ctx)); err != nil || l.state().HasMoved(group) {
 		return GroupStatus{}, err
 	}
+	// A promoted topic keeps its offsets, because the source's groups may be cleaned up, or expire, after a migration.
 	stale := slices.DeleteFunc(sortedPartitions(local), func(tp partition) bool {
 		_, exists := originals[tp.Topic]
-		return !exists
+		mirror, _ := l.Node.Image().MirrorState(tp.Topic)
+		return !exists || !mirror.IsMirror()
 	})
 	if len(stale) == 0 {
 		return GroupStatus{}, nil

@@ -242,7 +242,7 @@ func (l *link) confirmRewind(ctx context.Context, name string, g *copiedGroup, t
 	return l.catchUpWithMoves(ctx)
 }
 
-// originalsOf returns the source's topics of which the named topics are unpromoted mirrors. It omits a topic that the
+// originalsOf returns the source's topics of which the named topics are or were mirrors. It omits a topic that the
 // source has deleted, re-created or hidden.
 func (l *link) originalsOf(ctx context.Context, names []string) (map[string]sourceTopic, error) {
 	topics, err := l.source.topics(ctx, names)
@@ -251,8 +251,7 @@ func (l *link) originalsOf(ctx context.Context, names []string) (map[string]sour
 			return nil, t.err
 		}
 		f, _ := l.Node.Image().MirrorTopic(name)
-		isMirror := f.Link == l.Name && f.State.IsMirror()
-		if !isMirror || t.err != nil || wasRecreated(f, t) {
+		if f.Link != l.Name || t.err != nil || wasRecreated(f, t) {
 			delete(topics, name)
 		}
 	}

@@ -52,6 +52,9 @@ type model struct {
 	// used has the groups that have joined or were reset here while the link was copying groups. rehearsed has those that
 	// committed here while it was not.
 	used, rehearsed map[string]bool
+	// doubted has the groups whose offsets here the link may not take for its copies: it has stopped copying groups, or
+	// the source has deleted the group's offsets.
+	doubted map[string]bool
 	// complete is set from a completed promotion until the next wave. wave is the selection at that promotion, and sealed
 	// is when its last topic was sealed. deleted has the topics that were deleted while complete was set.
 	complete bool
@@ -62,7 +65,7 @@ type model struct {
 
 func (m model) clone() model {
 	m.accepted, m.discarded, m.deleted = maps.Clone(m.accepted), maps.Clone(m.discarded), maps.Clone(m.deleted)
-	m.used, m.rehearsed = maps.Clone(m.used), maps.Clone(m.rehearsed)
+	m.used, m.rehearsed, m.doubted = maps.Clone(m.used), maps.Clone(m.rehearsed), maps.Clone(m.doubted)
 	return m
 }
 
@@ -72,7 +75,7 @@ func TestSimulation_sequences_of_commands_keep_the_promises_of_a_link(t *testing
 		inWorld(t, func(_ *testing.T, w *world) {
 			s := &sequence{world: w, rng: rand.New(rand.NewPCG(seed, 2)), checks: checks, model: model{
 				accepted: map[string]bool{}, discarded: map[metadata.TopicID]bool{}, used: map[string]bool{},
-				rehearsed: map[string]bool{}, deleted: map[string]bool{}}}
+				rehearsed: map[string]bool{}, doubted: map[string]bool{}, deleted: map[string]bool{}}}
 			s.run()
 			w.logDigest()
 		})
@@ -179,6 +182,7 @@ func (s *sequence) deleteAtSource() {
 	topic := pick(s.rng, sequenceTopics...)
 	s.logf("delete %s at the source", topic)
 	s.source.deleteTopic(topic)
+	s.doubt(sequenceGroups...)
 }
 
 func (s *sequence) deleteHere() {
@@ -209,6 +213,13 @@ func (s *sequence) deleteGroupAtSource() {
 	group := pick(s.rng, sequenceGroups...)
 	s.logf("delete %s at the source", group)
 	s.source.change(func() { delete(s.source.groups, group) })
+	s.doubt(group)
+}
+
+func (s *sequence) doubt(groups ...string) {
+	for _, group := range groups {
+		s.doubted[group] = true
+	}
 }
 
 // join lets a member join here, read a topic to its end, and leave.
@@ -228,8 +239,9 @@ func (s *sequence) join() {
 	if rehearses := !s.spec().Groups || s.spec().Restored; rehearses {
 		s.rehearsed[group] = true
 	} else {
-		// A rewind in a promoted topic is never copied. If the join is the first to see it, it is reported afterwards.
-		if !s.used[group] && !reported && !s.reportsProblem(group) {
+		// The rewind of a doubted group isn't copied. If the join is the first to see it, it is reported afterwards.
+		reported = reported || s.doubted[group] && s.reportsProblem(group)
+		if !s.used[group] && !reported {
 			s.checkOffsets(group)
 		}
 		s.used[group] = true
@@ -299,6 +311,7 @@ func (s *sequence) updateSelection() {
 }
 
 func (s *sequence) toggleGroups() {
+	s.doubt(sequenceGroups...)
 	u := Update{NoGroups: new(s.spec().Groups)}
 	s.logf("update %s: %v", asJSON(u), s.update(u))
 }
@@ -358,6 +371,7 @@ func (s *sequence) restoreBackup() {
 		s.logf("restore")
 		s.restoreFrom(*s.backup)
 		s.model = s.backupModel.clone()
+		s.doubt(sequenceGroups...)
 	}
 }
 
