@@ -56,6 +56,55 @@ func TestUpgrade_keeps_links_working(t *testing.T) {
 	expect.Equal(t, "offset after the promotion", here.ordersOffset("billing"), 1)
 }
 
+// The last release leaves a promoted topic with recovered records, a mirror, and a group that has moved.
+func TestUpgrade_finishes_a_migration_that_the_last_release_has_half_done(t *testing.T) {
+	t.Parallel()
+	c := proc.NewCluster(t, proc.ClusterConfig{Nodes: 3})
+	for _, b := range c.Nodes {
+		b.Use(releasedBinary(t))
+	}
+	proc.StartTogether(t, c.Nodes...)
+	testkit.Check(t, c.AwaitWell(t.Context(), patience))
+	source, from := withOrders(t)
+	from.create("stock", 3)
+	from.commitOrders("moved", 4)
+	b, here := steered{t, c.Nodes[2]}, atKilled(t, c)
+	b.follow("start", "prod", "--from", source.Addr, "--interval", "200ms")
+	b.follow("promote", "prod", "--topic", "orders", "--quiet", "100ms")
+	here.commitOrders("moved", 7)
+	from.write("orders", 0, 1)
+	b.follow("recover", "prod")
+
+	for step, n := range []int{2, 0, 1} {
+		c.Nodes[n].Stop()
+		c.Nodes[n].Use(proc.Binary(t))
+		c.Nodes[n].Restart(t)
+		testkit.Check(t, c.AwaitWell(t.Context(), patience))
+		for partition := range int32(3) {
+			from.write("stock", partition, 1)
+		}
+		awaitSame(from, here, "stock")
+		offset := int64(6 + step)
+		from.commitOrders("billing", offset)
+		testkit.Await(t, patience, "the copied offset", func() bool { return here.ordersOffset("billing") == offset })
+
+		from.write("orders", 0, 1)
+		steered{t, c.Nodes[step]}.follow("recover", "prod") // on an old broker first
+		expect.Equal(t, "records of the promoted topic", len(here.read("orders")), 12+step)
+	}
+
+	from.commitOrders("billing", 2)
+	from.commitOrders("moved", 2)
+	expect.Equal(t, "first offset of the rewound group", here.firstOffset("billing"), 2)
+	b.follow("promote", "prod", "--quiet", "100ms")
+	b.awaitStatus("prod", "all topics are promoted")
+	b.follow("stop", "prod")
+	expect.Equal(t, "offset of the moved group", here.ordersOffset("moved"), 7)
+	for _, node := range c.Nodes {
+		expect.Equal(t, "whether stored metadata was undecodable", strings.Contains(node.Output(), "cannot decode"), false)
+	}
+}
+
 func TestUpgrade_restores_the_link_in_a_backup_of_the_last_release(t *testing.T) {
 	t.Parallel()
 	released, original := releasedBinary(t), steered{t, proc.New(t)}
