@@ -160,7 +160,7 @@ func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
 				stops[tp.Topic] = r.stopReason
 			}
 			if r.tombstones != tombstonesSeen || len(c.tombstones) > 0 {
-				changes = append(changes, c.reconcileTombstones(tp, r))
+				changes = append(changes, c.tombstonesChange(tp, r))
 			}
 			stale, r.staleMetadata, r.event = stale || r.staleMetadata, false, ""
 		})
@@ -184,20 +184,34 @@ func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
 	return stale
 }
 
-// reconcileTombstones compares a mirror's tombstoneState with the stored one. It updates the report, or returns the
-// change of the stored state.
-func (c *mirrorManager) reconcileTombstones(tp partition, r *report) metadata.LinkChange {
-	switch stored := c.tombstones[tp]; {
-	case r.tombstones == recopyStarted && stored == "":
-		r.tombstones = tombstonesSeen
-	case r.tombstones == recopyStarted:
-		return c.state().StartRecopy(tp)
-	case stored == metadata.TombstonesRecopy:
-		r.tombstones = recopyRequested
-	case r.tombstones == tombstonesMissed:
+// tombstonesChange applies reconcileTombstones to a mirror's report, and returns the transition of the stored state.
+func (c *mirrorManager) tombstonesChange(tp partition, r *report) metadata.LinkChange {
+	var next metadata.MirrorTombstones
+	r.tombstones, next = reconcileTombstones(r.tombstones, c.tombstones[tp])
+	switch next {
+	case c.tombstones[tp]:
+		return metadata.LinkChange{}
+	case metadata.TombstonesMissed:
 		return c.state().MissTombstones(tp)
 	}
-	return metadata.LinkChange{}
+	return c.state().StartRecopy(tp)
+}
+
+// reconcileTombstones compares a mirror's in-memory tombstoneState with the stored one, and returns the new value of
+// each.
+func reconcileTombstones(state tombstoneState, stored metadata.MirrorTombstones) (tombstoneState,
+	metadata.MirrorTombstones) {
+	switch {
+	case state == recopyStarted && stored == "":
+		return tombstonesSeen, ""
+	case state == recopyStarted:
+		return state, ""
+	case stored == metadata.TombstonesRecopy:
+		return recopyRequested, stored
+	case state == tombstonesMissed:
+		return state, metadata.TombstonesMissed
+	}
+	return state, stored
 }
 
 // refresh reads the source's metadata and raises the local leader epochs to the source's. It returns false if the
