@@ -6,6 +6,7 @@
 //	Operation   a change requested from the controller: a pure function of the latest image that returns
 //	            records, or an APIError with a Kafka error code
 //	elections   decides a partition's leader, ISR and ELR after any change; all operations share it
+//	LinkState   the state of a cluster link, and its transitions
 //	RemoteLog   the segments of a tiered partition that are in the object store, and its log start offset
 //
 // This package starts no goroutines, reads no clock and does no I/O. The outcome of an operation depends only on the
@@ -13,7 +14,7 @@
 //
 // # Source files
 //
-//	the image       image*.go, shard_map.go, id_lists.go, uuid.go
+//	the image       image*.go, config_store.go, table.go, shard_map.go, id_lists.go, uuid.go
 //	records         record.go, record_codec.go, records_bytes.go
 //	operations      ops_*.go, admin.go
 //	elections       election*.go, log_reports.go, offline.go, *_epochs.go
@@ -23,7 +24,8 @@
 //	replicas        placement.go, default_replication.go, wanted_replicas.go
 //	configs         log_config.go, node_settings.go, resource_types.go
 //	security        acl*.go, scram.go, tokens.go, quotas.go, cluster_ca.go
-//	copies of data  remote_log.go, links.go, losses.go, last_backup.go, restored.go, recovered.go, recoveries.go
+//	copies of data  remote_log.go, losses.go, last_backup.go, restored.go, recovered.go, recoveries.go
+//	cluster links   links.go, link_*.go
 //	test resets     former.go, image_renewed.go
 //
 // # Formats
@@ -35,7 +37,8 @@
 //
 // State that has no record kind of its own, such as ACLs, quotas and cluster links, is stored in ConfigRecords of
 // private resource types: type codes that Kafka doesn't use and that clients can't see. The reason is that a broker of
-// an older version can't decode a new kind of record, but it preserves configs that it doesn't understand.
+// an older version can't decode a new kind of record, but it preserves configs that it doesn't understand. A table
+// (table.go) gives each such kind of state a type, and decodes its values when their records are applied.
 //
 // # Elections
 //

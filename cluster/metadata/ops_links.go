@@ -1,7 +1,6 @@
 package metadata
 
 import (
-	"encoding/json"
 	"maps"
 	"reflect"
 	"slices"
@@ -16,7 +15,7 @@ const (
 	maxLinks = 32
 	// maxLinkBytes limits the encoded size of a link, whose properties may include certificates.
 	maxLinkBytes = 256 << 10
-	// maxLinkNotes limits the total number of notes (see Image.LinkNote). A link stores a few notes for each ACL, quota,
+	// maxLinkNotes limits the total number of notes (see link_notes.go). A link stores a few notes for each ACL, quota,
 	// group and topic that it mirrors.
 	maxLinkNotes = 500_000
 )
@@ -37,10 +36,8 @@ func (SetLink) NeedsSync() bool { return true }
 // Decide returns the link's record.
 func (op SetLink) Decide(img *Image, _ Env) (Decision, error) {
 	is, exists := img.Link(op.Link.Name)
-	value, err := json.Marshal(op.Link)
+	record := linkTable.set("", op.Link.Name, op.Link)
 	switch {
-	case err != nil:
-		return Decision{}, err
 	case exists && is.Ending && !op.Link.Ending:
 		return Decision{}, NewAPIError(kerr.InvalidRequest, "link %s is being stopped and cannot be changed", is.Name)
 	case exists && op.New:
@@ -51,10 +48,10 @@ func (op SetLink) Decide(img *Image, _ Env) (Decision, error) {
 		return Decision{}, NewAPIError(kerr.InvalidUpdateVersion, "link %s was changed concurrently. Try again", is.Name)
 	case !exists && len(img.Configs(allLinks)) >= maxLinks:
 		return Decision{}, NewAPIError(kerr.PolicyViolation, "a cluster can have at most %d links", maxLinks)
-	case len(value) > maxLinkBytes:
+	case len(*record.Value) > maxLinkBytes:
 		return Decision{}, NewAPIError(kerr.PolicyViolation, "the link's settings are larger than %d KiB", maxLinkBytes>>10)
 	}
-	return Decision{Records: []Record{ConfigRecord{allLinks, op.Link.Name, new(string(value))}}}, nil
+	return Decision{Records: []Record{record}}, nil
 }
 
 func noLink(name string) *APIError {
@@ -80,7 +77,7 @@ func (op RemoveLink) Decide(img *Image, _ Env) (Decision, error) {
 	return d, nil
 }
 
-// SetLinkNotes writes notes of a link (see Image.LinkNote). An empty value removes a note. The operation has no result.
+// SetLinkNotes writes notes of a link (see LinkChange). An empty value removes a note. The operation has no result.
 type SetLinkNotes struct {
 	Link  string
 	Notes map[string]string
@@ -115,7 +112,7 @@ func (op SetLinkNotes) Decide(img *Image, _ Env) (d Decision, _ error) {
 		}
 		d.Records = append(d.Records, r)
 	}
-	if added > 0 && img.configs.n+added > maxLinkNotes && len(img.namesOf(resourceLinkNote))+added > maxLinkNotes {
+	if added > 0 && img.numOf(resourceLinkNote)+added > maxLinkNotes {
 		return Decision{}, NewAPIError(kerr.PolicyViolation,
 			"the cluster links would exceed their limit of %d metadata entries. Mirror fewer topics, groups, ACLs or quotas",
 			maxLinkNotes)
@@ -152,7 +149,7 @@ func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 	}
 	// Every unfenced broker must support cluster links. Fenced brokers are checked when they register again.
 	for _, b := range img.Brokers() {
-		if _, knows := img.LinkNote(op.Link, BrokerNote(b.ID)); !knows && !b.Fenced {
+		if !img.LinkState(op.Link).IsConfirmedBy(b.ID) && !b.Fenced {
 			return Decision{}, NewAPIError(kerr.UnsupportedVersion,
 				"broker %d has not confirmed that it supports cluster links; "+
 					"if it runs an older version, upgrade it", b.ID)

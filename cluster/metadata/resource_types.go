@@ -1,5 +1,7 @@
 package metadata
 
+import "iter"
+
 // resourceType is a private type of ConfigResource. Metadata without a record type of its own is stored as the configs
 // of such resources. Clients can neither see nor change them, and older brokers preserve and ignore them.
 type resourceType int8
@@ -20,7 +22,7 @@ const (
 	resourceBackup         resourceType = -12 // last_backup.go
 	resourceLinks          resourceType = -16 // links.go
 	resourceMirrorTopic    resourceType = -17 // links.go
-	resourceLinkNote       resourceType = -18 // links.go
+	resourceLinkNote       resourceType = -18 // link_notes.go
 	resourceTieredStorage  resourceType = -19 // ops_remote.go
 	resourceUncleanEpochs  resourceType = -24 // unclean_epochs.go
 	resourceUnfencedEpochs resourceType = -30 // unfenced_epochs.go
@@ -30,6 +32,17 @@ const (
 	resourceIncompleteImport resourceType = -50 // recoveries.go
 	resourceWantedReplicas   resourceType = -60 // wanted_replicas.go
 )
+
+// tables lists the state that has a codec. The other configs of these types are plain text, or count by their presence.
+var tables = []anyTable{
+	expectedTopicTable, aclTable, scramTable, quotaTable, tokenTimeTable, controllerTable, voterPinTable,
+	decommissionedTable, backupTable, linkTable, mirrorStateTable, mirrorDetailsTable, tieringNodeTable,
+	uncleanEpochTable, abandonedTable, uncomparedTable, unfencedEpochTable, dataDirsTable, lossTable, wantedReplicasTable,
+
+	// Notes of links.
+	sourceGroupTable, baselineTable, waveTable, promotedTopicTable, sourceBrokersTable, mirrorTombstonesTable, drainTable,
+	movedProducerTable, recoveredTable, recoveryLockTable,
+}
 
 // named returns one of the type's resources.
 func (t resourceType) named(name string) ConfigResource {
@@ -41,5 +54,15 @@ func (t resourceType) single() ConfigResource { return t.named("") }
 
 func (r ConfigResource) is(t resourceType) bool { return r.Type == int8(t) }
 
+func (r ConfigResource) isPrivate() bool { return r.Type < 0 }
+
 // namesOf is ConfigResources for a private type.
 func (i *Image) namesOf(t resourceType) []string { return i.ConfigResources(int8(t)) }
+
+// numOf returns the number of a type's resources.
+func (i *Image) numOf(t resourceType) int { return i.configs.ofType(int8(t)).n }
+
+// rowsOf ranges over the names and configs of a type's resources, in no particular order.
+func (i *Image) rowsOf(t resourceType) iter.Seq2[string, *configRow] {
+	return i.configs.ofType(int8(t)).All()
+}

@@ -3,8 +3,8 @@
 //
 // A link (metadata.Link) specifies a source cluster and selects topics. In this package, "here" and "local" refer to
 // the destination cluster, and a mirror is the local copy of a topic or partition. All durable state is in the cluster
-// metadata: the link, the state of each topic, and notes. Notes are small key-value pairs through which brokers share
-// the link's state (notes.go). The brokers divide the work of a link as follows:
+// metadata: the link's settings, and a metadata.LinkState, which changes only through its named transitions. The
+// brokers divide the work of a link as follows:
 //
 //   - Each broker mirrors the partitions that it leads, with one fetcher per source broker (mirror*.go, fetcher.go).
 //   - If the link has forwarding enabled, each broker also forwards produce requests for those partitions to the source
@@ -13,7 +13,7 @@
 //     ACLs, quotas and schemas (coordinator.go), and runs promotions (promotion.go).
 //
 // What a link does depends on its stage: paused, restored, fully promoted or ending. stages.go has the table, and
-// waves.go decides when a migration is complete.
+// waves.go records when a migration is complete.
 //
 // Two brokers may briefly both act as the coordinator. The coordinator's actions are therefore idempotent, and a
 // topic's state is changed only if it still has the expected value.
@@ -30,8 +30,8 @@
 //   - A mirror partition's leader epoch is never lower than the epochs in its batches. A promotion raises it above
 //     every leader epoch that the partition has had at the source.
 //   - A committed offset that is copied from the source is capped at the mirror's end offset, and is stored without a
-//     leader epoch. Only a copy is lowered, or deleted along with the source's group: an offset in an unpromoted topic,
-//     of a group that hasn't moved and whose stored state is synced or behind.
+//     leader epoch. Only a copy is lowered: an offset of a group that hasn't moved and whose stored state is synced or
+//     behind. Only a copy in an unpromoted topic is deleted along with the source's group.
 //   - Unless AcceptLoss is set or the link was restored, a link isn't removed while selected records are only at the
 //     source, or while that can't be checked.
 //   - Unless Force or AcceptLoss is set, a promotion succeeds only if it has compared the two clusters and found no

@@ -48,6 +48,7 @@ func TestSimulation_promotion_succeeds_only_if_nothing_is_missing(t *testing.T) 
 				acknowledged: map[partition]map[int64][]byte{}, committed: map[int64][]partition{},
 				open: map[int64][]partition{}}
 			m.run()
+			w.logDigest()
 			checked, forced = checked+m.checked, forced+m.forced
 		})
 	})
@@ -68,7 +69,7 @@ func (m *migration) run() {
 	m.start(a)
 	m.locked(func() { m.beforeApply = m.checkSeal })
 	for range 25 {
-		if isFullyPromoted(m.Image(), "prod") {
+		if m.Image().LinkState("prod").IsFullyPromoted() {
 			break
 		}
 		m.step()
