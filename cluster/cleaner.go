@@ -134,7 +134,7 @@ func newCleaner(n *Node) *cleaner {
 			return nil, false, nil //nolint:nilerr // it was deleted or moved
 		}
 		if l := p.Cleanable(); l != nil {
-			if err := n.confirmBeforeCompaction(ctx, p, l); err != nil && ctx.Err() == nil {
+			if err := n.scrubber.ConfirmBeforeCompaction(ctx, p, l); err != nil && ctx.Err() == nil {
 				return l, false, err
 			}
 		}

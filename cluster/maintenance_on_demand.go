@@ -72,7 +72,7 @@ func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedR
 		if err := awaitCleanable(waiting, p, l); err != nil || p.Cleanable() == nil {
 			return err
 		}
-		switch err := n.confirmBeforeCompaction(ctx, p, l); {
+		switch err := n.scrubber.ConfirmBeforeCompaction(ctx, p, l); {
 		case err != nil && p.Serving() == nil:
 			return fmt.Errorf("%v can't be compacted: %w", p.Name(), err)
 		case err != nil:

@@ -64,20 +64,6 @@ func (n *Node) newScrubber() *scrub.Scrubber {
 	})
 }
 
-// confirmBeforeCompaction compares the records that a replica had at startup with those of the others. Compaction would
-// turn a wrong batch into a gap, which no comparison notices, and could let it supersede the right ones.
-func (n *Node) confirmBeforeCompaction(ctx context.Context, p *replica.Partition, l *storage.Log) error {
-	end, compared := p.UncomparedRecords()
-	switch err := n.scrubber.Confirm(ctx, p, l, end); {
-	case err == nil:
-		compared()
-	case errors.Is(err, scrub.ErrUnsupported), errors.Is(err, scrub.ErrNotInSync) && p.Serving() == nil:
-	default:
-		return fmt.Errorf("comparing it with the other replicas: %w", err)
-	}
-	return nil
-}
-
 // Scrubber returns the scrubber of this node's logs.
 func (n *Node) Scrubber() *scrub.Scrubber { return n.scrubber }
 

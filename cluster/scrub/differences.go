@@ -3,12 +3,12 @@ package scrub
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -76,8 +76,10 @@ var errUnsettled = errors.New("the log is being repaired, or its records aren't 
 
 // Confirm returns nil if the other replicas contradict no batch below end, and none that was compared earlier.
 func (s *Scrubber) Confirm(ctx context.Context, r Replica, l *storage.Log, end int64) error {
-	for waited := time.Duration(0); end > r.HighWatermark() && waited < commitWait && wake.Sleep(ctx, commitPoll); {
-		waited += commitPoll
+	for waited := time.Duration(0); end > r.HighWatermark() && waited < commitWait; waited += commitPoll {
+		if !s.cfg.Clock.Sleep(ctx, commitPoll) {
+			break
+		}
 	}
 	repairComesFirst := end > 0 && awaitsRepair(l)
 	if end > r.HighWatermark() || repairComesFirst {
@@ -94,6 +96,27 @@ func (s *Scrubber) Confirm(ctx context.Context, r Replica, l *storage.Log, end i
 		return errUnsettled
 	}
 	return err
+}
+
+// ConfirmBeforeCompaction compares the records that a replica had at startup with those of the others. Compaction would
+// turn a wrong batch into a gap, which no comparison notices, and could let it supersede the right ones.
+func (s *Scrubber) ConfirmBeforeCompaction(ctx context.Context, r CompactedReplica, l *storage.Log) error {
+	end, compared := r.UncomparedRecords()
+	switch err := s.Confirm(ctx, r, l, end); {
+	case err == nil:
+		compared()
+	case errors.Is(err, ErrUnsupported), errors.Is(err, ErrNotInSync) && r.Serving() == nil:
+	default:
+		return fmt.Errorf("comparing it with the other replicas: %w", err)
+	}
+	return nil
+}
+
+// CompactedReplica is a replica that is about to be compacted.
+type CompactedReplica interface {
+	Replica
+	// UncomparedRecords returns the end of the records from before startup, or 0 once compared has been called.
+	UncomparedRecords() (end int64, compared func())
 }
 
 // throttleParts returns a Comparison.Throttle. Each read counts twice, because this broker serves as many to its peers.
@@ -158,7 +181,7 @@ func (s *Scrubber) compareChanged(ctx context.Context, r Replica, l *storage.Log
 			break
 		}
 		samples = samples[1:]
-		wake.Sleep(ctx, samplePause)
+		s.cfg.Clock.Sleep(ctx, samplePause)
 	}
 	s.addSamples(l, samples)
 	dispute, differs := s.difference(l)

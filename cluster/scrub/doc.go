@@ -3,7 +3,7 @@
 //
 // Scrubber.jobs lists the background work. A schedule, which has no clock, queues each job's tasks by priority and
 // retries them with a backoff. Urgent jobs have their own workers, so that a long task never delays them. The passes
-// that operators request (Scrubber.Advance) run beside these.
+// that operators request (Scrubber.Advance) run beside these. A simulation calls Scrubber.Step instead of Run.
 //
 // The logs remember their damage, and the metadata remembers losses. The Scrubber stores only its coverage, so that the
 // routine passes continue after a restart.

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -90,19 +89,45 @@ func (s *Scrubber) Run(ctx context.Context) {
 	defer workers.Wait()
 	workers.Go(func() { s.runPasses(ctx) })
 	workers.Go(func() { s.runOffers(ctx) })
-	jobs := s.jobs()
-	for elapsed := tick; wake.Sleep(ctx, tick); elapsed += tick {
-		for _, j := range jobs {
-			if elapsed%j.interval == 0 && s.queueTasks(j) {
-				workers.Go(func() { s.work(ctx, j.worker) })
-			}
+	for s.cfg.Clock.Sleep(ctx, tick) {
+		s.queueDue(func(w worker) { workers.Go(func() { s.work(ctx, w) }) })
+	}
+}
+
+// Task is a part of Run.
+type Task int
+
+const (
+	// TaskTick is one second of the background work.
+	TaskTick Task = iota
+	// TaskPasses takes the requested passes as far as Advance has allowed them to go.
+	TaskPasses
+)
+
+// Step runs a task on the caller's goroutine. A caller that schedules the tasks itself, such as a simulation, calls
+// Step instead of Run, and makes one call at a time. Its routine passes start over in each process.
+func (s *Scrubber) Step(ctx context.Context, task Task) {
+	switch task {
+	case TaskTick:
+		s.queueDue(func(w worker) { s.work(ctx, w) })
+	case TaskPasses:
+		s.workOnPasses(ctx)
+	}
+}
+
+// queueDue queues the tasks of the next tick, and calls start for each idle worker that has got some.
+func (s *Scrubber) queueDue(start func(worker)) {
+	s.elapsed += tick
+	for _, j := range s.allJobs {
+		if s.elapsed%j.interval == 0 && s.queueTasks(j) {
+			start(j.worker)
 		}
 	}
 }
 
 // queueTasks queues a job's tasks, and reports whether the caller must start its worker.
 func (s *Scrubber) queueTasks(j *job) (start bool) {
-	now := time.Now()
+	now := s.cfg.Clock.Now()
 	j.find(func(r Replica, sinceMillis int64) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -130,7 +155,7 @@ func (s *Scrubber) work(ctx context.Context, w worker) {
 		}
 		result := t.job.run(ctx, t.replica)
 		s.mu.Lock()
-		s.schedule.finish(t, result, time.Now())
+		s.schedule.finish(t, result, s.cfg.Clock.Now())
 		s.mu.Unlock()
 	}
 }

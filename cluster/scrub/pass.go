@@ -76,7 +76,7 @@ type pass struct {
 func (s *Scrubber) Advance(step Step) (Progress, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := time.Now()
+	now := s.cfg.Clock.Now()
 	s.passes = slices.DeleteFunc(s.passes, func(p *pass) bool { return now.After(p.expires) })
 	i := slices.IndexFunc(s.passes, func(p *pass) bool { return p.step.ID == step.ID })
 	if i < 0 {
@@ -97,13 +97,22 @@ func (s *Scrubber) Advance(step Step) (Progress, error) {
 }
 
 func (s *Scrubber) runPasses(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.passRequested:
+			s.workOnPasses(ctx)
+		}
+	}
+}
+
+// workOnPasses returns once no pass has work to do.
+func (s *Scrubber) workOnPasses(ctx context.Context) {
 	for ctx.Err() == nil {
 		switch p, step, verified := s.nextPass(); {
 		case p == nil:
-			select {
-			case <-ctx.Done():
-			case <-s.passRequested:
-			}
+			return
 		case verified:
 			s.repairPass(ctx, p, step)
 		default:
@@ -128,7 +137,7 @@ func (s *Scrubber) nextPass() (p *pass, step Step, verified bool) {
 func (s *Scrubber) update(p *pass, change func(*Progress)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Now().After(p.expires) {
+	if s.cfg.Clock.Now().After(p.expires) {
 		s.passes = slices.DeleteFunc(s.passes, func(other *pass) bool { return other == p })
 		return errAbandoned
 	}
@@ -232,7 +241,7 @@ func (s *Scrubber) repairPass(ctx context.Context, p *pass, step Step) {
 				left = true
 			}
 		}
-		if !left || attempt == repairAttempts || !wake.Sleep(ctx, minRepairBackoff) {
+		if !left || attempt == repairAttempts || !s.cfg.Clock.Sleep(ctx, minRepairBackoff) {
 			break
 		}
 	}

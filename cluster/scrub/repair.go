@@ -75,10 +75,10 @@ func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error 
 	last, repeated := s.failures[l]
 	s.mu.Unlock()
 	if !repeated {
-		last.since = time.Now()
+		last.since = s.cfg.Clock.Now()
 	}
 	r.DamageChanged() // until the repair has ended, no consumer must be sent here for these offsets
-	mayDefer := r.Serving() != nil || time.Since(last.since) < handOverWait
+	mayDefer := r.Serving() != nil || s.cfg.Clock.Now().Sub(last.since) < handOverWait
 	attempt := Attempt{Log: l, Sources: s.cfg.Sources(r), NowMillis: s.cfg.NowMillis(),
 		Deferred: mayDefer && s.wouldRefill(l), Throttle: func(bytes int) error { return s.urgent.wait(ctx, bytes) }}
 	err := attempt.Run(ctx)

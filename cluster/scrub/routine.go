@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"path"
+	"slices"
 	"sort"
 	"strconv"
 	"time"
@@ -48,8 +49,8 @@ func (s *Scrubber) findUnverified(want wantFunc) {
 	s.schedule.coverage.track(hosted, now)
 	logs := maps.Clone(s.schedule.coverage.Logs)
 	s.mu.Unlock()
-	for key, state := range logs {
-		if state.due(now) {
+	for _, key := range slices.Sorted(maps.Keys(logs)) { // the order breaks ties
+		if state := logs[key]; state.due(now) {
 			want(hosted[key], state.SinceMillis)
 		}
 	}
@@ -130,7 +131,7 @@ func (s *Scrubber) loadCoverage() {
 }
 
 func (s *Scrubber) saveCoverageIfDue(context.Context, Replica) outcome {
-	if !time.Now().Before(s.nextSave) {
+	if !s.cfg.Clock.Now().Before(s.nextSave) {
 		s.saveCoverage()
 	}
 	return done
@@ -145,7 +146,7 @@ func (s *Scrubber) saveCoverage() {
 	if !current.unsaved {
 		return
 	}
-	s.nextSave = time.Now().Add(time.Duration(len(current.Logs)) * saveIntervalPerLog)
+	s.nextSave = s.cfg.Clock.Now().Add(time.Duration(len(current.Logs)) * saveIntervalPerLog)
 	b, err := json.Marshal(current)
 	if err == nil {
 		err = vfs.WriteFile(s.cfg.FS, path.Join(s.cfg.Dir, coverageFile), b, true)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -80,13 +81,30 @@ type Config struct {
 	MeasureSpace func()
 	// NowMillis is the clock that the logs use.
 	NowMillis func() int64
-	Logger    *slog.Logger
+	// Clock times the retries, leases and pauses. If it is nil, they use the system's clock.
+	Clock  Clock
+	Logger *slog.Logger
 }
+
+// Clock is a monotonic clock.
+type Clock interface {
+	Now() time.Time
+	// Sleep returns false if ctx is done first.
+	Sleep(ctx context.Context, d time.Duration) bool
+}
+
+type systemClock struct{}
+
+func (systemClock) Now() time.Time                                  { return time.Now() }
+func (systemClock) Sleep(ctx context.Context, d time.Duration) bool { return wake.Sleep(ctx, d) }
 
 // Scrubber verifies and repairs the logs of one broker. Its methods are safe for concurrent use.
 type Scrubber struct {
 	cfg                Config
 	background, urgent *limiter
+	allJobs            []*job
+	// elapsed is the sum of the ticks so far. Only the caller of Run or Step uses it.
+	elapsed time.Duration
 
 	verifiedBytes, repaired atomic.Int64
 	nextFileCheck           atomic.Pointer[time.Time]
@@ -115,11 +133,15 @@ type Scrubber struct {
 
 // New creates a Scrubber without starting it.
 func New(cfg Config) *Scrubber {
+	if cfg.Clock == nil {
+		cfg.Clock = systemClock{}
+	}
 	s := &Scrubber{cfg: cfg, background: newLimiter(cfg.Rate), urgent: newLimiter(max(cfg.Rate, UrgentRate)),
 		failures: map[*storage.Log]repairFailure{}, differing: map[*storage.Log]*DisputeError{},
 		samples: map[*storage.Log][]int64{}, schedule: newSchedule(), passRequested: make(chan struct{}, 1),
 		offers: newOffers()}
-	s.nextFileCheck.Store(new(time.Now().Add(minFileCheckInterval)))
+	s.allJobs = s.jobs()
+	s.nextFileCheck.Store(new(cfg.Clock.Now().Add(minFileCheckInterval)))
 	return s
 }
 

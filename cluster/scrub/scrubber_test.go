@@ -79,6 +79,15 @@ func startBrokers(t *testing.T, n int, rate int64) []*broker {
 		cancel()
 		running.Wait()
 	})
+	brokers := newBrokers(t, n, rate)
+	for _, b := range brokers {
+		running.Go(func() { b.Run(ctx) })
+	}
+	return brokers
+}
+
+// newBrokers is like startBrokers, but doesn't start their scrubbers.
+func newBrokers(t *testing.T, n int, rate int64) []*broker {
 	began := time.Now()
 	brokers := make([]*broker, n)
 	changeLosses := metadataOf(brokers)
@@ -95,9 +104,6 @@ func startBrokers(t *testing.T, n int, rate int64) []*broker {
 			Peers:   func(Replica) ([]Peer, error) { return peersOf(b, brokers), nil },
 			Sources: func(Replica) []Source { return sourcesOf(b, brokers) }})
 		brokers[i] = b
-	}
-	for _, b := range brokers {
-		running.Go(func() { b.Run(ctx) })
 	}
 	return brokers
 }
@@ -183,6 +189,18 @@ func TestPass_repairs_three_replicas_that_are_each_corrupt_elsewhere(t *testing.
 			expect.Equal(t, fmt.Sprintf("broker %d: verified replicas", i), p.Replicas, 1)
 		}
 	})
+}
+
+func TestStep_does_the_work_of_Run_on_the_goroutine_of_its_caller(t *testing.T) {
+	b := newBrokers(t, 2, 0)[0]
+	b.corrupt(t, 1)
+	testkit.Must(b.Advance(Step{ID: "a"}))
+	b.Step(t.Context(), TaskPasses)
+	expect.Equal(t, "whether the pass has verified the log", testkit.Must(b.Advance(Step{ID: "a"})).Verified, true)
+	expect.Equal(t, "whether the segment is intact before a tick", b.intact(1), false)
+
+	b.Step(t.Context(), TaskTick)
+	expect.Equal(t, "whether the segment is intact after a tick", b.intact(1), true)
 }
 
 func TestPass_restores_a_lost_start_once_another_copy_responds(t *testing.T) {

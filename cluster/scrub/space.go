@@ -31,7 +31,7 @@ func (s *Scrubber) wouldRefill(l *storage.Log) bool {
 	if own == 0 {
 		return false
 	}
-	if time.Since(s.absent.countedAt) >= tick {
+	if s.cfg.Clock.Now().Sub(s.absent.countedAt) >= tick {
 		if s.cfg.MeasureSpace != nil {
 			s.cfg.MeasureSpace()
 		}
@@ -42,7 +42,7 @@ func (s *Scrubber) wouldRefill(l *storage.Log) bool {
 				s.absent.total += bytes
 			}
 		}
-		s.absent.countedAt = time.Now()
+		s.absent.countedAt = s.cfg.Clock.Now()
 	}
 	return slices.ContainsFunc(s.cfg.Space(l), func(space Space) bool {
 		return space.refilledBy(max(own, s.absent.total))

@@ -22,18 +22,19 @@ const (
 )
 
 func (s *Scrubber) findFileCheck(want wantFunc) {
-	if !time.Now().Before(*s.nextFileCheck.Load()) {
+	if !s.cfg.Clock.Now().Before(*s.nextFileCheck.Load()) {
 		want(nil, 0)
 	}
 }
 
 // checkFiles notices the files that another program has removed or changed.
 func (s *Scrubber) checkFiles(context.Context, Replica) outcome {
-	started := time.Now()
+	started := s.cfg.Clock.Now()
 	for _, l := range s.openLogs {
 		l.CheckFiles()
 	}
-	s.nextFileCheck.Store(new(time.Now().Add(max(minFileCheckInterval, time.Since(started)*fileCheckShare))))
+	ended := s.cfg.Clock.Now()
+	s.nextFileCheck.Store(new(ended.Add(max(minFileCheckInterval, ended.Sub(started)*fileCheckShare))))
 	return done
 }
 
