@@ -184,7 +184,7 @@ func (w *world) cleanedUp(tp storage.TopicPartition) bool { return tp == w.remov
 func (w *world) finalLosses() {
 	tp := w.removed.tp
 	r := w.serving(tp).replicas[tp]
-	lost := r.log().Integrity().Lost()
+	lost := w.givenUp[r.key]
 	if tp != table {
 		w.excuseLosses(lost)
 		return

@@ -1,6 +1,7 @@
 package brokers
 
 import (
+	"context"
 	"errors"
 	"iter"
 
@@ -62,7 +63,10 @@ func (l *life) mayCompact(r *hostedReplica) bool {
 	}
 	cfg := log.Config()
 	state, err := log.CleanState(l.n.wall())
-	return err == nil && state.Due(&cfg) && l.confirm(r)
+	if err != nil || !state.Due(&cfg) {
+		return false
+	}
+	return l.scrubber.ConfirmBeforeCompaction(context.Background(), l.scrubbed(r), log) == nil
 }
 
 // compact compacts a replica, and calls beforeIO before each read and write.

@@ -1,13 +1,11 @@
 package brokers
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/cluster/scrub"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -69,23 +67,6 @@ func (w *world) compactPolicy() string {
 		return "compact,delete"
 	}
 	return "compact"
-}
-
-// confirm compares the records that a replica had at startup with the others', and reports whether it may be compacted.
-func (l *life) confirm(r *hostedReplica) bool {
-	end, compared := r.p.UncomparedRecords()
-	if end == 0 {
-		return true
-	}
-	if end > r.p.HighWatermark() || r.log().Integrity().NeedsRepair() {
-		return false
-	}
-	err := l.compare(r)
-	if err == nil && !r.log().Integrity().NeedsRepair() {
-		compared()
-		return true
-	}
-	return errors.Is(err, scrub.ErrNotInSync) && r.p.Serving() == nil
 }
 
 // inheritSuperseded is called when a node's log gets records or gaps from another node's.

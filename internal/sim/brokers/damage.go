@@ -152,7 +152,6 @@ func (w *world) decay(l *life) {
 	w.damaged = l.n
 	w.stats.Damages++
 	for _, r := range l.sorted() {
-		r.verified = false
 		diskDamage{w, l.n}.damageLog(UnreadableSectors, diskCopy{}, path.Join(dataDir, r.tp.String()))
 	}
 }

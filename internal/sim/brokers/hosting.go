@@ -33,10 +33,8 @@ type hostedReplica struct {
 	// producersChecked is the log end offset at which its producers were last compared.
 	producersChecked int64
 	truncations      int
-	// verified is set once the scrubber has read the whole log.
-	verified bool
-	// forgottenGaps are the gaps that compaction has left, and that the scrubber has taken for missing records.
-	forgottenGaps storage.OffsetSet
+	// mustAcceptRepair is set if the latest attempt to repair it had only intact copies to choose from.
+	mustAcceptRepair bool
 	// copiedCleaned is how far all logs were compacted from which this process has copied the replica from its start.
 	copiedCleaned int64
 	// catchingUp is set if checkCaughtUp has yet to check the replica.

@@ -142,8 +142,8 @@ func (w *world) trackRestart(follower *replica.Partition, endBefore int64) {
 }
 
 // forgetDeleted updates History.Forgotten for a damaged replica. It can't learn the producers of deleted records again.
-func (w *world) forgetDeleted(tp storage.TopicPartition) {
-	if w.cfg.Swarm {
+func (l *life) forgetDeleted(tp storage.TopicPartition) {
+	if w := l.w; w.cfg.Swarm && l.n == w.damaged {
 		w.History.Forgotten[tp.String()] = max(w.History.Forgotten[tp.String()], w.Expired[tp])
 	}
 }

@@ -3,7 +3,6 @@ package brokers
 import (
 	"crypto/rand"
 	"fmt"
-	"math"
 	"os"
 	"path"
 	"slices"
@@ -52,22 +51,35 @@ func overwrite(t *testing.T, n *node, tp storage.TopicPartition, position int64,
 	testkit.Check(t, f.Close())
 }
 
-// A verification compares nothing while the replica is out of sync, and no checksum covers a leader epoch.
-func TestScrubDamaged_compares_verified_logs_before_it_ends_the_damage(t *testing.T) {
+// runOn calls f in a goroutine of a process, and runs the world until it has returned.
+func runOn(t *testing.T, l *life, f func()) {
+	t.Helper()
+	done := false
+	l.Go(func() {
+		f()
+		done = true
+	})
+	for !done {
+		if !l.w.step(recoveryTimeout) {
+			t.Fatal("the call has not returned")
+		}
+	}
+}
+
+// No checksum covers a leader epoch, so only a comparison finds a wrong one.
+func TestScrubDamaged_ends_the_damage_only_after_a_pass_that_finds_nothing(t *testing.T) {
 	for _, differs := range []bool{false, true} {
 		t.Run(fmt.Sprint("differs ", differs), func(t *testing.T) {
 			w := healthyWorld(t, Config{}, hasCommitted)
 			l := w.follower(firstLog())
 			w.damaged = l.n
-			for _, r := range l.sorted() {
-				r.verified = true
-			}
+			w.stats.Damages++
 			if differs {
 				const lastByteOfEpoch = 15
 				overwrite(t, l.n, firstLog(), lastByteOfEpoch, 9)
 			}
 
-			l.scrubDamaged()
+			runOn(t, l, l.scrubDamaged)
 			expect.Equal(t, "whether the node still counts as damaged", w.damaged != nil, differs)
 		})
 	}
@@ -78,15 +90,16 @@ func TestRepair_passes_on_how_far_its_source_was_compacted(t *testing.T) {
 		return !slices.ContainsFunc(w.nodes, func(n *node) bool { return n.supersededUpTo[table] == 0 })
 	})
 	l := w.follower(table)
-	r := l.replicas[table]
 	w.damaged = l.n
-	const firstByteOfChecksum = 17
-	overwrite(t, l.n, table, firstByteOfChecksum, 0xde, 0xad, 0xbe, 0xef)
-	testkit.Check(t, r.log().Verify(storage.VerifyRequest{NowMillis: l.n.wall(), VerifiedBeforeMillis: math.MaxInt64}))
-	delete(l.n.supersededUpTo, table)
+	w.stats.Damages++
 
-	l.repair(r)
-	expect.Equal(t, "whether the repaired log counts as compacted", l.n.supersededUpTo[table] > 0, true)
+	runOn(t, l, func() {
+		const firstByteOfChecksum = 17
+		overwrite(t, l.n, table, firstByteOfChecksum, 0xde, 0xad, 0xbe, 0xef)
+		delete(l.n.supersededUpTo, table)
+		expect.Equal(t, "the number of repaired logs", len(l.runPass().Repaired), 1)
+		expect.Equal(t, "whether the repaired log counts as compacted", l.n.supersededUpTo[table] > 0, true)
+	})
 }
 
 func TestExpirable_no_fault_lets_a_replica_delete_recent_records(t *testing.T) {

@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
+	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -13,117 +14,175 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// This file stands in for the scrubber's goroutines.
+// This file connects scrub.Scrubber to the simulation, and is the operator who requests its passes. check_scrubs.go
+// checks what it decides.
+
+// unlimitedRate keeps the scrubber from waiting in real time.
+const unlimitedRate = 1 << 50
 
 var errUnreachable = errors.New("the broker can't be reached")
 
-// hadStorageFault reports whether anything has happened to a disk or to its records that may cause an alarm.
-func (w *world) hadStorageFault() bool {
-	s := w.stats
-	return s.Damages+s.CleanUps+s.PowerCuts+s.FullDisks+s.SlowDisks+s.HangingDisks+s.UncleanElections > 0
+// scrubber is a process's scrub.Scrubber. One goroutine of the process runs all of its steps.
+type scrubber struct {
+	*scrub.Scrubber
+	passes int
+	// finalDue is set from the request for the run's last pass until its end.
+	finalDue bool
 }
 
-// mayAlarm reports whether an alarm is justified, or comes from a process that has just crashed.
-func (l *life) mayAlarm() bool { return l.Dead || l.alarmExpected || l.w.hadStorageFault() }
+// scrubberClock implements scrub.Clock.
+type scrubberClock struct{ l *life }
 
-// expectAlarmIf calls f. If expected is set, f may log a warning of loss.
-func (l *life) expectAlarmIf(expected bool, f func()) {
-	before := l.alarmExpected
-	l.alarmExpected = before || expected
-	f()
-	l.alarmExpected = before
+func (c scrubberClock) Now() time.Time { return c.l.Now() }
+
+func (c scrubberClock) Sleep(_ context.Context, d time.Duration) bool {
+	c.l.Sleep(d.Microseconds())
+	return !c.l.Dead
 }
 
-// alarm is called where a real node would log an error or a warning of loss.
-func (l *life) alarm(format string, args ...any) {
-	if !l.mayAlarm() {
-		l.w.Broken("No false alarm", "node %d %s", l.n.id, fmt.Sprintf(format, args...))
+// scrubbedReplica wraps a partition for the scrubber.
+type scrubbedReplica struct {
+	*replica.Partition
+	l *life
+	r *hostedReplica
+}
+
+func (l *life) scrubbed(r *hostedReplica) scrubbedReplica { return scrubbedReplica{r.p, l, r} }
+
+// DamageChanged is called before and after each attempt to repair the log.
+func (s scrubbedReplica) DamageChanged() {
+	s.l.awaitCleaning(s.r)
+	s.l.checkDamage(s.r)
+	s.Partition.DamageChanged()
+}
+
+// startScrubber stands in for scrub.Scrubber.Run.
+func (l *life) startScrubber(logger *slog.Logger) {
+	l.scrubber.Scrubber = scrub.New(scrub.Config{
+		Rate: unlimitedRate, FS: l.n.fs, Dir: dataDir, NowMillis: l.n.wall, Clock: scrubberClock{l}, Logger: logger,
+		Sources: l.sources, Peers: l.comparisonPeers, ChangeLosses: l.changeLosses, Space: l.space,
+		Behind:      func() []storage.TopicPartition { return nil },
+		StopsOnLoss: func() bool { return l.w.cfg.Faulty.StopOnLoss },
+		Replicas: func(yield func(scrub.Replica) bool) {
+			for _, r := range l.sorted() {
+				if !l.Dead && !yield(l.scrubbed(r)) {
+					return
+				}
+			}
+		},
+	})
+
+	var scrubLater func()
+	scrubLater = func() {
+		l.Later(l.Virtual(1000), "scrub", func() {
+			l.Go(func() {
+				l.scrub()
+				scrubLater()
+			})
+		})
 	}
+	scrubLater()
 }
 
-// scrub verifies and repairs the broker's logs.
+// scrub runs one second of the scrubber's work, and the pass that the operator may request.
 func (l *life) scrub() {
 	w := l.w
 	if l.n.damageDue || l.ownEpoch == 0 {
 		return
 	}
 	defer l.endDeadPeers()
-	if w.damaged == l.n {
-		l.scrubDamaged()
-		return
-	}
-	for _, r := range l.sorted() {
-		if r.log() == nil {
-			continue
+	l.scrubber.Step(context.Background(), scrub.TaskTick)
+	damaged, _ := l.scrubber.Damaged()
+	l.checkRepairs(damaged)
+
+	switch accepted := l.acceptedLosses(damaged); {
+	case l.scrubber.finalDue:
+		l.checkFinalPass(l.runPass())
+		l.scrubber.finalDue = false
+	case len(accepted) > 0:
+		l.runPass(accepted...)
+	case w.damaged == l.n:
+		l.n.nearlyFull = l.n.nearlyFull && !l.consumersAreDone()
+		if w.Chance(0.4) { // not at once, so that the broker meets its corruption first
+			l.scrubDamaged()
 		}
-		if w.hasTable() && w.Chance(0.02) {
-			l.verifyAll(r)
-		}
-		if verified := r.p.AwaitsScrub(); verified != nil && l.verifyAll(r) {
-			verified() // a reassignment may now remove the other replicas
-		}
-		if r.log().Integrity().NeedsRepair() && !l.Dead {
-			l.alarm("reports damage in %v: %v", r.tp, r.log().Integrity().Damaged())
-			l.repair(r)
-		}
+	case w.hasTable() && w.Chance(0.1):
+		l.runPass()
 	}
 }
 
-// scrubDamaged ends the damage once everything is repaired. A leader isn't repaired while another replica could take
-// over, so that the run shows whether one does. Suspect segments are verified at once, the others only after a while,
-// so that the broker meets their corruption first.
+// runPass is kbroker cluster scrub on one broker, with --accept-loss for the named partitions.
+func (l *life) runPass(acceptLoss ...string) scrub.Progress {
+	l.scrubber.passes++
+	step := scrub.Step{ID: fmt.Sprint(l.scrubber.passes), AcceptLoss: acceptLoss}
+	advance := func() scrub.Progress {
+		progress, _ := l.scrubber.Advance(step) // if it fails, the pass isn't done
+		return progress
+	}
+
+	advance()
+	l.scrubber.Step(context.Background(), scrub.TaskPasses)
+	step.Repair = true
+	l.checkVerified(advance())
+	l.scrubber.Step(context.Background(), scrub.TaskPasses)
+	progress := advance()
+	l.w.Note("node %d has scrubbed its logs: %+v", l.n.id, progress)
+	return progress
+}
+
+// scrubDamaged runs a pass on the damaged broker, and ends the damage if that finds nothing left to repair.
 func (l *life) scrubDamaged() {
 	w := l.w
-	l.n.nearlyFull = l.n.nearlyFull && !l.consumersAreDone()
-	q := l.member.q.Quorum()
-	whole := l.n.ready() && q.LeaderID >= 0 && len(q.Voters)%2 == 1
-	for _, r := range l.sorted() {
-		info := l.img.Partition(r.tp.Topic, r.tp.Partition)
-		if r.log() == nil {
-			whole = false
-			continue
+	wasBack := l.isBack()
+	damages := w.stats.Damages
+	progress := l.runPass()
+	mayStayWrong := func(d scrub.Damage) bool {
+		if r := l.replicaNamed(d.Partition); d.Disputed && r != nil {
+			info := l.img.Partition(r.tp.Topic, r.tp.Partition)
+			return len(info.ISR) < len(info.Replicas) // another replica may still decide
 		}
-		w.forgetDeleted(r.tp)
-		if !r.verified && w.Chance(0.1) {
-			r.verified = l.verifyAll(r)
-		} else if r.log().Verify(storage.VerifyRequest{NowMillis: l.n.wall()}) != nil {
-			r.verified = false
-		}
-		replaceable := info.Leader == l.n.id && len(info.ISR) > 1 && len(r.log().Integrity().Unresolved()) > 0
-		if r.log().Integrity().NeedsRepair() && !replaceable && w.Chance(0.2) {
-			l.repair(r)
-		}
-		whole = whole && r.verified && !awaitsRepair(r.log()) && r.log().StartVerified() &&
-			slices.Contains(info.ISR, l.n.id) && len(info.ISR) >= info.EffectiveMinISR(w.replication.MinISR)
+		return !d.Skipped
 	}
+	isClean := progress.Done && len(progress.Unknown)+len(progress.Repaired) == 0 &&
+		!slices.ContainsFunc(progress.Damaged, mayStayWrong)
+	damagedAgain := w.stats.Damages != damages || l.n.damageDue
+
 	// The sync keeps a power failure from bringing back a damaged log that was removed instead of repaired.
-	if whole && !slices.ContainsFunc(l.sorted(), l.mayDiffer) && l.n.fs.SyncDir(dataDir) == nil && !l.Dead {
+	if wasBack && isClean && !damagedAgain && l.isBack() && l.n.fs.SyncDir(dataDir) == nil && !l.Dead {
 		w.Note("-- node %d is repaired", l.n.id)
 		w.damaged, l.n.nearlyFull = nil, false
 	}
 }
 
-// mayDiffer compares a replica with the others, and reports whether it may still have a valid but wrong batch. A
-// verification while it was out of sync hasn't looked for one, so the scrubber's pass would return to it.
-func (l *life) mayDiffer(r *hostedReplica) bool {
-	err := l.compare(r)
-	if _, disputed := errors.AsType[*scrub.DisputeError](err); disputed {
+// isBack reports whether a broker is ready, and all of its replicas are in ISRs that can commit.
+func (l *life) isBack() bool {
+	q := l.member.q.Quorum()
+	isBehind := func(r *hostedReplica) bool {
 		info := l.img.Partition(r.tp.Topic, r.tp.Partition)
-		return len(info.ISR) < len(info.Replicas) // another replica may still decide
+		return r.log() == nil || !r.log().StartVerified() || !slices.Contains(info.ISR, l.n.id) || !l.w.hasMinISR(info)
 	}
-	return err != nil || awaitsRepair(r.log())
+	return l.n.ready() && q.LeaderID >= 0 && len(q.Voters)%2 == 1 && !slices.ContainsFunc(l.sorted(), isBehind)
 }
 
-// awaitsRepair reports whether a log needs a repair, other than that of a loss which no operator acknowledges.
-func awaitsRepair(log *storage.Log) bool {
-	onlyLost := len(log.Integrity().Damaged()) > 0 && len(log.Integrity().Unresolved()) == 0
-	return log.Integrity().NeedsRepair() && !onlyLost
+// replicaNamed returns the replica of a scrub.Damage, or nil if it is gone.
+func (l *life) replicaNamed(partition string) *hostedReplica {
+	tp, _ := storage.ParsePartitionDir(partition) // the scrubber has formatted it
+	return l.replicas[tp]
 }
 
 // consumersAreDone reports whether the faults have ended, and the consumers have read this broker's partitions. A
 // deferred repair waits for that, so that the run shows whether they get by without it.
 func (l *life) consumersAreDone() bool {
 	return l.w.Healing && !slices.ContainsFunc(l.sorted(), func(r *hostedReplica) bool { return l.w.Unread(r.p) != "" })
+}
+
+// space implements scrub.Config.Space.
+func (l *life) space(*storage.Log) []scrub.Space {
+	if !l.n.nearlyFull {
+		return nil
+	}
+	l.w.stats.DeferredRepairs++
+	return []scrub.Space{{Capacity: 1 << 30}}
 }
 
 // endDeadPeers ends the processes that have crashed while this one was reading their logs.
@@ -135,82 +194,52 @@ func (l *life) endDeadPeers() {
 	}
 }
 
-// verifyAll reads a whole log and compares it with the other replicas. It reports whether the log could be read.
-func (l *life) verifyAll(r *hostedReplica) bool {
-	err := r.log().Verify(storage.VerifyRequest{NowMillis: l.n.wall(), VerifiedBeforeMillis: math.MaxInt64,
-		IsMissing: func(gap storage.OffsetRange) bool {
-			missing, _ := scrub.IsMissing(context.Background(), l.sources(r), gap)
-			if missing && gap.End <= l.n.supersededUpTo[r.tp] {
-				r.forgottenGaps.Add(gap)
-			}
-			return missing
-		}})
-	if err != nil {
-		l.alarm("can't verify %v: %v", r.tp, err)
-		return false
-	}
-	if dispute, ok := errors.AsType[*scrub.DisputeError](l.compare(r)); ok {
-		l.alarm("differs at %v of %v: %v", dispute.Offsets, r.tp, dispute)
-	}
-	return true
-}
-
-// finalScrub checks that a scrub of the recovered cluster finds nothing.
-func (w *world) finalScrub() {
-	for _, n := range w.present() {
-		for _, r := range n.life.sorted() {
-			verified := n.life.verifyAll(r)
-			// A repair of a compacted topic adopts its source's gaps, and no bound records them. If the topic then stops being
-			// compacted, the scrubber fills those from less compacted copies.
-			found := r.log().Integrity().Unresolved()
-			if w.stats.Damages > 0 && len(found) > 0 && len(found.Minus(r.forgottenGaps)) == 0 {
-				n.life.repair(r)
-			}
-			if !verified || len(r.log().Integrity().Unresolved()) > 0 {
-				w.Broken("No false alarm", "%v on node %d is damaged in the end: %v", r.tp, n.id, r.log().Integrity().Damaged())
-			}
-		}
-	}
-}
-
 // remotely returns a function that calls another broker's replica.
 func remotely[T any](l *life, id int32, r *hostedReplica,
 	call func(*replica.Partition, storage.OffsetRange) (T, error)) func(context.Context, storage.OffsetRange) (T, error) {
 	return func(_ context.Context, wanted storage.OffsetRange) (none T, err error) {
 		o, other := l.w.nodes[id-1].life, l.w.counterpart(id, r)
-		if other == nil || o.Dead || o.ownEpoch == 0 || !l.w.reachable(id, l.n.id) {
+		if l.Dead || other == nil || o.Dead || o.ownEpoch == 0 || !l.w.reachable(id, l.n.id) {
 			return none, errUnreachable
 		}
 		return call(other.p, wanted)
 	}
 }
 
-// compare compares an in-sync replica with the others.
-func (l *life) compare(r *hostedReplica) error {
-	isr := l.img.Partition(r.tp.Topic, r.tp.Partition).ISR
-	if !slices.Contains(isr, l.n.id) || len(isr) == 1 {
-		return scrub.ErrNotInSync
+// comparisonPeers implements scrub.Config.Peers.
+func (l *life) comparisonPeers(of scrub.Replica) (peers []scrub.Peer, err error) {
+	r := of.(scrubbedReplica).r
+	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
+	if info == nil || len(info.Replicas) == 1 {
+		return nil, nil
 	}
-	c := scrub.Comparison{Log: r.log(), NowMillis: l.n.wall()}
-	for _, id := range isr {
+	if !slices.Contains(info.ISR, l.n.id) || len(info.ISR) == 1 || r.p.Stopped() {
+		return nil, scrub.ErrNotInSync
+	}
+	for _, id := range info.ISR {
 		if id != l.n.id {
-			c.Peers = append(c.Peers, scrub.Peer{Name: fmt.Sprint("node ", id),
+			peers = append(peers, scrub.Peer{Name: fmt.Sprint("node ", id),
 				Fingerprints:   remotely(l, id, r, (*replica.Partition).Fingerprints),
 				FingerprintSum: remotely(l, id, r, (*replica.Partition).FingerprintSum)})
 		}
 	}
-	rejected, err := c.Run(context.Background(), storage.OffsetRange{End: r.p.HighWatermark()})
-	if rejected {
-		l.w.Note("node %d is outvoted in %v: %v; %v is damaged", l.n.id, r.tp, err, r.log().Integrity().Damaged())
-	}
-	return err
+	return peers, nil
 }
 
-// sources returns the other replicas, those in sync first.
-func (l *life) sources(r *hostedReplica) (sources []scrub.Source) {
+// sources implements scrub.Config.Sources. A damaged leader gets no response while another replica could take over, so
+// that the run shows whether one does.
+func (l *life) sources(of scrub.Replica) (sources []scrub.Source) {
+	r := of.(scrubbedReplica).r
 	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
+	if info == nil {
+		return nil
+	}
+	replaceable := l.n == l.w.damaged && info.Leader == l.n.id && len(info.ISR) > 1
 	readFrom := func(id int32) func(*replica.Partition, storage.OffsetRange) (storage.IntactRecords, error) {
 		return func(p *replica.Partition, wanted storage.OffsetRange) (storage.IntactRecords, error) {
+			if replaceable && len(r.log().Integrity().Unresolved()) > 0 {
+				return storage.IntactRecords{}, errUnreachable
+			}
 			if r.log().Integrity().NeedsRepair() { // even a response without records can make a hole a gap
 				l.n.inheritSuperseded(l.w.nodes[id-1], r.tp)
 			}
@@ -228,95 +257,30 @@ func (l *life) sources(r *hostedReplica) (sources []scrub.Source) {
 	return sources
 }
 
-// repair fills a log's holes from the other replicas. A leader records the loss of what none of them has.
-func (l *life) repair(r *hostedReplica) {
-	l.awaitCleaning(r)
-	w, asked := l.w, r.log().Integrity().Damaged()
-	attempt := scrub.Attempt{Log: r.log(), Sources: l.sources(r), NowMillis: l.n.wall(),
-		Deferred: l.n.nearlyFull && r.p.Serving() != nil}
-	if attempt.Deferred {
-		w.stats.DeferredRepairs++
-	}
-	err := attempt.Run(context.Background())
-	r.p.DamageChanged()
-	w.Note("node %d repairs %v of %v: %v; %v is left", l.n.id, asked, r.tp, err, r.log().Integrity().Damaged())
-	l.checkRepair(r, err)
-	operatorAccepts := l.operatorAcceptsLoss(r, err)
-	if (!errors.Is(err, scrub.ErrNoCopy) && !operatorAccepts) || r.p.Serving() != nil || w.cfg.Faulty.StopOnLoss {
-		return
-	}
-
-	lost, undecided := attempt.Lost(context.Background(), asked)
-	if undecided != nil {
-		w.Note("node %d can't tell yet what is lost of %v: %v", l.n.id, r.tp, undecided)
-	}
-	if operatorAccepts {
-		lost = r.log().Integrity().UnresolvedHoles()
-	}
-	if len(lost) == 0 {
-		return
-	}
-	removedByScript := w.cleanedUp(r.tp) && len(lost.Minus(storage.OffsetSetOf(w.removed.OffsetRange))) == 0
-	deletedByEarlierLeader := lost.End() <= w.Expired[r.tp]
-	switch {
-	case removedByScript, deletedByEarlierLeader, lost.End() <= w.uncheckedBelow(r.tp):
-	case l.hadOnlyCopy(r, lost[0].Start):
-		all := w.unreplicated[r.key]
-		for _, offsets := range lost {
-			all.Add(offsets)
-		}
-		w.unreplicated[r.key] = all
-	default:
-		w.Broken("Lost write", "node %d gives up %v of %v", l.n.id, lost, r.tp)
-	}
-	w.WithLoss[r.tp] = true
-	givenUp := w.givenUp[r.key]
-	for _, offsets := range lost {
-		givenUp.Add(offsets)
-	}
-	w.givenUp[r.key] = givenUp
+// changeLosses implements scrub.Config.ChangeLosses.
+func (l *life) changeLosses(ctx context.Context, of scrub.Replica, change scrub.LossChange) error {
+	r := of.(scrubbedReplica).r
 	op := metadata.ChangeLosses{TopicID: r.p.TopicID(), Partition: r.tp.Partition}
-	for _, loss := range r.log().DescribeLosses(lost, false) {
+	for _, loss := range change.Remove {
+		op.Remove = append(op.Remove, metadata.Loss{Loss: loss})
+	}
+	var lost storage.OffsetSet
+	for _, loss := range change.Add {
 		op.Add = append(op.Add, metadata.Loss{Loss: loss})
+		lost.Add(loss.OffsetRange)
 	}
-	l.Decide(op, func(any, error) {}) // the next attempt repeats it
-}
+	if l.Dead {
+		return errNoResponse
+	}
+	l.checkLoss(r, lost)
 
-// operatorAcceptsLoss reports whether an operator gives up the holes of an unclean election's damaged winner, after a
-// repair has failed. No leader gives up corrupt batches by itself, or records that a diverged follower has. That
-// follower's copy may be unfit for a repair, and in a compacted log, it would discard the records if it truncated.
-func (l *life) operatorAcceptsLoss(r *hostedReplica, repairErr error) bool {
-	w := l.w
-	overdue := w.Now > w.length+operatorDelay
-	diverged := errors.Is(repairErr, replica.ErrNotCommittedYet) && r.log().Config().Compact
-	withheld := (diverged || errors.Is(repairErr, storage.ErrBadRepairSource)) && overdue
-	isExcused := w.uncheckedBelow(r.tp) >= max(r.log().Integrity().UnresolvedHoles().End(), 1)
-	return w.Healing && isExcused && (withheld || errors.Is(repairErr, scrub.ErrNoCopy))
-}
-
-// checkRepair checks that the damaged broker accepts the batches of intact replicas. A later deletion of the damaged
-// offsets would hide that it doesn't.
-func (l *life) checkRepair(r *hostedReplica, err error) {
-	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
-	allInSync := len(info.ISR) == len(info.Replicas) && l.inCurrentHistory(r)
-	if errors.Is(err, storage.ErrBadRepairSource) && allInSync && l.n == l.w.damaged {
-		l.w.Broken("Repair", "node %d can't repair %v: %v", l.n.id, r.tp, err)
-	}
-}
-
-// hadOnlyCopy reports whether a leader's records from an offset on are uncommitted, and no follower has fetched them.
-// Damage to its disk then loses them. The history's check still fails if one of them is acknowledged.
-func (l *life) hadOnlyCopy(r *hostedReplica, offset int64) bool {
-	if _, committed := l.w.committed[r.key][offset]; committed || offset < r.p.HighWatermark() {
-		return false
-	}
-	for _, id := range l.img.Partition(r.tp.Topic, r.tp.Partition).Replicas {
-		if id == l.n.id {
-			continue
-		}
-		if other := l.w.counterpart(id, r); other == nil || other.log() == nil || other.log().LogEndOffset() > offset {
-			return false
-		}
-	}
-	return true
+	err := errNoResponse
+	l.Await(ctx, time.Minute, func(resume func()) {
+		l.Decide(op, func(_ any, decided error) {
+			err = decided
+			resume()
+		})
+	})
+	l.awaitCleaning(r) // the scrubber may now give up the offsets
+	return err
 }
