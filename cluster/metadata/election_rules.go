@@ -209,7 +209,8 @@ func (e *election) onlyInSync() choice {
 // mayBeUnclean reports whether an operator or the topic's config allows an unclean election now.
 func (e *election) mayBeUnclean() bool {
 	automatic := e.kind == electAny && e.unclean && len(e.compared().awaited) == 0
-	return e.kind == electUnclean || automatic
+	requested := e.kind == electUnclean && len(e.unheard(e.next)) == 0
+	return requested || automatic
 }
 
 func (e *election) uncleanMostComplete() choice {

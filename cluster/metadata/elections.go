@@ -204,6 +204,12 @@ func (e *elections) present(p *PartitionInfo, id int32) bool {
 	return e.live(p, id) && !e.env.Observed.absent(id)
 }
 
+// unheard returns the replicas whose brokers are live, but not present. Each is heard or fenced within a session
+// timeout. Until then, an unclean election could pass over a running replica that has all records.
+func (e *elections) unheard(p *PartitionInfo) []int32 {
+	return keepIDs(p.Replicas, func(id int32) bool { return e.live(p, id) && !e.present(p, id) })
+}
+
 // mayLead reports whether a broker may lead the partition without an unclean election or a comparison of logs.
 func (e *elections) mayLead(p *PartitionInfo, id int32) bool {
 	if len(p.ISR) == 0 {

@@ -107,6 +107,9 @@ func (e *elections) electLeader(t *TopicInfo, partition int32, kind ElectionType
 		return next, nil
 	case kind == PreferredElection:
 		return *p, NewAPIError(kerr.PreferredLeaderNotAvailable, "The preferred leader was not available.")
+	case len(e.unheard(p)) > 0:
+		return *p, NewAPIError(kerr.EligibleLeadersNotAvailable, "The controller doesn't know yet whether the replica on "+
+			"%s is running, and it may have more records. Retry in a few seconds.", describeBrokers(e.unheard(p)))
 	default:
 		return *p, NewAPIError(kerr.EligibleLeadersNotAvailable, "Eligible topic partition leaders are not available.")
 	}
