@@ -13,6 +13,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/kbroker/kbroker/internal/testutil/overlay"
 )
 
 // mutant replaces one operator or boolean in a function.
@@ -47,7 +49,7 @@ type sourcePackage struct {
 
 // load parses and type-checks the package in dir, and finds its mutants.
 func load(ctx context.Context, dir string) (*sourcePackage, error) {
-	out, err := goCommand(ctx, dir, "list", "-deps", "-export", "-json=ImportPath,Name,Export,GoFiles", ".")
+	out, err := overlay.Go(ctx, dir, "list", "-deps", "-export", "-json=ImportPath,Name,Export,GoFiles", ".")
 	if err != nil {
 		return nil, err
 	}

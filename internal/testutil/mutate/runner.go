@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/kbroker/kbroker/internal/testutil/overlay"
 )
 
 // The limits of one run of a test. The factors apply to its run without a mutant.
@@ -42,35 +43,11 @@ func (r *runner) binary(m *mutant) string {
 
 // compile builds the binary for m with the given contents in place of source files.
 func (r *runner) compile(m *mutant, replaced map[string][]byte) error {
-	overlay := map[string]string{}
+	files := map[string][]byte{}
 	for path, content := range replaced {
-		name := filepath.Base(path)
-		overlay[name] = filepath.Join(r.work, name)
-		if err := os.WriteFile(overlay[name], content, 0o600); err != nil {
-			return err
-		}
+		files[filepath.Base(path)] = content
 	}
-	encoded, err := json.Marshal(map[string]any{"Replace": overlay})
-	if err != nil {
-		return err
-	}
-	path := filepath.Join(r.work, "overlay.json")
-	if err := os.WriteFile(path, encoded, 0o600); err != nil {
-		return err
-	}
-	_, err = goCommand(r.ctx, r.dir, "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", path, "-o", r.binary(m), ".")
-	return err
-}
-
-func goCommand(ctx context.Context, dir string, args ...string) (string, error) {
-	var stderr strings.Builder
-	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Dir, cmd.Stderr = dir, &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return "", fmt.Errorf("go %s: %w\n%s", args[0], err, &stderr)
-	}
-	return string(out), nil
+	return overlay.Build{Dir: r.dir, Files: files, Work: r.work, Binary: r.binary(m)}.Compile(r.ctx)
 }
 
 // baseline runs each matching test without a mutant. It returns those that pass, and an error for the others.
