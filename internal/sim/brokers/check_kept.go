@@ -55,6 +55,24 @@ func (l *life) watchCommitted(p *replica.Partition) (check func()) {
 	}
 }
 
+// watchElectable is called before a follower applies a response. The returned function checks that it has removed no
+// record below its high watermark while it could be elected. That also holds for a damaged broker, whose records may be
+// the right ones. A log with gaps or holes is left out, because its end may fall across those.
+func (l *life) watchElectable(p *replica.Partition) (check func()) {
+	tp, log := p.Name(), p.OpenedLog()
+	info := l.img.Partition(tp.Topic, tp.Partition)
+	if tp.Topic != topicName || l.w.cfg.Compaction || log == nil || info == nil || !info.Electable(l.n.id) {
+		return func() {}
+	}
+	highWatermark, isComplete := p.HighWatermark(), log.Integrity().CompleteFrom() == 0
+	return func() {
+		if isComplete && !l.Dead && p.LogEndOffset() < highWatermark {
+			l.w.Broken("Kept", "node %d can be elected for %v, and has cut it from the high watermark %d to %d", l.n.id, tp,
+				highWatermark, p.LogEndOffset())
+		}
+	}
+}
+
 // trackWinner is called before a replica learns of an image. If that has a new unclean election, which the replica has
 // won, it records the replica's high watermark. Afterwards, only the product would say what the election has kept.
 func (l *life) trackWinner(r *hostedReplica, img *metadata.Image) {

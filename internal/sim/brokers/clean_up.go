@@ -171,9 +171,9 @@ func (w *world) hasSkippedMarker(r *hostedReplica) bool {
 		return true
 	}
 	if w.uncheckedBelow(r.tp) > 0 && w.WithLoss[r.tp] { // the simulation doesn't know which markers the loss had
-		return lastStable <= r.log().Integrity().Lost().End()
+		return lastStable <= w.givenUp[r.key].End()
 	}
-	return w.cleanedUp(r.tp) && slices.Contains(w.undecidedOffsets(r.log().Integrity().Lost()), lastStable)
+	return w.cleanedUp(r.tp) && slices.Contains(w.undecidedOffsets(w.givenUp[r.key]), lastStable)
 }
 
 // cleanedUp reports whether the script has affected a partition.

@@ -126,10 +126,9 @@ func (n *node) applyDamage() (rejoin bool) {
 	w := n.w
 	n.damageDue = false
 	d := diskDamage{w: w, n: n}
-	if tp := n.losesLog; tp != nil {
-		w.Note("-- node %d comes back without the segments of %v", n.id, tp)
-		d.removeSegments(d.segments(path.Join(dataDir, tp.String())), w.Chance(0.5))
-		n.losesLog = nil
+	if n.aimedDamage != nil {
+		n.aimedDamage(d)
+		n.aimedDamage = nil
 	} else {
 		for range 1 + w.Rand.IntN(2) {
 			d.applyOne()

@@ -236,9 +236,10 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 		k.l.forgetGapBelowHighWatermark(p.Name())
 	}
 	at, follows := p.Following()
-	checkCommitted := k.l.watchCommitted(p)
+	checkCommitted, checkResigned := k.l.watchCommitted(p), k.l.watchElectable(p)
 	err := w.Apply(p)
 	checkCommitted()
+	checkResigned()
 	if discard, ok := w.FollowUp(err); ok {
 		k.do(&discard)
 		return

@@ -33,6 +33,8 @@ type hostedReplica struct {
 	// producersChecked is the log end offset at which its producers were last compared.
 	producersChecked int64
 	truncations      int
+	// reported is its latest report that a controller has confirmed.
+	reported deliveredReport
 	// mustAcceptRepair is set if the latest attempt to repair it had only intact copies to choose from.
 	mustAcceptRepair bool
 	// copiedCleaned is how far all logs were compacted from which this process has copied the replica from its start.
@@ -82,7 +84,7 @@ func (l *life) host(logger *slog.Logger) {
 		OnOpen:            l.onOpen,
 		OnLocalDeletion:   l.followLater,
 		OnConflict:        l.onConflict,
-		OnResignation:     func() { l.Later(0, "resignation", l.report) },
+		OnResignation:     l.onResignation,
 		OnAbandonedEpochs: func() { l.Later(0, "abandoned epochs", l.report) },
 	}
 	l.hosting = hosting.New(hosting.Config{
@@ -93,15 +95,20 @@ func (l *life) host(logger *slog.Logger) {
 
 	keepTruncated := host.KeepTruncated
 	host.KeepTruncated = func(log *storage.Log, from int64) {
-		// After a crash, a log without any committed record looks like a directory that was put back.
-		looksPutBack := l.crashed && from == 0
-		// If the only in-sync replica has restarted and was elected alone, nobody knows whether its disk was rolled back.
-		uncompared := l.img.UncomparedEpochs(log.TopicID(), log.Partition().Partition).Contains(log.EpochOf(from))
-		l.expectAlarmIf(looksPutBack || uncompared, func() { keepTruncated(log, from) })
+		l.expectAlarmIf(l.maySetAside(log, from), func() { keepTruncated(log, from) })
 	}
 	if w.cfg.Faulty.TruncateCommitted {
 		host.Metadata = alwaysUnclean{host.Metadata}
 	}
+}
+
+// maySetAside reports whether a follower may keep a copy of truncated records although no disk has had a fault.
+func (l *life) maySetAside(log *storage.Log, from int64) bool {
+	// After a crash, a log without any committed record looks like a directory that was put back.
+	looksPutBack := l.crashed && from == 0
+	// If the only in-sync replica has restarted and was elected alone, nobody knows whether its disk was rolled back.
+	uncompared := l.img.UncomparedEpochs(log.TopicID(), log.Partition().Partition).Contains(log.EpochOf(from))
+	return looksPutBack || uncompared
 }
 
 func (l *life) onOpen(p *replica.Partition) {
@@ -146,14 +153,18 @@ func (l *life) loadImage(d metadata.Delta, img *metadata.Image) {
 	l.w.observe(img)
 	l.img = img
 	l.reporter = replica.NewReporter(l.n.id, replica.ReadShutdownRecord(l.n.fs, dataDir), l.brokerEpoch())
-	// A replica may have moved, or a snapshot may hide its deletion. If in doubt, the broker warns of a stray directory.
-	unexplained := func(stored dirs.StoredLog) bool { return !slices.Contains(l.replayed, stored.TopicID) }
-	l.expectAlarmIf(slices.ContainsFunc(l.leavingLogs(), unexplained), func() { l.hosting.Load(d, img) })
+	l.expectAlarmIf(slices.ContainsFunc(l.leavingLogs(), l.mayBeStray), func() { l.hosting.Load(d, img) })
 	l.trackReplicas(d)
 	l.notify(d, func() {
 		l.serve()
 		l.member.life.SetReady(l.member.now())
 	})
+}
+
+// mayBeStray reports whether a starting broker can't tell why a log is leaving. The replica may have moved, or a
+// snapshot may hide its deletion.
+func (l *life) mayBeStray(stored dirs.StoredLog) bool {
+	return !slices.Contains(l.replayed, stored.TopicID)
 }
 
 // applyChange applies a later change of the metadata.

@@ -18,6 +18,11 @@ type marksWithHoles struct {
 	holes storage.OffsetSet
 }
 
+// mayHaveHoles reports whether the simulation has done anything that can leave a broker's log with holes.
+func (l *life) mayHaveHoles(tp storage.TopicPartition) bool {
+	return l.n == l.w.damaged || l.w.cleanedUp(tp) || l.w.losses[tp] != nil
+}
+
 // transaction has the offsets of a transaction's first record and of its marker, which is math.MaxInt64 if missing.
 type transaction struct{ first, marker int64 }
 

@@ -112,6 +112,9 @@ func (w *world) nemesis() {
 		w.drawWeights(faults)
 		faults = append(faults, w.swarmFaults()...)
 	}
+	if w.cfg.Swarm && w.cfg.damagesStorage() && w.Chance(0.7) {
+		w.After(3*events.Second, "false epoch", w.falsifyEpochs)
+	}
 	if w.cfg.Faulty.ElectOutsideISR {
 		faults = append(faults, fault{8, "elect anyone",
 			func(l *life) { l.Decide(electAnyone{w.Rand.Int32N(3)}, func(any, error) {}) }})

@@ -53,14 +53,6 @@ type cut struct {
 // drops reports whether a batch may be gone.
 func (c cut) drops(a appendedBatch) bool { return a.lastOffset >= c.From && a.leaderEpoch < c.epoch }
 
-// allowsUncleanElections reports whether a topic's partitions can have a permittedLoss.
-func (w *world) allowsUncleanElections(topic string) bool {
-	if w.stats.Blackouts > 0 { // a longer log may return after the election
-		return topic == topicName
-	}
-	return w.cfg.swarm.uncleanElections && (topic == topicName || topic == table.Topic)
-}
-
 // observe is called with each image before a node applies it.
 func (w *world) observe(img *metadata.Image) {
 	if img.Index <= w.newest.Index {
@@ -70,9 +62,8 @@ func (w *world) observe(img *metadata.Image) {
 	w.newest = img
 	for _, tp := range w.partitions() {
 		w.checkJoins(tp, before, img)
-		if t := img.Topic(tp.Topic); t != nil && w.allowsUncleanElections(tp.Topic) {
-			w.permitLoss(tp, img.UncleanEpoch(t.ID, tp.Partition))
-		}
+		w.checkElection(tp, before, img)
+		w.checkUncompared(tp, before, img)
 		w.checkEligibleReplicas(tp)
 	}
 }
@@ -82,7 +73,7 @@ func (w *world) newestInfo(tp storage.TopicPartition) *metadata.PartitionInfo {
 	return w.newest.Partition(tp.Topic, tp.Partition)
 }
 
-// permitLoss records the unclean election that began an epoch, unless it is known or the epoch is -1.
+// permitLoss records the unclean election that began an epoch, unless it is known.
 func (w *world) permitLoss(tp storage.TopicPartition, epoch int32) {
 	loss := cmp.Or(w.losses[tp], &permittedLoss{epoch: -1})
 	if epoch <= loss.epoch {

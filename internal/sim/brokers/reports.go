@@ -45,9 +45,23 @@ func (l *life) report() {
 		l.reporting = false
 		if err == nil {
 			l.reporter.Sent(op, result.(metadata.ReportedLogs))
+			l.trackReports(op, session.ControllerEpoch)
 			l.report()
 		}
 	})
+}
+
+// deliveredReport says for which leader epoch a log was reported, and to the controller of which term.
+type deliveredReport struct{ leaderEpoch, term int32 }
+
+func (l *life) trackReports(op metadata.ReportLogs, term int32) {
+	for _, r := range l.sorted() {
+		for _, report := range op.Logs {
+			if report.TopicID == r.p.TopicID() && report.Partition == r.tp.Partition {
+				r.reported = deliveredReport{report.LeaderEpoch, term}
+			}
+		}
+	}
 }
 
 // onConflict implements replica.Host.OnConflict.
@@ -58,4 +72,9 @@ func (l *life) onConflict() {
 		l.w.Broken("In sync", "a leader lacks records that are committed on node %d", l.n.id)
 	}
 	l.Later(0, "conflict", l.report)
+}
+
+// onResignation implements replica.Host.OnResignation.
+func (l *life) onResignation() {
+	l.Later(0, "resignation", l.report)
 }

@@ -67,7 +67,7 @@ func (l *life) fetched(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPa
 		if firstKept > 0 && marks.LastStableOffset <= firstKept {
 			marks.LastStableOffset = -1
 		}
-		if holes := p.OpenedLog().Integrity().UnresolvedHoles(); len(holes) > 0 {
+		if holes := p.OpenedLog().Integrity().UnresolvedHoles(); len(holes) > 0 && l.mayHaveHoles(tp) {
 			l.w.marksWithHoles = append(l.w.marksWithHoles, marksWithHoles{index: len(l.w.History.Marks), tp: tp, holes: holes})
 		}
 		l.w.Marks(tp, &marks)

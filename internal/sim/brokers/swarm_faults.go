@@ -1,6 +1,7 @@
 package brokers
 
 import (
+	"path"
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -94,7 +95,12 @@ func (w *world) moveTo(l *life, tp storage.TopicPartition, replicas []int32) {
 func (w *world) elect(kind metadata.ElectionType, tp storage.TopicPartition) {
 	op := metadata.ElectLeaders{Type: kind,
 		Topics: []metadata.PartitionsOf{{Topic: tp.Topic, Partitions: []int32{tp.Partition}}}}
-	w.onController(func(c *life) { c.Decide(op, func(any, error) {}) })
+	w.onController(func(c *life) {
+		if kind == metadata.UncleanElection && !slices.Contains(c.n.uncleanRequests, tp) {
+			c.n.uncleanRequests = append(c.n.uncleanRequests, tp)
+		}
+		c.Decide(op, func(any, error) {})
+	})
 }
 
 // loseInSyncReplicas now and then strands the records of a partition, preferably within a transaction.
@@ -189,7 +195,11 @@ func (w *world) damageSoon(tp storage.TopicPartition) {
 	}
 	l.Later(w.Rand.Int64N(events.Second), "aimed damage", func() {
 		if !w.Healing && w.mayDamage(l) {
-			w.damaged, l.n.damageDue, l.n.losesLog = l.n, true, &tp
+			w.damaged, l.n.damageDue = l.n, true
+			l.n.aimedDamage = func(d diskDamage) {
+				w.Note("-- node %d comes back without the segments of %v", l.n.id, tp)
+				d.removeSegments(d.segments(path.Join(dataDir, tp.String())), w.Chance(0.5))
+			}
 			l.terminate()
 		}
 	})

@@ -74,9 +74,7 @@ func (w *world) rescueLossy() {
 	info := l.img.Partition(lossy.Topic, lossy.Partition)
 	if info.Leader < 0 {
 		w.stats.UncleanElections++
-		election := metadata.ElectLeaders{Type: metadata.UncleanElection,
-			Topics: []metadata.PartitionsOf{{Topic: lossy.Topic, Partitions: []int32{lossy.Partition}}}}
-		l.Do(func() { l.Decide(election, func(any, error) {}) })
+		w.elect(metadata.UncleanElection, lossy)
 		return
 	}
 
