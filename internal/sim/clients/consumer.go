@@ -159,18 +159,24 @@ func (c *consumer) handle(k *cursor, req *kmsg.FetchRequest, row *kmsg.FetchResp
 // reset moves the consumer to the log start offset after OFFSET_OUT_OF_RANGE. fromLeader is set if only a leader can
 // have responded so.
 func (c *consumer) reset(k *cursor, fromLeader bool) {
-	lastRead := history.Place{Partition: k.tp.String(), Offset: k.next - 1}
 	switch start, ok := c.listOffset(k.tp, earliest); {
 	case !ok:
 	case k.tp.Topic == c.w.Recreated:
 		k.start, k.next = start, start
-	case start < k.next && fromLeader && k.next >= c.w.Expired[k.tp] && !c.w.History.MayHavePassed(lastRead):
+	case start < k.next && fromLeader && !c.w.mayBeOutOfRange(k.tp, k.next):
 		c.w.Broken("Durable", "%s is at offset %d of %v, which is out of range, and the log starts at %d", c.Name, k.next,
 			k.tp, start)
 	case start > k.next:
 		c.note(k)
 		k.start, k.next = start, start
 	}
+}
+
+// mayBeOutOfRange reports whether a leader may have deleted a consumer's position, or an unclean election may have
+// dropped the last record that it has read.
+func (w *World) mayBeOutOfRange(tp storage.TopicPartition, position int64) bool {
+	lastRead := history.Place{Partition: tp.String(), Offset: position - 1}
+	return position < w.Expired[tp] || w.History.MayHavePassed(lastRead)
 }
 
 // Unread names a consumer that hasn't read a partition up to its high watermark, or returns "".

@@ -203,12 +203,18 @@ func (p *transactional) abortNothing() {
 		p.setProducer(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
 		return
 	}
-	// Other errors are acceptable, because the transactional ID may have expired meanwhile.
-	if responded && r.ErrorCode == kerr.ProducerFenced.Code && !p.doubted {
+	if responded {
+		p.checkEmptyAbort(r.ErrorCode)
+	}
+	p.ready = false
+}
+
+// checkEmptyAbort checks the error of abortNothing. Most are acceptable, because the transactional ID may have expired.
+func (p *transactional) checkEmptyAbort(code int16) {
+	if code == kerr.ProducerFenced.Code && !p.doubted {
 		p.Client.w.Broken("Fencing", "%s can't abort nothing as producer %d epoch %d", p.Name, p.producer.ID,
 			p.producer.Epoch)
 	}
-	p.ready = false
 }
 
 // TransactionalProducer writes transactions, and commits most of them. Sometimes it is suspended in the middle of one

@@ -378,10 +378,6 @@ func (c *checker) atomic() {
 			if f == nil || w.Outcome != Done || w.Offset < 0 || c.mayBeGone(w, f) || c.markerLost(w) {
 				continue
 			}
-			if c.h.Compacted[w.Partition] && t.Outcome != Done {
-				// A transaction that may have been aborted can lose its records to compaction, which mayBeGone doesn't account for.
-				continue
-			}
 			if c.stable[Place{w.Partition, w.Offset}] != w.Value {
 				c.fail("Atomic", "%s was seen, and its %q at %s@%d isn't", t.Name, w.Value, w.Partition, w.Offset)
 			}

@@ -22,6 +22,56 @@ func TestCheck_an_unclean_election_excuses_only_the_dropped_records(t *testing.T
 	}
 }
 
+// removeOffset takes a record out of everything that was read.
+func removeOffset(h *History, offset int64) {
+	for _, reads := range []*[]Read{&h.Reads, &h.Finals[0].Committed, &h.Finals[0].Uncommitted} {
+		*reads = slices.DeleteFunc(*reads, func(r Read) bool { return r.Offset == offset })
+	}
+}
+
+// In each case, the excuse covers the first loss, and not the second.
+func TestCheck_each_excuse_covers_only_its_own_loss(t *testing.T) {
+	type change = func(*History)
+	missing := func(offset int64) change { return func(h *History) { removeOffset(h, offset) } }
+	repeated := func(write int) change { return func(h *History) { h.Writes[write].Acked(60, 5) } }
+	overtaken := func(write int) change { return func(h *History) { h.Writes[write].Seq = 9 } }
+	superseded := func(h *History) { h.Writes[0].Key, h.Finals[0].Uncommitted[2].Key = "k", "k" }
+	for name, c := range map[string]struct {
+		excuse, covered, other change
+		invariant              string
+	}{
+		"the log start": {func(h *History) { h.Finals[0].LogStart = 1 }, missing(0), missing(1), "Durable"},
+		"the log start, for a consumer": {func(h *History) { h.Finals[0].LogStart = 1 }, missing(0), missing(1),
+			"Lost write"},
+		"Dropped": {func(h *History) { h.Writes[0].Dropped = true }, missing(0), missing(1), "Lost write"},
+		"SupersededByDropped": {func(h *History) { h.Writes[0].SupersededByDropped = true }, missing(0), missing(1),
+			"Durable"},
+		"Expired, for a retry": {func(h *History) { h.Writes[0].Expired = true }, repeated(0), repeated(1),
+			"Dedup survives"},
+		"Expired, for the order": {func(h *History) { h.Writes[0].Expired = true }, overtaken(0), overtaken(1), "Order"},
+		"Expired, for a loss":    {func(h *History) { h.Writes[0].Expired = true }, repeated(0), missing(0), "Durable"},
+		"Forgotten": {func(h *History) { h.Forgotten = map[string]int64{"p": 1} }, repeated(0), repeated(1),
+			"Dedup survives"},
+		"a later record of the key": {func(h *History) { h.Compacted["p"], h.Writes[1].Key = true, "x"; superseded(h) },
+			missing(0), missing(1), "Durable"},
+		"an aborted record in a compacted log": {func(h *History) { h.Compacted["p"], h.Writes[1].Key = true, "x" },
+			missing(4), missing(1), "Durable"},
+		"MarkerLost": {func(h *History) { h.MarkerLost = map[Place]bool{{"p", 1}: true} }, missing(2), missing(0), "Unseen"},
+		"a loss within a transaction": {func(*History) {},
+			func(h *History) { removeOffset(h, 1); h.Lost = map[Place]bool{{"p", 1}: true} },
+			func(h *History) { removeOffset(h, 1); h.Lost = map[Place]bool{{"q", 1}: true} }, "Beginning"},
+		"Lossy": {func(h *History) { h.Lossy = true }, missing(2), missing(1), "Beginning"},
+	} {
+		for i, loss := range []change{c.covered, c.other} {
+			h, _, _ := scene()
+			h.Sequential = nil
+			c.excuse(h)
+			loss(h)
+			expect.Equal(t, fmt.Sprintf("%s: whether loss %d breaks %q", name, i+1, c.invariant), breaks(h, c.invariant), i == 1)
+		}
+	}
+}
+
 func TestCheck_a_source_that_loses_records_is_still_copied_exactly_once(t *testing.T) {
 	for copies, broken := range map[string]bool{"kept": false, "gone kept": false, "gone": true, "gone gone kept": true} {
 		target := Final{Partition: "to"}

@@ -47,9 +47,6 @@ func (c *checker) commitRegister() {
 	registers := c.registers()
 	for pass := range 2 {
 		for _, read := range c.h.OffsetReads {
-			if c.h.Expires[read.Group] {
-				continue
-			}
 			commits := registers[[2]string{read.Group, read.Partition}]
 			if commits == nil {
 				if read.Offset != -1 && pass == 1 {

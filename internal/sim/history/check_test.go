@@ -11,7 +11,7 @@ import (
 func scene() (h *History, committed, aborted *Transaction) {
 	committed = &Transaction{Name: "committed", Begin: 10, CommitRequestedAt: 20, End: 30, Outcome: Done}
 	aborted = &Transaction{Name: "aborted", Begin: 10, CommitRequestedAt: Never, End: 30, Outcome: Rejected}
-	h = &History{Compacted: map[string]bool{}, Expires: map[string]bool{}}
+	h = &History{Compacted: map[string]bool{}}
 	write := func(value string, seq int, offset int64, t *Transaction) {
 		w := &Write{Partition: "p", Value: value, Producer: "x", Seq: seq, Transaction: t, Begin: 1, End: Never}
 		w.Acked(15, offset)

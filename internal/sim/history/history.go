@@ -248,8 +248,6 @@ type History struct {
 	// Sequential holds the read_committed consumers that read each partition once from its start, and never seek. They
 	// need no Positions, and must not read partitions that lose records to retention or compaction.
 	Sequential map[string]bool
-	// Expires holds the groups whose offsets may expire.
-	Expires map[string]bool
 	// Lossy means that partitions may lose any suffix of their acknowledged records. Only the invariant Beginning holds
 	// then.
 	Lossy bool
