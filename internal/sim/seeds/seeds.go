@@ -66,6 +66,9 @@ func CountOr(n int) int { return cmp.Or(*count, n) }
 // First returns the first seed to run.
 func First() uint64 { return *first }
 
+// Listed returns the number of seeds of which -find wants to know whether they detect an injected bug, or 0.
+func Listed() int { return *find }
+
 // Each runs n seeds as subtests, for a simulation that reports its own failures. It stops after maxFailed of them.
 func Each(t *testing.T, n int, run func(t *testing.T, seed uint64)) {
 	t.Helper()
