@@ -126,10 +126,9 @@ func (n *node) applyDamage() (rejoin bool) {
 	w := n.w
 	n.damageDue = false
 	d := diskDamage{w: w, n: n}
-	if tp := n.losesLog; tp != nil {
-		w.Note("-- node %d comes back without the segments of %v", n.id, tp)
-		d.removeSegments(d.segments(path.Join(dataDir, tp.String())), w.Chance(0.5))
-		n.losesLog = nil
+	if n.aimedDamage != nil {
+		n.aimedDamage(d)
+		n.aimedDamage = nil
 	} else {
 		for range 1 + w.Rand.IntN(2) {
 			d.applyOne()
@@ -152,7 +151,6 @@ func (w *world) decay(l *life) {
 	w.damaged = l.n
 	w.stats.Damages++
 	for _, r := range l.sorted() {
-		r.verified = false
 		diskDamage{w, l.n}.damageLog(UnreadableSectors, diskCopy{}, path.Join(dataDir, r.tp.String()))
 	}
 }
