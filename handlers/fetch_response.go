@@ -196,11 +196,12 @@ func (e *fetchEncoder) aborted(row *fetchRow) {
 // The others are kbroker's own, for followers.
 func (e *fetchEncoder) rowTags(row *fetchRow, leader *metadata.PartitionInfo) {
 	const divergingEpochTag, currentLeaderTag = 0, 1
-	diverging := row.read.Diverging
+	diverging, rewinds := row.read.Diverging, row.read.Rewinds
 	removedBelow, cleanedBelow := row.read.Compaction.DeletionsRemovedBelow, row.read.Compaction.CleanedBelow
 
 	tags := 0
-	for _, present := range [...]bool{diverging != nil, leader != nil, removedBelow > 0, cleanedBelow > 0} {
+	fields := [...]bool{diverging != nil, leader != nil, removedBelow > 0, cleanedBelow > 0, rewinds != nil}
+	for _, present := range fields {
 		if present {
 			tags++
 		}
@@ -226,6 +227,11 @@ func (e *fetchEncoder) rowTags(row *fetchRow, leader *metadata.PartitionInfo) {
 	if cleanedBelow > 0 {
 		e.startTag(replica.CleanedTag, 8)
 		e.int64(cleanedBelow)
+	}
+	if rewinds != nil {
+		encoded := rewinds.Encode()
+		e.startTag(replica.RewindsTag, len(encoded))
+		e.buf = append(e.buf, encoded...)
 	}
 }
 

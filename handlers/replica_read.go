@@ -130,6 +130,8 @@ func (pass *replicaReadPass) readRecords(p *replicaPartition) (read replica.Read
 		LogStart:           p.logStart,
 		ServesFrom:         p.servesFrom,
 		Unconfirmed:        p.unconfirmed,
+		RewindID:           p.rewindID,
+		NamesRewind:        p.namesRewind,
 		MaxBytes:           min(int64(p.maxBytes), pass.bytesLeft),
 		AtLeastOne:         pass.atLeastOne,
 		CurrentLeaderEpoch: p.currentLeaderEpoch,

@@ -61,6 +61,8 @@ type replicaPartition struct {
 	fetchPartition
 	logStart                int64 // the follower's log start offset
 	servesFrom, unconfirmed int64 // see replica.ReplicaRead
+	rewindID                int64
+	namesRewind             bool
 
 	// What was last sent to the follower, or -1 if the next response must include the partition.
 	highWatermark, leaderStart int64
@@ -196,6 +198,7 @@ func (p *replicaPartition) applyRequest(fp *fetchPartition, listed *kmsg.FetchRe
 	p.logStart = logStart
 	p.servesFrom = servesFrom
 	p.unconfirmed = unconfirmed
+	p.rewindID, p.namesRewind = replica.DecodeRewindID(listed.HighWatermark)
 
 	p.listed = true
 	p.sent = false

@@ -96,8 +96,11 @@ func (l *Log) appendReplicated(now int64, cfg *LogConfig, headers []batch.Header
 	if err := l.prepareAppend(cfg, now, maxTimestamp, firstOffset, lastOffset, len(records)); err != nil {
 		return AppendInfo{}, err
 	}
-	if err := l.recordGaps(headers); err != nil {
-		return AppendInfo{}, err
+	if !consecutive(headers, l.LogEndOffset()) {
+		l.copiedReach.Store(unknownReach)
+		if err := l.recordGaps(); err != nil {
+			return AppendInfo{}, err
+		}
 	}
 
 	if err := l.write([][]byte{records}); err != nil {

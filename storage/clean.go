@@ -180,6 +180,10 @@ func (c *cleaning) run() error {
 		l.mu.Unlock()
 		return err
 	}
+	if l.suspensions > 0 {
+		l.mu.Unlock()
+		return errSegmentsGone
+	}
 	c.generation = l.segments.generation()
 	v := l.segments.current()
 	l.mu.Unlock()

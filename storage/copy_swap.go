@@ -26,7 +26,7 @@ func (c *Copy) Finish(now int64, swap func(Swap) error) (busy bool, err error) {
 	defer l.syncMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.writable(); err != nil {
+	if err := l.writable(); err != nil || l.rewinding {
 		return false, err
 	}
 	copied, err := c.catchUp(now, maxSwapBytes)
@@ -106,6 +106,9 @@ func (c *Copy) complete(now int64) error {
 	}
 	if err == nil && v.leo > 0 {
 		err = vfs.WriteFile(fsys, f.dir+"/"+offsetFile(v.leo, suffixSnapshot), l.producers.encode(), true)
+	}
+	if err == nil {
+		err = l.copyRewindsTo(f.dir)
 	}
 	if err == nil && l.id != (TopicID{}) {
 		err = syncFile(fsys, f.dir+"/"+partitionMetadataFile)

@@ -61,6 +61,14 @@ type Log struct {
 	firstDirty atomic.Int64
 	// compactionReach is an upper bound on the offsets that compaction has processed (see CompactionReach).
 	compactionReach atomic.Int64
+	// copiedReach is the same for the gaps that the log was opened with, or has copied from another log.
+	copiedReach atomic.Int64
+	// suspensions counts the callers of SuspendCompaction that haven't resumed it. It is guarded by mu.
+	suspensions int
+
+	// rewinds is nil unless the log has been rewound. rewinding is set during Rewind, and guarded by mu.
+	rewinds   atomic.Pointer[rewindState]
+	rewinding bool
 
 	// unlinkMu is held while the files of the deletion queue are closed or unlinked, and by whatever must not overlap with
 	// that. It is taken before startMu.

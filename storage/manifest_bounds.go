@@ -69,10 +69,10 @@ func (l *Log) IsGap(offsets OffsetRange) (bool, error) {
 }
 
 // recordGaps must succeed before batches are appended that may leave a gap in the active segment. The caller holds mu.
-func (l *Log) recordGaps(headers []batch.Header) error {
+func (l *Log) recordGaps() error {
 	held.Check(&l.mu)
 	m, v := l.manifest, l.segments.current()
-	if m.Disabled() || v.active().mayHaveGaps() || consecutive(headers, v.leo) {
+	if m.Disabled() || v.active().mayHaveGaps() {
 		return nil
 	}
 	if err := m.RaiseDurably(manifest.GapsBelow, v.active().base+1); err != nil {

@@ -91,6 +91,9 @@ func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	}
 	// It is unknown how far the previous process had compacted the log, so assume that it reached the active segment.
 	l.compactionReach.Store(l.SegmentBaseOf(l.LogEndOffset()))
+	if l.LogStartOffset() < l.LogEndOffset() {
+		l.copiedReach.Store(unknownReach)
+	}
 	return l, nil
 }
 
@@ -138,6 +141,9 @@ func (op *opener) open() error {
 		return err
 	}
 	if err := op.applyToState(); err != nil {
+		return err
+	}
+	if err := op.loadRewinds(); err != nil {
 		return err
 	}
 	if len(op.plan.segments) == 0 {

@@ -31,6 +31,8 @@ const (
 	rolePartitionMark
 	// roleManifest: the files are read, and removed if they are unusable.
 	roleManifest
+	// roleRewinds: a mirror's rewinds are loaded. Log.FinishRewind completes a pending one.
+	roleRewinds
 	// roleMoveMark: OpenOptions.OnMoveMark is called.
 	roleMoveMark
 	// roleSwap: a .log.swap file and its indexes replace the segments that it covers, before anything else is planned.
@@ -65,6 +67,8 @@ func roleOf(name string, keepsManifest bool) fileRole {
 		return rolePartitionMark
 	case keepsManifest && manifest.IsFile(name):
 		return roleManifest
+	case name == rewindsFile, name == pendingRewindFile:
+		return roleRewinds
 	case name == moveMark:
 		return roleMoveMark
 	case suffix == suffixLog+suffixSwap:

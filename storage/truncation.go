@@ -494,6 +494,7 @@ func (l *Log) restartAt(start manifest.Start, now int64) error {
 	l.producers.reset(offset)
 	l.durable.Store(min(l.durable.Load(), offset))
 	l.hasAborted.Store(false)
+	l.copiedReach.Store(0)
 	l.manifest.Lower(manifest.GapsBelow, 0)
 	l.manifest.TruncateBounds(0)
 	l.epochs.set(nil)

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/storage"
 )
 
 // compactionOf decodes the tagged fields that describe the leader's compaction.
@@ -20,6 +21,17 @@ func compactionOf(row *kmsg.FetchResponseTopicPartition) (c replica.Compaction) 
 		}
 	})
 	return c
+}
+
+// rewindsOf decodes the tagged field with the leader's history, if the response has it.
+func rewindsOf(row *kmsg.FetchResponseTopicPartition) (history storage.Rewinds, found bool, err error) {
+	row.UnknownTags.Each(func(tag uint32, value []byte) {
+		if tag == replica.RewindsTag {
+			found = true
+			history, err = storage.DecodeRewinds(value)
+		}
+	})
+	return history, found, err
 }
 
 // missesDeletions reports whether the log may have records whose tombstone or marker the leader has removed.

@@ -50,6 +50,7 @@ type position struct {
 	copiedFrom       replica.Compaction
 	servesFrom       int64
 	unconfirmed      int64
+	rewindID         int64
 	lastFetchedEpoch int32 // -1 if the log is empty
 	skipsRemote      bool  // the local log should restart at the end of the remote (tiered) log
 }
@@ -63,6 +64,7 @@ func positionOf(at replica.FollowerPosition) position {
 		copiedFrom:       at.CopiedFrom,
 		servesFrom:       at.ServesFrom,
 		unconfirmed:      at.Unconfirmed,
+		rewindID:         at.RewindID,
 		lastFetchedEpoch: at.LastFetchedEpoch,
 		skipsRemote:      at.SkipsRemote,
 	}

@@ -82,6 +82,7 @@ func (f *Fetcher) addToRequest(p *followedPartition) {
 	entry.LogStartOffset = p.at.logStart
 	entry.PartitionMaxBytes = f.cfg.MaxBytes
 	entry.ReplicaDirectoryID = replica.EncodeOwnFields(p.at.servesFrom, p.at.unconfirmed)
+	entry.HighWatermark = p.at.rewindID // see replica.DecodeRewindID
 
 	topic := f.requestTopic(p.key.topic)
 	topic.Partitions = append(topic.Partitions, entry)

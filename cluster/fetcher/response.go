@@ -128,13 +128,16 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 		return append(work, w)
 	}
 
+	rewinds, hasRewinds, err := rewindsOf(row)
 	switch {
 	case row.ErrorCode == kerr.OffsetOutOfRange.Code || row.ErrorCode == kerr.OffsetMovedToTieredStorage.Code:
 		f.startLookup(p)
 		return work
-	case row.ErrorCode != 0:
+	case row.ErrorCode != 0 || err != nil:
 		f.delayPartition(now, p)
 		return work
+	case diverges && hasRewinds:
+		w.kind, w.rewinds = fetchedRewinds, rewinds
 	case diverges:
 		w.kind = fetchedDiverging
 		w.diverging = storage.EpochEnd{Epoch: row.DivergingEpoch.Epoch, EndOffset: row.DivergingEpoch.EndOffset}

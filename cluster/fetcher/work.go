@@ -23,6 +23,7 @@ type Work struct {
 	advancesStart                       bool
 
 	diverging storage.EpochEnd // for fetchedDiverging
+	rewinds   storage.Rewinds  // for fetchedRewinds
 	startAt   int64            // for fetchedStartAt and fetchedSkipRemote
 	// remoteEnd is set by Prepare if the log restarts at the end of the remote log.
 	remoteEnd *replica.RemoteEnd
@@ -49,6 +50,8 @@ const (
 	fetchedOutdated
 	// fetchedMissedMarker is like fetchedOutdated, for a copy in which that shows only once it has caught up.
 	fetchedMissedMarker
+	// fetchedRewinds removes the records of a mirror that the leader has removed meanwhile.
+	fetchedRewinds
 )
 
 // Key identifies the partition.
@@ -71,6 +74,9 @@ func (w *Work) Outdated() bool { return w.kind == fetchedOutdated }
 
 // MissedMarker reports whether the work drops the log because one of its transactions would stay open forever.
 func (w *Work) MissedMarker() bool { return w.kind == fetchedMissedMarker }
+
+// Rewinds reports whether the work makes a mirror's log follow its leader's rewinds.
+func (w *Work) Rewinds() bool { return w.kind == fetchedRewinds }
 
 // Done returns a copy of the work for Report, without the records, so that the response's buffer can be reused.
 func (w *Work) Done() Work {
@@ -125,6 +131,8 @@ func (w *Work) Apply(p *replica.Partition) error {
 		return p.TruncateCorruptEpochs(w.leaderEpoch)
 	case fetchedOutdated, fetchedMissedMarker:
 		return p.DiscardOutdated(w.leaderEpoch, w.logStart)
+	case fetchedRewinds:
+		return p.ApplyRewinds(w.leaderEpoch, w.rewinds, replica.Fetched{HighWatermark: w.highWatermark, LogStart: w.logStart})
 	case fetchedRecords:
 	}
 	return p.ApplyFetched(w.leaderEpoch, replica.Fetched{

@@ -122,6 +122,8 @@ type ReadResult struct {
 	// LogEndOffset and Compaction are set only for followers.
 	LogEndOffset int64
 	Compaction   Compaction
+	// Rewinds is set, together with Diverging, for a follower that must call Partition.ApplyRewinds.
+	Rewinds *storage.Rewinds
 }
 
 // Watcher is notified when a partition may have new data for a reader. Wake is called without any partition lock held.

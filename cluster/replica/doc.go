@@ -30,7 +30,7 @@
 //	compaction      absences.go, partition_outdated.go
 //	damage          partition_damage.go, partition_intact.go, partition_replay.go, findings.go, reporter.go
 //	tiered storage  partition_tier.go, partition_remote_read.go, tiered_reader.go, partition_last_copy.go
-//	mirrors         partition_mirror.go, partition_skip.go
+//	mirrors         partition_mirror.go, partition_rewind.go, partition_skip.go
 //
 // # How an acks=all produce completes
 //

@@ -22,8 +22,8 @@ type FollowerPosition struct {
 	CleanedBelow int64
 	// CopiedFrom is the leader's compaction when this log got its first records, if that was in the current leader epoch.
 	CopiedFrom Compaction
-	// ServesFrom and Unconfirmed are as in ReplicaRead.
-	ServesFrom, Unconfirmed int64
+	// ServesFrom, Unconfirmed and RewindID are as in ReplicaRead.
+	ServesFrom, Unconfirmed, RewindID int64
 	// InSync is set if this replica is in the ISR.
 	InSync bool
 	// Unsynced is set if SyncFollower must be called before the next fetch, because a fetch acknowledges the log's records
@@ -58,6 +58,7 @@ func (p *Partition) Following() (f FollowerPosition, ok bool) {
 		CleanedBelow:     l.CleanedBelow(),
 		CopiedFrom:       p.copyStart.Load().in(s.info.LeaderEpoch),
 		ServesFrom:       servesFrom(l),
+		RewindID:         l.Rewinds().Latest().ID,
 		SkipsRemote:      p.tier.skipsRemote(p.host, l, s),
 		LastFetchedEpoch: l.LatestEpoch(),
 	}
@@ -138,6 +139,9 @@ func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 			return err
 		}
 		followLastStable(l, f)
+		if l.LogEndOffset() >= f.committedEnd() {
+			l.MarkCaughtUp()
+		}
 		return p.checkMarkers(l, fetchOffset, f)
 	})
 	p.wake(&w)

@@ -52,6 +52,17 @@ func (p *Partition) MirrorPosition() (MirrorPosition, error) {
 	return positionOf(l), err
 }
 
+// MirrorTimes returns the log's largest timestamp and storage.Rewinds.BegunMillis, each at most 0 if there is none. It
+// includes the records above the high watermark, and doesn't wait for the log to be opened.
+func (p *Partition) MirrorTimes() (maxTimestampMillis, begunMillis int64, err error) {
+	l, err := p.logNoWait()
+	if err != nil {
+		return 0, 0, err
+	}
+	found, err := l.MaxTimestamp(l.LogEndOffset())
+	return found.TimestampMillis, l.Rewinds().BegunMillis(), err
+}
+
 func (p *Partition) leadsMirror() (*partitionState, error) {
 	s, err := p.usable()
 	if err == nil && !s.mirrorState.IsMirror() {
@@ -162,29 +173,73 @@ func (p *Partition) writeMirrored(l *storage.Log, records []byte, w *wakeups) er
 	return nil
 }
 
-// TruncateMirror truncates the mirror to the point where it diverges from the source. The parameter source is the
-// result of looking up the mirror's last leader epoch in the source's log.
-func (p *Partition) TruncateMirror(from MirrorPosition, source storage.EpochEnd) error {
-	return p.rewindMirror(from, func(l *storage.Log) error {
-		return l.TruncateTo(max(truncationOffset(source, from.End, l.EndOffsetForEpoch), 0))
-	})
-}
-
-// RestartMirror discards all records, and continues mirroring at offset.
-func (p *Partition) RestartMirror(from MirrorPosition, offset int64) error {
-	return p.rewindMirror(from, func(l *storage.Log) error { return l.Reset(offset) })
-}
-
-// rewindMirror removes records and resets the leader state.
-func (p *Partition) rewindMirror(from MirrorPosition, remove func(*storage.Log) error) error {
+// BeginMirrorCopy must be called before an empty compacted mirror gets its first records. It counts as a rewind,
+// because a former leader may have uncommitted records whose tombstones the source has removed since. It also tells a
+// later leader when the copy began.
+func (p *Partition) BeginMirrorCopy(from MirrorPosition, nowMillis int64) error {
 	l, err := p.logNoWait()
 	if err != nil {
 		return err
 	}
+	p.leadership.Lock()
+	s, err := p.checkMirrorPosition(l, from)
+	if err == nil && len(s.info.Replicas) > 1 {
+		err = l.Rewind(l.Rewinds().WithCopy(s.info.LeaderEpoch, from.End, nowMillis), storage.Cut{Offset: from.End})
+	}
+	p.leadership.Unlock()
+	return p.Reason(l, err)
+}
+
+// TruncateMirror truncates the mirror to the point where it diverges from the source. The parameter source is the
+// result of looking up the mirror's last leader epoch in the source's log.
+//
+// If the truncated records may have superseded earlier ones, those count again, and only the source has them. The
+// mirror is then emptied. It can't keep its first records, because the source may have removed their tombstones.
+func (p *Partition) TruncateMirror(from MirrorPosition, source storage.EpochEnd) error {
+	l, err := p.logNoWait()
+	if err != nil {
+		return err
+	}
+	defer l.SuspendCompaction()()
+
+	cut := storage.Cut{Offset: max(truncationOffset(source, from.End, l.EndOffsetForEpoch), 0)}
+	if cut.Offset < from.End && l.CompactedFor(cut.Offset) {
+		cut = storage.Cut{Offset: from.Start, All: true}
+		if p.host.KeepOutdated != nil { // a source that has just lost records may fail before they are copied again
+			p.host.KeepOutdated(l)
+		}
+	}
+	return p.rewindMirror(l, from, cut)
+}
+
+// RestartMirror discards all records, and continues mirroring at offset.
+func (p *Partition) RestartMirror(from MirrorPosition, offset int64) error {
+	l, err := p.logNoWait()
+	if err != nil {
+		return err
+	}
+	return p.rewindMirror(l, from, storage.Cut{Offset: offset, All: true})
+}
+
+// MirrorCaughtUp records that the mirror has reached the source's high watermark.
+func (p *Partition) MirrorCaughtUp() {
+	if l := p.opened.Load(); l != nil {
+		l.MarkCaughtUp()
+	}
+}
+
+// rewindMirror removes records and resets the leader state.
+func (p *Partition) rewindMirror(l *storage.Log, from MirrorPosition, cut storage.Cut) error {
 	var w wakeups
 	p.leadership.Lock()
-	if _, err = p.checkMirrorPosition(l, from); err == nil {
-		err = remove(l)
+	s, err := p.checkMirrorPosition(l, from)
+	if err == nil {
+		switch {
+		case cut.Offset < from.End:
+			err = l.Rewind(l.Rewinds().With(s.info.LeaderEpoch, cut.Offset), cut)
+		case cut.All: // no offset is used again, so the log start offset tells the followers
+			err = l.Reset(cut.Offset)
+		}
 		p.resetMirrorLeader(l, &w)
 	}
 	p.leadership.Unlock()

@@ -210,6 +210,9 @@ func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 		p.applySettings(l, p.pendingSettings)
 		p.pendingSettings = nil
 	}
+	if err := l.FinishRewind(); err != nil {
+		return err
+	}
 	checked := *s
 	checked.checkTier(l)
 	if checked.behindTier {

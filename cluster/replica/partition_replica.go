@@ -29,6 +29,10 @@ type ReplicaRead struct {
 	ServesFrom int64
 	// Unconfirmed is the number of offsets in front of Offset whose records the leader may never have had.
 	Unconfirmed int64
+	// RewindID identifies the latest rewind of the replica's log, and is 0 if it has had none. NamesRewind is false for
+	// brokers before format version 19.
+	RewindID    int64
+	NamesRewind bool
 	MaxBytes    int64
 	// AtLeastOne returns the first batch even if it is larger than MaxBytes.
 	AtLeastOne bool
@@ -118,6 +122,9 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	s, err := p.checkReplicaFetch(r)
 	if err != nil {
 		return ReadResult{}, err
+	}
+	if result, differs := p.otherHistory(l, r); differs {
+		return result, nil
 	}
 	if err := s.compareStartWithFollower(p.host, l, r); err != nil {
 		return ReadResult{}, err

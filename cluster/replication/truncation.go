@@ -43,6 +43,9 @@ func logTruncation(log *slog.Logger, w *fetcher.Work) {
 	if end, ok := w.Diverging(); ok {
 		log.Info("truncating follower log to match the leader", "epoch", end.Epoch, "end", end.EndOffset)
 	}
+	if w.Rewinds() {
+		log.Info("the mirror's leader has truncated its log or begun a new copy; making the follower's log match")
+	}
 	if w.CorruptEpoch() {
 		log.Error("the log has a leader epoch that the partition has never had; fetching its records again")
 	}

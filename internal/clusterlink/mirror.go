@@ -78,8 +78,12 @@ type mirror struct {
 		at  time.Time
 		end int64
 	}
+	// estimated is set once syncedAt has been estimated from the log.
+	estimated bool
 	// initialCopy is set during the initial copy: the log started out empty and has not caught up yet.
 	initialCopy bool
+	// emptied is set from when the log is emptied until no replica that may lead has its former records.
+	emptied bool
 
 	retryAt time.Time
 	backoff time.Duration
@@ -107,13 +111,23 @@ type report struct {
 }
 
 func newMirror(local *replica.Partition, now time.Time) *mirror {
-	m := &mirror{tp: local.Name(), local: local, verifiedEpoch: unverified, syncedAt: now, report: report{caughtUpAt: now}}
-	if found, err := local.MaxTimestamp(); err == nil && found.Offset >= 0 {
-		// After a restart, the latest record timestamp is the best estimate of when the mirror was last in sync.
-		m.syncedAt = time.UnixMilli(min(found.TimestampMillis, now.UnixMilli()))
-		m.report.directWriteAt = m.syncedAt
-	}
+	m := &mirror{tp: local.Name(), local: local, verifiedEpoch: unverified, report: report{caughtUpAt: now}}
+	m.estimateSync(now)
 	return m
+}
+
+// estimateSync estimates when a new leader's log was last in sync: no earlier than its latest record was written, or
+// its copy began. While neither is known, any tombstone may have expired.
+func (m *mirror) estimateSync(now time.Time) {
+	written, begun, err := m.local.MirrorTimes()
+	m.estimated = err == nil
+	if !m.estimated {
+		return
+	}
+	m.syncedAt = time.UnixMilli(min(max(written, begun), now.UnixMilli()))
+	if written > 0 {
+		m.updateReport(func(r *report) { r.directWriteAt = time.UnixMilli(min(written, now.UnixMilli())) })
+	}
 }
 
 func (m *mirror) updateReport(change func(*report)) {
@@ -141,16 +155,20 @@ func (m *mirror) ready(now time.Time) bool {
 		m.fail(now, err)
 		return false
 	}
+	if !m.estimated && !m.initialized { // the log wasn't open yet
+		m.estimateSync(now)
+	}
 	if at.End != m.at.End { // another broker has been the leader in the meantime
 		m.verifiedEpoch = unverified
 	}
 	m.at, m.initialized = at, m.initialized || at.End > 0
-	if r.tombstones == recopyRequested {
+	if r.tombstones == recopyRequested && !m.emptied {
 		if err := m.reset(at.Start); err != nil {
 			m.fail(now, err)
 			return false
 		}
 	}
+	m.confirmEmptied()
 	if m.at.LastEpoch < 0 || m.epoch < 0 {
 		m.verifiedEpoch = m.epoch // without a leader epoch on both sides, there is nothing to compare
 	}
@@ -192,9 +210,17 @@ func (m *mirror) initialize(start, end, wanted int64) error {
 			return err
 		}
 	}
-	m.initialized, m.outOfRange = true, false
-	m.updateReport(func(r *report) { r.tombstones = recopyStarted })
+	m.initialized, m.outOfRange, m.emptied = true, false, true
+	m.confirmEmptied()
 	return nil
+}
+
+// confirmEmptied withdraws a warning about missed tombstones, once no other leader could bring the keys back.
+func (m *mirror) confirmEmptied() {
+	if m.emptied && m.local.RewindReplicated() {
+		m.emptied = false
+		m.updateReport(func(r *report) { r.tombstones = recopyStarted })
+	}
 }
 
 // handleOutOfRange recovers from OFFSET_OUT_OF_RANGE, given the source's log start and end offsets.
@@ -259,7 +285,12 @@ func (m *mirror) truncate(end storage.EpochEnd) error {
 			end.EndOffset)
 	}
 	m.targetStart = min(m.targetStart, m.at.Start)
-	m.recordEvent("the source lost records, so the mirror was truncated from offset %d to %d", before, m.at.End)
+	if m.deleteRetention >= 0 && m.at.End == m.at.Start {
+		m.emptied = true
+		m.recordEvent("the source lost records that may have replaced older values, so the partition is being copied again")
+	} else {
+		m.recordEvent("the source lost records, so the mirror was truncated from offset %d to %d", before, m.at.End)
+	}
 	m.updateReport(func(r *report) { // bump the leader epoch, so that consumers validate their position
 		r.truncations, r.neededEpoch, r.staleMetadata = r.truncations+1, m.local.LeaderEpoch()+1, true
 	})
@@ -271,8 +302,8 @@ func (m *mirror) reset(offset int64) error {
 	if err := m.local.RestartMirror(m.at, offset); err != nil {
 		return err
 	}
-	m.targetStart = offset
-	m.updateReport(func(r *report) { r.tombstones = recopyStarted })
+	m.targetStart, m.emptied = offset, true
+	m.confirmEmptied()
 	return m.readPosition()
 }
 
@@ -303,14 +334,19 @@ func (m *mirror) handleFetched(now time.Time, row *kmsg.FetchResponseTopicPartit
 		m.syncedAt, m.checkpoint.at, m.initialCopy = now, time.Time{}, true
 	case !m.tombstonesMayHaveExpired(now) || !hasGap(row.RecordBatches, m.at.End):
 	case m.initialCopy: // don't start over: a second copy would be just as slow
+		m.emptied = false
 		m.updateReport(func(r *report) { r.tombstones = tombstonesMissed })
 	default:
 		m.recordEvent("the partition is being copied again, because the source compacted it while the mirror lagged by " +
 			"more than delete.retention.ms")
+		m.updateReport(func(r *report) { r.lag = row.HighWatermark - max(row.LogStartOffset, 0) })
 		return m.reset(max(row.LogStartOffset, 0))
 	}
 	if err := m.append(now, row.RecordBatches); err != nil {
 		return err
+	}
+	if m.at.End >= row.HighWatermark {
+		m.local.MirrorCaughtUp()
 	}
 	if m.checkpoint.at.IsZero() {
 		m.checkpoint.at, m.checkpoint.end = now, row.HighWatermark
@@ -366,6 +402,11 @@ func (m *mirror) append(now time.Time, records []byte) error {
 		return nil
 	}
 
+	if m.at.Start == m.at.End && m.deleteRetention >= 0 {
+		if err := m.local.BeginMirrorCopy(m.at, now.UnixMilli()); err != nil {
+			return err
+		}
+	}
 	if direct { // set before the append, so that a reader that sees the records also sees this time
 		m.updateReport(func(r *report) { r.directWriteAt = now })
 	}

@@ -144,45 +144,79 @@ func (s *simSource) fetch(p kmsg.FetchRequestTopicPartition) kmsg.FetchResponseT
 	return row
 }
 
-// simMirror is a partition here with two replicas, of which either leads and copies.
+// simDeleteRetention is the delete.retention.ms of a compacted simMirror.
+const simDeleteRetention = 24 * time.Hour
+
+// simMirror is a partition here with several replicas, of which any leads and copies.
 type simMirror struct {
 	t        *testing.T
 	source   *simSource
-	replicas [2]*replica.Partition
+	config   storage.LogConfig
+	view     *metadatatest.View
+	disks    []vfs.FS
+	managers []*dirs.Manager
+	replicas []*replica.Partition
 	info     metadata.PartitionInfo
 	fetcher  *fetcher
 	now      time.Time
+	// older lists the followers that know nothing of rewinds. kept has the end offset of each log that was set aside.
+	older []int32
+	kept  []int64
 }
 
 func newSimMirror(t *testing.T, source *simSource) *simMirror {
-	w := &simMirror{t: t, source: source, now: time.UnixMilli(1),
-		info: metadata.PartitionInfo{Replicas: []int32{0, 1}, ISR: []int32{0, 1}}}
-	for id := range int32(2) {
-		m, err := dirs.OpenManager(t.Context(), dirs.ManagerConfig{FS: vfs.NewMem(vfs.MemOptions{}),
-			Dirs: []string{"/d"}, ClusterID: "c", NodeID: id})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = m.Close() })
-		host := &replica.Host{NodeID: id, LagMillis: 1 << 40, NowMillis: func() int64 { return 1 },
-			Metadata:   &metadatatest.View{Mirror: metadata.Following, Link: "link"},
-			Background: func(job func()) { job() },
-			Open: func(p *replica.Partition) (*storage.Log, error) {
-				return m.Open(p.Name(), p.TopicID(), storage.DefaultLogConfig())
-			}}
-		w.replicas[id] = replica.NewPartition(host, partition{Topic: "t"}, metadatatest.ID(1), new(w.info), 1,
-			&replica.TopicStats{})
+	return newSimMirrorOf(t, source, 2, storage.DefaultLogConfig())
+}
+
+func newSimMirrorOf(t *testing.T, source *simSource, replicas int32, config storage.LogConfig) *simMirror {
+	w := &simMirror{t: t, source: source, config: config, now: time.UnixMilli(1),
+		view:     &metadatatest.View{Mirror: metadata.Following, Link: "link"},
+		managers: make([]*dirs.Manager, replicas), replicas: make([]*replica.Partition, replicas)}
+	for id := range replicas {
+		w.info.Replicas, w.info.ISR = append(w.info.Replicas, id), append(w.info.ISR, id)
+		w.disks = append(w.disks, vfs.NewMem(vfs.MemOptions{}))
+	}
+	for id := range replicas {
+		w.restart(id)
 	}
 	w.lead(0)
 	return w
 }
 
+// restart gives a replica a new process.
+func (w *simMirror) restart(id int32) {
+	if previous := w.managers[id]; previous != nil {
+		testkit.Check(w.t, previous.Close())
+	}
+	m := testkit.Must(dirs.OpenManager(w.t.Context(), dirs.ManagerConfig{FS: w.disks[id], Dirs: []string{"/d"},
+		ClusterID: "c", NodeID: id}))
+	w.t.Cleanup(func() { _ = m.Close() })
+	host := &replica.Host{NodeID: id, LagMillis: 1 << 40, NowMillis: func() int64 { return 1 }, Metadata: w.view,
+		Background: func(job func()) { job() }, CheckpointedHighWatermark: m.CheckpointedHighWatermark,
+		KeepOutdated: func(l *storage.Log) { w.kept = append(w.kept, l.LogEndOffset()) },
+		Open:         func(p *replica.Partition) (*storage.Log, error) { return m.Open(p.Name(), p.TopicID(), w.config) }}
+	w.managers[id] = m
+	w.replicas[id] = replica.NewPartition(host, partition{Topic: "t"}, metadatatest.ID(1), new(w.info), 1,
+		&replica.TopicStats{})
+}
+
+func (w *simMirror) setISR(ids ...int32) {
+	w.info.ISR = ids
+	w.raise(w.info.LeaderEpoch)
+}
+
 // lead makes a replica the leader. If it leads already, that is like a new process.
 func (w *simMirror) lead(id int32) {
 	w.info.Leader = id
+	if !slices.Contains(w.info.ISR, id) {
+		w.info.ISR = append(slices.Clone(w.info.ISR), id)
+	}
 	w.raise(w.info.LeaderEpoch + 1)
 	c := newMirror(w.replicas[id], w.now)
 	c.origin = origin{epoch: w.source.epoch, deleteRetention: -1}
+	if w.config.Compact {
+		c.deleteRetention = simDeleteRetention
+	}
 	w.fetcher = newFetcher(w.source, []*mirror{c}, 0, func() time.Time { return w.now })
 }
 
@@ -209,13 +243,16 @@ func (w *simMirror) copyOnce() {
 	}
 }
 
-// replicate is one fetch of the follower here.
-func (w *simMirror) replicate() {
-	leader, follower, epoch := w.replicas[w.info.Leader], w.replicas[1-w.info.Leader], w.info.LeaderEpoch
+// replicate is one fetch of the only follower here.
+func (w *simMirror) replicate() { w.replicateTo(1 - w.info.Leader) }
+
+// replicateTo is one fetch of a follower here.
+func (w *simMirror) replicateTo(id int32) {
+	leader, follower, epoch := w.replicas[w.info.Leader], w.replicas[id], w.info.LeaderEpoch
 	at, _ := follower.Following()
-	got, err := leader.ReadAsReplica(replica.ReplicaRead{ReplicaID: 1 - w.info.Leader, ReplicaEpoch: -1, Offset: at.Offset,
+	got, err := leader.ReadAsReplica(replica.ReplicaRead{ReplicaID: id, ReplicaEpoch: -1, Offset: at.Offset,
 		LogStart: at.LogStart, MaxBytes: 200, AtLeastOne: true, CurrentLeaderEpoch: epoch,
-		LastFetchedEpoch: at.LastFetchedEpoch})
+		LastFetchedEpoch: at.LastFetchedEpoch, RewindID: at.RewindID, NamesRewind: !slices.Contains(w.older, id)})
 	start, end, _ := leader.LogRange()
 	switch outOfRange := errors.Is(err, storage.ErrOffsetOutOfRange); {
 	case outOfRange && end < at.Offset:
@@ -223,13 +260,18 @@ func (w *simMirror) replicate() {
 	case outOfRange && at.Offset < start:
 		err = follower.StartAt(epoch, start)
 	case err != nil:
+	case got.Rewinds != nil:
+		err = follower.ApplyRewinds(epoch, *got.Rewinds, replica.Fetched{HighWatermark: got.HighWatermark,
+			LogStart: got.LogStartOffset})
 	case got.Diverging != nil:
 		err = follower.ApplyDiverging(epoch, *got.Diverging, replica.Fetched{LogStart: got.LogStartOffset,
 			Compaction: got.Compaction})
 	default:
 		err = follower.Replicated(epoch, bytesOf(got.Records), got.HighWatermark, got.LogStartOffset)
 	}
-	if err != nil {
+	if errors.Is(err, replica.ErrResigning) {
+		w.setISR(slices.DeleteFunc(slices.Clone(w.info.ISR), func(member int32) bool { return member == id })...)
+	} else if err != nil {
 		w.t.Fatalf("the follower at %+v, the leader from %d to %d, the source from %d: %v", at, start, end, w.source.start, err)
 	}
 }

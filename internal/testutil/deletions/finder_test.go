@@ -34,7 +34,7 @@ var destructive = map[string][]string{
 		"DropOldest", "Clean", "Repair", "AcceptLoss", "GiveUp",
 		"truncate", "truncateLogFile", "truncateDurably", "restartAt",
 		"dropOldest", "swapIn", "removeFiles", "removeSegments", "removeReserved", "setAside", "renameToCut",
-		"removeAfter"},
+		"removeAfter", "Rewind", "FinishRewind"},
 	"cluster/replica": {"truncateTo"},
 }
 
