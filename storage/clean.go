@@ -167,6 +167,8 @@ func (c *cleaning) toCleanError(err error) error {
 	case errors.Is(err, ErrCleaningAborted), errors.Is(err, ErrStorage), errors.Is(err, ErrClosed):
 	case c.log.shutDown.Load():
 		return fmt.Errorf("%w: the log was closed", ErrCleaningAborted)
+	case isBadData(err) && c.log.segments.changedSince(c.generation): // it has read a file that was being truncated
+		err = errSegmentsGone
 	case isBadData(err) && !errors.Is(err, ErrCorruptMessage):
 		err = fmt.Errorf("%w: %w", ErrCorruptMessage, err)
 	}

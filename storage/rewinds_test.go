@@ -181,3 +181,25 @@ func TestSuspendCompaction_aborts_a_compaction_and_prevents_the_next(t *testing.
 	resume()
 	expect.Equal(t, "records that are kept after it is resumed", l.compact().RecordsKept, 1)
 }
+
+func TestClean_is_aborted_by_a_truncation_right_before_any_of_its_reads(t *testing.T) {
+	for before, truncated := 1, true; truncated; before++ {
+		l := openClean(t, cleanConfig())
+		for range 4 {
+			l.put(kv{"a", "1"})
+		}
+		l.newSegment()
+		calls := 0
+		truncated = false
+		_, err := l.Clean(CleanRequest{NowMillis: l.now, Keys: NewOffsetMap(1<<20, 0.9), Throttle: func(int) (bool, error) {
+			if calls++; calls == before {
+				truncated = true
+				return false, l.TruncateTo(1)
+			}
+			return false, nil
+		}})
+		if truncated {
+			expect.ErrorIs(t, fmt.Sprint("a compaction that is truncated before operation ", before), err, ErrCleaningAborted)
+		}
+	}
+}
