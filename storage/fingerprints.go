@@ -77,6 +77,8 @@ type Fingerprints struct {
 	ReadBytes int   `json:"readBytes"`
 	// DeletionsRemovedBelow is Log.DeletionsRemovedBelow.
 	DeletionsRemovedBelow int64 `json:"deletionsRemovedBelow,omitempty"`
+	// RewindID identifies a mirror's latest rewind. A replica that has missed it may have other committed records.
+	RewindID int64 `json:"rewindId,omitempty"`
 }
 
 const (
@@ -106,6 +108,7 @@ func (l *Log) fingerprints(wanted OffsetRange, list func(*Fingerprints, Fingerpr
 			return nil
 		}
 		found.DeletionsRemovedBelow = l.DeletionsRemovedBelow()
+		found.RewindID = l.Rewinds().Latest().ID
 		i := v.floor(found.Covers.Start)
 		found.Covers.End = min(found.Covers.End, v.endOf(i))
 		if err := v.segments[i].addFingerprints(&found, v.sizeOf(i), list); err != nil {

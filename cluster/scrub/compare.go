@@ -134,6 +134,9 @@ func askPeer(ctx context.Context, peer Peer, own storage.Fingerprints) (verdict,
 			return verdict{}, err
 		}
 		if c, found := firstContradiction(own, other); found {
+			if other.RewindID != own.RewindID { // one replica of a mirror has yet to remove what the source has lost
+				return verdict{}, nil
+			}
 			return verdict{contradiction: &c}, nil
 		}
 		complete = complete && other.Covers.Start == wanted.Start

@@ -271,3 +271,24 @@ func compact(t *testing.T, l *storage.Log, now int64) {
 	l.SetHighWatermark(l.LogEndOffset())
 	testkit.Must(l.Clean(storage.CleanRequest{NowMillis: now, Keys: storage.NewOffsetMap(1<<16, 0.9)}))
 }
+
+func TestComparison_leaves_a_replica_that_has_missed_a_rewind_to_replication(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 3, 0)
+		behind := brokers[0]
+		behind.forge(t, 0, "")
+		rewind := func(b *broker) {
+			end := b.log.LogEndOffset()
+			testkit.Check(t, b.log.Rewind(storage.Rewinds{}.With(1, end), storage.Cut{Offset: end}))
+		}
+		rejects := func() bool {
+			c := Comparison{Log: behind.log, Peers: peersOf(behind, brokers)}
+			return testkit.Must(c.Run(t.Context(), storage.OffsetRange{End: behind.log.LogEndOffset()}))
+		}
+		rewind(brokers[1])
+		rewind(brokers[2])
+		expect.Equal(t, "whether a batch is rejected while the histories differ", rejects(), false)
+		rewind(behind)
+		expect.Equal(t, "whether it is rejected once they are the same", rejects(), true)
+	})
+}
