@@ -15,6 +15,7 @@
 //   - partitions, as leaders and followers, over dirs.Manager and vfs.Mem (replica.Partition)
 //   - what brokers report about their logs (replica.Reporter), and how a log is compacted, verified and repaired
 //   - the followers' fetch requests (fetcher.Fetcher)
+//   - how a cluster link fetches, compares, truncates and copies a mirror (clusterlink.SteppedMirror)
 //   - the coordinators of transactions and groups, which follow the leaders of their replicated topics (txncoord,
 //     groupcoord, coord.Follow)
 //   - the requests that brokers send each other for transactions (txncoord.Admission, ClusterMarkers, LostMarkers)
@@ -71,6 +72,10 @@
 //   - a crash of all brokers whose checkpointed high watermarks lie within a compacted transaction of the table
 //   - kills and damage right after a deletion or a truncation, and ISR changes that arrive late or twice
 //   - appends, reads and truncations within a compaction; those within a sync are tested in package storage
+//   - a compacted mirror, in runs without damage. Its link is paused until the source has removed tombstones, the
+//     source is rolled back or unreachable, and a follower is away meanwhile. The leader fails while it copies the
+//     mirror again, or the topic is promoted. The source is a model without transactions, which loses only uncompacted
+//     records. Of the rest of a link, only the operations on the metadata are real; package clusterlink simulates it.
 //
 // # Invariants
 //
@@ -112,6 +117,9 @@
 //     replica, except in a stray directory, and never deletes the last copy of a committed record.
 //   - No replica of a compacted partition keeps a deleted key. With Config.Swarm, a copy of the table is checked once
 //     it has caught up.
+//   - Once a mirror has caught up, every replica that may lead serves the source's keys and values. Deleted keys may
+//     remain only while the status warns of them. After a forced promotion, all replicas serve the same. The invariants
+//     about committed records don't apply to a mirror, which removes them when its source does.
 //
 // Faulty injects bugs. For each bug, the tests list a seed that detects it with three replicas. A bug in the node's
 // goroutines or I/O, such as Faulty.BlockingTruncation, is injected into this package's replacement for them. That

@@ -98,6 +98,9 @@ func newWorld(cfg Config) *world {
 	}
 	w.After(events.Second, "topics", w.createTopics)
 	w.clients()
+	if cfg.swarm.mirror {
+		w.startMirroring()
+	}
 	return w
 }
 
@@ -132,6 +135,11 @@ func (w *world) choose() {
 	}
 	if w.cfg.UncleanElections {
 		w.topics = append(w.topics, clients.Topic{Name: lossy.Topic, Partitions: 1})
+	}
+
+	if w.cfg.swarm.mirror {
+		w.topics = append(w.topics, clients.Topic{Name: mirrored.Topic, Partitions: 1})
+		w.length = max(w.length, minMirrorRun)
 	}
 
 	if w.cfg.Retention {
@@ -224,7 +232,8 @@ func (w *world) createTopics() {
 		}
 		var missing []metadata.NewTopic
 		for _, t := range w.topics {
-			if l.img.Topic(t.Name) == nil && !slices.Contains(internalTopics, t.Name) {
+			createdByOthers := slices.Contains(internalTopics, t.Name) || t.Name == mirrored.Topic
+			if l.img.Topic(t.Name) == nil && !createdByOthers {
 				missing = append(missing, w.newTopic(t))
 			}
 		}
@@ -361,7 +370,7 @@ func (w *world) heal() {
 	if w.cfg.CleanUp || w.cfg.Swarm {
 		w.Spawn("late", func(t *clients.Task) { clients.Consumer(t, w.partitions(topicName), replica.ReadCommitted, 0.3) })
 	}
-	if !w.settle() || !w.writeEverywhere() {
+	if !w.settle() || !w.mirroring.settle() || !w.writeEverywhere() {
 		return
 	}
 	w.Over = true
@@ -377,6 +386,9 @@ func (w *world) heal() {
 	}
 	if w.hasTable() {
 		w.finalTable()
+	}
+	if w.mirroring != nil {
+		w.mirroring.checkFinal()
 	}
 	if w.removed.End > 0 {
 		w.finalLosses()

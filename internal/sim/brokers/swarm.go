@@ -14,8 +14,8 @@ import (
 // This file has Config.Swarm: the seed switches each feature and fault on or off, and draws the weights and sizes. A
 // run with few of them repeats those often enough to reach states that a run with all of them would interrupt.
 
-// swarmStream is the generator's stream for the choice of features.
-const swarmStream = 0x5a4
+// swarmStream is the generator's stream for the choice of features, and mirrorStream the one for that of a mirror.
+const swarmStream, mirrorStream = 0x5a4, 0x313
 
 // oneSegmentBytes is more than a run writes to a partition.
 const oneSegmentBytes = 1 << 20
@@ -44,6 +44,8 @@ type swarm struct {
 	// staleCheckpoints kills all brokers while the table's checkpointed high watermarks lie within a compacted
 	// transaction.
 	staleCheckpoints bool
+	// mirror adds a compacted topic that a cluster link mirrors.
+	mirror bool
 	// moves hands partitions to new replicas.
 	moves bool
 	// aimedKills kills brokers right after a deletion of records, a truncation or a request to change an ISR.
@@ -146,6 +148,9 @@ func (c Config) drawFeatures() Config {
 	losesOtherwise := c.damagesStorage() || s.uncleanElections || c.trims() || c.Compaction
 	mayLoseMarker := !losesOtherwise && !s.healthyClients && c.replication().Replicas > 1
 	s.blackout = mayLoseMarker && !s.brokenMinority && on(0.7)
+	// The other scripts need a cluster that is mostly healthy.
+	scripted := aimsAtTable || s.staleCheckpoints || s.blackout
+	s.mirror = !scripted && !c.damagesStorage() && rand.New(rand.NewPCG(c.Seed, mirrorStream)).Float64() < 0.4
 	return c
 }
 

@@ -23,6 +23,9 @@ func TestSwarm(t *testing.T) {
 		4 * total.PaddedPowerCuts,   // only half of the runs pad, and each counts once
 		8 * total.Blackouts,         // only runs without other losses have one
 	}, n, 10)
+	seeds.Often(t, struct{ MirrorChecks, MirrorCopies, InterruptedCopies, SourceRollbacks, Promotions int }{
+		total.MirrorChecks, total.MirrorCopies, total.InterruptedCopies, total.SourceRollbacks, total.Promotions,
+	}, n, 30)
 }
 
 func TestSwarm_a_seed_gives_the_same_run_always(t *testing.T) {

@@ -176,6 +176,9 @@ type Stats struct {
 	StaleTransactions int
 	// Blackouts counts the power failures of all nodes.
 	Blackouts int
+	// MirrorChecks counts the comparisons of a caught-up mirror with its source. MirrorCopies counts how often a mirror
+	// was emptied to copy it again, and InterruptedCopies the faults that were aimed at such a copy.
+	MirrorChecks, MirrorCopies, InterruptedCopies, SourceRollbacks, Promotions int
 }
 
 // world is one run.
@@ -244,6 +247,8 @@ type world struct {
 	// strandedUntil is the time until which a leader of the lossy partition is cut off or away.
 	strandedUntil int64
 	absence       absence
+	// mirroring is nil unless the run has a mirror.
+	mirroring *mirroring
 	// lossyRecords are all records that were ever committed in the lossy partition, with repetitions.
 	lossyRecords []record
 

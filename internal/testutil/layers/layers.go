@@ -100,6 +100,7 @@ var rules = []rule{
 	{"kbrokertest", []string{brokers}},
 
 	{"internal/sim/...", []string{protocol}},
+	{"internal/sim/brokers", []string{protocol, "internal/sim/... internal/clusterlink"}},
 	{"internal/testutil/configtest", []string{"internal/config internal/testutil/testkit"}},
 	{"internal/testutil/...", nil},
 	{"bench/...", nil},
