@@ -39,6 +39,8 @@ type Rewind struct {
 	Offset int64
 	// BegunMillis, unless it is 0, is when the leader began to copy the source into its empty log.
 	BegunMillis int64
+	// Initial is set for such a copy if no leader has removed records before.
+	Initial bool
 }
 
 // LeaderEpoch returns the leader epoch in which the records were removed.
@@ -66,7 +68,9 @@ func (rs Rewinds) BegunMillis() (millis int64) {
 // WithCopy returns the history after a leader has begun to copy the source into a log that is empty at an offset.
 func (rs Rewinds) WithCopy(leaderEpoch int32, offset, nowMillis int64) Rewinds {
 	next := rs.With(leaderEpoch, offset)
-	next[len(next)-1].BegunMillis = nowMillis
+	added := &next[len(next)-1]
+	added.BegunMillis = nowMillis
+	added.Initial = !slices.ContainsFunc(rs, func(r Rewind) bool { return !r.Initial })
 	return next
 }
 
@@ -75,7 +79,7 @@ func (rs Rewinds) With(leaderEpoch int32, offset int64) Rewinds {
 	added := Rewind{ID: max(rs.Latest().ID+1, int64(leaderEpoch)<<32), Offset: offset}
 	next := append(slices.DeleteFunc(slices.Clone(rs), func(r Rewind) bool { return r.Offset >= offset }), added)
 	if len(next) > maxRewinds {
-		next[1].Offset = next[0].Offset
+		next[1].Offset = next[0].Offset // it is Initial only if the first one is
 		next = next[1:]
 	}
 	return next
@@ -90,16 +94,19 @@ func (rs Rewinds) CommonEnd(other Rewinds) int64 {
 			shared = r.ID
 		}
 	}
+	// A log that has records but no history has been written by an older version, which takes part in a copy unawares.
+	hasNoHistory := len(rs) == 0 || len(other) == 0
 	end := int64(math.MaxInt64)
 	for _, r := range slices.Concat(rs, other) {
-		if r.ID > shared {
+		isKnown := r.ID <= shared || (r.Initial && hasNoHistory)
+		if !isKnown {
 			end = min(end, r.Offset)
 		}
 	}
 	return end
 }
 
-// Encode returns each rewind's fields as big-endian int64.
+// Encode returns each rewind's fields: three big-endian int64, and a byte.
 func (rs Rewinds) Encode() []byte {
 	b, _ := binary.Append(nil, binary.BigEndian, []Rewind(rs)) // the type has a fixed size
 	return b

@@ -27,6 +27,9 @@ func TestRewinds_CommonEnd_is_the_lowest_offset_that_only_one_history_has_remove
 		"two missed":               {none, first.With(2, 80), 50},
 		"a later one that is less": {first, first.With(2, 30), 30},
 		"the same offset again":    {first, first.With(1, 50), 50},
+		"an initial copy":          {none, none.WithCopy(1, 0, 5).WithCopy(2, 0, 6), math.MaxInt64},
+		"two initial copies":       {none.WithCopy(1, 0, 5), none.WithCopy(2, 0, 6), 0},
+		"a second copy":            {none, none.With(1, 0).WithCopy(1, 0, 5), 0},
 		"two leaders":              {first.With(2, 60), first.With(3, 70), 60},
 	} {
 		expect.Equal(t, name, []int64{c.a.CommonEnd(c.b), c.b.CommonEnd(c.a)}, []int64{c.want, c.want})
@@ -58,7 +61,7 @@ func FuzzDecodeRewinds(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _ = decodeRewindState(b) // it must not panic
 		if history, err := DecodeRewinds(b); err == nil {
-			expect.Equal(t, "encoded again", string(history.Encode()), string(b))
+			expect.Equal(t, "decoded again", testkit.Must(DecodeRewinds(history.Encode())), history)
 		}
 	})
 }

@@ -316,18 +316,32 @@ func TestMirror_replicates_to_an_older_broker_which_catches_up_on_the_rewinds_af
 func TestMirror_keeps_the_records_of_an_upgraded_broker_that_has_replicated_the_promoted_topic(t *testing.T) {
 	w := newCompactedMirror(t)
 	w.older = []int32{2}
-	w.put("a=1")
+	w.put("deleted=1")
+	w.catchUp(0, 1, 2)
+	w.missTombstone("deleted")
 	w.catchUp(0, 1, 2)
 	w.view.Mirror = metadata.Promoted
 	w.raise(w.info.LeaderEpoch + 1)
-	own := sourceBatch(1, 1, w.info.LeaderEpoch)
+	own := sourceBatch(3, 3, w.info.LeaderEpoch)
 	for _, p := range w.replicas {
 		testkit.Must(p.OpenedLog().AppendAsFollower(w.now.UnixMilli(), own))
 	}
 
 	w.older = nil
 	w.replicateTo(2)
-	expect.Equal(t, "log end offset", w.replicas[2].LogEndOffset(), 2)
+	expect.Equal(t, "log end offset", w.replicas[2].LogEndOffset(), 4)
 	expect.Equal(t, "ISR", w.info.ISR, []int32{0, 1, 2})
 	expect.Equal(t, "history", w.replicas[2].OpenedLog().Rewinds(), w.replicas[0].OpenedLog().Rewinds())
+}
+
+func TestMirror_that_was_created_during_an_upgrade_is_not_copied_again_after_it(t *testing.T) {
+	w := newCompactedMirror(t)
+	w.older = []int32{2}
+	w.put("a=1")
+	w.catchUp(0, 1, 2)
+
+	w.older = nil
+	w.replicateTo(2)
+	expect.Equal(t, "log end offset", w.replicas[2].LogEndOffset(), 1)
+	expect.Equal(t, "ISR", w.info.ISR, []int32{0, 1, 2})
 }
