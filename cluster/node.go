@@ -233,6 +233,7 @@ func New(cfg Config) *Node {
 
 	n.counts.nodeID = cfg.NodeID
 	n.Subscribe(n.counts.recordDelta)
+	n.Subscribe(n.logUndecodable())
 
 	// Only a broker in a cluster has a lease, and follows other brokers.
 	n.lifecycle = n.newLifecycle()
