@@ -19,7 +19,7 @@ type SteppedMirror struct {
 }
 
 // MirrorVerdict is what a link stores about a partition's tombstones. The zero value means that none are missing.
-type MirrorVerdict struct{ note string }
+type MirrorVerdict struct{ note metadata.MirrorTombstones }
 
 // Unverified reports whether the status warns that deleted keys may remain.
 func (v MirrorVerdict) Unverified() bool { return v.note != "" }
@@ -27,7 +27,7 @@ func (v MirrorVerdict) Unverified() bool { return v.note != "" }
 // Resumed returns the verdict after an operator has resumed the link.
 func (v MirrorVerdict) Resumed() MirrorVerdict {
 	if v.Unverified() {
-		return MirrorVerdict{recopyText}
+		return MirrorVerdict{metadata.TombstonesRecopy}
 	}
 	return v
 }

@@ -31,7 +31,7 @@ func TestBrokers(t *testing.T) {
 	total.Expirations, total.Deletions, total.Redirects, total.UncleanElections, total.KeptReplicas = n, n, n, n, n
 	total.MetadataDelays, total.DroppedRecords, total.Forfeits, total.RecordDeletions = n, n, n, n
 	total.ExpiredProducers, total.CleanerPauses, total.AbortedCleanings, total.BrokenMinorities = n, n, n, n
-	total.StaleTransactions, total.Blackouts = n, n
+	total.StaleTransactions, total.Blackouts, total.Resignations, total.Conflicts = n, n, n, n
 	seeds.Often(t, total, n, 10)
 }
 

@@ -50,7 +50,7 @@ func (l *life) isUndamaged(r *hostedReplica) bool {
 
 // isSound reports whether a replica has an open log that no fault excuses.
 func (l *life) isSound(r *hostedReplica) bool {
-	return l.isUndamaged(r) && r.tp != lossy && l.inCurrentHistory(r)
+	return l.isUndamaged(r) && r.tp != lossy && r.tp != mirrored && l.inCurrentHistory(r)
 }
 
 func (l *life) onHighWatermark(r *hostedReplica) {

@@ -27,7 +27,7 @@ func (l *life) clean(r *hostedReplica) {
 	if w.Now < w.absence.until && r.tp == table {
 		chance = 0.5 // it takes three compactions to remove a marker
 	}
-	if !w.cfg.Compaction || !w.Chance(chance) || !l.mayCompact(r) {
+	if (!w.cfg.Compaction && r.tp != mirrored) || !w.Chance(chance) || !l.mayCompact(r) {
 		return
 	}
 	if !w.cfg.swarm.slowCleaner {

@@ -13,7 +13,8 @@
 //   - all operations on the metadata
 //   - which replicas a broker creates, configures and removes for its metadata (hosting.Replicas)
 //   - partitions, as leaders and followers, over dirs.Manager and vfs.Mem (replica.Partition)
-//   - what brokers report about their logs (replica.Reporter), and how a log is compacted, verified and repaired
+//   - what brokers report about their logs (replica.Reporter), and how a log is compacted
+//   - the scrubber, which verifies, compares and repairs logs, and records losses (scrub.Scrubber)
 //   - the followers' fetch requests (fetcher.Fetcher)
 //   - how a cluster link fetches, compares, truncates and copies a mirror (clusterlink.SteppedMirror)
 //   - the coordinators of transactions and groups, which follow the leaders of their replicated topics (txncoord,
@@ -70,6 +71,7 @@
 //   - a copy of the table that is interrupted until its leader has removed a tombstone or marker for its records
 //   - a former leader of the table that returns once compaction hides where its log has diverged
 //   - a crash of all brokers whose checkpointed high watermarks lie within a compacted transaction of the table
+//   - a wrong leader epoch in a follower's last batch, which makes it report a conflict or resign
 //   - kills and damage right after a deletion or a truncation, and ISR changes that arrive late or twice
 //   - appends, reads and truncations within a compaction; those within a sync are tested in package storage
 //   - a compacted mirror, in runs without damage. Its link is paused until the source has removed tombstones, the
@@ -90,6 +92,9 @@
 //     process is registered. An unclean election resets that end.
 //   - An undamaged replica that has all committed records keeps them. The undamaged winner of an unclean election keeps
 //     what was below its high watermark.
+//   - An unclean election was allowed, and passes over no running member of the ISR or the ELR. Nor does it pass over a
+//     running replica that has the winner's records and more committed ones, unless that has yet to report its log.
+//   - A follower removes no record below its high watermark while it can be elected.
 //   - A leader proposes only a follower that has fetched up to that end, and it joins only with the process that
 //     fetched.
 //   - An undamaged replica's leader epochs describe its last batch.
@@ -124,5 +129,5 @@
 // Faulty injects bugs. For each bug, the tests list a seed that detects it with three replicas. A bug in the node's
 // goroutines or I/O, such as Faulty.BlockingTruncation, is injected into this package's replacement for them. That
 // shows what the real state machines need from the node; the tests of packages cluster, peers and replication check
-// that the node provides it.
+// that the node provides it. TestPlantedBugs changes the product's own code instead.
 package brokers

@@ -35,6 +35,9 @@ func (l *life) checkReplica(r *hostedReplica) {
 		l.trackLossy(r)
 		return
 	}
+	if r.tp == mirrored { // see mirror_check.go
+		return
+	}
 	l.checkLogStart(r)
 	_, highWatermark, _ := r.p.Offsets()
 	// An empty log that starts within a batch goes back to that batch's base offset.

@@ -71,10 +71,12 @@ func (l *life) onConflict() {
 	if l.n != l.w.damaged && l.w.stats.Blackouts == 0 && !l.w.cfg.Faulty.TrustRestarted {
 		l.w.Broken("In sync", "a leader lacks records that are committed on node %d", l.n.id)
 	}
+	l.w.stats.Conflicts++
 	l.Later(0, "conflict", l.report)
 }
 
 // onResignation implements replica.Host.OnResignation.
 func (l *life) onResignation() {
+	l.w.stats.Resignations++
 	l.Later(0, "resignation", l.report)
 }

@@ -252,7 +252,7 @@ func (w *world) newTopic(t clients.Topic) metadata.NewTopic {
 	segmentBytes := fmt.Sprint(cmp.Or(w.cfg.swarm.segmentBytes, 2000))
 	topic := metadata.NewTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: int16(w.replication.Replicas),
 		Configs: []metadata.ConfigValue{{Key: "internal.segment.bytes", Value: &segmentBytes}}}
-	if w.cfg.swarm.automaticElections && w.allowsUncleanElections(t.Name) {
+	if w.electsAutomatically(t.Name) {
 		topic.Configs = append(topic.Configs, metadata.ConfigValue{Key: "unclean.leader.election.enable", Value: new("true")})
 	}
 	switch {

@@ -26,6 +26,8 @@ func TestSwarm(t *testing.T) {
 	seeds.Often(t, struct{ MirrorChecks, MirrorCopies, InterruptedCopies, SourceRollbacks, Promotions int }{
 		total.MirrorChecks, total.MirrorCopies, total.InterruptedCopies, total.SourceRollbacks, total.Promotions,
 	}, n, 30)
+	wantOften(t, "resignations", total.Resignations, n, 30)
+	wantOften(t, "conflicts", total.Conflicts, n, 30)
 }
 
 func TestSwarm_a_seed_gives_the_same_run_always(t *testing.T) {

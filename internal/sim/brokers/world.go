@@ -179,6 +179,8 @@ type Stats struct {
 	// MirrorChecks counts the comparisons of a caught-up mirror with its source. MirrorCopies counts how often a mirror
 	// was emptied to copy it again, and InterruptedCopies the faults that were aimed at such a copy.
 	MirrorChecks, MirrorCopies, InterruptedCopies, SourceRollbacks, Promotions int
+	// Resignations and Conflicts count how often a follower has had one to report.
+	Resignations, Conflicts int
 }
 
 // world is one run.
