@@ -35,7 +35,7 @@ COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed
 COMPAT_TEST = $(WITH_BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
 # The parts of the nightly run, and the suites that they divide among themselves. Each part has a job of its own on GitHub.
 NIGHTLY := $(addprefix nightly-,unit simulations swarm race race-storage race-simulations api analyses first-run kdiff kafka-tests java \
-	tools clusters operations packages deployments old-logs migration client-suites clients installs background soak upgrade compare fuzz images)
+	tools clusters operations packages deployments old-logs migration client-suites clients installs background late-metadata soak upgrade compare fuzz images)
 CLUSTER_SUITES := $(addprefix ./compat-tests/,chaos cluster crash scrub)
 OPERATION_SUITES := $(addprefix ./compat-tests/,backup follow monitoring routine)
 PACKAGE_SUITES := $(addprefix ./compat-tests/,sdk testcontainers)
@@ -176,6 +176,10 @@ nightly-installs: build
 	KBROKER_SDK_INSTALL=1 $(COMPAT_TEST) ./compat-tests/sdk -run Install
 nightly-background: build
 	$(WITH_BIN) KBROKER_CHAOS=5m $(GO) test -count=1 -timeout 30m ./compat-tests/chaos -run TestBackgroundWork
+# The tests of internal/localcluster are left out, because they assert that nothing waits.
+nightly-late-metadata: kcat
+	compat-tests/late_metadata.sh -short -p 2 -parallel 3 -timeout 30m ./kbrokertest ./internal/broker ./internal/console \
+	./compat-tests/cluster ./compat-tests/program
 nightly-soak: build
 	$(COMPAT_TEST) ./compat-tests/soak
 nightly-upgrade:
