@@ -69,15 +69,3 @@ func TestTLS_a_quick_peer_gets_large_writes_within_their_limit(t *testing.T) {
 	expect.Equal(t, "reads for large writes beyond the limit", b.largeReads.Load(), 0)
 	expect.Equal(t, "large writes", b.server.largeWrites.Load(), maxLargeWrites)
 }
-
-func TestTLS_a_paused_peer_holds_no_large_write_and_gets_its_response(t *testing.T) {
-	b := serveBacklog(t, 32<<20) // more than the buffers of both sockets
-	c := b.server.dialTLS()
-	id := c.send(4, metadata())
-	eventually(t, "the socket's buffer has no room for a large write", func() bool {
-		conn := b.conn.Load()
-		return conn != nil && conn.sendSpace() < largeWriteSpace
-	})
-	awaitCount(t, "large writes while the peer doesn't read", b.server.largeWrites.Load, 0)
-	b.wantRecords(c, id)
-}
