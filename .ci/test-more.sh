@@ -39,8 +39,11 @@ slow_tests() {
 # Tests with real processes mostly wait, so more of them run at a time than there are processors.
 process_tests() { "$go" test -short -count=1 -p 2 -parallel 3 -timeout 30m "$@"; }
 
+# These packages take most of the race detector's time, so it checks them only in the nightly run. Whole brokers still
+# meet it in internal/localcluster and internal/clusterlink.
+raced_nightly='./(storage|internal/(broker|cli/native|console|testcontainers/shell))'
 # The registry is tested through its REST API.
-raced="$(concurrent_packages | paste -sd ' ' -) ./internal/registry/rest"
+raced="$(concurrent_packages | grep -vxE "$raced_nightly" | paste -sd ' ' -) ./internal/registry/rest"
 
 {
   # This compiles what the race detector's tests link, so that they can start at once.
