@@ -17,6 +17,8 @@ final class Applications {
   private final List<Application> running = new ArrayList<>();
   /** Those whose consumers have started, and haven't been awaited. */
   private final List<Application> started = new ArrayList<>();
+  /** Those whose consumers another runner has restarted. They aren't long-lived, so they must stop for a reset. */
+  private final List<Application> borrowed = new ArrayList<>();
   /** The class of each {@link ClassRun} that hasn't ended. Another runner may use the same class later. */
   private final List<Class<?>> inJupiter = new CopyOnWriteArrayList<>();
 
@@ -29,6 +31,7 @@ final class Applications {
   synchronized void remove(Application application) {
     running.remove(application);
     started.remove(application);
+    borrowed.remove(application);
   }
 
   void enterJupiter(Class<?> test) {
@@ -41,12 +44,33 @@ final class Applications {
 
   /**
    * Starts and awaits the stopped consumers of a class that has no {@link ClassRun} to do so, as under Cucumber or
-   * JUnit 4. It awaits no others: no reset has come first, so the wait would make a leaked consumer long-lived too.
+   * JUnit 4. They don't become long-lived: no reset has come first, so a leaked consumer would become long-lived too.
    */
   void restartForOtherRunner(Class<?> test, Kbroker kafka) {
-    if (inJupiter.contains(test) || !restart(List.of(test))) return;
+    if (inJupiter.contains(test)) return;
+    List<Application.Listener> listeners = borrow(test);
+    if (listeners.isEmpty()) return;
     stopRivals(test);
-    awaitStarted(kafka);
+    await(listeners, kafka);
+  }
+
+  /** Starts the stopped consumers of a class's applications, and returns their listeners. */
+  private synchronized List<Application.Listener> borrow(Class<?> test) {
+    List<Application> restarted = restartEach(serving(test));
+    borrowed.addAll(restarted);
+    return listenersOf(restarted);
+  }
+
+  /** Stops the consumers that another runner has restarted, and returns their applications. */
+  synchronized List<Application> stopBorrowed() {
+    List<Application> all = List.copyOf(borrowed);
+    all.forEach(this::stop);
+    return all;
+  }
+
+  /** Starts and awaits the consumers of {@link #stopBorrowed} after a reset. */
+  void resume(List<Application> applications, Kbroker kafka) {
+    if (start(applications)) awaitStarted(kafka);
   }
 
   /** Stops the applications that share a group with a class's own. The others may be in use by concurrent tests. */
@@ -68,13 +92,20 @@ final class Applications {
 
   /** Starts the stopped consumers of a class's applications, and reports whether there were any. */
   synchronized boolean restart(List<Class<?>> classes) {
-    boolean any = false;
-    for (Application application : of(classes)) {
-      if (!application.restartConsumers()) continue;
-      started.add(application);
-      any = true;
+    return start(of(classes));
+  }
+
+  private synchronized boolean start(List<Application> applications) {
+    return started.addAll(restartEach(applications));
+  }
+
+  /** Returns the applications that had stopped consumers. */
+  private static List<Application> restartEach(List<Application> applications) {
+    List<Application> restarted = new ArrayList<>();
+    for (Application application : applications) {
+      if (application.restartConsumers()) restarted.add(application);
     }
-    return any;
+    return restarted;
   }
 
   /**
@@ -84,15 +115,19 @@ final class Applications {
   boolean awaitStarted(Kbroker kafka) {
     List<Application.Listener> listeners = takeStarted();
     if (listeners.isEmpty()) return false;
+    boolean caughtUp = await(listeners, kafka);
+    kafka.endpoint.markConsumersLongLived();
+    return caughtUp;
+  }
+
+  private static boolean await(List<Application.Listener> listeners, Kbroker kafka) {
     GroupWait wait = new GroupWait(kafka, listeners, JOIN_TIMEOUT);
     for (String reason : wait.forPositions()) {
       System.out.println("kbroker: the tests continue after " + JOIN_TIMEOUT.toSeconds() + " s, although " + reason
           + ". To wait longer, use @KafkaGroups");
     }
     // Otherwise, the results of records from the application's startup could arrive after the next reset.
-    boolean caughtUp = wait.forRecords(READ_TIMEOUT);
-    kafka.endpoint.markConsumersLongLived();
-    return caughtUp;
+    return wait.forRecords(READ_TIMEOUT);
   }
 
   /** A line for a failure report, if the application of an enclosing class doesn't consume. */
@@ -106,14 +141,19 @@ final class Applications {
   private void stop(Application application) {
     application.stopConsumers();
     started.remove(application);
+    borrowed.remove(application);
   }
 
   private static Stream<String> groupsOf(Application application) {
     return application.listeners().stream().map(Application.Listener::group);
   }
 
+  private static List<Application.Listener> listenersOf(List<Application> applications) {
+    return applications.stream().distinct().flatMap(each -> each.listeners().stream()).toList();
+  }
+
   private synchronized List<Application.Listener> takeStarted() {
-    List<Application.Listener> all = started.stream().distinct().flatMap(each -> each.listeners().stream()).toList();
+    List<Application.Listener> all = listenersOf(started);
     started.clear();
     return all;
   }

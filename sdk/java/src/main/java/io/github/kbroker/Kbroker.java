@@ -129,7 +129,11 @@ public class Kbroker implements AutoCloseable {
    * of {@code groups} to rejoin.
    */
   public final void clean(String... groups) {
-    awaitGroups(reset(List.of(groups), null, false));
+    Applications applications = endpoint.turns.applications;
+    List<Application> stopped = applications.stopBorrowed();
+    List<String> pending = reset(List.of(groups), null, false);
+    applications.resume(stopped, this);
+    awaitGroups(pending);
   }
 
   /** Makes each later reset create these topics again, empty, with the partitions and configs that they have now. */
@@ -144,6 +148,7 @@ public class Kbroker implements AutoCloseable {
   /** Returns the groups that the caller must still wait for, because their consumers haven't started. */
   final List<String> reset(List<String> groups, String snapshot, boolean keepData) {
     endpoint.reports.clear();
+    endpoint.turns.applications.stopBorrowed(); // their next test restarts them
     List<String> running = groups.stream().filter(this::hasMembers).toList();
     String what = keepData ? "data" : "consumers";
     List<String> keep = endpoint.options.keepOffsets() ? List.of(what, "offsets") : List.of(what);

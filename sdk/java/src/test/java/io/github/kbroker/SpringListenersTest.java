@@ -256,16 +256,63 @@ class SpringListenersTest {
   @Test
   void aNewContextOfAnotherRunnerKeepsNoLeakedConsumer() throws Exception {
     Kbroker kafka = Kbroker.shared("in", "out", "leaked");
-    Map<String, Object> config = new HashMap<>(kafka.clientConfig());
-    config.put("group.id", "leaked");
-    try (var leaked = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
-      leaked.subscribe(List.of("leaked"));
-      while (leaked.assignment().isEmpty()) leaked.poll(Duration.ofMillis(20));
-
+    try (var leaked = leak(kafka)) {
       prepareInOtherRunner(new AfterALeak());
       kafka.clean();
-      assertFalse(Json.maps(kafka.call("GET", "/groups", null)).stream().map(Group::of)
-          .anyMatch(group -> group.id().equals("leaked")), "the reset has kept the leaked consumer");
+      assertNoLeak(kafka);
+    }
+  }
+
+  /** Returns a member of the group "leaked" that no longer polls. */
+  static KafkaConsumer<String, String> leak(Kbroker kafka) {
+    Map<String, Object> config = new HashMap<>(kafka.clientConfig());
+    config.put("group.id", "leaked");
+    var leaked = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer());
+    leaked.subscribe(List.of("leaked"));
+    while (leaked.assignment().isEmpty()) leaked.poll(Duration.ofMillis(20));
+    return leaked;
+  }
+
+  static void assertNoLeak(Kbroker kafka) {
+    assertFalse(Json.maps(kafka.call("GET", "/groups", null)).stream().map(Group::of)
+        .anyMatch(group -> group.id().equals("leaked")), "the reset has kept the leaked consumer");
+  }
+
+  @KbrokerTest(topics = {"in", "out", "leaked", "borrowed"})
+  static class Borrowed extends WithEcho {
+    @Test
+    void echoesWithoutTheLeak(Kbroker kafka) {
+      assertNoLeak(kafka);
+      assertEchoes(kafka, "echo");
+    }
+  }
+
+  @KbrokerTest(topics = {"in", "out", "leaked", "borrowed"})
+  static class StopsBorrowed {
+    @Test
+    void runs() {}
+  }
+
+  @Test
+  void cleanKeepsTheListenersThatAnotherRunnerRestartsButNoLeakedConsumer() throws Exception {
+    assertPassed(2, run(Borrowed.class, StopsBorrowed.class));
+    Kbroker kafka = Kbroker.shared("in", "out", "leaked", "borrowed");
+    try (var leaked = leak(kafka)) {
+      prepareInOtherRunner(new Borrowed());
+      for (int test = 0; test < 2; test++) {
+        kafka.clean();
+        assertNoLeak(kafka);
+        assertEchoes(kafka, "echo");
+      }
+    }
+  }
+
+  @Test
+  void jupiterGetsTheListenersThatAnotherRunnerRestartsButNoLeakedConsumer() throws Exception {
+    assertPassed(2, run(Borrowed.class, StopsBorrowed.class));
+    try (var leaked = leak(Kbroker.shared("in", "out", "leaked", "borrowed"))) {
+      prepareInOtherRunner(new Borrowed());
+      assertPassed(1, run(Borrowed.class));
     }
   }
 
