@@ -158,7 +158,8 @@ func TestGroup_names_only_commits_that_still_fail(t *testing.T) {
 		if commit() == nil {
 			f.t.Fatal("the commit succeeded despite the fault")
 		}
-		f.expect("GET group?group=g", `{"noCommit": true, "failingCommits": [{"name": "OFFSET_METADATA_TOO_LARGE"}]}`)
+		f.expect("GET group?group=g", `{"noCommit": true, "failingCommits": [{"name": "OFFSET_METADATA_TOO_LARGE",
+			"meaning": "A fault or scenario injected this error."}]}`)
 		everything := f.handler
 		f.allowOnly("DESCRIBE GROUP g", "DESCRIBE TOPIC orders")
 		f.expect("GET group?group=g", `{"noCommit": true, "failingCommits": null}`)

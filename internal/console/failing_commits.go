@@ -69,7 +69,11 @@ func commitFailures(e journal.Entry, uncommitted map[partitionID]bool) (failures
 		case *r.ErrorCode == 0:
 			delete(uncommitted, id)
 		default:
-			failures = append(failures, explain(message.ErrorName(*r.ErrorCode)))
+			failure := explain(message.ErrorName(*r.ErrorCode))
+			if *r.ErrorCode == e.Injected() {
+				failure.Meaning = "A fault or scenario injected this error."
+			}
+			failures = append(failures, failure)
 		}
 	}
 	return failures

@@ -42,6 +42,9 @@ func (e Entry) Matches() bool { return e.filter.matches(e.e) }
 // Closed reports whether the broker closed the connection instead of responding.
 func (e Entry) Closed() bool { return e.e.end == wire.Closed }
 
+// Injected returns the error code that a fault or scenario has injected into the response, or 0.
+func (e Entry) Injected() int16 { return e.e.injected }
+
 // Failed reports whether the response has an error, or the broker closed the connection instead of responding.
 func (e Entry) Failed() bool {
 	return e.Closed() || len(errorsOf(e.e.decodeResponse())) > 0
