@@ -31,7 +31,8 @@
 //     every leader epoch that the partition has had at the source.
 //   - A committed offset that is copied from the source is capped at the mirror's end offset, and is stored without a
 //     leader epoch. Only a copy is lowered: an offset of a group that hasn't moved and whose stored state is synced or
-//     behind. Only a copy in an unpromoted topic is deleted along with the source's group.
+//     behind. In a promoted topic, the source must also still reach the promotion's end offsets. Only a copy in an
+//     unpromoted topic is deleted along with the source's group.
 //   - Unless AcceptLoss is set or the link was restored, a link isn't removed while selected records are only at the
 //     source, or while that can't be checked.
 //   - Unless Force or AcceptLoss is set, a promotion succeeds only if it has compared the two clusters and found no

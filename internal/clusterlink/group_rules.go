@@ -52,7 +52,7 @@ type groupView struct {
 	// moved is set once the group has been used in this cluster. baseline is nil if an older version recorded the move.
 	moved    bool
 	baseline metadata.Baseline
-	// foreign is set if a client may have committed the local offsets, although the group hasn't moved.
+	// foreign is set if the local offsets may not be copies of the source's, although the group hasn't moved.
 	foreign bool
 	// inUse is set if the group hasn't moved, but has members here, so that its offsets can't be committed.
 	inUse bool

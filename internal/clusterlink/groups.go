@@ -189,7 +189,7 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 	if g.baseline, g.moved = l.state().Baseline(name); g.moved { // a client has just committed
 		return nil
 	}
-	g.foreign = !l.state().Group(name).State.HoldsCopies()
+	g.foreign = g.foreign || !l.state().Group(name).State.HoldsCopies()
 	// Committing unchanged offsets shows whether the group has members here, before those offsets count as copies.
 	err = commit(ctx, coordinator, name, g.offsetsToCommit(o.renew || g.foreign))
 	if !hasSubscribers(err) {
@@ -239,7 +239,37 @@ func (l *link) confirmRewind(ctx context.Context, name string, g *copiedGroup, t
 		_, exists := originals[tp.Topic]
 		return !exists && slices.Contains(rewound, tp.Topic)
 	})
+
+	if g.foreign, err = l.hasLeftSource(ctx, g.groupView); err != nil {
+		return err
+	}
 	return l.catchUpWithMoves(ctx)
+}
+
+// hasLeftSource reports whether the end offsets of a promotion show that a group's higher offsets aren't copies of what
+// the source has now. Unlike a mirror, a promoted topic doesn't follow its source back.
+func (l *link) hasLeftSource(ctx context.Context, v groupView) (bool, error) {
+	topics, promoted := v.exceedingTopics(), map[partition]int32{}
+	for tp := range v.source {
+		if v.ranges[tp].sealed && slices.Contains(topics, tp.Topic) {
+			promoted[tp] = -1
+		}
+	}
+	if len(promoted) == 0 {
+		return false, nil
+	}
+
+	sourceEnds := l.listSource(ctx, promoted, offsetspec.Latest)
+	for tp := range promoted {
+		end := v.ranges[tp].end
+		usedHere := v.local[tp].offset > end // a copy is capped at the end
+		// The source was restored from a backup, or has re-created a topic that has no ID.
+		rolledBack := sourceEnds[tp].err == nil && sourceEnds[tp].offset < end
+		if usedHere || rolledBack {
+			return true, nil
+		}
+	}
+	return false, firstError(sourceEnds, "at the source")
 }
 
 // originalsOf returns the source's topics of which the named topics are or were mirrors. It omits a topic that the

@@ -35,6 +35,16 @@ func TestGroup_in_a_promoted_topic_follows_a_rewind_only_while_its_offsets_are_c
 			w.source.write("orders", 0, "new")
 			rewind(w)
 		}, kept},
+		"lower in a source that is restored from a backup": {func(w *world) {
+			w.source.change(func() {
+				p := w.source.topics["orders"].partitions[0]
+				p.log = p.log[:2]
+			})
+			rewind(w)
+		}, kept},
+		"read further by a member that joined before the link started": {func(w *world) {
+			w.commitAsMember("billing", ordersZero, 5)
+		}, "map[orders-0:5]"},
 	} {
 		for _, interval := range []string{"1h", "1s"} { // the join sees the change first, or a sync does
 			t.Run(name+"/"+interval, func(t *testing.T) {
@@ -53,4 +63,23 @@ func TestGroup_in_a_promoted_topic_follows_a_rewind_only_while_its_offsets_are_c
 			})
 		}
 	}
+}
+
+func TestGroup_in_a_promoted_topic_stays_ahead_of_a_recreated_topic_without_an_ID(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.source.change(func() { w.source.noTopicIDs = true })
+		w.source.write("orders", 0, "a", "b", "c")
+		w.source.commit("billing", "orders", 0, 3)
+		w.start(Start{})
+		testkit.Check(t, w.promote(Promote{}))
+
+		w.source.create("orders", 2)
+		w.source.write("orders", 0, "x")
+		w.source.commit("billing", "orders", 0, 1)
+		w.settle()
+		w.source.write("orders", 0, "y", "z")
+		w.settle()
+		w.want(w.offsets("billing"), "map[orders-0:3]")
+		w.wantStatus(true, "billing ahead")
+	})
 }
