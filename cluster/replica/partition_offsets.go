@@ -44,17 +44,17 @@ var noTimestampOffset = storage.TimestampOffset{Offset: -1, TimestampMillis: -1,
 
 // OffsetsKnown returns ErrOffsetNotAvailable while a new leader's high watermark may be lower than the previous
 // leader's. Requests for the latest offset and lookups by timestamp are rejected during that time (KIP-207; rule
-// LOFF-11).
+// LOFF-11). So they are after a mirror was truncated, until its followers know that.
 func (p *Partition) OffsetsKnown() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.leads && p.leader.highWatermarkUncertain() {
+	if p.leads && (p.leader.highWatermarkUncertain() || p.rewindUncertain()) {
 		return ErrOffsetNotAvailable
 	}
 	return nil
 }
 
-// HighWatermarkPending reports whether OffsetsKnown fails now, but will succeed once the in-sync replicas have fetched.
+// HighWatermarkPending reports whether a new leader will know its high watermark once its in-sync replicas fetch.
 // Below min.insync.replicas the high watermark doesn't advance, so there is nothing to wait for.
 func (p *Partition) HighWatermarkPending() bool {
 	p.mu.Lock()

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"math"
+	"slices"
 
 	"github.com/kbroker/kbroker/storage"
 )
@@ -88,5 +89,25 @@ func followerCut(l *storage.Log, s *partitionState, history storage.Rewinds, lea
 func (p *Partition) RewindReplicated() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.leads && !p.leader.belowMinISR() && p.leader.minReplicatedOffset(p.leader.end) >= 0
+	return p.leads && p.successorsHaveFetched()
+}
+
+// rewindUncertain reports whether this mirror's next leader could bring back records that this one has removed. A
+// promotion must not take its end offset for final then. mu is held.
+func (p *Partition) rewindUncertain() bool {
+	l := p.opened.Load()
+	if l == nil || !p.state.Load().mirrorState.IsMirror() {
+		return false
+	}
+	latest := l.Rewinds().Latest()
+	hasRemovedRecords := latest.ID != 0 && !latest.Initial
+	hasCommittedSince := p.leader.highWatermark > latest.Offset
+	return hasRemovedRecords && !hasCommittedSince && !p.successorsHaveFetched()
+}
+
+// successorsHaveFetched reports whether each follower that may be elected has made a valid fetch since this node became
+// the leader or removed records. mu is held.
+func (p *Partition) successorsHaveFetched() bool {
+	info := p.state.Load().info
+	return !slices.ContainsFunc(p.leader.members, func(m member) bool { return m.end < 0 && info.Electable(m.id) })
 }

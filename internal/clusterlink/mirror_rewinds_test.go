@@ -297,6 +297,35 @@ func TestMirror_truncates_a_follower_that_has_missed_a_rollback_and_the_promotio
 	w.wantTables("a=1")
 }
 
+// A promotion asks the leader for its latest offset, and compares that with the source's.
+func TestMirror_has_no_latest_offset_while_an_electable_follower_has_records_that_the_source_has_lost(t *testing.T) {
+	for name, meanwhile := range map[string]func(*simMirror){
+		"the same leader":           func(*simMirror) {},
+		"a new leader":              func(w *simMirror) { w.lead(1); w.follow(0) },
+		"the follower is in the ELR": func(w *simMirror) { w.info.ELR = []int32{2}; w.setISR(0, 1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newCompactedMirror(t, "a=1", "b=lost")
+			known := func() bool { return w.replicas[w.info.Leader].OffsetsKnown() == nil }
+			w.rollBack(1)
+			w.copyUntil(func(end int64) bool { return end == 1 })
+			w.follow(1)
+			meanwhile(w)
+			expect.Equal(t, "whether it is known before replica 2 has fetched", known(), false)
+			w.follow(2)
+			expect.Equal(t, "whether it is known afterwards", known(), true)
+		})
+	}
+}
+
+func TestMirror_has_a_latest_offset_once_a_follower_that_has_missed_a_rollback_cannot_be_elected(t *testing.T) {
+	w := newCompactedMirror(t, "a=1", "b=lost")
+	w.rollBack(1)
+	w.catchUp(0, 1)
+	w.follow(1)
+	testkit.Check(t, w.replicas[0].OffsetsKnown())
+}
+
 func TestMirror_replicates_to_an_older_broker_which_catches_up_on_the_rewinds_after_its_upgrade(t *testing.T) {
 	w := newCompactedMirror(t, "deleted=1", "x=1")
 	w.older = []int32{2}

@@ -37,6 +37,9 @@ func (m *mirroring) nextFault() {
 		m.outlastTombstones(next)
 	case n < 80:
 		m.rollBack()
+		if w.Now > w.length-8*events.Second && w.Chance(0.5) {
+			m.promote(checkedPromotion) // no later record makes the leader wait for its followers
+		}
 		next()
 	case n < 90:
 		w.Note("-- the source has a new leader, and compacts its log")
@@ -155,7 +158,6 @@ func (m *mirroring) promote(kind promotionKind) {
 	w.Note("-- %v is promoted, forced: %v", mirrored, kind == forcedPromotion)
 	m.promotion = kind
 	m.source.down = m.source.down || kind == forcedPromotion
-	m.source.write(w.WallMillis(), "last", "write")
 
 	m.change(func(*metadata.Image) metadata.Operation {
 		op := metadata.MoveFollowed{Link: linkName, Topics: []metadata.MovedTopic{{Name: mirrored.Topic}},
@@ -175,5 +177,10 @@ func (m *mirroring) promote(kind promotionKind) {
 			return nil
 		}
 		return op
-	}, func() { w.stats.Promotions++ })
+	}, func() {
+		w.stats.Promotions++
+		if l := m.leader(); l != nil && !w.Healing && w.Chance(0.5) {
+			w.takeAway(l.n, w.Between(events.Second, 5*events.Second))
+		}
+	})
 }
