@@ -19,6 +19,8 @@ func isReplicated(c Config) bool { return c.replication().Replicas > 1 }
 
 func electsAutomatically(c Config) bool { return c.swarm.automaticElections && isReplicated(c) }
 
+func hasMirror(c Config) bool { return c.swarm.mirror }
+
 func plantedBugs() []plantedBug {
 	return []plantedBug{
 		{
@@ -97,6 +99,21 @@ func plantedBugs() []plantedBug {
 			file: "storage/clean_filter.go", anchor: "f.keys.latest(f.hashes[i]) > offset",
 			planted: "ANCHOR || PLANTED && offset%50 == 0",
 			needs:   func(c Config) bool { return c.Compaction }, shows: []string{"Compaction"},
+		},
+		{
+			name: "a follower keeps its records when its mirror is copied again",
+			file: "cluster/replica/partition_rewind.go", anchor: "!r.NamesRewind", planted: "ANCHOR || PLANTED",
+			needs: func(c Config) bool { return hasMirror(c) && isReplicated(c) }, shows: []string{"Mirror"},
+		},
+		{
+			name: "a compacted mirror is only truncated when its source is rolled back",
+			file: "cluster/replica/partition_mirror.go", anchor: "l.CompactedFor(offset)", planted: "ANCHOR && !PLANTED",
+			needs: hasMirror, shows: []string{"Mirror"},
+		},
+		{
+			name: "a mirror is promoted before its followers have followed a rollback",
+			file: "cluster/replica/partition_offsets.go", anchor: "p.rewindUncertain()", planted: "ANCHOR && !PLANTED",
+			needs: func(c Config) bool { return hasMirror(c) && isReplicated(c) }, shows: []string{"Mirror"},
 		},
 		{
 			name: "a log accepts any sequence number",
