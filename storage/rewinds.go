@@ -285,6 +285,13 @@ func (l *Log) MarkCaughtUp() {
 	}
 }
 
+// ForgetCaughtUp undoes MarkCaughtUp, for a log that is now copied from another one.
+func (l *Log) ForgetCaughtUp() {
+	if l.copiedReach.Load() > 0 {
+		l.copiedReach.Store(unknownReach)
+	}
+}
+
 // CompactedFor reports whether compaction may have removed a record below an offset in favor of one at or after it,
 // here or in a log that this one was copied from. If those later records are rolled back, the log lacks a key's latest
 // value. The result holds only while compaction is suspended.

@@ -192,22 +192,37 @@ func (p *Partition) BeginMirrorCopy(from MirrorPosition, nowMillis int64) error 
 
 // TruncateMirror truncates the mirror to the point where it diverges from the source. The parameter source is the
 // result of looking up the mirror's last leader epoch in the source's log.
-//
-// If the truncated records may have superseded earlier ones, those count again, and only the source has them. The
-// mirror is then emptied. It can't keep its first records, because the source may have removed their tombstones.
 func (p *Partition) TruncateMirror(from MirrorPosition, source storage.EpochEnd) error {
+	l, err := p.logNoWait()
+	if err != nil {
+		return err
+	}
+	if offset := max(truncationOffset(source, from.End, l.EndOffsetForEpoch), 0); offset < from.End {
+		return p.RollBackMirror(from, offset)
+	}
+	return p.rewindMirror(l, from, storage.Cut{Offset: from.End})
+}
+
+// RollBackMirror undoes the records that the source has lost from an offset on, which may be beyond the mirror's end.
+//
+// If those records may have superseded earlier ones, these count again, and only the source has them. The mirror is
+// then emptied. It can't keep its first records, because the source may have removed their tombstones.
+func (p *Partition) RollBackMirror(from MirrorPosition, offset int64) error {
 	l, err := p.logNoWait()
 	if err != nil {
 		return err
 	}
 	defer l.SuspendCompaction()()
 
-	cut := storage.Cut{Offset: max(truncationOffset(source, from.End, l.EndOffsetForEpoch), 0)}
-	if cut.Offset < from.End && l.CompactedFor(cut.Offset) {
+	cut := storage.Cut{Offset: offset}
+	switch {
+	case l.CompactedFor(offset):
 		cut = storage.Cut{Offset: from.Start, All: true}
 		if p.host.KeepOutdated != nil { // a source that has just lost records may fail before they are copied again
 			p.host.KeepOutdated(l)
 		}
+	case offset >= from.End:
+		return nil
 	}
 	return p.rewindMirror(l, from, cut)
 }

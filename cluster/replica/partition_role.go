@@ -96,6 +96,10 @@ func (p *Partition) applyRole(l *storage.Log, s *partitionState, w *wakeups) {
 	if p.leads && s.info.LeaderEpoch == p.leader.epoch {
 		p.leader.updateMetadata(s.info, s.minISR, p.host.eligible)
 	} else {
+		takesOver := !p.leads && s.info.LeaderEpoch != p.leader.epoch
+		if takesOver && s.mirrorState.IsMirror() { // the previous leader may not have caught up with the source
+			l.ForgetCaughtUp()
+		}
 		p.leads = true
 		p.guard.endConflict()
 		if p.host.registered() {

@@ -130,7 +130,7 @@ func (f *fetcher) verify(ctx context.Context, mirrors []*mirror) {
 		}
 		t := &r.Topics[len(r.Topics)-1]
 		t.Partitions = append(t.Partitions, kmsg.OffsetForLeaderEpochRequestTopicPartition{Partition: m.tp.Partition,
-			CurrentLeaderEpoch: m.epoch, LeaderEpoch: m.at.LastEpoch})
+			CurrentLeaderEpoch: m.epoch, LeaderEpoch: m.epochToVerify()})
 	}
 	limited, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

@@ -60,6 +60,8 @@ type mirror struct {
 	at replica.MirrorPosition
 	// verifiedEpoch is the leader epoch that the source had when the mirror last passed the check for divergence.
 	verifiedEpoch int32
+	// sourceEnd has the source's leader epoch and high watermark at the latest fetch.
+	sourceEnd storage.EpochEnd
 	// initialized is set once the log's start offset has been determined. outOfRange is set if the mirror's end offset is
 	// out of range at the source.
 	initialized, outOfRange bool
@@ -253,9 +255,28 @@ func (m *mirror) stopDiverged() {
 	})
 }
 
-// verify compares the mirror with the source's end offset for the mirror's last leader epoch, and truncates the mirror
-// if the logs have diverged.
+// mayLackLostRecords reports whether the source has elected a leader while a compacted mirror was behind. If it has
+// lost records then that the mirror hasn't reached, the logs don't diverge. But the mirror may have copied the gaps
+// that compaction had left in favor of those records.
+func (m *mirror) mayLackLostRecords() bool {
+	return m.deleteRetention >= 0 && m.at.End < m.sourceEnd.EndOffset && 0 <= m.sourceEnd.Epoch &&
+		m.sourceEnd.Epoch < m.epoch
+}
+
+// epochToVerify returns the leader epoch whose end offset at the source verify needs.
+func (m *mirror) epochToVerify() int32 {
+	if m.mayLackLostRecords() {
+		return m.sourceEnd.Epoch
+	}
+	return m.at.LastEpoch
+}
+
+// verify compares the mirror with the source's end offset for epochToVerify, and truncates the mirror if the logs have
+// diverged.
 func (m *mirror) verify(end storage.EpochEnd) error {
+	if m.mayLackLostRecords() {
+		return m.verifySourceEnd(end.EndOffset)
+	}
 	sourceKnowsEnd := end.EndOffset >= 0
 	sourceLacksEpoch := end.Epoch >= 0 && end.Epoch < m.at.LastEpoch
 	switch {
@@ -266,6 +287,24 @@ func (m *mirror) verify(end storage.EpochEnd) error {
 	default:
 		m.verifiedEpoch = m.epoch
 	}
+	return nil
+}
+
+// verifySourceEnd checks that the epoch of sourceEnd has ended no earlier than that. The mirror stays unverified, so
+// its last epoch is checked next.
+func (m *mirror) verifySourceEnd(end int64) error {
+	if before := m.at.End; before <= end && end < m.sourceEnd.EndOffset {
+		if err := m.local.RollBackMirror(m.at, end); err != nil {
+			return err
+		}
+		if err := m.readPosition(); err != nil {
+			return err
+		}
+		if m.at.End < before {
+			m.recordTruncation(before)
+		}
+	}
+	m.sourceEnd = storage.EpochEnd{}
 	return nil
 }
 
@@ -284,6 +323,12 @@ func (m *mirror) truncate(end storage.EpochEnd) error {
 			end.Epoch,
 			end.EndOffset)
 	}
+	m.recordTruncation(before)
+	return nil
+}
+
+// recordTruncation is called after a log that ended at the given offset has been truncated or emptied.
+func (m *mirror) recordTruncation(before int64) {
 	m.targetStart = min(m.targetStart, m.at.Start)
 	if m.deleteRetention >= 0 && m.at.End == m.at.Start {
 		m.emptied = true
@@ -294,7 +339,6 @@ func (m *mirror) truncate(end storage.EpochEnd) error {
 	m.updateReport(func(r *report) { // bump the leader epoch, so that consumers validate their position
 		r.truncations, r.neededEpoch, r.staleMetadata = r.truncations+1, m.local.LeaderEpoch()+1, true
 	})
-	return nil
 }
 
 // reset empties the log, so that mirroring continues at offset.
@@ -342,6 +386,7 @@ func (m *mirror) handleFetched(now time.Time, row *kmsg.FetchResponseTopicPartit
 		m.updateReport(func(r *report) { r.lag = row.HighWatermark - max(row.LogStartOffset, 0) })
 		return m.reset(max(row.LogStartOffset, 0))
 	}
+	m.sourceEnd = storage.EpochEnd{Epoch: m.epoch, EndOffset: row.HighWatermark}
 	if err := m.append(now, row.RecordBatches); err != nil {
 		return err
 	}

@@ -255,6 +255,51 @@ func TestMirror_gets_a_value_back_whose_replacement_the_source_has_lost(t *testi
 	}
 }
 
+// newCopyOfGap returns a mirror that has begun to copy a source which has compacted the first value of k. The function
+// elects a replica there that has that value, and has lost the second one.
+func newCopyOfGap(t *testing.T) (w *simMirror, loseReplacement func()) {
+	w = newCompactedMirror(t)
+	w.put(slices.Concat([]string{"k=old"}, filler(), []string{"k=lost", "y=lost"})...)
+	uncompacted := slices.Clone(w.source.log)
+	w.source.log = w.source.log[1:]
+	w.copyUntil(func(end int64) bool { return end > 0 })
+	w.follow(1, 2)
+	return w, func() {
+		w.source.log = uncompacted
+		w.rollBack(int64(1 + len(filler())))
+	}
+}
+
+func TestMirror_gets_a_value_back_that_the_source_itself_had_compacted(t *testing.T) {
+	for name, before := range map[string]func(*simMirror){
+		"the copy has not reached the lost records": func(*simMirror) {},
+		"the source has had a clean election too": func(w *simMirror) {
+			w.source.epoch++
+			reached := w.replicas[0].LogEndOffset()
+			w.copyUntil(func(end int64) bool { return end > reached })
+		},
+		"the copy is complete":      func(w *simMirror) { w.catchUp(0, 1, 2) },
+		"a follower has taken over": func(w *simMirror) { w.catchUp(0, 1, 2); w.lead(1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, loseReplacement := newCopyOfGap(t)
+			before(w)
+			loseReplacement()
+			w.catchUp(0, 1, 2)
+			w.wantTables("k=old x=1")
+		})
+	}
+}
+
+func TestMirror_continues_its_copy_after_a_clean_election_at_the_source(t *testing.T) {
+	w, _ := newCopyOfGap(t)
+	w.source.epoch++
+	w.put("z=1")
+	w.catchUp(0, 1, 2)
+	w.wantTables("k=lost x=1 y=lost z=1")
+	expect.Equal(t, "event", w.fetcher.mirrors[0].report.event, "")
+}
+
 func TestMirror_keeps_a_copy_of_the_records_that_a_rollback_makes_it_discard(t *testing.T) {
 	w := newCompactedMirror(t, "k=old", "a=1", "k=lost")
 	w.compact(0)
@@ -300,8 +345,8 @@ func TestMirror_truncates_a_follower_that_has_missed_a_rollback_and_the_promotio
 // A promotion asks the leader for its latest offset, and compares that with the source's.
 func TestMirror_has_no_latest_offset_while_an_electable_follower_has_records_that_the_source_has_lost(t *testing.T) {
 	for name, meanwhile := range map[string]func(*simMirror){
-		"the same leader":           func(*simMirror) {},
-		"a new leader":              func(w *simMirror) { w.lead(1); w.follow(0) },
+		"the same leader":            func(*simMirror) {},
+		"a new leader":               func(w *simMirror) { w.lead(1); w.follow(0) },
 		"the follower is in the ELR": func(w *simMirror) { w.info.ELR = []int32{2}; w.setISR(0, 1) },
 	} {
 		t.Run(name, func(t *testing.T) {
