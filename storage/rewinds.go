@@ -229,8 +229,10 @@ func (l *Log) writePendingRewind(state *rewindState) error {
 	if err := vfs.WriteFile(l.fs, l.dir+"/"+pendingRewindFile, state.encode(), true); err != nil {
 		return l.fail("writing the mirror's rewinds", err)
 	}
-	if err := l.syncRemovals(); err != nil {
-		return l.failStop("writing the mirror's rewinds", err)
+	if removesRecords := state.cut.All || state.cut.Offset < l.LogEndOffset(); removesRecords {
+		if err := l.syncRemovals(); err != nil {
+			return l.failStop("writing the mirror's rewinds", err)
+		}
 	}
 	l.rewinding = true
 	return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -23,6 +24,8 @@ const (
 	fetchBytes, partitionBytes = 8 << 20, 1 << 20
 	// fetchTimeout limits the duration of a fetch, including any time for which the source throttles it.
 	fetchTimeout = time.Minute
+	// maxConcurrentBegins limits how many mirrors of a fetcher store the start of their copy at once.
+	maxConcurrentBegins = 32
 )
 
 // fetcher mirrors the partitions that one source broker leads. It sends one request at a time, because a fetch session
@@ -177,17 +180,24 @@ func (f *fetcher) fetch(ctx context.Context, mirrors []*mirror) (bytes int) {
 		return 0
 	}
 	now := f.now()
+	firstRecords := map[*mirror]*kmsg.FetchResponseTopicPartition{}
 	for _, t := range resp.Topics {
 		name := cmp.Or(t.Topic, f.names[t.TopicID])
 		for i := range t.Partitions {
 			row := &t.Partitions[i]
 			m := f.byName[partition{Topic: name, Partition: row.Partition}]
-			if _, requested := f.session[m]; requested {
-				bytes += len(row.RecordBatches)
+			if _, requested := f.session[m]; !requested {
+				continue
+			}
+			bytes += len(row.RecordBatches)
+			if len(mirrors) > 1 && m.beginsCopy() && len(row.RecordBatches) > 0 {
+				firstRecords[m] = row
+			} else {
 				f.backOffOnError(ctx, m, m.handleFetched(now, row))
 			}
 		}
 	}
+	f.beginCopies(ctx, now, firstRecords)
 	for _, m := range mirrors {
 		m.fetchCompleted(now)
 	}
@@ -198,6 +208,19 @@ func (f *fetcher) fetch(ctx context.Context, mirrors []*mirror) (bytes int) {
 		f.mirrors = append(f.mirrors[1:], f.mirrors[0])
 	}
 	return bytes
+}
+
+// beginCopies applies the first records of compacted mirrors. Each waits for fsyncs, so they do that concurrently.
+func (f *fetcher) beginCopies(ctx context.Context, now time.Time, rows map[*mirror]*kmsg.FetchResponseTopicPartition) {
+	var g errgroup.Group
+	g.SetLimit(maxConcurrentBegins)
+	for m, row := range rows {
+		g.Go(func() error {
+			f.backOffOnError(ctx, m, m.handleFetched(now, row))
+			return nil
+		})
+	}
+	_ = g.Wait() // the goroutines always return nil
 }
 
 func (f *fetcher) endSession() {

@@ -424,6 +424,9 @@ func (m *mirror) fetchCompleted(now time.Time) {
 	})
 }
 
+// beginsCopy reports whether the next records are the first ones of a compacted mirror.
+func (m *mirror) beginsCopy() bool { return m.at.Start == m.at.End && m.deleteRetention >= 0 }
+
 // append appends fetched batches. The first one may start before the requested offset.
 func (m *mirror) append(now time.Time, records []byte) error {
 	highestEpoch, direct := int32(-1), false
@@ -447,7 +450,7 @@ func (m *mirror) append(now time.Time, records []byte) error {
 		return nil
 	}
 
-	if m.at.Start == m.at.End && m.deleteRetention >= 0 {
+	if m.beginsCopy() {
 		if err := m.local.BeginMirrorCopy(m.at, now.UnixMilli()); err != nil {
 			return err
 		}

@@ -1,18 +1,27 @@
 package clusterlink
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // newCompactedMirror returns a mirror with three replicas, which have these records of the source.
@@ -418,4 +427,59 @@ func TestMirror_that_was_created_during_an_upgrade_is_not_copied_again_after_it(
 	w.replicateTo(2)
 	expect.Equal(t, "log end offset", w.replicas[2].LogEndOffset(), 1)
 	expect.Equal(t, "ISR", w.info.ISR, []int32{0, 1, 2})
+}
+
+// oneBatchEach is a source whose partitions have one batch each.
+type oneBatchEach struct{}
+
+func (oneBatchEach) Request(_ context.Context, r kmsg.Request) (kmsg.Response, error) {
+	topic := kmsg.FetchResponseTopic{Topic: "t"}
+	for _, p := range r.(*kmsg.FetchRequest).Topics[0].Partitions {
+		row := fetchedRow(1, sourceBatch(0, 0, 0))
+		row.Partition = p.Partition
+		topic.Partitions = append(topic.Partitions, *row)
+	}
+	return &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{topic}}, nil
+}
+
+// slowDirectories takes syncTime to sync a directory.
+type slowDirectories struct {
+	vfs.FS
+	syncTime time.Duration
+}
+
+func (d *slowDirectories) SyncDir(name string) error {
+	time.Sleep(d.syncTime)
+	return d.FS.SyncDir(name)
+}
+
+func TestMirrors_that_begin_their_copies_together_wait_for_their_syncs_together(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := &slowDirectories{FS: vfs.NewMem(vfs.MemOptions{})}
+		logs := testkit.Must(dirs.OpenManager(t.Context(), dirs.ManagerConfig{FS: disk, Dirs: []string{"/d"},
+			ClusterID: "c", NodeID: 1}))
+		defer logs.Close()
+		host := &replica.Host{NodeID: 1, NowMillis: mirrorTime.UnixMilli, Background: func(job func()) { job() },
+			Metadata: &metadatatest.View{Mirror: metadata.Following, Link: "prod"},
+			Open: func(p *replica.Partition) (*storage.Log, error) {
+				return logs.Open(p.Name(), p.TopicID(), storage.DefaultLogConfig())
+			}}
+		info := metadata.PartitionInfo{Replicas: []int32{1, 2}, ISR: []int32{1, 2}, Leader: 1}
+		var mirrors []*mirror
+		for n := range int32(2 * maxConcurrentBegins) {
+			m := newMirror(replica.NewPartition(host, partition{Topic: "t", Partition: n}, metadatatest.ID(1), &info, 1,
+				&replica.TopicStats{}), mirrorTime)
+			m.initialized = true
+			mirrors = append(mirrors, m)
+		}
+
+		disk.syncTime = time.Millisecond
+		began := time.Now()
+		newFetcher(oneBatchEach{}, mirrors, 0, time.Now).step(t.Context())
+		expect.Equal(t, "virtual time for two rounds of mirrors", time.Since(began), 2*disk.syncTime)
+		disk.syncTime = 0
+		for _, m := range mirrors {
+			expect.Equal(t, fmt.Sprint("log end offset of ", m.tp), m.local.LogEndOffset(), 1)
+		}
+	})
 }
