@@ -62,11 +62,16 @@ func (m *mirroring) check() {
 		return
 	}
 	w.stats.MirrorChecks++
-	info, want := w.newestInfo(mirrored), m.source.table(at.highWatermark)
+	m.checkElectable(m.source.table(at.highWatermark), at.highWatermark)
+}
+
+// checkElectable compares what each replica that may lead has below an offset with the source's keys and values.
+func (m *mirroring) checkElectable(want map[string]string, end int64) {
+	w, info := m.w, m.w.newestInfo(mirrored)
 	for _, id := range slices.Concat(info.ISR, info.ELR) {
 		l, r := w.nodes[id-1].life, w.replicaOn(id, mirrored)
 		if r != nil && l.isUndamaged(r) {
-			m.compare(l, want, m.tableOn(l, at.highWatermark), "the source")
+			m.compare(l, want, m.tableOn(l, end), "the source")
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package brokers
 
 import (
+	"math"
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -169,6 +170,9 @@ func (m *mirroring) promote(kind promotionKind) {
 			m.verdict = m.verdict.Resumed()
 			if m.leader() == nil || (kind == checkedPromotion && !m.hasCaughtUp()) {
 				return awaited{}
+			}
+			if kind == checkedPromotion { // whatever a successor has beyond the source's end would stay forever
+				m.checkElectable(m.source.table(m.source.end()), math.MaxInt64)
 			}
 			op.To, op.Topics[0].Ends = metadata.Sealed, []int64{m.leader().replicas[mirrored].p.HighWatermark()}
 		case metadata.Sealed:

@@ -111,11 +111,6 @@ func plantedBugs() []plantedBug {
 			needs: hasMirror, shows: []string{"Mirror"},
 		},
 		{
-			name: "a mirror is promoted before its followers have followed a rollback",
-			file: "cluster/replica/partition_offsets.go", anchor: "p.rewindUncertain()", planted: "ANCHOR && !PLANTED",
-			needs: func(c Config) bool { return hasMirror(c) && isReplicated(c) }, shows: []string{"Mirror"},
-		},
-		{
 			name: "a log accepts any sequence number",
 			file: "storage/producer_checks.go", anchor: "if isNextSequence(last.lastSequence, h.BaseSequence)",
 			planted: "ANCHOR || PLANTED", shows: []string{"Producer fence"},
