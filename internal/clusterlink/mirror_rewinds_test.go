@@ -1,18 +1,27 @@
 package clusterlink
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/mapkeys"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // newCompactedMirror returns a mirror with three replicas, which have these records of the source.
@@ -255,6 +264,51 @@ func TestMirror_gets_a_value_back_whose_replacement_the_source_has_lost(t *testi
 	}
 }
 
+// newCopyOfGap returns a mirror that has begun to copy a source which has compacted the first value of k. The function
+// elects a replica there that has that value, and has lost the second one.
+func newCopyOfGap(t *testing.T) (w *simMirror, loseReplacement func()) {
+	w = newCompactedMirror(t)
+	w.put(slices.Concat([]string{"k=old"}, filler(), []string{"k=lost", "y=lost"})...)
+	uncompacted := slices.Clone(w.source.log)
+	w.source.log = w.source.log[1:]
+	w.copyUntil(func(end int64) bool { return end > 0 })
+	w.follow(1, 2)
+	return w, func() {
+		w.source.log = uncompacted
+		w.rollBack(int64(1 + len(filler())))
+	}
+}
+
+func TestMirror_gets_a_value_back_that_the_source_itself_had_compacted(t *testing.T) {
+	for name, before := range map[string]func(*simMirror){
+		"the copy has not reached the lost records": func(*simMirror) {},
+		"the source has had a clean election too": func(w *simMirror) {
+			w.source.epoch++
+			reached := w.replicas[0].LogEndOffset()
+			w.copyUntil(func(end int64) bool { return end > reached })
+		},
+		"the copy is complete":      func(w *simMirror) { w.catchUp(0, 1, 2) },
+		"a follower has taken over": func(w *simMirror) { w.catchUp(0, 1, 2); w.lead(1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, loseReplacement := newCopyOfGap(t)
+			before(w)
+			loseReplacement()
+			w.catchUp(0, 1, 2)
+			w.wantTables("k=old x=1")
+		})
+	}
+}
+
+func TestMirror_continues_its_copy_after_a_clean_election_at_the_source(t *testing.T) {
+	w, _ := newCopyOfGap(t)
+	w.source.epoch++
+	w.put("z=1")
+	w.catchUp(0, 1, 2)
+	w.wantTables("k=lost x=1 y=lost z=1")
+	expect.Equal(t, "event", w.fetcher.mirrors[0].report.event, "")
+}
+
 func TestMirror_keeps_a_copy_of_the_records_that_a_rollback_makes_it_discard(t *testing.T) {
 	w := newCompactedMirror(t, "k=old", "a=1", "k=lost")
 	w.compact(0)
@@ -295,6 +349,35 @@ func TestMirror_truncates_a_follower_that_has_missed_a_rollback_and_the_promotio
 	w.raise(w.info.LeaderEpoch + 1)
 	w.follow(2)
 	w.wantTables("a=1")
+}
+
+// A promotion asks the leader for its latest offset, and compares that with the source's.
+func TestMirror_has_no_latest_offset_while_an_electable_follower_has_records_that_the_source_has_lost(t *testing.T) {
+	for name, meanwhile := range map[string]func(*simMirror){
+		"the same leader":            func(*simMirror) {},
+		"a new leader":               func(w *simMirror) { w.lead(1); w.follow(0) },
+		"the follower is in the ELR": func(w *simMirror) { w.info.ELR = []int32{2}; w.setISR(0, 1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newCompactedMirror(t, "a=1", "b=lost")
+			known := func() bool { return w.replicas[w.info.Leader].OffsetsKnown() == nil }
+			w.rollBack(1)
+			w.copyUntil(func(end int64) bool { return end == 1 })
+			w.follow(1)
+			meanwhile(w)
+			expect.Equal(t, "whether it is known before replica 2 has fetched", known(), false)
+			w.follow(2)
+			expect.Equal(t, "whether it is known afterwards", known(), true)
+		})
+	}
+}
+
+func TestMirror_has_a_latest_offset_once_a_follower_that_has_missed_a_rollback_cannot_be_elected(t *testing.T) {
+	w := newCompactedMirror(t, "a=1", "b=lost")
+	w.rollBack(1)
+	w.catchUp(0, 1)
+	w.follow(1)
+	testkit.Check(t, w.replicas[0].OffsetsKnown())
 }
 
 func TestMirror_replicates_to_an_older_broker_which_catches_up_on_the_rewinds_after_its_upgrade(t *testing.T) {
@@ -344,4 +427,59 @@ func TestMirror_that_was_created_during_an_upgrade_is_not_copied_again_after_it(
 	w.replicateTo(2)
 	expect.Equal(t, "log end offset", w.replicas[2].LogEndOffset(), 1)
 	expect.Equal(t, "ISR", w.info.ISR, []int32{0, 1, 2})
+}
+
+// oneBatchEach is a source whose partitions have one batch each.
+type oneBatchEach struct{}
+
+func (oneBatchEach) Request(_ context.Context, r kmsg.Request) (kmsg.Response, error) {
+	topic := kmsg.FetchResponseTopic{Topic: "t"}
+	for _, p := range r.(*kmsg.FetchRequest).Topics[0].Partitions {
+		row := fetchedRow(1, sourceBatch(0, 0, 0))
+		row.Partition = p.Partition
+		topic.Partitions = append(topic.Partitions, *row)
+	}
+	return &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{topic}}, nil
+}
+
+// slowDirectories takes syncTime to sync a directory.
+type slowDirectories struct {
+	vfs.FS
+	syncTime time.Duration
+}
+
+func (d *slowDirectories) SyncDir(name string) error {
+	time.Sleep(d.syncTime)
+	return d.FS.SyncDir(name)
+}
+
+func TestMirrors_that_begin_their_copies_together_wait_for_their_syncs_together(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := &slowDirectories{FS: vfs.NewMem(vfs.MemOptions{})}
+		logs := testkit.Must(dirs.OpenManager(t.Context(), dirs.ManagerConfig{FS: disk, Dirs: []string{"/d"},
+			ClusterID: "c", NodeID: 1}))
+		defer logs.Close()
+		host := &replica.Host{NodeID: 1, NowMillis: mirrorTime.UnixMilli, Background: func(job func()) { job() },
+			Metadata: &metadatatest.View{Mirror: metadata.Following, Link: "prod"},
+			Open: func(p *replica.Partition) (*storage.Log, error) {
+				return logs.Open(p.Name(), p.TopicID(), storage.DefaultLogConfig())
+			}}
+		info := metadata.PartitionInfo{Replicas: []int32{1, 2}, ISR: []int32{1, 2}, Leader: 1}
+		var mirrors []*mirror
+		for n := range int32(2 * maxConcurrentBegins) {
+			m := newMirror(replica.NewPartition(host, partition{Topic: "t", Partition: n}, metadatatest.ID(1), &info, 1,
+				&replica.TopicStats{}), mirrorTime)
+			m.initialized = true
+			mirrors = append(mirrors, m)
+		}
+
+		disk.syncTime = time.Millisecond
+		began := time.Now()
+		newFetcher(oneBatchEach{}, mirrors, 0, time.Now).step(t.Context())
+		expect.Equal(t, "virtual time for two rounds of mirrors", time.Since(began), 2*disk.syncTime)
+		disk.syncTime = 0
+		for _, m := range mirrors {
+			expect.Equal(t, fmt.Sprint("log end offset of ", m.tp), m.local.LogEndOffset(), 1)
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package brokers
 
 import (
+	"math"
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -37,6 +38,9 @@ func (m *mirroring) nextFault() {
 		m.outlastTombstones(next)
 	case n < 80:
 		m.rollBack()
+		if w.Now > w.length-8*events.Second && w.Chance(0.5) {
+			m.promote(checkedPromotion) // no later record makes the leader wait for its followers
+		}
 		next()
 	case n < 90:
 		w.Note("-- the source has a new leader, and compacts its log")
@@ -155,7 +159,6 @@ func (m *mirroring) promote(kind promotionKind) {
 	w.Note("-- %v is promoted, forced: %v", mirrored, kind == forcedPromotion)
 	m.promotion = kind
 	m.source.down = m.source.down || kind == forcedPromotion
-	m.source.write(w.WallMillis(), "last", "write")
 
 	m.change(func(*metadata.Image) metadata.Operation {
 		op := metadata.MoveFollowed{Link: linkName, Topics: []metadata.MovedTopic{{Name: mirrored.Topic}},
@@ -168,6 +171,9 @@ func (m *mirroring) promote(kind promotionKind) {
 			if m.leader() == nil || (kind == checkedPromotion && !m.hasCaughtUp()) {
 				return awaited{}
 			}
+			if kind == checkedPromotion { // whatever a successor has beyond the source's end would stay forever
+				m.checkElectable(m.source.table(m.source.end()), math.MaxInt64)
+			}
 			op.To, op.Topics[0].Ends = metadata.Sealed, []int64{m.leader().replicas[mirrored].p.HighWatermark()}
 		case metadata.Sealed:
 			op.To = metadata.Promoted
@@ -175,5 +181,10 @@ func (m *mirroring) promote(kind promotionKind) {
 			return nil
 		}
 		return op
-	}, func() { w.stats.Promotions++ })
+	}, func() {
+		w.stats.Promotions++
+		if l := m.leader(); l != nil && !w.Healing && w.Chance(0.5) {
+			w.takeAway(l.n, w.Between(events.Second, 5*events.Second))
+		}
+	})
 }
