@@ -70,6 +70,22 @@ func TestTesting(t *testing.T) {
 		"kbroker() { '"+proc.Binary(t)+"' \"$@\" --broker "+b.Addr+"; }\n"+testingPage(t, "sh"))
 }
 
+func TestTesting_the_first_screen_is_a_whole_test(t *testing.T) {
+	testkit.NeedPrograms(t, "curl")
+	page := string(testkit.Must(os.ReadFile("../../docs/testing/testing.md")))
+	screen := regexp.MustCompile("(?s)`kbroker (--.*?)`.*?\n    K=\\S+\n(.*?)\n\n").FindStringSubmatch(page)
+	if screen == nil {
+		t.Fatal("the page has no command for the broker, or no test")
+	}
+	b := proc.Start(t, strings.Fields(screen[1])...)
+	prelude := "K=http://" + b.HTTP + "/v1\ncurl() { command curl -sS --fail-with-body \"$@\"; }\n"
+
+	// librdkafka reports an error for a missing topic, which ends kcat and many services.
+	prints(t, run(t, ".", "bash", "-ec", prelude+"curl $K/topics"), `"orders"`)
+	startBilling(t, b.Addr)
+	prints(t, run(t, ".", "bash", "-ec", prelude+screen[2]), `"value":"five"`)
+}
+
 // TestTestingInGo runs the page's Go code as the body of one test.
 func TestTestingInGo(t *testing.T) {
 	service, err := os.ReadFile("testing_test.go")
