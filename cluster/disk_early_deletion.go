@@ -114,11 +114,18 @@ func (n *Node) mayDeleteEarly(p *replica.Partition, l *storage.Log) bool {
 		usesDefaultRetention(n.latest.Load(), p.Name().Topic)
 }
 
-// rollForEarlyDeletion keeps the segments small that may be deleted early. A large one would take far more unexpired
-// records with it than the soft limit requires.
-func (n *Node) rollForEarlyDeletion(p *replica.Partition, now int64) {
-	if l := p.OpenedLog(); l.Err() == nil && n.mayDeleteEarly(p, l) {
-		p.RollEarly(l, now, earlyRollBytes(n.disk.limits.Soft))
+// rollForDeletion keeps the segments small that will be deleted within a disk budget. rollForBudget alone lets one
+// reach a fifth of the budget. That much could stay after it has expired, or be deleted early although it hasn't.
+func (n *Node) rollForDeletion(p *replica.Partition, now int64) {
+	l, limits := p.OpenedLog(), n.disk.limits
+	if !limits.HasBudget() || limits.InMemory || p.RemoteLog() != nil || l.Err() != nil {
+		return
+	}
+
+	cfg := l.Config()
+	expires := cfg.Delete && (cfg.RetentionMillis >= 0 || cfg.RetentionBytes >= 0)
+	if expires || n.mayDeleteEarly(p, l) {
+		p.RollEarly(l, now, earlyRollBytes(limits.Soft))
 	}
 }
 

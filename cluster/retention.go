@@ -69,7 +69,7 @@ func (n *Node) applyRetentionForSpace(ctx context.Context) bool {
 	jobs.SetLimit(urgentRetentionJobs)
 	n.eachOpen(ctx, func(p *replica.Partition) {
 		if !p.RetentionDue(now) {
-			n.rollForEarlyDeletion(p, now)
+			n.rollForDeletion(p, now)
 			return
 		}
 		l := p.OpenedLog()
@@ -90,7 +90,7 @@ func (n *Node) retain(p *replica.Partition, now int64) bool {
 	if segments > 0 {
 		n.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
 	}
-	n.rollForEarlyDeletion(p, now)
+	n.rollForDeletion(p, now)
 	return segments > 0
 }
 

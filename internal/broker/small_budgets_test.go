@@ -91,6 +91,20 @@ func TestSmallBudget_rejects_nothing_that_retention_or_compaction_can_make_space
 	}
 }
 
+func TestDiskBudget_rejects_nothing_if_the_unexpired_records_take_most_of_it(t *testing.T) {
+	testkit.SlowInRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := startCluster(t, localcluster.Spec{Brokers: 1,
+			Flags:    map[string][]string{"disk-budget": {fmt.Sprint(smallBudget)}, "data-dir": {t.TempDir()}},
+			Settings: map[string]string{"log.initial.task.delay.ms": "0", "log.retention.check.interval.ms": "250"}})
+		cl := smallBudgetClient(t, c)
+		configureOrders(t, cl, "retention.ms=12500") // 78 percent of the budget
+
+		written, err := produceAtRate(t, cl, 2*smallBudget, keysOf(1))
+		expect.RequireNoError(t, fmt.Sprintf("produce after %d bytes", written), err)
+	})
+}
+
 func TestSmallBudget_offset_commits_do_not_fill_it(t *testing.T) {
 	onSmallBudgets(t, nil, func(t *testing.T, _ *localcluster.Cluster, cl *kgo.Client) {
 		const partitions, groups = 8, 3
