@@ -49,59 +49,54 @@ func (e Error) isUnknownTopic() bool {
 
 // Response collects the errors of one response. An error counts once for each topic, however many partitions have it.
 type Response struct {
-	// partitions has the errors, with Partition set to -1, and the highest partition of each.
-	partitions map[Error]int32
-	order      []Error
-	unlisted   int
+	// errors differ in more than Partition, which is the highest one that has the error.
+	errors   []Error
+	unlisted int
 }
 
 // Add adds an error.
 func (r *Response) Add(e Error) {
-	partition := e.Partition
-	e.Partition = -1
 	if e.Topic != "" {
 		e.TopicID = [16]byte{}
 	}
+	for i, known := range slices.Backward(r.errors) { // the rows of a topic are adjacent
+		known.Partition = e.Partition
+		if known == e {
+			r.errors[i].Partition = max(r.errors[i].Partition, e.Partition)
+			return
+		}
+	}
 
-	highest, known := r.partitions[e]
 	switch {
-	case known:
-		r.partitions[e] = max(highest, partition)
-	case len(r.order) == maxResponseErrors:
-		if !e.isUnknownTopic() { // such a topic may exist by the time of the report
-			r.unlisted++
-		}
-	default:
-		if r.partitions == nil {
-			r.partitions = map[Error]int32{}
-		}
-		r.partitions[e] = partition
-		r.order = append(r.order, e)
+	case len(r.errors) < maxResponseErrors:
+		r.errors = append(r.errors, e)
+	case !e.isUnknownTopic(): // such a topic may exist by the time of the report
+		r.unlisted++
 	}
 }
 
 // NoteErrors counts the errors of a response. It doesn't retain their text.
 func (l *List) NoteErrors(r Response) {
-	for i := range r.order {
-		e := &r.order[i]
-		if e.isUnknownTopic() {
-			e.Partition = r.partitions[*e]
-		}
-		for _, text := range []*string{&e.ClientID, &e.Group, &e.Topic, &e.TransactionalID} {
-			*text = logger.Untrusted(*text)
-		}
-	}
-
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.errors.Unlisted += r.unlisted
-	for _, e := range r.order {
-		if e.isUnknownTopic() {
-			l.unknownTopics.add(e, 1)
-		} else {
-			l.errors.add(e, 1)
+	for _, e := range r.errors {
+		counts := &l.unknownTopics
+		if !e.isUnknownTopic() {
+			counts, e.Partition = &l.errors, -1
+		}
+		if !counts.repeat(e, 1) { // a client that retries needs no copy of its text
+			counts.add(e.withOwnText(), 1)
 		}
 	}
+}
+
+// withOwnText returns the error with truncated copies of the client's text.
+func (e Error) withOwnText() Error {
+	for _, text := range []*string{&e.ClientID, &e.Group, &e.Topic, &e.TransactionalID} {
+		*text = logger.Untrusted(*text)
+	}
+	return e
 }
 
 // Topics looks up a cluster's topics.

@@ -69,10 +69,18 @@ type table[T comparable] struct {
 	index map[T]int // into Entries
 }
 
+// repeat counts n more occurrences of an incident, and reports false if the table doesn't have it.
+func (t *table[T]) repeat(incident T, n int) bool {
+	i, known := t.index[incident]
+	if known {
+		t.Entries[i].Count += n
+	}
+	return known
+}
+
 // add counts n occurrences of an incident.
 func (t *table[T]) add(incident T, n int) {
-	if i, known := t.index[incident]; known {
-		t.Entries[i].Count += n
+	if t.repeat(incident, n) {
 		return
 	}
 	if len(t.Entries) == maxEntries {

@@ -63,6 +63,14 @@ func TestList_counts_a_response_once_for_each_topic_by_name_or_ID(t *testing.T) 
 	})
 }
 
+func TestList_counts_a_repeated_error_with_one_allocation(t *testing.T) {
+	var l List
+	e := Error{ClientID: "shop", Code: kerr.MessageTooLarge.Code, Topic: "orders"}
+	if n := testing.AllocsPerRun(10, func() { respond(&l, e, e) }); n > 1 {
+		t.Errorf("allocations: got %v, want at most 1", n)
+	}
+}
+
 func TestList_omits_the_unknown_topics_and_partitions_that_exist_by_now(t *testing.T) {
 	var l List
 	unknown := kerr.UnknownTopicOrPartition.Code
