@@ -195,7 +195,8 @@ func TestRunWithZooKeeper_waits_for_ZooKeeper_if_production_brokers_expect_a_clu
 		testkit.Await(t, 2*time.Minute, "a decision of "+v.address, func() bool {
 			return strings.Contains(v.output.String(), "ZooKeeper is unavailable")
 		})
-		for _, text := range []string{"waiting to start", "offsets.topic.replication.factor=2", "--join", "no such host"} {
+		for _, text := range []string{"waiting to start", "offsets.topic.replication.factor=2", "--join",
+			"--bootstrap-expect", "no such host"} {
 			if !strings.Contains(v.output.String(), text) {
 				t.Fatalf("the log of %s doesn't say %q", v.address, text)
 			}

@@ -61,8 +61,8 @@ func (b *builder) zooKeeper(c *Config) (*ZooKeeper, error) {
 	z.NeedsKey = c.Profile == ProfileProduction && !b.hasKey() && !b.insecureCluster()
 	if _, replicas := b.askedReplicas(); c.Profile == ProfileProduction && replicas > 1 {
 		z.NeedsCluster = fmt.Sprintf("%s=%d needs a cluster, but this broker can't find the others, because ZooKeeper is "+
-			"unavailable. Start ZooKeeper, or name the brokers with --%s, or set that factor to 1 for a single broker",
-			offsetsReplicas, replicas, ownJoin)
+			"unavailable. Start ZooKeeper, or name the brokers with %s, or set that factor to 1 for a single broker",
+			offsetsReplicas, replicas, joinFlags)
 	}
 
 	listener := c.Listeners[0]
@@ -101,6 +101,9 @@ func gossipPortOf(l Listener) string {
 
 const noZooKeeperTLS = "TLS to ZooKeeper is not supported"
 
+// joinFlags replace ZooKeeper. With --join alone, brokers without data would all wait for an existing cluster.
+const joinFlags = "--" + ownJoin + " (and --" + ownBootstrapExpect + " for a new cluster)"
+
 // askedReplicas returns the replication factor that is set for the offsets topic, or 0. A factor above 1 shows that
 // the user expects several brokers.
 func (b *builder) askedReplicas() (_ Setting, replicas int) {
@@ -117,7 +120,7 @@ func (b *builder) checkStandalone(whyNoZooKeeper string) error {
 		return nil
 	}
 	return propertyProblem(s)("%d replicas need a cluster, but this broker can't find the others, because %s. Name the "+
-		"brokers with --%s, or set this to 1 for a single broker", replicas, noZooKeeperTLS, ownJoin)
+		"brokers with %s, or set this to 1 for a single broker", replicas, noZooKeeperTLS, joinFlags)
 }
 
 // whyNoZooKeeper returns why zookeeper.connect has no effect, or "".

@@ -36,7 +36,7 @@ func TestZooKeeper_with_TLS_does_not_split_a_cluster(t *testing.T) {
 	const replicas = "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR="
 	err := mustLoad(t, variables(connect, tls, replicas+"2")).StartRefusal
 	for _, part := range []string{"offsets.topic.replication.factor", "TLS to ZooKeeper", "--join",
-		"1 for a single broker"} {
+		"--bootstrap-expect", "1 for a single broker"} {
 		expect.ErrorContains(t, "two replicas", err, part)
 	}
 
