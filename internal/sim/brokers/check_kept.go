@@ -46,13 +46,25 @@ func (l *life) watchCommitted(p *replica.Partition) (check func()) {
 	if r == nil || r.p != p || !l.hasAllCommitted(r) {
 		return func() {}
 	}
-	end := w.committedEnd[r.key]
+	end, kept := w.committedEnd[r.key], l.mustKeepBelow(r)
 	return func() {
-		if l.isSound(r) && r.p.LogEndOffset() < end {
+		if l.isSound(r) && r.p.LogEndOffset() < kept {
 			w.Broken("Kept", "node %d had all of %v up to the committed end %d, and now ends at %d", l.n.id, r.tp, end,
 				r.p.LogEndOffset())
 		}
 	}
+}
+
+// mustKeepBelow returns how much of its log a follower with all committed records must keep. An election that overrules
+// a damaged broker costs no record, but counts as unclean. A compacted follower that is longer than the winner then
+// can't tell whether its last records have superseded earlier ones, so it fetches again from its first gap.
+func (l *life) mustKeepBelow(r *hostedReplica) int64 {
+	end, log := l.w.committedEnd[r.key], r.log()
+	isOverruled := l.w.stats.Damages > 0 && l.img.UncleanEpoch(r.p.TopicID(), r.tp.Partition) > log.LatestEpoch()
+	if isOverruled && log.LogEndOffset() > end && l.n.supersededUpTo[r.tp] > 0 {
+		return log.FirstCompacted(end)
+	}
+	return end
 }
 
 // watchElectable is called before a follower applies a response. The returned function checks that it has removed no

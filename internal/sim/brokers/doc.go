@@ -91,7 +91,8 @@
 //   - The undamaged members of the ISR, the ELR and the last known ELR reach the committed end, if their current
 //     process is registered. An unclean election resets that end.
 //   - An undamaged replica that has all committed records keeps them. The undamaged winner of an unclean election keeps
-//     what was below its high watermark.
+//     what was below its high watermark. If an election overrules a damaged broker, a compacted follower that is longer
+//     than the winner may fetch them again from its first gap.
 //   - An unclean election was allowed, and passes over no running member of the ISR or the ELR. Nor does it pass over a
 //     running replica that has the winner's records and more committed ones, unless that has yet to report its log.
 //   - A follower removes no record below its high watermark while it can be elected.

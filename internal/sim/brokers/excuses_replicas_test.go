@@ -260,6 +260,38 @@ func TestExcuse_a_high_watermark_falls_only_across_what_compaction_has_removed(t
 	expect.Equal(t, "the same once a marker may be removed", k.maySeemToMissMarker(s.replica, end), true)
 }
 
+func TestExcuse_mustKeepBelow_only_from_the_first_gap_of_a_longer_log_after_an_election_with_damage(t *testing.T) {
+	s := newScene(t)
+	log, before := s.replica.log(), s.follows.img
+	gap := log.LogEndOffset()
+	for _, offset := range []int64{gap + 1, gap + 2} {
+		b := batch.NewBuilder().SetBaseOffset(offset).SetLeaderEpoch(log.LatestEpoch())
+		b.Append(s.follows.n.wall(), nil, nil)
+		testkit.Must(log.AppendAsFollower(s.follows.n.wall(), b.Build()))
+	}
+	elected := s.changed(s.changed(before, func(p *metadata.PartitionInfo) { p.Leader, p.ISR = -1, nil }),
+		func(p *metadata.PartitionInfo) {
+			p.Leader, p.ISR, p.Recovering = s.leads.n.id, []int32{s.leads.n.id}, true
+			p.LeaderEpoch++
+		})
+
+	for name, c := range map[string]struct {
+		change func()
+		want   int64
+	}{
+		"all conditions":         {func() {}, gap},
+		"no unclean election":    {func() { s.follows.img = before }, gap + 2},
+		"no damage":              {func() { s.stats.Damages = 0 }, gap + 2},
+		"no compaction":          {func() { s.follows.n.supersededUpTo[s.tp] = 0 }, gap + 2},
+		"only committed records": {func() { s.committedEnd[s.tp]++ }, gap + 3},
+	} {
+		s.follows.img, s.stats.Damages, s.committedEnd[s.tp] = elected, 1, gap+2
+		s.follows.n.supersededUpTo[s.tp] = gap + 2
+		c.change()
+		expect.Equal(t, "what must be kept with "+name, s.follows.mustKeepBelow(s.replica), c.want)
+	}
+}
+
 func TestExcuse_checkRestartedCopy_only_after_a_storage_fault(t *testing.T) {
 	s := newScene(t)
 	check := func() {

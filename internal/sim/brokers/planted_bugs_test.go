@@ -81,6 +81,12 @@ func plantedBugs() []plantedBug {
 			needs: func(c Config) bool { return c.damagesStorage() && !c.Compaction }, shows: []string{"Kept"},
 		},
 		{
+			name: "a compacted follower goes back to its first gap after any election",
+			file: "cluster/replica/partition_truncation.go", anchor: "p.guard.cutByUncleanElection(s, l, to)",
+			planted: "ANCHOR || PLANTED",
+			needs:   func(c Config) bool { return c.damagesStorage() && c.Compaction }, shows: []string{"Kept"},
+		},
+		{
 			name: "the scrubber repairs from no other replica",
 			file: "cluster/scrub/repair.go", anchor: "err := attempt.Run(ctx)",
 			planted: `if PLANTED {
