@@ -78,14 +78,18 @@ func (f *fixture) awaitMetadata(ctx context.Context) error {
 func (f *fixture) checkVotersSettled(ctx context.Context) error {
 	img := f.image()
 	var registered []int32
+	pinned := 0 // a tool that removes a voter pins the others, even if their number is even
 	for _, b := range img.Brokers() {
 		registered = append(registered, b.ID)
+		if img.VoterPin(b.ID) == metadata.VoterAdded {
+			pinned++
+		}
 	}
 	voters, err := f.voters(ctx)
 	if err != nil {
 		return err
 	}
-	if wanted := quorum.WantedVotersOf(img, registered); len(voters) != wanted {
+	if wanted := max(pinned, quorum.WantedVotersOf(img, registered)); len(voters) != wanted {
 		return fmt.Errorf("the quorum has %d voters, and is to have %d", len(voters), wanted)
 	}
 	return nil
