@@ -32,6 +32,8 @@ func TestBrokers(t *testing.T) {
 	total.MetadataDelays, total.DroppedRecords, total.Forfeits, total.RecordDeletions = n, n, n, n
 	total.ExpiredProducers, total.CleanerPauses, total.AbortedCleanings, total.BrokenMinorities = n, n, n, n
 	total.StaleTransactions, total.Blackouts, total.Resignations, total.Conflicts = n, n, n, n
+	total.MirrorChecks, total.MirrorCopies, total.InterruptedCopies, total.SourceRollbacks = n, n, n, n
+	total.Promotions = n
 	seeds.Often(t, total, n, 10)
 }
 
