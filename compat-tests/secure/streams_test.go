@@ -20,7 +20,7 @@ func TestPage_ACLs_let_a_Streams_application_run_and_purge_its_repartition_topic
 	for _, protocol := range []string{"classic", "streams"} {
 		t.Run(protocol, func(t *testing.T) {
 			p.start(t, func() []string {
-				testkit.WriteFile(t, p.file("server.properties"), p.block(t, "super.users"))
+				testkit.WriteFile(t, p.file("server.properties"), p.block(t, "ssl.keystore.type"))
 				return []string{"--config", p.file("server.properties"), "--data-dir", "memory:"}
 			})
 			p.run(t, "--transactional-id word-count-")
