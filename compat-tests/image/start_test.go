@@ -130,6 +130,20 @@ func TestDaemon(t *testing.T) {
 	start(t, nil, strings.Fields(line)...).awaitReady().sh(write)
 }
 
+// TestShellWaitsForNoLaterProcess runs a health check that begins while the container stops, and never ends.
+func TestShellWaitsForNoLaterProcess(t *testing.T) {
+	await := func(file string) string { return "until [ -e /tmp/" + file + " ]; do sleep 0.1; done" }
+	c := start(t, nil, "sh", "-c", "trap 'touch /tmp/stopping; "+await("checking")+"; echo stopped; exit' TERM; "+
+		"touch /tmp/started; sleep 86400 & wait")
+	c.sh(await("started"))
+	docker(t, "kill", "--signal", "TERM", c.id)
+	_, _ = command(t, "docker", "exec", c.id, "sh", "-c", await("stopping")) // the signal may end it
+
+	docker(t, "exec", "--detach", c.id, "sh", "-c", "touch /tmp/checking; sleep 86400")
+	testkit.Await(t, patience, "the container's end", func() bool { return c.state("Running") == "false" })
+	contains(t, c.log(), "stopped")
+}
+
 // TestShell runs lines that end at once.
 func TestShell(t *testing.T) {
 	for _, shell := range []string{"sh", "bash", "/bin/sh", "/bin/bash"} {
