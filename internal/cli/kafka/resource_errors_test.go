@@ -17,6 +17,7 @@ func TestTopics_describes_all_of_many_topics(t *testing.T) {
 	const topics = 12_000
 	b := kbrokertest.Start(t)
 	admin := kadm.NewClient(testkit.ClientOf(t, b.Addr()))
+	admin.SetTimeoutMillis(300_000) // after a timeout, the client would create the same topics again
 	var all []string
 	for len(all) < topics {
 		var names []string
