@@ -299,6 +299,7 @@ func TestDiskBudget_above_the_budget_only_the_records_of_clients_are_rejected(t 
 
 		end := p.LogEndOffset()
 		fs := n.fs.(*vfs.Mem)
+		synctest.Wait() // the monitor has finished the check that the rejection requested, and pauses
 		before := fs.Ops()
 		expect.RequireErrorIs(t, "second append beyond the budget", fillTopic(t, p, 1, time.Now()), storage.ErrNoSpace)
 		expect.RequireEqual(t, "log end offset after the rejected append", p.LogEndOffset(), end)
