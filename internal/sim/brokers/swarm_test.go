@@ -69,7 +69,7 @@ func TestSwarm_finds_an_unclean_winner_that_erases_its_log(t *testing.T) {
 // A follower returns with an uncommitted tail, and its leader has copied those offsets after they were compacted.
 func TestSwarm_finds_a_divergence_that_compaction_has_hidden(t *testing.T) {
 	broken := Config{Swarm: true, Faulty: Faulty{IgnoreUnconfirmed: true}}
-	broken.simulation().Finds(t, Config{Swarm: true}.simulation(), 106, "One value")
+	broken.simulation().Finds(t, Config{Swarm: true}.simulation(), 79, "One value")
 }
 
 // All nodes lose power, and a preferred election comes before the first leader has asked about a lost marker.
