@@ -56,7 +56,8 @@ each() { # WHAT DIRECT COMMAND ARGS...: the same load on each in turn; DIRECT is
       kbroker) target=(-brokers "127.0.0.1:$port" -pid "$ours") ;;
       kafka) target=(-brokers "127.0.0.1:$((port + 3))" -pid "$kafka") ;;
     esac
-    [ "$name" != kafka ] || bench/warm_up.sh "$kafka" "$work/kperf" "$cmd" -tls "${target[@]}" "$@"
+    # Only the first round warms up, so that the figures which a round compares are seconds apart.
+    [ "$round" != 1 ] || bench/warm_up.sh "${target[3]}" "$work/kperf" "$cmd" -tls "${target[@]}" "$@"
     [ "$cmd" != produce ] || bench/warm_memory.sh "$work" 700
     measure "$name" "$what" "$cmd" -tls "${target[@]}" "$@"
   done
@@ -67,7 +68,7 @@ if [[ backlog =~ ${KPERF_ONLY:-.} ]]; then
   done
 fi
 order=(floor kbroker)
-for _ in $(seq "${KPERF_ROUNDS:-3}"); do
+for round in $(seq "${KPERF_ROUNDS:-3}"); do
   each "produce 10 KB" -direct produce -topic p10 -batch 100 -records 2000000
   each "produce 100 KB" -direct produce -topic p100 -batch 1000 -records 5000000
   each "hot fetch" -direct=4 fetch -topic p10 -requests 500
