@@ -14,6 +14,10 @@ import (
 // linesFormat is the default input format, and inputBuffer the size of the buffer for delimited input.
 const linesFormat, inputBuffer = `%v\n`, 64 << 10
 
+// textBlockBytes is the size of the allocations that short keys and values share. It is small, because each record that
+// waits for an offline partition keeps its block in memory.
+const textBlockBytes = 1 << 10
+
 // recordReader returns a function that adds the next record of the input to its argument.
 func recordReader(in io.Reader, format string) (func(*kgo.Record) error, error) {
 	if strings.HasSuffix(format, `\n`) {
@@ -55,6 +59,7 @@ func delimitedFields(format string) (fields []delimitedField) {
 type delimitedReader struct {
 	in     *bufio.Reader
 	fields []delimitedField
+	block  []byte // the unused part of a shared allocation
 }
 
 func (d *delimitedReader) read(r *kgo.Record) error {
@@ -84,14 +89,29 @@ func (d *delimitedReader) read(r *kgo.Record) error {
 
 // readUntil returns a copy of the text before the next delimiter, or before an error.
 func (d *delimitedReader) readUntil(delimiter []byte) (text []byte, err error) {
-	for !bytes.HasSuffix(text, delimiter) {
+	for {
 		part, err := d.in.ReadSlice(delimiter[len(delimiter)-1])
+		if text == nil && len(part) <= textBlockBytes/4 {
+			text = d.reserve(len(part))
+		}
 		text = append(text, part...)
+		if err == nil && (len(delimiter) == 1 || bytes.HasSuffix(text, delimiter)) {
+			return text[:len(text)-len(delimiter)], nil
+		}
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
 			return text, err
 		}
 	}
-	return text[:len(text)-len(delimiter)], nil
+}
+
+// reserve returns an empty slice with a capacity of n bytes, which must fit in a block.
+func (d *delimitedReader) reserve(n int) []byte {
+	if n > len(d.block) {
+		d.block = make([]byte, textBlockBytes)
+	}
+	room := d.block[:0:n]
+	d.block = d.block[n:]
+	return room
 }
 
 // wholeLines is a reader that appends a newline if the input doesn't end with one.

@@ -36,9 +36,11 @@ func readAll(read func(*kgo.Record) error) (all []readResult) {
 
 func FuzzRecordReader(f *testing.F) {
 	long := strings.Repeat("x", inputBuffer-1)
+	severalBlocks := strings.Repeat("t k:1::v\r1\tx\r\n", textBlockBytes/4)
 	for _, format := range []string{linesFormat, `%k\t%v\n`, `%t %k::%v\r\n`, `%v;%k\x00`, `%k}%v\\n`, `%kü%v;`} {
 		for _, input := range []string{"", "\n", "a\tb\nc\td\te", "\tv\nk\t\n", "no key\nk\tv\n", "k\tv\nrest", "k\t",
-			"t a:b:::c\rd\r\n k::\r\n", "v;k\x00;\x00v;", `k}v\n`, "köüv;", " " + long[1:] + "::" + long + long + "\r\n"} {
+			"t a:b:::c\rd\r\n k::\r\n", "v;k\x00;\x00v;", `k}v\n`, "köüv;", " " + long[1:] + "::" + long + long + "\r\n",
+			severalBlocks} {
 			f.Add(format, input)
 		}
 	}
