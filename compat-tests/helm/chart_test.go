@@ -239,6 +239,7 @@ func TestChart_tells_its_brokers_whether_HTTP_is_encrypted(t *testing.T) {
 		"env[0].name=KBROKER_LISTEN,env[0].value=SASL_SSL://:9092": {"false"},
 		"env[0].name=KBROKER_HTTP_TLS,env[0].value=on":             {"on"},
 		"env[0].name=KBROKER_TLS,env[0].value=on":                  nil, // false would open HTTP in clear
+		"env[0].name=KBROKER_TLS,env[0].value=off":                 {"false"},
 	} {
 		var got []string
 		for _, variable := range render(t, "--set", values).pod.Containers[0].Env {

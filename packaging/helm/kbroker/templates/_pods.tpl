@@ -60,7 +60,8 @@ securityContext:
 {{/* Not empty if env sets one of kbroker's own TLS flags. Whether HTTP may be in clear is then left to env too. */}}
 {{- define "kbroker.envHasTLSFlag" -}}
 {{- range .Values.env }}
-{{- if has .name (list "KBROKER_HTTP_TLS" "KBROKER_TLS" "KBROKER_TLS_CERT") }}true{{ end }}
+{{- $off := has (.value | toString | trim | lower) (list "false" "off" "no" "0" "n" "f") }}
+{{- if or (has .name (list "KBROKER_HTTP_TLS" "KBROKER_TLS_CERT")) (and (eq .name "KBROKER_TLS") (not $off)) }}true{{ end }}
 {{- end }}
 {{- end }}
 
