@@ -373,8 +373,9 @@ func (l *link) awaitPromoted(ctx context.Context, a Promote, p metadata.Promotio
 	if l.Node.AwaitImage(ctx, func(*metadata.Image) bool {
 		return len(l.requestedTopics(a, metadata.Promoting, metadata.Sealed)) == 0
 	}) != nil {
-		return errors.New("timed out waiting for the promotion, which is still in progress. Check that all partitions have " +
-			"a leader and that the controller is available")
+		return errors.New("timed out waiting for the promotion, which is still in progress. Check that the controller is " +
+			"available, and that all partitions have a leader and running followers: 'kbroker status' names the brokers that " +
+			"are down. If one is gone for good, reassign its partitions")
 	}
 	img := l.Node.Image()
 	for _, topic := range topics {

@@ -132,7 +132,7 @@ func rejectAnonymous(HTTPAPI) RemoteAccess {
 	const flag = "--" + ownUser
 	return RemoteAccess{Flag: flag, Rejection: onlyLoopback + "because Kafka clients must authenticate, but HTTP has no " +
 		"users. Start the broker with " + flag + " or --" + ownUserFile + ", which also makes the schema registry ask " +
-		"for a login"}
+		"for a login, and turns on SASL for each --listen address without a NAME:// prefix"}
 }
 
 // remoteAccess applies remoteRules to each API.
