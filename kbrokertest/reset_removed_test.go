@@ -27,6 +27,13 @@ var endings = map[string]func(*testing.T, *kbrokertest.Cluster){
 		c.DeleteGroup(t, "billing")
 	},
 	"kill": func(_ *testing.T, c *kbrokertest.Cluster) { c.Kill(1) },
+	// As librdkafka after it has lost any connection, the member has none on which the broker has seen its heartbeat.
+	"closed connections": func(t *testing.T, c *kbrokertest.Cluster) {
+		for _, api := range []string{"Heartbeat", "JoinGroup", "ConsumerGroupHeartbeat"} {
+			c.Fail(t, kbrokertest.Fault{API: api, Close: kbrokertest.Before, Times: kbrokertest.Always})
+		}
+		time.Sleep(5 * time.Second)
+	},
 	"advance and kill": func(t *testing.T, c *kbrokertest.Cluster) {
 		c.Clock().Advance(t, time.Hour)
 		c.Kill(1)

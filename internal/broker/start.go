@@ -87,7 +87,7 @@ func newBroker(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 			Logger:   loggers.Logger("httpapi"),
 		})
 	}
-	b.control.OnBrokerDisconnected(options.History.BrokerDisconnected)
+	b.control.OnDisconnected(options.History)
 	return b
 }
 

@@ -57,12 +57,25 @@ func (b Comeback) check() error {
 func (c *Control) BrokerDisconnected() {
 	c.disconnected.Store(true)
 	if notify := c.onDisconnected.Load(); notify != nil {
-		(*notify)()
+		(*notify).BrokerDisconnected()
 	}
 }
 
-// OnBrokerDisconnected sets a function that BrokerDisconnected calls. It replaces any previous one.
-func (c *Control) OnBrokerDisconnected(notify func()) { c.onDisconnected.Store(&notify) }
+// clientDisconnected is called before a fault ends a connection of a client with this ID.
+func (c *Control) clientDisconnected(clientID string) {
+	if notify := c.onDisconnected.Load(); notify != nil {
+		(*notify).ClientDisconnected(clientID)
+	}
+}
+
+// Disconnections is told before running clients lose connections through a test's action.
+type Disconnections interface {
+	BrokerDisconnected()
+	ClientDisconnected(clientID string)
+}
+
+// OnDisconnected sets the receiver of these events. It replaces any previous one.
+func (c *Control) OnDisconnected(notify Disconnections) { c.onDisconnected.Store(&notify) }
 
 // expectedMembers returns how many members are expected to rejoin each group after a reset. The first map has the
 // groups that b selects, and the second has all other share groups. Members whose clients are no longer connected are

@@ -95,7 +95,7 @@ type Control struct {
 	keyless atomic.Uint32
 	// disconnected is set if a broker's connections have been closed since the last reset.
 	disconnected   atomic.Bool
-	onDisconnected atomic.Pointer[func()]
+	onDisconnected atomic.Pointer[Disconnections]
 	expired        expiredProducers
 }
 
@@ -114,6 +114,7 @@ func New(cfg Config) *Control {
 	c.scenarios = scenarios.New(clusterAccess{c}, c.events.wakeAll)
 	c.warnings = warnings.New(clusterAccess{c})
 	cfg.Faults.BeforeError = c.applyImpliedState
+	cfg.Faults.BeforeClose = c.clientDisconnected
 	return c
 }
 

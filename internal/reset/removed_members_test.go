@@ -37,15 +37,19 @@ func TestRemovedMembers(t *testing.T) {
 			rm.contacted(own, memberKey{group: "billing"}, "app", at(2))
 		}, 4, false, false},
 		"while a killed broker has disconnected it": {func(rm *removedMembers, own *connection) {
-			rm.sever()
+			rm.sever(everyClient)
 			own.closed.Store(true)
 		}, 2, true, true},
+		"not if it closes after a fault has disconnected another client": {func(rm *removedMembers, own *connection) {
+			rm.sever(func(clientID string) bool { return clientID == "other" })
+			own.closed.Store(true)
+		}, 2, false, false},
 		"not if it was gone before a broker was killed": {func(rm *removedMembers, own *connection) {
 			own.closed.Store(true)
-			rm.sever()
+			rm.sever(everyClient)
 		}, 2, false, false},
 		"not after it has left": {func(rm *removedMembers, _ *connection) {
-			rm.sever()
+			rm.sever(everyClient)
 			rm.leaves(memberKey{group: "billing"}, "app", at(1))
 		}, 2, false, false},
 		"not after it has fetched its offsets": {func(rm *removedMembers, own *connection) {

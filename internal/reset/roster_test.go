@@ -11,7 +11,7 @@ import (
 func TestRoster_hands_over_the_members_that_may_still_be_fetching(t *testing.T) {
 	key := memberKey{group: "billing", id: "m"}
 	isNew := func(*connection) bool { return false }
-	kill := func(r *roster, c *connection) { r.sever(isNew); r.closed(c, key) }
+	kill := func(r *roster, c *connection) { r.sever(everyClient, isNew); r.closed(c, key) }
 	reconnect := func(r *roster) *connection {
 		c := new(connection)
 		r.active(c, key, "app", groups.Classic)
@@ -32,7 +32,7 @@ func TestRoster_hands_over_the_members_that_may_still_be_fetching(t *testing.T) 
 		"a kill hits a recent member":  {kill, "gone"},
 		"a kill hits a long-lived one": {func(r *roster, c *connection) { r.beginEra(); kill(r, c) }, "severed"},
 		"a kill hits an old connection": {func(r *roster, c *connection) {
-			r.sever(func(*connection) bool { return true })
+			r.sever(everyClient, func(*connection) bool { return true })
 			r.closed(c, key)
 		}, "severed"},
 		"two kills hit it": {func(r *roster, c *connection) { r.beginEra(); kill(r, c); kill(r, reconnect(r)) }, "severed"},
@@ -57,7 +57,7 @@ func TestRoster_hands_over_the_members_that_may_still_be_fetching(t *testing.T) 
 		}, "gone"},
 		"a slow reset keeps it, and it closes": {func(r *roster, c *connection) {
 			r.beginEra()
-			r.sever(isNew)
+			r.sever(everyClient, isNew)
 			r.handOver(map[memberKey]bool{key: true})
 			r.closed(c, key)
 		}, "gone"},

@@ -74,6 +74,9 @@ func (l *List) interceptor(id int32, broker func() Broker) wire.Interceptor {
 		if c.code != 0 && !q.fromBroker && l.BeforeError != nil {
 			l.BeforeError(r.Body, c.code)
 		}
+		if endsConnection := c.Close != "" || c.NoAnswer; endsConnection && !q.fromBroker && l.BeforeClose != nil {
+			l.BeforeClose(r.ClientID)
+		}
 		c.apply(q, r, handle)
 	}
 }
