@@ -117,6 +117,16 @@ func TestReset_withholds_nothing_for_a_member_that_is_gone(t *testing.T) {
 			cl.LeaveGroup()
 			c.Kill(1)
 		},
+		"it has ended unnoticed, after a fault on a producer": func(t *testing.T, c *kbrokertest.Cluster, cl *kgo.Client) {
+			c.Snapshot(t)
+			c.Fail(t, kbrokertest.Fault{API: "Produce", Close: kbrokertest.After})
+			producer := testkit.ClientOf(t, c.Addr(1), kgo.Dialer(c.Dial))
+			testkit.Check(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+			for _, api := range []string{"LeaveGroup", "ConsumerGroupHeartbeat"} {
+				c.Fail(t, kbrokertest.Fault{API: api, Error: "GROUP_AUTHORIZATION_FAILED", Times: kbrokertest.Always})
+			}
+			cl.Close()
+		},
 		"it belonged to the test, and has closed after a kill": func(_ *testing.T, c *kbrokertest.Cluster, cl *kgo.Client) {
 			c.Kill(1)
 			cl.Close()

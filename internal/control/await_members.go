@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/groupcoord/modern"
@@ -61,17 +63,21 @@ func (c *Control) BrokerDisconnected() {
 	}
 }
 
-// clientDisconnected is called before a fault ends a connection of a client with this ID.
-func (c *Control) clientDisconnected(clientID string) {
-	if notify := c.onDisconnected.Load(); notify != nil {
-		(*notify).ClientDisconnected(clientID)
+// consumerAPIs are the requests that show a running consumer. Its client ID is often that of a producer too.
+var consumerAPIs = []kmsg.Key{kmsg.Fetch, kmsg.ListOffsets, kmsg.OffsetForLeaderEpoch, kmsg.OffsetCommit,
+	kmsg.OffsetFetch, kmsg.Heartbeat, kmsg.ConsumerGroupHeartbeat, kmsg.StreamsGroupHeartbeat}
+
+// closesConnection is called before a fault closes the connection of a request.
+func (c *Control) closesConnection(api kmsg.Key, clientID string) {
+	if notify := c.onDisconnected.Load(); notify != nil && slices.Contains(consumerAPIs, api) {
+		(*notify).ConsumerDisconnected(clientID)
 	}
 }
 
 // Disconnections is told before running clients lose connections through a test's action.
 type Disconnections interface {
 	BrokerDisconnected()
-	ClientDisconnected(clientID string)
+	ConsumerDisconnected(clientID string)
 }
 
 // OnDisconnected sets the receiver of these events. It replaces any previous one.

@@ -114,7 +114,7 @@ func New(cfg Config) *Control {
 	c.scenarios = scenarios.New(clusterAccess{c}, c.events.wakeAll)
 	c.warnings = warnings.New(clusterAccess{c})
 	cfg.Faults.BeforeError = c.applyImpliedState
-	cfg.Faults.BeforeClose = c.clientDisconnected
+	cfg.Faults.BeforeClose = c.closesConnection
 	return c
 }
 

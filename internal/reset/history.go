@@ -61,23 +61,16 @@ func (h *History) Track(next func(*wire.Request)) func(*wire.Request) {
 
 // BrokerDisconnected is called before a broker closes its client connections, because it stops or is cut off. It is
 // also called when a reset takes so long that clients may close them.
-func (h *History) BrokerDisconnected() { h.sever(everyClient) }
-
-// ClientDisconnected is called before a fault ends one connection of a client. librdkafka may then replace all its
-// connections, and no new one is known to be a member's until its next heartbeat.
-func (h *History) ClientDisconnected(clientID string) {
-	h.sever(func(id string) bool { return id == clientID })
+func (h *History) BrokerDisconnected() {
+	h.conns.roster.sever(h.conns.isOld)
+	h.removed.sever(everyClient)
 }
 
-// clientFilter selects clients by their ID.
-type clientFilter func(clientID string) bool
-
-func everyClient(string) bool { return true }
-
-// sever notes that the members of some clients are expected to open new connections.
-func (h *History) sever(affects clientFilter) {
-	h.conns.roster.sever(affects, h.conns.isOld)
-	h.removed.sever(affects)
+// ConsumerDisconnected is called before a fault closes one connection of a consumer. librdkafka may then replace all
+// its connections, and no new one is known to be a member's until its next heartbeat.
+func (h *History) ConsumerDisconnected(clientID string) {
+	h.conns.roster.interrupt(clientID, h.conns.isOld)
+	h.removed.sever(func(id string) bool { return id == clientID })
 }
 
 // Watch records the members and producers of a coordinator shard whenever the shard is unloaded.

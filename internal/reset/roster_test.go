@@ -11,11 +11,21 @@ import (
 func TestRoster_hands_over_the_members_that_may_still_be_fetching(t *testing.T) {
 	key := memberKey{group: "billing", id: "m"}
 	isNew := func(*connection) bool { return false }
-	kill := func(r *roster, c *connection) { r.sever(everyClient, isNew); r.closed(c, key) }
+	kill := func(r *roster, c *connection) { r.sever(isNew); r.closed(c, key) }
 	reconnect := func(r *roster) *connection {
 		c := new(connection)
 		r.active(c, key, "app", groups.Classic)
 		return c
+	}
+	// fault hits a client ID. The member then sends some heartbeats, and closes its connection.
+	fault := func(clientID string, longLived bool, heartbeats int) func(*roster, *connection) {
+		return func(r *roster, c *connection) {
+			r.interrupt(clientID, func(*connection) bool { return longLived })
+			for range heartbeats {
+				r.active(c, key, "app", groups.Classic)
+			}
+			r.closed(c, key)
+		}
 	}
 	for name, c := range map[string]struct {
 		then func(*roster, *connection)
@@ -32,7 +42,7 @@ func TestRoster_hands_over_the_members_that_may_still_be_fetching(t *testing.T) 
 		"a kill hits a recent member":  {kill, "gone"},
 		"a kill hits a long-lived one": {func(r *roster, c *connection) { r.beginEra(); kill(r, c) }, "severed"},
 		"a kill hits an old connection": {func(r *roster, c *connection) {
-			r.sever(everyClient, func(*connection) bool { return true })
+			r.sever(func(*connection) bool { return true })
 			r.closed(c, key)
 		}, "severed"},
 		"two kills hit it": {func(r *roster, c *connection) { r.beginEra(); kill(r, c); kill(r, reconnect(r)) }, "severed"},
@@ -57,12 +67,16 @@ func TestRoster_hands_over_the_members_that_may_still_be_fetching(t *testing.T) 
 		}, "gone"},
 		"a slow reset keeps it, and it closes": {func(r *roster, c *connection) {
 			r.beginEra()
-			r.sever(everyClient, isNew)
+			r.sever(isNew)
 			r.handOver(map[memberKey]bool{key: true})
 			r.closed(c, key)
 		}, "gone"},
-		"a reset keeps it":   {func(r *roster, _ *connection) { r.handOver(map[memberKey]bool{key: true}) }, "connected"},
-		"a reset removes it": {func(r *roster, _ *connection) { r.handOver(nil) }, "gone"},
+		"a fault hits it":              {fault("app", true, 1), "severed"},
+		"it closes long after a fault": {fault("app", true, 2), "gone"},
+		"a fault hits a recent member": {fault("app", false, 0), "gone"},
+		"a fault hits another client":  {fault("other", true, 0), "gone"},
+		"a reset keeps it":             {func(r *roster, _ *connection) { r.handOver(map[memberKey]bool{key: true}) }, "connected"},
+		"a reset removes it":           {func(r *roster, _ *connection) { r.handOver(nil) }, "gone"},
 	} {
 		var r roster
 		c.then(&r, reconnect(&r))

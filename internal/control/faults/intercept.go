@@ -74,10 +74,11 @@ func (l *List) interceptor(id int32, broker func() Broker) wire.Interceptor {
 		if c.code != 0 && !q.fromBroker && l.BeforeError != nil {
 			l.BeforeError(r.Body, c.code)
 		}
-		if endsConnection := c.Close != "" || c.NoAnswer; endsConnection && !q.fromBroker && l.BeforeClose != nil {
-			l.BeforeClose(r.ClientID)
-		}
-		c.apply(q, r, handle)
+		c.apply(q, r, handle, func() {
+			if !q.fromBroker && l.BeforeClose != nil {
+				l.BeforeClose(kmsg.Key(q.api), q.clientID)
+			}
+		})
 	}
 }
 
@@ -141,11 +142,12 @@ func rowsOf(req kmsg.Request, broker Broker) []message.Row {
 const followerBackoff = 10 * time.Millisecond
 
 // apply applies the rule's action to a request.
-func (c *action) apply(q *request, r *wire.Request, handle func(*wire.Request)) {
+func (c *action) apply(q *request, r *wire.Request, handle func(*wire.Request), beforeClose func()) {
 	if c.Throttle > 0 {
 		r.Throttle(c.Throttle)
 	}
 	if c.Close == Before {
+		beforeClose()
 		r.Close(wire.ErrInjected)
 		return
 	}
@@ -153,6 +155,7 @@ func (c *action) apply(q *request, r *wire.Request, handle func(*wire.Request)) 
 		a.ReleaseWhenDone(c.ctx)
 		switch {
 		case c.Close == After:
+			beforeClose()
 			a.Close(wire.ErrInjected)
 		case a.Outcome != wire.Replied: // there is no response to delay
 		case c.NoAnswer:

@@ -55,9 +55,9 @@ type List struct {
 	// BeforeError, if set, is called before an error is injected into the response to a client's request, so that the
 	// broker's state can be made to match the error. It must be set before the first fault is added.
 	BeforeError func(req kmsg.Request, code int16)
-	// BeforeClose, if set, is called before a fault closes a client's connection, or leaves it waiting until it is closed.
-	// It must be set before the first fault is added.
-	BeforeClose func(clientID string)
+	// BeforeClose, if set, is called before a fault closes the connection of a client's request. It must be set before
+	// the first fault is added.
+	BeforeClose func(api kmsg.Key, clientID string)
 
 	mu     sync.Mutex
 	faults []*fault
