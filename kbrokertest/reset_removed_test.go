@@ -29,6 +29,7 @@ var endings = map[string]func(*testing.T, *kbrokertest.Cluster){
 	"kill": func(_ *testing.T, c *kbrokertest.Cluster) { c.Kill(1) },
 	// As librdkafka after it has lost any connection, the member has none on which the broker has seen its heartbeat.
 	"closed connections": func(t *testing.T, c *kbrokertest.Cluster) {
+		synctest.Wait() // the broker follows a member from the heartbeat that acknowledges its assignment
 		for _, api := range []string{"Heartbeat", "JoinGroup", "ConsumerGroupHeartbeat"} {
 			c.Fail(t, kbrokertest.Fault{API: api, Close: kbrokertest.Before, Times: kbrokertest.Always})
 		}
