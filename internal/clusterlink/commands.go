@@ -375,7 +375,7 @@ func (l *link) awaitPromoted(ctx context.Context, a Promote, p metadata.Promotio
 	}) != nil {
 		return errors.New("timed out waiting for the promotion, which is still in progress. Check that the controller is " +
 			"available, and that all partitions have a leader and running followers: 'kbroker status' names the brokers that " +
-			"are down. If one is gone for good, reassign its partitions")
+			"are down. If one is permanently lost, reassign its partitions")
 	}
 	img := l.Node.Image()
 	for _, topic := range topics {
