@@ -33,7 +33,7 @@ var endings = map[string]func(*testing.T, *kbrokertest.Cluster){
 		for _, api := range []string{"Heartbeat", "JoinGroup", "ConsumerGroupHeartbeat"} {
 			c.Fail(t, kbrokertest.Fault{API: api, Close: kbrokertest.Before, Times: kbrokertest.Always})
 		}
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // the longest heartbeat interval, on the bubble's clock
 	},
 	"advance and kill": func(t *testing.T, c *kbrokertest.Cluster) {
 		c.Clock().Advance(t, time.Hour)

@@ -75,8 +75,9 @@ func TestRoster_hands_over_the_members_that_may_still_be_fetching(t *testing.T) 
 		"it closes long after a fault": {fault("app", true, 2), "gone"},
 		"a fault hits a recent member": {fault("app", false, 0), "gone"},
 		"a fault hits another client":  {fault("other", true, 0), "gone"},
-		"a reset keeps it":             {func(r *roster, _ *connection) { r.handOver(map[memberKey]bool{key: true}) }, "connected"},
-		"a reset removes it":           {func(r *roster, _ *connection) { r.handOver(nil) }, "gone"},
+
+		"a reset keeps it":   {func(r *roster, _ *connection) { r.handOver(map[memberKey]bool{key: true}) }, "connected"},
+		"a reset removes it": {func(r *roster, _ *connection) { r.handOver(nil) }, "gone"},
 	} {
 		var r roster
 		c.then(&r, reconnect(&r))

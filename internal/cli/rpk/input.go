@@ -91,11 +91,11 @@ func (d *delimitedReader) read(r *kgo.Record) error {
 func (d *delimitedReader) readUntil(delimiter []byte) (text []byte, err error) {
 	for {
 		part, err := d.in.ReadSlice(delimiter[len(delimiter)-1])
-		if text == nil && len(part) <= textBlockBytes/4 {
+		if isShort := len(part) <= textBlockBytes/4; text == nil && isShort {
 			text = d.reserve(len(part))
 		}
 		text = append(text, part...)
-		if err == nil && (len(delimiter) == 1 || bytes.HasSuffix(text, delimiter)) {
+		if isComplete := err == nil && (len(delimiter) == 1 || bytes.HasSuffix(text, delimiter)); isComplete {
 			return text[:len(text)-len(delimiter)], nil
 		}
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
