@@ -91,6 +91,8 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 	case *kmsg.OffsetCommitRequest:
 		rt.keepCoordinator(r)
 		absent.recordOldID(r.Conn, req.Group, req.MemberID)
+		from := memberKey{req.Group, req.MemberID}
+		rt.history.removed.commits(rt.history.conns.entryOf(r.Conn), from, r.ClientID, time.Now())
 		// After UNKNOWN_MEMBER_ID, aiokafka commits its old positions without a member ID. Fill in its old member ID, so that
 		// the commit is rejected.
 		if member := absent.formerID(r.Conn, req.Group); member != "" && req.Generation < 0 {

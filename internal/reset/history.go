@@ -63,14 +63,14 @@ func (h *History) Track(next func(*wire.Request)) func(*wire.Request) {
 // also called when a reset takes so long that clients may close them.
 func (h *History) BrokerDisconnected() {
 	h.conns.roster.sever(h.conns.isOld)
-	h.removed.sever(everyClient)
+	h.removed.sever()
 }
 
 // ConsumerDisconnected is called before a fault closes one connection of a consumer. librdkafka may then replace all
 // its connections, and no new one is known to be a member's until its next heartbeat.
 func (h *History) ConsumerDisconnected(clientID string) {
 	h.conns.roster.interrupt(clientID, h.conns.isOld)
-	h.removed.sever(func(id string) bool { return id == clientID })
+	h.removed.interrupt(clientID)
 }
 
 // Watch records the members and producers of a coordinator shard whenever the shard is unloaded.

@@ -10,6 +10,11 @@ func TestRemovedMembers(t *testing.T) {
 	at := func(seconds float64) time.Time { return start.Add(time.Duration(seconds * float64(time.Second))) }
 	later := new(connection)
 	later.era.Store(1)
+	member, newcomer := memberKey{group: "billing", id: "m"}, memberKey{group: "billing"}
+	rejoin := func(rm *removedMembers, c *connection, as memberKey) {
+		rm.contacted(c, as, "app", at(1))
+		rm.fetchesOffsets("billing", "app", at(1))
+	}
 	for name, c := range map[string]struct {
 		then             func(rm *removedMembers, own *connection)
 		seconds          float64
@@ -37,24 +42,56 @@ func TestRemovedMembers(t *testing.T) {
 			rm.contacted(own, memberKey{group: "billing"}, "app", at(2))
 		}, 4, false, false},
 		"while a killed broker has disconnected it": {func(rm *removedMembers, own *connection) {
-			rm.sever(everyClient)
+			rm.sever()
 			own.closed.Store(true)
 		}, 2, true, true},
 		"not if it closes after a fault has disconnected another client": {func(rm *removedMembers, own *connection) {
-			rm.sever(func(clientID string) bool { return clientID == "other" })
+			rm.interrupt("other")
 			own.closed.Store(true)
 		}, 2, false, false},
 		"not if it was gone before a broker was killed": {func(rm *removedMembers, own *connection) {
 			own.closed.Store(true)
-			rm.sever(everyClient)
+			rm.sever()
 		}, 2, false, false},
 		"not after it has left": {func(rm *removedMembers, _ *connection) {
-			rm.sever(everyClient)
-			rm.leaves(memberKey{group: "billing"}, "app", at(1))
+			rm.sever()
+			rm.leaves(member, "app", at(1))
 		}, 2, false, false},
 		"not after it has fetched its offsets": {func(rm *removedMembers, own *connection) {
 			rm.contacted(own, memberKey{group: "billing"}, "app", at(1))
 			rm.fetchesOffsets("billing", "app", at(1))
+		}, 1, false, false},
+		"not after it has committed and joined on a new connection": {func(rm *removedMembers, own *connection) {
+			rm.sever()
+			own.closed.Store(true)
+			next := new(connection)
+			rm.commits(next, member, "app", at(1))
+			rejoin(rm, next, newcomer)
+		}, 1, false, false},
+		"after it has only committed on a new connection": {func(rm *removedMembers, own *connection) {
+			own.closed.Store(true)
+			rm.commits(new(connection), member, "app", at(1))
+		}, 4, true, true},
+		"not after it has committed on a second connection, and joined on the first": {
+			func(rm *removedMembers, own *connection) {
+				rm.commits(new(connection), member, "app", at(1))
+				rejoin(rm, own, newcomer)
+			}, 1, false, false},
+		"not after a fault has made it join without its ID": {func(rm *removedMembers, own *connection) {
+			rm.interrupt("app")
+			own.closed.Store(true)
+			rejoin(rm, new(connection), newcomer)
+		}, 1, false, false},
+		"if a new member joins its group after a kill": {func(rm *removedMembers, own *connection) {
+			rm.sever()
+			own.closed.Store(true)
+			rejoin(rm, new(connection), newcomer)
+		}, 4, true, true},
+		"not after it has rejoined, if two resets have removed it": {func(rm *removedMembers, _ *connection) {
+			again := *rm.all[0]
+			again.conn, again.severed = lostConnection(), true
+			rm.add(again, at(0))
+			rejoin(rm, new(connection), member)
 		}, 1, false, false},
 		"if offsets are fetched before its heartbeat": {func(rm *removedMembers, _ *connection) {
 			rm.fetchesOffsets("billing", "app", at(1))
@@ -63,7 +100,7 @@ func TestRemovedMembers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var rm removedMembers
 			own := new(connection)
-			rm.add(removedMember{group: "billing", clientID: "app", conn: own, era: 1,
+			rm.add(removedMember{group: "billing", id: "m", clientID: "app", conn: own, era: 1,
 				partitions: map[string][]int32{"t": {0}}}, start)
 			c.then(&rm, own)
 			for era, want := range []bool{c.oldConn, c.newConn} {
