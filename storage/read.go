@@ -32,6 +32,16 @@ func (l *Log) Read(offset, upTo, maxBytes int64, atLeastOne bool) (Records, erro
 	return readRequest{who: copier, offset: offset, upTo: upTo, maxBytes: maxBytes, atLeastOne: atLeastOne}.from(l)
 }
 
+// ReadAsBackup is like Read. If the log ends in an accepted loss, it returns a placeholder, which shows that nothing
+// else is missing.
+func (l *Log) ReadAsBackup(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
+	records, err := l.Read(offset, upTo, maxBytes, atLeastOne)
+	if err == nil && records.Bytes == 0 {
+		return l.ReadAsConsumer(offset, upTo, maxBytes, atLeastOne)
+	}
+	return records, err
+}
+
 // ReadAsConsumer serves a consumer's fetch. It is like Read, but skips recorded losses (see Loss), and reads valid
 // batches even if other replicas differ. If a loss reaches up to upTo, it returns a placeholder. Without that, the
 // reader would never arrive at the end of the log.

@@ -81,6 +81,8 @@ type ReadRequest struct {
 	Reader             Reader
 	// FromFollower allows a follower to serve the read, up to its own high watermark (KIP-392).
 	FromFollower bool
+	// ForBackup makes the read stop at all damage of the local log, even at a loss that consumers skip.
+	ForBackup bool
 	// Acknowledged makes the read include all records that were acknowledged to producers. With fsync durability, acks=1
 	// records become readable only after an fsync, so the read performs that fsync first. Set the field for reads that
 	// won't wait for new records.

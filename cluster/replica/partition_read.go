@@ -171,7 +171,7 @@ func (p *Partition) readRecords(l *storage.Log, v view, r *ReadRequest, upTo int
 
 	result.OlderSegment = l.SegmentBaseOf(offset) < result.EndSegment
 	p.io.reads.Begin(p.host.NowMillis)
-	records, err := l.ReadAsConsumer(offset, upTo, r.MaxBytes, r.AtLeastOne)
+	records, err := r.readLocal(l, offset, upTo)
 	p.io.reads.End(p.host.NowMillis)
 	if err != nil {
 		return ReadResult{}, p.Reason(l, err)
@@ -199,6 +199,13 @@ func (p *Partition) readRecords(l *storage.Log, v view, r *ReadRequest, upTo int
 		result.Aborted = append(result.Aborted, aborted...)
 	}
 	return result, nil
+}
+
+func (r *ReadRequest) readLocal(l *storage.Log, offset, upTo int64) (storage.Records, error) {
+	if r.ForBackup {
+		return l.ReadAsBackup(offset, upTo, r.MaxBytes, r.AtLeastOne)
+	}
+	return l.ReadAsConsumer(offset, upTo, r.MaxBytes, r.AtLeastOne)
 }
 
 // CountSent adds to the metric of bytes sent to readers. The Read method can't count those bytes, because a long poll

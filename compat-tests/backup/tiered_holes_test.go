@@ -3,6 +3,7 @@ package backup
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -83,4 +84,11 @@ func TestTiered_a_backup_saves_the_records_before_a_local_hole(t *testing.T) {
 	testkit.Check(t, os.Truncate(filepath.Join(b.Dir, "orders-0", "00000000000000000004.log"), 0))
 	b.Restart(t)
 	says(t, run(t, "backup", t.TempDir(), "--accept-loss", "--http", b.HTTP), "the copy lacks offset 4,")
+
+	testkit.Await(t, patience, "the recorded loss", func() bool { return strings.Contains(b.Output(), "records are lost") })
+	refused(t, "--accept-loss", "backup", t.TempDir(), "--http", b.HTTP)
+	says(t, run(t, "backup", t.TempDir(), "--accept-loss", "--http", b.HTTP), "the copy lacks offset 4,")
+
+	run(t, "cluster", "scrub", "--accept-loss", "orders-0", "--http", b.HTTP)
+	run(t, "backup", t.TempDir(), "--http", b.HTTP)
 }

@@ -44,11 +44,7 @@ func ReadLog(l *storage.Log, broker int32, r ReadRequest, maxBytes int64) (Respo
 	if r.One {
 		maxBytes = 1
 	}
-	records, err := l.Read(r.Offset, r.End, maxBytes, true)
-	if err == nil && records.Bytes == 0 {
-		// If the log ends in an accepted loss, an empty batch at its end shows that nothing else is missing.
-		records, err = l.ReadAsConsumer(r.Offset, r.End, maxBytes, true)
-	}
+	records, err := l.ReadAsBackup(r.Offset, r.End, maxBytes, true)
 	if err == nil {
 		resp.Batches, err = metadata.AppendRecords(nil, records)
 	}
