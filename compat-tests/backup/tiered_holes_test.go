@@ -85,7 +85,7 @@ func TestTiered_a_backup_saves_the_records_before_a_local_hole(t *testing.T) {
 	b.Restart(t)
 	says(t, run(t, "backup", t.TempDir(), "--accept-loss", "--http", b.HTTP), "the copy lacks offset 4,")
 
-	testkit.Await(t, patience, "the recorded loss", func() bool { return strings.Contains(b.Output(), "records are lost") })
+	testkit.Await(t, patience, "the loss", func() bool { return strings.Contains(b.Output(), "records are lost") })
 	refused(t, "--accept-loss", "backup", t.TempDir(), "--http", b.HTTP)
 	says(t, run(t, "backup", t.TempDir(), "--accept-loss", "--http", b.HTTP), "the copy lacks offset 4,")
 
