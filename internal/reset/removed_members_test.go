@@ -65,11 +65,11 @@ func TestRemovedMembers(t *testing.T) {
 			rm.sever()
 			own.closed.Store(true)
 			next := new(connection)
+			rm.commits(new(connection), member, "app", at(1)) // to another broker
 			rm.commits(next, member, "app", at(1))
 			rejoin(rm, next, newcomer)
 		}, 1, false, false},
-		"after it has only committed on a new connection": {func(rm *removedMembers, own *connection) {
-			own.closed.Store(true)
+		"after it has only committed on a new connection": {func(rm *removedMembers, _ *connection) {
 			rm.commits(new(connection), member, "app", at(1))
 		}, 4, true, true},
 		"not after it has committed on a second connection, and joined on the first": {
