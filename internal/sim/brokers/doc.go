@@ -85,7 +85,7 @@
 //   - Only one leader appends in an epoch, and only one node is the controller in a term.
 //   - Once a follower knows its next leader, no response of an earlier leader changes its log end offset.
 //   - A high watermark never decreases within one process, unless a follower has missed deletions and copies its log
-//     again, or a truncation removes offsets that were compacted or deleted.
+//     again, or a truncation removes offsets that were compacted or deleted, or a batch with a falsified leader epoch.
 //   - What was once below a high watermark never changes. When it is committed, every member of the ISR has it.
 //   - With fsync durability, the leader and its in-sync followers have synced what it commits.
 //   - The undamaged members of the ISR, the ELR and the last known ELR reach the committed end, if their current

@@ -235,6 +235,9 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 	if _, diverges := w.Diverging(); diverges {
 		k.l.forgetGapBelowHighWatermark(p.Name())
 	}
+	if w.CorruptEpoch() {
+		k.l.forgetFutureEpochBelowHighWatermark(p.Name())
+	}
 	at, follows := p.Following()
 	checkCommitted, checkResigned := k.l.watchCommitted(p), k.l.watchElectable(p)
 	err := w.Apply(p)

@@ -66,6 +66,19 @@ func (l *life) checkReplica(r *hostedReplica) {
 	}
 }
 
+// forgetFutureEpochBelowHighWatermark is called before a follower truncates records with a corrupt leader epoch. If the
+// broker on which the simulation has falsified a batch becomes the leader, undamaged followers copy that batch and
+// remove it again. Their high watermarks may fall across that batch, and no further.
+func (l *life) forgetFutureEpochBelowHighWatermark(tp storage.TopicPartition) {
+	r := l.replicas[tp]
+	if r == nil || !l.isUndamaged(r) {
+		return
+	}
+	for r.highWatermark > r.log().LogStartOffset() && r.log().BatchEpoch(r.highWatermark-1) == futureEpoch {
+		r.highWatermark--
+	}
+}
+
 // checkEpochs checks that a replica's leader epochs describe its last batch. Only a leader has a later one.
 func (l *life) checkEpochs(r *hostedReplica) {
 	if !l.isSound(r) || l.w.stats.Damages > 0 || r.log().LogStartOffset() == r.log().LogEndOffset() {
