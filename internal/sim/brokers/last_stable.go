@@ -29,17 +29,26 @@ type transaction struct{ first, marker int64 }
 // excuseMissedTransactions removes from the history the last stable offsets that have passed an open transaction which
 // began in a hole. Only at the end of the run are all committed records known.
 func (w *world) excuseMissedTransactions() {
-	byPartition := map[storage.TopicPartition][]transaction{}
+	done := map[storage.TopicPartition]bool{}
 	for _, m := range w.marksWithHoles {
-		if _, known := byPartition[m.tp]; !known {
-			byPartition[m.tp] = transactionsIn(w.knownRecords(m.tp))
+		if !done[m.tp] {
+			done[m.tp] = true
+			w.excuseMissedTransactionsFrom(m.tp, 0)
 		}
+	}
+}
+
+// excuseMissedTransactionsFrom does that for a partition's transactions that began at or after an offset. It can't wait
+// for the end of the run if an unclean election makes the simulation forget their records.
+func (w *world) excuseMissedTransactionsFrom(tp storage.TopicPartition, from int64) {
+	transactions := transactionsIn(w.knownRecords(tp))
+	for _, m := range w.marksWithHoles {
 		marks := &w.History.Marks[m.index]
 		isMissed := func(t transaction) bool {
 			open := t.marker >= marks.HighWatermark
-			return open && t.first < marks.LastStable && hasOffset(m.holes, t.first)
+			return open && from <= t.first && t.first < marks.LastStable && hasOffset(m.holes, t.first)
 		}
-		if slices.ContainsFunc(byPartition[m.tp], isMissed) {
+		if m.tp == tp && slices.ContainsFunc(transactions, isMissed) {
 			marks.LastStable = -1
 		}
 	}
