@@ -80,6 +80,7 @@ func (l *life) trackCopy(leader *replica.Partition, read replica.ReplicaRead) {
 	follower.inheritSuperseded(l.n, tp)
 	if read.Offset < l.n.supersededUpTo[tp] {
 		follower.copyReach[tp] = max(follower.copyReach[tp], l.n.supersededUpTo[tp])
+		l.w.excuseCopyFromDeposed(tp, leader.LeaderEpoch(), read.Offset, l.n.supersededUpTo[tp])
 	} else if read.Offset >= follower.copyReach[tp] {
 		delete(follower.copyReach, tp)
 	}
@@ -91,6 +92,28 @@ func (l *life) trackCopy(leader *replica.Partition, read replica.ReplicaRead) {
 	if cleaned := leader.OpenedLog().CleanedBelow(); r.p.LogEndOffset() == 0 || cleaned < r.copiedCleaned {
 		r.copiedCleaned = cleaned
 	}
+}
+
+// excuseCopyFromDeposed is called when a leader whose log is compacted up to reach sends the records at an offset. If
+// neither side knows of an unclean election yet, the copy may lack records that were removed in favor of dropped ones.
+// It is then excused like a copy that was unfinished at the election (see measureLoss).
+func (w *world) excuseCopyFromDeposed(tp storage.TopicPartition, leaderEpoch int32, offset, reach int64) {
+	loss := w.losses[tp]
+	if loss == nil || leaderEpoch >= loss.epoch {
+		return
+	}
+	if !loss.measured {
+		loss.copyReach = max(loss.copyReach, reach)
+		return
+	}
+	c := &loss.cuts[len(loss.cuts)-1]
+	if c.compacted || offset >= c.From || reach <= c.From {
+		return
+	}
+	w.Note("-- %v is copied from a deposed leader, and is checked from offset %d", tp, c.From)
+	w.stats.Forfeits++
+	c.compacted = true
+	loss.uncheckedBelow = max(loss.uncheckedBelow, c.From)
 }
 
 // checkRestartedCopy checks that a follower has discarded its log only because it may have missed a deletion.
