@@ -50,7 +50,11 @@ func (l *life) checkDamage(r *hostedReplica) {
 	r.mustAcceptRepair = l.n == w.damaged && len(info.ISR) == len(info.Replicas) && l.inCurrentHistory(r)
 
 	found, holes := r.log().Integrity().Unresolved(), r.log().Integrity().UnresolvedHoles()
-	if l.scrubber.finalDue && len(found) > 0 && (len(holes) > 0 || !l.mayHaveAdoptedGaps(r.tp, found)) {
+	if !l.scrubber.finalDue || len(found) == 0 {
+		return
+	}
+	onlyAdoptedGaps := len(holes) == 0 && l.mayHaveAdoptedGaps(r.tp, found)
+	if !onlyAdoptedGaps && !w.precedesLoweredEpoch(r, found) {
 		w.Broken("No false alarm", "%v on node %d is damaged in the end: %v", r.tp, l.n.id, found)
 	}
 }
@@ -59,6 +63,18 @@ func (l *life) checkDamage(r *hostedReplica) {
 // records them, so once the topic stops being compacted, the scrubber fills them from less compacted copies.
 func (l *life) mayHaveAdoptedGaps(tp storage.TopicPartition, gaps storage.OffsetSet) bool {
 	return l.w.stats.Damages > 0 && gaps.End() <= l.n.supersededUpTo[tp]
+}
+
+// precedesLoweredEpoch reports whether damage lies right in front of a batch that still has the epoch that the
+// simulation gave it, and whose intact copies may have been deleted. No comparison can then outvote that batch. Once
+// compaction leaves a single batch of the true epoch in front of it, that one seems to have the wrong epoch.
+func (w *world) precedesLoweredEpoch(r *hostedReplica, damage storage.OffsetSet) bool {
+	next, err := r.log().Fingerprints(storage.OffsetRange{Start: damage.End(), End: damage.End() + 1})
+	if err != nil || len(damage) != 1 || len(next.Batches) == 0 {
+		return false
+	}
+	found := loweredEpoch{tp: r.tp, end: next.Batches[0].Offsets.End, epoch: next.Batches[0].LeaderEpoch}
+	return found.end <= w.Expired[r.tp] && slices.Contains(w.loweredEpochs, found)
 }
 
 // checkRepairs checks that the damaged broker accepts the batches of intact replicas. A later deletion of the damaged

@@ -25,6 +25,13 @@ const (
 	aimingTime = 4 * events.Second
 )
 
+// loweredEpoch describes a batch that aimAtConflict has given an earlier leader epoch.
+type loweredEpoch struct {
+	tp    storage.TopicPartition
+	end   int64 // the offset after the batch
+	epoch int32
+}
+
 // falsifyEpochs aims at a conflict or a resignation, and later starts over. The nemesis waits meanwhile, because its
 // damage would leave no room for this one.
 func (w *world) falsifyEpochs() {
@@ -53,7 +60,12 @@ func (w *world) aimAtConflict(tp storage.TopicPartition, info *metadata.Partitio
 		leader.n.away = 1
 		leader.Do(leader.terminate)
 	}
-	w.whenFollower(tp, hasTwoEpochs, func(l *life) { l.crashWithEpoch(tp, firstEpoch(l.replicas[tp].log())) })
+	w.whenFollower(tp, hasTwoEpochs, func(l *life) {
+		log := l.replicas[tp].log()
+		lowered := loweredEpoch{tp: tp, end: log.LogEndOffset(), epoch: firstEpoch(log)}
+		w.loweredEpochs = append(w.loweredEpochs, lowered)
+		l.crashWithEpoch(tp, lowered.epoch)
+	})
 }
 
 // aimAtResignation gives a follower's last batch an epoch from the future. A restarted follower stays electable only

@@ -260,6 +260,8 @@ type world struct {
 	checkedIndex                                         uint64
 	// quorumDownUntil is the time until which all Raft messages are lost.
 	quorumDownUntil int64
+	// loweredEpochs has the batches that have come back with an earlier leader epoch.
+	loweredEpochs []loweredEpoch
 }
 
 type leadership struct {
