@@ -303,6 +303,11 @@ func (l *Log) changeClosed(s *segment, now int64, since generation, change func(
 	defer l.startMu.Unlock()
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
+	return l.changeClosedLocked(s, now, since, change)
+}
+
+// changeClosedLocked is changeClosed for a caller that holds startMu and syncMu.
+func (l *Log) changeClosedLocked(s *segment, now int64, since generation, change func()) error {
 	l.mu.Lock()
 	err := l.unchanged(s, since)
 	if v := l.segments.current(); err == nil && s == v.active() {
