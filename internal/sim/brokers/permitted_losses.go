@@ -269,6 +269,7 @@ func (l *life) commonEnd(r *hostedReplica) int64 {
 
 // abandonFrom forgets the committed records from an offset on, and excuses the transactions that are open there.
 func (w *world) abandonFrom(tp storage.TopicPartition, end int64) {
+	w.excuseMissedTransactionsFrom(tp, end)
 	before := len(w.committed[tp])
 	maps.DeleteFunc(w.committed[tp], func(offset int64, _ record) bool { return offset >= end })
 	w.stats.DroppedRecords += before - len(w.committed[tp])
