@@ -34,7 +34,7 @@ func (h *Handlers) apiVersions(r *wire.Request) {
 	resp.Version = r.Version
 	if code := h.checkApiVersions(r, req); code != 0 {
 		resp.ErrorCode = code
-		r.Reply(resp)
+		h.rejectApiVersions(r, resp)
 		return
 	}
 	resp.ApiKeys = h.advertisedIn(release)

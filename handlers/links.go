@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -87,6 +88,19 @@ func (h *Handlers) rejoinIfMoved(isMember bool, code int16) int16 {
 		return kerr.UnknownMemberID.Code
 	}
 	return code
+}
+
+var errOtherBroker = errors.New("the client expected another cluster or broker, and was told to bootstrap again")
+
+// rejectApiVersions sends a response with an error. If there are cluster links, it closes the connection after
+// REBOOTSTRAP_REQUIRED. A Java 4.4 consumer that has just switched over from the source cluster would otherwise wait
+// forever for its coordinator's connection to become ready, because its rebootstrap closes only the other connections.
+func (h *Handlers) rejectApiVersions(r *wire.Request, resp *kmsg.ApiVersionsResponse) {
+	if resp.ErrorCode == kerr.RebootstrapRequired.Code && h.hasLinks() {
+		r.ReplyAndClose(resp, errOtherBroker)
+	} else {
+		r.Reply(resp)
+	}
 }
 
 // retriableDuringPromotion replaces the fatal error INVALID_PRODUCER_ID_MAPPING with a retriable one while a cluster

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"bytes"
 	"encoding/binary"
 	"errors"
@@ -100,6 +101,17 @@ func (r *Request) Close(err error) {
 		return
 	}
 	r.closeConn(err, true)
+}
+
+// ReplyAndClose responds like Reply, and then closes the connection. It logs err as the reason. Later requests are
+// dropped.
+func (r *Request) ReplyAndClose(resp kmsg.Response, err error) {
+	c := r.Conn
+	r.Reply(resp)
+	c.mu.Lock()
+	c.cause = cmp.Or(c.cause, err)
+	c.mu.Unlock()
+	c.drain()
 }
 
 // closeConn closes the connection instead of responding. If discardInput is true, further input is discarded.

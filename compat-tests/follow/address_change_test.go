@@ -11,8 +11,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -69,6 +74,26 @@ func startBehind(t *testing.T, a *movableAddress) (b steered, direct, behind str
 	b = steered{t, proc.StartConfigured(t, direct, "--config", file, "--data-dir", t.TempDir(), "--http", http)}
 	b.HTTP = http
 	return b, direct, behind
+}
+
+// The Java test needs this only if the consumer's coordinator connection is among the first to reconnect.
+func TestAddress_change_closes_a_connection_that_expects_the_source(t *testing.T) {
+	t.Parallel()
+	b := steered{t, proc.Start(t)}
+	b.follow("start", "prod", "--from", proc.Start(t).Addr)
+	conn := testkit.Must((&net.Dialer{}).DialContext(t.Context(), "tcp", b.Addr))
+	defer conn.Close()
+	request := &kmsg.ApiVersionsRequest{Version: 5, ClientSoftwareName: "test", ClientSoftwareVersion: "1",
+		ClusterID: new("the-source"), NodeID: 1}
+	testkit.Must(conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, request, 1)))
+
+	testkit.Check(t, conn.SetDeadline(time.Now().Add(patience)))
+	frame, err := io.ReadAll(conn)
+	testkit.Check(t, err)
+	const sizeAndCorrelationID = 8
+	response := kmsg.ApiVersionsResponse{Version: 5}
+	testkit.Check(t, response.ReadFrom(frame[sizeAndCorrelationID:]))
+	expect.ErrorCode(t, "ApiVersions", response.ErrorCode, kerr.RebootstrapRequired)
 }
 
 // The test takes half a minute, because it waits for a session and a transaction to time out.
