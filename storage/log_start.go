@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -290,7 +291,10 @@ func (l *Log) reportGaps(offsets OffsetRange) error {
 		scan.missing.Add(offsets.Intersect(scan.offsets))
 		extents, err := s.scan(scan)
 		if err != nil {
-			return s.readError(err)
+			if err = s.readError(err); errors.Is(err, ErrDamaged) {
+				continue // the segment is suspect now, but Verify reaches it only once the start is lower
+			}
+			return err
 		}
 		if len(extents) == 0 || slices.Equal(extents, s.badExtents()) {
 			continue

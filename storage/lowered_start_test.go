@@ -92,3 +92,17 @@ func TestCompareStart_ends_a_repair_that_began_at_the_higher_start(t *testing.T)
 	wantDamaged(t, l, hole)
 	wantRepairedFrom(t, l, good)
 }
+
+func TestCompareStart_a_file_that_was_removed_below_the_start_is_repaired(t *testing.T) {
+	fsys, good, hole := withoutSegments(t, 0, 1)
+	first := files(t, good.fs, suffixLog)[0]
+	spit(t, fsys, first, slurp(t, good.fs, first))
+	l := openWithUnverifiedStart(t, fsys, hole.End+1)
+	l.segments.current().segments[0].release()
+	testkit.Check(t, fsys.Remove(first))
+
+	testkit.Check(t, l.CompareStart(0))
+	testkit.Check(t, l.Verify(VerifyRequest{NowMillis: testNow}))
+	wantDamaged(t, l, hole)
+	wantRepairedFrom(t, l, good)
+}
