@@ -40,7 +40,13 @@ func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[stri
 	}
 	topics, err := l.source.topics(ctx, mapkeys.Sorted(followed))
 	found, partitions := map[string]*lateTopic{}, map[partition]int32{}
-	for name, t := range topics {
+	state := l.state()
+	// A topic that was deleted here meanwhile has no end offsets any more, so all records would seem to be late.
+	for _, name := range state.TopicsIn(metadata.Promoted) {
+		t, asked := topics[name]
+		if !asked {
+			continue
+		}
 		if errors.Is(t.err, kerr.UnknownTopicOrPartition) {
 			found[name] = &lateTopic{gone: "deleted"}
 			continue
@@ -50,7 +56,7 @@ func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[stri
 			continue
 		}
 		err = cmp.Or(err, t.err)
-		found[name] = &lateTopic{sourceTopic: t, recovered: l.state().Recovered(name, len(t.leaders))}
+		found[name] = &lateTopic{sourceTopic: t, recovered: state.Recovered(name, len(t.leaders))}
 		for n := range t.leaders {
 			partitions[partition{Topic: name, Partition: int32(n)}] = -1
 		}

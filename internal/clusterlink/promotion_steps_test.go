@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -289,6 +290,17 @@ func TestCoordinate_RetriesSoonOnlyAfterAFailure(t *testing.T) {
 			expect.Equal(t, fmt.Sprint(c), []any{syncs, l.knownUnreachable()}, []any{c.syncs, c.fails})
 		})
 	}
+}
+
+func TestLateRecords_AreNotFoundInATopicThatIsDeletedDuringTheCheck(t *testing.T) {
+	withScriptedLink(t, Start{}, func(t *testing.T, l *scriptedLink) {
+		l.promoteOrders()
+		deleteOrders := sync.OnceFunc(func() { l.w.deleteLocal("orders") })
+		l.w.source.change(func() { l.w.source.before = func(kmsg.Request) { deleteOrders() } })
+		l.watchLateRecords(t.Context())
+		expect.Equal(t, "whether the topic exists", l.w.Image().Topic("orders") != nil, false)
+		expect.Equal(t, "its late records", l.state().LateRecords("orders"), "")
+	})
 }
 
 func TestLateRecords_AreClearedOnlyByACompleteCheck(t *testing.T) {
