@@ -41,7 +41,7 @@ OPERATION_SUITES := $(addprefix ./compat-tests/,backup follow monitoring routine
 PACKAGE_SUITES := $(addprefix ./compat-tests/,sdk testcontainers)
 DEPLOYMENT_SUITES := $(addprefix ./compat-tests/,helm posted readme release)
 SUITES_WITH_OWN_PART := $(addprefix ./compat-tests/,java oldlogs migration clientsuites soak)
-LAST_RELEASE := ab2654e8
+LAST_RELEASE := 248b5b3b
 # The commit whose brokers `make upgrade` replaces, and with which `make compare` compares.
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
 # The systems other than linux/amd64 that the program is to run on.
