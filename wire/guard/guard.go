@@ -116,13 +116,16 @@ type Size struct {
 	Elements int // total number of array elements
 }
 
-// The keys of the APIs to whose requests brokers add tagged fields (package interbroker).
+// The keys of the APIs to whose requests kbroker adds tagged fields (packages interbroker and owntags).
 const (
+	describeGroups          = 15
 	deleteTopics            = 20
 	deleteRecords           = 21
 	writeTxnMarkers         = 27
 	deleteGroups            = 42
 	incrementalAlterConfigs = 44
+	describeCluster         = 60
+	consumerGroupDescribe   = 69
 	readShareStateSummary   = 87
 )
 
@@ -130,7 +133,8 @@ const (
 // WriteTxnMarkers also keeps those of its entries.
 func KeepsTags(key int16) bool {
 	switch key {
-	case deleteTopics, deleteRecords, writeTxnMarkers, deleteGroups, incrementalAlterConfigs, readShareStateSummary:
+	case deleteTopics, deleteRecords, writeTxnMarkers, deleteGroups, incrementalAlterConfigs, readShareStateSummary,
+		describeGroups, describeCluster, consumerGroupDescribe:
 		return true
 	}
 	return false
