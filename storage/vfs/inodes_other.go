@@ -2,4 +2,4 @@
 
 package vfs
 
-func countInodes(string) (total, free uint64) { return 0, 0 }
+func countInodes(string) (counts inodeCounts, found bool) { return inodeCounts{}, false }

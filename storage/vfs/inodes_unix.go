@@ -4,10 +4,11 @@ package vfs
 
 import "golang.org/x/sys/unix"
 
-func countInodes(name string) (total, free uint64) {
+func countInodes(name string) (counts inodeCounts, found bool) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(name, &st); err != nil {
-		return 0, 0
+		return inodeCounts{}, false
 	}
-	return st.Files, uint64(max(st.Ffree, 0)) //nolint:unconvert // it is signed on FreeBSD
+	free := uint64(max(st.Ffree, 0)) //nolint:unconvert // it is signed on FreeBSD
+	return inodeCounts{total: st.Files, free: free, hasFreeBytes: st.Bavail > 0}, true
 }
