@@ -134,7 +134,7 @@ func (b *builder) build() (*Config, error) {
 	if err := b.tieredStorage(c); err != nil {
 		return nil, err
 	}
-	if b.users, err = usersOf(b.own); err != nil {
+	if b.users, err = b.readUsers(); err != nil {
 		return nil, err
 	}
 	c.users = b.users
@@ -241,12 +241,16 @@ func (b *builder) ownFields(c *Config) (err error) {
 	return nil
 }
 
+// JWKSURL is the setting with the OAuth provider's keys.
+const JWKSURL = "sasl.oauthbearer.jwks.endpoint.url"
+
 // checkProperties checks that all properties exist and have allowed values. A property with an empty value is treated
-// as unset if its default in Kafka is null.
+// as unset if its default in Kafka is null. An empty JWKSURL is kept, because an unset one lets unsigned tokens in.
 func (b *builder) checkProperties() error {
 	for _, name := range mapkeys.Sorted(b.kafka) {
 		s := b.kafka[name]
 		k, ok := LookupBroker(name)
+		_, base := SplitListenerName(name)
 		switch {
 		case !ok && isIgnoredProperty(name):
 		case name == zooKeeperTimeout: // Kafka 4 ignores it, so an invalid value must not prevent the start
@@ -255,7 +259,7 @@ func (b *builder) checkProperties() error {
 			delete(b.kafka, name)
 		case !ok || k.DynamicOnly:
 			return unknownProperty(s)
-		case !k.HasDefault && trim(s.Value) == "":
+		case !k.HasDefault && trim(s.Value) == "" && base != JWKSURL:
 			delete(b.kafka, name)
 		default:
 			if k.Type == TypeList && !slices.Contains(pathProperties, name) {

@@ -3,8 +3,8 @@ package config
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/kbroker/kbroker/internal/base/text"
 )
@@ -44,8 +44,8 @@ type users struct {
 	passwords map[string]Secret
 }
 
-// usersOf reads the users. No error text contains any part of a password.
-func usersOf(own map[string]ownValue) (users, error) {
+// readUsers reads the users. No error or warning contains any part of a password.
+func (b *builder) readUsers() (users, error) {
 	all := users{passwords: map[string]Secret{}}
 	add := func(v ownValue, name string, lines []string) error {
 		for i, line := range lines {
@@ -65,11 +65,11 @@ func usersOf(own map[string]ownValue) (users, error) {
 		}
 		return nil
 	}
-	if err := add(own[ownUser], ownUser, own[ownUser].values); err != nil {
+	if err := add(b.own[ownUser], ownUser, b.own[ownUser].values); err != nil {
 		return all, err
 	}
-	if f := own[ownUserFile]; f.joined() != "" {
-		lines, err := userLines(f.joined())
+	if f := b.own[ownUserFile]; f.joined() != "" {
+		lines, err := b.userLines(f.joined())
 		if err != nil {
 			return all, f.problem(ownUserFile, "%v", err)
 		}
@@ -81,7 +81,7 @@ func usersOf(own map[string]ownValue) (users, error) {
 }
 
 // userLines reads a file with one user per line. It skips empty lines and lines that start with #.
-func userLines(path string) ([]string, error) {
+func (b *builder) userLines(path string) ([]string, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -97,8 +97,20 @@ func userLines(path string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	lines := split(plain, "\n")
-	return slices.DeleteFunc(lines, func(s string) bool { return strings.HasPrefix(s, "#") }), nil
+
+	var lines []string
+	for i, line := range strings.Split(plain, "\n") {
+		line = strings.TrimSpace(line)
+		if line == "" || strings.HasPrefix(line, "#") {
+			continue
+		}
+		if !utf8.ValidString(line) {
+			b.warn(Origin{Kind: FromFile, Name: path, Line: i + 1}, "this user's name or password isn't valid UTF-8, so "+
+				"most clients can't log in with it. Save the file as UTF-8")
+		}
+		lines = append(lines, line)
+	}
+	return lines, nil
 }
 
 // checkUsers returns an error if users are defined but no listener uses SASL or requires a certificate, because clients

@@ -131,3 +131,19 @@ func TestBackups_without_users_cause_a_warning_if_clients_are_restricted(t *test
 		expect.Equal(t, "the place of the warning for "+args, got, want)
 	}
 }
+
+func TestUsers_a_line_that_is_not_UTF8_causes_a_warning_with_its_number(t *testing.T) {
+	for password, warnings := range map[string]int{"xyzzy\xe4": 1, "xyzzyä": 0} {
+		file := testkit.TempFile(t, "users", "# f\xfcr Kafka\n\nalice:first\nbob:"+password+"\n")
+		c, err := withUsers(t, map[string][]string{"user-file": {file}})
+		testkit.Check(t, err)
+
+		expect.Equal(t, "bob's password", string(c.Users()["bob"]), password)
+		expect.Equal(t, "the number of warnings", len(c.Warnings), warnings)
+		for _, w := range c.Warnings {
+			if !strings.HasSuffix(w.Place, "line 4") || !strings.Contains(w.Text, "UTF-8") || strings.Contains(w.Text, "xyzzy") {
+				t.Errorf("got %q, want a warning about UTF-8 in line 4, without the password", w)
+			}
+		}
+	}
+}

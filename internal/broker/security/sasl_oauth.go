@@ -18,7 +18,7 @@ import (
 
 const (
 	callbackSetting = "sasl.server.callback.handler.class"
-	jwksSetting     = "sasl.oauthbearer.jwks.endpoint.url"
+	jwksSetting     = config.JWKSURL
 	audienceSetting = "sasl.oauthbearer.expected.audience"
 	issuerSetting   = "sasl.oauthbearer.expected.issuer"
 )
@@ -56,6 +56,11 @@ func (l saslSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 	if signed {
 		return l.signedTokens(entry, log)
 	}
+	if handler != unsignedHandler {
+		if err := l.checkEmptyJWKSURL(); err != nil {
+			return nil, err
+		}
+	}
 	log.Warn("OAUTHBEARER accepts unsigned tokens: anyone can authenticate as any user", "listener", l.listener.Name,
 		"instead", "set "+jwksSetting)
 	return unsignedTokens(entry.Options)
@@ -67,6 +72,23 @@ func (l saslSettings) jwksURL() string {
 	layers := config.Layers{Static: l.cfg.Static}
 	return cmp.Or(l.inherited(oauth.Name, jwksSetting), layers.OfListener(l.listener.Name, jwksSetting),
 		layers.Effective(config.Broker, jwksSetting))
+}
+
+// checkEmptyJWKSURL is for a listener without keys. It fails if the settings are meant for signed tokens, and only the
+// URL's value is missing.
+func (l saslSettings) checkEmptyJWKSURL() error {
+	if l.inherited(oauth.Name, issuerSetting) == "" && l.inherited(oauth.Name, audienceSetting) == "" {
+		return nil
+	}
+	for _, name := range []string{l.ownName(oauth.Name, jwksSetting), config.ListenerName(l.listener.Name, jwksSetting),
+		jwksSetting} {
+		if l.cfg.Static.IsSet(name) {
+			return fmt.Errorf("%s is empty (%s), so listener %s would accept unsigned tokens from anyone, although it "+
+				"expects an issuer or an audience. Set the URL. To accept unsigned tokens in a test, set %s=%s", name,
+				l.cfg.Static.Origin(name), l.listener.Name, l.ownName(oauth.Name, callbackSetting), unsignedHandler)
+		}
+	}
+	return nil
 }
 
 // signedTokens accepts tokens that the OAuth provider has signed. As in Kafka, the expected audience and issuer must be
