@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
 // ResourceTypes are the short names of resource types.
@@ -46,6 +48,25 @@ func ParseResource(s string) (Resource, error) {
 		return Resource{resourceType, prefix, kmsg.ACLResourcePatternTypePrefixed}, nil
 	}
 	return Resource{resourceType, name, kmsg.ACLResourcePatternTypeLiteral}, nil
+}
+
+// CheckCreatable rejects a resource that an ACL would never apply to. Kafka stores such ACLs, so they can be deleted.
+func (r Resource) CheckCreatable() error {
+	if r.Type != kmsg.ACLResourceTypeTopic || metadata.CheckTopicName(r.Name) == nil {
+		return nil
+	}
+	const rule = "a topic's name has up to 249 letters, digits, '.', '_' and '-'. Specify one topic for each ACL, or a " +
+		"prefix with a final *"
+	if r.Pattern == kmsg.ACLResourcePatternTypePrefixed {
+		if r.Name == "." || r.Name == ".." { // these are invalid only as whole names
+			return nil
+		}
+		return fmt.Errorf("no topic can start with %q: %s", r.Name, rule)
+	}
+	if r.Name == "*" {
+		return nil
+	}
+	return fmt.Errorf("no topic can be named %q: %s", r.Name, rule)
 }
 
 // ParseOperations parses a comma-separated list of operations.

@@ -142,6 +142,9 @@ func (s *Session) createACLs(ctx context.Context, permission string, args []stri
 	}
 	request := kmsg.NewPtrCreateACLsRequest()
 	for _, r := range specs {
+		if err := r.CheckCreatable(); err != nil {
+			return err
+		}
 		c := kmsg.NewCreateACLsRequestCreation()
 		c.Principal, c.Host, c.Operation, c.PermissionType = r.principal, from, r.operation, kmsg.ACLPermissionTypeAllow
 		if permission == "deny" {

@@ -161,6 +161,7 @@ func TestApply_names_the_place_of_an_error_and_creates_nothing(t *testing.T) {
 		{"---\nschemas: [{subject: rates-value, schema: {type: int}}]", "incompatible"},
 		{"---\nacls: [{user: a, operations: eat, resource: cluster}]", ":10: acls[0].operations: "},
 		{"---\nacls: [{user: a, operations: any, resource: cluster}]", ":10: acls[0]: "},
+		{"---\nacls: [{user: a, operations: read, resource: 'topic:a,b'}]", ":10: acls[0].resource: no topic can be"},
 	} {
 		more, want := row[0], row[1]
 		c, err := localcluster.Start(t.Context(), spec(write(t, valid+more), dir))

@@ -175,6 +175,9 @@ func (f *File) addACLs(n *node) error {
 		return err
 	}
 	r, err := aclsyntax.ParseResource(given.Resource)
+	if err == nil {
+		err = r.CheckCreatable()
+	}
 	if err != nil {
 		return n.at("resource").errorf("%w", err)
 	}
