@@ -40,7 +40,8 @@ func (s *Session) userCommand() *cobra.Command {
 		RunE: cmd.RunE}
 
 	var passwordFile string
-	create := &cobra.Command{Use: "create USER", Short: "Create a user", Args: cobra.ExactArgs(1),
+	create := &cobra.Command{Use: "create USER", Short: "Create a user",
+		Args:    cobra.MatchAll(cobra.ExactArgs(1), checkNewUserName),
 		Long:    "Create a user. The command fails if the user exists." + passwordHelp,
 		Example: "  kbroker user create billing\n  kbroker user create billing --password-file billing.password",
 		RunE: s.withUsers(func(ctx context.Context, users userStore, args []string) error {
@@ -71,6 +72,15 @@ func (s *Session) userCommand() *cobra.Command {
 		Example: "  kbroker user delete billing", RunE: s.withUsers(s.deleteUser)}
 	cmd.AddCommand(list, create, passwd, remove)
 	return cmd
+}
+
+// checkNewUserName rejects NAME:PASSWORD before it is sent anywhere. The error doesn't repeat it.
+func checkNewUserName(_ *cobra.Command, args []string) error {
+	if strings.Contains(args[0], ":") {
+		return errors.New("a user's name must not contain a colon. Pass only the name; the command reads the password " +
+			"from --password-file, standard input or a prompt")
+	}
+	return nil
 }
 
 // withUsers runs a function with the cluster's users.

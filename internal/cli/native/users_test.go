@@ -36,14 +36,14 @@ func TestUser_is_created_changed_and_deleted_for_both_mechanisms(t *testing.T) {
 	t.Parallel()
 	s := withUsers(t)
 	s.want("", "user"+asAdmin, "No stored users.")
-	s.want(" pä:ss \r\n", "user create billing"+asAdmin, "Created user billing.")
-	s.logsIn("billing: pä:ss ", true)
+	s.want(" pä: ss\r\n", "user create billing"+asAdmin, "Created user billing.")
+	s.logsIn("billing: pä: ss", true)
 	s.want("", "user list"+asAdmin, "billing  SCRAM-SHA-256,SCRAM-SHA-512")
 	s.want("", "user list --json"+asAdmin, `[{"name":"billing","mechanisms":["SCRAM-SHA-256","SCRAM-SHA-512"]}]`)
 
 	file := testkit.TempFile(t, "password", "\ufeffsecond\n")
 	s.want("ignored", "user passwd billing --json --password-file "+file+asAdmin, `{"changed":["billing"]}`)
-	s.logsIn("billing: pä:ss ", false)
+	s.logsIn("billing: pä: ss", false)
 	s.logsIn("billing:second", true)
 
 	// The first of the two requests already replaces the password with which the command has logged in.
@@ -68,6 +68,11 @@ func TestUser_rejects_bad_input_and_changes_nothing(t *testing.T) {
 		{"xyzzy", "user passwd admin" + asAdmin, "--user-file"},
 		{"\n", "user passwd billing" + asAdmin, "from standard input is empty"},
 		{"xyzzy\nxyzzy\n", "user create new" + asAdmin, "several lines"},
+		{"xyzzy\xe4\n", "user create new" + asAdmin, "isn't valid UTF-8"},
+		{"", "user passwd billing --password-file " + testkit.TempFile(t, "latin1", "xyzzy\xe4") + asAdmin, "UTF-8"},
+		{"xyzzy \r\n", "user create new" + asAdmin, "prompt, which accepts it"},
+		{"", "user passwd billing --password-file " + testkit.TempFile(t, "space", "xyzzy ") + asAdmin, "ends in a space"},
+		{"other", "user create new:xyzzy" + asAdmin, "must not contain a colon"},
 		{strings.Repeat("xyzzy", 1<<18), "user create new" + asAdmin, "more than 1 MiB"},
 		{"xyzzy", "user create new --password-file " + t.TempDir() + "/missing" + asAdmin, "--password-file"},
 		{"xyzzy", "user create new --user billing:first", "acl allow USER describe cluster"},
@@ -90,11 +95,14 @@ func TestUser_that_another_tool_created_with_one_mechanism_is_changed_and_delete
 	admin := kadm.NewClient(client)
 	testkit.Must(admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{
 		{User: "kept", Mechanism: kadm.ScramSha512, Iterations: 8192, Password: "old"},
-		{User: "gone", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "old"}}))
+		{User: "gone", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "old"},
+		{User: "with:colon", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "old"}}))
 
 	s.rejected("user create kept"+asAdmin, "already exists")
 	s.want("new", "user passwd kept"+asAdmin)
 	s.want("", "user delete gone"+asAdmin)
+	s.want("new", "user passwd with:colon"+asAdmin)
+	s.want("", "user delete with:colon"+asAdmin)
 
 	s.logsIn("kept:new", true)
 	described := testkit.Must(admin.DescribeUserSCRAMs(t.Context()))
