@@ -68,7 +68,11 @@ func (b *builder) registry(c *Config) (r Registry, err error) {
 		if name, rest, named := strings.Cut(address, "://"); named {
 			address = rest
 			if strings.EqualFold(name, "https") && !encrypted.HTTP {
-				continue // never serve an https address without TLS
+				if r.On {
+					b.warn(listen.origin, "the schema registry doesn't listen on %.200s, because HTTP has no TLS. Pass --%s "+
+						"or set %s=true", given, ownHTTPTLS, Environment(ownHTTPTLS))
+				}
+				continue
 			}
 		}
 		if isOff(address) {
