@@ -8,6 +8,10 @@ import (
 	"time"
 )
 
+// minBlockedWrite is how long a write must take to show that bytes are moving on a slow network. A quicker one may only
+// have filled the socket's buffer, which also works if the peer is frozen.
+const minBlockedWrite = 10 * time.Millisecond
+
 // renewingConn renews its deadlines while bytes move, so that they limit how long the connection may stall. kgo sets
 // one deadline for a whole request or response, which a slow network can't meet however often the request is retried.
 type renewingConn struct {
@@ -39,9 +43,10 @@ func (c *renewingConn) Read(b []byte) (int, error) {
 // return, a fast network needs no more system calls than without renewal.
 func (c *renewingConn) Write(b []byte) (int, error) {
 	for written := 0; ; {
+		start := time.Now()
 		n, err := c.Conn.Write(b[written:])
 		written += n
-		if n > 0 {
+		if n > 0 && time.Since(start) >= minBlockedWrite {
 			c.reading.renew() // the request whose response is due may still be queued in front of these bytes
 		}
 		isRenewed := n > 0 && c.writing.renew()

@@ -72,15 +72,40 @@ func TestRenewingConn_awaits_a_response_while_later_requests_are_written(t *test
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		conn := newRenewingConn(near)
-		go func() { _, _ = io.CopyN(io.Discard, far, 60); _, _ = far.Write([]byte{1}) }()
 		go func() {
 			for range 60 {
 				time.Sleep(time.Second)
+				_, _ = far.Read(make([]byte, 1))
+			}
+			_, _ = far.Write([]byte{1})
+		}()
+		go func() {
+			for range 60 {
 				_, _ = conn.Write([]byte{0}) // if it fails, so does the read
 			}
 		}()
 		expect.RequireNoError(t, "setting the deadline", conn.SetReadDeadline(time.Now().Add(10*time.Second)))
 		_, err := conn.Read(make([]byte, 1))
 		expect.ErrorIs(t, "the read", err, nil)
+	})
+}
+
+func TestRenewingConn_gives_up_on_a_frozen_peer_although_writes_succeed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 20 * time.Second
+		near, far := net.Pipe()
+		conn := newRenewingConn(near)
+		defer conn.Close()
+		go func() { _, _ = io.Copy(io.Discard, far) }() // the socket's buffer
+		for line := range 4 {
+			defer time.AfterFunc(time.Duration(line+1)*15*time.Second, func() { _, _ = conn.Write([]byte{0}) }).Stop()
+		}
+
+		start := time.Now()
+		expect.RequireNoError(t, "setting the deadline", conn.SetReadDeadline(start.Add(timeout)))
+		_, err := conn.Read(make([]byte, 1))
+
+		expect.ErrorIs(t, "the read", err, os.ErrDeadlineExceeded)
+		expect.Equal(t, "the wait", time.Since(start), timeout)
 	})
 }
