@@ -19,28 +19,30 @@ const (
 	// MaxBufferedBytes limits a producer's records that wait for their acknowledgement. It is kgo's largest request, so
 	// every record that can be sent fits.
 	MaxBufferedBytes = 100 << 20
-	// DeliveryTimeout is how long a Sender waits for the next acknowledgement: the Java producer's delivery.timeout.ms.
+	// DeliveryTimeout is how long a Sender waits for the next acknowledgement by default: the Java producer's
+	// delivery.timeout.ms.
 	DeliveryTimeout = 2 * time.Minute
 	// watchInterval is how often a Sender checks whether it is waiting.
 	watchInterval = noticeDelay / 4
 )
 
 // deliveryTimeoutError is the reason why a Sender gives up. It is a kind of context.DeadlineExceeded.
-type deliveryTimeoutError struct{}
+type deliveryTimeoutError struct{ timeout time.Duration }
 
-func (deliveryTimeoutError) Error() string {
-	return fmt.Sprintf("it has accepted nothing for %v", DeliveryTimeout)
+func (e deliveryTimeoutError) Error() string {
+	return fmt.Sprintf("it has accepted nothing for %v", e.timeout)
 }
 func (deliveryTimeoutError) Unwrap() error { return context.DeadlineExceeded }
 
 // A Sender produces records from one goroutine. Produce waits while the client's buffer is full, and Flush until it is
 // empty. Both print a notice if that takes a while, and wait for as long as acknowledgements keep arriving. After
-// DeliveryTimeout without one, the Sender gives up: its records fail, and so does its Flush.
+// its timeout without one, the Sender gives up: its records fail, and so does its Flush.
 type Sender struct {
-	client *kgo.Client
-	errs   io.Writer
-	ctx    context.Context
-	cancel context.CancelCauseFunc
+	client  *kgo.Client
+	errs    io.Writer
+	timeout time.Duration
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
 	// steps counts the starts and the ends of the calls of Produce and Flush, so it is odd during a call. A timer for
 	// each call would cost more than a small record does.
 	steps atomic.Int64
@@ -51,7 +53,12 @@ type Sender struct {
 
 // NewSender returns a Sender, which must be closed. It prints its notices to errs.
 func NewSender(ctx context.Context, client *kgo.Client, errs io.Writer) *Sender {
-	s := &Sender{client: client, errs: errs}
+	return NewSenderWithTimeout(ctx, client, errs, DeliveryTimeout)
+}
+
+// NewSenderWithTimeout is like NewSender, with another timeout than DeliveryTimeout.
+func NewSenderWithTimeout(ctx context.Context, client *kgo.Client, errs io.Writer, timeout time.Duration) *Sender {
+	s := &Sender{client: client, errs: errs, timeout: timeout}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.watching.Go(s.watch)
 	return s
@@ -64,9 +71,9 @@ func (s *Sender) Produce(r *kgo.Record, done func(*kgo.Record, error)) {
 	s.steps.Add(1)
 }
 
-// HasGivenUp reports whether a wait has reached DeliveryTimeout. Flush then returns the error to report.
+// HasGivenUp reports whether a wait has reached the timeout. Flush then returns the error to report.
 func (s *Sender) HasGivenUp() bool {
-	return s.ctx.Err() != nil && errors.Is(context.Cause(s.ctx), deliveryTimeoutError{})
+	return s.ctx.Err() != nil && errors.Is(context.Cause(s.ctx), deliveryTimeoutError{s.timeout})
 }
 
 // Flush waits until all records are acknowledged or have failed.
@@ -110,9 +117,9 @@ func (s *Sender) watch() {
 		if buffered < lastBuffered { // no record is added during a call
 			unacknowledged = 0
 		}
-		if unacknowledged >= DeliveryTimeout {
+		if unacknowledged >= s.timeout {
 			s.abandoned.Store(buffered)
-			s.cancel(deliveryTimeoutError{})
+			s.cancel(deliveryTimeoutError{s.timeout})
 		}
 	}
 }

@@ -70,3 +70,21 @@ func TestSender_waits_while_acknowledgements_arrive(t *testing.T) {
 		expect.Equal(t, "it took longer than the timeout", time.Since(start) > kafkaclient.DeliveryTimeout, true)
 	})
 }
+
+func TestSender_waits_for_a_longer_timeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := testkit.Client(t, kgo.Dialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
+			<-ctx.Done() // the broker never responds
+			return nil, ctx.Err()
+		}))
+		sender := kafkaclient.NewSenderWithTimeout(t.Context(), client, io.Discard, 10*time.Minute)
+		defer sender.Close()
+
+		start := time.Now()
+		sender.Produce(&kgo.Record{Topic: "orders"}, nil)
+
+		expect.ErrorContains(t, "Flush", sender.Flush(), "it has accepted nothing for 10m0s")
+		expect.Equal(t, "the wait", time.Since(start).Truncate(time.Minute), 10*time.Minute)
+		expect.Equal(t, "has given up", sender.HasGivenUp(), true)
+	})
+}

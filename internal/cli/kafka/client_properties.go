@@ -34,6 +34,7 @@ type clientConfig struct {
 
 	codec, acks     string
 	maxRequestBytes int64 // 0 if not set
+	deliveryTimeout time.Duration
 
 	group                  string
 	groupOpts              []kgo.Opt // valid only with a group
@@ -81,6 +82,12 @@ var clientPropertyTable = []clientProperty{
 	{"compression.type", anyProducer, func(cfg *clientConfig, codec string) error { cfg.codec = codec; return nil }},
 	{"max.request.size", anyProducer, func(cfg *clientConfig, value string) (err error) {
 		cfg.maxRequestBytes, err = positiveNumber(value)
+		return err
+	}},
+	// A shorter timeout is ignored, because request.timeout.ms, which would let a retry fit into it, is too.
+	{"delivery.timeout.ms", anyProducer, func(cfg *clientConfig, value string) error {
+		ms, err := positiveNumber(value)
+		cfg.deliveryTimeout = max(cfg.deliveryTimeout, time.Duration(ms)*time.Millisecond)
 		return err
 	}},
 	{"partitioner.ignore.keys", anyProducer, func(cfg *clientConfig, value string) error {
@@ -192,10 +199,11 @@ const (
 // tool's default for client.id, if it has one.
 func (c *call) readClientConfig(kind clientKind, clientID string, props map[string]string) (*clientConfig, error) {
 	cfg := &clientConfig{
-		autoCommit:     true,
-		autoCreate:     true,
-		balancers:      []kgo.GroupBalancer{kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()},
-		remoteAssignor: kgo.StickyBalancer(), // kgo's name for the uniform assignor
+		deliveryTimeout: kafkaclient.DeliveryTimeout,
+		autoCommit:      true,
+		autoCreate:      true,
+		balancers:       []kgo.GroupBalancer{kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()},
+		remoteAssignor:  kgo.StickyBalancer(), // kgo's name for the uniform assignor
 	}
 	if clientID != "" {
 		cfg.opts = append(cfg.opts, kgo.ClientID(clientID))

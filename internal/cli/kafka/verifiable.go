@@ -126,7 +126,7 @@ func (c *call) produceVerifiably() error {
 		open.Add(1)
 		// Enforce the delivery timeout with a context. The client's own timeout is measured from the record's timestamp,
 		// which may be far in the past.
-		delivery, delivered := context.WithTimeout(ctx, kafkaclient.DeliveryTimeout)
+		delivery, delivered := context.WithTimeout(ctx, cfg.deliveryTimeout)
 		c.client.Produce(delivery, r, func(r *kgo.Record, err error) { delivered(); done(r, err) })
 		if rate == 0 {
 			<-c.ctx.Done()
@@ -134,7 +134,7 @@ func (c *call) produceVerifiably() error {
 			wake.Sleep(c.ctx, time.Until(start.Add(time.Duration(float64(sent+1)/float64(rate)*float64(time.Second)))))
 		}
 	}
-	rest := kafkaclient.NewSender(ctx, c.client, c.Err)
+	rest := kafkaclient.NewSenderWithTimeout(ctx, c.client, c.Err, cfg.deliveryTimeout)
 	defer rest.Close()
 	if rest.Flush() != nil {
 		// Closing the client fails all records that are still unacknowledged.

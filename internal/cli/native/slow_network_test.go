@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/netproxy"
+	"github.com/kbroker/kbroker/internal/cli/kafka"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
@@ -85,6 +87,24 @@ func TestCommands_finish_on_a_slow_link_and_stop_on_a_dead_one(t *testing.T) {
 				t.Errorf("%s on a dead link: got %q, want a failure after two minutes", name, &errOut)
 			}
 		})
+	}
+
+	for tool, options := range map[string]string{"kafka-console-producer": "",
+		"kafka-producer-perf-test": "--num-records 1 --record-size 10"} {
+		b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
+		requests := b.Fail(t, kbrokertest.Fault{API: "Produce", Delay: 5 * time.Second})
+		interrupted, set := behindLink(t, b, netproxy.Rule{})
+		running.Go(func() {
+			var errOut testkit.Output
+			args := strings.Fields(options + " --topic orders --command-property delivery.timeout.ms=600000 " +
+				"--bootstrap-server " + interrupted.broker)
+			if kafka.Call(t.Context(), tool, args, kafka.IO{In: strings.NewReader("a\n"), Out: io.Discard, Err: &errOut}) != 0 {
+				t.Errorf("%s gives up before its delivery.timeout.ms: %s", tool, &errOut)
+			}
+		})
+		requests.Wait(t, 1)
+		set(netproxy.Rule{Mode: netproxy.Silent})
+		time.AfterFunc(kafkaclient.DeliveryTimeout+5*time.Second, func() { set(netproxy.Rule{}) })
 	}
 
 	for name, consume := range consumers(count) {
