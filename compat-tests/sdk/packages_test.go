@@ -36,7 +36,7 @@ func checkPytest8(sh shell, python string) {
 		"attrs==25.3.0")
 	out := sh.with("PYTHONPATH="+dir+":"+inRepository(sh.t, "sdk/python/src")).run(python, "-m", "pytest", "tests",
 		"-k", "all_subtests or which_fixture_to_set_up_first")
-	contains(sh.t, out, "pytest-8.4.2", "3 passed")
+	contains(sh.t, out, "pytest-8.4.2", "4 passed")
 }
 
 func checkPythonUnderExec(sh shell, python string) {

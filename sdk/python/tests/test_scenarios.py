@@ -151,3 +151,44 @@ def test_the_scenario_and_the_check_last_for_all_subtests(
     failed = [line.split("::")[-1] for line in result.outlines if line.startswith(("FAILED", "SUBFAIL"))]
     assert [line.split()[0] for line in failed] == ["test_fixture[0]", "test_method"]
     assert sum(line.startswith("kbroker: warning acks-0: ") for line in result.outlines) == 2
+
+
+CLEANING_SUBTESTS = """
+import pytest
+from confluent_kafka import Producer
+
+def send(kafka, acks):
+    producer = Producer({**kafka.client_config, "acks": acks})
+    producer.produce("orders", acks)
+    producer.flush()
+    kafka.records("orders", 1)
+
+@pytest.mark.parametrize("first", ["all", "0"])
+def test_subtests(kafka, subtests, first):
+    for acks in first, "all":
+        with subtests.test(acks):
+            kafka.clean()
+            send(kafka, acks)
+
+@pytest.fixture
+def careless_teardown(kbroker):
+    yield
+    kbroker.clean()
+    send(kbroker, "0")
+
+def test_leaves_a_warning(careless_teardown):
+    pass
+
+def test_starts_with_clean(kbroker):
+    assert kbroker.warnings()
+    kbroker.clean()
+"""
+
+
+def test_clean_keeps_the_warnings_of_all_subtests(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("KBROKER_FAIL_ON_WARNINGS", "true")
+    pytester.makepyfile(CLEANING_SUBTESTS)
+    result = pytester.runpytest_subprocess("-rf")
+    failed = [line.split("::")[-1] for line in result.outlines if line.startswith(("FAILED", "SUBFAIL"))]
+    assert [line.split()[0] for line in failed] == ["test_subtests[0]"]
+    assert sum(line.startswith("kbroker: warning acks-0: ") for line in result.outlines) == 1

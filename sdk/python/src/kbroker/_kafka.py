@@ -118,6 +118,7 @@ class Kafka:
         self._baselines: list[Baseline] = []
         self._baseline_digest: str | None = None  # of the data that the last reset has left, or a fixture has saved
         self._declared = 0  # counts the calls of create_topic and register_schema
+        self._before_clean: Callable[[], None] | None = None  # set by the plugin while it watches a test
         self._protocol: SecurityProtocol | None = None
         self._kafka_version: str | None = None
         self._registry_path = ("" if root == "/v1" else root) + "/registry"
@@ -180,6 +181,8 @@ class Kafka:
 
         Running consumers get each new record once. Also waits for the members of `groups` to rejoin.
         """
+        if self._before_clean:
+            self._before_clean()
         self._await(self._reset(groups, timeout), timeout)
 
     def baseline(self) -> Baseline:

@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Any
 
 from ._kafka import Kafka
+from ._types import ClientWarning
 
 # The names of a test's properties. Properties also travel from xdist's workers to its controller.
 EFFECT = "kbroker_scenario_with_effect"
@@ -30,8 +31,19 @@ def finish(kafka: Kafka) -> list[tuple[str, object]]:
         outcome = kafka.call("POST", "/scenarios/finish")
         if state := outcome.get("scenario"):
             found.append((EFFECT if state["tookEffect"] else NO_EFFECT, state["summary"]))
-        found += [(WARNING, f"{w['kind']}: {w['message']}. {w['advice']}.") for w in outcome["warnings"]]
+        found += map(_property, outcome["warnings"])
     return found
+
+
+def warnings_of(kafka: Kafka) -> list[tuple[str, object]]:
+    """The warnings since the last reset, oldest first, as a test's properties."""
+    with suppress(ConnectionError, AssertionError):  # a test may have stopped the broker or cluster
+        return [_property(warning) for warning in kafka.warnings()]
+    return []
+
+
+def _property(warning: ClientWarning) -> tuple[str, object]:
+    return WARNING, f"{warning['kind']}: {warning['message']}. {warning['advice']}."
 
 
 def summarize(terminal: Any, reports: Iterable[Any], *, requested: bool) -> None:

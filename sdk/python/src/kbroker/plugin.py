@@ -167,6 +167,21 @@ def _kbroker_reset_first(request: pytest.FixtureRequest) -> None:
         kafka.start_scenario(**repeated)
     elif name:
         kafka.call("POST", "/scenarios", {"name": name, "deferred": True})
+    _watch(item, kafka)
+
+
+def _watch(item: pytest.Item, kafka: Kafka) -> None:
+    """Collects a test's warnings: after its body, and whenever its body is about to erase them."""
+    was_reset = _resets(item) and _options(item).shared_by is None
+    inherited = 0 if was_reset else len(_scenarios.warnings_of(kafka))  # from earlier tests and wider-scoped fixtures
+
+    def before_clean() -> None:
+        nonlocal inherited
+        if item.stash.get(_IN_BODY, False):
+            item.user_properties += _scenarios.warnings_of(kafka)[inherited:]
+        inherited = 0
+
+    kafka._before_clean = before_clean
     item.stash[_WATCHED] = kafka
     item.addfinalizer(lambda: _finish(item))  # in case the body doesn't run
 
@@ -175,6 +190,7 @@ def _finish(item: pytest.Item) -> None:
     """Lets the test's scenario run to its end, once."""
     if kafka := item.stash.get(_WATCHED, None):
         del item.stash[_WATCHED]
+        kafka._before_clean = None
         item.user_properties += _scenarios.finish(kafka)
 
 
