@@ -25,6 +25,8 @@ const (
 
 var (
 	prompt = regexp.MustCompile(`(?m)^ {4,}\$ `)
+	// shellVariable matches a command that only sets a variable.
+	shellVariable = regexp.MustCompile(`^\w+=".*"$`)
 	// statusCommand matches the commands that an operator repeats until they show the expected state.
 	statusCommand = regexp.MustCompile(`^kbroker (cluster |follow )?status`)
 	// verifyCommand matches the commands that fail if they find damage.
@@ -67,13 +69,17 @@ type operator struct {
 	t     *testing.T
 	nodes []*proc.Broker
 	// dir has the binary, the backups and the temporary files.
-	dir, backupName      string
-	spareAddr, spareHTTP string
+	dir, backupName string
+	spareAddr       string
+	// savedConnection, if set, is the file that names the cluster for all commands.
+	savedConnection string
+	// variables has the assignments that the operator's shell has run.
+	variables string
 }
 
 func newOperator(t *testing.T, nodes ...*proc.Broker) *operator {
 	proc.SkipWithoutRoom(t)
-	o := &operator{t: t, nodes: nodes, dir: t.TempDir(), spareAddr: testkit.FreeAddr(t), spareHTTP: testkit.FreeAddr(t)}
+	o := &operator{t: t, nodes: nodes, dir: t.TempDir(), spareAddr: testkit.FreeAddr(t)}
 	testkit.Check(t, os.Symlink(proc.Binary(t), filepath.Join(o.dir, "kbroker")))
 	return o
 }
@@ -83,15 +89,21 @@ func (o *operator) localize(b *proc.Broker, text string) string {
 	id := slices.Index(o.nodes, b) + 1
 	return strings.NewReplacer("sudo -u kbroker ", "", "sudo ", "", "-o kbroker -g kbroker ", "",
 		"/var/lib/kbroker-backup", o.dir+"/backup", "/var/lib/kbroker", b.Dir, "/var/tmp", o.dir,
-		"localhost:9092", b.Addr, "localhost:19092", o.spareAddr, "localhost:19644", o.spareHTTP,
+		"localhost:9092", b.Addr, "broker-1:19092", o.spareAddr, "--listen :19092", "--listen "+o.spareAddr,
 		"--node-id 1", fmt.Sprint("--node-id ", id), "as broker 1", fmt.Sprint("as broker ", id),
 		shownBackup, o.backupName).Replace(text)
 }
 
 func (o *operator) command(b *proc.Broker, line string) *exec.Cmd {
-	cmd := exec.CommandContext(testkit.Within(o.t, limit), "bash", "-o", "pipefail", "-c", o.localize(b, line))
+	script := o.localize(b, o.variables+line)
+	cmd := exec.CommandContext(testkit.Within(o.t, limit), "bash", "-o", "pipefail", "-c", script)
 	cmd.Dir = o.dir
-	cmd.Env = append(os.Environ(), "PATH="+o.dir+":"+os.Getenv("PATH"), "KBROKER_BROKER="+b.Addr, "KBROKER_HTTP="+b.HTTP)
+	cmd.Env = append(os.Environ(), "PATH="+o.dir+":"+os.Getenv("PATH"))
+	if o.savedConnection != "" {
+		cmd.Env = append(cmd.Env, "KBROKER_CLIENT_CONFIG="+o.savedConnection)
+	} else {
+		cmd.Env = append(cmd.Env, "KBROKER_BROKER="+b.Addr, "KBROKER_HTTP="+b.HTTP)
+	}
 	return cmd
 }
 
@@ -122,12 +134,17 @@ func (o *operator) follow(b *proc.Broker, steps ...step) {
 				o.t.Fatalf("the broker has exited with code %d", code)
 			}
 		case background:
+			var out testkit.Output
 			cmd := o.command(b, "exec "+line)
+			cmd.Stdout, cmd.Stderr = &out, &out
 			testkit.Check(o.t, cmd.Start())
 			o.t.Cleanup(func() {
 				cmd.Process.Kill()
 				cmd.Wait()
 			})
+			testkit.Eventually(o.t, time.Minute, func() error { return hasLines([]byte(out.String()), s.shown) })
+		case shellVariable.MatchString(line):
+			o.variables += line + "\n"
 		case statusCommand.MatchString(line):
 			testkit.Eventually(o.t, time.Minute, func() error { return o.try(b, s) })
 		default:
