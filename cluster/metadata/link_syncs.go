@@ -106,11 +106,13 @@ func (s LinkState) RejectTopics(reasons map[string]string) LinkChange {
 	return s.replaceNotes(rejectedNote, reasons)
 }
 
-// MirrorTombstones is set while a compacted mirror may have keys that were deleted at the source.
+// MirrorTombstones is set while a compacted mirror may have keys that were deleted at the source, or lack values
+// that count again after a rollback there.
 type MirrorTombstones string
 
 const (
-	// TombstonesMissed means that the source may have removed tombstones before they were mirrored.
+	// TombstonesMissed means that the source may have removed tombstones before they were mirrored, or has lost
+	// records in whose favor compaction may have removed others.
 	TombstonesMissed MirrorTombstones = "missed"
 	// TombstonesRecopy means that the partition must therefore be copied again.
 	TombstonesRecopy MirrorTombstones = "recopy"
@@ -127,7 +129,7 @@ func tombstonesNoteOf(tp storage.TopicPartition) string {
 	return tombstonesNote + tp.Topic + "/" + numberKey(tp.Partition)
 }
 
-// Tombstones returns the partitions that may have missed tombstones.
+// Tombstones returns the partitions whose keys may differ from the source's.
 func (s LinkState) Tombstones() map[storage.TopicPartition]MirrorTombstones {
 	all := map[storage.TopicPartition]MirrorTombstones{}
 	for name := range s.notes(tombstonesNote) {
@@ -139,7 +141,7 @@ func (s LinkState) Tombstones() map[storage.TopicPartition]MirrorTombstones {
 	return all
 }
 
-// MissTombstones records that a partition may have missed tombstones.
+// MissTombstones records that a partition's keys may differ from the source's.
 func (s LinkState) MissTombstones(tp storage.TopicPartition) LinkChange {
 	return setNote(tombstonesNoteOf(tp), mirrorTombstonesTable.encode(TombstonesMissed))
 }
@@ -153,7 +155,7 @@ func (s LinkState) RequestRecopies() LinkChange {
 	return c
 }
 
-// StartRecopy records that a partition has discarded the records that may have missed their tombstones.
+// StartRecopy records that a partition has discarded the records whose keys may have differed.
 func (s LinkState) StartRecopy(tp storage.TopicPartition) LinkChange {
 	return setNote(tombstonesNoteOf(tp), "")
 }

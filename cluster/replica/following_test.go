@@ -140,7 +140,7 @@ func TestAMirrorKeepsTheOffsetsAndEpochsOfItsSource(t *testing.T) {
 	expect.Equal(t, "the consumer is woken by a new log start offset", consumer.woken(), true)
 
 	waiter := n.await(2)
-	testkit.Check(t, n.p.TruncateMirror(n.mirrorPosition(), storage.EpochEnd{Epoch: 0, EndOffset: 2}))
+	testkit.Check(t, n.p.TruncateMirror(n.mirrorPosition(), storage.EpochEnd{Epoch: 0, EndOffset: 2}, nil))
 	expect.Equal(t, "position after the truncation", n.mirrorPosition(),
 		replica.MirrorPosition{Start: 1, End: 2, LastEpoch: 0})
 	expect.ErrorIs(t, "a waiter for a removed record", *waiter, replica.ErrNotLeader)
@@ -169,7 +169,9 @@ func TestAMirrorKeepsTheOffsetsAndEpochsOfItsSource(t *testing.T) {
 
 func TestAMirrorsHighWatermarkStaysWithinItsRewoundLog(t *testing.T) {
 	truncate := func(end int64) func(*node) error {
-		return func(n *node) error { return n.p.TruncateMirror(n.mirrorPosition(), storage.EpochEnd{EndOffset: end}) }
+		return func(n *node) error {
+			return n.p.TruncateMirror(n.mirrorPosition(), storage.EpochEnd{EndOffset: end}, nil)
+		}
 	}
 	restart := func(offset int64) func(*node) error {
 		return func(n *node) error { return n.p.RestartMirror(n.mirrorPosition(), offset) }

@@ -191,40 +191,46 @@ func (p *Partition) BeginMirrorCopy(from MirrorPosition, nowMillis int64) error 
 }
 
 // TruncateMirror truncates the mirror to the point where it diverges from the source. The parameter source is the
-// result of looking up the mirror's last leader epoch in the source's log.
-func (p *Partition) TruncateMirror(from MirrorPosition, source storage.EpochEnd) error {
+// result of looking up the mirror's last leader epoch in the source's log. For beforeKeyLoss, see RollBackMirror.
+func (p *Partition) TruncateMirror(from MirrorPosition, source storage.EpochEnd, beforeKeyLoss func() error) error {
 	l, err := p.logNoWait()
 	if err != nil {
 		return err
 	}
 	if offset := max(truncationOffset(source, from.End, l.EndOffsetForEpoch), 0); offset < from.End {
-		return p.RollBackMirror(from, offset)
+		return p.RollBackMirror(from, offset, beforeKeyLoss)
 	}
 	return p.rewindMirror(l, from, storage.Cut{Offset: from.End})
 }
 
 // RollBackMirror undoes the records that the source has lost from an offset on, which may be beyond the mirror's end.
 //
-// If those records may have superseded earlier ones, these count again, and only the source has them. The mirror is
-// then emptied. It can't keep its first records, because the source may have removed their tombstones.
-func (p *Partition) RollBackMirror(from MirrorPosition, offset int64) error {
+// If compaction may have removed earlier records in their favor, these count again, and only the source has them.
+// RollBackMirror then first calls beforeKeyLoss. If that returns an error, the log is unchanged.
+func (p *Partition) RollBackMirror(from MirrorPosition, offset int64, beforeKeyLoss func() error) error {
 	l, err := p.logNoWait()
 	if err != nil {
 		return err
 	}
 	defer l.SuspendCompaction()()
 
-	cut := storage.Cut{Offset: offset}
-	switch {
-	case l.CompactedFor(offset):
-		cut = storage.Cut{Offset: from.Start, All: true}
-		if p.host.KeepOutdated != nil { // a source that has just lost records may fail before they are copied again
-			p.host.KeepOutdated(l)
+	if l.CompactedFor(offset) {
+		if err := beforeKeyLoss(); err != nil {
+			return err
 		}
-	case offset >= from.End:
+	}
+	if offset >= from.End {
 		return nil
 	}
-	return p.rewindMirror(l, from, cut)
+	return p.rewindMirror(l, from, storage.Cut{Offset: offset})
+}
+
+// KeepMirrorCopy keeps a copy of the records that RestartMirror is about to discard, if there is space for it.
+func (p *Partition) KeepMirrorCopy() {
+	l := p.opened.Load()
+	if l != nil && l.LogStartOffset() < l.LogEndOffset() && p.host.KeepOutdated != nil {
+		p.host.KeepOutdated(l)
+	}
 }
 
 // RestartMirror discards all records, and continues mirroring at offset.

@@ -282,8 +282,7 @@ func (s *Service) Resume(ctx context.Context, name string) error {
 	return nil
 }
 
-// retryTopics retries a link's stopped topics. Partitions that may be missing tombstones, because the source removed
-// them before they were mirrored, are copied again.
+// retryTopics retries a link's stopped topics. Unverified partitions are copied again.
 func (s *Service) retryTopics(ctx context.Context, name string) error {
 	img := s.Node.Image()
 	state := img.LinkState(name)

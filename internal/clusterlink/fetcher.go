@@ -199,6 +199,9 @@ func (f *fetcher) fetch(ctx context.Context, mirrors []*mirror) (bytes int) {
 	}
 	f.beginCopies(ctx, now, firstRecords)
 	for _, m := range mirrors {
+		if ctx.Err() == nil { // otherwise the partition's error has been dropped
+			f.backOffOnError(ctx, m, m.recopyIfRequested(now))
+		}
 		m.fetchCompleted(now)
 	}
 	f.sessionID, f.sessionEpoch = resp.SessionID, max(f.sessionEpoch+1, 1)

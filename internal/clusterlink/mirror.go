@@ -34,13 +34,14 @@ type origin struct {
 	deleteRetention time.Duration
 }
 
-// tombstoneState tracks whether a compacted mirror may hold keys that were deleted at the source.
+// tombstoneState tracks whether a compacted mirror may have other keys than the source (see unverified.go).
 type tombstoneState int8
 
 const (
-	// tombstonesSeen: the mirror has missed no tombstones.
+	// tombstonesSeen: this leader has found no reason for a difference.
 	tombstonesSeen tombstoneState = iota
-	// tombstonesMissed: the source may have removed tombstones before the initial copy reached them.
+	// tombstonesMissed: the source may have removed tombstones before the initial copy reached them, or has lost records
+	// in whose favor compaction may have removed others.
 	tombstonesMissed
 	// recopyRequested: the operator has resumed the link, so the partition must be copied again.
 	recopyRequested
@@ -110,6 +111,8 @@ type report struct {
 	staleMetadata bool
 	neededEpoch   int32
 	tombstones    tombstoneState
+	// markStored is set while the link's state marks the partition as unverified, and that isn't being withdrawn.
+	markStored bool
 }
 
 func newMirror(local *replica.Partition, now time.Time) *mirror {
@@ -145,8 +148,7 @@ func (m *mirror) currentReport() (r report) {
 
 // ready reads the local log's position and reports whether the partition may be fetched from the source now.
 func (m *mirror) ready(now time.Time) bool {
-	r := m.currentReport()
-	if now.Before(m.retryAt) || r.stopReason != "" {
+	if now.Before(m.retryAt) || m.currentReport().stopReason != "" {
 		return false
 	}
 	at, err := m.local.MirrorPosition()
@@ -164,12 +166,6 @@ func (m *mirror) ready(now time.Time) bool {
 		m.verifiedEpoch = unverified
 	}
 	m.at, m.initialized = at, m.initialized || at.End > 0
-	if r.tombstones == recopyRequested && !m.emptied {
-		if err := m.reset(at.Start); err != nil {
-			m.fail(now, err)
-			return false
-		}
-	}
 	m.confirmEmptied()
 	if m.at.LastEpoch < 0 || m.epoch < 0 {
 		m.verifiedEpoch = m.epoch // without a leader epoch on both sides, there is nothing to compare
@@ -189,7 +185,7 @@ func (m *mirror) fail(now time.Time, err error) {
 				m.at.End, rejected.Message)
 		case errors.Is(err, replica.ErrNotLeader), errors.Is(err, replica.ErrMirrorMoved):
 			m.retryAt = now.Add(minBackoff)
-		case errors.Is(err, replica.ErrEpochAhead), kerr.IsRetriable(err):
+		case errors.Is(err, replica.ErrEpochAhead), errors.Is(err, errMarkPending), kerr.IsRetriable(err):
 			r.staleMetadata = true
 			if m.backoff == maxBackoff { // most errors are transient, so report only those that persist
 				r.problem = describe(err)
@@ -217,7 +213,7 @@ func (m *mirror) initialize(start, end, wanted int64) error {
 	return nil
 }
 
-// confirmEmptied withdraws a warning about missed tombstones, once no other leader could bring the keys back.
+// confirmEmptied withdraws the mark unverified, once no other leader could bring the keys back.
 func (m *mirror) confirmEmptied() {
 	if m.emptied && m.local.RewindReplicated() {
 		m.emptied = false
@@ -294,7 +290,7 @@ func (m *mirror) verify(end storage.EpochEnd) error {
 // its last epoch is checked next.
 func (m *mirror) verifySourceEnd(end int64) error {
 	if before := m.at.End; before <= end && end < m.sourceEnd.EndOffset {
-		if err := m.local.RollBackMirror(m.at, end); err != nil {
+		if err := m.local.RollBackMirror(m.at, end, m.markUnverified); err != nil {
 			return err
 		}
 		if err := m.readPosition(); err != nil {
@@ -312,7 +308,7 @@ func (m *mirror) verifySourceEnd(end int64) error {
 func (m *mirror) truncate(end storage.EpochEnd) error {
 	before := m.at.End
 	m.verifiedEpoch = unverified
-	if err := m.local.TruncateMirror(m.at, end); err != nil {
+	if err := m.local.TruncateMirror(m.at, end, m.markUnverified); err != nil {
 		return err
 	}
 	if err := m.readPosition(); err != nil {
@@ -327,15 +323,13 @@ func (m *mirror) truncate(end storage.EpochEnd) error {
 	return nil
 }
 
-// recordTruncation is called after a log that ended at the given offset has been truncated or emptied.
+// recordTruncation is called after a log that ended at the given offset has been truncated.
 func (m *mirror) recordTruncation(before int64) {
 	m.targetStart = min(m.targetStart, m.at.Start)
 	if m.deleteRetention >= 0 && m.at.End == m.at.Start {
 		m.emptied = true
-		m.recordEvent("the source lost records that may have replaced older values, so the partition is being copied again")
-	} else {
-		m.recordEvent("the source lost records, so the mirror was truncated from offset %d to %d", before, m.at.End)
 	}
+	m.recordEvent("the source lost records, so the mirror was truncated from offset %d to %d", before, m.at.End)
 	m.updateReport(func(r *report) { // bump the leader epoch, so that consumers validate their position
 		r.truncations, r.neededEpoch, r.staleMetadata = r.truncations+1, m.local.LeaderEpoch()+1, true
 	})
@@ -378,8 +372,7 @@ func (m *mirror) handleFetched(now time.Time, row *kmsg.FetchResponseTopicPartit
 		m.syncedAt, m.checkpoint.at, m.initialCopy = now, time.Time{}, true
 	case !m.tombstonesMayHaveExpired(now) || !hasGap(row.RecordBatches, m.at.End):
 	case m.initialCopy: // don't start over: a second copy would be just as slow
-		m.emptied = false
-		m.updateReport(func(r *report) { r.tombstones = tombstonesMissed })
+		_ = m.markUnverified() // the copy continues while the mark is being stored
 	default:
 		m.recordEvent("the partition is being copied again, because the source compacted it while the mirror lagged by " +
 			"more than delete.retention.ms")

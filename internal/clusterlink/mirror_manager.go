@@ -159,7 +159,7 @@ func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
 			if r.stopReason != "" {
 				stops[tp.Topic] = r.stopReason
 			}
-			if r.tombstones != tombstonesSeen || len(c.tombstones) > 0 {
+			if r.tombstones != tombstonesSeen || r.markStored || len(c.tombstones) > 0 {
 				changes = append(changes, c.tombstonesChange(tp, r))
 			}
 			stale, r.staleMetadata, r.event = stale || r.staleMetadata, false, ""
@@ -184,11 +184,9 @@ func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
 	return stale
 }
 
-// tombstonesChange applies reconcileTombstones to a mirror's report, and returns the transition of the stored state.
+// tombstonesChange applies reconcileMark to a mirror's report, and returns the transition of the stored state.
 func (c *mirrorManager) tombstonesChange(tp partition, r *report) metadata.LinkChange {
-	var next metadata.MirrorTombstones
-	r.tombstones, next = reconcileTombstones(r.tombstones, c.tombstones[tp])
-	switch next {
+	switch r.reconcileMark(c.tombstones[tp]) {
 	case c.tombstones[tp]:
 		return metadata.LinkChange{}
 	case metadata.TombstonesMissed:

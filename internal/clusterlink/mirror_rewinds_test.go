@@ -78,6 +78,13 @@ func (w *simMirror) copyUntil(condition func(end int64) bool) {
 	}
 }
 
+// resume is the operator's command, which the status asks for only if the mirror is marked.
+func (w *simMirror) resume() {
+	if w.mark != "" {
+		w.mark = metadata.TombstonesRecopy
+	}
+}
+
 func isZero(end int64) bool { return end == 0 }
 
 // catchUp lets the given replicas fetch until they have all records. They are then the ISR.
@@ -227,8 +234,8 @@ func TestMirror_resumes_a_copy_of_old_records_after_a_leader_change_and_a_restar
 func TestMirror_stays_unverified_until_its_followers_have_discarded_their_records(t *testing.T) {
 	w := newCompactedMirror(t, "x=1")
 	m := w.fetcher.mirrors[0]
-	m.report.tombstones = recopyRequested
-	for range 3 {
+	w.mark = metadata.TombstonesRecopy
+	for range 4 {
 		w.copyOnce()
 		w.follow(1)
 	}
@@ -257,6 +264,8 @@ func TestMirror_gets_a_value_back_whose_replacement_the_source_has_lost(t *testi
 			before(w)
 			w.rollBack(5)
 			w.put("e=1")
+			w.catchUp(0, 1)
+			w.resume()
 			w.catchUp(0, 1)
 			w.follow(2)
 			w.wantTables("a=1 b=1 c=1 d=1 e=1 k=old")
@@ -295,6 +304,8 @@ func TestMirror_gets_a_value_back_that_the_source_itself_had_compacted(t *testin
 			before(w)
 			loseReplacement()
 			w.catchUp(0, 1, 2)
+			w.resume()
+			w.catchUp(0, 1, 2)
 			w.wantTables("k=old x=1")
 		})
 	}
@@ -306,17 +317,8 @@ func TestMirror_continues_its_copy_after_a_clean_election_at_the_source(t *testi
 	w.put("z=1")
 	w.catchUp(0, 1, 2)
 	w.wantTables("k=lost x=1 y=lost z=1")
+	expect.Equal(t, "mark", w.mark, "")
 	expect.Equal(t, "event", w.fetcher.mirrors[0].report.event, "")
-}
-
-func TestMirror_keeps_a_copy_of_the_records_that_a_rollback_makes_it_discard(t *testing.T) {
-	w := newCompactedMirror(t, "k=old", "a=1", "k=lost")
-	w.compact(0)
-	w.rollBack(2)
-	w.copyUntil(isZero)
-	expect.Equal(t, "end offsets of the logs that were kept", w.kept, []int64{3})
-	expect.Equal(t, "event", w.fetcher.mirrors[0].report.event,
-		"partition 0: the source lost records that may have replaced older values, so the partition is being copied again")
 }
 
 func TestMirror_is_only_truncated_if_the_source_loses_records_that_no_compaction_has_reached(t *testing.T) {
@@ -339,6 +341,7 @@ func TestMirror_is_only_truncated_if_the_source_loses_records_that_no_compaction
 	}
 	expect.Equal(t, "ISR", w.info.ISR, []int32{0, 1, 2})
 	w.wantTables("a=1 b=1 k=2")
+	expect.Equal(t, "mark", w.mark, "")
 }
 
 func TestMirror_truncates_a_follower_that_has_missed_a_rollback_and_the_promotion(t *testing.T) {

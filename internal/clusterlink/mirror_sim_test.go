@@ -162,6 +162,9 @@ type simMirror struct {
 	// older lists the followers that know nothing of rewinds. kept has the end offset of each log that was set aside.
 	older []int32
 	kept  []int64
+	// mark is the stored mark of an unverified partition. It doesn't change while noQuorum is set.
+	mark     metadata.MirrorTombstones
+	noQuorum bool
 }
 
 func newSimMirror(t *testing.T, source *simSource) *simMirror {
@@ -232,6 +235,11 @@ func (w *simMirror) copyOnce() {
 	w.now = w.now.Add(maxBackoff)
 	w.fetcher.step(w.t.Context())
 	c := w.fetcher.mirrors[0]
+	c.updateReport(func(r *report) {
+		if next := r.reconcileMark(w.mark); !w.noQuorum {
+			w.mark = next
+		}
+	})
 	r := c.currentReport()
 	if r.stopReason != "" {
 		w.t.Fatalf("the mirror has stopped: %s", r.stopReason)

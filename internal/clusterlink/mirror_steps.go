@@ -18,10 +18,10 @@ type SteppedMirror struct {
 	fetcher *fetcher
 }
 
-// MirrorVerdict is what a link stores about a partition's tombstones. The zero value means that none are missing.
+// MirrorVerdict is what a link stores about a partition's keys. The zero value means that they are the source's.
 type MirrorVerdict struct{ note metadata.MirrorTombstones }
 
-// Unverified reports whether the status warns that deleted keys may remain.
+// Unverified reports whether the status warns that keys may differ from the source's.
 func (v MirrorVerdict) Unverified() bool { return v.note != "" }
 
 // Resumed returns the verdict after an operator has resumed the link.
@@ -66,7 +66,7 @@ func (s *SteppedMirror) Step(ctx context.Context, stored MirrorVerdict) (step Mi
 	s.mirror.updateReport(func(r *report) {
 		step = MirrorStep{StaleMetadata: r.staleMetadata, NeededEpoch: r.neededEpoch, Event: r.event,
 			StopReason: r.stopReason}
-		r.tombstones, step.Verdict.note = reconcileTombstones(r.tombstones, stored.note)
+		step.Verdict.note = r.reconcileMark(stored.note)
 		r.staleMetadata, r.event = false, ""
 	})
 	return step

@@ -220,7 +220,14 @@ func withEnds(topics []string, ends map[partition]listed) []metadata.MovedTopic 
 // were promoted. If all is set, the result also lists the link's topics that are stopped or not mirrored. If final is
 // set, compare fails while a transaction has pending offset commits, and it reads the compatibility levels of all
 // subjects. A returned error may be transient.
-func (l *link) compare(ctx context.Context, topics []string, all, final bool) (differences []string, err error) {
+func (l *link) compare(ctx context.Context, topics []string, all, final bool) ([]string, error) {
+	differences, err := l.compareWithSource(ctx, topics, all, final)
+	return append(l.describeUnverified(topics, l.unverifiedProblem()), differences...), err
+}
+
+// compareWithSource is the part of compare that needs the source.
+func (l *link) compareWithSource(ctx context.Context, topics []string, all,
+	final bool) (differences []string, err error) {
 	add := func(prefix string, items ...string) {
 		for _, item := range items {
 			differences = append(differences, prefix+item)
@@ -251,12 +258,6 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 		for _, name := range img.LinkState(l.Name).TopicsIn(metadata.Stopped) {
 			f, _ := img.MirrorTopic(name)
 			add("topic "+name+" is stopped: ", f.Reason)
-		}
-	}
-	missed := missedTombstones(img, l.Name)
-	for _, name := range topics {
-		if missed[name] != "" {
-			add("topic "+name+": ", missed[name])
 		}
 	}
 	add("settings of ", synced.settingsOf(topics)...)
@@ -330,12 +331,14 @@ func (l *link) prepareForced(ctx context.Context, a *attempt,
 				"aborted", p.id, p.tp, p.openFrom))
 		}
 	}
-	others, err := l.compare(limited, topics, a.All, false)
+	others, err := l.compareWithSource(limited, topics, a.All, false)
 	if err != nil {
 		others = append(others, "topics, topic configs and groups were not fully compared with the source: "+describe(err))
 	}
 	_ = l.recordTransactions(limited, partitions) // best effort: the source may be gone
-	return moved, append(differences, others...), nil
+
+	// Unverified topics come first, because only maxDifferences are listed.
+	return moved, slices.Concat(l.describeUnverified(topics, unverifiedCauses), differences, others), nil
 }
 
 // makeWritable makes sealed topics writable. First it aborts the transactions that were open at the source, and lowers

@@ -27,7 +27,7 @@ const (
 	// stateCopying means that the topic lags by more than copyingAge, or for an unknown time.
 	stateCopying = "copying"
 	statePaused  = "paused"
-	// stateUnverified means that the topic may hold keys that were deleted at the source.
+	// stateUnverified means that the topic may have other keys or values than the source.
 	stateUnverified = "unverified"
 
 	copyingAge = 5 * time.Second
@@ -222,16 +222,6 @@ func groupStatuses(img *metadata.Image, link string) (all []GroupStatus) {
 	return all
 }
 
-// missedTombstones describes the topics that may hold keys which were deleted at the source.
-func missedTombstones(img *metadata.Image, link string) map[string]string {
-	topics := map[string]string{}
-	for tp := range img.LinkState(link).Tombstones() {
-		topics[tp.Topic] = "deleted keys may remain, because the copy took longer than delete.retention.ms. Increase that " +
-			"config at the source or increase the link's --rate, then resume the link to copy the topic again"
-	}
-	return topics
-}
-
 // topicStatuses describes the link's topics. The error says why promoted ones can't be checked for late records.
 func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bool) ([]TopicStatus, error) {
 	limited, cancel := context.WithTimeout(ctx, statusTimeout)
@@ -250,7 +240,7 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 	if !paused {
 		l.awaitUndated(ctx, lag)
 	}
-	problems, missed := img.LinkState(l.Name).LiveReports(metadata.ReportProblem), missedTombstones(img, l.Name)
+	problems, marked := img.LinkState(l.Name).LiveReports(metadata.ReportProblem), unverifiedTopics(img.LinkState(l.Name))
 	all := []TopicStatus{}
 	for _, name := range img.MirrorTopics(l.Name) {
 		f, _ := img.MirrorTopic(name)
@@ -277,10 +267,13 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 				t.Note = cmp.Or(event, reason)
 			}
 		default:
-			t.Problem = cmp.Or(problems[name], lag.measure(&t), missed[name])
+			t.Problem = cmp.Or(problems[name], lag.measure(&t))
+			if marked[name] {
+				t.Problem = cmp.Or(t.Problem, l.unverifiedProblem())
+			}
 			switch {
 			case f.State != metadata.Following:
-			case missed[name] != "":
+			case marked[name]:
 				t.State = stateUnverified
 			case paused:
 				t.State, t.Problem = statePaused, ""

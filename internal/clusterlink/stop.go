@@ -110,6 +110,8 @@ func (s *Service) findLosses(ctx context.Context, spec metadata.Link) (losses St
 	var failure error
 	if !l.Ending && !l.Restored {
 		losses.Missing, failure = l.missingRecords(ctx)
+		mirrors := l.state().TopicsIn(metadata.Following, metadata.Promoting)
+		losses.Missing = append(losses.Missing, l.describeUnverified(mirrors, l.unverifiedProblem())...)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)

@@ -123,9 +123,10 @@
 //     replica, except in a stray directory, and never deletes the last copy of a committed record.
 //   - No replica of a compacted partition keeps a deleted key. With Config.Swarm, a copy of the table is checked once
 //     it has caught up.
-//   - Once a mirror has caught up, every replica that may lead serves the source's keys and values. Deleted keys may
-//     remain only while the status warns of them. After a forced promotion, all replicas serve the same. The invariants
-//     about committed records don't apply to a mirror, which removes them when its source does.
+//   - Once a mirror has caught up, every replica that may lead serves the source's keys and values. Only while it is
+//     unverified may deleted keys remain, or keys that the source has rolled back be missing or outdated. After a
+//     forced promotion, all replicas otherwise serve the same. The invariants about committed records don't apply to a
+//     mirror, which removes them when its source does, and never while that is down.
 //
 // Faulty injects bugs. For each bug, the tests list a seed that detects it with three replicas. A bug in the node's
 // goroutines or I/O, such as Faulty.BlockingTruncation, is injected into this package's replacement for them. That

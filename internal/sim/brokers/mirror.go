@@ -35,7 +35,7 @@ type mirroring struct {
 	stepInterval int64
 	// running has the mirror of each process that takes itself for the leader.
 	running map[*life]*runningMirror
-	// verdict stands in for the link's note about missed tombstones.
+	// verdict stands in for the link's mark of an unverified partition.
 	verdict clusterlink.MirrorVerdict
 	// quietUntil is the time until which the source gets no writes.
 	quietUntil int64
@@ -60,7 +60,8 @@ type runningMirror struct {
 func (w *world) startMirroring() {
 	m := &mirroring{w: w, running: map[*life]*runningMirror{},
 		stepInterval: oneOf[int64](w.Rand, 20, 50, 100) * events.Millisecond,
-		source:       mirrorSource{epoch: w.Rand.Int32N(4), fetchBytes: oneOf(w.Rand, 400, 900)}}
+		source: mirrorSource{epoch: w.Rand.Int32N(4), fetchBytes: oneOf(w.Rand, 400, 900),
+			earlierValues: map[string][]string{}}}
 	w.mirroring = m
 	m.write()
 	m.step()
@@ -224,6 +225,9 @@ func (m *mirroring) fetch(l *life, running *runningMirror) {
 
 	if end := running.of.LogEndOffset(); end < before && !l.Dead {
 		w.Note("node %d rewinds %v from %d to %d: %s", l.n.id, mirrored, before, end, step.Event)
+		if m.source.down {
+			w.Broken("Mirror", "node %d removes records while the source is down", l.n.id)
+		}
 		if end == 0 {
 			w.stats.MirrorCopies++
 			m.interruptCopy(l)

@@ -132,16 +132,18 @@ func tableOf(records []record) map[string]string {
 }
 
 func (m *mirroring) compare(l *life, want, got map[string]string, other string) {
-	if difference := mirrorDifference(want, got, m.verdict.Unverified()); difference != "" && !l.Dead {
+	difference := mirrorDifference(want, got, m.verdict.Unverified(), m.source.earlierValues)
+	if difference != "" && !l.Dead {
 		m.w.Broken("Mirror", "node %d %s, unlike %s", l.n.id, difference, other)
 	}
 }
 
-// mirrorDifference describes a wrong key of a replica, or returns "". While the status warns that deleted keys may
-// remain, they may.
-func mirrorDifference(want, got map[string]string, unverified bool) string {
+// mirrorDifference describes a wrong key of a replica, or returns "". While the mirror is unverified, deleted keys may
+// remain, and a key that has lost a record at the source may have one of its earlierValues.
+func mirrorDifference(want, got map[string]string, unverified bool, earlierValues map[string][]string) string {
 	for _, key := range mapkeys.Sorted(want) {
-		if got[key] != want[key] {
+		excused := unverified && slices.Contains(earlierValues[key], got[key])
+		if got[key] != want[key] && !excused {
 			return fmt.Sprintf("lacks the value %q of key %s", want[key], key)
 		}
 	}

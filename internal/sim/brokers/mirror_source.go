@@ -25,6 +25,8 @@ type mirrorSource struct {
 	epoch   int32
 	// compactedBelow is how far compaction has come. rolledBackTo is the end that the latest rollback has left.
 	compactedBelow, rolledBackTo int64
+	// earlierValues has, for each key that has lost a record, the values that it had before. "" stands for none.
+	earlierValues map[string][]string
 	// fetchBytes limits a response.
 	fetchBytes int
 	down       bool
@@ -72,6 +74,16 @@ func (s *mirrorSource) compact(nowMillis int64) {
 
 // rollBack elects a replica that ends at an offset beyond the compacted records.
 func (s *mirrorSource) rollBack(end int64) {
+	for _, lost := range s.written[end:] {
+		values := []string{""}
+		for _, r := range s.written[:end] {
+			if r.key == lost.key {
+				values = append(values, r.value)
+			}
+		}
+		s.earlierValues[lost.key] = values
+	}
+
 	s.written, s.rolledBackTo = s.written[:end], end
 	s.epoch++
 }

@@ -112,7 +112,7 @@ func plantedBugs() []plantedBug {
 			needs: func(c Config) bool { return hasMirror(c) && isReplicated(c) }, shows: []string{"Mirror"},
 		},
 		{
-			name: "a compacted mirror is only truncated when its source is rolled back",
+			name: "a compacted mirror isn't marked as unverified when its source is rolled back",
 			file: "cluster/replica/partition_mirror.go", anchor: "l.CompactedFor(offset)", planted: "ANCHOR && !PLANTED",
 			needs: hasMirror, shows: []string{"Mirror"},
 		},
