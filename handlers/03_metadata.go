@@ -49,22 +49,36 @@ func (h *Handlers) metadata(r *wire.Request) {
 		withTopicOperations: r.Version >= 8 && req.IncludeTopicAuthorizedOperations,
 		status:              h.metadataStatus(),
 	}
-	switch {
-	case requestsAllTopics(r.Version, req.Topics):
-		v.addAllTopics()
-	case byID:
-		v.addTopicsByID(req.Topics)
-	default:
-		allowsCreation := r.Version < 4 || req.AllowAutoTopicCreation // META-06
-		v.addTopicsByName(distinctNames(req.Topics), allowsCreation)
+	allTopics := requestsAllTopics(r.Version, req.Topics)
+	var names []string
+	if !allTopics && !byID {
+		names = v.prepareTopics(distinctNames(req.Topics), allowsAutoCreation(req))
 	}
-	v.addBrokers() // after the topics, because auto-creation replaces v.img
 
-	hasClusterOperations := r.Version >= 8 && r.Version <= 10
-	if hasClusterOperations && req.IncludeClusterAuthorizedOperations {
-		resp.AuthorizedOperations = h.clusterOperations(r)
-	}
-	r.Reply(resp)
+	r.WithListingMemory(func() {
+		switch {
+		case allTopics:
+			v.addAllTopics()
+		case byID:
+			v.addTopicsByID(req.Topics)
+		default:
+			for _, name := range names {
+				v.addTopicByName(name)
+			}
+		}
+		v.addBrokers()
+
+		hasClusterOperations := r.Version >= 8 && r.Version <= 10
+		if hasClusterOperations && req.IncludeClusterAuthorizedOperations {
+			resp.AuthorizedOperations = h.clusterOperations(r)
+		}
+		r.Reply(resp)
+	})
+}
+
+// allowsAutoCreation reports whether the missing topics that a request names may be created (META-06).
+func allowsAutoCreation(req *kmsg.MetadataRequest) bool {
+	return req.Version < 4 || req.AllowAutoTopicCreation
 }
 
 // requestsAllTopics reports whether a request is for all topics (META-01).
@@ -202,18 +216,16 @@ func (v *metadataView) rejectID(id metadata.TopicID, err *kerr.Error) {
 	v.resp.Topics = append(v.resp.Topics, row)
 }
 
-// addTopicsByName describes topics by name. It auto-creates missing topics if create is set and the client is
-// authorized.
-func (v *metadataView) addTopicsByName(names []string, create bool) {
+// prepareTopics returns the names that the client is authorized for. If create is set, it auto-creates the missing
+// ones, which replaces v.img.
+func (v *metadataView) prepareTopics(names []string, create bool) []string {
 	if v.h.Authorizer != nil {
 		names = v.rejectUnauthorized(names, create)
 	}
 	if create {
 		v.img, v.colliding = v.h.autoCreate(v.r, v.img, names)
 	}
-	for _, name := range names {
-		v.addTopicByName(name)
-	}
+	return names
 }
 
 // rejectUnauthorized adds error entries for the topics that the client may not describe, or would auto-create but may

@@ -26,26 +26,29 @@ func (h *Handlers) ClusterElements() int {
 	return img.NumTopics() + img.NumPartitions()
 }
 
-// listsMetadata also counts the partitions of named topics, because one topic can have thousands.
+// listsMetadata also counts the partitions of named topics, because one topic can have thousands. A request that
+// may create topics waits for the controller, for as long as that has no quorum, so it is charged afterwards.
 func listsMetadata(h *Handlers, r kmsg.Request) (l wire.Listing) {
 	req := r.(*kmsg.MetadataRequest)
 	if requestsAllTopics(req.Version, req.Topics) {
 		return wire.Listing{Elements: h.ClusterElements()}
 	}
 
-	img := h.Metadata.Image()
+	img, existing := h.Metadata.Image(), 0
 	for _, requested := range req.Topics {
 		topic := img.TopicByID(requested.TopicID)
 		if topic == nil && requested.Topic != nil {
 			topic = img.Topic(*requested.Topic)
 		}
-		if topic == nil {
-			l.MayBlock = true // it may be created
-			continue
+		if topic != nil {
+			l.Elements += len(topic.Partitions)
+			existing++
 		}
-		l.Elements += len(topic.Partitions)
 	}
 	l.Elements = min(l.Elements, img.NumPartitions()) // a request may repeat a topic
+	if allowsAutoCreation(req) {
+		l.Deferred, l.DeferredElements = true, existing
+	}
 	return l
 }
 

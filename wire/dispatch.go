@@ -182,6 +182,12 @@ func (c *Conn) reserveListingMemory(r *Request, a *servedAPI, size guard.Size) e
 		return nil
 	}
 	listing := c.srv.listing(r.Body)
+	if listing.Deferred {
+		size.Elements -= listing.DeferredElements
+		c.reduceWorkMemory(a.workBytes(size))
+		return nil
+	}
+
 	size.Elements += listing.Elements
 	bytes := a.workBytes(size)
 	if listing.Elements == 0 || bytes <= freeWorkBytes {
@@ -192,6 +198,28 @@ func (c *Conn) reserveListingMemory(r *Request, a *servedAPI, size guard.Size) e
 		return c.awaitWorkMemory(&c.srv.blockingWork, bytes)
 	}
 	return c.awaitWorkMemory(&c.srv.listingWork, bytes)
+}
+
+// WithListingMemory calls respond, which must not block. If the request's Listing is Deferred, it first waits for the
+// memory of the response. Like Reply, it may be called from any goroutine.
+func (r *Request) WithListingMemory(respond func()) {
+	srv := r.Conn.srv
+	if srv.listing == nil || r.Internal() {
+		respond()
+		return
+	}
+
+	listing := srv.listing(r.Body)
+	bytes := srv.api(r.Key).workBytes(guard.Size{Elements: listing.Elements + listing.DeferredElements})
+	if listing.Deferred && bytes > freeWorkBytes {
+		// No holder of this budget blocks, so the wait is short and can't be part of a cycle.
+		var granted reservation
+		if w := srv.listingWork.reserveOrWait(&granted, bytes, srv.nanos()); w != nil {
+			<-w.ready
+		}
+		defer srv.listingWork.release(&granted)
+	}
+	respond()
 }
 
 // awaitWorkMemory releases the connection's working memory, and waits for that many bytes of a budget. Because no
@@ -208,6 +236,16 @@ func (c *Conn) awaitWorkMemory(from *budget, bytes int64) error {
 	err := c.awaitMemory(from, &granted, bytes)
 	c.workBudget, c.workReservation = from, granted
 	return err
+}
+
+// reduceWorkMemory releases the connection's working memory, except for what a request of that many bytes reserves.
+func (c *Conn) reduceWorkMemory(bytes int64) {
+	switch {
+	case bytes <= freeWorkBytes:
+		c.releaseWorkMemory()
+	case bytes < c.workReservation.n:
+		c.workBudget.releasePart(&c.workReservation, c.workReservation.n-bytes)
+	}
 }
 
 func (c *Conn) releaseWorkMemory() {

@@ -39,6 +39,10 @@ type Listing struct {
 	Elements int
 	// MayBlock is set if the handler of this request may wait for a disk, a coordinator or the controller.
 	MayBlock bool
+	// Deferred is set if the handler builds its response in Request.WithListingMemory, after a wait that may be long.
+	// DeferredElements of the request's own elements then need no memory before that either.
+	Deferred         bool
+	DeferredElements int
 }
 
 // Request is a decoded request. Exactly one of Reply, ReplyBody, NoReply and Close must be called, from any goroutine,
