@@ -61,7 +61,9 @@ const (
 
 // LeaderAppend is one batch for AppendAsLeader.
 type LeaderAppend struct {
-	NowMillis   int64
+	NowMillis int64
+	// WallMillis, if set, is the clock of NowMillis. A topic with LogAppendTime reads it with the log's lock held.
+	WallMillis  func() int64
 	LeaderEpoch int32
 	Origin      Origin
 	// Verified is the value that Log.TxnPoint returned before the coordinator verified the transaction, like Kafka's

@@ -93,8 +93,8 @@ type Host struct {
 	// KeepTruncated, if set, is called before a follower truncates committed records from the given offset on. No lock is
 	// held.
 	KeepTruncated func(l *storage.Log, from int64)
-	// KeepOutdated, if set, is called before a follower discards what may be the only other copy of its leader's records.
-	// No lock is held.
+	// KeepOutdated, if set, is called before a follower discards what may be the only other copy of its leader's records,
+	// and before an unverified mirror is emptied. No lock is held.
 	KeepOutdated func(l *storage.Log)
 
 	absences  absences
@@ -104,11 +104,13 @@ type Host struct {
 	replicated atomic.Bool
 }
 
-func (h *Host) wallMillis() int64 {
+func (h *Host) wallMillis() int64 { return h.wallClock()() }
+
+func (h *Host) wallClock() func() int64 {
 	if h.WallMillis == nil {
-		return h.NowMillis()
+		return h.NowMillis
 	}
-	return h.WallMillis()
+	return h.WallMillis
 }
 
 // Replicated reports whether any partition has ever had more than one replica.

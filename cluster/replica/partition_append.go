@@ -153,10 +153,12 @@ func rejectAll(done []storage.Appended, err error) {
 func (p *Partition) writeBatches(l *storage.Log, leaderEpoch int32, rs []AppendRequest, done []storage.Appended) {
 	var few [storage.MaxBatchesPerAppend]storage.LeaderAppend // a fixed-size array avoids a heap allocation
 	batches := few[:len(rs)]
-	now := p.host.wallMillis()
+	clock := p.host.wallClock()
+	now := clock()
 	for i := range rs {
 		batches[i] = storage.LeaderAppend{
 			NowMillis:   now,
+			WallMillis:  clock,
 			LeaderEpoch: leaderEpoch,
 			Origin:      rs[0].Origin,
 			BumpedEpoch: rs[0].BumpedEpoch,

@@ -215,6 +215,9 @@ func ValidCRC(b []byte) bool {
 // SetCRC computes the checksum of b, which must be exactly one batch, and sets it in place.
 func SetCRC(b []byte) { binary.BigEndian.PutUint32(b[offCRC:], checksum(b)) }
 
+// SetLogAppendTime sets the append time in b, which must be exactly one batch, and in its header h.
+func SetLogAppendTime(b []byte, h *Header, millis int64) { setTimestamps(b, h, LogAppendTime, millis) }
+
 // setTimestamps sets the timestamp type and the max timestamp in place and updates the checksum. It does nothing if
 // both already have these values.
 func setTimestamps(b []byte, h *Header, t TimestampType, maxTimestamp int64) {
