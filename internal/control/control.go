@@ -130,5 +130,5 @@ var description []byte
 
 // Handler serves all calls. Paths are relative to /v1.
 func (c *Control) Handler() http.Handler {
-	return c.withClusters(rest.Handler(c.Routes, func() []byte { return description }, c.cfg.Logger))
+	return rest.WithTurns(c.withClusters(rest.Handler(c.Routes, func() []byte { return description }, c.cfg.Logger)))
 }

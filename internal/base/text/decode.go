@@ -16,13 +16,25 @@ import (
 // Decode decodes a text file saved on any operating system: UTF-8, or UTF-16 with a byte-order mark. Bytes without a
 // mark are left unchanged; use CheckUTF8 to detect invalid ones.
 func Decode(content []byte) (string, error) {
+	decoded, err := DecodeBytes(content)
+	return string(decoded), err
+}
+
+// DecodeBytes is like Decode. It doesn't copy content that has no byte-order mark.
+func DecodeBytes(content []byte) ([]byte, error) {
+	isUTF16 := bytes.HasPrefix(content, []byte{0xff, 0xfe}) || bytes.HasPrefix(content, []byte{0xfe, 0xff})
+	if !isUTF16 && !bytes.Contains(content, []byte(bom)) && bytes.IndexByte(content, 0) < 0 {
+		return content, nil
+	}
+
 	decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
 	// The decoder reports malformed UTF-16 only by inserting replacement characters.
 	malformed := bytes.Contains(decoded, []byte(replacement)) && !bytes.Contains(content, []byte(replacement))
 	if err != nil || malformed || bytes.IndexByte(decoded, 0) >= 0 {
-		return "", errNotText
+		return nil, errNotText
 	}
-	return strings.ReplaceAll(string(decoded), "\n"+bom, "\n"), nil // concatenated files each have their own BOM
+	// Concatenated files each have their own BOM.
+	return bytes.ReplaceAll(decoded, []byte("\n"+bom), []byte("\n")), nil
 }
 
 const (

@@ -14,6 +14,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"reflect"
 	"strings"
@@ -102,7 +103,8 @@ func readUpload(w http.ResponseWriter, r *http.Request, limit func() (maxBytes i
 	if r.ContentLength > maxBytes {
 		return nil, tooLarge
 	}
-	file, err := readBody(w, r, maxBytes)
+	file, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes))
+	err = finishRead(w, err, maxBytes)
 	if p, ok := errors.AsType[*Problem](err); ok && p.Status == tooLarge.Status {
 		return nil, tooLarge
 	}
