@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/groupcoord/assign"
 	"github.com/kbroker/kbroker/internal/base/groups"
+	"github.com/kbroker/kbroker/internal/control/record"
 	"github.com/kbroker/kbroker/internal/control/scenarios"
 	"github.com/kbroker/kbroker/internal/control/traffic"
 	"github.com/kbroker/kbroker/internal/control/warnings"
@@ -154,7 +155,7 @@ func (a clusterAccess) HasExpired(p traffic.Partition, timestampMillis int64) bo
 	cfg := l.Config()
 	expiresByTimestamp := cfg.Delete && cfg.TimestampType == batch.CreateTime
 	ageMillis := withLatestMetadata(brokers).Node().WallMillis() - timestampMillis
-	return expiresByTimestamp && warnings.HasExpired(ageMillis, cfg.RetentionMillis)
+	return expiresByTimestamp && record.Retention(cfg.RetentionMillis).Expires(ageMillis)
 }
 
 func (a clusterAccess) LogStartOffset(p traffic.Partition) int64 {

@@ -32,6 +32,6 @@ func (p *RecordPreparer) Prepare(in record.Input, index int) (ingest.Record, int
 	if err := cmp.Or(r.check(), p.encoder.encodeRecord(&r, p.defaults, index)); err != nil {
 		return ingest.Record{}, 0, err
 	}
-	partition, err := p.partitioner.partitionOf(p.topic, &r)
-	return ingestRecords([]NewRecord{r}, 0)[0], partition, err
+	partition, err := p.partitioner.partitionOf(p.topic, r.encoded())
+	return ingestRecord(r.encoded(), 0), partition, err
 }

@@ -141,7 +141,7 @@ func (c *Control) CreateTopics(ctx context.Context, topics []NewTopic) ([]Topic,
 				return nil, err
 			}
 		}
-		created.Topics = append(created.Topics, Definition(t))
+		created.Topics = append(created.Topics, Definition(keepingExports(b, t, inputsOf(t.Records))))
 	}
 	fresh := map[string]bool{}
 	for _, created.ValidateOnly = range []bool{true, false} {

@@ -27,7 +27,7 @@ type transactionWriter struct {
 	sequence   int32
 }
 
-// writeTransactions writes the records at the given indexes to a partition. outcome is a value of
+// writeTransactions writes records to a partition, and returns their offsets. outcome is a value of
 // Production.Transaction, and gaps is what the current scenario asks for.
 func (c *Control) writeTransactions(
 	ctx context.Context,
@@ -35,38 +35,36 @@ func (c *Control) writeTransactions(
 	outcome string,
 	gaps scenarios.Gaps,
 	records []ingest.Record,
-	indexes []int,
-	written []Written,
-) error {
+) (offsets []int64, _ error) {
 	w := transactionWriter{c: c, partition: partition}
 	if err := c.retryTransient(ctx, func(brokers []Broker) (err error) {
 		w.producerID, err = withLatestMetadata(brokers).Node().NextProducerID(ctx)
 		return err
 	}); err != nil {
-		return err
+		return nil, err
 	}
 	kind := batch.ControlCommit
 	if outcome == TransactionAbort {
 		kind = batch.ControlAbort
 	}
-	for _, i := range indexes {
+	for _, r := range records {
 		if gaps.Aborted {
-			offset, marker, err := w.write(ctx, records[i], batch.ControlAbort)
+			offset, marker, err := w.write(ctx, r, batch.ControlAbort)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			c.scenarios.NoteAborted(partition, offset, marker)
 		}
-		offset, marker, err := w.write(ctx, records[i], kind)
+		offset, marker, err := w.write(ctx, r, kind)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if gaps.Transactions {
 			c.scenarios.NoteMarker(partition, marker)
 		}
-		written[i] = Written{partition.Index, offset}
+		offsets = append(offsets, offset)
 	}
-	return nil
+	return offsets, nil
 }
 
 // write writes one transaction, and returns the offsets of its record and its marker.

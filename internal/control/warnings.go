@@ -1,9 +1,7 @@
 package control
 
 import (
-	"cmp"
 	"context"
-	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/control/rest"
@@ -28,14 +26,16 @@ func (c *Control) ListWarnings(context.Context, rest.Nothing) (warnings.List, er
 func (c *Control) NoteExpired(r warnings.ExpiredRecord) { c.warnings.NoteExpired(r) }
 
 // noteIfExpired calls NoteExpired if the oldest of the records that were written to a partition has expired.
-func (c *Control) noteIfExpired(t *metadata.TopicInfo, to traffic.Partition, records []ingest.Record, indexes []int,
-	written []Written) {
-	oldest := slices.MinFunc(indexes, func(a, b int) int {
-		return cmp.Compare(records[a].TimestampMillis, records[b].TimestampMillis)
-	})
+func (c *Control) noteIfExpired(t *metadata.TopicInfo, to traffic.Partition, records []ingest.Record, offsets []int64) {
+	oldest := 0
+	for i, r := range records {
+		if r.TimestampMillis < records[oldest].TimestampMillis {
+			oldest = i
+		}
+	}
 	timestampMillis := records[oldest].TimestampMillis
 	if (clusterAccess{c}).HasExpired(to, timestampMillis) {
-		c.NoteExpired(warnings.ExpiredRecord{Partition: to, TopicID: t.ID, Offset: written[oldest].Offset,
+		c.NoteExpired(warnings.ExpiredRecord{Partition: to, TopicID: t.ID, Offset: offsets[oldest],
 			TimestampMillis: timestampMillis})
 	}
 }

@@ -262,13 +262,18 @@ func (l saleLab) check(s sale, via string, isEdited, encodes bool) {
 	}
 }
 
-func TestImport_keeps_unedited_bytes_and_applies_or_rejects_an_edit(t *testing.T) {
+// withSales starts a broker with the schemas of saleFiles, and the topics source and copy.
+func withSales(t *testing.T) (shell, *kbrokertest.Broker) {
 	t.Chdir(t.TempDir())
 	for name, content := range saleFiles {
 		testkit.WriteFile(t, name, content)
 	}
-	s, b := withRegistry(t, kbrokertest.Setup("schemas.yaml"), kbrokertest.Topic("source", 1),
+	return withRegistry(t, kbrokertest.Setup("schemas.yaml"), kbrokertest.Topic("source", 1),
 		kbrokertest.Topic("copy", 1))
+}
+
+func TestImport_keeps_unedited_bytes_and_applies_or_rejects_an_edit(t *testing.T) {
+	s, b := withSales(t)
 	for seed := range testkit.Sample(10) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			l := saleLab{shell{t, s.broker}, b, rand.New(rand.NewPCG(uint64(seed), 0))}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -19,8 +20,6 @@ type recordEncoder struct {
 	proto      protoFlags
 	registry   lazyRegistry
 	encoder    *jsonrecord.Encoder
-	// Each notice is printed once.
-	hasReportedID, hasReportedFile bool
 }
 
 // partFlags selects the encoding of either keys or values.
@@ -35,7 +34,8 @@ func (s *Session) newEncoder() *recordEncoder {
 	e := &recordEncoder{key: partFlags{part: serde.Key}, value: partFlags{part: serde.Value},
 		registry: lazyRegistry{session: s}}
 	e.encoder = jsonrecord.NewEncoder(&e.registry, jsonrecord.Frontend{SchemaOption: schemaFlag,
-		MessageOption: messageFlag, Unchecked: e.reportUnchecked})
+		MessageOption: messageFlag, FileOption: "pass --proto-file here too", Unchecked: e.whyUnchecked,
+		Warn: func(text string) { s.notice("%s.", strings.TrimSuffix(text, ".")) }})
 	return e
 }
 
@@ -151,17 +151,7 @@ func (e *recordEncoder) bytesOf(ctx context.Context, r *kgo.Record, p *partFlags
 // encodes reports whether the part's input is JSON to encode.
 func (p *partFlags) encodes() bool { return p.subject != "" || p.choice.File != nil }
 
-// reportUnchecked tells the user that exported bytes are produced without a comparison with their JSON.
-func (e *recordEncoder) reportUnchecked(cause error) error {
-	switch lacksFile := errors.Is(cause, jsonrecord.ErrNoFile); {
-	case lacksFile && !e.hasReportedFile:
-		e.hasReportedFile = true
-		e.registry.session.notice("Producing the original bytes of records that were decoded with --proto-file. To " +
-			"apply edits of their JSON, pass --proto-file here too.")
-	case !lacksFile && !e.hasReportedID:
-		e.hasReportedID = true
-		e.registry.session.notice("Producing records with schema IDs that cannot be checked, so consumers may misread "+
-			"them, and edits of their JSON are ignored: %v", cmp.Or(e.registry.unavailable, cause))
-	}
-	return nil
+// whyUnchecked lets exported bytes pass without a comparison with their JSON, whatever the cause.
+func (e *recordEncoder) whyUnchecked(cause error) (reason string, rejection error) {
+	return cmp.Or(e.registry.unavailable, cause).Error(), nil
 }

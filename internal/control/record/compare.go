@@ -37,6 +37,25 @@ func rounded(n json.Number) string {
 	return canonical(json.Number(strconv.FormatFloat(nearest, 'e', -1, 64)))
 }
 
+// maxExactInteger is 2^53. jq 1.6 rounds a larger integer, or prints it with an exponent.
+const maxExactInteger = 1 << 53
+
+// losesDigits reports whether a valid document has a number that doesn't survive a tool that reads it as a double.
+func losesDigits(document []byte) bool {
+	for literal := range jsontext.Numbers(document) {
+		if len(literal) <= exactDigits && !bytes.ContainsAny(literal, "eE") {
+			continue
+		}
+		n := json.Number(literal)
+		nearest, _ := n.Float64()
+		isLargeInteger := !bytes.ContainsAny(literal, ".eE") && math.Abs(nearest) > maxExactInteger
+		if isLargeInteger || rounded(n) != canonical(n) {
+			return true
+		}
+	}
+	return false
+}
+
 // canonical returns one spelling for each value of a number.
 func canonical(n json.Number) string {
 	mantissa, power, hasExponent := strings.Cut(string(n), "e")

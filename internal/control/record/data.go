@@ -67,6 +67,15 @@ func (d *Data) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
+// Reproduces reports whether importing a JSON value gives exactly these bytes, even if jq 1.6 has read its numbers.
+func Reproduces(value, stored []byte) bool {
+	if isDocument(value) && !bytes.Contains(value, []byte(`"base64"`)) { // most exports need no copy
+		return bytes.Equal(value, stored) && !losesDigits(value)
+	}
+	var imported Data
+	return imported.UnmarshalJSON(value) == nil && bytes.Equal(imported, stored) && !losesDigits(value)
+}
+
 // Matches reports whether b is identical to d, or is the same JSON object or array with different white space or
 // escapes.
 func (d Data) Matches(b []byte) bool {

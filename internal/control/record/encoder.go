@@ -18,12 +18,8 @@ import (
 // longBytes is the size of what Java's LongSerializer writes. The numbers from 2^24 start like data with a schema ID.
 const longBytes = 8
 
-var (
-	// ErrNoRegistry is returned for a subject if the Encoder has no registry.
-	ErrNoRegistry = errors.New("the schema registry is disabled")
-	// ErrNoFile is passed to Frontend.Unchecked for data that an export has decoded with a file, without a schema ID.
-	ErrNoFile = errors.New("the data was decoded with a Protobuf file")
-)
+// ErrNoRegistry is returned for a subject if the Encoder has no registry.
+var ErrNoRegistry = errors.New("the schema registry is disabled")
 
 // Encoder turns keys and values into the bytes to produce. It applies an edit or rejects it, and rejects exported bytes
 // that the target would read differently. It caches schemas, and isn't safe for concurrent use.
@@ -34,15 +30,21 @@ type Encoder struct {
 	known map[serde.Target]*serde.Encoder
 	// timeout is the error of a lookup that has timed out. Each further ID would wait for the registry again.
 	timeout error
+	// Each warning is given once.
+	hasWarnedOfID, hasWarnedOfFile bool
 }
 
 // Frontend has what differs between the commands, the control API and the console.
 type Frontend struct {
 	// SchemaOption and MessageOption name what selects a subject and a Protobuf message, in errors.
 	SchemaOption, MessageOption func(serde.Part) string
+	// FileOption says how to import with a Protobuf file, as an imperative.
+	FileOption string
 	// Unchecked is called if an export's JSON can't be compared with its bytes, for example because the registry lacks
-	// the schema. The bytes are produced unless it returns an error.
-	Unchecked func(cause error) error
+	// the schema. It returns the reason for a warning, or else an error that rejects the record.
+	Unchecked func(cause error) (reason string, rejection error)
+	// Warn is called for the first record whose bytes are produced unchecked, once for each kind of cause. It may be nil.
+	Warn func(text string)
 	// AcceptsText lets a schema encode data that isn't JSON as a string.
 	AcceptsText bool
 	// IsForm is set if a user has typed the edits into a form. No tool has rounded their numbers.
@@ -209,9 +211,13 @@ func (e *Encoder) readOwn(ctx context.Context, r Request, o original) (reading, 
 // registry counts its IDs from 1, and a deserializer often reads data of another schema without an error.
 func (e *Encoder) checkCopy(ctx context.Context, r Request, o original) error {
 	given := r.Given
+	if given.lacksBytes && !e.isOwnPayload(ctx, r, o) {
+		return e.lostBytes(r)
+	}
 	if o.placement == serde.Nowhere {
 		if given.Origin.Type == schema.Protobuf && given.hasOriginal() && given.shown() != nil {
-			return e.Unchecked(ErrNoFile)
+			e.warnOnce(&e.hasWarnedOfFile, "Producing the original bytes of records that were decoded with --proto-file. "+
+				"To apply edits of their JSON, "+e.FileOption)
 		}
 		return nil
 	}
@@ -225,7 +231,7 @@ func (e *Encoder) checkCopy(ctx context.Context, r Request, o original) error {
 		return nil
 	}
 	if err != nil {
-		return e.Unchecked(err)
+		return e.passUnchecked(err)
 	}
 
 	id, guid := o.Schema()
@@ -240,11 +246,55 @@ func (e *Encoder) checkCopy(ctx context.Context, r Request, o original) error {
 		return fmt.Errorf("was only partly decoded, and the target reads its original bytes as %s. Either the JSON was "+
 			"edited, or the schema ID %s means another version of the schema in the target's registry. To keep an edit, "+
 			"%s. %s", read, name, e.replacement(r.Part), unchecked)
+	case given.IsString: // the export has the text twice, and nothing tells which copy was edited
+		return fmt.Errorf("differs from its original bytes, which the target reads as %s. Either the record was edited, "+
+			"or the schema ID %s means another version of the schema in the target's registry. After an edit of %s, use "+
+			"jq -c 'del(.%s)'. After an edit of %[4]s, or to encode it for the target, name a subject with %s",
+			read, name, r.Part, given.layout.marker(r.Part), e.SchemaOption(r.Part))
 	default:
 		return fmt.Errorf("differs from its original bytes, which the target reads as %s. Either the JSON was edited, "+
 			"or the schema ID %s means another version of the schema in the target's registry. To encode the JSON, name "+
 			"a subject with %s", read, name, e.SchemaOption(r.Part))
 	}
+}
+
+// isOwnPayload reports whether decoded JSON is also the data to store: it has a JSON Schema whose ID is in a header.
+func (e *Encoder) isOwnPayload(ctx context.Context, r Request, o original) bool {
+	if o.placement != serde.InHeader {
+		return false
+	}
+	if exported := r.Given.Origin.Type; exported != "" {
+		return exported == schema.JSON
+	}
+	read, err := e.readOwn(ctx, r, o)
+	return err == nil && read.origin().Type == schema.JSON
+}
+
+// lostBytes returns the error for decoded JSON that has neither its bytes nor a schema to encode it with.
+func (e *Encoder) lostBytes(r Request) error {
+	encode := "name a subject with " + e.SchemaOption(r.Part)
+	if r.File == nil && r.Given.Origin.Type == schema.Protobuf {
+		encode += ", or " + e.FileOption
+	}
+	return fmt.Errorf("is decoded JSON without its original bytes. To encode it, %s. To store it as text, use jq -c '%s'",
+		encode, r.Given.undecodeFilter(r.Part))
+}
+
+// passUnchecked lets bytes pass whose schema isn't available, unless the frontend rejects that.
+func (e *Encoder) passUnchecked(cause error) error {
+	reason, rejection := e.Unchecked(cause)
+	if rejection == nil {
+		e.warnOnce(&e.hasWarnedOfID, "Producing records with schema IDs that cannot be checked, so consumers may misread "+
+			"them, and edits of their JSON are ignored: "+reason)
+	}
+	return rejection
+}
+
+func (e *Encoder) warnOnce(hasWarned *bool, text string) {
+	if !*hasWarned && e.Warn != nil {
+		e.Warn(text)
+	}
+	*hasWarned = true
 }
 
 // checkUndecodable returns an error for an edit of data that an export has failed to decode with a file.

@@ -81,7 +81,7 @@ func decodeHeader(given json.RawMessage) (Header, error) {
 		return Header{}, errors.New("the header has both a key and a name. Remove one, or give the headers as a list")
 	}
 	var value Part
-	err = value.read("value", f.Value, f.ValueBase64, nil)
+	err = value.read("value", f.Value, f.ValueBase64)
 	return Header{Key: *name, Value: value.Data}, err
 }
 

@@ -20,9 +20,16 @@ type Input struct {
 	Headers    []Header
 	// Timestamp is zero if the record has none.
 	Timestamp time.Time
-	// Partition is the partition that the record asks for, or nil. An exported record, which has an offset, asks for
-	// none: its partition only says where it came from, and is in ExportedFrom.
+	// IsExported is set if the record has an offset.
+	IsExported bool
+	// Partition is the partition that the record asks for, or nil. An exported record asks for none: its partition only
+	// says where it came from, and is in ExportedFrom.
 	Partition, ExportedFrom *int32
+}
+
+// IsExpiredExport reports whether the record is exported, and older than a topic's retention.
+func (in Input) IsExpiredExport(r Retention, nowMillis int64) bool {
+	return in.IsExported && !in.Timestamp.IsZero() && r.Expires(nowMillis-in.Timestamp.UnixMilli())
 }
 
 // Part is the key or value of an Input.
@@ -31,6 +38,9 @@ type Part struct {
 	Data Data
 	// IsString is set if Data was a JSON string. Data alone cannot distinguish "1" from 1.
 	IsString bool
+	// lacksBytes is set if Data is only the decoded JSON, because the record has lost its original bytes.
+	lacksBytes bool
+	layout     layout
 	// Decoded is the JSON that an export has decoded with a schema, or nil.
 	Decoded Data
 	// Partial is set instead if decoding has failed, and has the JSON of what could be read, if any.
@@ -204,13 +214,16 @@ func Decode(document json.RawMessage) (in Input, err error) {
 		return in, errAborted
 	}
 	in = Input{
-		Key:       newPart(f.DecodedKey, f.KeyDecoded, f.KeySchema, f.KeyMessage),
-		Value:     newPart(f.DecodedValue, f.ValueDecoded, f.ValueSchema, f.ValueMessage),
-		Timestamp: cmp.Or(f.Timestamp, f.Time, f.KcatTimestamp),
-		Partition: f.Partition,
+		Key:        newPart(f.DecodedKey, f.KeyDecoded, f.KeySchemaID, f.KcatKeySchemaID),
+		Value:      newPart(f.DecodedValue, f.ValueDecoded, f.ValueSchemaID, f.KcatValueSchemaID),
+		Timestamp:  cmp.Or(f.Timestamp, f.Time, f.KcatTimestamp),
+		Partition:  f.Partition,
+		IsExported: f.Offset != nil,
 	}
+	in.Key.Subject, in.Key.Message = f.KeySchema, f.KeyMessage
+	in.Value.Subject, in.Value.Message = f.ValueSchema, f.ValueMessage
 
-	if isExported := f.Offset != nil; isExported {
+	if in.IsExported {
 		in.ExportedFrom = f.Partition
 		in.Partition = nil
 		if in.Timestamp.UnixMilli() == noTimestamp {
@@ -228,30 +241,44 @@ func Decode(document json.RawMessage) (in Input, err error) {
 	if in.Headers, err = headersOf(f.Headers); err != nil {
 		return in, err
 	}
-	if err := in.Key.read("key", f.Key, f.KeyBase64, cmp.Or(f.KeySchemaID, f.KcatKeySchemaID)); err != nil {
+	if err := in.Key.read("key", f.Key, f.KeyBase64); err != nil {
 		return in, err
 	}
-	err = in.Value.read("value", value, f.ValueBase64, cmp.Or(f.ValueSchemaID, f.KcatValueSchemaID))
+	err = in.Value.read("value", value, f.ValueBase64)
 	return in, err
 }
 
-func newPart(ofAPI, ofCommand decoded, subject, message string) Part {
-	return Part{Decoded: either(ofAPI.json, ofCommand.json), Origin: cmp.Or(ofAPI.origin, ofCommand.origin),
-		Partial: either(ofAPI.partial, ofCommand.partial), Subject: subject, Message: message}
+// newPart returns a part without its data, from the fields with which each export marks it as decoded.
+func newPart(byAPI, byCommand decoded, idOfConsole, idOfKcat *int) Part {
+	p := Part{Decoded: either(byAPI.json, byCommand.json), Origin: cmp.Or(byAPI.origin, byCommand.origin),
+		Partial: either(byAPI.partial, byCommand.partial)}
+	switch {
+	case idOfConsole != nil:
+		p.layout = ofConsole
+	case idOfKcat != nil:
+		p.layout = ofKcat
+	case byAPI.json != nil, byAPI.partial != nil:
+		p.layout = ofAPI
+	case p.shown() != nil:
+		p.layout = ofCommand
+	}
+	return p
 }
 
 // read sets the part's data. shown is the field with this name, and exact holds the stored bytes if shown doesn't
 // reproduce them. A string takes precedence over those.
-func (p *Part) read(name string, shown json.RawMessage, exact []byte, schemaID *int) error {
-	if schemaID != nil {
+func (p *Part) read(name string, shown json.RawMessage, exact []byte) error {
+	isShownDecoded := p.layout == ofConsole || p.layout == ofKcat
+	if isShownDecoded {
 		p.Decoded = bytes.Clone(shown)
 	}
 	if shown == nil && exact == nil && p.isPartial() {
 		return ConflictError(fmt.Sprintf("the %s was only partly decoded, and its original bytes are missing. To produce "+
 			"the JSON as it is, move it to %[1]q", name))
 	}
-	if schemaID != nil || shown == nil {
+	if isShownDecoded || shown == nil {
 		p.Data = either(exact, p.shown())
+		p.lacksBytes = exact == nil && p.Data != nil
 		return nil
 	}
 	if err := p.Data.UnmarshalJSON(shown); err != nil {
@@ -269,15 +296,28 @@ func (p *Part) read(name string, shown json.RawMessage, exact []byte, schemaID *
 		return ConflictError(fmt.Sprintf("%s is null, but %[1]sBase64 holds bytes. To produce the bytes, remove %[1]s. "+
 			"To produce null, remove %[1]sBase64", name))
 	case exact != nil:
-		return ConflictError(fmt.Sprintf("%s differs from %[1]sBase64, which holds the original bytes. To produce the "+
-			"edit, remove %[1]sBase64", name))
+		return editConflict(name, exact, shown)
 	case p.Data == nil && p.shown() != nil:
 		return ConflictError(fmt.Sprintf("%s is null, but the record also has a decoded %[1]s. Remove one of them", name))
 	case isJSON && p.shown() != nil:
 		// An export has bytes here, so this JSON is the edit.
 		p.Decoded, p.Partial = p.Data, nil
+		p.lacksBytes = true
 	}
 	return nil
+}
+
+// editConflict returns the error for a field that differs from the original bytes beside it.
+func editConflict(name string, original, shown []byte) ConflictError {
+	text := fmt.Sprintf("%s differs from %[1]sBase64, which holds the original bytes. To produce the edit, remove "+
+		"%[1]sBase64", name)
+	if !jsontext.Valid(original) {
+		return ConflictError(text)
+	}
+	if restored, err := restoreDigits(original, shown); err != nil || !bytes.Equal(restored, shown) {
+		text += ". But a tool has also rounded a long number, so first repeat the edit with jq 1.7 or a text editor"
+	}
+	return ConflictError(text)
 }
 
 // either returns the first choice that isn't null.

@@ -14,14 +14,14 @@ var inputs = map[string]Input{
 	`{"key": "", "value": {"a": 1}, "partition": "2"}`: {Key: Part{Data: Data{}, IsString: true},
 		Value: Part{Data: Data(`{"a": 1}`)}, Partition: new(int32(2))},
 	`{"partition": 2, "offset": 0, "time": "1969-12-31T23:59:59.999Z", "value": null}`: {
-		ExportedFrom: new(int32(2))},
+		ExportedFrom: new(int32(2)), IsExported: true},
 	`{"time": 5}`: {Timestamp: time.UnixMilli(5).UTC()},
 	`{"value": "a", "valueSchemaId": 1, "valueBase64": "AA=="}`: {
-		Value: Part{Data: Data{0}, Decoded: Data(`"a"`)}},
+		Value: Part{Data: Data{0}, Decoded: Data(`"a"`), layout: ofConsole}},
 	`{"keyDecoded": {"json": 1}}`: {
-		Key: Part{Data: Data("1"), Decoded: Data("1")}},
+		Key: Part{Data: Data("1"), Decoded: Data("1"), lacksBytes: true, layout: ofCommand}},
 	`{"keyBase64": "AA==", "keyDecoded": {"json": 1, "error": "truncated"}}`: {
-		Key: Part{Data: Data{0}, Partial: Data("1")}},
+		Key: Part{Data: Data{0}, Partial: Data("1"), layout: ofCommand}},
 }
 
 // kcatRecord was printed by kcat -J.
@@ -30,7 +30,7 @@ const kcatRecord = `{"topic":"t","partition":1,"offset":7,"tstype":"create","ts"
 
 func TestDecode_reads_the_output_of_kcat(t *testing.T) {
 	want := Input{Value: Part{Data: Data("x"), IsString: true}, Timestamp: time.UnixMilli(1772375400000).UTC(),
-		Headers: []Header{{"a", Data("1")}, {"b", nil}, {"a", Data{}}}, ExportedFrom: new(int32(1))}
+		Headers: []Header{{"a", Data("1")}, {"b", nil}, {"a", Data{}}}, ExportedFrom: new(int32(1)), IsExported: true}
 	if got, err := Decode([]byte(kcatRecord)); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v and error %v, want %+v", got, err, want)
 	}
@@ -74,6 +74,7 @@ func TestDecode_rejects_what_is_ambiguous(t *testing.T) {
 func TestList_returns_what_was_appended(t *testing.T) {
 	want := []Input{
 		{},
+		{Key: Part{Data: Data("1"), Decoded: Data("1"), lacksBytes: true, layout: ofKcat}, IsExported: true},
 		{Key: Part{Data: Data{}, IsString: true}, Partition: new(int32(0)), Timestamp: time.UnixMilli(0).UTC()},
 		{Value: Part{Data: Data{0}, Decoded: Data("1"), Subject: "s", Message: "m"}, Key: Part{Partial: Data("2")},
 			Partition: new(int32(-1)),
@@ -144,7 +145,10 @@ func TestDecode_reads_a_decoded_value_by_the_rules_of_JSON_fields(t *testing.T) 
 	in, err := Decode([]byte(`{"valueBase64":"AA==","valueDecoded":{"other":[1],"JSON":1,"Json": {"a":1},"error":null,` +
 		`"name":"\u004f","schemaType":"AVRO"},"keyDecoded":null}`))
 	expect.RequireNoError(t, "decoding", err)
-	expect.Equal(t, "value", in.Value, Part{Data: Data{0}, Decoded: Data(`{"a":1}`), Origin: Origin{"AVRO", "O"}})
+	want := Part{Data: Data{0}, Decoded: Data(`{"a":1}`), Origin: Origin{"AVRO", "O"}, layout: ofCommand}
+	if !reflect.DeepEqual(in.Value, want) {
+		t.Errorf("got the value %+v, want %+v", in.Value, want)
+	}
 
 	for document, want := range map[string]string{
 		`{"valueDecoded":{"name":1}}`: "valueDecoded.name can't be a JSON number",

@@ -13,14 +13,16 @@ import (
 // It doesn't keep ExportedFrom, or fractions of a millisecond. The zero List is empty.
 type List struct {
 	packed []byte
-	count  int
+	// starts holds the offset of each record in packed.
+	starts []int
 }
 
 // Len returns the number of records.
-func (l *List) Len() int { return l.count }
+func (l *List) Len() int { return len(l.starts) }
 
 // Append adds a copy of a record.
 func (l *List) Append(in Input) {
+	l.starts = append(l.starts, len(l.packed))
 	b := appendPart(l.packed, in.Key)
 	b = appendPart(b, in.Value)
 
@@ -38,14 +40,19 @@ func (l *List) Append(in Input) {
 	if in.Partition != nil {
 		b = kbin.AppendVarint(b, *in.Partition)
 	}
-
-	l.packed = b
-	l.count++
+	l.packed = kbin.AppendBool(b, in.IsExported)
 }
 
 func appendPart(b []byte, p Part) []byte {
 	b = kbin.AppendCompactNullableBytes(b, p.Data)
+	isPlain := !p.IsString && !p.IsDecoded() && p.Subject == "" && p.Message == ""
+	b = kbin.AppendBool(b, isPlain)
+	if isPlain {
+		return b
+	}
 	b = kbin.AppendBool(b, p.IsString)
+	b = kbin.AppendBool(b, p.lacksBytes)
+	b = kbin.AppendInt8(b, int8(p.layout))
 	b = kbin.AppendCompactNullableBytes(b, p.Decoded)
 	b = kbin.AppendCompactNullableBytes(b, p.Partial)
 	b = appendText(b, string(p.Origin.Type))
@@ -59,12 +66,14 @@ func appendText(b []byte, s string) []byte { return kbin.AppendCompactBytes(b, [
 
 func readText(r *kbin.Reader) string { return string(r.CompactBytes()) }
 
-// All iterates over the records with their indexes. Their bytes belong to the List, and must not be changed.
+// At returns a record. Its bytes belong to the List, and must not be changed.
+func (l *List) At(index int) Input { return readInput(&kbin.Reader{Src: l.packed[l.starts[index]:]}) }
+
+// All iterates over the records, as At returns them, with their indexes.
 func (l *List) All() iter.Seq2[int, Input] {
 	return func(yield func(int, Input) bool) {
-		r := &kbin.Reader{Src: l.packed}
-		for i := range l.count {
-			if !yield(i, readInput(r)) {
+		for i := range l.starts {
+			if !yield(i, l.At(i)) {
 				return
 			}
 		}
@@ -82,17 +91,24 @@ func readInput(r *kbin.Reader) Input {
 	if hasPartition := r.Bool(); hasPartition {
 		in.Partition = new(r.Varint())
 	}
+	in.IsExported = r.Bool()
 	return in
 }
 
 func readPart(r *kbin.Reader) Part {
+	data := r.CompactNullableBytes()
+	if isPlain := r.Bool(); isPlain {
+		return Part{Data: data}
+	}
 	return Part{
-		Data:     r.CompactNullableBytes(),
-		IsString: r.Bool(),
-		Decoded:  r.CompactNullableBytes(),
-		Partial:  r.CompactNullableBytes(),
-		Origin:   Origin{Type: schema.Type(readText(r)), Name: readText(r)},
-		Subject:  readText(r),
-		Message:  readText(r),
+		Data:       data,
+		IsString:   r.Bool(),
+		lacksBytes: r.Bool(),
+		layout:     layout(r.Int8()),
+		Decoded:    r.CompactNullableBytes(),
+		Partial:    r.CompactNullableBytes(),
+		Origin:     Origin{Type: schema.Type(readText(r)), Name: readText(r)},
+		Subject:    readText(r),
+		Message:    readText(r),
 	}
 }

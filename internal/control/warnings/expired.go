@@ -17,13 +17,6 @@ type ExpiredRecord struct {
 	TimestampMillis int64
 }
 
-// HasExpired reports whether a record that arrives with this age counts as expired. A negative retention is unlimited.
-func HasExpired(ageMillis, retentionMillis int64) bool {
-	// With a retention of a few seconds, a record can expire on its way. That isn't the fault of its timestamp.
-	const minAgeMillis = 60_000
-	return retentionMillis >= 0 && ageMillis >= max(retentionMillis, minAgeMillis)
-}
-
 // NoteExpired records that an expired record was written. It becomes a warning once retention has deleted the record.
 func (d *Detector) NoteExpired(r ExpiredRecord) {
 	d.mu.Lock()
