@@ -14,11 +14,11 @@ import (
 )
 
 func TestLargePosts_fit_into_a_small_container(t *testing.T) {
-	const posts, postBytes, containerBytes = 4, 30_000_000, 256 << 20
-	for name, valueBytes := range map[string]int{"large records": 1000, "small records": 10} {
+	const posts, postBytes, limitBytes = 4, 30_000_000, 200 << 20
+	for name, valueBytes := range map[string]int{"large records": 1000, "small records": 100} {
 		t.Run(name, func(t *testing.T) {
 			b := proc.New(t, "--topic", "orders:3")
-			b.Env = []string{"GOMEMLIMIT=230MiB"} // what the broker sets in such a container
+			b.Env = []string{"GOMEMLIMIT=140MiB"} // without a limit, garbage would count too
 			b.Restart(t)
 			line := fmt.Sprintf(`{"offset":1,"key":"customer-1","value":"%s"}`+"\n", strings.Repeat("x", valueBytes))
 			count := postBytes / len(line)
@@ -40,8 +40,8 @@ func TestLargePosts_fit_into_a_small_container(t *testing.T) {
 
 			peak := b.PeakMemory(t)
 			t.Logf("peak memory: %d MiB", peak>>20)
-			if peak > containerBytes {
-				t.Errorf("peak memory: got %d MiB, want at most %d", peak>>20, containerBytes>>20)
+			if peak > limitBytes {
+				t.Errorf("peak memory: got %d MiB, want at most %d", peak>>20, limitBytes>>20)
 			}
 		})
 	}

@@ -12,18 +12,37 @@ import (
 // List holds records in about the memory that their bytes take. A slice of Input would add more than 200 bytes to each.
 // It doesn't keep ExportedFrom, or fractions of a millisecond. The zero List is empty.
 type List struct {
-	packed []byte
-	// starts holds the offset of each record in packed.
-	starts []int
+	// chunks holds the packed records. One buffer would leave several times its size as garbage while it grows.
+	chunks [][]byte
+	places []place
+	// scratch is where a record is packed.
+	scratch []byte
 }
 
+// place is where a record starts.
+type place struct{ chunk, offset uint32 }
+
+// maxChunkBytes limits a chunk of several records. The first chunks are smaller, because most lists are short.
+const maxChunkBytes = 1 << 20
+
 // Len returns the number of records.
-func (l *List) Len() int { return len(l.starts) }
+func (l *List) Len() int { return len(l.places) }
 
 // Append adds a copy of a record.
 func (l *List) Append(in Input) {
-	l.starts = append(l.starts, len(l.packed))
-	b := appendPart(l.packed, in.Key)
+	l.scratch = appendInput(l.scratch[:0], in)
+	last := len(l.chunks) - 1
+	if last < 0 || len(l.chunks[last])+len(l.scratch) > cap(l.chunks[last]) {
+		usualBytes := min(len(l.scratch)*(len(l.places)+1), maxChunkBytes)
+		l.chunks = append(l.chunks, make([]byte, 0, max(usualBytes, len(l.scratch))))
+		last++
+	}
+	l.places = append(l.places, place{uint32(last), uint32(len(l.chunks[last]))})
+	l.chunks[last] = append(l.chunks[last], l.scratch...)
+}
+
+func appendInput(b []byte, in Input) []byte {
+	b = appendPart(b, in.Key)
 	b = appendPart(b, in.Value)
 
 	b = kbin.AppendUvarint(b, uint32(len(in.Headers)))
@@ -40,7 +59,7 @@ func (l *List) Append(in Input) {
 	if in.Partition != nil {
 		b = kbin.AppendVarint(b, *in.Partition)
 	}
-	l.packed = kbin.AppendBool(b, in.IsExported)
+	return kbin.AppendBool(b, in.IsExported)
 }
 
 func appendPart(b []byte, p Part) []byte {
@@ -67,12 +86,15 @@ func appendText(b []byte, s string) []byte { return kbin.AppendCompactBytes(b, [
 func readText(r *kbin.Reader) string { return string(r.CompactBytes()) }
 
 // At returns a record. Its bytes belong to the List, and must not be changed.
-func (l *List) At(index int) Input { return readInput(&kbin.Reader{Src: l.packed[l.starts[index]:]}) }
+func (l *List) At(index int) Input {
+	at := l.places[index]
+	return readInput(&kbin.Reader{Src: l.chunks[at.chunk][at.offset:]})
+}
 
 // All iterates over the records, as At returns them, with their indexes.
 func (l *List) All() iter.Seq2[int, Input] {
 	return func(yield func(int, Input) bool) {
-		for i := range l.starts {
+		for i := range l.places {
 			if !yield(i, l.At(i)) {
 				return
 			}

@@ -2,6 +2,7 @@ package rest
 
 import (
 	"bytes"
+	"encoding"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -35,6 +36,11 @@ func write(b *bytes.Buffer, v reflect.Value) error {
 		switch v.Kind() {
 		case reflect.Pointer, reflect.Interface:
 			return write(b, v.Elem())
+		case reflect.Int, reflect.Int32, reflect.Int64: // a long list has many, and Marshal is slow for each
+			if _, isText := v.Interface().(encoding.TextMarshaler); !isText {
+				b.Write(strconv.AppendInt(b.AvailableBuffer(), v.Int(), 10))
+				return nil
+			}
 		case reflect.Struct:
 			return writeObject(b, v)
 		case reflect.Slice, reflect.Array:
@@ -89,9 +95,7 @@ func writeObject(b *bytes.Buffer, v reflect.Value) error {
 			b.WriteByte(',')
 		}
 		first = false
-		if err := writeText(b, f.name); err != nil {
-			return err
-		}
+		b.Write(strconv.AppendQuote(b.AvailableBuffer(), f.name))
 		b.WriteByte(':')
 		if err := write(b, value); err != nil {
 			return err
