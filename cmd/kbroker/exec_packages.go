@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/kbroker/kbroker/cmd/kbroker/execrun"
+	"github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/control/rest"
@@ -19,7 +20,7 @@ import (
 // The variables through which test packages and kbroker's own commands recognize a run of exec.
 const (
 	// execURLVariable has the value that exec gave to KBROKER_URL. If the two differ, the user has chosen another broker.
-	execURLVariable = "KBROKER_EXEC_URL"
+	execURLVariable = connection.ExecURLVariable
 	// execRunVariable holds the run's invitation for "kbroker for-tests".
 	execRunVariable = "KBROKER_EXEC_RUN"
 	// binaryVariable names the binary that test packages start.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +29,7 @@ type target struct {
 // addClientFlags adds the connection flags that no broker has.
 func addClientFlags(cmd *cobra.Command) {
 	usage := "Client properties `FILE` with kbroker.http.url, and the sasl.* and ssl.* settings."
-	if readsSavedConnection(cmd) {
+	if connectionKind(cmd) != connection.HealthCheck {
 		usage += " " + connection.SavedUsage
 	}
 	cmd.Flags().String("client-config", "", usage)
@@ -39,15 +38,12 @@ func addClientFlags(cmd *cobra.Command) {
 	setFlagGroup(cmd.Flags().Lookup("tls-ca"), connectionFlagsTitle)
 }
 
-// readsSavedConnection is false for a health check, which is about the broker beside it.
-func readsSavedConnection(cmd *cobra.Command) bool { return cmd.Name() != "healthcheck" }
-
-// namesBroker reports whether the argument, or one of these broker settings as a flag or a variable, is given.
-func namesBroker(cmd *cobra.Command, args []string, settings ...string) bool {
-	return len(args) > 0 || slices.ContainsFunc(settings, func(name string) bool {
-		variable := config.Environment(name)
-		return cmd.Flags().Changed(name) || os.Getenv(variable) != "" || os.Getenv(variable+"_FILE") != ""
-	})
+// connectionKind returns the kind of an operations command.
+func connectionKind(cmd *cobra.Command) connection.Kind {
+	if cmd.Name() == "healthcheck" {
+		return connection.HealthCheck
+	}
+	return connection.Operations
 }
 
 // newTarget returns the broker that a command addresses. args has at most its HTTP address.
@@ -56,18 +52,16 @@ func newTarget(cmd *cobra.Command, args []string) (t target, err error) {
 	t.hasHTTPFlag = flags.Changed("http")
 	t.hasUserFlag = flags.Changed("user") || flags.Changed("user-file")
 	t.flags = connection.Flags{ClientConfig: cmd.Flag("client-config").Value.String(),
-		CAFile: cmd.Flag("tls-ca").Value.String()}
+		CAFile: cmd.Flag("tls-ca").Value.String(), CommandLine: flags}
 	t.flags.Warn = func(format string, args ...any) { cmd.PrintErrln(text.Printable(fmt.Sprintf(format, args...))) }
 	if len(args) > 0 {
 		t.flags.HTTP = args[0]
 	}
 
-	hasCommandConfig := flags.Changed("command-config")
-	if hasCommandConfig && t.flags.ClientConfig != "" {
+	if flags.Changed("command-config") && t.flags.ClientConfig != "" {
 		return t, usageError{errors.New("--client-config and --command-config cannot be used together")}
 	}
-	isNamed := namesBroker(cmd, args, "http", "config", "listen") || hasCommandConfig || os.Getenv(execURLVariable) != ""
-	if t.file, err = t.flags.ChooseFile(isNamed || !readsSavedConnection(cmd)); err != nil {
+	if t.file, err = t.flags.ChooseFile(connectionKind(cmd)); err != nil {
 		return t, err
 	}
 	t.cfg, err = sources.LoadFrom(flags, t.variables(cmd, args))
@@ -82,7 +76,9 @@ func (t target) variables(cmd *cobra.Command, args []string) []string {
 
 	// Inside kbroker exec, the target is the run's broker, unless the user names another one.
 	ofRun, err := url.Parse(os.Getenv(execURLVariable))
-	if namesBroker(cmd, args, "http") || cmd.Flags().Changed("config") || err != nil || ofRun.Host == "" {
+	hasFlag := len(args) > 0 || t.hasHTTPFlag || cmd.Flags().Changed("config")
+	hasVariable := os.Getenv(config.Environment("http"))+os.Getenv(config.Environment("http")+"_FILE") != ""
+	if hasFlag || hasVariable || err != nil || ofRun.Host == "" {
 		return os.Environ()
 	}
 	// The other variables belong to the application under test, and needn't be valid for a broker.
@@ -139,6 +135,6 @@ func (t target) httpPort() (connection.HTTPPort, error) {
 // configuredTarget returns the target that a broker's settings describe, for a command without connection flags.
 func configuredTarget(cfg *config.Config) target {
 	t := target{cfg: cfg}
-	_, _ = t.flags.ChooseFile(true) // there is no file to read
+	_, _ = t.flags.ChooseFile(connection.HealthCheck) // there is no file to read
 	return t
 }

@@ -195,6 +195,11 @@ func (o ownSetting) lenientValues(values []string) []string {
 	return plain
 }
 
+// IsOnOrOff reports whether a value is one of the words that turn a setting on or off.
+func IsOnOrOff(value string) bool {
+	return slices.Contains([]string{"true", "false", "on", "off"}, strings.ToLower(normalizeBool(value)))
+}
+
 // valuesOf returns the values that viper has for a setting.
 func valuesOf(o ownSetting, value any) []string {
 	list := texts(value)

@@ -2,7 +2,7 @@
 // so for the Kafka listeners, the broker's HTTP port and the schema registry.
 //
 // Flags come first, then the client properties file. KBROKER_CLIENT_CONFIG names the file of the saved connection,
-// which a command ignores if anything else names its broker. The rules for secrets are:
+// which a command uses if it has no address of its own (saved.go). The rules for secrets are:
 //
 //   - Those of the saved connection go only to the addresses in its file.
 //   - A file's password goes to no HTTP port but the file's own, that of brokers on this machine, or another machine's
@@ -19,6 +19,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/spf13/pflag"
 
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/internal/base/tlshint"
@@ -56,6 +58,8 @@ type Flags struct {
 	HTTPTLS     *bool
 	RegistryURL string
 
+	// CommandLine, if not nil, has the parsed flags, which tell an empty value from an absent flag.
+	CommandLine *pflag.FlagSet
 	// Warn, if not nil, prints a notice.
 	Warn func(format string, args ...any)
 
@@ -71,15 +75,18 @@ type File struct {
 	IsSaved bool
 }
 
-// ChooseFile reads the file of --client-config. Without that flag, it reads the saved connection, unless isBrokerNamed.
+// ChooseFile reads the file of --client-config. Without that flag, it reads the saved connection, if that applies.
 // Only the first call decides and reads, because the file may be a pipe.
-func (f *Flags) ChooseFile(isBrokerNamed bool) (_ File, err error) {
+func (f *Flags) ChooseFile(kind Kind) (_ File, err error) {
 	if f.file != nil {
 		return *f.file, nil
 	}
 	file, source := File{Path: f.ClientConfig}, "--client-config"
-	if saved := os.Getenv(ClientConfigVariable); file.Path == "" && saved != "" && !isBrokerNamed {
-		file, source = File{Path: saved, IsSaved: true}, ClientConfigVariable
+	if file.Path == "" {
+		if file.Path, err = f.savedPath(kind); err != nil {
+			return File{}, err
+		}
+		file.IsSaved, source = file.Path != "", ClientConfigVariable
 	}
 	if file.Path != "" {
 		if file.ClientConfig, err = kafkaclient.ReadClientConfig(file.Path); err != nil {
@@ -95,11 +102,7 @@ func (f *Flags) ChooseFile(isBrokerNamed bool) (_ File, err error) {
 }
 
 // File returns the file that ChooseFile has chosen. Without an earlier call, it chooses for a Kafka client.
-func (f *Flags) File() (File, error) { return f.ChooseFile(f.namesBroker()) }
-
-func (f *Flags) namesBroker() bool {
-	return cmp.Or(f.Brokers, os.Getenv(BrokersVariable), f.HTTP) != ""
-}
+func (f *Flags) File() (File, error) { return f.ChooseFile(KafkaClient) }
 
 // Settings returns the settings of the file alone.
 func (file File) Settings() kafkaclient.Settings {

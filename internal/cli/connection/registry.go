@@ -46,9 +46,7 @@ func (f *Flags) Registry(ctx context.Context, kafka *kgo.Client) (*client.Client
 		return nil, errors.New("--http and --registry-url cannot be used together")
 	}
 	named := cmp.Or(f.RegistryURL, os.Getenv(RegistryVariable))
-	localAddress, _ := localRegistryAddress()
-	// A command with a Kafka client has already chosen. For the others, the registry's address names the broker.
-	file, err := f.ChooseFile(f.namesBroker() || named != "" || localAddress != "")
+	file, err := f.ChooseFile(RegistryClient) // a command with a Kafka client has already chosen
 	if err != nil {
 		return nil, err
 	}
